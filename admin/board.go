@@ -94,8 +94,8 @@ type Board struct {
 
 // NewBoard checks cfg.
 func NewBoard(cfg Config) (*Board, error) {
-	if cfg.Ledger == nil || cfg.Storage == nil || len(cfg.Actions) == 0 {
-		return nil, errors.New("admin: Ledger, Storage and Actions must be set")
+	if cfg.Ledger == nil || cfg.Storage == nil {
+		return nil, errors.New("admin: Ledger and Storage must be set")
 	}
 	if err := cfg.Rosters.Current().Check(); err != nil {
 		return nil, fmt.Errorf("officers: %w", err)
@@ -110,7 +110,8 @@ func NewBoard(cfg Config) (*Board, error) {
 		cfg.AwaitOtherNodes = func(context.Context) {}
 	}
 	b := &Board{cfg: cfg, now: inForceOf(cfg.Rosters), made: map[[32]byte]bool{}, queued: make(chan struct{}, 1)}
-	b.cfg.Actions = maps.Clone(cfg.Actions)
+	b.cfg.Actions = map[string]Action{}
+	maps.Copy(b.cfg.Actions, cfg.Actions)
 	b.cfg.Actions[ChangeRoster] = Action{Acts: RosterActs, Execute: b.changeRoster}
 	return b, nil
 }

@@ -9,7 +9,7 @@ import (
 // Machines renews the access of programs, and looks after the accounts of the organisation.
 type Machines struct {
 	// Service is made on demand, as it needs the board that this group is a part of.
-	Service func() *admin.Machines
+	Service *admin.Machines
 }
 
 // Actions implements [Group].
@@ -36,7 +36,7 @@ func (a Machines) check(parameters []byte) ([]string, error) {
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), inspectTime)
 	defer cancel()
-	if err := a.Service().MayRenew(ctx, p); err != nil {
+	if err := a.Service.MayRenew(ctx, p); err != nil {
 		return nil, err
 	}
 	return machineActs(parameters)
@@ -47,7 +47,7 @@ func (a Machines) renew(ctx context.Context, g *admin.Grant, parameters []byte) 
 	if err != nil {
 		return nil, err
 	}
-	return a.Service().Renew(ctx, g, p)
+	return a.Service.Renew(ctx, g, p)
 }
 
 // oneAct is the parameters of an action with a single act.
@@ -69,7 +69,7 @@ func checkedAct[P oneAct](a Machines, may func(*admin.Machines, context.Context,
 		}
 		ctx, cancel := context.WithTimeout(context.Background(), inspectTime)
 		defer cancel()
-		if err := may(a.Service(), ctx, p); err != nil {
+		if err := may(a.Service, ctx, p); err != nil {
 			return nil, err
 		}
 		return []string{p.Act()}, nil
@@ -87,7 +87,7 @@ func (a Machines) adopt(ctx context.Context, g *admin.Grant, parameters []byte) 
 	if err != nil {
 		return nil, err
 	}
-	if err := a.Service().Adopt(ctx, g, p); err != nil {
+	if err := a.Service.Adopt(ctx, g, p); err != nil {
 		return nil, err
 	}
 	return AccountResult{Name: p.Name}, nil
@@ -98,7 +98,7 @@ func (a Machines) rotate(ctx context.Context, g *admin.Grant, parameters []byte)
 	if err != nil {
 		return nil, err
 	}
-	one, err := a.Service().Rotate(ctx, g, p)
+	one, err := a.Service.Rotate(ctx, g, p)
 	if err != nil {
 		return nil, err
 	}

@@ -18,10 +18,11 @@ type Service struct {
 	Keys     requests.Keys
 	Policies requests.Policies
 	// Machines is made on demand, as it needs the board that this group is a part of.
-	Machines   func() *admin.Machines
+	Machines   *admin.Machines
 	NewBinding func(context.Context, acme.Binding) (acme.Binding, error)
 	Binding    func(ctx context.Context, id string) (acme.Binding, error)
-	// SaveManifests writes the manifests that a new encryption key waits for, unless [requests.WithManifests] does. It returns their folder.
+	// SaveManifests writes the manifests that a new encryption key waits for, unless [requests.WithManifests] does.
+	// It returns their folder.
 	SaveManifests func(context.Context) (dir string, err error)
 	Dev           bool
 }
@@ -130,7 +131,7 @@ func (s *Service) connect(ctx context.Context, g *admin.Grant, parameters []byte
 	if err := s.generateKeys(ctx, g, p); err != nil {
 		return nil, err
 	}
-	if _, err := s.Machines().Create(ctx, g, p.Machine()); err != nil {
+	if _, err := s.Machines.Create(ctx, g, p.Machine()); err != nil {
 		return nil, err
 	}
 	result := Result{Key: p.Key, Account: p.Name}

@@ -120,7 +120,7 @@ func (s *Service) planKey(ctx context.Context, set *policy.Set, p *requests.Conn
 	}
 	p.Days = cmp.Or(p.Days, tokenDays)
 	p.Key = cmp.Or(strings.ToLower(strings.TrimSpace(p.Key)), p.Name)
-	if err := s.Machines().MayCreate(ctx, p.Machine()); err != nil {
+	if err := s.Machines.MayCreate(ctx, p.Machine()); err != nil {
 		return err
 	}
 	if KeyName(p.Key) != p.Key {

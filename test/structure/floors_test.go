@@ -20,6 +20,7 @@ var floors = [][]string{
 	{"admin"},
 	{"hsmstore"},
 	{"ca"},
+	{"feature"},
 	{"acme", "enrol", "kms", "signing"},
 	{"sshca"}, // hosts join by the invitations of enrol
 	{"api"},
@@ -40,6 +41,7 @@ var folders = map[string]string{
 	"deploy":     "packages and installation",
 	"docs":       "the manual",
 	"enrol":      "enrolment of programs that have logged in, and of devices",
+	"feature":    "the vocabulary in which features declare themselves",
 	"hsmstore":   "the only way to a key",
 	"internal":   "small utilities",
 	"kms":        "encryption",

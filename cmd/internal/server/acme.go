@@ -7,15 +7,39 @@ import (
 
 	"chancery/acme"
 	"chancery/acme/validation"
-	"chancery/admin"
 	"chancery/admin/policy"
 	"chancery/cmd/internal/config"
 	"chancery/hsmstore"
 	"chancery/internal/exit"
 	"chancery/ops/requests"
+	"chancery/web"
+	"chancery/web/console"
+	acmepages "chancery/web/console/acme"
+	acmerest "chancery/web/rest/acme"
+	"chancery/web/rest/certificates"
 )
 
-func (s *server) newACME(ctx context.Context, l listeners) (*acme.Server, error) {
+func (s *servingCA) buildACME(ctx context.Context) (_ servedFeature, err error) {
+	if s.acme, err = s.newACME(ctx); err != nil {
+		return servedFeature{}, err
+	}
+
+	faces := func(*consoleParts) ([]web.Face, []console.Face) {
+		api := []web.Face{
+			&acmerest.Face{Records: s.db.ACME(), Office: s.acme.Office},
+			&certificates.EarlyRenewal{Registry: s.authority.Registry, Inventory: s.authority.Inventory, Office: s.acme.Office},
+		}
+		return api, []console.Face{&acmepages.Pages{Records: s.db.ACME(), Office: s.acme.Office, Policies: s.policies.InForce}}
+	}
+	return servedFeature{Running: s.acme.Running(), faces: faces}, nil
+}
+
+// acmeNames returns the names that the default provisioner allows until officers define it.
+func (n *node) acmeNames() acme.Names {
+	return acme.Names{Permit: n.cfg.ACME.Names.Permit, Deny: n.cfg.ACME.Names.Deny}
+}
+
+func (s *servingCA) newACME(ctx context.Context) (*acme.Server, error) {
 	nonceKey, err := s.nonceKey(ctx)
 	if err != nil {
 		return nil, err
@@ -41,19 +65,17 @@ func (s *server) newACME(ctx context.Context, l listeners) (*acme.Server, error)
 		Storage:     s.db.ACMEStorage(),
 		NonceKey:    nonceKey,
 		CheckKey:    s.credentials.CheckKey,
-		Creator: func(ctx context.Context, c admin.Creator) (admin.Principal, error) {
-			return s.workloads.Creator(ctx, c)
-		},
+		Creator:     s.workloads.Creator,
 		Log:         s.log,
 		Provisioner: s.provisioners(),
-		Names:       acme.Names{Permit: s.cfg.ACME.Names.Permit, Deny: s.cfg.ACME.Names.Deny},
+		Names:       s.acmeNames(),
 		Validation: validation.Config{
 			HTTPPort:            uint16(v.HTTPPort),
 			TLSPort:             uint16(v.TLSPort),
 			Resolvers:           v.Resolvers,
 			AllowNetworks:       allow,
 			DenyNetworks:        deny,
-			DenyAddrs:           ownAddresses(l),
+			DenyAddrs:           ownAddresses(s.listeners),
 			LocalhostToLoopback: s.dev,
 		},
 	})
@@ -62,7 +84,7 @@ func (s *server) newACME(ctx context.Context, l listeners) (*acme.Server, error)
 // nonceKey returns the key of ACME nonces, the same on all nodes: from the HSMs where the configuration says so, otherwise
 // from the database. A node whose HSMs are unavailable uses the latter: nonces given out before are then refused once, and
 // clients retry (RFC 8555 §6.5).
-func (s *server) nonceKey(ctx context.Context) ([]byte, error) {
+func (s *storage) nonceKey(ctx context.Context) ([]byte, error) {
 	if name := s.cfg.ACME.NonceSecret; name != "" {
 		k, err := s.hsm.KeyInAnyState(name) // a disabled key must not keep the server down
 		if err != nil {
@@ -83,7 +105,7 @@ func (s *server) nonceKey(ctx context.Context) ([]byte, error) {
 
 // provisioners returns a function that finds the provisioner that officers have put into force under a name, or nil. Each
 // version is parsed once.
-func (s *server) provisioners() func(context.Context, string) (*acme.Provisioner, error) {
+func (s *openCA) provisioners() func(context.Context, string) (*acme.Provisioner, error) {
 	type parsed struct {
 		in *policy.Set
 		*acme.Provisioner

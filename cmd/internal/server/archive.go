@@ -8,7 +8,7 @@ import (
 )
 
 // newArchiver comes after the sweeper.
-func newArchiver(s *server) (*archiver.Archiver, error) {
+func (s *openCA) newArchiver() (*archiver.Archiver, error) {
 	after, err := s.cfg.Archive.Retention()
 	if err != nil {
 		return nil, err

@@ -2,7 +2,6 @@ package server
 
 import (
 	"context"
-	"errors"
 	"net"
 	"os"
 	"path/filepath"
@@ -16,26 +15,24 @@ const (
 	awaitTold  = time.Minute // how often the log says that startup is waiting
 )
 
-// startWithRetry starts a server, and retries for as long as its database is unavailable: after a power cut it may come up
-// later. Any other error aborts the start.
-func (s *server) startWithRetry(ctx context.Context, start func(context.Context) error) error {
+// awaitDatabase opens a CA, and retries for as long as its database is unavailable: after a power cut it may come up later. Any other
+// error aborts the start.
+func (n *node) awaitDatabase(ctx context.Context, open func(context.Context) (*openCA, error)) (*openCA, error) {
 	var told time.Time
 	for {
-		err := start(ctx)
+		opened, err := open(ctx)
 		if err == nil || !dbstore.IsTransient(err) || ctx.Err() != nil {
-			return err
+			return opened, err
 		}
-		if cerr := s.close(); cerr != nil {
-			return errors.Join(err, cerr)
-		}
+
 		if time.Since(told) >= awaitTold {
 			told = time.Now()
-			s.log.Warn("the database is unavailable; startup is waiting for it", "err", err)
+			n.log.Warn("the database is unavailable; startup is waiting for it", "err", err)
 		}
 		notify("EXTEND_TIMEOUT_USEC=30000000\nSTATUS=waiting for the database")
 		select {
 		case <-ctx.Done():
-			return err
+			return nil, err
 		case <-time.After(awaitPause):
 		}
 	}

@@ -8,30 +8,74 @@ import (
 	"net/url"
 	"time"
 
-	"chancery/acme"
 	"chancery/admin"
+	"chancery/admin/logins"
 	"chancery/audit"
 	"chancery/ca"
-	"chancery/ca/certprofile"
+	"chancery/dbstore"
 	"chancery/ops/notices"
 	"chancery/ops/requests"
 )
 
-// newBoard makes the board on which officers decide, with all that it can carry out.
-func (s *server) newBoard(ctx context.Context) (*admin.Board, error) {
-	rosters, err := s.rosters(ctx)
+// buildBoard makes the board on which officers decide, with all that it can carry out.
+func (s *servingCA) buildBoard(ctx context.Context) error {
+	cfg, err := s.boardConfig(ctx)
 	if err != nil {
-		return nil, err
+		return err
+	}
+	cfg.Actions = s.actions()
+	cfg.Ended = s.proposalEnded
+	cfg.RequesterRevoked = s.machines.RequesterRevoked
+	if s.shortcuts != nil && s.shortcuts.approveAll {
+		cfg.Proposed = func(ctx context.Context, id string) { s.shortcuts.approveOrWarn(ctx, id) }
+	}
+
+	if s.board, err = admin.NewBoard(cfg); err != nil {
+		return err
+	}
+
+	// Officers decide about service accounts, and an account's rights depend on the officers, so the circle is closed here.
+	s.machines.Board = s.board
+	if s.shortcuts != nil {
+		s.shortcuts.board = s.board
+	}
+
+	s.enrolments = s.newEnrolments(s.board)
+	s.logins = &logins.Service{Ledger: s.ledger, Storage: dbstore.Logins{Store: s.db}, Rosters: s.board.Rosters, Now: time.Now}
+	return nil
+}
+
+// boardConfig returns what a board needs to know who the officers are, after it has checked them against the ledger and the HSMs.
+func (s *storage) boardConfig(ctx context.Context) (admin.Config, error) {
+	rosters, err := s.db.Admin().Rosters(ctx)
+	if err != nil {
+		return admin.Config{}, fmt.Errorf("reading the officers: %w", err)
+	}
+	if err := rosters.Check(ctx, s.ledger.Leaf); err != nil {
+		return admin.Config{}, err
 	}
 	if err := s.announceRosters(ctx, rosters); err != nil {
-		return nil, err
+		return admin.Config{}, err
 	}
+
+	return admin.Config{
+		Ledger:          s.ledger,
+		Storage:         s.db.Admin(),
+		Rosters:         rosters,
+		RosterChanged:   s.hsm.Membership.RosterChanged,
+		AwaitOtherNodes: s.hsm.AwaitOtherNodes,
+		Log:             s.log,
+	}, nil
+}
+
+// actions returns all that officers can decide.
+func (s *servingCA) actions() map[string]admin.Action {
 	issuers := requests.Issuers{
 		HSM: s.hsm, Authority: s.authority, Adoptions: s.adoptions, Log: s.log, PublicURL: s.cfg.PublicURL, OlderNodes: s.db.OlderNodes,
 	}
-	keys := requests.Keys{HSM: s.hsm, Authority: s.authority, Life: keyLife(s), InUse: s.keyInUse, OlderNodes: s.db.OlderNodes}
-	var board *admin.Board
-	s.connections = newConnections(s, keys, func() *admin.Machines { return s.machines(board) })
+	keys := requests.Keys{HSM: s.hsm, Authority: s.authority, Life: s.keyLife(), InUse: s.keyInUse, OlderNodes: s.db.OlderNodes}
+	s.connections = s.newConnections(keys)
+
 	actions := requests.Table(
 		keys,
 		s.connections,
@@ -39,81 +83,28 @@ func (s *server) newBoard(ctx context.Context) (*admin.Board, error) {
 		requests.Members{HSM: s.hsm, Tokens: s.tokens(), Rosters: s.db.Admin().Rosters, DeviceSO: s.cfg.DeviceSO, Log: s.log},
 		requests.Backups{HSM: s.hsm, Tokens: s.tokens(), Ledger: s.ledger, Checkpoints: s.checkpoint},
 		issuers,
-		requests.Rotations{Issuers: issuers, Policies: policyActs(s), OlderNodes: s.db.OlderNodes, HandOver: s.planner.HandOver},
-		requests.Machines{Service: func() *admin.Machines { return s.machines(board) }},
+		requests.Rotations{Issuers: issuers, Policies: s.policyActs(), OlderNodes: s.db.OlderNodes, HandOver: s.planner.HandOver},
+		requests.Machines{Service: s.machines},
 		requests.Certificates{Authority: s.authority, PublicURL: s.cfg.PublicURL},
-		policyActs(s),
+		s.policyActs(),
 		requests.Signatures{Signer: s.files},
 	)
-
-	if s.files != nil { // init and restore write no manifests
-		actions = requests.WithManifests(actions, s.hsm, func(ctx context.Context) { saveManifests(ctx, s) })
-	}
-	cfg := admin.Config{
-		Ledger:          s.ledger,
-		Storage:         s.db.Admin(),
-		Rosters:         rosters,
-		RosterChanged:   s.hsm.Membership.RosterChanged,
-		Ended:           s.proposalEnded,
-		AwaitOtherNodes: s.hsm.AwaitOtherNodes,
-		Log:             s.log,
-		Actions:         actions,
-	}
-	cfg.RequesterRevoked = func(ctx context.Context, p admin.Proposal) (bool, error) {
-		accounts := admin.Machines{Storage: s.db.Admin()} // init has a board before it has a CA
-		return accounts.RequesterRevoked(ctx, p)
-	}
-	if s.shortcuts != nil && s.shortcuts.approveAll {
-		cfg.Proposed = func(ctx context.Context, id string) { s.shortcuts.approveOrWarn(ctx, id) }
-	}
-	board, err = admin.NewBoard(cfg)
-	if s.shortcuts != nil {
-		s.shortcuts.board = board
-	}
-	return board, err
+	return requests.WithManifests(actions, s.hsm, s.saveManifests)
 }
 
-// saveManifests writes manifests to hsm.backup_dir, if that is set. Health reports the keys that a failure leaves without one.
-func saveManifests(ctx context.Context, s *server) {
-	dir := backupDir(s)
-	if dir == "" {
-		return
-	}
-	if _, err := s.backups().SaveAll(ctx, dir); err != nil {
-		s.log.Error("ALARM: backup failed", "err", err)
-	}
-}
-
-// backupDir returns hsm.backup_dir as the configuration has it now, like the backup tokens.
-func backupDir(s *server) string {
-	cfg, err := s.reload()
-	if err != nil {
-		return s.cfg.HSM.BackupDir
-	}
-	return cfg.HSM.BackupDir
-}
-
-func policyActs(s *server) requests.Policies {
-	hasIssuer := func(name string) bool { return s.authority.Registry.HasIssuer(name) } // init has a board before it has a CA
-	route := func(p *certprofile.Profile, issuer string) (ca.Route, error) {
-		return s.authority.Registry.Route(p, issuer)
-	}
-	try := func(ctx context.Context, p *certprofile.Profile) error { return s.authority.TryProfile(ctx, p) }
+func (s *servingCA) policyActs() requests.Policies {
 	return requests.Policies{
-		Book: s.policies, HasIssuer: hasIssuer, Route: route, Try: try, Sealing: s.sealer, ACMENames: acmeNames(s),
-		Requests: s.db.Admin().Proposals, Dev: s.dev, Write: s.ledger.Write, Keys: s.hsm.Keys, ESTListener: hasESTListener(s),
+		Book: s.policies, HasIssuer: s.authority.Registry.HasIssuer, Route: s.authority.Registry.Route, Try: s.authority.TryProfile,
+		Sealing: s.sealer, ACMENames: s.acmeNames(),
+		Requests: s.db.Admin().Proposals, Dev: s.dev, Write: s.ledger.Write, Keys: s.hsm.Keys, ESTListener: s.hasESTListener(),
 		BriefCAs: func(a ca.StandingApproval) error { return ca.MaySignBriefCAs(s.authority.Registry, a) },
 	}
-}
-
-func acmeNames(s *server) acme.Names {
-	return acme.Names{Permit: s.cfg.ACME.Names.Permit, Deny: s.cfg.ACME.Names.Deny}
 }
 
 // announceRosters updates the HSM members that were unavailable when the officers changed. Members that know of later
 // officers than the database mean that someone deleted rows; after a recovery the officers gave up what was lost, and only
 // ceremonies are refused.
-func (s *server) announceRosters(ctx context.Context, rosters admin.History) error {
+func (s *storage) announceRosters(ctx context.Context, rosters admin.History) error {
 	err := s.hsm.Membership.RosterChanged(ctx, rosters)
 	if errors.Is(err, audit.ErrTampered) {
 		recovered, rerr := s.db.Recoveries(ctx)
@@ -131,8 +122,8 @@ func (s *server) announceRosters(ctx context.Context, rosters admin.History) err
 	return nil
 }
 
-// enrolments is where officers get their passkeys.
-func (s *server) enrolments(board *admin.Board) *admin.Enrolments {
+// newEnrolments returns where officers get their passkeys.
+func (s *storage) newEnrolments(board *admin.Board) *admin.Enrolments {
 	e := &admin.Enrolments{Ledger: s.ledger, Storage: s.db.Admin(), Board: board, Origins: []string{s.cfg.PublicURL}}
 	if u, err := url.Parse(s.cfg.PublicURL); err == nil {
 		e.RPID = u.Hostname()
@@ -143,47 +134,26 @@ func (s *server) enrolments(board *admin.Board) *admin.Enrolments {
 	return e
 }
 
-// machines is where programs get access.
-func (s *server) machines(board *admin.Board) *admin.Machines {
-	return &admin.Machines{
-		Ledger: s.ledger, Storage: s.db.Admin(), Board: board, TokenOver: s.adminTokenRefused(board), Lineage: s.authority.Registry,
-		CheckKey: func(ctx context.Context, spki [32]byte, created time.Time) error {
-			return checkAccountKey(ctx, s, spki, created)
-		},
-	}
-}
-
-// adminTokenRefused reports whether the admin token is refused: in production, once an administrator has a passkey. Before that
-// nobody else could let the officers in, and nothing could be decided. If that cannot be determined, the token is refused.
-func (s *server) adminTokenRefused(board *admin.Board) func(context.Context) (bool, error) {
-	return func(ctx context.Context) (bool, error) {
-		if s.dev {
-			return false, nil
-		}
-		rosters, err := board.Rosters(ctx)
-		if err != nil { // unknown, so refuse the token
-			return true, err
-		}
-		return rosters.Current().Administered(), nil
-	}
-}
-
-// rosters reads the officers and checks them against the ledger.
-func (s *server) rosters(ctx context.Context) (admin.History, error) {
-	h, err := s.db.Admin().Rosters(ctx)
+// offlineEnrolments returns the enrolments of a CA that does not serve. Their board knows the officers, and carries nothing out.
+func (s *storage) offlineEnrolments(ctx context.Context) (*admin.Enrolments, error) {
+	cfg, err := s.boardConfig(ctx)
 	if err != nil {
-		return h, fmt.Errorf("reading the officers: %w", err)
+		return nil, err
 	}
-	return h, h.Check(ctx, s.ledger.Leaf)
+	board, err := admin.NewBoard(cfg)
+	if err != nil {
+		return nil, err
+	}
+	return s.newEnrolments(board), nil
 }
 
 // invite opens an enrolment without a server, for init and dev, and returns its link.
-func (s *server) invite(ctx context.Context, name string, roles []admin.Assignment, base string) (string, error) {
-	board, err := s.newBoard(ctx)
+func (s *storage) invite(ctx context.Context, name string, roles []admin.Assignment, base string) (string, error) {
+	enrolments, err := s.offlineEnrolments(ctx)
 	if err != nil {
 		return "", err
 	}
-	secret, _, err := s.enrolments(board).Open(ctx, name, roles, admin.AdminToken, 0)
+	secret, _, err := enrolments.Open(ctx, name, roles, admin.AdminToken, 0)
 	if err != nil {
 		return "", err
 	}
@@ -191,7 +161,7 @@ func (s *server) invite(ctx context.Context, name string, roles []admin.Assignme
 }
 
 // proposalEnded tells anyone waiting, as for a signature, that the officers have decided.
-func (s *server) proposalEnded(rec admin.Record, to admin.State, reason string) []audit.Projection {
+func (s *servingCA) proposalEnded(rec admin.Record, to admin.State, reason string) []audit.Projection {
 	p, err := admin.DecodeProposal(rec.Proposal)
 	if s.successors != nil { // one decision may make the next request possible
 		s.successors.Wake()

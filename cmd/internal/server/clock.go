@@ -40,7 +40,7 @@ func checkClock(now, newest time.Time) error {
 }
 
 // verifyClock is checkClock for the ledger that was opened.
-func (s *server) verifyClock(ctx context.Context, now time.Time) error {
+func (s *storage) verifyClock(ctx context.Context, now time.Time) error {
 	size := s.ledger.Head().Size
 	if size == 0 {
 		return checkClock(now, time.Time{})

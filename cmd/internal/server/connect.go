@@ -4,19 +4,17 @@ import (
 	"context"
 	"path/filepath"
 
-	"chancery/acme"
-	"chancery/admin"
 	"chancery/ops/requests"
 	"chancery/ops/setup"
 )
 
-// newConnections builds what connects programs. It reaches the board and the ACME server only when a request is checked or runs.
-func newConnections(s *server, keys requests.Keys, machines func() *admin.Machines) *setup.Service {
+// newConnections builds what connects programs.
+func (s *servingCA) newConnections(keys requests.Keys) *setup.Service {
 	return &setup.Service{
-		Keys: keys, Policies: policyActs(s), Machines: machines, Binding: s.db.ACME().ACMEBinding, Dev: s.dev,
-		NewBinding: func(ctx context.Context, b acme.Binding) (acme.Binding, error) { return s.office.NewBinding(ctx, b) },
+		Keys: keys, Policies: s.policyActs(), Machines: s.machines, Binding: s.db.ACME().ACMEBinding, Dev: s.dev,
+		NewBinding: s.acme.Office.NewBinding,
 		SaveManifests: func(ctx context.Context) (string, error) {
-			if dir := backupDir(s); dir != "" {
+			if dir := s.backupDir(); dir != "" {
 				return dir, nil
 			}
 			dir := filepath.Join(filepath.Dir(s.cfg.Ledger.Journal), "manifests") // on the disk that is to outlive the machine

@@ -109,9 +109,9 @@ func (j *journals) Under(token string, key [32]byte, intent uint64) (sum uint64,
 const countsEvery = time.Minute
 
 // countsReader reads the files that hsm.members[].counts names, nil if none does. The result is cached for countsEvery.
-func (s *server) countsReader() func(lost map[uint64]bool) (verify.CountsReading, error) {
+func (n *node) countsReader() func(lost map[uint64]bool) (verify.CountsReading, error) {
 	var files []string
-	for _, m := range s.cfg.HSM.Members {
+	for _, m := range n.cfg.HSM.Members {
 		if m.Counts != "" {
 			files = append(files, m.Counts)
 		}
@@ -119,12 +119,12 @@ func (s *server) countsReader() func(lost map[uint64]bool) (verify.CountsReading
 	if len(files) == 0 {
 		return nil
 	}
-	all := NewJournals(s.cfg)
+	all := NewJournals(n.cfg)
 	var last verify.CountsReading
 	var lastErr error
 	var at time.Time
 	return func(lost map[uint64]bool) (verify.CountsReading, error) {
-		if time.Since(at) < min(countsEvery, 6*s.cfg.SweepInterval()) {
+		if time.Since(at) < min(countsEvery, 6*n.cfg.SweepInterval()) {
 			return last, lastErr
 		}
 		at = time.Now()

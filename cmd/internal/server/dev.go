@@ -53,7 +53,8 @@ type DevCA struct {
 	// HTTPSSocket and HTTPSocket already listen on HTTPS and HTTP, and Run takes them over; nil: it opens its own.
 	HTTPSSocket, HTTPSocket *os.File
 
-	before []byte // the configuration before this start; nil: there was none
+	before     []byte // the configuration before this start; nil: there was none
+	algorithms Algorithms
 }
 
 // Run makes the CA on the first start, and serves it until ctx is done.
@@ -63,6 +64,7 @@ func (d *DevCA) Run(ctx context.Context, o Options) error {
 		return err
 	}
 	d.Dir = dir
+	d.algorithms = o.Algorithms
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return fmt.Errorf("cannot create folder %s: %w; name one that this user may write to with --dir", dir, exit.RootCause(err))
 	}
@@ -92,12 +94,16 @@ func (d *DevCA) Run(ctx context.Context, o Options) error {
 		}
 	}
 	defer l.close()
-	s := newServer(cfg, o)
-	s.dev, s.settings = true, []string{d.path("chancery.yaml"), d.Overlay}
-	s.reload = func() (*config.Config, error) { return config.Load(d.path("chancery.yaml"), d.Overlay) }
-	if err := s.startWithRetry(ctx, func(ctx context.Context) error { return d.start(ctx, s) }); err != nil {
-		return errors.Join(err, s.close())
+
+	n := newNode(cfg, o)
+	n.dev = true
+	n.settings = []string{d.path("chancery.yaml"), d.Overlay}
+	n.reload = func() (*config.Config, error) { return config.Load(d.path("chancery.yaml"), d.Overlay) }
+	s, err := n.awaitDatabase(ctx, func(ctx context.Context) (*openCA, error) { return d.open(ctx, n) })
+	if err != nil {
+		return err
 	}
+
 	page := landingPage(s.authority.Registry, d.certbot(cfg))
 	if d.CPUProfile != "" {
 		f, err := os.Create(d.CPUProfile)
@@ -114,10 +120,11 @@ func (d *DevCA) Run(ctx context.Context, o Options) error {
 	if err != nil {
 		return errors.Join(err, s.close())
 	}
-	s.shortcuts = &devShortcuts{server: s, approveAll: d.Approve, wantsBackup: make(chan struct{}, 1)}
-	s.shortcuts.devOfficers = devOfficers{dir: d.Dir, log: s.log}
-	err = s.serve(ctx, l, page, func() {
-		s.shortcuts.start(ctx)
+
+	shortcuts := &devShortcuts{ca: s, approveAll: d.Approve, wantsBackup: make(chan struct{}, 1)}
+	shortcuts.devOfficers = devOfficers{dir: d.Dir, log: s.log}
+	err = s.serve(ctx, l, page, shortcuts, func() {
+		shortcuts.start(ctx)
 		d.banner(cfg, page, link)
 	})
 	return errors.Join(err, s.close())
@@ -236,69 +243,71 @@ func everyAddress(addr string) bool {
 	return host == "" || net.ParseIP(host).IsUnspecified()
 }
 
-// start brings everything up to the point where the listeners may answer.
-func (d *DevCA) start(ctx context.Context, s *server) error {
-	if err := os.MkdirAll(filepath.Dir(s.cfg.Ledger.Journal), 0o700); err != nil {
-		return err
+// open opens the CA in the folder, and makes it first if there is none.
+func (d *DevCA) open(ctx context.Context, n *node) (*openCA, error) {
+	if err := os.MkdirAll(filepath.Dir(n.cfg.Ledger.Journal), 0o700); err != nil {
+		return nil, err
 	}
 	if _, err := os.Stat(softHSM); err != nil {
-		for _, m := range s.cfg.HSM.Members {
+		for _, m := range n.cfg.HSM.Members {
 			if m.Module == softHSM {
-				return exit.Errorf(exit.HSM, "the SoftHSM module %s is missing; install it: apt-get install softhsm2", softHSM)
+				return nil, exit.Errorf(exit.HSM, "the SoftHSM module %s is missing; install it: apt-get install softhsm2", softHSM)
 			}
 		}
 	}
+
 	token, err := LoadAdminToken(d.path("admin.token"))
 	if err != nil {
-		return err
+		return nil, err
 	}
-	if err := d.tokens(ctx, s); err != nil {
-		return err
+	if err := d.tokens(ctx, n.cfg); err != nil {
+		return nil, err
 	}
-	if err := s.openAndReconcile(ctx); err != nil {
-		return err
-	}
-	whole, err := s.genesisFinished(ctx)
-	if err != nil {
-		return err
-	}
-	if whole {
-		if err := s.buildCA(ctx); err != nil {
-			return err
+
+	opened, err := n.open(ctx, func(s *storage) (*openCA, error) {
+		whole, err := s.genesisFinished(ctx)
+		if err != nil {
+			return nil, err
 		}
-	} else if err := d.genesis(ctx, s, sha256.Sum256([]byte(token))); err != nil {
-		return err
+		if whole {
+			return s.openCA(ctx)
+		}
+		return d.genesis(ctx, s, sha256.Sum256([]byte(token)))
+	})
+	if err != nil {
+		return nil, err
 	}
-	if err := s.authority.Publisher.FreshCRLs(ctx); err != nil {
-		s.log.Warn("CRL not renewed at start", "err", err)
+
+	if err := opened.authority.Publisher.FreshCRLs(ctx); err != nil {
+		n.log.Warn("CRL not renewed at start", "err", err)
 	}
-	s.rootsFile = d.path("root.pem")
-	return nil
+	n.rootsFile = d.path("root.pem")
+	return opened, nil
 }
 
 // genesis generates the officers' keys and then creates the CA. Later starts do not need the keys: officers may take them
 // away.
-func (d *DevCA) genesis(ctx context.Context, s *server, tokenHash [32]byte) error {
+func (d *DevCA) genesis(ctx context.Context, s *storage, tokenHash [32]byte) (*openCA, error) {
 	roster, err := d.officers()
 	if err != nil {
-		return err
+		return nil, err
 	}
 	if d.Progress != nil {
 		done := d.Progress("generating keys, copying them to every member and verifying them")
 		defer done()
 	}
-	return s.genesis(ctx, roster, tokenHash)
+	return s.genesis(ctx, d.algorithms, roster, tokenHash)
 }
 
 // tokens creates the SoftHSM tokens. While the ledger is empty nothing in them is of use: what a crash during the very first
 // start left is recreated. The intent journal and the ledger are checked first, so that a lost database is not mistaken for
 // an empty one.
-func (d *DevCA) tokens(ctx context.Context, s *server) error {
-	empty, err := ledgerIsEmpty(ctx, s.cfg)
+func (d *DevCA) tokens(ctx context.Context, cfg *config.Config) error {
+	empty, err := ledgerIsEmpty(ctx, cfg)
 	if err != nil || !empty {
 		return err
 	}
-	j, err := audit.OpenJournal(s.cfg.Ledger.Journal)
+	j, err := audit.OpenJournal(cfg.Ledger.Journal)
 	if err != nil {
 		return err
 	}
@@ -308,13 +317,13 @@ func (d *DevCA) tokens(ctx context.Context, s *server) error {
 	if j.Base() > 0 {
 		return fmt.Errorf(
 			"the database %s is empty, but the intent journal records %d entries: the database was lost. Restore it; "+
-				"or, to begin a new CA, name another folder with --dir", s.cfg.Database, j.Base())
+				"or, to begin a new CA, name another folder with --dir", cfg.Database, j.Base())
 	}
-	members, err := s.cfg.Members()
+	members, err := cfg.Members()
 	if err != nil {
 		return err
 	}
-	for i, m := range s.cfg.HSM.Members {
+	for i, m := range cfg.HSM.Members {
 		if m.Env["SOFTHSM2_CONF"] != d.path("hsm", m.Name, "softhsm2.conf") {
 			continue // a token of the user's own
 		}
@@ -450,16 +459,15 @@ func (d *DevCA) invitation(link string) (text string) {
 
 // firstLink returns a link for the first person at the console, while nobody has a passkey; "" when someone has. The secret
 // from an earlier start is no longer known, so that link is withdrawn.
-func (s *server) firstLink(ctx context.Context) (string, error) {
-	board, err := s.newBoard(ctx)
+func (s *openCA) firstLink(ctx context.Context) (string, error) {
+	e, err := s.offlineEnrolments(ctx)
 	if err != nil {
 		return "", err
 	}
-	rosters, err := board.Rosters(ctx)
+	rosters, err := e.Board.Rosters(ctx)
 	if err != nil || rosters.Current().Enrolled() {
 		return "", err
 	}
-	e := s.enrolments(board)
 	before, err := e.List(ctx)
 	if err != nil {
 		return "", err

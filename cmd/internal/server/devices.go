@@ -9,54 +9,57 @@ import (
 	"time"
 
 	"chancery/admin"
-	"chancery/admin/workload"
 	"chancery/audit"
 	"chancery/dbstore"
 	"chancery/enrol/devices"
+	"chancery/enrol/est"
+	"chancery/enrol/scep"
 	"chancery/internal/safefile"
-	"chancery/sshca"
+	"chancery/web"
+	"chancery/web/console"
+	devicespages "chancery/web/console/devices"
+	devicesrest "chancery/web/rest/devices"
 )
 
-// newEnrolment returns the services of devices and of SSH, which share their invitations.
-func newEnrolment(s *server, l listeners, machines *admin.Machines, workloads *workload.Service) (*devices.Service, *sshca.Service) {
-	var ssh *sshca.Service
+func (s *servingCA) buildDevices(context.Context) (servedFeature, error) {
 	cfg := devices.Config{
 		Since: s.policies.Since,
-		SSHResource: func(ctx context.Context, provisioner string) admin.Resource {
-			return ssh.InvitationResource(ctx, provisioner)
+		SSHResource: func(ctx context.Context, provisioner string) admin.Resource { // hosts join by the same invitations
+			return s.ssh.InvitationResource(ctx, provisioner)
 		},
 		CA: s.authority, Ledger: s.ledger, Storage: dbstore.Invitations(s.db), Policies: s.policies.InForce,
-		Credentials: s.credentials, Creator: workloads.Creator,
-		Account: machines.ByToken, Record: workloads.Record, OlderNodes: s.db.OlderNodes, Intune: s.outbound.intune,
-		ESTBase: strings.TrimSuffix(estBase(s, l), "/"), SCEPBase: strings.TrimSuffix(s.cfg.PublicHTTPURL, "/"),
+		Credentials: s.credentials, Creator: s.workloads.Creator,
+		Account: s.machines.ByToken, Record: s.workloads.Record, OlderNodes: s.db.OlderNodes, Intune: s.outbound.intune,
+		ESTBase: strings.TrimSuffix(s.estBase(), "/"), SCEPBase: strings.TrimSuffix(s.cfg.PublicHTTPURL, "/"),
 		Dev: s.dev, Now: time.Now, Log: s.log,
 	}
-	var generate func(context.Context, admin.KeyParameters) error
 	if s.shortcuts != nil {
-		generate = s.shortcuts.generateOnce
 		key := admin.KeyParameters{Name: devices.DefaultKey, Purpose: audit.PurposeEnvelope.String(), Algorithm: devices.KeyAlgorithm}
-		cfg.PrepareSCEP = func(ctx context.Context) error { return generate(ctx, key) }
+		cfg.PrepareSCEP = func(ctx context.Context) error { return s.shortcuts.generateOnce(ctx, key) }
 	}
-	invitations := devices.New(cfg)
-	ssh = sshca.New(sshca.Config{
-		Keys: s.hsm, Ledger: s.ledger, Storage: dbstore.SSHCertificates(s.db), Revocations: s.sshRevoked, Invitations: invitations,
-		Policies: s.policies.InForce, BlockedKey: s.db.CA().BlockedKey, Record: workloads.Record, Generate: generate,
-		Dev: s.dev, Now: time.Now, Log: s.log,
-	})
-	return invitations, ssh
+	s.devices = devices.New(cfg)
+
+	s.scep = &scep.Server{Devices: s.devices, CA: s.authority, Keys: s.hsm, Setting: s.setting, Node: s.cfg.NodeID}
+	estServer := &est.Server{Devices: s.devices, Registry: s.authority.Registry}
+
+	faces := func(parts *consoleParts) ([]web.Face, []console.Face) {
+		api := []web.Face{&devicesrest.Face{Devices: s.devices}}
+		return api, []console.Face{&devicespages.Pages{Devices: s.devices, Planner: s.connections, Drafts: parts.drafts}}
+	}
+	return servedFeature{Running: s.devices.Running(estServer, s.scep), faces: faces}, nil
 }
 
-func hasESTListener(s *server) bool { return s.dev || s.cfg.Listen.EST != "" }
+func (n *node) hasESTListener() bool { return n.dev || n.cfg.Listen.EST != "" }
 
 // estBase returns where devices reach EST. Without a listener of its own it is served with the API, where nobody has a certificate.
-func estBase(s *server, l listeners) string {
+func (s *servingCA) estBase() string {
 	if s.cfg.Enrol.ESTURL != "" {
 		return s.cfg.Enrol.ESTURL
 	}
-	if l.est == nil {
+	if s.listeners.est == nil {
 		return s.cfg.PublicURL
 	}
-	_, port, _ := net.SplitHostPort(l.est.Addr().String())
+	_, port, _ := net.SplitHostPort(s.listeners.est.Addr().String())
 	return "https://" + net.JoinHostPort(s.cfg.Host(), port)
 }
 

@@ -28,7 +28,7 @@ const backupReason = "Development mode prepares its backup token"
 // devShortcuts spare an evaluator the ceremonies of production. A production server has none.
 type devShortcuts struct {
 	devOfficers
-	server     *server
+	ca         *openCA
 	approveAll bool
 	// wantsBackup is signalled by the first sign-in. Scripts that neither sign in nor give --approve find no token.
 	wantsBackup chan struct{}
@@ -81,11 +81,11 @@ func (d *devShortcuts) backUpOrWarn(ctx context.Context) {
 // backUp creates the backup token, designates it and gives it every key, as far as that is still to do. It leaves alone a CA with
 // tokens of the user's own, and a token that the officers have removed.
 func (d *devShortcuts) backUp(ctx context.Context) error {
-	cfg, err := d.server.reload()
+	cfg, err := d.ca.reload()
 	if err != nil {
 		return err
 	}
-	backups := d.server.hsm.Backups
+	backups := d.ca.hsm.Backups
 	recipients, err := backups.Recipients(ctx)
 	if err != nil {
 		return err
@@ -99,7 +99,7 @@ func (d *devShortcuts) backUp(ctx context.Context) error {
 		return nil
 	}
 	if !slices.ContainsFunc(recipients, func(r hsmstore.RecipientRecord) bool { return r.Name == devBackupToken }) {
-		token, err := d.server.tokens().recipientParameters(ctx, devBackupToken)
+		token, err := d.ca.tokens().recipientParameters(ctx, devBackupToken)
 		if err != nil {
 			return err
 		}
@@ -122,12 +122,12 @@ func (d *devShortcuts) backUp(ctx context.Context) error {
 // generateOnce generates a key that a built-in policy names, unless there is or was one of that name. Keys that few trials need are
 // made when they are first used, which keeps the first start short.
 func (d *devShortcuts) generateOnce(ctx context.Context, key admin.KeyParameters) error {
-	if _, err := d.server.hsm.Key(key.Name); err == nil {
+	if _, err := d.ca.hsm.Key(key.Name); err == nil {
 		return nil
 	}
 	d.generating.Lock()
 	defer d.generating.Unlock()
-	if k, err := d.server.hsm.KeyInAnyState(key.Name); err == nil && k.State() != hsmstore.KeyUnproved {
+	if k, err := d.ca.hsm.KeyInAnyState(key.Name); err == nil && k.State() != hsmstore.KeyUnproved {
 		return nil
 	}
 	return d.request(ctx, admin.GenerateKey, key, "Development mode generates a key at its first use")
@@ -187,7 +187,7 @@ func (d *devShortcuts) createToken(ctx context.Context, cfg *config.Config) erro
 	if err := safefile.Write(file, slices.Concat(before[:at[2]], indented, before[at[2]:]), 0o600); err != nil {
 		return err
 	}
-	if _, err := d.server.reload(); err != nil { // as when the file has "backups: []"
+	if _, err := d.ca.reload(); err != nil { // as when the file has "backups: []"
 		return errors.Join(err, safefile.Write(file, before, 0o600))
 	}
 	return nil

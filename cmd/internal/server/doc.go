@@ -1,9 +1,10 @@
 // Package server assembles the CA from its parts, by hand and in order, and runs it.
 //
-// There are four ways in: [Init], [Serve], [Restore] and [DevCA]. All open the database, the ledger and the HSM cluster,
-// close what a crash left open, and build the authority (server.go). Serving adds ACME, signing, the officers' board, the
-// console and the API, and starts the background loops (serve.go). On shutdown the HTTP edge drains first, so that a request
-// in flight still finds everything it needs.
+// There are four ways in: [Init], [Serve], [Restore] and [DevCA]. A server has three stages, each made from the one before. The storage
+// (storage.go) is the database, the ledger and the HSM cluster, with whatever a crash left open closed. The open CA (openca.go) can sign
+// and record. The serving CA (serving.go) adds the officers' board, the features, the console and the API, and runs the background work.
+//
+// The features are listed in features.go. Each has a file of its name, which builds its services and names its adapters.
 //
 // A restore is a genesis of its own. Entry 0 names the predecessor's last checkpoint. The officers' warrant is recorded with
 // every signature and with the predecessor's entry 0, so audit verify relies only on the predecessor's id, which it prints.

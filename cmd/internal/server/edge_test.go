@@ -15,14 +15,15 @@ func TestEdgeHasEveryRoute(t *testing.T) {
 	tier.Journey(t)
 	s := startDev(t)
 	s.settings = []string{"chancery.yaml"} // the lines to paste name its folder
-	f, err := s.newServices(t.Context(), listeners{}, landing.Page{})
+	serving, err := s.newServing(t.Context(), listeners{}, landing.Page{}, nil)
 	if err != nil {
 		t.Fatal(err)
 	}
-	edge, err := s.newEdge(t.Context(), f, http.NotFoundHandler())
-	if err != nil {
+	ofFeatures, _ := serving.featureFaces()
+	if err := serving.buildEdge(t.Context(), http.NotFoundHandler(), ofFeatures); err != nil {
 		t.Fatal(err)
 	}
+	edge := serving.edge
 	spec, err := openapi3.NewLoader().LoadFromFile("../../../web/openapi.yaml")
 	if err != nil {
 		t.Fatal(err)

@@ -36,7 +36,7 @@ type genesisPlan struct {
 	issuers []ca.IssuerSpec
 }
 
-func (s *server) genesisPlan() (*genesisPlan, error) {
+func (s *storage) genesisPlan(algorithms Algorithms) (*genesisPlan, error) {
 	organization := "Chancery at " + s.cfg.Domain()
 	subject := func(cn string) pkix.Name { return pkix.Name{Organization: []string{organization}, CommonName: cn} }
 	p := &genesisPlan{
@@ -62,7 +62,7 @@ func (s *server) genesisPlan() (*genesisPlan, error) {
 	if slices.ContainsFunc(holders, func(m hsmstore.MemberStatus) bool { return !m.Profile.Has(root) }) {
 		root = "P-256"
 	}
-	for i, alg := range []string{cmp.Or(s.algorithms.Root, root), cmp.Or(s.algorithms.Issuing, "P-256")} {
+	for i, alg := range []string{cmp.Or(algorithms.Root, root), cmp.Or(algorithms.Issuing, "P-256")} {
 		der, err := asn1.Marshal(p.issuers[i].Subject.ToRDNSequence())
 		if err != nil {
 			return nil, fmt.Errorf("encoding the name of issuer %s: %w", p.issuers[i].Name, err)
@@ -81,7 +81,7 @@ func (s *server) genesisPlan() (*genesisPlan, error) {
 }
 
 // generalMembers returns the members without a role, in the order of the configuration.
-func (s *server) generalMembers() []hsmstore.MemberStatus {
+func (s *storage) generalMembers() []hsmstore.MemberStatus {
 	all := slices.DeleteFunc(s.hsm.Members(), func(m hsmstore.MemberStatus) bool { return m.Role != hsmstore.RoleAll })
 	place := func(m hsmstore.MemberStatus) int {
 		return slices.IndexFunc(s.cfg.HSM.Members, func(c config.MemberConfig) bool { return c.Name == m.Name })
@@ -91,7 +91,7 @@ func (s *server) generalMembers() []hsmstore.MemberStatus {
 }
 
 // genesisHolders returns the members that get the CA's keys: the first one, and all that it can copy them to.
-func (s *server) genesisHolders() []hsmstore.MemberStatus {
+func (s *storage) genesisHolders() []hsmstore.MemberStatus {
 	all := s.generalMembers()
 	if all[0].Replication == hsmstore.ReplicateNative {
 		return all[:1]
@@ -118,7 +118,7 @@ func (p *genesisPlan) checkResumed(leaf0 audit.Leaf) error {
 	return err
 }
 
-func (s *server) genesisActs(p *genesisPlan) []string {
+func (s *storage) genesisActs(p *genesisPlan) []string {
 	list := s.hsm.Bootstrap.GenesisActs(p.keys...)
 	for _, i := range p.issuers {
 		list = append(list, requests.IssuerAct(i))
@@ -126,72 +126,99 @@ func (s *server) genesisActs(p *genesisPlan) []string {
 	return list
 }
 
-// genesis makes, on an empty ledger, everything that the plan lists, and finishes
-// what a crash interrupted. Afterwards every sensitive act needs the officers.
-func (s *server) genesis(ctx context.Context, roster admin.Roster, tokenHash [32]byte) error {
-	p, err := s.genesisPlan()
+// genesis makes, on an empty ledger, everything that the plan lists, and finishes what a crash interrupted. Afterwards every sensitive
+// act needs the officers.
+func (s *storage) genesis(ctx context.Context, algorithms Algorithms, roster admin.Roster, tokenHash [32]byte) (*openCA, error) {
+	p, err := s.genesisPlan(algorithms)
 	if err != nil {
-		return err
+		return nil, err
 	}
-	var g *admin.Grant
+
+	start := s.resumeGenesis
 	if s.ledger.Head().Size == 0 {
-		if g, err = admin.Genesis(s.ledger.Head(), s.genesisActs(p)); err != nil {
-			return err
-		}
-		leaf := audit.Genesis{
-			Random: [32]byte(random(32)),
-			Dev:    s.dev,
-			Domain: s.cfg.Domain(),
-			Roster: roster.Digest(),
-			Acts:   s.genesisActs(p),
-		}
-		if err := s.hsm.Bootstrap.Genesis(ctx, g, leaf, p.keys...); err != nil {
-			return fmt.Errorf("genesis: %w", err)
-		}
-	} else {
-		leaf0, err := s.ledger.Leaf(ctx, 0)
-		if err != nil {
-			return err
-		}
-		if err := cmp.Or(notRestored(leaf0), p.checkResumed(leaf0)); err != nil {
-			return err
-		}
-		done, err := s.actsDone(ctx, p)
-		if err != nil {
-			return err
-		}
-		if was, _ := leaf0.Hash(audit.TagRoster); was != roster.Digest() {
-			return exit.Errorf(exit.Config, "the ledger was started with other officers or another quorum; continue with those")
-		}
-		if g, err = admin.ResumeGenesis(leaf0, done); err != nil {
-			return err
-		}
-		if err := s.hsm.Bootstrap.ResumeGenesis(ctx, g); err != nil {
-			return fmt.Errorf("resuming genesis: %w", err)
-		}
+		start = s.beginGenesis
 	}
+	g, err := start(ctx, p, roster)
+	if err != nil {
+		return nil, err
+	}
+
 	err = s.ledger.Write(ctx, ca.PutSetting{Name: adminTokenSetting, Value: tokenHash[:]})
 	if err != nil && !errors.Is(err, audit.ErrExists) {
-		return fmt.Errorf("storing the hash of the admin token: %w", err)
+		return nil, fmt.Errorf("storing the hash of the admin token: %w", err)
 	}
-	if err := s.ledger.Write(ctx, admin.PutRoster{History: admin.History{Base: roster}}); err != nil && !errors.Is(err, audit.ErrExists) {
-		return fmt.Errorf("storing the officers: %w", err)
+	err = s.ledger.Write(ctx, admin.PutRoster{History: admin.History{Base: roster}})
+	if err != nil && !errors.Is(err, audit.ErrExists) {
+		return nil, fmt.Errorf("storing the officers: %w", err)
 	}
-	var missing []hsmstore.KeySpec
-	for _, k := range p.keys {
-		if !s.hsm.Bootstrap.ActDone(k.Act()) {
-			missing = append(missing, k)
-		}
-	}
+
+	missing := slices.DeleteFunc(slices.Clone(p.keys), func(k hsmstore.KeySpec) bool { return s.hsm.Bootstrap.ActDone(k.Act()) })
 	if len(missing) > 0 {
 		if _, err := s.hsm.Lifecycle.GenerateKeys(ctx, g, missing...); err != nil {
-			return fmt.Errorf("genesis: %w", err)
+			return nil, fmt.Errorf("genesis: %w", err)
 		}
 	}
-	if err := s.buildCA(ctx); err != nil {
-		return err
+
+	opened, err := s.openCA(ctx)
+	if err != nil {
+		return nil, err
 	}
-	for _, i := range p.issuers {
+	if err := opened.makeFirstIssuers(ctx, g, p.issuers); err != nil {
+		return nil, err
+	}
+
+	if err := s.ledger.Write(ctx, ca.PutSetting{Name: genesisSetting, Value: []byte{1}}); err != nil {
+		return nil, fmt.Errorf("recording the end of genesis: %w", err)
+	}
+	return opened, nil
+}
+
+// beginGenesis writes entry 0, and returns the grant for the acts that it lists.
+func (s *storage) beginGenesis(ctx context.Context, p *genesisPlan, roster admin.Roster) (*admin.Grant, error) {
+	acts := s.genesisActs(p)
+	g, err := admin.Genesis(s.ledger.Head(), acts)
+	if err != nil {
+		return nil, err
+	}
+
+	leaf := audit.Genesis{Random: [32]byte(random(32)), Dev: s.dev, Domain: s.cfg.Domain(), Roster: roster.Digest(), Acts: acts}
+	if err := s.hsm.Bootstrap.Genesis(ctx, g, leaf, p.keys...); err != nil {
+		return nil, fmt.Errorf("genesis: %w", err)
+	}
+	return g, nil
+}
+
+// resumeGenesis returns the grant for those acts of entry 0 that a crash has left undone.
+func (s *storage) resumeGenesis(ctx context.Context, p *genesisPlan, roster admin.Roster) (*admin.Grant, error) {
+	leaf0, err := s.ledger.Leaf(ctx, 0)
+	if err != nil {
+		return nil, err
+	}
+	if err := cmp.Or(notRestored(leaf0), p.checkResumed(leaf0)); err != nil {
+		return nil, err
+	}
+	if was, _ := leaf0.Hash(audit.TagRoster); was != roster.Digest() {
+		return nil, exit.Errorf(exit.Config, "the ledger was started with other officers or another quorum; continue with those")
+	}
+
+	done, err := s.actsDone(ctx, p)
+	if err != nil {
+		return nil, err
+	}
+	g, err := admin.ResumeGenesis(leaf0, done)
+	if err != nil {
+		return nil, err
+	}
+
+	if err := s.hsm.Bootstrap.ResumeGenesis(ctx, g); err != nil {
+		return nil, fmt.Errorf("resuming genesis: %w", err)
+	}
+	return g, nil
+}
+
+// makeFirstIssuers makes those of the plan's issuers that do not exist yet.
+func (s *openCA) makeFirstIssuers(ctx context.Context, g *admin.Grant, specs []ca.IssuerSpec) error {
+	for _, i := range specs {
 		if s.authority.Registry.HasIssuer(i.Name) {
 			continue
 		}
@@ -203,14 +230,11 @@ func (s *server) genesis(ctx context.Context, roster admin.Roster, tokenHash [32
 			return fmt.Errorf("genesis: issuer %s: %w", i.Name, err)
 		}
 	}
-	if err := s.ledger.Write(ctx, ca.PutSetting{Name: genesisSetting, Value: []byte{1}}); err != nil {
-		return fmt.Errorf("recording the end of genesis: %w", err)
-	}
 	return nil
 }
 
 // actsDone reports which acts the database shows as carried out.
-func (s *server) actsDone(ctx context.Context, p *genesisPlan) (func(act string) bool, error) {
+func (s *storage) actsDone(ctx context.Context, p *genesisPlan) (func(act string) bool, error) {
 	done := map[string]bool{}
 	members, err := s.db.Cluster().Members(ctx)
 	if err != nil {
@@ -244,7 +268,7 @@ func notRestored(leaf0 audit.Leaf) error {
 }
 
 // genesisFinished reports whether genesis ran to completion.
-func (s *server) genesisFinished(ctx context.Context) (bool, error) {
+func (s *storage) genesisFinished(ctx context.Context) (bool, error) {
 	_, err := s.db.Setting(ctx, genesisSetting)
 	if errors.Is(err, audit.ErrNotFound) {
 		return false, nil
@@ -265,21 +289,21 @@ type Created struct {
 func Init(
 	ctx context.Context, cfg *config.Config, o Options, roster admin.Roster, tokenHash [32]byte, administrators []string,
 ) (made Created, err error) {
-	s := newServer(cfg, o)
-	defer func() { err = errors.Join(err, s.close()) }()
-	if err := s.openAndReconcile(ctx); err != nil {
-		return made, err
-	}
-	whole, err := s.genesisFinished(ctx)
+	s, err := newNode(cfg, o).open(ctx, func(s *storage) (*openCA, error) {
+		whole, err := s.genesisFinished(ctx)
+		if err != nil {
+			return nil, err
+		}
+		if whole {
+			return nil, exit.Errorf(exit.Config, "the database holds a finished CA; run chancery serve, or name another database")
+		}
+		return s.genesis(ctx, o.Algorithms, roster, tokenHash)
+	})
 	if err != nil {
 		return made, err
 	}
-	if whole {
-		return made, exit.Errorf(exit.Config, "the database holds a finished CA; run chancery serve, or name another database")
-	}
-	if err := s.genesis(ctx, roster, tokenHash); err != nil {
-		return made, err
-	}
+	defer func() { err = errors.Join(err, s.close()) }()
+
 	made.Origin, made.Root = s.ledger.Origin(), s.authority.Registry.Roots()[0]
 	made.Ledger = s.ledger.ID()
 	made.Keys = slices.DeleteFunc(s.hsm.Keys(), func(k hsmstore.KeyInfo) bool { return k.Purpose != audit.PurposeIssuer })

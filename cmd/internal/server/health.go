@@ -5,28 +5,22 @@ import (
 	"path/filepath"
 	"strings"
 
-	"chancery/admin"
-	"chancery/admin/workload"
 	"chancery/api"
 	"chancery/cmd/internal/config"
-	"chancery/enrol/scep"
 	"chancery/ops/health"
 	"chancery/ops/notices"
-	"chancery/sshca"
 	"chancery/web/problem"
 )
 
-func newHealth(
-	s *server, own *ownCert, machines *admin.Machines, workloads *workload.Service, ssh *sshca.Service, scepServer *scep.Server,
-) healthViews {
+func (s *servingCA) newHealth() healthViews {
 	parts := &health.Parts{
 		Node: s.cfg.NodeID, Started: s.started, Ledger: s.ledger, Sweeper: s.sweeper, HSM: s.hsm, Authority: s.authority,
 		Policies: s.policies, Sealer: s.sealer, Copies: s.outbound.copies, Keyless: s.keyless,
-		Rows: s.db.CA(), Entries: s.db, Jobs: s.db, Machines: machines, Orders: s.db.ACME().ACMESearchOrders,
+		Rows: s.db.CA(), Entries: s.db, Jobs: s.db, Machines: s.machines, Orders: s.db.ACME().ACMESearchOrders,
 		Disks: disksOf(s.cfg), BackupDir: s.cfg.HSM.BackupDir, UnwrittenBackup: &s.unwrittenBackup,
-		HTTPS: own.state, Needs: s.successors.Needs, Clock: s.clock.doubts,
-		ACMENames: acmeNames(s), Endpoints: s.outbound.watcher, Logins: workloads.Failures, Archive: s.archiver.State,
-		Intune: s.outbound.intune.Check, ESTListener: hasESTListener(s), SSH: ssh, SCEP: scepServer.CheckRA, Dev: s.dev,
+		HTTPS: s.own.state, Needs: s.successors.Needs, Clock: s.clock.doubts,
+		ACMENames: s.acmeNames(), Endpoints: s.endpoints, Logins: s.workloads.Failures, Archive: s.archiver.State,
+		Intune: s.outbound.intune.Check, ESTListener: s.hasESTListener(), SSH: s.ssh, SCEP: s.scep.CheckRA, Dev: s.dev,
 	}
 	if !s.dev { // whose machine often has no time service
 		parts.Synchronized = synchronized

@@ -8,16 +8,16 @@ import (
 	"chancery/ops/keys"
 )
 
-func useCounter(s *server) *activity.Counter {
+func (s *storage) useCounter() *activity.Counter {
 	return &activity.Counter{
 		Storage: s.db.Uses(), Size: func() uint64 { return s.ledger.Head().Size }, Leaves: s.db.Leaves, Write: s.ledger.Write, Log: s.log,
 	}
 }
 
-func keyLife(s *server) keys.Service {
+func (s *servingCA) keyLife() keys.Service {
 	ifDisabled := func(ctx context.Context, key string) []string { return s.health.Report(ctx).StopsWith(key) }
 	return keys.Service{
-		Keys: s.hsm.Keys, Policies: s.policies.InForce, Encryption: s.sealer.List, Activity: useCounter(s), IfDisabled: ifDisabled,
+		Keys: s.hsm.Keys, Policies: s.policies.InForce, Encryption: s.sealer.List, Activity: s.useCounter(), IfDisabled: ifDisabled,
 		Now: time.Now,
 	}
 }

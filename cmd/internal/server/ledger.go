@@ -165,7 +165,7 @@ func (v ledgerView) replacement(ctx context.Context) ([]byte, error) {
 	return json.Marshal(r)
 }
 
-func (s *server) ledgerView() ledgerView {
+func (s *openCA) ledgerView() ledgerView {
 	return ledgerView{
 		ledger: s.ledger, checkpoint: s.checkpoint, search: s.db.Searched(), inventory: s.authority.Inventory,
 		rosters: s.db.Admin().Rosters,

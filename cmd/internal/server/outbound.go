@@ -13,7 +13,6 @@ import (
 
 	"chancery/audit"
 	"chancery/ca"
-	"chancery/ca/endpoint"
 	"chancery/enrol/intune"
 	"chancery/internal/egress"
 	"chancery/internal/refusal"
@@ -32,15 +31,17 @@ type outbound struct {
 	stamps  *egress.Guard // for external time-stamping authorities
 	intune  *intune.Client
 
-	endpoints *egress.Guard     // for the TLS endpoints that administrators list
-	watcher   *endpoint.Watcher // checks them; made once there is a CA
+	endpoints *egress.Guard // for the TLS endpoints that administrators list
+
+	// troubles are what notices report. Health judges the notices too, so the serving CA sets this before they run.
+	troubles func(context.Context) ([]notices.Trouble, error)
 
 	guards []*egress.Guard
 	roots  *x509.CertPool // the system's and ours: a receiver may have a certificate of this CA
 }
 
 // buildOutbound comes before the CA, whose rows enqueue jobs.
-func (s *server) buildOutbound() error {
+func (s *openCA) buildOutbound(context.Context) error {
 	o := &outbound{}
 	var err error
 	if o.roots, err = x509.SystemCertPool(); err != nil {
@@ -73,7 +74,7 @@ func (s *server) buildOutbound() error {
 		Storage:  s.db,
 		Node:     s.cfg.NodeID,
 		Log:      s.log,
-		Troubles: func(ctx context.Context) ([]notices.Trouble, error) { return s.health.troubles(ctx) },
+		Troubles: func(ctx context.Context) ([]notices.Trouble, error) { return o.troubles(ctx) },
 		Certificate: func(ctx context.Context, serial string) (*ca.Certificate, error) {
 			return s.authority.Inventory.Certificate(ctx, serial)
 		},
@@ -113,7 +114,7 @@ func (s *server) buildOutbound() error {
 }
 
 // jobsForRow returns what commits with a row of the CA.
-func (s *server) jobsForRow(row audit.Projection) []audit.Projection {
+func (s *openCA) jobsForRow(row audit.Projection) []audit.Projection {
 	switch row := row.(type) {
 	case ca.PutCertificate:
 		return s.outbound.notices.Issued(row)
@@ -151,7 +152,7 @@ func (o *outbound) trust(roots [][]byte, l listeners) error {
 func crlGroup(issuer [32]byte, shard uint64) string { return fmt.Sprintf("%x/%d", issuer, shard) }
 
 // crlFiles returns the files of a shard, by their paths below /crl/.
-func (s *server) crlFiles(ctx context.Context, group string) (out []publish.File, err error) {
+func (s *openCA) crlFiles(ctx context.Context, group string) (out []publish.File, err error) {
 	text, number, _ := strings.Cut(group, "/")
 	spki, err := hex.DecodeString(text)
 	shard, nerr := strconv.ParseUint(number, 10, 63)
@@ -181,7 +182,7 @@ func (s *server) crlFiles(ctx context.Context, group string) (out []publish.File
 }
 
 // crlGroups returns all shards that still have CRLs.
-func (s *server) crlGroups(ctx context.Context) (out []string, err error) {
+func (s *openCA) crlGroups(ctx context.Context) (out []string, err error) {
 	issuers, err := s.db.CA().Issuers(ctx)
 	if err != nil {
 		return nil, err
@@ -196,11 +197,4 @@ func (s *server) crlGroups(ctx context.Context) (out []string, err error) {
 		}
 	}
 	return out, nil
-}
-
-func newEndpointWatcher(s *server) *endpoint.Watcher {
-	return &endpoint.Watcher{
-		Results: s.db.Inventory().Endpoints, Certificate: s.authority.Inventory.CertificateByDER, Roots: s.authority.Registry.Roots,
-		Write: s.ledger.Write, Dial: s.outbound.endpoints.DialContext,
-	}
 }

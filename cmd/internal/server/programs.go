@@ -14,12 +14,36 @@ import (
 	"chancery/admin"
 	"chancery/admin/workload"
 	"chancery/ca/credential"
+	"chancery/cmd/internal/config"
 	"chancery/dbstore"
 	"chancery/internal/exit"
 )
 
+// buildAccounts builds what tells which program is calling: service accounts, and the short tokens of logins and builds.
+func (s *servingCA) buildAccounts(ctx context.Context) (err error) {
+	s.machines = &admin.Machines{
+		Ledger: s.ledger, Storage: s.db.Admin(), TokenOver: s.adminTokenRefused, Lineage: s.authority.Registry, CheckKey: s.checkAccountKey,
+	}
+	s.workloads, err = s.newWorkloads(ctx)
+	return err
+}
+
+// adminTokenRefused reports whether the admin token is refused: in production, once an administrator has a passkey. Before that
+// nobody else could let the officers in, and nothing could be decided. If that cannot be determined, the token is refused.
+func (s *servingCA) adminTokenRefused(ctx context.Context) (bool, error) {
+	if s.dev {
+		return false, nil
+	}
+
+	rosters, err := s.board.Rosters(ctx)
+	if err != nil {
+		return true, err
+	}
+	return rosters.Current().Administered(), nil
+}
+
 // isAdminToken returns what compares a token with the admin token, in constant time.
-func isAdminToken(ctx context.Context, s *server) (func(token string) bool, error) {
+func (s *storage) isAdminToken(ctx context.Context) (func(token string) bool, error) {
 	hash, err := s.db.Setting(ctx, adminTokenSetting)
 	if err != nil {
 		return nil, fmt.Errorf("reading the hash of the admin token: %w", err)
@@ -31,27 +55,27 @@ func isAdminToken(ctx context.Context, s *server) (func(token string) bool, erro
 }
 
 // newWorkloads returns what logs programs in.
-func newWorkloads(ctx context.Context, s *server, board *admin.Board) (*workload.Service, error) {
+func (s *servingCA) newWorkloads(ctx context.Context) (*workload.Service, error) {
 	stored, err := s.setting(ctx, "workload-secret", func() ([]byte, error) { return random(32), nil })
 	if err != nil {
 		return nil, err
 	}
-	builds, err := buildRules(s)
+	builds, err := buildRules(s.cfg)
 	if err != nil {
 		return nil, err
 	}
-	adminToken, err := isAdminToken(ctx, s)
+	adminToken, err := s.isAdminToken(ctx)
 	if err != nil {
 		return nil, err
 	}
 	out, err := workload.New(workload.Config{
-		Ledger: s.ledger, Storage: dbstore.Workloads{Store: s.db}, Machines: s.machines(board), Lineage: s.authority.Registry,
-		Accounts: s.machines(board).List, LastingCreator: s.machines(board).Creator,
-		Policies: s.policies.InForce, AdminToken: adminToken, TokenOver: s.adminTokenRefused(board),
-		Trusted: func(ctx context.Context, der []byte) (bool, error) { return trusted(ctx, s, der) },
-		Secret:  func(ctx context.Context) (workload.Secret, error) { return tokenSecret(ctx, s, stored) },
+		Ledger: s.ledger, Storage: dbstore.Workloads{Store: s.db}, Machines: s.machines, Lineage: s.authority.Registry,
+		Accounts: s.machines.List, LastingCreator: s.machines.Creator,
+		Policies: s.policies.InForce, AdminToken: adminToken, TokenOver: s.adminTokenRefused,
+		Trusted: s.trusted,
+		Secret:  func(ctx context.Context) (workload.Secret, error) { return s.tokenSecret(ctx, stored) },
 		Builds:  builds, Audiences: append([]string{s.cfg.PublicURL}, s.cfg.EarlierURLs...),
-		Client:   func(roots *x509.CertPool) *http.Client { return issuerClient(s, roots) },
+		Client:   s.outbound.issuerClient,
 		Loopback: s.dev, Now: time.Now,
 	})
 	if err != nil {
@@ -61,7 +85,7 @@ func newWorkloads(ctx context.Context, s *server, board *admin.Board) (*workload
 }
 
 // tokenSecret returns the key of short tokens. It also depends on what the HSMs derive, if they have a usable key for that.
-func tokenSecret(ctx context.Context, s *server, stored []byte) (workload.Secret, error) {
+func (s *openCA) tokenSecret(ctx context.Context, stored []byte) (workload.Secret, error) {
 	if !s.sealer.HasPepper(ctx) {
 		return workload.Secret{Key: stored, InDatabase: true}, nil
 	}
@@ -76,7 +100,7 @@ func tokenSecret(ctx context.Context, s *server, stored []byte) (workload.Secret
 }
 
 // trusted reports whether the certificate with which a program has logged in would still let it in.
-func trusted(ctx context.Context, s *server, der []byte) (bool, error) {
+func (s *openCA) trusted(ctx context.Context, der []byte) (bool, error) {
 	_, err := s.credentials.Check(ctx, credential.LogIn, der)
 	if _, denied := errors.AsType[*credential.Denial](err); denied {
 		return false, nil
@@ -85,7 +109,7 @@ func trusted(ctx context.Context, s *server, der []byte) (bool, error) {
 }
 
 // checkAccountKey implements [admin.Machines.CheckKey].
-func checkAccountKey(ctx context.Context, s *server, spki [32]byte, created time.Time) error {
+func (s *openCA) checkAccountKey(ctx context.Context, spki [32]byte, created time.Time) error {
 	err := s.credentials.CheckAccountKey(ctx, spki, created)
 	if _, denied := errors.AsType[*credential.Denial](err); denied {
 		return admin.KeyError{Cause: err}
@@ -94,8 +118,8 @@ func checkAccountKey(ctx context.Context, s *server, spki [32]byte, created time
 }
 
 // issuerClient fetches the keys of those who vouch for programs.
-func issuerClient(s *server, roots *x509.CertPool) *http.Client {
-	guard := *s.outbound.stamps
+func (o *outbound) issuerClient(roots *x509.CertPool) *http.Client {
+	guard := *o.stamps
 	if roots != nil {
 		guard.Roots = roots
 	}
@@ -103,9 +127,9 @@ func issuerClient(s *server, roots *x509.CertPool) *http.Client {
 }
 
 // buildRules returns the rules of signing.workloads.
-func buildRules(s *server) ([]workload.Build, error) {
+func buildRules(cfg *config.Config) ([]workload.Build, error) {
 	var rules, earlier []workload.Build
-	for i, w := range s.cfg.Signing.Workloads {
+	for i, w := range cfg.Signing.Workloads {
 		one := workload.Build{Issuer: w.Issuer, Claims: w.Claims}
 		for _, text := range w.Roles {
 			a, err := admin.ParseAssignment(text)
@@ -114,7 +138,7 @@ func buildRules(s *server) ([]workload.Build, error) {
 			}
 			one.Roles = append(one.Roles, a)
 		}
-		audiences := s.cfg.Audiences(w)
+		audiences := cfg.Audiences(w)
 		one.Audience = audiences[0]
 		rules = append(rules, one)
 		for _, old := range audiences[1:] {

@@ -11,7 +11,8 @@ import (
 
 // Replace records a replacement of lost HSMs, then starts the new member and has it sign a checkpoint.
 func Replace(ctx context.Context, cfg *config.Config, o Options, u *replace.Unwrapped) error {
-	s := newServer(cfg, o)
+	n := newNode(cfg, o)
+	s := &storage{node: n}
 	err := s.openLedger(ctx)
 	if err == nil {
 		err = u.Record(s.ledger)
@@ -19,18 +20,19 @@ func Replace(ctx context.Context, cfg *config.Config, o Options, u *replace.Unwr
 	if err := errors.Join(err, s.close()); err != nil {
 		return err
 	}
-	if err := errors.Join(signFirstCheckpoint(ctx, s), s.close()); err != nil {
+
+	if err := n.signFirstCheckpoint(ctx); err != nil {
 		return fmt.Errorf("the replacement is recorded; fix this, then start the server: %w", err)
 	}
 	return nil
 }
 
-func signFirstCheckpoint(ctx context.Context, s *server) error {
-	if err := s.openAndReconcile(ctx); err != nil {
+func (n *node) signFirstCheckpoint(ctx context.Context) error {
+	opened, err := n.open(ctx, func(s *storage) (*openCA, error) { return s.openCA(ctx) })
+	if err != nil {
 		return err
 	}
-	if err := s.buildCA(ctx); err != nil {
-		return err
-	}
-	return s.checkpoint.Sign(ctx)
+
+	err = opened.checkpoint.Sign(ctx)
+	return errors.Join(err, opened.close())
 }

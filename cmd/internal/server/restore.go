@@ -25,6 +25,7 @@ import (
 	"chancery/hsmstore/protocol/pintries"
 	"chancery/internal/exit"
 	"chancery/ops/backup"
+	"chancery/sshca"
 )
 
 // ErrHalfRestored means that a restore failed after it had begun its ledger.
@@ -41,9 +42,11 @@ func Restore(
 		return made, exit.Errorf(exit.Config,
 			"the database %s is not empty; a restore needs an empty one, and an empty journal", cfg.Database)
 	}
-	s := newServer(cfg, o)
-	s.dev = m.Dev()
-	switch err = s.restore(ctx, m, w, tokenHash); {
+
+	n := newNode(cfg, o)
+	n.dev = m.Dev()
+	s, err := n.open(ctx, func(s *storage) (*openCA, error) { return s.restore(ctx, m, w, tokenHash) })
+	switch {
 	case err == nil:
 		made.Origin = s.ledger.Origin()
 		_, made.Root = s.authority.Registry.MainChain()
@@ -53,7 +56,7 @@ func Restore(
 	case errors.Is(err, admin.ErrNotGranted):
 		err = exit.With(exit.Auth, err)
 	}
-	err = errors.Join(err, s.close())
+
 	left := removeUnused(context.WithoutCancel(ctx), cfg, fresh)
 	if left == nil && ctx.Err() != nil {
 		return made, fmt.Errorf("%w before anything was recorded; run the command again", err)
@@ -96,15 +99,13 @@ func removeUnused(ctx context.Context, cfg *config.Config, paths []string) error
 }
 
 // restore begins a ledger with what a manifest and the recipient's token hold.
-func (s *server) restore(ctx context.Context, m *backup.Manifest, w *admin.Warrant, tokenHash [32]byte) error {
-	if err := s.openAndReconcile(ctx); err != nil {
-		return err
-	}
+func (s *storage) restore(ctx context.Context, m *backup.Manifest, w *admin.Warrant, tokenHash [32]byte) (*openCA, error) {
 	acts := s.hsm.Bootstrap.RestoreActs(m.Hash)
 	g, err := admin.Genesis(s.ledger.Head(), acts)
 	if err != nil {
-		return err
+		return nil, err
 	}
+
 	// 1. Entry 0 and the keys.
 	leaf := audit.Genesis{
 		Random:   [32]byte(random(32)),
@@ -125,48 +126,53 @@ func (s *server) restore(ctx context.Context, m *backup.Manifest, w *admin.Warra
 		Warrant:   w,
 	})
 	if err != nil {
-		return err
+		return nil, err
 	}
+
 	// 2. Who may decide and ask.
 	if err := s.ledger.Write(ctx, ca.PutSetting{Name: adminTokenSetting, Value: tokenHash[:]},
 		admin.PutRoster{History: m.Rosters}); err != nil {
-		return fmt.Errorf("storing officers and admin token: %w", err)
+		return nil, fmt.Errorf("storing officers and admin token: %w", err)
 	}
+
 	// 3. The issuers, what they revoked, the policies, CRLs and accounts.
 	from := adopt.Predecessor{Origin: m.Origin, Manifest: m.Hash, Grant: g.Hash()}
 	issuers, _ := m.RestorableIssuers()
 	carried, err := adopt.RestoreIssuers(ctx, s.ledger, from, issuers)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	if err := storeKeyless(ctx, s.ledger, m.KeylessAfterRestore()); err != nil {
-		return err
+		return nil, err
 	}
 	if err := adopt.CarryBlocked(ctx, s.ledger, from, m.BlockedKeys); err != nil {
-		return err
+		return nil, err
 	}
+	sshRevoked := sshca.NewRevocations(s.ledger, s.db.Events)
 	for _, r := range m.SSHRevoked {
-		if err := s.sshRevoked.Add(ctx, r); err != nil {
-			return err
+		if err := sshRevoked.Add(ctx, r); err != nil {
+			return nil, err
 		}
 	}
 	if err := m.RestorePolicies(ctx, s.ledger, from); err != nil {
-		return err
+		return nil, err
 	}
-	if err := s.buildCA(ctx); err != nil {
-		return err
+	opened, err := s.openCA(ctx)
+	if err != nil {
+		return nil, err
 	}
-	if err := m.RestoreAccounts(ctx, s.ledger, s.sealer.Pepper); err != nil {
-		return err
+	if err := m.RestoreAccounts(ctx, s.ledger, opened.sealer.Pepper); err != nil {
+		return nil, err
 	}
 	if err := m.RestoreTenants(ctx, s.ledger, time.Now()); err != nil {
-		return err
+		return nil, err
 	}
-	if err := s.authority.Publisher.FreshCRLs(ctx); err != nil && !errors.Is(err, hsmstore.ErrNoKey) { // a disabled key stays so
-		return err
+	if err := opened.authority.Publisher.FreshCRLs(ctx); err != nil && !errors.Is(err, hsmstore.ErrNoKey) { // a disabled key stays so
+		return nil, err
 	}
+
 	// 4. Only now can the CA be started.
-	return s.hsm.Bootstrap.FinishRestore(ctx, carried, ca.PutSetting{Name: genesisSetting, Value: []byte{1}})
+	return opened, s.hsm.Bootstrap.FinishRestore(ctx, carried, ca.PutSetting{Name: genesisSetting, Value: []byte{1}})
 }
 
 // keylessSetting holds the CAs that restores could not bring back, as JSON.

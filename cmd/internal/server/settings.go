@@ -42,6 +42,6 @@ func (s service) TestNotice(ctx context.Context, target string) (bool, error) {
 	return s.notices.Try(ctx, target)
 }
 
-func (s *server) service() service {
+func (s *openCA) service() service {
 	return service{cfg: s.cfg, settings: s.settings, build: s.build, started: s.started, notices: s.outbound.notices, log: s.log}
 }

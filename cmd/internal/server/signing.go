@@ -10,14 +10,46 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"chancery/audit"
 	"chancery/ca"
 	"chancery/ca/certprofile"
 	"chancery/signing"
 	"chancery/signing/examine"
+	"chancery/web"
+	"chancery/web/console"
+	signingpages "chancery/web/console/signing"
+	signingrest "chancery/web/rest/signing"
 )
 
+func (s *servingCA) buildSigning(context.Context) (servedFeature, error) {
+	tsa, stamps, err := s.stamping()
+	if err != nil {
+		return servedFeature{}, err
+	}
+	s.files = signing.New(signing.Config{
+		Keys: s.hsm, CA: s.authority, Ledger: s.ledger, Storage: s.db, Policy: s.signingPolicy, Schedules: s.policies.InForce,
+		Stamps: stamps, Spool: signing.NewSpool(s.cfg.Signing.Spool, s.cfg.Signing.MaxFileBytes()), API: s.cfg.PublicURL,
+	})
+
+	faces := func(parts *consoleParts) ([]web.Face, []console.Face) {
+		api := []web.Face{
+			&signingrest.Signing{Board: s.board, Keys: s.files, Signer: s.files, Refused: s.ledger.Refused},
+			&signingrest.Verification{Spool: s.files, Examiner: s.examiner()},
+			&signingrest.Timestamps{
+				TSA: tsa, Earlier: earlierStampPolicies(s.cfg.Signing.TSAPolicy, s.ledger.ID()), TSARate: s.cfg.Signing.StampsPerSecond(),
+			},
+		}
+		pages := &signingpages.Pages{
+			Signer: s.files, Examine: s.examineUpload(), Life: s.keyLife(), Requests: s.board.List, Ledger: parts.entries,
+			FileName: s.uploadName,
+		}
+		return api, []console.Face{pages}
+	}
+	return servedFeature{Running: s.files.Running(), faces: faces}, nil
+}
+
 // stamping returns the source of time-stamps for signatures, ours or external.
-func (s *server) stamping() (*signing.Authority, signing.Stamping, error) {
+func (s *openCA) stamping() (*signing.Authority, signing.Stamping, error) {
 	policy, err := s.stampPolicy()
 	if err != nil {
 		return nil, signing.Stamping{}, err
@@ -37,7 +69,7 @@ func (s *server) stamping() (*signing.Authority, signing.Stamping, error) {
 // stampPolicy returns the configured policy, or else the ledger's UUID below the arc that Microsoft keeps for self-made
 // identifiers (learn.microsoft.com, "Obtaining an Object Identifier from Microsoft"). It is cut into small numbers, as
 // readers need not take an arc above 2^28 (RFC 5280 appendix B), and Go's take none above 2^31.
-func (s *server) stampPolicy() (x509.OID, error) {
+func (s *openCA) stampPolicy() (x509.OID, error) {
 	if text := s.cfg.Signing.TSAPolicy; text != "" {
 		return x509.ParseOID(text)
 	}
@@ -77,7 +109,7 @@ func synchronized() error {
 }
 
 // signingPolicy returns the one that officers have put into force for a key, or nil.
-func (s *server) signingPolicy(ctx context.Context, key string) (*signing.Policy, error) {
+func (s *openCA) signingPolicy(ctx context.Context, key string) (*signing.Policy, error) {
 	set, err := s.policies.InForce(ctx)
 	if err != nil {
 		return nil, err
@@ -89,10 +121,46 @@ func (s *server) signingPolicy(ctx context.Context, key string) (*signing.Policy
 	return signing.ReadPolicy(d.JSON)
 }
 
-func (s *server) examiner() *examine.Examiner {
+func (s *servingCA) examiner() *examine.Examiner {
 	authority := struct {
 		*ca.Registry
 		*ca.Inventory
 	}{s.authority.Registry, s.authority.Inventory}
 	return &examine.Examiner{CA: authority, Signatures: s.files, Log: s.log}
+}
+
+// examineUpload spools an uploaded file to disk and reports on its signatures.
+func (s *servingCA) examineUpload() signingpages.Examine {
+	examiner := s.examiner()
+	return func(ctx context.Context, requester string, u signing.Upload, detached signingpages.Detached) (*examine.Report, error) {
+		file, err := s.files.Keep(u)
+		if err != nil {
+			return nil, err
+		}
+		defer file.Close()
+		signature, err := detached()
+		if err != nil {
+			return nil, err
+		}
+		return examiner.File(ctx, requester, file.File, "", signature)
+	}
+}
+
+// uploadName finds the name of the file that an entry signed, until it is erased.
+func (s *storage) uploadName(ctx context.Context, done uint64) (name string, err error) {
+	var intent uint64
+	err = s.db.Leaves(ctx, done, done+1, func(_ uint64, raw []byte) error {
+		leaf, err := audit.DecodeLeaf(raw)
+		intent = leaf.Closes
+		return err
+	})
+	if err != nil {
+		return "", err
+	}
+
+	err = s.db.Openings(ctx, audit.OpeningsAt(intent), func(stored audit.StoredOpenings) error {
+		name = signing.FileName(stored.Openings)
+		return nil
+	})
+	return name, err
 }

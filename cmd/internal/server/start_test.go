@@ -47,8 +47,8 @@ func TestNotRestored(t *testing.T) {
 	}
 }
 
-// startDev makes a CA in a temporary folder and opens it, without serving.
-func startDev(t *testing.T) *server {
+// openDev makes a CA in a temporary folder and opens it, without serving.
+func openDev(t *testing.T) *openCA {
 	t.Helper()
 	tier.Real(t)
 	log := slog.New(slog.NewTextHandler(os.Stderr, &slog.HandlerOptions{Level: slog.LevelError}))
@@ -60,12 +60,20 @@ func startDev(t *testing.T) *server {
 	if err != nil {
 		t.Fatal(err)
 	}
-	s := newServer(cfg, Options{Build: "test", Log: log})
-	s.dev = true
-	t.Cleanup(func() { _ = s.close() })
-	if err := d.start(t.Context(), s); err != nil {
+	n := newNode(cfg, Options{Build: "test", Log: log})
+	n.dev = true
+	s, err := d.open(t.Context(), n)
+	if err != nil {
 		t.Fatal(err)
 	}
+	return s
+}
+
+// startDev is openDev for a test that leaves the CA open.
+func startDev(t *testing.T) *openCA {
+	t.Helper()
+	s := openDev(t)
+	t.Cleanup(func() { _ = s.close() })
 	return s
 }
 
@@ -88,21 +96,22 @@ func TestDamagedKeylessIssuers(t *testing.T) {
 
 // Serve does not advise init for a database that was lost: that would begin another CA.
 func TestLostDatabase(t *testing.T) {
-	s := startDev(t)
+	s := openDev(t)
 	if err := s.close(); err != nil {
 		t.Fatal(err)
 	}
 	if err := os.Remove(strings.TrimPrefix(s.cfg.Database, "sqlite:")); err != nil {
 		t.Fatal(err)
 	}
-	if err := s.startServing(t.Context()); exit.Code(err) != exit.Config || !strings.Contains(err.Error(), "the database was lost") {
+	_, err := s.openForProduction(t.Context())
+	if exit.Code(err) != exit.Config || !strings.Contains(err.Error(), "the database was lost") {
 		t.Error(err)
 	}
 }
 
 // A writer of the database cannot excuse missing CRLs by saying that no HSM holds the issuer's key (P4).
 func TestKeyLostByTheDatabaseAlone(t *testing.T) {
-	s := startDev(t)
+	s := openDev(t)
 	if err := s.close(); err != nil {
 		t.Fatal(err)
 	}
@@ -111,9 +120,14 @@ func TestKeyLostByTheDatabaseAlone(t *testing.T) {
 		t.Fatal(err)
 	}
 	_, err = db.Exec("UPDATE hsm_key SET members = '', state = 'disabled' WHERE name = 'issuing'")
-	if err := errors.Join(err, db.Close(), s.openAndReconcile(t.Context()), s.buildCA(t.Context())); err != nil {
+	if err := errors.Join(err, db.Close()); err != nil {
 		t.Fatal(err)
 	}
+	s, err = s.open(t.Context(), func(s *storage) (*openCA, error) { return s.openCA(t.Context()) })
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer s.close()
 	key, err := s.hsm.KeyInAnyState("issuing")
 	if err != nil {
 		t.Fatal(err)

@@ -51,7 +51,7 @@ func (o *ownCert) get(*tls.ClientHelloInfo) (*tls.Certificate, error) { return o
 
 // ownCertificate loads the certificate stored beside the intent journal, which is this node's own like the key, or has one
 // issued. The server starts even if none can be: it is where officers cure that.
-func (s *server) ownCertificate(ctx context.Context) (*ownCert, error) {
+func (s *openCA) ownCertificate(ctx context.Context) (*ownCert, error) {
 	dir := filepath.Join(filepath.Dir(s.cfg.Ledger.Journal), "tls")
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return nil, fmt.Errorf("HTTPS key: %w", err)
@@ -219,7 +219,7 @@ func renewAt(c *x509.Certificate) time.Time {
 }
 
 // ownNames returns the names under which clients reach the server.
-func (s *server) ownNames() []san.Name {
+func (s *openCA) ownNames() []san.Name {
 	hosts := []string{s.cfg.Host()}
 	for _, u := range s.cfg.EarlierURLs {
 		hosts = append(hosts, config.HostOfURL(u))

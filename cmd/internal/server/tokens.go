@@ -23,7 +23,7 @@ type hsmTokens struct {
 	rows   func(context.Context) ([]hsmstore.KeyRecord, []hsmstore.MemberRecord, error)
 }
 
-func (s *server) tokens() hsmTokens {
+func (s *storage) tokens() hsmTokens {
 	return hsmTokens{reload: s.reload, dev: s.dev, hsm: s.hsm, rows: s.hsmRecords}
 }
 
@@ -240,7 +240,7 @@ func (t hsmTokens) recipientParameters(ctx context.Context, name string) (admin.
 }
 
 // backupHolders names the recipients that have a key in a backup.
-func (s *server) backupHolders(key hsmstore.KeyID) []string {
+func (s *storage) backupHolders(key hsmstore.KeyID) []string {
 	ctx, cancel := context.WithTimeout(context.Background(), 20*time.Second)
 	defer cancel()
 	names, err := s.db.Cluster().BackupHolders(ctx, key)

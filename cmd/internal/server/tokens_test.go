@@ -21,7 +21,8 @@ func TestAttack_HSM_LooksAtOnce(t *testing.T) {
 	defer done()
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
-	s := &server{reload: func() (*config.Config, error) { return nil, errors.New("ATTACK WORKED: a second look began") }}
+	reload := func() (*config.Config, error) { return nil, errors.New("ATTACK WORKED: a second look began") }
+	s := &storage{node: &node{reload: reload}}
 	if _, err := s.tokens().Doctor(ctx, "alpha"); !errors.Is(err, hsmstore.ErrBusy) {
 		t.Error(err)
 	}
@@ -44,7 +45,7 @@ func TestAttack_CFG_05(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	s := &server{cfg: cfg, reload: func() (*config.Config, error) { return config.Load(path, "") }}
+	s := &storage{node: &node{cfg: cfg, reload: func() (*config.Config, error) { return config.Load(path, "") }}}
 	write("node_id: after\nhsm: {members: [{nme: gamma}]}\n")
 	if _, _, err := s.tokens().Inspect(t.Context(), "gamma"); !errors.Is(err, hsmstore.ErrStanding) ||
 		!strings.Contains(err.Error(), "line 2") {

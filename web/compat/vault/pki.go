@@ -89,7 +89,9 @@ func (c *call) order(in orderRequest) (o mounts.Order, err error) {
 	if len(in.OtherNames)+len(in.UserIDs)+len(in.Serial) > 0 {
 		return o, kms.Refuse(refusal.Invalid, "other_sans, user_ids and serial_number are not supported; put them into a CSR")
 	}
-	o = mounts.Order{Role: c.key, Issuer: cmp.Or(c.issuer, string(in.Issuer)), TTL: time.Duration(in.TTL), OnlyInSubject: bool(in.ExcludeCN)}
+	o = mounts.Order{
+		Role: c.key, Issuer: cmp.Or(c.issuer, string(in.Issuer)), TTL: time.Duration(in.TTL), OnlyInSubject: bool(in.ExcludeCN),
+	}
 	if o.Issuer == "default" {
 		o.Issuer = ""
 	}

@@ -60,7 +60,8 @@ func Command() *cobra.Command {
 	}
 	o.CallerFlags(c)
 	f := c.Flags()
-	f.StringVar(&o.use, "for", string(requests.Encryption), "what the program does: encryption, encrypt-only, decrypt-only, signing or acme")
+	f.StringVar(&o.use, "for", string(requests.Encryption),
+		"what the program does: encryption, encrypt-only, decrypt-only, signing or acme")
 	f.StringVar(&o.wish.Key, "key", "", "the key to use or to generate; default NAME")
 	f.StringVar(&o.wish.Purpose, "purpose", "", "purpose of a new signing key: code (the default), document, digest or openpgp")
 	f.StringVar(&o.wish.Algorithm, "algorithm", "", "algorithm of a new signing key; default P-256")

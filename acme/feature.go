@@ -1,0 +1,21 @@
+package acme
+
+import (
+	"chancery/feature"
+)
+
+// Feature declares enrolment by ACME.
+func Feature() feature.Declaration {
+	return feature.Declaration{
+		Name: feature.ACME,
+	}
+}
+
+// Running returns what the feature does in a server.
+func (s *Server) Running() feature.Running {
+	return feature.Running{
+		Name:   feature.ACME,
+		Routes: []feature.Route{{Prefix: "/acme/", Handler: s.Handler()}},
+		Loops:  []feature.Loop{s.Run},
+	}
+}

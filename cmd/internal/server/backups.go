@@ -1,0 +1,41 @@
+package server
+
+import (
+	"context"
+
+	"chancery/ops/backup"
+)
+
+func (s *openCA) backups() *backup.Service {
+	access := backup.Access{
+		Policies: s.policies.InForce, Machines: s.db.Admin().LiveMachines, Accounts: s.db.ACME().ACMEAccounts, Pepper: s.sealer.Pepper,
+		Tenants: s.db.Uses(),
+	}
+	return &backup.Service{HSM: s.hsm, Authority: s.authority, Ledger: s.ledger, Checkpoints: s.checkpoint, Keyless: s.keyless,
+		Rows: backup.Rows{Storage: s.db.CA(), Leaves: s.db.Leaves, Rosters: s.db.Admin().Rosters, Access: access,
+			SSHRevoked: s.sshRevoked.All}}
+}
+
+func (s *servingCA) runBackups(ctx context.Context) error {
+	return s.backups().RunDaily(ctx, s.cfg.HSM.BackupDir, s.outbound.copies, &s.unwrittenBackup, s.log)
+}
+
+// saveManifests writes manifests to hsm.backup_dir, if that is set. Health reports the keys that a failure leaves without one.
+func (s *openCA) saveManifests(ctx context.Context) {
+	dir := s.backupDir()
+	if dir == "" {
+		return
+	}
+	if _, err := s.backups().SaveAll(ctx, dir); err != nil {
+		s.log.Error("ALARM: backup failed", "err", err)
+	}
+}
+
+// backupDir returns hsm.backup_dir as the configuration has it now, like the backup tokens.
+func (n *node) backupDir() string {
+	cfg, err := n.reload()
+	if err != nil {
+		return n.cfg.HSM.BackupDir
+	}
+	return cfg.HSM.BackupDir
+}

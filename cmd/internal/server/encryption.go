@@ -1,0 +1,50 @@
+package server
+
+import (
+	"context"
+	"time"
+
+	"chancery/kms"
+	"chancery/web"
+	"chancery/web/compat/aws"
+	"chancery/web/compat/gateway"
+	"chancery/web/compat/xks"
+	"chancery/web/console"
+	encryptionpages "chancery/web/console/encryption"
+	"chancery/web/rest/contentkeys"
+	encryptionrest "chancery/web/rest/encryption"
+)
+
+func (s *openCA) newSealing() *kms.Service {
+	return kms.New(kms.Config{Cluster: s.hsm, Ledger: s.ledger, Entries: s.db.Searched(), Events: s.db.Events, Storage: s.db.Uses(),
+		Policies: s.policies.InForce, Recipients: s.hsm.Backups.Recipients, Recoveries: s.db.Recoveries, Dev: s.dev, Now: time.Now,
+		OlderNodes: s.db.OlderNodes})
+}
+
+// protectsData says why data may still depend on a key, or returns "".
+func (s *openCA) protectsData(name string) string {
+	ctx, cancel := context.WithTimeout(context.Background(), 20*time.Second)
+	defer cancel()
+	if err := s.sealer.CheckDestroy(ctx, name); err != nil {
+		return err.Error()
+	}
+	return ""
+}
+
+func (s *servingCA) buildEncryption(context.Context) (servedFeature, error) {
+	faces := func(*consoleParts) ([]web.Face, []console.Face) {
+		backend := s.gateway()
+		api := []web.Face{
+			&encryptionrest.Face{Service: s.sealer, Tenants: s.sealer.Tenants, Objects: s.sealer.Objects},
+			&contentkeys.Face{Service: kms.Media{Service: s.sealer}},
+			&gateway.Root{Handler: aws.Handler(backend)},
+			&web.Mount{Prefix: xks.Prefix, Handler: xks.Handler(backend, s.hsm.Members)},
+		}
+		pages := &encryptionpages.Pages{
+			Life: s.keyLife(), Service: s.sealer, Tenants: s.sealer.Tenants, Proof: s.ledgerView().freshUseBundle,
+			NewToken: s.machines.NewToken,
+		}
+		return api, []console.Face{pages}
+	}
+	return servedFeature{Running: s.sealer.Running(), faces: faces}, nil
+}

@@ -1,0 +1,53 @@
+package server
+
+import (
+	"context"
+
+	"chancery/feature"
+	"chancery/web"
+	"chancery/web/console"
+)
+
+// servedFeature is a feature in a serving CA: what it declares itself, and its adapters.
+type servedFeature struct {
+	feature.Running
+
+	// faces returns its parts of the REST API and of the console. It is called when the board and all features exist.
+	faces func(*consoleParts) ([]web.Face, []console.Face)
+}
+
+// buildFeatures builds every feature. One may use the services of those before it.
+func (s *servingCA) buildFeatures(ctx context.Context) error {
+	builders := []func(context.Context) (servedFeature, error){
+		s.buildACME,
+		s.buildSigning,
+		s.buildEncryption,
+		s.buildDevices,
+		s.buildSSH,
+		s.buildVault,
+	}
+
+	for _, build := range builders {
+		built, err := build(ctx)
+		if err != nil {
+			return err
+		}
+		s.features = append(s.features, built)
+	}
+	return nil
+}
+
+// featureFaces returns the features' parts of the edge and of the console.
+func (s *servingCA) featureFaces() (api []web.Face, pages []console.Face) {
+	parts := s.consoleParts()
+	for _, f := range s.features {
+		for _, route := range f.Routes {
+			api = append(api, &web.Mount{Prefix: route.Prefix, Handler: route.Handler, Plain: route.Plain})
+		}
+
+		ownAPI, ownPages := f.faces(parts)
+		api = append(api, ownAPI...)
+		pages = append(pages, ownPages...)
+	}
+	return api, pages
+}

@@ -1,0 +1,72 @@
+package server
+
+import (
+	"context"
+	"crypto/rand"
+	"errors"
+	"log/slog"
+
+	"chancery/cmd/internal/config"
+	"chancery/dbstore"
+)
+
+// Options are what every way of starting the CA needs besides its configuration.
+type Options struct {
+	Build        string // names the program in the ledger
+	Log          *slog.Logger
+	ClockIsRight bool       // start although the clock disagrees with the newest entry of the ledger
+	Algorithms   Algorithms // for [Init]
+}
+
+// node is what a server knows before it has opened anything.
+type node struct {
+	cfg      *config.Config
+	reload   func() (*config.Config, error) // reads the configuration again
+	settings []string                       // the files that cfg was read from; later ones override earlier ones
+
+	build      string
+	clockRight bool // as asserted by the operator
+	dev        bool
+	rootsFile  string // is kept up to date with what clients of dev must trust; "": none
+	log        *slog.Logger
+}
+
+func newNode(cfg *config.Config, o Options) *node {
+	return &node{
+		cfg:        cfg,
+		reload:     func() (*config.Config, error) { return cfg, nil },
+		build:      o.Build,
+		clockRight: o.ClockIsRight,
+		log:        o.Log,
+	}
+}
+
+// open opens the storage, and has build make the CA on it. After an error nothing is left open.
+func (n *node) open(ctx context.Context, build func(*storage) (*openCA, error)) (*openCA, error) {
+	s, err := n.openStorage(ctx)
+	if err != nil {
+		return nil, err
+	}
+
+	opened, err := build(s)
+	if err != nil {
+		return nil, errors.Join(err, s.close())
+	}
+	return opened, nil
+}
+
+func ledgerIsEmpty(ctx context.Context, cfg *config.Config) (bool, error) {
+	db, err := dbstore.Open(ctx, cfg.Database, cfg.DatabaseWithout...)
+	if err != nil {
+		return false, err
+	}
+	defer db.Close()
+	head, err := db.Head(ctx)
+	return head.Size == 0, err
+}
+
+func random(n int) []byte {
+	b := make([]byte, n)
+	rand.Read(b)
+	return b
+}

@@ -1,0 +1,171 @@
+package server
+
+import (
+	"context"
+	"crypto"
+	"maps"
+	"strings"
+	"time"
+
+	"chancery/acme"
+	"chancery/admin/policy"
+	"chancery/audit"
+	"chancery/audit/verify"
+	"chancery/ca"
+	"chancery/ca/adopt"
+	"chancery/ca/credential"
+	"chancery/ca/keyless"
+	"chancery/cmd/internal/config"
+	"chancery/dbstore"
+	"chancery/kms"
+	"chancery/ops/archiver"
+	"chancery/ops/cas"
+	"chancery/ops/requests"
+	"chancery/sshca"
+)
+
+// openCA is the second stage: a CA that can sign and record, but answers nobody and runs no background work. The commands init, restore
+// and replace stop here.
+type openCA struct {
+	*storage
+	started time.Time
+
+	checkpoint *audit.Checkpointer
+	sweeper    *verify.Sweeper
+	archiver   *archiver.Archiver
+	clock      *clockWatch
+	outbound   *outbound
+
+	policies    *policy.Book
+	authority   *ca.Authority
+	keyless     keyless.Issuers
+	adoptions   *adopt.Service
+	credentials *credential.Checker
+	planner     cas.Planner
+
+	// These hold data of features that the CA itself must respect, whether the features are on or not.
+	sealer     *kms.Service
+	sshRevoked *sshca.Revocations
+
+	// revokeSSH revokes the SSH certificates of stolen keys. The serving CA sets it.
+	revokeSSH func(ctx context.Context, keys map[[32]byte]bool, requester, reason string) (int, error)
+}
+
+// openCA builds the CA on a cluster whose genesis has generated its keys.
+func (s *storage) openCA(ctx context.Context) (*openCA, error) {
+	if err := s.hsm.Bootstrap.SealGenesis(ctx); err != nil {
+		return nil, err
+	}
+
+	opened := &openCA{storage: s, started: time.Now(), clock: newClockWatch(s.db, s.log)}
+	steps := []func(context.Context) error{opened.buildOutbound, opened.readPolicies, opened.buildAuthority, opened.buildLedgerCare}
+	for _, step := range steps {
+		if err := step(ctx); err != nil {
+			return nil, err
+		}
+	}
+
+	s.dependsOnKey = opened.needsKey
+	return opened, nil
+}
+
+func (s *openCA) readPolicies(ctx context.Context) (err error) {
+	kinds := maps.Clone(requests.PolicyKinds)
+	kinds[ca.IssuerPolicy] = ca.CheckSettingsWith(s.hsm)
+	if s.policies, err = policy.NewBook(ctx, s.ledger, s.db.Admin(), kinds); err != nil {
+		return err
+	}
+
+	s.sealer = s.newSealing()
+	s.sshRevoked = sshca.NewRevocations(s.ledger, s.db.Events)
+	return nil
+}
+
+func (s *openCA) buildAuthority(ctx context.Context) error {
+	leaf0, err := s.ledger.Leaf(ctx, 0)
+	if err != nil {
+		return err
+	}
+	previous, _ := leaf0.Get(audit.TagPrevious)
+	origin, _, _ := strings.Cut(string(previous), "\n")
+
+	if s.keyless, err = loadKeyless(ctx, s.db, s.log); err != nil {
+		return err
+	}
+
+	caConfig := ca.Config{
+		CommitWith:  s.jobsForRow,
+		Policies:    s.policies,
+		Keys:        s.hsm,
+		Ledger:      s.ledger,
+		Storage:     s.db.CAStorage(),
+		URL:         s.cfg.PublicHTTPURL,
+		API:         s.cfg.PublicURL,
+		Issuer:      config.IssuingName,
+		Predecessor: origin,
+		Keyless:     s.keyless,
+		Log:         s.log,
+		HasAccount: func(ctx context.Context, key crypto.PublicKey) (bool, error) {
+			return acme.HasAccount(ctx, s.db.ACME(), key)
+		},
+		RevokedForSSH: s.sshRevoked.BlockedKey,
+		RevokeSSH: func(ctx context.Context, keys map[[32]byte]bool, requester, reason string) (int, error) {
+			if s.revokeSSH == nil { // only a serving CA revokes on request
+				return 0, nil
+			}
+			return s.revokeSSH(ctx, keys, requester, reason)
+		},
+	}
+	s.authority, err = ca.New(ctx, caConfig)
+	if err != nil {
+		return err
+	}
+	if _, err := s.authority.Registry.Refresh(ctx); err != nil {
+		return err
+	}
+
+	s.credentials = &credential.Checker{Inventory: s.authority.Inventory, Withdrawals: dbstore.Withdrawals(s.db).OfKey, Now: time.Now}
+	s.planner = cas.Planner{Authority: s.authority, HSM: s.hsm, Policies: s.policies}
+	s.adoptions = adopt.New(s.authority.Registry, caConfig)
+
+	pending, err := s.db.CA().PendingIssuers(ctx)
+	if err != nil {
+		return err
+	}
+	s.authority.FinishIssuers(ctx, pending)
+	return nil
+}
+
+// buildLedgerCare builds what signs the ledger's checkpoints, verifies it while it grows, and archives it.
+func (s *openCA) buildLedgerCare(context.Context) error {
+	anchor, logs, err := s.cfg.Anchors()
+	if err != nil {
+		return err
+	}
+	s.checkpoint = audit.NewCheckpointer(s.ledger, s.db, s.hsm.CheckpointSigner(), anchor, logs...)
+
+	s.sweeper = verify.NewSweeper(s.ledger, s.db,
+		verify.SweepOptions{Every: s.cfg.SweepInterval(), CRLs: s.authority.Publisher, Counts: s.countsReader(), Log: s.log})
+
+	s.archiver, err = s.newArchiver()
+	return err
+}
+
+// needsKey says what still depends on a key, or returns "".
+func (s *openCA) needsKey(name string) string {
+	if s.authority.Registry.UsesKey(name) {
+		return "an issuer signs with it; its CRLs would expire"
+	}
+	return s.protectsData(name)
+}
+
+// close shuts the CA and its storage down. A last checkpoint covers the last entries.
+func (s *openCA) close() error {
+	return s.closeAfter(func() {
+		ctx, cancel := context.WithTimeout(context.Background(), 3*time.Second)
+		defer cancel()
+		if err := s.checkpoint.Sign(ctx); err != nil {
+			s.log.Warn("last checkpoint not signed", "err", err)
+		}
+	})
+}

@@ -1,0 +1,222 @@
+package server
+
+import (
+	"context"
+	"sync/atomic"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"chancery/acme"
+	"chancery/admin"
+	"chancery/admin/logins"
+	"chancery/admin/workload"
+	"chancery/ca/endpoint"
+	"chancery/ca/responder"
+	"chancery/dbstore"
+	"chancery/enrol/devices"
+	"chancery/enrol/mounts"
+	"chancery/enrol/scep"
+	"chancery/feature"
+	"chancery/ops/algorithms"
+	"chancery/ops/cas"
+	"chancery/ops/setup"
+	"chancery/ops/successors"
+	"chancery/signing"
+	"chancery/sshca"
+	"chancery/web"
+	"chancery/web/bodies"
+	"chancery/web/landing"
+)
+
+// servingCA is the third stage: the open CA with the officers' board, the features, health, and what answers on the listeners.
+type servingCA struct {
+	*openCA
+	listeners listeners
+	landing   landing.Page
+	shortcuts *devShortcuts // nil in production
+
+	own    *ownCert
+	bodies *bodies.Budget
+
+	// Who may do what.
+	board      *admin.Board
+	enrolments *admin.Enrolments
+	machines   *admin.Machines
+	logins     *logins.Service
+	workloads  *workload.Service
+
+	// The features, and those of their services that other parts use.
+	features []servedFeature
+	acme     *acme.Server
+	files    *signing.Signer
+	devices  *devices.Service
+	scep     *scep.Server
+	ssh      *sshca.Service
+	mounts   *mounts.Service
+	edge     *web.Server // the protocols of other products ask it who a caller is
+
+	connections *setup.Service
+	ocsp        *responder.Responder
+	drills      *cas.Drills
+	algorithms  *algorithms.Service
+	successors  *successors.Service
+	endpoints   *endpoint.Watcher
+	health      healthViews
+
+	unwrittenBackup atomic.Pointer[error] // from the daily backup, for health
+}
+
+// serve runs the CA until ctx is done, then finishes what is in flight. It calls ready when the listeners answer.
+func (s *openCA) serve(ctx context.Context, l listeners, page landing.Page, shortcuts *devShortcuts, ready func()) error {
+	shell := s.shell(page)
+	page.Program = shell.Program("chancery")
+	if !s.dev {
+		page.TrustLine = string(shell.Bootstrap(shell.ClientRoot()))
+	}
+
+	serving, err := s.newServing(ctx, l, page, shortcuts)
+	if err != nil {
+		return err
+	}
+
+	featureAPI, featurePages := serving.featureFaces()
+	pages, err := serving.newConsole(ctx, featurePages)
+	if err != nil {
+		return err
+	}
+	if err := serving.buildEdge(ctx, pages.Handler(), featureAPI); err != nil {
+		return err
+	}
+
+	return serving.run(ctx, pages.Run, ready)
+}
+
+// newServing builds the services that the API and the console share.
+func (s *openCA) newServing(ctx context.Context, l listeners, page landing.Page, shortcuts *devShortcuts) (*servingCA, error) {
+	if err := s.outbound.trust(s.authority.Registry.Roots(), l); err != nil {
+		return nil, err
+	}
+	if err := s.outbound.publish.Start(ctx); err != nil {
+		s.log.Warn("published files could not be queued for resending at this start", "err", err)
+	}
+
+	own, err := s.ownCertificate(ctx)
+	if err != nil {
+		return nil, err
+	}
+
+	serving := &servingCA{openCA: s, listeners: l, landing: page, shortcuts: shortcuts, own: own}
+	serving.bodies = bodies.New(bodies.DefaultLimits(s.cfg.Signing.MaxFileBytes()))
+
+	// The features need to know who calls, and the board needs to know what the features let officers decide.
+	for _, step := range []func(context.Context) error{serving.buildAccounts, serving.buildFeatures, serving.buildBoard} {
+		if err := step(ctx); err != nil {
+			return nil, err
+		}
+	}
+
+	serving.buildWatchers(ctx)
+	return serving, nil
+}
+
+// buildWatchers builds what looks at the CA and reports on it.
+func (s *servingCA) buildWatchers(ctx context.Context) {
+	s.ocsp = responder.New(responder.Config{CA: s.authority, Keys: s.hsm, Ledger: s.ledger, Storage: s.db.CA(), Log: s.log})
+
+	records := cas.Records{Head: s.ledger.Head, Search: s.db.Searched(), Leaves: s.db.Leaves, Window: s.db.ACME().ACMEWindow}
+	s.drills = cas.NewDrills(s.planner, records, s.log)
+	s.algorithms = &algorithms.Service{
+		Certificates: dbstore.ValidCertificates(s.db), Issuers: s.authority.Registry.Issuers, Keys: s.keyLife().List, Now: time.Now,
+	}
+	s.endpoints = &endpoint.Watcher{
+		Results: s.db.Inventory().Endpoints, Certificate: s.authority.Inventory.CertificateByDER, Roots: s.authority.Registry.Roots,
+		Write: s.ledger.Write, Dial: s.outbound.endpoints.DialContext,
+	}
+
+	s.successors = successors.New(s.planner, s.board, s.machines, s.log)
+	if err := s.successors.Check(ctx); err != nil { // before the first client asks how things stand
+		s.log.Warn("requests for successors are not prepared yet", "err", err)
+	}
+
+	s.health = s.newHealth()
+	s.outbound.troubles = s.health.troubles
+}
+
+// loops returns the background work. Each runs until its context is done, and an error ends the server.
+func (s *servingCA) loops() []feature.Loop {
+	loops := []feature.Loop{
+		s.authority.Publisher.Run,
+		s.ocsp.Run,
+		s.authority.Inventory.RunInventory,
+		s.useCounter().Run,
+		s.drills.Run,
+		s.board.Run,
+		s.checkpoint.Run,
+		s.ledger.RunRefusals,
+		s.ledger.RunRetention,
+		s.sweeper.Run,
+		s.archiver.Run,
+		s.outbound.jobs.Run,
+		s.outbound.notices.Run,
+		func(ctx context.Context) error { return s.endpoints.Run(ctx, s.log) },
+		s.own.run,
+		s.successors.Run,
+		s.clock.run,
+		s.runBackups,
+		s.health.Run,
+		s.awaitLedger,
+	}
+	for _, f := range s.features {
+		loops = append(loops, f.Loops...)
+	}
+
+	if s.shortcuts != nil {
+		loops = append(loops, s.shortcuts.run)
+	}
+	if s.listeners.metrics != nil {
+		loops = append(loops, func(ctx context.Context) error {
+			return serveMetrics(ctx, s.listeners.metrics, s.log,
+				buildMetric(s.build), hsmMetrics{s.hsm.Stats}, ledgerMetrics{s.sweeper.State}, copyMetrics{s.outbound.copies.States},
+				healthMetrics{s.health.Report, s.outbound.jobs.Counts, s.db.Inventory().Expiry, s.log},
+				trafficMetrics{s.edge.Traffic, s.authority.Issued}, archiveMetrics{s.archiver.State})
+		})
+	}
+	return loops
+}
+
+// awaitLedger returns the error with which the ledger has stopped, so that the server stops too.
+func (s *storage) awaitLedger(ctx context.Context) error {
+	select {
+	case err := <-s.ledgerDone:
+		s.ledgerDone <- err // for close
+		return err
+	case <-ctx.Done():
+		return nil
+	}
+}
+
+// run starts the background work and the listeners. On shutdown the edge drains first, and the loops behind it end when it has, so
+// that a request in flight still finds everything that it needs.
+func (s *servingCA) run(ctx context.Context, console feature.Loop, ready func()) error {
+	back, stopBack := context.WithCancel(context.WithoutCancel(ctx))
+	defer stopBack()
+	g, back := errgroup.WithContext(back)
+	for _, loop := range s.loops() {
+		g.Go(func() error { return loop(back) })
+	}
+
+	front, stopFront := context.WithCancel(ctx)
+	defer stopFront()
+	context.AfterFunc(back, stopFront) // a loop that failed ends the server
+	g.Go(func() error { return console(front) })
+	g.Go(func() error {
+		defer stopBack()
+		l := s.listeners
+		return s.edge.Run(front, web.Listeners{HTTPS: l.https, HTTP: l.http, Admin: l.admin, Programs: l.programs, EST: l.est})
+	})
+
+	widenHeap()
+	ready()
+	return g.Wait()
+}

@@ -1,0 +1,316 @@
+package server
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"time"
+
+	"chancery/admin"
+	"chancery/audit"
+	"chancery/ca"
+	"chancery/cmd/internal/config"
+	"chancery/dbstore"
+	"chancery/hsmstore"
+	"chancery/ops/recovery"
+)
+
+// storage is the first of a server's three stages: the database, the journals, the ledger and the HSM cluster. There need not be a CA
+// in it yet, as genesis and a restore begin here.
+type storage struct {
+	*node
+
+	db        *dbstore.Store
+	journal   *audit.Journal
+	decisions *audit.Decisions
+	ledger    *audit.Ledger
+	hsm       *hsmstore.Store
+
+	// dependsOnKey says what in the CA still needs a key. The cluster asks that and the CA needs the cluster, so the CA sets it.
+	dependsOnKey func(name string) string
+
+	stopHSM, stopLedger context.CancelFunc
+	hsmDone, ledgerDone chan error
+}
+
+// openStorage opens the database, the ledger and the HSM cluster, and closes what a crash left open. After an error nothing is open.
+func (n *node) openStorage(ctx context.Context) (*storage, error) {
+	if err := os.MkdirAll(filepath.Dir(n.cfg.Ledger.Journal), 0o700); err != nil {
+		return nil, fmt.Errorf("ledger.journal: %w", err)
+	}
+
+	s := &storage{node: n}
+	for _, step := range []func(context.Context) error{s.openLedger, s.openCluster, s.reconcile} {
+		if err := step(ctx); err != nil {
+			s.close() // the first error is the one that says what to do
+			return nil, err
+		}
+	}
+	return s, nil
+}
+
+// openLedger opens the database, the journals and the ledger, whose sequencer does not run yet.
+func (s *storage) openLedger(ctx context.Context) (err error) {
+	if s.db, err = s.cfg.OpenDatabase(ctx, s.dev); err != nil {
+		return err
+	}
+	if err = s.db.LockNode(ctx, s.cfg.NodeID); err != nil {
+		return err
+	}
+	risks, err := s.db.Risks(ctx)
+	if err != nil {
+		return err
+	}
+	for _, r := range risks {
+		s.log.Warn(r)
+	}
+	if s.journal, err = audit.OpenJournal(s.cfg.Ledger.Journal); err != nil {
+		return err
+	}
+	if s.decisions, err = audit.OpenDecisions(s.journal, s.db, s.db.Admin()); err != nil {
+		return err
+	}
+	anchor, _, err := s.cfg.Anchors()
+	if err != nil {
+		return err
+	}
+	retain, err := s.cfg.Ledger.Retention()
+	if err != nil {
+		return err
+	}
+	keys, err := s.db.Cluster().Keys(ctx)
+	if err != nil {
+		return err
+	}
+	archived, err := dbstore.History(s.db).Size(ctx)
+	if err != nil {
+		return err
+	}
+	s.ledger, err = audit.Open(ctx, s.db, audit.Options{
+		CheckpointKeyEntries: hsmstore.CheckpointKeyEntries(keys),
+		Archived:             archived,
+		Recall:               dbstore.Recaller(s.db),
+		Node:                 s.cfg.NodeID,
+		Build:                s.build,
+		Journal:              s.journal,
+		Decisions:            s.decisions,
+		Lasting:              recovery.Lasting,
+		Anchor:               anchor,
+		Log:                  s.log,
+		Shared:               s.db.Shared(),
+		Retain:               retain,
+	})
+	if err != nil {
+		return err
+	}
+	return s.verifyClock(ctx, time.Now())
+}
+
+// openCluster starts the ledger's sequencer and the workers of the HSMs.
+func (s *storage) openCluster(ctx context.Context) error {
+	s.stopLedger, s.ledgerDone = background(s.ledger.Run)
+
+	members, err := s.cfg.Members()
+	if err != nil {
+		return err
+	}
+	keys, enrolled, err := s.hsmRecords(ctx)
+	if err != nil {
+		return err
+	}
+	unfinished, err := s.membersMissing(ctx, enrolled)
+	if err != nil {
+		return err
+	}
+	if unfinished {
+		for i := range members {
+			for _, e := range enrolled {
+				if e.Name == members[i].Name {
+					members[i].TokenSerial = e.Serial // another token under that label is foreign
+				}
+			}
+		}
+		enrolled = nil // the ceremony continues with the members of the configuration
+	}
+	var nodes *hsmstore.Nodes
+	if s.db.Shared() {
+		nodes = &hsmstore.Nodes{Exclusive: s.db.Exclusive, Rows: s.hsmRecords}
+	}
+	s.hsm, err = hsmstore.Open(ctx,
+		hsmstore.Config{
+			Nodes:        nodes,
+			Members:      members,
+			Ledger:       s.ledger,
+			Keys:         keys,
+			Enrolled:     enrolled,
+			Log:          s.log,
+			Shares:       s.db.Cluster(),
+			Rosters:      s.db.Admin().Rosters,
+			InUse:        s.keyInUse,
+			CeremonyOnly: ceremonyKey,
+			ExportCAKeys: s.cfg.HSM.ExportCAKeys,
+			Backup:       s.db.Cluster(),
+			BackupToken:  s.tokens().backupToken,
+			Reread:       s.tokens().Member,
+			Backups:      s.backupHolders,
+		})
+	if err != nil {
+		return err
+	}
+	s.stopHSM, s.hsmDone = background(s.hsm.Run)
+	// A member that is unavailable does not prevent startup: the others serve. A wrong PIN is a configuration error, and
+	// every further start would try it again.
+	for _, m := range s.hsm.Members() {
+		if errors.Is(m.Err, hsmstore.ErrPIN) {
+			return fmt.Errorf("HSM member %s: %w; hsm.members names its PIN, and docs/operating/rejected-pin.md the steps", m.Name, m.Err)
+		}
+	}
+	return nil
+}
+
+// reconcile closes what a crash left open.
+func (s *storage) reconcile(ctx context.Context) error {
+	pending, err := s.db.CA().PendingIssuers(ctx)
+	if err != nil {
+		return fmt.Errorf("reading what a crash left open: %w", err)
+	}
+	var keep []uint64
+	for _, p := range pending {
+		keep = append(keep, p.Intent)
+	}
+	n, err := s.hsm.Reconcile(ctx, keep...)
+	if err != nil {
+		return fmt.Errorf("closing what a crash left open: %w", err)
+	}
+	if n > 0 {
+		s.log.Warn("a crash left operations open; they are closed and their serials revoked", "count", n)
+	}
+	return nil
+}
+
+// hsmRecords are keys and members as the database has them now.
+func (s *storage) hsmRecords(ctx context.Context) ([]hsmstore.KeyRecord, []hsmstore.MemberRecord, error) {
+	keys, err := s.db.Cluster().Keys(ctx)
+	if err != nil {
+		return nil, nil, err
+	}
+	members, err := s.db.Cluster().Members(ctx)
+	return keys, members, err
+}
+
+// keyInUse says what still needs a key, so that nobody destroys it. It returns "" if nothing does.
+func (s *storage) keyInUse(name string) string {
+	if name == s.cfg.ACME.NonceSecret {
+		return "the ACME nonce key is derived from it (acme.nonce_secret)"
+	}
+	if s.dependsOnKey == nil {
+		return ""
+	}
+	return s.dependsOnKey(name)
+}
+
+// ceremonyKey reports whether a key signs only in ceremonies, and so makes no regular proof.
+func ceremonyKey(name string) bool { return rootKey.MatchString(name) }
+
+// rootKey matches the names of the first root's key and of its successors'.
+var rootKey = regexp.MustCompile(`^` + config.RootName + `(-[0-9]+)?$`)
+
+// membersMissing reports whether genesis was interrupted before all its members had joined.
+func (s *storage) membersMissing(ctx context.Context, enrolled []hsmstore.MemberRecord) (bool, error) {
+	if s.ledger.Head().Size == 0 {
+		return true, nil
+	}
+	if whole, err := s.genesisFinished(ctx); whole || err != nil {
+		return false, err // standings count from now on
+	}
+	leaf, err := s.ledger.Leaf(ctx, 0)
+	if err != nil {
+		return false, err
+	}
+	list, _ := leaf.Get(audit.TagActs)
+	acts, err := audit.ParseList(list)
+	if err != nil {
+		return false, err
+	}
+	// Rows of members stay when the members leave, so their number never decreases.
+	return countAddedMembers(acts) > len(enrolled), nil
+}
+
+// countAddedMembers counts the acts that let a member join. An act begins with the name of its action.
+func countAddedMembers(acts [][]byte) (n int) {
+	for _, act := range acts {
+		if action, _, _ := strings.Cut(string(act), " "); action == admin.AddMember {
+			n++
+		}
+	}
+	return n
+}
+
+// setting reads a value that must survive restarts, and creates it on first use.
+func (s *storage) setting(ctx context.Context, name string, fresh func() ([]byte, error)) ([]byte, error) {
+	v, err := s.db.Setting(ctx, name)
+	if !errors.Is(err, audit.ErrNotFound) {
+		return v, err
+	}
+	if v, err = fresh(); err != nil {
+		return nil, err
+	}
+	err = s.ledger.Write(ctx, ca.PutSetting{Name: name, Value: v})
+	if errors.Is(err, audit.ErrExists) { // another node was faster
+		return s.db.Setting(ctx, name)
+	}
+	return v, err
+}
+
+// background starts a loop and returns the means to stop it and to wait for it.
+func background(run func(context.Context) error) (context.CancelFunc, chan error) {
+	ctx, stop := context.WithCancel(context.Background())
+	done := make(chan error, 1)
+	go func() { done <- run(ctx) }()
+	return stop, done
+}
+
+// closeTimeout is how long a stopping server waits for a database that does not answer.
+const closeTimeout = 8 * time.Second
+
+// close shuts the storage down from the top. Everything that is queued is written first.
+func (s *storage) close() error { return s.closeAfter(func() {}) }
+
+// closeAfter is close with a last step, which runs when the cluster has stopped its own work but can still sign.
+func (s *storage) closeAfter(last func()) error {
+	var errs []error
+	if s.stopHSM != nil {
+		s.stopHSM()
+		errs = append(errs, <-s.hsmDone)
+	}
+	last()
+	if s.hsm != nil {
+		errs = append(errs, s.hsm.Close())
+	}
+
+	if s.stopLedger != nil {
+		s.stopLedger()
+		select {
+		case err := <-s.ledgerDone:
+			errs = append(errs, err)
+		case <-time.After(closeTimeout):
+			return errors.Join(append(errs,
+				errors.New("the database does not answer; operations in flight will be closed at the next start"))...)
+		}
+	}
+
+	if s.decisions != nil {
+		errs = append(errs, s.decisions.Close())
+	}
+	if s.journal != nil {
+		errs = append(errs, s.journal.Close())
+	}
+	if s.db != nil {
+		errs = append(errs, s.db.Close())
+	}
+	return errors.Join(errs...)
+}

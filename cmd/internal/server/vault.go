@@ -1,0 +1,42 @@
+package server
+
+import (
+	"context"
+	"crypto/x509"
+	"net/http"
+	"time"
+
+	"chancery/admin"
+	"chancery/enrol/mounts"
+	"chancery/web"
+	"chancery/web/compat/gateway"
+	"chancery/web/compat/vault"
+	"chancery/web/console"
+	authpages "chancery/web/console/auth"
+	authrest "chancery/web/rest/auth"
+)
+
+func (s *servingCA) buildVault(context.Context) (servedFeature, error) {
+	s.mounts = mounts.New(mounts.Config{
+		CA: s.authority, Policies: s.policies.InForce, Accounts: s.db.Admin().LiveMachines, Dev: s.dev, Now: time.Now,
+	})
+
+	faces := func(*consoleParts) ([]web.Face, []console.Face) {
+		api := []web.Face{
+			&web.Mount{Prefix: vault.Prefix, Handler: vault.Handler(s.gateway()), Methods: []string{vault.MethodList}},
+			&authrest.Face{Workloads: s.workloads, Mounts: s.mounts.Mounts},
+		}
+		return api, []console.Face{&authpages.Pages{Workloads: s.workloads, Mounts: s.mounts.Mounts}}
+	}
+	return servedFeature{Running: s.mounts.Running(), faces: faces}, nil
+}
+
+// gateway returns what the protocols of other products work with. They are part of the edge, and ask it only when a request comes.
+func (s *servingCA) gateway() *gateway.Backend {
+	return &gateway.Backend{
+		Sealing: s.sealer, Signer: s.files, Machines: s.machines, Tokens: s.workloads, Mounts: s.mounts, SSH: s.ssh,
+		Refused: s.ledger.Refused, Bodies: s.bodies, Timeout: s.cfg.Sealing.RequestTime(), Log: s.log,
+		Ready:         func(ctx context.Context) error { return s.edge.Ready(ctx) },
+		ByCertificate: func(r *http.Request) (admin.Principal, *x509.Certificate, error) { return s.edge.ByCertificate(r) },
+	}
+}

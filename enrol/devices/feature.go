@@ -1,0 +1,25 @@
+package devices
+
+import (
+	"net/http"
+
+	"chancery/feature"
+)
+
+// Feature declares the enrolment of devices by EST and SCEP.
+func Feature() feature.Declaration {
+	return feature.Declaration{
+		Name: feature.Devices,
+	}
+}
+
+// Running returns what the feature does in a server. The two protocols are packages above this one, so it is given their handlers.
+func (s *Service) Running(est, scep http.Handler) feature.Running {
+	return feature.Running{
+		Name: feature.Devices,
+		Routes: []feature.Route{
+			{Prefix: ESTPrefix, Handler: est},
+			{Prefix: SCEPPrefix, Handler: scep, Plain: true},
+		},
+	}
+}

@@ -1,0 +1,19 @@
+package mounts
+
+import (
+	"chancery/feature"
+)
+
+// Feature declares Vault's API: the logins of programs, and the PKI mounts.
+func Feature() feature.Declaration {
+	return feature.Declaration{
+		Name: feature.Vault,
+	}
+}
+
+// Running returns what the feature does in a server.
+func (s *Service) Running() feature.Running {
+	return feature.Running{
+		Name: feature.Vault,
+	}
+}

@@ -1,0 +1,33 @@
+package feature
+
+import (
+	"context"
+	"net/http"
+)
+
+// Declaration is what a feature says of itself without a server.
+type Declaration struct {
+	Name Name
+}
+
+// List is the declarations of several features, in the order in which they are asked.
+type List []Declaration
+
+// Running is what a feature does in a server.
+type Running struct {
+	Name Name
+
+	Routes []Route
+	Loops  []Loop
+}
+
+// Route is a protocol that a feature serves itself, and whose callers it authenticates. Its parts of the REST API and of the console
+// are adapters below web, which the server names beside it.
+type Route struct {
+	Prefix  string // with both slashes, such as "/acme/"
+	Handler http.Handler
+	Plain   bool // it is served on the HTTP listener too
+}
+
+// Loop is background work. It returns nil when its context is done; an error ends the server.
+type Loop func(ctx context.Context) error

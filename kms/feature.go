@@ -1,0 +1,19 @@
+package kms
+
+import (
+	"chancery/feature"
+)
+
+// Feature declares encryption.
+func Feature() feature.Declaration {
+	return feature.Declaration{
+		Name: feature.Encryption,
+	}
+}
+
+// Running returns what the feature does in a server.
+func (s *Service) Running() feature.Running {
+	return feature.Running{
+		Name: feature.Encryption,
+	}
+}

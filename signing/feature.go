@@ -1,0 +1,19 @@
+package signing
+
+import (
+	"chancery/feature"
+)
+
+// Feature declares the signing of files and digests, and timestamps.
+func Feature() feature.Declaration {
+	return feature.Declaration{
+		Name: feature.Signing,
+	}
+}
+
+// Running returns what the feature does in a server.
+func (s *Signer) Running() feature.Running {
+	return feature.Running{
+		Name: feature.Signing,
+	}
+}
