@@ -7,7 +7,8 @@ import (
 // Feature declares enrolment by ACME.
 func Feature() feature.Declaration {
 	return feature.Declaration{
-		Name: feature.ACME,
+		Name:     feature.ACME,
+		Profiles: []string{"attested-device"},
 	}
 }
 

@@ -8,10 +8,28 @@ import (
 // Declaration is what a feature says of itself without a server.
 type Declaration struct {
 	Name Name
+
+	// Profiles are the built-in certificate profiles that only this feature has a use for.
+	Profiles []string
 }
 
 // List is the declarations of several features, in the order in which they are asked.
 type List []Declaration
+
+// WithheldProfiles returns the built-in profiles of the features that are off, each with the refusal that names the setting.
+func (l List) WithheldProfiles(on Set) map[string]error {
+	withheld := map[string]error{}
+	for _, d := range l {
+		off := on.Require(d.Name)
+		if off == nil {
+			continue
+		}
+		for _, profile := range d.Profiles {
+			withheld[profile] = off
+		}
+	}
+	return withheld
+}
 
 // Running is what a feature does in a server.
 type Running struct {

@@ -7,7 +7,8 @@ import (
 // Feature declares the signing of files and digests, and timestamps.
 func Feature() feature.Declaration {
 	return feature.Declaration{
-		Name: feature.Signing,
+		Name:     feature.Signing,
+		Profiles: []string{"code-signing", "document-signing", "time-stamping"},
 	}
 }
 

@@ -1,7 +1,10 @@
 package sshca
 
 import (
+	"slices"
+
 	"chancery/feature"
+	"chancery/hsmstore"
 )
 
 // Feature declares SSH certificates.
@@ -16,4 +19,9 @@ func (s *Service) Running() feature.Running {
 	return feature.Running{
 		Name: feature.SSH,
 	}
+}
+
+// AnyKey reports whether one of the keys, in any state, is that of an SSH CA.
+func AnyKey(keys []hsmstore.KeyInfo) bool {
+	return slices.ContainsFunc(keys, func(k hsmstore.KeyInfo) bool { return k.Purpose == User.Purpose() || k.Purpose == Host.Purpose() })
 }

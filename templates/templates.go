@@ -54,7 +54,7 @@ type Landing struct {
 	Name          string // of the CA
 	Dev           bool
 	Japanese      bool
-	DirectoryURL  string // of ACME
+	DirectoryURL  string // of ACME; "": that feature is off
 	Fingerprint   string // SHA-256 of the root certificate, in hex pairs
 	CertbotLine   string
 	TrustLine     string // to run before CertbotLine; may be ""

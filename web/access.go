@@ -35,6 +35,10 @@ func Requester(c Context) string {
 
 // allow wraps a route's handler in its permission check.
 func (s *Server) allow(r Route) (Handler, error) {
+	if off := s.refusalOf(r); off != nil {
+		return func(Context) error { return off }, nil
+	}
+
 	switch {
 	case r.needs == Public:
 		return r.handle, nil

@@ -8,6 +8,8 @@ import (
 	"slices"
 
 	"github.com/labstack/echo/v4"
+
+	"chancery/feature"
 )
 
 // Face is the routes of one noun. It is a pointer to a struct whose exported fields are what its handlers need.
@@ -21,6 +23,7 @@ type Site struct {
 	Base     string // of the HTTPS listener: scheme, host and port
 	HTTPBase string // of the HTTP listener
 	Dev      bool
+	Features feature.Set
 	Log      *slog.Logger
 }
 

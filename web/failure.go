@@ -62,7 +62,10 @@ func (s *Server) fail(err error, c Context) {
 	switch t, ok := acmeTypes[k.Slug]; {
 	case ok && strings.HasPrefix(path, "/acme/"):
 		b, encErr = json.Marshal(map[string]any{"type": t, "status": k.Status, "detail": p.Detail, "instance": p.Instance})
-	case k.Status >= 500 && strings.HasPrefix(path, "/v1/"): // Vault's clients know only its form
+	case k.Slug == problem.FeatureOff && path == "/": // the clients of AWS KMS show only these two members
+		contentType = "application/x-amz-json-1.1"
+		b, encErr = json.Marshal(map[string]string{"__type": "UnsupportedOperationException", "message": p.Detail})
+	case (k.Status >= 500 || k.Slug == problem.FeatureOff) && strings.HasPrefix(path, "/v1/"): // Vault's clients know only its form
 		contentType = "application/json"
 		b, encErr = json.Marshal(map[string][]string{"errors": {p.Detail}})
 	default:
@@ -98,8 +101,9 @@ func ofStatus(status int) *problem.Problem {
 // acmeTypes are for the errors that hit a request to ACME before or in its handler (too many, a panic): ACME's clients know
 // only ACME's types (RFC 8555 §6.7).
 var acmeTypes = map[problem.Slug]string{
-	problem.Internal: "urn:ietf:params:acme:error:serverInternal",
-	problem.Busy:     "urn:ietf:params:acme:error:rateLimited",
+	problem.Internal:   "urn:ietf:params:acme:error:serverInternal",
+	problem.FeatureOff: "urn:ietf:params:acme:error:unauthorized",
+	problem.Busy:       "urn:ietf:params:acme:error:rateLimited",
 }
 
 // errPanic stands for a panic that was logged.

@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"chancery/admin"
+	"chancery/feature"
 	"chancery/templates"
 )
 
@@ -38,6 +39,8 @@ type Route struct {
 	needs        admin.Permission // public, authenticated, or an admin permission; the zero value is invalid, so a route must choose
 	handle       Handler
 	basic        bool
+	feature      feature.Name // "": every CA has it
+	evenIfOff    bool
 }
 
 // Get returns a route for GET and HEAD on the HTTPS listener. The edge calls h only for a requester who has the permission on
@@ -60,6 +63,12 @@ func (r Route) At(doors Door) Route {
 // WithBasic lets the route also take a token as the password of Basic authentication (RFC 7617), with any user name.
 func (r Route) WithBasic() Route {
 	r.basic = true
+	return r
+}
+
+// EvenIfOff keeps the route while its feature is off. It is for revoking what the feature has issued, and for finding what to revoke.
+func (r Route) EvenIfOff() Route {
+	r.evenIfOff = true
 	return r
 }
 
@@ -98,11 +107,13 @@ func (r Route) echoPath() string {
 
 // RouteInfo describes a route for those who compare or document them.
 type RouteInfo struct {
-	Method     string // "*": the handler examines it
-	Path       string // as in OpenAPI: /crl/{issuer}.crl
-	HTTPS      bool   // on the HTTPS listener
-	HTTP       bool   // on the HTTP listener
-	Admin      bool   // on the admin listener
+	Method     string       // "*": the handler examines it
+	Path       string       // as in OpenAPI: /crl/{issuer}.crl
+	HTTPS      bool         // on the HTTPS listener
+	HTTP       bool         // on the HTTP listener
+	Admin      bool         // on the admin listener
+	Feature    feature.Name // that it belongs to, or ""
+	EvenIfOff  bool         // it is served while its feature is off
 	Public     bool
 	Permission admin.Permission // that it needs, unless it is public; "somebody": only authentication
 }
@@ -114,16 +125,21 @@ func Routes(faces ...Face) []RouteInfo {
 	return s.Routes()
 }
 
-// Routes lists every route of all listeners.
+// Routes lists every route that the listeners serve.
 func (s *Server) Routes() []RouteInfo {
 	var out []RouteInfo
 	for _, r := range s.routes {
+		if s.refusalOf(r) != nil {
+			continue
+		}
 		out = append(out, RouteInfo{
 			Method:     r.method,
 			Path:       r.path,
 			HTTPS:      r.doors&DoorHTTPS != 0,
 			HTTP:       r.doors&DoorHTTP != 0,
 			Admin:      r.doors&DoorAdmin != 0,
+			Feature:    r.feature,
+			EvenIfOff:  r.evenIfOff,
 			Public:     r.needs == Public,
 			Permission: r.needs,
 		})

@@ -18,11 +18,13 @@ import (
 	"chancery/admin"
 	"chancery/api"
 	"chancery/audit"
+	"chancery/feature"
 	"chancery/web/bodies"
 )
 
 // Config is what the edge itself needs, mostly to find out who is asking. Every field without a remark must be set.
 type Config struct {
+	Features    feature.Set // the zero value has all
 	Registry    Registry
 	Lineage     admin.Lineage // nil: no issuer has a successor
 	Credentials Credentials
@@ -69,7 +71,7 @@ type Server struct {
 func New(cfg Config, faces ...Face) (*Server, error) {
 	s := &Server{
 		cfg:         cfg,
-		site:        Site{Dev: cfg.Dev, Log: cfg.Log},
+		site:        Site{Dev: cfg.Dev, Log: cfg.Log, Features: cfg.Features},
 		underWay:    newTally(requests, requestsPerAddress),
 		crossOrigin: http.NewCrossOriginProtection(),
 		ready:       readiness{check: cfg.Ready},
@@ -88,7 +90,7 @@ func New(cfg Config, faces ...Face) (*Server, error) {
 		return nil, err
 	}
 	for _, f := range faces {
-		if err := checkWired(f); err != nil {
+		if err := checkWired(unwrapped(f)); err != nil {
 			return nil, err
 		}
 	}

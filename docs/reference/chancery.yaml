@@ -5,6 +5,10 @@
 #
 # A "secret" is never written here. The setting says where to find it: credential:NAME, file:PATH or env:NAME.
 
+# What the server offers besides X.509 certificates by its API and console: some of acme, signing, encryption, devices, ssh and vault.
+# Without the setting all are on, and with [] none is. See docs/operating/features.md
+features: [acme, signing]
+
 # --- Addresses (docs/operating/network.md) ---
 
 # Where clients reach ACME, the API and the console: https://HOST[:PORT]. Its host goes into the server's own certificate.

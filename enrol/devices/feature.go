@@ -9,7 +9,8 @@ import (
 // Feature declares the enrolment of devices by EST and SCEP.
 func Feature() feature.Declaration {
 	return feature.Declaration{
-		Name: feature.Devices,
+		Name:     feature.Devices,
+		Profiles: []string{DefaultProfile, RAProfile},
 	}
 }
 

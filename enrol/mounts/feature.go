@@ -1,13 +1,15 @@
 package mounts
 
 import (
+	"chancery/ca"
 	"chancery/feature"
 )
 
 // Feature declares Vault's API: the logins of programs, and the PKI mounts.
 func Feature() feature.Declaration {
 	return feature.Declaration{
-		Name: feature.Vault,
+		Name:     feature.Vault,
+		Profiles: []string{DefaultProfile, ca.BriefCAProfile},
 	}
 }
 

@@ -56,6 +56,9 @@ const (
 	DryRun        Code = "dry-run"     // nothing was wrong
 )
 
+// FeatureOff refuses whatever belongs to a feature that the setting features leaves out.
+const FeatureOff Code = "feature-off"
+
 // Source is the part of the CA that refused.
 type Source int
 
@@ -66,6 +69,7 @@ const (
 	Policies
 	Signing
 	Encryption
+	Settings
 )
 
 // Source returns the part of the CA that uses the code.
@@ -79,6 +83,8 @@ func (c Code) Source() Source {
 		return Signing
 	case Invalid, Denied, WrongUsage, WrongKey, BadCiphertext, KeyDisabled, WrongState, NameTaken, DryRun:
 		return Encryption
+	case FeatureOff:
+		return Settings
 	}
 	return CA
 }

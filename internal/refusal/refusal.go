@@ -31,7 +31,7 @@ func (e *Error) Error() string {
 		return string(e.Code) + ": " + e.Detail
 	case Policies:
 		return e.Field + ": " + e.Detail
-	case Signing, Encryption:
+	case Signing, Encryption, Settings:
 		return e.Detail
 	}
 	return string(e.Code) + ": " + e.Field + ": " + e.Detail

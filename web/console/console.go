@@ -34,6 +34,7 @@ import (
 	"slices"
 	"time"
 
+	"chancery/feature"
 	"chancery/web/bodies"
 	"chancery/web/console/kit"
 	"chancery/web/console/urls"
@@ -51,6 +52,7 @@ type Config struct {
 	PublicURL string           // https://ca.example:8443, without a path
 	Shell     kit.Shell        // for lines to paste; its URLs default to PublicURL
 	Dev       bool             // marks every page
+	Features  feature.Set      // the zero value has all
 	Log       *slog.Logger     `optional:"true"` // nil: slog.Default
 	Now       func() time.Time `optional:"true"` // nil: time.Now
 }
@@ -85,6 +87,7 @@ func New(cfg Config, faces ...Face) (*Console, error) {
 		sessions: cfg.Sessions, bodies: cfg.Bodies, crossOrigin: http.NewCrossOriginProtection(), mux: http.NewServeMux(), feed: newFeed(),
 	}
 	c.site = &kit.Site{PublicURL: cfg.PublicURL, Dev: cfg.Dev, Log: cmp.Or(cfg.Log, slog.Default()), Now: cfg.Now, Refresh: c.Refresh}
+	c.site.Features = cfg.Features
 	c.site.Shell = cfg.Shell
 	c.site.Shell.URL, c.site.Shell.HTTPURL = cmp.Or(cfg.Shell.URL, cfg.PublicURL), cmp.Or(cfg.Shell.HTTPURL, cfg.PublicURL)
 	c.mux.HandleFunc("/", func(w http.ResponseWriter, r *http.Request) { c.run(w, r, notFound) })
@@ -128,12 +131,28 @@ func (c *Console) add(t kit.Table) error {
 		if rt.Permission != kit.Public && rt.Permission != kit.SignedIn && !rt.Permission.Known() {
 			return fmt.Errorf("console: route %s does not say who may use it", rt.Path)
 		}
+		if off := c.site.Refusal(t, rt); off != nil {
+			rt = refusing(rt, off)
+		}
 		c.mux.HandleFunc(rt.Path, func(w http.ResponseWriter, r *http.Request) {
 			c.run(w, r, func(w http.ResponseWriter, r *kit.Request) error { return c.dispatch(rt, w, r) })
 		})
 	}
-	c.tables, c.topics = append(c.tables, t), append(c.topics, t.Topics...)
+
+	if !c.site.Features.Has(t.Feature) { // its texts and its explanations of earlier requests stay
+		t.Topics = nil
+		t.FindByID = nil
+		t.FindByName = nil
+	}
+	c.tables = append(c.tables, t)
+	c.topics = append(c.topics, t.Topics...)
 	return c.site.Add(t)
+}
+
+// refusing returns what stands in for a route whose feature is off: anyone who is signed in is told so.
+func refusing(rt kit.Route, off error) kit.Route {
+	refuse := func(http.ResponseWriter, *kit.Request) error { return off }
+	return kit.Route{Path: rt.Path, Permission: kit.SignedIn, Get: refuse, Post: refuse, Upload: true} // no form is read
 }
 
 // checkDependencies finds a forgotten dependency when the server starts, not when somebody opens the page that needs it.

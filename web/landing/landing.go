@@ -6,6 +6,7 @@ import (
 	"net/url"
 	"strings"
 
+	"chancery/feature"
 	"chancery/templates"
 	"chancery/web"
 )
@@ -53,6 +54,9 @@ func (s *Face) landing(c web.Context) error {
 		CheckpointURL: s.site.Base + "/ledger/checkpoint",
 		OpenAPIURL:    s.site.Base + "/api/v1/openapi.yaml",
 		ProblemsURL:   s.site.Base + "/problems",
+	}
+	if !s.site.Features.Has(feature.ACME) {
+		p.DirectoryURL = ""
 	}
 	for _, name := range l.Issuers {
 		e := url.PathEscape(name)

@@ -24,6 +24,7 @@ const (
 	NeedsOfficers        Slug = "needs-officers"
 	voteRefused          Slug = "vote-refused"
 	NotFound             Slug = "not-found"
+	FeatureOff           Slug = "feature-off"
 	MethodNotAllowed     Slug = "method-not-allowed"
 	Conflict             Slug = "conflict"
 	alreadyRevoked       Slug = "already-revoked"
@@ -114,6 +115,8 @@ var Kinds = []Kind{
 		"The detail says why. Review the request with chancery approve show, then vote with chancery approve sign.", 0},
 	{NotFound, 404, "Not found", "There is nothing at this URL, or nothing with this name or serial.",
 		"Check the spelling, or search: GET /api/v1/certificates?q= finds certificates by their names too.", 0},
+	{FeatureOff, 404, "Feature is off", "The request belongs to a feature that this server's setting features leaves out.",
+		"Ask the operator to add the feature to that setting and to restart the server.", 0},
 	{MethodNotAllowed, 405, "Method not allowed", "The URL exists, but does not support this method.",
 		"Use a method listed in the Allow header.", 0},
 	{Conflict, 409, "State changed meanwhile",

@@ -48,6 +48,7 @@ var refusals = map[refusal.Code]Slug{
 	refusal.BadCiphertext:     BadCiphertext,
 	refusal.KeyDisabled:       HSMConflict,
 	refusal.WrongState:        HSMConflict,
+	refusal.FeatureOff:        FeatureOff,
 	refusal.NameTaken:         HSMConflict,
 }
 
@@ -107,7 +108,7 @@ func refused(r *refusal.Error) *Problem {
 	case refusal.Officers:
 		at := officersFields[r.Field]
 		return New(slug, "%s", r.Detail).At(at.pointer, at.parameter)
-	case refusal.Signing, refusal.Encryption:
+	case refusal.Signing, refusal.Encryption, refusal.Settings:
 		if strings.HasPrefix(r.Field, "/") {
 			return New(slug, "%s", r.Detail).At(r.Field, "")
 		}

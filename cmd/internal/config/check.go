@@ -18,6 +18,9 @@ func (c *Config) Check() error {
 	bad := func(format string, args ...any) error {
 		return exit.Errorf(exit.Config, "config: "+format, args...)
 	}
+	if _, err := c.FeaturesOn(); err != nil {
+		return bad("%w", err)
+	}
 	for name, v := range map[string]string{
 		"listen.https":    c.Listen.HTTPS,
 		"listen.http":     c.Listen.HTTP,

@@ -17,6 +17,9 @@ import (
 
 // Config is the configuration file. Unknown keys are errors.
 type Config struct {
+	// Features lists those that are on; nil: all are. See [Config.FeaturesOn].
+	Features *[]string `yaml:"features,omitempty"`
+
 	Listen struct {
 		HTTPS string `yaml:"https"` // ACME, API, console: host:port
 		HTTP  string `yaml:"http"`  // CRLs, issuer certificates: host:port

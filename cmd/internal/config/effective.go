@@ -19,6 +19,7 @@ import (
 
 // defaults are the values of omitted settings; docs/reference/chancery.yaml lists them too.
 var defaults = map[string]string{
+	"features":                 "all",
 	"acme.validation.tls_port": "443",
 	"ledger.sweep":             "10s",
 	"ledger.retain_personal":   "7y",
@@ -68,7 +69,10 @@ func Effective(cfg *Config, files ...string) ([]api.Setting, error) {
 		out = append(out, api.Setting{Key: key, Value: redact(key, v.text), Source: cmp.Or(source, "default")})
 	}
 	for key, text := range defaults {
-		if !slices.ContainsFunc(out, func(s api.Setting) bool { return s.Key == key || strings.HasPrefix(s.Key, key+".") }) {
+		setsKey := func(s api.Setting) bool {
+			return s.Key == key || strings.HasPrefix(s.Key, key+".") || strings.HasPrefix(s.Key, key+"[")
+		}
+		if !slices.ContainsFunc(out, setsKey) {
 			out = append(out, api.Setting{Key: key, Value: text, Source: "default"})
 		}
 	}

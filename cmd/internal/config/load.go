@@ -123,14 +123,15 @@ func parseConfig(path string, raw []byte) (*Config, error) {
 	return &c, nil
 }
 
-// checkValuesGiven refuses a key without a value where the default would silently mean another database, node or address.
-// Such a line is what a failed template leaves. Other keys have always been allowed to be empty.
+// checkValuesGiven refuses a key without a value where the default would silently mean another database, node or address, or all
+// features. Such a line is what a failed template leaves. Other keys have always been allowed to be empty.
 func checkValuesGiven(raw []byte) error {
 	var top map[string]any
 	if err := yamlfile.Decode(raw, &top); err != nil {
 		return err
 	}
-	for _, name := range []string{"database", "node_id", "public_http_url", "listen.https", "listen.http", "ledger.journal"} {
+	needValues := []string{"features", "database", "node_id", "public_http_url", "listen.https", "listen.http", "ledger.journal"}
+	for _, name := range needValues {
 		section, key := top, name
 		if outer, inner, nested := strings.Cut(name, "."); nested {
 			section, _ = top[outer].(map[string]any)

@@ -9,6 +9,7 @@ import (
 	"chancery/acme/validation"
 	"chancery/admin/policy"
 	"chancery/cmd/internal/config"
+	"chancery/feature"
 	"chancery/hsmstore"
 	"chancery/internal/exit"
 	"chancery/ops/requests"
@@ -85,7 +86,7 @@ func (s *servingCA) newACME(ctx context.Context) (*acme.Server, error) {
 // from the database. A node whose HSMs are unavailable uses the latter: nonces given out before are then refused once, and
 // clients retry (RFC 8555 §6.5).
 func (s *storage) nonceKey(ctx context.Context) ([]byte, error) {
-	if name := s.cfg.ACME.NonceSecret; name != "" {
+	if name := s.cfg.ACME.NonceSecret; name != "" && s.on.Has(feature.ACME) {
 		k, err := s.hsm.KeyInAnyState(name) // a disabled key must not keep the server down
 		if err != nil {
 			return nil, exit.Errorf(exit.Config,

@@ -22,6 +22,7 @@ import (
 	"chancery/admin"
 	"chancery/audit"
 	"chancery/cmd/internal/config"
+	"chancery/feature"
 	"chancery/hsmstore/softhsm"
 	"chancery/internal/exit"
 	"chancery/internal/plaintext"
@@ -83,11 +84,16 @@ func (d *DevCA) Run(ctx context.Context, o Options) error {
 	if err := cfg.Check(); err != nil {
 		return err
 	}
-	l, err := listen(cfg, d.HTTPSSocket, d.HTTPSocket)
+	n, err := newNode(cfg, o)
+	if err != nil {
+		return err
+	}
+
+	l, err := n.listen(d.HTTPSSocket, d.HTTPSocket)
 	if err != nil { // the next start must not reuse an unavailable address
 		return errors.Join(err, d.restoreConfig())
 	}
-	if l.est == nil {
+	if l.est == nil && n.on.Has(feature.Devices) {
 		if l.est, err = d.listenForEST(cfg.Listen.HTTPS); err != nil {
 			l.close()
 			return err
@@ -95,7 +101,6 @@ func (d *DevCA) Run(ctx context.Context, o Options) error {
 	}
 	defer l.close()
 
-	n := newNode(cfg, o)
 	n.dev = true
 	n.settings = []string{d.path("chancery.yaml"), d.Overlay}
 	n.reload = func() (*config.Config, error) { return config.Load(d.path("chancery.yaml"), d.Overlay) }
@@ -125,7 +130,7 @@ func (d *DevCA) Run(ctx context.Context, o Options) error {
 	shortcuts.devOfficers = devOfficers{dir: d.Dir, log: s.log}
 	err = s.serve(ctx, l, page, shortcuts, func() {
 		shortcuts.start(ctx)
-		d.banner(cfg, page, link)
+		d.banner(n, page, link)
 	})
 	return errors.Join(err, s.close())
 }
@@ -409,31 +414,43 @@ func pastProxy(server string) string {
 	return ""
 }
 
-func (d *DevCA) banner(c *config.Config, l landing.Page, link string) {
-	install := ""
-	if _, err := exec.LookPath("certbot"); err != nil {
-		install = "   (certbot is not installed yet)"
+func (d *DevCA) banner(n *node, l landing.Page, link string) {
+	c := n.cfg
+	directory := c.PublicURL + "/acme/directory"
+	if !n.on.Has(feature.ACME) {
+		directory = "none: the setting features is " + n.on.String()
 	}
+
 	fmt.Fprintf(d.Out, `Chancery is ready.
 %s
-  ACME directory    %s/acme/directory
+  ACME directory    %s
   Root certificate  %s
   Root SHA-256      %s
   Start page        %s/
   Console           %s/console/
   Admin token       %s
   Data              %s
+`, d.invitation(link), directory, d.path("root.pem"), l.RootFingerprint, c.PublicHTTPURL, c.PublicHTTPURL, d.path("admin.token"), d.Dir)
 
+	if n.on.Has(feature.ACME) {
+		install := ""
+		if _, err := exec.LookPath("certbot"); err != nil {
+			install = "   (certbot is not installed yet)"
+		}
+		fmt.Fprintf(d.Out, `
 The first certificate, as this user:%s
 
   sudo apt-get install -y certbot
   %s
+`, install, l.CertbotLine)
+	}
 
+	fmt.Fprintf(d.Out, `
 Check the audit log at any time:
 
   %s audit verify --dir %s
-`, d.invitation(link), c.PublicURL, d.path("root.pem"), l.RootFingerprint, c.PublicHTTPURL, c.PublicHTTPURL, d.path("admin.token"),
-		d.Dir, install, l.CertbotLine, d.Program, plaintext.ShellQuote(d.Dir))
+`, d.Program, plaintext.ShellQuote(d.Dir))
+
 	if everyAddress(c.Listen.HTTPS) {
 		fmt.Fprintf(d.Out, `
 The server listens on every address. If it runs in a container, the files above are in there, and its ports must be published

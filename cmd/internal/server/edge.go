@@ -40,6 +40,7 @@ func (s *servingCA) buildEdge(ctx context.Context, pages http.Handler, ofFeature
 	}
 
 	cfg := web.Config{
+		Features: s.on,
 		Registry: s.authority.Registry, Credentials: s.credentials, Board: s.board, Machines: s.machines, Workloads: s.workloads,
 		Logins: s.logins, Lineage: s.authority.Registry, Bodies: s.bodies,
 		AdminToken: tokenOK, TokenOver: s.adminTokenRefused, Ready: s.health.ready, Findings: s.health.public,

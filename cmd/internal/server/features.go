@@ -17,6 +17,9 @@ type servedFeature struct {
 }
 
 // buildFeatures builds every feature. One may use the services of those before it.
+//
+// A feature that is off is built too, since its data is still backed up, and what it has issued can still be revoked. Building starts
+// nothing: the edge and the console refuse its routes, and its background work is not run.
 func (s *servingCA) buildFeatures(ctx context.Context) error {
 	builders := []func(context.Context) (servedFeature, error){
 		s.buildACME,
@@ -37,16 +40,28 @@ func (s *servingCA) buildFeatures(ctx context.Context) error {
 	return nil
 }
 
+// featuresOn returns what the features that are on do.
+func (s *servingCA) featuresOn() (on []feature.Running) {
+	for _, f := range s.features {
+		if s.on.Has(f.Name) {
+			on = append(on, f.Running)
+		}
+	}
+	return on
+}
+
 // featureFaces returns the features' parts of the edge and of the console.
 func (s *servingCA) featureFaces() (api []web.Face, pages []console.Face) {
 	parts := s.consoleParts()
 	for _, f := range s.features {
+		ownAPI, ownPages := f.faces(parts)
 		for _, route := range f.Routes {
-			api = append(api, &web.Mount{Prefix: route.Prefix, Handler: route.Handler, Plain: route.Plain})
+			ownAPI = append(ownAPI, &web.Mount{Prefix: route.Prefix, Handler: route.Handler, Plain: route.Plain})
 		}
 
-		ownAPI, ownPages := f.faces(parts)
-		api = append(api, ownAPI...)
+		for _, face := range ownAPI {
+			api = append(api, web.Of(f.Name, face))
+		}
 		pages = append(pages, ownPages...)
 	}
 	return api, pages

@@ -289,7 +289,12 @@ type Created struct {
 func Init(
 	ctx context.Context, cfg *config.Config, o Options, roster admin.Roster, tokenHash [32]byte, administrators []string,
 ) (made Created, err error) {
-	s, err := newNode(cfg, o).open(ctx, func(s *storage) (*openCA, error) {
+	n, err := newNode(cfg, o)
+	if err != nil {
+		return made, err
+	}
+
+	s, err := n.open(ctx, func(s *storage) (*openCA, error) {
 		whole, err := s.genesisFinished(ctx)
 		if err != nil {
 			return nil, err

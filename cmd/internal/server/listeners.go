@@ -5,7 +5,7 @@ import (
 	"net"
 	"os"
 
-	"chancery/cmd/internal/config"
+	"chancery/feature"
 	"chancery/internal/exit"
 )
 
@@ -21,7 +21,8 @@ func (l listeners) close() {
 }
 
 // listen opens the configured addresses. The sockets are those that already listen on listen.https and listen.http, or nil.
-func listen(cfg *config.Config, httpsSocket, httpSocket *os.File) (l listeners, err error) {
+func (n *node) listen(httpsSocket, httpSocket *os.File) (l listeners, err error) {
+	cfg := n.cfg
 	if l.https, err = listenOn("listen.https", cfg.Listen.HTTPS, httpsSocket); err != nil {
 		return l, err
 	}
@@ -31,12 +32,19 @@ func listen(cfg *config.Config, httpsSocket, httpSocket *os.File) (l listeners, 
 	}
 	for _, more := range []struct {
 		key, addr string
+		of        feature.Name
 		into      *net.Listener
 	}{
-		{"listen.metrics", cfg.Listen.Metrics, &l.metrics}, {"listen.admin", cfg.Listen.Admin, &l.admin},
-		{"listen.programs", cfg.Listen.Programs, &l.programs}, {"listen.est", cfg.Listen.EST, &l.est},
+		{"listen.metrics", cfg.Listen.Metrics, "", &l.metrics},
+		{"listen.admin", cfg.Listen.Admin, "", &l.admin},
+		{"listen.programs", cfg.Listen.Programs, feature.Vault, &l.programs},
+		{"listen.est", cfg.Listen.EST, feature.Devices, &l.est},
 	} {
 		if more.addr == "" {
+			continue
+		}
+		if !n.on.Has(more.of) {
+			n.log.Warn("an address is not opened, because the setting features leaves its feature out", "key", more.key, "feature", more.of)
 			continue
 		}
 		if *more.into, err = listenOn(more.key, more.addr, nil); err != nil {

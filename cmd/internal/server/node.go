@@ -8,6 +8,8 @@ import (
 
 	"chancery/cmd/internal/config"
 	"chancery/dbstore"
+	"chancery/feature"
+	"chancery/internal/exit"
 )
 
 // Options are what every way of starting the CA needs besides its configuration.
@@ -24,6 +26,7 @@ type node struct {
 	reload   func() (*config.Config, error) // reads the configuration again
 	settings []string                       // the files that cfg was read from; later ones override earlier ones
 
+	on         feature.Set // as the configuration had it at the start
 	build      string
 	clockRight bool // as asserted by the operator
 	dev        bool
@@ -31,14 +34,20 @@ type node struct {
 	log        *slog.Logger
 }
 
-func newNode(cfg *config.Config, o Options) *node {
+func newNode(cfg *config.Config, o Options) (*node, error) {
+	on, err := cfg.FeaturesOn()
+	if err != nil {
+		return nil, exit.Errorf(exit.Config, "config: %w", err)
+	}
+
 	return &node{
 		cfg:        cfg,
 		reload:     func() (*config.Config, error) { return cfg, nil },
+		on:         on,
 		build:      o.Build,
 		clockRight: o.ClockIsRight,
 		log:        o.Log,
-	}
+	}, nil
 }
 
 // open opens the storage, and has build make the CA on it. After an error nothing is left open.

@@ -11,9 +11,13 @@ import (
 
 // Replace records a replacement of lost HSMs, then starts the new member and has it sign a checkpoint.
 func Replace(ctx context.Context, cfg *config.Config, o Options, u *replace.Unwrapped) error {
-	n := newNode(cfg, o)
+	n, err := newNode(cfg, o)
+	if err != nil {
+		return err
+	}
+
 	s := &storage{node: n}
-	err := s.openLedger(ctx)
+	err = s.openLedger(ctx)
 	if err == nil {
 		err = u.Record(s.ledger)
 	}

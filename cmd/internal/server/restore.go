@@ -43,7 +43,10 @@ func Restore(
 			"the database %s is not empty; a restore needs an empty one, and an empty journal", cfg.Database)
 	}
 
-	n := newNode(cfg, o)
+	n, err := newNode(cfg, o)
+	if err != nil {
+		return made, err
+	}
 	n.dev = m.Dev()
 	s, err := n.open(ctx, func(s *storage) (*openCA, error) { return s.restore(ctx, m, w, tokenHash) })
 	switch {

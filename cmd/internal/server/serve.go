@@ -10,6 +10,7 @@ import (
 	"chancery/audit"
 	"chancery/ca"
 	"chancery/cmd/internal/config"
+	"chancery/feature"
 	"chancery/internal/exit"
 	"chancery/web/console/kit"
 	"chancery/web/landing"
@@ -24,13 +25,17 @@ func Serve(ctx context.Context, file string, o Options) error {
 	if err := cfg.CheckProduction(); err != nil {
 		return err
 	}
-	l, err := listen(cfg, nil, nil)
+	n, err := newNode(cfg, o)
+	if err != nil {
+		return err
+	}
+
+	l, err := n.listen(nil, nil)
 	if err != nil {
 		return err
 	}
 	defer l.close()
 
-	n := newNode(cfg, o)
 	n.settings = []string{file}
 	n.reload = func() (*config.Config, error) { return config.LoadChecked(file) }
 	opened, err := n.awaitDatabase(ctx, n.openForProduction)
@@ -42,10 +47,19 @@ func Serve(ctx context.Context, file string, o Options) error {
 		"REQUESTS_CA_BUNDLE="+kit.Shell{}.ClientRoot()+" certbot certonly --standalone --server "+cfg.PublicURL+
 			`/acme/directory -d "$(hostname -f)"`)
 	err = opened.serve(ctx, l, page, nil, func() {
-		n.log.Info("serving", "version", n.build, "acme", cfg.PublicURL+"/acme/directory", "root_sha256", page.RootFingerprint)
+		n.log.Info("serving", n.servingFacts(page)...)
 		notifyReady()
 	})
 	return errors.Join(err, opened.close())
+}
+
+// servingFacts returns the attributes of the log line that says that the server is ready.
+func (n *node) servingFacts(page landing.Page) []any {
+	facts := []any{"version", n.build}
+	if n.on.Has(feature.ACME) {
+		facts = append(facts, "acme", n.cfg.PublicURL+"/acme/directory")
+	}
+	return append(facts, "root_sha256", page.RootFingerprint, "features", n.on.String())
 }
 
 // landingPage describes the default issuer and its root.

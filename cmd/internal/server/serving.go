@@ -167,7 +167,7 @@ func (s *servingCA) loops() []feature.Loop {
 		s.health.Run,
 		s.awaitLedger,
 	}
-	for _, f := range s.features {
+	for _, f := range s.featuresOn() {
 		loops = append(loops, f.Loops...)
 	}
 

@@ -25,7 +25,7 @@ func (s *servingCA) buildSSH(context.Context) (servedFeature, error) {
 	s.revokeSSH = s.ssh.RevokeWithKeys
 
 	faces := func(parts *consoleParts) ([]web.Face, []console.Face) {
-		api := []web.Face{&sshrest.Face{Issuer: s.ssh, Inventory: s.ssh, CAs: s.ssh}}
+		api := []web.Face{&sshrest.Face{Issuer: s.ssh, Inventory: s.ssh, CAs: s.ssh, HasKeys: sshca.AnyKey(s.hsm.Keys())}}
 		return api, []console.Face{&sshpages.Pages{SSH: s.ssh, Planner: s.connections, Drafts: parts.drafts}}
 	}
 	return servedFeature{Running: s.ssh.Running(), faces: faces}, nil

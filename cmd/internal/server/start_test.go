@@ -60,7 +60,10 @@ func openDev(t *testing.T) *openCA {
 	if err != nil {
 		t.Fatal(err)
 	}
-	n := newNode(cfg, Options{Build: "test", Log: log})
+	n, err := newNode(cfg, Options{Build: "test", Log: log})
+	if err != nil {
+		t.Fatal(err)
+	}
 	n.dev = true
 	s, err := d.open(t.Context(), n)
 	if err != nil {

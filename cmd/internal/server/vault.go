@@ -34,7 +34,8 @@ func (s *servingCA) buildVault(context.Context) (servedFeature, error) {
 // gateway returns what the protocols of other products work with. They are part of the edge, and ask it only when a request comes.
 func (s *servingCA) gateway() *gateway.Backend {
 	return &gateway.Backend{
-		Sealing: s.sealer, Signer: s.files, Machines: s.machines, Tokens: s.workloads, Mounts: s.mounts, SSH: s.ssh,
+		Features: s.on,
+		Sealing:  s.sealer, Signer: s.files, Machines: s.machines, Tokens: s.workloads, Mounts: s.mounts, SSH: s.ssh,
 		Refused: s.ledger.Refused, Bodies: s.bodies, Timeout: s.cfg.Sealing.RequestTime(), Log: s.log,
 		Ready:         func(ctx context.Context) error { return s.edge.Ready(ctx) },
 		ByCertificate: func(r *http.Request) (admin.Principal, *x509.Certificate, error) { return s.edge.ByCertificate(r) },

@@ -19,6 +19,7 @@ import (
 	"chancery/audit"
 	"chancery/ca/answer"
 	"chancery/enrol/mounts"
+	"chancery/feature"
 	"chancery/hsmstore/protocol/keyalg"
 	"chancery/hsmstore/protocol/keyuse"
 	"chancery/internal/refusal"
@@ -39,6 +40,7 @@ type Machines interface {
 
 // Backend is what the faces work with.
 type Backend struct {
+	Features feature.Set // one protocol may lead to several of them
 	Sealing  *kms.Service
 	Signer   *signing.Signer
 	Machines Machines
@@ -287,6 +289,9 @@ func Digest(k *kms.Key, input []byte, hashed bool) (*keyalg.Algorithm, []byte, e
 
 // Sign signs a digest with the current version of a key, under the key's signing policy.
 func (b *Backend) Sign(ctx context.Context, c kms.Caller, k *kms.Key, current kms.Version, digest []byte) ([]byte, error) {
+	if err := b.Features.Require(feature.Signing); err != nil {
+		return nil, err
+	}
 	if !k.Allows(c.Principal, admin.SignDocuments) {
 		return nil, kms.Refuse(refusal.Denied, "%s needs the role signer,key=%s", c.Requester(), k.Name)
 	}

@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"chancery/enrol/mounts"
+	"chancery/feature"
 	"chancery/internal/refusal"
 	"chancery/kms"
 	"chancery/sshca"
@@ -41,7 +42,14 @@ func (c *call) listMounts(ctx context.Context) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	out := map[string]mountAnswer{transitMount.Path + "/": describeMount(transitMount)}
+	if !c.Features.Has(feature.SSH) {
+		cas = nil
+	}
+
+	out := map[string]mountAnswer{}
+	if c.Features.Has(feature.Encryption) || c.Features.Has(feature.Signing) {
+		out[transitMount.Path+"/"] = describeMount(transitMount)
+	}
 	for _, ca := range cas {
 		for _, signer := range ca.Signers() {
 			out[signer.Path+"/"] = describeMount(sshMount(signer))

@@ -17,6 +17,7 @@ import (
 	"chancery/admin"
 	"chancery/admin/workload"
 	"chancery/enrol/mounts"
+	"chancery/feature"
 	"chancery/internal/refusal"
 	"chancery/kms"
 	"chancery/sshca"
@@ -208,6 +209,9 @@ func (c *call) routeByMount(ctx context.Context, method, path string) (route, er
 	}
 	c.mount = m
 	if signer != nil {
+		if err := c.Features.Require(feature.SSH); err != nil {
+			return route{}, err
+		}
 		c.signer = signer
 		return c.route(sshRoutes, method, rest)
 	}
@@ -248,6 +252,7 @@ type route struct {
 	do      func(*call, context.Context) (any, error)
 	maxBody int64 // 0: it takes no large body
 	public  bool  // it needs no token
+	signing bool  // of the transit engine: it is also served with only the feature signing
 }
 
 var (
@@ -264,12 +269,12 @@ var routes = []route{
 	{methods: write, pattern: "transit/datakey/wrapped/*", do: each((*call).wrappedDataKey, sealingLayout), maxBody: maxData},
 	{methods: write, pattern: "transit/hmac/*", do: each((*call).hmac, hmacLayout), maxBody: maxData},
 	{methods: write, pattern: "transit/hmac/*/*", do: each((*call).hmac, hmacLayout), maxBody: maxData},
-	{methods: write, pattern: "transit/sign/*", do: each((*call).sign, signingLayout), maxBody: maxData},
-	{methods: write, pattern: "transit/sign/*/*", do: each((*call).sign, signingLayout), maxBody: maxData},
-	{methods: write, pattern: "transit/verify/*", do: each((*call).verify, signingLayout), maxBody: maxCiphertexts},
-	{methods: write, pattern: "transit/verify/*/*", do: each((*call).verify, signingLayout), maxBody: maxCiphertexts},
-	{methods: []string{MethodList, http.MethodGet}, pattern: "transit/keys", do: (*call).list},
-	{methods: read, pattern: "transit/keys/*", do: (*call).describe},
+	{methods: write, pattern: "transit/sign/*", do: each((*call).sign, signingLayout), maxBody: maxData, signing: true},
+	{methods: write, pattern: "transit/sign/*/*", do: each((*call).sign, signingLayout), maxBody: maxData, signing: true},
+	{methods: write, pattern: "transit/verify/*", do: each((*call).verify, signingLayout), maxBody: maxCiphertexts, signing: true},
+	{methods: write, pattern: "transit/verify/*/*", do: each((*call).verify, signingLayout), maxBody: maxCiphertexts, signing: true},
+	{methods: []string{MethodList, http.MethodGet}, pattern: "transit/keys", do: (*call).list, signing: true},
+	{methods: read, pattern: "transit/keys/*", do: (*call).describe, signing: true},
 	{methods: write, pattern: "transit/keys/*", do: (*call).ensure},
 	{methods: []string{http.MethodDelete}, pattern: "transit/keys/*", do: (*call).destroy},
 	{methods: write, pattern: "transit/keys/*/rotate", do: (*call).rotate},
@@ -302,6 +307,16 @@ func (r route) mountType() string {
 }
 
 var mountTypes = map[string]string{"transit": "transit", "auth": "token", "sys": "system", "*": "kv"}
+
+// checkFeature refuses the transit and key-value engines while the feature that they lead to is off.
+func (c *call) checkFeature(r route) error {
+	usesKeys := r.mountType() == "transit" || r.mountType() == "kv"
+	servedForSigning := r.signing && c.Features.Has(feature.Signing)
+	if c.mount != nil || !usesKeys || servedForSigning {
+		return nil
+	}
+	return c.Features.Require(feature.Encryption)
+}
 
 // match returns the variable segments of a path that fits the pattern.
 func (r route) match(path []string) (variables []string, ok bool) {
@@ -344,6 +359,9 @@ func (c *call) route(table []route, method, path string) (route, error) {
 			continue
 		}
 		if slices.Contains(r.methods, method) {
+			if err := c.checkFeature(r); err != nil {
+				return route{}, err
+			}
 			variables = append(variables, "", "")
 			c.key, c.detail = variables[0], variables[1]
 			return r, nil

@@ -11,6 +11,7 @@ import (
 	"chancery/acme/validation"
 	"chancery/admin"
 	"chancery/admin/policy"
+	"chancery/feature"
 	"chancery/web/console/kit"
 	"chancery/web/console/urls"
 )
@@ -54,7 +55,8 @@ type Pages struct {
 // Table returns what the face adds to the console.
 func (pg *Pages) Table() kit.Table {
 	return kit.Table{
-		Bundle: Bundle,
+		Feature: feature.ACME,
+		Bundle:  Bundle,
 		Routes: []kit.Route{
 			{Path: "/console/acme/orders", Permission: admin.ReadCertificates, Unscoped: true, Get: pg.orders},
 			{Path: "/console/acme/orders/{id}", Permission: admin.ReadCertificates, Unscoped: true, Get: pg.order},
@@ -63,13 +65,14 @@ func (pg *Pages) Table() kit.Table {
 				Post: pg.testChallenge, Fields: []string{"order"},
 			},
 			{Path: "/console/acme/problems/{id}", Permission: admin.ReadCertificates, Unscoped: true, Get: pg.problem},
-			{Path: "/console/acme/accounts", Permission: admin.ReadCertificates, Unscoped: true, Get: pg.accounts},
-			{Path: "/console/acme/accounts/{id}", Permission: admin.ReadCertificates, Unscoped: true, Get: pg.account},
+			{Path: "/console/acme/accounts", Permission: admin.ReadCertificates, Unscoped: true, Get: pg.accounts, EvenIfOff: true},
+			{Path: "/console/acme/accounts/{id}", Permission: admin.ReadCertificates, Unscoped: true, Get: pg.account, EvenIfOff: true},
 			{
 				Path: "/console/acme/accounts/{id}/deactivate", Permission: admin.RevokeCertificates, Unscoped: true, StepUp: true,
-				Get: pg.deactivatePage, Post: pg.deactivate,
+				EvenIfOff: true,
+				Get:       pg.deactivatePage, Post: pg.deactivate,
 			},
-			{Path: "/console/acme/bindings", Permission: admin.ReadCertificates, Unscoped: true, Get: pg.bindings},
+			{Path: "/console/acme/bindings", Permission: admin.ReadCertificates, Unscoped: true, Get: pg.bindings, EvenIfOff: true},
 			{
 				Path: "/console/acme/bindings/new", Permission: admin.IssueCertificates, Unscoped: true, StepUp: true,
 				Get: pg.newBindingPage, Post: pg.newBinding,
@@ -77,15 +80,18 @@ func (pg *Pages) Table() kit.Table {
 			},
 			{
 				Path: "/console/acme/bindings/{id}/revoke", Permission: admin.IssueCertificates, Unscoped: true, StepUp: true,
-				Get: pg.revokeBindingPage, Post: pg.revokeBinding,
+				EvenIfOff: true,
+				Get:       pg.revokeBindingPage, Post: pg.revokeBinding,
 			},
 			{
 				Path: "/console/acme/accounts/deactivate", Permission: admin.RevokeCertificates, Unscoped: true, StepUp: true,
-				Get: pg.deactivateMany, Post: pg.deactivateMany,
+				EvenIfOff: true,
+				Get:       pg.deactivateMany, Post: pg.deactivateMany,
 			},
 			{
 				Path: "/console/acme/bindings/revoke", Permission: admin.IssueCertificates, Unscoped: true, StepUp: true,
-				Get: pg.revokeBindings, Post: pg.revokeBindings,
+				EvenIfOff: true,
+				Get:       pg.revokeBindings, Post: pg.revokeBindings,
 			},
 		},
 		Menu: []kit.MenuItem{{

@@ -14,6 +14,7 @@ import (
 	"chancery/admin/workload"
 	"chancery/enrol/devices"
 	"chancery/enrol/mounts"
+	"chancery/feature"
 	"chancery/internal/refusal"
 	"chancery/web/console/kit"
 	"chancery/web/console/urls"
@@ -40,14 +41,16 @@ type Pages struct {
 // Table returns what the face adds to the console.
 func (pg *Pages) Table() kit.Table {
 	return kit.Table{
-		Bundle: bundle,
+		Feature: feature.Vault,
+		Bundle:  bundle,
 		Routes: []kit.Route{
 			{Path: "/console/auth", Permission: admin.ReadPolicies, Get: pg.list},
-			{Path: "/console/auth/refusals", Permission: admin.ReadMachines, Get: pg.refusals},
-			{Path: "/console/devices/refusals", Permission: admin.ReadCertificates, Get: pg.refusalsOfDevices},
+			{Path: "/console/auth/refusals", Permission: admin.ReadMachines, Get: pg.refusals, EvenIfOff: true},
+			{Path: "/console/devices/refusals", Permission: admin.ReadCertificates, Get: pg.refusalsOfDevices, EvenIfOff: true},
 			{
 				Path: "/console/auth/revoke", Permission: admin.ManageMachines, StepUp: true,
-				Get: revokePage, Post: pg.revoke, Fields: []string{"scope", "reason"},
+				EvenIfOff: true,
+				Get:       revokePage, Post: pg.revoke, Fields: []string{"scope", "reason"},
 			},
 		},
 		Menu: []kit.MenuItem{{

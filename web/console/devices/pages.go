@@ -12,6 +12,7 @@ import (
 
 	"chancery/admin"
 	"chancery/enrol/devices"
+	"chancery/feature"
 	"chancery/ops/setup"
 	"chancery/web/console/approvals"
 	"chancery/web/console/kit"
@@ -42,9 +43,10 @@ type Pages struct {
 // Table returns what the face adds to the console.
 func (pg *Pages) Table() kit.Table {
 	return kit.Table{
-		Bundle: bundle,
+		Feature: feature.Devices,
+		Bundle:  bundle,
 		Routes: []kit.Route{
-			{Path: "/console/devices", Permission: admin.ReadCertificates, Get: pg.list},
+			{Path: "/console/devices", Permission: admin.ReadCertificates, Get: pg.list, EvenIfOff: true},
 			{Path: "/console/devices/setup", Permission: admin.Propose, Get: setupPage, Post: pg.setup, Fields: setupFields},
 			{
 				Path: "/console/devices/invite", Permission: admin.IssueCertificates, StepUp: true,
@@ -52,7 +54,8 @@ func (pg *Pages) Table() kit.Table {
 			},
 			{
 				Path: "/console/devices/invitations/{id}/revoke", Permission: admin.IssueCertificates, StepUp: true,
-				Get: revokePage, Post: pg.revoke,
+				EvenIfOff: true,
+				Get:       revokePage, Post: pg.revoke,
 			},
 		},
 		Menu: []kit.MenuItem{{

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"chancery/admin"
+	"chancery/feature"
 	"chancery/internal/refusal"
 	"chancery/kms"
 	opskeys "chancery/ops/keys"
@@ -44,7 +45,8 @@ type Pages struct {
 // Table returns what the face adds to the console.
 func (pg *Pages) Table() kit.Table {
 	return kit.Table{
-		Bundle: bundle,
+		Feature: feature.Encryption,
+		Bundle:  bundle,
 		Routes: []kit.Route{
 			{Path: "/console/sealing", Permission: admin.ReadKeys, Get: pg.list},
 			{Path: "/console/sealing/{name}", Permission: admin.ReadKeys, Get: key},

@@ -106,7 +106,9 @@ func signsFiles(k keys.Key) bool {
 // headActs returns the buttons at the top of the page. The first is the main one.
 func (pg *Pages) headActs(ctx context.Context, v *kit.View, k keys.Key) (acts []kit.ActionLink, err error) {
 	add := func(id, text string, to urls.Path) {
-		acts = append(acts, kit.ActionLink{ID: id, Text: v.Lang.Text(text), To: to, Main: len(acts) == 0})
+		if v.Site.Serves(to) {
+			acts = append(acts, kit.ActionLink{ID: id, Text: v.Lang.Text(text), To: to, Main: len(acts) == 0})
+		}
 	}
 	if k.State == keys.Disabled && may(v, admin.ManageKeys, k) {
 		add("enable-key", "enable-key.button", urls.Keys.Act("enable", k.Name))

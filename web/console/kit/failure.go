@@ -51,6 +51,8 @@ func AsFailure(err error) Failure {
 			return Failure{Status: http.StatusConflict, Text: "error.unpublished", Detail: Untrusted(denial.Detail)}
 		case refusal.NoSuchItem:
 			return Failure{Status: http.StatusNotFound, Text: "error.notFound", Detail: Untrusted(denial.Detail)}
+		case refusal.FeatureOff:
+			return Failure{Status: http.StatusNotFound, Text: "error.featureOff", Detail: Untrusted(denial.Detail)}
 		case refusal.NotAllowed:
 			return Failure{Status: http.StatusForbidden, Text: "error.board", Detail: Untrusted(denial.Detail)}
 		case refusal.Closed:

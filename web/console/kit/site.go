@@ -4,7 +4,10 @@ import (
 	"fmt"
 	"log/slog"
 	"maps"
+	"net/http"
 	"time"
+
+	"chancery/feature"
 )
 
 // Site is the console as a handler sees it: its settings, and the menu, texts and explainers of all faces.
@@ -12,10 +15,12 @@ type Site struct {
 	PublicURL string
 	Shell     Shell
 	Dev       bool
+	Features  feature.Set
 	Log       *slog.Logger
 	Now       func() time.Time
 	Refresh   func() // notifies live pages of a change without waiting for the next poll
 
+	pages      http.ServeMux // of [pageState]
 	menu       []MenuItem
 	unlisted   []MenuItem
 	texts      map[string]map[string]string // by language and key
@@ -31,7 +36,7 @@ func (s *Site) Add(t Table) error {
 		s.explainers = map[string]Explainer{}
 		s.reporters = map[string]Reporter{}
 	}
-	s.menu, s.unlisted = append(s.menu, t.Menu...), append(s.unlisted, t.Unlisted...)
+	s.addPages(t)
 	maps.Copy(s.explainers, t.Explainers)
 	maps.Copy(s.reporters, t.Reporters)
 	maps.Copy(s.texts[English], t.English)

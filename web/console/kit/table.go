@@ -12,10 +12,12 @@ import (
 	"time"
 
 	"chancery/admin"
+	"chancery/feature"
 )
 
 // Table is everything that a face adds to the console.
 type Table struct {
+	Feature    feature.Name // that the whole face belongs to, or ""
 	Bundle     *Bundle
 	Routes     []Route
 	Menu       []MenuItem
@@ -52,6 +54,9 @@ type Route struct {
 	PartsPolled bool     // requests for a part of the page do not keep the session alive
 	NoSession   bool     // the session is not looked up
 	Stream      bool     // the request has no time limit; the handler sets its own
+
+	Feature   feature.Name // that it belongs to; "": that of its table, if any
+	EvenIfOff bool         // it revokes what its feature has issued, or finds what to revoke, and so stays while the feature is off
 }
 
 // LongForm is the MaxForm of routes that carry a request to the officers with its parameters.

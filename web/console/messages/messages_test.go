@@ -80,7 +80,7 @@ func needsEntry(file string, parent ast.Node, text string) bool {
 	if !prose.MatchString(text) || command.MatchString(text) {
 		return false
 	}
-	if strings.Contains(file, "/enrol/") { // most of these go only to devices
+	if strings.Contains(file, "/enrol/") || strings.Contains(file, "/sshca/") { // most of these go only to devices and hosts
 		return false
 	}
 	switch p := parent.(type) {
@@ -126,7 +126,7 @@ func TestCatalogueFollowsTheSource(t *testing.T) {
 	}
 	const sources = "acme admin ca cmd/internal/server hsmstore internal/dn internal/jsondoc ops/requests internal/period " +
 		"ops/setup ops/cas ops/health ops/keys internal/yamlfile kms signing web/console " +
-		"enrol/devices sshca internal/textfile web/bodies"
+		"enrol/devices sshca internal/textfile web/bodies feature"
 	for dir := range strings.FieldsSeq(sources) {
 		if err := filepath.WalkDir("../../../"+dir, read); err != nil {
 			t.Fatal(err)

@@ -9,6 +9,7 @@ import (
 	"chancery/admin"
 	"chancery/audit"
 	"chancery/ca"
+	"chancery/feature"
 	"chancery/hsmstore"
 	"chancery/web/console/kit"
 	"chancery/web/console/urls"
@@ -36,15 +37,16 @@ func (pg *Pages) checklist(r *kit.Request) (steps []firstStep, err error) {
 	}
 	for _, step := range []struct {
 		name  string
+		of    feature.Name
 		needs admin.Permission
 		to    urls.Path
 		done  func(context.Context) (bool, error)
 	}{
-		{"certificate", admin.IssueCertificates, urls.Issue.New(), pg.hasIssued},
-		{"signature", admin.SignDocuments, urls.Use.Sign(""), pg.First.Signed},
-		{"encryption", admin.Propose, urls.Connect.New("", ""), pg.First.Encrypted},
+		{"certificate", "", admin.IssueCertificates, urls.Issue.New(), pg.hasIssued},
+		{"signature", feature.Signing, admin.SignDocuments, urls.Use.Sign(""), pg.First.Signed},
+		{"encryption", feature.Encryption, admin.Propose, urls.Connect.New("", ""), pg.First.Encrypted},
 	} {
-		if !r.Session.Principal.May(step.needs, admin.Resource{}) {
+		if !r.Site.Features.Has(step.of) || !r.Session.Principal.May(step.needs, admin.Resource{}) {
 			continue
 		}
 		_, done := pg.taken.Load(step.name)

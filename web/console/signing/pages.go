@@ -8,6 +8,7 @@ import (
 	"embed"
 
 	"chancery/admin"
+	"chancery/feature"
 	"chancery/ops/keys"
 	"chancery/signing"
 	"chancery/web/console/kit"
@@ -42,7 +43,8 @@ type Pages struct {
 // Table returns what the face adds to the console.
 func (pg *Pages) Table() kit.Table {
 	return kit.Table{
-		Bundle: bundle,
+		Feature: feature.Signing,
+		Bundle:  bundle,
 		Routes: []kit.Route{
 			{Path: "/console/signing", Permission: kit.SignedIn, Get: pg.list},
 			{Path: "/console/signing/{name}", Permission: kit.SignedIn, Get: signingKey},

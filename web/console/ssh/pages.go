@@ -9,6 +9,7 @@ import (
 
 	"chancery/admin"
 	"chancery/enrol/devices"
+	"chancery/feature"
 	"chancery/ops/setup"
 	"chancery/sshca"
 	"chancery/web/console/approvals"
@@ -43,22 +44,25 @@ type Pages struct {
 // Table returns what the face adds to the console.
 func (pg *Pages) Table() kit.Table {
 	return kit.Table{
-		Bundle: bundle,
+		Feature: feature.SSH,
+		Bundle:  bundle,
 		Routes: []kit.Route{
-			{Path: "/console/ssh", Permission: admin.ReadCertificates, Get: pg.list},
+			{Path: "/console/ssh", Permission: admin.ReadCertificates, Get: pg.list, EvenIfOff: true},
 			{Path: "/console/ssh/setup", Permission: admin.Propose, Get: setupPage, Post: pg.setup, Fields: setupFields},
 			{
 				Path: "/console/ssh/invite", Permission: admin.IssueCertificates, StepUp: true,
 				Get: pg.invitePage, Post: pg.invite, Fields: []string{"names", "role", "days"},
 			},
-			{Path: "/console/ssh/certificates/{serial}", Permission: admin.ReadCertificates, Get: pg.certificate},
+			{Path: "/console/ssh/certificates/{serial}", Permission: admin.ReadCertificates, Get: pg.certificate, EvenIfOff: true},
 			{
 				Path: "/console/ssh/certificates/{serial}/revoke", Permission: admin.RevokeCertificates, StepUp: true,
-				Get: pg.revokePage, Post: pg.revoking(pg.revokeSerial), Fields: []string{"reason"},
+				EvenIfOff: true,
+				Get:       pg.revokePage, Post: pg.revoking(pg.revokeSerial), Fields: []string{"reason"},
 			},
 			{
 				Path: "/console/ssh/certificates/{serial}/revoke-key", Permission: admin.RevokeCertificates, Unscoped: true, StepUp: true,
-				Get: pg.revokeKeyPage, Post: pg.revoking(pg.revokeKey), Fields: []string{"reason"},
+				EvenIfOff: true,
+				Get:       pg.revokeKeyPage, Post: pg.revoking(pg.revokeKey), Fields: []string{"reason"},
 			},
 		},
 		Menu: []kit.MenuItem{{

@@ -7,6 +7,7 @@ import (
 	"embed"
 
 	"chancery/admin"
+	"chancery/feature"
 	"chancery/hsmstore"
 	"chancery/kms"
 	"chancery/kms/blob"
@@ -46,14 +47,19 @@ func (pg *Pages) Table() kit.Table {
 	return kit.Table{
 		Bundle: bundle,
 		Routes: []kit.Route{
-			{Path: "/console/sign", Permission: admin.SignDocuments, Get: pg.signPage, Post: pg.sign, Upload: true},
+			{
+				Path: "/console/sign", Permission: admin.SignDocuments, Get: pg.signPage, Post: pg.sign, Upload: true,
+				Feature: feature.Signing,
+			},
 			{
 				Path: "/console/encrypt", Permission: admin.SealData, MaxForm: kit.LongForm,
-				Get: pg.encryptPage, Post: pg.encrypt, Fields: []string{"key", "text", "context"},
+				Feature: feature.Encryption,
+				Get:     pg.encryptPage, Post: pg.encrypt, Fields: []string{"key", "text", "context"},
 			},
 			{ // a disclosure cannot be revoked
 				Path: "/console/decrypt", Permission: admin.OpenData, StepUp: true, MaxForm: kit.LongForm,
-				Get: pg.decryptPage, Post: pg.decrypt, Fields: []string{"ciphertext", "context"},
+				Feature: feature.Encryption,
+				Get:     pg.decryptPage, Post: pg.decrypt, Fields: []string{"ciphertext", "context"},
 			},
 		},
 		Unlisted: []kit.MenuItem{

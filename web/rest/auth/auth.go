@@ -33,9 +33,10 @@ type Face struct {
 func (s *Face) Routes(web.Site) []web.Route {
 	return []web.Route{
 		web.Get("/api/v1/auth", admin.ReadPolicies, s.list),
-		web.Get("/api/v1/auth/refusals", admin.ReadMachines, s.refusals),
-		web.Get("/api/v1/enrol/refusals", admin.ReadCertificates, web.Unlimited(admin.ReadCertificates, s.refusalsOfDevices)),
-		web.Post("/api/v1/auth/revoke", admin.ManageMachines, s.revoke),
+		web.Get("/api/v1/auth/refusals", admin.ReadMachines, s.refusals).EvenIfOff(),
+		web.Get("/api/v1/enrol/refusals", admin.ReadCertificates,
+			web.Unlimited(admin.ReadCertificates, s.refusalsOfDevices)).EvenIfOff(),
+		web.Post("/api/v1/auth/revoke", admin.ManageMachines, s.revoke).EvenIfOff(),
 	}
 }
 

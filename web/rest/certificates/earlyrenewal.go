@@ -25,7 +25,7 @@ type EarlyRenewal struct {
 // Routes implements [web.Face].
 func (s *EarlyRenewal) Routes(web.Site) []web.Route {
 	return []web.Route{
-		web.Post("/api/v1/renewals", admin.RevokeCertificates, s.renewEarly),
+		web.Post("/api/v1/renewals", admin.RevokeCertificates, s.renewEarly).EvenIfOff(), // it is a step of every rotation of a CA
 	}
 }
 

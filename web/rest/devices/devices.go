@@ -38,9 +38,9 @@ func (s *Face) Routes(site web.Site) []web.Route {
 	s.base = site.Base
 	return []web.Route{
 		web.Get("/api/v1/enrol", admin.ReadPolicies, s.provisioners),
-		web.Get(invitationsPath, admin.ReadCertificates, s.list),
+		web.Get(invitationsPath, admin.ReadCertificates, s.list).EvenIfOff(),
 		web.Post(invitationsPath, admin.IssueCertificates, s.invite),
-		web.Post(invitationsPath+"/{id}/revoke", admin.IssueCertificates, s.revoke),
+		web.Post(invitationsPath+"/{id}/revoke", admin.IssueCertificates, s.revoke).EvenIfOff(),
 	}
 }
 

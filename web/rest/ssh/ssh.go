@@ -46,6 +46,7 @@ type Face struct {
 	Issuer    Issuer
 	Inventory Inventory
 	CAs       CAs
+	HasKeys   bool // there is, or was, a key of an SSH CA
 
 	base string
 }
@@ -53,16 +54,23 @@ type Face struct {
 // Routes implements [web.Face].
 func (s *Face) Routes(site web.Site) []web.Route {
 	s.base = site.Base
+
+	// A revocation reaches the hosts only by this list, so it stays for as long as they may trust a key of ours.
+	krl := web.Get(sshapi.KRLPath, web.Public, s.krl)
+	if s.HasKeys {
+		krl = krl.EvenIfOff()
+	}
+
 	return []web.Route{
 		web.Post(sshapi.CertificatesPath, admin.EnrolCertificates, s.issuing(s.sign)),
 		web.Post(sshapi.EnrolPath, web.Public, s.issuing(s.enrol)),
 		web.Post(sshapi.RenewPath, web.Public, s.issuing(s.renew)),
 		web.Post(sshapi.InvitationsPath, admin.IssueCertificates, s.invite),
-		web.Get(sshapi.CertificatesPath, admin.ReadCertificates, s.list),
-		web.Post(sshapi.RevokePath, admin.RevokeCertificates, s.revoke),
+		web.Get(sshapi.CertificatesPath, admin.ReadCertificates, s.list).EvenIfOff(),
+		web.Post(sshapi.RevokePath, admin.RevokeCertificates, s.revoke).EvenIfOff(),
 		web.Get(sshapi.RolesPath, web.Authenticated, s.roles),
 		web.Get(sshapi.TrustPath, web.Public, s.trust),
-		web.Get(sshapi.KRLPath, web.Public, s.krl),
+		krl,
 		web.Get("/ssh/{name}/user_ca.pub", web.Public, s.lines(sshca.User)),
 		web.Get("/ssh/{name}/known_hosts", web.Public, s.lines(sshca.Host)),
 	}

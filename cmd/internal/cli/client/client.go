@@ -334,6 +334,12 @@ func (e StatusError) IsProblem() bool {
 	return slices.ContainsFunc(problem.Kinds, func(k problem.Kind) bool { return k.Slug == e.Kind })
 }
 
+// IsFeatureOff reports whether the server has refused a request because its feature is off.
+func IsFeatureOff(err error) bool {
+	answer, ok := errors.AsType[StatusError](err)
+	return ok && answer.Kind == problem.FeatureOff
+}
+
 // Signer returns the officer as whom a command authenticates, if it has no token: the one of the connection, or the one
 // who votes or asks.
 func (r *Remote) Signer() (name, file string) {

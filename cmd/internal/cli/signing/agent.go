@@ -161,7 +161,10 @@ func agentKeys(ctx context.Context, r *client.Remote, wanted []string) ([]agent.
 	missing := func(name string) bool {
 		return !slices.ContainsFunc(keys, func(k agent.Key) bool { return k.Name == name })
 	}
-	if (err == nil || exit.Code(err) == exit.Auth) && slices.ContainsFunc(wanted, missing) {
+
+	// A program that only decrypts needs neither the role for signing, nor that feature.
+	mayOnlyDecrypt := exit.Code(err) == exit.Auth || client.IsFeatureOff(err)
+	if (err == nil || mayOnlyDecrypt) && slices.ContainsFunc(wanted, missing) {
 		if more, failed := decryptionKeys(ctx, r); failed == nil && len(more) > 0 {
 			return append(keys, more...), nil
 		}

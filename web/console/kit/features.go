@@ -1,0 +1,50 @@
+package kit
+
+import (
+	"cmp"
+	"net/http"
+	"net/url"
+	"slices"
+
+	"chancery/web/console/urls"
+)
+
+// Refusal returns why a route of a table is not served, or nil if it is.
+func (s *Site) Refusal(t Table, rt Route) error {
+	if rt.EvenIfOff {
+		return nil
+	}
+	return s.Features.Require(cmp.Or(rt.Feature, t.Feature))
+}
+
+// addPages notes which of a table's pages are off, and gives the others their places in the menu and in Ctrl-K.
+func (s *Site) addPages(t Table) {
+	for _, rt := range t.Routes {
+		s.pages.Handle(rt.Path, pageState{served: s.Refusal(t, rt) == nil})
+	}
+	if !s.Features.Has(t.Feature) {
+		return
+	}
+
+	isOff := func(item MenuItem) bool { return !s.Serves(item.To) }
+	s.menu = append(s.menu, slices.DeleteFunc(slices.Clone(t.Menu), isOff)...)
+	s.unlisted = append(s.unlisted, slices.DeleteFunc(slices.Clone(t.Unlisted), isOff)...)
+}
+
+// pageState is what [Site.pages] finds for an address. It is a handler only so that the router can hold it.
+type pageState struct {
+	http.Handler
+	served bool
+}
+
+// Serves reports whether a link leads anywhere but to a page of a feature that is off. Pages leave other links out.
+func (s *Site) Serves(to urls.Path) bool {
+	address, err := url.Parse(string(to))
+	if err != nil {
+		return true
+	}
+
+	found, _ := s.pages.Handler(&http.Request{Method: http.MethodGet, URL: address})
+	state, known := found.(pageState)
+	return !known || state.served
+}
