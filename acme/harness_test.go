@@ -34,7 +34,7 @@ import (
 	"chancery/acme/validation"
 	"chancery/admin"
 	"chancery/audit"
-	"chancery/dbstore"
+	"chancery/dbstore/tables"
 	"chancery/test/fake/nameserver"
 	"chancery/test/kit/await"
 	"chancery/test/kit/readydb"
@@ -44,7 +44,7 @@ import (
 type fixture struct {
 	t      testing.TB
 	srv    *acme.Server
-	store  *dbstore.Store
+	store  *tables.Store
 	ledger *faultyLedger
 	ca     *softCA
 	url    string
@@ -69,7 +69,7 @@ func newHouse(t testing.TB, change ...func(*acme.Config)) *fixture {
 	t.Helper()
 	h := &fixture{t: t, clock: &clock{}}
 	h.path = filepath.Join(t.TempDir(), "chancery.db")
-	store, err := dbstore.Open(t.Context(), readydb.SQLite(t, h.path))
+	store, err := tables.Open(t.Context(), readydb.SQLite(t, h.path))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -90,7 +90,7 @@ func newHouse(t testing.TB, change ...func(*acme.Config)) *fixture {
 	h.url = "http://" + front.Listener.Addr().String()
 	key := sha256.Sum256([]byte("nonce key of the test"))
 	h.cfg = acme.Config{
-		PublicURL: h.url, Authority: h.ca, Ledger: h.ledger, Storage: store.ACMEStorage(), NonceKey: key[:], Now: h.clock.now,
+		PublicURL: h.url, Authority: h.ca, Ledger: h.ledger, Storage: store.ACME().Storage(), NonceKey: key[:], Now: h.clock.now,
 		Log:      slog.New(slog.DiscardHandler),
 		CheckKey: func(context.Context, [32]byte, crypto.PublicKey) error { return nil },
 		Creator: func(context.Context, admin.Creator) (admin.Principal, error) {

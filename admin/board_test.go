@@ -21,7 +21,7 @@ import (
 	"chancery/admin"
 	"chancery/audit"
 	"chancery/audit/verify"
-	"chancery/dbstore"
+	"chancery/dbstore/tables"
 	"chancery/internal/refusal"
 	"chancery/test/kit/await"
 	"chancery/test/kit/pgcluster"
@@ -40,7 +40,7 @@ type room struct {
 	*college
 	t      *testing.T
 	url    string
-	db     *dbstore.Store
+	db     *tables.Store
 	ledger *audit.Ledger
 	board  *admin.Board
 	now    atomic.Int64 // seconds since 1970
@@ -70,7 +70,7 @@ func newRoom(t *testing.T, quorum int, names ...string) *room {
 func (r *room) open() {
 	r.t.Helper()
 	var err error
-	if r.db, err = dbstore.Open(r.t.Context(), r.url); err != nil {
+	if r.db, err = tables.Open(r.t.Context(), r.url); err != nil {
 		r.t.Fatal(err)
 	}
 	if r.ledger, err = audit.Open(r.t.Context(), r.db, audit.Options{
@@ -89,7 +89,7 @@ func (r *room) build(roster admin.Roster) {
 	r.t.Helper()
 	var err error
 	r.board, err = admin.NewBoard(admin.Config{
-		Ledger: r.ledger, Storage: r.db.Admin(), Rosters: admin.History{Base: roster}, Log: slog.New(slog.DiscardHandler),
+		Ledger: r.ledger, Storage: r.db.People(), Rosters: admin.History{Base: roster}, Log: slog.New(slog.DiscardHandler),
 		Now: func() time.Time { return time.Unix(r.now.Load(), 0) }, Actions: map[string]admin.Action{
 			testAction: {Acts: testActs, Execute: r.execute}, admin.SignFile: {Acts: testActs, Execute: r.execute},
 		},
@@ -235,7 +235,7 @@ func TestANodeAwaitsWhatAnotherHasCarriedOut(t *testing.T) {
 	r.run()
 	waits := 0
 	other := must(admin.NewBoard(admin.Config{
-		Ledger: otherNode{r.ledger}, Storage: r.db.Admin(), Rosters: admin.History{Base: r.roster},
+		Ledger: otherNode{r.ledger}, Storage: r.db.People(), Rosters: admin.History{Base: r.roster},
 		Now:             func() time.Time { return time.Unix(r.now.Load(), 0) },
 		Actions:         map[string]admin.Action{testAction: {Acts: testActs, Execute: r.execute}},
 		AwaitOtherNodes: func(context.Context) { waits++ },
@@ -381,12 +381,12 @@ func TestHSM11Quorum(t *testing.T) {
 		}, code: refusal.VoteRefused, says: "is valid from"},
 		"M lowered by one person": {attack: func(r *room, a *admin.Approval) error {
 			exec(r, "UPDATE roster SET quorum = 1")
-			lowered := must(r.db.Admin().Rosters(t.Context()))
+			lowered := must(r.db.People().Rosters(t.Context()))
 			if err := lowered.Check(t.Context(), r.ledger.Leaf); !errors.Is(err, audit.ErrTampered) {
 				t.Errorf("start with a lowered quorum: %v", err)
 			}
 			_, err := admin.NewBoard(admin.Config{
-				Ledger: r.ledger, Storage: r.db.Admin(), Rosters: lowered, Actions: map[string]admin.Action{"x": {}},
+				Ledger: r.ledger, Storage: r.db.People(), Rosters: lowered, Actions: map[string]admin.Action{"x": {}},
 			})
 			if err == nil {
 				t.Error("a board with a quorum of one")
@@ -610,7 +610,7 @@ func TestHSM12Crash(t *testing.T) {
 	// The server restarts.
 	r.close()
 	r.open()
-	r.build(must(r.db.Admin().Rosters(t.Context())).Base)
+	r.build(must(r.db.People().Rosters(t.Context())).Base)
 	if err := r.approve(0, b.ID, b.Proposal); err != nil {
 		t.Fatal(err)
 	}
@@ -779,7 +779,7 @@ func TestApprovedActsPrecedeTheSweep(t *testing.T) {
 		return errors.New("its token is away")
 	}
 	r.board = must(admin.NewBoard(admin.Config{
-		Ledger: r.ledger, Storage: r.db.Admin(), Rosters: admin.History{Base: r.roster}, Log: slog.New(slog.DiscardHandler),
+		Ledger: r.ledger, Storage: r.db.People(), Rosters: admin.History{Base: r.roster}, Log: slog.New(slog.DiscardHandler),
 		Now:     func() time.Time { return time.Unix(r.now.Load(), 0) },
 		Actions: map[string]admin.Action{testAction: {Acts: testActs, Execute: r.execute, Obstacle: obstacle}},
 	}))
@@ -803,7 +803,7 @@ func TestOnlyARequestThatStaysPendingIsObsolete(t *testing.T) {
 		return errors.New("its key exists")
 	}
 	r.board = must(admin.NewBoard(admin.Config{
-		Ledger: r.ledger, Storage: r.db.Admin(), Rosters: admin.History{Base: r.roster}, Log: slog.New(slog.DiscardHandler),
+		Ledger: r.ledger, Storage: r.db.People(), Rosters: admin.History{Base: r.roster}, Log: slog.New(slog.DiscardHandler),
 		Now:     func() time.Time { return time.Unix(r.now.Load(), 0) },
 		Actions: map[string]admin.Action{testAction: {Acts: testActs, Execute: r.execute, Recheck: recheck}},
 	}))

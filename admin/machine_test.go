@@ -28,7 +28,7 @@ func (r *room) machines(roles ...admin.Assignment) *admin.Machines {
 		r.t.Fatal(err)
 	}
 	return &admin.Machines{
-		Ledger: r.ledger, Storage: r.db.Admin(), Board: r.board, Now: func() time.Time { return time.Unix(r.now.Load(), 0) },
+		Ledger: r.ledger, Storage: r.db.ServiceAccounts(), Board: r.board, Now: func() time.Time { return time.Unix(r.now.Load(), 0) },
 	}
 }
 
@@ -78,7 +78,7 @@ func TestMachine(t *testing.T) {
 		t.Fatalf("%+v %v", p, err)
 	}
 	// Of the secret, only its digest is kept.
-	kept := must(r.db.Admin().Machine(ctx, one.ID))
+	kept := must(r.db.ServiceAccounts().Machine(ctx, one.ID))
 	if _, secret, _ := strings.Cut(strings.TrimPrefix(token, "chy_"), "_"); kept.Secret != sha256.Sum256([]byte(secret)) ||
 		strings.Contains(fmt.Sprintf("%+v", kept), secret) {
 		t.Errorf("%+v", kept)
@@ -96,7 +96,7 @@ func TestMachine(t *testing.T) {
 		if _, err := m.ByToken(ctx, token); err != nil {
 			t.Fatal(err)
 		}
-		if got := must(r.db.Admin().Machine(ctx, one.ID)).LastUsed; !got.Equal(c.want) {
+		if got := must(r.db.ServiceAccounts().Machine(ctx, one.ID)).LastUsed; !got.Equal(c.want) {
 			t.Errorf("last used %s, want %s", got, c.want)
 		}
 	}
@@ -387,21 +387,21 @@ func TestManyMachines(t *testing.T) {
 	r.run()
 	ctx, adm := t.Context(), role(admin.Administrator)
 	m := r.machines(adm...)
-	m.Storage = many{MachineStorage: r.db.Admin(), ended: 5000}
+	m.Storage = many{MachineStorage: r.db.ServiceAccounts(), ended: 5000}
 	_, one, err := m.NewToken(ctx, officer("dan", adm), "build", role(admin.Signer), time.Hour)
 	if err != nil {
 		t.Fatal(err)
 	}
-	m.Storage = many{MachineStorage: r.db.Admin(), live: 1000}
+	m.Storage = many{MachineStorage: r.db.ServiceAccounts(), live: 1000}
 	if _, _, err := m.NewToken(ctx, officer("dan", adm), "more", role(admin.Signer), time.Hour); !refused(err,
 		refusal.Closed, "revoke some") {
 		t.Errorf("of 1000 that live: %v", err)
 	}
 	// Nor do they block their name.
-	m.Storage = r.db.Admin()
+	m.Storage = r.db.ServiceAccounts()
 	r.now.Store(one.Expires.Unix())
 	if _, two, err := m.NewToken(ctx, officer("dan", adm), "build", role(admin.Signer), time.Hour); err != nil ||
-		len(must(r.db.Admin().LiveMachines(ctx, time.Unix(r.now.Load(), 0)))) != 1 || two.ID == one.ID {
+		len(must(r.db.ServiceAccounts().LiveMachines(ctx, time.Unix(r.now.Load(), 0)))) != 1 || two.ID == one.ID {
 		t.Errorf("the name of one that has expired: %v", err)
 	}
 }

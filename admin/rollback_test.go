@@ -53,7 +53,7 @@ func TestAttack_HSM_11_RosterRolledBack(t *testing.T) {
 			if a := s.State().Alarms[0]; a.Promise != "P7" || a.Index != at || !a.Closed {
 				t.Errorf("alarm %+v, want P7 at entry %d", a, at)
 			}
-			h, err := r.db.Admin().Rosters(t.Context())
+			h, err := r.db.People().Rosters(t.Context())
 			if err == nil && len(h.Changes) > 0 { // with none left, the tokens and audit verify know better
 				err = h.Check(t.Context(), r.ledger.Leaf)
 				if !errors.Is(err, audit.ErrTampered) {

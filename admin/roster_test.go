@@ -166,7 +166,7 @@ func FuzzDecodeAssertion(f *testing.F) {
 // enrolments of a room.
 func (r *room) enrolments() *admin.Enrolments {
 	return &admin.Enrolments{
-		Ledger: r.ledger, Storage: r.db.Admin(), Board: r.board, RPID: rpID, Origins: []string{origin},
+		Ledger: r.ledger, Storage: r.db.People(), Board: r.board, RPID: rpID, Origins: []string{origin},
 		Now: func() time.Time { return time.Unix(r.now.Load(), 0) },
 	}
 }
@@ -274,7 +274,7 @@ func TestEnrolment(t *testing.T) {
 	// A restart knows it, and a database that lost it does not start.
 	r.close()
 	r.open()
-	h = must(r.db.Admin().Rosters(ctx))
+	h = must(r.db.People().Rosters(ctx))
 	if err := h.Check(ctx, r.ledger.Leaf); err != nil || h.Current().Digest() != now.Digest() {
 		t.Errorf("after a restart: %v", err)
 	}
@@ -301,7 +301,7 @@ func TestAttack_WEB_09_PasskeyOfAnother(t *testing.T) {
 	r := newRoom(t, 2, "ada", "bob", "cyd")
 	r.run()
 	e, ctx := r.enrolments(), t.Context()
-	m := &meddling{EnrolmentStorage: r.db.Admin()}
+	m := &meddling{EnrolmentStorage: r.db.People()}
 	e.Storage = m
 	secret, en, err := e.Open(ctx, "dan", []admin.Assignment{{Role: admin.CryptoOfficer}}, admin.OfficerRequester("ada"), 0)
 	if err != nil {
@@ -685,7 +685,7 @@ func (s *slow) Rosters(ctx context.Context) (admin.History, error) {
 // Someone who reads the rosters while they change is not told that the database was rolled back.
 func TestRosterChangesMeanwhile(t *testing.T) {
 	r := newRoom(t, 2, "ada", "bob", "cyd")
-	s := &slow{Storage: r.db.Admin(), asked: make(chan struct{}), answered: make(chan struct{})}
+	s := &slow{Storage: r.db.People(), asked: make(chan struct{}), answered: make(chan struct{})}
 	r.board = must(admin.NewBoard(admin.Config{
 		Ledger: r.ledger, Storage: s, Rosters: admin.History{Base: r.roster}, Log: slog.New(slog.DiscardHandler),
 		Now:     func() time.Time { return time.Unix(r.now.Load(), 0) },
@@ -758,8 +758,9 @@ func TestNobodyIsLockedOut(t *testing.T) {
 	now := must(r.board.Rosters(t.Context())).Current()
 	cyd, _ := now.Officer("cyd")
 	m := &admin.Machines{
-		Ledger: r.ledger, Storage: r.db.Admin(), Board: r.board, TokenOver: func(context.Context) (bool, error) { return true, nil },
-		Now: func() time.Time { return time.Unix(r.now.Load(), 0) },
+		Ledger: r.ledger, Storage: r.db.ServiceAccounts(), Board: r.board,
+		TokenOver: func(context.Context) (bool, error) { return true, nil },
+		Now:       func() time.Time { return time.Unix(r.now.Load(), 0) },
 	}
 	var roles []admin.Permission
 	for _, role := range admin.Roles {
@@ -849,7 +850,7 @@ func TestEnrolmentsOfBefore(t *testing.T) {
 func TestMachinesOfBefore(t *testing.T) {
 	r := newRoom(t, 2, "ada", "bob")
 	m := &admin.Machines{
-		Ledger: r.ledger, Storage: r.db.Admin(), Board: r.board, Now: func() time.Time { return time.Unix(r.now.Load(), 0) },
+		Ledger: r.ledger, Storage: r.db.ServiceAccounts(), Board: r.board, Now: func() time.Time { return time.Unix(r.now.Load(), 0) },
 	}
 	by, signer := admin.Principal{Kind: admin.ByAdminToken}, []admin.Assignment{{Role: admin.Signer}}
 	old, _, err := m.NewToken(t.Context(), by, "old", signer, 24*time.Hour)

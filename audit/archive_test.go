@@ -22,7 +22,7 @@ import (
 	"chancery/audit"
 	"chancery/audit/archive"
 	"chancery/audit/verify"
-	"chancery/dbstore"
+	"chancery/dbstore/tables"
 	"chancery/ops/archiver"
 	"chancery/test/kit/tier"
 )
@@ -58,14 +58,14 @@ func (s *countedStore) Put(ctx context.Context, name string, data []byte) error 
 func (b *bench) withArchive() *countedStore {
 	store := &countedStore{Folder: archive.Folder(b.TempDir())}
 	b.files = archive.New(store)
-	b.db.Archive = b.files
+	b.db.SetArchive(b.files)
 	return store
 }
 
 // archiver keeps an hour, and takes everything for swept.
 func (b *bench) archiver() *archiver.Archiver {
 	return archiver.New(archiver.Config{
-		After: time.Hour, Files: b.files, Storage: dbstore.History(b.db), Tree: b.db, Ledger: b.ledger, Log: b.logger(),
+		After: time.Hour, Files: b.files, Storage: b.db.History(), Tree: b.db, Ledger: b.ledger, Log: b.logger(),
 		Checkpoints: audit.NewCheckpointer(b.ledger, b.db, b.signer, b.path("anchor")),
 		Swept:       func() uint64 { return b.ledger.Head().Size }, Checked: b.path("checked"),
 	})
@@ -96,7 +96,7 @@ func (b *bench) sweepOnce() error {
 
 func (b *bench) rows(from string) (n int) {
 	b.Helper()
-	must(0, dbstore.History(b.db).Each(context.Background(), func(r *sql.Rows) error { return r.Scan(&n) }, "SELECT count(*) FROM "+from))
+	must(0, b.db.DB().Each(context.Background(), func(r *sql.Rows) error { return r.Scan(&n) }, "SELECT count(*) FROM "+from))
 	return n
 }
 
@@ -161,10 +161,10 @@ func TestAStartFindsCheckpointKeysWithoutTheArchive(t *testing.T) {
 	b.fill(27)
 	first := newLateKey(t).born(t, b.ledger)
 	b.archiveAll()
-	if archived := must(dbstore.History(b.db).Size(t.Context())); first != archived {
+	if archived := must(b.db.History().Size(t.Context())); first != archived {
 		t.Fatalf("the second key is in entry %d, and the archive ends at %d", first, archived)
 	}
-	b.db.Archive = archive.New(nil)
+	b.db.SetArchive(archive.New(nil))
 	for _, entry := range []uint64{inside, first} {
 		if _, err := audit.Open(t.Context(), b.db, audit.Options{Node: "n", CheckpointKeyEntries: []uint64{entry}}); err != nil {
 			t.Errorf("with the key of entry %d: %v", entry, err)
@@ -183,31 +183,27 @@ func TestArchivedCertificatesAreLookedUpOneAtATime(t *testing.T) {
 	serial := []byte{104}
 	done := must(b.db.CA().Certificate(t.Context(), h.spki, serial)).Done
 	must(0, b.ledger.Write(t.Context(), archive.DropCertificates{Done: []uint64{done}}))
-	// lookUp asks for a certificate whose files are in memory, and gives up if it has to wait.
-	lookUp := func(serial []byte) error {
-		ctx, giveUp := context.WithCancel(t.Context())
+	lookUp := func(serial []byte, patience time.Duration) error {
+		ctx, giveUp := context.WithTimeout(t.Context(), patience)
 		defer giveUp()
-		r := dbstore.History(b.db)
-		each := r.Each
-		r.Each = func(ctx context.Context, fn func(*sql.Rows) error, query string, args ...any) error {
-			defer giveUp()
-			return each(ctx, fn, query, args...)
-		}
-		_, _, err := r.Certificate(ctx, h.spki, serial)
+		_, err := b.db.CA().Certificate(ctx, h.spki, serial)
 		return err
 	}
+
+	// While the first lookup fetches its files, a second one that has them in memory must wait all the same.
 	must(b.db.CA().Certificate(t.Context(), h.spki, serial))
+	slow := must(tables.OpenSnapshot(t.Context(), b.url))
+	defer slow.Close()
+	slow.SetArchive(b.files.Fresh())
 	var second, unknown error
 	store.onGet = func() {
-		second = lookUp(serial)
-		unknown = lookUp([]byte{1})
+		second = lookUp(serial, 200*time.Millisecond)
+		unknown = lookUp([]byte{1}, time.Minute)
 	}
-	slow := dbstore.History(b.db)
-	slow.Files = slow.Files.Fresh()
-	if c, _, err := slow.Certificate(t.Context(), h.spki, serial); err != nil || c.Done != done {
-		t.Errorf("the first lookup: entry %d, %v", c.Done, err)
+	if c, err := slow.CA().Certificate(t.Context(), h.spki, serial); err != nil || c.Done != done {
+		t.Errorf("the first lookup: %+v, %v", c, err)
 	}
-	if !errors.Is(second, context.Canceled) || !errors.Is(unknown, audit.ErrNotFound) {
+	if !errors.Is(second, context.DeadlineExceeded) || !errors.Is(unknown, audit.ErrNotFound) {
 		t.Errorf("meanwhile, a second lookup: %v; one of an unknown serial: %v", second, unknown)
 	}
 }
@@ -267,7 +263,7 @@ func TestArchiveAndAClockThatJumps(t *testing.T) {
 	b.ahead.Store(0)
 	b.fill(300)
 	b.archiveAll()
-	newest := must(dbstore.History(b.db).Newest(context.Background()))
+	newest := must(b.db.History().Newest(context.Background()))
 	if newest.To != b.ledger.Head().Size/256*256 || newest.Horizon.After(notAfter) {
 		t.Errorf("the archive ends at %d of %d, and lets certificates leave until %s", newest.To, b.ledger.Head().Size, newest.Horizon)
 	}
@@ -401,7 +397,7 @@ func TestAttack_AUD_20_inventedSummary(t *testing.T) {
 		ctx := context.Background()
 		c := &archive.Contents{}
 		must(0, b.db.Leaves(ctx, 0, 256, func(_ uint64, leaf []byte) error { c.Leaves = append(c.Leaves, leaf); return nil }))
-		must(0, dbstore.History(b.db).Collect(ctx, c, time.Now()))
+		must(0, b.db.History().Collect(ctx, c, time.Now()))
 		r := must(b.files.Write(ctx, b.ledger.ID(), c))
 		r.Summary = must(verify.Summarize(c))
 		r.Summary.Kept = slices.DeleteFunc(r.Summary.Kept, func(i uint64) bool { return must(b.ledger.Leaf(ctx, i)).Op == audit.OpRevoke })
@@ -488,7 +484,7 @@ func TestAttack_AUD_20_secondRecord(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			b := withOneStretch(t)
-			r := must(dbstore.History(b.db).Newest(context.Background())).Record
+			r := must(b.db.History().Newest(context.Background())).Record
 			r.Summary.Attempts[0].Count += 1000
 			raw := must(json.Marshal(r))
 			var f audit.Fields
@@ -514,7 +510,7 @@ func TestAttack_AUD_20_stretchInsideAnother(t *testing.T) {
 			newHouse(b)
 			b.fill(400)
 			b.archiveAll()
-			r := must(dbstore.History(b.db).Newest(context.Background())).Record
+			r := must(b.db.History().Newest(context.Background())).Record
 			r.From, r.To = 256, ends
 			r.Horizon = notAfter.AddDate(1, 0, 0)
 			b.exec(fmt.Sprintf("INSERT INTO archive_stretch VALUES (256, %d, 0, x'%x', 1, 2, 0, 0);", ends, must(json.Marshal(r))) +

@@ -16,14 +16,14 @@ import (
 
 	"chancery/audit"
 	"chancery/ca"
-	"chancery/dbstore"
+	"chancery/dbstore/tables"
 	"chancery/test/kit/pgcluster"
 	"chancery/test/kit/tier"
 )
 
 // faulty is the real store with faults before and after a commit.
 type faulty struct {
-	*dbstore.Store
+	*tables.Store
 	before, after, read atomic.Pointer[error]
 }
 
@@ -50,7 +50,7 @@ func newFaulty(t *testing.T) (*bench, *faulty) {
 	b := newLedger(t)
 	b.stop()
 	f := &faulty{}
-	b.wrap = func(db *dbstore.Store) audit.Storage { f.Store = db; return f }
+	b.wrap = func(db *tables.Store) audit.Storage { f.Store = db; return f }
 	if err := b.open(); err != nil {
 		t.Fatal(err)
 	}

@@ -13,7 +13,7 @@ import (
 	"testing"
 
 	"chancery/audit"
-	"chancery/dbstore"
+	"chancery/dbstore/tables"
 )
 
 // severalSigner has lines of other keys beside that of the ledger's.
@@ -206,7 +206,7 @@ func (contradicted) PutCheckpoint(context.Context, uint64, string, string) error
 func TestCheckpointerLeavesTheServerUp(t *testing.T) {
 	b := newLedger(t)
 	writing, release := make(chan struct{}), make(chan struct{})
-	b.wrap = func(db *dbstore.Store) audit.Storage { return zombie{db, writing, release} }
+	b.wrap = func(db *tables.Store) audit.Storage { return zombie{db, writing, release} }
 	b.restart()
 	written := make(chan error, 1)
 	go func() { written <- b.ledger.Write(t.Context()) }()

@@ -31,7 +31,7 @@ import (
 	"chancery/audit/archive"
 	"chancery/audit/verify"
 	"chancery/ca"
-	"chancery/dbstore"
+	"chancery/dbstore/tables"
 	"chancery/test/kit/pgcluster"
 	"chancery/test/kit/tier"
 )
@@ -65,16 +65,16 @@ type bench struct {
 	testing.TB
 	dir     string
 	url     string // setting "database"
-	db      *dbstore.Store
+	db      *tables.Store
 	ledger  *audit.Ledger
 	journal *audit.Journal
 	signer  softSigner
 	spki    []byte
-	wrap    func(*dbstore.Store) audit.Storage // nil: the store itself
-	ended   error                              // what Run returned, after stop
-	log     io.Writer                          // of the ledger; nil: nobody reads it
-	ahead   atomic.Int64                       // nanoseconds that the ledger's clock shows too much
-	files   *archive.Archive                   // nil: there is none
+	wrap    func(*tables.Store) audit.Storage // nil: the store itself
+	ended   error                             // what Run returned, after stop
+	log     io.Writer                         // of the ledger; nil: nobody reads it
+	ahead   atomic.Int64                      // nanoseconds that the ledger's clock shows too much
+	files   *archive.Archive                  // nil: there is none
 	stop    func()
 }
 
@@ -119,7 +119,7 @@ func (b *bench) path(name string) string { return filepath.Join(b.dir, name) }
 
 func (b *bench) open() error {
 	ctx := context.Background()
-	db, err := dbstore.Open(ctx, b.url)
+	db, err := tables.Open(ctx, b.url)
 	if err != nil {
 		return err
 	}
@@ -127,13 +127,13 @@ func (b *bench) open() error {
 	if err != nil {
 		return errors.Join(err, db.Close())
 	}
-	db.Archive = b.files
+	db.SetArchive(b.files)
 	st := audit.Storage(db)
 	if b.wrap != nil {
 		st = b.wrap(db)
 	}
 	l, err := audit.Open(ctx, st, audit.Options{Node: "n", Build: "test", Journal: j, Anchor: b.path("anchor"), Log: b.logger(),
-		Archived: must(dbstore.History(db).Size(ctx)), Recall: dbstore.Recaller(db),
+		Archived: must(db.History().Size(ctx)), Recall: db.Recall,
 		Now: func() time.Time { return time.Now().Add(time.Duration(b.ahead.Load())) }})
 	if err != nil {
 		return errors.Join(err, j.Close(), db.Close())
@@ -174,12 +174,12 @@ func (b *bench) checkpoint() string {
 
 func (b *bench) verify() (verify.Report, error) {
 	b.Helper()
-	db, err := dbstore.OpenSnapshot(context.Background(), b.url)
+	db, err := tables.OpenSnapshot(context.Background(), b.url)
 	if err != nil {
 		b.Fatal(err)
 	}
 	defer db.Close()
-	db.Archive = b.files.Fresh()
+	db.SetArchive(b.files.Fresh())
 	var journal io.Reader
 	if j, err := os.Open(b.path("journal")); err == nil {
 		defer j.Close()
@@ -517,7 +517,7 @@ func BenchmarkOperation(b *testing.B) {
 
 // slow is a storage that waits within each transaction.
 type slow struct {
-	*dbstore.Store
+	*tables.Store
 	begun, hold chan struct{}
 }
 
@@ -533,7 +533,7 @@ func TestHangingDatabase(t *testing.T) {
 	b := newLedger(t)
 	b.stop()
 	s := slow{begun: make(chan struct{}, 16), hold: make(chan struct{})}
-	b.wrap = func(db *dbstore.Store) audit.Storage { s.Store = db; return s }
+	b.wrap = func(db *tables.Store) audit.Storage { s.Store = db; return s }
 	if err := b.open(); err != nil {
 		t.Fatal(err)
 	}

@@ -13,7 +13,7 @@ import (
 
 	"chancery/audit"
 	"chancery/audit/verify"
-	"chancery/dbstore"
+	"chancery/dbstore/tables"
 	"chancery/test/kit/await"
 	"chancery/test/kit/tier"
 )
@@ -21,7 +21,7 @@ import (
 // node is one of several processes on one PostgreSQL.
 type node struct {
 	name    string
-	db      *dbstore.Store
+	db      *tables.Store
 	ledger  *audit.Ledger
 	journal *audit.Journal
 	ended   chan error
@@ -50,7 +50,7 @@ func (n *node) open(t *testing.T, b *bench) {
 	t.Helper()
 	ctx := context.Background()
 	var err error
-	if n.db, err = dbstore.Open(ctx, b.url); err != nil {
+	if n.db, err = tables.Open(ctx, b.url); err != nil {
 		t.Fatal(err)
 	}
 	if err := n.db.LockNode(ctx, n.name); err != nil {
@@ -263,7 +263,7 @@ func TestForgedForeignEntry(t *testing.T) {
 	forger := &node{name: "a"} // without the lock of a
 	ctx := context.Background()
 	var err error
-	if forger.db, err = dbstore.Open(ctx, bench.url); err != nil {
+	if forger.db, err = tables.Open(ctx, bench.url); err != nil {
 		t.Fatal(err)
 	}
 	if forger.journal, err = audit.OpenJournal(bench.path("journal-forger")); err != nil {
@@ -320,7 +320,7 @@ func TestCheckpointerFindsTampering(t *testing.T) {
 
 // countedSnapshots counts the steps of a sweeper, and lets a test pause it.
 type countedSnapshots struct {
-	*dbstore.Store
+	*tables.Store
 	paused sync.Mutex
 	ended  atomic.Int64
 }
@@ -371,7 +371,7 @@ func TestSweeperLeavesAFailoverToTheSequencer(t *testing.T) {
 
 // zombie holds the first transaction that begins an intent open before its COMMIT, as the backend of a killed server does.
 type zombie struct {
-	*dbstore.Store
+	*tables.Store
 	in, out chan struct{}
 }
 
@@ -392,7 +392,7 @@ func TestAttack_AUD_12(t *testing.T) {
 	ctx := context.Background()
 	z := zombie{in: make(chan struct{}), out: make(chan struct{})}
 	var err error
-	if z.Store, err = dbstore.Open(ctx, b.url); err != nil {
+	if z.Store, err = tables.Open(ctx, b.url); err != nil {
 		t.Fatal(err)
 	}
 	if err := z.LockNode(ctx, "a"); err != nil {

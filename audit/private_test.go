@@ -20,7 +20,7 @@ import (
 
 	"chancery/audit"
 	"chancery/ca"
-	"chancery/dbstore"
+	"chancery/dbstore/tables"
 	"chancery/test/kit/tier"
 )
 
@@ -309,7 +309,7 @@ func TestEraseNamesWhoAsks(t *testing.T) {
 
 // scrubbed fails from the second transaction on, once it is armed, and counts the scrubs.
 type scrubbed struct {
-	*dbstore.Store
+	*tables.Store
 	armed  bool
 	writes atomic.Int64
 	scrubs atomic.Int64
@@ -329,7 +329,7 @@ func TestEraseHalf(t *testing.T) {
 	b := newLedger(t)
 	b.stop()
 	f := &scrubbed{}
-	b.wrap = func(db *dbstore.Store) audit.Storage { f.Store = db; return f }
+	b.wrap = func(db *tables.Store) audit.Storage { f.Store = db; return f }
 	if err := b.open(); err != nil {
 		t.Fatal(err)
 	}
@@ -522,7 +522,7 @@ func TestRetention(t *testing.T) {
 	b.stop()
 	ctx, cancel := context.WithCancel(context.Background())
 	defer cancel()
-	b.db = must(dbstore.Open(ctx, b.url))
+	b.db = must(tables.Open(ctx, b.url))
 	defer b.db.Close()
 	later := time.Now().Add(audit.DefaultRetain + time.Minute)
 	log := make(told, 8)

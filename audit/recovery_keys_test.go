@@ -14,7 +14,7 @@ import (
 
 	"chancery/admin"
 	"chancery/audit"
-	"chancery/dbstore"
+	"chancery/dbstore/tables"
 )
 
 // lateKey is a checkpoint key of a member that joined later.
@@ -193,7 +193,7 @@ func TestLossByLaterKey(t *testing.T) {
 	b.anchor(k.note(origin, size+9))
 	b.stop()
 	ctx := context.Background()
-	db, err := dbstore.Open(ctx, b.url)
+	db, err := tables.Open(ctx, b.url)
 	if err != nil {
 		t.Fatal(err)
 	}

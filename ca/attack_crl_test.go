@@ -16,7 +16,7 @@ import (
 	"chancery/ca"
 	"chancery/ca/certprofile"
 	"chancery/ca/internal/csrtest"
-	"chancery/dbstore"
+	"chancery/dbstore/certificates"
 	"chancery/internal/refusal"
 	"chancery/test/kit/await"
 	"chancery/test/kit/catest"
@@ -178,12 +178,12 @@ func TestCRLHoldsWhatCameWhileItWaited(t *testing.T) {
 
 // onlyIssuer is storage that shows one issuer.
 type onlyIssuer struct {
-	*dbstore.CAReader
+	*certificates.Reader
 	name string
 }
 
 func (o onlyIssuer) Issuers(ctx context.Context) (out []ca.IssuerRecord, err error) {
-	recs, err := o.CAReader.Issuers(ctx)
+	recs, err := o.Reader.Issuers(ctx)
 	for _, r := range recs {
 		if r.Name == o.name {
 			r.Parent = r.Name

@@ -19,7 +19,7 @@ import (
 	"chancery/ca"
 	"chancery/ca/certprofile"
 	"chancery/ca/internal/csrtest"
-	"chancery/dbstore"
+	"chancery/dbstore/certificates"
 	"chancery/hsmstore"
 	"chancery/hsmstore/journal"
 	"chancery/internal/refusal"
@@ -141,13 +141,13 @@ func TestAttack_CA_15(t *testing.T) {
 
 // border shows one issuer as another certificate of the same key would be.
 type border struct {
-	*dbstore.CAReader
+	*certificates.Reader
 	name string
 	der  []byte
 }
 
 func (b border) Issuers(ctx context.Context) ([]ca.IssuerRecord, error) {
-	recs, err := b.CAReader.Issuers(ctx)
+	recs, err := b.Reader.Issuers(ctx)
 	for i := range recs {
 		if recs[i].Name == b.name {
 			recs[i].DER = b.der

@@ -19,7 +19,7 @@ import (
 	"chancery/ca/certprofile"
 	"chancery/ca/internal/csrtest"
 	"chancery/ca/san"
-	"chancery/dbstore"
+	"chancery/dbstore/certificates"
 	"chancery/hsmstore"
 	"chancery/internal/refusal"
 	"chancery/test/kit/catest"
@@ -167,7 +167,7 @@ func TestForgedPendingIssuer(t *testing.T) {
 
 // parted returns issuer certificates that differ from the database's.
 type parted struct {
-	*dbstore.CAReader
+	*certificates.Reader
 	issuers []ca.IssuerRecord
 }
 

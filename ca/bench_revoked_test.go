@@ -10,7 +10,7 @@ import (
 
 	"chancery/ca"
 	"chancery/ca/internal/csrtest"
-	"chancery/dbstore"
+	"chancery/dbstore/tables"
 )
 
 // million is how many certificates of the issuer are revoked, in shards of the default size.
@@ -150,7 +150,7 @@ func BenchmarkRevoked(b *testing.B) {
 	})
 	b.Run("start", func(b *testing.B) {
 		for b.Loop() {
-			st, err := dbstore.Open(b.Context(), "sqlite:"+filepath.Join(h.Dir, "chancery.db"))
+			st, err := tables.Open(b.Context(), "sqlite:"+filepath.Join(h.Dir, "chancery.db"))
 			if err != nil {
 				b.Fatal(err)
 			}

@@ -10,7 +10,7 @@ import (
 
 	"chancery/ca"
 	"chancery/ca/internal/csrtest"
-	"chancery/dbstore"
+	"chancery/dbstore/certificates"
 	"chancery/internal/refusal"
 	"chancery/test/kit/catest"
 )
@@ -69,12 +69,12 @@ func TestAShortenedKeyCertificateIsKept(t *testing.T) {
 
 // damaged is a database with a changed row of the issuer "limited".
 type damaged struct {
-	*dbstore.CAReader
+	*certificates.Reader
 	change func(*ca.IssuerRecord)
 }
 
 func (d damaged) Issuers(ctx context.Context) ([]ca.IssuerRecord, error) {
-	all, err := d.CAReader.Issuers(ctx)
+	all, err := d.Reader.Issuers(ctx)
 	for i := range all {
 		if all[i].Name == "limited" {
 			d.change(&all[i])

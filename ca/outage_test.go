@@ -19,7 +19,7 @@ import (
 func behind(t *testing.T, h *fixture) (a *ca.Authority, db *catest.Outage, revoked *ca.Certificate) {
 	t.Helper()
 	h.fresh(t)
-	db = &catest.Outage{CAReader: h.DB.CA()}
+	db = &catest.Outage{Reader: h.DB.CA()}
 	a = h.Another(t, "issuing", h.Now, db)
 	if err := a.Publisher.CRLs(t.Context(), "issuing", func(*ca.Published) error { return nil }); err != nil {
 		t.Fatal(err)

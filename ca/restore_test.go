@@ -44,7 +44,7 @@ func TestRevokePredecessors(t *testing.T) {
 	c := h.Issue(t, h.Authority, csrtest.Good())
 	at := func(now func() time.Time, origin string) *ca.Authority {
 		a, err := ca.New(t.Context(), ca.Config{
-			Keys: h.HSM, Ledger: h.Ledger, Storage: h.Storage(catest.Forgetful{CAReader: h.DB.CA()}), Issuer: "root", Now: now,
+			Keys: h.HSM, Ledger: h.Ledger, Storage: h.Storage(catest.Forgetful{Reader: h.DB.CA()}), Issuer: "root", Now: now,
 			Predecessor: origin,
 		})
 		if err != nil {

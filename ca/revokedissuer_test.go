@@ -10,17 +10,17 @@ import (
 	"chancery/ca"
 	"chancery/ca/certprofile"
 	"chancery/ca/internal/csrtest"
-	"chancery/dbstore"
+	"chancery/dbstore/certificates"
 )
 
 // cutOff is storage in which a CA is revoked.
 type cutOff struct {
-	*dbstore.CAReader
+	*certificates.Reader
 	serial []byte
 }
 
 func (s cutOff) Certificate(ctx context.Context, issuer [32]byte, serial []byte) (*ca.StoredCertificate, error) {
-	c, err := s.CAReader.Certificate(ctx, issuer, serial)
+	c, err := s.Reader.Certificate(ctx, issuer, serial)
 	if err == nil && bytes.Equal(serial, s.serial) {
 		c.Revoked = &ca.Revocation{Reason: ca.CACompromise, At: time.Now()}
 	}

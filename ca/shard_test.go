@@ -17,7 +17,7 @@ import (
 	"chancery/ca"
 	"chancery/ca/certsearch"
 	"chancery/ca/internal/csrtest"
-	"chancery/dbstore"
+	"chancery/dbstore/certificates"
 	"chancery/internal/refusal"
 	"chancery/test/kit/catest"
 	"chancery/test/kit/tier"
@@ -350,7 +350,7 @@ func TestBlockedKeys(t *testing.T) {
 
 // putBack is a database that was rolled back to older CRLs.
 type putBack struct {
-	*dbstore.CAReader
+	*certificates.Reader
 	old map[ca.CRLKey]*ca.CRLRecord
 }
 
@@ -358,7 +358,7 @@ func (p putBack) CRL(ctx context.Context, k ca.CRLKey, der bool) (*ca.CRLRecord,
 	if r := p.old[k]; r != nil {
 		return r, nil
 	}
-	return p.CAReader.CRL(ctx, k, der)
+	return p.Reader.CRL(ctx, k, der)
 }
 
 // CA-33: a CRL that is older than one already served is never served.

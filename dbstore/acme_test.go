@@ -17,7 +17,8 @@ import (
 	"chancery/acme/validation"
 	"chancery/audit"
 	"chancery/ca/san"
-	"chancery/dbstore"
+	acmerows "chancery/dbstore/acme"
+	"chancery/dbstore/tables"
 	"chancery/test/kit/await"
 	"chancery/test/kit/pgcluster"
 )
@@ -34,7 +35,7 @@ func TestMain(m *testing.M) {
 type acmeFixture struct {
 	t     *testing.T
 	url   string
-	store *dbstore.Store
+	store *tables.Store
 	led   *audit.Ledger
 	now   time.Time
 	n     int
@@ -44,7 +45,7 @@ func newACMERoom(t *testing.T) *acmeFixture {
 	t.Helper()
 	r := &acmeFixture{t: t, url: ready(t), now: time.Date(2026, 11, 25, 12, 0, 0, 0, time.UTC)}
 	var err error
-	if r.store, err = dbstore.Open(t.Context(), r.url); err != nil {
+	if r.store, err = tables.Open(t.Context(), r.url); err != nil {
 		t.Fatal(err)
 	}
 	if r.led, err = audit.Open(t.Context(), r.store, audit.Options{Log: slog.New(slog.DiscardHandler)}); err != nil {
@@ -409,14 +410,14 @@ func TestACMEPlans(t *testing.T) {
 		"SELECT * FROM acme_order WHERE status = 'processing' ORDER BY created LIMIT 100",
 		"SELECT expires, length(authzs) FROM acme_order WHERE account = ? AND status IN ('pending', 'ready') AND expires > ? " +
 			"ORDER BY expires LIMIT ?",
-		"SELECT id FROM acme_order WHERE " + dbstore.Unissued + " AND created < ? AND expires < ? ORDER BY created LIMIT ?",
+		"SELECT id FROM acme_order WHERE " + acmerows.Unissued + " AND created < ? AND expires < ? ORDER BY created LIMIT ?",
 		"DELETE FROM acme_authz WHERE id IN (SELECT a.id FROM acme_order_authz oa JOIN acme_authz a ON a.id = oa.authz WHERE oa.order_id " +
 			"= ? AND a.expires < ? AND NOT EXISTS (SELECT 1 FROM acme_order_authz other WHERE other.authz = oa.authz AND " +
 			"other.order_id <> oa.order_id))",
 		"SELECT acme_challenge.* FROM acme_challenge JOIN acme_authz ON acme_authz.id = acme_challenge.authz JOIN acme_account ON " +
 			"acme_account.id = acme_authz.account WHERE acme_challenge.status = 'processing' ORDER BY acme_challenge.id LIMIT 1",
 		"SELECT * FROM acme_challenge WHERE authz IN (?, ?)",
-		"SELECT 1 FROM acme_order WHERE " + dbstore.Successor + " LIMIT 1",
+		"SELECT 1 FROM acme_order WHERE " + acmerows.Successor + " LIMIT 1",
 		"SELECT count(*), coalesce(min(expires), 0) FROM acme_authz WHERE alone AND account = ? AND expires > ?",
 		"DELETE FROM acme_incident WHERE at < ?",
 		"DELETE FROM rate_bucket WHERE full_at < ?",
@@ -446,7 +447,7 @@ func TestACMEPlans(t *testing.T) {
 		}
 		rows.Close()
 		if strings.Contains(q, "length(authzs)") && !strings.Contains(plan[0], "COVERING INDEX acme_order_open") ||
-			strings.Contains(q, dbstore.Unissued) && !strings.Contains(plan[0], "acme_order_failed") {
+			strings.Contains(q, acmerows.Unissued) && !strings.Contains(plan[0], "acme_order_failed") {
 			t.Errorf("%s\n%s", q, plan)
 		}
 		for _, line := range plan {

@@ -12,7 +12,7 @@ import (
 
 	"chancery/acme"
 	"chancery/audit"
-	"chancery/dbstore"
+	acmerows "chancery/dbstore/acme"
 	"chancery/test/kit/tier"
 )
 
@@ -189,9 +189,9 @@ func TestACMEStateMachine(t *testing.T) {
 }
 
 // sameAsStored checks that memory and database give the same answer.
-func sameAsStored[T any](w *walker, read func(*dbstore.ACMEReader) (T, error)) {
+func sameAsStored[T any](w *walker, read func(*acmerows.Reader) (T, error)) {
 	kept, err := read(w.store.ACME())
-	stored, again := read(w.store.Stored())
+	stored, again := read(acmerows.NewReader(w.store.DB(), acmerows.Cache{}))
 	if a, b := toJSON(kept), toJSON(stored); err != nil || again != nil || a != b {
 		w.t.Errorf("in memory: %s, %v\nstored:    %s, %v", a, err, b, again)
 	}
@@ -204,13 +204,13 @@ func toJSON(v any) string {
 
 func (w *walker) compare() {
 	for _, m := range w.orders {
-		sameAsStored(w, func(r *dbstore.ACMEReader) (acme.Order, error) { return r.ACMEOrder(w.t.Context(), m.id) })
+		sameAsStored(w, func(r *acmerows.Reader) (acme.Order, error) { return r.ACMEOrder(w.t.Context(), m.id) })
 		if o, err := w.store.ACME().ACMEOrder(w.t.Context(), m.id); err != nil || string(o.Status) != m.status || o.Serial != m.serial {
 			w.t.Errorf("order is %s with serial %q, not %s with %q; %v", o.Status, o.Serial, m.status, m.serial, err)
 		}
 	}
 	for _, m := range w.authzs {
-		sameAsStored(w, func(r *dbstore.ACMEReader) (acme.Authz, error) {
+		sameAsStored(w, func(r *acmerows.Reader) (acme.Authz, error) {
 			return r.ACMEAuthzByChallenge(w.t.Context(), m.real.Challenges[0].ID)
 		})
 		list, err := w.store.ACME().ACMEAuthzs(w.t.Context(), m.real.ID)

@@ -7,14 +7,14 @@ import (
 
 	"chancery/audit"
 	"chancery/audit/activity"
-	"chancery/dbstore"
+	"chancery/dbstore/tables"
 )
 
 // BenchmarkActivity reports on 10 million uses: a year in which 20 programs use four versions of a key every day, in two ways.
 func BenchmarkActivity(b *testing.B) {
 	const days, programs, daily = 365, 20, 685
 	ctx := b.Context()
-	db, err := dbstore.Open(ctx, "sqlite:"+b.TempDir()+"/db")
+	db, err := tables.Open(ctx, "sqlite:"+b.TempDir()+"/db")
 	if err != nil {
 		b.Fatal(err)
 	}

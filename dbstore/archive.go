@@ -1,84 +1,201 @@
 package dbstore
 
 import (
+	"bytes"
 	"context"
+	"database/sql"
 	"errors"
+	"fmt"
 	"strings"
+	"time"
 
 	"chancery/audit"
 	"chancery/audit/archive"
-	"chancery/ca"
-	"chancery/dbstore/history"
-	"chancery/internal/certfile"
 )
 
-// History returns the reader of a database together with its archive.
-func History(s *Store) history.Reader { return historyOf(&s.pools) }
+// ArchiveReader reads the list of archived stretches, and reads on in the archive where the ledger's tables have nothing. See
+// package archive for the design.
+//
+// Rows leave only after their stretch is listed. So a reader that first looks in the database and then in the list misses nothing,
+// even without a snapshot.
+type ArchiveReader struct{ db *DB }
 
-func historyOf(s *pools) history.Reader {
-	r := history.Reader{Each: s.each, Files: s.Archive, Older: s.older}
-	r.Snapshot = func(ctx context.Context, fn func(history.Reader) error) error {
-		if s.rodb.pinned {
-			return fn(r)
-		}
-		return s.rodb.snapshot(ctx, func(snap reads) error { return fn(historyOf(&pools{rodb: snap, Archive: s.Archive})) })
-	}
-	return r
+// Stretches returns the reader of the archive.
+func (db *DB) Stretches() ArchiveReader { return ArchiveReader{db} }
+
+// Reader reads a database together with its archive.
+type Reader struct {
+	// Each calls fn for every row of a query. fn must not query.
+	Each func(ctx context.Context, fn func(*sql.Rows) error, query string, args ...any) error
+	// Snapshot runs fn on one snapshot of the database.
+	Snapshot func(ctx context.Context, fn func(Reader) error) error
+	Files    *archive.Archive
+	Older    bool // the database has not been migrated to a version with an archive
 }
 
-func (t *tx) history() history.Writer {
-	return history.Writer{
-		Exec:               t.exec,
-		Row:                t.row,
-		DropAuthorizations: t.acme().purgeAuthzs,
-		Unlist:             t.ca().unlist,
-		Postgres:           t.s.name == "postgres",
-		TextIndex:          t.s.name == "sqlite" && t.s.parts,
-		Pragma: func(text string) error {
-			_, err := t.s.conn.ExecContext(t.ctx, "PRAGMA "+text)
-			return mapError(err)
-		},
+// Where returns the stretches that some clauses select from archive_stretch s.
+func (r ArchiveReader) Where(ctx context.Context, clauses string, args ...any) (out []archive.Stretch, err error) {
+	if r.db.older {
+		return nil, nil
 	}
-}
-
-// Recaller returns the value of [audit.Options.Recall].
-func Recaller(s *Store) func(context.Context, uint64) error {
-	return func(ctx context.Context, index uint64) error { return recall(ctx, s, index) }
-}
-
-func recall(ctx context.Context, s *Store, index uint64) error {
-	stretch, err := History(s).StretchAt(ctx, index)
-	if errors.Is(err, audit.ErrNotFound) {
-		return nil
-	}
-	if err != nil {
-		return err
-	}
-	if stretch.Personal.Place == archive.InDatabase {
-		return nil
-	}
-	all, err := s.Archive.Personal(ctx, stretch)
-	if err != nil {
-		return err
-	}
-	return s.Update(ctx, func(t audit.Tx) error {
-		if _, err := t.Head(); err != nil { // takes the lock
+	err = r.db.Each(ctx, func(rows *sql.Rows) error {
+		var s archive.Stretch
+		var begins, ends, until int64
+		var cleared int
+		var key []byte
+		if err := rows.Scan(&begins, &ends, &s.Entry, &s.Raw, &cleared, &s.Personal.Place, &until, &s.Personal.Revision, &key); err != nil {
 			return err
 		}
-		return t.(*tx).history().Recall(stretch, all)
-	})
+		if s.Record, err = archive.ParseRecord(s.Raw); err != nil {
+			return err
+		}
+		if uint64(begins) != s.From || uint64(ends) != s.To {
+			return fmt.Errorf("%w: the row of the archived %s has other numbers than its record", audit.ErrTampered, s)
+		}
+		s.Cleared = cleared != 0
+		s.Personal.Until = time.Unix(until, 0).UTC()
+		copy(s.Personal.Key[:], key)
+		out = append(out, s)
+		return nil
+	}, `SELECT s.begins, s.ends, s.entry, s.record, s.cleared, s.place, s.until, s.revision, k.secret
+		FROM archive_stretch s LEFT JOIN archive_key k ON k.begins = s.begins `+clauses, args...)
+	return out, err
 }
 
-// asStored returns an archived certificate as if the database still had it.
-func asStored(a archive.Certificate) (ca.StoredCertificate, error) {
-	c, err := certfile.Parse(a.DER)
+func (r ArchiveReader) stretch(ctx context.Context, clauses string, args ...any) (archive.Stretch, error) {
+	found, err := r.Where(ctx, clauses+" LIMIT 1", args...)
 	if err != nil {
-		return ca.StoredCertificate{}, errors.Join(audit.ErrTampered, err)
+		return archive.Stretch{}, err
 	}
-	spki := hashOf(c.RawSubjectPublicKeyInfo)
-	return certificateRow{
-		Issuer: a.Issuer[:], Serial: c.SerialNumber.Bytes(), Done: int64(a.Done), Intent: int64(a.Intent), Profile: a.Profile,
-		Requester: a.Requester, Names: strings.Join(a.Names, ","), NotBefore: c.NotBefore.Unix(), NotAfter: c.NotAfter.Unix(),
-		SpkiHash: spki[:], Der: a.DER, Shard: int64(audit.ShardOf(c)),
-	}.stored(), nil
+	if len(found) == 0 {
+		return archive.Stretch{}, audit.ErrNotFound
+	}
+	return found[0], nil
+}
+
+// StretchAt implements [verify.ArchiveReader].
+func (r ArchiveReader) StretchAt(ctx context.Context, index uint64) (archive.Stretch, error) {
+	return r.stretch(ctx, "WHERE s.begins = (SELECT max(begins) FROM archive_stretch WHERE begins <= ?) AND s.ends > ?",
+		int64(index), int64(index))
+}
+
+// Newest implements [verify.ArchiveReader].
+func (r ArchiveReader) Newest(ctx context.Context) (archive.Stretch, error) {
+	return r.stretch(ctx, "ORDER BY s.begins DESC")
+}
+
+// Size returns how many entries are archived.
+func (r ArchiveReader) Size(ctx context.Context) (uint64, error) {
+	s, err := r.Newest(ctx)
+	if errors.Is(err, audit.ErrNotFound) {
+		return 0, nil
+	}
+	return s.To, err
+}
+
+// Unfinished returns the first stretches of which something has yet to leave the database.
+func (r ArchiveReader) Unfinished(ctx context.Context) ([]archive.Stretch, error) {
+	return r.Where(ctx, "WHERE s.cleared = 0 OR s.place <> 2 ORDER BY s.begins LIMIT 100") // 2: archive.InArchive, as in the index
+}
+
+// Contents implements [verify.ArchiveReader].
+func (r ArchiveReader) Contents(ctx context.Context, s archive.Record) (*archive.Contents, error) {
+	return r.db.Archive().Read(ctx, s)
+}
+
+// EachStretch calls fn for the stretches from the first on, and returns how many entries they have.
+func (r ArchiveReader) EachStretch(ctx context.Context, fn func(archive.Stretch) error) (size uint64, err error) {
+	return r.EachStretchFrom(ctx, 0, fn)
+}
+
+// EachStretchFrom is [ArchiveReader.EachStretch] from the stretch that begins at size.
+func (r ArchiveReader) EachStretchFrom(ctx context.Context, size uint64, fn func(archive.Stretch) error) (uint64, error) {
+	for {
+		s, err := r.StretchAt(ctx, size)
+		if errors.Is(err, audit.ErrNotFound) {
+			return size, nil
+		}
+		if err != nil {
+			return 0, err
+		}
+		if err := fn(s); err != nil {
+			return 0, err
+		}
+		size = s.To
+	}
+}
+
+// Leaves calls fn for the archived entries from an index up to the end of its tile, but below to, and returns where it ended.
+func (r ArchiveReader) Leaves(ctx context.Context, from, to uint64, fn func(uint64, []byte) error) (next uint64, err error) {
+	s, err := r.StretchAt(ctx, from)
+	if errors.Is(err, audit.ErrNotFound) {
+		return 0, fmt.Errorf("%w: leaf %d is missing", audit.ErrTampered, from)
+	}
+	if err != nil {
+		return 0, err
+	}
+	n := from / audit.TileWidth
+	leaves, err := r.db.Archive().Bundle(ctx, s.Record, n)
+	if err != nil {
+		return 0, err
+	}
+	to = min(to, (n+1)*audit.TileWidth)
+	for index := from; index < to; index++ {
+		if err := fn(index, bytes.Clone(leaves[index%audit.TileWidth])); err != nil {
+			return 0, err
+		}
+	}
+	return to, nil
+}
+
+// Tile returns an archived tile of level 0. Errors: audit.ErrNotFound.
+func (r ArchiveReader) Tile(ctx context.Context, n uint64) ([]byte, error) {
+	s, err := r.StretchAt(ctx, n*audit.TileWidth)
+	if err != nil {
+		return nil, err
+	}
+	data, err := r.db.Archive().Tile(ctx, s.Record, n)
+	return bytes.Clone(data), err
+}
+
+// Closing returns the archived entry that closes an intent. If it were in a later stretch, it would have stayed in the database.
+// Errors: audit.ErrNotFound.
+func (r ArchiveReader) Closing(ctx context.Context, intent uint64) (uint64, error) {
+	s, err := r.StretchAt(ctx, intent)
+	if err != nil {
+		return 0, err
+	}
+	for n := intent / audit.TileWidth; n*audit.TileWidth < s.To; n++ {
+		leaves, err := r.db.Archive().Bundle(ctx, s.Record, n)
+		if err != nil {
+			return 0, err
+		}
+		for index := max(intent+1, n*audit.TileWidth); index < (n+1)*audit.TileWidth; index++ {
+			if l, err := audit.DecodeLeaf(leaves[index%audit.TileWidth]); err == nil && l.Closes == intent {
+				return index, nil
+			}
+		}
+	}
+	return 0, audit.ErrNotFound
+}
+
+// EachCheckpoint calls fn for every archived checkpoint, and returns the size up to which they are archived.
+func (r ArchiveReader) EachCheckpoint(ctx context.Context, fn func(size uint64, body, note string) error) (size uint64, err error) {
+	return r.EachStretch(ctx, func(s archive.Stretch) error {
+		notes, err := r.db.Archive().Checkpoints(ctx, s.Record)
+		if err != nil {
+			return err
+		}
+		for _, note := range notes {
+			body, _, _ := strings.Cut(note, "\n\n")
+			c, err := audit.ParseCheckpoint(body + "\n")
+			if err != nil {
+				return fmt.Errorf("%w: a checkpoint of the archived %s: %w", audit.ErrTampered, s, err)
+			}
+			if err := fn(c.Size, body+"\n", note); err != nil {
+				return err
+			}
+		}
+		return nil
+	})
 }

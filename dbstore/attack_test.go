@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"chancery/dbstore"
+	"chancery/dbstore/tables"
 )
 
 // Several nodes that start at once bring one schema up to date once (SQLite is for one node: the others may be
@@ -17,7 +17,7 @@ func TestAttack_CFG_06(t *testing.T) {
 	ends := make(chan error, nodes)
 	for range nodes {
 		go func() {
-			s, err := dbstore.Open(context.Background(), url)
+			s, err := tables.Open(context.Background(), url)
 			if err == nil {
 				err = s.Close()
 			}
@@ -34,7 +34,7 @@ func TestAttack_CFG_06(t *testing.T) {
 	if failed > 0 && (strings.HasPrefix(url, "postgres") || failed == nodes) {
 		t.Errorf("%d of %d nodes could not start", failed, nodes)
 	}
-	if s, err := dbstore.Open(t.Context(), url); err != nil {
+	if s, err := tables.Open(t.Context(), url); err != nil {
 		t.Errorf("afterwards: %v", err)
 	} else {
 		s.Close()
@@ -60,7 +60,7 @@ func TestAttack_CFG_06(t *testing.T) {
 		t.Fatal(err)
 	}
 	count(&tables)
-	if s, err := dbstore.Open(t.Context(), url); err == nil || !strings.Contains(err.Error(), "schema 9999") ||
+	if s, err := tables.Open(t.Context(), url); err == nil || !strings.Contains(err.Error(), "schema 9999") ||
 		!strings.Contains(err.Error(), "start the newer one") {
 		t.Errorf("ATTACK WORKED: an older program on a newer schema: %v", err)
 		if err == nil {

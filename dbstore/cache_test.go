@@ -2,13 +2,17 @@ package dbstore_test
 
 import (
 	"errors"
+	"fmt"
 	"testing"
 	"time"
 
 	"chancery/acme"
 	"chancery/admin"
 	"chancery/audit"
-	"chancery/dbstore"
+	"chancery/ca/san"
+	acmerows "chancery/dbstore/acme"
+	"chancery/dbstore/cache"
+	"chancery/dbstore/tables"
 )
 
 // What is withdrawn is refused by the very next read, however often it was read before; on PostgreSQL by another node too.
@@ -17,7 +21,7 @@ func TestWithdrawnAtOnce(t *testing.T) {
 	ctx, other := t.Context(), r.store
 	if r.store.Shared() {
 		var err error
-		if other, err = dbstore.Open(ctx, r.url); err != nil {
+		if other, err = tables.Open(ctx, r.url); err != nil {
 			t.Fatal(err)
 		}
 		defer other.Close()
@@ -49,7 +53,7 @@ func TestWithdrawnAtOnce(t *testing.T) {
 			return !b.Revoked.IsZero(), err
 		}},
 		{admin.RevokeMachine{ID: "machine", At: r.now}, func() (bool, error) {
-			m, err := other.Admin().Machine(ctx, "machine")
+			m, err := other.ServiceAccounts().Machine(ctx, "machine")
 			return !m.Revoked.IsZero(), err
 		}},
 		{acme.Spend{Cost: charge}, func() (bool, error) {
@@ -63,6 +67,33 @@ func TestWithdrawnAtOnce(t *testing.T) {
 		r.write(nil, c.change)
 		if holds, err := c.holds(); !holds || err != nil {
 			t.Errorf("%T does not hold at once: %v", c.change, err)
+		}
+	}
+}
+
+// The oldest orders leave, with all that belongs to them. The database has none of them, so what is found was kept in memory.
+func TestOrdersAreBounded(t *testing.T) {
+	kept := acmerows.NewCache()
+	for i := range 10 {
+		id := fmt.Sprint(i)
+		acmerows.Noun(kept).Follow([]audit.Projection{acme.CreateOrder{
+			Order: acme.Order{ID: id, Names: make([]san.Name, cache.Size/3)},
+			New:   []acme.Authz{{ID: id, Challenges: []acme.Challenge{{ID: id}}}},
+		}}, nil)
+	}
+
+	rows := acmerows.NewReader(newACMERoom(t).store.DB(), kept)
+	for i := range 10 {
+		id := fmt.Sprint(i)
+		_, order := rows.ACMEOrder(t.Context(), id)
+		_, authz := rows.ACMEAuthzs(t.Context(), id)
+		_, challenge := rows.ACMEAuthzByChallenge(t.Context(), id)
+		want := audit.ErrNotFound
+		if i >= 7 {
+			want = nil
+		}
+		if !errors.Is(order, want) || !errors.Is(authz, want) || !errors.Is(challenge, want) {
+			t.Errorf("reading %d: order %v, authorization %v, challenge %v; want %v", i, order, authz, challenge, want)
 		}
 	}
 }

@@ -10,7 +10,7 @@ import (
 	"testing"
 
 	"chancery/ca/oldca"
-	"chancery/dbstore"
+	"chancery/dbstore/cfssl"
 	"chancery/test/kit/tier"
 )
 
@@ -64,7 +64,7 @@ func TestCertdbOfCFSSL(t *testing.T) {
 	shell(t, dir, "cfssl revoke -db-config db.json -serial "+decimal+" -aki "+aki+" -reason superseded")
 
 	found := map[string]*oldca.Certificate{}
-	err = dbstore.CFSSLRows(t.Context(), path, func(row map[string]any) error {
+	err = cfssl.Rows(t.Context(), path, func(row map[string]any) error {
 		return oldca.Row(oldca.CFSSL, "row", row, func(c *oldca.Certificate, m *oldca.Mistake) error {
 			if m != nil {
 				return m

@@ -3,11 +3,11 @@ package dbstore
 import (
 	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/jackc/pgx/v5"
 
 	"chancery/audit"
-	"chancery/hsmstore/record"
 )
 
 // deferred is the state of a transaction whose items succeed or fail as one, which saves a savepoint for each. On PostgreSQL
@@ -19,42 +19,42 @@ type deferred struct {
 	fast     bool
 	leaves   []audit.StoredLeaf
 	closed   []int64 // intents
-	nonces   []record.SeenNonce
+	gathered []gathered
 	openings []openingRow
 }
 
+// gathered are the projections that a writer of [WriteTogether] will store with one statement.
+type gathered struct {
+	writer *writer
+	all    []audit.Projection
+}
+
+func (t *Tx) gather(w *writer, p audit.Projection) {
+	i := slices.IndexFunc(t.gathered, func(g gathered) bool { return g.writer == w })
+	if i < 0 {
+		i = len(t.gathered)
+		t.gathered = append(t.gathered, gathered{writer: w})
+	}
+	t.gathered[i].all = append(t.gathered[i].all, p)
+}
+
 // Apart implements [audit.Tx].
-func (t *tx) Apart() { t.fast = false }
+func (t *Tx) Apart() { t.fast = false }
 
 // store writes the deferred rows. Entries are deferred in both modes, because their position in the ledger is certain.
-func (t *tx) store() error {
+func (t *Tx) store() error {
 	if len(t.closed) > 0 {
-		t.expect(len(t.closed), "DELETE FROM ledger_open WHERE idx = ANY(?::bigint[])", t.closed)
+		t.Expect(len(t.closed), "DELETE FROM ledger_open WHERE idx = ANY(?::bigint[])", t.closed)
 	}
-	if len(t.nonces) > 0 {
-		t.storeNonces()
+	for _, g := range t.gathered {
+		g.writer.together(t, g.all)
 	}
-	t.closed, t.nonces = nil, nil
+	t.closed, t.gathered = nil, nil
 	return t.storeLeaves()
 }
 
-// storeNonces records the nonces of a batch; one that already exists, or of a key that is quarantined, is examined
-// separately.
-func (t *tx) storeNonces() {
-	var key, cut, r, message [][]byte
-	for _, n := range t.nonces {
-		key = append(key, n.Key[:])
-		cut = append(cut, n.Key[:nonceBytes])
-		r = append(r, n.R[:nonceBytes])
-		message = append(message, n.Message[:nonceBytes])
-	}
-	t.expect(len(t.nonces), `INSERT INTO hsm_nonce (spki_hash, r, message) SELECT x.cut, x.r, x.message
-		FROM unnest(?::bytea[], ?::bytea[], ?::bytea[], ?::bytea[]) AS x (key, cut, r, message)
-		JOIN hsm_key k ON k.spki_hash = x.key WHERE k.state <> 'quarantined' ON CONFLICT DO NOTHING`, key, cut, r, message)
-}
-
 // storeLeaves adds the entries of a transaction, and the open intents and openings among them, in one statement each.
-func (t *tx) storeLeaves() error {
+func (t *Tx) storeLeaves() error {
 	if len(t.leaves) == 0 {
 		return nil
 	}
@@ -79,7 +79,7 @@ func (t *tx) storeLeaves() error {
 		}
 	}
 	t.leaves = nil
-	if err := t.put(
+	if err := t.Put(
 		"INSERT INTO ledger_leaf (idx, kind, closes, leaf) SELECT * FROM unnest(?::bigint[], ?::smallint[], ?::bigint[], ?::bytea[])",
 		index, kind, closes, leaf); err != nil {
 		if errors.Is(err, audit.ErrExists) {
@@ -88,7 +88,7 @@ func (t *tx) storeLeaves() error {
 		return err
 	}
 	if len(openIndex) > 0 {
-		if err := t.put("INSERT INTO ledger_open (idx, node) SELECT * FROM unnest(?::bigint[], ?::text[])",
+		if err := t.Put("INSERT INTO ledger_open (idx, node) SELECT * FROM unnest(?::bigint[], ?::text[])",
 			openIndex, openNode); err != nil {
 			return err
 		}

@@ -7,6 +7,8 @@ import (
 	"testing"
 
 	"chancery/dbstore"
+	"chancery/dbstore/tables"
+	"chancery/internal/dburl"
 	"chancery/test/kit/pgcluster"
 )
 
@@ -17,13 +19,13 @@ func TestDurableInAnotherWay(t *testing.T) {
 	}
 	c := pgcluster.New(t, "full_page_writes=off")
 	url := c.Database()
-	if s, err := dbstore.Open(t.Context(), url); err == nil || !strings.Contains(err.Error(), "database_without: [full_page_writes]") {
+	if s, err := tables.Open(t.Context(), url); err == nil || !strings.Contains(err.Error(), "database_without: [full_page_writes]") {
 		t.Errorf("%v %v", s, err)
 	}
-	if s, err := dbstore.Open(t.Context(), url, "fsync"); err == nil {
+	if s, err := tables.Open(t.Context(), url, "fsync"); err == nil {
 		t.Errorf("another setting was named, and it opened: %v", s)
 	}
-	s, err := dbstore.Open(t.Context(), url, "fsync", "full_page_writes")
+	s, err := tables.Open(t.Context(), url, "fsync", "full_page_writes")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -36,7 +38,7 @@ func TestDurableInAnotherWay(t *testing.T) {
 
 func TestWhatNoStorageReplaces(t *testing.T) {
 	for _, c := range [][2]string{{"postgres://u@h/d", "synchronous_commit"}, {"postgres://u@h/d", ""}, {"sqlite:/x.db", "fsync"}} {
-		if err := dbstore.Check(c[0], c[1]); err == nil {
+		if err := dburl.Check(c[0], c[1]); err == nil {
 			t.Errorf("%q was taken", c)
 		}
 	}
@@ -67,7 +69,7 @@ func TestExposedConnections(t *testing.T) {
 // People copy the file of a stopped server. A reading of health may still be in progress when the server stops.
 func TestClosedFileIsComplete(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "x.db")
-	s, err := dbstore.Open(t.Context(), "sqlite:"+path) // its migrations are in the write-ahead log
+	s, err := tables.Open(t.Context(), "sqlite:"+path) // its migrations are in the write-ahead log
 	if err != nil {
 		t.Fatal(err)
 	}

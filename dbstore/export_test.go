@@ -3,37 +3,23 @@ package dbstore
 import (
 	"context"
 	"database/sql"
-	"testing"
 
 	"gorm.io/gorm"
+
+	"chancery/audit"
 )
 
-// SmallSearchSteps lets a few hundred rows be what millions are in service.
-func SmallSearchSteps(t testing.TB) {
-	steps0, bits := searchSteps, segmentBits
-	searchSteps, segmentBits = steps{first: 5, few: 20, atOnce: 7, round: 11}, 5
-	t.Cleanup(func() { searchSteps, segmentBits = steps0, bits })
-}
-
-// Successor is the condition by which a certificate's successor is found.
-const Successor = successor
+// Stores reports whether a writer is declared for a projection.
+func (s *Store) Stores(p audit.Projection) bool { return len(s.declared.writersOf(p)) > 0 }
 
 // Reading is how many connections for reading are in use, and how many there are.
-func (s *Store) Reading() (used, all int) { return s.rodb.db.Stats().InUse, poolSize() }
+func (s *Store) Reading() (used, all int) { return s.db.rodb.db.Stats().InUse, poolSize() }
 
 // Reader takes a connection for reading from the pool.
-func (s *Store) Reader(ctx context.Context) (*sql.Conn, error) { return s.rodb.db.Conn(ctx) }
+func (s *Store) Reader(ctx context.Context) (*sql.Conn, error) { return s.db.rodb.db.Conn(ctx) }
 
 // Exposed are the risks of the connection to a database.
 func Exposed(url string) []string { return exposed(url) }
-
-// Unissued is the condition by which failed and stale orders are found.
-const Unissued = unissued
-
-// Stored returns a reader that bypasses what is kept in memory.
-func (s *Store) Stored() *ACMEReader {
-	return (&pools{dialect: s.dialect, ro: s.ro, rodb: s.rodb}).ACME()
-}
 
 // explaining is a pool that reports SQLite's plan of each query.
 type explaining struct {
@@ -72,5 +58,5 @@ func (e explaining) explain(ctx context.Context, query string, args []any) error
 
 // Explain has a function called for each step in the plans of later queries.
 func (s *Store) Explain(step func(step string)) {
-	s.rodb.ConnPool = explaining{s.rodb.ConnPool, step}
+	s.db.rodb.ConnPool = explaining{s.db.rodb.ConnPool, step}
 }

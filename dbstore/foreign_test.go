@@ -11,7 +11,7 @@ import (
 	"chancery/audit"
 	"chancery/ca"
 	"chancery/ca/certsearch"
-	"chancery/dbstore"
+	acmerows "chancery/dbstore/acme"
 )
 
 // Certificates of another CA keep the most complete data known, are counted when they are revoked, and no serial that was
@@ -99,7 +99,7 @@ func TestForeignRows(t *testing.T) {
 		t.Errorf("renewed: %+v %v", all, err)
 	}
 	found := 0
-	if err := r.store.Export().SerialsWithoutCertificate(ctx, func(of [32]byte, c ca.ForeignCertificate) error {
+	if err := r.store.CA().SerialsWithoutCertificate(ctx, func(of [32]byte, c ca.ForeignCertificate) error {
 		if found++; of != issuer || (c.Revoked != nil) != (c.Serial[0] == 1) {
 			t.Errorf("%+v", c)
 		}
@@ -107,7 +107,7 @@ func TestForeignRows(t *testing.T) {
 	}); err != nil || found != 2 {
 		t.Errorf("%d from elsewhere: %v", found, err)
 	}
-	if err := r.store.Export().ExportAccounts(ctx, func(dbstore.AccountExport) error { return nil }); err != nil {
+	if err := r.store.ACME().ExportAccounts(ctx, func(acmerows.AccountExport) error { return nil }); err != nil {
 		t.Error(err)
 	}
 }

@@ -14,7 +14,6 @@ import (
 	"chancery/audit"
 	"chancery/ca"
 	"chancery/ca/certsearch"
-	"chancery/dbstore"
 )
 
 // WEB-08: what someone sends in place of an ID, a name or a search stays a value: it finds nothing, and changes nothing.
@@ -28,12 +27,15 @@ func TestAttack_WEB_08(t *testing.T) {
 		"1 OR 1=1", "' OR ''='", `" OR ""="`, "x'; DROP TABLE acme_order; --", "id) OR (1=1", "%", "_", "?", "$1", "\\",
 	} {
 		for name, find := range map[string]func() error{
-			"order":     func() error { _, err := r.store.ACME().ACMEOrder(ctx, evil); return err },
-			"account":   func() error { _, err := r.store.ACME().ACMEAccount(ctx, evil); return err },
-			"incident":  func() error { _, err := r.store.ACME().ACMEIncident(ctx, evil); return err },
-			"by key":    func() error { _, err := r.store.ACME().ACMEAccountByKey(ctx, evil, evil); return err },
-			"setting":   func() error { _, err := r.store.Setting(ctx, evil); return err },
-			"signature": func() error { _, err := r.store.SignatureEntry(ctx, []byte(strings.Repeat(evil, 40))); return err },
+			"order":    func() error { _, err := r.store.ACME().ACMEOrder(ctx, evil); return err },
+			"account":  func() error { _, err := r.store.ACME().ACMEAccount(ctx, evil); return err },
+			"incident": func() error { _, err := r.store.ACME().ACMEIncident(ctx, evil); return err },
+			"by key":   func() error { _, err := r.store.ACME().ACMEAccountByKey(ctx, evil, evil); return err },
+			"setting":  func() error { _, err := r.store.Setting(ctx, evil); return err },
+			"signature": func() error {
+				_, err := r.store.Signing().SignatureEntry(ctx, []byte(strings.Repeat(evil, 40)))
+				return err
+			},
 		} {
 			if err := find(); !errors.Is(err, audit.ErrNotFound) {
 				t.Errorf("ATTACK WORKED: %s %q: %v", name, evil, err)
@@ -41,8 +43,8 @@ func TestAttack_WEB_08(t *testing.T) {
 		}
 		orders, err := r.store.ACME().ACMESearchOrders(ctx, acme.OrderFilter{Name: evil, Account: evil, Status: acme.Status(evil)},
 			acme.Cursor{ID: evil}, 10)
-		policies, err2 := r.store.Admin().PolicyVersions(ctx, evil, evil)
-		views, err3 := dbstore.Sessions{Store: r.store, Ledger: r.led}.Views(ctx, evil, evil)
+		policies, err2 := r.store.Policies().PolicyVersions(ctx, evil, evil)
+		views, err3 := r.store.Sessions(r.led).Views(ctx, evil, evil)
 		if err := errors.Join(err, err2, err3); err != nil || len(orders)+len(policies)+len(views) != 0 {
 			t.Errorf("ATTACK WORKED: lists with %q: %d %d %d, %v", evil, len(orders), len(policies), len(views), err)
 		}

@@ -16,7 +16,7 @@ import (
 	"chancery/ca"
 	"chancery/ca/certsearch"
 	"chancery/ca/san"
-	"chancery/dbstore"
+	"chancery/dbstore/tables"
 )
 
 // many is how many certificates the searches are measured with.
@@ -28,7 +28,7 @@ var benchNow = time.Date(2026, 11, 25, 12, 0, 0, 0, time.UTC)
 // manyCertificates opens a database with them: two years of 83,000 hosts that renew every 61
 // days. On SQLite the file stays in the user's cache, as making it takes minutes; so does the
 // PostgreSQL database that CHANCERY_BENCH_POSTGRES names.
-func manyCertificates(b *testing.B) *dbstore.Store {
+func manyCertificates(b *testing.B) *tables.Store {
 	b.Helper()
 	url := benchDatabase(b)
 	if !strings.HasPrefix(url, "sqlite:") {
@@ -52,7 +52,7 @@ func manyCertificates(b *testing.B) *dbstore.Store {
 			b.Fatal(err)
 		}
 	}
-	s, err := dbstore.Open(b.Context(), "sqlite:"+file)
+	s, err := tables.Open(b.Context(), "sqlite:"+file)
 	if err != nil {
 		b.Fatal(err)
 	}
@@ -60,7 +60,7 @@ func manyCertificates(b *testing.B) *dbstore.Store {
 }
 
 // indexNames makes the whole index of substrings of names.
-func indexNames(t testing.TB, s *dbstore.Store) {
+func indexNames(t testing.TB, s *tables.Store) {
 	t.Helper()
 	for more := true; more; {
 		var err error
@@ -78,9 +78,9 @@ func benchDatabase(b *testing.B) string {
 	return database(b)
 }
 
-func fillMany(b *testing.B, url string) *dbstore.Store {
+func fillMany(b *testing.B, url string) *tables.Store {
 	b.Helper()
-	s, err := dbstore.Open(b.Context(), url)
+	s, err := tables.Open(b.Context(), url)
 	if err != nil {
 		b.Fatal(err)
 	}
@@ -161,9 +161,9 @@ func fillMany(b *testing.B, url string) *dbstore.Store {
 }
 
 // manyOnPostgres makes similar data in the database itself, in a minute or two.
-func manyOnPostgres(b *testing.B, url string) *dbstore.Store {
+func manyOnPostgres(b *testing.B, url string) *tables.Store {
 	b.Helper()
-	s, err := dbstore.Open(b.Context(), url)
+	s, err := tables.Open(b.Context(), url)
 	if err != nil {
 		b.Fatal(err)
 	}

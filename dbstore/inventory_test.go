@@ -24,21 +24,25 @@ import (
 	"chancery/ca/catalog"
 	"chancery/ca/certsearch"
 	"chancery/ca/san"
-	"chancery/dbstore"
+	"chancery/dbstore/inventory"
+	"chancery/dbstore/tables"
 	"chancery/test/kit/tier"
 )
+
+// smallSteps let a few hundred rows be what millions are in service.
+var smallSteps = inventory.Steps{First: 5, Few: 20, AtOnce: 7, Round: 11, SegmentBits: 5}
 
 // Whichever plan the SQL uses, it finds what the terms mean: random searches over random certificates, checked against
 // ca.Query.Matches.
 func TestSearchFindsWhatItMeans(t *testing.T) {
 	tier.WithoutRace(t)
 	tier.Slow(t)
-	dbstore.SmallSearchSteps(t)
-	s, err := dbstore.Open(t.Context(), ready(t))
+	s, err := tables.Open(t.Context(), ready(t))
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer s.Close()
+	s.Inventory().ScaleDown(smallSteps)
 	r := rand.New(rand.NewPCG(1, 2))
 	model := randomCertificates(t, s, r)
 	indexNames(t, s)
@@ -113,7 +117,7 @@ func keyOf(c *ca.Certificate) string {
 }
 
 // randomCertificates puts some into the database and returns them, oldest first.
-func randomCertificates(t *testing.T, s *dbstore.Store, r *rand.Rand) (model []*ca.Certificate) {
+func randomCertificates(t *testing.T, s *tables.Store, r *rand.Rand) (model []*ca.Certificate) {
 	t.Helper()
 	issuers := map[string][32]byte{"issuing": {1}, "root": {2}}
 	var keys []*ecdsa.PrivateKey
@@ -256,7 +260,7 @@ func randomCertificates(t *testing.T, s *dbstore.Store, r *rand.Rand) (model []*
 
 // However many searches run, half of the connections are left for issuance, status responses and sign-ins.
 func TestAttack_SearchersCrowdOut(t *testing.T) {
-	s, err := dbstore.Open(t.Context(), ready(t))
+	s, err := tables.Open(t.Context(), ready(t))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -285,7 +289,7 @@ func TestAttack_SearchersCrowdOut(t *testing.T) {
 }
 
 func TestSearchBySerialPrefixFindsNoOthers(t *testing.T) {
-	s, err := dbstore.Open(t.Context(), ready(t))
+	s, err := tables.Open(t.Context(), ready(t))
 	if err != nil {
 		t.Fatal(err)
 	}

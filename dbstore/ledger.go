@@ -3,7 +3,6 @@ package dbstore
 import (
 	"context"
 	"database/sql"
-	"encoding/hex"
 	"errors"
 	"fmt"
 
@@ -14,7 +13,11 @@ import (
 	"chancery/audit"
 )
 
-var _ audit.Storage = (*Store)(nil)
+// LedgerReader reads the ledger: its entries, tiles, checkpoints and openings, in the database and in the archive.
+type LedgerReader struct{ db *DB }
+
+// Ledger returns the reader of the ledger.
+func (db *DB) Ledger() LedgerReader { return LedgerReader{db} }
 
 // Update implements [audit.Storage]. The transaction begins as a write transaction, so that the head read in it cannot change
 // before it commits. Once begun it runs to completion regardless of ctx: a COMMIT or ROLLBACK that is abandoned would leave
@@ -47,8 +50,8 @@ func (s *Store) Update(ctx context.Context, fn func(audit.Tx) error) error {
 		}
 		return err
 	}
-	_, err = t.exec("COMMIT")
-	s.cache.follow(t.changes, err)
+	_, err = t.Exec("COMMIT")
+	t.updateCaches(err)
 	if err != nil {
 		return t.commitFailed(err)
 	}
@@ -56,14 +59,14 @@ func (s *Store) Update(ctx context.Context, fn func(audit.Tx) error) error {
 }
 
 // beginTx begins a write transaction, and connects first if there is no connection.
-func (s *Store) beginTx(ctx context.Context) (*tx, error) {
+func (s *Store) beginTx(ctx context.Context) (*Tx, error) {
 	if s.conn == nil {
 		if err := s.connect(ctx); err != nil {
 			return nil, unavailable(err)
 		}
 	}
-	t := &tx{ctx: context.WithoutCancel(ctx), s: s, deferred: deferred{fast: true}}
-	if _, err := t.exec(s.begin); err != nil {
+	t := &Tx{ctx: context.WithoutCancel(ctx), s: s, deferred: deferred{fast: true}}
+	if _, err := t.Exec(s.db.begin); err != nil {
 		s.dropConnection()
 		return nil, fmt.Errorf("%w: beginning: %v", audit.ErrUnavailable, err)
 	}
@@ -72,13 +75,13 @@ func (s *Store) beginTx(ctx context.Context) (*tx, error) {
 
 // dropConnection discards a connection that may be broken; the next Update makes a new one.
 func (s *Store) dropConnection() {
-	if s.name == "postgres" {
+	if s.db.Postgres() {
 		s.disconnect()
 	}
 }
 
 // commitFailed reports what a failed COMMIT means, see [audit.Storage].
-func (t *tx) commitFailed(err error) error {
+func (t *Tx) commitFailed(err error) error {
 	var se sqlite3.Error
 	var pe *pgconn.PgError
 	is := audit.ErrUncertain
@@ -87,7 +90,7 @@ func (t *tx) commitFailed(err error) error {
 		is = commitErrorSQLite(se)
 	case errors.As(err, &pe) && !connectionLost(err): // a terminated session reports this even if it has committed
 		is = audit.ErrUnavailable // the server itself says that it was rolled back
-	case t.s.name == "postgres":
+	case t.Postgres():
 		t.s.disconnect()
 		t.s.reconnect()
 		return fmt.Errorf("%w: COMMIT: %v", is, err)
@@ -95,10 +98,10 @@ func (t *tx) commitFailed(err error) error {
 	return errors.Join(fmt.Errorf("%w: COMMIT: %v", is, err), t.rollback())
 }
 
-func (t *tx) rollback() error {
+func (t *Tx) rollback() error {
 	t.deferred = deferred{}
-	if _, err := t.exec("ROLLBACK"); err != nil {
-		if t.s.name == "postgres" {
+	if _, err := t.Exec("ROLLBACK"); err != nil {
+		if t.Postgres() {
 			t.s.disconnect() // the end of its session rolls back the transaction
 			return nil
 		}
@@ -113,7 +116,7 @@ func (t *tx) rollback() error {
 }
 
 // Item implements [audit.Tx].
-func (t *tx) Item(fn func() error) error {
+func (t *Tx) Item(fn func() error) error {
 	if t.fast {
 		err := fn()
 		if err != nil && !errors.Is(err, audit.ErrUnavailable) && !errors.Is(err, audit.ErrTampered) {
@@ -121,18 +124,18 @@ func (t *tx) Item(fn func() error) error {
 		}
 		return err
 	}
-	if _, err := t.exec("SAVEPOINT item"); err != nil {
+	if _, err := t.Exec("SAVEPOINT item"); err != nil {
 		return unavailable(err)
 	}
 	waiting, applied := len(t.openings), len(t.applied)
 	ferr := fn()
 	if ferr != nil {
 		t.openings, t.applied = t.openings[:waiting], t.applied[:applied]
-		if _, err := t.exec("ROLLBACK TO item"); err != nil {
+		if _, err := t.Exec("ROLLBACK TO item"); err != nil {
 			return unavailable(err)
 		}
 	}
-	if _, err := t.exec("RELEASE item"); err != nil {
+	if _, err := t.Exec("RELEASE item"); err != nil {
 		return unavailable(err)
 	}
 	return ferr
@@ -141,10 +144,10 @@ func (t *tx) Item(fn func() error) error {
 func unavailable(err error) error { return fmt.Errorf("%w: %v", audit.ErrUnavailable, err) }
 
 // Head implements [audit.Tx].
-func (t *tx) Head() (audit.Head, error) {
+func (t *Tx) Head() (audit.Head, error) {
 	var size, needs int64
 	var nodes []byte
-	if err := t.row([]any{&size, &nodes, &needs}, t.s.head); err != nil {
+	if err := t.Row([]any{&size, &nodes, &needs}, t.s.db.head); err != nil {
 		return audit.Head{}, unavailable(err)
 	}
 	if !t.s.schema.knows(needs) {
@@ -165,12 +168,12 @@ func parseHead(size int64, nodes []byte) (audit.Head, error) {
 }
 
 // Append implements [audit.Tx].
-func (t *tx) Append(l audit.StoredLeaf) error {
+func (t *Tx) Append(l audit.StoredLeaf) error {
 	var closes any
 	if l.Closes != audit.NoIndex && t.pipelined() {
 		t.closed = append(t.closed, int64(l.Closes))
 	} else if l.Closes != audit.NoIndex {
-		n, err := t.exec("DELETE FROM ledger_open WHERE idx = ?", int64(l.Closes))
+		n, err := t.Exec("DELETE FROM ledger_open WHERE idx = ?", int64(l.Closes))
 		if err != nil {
 			return err
 		}
@@ -179,11 +182,11 @@ func (t *tx) Append(l audit.StoredLeaf) error {
 		}
 		closes = int64(l.Closes)
 	}
-	if t.s.name == "postgres" {
+	if t.Postgres() {
 		t.leaves = append(t.leaves, l)
 		return nil
 	}
-	if _, err := t.exec("INSERT INTO ledger_leaf (idx, kind, closes, leaf) VALUES (?, ?, ?, ?)",
+	if _, err := t.Exec("INSERT INTO ledger_leaf (idx, kind, closes, leaf) VALUES (?, ?, ?, ?)",
 		int64(l.Index), int64(l.Kind), closes, l.Bytes); err != nil {
 		if errors.Is(err, audit.ErrExists) {
 			return fmt.Errorf("%w: leaf %d already exists", audit.ErrTampered, l.Index)
@@ -191,16 +194,16 @@ func (t *tx) Append(l audit.StoredLeaf) error {
 		return err
 	}
 	if l.Kind == audit.KindIntent {
-		_, err := t.exec("INSERT INTO ledger_open (idx, node) VALUES (?, ?)", int64(l.Index), l.Node)
+		_, err := t.Exec("INSERT INTO ledger_open (idx, node) VALUES (?, ?)", int64(l.Index), l.Node)
 		return err
 	}
 	return nil
 }
 
 // PutTiles implements [audit.Tx].
-func (t *tx) PutTiles(tiles []audit.Tile) error {
+func (t *Tx) PutTiles(tiles []audit.Tile) error {
 	for _, x := range tiles {
-		if _, err := t.exec("INSERT INTO ledger_tile (level, n, data) VALUES (?, ?, ?)", x.Level, int64(x.N), x.Data); err != nil {
+		if _, err := t.Exec("INSERT INTO ledger_tile (level, n, data) VALUES (?, ?, ?)", x.Level, int64(x.N), x.Data); err != nil {
 			if errors.Is(err, audit.ErrExists) {
 				return fmt.Errorf("%w: tile %d/%d already exists", audit.ErrTampered, x.Level, x.N)
 			}
@@ -211,7 +214,7 @@ func (t *tx) PutTiles(tiles []audit.Tile) error {
 }
 
 // SetHead implements [audit.Tx].
-func (t *tx) SetHead(h audit.Head) error {
+func (t *Tx) SetHead(h audit.Head) error {
 	if err := t.store(); err != nil {
 		return err
 	}
@@ -219,7 +222,7 @@ func (t *tx) SetHead(h audit.Head) error {
 	for _, n := range h.Range {
 		nodes = append(nodes, n[:]...)
 	}
-	err := t.swap("UPDATE ledger_head SET size = ?, nodes = ? WHERE id = 1", int64(h.Size), nodes)
+	err := t.Swap("UPDATE ledger_head SET size = ?, nodes = ? WHERE id = 1", int64(h.Size), nodes)
 	if errors.Is(err, audit.ErrConflict) {
 		return fmt.Errorf("%w: there is no head row", audit.ErrTampered)
 	}
@@ -230,25 +233,25 @@ func (t *tx) SetHead(h audit.Head) error {
 }
 
 // Head implements [audit.Reader].
-func (s *Store) Head(ctx context.Context) (audit.Head, error) {
+func (s LedgerReader) Head(ctx context.Context) (audit.Head, error) {
 	var size int64
 	var nodes []byte
-	if err := s.rodb.QueryRowContext(ctx, "SELECT size, nodes FROM ledger_head WHERE id = 1").Scan(&size, &nodes); err != nil {
-		return audit.Head{}, mapError(err)
+	if err := s.db.QueryRow(ctx, "SELECT size, nodes FROM ledger_head WHERE id = 1").Scan(&size, &nodes); err != nil {
+		return audit.Head{}, MapError(err)
 	}
 	return parseHead(size, nodes)
 }
 
 // Leaves implements [audit.Reader]. Where the database has a gap, it reads on in the archive.
-func (s *Store) Leaves(ctx context.Context, from, to uint64, fn func(uint64, []byte) error) (err error) {
+func (s LedgerReader) Leaves(ctx context.Context, from, to uint64, fn func(uint64, []byte) error) (err error) {
 	for from != to {
-		if from, err = liveLeaves(ctx, s, from, to, fn); err != nil {
+		if from, err = s.liveLeaves(ctx, from, to, fn); err != nil {
 			return err
 		}
 		if from == to {
 			break
 		}
-		if from, err = History(s).Leaves(ctx, from, to, fn); err != nil {
+		if from, err = s.db.Stretches().Leaves(ctx, from, to, fn); err != nil {
 			return err
 		}
 	}
@@ -256,21 +259,21 @@ func (s *Store) Leaves(ctx context.Context, from, to uint64, fn func(uint64, []b
 }
 
 // liveLeaves calls fn for the leaves from an index on, and returns the first that the database does not have, or to.
-func liveLeaves(ctx context.Context, s *Store, from, to uint64, fn func(uint64, []byte) error) (next uint64, err error) {
+func (s LedgerReader) liveLeaves(ctx context.Context, from, to uint64, fn func(uint64, []byte) error) (next uint64, err error) {
 	if from > to {
 		return 0, fmt.Errorf("%w: leaf %d is missing", audit.ErrTampered, from)
 	}
-	rows, err := s.rodb.QueryContext(ctx, "SELECT idx, leaf FROM ledger_leaf WHERE idx >= ? AND idx < ? ORDER BY idx",
+	rows, err := s.db.Query(ctx, "SELECT idx, leaf FROM ledger_leaf WHERE idx >= ? AND idx < ? ORDER BY idx",
 		int64(from), int64(to))
 	if err != nil {
-		return 0, mapError(err)
+		return 0, MapError(err)
 	}
 	defer rows.Close()
 	for next = from; rows.Next(); next++ {
 		var idx int64
 		var leaf sql.RawBytes
 		if err := rows.Scan(&idx, &leaf); err != nil {
-			return 0, mapError(err)
+			return 0, MapError(err)
 		}
 		if uint64(idx) != next {
 			break
@@ -279,106 +282,82 @@ func liveLeaves(ctx context.Context, s *Store, from, to uint64, fn func(uint64, 
 			return 0, err
 		}
 	}
-	return next, mapError(rows.Err())
+	return next, MapError(rows.Err())
 }
 
 // Events implements [audit.FindStorage].
-func (s *Store) Events(ctx context.Context, below uint64, limit int) (out []audit.StoredLeaf, err error) {
+func (s LedgerReader) Events(ctx context.Context, below uint64, limit int) (out []audit.StoredLeaf, err error) {
 	// 5: audit.KindEvent, written as in the index
-	rows, err := s.rodb.QueryContext(ctx, "SELECT idx, leaf FROM ledger_leaf WHERE kind = 5 AND idx < ? ORDER BY idx DESC LIMIT ?",
+	rows, err := s.db.Query(ctx, "SELECT idx, leaf FROM ledger_leaf WHERE kind = 5 AND idx < ? ORDER BY idx DESC LIMIT ?",
 		int64(below), limit)
 	if err != nil {
-		return nil, mapError(err)
+		return nil, MapError(err)
 	}
 	defer rows.Close()
 	for rows.Next() {
 		var idx int64
 		l := audit.StoredLeaf{Kind: audit.KindEvent, Closes: audit.NoIndex}
 		if err := rows.Scan(&idx, &l.Bytes); err != nil {
-			return nil, mapError(err)
+			return nil, MapError(err)
 		}
 		l.Index = uint64(idx)
 		out = append(out, l)
 	}
-	return out, mapError(rows.Err())
+	return out, MapError(rows.Err())
 }
 
 // Tile implements [audit.Reader].
-func (s *Store) Tile(ctx context.Context, level int, n uint64) ([]byte, error) {
+func (s LedgerReader) Tile(ctx context.Context, level int, n uint64) ([]byte, error) {
 	var data []byte
-	err := s.rodb.QueryRowContext(ctx, "SELECT data FROM ledger_tile WHERE level = ? AND n = ?", level, int64(n)).Scan(&data)
+	err := s.db.QueryRow(ctx, "SELECT data FROM ledger_tile WHERE level = ? AND n = ?", level, int64(n)).Scan(&data)
 	if level == 0 && errors.Is(err, sql.ErrNoRows) {
-		return History(s).Tile(ctx, n)
+		return s.db.Stretches().Tile(ctx, n)
 	}
-	return data, mapError(err)
+	return data, MapError(err)
 }
 
 // openNodes returns the nodes that have open intents.
-func openNodes(ctx context.Context, s *pools) (out []string, err error) {
-	rows, err := s.rodb.QueryContext(ctx, "SELECT DISTINCT node FROM ledger_open ORDER BY node")
+func (s LedgerReader) openNodes(ctx context.Context) (out []string, err error) {
+	rows, err := s.db.Query(ctx, "SELECT DISTINCT node FROM ledger_open ORDER BY node")
 	if err != nil {
-		return nil, mapError(err)
+		return nil, MapError(err)
 	}
 	defer rows.Close()
 	for rows.Next() {
 		var node string
 		if err := rows.Scan(&node); err != nil {
-			return nil, mapError(err)
+			return nil, MapError(err)
 		}
 		out = append(out, node)
 	}
-	return out, mapError(rows.Err())
+	return out, MapError(rows.Err())
 }
 
 // OpenIntents implements [audit.Storage].
-func (s *Store) OpenIntents(ctx context.Context, node string) ([]audit.StoredLeaf, error) {
-	rows, err := s.rodb.QueryContext(ctx,
+func (s LedgerReader) OpenIntents(ctx context.Context, node string) ([]audit.StoredLeaf, error) {
+	rows, err := s.db.Query(ctx,
 		"SELECT o.idx, l.leaf FROM ledger_open o JOIN ledger_leaf l ON l.idx = o.idx WHERE o.node = ? ORDER BY o.idx", node)
 	if err != nil {
-		return nil, mapError(err)
+		return nil, MapError(err)
 	}
 	defer rows.Close()
 	var out []audit.StoredLeaf
 	for rows.Next() {
 		l := audit.StoredLeaf{Kind: audit.KindIntent, Closes: audit.NoIndex, Node: node}
 		if err := rows.Scan(&l.Index, &l.Bytes); err != nil {
-			return nil, mapError(err)
+			return nil, MapError(err)
 		}
 		out = append(out, l)
 	}
-	return out, mapError(rows.Err())
-}
-
-// openSerials returns the serials, in lower-case hex, that open intents of all nodes name.
-func (s *ACMEReader) openSerials(ctx context.Context) (map[string]bool, error) {
-	rows, err := s.rodb.QueryContext(ctx, "SELECT l.leaf FROM ledger_open o JOIN ledger_leaf l ON l.idx = o.idx")
-	if err != nil {
-		return nil, mapError(err)
-	}
-	defer rows.Close()
-	out := map[string]bool{}
-	for rows.Next() {
-		var b []byte
-		if err := rows.Scan(&b); err != nil {
-			return nil, mapError(err)
-		}
-		leaf, err := audit.DecodeLeaf(b)
-		if err != nil {
-			return nil, fmt.Errorf("%w: an open intent: %v", audit.ErrTampered, err)
-		}
-		if serial, ok := leaf.Get(audit.TagSerial); ok {
-			out[hex.EncodeToString(serial)] = true
-		}
-	}
-	return out, mapError(rows.Err())
+	return out, MapError(rows.Err())
 }
 
 // PutCheckpoint implements [audit.CheckpointStorage].
 func (s *Store) PutCheckpoint(ctx context.Context, size uint64, body, note string) error {
 	return s.Update(ctx, func(atx audit.Tx) error {
-		t := atx.(*tx)
+		t := atx.(*Tx)
 		var entries, needs int64
-		if err := t.row([]any{&entries, &needs}, "SELECT size, needs FROM ledger_head WHERE id = 1"); err != nil {
+		if err := t.Row([]any{&entries, &needs}, "SELECT size, needs FROM ledger_head WHERE id = 1"); err != nil {
 			return err
 		}
 		if !t.s.schema.knows(needs) {
@@ -387,12 +366,12 @@ func (s *Store) PutCheckpoint(ctx context.Context, size uint64, body, note strin
 		if uint64(entries) < size { // a failover between two transactions: its checkpoint must not stay behind
 			return fmt.Errorf("checkpoint: %w", audit.Lost(uint64(entries), size))
 		}
-		if _, err := t.exec("INSERT INTO ledger_checkpoint (size, body, note) VALUES (?, ?, '') ON CONFLICT (size) DO NOTHING",
+		if _, err := t.Exec("INSERT INTO ledger_checkpoint (size, body, note) VALUES (?, ?, '') ON CONFLICT (size) DO NOTHING",
 			int64(size), body); err != nil {
 			return err
 		}
 		var have string
-		if err := t.row([]any{&have}, "SELECT body FROM ledger_checkpoint WHERE size = ?", int64(size)); err != nil {
+		if err := t.Row([]any{&have}, "SELECT body FROM ledger_checkpoint WHERE size = ?", int64(size)); err != nil {
 			return err
 		}
 		if have != body {
@@ -401,18 +380,13 @@ func (s *Store) PutCheckpoint(ctx context.Context, size uint64, body, note strin
 		if note == "" {
 			return nil
 		}
-		return t.cas("UPDATE ledger_checkpoint SET note = ? WHERE size = ?", note, int64(size))
+		return t.CAS("UPDATE ledger_checkpoint SET note = ? WHERE size = ?", note, int64(size))
 	})
 }
 
 // LastCheckpoint implements [audit.CheckpointStorage].
-func (s *Store) LastCheckpoint(ctx context.Context) (string, error) {
+func (s LedgerReader) LastCheckpoint(ctx context.Context) (string, error) {
 	var note string
-	err := s.rodb.QueryRowContext(ctx, "SELECT note FROM ledger_checkpoint WHERE note <> '' ORDER BY size DESC LIMIT 1").Scan(&note)
-	return note, mapError(err)
-}
-
-// RosterRows implements [audit.Storage]: the ledger checks a recovery against the officers of its time.
-func (s *Store) RosterRows(ctx context.Context) ([]audit.RosterRow, error) {
-	return s.Admin().RosterRows(ctx)
+	err := s.db.QueryRow(ctx, "SELECT note FROM ledger_checkpoint WHERE note <> '' ORDER BY size DESC LIMIT 1").Scan(&note)
+	return note, MapError(err)
 }

@@ -9,19 +9,19 @@ import (
 	"chancery/ca"
 	"chancery/ca/catalog"
 	"chancery/ca/certsearch"
-	"chancery/dbstore"
+	"chancery/dbstore/tables"
 )
 
 // lineage is a database with certificates for the same names. Their serials count from 1.
 type lineage struct {
 	*testing.T
-	s            *dbstore.Store
+	s            *tables.Store
 	entry, known uint64
 	serial       byte
 }
 
 func newLineage(t *testing.T) *lineage {
-	s, err := dbstore.Open(t.Context(), ready(t))
+	s, err := tables.Open(t.Context(), ready(t))
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -17,7 +17,7 @@ import (
 	"chancery/audit"
 	"chancery/ca"
 	"chancery/ca/certsearch"
-	"chancery/dbstore"
+	"chancery/dbstore/tables"
 	"chancery/migrations"
 	"chancery/ops/notices"
 )
@@ -72,7 +72,7 @@ func TestMigrateTogether(t *testing.T) {
 		var nodes errgroup.Group
 		for range 2 {
 			nodes.Go(func() error {
-				s, err := dbstore.Open(t.Context(), url)
+				s, err := tables.Open(t.Context(), url)
 				if err != nil {
 					return err
 				}
@@ -94,7 +94,7 @@ func TestMigrateTogether(t *testing.T) {
 // nothing any more once the newer one says that it must not; and it does not start again.
 func TestNewerSchema(t *testing.T) {
 	url := database(t)
-	s, err := dbstore.Open(t.Context(), url)
+	s, err := tables.Open(t.Context(), url)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -141,7 +141,7 @@ func TestNewerSchema(t *testing.T) {
 	if err := write(); err != nil {
 		t.Errorf("beside a newer version: %v", err)
 	}
-	if again, err := dbstore.Open(t.Context(), url); !errors.Is(err, audit.ErrSchema) || !strings.Contains(err.Error(), "newer version") {
+	if again, err := tables.Open(t.Context(), url); !errors.Is(err, audit.ErrSchema) || !strings.Contains(err.Error(), "newer version") {
 		t.Errorf("an older program opens the database: %v, %v", again, err)
 	}
 	change(fmt.Sprintf("UPDATE ledger_head SET needs = %d", number))
@@ -184,7 +184,7 @@ func TestMigrateCRLs(t *testing.T) {
 	if err := db.Close(); err != nil {
 		t.Fatal(err)
 	}
-	s, err := dbstore.Open(t.Context(), url)
+	s, err := tables.Open(t.Context(), url)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -211,7 +211,7 @@ func TestMigrateFewerPages(t *testing.T) {
 		VALUES ('old', 'a', 'invalid', '', '', 1, 2, '', '')`); err != nil {
 		t.Fatal(err)
 	}
-	s, err := dbstore.Open(t.Context(), url)
+	s, err := tables.Open(t.Context(), url)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -258,7 +258,7 @@ func TestMigrateFewerIndexes(t *testing.T) {
 		}
 	}
 	exec("UPDATE inventory_mark SET done = $1", inInventory)
-	s, err := dbstore.Open(t.Context(), url)
+	s, err := tables.Open(t.Context(), url)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -272,7 +272,7 @@ func TestMigrateFewerIndexes(t *testing.T) {
 	var due []string
 	q := notices.ReminderQuery{MaxLead: 100 * time.Second, Share: notices.Share{Num: 1, Den: 2},
 		From: time.Unix(0, 0), To: time.Unix(950, 0)}
-	err = s.DueForReminder(t.Context(), q, func(c ca.StoredCertificate) error { due = append(due, c.Names[0].Value); return nil })
+	err = s.Notices().DueForReminder(t.Context(), q, func(c ca.StoredCertificate) error { due = append(due, c.Names[0].Value); return nil })
 	if err != nil || fmt.Sprint(due) != "[alone]" {
 		t.Errorf("due for a reminder: %v, %v", due, err)
 	}

@@ -23,7 +23,7 @@ const (
 )
 
 // Shared reports whether other nodes can use the database at the same time.
-func (s *Store) Shared() bool { return s.name == "postgres" }
+func (s *Store) Shared() bool { return s.db.Postgres() }
 
 func lockKey(name string) int32 {
 	h := fnv.New32a()
@@ -33,7 +33,7 @@ func lockKey(name string) int32 {
 
 // EachDeadNode implements [audit.Storage].
 func (s *Store) EachDeadNode(ctx context.Context, self string, fn func(node string) error) error {
-	nodes, err := openNodes(ctx, &s.pools)
+	nodes, err := s.openNodes(ctx)
 	if err != nil {
 		return fmt.Errorf("reading whose intents are open: %w", err)
 	}
@@ -58,7 +58,7 @@ func (s *Store) EachDeadNode(ctx context.Context, self string, fn func(node stri
 
 // lockDead takes the lock of another node if that node is not running.
 func (s *Store) lockDead(ctx context.Context, node string) (release func(), dead bool, err error) {
-	if s.name != "postgres" { // this process holds the lock of the intent journal: there is no other
+	if !s.db.Postgres() { // this process holds the lock of the intent journal: there is no other
 		return func() {}, true, nil
 	}
 	return s.tryLock(ctx, nodeLock, node)
@@ -67,7 +67,7 @@ func (s *Store) lockDead(ctx context.Context, node string) (release func(), dead
 // Exclusive waits until no other node is doing the work of that name, and locks them out until release is called or this
 // process ends.
 func (s *Store) Exclusive(ctx context.Context, work string) (release func(), err error) {
-	if s.name != "postgres" {
+	if !s.db.Postgres() {
 		return func() {}, nil
 	}
 	for {
@@ -85,12 +85,12 @@ func (s *Store) Exclusive(ctx context.Context, work string) (release func(), err
 
 // tryLock takes an advisory lock on a connection of its own, if it is free.
 func (s *Store) tryLock(ctx context.Context, class int, name string) (release func(), ok bool, err error) {
-	conn, err := s.rwdb.Conn(ctx)
+	conn, err := s.db.rwdb.Conn(ctx)
 	if err != nil {
-		return nil, false, mapError(err)
+		return nil, false, MapError(err)
 	}
 	if err = conn.QueryRowContext(ctx, "SELECT pg_try_advisory_lock($1, $2)", class, lockKey(name)).Scan(&ok); err != nil || !ok {
-		return nil, false, errors.Join(mapError(err), conn.Close())
+		return nil, false, errors.Join(MapError(err), conn.Close())
 	}
 	return func() { // the end of the session frees the lock, whatever state the connection is in
 		_ = conn.Raw(func(any) error { return driver.ErrBadConn })
@@ -102,7 +102,7 @@ func (s *Store) tryLock(ctx context.Context, class int, name string) (release fu
 // a server its backend may still commit, and its open intents may be judged only after that (AUD-12). Two servers with one
 // node_id never write at the same time. SQLite needs none: the intent journal's lock is enough on one machine.
 func (s *Store) LockNode(ctx context.Context, node string) error {
-	if s.name != "postgres" {
+	if !s.db.Postgres() {
 		return nil
 	}
 	s.mu.Lock()
@@ -123,37 +123,37 @@ func (s *Store) takeNodeLock(ctx context.Context) error {
 			return fmt.Errorf("%w: another server with node_id %q is running; give each its own, or stop the other",
 				audit.ErrUnavailable, s.node)
 		}
-		return mapError(err)
+		return MapError(err)
 	}
 	return nil
 }
 
 // OlderNodes counts the running nodes that know fewer migrations than this one. Versions up to 0.2.0 do not say, and count too.
 func (s *Store) OlderNodes(ctx context.Context) (int, error) {
-	return nodesBelow(ctx, s, slices.Max(s.schema))
+	return s.nodesBelow(ctx, slices.Max(s.schema))
 }
 
 // RunningNodes counts the nodes that use a PostgreSQL database now.
-func RunningNodes(ctx context.Context, s *Store) (int, error) {
-	return nodesBelow(ctx, s, math.MaxInt32)
+func (s *Store) RunningNodes(ctx context.Context) (int, error) {
+	return s.nodesBelow(ctx, math.MaxInt32)
 }
 
-func nodesBelow(ctx context.Context, s *Store, migration int64) (n int, err error) {
-	if s.name != "postgres" {
+func (s *Store) nodesBelow(ctx context.Context, migration int64) (n int, err error) {
+	if !s.db.Postgres() {
 		return 0, nil
 	}
 	const count = `WITH held AS (SELECT pid, classid::bigint AS class, objid::bigint AS key FROM pg_locks
 		WHERE locktype = 'advisory' AND granted AND database = (SELECT oid FROM pg_database WHERE datname = current_database()))
 		SELECT count(*) FROM held WHERE class = ? AND pid NOT IN (SELECT pid FROM held WHERE class = ? AND key >= ?)`
-	err = s.rodb.QueryRowContext(ctx, count, nodeLock, versionLock, migration).Scan(&n)
-	return n, mapError(err)
+	err = s.db.QueryRow(ctx, count, nodeLock, versionLock, migration).Scan(&n)
+	return n, MapError(err)
 }
 
 // connect makes the writing connection, with the node's lock on it.
 func (s *Store) connect(ctx context.Context) error {
-	conn, err := s.rwdb.Conn(ctx)
+	conn, err := s.db.rwdb.Conn(ctx)
 	if err != nil {
-		return mapError(err)
+		return MapError(err)
 	}
 	s.conn = conn
 	if _, err := checkDurable(ctx, conn, s.without); err != nil { // it may be a different server by now
@@ -162,7 +162,7 @@ func (s *Store) connect(ctx context.Context) error {
 	}
 	if _, err := conn.ExecContext(ctx, byKeys); err != nil {
 		s.disconnect()
-		return mapError(err)
+		return MapError(err)
 	}
 	if err := s.takeNodeLock(ctx); err != nil {
 		s.disconnect()
@@ -198,7 +198,7 @@ func (s *Store) reconnect() {
 }
 
 // Clock returns the time of the PostgreSQL server.
-func (s *AdminReader) Clock(ctx context.Context) (at time.Time, err error) {
-	err = s.one(ctx, []any{&at}, "SELECT clock_timestamp()")
+func (s *Store) Clock(ctx context.Context) (at time.Time, err error) {
+	err = s.db.One(ctx, []any{&at}, "SELECT clock_timestamp()")
 	return at, err
 }

@@ -4,7 +4,7 @@ import (
 	"database/sql"
 	"testing"
 
-	"chancery/dbstore"
+	"chancery/dbstore/tables"
 	"chancery/test/kit/pgcluster"
 )
 
@@ -16,9 +16,9 @@ func TestOlderNodes(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	var store *dbstore.Store
+	var store *tables.Store
 	for _, node := range []string{"other", "this"} {
-		s, err := dbstore.Open(ctx, url)
+		s, err := tables.Open(ctx, url)
 		check(err)
 		defer s.Close()
 		check(s.LockNode(ctx, node))

@@ -8,23 +8,13 @@ import (
 	"time"
 
 	"chancery/audit"
-	"chancery/dbstore/history"
 )
 
-func (t *tx) applyOpening(p audit.Projection, at *audit.StoredLeaf) (handled bool, err error) {
-	switch p := p.(type) {
-	case audit.PutOpenings:
-		err = t.putOpenings(openingRow{int64(at.Index), p.RetainUntil.Unix(), audit.EncodeOpenings(p.Openings)})
-	case audit.EraseOpenings:
-		err = t.eraseOpenings(p)
-	case audit.KeepNotes:
-		_, err = t.exec(
-			"INSERT INTO kept_notes (intent, erasure) VALUES (?, ?) ON CONFLICT (intent) DO UPDATE SET erasure = excluded.erasure",
-			int64(p.Intent), int64(at.Index))
-	default:
-		return false, nil
-	}
-	return true, err
+func keepNotes(t *Tx, p audit.KeepNotes, at *audit.StoredLeaf) error {
+	_, err := t.Exec(
+		"INSERT INTO kept_notes (intent, erasure) VALUES (?, ?) ON CONFLICT (intent) DO UPDATE SET erasure = excluded.erasure",
+		int64(p.Intent), int64(at.Index))
+	return err
 }
 
 // openingRow is a row of opening.
@@ -33,19 +23,20 @@ type openingRow struct {
 	data         []byte
 }
 
-// putOpenings stores a row; on PostgreSQL together with the leaves, as a statement for each
-// would be a round trip for each.
-func (t *tx) putOpenings(r openingRow) error {
-	if t.s.name == "postgres" {
+// putOpenings stores the openings of an entry; on PostgreSQL together with the leaves, as a statement for each would be a round
+// trip for each.
+func putOpenings(t *Tx, p audit.PutOpenings, at *audit.StoredLeaf) error {
+	r := openingRow{index: int64(at.Index), until: p.RetainUntil.Unix(), data: audit.EncodeOpenings(p.Openings)}
+	if t.Postgres() {
 		t.openings = append(t.openings, r)
 		return nil
 	}
-	_, err := t.exec("INSERT INTO opening (idx, retain_until, data) VALUES (?, ?, ?)", r.index, r.until, r.data)
+	_, err := t.Exec("INSERT INTO opening (idx, retain_until, data) VALUES (?, ?, ?)", r.index, r.until, r.data)
 	return err
 }
 
 // storeOpenings stores what putOpenings has collected.
-func (t *tx) storeOpenings() error {
+func (t *Tx) storeOpenings() error {
 	if len(t.openings) == 0 {
 		return nil
 	}
@@ -57,13 +48,13 @@ func (t *tx) storeOpenings() error {
 		data = append(data, r.data)
 	}
 	t.openings = nil
-	return t.put("INSERT INTO opening (idx, retain_until, data) SELECT * FROM unnest(?::bigint[], ?::bigint[], ?::bytea[])",
+	return t.Put("INSERT INTO opening (idx, retain_until, data) SELECT * FROM unnest(?::bigint[], ?::bigint[], ?::bytea[])",
 		index, until, data)
 }
 
 // eraseOpenings removes openings from their rows.
-func (t *tx) eraseOpenings(p audit.EraseOpenings) error {
-	if err := t.history().NoteErasure(p.Refs); err != nil {
+func (t *Tx) eraseOpenings(p audit.EraseOpenings) error {
+	if err := noteErasure(t, p.Refs); err != nil {
 		return err
 	}
 	stored, err := t.openingsOf(p.Refs)
@@ -82,9 +73,9 @@ func (t *tx) eraseOpenings(p audit.EraseOpenings) error {
 		if err != nil {
 			return err
 		}
-		if t.s.name != "postgres" {
-			err = t.cas("UPDATE opening SET data = ? WHERE idx = ?", audit.EncodeOpenings(blank), index)
-		} else if rest := history.Unerased(blank); len(rest) == 0 {
+		if !t.Postgres() {
+			err = t.CAS("UPDATE opening SET data = ? WHERE idx = ?", audit.EncodeOpenings(blank), index)
+		} else if rest := unerased(blank); len(rest) == 0 {
 			gone = append(gone, index)
 		} else {
 			changed = append(changed, index)
@@ -95,7 +86,7 @@ func (t *tx) eraseOpenings(p audit.EraseOpenings) error {
 		}
 		refs = refs[n:]
 	}
-	if t.s.name != "postgres" {
+	if !t.Postgres() {
 		return nil
 	}
 	return t.eraseTogether(gone, changed, left)
@@ -123,15 +114,15 @@ func blanked(data []byte, refs []audit.OpeningRef) ([]audit.Opening, error) {
 }
 
 // eraseTogether uses a single statement, because one per row would cost a round trip each while everybody waits.
-func (t *tx) eraseTogether(gone, changed []int64, left [][]byte) error {
-	n, err := t.exec("DELETE FROM opening WHERE idx = ANY(?::bigint[])", gone)
+func (t *Tx) eraseTogether(gone, changed []int64, left [][]byte) error {
+	n, err := t.Exec("DELETE FROM opening WHERE idx = ANY(?::bigint[])", gone)
 	if err == nil && n != int64(len(gone)) {
 		err = audit.ErrConflict
 	}
 	if err != nil || len(changed) == 0 {
 		return err
 	}
-	n, err = t.exec("UPDATE opening o SET data = x.data FROM unnest(?::bigint[], ?::bytea[]) AS x (idx, data) WHERE o.idx = x.idx",
+	n, err = t.Exec("UPDATE opening o SET data = x.data FROM unnest(?::bigint[], ?::bytea[]) AS x (idx, data) WHERE o.idx = x.idx",
 		changed, left)
 	if err == nil && n != int64(len(changed)) {
 		err = audit.ErrConflict
@@ -140,12 +131,12 @@ func (t *tx) eraseTogether(gone, changed []int64, left [][]byte) error {
 }
 
 // openingsOf returns those rows with openings to erase that exist.
-func (t *tx) openingsOf(refs []audit.OpeningRef) (map[int64][]byte, error) {
+func (t *Tx) openingsOf(refs []audit.OpeningRef) (map[int64][]byte, error) {
 	out := map[int64][]byte{}
-	if t.s.name != "postgres" {
+	if !t.Postgres() {
 		for _, r := range refs {
 			var data []byte
-			err := t.row([]any{&data}, "SELECT data FROM opening WHERE idx = ?", int64(r.Index))
+			err := t.Row([]any{&data}, "SELECT data FROM opening WHERE idx = ?", int64(r.Index))
 			if err == nil {
 				out[int64(r.Index)] = data
 			} else if !errors.Is(err, audit.ErrNotFound) {
@@ -164,23 +155,23 @@ func (t *tx) openingsOf(refs []audit.OpeningRef) (map[int64][]byte, error) {
 	}
 	rows, err := st.QueryContext(t.ctx, indexes)
 	if err != nil {
-		return nil, mapError(err)
+		return nil, MapError(err)
 	}
 	defer rows.Close()
 	for rows.Next() {
 		var index int64
 		var data []byte
 		if err := rows.Scan(&index, &data); err != nil {
-			return nil, mapError(err)
+			return nil, MapError(err)
 		}
 		out[index] = data
 	}
-	return out, mapError(rows.Err())
+	return out, MapError(rows.Err())
 }
 
 // Openings implements [audit.Storage].
-func (s *Store) Openings(ctx context.Context, q audit.OpeningQuery, fn func(audit.StoredOpenings) error) error {
-	return History(s).Openings(ctx, q, fn)
+func (s LedgerReader) Openings(ctx context.Context, q audit.OpeningQuery, fn func(audit.StoredOpenings) error) error {
+	return s.db.Stretches().Openings(ctx, q, fn)
 }
 
 // scrubTries and scrubPause bound how long readers of older snapshots are waited for.
@@ -192,7 +183,7 @@ const (
 // Scrub implements [audit.Storage]: SQLite's write-ahead log, which holds the old pages, is checkpointed and truncated.
 // PostgreSQL keeps dead rows until its VACUUM and its log until that is recycled; that is up to its operator.
 func (s *Store) Scrub(ctx context.Context) error {
-	if s.name != "sqlite" {
+	if s.db.Postgres() {
 		return nil
 	}
 	for range scrubTries {
@@ -219,7 +210,7 @@ func (s *Store) truncateWAL(ctx context.Context) (left bool, err error) {
 	defer func() { _, _ = s.conn.ExecContext(context.WithoutCancel(ctx), "PRAGMA busy_timeout = 10000") }()
 	var busy, log, done int
 	err = s.conn.QueryRowContext(ctx, "PRAGMA wal_checkpoint(TRUNCATE)").Scan(&busy, &log, &done)
-	if mapped := mapError(err); errors.Is(mapped, audit.ErrUnavailable) {
+	if mapped := MapError(err); errors.Is(mapped, audit.ErrUnavailable) {
 		return true, nil // locked
 	}
 	return busy != 0, err

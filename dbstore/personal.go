@@ -1,4 +1,4 @@
-package history
+package dbstore
 
 import (
 	"context"
@@ -15,14 +15,15 @@ import (
 var noKey archive.Key
 
 // Openings implements [audit.Storage]. Openings move in both directions, so each stretch is read in one snapshot.
-func (r Reader) Openings(ctx context.Context, q audit.OpeningQuery, fn func(audit.StoredOpenings) error) error {
+func (r ArchiveReader) Openings(ctx context.Context, q audit.OpeningQuery, fn func(audit.StoredOpenings) error) error {
 	if q.Entry != 0 {
 		return r.openingsAt(ctx, q, fn)
 	}
 	for q.From < q.To {
 		var s archive.Stretch
 		part := q
-		err := r.Snapshot(ctx, func(snap Reader) (err error) {
+		err := r.db.Snapshot(ctx, func(db *DB) (err error) {
+			snap := db.Stretches()
 			s, err = snap.StretchAt(ctx, q.From)
 			switch {
 			case err == nil:
@@ -48,12 +49,12 @@ func (r Reader) Openings(ctx context.Context, q audit.OpeningQuery, fn func(audi
 	return nil
 }
 
-func (r Reader) storedOpenings(ctx context.Context, q audit.OpeningQuery, fn func(audit.StoredOpenings) error) error {
+func (r ArchiveReader) storedOpenings(ctx context.Context, q audit.OpeningQuery, fn func(audit.StoredOpenings) error) error {
 	query, args := "SELECT idx, retain_until, data FROM opening WHERE idx >= ? AND idx < ?", []any{int64(q.From), int64(q.To)}
 	if !q.Before.IsZero() {
 		query, args = query+" AND retain_until < ?", append(args, q.Before.Unix())
 	}
-	return r.Each(ctx, func(rows *sql.Rows) error {
+	return r.db.Each(ctx, func(rows *sql.Rows) error {
 		var index, until int64
 		var data []byte
 		if err := rows.Scan(&index, &until, &data); err != nil {
@@ -63,24 +64,26 @@ func (r Reader) storedOpenings(ctx context.Context, q audit.OpeningQuery, fn fun
 		if err != nil {
 			return fmt.Errorf("%w: openings of entry %d: %w", audit.ErrTampered, index, err)
 		}
-		if open = Unerased(open); len(open) == 0 {
+		if open = unerased(open); len(open) == 0 {
 			return nil
 		}
 		return fn(audit.StoredOpenings{Index: uint64(index), RetainUntil: time.Unix(until, 0).UTC(), Openings: open})
 	}, query+" ORDER BY idx", args...)
 }
 
-// Unerased drops the openings that were overwritten with zeros: none has tag 0.
-func Unerased(os []audit.Opening) []audit.Opening {
+// unerased drops the openings that were overwritten with zeros: none has tag 0.
+func unerased(os []audit.Opening) []audit.Opening {
 	return slices.DeleteFunc(os, func(o audit.Opening) bool { return o.Tag == 0 })
 }
 
-func (r Reader) archivedOpenings(ctx context.Context, s archive.Stretch, q audit.OpeningQuery, fn func(audit.StoredOpenings) error) error {
+func (r ArchiveReader) archivedOpenings(
+	ctx context.Context, s archive.Stretch, q audit.OpeningQuery, fn func(audit.StoredOpenings) error,
+) error {
 	wanted := func(until time.Time) bool { return q.Before.IsZero() || until.Unix() < q.Before.Unix() }
 	if !wanted(s.Personal.Until) {
 		return nil
 	}
-	all, err := r.Files.Personal(ctx, s)
+	all, err := r.db.Archive().Personal(ctx, s)
 	if q.Unreadable != nil && errors.Is(err, archive.ErrUnreadable) {
 		q.Unreadable(err)
 		return nil
@@ -100,12 +103,13 @@ func (r Reader) archivedOpenings(ctx context.Context, s archive.Stretch, q audit
 }
 
 // openingsAt is Openings for a query of [audit.OpeningsAt].
-func (r Reader) openingsAt(ctx context.Context, q audit.OpeningQuery, fn func(audit.StoredOpenings) error) error {
-	return r.Snapshot(ctx, func(snap Reader) error {
+func (r ArchiveReader) openingsAt(ctx context.Context, q audit.OpeningQuery, fn func(audit.StoredOpenings) error) error {
+	return r.db.Snapshot(ctx, func(db *DB) error {
+		snap := db.Stretches()
 		if err := snap.Openings(ctx, audit.OpeningQuery{From: q.Entry, To: q.Entry + 1, Before: q.Before}, fn); err != nil {
 			return err
 		}
-		erasure, err := snap.numbers(ctx, "SELECT erasure FROM kept_notes WHERE intent = ?", int64(q.Entry))
+		erasure, err := db.Numbers(ctx, "SELECT erasure FROM kept_notes WHERE intent = ?", int64(q.Entry))
 		if err != nil {
 			return err
 		}
@@ -123,18 +127,18 @@ func (r Reader) openingsAt(ctx context.Context, q audit.OpeningQuery, fn func(au
 	})
 }
 
-func (w Writer) putPersonal(p archive.PutPersonal) error {
-	err := w.one("UPDATE archive_stretch SET place = ?, until = ? WHERE begins = ? AND place = ? AND revision = ?",
+func putPersonal(t *Tx, p archive.PutPersonal) error {
+	err := t.CAS("UPDATE archive_stretch SET place = ?, until = ? WHERE begins = ? AND place = ? AND revision = ?",
 		int(archive.InBoth), max(p.Until.Unix(), 0), int64(p.Stretch), int(archive.InDatabase), p.Revision)
 	if err != nil {
 		return err
 	}
-	return w.one("UPDATE archive_key SET secret = ? WHERE begins = ?", p.Key[:], int64(p.Stretch))
+	return t.CAS("UPDATE archive_key SET secret = ? WHERE begins = ?", p.Key[:], int64(p.Stretch))
 }
 
-func (w Writer) dropPersonal(p archive.DropPersonal) error {
+func dropPersonal(t *Tx, p archive.DropPersonal) error {
 	var ends int64
-	err := w.Row([]any{&ends}, `SELECT s.ends FROM archive_stretch s JOIN archive_key k ON k.begins = s.begins
+	err := t.Row([]any{&ends}, `SELECT s.ends FROM archive_stretch s JOIN archive_key k ON k.begins = s.begins
 		WHERE s.begins = ? AND s.place = ? AND k.secret = ?`, int64(p.Stretch), int(archive.InBoth), p.Key[:])
 	if errors.Is(err, audit.ErrNotFound) {
 		return audit.ErrConflict
@@ -142,33 +146,64 @@ func (w Writer) dropPersonal(p archive.DropPersonal) error {
 	if err != nil {
 		return err
 	}
-	if err := w.deleteOpenings(p.From, p.To); err != nil {
+	if err := deleteOpenings(t, p.From, p.To); err != nil {
 		return err
 	}
 	if p.To < uint64(ends) {
 		return nil
 	}
-	return w.one("UPDATE archive_stretch SET place = ? WHERE begins = ?", int(archive.InArchive), int64(p.Stretch))
+	return t.CAS("UPDATE archive_stretch SET place = ? WHERE begins = ?", int(archive.InArchive), int64(p.Stretch))
 }
 
 // deleteOpenings has SQLite overwrite the pages that become free, which it otherwise leaves as they are.
-func (w Writer) deleteOpenings(from, to uint64) error {
+func deleteOpenings(t *Tx, from, to uint64) error {
 	const query = "DELETE FROM opening WHERE idx >= ? AND idx < ?"
-	if w.Postgres {
-		_, err := w.Exec(query, int64(from), int64(to))
+	if t.Postgres() {
+		_, err := t.Exec(query, int64(from), int64(to))
 		return err
 	}
-	if err := w.Pragma("secure_delete = ON"); err != nil {
+	if err := t.pragma("secure_delete = ON"); err != nil {
 		return err
 	}
-	_, err := w.Exec(query, int64(from), int64(to))
-	return errors.Join(err, w.Pragma("secure_delete = FAST"))
+	_, err := t.Exec(query, int64(from), int64(to))
+	return errors.Join(err, t.pragma("secure_delete = FAST"))
 }
 
-// Recall puts the openings of a stretch back into the database, and destroys the key of their copy. It does nothing if that key is
+// pragma changes a setting of SQLite. It bypasses the prepared statements, because SQLite carries one out when it is prepared.
+func (t *Tx) pragma(text string) error {
+	_, err := t.s.conn.ExecContext(t.ctx, "PRAGMA "+text)
+	return MapError(err)
+}
+
+// Recall is the value of [audit.Options.Recall]: it brings the openings of an entry's stretch back from the archive.
+func (s *Store) Recall(ctx context.Context, index uint64) error {
+	stretch, err := s.db.Stretches().StretchAt(ctx, index)
+	if errors.Is(err, audit.ErrNotFound) {
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+	if stretch.Personal.Place == archive.InDatabase {
+		return nil
+	}
+
+	all, err := s.db.Archive().Personal(ctx, stretch)
+	if err != nil {
+		return err
+	}
+	return s.Update(ctx, func(t audit.Tx) error {
+		if _, err := t.Head(); err != nil { // takes the lock
+			return err
+		}
+		return recall(t.(*Tx), stretch, all)
+	})
+}
+
+// recall puts the openings of a stretch back into the database, and destroys the key of their copy. It does nothing if that key is
 // already gone.
-func (w Writer) Recall(s archive.Stretch, all []audit.StoredOpenings) error {
-	n, err := w.Exec(`UPDATE archive_stretch SET place = ?, revision = revision + 1 WHERE begins = ? AND place <> ?
+func recall(t *Tx, s archive.Stretch, all []audit.StoredOpenings) error {
+	n, err := t.Exec(`UPDATE archive_stretch SET place = ?, revision = revision + 1 WHERE begins = ? AND place <> ?
 		AND EXISTS (SELECT 1 FROM archive_key k WHERE k.begins = archive_stretch.begins AND k.secret = ?)`,
 		int(archive.InDatabase), int64(s.From), int(archive.InDatabase), s.Personal.Key[:])
 	if err != nil {
@@ -178,25 +213,25 @@ func (w Writer) Recall(s archive.Stretch, all []audit.StoredOpenings) error {
 		return nil
 	}
 	for _, o := range all {
-		_, err := w.Exec("INSERT INTO opening (idx, retain_until, data) VALUES (?, ?, ?) ON CONFLICT DO NOTHING",
+		_, err := t.Exec("INSERT INTO opening (idx, retain_until, data) VALUES (?, ?, ?) ON CONFLICT DO NOTHING",
 			int64(o.Index), o.RetainUntil.Unix(), audit.EncodeOpenings(o.Openings))
 		if err != nil {
 			return err
 		}
 	}
-	return w.one("UPDATE archive_key SET secret = ? WHERE begins = ?", noKey[:], int64(s.From))
+	return t.CAS("UPDATE archive_key SET secret = ? WHERE begins = ?", noKey[:], int64(s.From))
 }
 
-// NoteErasure returns audit.ErrConflict unless all of the openings are in the database alone. A copy of them that is being made
+// noteErasure returns audit.ErrConflict unless all of the openings are in the database alone. A copy of them that is being made
 // will not count.
-func (w Writer) NoteErasure(refs []audit.OpeningRef) error {
+func noteErasure(t *Tx, refs []audit.OpeningRef) error {
 	var passed int64 // the end of the last stretch that was noted
 	for _, ref := range refs {
 		if int64(ref.Index) < passed {
 			continue
 		}
 		var place archive.Place
-		err := w.Row([]any{&passed, &place}, `UPDATE archive_stretch SET revision = revision + 1
+		err := t.Row([]any{&passed, &place}, `UPDATE archive_stretch SET revision = revision + 1
 			WHERE begins = (SELECT max(begins) FROM archive_stretch WHERE begins <= ?) AND ends > ? RETURNING ends, place`,
 			int64(ref.Index), int64(ref.Index))
 		if errors.Is(err, audit.ErrNotFound) { // nor is any later one archived

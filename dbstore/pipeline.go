@@ -16,33 +16,33 @@ import (
 // audit.ErrTogether, and the batch is repeated with each statement sent at once.
 
 // pipelined reports whether statements are queued.
-func (t *tx) pipelined() bool { return t.fast && t.s.name == "postgres" }
+func (t *Tx) pipelined() bool { return t.fast && t.Postgres() }
 
-func (t *tx) queue(query string, args []any) *pgx.QueuedQuery {
-	return t.queued.Queue(t.s.rebind(query), args...)
+func (t *Tx) queue(query string, args []any) *pgx.QueuedQuery {
+	return t.queued.Queue(t.s.db.rebind(query), args...)
 }
 
-// put is exec for a statement whose number of rows does not matter.
-func (t *tx) put(query string, args ...any) error {
+// Put is [Tx.Exec] for a statement whose number of rows does not matter.
+func (t *Tx) Put(query string, args ...any) error {
 	if t.pipelined() {
 		t.queue(query, args)
 		return nil
 	}
-	_, err := t.exec(query, args...)
+	_, err := t.Exec(query, args...)
 	return err
 }
 
-// swap is cas for a caller that fails when it fails.
-func (t *tx) swap(query string, args ...any) error {
+// Swap is [Tx.CAS] for a caller that fails when it fails.
+func (t *Tx) Swap(query string, args ...any) error {
 	if !t.pipelined() {
-		return t.cas(query, args...)
+		return t.CAS(query, args...)
 	}
-	t.expect(1, query, args...)
+	t.Expect(1, query, args...)
 	return nil
 }
 
-// expect queues a statement that must change that many rows.
-func (t *tx) expect(rows int, query string, args ...any) {
+// Expect queues a statement that must change that many rows. Only a writer of [WriteTogether] can be sure that there is a queue.
+func (t *Tx) Expect(rows int, query string, args ...any) {
 	t.queue(query, args).Exec(func(tag pgconn.CommandTag) error {
 		if tag.RowsAffected() != int64(rows) {
 			return audit.ErrConflict
@@ -51,8 +51,8 @@ func (t *tx) expect(rows int, query string, args ...any) {
 	})
 }
 
-// require reads one row into dest, and fails if judge does.
-func (t *tx) require(dest []any, judge func(found bool) error, query string, args ...any) error {
+// Require reads one row into dest, and fails if judge does.
+func (t *Tx) Require(dest []any, judge func(found bool) error, query string, args ...any) error {
 	verdict := func(err error) error {
 		if err != nil && !errors.Is(err, audit.ErrNotFound) {
 			return err
@@ -60,21 +60,21 @@ func (t *tx) require(dest []any, judge func(found bool) error, query string, arg
 		return judge(err == nil)
 	}
 	if !t.pipelined() {
-		return verdict(t.row(dest, query, args...))
+		return verdict(t.Row(dest, query, args...))
 	}
-	t.queue(query, args).QueryRow(func(r pgx.Row) error { return verdict(mapError(r.Scan(dest...))) })
+	t.queue(query, args).QueryRow(func(r pgx.Row) error { return verdict(MapError(r.Scan(dest...))) })
 	return nil
 }
 
 // flush sends what is queued. After a failure it fails for the rest of the transaction. The cause is not wrapped: it belongs to
 // an earlier statement, and the caller must not take it for the result of its own.
-func (t *tx) flush() error {
+func (t *Tx) flush() error {
 	if t.queued.Len() == 0 || t.failed != nil {
 		return t.failed
 	}
 	batch := t.queued
 	t.queued = pgx.Batch{}
-	t.failed = mapError(t.s.conn.Raw(func(c any) error { return c.(*stdlib.Conn).Conn().SendBatch(t.ctx, &batch).Close() }))
+	t.failed = MapError(t.s.conn.Raw(func(c any) error { return c.(*stdlib.Conn).Conn().SendBatch(t.ctx, &batch).Close() }))
 	if t.failed != nil && !errors.Is(t.failed, audit.ErrUnavailable) {
 		t.failed = fmt.Errorf("%w: %v", audit.ErrTogether, t.failed)
 	}

@@ -8,7 +8,7 @@ import (
 
 	"chancery/ca"
 	"chancery/ca/certsearch"
-	"chancery/dbstore"
+	"chancery/dbstore/tables"
 	"chancery/ops/notices"
 )
 
@@ -18,12 +18,12 @@ func TestCertificatePlans(t *testing.T) {
 	if !strings.HasPrefix(url, "sqlite:") {
 		t.Skip("one database suffices: the plans of a small table in PostgreSQL say nothing")
 	}
-	dbstore.SmallSearchSteps(t)
-	s, err := dbstore.Open(t.Context(), url)
+	s, err := tables.Open(t.Context(), url)
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer s.Close()
+	s.Inventory().ScaleDown(smallSteps)
 	randomCertificates(t, s, rand.New(rand.NewPCG(1, 2)))
 	var plan string
 	s.Explain(func(step string) { plan += step + "\n" })
@@ -46,5 +46,5 @@ func TestCertificatePlans(t *testing.T) {
 		_, _, err = s.Inventory().Certificates(t.Context(), ca.Query{Limit: 5, Terms: terms, At: benchNow})
 		check(text, err, "certificate_3 (issuer=? AND serial")
 	}
-	check("reminders", s.DueForReminder(t.Context(), notices.ReminderQuery{}, nil), "inventory_chain (chain=?)")
+	check("reminders", s.Notices().DueForReminder(t.Context(), notices.ReminderQuery{}, nil), "inventory_chain (chain=?)")
 }

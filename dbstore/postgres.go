@@ -55,7 +55,8 @@ func numberPlaceholders(query string) string {
 // openPostgres opens a database, checks that a commit there is durable and that the role can only append to the ledger, and
 // brings the schema up to date under an advisory lock. Pools are fixed: connections are neither opened nor closed under load.
 func openPostgres(ctx context.Context, dsn string, without []string) (*Store, error) {
-	s := &Store{pools: pools{dialect: postgresDialect()}, stmts: map[string]*sql.Stmt{}, without: without}
+	s := newStore(postgresDialect())
+	s.without = without
 	err := s.openPostgres(ctx, dsn)
 	if err != nil {
 		return nil, errors.Join(fmt.Errorf("database: %w", withoutSecret(err)), s.Close())
@@ -65,14 +66,14 @@ func openPostgres(ctx context.Context, dsn string, without []string) (*Store, er
 
 func (s *Store) openPostgres(ctx context.Context, dsn string) error {
 	var err error
-	if s.rwdb, err = openPool(dsn, fmt.Sprintf("SET idle_in_transaction_session_timeout = %d", idleTime.Milliseconds())); err != nil {
+	if s.db.rwdb, err = openPool(dsn, fmt.Sprintf("SET idle_in_transaction_session_timeout = %d", idleTime.Milliseconds())); err != nil {
 		return err
 	}
-	s.rwdb.SetMaxOpenConns(4) // the writing connection, locks; migrations and their lock
-	if err := checkSession(ctx, s.rwdb); err != nil {
+	s.db.rwdb.SetMaxOpenConns(4) // the writing connection, locks; migrations and their lock
+	if err := checkSession(ctx, s.db.rwdb); err != nil {
 		return err
 	}
-	if s.risks, err = checkDurable(ctx, s.rwdb, s.without); err != nil {
+	if s.risks, err = checkDurable(ctx, s.db.rwdb, s.without); err != nil {
 		return err
 	}
 	s.risks = append(s.risks, exposed(dsn)...)
@@ -85,13 +86,13 @@ func (s *Store) openPostgres(ctx context.Context, dsn string) error {
 	if err != nil {
 		return err
 	}
-	if s.schema, err = migrate(ctx, s.rwdb, goose.DialectPostgres, files, goose.WithSessionLocker(locker)); err != nil {
+	if s.schema, err = migrate(ctx, s.db.rwdb, goose.DialectPostgres, files, goose.WithSessionLocker(locker)); err != nil {
 		return err
 	}
-	if err := checkRole(ctx, s.rwdb); err != nil {
+	if err := checkRole(ctx, s.db.rwdb); err != nil {
 		return err
 	}
-	s.parts = true
+	s.db.parts = true
 	if err := s.connect(ctx); err != nil {
 		return err
 	}
@@ -101,8 +102,8 @@ func (s *Store) openPostgres(ctx context.Context, dsn string) error {
 	}
 	db.SetMaxOpenConns(poolSize())
 	db.SetMaxIdleConns(poolSize())
-	s.rodb = reads{ConnPool: db, db: db, rebind: s.rebind}
-	s.ro, err = gorm.Open(postgres.New(postgres.Config{Conn: s.rodb}), gormConfig(false)) // pgx keeps prepared statements itself
+	s.db.rodb = reads{ConnPool: db, db: db, rebind: s.db.rebind}
+	s.db.ro, err = gorm.Open(postgres.New(postgres.Config{Conn: s.db.rodb}), gormConfig(false)) // pgx keeps prepared statements itself
 	return err
 }
 
@@ -161,24 +162,24 @@ func openPool(dsn string, set ...string) (*sql.DB, error) {
 
 // Risks are settings of the database that an operator should know of at start.
 func (s *Store) Risks(ctx context.Context) (out []string, err error) {
-	if !s.parts && s.name == "sqlite" {
+	if !s.db.parts && !s.db.Postgres() {
 		return []string{
 			"substring searches have no index, as this program was built without the tag sqlite_fts5: " +
 				"with many certificates they stop early and continue page by page; build with make",
 		}, nil
 	}
-	if s.name != "postgres" {
+	if !s.db.Postgres() {
 		return nil, nil
 	}
 	var names, commit string
 	var standbys int
 	out = slices.Clone(s.risks)
-	err = s.rodb.QueryRowContext(ctx,
+	err = s.db.QueryRow(ctx,
 		"SELECT current_setting('synchronous_standby_names'), current_setting('synchronous_commit'), (SELECT count(*) FROM "+
 			"pg_stat_replication)").Scan(&names, &commit, &standbys)
 	switch {
 	case err != nil:
-		return nil, mapError(err)
+		return nil, MapError(err)
 	case standbys > 0 && (names == "" || commit == "local"):
 		out = append(out, fmt.Sprintf(
 			"PostgreSQL has standbys and does not wait for them (synchronous_standby_names=%q, synchronous_commit=%s): "+
@@ -188,18 +189,18 @@ func (s *Store) Risks(ctx context.Context) (out []string, err error) {
 }
 
 func snapshotPostgres(ctx context.Context, dsn string) (*Store, error) {
-	s := &Store{pools: pools{dialect: postgresDialect()}}
+	s := newStore(postgresDialect())
 	db, err := openPool(dsn)
 	if err != nil {
 		return nil, fmt.Errorf("database: %w", withoutSecret(err))
 	}
-	s.rwdb = db // closed by Close, after the connection
+	s.db.rwdb = db // closed by Close, after the connection
 	if s.conn, err = db.Conn(ctx); err == nil {
 		_, err = s.conn.ExecContext(ctx, "BEGIN ISOLATION LEVEL REPEATABLE READ READ ONLY")
 	}
 	if err == nil {
-		s.rodb = reads{ConnPool: s.conn, rebind: s.rebind}
-		s.ro, err = gorm.Open(postgres.New(postgres.Config{Conn: s.conn}), gormConfig(false))
+		s.db.rodb = reads{ConnPool: s.conn, rebind: s.db.rebind}
+		s.db.ro, err = gorm.Open(postgres.New(postgres.Config{Conn: s.conn}), gormConfig(false))
 	}
 	if err != nil {
 		return nil, errors.Join(fmt.Errorf("database: %w", withoutSecret(err)), s.Close())

@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"chancery/audit"
-	"chancery/dbstore"
+	"chancery/dbstore/tables"
 	"chancery/test/kit/pgcluster"
 	"chancery/test/kit/tier"
 )
@@ -15,7 +15,7 @@ func TestFirstWriteAfterRestart(t *testing.T) {
 	tier.Journey(t)
 	t.Parallel()
 	cluster := pgcluster.New(t)
-	db, err := dbstore.Open(t.Context(), cluster.Database())
+	db, err := tables.Open(t.Context(), cluster.Database())
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -9,7 +9,7 @@ import (
 
 	"chancery/audit"
 	"chancery/ca"
-	"chancery/dbstore"
+	"chancery/dbstore/tables"
 )
 
 // A renewal window from before waves existed counts as one wave, and reports are what was written.
@@ -22,7 +22,7 @@ func TestMigrateReports(t *testing.T) {
 		t.Fatal(err)
 	}
 	db.Close()
-	s, err := dbstore.Open(t.Context(), url)
+	s, err := tables.Open(t.Context(), url)
 	if err != nil {
 		t.Fatal(err)
 	}

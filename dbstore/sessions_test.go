@@ -10,14 +10,13 @@ import (
 
 	"chancery/admin/sessions"
 	"chancery/audit"
-	"chancery/dbstore"
 )
 
 // Sessions are found by their ID, rotate once, end permanently, and are never too many; a challenge is spent once, however
 // many try.
 func TestSessions(t *testing.T) {
 	r := newACMERoom(t)
-	ctx, s := t.Context(), dbstore.Sessions{Store: r.store, Ledger: r.led}
+	ctx, s := t.Context(), r.store.Sessions(r.led)
 	now := time.Date(2026, 11, 25, 9, 30, 0, 123000, time.UTC)
 	write := func(want error, p ...audit.Projection) {
 		t.Helper()
@@ -111,7 +110,7 @@ func TestSessions(t *testing.T) {
 // a provider vouches for.
 func TestAttack_WEB_03_ManySessions(t *testing.T) {
 	r := newACMERoom(t)
-	ctx, s := t.Context(), dbstore.Sessions{Store: r.store, Ledger: r.led}
+	ctx, s := t.Context(), r.store.Sessions(r.led)
 	now := time.Date(2026, 11, 25, 9, 30, 0, 0, time.UTC)
 	put := func(id sessions.ID, kind, subject string, at time.Time) {
 		t.Helper()
@@ -147,7 +146,7 @@ func TestAttack_WEB_03_ManySessions(t *testing.T) {
 // Views are each person's own; a name is unique, and nobody fills the table.
 func TestViews(t *testing.T) {
 	r := newACMERoom(t)
-	ctx, s := t.Context(), dbstore.Sessions{Store: r.store, Ledger: r.led}
+	ctx, s := t.Context(), r.store.Sessions(r.led)
 	put := func(subject, name, query string) error {
 		return s.Write(ctx, sessions.PutView{Kind: sessions.Officer, Subject: subject, View: sessions.View{Name: name, Query: query}})
 	}

@@ -13,7 +13,8 @@ import (
 	"testing"
 	"time"
 
-	"chancery/dbstore"
+	"chancery/dbstore/tables"
+	"chancery/internal/dburl"
 	"chancery/test/kit/await"
 	"chancery/test/kit/tier"
 )
@@ -29,10 +30,10 @@ func TestSQLiteTakesNoParameters(t *testing.T) {
 		"a.db#x":                               "#",
 		"a.db%3F_sync=OFF":                     "%",
 	} {
-		for what, open := range map[string]func() (*dbstore.Store, error){
-			"Open":         func() (*dbstore.Store, error) { return dbstore.Open(t.Context(), "sqlite:"+dir+"/"+name) },
-			"OpenSnapshot": func() (*dbstore.Store, error) { return dbstore.OpenSnapshot(t.Context(), "sqlite:"+dir+"/"+name) },
-			"Check":        func() (*dbstore.Store, error) { return nil, dbstore.Check("sqlite:" + dir + "/" + name) },
+		for what, open := range map[string]func() (*tables.Store, error){
+			"Open":         func() (*tables.Store, error) { return tables.Open(t.Context(), "sqlite:"+dir+"/"+name) },
+			"OpenSnapshot": func() (*tables.Store, error) { return tables.OpenSnapshot(t.Context(), "sqlite:"+dir+"/"+name) },
+			"Check":        func() (*tables.Store, error) { return nil, dburl.Check("sqlite:" + dir + "/" + name) },
 		} {
 			s, err := open()
 			if err == nil || !strings.Contains(err.Error(), says) {
@@ -44,7 +45,7 @@ func TestSQLiteTakesNoParameters(t *testing.T) {
 		}
 	}
 	for _, name := range []string{"", ":memory:", "file:a.db", "file::memory:"} {
-		if err := dbstore.Check("sqlite:" + name); err == nil {
+		if err := dburl.Check("sqlite:" + name); err == nil {
 			t.Errorf("%q is taken for a file", name)
 		}
 	}
@@ -129,7 +130,7 @@ func TestPooler(t *testing.T) {
 		if !strings.HasPrefix(through, "postgres") {
 			return
 		}
-		s, err := dbstore.Open(t.Context(), pooler(t, through, mode))
+		s, err := tables.Open(t.Context(), pooler(t, through, mode))
 		if mode == "session" && err != nil {
 			t.Errorf("session mode: %v", err)
 		}

@@ -12,11 +12,11 @@ import (
 	"chancery/ca/catalog"
 	"chancery/ca/certsearch"
 	"chancery/ca/endpoint"
-	"chancery/dbstore"
+	"chancery/dbstore/tables"
 )
 
 // checkSorted expects the same results in another order, page by page, and their count.
-func checkSorted(t *testing.T, s *dbstore.Store, q ca.Query, order catalog.Order, want []string) {
+func checkSorted(t *testing.T, s *tables.Store, q ca.Query, order catalog.Order, want []string) {
 	t.Helper()
 	if n, err := s.Inventory().Count(t.Context(), q); err != nil || n.Number > len(want) || !n.More && n.Number != len(want) {
 		t.Errorf("%+v: counted %+v of %d, %v", q.Terms, n, len(want), err)
@@ -49,7 +49,7 @@ func checkSorted(t *testing.T, s *dbstore.Store, q ca.Query, order catalog.Order
 }
 
 // checkNotes writes and reads what people add to the inventory.
-func checkNotes(t *testing.T, s *dbstore.Store, model []*ca.Certificate) {
+func checkNotes(t *testing.T, s *tables.Store, model []*ca.Certificate) {
 	ctx, inv, ada := t.Context(), s.Inventory(), catalog.Author{By: "officer:ada", At: benchNow}
 	apply := func(p audit.Projection) {
 		t.Helper()
@@ -106,8 +106,8 @@ func checkNotes(t *testing.T, s *dbstore.Store, model []*ca.Certificate) {
 
 	// The console's other queries are valid in both dialects; ./test checks their results.
 	_, refusals := s.ACME().ACMERefusals(ctx, "", "a_%", 1)
-	_, proposals := s.Admin().ProposalsExpiring(ctx, time.Time{}, benchNow, 0, 1)
-	if _, grant := s.Admin().ProposalOfGrant(ctx, [32]byte{}); errors.Join(refusals, proposals) != nil ||
+	_, proposals := s.People().ProposalsExpiring(ctx, time.Time{}, benchNow, 0, 1)
+	if _, grant := s.People().ProposalOfGrant(ctx, [32]byte{}); errors.Join(refusals, proposals) != nil ||
 		!errors.Is(grant, audit.ErrNotFound) {
 		t.Error(refusals, proposals, grant)
 	}

@@ -9,7 +9,6 @@ import (
 	"net/url"
 	"os"
 	"path/filepath"
-	"strconv"
 	"strings"
 
 	"github.com/mattn/go-sqlite3"
@@ -18,6 +17,7 @@ import (
 	"gorm.io/gorm"
 
 	"chancery/audit"
+	"chancery/internal/dburl"
 	"chancery/migrations"
 )
 
@@ -53,34 +53,9 @@ func init() {
 	}})
 }
 
-// checkSQLite refuses what is not the path of a file. Parameters like _synchronous, _journal_mode or _locking_mode would
-// break the guarantee that P1 relies on: a commit is on disk when it returns.
-func checkSQLite(path string) error {
-	file, query, has := strings.Cut(path, "?")
-	decoded, err := url.PathUnescape(path)
-	switch {
-	case has:
-		var names []string
-		for one := range strings.FieldsFuncSeq(query, func(r rune) bool { return r == '&' || r == ';' || r == '?' }) {
-			name, _, _ := strings.Cut(one, "=")
-			names = append(names, strconv.Quote(name))
-		}
-		return fmt.Errorf(
-			"sqlite takes no parameters, but this URL has %s: SQLite's write settings are fixed because a commit must be on the disk "+
-				"when it returns; write sqlite:%s", strings.Join(names, ", "), file)
-	case file == "" || strings.HasPrefix(file, ":") || strings.HasPrefix(file, "file:"):
-		return fmt.Errorf("%q is not the path of a file; write sqlite:/path/to/file.db", file)
-	case strings.Contains(path, "#"):
-		return errors.New("the path of the file has a #, where SQLite would truncate it; name another file")
-	case err != nil || decoded != path: // SQLite would decode it
-		return fmt.Errorf("the path of the file has a %%, which SQLite treats as an escape; write sqlite:%s", decoded)
-	}
-	return nil
-}
-
 // openSQLite opens or creates a database file. The folder must exist.
 func openSQLite(ctx context.Context, path string) (*Store, error) {
-	if err := checkSQLite(path); err != nil {
+	if err := dburl.CheckSQLite(path); err != nil {
 		return nil, fmt.Errorf("database: %w", err)
 	}
 	keepMemory()
@@ -106,13 +81,14 @@ func openSQLite(ctx context.Context, path string) (*Store, error) {
 		return nil, fmt.Errorf("database: %w", err)
 	}
 	rwdb.SetMaxOpenConns(1)
-	s := &Store{pools: pools{dialect: sqliteDialect(), rwdb: rwdb, cache: newCache()}, stmts: map[string]*sql.Stmt{}}
+	s := newStore(sqliteDialect())
+	s.db.rwdb = rwdb
 	files, err := fs.Sub(migrations.SQLite, "sqlite")
 	if err == nil {
 		s.schema, err = migrate(ctx, rwdb, goose.DialectSQLite3, files)
 	}
 	if err == nil {
-		s.parts, err = sqliteParts(ctx, rwdb)
+		s.db.parts, err = sqliteParts(ctx, rwdb)
 	}
 	if err == nil {
 		s.conn, err = rwdb.Conn(ctx)
@@ -127,7 +103,7 @@ func openSQLite(ctx context.Context, path string) (*Store, error) {
 }
 
 // sqliteParts makes the index of substrings of names, and reports whether there is one: the library has FTS5 only if the
-// program was built with the tag sqlite_fts5.
+// program was built with the tag sqlite_fts5. That is why this one table is not in a migration.
 func sqliteParts(ctx context.Context, db *sql.DB) (bool, error) {
 	var has bool
 	if err := db.QueryRowContext(ctx, "SELECT sqlite_compileoption_used('ENABLE_FTS5')").Scan(&has); err != nil || !has {
@@ -143,19 +119,19 @@ func sqliteFile(path string) string {
 }
 
 func snapshotSQLite(ctx context.Context, path string) (*Store, error) {
-	if err := checkSQLite(path); err != nil {
+	if err := dburl.CheckSQLite(path); err != nil {
 		return nil, fmt.Errorf("database: %w", err)
 	}
 	if _, err := os.Stat(path); err != nil {
 		return nil, fmt.Errorf("database: %w", err)
 	}
-	s := &Store{pools: pools{dialect: sqliteDialect()}}
+	s := newStore(sqliteDialect())
 	if err := s.readSQLite(sqliteFile(path) + "?mode=ro&_busy_timeout=10000&_query_only=on"); err != nil {
 		return nil, err
 	}
-	s.rodb.db.SetMaxOpenConns(1) // the one connection stays in its read transaction
-	if _, err := s.rodb.db.ExecContext(ctx, "BEGIN"); err != nil {
-		return nil, errors.Join(mapError(err), s.Close())
+	s.db.rodb.db.SetMaxOpenConns(1) // the one connection stays in its read transaction
+	if _, err := s.db.rodb.db.ExecContext(ctx, "BEGIN"); err != nil {
+		return nil, errors.Join(MapError(err), s.Close())
 	}
 	return s, nil
 }
@@ -167,8 +143,8 @@ func (s *Store) readSQLite(dsn string) error {
 	}
 	db.SetMaxOpenConns(poolSize())
 	db.SetMaxIdleConns(poolSize())
-	s.rodb = reads{ConnPool: db, db: db, rebind: s.rebind}
-	s.ro, err = gorm.Open(sqlite.Dialector{Conn: db}, gormConfig(true))
+	s.db.rodb = reads{ConnPool: db, db: db, rebind: s.db.rebind}
+	s.db.ro, err = gorm.Open(sqlite.Dialector{Conn: db}, gormConfig(true))
 	return err
 }
 

@@ -11,7 +11,6 @@ import (
 	"golang.org/x/crypto/ssh"
 
 	"chancery/admin"
-	"chancery/dbstore"
 	"chancery/sshca"
 )
 
@@ -37,7 +36,7 @@ func TestSSHCertificatesAreFoundAndSwept(t *testing.T) {
 	expect := func(q sshca.Query, want string) {
 		t.Helper()
 		q.Before, q.Limit = math.MaxInt64, 9
-		found, err := dbstore.SSHCertificates(r.store).Find(t.Context(), q)
+		found, err := r.store.SSHCertificates().Find(t.Context(), q)
 		var serials []uint64
 		for _, c := range found {
 			serials = append(serials, c.Serial)

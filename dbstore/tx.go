@@ -8,70 +8,67 @@ import (
 	"chancery/audit"
 )
 
-// tx is one write transaction on the writing connection.
-type tx struct {
+// Tx is one write transaction on the writing connection. The ledger uses it as an [audit.Tx], and the writers of the nouns run their
+// statements on it. Errors are those of [MapError].
+type Tx struct {
 	ctx context.Context
 	s   *Store
 	deferred
-	changes
+
+	// What the caches must learn of after COMMIT.
+	applied     []audit.Projection
+	afterCommit []func()
 }
 
+// Postgres is [DB.Postgres].
+func (t *Tx) Postgres() bool { return t.s.db.Postgres() }
+
+// HasTextIndex is [DB.HasTextIndex].
+func (t *Tx) HasTextIndex() bool { return t.s.db.HasTextIndex() }
+
 // stmt prepares a statement once for the life of the writing connection.
-func (t *tx) stmt(query string) (*sql.Stmt, error) {
+func (t *Tx) stmt(query string) (*sql.Stmt, error) {
 	if err := t.flush(); err != nil {
 		return nil, err
 	}
 	if st, ok := t.s.stmts[query]; ok {
 		return st, nil
 	}
-	st, err := t.s.conn.PrepareContext(t.ctx, t.s.rebind(query))
+	st, err := t.s.conn.PrepareContext(t.ctx, t.s.db.rebind(query))
 	if err != nil {
-		return nil, fmt.Errorf("preparing %q: %w", query, mapError(err))
+		return nil, fmt.Errorf("preparing %q: %w", query, MapError(err))
 	}
 	t.s.stmts[query] = st
 	return st, nil
 }
 
-// exec runs a statement and returns the number of rows that it changed. A row that already exists is audit.ErrExists.
-func (t *tx) exec(query string, args ...any) (int64, error) {
+// Exec runs a statement and returns the number of rows that it changed. A row that already exists is audit.ErrExists.
+func (t *Tx) Exec(query string, args ...any) (int64, error) {
 	st, err := t.stmt(query)
 	if err != nil {
 		return 0, err
 	}
 	res, err := st.ExecContext(t.ctx, args...)
 	if err != nil {
-		return 0, mapError(err)
+		return 0, MapError(err)
 	}
 	return res.RowsAffected()
 }
 
-// row runs a query for one row; no row is audit.ErrNotFound.
-func (t *tx) row(dest []any, query string, args ...any) error {
+// Row runs a query for one row; no row is audit.ErrNotFound.
+func (t *Tx) Row(dest []any, query string, args ...any) error {
 	st, err := t.stmt(query)
 	if err != nil {
 		return err
 	}
-	return mapError(st.QueryRowContext(t.ctx, args...).Scan(dest...))
+	return MapError(st.QueryRowContext(t.ctx, args...).Scan(dest...))
 }
 
-// cas runs an update that must change exactly one row.
-func (t *tx) cas(query string, args ...any) error {
-	n, err := t.exec(query, args...)
+// CAS runs a compare-and-swap: a statement that must change exactly one row. Otherwise it returns audit.ErrConflict.
+func (t *Tx) CAS(query string, args ...any) error {
+	n, err := t.Exec(query, args...)
 	if err == nil && n != 1 {
 		err = audit.ErrConflict
 	}
 	return err
 }
-
-// Writers store the projections of one group of tables within a transaction.
-type (
-	caWriter    struct{ tx *tx }
-	acmeWriter  struct{ tx *tx }
-	adminWriter struct{ tx *tx }
-	keyWriter   struct{ tx *tx }
-)
-
-func (t *tx) ca() *caWriter       { return &caWriter{t} }
-func (t *tx) acme() *acmeWriter   { return &acmeWriter{t} }
-func (t *tx) admin() *adminWriter { return &adminWriter{t} }
-func (t *tx) keys() *keyWriter    { return &keyWriter{t} }

@@ -19,15 +19,15 @@ import (
 	"chancery/admin"
 	"chancery/audit"
 	"chancery/ca"
-	"chancery/dbstore"
+	"chancery/dbstore/tables"
 	"chancery/ops/algorithms"
 	"chancery/ops/keys"
 )
 
 // storeWithValid has an issuer "corp" with n valid certificates, an expired one and a revoked one.
-func storeWithValid(t testing.TB, n int, der []byte) *dbstore.Store {
+func storeWithValid(t testing.TB, n int, der []byte) *tables.Store {
 	t.Helper()
-	s, err := dbstore.Open(t.Context(), database(t))
+	s, err := tables.Open(t.Context(), database(t))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -51,7 +51,7 @@ func storeWithValid(t testing.TB, n int, der []byte) *dbstore.Store {
 	return s
 }
 
-func applyAll(t testing.TB, s *dbstore.Store, all ...audit.Projection) {
+func applyAll(t testing.TB, s *tables.Store, all ...audit.Projection) {
 	t.Helper()
 	at := uint64(1)
 	for some := range slices.Chunk(all, 10_000) {
@@ -98,7 +98,7 @@ func TestValidCertificates(t *testing.T) {
 		Issuer: ours.Issuer, Serial: ours.Certificates[1].Serial, Reason: ca.Superseded, At: benchNow, NotAfter: benchNow, Foreign: true,
 	})
 	got := map[string]int{}
-	err := dbstore.ValidCertificates(s).Walk(t.Context(), benchNow, func(issuer, profile string, _ time.Time, der []byte) {
+	err := s.CA().Valid().Walk(t.Context(), benchNow, func(issuer, profile string, _ time.Time, der []byte) {
 		got[issuer+"/"+profile+"/"+string(der)]++
 	})
 	if want := map[string]int{"corp/tls-server/issued": n, "corp//old": n, "corp//": 1}; err != nil || !maps.Equal(got, want) {
@@ -130,7 +130,7 @@ func BenchmarkAlgorithms(b *testing.B) {
 			used := cpuTime()
 			for b.Loop() {
 				service := &algorithms.Service{
-					Certificates: dbstore.ValidCertificates(s), Now: func() time.Time { return benchNow },
+					Certificates: s.CA().Valid(), Now: func() time.Time { return benchNow },
 					Issuers: func(context.Context) ([]ca.IssuerInfo, error) { return nil, nil },
 					Keys:    func(context.Context) ([]keys.Key, error) { return nil, nil },
 				}

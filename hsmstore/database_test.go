@@ -10,7 +10,7 @@ import (
 	"chancery/admin"
 	"chancery/audit"
 	"chancery/ca"
-	"chancery/dbstore"
+	"chancery/dbstore/tables"
 	"chancery/hsmstore"
 	"chancery/hsmstore/softhsm"
 	"chancery/test/kit/tier"
@@ -28,9 +28,9 @@ func TestOnDatabase(t *testing.T) {
 	must(softhsm.InitToken(ctx, m, m.TokenLabel))
 	file := "sqlite:" + filepath.Join(dir, "chancery.db")
 
-	start := func() (*dbstore.Store, *audit.Ledger, *hsmstore.Store, func()) {
+	start := func() (*tables.Store, *audit.Ledger, *hsmstore.Store, func()) {
 		t.Helper()
-		db, err := dbstore.Open(ctx, file)
+		db, err := tables.Open(ctx, file)
 		must(err)
 		ledger, err := audit.Open(ctx, db, audit.Options{Node: "n1", Build: "test"})
 		must(err)

@@ -22,7 +22,7 @@ import (
 
 	"chancery/admin"
 	"chancery/audit"
-	"chancery/dbstore"
+	"chancery/dbstore/tables"
 	"chancery/hsmstore"
 	"chancery/hsmstore/protocol/keyalg"
 	"chancery/hsmstore/softhsm"
@@ -435,9 +435,9 @@ func TestKeyLifeOnDatabase(t *testing.T) {
 	m, err := softhsm.WriteConfig(dir, "m1")
 	must(err)
 	must(softhsm.InitToken(ctx, m, m.TokenLabel))
-	start := func() (*dbstore.Store, *audit.Ledger, *hsmstore.Store, func()) {
+	start := func() (*tables.Store, *audit.Ledger, *hsmstore.Store, func()) {
 		t.Helper()
-		db, err := dbstore.Open(ctx, "sqlite:"+filepath.Join(dir, "chancery.db"))
+		db, err := tables.Open(ctx, "sqlite:"+filepath.Join(dir, "chancery.db"))
 		must(err)
 		ledger, err := audit.Open(ctx, db, audit.Options{Node: "n1", Build: "test"})
 		must(err)

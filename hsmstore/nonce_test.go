@@ -18,7 +18,7 @@ import (
 	"chancery/admin"
 	"chancery/audit"
 	"chancery/ca"
-	"chancery/dbstore"
+	"chancery/dbstore/tables"
 	"chancery/hsmstore"
 	"chancery/hsmstore/internal/storetest"
 	"chancery/hsmstore/record"
@@ -224,7 +224,7 @@ func TestNonceReuseInDatabase(t *testing.T) {
 
 // node is a server's part of this package on a real database.
 type node struct {
-	db     *dbstore.Store
+	db     *tables.Store
 	ledger *audit.Ledger
 	store  *hsmstore.Store
 	stop   func()
@@ -235,7 +235,7 @@ func startNode(t *testing.T, url, name string, m hsmstore.MemberConfig) *node {
 	ctx := context.Background()
 	n := &node{}
 	var err error
-	n.db, err = dbstore.Open(ctx, url)
+	n.db, err = tables.Open(ctx, url)
 	must(err)
 	n.ledger, err = audit.Open(ctx, n.db, audit.Options{Node: name, Build: "test"})
 	must(err)

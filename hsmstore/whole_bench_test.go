@@ -14,7 +14,7 @@ import (
 
 	"chancery/admin"
 	"chancery/audit"
-	"chancery/dbstore"
+	"chancery/dbstore/tables"
 	"chancery/hsmstore"
 	"chancery/hsmstore/softhsm"
 	"chancery/test/fake/hsmfault"
@@ -52,7 +52,7 @@ func newWhole(b *testing.B, url string, slow bool) *whole {
 		}
 		members = append(members, m)
 	}
-	db, err := dbstore.Open(ctx, url)
+	db, err := tables.Open(ctx, url)
 	must(err)
 	b.Cleanup(func() { db.Close() })
 	journal, err := audit.OpenJournal(filepath.Join(w.dir, "intents"))

@@ -20,7 +20,7 @@ import (
 	"chancery/admin"
 	"chancery/audit"
 	"chancery/ca"
-	"chancery/dbstore"
+	"chancery/dbstore/tables"
 	"chancery/hsmstore"
 	"chancery/hsmstore/softhsm"
 	"chancery/hsmstore/worker"
@@ -43,7 +43,7 @@ func TestMain(m *testing.M) {
 // fixture signs on real parts: a SoftHSM token, SQLite, ledger and CA. All tests share one.
 type fixture struct {
 	dir    string
-	db     *dbstore.Store
+	db     *tables.Store
 	ledger *audit.Ledger
 	hsm    *hsmstore.Store
 	ca     *ca.Authority
@@ -101,7 +101,7 @@ func build(ctx context.Context, module string, more ...hsmstore.KeySpec) (_ *fix
 	if err := softhsm.InitToken(ctx, member, member.TokenLabel); err != nil {
 		return nil, err
 	}
-	if h.db, err = dbstore.Open(ctx, "sqlite:"+filepath.Join(h.dir, "chancery.db")); err != nil {
+	if h.db, err = tables.Open(ctx, "sqlite:"+filepath.Join(h.dir, "chancery.db")); err != nil {
 		return nil, err
 	}
 	undo = append(undo, func() { h.db.Close() })
@@ -123,7 +123,7 @@ func build(ctx context.Context, module string, more ...hsmstore.KeySpec) (_ *fix
 			return time.Now().Round(0).Add(time.Duration(h.clock.Load())), time.Since(began)
 		}})
 	h.signer = signing.New(signing.Config{
-		Keys: h.hsm, CA: h.ca, Ledger: h.ledger, Storage: h.db, Stamps: signing.Stamping{Own: h.tsa}, API: "https://ca.example",
+		Keys: h.hsm, CA: h.ca, Ledger: h.ledger, Storage: h.db.Signing(), Stamps: signing.Stamping{Own: h.tsa}, API: "https://ca.example",
 		Spool: signing.NewSpool("", 1<<20),
 		Policy: func(_ context.Context, key string) (*signing.Policy, error) {
 			h.mu.Lock()

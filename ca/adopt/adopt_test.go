@@ -20,7 +20,7 @@ import (
 	"chancery/ca/adopt"
 	"chancery/ca/internal/csrtest"
 	"chancery/ca/keyless"
-	"chancery/dbstore"
+	"chancery/dbstore/certificates"
 	"chancery/internal/refusal"
 	"chancery/test/kit/catest"
 	"chancery/test/kit/tier"
@@ -93,12 +93,12 @@ func TestAdoptable(t *testing.T) {
 
 // adopted is a database that has an issuer whose certificate another CA has signed.
 type adopted struct {
-	*dbstore.CAReader
+	*certificates.Reader
 	is ca.IssuerRecord
 }
 
 func (s adopted) Issuers(ctx context.Context) ([]ca.IssuerRecord, error) {
-	all, err := s.CAReader.Issuers(ctx)
+	all, err := s.Reader.Issuers(ctx)
 	return append(all, s.is), err
 }
 

@@ -74,7 +74,7 @@ func TestAttackForeignRevokesCA(t *testing.T) {
 	h := catest.Shared(t)
 	issuing := must(x509.ParseCertificate(must(h.Authority.Registry.IssuerCertificate("issuing"))))
 	end, revoked := issuing.NotAfter, &ca.Revocation{Reason: ca.CessationOfOperation, At: h.Now().Add(-time.Minute).Truncate(time.Second)}
-	forgetful := catest.Forgetful{CAReader: h.DB.CA()}
+	forgetful := catest.Forgetful{Reader: h.DB.CA()}
 	_, restored := node(t, h, "issuing", forgetful)
 	bring := func(what string, c ca.ForeignCertificate) {
 		t.Helper()

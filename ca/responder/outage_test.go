@@ -20,7 +20,7 @@ import (
 func TestOCSPWhileTheDatabaseHangs(t *testing.T) {
 	tier.Alone(t)
 	h := catest.Shared(t)
-	db := &catest.Outage{CAReader: h.DB.CA()}
+	db := &catest.Outage{Reader: h.DB.CA()}
 	r := newResponderOn(t, h, ca.OCSPSettings{}, h.DB.CA(), db)
 	valid, held, revoked := h.Issue(t, r.Authority, csrtest.Good()), h.Issue(t, r.Authority, csrtest.Good()), h.Issue(t, r.Authority,
 		csrtest.Good())

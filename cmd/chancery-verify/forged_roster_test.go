@@ -19,8 +19,8 @@ import (
 
 	"chancery/admin"
 	"chancery/audit"
+	"chancery/audit/archive"
 	"chancery/audit/verify"
-	"chancery/dbstore/history"
 	"chancery/test/kit/program"
 	"chancery/test/kit/tier"
 )
@@ -325,8 +325,23 @@ func (nothingRevoked) CRLBytes(context.Context, [32]byte, uint64, bool) ([]byte,
 	return nil, audit.ErrNotFound
 }
 
+// nothingArchived is the archive of a ledger from which nothing has left.
+type nothingArchived struct{}
+
+func (nothingArchived) StretchAt(context.Context, uint64) (archive.Stretch, error) {
+	return archive.Stretch{}, audit.ErrNotFound
+}
+
+func (nothingArchived) Newest(context.Context) (archive.Stretch, error) {
+	return archive.Stretch{}, audit.ErrNotFound
+}
+
+func (nothingArchived) Contents(context.Context, archive.Record) (*archive.Contents, error) {
+	return nil, audit.ErrNotFound
+}
+
 func (s *rosterSource) VerifySource() verify.Source {
-	return verify.Source{Ledger: s, Certificates: s, Revocations: s, Cluster: s, Approvals: s, Archive: history.Reader{Older: true}}
+	return verify.Source{Ledger: s, Certificates: s, Revocations: s, Cluster: s, Approvals: s, Archive: nothingArchived{}}
 }
 
 // madeParameters are the parameters of all proposals of [made.proposal].

@@ -12,7 +12,7 @@ import (
 
 	"chancery/audit"
 	"chancery/audit/verify"
-	"chancery/dbstore"
+	"chancery/dbstore/tables"
 	"chancery/test/kit/program"
 	"chancery/test/kit/readydb"
 )
@@ -95,7 +95,7 @@ func verifyOnServer(t *testing.T, intent, done audit.Fields, index audit.IndexUs
 			t.Fatal(err)
 		}
 	}
-	db, err := dbstore.Open(t.Context(), readydb.SQLite(t, filepath.Join(t.TempDir(), "db")))
+	db, err := tables.Open(t.Context(), readydb.SQLite(t, filepath.Join(t.TempDir(), "db")))
 	check(err)
 	defer db.Close()
 	ledger, err := audit.Open(t.Context(), db, audit.Options{Node: "node-1"})

@@ -1,4 +1,4 @@
-package dbstore
+package acme
 
 import (
 	"context"
@@ -6,9 +6,10 @@ import (
 
 	"chancery/acme"
 	"chancery/admin"
+	"chancery/dbstore"
 )
 
-type acmeBindingRow struct {
+type bindingRow struct {
 	ID                                  string `gorm:"primaryKey"`
 	Provisioner, Label, Grp, Creator    string
 	Origin                              string
@@ -17,9 +18,9 @@ type acmeBindingRow struct {
 	Created, Expires, Revoked, Accounts int64
 }
 
-func (acmeBindingRow) TableName() string { return "acme_binding" }
+func (bindingRow) TableName() string { return "acme_binding" }
 
-func (r acmeBindingRow) binding() (acme.Binding, error) {
+func (r bindingRow) binding() (acme.Binding, error) {
 	origin, err := admin.ParseOrigin(r.Origin)
 	if err != nil {
 		return acme.Binding{}, err
@@ -40,12 +41,13 @@ func (r acmeBindingRow) binding() (acme.Binding, error) {
 	}, nil
 }
 
-func (w *acmeWriter) putBinding(b acme.Binding) error {
+func putBinding(t *dbstore.Tx, p acme.PutBinding) error {
+	b := p.Binding
 	origin, err := b.Origin.Text()
 	if err != nil {
 		return err
 	}
-	_, err = w.tx.exec(
+	_, err = t.Exec(
 		"INSERT INTO acme_binding (id, provisioner, mac, label, grp, reusable, creator, origin, created, expires, revoked, accounts) "+
 			"VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, ?, 0, 0)",
 		b.ID, b.Provisioner, b.Key, b.Label, b.Group, b.Reusable, b.Creator, origin, micros(b.Created), micros(b.Expires))
@@ -53,31 +55,31 @@ func (w *acmeWriter) putBinding(b acme.Binding) error {
 }
 
 // useBinding counts a new account against an external account key, if the key allows it.
-func (w *acmeWriter) useBinding(a acme.Account) error {
+func useBinding(t *dbstore.Tx, a acme.Account) error {
 	if a.Binding == "" {
 		return nil
 	}
-	return w.tx.cas(
+	return t.CAS(
 		"UPDATE acme_binding SET accounts = accounts + 1 WHERE id = ? AND provisioner = ? AND grp = ? AND revoked = 0 AND expires > ? "+
 			"AND (reusable OR accounts = 0)",
 		a.Binding, a.Provisioner, a.Group, micros(a.Created))
 }
 
 // ACMEBinding implements [acme.AccountRows].
-func (s *ACMEReader) ACMEBinding(ctx context.Context, id string) (acme.Binding, error) {
-	var r acmeBindingRow
-	if err := mapError(s.ro.WithContext(ctx).Where("id = ?", id).Take(&r).Error); err != nil {
+func (s *Reader) ACMEBinding(ctx context.Context, id string) (acme.Binding, error) {
+	var r bindingRow
+	if err := dbstore.MapError(s.db.ORM(ctx).Where("id = ?", id).Take(&r).Error); err != nil {
 		return acme.Binding{}, fmt.Errorf("binding: %w", err)
 	}
 	return r.binding()
 }
 
 // ACMEBindings implements [acme.Inspector].
-func (s *ACMEReader) ACMEBindings(ctx context.Context, after acme.Cursor, limit int) ([]acme.Binding, error) {
-	var rows []acmeBindingRow
-	err := afterCursor(s.ro.WithContext(ctx), after, limit).Find(&rows).Error
+func (s *Reader) ACMEBindings(ctx context.Context, after acme.Cursor, limit int) ([]acme.Binding, error) {
+	var rows []bindingRow
+	err := afterCursor(s.db.ORM(ctx), after, limit).Find(&rows).Error
 	if err != nil {
-		return nil, mapError(err)
+		return nil, dbstore.MapError(err)
 	}
 
 	out := make([]acme.Binding, len(rows))
@@ -87,4 +89,8 @@ func (s *ACMEReader) ACMEBindings(ctx context.Context, after acme.Cursor, limit 
 		}
 	}
 	return out, nil
+}
+
+func revokeBinding(t *dbstore.Tx, p acme.RevokeBinding) error {
+	return t.Swap("UPDATE acme_binding SET revoked = ? WHERE id = ? AND revoked = 0", micros(p.At), p.ID)
 }

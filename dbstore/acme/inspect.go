@@ -1,4 +1,4 @@
-package dbstore
+package acme
 
 import (
 	"context"
@@ -10,17 +10,18 @@ import (
 	"chancery/acme"
 	"chancery/acme/validation"
 	"chancery/ca/san"
+	"chancery/dbstore"
 )
 
-type acmeIncidentRow struct {
+type incidentRow struct {
 	ID                                             string `gorm:"primaryKey"`
 	At                                             int64
 	Account, OrderID, Path, Client, Agent, Problem string
 }
 
-func (acmeIncidentRow) TableName() string { return "acme_incident" }
+func (incidentRow) TableName() string { return "acme_incident" }
 
-func (r acmeIncidentRow) incident() acme.Incident {
+func (r incidentRow) incident() acme.Incident {
 	return acme.Incident{
 		ID:      r.ID,
 		At:      fromMicros(r.At),
@@ -33,12 +34,12 @@ func (r acmeIncidentRow) incident() acme.Incident {
 	}
 }
 
-func (w *acmeWriter) putIncident(p acme.PutIncident) error {
-	if err := w.pay(p.Cost); err != nil {
+func (w writer) putIncident(t *dbstore.Tx, p acme.PutIncident) error {
+	if err := w.pay(t, p.Cost); err != nil {
 		return err
 	}
 	i := p.Incident
-	_, err := w.tx.exec(
+	_, err := t.Exec(
 		"INSERT INTO acme_incident (id, at, account, order_id, path, client, agent, problem) VALUES (?, ?, ?, ?, ?, ?, ?, ?)",
 		i.ID, micros(i.At), i.Account, i.Order, i.Path, i.Client, i.Agent, toJSON(i.Problem))
 	return err
@@ -52,25 +53,25 @@ func toSteps(s string) (out []validation.Step) {
 }
 
 // ACMEIncident implements [acme.Inspector].
-func (s *ACMEReader) ACMEIncident(ctx context.Context, id string) (acme.Incident, error) {
-	var r acmeIncidentRow
-	err := s.ro.WithContext(ctx).Where("id = ?", id).Take(&r).Error
-	return r.incident(), mapError(err)
+func (s *Reader) ACMEIncident(ctx context.Context, id string) (acme.Incident, error) {
+	var r incidentRow
+	err := s.db.ORM(ctx).Where("id = ?", id).Take(&r).Error
+	return r.incident(), dbstore.MapError(err)
 }
 
 // ACMEIncidents implements [acme.Inspector].
-func (s *ACMEReader) ACMEIncidents(ctx context.Context, account, order string, limit int) ([]acme.Incident, error) {
-	q := s.ro.WithContext(ctx).Where("account = ?", account)
+func (s *Reader) ACMEIncidents(ctx context.Context, account, order string, limit int) ([]acme.Incident, error) {
+	q := s.db.ORM(ctx).Where("account = ?", account)
 	if order != "" {
 		q = q.Where("order_id = ?", order)
 	}
-	var rows []acmeIncidentRow
+	var rows []incidentRow
 	err := q.Order("at DESC").Limit(limit).Find(&rows).Error
 	out := make([]acme.Incident, len(rows))
 	for i, r := range rows {
 		out[i] = r.incident()
 	}
-	return out, mapError(err)
+	return out, dbstore.MapError(err)
 }
 
 // afterCursor continues a list that is newest first.
@@ -83,8 +84,8 @@ func afterCursor(q *gorm.DB, after acme.Cursor, limit int) *gorm.DB {
 }
 
 // ACMESearchOrders implements [acme.Inspector].
-func (s *ACMEReader) ACMESearchOrders(ctx context.Context, f acme.OrderFilter, after acme.Cursor, limit int) ([]acme.Order, error) {
-	q := s.ro.WithContext(ctx).Omit("csr")
+func (s *Reader) ACMESearchOrders(ctx context.Context, f acme.OrderFilter, after acme.Cursor, limit int) ([]acme.Order, error) {
+	q := s.db.ORM(ctx).Omit("csr")
 	if f.Account != "" {
 		q = q.Where("account = ?", f.Account)
 	}
@@ -92,7 +93,7 @@ func (s *ACMEReader) ACMESearchOrders(ctx context.Context, f acme.OrderFilter, a
 	case "":
 	case acme.Pending, acme.Ready:
 		q = q.Where("status = ? AND expires > ?", string(f.Status), now)
-	case acme.Invalid: // the first condition is [unissued]
+	case acme.Invalid: // the first condition is [Unissued]
 		q = q.Where("(status IN ('pending', 'ready') OR status = 'invalid') AND (status = 'invalid' OR expires <= ?)", now)
 	default:
 		q = q.Where("status = ?", string(f.Status))
@@ -106,16 +107,16 @@ func (s *ACMEReader) ACMESearchOrders(ctx context.Context, f acme.OrderFilter, a
 		names = append(names, san.Name{Kind: san.Device, Value: strings.ToUpper(name)}.String()) // the console lowers its case
 		q = q.Where("id IN (SELECT oa.order_id FROM acme_authz a JOIN acme_order_authz oa ON oa.authz = a.id WHERE a.name IN ?)", names)
 	}
-	var rows []acmeOrderRow
+	var rows []orderRow
 	err := afterCursor(q, after, limit).Find(&rows).Error
-	return acmeOrders(rows), mapError(err)
+	return acmeOrders(rows), dbstore.MapError(err)
 }
 
 // ACMEAccounts implements [acme.Inspector].
-func (s *ACMEReader) ACMEAccounts(ctx context.Context, after acme.Cursor, limit int) ([]acme.Account, error) {
-	var rows []acmeAccountRow
-	if err := afterCursor(s.ro.WithContext(ctx), after, limit).Find(&rows).Error; err != nil {
-		return nil, mapError(err)
+func (s *Reader) ACMEAccounts(ctx context.Context, after acme.Cursor, limit int) ([]acme.Account, error) {
+	var rows []accountRow
+	if err := afterCursor(s.db.ORM(ctx), after, limit).Find(&rows).Error; err != nil {
+		return nil, dbstore.MapError(err)
 	}
 	out := make([]acme.Account, len(rows))
 	for i, r := range rows {
@@ -129,14 +130,14 @@ func (s *ACMEReader) ACMEAccounts(ctx context.Context, after acme.Cursor, limit 
 
 // ACMERefusals lists the newest refused requests that belong to no order, among the last few thousand. account and name narrow
 // the list unless they are ""; name is looked for in the problem document.
-func (s *ACMEReader) ACMERefusals(ctx context.Context, account, name string, limit int) (out []acme.Incident, err error) {
-	var rows []acmeIncidentRow
-	err = s.ro.WithContext(ctx).Raw(`SELECT * FROM (SELECT * FROM acme_incident ORDER BY at DESC LIMIT 5000) x
+func (s *Reader) ACMERefusals(ctx context.Context, account, name string, limit int) (out []acme.Incident, err error) {
+	var rows []incidentRow
+	err = s.db.ORM(ctx).Raw(`SELECT * FROM (SELECT * FROM acme_incident ORDER BY at DESC LIMIT 5000) x
 		WHERE order_id = '' AND (account = ? OR ? = '') AND lower(problem) LIKE lower(?) ESCAPE '!' ORDER BY at DESC LIMIT ?`,
 		account, account, "%"+strings.NewReplacer("!", "!!", "%", "!%", "_", "!_").Replace(acme.WithoutKind(name))+"%",
 		limit).Scan(&rows).Error
 	for _, r := range rows {
 		out = append(out, r.incident())
 	}
-	return out, mapError(err)
+	return out, dbstore.MapError(err)
 }

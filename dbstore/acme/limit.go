@@ -1,4 +1,4 @@
-package dbstore
+package acme
 
 import (
 	"context"
@@ -7,6 +7,7 @@ import (
 
 	"chancery/acme"
 	"chancery/audit"
+	"chancery/dbstore"
 )
 
 // A bucket is stored as the time when it is full again. One that is full has no row, or one
@@ -14,10 +15,10 @@ import (
 const bucketFull = "SELECT full_at FROM rate_bucket WHERE bucket = ?"
 
 // pay applies charges, or returns an [*acme.Limited] for the first that exceeds its limit.
-func (w *acmeWriter) pay(charges []acme.Charge) error {
+func (w writer) pay(t *dbstore.Tx, charges []acme.Charge) error {
 	for _, c := range charges {
 		var full int64
-		if err := w.tx.require([]any{&full}, func(bool) error { return affordable(c, full) }, bucketFull, c.Bucket); err != nil {
+		if err := t.Require([]any{&full}, func(bool) error { return affordable(c, full) }, bucketFull, c.Bucket); err != nil {
 			return err
 		}
 		if c.CheckOnly {
@@ -25,8 +26,8 @@ func (w *acmeWriter) pay(charges []acme.Charge) error {
 		}
 		// The row is updated from its current value: another node may have charged meanwhile.
 		now, one, empty := micros(c.Now), c.Per.Microseconds()/int64(c.Size), emptyUntil(c)
-		w.tx.charged = append(w.tx.charged, c.Bucket)
-		if err := w.tx.put(`INSERT INTO rate_bucket (bucket, full_at) VALUES (?, ?)
+		t.AfterCommit(func() { w.cache.buckets.Forget(c.Bucket) })
+		if err := t.Put(`INSERT INTO rate_bucket (bucket, full_at) VALUES (?, ?)
 			ON CONFLICT (bucket) DO UPDATE SET full_at = CASE
 				WHEN rate_bucket.full_at <= ? OR rate_bucket.full_at > ? THEN excluded.full_at
 				WHEN rate_bucket.full_at > ? THEN ?
@@ -59,10 +60,10 @@ func affordable(c acme.Charge, full int64) error {
 }
 
 // ACMEAfford implements [acme.AccountRows].
-func (s *ACMEReader) ACMEAfford(ctx context.Context, charges []acme.Charge) error {
+func (s *Reader) ACMEAfford(ctx context.Context, charges []acme.Charge) error {
 	for _, c := range charges {
 		full, err := s.cache.buckets.Get(c.Bucket, func() (full int64, err error) {
-			if err = s.one(ctx, []any{&full}, bucketFull, c.Bucket); errors.Is(err, audit.ErrNotFound) {
+			if err = s.db.One(ctx, []any{&full}, bucketFull, c.Bucket); errors.Is(err, audit.ErrNotFound) {
 				err = nil
 			}
 			return full, err
@@ -75,4 +76,8 @@ func (s *ACMEReader) ACMEAfford(ctx context.Context, charges []acme.Charge) erro
 		}
 	}
 	return nil
+}
+
+func (w writer) spend(t *dbstore.Tx, p acme.Spend) error {
+	return w.pay(t, p.Cost)
 }

@@ -1,4 +1,4 @@
-package cache
+package acme
 
 import (
 	"math"
@@ -13,9 +13,9 @@ import (
 	"chancery/audit"
 )
 
-// Orders follows new ACME orders on their way to a certificate. One that leaves this way is forgotten, and so read from the
+// liveOrders follows new ACME orders on their way to a certificate. One that leaves this way is forgotten, and so read from the
 // database. Only commits add to it, so no slow read can bring back an old state.
-type Orders struct {
+type liveOrders struct {
 	mu         sync.Mutex
 	orders     *simplelru.LRU[string, *order]
 	authzs     map[string]*authz
@@ -35,9 +35,9 @@ type authz struct {
 	order *order
 }
 
-// NewOrders keeps the newest orders, with at most that many names in all.
-func NewOrders(names int) *Orders {
-	l := &Orders{authzs: map[string]*authz{}, challenges: map[string]*authz{}, limit: names}
+// newLiveOrders keeps the newest orders, with at most that many names in all.
+func newLiveOrders(names int) *liveOrders {
+	l := &liveOrders{authzs: map[string]*authz{}, challenges: map[string]*authz{}, limit: names}
 	l.orders, _ = simplelru.NewLRU(math.MaxInt, func(_ string, o *order) { // it refuses only sizes below 1
 		l.names -= len(o.Names)
 		for _, a := range o.own {
@@ -51,7 +51,7 @@ func NewOrders(names int) *Orders {
 }
 
 // ByID returns an order if it is kept. Callers must not modify its lists.
-func (l *Orders) ByID(id string) (acme.Order, bool) {
+func (l *liveOrders) ByID(id string) (acme.Order, bool) {
 	if l == nil {
 		return acme.Order{}, false
 	}
@@ -64,7 +64,7 @@ func (l *Orders) ByID(id string) (acme.Order, bool) {
 }
 
 // Authz returns an authorization if it is kept.
-func (l *Orders) Authz(id string) (acme.Authz, bool) {
+func (l *liveOrders) Authz(id string) (acme.Authz, bool) {
 	if l == nil {
 		return acme.Authz{}, false
 	}
@@ -72,14 +72,14 @@ func (l *Orders) Authz(id string) (acme.Authz, bool) {
 }
 
 // AuthzOf returns the authorization of a challenge if it is kept.
-func (l *Orders) AuthzOf(challenge string) (acme.Authz, bool) {
+func (l *liveOrders) AuthzOf(challenge string) (acme.Authz, bool) {
 	if l == nil {
 		return acme.Authz{}, false
 	}
 	return l.copyOf(l.challenges, challenge)
 }
 
-func (l *Orders) copyOf(in map[string]*authz, id string) (out acme.Authz, ok bool) {
+func (l *liveOrders) copyOf(in map[string]*authz, id string) (out acme.Authz, ok bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	a, ok := in[id]
@@ -91,7 +91,7 @@ func (l *Orders) copyOf(in map[string]*authz, id string) (out acme.Authz, ok boo
 }
 
 // Clear forgets everything, after a commit whose outcome is unknown.
-func (l *Orders) Clear() {
+func (l *liveOrders) Clear() {
 	if l == nil {
 		return
 	}
@@ -101,7 +101,7 @@ func (l *Orders) Clear() {
 }
 
 // Follow applies the changes of one commit.
-func (l *Orders) Follow(changes []audit.Projection) {
+func (l *liveOrders) Follow(changes []audit.Projection) {
 	if l == nil {
 		return
 	}
@@ -112,7 +112,7 @@ func (l *Orders) Follow(changes []audit.Projection) {
 	}
 }
 
-func (l *Orders) follow(p audit.Projection) {
+func (l *liveOrders) follow(p audit.Projection) {
 	switch p := p.(type) {
 	case acme.CreateOrder:
 		l.add(p)
@@ -151,7 +151,7 @@ func (l *Orders) follow(p audit.Projection) {
 	}
 }
 
-func (l *Orders) add(p acme.CreateOrder) {
+func (l *liveOrders) add(p acme.CreateOrder) {
 	o := &order{Order: p.Order}
 	asStored(&o.Created, &o.Expires, &o.NotBefore, &o.NotAfter)
 	for _, fresh := range p.New {

@@ -1,8 +1,9 @@
-package dbstore
+package acme
 
 import (
 	"context"
 	"database/sql"
+	"encoding/hex"
 	"encoding/json/v2"
 	"fmt"
 	"slices"
@@ -14,10 +15,12 @@ import (
 	"chancery/acme/validation"
 	"chancery/audit"
 	"chancery/ca/san"
+	"chancery/dbstore"
 	"chancery/dbstore/cache"
+	"chancery/dbstore/internal/column"
 )
 
-type acmeAccountRow struct {
+type accountRow struct {
 	ID          string `gorm:"primaryKey"`
 	Provisioner string
 	Binding     string
@@ -30,9 +33,9 @@ type acmeAccountRow struct {
 	Created     int64
 }
 
-func (acmeAccountRow) TableName() string { return "acme_account" }
+func (accountRow) TableName() string { return "acme_account" }
 
-func (r acmeAccountRow) account() (acme.Account, error) {
+func (r accountRow) account() (acme.Account, error) {
 	a := acme.Account{
 		ID:          r.ID,
 		Provisioner: r.Provisioner,
@@ -50,7 +53,7 @@ func (r acmeAccountRow) account() (acme.Account, error) {
 	return a, nil
 }
 
-type acmeOrderRow struct {
+type orderRow struct {
 	ID                  string `gorm:"primaryKey"`
 	Account             string
 	Provisioner         string
@@ -67,15 +70,15 @@ type acmeOrderRow struct {
 	Error               string
 }
 
-func (acmeOrderRow) TableName() string { return "acme_order" }
+func (orderRow) TableName() string { return "acme_order" }
 
-func (r acmeOrderRow) order() acme.Order {
+func (r orderRow) order() acme.Order {
 	return acme.Order{
 		ID:          r.ID,
 		Account:     r.Account,
 		Provisioner: r.Provisioner,
 		Status:      acme.Status(r.Status),
-		Names:       splitNames(r.Names),
+		Names:       column.SplitNames(r.Names),
 		Authzs:      strings.Split(r.Authzs, ","),
 		Created:     fromMicros(r.Created),
 		Expires:     fromMicros(r.Expires),
@@ -89,7 +92,7 @@ func (r acmeOrderRow) order() acme.Order {
 	}
 }
 
-type acmeAuthzRow struct {
+type authzRow struct {
 	ID         string `gorm:"primaryKey"`
 	Account    string
 	Name       string
@@ -100,9 +103,9 @@ type acmeAuthzRow struct {
 	Expires    int64
 }
 
-func (acmeAuthzRow) TableName() string { return "acme_authz" }
+func (authzRow) TableName() string { return "acme_authz" }
 
-func (r acmeAuthzRow) authz() acme.Authz {
+func (r authzRow) authz() acme.Authz {
 	kind, value, _ := strings.Cut(r.Name, ":")
 	return acme.Authz{
 		ID:         r.ID,
@@ -116,7 +119,7 @@ func (r acmeAuthzRow) authz() acme.Authz {
 	}
 }
 
-type acmeChallengeRow struct {
+type challengeRow struct {
 	ID        string `gorm:"primaryKey"`
 	Authz     string
 	Type      string
@@ -128,9 +131,9 @@ type acmeChallengeRow struct {
 	Attested  string
 }
 
-func (acmeChallengeRow) TableName() string { return "acme_challenge" }
+func (challengeRow) TableName() string { return "acme_challenge" }
 
-func (r acmeChallengeRow) challenge() acme.Challenge {
+func (r challengeRow) challenge() acme.Challenge {
 	return acme.Challenge{
 		ID:        r.ID,
 		Authz:     r.Authz,
@@ -145,13 +148,13 @@ func (r acmeChallengeRow) challenge() acme.Challenge {
 }
 
 // ACMEAccount implements [acme.AccountRows].
-func (s *ACMEReader) ACMEAccount(ctx context.Context, id string) (acme.Account, error) {
+func (s *Reader) ACMEAccount(ctx context.Context, id string) (acme.Account, error) {
 	return s.cache.accounts.Get(id, func() (acme.Account, error) { return s.acmeAccount(ctx, "id = ?", id) })
 }
 
 // ACMEAccountByKey implements [acme.AccountRows].
-func (s *ACMEReader) ACMEAccountByKey(ctx context.Context, provisioner, thumbprint string) (acme.Account, error) {
-	if s.cache.thumbprints.Lacks(thumbprint, cache.Column(ctx, s.each, "SELECT thumbprint FROM acme_account")) {
+func (s *Reader) ACMEAccountByKey(ctx context.Context, provisioner, thumbprint string) (acme.Account, error) {
+	if s.cache.thumbprints.Lacks(thumbprint, cache.Column(ctx, s.db.Each, "SELECT thumbprint FROM acme_account")) {
 		return acme.Account{}, audit.ErrNotFound
 	}
 	if provisioner == "" {
@@ -160,9 +163,9 @@ func (s *ACMEReader) ACMEAccountByKey(ctx context.Context, provisioner, thumbpri
 	return s.acmeAccount(ctx, "thumbprint = ? AND provisioner = ?", thumbprint, provisioner)
 }
 
-func (s *ACMEReader) acmeAccount(ctx context.Context, where string, args ...any) (acme.Account, error) {
-	var r acmeAccountRow
-	if err := s.one(ctx,
+func (s *Reader) acmeAccount(ctx context.Context, where string, args ...any) (acme.Account, error) {
+	var r accountRow
+	if err := s.db.One(ctx,
 		[]any{&r.ID, &r.Provisioner, &r.Binding, &r.Grp, &r.Thumbprint, &r.JWK, &r.Contact, &r.Status, &r.TermsAgreed, &r.Created},
 		"SELECT id, provisioner, binding, grp, thumbprint, jwk, contact, status, terms_agreed, created FROM acme_account WHERE "+where,
 		args...); err != nil {
@@ -172,12 +175,12 @@ func (s *ACMEReader) acmeAccount(ctx context.Context, where string, args ...any)
 }
 
 // ACMEOrder implements [acme.OrderRows].
-func (s *ACMEReader) ACMEOrder(ctx context.Context, id string) (acme.Order, error) {
+func (s *Reader) ACMEOrder(ctx context.Context, id string) (acme.Order, error) {
 	if o, ok := s.cache.orders.ByID(id); ok {
 		return o, nil
 	}
-	r := acmeOrderRow{ID: id}
-	if err := s.one(ctx, []any{&r.Account, &r.Provisioner, &r.Status, &r.Names, &r.Authzs, &r.Created, &r.Expires, &r.Profile,
+	r := orderRow{ID: id}
+	if err := s.db.One(ctx, []any{&r.Account, &r.Provisioner, &r.Status, &r.Names, &r.Authzs, &r.Created, &r.Expires, &r.Profile,
 		&r.NotBefore, &r.NotAfter, &r.Replaces, &r.CSR, &r.Serial, &r.Error},
 		`SELECT account, provisioner, status, names, authzs, created, expires, profile, not_before, not_after, replaces, csr, serial, error
 		FROM acme_order WHERE id = ?`, id); err != nil {
@@ -186,7 +189,7 @@ func (s *ACMEReader) ACMEOrder(ctx context.Context, id string) (acme.Order, erro
 	return r.order(), nil
 }
 
-func acmeOrders(rows []acmeOrderRow) []acme.Order {
+func acmeOrders(rows []orderRow) []acme.Order {
 	out := make([]acme.Order, len(rows))
 	for i, r := range rows {
 		out[i] = r.order()
@@ -195,53 +198,53 @@ func acmeOrders(rows []acmeOrderRow) []acme.Order {
 }
 
 // ACMEOrders implements [acme.OrderRows].
-func (s *ACMEReader) ACMEOrders(ctx context.Context, account string, after acme.Cursor, limit int) ([]acme.Order, error) {
-	q := s.ro.WithContext(ctx).Omit("csr").Where("account = ? AND status <> 'invalid'", account)
-	var rows []acmeOrderRow
+func (s *Reader) ACMEOrders(ctx context.Context, account string, after acme.Cursor, limit int) ([]acme.Order, error) {
+	q := s.db.ORM(ctx).Omit("csr").Where("account = ? AND status <> 'invalid'", account)
+	var rows []orderRow
 	err := afterCursor(q, after, limit).Find(&rows).Error
-	return acmeOrders(rows), mapError(err)
+	return acmeOrders(rows), dbstore.MapError(err)
 }
 
-// unissued is the condition of the index acme_order_failed, word for word as SQLite needs it.
-const unissued = "(status IN ('pending', 'ready') OR status = 'invalid')"
+// Unissued is the condition of the index acme_order_failed, word for word as SQLite needs it.
+const Unissued = "(status IN ('pending', 'ready') OR status = 'invalid')"
 
 // ACMEStaleOrders implements [acme.BacklogRows].
-func (s *ACMEReader) ACMEStaleOrders(ctx context.Context, before time.Time, limit int) ([]string, error) {
+func (s *Reader) ACMEStaleOrders(ctx context.Context, before time.Time, limit int) ([]string, error) {
 	var ids []string
-	err := s.each(ctx, func(r *sql.Rows) error {
+	err := s.db.Each(ctx, func(r *sql.Rows) error {
 		ids = append(ids, "")
 		return r.Scan(&ids[len(ids)-1])
-	}, "SELECT id FROM acme_order WHERE "+unissued+" AND created < ? AND expires < ? ORDER BY created LIMIT ?",
+	}, "SELECT id FROM acme_order WHERE "+Unissued+" AND created < ? AND expires < ? ORDER BY created LIMIT ?",
 		micros(before), micros(before), limit)
 	return ids, err
 }
 
 // ACMEStaleAuthzs implements [acme.BacklogRows].
-func (s *ACMEReader) ACMEStaleAuthzs(ctx context.Context, before time.Time, limit int) ([]string, error) {
+func (s *Reader) ACMEStaleAuthzs(ctx context.Context, before time.Time, limit int) ([]string, error) {
 	var ids []string
-	err := s.ro.WithContext(ctx).Model(&acmeAuthzRow{}).Where(
+	err := s.db.ORM(ctx).Model(&authzRow{}).Where(
 		"alone AND expires < ? AND NOT EXISTS (SELECT 1 FROM acme_order_authz oa WHERE oa.authz = acme_authz.id)", micros(before)).
 		Limit(limit).Pluck("id", &ids).Error
-	return ids, mapError(err)
+	return ids, dbstore.MapError(err)
 }
 
 // ACMEProcessingOrders implements [acme.BacklogRows].
-func (s *ACMEReader) ACMEProcessingOrders(ctx context.Context, limit int) ([]acme.Order, error) {
-	var rows []acmeOrderRow
-	if err := s.ro.WithContext(ctx).Where("status = 'processing'").Order("created").Limit(limit).Find(&rows).Error; err != nil ||
+func (s *Reader) ACMEProcessingOrders(ctx context.Context, limit int) ([]acme.Order, error) {
+	var rows []orderRow
+	if err := s.db.ORM(ctx).Where("status = 'processing'").Order("created").Limit(limit).Find(&rows).Error; err != nil ||
 		len(rows) == 0 {
-		return nil, mapError(err)
+		return nil, dbstore.MapError(err)
 	}
 	// Read after the orders: an attempt of theirs that is not open now has ended.
 	open, err := s.openSerials(ctx)
 	if err != nil {
 		return nil, err
 	}
-	return acmeOrders(slices.DeleteFunc(rows, func(r acmeOrderRow) bool { return open[r.Serial] })), nil
+	return acmeOrders(slices.DeleteFunc(rows, func(r orderRow) bool { return open[r.Serial] })), nil
 }
 
 // ACMEAuthzs implements [acme.OrderRows].
-func (s *ACMEReader) ACMEAuthzs(ctx context.Context, ids ...string) ([]acme.Authz, error) {
+func (s *Reader) ACMEAuthzs(ctx context.Context, ids ...string) ([]acme.Authz, error) {
 	out := make([]acme.Authz, len(ids))
 	var missing []any
 	for i, id := range ids {
@@ -271,16 +274,16 @@ func placeholders(n int) string { return "(?" + strings.Repeat(", ?", n-1) + ")"
 
 const authzColumns = "SELECT a.id, a.account, a.name, a.subdomains, a.granted, a.status, a.created, a.expires"
 
-func (r *acmeAuthzRow) fields() []any {
+func (r *authzRow) fields() []any {
 	return []any{&r.ID, &r.Account, &r.Name, &r.Subdomains, &r.Granted, &r.Status, &r.Created, &r.Expires}
 }
 
 // authzs reads authorizations, by id, with their challenges in the order of types.
-func (s *ACMEReader) authzs(ctx context.Context, where string, args ...any) (map[string]acme.Authz, error) {
+func (s *Reader) authzs(ctx context.Context, where string, args ...any) (map[string]acme.Authz, error) {
 	out := map[string]acme.Authz{}
-	err := s.each(s.brief(ctx), func(rows *sql.Rows) error {
-		var r acmeAuthzRow
-		var c acmeChallengeRow
+	err := s.db.Each(s.db.Brief(ctx), func(rows *sql.Rows) error {
+		var r authzRow
+		var c challengeRow
 		fields := append(r.fields(), &c.ID, &c.Type, &c.Token, &c.Status, &c.Validated, &c.Error, &c.Steps, &c.Attested)
 		if err := rows.Scan(fields...); err != nil {
 			return err
@@ -300,7 +303,7 @@ func (s *ACMEReader) authzs(ctx context.Context, where string, args ...any) (map
 }
 
 // ACMEAuthzByChallenge implements [acme.OrderRows].
-func (s *ACMEReader) ACMEAuthzByChallenge(ctx context.Context, challenge string) (acme.Authz, error) {
+func (s *Reader) ACMEAuthzByChallenge(ctx context.Context, challenge string) (acme.Authz, error) {
 	if a, ok := s.cache.orders.AuthzOf(challenge); ok {
 		return a, nil
 	}
@@ -315,7 +318,7 @@ func (s *ACMEReader) ACMEAuthzByChallenge(ctx context.Context, challenge string)
 }
 
 // ACMEValidAuthz implements [acme.OrderRows].
-func (s *ACMEReader) ACMEValidAuthz(
+func (s *Reader) ACMEValidAuthz(
 	ctx context.Context, account string, name san.Name, above []string, by []validation.Method, until time.Time,
 ) (acme.Authz, error) {
 	if len(by) == 0 {
@@ -328,9 +331,9 @@ func (s *ACMEReader) ACMEValidAuthz(
 	for _, m := range by {
 		args = append(args, string(m))
 	}
-	var r acmeAuthzRow
+	var r authzRow
 	// Asking for a challenge excludes pre-approved ones.
-	if err := s.one(ctx, r.fields(), authzColumns+` FROM acme_authz a WHERE account = ? AND expires > ? AND status = 'valid'
+	if err := s.db.One(ctx, r.fields(), authzColumns+` FROM acme_authz a WHERE account = ? AND expires > ? AND status = 'valid'
 		AND (subdomains OR name = ?) AND name IN `+placeholders(1+len(above))+`
 		AND EXISTS (SELECT 1 FROM acme_challenge c WHERE c.authz = a.id AND c.status = 'valid' AND c.type IN `+placeholders(len(by))+`)
 		ORDER BY expires DESC LIMIT 1`, args...); err != nil {
@@ -340,15 +343,15 @@ func (s *ACMEReader) ACMEValidAuthz(
 }
 
 // ACMEProcessingChallenges implements [acme.BacklogRows].
-func (s *ACMEReader) ACMEProcessingChallenges(ctx context.Context, limit int) ([]acme.PendingValidation, error) {
+func (s *Reader) ACMEProcessingChallenges(ctx context.Context, limit int) ([]acme.PendingValidation, error) {
 	var rows []struct {
-		Challenge   acmeChallengeRow `gorm:"embedded"`
+		Challenge   challengeRow `gorm:"embedded"`
 		Account     string
 		Provisioner string
 		Thumbprint  string
 		Name        string
 	}
-	err := s.ro.WithContext(ctx).Table("acme_challenge").
+	err := s.db.ORM(ctx).Table("acme_challenge").
 		Select("acme_challenge.*, acme_authz.account, acme_authz.name, acme_account.thumbprint, acme_account.provisioner").
 		Joins("JOIN acme_authz ON acme_authz.id = acme_challenge.authz").
 		Joins("JOIN acme_account ON acme_account.id = acme_authz.account").
@@ -364,5 +367,29 @@ func (s *ACMEReader) ACMEProcessingChallenges(ctx context.Context, limit int) ([
 			Name:        san.Name{Kind: san.Kind(kind), Value: value},
 		})
 	}
-	return out, mapError(err)
+	return out, dbstore.MapError(err)
+}
+
+// openSerials returns the serials, in lower-case hex, that open intents of all nodes name.
+func (s *Reader) openSerials(ctx context.Context) (map[string]bool, error) {
+	rows, err := s.db.Query(ctx, "SELECT l.leaf FROM ledger_open o JOIN ledger_leaf l ON l.idx = o.idx")
+	if err != nil {
+		return nil, dbstore.MapError(err)
+	}
+	defer rows.Close()
+	out := map[string]bool{}
+	for rows.Next() {
+		var b []byte
+		if err := rows.Scan(&b); err != nil {
+			return nil, dbstore.MapError(err)
+		}
+		leaf, err := audit.DecodeLeaf(b)
+		if err != nil {
+			return nil, fmt.Errorf("%w: an open intent: %v", audit.ErrTampered, err)
+		}
+		if serial, ok := leaf.Get(audit.TagSerial); ok {
+			out[hex.EncodeToString(serial)] = true
+		}
+	}
+	return out, dbstore.MapError(rows.Err())
 }

@@ -1,14 +1,15 @@
-package dbstore
+package acme
 
 import (
 	"context"
 	"time"
 
 	"chancery/acme"
+	"chancery/dbstore"
 )
 
 // setWindow stores a window once for each certificate, or once for an issuer.
-func (w *acmeWriter) setWindow(p acme.SetWindow) error {
+func setWindow(t *dbstore.Tx, p acme.SetWindow) error {
 	scopes := []string{"issuer:" + p.Issuer}
 	if len(p.Serials) > 0 {
 		scopes = scopes[:0]
@@ -17,7 +18,7 @@ func (w *acmeWriter) setWindow(p acme.SetWindow) error {
 		}
 	}
 	for _, s := range scopes {
-		if _, err := w.tx.exec(`INSERT INTO renewal_window (scope, begins, ends, why, made, waves) VALUES (?, ?, ?, ?, ?, ?)
+		if _, err := t.Exec(`INSERT INTO renewal_window (scope, begins, ends, why, made, waves) VALUES (?, ?, ?, ?, ?, ?)
 			ON CONFLICT (scope) DO UPDATE SET begins = excluded.begins, ends = excluded.ends, why = excluded.why, made = excluded.made,
 			waves = excluded.waves`,
 			s, micros(p.Window.Start), micros(p.Window.End), p.Window.Why, micros(p.Now), max(1, p.Window.Waves)); err != nil {
@@ -28,26 +29,26 @@ func (w *acmeWriter) setWindow(p acme.SetWindow) error {
 }
 
 // ACMEWindow implements [acme.OrderRows].
-func (s *ACMEReader) ACMEWindow(ctx context.Context, serial, issuer string, since time.Time) (acme.Window, error) {
+func (s *Reader) ACMEWindow(ctx context.Context, serial, issuer string, since time.Time) (acme.Window, error) {
 	var r struct {
 		Begins, Ends int64
 		Why          string
 		Waves        int
 	}
-	err := s.ro.WithContext(ctx).Table("renewal_window").Where("scope IN ? AND made >= ?",
+	err := s.db.ORM(ctx).Table("renewal_window").Where("scope IN ? AND made >= ?",
 		[]string{"serial:" + serial, "issuer:" + issuer}, micros(since)).
 		Order("made DESC").Take(&r).Error
-	return acme.Window{Start: fromMicros(r.Begins), End: fromMicros(r.Ends), Why: r.Why, Waves: r.Waves}, mapError(err)
+	return acme.Window{Start: fromMicros(r.Begins), End: fromMicros(r.Ends), Why: r.Why, Waves: r.Waves}, dbstore.MapError(err)
 }
 
-// successor finds the order that replaces a certificate. Without its first comparison no
+// Successor finds the order that replaces a certificate. Without its first comparison no
 // database uses the index, which has only the orders that replace one.
-const successor = "replaces <> '' AND replaces = ? AND (status IN ('processing', 'valid') OR status IN ('pending', " +
+const Successor = "replaces <> '' AND replaces = ? AND (status IN ('processing', 'valid') OR status IN ('pending', " +
 	"'ready') AND expires > ?)"
 
 // ACMEReplaced implements [acme.OrderRows].
-func (s *ACMEReader) ACMEReplaced(ctx context.Context, certID string, now time.Time) (bool, error) {
+func (s *Reader) ACMEReplaced(ctx context.Context, certID string, now time.Time) (bool, error) {
 	var n int64
-	err := s.ro.WithContext(ctx).Model(&acmeOrderRow{}).Where(successor, certID, micros(now)).Limit(1).Count(&n).Error
-	return n > 0, mapError(err)
+	err := s.db.ORM(ctx).Model(&orderRow{}).Where(Successor, certID, micros(now)).Limit(1).Count(&n).Error
+	return n > 0, dbstore.MapError(err)
 }

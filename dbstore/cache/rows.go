@@ -11,6 +11,9 @@ import (
 	"github.com/hashicorp/golang-lru/v2/simplelru"
 )
 
+// Size is how many rows of one kind a noun keeps; all kinds together take about 10 MB.
+const Size = 2048
+
 // Rows keeps the most recently read rows of one kind, until they change. Callers must not modify them.
 type Rows[V any] struct {
 	mu      sync.Mutex

@@ -1,12 +1,8 @@
 package cache_test
 
 import (
-	"fmt"
 	"testing"
 
-	"chancery/acme"
-	"chancery/audit"
-	"chancery/ca/san"
 	"chancery/dbstore/cache"
 )
 
@@ -23,24 +19,5 @@ func TestOvertakenRead(t *testing.T) {
 	}
 	if v := get(func() string { return "read again" }); v != "deactivated" {
 		t.Errorf("without a change: %s", v)
-	}
-}
-
-// The oldest orders leave, with all that belongs to them.
-func TestOrdersAreBounded(t *testing.T) {
-	orders := cache.NewOrders(6)
-	for i := range 10 {
-		id := fmt.Sprint(i)
-		orders.Follow([]audit.Projection{acme.CreateOrder{
-			Order: acme.Order{ID: id, Names: make([]san.Name, 2)}, New: []acme.Authz{{ID: id, Challenges: []acme.Challenge{{ID: id}}}},
-		}})
-	}
-	for i := range 10 {
-		_, order := orders.ByID(fmt.Sprint(i))
-		_, authz := orders.Authz(fmt.Sprint(i))
-		_, challenge := orders.AuthzOf(fmt.Sprint(i))
-		if want := i >= 7; order != want || authz != want || challenge != want {
-			t.Errorf("%d is kept: order %v, authorization %v, challenge %v", i, order, authz, challenge)
-		}
 	}
 }

@@ -1,4 +1,4 @@
-package dbstore
+package certificates
 
 import (
 	"context"
@@ -8,20 +8,22 @@ import (
 
 	"chancery/audit"
 	"chancery/ca"
+	"chancery/dbstore"
 	"chancery/dbstore/cache"
+	"chancery/dbstore/internal/column"
 )
 
 // blockKey leaves an already blocked key unchanged, so the first reason is kept.
-func (w *caWriter) blockKey(p ca.BlockKey, at *audit.StoredLeaf) error {
-	_, err := w.tx.exec(`INSERT INTO blocked_key (spki_hash, leaf, blocked, reason, at) VALUES (?, ?, 1, ?, ?)
+func blockKey(t *dbstore.Tx, p ca.BlockKey, at *audit.StoredLeaf) error {
+	_, err := t.Exec(`INSERT INTO blocked_key (spki_hash, leaf, blocked, reason, at) VALUES (?, ?, 1, ?, ?)
 		ON CONFLICT (spki_hash) DO UPDATE SET leaf = excluded.leaf, blocked = 1, reason = excluded.reason, at = excluded.at
 		WHERE blocked_key.blocked = 0`,
 		p.SPKI[:], int64(at.Index), p.Reason, p.At.Unix())
 	return err
 }
 
-func (w *caWriter) unblockKey(p ca.UnblockKey, at *audit.StoredLeaf) error {
-	n, err := w.tx.exec("UPDATE blocked_key SET leaf = ?, blocked = 0, reason = ?, at = ? WHERE spki_hash = ? AND blocked = 1",
+func unblockKey(t *dbstore.Tx, p ca.UnblockKey, at *audit.StoredLeaf) error {
+	n, err := t.Exec("UPDATE blocked_key SET leaf = ?, blocked = 0, reason = ?, at = ? WHERE spki_hash = ? AND blocked = 1",
 		int64(at.Index), p.Reason, p.At.Unix(), p.SPKI[:])
 	if err == nil && n == 0 {
 		err = audit.ErrNotFound
@@ -34,27 +36,27 @@ func blockedKey(scan func(...any) error) (*ca.BlockedKey, error) {
 	var spki []byte
 	var at int64
 	if err := scan(&spki, &k.Reason, &at, &k.Leaf); err != nil {
-		return nil, mapError(err)
+		return nil, dbstore.MapError(err)
 	}
-	k.SPKI, k.At = hash32(spki), time.Unix(at, 0).UTC()
+	k.SPKI, k.At = column.Hash32(spki), time.Unix(at, 0).UTC()
 	return &k, nil
 }
 
 // BlockedKey implements [ca.KeyRows].
-func (s *CAReader) BlockedKey(ctx context.Context, spki [32]byte) (*ca.BlockedKey, error) {
-	if s.cache.blocked.Lacks(string(spki[:]), cache.Column(ctx, s.each, "SELECT spki_hash FROM blocked_key")) {
+func (s *Reader) BlockedKey(ctx context.Context, spki [32]byte) (*ca.BlockedKey, error) {
+	if s.cache.blocked.Lacks(string(spki[:]), cache.Column(ctx, s.db.Each, "SELECT spki_hash FROM blocked_key")) {
 		return nil, audit.ErrNotFound
 	}
-	return blockedKey(s.rodb.QueryRowContext(s.brief(ctx),
+	return blockedKey(s.db.QueryRow(s.db.Brief(ctx),
 		"SELECT spki_hash, reason, at, leaf FROM blocked_key WHERE spki_hash = ? AND blocked = 1", spki[:]).Scan)
 }
 
 // BlockedKeys implements [ca.KeyRows].
-func (s *CAReader) BlockedKeys(ctx context.Context, before uint64, limit int) (out []ca.BlockedKey, err error) {
+func (s *Reader) BlockedKeys(ctx context.Context, before uint64, limit int) (out []ca.BlockedKey, err error) {
 	if before == 0 {
 		before = math.MaxInt64
 	}
-	err = s.each(ctx, func(rows *sql.Rows) error {
+	err = s.db.Each(ctx, func(rows *sql.Rows) error {
 		k, err := blockedKey(rows.Scan)
 		if err == nil {
 			out = append(out, *k)

@@ -1,4 +1,4 @@
-package dbstore
+package certificates
 
 import (
 	"context"
@@ -9,22 +9,14 @@ import (
 
 	"chancery/audit"
 	"chancery/ca"
+	"chancery/dbstore"
+	"chancery/dbstore/internal/column"
 )
-
-// putIssuer stores an issuer with its first shard, whose CRL is due at once.
-func (w *caWriter) putIssuer(p ca.PutIssuer, number uint64, this, until time.Time) error {
-	_, err := w.tx.exec("INSERT INTO issuer (name, spki_hash, key_name, parent, der, crl_number) VALUES (?, ?, ?, ?, ?, ?)",
-		p.Name, p.SPKI[:], p.KeyName, p.Parent, p.DER, int64(number))
-	if err != nil {
-		return err
-	}
-	return w.putShard(p.SPKI, 0, this, until)
-}
 
 // putShard stores a shard that has no CRL yet. A predecessor's certificates may be in it up
 // to a time.
-func (w *caWriter) putShard(issuer [32]byte, shard uint64, this, until time.Time) error {
-	_, err := w.tx.exec(`INSERT INTO crl (issuer, shard, delta, begun, number, this_update, next_update, cover, renew, until,
+func putShard(t *dbstore.Tx, issuer [32]byte, shard uint64, this, until time.Time) error {
+	_, err := t.Exec(`INSERT INTO crl (issuer, shard, delta, begun, number, this_update, next_update, cover, renew, until,
 		base_number, base_cover)
 		VALUES (?, ?, 0, ?, 0, 0, 0, 0, 0, ?, 0, 0)`, issuer[:], int64(shard), this.Unix(), until.Unix())
 	return err
@@ -33,25 +25,25 @@ func (w *caWriter) putShard(issuer [32]byte, shard uint64, this, until time.Time
 // beginCRL enforces that numbers increase across all shards of an issuer, and thisUpdate across the CRLs of a shard, unless
 // the last one was made by a clock that had run ahead: it is dated after the intent of the next. A delta CRL takes both from
 // the newest complete one. The first intent creates the shard.
-func (w *caWriter) beginCRL(p ca.BeginCRL, at *audit.StoredLeaf) error {
+func beginCRL(t *dbstore.Tx, p ca.BeginCRL, at *audit.StoredLeaf) error {
 	s := p.Scope
 	intent, err := audit.DecodeLeaf(at.Bytes)
 	if err != nil {
 		return err
 	}
 	if s.Base != nil {
-		return w.tx.cas(`INSERT INTO crl (issuer, shard, delta, begun, number, this_update, next_update, cover, renew, until,
+		return t.CAS(`INSERT INTO crl (issuer, shard, delta, begun, number, this_update, next_update, cover, renew, until,
 			base_number, base_cover)
 			SELECT issuer, shard, 1, begun, 0, 0, 0, 0, 0, 0, 0, 0 FROM crl WHERE issuer = ? AND shard = ? AND delta = 0
 			AND number = ? AND begun = ?
 			ON CONFLICT (issuer, shard, delta) DO UPDATE SET begun = excluded.begun`,
 			p.Issuer[:], int64(s.Shard), int64(s.Number), s.ThisUpdate.Unix())
 	}
-	if err := w.tx.cas("UPDATE issuer SET crl_number = ? WHERE spki_hash = ? AND crl_number < ?",
+	if err := t.CAS("UPDATE issuer SET crl_number = ? WHERE spki_hash = ? AND crl_number < ?",
 		int64(s.Number), p.Issuer[:], int64(s.Number)); err != nil {
 		return err
 	}
-	return w.tx.cas(`INSERT INTO crl (issuer, shard, delta, begun, number, this_update, next_update, cover, renew, until,
+	return t.CAS(`INSERT INTO crl (issuer, shard, delta, begun, number, this_update, next_update, cover, renew, until,
 		base_number, base_cover)
 		VALUES (?, ?, 0, ?, 0, 0, 0, 0, 0, 0, 0, 0) ON CONFLICT (issuer, shard, delta) DO UPDATE SET begun = excluded.begun
 		WHERE crl.begun < excluded.begun OR crl.begun > ?`,
@@ -59,22 +51,36 @@ func (w *caWriter) beginCRL(p ca.BeginCRL, at *audit.StoredLeaf) error {
 }
 
 // putCRL stores a CRL, unless a newer one has been stored or begun.
-func (w *caWriter) putCRL(p ca.PutCRL) error {
+func putCRL(t *dbstore.Tx, p ca.PutCRL) error {
 	delta, base := 0, audit.CRLBase{}
 	if p.Base != nil {
 		delta, base = 1, *p.Base
 	}
 	if p.Base == nil && !p.Delta {
-		if _, err := w.tx.exec("DELETE FROM crl WHERE issuer = ? AND shard = ? AND delta = 1", p.Issuer[:], int64(p.Shard)); err != nil {
+		if _, err := t.Exec("DELETE FROM crl WHERE issuer = ? AND shard = ? AND delta = 1", p.Issuer[:], int64(p.Shard)); err != nil {
 			return err
 		}
 	}
-	return w.tx.cas(`UPDATE crl SET number = ?, this_update = ?, next_update = ?, cover = ?, renew = ?, base_number = ?,
+	return t.CAS(`UPDATE crl SET number = ?, this_update = ?, next_update = ?, cover = ?, renew = ?, base_number = ?,
 		base_cover = ?, der = ?
 		WHERE issuer = ? AND shard = ? AND delta = ? AND number < ? AND begun = ?`,
 		int64(p.Number), p.ThisUpdate.Unix(), p.NextUpdate.Unix(), int64(p.Covers), p.Renew.Unix(), int64(base.Number),
 		int64(base.Covers), p.DER,
 		p.Issuer[:], int64(p.Shard), delta, int64(p.Number), p.ThisUpdate.Unix())
+}
+
+// raiseCRLs moves the numbers and dates of an issuer's CRLs past those that a recovery has lost.
+func raiseCRLs(t *dbstore.Tx, p ca.RaiseCRLs) error {
+	err := t.CAS(
+		"UPDATE issuer SET crl_number = ? WHERE spki_hash = ? AND crl_number < ? AND NOT EXISTS (SELECT 1 FROM crl WHERE "+
+			"issuer = ? AND begun > ?)",
+		int64(p.Number), p.Issuer[:], int64(p.Number), p.Issuer[:], p.This.Unix())
+	if err != nil {
+		return err
+	}
+
+	_, err = t.Exec("UPDATE crl SET begun = ? WHERE issuer = ?", p.This.Unix(), p.Issuer[:])
+	return err
 }
 
 // never is the renewal time of a shard whose CRL is no longer issued.
@@ -90,15 +96,15 @@ func crlRecord(scan func(...any) error) (*ca.CRLRecord, error) {
 	var begun, this, next, renew int64
 	if err := scan(&issuer, &r.Shard, &r.Delta, &begun, &r.Number, &this, &next, &r.Covers, &renew, &r.Base.Number, &r.Base.Covers,
 		&r.DER); err != nil {
-		return nil, mapError(err)
+		return nil, dbstore.MapError(err)
 	}
 	at := func(s int64) time.Time { return time.Unix(s, 0).UTC() }
-	r.Issuer, r.Begun, r.ThisUpdate, r.NextUpdate, r.Renew = hash32(issuer), at(begun), at(this), at(next), at(renew)
+	r.Issuer, r.Begun, r.ThisUpdate, r.NextUpdate, r.Renew = column.Hash32(issuer), at(begun), at(this), at(next), at(renew)
 	return &r, nil
 }
 
-func (s *CAReader) crls(ctx context.Context, where string, args ...any) (out []ca.CRLRecord, err error) {
-	err = s.each(ctx, func(rows *sql.Rows) error {
+func (s *Reader) crls(ctx context.Context, where string, args ...any) (out []ca.CRLRecord, err error) {
+	err = s.db.Each(ctx, func(rows *sql.Rows) error {
 		r, err := crlRecord(rows.Scan)
 		if err == nil {
 			out = append(out, *r)
@@ -109,7 +115,7 @@ func (s *CAReader) crls(ctx context.Context, where string, args ...any) (out []c
 }
 
 // DueCRLs implements [ca.CRLRows]. It examines each shard that is still renewed, and never at its revocations one by one.
-func (s *CAReader) DueCRLs(ctx context.Context, now time.Time) ([]ca.CRLRecord, error) {
+func (s *Reader) DueCRLs(ctx context.Context, now time.Time) ([]ca.CRLRecord, error) {
 	return s.crls(ctx, `LEFT JOIN crl d ON d.issuer = c.issuer AND d.shard = c.shard AND d.delta = 1 WHERE c.delta = 0 AND c.renew < ?
 		AND (c.renew <= ? OR d.number < c.number
 		OR EXISTS (SELECT 1 FROM revocation r WHERE r.issuer = c.issuer AND r.shard = c.shard AND r.leaf >= c.cover)
@@ -118,60 +124,60 @@ func (s *CAReader) DueCRLs(ctx context.Context, now time.Time) ([]ca.CRLRecord, 
 }
 
 // CRLsAhead implements [ca.CRLRows].
-func (s *CAReader) CRLsAhead(ctx context.Context, at time.Time) ([]ca.CRLRecord, error) {
+func (s *Reader) CRLsAhead(ctx context.Context, at time.Time) ([]ca.CRLRecord, error) {
 	return s.crls(ctx, "WHERE c.delta = 0 AND (c.begun > ? OR c.this_update > ?)", at.Unix(), at.Unix())
 }
 
 // CRLs implements [ca.CRLRows].
-func (s *CAReader) CRLs(ctx context.Context, issuer [32]byte) ([]ca.CRLRecord, error) {
+func (s *Reader) CRLs(ctx context.Context, issuer [32]byte) ([]ca.CRLRecord, error) {
 	return s.crls(ctx, "WHERE c.issuer = ? AND c.delta = 0 AND c.renew < ?", issuer[:], never)
 }
 
 // CRL implements [ca.CRLRows].
-func (s *CAReader) CRL(ctx context.Context, k ca.CRLKey, der bool) (*ca.CRLRecord, error) {
-	column := "NULL"
+func (s *Reader) CRL(ctx context.Context, k ca.CRLKey, der bool) (*ca.CRLRecord, error) {
+	content := "NULL"
 	if der {
-		column = "c.der"
+		content = "c.der"
 	}
-	return crlRecord(s.rodb.QueryRowContext(ctx, "SELECT "+crlColumns+column+
-		" FROM crl c WHERE c.issuer = ? AND c.shard = ? AND c.delta = ?", k.Issuer[:], int64(k.Shard), flag(k.Delta)).Scan)
+	return crlRecord(s.db.QueryRow(ctx, "SELECT "+crlColumns+content+
+		" FROM crl c WHERE c.issuer = ? AND c.shard = ? AND c.delta = ?", k.Issuer[:], int64(k.Shard), column.Flag(k.Delta)).Scan)
 }
 
 // OpenShard implements [ca.CRLRows].
-func (s *CAReader) OpenShard(ctx context.Context, issuer [32]byte, limit int) (shard uint64, n int, err error) {
-	err = s.rodb.QueryRowContext(ctx,
+func (s *Reader) OpenShard(ctx context.Context, issuer [32]byte, limit int) (shard uint64, n int, err error) {
+	err = s.db.QueryRow(ctx,
 		"SELECT COALESCE(max(shard), 0) FROM crl WHERE issuer = ? AND delta = 0 AND (number > 0 OR shard = 0)", issuer[:]).Scan(&shard)
 	if err != nil {
-		return 0, 0, mapError(err)
+		return 0, 0, dbstore.MapError(err)
 	}
-	err = s.rodb.QueryRowContext(ctx, "SELECT count(*) FROM (SELECT 1 FROM serial WHERE issuer = ? AND shard = ? LIMIT ?) s",
+	err = s.db.QueryRow(ctx, "SELECT count(*) FROM (SELECT 1 FROM serial WHERE issuer = ? AND shard = ? LIMIT ?) s",
 		issuer[:], int64(shard), limit).Scan(&n)
-	return shard, n, mapError(err)
+	return shard, n, dbstore.MapError(err)
 }
 
 // ShardEnds implements [ca.CRLRows].
-func (s *CAReader) ShardEnds(ctx context.Context, issuer [32]byte, shard uint64) (time.Time, error) {
+func (s *Reader) ShardEnds(ctx context.Context, issuer [32]byte, shard uint64) (time.Time, error) {
 	var serial, until sql.NullInt64
-	err := s.rodb.QueryRowContext(ctx,
+	err := s.db.QueryRow(ctx,
 		`SELECT (SELECT max(not_after) FROM serial WHERE issuer = ? AND shard = ?), (SELECT until FROM crl WHERE issuer = ?
 			AND shard = ? AND delta = 0)`,
 		issuer[:], int64(shard), issuer[:], int64(shard)).Scan(&serial, &until)
-	return time.Unix(max(serial.Int64, until.Int64), 0).UTC(), mapError(err)
+	return time.Unix(max(serial.Int64, until.Int64), 0).UTC(), dbstore.MapError(err)
 }
 
 // LastCertificate implements [ca.CRLRows]. The expiry comes from the index; excluded certificates are rare. What was issued
 // before the issuer was adopted counts until the shard's own end, as not all of it is known.
-func (s *CAReader) LastCertificate(ctx context.Context, issuer [32]byte, shard uint64, but string) (t time.Time, err error) {
+func (s *Reader) LastCertificate(ctx context.Context, issuer [32]byte, shard uint64, but string) (t time.Time, err error) {
 	var ends, until int64
-	err = s.rodb.QueryRowContext(ctx, "SELECT until FROM crl WHERE issuer = ? AND shard = ? AND delta = 0", issuer[:], int64(shard)).
+	err = s.db.QueryRow(ctx, "SELECT until FROM crl WHERE issuer = ? AND shard = ? AND delta = 0", issuer[:], int64(shard)).
 		Scan(&until)
 	if err != nil && !errors.Is(err, sql.ErrNoRows) {
-		return t, mapError(err)
+		return t, dbstore.MapError(err)
 	}
-	err = s.rodb.QueryRowContext(ctx, `SELECT s.not_after FROM serial s JOIN certificate c ON c.issuer = s.issuer AND c.serial = s.serial
+	err = s.db.QueryRow(ctx, `SELECT s.not_after FROM serial s JOIN certificate c ON c.issuer = s.issuer AND c.serial = s.serial
 WHERE s.issuer = ? AND s.shard = ? AND c.profile <> ? ORDER BY s.not_after DESC LIMIT 1`, issuer[:], int64(shard), but).Scan(&ends)
 	if err != nil && !errors.Is(err, sql.ErrNoRows) {
-		return t, mapError(err)
+		return t, dbstore.MapError(err)
 	}
 	if ends = max(ends, until); ends <= 0 {
 		return t, nil
@@ -180,15 +186,14 @@ WHERE s.issuer = ? AND s.shard = ? AND c.profile <> ? ORDER BY s.not_after DESC 
 }
 
 // Revocations implements [ca.CRLRows].
-func (s *CAReader) Revocations(
+func (s *Reader) Revocations(
 	ctx context.Context, issuer [32]byte, shard uint64, at time.Time,
 ) (covers uint64, revoked []ca.RevokedSerial, err error) {
-	err = s.rodb.snapshot(ctx, func(snap reads) error {
-		if err := snap.QueryRowContext(ctx, "SELECT size FROM ledger_head WHERE id = 1").Scan(&covers); err != nil {
-			return mapError(err)
+	err = s.db.Snapshot(ctx, func(snap *dbstore.DB) error {
+		if err := snap.QueryRow(ctx, "SELECT size FROM ledger_head WHERE id = 1").Scan(&covers); err != nil {
+			return dbstore.MapError(err)
 		}
-		in := &Store{pools: pools{dialect: s.dialect, rodb: snap}}
-		revoked, err = in.CA().revokedSerials(ctx,
+		revoked, err = NewReader(snap, Cache{}).revokedSerials(ctx,
 			"SELECT serial, reason, revoked_at, leaf FROM revocation WHERE issuer = ? AND shard = ? AND not_after >= ? ORDER BY leaf",
 			issuer[:], int64(shard), at.Unix())
 		return err
@@ -197,14 +202,14 @@ func (s *CAReader) Revocations(
 }
 
 // Released implements [ca.CRLRows].
-func (s *CAReader) Released(ctx context.Context, issuer [32]byte, shard, from, to uint64) ([]ca.RevokedSerial, error) {
+func (s *Reader) Released(ctx context.Context, issuer [32]byte, shard, from, to uint64) ([]ca.RevokedSerial, error) {
 	return s.revokedSerials(ctx,
 		"SELECT serial, 8, 0, leaf FROM hold_released WHERE issuer = ? AND shard = ? AND leaf >= ? AND leaf < ? ORDER BY leaf",
 		issuer[:], int64(shard), int64(from), int64(min(to, math.MaxInt64)))
 }
 
-func (s *CAReader) revokedSerials(ctx context.Context, query string, args ...any) (out []ca.RevokedSerial, err error) {
-	err = s.each(ctx, func(rows *sql.Rows) error {
+func (s *Reader) revokedSerials(ctx context.Context, query string, args ...any) (out []ca.RevokedSerial, err error) {
+	err = s.db.Each(ctx, func(rows *sql.Rows) error {
 		var r ca.RevokedSerial
 		var at int64
 		if err := rows.Scan(&r.Serial, &r.Reason, &at, &r.Leaf); err != nil {
@@ -218,11 +223,11 @@ func (s *CAReader) revokedSerials(ctx context.Context, query string, args ...any
 }
 
 // CertificatesWithKey implements [ca.KeyRows].
-func (s *CAReader) CertificatesWithKey(
+func (s *Reader) CertificatesWithKey(
 	ctx context.Context, spki [32]byte, at time.Time, after int64, limit int,
 ) (out []ca.StoredCertificate, err error) {
 	if after < 0 {
-		if out, err = s.foreign(ctx,
+		if out, err = s.ForeignWhere(ctx,
 			"i.done < 0 AND i.spki_hash = ? AND f.not_after >= ? AND i.done > ? AND (r.serial IS NULL OR r.reason = ?) "+
 				"ORDER BY i.done LIMIT ?", spki[:], at.Unix(), after, int(ca.CertificateHold), limit); err != nil || len(out) == limit {
 			return out, err

@@ -1,18 +1,23 @@
-package dbstore
+package certificates
 
 import (
+	"cmp"
 	"context"
-	"crypto/sha256"
 	"database/sql"
 	"errors"
+	"slices"
+	"time"
 
 	"chancery/audit"
+	"chancery/ca"
+	"chancery/dbstore"
+	"chancery/dbstore/internal/column"
 )
 
 // ExportOrphans calls fn for each intent to sign a certificate that was closed as an orphan below size, with the expiry of
 // that certificate in seconds since 1970.
-func (s *ExportReader) ExportOrphans(ctx context.Context, size uint64, fn func(intent uint64, notAfter int64) error) error {
-	return s.each(ctx, func(r *sql.Rows) error {
+func (s *Reader) ExportOrphans(ctx context.Context, size uint64, fn func(intent uint64, notAfter int64) error) error {
+	return s.db.Each(ctx, func(r *sql.Rows) error {
 		var intent, notAfter int64
 		if err := r.Scan(&intent, &notAfter); err != nil {
 			return err
@@ -25,31 +30,59 @@ func (s *ExportReader) ExportOrphans(ctx context.Context, size uint64, fn func(i
 
 // Evidence returns the record of what an intent to sign a certificate is based on, or an error that wraps audit.ErrNotFound
 // if none was kept.
-func (s *CAReader) Evidence(ctx context.Context, issuer [32]byte, serial []byte) (record []byte, err error) {
-	err = s.rodb.QueryRowContext(ctx, "SELECT evidence FROM serial WHERE issuer = ? AND serial = ?", issuer[:], serial).Scan(&record)
+func (s *Reader) Evidence(ctx context.Context, issuer [32]byte, serial []byte) (record []byte, err error) {
+	err = s.db.QueryRow(ctx, "SELECT evidence FROM serial WHERE issuer = ? AND serial = ?", issuer[:], serial).Scan(&record)
 	if errors.Is(err, sql.ErrNoRows) {
-		return historyOf(s.pools).Evidence(ctx, issuer, serial)
+		return archived{s.db}.Evidence(ctx, issuer, serial)
 	}
 	if err == nil && record == nil {
 		return nil, audit.ErrNotFound
 	}
-	return record, mapError(err)
+	return record, dbstore.MapError(err)
 }
 
-// OrderOfSerial returns the ACME order that led to a certificate, with the SHA-256 of its
-// CSR, or an error that wraps audit.ErrNotFound. serial is hexadecimal, as the order has it.
-func (s *ExportReader) OrderOfSerial(ctx context.Context, serial string) (order string, csr [32]byte, err error) {
-	err = audit.ErrNotFound
-	qerr := s.each(ctx, func(r *sql.Rows) error {
-		var der []byte
-		if serr := r.Scan(&order, &der); serr != nil {
-			return serr
-		}
-		csr, err = sha256.Sum256(der), nil
-		return nil
-	}, "SELECT id, csr FROM acme_order WHERE serial = ? AND status = 'valid' AND csr IS NOT NULL", serial)
-	if qerr != nil {
-		err = qerr
+// CertificatesAfter returns certificates whose done entry is above after, in that order, at most limit.
+func (s *Reader) CertificatesAfter(ctx context.Context, after uint64, limit int) ([]ca.StoredCertificate, error) {
+	page, err := s.stored(s.certificates(ctx).Where("certificate.done > ?", int64(after)).Order("certificate.done").Limit(limit))
+	if err != nil {
+		return nil, err
 	}
-	return order, csr, err
+	left, err := archived{s.db}.CertificatesAfter(ctx, after, limit)
+	if err != nil {
+		return nil, err
+	}
+	for _, a := range left {
+		c, err := asStored(a)
+		if err != nil {
+			return nil, err
+		}
+		page = append(page, c)
+	}
+	slices.SortStableFunc(page, func(a, b ca.StoredCertificate) int { return cmp.Compare(a.Done, b.Done) })
+	page = slices.CompactFunc(page, func(a, b ca.StoredCertificate) bool { return a.Done == b.Done }) // the row knows of a revocation
+	return page[:min(limit, len(page))], nil
+}
+
+// SerialsWithoutCertificate calls fn for each serial of an issuer that has no certificate row here: those of other CAs, of
+// a predecessor, and
+// of what a crash left behind. fn must not query the store.
+func (s *Reader) SerialsWithoutCertificate(ctx context.Context, fn func(issuer [32]byte, c ca.ForeignCertificate) error) error {
+	return s.db.Each(ctx, func(r *sql.Rows) error {
+		var issuer []byte
+		var c ca.ForeignCertificate
+		var end int64
+		var reason, at sql.NullInt64
+		if err := r.Scan(&issuer, &c.Serial, &end, &reason, &at, &c.DER); err != nil {
+			return err
+		}
+		c.NotAfter = time.Unix(end, 0).UTC()
+		if reason.Valid {
+			c.Revoked = &ca.Revocation{Reason: ca.Reason(reason.Int64), At: time.Unix(at.Int64, 0).UTC()}
+		}
+		return fn(column.Hash32(issuer), c)
+	}, `SELECT r.issuer, r.serial, r.not_after, r.reason, r.revoked_at, f.der FROM revocation r
+		LEFT JOIN foreign_certificate f ON f.issuer = r.issuer AND f.serial = r.serial
+		WHERE NOT EXISTS (SELECT 1 FROM certificate c WHERE c.issuer = r.issuer AND c.serial = r.serial)
+		UNION ALL SELECT f.issuer, f.serial, f.not_after, NULL, NULL, f.der FROM foreign_certificate f
+		WHERE NOT EXISTS (SELECT 1 FROM revocation r WHERE r.issuer = f.issuer AND r.serial = f.serial)`)
 }

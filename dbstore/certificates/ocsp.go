@@ -1,4 +1,4 @@
-package dbstore
+package certificates
 
 import (
 	"context"
@@ -7,16 +7,18 @@ import (
 
 	"chancery/ca"
 	"chancery/ca/responder"
+	"chancery/dbstore"
+	"chancery/dbstore/internal/column"
 )
 
 // SerialState implements [ca.CertificateRows]. One statement sees one snapshot.
-func (s *CAReader) SerialState(ctx context.Context, issuer [32]byte, serial []byte) (out ca.SerialState, err error) {
+func (s *Reader) SerialState(ctx context.Context, issuer [32]byte, serial []byte) (out ca.SerialState, err error) {
 	var ends, reason, at, shard sql.NullInt64
-	err = s.rodb.QueryRowContext(ctx, `SELECT (SELECT not_after FROM certificate WHERE issuer = ? AND serial = ?), r.reason, r.revoked_at,
+	err = s.db.QueryRow(ctx, `SELECT (SELECT not_after FROM certificate WHERE issuer = ? AND serial = ?), r.reason, r.revoked_at,
 		r.shard FROM (SELECT 1 AS one) AS o LEFT JOIN revocation AS r ON r.issuer = ? AND r.serial = ?`,
 		issuer[:], serial, issuer[:], serial).Scan(&ends, &reason, &at, &shard)
 	if err != nil {
-		return out, mapError(err)
+		return out, dbstore.MapError(err)
 	}
 	if ends.Valid {
 		out.Issued, out.Ends = true, time.Unix(ends.Int64, 0).UTC()
@@ -29,19 +31,19 @@ func (s *CAReader) SerialState(ctx context.Context, issuer [32]byte, serial []by
 }
 
 // beginOCSP starts a batch. An issuer's first batch creates its row.
-func (w *caWriter) beginOCSP(p responder.BeginBatch) error {
+func beginOCSP(t *dbstore.Tx, p responder.BeginBatch) error {
 	// A lease of ten times the length comes from a clock that had run ahead.
-	return w.tx.cas(
+	return t.CAS(
 		"INSERT INTO ocsp_batch (issuer, mark, until) VALUES (?, 0, ?) ON CONFLICT (issuer) DO UPDATE SET until = excluded.until WHERE "+
 			"ocsp_batch.until <= ? OR ocsp_batch.until > ?",
 		p.Issuer[:], p.Until.Unix(), p.Now.Unix(), p.Now.Add(10*p.Until.Sub(p.Now)).Unix())
 }
 
 // putOCSP stores the responses of a batch, except for certificates revoked in the meantime.
-func (w *caWriter) putOCSP(p responder.PutBatch) error {
+func putOCSP(t *dbstore.Tx, p responder.PutBatch) error {
 	this, next, renew := p.ThisUpdate.Unix(), p.NextUpdate.Unix(), p.Renew.Unix()
 	for _, a := range p.Answers {
-		_, err := w.tx.exec(`INSERT INTO ocsp_answer (issuer, serial, this_update, next_update, renew, der)
+		_, err := t.Exec(`INSERT INTO ocsp_answer (issuer, serial, this_update, next_update, renew, der)
 			SELECT issuer, serial, COALESCE(?, done), COALESCE(?, done), COALESCE(?, done), COALESCE(?, der) FROM certificate AS c
 			WHERE issuer = ? AND serial = ?
 				AND NOT EXISTS (SELECT 1 FROM revocation AS r WHERE r.issuer = c.issuer AND r.serial = c.serial)
@@ -52,19 +54,28 @@ func (w *caWriter) putOCSP(p responder.PutBatch) error {
 			return err
 		}
 	}
-	_, err := w.tx.exec("UPDATE ocsp_batch SET until = 0, mark = CASE WHEN mark < ? THEN ? ELSE mark END WHERE issuer = ?",
+	_, err := t.Exec("UPDATE ocsp_batch SET until = 0, mark = CASE WHEN mark < ? THEN ? ELSE mark END WHERE issuer = ?",
 		int64(p.Mark), int64(p.Mark), p.Issuer[:])
 	return err
+}
+
+func dropOCSP(t *dbstore.Tx, p responder.Drop) error {
+	for _, serial := range p.Serials {
+		if _, err := t.Exec("DELETE FROM ocsp_answer WHERE issuer = ? AND serial = ?", p.Issuer[:], serial); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // farAhead is longer than any answer is valid.
 const farAhead = 11 * 24 * time.Hour
 
 // OCSPDue implements [responder.Storage].
-func (s *CAReader) OCSPDue(ctx context.Context, issuer [32]byte, after uint64, now time.Time, limit int) (due responder.Due, err error) {
-	err = s.rodb.QueryRowContext(ctx, "SELECT COALESCE(max(mark), 0) FROM ocsp_batch WHERE issuer = ?", issuer[:]).Scan(&due.Mark)
+func (s *Reader) OCSPDue(ctx context.Context, issuer [32]byte, after uint64, now time.Time, limit int) (due responder.Due, err error) {
+	err = s.db.QueryRow(ctx, "SELECT COALESCE(max(mark), 0) FROM ocsp_batch WHERE issuer = ?", issuer[:]).Scan(&due.Mark)
 	if err != nil {
-		return due, mapError(err)
+		return due, dbstore.MapError(err)
 	}
 	due.Mark = max(due.Mark, after)
 	// Those that are due, or else those made by a clock that had run far ahead.
@@ -72,7 +83,7 @@ func (s *CAReader) OCSPDue(ctx context.Context, issuer [32]byte, after uint64, n
 		renew string
 		at    time.Time
 	}{{"<=", now}, {">", now.Add(farAhead)}} {
-		err = s.each(ctx, func(r *sql.Rows) error {
+		err = s.db.Each(ctx, func(r *sql.Rows) error {
 			var serial []byte
 			var ends int64
 			var revoked bool
@@ -93,14 +104,14 @@ func (s *CAReader) OCSPDue(ctx context.Context, issuer [32]byte, after uint64, n
 		}
 	}
 	// All issuers' certificates are scanned, so that the mark advances whichever issuer is active.
-	err = s.each(ctx, func(r *sql.Rows) error {
+	err = s.db.Each(ctx, func(r *sql.Rows) error {
 		var of, serial []byte
 		var ends int64
 		var revoked bool
 		if err := r.Scan(&due.Mark, &of, &serial, &ends, &revoked); err != nil {
 			return err
 		}
-		if hash32(of) == issuer && ends > now.Unix() && !revoked {
+		if column.Hash32(of) == issuer && ends > now.Unix() && !revoked {
 			due.Serials = append(due.Serials, serial)
 		}
 		return nil
@@ -111,10 +122,10 @@ func (s *CAReader) OCSPDue(ctx context.Context, issuer [32]byte, after uint64, n
 }
 
 // PresignedOCSP implements [responder.Storage].
-func (s *CAReader) PresignedOCSP(ctx context.Context, issuer [32]byte, serial []byte) (out responder.Stored, err error) {
+func (s *Reader) PresignedOCSP(ctx context.Context, issuer [32]byte, serial []byte) (out responder.Stored, err error) {
 	var this, next int64
-	err = s.rodb.QueryRowContext(ctx, "SELECT this_update, next_update, der FROM ocsp_answer WHERE issuer = ? AND serial = ?",
+	err = s.db.QueryRow(ctx, "SELECT this_update, next_update, der FROM ocsp_answer WHERE issuer = ? AND serial = ?",
 		issuer[:], serial).Scan(&this, &next, &out.DER)
 	out.ThisUpdate, out.NextUpdate = time.Unix(this, 0).UTC(), time.Unix(next, 0).UTC()
-	return out, mapError(err)
+	return out, dbstore.MapError(err)
 }

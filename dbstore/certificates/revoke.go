@@ -1,27 +1,26 @@
-// Package withdrawals has the SQL that finds the revoked certificates of a service account's key.
-package withdrawals
+package certificates
 
 import (
 	"context"
 	"database/sql"
+	"errors"
+	"fmt"
 	"time"
 
+	"chancery/audit"
 	"chancery/ca"
 	"chancery/ca/credential"
+	"chancery/dbstore"
+	"chancery/hsmstore/record"
 )
 
-// Reader finds the revocations of a key's certificates.
-type Reader struct {
-	Each func(ctx context.Context, fn func(*sql.Rows) error, query string, args ...any) error
-}
-
-// OfKey implements [credential.Checker.Withdrawals]. It runs for every request with a client certificate. CROSS JOIN makes SQLite
-// begin with the key's few certificates, and not with all revocations.
-func (r Reader) OfKey(ctx context.Context, spki [32]byte, since time.Time) (found []credential.Withdrawal, err error) {
+// Withdrawals implements [credential.Checker.Withdrawals]. It runs for every request with a client certificate. CROSS JOIN makes
+// SQLite begin with the key's few certificates, and not with all revocations.
+func (s *Reader) Withdrawals(ctx context.Context, spki [32]byte, since time.Time) (found []credential.Withdrawal, err error) {
 	const query = `SELECT c.der, r.reason FROM certificate c CROSS JOIN revocation r
 		WHERE c.spki_hash = ? AND r.issuer = c.issuer AND r.serial = c.serial AND r.revoked_at >= ? AND r.reason <> ?`
 
-	err = r.Each(ctx, func(rows *sql.Rows) error {
+	err = s.db.Each(ctx, func(rows *sql.Rows) error {
 		var w credential.Withdrawal
 		if err := rows.Scan(&w.DER, &w.Reason); err != nil {
 			return err
@@ -30,4 +29,93 @@ func (r Reader) OfKey(ctx context.Context, spki [32]byte, since time.Time) (foun
 		return nil
 	}, query, spki[:], since.Unix(), int(ca.Superseded))
 	return found, err
+}
+
+func (w writer) revoke(t *dbstore.Tx, p ca.RevokeSerial, at *audit.StoredLeaf) error {
+	var notAfter, shard int64
+	err := t.Row([]any{&notAfter, &shard}, "SELECT not_after, shard FROM certificate WHERE issuer = ? AND serial = ?",
+		p.Issuer[:], p.Serial)
+	if errors.Is(err, audit.ErrNotFound) {
+		return whyMissing(t, p.Issuer, p.Serial)
+	}
+	if err != nil {
+		return err
+	}
+	return w.putRevocation(t, p, notAfter, shard, at)
+}
+
+// putRevocation stores a revocation. Any reason replaces a hold, with the new date; only keyCompromise replaces another
+// reason, keeping the date. Otherwise it returns audit.ErrExists.
+func (w writer) putRevocation(t *dbstore.Tx, p ca.RevokeSerial, notAfter, shard int64, at *audit.StoredLeaf) error {
+	w.forgetUnrevoked(t, p.Issuer, p.Serial)
+	n, err := t.Exec(`INSERT INTO revocation (issuer, serial, leaf, reason, revoked_at, not_after, shard) VALUES (?, ?, ?, ?, ?, ?, ?)
+		ON CONFLICT (issuer, serial) DO UPDATE SET leaf = excluded.leaf, reason = excluded.reason,
+			revoked_at = CASE WHEN revocation.reason = 6 THEN excluded.revoked_at ELSE revocation.revoked_at END
+		WHERE revocation.reason = 6 AND excluded.reason <> 6 OR excluded.reason = 1 AND revocation.reason <> 1`,
+		p.Issuer[:], p.Serial, int64(at.Index), int(p.Reason), p.At.Unix(), notAfter, shard)
+	if err == nil && n == 0 {
+		err = audit.ErrExists
+	}
+	return err
+}
+
+// release ends a hold. The row that it leaves is for delta CRLs.
+func release(t *dbstore.Tx, p ca.ReleaseSerial, at *audit.StoredLeaf) error {
+	_, err := t.Exec(`INSERT INTO hold_released (issuer, serial, shard, leaf, not_after) SELECT issuer, serial, shard, COALESCE(?,
+		leaf), not_after FROM revocation
+		WHERE issuer = ? AND serial = ? AND reason = 6 ON CONFLICT (issuer, serial) DO UPDATE SET leaf = excluded.leaf`,
+		int64(at.Index), p.Issuer[:], p.Serial)
+	if err != nil {
+		return err
+	}
+	return t.CAS("DELETE FROM revocation WHERE issuer = ? AND serial = ? AND reason = 6", p.Issuer[:], p.Serial)
+}
+
+// revokeOrphan puts a serial on the CRL whose certificate may exist although nobody ever got it. Intents of issuers' own
+// certificates reserve a serial as well. One that is already revoked is left unchanged: otherwise the intent could never be
+// closed.
+func (w writer) revokeOrphan(t *dbstore.Tx, p record.Orphaned, at *audit.StoredLeaf) error {
+	if _, err := t.Exec("DELETE FROM issuer_pending WHERE intent = ?", int64(p.Intent)); err != nil {
+		return err
+	}
+	var notAfter, shard int64
+	err := t.Row([]any{&notAfter, &shard}, "SELECT not_after, shard FROM serial WHERE issuer = ? AND serial = ? AND intent = ?",
+		p.Issuer[:], p.Serial, int64(p.Intent))
+	if errors.Is(err, audit.ErrNotFound) {
+		return fmt.Errorf("orphaned intent %d has no reserved serial: %w", p.Intent, audit.ErrTampered)
+	}
+	if err != nil {
+		return err
+	}
+	w.forgetUnrevoked(t, p.Issuer, p.Serial)
+	_, err = t.Exec(
+		"INSERT INTO revocation (issuer, serial, leaf, reason, revoked_at, not_after, shard) VALUES (?, ?, ?, ?, ?, ?, "+
+			"?) ON CONFLICT (issuer, serial) DO NOTHING",
+		p.Issuer[:], p.Serial, int64(at.Index), int(ca.Unspecified), p.At.Unix(), notAfter, shard)
+	return err
+}
+
+// Unrevoked implements [ca.KeyRows].
+func (s *Reader) Unrevoked(ctx context.Context, issuer [32]byte, serial []byte) (bool, error) {
+	_, err := s.cache.unrevoked.Get(serialKey(issuer, serial), func() (one int, err error) {
+		err = s.db.One(ctx, []any{&one}, `SELECT 1 FROM certificate c WHERE c.issuer = ? AND c.serial = ?
+			AND NOT EXISTS (SELECT 1 FROM revocation r WHERE r.issuer = c.issuer AND r.serial = c.serial)`, issuer[:], serial)
+		return one, err
+	})
+	if errors.Is(err, audit.ErrNotFound) {
+		return false, nil
+	}
+	return err == nil, err
+}
+
+// loseSerial reserves and revokes a serial that was used in the time that a recovery has lost.
+func (w writer) loseSerial(t *dbstore.Tx, p ca.LoseSerial, at *audit.StoredLeaf) error {
+	_, err := t.Exec("INSERT INTO serial (issuer, serial, intent, not_after, shard) VALUES (?, ?, ?, ?, ?) ON CONFLICT DO NOTHING",
+		p.Issuer[:], p.Serial, int64(at.Index), p.NotAfter.Unix(), int64(p.Shard))
+	if err != nil {
+		return err
+	}
+
+	revocation := ca.RevokeSerial{Issuer: p.Issuer, Serial: p.Serial, Reason: p.Reason, At: p.At}
+	return w.putRevocation(t, revocation, p.NotAfter.Unix(), int64(p.Shard), at)
 }

@@ -1,36 +1,38 @@
-// Package validcerts has the SQL that reads every certificate that is neither expired nor revoked.
-package validcerts
+package certificates
 
 import (
 	"context"
 	"database/sql"
 	"time"
+
+	"chancery/dbstore"
 )
 
-// batch is how many certificates a statement reads, so that none holds a connection or a snapshot for long.
-const batch = 2000
+// ValidReader reads every certificate that is neither expired nor revoked.
+type ValidReader struct{ db *dbstore.DB }
+
+// Valid returns the reader of the valid certificates.
+func (s *Reader) Valid() ValidReader { return ValidReader{s.db} }
+
+// validBatch is how many certificates a statement reads, so that none holds a connection or a snapshot for long.
+const validBatch = 2000
 
 // Both statements continue after the previous row, on the index that gives their order. "+ 0" hides the index of not_after. Revocation
 // is a column: as a condition, it makes PostgreSQL expect so few rows that it sorts the whole table for each batch.
 const (
-	columns = `(SELECT i.name FROM issuer i WHERE i.spki_hash = c.issuer),
+	validColumns = `(SELECT i.name FROM issuer i WHERE i.spki_hash = c.issuer),
 		(SELECT r.reason FROM revocation r WHERE r.issuer = c.issuer AND r.serial = c.serial), c.not_after, c.der`
 
-	issued = "SELECT c.done, c.profile, " + columns + ` FROM certificate c
+	validIssued = "SELECT c.done, c.profile, " + validColumns + ` FROM certificate c
 		WHERE c.done > ? AND c.not_after + 0 >= ? ORDER BY c.done LIMIT ?`
 
-	imported = "SELECT c.issuer, c.serial, " + columns + ` FROM foreign_certificate c
+	validImported = "SELECT c.issuer, c.serial, " + validColumns + ` FROM foreign_certificate c
 		WHERE (c.issuer, c.serial) > (?, ?) AND c.not_after + 0 >= ? ORDER BY c.issuer, c.serial LIMIT ?`
 )
 
-// Reader reads them from the database.
-type Reader struct {
-	Each func(ctx context.Context, fn func(*sql.Rows) error, query string, args ...any) error
-}
-
 // Walk calls fn for the certificates issued here, and then for the imported ones. Those have no profile, and no DER if only their
 // serial is known. der is valid only during the call.
-func (r Reader) Walk(ctx context.Context, now time.Time, fn func(issuer, profile string, notAfter time.Time, der []byte)) error {
+func (r ValidReader) Walk(ctx context.Context, now time.Time, fn func(issuer, profile string, notAfter time.Time, der []byte)) error {
 	var (
 		read    int
 		profile string
@@ -52,17 +54,17 @@ func (r Reader) Walk(ctx context.Context, now time.Time, fn func(issuer, profile
 		}
 	}
 	var done int64
-	for more := true; more; more = read == batch {
+	for more := true; more; more = read == validBatch {
 		read = 0
-		if err := r.Each(ctx, scan(&done, &profile), issued, done, now.Unix(), batch); err != nil {
+		if err := r.db.Each(ctx, scan(&done, &profile), validIssued, done, now.Unix(), validBatch); err != nil {
 			return err
 		}
 	}
 	profile = ""
 	issuer, serial := []byte{}, []byte{}
-	for more := true; more; more = read == batch {
+	for more := true; more; more = read == validBatch {
 		read = 0
-		if err := r.Each(ctx, scan(&issuer, &serial), imported, issuer, serial, now.Unix(), batch); err != nil {
+		if err := r.db.Each(ctx, scan(&issuer, &serial), validImported, issuer, serial, now.Unix(), validBatch); err != nil {
 			return err
 		}
 	}

@@ -1,4 +1,4 @@
-package dbstore
+package certificates
 
 import (
 	"context"
@@ -7,6 +7,8 @@ import (
 
 	"chancery/audit/verify"
 	"chancery/ca"
+	"chancery/dbstore"
+	"chancery/dbstore/internal/column"
 )
 
 // revocations selects revocations with what their certificates, or reserved serials, say.
@@ -23,7 +25,7 @@ func revocationRow(scan func(...any) error) (row verify.RevocationRow, err error
 	if err := scan(&issuer, &row.Serial, &leaf, &reason, &at, &notAfter, &expires, &row.Shard, &row.Place); err != nil {
 		return row, err
 	}
-	row.Issuer, row.Leaf, row.Reason, row.At, row.NotAfter = hash32(issuer), uint64(leaf), reason.String(), time.Unix(at, 0),
+	row.Issuer, row.Leaf, row.Reason, row.At, row.NotAfter = column.Hash32(issuer), uint64(leaf), reason.String(), time.Unix(at, 0),
 		time.Unix(notAfter, 0)
 	if expires.Valid {
 		row.Expires = time.Unix(expires.Int64, 0)
@@ -31,8 +33,8 @@ func revocationRow(scan func(...any) error) (row verify.RevocationRow, err error
 	return row, nil
 }
 
-func (s *CAReader) revocationRows(ctx context.Context, fn func(verify.RevocationRow) error, where string, args ...any) error {
-	return s.each(ctx, func(r *sql.Rows) error {
+func (s *Reader) revocationRows(ctx context.Context, fn func(verify.RevocationRow) error, where string, args ...any) error {
+	return s.db.Each(ctx, func(r *sql.Rows) error {
 		row, err := revocationRow(r.Scan)
 		if err != nil {
 			return err
@@ -42,19 +44,19 @@ func (s *CAReader) revocationRows(ctx context.Context, fn func(verify.Revocation
 }
 
 // RevocationRows implements [verify.RevocationReader].
-func (s *CAReader) RevocationRows(ctx context.Context, from, to uint64, fn func(verify.RevocationRow) error) error {
+func (s *Reader) RevocationRows(ctx context.Context, from, to uint64, fn func(verify.RevocationRow) error) error {
 	return s.revocationRows(ctx, fn, "WHERE r.leaf >= ? AND r.leaf < ? ORDER BY r.leaf", int64(from), int64(to))
 }
 
 // ShardRevocations implements [verify.RevocationReader].
-func (s *CAReader) ShardRevocations(ctx context.Context, issuer [32]byte, shard uint64, fn func(verify.RevocationRow) error) error {
+func (s *Reader) ShardRevocations(ctx context.Context, issuer [32]byte, shard uint64, fn func(verify.RevocationRow) error) error {
 	return s.revocationRows(ctx, fn, "WHERE r.issuer = ? AND r.shard = ? ORDER BY r.leaf", issuer[:], int64(shard))
 }
 
 // RevocationRow implements [verify.RevocationReader].
-func (s *CAReader) RevocationRow(ctx context.Context, issuer [32]byte, serial []byte) (verify.RevocationRow, error) {
-	row, err := revocationRow(s.rodb.QueryRowContext(ctx, revocations+"WHERE r.issuer = ? AND r.serial = ?", issuer[:], serial).Scan)
-	return row, mapError(err)
+func (s *Reader) RevocationRow(ctx context.Context, issuer [32]byte, serial []byte) (verify.RevocationRow, error) {
+	row, err := revocationRow(s.db.QueryRow(ctx, revocations+"WHERE r.issuer = ? AND r.serial = ?", issuer[:], serial).Scan)
+	return row, dbstore.MapError(err)
 }
 
 const releases = "SELECT issuer, serial, shard, leaf FROM hold_released "
@@ -62,13 +64,13 @@ const releases = "SELECT issuer, serial, shard, leaf FROM hold_released "
 func releaseRow(scan func(...any) error) (row verify.ReleaseRow, err error) {
 	var issuer []byte
 	err = scan(&issuer, &row.Serial, &row.Shard, &row.Leaf)
-	row.Issuer = hash32(issuer)
+	row.Issuer = column.Hash32(issuer)
 	return row, err
 }
 
 // ReleaseRows implements [verify.RevocationReader].
-func (s *CAReader) ReleaseRows(ctx context.Context, from, to uint64, fn func(verify.ReleaseRow) error) error {
-	return s.each(ctx, func(r *sql.Rows) error {
+func (s *Reader) ReleaseRows(ctx context.Context, from, to uint64, fn func(verify.ReleaseRow) error) error {
+	return s.db.Each(ctx, func(r *sql.Rows) error {
 		row, err := releaseRow(r.Scan)
 		if err != nil {
 			return err
@@ -78,9 +80,9 @@ func (s *CAReader) ReleaseRows(ctx context.Context, from, to uint64, fn func(ver
 }
 
 // ReleaseRow implements [verify.RevocationReader].
-func (s *CAReader) ReleaseRow(ctx context.Context, issuer [32]byte, serial []byte) (verify.ReleaseRow, error) {
-	row, err := releaseRow(s.rodb.QueryRowContext(ctx, releases+"WHERE issuer = ? AND serial = ?", issuer[:], serial).Scan)
-	return row, mapError(err)
+func (s *Reader) ReleaseRow(ctx context.Context, issuer [32]byte, serial []byte) (verify.ReleaseRow, error) {
+	row, err := releaseRow(s.db.QueryRow(ctx, releases+"WHERE issuer = ? AND serial = ?", issuer[:], serial).Scan)
+	return row, dbstore.MapError(err)
 }
 
 const blockedKeys = "SELECT spki_hash, leaf, blocked, reason FROM blocked_key "
@@ -88,13 +90,13 @@ const blockedKeys = "SELECT spki_hash, leaf, blocked, reason FROM blocked_key "
 func blockedRow(scan func(...any) error) (row verify.BlockedRow, err error) {
 	var spki []byte
 	err = scan(&spki, &row.Leaf, &row.Blocked, &row.Reason)
-	row.SPKI = hash32(spki)
+	row.SPKI = column.Hash32(spki)
 	return row, err
 }
 
 // BlockedRows implements [verify.RevocationReader].
-func (s *CAReader) BlockedRows(ctx context.Context, from, to uint64, fn func(verify.BlockedRow) error) error {
-	return s.each(ctx, func(r *sql.Rows) error {
+func (s *Reader) BlockedRows(ctx context.Context, from, to uint64, fn func(verify.BlockedRow) error) error {
+	return s.db.Each(ctx, func(r *sql.Rows) error {
 		row, err := blockedRow(r.Scan)
 		if err != nil {
 			return err
@@ -104,13 +106,13 @@ func (s *CAReader) BlockedRows(ctx context.Context, from, to uint64, fn func(ver
 }
 
 // BlockedRow implements [verify.RevocationReader].
-func (s *CAReader) BlockedRow(ctx context.Context, spki [32]byte) (verify.BlockedRow, error) {
-	row, err := blockedRow(s.rodb.QueryRowContext(ctx, blockedKeys+"WHERE spki_hash = ?", spki[:]).Scan)
-	return row, mapError(err)
+func (s *Reader) BlockedRow(ctx context.Context, spki [32]byte) (verify.BlockedRow, error) {
+	row, err := blockedRow(s.db.QueryRow(ctx, blockedKeys+"WHERE spki_hash = ?", spki[:]).Scan)
+	return row, dbstore.MapError(err)
 }
 
 // CRLRows implements [verify.RevocationReader].
-func (s *CAReader) CRLRows(ctx context.Context, fn func(verify.CRLRow) error) error {
+func (s *Reader) CRLRows(ctx context.Context, fn func(verify.CRLRow) error) error {
 	list, err := s.crls(ctx, "")
 	for _, r := range list {
 		if err := fn(verify.CRLRow{
@@ -128,7 +130,7 @@ func (s *CAReader) CRLRows(ctx context.Context, fn func(verify.CRLRow) error) er
 }
 
 // CRLBytes implements [verify.RevocationReader].
-func (s *CAReader) CRLBytes(ctx context.Context, issuer [32]byte, shard uint64, delta bool) ([]byte, error) {
+func (s *Reader) CRLBytes(ctx context.Context, issuer [32]byte, shard uint64, delta bool) ([]byte, error) {
 	r, err := s.CRL(ctx, ca.CRLKey{Issuer: issuer, Shard: shard, Delta: delta}, true)
 	if err != nil {
 		return nil, err

@@ -1,15 +1,18 @@
-package dbstore
+// Package cfssl reads the SQLite database of a cfssl CA whose certificates are imported. It is here because it is SQL.
+package cfssl
 
 import (
 	"context"
 	"database/sql"
 	"fmt"
 	"net/url"
+
+	_ "github.com/mattn/go-sqlite3" // the driver
 )
 
-// CFSSLRows calls fn for each row of the certificates table in a cfssl SQLite certdb, keyed by column name. The file is only
+// Rows calls fn for each row of the certificates table in a cfssl SQLite certdb, keyed by column name. The file is only
 // read.
-func CFSSLRows(ctx context.Context, path string, fn func(map[string]any) error) error {
+func Rows(ctx context.Context, path string, fn func(map[string]any) error) error {
 	db, err := sql.Open("sqlite3", (&url.URL{Scheme: "file", Opaque: url.PathEscape(path), RawQuery: "mode=ro"}).String())
 	if err != nil {
 		return err

@@ -1,4 +1,4 @@
-package dbstore
+package cluster
 
 import (
 	"context"
@@ -8,51 +8,43 @@ import (
 	"fmt"
 
 	"chancery/audit"
+	"chancery/dbstore"
+	"chancery/dbstore/internal/column"
 	"chancery/hsmstore"
 	"chancery/hsmstore/record"
 )
 
-var _ hsmstore.BackupStore = (*ClusterReader)(nil)
+var _ hsmstore.BackupStore = (*Reader)(nil)
 
-func (w *keyWriter) applyBackup(p audit.Projection, at *audit.StoredLeaf) (handled bool, err error) {
-	switch p := p.(type) {
-	case record.PutRecipient:
-		err = w.putRecipient(p, at)
-	case record.RecipientRemoved:
-		err = w.tx.cas("UPDATE hsm_recipient SET removed = 1 WHERE name = ? AND removed = 0", p.Name)
-	case record.PutBackup:
-		err = w.putBackup(p, at)
-	default:
-		return false, nil
-	}
-	return true, err
+func removeRecipient(t *dbstore.Tx, p record.RecipientRemoved) error {
+	return t.CAS("UPDATE hsm_recipient SET removed = 1 WHERE name = ? AND removed = 0", p.Name)
 }
 
 // putRecipient also re-designates a removed recipient, keeping its backups.
-func (w *keyWriter) putRecipient(p record.PutRecipient, at *audit.StoredLeaf) error {
-	err := w.tx.cas("UPDATE hsm_recipient SET label = ?, removed = ?, leaf = ? WHERE name = ? AND serial = ?",
-		p.Label, flag(p.Removed), int64(at.Index), p.Name, p.Serial)
+func putRecipient(t *dbstore.Tx, p record.PutRecipient, at *audit.StoredLeaf) error {
+	err := t.CAS("UPDATE hsm_recipient SET label = ?, removed = ?, leaf = ? WHERE name = ? AND serial = ?",
+		p.Label, column.Flag(p.Removed), int64(at.Index), p.Name, p.Serial)
 	if !errors.Is(err, audit.ErrConflict) {
 		return err
 	}
-	_, err = w.tx.exec("INSERT INTO hsm_recipient (name, serial, label, removed, leaf) VALUES (?, ?, ?, ?, ?)",
-		p.Name, p.Serial, p.Label, flag(p.Removed), int64(at.Index))
+	_, err = t.Exec("INSERT INTO hsm_recipient (name, serial, label, removed, leaf) VALUES (?, ?, ?, ?, ?)",
+		p.Name, p.Serial, p.Label, column.Flag(p.Removed), int64(at.Index))
 	return err
 }
 
-func (w *keyWriter) putBackup(p record.PutBackup, at *audit.StoredLeaf) error {
+func putBackup(t *dbstore.Tx, p record.PutBackup, at *audit.StoredLeaf) error {
 	kek, err := json.Marshal(p.KEK)
 	if err != nil {
 		return err
 	}
-	_, err = w.tx.exec("INSERT INTO hsm_backup (key_id, recipient, way, kek, blob, leaf) VALUES (?, ?, ?, ?, ?, ?)",
+	_, err = t.Exec("INSERT INTO hsm_backup (key_id, recipient, way, kek, blob, leaf) VALUES (?, ?, ?, ?, ?, ?)",
 		p.Key[:], p.Recipient, p.Way, string(kek), p.Blob, int64(at.Index))
 	return err
 }
 
 // Recipients implements [hsmstore.BackupStore].
-func (s *ClusterReader) Recipients(ctx context.Context) (out []hsmstore.RecipientRecord, err error) {
-	err = s.each(ctx, func(rows *sql.Rows) error {
+func (s *Reader) Recipients(ctx context.Context) (out []hsmstore.RecipientRecord, err error) {
+	err = s.db.Each(ctx, func(rows *sql.Rows) error {
 		var r hsmstore.RecipientRecord
 		var removed int
 		if err := rows.Scan(&r.Name, &r.Serial, &r.Label, &removed, &r.Leaf); err != nil {
@@ -66,8 +58,8 @@ func (s *ClusterReader) Recipients(ctx context.Context) (out []hsmstore.Recipien
 }
 
 // Backups implements [hsmstore.BackupStore].
-func (s *ClusterReader) Backups(ctx context.Context, recipient string) (out []record.BackupRecord, err error) {
-	err = s.each(ctx, func(rows *sql.Rows) error {
+func (s *Reader) Backups(ctx context.Context, recipient string) (out []record.BackupRecord, err error) {
+	err = s.db.Each(ctx, func(rows *sql.Rows) error {
 		b := record.BackupRecord{Recipient: recipient}
 		var id []byte
 		var kek string
@@ -85,8 +77,8 @@ func (s *ClusterReader) Backups(ctx context.Context, recipient string) (out []re
 }
 
 // BackupHolders names the recipients that have a key, removed ones included.
-func (s *ClusterReader) BackupHolders(ctx context.Context, key hsmstore.KeyID) (out []string, err error) {
-	err = s.each(ctx, func(rows *sql.Rows) error {
+func (s *Reader) BackupHolders(ctx context.Context, key hsmstore.KeyID) (out []string, err error) {
+	err = s.db.Each(ctx, func(rows *sql.Rows) error {
 		var name string
 		err := rows.Scan(&name)
 		out = append(out, name)

@@ -1,65 +1,67 @@
-package dbstore
+package cluster
 
 import (
 	"bytes"
 	"context"
+	"crypto/sha256"
 	"encoding/json"
 	"fmt"
 	"slices"
 	"strings"
 
 	"chancery/audit"
+	"chancery/dbstore"
+	"chancery/dbstore/internal/column"
 	"chancery/hsmstore"
 	"chancery/hsmstore/record"
 )
 
-func (w *keyWriter) applyKeys(p audit.Projection, at *audit.StoredLeaf) (handled bool, err error) {
-	switch p := p.(type) {
-	case record.PutKey:
-		err = w.putKey(p, at)
-	case record.KeyCopied:
-		err = w.keyMembers(p.ID, func(list []string) ([]string, error) {
-			if slices.Contains(list, p.Member) {
-				return nil, fmt.Errorf("key %x on member %s: %w", p.ID, p.Member, audit.ErrExists)
-			}
-			return append(list, p.Member), nil
-		})
-	case record.KeyGone:
-		err = w.keyMembers(p.ID, func(list []string) ([]string, error) {
-			return slices.DeleteFunc(list, func(m string) bool { return m == p.Member }), nil
-		})
-	case record.SetKeyState:
-		from := make([]any, len(p.From))
-		for i, s := range p.From {
-			from[i] = string(s)
+func keyCopied(t *dbstore.Tx, p record.KeyCopied) error {
+	return keyMembers(t, p.ID, func(list []string) ([]string, error) {
+		if slices.Contains(list, p.Member) {
+			return nil, fmt.Errorf("key %x on member %s: %w", p.ID, p.Member, audit.ErrExists)
 		}
-		err = w.tx.cas("UPDATE hsm_key SET state = ? WHERE id = ? AND state IN (?"+strings.Repeat(", ?", len(from)-1)+")",
-			append([]any{string(p.To), p.ID[:]}, from...)...)
-	case record.KeyDescribed:
-		err = w.tx.cas("UPDATE hsm_key SET description = ? WHERE id = ?", p.Description, p.ID[:])
-	case record.PutMember:
-		// A member that left may rejoin under its old name.
-		if _, err = w.tx.exec("DELETE FROM hsm_member WHERE (name = ? OR serial = ?) AND standing = ?",
-			p.Name, p.Serial, string(hsmstore.StandingRemoved)); err == nil {
-			_, err = w.tx.exec(
-				"INSERT INTO hsm_member (name, serial, label, replication, role, standing, leaf) VALUES (?, ?, ?, ?, ?, ?, ?)",
-				p.Name, p.Serial, p.Label, string(p.Replication), string(p.Role), string(p.Standing), int64(at.Index))
-		}
-	case record.SetStanding:
-		err = w.tx.cas("UPDATE hsm_member SET standing = ? WHERE name = ?", string(p.To), p.Member)
-	case record.SeenNonce:
-		if w.tx.pipelined() {
-			w.tx.nonces = append(w.tx.nonces, p)
-		} else {
-			err = w.seenNonce(p)
-		}
-	default:
-		return false, nil
-	}
-	return true, err
+		return append(list, p.Member), nil
+	})
 }
 
-func (w *keyWriter) putKey(p record.PutKey, at *audit.StoredLeaf) error {
+func keyGone(t *dbstore.Tx, p record.KeyGone) error {
+	return keyMembers(t, p.ID, func(list []string) ([]string, error) {
+		return slices.DeleteFunc(list, func(m string) bool { return m == p.Member }), nil
+	})
+}
+
+func setKeyState(t *dbstore.Tx, p record.SetKeyState) error {
+	from := make([]any, len(p.From))
+	for i, s := range p.From {
+		from[i] = string(s)
+	}
+	return t.CAS("UPDATE hsm_key SET state = ? WHERE id = ? AND state IN (?"+strings.Repeat(", ?", len(from)-1)+")",
+		append([]any{string(p.To), p.ID[:]}, from...)...)
+}
+
+func describeKey(t *dbstore.Tx, p record.KeyDescribed) error {
+	return t.CAS("UPDATE hsm_key SET description = ? WHERE id = ?", p.Description, p.ID[:])
+}
+
+// putMember lets a member that left rejoin under its old name.
+func putMember(t *dbstore.Tx, p record.PutMember, at *audit.StoredLeaf) error {
+	_, err := t.Exec("DELETE FROM hsm_member WHERE (name = ? OR serial = ?) AND standing = ?",
+		p.Name, p.Serial, string(hsmstore.StandingRemoved))
+	if err != nil {
+		return err
+	}
+
+	_, err = t.Exec("INSERT INTO hsm_member (name, serial, label, replication, role, standing, leaf) VALUES (?, ?, ?, ?, ?, ?, ?)",
+		p.Name, p.Serial, p.Label, string(p.Replication), string(p.Role), string(p.Standing), int64(at.Index))
+	return err
+}
+
+func setStanding(t *dbstore.Tx, p record.SetStanding) error {
+	return t.CAS("UPDATE hsm_member SET standing = ? WHERE name = ?", string(p.To), p.Member)
+}
+
+func putKey(t *dbstore.Tx, p record.PutKey, at *audit.StoredLeaf) error {
 	adopted := ""
 	if p.Adopted != nil {
 		b, err := json.Marshal(p.Adopted)
@@ -68,21 +70,13 @@ func (w *keyWriter) putKey(p record.PutKey, at *audit.StoredLeaf) error {
 		}
 		adopted = string(b)
 	}
-	hash := hashOf(p.SPKI)
-	_, err := w.tx.exec(
+	hash := sha256.Sum256(p.SPKI)
+	_, err := t.Exec(
 		"INSERT INTO hsm_key (id, name, purpose, algorithm, spki, spki_hash, subject, origin, members, birth, state, adopted, "+
 			"description, confined) VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?)",
 		p.ID[:], p.Name, int(p.Purpose), p.Algorithm, p.SPKI, hash[:], p.Subject, p.Origin, strings.Join(p.Members, ","), int64(at.Index),
-		string(p.State), adopted, p.Description, flag(p.Confined))
+		string(p.State), adopted, p.Description, column.Flag(p.Confined))
 	return err
-}
-
-// flag encodes a boolean in a column type that both databases have.
-func flag(b bool) int {
-	if b {
-		return 1
-	}
-	return 0
 }
 
 // nonceBytes is how much of each hash is kept: chance collisions stay out of reach.
@@ -91,8 +85,8 @@ const nonceBytes = 16
 // seenNonce records an ECDSA r, unless it is already recorded for the same message. A key that another node has since
 // quarantined releases no more signatures. The normal case is one statement; COALESCE tells PostgreSQL the type of a
 // parameter.
-func (w *keyWriter) seenNonce(p record.SeenNonce) error {
-	n, err := w.tx.exec(`INSERT INTO hsm_nonce (spki_hash, r, message) SELECT COALESCE(?, spki_hash), COALESCE(?, spki_hash),
+func seenNonce(t *dbstore.Tx, p record.SeenNonce) error {
+	n, err := t.Exec(`INSERT INTO hsm_nonce (spki_hash, r, message) SELECT COALESCE(?, spki_hash), COALESCE(?, spki_hash),
 		COALESCE(?, spki_hash)
 		FROM hsm_key WHERE spki_hash = ? AND state <> 'quarantined' ON CONFLICT DO NOTHING`,
 		p.Key[:nonceBytes], p.R[:nonceBytes], p.Message[:nonceBytes], p.Key[:])
@@ -101,7 +95,7 @@ func (w *keyWriter) seenNonce(p record.SeenNonce) error {
 	}
 	var state string
 	var old []byte
-	err = w.tx.row([]any{&state, &old},
+	err = t.Row([]any{&state, &old},
 		`SELECT k.state, COALESCE(n.message, k.id) FROM hsm_key k LEFT JOIN hsm_nonce n ON n.spki_hash = ? AND n.r = ?
 			WHERE k.spki_hash = ?`,
 		p.Key[:nonceBytes], p.R[:nonceBytes], p.Key[:])
@@ -115,16 +109,16 @@ func (w *keyWriter) seenNonce(p record.SeenNonce) error {
 }
 
 // keyMembers changes the list of members that hold a key.
-func (w *keyWriter) keyMembers(id hsmstore.KeyID, change func([]string) ([]string, error)) error {
+func keyMembers(t *dbstore.Tx, id hsmstore.KeyID, change func([]string) ([]string, error)) error {
 	var members string
-	if err := w.tx.row([]any{&members}, "SELECT members FROM hsm_key WHERE id = ?", id[:]); err != nil {
+	if err := t.Row([]any{&members}, "SELECT members FROM hsm_key WHERE id = ?", id[:]); err != nil {
 		return err
 	}
 	list, err := change(splitList(members))
 	if err != nil {
 		return err
 	}
-	return w.tx.cas("UPDATE hsm_key SET members = ? WHERE id = ?", strings.Join(list, ","), id[:])
+	return t.CAS("UPDATE hsm_key SET members = ? WHERE id = ?", strings.Join(list, ","), id[:])
 }
 
 func splitList(s string) []string {
@@ -135,12 +129,12 @@ func splitList(s string) []string {
 }
 
 // Keys returns the keys of the cluster in order of creation.
-func (s *ClusterReader) Keys(ctx context.Context) ([]hsmstore.KeyRecord, error) {
-	rows, err := s.rodb.QueryContext(ctx,
+func (s *Reader) Keys(ctx context.Context) ([]hsmstore.KeyRecord, error) {
+	rows, err := s.db.Query(ctx,
 		"SELECT id, name, purpose, algorithm, spki, subject, origin, members, birth, state, adopted, description, "+
 			"confined FROM hsm_key ORDER BY birth")
 	if err != nil {
-		return nil, mapError(err)
+		return nil, dbstore.MapError(err)
 	}
 	defer rows.Close()
 	var out []hsmstore.KeyRecord
@@ -151,7 +145,7 @@ func (s *ClusterReader) Keys(ctx context.Context) ([]hsmstore.KeyRecord, error) 
 		if err := rows.Scan(&id, &k.Name, &k.Purpose, &k.Algorithm, &k.SPKI, &k.Subject, &k.Origin, &members, &k.CreationEntry, &k.State,
 			&adopted,
 			&k.Description, &k.Confined); err != nil {
-			return nil, mapError(err)
+			return nil, dbstore.MapError(err)
 		}
 		copy(k.ID[:], id)
 		k.Members = splitList(members)
@@ -163,23 +157,38 @@ func (s *ClusterReader) Keys(ctx context.Context) ([]hsmstore.KeyRecord, error) 
 		}
 		out = append(out, k)
 	}
-	return out, mapError(rows.Err())
+	return out, dbstore.MapError(rows.Err())
 }
 
 // Members returns the enrolled HSM members.
-func (s *ClusterReader) Members(ctx context.Context) ([]hsmstore.MemberRecord, error) {
-	rows, err := s.rodb.QueryContext(ctx, "SELECT name, serial, label, replication, role, standing FROM hsm_member ORDER BY leaf")
+func (s *Reader) Members(ctx context.Context) ([]hsmstore.MemberRecord, error) {
+	rows, err := s.db.Query(ctx, "SELECT name, serial, label, replication, role, standing FROM hsm_member ORDER BY leaf")
 	if err != nil {
-		return nil, mapError(err)
+		return nil, dbstore.MapError(err)
 	}
 	defer rows.Close()
 	var out []hsmstore.MemberRecord
 	for rows.Next() {
 		var m hsmstore.MemberRecord
 		if err := rows.Scan(&m.Name, &m.Serial, &m.Label, &m.Replication, &m.Role, &m.Standing); err != nil {
-			return nil, mapError(err)
+			return nil, dbstore.MapError(err)
 		}
 		out = append(out, m)
 	}
-	return out, mapError(rows.Err())
+	return out, dbstore.MapError(rows.Err())
+}
+
+// storeNonces records the nonces of a batch; one that already exists, or of a key that is quarantined, is examined
+// separately.
+func storeNonces(t *dbstore.Tx, nonces []record.SeenNonce) {
+	var key, cut, r, message [][]byte
+	for _, n := range nonces {
+		key = append(key, n.Key[:])
+		cut = append(cut, n.Key[:nonceBytes])
+		r = append(r, n.R[:nonceBytes])
+		message = append(message, n.Message[:nonceBytes])
+	}
+	t.Expect(len(nonces), `INSERT INTO hsm_nonce (spki_hash, r, message) SELECT x.cut, x.r, x.message
+		FROM unnest(?::bytea[], ?::bytea[], ?::bytea[], ?::bytea[]) AS x (key, cut, r, message)
+		JOIN hsm_key k ON k.spki_hash = x.key WHERE k.state <> 'quarantined' ON CONFLICT DO NOTHING`, key, cut, r, message)
 }

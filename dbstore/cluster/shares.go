@@ -1,4 +1,4 @@
-package dbstore
+package cluster
 
 import (
 	"context"
@@ -6,42 +6,41 @@ import (
 	"encoding/json"
 	"fmt"
 
-	"chancery/audit"
+	"chancery/dbstore"
+	"chancery/dbstore/internal/column"
 	"chancery/hsmstore"
 	"chancery/hsmstore/record"
 )
 
-var _ hsmstore.ShareStore = (*ClusterReader)(nil)
+var _ hsmstore.ShareStore = (*Reader)(nil)
 
 // shareTables are where the sets of each PIN are.
 var shareTables = map[hsmstore.PINOf]string{hsmstore.PINOfSO: "hsm_share", hsmstore.PINOfUser: "hsm_user_share"}
 
-func (w *keyWriter) applyShares(p audit.Projection) (handled bool, err error) {
-	put, ok := p.(record.PutShares)
-	if !ok {
-		return false, nil
-	}
-	data, err := json.Marshal(put.Set)
+func putShares(t *dbstore.Tx, p record.PutShares) error {
+	data, err := json.Marshal(p.Set)
 	if err != nil {
-		return true, err
+		return err
 	}
-	table := shareTables[put.Set.Of]
+	table := shareTables[p.Set.Of]
+
 	// The set that comes into force supersedes the previous one; a pending set replaces an earlier pending set that never
 	// came into force.
 	drop := "DELETE FROM " + table + " WHERE member = ? AND current = 0"
-	if put.Current {
+	if p.Current {
 		drop = "DELETE FROM " + table + " WHERE member = ?"
 	}
-	if _, err := w.tx.exec(drop, put.Set.Member); err != nil {
-		return true, err
+	if _, err := t.Exec(drop, p.Set.Member); err != nil {
+		return err
 	}
-	_, err = w.tx.exec("INSERT INTO "+table+" (member, current, data) VALUES (?, ?, ?)", put.Set.Member, flag(put.Current), string(data))
-	return true, err
+
+	_, err = t.Exec("INSERT INTO "+table+" (member, current, data) VALUES (?, ?, ?)", p.Set.Member, column.Flag(p.Current), string(data))
+	return err
 }
 
 // Shares implements [hsmstore.ShareStore].
-func (s *ClusterReader) Shares(ctx context.Context, member string, of hsmstore.PINOf) (current, next *hsmstore.ShareSet, err error) {
-	err = s.each(ctx, func(r *sql.Rows) error {
+func (s *Reader) Shares(ctx context.Context, member string, of hsmstore.PINOf) (current, next *hsmstore.ShareSet, err error) {
+	err = s.db.Each(ctx, func(r *sql.Rows) error {
 		var now int
 		var data string
 		if err := r.Scan(&now, &data); err != nil {

@@ -1,5 +1,4 @@
-// Package tenants has the SQL that reads tenant keys and their uses.
-package tenants
+package encryption
 
 import (
 	"context"
@@ -16,23 +15,18 @@ import (
 	"chancery/kms/tenant"
 )
 
-// Reader reads committed rows.
-type Reader struct {
-	Each func(ctx context.Context, fn func(*sql.Rows) error, query string, args ...any) error
-}
-
 // TenantKey implements [tenant.Reader].
-func (r Reader) TenantKey(ctx context.Context, id blob.KeyID) (tenant.Key, error) {
+func (r *Reader) TenantKey(ctx context.Context, id blob.KeyID) (tenant.Key, error) {
 	return r.tenantKey(ctx, "id = ?", id.String())
 }
 
 // TenantKeyNamed implements [tenant.Reader].
-func (r Reader) TenantKeyNamed(ctx context.Context, name string) (tenant.Key, error) {
+func (r *Reader) TenantKeyNamed(ctx context.Context, name string) (tenant.Key, error) {
 	return r.tenantKey(ctx, "id = (SELECT tenant FROM tenant_name WHERE name = ?)", name)
 }
 
 // TenantKeys implements [tenant.Reader].
-func (r Reader) TenantKeys(ctx context.Context, family string) ([]tenant.Key, error) {
+func (r *Reader) TenantKeys(ctx context.Context, family string) ([]tenant.Key, error) {
 	if family == "" {
 		return r.tenantKeys(ctx, "ORDER BY id")
 	}
@@ -45,7 +39,7 @@ const idsPerQuery = 32
 var amongIDs = "WHERE id IN (?" + strings.Repeat(", ?", idsPerQuery-1) + ")"
 
 // TenantKeysByID implements [tenant.Reader].
-func (r Reader) TenantKeysByID(ctx context.Context, ids []blob.KeyID) ([]tenant.Key, error) {
+func (r *Reader) TenantKeysByID(ctx context.Context, ids []blob.KeyID) ([]tenant.Key, error) {
 	byID := map[blob.KeyID]tenant.Key{}
 	for chunk := range slices.Chunk(ids, idsPerQuery) {
 		args := make([]any, idsPerQuery)
@@ -71,7 +65,7 @@ func (r Reader) TenantKeysByID(ctx context.Context, ids []blob.KeyID) ([]tenant.
 	return keys, nil
 }
 
-func (r Reader) tenantKey(ctx context.Context, condition, value string) (tenant.Key, error) {
+func (r *Reader) tenantKey(ctx context.Context, condition, value string) (tenant.Key, error) {
 	found, err := r.tenantKeys(ctx, "WHERE "+condition, value)
 	if err != nil {
 		return tenant.Key{}, err
@@ -82,8 +76,8 @@ func (r Reader) tenantKey(ctx context.Context, condition, value string) (tenant.
 	return found[0], nil
 }
 
-func (r Reader) tenantKeys(ctx context.Context, clauses string, args ...any) (out []tenant.Key, err error) {
-	err = r.Each(ctx, func(rows *sql.Rows) error {
+func (r *Reader) tenantKeys(ctx context.Context, clauses string, args ...any) (out []tenant.Key, err error) {
+	err = r.db.Each(ctx, func(rows *sql.Rows) error {
 		var id string
 		var record []byte
 		if err := rows.Scan(&id, &record); err != nil {
@@ -100,8 +94,8 @@ func (r Reader) tenantKeys(ctx context.Context, clauses string, args ...any) (ou
 }
 
 // TenantActivity implements [kms.Storage].
-func (r Reader) TenantActivity(ctx context.Context, id blob.KeyID, p activity.Period) (out []activity.Use, err error) {
-	err = r.Each(ctx, func(rows *sql.Rows) error {
+func (r *Reader) TenantActivity(ctx context.Context, id blob.KeyID, p activity.Period) (out []activity.Use, err error) {
+	err = r.db.Each(ctx, func(rows *sql.Rows) error {
 		var u activity.Use
 		var first, last int64
 		err := rows.Scan(&u.Requester, &u.Action, &u.Count, &first, &last)

@@ -1,33 +1,18 @@
-package dbstore
+package encryption
 
 import (
 	"context"
 	"database/sql"
-	"errors"
 	"strings"
 	"time"
 
+	"chancery/dbstore"
 	"chancery/kms"
 )
 
-// IntentsOf implements [kms.Storage].
-func (r UseReader) IntentsOf(ctx context.Context, subject int64, below uint64, limit int) (out []uint64, err error) {
-	return History(r.s).IntentsOf(ctx, subject, below, limit)
-}
-
-// Closing implements [kms.Storage].
-func (r UseReader) Closing(ctx context.Context, intent uint64) (index uint64, err error) {
-	err = r.s.rodb.QueryRowContext(ctx, "SELECT idx FROM ledger_leaf WHERE idx > ? AND closes = ? ORDER BY idx LIMIT 1",
-		int64(intent), int64(intent)).Scan(&index)
-	if errors.Is(err, sql.ErrNoRows) {
-		return History(r.s).Closing(ctx, intent)
-	}
-	return index, mapError(err)
-}
-
 // Usage implements [kms.Storage].
-func (r UseReader) Usage(ctx context.Context, key [32]byte, limit int) (out []kms.Usage, err error) {
-	err = r.s.each(ctx, func(rows *sql.Rows) error {
+func (r *Reader) Usage(ctx context.Context, key [32]byte, limit int) (out []kms.Usage, err error) {
+	err = r.db.Each(ctx, func(rows *sql.Rows) error {
 		var u kms.Usage
 		var last int64
 		err := rows.Scan(&u.Action, &u.Requester, &u.Count, &last)
@@ -40,19 +25,19 @@ func (r UseReader) Usage(ctx context.Context, key [32]byte, limit int) (out []km
 }
 
 // LastCreating implements [kms.Storage].
-func (r UseReader) LastCreating(ctx context.Context, key [32]byte, below uint64) (last uint64, err error) {
+func (r *Reader) LastCreating(ctx context.Context, key [32]byte, below uint64) (last uint64, err error) {
 	args := []any{key[:], int64(below)}
 	for _, action := range kms.CreatingActions {
 		args = append(args, action)
 	}
-	err = r.s.rodb.QueryRowContext(ctx, "SELECT last_intent FROM key_use_hour WHERE key_spki = ? AND first_intent < ? AND action IN (?"+
+	err = r.db.QueryRow(ctx, "SELECT last_intent FROM key_use_hour WHERE key_spki = ? AND first_intent < ? AND action IN (?"+
 		strings.Repeat(", ?", len(kms.CreatingActions)-1)+") ORDER BY last_intent DESC LIMIT 1", args...).Scan(&last)
-	return min(last, below-1), mapError(err)
+	return min(last, below-1), dbstore.MapError(err)
 }
 
 // KeyUsable implements [kms.Storage].
-func (r UseReader) KeyUsable(ctx context.Context, name string) (bool, error) {
+func (r *Reader) KeyUsable(ctx context.Context, name string) (bool, error) {
 	var n int
-	err := r.s.rodb.QueryRowContext(ctx, "SELECT count(*) FROM hsm_key WHERE name = ? AND state = 'usable'", name).Scan(&n)
-	return n > 0, mapError(err)
+	err := r.db.QueryRow(ctx, "SELECT count(*) FROM hsm_key WHERE name = ? AND state = 'usable'", name).Scan(&n)
+	return n > 0, dbstore.MapError(err)
 }

@@ -1,4 +1,4 @@
-package dbstore
+package encryption
 
 import (
 	"encoding/json/v2"
@@ -7,10 +7,11 @@ import (
 
 	"chancery/audit"
 	"chancery/audit/activity"
+	"chancery/dbstore"
 	"chancery/kms/tenant"
 )
 
-func (t *tx) putTenantKey(p tenant.Put) error {
+func putTenantKey(t *dbstore.Tx, p tenant.Put) error {
 	k, id := p.Key, p.Key.ID.String()
 	record, err := json.Marshal(k, json.Deterministic(true))
 	if err != nil {
@@ -22,7 +23,7 @@ func (t *tx) putTenantKey(p tenant.Put) error {
 	}
 	if p.Limit > 0 {
 		var n int
-		if err := t.row([]any{&n}, "SELECT count(*) FROM tenant_key WHERE family = ? AND ends > ?", k.Family, p.At.Unix()); err != nil {
+		if err := t.Row([]any{&n}, "SELECT count(*) FROM tenant_key WHERE family = ? AND ends > ?", k.Family, p.At.Unix()); err != nil {
 			return err
 		}
 		if n >= p.Limit {
@@ -30,16 +31,16 @@ func (t *tx) putTenantKey(p tenant.Put) error {
 		}
 	}
 	if k.Revision == 1 {
-		err = t.cas("INSERT INTO tenant_key (id, family, revision, ends, record) VALUES (?, ?, 1, ?, ?) ON CONFLICT DO NOTHING",
+		err = t.CAS("INSERT INTO tenant_key (id, family, revision, ends, record) VALUES (?, ?, 1, ?, ?) ON CONFLICT DO NOTHING",
 			id, k.Family, ends, string(record))
 	} else {
-		err = t.cas("UPDATE tenant_key SET revision = ?, ends = ?, record = ? WHERE id = ? AND family = ? AND revision = ?",
+		err = t.CAS("UPDATE tenant_key SET revision = ?, ends = ?, record = ? WHERE id = ? AND family = ? AND revision = ?",
 			int64(k.Revision), ends, string(record), id, k.Family, int64(k.Revision-1))
 	}
 	if err != nil {
 		return err
 	}
-	if _, err := t.exec("DELETE FROM tenant_name WHERE tenant = ?", id); err != nil {
+	if _, err := t.Exec("DELETE FROM tenant_name WHERE tenant = ?", id); err != nil {
 		return err
 	}
 	if ends <= p.At.Unix() { // a destroyed key that is restored
@@ -47,10 +48,10 @@ func (t *tx) putTenantKey(p tenant.Put) error {
 	}
 	for _, name := range k.Names {
 		const free = "DELETE FROM tenant_name WHERE name = ? AND (SELECT ends FROM tenant_key WHERE id = tenant_name.tenant) <= ?"
-		if _, err := t.exec(free, name, p.At.Unix()); err != nil {
+		if _, err := t.Exec(free, name, p.At.Unix()); err != nil {
 			return err
 		}
-		if _, err := t.exec("INSERT INTO tenant_name (name, tenant) VALUES (?, ?)", name, id); err != nil {
+		if _, err := t.Exec("INSERT INTO tenant_name (name, tenant) VALUES (?, ?)", name, id); err != nil {
 			return err
 		}
 	}
@@ -58,7 +59,7 @@ func (t *tx) putTenantKey(p tenant.Put) error {
 }
 
 // countTenantUses counts the uses whose notes name a tenant key.
-func countTenantUses(t *tx, p audit.IndexUses) error {
+func countTenantUses(t *dbstore.Tx, p audit.IndexUses) error {
 	counts := map[[3]string]int64{}
 	for i := range p.List {
 		if id := p.List[i].Note.Get(tenant.NoteName); id != "" {
@@ -66,7 +67,7 @@ func countTenantUses(t *tx, p audit.IndexUses) error {
 		}
 	}
 	for who, n := range counts {
-		if _, err := t.exec(`INSERT INTO tenant_use_day (tenant, day, action, requester, n, first_at, last_at) VALUES (?, ?, ?, ?, ?, ?, ?)
+		if _, err := t.Exec(`INSERT INTO tenant_use_day (tenant, day, action, requester, n, first_at, last_at) VALUES (?, ?, ?, ?, ?, ?, ?)
 			ON CONFLICT (tenant, day, action, requester) DO UPDATE SET n = tenant_use_day.n + excluded.n, last_at = excluded.last_at`,
 			who[0], int64(activity.DayOf(p.At)), who[1], who[2], n, p.At.Unix(), p.At.Unix()); err != nil {
 			return err

@@ -1,4 +1,4 @@
-package dbstore
+package inventory
 
 import (
 	"context"
@@ -6,18 +6,19 @@ import (
 	"time"
 
 	"chancery/ca/endpoint"
+	"chancery/dbstore"
 )
 
-func (w *caWriter) putEndpoints(p endpoint.Put) error {
+func putEndpoints(t *dbstore.Tx, p endpoint.Put) error {
 	statement := "UPDATE endpoint SET checked = ?, der = ?, chain = ?, problem = ? WHERE address = ? AND name = ?"
 	if p.NewList {
-		if _, err := w.tx.exec("DELETE FROM endpoint"); err != nil {
+		if _, err := t.Exec("DELETE FROM endpoint"); err != nil {
 			return err
 		}
 		statement = "INSERT INTO endpoint (checked, der, chain, problem, address, name) VALUES (?, ?, ?, ?, ?, ?)"
 	}
 	for _, r := range p.Results {
-		if _, err := w.tx.exec(statement, r.At.Unix(), r.DER, r.Chain, r.Problem, r.Address, r.Name); err != nil {
+		if _, err := t.Exec(statement, r.At.Unix(), r.DER, r.Chain, r.Problem, r.Address, r.Name); err != nil {
 			return err
 		}
 	}
@@ -25,8 +26,8 @@ func (w *caWriter) putEndpoints(p endpoint.Put) error {
 }
 
 // Endpoints returns the listed endpoints, each with its last result.
-func (s *InventoryReader) Endpoints(ctx context.Context) (out []endpoint.Result, err error) {
-	err = s.each(ctx, func(rows *sql.Rows) error {
+func (s *Reader) Endpoints(ctx context.Context) (out []endpoint.Result, err error) {
+	err = s.db.Each(ctx, func(rows *sql.Rows) error {
 		var r endpoint.Result
 		var at int64
 		err := rows.Scan(&r.Address, &r.Name, &at, &r.DER, &r.Chain, &r.Problem)

@@ -1,4 +1,4 @@
-package dbstore
+package inventory
 
 import (
 	"context"
@@ -6,49 +6,58 @@ import (
 	"strings"
 	"time"
 
-	"chancery/audit"
 	"chancery/ca"
 	"chancery/ca/catalog"
-	"chancery/ca/endpoint"
+	"chancery/dbstore"
 )
 
-var _ catalog.Storage = (*InventoryReader)(nil)
+var _ catalog.Storage = (*Reader)(nil)
 
-func (w *caWriter) applyNotes(p audit.Projection) (handled bool, err error) {
-	switch p := p.(type) {
-	case catalog.PutNote:
-		if err = w.putNote(p, p.Issuer); err == nil && p.AnyIssuer {
-			err = w.putNote(p, "")
-		}
-	case catalog.Dismiss:
-		if p.By == "" {
-			_, err = w.tx.exec("UPDATE inventory SET dismissed_by = NULL, dismissed_at = NULL WHERE done = ?", int64(p.Done))
-			break
-		}
-		_, err = w.tx.exec(
-			"UPDATE inventory SET dismissed_by = ?, dismissed_at = ? WHERE done = ? AND not_after <= ? AND dismissed_at IS NULL",
-			p.By, p.At.Unix(), int64(p.Done), p.At.Unix())
-	case catalog.PutBrowserKey:
-		_, err = w.tx.exec("DELETE FROM browser_key WHERE requester = ? AND spki_hash = ? OR at < ?",
-			p.By, p.SPKI[:], p.At.Add(-catalog.BrowserKeyLife).Unix())
-		if err == nil && !p.Settled {
-			_, err = w.tx.exec("INSERT INTO browser_key (requester, spki_hash, at) VALUES (?, ?, ?)", p.By, p.SPKI[:], p.At.Unix())
-		}
-	case endpoint.Put:
-		err = w.putEndpoints(p)
-	default:
-		return false, nil
+// putNotes stores a note for the certificates of one issuer, and perhaps also for those of any.
+func putNotes(t *dbstore.Tx, p catalog.PutNote) error {
+	if err := putNote(t, p, p.Issuer); err != nil {
+		return err
 	}
-	return true, err
+	if !p.AnyIssuer {
+		return nil
+	}
+	return putNote(t, p, "")
 }
 
-func (w *caWriter) putNote(p catalog.PutNote, issuer string) error {
+// dismiss marks an expired certificate as seen to. Without an author it takes the mark back.
+func dismiss(t *dbstore.Tx, p catalog.Dismiss) error {
+	if p.By == "" {
+		_, err := t.Exec("UPDATE inventory SET dismissed_by = NULL, dismissed_at = NULL WHERE done = ?", int64(p.Done))
+		return err
+	}
+
+	_, err := t.Exec(
+		"UPDATE inventory SET dismissed_by = ?, dismissed_at = ? WHERE done = ? AND not_after <= ? AND dismissed_at IS NULL",
+		p.By, p.At.Unix(), int64(p.Done), p.At.Unix())
+	return err
+}
+
+func putBrowserKey(t *dbstore.Tx, p catalog.PutBrowserKey) error {
+	_, err := t.Exec("DELETE FROM browser_key WHERE requester = ? AND spki_hash = ? OR at < ?",
+		p.By, p.SPKI[:], p.At.Add(-catalog.BrowserKeyLife).Unix())
+	if err != nil {
+		return err
+	}
+	if p.Settled {
+		return nil
+	}
+
+	_, err = t.Exec("INSERT INTO browser_key (requester, spki_hash, at) VALUES (?, ?, ?)", p.By, p.SPKI[:], p.At.Unix())
+	return err
+}
+
+func putNote(t *dbstore.Tx, p catalog.PutNote, issuer string) error {
 	text := "excluded.notes"
 	if p.KeepText {
 		text = "lineage_note.notes"
 	}
 	inherit := p.KeepText && p.AnyIssuer
-	_, err := w.tx.exec(`INSERT INTO lineage_note (chain, issuer, owner, owner_key, author, at, notes)
+	_, err := t.Exec(`INSERT INTO lineage_note (chain, issuer, owner, owner_key, author, at, notes)
 		VALUES (?, ?, ?, ?, ?, ?, coalesce((SELECT notes FROM lineage_note WHERE chain = ? AND issuer = '' AND ?), ?))
 		ON CONFLICT (chain, issuer) DO UPDATE SET owner = excluded.owner, owner_key = excluded.owner_key, author = excluded.author,
 		at = excluded.at, notes = `+text,
@@ -69,13 +78,13 @@ func ownedBy(owner string, within []ca.Scope) (c, list condition) {
 }
 
 // Notes implements [catalog.Storage].
-func (s *InventoryReader) Notes(ctx context.Context, lineages [][16]byte) (map[catalog.NoteKey]catalog.Note, error) {
+func (s *Reader) Notes(ctx context.Context, lineages [][16]byte) (map[catalog.NoteKey]catalog.Note, error) {
 	keys := make([][]byte, len(lineages))
 	for i := range lineages {
 		keys[i] = lineages[i][:]
 	}
 	in, out := inList(keys), map[catalog.NoteKey]catalog.Note{}
-	return out, s.each(ctx, func(r *sql.Rows) error {
+	return out, s.db.Each(ctx, func(r *sql.Rows) error {
 		var n catalog.Note
 		var key []byte
 		var issuer string
@@ -90,8 +99,8 @@ func (s *InventoryReader) Notes(ctx context.Context, lineages [][16]byte) (map[c
 }
 
 // Dismissal implements [catalog.Storage].
-func (s *InventoryReader) Dismissal(ctx context.Context, done uint64) (a catalog.Author, err error) {
-	err = s.each(ctx, func(r *sql.Rows) error {
+func (s *Reader) Dismissal(ctx context.Context, done uint64) (a catalog.Author, err error) {
+	err = s.db.Each(ctx, func(r *sql.Rows) error {
 		var at int64
 		err := r.Scan(&a.By, &at)
 		a.At = time.Unix(at, 0).UTC()
@@ -101,7 +110,7 @@ func (s *InventoryReader) Dismissal(ctx context.Context, done uint64) (a catalog
 }
 
 // UnsavedKeys implements [catalog.Storage].
-func (s *InventoryReader) UnsavedKeys(ctx context.Context, requester string, now time.Time) ([]ca.StoredCertificate, error) {
+func (s *Reader) UnsavedKeys(ctx context.Context, requester string, now time.Time) ([]ca.StoredCertificate, error) {
 	places, err := s.numbers(ctx, `SELECT c.done FROM browser_key k CROSS JOIN certificate c
 		WHERE k.requester = ? AND c.spki_hash = k.spki_hash AND c.requester = k.requester AND +c.not_after >= ?
 		AND NOT EXISTS (SELECT 1 FROM revocation r WHERE r.issuer = c.issuer AND r.serial = c.serial) ORDER BY k.at DESC LIMIT 20`,

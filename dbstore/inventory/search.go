@@ -1,4 +1,4 @@
-package dbstore
+package inventory
 
 import (
 	"context"
@@ -12,9 +12,10 @@ import (
 	"time"
 	"unicode/utf8"
 
-	"chancery/audit"
 	"chancery/ca"
 	"chancery/ca/certsearch"
+	"chancery/dbstore"
+	"chancery/dbstore/internal/column"
 )
 
 // A search never examines more than it can in a few tens of milliseconds, whatever terms are combined. It works like this:
@@ -28,15 +29,16 @@ import (
 // A search that exceeds searchTime stops there, and the page says where to continue.
 const searchTime = 20 * time.Millisecond
 
-// steps are how many rows are examined.
-type steps struct {
-	first  int // in step 1
-	few    int // in step 2
-	atOnce int // of them in one statement
-	round  int // in a round of step 3
-}
+// Steps say how many rows a search examines.
+type Steps struct {
+	First  int // in step 1
+	Few    int // in step 2
+	AtOnce int // of them in one statement
+	Round  int // in a round of step 3
 
-var searchSteps = steps{first: 1_000, few: 10_000, atOnce: 500, round: 10_000}
+	// SegmentBits are how many lower bits of done a segment of inventory_part has. The stored rows depend on it.
+	SegmentBits int
+}
 
 // condition is a part of a statement, with its values.
 type condition struct {
@@ -64,46 +66,9 @@ func (p *plan) clause() (string, []any) {
 	return strings.Join(text, " AND "), args
 }
 
-// searching has a slot for each running search. Searches get half of the read connections, so that issuance, status responses
-// and sign-ins always find one, however many pages and exports are searching.
-var searching = make(chan struct{}, poolSize()/2)
-
-func toSearch(ctx context.Context) (leave func(), err error) {
-	select {
-	case searching <- struct{}{}:
-		return func() { <-searching }, nil
-	case <-ctx.Done():
-		return nil, ctx.Err()
-	}
-}
-
-// searched is the ledger as searches read it.
-type searched struct{ s *Store }
-
-// Searched returns the ledger for [audit.Find], which shares the same slots.
-func (s *Store) Searched() audit.FindStorage { return searched{s} }
-
-func (l searched) Leaves(ctx context.Context, from, to uint64, fn func(uint64, []byte) error) error {
-	leave, err := toSearch(ctx)
-	if err != nil {
-		return err
-	}
-	defer leave()
-	return l.s.Leaves(ctx, from, to, fn)
-}
-
-func (l searched) Events(ctx context.Context, below uint64, limit int) ([]audit.StoredLeaf, error) {
-	leave, err := toSearch(ctx)
-	if err != nil {
-		return nil, err
-	}
-	defer leave()
-	return l.s.Events(ctx, below, limit)
-}
-
 // Certificates implements [ca.InventoryRows].
-func (s *InventoryReader) Certificates(ctx context.Context, q ca.Query) (out []ca.StoredCertificate, next int64, err error) {
-	leave, err := toSearch(ctx)
+func (s *Reader) Certificates(ctx context.Context, q ca.Query) (out []ca.StoredCertificate, next int64, err error) {
+	leave, err := dbstore.TakeSearchSlot(ctx)
 	if err != nil {
 		return nil, 0, err
 	}
@@ -122,10 +87,10 @@ func (s *InventoryReader) Certificates(ctx context.Context, q ca.Query) (out []c
 }
 
 // places finds the positions of results, newest first. below is where to continue, 0 at the end.
-func (s *InventoryReader) places(
+func (s *Reader) places(
 	ctx context.Context, p *plan, before int64, limit int, over time.Time,
 ) (hits []int64, below int64, err error) {
-	hits, below, err = s.scanBelow(ctx, p, upTo(before), searchSteps.first, limit)
+	hits, below, err = s.scanBelow(ctx, p, column.UpTo(before), s.index.steps.First, limit)
 	if err != nil || len(hits) == limit || below == 0 {
 		return hits, below, err
 	}
@@ -134,7 +99,7 @@ func (s *InventoryReader) places(
 }
 
 // searchRare does steps 2 and 3. below is where to continue, 0 at the end.
-func (s *InventoryReader) searchRare(
+func (s *Reader) searchRare(
 	ctx context.Context, p *plan, before int64, limit int, over time.Time,
 ) (hits []int64, below int64, err error) {
 	if hits, before, err = s.addTrigramLists(ctx, p, before, limit); err != nil || len(hits) == limit {
@@ -153,7 +118,7 @@ func (s *InventoryReader) searchRare(
 			return hits, 0, err
 		}
 		var found []int64
-		if found, before, err = s.scanBelow(ctx, p, before, searchSteps.round, limit-len(hits)); err != nil {
+		if found, before, err = s.scanBelow(ctx, p, before, s.index.steps.Round, limit-len(hits)); err != nil {
 			return nil, 0, err
 		}
 		hits = append(hits, found...)
@@ -162,8 +127,8 @@ func (s *InventoryReader) searchRare(
 }
 
 // numbers reads a column of numbers.
-func (s *InventoryReader) numbers(ctx context.Context, query string, args ...any) (out []int64, err error) {
-	err = s.each(ctx, func(r *sql.Rows) error {
+func (s *Reader) numbers(ctx context.Context, query string, args ...any) (out []int64, err error) {
+	err = s.db.Each(ctx, func(r *sql.Rows) error {
 		var n int64
 		err := r.Scan(&n)
 		out = append(out, n)
@@ -173,12 +138,12 @@ func (s *InventoryReader) numbers(ctx context.Context, query string, args ...any
 }
 
 // scanBelow examines some rows below before, newest first. below is where to continue, 0 at the end.
-func (s *InventoryReader) scanBelow(ctx context.Context, p *plan, before int64, rows, limit int) (found []int64, below int64, err error) {
+func (s *Reader) scanBelow(ctx context.Context, p *plan, before int64, rows, limit int) (found []int64, below int64, err error) {
 	last := int64(math.MinInt64)
-	err = s.rodb.QueryRowContext(ctx, "SELECT done FROM inventory WHERE done < ? ORDER BY done DESC LIMIT 1 OFFSET ?", before, rows-1).
+	err = s.db.QueryRow(ctx, "SELECT done FROM inventory WHERE done < ? ORDER BY done DESC LIMIT 1 OFFSET ?", before, rows-1).
 		Scan(&last)
 	if err != nil && !errors.Is(err, sql.ErrNoRows) {
-		return nil, 0, mapError(err)
+		return nil, 0, dbstore.MapError(err)
 	}
 	if found, below, err = s.scanRange(ctx, p, before, last, limit); below == math.MinInt64 {
 		below = 0
@@ -187,7 +152,7 @@ func (s *InventoryReader) scanBelow(ctx context.Context, p *plan, before int64, 
 }
 
 // scanRange examines the rows from last to before, newest first. below is where to continue.
-func (s *InventoryReader) scanRange(ctx context.Context, p *plan, before, last int64, limit int) (found []int64, below int64, err error) {
+func (s *Reader) scanRange(ctx context.Context, p *plan, before, last int64, limit int) (found []int64, below int64, err error) {
 	where, args := p.clause()
 	found, err = s.numbers(ctx,
 		"SELECT i.done FROM inventory i WHERE i.done < ? AND i.done >= ? AND "+where+" ORDER BY i.done DESC LIMIT ?",
@@ -200,8 +165,8 @@ func (s *InventoryReader) scanRange(ctx context.Context, p *plan, before, last i
 
 // shortestList returns the positions below before of the shortest list, newest first, if one has few. Each list is read once,
 // unordered and as a single value: FTS5 is slow backwards, and so is passing thousands of rows through the driver.
-func (s *InventoryReader) shortestList(ctx context.Context, p *plan, before int64) (list []int64, few bool, err error) {
-	least, shortest, lists := searchSteps.few+1, "", p.lists
+func (s *Reader) shortestList(ctx context.Context, p *plan, before int64) (list []int64, few bool, err error) {
+	least, shortest, lists := s.index.steps.Few+1, "", p.lists
 	if p.limited() {
 		lists = append(slices.Clone(lists), where(p.expiryIndex()+"not_after >= ? AND not_after < ?", p.from, p.until))
 	}
@@ -211,10 +176,10 @@ func (s *InventoryReader) shortestList(ctx context.Context, p *plan, before int6
 		}
 		var n int
 		var positions sql.NullString
-		if err := s.rodb.QueryRowContext(ctx,
+		if err := s.db.QueryRow(ctx,
 			"SELECT count(*), string_agg(CAST(done AS TEXT), ' ') FROM (SELECT l.done FROM ("+l.sql+") l WHERE l.done < ? LIMIT ?) x",
 			slices.Concat(l.args, []any{before, least})...).Scan(&n, &positions); err != nil {
-			return nil, false, mapError(err)
+			return nil, false, dbstore.MapError(err)
 		}
 		if n < least {
 			least, shortest, few = n, positions.String, true
@@ -233,11 +198,11 @@ func (s *InventoryReader) shortestList(ctx context.Context, p *plan, before int6
 }
 
 // scanList examines the certificates at some positions, newest first. below is where to continue, 0 at the end.
-func (s *InventoryReader) scanList(
+func (s *Reader) scanList(
 	ctx context.Context, p *plan, all []int64, limit int, over time.Time,
 ) (found []int64, below int64, err error) {
 	where, args := p.clause()
-	for size := max(1, searchSteps.atOnce/5); len(all) > 0; size = searchSteps.atOnce { // usually the first few fill a page
+	for size := max(1, s.index.steps.AtOnce/5); len(all) > 0; size = s.index.steps.AtOnce { // usually the first few fill a page
 		if below != 0 && time.Now().After(over) {
 			return found, below, nil
 		}
@@ -262,12 +227,12 @@ func (s *InventoryReader) scanList(
 
 // upperBound is one more than the newest position below before where each term with an index can still be true, 0 if there is
 // none.
-func (s *InventoryReader) upperBound(ctx context.Context, p *plan, before int64) (int64, error) {
+func (s *Reader) upperBound(ctx context.Context, p *plan, before int64) (int64, error) {
 	newest := func(more bool, query string, args ...any) error {
 		var top sql.NullInt64
-		err := s.rodb.QueryRowContext(ctx, query, args...).Scan(&top)
+		err := s.db.QueryRow(ctx, query, args...).Scan(&top)
 		if err != nil && !errors.Is(err, sql.ErrNoRows) {
-			return mapError(err)
+			return dbstore.MapError(err)
 		}
 		if top.Valid {
 			before = min(before, top.Int64+1)
@@ -292,7 +257,7 @@ func (s *InventoryReader) upperBound(ctx context.Context, p *plan, before int64)
 }
 
 // plan translates a query to SQL. User input never appears in the statement text.
-func (s *InventoryReader) plan(ctx context.Context, q *ca.Query) (*plan, error) {
+func (s *Reader) plan(ctx context.Context, q *ca.Query) (*plan, error) {
 	p := &plan{until: noEnd}
 	for _, t := range q.Terms {
 		if from, until, ok := expiryRange(&t, q.At.Unix()); ok && !t.Not {
@@ -383,7 +348,7 @@ func where(sql string, args ...any) condition {
 }
 
 // term translates one term to SQL, and the list of its index if it has one.
-func (s *InventoryReader) term(ctx context.Context, t *certsearch.Term, now int64, within []ca.Scope) (c, list condition, err error) {
+func (s *Reader) term(ctx context.Context, t *certsearch.Term, now int64, within []ca.Scope) (c, list condition, err error) {
 	both := func(sql string, args ...any) { c, list = condition{sql: sql, args: args}, where(sql, args...) }
 	switch t.Key {
 	case certsearch.ByName, certsearch.BySAN, certsearch.ByCN:
@@ -402,7 +367,7 @@ func (s *InventoryReader) term(ctx context.Context, t *certsearch.Term, now int6
 		}
 		onRow := condition{sql: "i." + strings.ReplaceAll(sql, "AND ", "AND i."), args: args}
 		anyIssuer := "IN (SELECT spki_hash FROM issuer)" // the primary key begins with it
-		if s.name == "postgres" {                        // a join might scan the table
+		if s.db.Postgres() {                             // a join might scan the table
 			anyIssuer = "= ANY (ARRAY(SELECT spki_hash FROM issuer))"
 		}
 		return onRow, condition{
@@ -422,7 +387,7 @@ func (s *InventoryReader) term(ctx context.Context, t *certsearch.Term, now int6
 		both("profile = ?", t.Text)
 	case certsearch.ByIssuer:
 		var spki []byte
-		err = s.rodb.QueryRowContext(ctx, "SELECT spki_hash FROM issuer WHERE name = ?", t.Text).Scan(&spki)
+		err = s.db.QueryRow(ctx, "SELECT spki_hash FROM issuer WHERE name = ?", t.Text).Scan(&spki)
 		if errors.Is(err, sql.ErrNoRows) {
 			return c, list, nil
 		}
@@ -435,11 +400,11 @@ func (s *InventoryReader) term(ctx context.Context, t *certsearch.Term, now int6
 		var args []any
 		for _, r := range t.Requesters() {
 			var done int64
-			switch err := s.rodb.QueryRowContext(ctx, "SELECT done FROM inventory WHERE requester = ? LIMIT 1", r).Scan(&done); {
+			switch err := s.db.QueryRow(ctx, "SELECT done FROM inventory WHERE requester = ? LIMIT 1", r).Scan(&done); {
 			case err == nil:
 				args = append(args, r)
 			case !errors.Is(err, sql.ErrNoRows):
-				return c, list, mapError(err)
+				return c, list, dbstore.MapError(err)
 			}
 		}
 		if len(args) > 0 {
@@ -454,7 +419,7 @@ func (s *InventoryReader) term(ctx context.Context, t *certsearch.Term, now int6
 			list, err = s.overdue(ctx, now)
 		}
 	}
-	return c, list, mapError(err)
+	return c, list, dbstore.MapError(err)
 }
 
 // state translates a state to SQL. The plus signs keep SQLite from walking a whole index for what is examined row by row.
@@ -488,7 +453,7 @@ func state(st certsearch.State, now int64) (c, list condition) {
 
 // overdue lists what should have been renewed and was not. For each lifetime in use, it covers only certificates that fell
 // due too recently to have expired.
-func (s *InventoryReader) overdue(ctx context.Context, now int64) (list condition, err error) {
+func (s *Reader) overdue(ctx context.Context, now int64) (list condition, err error) {
 	spans, err := s.numbers(ctx, "SELECT v.column1 FROM (VALUES (0)"+everySpan+
 		") v WHERE EXISTS (SELECT 1 FROM inventory WHERE successor IS NULL AND revoked IS NULL AND span = v.column1)")
 	parts := []string{"SELECT done FROM inventory WHERE 1 = 0"}

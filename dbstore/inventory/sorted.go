@@ -1,4 +1,4 @@
-package dbstore
+package inventory
 
 import (
 	"cmp"
@@ -12,6 +12,7 @@ import (
 
 	"chancery/ca"
 	"chancery/ca/catalog"
+	"chancery/dbstore"
 )
 
 // inList returns "(?, ?, …)" with values, of which there is at least one. The last is repeated up to a power of two, so that
@@ -25,16 +26,16 @@ func inList[T any](values []T) condition {
 }
 
 // Count implements [catalog.Storage].
-func (s *InventoryReader) Count(ctx context.Context, q ca.Query) (n catalog.Count, err error) {
-	leave, err := toSearch(ctx)
+func (s *Reader) Count(ctx context.Context, q ca.Query) (n catalog.Count, err error) {
+	leave, err := dbstore.TakeSearchSlot(ctx)
 	if err != nil {
 		return n, err
 	}
 	defer leave()
 	if len(q.Terms) == 0 && q.Within == nil { // the table expiry counts all that are not revoked
-		err = s.rodb.QueryRowContext(ctx, `SELECT (SELECT CAST(coalesce(sum(number), 0) AS BIGINT) FROM expiry)
+		err = s.db.QueryRow(ctx, `SELECT (SELECT CAST(coalesce(sum(number), 0) AS BIGINT) FROM expiry)
 			+ (SELECT count(*) FROM inventory WHERE revoked IS NOT NULL)`).Scan(&n.Number)
-		return n, mapError(err)
+		return n, dbstore.MapError(err)
 	}
 	p, err := s.plan(ctx, &q)
 	if err != nil || p.never {
@@ -52,8 +53,8 @@ func (s *InventoryReader) Count(ctx context.Context, q ca.Query) (n catalog.Coun
 }
 
 // Sorted implements [catalog.Storage].
-func (s *InventoryReader) Sorted(ctx context.Context, q ca.Query, o catalog.Order) ([]ca.StoredCertificate, int64, error) {
-	leave, err := toSearch(ctx)
+func (s *Reader) Sorted(ctx context.Context, q ca.Query, o catalog.Order) ([]ca.StoredCertificate, int64, error) {
+	leave, err := dbstore.TakeSearchSlot(ctx)
 	if err != nil {
 		return nil, 0, err
 	}
@@ -73,7 +74,7 @@ func (s *InventoryReader) Sorted(ctx context.Context, q ca.Query, o catalog.Orde
 
 // sortedPlaces follows the index of expiry times, which fills a page if results are common. If they are few, it finds them all
 // and sorts them. If they are neither, it follows the index until the time is up.
-func (s *InventoryReader) sortedPlaces(
+func (s *Reader) sortedPlaces(
 	ctx context.Context, p *plan, o catalog.Order, after int64, limit int,
 ) (hits []int64, next int64, err error) {
 	over := time.Now().Add(searchTime)
@@ -120,7 +121,7 @@ func ordering(o catalog.Order, after int64) (orderBy string, follows condition) 
 	return " ORDER BY " + key + direction + ", done" + direction, follows
 }
 
-func (s *InventoryReader) sortFew(ctx context.Context, all []int64, o catalog.Order, after int64, limit int) ([]int64, int64, error) {
+func (s *Reader) sortFew(ctx context.Context, all []int64, o catalog.Order, after int64, limit int) ([]int64, int64, error) {
 	orderBy, follows := ordering(o, after)
 	in := inList(all)
 	hits, err := s.numbers(ctx, "SELECT done FROM inventory WHERE done IN "+in.sql+" AND "+follows.sql+orderBy+" LIMIT ?",
@@ -132,7 +133,7 @@ func (s *InventoryReader) sortFew(ctx context.Context, all []int64, o catalog.Or
 }
 
 // walkExpiry examines a bounded number of rows in the order of expiry. next is where to continue, 0 at the end.
-func (s *InventoryReader) walkExpiry(
+func (s *Reader) walkExpiry(
 	ctx context.Context, p *plan, o catalog.Order, after int64, limit int,
 ) (hits []int64, next int64, err error) {
 	from, until := p.from, p.until
@@ -149,8 +150,8 @@ func (s *InventoryReader) walkExpiry(
 	}
 	orderBy, follows := ordering(o, after)
 	matches, args := p.clause()
-	seen, maxSeen, full := 0, 2*searchSteps.first, errors.New("the page is full")
-	err = s.each(ctx, func(r *sql.Rows) error {
+	seen, maxSeen, full := 0, 2*s.index.steps.First, errors.New("the page is full")
+	err = s.db.Each(ctx, func(r *sql.Rows) error {
 		var place, hit int64
 		if err := r.Scan(&place, &hit); err != nil {
 			return err

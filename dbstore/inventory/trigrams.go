@@ -1,4 +1,4 @@
-package dbstore
+package inventory
 
 import (
 	"context"
@@ -12,17 +12,15 @@ import (
 	"unicode/utf8"
 
 	"chancery/ca/certsearch"
+	"chancery/dbstore"
 )
 
-// Substrings of names are found by trigram, because an index of all substrings would be too large. On SQLite FTS5 records
-// which certificates have them; on PostgreSQL the table inventory_part does, in segments that are written once.
-
-// segmentBits are how many lower bits of done a segment of the index has.
-var segmentBits = 14
-
 // substringCondition builds the condition for a substring of a name.
-func (s *InventoryReader) substringCondition(t *certsearch.Term) condition {
-	has := map[string]string{"sqlite": "instr", "postgres": "strpos"}[s.name]
+func (s *Reader) substringCondition(t *certsearch.Term) condition {
+	has := "instr"
+	if s.db.Postgres() {
+		has = "strpos"
+	}
 	cn, san := condition{sql: has + "(i.cn, ?) > 0", args: []any{t.Text}}, condition{sql: has + "(i.names, ?) > 0", args: []any{t.ASCII}}
 	switch t.Key {
 	case certsearch.ByCN:
@@ -52,16 +50,16 @@ func formsOf(t *certsearch.Term) (forms []string) {
 
 // addTrigramLists adds the lists of the words of a plan. It scans the rows that are not indexed yet: hits are the matches among them,
 // and below is where to continue.
-func (s *InventoryReader) addTrigramLists(ctx context.Context, p *plan, before int64, limit int) (hits []int64, below int64, err error) {
-	if !s.parts || len(p.words) == 0 {
+func (s *Reader) addTrigramLists(ctx context.Context, p *plan, before int64, limit int) (hits []int64, below int64, err error) {
+	if !s.db.HasTextIndex() || len(p.words) == 0 {
 		return nil, before, nil
 	}
 	var done, text int64
-	if err := s.rodb.QueryRowContext(ctx, "SELECT done, text FROM inventory_mark WHERE id = 1").Scan(&done, &text); err != nil {
-		return nil, 0, mapError(err)
+	if err := s.db.QueryRow(ctx, "SELECT done, text FROM inventory_mark WHERE id = 1").Scan(&done, &text); err != nil {
+		return nil, 0, dbstore.MapError(err)
 	}
 	if before > text+1 {
-		if done-text > 3<<segmentBits { // the index is still being built
+		if done-text > 3<<s.index.steps.SegmentBits { // the index is still being built
 			return nil, before, nil
 		}
 		if hits, before, err = s.scanRange(ctx, p, before, text+1, limit); err != nil || len(hits) == limit {
@@ -85,8 +83,8 @@ func (s *InventoryReader) addTrigramLists(ctx context.Context, p *plan, before i
 }
 
 // trigramCandidates lists the certificates whose names may contain one of the given forms.
-func (s *InventoryReader) trigramCandidates(ctx context.Context, forms []string, usual map[string]int) (list condition, err error) {
-	if s.name == "postgres" {
+func (s *Reader) trigramCandidates(ctx context.Context, forms []string, usual map[string]int) (list condition, err error) {
+	if s.db.Postgres() {
 		var all []int64
 		for _, f := range forms {
 			rare := rarest(f, usual)
@@ -116,12 +114,12 @@ func (s *InventoryReader) trigramCandidates(ctx context.Context, forms []string,
 const usualPart = 10
 
 // usualParts counts how many of the newest names contain each trigram, once a minute.
-func (s *InventoryReader) usualParts(ctx context.Context) (map[string]int, error) {
-	if u := s.usual.Load(); u != nil && time.Since(u.at) < time.Minute {
+func (s *Reader) usualParts(ctx context.Context) (map[string]int, error) {
+	if u := s.index.usual.Load(); u != nil && time.Since(u.at) < time.Minute {
 		return u.parts, nil
 	}
 	usual := map[string]int{}
-	err := s.each(ctx, func(r *sql.Rows) error {
+	err := s.db.Each(ctx, func(r *sql.Rows) error {
 		var text string
 		if err := r.Scan(&text); err != nil {
 			return err
@@ -136,7 +134,7 @@ func (s *InventoryReader) usualParts(ctx context.Context) (map[string]int, error
 		return nil
 	}, "SELECT cn || ' ' || names FROM inventory ORDER BY done DESC LIMIT 100")
 	if err == nil {
-		s.usual.Store(&counted{usual, time.Now()})
+		s.index.usual.Store(&counted{usual, time.Now()})
 	}
 	return usual, err
 }
@@ -184,7 +182,7 @@ func trigrams(text string) iter.Seq[string] {
 
 // placesOf returns the certificates that have all the given trigrams in their names, newest first. It stops after more than
 // few, and reports that there are more.
-func (s *InventoryReader) placesOf(ctx context.Context, all []string) (found []int64, more bool, err error) {
+func (s *Reader) placesOf(ctx context.Context, all []string) (found []int64, more bool, err error) {
 	args := make([]any, len(all))
 	for i := range all {
 		args[i] = all[i]
@@ -194,13 +192,13 @@ func (s *InventoryReader) placesOf(ctx context.Context, all []string) (found []i
 	close := func() {
 		if len(lists) == len(all) && !more {
 			for _, low := range slices.Backward(common(lists)) {
-				found = append(found, segment<<segmentBits|int64(low))
+				found = append(found, segment<<s.index.steps.SegmentBits|int64(low))
 			}
-			more = len(found) > searchSteps.few
+			more = len(found) > s.index.steps.Few
 		}
 		lists = lists[:0]
 	}
-	err = s.each(ctx, func(r *sql.Rows) error {
+	err = s.db.Each(ctx, func(r *sql.Rows) error {
 		var at int64
 		var places []byte
 		if err := r.Scan(&at, &places); err != nil {
@@ -246,7 +244,7 @@ type places struct {
 }
 
 // add adds the names of a certificate. They come in the order of done.
-func (p postings) add(done int64, names string) {
+func (p postings) add(done int64, names string, segmentBits int) {
 	segment := p[done>>segmentBits]
 	if segment == nil {
 		segment = map[string]*places{}
@@ -282,32 +280,33 @@ func (p postings) put() (query string, args []any) {
 
 // IndexNames implements [ca.InventoryRows]. It has a transaction of its own, so that no entry waits for it; only one node
 // does it.
-func (s *InventoryReader) IndexNames(ctx context.Context) (more bool, err error) {
-	if s.name != "postgres" {
+func (s *Reader) IndexNames(ctx context.Context) (more bool, err error) {
+	if !s.db.Postgres() {
 		return false, nil
 	}
+	segmentBits := s.index.steps.SegmentBits
 	var first, segment int64
 	// The oldest segment without an index, if all of its certificates are in the inventory.
-	switch err := s.rodb.QueryRowContext(ctx,
+	switch err := s.db.QueryRow(ctx,
 		"SELECT (SELECT min(done) FROM inventory WHERE done > m.text), m.done FROM inventory_mark m WHERE id = 1 AND done > text + ?",
 		int64(1)<<segmentBits-1).Scan(&first, &segment); {
 	case err == sql.ErrNoRows:
 		return false, nil
 	case err != nil:
-		return false, mapError(err)
+		return false, dbstore.MapError(err)
 	}
 	if segment >>= segmentBits; first>>segmentBits >= segment {
 		return false, nil
 	}
 	segment = first >> segmentBits
-	tx, err := s.rwdb.BeginTx(ctx, nil)
+	tx, err := s.db.BeginAside(ctx)
 	if err != nil {
-		return false, mapError(err)
+		return false, dbstore.MapError(err)
 	}
 	defer tx.Rollback()
 	var mine bool
 	if err := tx.QueryRowContext(ctx, "SELECT pg_try_advisory_xact_lock(hashtext('inventory_part'))").Scan(&mine); err != nil || !mine {
-		return false, mapError(err)
+		return false, dbstore.MapError(err)
 	}
 	end := (segment + 1) << segmentBits
 	all := postings{}
@@ -315,27 +314,27 @@ func (s *InventoryReader) IndexNames(ctx context.Context) (more bool, err error)
 		"SELECT done, cn || ' ' || names FROM inventory WHERE done >= $1 AND done < $2 AND done > (SELECT text FROM inventory_mark WHERE "+
 			"id = 1) ORDER BY done", segment<<segmentBits, end)
 	if err != nil {
-		return false, mapError(err)
+		return false, dbstore.MapError(err)
 	}
 	defer rows.Close()
 	for rows.Next() {
 		var done int64
 		var names string
 		if err := rows.Scan(&done, &names); err != nil {
-			return false, mapError(err)
+			return false, dbstore.MapError(err)
 		}
-		all.add(done, names)
+		all.add(done, names, segmentBits)
 	}
 	if err := rows.Err(); err != nil {
-		return false, mapError(err)
+		return false, dbstore.MapError(err)
 	}
 	query, args := all.put()
-	if _, err := tx.ExecContext(ctx, numberPlaceholders(query), args...); err != nil {
-		return false, mapError(err)
+	if _, err := tx.ExecContext(ctx, s.db.Rebind(query), args...); err != nil {
+		return false, dbstore.MapError(err)
 	}
 	// Last, as the inventory's own writes wait for this row.
 	if _, err := tx.ExecContext(ctx, "UPDATE inventory_mark SET text = $1 WHERE id = 1 AND text < $1", end-1); err != nil {
-		return false, mapError(err)
+		return false, dbstore.MapError(err)
 	}
-	return true, mapError(tx.Commit())
+	return true, dbstore.MapError(tx.Commit())
 }

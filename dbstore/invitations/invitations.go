@@ -1,4 +1,4 @@
-// Package invitations has the SQL of devices' one-time passwords.
+// Package invitations has the SQL of the one-time passwords with which devices and SSH hosts enrol.
 package invitations
 
 import (
@@ -9,33 +9,45 @@ import (
 
 	"chancery/admin"
 	"chancery/audit"
+	"chancery/dbstore"
 	"chancery/enrol/devices"
 )
 
-// Writer applies projections within a transaction.
-type Writer struct {
-	Exec func(query string, args ...any) (int64, error)
-	CAS  func(query string, args ...any) error // audit.ErrConflict unless exactly one row changes
+// Noun declares the projections that this package stores.
+func Noun() dbstore.Noun {
+	return dbstore.Noun{
+		Writers: []dbstore.Writer{
+			dbstore.WriteAt(put).KeepsCache(),
+			dbstore.Write(end).KeepsCache(),
+			dbstore.Write(endAll).KeepsCache(),
+		},
+	}
 }
 
-// Apply stores a projection, if it is one of an invitation.
-func (w Writer) Apply(p audit.Projection, at *audit.StoredLeaf) (handled bool, err error) {
-	switch p := p.(type) {
-	case devices.PutInvitation:
-		return true, w.put(p.Invitation, at.Index)
-	case devices.EndInvitation:
-		return true, w.CAS("UPDATE invitation SET ended = ?, serial = ? WHERE id = ? AND ended = 0", p.At.Unix(), p.Serial, p.ID)
-	}
-	return false, nil
+// Reader implements [devices.Storage].
+type Reader struct{ db *dbstore.DB }
+
+// NewReader returns the reader of a database or of a snapshot.
+func NewReader(db *dbstore.DB) *Reader { return &Reader{db: db} }
+
+// endAll removes all invitations after a recovery: one may have been used or withdrawn in the lost time.
+func endAll(t *dbstore.Tx, _ audit.PutRecovery) error {
+	_, err := t.Exec("DELETE FROM invitation")
+	return err
+}
+
+func end(t *dbstore.Tx, p devices.EndInvitation) error {
+	return t.CAS("UPDATE invitation SET ended = ?, serial = ? WHERE id = ? AND ended = 0", p.At.Unix(), p.Serial, p.ID)
 }
 
 // sweptSpan is how far back invitations are removed. While the clock is ahead by more, those that still matter stay.
 const sweptSpan = 150 * 24 * time.Hour
 
-func (w Writer) put(i devices.Invitation, entry uint64) error {
+func put(t *dbstore.Tx, p devices.PutInvitation, at *audit.StoredLeaf) error {
+	i := p.Invitation
 	until := i.Created.Add(-devices.KeptAfterExpiry)
 	from := until.Add(-sweptSpan)
-	if _, err := w.Exec("DELETE FROM invitation WHERE expires > ? AND expires < ?", from.Unix(), until.Unix()); err != nil {
+	if _, err := t.Exec("DELETE FROM invitation WHERE expires > ? AND expires < ?", from.Unix(), until.Unix()); err != nil {
 		return err
 	}
 
@@ -43,35 +55,30 @@ func (w Writer) put(i devices.Invitation, entry uint64) error {
 	if err != nil {
 		return err
 	}
-	_, err = w.Exec("INSERT INTO invitation ("+columns+") VALUES (?, ?, ?, ?, ?, ?, ?, ?, 0, '', ?)",
-		i.ID, i.Password[:], i.Provisioner, strings.Join(i.Names, "\n"), i.Inviter, i.Created.Unix(), i.Expires.Unix(), int64(entry),
+	_, err = t.Exec("INSERT INTO invitation ("+columns+") VALUES (?, ?, ?, ?, ?, ?, ?, ?, 0, '', ?)",
+		i.ID, i.Password[:], i.Provisioner, strings.Join(i.Names, "\n"), i.Inviter, i.Created.Unix(), i.Expires.Unix(), int64(at.Index),
 		origin)
 	return err
 }
 
 const columns = "id, password, provisioner, names, inviter, created, expires, entry, ended, serial, origin"
 
-// Reader implements [devices.Storage].
-type Reader struct {
-	Each func(ctx context.Context, fn func(*sql.Rows) error, query string, args ...any) error
-}
-
 // ByPassword implements [devices.Storage].
-func (r Reader) ByPassword(ctx context.Context, digest [32]byte) (devices.Invitation, error) {
+func (r *Reader) ByPassword(ctx context.Context, digest [32]byte) (devices.Invitation, error) {
 	return r.one(ctx, "password = ?", digest[:])
 }
 
 // ByID implements [devices.Storage].
-func (r Reader) ByID(ctx context.Context, id string) (devices.Invitation, error) {
+func (r *Reader) ByID(ctx context.Context, id string) (devices.Invitation, error) {
 	return r.one(ctx, "id = ?", id)
 }
 
 // Before implements [devices.Storage].
-func (r Reader) Before(ctx context.Context, entry uint64, limit int) ([]devices.Invitation, error) {
+func (r *Reader) Before(ctx context.Context, entry uint64, limit int) ([]devices.Invitation, error) {
 	return r.where(ctx, "entry < ? ORDER BY entry DESC LIMIT ?", int64(entry), limit)
 }
 
-func (r Reader) one(ctx context.Context, condition string, arg any) (devices.Invitation, error) {
+func (r *Reader) one(ctx context.Context, condition string, arg any) (devices.Invitation, error) {
 	found, err := r.where(ctx, condition, arg)
 	if err != nil {
 		return devices.Invitation{}, err
@@ -82,8 +89,8 @@ func (r Reader) one(ctx context.Context, condition string, arg any) (devices.Inv
 	return found[0], nil
 }
 
-func (r Reader) where(ctx context.Context, condition string, args ...any) (out []devices.Invitation, err error) {
-	err = r.Each(ctx, func(rows *sql.Rows) error {
+func (r *Reader) where(ctx context.Context, condition string, args ...any) (out []devices.Invitation, err error) {
+	err = r.db.Each(ctx, func(rows *sql.Rows) error {
 		var i devices.Invitation
 		var password []byte
 		var names, origin string

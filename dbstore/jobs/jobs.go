@@ -1,68 +1,98 @@
-package dbstore
+// Package jobs has the SQL of the queue of background work. A job commits with the entry that causes it, and a node takes it with a
+// compare-and-swap on the number of its claims.
+package jobs
 
 import (
 	"context"
 	"database/sql"
 	"time"
 
-	"chancery/audit"
+	"chancery/dbstore"
+	"chancery/dbstore/internal/column"
 	"chancery/ops/jobs"
 )
 
-var _ jobs.Storage = (*Store)(nil)
-
-func (t *tx) applyJobs(p audit.Projection) (handled bool, err error) {
-	// A node owns the job while the last claim is its own.
-	const held = " WHERE kind = ? AND job_key = ? AND claims = ? AND state = 0"
-	switch p := p.(type) {
-	case jobs.Put:
-		err = t.putJob(p)
-	case jobs.Claim:
-		var n int64
-		n, err = t.exec("UPDATE jobs SET claims = claims + 1, attempts = attempts + 1, run_at = ?, node = ?"+held, p.Until.UnixMicro(),
-			p.Node, p.Job.Kind, p.Job.Key, p.Job.Claims)
-		*p.Taken = n == 1
-	case jobs.Renew:
-		var n int64
-		n, err = t.exec("UPDATE jobs SET run_at = ?"+held, p.Until.UnixMicro(), p.Job.Kind, p.Job.Key, p.Job.Claims)
-		*p.Held = n == 1
-	case jobs.Finish:
-		_, err = t.exec("UPDATE jobs SET state = CASE WHEN puts = ? THEN 1 ELSE 0 END, attempts = CASE WHEN puts = ? THEN attempts ELSE "+
-			"0 END, run_at = ?, node = '', error = ''"+held,
-			p.Job.Puts, p.Job.Puts, p.At.UnixMicro(), p.Job.Kind, p.Job.Key, p.Job.Claims)
-	case jobs.Retry:
-		free := 0
-		if p.Free {
-			free = 1
-		}
-		_, err = t.exec("UPDATE jobs SET run_at = ?, attempts = attempts - ?, node = '', error = ?"+held, p.RunAt.UnixMicro(), free,
-			p.Error, p.Job.Kind, p.Job.Key, p.Job.Claims)
-	case jobs.GiveUp:
-		_, err = t.exec("UPDATE jobs SET state = 2, run_at = ?, node = '', error = ?"+held, p.At.UnixMicro(), p.Error, p.Job.Kind,
-			p.Job.Key, p.Job.Claims)
-	case jobs.Sweep:
-		_, err = t.exec("DELETE FROM jobs WHERE state = 1 AND run_at < ? OR state = 2 AND run_at < ?",
-			p.Done.UnixMicro(), p.Failed.UnixMicro())
-	default:
-		return false, nil
+// Noun declares the projections that this package stores.
+func Noun() dbstore.Noun {
+	return dbstore.Noun{
+		Writers: []dbstore.Writer{
+			dbstore.Write(putJob).KeepsCache(),
+			dbstore.Write(claim).KeepsCache(),
+			dbstore.Write(renew).KeepsCache(),
+			dbstore.Write(finish).KeepsCache(),
+			dbstore.Write(retry).KeepsCache(),
+			dbstore.Write(giveUp).KeepsCache(),
+			dbstore.Write(sweep).KeepsCache(),
+		},
 	}
-	return true, err
 }
 
-func (t *tx) putJob(p jobs.Put) error {
+// Reader implements [jobs.Storage].
+type Reader struct{ db *dbstore.DB }
+
+// NewReader returns the reader of a database or of a snapshot.
+func NewReader(db *dbstore.DB) *Reader { return &Reader{db: db} }
+
+// farAhead is longer than any job is put off.
+const farAhead = 11 * 24 * time.Hour
+
+// held selects a job while the last claim is the node's own.
+const held = " WHERE kind = ? AND job_key = ? AND claims = ? AND state = 0"
+
+func claim(t *dbstore.Tx, p jobs.Claim) error {
+	n, err := t.Exec("UPDATE jobs SET claims = claims + 1, attempts = attempts + 1, run_at = ?, node = ?"+held, p.Until.UnixMicro(),
+		p.Node, p.Job.Kind, p.Job.Key, p.Job.Claims)
+	*p.Taken = n == 1
+	return err
+}
+
+func renew(t *dbstore.Tx, p jobs.Renew) error {
+	n, err := t.Exec("UPDATE jobs SET run_at = ?"+held, p.Until.UnixMicro(), p.Job.Kind, p.Job.Key, p.Job.Claims)
+	*p.Held = n == 1
+	return err
+}
+
+func retry(t *dbstore.Tx, p jobs.Retry) error {
+	_, err := t.Exec("UPDATE jobs SET run_at = ?, attempts = attempts - ?, node = '', error = ?"+held, p.RunAt.UnixMicro(),
+		column.Flag(p.Free), p.Error, p.Job.Kind, p.Job.Key, p.Job.Claims)
+	return err
+}
+
+var _ jobs.Storage = (*Reader)(nil)
+
+func finish(t *dbstore.Tx, p jobs.Finish) error {
+	_, err := t.Exec("UPDATE jobs SET state = CASE WHEN puts = ? THEN 1 ELSE 0 END, attempts = CASE WHEN puts = ? THEN attempts ELSE "+
+		"0 END, run_at = ?, node = '', error = ''"+held,
+		p.Job.Puts, p.Job.Puts, p.At.UnixMicro(), p.Job.Kind, p.Job.Key, p.Job.Claims)
+	return err
+}
+
+func giveUp(t *dbstore.Tx, p jobs.GiveUp) error {
+	_, err := t.Exec("UPDATE jobs SET state = 2, run_at = ?, node = '', error = ?"+held, p.At.UnixMicro(), p.Error, p.Job.Kind,
+		p.Job.Key, p.Job.Claims)
+	return err
+}
+
+func sweep(t *dbstore.Tx, p jobs.Sweep) error {
+	_, err := t.Exec("DELETE FROM jobs WHERE state = 1 AND run_at < ? OR state = 2 AND run_at < ?",
+		p.Done.UnixMicro(), p.Failed.UnixMicro())
+	return err
+}
+
+func putJob(t *dbstore.Tx, p jobs.Put) error {
 	if p.Payload == nil {
 		p.Payload = []byte{} // the column is NOT NULL
 	}
 	query := "INSERT INTO jobs (kind, job_key, payload, state, run_at, attempts, claims, puts, node, error) VALUES (?, ?, ?, 0, ?, 0, 0, " +
 		"1, '', '') ON CONFLICT (kind, job_key) DO "
 	if !p.Again {
-		_, err := t.exec(query+"NOTHING", p.Kind, p.Key, p.Payload, p.RunAt.UnixMicro())
+		_, err := t.Exec(query+"NOTHING", p.Kind, p.Key, p.Payload, p.RunAt.UnixMicro())
 		return err
 	}
 	// A waiting or running job keeps its time and attempts, so that an unavailable receiver is not retried more often just
 	// because more is queued for it. A time that is days away comes from a clock that had run ahead, and so does any later
 	// time if nothing has failed yet.
-	_, err := t.exec(query+`UPDATE SET payload = excluded.payload, puts = jobs.puts + 1, state = 0,
+	_, err := t.Exec(query+`UPDATE SET payload = excluded.payload, puts = jobs.puts + 1, state = 0,
 		run_at = CASE WHEN jobs.state = 0 AND jobs.run_at < ? AND (jobs.attempts > 0 OR jobs.run_at < excluded.run_at) THEN jobs.run_at
 		ELSE excluded.run_at END,
 		attempts = CASE WHEN jobs.state = 0 THEN jobs.attempts ELSE 0 END`, p.Kind, p.Key, p.Payload, p.RunAt.UnixMicro(),
@@ -71,8 +101,8 @@ func (t *tx) putJob(p jobs.Put) error {
 }
 
 // DueJobs implements [jobs.Storage]. A job that is days away was queued by a clock that had run ahead, and is due too.
-func (s *Store) DueJobs(ctx context.Context, kind string, at time.Time, limit int) (out []jobs.Job, err error) {
-	err = s.each(ctx, func(rows *sql.Rows) error {
+func (s *Reader) DueJobs(ctx context.Context, kind string, at time.Time, limit int) (out []jobs.Job, err error) {
+	err = s.db.Each(ctx, func(rows *sql.Rows) error {
 		j := jobs.Job{Kind: kind}
 		var runAt int64
 		if err := rows.Scan(&j.Key, &j.Payload, &runAt, &j.Attempts, &j.Claims, &j.Puts); err != nil {
@@ -88,8 +118,8 @@ func (s *Store) DueJobs(ctx context.Context, kind string, at time.Time, limit in
 }
 
 // CountJobs implements [jobs.Storage].
-func (s *Store) CountJobs(ctx context.Context) (out []jobs.Count, err error) {
-	err = s.each(ctx, func(rows *sql.Rows) error {
+func (s *Reader) CountJobs(ctx context.Context) (out []jobs.Count, err error) {
+	err = s.db.Each(ctx, func(rows *sql.Rows) error {
 		var c jobs.Count
 		if err := rows.Scan(&c.Kind, &c.State, &c.Active, &c.N); err != nil {
 			return err

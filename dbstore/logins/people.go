@@ -1,4 +1,4 @@
-package dbstore
+package logins
 
 import (
 	"context"
@@ -7,46 +7,47 @@ import (
 
 	"chancery/admin/logins"
 	"chancery/audit"
+	"chancery/dbstore"
+	"chancery/dbstore/internal/column"
 )
 
-func (t *tx) applyLogins(p audit.Projection) (handled bool, err error) {
-	switch p := p.(type) {
-	case logins.Put:
-		if _, err = t.exec("DELETE FROM cli_login WHERE expires <= ?", p.Created.Unix()); err == nil {
-			_, err = t.exec("INSERT INTO cli_login (id, op, token, code, device, address, created, expires, kind, subject, entry, roles) "+
-				"VALUES (?, ?, ?, ?, ?, ?, ?, ?, '', '', ?, '')",
-				p.ID, p.Op[:], p.Token[:], p.Code, p.Device, p.Address, p.Created.Unix(), p.Expires.Unix(), p.Entry[:])
-		}
-	case logins.Confirm:
-		err = t.cas("UPDATE cli_login SET code = NULL, created = ?, expires = ?, kind = ?, subject = ?, entry = ?, roles = ? "+
-			"WHERE id = ? AND code = ?", p.Created.Unix(), p.Expires.Unix(), p.Kind, p.Subject, p.Entry[:], p.Roles, p.ID, p.Code)
-	case logins.End:
-		err = t.cas("DELETE FROM cli_login WHERE id = ? AND coalesce(code, '') = ?", p.ID, p.Code)
-	default:
-		return false, nil
+// putLogin also removes the logins that have expired.
+func putLogin(t *dbstore.Tx, p logins.Put) error {
+	if _, err := t.Exec("DELETE FROM cli_login WHERE expires <= ?", p.Created.Unix()); err != nil {
+		return err
 	}
-	return true, err
+
+	_, err := t.Exec("INSERT INTO cli_login (id, op, token, code, device, address, created, expires, kind, subject, entry, roles) "+
+		"VALUES (?, ?, ?, ?, ?, ?, ?, ?, '', '', ?, '')",
+		p.ID, p.Op[:], p.Token[:], p.Code, p.Device, p.Address, p.Created.Unix(), p.Expires.Unix(), p.Entry[:])
+	return err
 }
 
-// Logins implements [logins.Storage].
-type Logins struct{ Store *Store }
+func confirmLogin(t *dbstore.Tx, p logins.Confirm) error {
+	return t.CAS("UPDATE cli_login SET code = NULL, created = ?, expires = ?, kind = ?, subject = ?, entry = ?, roles = ? "+
+		"WHERE id = ? AND code = ?", p.Created.Unix(), p.Expires.Unix(), p.Kind, p.Subject, p.Entry[:], p.Roles, p.ID, p.Code)
+}
+
+func endLogin(t *dbstore.Tx, p logins.End) error {
+	return t.CAS("DELETE FROM cli_login WHERE id = ? AND coalesce(code, '') = ?", p.ID, p.Code)
+}
 
 // ByToken implements [logins.Storage].
-func (s Logins) ByToken(ctx context.Context, token logins.Digest) (logins.Login, error) {
+func (s *Reader) ByToken(ctx context.Context, token logins.Digest) (logins.Login, error) {
 	return s.one(ctx, "token = ?", token[:])
 }
 
 // ByCode implements [logins.Storage].
-func (s Logins) ByCode(ctx context.Context, code string) (logins.Login, error) {
+func (s *Reader) ByCode(ctx context.Context, code string) (logins.Login, error) {
 	return s.one(ctx, "code = ?", code)
 }
 
 // Confirmed implements [logins.Storage].
-func (s Logins) Confirmed(ctx context.Context) ([]logins.Login, error) {
+func (s *Reader) Confirmed(ctx context.Context) ([]logins.Login, error) {
 	return s.where(ctx, "code IS NULL ORDER BY created DESC, id")
 }
 
-func (s Logins) one(ctx context.Context, condition string, arg any) (logins.Login, error) {
+func (s *Reader) one(ctx context.Context, condition string, arg any) (logins.Login, error) {
 	found, err := s.where(ctx, condition, arg)
 	if err != nil {
 		return logins.Login{}, err
@@ -57,15 +58,15 @@ func (s Logins) one(ctx context.Context, condition string, arg any) (logins.Logi
 	return found[0], nil
 }
 
-func (s Logins) where(ctx context.Context, condition string, args ...any) (out []logins.Login, err error) {
-	err = s.Store.each(ctx, func(rows *sql.Rows) error {
+func (s *Reader) where(ctx context.Context, condition string, args ...any) (out []logins.Login, err error) {
+	err = s.db.Each(ctx, func(rows *sql.Rows) error {
 		var l logins.Login
 		var op, token, entry []byte
 		var created, expires int64
 		err := rows.Scan(&l.ID, &op, &token, &l.Code, &l.Device, &l.Address, &created, &expires, &l.Kind, &l.Subject, &entry, &l.Roles)
 		copy(l.Op[:], op)
-		l.Token = hash32(token)
-		l.Entry = hash32(entry)
+		l.Token = column.Hash32(token)
+		l.Entry = column.Hash32(entry)
 		l.Created = time.Unix(created, 0).UTC()
 		l.Expires = time.Unix(expires, 0).UTC()
 		out = append(out, l)

@@ -1,4 +1,4 @@
-package dbstore
+package logins
 
 import (
 	"context"
@@ -7,57 +7,45 @@ import (
 	"time"
 
 	"chancery/admin/workload"
-	"chancery/audit"
+	"chancery/dbstore"
 )
 
 // sweptSpan is how far back ended rows of token_state are removed. While the clock is ahead by more, revocations that still matter stay.
 const sweptSpan = 7 * 24 * time.Hour
 
-func (t *tx) applyWorkloads(p audit.Projection) (handled bool, err error) {
-	switch p := p.(type) {
-	case workload.PutState:
-		return true, t.putTokenState(p)
-	case workload.PutRefusal:
-		return true, t.putProgramRefusal(p.Refusal)
-	}
-	return false, nil
-}
-
 // putTokenState never brings a revoked token back, whichever node's write comes last.
-func (t *tx) putTokenState(p workload.PutState) error {
+func putTokenState(t *dbstore.Tx, p workload.PutState) error {
 	if !p.At.IsZero() {
-		if _, err := t.exec("DELETE FROM token_state WHERE keep > ? AND keep < ?", p.At.Add(-sweptSpan).Unix(), p.At.Unix()); err != nil {
+		if _, err := t.Exec("DELETE FROM token_state WHERE keep > ? AND keep < ?", p.At.Add(-sweptSpan).Unix(), p.At.Unix()); err != nil {
 			return err
 		}
 	}
-	_, err := t.exec("INSERT INTO token_state (id, mark, expires, keep) VALUES (?, ?, ?, ?) ON CONFLICT (id) "+
+	_, err := t.Exec("INSERT INTO token_state (id, mark, expires, keep) VALUES (?, ?, ?, ?) ON CONFLICT (id) "+
 		"DO UPDATE SET mark = excluded.mark, expires = excluded.expires, keep = excluded.keep WHERE token_state.mark <> ?",
 		p.ID, p.Mark, p.Expires, p.Keep, workload.Revoked)
 	return err
 }
 
-func (t *tx) putProgramRefusal(r workload.Refusal) error {
-	_, err := t.exec("INSERT INTO program_refusal (id, seq, at, path, requester, address, told, cause) "+
+func putProgramRefusal(t *dbstore.Tx, p workload.PutRefusal) error {
+	r := p.Refusal
+	_, err := t.Exec("INSERT INTO program_refusal (id, seq, at, path, requester, address, told, cause) "+
 		"VALUES (?, (SELECT coalesce(max(seq), 0) + 1 FROM program_refusal), ?, ?, ?, ?, ?, ?)",
 		r.ID, r.At.Unix(), r.Path, r.Requester, r.Address, r.Told, r.Cause)
 	if err != nil {
 		return err
 	}
-	_, err = t.exec("DELETE FROM program_refusal WHERE seq <= (SELECT max(seq) FROM program_refusal) - ?", workload.KeptRefusals)
+	_, err = t.Exec("DELETE FROM program_refusal WHERE seq <= (SELECT max(seq) FROM program_refusal) - ?", workload.KeptRefusals)
 	return err
 }
 
-// Workloads implements [workload.Storage].
-type Workloads struct{ Store *Store }
-
 // States implements [workload.Storage].
-func (s Workloads) States(ctx context.Context, ids []string) (map[string]workload.State, error) {
+func (s *Reader) States(ctx context.Context, ids []string) (map[string]workload.State, error) {
 	args := make([]any, len(ids))
 	for i, id := range ids {
 		args[i] = id
 	}
 	out := map[string]workload.State{}
-	err := s.Store.each(ctx, func(rows *sql.Rows) error {
+	err := s.db.Each(ctx, func(rows *sql.Rows) error {
 		var one workload.State
 		err := rows.Scan(&one.ID, &one.Mark, &one.Expires, &one.Keep)
 		out[one.ID] = one
@@ -67,8 +55,8 @@ func (s Workloads) States(ctx context.Context, ids []string) (map[string]workloa
 }
 
 // Refusals implements [workload.Storage].
-func (s Workloads) Refusals(ctx context.Context) (out []workload.Refusal, err error) {
-	err = s.Store.each(ctx, func(rows *sql.Rows) error {
+func (s *Reader) Refusals(ctx context.Context) (out []workload.Refusal, err error) {
+	err = s.db.Each(ctx, func(rows *sql.Rows) error {
 		var r workload.Refusal
 		var at int64
 		err := rows.Scan(&r.ID, &at, &r.Path, &r.Requester, &r.Address, &r.Told, &r.Cause)

@@ -1,4 +1,6 @@
-package dbstore
+// Package notices has the SQL of notices: the troubles that have been announced, so that only one node announces each, and the search
+// for certificates whose owners are due a reminder.
+package notices
 
 import (
 	"context"
@@ -8,36 +10,58 @@ import (
 
 	"chancery/audit"
 	"chancery/ca"
+	"chancery/dbstore"
+	"chancery/dbstore/internal/column"
 	"chancery/ops/notices"
 )
 
-var _ notices.Storage = (*Store)(nil)
-
-func (t *tx) applyNotices(p audit.Projection) (handled bool, err error) {
-	switch p := p.(type) {
-	case notices.PutTrouble:
-		return true, t.onlyIf(p.Then,
-			"INSERT INTO notice_standing (event, subject, text, node, since, seen) VALUES (?, ?, ?, ?, ?, "+
-				"?) ON CONFLICT (event, subject) DO NOTHING",
-			string(p.Event), p.Subject, p.Text, p.Node, p.At.UnixMicro(), p.At.UnixMicro())
-	case notices.EndTrouble:
-		return true, t.onlyIf(p.Then, "DELETE FROM notice_standing WHERE event = ? AND subject = ?", string(p.Event), p.Subject)
-	case notices.TouchTrouble:
-		_, err = t.exec("UPDATE notice_standing SET node = ?, seen = ? WHERE event = ? AND subject = ?",
-			p.Node, p.At.UnixMicro(), string(p.Event), p.Subject)
-	case notices.PutReminderScan:
-		_, err = t.exec(
-			"INSERT INTO notice_look (reminder, at) VALUES (?, ?) ON CONFLICT (reminder) DO UPDATE SET at = excluded.at WHERE "+
-				"notice_look.at < excluded.at OR notice_look.at > ?", p.Reminder, p.At.Unix(), p.At.Add(notices.ScanSkew).Unix())
-	default:
-		return false, nil
+// Noun declares the projections that this package stores.
+func Noun() dbstore.Noun {
+	return dbstore.Noun{
+		Writers: []dbstore.Writer{
+			dbstore.Write(putTrouble).KeepsCache(),
+			dbstore.Write(endTrouble).KeepsCache(),
+			dbstore.Write(touchTrouble).KeepsCache(),
+			dbstore.Write(putReminderScan).KeepsCache(),
+		},
 	}
-	return true, err
+}
+
+// Reader implements [notices.Storage].
+type Reader struct{ db *dbstore.DB }
+
+// NewReader returns the reader of a database or of a snapshot.
+func NewReader(db *dbstore.DB) *Reader { return &Reader{db: db} }
+
+var _ notices.Storage = (*Reader)(nil)
+
+func putTrouble(t *dbstore.Tx, p notices.PutTrouble) error {
+	return onlyIf(t, p.Then,
+		"INSERT INTO notice_standing (event, subject, text, node, since, seen) VALUES (?, ?, ?, ?, ?, "+
+			"?) ON CONFLICT (event, subject) DO NOTHING",
+		string(p.Event), p.Subject, p.Text, p.Node, p.At.UnixMicro(), p.At.UnixMicro())
+}
+
+func endTrouble(t *dbstore.Tx, p notices.EndTrouble) error {
+	return onlyIf(t, p.Then, "DELETE FROM notice_standing WHERE event = ? AND subject = ?", string(p.Event), p.Subject)
+}
+
+func touchTrouble(t *dbstore.Tx, p notices.TouchTrouble) error {
+	_, err := t.Exec("UPDATE notice_standing SET node = ?, seen = ? WHERE event = ? AND subject = ?",
+		p.Node, p.At.UnixMicro(), string(p.Event), p.Subject)
+	return err
+}
+
+func putReminderScan(t *dbstore.Tx, p notices.PutReminderScan) error {
+	_, err := t.Exec(
+		"INSERT INTO notice_look (reminder, at) VALUES (?, ?) ON CONFLICT (reminder) DO UPDATE SET at = excluded.at WHERE "+
+			"notice_look.at < excluded.at OR notice_look.at > ?", p.Reminder, p.At.Unix(), p.At.Add(notices.ScanSkew).Unix())
+	return err
 }
 
 // onlyIf applies projections if the statement changed a row: if several nodes try, only one succeeds.
-func (t *tx) onlyIf(then []audit.Projection, query string, args ...any) error {
-	n, err := t.exec(query, args...)
+func onlyIf(t *dbstore.Tx, then []audit.Projection, query string, args ...any) error {
+	n, err := t.Exec(query, args...)
 	if err != nil || n == 0 {
 		return err
 	}
@@ -50,8 +74,8 @@ func (t *tx) onlyIf(then []audit.Projection, query string, args ...any) error {
 }
 
 // StoredTroubles implements [notices.Storage].
-func (s *Store) StoredTroubles(ctx context.Context) (out []notices.StoredTrouble, err error) {
-	err = s.each(ctx, func(rows *sql.Rows) error {
+func (s *Reader) StoredTroubles(ctx context.Context) (out []notices.StoredTrouble, err error) {
+	err = s.db.Each(ctx, func(rows *sql.Rows) error {
 		var n notices.StoredTrouble
 		var since, seen int64
 		if err := rows.Scan(&n.Event, &n.Subject, &n.Text, &n.Node, &since, &seen); err != nil {
@@ -65,9 +89,9 @@ func (s *Store) StoredTroubles(ctx context.Context) (out []notices.StoredTrouble
 }
 
 // LastReminderScan implements [notices.Storage].
-func (s *Store) LastReminderScan(ctx context.Context, reminder string) (time.Time, error) {
+func (s *Reader) LastReminderScan(ctx context.Context, reminder string) (time.Time, error) {
 	var at int64
-	err := mapError(s.rodb.QueryRowContext(ctx, "SELECT at FROM notice_look WHERE reminder = ?", reminder).Scan(&at))
+	err := dbstore.MapError(s.db.QueryRow(ctx, "SELECT at FROM notice_look WHERE reminder = ?", reminder).Scan(&at))
 	if errors.Is(err, audit.ErrNotFound) {
 		return time.Time{}, nil
 	}
@@ -77,7 +101,7 @@ func (s *Store) LastReminderScan(ctx context.Context, reminder string) (time.Tim
 // DueForReminder implements [notices.Storage]. The index on not_after bounds what is read; the
 // successor is looked for only where the time has come. A certificate without names counts if it has a common name and is not
 // of one of our own keys, which health watches; its successor is the inventory's.
-func (s *Store) DueForReminder(ctx context.Context, q notices.ReminderQuery, fn func(ca.StoredCertificate) error) error {
+func (s *Reader) DueForReminder(ctx context.Context, q notices.ReminderQuery, fn func(ca.StoredCertificate) error) error {
 	maxLead, from, to := int64(q.MaxLead/time.Second), q.From.Unix(), q.To.Unix()
 	requester := "%"
 	if q.ACME {
@@ -87,7 +111,7 @@ func (s *Store) DueForReminder(ctx context.Context, q notices.ReminderQuery, fn 
 	// The + 0 and the upper bound of done keep the planners from reading all later certificates for each one that is due.
 	const succeeds = `c.names <> '' AND n.names = c.names AND n.profile = c.profile AND n.not_after + 0 > c.not_after
 		AND NOT EXISTS (SELECT 1 FROM revocation r WHERE r.issuer = n.issuer AND r.serial = n.serial)`
-	return s.each(ctx, func(rows *sql.Rows) error {
+	return s.db.Each(ctx, func(rows *sql.Rows) error {
 		var issuer, serial []byte
 		var names string
 		var notBefore, notAfter int64
@@ -96,7 +120,10 @@ func (s *Store) DueForReminder(ctx context.Context, q notices.ReminderQuery, fn 
 			return err
 		}
 		copy(c.Issuer[:], issuer)
-		c.Serial, c.Names, c.NotBefore, c.NotAfter = serial, splitNames(names), time.Unix(notBefore, 0).UTC(), time.Unix(notAfter, 0).UTC()
+		c.Serial = serial
+		c.Names = column.SplitNames(names)
+		c.NotBefore = time.Unix(notBefore, 0).UTC()
+		c.NotAfter = time.Unix(notAfter, 0).UTC()
 		return fn(c)
 	}, `WITH unlisted AS MATERIALIZED (SELECT issuer, serial, profile, names, not_after FROM certificate
 			WHERE done > (SELECT done FROM inventory_mark WHERE id = 1) AND done <= (SELECT max(done) FROM certificate))

@@ -1,4 +1,4 @@
-package dbstore
+package people
 
 import (
 	"context"
@@ -9,38 +9,39 @@ import (
 
 	"chancery/admin"
 	"chancery/audit"
+	"chancery/dbstore"
 )
 
-var _ admin.EnrolmentStorage = (*AdminReader)(nil)
+var _ admin.EnrolmentStorage = (*Reader)(nil)
 
-func (w *adminWriter) putEnrolment(p admin.PutEnrolment) error {
+func putEnrolment(t *dbstore.Tx, p admin.PutEnrolment) error {
 	roles, err := json.Marshal(p.Roles)
 	if err != nil {
 		return err
 	}
-	_, err = w.tx.exec("INSERT INTO enrolment (id, secret, name, roles, made_by, created, expires, state) VALUES (?, ?, ?, ?, ?, ?, ?, ?)",
+	_, err = t.Exec("INSERT INTO enrolment (id, secret, name, roles, made_by, created, expires, state) VALUES (?, ?, ?, ?, ?, ?, ?, ?)",
 		p.ID, p.Hash[:], p.Name, string(roles), p.By, p.Created.Unix(), p.Expires.Unix(), admin.EnrolmentOpen)
 	return err
 }
 
 // addPasskey first writes the enrolment's own row: that locks it until the commit.
-func (w *adminWriter) addPasskey(p admin.AddPasskey) error {
-	err := w.tx.cas("UPDATE enrolment SET state = state WHERE id = ? AND state = ? AND expires > ?", p.ID, admin.EnrolmentOpen, p.At.Unix())
+func addPasskey(t *dbstore.Tx, p admin.AddPasskey) error {
+	err := t.CAS("UPDATE enrolment SET state = state WHERE id = ? AND state = ? AND expires > ?", p.ID, admin.EnrolmentOpen, p.At.Unix())
 	if err != nil {
 		return err
 	}
-	_, err = w.tx.exec("INSERT INTO enrolment_passkey (credential, enrolment, spki, label, made) VALUES (?, ?, ?, ?, ?)",
+	_, err = t.Exec("INSERT INTO enrolment_passkey (credential, enrolment, spki, label, made) VALUES (?, ?, ?, ?, ?)",
 		p.Passkey.ID, p.ID, p.Passkey.SPKI, p.Passkey.Label, p.At.UnixMicro())
 	return err
 }
 
 // closeEnrolment first writes the enrolment's own row, as addPasskey does: the count then cannot change.
-func (w *adminWriter) closeEnrolment(p admin.CloseEnrolment, at *audit.StoredLeaf) error {
-	err := w.tx.cas("UPDATE enrolment SET state = ?, leaf = ? WHERE id = ? AND state = ?", p.To, int64(at.Index), p.ID, admin.EnrolmentOpen)
+func closeEnrolment(t *dbstore.Tx, p admin.CloseEnrolment, at *audit.StoredLeaf) error {
+	err := t.CAS("UPDATE enrolment SET state = ?, leaf = ? WHERE id = ? AND state = ?", p.To, int64(at.Index), p.ID, admin.EnrolmentOpen)
 	if err != nil || p.To != admin.EnrolmentDone {
 		return err
 	}
-	return w.tx.cas(
+	return t.CAS(
 		"UPDATE enrolment SET state = state WHERE id = ? AND (SELECT COUNT(*) FROM enrolment_passkey p WHERE p.enrolment = ?) = ?",
 		p.ID, p.ID, p.Passkeys)
 }
@@ -62,7 +63,7 @@ func scanEnrolment(rows *sql.Rows) (e admin.Enrolment, err error) {
 }
 
 // Enrolment implements [admin.EnrolmentStorage].
-func (s *AdminReader) Enrolment(ctx context.Context, hash [32]byte) (admin.Enrolment, error) {
+func (s *Reader) Enrolment(ctx context.Context, hash [32]byte) (admin.Enrolment, error) {
 	found, err := s.enrolments(ctx, enrolmentColumns+"WHERE secret = ?", hash[:])
 	if err == nil && len(found) == 0 {
 		err = audit.ErrNotFound
@@ -74,13 +75,13 @@ func (s *AdminReader) Enrolment(ctx context.Context, hash [32]byte) (admin.Enrol
 }
 
 // Enrolments implements [admin.EnrolmentStorage]. An open one expires later than any was created; an expired one does not.
-func (s *AdminReader) Enrolments(ctx context.Context, limit int) ([]admin.Enrolment, error) {
+func (s *Reader) Enrolments(ctx context.Context, limit int) ([]admin.Enrolment, error) {
 	return s.enrolments(ctx, enrolmentColumns+"ORDER BY CASE WHEN state = ? THEN expires ELSE created END DESC, id LIMIT ?",
 		admin.EnrolmentOpen, limit)
 }
 
-func (s *AdminReader) enrolments(ctx context.Context, query string, args ...any) (out []admin.Enrolment, err error) {
-	err = s.each(ctx, func(rows *sql.Rows) error {
+func (s *Reader) enrolments(ctx context.Context, query string, args ...any) (out []admin.Enrolment, err error) {
+	err = s.db.Each(ctx, func(rows *sql.Rows) error {
 		e, err := scanEnrolment(rows)
 		out = append(out, e)
 		return err
@@ -90,7 +91,7 @@ func (s *AdminReader) enrolments(ctx context.Context, query string, args ...any)
 	}
 	for i := range out {
 		e := &out[i]
-		err := s.each(ctx, func(rows *sql.Rows) error {
+		err := s.db.Each(ctx, func(rows *sql.Rows) error {
 			var k admin.Passkey
 			err := rows.Scan(&k.ID, &k.SPKI, &k.Label)
 			e.Passkeys = append(e.Passkeys, k)

@@ -1,4 +1,6 @@
-package dbstore
+// Package serviceaccounts has the SQL of service accounts, which the code calls machines. A row is one credential. Every request of a
+// program reads its row, so on SQLite the rows are kept in memory.
+package serviceaccounts
 
 import (
 	"context"
@@ -10,18 +12,58 @@ import (
 
 	"chancery/admin"
 	"chancery/audit"
+	"chancery/dbstore"
+	"chancery/dbstore/cache"
+	"chancery/dbstore/internal/column"
 )
 
-var _ admin.MachineStorage = (*AdminReader)(nil)
+// Cache is what is kept in memory. The zero value keeps nothing.
+type Cache struct {
+	machines *cache.Rows[admin.Machine] // by the ID of a credential
+}
+
+// NewCache returns an empty cache, to be shared by one [Noun] and the readers of the same store.
+func NewCache() Cache { return Cache{machines: cache.NewRows[admin.Machine](cache.Size)} }
+
+// Noun declares the projections that this package stores, and what each does to the cache.
+func Noun(c Cache) dbstore.Noun {
+	return dbstore.Noun{
+		Caches: []dbstore.Cache{c.machines},
+		Writers: []dbstore.Writer{
+			dbstore.Write(createMachine).KeepsCache(),
+			dbstore.Write(learnSecret).Forgets(func(p admin.LearnSecret) { c.machines.Forget(p.ID) }),
+			dbstore.Write(touchMachine).Forgets(func(p admin.TouchMachine) { c.machines.Forget(p.ID) }),
+
+			// These change all credentials of an account, and the cache does not know which those are.
+			dbstore.Write(revokeMachine).Forgets(func(admin.RevokeMachine) { c.machines.Clear() }),
+			dbstore.Write(renewMachine).Forgets(func(admin.RenewMachine) { c.machines.Clear() }),
+			dbstore.Write(rotateMachine).Forgets(func(admin.RotateMachine) { c.machines.Clear() }),
+			dbstore.Write(replayRotation).Forgets(func(admin.ReplayRotation) { c.machines.Clear() }),
+			dbstore.Write(retireCredentials).Forgets(func(admin.RetireCredentials) { c.machines.Clear() }),
+			dbstore.Write(adoptMachine).Forgets(func(admin.AdoptMachine) { c.machines.Clear() }),
+		},
+	}
+}
+
+// Reader reads service accounts.
+type Reader struct {
+	db    *dbstore.DB
+	cache Cache
+}
+
+// NewReader returns the reader of a database or of a snapshot.
+func NewReader(db *dbstore.DB, c Cache) *Reader { return &Reader{db: db, cache: c} }
+
+var _ admin.MachineStorage = (*Reader)(nil)
 
 // putMachine adds a credential, unless another account has its name at that time.
-func (w *adminWriter) putMachine(p admin.Machine, at time.Time) error {
+func putMachine(t *dbstore.Tx, p admin.Machine, at time.Time) error {
 	roles, err := json.Marshal(p.Roles)
 	if err != nil {
 		return err
 	}
 	var n int
-	if err := w.tx.row([]any{&n},
+	if err := t.Row([]any{&n},
 		"SELECT count(*) FROM machine WHERE name = ? AND revoked = 0 AND expires > ? AND ? NOT IN (id, account)",
 		p.Name, at.Unix(), p.AccountID()); err != nil {
 		return err
@@ -30,7 +72,7 @@ func (w *adminWriter) putMachine(p admin.Machine, at time.Time) error {
 		return fmt.Errorf("%w: the name of a machine", audit.ErrExists)
 	}
 	if p.Kind == admin.MachineCertificate {
-		if err := w.tx.row([]any{&n}, "SELECT count(*) FROM machine WHERE kind = ? AND issuer = ? AND secret = ? AND revoked = 0",
+		if err := t.Row([]any{&n}, "SELECT count(*) FROM machine WHERE kind = ? AND issuer = ? AND secret = ? AND revoked = 0",
 			string(p.Kind), p.Issuer[:], p.Secret[:]); err != nil {
 			return err
 		}
@@ -42,7 +84,7 @@ func (w *adminWriter) putMachine(p admin.Machine, at time.Time) error {
 	if p.RenewedItself {
 		renewedItself = 1
 	}
-	_, err = w.tx.exec("INSERT INTO machine ("+machineFields+") VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, ?, 0, 0, ?, ?, ?, ?, ?, ?)",
+	_, err = t.Exec("INSERT INTO machine ("+machineFields+") VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, ?, 0, 0, ?, ?, ?, ?, ?, ?)",
 		p.ID, p.Name, string(p.Kind), p.Secret[:], p.Issuer[:], p.Verifier[:], string(roles), p.Owner, p.Created.Unix(), p.Expires.Unix(),
 		p.Account, secondsOrZero(p.AccountEnds), int64(p.TokenLife/time.Second), renewedItself, secondsOrZero(p.Replaced),
 		secondsOrZero(p.Adopted))
@@ -50,52 +92,52 @@ func (w *adminWriter) putMachine(p admin.Machine, at time.Time) error {
 }
 
 // changeAccount runs a statement that must change a credential of an account, or both.
-func (w *adminWriter) changeAccount(query string, args ...any) error {
-	n, err := w.tx.exec(query, args...)
+func changeAccount(t *dbstore.Tx, query string, args ...any) error {
+	n, err := t.Exec(query, args...)
 	if err == nil && n == 0 {
 		return audit.ErrConflict
 	}
 	return err
 }
 
-func (w *adminWriter) revokeMachine(p admin.RevokeMachine) error {
+func revokeMachine(t *dbstore.Tx, p admin.RevokeMachine) error {
 	if p.Account {
-		return w.changeAccount("UPDATE machine SET revoked = ? WHERE ? IN (id, account) AND revoked = 0", p.At.Unix(), p.ID)
+		return changeAccount(t, "UPDATE machine SET revoked = ? WHERE ? IN (id, account) AND revoked = 0", p.At.Unix(), p.ID)
 	}
-	return w.tx.cas("UPDATE machine SET revoked = ? WHERE id = ? AND revoked = 0", p.At.Unix(), p.ID)
+	return t.CAS("UPDATE machine SET revoked = ? WHERE id = ? AND revoked = 0", p.At.Unix(), p.ID)
 }
 
-func (w *adminWriter) renewMachine(p admin.RenewMachine) error {
+func renewMachine(t *dbstore.Tx, p admin.RenewMachine) error {
 	until, now := p.Expires.Unix(), p.At.Unix()
-	err := w.changeAccount(`UPDATE machine SET account_ends = ? WHERE ? IN (id, account) AND revoked = 0 AND expires < ?
+	err := changeAccount(t, `UPDATE machine SET account_ends = ? WHERE ? IN (id, account) AND revoked = 0 AND expires < ?
 		AND account_ends < ? AND NOT EXISTS
 		(SELECT 1 FROM machine o WHERE o.name = machine.name AND ? NOT IN (o.id, o.account) AND o.revoked = 0 AND o.expires > ?)`,
 		until, p.ID, until, until, p.ID, now)
 	if err != nil {
 		return err
 	}
-	_, err = w.tx.exec(`UPDATE machine SET expires = CASE WHEN token_life > 0 AND token_life + ? < account_ends THEN token_life + ?
+	_, err = t.Exec(`UPDATE machine SET expires = CASE WHEN token_life > 0 AND token_life + ? < account_ends THEN token_life + ?
 		ELSE account_ends END WHERE ? IN (id, account) AND replaced = 0`, now, now, p.ID)
 	return err
 }
 
-func (w *adminWriter) rotateMachine(p admin.RotateMachine) error {
+func rotateMachine(t *dbstore.Tx, p admin.RotateMachine) error {
 	unchanged := `UPDATE machine SET revoked = 0
 		WHERE id = ? AND revoked = 0 AND expires = ? AND account_ends = ? AND replaced = ? AND adopted = ?`
 	if p.Retire.Keep != p.From.ID {
 		unchanged += " AND last_used = 0"
 	}
-	err := w.tx.cas(unchanged, p.From.ID, p.From.Expires.Unix(), secondsOrZero(p.From.AccountEnds), secondsOrZero(p.From.Replaced),
+	err := t.CAS(unchanged, p.From.ID, p.From.Expires.Unix(), secondsOrZero(p.From.AccountEnds), secondsOrZero(p.From.Replaced),
 		secondsOrZero(p.From.Adopted))
 	if err != nil {
 		return err
 	}
-	return w.replaceCredentials(p.Retire, p.To)
+	return replaceCredentials(t, p.Retire, p.To)
 }
 
-func (w *adminWriter) replayRotation(p admin.ReplayRotation) error {
+func replayRotation(t *dbstore.Tx, p admin.ReplayRotation) error {
 	var expires, ends, life, adopted int64
-	err := w.tx.row([]any{&expires, &ends, &life, &adopted},
+	err := t.Row([]any{&expires, &ends, &life, &adopted},
 		"SELECT expires, account_ends, token_life, adopted FROM machine WHERE ? IN (id, account) AND revoked = 0 "+newestFirst+" LIMIT 1",
 		p.Retire.Account)
 	if errors.Is(err, audit.ErrNotFound) {
@@ -109,30 +151,30 @@ func (w *adminWriter) replayRotation(p admin.ReplayRotation) error {
 		p.To.TokenLife = time.Duration(life) * time.Second
 	}
 	p.To.EndAccountAt(time.Unix(max(expires, ends), 0), p.Retire.At)
-	return w.replaceCredentials(p.Retire, p.To)
+	return replaceCredentials(t, p.Retire, p.To)
 }
 
-func (w *adminWriter) replaceCredentials(old admin.RetireCredentials, next admin.Machine) error {
-	if _, err := w.tx.exec("DELETE FROM machine WHERE ? IN (id, account) AND id <> ?", old.Account, old.Keep); err != nil {
+func replaceCredentials(t *dbstore.Tx, old admin.RetireCredentials, next admin.Machine) error {
+	if _, err := t.Exec("DELETE FROM machine WHERE ? IN (id, account) AND id <> ?", old.Account, old.Keep); err != nil {
 		return err
 	}
-	if err := w.retireCredentials(old); err != nil {
+	if err := retireCredentials(t, old); err != nil {
 		return err
 	}
-	return w.putMachine(next, old.At)
+	return putMachine(t, next, old.At)
 }
 
-func (w *adminWriter) retireCredentials(p admin.RetireCredentials) error {
-	_, err := w.tx.exec(`UPDATE machine SET replaced = ?, account_ends = CASE WHEN expires > account_ends THEN expires ELSE account_ends END
+func retireCredentials(t *dbstore.Tx, p admin.RetireCredentials) error {
+	_, err := t.Exec(`UPDATE machine SET replaced = ?, account_ends = CASE WHEN expires > account_ends THEN expires ELSE account_ends END
 		WHERE ? IN (id, account) AND replaced = 0`, max(p.At.Unix(), 1), p.Account)
 	if err != nil {
 		return err
 	}
 	const shorten = "UPDATE machine SET expires = ? WHERE ? IN (id, account) AND expires > ?"
-	if _, err := w.tx.exec(shorten, p.Ends.Unix(), p.Account, p.Ends.Unix()); err != nil {
+	if _, err := t.Exec(shorten, p.Ends.Unix(), p.Account, p.Ends.Unix()); err != nil {
 		return err
 	}
-	_, err = w.tx.exec(shorten+" AND id <> ?", p.At.Unix(), p.Account, p.At.Unix(), p.Keep)
+	_, err = t.Exec(shorten+" AND id <> ?", p.At.Unix(), p.Account, p.At.Unix(), p.Keep)
 	return err
 }
 
@@ -157,8 +199,8 @@ const (
 	newestFirst    = "ORDER BY CASE WHEN replaced = 0 THEN 0 ELSE 1 END, replaced DESC, expires DESC"
 )
 
-func (s *AdminReader) machines(ctx context.Context, query string, args ...any) (out []admin.Machine, err error) {
-	err = s.each(ctx, func(rows *sql.Rows) error {
+func (s *Reader) machines(ctx context.Context, query string, args ...any) (out []admin.Machine, err error) {
+	err = s.db.Each(ctx, func(rows *sql.Rows) error {
 		var m admin.Machine
 		var kind, roles string
 		var secret, issuer, verifier []byte
@@ -168,7 +210,7 @@ func (s *AdminReader) machines(ctx context.Context, query string, args ...any) (
 		if err != nil {
 			return err
 		}
-		m.Kind, m.Secret, m.Issuer = admin.MachineKind(kind), hash32(secret), hash32(issuer)
+		m.Kind, m.Secret, m.Issuer = admin.MachineKind(kind), column.Hash32(secret), column.Hash32(issuer)
 		copy(m.Verifier[:], verifier)
 		m.Created, m.Expires = time.Unix(created, 0).UTC(), time.Unix(expires, 0).UTC()
 		m.LastUsed, m.Revoked = timeOrNever(used), timeOrNever(revoked)
@@ -184,7 +226,7 @@ func (s *AdminReader) machines(ctx context.Context, query string, args ...any) (
 	return out, err
 }
 
-func (s *AdminReader) machine(ctx context.Context, query string, args ...any) (admin.Machine, error) {
+func (s *Reader) machine(ctx context.Context, query string, args ...any) (admin.Machine, error) {
 	found, err := s.machines(ctx, query, args...)
 	if err == nil && len(found) == 0 {
 		err = audit.ErrNotFound
@@ -196,28 +238,47 @@ func (s *AdminReader) machine(ctx context.Context, query string, args ...any) (a
 }
 
 // Machine implements [admin.MachineStorage].
-func (s *AdminReader) Machine(ctx context.Context, id string) (admin.Machine, error) {
+func (s *Reader) Machine(ctx context.Context, id string) (admin.Machine, error) {
 	return s.cache.machines.Get(id, func() (admin.Machine, error) { return s.machine(ctx, machineColumns+"WHERE id = ?", id) })
 }
 
 // Credentials implements [admin.MachineStorage].
-func (s *AdminReader) Credentials(ctx context.Context, id string) (admin.Credentials, error) {
+func (s *Reader) Credentials(ctx context.Context, id string) (admin.Credentials, error) {
 	return s.machines(ctx, machineColumns+`WHERE COALESCE((SELECT NULLIF(o.account, '') FROM machine o WHERE o.id = ?), ?) IN (id, account)
 		AND ? <> '' `+newestFirst, id, id, id)
 }
 
 // MachineByCertificate implements [admin.MachineStorage].
-func (s *AdminReader) MachineByCertificate(ctx context.Context, issuer, spki [32]byte) (admin.Machine, error) {
+func (s *Reader) MachineByCertificate(ctx context.Context, issuer, spki [32]byte) (admin.Machine, error) {
 	return s.machine(ctx, machineColumns+"WHERE kind = ? AND issuer = ? AND secret = ? AND revoked = 0", string(admin.MachineCertificate),
 		issuer[:], spki[:])
 }
 
 // Machines implements [admin.MachineStorage].
-func (s *AdminReader) Machines(ctx context.Context, limit int) ([]admin.Machine, error) {
+func (s *Reader) Machines(ctx context.Context, limit int) ([]admin.Machine, error) {
 	return s.machines(ctx, machineColumns+"ORDER BY CASE WHEN revoked = 0 THEN expires ELSE 0 END DESC, created DESC, id LIMIT ?", limit)
 }
 
 // LiveMachines implements [admin.MachineStorage].
-func (s *AdminReader) LiveMachines(ctx context.Context, at time.Time) ([]admin.Machine, error) {
+func (s *Reader) LiveMachines(ctx context.Context, at time.Time) ([]admin.Machine, error) {
 	return s.machines(ctx, machineColumns+"WHERE revoked = 0 AND expires > ? ORDER BY created DESC, id", at.Unix())
+}
+
+func createMachine(t *dbstore.Tx, p admin.PutMachine) error {
+	return putMachine(t, p.Machine, p.Created)
+}
+
+func adoptMachine(t *dbstore.Tx, p admin.AdoptMachine) error {
+	return changeAccount(t, "UPDATE machine SET adopted = ? WHERE ? IN (id, account) AND revoked = 0 AND adopted = 0",
+		p.At.Unix(), p.Account)
+}
+
+func learnSecret(t *dbstore.Tx, p admin.LearnSecret) error {
+	_, err := t.Exec("UPDATE machine SET secret = ?, verifier = NULL WHERE id = ?", p.Secret[:], p.ID)
+	return err
+}
+
+func touchMachine(t *dbstore.Tx, p admin.TouchMachine) error {
+	_, err := t.Exec("UPDATE machine SET last_used = ? WHERE id = ?", p.At.Unix(), p.ID)
+	return err
 }

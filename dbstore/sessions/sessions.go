@@ -1,4 +1,5 @@
-package dbstore
+// Package sessions has the SQL of the console: its sessions, the challenges that passkeys have answered, and saved searches.
+package sessions
 
 import (
 	"context"
@@ -8,49 +9,77 @@ import (
 
 	"chancery/admin/sessions"
 	"chancery/audit"
+	"chancery/dbstore"
+	"chancery/dbstore/internal/column"
 )
 
-func (t *tx) applySessions(p audit.Projection) (handled bool, err error) {
-	switch p := p.(type) {
-	case sessions.Put:
-		err = t.putSession(p)
-	case sessions.Rotate:
-		err = t.cas("UPDATE console_session SET id = ?, form = ?, stepped = ?, seen = ? WHERE id = ?",
-			p.To[:], p.Form, p.At.UnixMicro(), p.At.UnixMicro(), p.From[:])
-	case sessions.Touch:
-		_, err = t.exec("UPDATE console_session SET seen = ? WHERE id = ? AND seen < ?", p.At.UnixMicro(), p.ID[:], p.At.UnixMicro())
-	case sessions.Close:
-		_, err = t.exec("DELETE FROM console_session WHERE id = ?", p.ID[:])
-	case sessions.Spend:
-		if _, err = t.exec("DELETE FROM console_challenge WHERE expires <= ?", p.At.Unix()); err == nil {
-			_, err = t.exec("INSERT INTO console_challenge (hash, expires) VALUES (?, ?)", p.Challenge[:], p.Expires.Unix())
-		}
-	case sessions.PutView:
-		err = t.putView(p)
-	case sessions.DropView:
-		_, err = t.exec("DELETE FROM console_view WHERE kind = ? AND subject = ? AND name = ?", p.Kind, p.Subject, p.Name)
-	default:
-		return false, nil
+// Noun declares the projections that this package stores.
+func Noun() dbstore.Noun {
+	return dbstore.Noun{
+		Writers: []dbstore.Writer{
+			dbstore.Write(putSession).KeepsCache(),
+			dbstore.Write(rotateSession).KeepsCache(),
+			dbstore.Write(touchSession).KeepsCache(),
+			dbstore.Write(closeSession).KeepsCache(),
+			dbstore.Write(endAll).KeepsCache(),
+			dbstore.Write(spendChallenge).KeepsCache(),
+			dbstore.Write(putView).KeepsCache(),
+			dbstore.Write(dropView).KeepsCache(),
+		},
 	}
-	return true, err
 }
 
-func (t *tx) putView(p sessions.PutView) error {
+// endAll ends all sessions after a recovery: somebody may have signed out in the lost time, which leaves no entry.
+func endAll(t *dbstore.Tx, _ audit.PutRecovery) error {
+	_, err := t.Exec("DELETE FROM console_session")
+	return err
+}
+
+// spendChallenge returns audit.ErrExists for a challenge that was answered before.
+func spendChallenge(t *dbstore.Tx, p sessions.Spend) error {
+	if _, err := t.Exec("DELETE FROM console_challenge WHERE expires <= ?", p.At.Unix()); err != nil {
+		return err
+	}
+	_, err := t.Exec("INSERT INTO console_challenge (hash, expires) VALUES (?, ?)", p.Challenge[:], p.Expires.Unix())
+	return err
+}
+
+func rotateSession(t *dbstore.Tx, p sessions.Rotate) error {
+	return t.CAS("UPDATE console_session SET id = ?, form = ?, stepped = ?, seen = ? WHERE id = ?",
+		p.To[:], p.Form, p.At.UnixMicro(), p.At.UnixMicro(), p.From[:])
+}
+
+func touchSession(t *dbstore.Tx, p sessions.Touch) error {
+	_, err := t.Exec("UPDATE console_session SET seen = ? WHERE id = ? AND seen < ?", p.At.UnixMicro(), p.ID[:], p.At.UnixMicro())
+	return err
+}
+
+func closeSession(t *dbstore.Tx, p sessions.Close) error {
+	_, err := t.Exec("DELETE FROM console_session WHERE id = ?", p.ID[:])
+	return err
+}
+
+func dropView(t *dbstore.Tx, p sessions.DropView) error {
+	_, err := t.Exec("DELETE FROM console_view WHERE kind = ? AND subject = ? AND name = ?", p.Kind, p.Subject, p.Name)
+	return err
+}
+
+func putView(t *dbstore.Tx, p sessions.PutView) error {
 	var others int
-	if err := t.row([]any{&others}, "SELECT count(*) FROM console_view WHERE kind = ? AND subject = ? AND name <> ?",
+	if err := t.Row([]any{&others}, "SELECT count(*) FROM console_view WHERE kind = ? AND subject = ? AND name <> ?",
 		p.Kind, p.Subject, p.Name); err != nil {
 		return err
 	}
 	if others >= sessions.MaxViews {
 		return audit.ErrConflict
 	}
-	_, err := t.exec(
+	_, err := t.Exec(
 		"INSERT INTO console_view (kind, subject, name, query) VALUES (?, ?, ?, ?) ON CONFLICT (kind, subject, "+
 			"name) DO UPDATE SET query = excluded.query", p.Kind, p.Subject, p.Name, p.Query)
 	return err
 }
 
-func (t *tx) putSession(p sessions.Put) error {
+func putSession(t *dbstore.Tx, p sessions.Put) error {
 	for _, step := range []struct {
 		query string
 		args  []any
@@ -69,26 +98,32 @@ func (t *tx) putSession(p sessions.Put) error {
 				p.Form, p.Roles, p.Op[:],
 			}},
 	} {
-		if _, err := t.exec(step.query, step.args...); err != nil {
+		if _, err := t.Exec(step.query, step.args...); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// Sessions keeps the console's sessions, for all nodes: it reads from the store, and writes through the ledger's queue, like
-// everything else.
-type Sessions struct {
-	Store  *Store
-	Ledger interface {
-		Write(ctx context.Context, p ...audit.Projection) error
-	}
+// Ledger is the queue through which all rows are written.
+type Ledger interface {
+	Write(ctx context.Context, p ...audit.Projection) error
 }
 
+// Store keeps the console's sessions, for all nodes: it reads from the database, and writes through the ledger's queue, like
+// everything else.
+type Store struct {
+	db     *dbstore.DB
+	ledger Ledger
+}
+
+// NewStore returns the sessions of a database.
+func NewStore(db *dbstore.DB, ledger Ledger) *Store { return &Store{db: db, ledger: ledger} }
+
 // Session finds a session, or returns audit.ErrNotFound. The caller checks whether it has expired.
-func (s Sessions) Session(ctx context.Context, id sessions.ID) (out sessions.Session, err error) {
+func (s *Store) Session(ctx context.Context, id sessions.ID) (out sessions.Session, err error) {
 	found := audit.ErrNotFound
-	err = s.Store.each(ctx, func(rows *sql.Rows) error {
+	err = s.db.Each(ctx, func(rows *sql.Rows) error {
 		found = nil
 		var entry, op []byte
 		var created, seen, stepped int64
@@ -99,7 +134,7 @@ func (s Sessions) Session(ctx context.Context, id sessions.ID) (out sessions.Ses
 		if copy(out.Op[:], op) != len(out.Op) {
 			return fmt.Errorf("%w: the row of a session cannot be read", audit.ErrTampered)
 		}
-		out.Entry = hash32(entry)
+		out.Entry = column.Hash32(entry)
 		out.Created, out.Seen, out.Authenticated = time.UnixMicro(created).UTC(), time.UnixMicro(seen).UTC(), time.UnixMicro(stepped).UTC()
 		return nil
 	}, "SELECT kind, subject, credential, entry, created, seen, stepped, form, roles, op FROM console_session WHERE id = ?", id[:])
@@ -110,8 +145,8 @@ func (s Sessions) Session(ctx context.Context, id sessions.ID) (out sessions.Ses
 }
 
 // Views lists the views of a person, by name.
-func (s Sessions) Views(ctx context.Context, kind, subject string) (out []sessions.View, err error) {
-	err = s.Store.each(ctx, func(rows *sql.Rows) error {
+func (s *Store) Views(ctx context.Context, kind, subject string) (out []sessions.View, err error) {
+	err = s.db.Each(ctx, func(rows *sql.Rows) error {
 		var v sessions.View
 		err := rows.Scan(&v.Name, &v.Query)
 		out = append(out, v)
@@ -121,6 +156,6 @@ func (s Sessions) Views(ctx context.Context, kind, subject string) (out []sessio
 }
 
 // Write makes changes durable, all or none.
-func (s Sessions) Write(ctx context.Context, p ...audit.Projection) error {
-	return s.Ledger.Write(ctx, p...)
+func (s *Store) Write(ctx context.Context, p ...audit.Projection) error {
+	return s.ledger.Write(ctx, p...)
 }

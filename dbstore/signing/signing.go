@@ -1,4 +1,6 @@
-package dbstore
+// Package signing has the SQL of signed files: the requests in progress, and the signatures, which are kept so that a repeated request
+// gets the same one. The quotas of signing keys are in package uses.
+package signing
 
 import (
 	"bytes"
@@ -10,85 +12,88 @@ import (
 	"time"
 
 	"chancery/audit"
-	"chancery/audit/activity"
+	"chancery/dbstore"
+	"chancery/dbstore/internal/column"
+	"chancery/dbstore/uses"
 	"chancery/hsmstore/gather"
 	"chancery/internal/certfile"
 	"chancery/signing"
 )
 
-func (t *tx) applySigning(p audit.Projection, at *audit.StoredLeaf) (handled bool, err error) {
-	switch p := p.(type) {
-	case audit.IndexUses:
-		return true, indexUses(t, p, int64(at.Index))
-	case activity.Put:
-		return true, countUses(t, p)
-	case gather.Spend:
-		return true, spend(t, p)
-	case signing.Begin:
-		return true, t.beginSignature(p, at)
-	case signing.PutSignature:
-		if _, err := t.exec(
-			"INSERT INTO document_signature (done, key_name, digest, signed_at, cms, request, wanted, format, chain, stamped) VALUES (?, "+
-				"?, ?, ?, ?, ?, ?, ?, ?, ?)",
-			int64(at.Index), p.Key, p.Digest[:], p.At.Unix(), p.Value, p.ID[:], p.Order[:], p.Format, bytes.Join(p.Chain, nil),
-			number(p.Stamped)); err != nil {
-			return true, err
-		}
-		_, err := t.exec("DELETE FROM signing_request WHERE request = ?", p.ID[:])
-		return true, err
+// Noun declares the projections that this package stores.
+func Noun() dbstore.Noun {
+	return dbstore.Noun{
+		Writers: []dbstore.Writer{
+			dbstore.WriteAt(beginSignature).KeepsCache(),
+			dbstore.WriteAt(putSignature).KeepsCache(),
+		},
 	}
-	return false, nil
 }
 
-func number(b bool) int {
-	if b {
-		return 1
-	}
-	return 0
-}
+// Reader implements [signing.Storage].
+type Reader struct{ db *dbstore.DB }
 
-func (t *tx) beginSignature(p signing.Begin, at *audit.StoredLeaf) error {
+// NewReader returns the reader of a database or of a snapshot.
+func NewReader(db *dbstore.DB) *Reader { return &Reader{db: db} }
+
+func beginSignature(t *dbstore.Tx, p signing.Begin, at *audit.StoredLeaf) error {
 	var made int
-	if err := t.row([]any{&made}, "SELECT count(*) FROM document_signature WHERE request = ?", p.ID[:]); err != nil {
+	if err := t.Row([]any{&made}, "SELECT count(*) FROM document_signature WHERE request = ?", p.ID[:]); err != nil {
 		return err
 	}
 	if made > 0 {
 		return audit.ErrConflict
 	}
-	if err := t.cas(`INSERT INTO signing_request (request, wanted, intent) VALUES (?, ?, ?)
+	if err := t.CAS(`INSERT INTO signing_request (request, wanted, intent) VALUES (?, ?, ?)
 		ON CONFLICT (request) DO UPDATE SET wanted = excluded.wanted, intent = excluded.intent
 		WHERE NOT EXISTS (SELECT 1 FROM ledger_open AS o WHERE o.idx = signing_request.intent)`,
 		p.ID[:], p.Order[:], int64(at.Index)); err != nil {
 		return err
 	}
-	return spend(t, gather.Spend{Quota: gather.Quota{Counter: p.Key, PerHour: p.PerHour, Total: p.Total}, Uses: 1, At: p.At})
+	return uses.Spend(t, gather.Spend{Quota: gather.Quota{Counter: p.Key, PerHour: p.PerHour, Total: p.Total}, Uses: 1, At: p.At})
+}
+
+// putSignature stores a signature in the place of its request.
+func putSignature(t *dbstore.Tx, p signing.PutSignature, at *audit.StoredLeaf) error {
+	_, err := t.Exec(
+		"INSERT INTO document_signature (done, key_name, digest, signed_at, cms, request, wanted, format, chain, stamped) VALUES (?, "+
+			"?, ?, ?, ?, ?, ?, ?, ?, ?)",
+		int64(at.Index), p.Key, p.Digest[:], p.At.Unix(), p.Value, p.ID[:], p.Order[:], p.Format, bytes.Join(p.Chain, nil),
+		column.Flag(p.Stamped))
+	if err != nil {
+		return err
+	}
+
+	_, err = t.Exec("DELETE FROM signing_request WHERE request = ?", p.ID[:])
+	return err
 }
 
 // Signature implements [signing.Storage].
-func (s *Store) Signature(ctx context.Context, id [32]byte) (*signing.Stored, error) {
+func (s *Reader) Signature(ctx context.Context, id [32]byte) (*signing.Stored, error) {
 	out := signing.Stored{PutSignature: signing.PutSignature{ID: id}}
 	var digest, wanted, chain []byte
 	var done, at int64
 	var stamped, open int
 	// A request loses its row when it gets its signature: read in this order, one of them is always seen.
-	err := mapError(s.rodb.QueryRowContext(ctx,
+	err := dbstore.MapError(s.db.QueryRow(ctx,
 		"SELECT wanted, (SELECT count(*) FROM ledger_open WHERE idx = r.intent) FROM signing_request AS r WHERE request = ?", id[:]).
 		Scan(&wanted, &open))
 	if !errors.Is(err, audit.ErrNotFound) {
-		out.Order, out.Open = hash32(wanted), open > 0
+		out.Order, out.Open = column.Hash32(wanted), open > 0
 		return &out, err
 	}
-	err = mapError(s.rodb.QueryRowContext(ctx,
+	err = dbstore.MapError(s.db.QueryRow(ctx,
 		`SELECT d.done, d.key_name, d.digest, d.signed_at, d.cms, d.wanted, d.format, d.chain, d.stamped
 		FROM document_signature AS d WHERE d.request = ?`, id[:]).
 		Scan(&done, &out.Key, &digest, &at, &out.Value, &wanted, &out.Format, &chain, &stamped))
 	if err != nil {
 		return nil, err
 	}
-	if err := s.Leaves(ctx, uint64(done), uint64(done)+1, func(_ uint64, leaf []byte) error { out.Leaf = leaf; return nil }); err != nil {
+	err = s.db.Ledger().Leaves(ctx, uint64(done), uint64(done)+1, func(_ uint64, leaf []byte) error { out.Leaf = leaf; return nil })
+	if err != nil {
 		return nil, err
 	}
-	out.Done, out.Digest, out.Order, out.At, out.Stamped = uint64(done), hash32(digest), hash32(wanted), time.Unix(at, 0).
+	out.Done, out.Digest, out.Order, out.At, out.Stamped = uint64(done), column.Hash32(digest), column.Hash32(wanted), time.Unix(at, 0).
 		UTC(), stamped != 0
 	certs, err := certfile.ParseAll(chain)
 	if err != nil {
@@ -101,24 +106,24 @@ func (s *Store) Signature(ctx context.Context, id [32]byte) (*signing.Stored, er
 }
 
 // SignatureEntry implements [signing.Storage].
-func (s *Store) SignatureEntry(ctx context.Context, value []byte) (uint64, error) {
+func (s *Reader) SignatureEntry(ctx context.Context, value []byte) (uint64, error) {
 	const tail = 32 // bytes, as the index has them
 	if len(value) < tail {
 		return 0, audit.ErrNotFound
 	}
 	var done int64
-	err := mapError(s.rodb.QueryRowContext(ctx,
+	err := dbstore.MapError(s.db.QueryRow(ctx,
 		"SELECT done FROM document_signature WHERE substr(cms, length(cms) - 31) = ? AND cms = ? ORDER BY done LIMIT 1",
 		value[len(value)-tail:], value).Scan(&done))
 	return uint64(done), err
 }
 
 // Signatures implements [signing.Storage].
-func (s *Store) Signatures(ctx context.Context, before uint64, limit int) (out []signing.Made, err error) {
+func (s *Reader) Signatures(ctx context.Context, before uint64, limit int) (out []signing.Made, err error) {
 	if before == 0 {
 		before = math.MaxInt64
 	}
-	err = s.each(ctx, func(rows *sql.Rows) error {
+	err = s.db.Each(ctx, func(rows *sql.Rows) error {
 		var m signing.Made
 		var done, at int64
 		var digest []byte
@@ -126,7 +131,7 @@ func (s *Store) Signatures(ctx context.Context, before uint64, limit int) (out [
 		if err := rows.Scan(&done, &m.Key, &m.Format, &digest, &at, &stamped); err != nil {
 			return err
 		}
-		m.Done, m.Digest, m.At, m.Stamped = uint64(done), hash32(digest), time.Unix(at, 0).UTC(), stamped != 0
+		m.Done, m.Digest, m.At, m.Stamped = uint64(done), column.Hash32(digest), time.Unix(at, 0).UTC(), stamped != 0
 		out = append(out, m)
 		return nil
 	}, "SELECT done, key_name, format, digest, signed_at, stamped FROM document_signature WHERE done < ? ORDER BY done DESC LIMIT ?",

@@ -11,8 +11,24 @@ import (
 	"golang.org/x/crypto/ssh"
 
 	"chancery/audit"
+	"chancery/dbstore"
 	"chancery/sshca"
 )
+
+// Noun declares the projections that this package stores.
+func Noun() dbstore.Noun {
+	return dbstore.Noun{
+		Writers: []dbstore.Writer{
+			dbstore.Write(put).KeepsCache(),
+		},
+	}
+}
+
+// Reader implements [sshca.Storage].
+type Reader struct{ db *dbstore.DB }
+
+// NewReader returns the reader of a database or of a snapshot.
+func NewReader(db *dbstore.DB) *Reader { return &Reader{db: db} }
 
 // sweptSpan is how far back certificates are removed. While the clock is ahead by much more, those that still matter stay.
 const sweptSpan = 150 * 24 * time.Hour
@@ -20,18 +36,19 @@ const sweptSpan = 150 * 24 * time.Hour
 // sweepEvery spares most certificates the statement that removes old ones.
 const sweepEvery = 16
 
-// Put stores a certificate within a transaction.
-func Put(exec func(query string, args ...any) (int64, error), c sshca.Certificate) error {
+// put stores a certificate, and now and then removes old ones.
+func put(t *dbstore.Tx, p sshca.PutCertificate) error {
+	c := p.Certificate
 	from, until := sshca.Validity(c.Certificate)
 	if old := from.Add(-sshca.KeptAfterEnd); c.Serial%sweepEvery == 0 {
 		const sweep = "DELETE FROM ssh_certificate WHERE serial IN " +
 			"(SELECT serial FROM ssh_certificate WHERE ends > ? AND ends < ? LIMIT 256)"
-		if _, err := exec(sweep, old.Add(-sweptSpan).Unix(), old.Unix()); err != nil {
+		if _, err := t.Exec(sweep, old.Add(-sweptSpan).Unix(), old.Unix()); err != nil {
 			return err
 		}
 	}
 	principals := strings.Join(c.ValidPrincipals, ",")
-	_, err := exec("INSERT INTO ssh_certificate (serial, type, principals, words, fingerprint, ends, overdue, "+columns+
+	_, err := t.Exec("INSERT INTO ssh_certificate (serial, type, principals, words, fingerprint, ends, overdue, "+columns+
 		") VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?)",
 		int64(c.Serial), string(sshca.TypeOf(c.Certificate)), principals, strings.ToLower(principals+" "+c.KeyId+" "+c.Requester),
 		ssh.FingerprintSHA256(c.Key), until.Unix(), c.OverdueAt().Unix(),
@@ -41,13 +58,8 @@ func Put(exec func(query string, args ...any) (int64, error), c sshca.Certificat
 
 const columns = "ca, role, issuer, requester, evidence, entry, certificate"
 
-// Reader implements [sshca.Storage].
-type Reader struct {
-	Each func(ctx context.Context, fn func(*sql.Rows) error, query string, args ...any) error
-}
-
 // BySerial implements [sshca.Storage].
-func (r Reader) BySerial(ctx context.Context, serial sshca.Serial) (sshca.Certificate, error) {
+func (r *Reader) BySerial(ctx context.Context, serial sshca.Serial) (sshca.Certificate, error) {
 	found, err := r.where(ctx, "serial = ?", int64(serial))
 	if err != nil {
 		return sshca.Certificate{}, err
@@ -64,7 +76,7 @@ const notReplaced = `NOT EXISTS (SELECT 1 FROM ssh_certificate n
 var likeSigns = strings.NewReplacer(`\`, `\\`, "%", `\%`, "_", `\_`)
 
 // Find implements [sshca.Storage].
-func (r Reader) Find(ctx context.Context, q sshca.Query) ([]sshca.Certificate, error) {
+func (r *Reader) Find(ctx context.Context, q sshca.Query) ([]sshca.Certificate, error) {
 	conditions := []string{"entry < ?"}
 	args := []any{int64(q.Before)}
 	add := func(condition string, values ...any) {
@@ -105,8 +117,8 @@ func (r Reader) Find(ctx context.Context, q sshca.Query) ([]sshca.Certificate, e
 	return r.where(ctx, strings.Join(conditions, " AND ")+" ORDER BY entry DESC LIMIT ?", append(args, q.Limit)...)
 }
 
-func (r Reader) where(ctx context.Context, condition string, args ...any) (out []sshca.Certificate, err error) {
-	err = r.Each(ctx, func(rows *sql.Rows) error {
+func (r *Reader) where(ctx context.Context, condition string, args ...any) (out []sshca.Certificate, err error) {
+	err = r.db.Each(ctx, func(rows *sql.Rows) error {
 		var c sshca.Certificate
 		var wire []byte
 		var serial uint64

@@ -1,4 +1,4 @@
-package dbstore
+package uses
 
 import (
 	"context"
@@ -7,14 +7,15 @@ import (
 	"time"
 
 	"chancery/audit/activity"
+	"chancery/dbstore"
 )
 
-func countUses(t *tx, p activity.Put) error {
-	if err := t.cas("UPDATE key_use_mark SET counted = ? WHERE id = 1 AND counted = ?", int64(p.To), int64(p.From)); err != nil {
+func countUses(t *dbstore.Tx, p activity.Put) error {
+	if err := t.CAS("UPDATE key_use_mark SET counted = ? WHERE id = 1 AND counted = ?", int64(p.To), int64(p.From)); err != nil {
 		return err
 	}
 	for _, c := range p.Counts {
-		if _, err := t.exec(`INSERT INTO key_use_day (key_spki, day, requester, action, n, first_at, last_at) VALUES (?, ?, ?, ?, ?, ?, ?)
+		if _, err := t.Exec(`INSERT INTO key_use_day (key_spki, day, requester, action, n, first_at, last_at) VALUES (?, ?, ?, ?, ?, ?, ?)
 			ON CONFLICT (key_spki, day, requester, action) DO UPDATE SET n = key_use_day.n + excluded.n,
 			first_at = CASE WHEN excluded.first_at < key_use_day.first_at THEN excluded.first_at ELSE key_use_day.first_at END,
 			last_at = CASE WHEN excluded.last_at > key_use_day.last_at THEN excluded.last_at ELSE key_use_day.last_at END`,
@@ -26,13 +27,13 @@ func countUses(t *tx, p activity.Put) error {
 }
 
 // Counted implements [activity.Storage].
-func (r UseReader) Counted(ctx context.Context) (counted uint64, err error) {
-	err = r.s.rodb.QueryRowContext(ctx, "SELECT counted FROM key_use_mark WHERE id = 1").Scan(&counted)
-	return counted, mapError(err)
+func (r *Reader) Counted(ctx context.Context) (counted uint64, err error) {
+	err = r.db.QueryRow(ctx, "SELECT counted FROM key_use_mark WHERE id = 1").Scan(&counted)
+	return counted, dbstore.MapError(err)
 }
 
 // Activity implements [activity.Storage]. It is one statement, so that its three parts see the same rows.
-func (r UseReader) Activity(
+func (r *Reader) Activity(
 	ctx context.Context, keys [][32]byte, p activity.Period,
 ) (uses []activity.Use, days map[activity.Day]uint64, counted uint64, err error) {
 	const ofUses, ofDays = 0, 1
@@ -43,7 +44,7 @@ func (r UseReader) Activity(
 	args = append(args, int64(p.From), int64(p.To))
 	selected := " FROM key_use_day WHERE key_spki IN (?" + strings.Repeat(", ?", len(keys)-1) + ") AND day >= ? AND day <= ? "
 	days = map[activity.Day]uint64{}
-	err = r.s.each(ctx, func(rows *sql.Rows) error {
+	err = r.db.Each(ctx, func(rows *sql.Rows) error {
 		var u activity.Use
 		var part, first, last int64
 		if err := rows.Scan(&part, &u.Requester, &u.Action, &u.Count, &first, &last); err != nil {
@@ -67,13 +68,13 @@ func (r UseReader) Activity(
 }
 
 // LastUse implements [activity.Storage].
-func (r UseReader) LastUse(ctx context.Context, key [32]byte) (time.Time, error) {
+func (r *Reader) LastUse(ctx context.Context, key [32]byte) (time.Time, error) {
 	var last sql.NullInt64
-	err := r.s.rodb.QueryRowContext(ctx,
+	err := r.db.QueryRow(ctx,
 		"SELECT max(last_at) FROM key_use_day WHERE key_spki = ? AND day = (SELECT max(day) FROM key_use_day WHERE key_spki = ?)",
 		key[:], key[:]).Scan(&last)
 	if !last.Valid {
-		return time.Time{}, mapError(err)
+		return time.Time{}, dbstore.MapError(err)
 	}
 	return time.Unix(last.Int64, 0).UTC(), nil
 }

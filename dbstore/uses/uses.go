@@ -1,29 +1,40 @@
-package dbstore
+// Package uses has the SQL that counts the uses of keys: the index from a subject to the batches that list it, the sums by hour and by
+// day, and the quotas. Signing and encryption share these tables, so this package knows neither.
+package uses
 
 import (
 	"context"
-	"math"
+	"database/sql"
+	"errors"
 	"slices"
 	"strconv"
-	"time"
 
 	"chancery/audit"
-	"chancery/dbstore/tenants"
-	"chancery/hsmstore/gather"
+	"chancery/audit/archive"
+	"chancery/dbstore"
 )
 
-// UseReader reads the index and the hourly counts of batched uses.
-type UseReader struct {
-	tenants.Reader
-	s *Store
+// Noun declares the projections that this package stores.
+func Noun() dbstore.Noun {
+	return dbstore.Noun{
+		Writers: []dbstore.Writer{
+			dbstore.WriteAt(indexUses).KeepsCache(),
+			dbstore.Write(countUses).KeepsCache(),
+			dbstore.Write(Spend).KeepsCache(),
+			dbstore.Write(dropUses).KeepsCache(),
+		},
+	}
 }
 
-// Uses returns the reader of batched uses.
-func (s *Store) Uses() UseReader { return UseReader{Reader: tenants.Reader{Each: s.each}, s: s} }
+// Reader reads the index and the counts of uses.
+type Reader struct{ db *dbstore.DB }
 
-// numbers returns a table with the one column value, and the argument that fills it.
-func (r UseReader) numbers(list []int64) (table string, arg any) {
-	if r.s.name == "postgres" {
+// NewReader returns the reader of a database or of a snapshot.
+func NewReader(db *dbstore.DB) *Reader { return &Reader{db: db} }
+
+// numberTable returns a table with the one column value, and the argument that fills it.
+func numberTable(postgres bool, list []int64) (table string, arg any) {
+	if postgres {
 		return "unnest(?::bigint[]) AS x (value)", list
 	}
 	text := []byte{'['}
@@ -36,9 +47,10 @@ func (r UseReader) numbers(list []int64) (table string, arg any) {
 	return "json_each(?)", string(append(text, ']'))
 }
 
-func indexUses(t *tx, p audit.IndexUses, intent int64) error {
-	table, subjects := t.s.Uses().numbers(p.IndexNumbers())
-	if _, err := t.exec("INSERT INTO key_use (subject, intent) SELECT value, CAST(? AS BIGINT) FROM "+table, intent, subjects); err != nil {
+func indexUses(t *dbstore.Tx, p audit.IndexUses, at *audit.StoredLeaf) error {
+	intent := int64(at.Index)
+	table, subjects := numberTable(t.Postgres(), p.IndexNumbers())
+	if _, err := t.Exec("INSERT INTO key_use (subject, intent) SELECT value, CAST(? AS BIGINT) FROM "+table, intent, subjects); err != nil {
 		return err
 	}
 	counts := map[[2]string]int64{}
@@ -46,79 +58,80 @@ func indexUses(t *tx, p audit.IndexUses, intent int64) error {
 		counts[[2]string{p.List[i].Action, p.List[i].Requester}]++
 	}
 	for who, n := range counts {
-		if _, err := t.exec(`INSERT INTO key_use_hour (key_spki, hour, action, requester, n, first_intent, last_intent, last_at)
+		if _, err := t.Exec(`INSERT INTO key_use_hour (key_spki, hour, action, requester, n, first_intent, last_intent, last_at)
 			VALUES (?, ?, ?, ?, ?, ?, ?, ?) ON CONFLICT (key_spki, hour, action, requester) DO UPDATE
 			SET n = key_use_hour.n + excluded.n, last_intent = excluded.last_intent, last_at = excluded.last_at`,
 			p.Key[:], p.At.Unix()/3600, who[0], who[1], n, intent, intent, p.At.Unix()); err != nil {
 			return err
 		}
 	}
-	return countTenantUses(t, p)
+	return nil
 }
 
-// forever is the hour that counts a key's whole life.
-const forever = -1
+// IndexedUses implements [verify.UseReader].
+func (r *Reader) IndexedUses(ctx context.Context, intent uint64, subjects []int64) (n int, err error) {
+	table, list := numberTable(r.db.Postgres(), subjects)
+	err = r.db.QueryRow(ctx, "SELECT count(*) FROM key_use WHERE intent = ? AND subject IN (SELECT value FROM "+table+")",
+		int64(intent), list).Scan(&n)
+	return n, dbstore.MapError(err)
+}
 
-// spend counts uses in their hour and in the life of the key, or returns audit.ErrConflict.
-func spend(t *tx, p gather.Spend) error {
-	if p.PerHour > 0 && p.Uses > p.PerHour || p.Total > 0 && p.Uses > p.Total {
-		return audit.ErrConflict
-	}
-	bound := func(limit uint64) int64 {
-		if limit == 0 {
-			return math.MaxInt64
-		}
-		return int64(min(limit, math.MaxInt64))
-	}
-	hour, n := p.At.Unix()/3600, int64(p.Uses)
-	// Nearly always both rows exist and have room.
-	changed, err := t.exec(`UPDATE signing_count SET n = n + ? WHERE key_spki = ? AND (hour = ? AND n <= ? OR hour = -1 AND n <= ?)`,
-		n, p.Counter[:], hour, bound(p.PerHour)-n, bound(p.Total)-n)
-	if err != nil || changed == 2 {
-		return err
-	}
-	added, err := t.exec("INSERT INTO signing_count (key_spki, hour, n) VALUES (?, ?, ?), (?, ?, ?) ON CONFLICT DO NOTHING",
-		p.Counter[:], hour, n, p.Counter[:], forever, n)
+// IntentsOf returns the intents below an index that may list a subject, newest first.
+func (r *Reader) IntentsOf(ctx context.Context, subject int64, below uint64, limit int) ([]uint64, error) {
+	out, err := r.db.Numbers(ctx, "SELECT intent FROM key_use WHERE subject = ? AND intent < ? ORDER BY intent DESC LIMIT ?",
+		subject, int64(below), limit)
 	if err != nil {
-		return err
+		return nil, err
 	}
-	if changed+added != 2 {
-		return audit.ErrConflict
+	archived, err := r.db.Stretches().Size(ctx)
+	if err != nil {
+		return nil, err
 	}
-	// The previous hour is kept: a request that came at its end, or to a node whose clock is behind, still counts there.
-	_, err = t.exec("DELETE FROM signing_count WHERE key_spki = ? AND hour >= 0 AND hour < ?", p.Counter[:], hour-1)
-	return err
-}
-
-// QuotasUsed returns what has been counted in the hour of a time, and in all, by counter.
-func (s *CAReader) QuotasUsed(ctx context.Context, counters [][32]byte, at time.Time) (map[[32]byte]gather.Used, error) {
-	out := map[[32]byte]gather.Used{}
-	for some := range slices.Chunk(counters, 500) {
-		var hashes [][]byte
-		for _, c := range some {
-			hashes = append(hashes, c[:])
+	out = slices.DeleteFunc(out, func(intent uint64) bool { return intent < archived })
+	for next := min(below, archived); next > 0 && len(out) < limit; {
+		s, err := r.db.Stretches().StretchAt(ctx, next-1)
+		if err != nil {
+			return nil, err
 		}
-		var rows []struct {
-			Counter       []byte
-			InHour, InAll uint64
+		found, err := r.db.Archive().IntentsOf(ctx, s.Record, subject)
+		if err != nil {
+			return nil, err
 		}
-		const used = `SELECT c.key_spki AS counter, coalesce(h.n, 0) AS in_hour, c.n AS in_all
-			FROM signing_count c LEFT JOIN signing_count h ON h.key_spki = c.key_spki AND h.hour = ?
-			WHERE c.key_spki IN ? AND c.hour = ?`
-		if err := s.ro.WithContext(ctx).Raw(used, at.Unix()/3600, hashes, forever).Scan(&rows).Error; err != nil {
-			return nil, mapError(err)
+		for _, intent := range slices.Backward(found) {
+			if intent < below && len(out) < limit {
+				out = append(out, intent)
+			}
 		}
-		for _, r := range rows {
-			out[hash32(r.Counter)] = gather.Used{InHour: r.InHour, InAll: r.InAll}
-		}
+		next = s.From
 	}
 	return out, nil
 }
 
-// IndexedUses implements [verify.UseReader].
-func (r UseReader) IndexedUses(ctx context.Context, intent uint64, subjects []int64) (n int, err error) {
-	table, list := r.numbers(subjects)
-	err = r.s.rodb.QueryRowContext(ctx, "SELECT count(*) FROM key_use WHERE intent = ? AND subject IN (SELECT value FROM "+table+")",
-		int64(intent), list).Scan(&n)
-	return n, mapError(err)
+func dropUses(t *dbstore.Tx, p archive.DropUses) error {
+	if t.Postgres() {
+		var subjects, intents []int64
+		for _, r := range p.Rows {
+			subjects = append(subjects, r.Subject)
+			intents = append(intents, int64(r.Intent))
+		}
+		_, err := t.Exec("DELETE FROM key_use WHERE (subject, intent) IN (SELECT * FROM unnest(?::bigint[], ?::bigint[]))",
+			subjects, intents)
+		return err
+	}
+	for _, r := range p.Rows {
+		if _, err := t.Exec("DELETE FROM key_use WHERE subject = ? AND intent = ?", r.Subject, int64(r.Intent)); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// Closing returns the entry that closes an intent. Errors: audit.ErrNotFound.
+func (r *Reader) Closing(ctx context.Context, intent uint64) (index uint64, err error) {
+	err = r.db.QueryRow(ctx, "SELECT idx FROM ledger_leaf WHERE idx > ? AND closes = ? ORDER BY idx LIMIT 1",
+		int64(intent), int64(intent)).Scan(&index)
+	if errors.Is(err, sql.ErrNoRows) {
+		return r.db.Stretches().Closing(ctx, intent)
+	}
+	return index, dbstore.MapError(err)
 }

@@ -50,6 +50,7 @@ type Parts struct {
 	SSH       *sshca.Service
 
 	Rows        Rows
+	Quotas      Quotas
 	Entries     audit.FindStorage
 	Jobs        jobs.Storage
 	Machines    *admin.Machines
@@ -81,6 +82,10 @@ type Rows interface {
 	DueCRLs(ctx context.Context, now time.Time) ([]ca.CRLRecord, error)
 	// KeyCertificates returns when the last unrevoked certificates of keys (SHA-256 of the SPKI) end.
 	KeyCertificates(ctx context.Context, keys [][32]byte) (map[ca.KeyCertificate]time.Time, error)
+}
+
+// Quotas reads how much of their quotas keys have used.
+type Quotas interface {
 	QuotasUsed(ctx context.Context, counters [][32]byte, at time.Time) (map[[32]byte]gather.Used, error)
 }
 

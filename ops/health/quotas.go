@@ -34,7 +34,7 @@ func (p *Parts) readQuotas(ctx context.Context, s *Stored) error {
 		}
 	}
 	now := time.Now()
-	used, err := p.Rows.QuotasUsed(ctx, counters, now)
+	used, err := p.Quotas.QuotasUsed(ctx, counters, now)
 	if err != nil {
 		return fmt.Errorf("reading quotas: %w", err)
 	}

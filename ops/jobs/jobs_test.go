@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"chancery/audit"
-	"chancery/dbstore"
+	"chancery/dbstore/tables"
 	"chancery/ops/jobs"
 	"chancery/test/kit/await"
 	"chancery/test/kit/pgcluster"
@@ -26,7 +26,7 @@ func TestMain(m *testing.M) {
 
 // node is a server's lower layers. On PostgreSQL each has connections of its own; SQLite has one writer, which both use.
 type node struct {
-	store  *dbstore.Store
+	store  *tables.Store
 	ledger *audit.Ledger
 }
 
@@ -34,7 +34,7 @@ func nodes(t *testing.T) [2]node {
 	t.Helper()
 	url := database(t)
 	open := func() node {
-		store, err := dbstore.Open(t.Context(), url)
+		store, err := tables.Open(t.Context(), url)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -56,7 +56,9 @@ func nodes(t *testing.T) [2]node {
 }
 
 func (n node) runner(name string, change func(*jobs.Config)) *jobs.Runner {
-	cfg := jobs.Config{Ledger: n.ledger, Storage: n.store, Node: name, Log: slog.New(slog.DiscardHandler), Poll: 5 * time.Millisecond}
+	cfg := jobs.Config{
+		Ledger: n.ledger, Storage: n.store.Jobs(), Node: name, Log: slog.New(slog.DiscardHandler), Poll: 5 * time.Millisecond,
+	}
 	if change != nil {
 		change(&cfg)
 	}
@@ -147,7 +149,7 @@ func TestDeadNode(t *testing.T) {
 	now := time.Now()
 	r := both[1].runner("lives", nil)
 	put(t, both[0], r.Put("work", "one", nil))
-	due, err := both[0].store.DueJobs(t.Context(), "work", now.Add(time.Minute), 10)
+	due, err := both[0].store.Jobs().DueJobs(t.Context(), "work", now.Add(time.Minute), 10)
 	if err != nil || len(due) != 1 {
 		t.Fatalf("%v %v", due, err)
 	}

@@ -20,7 +20,7 @@ import (
 	"chancery/audit"
 	"chancery/ca"
 	"chancery/ca/san"
-	"chancery/dbstore"
+	"chancery/dbstore/tables"
 	"chancery/ops/jobs"
 	"chancery/ops/notices"
 	"chancery/test/kit/await"
@@ -153,7 +153,7 @@ func (w writer) Write(ctx context.Context, p ...audit.Projection) error {
 func newRoom(t *testing.T) *fixture {
 	t.Helper()
 	r := &fixture{t: t, now: time.Date(2026, 12, 1, 12, 0, 0, 0, time.UTC), inbox: &inbox{ids: map[string]int{}}}
-	store, err := dbstore.Open(t.Context(), database(t))
+	store, err := tables.Open(t.Context(), database(t))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -172,12 +172,12 @@ func newRoom(t *testing.T) *fixture {
 	r.ledger = writer{ledger, new(bool)}
 	for i := range r.nodes {
 		runner := jobs.New(jobs.Config{
-			Ledger: ledger, Storage: store, Node: fmt.Sprint("node-", i), Log: quiet, Poll: 5 * time.Millisecond,
+			Ledger: ledger, Storage: store.Jobs(), Node: fmt.Sprint("node-", i), Log: quiet, Poll: 5 * time.Millisecond,
 			Now: func() time.Time { return r.now },
 		})
 		r.nodes[i], err = notices.New(notices.Config{
 			Targets: []notices.Target{{Name: "ops", Events: notices.Events[1:], Sender: r.inbox}}, Ledger: r.ledger, Jobs: runner,
-			Storage: store, Log: quiet, Node: fmt.Sprint("node-", i),
+			Storage: store.Notices(), Log: quiet, Node: fmt.Sprint("node-", i),
 			Now: func() time.Time { return r.now }, Troubles: func(context.Context) ([]notices.Trouble, error) { return r.wrong, nil },
 			Certificate: func(_ context.Context, serial string) (*ca.Certificate, error) {
 				return &ca.Certificate{Serial: serial}, nil

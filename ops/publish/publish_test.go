@@ -25,7 +25,7 @@ import (
 	"time"
 
 	"chancery/audit"
-	"chancery/dbstore"
+	"chancery/dbstore/tables"
 	"chancery/internal/egress"
 	"chancery/ops/jobs"
 	"chancery/ops/publish"
@@ -119,7 +119,7 @@ func (h *host) file(path string) []byte { h.mu.Lock(); defer h.mu.Unlock(); retu
 // a server that knows nothing of it.
 func TestPublish(t *testing.T) {
 	tier.Slow(t)
-	store, err := dbstore.Open(t.Context(), readydb.SQLite(t, filepath.Join(t.TempDir(), "db")))
+	store, err := tables.Open(t.Context(), readydb.SQLite(t, filepath.Join(t.TempDir(), "db")))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -144,7 +144,7 @@ func TestPublish(t *testing.T) {
 	begin := func() (p *publish.Publisher, stop func()) {
 		ctx, cancel := context.WithCancel(ctx)
 		r := jobs.New(jobs.Config{
-			Ledger: ledger, Storage: store, Node: "one", Log: slog.New(slog.DiscardHandler), Poll: 5 * time.Millisecond,
+			Ledger: ledger, Storage: store.Jobs(), Node: "one", Log: slog.New(slog.DiscardHandler), Poll: 5 * time.Millisecond,
 		})
 		p = publish.New(publish.Config{
 			Targets: map[string]publish.Target{"web": web, "dir": publish.Folder(dir)}, Jobs: r, Ledger: ledger,
@@ -193,7 +193,7 @@ func TestPublish(t *testing.T) {
 	set(is.crl(t, 6))
 	_, stop = begin()
 	await.Until(t, "both jobs have been tried", func() bool {
-		due, err := store.DueJobs(t.Context(), publish.JobKind, time.Now().Add(time.Hour), 9)
+		due, err := store.Jobs().DueJobs(t.Context(), publish.JobKind, time.Now().Add(time.Hour), 9)
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -55,7 +55,7 @@ func withoutRow(e *entry) error {
 
 // account finds the credentials of an account, or returns errNothing: it was created in the lost time too.
 func (r *run) account(id string) (admin.Credentials, error) {
-	all, err := r.db.Admin.Credentials(r.ctx, audit.Text(id, 64))
+	all, err := r.db.Machines.Credentials(r.ctx, audit.Text(id, 64))
 	if err != nil {
 		return nil, errors.Join(audit.ErrUnavailable, err)
 	}

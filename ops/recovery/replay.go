@@ -23,12 +23,14 @@ import (
 type Database struct {
 	Ledger interface {
 		audit.Reader
+		audit.LastingReader
 		Events(ctx context.Context, below uint64, limit int) ([]audit.StoredLeaf, error)
 	}
 	Admin interface {
 		admin.Storage
-		audit.LastingReader
 		ProposalOfGrant(ctx context.Context, grant [32]byte) (id string, err error)
+	}
+	Machines interface {
 		Credentials(ctx context.Context, id string) (admin.Credentials, error)
 	}
 	Cluster interface {
@@ -91,7 +93,7 @@ func (p *Replayer) read(ctx context.Context, size uint64) error {
 		}
 	}
 	slices.Reverse(found)
-	err := p.db.Admin.LastingEntries(ctx, p.size, size, func(l audit.Lasting) error {
+	err := p.db.Ledger.LastingEntries(ctx, p.size, size, func(l audit.Lasting) error {
 		leaf, err := audit.DecodeLeaf(l.Leaf)
 		p.present[entryID{leaf.ID, leaf.Kind}] = true
 		return err

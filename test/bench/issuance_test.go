@@ -196,7 +196,7 @@ func split(b *testing.B, profile string) string {
 		{"TLS and HTTP", `net/http\.\(\*conn\)\.serve$`},
 		{"JWS verification", `go-jose.*\.(Verify|DetachedVerify|verifyPayload)$`},
 		{"SQL of the sequencer", `dbstore\.\(\*Store\)\.Update$`},
-		{"reads", `dbstore\.\(\*ACMEReader\)\.ACME`},
+		{"reads", `dbstore/acme\.\(\*Reader\)\.ACME`},
 		{"lint", `certprofile\.LintCertificate$`},
 		{"prepare with lint", `chancery/ca\.\(\*Authority\)\.Prepare$`},
 		{"HSM store, verification included", `hsmstore\.\(\*Operation\)\.SignMessage$`},

@@ -22,7 +22,7 @@ import (
 	"chancery/audit"
 	"chancery/ca"
 	"chancery/ca/san"
-	"chancery/dbstore"
+	"chancery/dbstore/tables"
 	"chancery/hsmstore/record"
 	"chancery/test/kit/meter"
 	"chancery/test/kit/pgcluster"
@@ -48,7 +48,7 @@ type ledgerRig struct {
 	b       *testing.B
 	pg      *pgcluster.Cluster
 	url     string
-	db      *dbstore.Store
+	db      *tables.Store
 	pattern like       // of all certificates
 	authz   acme.Authz // pattern of all authorizations
 	account acme.Account
@@ -66,7 +66,7 @@ func newLedgerRig(b *testing.B) *ledgerRig {
 	must1(s.Issue(s.Client(), s.Token(), firstHost+".eu.corp.example"))
 	s.Stop()
 	ctx := b.Context()
-	r.db = must1(dbstore.Open(ctx, r.url))
+	r.db = must1(tables.Open(ctx, r.url))
 	b.Cleanup(func() { r.db.Close() })
 	ledger, stop := r.node("pattern")
 	defer stop()
@@ -79,7 +79,7 @@ func newLedgerRig(b *testing.B) *ledgerRig {
 
 // node runs a sequencer with a connection and a journal of its own.
 func (r *ledgerRig) node(name string) (ledger *audit.Ledger, stop func()) {
-	db := must1(dbstore.Open(r.b.Context(), r.url))
+	db := must1(tables.Open(r.b.Context(), r.url))
 	journal := must1(audit.OpenJournal(filepath.Join(r.b.TempDir(), "intents")))
 	ledger = must1(audit.Open(r.b.Context(), db,
 		audit.Options{Node: name, Build: "test", Journal: journal, Log: slog.New(slog.DiscardHandler), Shared: true}))

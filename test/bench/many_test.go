@@ -20,7 +20,7 @@ import (
 	"chancery/audit"
 	"chancery/ca"
 	"chancery/ca/san"
-	"chancery/dbstore"
+	"chancery/dbstore/tables"
 	"chancery/test/kit/site"
 )
 
@@ -34,7 +34,7 @@ const (
 // signature is that of the first, as nothing inspects it again.
 func fillMany(s *site.Site, b *testing.B) {
 	ctx := b.Context()
-	db := must1(dbstore.Open(ctx, s.DatabaseURL))
+	db := must1(tables.Open(ctx, s.DatabaseURL))
 	defer db.Close()
 	journal := must1(audit.OpenJournal(filepath.Join(s.Dir, "journal", "intents")))
 	defer journal.Close()
@@ -92,7 +92,7 @@ type like struct {
 	evidence []byte
 }
 
-func newLike(b *testing.B, ctx context.Context, db *dbstore.Store, ledger *audit.Ledger) *like {
+func newLike(b *testing.B, ctx context.Context, db *tables.Store, ledger *audit.Ledger) *like {
 	newest := must1(db.Inventory().Newest(ctx, 0, 0, 1))[0]
 	l := &like{StoredCertificate: &newest, ledger: ledger}
 	c := must1(x509.ParseCertificate(l.DER))

@@ -18,7 +18,6 @@ import (
 
 	"golang.org/x/crypto/acme"
 
-	"chancery/dbstore"
 	"chancery/internal/certfile"
 	"chancery/kms"
 	"chancery/kms/blob"
@@ -171,7 +170,7 @@ func (s *samples) moment(orders int) int64 {
 func (a *archiving) liveBytes() (n int64) {
 	db := a.Database()
 	defer db.Close()
-	a.Check(dbstore.History(db).Each(context.Background(), func(r *sql.Rows) error { return r.Scan(&n) },
+	a.Check(db.DB().Each(context.Background(), func(r *sql.Rows) error { return r.Scan(&n) },
 		"SELECT (page_count - freelist_count) * page_size FROM pragma_page_count, pragma_freelist_count, pragma_page_size"))
 	return n
 }

@@ -23,7 +23,6 @@ import (
 
 	"chancery/api"
 	"chancery/audit"
-	"chancery/dbstore"
 	"chancery/internal/certfile"
 	"chancery/test/kit/await"
 	"chancery/test/kit/pgcluster"
@@ -91,7 +90,7 @@ func encrypt(app site.KMSClient, n int, customer string) (ciphertexts []string, 
 func (a *archiving) archived() uint64 {
 	db := a.Database()
 	defer db.Close()
-	return must1(dbstore.History(db).Size(context.Background()))
+	return must1(db.History().Size(context.Background()))
 }
 
 // archiveAll fills the last tile, and waits until all earlier entries have left the database.
@@ -106,7 +105,7 @@ func (a *archiving) archiveAll(app site.KMSClient) {
 	await.Until(a.T, "the entries have left the database", func() bool {
 		db := a.Database()
 		defer db.Close()
-		history := dbstore.History(db)
+		history := db.History()
 		return must1(history.Size(context.Background())) >= size && len(must1(history.Unfinished(context.Background()))) == 0
 	})
 }
@@ -115,7 +114,7 @@ func (a *archiving) count(query string, args ...any) (n int) {
 	a.T.Helper()
 	db := a.Database()
 	defer db.Close()
-	a.Check(dbstore.History(db).Each(context.Background(), func(r *sql.Rows) error { return r.Scan(&n) },
+	a.Check(db.DB().Each(context.Background(), func(r *sql.Rows) error { return r.Scan(&n) },
 		"SELECT count(*) FROM "+query, args...))
 	return n
 }
@@ -284,7 +283,7 @@ func archiveStory(whole *testing.T, database string) {
 			}
 		}
 		db := a.Database()
-		first := must1(dbstore.History(db).StretchAt(context.Background(), 0))
+		first := must1(db.History().StretchAt(context.Background(), 0))
 		db.Close()
 		a.Command(0, "audit", "erase", "--value", "jane-canary", "--reason", "asked")
 		a.archiveAll(app)
@@ -362,7 +361,7 @@ func archiveStory(whole *testing.T, database string) {
 		db := a.Database()
 		defer db.Close()
 		a.Stop()
-		newest := filepath.Join(a.folder, must1(dbstore.History(db).Newest(context.Background())).Folder)
+		newest := filepath.Join(a.folder, must1(db.History().Newest(context.Background())).Folder)
 		away := filepath.Join(t.TempDir(), "newest")
 		a.Check(os.Rename(newest, away))
 		before := len(filesIn(t, a.folder))

@@ -29,7 +29,7 @@ import (
 	"chancery/admin"
 	"chancery/audit"
 	"chancery/audit/verify"
-	"chancery/dbstore"
+	"chancery/dbstore/tables"
 	"chancery/test/kit/await"
 	"chancery/test/kit/program"
 	"chancery/test/kit/site"
@@ -429,7 +429,7 @@ func TestBackupAndRestore(whole *testing.T) {
 			t.Errorf("audit of the new ledger: %+v", rep)
 		}
 		var previous string
-		db, err := dbstore.OpenSnapshot(t.Context(), "sqlite:"+filepath.Join(n.Dir, "chancery.db"))
+		db, err := tables.OpenSnapshot(t.Context(), "sqlite:"+filepath.Join(n.Dir, "chancery.db"))
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -505,7 +505,7 @@ func TestBackupAndRestore(whole *testing.T) {
 // leavesOf counts the leaves of an operation.
 func leavesOf(t testing.TB, s *site.Site, op audit.Op) (count int) {
 	t.Helper()
-	db, err := dbstore.OpenSnapshot(t.Context(), "sqlite:"+filepath.Join(s.Dir, "chancery.db"))
+	db, err := tables.OpenSnapshot(t.Context(), "sqlite:"+filepath.Join(s.Dir, "chancery.db"))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -612,7 +612,7 @@ func forgedManifest(t testing.TB, manifest, config, ledgerID string, older bool)
 		}
 		roster.Officers = append(roster.Officers, o)
 	}
-	db, err := dbstore.Open(ctx, "sqlite:"+filepath.Join(dir, "forged.db"))
+	db, err := tables.Open(ctx, "sqlite:"+filepath.Join(dir, "forged.db"))
 	if err != nil {
 		t.Fatal(err)
 	}

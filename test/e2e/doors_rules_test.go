@@ -16,7 +16,7 @@ import (
 	"time"
 
 	"chancery/api"
-	"chancery/dbstore"
+	"chancery/dbstore/tables"
 	"chancery/sshca/sshapi"
 )
 
@@ -282,7 +282,7 @@ var signTokenWithStoredSecret = rule{
 		v.token = token
 	},
 	apply: func(c *fullCA, visits []*visit) {
-		db, err := dbstore.OpenSnapshot(c.t.Context(), c.Database)
+		db, err := tables.OpenSnapshot(c.t.Context(), c.Database)
 		c.check(err)
 		defer db.Close()
 		secret, err := db.Setting(c.t.Context(), "workload-secret")

@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"chancery/dbstore"
+	"chancery/dbstore/tables"
 	"chancery/test/kit/pgcluster"
 	"chancery/test/kit/program"
 	"chancery/test/kit/site"
@@ -40,7 +40,7 @@ func TestPostgresRefused(t *testing.T) {
 	})
 	t.Run("the role can only add", func(t *testing.T) {
 		url := c.Database()
-		db, err := dbstore.Open(context.Background(), url)
+		db, err := tables.Open(context.Background(), url)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -54,7 +54,7 @@ func TestPostgresRefused(t *testing.T) {
 		}
 		// Taken back by the owner, the next start refuses.
 		c.SQL(name, "GRANT DELETE ON ledger_leaf TO "+name)
-		if _, err := dbstore.Open(context.Background(), url); err == nil || !strings.Contains(err.Error(), "REVOKE") {
+		if _, err := tables.Open(context.Background(), url); err == nil || !strings.Contains(err.Error(), "REVOKE") {
 			t.Errorf("opening with the right to delete: %v", err)
 		}
 	})

@@ -7,7 +7,6 @@ import (
 	"strings"
 
 	"chancery/audit"
-	"chancery/dbstore"
 	"chancery/test/kit/await"
 	"chancery/test/kit/site"
 )
@@ -45,7 +44,7 @@ func archiveAll(s *site.KMS) {
 	await.Until(s.T, "the entries have left the database", func() bool {
 		db := s.Database()
 		defer db.Close()
-		history := dbstore.History(db)
+		history := db.History()
 		return must1(history.Size(ctx)) >= size && len(must1(history.Unfinished(ctx))) == 0
 	})
 }

@@ -12,7 +12,7 @@ import (
 	"testing"
 	"time"
 
-	"chancery/dbstore"
+	"chancery/dbstore/tables"
 	"chancery/test/kit/pgcluster"
 	"chancery/test/kit/program"
 	"chancery/test/kit/site"
@@ -89,7 +89,7 @@ func goesOn(s *site.Site) (ledger string) {
 		return rep.Size, rep.Ledger
 	}
 	if isOver(s) {
-		db, err := dbstore.Open(s.T.Context(), s.DatabaseURL) // migrates
+		db, err := tables.Open(s.T.Context(), s.DatabaseURL) // migrates
 		if err == nil {
 			err = db.Close()
 		}

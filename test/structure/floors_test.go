@@ -90,6 +90,7 @@ var walls = []struct{ folder, pkg, why string }{
 	{"signing/signclient", "hsmstore", "the client runs on build machines, without cgo"},
 	{"signing/agent", "hsmstore", "the agent is a client"},
 	{"kms/kmsplugin", "hsmstore", "the plugin is a client"},
+	{"cmd/internal/config", "dbstore", "a command that only reads settings needs no database driver"},
 	{"cmd/internal/server", "cmd/internal/cli", "the server is wired without the command line"},
 }
 
@@ -167,5 +168,50 @@ func checkImport(t *testing.T, pkg, imp string) {
 	from, here := roomOf(pkg)
 	if to, there := roomOf(target); to != from && there >= here {
 		t.Errorf("%s (floor %d) imports %s (floor %d): imports point down only", pkg, here, target, there)
+	}
+}
+
+// nounOf names the one package of dbstore that may depend on each feature.
+var nounOf = map[string]string{
+	"acme":    "dbstore/acme",
+	"enrol":   "dbstore/invitations",
+	"kms":     "dbstore/encryption",
+	"signing": "dbstore/signing",
+	"sshca":   "dbstore/sshcerts",
+}
+
+// The core of the database knows the ledger and no domain, and a feature's SQL is in one noun. So an edit of a feature compiles
+// neither the core nor the other nouns again.
+func TestDatabaseIsCutByNoun(t *testing.T) {
+	const line = `{{.ImportPath}}|{{join .Deps " "}}`
+	out, err := exec.Command("go", "list", "-buildvcs=false", "-f", line, module+"dbstore/...").Output()
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	for line := range strings.Lines(string(out)) {
+		pkg, deps, _ := strings.Cut(strings.TrimPrefix(line, module), "|")
+		if pkg == "dbstore/tables" {
+			continue // it lists all nouns
+		}
+		for dep := range strings.FieldsSeq(deps) {
+			if dep, ours := strings.CutPrefix(dep, module); ours {
+				checkDatabaseDependency(t, pkg, dep)
+			}
+		}
+	}
+}
+
+func checkDatabaseDependency(t *testing.T, pkg, dep string) {
+	t.Helper()
+	room, _ := roomOf(dep)
+	if pkg == "dbstore" && !slices.Contains([]string{"audit", "internal", "migrations"}, room) {
+		t.Errorf("dbstore depends on %s: the core knows no domain", dep)
+	}
+
+	noun, isFeature := nounOf[room]
+	throughSSH := pkg == nounOf["sshca"] && room == "enrol" // hosts join by the invitations of enrol
+	if isFeature && pkg != noun && !throughSSH {
+		t.Errorf("%s depends on %s: the SQL of that feature is in %s alone", pkg, dep, noun)
 	}
 }

@@ -17,7 +17,7 @@ import (
 
 	"chancery/admin"
 	"chancery/audit"
-	"chancery/dbstore"
+	"chancery/dbstore/tables"
 	"chancery/test/kit/await"
 	. "chancery/test/kit/consoletest"
 	"chancery/test/kit/readydb"
@@ -29,7 +29,7 @@ type liveConsole struct {
 	t      *testing.T
 	base   string
 	file   string // of the database
-	db     *dbstore.Store
+	db     *tables.Store
 	ledger *audit.Ledger
 	board  *admin.Board
 	links  *admin.Enrolments
@@ -47,7 +47,7 @@ func newLiveConsole(t *testing.T) *liveConsole {
 	}
 	ctx := t.Context()
 	h.file = filepath.Join(t.TempDir(), "console.db")
-	h.db = Must(dbstore.Open(ctx, readydb.SQLite(t, h.file)))
+	h.db = Must(tables.Open(ctx, readydb.SQLite(t, h.file)))
 	h.ledger = Must(audit.Open(ctx, h.db, audit.Options{Node: "n", Build: "test", Log: slog.New(slog.DiscardHandler)}))
 	run := func(loop func(context.Context) error) {
 		ctx, cancel := context.WithCancel(context.Background())
@@ -63,22 +63,22 @@ func newLiveConsole(t *testing.T) *liveConsole {
 		t.Fatal(err)
 	}
 	h.board = Must(admin.NewBoard(admin.Config{
-		Ledger: h.ledger, Storage: h.db.Admin(), Rosters: admin.History{Base: roster}, Log: slog.New(slog.DiscardHandler),
+		Ledger: h.ledger, Storage: h.db.People(), Rosters: admin.History{Base: roster}, Log: slog.New(slog.DiscardHandler),
 		Actions: map[string]admin.Action{admin.GenerateKey: {Acts: keyActs, Execute: makeKey}},
 	}))
 	run(h.board.Run)
 	srv := httptest.NewUnstartedServer(nil)
 	h.base = "http://" + strings.Replace(srv.Listener.Addr().String(), "127.0.0.1", "localhost", 1)
-	h.links = &admin.Enrolments{Ledger: h.ledger, Storage: h.db.Admin(), Board: h.board, RPID: "localhost", Origins: []string{h.base}}
+	h.links = &admin.Enrolments{Ledger: h.ledger, Storage: h.db.People(), Board: h.board, RPID: "localhost", Origins: []string{h.base}}
 	secret := make([]byte, 32)
 	rand.Read(secret)
 	h.Fixture = Filled(t, func(f *Fixture, c *Backend) {
 		f.Now = time.Now().UTC()
 		c.Now, c.Dev, c.Secret, c.PublicURL = time.Now, true, secret, h.base
-		c.Board, c.Enrolments, c.Sessions = h.board, h.links, dbstore.Sessions{Store: h.db, Ledger: h.ledger}
-		c.Machines = &admin.Machines{Ledger: h.ledger, Storage: h.db.Admin(), Board: h.board}
+		c.Board, c.Enrolments, c.Sessions = h.board, h.links, h.db.Sessions(h.ledger)
+		c.Machines = &admin.Machines{Ledger: h.ledger, Storage: h.db.ServiceAccounts(), Board: h.board}
 		c.Session, c.Refused = h.ledger.Session, h.ledger.Refused
-		c.Expiring, c.Ledger.RequestOfGrant = h.db.Admin().ProposalsExpiring, h.db.Admin().ProposalOfGrant
+		c.Expiring, c.Ledger.RequestOfGrant = h.db.People().ProposalsExpiring, h.db.People().ProposalOfGrant
 		c.Ledger.Head, c.Ledger.Entries = h.ledger.Head, h.db.Leaves
 		c.Ledger.Checkpoint = func(context.Context) (string, error) { return "", audit.ErrNotFound }
 	})

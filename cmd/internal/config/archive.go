@@ -12,7 +12,6 @@ import (
 	"golang.org/x/sys/unix"
 
 	"chancery/audit/archive"
-	"chancery/dbstore"
 	"chancery/internal/egress"
 	"chancery/internal/exit"
 	"chancery/internal/period"
@@ -131,33 +130,4 @@ func (c *Config) OpenArchive(dev bool) (*archive.Archive, error) {
 		return nil, err
 	}
 	return c.Archive.Open(g)
-}
-
-// OpenDatabase opens the database for writing, with its archive.
-func (c *Config) OpenDatabase(ctx context.Context, dev bool) (*dbstore.Store, error) {
-	files, err := c.OpenArchive(dev)
-	if err != nil {
-		return nil, err
-	}
-	db, err := dbstore.Open(ctx, c.Database, c.DatabaseWithout...)
-	if err != nil {
-		return nil, err
-	}
-	db.Archive = files
-	return db, nil
-}
-
-// OpenSnapshot opens a snapshot of the database, with its archive. An operator's command reaches no more than the operator can, so
-// the bucket may be on this machine.
-func (c *Config) OpenSnapshot(ctx context.Context) (*dbstore.Store, error) {
-	files, err := c.OpenArchive(true)
-	if err != nil {
-		return nil, err
-	}
-	db, err := dbstore.OpenSnapshot(ctx, c.Database)
-	if err != nil {
-		return nil, err
-	}
-	db.Archive = files
-	return db, nil
 }

@@ -9,7 +9,7 @@ import (
 	"strings"
 
 	"chancery/ca/san"
-	"chancery/dbstore"
+	"chancery/internal/dburl"
 	"chancery/internal/exit"
 )
 
@@ -67,7 +67,7 @@ func (c *Config) Check() error {
 	case rest == "":
 		return bad("database: the location after %q is missing", kind+":")
 	}
-	if err := dbstore.Check(c.Database, c.DatabaseWithout...); err != nil {
+	if err := dburl.Check(c.Database, c.DatabaseWithout...); err != nil {
 		return bad("database: %w", err)
 	}
 	if c.NodeID == "" || len(c.NodeID) > 64 {

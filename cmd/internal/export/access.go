@@ -11,7 +11,6 @@ import (
 	"chancery/acme"
 	"chancery/admin"
 	"chancery/admin/logins"
-	"chancery/dbstore"
 	"chancery/enrol/devices"
 	"chancery/hsmstore"
 	"chancery/internal/plaintext"
@@ -96,7 +95,7 @@ func (l *fullExport) keys(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	tenants, err := l.st.Uses().TenantKeys(ctx, "")
+	tenants, err := l.st.Encryption().TenantKeys(ctx, "")
 	if err != nil {
 		return err
 	}
@@ -114,7 +113,7 @@ func (l *fullExport) keys(ctx context.Context) error {
 }
 
 func (l *fullExport) credentials(ctx context.Context) error {
-	machines, err := l.st.Admin().Machines(ctx, math.MaxInt32)
+	machines, err := l.st.ServiceAccounts().Machines(ctx, math.MaxInt32)
 	if err != nil {
 		return err
 	}
@@ -127,7 +126,7 @@ func (l *fullExport) credentials(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	invitations, err := dbstore.Invitations(l.st).Before(ctx, math.MaxInt64, math.MaxInt32)
+	invitations, err := l.st.Invitations().Before(ctx, math.MaxInt64, math.MaxInt32)
 	if err != nil {
 		return err
 	}
@@ -135,7 +134,7 @@ func (l *fullExport) credentials(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	people, err := dbstore.Logins{Store: l.st}.Confirmed(ctx)
+	people, err := l.st.Logins().Confirmed(ctx)
 	if err != nil {
 		return err
 	}

@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"chancery/ca"
-	"chancery/dbstore"
+	"chancery/dbstore/acme"
 	"chancery/internal/certfile"
 	"chancery/internal/plaintext"
 )
@@ -64,7 +64,7 @@ func (l *fullExport) run(ctx context.Context) (err error) {
 	}
 	err = l.x.stream("acme-accounts.jsonl", func(w io.Writer) error {
 		enc := plaintext.NewJSONEncoder(w)
-		return l.st.Export().ExportAccounts(ctx, func(a dbstore.AccountExport) error { return enc.Encode(a) })
+		return l.st.ACME().ExportAccounts(ctx, func(a acme.AccountExport) error { return enc.Encode(a) })
 	})
 	if err == nil {
 		err = l.x.put("README.txt", []byte(exportReadme))
@@ -175,7 +175,7 @@ func (l *fullExport) certificates(ctx context.Context) error {
 	for part := 1; ; part++ {
 		lines := make([]exportedCertificate, 0, exportPartSize)
 		for len(lines) < exportPartSize {
-			page, err := l.st.Export().CertificatesAfter(ctx, after, min(500, exportPartSize-len(lines)))
+			page, err := l.st.CA().CertificatesAfter(ctx, after, min(500, exportPartSize-len(lines)))
 			if err != nil {
 				return err
 			}
@@ -228,7 +228,7 @@ func (l *fullExport) certificates(ctx context.Context) error {
 func (l *fullExport) foreignCertificates(ctx context.Context) error {
 	return l.x.stream("certificates/elsewhere.jsonl", func(w io.Writer) error {
 		enc := plaintext.NewJSONEncoder(w)
-		return l.st.Export().SerialsWithoutCertificate(ctx, func(issuer [32]byte, c ca.ForeignCertificate) error {
+		return l.st.CA().SerialsWithoutCertificate(ctx, func(issuer [32]byte, c ca.ForeignCertificate) error {
 			if err := l.line(issuer, c); err != nil || c.DER == nil {
 				return err
 			}
@@ -313,7 +313,7 @@ func oneLine(c *x509.Certificate) string {
 
 // policies writes what is in force: profiles, issuers' settings, provisioners.
 func (l *fullExport) policies(ctx context.Context) error {
-	active, err := l.st.Admin().ActivePolicies(ctx)
+	active, err := l.st.Policies().ActivePolicies(ctx)
 	if err != nil {
 		return err
 	}

@@ -22,7 +22,7 @@ import (
 	"chancery/audit/archive"
 	"chancery/audit/verify"
 	"chancery/ca"
-	"chancery/dbstore"
+	"chancery/dbstore/tables"
 	"chancery/hsmstore"
 	"chancery/internal/safefile"
 )
@@ -36,7 +36,7 @@ const (
 
 // Snapshot is one export being written.
 type Snapshot struct {
-	st       *dbstore.Store
+	st       *tables.Store
 	progress func(format string, args ...any) // reports the current step
 	id       audit.LedgerID
 	Origin   string
@@ -62,7 +62,7 @@ const checkpointWait = 3 * time.Second
 // Open opens a snapshot of the database, if possible one that its newest checkpoint covers: a running server signs one within
 // a second or two.
 func Open(
-	ctx context.Context, snapshot func(context.Context) (*dbstore.Store, error), progress func(format string, args ...any),
+	ctx context.Context, snapshot func(context.Context) (*tables.Store, error), progress func(format string, args ...any),
 ) (*Snapshot, error) {
 	for end := time.Now().Add(checkpointWait); ; {
 		st, err := snapshot(ctx)
@@ -108,7 +108,7 @@ func (e *Snapshot) begin(ctx context.Context) error {
 	if e.id, e.Origin, keys, err = CheckpointKeys(ctx, e.st); err != nil {
 		return err
 	}
-	archived, err := dbstore.History(e.st).Size(ctx)
+	archived, err := e.st.History().Size(ctx)
 	if err != nil {
 		return err
 	}
@@ -235,7 +235,7 @@ func (e *Snapshot) skipArchive(ctx context.Context, x tree) (err error) {
 		return nil
 	}
 	var list []byte
-	e.skipped, err = dbstore.History(e.st).EachStretch(ctx, func(s archive.Stretch) error {
+	e.skipped, err = e.st.History().EachStretch(ctx, func(s archive.Stretch) error {
 		list = fmt.Appendf(list, "%d %d %x %s\n", s.From, s.To, s.Sums[:], s.Folder)
 		return nil
 	})
@@ -400,7 +400,7 @@ func rootOfTile(b []byte) tlog.Hash {
 
 func (e *Snapshot) writeCertificates(ctx context.Context, x tree) error {
 	return x.stream("chancery/certificates.bin", func(w io.Writer) error {
-		return dbstore.History(e.st).EachCertificate(ctx, e.skipped, e.Size, func(done uint64, der []byte) error {
+		return e.st.History().EachCertificate(ctx, e.skipped, e.Size, func(done uint64, der []byte) error {
 			if e.Certificates++; e.Certificates%1024 == 0 {
 				e.progress("certificates: up to entry %d of %d (%d %%)", done, e.Size, done*100/e.Size)
 			}
@@ -413,7 +413,7 @@ func (e *Snapshot) writeCertificates(ctx context.Context, x tree) error {
 // CRL may drop their serials after that.
 func (e *Snapshot) writeOrphans(ctx context.Context, x tree) error {
 	return x.stream("chancery/orphans.bin", func(w io.Writer) error {
-		return e.st.Export().ExportOrphans(ctx, e.Size, func(intent uint64, notAfter int64) error {
+		return e.st.CA().ExportOrphans(ctx, e.Size, func(intent uint64, notAfter int64) error {
 			return record(w, &intent, binary.BigEndian.AppendUint64(nil, uint64(notAfter)))
 		})
 	})
@@ -422,7 +422,7 @@ func (e *Snapshot) writeOrphans(ctx context.Context, x tree) error {
 // writeEvidence writes the evidence of the intents to sign certificates.
 func (e *Snapshot) writeEvidence(ctx context.Context, x tree) error {
 	return x.stream("chancery/evidence.bin", func(w io.Writer) error {
-		return dbstore.History(e.st).EachEvidence(ctx, e.skipped, e.Size, func(intent uint64, b []byte) error {
+		return e.st.History().EachEvidence(ctx, e.skipped, e.Size, func(intent uint64, b []byte) error {
 			return record(w, &intent, b)
 		})
 	})
@@ -515,7 +515,7 @@ func nameOfCRL(issuer [32]byte, shard uint64, delta bool) string {
 // writeRoster writes all rosters that were ever in force: the first one, and each that
 // followed with the signatures that decided it.
 func (e *Snapshot) writeRoster(ctx context.Context, x tree) error {
-	h, err := e.st.Admin().Rosters(ctx)
+	h, err := e.st.People().Rosters(ctx)
 	if err != nil {
 		return err
 	}
@@ -564,7 +564,7 @@ func (e *Snapshot) writeCheckpoints(ctx context.Context, x tree) error {
 }
 
 // CheckpointKeys returns the keys that sign checkpoints, according to entry 0 and the key generation entries in a database.
-func CheckpointKeys(ctx context.Context, st *dbstore.Store) (audit.LedgerID, string, [][]byte, error) {
+func CheckpointKeys(ctx context.Context, st *tables.Store) (audit.LedgerID, string, [][]byte, error) {
 	keys, err := st.Cluster().Keys(ctx)
 	if err != nil {
 		return audit.LedgerID{}, "", nil, err

@@ -6,7 +6,6 @@ import (
 	"io"
 	"math"
 
-	"chancery/dbstore"
 	"chancery/internal/plaintext"
 	"chancery/sshca"
 )
@@ -36,7 +35,7 @@ func (l *fullExport) ssh(ctx context.Context) error {
 func (l *fullExport) sshCertificates(ctx context.Context, enc *json.Encoder, revocations *sshca.Revocations) error {
 	q := sshca.Query{Before: math.MaxInt64, Limit: 1000}
 	for {
-		page, err := dbstore.SSHCertificates(l.st).Find(ctx, q)
+		page, err := l.st.SSHCertificates().Find(ctx, q)
 		if err != nil || len(page) == 0 {
 			return err
 		}

@@ -63,7 +63,7 @@ func (s *servingCA) newACME(ctx context.Context) (*acme.Server, error) {
 		EarlierURLs: earlier,
 		Authority:   acme.FromCA(s.authority),
 		Ledger:      s.ledger,
-		Storage:     s.db.ACMEStorage(),
+		Storage:     s.db.ACME().Storage(),
 		NonceKey:    nonceKey,
 		CheckKey:    s.credentials.CheckKey,
 		Creator:     s.workloads.Creator,

@@ -3,7 +3,6 @@ package server
 import (
 	"github.com/prometheus/client_golang/prometheus"
 
-	"chancery/dbstore"
 	"chancery/ops/archiver"
 )
 
@@ -20,10 +19,10 @@ func (s *openCA) newArchiver() (*archiver.Archiver, error) {
 	for _, m := range s.cfg.HSM.Members {
 		workers = append(workers, s.cfg.WorkerJournal(m.Name))
 	}
-	history := dbstore.History(s.db)
+	history := s.db.History()
 	return archiver.New(archiver.Config{
 		After:       after,
-		Files:       history.Files,
+		Files:       s.db.DB().Archive(),
 		Storage:     history,
 		Tree:        s.db,
 		Ledger:      s.ledger,

@@ -8,11 +8,12 @@ import (
 
 func (s *openCA) backups() *backup.Service {
 	access := backup.Access{
-		Policies: s.policies.InForce, Machines: s.db.Admin().LiveMachines, Accounts: s.db.ACME().ACMEAccounts, Pepper: s.sealer.Pepper,
-		Tenants: s.db.Uses(),
+		Policies: s.policies.InForce, Machines: s.db.ServiceAccounts().LiveMachines, Accounts: s.db.ACME().ACMEAccounts,
+		Pepper:  s.sealer.Pepper,
+		Tenants: s.db.Encryption(),
 	}
 	return &backup.Service{HSM: s.hsm, Authority: s.authority, Ledger: s.ledger, Checkpoints: s.checkpoint, Keyless: s.keyless,
-		Rows: backup.Rows{Storage: s.db.CA(), Leaves: s.db.Leaves, Rosters: s.db.Admin().Rosters, Access: access,
+		Rows: backup.Rows{Storage: s.db.CA(), Leaves: s.db.Leaves, Rosters: s.db.People().Rosters, Access: access,
 			SSHRevoked: s.sshRevoked.All}}
 }
 

@@ -12,7 +12,6 @@ import (
 	"chancery/admin/logins"
 	"chancery/audit"
 	"chancery/ca"
-	"chancery/dbstore"
 	"chancery/ops/notices"
 	"chancery/ops/requests"
 )
@@ -41,13 +40,13 @@ func (s *servingCA) buildBoard(ctx context.Context) error {
 	}
 
 	s.enrolments = s.newEnrolments(s.board)
-	s.logins = &logins.Service{Ledger: s.ledger, Storage: dbstore.Logins{Store: s.db}, Rosters: s.board.Rosters, Now: time.Now}
+	s.logins = &logins.Service{Ledger: s.ledger, Storage: s.db.Logins(), Rosters: s.board.Rosters, Now: time.Now}
 	return nil
 }
 
 // boardConfig returns what a board needs to know who the officers are, after it has checked them against the ledger and the HSMs.
 func (s *storage) boardConfig(ctx context.Context) (admin.Config, error) {
-	rosters, err := s.db.Admin().Rosters(ctx)
+	rosters, err := s.db.People().Rosters(ctx)
 	if err != nil {
 		return admin.Config{}, fmt.Errorf("reading the officers: %w", err)
 	}
@@ -60,7 +59,7 @@ func (s *storage) boardConfig(ctx context.Context) (admin.Config, error) {
 
 	return admin.Config{
 		Ledger:          s.ledger,
-		Storage:         s.db.Admin(),
+		Storage:         s.db.People(),
 		Rosters:         rosters,
 		RosterChanged:   s.hsm.Membership.RosterChanged,
 		AwaitOtherNodes: s.hsm.AwaitOtherNodes,
@@ -80,7 +79,7 @@ func (s *servingCA) actions() map[string]admin.Action {
 		keys,
 		s.connections,
 		requests.KeyRotations{Keys: keys, Book: s.policies, Signer: s.files, Log: s.log},
-		requests.Members{HSM: s.hsm, Tokens: s.tokens(), Rosters: s.db.Admin().Rosters, DeviceSO: s.cfg.DeviceSO, Log: s.log},
+		requests.Members{HSM: s.hsm, Tokens: s.tokens(), Rosters: s.db.People().Rosters, DeviceSO: s.cfg.DeviceSO, Log: s.log},
 		requests.Backups{HSM: s.hsm, Tokens: s.tokens(), Ledger: s.ledger, Checkpoints: s.checkpoint},
 		issuers,
 		requests.Rotations{Issuers: issuers, Policies: s.policyActs(), OlderNodes: s.db.OlderNodes, HandOver: s.planner.HandOver},
@@ -96,7 +95,7 @@ func (s *servingCA) policyActs() requests.Policies {
 	return requests.Policies{
 		Book: s.policies, HasIssuer: s.authority.Registry.HasIssuer, Route: s.authority.Registry.Route, Try: s.authority.TryProfile,
 		Sealing: s.sealer, ACMENames: s.acmeNames(),
-		Requests: s.db.Admin().Proposals, Dev: s.dev, Write: s.ledger.Write, Keys: s.hsm.Keys, ESTListener: s.hasESTListener(),
+		Requests: s.db.People().Proposals, Dev: s.dev, Write: s.ledger.Write, Keys: s.hsm.Keys, ESTListener: s.hasESTListener(),
 		BriefCAs: func(a ca.StandingApproval) error { return ca.MaySignBriefCAs(s.authority.Registry, a) },
 	}
 }
@@ -124,7 +123,7 @@ func (s *storage) announceRosters(ctx context.Context, rosters admin.History) er
 
 // newEnrolments returns where officers get their passkeys.
 func (s *storage) newEnrolments(board *admin.Board) *admin.Enrolments {
-	e := &admin.Enrolments{Ledger: s.ledger, Storage: s.db.Admin(), Board: board, Origins: []string{s.cfg.PublicURL}}
+	e := &admin.Enrolments{Ledger: s.ledger, Storage: s.db.People(), Board: board, Origins: []string{s.cfg.PublicURL}}
 	if u, err := url.Parse(s.cfg.PublicURL); err == nil {
 		e.RPID = u.Hostname()
 	}

@@ -9,7 +9,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"chancery/dbstore"
+	"chancery/dbstore/tables"
 )
 
 const (
@@ -35,10 +35,10 @@ type clockWatch struct {
 	mismatch string
 }
 
-func newClockWatch(db *dbstore.Store, log *slog.Logger) *clockWatch {
+func newClockWatch(db *tables.Store, log *slog.Logger) *clockWatch {
 	w := &clockWatch{wall: func() time.Time { return time.Now().Round(0) }, uptime: uptime, log: log}
 	if db.Shared() {
-		w.database = db.Admin().Clock
+		w.database = db.Clock
 	}
 	return w
 }

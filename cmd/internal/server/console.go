@@ -11,7 +11,6 @@ import (
 
 	"chancery/audit"
 	"chancery/ca/catalog"
-	"chancery/dbstore"
 	"chancery/internal/exit"
 	"chancery/ops/requests"
 	"chancery/web/console"
@@ -50,7 +49,7 @@ func (s *servingCA) newConsole(ctx context.Context, ofFeatures []console.Face) (
 	if err != nil {
 		return nil, exit.Errorf(exit.Config, "config: %w", err)
 	}
-	store := dbstore.Sessions{Store: s.db, Ledger: s.ledger}
+	store := s.db.Sessions(s.ledger)
 	sessions := &kit.Sessions{Store: store, Rosters: s.board.Rosters, Lineage: s.authority.Registry}
 	entrance := &signin.Pages{
 		Sessions: sessions, Board: s.board, Enrolments: s.enrolments, Secret: consoleSecret,
@@ -97,7 +96,7 @@ func (s *servingCA) consoleParts() *consoleParts {
 	entries := &ledger.Reader{
 		Head: s.ledger.Head, Entries: s.db.Leaves, Checkpoint: s.checkpoint.Latest, Proof: s.checkpoint.ProofText,
 		Find: s.ledgerView().findQuickly, Keys: s.hsm.Keys,
-		Rosters: s.board.Rosters, Request: s.board.Show, RequestOfGrant: s.db.Admin().ProposalOfGrant, Enrolments: s.enrolments.List,
+		Rosters: s.board.Rosters, Request: s.board.Show, RequestOfGrant: s.db.People().ProposalOfGrant, Enrolments: s.enrolments.List,
 	}
 	return &consoleParts{drafts: &approvals.Drafts{Board: s.board, Acts: requests.Derive}, entries: entries}
 }
@@ -150,7 +149,7 @@ func (s *servingCA) consoleFaces(views certificates.SavedViews) []console.Face {
 			Issuers: s.authority.Registry.Issuers, Keys: s.hsm.Keys, Machines: s.machines.List,
 		},
 		&ledger.Pages{Ledger: entries, Keys: s.keyLife().List, Members: s.hsm.Members, Replacement: s.ledgerView().replacement},
-		&approvals.Pages{Board: s.board, Expiring: s.db.Admin().ProposalsExpiring, Drafts: drafts, Ledger: entries},
+		&approvals.Pages{Board: s.board, Expiring: s.db.People().ProposalsExpiring, Drafts: drafts, Ledger: entries},
 		&officers.Pages{Ledger: entries, Rosters: s.board.Rosters, Enrolments: s.enrolments, Drafts: drafts},
 		&serviceaccounts.Pages{Machines: s.machines, Keys: s.hsm.Keys, Drafts: drafts},
 		&connect.Pages{Planner: s.connections, Keys: s.hsm.Keys, Request: s.board.Show, Drafts: drafts},
@@ -172,7 +171,7 @@ func (s *servingCA) firstUses() *overview.FirstUses {
 			if k.Purpose != audit.PurposeSealing {
 				continue
 			}
-			_, err := s.db.Uses().LastCreating(ctx, sha256.Sum256(k.SPKI), audit.AllEntries)
+			_, err := s.db.Encryption().LastCreating(ctx, sha256.Sum256(k.SPKI), audit.AllEntries)
 			if !errors.Is(err, audit.ErrNotFound) {
 				return err == nil, err
 			}

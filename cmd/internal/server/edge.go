@@ -10,7 +10,6 @@ import (
 	"chancery/ca"
 	"chancery/ca/adopt"
 	"chancery/ca/catalog"
-	"chancery/dbstore"
 	"chancery/ops/descent"
 	"chancery/web"
 	"chancery/web/landing"
@@ -103,16 +102,18 @@ func (s *servingCA) apiFaces(pages http.Handler) []web.Face {
 // newDescent returns what finds the descendants of a credential.
 func (s *servingCA) newDescent() *descent.Service {
 	return &descent.Service{
-		Accounts:     func(ctx context.Context) ([]admin.Machine, error) { return s.db.Admin().Machines(ctx, math.MaxInt32) },
+		Accounts: func(ctx context.Context) ([]admin.Machine, error) {
+			return s.db.ServiceAccounts().Machines(ctx, math.MaxInt32)
+		},
 		Logins:       s.workloads.Logins,
 		Requests:     s.board.List,
 		Rosters:      s.board.Rosters,
-		Invitations:  dbstore.Invitations(s.db),
+		Invitations:  s.db.Invitations(),
 		ACME:         s.db.ACME(),
 		Certificates: s.authority.Inventory,
 		Origin:       s.credentials.OriginOf,
 		SSH:          s.ssh,
-		SSHRows:      dbstore.SSHCertificates(s.db),
+		SSHRows:      s.db.SSHCertificates(),
 		Entry:        s.ledger.Leaf,
 		Now:          time.Now,
 	}

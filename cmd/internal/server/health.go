@@ -16,7 +16,8 @@ func (s *servingCA) newHealth() healthViews {
 	parts := &health.Parts{
 		Node: s.cfg.NodeID, Started: s.started, Ledger: s.ledger, Sweeper: s.sweeper, HSM: s.hsm, Authority: s.authority,
 		Policies: s.policies, Sealer: s.sealer, Copies: s.outbound.copies, Keyless: s.keyless,
-		Rows: s.db.CA(), Entries: s.db, Jobs: s.db, Machines: s.machines, Orders: s.db.ACME().ACMESearchOrders,
+		Rows: s.db.CA(), Quotas: s.db.Uses(), Entries: s.db, Jobs: s.db.Jobs(),
+		Machines: s.machines, Orders: s.db.ACME().ACMESearchOrders,
 		Disks: disksOf(s.cfg), BackupDir: s.cfg.HSM.BackupDir, UnwrittenBackup: &s.unwrittenBackup,
 		HTTPS: s.own.state, Needs: s.successors.Needs, Clock: s.clock.doubts,
 		ACMENames: s.acmeNames(), Endpoints: s.endpoints, Logins: s.workloads.Failures, Archive: s.archiver.State,

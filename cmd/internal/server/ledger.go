@@ -168,7 +168,7 @@ func (v ledgerView) replacement(ctx context.Context) ([]byte, error) {
 func (s *openCA) ledgerView() ledgerView {
 	return ledgerView{
 		ledger: s.ledger, checkpoint: s.checkpoint, search: s.db.Searched(), inventory: s.authority.Inventory,
-		rosters: s.db.Admin().Rosters,
+		rosters: s.db.People().Rosters,
 	}
 }
 

@@ -7,7 +7,7 @@ import (
 	"log/slog"
 
 	"chancery/cmd/internal/config"
-	"chancery/dbstore"
+	"chancery/dbstore/tables"
 	"chancery/feature"
 	"chancery/internal/exit"
 )
@@ -65,7 +65,7 @@ func (n *node) open(ctx context.Context, build func(*storage) (*openCA, error)) 
 }
 
 func ledgerIsEmpty(ctx context.Context, cfg *config.Config) (bool, error) {
-	db, err := dbstore.Open(ctx, cfg.Database, cfg.DatabaseWithout...)
+	db, err := tables.Open(ctx, cfg.Database, cfg.DatabaseWithout...)
 	if err != nil {
 		return false, err
 	}

@@ -16,7 +16,6 @@ import (
 	"chancery/ca/credential"
 	"chancery/ca/keyless"
 	"chancery/cmd/internal/config"
-	"chancery/dbstore"
 	"chancery/kms"
 	"chancery/ops/archiver"
 	"chancery/ops/cas"
@@ -72,7 +71,7 @@ func (s *storage) openCA(ctx context.Context) (*openCA, error) {
 func (s *openCA) readPolicies(ctx context.Context) (err error) {
 	kinds := maps.Clone(requests.PolicyKinds)
 	kinds[ca.IssuerPolicy] = ca.CheckSettingsWith(s.hsm)
-	if s.policies, err = policy.NewBook(ctx, s.ledger, s.db.Admin(), kinds); err != nil {
+	if s.policies, err = policy.NewBook(ctx, s.ledger, s.db.Policies(), kinds); err != nil {
 		return err
 	}
 
@@ -124,7 +123,7 @@ func (s *openCA) buildAuthority(ctx context.Context) error {
 		return err
 	}
 
-	s.credentials = &credential.Checker{Inventory: s.authority.Inventory, Withdrawals: dbstore.Withdrawals(s.db).OfKey, Now: time.Now}
+	s.credentials = &credential.Checker{Inventory: s.authority.Inventory, Withdrawals: s.db.CA().Withdrawals, Now: time.Now}
 	s.planner = cas.Planner{Authority: s.authority, HSM: s.hsm, Policies: s.policies}
 	s.adoptions = adopt.New(s.authority.Registry, caConfig)
 

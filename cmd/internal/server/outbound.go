@@ -55,7 +55,7 @@ func (s *openCA) buildOutbound(context.Context) error {
 		}
 		return g, err
 	}
-	o.jobs = jobs.New(jobs.Config{Ledger: s.ledger, Storage: s.db, Node: s.cfg.NodeID, Log: s.log,
+	o.jobs = jobs.New(jobs.Config{Ledger: s.ledger, Storage: s.db.Jobs(), Node: s.cfg.NodeID, Log: s.log,
 		GaveUp: func(j jobs.Job, why string) []audit.Projection { return o.notices.GaveUp(j, why) }})
 	g, err := guard("notices.allow_networks", s.cfg.Notices.AllowNetworks)
 	if err != nil {
@@ -71,7 +71,7 @@ func (s *openCA) buildOutbound(context.Context) error {
 		Owners:   owners,
 		Ledger:   s.ledger,
 		Jobs:     o.jobs,
-		Storage:  s.db,
+		Storage:  s.db.Notices(),
 		Node:     s.cfg.NodeID,
 		Log:      s.log,
 		Troubles: func(ctx context.Context) ([]notices.Trouble, error) { return o.troubles(ctx) },

@@ -15,14 +15,14 @@ import (
 	"chancery/admin/workload"
 	"chancery/ca/credential"
 	"chancery/cmd/internal/config"
-	"chancery/dbstore"
 	"chancery/internal/exit"
 )
 
 // buildAccounts builds what tells which program is calling: service accounts, and the short tokens of logins and builds.
 func (s *servingCA) buildAccounts(ctx context.Context) (err error) {
 	s.machines = &admin.Machines{
-		Ledger: s.ledger, Storage: s.db.Admin(), TokenOver: s.adminTokenRefused, Lineage: s.authority.Registry, CheckKey: s.checkAccountKey,
+		Ledger: s.ledger, Storage: s.db.ServiceAccounts(), TokenOver: s.adminTokenRefused, Lineage: s.authority.Registry,
+		CheckKey: s.checkAccountKey,
 	}
 	s.workloads, err = s.newWorkloads(ctx)
 	return err
@@ -69,7 +69,7 @@ func (s *servingCA) newWorkloads(ctx context.Context) (*workload.Service, error)
 		return nil, err
 	}
 	out, err := workload.New(workload.Config{
-		Ledger: s.ledger, Storage: dbstore.Workloads{Store: s.db}, Machines: s.machines, Lineage: s.authority.Registry,
+		Ledger: s.ledger, Storage: s.db.Logins(), Machines: s.machines, Lineage: s.authority.Registry,
 		Accounts: s.machines.List, LastingCreator: s.machines.Creator,
 		Policies: s.policies.InForce, AdminToken: adminToken, TokenOver: s.adminTokenRefused,
 		Trusted: s.trusted,

@@ -19,7 +19,7 @@ import (
 	"chancery/ca/adopt"
 	"chancery/ca/keyless"
 	"chancery/cmd/internal/config"
-	"chancery/dbstore"
+	"chancery/dbstore/tables"
 	"chancery/hsmstore"
 	"chancery/hsmstore/protocol"
 	"chancery/hsmstore/protocol/pintries"
@@ -193,7 +193,7 @@ func storeKeyless(ctx context.Context, ledger *audit.Ledger, records []keyless.R
 }
 
 // loadKeyless leaves out a damaged row, which must not keep the CAs that have keys from starting (P13).
-func loadKeyless(ctx context.Context, db *dbstore.Store, log *slog.Logger) (all keyless.Issuers, err error) {
+func loadKeyless(ctx context.Context, db *tables.Store, log *slog.Logger) (all keyless.Issuers, err error) {
 	text, err := db.Setting(ctx, keylessSetting)
 	if errors.Is(err, audit.ErrNotFound) {
 		return nil, nil

@@ -13,7 +13,6 @@ import (
 	"chancery/admin/workload"
 	"chancery/ca/endpoint"
 	"chancery/ca/responder"
-	"chancery/dbstore"
 	"chancery/enrol/devices"
 	"chancery/enrol/mounts"
 	"chancery/enrol/scep"
@@ -127,7 +126,7 @@ func (s *servingCA) buildWatchers(ctx context.Context) {
 	records := cas.Records{Head: s.ledger.Head, Search: s.db.Searched(), Leaves: s.db.Leaves, Window: s.db.ACME().ACMEWindow}
 	s.drills = cas.NewDrills(s.planner, records, s.log)
 	s.algorithms = &algorithms.Service{
-		Certificates: dbstore.ValidCertificates(s.db), Issuers: s.authority.Registry.Issuers, Keys: s.keyLife().List, Now: time.Now,
+		Certificates: s.db.CA().Valid(), Issuers: s.authority.Registry.Issuers, Keys: s.keyLife().List, Now: time.Now,
 	}
 	s.endpoints = &endpoint.Watcher{
 		Results: s.db.Inventory().Endpoints, Certificate: s.authority.Inventory.CertificateByDER, Roots: s.authority.Registry.Roots,

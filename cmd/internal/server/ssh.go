@@ -4,7 +4,6 @@ import (
 	"context"
 	"time"
 
-	"chancery/dbstore"
 	"chancery/sshca"
 	"chancery/web"
 	"chancery/web/console"
@@ -14,7 +13,7 @@ import (
 
 func (s *servingCA) buildSSH(context.Context) (servedFeature, error) {
 	cfg := sshca.Config{
-		Keys: s.hsm, Ledger: s.ledger, Storage: dbstore.SSHCertificates(s.db), Revocations: s.sshRevoked, Invitations: s.devices,
+		Keys: s.hsm, Ledger: s.ledger, Storage: s.db.SSHCertificates(), Revocations: s.sshRevoked, Invitations: s.devices,
 		Policies: s.policies.InForce, BlockedKey: s.db.CA().BlockedKey, Record: s.workloads.Record,
 		Dev: s.dev, Now: time.Now, Log: s.log,
 	}

@@ -14,7 +14,8 @@ import (
 	"chancery/audit"
 	"chancery/ca"
 	"chancery/cmd/internal/config"
-	"chancery/dbstore"
+	"chancery/cmd/internal/database"
+	"chancery/dbstore/tables"
 	"chancery/hsmstore"
 	"chancery/ops/recovery"
 )
@@ -24,7 +25,7 @@ import (
 type storage struct {
 	*node
 
-	db        *dbstore.Store
+	db        *tables.Store
 	journal   *audit.Journal
 	decisions *audit.Decisions
 	ledger    *audit.Ledger
@@ -55,7 +56,7 @@ func (n *node) openStorage(ctx context.Context) (*storage, error) {
 
 // openLedger opens the database, the journals and the ledger, whose sequencer does not run yet.
 func (s *storage) openLedger(ctx context.Context) (err error) {
-	if s.db, err = s.cfg.OpenDatabase(ctx, s.dev); err != nil {
+	if s.db, err = database.Open(ctx, s.cfg, s.dev); err != nil {
 		return err
 	}
 	if err = s.db.LockNode(ctx, s.cfg.NodeID); err != nil {
@@ -71,7 +72,7 @@ func (s *storage) openLedger(ctx context.Context) (err error) {
 	if s.journal, err = audit.OpenJournal(s.cfg.Ledger.Journal); err != nil {
 		return err
 	}
-	if s.decisions, err = audit.OpenDecisions(s.journal, s.db, s.db.Admin()); err != nil {
+	if s.decisions, err = audit.OpenDecisions(s.journal, s.db, s.db); err != nil {
 		return err
 	}
 	anchor, _, err := s.cfg.Anchors()
@@ -86,14 +87,14 @@ func (s *storage) openLedger(ctx context.Context) (err error) {
 	if err != nil {
 		return err
 	}
-	archived, err := dbstore.History(s.db).Size(ctx)
+	archived, err := s.db.History().Size(ctx)
 	if err != nil {
 		return err
 	}
 	s.ledger, err = audit.Open(ctx, s.db, audit.Options{
 		CheckpointKeyEntries: hsmstore.CheckpointKeyEntries(keys),
 		Archived:             archived,
-		Recall:               dbstore.Recaller(s.db),
+		Recall:               s.db.Recall,
 		Node:                 s.cfg.NodeID,
 		Build:                s.build,
 		Journal:              s.journal,
@@ -149,7 +150,7 @@ func (s *storage) openCluster(ctx context.Context) error {
 			Enrolled:     enrolled,
 			Log:          s.log,
 			Shares:       s.db.Cluster(),
-			Rosters:      s.db.Admin().Rosters,
+			Rosters:      s.db.People().Rosters,
 			InUse:        s.keyInUse,
 			CeremonyOnly: ceremonyKey,
 			ExportCAKeys: s.cfg.HSM.ExportCAKeys,

@@ -21,7 +21,7 @@ import (
 	"chancery/ca"
 	"chancery/ca/adopt"
 	"chancery/ca/certprofile"
-	"chancery/dbstore"
+	"chancery/dbstore/tables"
 	"chancery/hsmstore"
 	"chancery/hsmstore/journal"
 	"chancery/hsmstore/softhsm"
@@ -152,7 +152,7 @@ func build(ctx context.Context) (h *CA, err error) {
 		}
 		h.Members = append(h.Members, m)
 	}
-	db, err := dbstore.Open(ctx, "sqlite:"+filepath.Join(h.Dir, "chancery.db"))
+	db, err := tables.Open(ctx, "sqlite:"+filepath.Join(h.Dir, "chancery.db"))
 	if err != nil {
 		return nil, err
 	}
@@ -375,7 +375,7 @@ func (h *CA) Leaves(t testing.TB, from uint64) map[string]int {
 	return out
 }
 
-// Rows is a *dbstore.CAReader, a wrapper that embeds one and changes some of its responses, or an [Adopted].
+// Rows is a *certificates.Reader, a wrapper that embeds one and changes some of its responses, or an [Adopted].
 type Rows interface{ ca.IssuerRows }
 
 // Storage returns the storage of a node that reads r.

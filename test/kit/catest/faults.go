@@ -7,13 +7,14 @@ import (
 
 	"chancery/audit"
 	"chancery/ca"
-	"chancery/dbstore"
+	"chancery/dbstore/certificates"
+	"chancery/dbstore/tables"
 )
 
 // Faulty is the database with a fault: what Fail returns for a projection happens
 // instead of it.
 type Faulty struct {
-	*dbstore.Store
+	*tables.Store
 	Fail atomic.Pointer[func(audit.Projection) error]
 }
 
@@ -52,7 +53,7 @@ func BreakOn[P audit.Projection](t testing.TB, h *CA, err error) (repair func())
 
 // Outage is a database in which some reads fail or hang.
 type Outage struct {
-	*dbstore.CAReader
+	*certificates.Reader
 	Numbers, DER, Serials atomic.Pointer[func(context.Context) error]
 }
 
@@ -72,7 +73,7 @@ func (o *Outage) CRL(ctx context.Context, k ca.CRLKey, der bool) (*ca.CRLRecord,
 	if err := suffer(ctx, fault); err != nil {
 		return nil, err
 	}
-	return o.CAReader.CRL(ctx, k, der)
+	return o.Reader.CRL(ctx, k, der)
 }
 
 // SerialState suffers the fault Serials.
@@ -80,7 +81,7 @@ func (o *Outage) SerialState(ctx context.Context, issuer [32]byte, serial []byte
 	if err := suffer(ctx, &o.Serials); err != nil {
 		return ca.SerialState{}, err
 	}
-	return o.CAReader.SerialState(ctx, issuer, serial)
+	return o.Reader.SerialState(ctx, issuer, serial)
 }
 
 // Faults of an [Outage].
@@ -90,7 +91,7 @@ var (
 )
 
 // Forgetful is the database of a CA that was restored: earlier certificates are missing.
-type Forgetful struct{ *dbstore.CAReader }
+type Forgetful struct{ *certificates.Reader }
 
 // Certificate finds nothing.
 func (Forgetful) Certificate(context.Context, [32]byte, []byte) (*ca.StoredCertificate, error) {

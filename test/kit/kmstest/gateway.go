@@ -22,7 +22,6 @@ import (
 	"chancery/admin/policy"
 	"chancery/admin/workload"
 	"chancery/audit"
-	"chancery/dbstore"
 	"chancery/enrol/mounts"
 	"chancery/hsmstore"
 	"chancery/signing"
@@ -55,17 +54,19 @@ func NewGateway(t testing.TB, keys ...hsmstore.KeySpec) *Gateway {
 	}
 	g.SetPolicies(policies...)
 	tokens, err := workload.New(workload.Config{
-		Ledger: g.ledger, Storage: dbstore.Workloads{Store: g.db}, Machines: machines{}, Policies: g.inForce, Now: time.Now,
+		Ledger: g.ledger, Storage: g.db.Logins(), Machines: machines{}, Policies: g.inForce, Now: time.Now,
 		Secret:     func(context.Context) (workload.Secret, error) { return workload.Secret{Key: make([]byte, 32)}, nil },
 		AdminToken: func(string) bool { return false },
 	})
 	check(t, err)
 	g.Backend = &gateway.Backend{
-		Tokens:   tokens,
-		Bodies:   bodies.New(bodies.DefaultLimits(1 << 30)),
-		Mounts:   mounts.New(mounts.Config{Policies: g.inForce}),
-		Sealing:  g.Service,
-		Signer:   signing.New(signing.Config{Keys: g.HSM, Ledger: g.ledger, Storage: g.db, Policy: g.signingPolicy, Schedules: g.inForce}),
+		Tokens:  tokens,
+		Bodies:  bodies.New(bodies.DefaultLimits(1 << 30)),
+		Mounts:  mounts.New(mounts.Config{Policies: g.inForce}),
+		Sealing: g.Service,
+		Signer: signing.New(signing.Config{
+			Keys: g.HSM, Ledger: g.ledger, Storage: g.db.Signing(), Policy: g.signingPolicy, Schedules: g.inForce,
+		}),
 		Machines: machines{},
 		Refused:  func(r audit.Refusal) { g.Refusals = append(g.Refusals, r.Kind) },
 		Ready:    func(context.Context) error { return g.NotReady },

@@ -14,7 +14,7 @@ import (
 	"chancery/admin"
 	"chancery/admin/policy"
 	"chancery/audit"
-	"chancery/dbstore"
+	"chancery/dbstore/tables"
 	"chancery/hsmstore"
 	"chancery/hsmstore/softhsm"
 	"chancery/kms"
@@ -28,7 +28,7 @@ type Fixture struct {
 	HSM   *hsmstore.Store
 	Ahead time.Duration // of the service's clock
 
-	db       *dbstore.Store
+	db       *tables.Store
 	dir      string
 	ledger   *audit.Ledger
 	policies atomic.Pointer[policy.Set]
@@ -69,7 +69,7 @@ func New(t testing.TB, keys ...hsmstore.KeySpec) *Fixture {
 
 	f := &Fixture{dir: dir}
 	f.SetPolicies()
-	f.db, err = dbstore.Open(ctx, "sqlite:"+dir+"/db")
+	f.db, err = tables.Open(ctx, "sqlite:"+dir+"/db")
 	check(t, err)
 	t.Cleanup(func() { check(t, f.db.Close()) })
 	f.ledger, err = audit.Open(ctx, f.db, audit.Options{Node: "n1", Log: discard})
@@ -94,7 +94,7 @@ func New(t testing.TB, keys ...hsmstore.KeySpec) *Fixture {
 	check(t, err)
 	check(t, f.HSM.Bootstrap.Genesis(ctx, grant, audit.Genesis{Random: [32]byte{1}, Domain: "ca.example", Acts: acts}, keys...))
 	f.Service = kms.New(kms.Config{
-		Cluster: f.HSM, Ledger: f.ledger, Entries: f.db.Searched(), Storage: f.db.Uses(), Recoveries: f.db.Recoveries,
+		Cluster: f.HSM, Ledger: f.ledger, Entries: f.db.Searched(), Storage: f.db.Encryption(), Recoveries: f.db.Recoveries,
 		Events:   f.db.Events,
 		Policies: f.inForce,
 		Now:      func() time.Time { return time.Now().Add(f.Ahead) },

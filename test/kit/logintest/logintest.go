@@ -12,7 +12,7 @@ import (
 	"chancery/admin/policy"
 	"chancery/admin/workload"
 	"chancery/audit"
-	"chancery/dbstore"
+	"chancery/dbstore/tables"
 )
 
 // Audience is that of logins which name none.
@@ -58,7 +58,7 @@ func check(t testing.TB, err error) {
 // New starts a service without policies.
 func New(t testing.TB, builds ...workload.Build) *Fixture {
 	t.Helper()
-	db, err := dbstore.Open(t.Context(), "sqlite:"+t.TempDir()+"/db")
+	db, err := tables.Open(t.Context(), "sqlite:"+t.TempDir()+"/db")
 	check(t, err)
 	ledger, err := audit.Open(t.Context(), db, audit.Options{Node: "n1", Log: slog.New(slog.DiscardHandler)})
 	check(t, err)
@@ -72,7 +72,7 @@ func New(t testing.TB, builds ...workload.Build) *Fixture {
 	f := &Fixture{Accounts: Accounts{}, Secret: workload.Secret{Key: make([]byte, 32), InDatabase: true}, policies: policy.NewSet()}
 	start := time.Now()
 	f.Config = workload.Config{
-		Ledger: ledger, Storage: dbstore.Workloads{Store: db}, Machines: f.Accounts, Builds: builds, Audiences: []string{Audience},
+		Ledger: ledger, Storage: db.Logins(), Machines: f.Accounts, Builds: builds, Audiences: []string{Audience},
 		Policies: func(context.Context) (*policy.Set, error) { return f.policies, nil },
 		Secret:   func(context.Context) (workload.Secret, error) { return f.Secret, nil },
 		Now:      func() time.Time { return start.Add(f.Ahead) },

@@ -18,7 +18,7 @@ import (
 	"testing"
 	"time"
 
-	"chancery/dbstore"
+	"chancery/dbstore/tables"
 	"chancery/test/kit/await"
 	"chancery/test/kit/readydb"
 	"chancery/test/kit/tier"
@@ -342,7 +342,7 @@ func (c *Cluster) ready() string {
 func (c *Cluster) migrated() string {
 	c.t.Helper()
 	url := c.Database()
-	s, err := dbstore.Open(context.Background(), url)
+	s, err := tables.Open(context.Background(), url)
 	if err == nil {
 		err = s.Close()
 	}

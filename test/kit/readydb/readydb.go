@@ -11,7 +11,7 @@ import (
 	"sync"
 	"testing"
 
-	"chancery/dbstore"
+	"chancery/dbstore/tables"
 )
 
 var template = sync.OnceValues(func() ([]byte, error) {
@@ -21,7 +21,7 @@ var template = sync.OnceValues(func() ([]byte, error) {
 	}
 	defer os.RemoveAll(dir)
 	file := filepath.Join(dir, "x.db")
-	s, err := dbstore.Open(context.Background(), "sqlite:"+file)
+	s, err := tables.Open(context.Background(), "sqlite:"+file)
 	if err == nil {
 		err = s.Close()
 	}

@@ -13,7 +13,7 @@ import (
 
 	"chancery/audit"
 	"chancery/audit/verify"
-	"chancery/dbstore"
+	"chancery/dbstore/tables"
 	"chancery/test/kit/await"
 	"chancery/test/kit/program"
 )
@@ -119,9 +119,9 @@ func (s *Site) AwaitCheckpoint() {
 }
 
 // Database opens one moment of the database, beside a running server too.
-func (s *Site) Database() *dbstore.Store {
+func (s *Site) Database() *tables.Store {
 	s.T.Helper()
-	db, err := dbstore.OpenSnapshot(context.Background(), s.DatabaseURL)
+	db, err := tables.OpenSnapshot(context.Background(), s.DatabaseURL)
 	if err != nil {
 		s.T.Fatal(err)
 	}

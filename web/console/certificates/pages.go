@@ -57,7 +57,7 @@ type Revoker interface {
 	KeepChosen(ctx context.Context, c *ca.Chosen, p *admin.RevokeManyParameters, by, client string) error
 }
 
-// SavedViews keeps named searches; dbstore.Sessions is one.
+// SavedViews keeps named searches; package dbstore/sessions has one.
 type SavedViews interface {
 	// Views lists the searches that a person has named.
 	Views(ctx context.Context, kind, subject string) ([]sessions.View, error)

@@ -15,7 +15,7 @@ import (
 	"chancery/audit"
 )
 
-// SessionStore keeps the sessions of all nodes; dbstore.Sessions is one.
+// SessionStore keeps the sessions of all nodes; package dbstore/sessions has one.
 type SessionStore interface {
 	// Session finds a session, ended or not, or returns audit.ErrNotFound.
 	Session(ctx context.Context, id sessions.ID) (sessions.Session, error)

@@ -21,7 +21,7 @@ import (
 	"chancery/cmd/internal/cli/client"
 	"chancery/cmd/internal/cli/command"
 	"chancery/cmd/internal/cli/policies"
-	"chancery/dbstore"
+	"chancery/dbstore/cfssl"
 	"chancery/internal/certfile"
 	"chancery/internal/dn"
 	"chancery/internal/exit"
@@ -57,7 +57,7 @@ func (o oldRecords) read(ctx context.Context, yield oldca.Yield) error {
 		return oldca.Read(o.kind, o.path, yield)
 	}
 	n := 0
-	return dbstore.CFSSLRows(ctx, o.path, func(row map[string]any) error {
+	return cfssl.Rows(ctx, o.path, func(row map[string]any) error {
 		n++
 		return oldca.Row(o.kind, fmt.Sprintf("row %d", n), row, yield)
 	})

@@ -8,8 +8,9 @@ import (
 
 	"chancery/audit"
 	"chancery/cmd/internal/cli/command"
+	"chancery/cmd/internal/database"
 	"chancery/cmd/internal/export"
-	"chancery/dbstore"
+	"chancery/dbstore/tables"
 	"chancery/internal/plaintext"
 )
 
@@ -37,7 +38,7 @@ func auditKeysCommand() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			st, err := cfg.OpenSnapshot(c.Context())
+			st, err := database.OpenSnapshot(c.Context(), cfg)
 			if err != nil {
 				return err
 			}
@@ -64,7 +65,7 @@ func auditKeysCommand() *cobra.Command {
 }
 
 // checkpointKeyList lists the keys that the ledger names, with what the database adds.
-func checkpointKeyList(ctx context.Context, st *dbstore.Store) ([]checkpointKey, error) {
+func checkpointKeyList(ctx context.Context, st *tables.Store) ([]checkpointKey, error) {
 	_, origin, spkis, err := export.CheckpointKeys(ctx, st)
 	if err != nil {
 		return nil, err

@@ -10,8 +10,9 @@ import (
 
 	"chancery/audit"
 	"chancery/cmd/internal/cli/command"
+	"chancery/cmd/internal/database"
 	"chancery/cmd/internal/export"
-	"chancery/dbstore"
+	"chancery/dbstore/tables"
 	"chancery/internal/exit"
 	"chancery/internal/plaintext"
 )
@@ -38,7 +39,7 @@ func (p personal) text() string {
 }
 
 // openedAt opens the commitments of an entry as far as possible.
-func openedAt(ctx context.Context, st *dbstore.Store, index uint64, l audit.Leaf) (out []personal, err error) {
+func openedAt(ctx context.Context, st *tables.Store, index uint64, l audit.Leaf) (out []personal, err error) {
 	stored := map[audit.Tag]personal{}
 	err = st.Openings(ctx, audit.OpeningsAt(index), func(s audit.StoredOpenings) error {
 		for _, o := range s.Openings {
@@ -82,7 +83,7 @@ func auditOpenCommand() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			st, err := cfg.OpenSnapshot(c.Context())
+			st, err := database.OpenSnapshot(c.Context(), cfg)
 			if err != nil {
 				return err
 			}

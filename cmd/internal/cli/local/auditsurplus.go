@@ -10,6 +10,7 @@ import (
 	"chancery/audit/verify"
 	"chancery/cmd/internal/cli/command"
 	"chancery/cmd/internal/cmdline"
+	"chancery/cmd/internal/database"
 	"chancery/cmd/internal/server"
 	"chancery/internal/exit"
 )
@@ -60,7 +61,7 @@ counted between the two is compared. Signatures in flight when a counter was rea
 						files[1], r.Line, files[0])
 				}
 			}
-			st, err := cfg.OpenSnapshot(c.Context())
+			st, err := database.OpenSnapshot(c.Context(), cfg)
 			if err != nil {
 				return err
 			}

@@ -13,7 +13,8 @@ import (
 	"chancery/audit/verify"
 	"chancery/cmd/internal/cli/command"
 	"chancery/cmd/internal/config"
-	"chancery/dbstore"
+	"chancery/cmd/internal/database"
+	"chancery/dbstore/tables"
 	"chancery/hsmstore/journal"
 	"chancery/internal/exit"
 	"chancery/internal/plaintext"
@@ -108,7 +109,7 @@ func checkWorkerJournals(cfg *config.Config) error {
 }
 
 // verifiedSnapshot opens a snapshot of a database and verifies it. name says whose it is.
-func verifiedSnapshot(ctx context.Context, cfg *config.Config, name string) (st *dbstore.Store, rep verify.Report, err error) {
+func verifiedSnapshot(ctx context.Context, cfg *config.Config, name string) (st *tables.Store, rep verify.Report, err error) {
 	// The witnesses outside the database, if present. Their length is fixed before the database snapshot is taken,
 	// because a running server keeps writing.
 	var intents io.Reader
@@ -129,7 +130,7 @@ func verifiedSnapshot(ctx context.Context, cfg *config.Config, name string) (st 
 		defer f.Close()
 		anchors = append(anchors, f)
 	}
-	if st, err = cfg.OpenSnapshot(ctx); err != nil {
+	if st, err = database.OpenSnapshot(ctx, cfg); err != nil {
 		return nil, rep, err
 	}
 	if rep, err = verify.Ledger(ctx, st.VerifySource(), intents, anchors...); err != nil {

@@ -24,8 +24,9 @@ import (
 	"chancery/ca"
 	"chancery/ca/credential"
 	"chancery/cmd/internal/cli/command"
+	"chancery/cmd/internal/database"
 	"chancery/cmd/internal/export"
-	"chancery/dbstore"
+	"chancery/dbstore/tables"
 	"chancery/internal/certfile"
 	"chancery/internal/exit"
 	"chancery/internal/plaintext"
@@ -57,7 +58,7 @@ func auditWhyCommand() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			st, err := cfg.OpenSnapshot(c.Context())
+			st, err := database.OpenSnapshot(c.Context(), cfg)
 			if err != nil {
 				return err
 			}
@@ -83,7 +84,7 @@ func auditWhyCommand() *cobra.Command {
 }
 
 // storedCertificate finds a certificate of the database by its serial.
-func storedCertificate(ctx context.Context, st *dbstore.Store, n serial.Number) (*x509.Certificate, error) {
+func storedCertificate(ctx context.Context, st *tables.Store, n serial.Number) (*x509.Certificate, error) {
 	issuers, err := st.CA().Issuers(ctx)
 	if err != nil {
 		return nil, err
@@ -144,7 +145,7 @@ func unrecorded(format string, args ...any) error {
 }
 
 // whyOf assembles the history and checks each entry against the certificate.
-func whyOf(ctx context.Context, st *dbstore.Store, cert *x509.Certificate) (*why, error) {
+func whyOf(ctx context.Context, st *tables.Store, cert *x509.Certificate) (*why, error) {
 	is, err := issuerOf(ctx, st, cert)
 	if err != nil {
 		return nil, err
@@ -223,7 +224,7 @@ func (a *why) fromLeaves(intent, done audit.Leaf) {
 }
 
 // evidence shows what the decision is based on, if that was kept, and checks it against the intent.
-func (a *why) evidence(ctx context.Context, st *dbstore.Store, intent uint64, kept bool, issuer [32]byte, serial []byte) error {
+func (a *why) evidence(ctx context.Context, st *tables.Store, intent uint64, kept bool, issuer [32]byte, serial []byte) error {
 	record, err := st.CA().Evidence(ctx, issuer, serial)
 	if errors.Is(err, audit.ErrNotFound) && kept {
 		return fmt.Errorf("%w: the evidence that entry %d commits to is missing", audit.ErrTampered, intent)
@@ -253,8 +254,8 @@ func (a *why) evidence(ctx context.Context, st *dbstore.Store, intent uint64, ke
 }
 
 // oldOrder finds the ACME order of a certificate from the time before evidence was kept.
-func (a *why) oldOrder(ctx context.Context, st *dbstore.Store) error {
-	order, csr, err := st.Export().OrderOfSerial(ctx, a.Serial)
+func (a *why) oldOrder(ctx context.Context, st *tables.Store) error {
+	order, csr, err := st.ACME().OrderOfSerial(ctx, a.Serial)
 	if errors.Is(err, audit.ErrNotFound) {
 		return nil
 	}
@@ -263,7 +264,7 @@ func (a *why) oldOrder(ctx context.Context, st *dbstore.Store) error {
 }
 
 // issuerOf finds the issuer whose key signed the certificate.
-func issuerOf(ctx context.Context, st *dbstore.Store, cert *x509.Certificate) (found ca.IssuerRecord, err error) {
+func issuerOf(ctx context.Context, st *tables.Store, cert *x509.Certificate) (found ca.IssuerRecord, err error) {
 	issuers, err := st.CA().Issuers(ctx)
 	if err != nil {
 		return found, err
@@ -278,7 +279,7 @@ func issuerOf(ctx context.Context, st *dbstore.Store, cert *x509.Certificate) (f
 	return found, errors.New("no issuer of this ledger signed it")
 }
 
-func leafAt(ctx context.Context, st *dbstore.Store, index uint64) (l audit.Leaf, h tlog.Hash, err error) {
+func leafAt(ctx context.Context, st *tables.Store, index uint64) (l audit.Leaf, h tlog.Hash, err error) {
 	err = st.Leaves(ctx, index, index+1, func(_ uint64, b []byte) (err error) {
 		h = audit.LeafHash(b)
 		l, err = audit.DecodeLeaf(b)
@@ -288,14 +289,14 @@ func leafAt(ctx context.Context, st *dbstore.Store, index uint64) (l audit.Leaf,
 }
 
 // approvals names the officers behind the grant of the intent, if there is one.
-func (a *why) approvals(ctx context.Context, st *dbstore.Store, intent audit.Leaf) error {
+func (a *why) approvals(ctx context.Context, st *tables.Store, intent audit.Leaf) error {
 	grant, ok := intent.Hash(audit.TagGrant)
 	if !ok {
 		return nil
 	}
 	a.Approvals = []string{"genesis, entry 0"}
 	var found *verify.ProposalRow
-	err := st.Admin().ProposalRows(ctx, func(p verify.ProposalRow) error {
+	err := st.People().ProposalRows(ctx, func(p verify.ProposalRow) error {
 		if p.Grant == grant {
 			found = &p
 		}
@@ -305,7 +306,7 @@ func (a *why) approvals(ctx context.Context, st *dbstore.Store, intent audit.Lea
 		return err
 	}
 	a.Approvals = []string{fmt.Sprintf("request of entry %d, granted by entry %d", found.Leaf, found.GrantLeaf)}
-	votes, err := st.Admin().Votes(ctx, found.Hash)
+	votes, err := st.People().Votes(ctx, found.Hash)
 	for _, v := range votes {
 		if v.Decision == admin.Approve {
 			a.Approvals = append(a.Approvals, fmt.Sprintf("%s by entry %d", v.Officer, v.Leaf))
@@ -316,7 +317,7 @@ func (a *why) approvals(ctx context.Context, st *dbstore.Store, intent audit.Lea
 
 // prove computes the inclusion proof of the done entry and checks it against the newest
 // checkpoint, whose signature is checked too.
-func (a *why) prove(ctx context.Context, st *dbstore.Store, h tlog.Hash) error {
+func (a *why) prove(ctx context.Context, st *tables.Store, h tlog.Hash) error {
 	_, origin, keys, err := export.CheckpointKeys(ctx, st)
 	if err != nil {
 		return err

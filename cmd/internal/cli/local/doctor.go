@@ -15,7 +15,7 @@ import (
 	"chancery/cmd/internal/cmdline"
 	"chancery/cmd/internal/config"
 	"chancery/cmd/internal/server"
-	"chancery/dbstore"
+	"chancery/dbstore/tables"
 	"chancery/hsmstore"
 	"chancery/hsmstore/doctor"
 	"chancery/hsmstore/protocol"
@@ -130,7 +130,7 @@ func enrolment(ctx context.Context, cfg *config.Config) ([]hsmstore.KeyRecord, [
 	if cfg.Database == "" {
 		return nil, nil, errors.New("the configuration names none")
 	}
-	db, err := dbstore.OpenSnapshot(ctx, cfg.Database)
+	db, err := tables.OpenSnapshot(ctx, cfg.Database)
 	if err != nil {
 		return nil, nil, err
 	}

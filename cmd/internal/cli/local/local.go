@@ -1,6 +1,7 @@
 package local
 
 import (
+	"context"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -9,7 +10,9 @@ import (
 
 	"chancery/cmd/internal/cli/command"
 	"chancery/cmd/internal/config"
+	"chancery/cmd/internal/database"
 	"chancery/cmd/internal/export"
+	"chancery/dbstore/tables"
 	"chancery/internal/plaintext"
 )
 
@@ -68,7 +71,8 @@ func (s *snapshotFlags) export(c *cobra.Command, p *command.Progress) (*export.S
 	if err != nil {
 		return nil, err
 	}
-	e, err := export.Open(c.Context(), cfg.OpenSnapshot, p.Show)
+	snapshot := func(ctx context.Context) (*tables.Store, error) { return database.OpenSnapshot(ctx, cfg) }
+	e, err := export.Open(c.Context(), snapshot, p.Show)
 	if err != nil {
 		return nil, fmt.Errorf("database of %s: %w", s.name(c), err)
 	}

@@ -14,7 +14,8 @@ import (
 	"chancery/audit/archive"
 	"chancery/cmd/internal/cli/command"
 	"chancery/cmd/internal/config"
-	"chancery/dbstore"
+	"chancery/cmd/internal/database"
+	"chancery/dbstore/tables"
 	"chancery/hsmstore"
 	"chancery/hsmstore/rollback"
 	"chancery/internal/exit"
@@ -66,7 +67,7 @@ type recoverer struct {
 	cfg    *config.Config
 	requestFiles
 
-	db       *dbstore.Store
+	db       *tables.Store
 	journal  *audit.Journal
 	anchor   string
 	ledger   *audit.Ledger
@@ -78,7 +79,7 @@ func (r *recoverer) run(ctx context.Context, cfg *config.Config) (err error) {
 	if r.anchor, _, err = r.cfg.Anchors(); err != nil {
 		return err
 	}
-	if r.db, err = r.cfg.OpenDatabase(ctx, true); err != nil {
+	if r.db, err = database.Open(ctx, r.cfg, true); err != nil {
 		return err
 	}
 	defer func() { err = errors.Join(err, r.db.Close()) }()
@@ -124,7 +125,7 @@ func (r *recoverer) extend(ctx context.Context, j *audit.Journal, at uint64) err
 		return err
 	}
 	return j.Extend(min(cmp.Or(at, head.Size), head.Size), func(digest [32]byte) ([]byte, error) {
-		return dbstore.History(r.db).Files.Piece(ctx, ledger, archive.IntentJournal, digest)
+		return r.db.DB().Archive().Piece(ctx, ledger, archive.IntentJournal, digest)
 	})
 }
 
@@ -142,7 +143,14 @@ func (r *recoverer) openLedger(ctx context.Context, shared bool) (err error) {
 	if err != nil {
 		return err
 	}
-	left := recovery.Database{Ledger: r.db, Admin: r.db.Admin(), Cluster: r.db.Cluster(), CA: r.db.CA(), Tenants: r.db.Uses()}
+	left := recovery.Database{
+		Ledger:   r.db,
+		Admin:    r.db.People(),
+		Machines: r.db.ServiceAccounts(),
+		Cluster:  r.db.Cluster(),
+		CA:       r.db.CA(),
+		Tenants:  r.db.Encryption(),
+	}
 	r.replayer, err = recovery.NewReplayer(ctx, left, r.ledger)
 	return err
 }

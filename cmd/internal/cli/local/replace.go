@@ -23,7 +23,7 @@ import (
 	"chancery/cmd/internal/cmdline"
 	"chancery/cmd/internal/config"
 	"chancery/cmd/internal/server"
-	"chancery/dbstore"
+	"chancery/dbstore/tables"
 	"chancery/hsmstore/protocol"
 	"chancery/hsmstore/replace"
 	"chancery/internal/exit"
@@ -107,7 +107,7 @@ func (r *replacer) run(ctx context.Context, cfg *config.Config) error {
 var errReplaced = errors.New("the database has the replacement of this warrant")
 
 // checkNotReplaced returns errReplaced if the warrant's checkpoint key is in use.
-func (r *replacer) checkNotReplaced(ctx context.Context, db *dbstore.Store) error {
+func (r *replacer) checkNotReplaced(ctx context.Context, db *tables.Store) error {
 	if r.file == nil {
 		return nil
 	}
@@ -129,7 +129,7 @@ func (r *replacer) checkNotReplaced(ctx context.Context, db *dbstore.Store) erro
 
 // read verifies the database and makes the plan.
 func (r *replacer) read(ctx context.Context) (err error) {
-	var db *dbstore.Store
+	var db *tables.Store
 	if db, r.verified, err = verifiedSnapshot(ctx, r.cfg, r.name); err != nil {
 		return err
 	}
@@ -140,7 +140,7 @@ func (r *replacer) read(ctx context.Context) (err error) {
 	if err := r.checkNotReplaced(ctx, db); err != nil {
 		return err
 	}
-	running, err := dbstore.RunningNodes(ctx, db)
+	running, err := db.RunningNodes(ctx)
 	if err != nil {
 		return err
 	}
@@ -156,7 +156,7 @@ func (r *replacer) read(ctx context.Context) (err error) {
 	if err != nil {
 		return err
 	}
-	history, err := db.Admin().Rosters(ctx)
+	history, err := db.People().Rosters(ctx)
 	if err != nil {
 		return err
 	}
@@ -184,7 +184,7 @@ func (r *replacer) read(ctx context.Context) (err error) {
 }
 
 // newestSignedBy returns the newest checkpoint that one of the keys signed.
-func newestSignedBy(ctx context.Context, db *dbstore.Store, origin string, keys [][]byte) (string, error) {
+func newestSignedBy(ctx context.Context, db *tables.Store, origin string, keys [][]byte) (string, error) {
 	var newest audit.Checkpoint
 	err := db.Checkpoints(ctx, func(_ uint64, _, note string) error {
 		if c, err := audit.OpenCheckpoint(note, origin, keys); err == nil && c.Size > newest.Size {

@@ -1,0 +1,97 @@
+// Package acme has the SQL of ACME: accounts, external account keys, orders, authorizations, challenges, rate limits, incidents and
+// renewal windows. No other package names these tables.
+//
+// Each projection is a few statements by primary key, whose WHERE clauses are the compare of its compare-and-swap. The transitions
+// come from the state machine of the ACME server. On SQLite, an order on its way to a certificate is read from memory.
+package acme
+
+import (
+	"chancery/acme"
+	"chancery/audit"
+	"chancery/audit/archive"
+	"chancery/dbstore"
+	"chancery/dbstore/cache"
+)
+
+// Cache is what is kept in memory. The zero value keeps nothing.
+type Cache struct {
+	orders      *liveOrders
+	accounts    *cache.Rows[acme.Account]
+	buckets     *cache.Rows[int64]
+	thumbprints *cache.Filter // of accounts
+}
+
+// NewCache returns an empty cache, to be shared by one [Noun] and the readers of the same store.
+func NewCache() Cache {
+	return Cache{
+		orders:      newLiveOrders(cache.Size),
+		accounts:    cache.NewRows[acme.Account](cache.Size),
+		buckets:     cache.NewRows[int64](cache.Size),
+		thumbprints: cache.NewFilter(),
+	}
+}
+
+// follow keeps the orders in step with a commit. If that has failed, its outcome may be unknown.
+func (c Cache) follow(applied []audit.Projection, commit error) {
+	if commit != nil {
+		c.orders.Clear()
+		return
+	}
+	c.orders.Follow(applied)
+}
+
+// writer has the writers that charge rate limits, because they must tell the cache which buckets they change.
+type writer struct{ cache Cache }
+
+// Noun declares the projections that this package stores, and what each does to the cache.
+func Noun(c Cache) dbstore.Noun {
+	w := writer{cache: c}
+	return dbstore.Noun{
+		Caches: []dbstore.Cache{c.orders, c.accounts, c.buckets, c.thumbprints},
+		Follow: c.follow,
+		Writers: []dbstore.Writer{
+			dbstore.Write(w.createAccount).Forgets(func(p acme.CreateAccount) { c.thumbprints.Add(p.Account.Thumbprint) }),
+			dbstore.Write(updateContact).Forgets(func(p acme.UpdateContact) { c.accounts.Forget(p.ID) }),
+			dbstore.Write(deactivateAccount).Forgets(func(p acme.DeactivateAccount) { c.accounts.Forget(p.ID) }),
+			dbstore.Write(changeAccountKey).Forgets(func(p acme.ChangeAccountKey) {
+				c.accounts.Forget(p.ID)
+				c.thumbprints.Add(p.Thumbprint)
+			}),
+
+			// The cached orders follow these.
+			dbstore.Write(w.createOrder).KeepsCache(),
+			dbstore.Write(challengeProcessing).KeepsCache(),
+			dbstore.Write(challengeValid).KeepsCache(),
+			dbstore.Write(w.challengeInvalid).KeepsCache(),
+			dbstore.Write(deactivateAuthz).KeepsCache(),
+			dbstore.Write(orderProcessing).KeepsCache(),
+			dbstore.Write(orderValid).KeepsCache(),
+			dbstore.Write(orderInvalid).KeepsCache(),
+			dbstore.Write(purgeOrders).KeepsCache(),
+
+			dbstore.Write(createAloneAuthz).KeepsCache(),
+			dbstore.Write(putBinding).KeepsCache(),
+			dbstore.Write(revokeBinding).KeepsCache(),
+			dbstore.Write(w.putIncident).KeepsCache(),
+			dbstore.Write(w.spend).KeepsCache(),
+			dbstore.Write(setWindow).KeepsCache(),
+
+			dbstore.Write(dropOrders).Forgets(func(archive.DropOrders) { c.orders.Clear() }),
+			dbstore.Write(giveUpAll),
+		},
+	}
+}
+
+// Reader reads accounts, orders and authorizations.
+type Reader struct {
+	db    *dbstore.DB
+	cache Cache
+}
+
+// NewReader returns the reader of a database or of a snapshot.
+func NewReader(db *dbstore.DB, c Cache) *Reader { return &Reader{db: db, cache: c} }
+
+// Storage returns what the ACME server reads.
+func (s *Reader) Storage() acme.Storage {
+	return acme.Storage{Accounts: s, Orders: s, Backlog: s, Inspector: s}
+}

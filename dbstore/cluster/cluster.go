@@ -1,0 +1,35 @@
+// Package cluster has the SQL of the HSM cluster: its members, its keys, the hashes of ECDSA nonces, wrapped backups with their
+// recipients, and the officers' shares of PINs. No row holds a key in the clear.
+package cluster
+
+import (
+	"chancery/dbstore"
+)
+
+// Noun declares the projections that this package stores.
+func Noun() dbstore.Noun {
+	return dbstore.Noun{
+		Writers: []dbstore.Writer{
+			dbstore.WriteAt(putKey).KeepsCache(),
+			dbstore.Write(keyCopied).KeepsCache(),
+			dbstore.Write(keyGone).KeepsCache(),
+			dbstore.Write(setKeyState).KeepsCache(),
+			dbstore.Write(describeKey).KeepsCache(),
+			dbstore.WriteTogether(seenNonce, storeNonces).KeepsCache(),
+
+			dbstore.WriteAt(putMember).KeepsCache(),
+			dbstore.Write(setStanding).KeepsCache(),
+
+			dbstore.WriteAt(putRecipient).KeepsCache(),
+			dbstore.Write(removeRecipient).KeepsCache(),
+			dbstore.WriteAt(putBackup).KeepsCache(),
+			dbstore.Write(putShares).KeepsCache(),
+		},
+	}
+}
+
+// Reader reads keys, members, shares and backups.
+type Reader struct{ db *dbstore.DB }
+
+// NewReader returns the reader of a database or of a snapshot.
+func NewReader(db *dbstore.DB) *Reader { return &Reader{db: db} }

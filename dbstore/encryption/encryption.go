@@ -1,0 +1,27 @@
+// Package encryption has the SQL of the encryption service: tenant keys, their names and their uses. The keys in the HSMs are rows of
+// package cluster, and their uses are counted by package uses; this package only reads those tables.
+package encryption
+
+import (
+	"chancery/dbstore"
+	"chancery/dbstore/uses"
+)
+
+// Noun declares the projections that this package stores.
+func Noun() dbstore.Noun {
+	return dbstore.Noun{
+		Writers: []dbstore.Writer{
+			dbstore.Write(putTenantKey).KeepsCache(),
+			dbstore.Write(countTenantUses).KeepsCache(),
+		},
+	}
+}
+
+// Reader implements [kms.Storage].
+type Reader struct {
+	*uses.Reader
+	db *dbstore.DB
+}
+
+// NewReader returns the reader of a database or of a snapshot.
+func NewReader(db *dbstore.DB) *Reader { return &Reader{Reader: uses.NewReader(db), db: db} }

@@ -1,0 +1,107 @@
+package inventory
+
+import (
+	"bytes"
+	"context"
+	"database/sql"
+	"encoding/hex"
+	"time"
+
+	"chancery/ca"
+	"chancery/dbstore"
+)
+
+// InventoryMark implements [ca.InventoryRows].
+func (s *Reader) InventoryMark(ctx context.Context) (mark uint64, err error) {
+	err = s.db.QueryRow(ctx, "SELECT done FROM inventory_mark WHERE id = 1").Scan(&mark)
+	return mark, dbstore.MapError(err)
+}
+
+// NotInInventory implements [ca.InventoryRows].
+func (s *Reader) NotInInventory(ctx context.Context, limit int) (u ca.Unlisted, err error) {
+	var text uint64
+	if err := s.db.QueryRow(ctx, "SELECT done, text FROM inventory_mark WHERE id = 1").Scan(&u.After, &text); err != nil {
+		return u, dbstore.MapError(err)
+	}
+	u.Names = s.db.HasTextIndex() && !s.db.Postgres() && text < u.After
+	u.Certificates, err = s.certs.Where(ctx, "c.done > ? ORDER BY c.done LIMIT ?", int64(u.After), limit)
+	return u, err
+}
+
+// Newest implements [ca.InventoryRows].
+func (s *Reader) Newest(ctx context.Context, before, after uint64, limit int) ([]ca.StoredCertificate, error) {
+	return s.certs.Between(ctx, before, after, limit)
+}
+
+// readResults reads what a search has found, newest first; those of other CAs come last.
+func (s *Reader) readResults(ctx context.Context, places []int64) (out []ca.StoredCertificate, err error) {
+	here := len(places)
+	for here > 0 && places[here-1] < 0 {
+		here--
+	}
+	if here > 0 {
+		in := inList(places[:here])
+		out, err = s.certs.Where(ctx, "c.done IN "+in.sql+" ORDER BY c.done DESC", in.args...)
+		if err != nil {
+			return nil, err
+		}
+	}
+	if places = places[here:]; len(places) == 0 {
+		return out, nil
+	}
+	in := inList(places)
+	foreign, err := s.certs.ForeignWhere(ctx, "i.done IN "+in.sql+" ORDER BY i.done DESC", in.args...)
+	return append(out, foreign...), err
+}
+
+// Renewal implements [ca.InventoryRows].
+func (s *Reader) Renewal(ctx context.Context, done uint64) (out ca.Renewal, err error) {
+	err = s.db.Each(ctx, func(r *sql.Rows) error {
+		var at int64
+		var serial []byte
+		if err := r.Scan(&at, &serial); err != nil {
+			return err
+		}
+		if uint64(at) < done {
+			out.Renews = hex.EncodeToString(serial)
+		} else {
+			out.RenewedBy = hex.EncodeToString(serial)
+		}
+		return nil
+	},
+		`SELECT b.done, b.serial FROM inventory i JOIN inventory b ON b.done = i.successor OR b.done = (SELECT max(x.done)
+			FROM inventory x WHERE x.chain = i.chain AND x.done < i.done) WHERE i.done = ?`, int64(done))
+	return out, err
+}
+
+// Expiry implements [ca.InventoryRows].
+func (s *Reader) Expiry(ctx context.Context, from, until time.Time) (out []ca.ExpiryCount, err error) {
+	err = s.db.Each(ctx, func(r *sql.Rows) error {
+		var e ca.ExpiryCount
+		var day int64
+		if err := r.Scan(&day, &e.Issuer, &e.Profile, &e.Certificates, &e.Renewed); err != nil {
+			return err
+		}
+		e.Day = time.Unix(day*secondsOfDay, 0).UTC()
+		out = append(out, e)
+		return nil
+	}, `SELECT e.day, i.name, e.profile, e.number, e.renewed FROM expiry e JOIN issuer i ON i.spki_hash = e.issuer
+		WHERE e.day >= ? AND e.day < ? AND e.number > 0 ORDER BY e.day, i.name, e.profile`,
+		from.Unix()/secondsOfDay, until.Unix()/secondsOfDay)
+	return out, err
+}
+
+const secondsOfDay = 24 * 60 * 60
+
+// prefixEnd returns the first byte string after all that begin with b; nil: there is none.
+func prefixEnd(b []byte) []byte {
+	for len(b) > 0 && b[len(b)-1] == 0xff { // bytes.TrimRight would read them as UTF-8
+		b = b[:len(b)-1]
+	}
+	if len(b) == 0 {
+		return nil
+	}
+	b = bytes.Clone(b)
+	b[len(b)-1]++
+	return b
+}

@@ -1,0 +1,38 @@
+// Package logins has the SQL of logins outside the console: those of people at the command line, and the state of the short tokens that
+// programs get, with their refused attempts.
+package logins
+
+import (
+	"chancery/admin/workload"
+	"chancery/audit"
+	"chancery/dbstore"
+)
+
+// Noun declares the projections that this package stores.
+func Noun() dbstore.Noun {
+	return dbstore.Noun{
+		Writers: []dbstore.Writer{
+			dbstore.Write(putLogin).KeepsCache(),
+			dbstore.Write(confirmLogin).KeepsCache(),
+			dbstore.Write(endLogin).KeepsCache(),
+			dbstore.Write(putTokenState).KeepsCache(),
+			dbstore.Write(putProgramRefusal).KeepsCache(),
+			dbstore.Write(endAll).KeepsCache(),
+		},
+	}
+}
+
+// endAll ends all logins and short tokens after a recovery: one may have been given up in the lost time without an entry.
+func endAll(t *dbstore.Tx, _ audit.PutRecovery) error {
+	if err := putTokenState(t, workload.EndAll()); err != nil {
+		return err
+	}
+	_, err := t.Exec("DELETE FROM cli_login")
+	return err
+}
+
+// Reader implements [logins.Storage] and [workload.Storage].
+type Reader struct{ db *dbstore.DB }
+
+// NewReader returns the reader of a database or of a snapshot.
+func NewReader(db *dbstore.DB) *Reader { return &Reader{db: db} }

@@ -1,0 +1,188 @@
+package dbstore
+
+import (
+	"fmt"
+	"reflect"
+
+	"chancery/audit"
+)
+
+// Noun is what a package below this one tells the core: how its projections are stored, and what it keeps in memory.
+type Noun struct {
+	Writers []Writer
+	// Caches lists all that the noun keeps in memory. They are emptied after a projection whose effect is not declared.
+	Caches []Cache
+	// Follow may be nil. It is for a cache that is updated rather than invalidated, and so must see a commit as a whole: it gets all
+	// projections of a transaction and the result of its COMMIT, before the effects of the single writers.
+	Follow func(applied []audit.Projection, commit error)
+}
+
+// Cache is a copy of rows in memory.
+type Cache interface{ Clear() }
+
+// Writer stores the projections of one type; [Write], [WriteAt] and [WriteTogether] make one. If several nouns have a writer for a
+// type, all of them run, in the order of the nouns.
+type Writer interface{ untyped() *writer }
+
+// WriterOf is the [Writer] for projections of type P. Each commit of such a projection empties the caches of all nouns, until
+// [WriterOf.KeepsCache] or [WriterOf.Forgets] says otherwise. So a new projection can cost speed, but cannot leave a stale row.
+type WriterOf[P audit.Projection] struct {
+	write    func(*Tx, P, *audit.StoredLeaf) error
+	together func(*Tx, []P)
+	forget   func(P)
+}
+
+// Write declares how a projection is stored.
+func Write[P audit.Projection](write func(*Tx, P) error) WriterOf[P] {
+	return WriteAt(func(t *Tx, p P, _ *audit.StoredLeaf) error { return write(t, p) })
+}
+
+// WriteAt is [Write] for a projection whose rows name the entry that they commit with.
+func WriteAt[P audit.Projection](write func(t *Tx, p P, at *audit.StoredLeaf) error) WriterOf[P] {
+	return WriterOf[P]{write: write}
+}
+
+// WriteTogether is [Write] for a projection that nearly every item of a batch has. While statements are pipelined, those of a
+// transaction are collected, and all queues one statement for them with [Tx.Expect]. Otherwise, and when that statement has
+// failed and the batch is repeated, one stores each.
+func WriteTogether[P audit.Projection](one func(*Tx, P) error, all func(*Tx, []P)) WriterOf[P] {
+	w := Write(one)
+	w.together = all
+	return w
+}
+
+// Forgets declares which cached rows the projection changes. forget is called after COMMIT even if that has failed, because its
+// outcome may be unknown.
+func (w WriterOf[P]) Forgets(forget func(P)) WriterOf[P] {
+	w.forget = forget
+	return w
+}
+
+// KeepsCache declares that the projection changes no cached row of any noun, other than those that its statements note with
+// [Tx.AfterCommit] and those that [Noun.Follow] sees to.
+func (w WriterOf[P]) KeepsCache() WriterOf[P] { return w.Forgets(func(P) {}) }
+
+// writer is a [WriterOf] as the core keeps it, among those of other types.
+type writer struct {
+	stores   reflect.Type
+	write    func(*Tx, audit.Projection, *audit.StoredLeaf) error
+	together func(*Tx, []audit.Projection) // nil: each is written alone
+	forget   func(audit.Projection)        // nil: the effect is not declared
+}
+
+func (w WriterOf[P]) untyped() *writer {
+	out := &writer{
+		stores: reflect.TypeFor[P](),
+		write:  func(t *Tx, p audit.Projection, at *audit.StoredLeaf) error { return w.write(t, p.(P), at) },
+	}
+	if w.forget != nil {
+		out.forget = func(p audit.Projection) { w.forget(p.(P)) }
+	}
+	if w.together != nil {
+		out.together = func(t *Tx, all []audit.Projection) {
+			typed := make([]P, len(all))
+			for i, p := range all {
+				typed[i] = p.(P)
+			}
+			w.together(t, typed)
+		}
+	}
+	return out
+}
+
+// ledgerNoun declares the projections of the ledger's own tables.
+func ledgerNoun() Noun {
+	return Noun{Writers: []Writer{
+		WriteAt(putOpenings).KeepsCache(),
+		Write((*Tx).eraseOpenings).KeepsCache(),
+		WriteAt(keepNotes).KeepsCache(),
+		WriteAt(putLasting).KeepsCache(),
+		Write(probe).KeepsCache(),
+		WriteAt(putRecovery), // after a recovery, nothing in memory is believed
+
+		Write(claimArchiving).KeepsCache(),
+		WriteAt(putStretch).KeepsCache(),
+		Write(dropEntries).KeepsCache(),
+		Write(cleared).KeepsCache(),
+		Write(putPersonal).KeepsCache(),
+		Write(dropPersonal).KeepsCache(),
+	}}
+}
+
+// declared is what all nouns of a store have declared. It does not change once the store is open.
+type declared struct {
+	nouns   []Noun
+	writers map[reflect.Type][]*writer
+}
+
+func declare(nouns []Noun) declared {
+	d := declared{nouns: append([]Noun{ledgerNoun()}, nouns...), writers: map[reflect.Type][]*writer{}}
+	for _, noun := range d.nouns {
+		for _, typed := range noun.Writers {
+			w := typed.untyped()
+			d.writers[w.stores] = append(d.writers[w.stores], w)
+		}
+	}
+	return d
+}
+
+func (d declared) writersOf(p audit.Projection) []*writer { return d.writers[reflect.TypeOf(p)] }
+
+// Apply implements [audit.Tx]: it runs the writers that are declared for the type of the projection.
+func (t *Tx) Apply(p audit.Projection, at *audit.StoredLeaf) error {
+	writers := t.s.declared.writersOf(p)
+	if len(writers) == 0 {
+		return fmt.Errorf("dbstore: no way to store a %T", p)
+	}
+
+	t.applied = append(t.applied, p)
+	for _, w := range writers {
+		if w.together != nil && t.pipelined() {
+			t.gather(w, p)
+			continue
+		}
+		if err := w.write(t, p, at); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// AfterCommit has forget called after COMMIT, whatever its result. It is for a statement that changes a cached row on behalf of
+// several kinds of projections. Where nothing is cached, forget is not called.
+func (t *Tx) AfterCommit(forget func()) { t.afterCommit = append(t.afterCommit, forget) }
+
+// updateCaches is called after COMMIT with its result, before any writer learns of it.
+func (t *Tx) updateCaches(commit error) {
+	if !t.s.db.Cacheable() {
+		return
+	}
+	d := t.s.declared
+
+	for _, noun := range d.nouns {
+		if noun.Follow != nil {
+			noun.Follow(t.applied, commit)
+		}
+	}
+	for _, forget := range t.afterCommit {
+		forget()
+	}
+
+	for _, p := range t.applied {
+		for _, w := range d.writersOf(p) {
+			if w.forget == nil {
+				d.clearCaches()
+			} else {
+				w.forget(p)
+			}
+		}
+	}
+}
+
+func (d declared) clearCaches() {
+	for _, noun := range d.nouns {
+		for _, c := range noun.Caches {
+			c.Clear()
+		}
+	}
+}

@@ -1,0 +1,114 @@
+package people
+
+import (
+	"context"
+	"database/sql"
+	"encoding/json/v2"
+	"errors"
+	"fmt"
+
+	"chancery/admin"
+	"chancery/audit"
+	"chancery/dbstore"
+)
+
+func changeRoster(t *dbstore.Tx, p admin.PutRosterChange, at *audit.StoredLeaf) error {
+	p.Leaf = at.Index
+	return putRosterChange(t, p.RosterChange)
+}
+
+func putRoster(t *dbstore.Tx, p admin.PutRoster) error {
+	if _, err := t.Exec("INSERT INTO roster (id, quorum) VALUES (1, ?)", p.Base.Quorum); err != nil {
+		return err
+	}
+	for _, o := range p.Base.Officers {
+		if _, err := t.Exec("INSERT INTO officer (name, spki) VALUES (?, ?)", o.Name, o.SPKI); err != nil {
+			return err
+		}
+	}
+	for _, c := range p.Changes {
+		c.Leaf = 0
+		if err := putRosterChange(t, c); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func putRosterChange(t *dbstore.Tx, c admin.RosterChange) error {
+	roster, err := json.Marshal(c.Roster)
+	if err != nil {
+		return err
+	}
+	warrant, err := json.Marshal(c.Warrant)
+	if err != nil {
+		return err
+	}
+	_, err = t.Exec("INSERT INTO roster_change (version, leaf, roster, warrant) VALUES (?, ?, ?, ?)",
+		int64(c.Roster.Version), int64(c.Leaf), roster, warrant)
+	return err
+}
+
+// Rosters implements [admin.Storage]; without officers, none were stored.
+func (s *Reader) Rosters(ctx context.Context) (h admin.History, err error) {
+	if h.Base, err = s.firstRoster(ctx); err != nil {
+		return h, err
+	}
+	err = s.db.Each(ctx, func(rows *sql.Rows) error {
+		var c admin.RosterChange
+		var version, leaf int64
+		var roster, warrant []byte
+		if err := rows.Scan(&version, &leaf, &roster, &warrant); err != nil {
+			return err
+		}
+		c.Leaf = uint64(leaf)
+		if err := errors.Join(json.Unmarshal(roster, &c.Roster), json.Unmarshal(warrant, &c.Warrant)); err != nil ||
+			c.Roster.Version != uint64(version) {
+			return fmt.Errorf("%w: the row of roster %d cannot be read", audit.ErrTampered, version)
+		}
+		h.Changes = append(h.Changes, c)
+		return nil
+	}, "SELECT version, leaf, roster, warrant FROM roster_change ORDER BY version")
+	return h, err
+}
+
+func (s *Reader) firstRoster(ctx context.Context) (r admin.Roster, err error) {
+	err = s.db.Each(ctx, func(rows *sql.Rows) error {
+		var o admin.Officer
+		err := rows.Scan(&o.Name, &o.SPKI, &r.Quorum)
+		r.Officers = append(r.Officers, o)
+		return err
+	}, "SELECT o.name, o.spki, r.quorum FROM officer o, roster r ORDER BY o.name")
+	return r, err
+}
+
+// RosterRows implements [verify.ApprovalReader].
+func (s *Reader) RosterRows(ctx context.Context) ([]audit.RosterRow, error) {
+	h, err := s.Rosters(ctx)
+	if err != nil || len(h.Base.Officers) == 0 && len(h.Changes) == 0 {
+		return nil, err
+	}
+	out := []audit.RosterRow{{Electorate: h.Base}}
+	for _, c := range h.Changes {
+		p, err := admin.DecodeProposal(c.Warrant.Proposal)
+		if err != nil {
+			return nil, fmt.Errorf("%w: the warrant of roster %d: %w", audit.ErrTampered, c.Roster.Version, err)
+		}
+		out = append(out, audit.RosterRow{
+			Electorate: c.Roster,
+			Version:    c.Roster.Version,
+			Leaf:       c.Leaf,
+			Ledger:     p.Ledger,
+			Follows:    c.Follows,
+		})
+	}
+	return out, nil
+}
+
+// RosterVersion implements [admin.Storage].
+func (s *Reader) RosterVersion(ctx context.Context) (uint64, error) {
+	return s.cache.roster.Get("", func() (version uint64, err error) {
+		err = s.db.One(ctx, []any{&version}, "SELECT coalesce(max(version), 0) FROM roster_change")
+		return version, err
+	})
+}

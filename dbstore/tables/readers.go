@@ -1,0 +1,126 @@
+package tables
+
+import (
+	"context"
+
+	"chancery/audit/verify"
+	"chancery/ca"
+	"chancery/dbstore"
+	"chancery/dbstore/acme"
+	"chancery/dbstore/certificates"
+	"chancery/dbstore/cluster"
+	"chancery/dbstore/encryption"
+	"chancery/dbstore/history"
+	"chancery/dbstore/inventory"
+	"chancery/dbstore/invitations"
+	"chancery/dbstore/jobs"
+	"chancery/dbstore/logins"
+	"chancery/dbstore/notices"
+	"chancery/dbstore/people"
+	"chancery/dbstore/policies"
+	"chancery/dbstore/serviceaccounts"
+	"chancery/dbstore/sessions"
+	"chancery/dbstore/signing"
+	"chancery/dbstore/sshcerts"
+	"chancery/dbstore/uses"
+)
+
+// readers makes the readers of the nouns, for a database or for one snapshot of it.
+type readers struct {
+	db    *dbstore.DB
+	cache caches
+	index *inventory.Index
+}
+
+// People returns the reader of rosters, enrolments, requests and votes.
+func (r readers) People() *people.Reader { return people.NewReader(r.db, r.cache.people) }
+
+// ServiceAccounts returns the reader of service accounts.
+func (r readers) ServiceAccounts() *serviceaccounts.Reader {
+	return serviceaccounts.NewReader(r.db, r.cache.serviceAccounts)
+}
+
+// Policies returns the reader of policies.
+func (r readers) Policies() *policies.Reader { return policies.NewReader(r.db) }
+
+// Logins returns the reader of logins at the command line, and of programs' short tokens.
+func (r readers) Logins() *logins.Reader { return logins.NewReader(r.db) }
+
+// Sessions returns the console's sessions, which are written through a ledger.
+func (r readers) Sessions(ledger sessions.Ledger) *sessions.Store {
+	return sessions.NewStore(r.db, ledger)
+}
+
+// Cluster returns the reader of keys, members, shares and backups.
+func (r readers) Cluster() *cluster.Reader { return cluster.NewReader(r.db) }
+
+// Uses returns the reader of the uses of keys, and of their quotas.
+func (r readers) Uses() *uses.Reader { return uses.NewReader(r.db) }
+
+// CA returns the reader of issuers, certificates, revocations and CRLs.
+func (r readers) CA() *certificates.Reader { return certificates.NewReader(r.db, r.cache.certificates) }
+
+// Inventory returns the reader of the inventory, which searches use.
+func (r readers) Inventory() *inventory.Reader { return inventory.NewReader(r.db, r.index) }
+
+// History returns the reader of the database together with its archive.
+func (r readers) History() *history.Reader { return history.NewReader(r.db, r.ACME()) }
+
+// Jobs returns the reader of background work.
+func (r readers) Jobs() *jobs.Reader { return jobs.NewReader(r.db) }
+
+// Notices returns the reader of troubles and reminders.
+func (r readers) Notices() *notices.Reader { return notices.NewReader(r.db) }
+
+// Invitations returns the reader of one-time passwords.
+func (r readers) Invitations() *invitations.Reader { return invitations.NewReader(r.db) }
+
+// ACME returns the reader of ACME's accounts, orders and authorizations.
+func (r readers) ACME() *acme.Reader { return acme.NewReader(r.db, r.cache.acme) }
+
+// Signing returns the reader of signatures of files.
+func (r readers) Signing() *signing.Reader { return signing.NewReader(r.db) }
+
+// Encryption returns the reader of tenant keys, and of the uses of encryption keys.
+func (r readers) Encryption() *encryption.Reader { return encryption.NewReader(r.db) }
+
+// SSHCertificates returns the reader of SSH certificates.
+func (r readers) SSHCertificates() *sshcerts.Reader { return sshcerts.NewReader(r.db) }
+
+// CAStorage returns what package ca reads.
+func (r readers) CAStorage() ca.Storage {
+	rows := r.CA()
+	return ca.Storage{Issuers: rows, Certificates: rows, Keys: rows, CRLs: rows, Inventory: r.Inventory()}
+}
+
+// VerifySource returns the readers that a verification of this database needs.
+func (r readers) VerifySource() verify.Source {
+	ledger := ledgerAndCertificates{r.db.Ledger(), r.CA()}
+	return verify.Source{
+		Ledger:       ledger,
+		Ranges:       ledger,
+		Archive:      r.db.Stretches(),
+		Certificates: r.CA(),
+		Revocations:  r.CA(),
+		Cluster:      r.Cluster(),
+		Approvals:    approvals{r.People(), r.Policies()},
+		Uses:         r.Uses(),
+	}
+}
+
+// ledgerAndCertificates joins two readers, because the verifier also asks of the ledger which rows have no entry.
+type ledgerAndCertificates struct {
+	dbstore.LedgerReader
+	*certificates.Reader
+}
+
+// approvals joins the readers of what officers decide.
+type approvals struct {
+	*people.Reader
+	policies *policies.Reader
+}
+
+// PolicyRows implements [verify.ApprovalReader].
+func (a approvals) PolicyRows(ctx context.Context, fn func(verify.PolicyRow) error) error {
+	return a.policies.PolicyRows(ctx, fn)
+}

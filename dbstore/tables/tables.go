@@ -1,0 +1,121 @@
+// Package tables lists the nouns of the database, and opens it with all of them. It is the only package that knows them all: programs
+// and tests open a [Store] here, and take the reader of each noun from it.
+//
+// The list does not depend on settings. A feature that is switched off keeps its tables, so that its rows are still backed up,
+// recovered and archived.
+package tables
+
+import (
+	"context"
+
+	"chancery/audit"
+	"chancery/audit/verify"
+	"chancery/dbstore"
+	"chancery/dbstore/acme"
+	"chancery/dbstore/certificates"
+	"chancery/dbstore/cluster"
+	"chancery/dbstore/encryption"
+	"chancery/dbstore/history"
+	"chancery/dbstore/inventory"
+	"chancery/dbstore/invitations"
+	"chancery/dbstore/jobs"
+	"chancery/dbstore/logins"
+	"chancery/dbstore/notices"
+	"chancery/dbstore/people"
+	"chancery/dbstore/policies"
+	"chancery/dbstore/serviceaccounts"
+	"chancery/dbstore/sessions"
+	"chancery/dbstore/signing"
+	"chancery/dbstore/sshcerts"
+	"chancery/dbstore/uses"
+)
+
+// nouns is the list of all nouns. Where several store the same projection, they do so in this order.
+func nouns(c caches, index *inventory.Index) []dbstore.Noun {
+	return []dbstore.Noun{
+		people.Noun(c.people),
+		serviceaccounts.Noun(c.serviceAccounts),
+		policies.Noun(),
+		logins.Noun(),
+		sessions.Noun(),
+		cluster.Noun(),
+		uses.Noun(),
+		certificates.Noun(c.certificates),
+		inventory.Noun(index),
+		history.Noun(),
+		jobs.Noun(),
+		notices.Noun(),
+
+		invitations.Noun(),
+		acme.Noun(c.acme),
+		signing.Noun(),
+		encryption.Noun(),
+		sshcerts.Noun(),
+	}
+}
+
+// caches are what the nouns of one store keep in memory. The zero value keeps nothing.
+type caches struct {
+	people          people.Cache
+	serviceAccounts serviceaccounts.Cache
+	certificates    certificates.Cache
+	acme            acme.Cache
+}
+
+func newCaches() caches {
+	return caches{
+		people:          people.NewCache(),
+		serviceAccounts: serviceaccounts.NewCache(),
+		certificates:    certificates.NewCache(),
+		acme:            acme.NewCache(),
+	}
+}
+
+// Store is an open database. Its own methods serve the ledger, and those such as CA and ACME return the readers of the nouns.
+type Store struct {
+	*dbstore.Store
+	readers
+}
+
+var (
+	_ audit.Storage      = (*Store)(nil)
+	_ verify.Snapshotter = (*Store)(nil)
+)
+
+// Open is [dbstore.Open] with all nouns.
+func Open(ctx context.Context, database string, without ...string) (*Store, error) {
+	kept := newCaches()
+	index := inventory.NewIndex()
+	core, err := dbstore.Open(ctx, database, nouns(kept, index), without...)
+	if err != nil {
+		return nil, err
+	}
+
+	// This is the one place where readers get caches, and only where every commit passes through this store.
+	r := readers{db: core.DB(), index: index}
+	if core.DB().Cacheable() {
+		r.cache = kept
+	}
+	return &Store{Store: core, readers: r}, nil
+}
+
+// OpenSnapshot is [dbstore.OpenSnapshot] with the readers of all nouns.
+func OpenSnapshot(ctx context.Context, database string) (*Store, error) {
+	core, err := dbstore.OpenSnapshot(ctx, database)
+	if err != nil {
+		return nil, err
+	}
+	return &Store{Store: core, readers: readers{db: core.DB(), index: inventory.NewIndex()}}, nil
+}
+
+// RosterRows implements [audit.Storage]: the ledger checks a recovery against the officers of its time.
+func (s *Store) RosterRows(ctx context.Context) ([]audit.RosterRow, error) {
+	return s.People().RosterRows(ctx)
+}
+
+// Snapshot implements [verify.Snapshotter].
+func (s *Store) Snapshot(ctx context.Context, fn func(verify.Source) error) error {
+	return s.db.Snapshot(ctx, func(snap *dbstore.DB) error {
+		return fn(readers{db: snap, index: s.index}.VerifySource())
+	})
+}
