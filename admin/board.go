@@ -72,8 +72,9 @@ type Config struct {
 	Ended func(rec Record, to State, reason string) []audit.Projection
 	// Proposed may vote on a new proposal before its requester is answered; it may be nil.
 	Proposed func(ctx context.Context, id string)
-	// RequesterRevoked reports whether a proposal was made by a service account that has since been revoked; it may be nil.
-	RequesterRevoked func(ctx context.Context, p Proposal) (bool, error)
+	// RequesterWithdrawn reports whether a proposal was made by a service account that has since been revoked, or stopped by
+	// the revocation of its key; it may be nil.
+	RequesterWithdrawn func(ctx context.Context, p Proposal) (bool, error)
 	// AwaitOtherNodes returns when this node knows what others have carried out; it may be nil.
 	AwaitOtherNodes func(ctx context.Context)
 	Log             *slog.Logger     // nil: slog.Default
@@ -432,10 +433,10 @@ func (b *Board) settle(ctx context.Context, rec Record) error {
 		}
 	}
 
-	// Officers trust a request for who made it, and an account is revoked when that trust has ended.
-	requesterRevoked := false
-	if b.cfg.RequesterRevoked != nil {
-		if requesterRevoked, err = b.cfg.RequesterRevoked(ctx, p); err != nil {
+	// Officers trust a request for who made it, and an account or its key is revoked when that trust has ended.
+	requesterWithdrawn := false
+	if b.cfg.RequesterWithdrawn != nil {
+		if requesterWithdrawn, err = b.cfg.RequesterWithdrawn(ctx, p); err != nil {
 			return err
 		}
 	}
@@ -446,8 +447,8 @@ func (b *Board) settle(ctx context.Context, rec Record) error {
 		err = b.end(ctx, rec, Pending, Expired, nil, "")
 	case p.Roster != f.digest:
 		err = b.end(ctx, rec, Pending, Cancelled, nil, "the roster of the officers changed")
-	case requesterRevoked:
-		err = b.end(ctx, rec, Pending, Cancelled, nil, "the service account that made the request was revoked")
+	case requesterWithdrawn:
+		err = b.end(ctx, rec, Pending, Cancelled, nil, "the service account that made the request was revoked or stopped")
 	case ok && b.waitsFor(ctx, Probe, p, rec) != "": // the sweep comes back to it, on every node
 	case ok:
 		return b.grant(ctx, f, rec, p, enough)

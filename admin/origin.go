@@ -151,32 +151,61 @@ func (m *Machines) credentialsOfCreator(ctx context.Context, c Creator) ([]Machi
 	return slices.DeleteFunc(slices.Clone(live), another), err
 }
 
-// RequesterRevoked implements [Config.RequesterRevoked]. An account that has merely expired does not count: it may have been created for
-// this one request.
-func (m *Machines) RequesterRevoked(ctx context.Context, p Proposal) (bool, error) {
+// RequesterWithdrawn implements [Config.RequesterWithdrawn]. An account that has merely expired does not count: it may have been created
+// for this one request. Nor does one whose credential was replaced, which is routine.
+func (m *Machines) RequesterWithdrawn(ctx context.Context, p Proposal) (bool, error) {
 	if !strings.HasPrefix(p.Requester, "machine:") {
 		return false, nil
 	}
+	credentials, err := m.credentialsOfRequester(ctx, p)
+	if err != nil {
+		return false, fmt.Errorf("reading the service account %s: %w", p.Requester, err)
+	}
+
+	for _, one := range credentials {
+		if revoked := one.Replaced.IsZero() && !one.Revoked.IsZero(); revoked {
+			return true, nil
+		}
+
+		// A request does not record its credential, so it ends with any key that could have made it, even one that was replaced since.
+		couldHaveAsked := one.Expires.After(p.NotBefore)
+		if one.Kind != MachineCertificate || !couldHaveAsked || m.CheckKey == nil {
+			continue
+		}
+		err := m.CheckKey(ctx, one.Secret, one.Created)
+		if _, stopped := errors.AsType[KeyError](err); stopped {
+			return true, nil
+		}
+		if err != nil {
+			return false, err
+		}
+	}
+	return false, nil
+}
+
+// credentialsOfRequester finds the account that had the requester's name when a request was made.
+func (m *Machines) credentialsOfRequester(ctx context.Context, p Proposal) ([]Machine, error) {
 	existedThen := func(one Machine) bool {
 		revokedBefore := !one.Revoked.IsZero() && one.Revoked.Before(p.NotBefore)
 		return one.Requester() == p.Requester && !one.Created.After(p.NotBefore) && !revokedBefore
 	}
+	createdAhead := func(one Machine) bool { return one.Requester() == p.Requester && one.Created.After(m.now()) } // by a wrong clock
 
 	live, err := m.Storage.LiveMachines(ctx, m.now())
 	if err != nil {
-		return false, fmt.Errorf("listing machines: %w", err)
+		return nil, err
 	}
-	createdAhead := func(one Machine) bool { return one.Requester() == p.Requester && one.Created.After(m.now()) } // by a wrong clock
-	if slices.ContainsFunc(live, existedThen) || slices.ContainsFunc(live, createdAhead) {
-		return false, nil
+	for _, one := range live {
+		if existedThen(one) || createdAhead(one) {
+			return m.Storage.Credentials(ctx, one.AccountID())
+		}
 	}
 
 	all, err := m.Storage.Machines(ctx, math.MaxInt32)
 	if err != nil {
-		return false, fmt.Errorf("listing machines: %w", err)
+		return nil, err
 	}
-	isRevoked := func(one Machine) bool { return existedThen(one) && one.Replaced.IsZero() && !one.Revoked.IsZero() }
-	return slices.ContainsFunc(all, isRevoked), nil
+	return slices.DeleteFunc(slices.Clone(all), func(one Machine) bool { return !existedThen(one) }), nil
 }
 
 // Requester returns how entries name the account.

@@ -1,6 +1,7 @@
 package admin_test
 
 import (
+	"context"
 	"errors"
 	"testing"
 	"time"
@@ -135,9 +136,9 @@ func TestWhoseRequestsEndWithARevocation(t *testing.T) {
 	}
 	check := func(when string, asked time.Time, want bool) {
 		t.Helper()
-		got, err := m.RequesterRevoked(t.Context(), admin.Proposal{Requester: "machine:desk/officer:dan", NotBefore: asked})
+		got, err := m.RequesterWithdrawn(t.Context(), admin.Proposal{Requester: "machine:desk/officer:dan", NotBefore: asked})
 		if got != want || err != nil {
-			t.Errorf("%s: RequesterRevoked = %v, %v; want %v", when, got, err, want)
+			t.Errorf("%s: RequesterWithdrawn = %v, %v; want %v", when, got, err, want)
 		}
 	}
 
@@ -154,4 +155,45 @@ func TestWhoseRequestsEndWithARevocation(t *testing.T) {
 	revokeAndCreate(second)
 	r.now.Add(-year)
 	check("it was created while the clock was ahead", second.Created, false)
+}
+
+func TestRequestsEndWithAKeyThatCouldHaveMadeThem(t *testing.T) {
+	r := newRoom(t, 2, "ada", "bob")
+	r.run()
+	ctx := t.Context()
+	dan := officer("dan", role(admin.Administrator))
+	m := r.machines(dan.Assignments...)
+
+	var stopped [32]byte
+	m.CheckKey = func(_ context.Context, spki [32]byte, _ time.Time) error {
+		if spki == stopped {
+			return admin.KeyError{Cause: errors.New("its key is blocked")}
+		}
+		return nil
+	}
+	check := func(when string, asked time.Time, want bool) {
+		t.Helper()
+		got, err := m.RequesterWithdrawn(ctx, admin.Proposal{Requester: "machine:desk/officer:dan", NotBefore: asked})
+		if got != want || err != nil {
+			t.Errorf("%s: RequesterWithdrawn = %v, %v; want %v", when, got, err, want)
+		}
+	}
+
+	issuer, oldKey, newKey := [32]byte{9}, [32]byte{1}, [32]byte{2}
+	account := must(m.AddCertificate(ctx, dan, "desk", issuer, oldKey, role(admin.Signer), time.Hour))
+	check("it has access", account.Created, false)
+	stopped = oldKey
+	check("it is stopped", account.Created, true)
+
+	stopped = [32]byte{}
+	r.now.Add(60)
+	must(m.RotateCertificate(ctx, dan, account.ID, issuer, newKey, admin.Rotation{}))
+	check("its key was replaced", account.Created, false)
+
+	stopped = oldKey
+	check("its key was replaced and blocked", account.Created, true)
+	check("the new key asked", account.Created.Add(time.Minute), false)
+
+	r.now.Add(7200)
+	check("it has expired, and its key is blocked", account.Created, true)
 }

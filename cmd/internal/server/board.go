@@ -24,7 +24,7 @@ func (s *servingCA) buildBoard(ctx context.Context) error {
 	}
 	cfg.Actions = s.actions()
 	cfg.Ended = s.proposalEnded
-	cfg.RequesterRevoked = s.machines.RequesterRevoked
+	cfg.RequesterWithdrawn = s.machines.RequesterWithdrawn
 	if s.shortcuts != nil && s.shortcuts.approveAll {
 		cfg.Proposed = func(ctx context.Context, id string) { s.shortcuts.approveOrWarn(ctx, id) }
 	}
