@@ -153,6 +153,9 @@ func (h History) returns() map[string]time.Time {
 	return returned
 }
 
+// ReturnedAt returns when a name was last given again after its holder had left; zero if it never was.
+func (h History) ReturnedAt(name string) time.Time { return h.returns()[name] }
+
 // returnedAt returns when a name of the roster that was read last was given again; zero if it never was.
 func (b *Board) returnedAt(name string) time.Time {
 	b.mu.Lock()

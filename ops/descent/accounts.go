@@ -2,15 +2,21 @@ package descent
 
 import (
 	"context"
+	"slices"
 
 	"chancery/admin"
 	"chancery/api"
+	"chancery/ca"
 )
 
-// findServiceAccounts adds those of a person. Accounts that have ended are followed too, as their certificates have not.
+// findServiceAccounts adds those of a person, and notes the keys that may have leaked. Accounts that have ended are followed too, as
+// their certificates have not.
 func (f *search) findServiceAccounts(ctx context.Context) error {
 	all, err := f.Accounts(ctx)
 	if err != nil {
+		return err
+	}
+	if err := f.noteNamesakes(ctx, all); err != nil {
 		return err
 	}
 
@@ -22,32 +28,84 @@ func (f *search) findServiceAccounts(ctx context.Context) error {
 
 		switch {
 		case covers(f.requester, m.Requester()):
-			err = f.noteLinesOfKey(ctx, m.Secret, certain)
-		case obtained[m.AccountID()]: // a thief can bind the certificate of anybody
-			err = f.noteLinesOfKey(ctx, m.Secret, possible)
+			err = f.followKey(ctx, m, certain)
+		case obtained[m.AccountID()]: // the account is the thief's doing, but its key need not be
+			err = f.followKey(ctx, m, possible)
 		}
 		if err != nil {
 			return err
 		}
 
-		if m.IsCurrent(f.now) && !obtained[m.AccountID()] {
+		// A key that was replaced still logs in until its overlap ends.
+		if m.HasAccess(f.now) && !obtained[m.AccountID()] {
 			f.keysInUse[m.Secret] = m.Requester()
 		}
 	}
 	return nil
 }
 
+// followKey notes the lines of the certificates of an account's key, which is also the credential with which they renew into any other
+// key. They are at most as certain as limit.
+func (f *search) followKey(ctx context.Context, m admin.Machine, limit certainty) error {
+	certificates, err := f.certificatesOfKey(ctx, m.Secret)
+	if err != nil {
+		return err
+	}
+
+	isCompromised := func(c *ca.Certificate) bool { return c.Revoked != nil && c.Revoked.Reason == ca.KeyCompromise }
+	sure := limit
+	if !slices.ContainsFunc(certificates, isCompromised) {
+		sure = min(limit, f.mayHaveLeaked(m))
+	}
+	if sure == 0 {
+		return nil
+	}
+
+	for _, c := range certificates {
+		origin, err := f.originOf(ctx, c)
+		if err != nil {
+			return err
+		}
+		f.keyLines[origin.Serial] = max(f.keyLines[origin.Serial], sure)
+
+		if limit == certain {
+			f.ofOwnKey = append(f.ofOwnKey, c)
+			f.ownKeyIs[c.Done] = max(f.ownKeyIs[c.Done], sure)
+		}
+	}
+	return nil
+}
+
+// mayHaveLeaked judges the key of an account if nobody has reported it as compromised; 0 if it is not the one that leaked.
+func (f *search) mayHaveLeaked(m admin.Machine) certainty {
+	// The leaked credential is ended before it is traced, so a later one that works is the cure.
+	isTraced := covers(f.requester, m.Requester())
+	isLater := m.ID != m.AccountID() || f.isOfSuccessor(m.Created)
+	isCure := isTraced && isLater && m.IsCurrent(f.now)
+
+	endedBefore := !m.Replaced.IsZero() && m.Expires.Before(f.since)
+
+	// Anybody's certificate can be bound to an account. Only a login shows that the account has the key.
+	hasLoggedIn := !m.LastUsed.IsZero()
+
+	switch {
+	case isCure, endedBefore:
+		return 0
+	case hasLoggedIn:
+		return certain
+	case m.HasAccess(f.now):
+		return possible
+	}
+	return 0
+}
+
 // addOwnedAccounts adds the accounts that the credential has obtained, and returns their IDs. One that officers have adopted belongs to
 // the organisation, and no longer to its creator.
 func (f *search) addOwnedAccounts(all []admin.Machine) (obtained map[string]bool) {
 	replaced := map[string]bool{} // by ID: an owner can also get at an older account, by replacing its credential
-	adopted := map[string]bool{}  // by requester
 	for _, m := range all {
 		if !m.Replaced.IsZero() && !m.Replaced.Before(f.since) {
 			replaced[m.AccountID()] = true
-		}
-		if m.OfOrganisation() {
-			adopted[m.Requester()] = true
 		}
 	}
 
@@ -59,21 +117,24 @@ func (f *search) addOwnedAccounts(all []admin.Machine) (obtained map[string]bool
 			continue
 		}
 
-		works := m.Revoked.IsZero() && m.End().After(f.now)
-		d := api.Descendant{Kind: api.ServiceAccountKind, ID: m.AccountID(), Names: []string{m.Name}, Through: m.Owner, Expires: m.End()}
+		var found finding
 		switch {
-		case adopted[m.Requester()]:
-			// Certificates name their requester, so those of this account cannot be told from those of its adopted namesake.
-			f.addUntraced(d)
+		case f.isOfSuccessor(m.Created):
+			found = ofSuccessor
+			f.requesters = append(f.requesters, m.Requester())
 		case isNew || !m.RenewedItself:
+			found = finding{sure: certain}
 			obtained[m.AccountID()] = true
 			f.requesters = append(f.requesters, m.Requester())
-			if works {
-				f.add(d)
-			}
-		case works:
+		default:
 			// It has renewed its own token, which is routine. But that also hides whether the owner replaced the one before.
-			f.addUntraced(d)
+			found = finding{sure: possible}
+		}
+
+		if works := m.Revoked.IsZero() && m.End().After(f.now); works {
+			f.addIf(found, api.Descendant{
+				Kind: api.ServiceAccountKind, ID: m.AccountID(), Names: []string{m.Name}, Through: m.Owner, Expires: m.End(),
+			})
 		}
 	}
 	return obtained

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"chancery/admin"
 	"chancery/api"
@@ -70,20 +71,13 @@ func (f *search) patterns() []string {
 	return append(patterns, indirectRequesters...)
 }
 
-// noteLinesOfKey notes the lines of the certificates of a key (SHA-256 of its SPKI). The key of a service account is also the
-// credential with which they renew, into any other key.
-func (f *search) noteLinesOfKey(ctx context.Context, key [32]byte, sure certainty) error {
-	return f.each(ctx, []certsearch.Term{{Key: certsearch.ByKey, Octets: key[:]}}, func(c *ca.Certificate) error {
-		origin, err := f.originOf(ctx, c)
-		if err != nil {
-			return err
-		}
-		f.keyLines[origin.Serial] = max(f.keyLines[origin.Serial], sure)
-		if sure == certain && !c.Is(certsearch.Expired, f.now) {
-			f.ofOwnKey = append(f.ofOwnKey, c)
-		}
+// certificatesOfKey returns all that have a key (SHA-256 of its SPKI), also those that have ended.
+func (f *search) certificatesOfKey(ctx context.Context, key [32]byte) (all []*ca.Certificate, err error) {
+	err = f.each(ctx, []certsearch.Term{{Key: certsearch.ByKey, Octets: key[:]}}, func(c *ca.Certificate) error {
+		all = append(all, c)
 		return nil
 	})
+	return all, err
 }
 
 // considerFirstOfLine looks at the one certificate of a line that no search for renewals finds.
@@ -132,33 +126,49 @@ func (f *search) considerCertificate(ctx context.Context, c *ca.Certificate, byA
 	}
 
 	d := api.Descendant{Kind: api.CertificateKind, ID: c.Serial, Names: namesOf(c), Through: through(c.Serial, origin), Expires: c.NotAfter}
-	sure := certain
-	hasOwnKey := slices.ContainsFunc(f.ofOwnKey, func(own *ca.Certificate) bool { return own.Done == c.Done })
-	if !hasOwnKey && origin.Serial != f.line && !byACME[origin.Requester] {
-		if sure, err = f.judge(ctx, d, origin); err != nil {
+	found := finding{sure: certain}
+	if origin.Serial != f.line && !byACME[origin.Requester] {
+		if found, err = f.judge(ctx, d, origin); err != nil {
 			return err
 		}
 	}
 
-	// Somebody else began the line of an account's key, so what counts is when this renewal was made.
-	if ofKey := f.keyLines[origin.Serial]; ofKey > sure && c.Serial != origin.Serial {
-		older, err := f.isBeforeSince(ctx, c.Done)
-		if err != nil {
-			return err
-		}
-		if !older {
-			sure = ofKey
-		}
+	ofKey, err := f.judgeByKey(ctx, c, origin)
+	if err != nil {
+		return err
+	}
+	if ofKey > found.sure {
+		found = finding{sure: ofKey, doubt: "the key of a service account may be somebody else's"}
 	}
 
 	// Revoking a client certificate stops the account that logs in with its key. That may be an innocent one whose CSR a thief has used.
-	if account := f.accountOf(c); sure == certain && account != "" {
-		sure = possible
-		d.Through += "; its key logs in as " + account
+	if account := f.accountOf(c); found.sure != 0 && account != "" {
+		found = finding{sure: possible, doubt: "its key logs in as " + account}
 	}
 
-	f.addIf(sure, d)
+	f.addIf(found, d)
 	return nil
+}
+
+// judgeByKey says whether a certificate has the key of a service account that may have leaked, or renews one that has; 0 if neither.
+func (f *search) judgeByKey(ctx context.Context, c *ca.Certificate, origin credential.Origin) (certainty, error) {
+	own := f.ownKeyIs[c.Done]
+	ofLine := f.keyLines[origin.Serial]
+	if ofLine <= own || c.Serial == origin.Serial {
+		return own, nil
+	}
+
+	// Somebody else began the line of an account's key, so what counts is when this renewal was made.
+	if !f.since.IsZero() {
+		at, err := f.timeOf(ctx, c.Done)
+		if err != nil {
+			return 0, err
+		}
+		if f.isBeforeSince(at) {
+			return own, nil
+		}
+	}
+	return ofLine, nil
 }
 
 // accountOf returns the service account that the revocation of a certificate would stop, or "".
@@ -220,49 +230,55 @@ func (f *search) findSSHCertificates(ctx context.Context) error {
 			return nil
 		}
 
-		sure, err := f.judge(ctx, d, origin)
-		f.addIf(sure, d)
+		found, err := f.judge(ctx, d, origin)
+		f.addIf(found, d)
 		return err
 	})
 }
 
-func (f *search) addIf(sure certainty, d api.Descendant) {
-	switch sure {
-	case certain:
-		f.add(d)
-	case possible:
-		f.addUntraced(d)
+// judge says whether the line of a certificate began with the credential or one of its descendants.
+func (f *search) judge(ctx context.Context, d api.Descendant, origin credential.Origin) (finding, error) {
+	if f.invitation != "" && origin.Invitation == f.invitation {
+		return finding{sure: certain}, nil
 	}
-}
 
-// judge says whether the line of a certificate began with the credential or one of its descendants; 0 if it did not.
-func (f *search) judge(ctx context.Context, d api.Descendant, origin credential.Origin) (certainty, error) {
-	var sure certainty
+	by := origin.Requester
+	if f.descends(origin.Inviter) {
+		by = origin.Inviter
+	}
+	isLost := by == credential.UnknownRequester && (f.names == nil || slices.Equal(f.names, d.Names))
+	if !isLost && !f.descends(by) {
+		return finding{}, nil
+	}
+
+	var at time.Time
+	if !f.since.IsZero() || f.hasNamesake(by) {
+		var err error
+		if at, err = f.timeOf(ctx, origin.Entry); err != nil {
+			return finding{}, err
+		}
+	}
+
 	switch {
-	case f.invitation != "" && origin.Invitation == f.invitation, f.descends(origin.Requester), f.descends(origin.Inviter):
-		sure = certain
-	case origin.Requester == credential.UnknownRequester && (f.names == nil || slices.Equal(f.names, d.Names)):
-		sure = possible
-	default:
-		return 0, nil
+	case f.isBeforeSince(at):
+		return finding{}, nil
+	case isLost:
+		return finding{sure: possible}, nil
 	}
-
-	older, err := f.isBeforeSince(ctx, origin.Entry)
-	if err != nil || older {
-		return 0, err
-	}
-	return sure, nil
+	return f.obtainedBy(by, at), nil
 }
 
-// isBeforeSince takes the time from an entry of the ledger, because a requester can choose when its certificate begins. 0 stands for an
-// entry that is not known.
-func (f *search) isBeforeSince(ctx context.Context, entry uint64) (bool, error) {
-	if f.since.IsZero() || entry == 0 {
-		return false, nil
+// timeOf takes a time from an entry of the ledger, because a requester can choose when its certificate begins. 0 stands for an entry
+// that is not known, whose time is zero.
+func (f *search) timeOf(ctx context.Context, entry uint64) (time.Time, error) {
+	if entry == 0 {
+		return time.Time{}, nil
 	}
 	leaf, err := f.Entry(ctx, entry)
 	if err != nil {
-		return false, fmt.Errorf("reading the time of entry %d: %w", entry, err)
+		return time.Time{}, fmt.Errorf("reading the time of entry %d: %w", entry, err)
 	}
-	return leaf.Time.Before(f.since), nil
+	return leaf.Time, nil
 }
+
+func (f *search) isBeforeSince(at time.Time) bool { return !at.IsZero() && at.Before(f.since) }

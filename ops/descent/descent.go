@@ -35,6 +35,12 @@ type ACMERows interface {
 	ACMEBindings(ctx context.Context, after acme.Cursor, limit int) ([]acme.Binding, error)
 }
 
+// Inventory finds X.509 certificates; *ca.Inventory is one.
+type Inventory interface {
+	Certificate(ctx context.Context, serial string) (*ca.Certificate, error)
+	Certificates(ctx context.Context, q ca.Query) (ca.Page, error)
+}
+
 // Service has what a search reads.
 type Service struct {
 	Accounts     func(context.Context) ([]admin.Machine, error) // all that ever existed
@@ -43,7 +49,7 @@ type Service struct {
 	Requests     func(context.Context, admin.State) ([]*admin.Approval, error)
 	Invitations  devices.Storage
 	ACME         ACMERows
-	Certificates *ca.Inventory
+	Certificates Inventory
 	Origin       func(context.Context, *ca.Certificate) (credential.Origin, error)
 	SSH          *sshca.Service
 	SSHRows      sshca.Storage
@@ -62,6 +68,12 @@ const (
 	certain
 )
 
+// finding is the judgement on one candidate. The zero value says that it does not descend from the credential.
+type finding struct {
+	sure  certainty
+	doubt string // for the person who decides on what is only possible; it may be ""
+}
+
 // search is the state of one call of [Service.Find].
 type search struct {
 	*Service
@@ -70,13 +82,15 @@ type search struct {
 	now   time.Time
 
 	// What has been found so far, and has descendants of its own.
-	requesters  []string
-	accountKeys map[string]bool
-	olderKeys   map[string]bool      // external account keys that it created before since
-	keyLines    map[string]certainty // of the client certificates of service accounts, by their first serials
+	requesters   []string
+	accountKeys  map[string]bool
+	doubtfulKeys map[string]bool      // external account keys that it created before since, or that a namesake may have created
+	keyLines     map[string]certainty // of the client certificates of service accounts, by their first serials
 
-	ofOwnKey     []*ca.Certificate   // of the key that is the credential; its holder can renew them, however old they are
-	keysInUse    map[[32]byte]string // with which other service accounts log in, and their requesters
+	namesakes    namesakes
+	ofOwnKey     []*ca.Certificate    // of the key that is the credential; its holder can renew them, however old they are
+	ownKeyIs     map[uint64]certainty // how sure that is for each of them, by its done entry
+	keysInUse    map[[32]byte]string  // with which other service accounts log in, and their requesters
 	acmeAccounts []string
 
 	result api.Descendants
@@ -96,15 +110,7 @@ func (s *Service) Find(ctx context.Context, text string, since time.Time) (api.D
 			"a certificate or an invitation is traced with its whole line of renewals; leave the time out")
 	}
 
-	f := &search{
-		Service: s, start: from, since: since.Truncate(time.Second), now: s.Now(),
-		accountKeys: map[string]bool{}, olderKeys: map[string]bool{},
-		keyLines: map[string]certainty{}, keysInUse: map[[32]byte]string{},
-	}
-	f.result.Descendants = []api.Descendant{}
-	if from.requester != "" {
-		f.requesters = []string{from.requester}
-	}
+	f := s.newSearch(from, since)
 
 	// Each step can add requesters or keys for the later ones.
 	steps := []func(context.Context) error{
@@ -123,6 +129,32 @@ func (s *Service) Find(ctx context.Context, text string, since time.Time) (api.D
 		}
 	}
 	return f.result, nil
+}
+
+func (s *Service) newSearch(from start, since time.Time) *search {
+	f := &search{
+		Service: s, start: from, since: since.Truncate(time.Second), now: s.Now(),
+		accountKeys: map[string]bool{}, doubtfulKeys: map[string]bool{},
+		keyLines: map[string]certainty{}, ownKeyIs: map[uint64]certainty{}, keysInUse: map[[32]byte]string{},
+	}
+	f.result.Descendants = []api.Descendant{}
+	if from.requester != "" {
+		f.requesters = []string{from.requester}
+	}
+	return f
+}
+
+// addIf lists a candidate for revocation, apart, or not at all.
+func (f *search) addIf(found finding, d api.Descendant) {
+	switch found.sure {
+	case certain:
+		f.add(d)
+	case possible:
+		if found.doubt != "" {
+			d.Through += "; " + found.doubt
+		}
+		f.addUntraced(d)
+	}
 }
 
 func (f *search) add(d api.Descendant) {
@@ -144,7 +176,8 @@ func (f *search) descends(requester string) bool {
 	return slices.ContainsFunc(f.requesters, func(name string) bool { return covers(name, requester) })
 }
 
-// findRequests adds those that wait for the officers, who cannot know that a thief made them.
+// findRequests adds those that wait for the officers, who cannot know that a thief made them. A request does not record which
+// credential of an account made it, so those of a replacement are among them.
 func (f *search) findRequests(ctx context.Context) error {
 	pending, err := f.Requests(ctx, admin.Pending)
 	if err != nil {
@@ -153,9 +186,15 @@ func (f *search) findRequests(ctx context.Context) error {
 
 	for _, a := range pending {
 		by := a.Asked.Requester
-		descends := f.descends(by) || by == admin.LoginProposer(f.requester)
-		if descends && !a.Asked.NotBefore.Before(f.since) {
-			f.add(api.Descendant{Kind: api.RequestKind, ID: a.ID, Names: []string{a.Asked.Action}, Through: by, Expires: a.Asked.Expires})
+		found := f.obtainedBy(by, a.Asked.NotBefore)
+		if by == admin.LoginProposer(f.requester) {
+			found = f.obtainedBy(f.requester, a.Asked.NotBefore)
+		}
+
+		if !a.Asked.NotBefore.Before(f.since) {
+			f.addIf(found, api.Descendant{
+				Kind: api.RequestKind, ID: a.ID, Names: []string{a.Asked.Action}, Through: by, Expires: a.Asked.Expires,
+			})
 		}
 	}
 	return nil
@@ -171,9 +210,13 @@ func (f *search) findInvitations(ctx context.Context) error {
 
 		for _, i := range page {
 			before = i.Entry
-			descends := i.ID == f.invitation || f.descends(i.Inviter) && !i.Created.Before(f.since)
-			if descends && i.State(f.now) == devices.Open {
-				f.add(api.Descendant{Kind: api.InvitationKind, ID: i.ID, Names: i.Names, Through: i.Inviter, Expires: i.Expires})
+			found := f.obtainedBy(i.Inviter, i.Created)
+			if i.ID == f.invitation {
+				found = finding{sure: certain}
+			}
+
+			if !i.Created.Before(f.since) && i.State(f.now) == devices.Open {
+				f.addIf(found, api.Descendant{Kind: api.InvitationKind, ID: i.ID, Names: i.Names, Through: i.Inviter, Expires: i.Expires})
 			}
 		}
 		if len(page) < pageSize {
@@ -192,18 +235,28 @@ func (f *search) findAccountKeys(ctx context.Context) error {
 
 		for _, b := range page {
 			after = acme.Cursor{Created: b.Created, ID: b.ID}
-			if b.ID != f.accountKey && !f.descends(b.Creator) {
+			found := f.obtainedBy(b.Creator, b.Created)
+			switch {
+			case b.ID == f.accountKey:
+				found = finding{sure: certain}
+			case found.sure == 0:
+				continue
+			case b.Created.Before(f.since):
+				f.doubtfulKeys[b.ID] = true
 				continue
 			}
-			if b.ID != f.accountKey && b.Created.Before(f.since) {
-				f.olderKeys[b.ID] = true
-				continue
+
+			if found.sure == certain {
+				f.accountKeys[b.ID] = true
+			} else {
+				f.doubtfulKeys[b.ID] = true
 			}
-			f.accountKeys[b.ID] = true
 
 			usable := b.Revoked.IsZero() && b.Expires.After(f.now) && (b.Reusable || b.Accounts == 0)
 			if usable {
-				f.add(api.Descendant{Kind: api.AccountKeyKind, ID: b.ID, Names: []string{b.Label}, Through: b.Creator, Expires: b.Expires})
+				f.addIf(found, api.Descendant{
+					Kind: api.AccountKeyKind, ID: b.ID, Names: []string{b.Label}, Through: b.Creator, Expires: b.Expires,
+				})
 			}
 		}
 		if len(page) < pageSize {
@@ -214,7 +267,7 @@ func (f *search) findAccountKeys(ctx context.Context) error {
 
 // findACMEAccounts adds those that were registered with one of the external account keys.
 func (f *search) findACMEAccounts(ctx context.Context) error {
-	if len(f.accountKeys)+len(f.olderKeys) == 0 {
+	if len(f.accountKeys)+len(f.doubtfulKeys) == 0 {
 		return nil
 	}
 
@@ -238,7 +291,7 @@ func (f *search) findACMEAccounts(ctx context.Context) error {
 			case a.Status != acme.Valid:
 			case f.accountKeys[a.Binding]:
 				f.add(d)
-			case f.olderKeys[a.Binding]: // the server shows a key only once, but it may have leaked together with the credential
+			case f.doubtfulKeys[a.Binding]: // the server shows a key only once, but it may have leaked together with the credential
 				f.addUntraced(d)
 			}
 		}

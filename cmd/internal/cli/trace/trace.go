@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"net/url"
+	"slices"
 	"strings"
 	"time"
 
@@ -140,5 +141,10 @@ func printNotes(w io.Writer, credential string, found api.Descendants) {
 		table := cmdline.NewTable(w)
 		printRows(table, found.Untraced)
 		_ = table.Flush() // nobody can be told that standard error has failed
+
+		if slices.ContainsFunc(found.Untraced, func(d api.Descendant) bool { return d.Kind == api.CertificateKind }) {
+			fmt.Fprintln(w, "If a certificate's key logs in as an innocent account, first issue it another one for the same key,\n"+
+				"or it is locked out. Then revoke the listed one with --cause superseded.")
+		}
 	}
 }
