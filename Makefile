@@ -1,6 +1,6 @@
 # Chancery. `make run` and `make test` do everything on a fresh Debian or Ubuntu.
 export GOTOOLCHAIN ?= auto
-# All targets share these flags, and so the build cache. The tag gives SQLite its index for substring searches.
+# The flags of what is released. The tag gives SQLite its index for substring searches.
 export GOFLAGS ?= -trimpath -tags=sqlite_fts5
 export PATH := /usr/lib/go-1.24/bin:/usr/lib/go-1.23/bin:/usr/local/go/bin:$(PATH)
 
@@ -13,20 +13,39 @@ GOVULNCHECK := bin/govulncheck-v1.9.0/govulncheck
 ACTIONLINT := bin/actionlint-v1.7.12/actionlint
 SBOM := bin/cyclonedx-gomod-v1.10.0/cyclonedx-gomod
 
-.PHONY: run build clients quick test test-all test-rest test-machine check vulncheck released soak screenshots docs hsmfault
+.PHONY: run build build-server build-tools clients check vulncheck released soak screenshots docs hsmfault
+.PHONY: quick test test-all test-rest test-lane-1 test-lane-2 test-machine deps-lane-1 deps-lane-2
 .PHONY: bench bench-all bench-peers bench-growth bench-ledger pgo deps-go deps-run deps-test deps-all install deb dist image
 
-# The CPU profile that guides the compiler. With it every package is compiled again, so the builds that tests start do without.
+# The CPU profile that guides the compiler. With it every package is compiled again, so only what is released has it.
 PROFILE := cmd/chancery/release.pgo
-PGO ?= $(if $(findstring failpoint,$(GOFLAGS)),off,$(PROFILE))
+PGO ?= $(PROFILE)
 
+# Compiling is the largest part of a first make run or make test. So these targets optimize C less, write no debugging data and let the
+# compiler collect garbage less often. They all have the same flags, and so share their compiled packages.
+TESTING := quick test test-lane-1 test-lane-2 check released screenshots docs
+run $(TESTING): export CGO_CFLAGS = -O1
+run $(TESTING): export GOGC = 300
+run $(TESTING): QUICKLY = -trimpath -gcflags=all=-dwarf=false
+run: export GOFLAGS = $(QUICKLY)
+
+# The failpoint tag lets tests kill a process between two steps, and shortens transport keys. It changes only the topmost packages.
+$(TESTING): export GOFLAGS = $(QUICKLY) -tags=sqlite_fts5,failpoint
+
+# The server starts as soon as it is built. The other two programs follow beside it, at a lower priority.
 run: PGO = off
-run: deps-run build
+run: LDFLAGS += -w
+run: deps-run build-server
+	@nice $(MAKE) --no-print-directory -s build-tools &
 	bin/chancery dev --dir ./data $(ARGS)
 
+build: build-server build-tools
+
 # The tags are given here so that no GOFLAGS can bring failpoint, with its short transport keys, into a release.
-build:
+build-server:
 	go build -tags=sqlite_fts5 -pgo=$(PGO) -ldflags '$(LDFLAGS)' -o bin/chancery ./cmd/chancery
+
+build-tools:
 	CGO_ENABLED=0 go build -ldflags '$(LDFLAGS)' -o bin/chancery-verify ./cmd/chancery-verify
 	CGO_ENABLED=0 go build -ldflags '$(LDFLAGS)' -o bin/chancery-sign ./cmd/chancery-sign
 
@@ -36,16 +55,9 @@ clients: deps-go
 	@set -e; for t in $(CLIENTS); do case $$t in windows-*) end=.exe;; *) end=;; esac; echo bin/chancery-sign-$$t$$end; \
 		CGO_ENABLED=0 GOOS=$${t%-*} GOARCH=$${t#*-} go build -ldflags '$(LDFLAGS) -s -w' -o bin/chancery-sign-$$t$$end ./cmd/chancery-sign; done
 
-# Three tiers of tests, each including the one before: test/tiers and test/kit/tier.
-# Compiling is the largest part of a first run, so C is optimized less, there is no debugging data, and the garbage collector runs
-# less often. The failpoint tag lets tests kill a process between two steps, and shortens transport keys.
-TESTING := quick test test-rest check released screenshots docs
-$(TESTING): export CGO_CFLAGS = -O1
-$(TESTING): export GOFLAGS = -trimpath -tags=sqlite_fts5,failpoint -gcflags=all=-dwarf=false
-$(TESTING): export GOGC = 300
-
+# The tiers of tests, and the two lanes: test/tiers and test/kit/tier. Without PKGS, make quick takes what git shows as changed.
 quick: deps-run
-	@go run ./test/tiers quick $(PKGS)
+	@go run ./test/tiers quick $(if $(filter-out file,$(origin PKGS)),$(PKGS))
 
 test: deps-test
 	@go run ./test/tiers test
@@ -53,10 +65,22 @@ test: deps-test
 test-all: test
 	@$(MAKE) --no-print-directory test-rest
 
-# What test-all adds to a make test that has just passed. Programs that Debian lacks come from conda-forge, through micromamba;
-# without it their tests run only where the programs are in PATH.
-test-rest: deps-all bin/node bin/foreign bin/foreign-kms bin/foreign-deploy bin/foreign-pq bin/foreign-java bin/test-base.tar
-	@PATH="$$PATH:$(CURDIR)/bin/foreign/bin:$(CURDIR)/bin/foreign-kms/bin:$(CURDIR)/bin/foreign-deploy/bin" go run ./test/tiers rest
+# What test-all adds to a make test that has just passed. The second lane runs whatever becomes of the first.
+test-rest:
+	@$(MAKE) --no-print-directory -k test-lane-1 test-lane-2
+
+# Programs that Debian lacks come from conda-forge, through micromamba; without it their tests run only where the programs are in PATH.
+FOREIGN_PATH = $$PATH:$(CURDIR)/bin/foreign/bin:$(CURDIR)/bin/foreign-kms/bin:$(CURDIR)/bin/foreign-deploy/bin
+deps-lane-1: deps-all bin/foreign bin/foreign-pq
+deps-lane-2: deps-lane-1 bin/node bin/foreign-kms bin/foreign-deploy bin/foreign-java bin/test-base.tar
+
+# The rest of our own tests, after a make test that has just passed, and the race detector.
+test-lane-1: deps-lane-1
+	@PATH="$(FOREIGN_PATH)" go run ./test/tiers lane-1
+
+# The optimized release with its package, containers and tutorials; programs of others; the tests that run alone. It needs no other run.
+test-lane-2: deps-lane-2
+	@PATH="$(FOREIGN_PATH)" go run ./test/tiers lane-2
 
 # With -trimpath all checkouts share one build cache, yet the files that cgo generates hold the full path of their source, and the linter
 # opens it. A compiler flag that has no effect in a module, -D, gives this checkout its own cache entries for the packages with cgo.
@@ -128,6 +152,7 @@ soak: deps-all
 	CHANCERY_ALL=1 go test -count=1 -timeout 30m -v -run VerifiersAgree ./ca
 	CHANCERY_ALL=1 go test -count=1 -timeout 60m -v -run ACMEStateMachine ./dbstore
 	CHANCERY_ALL=1 go test -count=1 -timeout 30m -v -run 'LargeFiles|IdleCA' ./test/e2e
+	CHANCERY_ALL=1 go test -count=1 -timeout 60m -v -run Attack_CFG_14 ./test/interop
 	CHANCERY_ORDERS=100000 go test -count=1 -timeout 80m -v -run ArchiveLevelsOff ./test/e2e
 	CHANCERY_KILLS=2500 CHANCERY_RACE=1 go test -count=1 -timeout 80m -v -run 'Crash' ./test/e2e
 

@@ -1,0 +1,30 @@
+//go:build failpoint
+
+package main
+
+import (
+	"os"
+	"strconv"
+	"strings"
+	"sync/atomic"
+	"syscall"
+
+	"chancery/audit"
+)
+
+// With CHANCERY_FAILPOINT=name:n the process ends as by kill -9, the n-th time that it reaches the failpoint of that name.
+func init() {
+	armed, count, _ := strings.Cut(os.Getenv("CHANCERY_FAILPOINT"), ":")
+	n, err := strconv.ParseInt(count, 10, 64)
+	if err != nil {
+		return
+	}
+
+	var reached atomic.Int64
+	audit.AtFailpoint = func(name string) {
+		if name == armed && reached.Add(1) == n {
+			_ = syscall.Kill(os.Getpid(), syscall.SIGKILL)
+			select {} // block until the signal arrives
+		}
+	}
+}
