@@ -1,4 +1,4 @@
-# The targets of .ci/run, on GitHub's runners.
+# The targets of .ci/run, and beside them the second lane, on GitHub's runners.
 name: CI
 
 on:
@@ -25,7 +25,7 @@ jobs:
           go-version-file: go.mod
       - run: make check
 
-  test:
+  lane-1:
     runs-on: ubuntu-24.04
     timeout-minutes: 60
     steps:
@@ -37,11 +37,24 @@ jobs:
       # Tests and Chromium's sandbox need user namespaces, which Ubuntu 24.04 restricts by default.
       - run: sudo sysctl -w kernel.apparmor_restrict_unprivileged_userns=0
       - run: make test
-      - run: make test-rest
+      - run: make test-lane-1
+
+  lane-2:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 60
+    steps:
+      - uses: actions/checkout@v4
+      - uses: actions/setup-go@v5
+        with:
+          go-version-file: go.mod
+      - uses: mamba-org/setup-micromamba@v2
+      # Tests and Chromium's sandbox need user namespaces, which Ubuntu 24.04 restricts by default.
+      - run: sudo sysctl -w kernel.apparmor_restrict_unprivileged_userns=0
+      - run: make test-lane-2
 
   dist:
     if: startsWith(github.ref, 'refs/tags/v')
-    needs: [check, test]
+    needs: [check, lane-1, lane-2]
     runs-on: ubuntu-24.04
     container: debian:12 # the server needs a C library as new as the one that it was linked with
     timeout-minutes: 30

@@ -42,6 +42,19 @@ func TestPackageNeedsItsCLibrary(t *testing.T) {
 	}
 }
 
+// The tests of the package, the containers and the tutorials run the program that is released, not one that compiles faster.
+func TestPackagedProgramIsOptimized(t *testing.T) {
+	packaged(t)
+	settings := map[string]string{}
+	for _, s := range must1(buildinfo.ReadFile(repo.Path("bin/chancery"))).Settings {
+		settings[s.Key] = s.Value
+	}
+
+	if settings["-pgo"] == "" || settings["-gcflags"] != "" || settings["-tags"] != "sqlite_fts5" {
+		t.Errorf("the program was built with %v; want a profile, no compiler flags, and only the tag sqlite_fts5", settings)
+	}
+}
+
 // What make install puts under a prefix works from any directory, and its unit points there.
 func TestInstallUnderPrefix(t *testing.T) {
 	packaged(t)

@@ -39,8 +39,19 @@ func packaged(t testing.TB) {
 const platform = runtime.GOOS + "-" + runtime.GOARCH
 
 var makeDist = sync.OnceValues(func() ([]byte, error) {
-	return exec.Command("make", "-s", "-C", repo.Path(), "dist", "CLIENTS="+platform).CombinedOutput()
+	return makeAsReleased(repo.Path(), "dist", "CLIENTS="+platform).CombinedOutput()
 })
+
+// makeAsReleased returns a make without the flags with which the tests are compiled. It builds what a release has: C at full
+// optimization, and Go guided by the profile.
+func makeAsReleased(dir string, args ...string) *exec.Cmd {
+	cmd := exec.Command("make", append([]string{"-s", "-C", dir}, args...)...)
+	cmd.Env = slices.DeleteFunc(os.Environ(), func(variable string) bool {
+		name, _, _ := strings.Cut(variable, "=")
+		return slices.Contains([]string{"GOFLAGS", "CGO_CFLAGS", "PGO", "MAKEFLAGS"}, name)
+	})
+	return cmd
+}
 
 // unpack has the package built, has dpkg install it into a scratch root and makes two tokens.
 func unpack(t testing.TB, database func(dir string) string) *site.Production {

@@ -125,6 +125,8 @@ func TestAttack_CFG_14(t *testing.T) {
 	if err != nil {
 		t.Skipf("no git checkout: %s", files)
 	}
+	packaged(t) // so that the two builds find its packages compiled
+
 	var sums [2][sha256.Size]byte
 	for i := range sums {
 		dir := filepath.Join(t.TempDir(), strings.Repeat("deeper/", i), "src")
@@ -140,8 +142,10 @@ func TestAttack_CFG_14(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		cmd := exec.Command("make", "build", "VERSION=test")
-		cmd.Dir = dir
+		cmd := makeAsReleased(dir, "build", "VERSION=test")
+		if i > 0 && os.Getenv("CHANCERY_ALL") != "" { // make soak also compiles everything a second time, which takes many minutes
+			cmd.Env = append(cmd.Env, "GOCACHE="+t.TempDir())
+		}
 		if out, err := cmd.CombinedOutput(); err != nil {
 			t.Fatalf("%v\n%s", err, out)
 		}

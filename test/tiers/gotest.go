@@ -39,24 +39,28 @@ func (r *report) goTest(last tier.Name, packages []string, flags ...string) erro
 		return err
 	}
 	err = errors.Join(r.read(events), cmd.Wait())
-	fmt.Fprintf(r.out, "== %s took %s\n", title, time.Since(began).Round(time.Second))
+
+	// The CPU time includes compiling and linking, and depends little on what else the machine does.
+	cpu := cmd.ProcessState.UserTime() + cmd.ProcessState.SystemTime()
+	fmt.Fprintf(r.out, "== %s took %s, and %s of CPU time\n", title, time.Since(began).Round(time.Second), cpu.Round(time.Second))
 	if err != nil {
 		return fmt.Errorf("%s: %w", title, err)
 	}
 	return nil
 }
 
-// runDeferred runs the tests that have asked for a tier: with the flag -race those that need the detector, else the others.
+// runDeferred runs the tests that have asked for a tier, but not those that the run with the race detector includes.
 func (r *report) runDeferred(to tier.Name, packages []pkg, flags ...string) error {
-	names, waiting := r.deferred(to, packages, slices.Contains(flags, "-race"))
+	names, waiting := r.deferred(to, packages)
 	return r.goTest(to, waiting, append(flags, "-count=1", "-run", "^("+strings.Join(names, "|")+")$")...)
 }
 
-// deferred returns the names and packages of the tests that wait for a tier, with the race detector or without.
-func (r *report) deferred(to tier.Name, packages []pkg, race bool) (names, waiting []string) {
+// deferred returns the names and packages of the tests that wait for a tier, and run without the race detector.
+func (r *report) deferred(to tier.Name, packages []pkg) (names, waiting []string) {
 	for _, p := range packages {
 		for _, res := range r.results {
-			if res.Package == p.path && res.Deferred == to && race == (p.sharesState && !res.Unraced) {
+			raced := p.sharesState && !res.Unraced
+			if res.Package == p.path && res.Deferred == to && !raced {
 				names = append(names, res.Test)
 				waiting = append(waiting, p.path)
 			}

@@ -1,8 +1,11 @@
-// Command tiers runs the tests for make quick, make test and make test-all, from the root of the repository:
+// Command tiers runs the tests for the Makefile, from the root of the repository:
 //
-//	tiers quick [packages]   the quick tier; results are cached
+//	tiers quick [packages]   the quick tier; results are cached. Without packages it takes those that git shows as changed
 //	tiers test               the quick tier and the journeys
-//	tiers rest               what the last "tiers test" left, then the race detector, then the tests that must run alone
+//	tiers lane-1             what the last "tiers test" left of our own tests, then the race detector
+//	tiers lane-2             test/interop, then the tests that must run alone
+//
+// The second lane needs no run before it, so that the two can run side by side on two machines.
 //
 // A test says itself when it belongs to a later tier (package tier), so no list of tests is kept, and none can be forgotten.
 // With CI set, a skip that skips.txt does not expect is a failure.
@@ -14,14 +17,12 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"runtime"
 	"slices"
-	"strconv"
 
 	"chancery/test/kit/tier"
 )
 
-// saved is where "tiers test" leaves its results for "tiers rest".
+// saved is where "tiers test" leaves its results for "tiers lane-1".
 var saved = filepath.Join("bin", "test", "results.json")
 
 func main() {
@@ -32,21 +33,45 @@ func main() {
 }
 
 func run(args []string) error {
-	steps := map[string]func(*report, []pkg) error{"quick": quick, "test": journeys, "rest": rest}
+	steps := map[string]func(*report, []pkg) error{"quick": quick, "test": journeys, "lane-1": firstLane, "lane-2": secondLane}
 	if len(args) == 0 || steps[args[0]] == nil || len(args) > 1 && args[0] != "quick" {
-		return errors.New("usage: tiers quick [packages] | test | rest")
+		return errors.New("usage: tiers quick [packages] | test | lane-1 | lane-2")
 	}
-	patterns := args[1:]
-	if len(patterns) == 0 {
-		patterns = []string{"./..."}
-	}
-	packages, err := listPackages(patterns)
+
+	packages, err := choosePackages(args[0], args[1:])
 	if err != nil {
 		return err
 	}
+	if len(packages) == 0 {
+		fmt.Println("git shows no change in a package with quick tests; make quick PKGS=./... runs them all")
+		return nil
+	}
+
 	r := &report{out: os.Stdout}
 	err = steps[args[0]](r, packages)
 	return errors.Join(err, r.summarize(os.Getenv("CI") != ""))
+}
+
+// choosePackages returns the packages of a step.
+func choosePackages(step string, patterns []string) ([]pkg, error) {
+	if len(patterns) > 0 {
+		packages, err := listPackages(patterns)
+		if err == nil && len(packages) == 0 {
+			err = errors.New("these packages have no tests")
+		}
+		return packages, err
+	}
+
+	all, err := listPackages([]string{"./..."})
+	if err != nil || step != "quick" {
+		return all, err
+	}
+
+	files, err := changedFiles()
+	if err != nil {
+		return nil, err
+	}
+	return slices.DeleteFunc(changedPackages(all, files), pkg.startsPrograms), nil
 }
 
 func quick(r *report, packages []pkg) error {
@@ -72,29 +97,4 @@ func journeys(r *report, packages []pkg) error {
 		return err
 	}
 	return os.WriteFile(saved, text, 0o644)
-}
-
-func rest(r *report, packages []pkg) error {
-	text, err := os.ReadFile(saved)
-	if err != nil {
-		return fmt.Errorf("make test must pass first: %w", err)
-	}
-	if err := json.Unmarshal(text, &r.results); err != nil {
-		return fmt.Errorf("reading %s: %w", saved, err)
-	}
-	racing := slices.DeleteFunc(slices.Clone(packages), func(p pkg) bool { return !p.sharesState })
-	// Tests on real parts also wait, so one more runs than there are cores.
-	crowded := strconv.Itoa(runtime.NumCPU() + 1)
-	err = errors.Join(
-		r.runDeferred(tier.Full, packages, "-p", crowded),
-		r.goTest(tier.Full, paths(racing), "-count=1", "-race", "-p", crowded),
-		r.runDeferred(tier.Solitary, packages, "-p=1", "-parallel=1"),
-		r.runDeferred(tier.Solitary, packages, "-race", "-p=1", "-parallel=1"))
-	r.printSlowest(20)
-	for _, res := range r.results {
-		if res.Deferred != "" {
-			err = errors.Join(err, fmt.Errorf("%s of %s never ran", res.Test, res.Package))
-		}
-	}
-	return err
 }

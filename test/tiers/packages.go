@@ -17,7 +17,9 @@ const module = "chancery/"
 // pkg is a package that has tests.
 type pkg struct {
 	path        string
-	sharesState bool // so its tests run with the race detector
+	imports     []string // those of its tests too
+	sharesState bool     // so its tests run with the race detector
+	alone       []string // its tests that call tier.Alone
 }
 
 // startsPrograms reports whether all tests of the package start the assembled server.
@@ -29,7 +31,9 @@ func (p pkg) startsPrograms() bool {
 var slowest = []string{"test/e2e", "test/interop", "hsmstore", "web/console", "dbstore", "audit", "ca", "admin"}
 
 func listPackages(patterns []string) ([]pkg, error) {
-	list := []string{"list", "-buildvcs=false", "-f", "{{if or .TestGoFiles .XTestGoFiles}}{{.ImportPath}} {{.Name}}{{end}}"}
+	const format = `{{if or .TestGoFiles .XTestGoFiles}}{{.ImportPath}} {{.Name}} ` +
+		`{{join .Imports " "}} {{join .TestImports " "}} {{join .XTestImports " "}}{{end}}`
+	list := []string{"list", "-buildvcs=false", "-f", format}
 	cmd := exec.Command("go", slices.Concat(list, patterns)...)
 	cmd.Stderr = os.Stderr
 	out, err := cmd.Output()
@@ -38,9 +42,14 @@ func listPackages(patterns []string) ([]pkg, error) {
 	}
 	var packages []pkg
 	for line := range strings.Lines(string(out)) {
-		path, name, _ := strings.Cut(strings.TrimSpace(line), " ")
-		p := pkg{path: path}
-		dir := strings.TrimPrefix(path, module)
+		words := strings.Fields(line)
+		name := words[1]
+		p := pkg{path: words[0], imports: words[2:]}
+		dir := strings.TrimPrefix(p.path, module)
+		if p.alone, err = testsAlone(os.DirFS(dir)); err != nil {
+			return nil, err
+		}
+
 		// Programs meet the detector when they are assembled: TestMixedLoadHasNoDataRace.
 		if name != "main" && !strings.HasPrefix(dir, "test/") {
 			p.sharesState, err = sharesState(os.DirFS(dir))
@@ -83,6 +92,28 @@ func sharesState(dir fs.FS) (found bool, err error) {
 		return nil
 	})
 	return found, err
+}
+
+// callsAlone matches a test whose first statement is tier.Alone. The first lane fails for a test that calls it in another way.
+var callsAlone = regexp.MustCompile(`(?m)^func (Test\w+)\(t \*testing\.T\) \{\n\ttier\.Alone\(t\)`)
+
+// testsAlone returns the names of a folder's tests that must run alone.
+func testsAlone(dir fs.FS) (names []string, err error) {
+	files, err := fs.Glob(dir, "*_test.go")
+	if err != nil {
+		return nil, err
+	}
+
+	for _, file := range files {
+		text, err := fs.ReadFile(dir, file)
+		if err != nil {
+			return nil, err
+		}
+		for _, match := range callsAlone.FindAllSubmatch(text, -1) {
+			names = append(names, string(match[1]))
+		}
+	}
+	return names, nil
 }
 
 func paths(packages []pkg) (out []string) {

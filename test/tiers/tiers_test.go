@@ -64,10 +64,8 @@ func TestDeferredSubtestBringsItsTestBack(t *testing.T) {
 func TestUnracedTestRunsOnceWithoutTheDetector(t *testing.T) {
 	r := &report{out: &strings.Builder{}}
 	feed(t, r, outcome("TestWalk", "skip", tier.Unraced+"\n"+tier.Deferred+"full"), outcome("TestLocks", "skip", tier.Deferred+"full"))
-	for race, want := range map[bool]string{false: "TestWalk", true: "TestLocks"} {
-		if names, _ := r.deferred(tier.Full, []pkg{{path: "p", sharesState: true}}, race); strings.Join(names, " ") != want {
-			t.Errorf("with race=%v run %v, want %s", race, names, want)
-		}
+	if names, _ := r.deferred(tier.Full, []pkg{{path: "p", sharesState: true}}); strings.Join(names, " ") != "TestWalk" {
+		t.Errorf("without the detector run %v, want TestWalk", names)
 	}
 	feed(t, r, outcome("TestWalk", "pass", tier.Unraced), outcome("TestWalk", "skip", tier.Unraced+"\n--- SKIP: TestWalk"))
 	if err := r.summarize(true); err != nil {

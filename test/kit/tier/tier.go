@@ -2,8 +2,8 @@
 //
 //   - quick, unless it says otherwise: it needs nothing but Go;
 //   - journey ([Journey]): a main path on SoftHSM, PostgreSQL, certbot, OpenSSL or Chromium, run by make test;
-//   - full ([Real], [Slow]): any other test on real parts, run by make test-all;
-//   - alone ([Alone]): it asserts a duration, so make test-all runs it last, with nothing beside it.
+//   - full ([Real], [Slow]): any other test on real parts, run by the first lane of make test-all, or in test/interop by the second;
+//   - alone ([Alone]): it asserts a duration, so the second lane runs it last, with nothing beside it.
 //
 // A test that is met in an earlier tier skips itself with a message that names its own, and test/tiers runs it there.
 // Fixtures call [Real], so most tests say nothing. A plain go test runs all tiers at once, and go test -short the quick one.

@@ -1,0 +1,84 @@
+package main
+
+import (
+	"encoding/json/v2"
+	"errors"
+	"fmt"
+	"os"
+	"runtime"
+	"slices"
+	"strconv"
+	"strings"
+
+	"chancery/test/kit/tier"
+)
+
+// interop is the package of the second lane. Its tests need the programs of others, or the optimized build that is released.
+const interop = module + "test/interop"
+
+// crowded is how many packages run at once. Tests on real parts also wait, so it is one more than there are cores.
+var crowded = strconv.Itoa(runtime.NumCPU() + 1)
+
+// firstLane runs the tests that "tiers test" has left to the full tier, and the packages that share state with the race detector.
+func firstLane(r *report, packages []pkg) error {
+	text, err := os.ReadFile(saved)
+	if err != nil {
+		return fmt.Errorf("make test must pass first: %w", err)
+	}
+	if err := json.Unmarshal(text, &r.results); err != nil {
+		return fmt.Errorf("reading %s: %w", saved, err)
+	}
+
+	own := slices.DeleteFunc(slices.Clone(packages), func(p pkg) bool { return p.path == interop })
+	racing := slices.DeleteFunc(slices.Clone(own), func(p pkg) bool { return !p.sharesState })
+	err = errors.Join(
+		r.runDeferred(tier.Full, own, "-p", crowded),
+		r.goTest(tier.Full, paths(racing), "-count=1", "-race", "-p", crowded))
+
+	r.printSlowest(20)
+	return errors.Join(err, r.checkLeft(func(res *result) bool { return inSecondLane(packages, res) }))
+}
+
+// inSecondLane reports whether the second lane runs a test.
+func inSecondLane(packages []pkg, res *result) bool {
+	runsAlone := func(p pkg) bool { return p.path == res.Package && slices.Contains(p.alone, res.Test) }
+	return res.Package == interop || slices.ContainsFunc(packages, runsAlone)
+}
+
+// secondLane runs test/interop, and then one by one the tests that assert a duration.
+func secondLane(r *report, packages []pkg) error {
+	err := errors.Join(
+		r.goTest(tier.Full, []string{interop}, "-count=1"),
+		r.runAlone(packages, false),
+		r.runAlone(packages, true))
+
+	r.printSlowest(20)
+	return errors.Join(err, r.checkLeft(func(*result) bool { return false }))
+}
+
+// runAlone runs the tests that call tier.Alone, in the packages that share state or in the others. The former have the race detector.
+func (r *report) runAlone(packages []pkg, sharingState bool) error {
+	var names, waiting []string
+	for _, p := range packages {
+		if len(p.alone) > 0 && p.sharesState == sharingState {
+			names = append(names, p.alone...)
+			waiting = append(waiting, p.path)
+		}
+	}
+
+	flags := []string{"-count=1", "-p=1", "-parallel=1", "-run", "^(" + strings.Join(names, "|") + ")$"}
+	if sharingState {
+		flags = append(flags, "-race")
+	}
+	return r.goTest(tier.Solitary, waiting, flags...)
+}
+
+// checkLeft fails for a test that still waits for a later tier, unless another lane will run it.
+func (r *report) checkLeft(runsElsewhere func(*result) bool) (err error) {
+	for _, res := range r.results {
+		if res.Deferred != "" && !runsElsewhere(res) {
+			err = errors.Join(err, fmt.Errorf("%s of %s runs in no lane", res.Test, res.Package))
+		}
+	}
+	return err
+}

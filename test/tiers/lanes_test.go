@@ -1,0 +1,58 @@
+package main
+
+import (
+	"slices"
+	"strings"
+	"testing"
+	"testing/fstest"
+
+	"chancery/test/kit/tier"
+)
+
+func TestEveryTestRunsInALane(t *testing.T) {
+	packages := []pkg{{path: "p", alone: []string{"TestTimed"}}}
+	r := &report{results: []*result{
+		{Package: "p", Test: "TestDone", Passed: true},
+		{Package: "p", Test: "TestTimed", Deferred: tier.Solitary},
+		{Package: interop, Test: "TestClients", Deferred: tier.Full},
+	}}
+	elsewhere := func(res *result) bool { return inSecondLane(packages, res) }
+	if err := r.checkLeft(elsewhere); err != nil {
+		t.Errorf("the tests of the second lane fail the first: %v", err)
+	}
+
+	r.results = append(r.results, &result{Package: "p", Test: "TestTimedInAHelper", Deferred: tier.Solitary})
+	if err := r.checkLeft(elsewhere); err == nil || !strings.Contains(err.Error(), "TestTimedInAHelper") {
+		t.Errorf("checkLeft = %v, want an error about the test that the second lane would not find", err)
+	}
+}
+
+func TestTestsThatRunAloneAreFound(t *testing.T) {
+	const source = "func TestA(t *testing.T) {\n\ttier.Alone(t)\n}\n\nfunc TestB(t *testing.T) {\n\ttier.Slow(t)\n}\n"
+
+	names, err := testsAlone(fstest.MapFS{"a_test.go": {Data: []byte(source)}})
+	if err != nil || !slices.Equal(names, []string{"TestA"}) {
+		t.Errorf("testsAlone = %v, %v; want [TestA]", names, err)
+	}
+}
+
+func TestQuickTakesTheNearestTests(t *testing.T) {
+	all := []pkg{
+		{path: module + "ca"},
+		{path: module + "ca/san"},
+		{path: module + "web", imports: []string{module + "api"}},
+		{path: structure},
+	}
+	for file, want := range map[string]string{
+		"ca/issue.go":           "ca",
+		"ca/san/testdata/a.pem": "ca/san",
+		"api/keys.go":           "web",
+		"docs/README.md":        "test/structure",
+		"go.mod":                "ca ca/san web test/structure",
+	} {
+		got := strings.ReplaceAll(strings.Join(paths(changedPackages(all, []string{file})), " "), module, "")
+		if got != want {
+			t.Errorf("a change of %s runs the tests of %q, want %q", file, got, want)
+		}
+	}
+}
