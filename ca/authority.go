@@ -44,10 +44,15 @@ type Config struct {
 	// key is.
 	HasAccount func(ctx context.Context, key crypto.PublicKey) (bool, error)
 
-	// RevokedForSSH returns audit.ErrNotFound unless a key was revoked by its SSH fingerprint; nil: none is.
-	RevokedForSSH func(ctx context.Context, key crypto.PublicKey) (*BlockedKey, error)
-	// RevokeSSH revokes the SSH certificates of some keys (SHA-256 of the SPKI), and returns how many; nil: there are none.
-	RevokeSSH func(ctx context.Context, keys map[[32]byte]bool, requester, reason string) (int, error)
+	// A key can also have certificates of other kinds than X.509, which a package above this one issues. A stolen key is
+	// stolen for all of them.
+	//
+	// BlockedByOtherKinds finds a key that another kind of certificate has found stolen, or returns audit.ErrNotFound; nil:
+	// there is none.
+	BlockedByOtherKinds func(ctx context.Context, key crypto.PublicKey) (*BlockedKey, error)
+	// RevokeOtherKinds revokes the other kinds of certificates of some keys (SHA-256 of the SPKI), and returns how many; nil:
+	// there are none.
+	RevokeOtherKinds func(ctx context.Context, keys map[[32]byte]bool, requester, reason string) (int, error)
 
 	// CommitWith returns the projections that must commit with a row of this package (PutCertificate, PutCRL), so that no crash
 	// comes between the two. It runs on the request path; nil: nothing.

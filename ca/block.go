@@ -52,12 +52,12 @@ type KeyChange struct {
 }
 
 // BlockedKey looks a key up in the one list of stolen keys, and returns audit.ErrNotFound if it is not there. The list has two parts,
-// because a key is often blocked by a hash alone and neither hash gives the other: X.509 names a key by the SHA-256 of its SPKI, and SSH
-// by its fingerprint. Without the key itself, only the first part is searched.
+// because a key is often blocked by a hash alone and neither hash gives the other: X.509 names a key by the SHA-256 of its SPKI, and
+// other kinds of certificates by fingerprints of their own. Without the key itself, only the first part is searched.
 func (inv *Inventory) BlockedKey(ctx context.Context, spki [32]byte, key crypto.PublicKey) (*BlockedKey, error) {
 	blocked, err := inv.cfg.Storage.Keys.BlockedKey(ctx, spki)
-	if errors.Is(err, audit.ErrNotFound) && key != nil && inv.cfg.RevokedForSSH != nil {
-		blocked, err = inv.cfg.RevokedForSSH(ctx, key)
+	if errors.Is(err, audit.ErrNotFound) && key != nil && inv.cfg.BlockedByOtherKinds != nil {
+		blocked, err = inv.cfg.BlockedByOtherKinds(ctx, key)
 	}
 	if err != nil && !errors.Is(err, audit.ErrNotFound) {
 		return nil, fmt.Errorf("checking the list of blocked keys: %w", err)
@@ -78,13 +78,13 @@ func (a *Authority) checkBlocked(ctx context.Context, field string, spki [32]byt
 		b.At.Format(time.RFC3339), b.Reason)
 }
 
-// revokeSSH revokes the SSH certificates of keys that are compromised, and returns how many. sshd asks nobody whether a key is
-// blocked, so only its list of revocations stops them.
-func (rev *Revoker) revokeSSH(ctx context.Context, keys map[[32]byte]bool, requester string, reason Reason) (int, error) {
-	if rev.cfg.RevokeSSH == nil {
+// revokeOtherKinds revokes the other kinds of certificates of keys that are compromised, and returns how many. Those who
+// accept them ask nobody whether a key is blocked, so only their own lists of revocations stop them.
+func (rev *Revoker) revokeOtherKinds(ctx context.Context, keys map[[32]byte]bool, requester string, reason Reason) (int, error) {
+	if rev.cfg.RevokeOtherKinds == nil {
 		return 0, nil
 	}
-	revoked, err := rev.cfg.RevokeSSH(ctx, keys, requester, reason.String())
+	revoked, err := rev.cfg.RevokeOtherKinds(ctx, keys, requester, reason.String())
 	if err != nil {
 		return revoked, fmt.Errorf("revoking the SSH certificates of the same key: %w", err)
 	}

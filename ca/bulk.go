@@ -33,8 +33,8 @@ type BulkResult struct {
 	Revoked int
 	Already int // were already revoked; dates and reasons are unchanged
 	Failed  []BulkFailure
-	// RevokedSSH counts the SSH certificates that were revoked because they have a compromised key.
-	RevokedSSH int
+	// OtherKinds counts the certificates of other kinds than X.509 that were revoked because they have a compromised key.
+	OtherKinds int
 	// Unpublished says, for each issuer whose key is lost, that no CRL carries its revocations. They count as Revoked or Already.
 	Unpublished []string
 	// SameKey are certificates that are still valid although their key was compromised: those that have the key of
@@ -167,7 +167,7 @@ func (rev *Revoker) RevokeFound(ctx context.Context, r BulkRequest, q Query) (Bu
 	})
 }
 
-// RevokeKey blocks a key and revokes every certificate that has it and is valid, also those for SSH.
+// RevokeKey blocks a key and revokes every certificate that has it and is valid, also those of other kinds.
 func (rev *Revoker) RevokeKey(ctx context.Context, r BulkRequest, key [32]byte) (BulkResult, error) {
 	if err := checkReason(r.Reason, false); err != nil {
 		return BulkResult{}, err
@@ -177,10 +177,10 @@ func (rev *Revoker) RevokeKey(ctx context.Context, r BulkRequest, key [32]byte) 
 		return BulkResult{}, err
 	}
 
-	revokedSSH := 0
-	if r.Reason != CertificateHold { // SSH has no way to release one
-		if revokedSSH, err = rev.revokeSSH(ctx, map[[32]byte]bool{key: true}, r.Requester, r.Reason); err != nil {
-			return BulkResult{RevokedSSH: revokedSSH}, err
+	otherKinds := 0
+	if r.Reason != CertificateHold { // other kinds have no way to release one
+		if otherKinds, err = rev.revokeOtherKinds(ctx, map[[32]byte]bool{key: true}, r.Requester, r.Reason); err != nil {
+			return BulkResult{OtherKinds: otherKinds}, err
 		}
 	}
 
@@ -203,7 +203,7 @@ func (rev *Revoker) RevokeKey(ctx context.Context, r BulkRequest, key [32]byte) 
 			}
 		}
 	})
-	result.RevokedSSH += revokedSSH
+	result.OtherKinds += otherKinds
 	return result, err
 }
 
@@ -274,8 +274,8 @@ func (rev *Revoker) revokeAll(ctx context.Context, r BulkRequest, all iter.Seq2[
 	}
 	running.Wait()
 	if len(b.keys) > 0 {
-		revokedSSH, err := rev.revokeSSH(ctx, b.keys, r.Requester, r.Reason)
-		b.res.RevokedSSH = revokedSSH
+		otherKinds, err := rev.revokeOtherKinds(ctx, b.keys, r.Requester, r.Reason)
+		b.res.OtherKinds = otherKinds
 		b.stop = cmp.Or(b.stop, err)
 
 		if r.SameKey && b.stop == nil {

@@ -52,7 +52,8 @@ func checkReason(r Reason, isCA bool) error {
 // Revoke records a revocation (RFC 5280 §5.3.1). When it returns nil the revocation is durable; the next CRL, at most seconds
 // later, carries it. A certificate that is already revoked keeps its first date and reason and is refused with
 // AlreadyRevoked, except that keyCompromise replaces any other reason, and that a hold is replaced by any other reason, with
-// the new date. The key of a certificate that is revoked for keyCompromise is blocked, and its SSH certificates are revoked.
+// the new date. The key of a certificate that is revoked for keyCompromise is blocked, and its certificates of other kinds
+// are revoked.
 // The refusal Unpublished means that the revocation is recorded, now or before, and that no CRL can carry it.
 func (rev *Revoker) Revoke(ctx context.Context, r RevokeRequest) error {
 	outcome := rev.revokeX509(ctx, r)
@@ -66,7 +67,7 @@ func (rev *Revoker) Revoke(ctx context.Context, r RevokeRequest) error {
 	if err != nil {
 		return err
 	}
-	if _, err := rev.revokeSSH(ctx, map[[32]byte]bool{key: true}, r.Requester, r.Reason); err != nil {
+	if _, err := rev.revokeOtherKinds(ctx, map[[32]byte]bool{key: true}, r.Requester, r.Reason); err != nil {
 		return err
 	}
 	return outcome
@@ -101,7 +102,7 @@ func (rev *Revoker) keyOf(ctx context.Context, r RevokeRequest) ([32]byte, error
 	return hashOfSPKI(cert), nil
 }
 
-// revokeX509 is [Revoker.Revoke] without the SSH certificates, which a bulk revocation looks for once, for all its keys.
+// revokeX509 is [Revoker.Revoke] without the other kinds, which a bulk revocation looks for once, for all its keys.
 func (rev *Revoker) revokeX509(ctx context.Context, r RevokeRequest) error {
 	if err := checkReason(r.Reason, r.Reason == CACompromise); err != nil {
 		return err

@@ -146,7 +146,7 @@ func (rev *Revoker) revokeOthers(ctx context.Context, b *bulk, r BulkRequest) er
 		}
 	})
 	b.res.Revoked, b.res.Failed = b.res.Revoked+more.Revoked, append(b.res.Failed, more.Failed...)
-	b.res.RevokedSSH += more.RevokedSSH
+	b.res.OtherKinds += more.OtherKinds
 	b.res.noteUnpublished(more.Unpublished...)
 	return err
 }

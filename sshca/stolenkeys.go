@@ -38,7 +38,7 @@ func (r Revocation) AsBlockedKey() *ca.BlockedKey {
 	return &ca.BlockedKey{Reason: audit.Text(reason, ca.MaxKeyReason), At: r.At}
 }
 
-// BlockedKey implements [ca.Config.RevokedForSSH].
+// BlockedKey implements [ca.Config.BlockedByOtherKinds].
 func (v *Revocations) BlockedKey(ctx context.Context, key crypto.PublicKey) (*ca.BlockedKey, error) {
 	asSSH, err := ssh.NewPublicKey(key)
 	if err != nil { // SSH has no keys of this type
@@ -55,7 +55,7 @@ func (v *Revocations) BlockedKey(ctx context.Context, key crypto.PublicKey) (*ca
 	return r.AsBlockedKey(), nil
 }
 
-// RevokeWithKeys implements [ca.Config.RevokeSSH]. It revokes certificates and not their keys, since that could not be undone, while a
+// RevokeWithKeys implements [ca.Config.RevokeOtherKinds]. It revokes certificates and not their keys, since that could not be undone, while a
 // key that was blocked by mistake can be unblocked.
 func (s *Service) RevokeWithKeys(ctx context.Context, keys map[[32]byte]bool, requester, reason string) (revoked int, err error) {
 	if !slices.ContainsFunc(s.cfg.Keys.Keys(), isOfSSH) {

@@ -107,8 +107,8 @@ func (s *openCA) buildAuthority(ctx context.Context) error {
 		HasAccount: func(ctx context.Context, key crypto.PublicKey) (bool, error) {
 			return acme.HasAccount(ctx, s.db.ACME(), key)
 		},
-		RevokedForSSH: s.sshRevoked.BlockedKey,
-		RevokeSSH: func(ctx context.Context, keys map[[32]byte]bool, requester, reason string) (int, error) {
+		BlockedByOtherKinds: s.sshRevoked.BlockedKey,
+		RevokeOtherKinds: func(ctx context.Context, keys map[[32]byte]bool, requester, reason string) (int, error) {
 			if s.revokeSSH == nil { // only a serving CA revokes on request
 				return 0, nil
 			}

@@ -322,7 +322,7 @@ func (s *Revocation) revokeMany(c web.Context) error {
 		}
 	}
 	out := api.BulkResult{
-		Revoked: res.Revoked, RevokedSSH: res.RevokedSSH, Already: res.Already, Failed: []api.BulkFailure{}, Unpublished: res.Unpublished,
+		Revoked: res.Revoked, RevokedSSH: res.OtherKinds, Already: res.Already, Failed: []api.BulkFailure{}, Unpublished: res.Unpublished,
 	}
 	for _, f := range res.Failed {
 		p := problem.For(f.Err)
