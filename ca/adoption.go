@@ -27,7 +27,7 @@ type Adoption struct {
 }
 
 // parseChain reads the certificates above an adopted issuer. They sign nothing here, but their constraints apply.
-func (d *Adoption) parseChain() (out []*issuer, err error) {
+func (d *Adoption) parseChain() (out []*Issuer, err error) {
 	if d == nil {
 		return nil, nil
 	}
@@ -36,7 +36,7 @@ func (d *Adoption) parseChain() (out []*issuer, err error) {
 		if err != nil {
 			return nil, fmt.Errorf("a certificate above it: %w", err)
 		}
-		up := &issuer{name: dn.Text(cert.RawSubject), cert: cert}
+		up := &Issuer{name: dn.Text(cert.RawSubject), cert: cert}
 		up.limits, up.unusable = certpath.Read(up.name, cert)
 		out = append(out, up)
 	}
@@ -57,13 +57,13 @@ func CheckLoadable(der []byte, adoption *Adoption) error {
 }
 
 // readIssuer returns the parts of an issuer that follow from its certificates.
-func readIssuer(name string, der []byte, adoption *Adoption) (*issuer, error) {
+func readIssuer(name string, der []byte, adoption *Adoption) (*Issuer, error) {
 	cert, err := certfile.Parse(der)
 	if err != nil {
 		return nil, err
 	}
 	certpath.Complete(cert)
-	i := &issuer{name: name, cert: cert, spki: hashOfSPKI(cert), adoption: adoption, issuerState: &issuerState{}}
+	i := &Issuer{name: name, cert: cert, spki: KeyOf(cert), adoption: adoption, issuerState: &issuerState{}}
 	if i.externalChain, err = adoption.parseChain(); err != nil {
 		return nil, err
 	}
@@ -77,7 +77,7 @@ func readIssuer(name string, der []byte, adoption *Adoption) (*issuer, error) {
 }
 
 // rootCertificate returns the certificate of the root above an issuer that has no local issuer above it.
-func (i *issuer) rootCertificate() []byte {
+func (i *Issuer) rootCertificate() []byte {
 	if n := len(i.externalChain); n > 0 {
 		return i.externalChain[n-1].cert.Raw
 	}
@@ -124,7 +124,7 @@ type LoadedIssuer struct {
 
 // Loaded lists the issuers in service on this node, by name. Unlike [Registry.Issuers] it does not read storage.
 func (reg *Registry) Loaded() (out []LoadedIssuer) {
-	for _, i := range reg.all() {
+	for _, i := range reg.All() {
 		out = append(out, LoadedIssuer{
 			Name:        i.name,
 			KeyName:     i.key.Name(),
@@ -132,7 +132,7 @@ func (reg *Registry) Loaded() (out []LoadedIssuer) {
 			SPKI:        i.spki,
 			Certificate: i.cert,
 			Adoption:    i.adoption,
-			Ends:        reg.chainEnd(i),
+			Ends:        i.chainEnd(),
 		})
 	}
 	return out

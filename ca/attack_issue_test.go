@@ -42,7 +42,7 @@ func parseTBS(t testing.TB, tbs []byte) *x509.Certificate {
 func TestAttack_CA_14(t *testing.T) {
 	h := home(t)
 	issuer := func(g *admin.Grant, spec ca.IssuerSpec) func() error {
-		return func() error { _, err := h.Authority.PrepareIssuer(context.Background(), g, spec); return err }
+		return func() error { _, err := h.Authority.Hierarchy.PrepareIssuer(context.Background(), g, spec); return err }
 	}
 	change := func(f func(*ca.IssuerSpec)) ca.IssuerSpec { s := catest.SpareSpec; f(&s); return s }
 	if r := h.Refuses(t, "below pathLen 0", issuer(h.Grant, change(func(s *ca.IssuerSpec) { s.Parent = "issuing" })),
@@ -77,7 +77,7 @@ func TestAttack_CA_14(t *testing.T) {
 	// After 21 years the root of 20 covers no CA.
 	late := h.Another(t, "issuing", func() time.Time { return h.Now().AddDate(21, 0, 0) }, h.DB.CA())
 	h.Refuses(t, "its issuer has expired", func() error {
-		_, err := late.PrepareIssuer(context.Background(), h.Grant, catest.SpareSpec)
+		_, err := late.Hierarchy.PrepareIssuer(context.Background(), h.Grant, catest.SpareSpec)
 		return err
 	}, refusal.IssuerUnavailable)
 }
@@ -439,7 +439,7 @@ func TestAttack_CA_27(t *testing.T) {
 	huge := catest.SpareSpec
 	huge.Subject.CommonName = strings.Repeat("x", 10<<20)
 	h.Refuses(t, "10 MB", func() error {
-		_, err := h.Authority.PrepareIssuer(context.Background(), h.Grant, huge)
+		_, err := h.Authority.Hierarchy.PrepareIssuer(context.Background(), h.Grant, huge)
 		return err
 	}, refusal.BadProfile)
 	requester := catest.OddName + "\x00\n"

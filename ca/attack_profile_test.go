@@ -152,7 +152,7 @@ func TestForgedPendingIssuer(t *testing.T) {
 		t.Fatal(err)
 	}
 	signed := h.Signatures(t)
-	h.Authority.FinishIssuers(t.Context(), []ca.PendingIssuer{
+	h.Authority.Hierarchy.FinishIssuers(t.Context(), []ca.PendingIssuer{
 		{Intent: op.Index(), Name: "evil", KeyName: "spare", Parent: "root", Profile: "issuing", Requester: "ceremony", TBS: forged},
 	})
 	if n := h.Signatures(t) - signed; n != 0 {
@@ -192,7 +192,7 @@ func TestPathLengthOfIssuerAbove(t *testing.T) {
 	below := catest.SpareSpec
 	below.Parent = "issuing"
 	if r := h.Refuses(t, "a CA too deep", func() error {
-		_, err := a.PrepareIssuer(context.Background(), h.Grant, below)
+		_, err := a.Hierarchy.PrepareIssuer(context.Background(), h.Grant, below)
 		return err
 	}, refusal.IssuerUnavailable); !strings.Contains(r.Detail, "pathLen") {
 		t.Error(r)

@@ -59,8 +59,20 @@ type Config struct {
 	CommitWith func(row audit.Projection) []audit.Projection
 }
 
-// withCompanions returns row and the projections that must commit with it.
-func (c *Config) withCompanions(row audit.Projection) []audit.Projection {
+// WithDefaults returns the configuration as [New] uses it, for the packages that work beside an [Authority].
+func (c Config) WithDefaults() Config {
+	if c.Now == nil {
+		c.Now = time.Now
+	}
+	if c.Log == nil {
+		c.Log = slog.Default()
+	}
+	c.URL = strings.TrimSuffix(c.URL, "/")
+	return c
+}
+
+// WithCompanions returns row and the projections that must commit with it.
+func (c *Config) WithCompanions(row audit.Projection) []audit.Projection {
 	if c.CommitWith == nil {
 		return []audit.Projection{row}
 	}
@@ -70,6 +82,7 @@ func (c *Config) withCompanions(row audit.Projection) []audit.Projection {
 // Authority issues certificates. Its fields are the other parts of the CA.
 type Authority struct {
 	Registry  *Registry
+	Hierarchy *Hierarchy
 	Publisher *Publisher
 	Inventory *Inventory
 	Revoker   *Revoker
@@ -82,24 +95,17 @@ type Authority struct {
 
 // New reads the issuers from storage.
 func New(ctx context.Context, cfg Config) (*Authority, error) {
-	if cfg.Now == nil {
-		cfg.Now = time.Now
-	}
-	if cfg.Log == nil {
-		cfg.Log = slog.Default()
-	}
-	cfg.URL = strings.TrimSuffix(cfg.URL, "/")
+	cfg = cfg.WithDefaults()
 	a := &Authority{cfg: &cfg}
 	reg, err := loadRegistry(ctx, a.cfg, a.keyCerts.forget)
 	if err != nil {
 		return nil, err
 	}
 	a.Registry = reg
+	a.Hierarchy = &Hierarchy{cfg: a.cfg, registry: reg, authority: a}
 	a.Publisher = newPublisher(a.cfg, reg)
 	a.Inventory = &Inventory{cfg: a.cfg, registry: reg}
 	a.Archive = &Archive{cfg: a.cfg, registry: reg}
 	a.Revoker = &Revoker{cfg: a.cfg, registry: reg, inventory: a.Inventory, publisher: a.Publisher, archive: a.Archive}
 	return a, nil
 }
-
-func (c *Config) wholeSecond() time.Time { return c.Now().UTC().Truncate(time.Second) }

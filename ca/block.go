@@ -94,7 +94,7 @@ func (rev *Revoker) revokeOtherKinds(ctx context.Context, keys map[[32]byte]bool
 // BlockKey puts a key on the list of blocked keys: from now on it gets no certificates and proves nothing here. Its existing
 // certificates are not revoked; see [Revoker.RevokeKey]. It is safe to repeat.
 func (rev *Revoker) BlockKey(ctx context.Context, c KeyChange) error {
-	if rev.registry.isIssuerKey(c.Key) || rev.cfg.Keys.PurposeOf(c.Key) != 0 {
+	if rev.registry.IsIssuerKey(c.Key) || rev.cfg.Keys.PurposeOf(c.Key) != 0 {
 		return refusal.New(refusal.BadPublicKey, "key", "it is a key of this CA; officers decide on those")
 	}
 	return rev.changeKey(ctx, audit.OpKeyBlock, c, func(at time.Time) audit.Projection {
@@ -120,7 +120,7 @@ func (c KeyChange) reason() string { return audit.Text(c.Reason, MaxKeyReason) }
 const MaxKeyReason = 200
 
 func (rev *Revoker) changeKey(ctx context.Context, op audit.Op, c KeyChange, row func(time.Time) audit.Projection) error {
-	at := rev.cfg.Now().UTC().Truncate(time.Second)
+	at := wholeSecond(rev.cfg.Now())
 	var f audit.Fields
 	f.Hash(audit.TagBlocked, c.Key)
 	f.Text(audit.TagReason, c.reason())
@@ -138,4 +138,5 @@ func (rev *Revoker) BlockedKeys(ctx context.Context, before uint64, limit int) (
 	return rev.cfg.Storage.Keys.BlockedKeys(ctx, before, limit)
 }
 
-func hashOfSPKI(c *x509.Certificate) [32]byte { return sha256.Sum256(c.RawSubjectPublicKeyInfo) }
+// KeyOf returns the name of a certificate's key: the SHA-256 of its SPKI.
+func KeyOf(c *x509.Certificate) [32]byte { return sha256.Sum256(c.RawSubjectPublicKeyInfo) }

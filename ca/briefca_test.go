@@ -24,7 +24,7 @@ func TestBriefCAs(t *testing.T) {
 		return must(x509.CreateCertificateRequest(rand.Reader, &x509.CertificateRequest{Subject: pkix.Name{CommonName: name}}, key))
 	}
 	brief := func(name string) (*ca.Prepared, error) {
-		return ca.PrepareBriefCA(t.Context(), h.Authority, ca.StandingApproval{Issuer: "root", Permit: []string{"uri:example.org"}},
+		return h.Authority.Hierarchy.PrepareBriefCA(t.Context(), ca.StandingApproval{Issuer: "root", Permit: []string{"uri:example.org"}},
 			ca.Request{CSR: csr(name), Requester: "login:k8s/spire/spire/server", EndsBy: h.Now().Add(30 * 24 * time.Hour)})
 	}
 	issued := must(h.Authority.Issue(t.Context(), must(brief("SPIRE")), ca.Projections{}))
@@ -37,7 +37,7 @@ func TestBriefCAs(t *testing.T) {
 	}
 
 	r := meshRequest(csr("Plant CA"))
-	voted := must(h.Authority.Issue(t.Context(), must(h.Authority.PrepareSubordinate(t.Context(), grantOf(r.Act()), r)), ca.Projections{}))
+	voted := must(h.Authority.Issue(t.Context(), must(h.Authority.Hierarchy.PrepareSubordinate(t.Context(), grantOf(r.Act()), r)), ca.Projections{}))
 	if verify.IsBriefCA(must(certfile.Parse(voted.DER))) {
 		t.Error("a CA without limits needs no vote")
 	}

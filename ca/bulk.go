@@ -104,7 +104,7 @@ func (rev *Revoker) lookUp(ctx context.Context, page []string) ([]candidate, err
 	var octets [][]byte
 	for i, text := range page {
 		out[i].serial = text
-		if n, err := readSerial(text); err == nil && n.Decimal == nil {
+		if n, err := ReadSerial(text); err == nil && n.Decimal == nil {
 			octets = append(octets, n.Octets)
 		}
 	}
@@ -112,8 +112,8 @@ func (rev *Revoker) lookUp(ctx context.Context, page []string) ([]candidate, err
 		return out, nil
 	}
 	var issuers [][32]byte
-	for _, i := range rev.registry.all() {
-		issuers = append(issuers, i.spki)
+	for _, i := range rev.registry.All() {
+		issuers = append(issuers, i.SPKI())
 	}
 	found, elsewhere, err := rev.cfg.Storage.Certificates.BySerials(ctx, issuers, octets)
 	if err != nil {
@@ -129,9 +129,9 @@ func (rev *Revoker) lookUp(ctx context.Context, page []string) ([]candidate, err
 		}
 	}
 	for i := range out {
-		if n, err := readSerial(out[i].serial); err == nil && n.Decimal == nil {
+		if n, err := ReadSerial(out[i].serial); err == nil && n.Decimal == nil {
 			if s := at[string(n.Octets)]; s != nil {
-				out[i].cert, out[i].stored, out[i].named = rev.registry.certificate(s), s, true
+				out[i].cert, out[i].stored, out[i].named = rev.registry.Describe(s), s, true
 			}
 		}
 	}
@@ -192,7 +192,7 @@ func (rev *Revoker) RevokeKey(ctx context.Context, r BulkRequest, key [32]byte) 
 				return
 			}
 			for i := range page {
-				c := rev.registry.certificate(&page[i])
+				c := rev.registry.Describe(&page[i])
 				after = page[i].Place
 				if !yield(candidate{serial: c.Serial, cert: c}, nil) {
 					return
@@ -281,7 +281,7 @@ func (rev *Revoker) revokeAll(ctx context.Context, r BulkRequest, all iter.Seq2[
 		if r.SameKey && b.stop == nil {
 			b.stop = rev.revokeOthers(ctx, &b, r)
 		}
-		others, err := rev.inventory.leftValid(ctx, b.keys)
+		others, err := rev.leftValid(ctx, b.keys)
 		b.res.SameKey, b.stop = others, cmp.Or(b.stop, err)
 	}
 	slices.SortFunc(b.res.Failed, func(x, y BulkFailure) int { return strings.Compare(x.Serial, y.Serial) })
@@ -327,11 +327,11 @@ func (rev *Revoker) revokeOne(ctx context.Context, r BulkRequest, c *candidate) 
 // revokeListed is [Revoker.Revoke] for a certificate whose row was read just now. An already revoked one is skipped: an
 // entry that cannot be written causes its whole batch to be rewritten, one by one.
 func (rev *Revoker) revokeListed(ctx context.Context, r BulkRequest, c *candidate) error {
-	is, err := rev.registry.issuer(c.cert.Issuer)
+	is, err := rev.registry.Issuer(c.cert.Issuer)
 	if err != nil {
 		return err
 	}
-	if v := c.cert.Revoked; v != nil && !v.Reason.givesWayTo(r.Reason) {
+	if v := c.cert.Revoked; v != nil && !givesWayTo(v.Reason, r.Reason) {
 		return rev.alreadyRevoked(is, c.cert.Serial)
 	}
 	err = rev.revokeStored(ctx,
@@ -347,6 +347,6 @@ func (rev *Revoker) revokeListed(ctx context.Context, r BulkRequest, c *candidat
 
 // givesWayTo reports whether a certificate that is revoked for one reason can be revoked again for another: see
 // [Revoker.Revoke].
-func (r Reason) givesWayTo(next Reason) bool {
+func givesWayTo(r, next Reason) bool {
 	return r == CertificateHold && next != CertificateHold || next == KeyCompromise && r != KeyCompromise
 }

@@ -14,8 +14,8 @@ import (
 	"chancery/internal/serial"
 )
 
-// readSerial reads a serial in any notation. Invalid input is refused with the reason.
-func readSerial(text string) (serial.Number, error) {
+// ReadSerial reads a serial in any notation. Invalid input is refused with the reason, as a [*refusal.Error].
+func ReadSerial(text string) (serial.Number, error) {
 	n, err := serial.Parse(text)
 	if err != nil {
 		return n, refusal.New(refusal.NotFound, "serial", "%s", err)
@@ -23,9 +23,9 @@ func readSerial(text string) (serial.Number, error) {
 	return n, nil
 }
 
-// parseSerial reads the serial of a [Certificate], which is in hex.
-func parseSerial(s string) ([]byte, error) {
-	n, err := readSerial(s)
+// ParseSerial reads the serial of a [Certificate], which is in hex.
+func ParseSerial(s string) ([]byte, error) {
+	n, err := ReadSerial(s)
 	return n.Octets, err
 }
 
@@ -33,7 +33,7 @@ func parseSerial(s string) ([]byte, error) {
 // was adopted. If the same digits are the serial of one certificate as a hexadecimal number and of another as a decimal one,
 // it refuses with BadSerial instead of guessing. A serial with the prefix 0x is never decimal.
 func (inv *Inventory) Certificate(ctx context.Context, text string) (*Certificate, error) {
-	n, err := readSerial(text)
+	n, err := ReadSerial(text)
 	if err != nil {
 		return nil, err
 	}
@@ -56,9 +56,9 @@ func (inv *Inventory) Certificate(ctx context.Context, text string) (*Certificat
 	if len(found) == 0 {
 		return nil, inv.Missing(text)
 	}
-	c := inv.registry.certificate(found[0])
+	c := inv.registry.Describe(found[0])
 	for _, other := range found[1:] {
-		if o := inv.registry.certificate(other); !bytes.Equal(o.DER, c.DER) || o.Issuer != c.Issuer {
+		if o := inv.registry.Describe(other); !bytes.Equal(o.DER, c.DER) || o.Issuer != c.Issuer {
 			c.Namesakes = append(c.Namesakes, o.Issuer)
 		}
 	}
@@ -67,8 +67,8 @@ func (inv *Inventory) Certificate(ctx context.Context, text string) (*Certificat
 
 // withSerial finds the certificates that have a serial: at most one per issuer.
 func (inv *Inventory) withSerial(ctx context.Context, octets []byte) (out []*StoredCertificate, err error) {
-	all := inv.registry.all()
-	here := map[*issuer]bool{}
+	all := inv.registry.All()
+	here := map[*Issuer]bool{}
 	for _, i := range all {
 		s, err := inv.cfg.Storage.Certificates.Certificate(ctx, i.spki, octets)
 		if errors.Is(err, audit.ErrNotFound) {
@@ -118,7 +118,7 @@ func (c *Certificate) Unique() error {
 
 // Missing returns the error that [Inventory.Certificate] gives for a serial that no certificate has.
 func (inv *Inventory) Missing(text string) error {
-	n, err := readSerial(text)
+	n, err := ReadSerial(text)
 	if err != nil {
 		return err
 	}
@@ -136,19 +136,19 @@ func (inv *Inventory) CertificateByDER(ctx context.Context, der []byte) (*Certif
 		return nil, none
 	}
 	octets := c.SerialNumber.Bytes()
-	for _, i := range inv.registry.all() {
+	for _, i := range inv.registry.All() {
 		s, err := inv.cfg.Storage.Certificates.Certificate(ctx, i.spki, octets)
 		switch {
 		case errors.Is(err, audit.ErrNotFound):
 		case err != nil:
 			return nil, err
 		case bytes.Equal(s.DER, der):
-			return inv.registry.certificate(s), nil
+			return inv.registry.Describe(s), nil
 		case bytes.Equal(c.RawIssuer, i.cert.RawSubject): // its serial belongs to a different certificate
 			return nil, none
 		}
 	}
-	is := inv.registry.issuerOfUnrecorded(c)
+	is := inv.registry.IssuerOfUnrecorded(c)
 	if is == nil {
 		return nil, none
 	}

@@ -9,10 +9,10 @@ import (
 	"chancery/internal/refusal"
 )
 
-// checkIssuer refuses what the issuer's own certificate and those above it do not cover (RFC 5280 §6.1).
-func (reg *Registry) checkIssuer(is *issuer, tmpl *x509.Certificate, names []san.Name) error {
-	chain := reg.above(is)
-	now, start, end := reg.cfg.Now(), chainStart(chain), reg.chainEnd(is)
+// checkCovers refuses what the issuer's own certificate and those above it do not cover (RFC 5280 §6.1).
+func (i *Issuer) checkCovers(tmpl *x509.Certificate, names []san.Name) error {
+	chain := i.above()
+	now, start, end := i.registry.cfg.Now(), chainStart(chain), i.chainEnd()
 	switch {
 	case now.Before(start) || now.After(end):
 		return refusal.New(refusal.IssuerUnavailable, "issuer", "the issuer's certificate is valid from %s to %s only",
@@ -23,11 +23,11 @@ func (reg *Registry) checkIssuer(is *issuer, tmpl *x509.Certificate, names []san
 	case tmpl.NotBefore.Before(start):
 		return refusal.New(refusal.IssuerUnavailable, "issuer",
 			"the certificate would become valid before its issuer, which is valid from %s", start.Format(time.RFC3339))
-	case is.wrong.any():
+	case i.Halted():
 		return refusal.New(refusal.IssuerUnavailable, "issuer",
-			"the CRL of issuer %s is incorrect; no certificate is signed until it is reissued", is.name)
+			"the CRL of issuer %s is incorrect; no certificate is signed until it is reissued", i.name)
 	}
-	path, err := reg.path(is)
+	path, err := i.path()
 	if err != nil {
 		return err
 	}
@@ -43,13 +43,13 @@ func (reg *Registry) checkIssuer(is *issuer, tmpl *x509.Certificate, names []san
 }
 
 // path returns the limits of an issuer and all above it, and fails if some are not known.
-func (reg *Registry) path(is *issuer) (path certpath.Path, err error) {
-	if top := reg.top(is); !top.root() {
-		if _, err := reg.issuer(top.parent); err != nil {
+func (i *Issuer) path() (path certpath.Path, err error) {
+	if top := i.top(); !top.IsTop() {
+		if _, err := i.registry.Issuer(top.parent); err != nil {
 			return nil, err
 		}
 	}
-	for _, up := range reg.above(is) {
+	for _, up := range i.above() {
 		if up.unusable != nil {
 			return nil, refusal.New(refusal.IssuerUnavailable, "issuer",
 				"issuer %s signs only CRLs until it has another certificate: %v", up.name, up.unusable)

@@ -125,7 +125,7 @@ func (rev *Revoker) KeepChosen(ctx context.Context, c *Chosen, p *admin.RevokeMa
 	var f audit.Fields
 	f.Text(audit.TagRequester, by)
 	f.Text(audit.TagReason, "certificates that officers are asked to revoke")
-	r, err := rev.archive.keep(ctx, "", f, append(body, '\n'), client)
+	r, err := rev.archive.Keep(ctx, "", f, append(body, '\n'), client)
 	if err != nil {
 		return err
 	}
@@ -203,22 +203,22 @@ func (rev *Revoker) RevokeChosen(ctx context.Context, g *admin.Grant, p admin.Re
 // findListed finds a certificate by its item in a list.
 func (rev *Revoker) findListed(ctx context.Context, place string) (*Certificate, error) {
 	at := strings.LastIndexByte(place, '/')
-	is, err := rev.registry.issuer(place[:max(at, 0)])
+	is, err := rev.registry.Issuer(place[:max(at, 0)])
 	if err != nil {
 		return nil, err
 	}
-	serial, err := parseSerial(place[at+1:])
+	serial, err := ParseSerial(place[at+1:])
 	if err != nil {
 		return nil, err
 	}
-	c, err := rev.cfg.Storage.Certificates.Certificate(ctx, is.spki, serial)
+	c, err := rev.cfg.Storage.Certificates.Certificate(ctx, is.SPKI(), serial)
 	if errors.Is(err, audit.ErrNotFound) {
-		c, err = rev.cfg.Storage.Certificates.Foreign(ctx, is.spki, serial)
+		c, err = rev.cfg.Storage.Certificates.Foreign(ctx, is.SPKI(), serial)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("looking up certificate %s: %w", place, err)
 	}
-	return rev.registry.certificate(c), nil
+	return rev.registry.Describe(c), nil
 }
 
 var (
@@ -242,7 +242,7 @@ func (c *Certificate) EndEntity() error {
 // OfCA reports whether a certificate is a CA certificate (RFC 5280 §4.2.1.9). It is called for thousands at once, so obvious
 // end-entity certificates are not parsed.
 func (c *Certificate) OfCA() (bool, error) {
-	if c.isBriefCA() { // no officer decided on it either
+	if c.IsBriefCA() { // no officer decided on it either
 		return false, nil
 	}
 	for rest := c.DER; ; {

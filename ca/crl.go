@@ -33,6 +33,28 @@ type Publisher struct {
 	mu     sync.Mutex // one CRL at a time
 	cache  *crlcache.Cache
 	future aheadCRLs
+
+	statesMu sync.Mutex
+	states   map[string]*crlState // by the name of the issuer
+}
+
+// crlState is what the publisher remembers of an issuer. It survives a renewal of the issuer's certificate.
+type crlState struct {
+	numbers  crlNumbers           // of CRLs that are being made
+	gathered map[uint64]gathering // by shard; only while CRLs are examined
+}
+
+func (pub *Publisher) stateOf(is *Issuer) *crlState {
+	pub.statesMu.Lock()
+	defer pub.statesMu.Unlock()
+
+	state := pub.states[is.Name()]
+	if state == nil {
+		state = &crlState{gathered: map[uint64]gathering{}}
+		state.numbers.older = is.HasEarlierCRLs()
+		pub.states[is.Name()] = state
+	}
+	return state
 }
 
 // crlTick is how often CRLs are examined when nothing signals that one is due: an orphan that is closed elsewhere revokes its
@@ -42,7 +64,7 @@ const crlTick = 5 * time.Second
 // Run keeps the CRLs of all issuers fresh until ctx is done.
 func (pub *Publisher) Run(ctx context.Context) error {
 	var following sync.WaitGroup
-	following.Go(func() { pub.registry.followIssuers(ctx) })
+	following.Go(func() { pub.registry.Follow(ctx) })
 	following.Go(func() { pub.followCRLs(ctx) })
 	defer following.Wait()
 	for {
@@ -56,7 +78,7 @@ func (pub *Publisher) Run(ctx context.Context) error {
 		select {
 		case <-ctx.Done():
 			return nil
-		case <-pub.registry.crlWanted:
+		case <-pub.registry.CRLWanted():
 		case <-time.After(next):
 		}
 	}
@@ -75,7 +97,7 @@ func (pub *Publisher) freshen(ctx context.Context, patient bool) (next time.Dura
 	pub.mu.Lock()
 	defer pub.mu.Unlock()
 	next = crlTick
-	if _, err := pub.registry.rules(ctx); err != nil { // settings that came into force
+	if _, err := pub.registry.Refresh(ctx); err != nil { // settings that came into force
 		return next, fmt.Errorf("reading the settings of issuers: %w", err)
 	}
 	recs, err := pub.cfg.Storage.Issuers.Issuers(ctx)
@@ -83,14 +105,14 @@ func (pub *Publisher) freshen(ctx context.Context, patient bool) (next time.Dura
 		return next, fmt.Errorf("reading issuers: %w", err)
 	}
 	var errs []error
-	failed := func(i *issuer, err error) {
+	failed := func(i *Issuer, err error) {
 		if err != nil {
-			errs = append(errs, fmt.Errorf("issuer %s: %w", i.name, err))
+			errs = append(errs, fmt.Errorf("issuer %s: %w", i.Name(), err))
 		}
 	}
-	by := map[[32]byte]*issuer{}
+	by := map[[32]byte]*Issuer{}
 	for _, r := range recs {
-		is, err := pub.registry.issuer(r.Name)
+		is, err := pub.registry.Issuer(r.Name)
 		if refusal.Is(err, refusal.IssuerUnavailable) { // it did not load, which was reported then
 			continue
 		}
@@ -98,8 +120,8 @@ func (pub *Publisher) freshen(ctx context.Context, patient bool) (next time.Dura
 			errs = append(errs, fmt.Errorf("issuer %s: %w", r.Name, err))
 			continue
 		}
-		by[is.spki] = is
-		failed(is, pub.registry.loadRevoked(ctx, is))
+		by[is.SPKI()] = is
+		failed(is, is.LoadRevoked(ctx))
 	}
 	due, err := pub.cfg.Storage.CRLs.DueCRLs(ctx, pub.cfg.Now())
 	if err != nil {
@@ -125,19 +147,19 @@ func (pub *Publisher) freshen(ctx context.Context, patient bool) (next time.Dura
 	var side parallel
 	for _, r := range due {
 		is := by[r.Issuer]
-		if is == nil || is.keyAway() {
+		if is == nil || is.KeyAway() {
 			continue
 		}
-		if wait := is.batchDelay(r, pub.cfg.Now()); patient && wait > 0 && r.Number > 0 &&
-			pub.cfg.Now().Before(r.Renew) && !is.wrong.any() {
+		if wait := pub.batchDelay(is, r, pub.cfg.Now()); patient && wait > 0 && r.Number > 0 &&
+			pub.cfg.Now().Before(r.Renew) && !is.Halted() {
 			next = min(next, wait)
 			continue
 		}
-		side.run(func() (*issuer, error) { return is, pub.freshCRL(ctx, is, r) })
+		side.run(func() (*Issuer, error) { return is, pub.freshCRL(ctx, is, r) })
 	}
 	side.wait(failed)
 	for _, is := range by {
-		if !is.keyAway() {
+		if !is.KeyAway() {
 			failed(is, pub.openNext(ctx, is))
 		}
 	}
@@ -145,9 +167,9 @@ func (pub *Publisher) freshen(ctx context.Context, patient bool) (next time.Dura
 }
 
 // wrongCRLsOf returns the CRLs that the sweeper found wrong, besides those that are due.
-func (pub *Publisher) wrongCRLsOf(ctx context.Context, is *issuer, due []CRLRecord) (out []CRLRecord, err error) {
-	for _, shard := range is.wrong.all() {
-		k := CRLKey{Issuer: is.spki, Shard: shard}
+func (pub *Publisher) wrongCRLsOf(ctx context.Context, is *Issuer, due []CRLRecord) (out []CRLRecord, err error) {
+	for _, shard := range is.WrongCRLs() {
+		k := CRLKey{Issuer: is.SPKI(), Shard: shard}
 		if slices.ContainsFunc(due, func(r CRLRecord) bool { return r.CRLKey == k }) {
 			continue
 		}
@@ -162,13 +184,13 @@ func (pub *Publisher) wrongCRLsOf(ctx context.Context, is *issuer, due []CRLReco
 
 // openNext opens the next shard of an issuer when the last one is full: its first CRL exists before any certificate names it.
 // While there was only one shard, its CRL covered all certificates; it is given a scope first.
-func (pub *Publisher) openNext(ctx context.Context, is *issuer) error {
-	full, err := pub.registry.loadShard(ctx, is)
+func (pub *Publisher) openNext(ctx context.Context, is *Issuer) error {
+	full, err := is.LoadShard(ctx)
 	if err != nil || !full {
 		return err
 	}
-	last := is.shard.number.Load()
-	first, err := pub.cfg.Storage.CRLs.CRL(ctx, CRLKey{Issuer: is.spki}, false)
+	last := is.OpenShard()
+	first, err := pub.cfg.Storage.CRLs.CRL(ctx, CRLKey{Issuer: is.SPKI()}, false)
 	if err != nil {
 		return err
 	}
@@ -179,25 +201,25 @@ func (pub *Publisher) openNext(ctx context.Context, is *issuer) error {
 	}
 	// For an adopted or restored issuer, every CRL must be newer than the last one from the old CA. That one may have been
 	// issued a moment ago, which is less than thisUpdate is backdated.
-	r := CRLRecord{CRLKey: CRLKey{Issuer: is.spki, Shard: last + 1}, Begun: first.Begun}
+	r := CRLRecord{CRLKey: CRLKey{Issuer: is.SPKI(), Shard: last + 1}, Begun: first.Begun}
 	if err := pub.makeCRL(ctx, is, r, true); err != nil {
 		return fmt.Errorf("opening shard %d: %w", r.Shard, err)
 	}
-	_, err = pub.registry.loadShard(ctx, is)
+	_, err = is.LoadShard(ctx)
 	return err
 }
 
 // freshCRL issues the next CRL of a shard, unless another node has started on it.
-func (pub *Publisher) freshCRL(ctx context.Context, is *issuer, r CRLRecord) error {
+func (pub *Publisher) freshCRL(ctx context.Context, is *Issuer, r CRLRecord) error {
 	if now, err := pub.cfg.Storage.CRLs.CRL(ctx, r.CRLKey, false); err != nil || !now.Begun.Equal(r.Begun) {
 		return err
 	}
-	return pub.makeCRL(ctx, is, r, r.Shard > 0 || is.shard.number.Load() > 0)
+	return pub.makeCRL(ctx, is, r, r.Shard > 0 || is.OpenShard() > 0)
 }
 
 // makeCRL issues the next complete CRL of a shard, and its delta CRL if enabled. sharded says that it names its scope.
-func (pub *Publisher) makeCRL(ctx context.Context, is *issuer, r CRLRecord, sharded bool) error {
-	this, err := pub.thisUpdate(ctx, r, time.Duration(is.crl().Validity))
+func (pub *Publisher) makeCRL(ctx context.Context, is *Issuer, r CRLRecord, sharded bool) error {
+	this, err := pub.thisUpdate(ctx, r, time.Duration(is.CRLSettings().Validity))
 	if err != nil {
 		return err
 	}
@@ -209,12 +231,12 @@ func (pub *Publisher) makeCRL(ctx context.Context, is *issuer, r CRLRecord, shar
 }
 
 // makeCRLOf is makeCRL with a thisUpdate.
-func (pub *Publisher) makeCRLOf(ctx context.Context, is *issuer, r CRLRecord, this time.Time, sharded bool) error {
-	set := is.crl()
+func (pub *Publisher) makeCRLOf(ctx context.Context, is *Issuer, r CRLRecord, this time.Time, sharded bool) error {
+	set := is.CRLSettings()
 	// An entry stays until it has appeared on a published CRL issued after the certificate expired (RFC 5280 §3.3). A CRL
 	// that was intended and failed does not count, nor does one from the future, in which certificates seemed to have
 	// expired. Read after thisUpdate: whatever was revoked before it is in the CRL.
-	covers, revoked, err := pub.cfg.Storage.CRLs.Revocations(ctx, is.spki, r.Shard, earlier(r.ThisUpdate, this))
+	covers, revoked, err := pub.cfg.Storage.CRLs.Revocations(ctx, is.SPKI(), r.Shard, earlier(r.ThisUpdate, this))
 	if err != nil {
 		return fmt.Errorf("reading revocations: %w", err)
 	}
@@ -222,10 +244,10 @@ func (pub *Publisher) makeCRLOf(ctx context.Context, is *issuer, r CRLRecord, th
 	if err != nil {
 		return err
 	}
-	defer is.numbers.endTurn(turn)
+	defer pub.stateOf(is).numbers.endTurn(turn)
 	l := crlPlan{
 		revoked: revoked,
-		made:    later(pub.cfg.wholeSecond(), this),
+		made:    later(wholeSecond(pub.cfg.Now()), this),
 		scope:   audit.CRLScope{Number: number, ThisUpdate: this, Covers: covers, Shard: r.Shard},
 		next:    this.Add(time.Duration(set.Validity)),
 		sharded: sharded,
@@ -243,14 +265,15 @@ func (pub *Publisher) makeCRLOf(ctx context.Context, is *issuer, r CRLRecord, th
 
 // nextNumber returns a number above all those assigned to any CRL of the issuer, as far as the database and the clock know,
 // see [crlNumbers.atStart]. The intents of concurrently issued CRLs enter the ledger in the order of their turns.
-func (pub *Publisher) nextNumber(ctx context.Context, is *issuer) (turn, number uint64, err error) {
+func (pub *Publisher) nextNumber(ctx context.Context, is *Issuer) (turn, number uint64, err error) {
 	recs, err := pub.cfg.Storage.Issuers.Issuers(ctx)
 	if err != nil {
 		return 0, 0, fmt.Errorf("reading the last CRL number: %w", err)
 	}
 	for _, r := range recs {
-		if r.SPKI == is.spki {
-			turn, number = is.numbers.reserve(max(r.CRLNumber, is.numbers.atStart(r.CRLNumber)))
+		if r.SPKI == is.SPKI() {
+			numbers := &pub.stateOf(is).numbers
+			turn, number = numbers.reserve(max(r.CRLNumber, numbers.atStart(r.CRLNumber)))
 			return turn, number, nil
 		}
 	}
@@ -259,10 +282,10 @@ func (pub *Publisher) nextNumber(ctx context.Context, is *issuer) (turn, number 
 
 // renewalTime returns the midpoint of a CRL's validity, or Never if the shard gets no new certificates and all of them expired at
 // least one CRL validity period ago.
-func (pub *Publisher) renewalTime(ctx context.Context, is *issuer, l crlPlan) (time.Time, error) {
+func (pub *Publisher) renewalTime(ctx context.Context, is *Issuer, l crlPlan) (time.Time, error) {
 	validity := l.next.Sub(l.scope.ThisUpdate)
-	if l.scope.Shard < is.shard.number.Load() {
-		ends, err := pub.cfg.Storage.CRLs.ShardEnds(ctx, is.spki, l.scope.Shard)
+	if l.scope.Shard < is.OpenShard() {
+		ends, err := pub.cfg.Storage.CRLs.ShardEnds(ctx, is.SPKI(), l.scope.Shard)
 		if err != nil {
 			return ends, fmt.Errorf("checking when the certificates of shard %d expire: %w", l.scope.Shard, err)
 		}
@@ -276,9 +299,9 @@ func (pub *Publisher) renewalTime(ctx context.Context, is *issuer, l crlPlan) (t
 // makeDelta issues the delta CRL for a complete one: at the same time, with the same number, and with all that changed since
 // its base (RFC 5280 §5.2.3, §5.2.4). The base stays for as long as a CRL is valid; then the newest complete CRL takes its
 // place.
-func (pub *Publisher) makeDelta(ctx context.Context, is *issuer, l crlPlan) error {
+func (pub *Publisher) makeDelta(ctx context.Context, is *Issuer, l crlPlan) error {
 	base := audit.CRLBase{Number: l.scope.Number, Covers: l.scope.Covers}
-	last, err := pub.cfg.Storage.CRLs.CRL(ctx, CRLKey{Issuer: is.spki, Shard: l.scope.Shard, Delta: true}, false)
+	last, err := pub.cfg.Storage.CRLs.CRL(ctx, CRLKey{Issuer: is.SPKI(), Shard: l.scope.Shard, Delta: true}, false)
 	if err != nil && !errors.Is(err, audit.ErrNotFound) {
 		return err
 	}
@@ -286,7 +309,7 @@ func (pub *Publisher) makeDelta(ctx context.Context, is *issuer, l crlPlan) erro
 	if err == nil && last.Number > 0 && l.scope.ThisUpdate.Before(last.Renew) && !last.ThisUpdate.After(l.scope.ThisUpdate) {
 		base, l.renew = last.Base, last.Renew
 	}
-	changed, err := pub.cfg.Storage.CRLs.Released(ctx, is.spki, l.scope.Shard, base.Covers, l.scope.Covers)
+	changed, err := pub.cfg.Storage.CRLs.Released(ctx, is.SPKI(), l.scope.Shard, base.Covers, l.scope.Covers)
 	if err != nil {
 		return fmt.Errorf("reading releases: %w", err)
 	}
@@ -345,7 +368,7 @@ type crlPlan struct {
 }
 
 // crlTemplate converts the plan for crypto/x509.
-func (pub *Publisher) crlTemplate(is *issuer, l crlPlan) (*x509.RevocationList, error) {
+func (pub *Publisher) crlTemplate(is *Issuer, l crlPlan) (*x509.RevocationList, error) {
 	t := &x509.RevocationList{Number: new(big.Int).SetUint64(l.scope.Number), ThisUpdate: l.scope.ThisUpdate, NextUpdate: l.next,
 		RevokedCertificateEntries: make([]x509.RevocationListEntry, len(l.revoked))}
 	for i, r := range l.revoked {
@@ -362,24 +385,28 @@ func (pub *Publisher) crlTemplate(is *issuer, l crlPlan) (*x509.RevocationList, 
 		t.ExtraExtensions, errs = append(t.ExtraExtensions, e), append(errs, err)
 	}
 	if l.sharded {
-		points := []string{pub.registry.crlURL(is.name, l.scope.Shard)}
-		if l.scope.Shard == 0 && is.adoption != nil {
-			points = append(points, is.adoption.Points...)
+		points := []string{pub.cfg.CRLURL(is.Name(), l.scope.Shard, false)}
+		if l.scope.Shard == 0 && is.Adoption() != nil {
+			points = append(points, is.Adoption().Points...)
 		}
 		add(scopeExtension(points...))
 	}
 	if l.scope.Base != nil {
 		add(deltaExtension(l.scope.Base.Number))
 	} else if l.delta {
-		add(freshestExtension(pub.registry.deltaURL(is.name, l.scope.Shard)))
+		add(freshestExtension(pub.cfg.CRLURL(is.Name(), l.scope.Shard, true)))
 	}
 	return t, errors.Join(errs...)
 }
 
 // issueCRL makes, signs and records one CRL (RFC 5280 §5).
-func (pub *Publisher) issueCRL(ctx context.Context, is *issuer, l crlPlan) error {
+func (pub *Publisher) issueCRL(ctx context.Context, is *Issuer, l crlPlan) error {
 	scope := l.scope
-	sigAlg, hash, err := signatureAlgorithm(is.key)
+	key, err := pub.cfg.Keys.KeyInAnyState(is.KeyName())
+	if err != nil {
+		return err
+	}
+	sigAlg, hash, err := signatureAlgorithm(key)
 	if err != nil {
 		return err
 	}
@@ -388,23 +415,23 @@ func (pub *Publisher) issueCRL(ctx context.Context, is *issuer, l crlPlan) error
 		return fmt.Errorf("CRL %d: %w", scope.Number, err)
 	}
 	tmpl.SignatureAlgorithm = sigAlg
-	tbs, err := captureTBS(is.key.Public(), func(s crypto.Signer) error {
-		_, err := x509.CreateRevocationList(rand.Reader, tmpl, is.cert, s)
+	tbs, err := captureTBS(key.Public(), func(s crypto.Signer) error {
+		_, err := x509.CreateRevocationList(rand.Reader, tmpl, is.Certificate(), s)
 		return err
 	})
 	if err != nil {
 		return err
 	}
-	if err := is.checkCRL(tbs, tmpl); err != nil {
+	if err := checkCRL(is, key.Public(), tbs, tmpl); err != nil {
 		return fmt.Errorf("CRL %d: %w", scope.Number, err)
 	}
 	if scope.Base == nil {
-		is.numbers.await(l.turn)
+		pub.stateOf(is).numbers.await(l.turn)
 	}
-	op, err := is.key.Begin(ctx, hsmstore.SignRequest{Op: audit.OpCRL, Message: tbs, Issuer: is.spki, Requester: "crl", CRL: &scope,
-		Class: hsmstore.ClassRevocation, Projections: []audit.Projection{BeginCRL{Issuer: is.spki, Scope: scope}}})
+	op, err := key.Begin(ctx, hsmstore.SignRequest{Op: audit.OpCRL, Message: tbs, Issuer: is.SPKI(), Requester: "crl", CRL: &scope,
+		Class: hsmstore.ClassRevocation, Projections: []audit.Projection{BeginCRL{Issuer: is.SPKI(), Scope: scope}}})
 	if scope.Base == nil {
-		is.numbers.endTurn(l.turn)
+		pub.stateOf(is).numbers.endTurn(l.turn)
 	}
 	if err != nil {
 		return err
@@ -419,25 +446,25 @@ func (pub *Publisher) issueCRL(ctx context.Context, is *issuer, l crlPlan) error
 		return err
 	}
 	// The entries were read back before; what is new is the signature.
-	if err := is.cert.CheckSignature(sigAlg, tbs, sig); err != nil {
+	if err := is.Certificate().CheckSignature(sigAlg, tbs, sig); err != nil {
 		return fmt.Errorf("checking CRL %d: %w", scope.Number, err)
 	}
-	row := PutCRL{Issuer: is.spki, Shard: scope.Shard, Base: scope.Base, Delta: l.delta, Number: scope.Number, Covers: scope.Covers,
+	row := PutCRL{Issuer: is.SPKI(), Shard: scope.Shard, Base: scope.Base, Delta: l.delta, Number: scope.Number, Covers: scope.Covers,
 		ThisUpdate: scope.ThisUpdate, NextUpdate: l.next, Renew: l.renew, DER: der}
-	_, err = op.Commit(ctx, audit.Done{Artefact: sha256.Sum256(der)}, pub.cfg.withCompanions(row)...)
+	_, err = op.Commit(ctx, audit.Done{Artefact: sha256.Sum256(der)}, pub.cfg.WithCompanions(row)...)
 	if err != nil {
 		return fmt.Errorf("recording CRL %d: %w", scope.Number, err)
 	}
-	pub.cache.Add(CRLKey{Issuer: is.spki, Shard: scope.Shard, Delta: scope.Base != nil},
+	pub.cache.Add(CRLKey{Issuer: is.SPKI(), Shard: scope.Shard, Delta: scope.Base != nil},
 		&Published{DER: der, Number: scope.Number, ThisUpdate: scope.ThisUpdate, NextUpdate: l.next})
-	pub.cfg.Log.Info("CRL issued", "issuer", is.name, "shard", scope.Shard, "delta", scope.Base != nil, "number", scope.Number,
+	pub.cfg.Log.Info("CRL issued", "issuer", is.Name(), "shard", scope.Shard, "delta", scope.Base != nil, "number", scope.Number,
 		"entries", len(l.revoked), "next", l.next)
 	return nil
 }
 
 // checkCRL reads a CRL back before it is signed, checks it against what was decided, and lints it.
-func (i *issuer) checkCRL(tbs []byte, want *x509.RevocationList) error {
-	der, err := i.assembleUnsigned(tbs)
+func checkCRL(is *Issuer, pub crypto.PublicKey, tbs []byte, want *x509.RevocationList) error {
+	der, err := assembleUnsigned(tbs, pub)
 	if err != nil {
 		return err
 	}
@@ -449,13 +476,13 @@ func (i *issuer) checkCRL(tbs []byte, want *x509.RevocationList) error {
 		return a.SerialNumber.Cmp(b.SerialNumber) == 0 && a.ReasonCode == b.ReasonCode && a.RevocationTime.Equal(b.RevocationTime)
 	}
 	switch {
-	case !bytes.Equal(l.RawTBSRevocationList, tbs) || !bytes.Equal(l.RawIssuer, i.cert.RawSubject) ||
-		!bytes.Equal(l.AuthorityKeyId, i.cert.SubjectKeyId):
+	case !bytes.Equal(l.RawTBSRevocationList, tbs) || !bytes.Equal(l.RawIssuer, is.Certificate().RawSubject) ||
+		!bytes.Equal(l.AuthorityKeyId, is.Certificate().SubjectKeyId):
 		return errors.New("reading it back: unexpected bytes or issuer")
 	case l.Number.Cmp(want.Number) != 0 || !l.ThisUpdate.Equal(want.ThisUpdate) || !l.NextUpdate.Equal(want.NextUpdate):
 		return errors.New("reading it back: unexpected number or times")
 	case !slices.EqualFunc(l.RevokedCertificateEntries, want.RevokedCertificateEntries, same):
 		return errors.New("reading it back: unexpected entries")
 	}
-	return certprofile.LintCRL(certpath.WithPlainNames(der, i.adoption != nil, false))
+	return certprofile.LintCRL(certpath.WithPlainNames(der, is.Adoption() != nil, false))
 }

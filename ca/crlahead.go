@@ -48,11 +48,11 @@ func (pub *Publisher) futureCRLs(ctx context.Context, due []CRLRecord) (out []CR
 }
 
 // recordReplacement records the outcome of replacing a CRL from the future.
-func (pub *Publisher) recordReplacement(is *issuer, r CRLRecord, by time.Time, err error) {
+func (pub *Publisher) recordReplacement(is *Issuer, r CRLRecord, by time.Time, err error) {
 	f := &pub.future
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	name := CRLPath(is.name, r.Shard, false)
+	name := CRLPath(is.Name(), r.Shard, false)
 	if err != nil {
 		if f.failed == nil {
 			f.failed = map[CRLKey]error{}

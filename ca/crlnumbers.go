@@ -45,23 +45,24 @@ func (n *crlNumbers) atStart(last uint64) uint64 {
 
 // ofEarlierStart returns the CRLs of earlier starts, besides those that are due: they are reissued, as a database that was
 // rolled back would otherwise keep serving one that is older than what was published.
-func (pub *Publisher) ofEarlierStart(ctx context.Context, is *issuer, due []CRLRecord) (out []CRLRecord, err error) {
-	if !is.numbers.older || is.keyAway() {
+func (pub *Publisher) ofEarlierStart(ctx context.Context, is *Issuer, due []CRLRecord) (out []CRLRecord, err error) {
+	numbers := &pub.stateOf(is).numbers
+	if !numbers.older || is.KeyAway() {
 		return nil, nil
 	}
-	if is.numbers.start == 0 {
-		is.numbers.start = uint64(max(0, pub.cfg.Now().Unix()))
+	if numbers.start == 0 {
+		numbers.start = uint64(max(0, pub.cfg.Now().Unix()))
 	}
-	list, err := pub.cfg.Storage.CRLs.CRLs(ctx, is.spki)
+	list, err := pub.cfg.Storage.CRLs.CRLs(ctx, is.SPKI())
 	if err != nil {
 		return nil, err
 	}
-	is.numbers.older = false
+	numbers.older = false
 	for _, r := range list {
-		if r.Number == 0 || r.Number > is.numbers.atStart(r.Number) {
+		if r.Number == 0 || r.Number > numbers.atStart(r.Number) {
 			continue
 		}
-		is.numbers.older = true
+		numbers.older = true
 		if !slices.ContainsFunc(due, func(d CRLRecord) bool { return d.CRLKey == r.CRLKey }) {
 			out = append(out, r)
 		}
@@ -111,10 +112,10 @@ type parallel struct {
 	running sync.WaitGroup
 	slots   chan struct{}
 	mu      sync.Mutex
-	ended   []func(func(*issuer, error))
+	ended   []func(func(*Issuer, error))
 }
 
-func (s *parallel) run(task func() (*issuer, error)) {
+func (s *parallel) run(task func() (*Issuer, error)) {
 	if s.slots == nil {
 		s.slots = make(chan struct{}, runtime.GOMAXPROCS(0))
 	}
@@ -122,14 +123,14 @@ func (s *parallel) run(task func() (*issuer, error)) {
 	s.running.Go(func() {
 		is, err := task()
 		s.mu.Lock()
-		s.ended = append(s.ended, func(tell func(*issuer, error)) { tell(is, err) })
+		s.ended = append(s.ended, func(tell func(*Issuer, error)) { tell(is, err) })
 		s.mu.Unlock()
 		<-s.slots
 	})
 }
 
 // wait reports the outcome of each.
-func (s *parallel) wait(tell func(*issuer, error)) {
+func (s *parallel) wait(tell func(*Issuer, error)) {
 	s.running.Wait()
 	for _, e := range s.ended {
 		e(tell)

@@ -28,21 +28,20 @@ type gathering struct {
 
 // batchDelay returns how much longer revocations are batched, counted from a shard's last CRL. That CRL's thisUpdate gives the
 // start, unless it came from a node with a fast clock; then the start is when this node saw that a CRL was due.
-func (i *issuer) batchDelay(r CRLRecord, now time.Time) time.Duration {
-	set := i.crl()
+func (pub *Publisher) batchDelay(is *Issuer, r CRLRecord, now time.Time) time.Duration {
+	set := is.CRLSettings()
 	within := time.Duration(set.Within)
 	made := r.Begun.Add(now.Sub(Backdated(now, time.Duration(set.Validity))))
 	wait := made.Add(within).Sub(now)
 	if wait <= 0 {
 		return 0
 	}
-	if i.gathered == nil {
-		i.gathered = map[uint64]gathering{}
-	}
-	g := i.gathered[r.Shard]
+
+	gathered := pub.stateOf(is).gathered
+	g := gathered[r.Shard]
 	if g.after != r.Number {
 		g = gathering{r.Number, time.Now()}
-		i.gathered[r.Shard] = g
+		gathered[r.Shard] = g
 	}
 	return min(wait, within-time.Since(g.since))
 }
@@ -86,3 +85,5 @@ func (pub *Publisher) ranAhead(ctx context.Context, r CRLRecord, now time.Time) 
 	}
 	return ahead, nil
 }
+
+func wholeSecond(t time.Time) time.Time { return t.UTC().Truncate(time.Second) }

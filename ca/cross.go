@@ -39,16 +39,16 @@ func (PutCrossCertificate) Projection() {}
 
 // PrepareCross is Prepare for a cross-certificate: issuer by signs the name and key of issuer of. It expires when either of
 // the two does. The grant must allow the act; it is spent last.
-func (a *Authority) PrepareCross(ctx context.Context, g *admin.Grant, by, of, profile string) (*Prepared, error) {
-	prof, err := a.Registry.profileFor(ctx, profile, certprofile.Issuers)
+func (h *Hierarchy) PrepareCross(ctx context.Context, g *admin.Grant, by, of, profile string) (*Prepared, error) {
+	prof, err := h.registry.profileFor(ctx, profile, certprofile.Issuers)
 	if err != nil {
 		return nil, err
 	}
-	is, err := a.Registry.issuerFor(prof, by)
+	is, err := h.registry.issuerFor(prof, by)
 	if err != nil {
 		return nil, err
 	}
-	target, err := a.Registry.issuer(of)
+	target, err := h.registry.Issuer(of)
 	if err != nil {
 		return nil, err
 	}
@@ -56,33 +56,33 @@ func (a *Authority) PrepareCross(ctx context.Context, g *admin.Grant, by, of, pr
 		return nil, refusal.New(refusal.BadProfile, "profile",
 			"a cross-certificate is signed by another issuer, under a profile such as intermediate or issuing")
 	}
-	if chain := a.Registry.chain(is); slices.ContainsFunc(chain, func(der []byte) bool { return string(der) == string(target.cert.Raw) }) {
+	if chain := is.chain(); slices.ContainsFunc(chain, func(der []byte) bool { return string(der) == string(target.cert.Raw) }) {
 		return nil, refusal.New(refusal.BadProfile, "by", "issuer %s is already below %s; the chains would form a loop", by, of)
 	}
-	return a.prepareCross(g, is, target, prof)
+	return h.prepareCross(g, is, target, prof)
 }
 
-// PrepareRollover is [Authority.PrepareCross] for a root and its successor. The certificate allows what the successor's own does.
-func (a *Authority) PrepareRollover(ctx context.Context, g *admin.Grant, old string, next IssuerSpec) (*Prepared, error) {
-	prof, err := a.Registry.profileFor(ctx, next.Profile, certprofile.Issuers)
+// PrepareRollover is [Hierarchy.PrepareCross] for a root and its successor. The certificate allows what the successor's own does.
+func (h *Hierarchy) PrepareRollover(ctx context.Context, g *admin.Grant, old string, next IssuerSpec) (*Prepared, error) {
+	prof, err := h.registry.profileFor(ctx, next.Profile, certprofile.Issuers)
 	if err != nil {
 		return nil, err
 	}
 	if prof, err = prof.WithLimits(next.Limits); err != nil {
 		return nil, err
 	}
-	is, err := a.Registry.issuer(old)
+	is, err := h.registry.Issuer(old)
 	if err != nil {
 		return nil, err
 	}
-	target, err := a.Registry.issuer(next.Name)
+	target, err := h.registry.Issuer(next.Name)
 	if err != nil {
 		return nil, err
 	}
-	return a.prepareCross(g, is, target, prof)
+	return h.prepareCross(g, is, target, prof)
 }
 
-func (a *Authority) prepareCross(g *admin.Grant, is, target *issuer, prof *certprofile.Profile) (*Prepared, error) {
+func (h *Hierarchy) prepareCross(g *admin.Grant, is, target *Issuer, prof *certprofile.Profile) (*Prepared, error) {
 	by, of := is.name, target.name
 	p := &Prepared{
 		issuer:  is,
@@ -93,16 +93,16 @@ func (a *Authority) prepareCross(g *admin.Grant, is, target *issuer, prof *certp
 		req: Request{Profile: prof.Name, Requester: "ceremony",
 			Evidence: audit.Evidence{{Name: "request", Value: "a cross-certificate, by the grant of the intent"}}},
 	}
-	end := earlier(target.cert.NotAfter, a.Registry.chainEnd(is))
-	if now := a.cfg.Now(); end.Before(now.Add(prof.Validity.Std() - prof.Backdate.Std())) {
+	end := earlier(target.cert.NotAfter, is.chainEnd())
+	if now := h.cfg.Now(); end.Before(now.Add(prof.Validity.Std() - prof.Backdate.Std())) {
 		p.req.NotAfter = end
 	}
-	if err := a.fill(p, target.cert.RawSubjectPublicKeyInfo); err != nil {
+	if err := h.authority.fill(p, target.cert.RawSubjectPublicKeyInfo); err != nil {
 		return nil, err
 	}
 	p.givenSubject = target.adoption != nil
 	p.tmpl.RawSubject, p.tmpl.SubjectKeyId = target.cert.RawSubject, target.cert.SubjectKeyId
-	if err := a.Registry.checkIssuer(is, p.tmpl, nil); err != nil {
+	if err := is.checkCovers(p.tmpl, nil); err != nil {
 		return nil, err
 	}
 	if k, ok := p.pub.(*ecdsa.PublicKey); ok { // an adopted key has passed no other check
@@ -135,38 +135,38 @@ func (reg *Registry) addCross(of [32]byte, c CrossCertificate) {
 // Chains returns the paths from a leaf of an issuer up to a root, each nearest first and without the root: first the default
 // one, then those through cross-certificates.
 func (reg *Registry) Chains(name string) ([][][]byte, error) {
-	i, err := reg.issuer(name)
+	i, err := reg.Issuer(name)
 	if err != nil {
 		return nil, err
 	}
-	first := reg.defaultChain(i)
-	others := slices.DeleteFunc(reg.chains(i), func(chain [][]byte) bool { return slices.EqualFunc(chain, first, bytes.Equal) })
+	first := i.defaultChain()
+	others := slices.DeleteFunc(i.chains(), func(chain [][]byte) bool { return slices.EqualFunc(chain, first, bytes.Equal) })
 	return slices.Insert(others, 0, first), nil
 }
 
-func (reg *Registry) chains(i *issuer) [][][]byte {
-	out := [][][]byte{reg.chain(i)}
-	now := reg.cfg.Now()
+func (i *Issuer) chains() [][][]byte {
+	out := [][][]byte{i.chain()}
+	now := i.registry.cfg.Now()
 	var below [][]byte
 	for {
-		reg.mu.RLock()
+		i.registry.mu.RLock()
 		cross := i.cross
-		reg.mu.RUnlock()
+		i.registry.mu.RUnlock()
 		for _, c := range cross {
 			if c.expired(now) {
 				continue
 			}
 			if n := len(c.Above); n > 0 {
 				out = append(out, slices.Concat(below, [][]byte{c.DER}, c.Above[:n-1]))
-			} else if by, err := reg.issuer(c.By); err == nil {
-				out = append(out, slices.Concat(below, [][]byte{c.DER}, reg.chain(by)))
+			} else if by, err := i.registry.Issuer(c.By); err == nil {
+				out = append(out, slices.Concat(below, [][]byte{c.DER}, by.chain()))
 			}
 		}
-		if i.root() {
+		if i.IsTop() {
 			return out
 		}
 		below = append(slices.Clip(below), i.cert.Raw)
-		up, err := reg.issuer(i.parent)
+		up, err := i.registry.Issuer(i.parent)
 		if err != nil {
 			return out
 		}

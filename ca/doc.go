@@ -7,7 +7,7 @@
 // [Authority.Issue] has no decisions left: intent, signature by the cluster, verification, and one commit that holds the done
 // entry and the certificate row.
 //
-// The root and the issuing CA are created by the same two steps ([Authority.PrepareIssuer]). docs/developing/issuance.md walks through
+// The root and the issuing CA are created by the same two steps ([Hierarchy.PrepareIssuer]). docs/developing/issuance.md walks through
 // them.
 //
 // The parts are [Authority], [Registry], [Publisher], [Inventory], [Revoker] and [Archive]. Profiles and issuer settings are

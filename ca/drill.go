@@ -3,14 +3,12 @@ package ca
 import (
 	"cmp"
 	"context"
-	"crypto/x509"
 	"errors"
 	"fmt"
 	"slices"
 	"strings"
 	"time"
 
-	"chancery/ca/certprofile"
 	"chancery/ca/certsearch"
 	"chancery/internal/certfile"
 	"chancery/internal/refusal"
@@ -74,11 +72,11 @@ const (
 // Drill finds out what would become of an issuer's certificates. If successor does not exist yet, it is assumed to be like
 // the issuer. looked, if not nil, is called periodically with the number examined so far.
 func (a *Authority) Drill(ctx context.Context, issuer, successor string, looked func(int)) (*Toll, error) {
-	by, err := a.successorOf(ctx, issuer, successor)
+	standIn, err := a.StandIn(ctx, issuer, successor)
 	if err != nil {
 		return nil, err
 	}
-	d := drill{a: a, by: by, now: a.cfg.Now(), toll: &Toll{}, rules: map[string]*TollCount{}, people: map[string]*TollCount{}}
+	d := drill{a: a, successor: standIn, now: a.cfg.Now(), toll: &Toll{}, rules: map[string]*TollCount{}, people: map[string]*TollCount{}}
 	if looked == nil {
 		looked = func(int) {}
 	}
@@ -140,62 +138,10 @@ func (a *Authority) Share(ctx context.Context, issuer, successor string) (left, 
 	return left, replaced, err
 }
 
-// successorOf returns a stand-in issuer for the drill. What it prepares takes no space in a CRL shard.
-func (a *Authority) successorOf(ctx context.Context, name, successor string) (*issuer, error) {
-	like, err := a.Registry.issuer(name)
-	if err != nil {
-		return nil, err
-	}
-	cert := a.renewed(ctx, like)
-	if successor != "" && a.Registry.HasIssuer(successor) {
-		if like, err = a.Registry.issuer(successor); err != nil {
-			return nil, err
-		}
-		cert = like.cert
-	}
-	is := &issuer{
-		name:          cmp.Or(successor, name),
-		parent:        like.parent,
-		key:           like.key,
-		spki:          like.spki,
-		cert:          cert,
-		adoption:      like.adoption,
-		externalChain: like.externalChain,
-		limits:        like.limits,
-		unusable:      like.unusable,
-		issuerState:   &issuerState{},
-	}
-	if like.root() {
-		is.parent = is.name
-	}
-	settings := *like.settings()
-	settings.Closed = false
-	is.set.Store(&settings)
-	return is, nil
-}
-
-// renewed returns the certificate of an issuer as if it had been made now.
-func (a *Authority) renewed(ctx context.Context, old *issuer) *x509.Certificate {
-	name := "intermediate"
-	if old.cert.MaxPathLenZero {
-		name = "issuing"
-	}
-	cert, now := *old.cert, a.cfg.Now().UTC().Truncate(time.Second)
-	life := cert.NotAfter.Sub(cert.NotBefore)
-	if prof, err := a.Registry.profileFor(ctx, name, certprofile.Issuers); err == nil && !old.root() {
-		life = prof.Validity.Std()
-	}
-	cert.NotBefore, cert.NotAfter = now.Add(-certprofile.MaxBackdate), now.Add(life)
-	if up, err := a.Registry.issuer(old.parent); err == nil && up != old && up.cert.NotAfter.Before(cert.NotAfter) {
-		cert.NotAfter = up.cert.NotAfter
-	}
-	return &cert
-}
-
 // drill is the state of a running drill.
 type drill struct {
 	a             *Authority
-	by            *issuer
+	successor     *StandIn
 	now           time.Time
 	toll          *Toll
 	rules, people map[string]*TollCount
@@ -237,28 +183,16 @@ func (d *drill) prepareSuccessor(ctx context.Context, c *Certificate) (waits str
 	if cert.IsCA {
 		return WaitsCA, nil
 	}
-	if d.a.cfg.Keys.PurposeOf(hashOfSPKI(cert)) != 0 {
+	if d.a.cfg.Keys.PurposeOf(KeyOf(cert)) != 0 {
 		return WaitsHSM, nil
 	}
-	inForce, err := d.a.Registry.profileFor(ctx, c.Profile, certprofile.Requests)
+
+	needsApproval, err := d.successor.Try(ctx, c, cert)
 	if err != nil {
-		return "", err
-	}
-	if !inForce.MayAsk(c.Requester) {
-		return "", refusal.New(refusal.BadProfile, "profile", "profile %s is not for this requester any more; it is for %v",
-			c.Profile, inForce.Requesters)
-	}
-	prof := *inForce
-	prof.FreshKey = false // clients generate a new key; here there is only the old one
-	req, err := certprofile.RequestFor(cert, &prof)
-	if err != nil {
-		return "", err
-	}
-	if _, err := d.a.decideOn(ctx, &prof, d.by, req, Request{Profile: c.Profile, Requester: c.Requester}); err != nil {
 		return "", err
 	}
 	switch {
-	case prof.Approval:
+	case needsApproval:
 		return WaitsOfficers, nil
 	case strings.HasPrefix(c.Requester, "server:"): // the server's own renews itself when another issuer takes over
 	case !strings.HasPrefix(c.Requester, "acme:"):

@@ -49,7 +49,7 @@ func (p *Prepared) encode() error {
 	if p.tbs, err = p.encodeTBS(parent, spki); err != nil {
 		return err
 	}
-	der, err := p.issuer.assembleUnsigned(p.tbs)
+	der, err := assembleUnsigned(p.tbs, p.issuer.key.Public())
 	if err != nil {
 		return err
 	}
@@ -84,15 +84,6 @@ func (p *Prepared) captureTBS(parent *x509.Certificate) ([]byte, error) {
 		_, err := x509.CreateCertificate(rand.Reader, p.tmpl, parent, p.pub, s)
 		return err
 	})
-}
-
-// assembleUnsigned assembles tbs as it will be after signing, but under a signature that never verifies.
-func (i *issuer) assembleUnsigned(tbs []byte) ([]byte, error) {
-	sig, err := placeholderSignature(i.key.Public())
-	if err != nil {
-		return nil, err
-	}
-	return assemble(tbs, sig)
 }
 
 // readBack checks what crypto/x509 has read of the certificate against what was decided.

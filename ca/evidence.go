@@ -43,11 +43,11 @@ func (inv *Inventory) Evidence(ctx context.Context, c *Certificate) (audit.Evide
 	if c.Predecessor {
 		return nil, fmt.Errorf("%w: certificate %s was issued elsewhere", audit.ErrNotFound, c.Serial)
 	}
-	i, err := inv.registry.issuer(c.Issuer)
+	i, err := inv.registry.Issuer(c.Issuer)
 	if err != nil {
 		return nil, err
 	}
-	serial, err := parseSerial(c.Serial)
+	serial, err := ParseSerial(c.Serial)
 	if err != nil {
 		return nil, err
 	}

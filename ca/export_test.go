@@ -48,7 +48,7 @@ func (a *Authority) SwapProfile(name string, change func(*certprofile.Spec)) (re
 
 // Set puts settings of an issuer into force.
 func (a *Authority) Set(issuer string, s IssuerSettings) {
-	is, err := a.Registry.issuer(issuer)
+	is, err := a.Registry.Issuer(issuer)
 	if err != nil {
 		panic(err)
 	}

@@ -59,7 +59,7 @@ func (c *ForeignCertificate) inventoryRow(issuer [32]byte) (InventoryRow, error)
 // readDER completes a certificate that another CA issued.
 func (s *StoredCertificate) readDER() {
 	if c, err := certfile.Parse(s.DER); err == nil {
-		s.NotBefore, s.Names, s.SPKI = c.NotBefore, san.Of(c), hashOfSPKI(c)
+		s.NotBefore, s.Names, s.SPKI = c.NotBefore, san.Of(c), KeyOf(c)
 	}
 }
 
@@ -110,8 +110,8 @@ func (by ForeignSource) Encode(c ForeignCertificate) (audit.Entry, []audit.Proje
 		Foreign:  !by.here,
 	}}
 	if cert, err := certfile.Parse(c.DER); err == nil && c.Revoked.Reason == KeyCompromise && !cert.IsCA {
-		f.Hash(audit.TagBlocked, hashOfSPKI(cert))
-		rows = append(rows, BlockKey{SPKI: hashOfSPKI(cert), Reason: c.Revoked.Reason.String(), At: c.Revoked.At})
+		f.Hash(audit.TagBlocked, KeyOf(cert))
+		rows = append(rows, BlockKey{SPKI: KeyOf(cert), Reason: c.Revoked.Reason.String(), At: c.Revoked.At})
 	}
 	e := audit.Event(audit.OpRevoke, f)
 	e.Private = []audit.Private{{Tag: audit.TagAddress, Value: by.Client}}
@@ -140,10 +140,10 @@ func (rev *Revoker) revokeUnrecorded(ctx context.Context, r revocation, cert *x5
 		Serial:   r.serial,
 		NotAfter: cert.NotAfter,
 		DER:      cert.Raw,
-		Revoked:  &Revocation{Reason: r.reason, At: rev.cfg.wholeSecond()},
+		Revoked:  &Revocation{Reason: r.reason, At: wholeSecond(rev.cfg.Now())},
 	}
 	return rev.storeRevoked(ctx, ForeignSource{
-		Issuer:    r.is.spki,
+		Issuer:    r.is.SPKI(),
 		Evidence:  sha256.Sum256(cert.Raw),
 		Requester: r.requester,
 		Client:    r.client,

@@ -41,7 +41,7 @@ var deltaCRLIndicator = asn1.ObjectIdentifier{2, 5, 29, 27} // RFC 5280 §5.2.4
 // next CRLs continue above its number (RFC 5280 §5.2.3). The signature of the issuer's key shows that each revocation was
 // authorized, by the officers where necessary, so no further approval is needed. It is safe to repeat.
 func (rev *Revoker) ImportCRL(ctx context.Context, r CRLRequest) (res CRLResult, err error) {
-	is, err := rev.registry.issuer(r.Issuer)
+	is, err := rev.registry.Issuer(r.Issuer)
 	if err != nil {
 		return res, err
 	}
@@ -54,7 +54,7 @@ func (rev *Revoker) ImportCRL(ctx context.Context, r CRLRequest) (res CRLResult,
 	}
 	res.Entries = len(l.RevokedCertificateEntries)
 	shard, _ := audit.ShardOfCRL(l)
-	by := ForeignSource{Issuer: is.spki, Evidence: sha256.Sum256(r.DER), Requester: r.Requester, Client: r.Client, shard: shard, here: true}
+	by := ForeignSource{Issuer: is.SPKI(), Evidence: sha256.Sum256(r.DER), Requester: r.Requester, Client: r.Client, shard: shard, here: true}
 	var mu sync.Mutex
 	var running sync.WaitGroup
 	slots := make(chan struct{}, bulkAtOnce)
@@ -86,7 +86,7 @@ func (rev *Revoker) ImportCRL(ctx context.Context, r CRLRequest) (res CRLResult,
 }
 
 // checkImported reads a complete CRL that an issuer's key has signed.
-func (rev *Revoker) checkImported(is *issuer, der []byte) (*x509.RevocationList, error) {
+func (rev *Revoker) checkImported(is *Issuer, der []byte) (*x509.RevocationList, error) {
 	bad := func(format string, args ...any) (*x509.RevocationList, error) {
 		return nil, refusal.New(refusal.BadCSR, "crl", format, args...)
 	}
@@ -94,7 +94,7 @@ func (rev *Revoker) checkImported(is *issuer, der []byte) (*x509.RevocationList,
 	if err != nil {
 		return bad("it cannot be read as a CRL (RFC 5280 §5.1)")
 	}
-	if err := certpath.CheckCRL(l, is.cert); err != nil {
+	if err := certpath.CheckCRL(l, is.Certificate()); err != nil {
 		return nil, err
 	}
 	for _, e := range l.Extensions {
@@ -113,17 +113,17 @@ func (rev *Revoker) checkImported(is *issuer, der []byte) (*x509.RevocationList,
 
 // importEntry revokes the certificate of one entry; missing reports that it was not yet revoked here.
 func (rev *Revoker) importEntry(
-	ctx context.Context, is *issuer, by ForeignSource, e x509.RevocationListEntry, dry bool,
+	ctx context.Context, is *Issuer, by ForeignSource, e x509.RevocationListEntry, dry bool,
 ) (missing bool, err error) {
 	octets, why := e.SerialNumber.Bytes(), Revocation{Reason: Reason(e.ReasonCode), At: e.RevocationTime.UTC()}
 	if !why.Reason.Known() {
 		why.Reason = Unspecified
 	}
-	state, err := rev.cfg.Storage.Certificates.SerialState(ctx, is.spki, octets)
+	state, err := rev.cfg.Storage.Certificates.SerialState(ctx, is.SPKI(), octets)
 	if err != nil {
 		return false, fmt.Errorf("checking whether %x is revoked: %w", octets, err)
 	}
-	if v := state.Revoked; v != nil && !v.Reason.givesWayTo(why.Reason) {
+	if v := state.Revoked; v != nil && !givesWayTo(v.Reason, why.Reason) {
 		return false, nil
 	}
 	if dry {
@@ -141,8 +141,8 @@ func (rev *Revoker) importEntry(
 }
 
 // importStored revokes a certificate that is in the database.
-func (rev *Revoker) importStored(ctx context.Context, is *issuer, by ForeignSource, octets []byte, why Revocation) error {
-	c, err := rev.cfg.Storage.Certificates.Certificate(ctx, is.spki, octets)
+func (rev *Revoker) importStored(ctx context.Context, is *Issuer, by ForeignSource, octets []byte, why Revocation) error {
+	c, err := rev.cfg.Storage.Certificates.Certificate(ctx, is.SPKI(), octets)
 	if err != nil {
 		return fmt.Errorf("looking up certificate %x: %w", octets, err)
 	}
@@ -151,14 +151,14 @@ func (rev *Revoker) importStored(ctx context.Context, is *issuer, by ForeignSour
 }
 
 // importLost revokes a serial of which nothing else may be known: its revocation stays until the issuer expires.
-func (rev *Revoker) importLost(ctx context.Context, is *issuer, by ForeignSource, octets []byte, why Revocation) error {
-	c := ForeignCertificate{Serial: octets, NotAfter: is.cert.NotAfter, Revoked: &why}
-	known, err := rev.cfg.Storage.Certificates.Foreign(ctx, is.spki, octets)
+func (rev *Revoker) importLost(ctx context.Context, is *Issuer, by ForeignSource, octets []byte, why Revocation) error {
+	c := ForeignCertificate{Serial: octets, NotAfter: is.Certificate().NotAfter, Revoked: &why}
+	known, err := rev.cfg.Storage.Certificates.Foreign(ctx, is.SPKI(), octets)
 	switch {
 	case err == nil && known.DER != nil:
 		c.DER, c.NotAfter = known.DER, known.NotAfter
 		if cert, err := certfile.Parse(known.DER); err == nil {
-			by.shard = is.shardOf(cert)
+			by.shard = shardOf(is, cert)
 		}
 	case err != nil && !errors.Is(err, audit.ErrNotFound):
 		return fmt.Errorf("looking up certificate %x: %w", octets, err)
@@ -168,27 +168,27 @@ func (rev *Revoker) importLost(ctx context.Context, is *issuer, by ForeignSource
 
 // raiseCRLs makes the CRLs of an issuer continue above a number that was published: clients that have seen it reject a lower
 // one. The next ones are issued immediately, and their entries record the number.
-func (pub *Publisher) raiseCRLs(ctx context.Context, is *issuer, number uint64) error {
+func (pub *Publisher) raiseCRLs(ctx context.Context, is *Issuer, number uint64) error {
 	recs, err := pub.cfg.Storage.Issuers.Issuers(ctx)
 	if err != nil {
 		return fmt.Errorf("reading the last CRL number: %w", err)
 	}
-	i := slices.IndexFunc(recs, func(r IssuerRecord) bool { return r.SPKI == is.spki })
+	i := slices.IndexFunc(recs, func(r IssuerRecord) bool { return r.SPKI == is.SPKI() })
 	if i < 0 || recs[i].CRLNumber > number {
 		return nil
 	}
 	pub.mu.Lock()
 	defer pub.mu.Unlock()
-	is.numbers.raiseFloor(number)
-	if is.keyAway() { // its next CRL is made when officers activate its member
+	pub.stateOf(is).numbers.raiseFloor(number)
+	if is.KeyAway() { // its next CRL is made when officers activate its member
 		return nil
 	}
-	served, err := pub.cfg.Storage.CRLs.CRLs(ctx, is.spki)
+	served, err := pub.cfg.Storage.CRLs.CRLs(ctx, is.SPKI())
 	if err != nil {
-		return fmt.Errorf("reading the CRLs of issuer %s: %w", is.name, err)
+		return fmt.Errorf("reading the CRLs of issuer %s: %w", is.Name(), err)
 	}
 	for _, r := range served {
-		if err := pub.makeCRL(ctx, is, r, r.Shard > 0 || is.shard.number.Load() > 0); err != nil {
+		if err := pub.makeCRL(ctx, is, r, r.Shard > 0 || is.OpenShard() > 0); err != nil {
 			return fmt.Errorf("issuing a CRL above number %d: %w", number, err)
 		}
 	}

@@ -246,7 +246,7 @@ func (inv *Inventory) Certificates(ctx context.Context, q Query) (Page, error) {
 			return p, err
 		}
 		for i := range rows {
-			c := inv.registry.certificate(&rows[i])
+			c := inv.registry.Describe(&rows[i])
 			q.Before = rows[i].Place
 			if q.Matches(c) {
 				p.Certificates = append(p.Certificates, c)
@@ -291,7 +291,7 @@ func (inv *Inventory) appendForeign(ctx context.Context, q Query, p *Page) error
 // until then.
 func (p *Page) add(reg *Registry, rows []StoredCertificate) {
 	for i := range rows {
-		if c := reg.certificate(&rows[i]); c.Issuer != "" {
+		if c := reg.Describe(&rows[i]); c.Issuer != "" {
 			p.Certificates = append(p.Certificates, c)
 		}
 	}

@@ -27,7 +27,7 @@ func (a *Authority) Issue(ctx context.Context, p *Prepared, with Projections) (*
 		return nil, ErrSpent
 	}
 	if p.issuer.cert != nil {
-		if err := a.Registry.checkIssuer(p.issuer, p.tmpl, p.names); err != nil {
+		if err := p.issuer.checkCovers(p.tmpl, p.names); err != nil {
 			return nil, err
 		}
 	}
@@ -86,7 +86,7 @@ func (a *Authority) finish(ctx context.Context, op *hsmstore.Operation, p *Prepa
 		SPKI:      sha256.Sum256(cert.RawSubjectPublicKeyInfo),
 		DER:       der,
 	}
-	projections := append(a.cfg.withCompanions(row), with...)
+	projections := append(a.cfg.WithCompanions(row), with...)
 	if b := p.becomes; b != nil {
 		projections = append(projections, PutIssuer{Name: b.Name, SPKI: row.SPKI, KeyName: b.KeyName, Parent: b.Parent, DER: der})
 	}
@@ -115,7 +115,7 @@ func (a *Authority) finish(ctx context.Context, op *hsmstore.Operation, p *Prepa
 	if p.crosses != "" {
 		a.Registry.addCross(row.SPKI, CrossCertificate{By: p.issuer.name, DER: der})
 	}
-	c := a.Registry.certificate(&StoredCertificate{PutCertificate: row, Done: done.Index})
+	c := a.Registry.Describe(&StoredCertificate{PutCertificate: row, Done: done.Index})
 	c.Receipt.Leaf = done.Bytes
 	if p.csr != nil {
 		c.leftOut = func() certprofile.Omissions { return certprofile.LeftOutOf(p.csr, cert) }

@@ -42,12 +42,12 @@ func (reg *Registry) Issuers(ctx context.Context) ([]IssuerInfo, error) {
 	if err != nil {
 		return nil, err
 	}
-	below, err := reg.cfg.subordinates(ctx)
+	below, err := reg.Subordinates(ctx)
 	if err != nil {
 		return nil, err
 	}
 	var out []IssuerInfo
-	for _, i := range reg.all() {
+	for _, i := range reg.All() {
 		info := IssuerInfo{
 			Name:    i.name,
 			Parent:  i.parent,
@@ -56,15 +56,15 @@ func (reg *Registry) Issuers(ctx context.Context) ([]IssuerInfo, error) {
 			Default: i.name == standard,
 			Adopted: i.adoption != nil,
 			Revoked: i.revoked.Load(),
-			Halted:  i.wrong.any(),
+			Halted:  i.Halted(),
 			Lost:    i.key.Lost(),
 		}
-		if i.signedElsewhere() {
+		if i.SignedElsewhere() {
 			info.ExternalParent = i.cert.Issuer.String()
 			info.Above = i.adoption.Above
 		}
 		info.Subordinates = slices.DeleteFunc(slices.Clone(below), func(s Subordinate) bool { return s.Parent != i.name })
-		info.Ends = reg.chainEnd(i)
+		info.Ends = i.chainEnd()
 		info.Successor = i.settings().Successor
 		info.Last = i.settings().Last
 		if i.unusable != nil {
@@ -74,14 +74,14 @@ func (reg *Registry) Issuers(ctx context.Context) ([]IssuerInfo, error) {
 			info.OCSP = o.Key
 		}
 		if info.Closed = i.settings().Closed; info.Closed {
-			if info.LastEnds, err = reg.lastEnds(ctx, i); err != nil {
+			if info.LastEnds, err = i.lastEnds(ctx); err != nil {
 				return nil, err
 			}
 		}
 		reg.mu.RLock()
 		info.Cross = i.cross
 		reg.mu.RUnlock()
-		if up, err := reg.issuer(i.parent); err == nil {
+		if up, err := reg.Issuer(i.parent); err == nil {
 			s, err := reg.cfg.Storage.Certificates.Certificate(ctx, up.spki, i.cert.SerialNumber.Bytes())
 			if err != nil && !errors.Is(err, audit.ErrNotFound) {
 				return nil, err
@@ -97,13 +97,13 @@ func (reg *Registry) Issuers(ctx context.Context) ([]IssuerInfo, error) {
 }
 
 // lastEnds returns when the last certificate of an issuer expires, excluding those of its OCSP responder.
-func (reg *Registry) lastEnds(ctx context.Context, i *issuer) (last time.Time, err error) {
-	shards, err := reg.cfg.Storage.CRLs.CRLs(ctx, i.spki)
+func (i *Issuer) lastEnds(ctx context.Context) (last time.Time, err error) {
+	shards, err := i.registry.cfg.Storage.CRLs.CRLs(ctx, i.spki)
 	if err != nil {
 		return last, err
 	}
 	for _, s := range shards {
-		ends, err := reg.cfg.Storage.CRLs.LastCertificate(ctx, i.spki, s.Shard, OCSPProfile)
+		ends, err := i.registry.cfg.Storage.CRLs.LastCertificate(ctx, i.spki, s.Shard, OCSPProfile)
 		if err != nil {
 			return last, fmt.Errorf("checking when the certificates of %s expire: %w", i.name, err)
 		}

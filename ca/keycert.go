@@ -77,7 +77,7 @@ func (a *Authority) certificateFor(ctx context.Context, issuer, key, profile str
 	if err != nil {
 		return nil, err
 	}
-	return CertificateOfOwnKey(ctx, a, issuer, k, profile)
+	return a.CertificateOfOwnKey(ctx, issuer, k, profile)
 }
 
 // OwnKey is a key of the cluster, or one that the server has generated in software and keeps to itself.
@@ -91,7 +91,7 @@ type OwnKey interface {
 }
 
 // CertificateOfOwnKey is [Authority.CertificateFor] by a certain issuer, and also for a key in software.
-func CertificateOfOwnKey(ctx context.Context, a *Authority, issuer string, k OwnKey, profile string) (*Certificate, error) {
+func (a *Authority) CertificateOfOwnKey(ctx context.Context, issuer string, k OwnKey, profile string) (*Certificate, error) {
 	key := k.Name()
 	present, came := a.keyCerts.slotFor(issuer+" "+key+" "+profile), time.Now()
 	if err := present.lock.Acquire(ctx, 1); err != nil {
@@ -112,7 +112,7 @@ func CertificateOfOwnKey(ctx context.Context, a *Authority, issuer string, k Own
 	}
 	var by [32]byte // any
 	if issuer != "" {
-		is, err := a.Registry.issuer(issuer)
+		is, err := a.Registry.Issuer(issuer)
 		if err != nil {
 			return nil, err
 		}
@@ -124,7 +124,7 @@ func CertificateOfOwnKey(ctx context.Context, a *Authority, issuer string, k Own
 	}
 	var c *Certificate
 	if err == nil {
-		c = a.Registry.certificate(stored)
+		c = a.Registry.Describe(stored)
 		if c.Cut && issuer == "" { // another issuer signs the next one, or none
 			c = nil
 		}
@@ -145,9 +145,9 @@ func CertificateOfOwnKey(ctx context.Context, a *Authority, issuer string, k Own
 	return c, nil
 }
 
-// CheckCertificateOfOwnKey returns the error that [CertificateOfOwnKey] would meet before it signs. It issues nothing.
-func CheckCertificateOfOwnKey(ctx context.Context, a *Authority, issuer string, k OwnKey, profile string) error {
-	is, err := a.Registry.issuer(issuer)
+// CheckCertificateOfOwnKey returns the error that [Authority.CertificateOfOwnKey] would meet before it signs. It issues nothing.
+func (a *Authority) CheckCertificateOfOwnKey(ctx context.Context, issuer string, k OwnKey, profile string) error {
+	is, err := a.Registry.Issuer(issuer)
 	if err != nil {
 		return err
 	}
@@ -157,7 +157,7 @@ func CheckCertificateOfOwnKey(ctx context.Context, a *Authority, issuer string, 
 		return err
 	}
 	if err == nil {
-		c := a.Registry.certificate(stored)
+		c := a.Registry.Describe(stored)
 		if now := a.cfg.Now(); now.Before(c.NotAfter) && !now.Before(c.NotBefore) && len(c.Chain) > 0 {
 			return nil
 		}
@@ -170,11 +170,11 @@ func CheckCertificateOfOwnKey(ctx context.Context, a *Authority, issuer string, 
 // isUnrevoked reports whether a certificate from a local issuer exists and is not revoked. With whole, no CA above it may be
 // revoked either.
 func (a *Authority) isUnrevoked(ctx context.Context, c *Certificate, whole bool) bool {
-	is, err := a.Registry.issuer(c.Issuer)
-	if err != nil || whole && a.Registry.chainRevoked(is) {
+	is, err := a.Registry.Issuer(c.Issuer)
+	if err != nil || whole && is.chainRevoked() {
 		return false
 	}
-	serial, err := parseSerial(c.Serial)
+	serial, err := ParseSerial(c.Serial)
 	if err != nil {
 		return false
 	}
@@ -193,7 +193,7 @@ func (a *Authority) Requested(ctx context.Context, key, profile string) (*Certif
 	if err != nil {
 		return nil, err
 	}
-	return a.Registry.certificate(stored), nil
+	return a.Registry.Describe(stored), nil
 }
 
 func (a *Authority) certifyKey(ctx context.Context, issuer string, key OwnKey, profile string) (*Certificate, error) {
@@ -228,20 +228,20 @@ func (a *Authority) CertifyLike(ctx context.Context, key string, like *Certifica
 }
 
 // RevokeOfKey revokes the unexpired certificates of a profile that a destroyed key of the cluster has.
-func (a *Authority) RevokeOfKey(ctx context.Context, key [32]byte, profile string) error {
+func (rev *Revoker) RevokeOfKey(ctx context.Context, key [32]byte, profile string) error {
 	for {
-		stored, err := a.cfg.Storage.Keys.CertificateOfKey(ctx, [32]byte{}, key, profile)
+		stored, err := rev.cfg.Storage.Keys.CertificateOfKey(ctx, [32]byte{}, key, profile)
 		if errors.Is(err, audit.ErrNotFound) {
 			return nil
 		}
 		if err != nil {
 			return err
 		}
-		c := a.Registry.certificate(stored)
-		if a.cfg.Now().After(c.NotAfter) {
+		c := rev.registry.Describe(stored)
+		if rev.cfg.Now().After(c.NotAfter) {
 			return nil
 		}
-		err = a.Revoker.Revoke(ctx, RevokeRequest{Issuer: c.Issuer, Serial: c.Serial, Reason: CessationOfOperation, Requester: "officers"})
+		err = rev.Revoke(ctx, RevokeRequest{Issuer: c.Issuer, Serial: c.Serial, Reason: CessationOfOperation, Requester: "officers"})
 		if err != nil && !refusal.Is(err, refusal.Unpublished) {
 			return err
 		}
@@ -263,7 +263,7 @@ func (a *Authority) due(ctx context.Context, c *Certificate, issuer string, now 
 		return false
 	}
 	next, err := a.Registry.issuerFor(prof, issuer)
-	return err == nil && a.Registry.chainEnd(next).After(c.NotAfter)
+	return err == nil && next.chainEnd().After(c.NotAfter)
 }
 
 func renewAt(c *Certificate) time.Time {
@@ -317,7 +317,7 @@ func (a *Authority) prepareKey(ctx context.Context, issuer string, key OwnKey, p
 	if err := a.fill(p, key.SPKI()); err != nil {
 		return nil, err
 	}
-	subject, err := subjectOfKey(a.Registry, is, keyTitles[prof.Purpose]+", key "+owner)
+	subject, err := is.subjectOfKey(keyTitles[prof.Purpose] + ", key " + owner)
 	if err != nil {
 		return nil, err
 	}
@@ -333,10 +333,10 @@ func (a *Authority) prepareKey(ctx context.Context, issuer string, key OwnKey, p
 			p.life = like.NotAfter.Sub(p.tmpl.NotBefore) + time.Second
 		}
 	}
-	err = a.Registry.checkIssuer(is, p.tmpl, p.names)
+	err = is.checkCovers(p.tmpl, p.names)
 	if err != nil && p.names != nil && like == nil { // an issuer that may not name the address certifies the key without it
 		p.names, p.tmpl.URIs = nil, nil
-		err = a.Registry.checkIssuer(is, p.tmpl, nil)
+		err = is.checkCovers(p.tmpl, nil)
 	}
 	if err != nil {
 		return nil, err
@@ -348,14 +348,14 @@ func (a *Authority) prepareKey(ctx context.Context, issuer string, key OwnKey, p
 }
 
 // subjectOfKey returns the subject of a key of the cluster: in the issuer's organization, or where name constraints permit it.
-func subjectOfKey(r *Registry, is *issuer, commonName string) ([]byte, error) {
-	path, err := r.path(is)
+func (i *Issuer) subjectOfKey(commonName string) ([]byte, error) {
+	path, err := i.path()
 	if err != nil {
 		return nil, err
 	}
 	subject, err := path.SubjectFor(commonName)
 	if subject == nil && err == nil {
-		subject, err = asn1.Marshal(pkix.Name{Organization: is.cert.Subject.Organization, CommonName: commonName}.ToRDNSequence())
+		subject, err = asn1.Marshal(pkix.Name{Organization: i.cert.Subject.Organization, CommonName: commonName}.ToRDNSequence())
 	}
 	if err != nil {
 		return nil, fmt.Errorf("encoding the subject: %w", err)

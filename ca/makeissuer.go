@@ -31,8 +31,8 @@ type IssuerSpec struct {
 
 // PrepareIssuer is Prepare for the certificate of an issuer. The grant must allow the
 // act; it is spent last, so that a refusal costs no vote.
-func (a *Authority) PrepareIssuer(ctx context.Context, g *admin.Grant, spec IssuerSpec) (*Prepared, error) {
-	key, prof, err := a.checkSpec(ctx, spec)
+func (h *Hierarchy) PrepareIssuer(ctx context.Context, g *admin.Grant, spec IssuerSpec) (*Prepared, error) {
+	key, prof, err := h.checkSpec(ctx, spec)
 	if err != nil {
 		return nil, err
 	}
@@ -47,17 +47,17 @@ func (a *Authority) PrepareIssuer(ctx context.Context, g *admin.Grant, spec Issu
 	act := admin.SignCAAct(spec.Parent, spec.Name)
 	if spec.Parent == spec.Name {
 		act = admin.SignRootAct(spec.Name)
-		p.issuer = &issuer{name: spec.Name, parent: spec.Name, key: key, spki: key.SPKIHash(), issuerState: &issuerState{}}
-	} else if p.issuer, err = a.Registry.issuerFor(prof, spec.Parent); err != nil {
+		p.issuer = &Issuer{name: spec.Name, parent: spec.Name, key: key, spki: key.SPKIHash(), issuerState: &issuerState{}}
+	} else if p.issuer, err = h.registry.issuerFor(prof, spec.Parent); err != nil {
 		return nil, err
 	}
-	if err := a.fill(p, key.SPKI()); err != nil {
+	if err := h.authority.fill(p, key.SPKI()); err != nil {
 		return nil, err
 	}
 	p.tmpl.RawSubject = key.Subject()
 	if spec.Parent == spec.Name {
 		p.tmpl.AuthorityKeyId = p.tmpl.SubjectKeyId // its own key signs it (RFC 5280 §4.2.1.1)
-	} else if err := a.Registry.checkIssuer(p.issuer, p.tmpl, nil); err != nil {
+	} else if err := p.issuer.checkCovers(p.tmpl, nil); err != nil {
 		return nil, err
 	}
 	if err := p.encode(); err != nil {
@@ -70,8 +70,8 @@ func (a *Authority) PrepareIssuer(ctx context.Context, g *admin.Grant, spec Issu
 }
 
 // MayMakeIssuer refuses an issuer that could not be created, before its key of that algorithm exists.
-func (a *Authority) MayMakeIssuer(ctx context.Context, spec IssuerSpec, algorithm string) error {
-	prof, err := a.issuerProfile(ctx, spec)
+func (h *Hierarchy) MayMakeIssuer(ctx context.Context, spec IssuerSpec, algorithm string) error {
+	prof, err := h.issuerProfile(ctx, spec)
 	if err != nil {
 		return err
 	}
@@ -79,10 +79,10 @@ func (a *Authority) MayMakeIssuer(ctx context.Context, spec IssuerSpec, algorith
 		return err
 	}
 	if prof.SelfSigned {
-		return a.tryRoot(prof, spec.RawSubject)
+		return h.tryRoot(prof, spec.RawSubject)
 	}
 	p := &Prepared{profile: prof, becomes: &spec}
-	if p.issuer, err = a.Registry.issuerFor(prof, spec.Parent); err != nil {
+	if p.issuer, err = h.registry.issuerFor(prof, spec.Parent); err != nil {
 		return err
 	}
 	standIn, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader) // for the new key; nothing is signed
@@ -94,19 +94,19 @@ func (a *Authority) MayMakeIssuer(ctx context.Context, spec IssuerSpec, algorith
 	if err != nil {
 		return err
 	}
-	if err := a.fill(p, spki); err != nil {
+	if err := h.authority.fill(p, spki); err != nil {
 		return err
 	}
 	p.tmpl.RawSubject = spec.RawSubject
-	if err := a.Registry.checkIssuer(p.issuer, p.tmpl, nil); err != nil {
+	if err := p.issuer.checkCovers(p.tmpl, nil); err != nil {
 		return err
 	}
 	return p.encode()
 }
 
 // issuerProfile checks the parts of an issuer's description that need no key.
-func (a *Authority) issuerProfile(ctx context.Context, spec IssuerSpec) (*certprofile.Profile, error) {
-	prof, err := a.Registry.profileFor(ctx, spec.Profile, certprofile.Issuers)
+func (h *Hierarchy) issuerProfile(ctx context.Context, spec IssuerSpec) (*certprofile.Profile, error) {
+	prof, err := h.registry.profileFor(ctx, spec.Profile, certprofile.Issuers)
 	if err != nil {
 		return nil, err
 	}
@@ -121,23 +121,23 @@ func (a *Authority) issuerProfile(ctx context.Context, spec IssuerSpec) (*certpr
 		return nil, refusal.New(refusal.BadProfile, "name",
 			"an issuer's name appears in URLs: 1 to 64 letters, digits, hyphens, underscores and dots, beginning with a letter or digit")
 	}
-	if a.Registry.HasIssuer(spec.Name) {
+	if h.registry.HasIssuer(spec.Name) {
 		return nil, refusal.New(refusal.BadProfile, "name", "issuer %s exists", spec.Name)
 	}
-	if err := a.cfg.Keyless.CheckName(spec.Name, nil); err != nil {
+	if err := h.cfg.Keyless.CheckName(spec.Name, nil); err != nil {
 		return nil, err
 	}
-	return prof, CheckNoSubordinate(ctx, a.cfg.Storage.Issuers, spec.Name)
+	return prof, CheckNoSubordinate(ctx, h.cfg.Storage.Issuers, spec.Name)
 }
 
 // checkSpec checks the description of an issuer against profiles and keys. The name that the key is bound to must be the one
 // in the certificate: the worker signs nothing under another (P8).
-func (a *Authority) checkSpec(ctx context.Context, spec IssuerSpec) (*hsmstore.Key, *certprofile.Profile, error) {
-	prof, err := a.issuerProfile(ctx, spec)
+func (h *Hierarchy) checkSpec(ctx context.Context, spec IssuerSpec) (*hsmstore.Key, *certprofile.Profile, error) {
+	prof, err := h.issuerProfile(ctx, spec)
 	if err != nil {
 		return nil, nil, err
 	}
-	key, err := a.cfg.Keys.Key(spec.KeyName)
+	key, err := h.cfg.Keys.Key(spec.KeyName)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -151,10 +151,19 @@ func (a *Authority) checkSpec(ctx context.Context, spec IssuerSpec) (*hsmstore.K
 	switch {
 	case key.Purpose() != audit.PurposeIssuer:
 		return nil, nil, refusal.New(refusal.BadProfile, "key", "key %s is for %s, not for an issuer", key.Name(), key.Purpose())
-	case a.Registry.isIssuerKey(key.SPKIHash()):
+	case h.registry.IsIssuerKey(key.SPKIHash()):
 		return nil, nil, refusal.New(refusal.BadProfile, "key", "key %s belongs to another issuer", key.Name())
 	case !bytes.Equal(subject, key.Subject()):
 		return nil, nil, refusal.New(refusal.BadProfile, "subject", "key %s is bound to another subject", key.Name())
 	}
 	return key, prof, certprofile.CheckKey("key", key.Public(), prof.Keys)
+}
+
+// tryRoot refuses a root whose certificate would trip a lint. The key of the default issuer stands in, if there is one.
+func (h *Hierarchy) tryRoot(prof *certprofile.Profile, subject []byte) error {
+	is, err := h.registry.Issuer("")
+	if err != nil {
+		return nil
+	}
+	return h.authority.tryOwnKey(prof, is, nil, subject)
 }

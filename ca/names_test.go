@@ -325,7 +325,7 @@ func TestSubjectsOfCAsAreTriedBeforeTheVote(t *testing.T) {
 	for parent, profile := range map[string]string{"new": "root", "root": "issuing"} {
 		try := func(subject string) error {
 			spec := ca.IssuerSpec{Name: "new", Parent: parent, Profile: profile, RawSubject: must(must(dn.Parse(subject)).DER())}
-			return h.Authority.MayMakeIssuer(t.Context(), spec, "P-384")
+			return h.Authority.Hierarchy.MayMakeIssuer(t.Context(), spec, "P-384")
 		}
 		if err := try("E=pki@corp.test,CN=CA,OU=a,OU=b,DC=corp,DC=test"); err != nil {
 			t.Errorf("%s: %v", profile, err)

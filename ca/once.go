@@ -66,7 +66,7 @@ func (a *Authority) Repeat(ctx context.Context, once Once) (*Certificate, error)
 	if err != nil {
 		return nil, err
 	}
-	return a.Registry.certificate(s), nil
+	return a.Registry.Describe(s), nil
 }
 
 // once returns the row of an attempt.

@@ -36,14 +36,14 @@ func TestCopiesOfCRLsAreCurrent(t *testing.T) {
 	a, db, revoked := behind(t, h)
 	certs := []*x509.Certificate{must(x509.ParseCertificate(revoked.DER))}
 	db.Numbers.Store(&catest.Unavailable)
-	if _, _, err := a.Validation(t.Context(), certs); !errors.Is(err, audit.ErrUnavailable) {
+	if _, _, err := a.Publisher.Validation(t.Context(), certs); !errors.Is(err, audit.ErrUnavailable) {
 		t.Errorf("validation data without the database: %v", err)
 	}
 	if _, err := a.Publisher.CurrentCRL(t.Context(), "issuing", 0, false); !errors.Is(err, audit.ErrUnavailable) {
 		t.Errorf("a mirror's CRL without the database: %v", err)
 	}
 	db.Numbers.Store(nil)
-	if _, lists, err := a.Validation(t.Context(), certs); err != nil || !bytes.Equal(lists[0], h.served(t, "issuing", 0)) {
+	if _, lists, err := a.Publisher.Validation(t.Context(), certs); err != nil || !bytes.Equal(lists[0], h.served(t, "issuing", 0)) {
 		t.Errorf("not the newest CRL: %v", err)
 	}
 }

@@ -46,8 +46,8 @@ const (
 	longestReloadPause = 10 * time.Second
 )
 
-// followIssuers loads the issuers and cross-certificates of other nodes until ctx is done.
-func (reg *Registry) followIssuers(ctx context.Context) {
+// Follow loads the issuers and cross-certificates of other nodes until ctx is done.
+func (reg *Registry) Follow(ctx context.Context) {
 	var again <-chan time.Time
 	pause := firstReloadPause
 	for {
@@ -88,8 +88,8 @@ func (reg *Registry) reload(ctx context.Context) (complete bool, err error) {
 			reg.cfg.Log.Info("another node has created or renewed an issuer", "issuer", r.Name)
 		}
 	}
-	for _, i := range reg.all() { // one that loads late, or whose parent does, may have been revoked long ago
-		if err := reg.loadRevoked(ctx, i); err != nil {
+	for _, i := range reg.All() { // one that loads late, or whose parent does, may have been revoked long ago
+		if err := i.LoadRevoked(ctx); err != nil {
 			return false, err
 		}
 	}
@@ -116,6 +116,6 @@ func (reg *Registry) loadRecord(r IssuerRecord) (isNew bool, err error) {
 
 // hasCertificate reports whether an issuer exists with exactly that certificate.
 func (reg *Registry) hasCertificate(name string, der []byte) bool {
-	i, err := reg.issuer(name)
+	i, err := reg.Issuer(name)
 	return err == nil && bytes.Equal(i.cert.Raw, der)
 }

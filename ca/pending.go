@@ -46,40 +46,40 @@ func (p *Prepared) pending() PendingIssuer {
 // FinishIssuers signs what a crash left pending, on intents that hsmstore.Store.Reconcile was
 // told to keep. What cannot be resumed is closed as orphan, which revokes its serial; the officers
 // then decide again, about a key that is on record.
-func (a *Authority) FinishIssuers(ctx context.Context, pending []PendingIssuer) {
+func (h *Hierarchy) FinishIssuers(ctx context.Context, pending []PendingIssuer) {
 	for _, w := range pending {
-		err := a.finishIssuer(ctx, w)
+		err := h.finishIssuer(ctx, w)
 		switch {
 		case errors.Is(err, hsmstore.ErrUsed): // it belongs to another node, which is running
 		case err != nil:
-			a.cfg.Log.Error(
+			h.cfg.Log.Error(
 				"the certificate of an issuer that a crash left pending cannot be finished; its serial is revoked, ask the officers again",
 				"issuer", w.Name, "intent", w.Intent, "err", err)
 		default:
-			a.cfg.Log.Info("a pending issuer certificate left by a crash has been signed", "issuer", w.Name, "intent", w.Intent)
+			h.cfg.Log.Info("a pending issuer certificate left by a crash has been signed", "issuer", w.Name, "intent", w.Intent)
 		}
 	}
 }
 
 // finishIssuer claims the intent first, so that it is closed whatever goes wrong.
-func (a *Authority) finishIssuer(ctx context.Context, w PendingIssuer) error {
-	op, err := a.cfg.Keys.Resume(ctx, w.Intent, w.TBS)
+func (h *Hierarchy) finishIssuer(ctx context.Context, w PendingIssuer) error {
+	op, err := h.cfg.Keys.Resume(ctx, w.Intent, w.TBS)
 	if err != nil {
 		return err
 	}
-	p, err := a.resumed(w, op.Public())
+	p, err := h.resumed(w, op.Public())
 	if err != nil {
 		return errors.Join(err, op.Close())
 	}
-	_, err = a.finish(ctx, op, p, nil)
+	_, err = h.authority.finish(ctx, op, p, nil)
 	return err
 }
 
 // resumed rebuilds what was prepared before a crash. The bytes come from the database, so they are checked against the HSMs:
 // they must certify a key that was generated for an issuer of that name and that is not an issuer yet. Otherwise anyone who
 // can write to the database could have any key made a CA.
-func (a *Authority) resumed(w PendingIssuer, signer crypto.PublicKey) (*Prepared, error) {
-	key, err := a.cfg.Keys.Key(w.KeyName)
+func (h *Hierarchy) resumed(w PendingIssuer, signer crypto.PublicKey) (*Prepared, error) {
+	key, err := h.cfg.Keys.Key(w.KeyName)
 	if err != nil {
 		return nil, err
 	}
@@ -100,8 +100,8 @@ func (a *Authority) resumed(w PendingIssuer, signer crypto.PublicKey) (*Prepared
 		tmpl:    &x509.Certificate{},
 	}
 	if w.Parent == w.Name {
-		p.issuer = &issuer{name: w.Name, parent: w.Name, key: key, spki: key.SPKIHash(), issuerState: &issuerState{}}
-	} else if p.issuer, err = a.Registry.issuer(w.Parent); err != nil {
+		p.issuer = &Issuer{name: w.Name, parent: w.Name, key: key, spki: key.SPKIHash(), issuerState: &issuerState{}}
+	} else if p.issuer, err = h.registry.Issuer(w.Parent); err != nil {
 		return nil, err
 	}
 	spki, err := x509.MarshalPKIXPublicKey(signer)
@@ -110,7 +110,7 @@ func (a *Authority) resumed(w PendingIssuer, signer crypto.PublicKey) (*Prepared
 	}
 	if sha256.Sum256(cert.RawSubjectPublicKeyInfo) != key.SPKIHash() || !bytes.Equal(cert.RawSubject, key.Subject()) ||
 		key.Purpose() != audit.PurposeIssuer ||
-		a.Registry.HasIssuer(w.Name) || a.Registry.isIssuerKey(key.SPKIHash()) || sha256.Sum256(spki) != p.issuer.spki {
+		h.registry.HasIssuer(w.Name) || h.registry.IsIssuerKey(key.SPKIHash()) || sha256.Sum256(spki) != p.issuer.spki {
 		return nil, fmt.Errorf("%w: the pending certificate of issuer %s is not for a new issuer's key %s, or not by its parent",
 			audit.ErrTampered, w.Name, w.KeyName)
 	}

@@ -27,7 +27,7 @@ import (
 // Prepared is the permission to issue exactly one certificate with exactly these
 // bytes. Only the checks of this package make one; [Authority.Issue] spends it.
 type Prepared struct {
-	issuer  *issuer // the signer; for a root, the future root itself
+	issuer  *Issuer // the signer; for a root, the future root itself
 	profile *certprofile.Profile
 	tmpl    *x509.Certificate
 	pub     crypto.PublicKey
@@ -132,7 +132,7 @@ func (a *Authority) decide(ctx context.Context, prof *certprofile.Profile, r Req
 
 // decideOn is steps 2 to 8 of Prepare, for a parsed request.
 func (a *Authority) decideOn(
-	ctx context.Context, prof *certprofile.Profile, is *issuer, req *certprofile.CSR, r Request,
+	ctx context.Context, prof *certprofile.Profile, is *Issuer, req *certprofile.CSR, r Request,
 ) (*Prepared, error) {
 	if err := is.checkOpen(); err != nil {
 		return nil, err
@@ -187,13 +187,13 @@ func (a *Authority) decideOn(
 	}
 	p.tmpl.RawSubject = subject
 	p.profile.CopiedExtensions(p.tmpl, extensions)
-	err = a.Registry.checkIssuer(is, p.tmpl, names)
+	err = is.checkCovers(p.tmpl, names)
 	if refused := refusal.As(err); refused != nil && refused.Field == "csr.subject" && prof.CommonNameIsOptional() {
 		// Name constraints can forbid a CN that the certificate does as well without.
 		if p.tmpl.RawSubject, err = prof.SubjectOf(asked.Filter(func(a dn.Attribute) bool { return a.Type != dn.CN }), names); err != nil {
 			return nil, err
 		}
-		err = a.Registry.checkIssuer(is, p.tmpl, names)
+		err = is.checkCovers(p.tmpl, names)
 	}
 	if err != nil {
 		return nil, err
@@ -266,7 +266,7 @@ func (p *Prepared) checkEntitled() error {
 // callers' to use, in a web server for example, and gets certificates like any other.
 func (a *Authority) checkKeyUse(ctx context.Context, prof *certprofile.Profile, spki [32]byte, key crypto.PublicKey) error {
 	const field = "csr.subjectPublicKeyInfo"
-	if purpose := a.cfg.Keys.PurposeOf(spki); a.Registry.isIssuerKey(spki) || purpose != 0 && purpose != audit.PurposeDigest {
+	if purpose := a.cfg.Keys.PurposeOf(spki); a.Registry.IsIssuerKey(spki) || purpose != 0 && purpose != audit.PurposeDigest {
 		return refusal.New(refusal.BadPublicKey, field, "the key belongs to this CA; generate a key of your own")
 	}
 	if err := a.checkBlocked(ctx, field, spki, key); err != nil || !prof.FreshKey {
@@ -333,8 +333,8 @@ func (a *Authority) fill(p *Prepared, spki []byte) error {
 		t.AuthorityKeyId = parent.SubjectKeyId
 		t.IssuingCertificateURL = []string{a.issuerURL(p.issuer.name)}
 		if prof.Revocation == certprofile.ByCRL {
-			p.shard = a.Registry.nextShard(p.issuer)
-			t.CRLDistributionPoints = []string{a.Registry.crlURL(p.issuer.name, p.shard)}
+			p.shard = p.issuer.nextShard()
+			t.CRLDistributionPoints = []string{a.cfg.CRLURL(p.issuer.name, p.shard, false)}
 			if p.issuer.settings().OCSP.Enabled {
 				t.OCSPServer = []string{a.cfg.URL + "/ocsp"}
 			}

@@ -23,7 +23,7 @@ func (a *Authority) Preview(ctx context.Context, name string, json []byte, r Req
 	if err != nil {
 		return nil, err
 	}
-	der, err := p.issuer.assembleUnsigned(p.tbs)
+	der, err := assembleUnsigned(p.tbs, p.issuer.key.Public())
 	if err != nil {
 		return nil, fmt.Errorf("previewing: %w", err)
 	}

@@ -6,7 +6,6 @@ import (
 
 	"chancery/audit"
 	"chancery/ca/crlcache"
-	"chancery/hsmstore"
 	"chancery/internal/refusal"
 )
 
@@ -18,7 +17,7 @@ const crlCacheSize = 64 << 20
 
 func newPublisher(cfg *Config, reg *Registry) *Publisher {
 	cache := crlcache.New(crlcache.Config{Source: storedCRLs{cfg.Storage.CRLs}, Bytes: crlCacheSize, Log: cfg.Log, Now: cfg.Now})
-	return &Publisher{cfg: cfg, registry: reg, cache: cache}
+	return &Publisher{cfg: cfg, registry: reg, cache: cache, states: map[string]*crlState{}}
 }
 
 // CRL returns the newest CRL of a shard, or its delta CRL, for a relying party. While the database is away, that is the newest one
@@ -38,14 +37,14 @@ func (pub *Publisher) CurrentCRL(ctx context.Context, issuer string, shard uint6
 func (pub *Publisher) findCRL(
 	ctx context.Context, issuer string, k CRLKey, find func(context.Context, CRLKey) (*Published, error),
 ) (*Published, error) {
-	is, err := pub.registry.issuer(issuer)
+	is, err := pub.registry.Issuer(issuer)
 	if err != nil {
 		return nil, err
 	}
-	k.Issuer = is.spki
+	k.Issuer = is.SPKI()
 	p, err := find(ctx, k)
 	if errors.Is(err, audit.ErrNotFound) {
-		return nil, refusal.New(refusal.NotFound, "issuer", "issuer %s has no such CRL", is.name)
+		return nil, refusal.New(refusal.NotFound, "issuer", "issuer %s has no such CRL", is.Name())
 	}
 	return p, err
 }
@@ -56,13 +55,13 @@ func (pub *Publisher) CRLs(ctx context.Context, issuer string, fn func(*Publishe
 	var chain [][32]byte
 	var above [][]byte // the certificates above the last of chain
 	for top := false; !top; {
-		is, err := pub.registry.issuer(issuer)
+		is, err := pub.registry.Issuer(issuer)
 		if err != nil {
 			return err
 		}
-		chain, issuer, top = append(chain, is.spki), is.parent, is.root()
-		if top && is.adoption != nil {
-			above = is.adoption.Above
+		chain, issuer, top = append(chain, is.SPKI()), is.Parent(), is.IsTop()
+		if top && is.Adoption() != nil {
+			above = is.Adoption().Above
 		}
 	}
 	all, err := pub.cache.ServeAll(ctx, chain)
@@ -84,19 +83,19 @@ func (pub *Publisher) CRLs(ctx context.Context, issuer string, fn func(*Publishe
 
 // OwnCRLs is [Publisher.CRLs] without those of the issuers above.
 func (pub *Publisher) OwnCRLs(ctx context.Context, issuer string) ([]*Published, error) {
-	is, err := pub.registry.issuer(issuer)
+	is, err := pub.registry.Issuer(issuer)
 	if err != nil {
 		return nil, err
 	}
-	return pub.cache.ServeAll(ctx, [][32]byte{is.spki})
+	return pub.cache.ServeAll(ctx, [][32]byte{is.SPKI()})
 }
 
 // followCRLs loads the CRLs of other nodes until ctx is done. It runs apart from issuing, which must not wait for a large read.
 func (pub *Publisher) followCRLs(ctx context.Context) {
 	for more := true; more; more = sleep(ctx, crlTick) == nil {
-		for _, is := range pub.registry.all() {
-			if err := pub.cache.Refresh(ctx, is.spki); err != nil && ctx.Err() == nil && !crlcache.IsUnreachable(err) {
-				pub.cfg.Log.Error("CRLs cannot be read", "issuer", is.name, "err", err)
+		for _, is := range pub.registry.All() {
+			if err := pub.cache.Refresh(ctx, is.SPKI()); err != nil && ctx.Err() == nil && !crlcache.IsUnreachable(err) {
+				pub.cfg.Log.Error("CRLs cannot be read", "issuer", is.Name(), "err", err)
 			}
 		}
 	}
@@ -139,38 +138,25 @@ func (s storedCRLs) find(ctx context.Context, k CRLKey, der bool) (*Published, e
 	return &Published{DER: r.DER, Number: r.Number, ThisUpdate: r.ThisUpdate, NextUpdate: r.NextUpdate}, nil
 }
 
-// keyAway reports whether the issuer's key is lost, or on an offline member that nobody has activated.
-func (i *issuer) keyAway() bool {
-	_, err := i.key.Offline()
-	return err != nil || i.key.Lost()
-}
-
 // Waits implements [verify.CRLs].
 func (pub *Publisher) Waits(issuer [32]byte) bool {
-	for _, i := range pub.registry.all() {
-		if i.spki == issuer {
-			_, inactive := i.key.Offline()
-			return inactive != nil || pub.lostOnRecord(i.key)
+	for _, i := range pub.registry.All() {
+		if i.SPKI() == issuer {
+			return i.KeyAwayOnRecord()
 		}
 	}
 	return false
 }
 
-// lostOnRecord reports whether the ledger bears out that a key is lost: only a replacement of the HSMs loses one, and stops it.
-// Which members hold a key is a row of the database, whose writer must not be able to excuse a missing CRL (P4).
-func (pub *Publisher) lostOnRecord(k *hsmstore.Key) bool {
-	return k.Lost() && k.State() != hsmstore.KeyUsable && k.CreationEntry() < pub.cfg.Ledger.Replaced()
-}
-
 // Halt implements [verify.CRLs]: while a CRL is wrong its issuer signs no certificates.
 func (pub *Publisher) Halt(issuer [32]byte, shard uint64, why string) {
-	for _, i := range pub.registry.all() {
-		if i.spki != issuer {
+	for _, i := range pub.registry.All() {
+		if i.SPKI() != issuer {
 			continue
 		}
-		if before, now := i.wrong.set(shard, why != ""); before != now {
+		if before, now := i.MarkCRL(shard, why != ""); before != now {
 			pub.cfg.Log.Warn("issuer halted or resumed because of its CRL",
-				"issuer", i.name, "shard", shard, "halted", now, "why", why)
+				"issuer", i.Name(), "shard", shard, "halted", now, "why", why)
 		}
 	}
 }

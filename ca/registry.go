@@ -23,9 +23,9 @@ type Registry struct {
 	onChange func() // called when an issuer has a new certificate
 
 	mu        sync.RWMutex
-	issuers   map[string]*issuer
+	issuers   map[string]*Issuer
 	unloaded  map[string]unloadedIssuer
-	crlWanted chan struct{} // wakes the [Publisher]
+	crlWanted chan struct{} // wakes the CRL loop
 	inForce   atomic.Pointer[rules]
 	others    peerIssuers
 	replacing sync.Mutex // held while issuers' certificates are replaced or reloaded
@@ -38,7 +38,7 @@ type unloadedIssuer struct {
 }
 
 func loadRegistry(ctx context.Context, cfg *Config, onChange func()) (*Registry, error) {
-	reg := &Registry{cfg: cfg, onChange: onChange, issuers: map[string]*issuer{}, crlWanted: make(chan struct{}, 1)}
+	reg := &Registry{cfg: cfg, onChange: onChange, issuers: map[string]*Issuer{}, crlWanted: make(chan struct{}, 1)}
 	reg.unloaded = map[string]unloadedIssuer{}
 	reg.others = peerIssuers{begun: map[uint64]bool{}, news: make(chan struct{}, 1)}
 	cfg.Ledger.OnForeign(reg.others.observe)
@@ -56,31 +56,31 @@ func loadRegistry(ctx context.Context, cfg *Config, onChange func()) (*Registry,
 		for _, c := range r.Cross {
 			reg.addCross(r.SPKI, c)
 		}
-		reg.issuers[r.Name].numbers.older = r.CRLNumber > 0
+		reg.issuers[r.Name].earlierCRLs = r.CRLNumber > 0
 	}
 	for _, i := range reg.issuers {
-		if err := reg.loadRevoked(ctx, i); err != nil {
+		if err := i.LoadRevoked(ctx); err != nil {
 			return nil, err
 		}
-		if _, err := reg.loadShard(ctx, i); err != nil {
+		if _, err := i.LoadShard(ctx); err != nil {
 			return nil, err
 		}
 	}
 	return reg, nil
 }
 
-// loadRevoked asks storage whether an issuer's own certificate is revoked. That is permanent.
-func (reg *Registry) loadRevoked(ctx context.Context, i *issuer) error {
-	up, err := reg.issuer(i.parent)
+// LoadRevoked asks storage whether an issuer's own certificate is revoked. That is permanent.
+func (i *Issuer) LoadRevoked(ctx context.Context) error {
+	up, err := i.registry.Issuer(i.parent)
 	if err != nil {
 		return nil //nolint:nilerr // while its parent is not loaded, it signs no certificates
 	}
-	s, err := reg.cfg.Storage.Certificates.Certificate(ctx, up.spki, i.cert.SerialNumber.Bytes())
+	s, err := i.registry.cfg.Storage.Certificates.Certificate(ctx, up.spki, i.cert.SerialNumber.Bytes())
 	if err != nil && !errors.Is(err, audit.ErrNotFound) {
 		return fmt.Errorf("issuer %s: %w", i.name, err)
 	}
 	if err == nil && s.Revoked != nil && i.revoked.CompareAndSwap(false, true) {
-		reg.cfg.Log.Warn("issuer is revoked and issues no more certificates", "issuer", i.name)
+		i.registry.cfg.Log.Warn("issuer is revoked and issues no more certificates", "issuer", i.name)
 	}
 	return nil
 }
@@ -92,6 +92,7 @@ func (reg *Registry) addIssuer(r PutIssuer, adoption *Adoption) error {
 	if err != nil {
 		return fmt.Errorf("issuer %s: %w", name, err)
 	}
+	i.registry = reg
 	i.parent = r.Parent
 	if i.key, err = reg.cfg.Keys.KeyInAnyState(r.KeyName); err != nil {
 		return fmt.Errorf("issuer %s: %w", name, err)
@@ -113,7 +114,8 @@ func (reg *Registry) addIssuer(r PutIssuer, adoption *Adoption) error {
 	return nil
 }
 
-func (reg *Registry) issuer(name string) (*issuer, error) {
+// Issuer finds an issuer in service; "" names the configured one. Errors: [*refusal.Error].
+func (reg *Registry) Issuer(name string) (*Issuer, error) {
 	if name == "" {
 		name = reg.cfg.Issuer
 	}
@@ -130,7 +132,7 @@ func (reg *Registry) issuer(name string) (*issuer, error) {
 
 // HasIssuer reports whether an issuer's certificate exists.
 func (reg *Registry) HasIssuer(name string) bool {
-	_, err := reg.issuer(name)
+	_, err := reg.Issuer(name)
 	return !refusal.Is(err, refusal.NotFound)
 }
 
@@ -153,7 +155,7 @@ func (reg *Registry) UsesKey(name string) bool {
 
 // IssuerCertificate returns the DER certificate of an issuer.
 func (reg *Registry) IssuerCertificate(name string) ([]byte, error) {
-	i, err := reg.issuer(name)
+	i, err := reg.Issuer(name)
 	if err != nil {
 		return nil, err
 	}
@@ -166,7 +168,7 @@ func (reg *Registry) Roots() [][]byte {
 	defer reg.mu.RUnlock()
 	var out [][]byte
 	for _, i := range reg.issuers {
-		if i.root() {
+		if i.IsTop() {
 			out = append(out, i.rootCertificate())
 		}
 		for _, c := range i.cross { // a previous certificate leads to its root until it expires
@@ -184,11 +186,11 @@ func (reg *Registry) Roots() [][]byte {
 }
 
 // chain returns the DER certificates above a leaf of i, nearest first, without the root.
-func (reg *Registry) chain(i *issuer) [][]byte {
+func (i *Issuer) chain() [][]byte {
 	var out [][]byte
-	for !i.root() {
+	for !i.IsTop() {
 		out = append(out, i.cert.Raw)
-		up, err := reg.issuer(i.parent)
+		up, err := i.registry.Issuer(i.parent)
 		if err != nil {
 			return out
 		}
@@ -203,15 +205,15 @@ func (reg *Registry) chain(i *issuer) [][]byte {
 	return out
 }
 
-// certificate builds the exported form of a stored certificate.
-func (reg *Registry) certificate(s *StoredCertificate) *Certificate {
+// Describe builds the exported form of a stored certificate.
+func (reg *Registry) Describe(s *StoredCertificate) *Certificate {
 	if s.Done == 0 {
 		s.readDER()
 	}
 	c := &Certificate{Serial: hex.EncodeToString(s.Serial), Profile: s.Profile, DER: s.DER, NotBefore: s.NotBefore, NotAfter: s.NotAfter,
 		Names: s.Names, Requester: s.Requester, Done: s.Done, Revoked: s.Revoked, Renewed: s.Renewed, Predecessor: s.Done == 0}
 	reg.mu.RLock()
-	var found *issuer
+	var found *Issuer
 	for _, i := range reg.issuers {
 		if i.spki == s.Issuer {
 			found = i
@@ -222,8 +224,8 @@ func (reg *Registry) certificate(s *StoredCertificate) *Certificate {
 	}
 	reg.mu.RUnlock()
 	if found != nil {
-		c.Issuer, c.Chain, c.Cut = found.name, reg.defaultChain(found), reg.chainRevoked(found)
-		c.EndsWithIssuer = c.NotAfter.Equal(reg.chainEnd(found)) && !bytes.Equal(s.DER, found.cert.Raw)
+		c.Issuer, c.Chain, c.Cut = found.name, found.defaultChain(), found.chainRevoked()
+		c.EndsWithIssuer = c.NotAfter.Equal(found.chainEnd()) && !bytes.Equal(s.DER, found.cert.Raw)
 		c.Adopted = found.adoption != nil
 	}
 	if c.Predecessor {
@@ -238,41 +240,41 @@ func (reg *Registry) certificate(s *StoredCertificate) *Certificate {
 }
 
 // chainRevoked reports whether an issuer, or one above it, is revoked, or may be because it did not load.
-func (reg *Registry) chainRevoked(is *issuer) bool {
-	for !is.revoked.Load() {
-		up, err := reg.issuer(is.parent)
-		if is.root() || err != nil {
+func (i *Issuer) chainRevoked() bool {
+	for !i.revoked.Load() {
+		up, err := i.registry.Issuer(i.parent)
+		if i.IsTop() || err != nil {
 			return refusal.Is(err, refusal.IssuerUnavailable)
 		}
-		is = up
+		i = up
 	}
 	return true
 }
 
-// issuerOfUnrecorded finds the issuer whose key signed a certificate that has no row here: the predecessor ledger issued it,
+// IssuerOfUnrecorded finds the issuer whose key signed a certificate that has no row here: the predecessor ledger issued it,
 // another CA whose issuer was adopted, or this one in a period lost to a database rollback. The signature shows it. CA
 // certificates and expired ones are not matched.
-func (reg *Registry) issuerOfUnrecorded(c *x509.Certificate) *issuer {
+func (reg *Registry) IssuerOfUnrecorded(c *x509.Certificate) *Issuer {
 	if c.IsCA || c.NotAfter.Before(reg.cfg.Now()) || c.SerialNumber.Sign() < 0 { // our CRLs would list the positive serial
 		return nil
 	}
-	return reg.issuerOf(c)
+	return reg.IssuerOf(c)
 }
 
-// all lists the issuers by name, so that a search among them has the same result every time.
-func (reg *Registry) all() []*issuer {
+// All lists the issuers by name, so that a search among them has the same result every time.
+func (reg *Registry) All() []*Issuer {
 	reg.mu.RLock()
 	defer reg.mu.RUnlock()
-	var out []*issuer
+	var out []*Issuer
 	for _, i := range reg.issuers {
 		out = append(out, i)
 	}
-	slices.SortFunc(out, func(x, y *issuer) int { return cmp.Compare(x.name, y.name) })
+	slices.SortFunc(out, func(x, y *Issuer) int { return cmp.Compare(x.name, y.name) })
 	return out
 }
 
-// isIssuerKey reports whether an issuer signs with that key.
-func (reg *Registry) isIssuerKey(spki [32]byte) bool {
+// IsIssuerKey reports whether an issuer signs with that key.
+func (reg *Registry) IsIssuerKey(spki [32]byte) bool {
 	reg.mu.RLock()
 	defer reg.mu.RUnlock()
 	for _, i := range reg.issuers {
@@ -283,8 +285,8 @@ func (reg *Registry) isIssuerKey(spki [32]byte) bool {
 	return false
 }
 
-// markRevoked stops the issuer whose certificate was revoked.
-func (reg *Registry) markRevoked(by *issuer, serial []byte) {
+// MarkRevoked stops the issuer whose certificate, signed by another with that serial, has just been revoked.
+func (reg *Registry) MarkRevoked(by *Issuer, serial []byte) {
 	reg.mu.RLock()
 	defer reg.mu.RUnlock()
 	for _, i := range reg.issuers {
@@ -302,6 +304,9 @@ func (reg *Registry) RequestCRL() {
 	}
 }
 
+// CRLWanted is where the CRL loop, and nobody else, receives what [Registry.RequestCRL] sends.
+func (reg *Registry) CRLWanted() <-chan struct{} { return reg.crlWanted }
+
 func (reg *Registry) issuerNames() (out []string) {
 	reg.mu.RLock()
 	defer reg.mu.RUnlock()
@@ -312,8 +317,8 @@ func (reg *Registry) issuerNames() (out []string) {
 	return out
 }
 
-// issuerOf finds the local issuer that signed a certificate, or nil.
-func (reg *Registry) issuerOf(c *x509.Certificate) *issuer {
+// IssuerOf finds the local issuer that signed a certificate, or nil.
+func (reg *Registry) IssuerOf(c *x509.Certificate) *Issuer {
 	reg.mu.RLock()
 	defer reg.mu.RUnlock()
 	for _, i := range reg.issuers {

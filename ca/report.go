@@ -112,11 +112,11 @@ func (r *ReportRecord) Report() (*DrillReport, error) {
 
 // KeepReport records a report permanently. client is the address of the requester, or "".
 func (arc *Archive) KeepReport(ctx context.Context, d *DrillReport, client string) (*ReportRecord, error) {
-	is, err := arc.registry.issuer(d.Issuer)
+	is, err := arc.registry.Issuer(d.Issuer)
 	if err != nil {
 		return nil, err
 	}
-	sum := sha256.Sum256(is.cert.Raw)
+	sum := sha256.Sum256(is.Certificate().Raw)
 	d.Version, d.ID, d.Ledger, d.SHA256, d.Ended = 1, rand.Text(), arc.cfg.Ledger.Origin(), fmt.Sprintf("%x", sum), arc.cfg.Now().UTC().
 		Truncate(time.Second)
 	d.Reason = audit.Text(d.Reason, MaxKeyReason)
@@ -126,15 +126,16 @@ func (arc *Archive) KeepReport(ctx context.Context, d *DrillReport, client strin
 	}
 	body = append(body, '\n')
 	var f audit.Fields
-	f.Hash(audit.TagIssuer, is.spki)
+	f.Hash(audit.TagIssuer, is.SPKI())
 	f.Text(audit.TagIssuerName, d.Issuer)
 	f.Text(audit.TagRequester, d.By)
 	f.Text(audit.TagReason, cmp.Or(d.Reason, "fire drill"))
-	return arc.keep(ctx, d.Issuer, f, body, client)
+	return arc.Keep(ctx, d.Issuer, f, body, client)
 }
 
-// keep stores a document, with an entry that has its hash.
-func (arc *Archive) keep(ctx context.Context, issuer string, f audit.Fields, body []byte, client string) (*ReportRecord, error) {
+// Keep stores a document, with an entry that has its hash and the fields f. issuer names the issuer that a report is about, and
+// is "" for a list of certificates. client is the address of the requester, or "".
+func (arc *Archive) Keep(ctx context.Context, issuer string, f audit.Fields, body []byte, client string) (*ReportRecord, error) {
 	f.Hash(audit.TagArtefact, sha256.Sum256(body))
 	entry := audit.Event(audit.OpReport, f)
 	entry.Private = []audit.Private{{Tag: audit.TagAddress, Value: client}}

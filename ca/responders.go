@@ -10,7 +10,7 @@ const OCSPProfile = "ocsp"
 
 // Responder returns the certificate with which the OCSP responses of an issuer are verified, renewed if due.
 func (a *Authority) Responder(ctx context.Context, issuer string) (*Certificate, error) {
-	is, err := a.Registry.issuer(issuer)
+	is, err := a.Registry.Issuer(issuer)
 	if err != nil {
 		return nil, err
 	}

@@ -75,21 +75,21 @@ func (rev *Revoker) Revoke(ctx context.Context, r RevokeRequest) error {
 
 // keyOf returns the SHA-256 of the SPKI of a certificate that has just been revoked.
 func (rev *Revoker) keyOf(ctx context.Context, r RevokeRequest) ([32]byte, error) {
-	is, err := rev.registry.issuer(r.Issuer)
+	is, err := rev.registry.Issuer(r.Issuer)
 	if err != nil {
 		return [32]byte{}, err
 	}
-	serial, err := parseSerial(r.Serial)
+	serial, err := ParseSerial(r.Serial)
 	if err != nil {
 		return [32]byte{}, err
 	}
 
-	stored, err := rev.cfg.Storage.Certificates.Certificate(ctx, is.spki, serial)
+	stored, err := rev.cfg.Storage.Certificates.Certificate(ctx, is.SPKI(), serial)
 	if errors.Is(err, audit.ErrNotFound) && r.Certificate != nil {
 		stored, err = &StoredCertificate{DER: r.Certificate}, nil
 	}
 	if errors.Is(err, audit.ErrNotFound) {
-		stored, err = rev.cfg.Storage.Certificates.Foreign(ctx, is.spki, serial)
+		stored, err = rev.cfg.Storage.Certificates.Foreign(ctx, is.SPKI(), serial)
 	}
 	if err != nil {
 		return [32]byte{}, fmt.Errorf("reading certificate %s after its revocation: %w", r.Serial, err)
@@ -99,7 +99,7 @@ func (rev *Revoker) keyOf(ctx context.Context, r RevokeRequest) ([32]byte, error
 	if err != nil {
 		return [32]byte{}, fmt.Errorf("reading certificate %s after its revocation: %w", r.Serial, err)
 	}
-	return hashOfSPKI(cert), nil
+	return KeyOf(cert), nil
 }
 
 // revokeX509 is [Revoker.Revoke] without the other kinds, which a bulk revocation looks for once, for all its keys.
@@ -107,23 +107,23 @@ func (rev *Revoker) revokeX509(ctx context.Context, r RevokeRequest) error {
 	if err := checkReason(r.Reason, r.Reason == CACompromise); err != nil {
 		return err
 	}
-	serial, err := parseSerial(r.Serial)
+	serial, err := ParseSerial(r.Serial)
 	if err != nil {
 		return err
 	}
-	is, err := rev.registry.issuer(r.Issuer)
+	is, err := rev.registry.Issuer(r.Issuer)
 	if err != nil {
 		return err
 	}
 	w := revocation{is: is, serial: serial, reason: r.Reason, requester: r.Requester, client: r.Client, grant: r.grant}
-	stored, err := rev.cfg.Storage.Certificates.Certificate(ctx, is.spki, serial)
+	stored, err := rev.cfg.Storage.Certificates.Certificate(ctx, is.SPKI(), serial)
 	switch {
 	case err == nil:
 		err = rev.revokeStored(ctx, w, stored)
 	case errors.Is(err, audit.ErrNotFound):
 		if r.Certificate == nil {
 			var known *StoredCertificate
-			if known, err = rev.cfg.Storage.Certificates.Foreign(ctx, is.spki, serial); err != nil {
+			if known, err = rev.cfg.Storage.Certificates.Foreign(ctx, is.SPKI(), serial); err != nil {
 				break
 			}
 			r.Certificate = known.DER
@@ -139,7 +139,7 @@ func (rev *Revoker) revokeX509(ctx context.Context, r RevokeRequest) error {
 	case errors.Is(err, audit.ErrExists):
 		return rev.alreadyRevoked(is, r.Serial)
 	case errors.Is(err, audit.ErrNotFound):
-		return refusal.New(refusal.NotFound, "serial", "issuer %s has no certificate %s", is.name, r.Serial)
+		return refusal.New(refusal.NotFound, "serial", "issuer %s has no certificate %s", is.Name(), r.Serial)
 	case err != nil:
 		return err
 	}
@@ -147,13 +147,13 @@ func (rev *Revoker) revokeX509(ctx context.Context, r RevokeRequest) error {
 }
 
 // publish asks for the CRL that shows a change just recorded.
-func (rev *Revoker) publish(is *issuer) error {
+func (rev *Revoker) publish(is *Issuer) error {
 	rev.registry.RequestCRL()
 	return rev.unpublished(is)
 }
 
 // alreadyRevoked refuses a second revocation. Like the first, it must not look like a success if no client can learn of it.
-func (rev *Revoker) alreadyRevoked(is *issuer, serial string) error {
+func (rev *Revoker) alreadyRevoked(is *Issuer, serial string) error {
 	if err := rev.unpublished(is); err != nil {
 		return repeatedError{err}
 	}
@@ -171,35 +171,35 @@ func WasRevoked(err error) bool {
 }
 
 // unpublished returns a refusal if the issuer's key is lost, unless a CRL revokes the issuer or a CA above it.
-func (rev *Revoker) unpublished(is *issuer) error {
-	if !is.key.Lost() {
+func (rev *Revoker) unpublished(is *Issuer) error {
+	if !is.KeyLost() {
 		return nil
 	}
 	nearest := "" // CA whose revocation a CRL can carry
-	for at := is; !at.root(); {
-		up, err := rev.registry.issuer(at.parent)
+	for at := is; !at.IsTop(); {
+		up, err := rev.registry.Issuer(at.Parent())
 		if err != nil {
 			break
 		}
-		if !up.key.Lost() {
-			if at.revoked.Load() {
+		if !up.KeyLost() {
+			if at.Revoked() {
 				return nil
 			}
-			nearest = cmp.Or(nearest, at.name)
+			nearest = cmp.Or(nearest, at.Name())
 		}
 		at = up
 	}
 	if nearest == "" {
 		return refusal.New(refusal.Unpublished, "issuer", "this is recorded, but no CRL can show it, because the key of %s was lost "+
-			"with its HSMs. Have the CA above revoke it, or remove its root from the trust stores", is.name)
+			"with its HSMs. Have the CA above revoke it, or remove its root from the trust stores", is.Name())
 	}
 	return refusal.New(refusal.Unpublished, "issuer", "this is recorded, but no CRL can show it, because the key of %s was lost "+
-		"with its HSMs. Revoke the CA: chancery ca revoke %s --cause cessationOfOperation", is.name, nearest)
+		"with its HSMs. Revoke the CA: chancery ca revoke %s --cause cessationOfOperation", is.Name(), nearest)
 }
 
 // revocation is a revocation to be recorded.
 type revocation struct {
-	is                *issuer
+	is                *Issuer
 	serial            []byte
 	shard             uint64
 	reason            Reason
@@ -210,7 +210,7 @@ type revocation struct {
 // event is the entry of a revocation; more adds to it.
 func (r revocation) event(at time.Time, more func(*audit.Fields)) audit.Entry {
 	var f audit.Fields
-	f.Hash(audit.TagIssuer, r.is.spki)
+	f.Hash(audit.TagIssuer, r.is.SPKI())
 	f.Bytes(audit.TagSerial, r.serial)
 	f.Text(audit.TagReason, r.reason.String())
 	f.Uint64(audit.TagRevokedAt, uint64(at.Unix()))
@@ -227,7 +227,7 @@ func (r revocation) event(at time.Time, more func(*audit.Fields)) audit.Entry {
 
 // revokeStored revokes a certificate that is in the database.
 func (rev *Revoker) revokeStored(ctx context.Context, r revocation, c *StoredCertificate) error {
-	return rev.writeRevocation(ctx, r, c, rev.cfg.wholeSecond())
+	return rev.writeRevocation(ctx, r, c, wholeSecond(rev.cfg.Now()))
 }
 
 // writeRevocation records the revocation of a certificate that is in the database, with its date.
@@ -240,9 +240,9 @@ func (rev *Revoker) writeRevocation(ctx context.Context, r revocation, c *Stored
 		return err
 	}
 	r.shard = c.Shard
-	rows := []audit.Projection{RevokeSerial{Issuer: r.is.spki, Serial: r.serial, Reason: r.reason, At: at}}
+	rows := []audit.Projection{RevokeSerial{Issuer: r.is.SPKI(), Serial: r.serial, Reason: r.reason, At: at}}
 	blocks := r.reason == KeyCompromise && !cert.IsCA                                       // only officers decide on CA keys
-	if (&Certificate{Profile: c.Profile, Requester: c.Requester, DER: c.DER}).isBriefCA() { // its mount would certify the key again
+	if (&Certificate{Profile: c.Profile, Requester: c.Requester, DER: c.DER}).IsBriefCA() { // its mount would certify the key again
 		blocks = r.reason == KeyCompromise || r.reason == CACompromise
 	}
 	if blocks {
@@ -254,19 +254,19 @@ func (rev *Revoker) writeRevocation(ctx context.Context, r revocation, c *Stored
 		}
 	}), rows...)
 	if err == nil && cert.IsCA {
-		rev.registry.markRevoked(r.is, r.serial)
+		rev.registry.MarkRevoked(r.is, r.serial)
 	}
 	return err
 }
 
-// revokePresented revokes a certificate that has no row here, by its own bytes: see [Registry.issuerOfUnrecorded].
+// revokePresented revokes a certificate that has no row here, by its own bytes: see [Registry.IssuerOfUnrecorded].
 func (rev *Revoker) revokePresented(ctx context.Context, r revocation, der []byte) error {
 	cert, err := certfile.Parse(der)
-	if err != nil || cert.SerialNumber.Cmp(new(big.Int).SetBytes(r.serial)) != 0 || rev.registry.issuerOfUnrecorded(cert) != r.is {
+	if err != nil || cert.SerialNumber.Cmp(new(big.Int).SetBytes(r.serial)) != 0 || rev.registry.IssuerOfUnrecorded(cert) != r.is {
 		return refusal.New(refusal.NotFound, "certificate", "issuer %s has no currently valid certificate %x that matches this one",
-			r.is.name, r.serial)
+			r.is.Name(), r.serial)
 	}
-	if err := checkReason(r.reason, false); err != nil { // issuerOfUnrecorded never matches a CA certificate
+	if err := checkReason(r.reason, false); err != nil { // IssuerOfUnrecorded never matches a CA certificate
 		return err
 	}
 	return rev.revokeWithoutRow(ctx, r, cert)
@@ -274,18 +274,18 @@ func (rev *Revoker) revokePresented(ctx context.Context, r revocation, der []byt
 
 // revokeWithoutRow revokes a certificate that is known to be the issuer's, and has no row here.
 func (rev *Revoker) revokeWithoutRow(ctx context.Context, r revocation, cert *x509.Certificate) error {
-	r.shard = r.is.shardOf(cert)
+	r.shard = shardOf(r.is, cert)
 	if rev.cfg.Predecessor == "" {
 		return rev.revokeUnrecorded(ctx, r, cert)
 	}
-	at := rev.cfg.wholeSecond()
-	put, err := NewPutForeign(r.is.spki, ForeignCertificate{Serial: r.serial, NotAfter: cert.NotAfter, DER: cert.Raw})
+	at := wholeSecond(rev.cfg.Now())
+	put, err := NewPutForeign(r.is.SPKI(), ForeignCertificate{Serial: r.serial, NotAfter: cert.NotAfter, DER: cert.Raw})
 	if err != nil {
 		return err
 	}
 	rows := []audit.Projection{put,
-		CarryRevocation{Issuer: r.is.spki, Serial: r.serial, Shard: r.shard, Reason: r.reason, At: at, NotAfter: cert.NotAfter}}
-	spki := hashOfSPKI(cert)
+		CarryRevocation{Issuer: r.is.SPKI(), Serial: r.serial, Shard: r.shard, Reason: r.reason, At: at, NotAfter: cert.NotAfter}}
+	spki := KeyOf(cert)
 	blocks := r.reason == KeyCompromise && !cert.IsCA
 	if blocks {
 		rows = append(rows, BlockKey{SPKI: spki, Reason: r.reason.String(), At: at})
@@ -302,9 +302,9 @@ func (rev *Revoker) revokeWithoutRow(ctx context.Context, r revocation, cert *x5
 
 // shardOf returns the shard that a certificate's distribution point names. Certificates from before an issuer was adopted are
 // in the first.
-func (i *issuer) shardOf(c *x509.Certificate) uint64 {
-	if i.adoption != nil &&
-		slices.ContainsFunc(c.CRLDistributionPoints, func(url string) bool { return slices.Contains(i.adoption.Points, url) }) {
+func shardOf(is *Issuer, c *x509.Certificate) uint64 {
+	if is.Adoption() != nil &&
+		slices.ContainsFunc(c.CRLDistributionPoints, func(url string) bool { return slices.Contains(is.Adoption().Points, url) }) {
 		return 0
 	}
 	return audit.ShardOf(c)
@@ -321,36 +321,36 @@ type ReleaseRequest struct {
 // Release ends the hold of a certificate: it is good again, as if nothing had happened. A certificate revoked for another
 // reason stays revoked (RFC 5280 §5.3.1).
 func (rev *Revoker) Release(ctx context.Context, r ReleaseRequest) error {
-	serial, err := parseSerial(r.Serial)
+	serial, err := ParseSerial(r.Serial)
 	if err != nil {
 		return err
 	}
-	is, err := rev.registry.issuer(r.Issuer)
+	is, err := rev.registry.Issuer(r.Issuer)
 	if err != nil {
 		return err
 	}
-	c, err := rev.cfg.Storage.Certificates.Certificate(ctx, is.spki, serial)
+	c, err := rev.cfg.Storage.Certificates.Certificate(ctx, is.SPKI(), serial)
 	if errors.Is(err, audit.ErrNotFound) { // it has no entry here
-		if c, err = rev.cfg.Storage.Certificates.Foreign(ctx, is.spki, serial); err == nil {
+		if c, err = rev.cfg.Storage.Certificates.Foreign(ctx, is.SPKI(), serial); err == nil {
 			var state SerialState
-			state, err = rev.cfg.Storage.Certificates.SerialState(ctx, is.spki, serial)
+			state, err = rev.cfg.Storage.Certificates.SerialState(ctx, is.SPKI(), serial)
 			c.Shard = state.Shard
 		}
 	}
 	if errors.Is(err, audit.ErrNotFound) {
-		return refusal.New(refusal.NotFound, "serial", "issuer %s has no certificate %s", is.name, r.Serial)
+		return refusal.New(refusal.NotFound, "serial", "issuer %s has no certificate %s", is.Name(), r.Serial)
 	}
 	if err != nil {
 		return err
 	}
 	var f audit.Fields
-	f.Hash(audit.TagIssuer, is.spki)
+	f.Hash(audit.TagIssuer, is.SPKI())
 	f.Bytes(audit.TagSerial, serial)
 	f.Text(audit.TagRequester, r.Requester)
 	f.Shard(c.Shard)
 	e := audit.Event(audit.OpRelease, f)
 	e.Private = []audit.Private{{Tag: audit.TagAddress, Value: r.Client}}
-	_, err = rev.cfg.Ledger.Append(ctx, e, ReleaseSerial{Issuer: is.spki, Serial: serial})
+	_, err = rev.cfg.Ledger.Append(ctx, e, ReleaseSerial{Issuer: is.SPKI(), Serial: serial})
 	if errors.Is(err, audit.ErrConflict) {
 		return refusal.New(refusal.NotHeld, "serial", "certificate %s is not on hold; only a hold can be released", r.Serial)
 	}

@@ -22,37 +22,37 @@ func reasonForCA(cause string) (Reason, error) {
 }
 
 // revocableIssuer finds an issuer whose certificate can be revoked, and who signed it.
-func (rev *Revoker) revocableIssuer(name, cause string) (is, by *issuer, reason Reason, err error) {
-	if is, err = rev.registry.issuer(name); err != nil {
+func (rev *Revoker) revocableIssuer(name, cause string) (is, by *Issuer, reason Reason, err error) {
+	if is, err = rev.registry.Issuer(name); err != nil {
 		return nil, nil, 0, err
 	}
 	reason, err = reasonForCA(cause)
 	switch {
 	case err != nil:
 		return nil, nil, 0, err
-	case is.signedElsewhere():
+	case is.SignedElsewhere():
 		return nil, nil, 0, refusal.New(refusal.NotFound, "name", "the certificate of %s was signed by an external CA; ask that CA",
-			is.name)
-	case is.root():
+			is.Name())
+	case is.IsTop():
 		return nil, nil, 0, refusal.New(refusal.NotFound, "name",
-			"%s is a root, which nobody can revoke (RFC 5280 §6.1); remove it from the trust stores", is.name)
-	case is.revoked.Load():
-		return nil, nil, 0, refusal.New(refusal.AlreadyRevoked, "name", "issuer %s is already revoked", is.name)
+			"%s is a root, which nobody can revoke (RFC 5280 §6.1); remove it from the trust stores", is.Name())
+	case is.Revoked():
+		return nil, nil, 0, refusal.New(refusal.AlreadyRevoked, "name", "issuer %s is already revoked", is.Name())
 	}
-	if by, err = rev.registry.issuer(is.parent); err != nil {
+	if by, err = rev.registry.Issuer(is.Parent()); err != nil {
 		return nil, nil, 0, err
 	}
 	if rev.unpublished(by) != nil {
 		return nil, nil, 0, refusal.New(refusal.WrongState, "name",
 			"no CRL could show it, because the key of %s was lost with its HSMs. Replace the CA: chancery ca rotate %s --compromised",
-			by.name, is.name)
+			by.Name(), is.Name())
 	}
 	return is, by, reason, nil
 }
 
 // MayRevokeIssuer reports why [Revoker.RevokeIssuer] would refuse, apart from the grant.
 func (rev *Revoker) MayRevokeIssuer(ctx context.Context, name, cause string) error {
-	elsewhere, err := isSubordinate(ctx, rev.cfg.Storage.Issuers, name)
+	elsewhere, err := IsSubordinate(ctx, rev.cfg.Storage.Issuers, name)
 	if err != nil {
 		return err
 	}
@@ -71,8 +71,8 @@ func (rev *Revoker) RevokeIssuer(ctx context.Context, g *admin.Grant, name, caus
 	if err != nil {
 		return err
 	}
-	serial := is.cert.SerialNumber.Bytes()
-	stored, err := rev.cfg.Storage.Certificates.Certificate(ctx, by.spki, serial)
+	serial := is.Certificate().SerialNumber.Bytes()
+	stored, err := rev.cfg.Storage.Certificates.Certificate(ctx, by.SPKI(), serial)
 	if err != nil {
 		return fmt.Errorf("reading the certificate of issuer %s: %w", name, err)
 	}

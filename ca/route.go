@@ -29,11 +29,11 @@ func (reg *Registry) Route(p *certprofile.Profile, issuer string) (Route, error)
 			return route, err
 		}
 	}
-	path, err := reg.path(is)
+	path, err := is.path()
 	if err != nil {
 		return route, err
 	}
-	for _, up := range reg.above(is) {
+	for _, up := range is.above() {
 		route.MLDSA = route.MLDSA || up.cert.PublicKeyAlgorithm == x509.MLDSA
 	}
 	for _, up := range path {
@@ -52,8 +52,8 @@ func (reg *Registry) Route(p *certprofile.Profile, issuer string) (Route, error)
 }
 
 // checkDirect refuses requests to a root unless their profile names it. Adopted roots keep issuing directly.
-func (i *issuer) checkDirect(p *certprofile.Profile) error {
-	if i.root() && i.adoption == nil && !slices.Contains(p.Issuers, i.name) {
+func (i *Issuer) checkDirect(p *certprofile.Profile) error {
+	if i.IsTop() && i.adoption == nil && !slices.Contains(p.Issuers, i.name) {
 		return refusal.New(refusal.BadProfile, "issuer",
 			"%s is a root, which signs requests only under profiles whose issuers name it; leave the issuer out, or name one below it",
 			i.name)
@@ -61,7 +61,7 @@ func (i *issuer) checkDirect(p *certprofile.Profile) error {
 	return nil
 }
 
-func (i *issuer) checkOpen() error {
+func (i *Issuer) checkOpen() error {
 	if i.settings().Closed {
 		return refusal.New(refusal.BadProfile, "issuer",
 			"issuer %s is closed: it issues no more certificates; leave the issuer out, or name another one", i.name)
@@ -70,16 +70,16 @@ func (i *issuer) checkOpen() error {
 }
 
 // above returns an issuer and all above it, nearest first.
-func (reg *Registry) above(is *issuer) (chain []*issuer) {
-	for !is.root() {
-		up, err := reg.issuer(is.parent)
+func (i *Issuer) above() (chain []*Issuer) {
+	for !i.IsTop() {
+		up, err := i.registry.Issuer(i.parent)
 		if err != nil {
 			break
 		}
-		chain = append(chain, is)
-		is = up
+		chain = append(chain, i)
+		i = up
 	}
-	return append(append(chain, is), is.externalChain...)
+	return append(append(chain, i), i.externalChain...)
 }
 
 // KeyCertificate names the certificates that one issuer has made for a key under one profile.
@@ -89,7 +89,7 @@ type KeyCertificate struct {
 }
 
 // ServingIssuer returns the issuer that serves in place of the named one; "" names the default.
-func ServingIssuer(ctx context.Context, reg *Registry, name string) (string, error) {
+func (reg *Registry) ServingIssuer(ctx context.Context, name string) (string, error) {
 	if name == "" {
 		return reg.defaultIssuer(ctx)
 	}
@@ -98,9 +98,9 @@ func ServingIssuer(ctx context.Context, reg *Registry, name string) (string, err
 
 // PathToRoot returns the certificates from an issuer up to and including its root, without cross-certificates.
 func (reg *Registry) PathToRoot(name string) ([][]byte, error) {
-	is, err := reg.issuer(name)
+	is, err := reg.Issuer(name)
 	if err != nil {
 		return nil, err
 	}
-	return append(reg.chain(is), reg.top(is).rootCertificate()), nil
+	return append(is.chain(), is.top().rootCertificate()), nil
 }

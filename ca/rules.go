@@ -165,7 +165,7 @@ func (reg *Registry) replaceRules(was, r *rules) bool {
 	return true
 }
 
-func (reg *Registry) setSettings(r *rules, i *issuer) {
+func (reg *Registry) setSettings(r *rules, i *Issuer) {
 	if r == nil || r.set == nil {
 		return
 	}
@@ -235,12 +235,12 @@ func (reg *Registry) IssuerFor(ctx context.Context, profile, issuer string) stri
 }
 
 // issuerFor chooses the signing issuer: the one asked for, or the profile's first, or the default.
-func (reg *Registry) issuerFor(p *certprofile.Profile, name string) (*issuer, error) {
+func (reg *Registry) issuerFor(p *certprofile.Profile, name string) (*Issuer, error) {
 	if len(p.Issuers) == 0 {
 		if r := reg.inForce.Load(); name == "" && r != nil {
 			name = r.issuer
 		}
-		return reg.issuer(name)
+		return reg.Issuer(name)
 	}
 	if name == "" {
 		name = p.Issuers[0]
@@ -249,5 +249,11 @@ func (reg *Registry) issuerFor(p *certprofile.Profile, name string) (*issuer, er
 		return nil, refusal.New(refusal.BadProfile, "issuer", "profile %s is not signed by %q; allowed: %s",
 			p.Name, refusal.Clip(name), strings.Join(p.Issuers, ", "))
 	}
-	return reg.issuer(name)
+	return reg.Issuer(name)
+}
+
+// ProfileOfCAs returns the active profile of that name if it is for CAs, or nil.
+func (a *Authority) ProfileOfCAs(ctx context.Context, name string) *certprofile.Profile {
+	p, _ := a.Registry.profileFor(ctx, name, certprofile.Issuers)
+	return p
 }

@@ -26,12 +26,12 @@ func (inv *Inventory) SameKey(ctx context.Context, c *Certificate) (out []*Certi
 	if err != nil {
 		return nil, fmt.Errorf("reading certificate %s: %w", c.Serial, err)
 	}
-	found, err := inv.cfg.Storage.Keys.CertificatesWithKey(ctx, hashOfSPKI(cert), inv.cfg.Now(), math.MinInt64, MaxSameKey)
+	found, err := inv.cfg.Storage.Keys.CertificatesWithKey(ctx, KeyOf(cert), inv.cfg.Now(), math.MinInt64, MaxSameKey)
 	if err != nil {
 		return nil, fmt.Errorf("looking for certificates with the key of %s: %w", c.Serial, err)
 	}
 	for i := range found {
-		if other := inv.registry.certificate(&found[i]); placeIn(other) != placeIn(c) {
+		if other := inv.registry.Describe(&found[i]); other.Issuer != c.Issuer || other.Serial != c.Serial {
 			out = append(out, other)
 		}
 	}
@@ -80,7 +80,7 @@ func (b *bulk) compromised(r BulkRequest, c *candidate, failed error) {
 	if c.stored != nil {
 		key = c.stored.SPKI
 	} else if cert, err := certfile.Parse(c.cert.DER); err == nil {
-		key = hashOfSPKI(cert)
+		key = KeyOf(cert)
 	}
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -89,20 +89,20 @@ func (b *bulk) compromised(r BulkRequest, c *candidate, failed error) {
 
 // othersOf finds the certificates that are valid or on hold with any of the given keys. With an error it returns those found
 // so far.
-func (inv *Inventory) othersOf(ctx context.Context, keys map[[32]byte]bool) (out []*Certificate, err error) {
-	now := inv.cfg.Now()
+func (rev *Revoker) othersOf(ctx context.Context, keys map[[32]byte]bool) (out []*Certificate, err error) {
+	now := rev.cfg.Now()
 	for some := range slices.Chunk(slices.Collect(maps.Keys(keys)), bulkPage) {
-		used, err := inv.cfg.Storage.Keys.KeysInUse(ctx, some, now)
+		used, err := rev.cfg.Storage.Keys.KeysInUse(ctx, some, now)
 		if err != nil {
 			return out, fmt.Errorf("looking for certificates with compromised keys: %w", err)
 		}
 		for _, key := range used {
-			found, err := inv.cfg.Storage.Keys.CertificatesWithKey(ctx, key, now, math.MinInt64, MaxSameKey-len(out))
+			found, err := rev.cfg.Storage.Keys.CertificatesWithKey(ctx, key, now, math.MinInt64, MaxSameKey-len(out))
 			if err != nil {
 				return out, fmt.Errorf("looking for certificates with compromised keys: %w", err)
 			}
 			for i := range found {
-				out = append(out, inv.registry.certificate(&found[i]))
+				out = append(out, rev.registry.Describe(&found[i]))
 			}
 			if len(out) >= MaxSameKey {
 				return out, nil
@@ -117,14 +117,14 @@ const lastLookTime = 5 * time.Second
 
 // leftValid is othersOf for the end of a bulk revocation. The warning matters most if that was cut short, so the search outlasts
 // ctx.
-func (inv *Inventory) leftValid(ctx context.Context, keys map[[32]byte]bool) ([]*Certificate, error) {
-	others, err := inv.othersOf(ctx, keys)
+func (rev *Revoker) leftValid(ctx context.Context, keys map[[32]byte]bool) ([]*Certificate, error) {
+	others, err := rev.othersOf(ctx, keys)
 	if err == nil || ctx.Err() == nil {
 		return others, err
 	}
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), lastLookTime)
 	defer cancel()
-	again, err := inv.othersOf(ctx, keys)
+	again, err := rev.othersOf(ctx, keys)
 	if err != nil && len(again) < len(others) {
 		return others, err
 	}
@@ -133,7 +133,7 @@ func (inv *Inventory) leftValid(ctx context.Context, keys map[[32]byte]bool) ([]
 
 // revokeOthers revokes the other certificates with the compromised keys.
 func (rev *Revoker) revokeOthers(ctx context.Context, b *bulk, r BulkRequest) error {
-	others, err := rev.inventory.othersOf(ctx, b.keys)
+	others, err := rev.othersOf(ctx, b.keys)
 	if err != nil {
 		return err
 	}

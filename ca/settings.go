@@ -59,12 +59,12 @@ func (c CRLSettings) Check() error {
 	return nil
 }
 
-// crl returns the CRL settings in force, with the defaults.
-func (i *issuer) crl() CRLSettings {
+// CRLSettings returns the CRL settings in force, with the defaults.
+func (i *Issuer) CRLSettings() CRLSettings {
 	c := i.settings().CRL
 	if c.Validity == 0 {
 		c.Validity = certprofile.Duration(issuingCRLValidity)
-		if i.root() && !i.signedElsewhere() {
+		if i.IsTop() && !i.SignedElsewhere() {
 			c.Validity = certprofile.Duration(rootCRLValidity)
 		}
 		if member, _ := i.key.Offline(); member != "" {
@@ -127,7 +127,7 @@ func (o OCSPSettings) withDefaults() OCSPSettings {
 }
 
 // ocsp returns the OCSP settings in force, with the defaults.
-func (i *issuer) ocsp() OCSPSettings { return i.settings().OCSP.withDefaults() }
+func (i *Issuer) ocsp() OCSPSettings { return i.settings().OCSP.withDefaults() }
 
 // RenewAfter returns the age at which a response is renewed. Pre-signed ones are renewed earlier than the others, so that
 // nobody waits for one.
@@ -155,7 +155,7 @@ func (s *IssuerSettings) check() error {
 }
 
 // settings returns those in force.
-func (i *issuer) settings() *IssuerSettings {
+func (i *Issuer) settings() *IssuerSettings {
 	if s := i.set.Load(); s != nil {
 		return s
 	}

@@ -65,7 +65,7 @@ func (reg *Registry) draftOrActive(ctx context.Context, name string, json []byte
 
 // differences lists how a prepared certificate differs from an existing one.
 func (p *Prepared) differences(was *x509.Certificate) (s Shadow, err error) {
-	der, err := p.issuer.assembleUnsigned(p.tbs)
+	der, err := assembleUnsigned(p.tbs, p.issuer.key.Public())
 	if err != nil {
 		return s, err
 	}

@@ -17,19 +17,22 @@ type openShard struct {
 	room   atomic.Int64
 }
 
+// OpenShard returns the shard that new certificates are put into.
+func (i *Issuer) OpenShard() uint64 { return i.shard.number.Load() }
+
 // nextShard returns the shard for the next certificate. When the shard is full the CRL loop opens another one, by issuing its
 // first CRL: until that exists, this one stays in use.
-func (reg *Registry) nextShard(i *issuer) uint64 {
+func (i *Issuer) nextShard() uint64 {
 	if i.shard.room.Add(-1) == 0 {
-		reg.RequestCRL()
+		i.registry.RequestCRL()
 	}
 	return i.shard.number.Load()
 }
 
-// loadShard reads which shard is open and reports whether it is full.
-func (reg *Registry) loadShard(ctx context.Context, i *issuer) (full bool, err error) {
-	size := i.crl().ShardSize
-	shard, n, err := reg.cfg.Storage.CRLs.OpenShard(ctx, i.spki, size)
+// LoadShard reads which shard is open and reports whether it is full.
+func (i *Issuer) LoadShard(ctx context.Context) (full bool, err error) {
+	size := i.CRLSettings().ShardSize
+	shard, n, err := i.registry.cfg.Storage.CRLs.OpenShard(ctx, i.spki, size)
 	if err != nil {
 		return false, fmt.Errorf("issuer %s: looking for its open shard: %w", i.name, err)
 	}
@@ -38,14 +41,10 @@ func (reg *Registry) loadShard(ctx context.Context, i *issuer) (full bool, err e
 	return n >= size, nil
 }
 
-// crlURL returns the distribution point of a shard (RFC 5280 §4.2.1.13). Shard 0 keeps the URL from before sharding.
-func (reg *Registry) crlURL(issuer string, shard uint64) string {
-	return reg.cfg.URL + "/crl/" + CRLPath(issuer, shard, false)
-}
-
-// deltaURL returns where the delta CRL of a shard is.
-func (reg *Registry) deltaURL(issuer string, shard uint64) string {
-	return reg.cfg.URL + "/crl/" + CRLPath(issuer, shard, true)
+// CRLURL returns the distribution point of a shard (RFC 5280 §4.2.1.13), or where its delta CRL is. Shard 0 keeps the URL from
+// before sharding.
+func (c *Config) CRLURL(issuer string, shard uint64, delta bool) string {
+	return c.URL + "/crl/" + CRLPath(issuer, shard, delta)
 }
 
 // CRLPath returns the path of a CRL below /crl/: issuing.crl, issuing/7.crl, issuing/7-delta.crl.
@@ -65,8 +64,9 @@ type wrongCRLs struct {
 	shards map[uint64]bool
 }
 
-// set reports whether the issuer was halted before, and is now.
-func (w *wrongCRLs) set(shard uint64, wrong bool) (before, now bool) {
+// MarkCRL notes what the sweeper has found of the CRL of a shard, and reports whether the issuer was halted before, and is now.
+func (i *Issuer) MarkCRL(shard uint64, wrong bool) (before, now bool) {
+	w := &i.wrong
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	before = len(w.shards) > 0
@@ -80,9 +80,12 @@ func (w *wrongCRLs) set(shard uint64, wrong bool) (before, now bool) {
 	return before, len(w.shards) > 0
 }
 
-func (w *wrongCRLs) any() bool { return len(w.all()) > 0 }
+// Halted reports whether one of its CRLs is wrong. It then signs no certificates.
+func (i *Issuer) Halted() bool { return len(i.WrongCRLs()) > 0 }
 
-func (w *wrongCRLs) all() (out []uint64) {
+// WrongCRLs returns the shards whose CRLs the sweeper found wrong.
+func (i *Issuer) WrongCRLs() (out []uint64) {
+	w := &i.wrong
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	for s := range w.shards {

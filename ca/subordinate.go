@@ -42,9 +42,9 @@ type Subordinate struct {
 // Serial returns the serial in lower-case hex.
 func (s Subordinate) Serial() string { return hex.EncodeToString(s.Cert.SerialNumber.Bytes()) }
 
-// subordinates lists the certificates of CAs whose keys are elsewhere, those that end first at the front.
-func (c *Config) subordinates(ctx context.Context) (all []Subordinate, err error) {
-	recs, err := c.Storage.Issuers.Issuers(ctx)
+// Subordinates lists the certificates of CAs whose keys are elsewhere, those that end first at the front.
+func (reg *Registry) Subordinates(ctx context.Context) (all []Subordinate, err error) {
+	recs, err := reg.cfg.Storage.Issuers.Issuers(ctx)
 	if err != nil {
 		return nil, fmt.Errorf("reading issuers: %w", err)
 	}
@@ -52,10 +52,10 @@ func (c *Config) subordinates(ctx context.Context) (all []Subordinate, err error
 		for _, row := range r.Subordinates {
 			cert, err := certfile.Parse(row.DER)
 			if err != nil {
-				c.Log.Error("the certificate of a subordinate CA cannot be read", "name", row.Name, "err", err)
+				reg.cfg.Log.Error("the certificate of a subordinate CA cannot be read", "name", row.Name, "err", err)
 				continue
 			}
-			state, err := c.Storage.Certificates.SerialState(ctx, r.SPKI, cert.SerialNumber.Bytes())
+			state, err := reg.cfg.Storage.Certificates.SerialState(ctx, r.SPKI, cert.SerialNumber.Bytes())
 			if err != nil {
 				return nil, fmt.Errorf("checking whether CA %s is revoked: %w", row.Name, err)
 			}
@@ -69,8 +69,8 @@ func (c *Config) subordinates(ctx context.Context) (all []Subordinate, err error
 	return all, nil
 }
 
-// isSubordinate reports whether a name is that of a CA whose key is elsewhere.
-func isSubordinate(ctx context.Context, rows IssuerRows, name string) (bool, error) {
+// IsSubordinate reports whether a name is that of a CA whose key is elsewhere.
+func IsSubordinate(ctx context.Context, rows IssuerRows, name string) (bool, error) {
 	recs, err := rows.Issuers(ctx)
 	if err != nil {
 		return false, fmt.Errorf("reading issuers: %w", err)
@@ -81,7 +81,7 @@ func isSubordinate(ctx context.Context, rows IssuerRows, name string) (bool, err
 
 // CheckNoSubordinate refuses, for an issuer, the name of a CA whose key is elsewhere.
 func CheckNoSubordinate(ctx context.Context, rows IssuerRows, name string) error {
-	elsewhere, err := isSubordinate(ctx, rows, name)
+	elsewhere, err := IsSubordinate(ctx, rows, name)
 	if err != nil {
 		return err
 	}
@@ -91,18 +91,12 @@ func CheckNoSubordinate(ctx context.Context, rows IssuerRows, name string) error
 	return nil
 }
 
-// ProfileOfCAs returns the active profile of that name if it is for CAs, or nil.
-func (a *Authority) ProfileOfCAs(ctx context.Context, name string) *certprofile.Profile {
-	p, _ := a.Registry.profileFor(ctx, name, certprofile.Issuers)
-	return p
-}
-
 // PrepareSubordinate is Prepare for a CA whose key is elsewhere. The grant must allow the act; it is spent last.
-func (a *Authority) PrepareSubordinate(ctx context.Context, g *admin.Grant, r admin.SubordinateParameters) (*Prepared, error) {
+func (h *Hierarchy) PrepareSubordinate(ctx context.Context, g *admin.Grant, r admin.SubordinateParameters) (*Prepared, error) {
 	if r.Profile == BriefCAProfile {
 		return nil, refusal.New(refusal.BadProfile, "profile", "profile %s is only for sign-intermediate at a PKI mount", r.Profile)
 	}
-	p, err := prepareOutside(ctx, a, r, Request{Requester: "ceremony",
+	p, err := h.prepareOutside(ctx, r, Request{Requester: "ceremony",
 		Evidence: audit.Evidence{{Name: "request", Value: "a CA whose key is elsewhere, by the grant of the intent"}}})
 	if err != nil {
 		return nil, err
@@ -116,15 +110,15 @@ func (a *Authority) PrepareSubordinate(ctx context.Context, g *admin.Grant, r ad
 }
 
 // prepareOutside decides on the certificate of a CA whose key is elsewhere. Of asked, it uses who asks, the evidence and the end.
-func prepareOutside(ctx context.Context, a *Authority, r admin.SubordinateParameters, asked Request) (*Prepared, error) {
-	prof, err := a.subordinateProfile(ctx, r)
+func (h *Hierarchy) prepareOutside(ctx context.Context, r admin.SubordinateParameters, asked Request) (*Prepared, error) {
+	prof, err := h.subordinateProfile(ctx, r)
 	if err != nil {
 		return nil, err
 	}
-	if err := a.checkKeyIsHere(ctx, r.Issuer); err != nil {
+	if err := h.checkKeyIsHere(ctx, r.Issuer); err != nil {
 		return nil, err
 	}
-	is, err := a.Registry.issuerFor(prof, r.Issuer)
+	is, err := h.registry.issuerFor(prof, r.Issuer)
 	if err != nil {
 		return nil, err
 	}
@@ -142,13 +136,13 @@ func prepareOutside(ctx context.Context, a *Authority, r admin.SubordinateParame
 	if err := req.CheckWithin(prof.Constraints); err != nil {
 		return nil, err
 	}
-	if err := a.checkSubordinate(ctx, r, prof, is, req); err != nil {
+	if err := h.checkSubordinate(ctx, r, prof, is, req); err != nil {
 		return nil, err
 	}
 	asked.Profile = prof.Name
 	asked.CSR = r.CSR
 	p := &Prepared{issuer: is, profile: prof, pub: req.PublicKey, names: req.Names, givenSubject: true, req: asked}
-	if err := a.fill(p, req.RawSubjectPublicKeyInfo); err != nil {
+	if err := h.authority.fill(p, req.RawSubjectPublicKeyInfo); err != nil {
 		return nil, err
 	}
 	p.tmpl.RawSubject = req.RawSubject
@@ -156,7 +150,7 @@ func prepareOutside(ctx context.Context, a *Authority, r admin.SubordinateParame
 		p.tmpl.SubjectKeyId = req.KeyID
 	}
 	prof.CopiedExtensions(p.tmpl, req.Extensions)
-	if err := a.Registry.checkIssuer(is, p.tmpl, p.names); err != nil {
+	if err := is.checkCovers(p.tmpl, p.names); err != nil {
 		return nil, err
 	}
 	if err := p.encode(); err != nil {
@@ -166,8 +160,8 @@ func prepareOutside(ctx context.Context, a *Authority, r admin.SubordinateParame
 }
 
 // checkKeyIsHere refuses a CA whose key is elsewhere as the issuer of another.
-func (a *Authority) checkKeyIsHere(ctx context.Context, name string) error {
-	elsewhere, err := isSubordinate(ctx, a.cfg.Storage.Issuers, name)
+func (h *Hierarchy) checkKeyIsHere(ctx context.Context, name string) error {
+	elsewhere, err := IsSubordinate(ctx, h.cfg.Storage.Issuers, name)
 	if err != nil {
 		return err
 	}
@@ -178,8 +172,8 @@ func (a *Authority) checkKeyIsHere(ctx context.Context, name string) error {
 }
 
 // subordinateProfile returns the profile with the limits of one request.
-func (a *Authority) subordinateProfile(ctx context.Context, r admin.SubordinateParameters) (*certprofile.Profile, error) {
-	prof, err := a.Registry.profileFor(ctx, r.Profile, certprofile.Issuers)
+func (h *Hierarchy) subordinateProfile(ctx context.Context, r admin.SubordinateParameters) (*certprofile.Profile, error) {
+	prof, err := h.registry.profileFor(ctx, r.Profile, certprofile.Issuers)
 	if err != nil {
 		return nil, err
 	}
@@ -208,8 +202,8 @@ func (a *Authority) subordinateProfile(ctx context.Context, r admin.SubordinateP
 }
 
 // checkSubordinate checks the name, subject, key and path length of such a CA against the CAs that exist.
-func (a *Authority) checkSubordinate(
-	ctx context.Context, r admin.SubordinateParameters, prof *certprofile.Profile, is *issuer, req *certprofile.CARequest,
+func (h *Hierarchy) checkSubordinate(
+	ctx context.Context, r admin.SubordinateParameters, prof *certprofile.Profile, is *Issuer, req *certprofile.CARequest,
 ) error {
 	switch {
 	case r.Issuer == "":
@@ -217,10 +211,10 @@ func (a *Authority) checkSubordinate(
 	case !certprofile.ValidIssuerName(r.Name):
 		return refusal.New(refusal.BadProfile, "name",
 			"an issuer's name appears in URLs: 1 to 64 letters, digits, hyphens, underscores and dots, beginning with a letter or digit")
-	case a.Registry.HasIssuer(r.Name):
+	case h.registry.HasIssuer(r.Name):
 		return refusal.New(refusal.BadProfile, "name", "issuer %s exists", r.Name)
 	}
-	path, err := a.Registry.path(is)
+	path, err := is.path()
 	if err != nil {
 		return err
 	}
@@ -232,20 +226,20 @@ func (a *Authority) checkSubordinate(
 	}
 	// With the name of a CA above it, it would escape path lengths and name constraints (RFC 5280 §6.1.4 l); with that of any
 	// CA here, it could sign that one's CRLs (§6.3.3 f).
-	for _, other := range append(a.Registry.all(), a.Registry.top(is).externalChain...) {
+	for _, other := range append(h.registry.All(), is.top().externalChain...) {
 		if certpath.SameName(req.RawSubject, other.cert.RawSubject) {
 			return refusal.New(refusal.BadCSR, "csr.subject", "it is the subject of CA %s; create the request with another", other.name)
 		}
 	}
-	if err := a.checkSubordinateKey(ctx, r.Name, req.RawSubjectPublicKeyInfo); err != nil {
+	if err := h.checkSubordinateKey(ctx, r.Name, req.RawSubjectPublicKeyInfo); err != nil {
 		return err
 	}
-	return a.checkKeyUse(ctx, prof, req.SPKI, req.PublicKey)
+	return h.authority.checkKeyUse(ctx, prof, req.SPKI, req.PublicKey)
 }
 
 // checkSubordinateKey keeps a key to one name, so that revoking that name reaches all certificates of the key.
-func (a *Authority) checkSubordinateKey(ctx context.Context, name string, spki []byte) error {
-	earlier, err := a.cfg.subordinates(ctx)
+func (h *Hierarchy) checkSubordinateKey(ctx context.Context, name string, spki []byte) error {
+	earlier, err := h.registry.Subordinates(ctx)
 	if err != nil {
 		return err
 	}
@@ -257,7 +251,7 @@ func (a *Authority) checkSubordinateKey(ctx context.Context, name string, spki [
 			return refusal.New(refusal.BadPublicKey, "csr.subjectPublicKeyInfo",
 				"CA %s was revoked because this key was compromised; create the request with a new key", s.Name)
 		}
-		if s.Name != name && s.Revoked == nil && !a.cfg.Now().After(s.Cert.NotAfter) {
+		if s.Name != name && s.Revoked == nil && !h.cfg.Now().After(s.Cert.NotAfter) {
 			return refusal.New(refusal.BadPublicKey, "csr.subjectPublicKeyInfo",
 				"it is the key of CA %s; renew that CA under its name, or create the request with a new key", s.Name)
 		}
@@ -271,19 +265,19 @@ func (rev *Revoker) RevokeSubordinate(ctx context.Context, g *admin.Grant, r adm
 	if err != nil {
 		return err
 	}
-	all, err := rev.cfg.subordinates(ctx)
+	all, err := rev.registry.Subordinates(ctx)
 	if err != nil {
 		return err
 	}
 	var chosen []Subordinate
-	var parents []*issuer
+	var parents []*Issuer
 	for n, serial := range r.Serials {
 		at := slices.IndexFunc(all, func(s Subordinate) bool { return s.Name == r.Name && s.Serial() == serial })
 		if at < 0 {
 			return refusal.New(refusal.NotFound, "serials", "CA %s has no certificate %s; chancery ca show lists them",
 				refusal.Clip(r.Name), refusal.Clip(serial))
 		}
-		by, err := rev.registry.issuer(all[at].Parent)
+		by, err := rev.registry.Issuer(all[at].Parent)
 		if err != nil {
 			return err
 		}
@@ -300,7 +294,7 @@ func (rev *Revoker) RevokeSubordinate(ctx context.Context, g *admin.Grant, r adm
 			return fmt.Errorf("revoking CA %s: %w", r.Name, err)
 		}
 		w := revocation{is: parents[n], serial: s.Cert.SerialNumber.Bytes(), reason: reason, requester: "officers", grant: g.Hash()}
-		stored, err := rev.cfg.Storage.Certificates.Certificate(ctx, w.is.spki, w.serial)
+		stored, err := rev.cfg.Storage.Certificates.Certificate(ctx, w.is.SPKI(), w.serial)
 		if errors.Is(err, audit.ErrNotFound) { // the ledger before a restore has it
 			err = rev.revokeWithoutRow(ctx, w, s.Cert)
 		} else if err == nil {

@@ -51,7 +51,7 @@ func TestRequestsOfOtherCAs(t *testing.T) {
 		last = meshRequest(must(x509.CreateCertificateRequest(rand.Reader, &r, key)))
 		last.PathLen, last.Validity = 1, "30d"
 		last.Permit, last.Deny = []string{"dns:corp.test", "uri:corp.test"}, []string{"dns:x.corp.test"}
-		p, err := h.Authority.PrepareSubordinate(t.Context(), grantOf(last.Act()), last)
+		p, err := h.Authority.Hierarchy.PrepareSubordinate(t.Context(), grantOf(last.Act()), last)
 		if err != nil {
 			t.Fatalf("%s: %v", about, err)
 		}
@@ -69,7 +69,7 @@ func TestRequestsOfOtherCAs(t *testing.T) {
 	}
 	wider := last
 	wider.Permit = nil
-	if _, err := h.Authority.PrepareSubordinate(t.Context(), grantOf(last.Act()), wider); !errors.Is(err, admin.ErrNotGranted) {
+	if _, err := h.Authority.Hierarchy.PrepareSubordinate(t.Context(), grantOf(last.Act()), wider); !errors.Is(err, admin.ErrNotGranted) {
 		t.Errorf("with other limits than the officers signed: %v", err)
 	}
 
@@ -79,7 +79,7 @@ func TestRequestsOfOtherCAs(t *testing.T) {
 	} {
 		r := last
 		change(&r)
-		if _, err := h.Authority.PrepareSubordinate(t.Context(), nil, r); err == nil || !strings.Contains(err.Error(), want) {
+		if _, err := h.Authority.Hierarchy.PrepareSubordinate(t.Context(), nil, r); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("want %q: %v", want, err)
 		}
 	}
@@ -107,7 +107,7 @@ func TestRequestsOfOtherCAs(t *testing.T) {
 	if len(crl.RevokedCertificateEntries) != 5 {
 		t.Errorf("%d of its certificates are on the CRL", len(crl.RevokedCertificateEntries))
 	}
-	if _, err := h.Authority.PrepareSubordinate(t.Context(), nil, last); err == nil || !strings.Contains(err.Error(), "compromised") {
+	if _, err := h.Authority.Hierarchy.PrepareSubordinate(t.Context(), nil, last); err == nil || !strings.Contains(err.Error(), "compromised") {
 		t.Errorf("its key again: %v", err)
 	}
 }
@@ -152,7 +152,7 @@ func TestSubordinatesThatAreRefused(t *testing.T) {
 	} {
 		r := meshRequest(asking())
 		change(&r)
-		if _, err := h.Authority.PrepareSubordinate(t.Context(), nil, r); err == nil || !strings.Contains(err.Error(), want) {
+		if _, err := h.Authority.Hierarchy.PrepareSubordinate(t.Context(), nil, r); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("want %q: %v", want, err)
 		}
 	}

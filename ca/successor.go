@@ -3,9 +3,9 @@ package ca
 import "slices"
 
 // successors returns the issuers that took an issuer's place, as officers decided, nearest first.
-func (reg *Registry) successors(i *issuer) (line []*issuer) {
+func (i *Issuer) successors() (line []*Issuer) {
 	for first := i; i.settings().Successor != ""; {
-		next, err := reg.issuer(i.settings().Successor)
+		next, err := i.registry.Issuer(i.settings().Successor)
 		if err != nil || next == first || slices.Contains(line, next) {
 			break
 		}
@@ -17,11 +17,11 @@ func (reg *Registry) successors(i *issuer) (line []*issuer) {
 
 // Successors returns the names of the issuers that took an issuer's place, nearest first.
 func (reg *Registry) Successors(name string) (names []string) {
-	i, err := reg.issuer(name)
+	i, err := reg.Issuer(name)
 	if err != nil || name == "" {
 		return nil
 	}
-	for _, next := range reg.successors(i) {
+	for _, next := range i.successors() {
 		names = append(names, next.name)
 	}
 	return names
@@ -29,8 +29,8 @@ func (reg *Registry) Successors(name string) (names []string) {
 
 // Predecessors returns the issuers whose place an issuer took. All are named by the SHA-256 of their SPKI.
 func (reg *Registry) Predecessors(spki [32]byte) (before [][32]byte) {
-	for _, i := range reg.all() {
-		if slices.ContainsFunc(reg.successors(i), func(next *issuer) bool { return next.spki == spki }) {
+	for _, i := range reg.All() {
+		if slices.ContainsFunc(i.successors(), func(next *Issuer) bool { return next.spki == spki }) {
 			before = append(before, i.spki)
 		}
 	}
@@ -39,11 +39,11 @@ func (reg *Registry) Predecessors(spki [32]byte) (before [][32]byte) {
 
 // inPlaceOf returns the issuer that serves a request which names one: that issuer until it is closed, and then its successor.
 func (reg *Registry) inPlaceOf(name string) string {
-	i, err := reg.issuer(name)
+	i, err := reg.Issuer(name)
 	if err != nil || name == "" || !i.settings().Closed {
 		return name
 	}
-	for _, next := range reg.successors(i) {
+	for _, next := range i.successors() {
 		if !next.settings().Closed {
 			return next.name
 		}
@@ -53,32 +53,32 @@ func (reg *Registry) inPlaceOf(name string) string {
 
 // defaultChain is the chain that comes with an issuer's certificates. While a new root is being distributed, it continues
 // through the root's cross-certificate: clients then accept it whichever of the two roots they trust.
-func (reg *Registry) defaultChain(i *issuer) [][]byte {
-	chain := reg.chain(i)
-	top := reg.top(i)
+func (i *Issuer) defaultChain() [][]byte {
+	chain := i.chain()
+	top := i.top()
 	via := top.settings().ChainVia
 	if via == "" {
 		return chain
 	}
-	by, err := reg.issuer(via)
-	if err != nil || reg.chainRevoked(by) || len(top.externalChain) > 0 {
+	by, err := i.registry.Issuer(via)
+	if err != nil || by.chainRevoked() || len(top.externalChain) > 0 {
 		return chain
 	}
-	reg.mu.RLock()
+	i.registry.mu.RLock()
 	cross := top.cross
-	reg.mu.RUnlock()
+	i.registry.mu.RUnlock()
 	for _, c := range slices.Backward(cross) {
-		if c.By == via && !c.expired(reg.cfg.Now()) {
-			return slices.Concat(chain, [][]byte{c.DER}, reg.chain(by))
+		if c.By == via && !c.expired(i.registry.cfg.Now()) {
+			return slices.Concat(chain, [][]byte{c.DER}, by.chain())
 		}
 	}
 	return chain
 }
 
 // top returns the highest local issuer above an issuer, which may be itself.
-func (reg *Registry) top(i *issuer) *issuer {
-	for !i.root() {
-		up, err := reg.issuer(i.parent)
+func (i *Issuer) top() *Issuer {
+	for !i.IsTop() {
+		up, err := i.registry.Issuer(i.parent)
 		if err != nil {
 			break
 		}
@@ -94,17 +94,17 @@ func (reg *Registry) MainChain() (names []string, root []byte) {
 	if r := reg.inForce.Load(); r != nil {
 		name = r.issuer
 	}
-	i, err := reg.issuer(name)
+	i, err := reg.Issuer(name)
 	if err != nil {
 		return nil, nil
 	}
-	root = reg.top(i).rootCertificate()
+	root = i.top().rootCertificate()
 	for err == nil {
 		names = slices.Insert(names, 0, i.name)
-		if i.root() {
+		if i.IsTop() {
 			break
 		}
-		i, err = reg.issuer(i.parent)
+		i, err = reg.Issuer(i.parent)
 	}
 	return names, root
 }

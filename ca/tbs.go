@@ -81,6 +81,15 @@ func assemble(tbs, sig []byte) ([]byte, error) {
 	return b.Bytes()
 }
 
+// assembleUnsigned assembles tbs as it will be after the key of pub has signed it, but under a signature that never verifies.
+func assembleUnsigned(tbs []byte, pub crypto.PublicKey) ([]byte, error) {
+	sig, err := placeholderSignature(pub)
+	if err != nil {
+		return nil, err
+	}
+	return assemble(tbs, sig)
+}
+
 // parseSigned reads a certificate. If it differs from the linted one in its signature alone, its TBS is not parsed again.
 func parseSigned(der []byte, linted *x509.Certificate) (*x509.Certificate, error) {
 	if linted == nil {

@@ -51,20 +51,11 @@ func (a *Authority) TryProfile(ctx context.Context, prof *certprofile.Profile) e
 	return refusal.New(refusal.BadProfile, "lints", "its certificates would fail these lints: %s; %s", tripped.String(), tripped.Cure())
 }
 
-// tryRoot refuses a root whose certificate would trip a lint. The key of the default issuer stands in, if there is one.
-func (a *Authority) tryRoot(prof *certprofile.Profile, subject []byte) error {
-	is, err := a.Registry.issuer("")
-	if err != nil {
-		return nil
-	}
-	return a.tryOwnKey(prof, is, nil, subject)
-}
-
 // tryOwnKey encodes a certificate for a key of the cluster or of a CA; a root gets the key of is. Nothing is signed.
-func (a *Authority) tryOwnKey(prof *certprofile.Profile, is *issuer, pub crypto.PublicKey, subject []byte) error {
+func (a *Authority) tryOwnKey(prof *certprofile.Profile, is *Issuer, pub crypto.PublicKey, subject []byte) error {
 	p := &Prepared{issuer: is, profile: prof, pub: pub}
 	if prof.SelfSigned {
-		p.issuer, p.pub = &issuer{key: is.key}, is.key.Public()
+		p.issuer, p.pub = &Issuer{key: is.key}, is.key.Public()
 	}
 	spki, err := x509.MarshalPKIXPublicKey(p.pub)
 	if err != nil {

@@ -14,20 +14,20 @@ import (
 
 // Validation returns the long-term validation data for certificates: the CAs above them, and the CRLs that cover them and
 // those CAs. Certificates from other CAs are skipped.
-func (a *Authority) Validation(
+func (pub *Publisher) Validation(
 	ctx context.Context, certificates []*x509.Certificate,
 ) (above []*x509.Certificate, lists [][]byte, err error) {
 	for waiting := slices.Clone(certificates); len(waiting) > 0; {
 		c := waiting[0]
 		waiting = waiting[1:]
-		is := a.Registry.issuerOf(c)
-		if is == nil || bytes.Equal(c.Raw, is.cert.Raw) { // a root is trusted as it is
+		is := pub.registry.IssuerOf(c)
+		if is == nil || bytes.Equal(c.Raw, is.Certificate().Raw) { // a root is trusted as it is
 			continue
 		}
-		if !slices.ContainsFunc(above, is.cert.Equal) {
-			above, waiting = append(above, is.cert), append(waiting, is.cert)
+		if !slices.ContainsFunc(above, is.Certificate().Equal) {
+			above, waiting = append(above, is.Certificate()), append(waiting, is.Certificate())
 		}
-		p, err := a.crlOf(ctx, is, c)
+		p, err := pub.crlOf(ctx, is, c)
 		if err != nil {
 			return nil, nil, err
 		}
@@ -39,20 +39,20 @@ func (a *Authority) Validation(
 }
 
 // crlOf returns the CRL that a certificate points to, or nil if there is none yet.
-func (a *Authority) crlOf(ctx context.Context, is *issuer, c *x509.Certificate) (*Published, error) {
-	shards, err := a.cfg.Storage.CRLs.CRLs(ctx, is.spki)
+func (pub *Publisher) crlOf(ctx context.Context, is *Issuer, c *x509.Certificate) (*Published, error) {
+	shards, err := pub.cfg.Storage.CRLs.CRLs(ctx, is.SPKI())
 	if err != nil {
-		return nil, fmt.Errorf("reading the CRLs of issuer %s: %w", is.name, err)
+		return nil, fmt.Errorf("reading the CRLs of issuer %s: %w", is.Name(), err)
 	}
 	var shard uint64
 	for _, r := range shards {
 		if slices.ContainsFunc(c.CRLDistributionPoints, func(url string) bool {
-			return strings.HasSuffix(url, "/crl/"+CRLPath(is.name, r.Shard, false))
+			return strings.HasSuffix(url, "/crl/"+CRLPath(is.Name(), r.Shard, false))
 		}) {
 			shard = r.Shard
 		}
 	}
-	p, err := a.Publisher.CurrentCRL(ctx, is.name, shard, false)
+	p, err := pub.CurrentCRL(ctx, is.Name(), shard, false)
 	var denial *refusal.Error
 	if errors.As(err, &denial) {
 		return nil, nil

@@ -29,7 +29,7 @@ func (a *Authority) validity(p *Prepared) (from time.Time, err error) {
 		from = now.Add(-min(time.Duration(p.profile.Backdate), briefBackdate)).Truncate(time.Second)
 	}
 	if p.issuer != nil && p.issuer.cert != nil {
-		if start := chainStart(a.Registry.above(p.issuer)); from.Before(start) {
+		if start := chainStart(p.issuer.above()); from.Before(start) {
 			from = start
 		}
 	}
@@ -70,9 +70,9 @@ func (a *Authority) CheckValidity(ctx context.Context, profile string, notBefore
 }
 
 // shorten lets a certificate end with its issuer's chain, as clients would reject it from then on (RFC 5280 §6.1.3 a 2). An end
-// that the request names is never changed (RFC 8555 §7.4); [Registry.checkIssuer] refuses it.
+// that the request names is never changed (RFC 8555 §7.4); [Issuer.checkCovers] refuses it.
 func (a *Authority) shorten(p *Prepared, from time.Time) {
-	end := a.Registry.chainEnd(p.issuer)
+	end := p.issuer.chainEnd()
 	fits := end.Sub(from) + time.Second
 	if p.req.NotAfter.IsZero() && end.After(from) && fits < p.life {
 		p.fullLife = p.life
@@ -81,9 +81,9 @@ func (a *Authority) shorten(p *Prepared, from time.Time) {
 }
 
 // chainEnd returns when the first certificate of an issuer's chain expires.
-func (reg *Registry) chainEnd(i *issuer) time.Time {
+func (i *Issuer) chainEnd() time.Time {
 	end := i.cert.NotAfter
-	for _, up := range reg.above(i) {
+	for _, up := range i.above() {
 		end = earlier(end, up.cert.NotAfter)
 	}
 	return end
@@ -91,7 +91,7 @@ func (reg *Registry) chainEnd(i *issuer) time.Time {
 
 // chainStart returns when the last certificate of a chain becomes valid. A root that was signed again may be younger than the
 // CAs below it.
-func chainStart(chain []*issuer) (start time.Time) {
+func chainStart(chain []*Issuer) (start time.Time) {
 	for _, up := range chain {
 		if up.cert.NotBefore.After(start) {
 			start = up.cert.NotBefore
@@ -130,7 +130,7 @@ func (a *Authority) lifeOf(ctx context.Context, old *x509.Certificate) (time.Dur
 
 // isChainEnd reports whether a certificate of a CA, present or previous, expires at that time.
 func (reg *Registry) isChainEnd(at time.Time) bool {
-	for _, i := range reg.all() {
+	for _, i := range reg.All() {
 		if i.adoption != nil || i.cert.NotAfter.Equal(at) { // an adopted issuer may have had other certificates and chains
 			return true
 		}

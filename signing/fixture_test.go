@@ -123,7 +123,8 @@ func build(ctx context.Context, module string, more ...hsmstore.KeySpec) (_ *fix
 			return time.Now().Round(0).Add(time.Duration(h.clock.Load())), time.Since(began)
 		}})
 	h.signer = signing.New(signing.Config{
-		Keys: h.hsm, CA: h.ca, Ledger: h.ledger, Storage: h.db.Signing(), Stamps: signing.Stamping{Own: h.tsa}, API: "https://ca.example",
+		Keys: h.hsm, CA: h.ca, Validator: h.ca.Publisher, Ledger: h.ledger, Storage: h.db.Signing(),
+		Stamps: signing.Stamping{Own: h.tsa}, API: "https://ca.example",
 		Spool: signing.NewSpool("", 1<<20),
 		Policy: func(_ context.Context, key string) (*signing.Policy, error) {
 			h.mu.Lock()
@@ -198,7 +199,7 @@ func (h *fixture) genesis(ctx context.Context, log *slog.Logger, more []hsmstore
 		return err
 	}
 	for _, spec := range []ca.IssuerSpec{root, issuing} {
-		p, err := h.ca.PrepareIssuer(ctx, grant, spec)
+		p, err := h.ca.Hierarchy.PrepareIssuer(ctx, grant, spec)
 		if err != nil {
 			return fmt.Errorf("issuer %s: %w", spec.Name, err)
 		}

@@ -21,7 +21,7 @@ import (
 
 // Validation returns validation data for some certificates, as far as this CA knows it.
 func (s *Signer) Validation(ctx context.Context, of []*x509.Certificate) (*pdf.Validation, error) {
-	above, lists, err := s.cfg.CA.Validation(ctx, of)
+	above, lists, err := s.cfg.Validator.Validation(ctx, of)
 	if err != nil {
 		return nil, err
 	}

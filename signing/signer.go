@@ -51,6 +51,10 @@ type Certifier interface {
 	// CertifyLike issues to a key a certificate with the profile, subject and names of another one. Errors:
 	// audit.ErrNotFound if the key ever had one.
 	CertifyLike(ctx context.Context, key string, like *ca.Certificate) (*ca.Certificate, error)
+}
+
+// Validator provides the data for long-term validation; the CA's publisher of CRLs is one.
+type Validator interface {
 	// Validation returns the CAs above certificates, and CRLs (DER) for them, as far as they belong to this CA.
 	Validation(ctx context.Context, of []*x509.Certificate) (above []*x509.Certificate, lists [][]byte, err error)
 }
@@ -69,6 +73,7 @@ type Storage interface {
 type Config struct {
 	Keys      Keys
 	CA        Certifier
+	Validator Validator
 	Ledger    *audit.Ledger
 	Storage   Storage
 	Policy    func(ctx context.Context, key string) (*Policy, error) // in force; nil: none is

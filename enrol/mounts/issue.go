@@ -157,7 +157,7 @@ func (s *Service) SignIntermediate(ctx context.Context, c Caller, m *Mount, o Or
 		return nil, refusal.New(refusal.Denied, "",
 			"permission denied: mount %s signs no CAs; officers add intermediate to its policy, or use chancery ca sign", m.Name)
 	}
-	issuer, err := ca.ServingIssuer(ctx, s.cfg.CA.Registry, i.Issuer)
+	issuer, err := s.cfg.CA.Registry.ServingIssuer(ctx, i.Issuer)
 	if err != nil {
 		return nil, err
 	}
@@ -172,7 +172,7 @@ func (s *Service) SignIntermediate(ctx context.Context, c Caller, m *Mount, o Or
 	request.CSR = o.CSR
 	return s.issue(ctx, o, i.MaxTTL, i.MaxTTL, func(endsBy time.Time) (*ca.Prepared, error) {
 		request.EndsBy = endsBy
-		return ca.PrepareBriefCA(ctx, s.cfg.CA, i.Approval(), request)
+		return s.cfg.CA.Hierarchy.PrepareBriefCA(ctx, i.Approval(), request)
 	})
 }
 

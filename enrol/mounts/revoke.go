@@ -46,7 +46,7 @@ func (s *Service) covers(ctx context.Context, m *Mount, c *ca.Certificate) bool 
 	if m.Intermediate == nil || c.Profile != ca.BriefCAProfile {
 		return false
 	}
-	issuer, _ := ca.ServingIssuer(ctx, registry, m.Intermediate.Issuer) // it fails only without a name
+	issuer, _ := registry.ServingIssuer(ctx, m.Intermediate.Issuer) // it fails only without a name
 	return by(issuer)
 }
 

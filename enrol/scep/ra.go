@@ -47,7 +47,7 @@ func (s *Server) authority(ctx context.Context, p *devices.Provisioner) (ra auth
 			return ra, err
 		}
 	}
-	cert, err := ca.CertificateOfOwnKey(ctx, s.CA, s.Devices.Issuer(ctx, p), ra.key, devices.RAProfile)
+	cert, err := s.CA.CertificateOfOwnKey(ctx, s.Devices.Issuer(ctx, p), ra.key, devices.RAProfile)
 	if err != nil {
 		return ra, uncertified(key.Name(), err)
 	}
@@ -83,7 +83,7 @@ func (s *Server) CheckRA(ctx context.Context, p *devices.Provisioner, issuer str
 		}
 	}
 
-	return ca.CheckCertificateOfOwnKey(ctx, s.CA, issuer, certified, devices.RAProfile)
+	return s.CA.CheckCertificateOfOwnKey(ctx, issuer, certified, devices.RAProfile)
 }
 
 // clusterKey has the purpose envelope.

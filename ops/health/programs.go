@@ -49,8 +49,8 @@ func (p *Parts) readPrograms(ctx context.Context, s *Stored, set *policy.Set, pr
 		}
 		if i := m.Intermediate; i != nil {
 			r := Route{Mount: "mount " + m.Name + " intermediate", Profile: ca.BriefCAProfile, Validity: i.MaxTTL.Std()}
-			if r.Issuer, r.Err = ca.ServingIssuer(ctx, registry, i.Issuer); r.Err == nil {
-				r.Err = ca.MaySignBriefCAs(registry, i.Approval())
+			if r.Issuer, r.Err = registry.ServingIssuer(ctx, i.Issuer); r.Err == nil {
+				r.Err = p.Authority.Hierarchy.MaySignBriefCAs(i.Approval())
 			}
 			s.Routes = append(s.Routes, r)
 		}
@@ -180,7 +180,7 @@ func routeOf(
 		return r
 	}
 	if issuer != "" {
-		issuer, _ = ca.ServingIssuer(ctx, registry, issuer) // it fails only without a name
+		issuer, _ = registry.ServingIssuer(ctx, issuer) // it fails only without a name
 	}
 	route, err := registry.Route(profile, issuer)
 	r.Issuer = route.Issuer

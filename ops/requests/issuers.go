@@ -64,8 +64,8 @@ func (a Issuers) mayMake(parameters []byte) ([]string, error) {
 	}
 	ctx := context.Background()
 	if p.KeyThere {
-		err = cmp.Or(a.notImported(ctx, p.Name), lacksOnlyGrant(a.Authority.PrepareIssuer(ctx, nil, spec)))
-	} else if err = a.Authority.MayMakeIssuer(ctx, spec, p.Algorithm); err == nil {
+		err = cmp.Or(a.notImported(ctx, p.Name), lacksOnlyGrant(a.Authority.Hierarchy.PrepareIssuer(ctx, nil, spec)))
+	} else if err = a.Authority.Hierarchy.MayMakeIssuer(ctx, spec, p.Algorithm); err == nil {
 		err = mayGenerate(a.HSM, key)
 	}
 	if err != nil {
@@ -109,7 +109,7 @@ func (a Issuers) makeIssuer(ctx context.Context, g *admin.Grant, parameters []by
 		}
 		audit.Failpoint("issuer-key")
 	}
-	prepared, err := a.Authority.PrepareIssuer(ctx, g, spec)
+	prepared, err := a.Authority.Hierarchy.PrepareIssuer(ctx, g, spec)
 	if err != nil {
 		return nil, err
 	}
@@ -124,7 +124,7 @@ func (a Issuers) checkCrossSign(parameters []byte) ([]string, error) {
 	if err := a.requireActive(p.By); err != nil {
 		return nil, err
 	}
-	if err := lacksOnlyGrant(a.Authority.PrepareCross(context.Background(), nil, p.By, p.Of, p.Profile)); err != nil {
+	if err := lacksOnlyGrant(a.Authority.Hierarchy.PrepareCross(context.Background(), nil, p.By, p.Of, p.Profile)); err != nil {
 		return nil, err
 	}
 	return crossActs(parameters)
@@ -135,7 +135,7 @@ func (a Issuers) crossSign(ctx context.Context, g *admin.Grant, parameters []byt
 	if err != nil {
 		return nil, err
 	}
-	prepared, err := a.Authority.PrepareCross(ctx, g, p.By, p.Of, p.Profile)
+	prepared, err := a.Authority.Hierarchy.PrepareCross(ctx, g, p.By, p.Of, p.Profile)
 	if err != nil {
 		return nil, err
 	}
@@ -148,7 +148,7 @@ func (a Issuers) checkSubordinate(parameters []byte) ([]string, error) {
 	if err != nil {
 		return nil, err
 	}
-	if err := lacksOnlyGrant(a.Authority.PrepareSubordinate(context.Background(), nil, p)); err != nil {
+	if err := lacksOnlyGrant(a.Authority.Hierarchy.PrepareSubordinate(context.Background(), nil, p)); err != nil {
 		return nil, err
 	}
 	return []string{p.Act()}, nil
@@ -159,7 +159,7 @@ func (a Issuers) signSubordinate(ctx context.Context, g *admin.Grant, parameters
 	if err != nil {
 		return nil, err
 	}
-	prepared, err := a.Authority.PrepareSubordinate(ctx, g, p)
+	prepared, err := a.Authority.Hierarchy.PrepareSubordinate(ctx, g, p)
 	if err != nil {
 		return nil, err
 	}

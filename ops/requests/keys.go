@@ -213,7 +213,7 @@ func (a Keys) revokeCertificatesOf(ctx context.Context, spki string) error {
 		return err
 	}
 	for _, purpose := range []audit.Purpose{audit.PurposeCode, audit.PurposeDocument} {
-		if err := a.Authority.RevokeOfKey(ctx, hash, signing.ProfileFor(purpose)); err != nil {
+		if err := a.Authority.Revoker.RevokeOfKey(ctx, hash, signing.ProfileFor(purpose)); err != nil {
 			return err
 		}
 	}

@@ -31,7 +31,7 @@ type Policies struct {
 	Try         func(ctx context.Context, p *certprofile.Profile) error // see [ca.Authority.TryProfile]
 	Sealing     *kms.Service
 	Keys        func() []hsmstore.KeyInfo
-	BriefCAs    func(ca.StandingApproval) error // see [ca.MaySignBriefCAs]
+	BriefCAs    func(ca.StandingApproval) error // see [ca.Hierarchy.MaySignBriefCAs]
 	Write       func(ctx context.Context, rows ...audit.Projection) error
 	Dev         bool
 	ESTListener bool       // this node has one that asks for client certificates

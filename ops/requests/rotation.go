@@ -166,7 +166,7 @@ func (a Rotations) crossSign(ctx context.Context, g *admin.Grant, old string, is
 	if err != nil {
 		return nil, err
 	}
-	prepared, err := a.Issuers.Authority.PrepareRollover(ctx, g, old, spec)
+	prepared, err := a.Issuers.Authority.Hierarchy.PrepareRollover(ctx, g, old, spec)
 	if err != nil {
 		return nil, err
 	}

@@ -96,7 +96,7 @@ func (s *servingCA) policyActs() requests.Policies {
 		Book: s.policies, HasIssuer: s.authority.Registry.HasIssuer, Route: s.authority.Registry.Route, Try: s.authority.TryProfile,
 		Sealing: s.sealer, ACMENames: s.acmeNames(),
 		Requests: s.db.People().Proposals, Dev: s.dev, Write: s.ledger.Write, Keys: s.hsm.Keys, ESTListener: s.hasESTListener(),
-		BriefCAs: func(a ca.StandingApproval) error { return ca.MaySignBriefCAs(s.authority.Registry, a) },
+		BriefCAs: func(a ca.StandingApproval) error { return s.authority.Hierarchy.MaySignBriefCAs(a) },
 	}
 }
 

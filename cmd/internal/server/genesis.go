@@ -222,7 +222,7 @@ func (s *openCA) makeFirstIssuers(ctx context.Context, g *admin.Grant, specs []c
 		if s.authority.Registry.HasIssuer(i.Name) {
 			continue
 		}
-		prep, err := s.authority.PrepareIssuer(ctx, g, i)
+		prep, err := s.authority.Hierarchy.PrepareIssuer(ctx, g, i)
 		if err != nil {
 			return fmt.Errorf("genesis: issuer %s: %w", i.Name, err)
 		}

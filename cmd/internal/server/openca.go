@@ -131,7 +131,7 @@ func (s *openCA) buildAuthority(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	s.authority.FinishIssuers(ctx, pending)
+	s.authority.Hierarchy.FinishIssuers(ctx, pending)
 	return nil
 }
 

@@ -230,7 +230,7 @@ func (h *CA) Another(t testing.TB, issuer string, now func() time.Time, st Rows)
 
 // MakeIssuer makes an issuer under the grant of genesis.
 func (h *CA) MakeIssuer(ctx context.Context, spec ca.IssuerSpec) error {
-	p, err := h.Authority.PrepareIssuer(ctx, h.Grant, spec)
+	p, err := h.Authority.Hierarchy.PrepareIssuer(ctx, h.Grant, spec)
 	if err != nil {
 		return fmt.Errorf("issuer %s: %w", spec.Name, err)
 	}
