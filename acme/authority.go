@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"chancery/ca"
+	"chancery/ca/revocation"
 )
 
 // Prepared is the permission to issue one certificate, spent once.
@@ -13,11 +14,14 @@ type Prepared interface {
 	Serial() string // lower-case hex
 }
 
-// FromCA adapts package ca's authority to [Authority].
-func FromCA(a *ca.Authority) Authority { return authority{a, a.Inventory} }
+// FromCA adapts the CA's authority and revoker to [Authority].
+func FromCA(a *ca.Authority, revoker *revocation.Revoker) Authority {
+	return authority{ca: a, revoker: revoker, Inventory: a.Inventory}
+}
 
 type authority struct {
-	ca *ca.Authority
+	ca      *ca.Authority
+	revoker *revocation.Revoker
 	*ca.Inventory
 }
 
@@ -37,8 +41,8 @@ func (a authority) Issue(ctx context.Context, p Prepared, with ca.Projections) (
 	return a.ca.Issue(ctx, real, with)
 }
 
-func (a authority) Revoke(ctx context.Context, r ca.RevokeRequest) error {
-	return a.ca.Revoker.Revoke(ctx, r)
+func (a authority) Revoke(ctx context.Context, r revocation.Request) error {
+	return a.revoker.Revoke(ctx, r)
 }
 
 func (a authority) Chains(issuer string) ([][][]byte, error) { return a.ca.Registry.Chains(issuer) }

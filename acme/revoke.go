@@ -13,6 +13,7 @@ import (
 
 	"chancery/audit"
 	"chancery/ca"
+	"chancery/ca/revocation"
 	"chancery/internal/certfile"
 	"chancery/internal/refusal"
 )
@@ -56,7 +57,7 @@ func (s *Server) revokeCert(ctx context.Context, q *request) (*reply, error) {
 		return nil, err
 	}
 	// Once requested, a revocation completes even if the client disconnects.
-	ask := ca.RevokeRequest{Issuer: c.Issuer, Serial: c.Serial, Reason: ca.Reason(reason), Requester: who, Client: clientOf(q.http)}
+	ask := revocation.Request{Issuer: c.Issuer, Serial: c.Serial, Reason: ca.Reason(reason), Requester: who, Client: clientOf(q.http)}
 	if c.Predecessor {
 		ask.Certificate = c.DER
 	}

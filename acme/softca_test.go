@@ -19,6 +19,7 @@ import (
 	"chancery/acme"
 	"chancery/audit"
 	"chancery/ca"
+	"chancery/ca/revocation"
 	"chancery/ca/san"
 	"chancery/internal/certfile"
 	"chancery/internal/refusal"
@@ -121,7 +122,7 @@ func (c *softCA) Issue(ctx context.Context, pp acme.Prepared, with ca.Projection
 
 func (c *softCA) count() int { c.mu.Lock(); defer c.mu.Unlock(); return len(c.issued) }
 
-func (c *softCA) Revoke(_ context.Context, r ca.RevokeRequest) error {
+func (c *softCA) Revoke(_ context.Context, r revocation.Request) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	cert := c.issued[r.Serial]

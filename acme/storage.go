@@ -9,6 +9,7 @@ import (
 	"chancery/acme/validation"
 	"chancery/audit"
 	"chancery/ca"
+	"chancery/ca/revocation"
 	"chancery/ca/san"
 )
 
@@ -138,7 +139,7 @@ type Authority interface {
 	// committed (then the serial is spent) and with.Done was not.
 	Issue(ctx context.Context, p Prepared, with ca.Projections) (*ca.Certificate, error)
 	// Revoke returns when the revocation is durable. Errors: *refusal.Error.
-	Revoke(ctx context.Context, r ca.RevokeRequest) error
+	Revoke(ctx context.Context, r revocation.Request) error
 	// CheckValidity refuses times that the profile does not allow; zero means not requested.
 	CheckValidity(ctx context.Context, profile string, notBefore, notAfter time.Time) error
 	// Chains returns the paths from certificates of an issuer to a root, the default one first.

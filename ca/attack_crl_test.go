@@ -16,6 +16,7 @@ import (
 	"chancery/ca"
 	"chancery/ca/certprofile"
 	"chancery/ca/internal/csrtest"
+	"chancery/ca/revocation"
 	"chancery/dbstore/certificates"
 	"chancery/internal/refusal"
 	"chancery/test/kit/await"
@@ -78,7 +79,7 @@ func TestAttack_CA_29(t *testing.T) {
 		for _, c := range some {
 			wg.Go(func() {
 				if err := h.Authority.Revoker.Revoke(context.Background(),
-					ca.RevokeRequest{Serial: c.Serial, Reason: ca.Superseded}); err != nil {
+					revocation.Request{Serial: c.Serial, Reason: ca.Superseded}); err != nil {
 					t.Error(err)
 				}
 				mu.Lock()
@@ -88,7 +89,7 @@ func TestAttack_CA_29(t *testing.T) {
 			})
 		}
 		for range 2 {
-			for _, a := range []*ca.Authority{h.Authority, other} {
+			for _, a := range []*catest.Node{h.Authority, other} {
 				wg.Go(func() {
 					for range 4 {
 						h.Advance(time.Second)
@@ -237,7 +238,8 @@ func TestRevokedAhead(t *testing.T) {
 	h := home(t)
 	c := h.Issue(t, h.Authority, csrtest.Good())
 	ahead := h.Another(t, "issuing", func() time.Time { return h.Now().Add(time.Hour) }, h.DB.CA())
-	if err := ahead.Revoker.Revoke(t.Context(), ca.RevokeRequest{Serial: c.Serial, Reason: ca.Superseded, Requester: "test"}); err != nil {
+	if err := ahead.Revoker.Revoke(t.Context(),
+		revocation.Request{Serial: c.Serial, Reason: ca.Superseded, Requester: "test"}); err != nil {
 		t.Fatal(err)
 	}
 	h.fresh(t)

@@ -19,6 +19,7 @@ import (
 	"chancery/ca"
 	"chancery/ca/certprofile"
 	"chancery/ca/internal/csrtest"
+	"chancery/ca/revocation"
 	"chancery/dbstore/certificates"
 	"chancery/hsmstore"
 	"chancery/hsmstore/journal"
@@ -119,7 +120,7 @@ func TestAttack_CA_15(t *testing.T) {
 	}
 	serial := hex.EncodeToString(must(x509.ParseCertificate(must(odd.Registry.IssuerCertificate("odd")))).SerialNumber.Bytes())
 	if err := odd.Revoker.Revoke(t.Context(),
-		ca.RevokeRequest{Issuer: "root", Serial: serial, Reason: ca.CessationOfOperation}); err != nil {
+		revocation.Request{Issuer: "root", Serial: serial, Reason: ca.CessationOfOperation}); err != nil {
 		t.Fatal(err)
 	}
 	h.Refuses(t, "prepared before", func() error {
@@ -129,7 +130,7 @@ func TestAttack_CA_15(t *testing.T) {
 	if err := other.Publisher.FreshCRLs(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	for what, a := range map[string]*ca.Authority{
+	for what, a := range map[string]*catest.Node{
 		"same node": odd, "another node": other, "after a restart": h.Another(t, "odd", h.Now, h.DB.CA()),
 	} {
 		h.Refuses(t, what, func() error {
@@ -459,29 +460,29 @@ func TestAttack_CA_28(t *testing.T) {
 	h := home(t)
 	a := h.Authority
 	c := h.Issue(t, a, csrtest.GoodWithNewKey("lost.lab.example"))
-	revoke := func(r ca.RevokeRequest) func() error {
+	revoke := func(r revocation.Request) func() error {
 		return func() error { return a.Revoker.Revoke(context.Background(), r) }
 	}
 	for what, tc := range map[string]struct {
-		req  ca.RevokeRequest
+		req  revocation.Request
 		code refusal.Code
 	}{
-		"unknown serial":   {ca.RevokeRequest{Serial: hex.EncodeToString(ca.NewSerial())}, refusal.NotFound},
-		"other issuer":     {ca.RevokeRequest{Serial: c.Serial, Issuer: "root"}, refusal.NotFound},
-		"no such issuer":   {ca.RevokeRequest{Serial: c.Serial, Issuer: "nobody"}, refusal.NotFound},
-		"no serial":        {ca.RevokeRequest{}, refusal.NotFound},
-		"upper case":       {ca.RevokeRequest{Serial: strings.ToUpper(c.Serial) + "AA"}, refusal.NotFound},
-		"no hex":           {ca.RevokeRequest{Serial: "' OR 1=1 --"}, refusal.NotFound},
-		"zero":             {ca.RevokeRequest{Serial: "00"}, refusal.NotFound},
-		"another in front": {ca.RevokeRequest{Serial: "01" + c.Serial}, refusal.NotFound},
-		"21 octets":        {ca.RevokeRequest{Serial: strings.Repeat("11", 21)}, refusal.NotFound},
-		"reason 7":         {ca.RevokeRequest{Serial: c.Serial, Reason: 7}, refusal.BadReason},
-		"reason 11":        {ca.RevokeRequest{Serial: c.Serial, Reason: 11}, refusal.BadReason},
-		"reason -1":        {ca.RevokeRequest{Serial: c.Serial, Reason: -1}, refusal.BadReason},
-		"removeFromCRL":    {ca.RevokeRequest{Serial: c.Serial, Reason: 8}, refusal.BadReason},
-		"aACompromise":     {ca.RevokeRequest{Serial: c.Serial, Reason: 10}, refusal.BadReason},
-		"cACompromise":     {ca.RevokeRequest{Serial: c.Serial, Reason: ca.CACompromise}, refusal.BadReason},
-		"reason 2^40":      {ca.RevokeRequest{Serial: c.Serial, Reason: 1 << 40}, refusal.BadReason},
+		"unknown serial":   {revocation.Request{Serial: hex.EncodeToString(ca.NewSerial())}, refusal.NotFound},
+		"other issuer":     {revocation.Request{Serial: c.Serial, Issuer: "root"}, refusal.NotFound},
+		"no such issuer":   {revocation.Request{Serial: c.Serial, Issuer: "nobody"}, refusal.NotFound},
+		"no serial":        {revocation.Request{}, refusal.NotFound},
+		"upper case":       {revocation.Request{Serial: strings.ToUpper(c.Serial) + "AA"}, refusal.NotFound},
+		"no hex":           {revocation.Request{Serial: "' OR 1=1 --"}, refusal.NotFound},
+		"zero":             {revocation.Request{Serial: "00"}, refusal.NotFound},
+		"another in front": {revocation.Request{Serial: "01" + c.Serial}, refusal.NotFound},
+		"21 octets":        {revocation.Request{Serial: strings.Repeat("11", 21)}, refusal.NotFound},
+		"reason 7":         {revocation.Request{Serial: c.Serial, Reason: 7}, refusal.BadReason},
+		"reason 11":        {revocation.Request{Serial: c.Serial, Reason: 11}, refusal.BadReason},
+		"reason -1":        {revocation.Request{Serial: c.Serial, Reason: -1}, refusal.BadReason},
+		"removeFromCRL":    {revocation.Request{Serial: c.Serial, Reason: 8}, refusal.BadReason},
+		"aACompromise":     {revocation.Request{Serial: c.Serial, Reason: 10}, refusal.BadReason},
+		"cACompromise":     {revocation.Request{Serial: c.Serial, Reason: ca.CACompromise}, refusal.BadReason},
+		"reason 2^40":      {revocation.Request{Serial: c.Serial, Reason: 1 << 40}, refusal.BadReason},
 	} {
 		h.Refuses(t, what, revoke(tc.req), tc.code)
 	}
@@ -491,10 +492,10 @@ func TestAttack_CA_28(t *testing.T) {
 		t.Fatalf("%+v, %v", first, err)
 	}
 	h.Advance(time.Hour)
-	h.Refuses(t, "a second time", revoke(ca.RevokeRequest{Serial: c.Serial, Reason: ca.AffiliationChanged}), refusal.AlreadyRevoked)
+	h.Refuses(t, "a second time", revoke(revocation.Request{Serial: c.Serial, Reason: ca.AffiliationChanged}), refusal.AlreadyRevoked)
 	h.Revoke(t, c.Serial, ca.KeyCompromise)
-	h.Refuses(t, "after a compromise", revoke(ca.RevokeRequest{Serial: c.Serial, Reason: ca.Superseded}), refusal.AlreadyRevoked)
-	h.Refuses(t, "the compromise again", revoke(ca.RevokeRequest{Serial: c.Serial, Reason: ca.KeyCompromise}), refusal.AlreadyRevoked)
+	h.Refuses(t, "after a compromise", revoke(revocation.Request{Serial: c.Serial, Reason: ca.Superseded}), refusal.AlreadyRevoked)
+	h.Refuses(t, "the compromise again", revoke(revocation.Request{Serial: c.Serial, Reason: ca.KeyCompromise}), refusal.AlreadyRevoked)
 	last, err := a.Inventory.Certificate(t.Context(), c.Serial)
 	if err != nil || last.Revoked.Reason != ca.KeyCompromise || !last.Revoked.At.Equal(first.Revoked.At) {
 		t.Errorf("%+v, %v", last.Revoked, err)

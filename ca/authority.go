@@ -79,13 +79,11 @@ func (c *Config) WithCompanions(row audit.Projection) []audit.Projection {
 	return append([]audit.Projection{row}, c.CommitWith(row)...)
 }
 
-// Authority issues certificates. Its fields are the other parts of the CA.
+// Authority issues certificates. Its fields are the other parts of this package.
 type Authority struct {
 	Registry  *Registry
 	Hierarchy *Hierarchy
-	Publisher *Publisher
 	Inventory *Inventory
-	Revoker   *Revoker
 	Archive   *Archive
 
 	cfg      *Config
@@ -103,9 +101,7 @@ func New(ctx context.Context, cfg Config) (*Authority, error) {
 	}
 	a.Registry = reg
 	a.Hierarchy = &Hierarchy{cfg: a.cfg, registry: reg, authority: a}
-	a.Publisher = newPublisher(a.cfg, reg)
 	a.Inventory = &Inventory{cfg: a.cfg, registry: reg}
-	a.Archive = &Archive{cfg: a.cfg, registry: reg}
-	a.Revoker = &Revoker{cfg: a.cfg, registry: reg, inventory: a.Inventory, publisher: a.Publisher, archive: a.Archive}
+	a.Archive = &Archive{cfg: a.cfg}
 	return a, nil
 }

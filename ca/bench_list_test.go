@@ -9,6 +9,7 @@ import (
 
 	"chancery/ca"
 	"chancery/ca/internal/csrtest"
+	"chancery/ca/revocation"
 )
 
 // BenchmarkRevokeList measures how many certificates a second are revoked by a list, as the API takes it: a thousand serials
@@ -44,7 +45,7 @@ func BenchmarkRevokeList(b *testing.B) {
 			for len(serials) > 0 {
 				n := min(1000, len(serials))
 				res, err := h.Authority.Revoker.RevokeMany(b.Context(),
-					ca.BulkRequest{Reason: reason, Requester: "bench", Client: "192.0.2.1"}, func(yield func(string, error) bool) {
+					revocation.BulkRequest{Reason: reason, Requester: "bench", Client: "192.0.2.1"}, func(yield func(string, error) bool) {
 						for _, s := range serials[:n] {
 							if !yield(s, nil) {
 								return

@@ -10,6 +10,7 @@ import (
 
 	"chancery/ca"
 	"chancery/ca/internal/csrtest"
+	"chancery/ca/revocation"
 	"chancery/dbstore/tables"
 )
 
@@ -87,7 +88,7 @@ func BenchmarkRevoked(b *testing.B) {
 		b.ResetTimer()
 		for _, s := range serials {
 			if err := a.Revoker.Revoke(b.Context(),
-				ca.RevokeRequest{Serial: s, Reason: ca.Superseded, Requester: "bench", Client: "192.0.2.1"}); err != nil {
+				revocation.Request{Serial: s, Reason: ca.Superseded, Requester: "bench", Client: "192.0.2.1"}); err != nil {
 				b.Fatal(err)
 			}
 		}
@@ -98,7 +99,7 @@ func BenchmarkRevoked(b *testing.B) {
 			serials = append(serials, h.Issue(b, a, csrtest.Good()).Serial)
 		}
 		b.ResetTimer()
-		res, err := a.Revoker.RevokeMany(b.Context(), ca.BulkRequest{Reason: ca.Superseded, Requester: "bench"},
+		res, err := a.Revoker.RevokeMany(b.Context(), revocation.BulkRequest{Reason: ca.Superseded, Requester: "bench"},
 			func(yield func(string, error) bool) {
 				for _, s := range serials {
 					if !yield(s, nil) {

@@ -37,7 +37,8 @@ func TestBriefCAs(t *testing.T) {
 	}
 
 	r := meshRequest(csr("Plant CA"))
-	voted := must(h.Authority.Issue(t.Context(), must(h.Authority.Hierarchy.PrepareSubordinate(t.Context(), grantOf(r.Act()), r)), ca.Projections{}))
+	prepared := must(h.Authority.Hierarchy.PrepareSubordinate(t.Context(), grantOf(r.Act()), r))
+	voted := must(h.Authority.Issue(t.Context(), prepared, ca.Projections{}))
 	if verify.IsBriefCA(must(certfile.Parse(voted.DER))) {
 		t.Error("a CA without limits needs no vote")
 	}

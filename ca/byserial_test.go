@@ -16,6 +16,7 @@ import (
 	"chancery/ca"
 	"chancery/ca/adopt"
 	"chancery/ca/internal/csrtest"
+	"chancery/ca/revocation"
 	"chancery/internal/refusal"
 	"chancery/test/kit/catest"
 )
@@ -48,7 +49,7 @@ func TestRevokeBySpelling(t *testing.T) {
 		list = append(list, text)
 	}
 	list = append(list, "12O4")
-	res, err := h.Authority.Revoker.RevokeMany(t.Context(), ca.BulkRequest{Reason: ca.Superseded, Requester: "test"},
+	res, err := h.Authority.Revoker.RevokeMany(t.Context(), revocation.BulkRequest{Reason: ca.Superseded, Requester: "test"},
 		func(yield func(string, error) bool) {
 			for _, s := range list {
 				if !yield(s, nil) {
@@ -106,7 +107,7 @@ func TestSameKey(t *testing.T) {
 	csr := must(x509.CreateCertificateRequest(rand.Reader, &x509.CertificateRequest{DNSNames: []string{"stolen.lab.example"}},
 		must(ecdsa.GenerateKey(elliptic.P256(), rand.Reader))))
 	first, second, third := h.Issue(t, h.Authority, csr), h.Issue(t, h.Authority, csr), h.Issue(t, h.Authority, csr)
-	revoke := func(r ca.BulkRequest, serial string) ca.BulkResult {
+	revoke := func(r revocation.BulkRequest, serial string) revocation.BulkResult {
 		t.Helper()
 		r.Requester = "test"
 		res, err := h.Authority.Revoker.RevokeMany(t.Context(), r, func(yield func(string, error) bool) { yield(serial, nil) })
@@ -115,14 +116,15 @@ func TestSameKey(t *testing.T) {
 		}
 		return res
 	}
-	if res := revoke(ca.BulkRequest{Reason: ca.Superseded}, first.Serial); res.Revoked != 1 || len(res.SameKey) != 0 {
+	if res := revoke(revocation.BulkRequest{Reason: ca.Superseded}, first.Serial); res.Revoked != 1 || len(res.SameKey) != 0 {
 		t.Errorf("superseded: %+v", res)
 	}
-	res := revoke(ca.BulkRequest{Reason: ca.KeyCompromise}, first.Serial)
+	res := revoke(revocation.BulkRequest{Reason: ca.KeyCompromise}, first.Serial)
 	if len(res.SameKey) != 2 || res.SameKey[0].Serial != second.Serial || res.SameKey[1].Serial != third.Serial {
 		t.Errorf("compromised: %+v", res)
 	}
-	if res = revoke(ca.BulkRequest{Reason: ca.KeyCompromise, SameKey: true}, second.Serial); res.Revoked != 2 || len(res.SameKey) != 0 {
+	res = revoke(revocation.BulkRequest{Reason: ca.KeyCompromise, SameKey: true}, second.Serial)
+	if res.Revoked != 2 || len(res.SameKey) != 0 {
 		t.Errorf("with the others: %+v", res)
 	}
 	if c, err := h.Authority.Inventory.Certificate(t.Context(), third.Serial); err != nil || c.Revoked == nil ||
@@ -145,7 +147,7 @@ func TestSameKeyAfterStop(t *testing.T) {
 			h.Revoke(t, first.Serial, ca.KeyCompromise)
 			ctx, cancel := context.WithCancel(t.Context())
 			defer cancel()
-			ask := ca.BulkRequest{Reason: ca.KeyCompromise, Requester: "test", SameKey: true, May: func(c *ca.Certificate) error {
+			ask := revocation.BulkRequest{Reason: ca.KeyCompromise, Requester: "test", SameKey: true, May: func(c *ca.Certificate) error {
 				if name == "the time is up" || c.Serial == second.Serial {
 					cancel()
 				}

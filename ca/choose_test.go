@@ -8,15 +8,17 @@ import (
 
 	"chancery/admin"
 	"chancery/ca"
+	"chancery/ca/drill"
 	"chancery/ca/internal/csrtest"
+	"chancery/ca/revocation"
 	"chancery/internal/refusal"
 )
 
 // choose is what someone asks officers to revoke.
 func (h *fixture) choose(t *testing.T, search, cause string, want int) admin.RevokeManyParameters {
 	t.Helper()
-	find := func(limit int) ca.Chosen {
-		return must(ca.Choose(t.Context(), h.Authority.Inventory.Certificates, search, ca.Query{At: h.Now()}, limit,
+	find := func(limit int) revocation.Chosen {
+		return must(revocation.Choose(t.Context(), h.Authority.Inventory.Certificates, search, ca.Query{At: h.Now()}, limit,
 			(*ca.Certificate).EndEntity))
 	}
 	found := find(100)
@@ -43,15 +45,15 @@ func TestRevokeChosen(t *testing.T) {
 	}
 	h.Revoke(t, all[3].Serial, ca.Superseded)
 	p := h.choose(t, "fleet.lab", "keyCompromise", 3)
-	if c := must(ca.Choose(t.Context(), a.Inventory.Certificates, "", ca.Query{At: h.Now()}, 10,
+	if c := must(revocation.Choose(t.Context(), a.Inventory.Certificates, "", ca.Query{At: h.Now()}, 10,
 		(*ca.Certificate).EndEntity)); c.Number != 0 {
 		t.Errorf("no word finds %d", c.Number)
 	}
-	if l := must(must(a.Archive.Report(t.Context(), p.List)).Chosen()); len(l.Certificates) != 3 ||
+	if l := must(revocation.ReadChosen(must(a.Archive.Report(t.Context(), p.List)))); len(l.Certificates) != 3 ||
 		l.Certificates[0] != "issuing/"+all[2].Serial {
 		t.Errorf("%+v", l)
 	}
-	report := must(a.Archive.KeepReport(t.Context(), &ca.DrillReport{Issuer: "issuing"}, ""))
+	report := must(a.Drills.KeepReport(t.Context(), &drill.Report{Issuer: "issuing"}, ""))
 	for what, change := range map[string]func(*admin.RevokeManyParameters){
 		"a report":       func(p *admin.RevokeManyParameters) { p.List = report.Entry },
 		"no list":        func(p *admin.RevokeManyParameters) { p.List = 0 },

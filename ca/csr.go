@@ -12,6 +12,7 @@ import (
 
 	"chancery/audit"
 	"chancery/ca/certprofile"
+	"chancery/ca/internal/tosign"
 	"chancery/hsmstore"
 	"chancery/internal/dn"
 	"chancery/internal/refusal"
@@ -42,11 +43,11 @@ func (a *Authority) CreateCSR(ctx context.Context, keyName string, subject dn.Na
 			return nil, refusal.New(refusal.BadName, "subject", "%v", err)
 		}
 	}
-	alg, hash, err := signatureAlgorithm(key)
+	alg, hash, err := tosign.Algorithm(key)
 	if err != nil {
 		return nil, err
 	}
-	info, err := captureTBS(key.Public(), func(s crypto.Signer) error {
+	info, err := tosign.Capture(key.Public(), func(s crypto.Signer) error {
 		_, err := x509.CreateCertificateRequest(rand.Reader, &x509.CertificateRequest{RawSubject: name, SignatureAlgorithm: alg}, s)
 		return err
 	})

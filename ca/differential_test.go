@@ -159,7 +159,7 @@ func (c chance) hostile() []byte {
 
 // verifiers are Go, GnuTLS, NSS and OpenSSL, which judge what an authority issues.
 type verifiers struct {
-	authority                     *ca.Authority
+	authority                     *catest.Node
 	issuers                       map[string][]byte
 	roots, between                *x509.CertPool
 	dir, nss, rootFile, chainFile string

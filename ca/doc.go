@@ -10,8 +10,10 @@
 // The root and the issuing CA are created by the same two steps ([Hierarchy.PrepareIssuer]). docs/developing/issuance.md walks through
 // them.
 //
-// The parts are [Authority], [Registry], [Publisher], [Inventory], [Revoker] and [Archive]. Profiles and issuer settings are
-// policies; the registry reads them through one value, rules, which is rebuilt whenever the set in force changes on any node.
+// This package holds all that can make a [Prepared], and the vocabulary that the packages above it share. [Authority] decides on
+// end entities and issues, [Hierarchy] decides on CAs, [Registry] knows each [Issuer], [Inventory] finds certificates, and
+// [Archive] keeps documents. Profiles and issuer settings are policies; the registry reads them through one value, rules, which
+// is rebuilt whenever the set in force changes on any node.
 //
 // # Issuance
 //
@@ -33,19 +35,11 @@
 // A cross-certificate is an additional certificate of an issuer and gives an alternate chain. The server renews the root's
 // CRL itself: the genesis act sign-root covers the root's certificate, not its CRLs.
 //
-// A drill prepares each certificate's successor as Prepare would, under a stand-in issuer, and signs nothing. Renewal waves
-// are one row: the serial determines the wave, so the cost is independent of the number of certificates and nothing has to
-// keep running until the last wave.
+// A certificate's distribution point names the CRL of its shard, and its intent names the shard. Each node estimates the space
+// left in the open shard, so choosing one needs no write.
 //
-// # Revocation
+// # What is elsewhere
 //
-// A certificate's distribution point names the CRL of its shard, and its intent names the shard. A shard is open once its
-// first CRL exists. The CRL loop opens the next when the last is full, and each node estimates the space left, so choosing a
-// shard needs no write. Due CRLs are found by index (an entry newer than the CRL, or half its validity gone), never by
-// reading history. They are computed in parallel and recorded in number order. A delta CRL shares the time and number of its
-// complete CRL (RFC 5280 §5.2.3). A revocation's row names the last entry that changed it, so verifiers can compare rows and
-// entries page by page.
-//
-// OCSP is in package responder, the CRLs in memory in package crlcache, taking over from another CA or ledger in package
-// adopt, the language of searches in package certsearch, and their design in package dbstore.
+// Revocation and CRLs are in package revocation, OCSP in package responder, fire drills in package drill, taking over from
+// another CA or ledger in package adopt, the language of searches in package certsearch, and their design in package dbstore.
 package ca

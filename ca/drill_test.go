@@ -3,7 +3,6 @@ package ca_test
 import (
 	"crypto/rand"
 	"crypto/sha256"
-	"encoding/json"
 	"fmt"
 	"slices"
 	"strings"
@@ -13,8 +12,9 @@ import (
 	"chancery/audit"
 	"chancery/ca"
 	"chancery/ca/certsearch"
+	"chancery/ca/drill"
 	"chancery/ca/internal/csrtest"
-	"chancery/ca/san"
+	"chancery/ca/revocation"
 	"chancery/internal/refusal"
 	"chancery/test/kit/catest"
 )
@@ -44,7 +44,7 @@ func TestDrill(t *testing.T) {
 			blocked = c
 		case 8:
 			if err := h.Authority.Revoker.Revoke(t.Context(),
-				ca.RevokeRequest{Issuer: "limited", Serial: c.Serial, Reason: ca.Superseded, Requester: "test"}); err != nil {
+				revocation.Request{Issuer: "limited", Serial: c.Serial, Reason: ca.Superseded, Requester: "test"}); err != nil {
 				t.Fatal(err)
 			}
 		}
@@ -58,12 +58,12 @@ func TestDrill(t *testing.T) {
 		t.Fatal(err)
 	}
 	if err := h.Authority.Revoker.BlockKey(t.Context(),
-		ca.KeyChange{Key: key, Reason: "found in a repository", Requester: "test"}); err != nil {
+		revocation.KeyChange{Key: key, Reason: "found in a repository", Requester: "test"}); err != nil {
 		t.Fatal(err)
 	}
 	before := h.Ledger.Head().Size
 	begin := time.Now()
-	toll, err := h.Authority.Drill(t.Context(), "limited", "limited-2", nil)
+	toll, err := h.Authority.Drills.Drill(t.Context(), "limited", "limited-2", nil)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -76,16 +76,17 @@ func TestDrill(t *testing.T) {
 		t.Errorf("%+v %+v %+v",
 			toll.Rules, toll.People, [...]int{toll.Certificates, toll.Renewing, toll.Waiting, toll.Refused, toll.Replaced})
 	}
-	at := slices.IndexFunc(toll.Cases, func(c ca.TollOfCase) bool { return c.Serial == blocked.Serial })
+	at := slices.IndexFunc(toll.Cases, func(c drill.TollOfCase) bool { return c.Serial == blocked.Serial })
 	if at < 0 || toll.Cases[at].Rule != "csr.subjectPublicKeyInfo" || !strings.Contains(toll.Cases[at].Why, "found in a repository") {
 		t.Errorf("the blocked key is not listed: %+v", toll.Rules)
 	}
-	if !slices.ContainsFunc(toll.People, func(c ca.TollCount) bool { return c.What == "machine:build" && c.Certificates == 20 }) {
+	if !slices.ContainsFunc(toll.People, func(c drill.TollCount) bool { return c.What == "machine:build" && c.Certificates == 20 }) {
 		t.Errorf("people: %+v", toll.People)
 	}
 
-	r, err := h.Authority.Archive.KeepReport(t.Context(), &ca.DrillReport{
-		Issuer: "limited", Successor: "limited-2", Rehearsal: true, By: "officer:ada", Toll: *toll, Pace: ca.PaceOf(toll.Certificates, 50),
+	r, err := h.Authority.Drills.KeepReport(t.Context(), &drill.Report{
+		Issuer: "limited", Successor: "limited-2", Rehearsal: true, By: "officer:ada", Toll: *toll,
+		Pace: drill.PaceOf(toll.Certificates, 50),
 	}, "")
 	if err != nil {
 		t.Fatal(err)
@@ -101,7 +102,7 @@ func TestDrill(t *testing.T) {
 	if sum, _ := leaf.Hash(audit.TagArtefact); sum != sha256.Sum256(kept.Body) {
 		t.Error("the ledger has another hash than the report that is kept")
 	}
-	if d, err := kept.Report(); err != nil || d.Toll.Certificates != toll.Certificates || d.Pace.Signing < 3 {
+	if d, err := drill.ReadReport(kept); err != nil || d.Toll.Certificates != toll.Certificates || d.Pace.Signing < 3 {
 		t.Errorf("%+v %v", d, err)
 	}
 	if list, err := h.Authority.Archive.Reports(t.Context(), "limited", 5); err != nil || len(list) != 1 || list[0] != r.Entry {
@@ -116,20 +117,8 @@ func TestPace(t *testing.T) {
 		rate         float64
 		waves, sign  int
 	}{{200, 50, 1, 4}, {100_000, 10, 6, 10_000}, {100_000, 0, 1, 0}} {
-		if p := ca.PaceOf(c.certificates, c.rate); p.Waves != c.waves || p.Signing != c.sign {
+		if p := drill.PaceOf(c.certificates, c.rate); p.Waves != c.waves || p.Signing != c.sign {
 			t.Errorf("%d at %g a second: %+v", c.certificates, c.rate, p)
 		}
-	}
-}
-
-// However long names are, a report stays readable.
-func TestDrillListIsBounded(t *testing.T) {
-	long := &ca.Certificate{Serial: "4f"}
-	for range 100 {
-		long.Names = append(long.Names, san.Name{Kind: san.URI, Value: "https://" + strings.Repeat("x", 2000)})
-	}
-	toll := ca.Listed(long, 10_000)
-	if b := must(json.Marshal(toll)); len(b) > 10<<20 || len(toll.Cases) == 0 || len(toll.Cases)+toll.More != 10_000 {
-		t.Errorf("%d octets, %d cases and %d more", len(b), len(toll.Cases), toll.More)
 	}
 }

@@ -16,6 +16,7 @@ import (
 	"chancery/ca/certpath"
 	"chancery/ca/certprofile"
 	"chancery/ca/internal/leaftbs"
+	"chancery/ca/internal/tosign"
 	"chancery/ca/san"
 	"chancery/internal/certfile"
 )
@@ -33,7 +34,7 @@ func newSerial() []byte {
 func (p *Prepared) encode() error {
 	p.serial = newSerial()
 	p.tmpl.SerialNumber = new(big.Int).SetBytes(p.serial)
-	sigAlg, _, err := signatureAlgorithm(p.issuer.key)
+	sigAlg, _, err := tosign.Algorithm(p.issuer.key)
 	if err != nil {
 		return err
 	}
@@ -49,7 +50,7 @@ func (p *Prepared) encode() error {
 	if p.tbs, err = p.encodeTBS(parent, spki); err != nil {
 		return err
 	}
-	der, err := assembleUnsigned(p.tbs, p.issuer.key.Public())
+	der, err := tosign.AssembleUnsigned(p.tbs, p.issuer.key.Public())
 	if err != nil {
 		return err
 	}
@@ -73,14 +74,14 @@ func (p *Prepared) encodeTBS(parent *x509.Certificate, spki []byte) ([]byte, err
 	if p.tmpl.IsCA {
 		return p.captureTBS(parent)
 	}
-	if err := checkIssuerKey(parent, p.issuer.key); err != nil {
+	if err := tosign.CheckIssuerKey(parent, p.issuer.key); err != nil {
 		return nil, err
 	}
 	return leaftbs.Encode(p.tmpl, parent.RawSubject, spki)
 }
 
 func (p *Prepared) captureTBS(parent *x509.Certificate) ([]byte, error) {
-	return captureTBS(p.issuer.key.Public(), func(s crypto.Signer) error {
+	return tosign.Capture(p.issuer.key.Public(), func(s crypto.Signer) error {
 		_, err := x509.CreateCertificate(rand.Reader, p.tmpl, parent, p.pub, s)
 		return err
 	})

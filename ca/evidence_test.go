@@ -11,6 +11,7 @@ import (
 	"chancery/audit"
 	"chancery/ca"
 	"chancery/ca/internal/csrtest"
+	"chancery/ca/revocation"
 )
 
 // Each certificate has its evidence stored with the intent, which holds its digest; what was asked for, and by which address,
@@ -100,7 +101,7 @@ func TestEvidence(t *testing.T) {
 	// A revocation says who asked for it in the same way.
 	before := h.Ledger.Head().Size
 	if err := h.Authority.Revoker.Revoke(t.Context(),
-		ca.RevokeRequest{Serial: c.Serial, Reason: ca.Superseded, Requester: "test", Client: "192.0.2.10"}); err != nil {
+		revocation.Request{Serial: c.Serial, Reason: ca.Superseded, Requester: "test", Client: "192.0.2.10"}); err != nil {
 		t.Fatal(err)
 	}
 	found := false

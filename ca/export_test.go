@@ -55,15 +55,6 @@ func (a *Authority) Set(issuer string, s IssuerSettings) {
 	is.set.Store(&s)
 }
 
-// Listed says what a drill lists of certificates that are all like c.
-func Listed(c *Certificate, n int) *Toll {
-	d := drill{toll: &Toll{}}
-	for range n {
-		d.list(c, "", "ask again")
-	}
-	return d.toll
-}
-
 // PrepareSamples returns those samples of a profile that the default issuer would sign.
 func (a *Authority) PrepareSamples(ctx context.Context, profile string) (out []*Prepared) {
 	prof, err := a.Registry.profileFor(ctx, profile, certprofile.Requests)

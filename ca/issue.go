@@ -10,6 +10,7 @@ import (
 
 	"chancery/audit"
 	"chancery/ca/certprofile"
+	"chancery/ca/internal/tosign"
 	"chancery/hsmstore"
 	"chancery/internal/refusal"
 )
@@ -49,7 +50,7 @@ func (a *Authority) finish(ctx context.Context, op *hsmstore.Operation, p *Prepa
 		}
 	}()
 	// 9. The cluster signs; the signature is verified with the pinned key.
-	_, hash, err := signatureAlgorithm(p.issuer.key)
+	_, hash, err := tosign.Algorithm(p.issuer.key)
 	if err != nil {
 		return nil, err
 	}
@@ -61,15 +62,15 @@ func (a *Authority) finish(ctx context.Context, op *hsmstore.Operation, p *Prepa
 		audit.Failpoint("issuer-signed")
 	}
 	// 10. The certificate is assembled from the captured TBS and checked once more.
-	der, err := assemble(p.tbs, sig)
+	der, err := tosign.Assemble(p.tbs, sig)
 	if err != nil {
 		return nil, err
 	}
-	cert, err := parseSigned(der, p.linted)
+	cert, err := tosign.ParseSigned(der, p.linted)
 	if err != nil {
 		return nil, fmt.Errorf("reading certificate %s: %w", p.Serial(), err)
 	}
-	if err := checkAssembled(cert, p.parent(cert), p.issuer.key, p.tbs, sig); err != nil {
+	if err := tosign.CheckAssembled(cert, p.parent(cert), p.issuer.key, p.tbs, sig); err != nil {
 		return nil, fmt.Errorf("checking certificate %s against its issuer: %w", p.Serial(), err)
 	}
 	// 11. Done entry, certificate row and the caller's rows commit together.

@@ -23,6 +23,7 @@ import (
 	"chancery/ca"
 	"chancery/ca/certsearch"
 	"chancery/ca/internal/csrtest"
+	"chancery/ca/revocation"
 	"chancery/internal/refusal"
 	"chancery/test/kit/catest"
 	"chancery/test/kit/tier"
@@ -278,7 +279,7 @@ func TestLedgerAway(t *testing.T) {
 	repair := catest.BreakOn[ca.RevokeSerial](t, h.CA, audit.ErrUnavailable)
 	c := h.Issue(t, h.Authority, csrtest.Good())
 	h.Untouched(t, func() {
-		if err := h.Authority.Revoker.Revoke(t.Context(), ca.RevokeRequest{Serial: c.Serial}); !errors.Is(err, audit.ErrUnavailable) {
+		if err := h.Authority.Revoker.Revoke(t.Context(), revocation.Request{Serial: c.Serial}); !errors.Is(err, audit.ErrUnavailable) {
 			t.Error(err)
 		}
 	})

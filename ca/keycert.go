@@ -227,27 +227,6 @@ func (a *Authority) CertifyLike(ctx context.Context, key string, like *Certifica
 	return a.Issue(ctx, p, Projections{})
 }
 
-// RevokeOfKey revokes the unexpired certificates of a profile that a destroyed key of the cluster has.
-func (rev *Revoker) RevokeOfKey(ctx context.Context, key [32]byte, profile string) error {
-	for {
-		stored, err := rev.cfg.Storage.Keys.CertificateOfKey(ctx, [32]byte{}, key, profile)
-		if errors.Is(err, audit.ErrNotFound) {
-			return nil
-		}
-		if err != nil {
-			return err
-		}
-		c := rev.registry.Describe(stored)
-		if rev.cfg.Now().After(c.NotAfter) {
-			return nil
-		}
-		err = rev.Revoke(ctx, RevokeRequest{Issuer: c.Issuer, Serial: c.Serial, Reason: CessationOfOperation, Requester: "officers"})
-		if err != nil && !refusal.Is(err, refusal.Unpublished) {
-			return err
-		}
-	}
-}
-
 // due reports whether the certificate of a key is to be renewed by an issuer ("": the profile's, or the default): on schedule, or
 // because it is not yet valid after the clock had run ahead. One that ends with its issuer waits for another issuer, since a new
 // one would end no later.

@@ -18,7 +18,7 @@ import (
 const aDay = 24 * time.Hour
 
 // before returns a node whose clock is some time before the end of the issuer.
-func before(t *testing.T, h *catest.CA, d time.Duration) (a *ca.Authority, end time.Time) {
+func before(t *testing.T, h *catest.CA, d time.Duration) (a *catest.Node, end time.Time) {
 	end = must(x509.ParseCertificate(must(h.Authority.Registry.IssuerCertificate("issuing")))).NotAfter
 	return h.Another(t, "issuing", func() time.Time { return end.Add(-d) }, h.DB.CA()), end
 }
@@ -42,7 +42,7 @@ func TestCertificatesEndWithTheirIssuer(t *testing.T) {
 // A renewal keeps the lifetime that was meant, neither the shortened one nor the profile's.
 func TestRenewalOfAShortenedCertificate(t *testing.T) {
 	h := home(t)
-	issue := func(a *ca.Authority, r ca.Request) *x509.Certificate {
+	issue := func(a *catest.Node, r ca.Request) *x509.Certificate {
 		r.Profile, r.CSR = "tls-server", csrtest.Good()
 		return must(x509.ParseCertificate(must(a.Issue(t.Context(), must(a.Prepare(t.Context(), r)), ca.Projections{})).DER))
 	}

@@ -11,17 +11,18 @@ import (
 	"chancery/ca"
 	"chancery/ca/crlcache"
 	"chancery/ca/internal/csrtest"
+	"chancery/ca/revocation"
 	"chancery/test/kit/await"
 	"chancery/test/kit/catest"
 )
 
 // behind returns a node that holds the CRLs of "issuing" from before a certificate was revoked.
-func behind(t *testing.T, h *fixture) (a *ca.Authority, db *catest.Outage, revoked *ca.Certificate) {
+func behind(t *testing.T, h *fixture) (a *catest.Node, db *catest.Outage, revoked *ca.Certificate) {
 	t.Helper()
 	h.fresh(t)
 	db = &catest.Outage{Reader: h.DB.CA()}
 	a = h.Another(t, "issuing", h.Now, db)
-	if err := a.Publisher.CRLs(t.Context(), "issuing", func(*ca.Published) error { return nil }); err != nil {
+	if err := a.Publisher.CRLs(t.Context(), "issuing", func(*revocation.Published) error { return nil }); err != nil {
 		t.Fatal(err)
 	}
 	revoked = h.Issue(t, h.Authority, csrtest.Good())
@@ -56,7 +57,7 @@ func TestChainOfCRLsWhileAReadHangs(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), await.Scaled(5*crlcache.LookupTimeout))
 	defer cancel()
 	n := 0
-	if err := a.Publisher.CRLs(ctx, "issuing", func(*ca.Published) error { n++; return nil }); err != nil || n != 2 {
+	if err := a.Publisher.CRLs(ctx, "issuing", func(*revocation.Published) error { n++; return nil }); err != nil || n != 2 {
 		t.Errorf("%d CRLs, %v", n, err)
 	}
 }

@@ -11,6 +11,7 @@ import (
 
 	"chancery/audit"
 	"chancery/ca/certprofile"
+	"chancery/ca/internal/tosign"
 	"chancery/hsmstore"
 	"chancery/internal/certfile"
 )
@@ -83,7 +84,7 @@ func (h *Hierarchy) resumed(w PendingIssuer, signer crypto.PublicKey) (*Prepared
 	if err != nil {
 		return nil, err
 	}
-	der, err := assemble(w.TBS, []byte{0})
+	der, err := tosign.Assemble(w.TBS, []byte{0})
 	if err != nil {
 		return nil, err
 	}

@@ -3,6 +3,8 @@ package ca
 import (
 	"context"
 	"fmt"
+
+	"chancery/ca/internal/tosign"
 )
 
 // Preview is what a request would become under a profile that need not be in force.
@@ -23,7 +25,7 @@ func (a *Authority) Preview(ctx context.Context, name string, json []byte, r Req
 	if err != nil {
 		return nil, err
 	}
-	der, err := assembleUnsigned(p.tbs, p.issuer.key.Public())
+	der, err := tosign.AssembleUnsigned(p.tbs, p.issuer.key.Public())
 	if err != nil {
 		return nil, fmt.Errorf("previewing: %w", err)
 	}

@@ -175,3 +175,19 @@ type SerialState struct {
 	Revoked *Revocation // also of orphans, and of what a predecessor issued
 	Shard   uint64      // whose CRL lists the revocation
 }
+
+// RaiseCRLs commits with the OpRecovery entry of an issuer: its CRLs continue above Number and after This. audit.ErrConflict
+// if they already do.
+type RaiseCRLs struct {
+	Issuer [32]byte // SHA-256 of the issuer's SPKI
+	Number uint64
+	This   time.Time
+}
+
+// LoseSerial commits with the OpRevoke entry of a serial whose intent was lost: it is revoked until its issuer's certificate
+// expires, and never used again. audit.ErrExists as for [RevokeSerial].
+type LoseSerial struct{ CarryRevocation }
+
+func (RaiseCRLs) Projection() {}
+
+func (LoseSerial) Projection() {}

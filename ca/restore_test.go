@@ -15,6 +15,7 @@ import (
 	"chancery/audit"
 	"chancery/ca"
 	"chancery/ca/internal/csrtest"
+	"chancery/ca/revocation"
 	"chancery/internal/refusal"
 	"chancery/test/kit/catest"
 )
@@ -22,11 +23,11 @@ import (
 // A second restore from one manifest reuses no CRL number of the first restore or of the predecessor.
 func TestNumbersBegin(t *testing.T) {
 	now := time.Date(2026, 11, 25, 9, 0, 0, 0, time.UTC)
-	first := ca.NumbersBegin(42, now)
+	first := revocation.NumbersBegin(42, now)
 	for what, again := range map[string]uint64{
-		"the same manifest, a minute later": ca.NumbersBegin(42, now.Add(time.Minute)),
-		"a restore of the restored":         ca.NumbersBegin(first+1000, now.Add(time.Minute)),
-		"with a clock that went back":       ca.NumbersBegin(first+1000, now.AddDate(-9, 0, 0)),
+		"the same manifest, a minute later": revocation.NumbersBegin(42, now.Add(time.Minute)),
+		"a restore of the restored":         revocation.NumbersBegin(first+1000, now.Add(time.Minute)),
+		"with a clock that went back":       revocation.NumbersBegin(first+1000, now.AddDate(-9, 0, 0)),
 	} {
 		if again < first+1000 {
 			t.Errorf("%s: CRL numbers begin at %d, the ones before at %d", what, again, first)
@@ -42,8 +43,8 @@ func TestNumbersBegin(t *testing.T) {
 func TestRevokePredecessors(t *testing.T) {
 	h := home(t)
 	c := h.Issue(t, h.Authority, csrtest.Good())
-	at := func(now func() time.Time, origin string) *ca.Authority {
-		a, err := ca.New(t.Context(), ca.Config{
+	at := func(now func() time.Time, origin string) *catest.Node {
+		a, err := catest.NewNode(t.Context(), ca.Config{
 			Keys: h.HSM, Ledger: h.Ledger, Storage: h.Storage(catest.Forgetful{Reader: h.DB.CA()}), Issuer: "root", Now: now,
 			Predecessor: origin,
 		})
@@ -89,21 +90,21 @@ func TestRevokePredecessors(t *testing.T) {
 	}
 	h.DB.Fail.Store(&fail)
 	t.Cleanup(func() { h.DB.Fail.Store(nil) })
-	ask := func(a *ca.Authority, change func(*ca.RevokeRequest)) func() error {
-		r := ca.RevokeRequest{Issuer: "issuing", Serial: c.Serial, Reason: ca.Superseded, Requester: "test", Certificate: c.DER}
+	ask := func(a *catest.Node, change func(*revocation.Request)) func() error {
+		r := revocation.Request{Issuer: "issuing", Serial: c.Serial, Reason: ca.Superseded, Requester: "test", Certificate: c.DER}
 		change(&r)
 		return func() error { return a.Revoker.Revoke(context.Background(), r) }
 	}
-	as := func(*ca.RevokeRequest) {}
+	as := func(*revocation.Request) {}
 	late := at(func() time.Time { return cert.NotAfter.Add(time.Second) }, origin)
 	for what, f := range map[string]func() error{
-		"no certificate":       ask(a, func(r *ca.RevokeRequest) { r.Certificate = nil }),
-		"no DER":               ask(a, func(r *ca.RevokeRequest) { r.Certificate = []byte{0x30} }),
-		"an invented serial":   ask(a, func(r *ca.RevokeRequest) { r.Serial = "1234567890" }),
-		"another issuer":       ask(a, func(r *ca.RevokeRequest) { r.Issuer = "root" }),
-		"another's signature":  ask(a, func(r *ca.RevokeRequest) { r.Certificate = foreign }),
+		"no certificate":       ask(a, func(r *revocation.Request) { r.Certificate = nil }),
+		"no DER":               ask(a, func(r *revocation.Request) { r.Certificate = []byte{0x30} }),
+		"an invented serial":   ask(a, func(r *revocation.Request) { r.Serial = "1234567890" }),
+		"another issuer":       ask(a, func(r *revocation.Request) { r.Issuer = "root" }),
+		"another's signature":  ask(a, func(r *revocation.Request) { r.Certificate = foreign }),
 		"one that has expired": ask(late, as),
-		"the certificate of a CA": ask(a, func(r *ca.RevokeRequest) {
+		"the certificate of a CA": ask(a, func(r *revocation.Request) {
 			sub, _ := x509.ParseCertificate(issuing)
 			r.Issuer, r.Serial, r.Certificate = "root", hex.EncodeToString(sub.SerialNumber.Bytes()), issuing
 		}),

@@ -9,6 +9,7 @@ import (
 
 	"chancery/ca"
 	"chancery/ca/certprofile"
+	"chancery/ca/drill"
 	"chancery/ca/internal/csrtest"
 	"chancery/dbstore/certificates"
 )
@@ -56,8 +57,8 @@ func TestReportsDiffer(t *testing.T) {
 	now := h.Now()
 	a := h.Another(t, "limited", func() time.Time { return now }, h.DB.CA())
 	keep := func() *ca.ReportRecord {
-		return must(a.Archive.KeepReport(t.Context(),
-			&ca.DrillReport{Issuer: "issuing", Successor: "issuing-2", Rehearsal: true, By: "officer:ada"}, ""))
+		return must(a.Drills.KeepReport(t.Context(),
+			&drill.Report{Issuer: "issuing", Successor: "issuing-2", Rehearsal: true, By: "officer:ada"}, ""))
 	}
 	if bytes.Equal(keep().Body, keep().Body) {
 		t.Error("two reports are the same")

@@ -6,17 +6,13 @@ import (
 	"crypto/sha256"
 	"crypto/x509"
 	"fmt"
-	"maps"
 	"math"
-	"slices"
-	"time"
 
 	"chancery/internal/certfile"
 	"chancery/internal/refusal"
 )
 
-// MaxSameKey bounds the certificates that are listed for a compromised key. All are revoked, if that is asked for with
-// [Revoker.RevokeKey].
+// MaxSameKey bounds the certificates that are listed for a compromised key. All are revoked, if the key itself is revoked.
 const MaxSameKey = 1000
 
 // SameKey finds the other certificates that have the key of c and are valid or on hold: of all issuers, and those that were
@@ -69,84 +65,4 @@ func (a *Authority) checkNoAccount(ctx context.Context, key crypto.PublicKey, r 
 			"the key belongs to an ACME account (RFC 8555 §11.1); generate another key for the certificate")
 	}
 	return nil
-}
-
-// compromised records the key of a certificate that was revoked, now or before, for key compromise.
-func (b *bulk) compromised(r BulkRequest, c *candidate, failed error) {
-	if r.Reason != KeyCompromise || c.cert == nil || failed != nil && !refusal.Is(failed, refusal.AlreadyRevoked, refusal.Unpublished) {
-		return
-	}
-	var key [32]byte
-	if c.stored != nil {
-		key = c.stored.SPKI
-	} else if cert, err := certfile.Parse(c.cert.DER); err == nil {
-		key = KeyOf(cert)
-	}
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	b.keys[key] = true
-}
-
-// othersOf finds the certificates that are valid or on hold with any of the given keys. With an error it returns those found
-// so far.
-func (rev *Revoker) othersOf(ctx context.Context, keys map[[32]byte]bool) (out []*Certificate, err error) {
-	now := rev.cfg.Now()
-	for some := range slices.Chunk(slices.Collect(maps.Keys(keys)), bulkPage) {
-		used, err := rev.cfg.Storage.Keys.KeysInUse(ctx, some, now)
-		if err != nil {
-			return out, fmt.Errorf("looking for certificates with compromised keys: %w", err)
-		}
-		for _, key := range used {
-			found, err := rev.cfg.Storage.Keys.CertificatesWithKey(ctx, key, now, math.MinInt64, MaxSameKey-len(out))
-			if err != nil {
-				return out, fmt.Errorf("looking for certificates with compromised keys: %w", err)
-			}
-			for i := range found {
-				out = append(out, rev.registry.Describe(&found[i]))
-			}
-			if len(out) >= MaxSameKey {
-				return out, nil
-			}
-		}
-	}
-	return out, nil
-}
-
-// lastLookTime is how long the search for what stays valid may take once the operation's context has ended.
-const lastLookTime = 5 * time.Second
-
-// leftValid is othersOf for the end of a bulk revocation. The warning matters most if that was cut short, so the search outlasts
-// ctx.
-func (rev *Revoker) leftValid(ctx context.Context, keys map[[32]byte]bool) ([]*Certificate, error) {
-	others, err := rev.othersOf(ctx, keys)
-	if err == nil || ctx.Err() == nil {
-		return others, err
-	}
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), lastLookTime)
-	defer cancel()
-	again, err := rev.othersOf(ctx, keys)
-	if err != nil && len(again) < len(others) {
-		return others, err
-	}
-	return again, err
-}
-
-// revokeOthers revokes the other certificates with the compromised keys.
-func (rev *Revoker) revokeOthers(ctx context.Context, b *bulk, r BulkRequest) error {
-	others, err := rev.othersOf(ctx, b.keys)
-	if err != nil {
-		return err
-	}
-	r.SameKey = false
-	more, err := rev.revokeAll(ctx, r, func(yield func(candidate, error) bool) {
-		for _, o := range others {
-			if !yield(candidate{serial: o.Serial, cert: o}, nil) {
-				return
-			}
-		}
-	})
-	b.res.Revoked, b.res.Failed = b.res.Revoked+more.Revoked, append(b.res.Failed, more.Failed...)
-	b.res.OtherKinds += more.OtherKinds
-	b.res.noteUnpublished(more.Unpublished...)
-	return err
 }

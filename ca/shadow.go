@@ -7,6 +7,7 @@ import (
 	"fmt"
 
 	"chancery/ca/certprofile"
+	"chancery/ca/internal/tosign"
 	"chancery/internal/certfile"
 	"chancery/internal/refusal"
 )
@@ -65,7 +66,7 @@ func (reg *Registry) draftOrActive(ctx context.Context, name string, json []byte
 
 // differences lists how a prepared certificate differs from an existing one.
 func (p *Prepared) differences(was *x509.Certificate) (s Shadow, err error) {
-	der, err := assembleUnsigned(p.tbs, p.issuer.key.Public())
+	der, err := tosign.AssembleUnsigned(p.tbs, p.issuer.key.Public())
 	if err != nil {
 		return s, err
 	}

@@ -17,6 +17,7 @@ import (
 	"chancery/ca"
 	"chancery/ca/certsearch"
 	"chancery/ca/internal/csrtest"
+	"chancery/ca/revocation"
 	"chancery/dbstore/certificates"
 	"chancery/internal/refusal"
 	"chancery/test/kit/catest"
@@ -24,7 +25,7 @@ import (
 )
 
 // parted is the issuer whose certificates are in several shards, with settings.
-func (h *fixture) parted(t testing.TB, crl ca.CRLSettings) *ca.Authority {
+func (h *fixture) parted(t testing.TB, crl ca.CRLSettings) *catest.Node {
 	t.Helper()
 	a := h.Ensure(t, catest.PartedSpec)
 	a.Set("parted", ca.IssuerSettings{CRL: crl})
@@ -33,7 +34,7 @@ func (h *fixture) parted(t testing.TB, crl ca.CRLSettings) *ca.Authority {
 }
 
 // list is a CRL of the issuer parted; ok is false if there is none.
-func list(t testing.TB, a *ca.Authority, shard uint64, delta bool) (l *x509.RevocationList, reasons map[string]int) {
+func list(t testing.TB, a *catest.Node, shard uint64, delta bool) (l *x509.RevocationList, reasons map[string]int) {
 	t.Helper()
 	p, err := a.Publisher.CRL(t.Context(), "parted", shard, delta)
 	if err != nil {
@@ -96,13 +97,14 @@ func TestShards(t *testing.T) {
 		t.Fatalf("shards %d and %d", shardOf(last), shardOf(second))
 	}
 	for _, c := range []*ca.Certificate{first, last} {
-		if err := a.Revoker.Revoke(t.Context(), ca.RevokeRequest{Serial: c.Serial, Reason: ca.Superseded}); err != nil {
+		if err := a.Revoker.Revoke(t.Context(), revocation.Request{Serial: c.Serial, Reason: ca.Superseded}); err != nil {
 			t.Fatal(err)
 		}
 	}
 	h.FreshCRLs(t, a)
 	var all [][]byte
-	if err := a.Publisher.CRLs(t.Context(), "parted", func(p *ca.Published) error { all = append(all, p.DER); return nil }); err != nil {
+	collect := func(p *revocation.Published) error { all = append(all, p.DER); return nil }
+	if err := a.Publisher.CRLs(t.Context(), "parted", collect); err != nil {
 		t.Fatal(err)
 	}
 	if len(all) != 4 { // three shards, and the root's
@@ -154,19 +156,21 @@ func TestHoldAndRelease(t *testing.T) {
 	h.FreshCRLs(t, a)
 	hold := func(c *ca.Certificate) {
 		t.Helper()
-		if err := a.Revoker.Revoke(t.Context(), ca.RevokeRequest{Serial: c.Serial, Reason: ca.CertificateHold}); err != nil {
+		if err := a.Revoker.Revoke(t.Context(), revocation.Request{Serial: c.Serial, Reason: ca.CertificateHold}); err != nil {
 			t.Fatal(err)
 		}
 	}
 	release := func(serial string) func() error {
-		return func() error { return a.Revoker.Release(context.Background(), ca.ReleaseRequest{Serial: serial}) }
+		return func() error {
+			return a.Revoker.Release(context.Background(), revocation.ReleaseRequest{Serial: serial})
+		}
 	}
 	h.Refuses(t, "release of what is good", release(held.Serial), refusal.NotHeld)
 	h.Refuses(t, "release of nothing", release("4f2a"), refusal.NotFound)
 	hold(held)
 	hold(kept)
 	h.Refuses(t, "a second hold", func() error {
-		return a.Revoker.Revoke(context.Background(), ca.RevokeRequest{Serial: held.Serial, Reason: ca.CertificateHold})
+		return a.Revoker.Revoke(context.Background(), revocation.Request{Serial: held.Serial, Reason: ca.CertificateHold})
 	}, refusal.AlreadyRevoked)
 	h.FreshCRLs(t, a)
 	before, entries := list(t, a, shard, false)
@@ -179,7 +183,7 @@ func TestHoldAndRelease(t *testing.T) {
 		t.Fatal(err)
 	}
 	h.Advance(time.Hour)
-	if err := a.Revoker.Revoke(t.Context(), ca.RevokeRequest{Serial: kept.Serial, Reason: ca.PrivilegeWithdrawn}); err != nil {
+	if err := a.Revoker.Revoke(t.Context(), revocation.Request{Serial: kept.Serial, Reason: ca.PrivilegeWithdrawn}); err != nil {
 		t.Fatal(err)
 	}
 	if c := must(a.Inventory.Certificate(t.Context(), kept.Serial)); c.Revoked.Reason != ca.PrivilegeWithdrawn ||
@@ -226,7 +230,7 @@ func TestRevokeMany(t *testing.T) {
 	}
 	h.Revoke(t, serials[0], ca.Superseded)
 	forbidden := errors.New("not yours")
-	ask := ca.BulkRequest{Reason: ca.CessationOfOperation, Requester: "test", May: func(c *ca.Certificate) error {
+	ask := revocation.BulkRequest{Reason: ca.CessationOfOperation, Requester: "test", May: func(c *ca.Certificate) error {
 		if c.Serial == serials[1] {
 			return forbidden
 		}
@@ -256,7 +260,7 @@ func TestRevokeMany(t *testing.T) {
 		hosts = append(hosts, h.Issue(t, a, csrtest.Good("gone.lab.example")))
 	}
 	terms := must(certsearch.Parse("gone.lab.example state:good", h.Now()))
-	if res, err := a.Revoker.RevokeFound(t.Context(), ca.BulkRequest{Reason: ca.CessationOfOperation},
+	if res, err := a.Revoker.RevokeFound(t.Context(), revocation.BulkRequest{Reason: ca.CessationOfOperation},
 		ca.Query{Terms: terms}); err != nil || res.Revoked != 3 {
 		t.Errorf("by a search: %+v, %v", res, err)
 	}
@@ -264,7 +268,7 @@ func TestRevokeMany(t *testing.T) {
 		t.Error("what was found is not revoked")
 	}
 	var denial *refusal.Error
-	if _, err := a.Revoker.RevokeFound(t.Context(), ca.BulkRequest{}, ca.Query{}); !errors.As(err, &denial) {
+	if _, err := a.Revoker.RevokeFound(t.Context(), revocation.BulkRequest{}, ca.Query{}); !errors.As(err, &denial) {
 		t.Errorf("by a search for everything: %v", err)
 	}
 	stop := errors.New("the list cannot be read")
@@ -300,7 +304,7 @@ func TestBlockedKeys(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	res, err := a.Revoker.RevokeKey(t.Context(), ca.BulkRequest{Reason: ca.Superseded, Requester: "test"}, key)
+	res, err := a.Revoker.RevokeKey(t.Context(), revocation.BulkRequest{Reason: ca.Superseded, Requester: "test"}, key)
 	if err != nil || res.Revoked != 2 {
 		t.Fatalf("%+v, %v", res, err)
 	}
@@ -322,7 +326,7 @@ func TestBlockedKeys(t *testing.T) {
 	if _, entries := h.crl(t); !func() bool { _, on := entries[prepared.Serial()]; return on }() {
 		t.Error("what was withheld is not on the CRL")
 	}
-	free := ca.KeyChange{Key: key, Reason: "a mistake", Requester: "test"}
+	free := revocation.KeyChange{Key: key, Reason: "a mistake", Requester: "test"}
 	if err := a.Revoker.UnblockKey(t.Context(), free); err != nil {
 		t.Fatal(err)
 	}
@@ -336,7 +340,7 @@ func TestBlockedKeys(t *testing.T) {
 	}
 	issuing := h.spki(t, "issuing")
 	h.Refuses(t, "an issuer's key", func() error {
-		return a.Revoker.BlockKey(context.Background(), ca.KeyChange{Key: issuing, Reason: "x"})
+		return a.Revoker.BlockKey(context.Background(), revocation.KeyChange{Key: issuing, Reason: "x"})
 	}, refusal.BadPublicKey)
 	for _, bad := range []string{
 		"", "abcd", "-----BEGIN CERTIFICATE-----\nMAA=\n-----END CERTIFICATE-----\n", "-----BEGIN X-----\nMAA=\n-----END X-----\n",

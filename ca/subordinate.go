@@ -2,11 +2,9 @@ package ca
 
 import (
 	"bytes"
-	"cmp"
 	"context"
 	"crypto/x509"
 	"encoding/hex"
-	"errors"
 	"fmt"
 	"slices"
 
@@ -257,53 +255,4 @@ func (h *Hierarchy) checkSubordinateKey(ctx context.Context, name string, spki [
 		}
 	}
 	return nil
-}
-
-// RevokeSubordinate revokes certificates of a CA whose key is elsewhere. The grant is first used after all checks.
-func (rev *Revoker) RevokeSubordinate(ctx context.Context, g *admin.Grant, r admin.RevokeIssuerParameters) error {
-	reason, err := reasonForCA(r.Cause)
-	if err != nil {
-		return err
-	}
-	all, err := rev.registry.Subordinates(ctx)
-	if err != nil {
-		return err
-	}
-	var chosen []Subordinate
-	var parents []*Issuer
-	for n, serial := range r.Serials {
-		at := slices.IndexFunc(all, func(s Subordinate) bool { return s.Name == r.Name && s.Serial() == serial })
-		if at < 0 {
-			return refusal.New(refusal.NotFound, "serials", "CA %s has no certificate %s; chancery ca show lists them",
-				refusal.Clip(r.Name), refusal.Clip(serial))
-		}
-		by, err := rev.registry.Issuer(all[at].Parent)
-		if err != nil {
-			return err
-		}
-		if all[at].Revoked != nil || slices.Contains(r.Serials[:n], serial) {
-			return rev.alreadyRevoked(by, serial)
-		}
-		chosen = append(chosen, all[at])
-		parents = append(parents, by)
-	}
-	acts := r.Acts()
-	var unpublished error
-	for n, s := range chosen {
-		if err := g.Spend(acts[n]); err != nil {
-			return fmt.Errorf("revoking CA %s: %w", r.Name, err)
-		}
-		w := revocation{is: parents[n], serial: s.Cert.SerialNumber.Bytes(), reason: reason, requester: "officers", grant: g.Hash()}
-		stored, err := rev.cfg.Storage.Certificates.Certificate(ctx, w.is.SPKI(), w.serial)
-		if errors.Is(err, audit.ErrNotFound) { // the ledger before a restore has it
-			err = rev.revokeWithoutRow(ctx, w, s.Cert)
-		} else if err == nil {
-			err = rev.revokeStored(ctx, w, stored)
-		}
-		if err != nil {
-			return fmt.Errorf("revoking CA %s: %w", r.Name, err)
-		}
-		unpublished = cmp.Or(rev.publish(w.is), unpublished)
-	}
-	return unpublished
 }

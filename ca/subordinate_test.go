@@ -107,7 +107,8 @@ func TestRequestsOfOtherCAs(t *testing.T) {
 	if len(crl.RevokedCertificateEntries) != 5 {
 		t.Errorf("%d of its certificates are on the CRL", len(crl.RevokedCertificateEntries))
 	}
-	if _, err := h.Authority.Hierarchy.PrepareSubordinate(t.Context(), nil, last); err == nil || !strings.Contains(err.Error(), "compromised") {
+	if _, err := h.Authority.Hierarchy.PrepareSubordinate(t.Context(), nil, last); err == nil ||
+		!strings.Contains(err.Error(), "compromised") {
 		t.Errorf("its key again: %v", err)
 	}
 }

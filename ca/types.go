@@ -1,6 +1,7 @@
 package ca
 
 import (
+	"bytes"
 	"crypto/x509"
 	"errors"
 	"fmt"
@@ -10,6 +11,8 @@ import (
 	"chancery/audit"
 	"chancery/ca/certprofile"
 	"chancery/ca/san"
+	"chancery/internal/certfile"
+	"chancery/internal/refusal"
 )
 
 // Request is what is asked of the CA.
@@ -134,20 +137,46 @@ func (r Reason) String() string {
 	return fmt.Sprintf("reason(%d)", int(r))
 }
 
-// RevokeRequest asks for a revocation.
-type RevokeRequest struct {
-	Issuer    string // name of the issuer; "": the default issuer
-	Serial    string // lower-case hex
-	Reason    Reason
-	Requester string // pseudonym, appears in the ledger
-	Client    string // address of the requester, or ""; the ledger commits to it
-
-	// Certificate is the DER of one that a predecessor's ledger issued: this one does not
-	// have it. Issuer and Serial must be its own.
-	Certificate []byte
-
-	grant [32]byte // of officers who decided on it; zero: none did
-}
-
 // ErrSerialTaken means that the serial was already used; a new one must be generated.
 var ErrSerialTaken = errors.New("serial is taken")
+
+var (
+	basicConstraints = []byte{6, 3, 0x55, 0x1d, 0x13}
+	ofEndEntity      = [][]byte{{4, 2, 0x30, 0}, {1, 1, 0xff, 4, 2, 0x30, 0}} // not critical, critical
+)
+
+// EndEntity refuses what cannot be revoked in bulk: CA certificates, and those of which only the serial is known.
+func (c *Certificate) EndEntity() error {
+	if len(c.DER) == 0 {
+		return refusal.New(refusal.NotFound, "serial",
+			"certificate %s was issued by another CA and only the serial is known; revoke it by sending the certificate itself", c.Serial)
+	}
+	of, err := c.OfCA()
+	if err == nil && of {
+		return refusal.New(refusal.BadReason, "serial", "%s is the certificate of a CA; officers must approve its revocation", c.Serial)
+	}
+	return err
+}
+
+// OfCA reports whether a certificate is a CA certificate (RFC 5280 §4.2.1.9). It is called for thousands at once, so obvious
+// end-entity certificates are not parsed.
+func (c *Certificate) OfCA() (bool, error) {
+	if c.IsBriefCA() { // no officer decided on it either
+		return false, nil
+	}
+	for rest := c.DER; ; {
+		_, after, found := bytes.Cut(rest, basicConstraints)
+		if !found {
+			return false, nil
+		}
+		if !bytes.HasPrefix(after, ofEndEntity[0]) && !bytes.HasPrefix(after, ofEndEntity[1]) {
+			break
+		}
+		rest = after
+	}
+	x, err := certfile.Parse(c.DER)
+	if err != nil {
+		return false, fmt.Errorf("reading stored certificate %s: %w", c.Serial, err)
+	}
+	return x.IsCA, nil
+}

@@ -137,3 +137,10 @@ func (reg *Registry) isChainEnd(at time.Time) bool {
 	}
 	return false
 }
+
+func earlier(a, b time.Time) time.Time {
+	if a.Before(b) {
+		return a
+	}
+	return b
+}

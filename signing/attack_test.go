@@ -19,6 +19,7 @@ import (
 
 	"chancery/admin"
 	"chancery/ca"
+	"chancery/ca/revocation"
 	"chancery/internal/refusal"
 	"chancery/signing"
 )
@@ -71,7 +72,7 @@ func TestAttack_SIG_14(t *testing.T) {
 	if len(serial)%2 == 1 {
 		serial = "0" + serial
 	}
-	if err := h.ca.Revoker.Revoke(t.Context(), ca.RevokeRequest{Serial: serial, Reason: ca.Superseded, Requester: "test"}); err != nil {
+	if err := h.revoker.Revoke(t.Context(), revocation.Request{Serial: serial, Reason: ca.Superseded, Requester: "test"}); err != nil {
 		t.Fatal(err)
 	}
 	if again := must(h.signer.Sign(t.Context(), d)); bytes.Equal(again.Chain[0], first.Chain[0]) {

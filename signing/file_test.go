@@ -138,7 +138,7 @@ var onePage = func() []byte {
 func TestLevels(t *testing.T) {
 	h := useFixture(t)
 	rootFile, roots := h.roots(t)
-	if err := h.ca.Publisher.FreshCRLs(t.Context()); err != nil {
+	if err := h.crls.FreshCRLs(t.Context()); err != nil {
 		t.Fatal(err)
 	}
 	nss := t.TempDir()

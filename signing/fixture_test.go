@@ -20,6 +20,7 @@ import (
 	"chancery/admin"
 	"chancery/audit"
 	"chancery/ca"
+	"chancery/ca/revocation"
 	"chancery/dbstore/tables"
 	"chancery/hsmstore"
 	"chancery/hsmstore/softhsm"
@@ -42,16 +43,18 @@ func TestMain(m *testing.M) {
 
 // fixture signs on real parts: a SoftHSM token, SQLite, ledger and CA. All tests share one.
 type fixture struct {
-	dir    string
-	db     *tables.Store
-	ledger *audit.Ledger
-	hsm    *hsmstore.Store
-	ca     *ca.Authority
-	signer *signing.Signer
-	tsa    *signing.Authority
-	clock  atomic.Int64 // the wall clock of the time-stamping authority is that much ahead
-	close  func()
-	grant  *admin.Grant // for the files of [approved], once each
+	dir     string
+	db      *tables.Store
+	ledger  *audit.Ledger
+	hsm     *hsmstore.Store
+	ca      *ca.Authority
+	crls    *revocation.Publisher
+	revoker *revocation.Revoker
+	signer  *signing.Signer
+	tsa     *signing.Authority
+	clock   atomic.Int64 // the wall clock of the time-stamping authority is that much ahead
+	close   func()
+	grant   *admin.Grant // for the files of [approved], once each
 
 	mu       sync.Mutex
 	policies map[string]string // JSON by key
@@ -123,7 +126,7 @@ func build(ctx context.Context, module string, more ...hsmstore.KeySpec) (_ *fix
 			return time.Now().Round(0).Add(time.Duration(h.clock.Load())), time.Since(began)
 		}})
 	h.signer = signing.New(signing.Config{
-		Keys: h.hsm, CA: h.ca, Validator: h.ca.Publisher, Ledger: h.ledger, Storage: h.db.Signing(),
+		Keys: h.hsm, CA: h.ca, Validator: h.crls, Ledger: h.ledger, Storage: h.db.Signing(),
 		Stamps: signing.Stamping{Own: h.tsa}, API: "https://ca.example",
 		Spool: signing.NewSpool("", 1<<20),
 		Policy: func(_ context.Context, key string) (*signing.Policy, error) {
@@ -192,12 +195,15 @@ func (h *fixture) genesis(ctx context.Context, log *slog.Logger, more []hsmstore
 		keys...); err != nil {
 		return err
 	}
-	if h.ca, err = ca.New(ctx, ca.Config{
+	caConfig := ca.Config{
 		Keys: h.hsm, Ledger: h.ledger, Storage: h.db.CAStorage(), URL: "http://ca.example:8080/", API: "https://ca.example",
 		Issuer: "issuing", Log: log,
-	}); err != nil {
+	}
+	if h.ca, err = ca.New(ctx, caConfig); err != nil {
 		return err
 	}
+	h.crls = revocation.NewPublisher(h.ca.Registry, caConfig)
+	h.revoker = revocation.NewRevoker(h.ca, h.crls, caConfig)
 	for _, spec := range []ca.IssuerSpec{root, issuing} {
 		p, err := h.ca.Hierarchy.PrepareIssuer(ctx, grant, spec)
 		if err != nil {

@@ -284,7 +284,8 @@ func TestQuotaAtEndOfHour(t *testing.T) {
 	h := useFixture(t)
 	hour := time.Now().Truncate(time.Hour).Add(time.Duration(10+2*laterHours.Add(1)) * time.Hour)
 	at := func(when time.Time) error {
-		s := signing.New(signing.Config{Keys: h.hsm, CA: h.ca, Ledger: h.ledger, Storage: h.db.Signing(),
+		s := signing.New(signing.Config{Keys: h.hsm, CA: h.ca, Validator: h.crls,
+			Ledger: h.ledger, Storage: h.db.Signing(),
 			Now:    func() time.Time { return when },
 			Policy: func(context.Context, string) (*signing.Policy, error) { return &signing.Policy{PerHour: 1}, nil }})
 		sum := sha256.Sum256([]byte("x"))

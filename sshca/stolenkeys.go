@@ -55,8 +55,8 @@ func (v *Revocations) BlockedKey(ctx context.Context, key crypto.PublicKey) (*ca
 	return r.AsBlockedKey(), nil
 }
 
-// RevokeWithKeys implements [ca.Config.RevokeOtherKinds]. It revokes certificates and not their keys, since that could not be undone, while a
-// key that was blocked by mistake can be unblocked.
+// RevokeWithKeys implements [ca.Config.RevokeOtherKinds]. It revokes certificates and not their keys, since that could not be
+// undone, while a key that was blocked by mistake can be unblocked.
 func (s *Service) RevokeWithKeys(ctx context.Context, keys map[[32]byte]bool, requester, reason string) (revoked int, err error) {
 	if !slices.ContainsFunc(s.cfg.Keys.Keys(), isOfSSH) {
 		return 0, nil

@@ -13,6 +13,7 @@ import (
 	"chancery/audit"
 	"chancery/ca"
 	"chancery/ca/certpath"
+	"chancery/ca/revocation"
 	"chancery/internal/certfile"
 	"chancery/internal/dn"
 	"chancery/internal/refusal"
@@ -175,7 +176,7 @@ func (s *Service) checkCertificate(ctx context.Context, key signer, c *ca.Foreig
 		if !v.Reason.Known() {
 			v.Reason = ca.Unspecified // aACompromise, and undefined codes
 		}
-		if v.At.Before(firstRevocation) || v.At.After(s.now().Add(ca.MaxClockSkew)) {
+		if v.At.Before(firstRevocation) || v.At.After(s.now().Add(revocation.MaxClockSkew)) {
 			return bad("revoked_at", "it must be between %s and now", firstRevocation.Format(time.DateOnly))
 		}
 	}
@@ -239,7 +240,7 @@ func (s *Service) revokeAll(
 	var mu sync.Mutex
 	var running sync.WaitGroup
 	var failed error
-	by := ca.ForeignSource{Issuer: issuer, Evidence: r.Evidence, Requester: r.Requester, Client: r.Client}
+	by := revocation.ForeignSource{Issuer: issuer, Evidence: r.Evidence, Requester: r.Requester, Client: r.Client}
 	slots := make(chan struct{}, revocationsAtOnce)
 	for _, c := range all {
 		if c.Revoked == nil {

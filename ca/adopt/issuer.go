@@ -15,6 +15,7 @@ import (
 	"chancery/ca"
 	"chancery/ca/certpath"
 	"chancery/ca/certprofile"
+	"chancery/ca/revocation"
 	"chancery/internal/certfile"
 	"chancery/internal/refusal"
 )
@@ -157,7 +158,7 @@ func (s *Service) checkAdopted(in Issuer) (*x509.Certificate, error) {
 		return nil, bad("certificate", "key %s is bound to another subject", key.Name())
 	case in.CRLNumber >= 1<<62:
 		return nil, bad("crl_number", "%d leaves no room for higher numbers", in.CRLNumber)
-	case in.CRLThis.After(now.Add(ca.MaxClockSkew)):
+	case in.CRLThis.After(now.Add(revocation.MaxClockSkew)):
 		return nil, bad("crl_time", "the last CRL is dated %s, which is in the future; wait, or correct the clock",
 			in.CRLThis.Format(time.RFC3339))
 	case slices.ContainsFunc(in.Points, func(p string) bool { return !plainURL(p) }):

@@ -4,7 +4,6 @@ import (
 	"os"
 	"testing"
 
-	"chancery/ca"
 	"chancery/ca/adopt"
 	"chancery/hsmstore/worker"
 	"chancery/test/kit/catest"
@@ -24,7 +23,7 @@ func must[T any](v T, err error) T {
 }
 
 // node returns an authority with its own view of the database, and the service beside it.
-func node(t *testing.T, h *catest.CA, issuer string, rows catest.Rows) (*ca.Authority, *adopt.Service) {
+func node(t *testing.T, h *catest.CA, issuer string, rows catest.Rows) (*catest.Node, *adopt.Service) {
 	t.Helper()
 	a := h.Another(t, issuer, h.Now, rows)
 	return a, adopt.New(a.Registry, h.Config(issuer, h.Now, rows))

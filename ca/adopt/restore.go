@@ -13,6 +13,7 @@ import (
 	"chancery/audit"
 	"chancery/ca"
 	"chancery/ca/certpath"
+	"chancery/ca/revocation"
 	"chancery/internal/certfile"
 	"chancery/internal/refusal"
 )
@@ -128,7 +129,7 @@ func (r RestoredIssuer) CRLs() map[uint64][]byte {
 }
 
 // RestoreIssuers takes issuers over from a predecessor: each with its certificate, the next range of CRL numbers, and the
-// revocations of its last CRL. Parents come first. Call [ca.New] afterwards, then [ca.Publisher.FreshCRLs]. It returns how many
+// revocations of its last CRL. Parents come first. Call [ca.New] afterwards, then [revocation.Publisher.FreshCRLs]. It returns how many
 // revocations it has carried over.
 func RestoreIssuers(ctx context.Context, ledger *audit.Ledger, from Predecessor, issuers []RestoredIssuer) (carried uint64, err error) {
 	certs := map[string]*x509.Certificate{}
@@ -149,7 +150,7 @@ func RestoreIssuers(ctx context.Context, ledger *audit.Ledger, from Predecessor,
 		spki := sha256.Sum256(cert.RawSubjectPublicKeyInfo)
 		row := ca.PutRestoredIssuer{
 			PutIssuer: ca.PutIssuer{Name: r.Name, SPKI: spki, KeyName: r.KeyName, Parent: r.Parent, DER: r.DER},
-			CRLNumber: ca.NumbersBegin(r.CRLNumber, time.Now()),
+			CRLNumber: revocation.NumbersBegin(r.CRLNumber, time.Now()),
 			CRLThis:   time.Unix(0, 0),
 			Until:     cert.NotAfter,
 			Adoption:  r.Adoption,

@@ -22,7 +22,7 @@ func TestOCSPWhileTheDatabaseHangs(t *testing.T) {
 	h := catest.Shared(t)
 	db := &catest.Outage{Reader: h.DB.CA()}
 	r := newResponderOn(t, h, ca.OCSPSettings{}, h.DB.CA(), db)
-	valid, held, revoked := h.Issue(t, r.Authority, csrtest.Good()), h.Issue(t, r.Authority, csrtest.Good()), h.Issue(t, r.Authority,
+	valid, held, revoked := h.Issue(t, r.Node, csrtest.Good()), h.Issue(t, r.Node, csrtest.Good()), h.Issue(t, r.Node,
 		csrtest.Good())
 	r.revoke(t, held.Serial, ca.CertificateHold)
 	r.revoke(t, revoked.Serial, ca.Superseded)

@@ -19,6 +19,7 @@ import (
 	"chancery/audit"
 	"chancery/ca"
 	"chancery/ca/crlcache"
+	"chancery/ca/revocation"
 	"chancery/hsmstore"
 	"chancery/hsmstore/gather"
 	"chancery/internal/certfile"
@@ -341,7 +342,7 @@ func (r *Responder) completeOCSP(ctx context.Context, is *issuer, d *ocspData) (
 	// producedAt is the time of signing (RFC 6960 §2.4); a thisUpdate ahead of a client's clock makes the response unreliable
 	// (§4.2.2.1), and not all clients allow for slow clocks.
 	d.produced, d.cutoff = r.cfg.Now().UTC().Truncate(time.Second), is.Certificate.NotBefore
-	d.this = ca.Backdated(d.produced, time.Duration(set.Validity))
+	d.this = revocation.Backdated(d.produced, time.Duration(set.Validity))
 	d.next = d.this.Add(time.Duration(set.Validity))
 	if d.next.After(d.responder.NotAfter) {
 		d.next = d.responder.NotAfter

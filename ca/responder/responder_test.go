@@ -29,6 +29,7 @@ import (
 	"chancery/ca/certprofile"
 	"chancery/ca/internal/csrtest"
 	"chancery/ca/responder"
+	"chancery/ca/revocation"
 	"chancery/hsmstore"
 	"chancery/test/kit/catest"
 	"chancery/test/kit/tier"
@@ -37,7 +38,7 @@ import (
 // testResponder is an authority whose issuer "issuing" answers OCSP requests, with a clock of its own: openssl can only
 // verify at the current time.
 type testResponder struct {
-	*ca.Authority
+	*catest.Node
 	*responder.Responder
 	h        *catest.CA
 	settings []policy.Document
@@ -60,7 +61,7 @@ func newResponderOn(t testing.TB, h *catest.CA, set ca.OCSPSettings, issuers cat
 	r := &testResponder{h: h}
 	cfg := h.Config("issuing", r.now, issuers)
 	cfg.Policies = r
-	r.Authority = must(ca.New(t.Context(), cfg))
+	r.Node = must(catest.NewNode(t.Context(), cfg))
 	r.Responder = responder.New(responder.Config{
 		CA: r.Authority, Keys: h.HSM, Ledger: h.Ledger, Storage: serials, Log: slog.New(slog.DiscardHandler), Now: r.now,
 	})
@@ -168,7 +169,7 @@ func nonceOf(critical bool, value []byte) pkix.Extension {
 
 func (r *testResponder) revoke(t testing.TB, serial string, reason ca.Reason) {
 	t.Helper()
-	if err := r.Revoker.Revoke(t.Context(), ca.RevokeRequest{Serial: serial, Reason: reason, Requester: "test"}); err != nil {
+	if err := r.Revoker.Revoke(t.Context(), revocation.Request{Serial: serial, Reason: reason, Requester: "test"}); err != nil {
 		t.Fatal(err)
 	}
 }
@@ -195,9 +196,9 @@ func TestOpenSSLAsksOCSP(t *testing.T) {
 		w.Write(r.OCSP(q.Context(), body, someone).DER)
 	}))
 	defer srv.Close()
-	good, lost, held := h.Issue(t, r.Authority, csrtest.GoodWithNewKey("good.example")), h.Issue(t, r.Authority,
+	good, lost, held := h.Issue(t, r.Node, csrtest.GoodWithNewKey("good.example")), h.Issue(t, r.Node,
 		csrtest.GoodWithNewKey("lost.example")), h.Issue(t,
-		r.Authority, csrtest.GoodWithNewKey("held.example"))
+		r.Node, csrtest.GoodWithNewKey("held.example"))
 	if leaf := must(x509.ParseCertificate(good.DER)); len(leaf.OCSPServer) != 1 || leaf.OCSPServer[0] != "http://ca.example:8080/ocsp" {
 		t.Errorf("the certificate names the responders %q", leaf.OCSPServer)
 	}
@@ -233,7 +234,7 @@ func TestOpenSSLAsksOCSP(t *testing.T) {
 func TestOCSPExtensionsOfOtherPrograms(t *testing.T) {
 	h := catest.Shared(t)
 	r := newResponder(t, h, ca.OCSPSettings{Live: 1000})
-	c := h.Issue(t, r.Authority, csrtest.GoodWithNewKey("nonce.example"))
+	c := h.Issue(t, r.Node, csrtest.GoodWithNewKey("nonce.example"))
 	random := bytes.Repeat([]byte{0x5a}, 16)
 	basic := must(asn1.Marshal([]asn1.ObjectIdentifier{{1, 3, 6, 1, 5, 5, 7, 48, 1, 1}}))
 	for what, nonce := range map[string]pkix.Extension{
@@ -289,7 +290,7 @@ func TestAttack_CA_33_OCSP(t *testing.T) {
 	h := catest.Shared(t)
 	db := &olderRows{Storage: h.DB.CA()}
 	r := newResponderOn(t, h, ca.OCSPSettings{Validity: certprofile.Duration(time.Minute)}, h.DB.CA(), db)
-	c := h.Issue(t, r.Authority, csrtest.GoodWithNewKey("replayed.example"))
+	c := h.Issue(t, r.Node, csrtest.GoodWithNewKey("replayed.example"))
 	before := r.status(t, c.Serial)
 	if before.Status != ocsp.Good || before.NextUpdate.Sub(before.ThisUpdate) != time.Minute {
 		t.Fatalf("%+v", before)
@@ -318,7 +319,7 @@ func TestAttack_CA_33_OCSP(t *testing.T) {
 func TestOCSPAfterRevocation(t *testing.T) {
 	h := catest.Shared(t)
 	one, other := newResponder(t, h, ca.OCSPSettings{}), newResponder(t, h, ca.OCSPSettings{})
-	c := h.Issue(t, one.Authority, csrtest.GoodWithNewKey("soon.example"))
+	c := h.Issue(t, one.Node, csrtest.GoodWithNewKey("soon.example"))
 	for _, r := range []*testResponder{one, other} {
 		if got := r.status(t, c.Serial); got.Status != ocsp.Good {
 			t.Fatalf("%+v", got)
@@ -335,7 +336,7 @@ func TestOCSPAfterRevocation(t *testing.T) {
 		}
 	}
 	want(ocsp.Revoked)
-	if err := one.Revoker.Release(t.Context(), ca.ReleaseRequest{Serial: c.Serial, Requester: "test"}); err != nil {
+	if err := one.Revoker.Release(t.Context(), revocation.ReleaseRequest{Serial: c.Serial, Requester: "test"}); err != nil {
 		t.Fatal(err)
 	}
 	want(ocsp.Good)
@@ -345,7 +346,7 @@ func TestOCSPAfterRevocation(t *testing.T) {
 func TestOCSPSignsLittle(t *testing.T) {
 	h := catest.Shared(t)
 	r := newResponder(t, h, ca.OCSPSettings{Live: 1})
-	c := h.Issue(t, r.Authority, csrtest.GoodWithNewKey("often.example"))
+	c := h.Issue(t, r.Node, csrtest.GoodWithNewKey("often.example"))
 	first := r.status(t, c.Serial)
 	h.Untouched(t, func() {
 		for range 20 {
@@ -386,7 +387,7 @@ func TestOCSPSignsLittle(t *testing.T) {
 func TestOCSPRefuses(t *testing.T) {
 	h := catest.Shared(t)
 	r := newResponder(t, h, ca.OCSPSettings{})
-	c := h.Issue(t, r.Authority, csrtest.GoodWithNewKey("refused.example"))
+	c := h.Issue(t, r.Node, csrtest.GoodWithNewKey("refused.example"))
 	request := r.ask(t, nil, c.Serial)
 	many := make([]string, 9)
 	for i := range many {
@@ -394,7 +395,7 @@ func TestOCSPRefuses(t *testing.T) {
 	}
 	malformed, unauthorized := ocsp.MalformedRequestErrorResponse, ocsp.UnauthorizedErrorResponse
 	root := &testResponder{
-		Authority: r.Authority, Responder: r.Responder, issuer: must(x509.ParseCertificate(must(r.Registry.IssuerCertificate("root")))),
+		Node: r.Node, Responder: r.Responder, issuer: must(x509.ParseCertificate(must(r.Registry.IssuerCertificate("root")))),
 	}
 	h.Untouched(t, func() {
 		for what, tc := range map[string]struct{ request, want []byte }{
@@ -424,7 +425,7 @@ func TestOCSPRefuses(t *testing.T) {
 func TestOCSPResponderCertificate(t *testing.T) {
 	h := catest.Shared(t)
 	r := newResponder(t, h, ca.OCSPSettings{Key: "ocsp-later", Validity: certprofile.Duration(10 * 24 * time.Hour)})
-	c := h.Issue(t, r.Authority, csrtest.GoodWithNewKey("long.example"))
+	c := h.Issue(t, r.Node, csrtest.GoodWithNewKey("long.example"))
 	first := r.status(t, c.Serial)
 	if !bytes.Equal(first.Certificate.RawIssuer, r.issuer.RawSubject) || len(first.Certificate.ExtKeyUsage) != 1 ||
 		first.Certificate.ExtKeyUsage[0] != x509.ExtKeyUsageOCSPSigning {
@@ -448,7 +449,7 @@ func TestOCSPResponderCertificate(t *testing.T) {
 	// One key for two issuers has a certificate by each.
 	r.enable(t, "root", ca.OCSPSettings{Key: "ocsp-later"})
 	root := &testResponder{
-		Authority: r.Authority, Responder: r.Responder, issuer: must(x509.ParseCertificate(must(r.Registry.IssuerCertificate("root")))),
+		Node: r.Node, Responder: r.Responder, issuer: must(x509.ParseCertificate(must(r.Registry.IssuerCertificate("root")))),
 	}
 	if got := root.status(t, r.issuer.SerialNumber.Text(16)); got.Status != ocsp.Good ||
 		!bytes.Equal(got.Certificate.RawIssuer, root.issuer.RawSubject) {
@@ -460,7 +461,7 @@ func TestOCSPResponderCertificate(t *testing.T) {
 func TestOCSPOfAdoptedIssuer(t *testing.T) {
 	h := catest.Shared(t)
 	r := newResponderOn(t, h, ca.OCSPSettings{}, catest.Adopted{Rows: h.DB.CA(), Issuer: "issuing"}, h.DB.CA())
-	c := r.h.Issue(t, r.Authority, csrtest.GoodWithNewKey("here.example"))
+	c := r.h.Issue(t, r.Node, csrtest.GoodWithNewKey("here.example"))
 	if got := r.status(t, c.Serial); got.Status != ocsp.Good {
 		t.Errorf("%+v", got)
 	}
@@ -473,7 +474,7 @@ func TestOCSPOfAdoptedIssuer(t *testing.T) {
 func TestOCSPWithoutHSM(t *testing.T) {
 	h := catest.Shared(t)
 	r := newResponder(t, h, ca.OCSPSettings{})
-	c, other := h.Issue(t, r.Authority, csrtest.GoodWithNewKey("kept.example")), h.Issue(t, r.Authority,
+	c, other := h.Issue(t, r.Node, csrtest.GoodWithNewKey("kept.example")), h.Issue(t, r.Node,
 		csrtest.GoodWithNewKey("new.example"))
 	r.status(t, c.Serial)
 	r.ahead.Add(int64(13 * time.Hour)) // it would be renewed
@@ -504,7 +505,7 @@ func TestOCSPInAdvance(t *testing.T) {
 	r := newResponder(t, h, ca.OCSPSettings{Presign: true})
 	var all []*ca.Certificate
 	for range 5 {
-		all = append(all, h.Issue(t, r.Authority, csrtest.GoodWithNewKey("early.example")))
+		all = append(all, h.Issue(t, r.Node, csrtest.GoodWithNewKey("early.example")))
 	}
 	r.revoke(t, all[4].Serial, ca.Superseded)
 	from := h.Ledger.Head().Size
@@ -557,7 +558,7 @@ func BenchmarkPresign(b *testing.B) {
 	h := catest.Shared(b)
 	r := newResponder(b, h, ca.OCSPSettings{Presign: true})
 	for range 512 {
-		h.Issue(b, r.Authority, csrtest.GoodWithNewKey("bench.example"))
+		h.Issue(b, r.Node, csrtest.GoodWithNewKey("bench.example"))
 	}
 	if err := r.Presign(b.Context()); err != nil {
 		b.Fatal(err)

@@ -9,6 +9,7 @@ import (
 
 	"chancery/audit"
 	"chancery/ca"
+	"chancery/ca/revocation"
 	"chancery/ca/san"
 	"chancery/enrol/intune"
 	"chancery/internal/certfile"
@@ -35,8 +36,8 @@ func (s *Service) EnrolByIntune(ctx context.Context, r Request, transaction stri
 		return nil, err
 	}
 	if err := s.cfg.Intune.Succeeded(ctx, call, cert.DER); err != nil {
-		withdraw := ca.RevokeRequest{Issuer: cert.Issuer, Serial: cert.Serial, Reason: ca.CessationOfOperation, Requester: cert.Requester}
-		return nil, errors.Join(err, s.cfg.CA.Revoker.Revoke(context.WithoutCancel(ctx), withdraw))
+		withdraw := revocation.Request{Issuer: cert.Issuer, Serial: cert.Serial, Reason: ca.CessationOfOperation, Requester: cert.Requester}
+		return nil, errors.Join(err, s.cfg.Revoker.Revoke(context.WithoutCancel(ctx), withdraw))
 	}
 	return cert, nil
 }

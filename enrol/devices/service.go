@@ -21,6 +21,7 @@ import (
 	"chancery/audit"
 	"chancery/ca"
 	"chancery/ca/credential"
+	"chancery/ca/revocation"
 	"chancery/enrol/intune"
 	"chancery/internal/refusal"
 )
@@ -28,6 +29,7 @@ import (
 // Config is what a [Service] works with.
 type Config struct {
 	CA          *ca.Authority
+	Revoker     *revocation.Revoker
 	Credentials *credential.Checker
 	Ledger      *audit.Ledger
 	Storage     Storage

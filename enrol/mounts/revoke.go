@@ -9,6 +9,7 @@ import (
 
 	"chancery/admin"
 	"chancery/ca"
+	"chancery/ca/revocation"
 	"chancery/internal/certfile"
 	"chancery/internal/refusal"
 )
@@ -73,11 +74,11 @@ func (s *Service) Revoke(ctx context.Context, c Caller, m *Mount, serial string)
 			return nil, err
 		}
 	}
-	ask := ca.RevokeRequest{Issuer: found.Issuer, Serial: found.Serial, Requester: c.requester(), Client: c.Address}
+	ask := revocation.Request{Issuer: found.Issuer, Serial: found.Serial, Requester: c.requester(), Client: c.Address}
 	if found.Predecessor {
 		ask.Certificate = found.DER
 	}
-	if err := s.cfg.CA.Revoker.Revoke(ctx, ask); err != nil && !refusal.Is(err, refusal.AlreadyRevoked) {
+	if err := s.cfg.Revoker.Revoke(ctx, ask); err != nil && !refusal.Is(err, refusal.AlreadyRevoked) {
 		return nil, err
 	}
 	if found, err = s.Certificate(ctx, c, m, serial); err != nil {

@@ -14,13 +14,16 @@ import (
 	"chancery/admin/policy"
 	"chancery/admin/workload"
 	"chancery/ca"
+	"chancery/ca/revocation"
 	"chancery/internal/refusal"
 )
 
 // Config is what a [Service] works with.
 type Config struct {
-	CA       *ca.Authority
-	Policies func(context.Context) (*policy.Set, error)
+	CA        *ca.Authority
+	Revoker   *revocation.Revoker
+	Publisher *revocation.Publisher
+	Policies  func(context.Context) (*policy.Set, error)
 	// Accounts lists the service accounts that have access at a time.
 	Accounts func(ctx context.Context, at time.Time) ([]admin.Machine, error)
 	Dev      bool
@@ -140,7 +143,7 @@ func (s *Service) CRLs(ctx context.Context, m *Mount) (crls [][]byte, err error)
 	if err != nil {
 		return nil, err
 	}
-	own, err := s.cfg.CA.Publisher.OwnCRLs(ctx, issuer)
+	own, err := s.cfg.Publisher.OwnCRLs(ctx, issuer)
 	for _, crl := range own {
 		crls = append(crls, crl.DER)
 	}

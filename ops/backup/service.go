@@ -20,6 +20,7 @@ import (
 	"chancery/audit/verify"
 	"chancery/ca"
 	"chancery/ca/keyless"
+	"chancery/ca/revocation"
 	"chancery/hsmstore"
 	"chancery/hsmstore/protocol"
 	"chancery/internal/certfile"
@@ -30,6 +31,7 @@ import (
 type Service struct {
 	HSM         *hsmstore.Store
 	Authority   *ca.Authority
+	Publisher   *revocation.Publisher
 	Ledger      *audit.Ledger
 	Checkpoints *audit.Checkpointer
 	Keyless     keyless.Issuers
@@ -110,7 +112,7 @@ type Storage interface {
 
 // Manifest writes a manifest's hash into the ledger and returns the manifest with its proof.
 func (s *Service) Manifest(ctx context.Context, name string) (out api.BackupManifest, err error) {
-	err = s.Authority.Publisher.FreshCRLs(ctx)     // so that the CRLs list every revocation so far
+	err = s.Publisher.FreshCRLs(ctx)               // so that the CRLs list every revocation so far
 	staleCRLs := errors.Is(err, hsmstore.ErrNoKey) // an issuer's key is disabled
 	if err != nil && !staleCRLs {
 		return out, fmt.Errorf("renewing CRLs for the manifest: %w", err)

@@ -14,6 +14,7 @@ import (
 	"chancery/api"
 	"chancery/audit"
 	"chancery/ca"
+	"chancery/ca/drill"
 	"chancery/hsmstore"
 	"chancery/internal/refusal"
 	"chancery/ops/requests"
@@ -22,10 +23,11 @@ import (
 // Drills answers what happens when an issuer's key is compromised. It remembers only which drill runs on this node; all else
 // is looked up.
 type Drills struct {
-	planner Planner
-	records Records
-	log     *slog.Logger
-	alone   chan struct{} // held while certificates are examined: one drill at a time
+	planner  Planner
+	examiner *drill.Service
+	records  Records
+	log      *slog.Logger
+	alone    chan struct{} // held while certificates are examined: one drill at a time
 
 	mu    sync.Mutex
 	begun map[string]*drillState // by issuer
@@ -48,14 +50,15 @@ type Records struct {
 }
 
 // NewDrills returns the drills of one node. Background drills start once Run is called.
-func NewDrills(planner Planner, records Records, log *slog.Logger) *Drills {
+func NewDrills(planner Planner, examiner *drill.Service, records Records, log *slog.Logger) *Drills {
 	return &Drills{
-		planner: planner,
-		records: records,
-		log:     log,
-		alone:   make(chan struct{}, 1),
-		begun:   map[string]*drillState{},
-		work:    make(chan DrillRequest, 16),
+		planner:  planner,
+		examiner: examiner,
+		records:  records,
+		log:      log,
+		alone:    make(chan struct{}, 1),
+		begun:    map[string]*drillState{},
+		work:     make(chan DrillRequest, 16),
 	}
 }
 
@@ -137,7 +140,7 @@ func (d *Drills) plan(ctx context.Context, issuer string) (*Snapshot, *Rotation,
 		return nil, nil, nil, err
 	}
 	now := &Compromise{}
-	if now.Left, now.Replaced, err = d.planner.Authority.Share(ctx, issuer, to); err != nil {
+	if now.Left, now.Replaced, err = d.examiner.Share(ctx, issuer, to); err != nil {
 		return nil, nil, nil, err
 	}
 	if next, ok := h.Issuer(to); ok { // an earlier window is unrelated
@@ -185,16 +188,16 @@ func (d *Drills) Drill(ctx context.Context, r DrillRequest) (*ca.ReportRecord, e
 	if err != nil {
 		return nil, err
 	}
-	report := &ca.DrillReport{
+	report := &drill.Report{
 		Issuer:    r.Issuer,
 		Successor: plan.New,
 		By:        r.By,
 		Reason:    r.Reason,
 		Begun:     time.Now().UTC().Truncate(time.Second),
 		Rehearsal: true,
-		Steps:     []ca.DrillStep{},
+		Steps:     []drill.Step{},
 	}
-	toll, err := d.planner.Authority.Drill(ctx, r.Issuer, plan.New, func(n int) {
+	toll, err := d.examiner.Drill(ctx, r.Issuer, plan.New, func(n int) {
 		d.update(r.Issuer, func(u *drillState) { u.looked = n })
 	})
 	if err != nil {
@@ -202,17 +205,17 @@ func (d *Drills) Drill(ctx context.Context, r DrillRequest) (*ca.ReportRecord, e
 	}
 	report.Toll = *toll
 	for _, s := range plan.Steps {
-		report.Steps = append(report.Steps, ca.DrillStep{What: s.What, State: s.State})
+		report.Steps = append(report.Steps, drill.Step{What: s.What, State: s.State})
 	}
 	old, _ := h.Issuer(r.Issuer)
 	if _, made := h.Issuer(plan.New); made || old.Revoked {
 		report.Rehearsal = false
 	}
-	report.Pace = ca.PaceOf(toll.Certificates, d.rate(old.Key))
+	report.Pace = drill.PaceOf(toll.Certificates, d.rate(old.Key))
 	if report.Entries, err = d.entries(ctx, h, old, plan.New); err != nil {
 		return nil, err
 	}
-	return d.planner.Authority.Archive.KeepReport(ctx, report, r.Client)
+	return d.examiner.KeepReport(ctx, report, r.Client)
 }
 
 // rate returns how many signatures per second the members that hold a key have achieved, each signing one at a time.
@@ -237,8 +240,8 @@ const (
 )
 
 // entries returns what the ledger says of a replacement since the successor was generated.
-func (d *Drills) entries(ctx context.Context, h *Snapshot, old api.Issuer, to string) (out []ca.DrillEntry, err error) {
-	out = []ca.DrillEntry{}
+func (d *Drills) entries(ctx context.Context, h *Snapshot, old api.Issuer, to string) (out []drill.Entry, err error) {
+	out = []drill.Entry{}
 	next, ok := h.Issuer(to)
 	if !ok {
 		return out, nil
@@ -253,7 +256,7 @@ func (d *Drills) entries(ctx context.Context, h *Snapshot, old api.Issuer, to st
 	}
 	add := func(f audit.Found) {
 		text := func(t audit.Tag) string { b, _ := f.Leaf.Get(t); return audit.Text(string(b), 200) }
-		e := ca.DrillEntry{
+		e := drill.Entry{
 			Index: f.Index,
 			Time:  f.Leaf.Time,
 			What:  f.Leaf.Op.String(),
@@ -290,7 +293,7 @@ func (d *Drills) entries(ctx context.Context, h *Snapshot, old api.Issuer, to st
 			return err
 		})
 	}
-	slices.SortFunc(out, func(a, b ca.DrillEntry) int { return int(int64(a.Index) - int64(b.Index)) })
+	slices.SortFunc(out, func(a, b drill.Entry) int { return int(int64(a.Index) - int64(b.Index)) })
 	return out, err
 }
 

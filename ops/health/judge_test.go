@@ -17,6 +17,7 @@ import (
 	"chancery/audit/verify"
 	"chancery/ca"
 	"chancery/ca/keyless"
+	"chancery/ca/revocation"
 	"chancery/hsmstore"
 	"chancery/hsmstore/gather"
 	"chancery/ops/health"
@@ -105,7 +106,7 @@ func offlineRoot(f *health.Facts) {
 func lostRoot(f *health.Facts, left time.Duration) *health.Issuer {
 	below := issuer("below", 5*year, f.Now)
 	below.Parent, below.Key = "below", "issuing"
-	last := map[uint64]*ca.Published{0: {NextUpdate: f.Now.Add(left)}}
+	last := map[uint64]*revocation.Published{0: {NextUpdate: f.Now.Add(left)}}
 	below.Keyless = keyless.Issuers{{Record: keyless.Record{Name: "lost"}, Published: last}}
 	f.Issuers = append(f.Issuers, below)
 	return &f.Issuers[len(f.Issuers)-1]

@@ -17,6 +17,7 @@ import (
 	"chancery/ca/certprofile"
 	"chancery/ca/endpoint"
 	"chancery/ca/keyless"
+	"chancery/ca/revocation"
 	"chancery/enrol/devices"
 	"chancery/enrol/intune"
 	"chancery/hsmstore"
@@ -42,6 +43,7 @@ type Parts struct {
 	Sweeper   *verify.Sweeper
 	HSM       *hsmstore.Store
 	Authority *ca.Authority
+	Publisher *revocation.Publisher
 	Policies  *policy.Book
 	Sealer    *kms.Service
 	Copies    *backup.Copies
@@ -92,7 +94,7 @@ type Quotas interface {
 // Live implements [Sources].
 func (p *Parts) Live(all bool) Live {
 	l := Live{Alarms: p.Sweeper.State().Alarms, HSMsReady: p.HSM.Ready()}
-	l.CRLsReplaced, l.CRLAhead = p.Authority.Publisher.FromFuture()
+	l.CRLsReplaced, l.CRLAhead = p.Publisher.FromFuture()
 	if !all {
 		return l
 	}
@@ -160,7 +162,7 @@ func (p *Parts) readIssuers(ctx context.Context, s *Stored) error {
 		loaded[l.Name] = l
 	}
 	var due []ca.CRLRecord
-	if slices.ContainsFunc(infos, func(i ca.IssuerInfo) bool { return p.Authority.Publisher.Waits(loaded[i.Name].SPKI) }) {
+	if slices.ContainsFunc(infos, func(i ca.IssuerInfo) bool { return p.Publisher.Waits(loaded[i.Name].SPKI) }) {
 		if due, err = p.Rows.DueCRLs(ctx, time.Now()); err != nil {
 			return fmt.Errorf("reading the CRLs that are due: %w", err)
 		}

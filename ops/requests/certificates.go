@@ -12,11 +12,13 @@ import (
 	"chancery/audit"
 	"chancery/ca"
 	"chancery/ca/certprofile"
+	"chancery/ca/revocation"
 )
 
 // Certificates issues certificates whose profile needs approval, and revokes more than one person may.
 type Certificates struct {
 	Authority *ca.Authority
+	Revoker   *revocation.Revoker
 	PublicURL string // base of the link to an issued certificate
 }
 
@@ -52,7 +54,7 @@ func (a Certificates) checkRevokeCertificates(parameters []byte) ([]string, erro
 	if err != nil {
 		return nil, err
 	}
-	if err := ca.MayRevokeFor(p.Cause); err != nil {
+	if err := revocation.MayRevokeFor(p.Cause); err != nil {
 		return nil, err
 	}
 	return Derive(admin.RevokeMany, parameters)
@@ -63,7 +65,7 @@ func (a Certificates) revokeCertificates(ctx context.Context, g *admin.Grant, pa
 	if err != nil {
 		return nil, err
 	}
-	res, err := a.Authority.Revoker.RevokeChosen(ctx, g, p)
+	res, err := a.Revoker.RevokeChosen(ctx, g, p)
 	if err == nil && len(res.Failed) > 0 {
 		err = fmt.Errorf("%d of %d certificates were not revoked, the first is %s: %w",
 			len(res.Failed), p.Number, res.Failed[0].Serial, res.Failed[0].Err)
@@ -92,7 +94,7 @@ type Revoked struct {
 	Search  string `json:"search,omitzero"`
 }
 
-func revokedOf(res ca.BulkResult) Revoked {
+func revokedOf(res revocation.BulkResult) Revoked {
 	return Revoked{Already: res.Already, Revoked: res.Revoked, SameKey: len(res.SameKey), Search: searchFirst(res.SameKey, 20)}
 }
 

@@ -14,6 +14,7 @@ import (
 	"chancery/audit"
 	"chancery/ca"
 	"chancery/ca/adopt"
+	"chancery/ca/revocation"
 	"chancery/hsmstore"
 )
 
@@ -21,6 +22,8 @@ import (
 type Issuers struct {
 	HSM       *hsmstore.Store
 	Authority *ca.Authority
+	Revoker   *revocation.Revoker
+	Publisher *revocation.Publisher
 	Adoptions *adopt.Service
 	Log       *slog.Logger
 	PublicURL string // base of the link to an issued certificate
@@ -193,7 +196,7 @@ func (a Issuers) adoptIssuer(ctx context.Context, g *admin.Grant, parameters []b
 	if err := a.Adoptions.Adopt(ctx, g, spec); err != nil {
 		return nil, err
 	}
-	if err := a.Authority.Publisher.FreshCRLs(ctx); err != nil {
+	if err := a.Publisher.FreshCRLs(ctx); err != nil {
 		a.Log.Warn("the first CRL of an adopted issuer is late", "err", err)
 	}
 	sum := sha256.Sum256(spec.DER)
@@ -207,9 +210,9 @@ func (a Issuers) checkRevokeIssuer(parameters []byte) ([]string, error) {
 		return nil, err
 	}
 	if len(p.Serials) > 0 {
-		err = lacksOnlyGrant(nil, a.Authority.Revoker.RevokeSubordinate(context.Background(), nil, p))
+		err = lacksOnlyGrant(nil, a.Revoker.RevokeSubordinate(context.Background(), nil, p))
 	} else {
-		err = a.Authority.Revoker.MayRevokeIssuer(context.Background(), p.Name, p.Cause)
+		err = a.Revoker.MayRevokeIssuer(context.Background(), p.Name, p.Cause)
 	}
 	if err != nil {
 		return nil, err
@@ -223,9 +226,9 @@ func (a Issuers) revokeIssuer(ctx context.Context, g *admin.Grant, parameters []
 		return nil, err
 	}
 	if len(p.Serials) > 0 {
-		return map[string]string{"revoked": p.Name}, a.Authority.Revoker.RevokeSubordinate(ctx, g, p)
+		return map[string]string{"revoked": p.Name}, a.Revoker.RevokeSubordinate(ctx, g, p)
 	}
-	return map[string]string{"revoked": p.Name}, a.Authority.Revoker.RevokeIssuer(ctx, g, p.Name, p.Cause)
+	return map[string]string{"revoked": p.Name}, a.Revoker.RevokeIssuer(ctx, g, p.Name, p.Cause)
 }
 
 // requireActive returns an error if an issuer's key is on an offline member which nobody has activated.
@@ -254,7 +257,7 @@ func (a Issuers) issueCA(ctx context.Context, p *ca.Prepared) (map[string]any, e
 	if err != nil {
 		return nil, err
 	}
-	if err := a.Authority.Publisher.FreshCRLs(ctx); err != nil {
+	if err := a.Publisher.FreshCRLs(ctx); err != nil {
 		a.Log.Warn("the first CRL of a new issuer is late", "err", err)
 	}
 	sum := sha256.Sum256(c.DER)

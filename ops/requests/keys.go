@@ -12,6 +12,7 @@ import (
 	"chancery/admin"
 	"chancery/audit"
 	"chancery/ca"
+	"chancery/ca/revocation"
 	"chancery/hsmstore"
 	"chancery/internal/refusal"
 	"chancery/ops/keys"
@@ -22,6 +23,7 @@ import (
 type Keys struct {
 	HSM       *hsmstore.Store
 	Authority *ca.Authority
+	Revoker   *revocation.Revoker
 	Life      keys.Service
 	InUse     func(key string) string // why a key must not be destroyed, or ""
 	// OlderNodes counts the running nodes that have an older version than this one.
@@ -213,7 +215,7 @@ func (a Keys) revokeCertificatesOf(ctx context.Context, spki string) error {
 		return err
 	}
 	for _, purpose := range []audit.Purpose{audit.PurposeCode, audit.PurposeDocument} {
-		if err := a.Authority.Revoker.RevokeOfKey(ctx, hash, signing.ProfileFor(purpose)); err != nil {
+		if err := a.Revoker.RevokeOfKey(ctx, hash, signing.ProfileFor(purpose)); err != nil {
 			return err
 		}
 	}

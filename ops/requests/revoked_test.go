@@ -8,6 +8,7 @@ import (
 
 	"chancery/audit"
 	"chancery/ca"
+	"chancery/ca/revocation"
 )
 
 func TestRevocationNamesWhatStaysValid(t *testing.T) {
@@ -15,7 +16,7 @@ func TestRevocationNamesWhatStaysValid(t *testing.T) {
 		`{"already":0,"revoked":7}`: nil,
 		`{"already":0,"revoked":7,"still_valid_with_same_key":2,"search":"serial:0x4a,4b"}`: {{Serial: "4a"}, {Serial: "4b"}},
 	} {
-		if got, err := json.Marshal(revokedOf(ca.BulkResult{Revoked: 7, SameKey: others})); err != nil || string(got) != want {
+		if got, err := json.Marshal(revokedOf(revocation.BulkResult{Revoked: 7, SameKey: others})); err != nil || string(got) != want {
 			t.Errorf("got %s, want %s: %v", got, want, err)
 		}
 	}

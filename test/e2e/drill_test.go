@@ -14,7 +14,7 @@ import (
 	"golang.org/x/crypto/acme"
 	"golang.org/x/sync/errgroup"
 
-	"chancery/ca"
+	"chancery/ca/drill"
 	"chancery/test/kit/await"
 	"chancery/test/kit/browse"
 	"chancery/test/kit/program"
@@ -111,9 +111,9 @@ func TestFireDrill(whole *testing.T) {
 	var (
 		text []byte
 		err  error
-		d    ca.DrillReport
+		d    drill.Report
 	)
-	report := func(text string) (d ca.DrillReport) {
+	report := func(text string) (d drill.Report) {
 		t.Helper()
 		if err := json.Unmarshal([]byte(text), &d); err != nil {
 			t.Fatal(err)

@@ -15,6 +15,7 @@ import (
 	"chancery/admin/sessions"
 	"chancery/audit"
 	"chancery/ca"
+	"chancery/ca/revocation"
 	"chancery/ca/san"
 	"chancery/hsmstore"
 	"chancery/ops/health"
@@ -57,7 +58,7 @@ func poisoned(t *testing.T, s string) *Fixture {
 	f.Ledger.AddBytes([]byte(s))
 	f.Ledger.Signed = 1
 	c := f.Certificate(plain, []san.Name{{Kind: san.Kind(s), Value: s}, {Kind: san.DNS, Value: s}}, s, Start, Start.AddDate(0, 3, 0), false)
-	drills.Serials, _ = json.Marshal(ca.ChosenList{Search: s, By: s, Certificates: []string{"issuing/" + c.Serial}})
+	drills.Serials, _ = json.Marshal(revocation.ChosenList{Search: s, By: s, Certificates: []string{"issuing/" + c.Serial}})
 	c.Profile, c.Issuer, c.Receipt.Origin, c.Receipt.ProofURL = s, s, s, s
 	f.CA.Lint, f.Signer.Evil, f.Service.Evil = s, s, s
 	f.Findings = []health.Finding{{Kind: health.HSMDown, Subject: s, Text: s, Cure: s, Affects: []string{s}}}

@@ -10,7 +10,7 @@ import (
 
 	"golang.org/x/sync/semaphore"
 
-	"chancery/ca"
+	"chancery/ca/revocation"
 	"chancery/web"
 	"chancery/web/problem"
 )
@@ -52,9 +52,9 @@ func (c *cachedBundle) current(ctx context.Context, from Publisher, issuer strin
 	}
 	defer c.turn.Release(1)
 	l := bundle{age: web.CRLAge}
-	var all []*ca.Published
+	var all []*revocation.Published
 	sum := sha256.New()
-	err := from.CRLs(ctx, issuer, func(p *ca.Published) error {
+	err := from.CRLs(ctx, issuer, func(p *revocation.Published) error {
 		all = append(all, p)
 		sum.Write(p.Hash[:])
 		l.age = min(l.age, time.Until(p.NextUpdate))

@@ -8,18 +8,18 @@ import (
 	"testing/synctest"
 	"time"
 
-	"chancery/ca"
+	"chancery/ca/revocation"
 )
 
 // oneHangs has a CRL for each issuer but "hanging".
 type oneHangs struct{ Publisher }
 
-func (oneHangs) CRLs(ctx context.Context, issuer string, fn func(*ca.Published) error) error {
+func (oneHangs) CRLs(ctx context.Context, issuer string, fn func(*revocation.Published) error) error {
 	if issuer == "hanging" {
 		<-ctx.Done()
 		return ctx.Err()
 	}
-	return fn(&ca.Published{DER: []byte(issuer), Hash: [32]byte{1}})
+	return fn(&revocation.Published{DER: []byte(issuer), Hash: [32]byte{1}})
 }
 
 func TestBundleThatHangs(t *testing.T) {

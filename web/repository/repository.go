@@ -8,9 +8,9 @@ import (
 	"strings"
 	"time"
 
-	"chancery/ca"
 	"chancery/ca/keyless"
 	"chancery/ca/responder"
+	"chancery/ca/revocation"
 	"chancery/internal/refusal"
 	"chancery/web"
 )
@@ -44,9 +44,9 @@ func (s *Face) Routes(site web.Site) []web.Route {
 // Publisher holds the newest CRLs.
 type Publisher interface {
 	// CRL returns the newest CRL of a shard of an issuer, or its delta CRL.
-	CRL(ctx context.Context, issuer string, shard uint64, delta bool) (*ca.Published, error)
+	CRL(ctx context.Context, issuer string, shard uint64, delta bool) (*revocation.Published, error)
 	// CRLs calls fn for every CRL that checks an issuer's certificates with their chain.
-	CRLs(ctx context.Context, issuer string, fn func(*ca.Published) error) error
+	CRLs(ctx context.Context, issuer string, fn func(*revocation.Published) error) error
 }
 
 // Registry knows the issuers and profiles in force.

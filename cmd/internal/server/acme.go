@@ -61,7 +61,7 @@ func (s *servingCA) newACME(ctx context.Context) (*acme.Server, error) {
 	return acme.New(acme.Config{
 		PublicURL:   s.cfg.PublicURL,
 		EarlierURLs: earlier,
-		Authority:   acme.FromCA(s.authority),
+		Authority:   acme.FromCA(s.authority, s.revoker),
 		Ledger:      s.ledger,
 		Storage:     s.db.ACME().Storage(),
 		NonceKey:    nonceKey,

@@ -12,7 +12,8 @@ func (s *openCA) backups() *backup.Service {
 		Pepper:  s.sealer.Pepper,
 		Tenants: s.db.Encryption(),
 	}
-	return &backup.Service{HSM: s.hsm, Authority: s.authority, Ledger: s.ledger, Checkpoints: s.checkpoint, Keyless: s.keyless,
+	return &backup.Service{HSM: s.hsm, Authority: s.authority, Publisher: s.crls,
+		Ledger: s.ledger, Checkpoints: s.checkpoint, Keyless: s.keyless,
 		Rows: backup.Rows{Storage: s.db.CA(), Leaves: s.db.Leaves, Rosters: s.db.People().Rosters, Access: access,
 			SSHRevoked: s.sshRevoked.All}}
 }

@@ -70,9 +70,12 @@ func (s *storage) boardConfig(ctx context.Context) (admin.Config, error) {
 // actions returns all that officers can decide.
 func (s *servingCA) actions() map[string]admin.Action {
 	issuers := requests.Issuers{
-		HSM: s.hsm, Authority: s.authority, Adoptions: s.adoptions, Log: s.log, PublicURL: s.cfg.PublicURL, OlderNodes: s.db.OlderNodes,
+		HSM: s.hsm, Authority: s.authority, Revoker: s.revoker, Publisher: s.crls, Adoptions: s.adoptions,
+		Log: s.log, PublicURL: s.cfg.PublicURL, OlderNodes: s.db.OlderNodes,
 	}
-	keys := requests.Keys{HSM: s.hsm, Authority: s.authority, Life: s.keyLife(), InUse: s.keyInUse, OlderNodes: s.db.OlderNodes}
+	keys := requests.Keys{
+		HSM: s.hsm, Authority: s.authority, Revoker: s.revoker, Life: s.keyLife(), InUse: s.keyInUse, OlderNodes: s.db.OlderNodes,
+	}
 	s.connections = s.newConnections(keys)
 
 	actions := requests.Table(
@@ -84,7 +87,7 @@ func (s *servingCA) actions() map[string]admin.Action {
 		issuers,
 		requests.Rotations{Issuers: issuers, Policies: s.policyActs(), OlderNodes: s.db.OlderNodes, HandOver: s.planner.HandOver},
 		requests.Machines{Service: s.machines},
-		requests.Certificates{Authority: s.authority, PublicURL: s.cfg.PublicURL},
+		requests.Certificates{Authority: s.authority, Revoker: s.revoker, PublicURL: s.cfg.PublicURL},
 		s.policyActs(),
 		requests.Signatures{Signer: s.files},
 	)

@@ -116,12 +116,12 @@ func (s *servingCA) consoleFaces(views certificates.SavedViews) []console.Face {
 			ACMEDirectory: s.cfg.PublicURL + "/acme/directory", First: s.firstUses(),
 		},
 		&certificates.Pages{
-			Inventory: s.authority.Inventory, Revoker: s.authority.Revoker, Report: s.authority.Archive.Report, SavedViews: views,
+			Inventory: s.authority.Inventory, Revoker: s.revoker, Report: s.authority.Archive.Report, SavedViews: views,
 			Ledger: entries, Drafts: drafts, Catalog: catalog, RevokeAlone: s.cfg.RevokeAloneLimit(),
 		},
 		&issue.Pages{
 			Registry: s.authority.Registry, Authority: s.authority, Certificate: s.authority.Inventory.Certificate,
-			Revoke: s.authority.Revoker.Revoke, Request: s.board.Show, Catalog: catalog, Drafts: drafts,
+			Revoke: s.revoker.Revoke, Request: s.board.Show, Catalog: catalog, Drafts: drafts,
 		},
 		&endpoints.Pages{Watcher: s.endpoints, Append: s.ledger.Append},
 		&algorithms.Pages{Report: s.algorithms.Report},
@@ -136,7 +136,7 @@ func (s *servingCA) consoleFaces(views certificates.SavedViews) []console.Face {
 			Issuers: s.authority.Registry.Issuers, Ledger: entries, Drafts: drafts, Purposes: requests.KeyPurposes,
 		},
 		&cas.Pages{
-			Issuers: s.authority.Registry.Issuers, CRL: s.authority.Publisher.CRL, Rotation: s.planner.Rotation,
+			Issuers: s.authority.Registry.Issuers, CRL: s.crls.CRL, Rotation: s.planner.Rotation,
 			Drills: s.drills, Report: s.authority.Archive.Report, Renewals: s.acme.Office,
 			Profiles: s.authority.Registry.Profiles, Keys: s.hsm.Keys, Members: s.hsm.Members, Ledger: entries, Drafts: drafts,
 		},

@@ -26,7 +26,7 @@ func (s *servingCA) buildDevices(context.Context) (servedFeature, error) {
 		SSHResource: func(ctx context.Context, provisioner string) admin.Resource { // hosts join by the same invitations
 			return s.ssh.InvitationResource(ctx, provisioner)
 		},
-		CA: s.authority, Ledger: s.ledger, Storage: s.db.Invitations(), Policies: s.policies.InForce,
+		CA: s.authority, Revoker: s.revoker, Ledger: s.ledger, Storage: s.db.Invitations(), Policies: s.policies.InForce,
 		Credentials: s.credentials, Creator: s.workloads.Creator,
 		Account: s.machines.ByToken, Record: s.workloads.Record, OlderNodes: s.db.OlderNodes, Intune: s.outbound.intune,
 		ESTBase: strings.TrimSuffix(s.estBase(), "/"), SCEPBase: strings.TrimSuffix(s.cfg.PublicHTTPURL, "/"),

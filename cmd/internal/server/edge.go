@@ -7,9 +7,9 @@ import (
 	"time"
 
 	"chancery/admin"
-	"chancery/ca"
 	"chancery/ca/adopt"
 	"chancery/ca/catalog"
+	"chancery/ca/revocation"
 	"chancery/ops/descent"
 	"chancery/web"
 	"chancery/web/landing"
@@ -64,10 +64,10 @@ func (s *servingCA) apiFaces(pages http.Handler) []web.Face {
 		},
 		&certificates.Search{Inventory: s.authority.Inventory, Sorted: sorted.Sorted},
 		&certificates.Revocation{
-			Inventory: s.authority.Inventory, Revoker: s.authority.Revoker, Selections: s.authority.Revoker,
+			Inventory: s.authority.Inventory, Revoker: s.revoker, Selections: s.revoker,
 			Board: s.board, RevokeAlone: s.cfg.RevokeAloneLimit(),
 		},
-		&certificates.BlockedKeys{Blocklist: s.authority.Revoker, SSHRevocations: s.sshRevoked.All},
+		&certificates.BlockedKeys{Blocklist: s.revoker, SSHRevocations: s.sshRevoked.All},
 		&hsms.Face{
 			Membership: s.hsm.Membership, Custody: s.hsm.Custody, Drift: s.hsm.Drift,
 			Cluster: s.hsm, Tokens: tokens, Candidate: tokens.Candidate,
@@ -76,7 +76,7 @@ func (s *servingCA) apiFaces(pages http.Handler) []web.Face {
 			Authority: s.authority, Lifecycle: s.sealer.Switch(s.hsm.Lifecycle), Imports: s.hsm.Imports, Cluster: s.hsm, Life: s.keyLife(),
 		},
 		&cas.Face{
-			Registry: s.authority.Registry, Importer: importer{s.adoptions, s.authority.Revoker}, Archive: s.authority.Archive,
+			Registry: s.authority.Registry, Importer: importer{s.adoptions, s.revoker}, Archive: s.authority.Archive,
 			Drills: s.drills,
 		},
 		&algorithms.Face{Report: s.algorithms.Report},
@@ -94,7 +94,7 @@ func (s *servingCA) apiFaces(pages http.Handler) []web.Face {
 		&descendants.Face{Find: s.newDescent().Find},
 		&logins.Face{Logins: s.logins},
 		&settings.Face{TestNotice: s.outbound.notices.Try, Settings: s.service().Settings, Status: s.health.status},
-		&repository.Face{Registry: s.authority.Registry, Publisher: s.authority.Publisher, Responder: s.ocsp, Keyless: s.keyless},
+		&repository.Face{Registry: s.authority.Registry, Publisher: s.crls, Responder: s.ocsp, Keyless: s.keyless},
 		&landing.Face{Landing: s.landing},
 	}
 }
@@ -122,5 +122,5 @@ func (s *servingCA) newDescent() *descent.Service {
 // importer takes the certificates of other CAs to one part, and lost CRLs to another.
 type importer struct {
 	*adopt.Service
-	*ca.Revoker
+	*revocation.Revoker
 }

@@ -319,7 +319,7 @@ func Init(
 		}
 		made.Links = append(made.Links, link)
 	}
-	return made, s.authority.Publisher.FreshCRLs(ctx)
+	return made, s.crls.FreshCRLs(ctx)
 }
 
 // LoadAdminToken reads the token, or creates it.

@@ -14,7 +14,9 @@ import (
 	"chancery/ca"
 	"chancery/ca/adopt"
 	"chancery/ca/credential"
+	"chancery/ca/drill"
 	"chancery/ca/keyless"
+	"chancery/ca/revocation"
 	"chancery/cmd/internal/config"
 	"chancery/kms"
 	"chancery/ops/archiver"
@@ -37,6 +39,9 @@ type openCA struct {
 
 	policies    *policy.Book
 	authority   *ca.Authority
+	crls        *revocation.Publisher
+	revoker     *revocation.Revoker
+	drill       *drill.Service
 	keyless     keyless.Issuers
 	adoptions   *adopt.Service
 	credentials *credential.Checker
@@ -123,6 +128,9 @@ func (s *openCA) buildAuthority(ctx context.Context) error {
 		return err
 	}
 
+	s.crls = revocation.NewPublisher(s.authority.Registry, caConfig)
+	s.revoker = revocation.NewRevoker(s.authority, s.crls, caConfig)
+	s.drill = drill.New(s.authority, caConfig)
 	s.credentials = &credential.Checker{Inventory: s.authority.Inventory, Withdrawals: s.db.CA().Withdrawals, Now: time.Now}
 	s.planner = cas.Planner{Authority: s.authority, HSM: s.hsm, Policies: s.policies}
 	s.adoptions = adopt.New(s.authority.Registry, caConfig)
@@ -144,7 +152,7 @@ func (s *openCA) buildLedgerCare(context.Context) error {
 	s.checkpoint = audit.NewCheckpointer(s.ledger, s.db, s.hsm.CheckpointSigner(), anchor, logs...)
 
 	s.sweeper = verify.NewSweeper(s.ledger, s.db,
-		verify.SweepOptions{Every: s.cfg.SweepInterval(), CRLs: s.authority.Publisher, Counts: s.countsReader(), Log: s.log})
+		verify.SweepOptions{Every: s.cfg.SweepInterval(), CRLs: s.crls, Counts: s.countsReader(), Log: s.log})
 
 	s.archiver, err = s.newArchiver()
 	return err

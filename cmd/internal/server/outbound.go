@@ -168,7 +168,7 @@ func (s *openCA) crlFiles(ctx context.Context, group string) (out []publish.File
 			continue
 		}
 		for _, delta := range []bool{false, true} {
-			c, err := s.authority.Publisher.CurrentCRL(ctx, i.Name, shard, delta) // no later job would replace an older one
+			c, err := s.crls.CurrentCRL(ctx, i.Name, shard, delta) // no later job would replace an older one
 			if declined := (*refusal.Error)(nil); errors.As(err, &declined) && s.authority.Registry.HasIssuer(i.Name) {
 				continue // there is none
 			}

@@ -170,7 +170,7 @@ func (s *storage) restore(ctx context.Context, m *backup.Manifest, w *admin.Warr
 	if err := m.RestoreTenants(ctx, s.ledger, time.Now()); err != nil {
 		return nil, err
 	}
-	if err := opened.authority.Publisher.FreshCRLs(ctx); err != nil && !errors.Is(err, hsmstore.ErrNoKey) { // a disabled key stays so
+	if err := opened.crls.FreshCRLs(ctx); err != nil && !errors.Is(err, hsmstore.ErrNoKey) { // a disabled key stays so
 		return nil, err
 	}
 

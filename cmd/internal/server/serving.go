@@ -124,7 +124,7 @@ func (s *servingCA) buildWatchers(ctx context.Context) {
 	s.ocsp = responder.New(responder.Config{CA: s.authority, Keys: s.hsm, Ledger: s.ledger, Storage: s.db.CA(), Log: s.log})
 
 	records := cas.Records{Head: s.ledger.Head, Search: s.db.Searched(), Leaves: s.db.Leaves, Window: s.db.ACME().ACMEWindow}
-	s.drills = cas.NewDrills(s.planner, records, s.log)
+	s.drills = cas.NewDrills(s.planner, s.drill, records, s.log)
 	s.algorithms = &algorithms.Service{
 		Certificates: s.db.CA().Valid(), Issuers: s.authority.Registry.Issuers, Keys: s.keyLife().List, Now: time.Now,
 	}
@@ -145,7 +145,7 @@ func (s *servingCA) buildWatchers(ctx context.Context) {
 // loops returns the background work. Each runs until its context is done, and an error ends the server.
 func (s *servingCA) loops() []feature.Loop {
 	loops := []feature.Loop{
-		s.authority.Publisher.Run,
+		s.crls.Run,
 		s.ocsp.Run,
 		s.authority.Inventory.RunInventory,
 		s.useCounter().Run,

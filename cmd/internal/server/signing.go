@@ -27,7 +27,8 @@ func (s *servingCA) buildSigning(context.Context) (servedFeature, error) {
 		return servedFeature{}, err
 	}
 	s.files = signing.New(signing.Config{
-		Keys: s.hsm, CA: s.authority, Ledger: s.ledger, Storage: s.db.Signing(), Policy: s.signingPolicy, Schedules: s.policies.InForce,
+		Keys: s.hsm, CA: s.authority, Validator: s.crls, Ledger: s.ledger, Storage: s.db.Signing(),
+		Policy: s.signingPolicy, Schedules: s.policies.InForce,
 		Stamps: stamps, Spool: signing.NewSpool(s.cfg.Signing.Spool, s.cfg.Signing.MaxFileBytes()), API: s.cfg.PublicURL,
 	})
 

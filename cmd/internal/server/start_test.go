@@ -135,7 +135,7 @@ func TestKeyLostByTheDatabaseAlone(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if waits := s.authority.Publisher.Waits(key.SPKIHash()); waits || !key.Lost() {
+	if waits := s.crls.Waits(key.SPKIHash()); waits || !key.Lost() {
 		t.Errorf("lost: %v, excused: %v", key.Lost(), waits)
 	}
 }

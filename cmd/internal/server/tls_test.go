@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"chancery/ca"
+	"chancery/ca/revocation"
 	"chancery/hsmstore/worker"
 	"chancery/internal/certfile"
 	"chancery/test/kit/await"
@@ -72,8 +73,9 @@ func TestOwnCertificateRenewsItself(t *testing.T) {
 		t.Errorf("loaded again: %v", err)
 	}
 	// One that was revoked is not served again.
-	if err := s.authority.Revoker.Revoke(t.Context(),
-		ca.RevokeRequest{Serial: hex.EncodeToString(got.Leaf.SerialNumber.Bytes()), Reason: ca.Superseded, Requester: "test"}); err != nil {
+	if err := s.revoker.Revoke(t.Context(),
+		revocation.Request{Serial: hex.EncodeToString(got.Leaf.SerialNumber.Bytes()), Reason: ca.Superseded,
+			Requester: "test"}); err != nil {
 		t.Fatal(err)
 	}
 	if again, err := s.ownCertificate(context.Background()); err != nil ||

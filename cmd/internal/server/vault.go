@@ -18,7 +18,8 @@ import (
 
 func (s *servingCA) buildVault(context.Context) (servedFeature, error) {
 	s.mounts = mounts.New(mounts.Config{
-		CA: s.authority, Policies: s.policies.InForce, Accounts: s.db.ServiceAccounts().LiveMachines, Dev: s.dev, Now: time.Now,
+		CA: s.authority, Revoker: s.revoker, Publisher: s.crls,
+		Policies: s.policies.InForce, Accounts: s.db.ServiceAccounts().LiveMachines, Dev: s.dev, Now: time.Now,
 	})
 
 	faces := func(*consoleParts) ([]web.Face, []console.Face) {

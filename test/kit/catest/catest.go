@@ -21,6 +21,8 @@ import (
 	"chancery/ca"
 	"chancery/ca/adopt"
 	"chancery/ca/certprofile"
+	"chancery/ca/drill"
+	"chancery/ca/revocation"
 	"chancery/dbstore/tables"
 	"chancery/hsmstore"
 	"chancery/hsmstore/journal"
@@ -40,10 +42,29 @@ type CA struct {
 	HSM       *hsmstore.Store
 	Members   []hsmstore.MemberConfig
 	Grant     *admin.Grant
-	Authority *ca.Authority
+	Authority *Node
 	Adoptions *adopt.Service
 	offset    atomic.Int64 // the fixture's clock is that much ahead; it only goes forward
 	close     func()
+}
+
+// Node is the parts of the CA as one server has them.
+type Node struct {
+	*ca.Authority
+	Publisher *revocation.Publisher
+	Revoker   *revocation.Revoker
+	Drills    *drill.Service
+}
+
+// NewNode builds the parts of the CA from one configuration.
+func NewNode(ctx context.Context, cfg ca.Config) (*Node, error) {
+	a, err := ca.New(ctx, cfg)
+	if err != nil {
+		return nil, err
+	}
+
+	publisher := revocation.NewPublisher(a.Registry, cfg)
+	return &Node{Authority: a, Publisher: publisher, Revoker: revocation.NewRevoker(a, publisher, cfg), Drills: drill.New(a, cfg)}, nil
 }
 
 // OddName is a subject that would break out of any text template (CA-27).
@@ -199,15 +220,11 @@ func (h *CA) genesis(ctx context.Context) (err error) {
 		keys...); err != nil {
 		return err
 	}
-	if h.Authority, err = h.newAuthority(ctx, "issuing", h.Now, h.DB.CA()); err != nil {
+	if h.Authority, err = NewNode(ctx, h.Config("issuing", h.Now, h.DB.CA())); err != nil {
 		return err
 	}
 	h.Adoptions = adopt.New(h.Authority.Registry, h.Config("issuing", h.Now, h.DB.CA()))
 	return errors.Join(h.MakeIssuer(ctx, rootSpec), h.MakeIssuer(ctx, issuingSpec), h.MakeIssuer(ctx, limitedSpec))
-}
-
-func (h *CA) newAuthority(ctx context.Context, issuer string, now func() time.Time, st Rows) (*ca.Authority, error) {
-	return ca.New(ctx, h.Config(issuer, now, st))
 }
 
 // Config is the configuration of a node with a default issuer, a clock and a view of the database.
@@ -219,9 +236,9 @@ func (h *CA) Config(issuer string, now func() time.Time, st Rows) ca.Config {
 }
 
 // Another returns another node, or the same one after a restart.
-func (h *CA) Another(t testing.TB, issuer string, now func() time.Time, st Rows) *ca.Authority {
+func (h *CA) Another(t testing.TB, issuer string, now func() time.Time, st Rows) *Node {
 	t.Helper()
-	a, err := h.newAuthority(t.Context(), issuer, now, st)
+	a, err := NewNode(t.Context(), h.Config(issuer, now, st))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -239,7 +256,7 @@ func (h *CA) MakeIssuer(ctx context.Context, spec ca.IssuerSpec) error {
 }
 
 // Ensure makes an issuer unless an earlier test has, and returns a node for which it is the default.
-func (h *CA) Ensure(t testing.TB, spec ca.IssuerSpec) *ca.Authority {
+func (h *CA) Ensure(t testing.TB, spec ca.IssuerSpec) *Node {
 	t.Helper()
 	if !h.Authority.Registry.HasIssuer(spec.Name) {
 		if err := h.MakeIssuer(context.Background(), spec); err != nil {
@@ -320,7 +337,7 @@ func (h *CA) Prepare(csr []byte) error {
 }
 
 // Issue takes a request through to a certificate.
-func (h *CA) Issue(t testing.TB, a *ca.Authority, csr []byte) *ca.Certificate {
+func (h *CA) Issue(t testing.TB, a *Node, csr []byte) *ca.Certificate {
 	t.Helper()
 	p, err := a.Prepare(t.Context(), ca.Request{Profile: "tls-server", CSR: csr, Requester: "test"})
 	if err != nil {
@@ -336,7 +353,7 @@ func (h *CA) Issue(t testing.TB, a *ca.Authority, csr []byte) *ca.Certificate {
 // Revoke revokes a certificate of the issuer "issuing".
 func (h *CA) Revoke(t testing.TB, serial string, reason ca.Reason) {
 	t.Helper()
-	if err := h.Authority.Revoker.Revoke(t.Context(), ca.RevokeRequest{Serial: serial, Reason: reason, Requester: "test"}); err != nil {
+	if err := h.Authority.Revoker.Revoke(t.Context(), revocation.Request{Serial: serial, Reason: reason, Requester: "test"}); err != nil {
 		t.Fatal(err)
 	}
 }
@@ -394,7 +411,7 @@ func (h *CA) Storage(r Rows) ca.Storage {
 }
 
 // FreshCRLs makes the CRLs that are due by an authority, in a new second.
-func (h *CA) FreshCRLs(t testing.TB, a *ca.Authority) {
+func (h *CA) FreshCRLs(t testing.TB, a *Node) {
 	t.Helper()
 	await.Until(t, "all CRLs are fresh", func() bool {
 		h.Advance(2 * time.Second)

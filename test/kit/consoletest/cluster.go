@@ -13,6 +13,7 @@ import (
 	"chancery/api"
 	"chancery/audit"
 	"chancery/ca"
+	"chancery/ca/revocation"
 	"chancery/hsmstore"
 	"chancery/hsmstore/doctor"
 	"chancery/hsmstore/drift"
@@ -258,11 +259,11 @@ func (fakeHierarchy) Issuers(context.Context) ([]ca.IssuerInfo, error) {
 	}, nil
 }
 
-func (fakeHierarchy) CRL(_ context.Context, issuer string, _ uint64, _ bool) (*ca.Published, error) {
+func (fakeHierarchy) CRL(_ context.Context, issuer string, _ uint64, _ bool) (*revocation.Published, error) {
 	if issuer != "issuing" {
 		return nil, &refusal.Error{Code: refusal.NotFound}
 	}
-	return &ca.Published{Number: 1042, NextUpdate: Start.AddDate(0, 0, 7)}, nil
+	return &revocation.Published{Number: 1042, NextUpdate: Start.AddDate(0, 0, 7)}, nil
 }
 
 func (fakeHierarchy) Rotation(_ context.Context, issuer string) ([]cas.RotationStep, error) {

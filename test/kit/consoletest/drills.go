@@ -11,6 +11,8 @@ import (
 	"chancery/acme"
 	"chancery/admin"
 	"chancery/ca"
+	"chancery/ca/drill"
+	"chancery/ca/revocation"
 	"chancery/internal/dn"
 	"chancery/internal/refusal"
 	"chancery/ops/cas"
@@ -26,7 +28,7 @@ type FakeDrills struct {
 	Serials []byte // at entry 8
 }
 
-func (f *FakeDrills) KeepChosen(_ context.Context, c *ca.Chosen, p *admin.RevokeManyParameters, by, _ string) (err error) {
+func (f *FakeDrills) KeepChosen(_ context.Context, c *revocation.Chosen, p *admin.RevokeManyParameters, by, _ string) (err error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	p.List, p.Number, p.Digest = 8, c.Number, fmt.Sprintf("%x", c.Digest)
@@ -84,23 +86,23 @@ func (f *FakeDrills) Report(_ context.Context, entry uint64) (*ca.ReportRecord, 
 	if entry != 7 {
 		return nil, &refusal.Error{Code: refusal.NotFound}
 	}
-	d := ca.DrillReport{
+	d := drill.Report{
 		Version: 1, Issuer: "issuing", Successor: "issuing-2", Rehearsal: true, By: "officer:ada", Reason: "exercise", Begun: Start,
-		Ended: Start, Steps: []ca.DrillStep{{What: "new issuer issuing-2 under root", State: "next"}}, Pace: ca.PaceOf(100_000, 10),
-		Entries: []ca.DrillEntry{{Index: 3, Time: Start, What: "policy profile tls-server, active"}},
-		Toll: ca.Toll{
-			Certificates: 3, Refused: 1, Waiting: 2, Rules: []ca.TollCount{
+		Ended: Start, Steps: []drill.Step{{What: "new issuer issuing-2 under root", State: "next"}}, Pace: drill.PaceOf(100_000, 10),
+		Entries: []drill.Entry{{Index: 3, Time: Start, What: "policy profile tls-server, active"}},
+		Toll: drill.Toll{
+			Certificates: 3, Refused: 1, Waiting: 2, Rules: []drill.TollCount{
 				{What: "csr.subjectPublicKeyInfo", Certificates: 1, Example: "<b>blocked"},
-			}, People: []ca.TollCount{{What: "machine:build", Certificates: 2}}, Cases: []ca.TollOfCase{
-				{Serial: "4f2a", Names: []string{"dns:a.lab"}, Requester: "machine:build", Why: ca.WaitsPerson},
+			}, People: []drill.TollCount{{What: "machine:build", Certificates: 2}}, Cases: []drill.TollOfCase{
+				{Serial: "4f2a", Names: []string{"dns:a.lab"}, Requester: "machine:build", Why: drill.WaitsPerson},
 			}, More: 5,
 		},
 	}
 	if s := f.Evil; s != "" {
-		d.Successor, d.By, d.Reason, d.Steps[0] = s, s, s, ca.DrillStep{What: s, State: "next"}
-		d.Entries[0].What, d.Entries[0].By, d.Toll.Rules[0], d.Toll.People[0] = s, s, ca.TollCount{What: s, Example: s},
-			ca.TollCount{What: s}
-		d.Toll.Cases[0] = ca.TollOfCase{Serial: "4f2a", Names: []string{s, s}, Requester: s, Why: s}
+		d.Successor, d.By, d.Reason, d.Steps[0] = s, s, s, drill.Step{What: s, State: "next"}
+		d.Entries[0].What, d.Entries[0].By, d.Toll.Rules[0], d.Toll.People[0] = s, s, drill.TollCount{What: s, Example: s},
+			drill.TollCount{What: s}
+		d.Toll.Cases[0] = drill.TollOfCase{Serial: "4f2a", Names: []string{s, s}, Requester: s, Why: s}
 	}
 	return &ca.ReportRecord{Entry: entry, Issuer: "issuing", Body: Must(json.Marshal(d))}, nil
 }

@@ -37,6 +37,7 @@ import (
 	"chancery/admin/sessions"
 	"chancery/audit"
 	"chancery/ca"
+	"chancery/ca/revocation"
 	"chancery/ca/san"
 	"chancery/hsmstore"
 	"chancery/internal/refusal"
@@ -56,15 +57,15 @@ const origin = "ca.example/ledger/5f1e0b7a9c3d2e41"
 type FakeCA struct {
 	mu       sync.Mutex
 	Certs    []*ca.Certificate // oldest first
-	asked    []ca.RevokeRequest
-	Released []ca.ReleaseRequest
+	asked    []revocation.Request
+	Released []revocation.ReleaseRequest
 	Queries  []ca.Query
 	Err      error
 	OnRead   func()
 	Lint     string          // a notice in the evidence; "": none was kept
 	Lost     *ca.Certificate // that the database does not have any more
 
-	StopsWith *ca.BulkResult // of a bulk revocation during which the ledger fails
+	StopsWith *revocation.BulkResult // of a bulk revocation during which the ledger fails
 }
 
 func (f *FakeCA) CertificateByDER(_ context.Context, der []byte) (*ca.Certificate, error) {
@@ -158,7 +159,7 @@ func (f *FakeCA) Expiry(_ context.Context, from, until time.Time, _ []ca.Scope) 
 	return out, f.Err
 }
 
-func (f *FakeCA) Revoke(_ context.Context, r ca.RevokeRequest) error {
+func (f *FakeCA) Revoke(_ context.Context, r revocation.Request) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.asked = append(f.asked, r)
@@ -177,7 +178,7 @@ func (f *FakeCA) Revoke(_ context.Context, r ca.RevokeRequest) error {
 	return &refusal.Error{Code: refusal.NotFound, Field: "serial"}
 }
 
-func (f *FakeCA) Release(_ context.Context, r ca.ReleaseRequest) error {
+func (f *FakeCA) Release(_ context.Context, r revocation.ReleaseRequest) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.Released = append(f.Released, r)
@@ -191,7 +192,7 @@ func (f *FakeCA) Release(_ context.Context, r ca.ReleaseRequest) error {
 }
 
 // Revocations lists the revocations that were asked for.
-func (f *FakeCA) Revocations() []ca.RevokeRequest {
+func (f *FakeCA) Revocations() []revocation.Request {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	return slices.Clone(f.asked)

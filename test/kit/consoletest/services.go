@@ -22,6 +22,7 @@ import (
 	"chancery/audit"
 	"chancery/ca"
 	"chancery/ca/certprofile"
+	"chancery/ca/revocation"
 	"chancery/hsmstore"
 	"chancery/internal/refusal"
 	"chancery/ops/health"
@@ -38,7 +39,7 @@ func (f *FakeCA) Evidence(_ context.Context, c *ca.Certificate) (audit.Evidence,
 		{Name: "profile", Value: c.Profile + " " + f.Lint}, {Name: "lint-notice", Value: f.Lint}, {Name: "odd", Value: f.Lint}}, nil
 }
 
-func (f *FakeCA) RevokeFound(ctx context.Context, r ca.BulkRequest, q ca.Query) (res ca.BulkResult, err error) {
+func (f *FakeCA) RevokeFound(ctx context.Context, r revocation.BulkRequest, q ca.Query) (res revocation.BulkResult, err error) {
 	if f.StopsWith != nil {
 		return *f.StopsWith, audit.ErrUnavailable
 	}
@@ -46,11 +47,11 @@ func (f *FakeCA) RevokeFound(ctx context.Context, r ca.BulkRequest, q ca.Query) 
 	found, err := f.Certificates(ctx, q)
 	for _, c := range found.Certificates {
 		if err := r.May(c); err != nil {
-			res.Failed = append(res.Failed, ca.BulkFailure{Serial: c.Serial, Err: err})
+			res.Failed = append(res.Failed, revocation.BulkFailure{Serial: c.Serial, Err: err})
 			continue
 		}
 		var already *refusal.Error
-		err := f.Revoke(ctx, ca.RevokeRequest{
+		err := f.Revoke(ctx, revocation.Request{
 			Issuer: c.Issuer, Serial: c.Serial, Reason: r.Reason, Requester: r.Requester, Client: r.Client,
 		})
 		switch {

@@ -9,6 +9,8 @@ import (
 	"chancery/acme"
 	"chancery/admin"
 	"chancery/ca"
+	"chancery/ca/drill"
+	"chancery/ca/revocation"
 	"chancery/internal/refusal"
 	"chancery/ops/cas"
 )
@@ -25,18 +27,18 @@ func (f fakeDrills) Replacement(context.Context, string) (*cas.Replacement, erro
 }
 
 func (f fakeDrills) Drill(_ context.Context, r cas.DrillRequest) (*ca.ReportRecord, error) {
-	d := ca.DrillReport{
-		Version: 1, Issuer: r.Issuer, Successor: "issuing-2", By: r.By, Reason: r.Reason, Steps: []ca.DrillStep{},
-		Entries: []ca.DrillEntry{}, Pace: ca.PaceOf(1, 5),
-		Toll: ca.Toll{
-			Certificates: 1, Refused: 1, Rules: []ca.TollCount{{What: "csr", Certificates: 1}}, People: []ca.TollCount{},
-			Cases: []ca.TollOfCase{{Serial: "4f", Names: []string{"dns:a.lab"}, Why: "no"}},
+	d := drill.Report{
+		Version: 1, Issuer: r.Issuer, Successor: "issuing-2", By: r.By, Reason: r.Reason, Steps: []drill.Step{},
+		Entries: []drill.Entry{}, Pace: drill.PaceOf(1, 5),
+		Toll: drill.Toll{
+			Certificates: 1, Refused: 1, Rules: []drill.TollCount{{What: "csr", Certificates: 1}}, People: []drill.TollCount{},
+			Cases: []drill.TollOfCase{{Serial: "4f", Names: []string{"dns:a.lab"}, Why: "no"}},
 		},
 	}
 	return &ca.ReportRecord{Entry: 7, Issuer: r.Issuer, Body: Must(json.Marshal(d))}, *f.fail
 }
 
-func (f fakeDrills) KeepChosen(_ context.Context, c *ca.Chosen, p *admin.RevokeManyParameters, _, _ string) error {
+func (f fakeDrills) KeepChosen(_ context.Context, c *revocation.Chosen, p *admin.RevokeManyParameters, _, _ string) error {
 	p.List, p.Number, p.Digest = 8, c.Number, fmt.Sprintf("%x", c.Digest)
 	return *f.fail
 }
@@ -48,7 +50,7 @@ func (f fakeDrills) Progress() string { return "" }
 func (f fakeDrills) Report(ctx context.Context, entry uint64) (*ca.ReportRecord, error) {
 	if entry == 8 {
 		return &ca.ReportRecord{
-			Entry: entry, Body: Must(json.Marshal(ca.ChosenList{Version: 1, Certificates: []string{"issuing/4f2a"}})),
+			Entry: entry, Body: Must(json.Marshal(revocation.ChosenList{Version: 1, Certificates: []string{"issuing/4f2a"}})),
 		}, *f.fail
 	}
 	if entry != 7 {

@@ -38,6 +38,7 @@ import (
 	"chancery/ca/adopt"
 	"chancery/ca/certprofile"
 	"chancery/ca/responder"
+	"chancery/ca/revocation"
 	"chancery/ca/san"
 	"chancery/hsmstore"
 	"chancery/hsmstore/doctor"
@@ -72,7 +73,7 @@ type FakeCA struct {
 	CRLNextUpdate time.Time
 	Asked         ca.Request
 	Query         ca.Query
-	Revoked       []ca.RevokeRequest
+	Revoked       []revocation.Request
 	Refusals      []audit.Refusal
 	blocked       []ca.BlockedKey
 	WithSameKey   []*ca.Certificate // with the key of whatever is revoked
@@ -142,7 +143,7 @@ func (f *FakeCA) IssueOnce(ctx context.Context, r ca.Request, o ca.Once) (*ca.Ce
 	return f.Issue(ctx, p, ca.Projections{})
 }
 
-func (f *FakeCA) Revoke(_ context.Context, r ca.RevokeRequest) error {
+func (f *FakeCA) Revoke(_ context.Context, r revocation.Request) error {
 	f.Mu.Lock()
 	defer f.Mu.Unlock()
 	if f.Fail != nil {
@@ -228,15 +229,15 @@ func (f *FakeCA) Expiry(_ context.Context, from, _ time.Time, _ []ca.Scope) ([]c
 		{Day: from.AddDate(0, 0, 2), Issuer: "issuing", Profile: "tls-server", Certificates: 2, Renewed: 2}}, f.Fail
 }
 
-func (f *FakeCA) CRL(_ context.Context, issuer string, shard uint64, _ bool) (*ca.Published, error) {
+func (f *FakeCA) CRL(_ context.Context, issuer string, shard uint64, _ bool) (*revocation.Published, error) {
 	if issuer != "issuing" || shard > 1 {
 		return nil, &refusal.Error{Code: refusal.NotFound, Field: "issuer", Detail: "there is no CRL of it"}
 	}
-	return &ca.Published{DER: f.CRLDER, Hash: sha256.Sum256(f.CRLDER), Number: 7, ThisUpdate: PKI().CRLThisUpdate,
+	return &revocation.Published{DER: f.CRLDER, Hash: sha256.Sum256(f.CRLDER), Number: 7, ThisUpdate: PKI().CRLThisUpdate,
 		NextUpdate: f.CRLNextUpdate}, f.Fail
 }
 
-func (f *FakeCA) CRLs(ctx context.Context, issuer string, fn func(*ca.Published) error) error {
+func (f *FakeCA) CRLs(ctx context.Context, issuer string, fn func(*revocation.Published) error) error {
 	for shard := range uint64(2) {
 		p, err := f.CRL(ctx, issuer, shard, false)
 		if err == nil {
@@ -260,7 +261,7 @@ func (f *FakeCA) OCSP(_ context.Context, request []byte, _ netip.Addr) *responde
 	return &responder.Answer{DER: request, Hash: sha256.Sum256(request), ThisUpdate: PKI().CRLThisUpdate, NextUpdate: f.CRLNextUpdate}
 }
 
-func (f *FakeCA) Release(_ context.Context, r ca.ReleaseRequest) error {
+func (f *FakeCA) Release(_ context.Context, r revocation.ReleaseRequest) error {
 	f.Mu.Lock()
 	defer f.Mu.Unlock()
 	c := f.certs[r.Serial]
@@ -277,17 +278,19 @@ func (f *FakeCA) SameKey(_ context.Context, c *ca.Certificate) (out []*ca.Certif
 	return f.WithSameKey, nil
 }
 
-func (f *FakeCA) ImportCRL(_ context.Context, r ca.CRLRequest) (ca.CRLResult, error) {
+func (f *FakeCA) ImportCRL(_ context.Context, r revocation.CRLRequest) (revocation.CRLResult, error) {
 	if r.Issuer != "issuing" {
-		return ca.CRLResult{}, &refusal.Error{Code: refusal.NotFound, Field: "issuer", Detail: "there is no issuer " + r.Issuer}
+		return revocation.CRLResult{}, &refusal.Error{Code: refusal.NotFound, Field: "issuer", Detail: "there is no issuer " + r.Issuer}
 	}
 	if len(r.DER) < 3 {
-		return ca.CRLResult{}, &refusal.Error{Code: refusal.BadCSR, Field: "crl", Detail: "it cannot be read as a CRL"}
+		return revocation.CRLResult{}, &refusal.Error{Code: refusal.BadCSR, Field: "crl", Detail: "it cannot be read as a CRL"}
 	}
-	return ca.CRLResult{Number: 7, Entries: 3, Revoked: 2, Already: 1}, f.Fail
+	return revocation.CRLResult{Number: 7, Entries: 3, Revoked: 2, Already: 1}, f.Fail
 }
 
-func (f *FakeCA) RevokeMany(ctx context.Context, r ca.BulkRequest, serials iter.Seq2[string, error]) (res ca.BulkResult, err error) {
+func (f *FakeCA) RevokeMany(
+	ctx context.Context, r revocation.BulkRequest, serials iter.Seq2[string, error],
+) (res revocation.BulkResult, err error) {
 	for s, err := range serials {
 		if err != nil {
 			return res, err
@@ -297,10 +300,10 @@ func (f *FakeCA) RevokeMany(ctx context.Context, r ca.BulkRequest, serials iter.
 			err = r.May(c)
 		}
 		if err == nil {
-			err = f.Revoke(ctx, ca.RevokeRequest{Serial: s, Reason: r.Reason, Requester: r.Requester})
+			err = f.Revoke(ctx, revocation.Request{Serial: s, Reason: r.Reason, Requester: r.Requester})
 		}
 		if err != nil {
-			res.Failed = append(res.Failed, ca.BulkFailure{Serial: s, Err: err})
+			res.Failed = append(res.Failed, revocation.BulkFailure{Serial: s, Err: err})
 		} else {
 			res.Revoked++
 		}
@@ -308,22 +311,22 @@ func (f *FakeCA) RevokeMany(ctx context.Context, r ca.BulkRequest, serials iter.
 	return res, f.Fail
 }
 
-func (f *FakeCA) RevokeFound(_ context.Context, _ ca.BulkRequest, q ca.Query) (ca.BulkResult, error) {
-	return ca.BulkResult{Revoked: len(q.Terms)}, f.Fail
+func (f *FakeCA) RevokeFound(_ context.Context, _ revocation.BulkRequest, q ca.Query) (revocation.BulkResult, error) {
+	return revocation.BulkResult{Revoked: len(q.Terms)}, f.Fail
 }
 
-func (f *FakeCA) RevokeKey(ctx context.Context, r ca.BulkRequest, key [32]byte) (ca.BulkResult, error) {
-	return ca.BulkResult{Revoked: 2, Already: 1}, f.BlockKey(ctx, ca.KeyChange{Key: key, Reason: r.Reason.String()})
+func (f *FakeCA) RevokeKey(ctx context.Context, r revocation.BulkRequest, key [32]byte) (revocation.BulkResult, error) {
+	return revocation.BulkResult{Revoked: 2, Already: 1}, f.BlockKey(ctx, revocation.KeyChange{Key: key, Reason: r.Reason.String()})
 }
 
-func (f *FakeCA) BlockKey(_ context.Context, c ca.KeyChange) error {
+func (f *FakeCA) BlockKey(_ context.Context, c revocation.KeyChange) error {
 	f.Mu.Lock()
 	defer f.Mu.Unlock()
 	f.blocked = append(f.blocked, ca.BlockedKey{SPKI: c.Key, Reason: c.Reason, At: PKI().CRLThisUpdate, Leaf: 9})
 	return f.Fail
 }
 
-func (f *FakeCA) UnblockKey(_ context.Context, c ca.KeyChange) error {
+func (f *FakeCA) UnblockKey(_ context.Context, c revocation.KeyChange) error {
 	f.Mu.Lock()
 	defer f.Mu.Unlock()
 	n := len(f.blocked)

@@ -7,6 +7,7 @@ import (
 
 	"chancery/admin"
 	"chancery/ca"
+	"chancery/ca/revocation"
 )
 
 // WithIssuers is a CA with other issuers.
@@ -30,7 +31,7 @@ type KeepingCA struct {
 	Last []string
 }
 
-func (k *KeepingCA) KeepChosen(ctx context.Context, c *ca.Chosen, p *admin.RevokeManyParameters, by, client string) error {
+func (k *KeepingCA) KeepChosen(ctx context.Context, c *revocation.Chosen, p *admin.RevokeManyParameters, by, client string) error {
 	k.Kept++
 	k.Last = c.List("", "").Certificates
 	return k.Drills.KeepChosen(ctx, c, p, by, client)

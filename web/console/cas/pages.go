@@ -11,6 +11,7 @@ import (
 	"chancery/admin"
 	"chancery/ca"
 	"chancery/ca/certprofile"
+	"chancery/ca/revocation"
 	"chancery/hsmstore"
 	"chancery/ops/cas"
 	"chancery/web/console/approvals"
@@ -45,7 +46,7 @@ type Pages struct {
 	Issuers  func(ctx context.Context) ([]ca.IssuerInfo, error)
 	Profiles func(ctx context.Context) ([]*certprofile.Profile, error)
 	// CRL is the newest CRL of a shard of an issuer.
-	CRL func(ctx context.Context, issuer string, shard uint64, delta bool) (*ca.Published, error)
+	CRL func(ctx context.Context, issuer string, shard uint64, delta bool) (*revocation.Published, error)
 	// Rotation returns the steps of replacing an issuer with its successor, and their states.
 	Rotation func(ctx context.Context, issuer string) ([]cas.RotationStep, error)
 	// Report finds the report of a ledger entry.

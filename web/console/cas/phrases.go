@@ -5,7 +5,7 @@ import (
 	"strings"
 	"sync"
 
-	"chancery/ca"
+	"chancery/ca/drill"
 	"chancery/ops/cas"
 	"chancery/web/console/kit"
 )
@@ -29,12 +29,12 @@ var phrases = map[string]string{
 	"phrase.distribute":     cas.StepDistribute,
 	"phrase.broken":         cas.DrillBroken,
 	"phrase.crowded":        cas.DrillCrowded,
-	"phrase.waitsElsewhere": ca.WaitsElsewhere,
-	"phrase.waitsCA":        ca.WaitsCA,
-	"phrase.waitsHSM":       ca.WaitsHSM,
-	"phrase.waitsOfficers":  ca.WaitsOfficers,
-	"phrase.waitsPerson":    ca.WaitsPerson,
-	"phrase.waitsClient":    ca.WaitsClient,
+	"phrase.waitsElsewhere": drill.WaitsElsewhere,
+	"phrase.waitsCA":        drill.WaitsCA,
+	"phrase.waitsHSM":       drill.WaitsHSM,
+	"phrase.waitsOfficers":  drill.WaitsOfficers,
+	"phrase.waitsPerson":    drill.WaitsPerson,
+	"phrase.waitsClient":    drill.WaitsClient,
 }
 
 // phraseForms find the values in a sentence.

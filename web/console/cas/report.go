@@ -9,6 +9,7 @@ import (
 
 	"chancery/admin"
 	"chancery/ca"
+	"chancery/ca/drill"
 	"chancery/internal/refusal"
 	"chancery/ops/cas"
 	"chancery/web/console/kit"
@@ -17,7 +18,7 @@ import (
 
 // reportData is the page of a report, made to be printed.
 type reportData struct {
-	*ca.DrillReport
+	*drill.Report
 	Entry        uint64
 	Name         kit.Untrusted
 	Next         kit.Untrusted
@@ -95,25 +96,25 @@ func (pg *Pages) reportPage(w http.ResponseWriter, r *kit.Request) error {
 	if kept.Issuer == "" { // a list of certificates, which is only a file
 		return kit.Redirect(w, urls.CAs.ReportFile(kept.Entry))
 	}
-	report, err := kept.Report()
+	report, err := drill.ReadReport(kept)
 	if err != nil {
 		return err
 	}
 	v := r.View("cas", "report.title", nil)
 	d := reportData{
-		DrillReport: report,
-		Entry:       kept.Entry,
-		Name:        kit.Untrusted(report.Issuer),
-		Next:        kit.Untrusted(report.Successor),
-		Who:         kit.Untrusted(report.By),
-		Because:     kit.Untrusted(report.Reason),
-		From:        v.Timestamp(report.Begun),
-		Until:       v.Timestamp(report.Ended),
+		Report:  report,
+		Entry:   kept.Entry,
+		Name:    kit.Untrusted(report.Issuer),
+		Next:    kit.Untrusted(report.Successor),
+		Who:     kit.Untrusted(report.By),
+		Because: kit.Untrusted(report.Reason),
+		From:    v.Timestamp(report.Begun),
+		Until:   v.Timestamp(report.Ended),
 	}
 	for _, s := range report.Steps {
 		d.Done = append(d.Done, newRotationRow(v, cas.RotationStep{What: s.What, State: s.State}))
 	}
-	toll := func(list []ca.TollCount) (out []impactRow) {
+	toll := func(list []drill.TollCount) (out []impactRow) {
 		for _, x := range list {
 			out = append(out, impactRow{kit.Untrusted(x.What), kit.Untrusted(x.Example), kit.Thousands(uint64(x.Certificates))})
 		}

@@ -13,6 +13,7 @@ import (
 	"chancery/admin"
 	"chancery/ca"
 	"chancery/ca/certsearch"
+	"chancery/ca/revocation"
 	"chancery/web/console/kit"
 	"chancery/web/console/urls"
 )
@@ -43,7 +44,7 @@ type bulkData struct {
 	Officers      bool   // so many that officers must approve
 	CannotRequest bool   // … and the user cannot submit a request
 	Asked         string // ID of the submitted request
-	chosen        ca.Chosen
+	chosen        revocation.Chosen
 }
 
 // bulkDone is the result.
@@ -91,7 +92,7 @@ func (pg *Pages) countRevocable(ctx context.Context, v *kit.View, r *kit.Request
 		q.Limit = bulkCountLimit + 1 // so that one page shows whether there are more
 		return pg.Inventory.Certificates(ctx, q)
 	}
-	d.chosen, err = ca.Choose(ctx, find, q, ca.Query{At: v.Now, Within: ca.Revocable(r.Session.Principal)}, most,
+	d.chosen, err = revocation.Choose(ctx, find, q, ca.Query{At: v.Now, Within: ca.Revocable(r.Session.Principal)}, most,
 		pg.revocableCheck(r))
 	d.Number, d.TooMany, d.First, d.Shown = d.chosen.Number, d.chosen.More &&
 		most == bulkLimit, Rows(v, d.chosen.First), hex.EncodeToString(d.chosen.Digest[:])
@@ -166,7 +167,7 @@ func (pg *Pages) revokeFound(w http.ResponseWriter, r *kit.Request) error {
 		}
 		return kit.Failure{Status: http.StatusConflict, Text: "error.later"} // issued just now
 	}
-	res, err := pg.Revoker.RevokeFound(ctx, ca.BulkRequest{
+	res, err := pg.Revoker.RevokeFound(ctx, revocation.BulkRequest{
 		Reason:    allowedReasons[reason],
 		Requester: r.Session.Principal.Requester(),
 		Client:    r.ClientAddr(),
@@ -237,7 +238,7 @@ func (pg *Pages) checkListOwner(r *kit.Request) error {
 	if err != nil {
 		return err
 	}
-	list, err := kept.Chosen()
+	list, err := revocation.ReadChosen(kept)
 	if err == nil && list.By != r.Session.Principal.Requester() {
 		err = r.Forbidden(admin.RevokeCertificates)
 	}

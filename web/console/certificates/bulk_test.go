@@ -15,6 +15,7 @@ import (
 
 	"chancery/admin"
 	"chancery/ca"
+	"chancery/ca/revocation"
 	"chancery/ca/san"
 	. "chancery/test/kit/consoletest"
 )
@@ -68,7 +69,7 @@ func TestBulkRevocationThatStops(t *testing.T) {
 	v := f.As(t, "ada")
 	const path = "/console/certificates/revoke"
 	twin := f.CA.Certs[4]
-	f.CA.StopsWith = &ca.BulkResult{Revoked: 3, SameKey: []*ca.Certificate{twin}, Unpublished: []string{"no CRL can show it"}}
+	f.CA.StopsWith = &revocation.BulkResult{Revoked: 3, SameKey: []*ca.Certificate{twin}, Unpublished: []string{"no CRL can show it"}}
 	h := HiddenFields(Has(t, v.Get(path+"?q=ldap"), 200))
 	Has(t, v.Post(path, "form_token", h["form_token"], "q", "ldap", "shown", h["shown"], "reason", "keyCompromise"), 503,
 		"no CRL can show it",

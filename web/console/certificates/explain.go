@@ -9,7 +9,7 @@ import (
 	"strings"
 
 	"chancery/admin"
-	"chancery/ca"
+	"chancery/ca/revocation"
 	"chancery/internal/certfile"
 	"chancery/internal/refusal"
 	"chancery/web/console/kit"
@@ -28,9 +28,9 @@ func (pg *Pages) explainRevocation(ctx context.Context, v *kit.View, parameters 
 	}
 	v.AddRows(&e, "revoke.reason", p.Cause)
 	kept, err := pg.Report(ctx, p.List)
-	var list ca.ChosenList
+	var list revocation.ChosenList
 	if err == nil {
-		list, err = kept.Chosen()
+		list, err = revocation.ReadChosen(kept)
 	}
 	var denial *refusal.Error
 	if errors.As(err, &denial) {

@@ -13,6 +13,7 @@ import (
 	"chancery/audit"
 	"chancery/ca"
 	"chancery/ca/catalog"
+	"chancery/ca/revocation"
 	"chancery/web/console/approvals"
 	"chancery/web/console/kit"
 	"chancery/web/console/ledger"
@@ -48,13 +49,13 @@ type Inventory interface {
 type Revoker interface {
 	// Revoke returns nil only once the revocation is durable. A certificate that is
 	// revoked already is a *refusal.Error with ca.AlreadyRevoked.
-	Revoke(ctx context.Context, r ca.RevokeRequest) error
+	Revoke(ctx context.Context, r revocation.Request) error
 	// RevokeFound revokes what a search finds.
-	RevokeFound(ctx context.Context, r ca.BulkRequest, q ca.Query) (ca.BulkResult, error)
+	RevokeFound(ctx context.Context, r revocation.BulkRequest, q ca.Query) (revocation.BulkResult, error)
 	// Release ends a hold, durably. A certificate that is not on hold is a *refusal.Error with ca.NotHeld.
-	Release(ctx context.Context, r ca.ReleaseRequest) error
+	Release(ctx context.Context, r revocation.ReleaseRequest) error
 	// KeepChosen stores a list of certificates for a revocation request, and fills in p to refer to it.
-	KeepChosen(ctx context.Context, c *ca.Chosen, p *admin.RevokeManyParameters, by, client string) error
+	KeepChosen(ctx context.Context, c *revocation.Chosen, p *admin.RevokeManyParameters, by, client string) error
 }
 
 // SavedViews keeps named searches; package dbstore/sessions has one.

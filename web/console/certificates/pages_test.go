@@ -12,6 +12,7 @@ import (
 
 	"chancery/ca"
 	"chancery/ca/catalog"
+	"chancery/ca/revocation"
 	. "chancery/test/kit/consoletest"
 	"chancery/web/console/kit"
 )
@@ -231,7 +232,7 @@ func TestRevocation(t *testing.T) {
 	if w.Code != 303 || w.Header().Get("Location") != path+"?done=revoke" {
 		t.Fatalf("%d %s %s", w.Code, w.Header().Get("Location"), w.Body)
 	}
-	want := ca.RevokeRequest{Issuer: "issuing", Serial: c.Serial, Reason: ca.KeyCompromise, Requester: "officer:ada", Client: "192.0.2.7"}
+	want := revocation.Request{Issuer: "issuing", Serial: c.Serial, Reason: ca.KeyCompromise, Requester: "officer:ada", Client: "192.0.2.7"}
 	if got := f.CA.Revocations(); len(got) != 1 || !reflect.DeepEqual(got[0], want) {
 		t.Errorf("asked for %+v", got)
 	}
@@ -298,7 +299,7 @@ func TestHold(t *testing.T) {
 		t.Errorf("a held certificate can be held: %d", w.Code)
 	}
 	change("release", `id="hold"`)
-	if want := (ca.ReleaseRequest{
+	if want := (revocation.ReleaseRequest{
 		Issuer: "issuing", Serial: c.Serial, Requester: "officer:ada", Client: "192.0.2.7",
 	}); len(f.CA.Released) != 1 || f.CA.Released[0] != want {
 		t.Errorf("asked for %+v", f.CA.Released)

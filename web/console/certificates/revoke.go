@@ -11,6 +11,7 @@ import (
 
 	"chancery/admin"
 	"chancery/ca"
+	"chancery/ca/revocation"
 	"chancery/internal/certfile"
 	"chancery/internal/refusal"
 	"chancery/web/console/kit"
@@ -178,7 +179,7 @@ func (pg *Pages) applyChange(x change) kit.Handler {
 			reason = allowedReasons[i]
 		}
 		if x == release {
-			err = pg.Revoker.Release(ctx, ca.ReleaseRequest{
+			err = pg.Revoker.Release(ctx, revocation.ReleaseRequest{
 				Issuer:    found.Issuer,
 				Serial:    found.Serial,
 				Requester: r.Session.Principal.Requester(),
@@ -212,7 +213,7 @@ func (pg *Pages) revokeWithSameKey(ctx context.Context, r *kit.Request, found *c
 	}
 	var unpublished error
 	for _, one := range all {
-		ask := ca.RevokeRequest{
+		ask := revocation.Request{
 			Issuer:    one.Issuer,
 			Serial:    one.Serial,
 			Reason:    reason,

@@ -23,6 +23,7 @@ import (
 	"chancery/ca/catalog"
 	"chancery/ca/certprofile"
 	"chancery/ca/csr"
+	"chancery/ca/revocation"
 	"chancery/ca/san"
 	"chancery/web/bodies"
 	"chancery/web/console"
@@ -58,7 +59,7 @@ type fixture struct {
 	revokeErr error
 
 	issued  []ca.Once
-	revoked []ca.RevokeRequest
+	revoked []revocation.Request
 	keys    []catalog.PutBrowserKey
 }
 
@@ -128,7 +129,7 @@ func (f *fixture) IssueOnce(ctx context.Context, _ ca.Request, once ca.Once) (*c
 	return certificate(ctx, newSerial)
 }
 
-func (f *fixture) revoke(_ context.Context, r ca.RevokeRequest) error {
+func (f *fixture) revoke(_ context.Context, r revocation.Request) error {
 	f.revoked = append(f.revoked, r)
 	return f.revokeErr
 }

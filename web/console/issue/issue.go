@@ -18,6 +18,7 @@ import (
 	"chancery/ca/catalog"
 	"chancery/ca/certprofile"
 	"chancery/ca/csr"
+	"chancery/ca/revocation"
 	"chancery/internal/certfile"
 	"chancery/internal/refusal"
 	"chancery/web/console/approvals"
@@ -124,7 +125,7 @@ func (pg *Pages) issueOrAsk(w http.ResponseWriter, r *kit.Request, values formVa
 		parts = append(parts, o.Part)
 	}
 	if values.Revoke && mayRevoke(r, earlier) {
-		err := pg.Revoke(ctx, ca.RevokeRequest{
+		err := pg.Revoke(ctx, revocation.Request{
 			Issuer: earlier.Issuer, Serial: earlier.Serial, Reason: ca.Superseded, Requester: req.Requester, Client: req.Client,
 		})
 		if err != nil && !refusal.Is(err, refusal.AlreadyRevoked) { // the new key must still be downloaded

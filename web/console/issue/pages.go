@@ -16,6 +16,7 @@ import (
 	"chancery/ca"
 	"chancery/ca/catalog"
 	"chancery/ca/certprofile"
+	"chancery/ca/revocation"
 	"chancery/internal/certfile"
 	"chancery/web/console/approvals"
 	"chancery/web/console/certificates"
@@ -48,7 +49,7 @@ type Pages struct {
 	Registry    Registry
 	Authority   Authority
 	Certificate func(ctx context.Context, serial string) (*ca.Certificate, error)
-	Revoke      func(ctx context.Context, r ca.RevokeRequest) error
+	Revoke      func(ctx context.Context, r revocation.Request) error
 	Request     func(ctx context.Context, id string) (*admin.Approval, error)
 	Catalog     *catalog.Catalog
 	Drafts      *approvals.Drafts

@@ -15,6 +15,7 @@ import (
 	"chancery/ca/adopt"
 	"chancery/ca/certpath"
 	"chancery/ca/certprofile"
+	"chancery/ca/revocation"
 	"chancery/internal/certfile"
 	"chancery/internal/dn"
 	"chancery/internal/serial"
@@ -72,7 +73,7 @@ type Importer interface {
 	// ImportCertificates imports certificates that another CA issued with an issuer's key. It is safe to repeat.
 	ImportCertificates(ctx context.Context, r adopt.ImportRequest) (adopt.ImportResult, error)
 	// ImportCRL revokes what a CRL of an issuer lists and is not revoked here. It is safe to repeat.
-	ImportCRL(ctx context.Context, r ca.CRLRequest) (ca.CRLResult, error)
+	ImportCRL(ctx context.Context, r revocation.CRLRequest) (revocation.CRLResult, error)
 }
 
 // issuers handles GET /api/v1/issuers.
@@ -222,7 +223,7 @@ func (s *Face) importCRL(c web.Context) error {
 	ctx, cancel := web.DetachSlow(c)
 	defer cancel()
 	res, err := s.Importer.ImportCRL(ctx,
-		ca.CRLRequest{Issuer: name, DER: body.CRL, DryRun: body.DryRun, Requester: web.Requester(c), Client: web.ClientAddress(c)})
+		revocation.CRLRequest{Issuer: name, DER: body.CRL, DryRun: body.DryRun, Requester: web.Requester(c), Client: web.ClientAddress(c)})
 	if err != nil {
 		return err
 	}

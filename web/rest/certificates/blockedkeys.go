@@ -16,6 +16,7 @@ import (
 	"chancery/api"
 	"chancery/ca"
 	"chancery/ca/certsearch"
+	"chancery/ca/revocation"
 	"chancery/sshca"
 	"chancery/web"
 	"chancery/web/problem"
@@ -127,14 +128,17 @@ func (s *BlockedKeys) unblockKey(c web.Context) error {
 }
 
 // changeKey blocks or unblocks a key.
-func (s *BlockedKeys) changeKey(c web.Context, key [32]byte, reason string, change func(context.Context, ca.KeyChange) error) error {
+func (s *BlockedKeys) changeKey(
+	c web.Context, key [32]byte, reason string, change func(context.Context, revocation.KeyChange) error,
+) error {
 	if strings.TrimSpace(reason) == "" || len(reason) > ca.MaxKeyReason {
 		return problem.New(problem.BadParameter, "reason is recorded in the ledger and must be 1 to %d bytes", ca.MaxKeyReason).
 			At("/reason", "")
 	}
 	ctx, cancel := web.Detach(c)
 	defer cancel()
-	if err := change(ctx, ca.KeyChange{Key: key, Reason: reason, Requester: web.Requester(c), Client: web.ClientAddress(c)}); err != nil {
+	ask := revocation.KeyChange{Key: key, Reason: reason, Requester: web.Requester(c), Client: web.ClientAddress(c)}
+	if err := change(ctx, ask); err != nil {
 		return err
 	}
 	return web.WriteJSON(c, http.StatusOK, api.ChangedKey{Key: hex.EncodeToString(key[:])})

@@ -16,6 +16,7 @@ import (
 	"chancery/audit"
 	"chancery/ca"
 	"chancery/ca/certprofile"
+	"chancery/ca/revocation"
 	"chancery/internal/certfile"
 	"chancery/signing/signapi"
 	"chancery/web"
@@ -31,30 +32,30 @@ type Office interface {
 type Blocklist interface {
 	// BlockKey and UnblockKey decide whether a public key gets certificates; BlockedKeys lists
 	// those that do not, newest first.
-	BlockKey(ctx context.Context, c ca.KeyChange) error
-	UnblockKey(ctx context.Context, c ca.KeyChange) error
+	BlockKey(ctx context.Context, c revocation.KeyChange) error
+	UnblockKey(ctx context.Context, c revocation.KeyChange) error
 	BlockedKeys(ctx context.Context, before uint64, limit int) ([]ca.BlockedKey, error)
 }
 
 // Selections keeps the lists of certificates that officers decide on.
 type Selections interface {
 	// KeepChosen records the certificates that officers are asked to revoke, and completes p.
-	KeepChosen(ctx context.Context, c *ca.Chosen, p *admin.RevokeManyParameters, by, client string) error
+	KeepChosen(ctx context.Context, c *revocation.Chosen, p *admin.RevokeManyParameters, by, client string) error
 }
 
 // Revoker revokes certificates and releases them from hold.
 type Revoker interface {
 	// Revoke returns nil only once the revocation is durable. A certificate that is already revoked is a *refusal.Error with
 	// refusal.AlreadyRevoked.
-	Revoke(ctx context.Context, r ca.RevokeRequest) error
+	Revoke(ctx context.Context, r revocation.Request) error
 	// Release ends the hold of a certificate. Errors: *refusal.Error.
-	Release(ctx context.Context, r ca.ReleaseRequest) error
+	Release(ctx context.Context, r revocation.ReleaseRequest) error
 	// RevokeMany revokes certificates by their serials, RevokeKey those that have a key, which
 	// it blocks.
-	RevokeMany(ctx context.Context, r ca.BulkRequest, serials iter.Seq2[string, error]) (ca.BulkResult, error)
-	RevokeKey(ctx context.Context, r ca.BulkRequest, key [32]byte) (ca.BulkResult, error)
+	RevokeMany(ctx context.Context, r revocation.BulkRequest, serials iter.Seq2[string, error]) (revocation.BulkResult, error)
+	RevokeKey(ctx context.Context, r revocation.BulkRequest, key [32]byte) (revocation.BulkResult, error)
 	// RevokeFound revokes what a search finds.
-	RevokeFound(ctx context.Context, r ca.BulkRequest, q ca.Query) (ca.BulkResult, error)
+	RevokeFound(ctx context.Context, r revocation.BulkRequest, q ca.Query) (revocation.BulkResult, error)
 }
 
 // Machines are the programs that have access to the API.

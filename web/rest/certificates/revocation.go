@@ -18,6 +18,7 @@ import (
 	"chancery/api"
 	"chancery/ca"
 	"chancery/ca/certsearch"
+	"chancery/ca/revocation"
 	"chancery/internal/certfile"
 	"chancery/internal/refusal"
 	"chancery/internal/serial"
@@ -75,7 +76,7 @@ func (s *Revocation) revoke(c web.Context) error {
 	if err := requireEndEntity(found); err != nil {
 		return err
 	}
-	ask := ca.RevokeRequest{
+	ask := revocation.Request{
 		Issuer:    found.Issuer,
 		Serial:    found.Serial,
 		Reason:    reason,
@@ -95,7 +96,7 @@ func (s *Revocation) revoke(c web.Context) error {
 	}
 	if refusal.Is(outcome, refusal.Unpublished) {
 		p := *problem.For(outcome)
-		p.SameKey, p.Already = others, ca.WasRevoked(outcome)
+		p.SameKey, p.Already = others, revocation.WasRevoked(outcome)
 		return fmt.Errorf("%w: %w", &p, outcome)
 	}
 	// A certificate from before a restore gets the same response when the request is repeated, although its serial is known
@@ -108,7 +109,7 @@ func (s *Revocation) revoke(c web.Context) error {
 	if found, err = s.Inventory.Certificate(ctx, found.HexSerial()); err != nil {
 		return withSameKey(fmt.Errorf("reading certificate after its revocation: %w", err), others)
 	}
-	result := api.RevokeResult{CertificateDetail: certificateOf(found), SameKey: others, Already: ca.WasRevoked(outcome)}
+	result := api.RevokeResult{CertificateDetail: certificateOf(found), SameKey: others, Already: revocation.WasRevoked(outcome)}
 	return web.WriteJSON(c, http.StatusOK, result)
 }
 
@@ -174,7 +175,7 @@ func (s *Revocation) sameKey(
 			continue
 		}
 		if all && stop == nil && web.Principal(c).May(admin.RevokeCertificates, resourceOf(o)) && requireEndEntity(o) == nil {
-			err := s.Revoker.Revoke(ctx, ca.RevokeRequest{
+			err := s.Revoker.Revoke(ctx, revocation.Request{
 				Issuer:      o.Issuer,
 				Serial:      o.Serial,
 				Reason:      reason,
@@ -219,7 +220,7 @@ func (s *Revocation) release(c web.Context) error {
 	if err != nil {
 		return err
 	}
-	if err := s.Revoker.Release(ctx, ca.ReleaseRequest{
+	if err := s.Revoker.Release(ctx, revocation.ReleaseRequest{
 		Issuer:    found.Issuer,
 		Serial:    found.Serial,
 		Requester: web.Requester(c),
@@ -263,7 +264,7 @@ func (s *Revocation) revokeMany(c web.Context) error {
 	}
 	ctx, cancel := web.DetachSlow(c) // a key may have many certificates
 	defer cancel()
-	ask := ca.BulkRequest{
+	ask := revocation.BulkRequest{
 		Reason:    reason,
 		Requester: web.Requester(c),
 		Client:    web.ClientAddress(c),
@@ -278,14 +279,14 @@ func (s *Revocation) revokeMany(c web.Context) error {
 			return requireEndEntity(f)
 		},
 	}
-	var res ca.BulkResult
+	var res revocation.BulkResult
 	if body.Query != "" {
 		counting, stop := web.UntilHangUp(c)
 		defer stop()
-		var found ca.Chosen
+		var found revocation.Chosen
 		q := ca.Query{At: time.Now(), Within: ca.Revocable(web.Principal(c))}
 		p := admin.RevokeManyParameters{Search: body.Query, Cause: reason.String()}
-		found, err = ca.Choose(counting, s.Inventory.Certificates, body.Query, q, maxChosen, ask.May)
+		found, err = revocation.Choose(counting, s.Inventory.Certificates, body.Query, q, maxChosen, ask.May)
 		needsOfficers := s.RevokeAlone > 0 && found.Number > s.RevokeAlone
 		if err == nil && !found.More && needsOfficers && body.SameKey {
 			if web.Principal(c).MustSign() {
@@ -294,7 +295,7 @@ func (s *Revocation) revokeMany(c web.Context) error {
 						"send it with a token, or revoke by key (--of-key)", found.Number).At("/same_key", "")
 			}
 			p.Reason = "includes all other certificates with the same keys"
-			found, err = ca.Choose(counting, s.findWithSameKey(ask.May), body.Query, q, maxChosen, ask.May)
+			found, err = revocation.Choose(counting, s.findWithSameKey(ask.May), body.Query, q, maxChosen, ask.May)
 		}
 		switch {
 		case err != nil:
@@ -342,7 +343,7 @@ func (s *Revocation) revokeMany(c web.Context) error {
 
 // restrictToCounted narrows a request's check to the certificates that were counted, and with SameKey the others of their keys, which
 // are checked after them.
-func restrictToCounted(ask ca.BulkRequest, found *ca.Chosen) func(*ca.Certificate) error {
+func restrictToCounted(ask revocation.BulkRequest, found *revocation.Chosen) func(*ca.Certificate) error {
 	var keys sync.Map
 	return func(f *ca.Certificate) error {
 		if err := ask.May(f); err != nil {
@@ -370,7 +371,7 @@ func restrictToCounted(ask ca.BulkRequest, found *ca.Chosen) func(*ca.Certificat
 }
 
 // askToRevoke has the officers decide on the certificates that a search finds.
-func (s *Revocation) askToRevoke(ctx context.Context, c web.Context, p admin.RevokeManyParameters, found ca.Chosen) error {
+func (s *Revocation) askToRevoke(ctx context.Context, c web.Context, p admin.RevokeManyParameters, found revocation.Chosen) error {
 	if web.Principal(c).MustSign() {
 		return problem.New(problem.NeedsOfficers,
 			"revoking %d certificates needs the officers' approval; an officer must sign their own request, "+

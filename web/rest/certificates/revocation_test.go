@@ -13,6 +13,7 @@ import (
 	"chancery/acme"
 	"chancery/audit"
 	"chancery/ca"
+	"chancery/ca/revocation"
 	. "chancery/test/kit/webtest"
 )
 
@@ -92,11 +93,11 @@ func TestRenewNamedOnes(t *testing.T) {
 // breaking is a CA whose ledger goes away when it is to revoke.
 type breaking struct{ *FakeCA }
 
-func (breaking) RevokeFound(context.Context, ca.BulkRequest, ca.Query) (ca.BulkResult, error) {
-	return ca.BulkResult{Revoked: 1, SameKey: twins}, audit.ErrUnavailable
+func (breaking) RevokeFound(context.Context, revocation.BulkRequest, ca.Query) (revocation.BulkResult, error) {
+	return revocation.BulkResult{Revoked: 1, SameKey: twins}, audit.ErrUnavailable
 }
 
-func (b breaking) Revoke(ctx context.Context, r ca.RevokeRequest) error {
+func (b breaking) Revoke(ctx context.Context, r revocation.Request) error {
 	if r.Serial != "4f2a" {
 		return audit.ErrUnavailable
 	}

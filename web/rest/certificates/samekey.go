@@ -9,7 +9,7 @@ import (
 	"chancery/web/problem"
 )
 
-// findWithSameKey returns a search for one [ca.Choose], in which each certificate that may be revoked is followed by the others
+// findWithSameKey returns a search for one [revocation.Choose], in which each certificate that may be revoked is followed by the others
 // of its key. Officers approve a fixed list, so it fails if it would have to leave one of those out.
 func (s *Revocation) findWithSameKey(may func(*ca.Certificate) error) func(context.Context, ca.Query) (ca.Page, error) {
 	listed := map[[2]string]bool{}

@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"chancery/ca"
+	"chancery/ca/revocation"
 	"chancery/test/kit/tier"
 	. "chancery/test/kit/webtest"
 )
@@ -96,7 +97,7 @@ type counting struct {
 	revoked *[]string
 }
 
-func (c counting) RevokeFound(ctx context.Context, r ca.BulkRequest, q ca.Query) (res ca.BulkResult, err error) {
+func (c counting) RevokeFound(ctx context.Context, r revocation.BulkRequest, q ca.Query) (res revocation.BulkResult, err error) {
 	// issued concurrently
 	c.Newest = append([]*ca.Certificate{
 		{Serial: "99", Issuer: "issuing", Profile: "tls-server", DER: PKI().Leaf, NotAfter: time.Now().Add(time.Hour), Done: 99},

@@ -14,6 +14,7 @@ import (
 	"chancery/admin"
 	"chancery/api"
 	"chancery/ca"
+	"chancery/ca/drill"
 	"chancery/cmd/internal/cli/approve"
 	"chancery/cmd/internal/cli/ceremony"
 	"chancery/cmd/internal/cli/client"
@@ -211,7 +212,7 @@ func caDrillCommand() *cobra.Command {
 					return err
 				}
 			}
-			var d ca.DrillReport
+			var d drill.Report
 			return v.Print(c, json.RawMessage(body), &d, func(w io.Writer) { printDrill(w, &d, made.Entry) })
 		},
 	}
@@ -221,7 +222,7 @@ func caDrillCommand() *cobra.Command {
 	return command.Needs(c, admin.RevokeCertificates, admin.ReadCertificates)
 }
 
-func printDrill(w io.Writer, d *ca.DrillReport, entry uint64) {
+func printDrill(w io.Writer, d *drill.Report, entry uint64) {
 	t := d.Toll
 	fmt.Fprintf(w, "issuer\t%s, to be replaced by %s\n", plaintext.Visible(d.Issuer), plaintext.Visible(d.Successor))
 	fmt.Fprintf(w, "certificates in use\t%d\n", t.Certificates)

@@ -11,7 +11,7 @@ import (
 
 	"chancery/admin"
 	"chancery/audit"
-	"chancery/ca"
+	"chancery/ca/revocation"
 	"chancery/cmd/internal/cli/command"
 	"chancery/hsmstore/rollback"
 	"chancery/internal/exit"
@@ -297,7 +297,7 @@ func (a *approved) revoke(ctx context.Context, serials []audit.LostSerial) error
 	running, stop := context.WithCancel(context.WithoutCancel(ctx))
 	done := make(chan error, 1)
 	go func() { done <- a.ledger.Run(running) }()
-	revoked, strange, err := ca.Recover(ctx, a.ledger, a.db.CAStorage(), a.grant, serials)
+	revoked, strange, err := revocation.Recover(ctx, a.ledger, a.db.CAStorage(), a.grant, serials)
 	stop()
 	if err := errors.Join(err, <-done); err != nil {
 		return err

@@ -1,4 +1,4 @@
-package ca
+package revocation
 
 import (
 	"cmp"
@@ -12,16 +12,17 @@ import (
 	"sync"
 
 	"chancery/audit"
+	"chancery/ca"
 	"chancery/internal/refusal"
 )
 
 // BulkRequest holds the parameters shared by the revocations of a bulk operation.
 type BulkRequest struct {
-	Reason    Reason
+	Reason    ca.Reason
 	Requester string
 	Client    string
 	// May reports whether the caller may revoke a certificate; its error refuses that one. nil: all.
-	May func(*Certificate) error
+	May func(*ca.Certificate) error
 	// SameKey revokes with each certificate all others that have its key, if the reason is KeyCompromise.
 	SameKey bool
 
@@ -39,7 +40,7 @@ type BulkResult struct {
 	Unpublished []string
 	// SameKey are certificates that are still valid although their key was compromised: those that have the key of
 	// one that was revoked for that reason. After an error it has those that could still be found.
-	SameKey []*Certificate
+	SameKey []*ca.Certificate
 }
 
 func (r *BulkResult) noteUnpublished(texts ...string) {
@@ -104,7 +105,7 @@ func (rev *Revoker) lookUp(ctx context.Context, page []string) ([]candidate, err
 	var octets [][]byte
 	for i, text := range page {
 		out[i].serial = text
-		if n, err := ReadSerial(text); err == nil && n.Decimal == nil {
+		if n, err := ca.ReadSerial(text); err == nil && n.Decimal == nil {
 			octets = append(octets, n.Octets)
 		}
 	}
@@ -119,7 +120,7 @@ func (rev *Revoker) lookUp(ctx context.Context, page []string) ([]candidate, err
 	if err != nil {
 		return nil, fmt.Errorf("looking for certificates by their serials: %w", err)
 	}
-	at := map[string]*StoredCertificate{}
+	at := map[string]*ca.StoredCertificate{}
 	for i := range found {
 		if serial := string(found[i].Serial); at[serial] != nil || elsewhere[serial] { // two issuers have this serial
 			elsewhere[serial] = true
@@ -129,7 +130,7 @@ func (rev *Revoker) lookUp(ctx context.Context, page []string) ([]candidate, err
 		}
 	}
 	for i := range out {
-		if n, err := ReadSerial(out[i].serial); err == nil && n.Decimal == nil {
+		if n, err := ca.ReadSerial(out[i].serial); err == nil && n.Decimal == nil {
 			if s := at[string(n.Octets)]; s != nil {
 				out[i].cert, out[i].stored, out[i].named = rev.registry.Describe(s), s, true
 			}
@@ -140,7 +141,7 @@ func (rev *Revoker) lookUp(ctx context.Context, page []string) ([]candidate, err
 
 // RevokeFound revokes every certificate that a search finds, newest first. Certificates that are revoked or issued while it
 // runs do not affect the others.
-func (rev *Revoker) RevokeFound(ctx context.Context, r BulkRequest, q Query) (BulkResult, error) {
+func (rev *Revoker) RevokeFound(ctx context.Context, r BulkRequest, q ca.Query) (BulkResult, error) {
 	if err := checkReason(r.Reason, false); err != nil {
 		return BulkResult{}, err
 	}
@@ -178,7 +179,7 @@ func (rev *Revoker) RevokeKey(ctx context.Context, r BulkRequest, key [32]byte) 
 	}
 
 	otherKinds := 0
-	if r.Reason != CertificateHold { // other kinds have no way to release one
+	if r.Reason != ca.CertificateHold { // other kinds have no way to release one
 		if otherKinds, err = rev.revokeOtherKinds(ctx, map[[32]byte]bool{key: true}, r.Requester, r.Reason); err != nil {
 			return BulkResult{OtherKinds: otherKinds}, err
 		}
@@ -210,9 +211,9 @@ func (rev *Revoker) RevokeKey(ctx context.Context, r BulkRequest, key [32]byte) 
 // candidate is a certificate to be revoked; without cert it must still be looked up.
 type candidate struct {
 	serial string // as it was given
-	cert   *Certificate
-	stored *StoredCertificate // its row, if it was read just now
-	named  bool               // it was found by serial
+	cert   *ca.Certificate
+	stored *ca.StoredCertificate // its row, if it was read just now
+	named  bool                  // it was found by serial
 }
 
 // bulk collects the outcomes of concurrent revocations.
@@ -313,7 +314,7 @@ func (rev *Revoker) revokeOne(ctx context.Context, r BulkRequest, c *candidate) 
 	if c.stored != nil {
 		return false, rev.revokeListed(ctx, r, c)
 	}
-	return false, rev.revokeX509(ctx, RevokeRequest{
+	return false, rev.revokeX509(ctx, Request{
 		Issuer:      c.cert.Issuer,
 		Serial:      c.cert.Serial,
 		Reason:      r.Reason,
@@ -335,7 +336,7 @@ func (rev *Revoker) revokeListed(ctx context.Context, r BulkRequest, c *candidat
 		return rev.alreadyRevoked(is, c.cert.Serial)
 	}
 	err = rev.revokeStored(ctx,
-		revocation{is: is, serial: c.stored.Serial, reason: r.Reason, requester: r.Requester, client: r.Client, grant: r.grant}, c.stored)
+		pending{is: is, serial: c.stored.Serial, reason: r.Reason, requester: r.Requester, client: r.Client, grant: r.grant}, c.stored)
 	if errors.Is(err, audit.ErrExists) {
 		return rev.alreadyRevoked(is, c.cert.Serial)
 	}
@@ -347,6 +348,6 @@ func (rev *Revoker) revokeListed(ctx context.Context, r BulkRequest, c *candidat
 
 // givesWayTo reports whether a certificate that is revoked for one reason can be revoked again for another: see
 // [Revoker.Revoke].
-func givesWayTo(r, next Reason) bool {
-	return r == CertificateHold && next != CertificateHold || next == KeyCompromise && r != KeyCompromise
+func givesWayTo(r, next ca.Reason) bool {
+	return r == ca.CertificateHold && next != ca.CertificateHold || next == ca.KeyCompromise && r != ca.KeyCompromise
 }

@@ -1,6 +1,7 @@
-package ca
+package revocation
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -8,12 +9,13 @@ import (
 
 	"chancery/admin"
 	"chancery/audit"
+	"chancery/ca"
 	"chancery/internal/refusal"
 )
 
 // reasonForCA reads a reason for which the certificate of a CA can be revoked.
-func reasonForCA(cause string) (Reason, error) {
-	at := slices.IndexFunc(revocable, func(r Reason) bool { return r.String() == cause })
+func reasonForCA(cause string) (ca.Reason, error) {
+	at := slices.IndexFunc(revocable, func(r ca.Reason) bool { return r.String() == cause })
 	if at < 0 {
 		return 0, refusal.New(refusal.BadReason, "cause", "%q is not a reason code; chancery ca revoke --help lists them",
 			refusal.Clip(cause))
@@ -22,7 +24,7 @@ func reasonForCA(cause string) (Reason, error) {
 }
 
 // revocableIssuer finds an issuer whose certificate can be revoked, and who signed it.
-func (rev *Revoker) revocableIssuer(name, cause string) (is, by *Issuer, reason Reason, err error) {
+func (rev *Revoker) revocableIssuer(name, cause string) (is, by *ca.Issuer, reason ca.Reason, err error) {
 	if is, err = rev.registry.Issuer(name); err != nil {
 		return nil, nil, 0, err
 	}
@@ -52,7 +54,7 @@ func (rev *Revoker) revocableIssuer(name, cause string) (is, by *Issuer, reason 
 
 // MayRevokeIssuer reports why [Revoker.RevokeIssuer] would refuse, apart from the grant.
 func (rev *Revoker) MayRevokeIssuer(ctx context.Context, name, cause string) error {
-	elsewhere, err := IsSubordinate(ctx, rev.cfg.Storage.Issuers, name)
+	elsewhere, err := ca.IsSubordinate(ctx, rev.cfg.Storage.Issuers, name)
 	if err != nil {
 		return err
 	}
@@ -79,7 +81,7 @@ func (rev *Revoker) RevokeIssuer(ctx context.Context, g *admin.Grant, name, caus
 	if err := g.Spend(admin.RevokeIssuerAct(name, cause)); err != nil {
 		return fmt.Errorf("revoking issuer %s: %w", name, err)
 	}
-	err = rev.revokeStored(ctx, revocation{is: by, serial: serial, reason: reason, requester: "officers", grant: g.Hash()}, stored)
+	err = rev.revokeStored(ctx, pending{is: by, serial: serial, reason: reason, requester: "officers", grant: g.Hash()}, stored)
 	if errors.Is(err, audit.ErrExists) {
 		return refusal.New(refusal.AlreadyRevoked, "name", "issuer %s is already revoked", name)
 	}
@@ -87,4 +89,53 @@ func (rev *Revoker) RevokeIssuer(ctx context.Context, g *admin.Grant, name, caus
 		return err
 	}
 	return rev.publish(by)
+}
+
+// RevokeSubordinate revokes certificates of a CA whose key is elsewhere. The grant is first used after all checks.
+func (rev *Revoker) RevokeSubordinate(ctx context.Context, g *admin.Grant, r admin.RevokeIssuerParameters) error {
+	reason, err := reasonForCA(r.Cause)
+	if err != nil {
+		return err
+	}
+	all, err := rev.registry.Subordinates(ctx)
+	if err != nil {
+		return err
+	}
+	var chosen []ca.Subordinate
+	var parents []*ca.Issuer
+	for n, serial := range r.Serials {
+		at := slices.IndexFunc(all, func(s ca.Subordinate) bool { return s.Name == r.Name && s.Serial() == serial })
+		if at < 0 {
+			return refusal.New(refusal.NotFound, "serials", "CA %s has no certificate %s; chancery ca show lists them",
+				refusal.Clip(r.Name), refusal.Clip(serial))
+		}
+		by, err := rev.registry.Issuer(all[at].Parent)
+		if err != nil {
+			return err
+		}
+		if all[at].Revoked != nil || slices.Contains(r.Serials[:n], serial) {
+			return rev.alreadyRevoked(by, serial)
+		}
+		chosen = append(chosen, all[at])
+		parents = append(parents, by)
+	}
+	acts := r.Acts()
+	var unpublished error
+	for n, s := range chosen {
+		if err := g.Spend(acts[n]); err != nil {
+			return fmt.Errorf("revoking CA %s: %w", r.Name, err)
+		}
+		w := pending{is: parents[n], serial: s.Cert.SerialNumber.Bytes(), reason: reason, requester: "officers", grant: g.Hash()}
+		stored, err := rev.cfg.Storage.Certificates.Certificate(ctx, w.is.SPKI(), w.serial)
+		if errors.Is(err, audit.ErrNotFound) { // the ledger before a restore has it
+			err = rev.revokeWithoutRow(ctx, w, s.Cert)
+		} else if err == nil {
+			err = rev.revokeStored(ctx, w, stored)
+		}
+		if err != nil {
+			return fmt.Errorf("revoking CA %s: %w", r.Name, err)
+		}
+		unpublished = cmp.Or(rev.publish(w.is), unpublished)
+	}
+	return unpublished
 }

@@ -1,4 +1,14 @@
-package ca
+// Package drill asks what would become of the certificates of an issuer if its key were compromised now.
+//
+// Each certificate is prepared again, for the same names, subject and public key, as the issuer's successor would issue it, with
+// all checks and lints. A [ca.StandIn] decides, so nothing is signed and nothing changes. The result is a [Toll]: what would renew
+// automatically, what waits for somebody, and what the rules would refuse.
+//
+// A [Report] adds the steps of the replacement and how long it would take. Its hash is recorded in the ledger, so that a signed
+// checkpoint covers it. Package ops/cas knows the steps, and runs drills for the console and the API. The renewal
+// waves that a [Pace] proposes are one row of package acme: the serial determines the wave, so the cost is independent of the
+// number of certificates, and nothing has to keep running until the last wave.
+package drill
 
 import (
 	"cmp"
@@ -9,14 +19,22 @@ import (
 	"strings"
 	"time"
 
+	"chancery/ca"
 	"chancery/ca/certsearch"
 	"chancery/internal/certfile"
 	"chancery/internal/refusal"
 )
 
-// A fire drill asks what would become of the certificates of an issuer if its key were compromised now: each
-// is prepared again, for the same names, subject and public key, as its successor would issue it, with all
-// checks and lints. Nothing is signed and nothing changes.
+// Service runs drills and keeps their reports.
+type Service struct {
+	authority *ca.Authority
+	cfg       ca.Config
+}
+
+// New returns the service for an authority. cfg is what that authority was made with.
+func New(a *ca.Authority, cfg ca.Config) *Service {
+	return &Service{authority: a, cfg: cfg.WithDefaults()}
+}
 
 // Toll is the result of a drill. Certificates that a later one has replaced do not count, nor do those of the issuer's OCSP
 // responder, which its successor does not need.
@@ -71,24 +89,27 @@ const (
 
 // Drill finds out what would become of an issuer's certificates. If successor does not exist yet, it is assumed to be like
 // the issuer. looked, if not nil, is called periodically with the number examined so far.
-func (a *Authority) Drill(ctx context.Context, issuer, successor string, looked func(int)) (*Toll, error) {
-	standIn, err := a.StandIn(ctx, issuer, successor)
+func (s *Service) Drill(ctx context.Context, issuer, successor string, looked func(int)) (*Toll, error) {
+	standIn, err := s.authority.StandIn(ctx, issuer, successor)
 	if err != nil {
 		return nil, err
 	}
-	d := drill{a: a, successor: standIn, now: a.cfg.Now(), toll: &Toll{}, rules: map[string]*TollCount{}, people: map[string]*TollCount{}}
+	d := drill{
+		keys: s.cfg.Keys, successor: standIn, now: s.cfg.Now(),
+		toll: &Toll{}, rules: map[string]*TollCount{}, people: map[string]*TollCount{},
+	}
 	if looked == nil {
 		looked = func(int) {}
 	}
-	for q := (Query{At: d.now, Limit: drillPage,
+	for q := (ca.Query{At: d.now, Limit: drillPage,
 		Terms: []certsearch.Term{{Key: certsearch.ByIssuer, Text: issuer}, {Key: certsearch.ByState, Text: string(certsearch.Good)}}}); ; {
 		begin := time.Now()
-		page, err := a.Inventory.Certificates(ctx, q)
+		page, err := s.authority.Inventory.Certificates(ctx, q)
 		if err != nil {
 			return nil, fmt.Errorf("reading the certificates of %s: %w", issuer, err)
 		}
 		for _, c := range page.Certificates {
-			if c.Renewed || c.Profile == OCSPProfile {
+			if c.Renewed || c.Profile == ca.OCSPProfile {
 				continue
 			}
 			if err := d.examine(ctx, c); err != nil {
@@ -106,7 +127,7 @@ func (a *Authority) Drill(ctx context.Context, issuer, successor string, looked 
 		}
 	}
 	d.toll.Rules, d.toll.People = ranked(d.rules), ranked(d.people)
-	if d.toll.Replaced, err = a.inUse(ctx, successor); err != nil {
+	if d.toll.Replaced, err = s.inUse(ctx, successor); err != nil {
 		return nil, err
 	}
 	return d.toll, nil
@@ -114,14 +135,14 @@ func (a *Authority) Drill(ctx context.Context, issuer, successor string, looked 
 
 // inUse counts the certificates of an issuer that are good and have no later one of the same names and profile; 0 if there is
 // no such issuer. It sums a few hundred rows and lags by a second.
-func (a *Authority) inUse(ctx context.Context, issuer string) (n int, err error) {
-	now := a.cfg.Now()
-	ends, err := a.Inventory.Expiry(ctx, now, now.AddDate(100, 0, 0), []Scope{{Issuer: issuer}})
+func (s *Service) inUse(ctx context.Context, issuer string) (n int, err error) {
+	now := s.cfg.Now()
+	ends, err := s.authority.Inventory.Expiry(ctx, now, now.AddDate(100, 0, 0), []ca.Scope{{Issuer: issuer}})
 	if err != nil {
 		return 0, fmt.Errorf("counting the certificates of %s: %w", issuer, err)
 	}
 	for _, e := range ends {
-		if e.Profile != OCSPProfile {
+		if e.Profile != ca.OCSPProfile {
 			n += e.Certificates - e.Renewed
 		}
 	}
@@ -130,18 +151,18 @@ func (a *Authority) inUse(ctx context.Context, issuer string) (n int, err error)
 
 // Share returns how far the replacement of an issuer by its successor has come: how many certificates in use each of them has
 // signed.
-func (a *Authority) Share(ctx context.Context, issuer, successor string) (left, replaced int, err error) {
-	if left, err = a.inUse(ctx, issuer); err != nil {
+func (s *Service) Share(ctx context.Context, issuer, successor string) (left, replaced int, err error) {
+	if left, err = s.inUse(ctx, issuer); err != nil {
 		return 0, 0, err
 	}
-	replaced, err = a.inUse(ctx, successor)
+	replaced, err = s.inUse(ctx, successor)
 	return left, replaced, err
 }
 
 // drill is the state of a running drill.
 type drill struct {
-	a             *Authority
-	successor     *StandIn
+	keys          ca.Keys
+	successor     *ca.StandIn
 	now           time.Time
 	toll          *Toll
 	rules, people map[string]*TollCount
@@ -149,7 +170,7 @@ type drill struct {
 }
 
 // examine examines one certificate.
-func (d *drill) examine(ctx context.Context, c *Certificate) error {
+func (d *drill) examine(ctx context.Context, c *ca.Certificate) error {
 	d.toll.Certificates++
 	waits, err := d.prepareSuccessor(ctx, c)
 	var denial *refusal.Error
@@ -172,7 +193,7 @@ func (d *drill) examine(ctx context.Context, c *Certificate) error {
 
 // prepareSuccessor prepares the successor of a certificate and returns what it would wait for, or "". If the rules refuse it, the
 // error is a *refusal.Error.
-func (d *drill) prepareSuccessor(ctx context.Context, c *Certificate) (waits string, err error) {
+func (d *drill) prepareSuccessor(ctx context.Context, c *ca.Certificate) (waits string, err error) {
 	if c.Predecessor {
 		return WaitsElsewhere, nil
 	}
@@ -183,7 +204,7 @@ func (d *drill) prepareSuccessor(ctx context.Context, c *Certificate) (waits str
 	if cert.IsCA {
 		return WaitsCA, nil
 	}
-	if d.a.cfg.Keys.PurposeOf(KeyOf(cert)) != 0 {
+	if d.keys.PurposeOf(ca.KeyOf(cert)) != 0 {
 		return WaitsHSM, nil
 	}
 
@@ -204,7 +225,7 @@ func (d *drill) prepareSuccessor(ctx context.Context, c *Certificate) (waits str
 }
 
 // list records a case, while there is room.
-func (d *drill) list(c *Certificate, rule, why string) {
+func (d *drill) list(c *ca.Certificate, rule, why string) {
 	if len(d.toll.Cases) == maxCases || d.text > maxCaseText {
 		d.toll.More++
 		return

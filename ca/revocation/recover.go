@@ -1,4 +1,4 @@
-package ca
+package revocation
 
 import (
 	"context"
@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"chancery/audit"
+	"chancery/ca"
 	"chancery/internal/certfile"
 )
 
@@ -15,7 +16,7 @@ import (
 // assigned meanwhile, and every serial of a lost entry is revoked, whether it was issued or revoked there. grant is the
 // officers' grant. It may be called again. strange counts serials of issuers that were themselves lost.
 func Recover(
-	ctx context.Context, ledger *audit.Ledger, st Storage, grant [32]byte, lost []audit.LostSerial,
+	ctx context.Context, ledger *audit.Ledger, st ca.Storage, grant [32]byte, lost []audit.LostSerial,
 ) (revoked, strange uint64, err error) {
 	issuers, err := st.Issuers.Issuers(ctx)
 	if err != nil {
@@ -29,7 +30,7 @@ func Recover(
 			return 0, 0, fmt.Errorf("issuer %s: %w", i.Name, err)
 		}
 		ends[i.SPKI] = cert.NotAfter
-		row := RaiseCRLs{Issuer: i.SPKI, Number: NumbersBegin(i.CRLNumber, now), This: now}
+		row := ca.RaiseCRLs{Issuer: i.SPKI, Number: NumbersBegin(i.CRLNumber, now), This: now}
 		var f audit.Fields
 		f.Hash(audit.TagIssuer, i.SPKI)
 		f.Uint64(audit.TagCRLNumber, row.Number)
@@ -58,10 +59,10 @@ func Recover(
 
 // revokeLost revokes a serial of a lost entry; audit.ErrExists if it is already revoked, or is to stay valid.
 func revokeLost(
-	ctx context.Context, ledger *audit.Ledger, st Storage, grant [32]byte, l audit.LostSerial, now, issuerEnds time.Time,
+	ctx context.Context, ledger *audit.Ledger, st ca.Storage, grant [32]byte, l audit.LostSerial, now, issuerEnds time.Time,
 ) error {
-	reason := Unspecified
-	if i := slices.IndexFunc(revocable, func(r Reason) bool { return r.String() == l.Reason }); i >= 0 {
+	reason := ca.Unspecified
+	if i := slices.IndexFunc(revocable, func(r ca.Reason) bool { return r.String() == l.Reason }); i >= 0 {
 		reason = revocable[i]
 	}
 	at := now
@@ -79,32 +80,18 @@ func revokeLost(
 	switch {
 	case errors.Is(err, audit.ErrNotFound):
 		f.Text(audit.TagState, "lost")
-		row = LoseSerial{CarryRevocation{Issuer: l.Issuer, Serial: l.Serial, Shard: l.Shard, Reason: reason, At: at, NotAfter: issuerEnds}}
+		row = ca.LoseSerial{CarryRevocation: ca.CarryRevocation{
+			Issuer: l.Issuer, Serial: l.Serial, Shard: l.Shard, Reason: reason, At: at, NotAfter: issuerEnds,
+		}}
 	case err != nil:
 		return err
 	case l.IfUnknown:
 		return audit.ErrExists
 	default:
 		l.Shard = known.Shard
-		row = RevokeSerial{Issuer: l.Issuer, Serial: l.Serial, Reason: reason, At: at}
+		row = ca.RevokeSerial{Issuer: l.Issuer, Serial: l.Serial, Reason: reason, At: at}
 	}
 	f.Shard(l.Shard)
 	_, err = ledger.Append(ctx, audit.Event(audit.OpRevoke, f), row)
 	return err
 }
-
-// RaiseCRLs commits with the OpRecovery entry of an issuer: its CRLs continue above Number and after This. audit.ErrConflict
-// if they already do.
-type RaiseCRLs struct {
-	Issuer [32]byte // SHA-256 of the issuer's SPKI
-	Number uint64
-	This   time.Time
-}
-
-// LoseSerial commits with the OpRevoke entry of a serial whose intent was lost: it is revoked until its issuer's certificate
-// expires, and never used again. audit.ErrExists as for [RevokeSerial].
-type LoseSerial struct{ CarryRevocation }
-
-// Projection marks the types as audit.Projection; dbstore applies them.
-func (RaiseCRLs) Projection()  {}
-func (LoseSerial) Projection() {}

@@ -1,4 +1,4 @@
-package ca
+package revocation
 
 import (
 	"bytes"
@@ -17,9 +17,11 @@ import (
 	"time"
 
 	"chancery/audit"
+	"chancery/ca"
 	"chancery/ca/certpath"
 	"chancery/ca/certprofile"
 	"chancery/ca/crlcache"
+	"chancery/ca/internal/tosign"
 	"chancery/hsmstore"
 	"chancery/internal/certfile"
 	"chancery/internal/refusal"
@@ -27,8 +29,8 @@ import (
 
 // Publisher issues CRLs when they are due, and serves the newest ones.
 type Publisher struct {
-	cfg      *Config
-	registry *Registry
+	cfg      *ca.Config
+	registry *ca.Registry
 
 	mu     sync.Mutex // one CRL at a time
 	cache  *crlcache.Cache
@@ -44,7 +46,7 @@ type crlState struct {
 	gathered map[uint64]gathering // by shard; only while CRLs are examined
 }
 
-func (pub *Publisher) stateOf(is *Issuer) *crlState {
+func (pub *Publisher) stateOf(is *ca.Issuer) *crlState {
 	pub.statesMu.Lock()
 	defer pub.statesMu.Unlock()
 
@@ -105,12 +107,12 @@ func (pub *Publisher) freshen(ctx context.Context, patient bool) (next time.Dura
 		return next, fmt.Errorf("reading issuers: %w", err)
 	}
 	var errs []error
-	failed := func(i *Issuer, err error) {
+	failed := func(i *ca.Issuer, err error) {
 		if err != nil {
 			errs = append(errs, fmt.Errorf("issuer %s: %w", i.Name(), err))
 		}
 	}
-	by := map[[32]byte]*Issuer{}
+	by := map[[32]byte]*ca.Issuer{}
 	for _, r := range recs {
 		is, err := pub.registry.Issuer(r.Name)
 		if refusal.Is(err, refusal.IssuerUnavailable) { // it did not load, which was reported then
@@ -155,7 +157,7 @@ func (pub *Publisher) freshen(ctx context.Context, patient bool) (next time.Dura
 			next = min(next, wait)
 			continue
 		}
-		side.run(func() (*Issuer, error) { return is, pub.freshCRL(ctx, is, r) })
+		side.run(func() (*ca.Issuer, error) { return is, pub.freshCRL(ctx, is, r) })
 	}
 	side.wait(failed)
 	for _, is := range by {
@@ -167,10 +169,10 @@ func (pub *Publisher) freshen(ctx context.Context, patient bool) (next time.Dura
 }
 
 // wrongCRLsOf returns the CRLs that the sweeper found wrong, besides those that are due.
-func (pub *Publisher) wrongCRLsOf(ctx context.Context, is *Issuer, due []CRLRecord) (out []CRLRecord, err error) {
+func (pub *Publisher) wrongCRLsOf(ctx context.Context, is *ca.Issuer, due []ca.CRLRecord) (out []ca.CRLRecord, err error) {
 	for _, shard := range is.WrongCRLs() {
-		k := CRLKey{Issuer: is.SPKI(), Shard: shard}
-		if slices.ContainsFunc(due, func(r CRLRecord) bool { return r.CRLKey == k }) {
+		k := ca.CRLKey{Issuer: is.SPKI(), Shard: shard}
+		if slices.ContainsFunc(due, func(r ca.CRLRecord) bool { return r.CRLKey == k }) {
 			continue
 		}
 		r, err := pub.cfg.Storage.CRLs.CRL(ctx, k, false)
@@ -184,13 +186,13 @@ func (pub *Publisher) wrongCRLsOf(ctx context.Context, is *Issuer, due []CRLReco
 
 // openNext opens the next shard of an issuer when the last one is full: its first CRL exists before any certificate names it.
 // While there was only one shard, its CRL covered all certificates; it is given a scope first.
-func (pub *Publisher) openNext(ctx context.Context, is *Issuer) error {
+func (pub *Publisher) openNext(ctx context.Context, is *ca.Issuer) error {
 	full, err := is.LoadShard(ctx)
 	if err != nil || !full {
 		return err
 	}
 	last := is.OpenShard()
-	first, err := pub.cfg.Storage.CRLs.CRL(ctx, CRLKey{Issuer: is.SPKI()}, false)
+	first, err := pub.cfg.Storage.CRLs.CRL(ctx, ca.CRLKey{Issuer: is.SPKI()}, false)
 	if err != nil {
 		return err
 	}
@@ -201,7 +203,7 @@ func (pub *Publisher) openNext(ctx context.Context, is *Issuer) error {
 	}
 	// For an adopted or restored issuer, every CRL must be newer than the last one from the old CA. That one may have been
 	// issued a moment ago, which is less than thisUpdate is backdated.
-	r := CRLRecord{CRLKey: CRLKey{Issuer: is.SPKI(), Shard: last + 1}, Begun: first.Begun}
+	r := ca.CRLRecord{CRLKey: ca.CRLKey{Issuer: is.SPKI(), Shard: last + 1}, Begun: first.Begun}
 	if err := pub.makeCRL(ctx, is, r, true); err != nil {
 		return fmt.Errorf("opening shard %d: %w", r.Shard, err)
 	}
@@ -210,7 +212,7 @@ func (pub *Publisher) openNext(ctx context.Context, is *Issuer) error {
 }
 
 // freshCRL issues the next CRL of a shard, unless another node has started on it.
-func (pub *Publisher) freshCRL(ctx context.Context, is *Issuer, r CRLRecord) error {
+func (pub *Publisher) freshCRL(ctx context.Context, is *ca.Issuer, r ca.CRLRecord) error {
 	if now, err := pub.cfg.Storage.CRLs.CRL(ctx, r.CRLKey, false); err != nil || !now.Begun.Equal(r.Begun) {
 		return err
 	}
@@ -218,7 +220,7 @@ func (pub *Publisher) freshCRL(ctx context.Context, is *Issuer, r CRLRecord) err
 }
 
 // makeCRL issues the next complete CRL of a shard, and its delta CRL if enabled. sharded says that it names its scope.
-func (pub *Publisher) makeCRL(ctx context.Context, is *Issuer, r CRLRecord, sharded bool) error {
+func (pub *Publisher) makeCRL(ctx context.Context, is *ca.Issuer, r ca.CRLRecord, sharded bool) error {
 	this, err := pub.thisUpdate(ctx, r, time.Duration(is.CRLSettings().Validity))
 	if err != nil {
 		return err
@@ -231,7 +233,7 @@ func (pub *Publisher) makeCRL(ctx context.Context, is *Issuer, r CRLRecord, shar
 }
 
 // makeCRLOf is makeCRL with a thisUpdate.
-func (pub *Publisher) makeCRLOf(ctx context.Context, is *Issuer, r CRLRecord, this time.Time, sharded bool) error {
+func (pub *Publisher) makeCRLOf(ctx context.Context, is *ca.Issuer, r ca.CRLRecord, this time.Time, sharded bool) error {
 	set := is.CRLSettings()
 	// An entry stays until it has appeared on a published CRL issued after the certificate expired (RFC 5280 §3.3). A CRL
 	// that was intended and failed does not count, nor does one from the future, in which certificates seemed to have
@@ -265,7 +267,7 @@ func (pub *Publisher) makeCRLOf(ctx context.Context, is *Issuer, r CRLRecord, th
 
 // nextNumber returns a number above all those assigned to any CRL of the issuer, as far as the database and the clock know,
 // see [crlNumbers.atStart]. The intents of concurrently issued CRLs enter the ledger in the order of their turns.
-func (pub *Publisher) nextNumber(ctx context.Context, is *Issuer) (turn, number uint64, err error) {
+func (pub *Publisher) nextNumber(ctx context.Context, is *ca.Issuer) (turn, number uint64, err error) {
 	recs, err := pub.cfg.Storage.Issuers.Issuers(ctx)
 	if err != nil {
 		return 0, 0, fmt.Errorf("reading the last CRL number: %w", err)
@@ -282,7 +284,7 @@ func (pub *Publisher) nextNumber(ctx context.Context, is *Issuer) (turn, number 
 
 // renewalTime returns the midpoint of a CRL's validity, or Never if the shard gets no new certificates and all of them expired at
 // least one CRL validity period ago.
-func (pub *Publisher) renewalTime(ctx context.Context, is *Issuer, l crlPlan) (time.Time, error) {
+func (pub *Publisher) renewalTime(ctx context.Context, is *ca.Issuer, l crlPlan) (time.Time, error) {
 	validity := l.next.Sub(l.scope.ThisUpdate)
 	if l.scope.Shard < is.OpenShard() {
 		ends, err := pub.cfg.Storage.CRLs.ShardEnds(ctx, is.SPKI(), l.scope.Shard)
@@ -290,7 +292,7 @@ func (pub *Publisher) renewalTime(ctx context.Context, is *Issuer, l crlPlan) (t
 			return ends, fmt.Errorf("checking when the certificates of shard %d expire: %w", l.scope.Shard, err)
 		}
 		if ends.Add(validity).Before(l.scope.ThisUpdate) {
-			return Never, nil
+			return ca.Never, nil
 		}
 	}
 	return l.scope.ThisUpdate.Add(validity / 2), nil
@@ -299,9 +301,9 @@ func (pub *Publisher) renewalTime(ctx context.Context, is *Issuer, l crlPlan) (t
 // makeDelta issues the delta CRL for a complete one: at the same time, with the same number, and with all that changed since
 // its base (RFC 5280 §5.2.3, §5.2.4). The base stays for as long as a CRL is valid; then the newest complete CRL takes its
 // place.
-func (pub *Publisher) makeDelta(ctx context.Context, is *Issuer, l crlPlan) error {
+func (pub *Publisher) makeDelta(ctx context.Context, is *ca.Issuer, l crlPlan) error {
 	base := audit.CRLBase{Number: l.scope.Number, Covers: l.scope.Covers}
-	last, err := pub.cfg.Storage.CRLs.CRL(ctx, CRLKey{Issuer: is.SPKI(), Shard: l.scope.Shard, Delta: true}, false)
+	last, err := pub.cfg.Storage.CRLs.CRL(ctx, ca.CRLKey{Issuer: is.SPKI(), Shard: l.scope.Shard, Delta: true}, false)
 	if err != nil && !errors.Is(err, audit.ErrNotFound) {
 		return err
 	}
@@ -317,7 +319,7 @@ func (pub *Publisher) makeDelta(ctx context.Context, is *Issuer, l crlPlan) erro
 	for _, r := range l.revoked {
 		held[string(r.Serial)] = true
 	}
-	changed = slices.DeleteFunc(changed, func(r RevokedSerial) bool { return held[string(r.Serial)] })
+	changed = slices.DeleteFunc(changed, func(r ca.RevokedSerial) bool { return held[string(r.Serial)] })
 	for i := range changed {
 		changed[i].At = l.scope.ThisUpdate
 	}
@@ -360,15 +362,15 @@ type crlPlan struct {
 	scope   audit.CRLScope
 	made    time.Time // to the second; scope has thisUpdate
 	next    time.Time // nextUpdate
-	renew   time.Time // see [PutCRL]; of a delta CRL: how long its base stays
-	revoked []RevokedSerial
+	renew   time.Time // see [ca.PutCRL]; of a delta CRL: how long its base stays
+	revoked []ca.RevokedSerial
 	turn    uint64 // of a complete CRL: when its intent may be written, see [crlNumbers]
 	sharded bool   // it names its distribution point, as there are others
 	delta   bool   // there is a delta CRL
 }
 
 // crlTemplate converts the plan for crypto/x509.
-func (pub *Publisher) crlTemplate(is *Issuer, l crlPlan) (*x509.RevocationList, error) {
+func (pub *Publisher) crlTemplate(is *ca.Issuer, l crlPlan) (*x509.RevocationList, error) {
 	t := &x509.RevocationList{Number: new(big.Int).SetUint64(l.scope.Number), ThisUpdate: l.scope.ThisUpdate, NextUpdate: l.next,
 		RevokedCertificateEntries: make([]x509.RevocationListEntry, len(l.revoked))}
 	for i, r := range l.revoked {
@@ -400,13 +402,19 @@ func (pub *Publisher) crlTemplate(is *Issuer, l crlPlan) (*x509.RevocationList, 
 }
 
 // issueCRL makes, signs and records one CRL (RFC 5280 §5).
-func (pub *Publisher) issueCRL(ctx context.Context, is *Issuer, l crlPlan) error {
+func (pub *Publisher) issueCRL(ctx context.Context, is *ca.Issuer, l crlPlan) error {
 	scope := l.scope
+
+	// An issuer does not hand out its key: only those who were given the cluster can sign with it.
 	key, err := pub.cfg.Keys.KeyInAnyState(is.KeyName())
 	if err != nil {
 		return err
 	}
-	sigAlg, hash, err := signatureAlgorithm(key)
+	if err := tosign.CheckIssuerKey(is.Certificate(), key); err != nil {
+		return err
+	}
+
+	sigAlg, hash, err := tosign.Algorithm(key)
 	if err != nil {
 		return err
 	}
@@ -415,7 +423,7 @@ func (pub *Publisher) issueCRL(ctx context.Context, is *Issuer, l crlPlan) error
 		return fmt.Errorf("CRL %d: %w", scope.Number, err)
 	}
 	tmpl.SignatureAlgorithm = sigAlg
-	tbs, err := captureTBS(key.Public(), func(s crypto.Signer) error {
+	tbs, err := tosign.Capture(key.Public(), func(s crypto.Signer) error {
 		_, err := x509.CreateRevocationList(rand.Reader, tmpl, is.Certificate(), s)
 		return err
 	})
@@ -429,7 +437,7 @@ func (pub *Publisher) issueCRL(ctx context.Context, is *Issuer, l crlPlan) error
 		pub.stateOf(is).numbers.await(l.turn)
 	}
 	op, err := key.Begin(ctx, hsmstore.SignRequest{Op: audit.OpCRL, Message: tbs, Issuer: is.SPKI(), Requester: "crl", CRL: &scope,
-		Class: hsmstore.ClassRevocation, Projections: []audit.Projection{BeginCRL{Issuer: is.SPKI(), Scope: scope}}})
+		Class: hsmstore.ClassRevocation, Projections: []audit.Projection{ca.BeginCRL{Issuer: is.SPKI(), Scope: scope}}})
 	if scope.Base == nil {
 		pub.stateOf(is).numbers.endTurn(l.turn)
 	}
@@ -441,7 +449,7 @@ func (pub *Publisher) issueCRL(ctx context.Context, is *Issuer, l crlPlan) error
 	if err != nil {
 		return fmt.Errorf("signing CRL %d: %w", scope.Number, err)
 	}
-	der, err := assemble(tbs, sig)
+	der, err := tosign.Assemble(tbs, sig)
 	if err != nil {
 		return err
 	}
@@ -449,13 +457,13 @@ func (pub *Publisher) issueCRL(ctx context.Context, is *Issuer, l crlPlan) error
 	if err := is.Certificate().CheckSignature(sigAlg, tbs, sig); err != nil {
 		return fmt.Errorf("checking CRL %d: %w", scope.Number, err)
 	}
-	row := PutCRL{Issuer: is.SPKI(), Shard: scope.Shard, Base: scope.Base, Delta: l.delta, Number: scope.Number, Covers: scope.Covers,
+	row := ca.PutCRL{Issuer: is.SPKI(), Shard: scope.Shard, Base: scope.Base, Delta: l.delta, Number: scope.Number, Covers: scope.Covers,
 		ThisUpdate: scope.ThisUpdate, NextUpdate: l.next, Renew: l.renew, DER: der}
 	_, err = op.Commit(ctx, audit.Done{Artefact: sha256.Sum256(der)}, pub.cfg.WithCompanions(row)...)
 	if err != nil {
 		return fmt.Errorf("recording CRL %d: %w", scope.Number, err)
 	}
-	pub.cache.Add(CRLKey{Issuer: is.SPKI(), Shard: scope.Shard, Delta: scope.Base != nil},
+	pub.cache.Add(ca.CRLKey{Issuer: is.SPKI(), Shard: scope.Shard, Delta: scope.Base != nil},
 		&Published{DER: der, Number: scope.Number, ThisUpdate: scope.ThisUpdate, NextUpdate: l.next})
 	pub.cfg.Log.Info("CRL issued", "issuer", is.Name(), "shard", scope.Shard, "delta", scope.Base != nil, "number", scope.Number,
 		"entries", len(l.revoked), "next", l.next)
@@ -463,8 +471,8 @@ func (pub *Publisher) issueCRL(ctx context.Context, is *Issuer, l crlPlan) error
 }
 
 // checkCRL reads a CRL back before it is signed, checks it against what was decided, and lints it.
-func checkCRL(is *Issuer, pub crypto.PublicKey, tbs []byte, want *x509.RevocationList) error {
-	der, err := assembleUnsigned(tbs, pub)
+func checkCRL(is *ca.Issuer, pub crypto.PublicKey, tbs []byte, want *x509.RevocationList) error {
+	der, err := tosign.AssembleUnsigned(tbs, pub)
 	if err != nil {
 		return err
 	}

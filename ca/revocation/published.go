@@ -1,10 +1,11 @@
-package ca
+package revocation
 
 import (
 	"context"
 	"errors"
 
 	"chancery/audit"
+	"chancery/ca"
 	"chancery/ca/crlcache"
 	"chancery/internal/refusal"
 )
@@ -15,9 +16,12 @@ type Published = crlcache.CRL
 // crlCacheSize bounds the cached bytes. The largest shards are about 40 MB.
 const crlCacheSize = 64 << 20
 
-func newPublisher(cfg *Config, reg *Registry) *Publisher {
+// NewPublisher returns the publisher for the issuers of a registry, which must have no other. cfg is what its authority was made
+// with.
+func NewPublisher(reg *ca.Registry, cfg ca.Config) *Publisher {
+	cfg = cfg.WithDefaults()
 	cache := crlcache.New(crlcache.Config{Source: storedCRLs{cfg.Storage.CRLs}, Bytes: crlCacheSize, Log: cfg.Log, Now: cfg.Now})
-	return &Publisher{cfg: cfg, registry: reg, cache: cache, states: map[string]*crlState{}}
+	return &Publisher{cfg: &cfg, registry: reg, cache: cache, states: map[string]*crlState{}}
 }
 
 // CRL returns the newest CRL of a shard, or its delta CRL, for a relying party. While the database is away, that is the newest one
@@ -26,16 +30,16 @@ func (pub *Publisher) CRL(ctx context.Context, issuer string, shard uint64, delt
 	if k := pub.cfg.Keyless.Named(issuer); k != nil && !delta && k.Published[shard] != nil && !pub.registry.HasIssuer(issuer) {
 		return k.Published[shard], nil
 	}
-	return pub.findCRL(ctx, issuer, CRLKey{Shard: shard, Delta: delta}, pub.cache.Serve)
+	return pub.findCRL(ctx, issuer, ca.CRLKey{Shard: shard, Delta: delta}, pub.cache.Serve)
 }
 
 // CurrentCRL is [Publisher.CRL] for copies that stay elsewhere: it fails while the database is away.
 func (pub *Publisher) CurrentCRL(ctx context.Context, issuer string, shard uint64, delta bool) (*Published, error) {
-	return pub.findCRL(ctx, issuer, CRLKey{Shard: shard, Delta: delta}, pub.cache.Current)
+	return pub.findCRL(ctx, issuer, ca.CRLKey{Shard: shard, Delta: delta}, pub.cache.Current)
 }
 
 func (pub *Publisher) findCRL(
-	ctx context.Context, issuer string, k CRLKey, find func(context.Context, CRLKey) (*Published, error),
+	ctx context.Context, issuer string, k ca.CRLKey, find func(context.Context, ca.CRLKey) (*Published, error),
 ) (*Published, error) {
 	is, err := pub.registry.Issuer(issuer)
 	if err != nil {
@@ -102,9 +106,9 @@ func (pub *Publisher) followCRLs(ctx context.Context) {
 }
 
 // storedCRLs implements [crlcache.Source]. It hides rows with number 0, whose first CRL is not signed yet.
-type storedCRLs struct{ rows CRLRows }
+type storedCRLs struct{ rows ca.CRLRows }
 
-func (s storedCRLs) Number(ctx context.Context, k CRLKey) (uint64, error) {
+func (s storedCRLs) Number(ctx context.Context, k ca.CRLKey) (uint64, error) {
 	p, err := s.find(ctx, k, false)
 	if err != nil {
 		return 0, err
@@ -123,11 +127,11 @@ func (s storedCRLs) Numbers(ctx context.Context, issuer [32]byte) (map[uint64]ui
 	return numbers, err
 }
 
-func (s storedCRLs) Read(ctx context.Context, k CRLKey) (*Published, error) {
+func (s storedCRLs) Read(ctx context.Context, k ca.CRLKey) (*Published, error) {
 	return s.find(ctx, k, true)
 }
 
-func (s storedCRLs) find(ctx context.Context, k CRLKey, der bool) (*Published, error) {
+func (s storedCRLs) find(ctx context.Context, k ca.CRLKey, der bool) (*Published, error) {
 	r, err := s.rows.CRL(ctx, k, der)
 	if err != nil {
 		return nil, err

@@ -1,4 +1,4 @@
-package ca
+package revocation
 
 import (
 	"cmp"
@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"chancery/audit"
+	"chancery/ca"
 	"chancery/ca/certpath"
 	"chancery/internal/certfile"
 	"chancery/internal/refusal"
@@ -54,7 +55,9 @@ func (rev *Revoker) ImportCRL(ctx context.Context, r CRLRequest) (res CRLResult,
 	}
 	res.Entries = len(l.RevokedCertificateEntries)
 	shard, _ := audit.ShardOfCRL(l)
-	by := ForeignSource{Issuer: is.SPKI(), Evidence: sha256.Sum256(r.DER), Requester: r.Requester, Client: r.Client, shard: shard, here: true}
+	by := ForeignSource{
+		Issuer: is.SPKI(), Evidence: sha256.Sum256(r.DER), Requester: r.Requester, Client: r.Client, shard: shard, here: true,
+	}
 	var mu sync.Mutex
 	var running sync.WaitGroup
 	slots := make(chan struct{}, bulkAtOnce)
@@ -86,7 +89,7 @@ func (rev *Revoker) ImportCRL(ctx context.Context, r CRLRequest) (res CRLResult,
 }
 
 // checkImported reads a complete CRL that an issuer's key has signed.
-func (rev *Revoker) checkImported(is *Issuer, der []byte) (*x509.RevocationList, error) {
+func (rev *Revoker) checkImported(is *ca.Issuer, der []byte) (*x509.RevocationList, error) {
 	bad := func(format string, args ...any) (*x509.RevocationList, error) {
 		return nil, refusal.New(refusal.BadCSR, "crl", format, args...)
 	}
@@ -113,11 +116,11 @@ func (rev *Revoker) checkImported(is *Issuer, der []byte) (*x509.RevocationList,
 
 // importEntry revokes the certificate of one entry; missing reports that it was not yet revoked here.
 func (rev *Revoker) importEntry(
-	ctx context.Context, is *Issuer, by ForeignSource, e x509.RevocationListEntry, dry bool,
+	ctx context.Context, is *ca.Issuer, by ForeignSource, e x509.RevocationListEntry, dry bool,
 ) (missing bool, err error) {
-	octets, why := e.SerialNumber.Bytes(), Revocation{Reason: Reason(e.ReasonCode), At: e.RevocationTime.UTC()}
+	octets, why := e.SerialNumber.Bytes(), ca.Revocation{Reason: ca.Reason(e.ReasonCode), At: e.RevocationTime.UTC()}
 	if !why.Reason.Known() {
-		why.Reason = Unspecified
+		why.Reason = ca.Unspecified
 	}
 	state, err := rev.cfg.Storage.Certificates.SerialState(ctx, is.SPKI(), octets)
 	if err != nil {
@@ -141,18 +144,18 @@ func (rev *Revoker) importEntry(
 }
 
 // importStored revokes a certificate that is in the database.
-func (rev *Revoker) importStored(ctx context.Context, is *Issuer, by ForeignSource, octets []byte, why Revocation) error {
+func (rev *Revoker) importStored(ctx context.Context, is *ca.Issuer, by ForeignSource, octets []byte, why ca.Revocation) error {
 	c, err := rev.cfg.Storage.Certificates.Certificate(ctx, is.SPKI(), octets)
 	if err != nil {
 		return fmt.Errorf("looking up certificate %x: %w", octets, err)
 	}
 	return rev.writeRevocation(ctx,
-		revocation{is: is, serial: octets, reason: why.Reason, requester: by.Requester, client: by.Client}, c, why.At)
+		pending{is: is, serial: octets, reason: why.Reason, requester: by.Requester, client: by.Client}, c, why.At)
 }
 
 // importLost revokes a serial of which nothing else may be known: its revocation stays until the issuer expires.
-func (rev *Revoker) importLost(ctx context.Context, is *Issuer, by ForeignSource, octets []byte, why Revocation) error {
-	c := ForeignCertificate{Serial: octets, NotAfter: is.Certificate().NotAfter, Revoked: &why}
+func (rev *Revoker) importLost(ctx context.Context, is *ca.Issuer, by ForeignSource, octets []byte, why ca.Revocation) error {
+	c := ca.ForeignCertificate{Serial: octets, NotAfter: is.Certificate().NotAfter, Revoked: &why}
 	known, err := rev.cfg.Storage.Certificates.Foreign(ctx, is.SPKI(), octets)
 	switch {
 	case err == nil && known.DER != nil:
@@ -168,12 +171,12 @@ func (rev *Revoker) importLost(ctx context.Context, is *Issuer, by ForeignSource
 
 // raiseCRLs makes the CRLs of an issuer continue above a number that was published: clients that have seen it reject a lower
 // one. The next ones are issued immediately, and their entries record the number.
-func (pub *Publisher) raiseCRLs(ctx context.Context, is *Issuer, number uint64) error {
+func (pub *Publisher) raiseCRLs(ctx context.Context, is *ca.Issuer, number uint64) error {
 	recs, err := pub.cfg.Storage.Issuers.Issuers(ctx)
 	if err != nil {
 		return fmt.Errorf("reading the last CRL number: %w", err)
 	}
-	i := slices.IndexFunc(recs, func(r IssuerRecord) bool { return r.SPKI == is.SPKI() })
+	i := slices.IndexFunc(recs, func(r ca.IssuerRecord) bool { return r.SPKI == is.SPKI() })
 	if i < 0 || recs[i].CRLNumber > number {
 		return nil
 	}

@@ -1,4 +1,9 @@
-package ca
+// Package tosign takes the bytes to be signed out of crypto/x509, and joins them with a signature later.
+//
+// crypto/x509 encodes and signs in one call, while the CA must lint the bytes and record their digest in between. So [Capture]
+// runs that call with a signer that only keeps the message, and [Assemble] puts the very same bytes into the certificate or
+// CRL. Nothing here signs.
+package tosign
 
 import (
 	"bytes"
@@ -41,9 +46,9 @@ func (c *capture) SignMessage(_ io.Reader, msg []byte, _ crypto.SignerOpts) ([]b
 	return nil, errCaptured
 }
 
-// captureTBS runs build with a capturing signer and returns the message that it
+// Capture runs build with a capturing signer and returns the message that it
 // would have had signed.
-func captureTBS(pub crypto.PublicKey, build func(crypto.Signer) error) ([]byte, error) {
+func Capture(pub crypto.PublicKey, build func(crypto.Signer) error) ([]byte, error) {
 	c := &capture{pub: pub}
 	if err := build(c); !errors.Is(err, errCaptured) {
 		return nil, fmt.Errorf("building the message to sign: %w", err)
@@ -66,8 +71,8 @@ func algorithmIn(tbs []byte) ([]byte, error) {
 	return alg, nil
 }
 
-// assemble joins the captured TBS bytes and a signature; nothing is encoded again.
-func assemble(tbs, sig []byte) ([]byte, error) {
+// Assemble joins the captured TBS bytes and a signature; nothing is encoded again.
+func Assemble(tbs, sig []byte) ([]byte, error) {
 	alg, err := algorithmIn(tbs)
 	if err != nil {
 		return nil, fmt.Errorf("assembling: %w", err)
@@ -81,17 +86,17 @@ func assemble(tbs, sig []byte) ([]byte, error) {
 	return b.Bytes()
 }
 
-// assembleUnsigned assembles tbs as it will be after the key of pub has signed it, but under a signature that never verifies.
-func assembleUnsigned(tbs []byte, pub crypto.PublicKey) ([]byte, error) {
+// AssembleUnsigned assembles tbs as it will be after the key of pub has signed it, but under a signature that never verifies.
+func AssembleUnsigned(tbs []byte, pub crypto.PublicKey) ([]byte, error) {
 	sig, err := placeholderSignature(pub)
 	if err != nil {
 		return nil, err
 	}
-	return assemble(tbs, sig)
+	return Assemble(tbs, sig)
 }
 
-// parseSigned reads a certificate. If it differs from the linted one in its signature alone, its TBS is not parsed again.
-func parseSigned(der []byte, linted *x509.Certificate) (*x509.Certificate, error) {
+// ParseSigned reads a certificate. If it differs from the linted one in its signature alone, its TBS is not parsed again.
+func ParseSigned(der []byte, linted *x509.Certificate) (*x509.Certificate, error) {
 	if linted == nil {
 		return certfile.Parse(der)
 	}
@@ -143,8 +148,8 @@ var mldsaSignatures = map[string]x509.SignatureAlgorithm{
 	keyalg.MLDSA44: x509.MLDSA44, keyalg.MLDSA65: x509.MLDSA65, keyalg.MLDSA87: x509.MLDSA87,
 }
 
-// signatureAlgorithm returns the one that a key signs with.
-func signatureAlgorithm(key *hsmstore.Key) (x509.SignatureAlgorithm, crypto.Hash, error) {
+// Algorithm returns the one that a key signs with.
+func Algorithm(key *hsmstore.Key) (x509.SignatureAlgorithm, crypto.Hash, error) {
 	pub, hash := key.Public(), key.Hash()
 	switch pub.(type) {
 	case *ecdsa.PublicKey:
@@ -157,10 +162,10 @@ func signatureAlgorithm(key *hsmstore.Key) (x509.SignatureAlgorithm, crypto.Hash
 	return 0, 0, fmt.Errorf("no signature algorithm for %T", pub)
 }
 
-// checkAssembled establishes what cert.CheckSignatureFrom(parent) would, given that the door has verified sig over tbs with
+// CheckAssembled establishes what cert.CheckSignatureFrom(parent) would, given that the door has verified sig over tbs with
 // the key: a second verification would cost as much again.
-func checkAssembled(cert, parent *x509.Certificate, key *hsmstore.Key, tbs, sig []byte) error {
-	alg, _, err := signatureAlgorithm(key)
+func CheckAssembled(cert, parent *x509.Certificate, key *hsmstore.Key, tbs, sig []byte) error {
+	alg, _, err := Algorithm(key)
 	switch {
 	case err != nil:
 		return err
@@ -170,10 +175,11 @@ func checkAssembled(cert, parent *x509.Certificate, key *hsmstore.Key, tbs, sig 
 		parent.KeyUsage != 0 && parent.KeyUsage&x509.KeyUsageCertSign == 0:
 		return x509.ConstraintViolationError{}
 	}
-	return checkIssuerKey(parent, key)
+	return CheckIssuerKey(parent, key)
 }
 
-func checkIssuerKey(parent *x509.Certificate, key *hsmstore.Key) error {
+// CheckIssuerKey refuses a key that is not the one in the issuer's certificate.
+func CheckIssuerKey(parent *x509.Certificate, key *hsmstore.Key) error {
 	same, _ := key.Public().(interface{ Equal(crypto.PublicKey) bool })
 	if !same.Equal(parent.PublicKey) {
 		return errors.New("the issuer's certificate has another key")

@@ -1,7 +1,6 @@
-package ca
+package revocation
 
 import (
-	"bytes"
 	"context"
 	"crypto/rand"
 	"crypto/sha256"
@@ -14,8 +13,8 @@ import (
 
 	"chancery/admin"
 	"chancery/audit"
+	"chancery/ca"
 	"chancery/ca/certsearch"
-	"chancery/internal/certfile"
 	"chancery/internal/refusal"
 )
 
@@ -25,29 +24,30 @@ type Chosen struct {
 	Number int
 	More   bool // more matched than the limit; Digest is then meaningless
 	Digest [32]byte
-	First  []*Certificate // the newest ones
-	Query  Query          // that found them
-	list   []string       // see [ChosenList]
+	First  []*ca.Certificate // the newest ones
+	Query  ca.Query          // that found them
+	list   []string          // see [ChosenList]
 	these  map[string]bool
 }
 
 // firstChosen is how many certificates First has at most.
 const firstChosen = 10
 
-func placeIn(c *Certificate) string { return c.Issuer + "/" + c.Serial }
+func placeIn(c *ca.Certificate) string { return c.Issuer + "/" + c.Serial }
 
 // Has reports whether a certificate is one of them.
-func (c *Chosen) Has(x *Certificate) bool { return c.these[placeIn(x)] }
+func (c *Chosen) Has(x *ca.Certificate) bool { return c.these[placeIn(x)] }
 
 // revocableNow reports whether a certificate could be revoked: it is good or on hold.
-func revocableNow(c *Certificate) bool {
-	return c.Revoked == nil || c.Revoked.Reason == CertificateHold
+func revocableNow(c *ca.Certificate) bool {
+	return c.Revoked == nil || c.Revoked.Reason == ca.CertificateHold
 }
 
 // Choose collects up to limit certificates that match a user's search; q gives the time and what the user may see. An empty
-// search matches none. find is [Inventory.Certificates]; may refuses a certificate by returning an error.
+// search matches none. find is [ca.Inventory.Certificates]; may refuses a certificate by returning an error.
 func Choose(
-	ctx context.Context, find func(context.Context, Query) (Page, error), search string, q Query, limit int, may func(*Certificate) error,
+	ctx context.Context, find func(context.Context, ca.Query) (ca.Page, error),
+	search string, q ca.Query, limit int, may func(*ca.Certificate) error,
 ) (Chosen, error) {
 	out := Chosen{these: map[string]bool{}}
 	terms, err := certsearch.Parse(search, q.At)
@@ -102,7 +102,7 @@ func digestOf(list []string) [32]byte {
 // holder of any one of them block the whole revocation, by revoking or renewing it in the meantime.
 type ChosenList struct {
 	Version      int      `json:"version"` // 1
-	ID           string   `json:"id"`      // as in a [DrillReport]
+	ID           string   `json:"id"`      // random: a hash does not reveal the content
 	Search       string   `json:"search"`
 	By           string   `json:"by"`
 	Certificates []string `json:"certificates"` // ISSUER/SERIAL of each, in the order found
@@ -133,15 +133,15 @@ func (rev *Revoker) KeepChosen(ctx context.Context, c *Chosen, p *admin.RevokeMa
 	return nil
 }
 
-// Chosen reads the list stored in a record.
-func (r *ReportRecord) Chosen() (l ChosenList, err error) {
+// ReadChosen reads the list stored in a record.
+func ReadChosen(r *ca.ReportRecord) (l ChosenList, err error) {
 	if err = json.Unmarshal(r.Body, &l); err == nil && r.Issuer != "" {
 		err = refusal.New(refusal.NotFound, "list", "entry %d of the ledger does not record a list of certificates", r.Entry)
 	}
 	return l, err
 }
 
-func causeOf(name string) (Reason, error) {
+func causeOf(name string) (ca.Reason, error) {
 	for _, r := range revocable {
 		if r.String() == name {
 			return r, checkReason(r, false)
@@ -167,7 +167,7 @@ func (rev *Revoker) RevokeChosen(ctx context.Context, g *admin.Grant, p admin.Re
 	if err != nil {
 		return BulkResult{}, err
 	}
-	chosen, err := kept.Chosen()
+	chosen, err := ReadChosen(kept)
 	if err != nil {
 		return BulkResult{}, err
 	}
@@ -179,7 +179,7 @@ func (rev *Revoker) RevokeChosen(ctx context.Context, g *admin.Grant, p admin.Re
 	if err := g.Spend(admin.RevokeManyAct(p.Number, digest, p.Cause)); err != nil {
 		return BulkResult{}, fmt.Errorf("revoking certificates: %w", err)
 	}
-	may := func(c *Certificate) error {
+	may := func(c *ca.Certificate) error {
 		if !revocableNow(c) {
 			return refusal.New(refusal.AlreadyRevoked, "serial", "certificate %s is already revoked", c.Serial)
 		}
@@ -201,13 +201,13 @@ func (rev *Revoker) RevokeChosen(ctx context.Context, g *admin.Grant, p admin.Re
 }
 
 // findListed finds a certificate by its item in a list.
-func (rev *Revoker) findListed(ctx context.Context, place string) (*Certificate, error) {
+func (rev *Revoker) findListed(ctx context.Context, place string) (*ca.Certificate, error) {
 	at := strings.LastIndexByte(place, '/')
 	is, err := rev.registry.Issuer(place[:max(at, 0)])
 	if err != nil {
 		return nil, err
 	}
-	serial, err := ParseSerial(place[at+1:])
+	serial, err := ca.ParseSerial(place[at+1:])
 	if err != nil {
 		return nil, err
 	}
@@ -219,45 +219,4 @@ func (rev *Revoker) findListed(ctx context.Context, place string) (*Certificate,
 		return nil, fmt.Errorf("looking up certificate %s: %w", place, err)
 	}
 	return rev.registry.Describe(c), nil
-}
-
-var (
-	basicConstraints = []byte{6, 3, 0x55, 0x1d, 0x13}
-	ofEndEntity      = [][]byte{{4, 2, 0x30, 0}, {1, 1, 0xff, 4, 2, 0x30, 0}} // not critical, critical
-)
-
-// EndEntity refuses what cannot be revoked in bulk: CA certificates, and those of which only the serial is known.
-func (c *Certificate) EndEntity() error {
-	if len(c.DER) == 0 {
-		return refusal.New(refusal.NotFound, "serial",
-			"certificate %s was issued by another CA and only the serial is known; revoke it by sending the certificate itself", c.Serial)
-	}
-	of, err := c.OfCA()
-	if err == nil && of {
-		return refusal.New(refusal.BadReason, "serial", "%s is the certificate of a CA; officers must approve its revocation", c.Serial)
-	}
-	return err
-}
-
-// OfCA reports whether a certificate is a CA certificate (RFC 5280 §4.2.1.9). It is called for thousands at once, so obvious
-// end-entity certificates are not parsed.
-func (c *Certificate) OfCA() (bool, error) {
-	if c.IsBriefCA() { // no officer decided on it either
-		return false, nil
-	}
-	for rest := c.DER; ; {
-		_, after, found := bytes.Cut(rest, basicConstraints)
-		if !found {
-			return false, nil
-		}
-		if !bytes.HasPrefix(after, ofEndEntity[0]) && !bytes.HasPrefix(after, ofEndEntity[1]) {
-			break
-		}
-		rest = after
-	}
-	x, err := certfile.Parse(c.DER)
-	if err != nil {
-		return false, fmt.Errorf("reading stored certificate %s: %w", c.Serial, err)
-	}
-	return x.IsCA, nil
 }

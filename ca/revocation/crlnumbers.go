@@ -1,4 +1,4 @@
-package ca
+package revocation
 
 import (
 	"context"
@@ -6,6 +6,8 @@ import (
 	"slices"
 	"sync"
 	"time"
+
+	"chancery/ca"
 )
 
 // crlNumbers assigns numbers to concurrently issued CRLs of one issuer. The number is part of the signed data, so it is
@@ -45,7 +47,7 @@ func (n *crlNumbers) atStart(last uint64) uint64 {
 
 // ofEarlierStart returns the CRLs of earlier starts, besides those that are due: they are reissued, as a database that was
 // rolled back would otherwise keep serving one that is older than what was published.
-func (pub *Publisher) ofEarlierStart(ctx context.Context, is *Issuer, due []CRLRecord) (out []CRLRecord, err error) {
+func (pub *Publisher) ofEarlierStart(ctx context.Context, is *ca.Issuer, due []ca.CRLRecord) (out []ca.CRLRecord, err error) {
 	numbers := &pub.stateOf(is).numbers
 	if !numbers.older || is.KeyAway() {
 		return nil, nil
@@ -63,7 +65,7 @@ func (pub *Publisher) ofEarlierStart(ctx context.Context, is *Issuer, due []CRLR
 			continue
 		}
 		numbers.older = true
-		if !slices.ContainsFunc(due, func(d CRLRecord) bool { return d.CRLKey == r.CRLKey }) {
+		if !slices.ContainsFunc(due, func(d ca.CRLRecord) bool { return d.CRLKey == r.CRLKey }) {
 			out = append(out, r)
 		}
 	}
@@ -112,10 +114,10 @@ type parallel struct {
 	running sync.WaitGroup
 	slots   chan struct{}
 	mu      sync.Mutex
-	ended   []func(func(*Issuer, error))
+	ended   []func(func(*ca.Issuer, error))
 }
 
-func (s *parallel) run(task func() (*Issuer, error)) {
+func (s *parallel) run(task func() (*ca.Issuer, error)) {
 	if s.slots == nil {
 		s.slots = make(chan struct{}, runtime.GOMAXPROCS(0))
 	}
@@ -123,14 +125,14 @@ func (s *parallel) run(task func() (*Issuer, error)) {
 	s.running.Go(func() {
 		is, err := task()
 		s.mu.Lock()
-		s.ended = append(s.ended, func(tell func(*Issuer, error)) { tell(is, err) })
+		s.ended = append(s.ended, func(tell func(*ca.Issuer, error)) { tell(is, err) })
 		s.mu.Unlock()
 		<-s.slots
 	})
 }
 
 // wait reports the outcome of each.
-func (s *parallel) wait(tell func(*Issuer, error)) {
+func (s *parallel) wait(tell func(*ca.Issuer, error)) {
 	s.running.Wait()
 	for _, e := range s.ended {
 		e(tell)

@@ -1,4 +1,4 @@
-package ca
+package revocation
 
 import (
 	"bytes"
@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 
+	"chancery/ca"
 	"chancery/internal/refusal"
 )
 
@@ -39,7 +40,7 @@ func (pub *Publisher) Validation(
 }
 
 // crlOf returns the CRL that a certificate points to, or nil if there is none yet.
-func (pub *Publisher) crlOf(ctx context.Context, is *Issuer, c *x509.Certificate) (*Published, error) {
+func (pub *Publisher) crlOf(ctx context.Context, is *ca.Issuer, c *x509.Certificate) (*Published, error) {
 	shards, err := pub.cfg.Storage.CRLs.CRLs(ctx, is.SPKI())
 	if err != nil {
 		return nil, fmt.Errorf("reading the CRLs of issuer %s: %w", is.Name(), err)
@@ -47,7 +48,7 @@ func (pub *Publisher) crlOf(ctx context.Context, is *Issuer, c *x509.Certificate
 	var shard uint64
 	for _, r := range shards {
 		if slices.ContainsFunc(c.CRLDistributionPoints, func(url string) bool {
-			return strings.HasSuffix(url, "/crl/"+CRLPath(is.Name(), r.Shard, false))
+			return strings.HasSuffix(url, "/crl/"+ca.CRLPath(is.Name(), r.Shard, false))
 		}) {
 			shard = r.Shard
 		}

@@ -1,9 +1,11 @@
-package ca
+package revocation
 
 import (
 	"context"
 	"fmt"
 	"time"
+
+	"chancery/ca"
 )
 
 // backdate is how far thisUpdate of CRLs and OCSP responses is backdated, like notBefore of certificates: OpenSSL, and with
@@ -28,7 +30,7 @@ type gathering struct {
 
 // batchDelay returns how much longer revocations are batched, counted from a shard's last CRL. That CRL's thisUpdate gives the
 // start, unless it came from a node with a fast clock; then the start is when this node saw that a CRL was due.
-func (pub *Publisher) batchDelay(is *Issuer, r CRLRecord, now time.Time) time.Duration {
+func (pub *Publisher) batchDelay(is *ca.Issuer, r ca.CRLRecord, now time.Time) time.Duration {
 	set := is.CRLSettings()
 	within := time.Duration(set.Within)
 	made := r.Begun.Add(now.Sub(Backdated(now, time.Duration(set.Validity))))
@@ -49,7 +51,7 @@ func (pub *Publisher) batchDelay(is *Issuer, r CRLRecord, now time.Time) time.Du
 // thisUpdate increases with each CRL of a shard, as GnuTLS and NSS keep the CRL with the later one. Only a CRL that was made
 // while the clock had run ahead is followed by one with an earlier time: until that time came, clients would reject every
 // certificate.
-func (pub *Publisher) thisUpdate(ctx context.Context, r CRLRecord, validity time.Duration) (time.Time, error) {
+func (pub *Publisher) thisUpdate(ctx context.Context, r ca.CRLRecord, validity time.Duration) (time.Time, error) {
 	last := r.Begun
 	for {
 		now := pub.cfg.Now().UTC()
@@ -78,7 +80,7 @@ func (pub *Publisher) thisUpdate(ctx context.Context, r CRLRecord, validity time
 }
 
 // ranAhead reports whether a CRL that is dated ahead of the clock was made by a clock that had run ahead.
-func (pub *Publisher) ranAhead(ctx context.Context, r CRLRecord, now time.Time) (bool, error) {
+func (pub *Publisher) ranAhead(ctx context.Context, r ca.CRLRecord, now time.Time) (bool, error) {
 	ahead, err := pub.cfg.Ledger.RanAhead(ctx, r.Covers, now, later(r.Begun, r.ThisUpdate))
 	if err != nil {
 		return false, fmt.Errorf("finding out when CRL %d was made: %w", r.Number, err)

@@ -1,4 +1,4 @@
-package ca
+package revocation
 
 import (
 	"context"
@@ -6,14 +6,16 @@ import (
 	"slices"
 	"sync"
 	"time"
+
+	"chancery/ca"
 )
 
 // aheadCRLs are CRLs whose thisUpdate was ahead of the clock, because it had run ahead when they were made. Clients reject
 // every certificate checked against them, so they are replaced at once.
 type aheadCRLs struct {
 	mu       sync.Mutex
-	failed   map[CRLKey]error
-	replaced map[CRLKey]replacedCRL // the last of each shard
+	failed   map[ca.CRLKey]error
+	replaced map[ca.CRLKey]replacedCRL // the last of each shard
 }
 
 type replacedCRL struct {
@@ -25,7 +27,7 @@ type replacedCRL struct {
 const aheadFor = time.Hour
 
 // futureCRLs returns the CRLs that must be replaced because of their time, besides those that are due.
-func (pub *Publisher) futureCRLs(ctx context.Context, due []CRLRecord) (out []CRLRecord, err error) {
+func (pub *Publisher) futureCRLs(ctx context.Context, due []ca.CRLRecord) (out []ca.CRLRecord, err error) {
 	now := pub.cfg.Now()
 	list, err := pub.cfg.Storage.CRLs.CRLsAhead(ctx, now.Add(MaxClockSkew))
 	if err != nil {
@@ -33,7 +35,7 @@ func (pub *Publisher) futureCRLs(ctx context.Context, due []CRLRecord) (out []CR
 	}
 	pub.future.forget(list)
 	for _, r := range list {
-		if slices.ContainsFunc(due, func(d CRLRecord) bool { return d.CRLKey == r.CRLKey }) {
+		if slices.ContainsFunc(due, func(d ca.CRLRecord) bool { return d.CRLKey == r.CRLKey }) {
 			continue
 		}
 		ahead, err := pub.ranAhead(ctx, r, now)
@@ -48,14 +50,14 @@ func (pub *Publisher) futureCRLs(ctx context.Context, due []CRLRecord) (out []CR
 }
 
 // recordReplacement records the outcome of replacing a CRL from the future.
-func (pub *Publisher) recordReplacement(is *Issuer, r CRLRecord, by time.Time, err error) {
+func (pub *Publisher) recordReplacement(is *ca.Issuer, r ca.CRLRecord, by time.Time, err error) {
 	f := &pub.future
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	name := CRLPath(is.Name(), r.Shard, false)
+	name := ca.CRLPath(is.Name(), r.Shard, false)
 	if err != nil {
 		if f.failed == nil {
-			f.failed = map[CRLKey]error{}
+			f.failed = map[ca.CRLKey]error{}
 		}
 		f.failed[r.CRLKey] = fmt.Errorf("the CRL %s is dated %s, ahead of the clock, and cannot be replaced: %w",
 			name, later(r.Begun, r.ThisUpdate).UTC().Format(time.RFC3339), err)
@@ -67,18 +69,18 @@ func (pub *Publisher) recordReplacement(is *Issuer, r CRLRecord, by time.Time, e
 			"certificates issued in the meantime may be dated ahead, too",
 		name, later(r.Begun, r.ThisUpdate).UTC().Format(time.RFC3339), by.UTC().Format(time.RFC3339))
 	if f.replaced == nil {
-		f.replaced = map[CRLKey]replacedCRL{}
+		f.replaced = map[ca.CRLKey]replacedCRL{}
 	}
 	f.replaced[r.CRLKey] = replacedCRL{time.Now(), what}
 	pub.cfg.Log.Error("ALARM: " + what)
 }
 
 // forget drops failures of CRLs that are no longer in the future.
-func (f *aheadCRLs) forget(still []CRLRecord) {
+func (f *aheadCRLs) forget(still []ca.CRLRecord) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	for k := range f.failed {
-		if !slices.ContainsFunc(still, func(r CRLRecord) bool { return r.CRLKey == k }) {
+		if !slices.ContainsFunc(still, func(r ca.CRLRecord) bool { return r.CRLKey == k }) {
 			delete(f.failed, k)
 		}
 	}

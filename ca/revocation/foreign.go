@@ -1,0 +1,86 @@
+package revocation
+
+import (
+	"context"
+	"crypto/sha256"
+	"crypto/x509"
+	"errors"
+	"fmt"
+
+	"chancery/audit"
+	"chancery/ca"
+	"chancery/internal/certfile"
+)
+
+// ForeignSource is what revocations of certificates without an entry have in common.
+type ForeignSource struct {
+	Issuer            [32]byte // SHA-256 of its SPKI
+	Evidence          [32]byte // SHA-256 of what shows that the issuer's key signed them, or that they are revoked
+	Requester, Client string
+
+	shard uint64 // whose CRL their certificates name
+	here  bool   // their serials may have been assigned here: the issuer's own signature shows whose they are
+}
+
+// Encode returns the entry of a certificate's revocation, and the rows that commit with it. It records nothing.
+func (by ForeignSource) Encode(c ca.ForeignCertificate) (audit.Entry, []audit.Projection) {
+	var f audit.Fields
+	f.Hash(audit.TagIssuer, by.Issuer)
+	f.Bytes(audit.TagSerial, c.Serial)
+	f.Text(audit.TagReason, c.Revoked.Reason.String())
+	f.Uint64(audit.TagRevokedAt, uint64(c.Revoked.At.Unix()))
+	f.Uint64(audit.TagNotAfter, uint64(c.NotAfter.Unix()))
+	f.Hash(audit.TagForeign, by.Evidence)
+	f.Text(audit.TagRequester, by.Requester)
+	f.Shard(by.shard)
+	rows := []audit.Projection{ca.CarryRevocation{
+		Issuer:   by.Issuer,
+		Serial:   c.Serial,
+		Shard:    by.shard,
+		Reason:   c.Revoked.Reason,
+		At:       c.Revoked.At,
+		NotAfter: c.NotAfter,
+		Foreign:  !by.here,
+	}}
+	if cert, err := certfile.Parse(c.DER); err == nil && c.Revoked.Reason == ca.KeyCompromise && !cert.IsCA {
+		f.Hash(audit.TagBlocked, ca.KeyOf(cert))
+		rows = append(rows, ca.BlockKey{SPKI: ca.KeyOf(cert), Reason: c.Revoked.Reason.String(), At: c.Revoked.At})
+	}
+	e := audit.Event(audit.OpRevoke, f)
+	e.Private = []audit.Private{{Tag: audit.TagAddress, Value: by.Client}}
+	return e, rows
+}
+
+// storeRevoked stores a certificate that has no entry here, and records its revocation.
+func (rev *Revoker) storeRevoked(ctx context.Context, by ForeignSource, c ca.ForeignCertificate) error {
+	put, err := ca.NewPutForeign(by.Issuer, c)
+	if err != nil {
+		return err
+	}
+	e, rows := by.Encode(c)
+	_, err = rev.cfg.Ledger.Append(ctx, e, append([]audit.Projection{put}, rows...)...)
+	if err != nil && !errors.Is(err, audit.ErrExists) {
+		return fmt.Errorf("recording the revocation of %x: %w", c.Serial, err)
+	}
+	return err
+}
+
+// revokeUnrecorded revokes a certificate that an issuer's key signed but this ledger has no entry for, either before the
+// issuer was adopted, or in a period that was lost with a database. The certificate itself is the proof, and is stored, so
+// that it is found by its serial from now on.
+func (rev *Revoker) revokeUnrecorded(ctx context.Context, r pending, cert *x509.Certificate) error {
+	c := ca.ForeignCertificate{
+		Serial:   r.serial,
+		NotAfter: cert.NotAfter,
+		DER:      cert.Raw,
+		Revoked:  &ca.Revocation{Reason: r.reason, At: wholeSecond(rev.cfg.Now())},
+	}
+	return rev.storeRevoked(ctx, ForeignSource{
+		Issuer:    r.is.SPKI(),
+		Evidence:  sha256.Sum256(cert.Raw),
+		Requester: r.requester,
+		Client:    r.client,
+		shard:     r.shard,
+		here:      true,
+	}, c)
+}
