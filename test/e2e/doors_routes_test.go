@@ -92,7 +92,7 @@ func servedRoutes(t *testing.T) (routes []string) {
 
 	// Vault's tables are private to their package, so they are read from its source. A segment that varies is written {}.
 	engines := map[string]string{"pki.go": "pki ", "ssh.go": "ssh "}
-	for _, file := range must1(filepath.Glob(repo.Path("web", "kms", "vault", "*.go"))) {
+	for _, file := range must1(filepath.Glob(repo.Path("web", "compat", "vault", "*.go"))) {
 		for _, route := range vaultRoute.FindAllStringSubmatch(string(must1(os.ReadFile(file))), -1) {
 			if alwaysRefuses := route[2] == "refuse"; !alwaysRefuses {
 				routes = append(routes, "vault "+engines[filepath.Base(file)]+strings.ReplaceAll(route[1], "*", "{}"))

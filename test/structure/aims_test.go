@@ -31,6 +31,9 @@ const (
 var reasons = map[string]string{
 	"audit.Ledger": "it is one sequence of entries: appending, checkpoints and proofs must all see the same tree",
 
+	"cmd/internal/server.openCA":    "it embeds the storage, whose methods count; its own only wire other packages together",
+	"cmd/internal/server.servingCA": "it embeds the two stages before it, whose methods count; each feature's are in a file of its name",
+
 	"hsmstore/worker/internal/keyops.Token": "it is one session on one token, and its methods are all that a ceremony can do there",
 }
 

@@ -54,7 +54,7 @@ var folders = map[string]string{
 	"web":        "the REST API, the console and the protocols of other products",
 }
 
-const maxFolders = 20
+const maxFolders = 21
 
 // only names the folders that may import a package or anything below it, and why.
 var only = []struct{ imported, by, why string }{
