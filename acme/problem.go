@@ -161,6 +161,7 @@ func refused(r *refusal.Error) *Problem {
 		refusal.BadPublicKey:      {BadPublicKey, http.StatusBadRequest},
 		refusal.BadName:           {RejectedIdentifier, http.StatusBadRequest},
 		refusal.BadProfile:        {InvalidProfile, http.StatusBadRequest},
+		refusal.FeatureOff:        {InvalidProfile, http.StatusBadRequest}, // the profile belongs to another feature
 		refusal.NeedsApproval:     {InvalidProfile, http.StatusBadRequest},
 		refusal.BadReason:         {BadRevocationReason, http.StatusBadRequest},
 		refusal.AlreadyRevoked:    {AlreadyRevoked, http.StatusBadRequest},

@@ -35,6 +35,10 @@ type Config struct {
 	Log      *slog.Logger
 	Now      func() time.Time // nil: time.Now
 
+	// Withheld names the built-in profiles that this server does not offer, each with the refusal for a request of it. A version that
+	// officers have put into force under such a name is theirs, and stays.
+	Withheld map[string]error
+
 	// Predecessor is the origin of the ledger whose issuers continue here, "" if there is none. Its certificates are not in
 	// this database and are revoked by presenting the certificate itself.
 	Predecessor string

@@ -75,22 +75,35 @@ func (p *Prepared) Identity() ([]san.Name, dn.Name, error) {
 	return names, subject.Filter(chosen), nil
 }
 
-// Prepare decides whether and how a request becomes a certificate. Nothing is
-// written and no HSM is called. Errors: a [*refusal.Error], or those of the database.
-func (a *Authority) Prepare(ctx context.Context, r Request) (*Prepared, error) {
-	// 1. The profile.
+// Admit is the first step of [Authority.Prepare]: it finds the profile, and checks that the requester may ask for it. It needs no CSR,
+// so a protocol can ask it before a client has proved its names. Errors: a [*refusal.Error], or those of the database.
+func (a *Authority) Admit(ctx context.Context, r Request) (*certprofile.Profile, error) {
 	prof, err := a.Registry.profileFor(ctx, r.Profile, certprofile.Requests)
 	if err != nil {
 		return nil, err
 	}
-	if !prof.MayAsk(r.Requester) && (r.Through == "" || !prof.MayAsk(r.Through)) {
+
+	mayAsk := prof.MayAsk(r.Requester) || r.Through != "" && prof.MayAsk(r.Through)
+	if !mayAsk {
 		return nil, refusal.New(refusal.BadProfile, "profile", "profile %s is not for this requester; it is for %v",
 			prof.Name, prof.Requesters)
 	}
+
 	if prof.Approval && r.Grant == nil {
 		return nil, refusal.New(refusal.NeedsApproval, "profile",
 			"officers must approve each certificate of profile %s; submit it with POST /api/v1/certificates and wait for approval",
 			prof.Name)
+	}
+	return prof, nil
+}
+
+// Prepare decides whether and how a request becomes a certificate. Nothing is
+// written and no HSM is called. Errors: a [*refusal.Error], or those of the database.
+func (a *Authority) Prepare(ctx context.Context, r Request) (*Prepared, error) {
+	// 1. The profile.
+	prof, err := a.Admit(ctx, r)
+	if err != nil {
+		return nil, err
 	}
 	p, err := a.decide(ctx, prof, r)
 	if err != nil {

@@ -139,6 +139,13 @@ func (reg *Registry) readRules(set *policy.Set) *rules {
 			r.profiles[d.Name] = p
 		}
 	}
+
+	for name := range reg.cfg.Withheld {
+		if set == nil || !hasProfile(set.Kind(ProfilePolicy), name) {
+			delete(r.profiles, name)
+		}
+	}
+
 	if set != nil {
 		if d, ok := set.Find(ServerPolicy, ServerPolicy); ok {
 			s, err := readServer(d.JSON)
@@ -199,6 +206,9 @@ func (reg *Registry) profileFor(ctx context.Context, name string, what certprofi
 	}
 	if err, ok := r.unread[name]; ok {
 		return nil, refusal.New(refusal.BadProfile, "profile", "profile %s was written for a newer version of this program: %v", name, err)
+	}
+	if why, withheld := reg.cfg.Withheld[name]; withheld && r.profiles[name] == nil {
+		return nil, why
 	}
 	return nil, refusal.New(refusal.BadProfile, "profile", "there is no profile %q for %s; allowed: %s",
 		refusal.Clip(name), strings.ReplaceAll(string(what), "-", " "), strings.Join(r.names(what), ", "))

@@ -17,6 +17,7 @@ import (
 	"chancery/ca/drill"
 	"chancery/ca/keyless"
 	"chancery/ca/revocation"
+	"chancery/cmd/features"
 	"chancery/cmd/internal/config"
 	"chancery/kms"
 	"chancery/ops/archiver"
@@ -99,6 +100,7 @@ func (s *openCA) buildAuthority(ctx context.Context) error {
 
 	caConfig := ca.Config{
 		CommitWith:  s.jobsForRow,
+		Withheld:    features.All().WithheldProfiles(s.on),
 		Policies:    s.policies,
 		Keys:        s.hsm,
 		Ledger:      s.ledger,
