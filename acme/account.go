@@ -69,6 +69,11 @@ func (s *Server) newAccount(ctx context.Context, q *request) (*reply, error) {
 	if err := checkContacts(in.Contact); err != nil {
 		return nil, err
 	}
+
+	if err := s.admitNewAccount(ctx, q.at.Offered()); err != nil {
+		return nil, err
+	}
+
 	var by Binding
 	switch {
 	case in.Binding != nil:

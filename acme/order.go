@@ -87,6 +87,9 @@ func (s *Server) newOrder(ctx context.Context, q *request) (*reply, error) {
 	if wish.NotBefore, wish.NotAfter, err = s.checkOrderOptions(ctx, q.at, in.Profile, in.NotBefore, in.NotAfter); err != nil {
 		return nil, err
 	}
+	if err := s.admitAccount(ctx, []string{q.at.profile(in.Profile)}, q.account.ID); err != nil {
+		return nil, err
+	}
 	if wish.Replaces, err = s.renewals.replaced(ctx, q, in.Replaces, names); err != nil {
 		return nil, err
 	}

@@ -30,6 +30,9 @@ func (s *Server) newAuthz(ctx context.Context, q *request) (*reply, error) {
 	if err := q.env.object(&in); err != nil {
 		return nil, err
 	}
+	if err := s.admitAccount(ctx, q.at.Offered(), q.account.ID); err != nil {
+		return nil, err
+	}
 	names, _, err := s.prover.parseNames(q, []wanted{in.Identifier})
 	if p := (*Problem)(nil); errors.As(err, &p) {
 		p.Status = http.StatusForbidden // §7.4.1

@@ -8,6 +8,7 @@ import (
 	"chancery/acme"
 	"chancery/acme/validation"
 	"chancery/admin/policy"
+	"chancery/ca"
 	"chancery/cmd/internal/config"
 	"chancery/feature"
 	"chancery/hsmstore"
@@ -65,6 +66,7 @@ func (s *servingCA) newACME(ctx context.Context) (*acme.Server, error) {
 		Ledger:      s.ledger,
 		Storage:     s.db.ACME().Storage(),
 		NonceKey:    nonceKey,
+		Admission:   admission{s.authority, s.authority.Registry},
 		CheckKey:    s.credentials.CheckKey,
 		Creator:     s.workloads.Creator,
 		Log:         s.log,
@@ -130,4 +132,10 @@ func (s *openCA) provisioners() func(context.Context, string) (*acme.Provisioner
 		}
 		return p, err
 	}
+}
+
+// admission implements [acme.Admission].
+type admission struct {
+	*ca.Authority
+	*ca.Registry
 }

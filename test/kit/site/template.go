@@ -21,7 +21,7 @@ var template struct {
 }
 
 // afterGenesis are the settings that make no difference to how a CA is created.
-var afterGenesis = []string{"acme", "archive", "notices", "oidc", "sealing", "signing"}
+var afterGenesis = []string{"acme", "archive", "features", "notices", "oidc", "sealing", "signing"}
 
 var topLevelSetting = regexp.MustCompile(`(?m)^(\w+):`)
 

@@ -1,0 +1,65 @@
+package acme
+
+import (
+	"context"
+	"slices"
+	"strings"
+
+	"chancery/ca"
+	"chancery/ca/certprofile"
+	"chancery/internal/refusal"
+)
+
+// Admission says who may ask for a profile, before there is a CSR. Accounts, orders and validations cost storage and connections, so a
+// provisioner that can issue nothing must not let strangers start them.
+type Admission interface {
+	// Profile is [ca.Registry.Profile].
+	Profile(ctx context.Context, name string) (*certprofile.Profile, error)
+	// Admit is [ca.Authority.Admit].
+	Admit(ctx context.Context, r ca.Request) (*certprofile.Profile, error)
+}
+
+// admitAccount refuses an account to which none of the profiles would give a certificate.
+func (s *Server) admitAccount(ctx context.Context, profiles []string, account string) error {
+	return s.anyAdmits(profiles, func(name string) error {
+		_, err := s.cfg.Admission.Admit(ctx, ca.Request{Profile: name, Requester: requester(account)})
+		return err
+	})
+}
+
+// admitNewAccount refuses to register an account where none of the profiles would give any account a certificate. A profile that lists
+// some accounts by their IDs lets others register: they need an ID before officers can add it.
+func (s *Server) admitNewAccount(ctx context.Context, profiles []string) error {
+	return s.anyAdmits(profiles, func(name string) error {
+		profile, err := s.cfg.Admission.Profile(ctx, name)
+		if err != nil {
+			return err
+		}
+
+		anAccount := requester("")
+		if listed := slices.IndexFunc(profile.Requesters, matchesAnAccount); listed >= 0 {
+			anAccount = strings.TrimSuffix(profile.Requesters[listed], "*")
+		}
+		_, err = s.cfg.Admission.Admit(ctx, ca.Request{Profile: name, Requester: anAccount})
+		return err
+	})
+}
+
+// anyAdmits returns nil if one of the profiles admits, and otherwise the refusal of the first.
+func (s *Server) anyAdmits(profiles []string, admits func(profile string) error) error {
+	if s.cfg.Admission == nil {
+		return nil
+	}
+
+	var first error
+	for _, name := range profiles {
+		err := admits(name)
+		if refusal.As(err) == nil { // it admits, or the policies cannot be read
+			return err
+		}
+		if first == nil {
+			first = err
+		}
+	}
+	return first
+}
