@@ -1,7 +1,7 @@
 # Every setting of Chancery, with an example value and its default. How the file is read: docs/reference/settings.md
 #
 # This file is for looking things up. Copy the parts that you need into /etc/chancery/chancery.yaml: only public_url and one
-# entry of hsm.members are required. A setting for which no default is given is unset, and its feature is off.
+# entry of hsm.members are required. A setting for which no default is given is unset, and what it would set up is off.
 #
 # A "secret" is never written here. The setting says where to find it: credential:NAME, file:PATH or env:NAME.
 

@@ -6,14 +6,16 @@ import (
 
 	"github.com/getkin/kin-openapi/openapi3"
 
+	"chancery/feature"
 	"chancery/test/kit/tier"
 	"chancery/web/landing"
 )
 
-// The tests of package web wire their own list of faces. The server's list has the same routes: those of openapi.yaml.
-func TestEdgeHasEveryRoute(t *testing.T) {
-	tier.Journey(t)
+// newServingDev builds a development CA with its edge. Nothing listens, and no background work runs.
+func newServingDev(t *testing.T, on feature.Set) *servingCA {
+	t.Helper()
 	s := startDev(t)
+	s.on = on
 	s.settings = []string{"chancery.yaml"} // the lines to paste name its folder
 	serving, err := s.newServing(t.Context(), listeners{}, landing.Page{}, nil)
 	if err != nil {
@@ -23,7 +25,13 @@ func TestEdgeHasEveryRoute(t *testing.T) {
 	if err := serving.buildEdge(t.Context(), http.NotFoundHandler(), ofFeatures); err != nil {
 		t.Fatal(err)
 	}
-	edge := serving.edge
+	return serving
+}
+
+// The tests of package web wire their own list of faces. The server's list has the same routes: those of openapi.yaml.
+func TestEdgeHasEveryRoute(t *testing.T) {
+	tier.Journey(t)
+	edge := newServingDev(t, feature.Set{}).edge
 	spec, err := openapi3.NewLoader().LoadFromFile("../../../web/openapi.yaml")
 	if err != nil {
 		t.Fatal(err)
