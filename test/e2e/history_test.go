@@ -446,7 +446,7 @@ func TestP12Recovery(t *testing.T) {
 }
 
 func TestP12RecoveryOfTwoNodes(t *testing.T) {
-	tier.Journey(t)
+	tier.Real(t)
 	t.Parallel()
 	c := pgcluster.New(t)
 	p := newPast(t, c.Database(), 2)

@@ -38,7 +38,7 @@ func (p *past) withinLostTime(lost func()) (decisions string) {
 
 // Someone who can write the journal, but is no officer, gains nothing from a recovery.
 func TestAttack_AUD_04_forgedJournal(t *testing.T) {
-	tier.Journey(t)
+	tier.Real(t)
 	t.Parallel()
 	p := newPast(t, "", 1)
 	p.happen(p.disabling())
@@ -113,7 +113,7 @@ func TestAttack_AUD_04_forgedJournal(t *testing.T) {
 
 // Anyone who carries the request to the officers cannot have them sign other words than what its entries do.
 func TestAttack_AUD_04_changedWords(t *testing.T) {
-	tier.Journey(t)
+	tier.Real(t)
 	t.Parallel()
 	p := newPast(t, "", 1)
 	p.withinLostTime(func() {
@@ -157,7 +157,7 @@ func TestAttack_AUD_04_changedWords(t *testing.T) {
 
 // A decision journal that came back with the database lacks what the intent journal knows.
 func TestP12OldDecisionJournal(t *testing.T) {
-	tier.Journey(t)
+	tier.Real(t)
 	t.Parallel()
 	p := newPast(t, "", 1)
 	path := p.withinLostTime(func() { p.happen(p.disabling()) })
@@ -186,7 +186,7 @@ func TestP12OldDecisionJournal(t *testing.T) {
 
 // Without a decision journal a version of the lost time stays lost, but it is neither called a leftover nor numbered again.
 func TestP12WithoutDecisionJournal(t *testing.T) {
-	tier.Journey(t)
+	tier.Real(t)
 	t.Parallel()
 	p := newPast(t, "", 1)
 	p.Check(os.Remove(p.withinLostTime(func() { p.rotation(p.KMS) })))
@@ -211,7 +211,7 @@ func TestP12WithoutDecisionJournal(t *testing.T) {
 
 // A CA that was taken over in the lost time goes on with its revocations, and one below an outside root with its newest certificate.
 func TestP12AdoptedCAs(t *testing.T) {
-	tier.Journey(t)
+	tier.Real(t)
 	t.Parallel()
 	p := newPast(t, "", 1)
 	old, first, second := newOldCA(t, "Corp CA"), newOldCA(t, "Outer Root"), newOldCA(t, "Next Root")
@@ -260,7 +260,7 @@ func (p *past) crlOrNil(issuer string) *x509.RevocationList {
 }
 
 func TestP12MembersAndShares(t *testing.T) {
-	tier.Journey(t)
+	tier.Real(t)
 	t.Parallel()
 	p := newPast(t, "", 1)
 	gamma := strings.ReplaceAll("\n"+site.NewBackupToken(t, "gamma"), "\n  ", "\n")

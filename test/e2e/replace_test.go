@@ -243,7 +243,7 @@ func TestP12ReplaceHSMs(t *testing.T) {
 }
 
 func TestP12RestoreAfterReplacement(t *testing.T) {
-	tier.Journey(t)
+	tier.Real(t)
 	t.Parallel()
 	p := newPast(t, pgcluster.New(t).Database(), 1)
 	p.happen(p.rotation, p.signingKey)
@@ -271,7 +271,7 @@ func TestP12RestoreAfterReplacement(t *testing.T) {
 }
 
 func TestP12RecoveryAfterReplacement(t *testing.T) {
-	tier.Journey(t)
+	tier.Real(t)
 	t.Parallel()
 	p := newPast(t, "", 1)
 	ledger, request, _ := p.loseHSMs("far")
@@ -294,7 +294,7 @@ func TestP12RecoveryAfterReplacement(t *testing.T) {
 
 // A former backup token lacks the newest version of a sealing key.
 func TestP12ReplacementLosesOneVersion(t *testing.T) {
-	tier.Journey(t)
+	tier.Real(t)
 	t.Parallel()
 	p := newPast(t, "", 1)
 	p.happen(p.rotation)
@@ -382,7 +382,7 @@ func (p *past) follow(code int, command string) {
 
 // The backup token has only the first version of a sealing key, which was made after its designation.
 func TestP12CuresOfALostRoot(t *testing.T) {
-	tier.Journey(t)
+	tier.Real(t)
 	t.Parallel()
 	p := &past{token: site.NewBackupToken(t, "far")}
 	p.KMS = site.NewKMS(t, "", "hsm:\n  backups:\n"+p.token)
