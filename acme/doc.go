@@ -10,7 +10,7 @@
 // database and not by a lock in this process, and after a crash the server continues from any state: challenges in
 // "processing" are validated again, orders in "processing" are issued again from the stored CSR under a new serial (run.go).
 //
-// The state machine is a table of transitions in lifecycle.go, from which package dbstore builds its statements. A
+// The state machine is a table of transitions in lifecycle.go, from which dbstore/acme builds its statements. A
 // random-walk test checks the database against an independently written model.
 //
 // A [Provisioner] defines what its clients get: profiles, names, challenges, limits. Provisioners are policies, reloaded when

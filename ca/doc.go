@@ -41,5 +41,5 @@
 // # What is elsewhere
 //
 // Revocation and CRLs are in package revocation, OCSP in package responder, fire drills in package drill, taking over from
-// another CA or ledger in package adopt, the language of searches in package certsearch, and their design in package dbstore.
+// another CA or ledger in package adopt, the language of searches in package certsearch, and their design in dbstore/inventory.
 package ca

@@ -33,8 +33,8 @@ type Reader struct {
 	Older    bool // the database has not been migrated to a version with an archive
 }
 
-// Where returns the stretches that some clauses select from archive_stretch s.
-func (r ArchiveReader) Where(ctx context.Context, clauses string, args ...any) (out []archive.Stretch, err error) {
+// Matching returns the stretches that some clauses select from archive_stretch s.
+func (r ArchiveReader) Matching(ctx context.Context, clauses string, args ...any) (out []archive.Stretch, err error) {
 	if r.db.older {
 		return nil, nil
 	}
@@ -63,7 +63,7 @@ func (r ArchiveReader) Where(ctx context.Context, clauses string, args ...any) (
 }
 
 func (r ArchiveReader) stretch(ctx context.Context, clauses string, args ...any) (archive.Stretch, error) {
-	found, err := r.Where(ctx, clauses+" LIMIT 1", args...)
+	found, err := r.Matching(ctx, clauses+" LIMIT 1", args...)
 	if err != nil {
 		return archive.Stretch{}, err
 	}
@@ -95,7 +95,7 @@ func (r ArchiveReader) Size(ctx context.Context) (uint64, error) {
 
 // Unfinished returns the first stretches of which something has yet to leave the database.
 func (r ArchiveReader) Unfinished(ctx context.Context) ([]archive.Stretch, error) {
-	return r.Where(ctx, "WHERE s.cleared = 0 OR s.place <> 2 ORDER BY s.begins LIMIT 100") // 2: archive.InArchive, as in the index
+	return r.Matching(ctx, "WHERE s.cleared = 0 OR s.place <> 2 ORDER BY s.begins LIMIT 100") // 2: archive.InArchive, as in the index
 }
 
 // Contents implements [verify.ArchiveReader].

@@ -48,7 +48,7 @@ func TestAttack_CFG_06(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer db.Close()
-	var tables, after int
+	var before, after int
 	count := func(n *int) {
 		t.Helper()
 		if err := db.QueryRow("SELECT count(*) FROM goose_db_version").Scan(n); err != nil {
@@ -59,7 +59,7 @@ func TestAttack_CFG_06(t *testing.T) {
 		map[string]string{"pgx": "true", "sqlite3": "1"}[driver] + ")"); err != nil {
 		t.Fatal(err)
 	}
-	count(&tables)
+	count(&before)
 	if s, err := tables.Open(t.Context(), url); err == nil || !strings.Contains(err.Error(), "schema 9999") ||
 		!strings.Contains(err.Error(), "start the newer one") {
 		t.Errorf("ATTACK WORKED: an older program on a newer schema: %v", err)
@@ -67,7 +67,7 @@ func TestAttack_CFG_06(t *testing.T) {
 			s.Close()
 		}
 	}
-	if count(&after); after != tables {
+	if count(&after); after != before {
 		t.Error("the older program changed the schema")
 	}
 }

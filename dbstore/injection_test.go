@@ -61,17 +61,22 @@ func TestAttack_WEB_08(t *testing.T) {
 }
 
 // Statements that go through gorm are constants: no untrusted text can become one. The one argument that is not a constant is
-// the parameter "where" of a function of this package, which is called with literals.
+// the parameter "where" of a function of the same package, which is called with literals.
 func TestAttack_WEB_08_Statements(t *testing.T) {
 	set := token.NewFileSet()
-	names, err := filepath.Glob("*.go")
+	core, err := filepath.Glob("*.go")
+	if err != nil {
+		t.Fatal(err)
+	}
+	nouns, err := filepath.Glob("*/*.go")
 	if err != nil {
 		t.Fatal(err)
 	}
 	var files []*ast.File
 	constants := map[string]bool{"where": true}
-	for _, name := range names {
-		if strings.HasSuffix(name, "_test.go") {
+	for _, name := range slices.Concat(core, nouns) {
+		noSQL := filepath.Dir(name) == "cache" // its Or sets a bit
+		if noSQL || strings.HasSuffix(name, "_test.go") {
 			continue
 		}
 		f, err := parser.ParseFile(set, name, nil, 0)

@@ -59,7 +59,7 @@ var decoding = make(chan struct{}, 1)
 // Certificate returns a certificate that has left the database, and its stretch. Errors: audit.ErrNotFound.
 func (r archived) Certificate(ctx context.Context, issuer [32]byte, serial []byte) (archive.Certificate, archive.Record, error) {
 	const withTrace = "WHERE s.begins IN (SELECT begins FROM archive_trace WHERE hash = ?)"
-	traced, err := r.db.Stretches().Where(ctx, withTrace, TraceOf(issuer[:], serial))
+	traced, err := r.db.Stretches().Matching(ctx, withTrace, TraceOf(issuer[:], serial))
 	if err != nil {
 		return archive.Certificate{}, archive.Record{}, err
 	}

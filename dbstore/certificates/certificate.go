@@ -227,8 +227,8 @@ func (s *Reader) KeyCertified(ctx context.Context, spki [32]byte) (bool, error) 
 	return err == nil, err
 }
 
-// Where reads the certificates that a condition on certificate c selects. The condition may end with an order and a limit.
-func (s *Reader) Where(ctx context.Context, condition string, args ...any) (out []ca.StoredCertificate, err error) {
+// Matching reads the certificates that a condition on certificate c selects. The condition may end with an order and a limit.
+func (s *Reader) Matching(ctx context.Context, condition string, args ...any) (out []ca.StoredCertificate, err error) {
 	err = s.db.Each(ctx, func(rows *sql.Rows) error {
 		var r certificateRow
 		err := rows.Scan(r.fields()...)

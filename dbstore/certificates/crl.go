@@ -227,7 +227,7 @@ func (s *Reader) CertificatesWithKey(
 	ctx context.Context, spki [32]byte, at time.Time, after int64, limit int,
 ) (out []ca.StoredCertificate, err error) {
 	if after < 0 {
-		if out, err = s.ForeignWhere(ctx,
+		if out, err = s.ForeignMatching(ctx,
 			"i.done < 0 AND i.spki_hash = ? AND f.not_after >= ? AND i.done > ? AND (r.serial IS NULL OR r.reason = ?) "+
 				"ORDER BY i.done LIMIT ?", spki[:], at.Unix(), after, int(ca.CertificateHold), limit); err != nil || len(out) == limit {
 			return out, err

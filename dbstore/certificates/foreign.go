@@ -115,7 +115,7 @@ func (s *Reader) adoptions(ctx context.Context, issuers []ca.IssuerRecord) error
 
 // Foreign implements [ca.CertificateRows].
 func (s *Reader) Foreign(ctx context.Context, issuer [32]byte, serial []byte) (*ca.StoredCertificate, error) {
-	found, err := s.ForeignWhere(ctx, "f.issuer = ? AND f.serial = ?", issuer[:], serial)
+	found, err := s.ForeignMatching(ctx, "f.issuer = ? AND f.serial = ?", issuer[:], serial)
 	if err == nil && len(found) == 0 {
 		err = audit.ErrNotFound
 	}
@@ -125,9 +125,9 @@ func (s *Reader) Foreign(ctx context.Context, issuer [32]byte, serial []byte) (*
 	return &found[0], nil
 }
 
-// ForeignWhere reads certificates that other CAs issued; where is over foreign_certificate f,
+// ForeignMatching reads certificates that other CAs issued; where is over foreign_certificate f,
 // inventory i and revocation r.
-func (s *Reader) ForeignWhere(ctx context.Context, where string, args ...any) (out []ca.StoredCertificate, err error) {
+func (s *Reader) ForeignMatching(ctx context.Context, where string, args ...any) (out []ca.StoredCertificate, err error) {
 	err = s.db.Each(ctx, func(r *sql.Rows) error {
 		var c ca.StoredCertificate
 		var issuer []byte

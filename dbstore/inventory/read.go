@@ -24,7 +24,7 @@ func (s *Reader) NotInInventory(ctx context.Context, limit int) (u ca.Unlisted, 
 		return u, dbstore.MapError(err)
 	}
 	u.Names = s.db.HasTextIndex() && !s.db.Postgres() && text < u.After
-	u.Certificates, err = s.certs.Where(ctx, "c.done > ? ORDER BY c.done LIMIT ?", int64(u.After), limit)
+	u.Certificates, err = s.certs.Matching(ctx, "c.done > ? ORDER BY c.done LIMIT ?", int64(u.After), limit)
 	return u, err
 }
 
@@ -41,7 +41,7 @@ func (s *Reader) readResults(ctx context.Context, places []int64) (out []ca.Stor
 	}
 	if here > 0 {
 		in := inList(places[:here])
-		out, err = s.certs.Where(ctx, "c.done IN "+in.sql+" ORDER BY c.done DESC", in.args...)
+		out, err = s.certs.Matching(ctx, "c.done IN "+in.sql+" ORDER BY c.done DESC", in.args...)
 		if err != nil {
 			return nil, err
 		}
@@ -50,7 +50,7 @@ func (s *Reader) readResults(ctx context.Context, places []int64) (out []ca.Stor
 		return out, nil
 	}
 	in := inList(places)
-	foreign, err := s.certs.ForeignWhere(ctx, "i.done IN "+in.sql+" ORDER BY i.done DESC", in.args...)
+	foreign, err := s.certs.ForeignMatching(ctx, "i.done IN "+in.sql+" ORDER BY i.done DESC", in.args...)
 	return append(out, foreign...), err
 }
 
