@@ -51,7 +51,7 @@ func (b *Board) checkAsk(ctx context.Context, f inForce, a Ask) ([]byte, []strin
 		}
 	}
 	acts, err := action.Acts(parameters)
-	if r := refusal.As(err); r != nil && r.Code.Source() == refusal.Officers {
+	if r := refusal.As(err); r != nil && (r.Code.Source() == refusal.Officers || r.Code == refusal.FeatureOff) {
 		return nil, nil, r
 	}
 	if err != nil {

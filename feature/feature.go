@@ -11,6 +11,8 @@ type Declaration struct {
 
 	// Profiles are the built-in certificate profiles that only this feature has a use for.
 	Profiles []string
+	// PolicyKinds are the kinds of documents with which officers govern it.
+	PolicyKinds []PolicyKind
 }
 
 // List is the declarations of several features, in the order in which they are asked.
@@ -37,6 +39,9 @@ type Running struct {
 
 	Routes []Route
 	Loops  []Loop
+
+	// Policies judges changes of policies before the vote.
+	Policies Reviewer
 }
 
 // Route is a protocol that a feature serves itself, and whose callers it authenticates. Its parts of the REST API and of the console

@@ -7,8 +7,9 @@ import (
 // Feature declares the signing of files and digests, and timestamps.
 func Feature() feature.Declaration {
 	return feature.Declaration{
-		Name:     feature.Signing,
-		Profiles: []string{"code-signing", "document-signing", "time-stamping"},
+		Name:        feature.Signing,
+		Profiles:    []string{"code-signing", "document-signing", "time-stamping"},
+		PolicyKinds: []feature.PolicyKind{policyKind()},
 	}
 }
 

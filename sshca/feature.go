@@ -10,14 +10,16 @@ import (
 // Feature declares SSH certificates.
 func Feature() feature.Declaration {
 	return feature.Declaration{
-		Name: feature.SSH,
+		Name:        feature.SSH,
+		PolicyKinds: []feature.PolicyKind{policyKind()},
 	}
 }
 
 // Running returns what the feature does in a server.
 func (s *Service) Running() feature.Running {
 	return feature.Running{
-		Name: feature.SSH,
+		Name:     feature.SSH,
+		Policies: feature.Reviewer{Check: s.checkPolicies, Warn: warnOfPolicies},
 	}
 }
 

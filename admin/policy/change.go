@@ -60,24 +60,20 @@ func Acts(parameters []byte) ([]string, error) {
 	return acts, nil
 }
 
-// Check checks parameters against the kinds that this server knows and returns their acts.
-func (b *Book) Check(parameters []byte) ([]string, error) {
-	p, err := ReadParameters(parameters)
-	if err != nil {
-		return nil, err
-	}
-	for _, c := range p.Changes {
+// Check refuses changes of kinds that this server does not know, and documents that their kinds refuse.
+func (b *Book) Check(changes []Change) error {
+	for _, c := range changes {
 		if c.Document == nil {
 			if _, ok := b.kinds[c.Kind]; !ok {
-				return nil, b.unknown(c.Kind)
+				return b.unknown(c.Kind)
 			}
 			continue
 		}
 		if _, err := b.Canonical(c.Kind, c.Name, c.Document); err != nil {
-			return nil, fmt.Errorf("%s %s: %w", c.Kind, c.Name, err)
+			return fmt.Errorf("%s %s: %w", c.Kind, c.Name, err)
 		}
 	}
-	return Acts(parameters)
+	return nil
 }
 
 // Act returns what officers sign for the change.

@@ -131,6 +131,19 @@ func (s *Set) Find(kind, name string) (Document, bool) {
 	return d, ok
 }
 
+// With returns the policies that would be in force after some changes.
+func (s *Set) With(changes ...Change) *Set {
+	next := &Set{documents: maps.Clone(s.documents)}
+	for _, c := range changes {
+		key := [2]string{c.Kind, c.Name}
+		next.documents[key] = Document{Kind: c.Kind, Name: c.Name, JSON: c.Document}
+		if c.Document == nil {
+			delete(next.documents, key)
+		}
+	}
+	return next
+}
+
 // All lists every document, by kind and name.
 func (s *Set) All() []Document {
 	return slices.SortedFunc(maps.Values(s.documents), func(a, b Document) int {

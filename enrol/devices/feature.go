@@ -9,8 +9,9 @@ import (
 // Feature declares the enrolment of devices by EST and SCEP.
 func Feature() feature.Declaration {
 	return feature.Declaration{
-		Name:     feature.Devices,
-		Profiles: []string{DefaultProfile, RAProfile},
+		Name:        feature.Devices,
+		Profiles:    []string{DefaultProfile, RAProfile},
+		PolicyKinds: []feature.PolicyKind{policyKind()},
 	}
 }
 
@@ -22,5 +23,6 @@ func (s *Service) Running(est, scep http.Handler) feature.Running {
 			{Prefix: ESTPrefix, Handler: est},
 			{Prefix: SCEPPrefix, Handler: scep, Plain: true},
 		},
+		Policies: feature.Reviewer{Check: checkPolicies, Warn: s.warnOfPolicies},
 	}
 }

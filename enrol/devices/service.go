@@ -49,6 +49,8 @@ type Config struct {
 	// PrepareSCEP creates the key of the built-in provisioner if there is none; nil outside development.
 	PrepareSCEP func(context.Context) error
 	Intune      *intune.Client
+	// ESTListener is set if this node has a listener that asks for client certificates.
+	ESTListener bool
 
 	ESTBase, SCEPBase string // scheme, host and port
 	Dev               bool

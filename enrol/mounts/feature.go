@@ -8,14 +8,16 @@ import (
 // Feature declares Vault's API: the logins of programs, and the PKI mounts.
 func Feature() feature.Declaration {
 	return feature.Declaration{
-		Name:     feature.Vault,
-		Profiles: []string{DefaultProfile, ca.BriefCAProfile},
+		Name:        feature.Vault,
+		Profiles:    []string{DefaultProfile, ca.BriefCAProfile},
+		PolicyKinds: policyKinds(),
 	}
 }
 
 // Running returns what the feature does in a server.
 func (s *Service) Running() feature.Running {
 	return feature.Running{
-		Name: feature.Vault,
+		Name:     feature.Vault,
+		Policies: feature.Reviewer{Check: s.checkPolicies, Warn: warnOfPolicies},
 	}
 }

@@ -26,8 +26,10 @@ type Config struct {
 	Policies  func(context.Context) (*policy.Set, error)
 	// Accounts lists the service accounts that have access at a time.
 	Accounts func(ctx context.Context, at time.Time) ([]admin.Machine, error)
-	Dev      bool
-	Now      func() time.Time
+	// KeyAt returns the name of the key that Vault's API serves at a path, or "".
+	KeyAt func(ctx context.Context, path string) string
+	Dev   bool
+	Now   func() time.Time
 }
 
 // Service serves the mounts in force. Errors are *[refusal.Error] for the caller's mistakes, else those of the CA.

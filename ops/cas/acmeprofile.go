@@ -15,7 +15,6 @@ import (
 	"chancery/api"
 	"chancery/ca"
 	"chancery/ca/certprofile"
-	"chancery/ops/requests"
 )
 
 // acmeProfileStep lets ACME clients choose an issuer: it copies a profile for that issuer, and adds the copy to what a provisioner
@@ -56,7 +55,7 @@ func (s *Step) setACMEProfile(r *acmeProfileStep) error {
 
 // changes returns what is left to do.
 func (r acmeProfileStep) changes(all api.PolicyList) (out []policy.Change, err error) {
-	text := documentIn(all, requests.ProvisionerPolicy, r.Provisioner)
+	text := documentIn(all, acme.PolicyKind, r.Provisioner)
 	if text == nil && r.Provisioner == acme.DefaultProvisioner {
 		text = all.DefaultProvisioner
 	}
@@ -86,7 +85,7 @@ func (r acmeProfileStep) changes(all api.PolicyList) (out []policy.Change, err e
 	if text, err = withMembers(text, map[string]any{"profiles": profiles}); err != nil {
 		return nil, err
 	}
-	return append(out, policy.Change{Kind: requests.ProvisionerPolicy, Name: r.Provisioner, Document: text}), nil
+	return append(out, policy.Change{Kind: acme.PolicyKind, Name: r.Provisioner, Document: text}), nil
 }
 
 // profile returns the profile as it is to be, or nil if it is in force. Of one that exists, only the keys are changed.

@@ -17,7 +17,6 @@ import (
 	"chancery/ca/drill"
 	"chancery/hsmstore"
 	"chancery/internal/refusal"
-	"chancery/ops/requests"
 )
 
 // Drills answers what happens when an issuer's key is compromised. It remembers only which drill runs on this node; all else
@@ -314,7 +313,7 @@ func aboutReplacement(old api.Issuer, to string) (func(*audit.Leaf) bool, error)
 			return is(audit.TagKeyName, to)
 		case audit.OpPolicy:
 			return is(audit.TagPolicyName, old.Name, to) ||
-				is(audit.TagPolicyKind, ca.ProfilePolicy, ca.ServerPolicy, requests.ProvisionerPolicy)
+				is(audit.TagPolicyKind, ca.ProfilePolicy, ca.ServerPolicy, acme.PolicyKind)
 		case audit.OpRevoke:
 			b, _ := l.Get(audit.TagSerial)
 			return hex.EncodeToString(b) == serial

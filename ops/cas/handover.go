@@ -8,11 +8,11 @@ import (
 	"maps"
 	"slices"
 
+	"chancery/acme"
 	"chancery/admin/policy"
 	"chancery/api"
 	"chancery/ca"
 	"chancery/internal/plaintext"
-	"chancery/ops/requests"
 )
 
 // document is a policy's JSON. Members that a rotation does not know are carried along.
@@ -97,10 +97,10 @@ func (e *editor) listInProfiles(old, to string, replace bool) {
 // redirect has everything that names an issuer name its successor.
 func (e *editor) redirect(old api.Issuer, to string) {
 	e.listInProfiles(old.Name, to, true)
-	for _, name := range e.names(requests.ProvisionerPolicy) {
-		if doc := e.read(requests.ProvisionerPolicy, name); doc["issuer"] == old.Name {
+	for _, name := range e.names(acme.PolicyKind) {
+		if doc := e.read(acme.PolicyKind, name); doc["issuer"] == old.Name {
 			doc["issuer"] = to
-			e.put(requests.ProvisionerPolicy, name, doc)
+			e.put(acme.PolicyKind, name, doc)
 		}
 	}
 	if old.Default {

@@ -20,6 +20,7 @@ import (
 	"chancery/ca/revocation"
 	"chancery/enrol/devices"
 	"chancery/enrol/intune"
+	"chancery/feature"
 	"chancery/hsmstore"
 	"chancery/hsmstore/gather"
 	"chancery/internal/certfile"
@@ -29,7 +30,6 @@ import (
 	"chancery/ops/jobs"
 	"chancery/ops/notices"
 	"chancery/ops/publish"
-	"chancery/ops/requests"
 	"chancery/ops/successors"
 	"chancery/signing"
 	"chancery/sshca"
@@ -37,6 +37,8 @@ import (
 
 // Parts are the parts of a running server. They implement [Sources].
 type Parts struct {
+	PolicyKinds feature.PolicyKinds
+
 	Node      string
 	Started   time.Time
 	Ledger    *audit.Ledger
@@ -230,8 +232,8 @@ func (p *Parts) readRoutes(ctx context.Context, s *Stored) error {
 	if err := p.readSSH(ctx, s); err != nil {
 		return err
 	}
-	provisioners := set.Kind(requests.ProvisionerPolicy)
-	_, defined := set.Find(requests.ProvisionerPolicy, acme.DefaultProvisioner)
+	provisioners := set.Kind(acme.PolicyKind)
+	_, defined := set.Find(acme.PolicyKind, acme.DefaultProvisioner)
 	if !defined {
 		provisioners = append(provisioners, policy.Document{Name: acme.DefaultProvisioner, JSON: []byte("{}")})
 	}

@@ -4,7 +4,6 @@ import (
 	"context"
 
 	"chancery/admin/requesters"
-	"chancery/ops/requests"
 )
 
 // MatchesNobody is about a pattern of requesters that an earlier release let into a policy.
@@ -23,7 +22,7 @@ func (p *Parts) readPolicyMistakes(ctx context.Context, s *Stored) error {
 	}
 
 	for _, d := range set.All() {
-		if mistakes := requests.RequesterMistakes(d.Kind, d.Name, d.JSON); len(mistakes) > 0 {
+		if mistakes := p.PolicyKinds.RequesterMistakes(d.Kind, d.Name, d.JSON); len(mistakes) > 0 {
 			s.PolicyMistakes = append(s.PolicyMistakes, PolicyMistake{Policy: d.Kind + " " + d.Name, Mistake: mistakes[0]})
 		}
 	}

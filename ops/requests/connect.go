@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"chancery/acme"
 	"chancery/admin"
 	"chancery/admin/policy"
 	"chancery/audit"
@@ -119,7 +120,7 @@ func (p ConnectParameters) Changes() []policy.Change {
 	case p.Policy == nil:
 		return nil
 	case p.Use == ACME:
-		return []policy.Change{{Kind: ProvisionerPolicy, Name: p.Name, Document: p.Policy}}
+		return []policy.Change{{Kind: acme.PolicyKind, Name: p.Name, Document: p.Policy}}
 	case p.Use == Signing:
 		return []policy.Change{{Kind: signing.PolicyKind, Name: p.Key, Document: p.Policy}}
 	}

@@ -4,46 +4,51 @@ import (
 	"context"
 	jsonv1 "encoding/json"
 	"errors"
+	"fmt"
 	"slices"
 
-	"chancery/acme"
 	"chancery/admin"
 	"chancery/admin/policy"
-	"chancery/admin/workload"
 	"chancery/audit"
 	"chancery/ca"
 	"chancery/ca/certprofile"
-	"chancery/enrol/devices"
-	"chancery/enrol/mounts"
+	"chancery/feature"
 	"chancery/hsmstore"
-	"chancery/hsmstore/versions"
 	"chancery/internal/refusal"
-	"chancery/kms"
-	"chancery/signing"
-	"chancery/sshca"
 )
 
 // Policies puts policy documents into force.
 type Policies struct {
-	Book        *policy.Book
-	HasIssuer   func(name string) bool
-	Route       func(p *certprofile.Profile, issuer string) (ca.Route, error)
-	Try         func(ctx context.Context, p *certprofile.Profile) error // see [ca.Authority.TryProfile]
-	Sealing     *kms.Service
-	Keys        func() []hsmstore.KeyInfo
-	BriefCAs    func(ca.StandingApproval) error // see [ca.Hierarchy.MaySignBriefCAs]
-	Write       func(ctx context.Context, rows ...audit.Projection) error
-	Dev         bool
-	ESTListener bool       // this node has one that asks for client certificates
-	ACMENames   acme.Names // of the default provisioner, until officers define it
+	Book  *policy.Book
+	Kinds feature.PolicyKinds
+
+	Features []feature.Running // also those that are off
+	On       feature.Set
+	Withheld map[string]error // see [feature.List.WithheldProfiles]
+
+	HasIssuer func(name string) bool
+	Route     func(p *certprofile.Profile, issuer string) (ca.Route, error)
+	Try       func(ctx context.Context, p *certprofile.Profile) error // see [ca.Authority.TryProfile]
+	Keys      func() []hsmstore.KeyInfo
+	Write     func(ctx context.Context, rows ...audit.Projection) error
 	// Requests lists the newest requests in a state.
 	Requests func(ctx context.Context, state admin.State, limit int) ([]admin.Record, error)
 }
 
 // Actions implements [Group].
 func (a Policies) Actions() map[string]admin.Action {
+	check := func(parameters []byte) ([]string, error) {
+		p, err := policy.ReadParameters(parameters)
+		if err != nil {
+			return nil, err
+		}
+		if err := a.Check(context.Background(), p); err != nil {
+			return nil, err
+		}
+		return policy.Acts(parameters)
+	}
 	return map[string]admin.Action{
-		admin.ChangePolicy: {Acts: a.checkChange, Execute: a.changePolicy, Overtaken: a.overtaken},
+		admin.ChangePolicy: {Acts: check, Execute: a.changePolicy, Overtaken: a.overtaken},
 	}
 }
 
@@ -53,24 +58,89 @@ func (a Policies) Plan(ctx context.Context, by admin.Principal, changes []policy
 	if err != nil {
 		return nil, err
 	}
-	if _, err := a.checkChange(parameters); err != nil {
+	p, err := policy.ReadParameters(parameters)
+	if err == nil {
+		err = a.Check(ctx, p)
+	}
+	if refusal.Is(err, refusal.FeatureOff) {
+		return nil, refusal.As(err)
+	}
+	if err != nil {
 		return nil, refusal.New(refusal.BadProposal, "", "%v", err)
 	}
-	for _, c := range changes {
-		more, err := a.Sealing.Warnings(ctx, by, c)
-		if err != nil {
-			return nil, err
-		}
-		warnings = append(warnings, more...)
+
+	r, err := a.review(ctx, changes)
+	if err != nil {
+		return nil, err
 	}
+	return a.warnings(ctx, r, by)
+}
+
+func (a Policies) review(ctx context.Context, changes []policy.Change) (*feature.Review, error) {
 	now, err := a.Book.InForce(ctx)
 	if err != nil {
 		return nil, err
 	}
-	programs := a.programWarnings(now, changes)
-	warnings = slices.Concat(warnings, a.admittedDevices(now, changes), a.deviceWarnings(now, changes), a.sshWarnings(now, changes))
-	warnings = slices.Concat(warnings, a.escapedConstraints(now, changes), a.defaultsToMLDSA(now, changes))
-	return slices.Concat(warnings, a.stoppedProvisioners(now, changes), a.droppedNames(now, changes), programs), nil
+
+	r := feature.NewReview(now, changes...)
+	r.Route = a.Route
+	r.Key = a.KeyNamed
+	r.Withheld = a.Withheld
+	return r, nil
+}
+
+// KeyNamed finds a key whose ceremony was finished.
+func (a Policies) KeyNamed(name string) (key hsmstore.KeyInfo, exists bool) {
+	all := a.Keys()
+	at := slices.IndexFunc(all, func(k hsmstore.KeyInfo) bool { return k.Name == name && k.State != hsmstore.KeyUnproved })
+	if at < 0 {
+		return key, false
+	}
+	return all[at], true
+}
+
+// warnings asks each feature whom a change affects. One that is off serves nobody, and is asked only about its own policies.
+func (a Policies) warnings(ctx context.Context, r *feature.Review, by admin.Principal) ([]string, error) {
+	var all feature.Warnings
+	for _, f := range a.Features {
+		isOwn := func(c policy.Change) bool { return a.kindOf(c).Feature == f.Name }
+		concerned := a.On.Has(f.Name) || slices.ContainsFunc(r.Changes, isOwn)
+		if f.Policies.Warn == nil || !concerned {
+			continue
+		}
+
+		w, err := f.Policies.Warn(ctx, r, by)
+		if err != nil {
+			return nil, err
+		}
+		all.Data = append(all.Data, w.Data...)
+		all.Access = append(all.Access, w.Access...)
+		all.Routes = append(all.Routes, w.Routes...)
+		all.Stopped = append(all.Stopped, w.Stopped...)
+	}
+	return slices.Concat(all.Data, all.Access, all.Routes, defaultsToMLDSA(r), all.Stopped), nil
+}
+
+// kindOf returns the zero value for a kind that the book refuses.
+func (a Policies) kindOf(c policy.Change) feature.PolicyKind {
+	kind, _ := a.Kinds.Find(c.Kind)
+	return kind
+}
+
+// defaultsToMLDSA warns of a default issuer whose certificates older clients cannot check.
+func defaultsToMLDSA(r *feature.Review) []string {
+	if !r.Changed(ca.ServerPolicy, ca.ServerPolicy) {
+		return nil
+	}
+
+	plain := &certprofile.Profile{}
+	before, _ := r.RouteUnder(r.Before)(plain, "") // without an issuer, neither has ML-DSA
+	after, _ := r.RouteUnder(r.After)(plain, "")
+	if before.MLDSA || !after.MLDSA {
+		return nil
+	}
+	return []string{fmt.Sprintf("clients without ML-DSA cannot check the certificates of %s, which every profile without issuers "+
+		"would get, those for signing keys too", after.Issuer)}
 }
 
 func (a Policies) changePolicy(ctx context.Context, g *admin.Grant, parameters []byte) (any, error) {
@@ -82,29 +152,30 @@ func (a Policies) changePolicy(ctx context.Context, g *admin.Grant, parameters [
 	for _, c := range p.Changes {
 		done = append(done, c.Kind+" "+c.Name)
 	}
+
 	before, err := a.Book.InForce(ctx)
 	if err != nil {
 		return nil, err
 	}
 	err = a.Book.Activate(ctx, g, p.Changes, "officers")
-	return map[string]any{"changed": done}, errors.Join(err, a.endTokens(ctx, before)) // some may be in force despite an error
+	return map[string]any{"changed": done}, errors.Join(err, a.activated(ctx, before)) // some may be in force despite an error
 }
 
-// PolicyKinds are what officers can put into force, and how each is read.
-var PolicyKinds = map[string]policy.Check{
-	ca.ProfilePolicy:    ca.CheckProfile,
-	ca.IssuerPolicy:     ca.CheckSettings,
-	ca.ServerPolicy:     ca.CheckServer,
-	signing.PolicyKind:  func(_ string, json []byte) error { _, err := signing.ReadPolicy(json); return err },
-	kms.PolicyKind:      func(_ string, json []byte) error { _, err := kms.ReadPolicy(json); return err },
-	versions.PolicyKind: func(_ string, json []byte) error { _, err := versions.Read(json); return err },
-	kms.StoreKind:       func(name string, json []byte) error { _, err := kms.ReadStore(name, json); return err },
-	workload.PolicyKind: func(name string, json []byte) error { _, err := workload.ReadLogin(name, json); return err },
-	mounts.PolicyKind:   func(name string, json []byte) error { _, err := mounts.ReadMount(name, json); return err },
-	devices.PolicyKind:  func(name string, json []byte) error { _, err := devices.Read(name, json); return err },
-	sshca.PolicyKind:    func(name string, json []byte) error { _, err := sshca.Read(name, json); return err },
-	ProvisionerPolicy:   func(name string, json []byte) error { _, err := acme.ReadProvisioner(name, json); return err },
-}
+// activated ends what the policies no longer allow, compared with an earlier set.
+func (a Policies) activated(ctx context.Context, before *policy.Set) error {
+	now, err := a.Book.InForce(ctx)
+	if err != nil {
+		return err
+	}
 
-// ProvisionerPolicy is the kind of policy that says what ACME clients get.
-const ProvisionerPolicy = "provisioner"
+	var rows []audit.Projection
+	for _, kind := range a.Kinds {
+		if kind.Activated != nil {
+			rows = append(rows, kind.Activated(before, now)...)
+		}
+	}
+	if rows == nil {
+		return nil
+	}
+	return a.Write(ctx, rows...)
+}

@@ -8,7 +8,9 @@ import (
 	"chancery/admin"
 	"chancery/admin/policy"
 	"chancery/ca/certprofile"
+	"chancery/cmd/features"
 	"chancery/enrol/devices"
+	"chancery/feature"
 )
 
 const clientProfile = `"keys": ["P-256"], "validity": "1d", "key_usage": ["digitalSignature"], "ext_key_usage": ["clientAuth"]`
@@ -30,6 +32,12 @@ var listsOfRequesters = []struct{ kind, member, document string }{
 	{"ssh", "hosts.roles.r.requesters", `{"hosts": {"roles": {"r": {"requesters": [%q], "principals": ["*"]}}}}`},
 }
 
+var allKinds = PolicyKinds(features.All())
+
+func requestersRefusal(now *policy.Set, changes []policy.Change) error {
+	return Policies{Kinds: allKinds}.checkRequesters(feature.NewReview(now, changes...))
+}
+
 func changeOf(kind, document, pattern string) []policy.Change {
 	return []policy.Change{{Kind: kind, Name: "p", Document: fmt.Appendf(nil, document, pattern)}}
 }
@@ -43,18 +51,18 @@ func TestEveryListRefusesAPatternThatMatchesNobody(t *testing.T) {
 	for _, l := range listsOfRequesters {
 		for _, pattern := range mistakes {
 			changes := changeOf(l.kind, l.document, pattern)
-			if err := PolicyKinds[l.kind]("p", changes[0].Document); err != nil {
+			if err := allKinds.Checks()[l.kind]("p", changes[0].Document); err != nil {
 				t.Errorf("%s with %q in %s cannot be read, so a stored one would stop: %v", l.kind, pattern, l.member, err)
 			}
 
 			want := fmt.Sprintf("%s: %q matches nobody", l.member, pattern)
-			if err := checkRequesters(policy.NewSet(), changes); err == nil || !strings.Contains(err.Error(), want) {
+			if err := requestersRefusal(policy.NewSet(), changes); err == nil || !strings.Contains(err.Error(), want) {
 				t.Errorf("%s: got %v, want %s", l.kind, err, want)
 			}
 		}
 
 		for _, pattern := range []string{"machine:shop/*", "machine:shop/admin-token", "machine:a.b/officer:Ada L", "machine:shop/off*"} {
-			if err := checkRequesters(policy.NewSet(), changeOf(l.kind, l.document, pattern)); err != nil {
+			if err := requestersRefusal(policy.NewSet(), changeOf(l.kind, l.document, pattern)); err != nil {
 				t.Errorf("got %v, want the pattern accepted", err)
 			}
 		}
@@ -78,12 +86,12 @@ func TestAListTakesOnlyTheCallersThatReachIt(t *testing.T) {
 				continue
 			}
 			for pattern := range strings.FieldsSeq(c.accepted) {
-				if err := checkRequesters(policy.NewSet(), changeOf(l.kind, l.document, pattern)); err != nil {
+				if err := requestersRefusal(policy.NewSet(), changeOf(l.kind, l.document, pattern)); err != nil {
 					t.Errorf("got %v, want the pattern accepted", err)
 				}
 			}
 			for pattern := range strings.FieldsSeq(c.refused) {
-				if err := checkRequesters(policy.NewSet(), changeOf(l.kind, l.document, pattern)); err == nil {
+				if err := requestersRefusal(policy.NewSet(), changeOf(l.kind, l.document, pattern)); err == nil {
 					t.Errorf("%s accepts %q, want it refused", c.list, pattern)
 				}
 			}
@@ -94,19 +102,19 @@ func TestAListTakesOnlyTheCallersThatReachIt(t *testing.T) {
 func TestAMistakeInForceMayStayButNotSpread(t *testing.T) {
 	now := policy.NewSet(policy.Document{Kind: "sealing", Name: "p", JSON: []byte(`{"openers": ["login:ci/job"]}`)})
 
-	if err := checkRequesters(now, changeOf("sealing", `{"openers": [%q], "per_hour": 9}`, "login:ci/job")); err != nil {
+	if err := requestersRefusal(now, changeOf("sealing", `{"openers": [%q], "per_hour": 9}`, "login:ci/job")); err != nil {
 		t.Errorf("a change of another member: got %v, want it accepted", err)
 	}
 
 	confined := changeOf("sealing", `{"family": {"names": ["t-*"], "creators": ["*"], "only": {%q: ["t-a"]}}}`, "login:ci/job")
-	if err := checkRequesters(now, confined); err == nil || !strings.Contains(err.Error(), "family.only") {
+	if err := requestersRefusal(now, confined); err == nil || !strings.Contains(err.Error(), "family.only") {
 		t.Errorf("the same pattern in another list: got %v, want it refused", err)
 	}
 }
 
 func TestBuiltinProfilesNameRealRequesters(t *testing.T) {
 	for _, p := range certprofile.Shipped() {
-		if mistakes := RequesterMistakes("profile", p.Name, p.JSON); mistakes != nil {
+		if mistakes := allKinds.RequesterMistakes("profile", p.Name, p.JSON); mistakes != nil {
 			t.Errorf("profile %s: %v", p.Name, mistakes)
 		}
 	}

@@ -10,6 +10,7 @@ import (
 
 	"chancery/acme"
 	"chancery/admin"
+	"chancery/kms"
 	"chancery/ops/requests"
 )
 
@@ -24,6 +25,7 @@ type Service struct {
 	// SaveManifests writes the manifests that a new encryption key waits for, unless [requests.WithManifests] does.
 	// It returns their folder.
 	SaveManifests func(context.Context) (dir string, err error)
+	Stores        func(context.Context) ([]*kms.Store, error)
 	Dev           bool
 }
 

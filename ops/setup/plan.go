@@ -76,7 +76,7 @@ func (s *Service) planProvisioner(set *policy.Set, p *requests.ConnectParameters
 		return refuse("use", "ACME clients get certificates; leave out what describes a key")
 	}
 	p.Days = cmp.Or(p.Days, accountKeyDays)
-	if _, exists := set.Find(requests.ProvisionerPolicy, p.Name); exists || p.Name == acme.DefaultProvisioner {
+	if _, exists := set.Find(acme.PolicyKind, p.Name); exists || p.Name == acme.DefaultProvisioner {
 		return refuse("name", "provisioner %s exists; choose another name, or create an external account key for it", p.Name)
 	}
 	if _, err := acme.ReadProvisioner(p.Name, []byte("{}")); err != nil {
@@ -86,7 +86,7 @@ func (s *Service) planProvisioner(set *policy.Set, p *requests.ConnectParameters
 		return refuse("domains", "name the domains or networks for which the clients may get certificates")
 	}
 	provisioner := acme.Provisioner{Profile: p.Profile, Names: acme.Names{Permit: p.Domains}, ExternalAccount: true}
-	if err := s.setPolicy(p, requests.ProvisionerPolicy, p.Name, provisioner); err != nil {
+	if err := s.setPolicy(p, acme.PolicyKind, p.Name, provisioner); err != nil {
 		return refuse("domains", "%v", err)
 	}
 	if err := s.checkPolicy(*p); err != nil && p.Profile != "" {
@@ -270,7 +270,7 @@ func (s *Service) planEncryptionPolicy(ctx context.Context, set *policy.Set, p *
 // openersWithoutList returns who decrypts with a key whose policy has no openers. The machines of a key store do so only through
 // that store, which a list cannot express.
 func (s *Service) openersWithoutList(ctx context.Context, key string) (kms.Patterns, error) {
-	stores, err := s.Policies.Sealing.Stores(ctx)
+	stores, err := s.Stores(ctx)
 	if err != nil {
 		return nil, err
 	}

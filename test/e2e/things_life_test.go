@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"chancery/api"
+	"chancery/cmd/features"
 	"chancery/ops/recovery"
 	"chancery/ops/requests"
 	"chancery/test/kit/await"
@@ -41,7 +42,7 @@ func (l *lives) isComplete() {
 			kinds = append(kinds, k.What)
 		}
 	}
-	for kind := range requests.PolicyKinds {
+	for kind := range requests.PolicyKinds(features.All()).Checks() {
 		kinds = append(kinds, kind)
 	}
 	for _, kind := range kinds {

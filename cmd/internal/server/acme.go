@@ -13,7 +13,6 @@ import (
 	"chancery/feature"
 	"chancery/hsmstore"
 	"chancery/internal/exit"
-	"chancery/ops/requests"
 	"chancery/web"
 	"chancery/web/console"
 	acmepages "chancery/web/console/acme"
@@ -39,6 +38,14 @@ func (s *servingCA) buildACME(ctx context.Context) (_ servedFeature, err error) 
 // acmeNames returns the names that the default provisioner allows until officers define it.
 func (n *node) acmeNames() acme.Names {
 	return acme.Names{Permit: n.cfg.ACME.Names.Permit, Deny: n.cfg.ACME.Names.Deny}
+}
+
+// impliedProvisioner returns the default provisioner while officers have not defined it, and nil if ACME is off.
+func (n *node) impliedProvisioner(set *policy.Set) ([]byte, error) {
+	if !n.on.Has(feature.ACME) {
+		return nil, nil
+	}
+	return n.acmeNames().ImpliedProvisioner(set)
 }
 
 func (s *servingCA) newACME(ctx context.Context) (*acme.Server, error) {
@@ -119,7 +126,7 @@ func (s *openCA) provisioners() func(context.Context, string) (*acme.Provisioner
 		if err != nil {
 			return nil, err
 		}
-		d, ok := set.Find(requests.ProvisionerPolicy, name)
+		d, ok := set.Find(acme.PolicyKind, name)
 		if !ok {
 			return nil, nil
 		}

@@ -11,7 +11,7 @@ import (
 	"chancery/admin"
 	"chancery/admin/logins"
 	"chancery/audit"
-	"chancery/ca"
+	"chancery/cmd/features"
 	"chancery/ops/notices"
 	"chancery/ops/requests"
 )
@@ -96,10 +96,9 @@ func (s *servingCA) actions() map[string]admin.Action {
 
 func (s *servingCA) policyActs() requests.Policies {
 	return requests.Policies{
-		Book: s.policies, HasIssuer: s.authority.Registry.HasIssuer, Route: s.authority.Registry.Route, Try: s.authority.TryProfile,
-		Sealing: s.sealer, ACMENames: s.acmeNames(),
-		Requests: s.db.People().Proposals, Dev: s.dev, Write: s.ledger.Write, Keys: s.hsm.Keys, ESTListener: s.hasESTListener(),
-		BriefCAs: func(a ca.StandingApproval) error { return s.authority.Hierarchy.MaySignBriefCAs(a) },
+		Book: s.policies, Kinds: policyKinds(), Features: s.allFeatures(), On: s.on, Withheld: features.All().WithheldProfiles(s.on),
+		HasIssuer: s.authority.Registry.HasIssuer, Route: s.authority.Registry.Route, Try: s.authority.TryProfile,
+		Keys: s.hsm.Keys, Write: s.ledger.Write, Requests: s.db.People().Proposals,
 	}
 }
 

@@ -12,7 +12,7 @@ import (
 func (s *servingCA) newConnections(keys requests.Keys) *setup.Service {
 	return &setup.Service{
 		Keys: keys, Policies: s.policyActs(), Machines: s.machines, Binding: s.db.ACME().ACMEBinding, Dev: s.dev,
-		NewBinding: s.acme.Office.NewBinding,
+		Stores: s.sealer.Stores, NewBinding: s.acme.Office.NewBinding,
 		SaveManifests: func(ctx context.Context) (string, error) {
 			if dir := s.backupDir(); dir != "" {
 				return dir, nil

@@ -11,6 +11,7 @@ import (
 
 	"chancery/audit"
 	"chancery/ca/catalog"
+	"chancery/cmd/features"
 	"chancery/internal/exit"
 	"chancery/ops/requests"
 	"chancery/web/console"
@@ -147,6 +148,7 @@ func (s *servingCA) consoleFaces(views certificates.SavedViews) []console.Face {
 		&policies.Pages{
 			Policies: s.policies, Preview: s.authority.Preview, Plan: s.policyActs().Plan, Drafts: drafts,
 			Issuers: s.authority.Registry.Issuers, Keys: s.hsm.Keys, Machines: s.machines.List,
+			Kinds: policyKinds(), Withheld: features.All().WithheldProfiles(s.on),
 		},
 		&ledger.Pages{Ledger: entries, Keys: s.keyLife().List, Members: s.hsm.Members, Replacement: s.ledgerView().replacement},
 		&approvals.Pages{Board: s.board, Expiring: s.db.People().ProposalsExpiring, Drafts: drafts, Ledger: entries},

@@ -30,7 +30,7 @@ func (s *servingCA) buildDevices(context.Context) (servedFeature, error) {
 		Credentials: s.credentials, Creator: s.workloads.Creator,
 		Account: s.machines.ByToken, Record: s.workloads.Record, OlderNodes: s.db.OlderNodes, Intune: s.outbound.intune,
 		ESTBase: strings.TrimSuffix(s.estBase(), "/"), SCEPBase: strings.TrimSuffix(s.cfg.PublicHTTPURL, "/"),
-		Dev: s.dev, Now: time.Now, Log: s.log,
+		ESTListener: s.hasESTListener(), Dev: s.dev, Now: time.Now, Log: s.log,
 	}
 	if s.shortcuts != nil {
 		key := admin.KeyParameters{Name: devices.DefaultKey, Purpose: audit.PurposeEnvelope.String(), Algorithm: devices.KeyAlgorithm}

@@ -10,6 +10,7 @@ import (
 	"chancery/ca/adopt"
 	"chancery/ca/catalog"
 	"chancery/ca/revocation"
+	"chancery/cmd/features"
 	"chancery/ops/descent"
 	"chancery/web"
 	"chancery/web/landing"
@@ -81,7 +82,10 @@ func (s *servingCA) apiFaces(pages http.Handler) []web.Face {
 		},
 		&algorithms.Face{Report: s.algorithms.Report},
 		&backups.Face{Backups: s.backups(), BackupCandidate: tokens.recipientParameters},
-		&policies.Face{Authority: s.authority, Book: s.policies, ACMENames: s.acmeNames(), Plan: s.policyActs().Plan},
+		&policies.Face{
+			Authority: s.authority, Book: s.policies, Plan: s.policyActs().Plan,
+			Withheld: features.All().WithheldProfiles(s.on), DefaultProvisioner: s.impliedProvisioner,
+		},
 		&ledger.Face{
 			Checkpoint: s.checkpoint.Latest, Proof: view.proof, LeafProof: view.leafProof,
 			Tile: s.checkpoint.PublishedTile, Entries: s.checkpoint.PublishedEntries, Find: view.find,

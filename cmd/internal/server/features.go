@@ -40,6 +40,14 @@ func (s *servingCA) buildFeatures(ctx context.Context) error {
 	return nil
 }
 
+// allFeatures returns what the features do, also those that are off.
+func (s *servingCA) allFeatures() (all []feature.Running) {
+	for _, f := range s.features {
+		all = append(all, f.Running)
+	}
+	return all
+}
+
 // featuresOn returns what the features that are on do.
 func (s *servingCA) featuresOn() (on []feature.Running) {
 	for _, f := range s.features {

@@ -15,7 +15,7 @@ import (
 func (s *servingCA) newHealth() healthViews {
 	parts := &health.Parts{
 		Node: s.cfg.NodeID, Started: s.started, Ledger: s.ledger, Sweeper: s.sweeper, HSM: s.hsm, Authority: s.authority, Publisher: s.crls,
-		Policies: s.policies, Sealer: s.sealer, Copies: s.outbound.copies, Keyless: s.keyless,
+		Policies: s.policies, PolicyKinds: policyKinds(), Sealer: s.sealer, Copies: s.outbound.copies, Keyless: s.keyless,
 		Rows: s.db.CA(), Quotas: s.db.Uses(), Entries: s.db, Jobs: s.db.Jobs(),
 		Machines: s.machines, Orders: s.db.ACME().ACMESearchOrders,
 		Disks: disksOf(s.cfg), BackupDir: s.cfg.HSM.BackupDir, UnwrittenBackup: &s.unwrittenBackup,

@@ -3,7 +3,6 @@ package server
 import (
 	"context"
 	"crypto"
-	"maps"
 	"strings"
 	"time"
 
@@ -19,6 +18,7 @@ import (
 	"chancery/ca/revocation"
 	"chancery/cmd/features"
 	"chancery/cmd/internal/config"
+	"chancery/feature"
 	"chancery/kms"
 	"chancery/ops/archiver"
 	"chancery/ops/cas"
@@ -74,8 +74,11 @@ func (s *storage) openCA(ctx context.Context) (*openCA, error) {
 	return opened, nil
 }
 
+// policyKinds returns all that officers can put into force, whether its feature is on or not.
+func policyKinds() feature.PolicyKinds { return requests.PolicyKinds(features.All()) }
+
 func (s *openCA) readPolicies(ctx context.Context) (err error) {
-	kinds := maps.Clone(requests.PolicyKinds)
+	kinds := policyKinds().Checks()
 	kinds[ca.IssuerPolicy] = ca.CheckSettingsWith(s.hsm)
 	if s.policies, err = policy.NewBook(ctx, s.ledger, s.db.Policies(), kinds); err != nil {
 		return err

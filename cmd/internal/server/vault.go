@@ -19,7 +19,7 @@ import (
 func (s *servingCA) buildVault(context.Context) (servedFeature, error) {
 	s.mounts = mounts.New(mounts.Config{
 		CA: s.authority, Revoker: s.revoker, Publisher: s.crls,
-		Policies: s.policies.InForce, Accounts: s.db.ServiceAccounts().LiveMachines, Dev: s.dev, Now: time.Now,
+		Policies: s.policies.InForce, Accounts: s.db.ServiceAccounts().LiveMachines, KeyAt: s.keyAt, Dev: s.dev, Now: time.Now,
 	})
 
 	faces := func(*consoleParts) ([]web.Face, []console.Face) {
@@ -30,6 +30,15 @@ func (s *servingCA) buildVault(context.Context) (servedFeature, error) {
 		return api, []console.Face{&authpages.Pages{Workloads: s.workloads, Mounts: s.mounts.Mounts}}
 	}
 	return servedFeature{Running: s.mounts.Running(), faces: faces}, nil
+}
+
+// keyAt returns the name of the encryption key that a path of Vault's API leads to, or "".
+func (s *openCA) keyAt(ctx context.Context, path string) string {
+	key, _ := s.sealer.Key(ctx, admin.Principal{Kind: admin.ByAdminToken}, path)
+	if key == nil {
+		return ""
+	}
+	return key.Name
 }
 
 // gateway returns what the protocols of other products work with. They are part of the edge, and ask it only when a request comes.

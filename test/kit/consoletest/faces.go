@@ -9,9 +9,12 @@ import (
 	"chancery/admin"
 	"chancery/audit"
 	"chancery/ca/endpoint"
+	"chancery/cmd/features"
+	"chancery/feature"
 	"chancery/hsmstore"
 	opskeys "chancery/ops/keys"
 	"chancery/ops/notices"
+	"chancery/ops/requests"
 	"chancery/test/fake/fakeprograms"
 	"chancery/test/fake/fakesealing"
 	"chancery/web/console"
@@ -151,6 +154,7 @@ func (f *Fixture) Faces(b Backend, open *kit.Sessions) []console.Face {
 		&policies.Pages{
 			Policies: f.Policies, Preview: f.CA.Preview, Plan: fakesealing.Service{}.Plan, Drafts: drafts,
 			Issuers: fakeHierarchy{}.Issuers, Keys: f.Cluster.Keys, Machines: b.Machines.List,
+			Kinds: requests.PolicyKinds(features.All()), Withheld: features.All().WithheldProfiles(feature.Set{}),
 		},
 		&ledger.Pages{
 			Ledger: b.Ledger, Keys: f.keyLife().List, Members: f.Cluster.Members,

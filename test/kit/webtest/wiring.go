@@ -7,13 +7,16 @@ import (
 	"net/http"
 	"time"
 
+	"chancery/acme"
 	"chancery/admin"
 	"chancery/api"
 	"chancery/audit"
 	"chancery/ca"
 	"chancery/ca/catalog"
 	"chancery/ca/credential"
+	"chancery/cmd/features"
 	"chancery/enrol/devices"
+	"chancery/feature"
 	"chancery/hsmstore"
 	"chancery/ops/algorithms"
 	"chancery/signing/examine"
@@ -203,7 +206,10 @@ func (p Parts) NewServer() (*web.Server, error) {
 		&encryptionrest.Face{Service: fakesealing.Service{}, Tenants: fakesealing.Tenants{}, Objects: fakesealing.Objects{}},
 		&contentkeys.Face{Service: fakesealing.Service{}},
 		&gateway.Root{Handler: p.ACME}, &web.Mount{Prefix: "/v1/", Handler: p.ACME}, &web.Mount{Prefix: "/xks/", Handler: p.ACME},
-		&policies.Face{Authority: role[policies.Authority](p.CA), Book: p.Policies, Plan: fakesealing.Service{}.Plan},
+		&policies.Face{
+			Authority: role[policies.Authority](p.CA), Book: p.Policies, Plan: fakesealing.Service{}.Plan,
+			Withheld: features.All().WithheldProfiles(feature.Set{}), DefaultProvisioner: acme.Names{}.ImpliedProvisioner,
+		},
 		&ledger.Face{
 			Checkpoint: p.Checkpoint, Proof: p.Proof, LeafProof: p.LeafProof,
 			Tile: p.Tile, Entries: p.Entries, Find: p.Find,

@@ -104,6 +104,9 @@ func (pg *Pages) Table() kit.Table {
 		},
 		FindByID: pg.findByID,
 		English:  remedyTexts(),
+		PolicyHomes: map[string]kit.PolicyHome{
+			acme.PolicyKind: {Page: "acme", Text: "provisioners.title", Permission: admin.ReadPolicies, To: urls.Policies.Provisioners()},
+		},
 	}
 }
 

@@ -57,6 +57,10 @@ func (pg *Pages) Table() kit.Table {
 			Page: "auth", Text: "nav.auth", Icon: "machine", AnyOf: []admin.Permission{admin.ReadPolicies}, To: urls.Auth.List(),
 		}},
 		Unlisted: []kit.MenuItem{{Text: "refusals.title", AnyOf: []admin.Permission{admin.ReadMachines}, To: urls.Auth.Refusals()}},
+		PolicyHomes: map[string]kit.PolicyHome{
+			workload.PolicyKind: {Page: "auth", Text: "nav.auth", Permission: admin.ReadPolicies, To: urls.Auth.List()},
+			mounts.PolicyKind:   {Page: "auth", Text: "nav.auth", Permission: admin.ReadPolicies, To: urls.Auth.List()},
+		},
 	}
 }
 

@@ -103,6 +103,10 @@ func (pg *Pages) Table() kit.Table {
 		Topics:     []kit.Topic{{Name: "drills", Permission: admin.ReadCertificates, State: pg.drillsState}},
 		Explainers: map[string]kit.Explainer{admin.AdoptIssuer: explainAdoption, admin.SignSubordinate: pg.explainSubordinate},
 		English:    phrases,
+		PolicyHomes: map[string]kit.PolicyHome{
+			ca.IssuerPolicy: {Page: "cas", Text: "nav.cas", Permission: admin.ReadCertificates, To: urls.CAs.List()},
+			ca.ServerPolicy: {Page: "cas", Text: "nav.cas", Permission: admin.ReadCertificates, To: urls.CAs.List()},
+		},
 	}
 }
 

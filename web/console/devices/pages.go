@@ -67,6 +67,9 @@ func (pg *Pages) Table() kit.Table {
 			{Text: "devices.invite", AnyOf: []admin.Permission{admin.IssueCertificates}, To: urls.Devices.Invite()},
 			{Text: "refusals.devices", AnyOf: []admin.Permission{admin.ReadCertificates}, To: urls.Devices.Refusals()},
 		},
+		PolicyHomes: map[string]kit.PolicyHome{
+			devices.PolicyKind: {Page: "devices", Text: "nav.devices", Permission: admin.ReadCertificates, To: urls.Devices.List()},
+		},
 	}
 }
 

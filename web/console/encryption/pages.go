@@ -73,6 +73,9 @@ func (pg *Pages) Table() kit.Table {
 			{Text: "trace.title", AnyOf: []admin.Permission{admin.ReadLedger}, To: urls.Sealing.Trace()},
 			{Text: "tenant.list", AnyOf: []admin.Permission{admin.ReadKeys}, To: urls.Sealing.Tenants()},
 		},
+		PolicyHomes: map[string]kit.PolicyHome{
+			kms.StoreKind: {Page: "sealing", Text: "nav.sealing", Permission: admin.ReadKeys, To: urls.Sealing.List()},
+		},
 	}
 }
 

@@ -26,6 +26,7 @@ type Site struct {
 	texts      map[string]map[string]string // by language and key
 	explainers map[string]Explainer
 	reporters  map[string]Reporter
+	homes      map[string]PolicyHome
 }
 
 // Add loads what a face contributes, so that a broken template stops the server from starting. It must not be called once
@@ -35,10 +36,12 @@ func (s *Site) Add(t Table) error {
 		s.texts = map[string]map[string]string{English: {}, Japanese: {}}
 		s.explainers = map[string]Explainer{}
 		s.reporters = map[string]Reporter{}
+		s.homes = map[string]PolicyHome{}
 	}
 	s.addPages(t)
 	maps.Copy(s.explainers, t.Explainers)
 	maps.Copy(s.reporters, t.Reporters)
+	maps.Copy(s.homes, t.PolicyHomes)
 	maps.Copy(s.texts[English], t.English)
 	if t.Bundle == nil { // the face has no page of its own
 		return nil
@@ -53,6 +56,12 @@ func (s *Site) Add(t Table) error {
 		}
 	}
 	return nil
+}
+
+// PolicyHome returns the one that a face has declared for a kind of policy.
+func (s *Site) PolicyHome(kind string) (PolicyHome, bool) {
+	home, declared := s.homes[kind]
+	return home, declared
 }
 
 // Texts returns a copy of all texts of a language, by key.

@@ -13,6 +13,7 @@ import (
 
 	"chancery/admin"
 	"chancery/feature"
+	"chancery/web/console/urls"
 )
 
 // Table is everything that a face adds to the console.
@@ -27,7 +28,17 @@ type Table struct {
 	FindByName Finder
 	Explainers map[string]Explainer // by the action of a request to the officers
 	Reporters  map[string]Reporter  // likewise
-	English    map[string]string    // texts whose English wording belongs to a lower package
+	// PolicyHomes says, by kind, where the pages of the policies that govern this face's things belong.
+	PolicyHomes map[string]PolicyHome
+	English     map[string]string // texts whose English wording belongs to a lower package
+}
+
+// PolicyHome is the menu item under which the pages of a policy appear, and the way back from them.
+type PolicyHome struct {
+	Page       string
+	Text       string // key of the link's text
+	Permission admin.Permission
+	To         urls.Path
 }
 
 // Two rules besides the permissions of package admin. The zero value allows nobody: a route must say who may use it.

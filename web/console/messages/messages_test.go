@@ -126,7 +126,7 @@ func TestCatalogueFollowsTheSource(t *testing.T) {
 	}
 	const sources = "acme admin ca cmd/internal/server hsmstore internal/dn internal/jsondoc ops/requests internal/period " +
 		"ops/setup ops/cas ops/health ops/keys internal/yamlfile kms signing web/console " +
-		"enrol/devices sshca internal/textfile web/bodies feature"
+		"enrol/devices enrol/mounts sshca internal/textfile web/bodies feature"
 	for dir := range strings.FieldsSeq(sources) {
 		if err := filepath.WalkDir("../../../"+dir, read); err != nil {
 			t.Fatal(err)

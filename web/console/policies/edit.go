@@ -16,6 +16,7 @@ import (
 	"chancery/ca"
 	"chancery/ca/certprofile"
 	"chancery/ca/csr"
+	"chancery/feature"
 	"chancery/internal/certfile"
 	"chancery/internal/dn"
 	"chancery/internal/refusal"
@@ -24,9 +25,6 @@ import (
 	"chancery/web/console/kit"
 	"chancery/web/console/urls"
 )
-
-// policyFields are those of the form in which a policy is written.
-var policyFields = append(formFields(), "document", "test", "act", "reason", "view", "show")
 
 // editData is the page on which a policy is written.
 type editData struct {
@@ -66,12 +64,21 @@ type newPolicyData struct {
 	Home       home
 }
 
+// editable returns a kind of which documents can be written here. It refuses that of a feature that is off.
+func (pg *Pages) editable(r *kit.Request, name string) (feature.PolicyKind, error) {
+	kind := pg.kind(name)
+	if kind.Example == "" {
+		return kind, kit.ErrNotFound
+	}
+	return kind, r.Site.Features.Require(kind.Feature)
+}
+
 // newPolicyPage is GET /console/policies/new. Its form is submitted to the same URL, which then redirects to the editor.
 func (pg *Pages) newPolicyPage(w http.ResponseWriter, r *kit.Request) error {
 	q := r.URL.Query()
 	kind, name := cmp.Or(q.Get("kind"), ca.ProfilePolicy), strings.TrimSpace(q.Get("name"))
-	if forms[kind] == nil {
-		return kit.ErrNotFound
+	if _, err := pg.editable(r, kind); err != nil {
+		return err
 	}
 	if urls.IsName(name) {
 		return kit.Redirect(w, urls.Policies.Edit(kind, name))
@@ -80,7 +87,7 @@ func (pg *Pages) newPolicyPage(w http.ResponseWriter, r *kit.Request) error {
 		return kit.Redirect(w, urls.Policies.Governed(kind, ""))
 	}
 	v := r.View("", "newpolicy."+kind, nil)
-	d := newPolicyData{Kind: kind, Name: kit.Sanitize(name, 64), Home: homeOf(v, kind, "")}
+	d := newPolicyData{Kind: kind, Name: kit.Sanitize(name, 64), Home: pg.homeOf(v, kind, "")}
 	v.Page = d.Home.Page
 	if q.Has("name") {
 		v.Reject("name", v.Lang.Text("newpolicy.badName"))
@@ -92,6 +99,10 @@ func (pg *Pages) newPolicyPage(w http.ResponseWriter, r *kit.Request) error {
 // with what is in force, else with an example.
 func (pg *Pages) editPolicyPage(w http.ResponseWriter, r *kit.Request) error {
 	kind, name := r.PathValue("kind"), r.PathValue("name")
+	declared, err := pg.editable(r, kind)
+	if err != nil {
+		return err
+	}
 	found, err := pg.versions(r.Context(), kind, name)
 	if err != nil {
 		return err
@@ -104,10 +115,8 @@ func (pg *Pages) editPolicyPage(w http.ResponseWriter, r *kit.Request) error {
 		}
 		d.Text = indentJSON(found[at].JSON)
 	}
-	for _, k := range policyKinds {
-		if k.kind == kind && d.Text == "" {
-			d.Text = indentJSON([]byte(k.example))
-		}
+	if d.Text == "" {
+		d.Text = indentJSON([]byte(declared.Example))
 	}
 	if oldest, err := strconv.Atoi(r.URL.Query().Get("oldest_version")); err == nil && kind == kms.PolicyKind {
 		if d.Text, err = pg.retiring(r.Context(), name, oldest); err != nil {
@@ -139,8 +148,8 @@ func (pg *Pages) retiring(ctx context.Context, key string, oldest int) (string, 
 
 func (pg *Pages) showEditor(w http.ResponseWriter, r *kit.Request, status int, d editData) error {
 	d.Kind, d.Name = r.PathValue("kind"), r.PathValue("name")
-	v := policyView(r, d.Kind, d.Name)
-	d.Home, d.Profile = homeOf(v, d.Kind, d.Name), d.Kind == ca.ProfilePolicy
+	v := pg.policyView(r, d.Kind, d.Name)
+	d.Home, d.Profile = pg.homeOf(v, d.Kind, d.Name), d.Kind == ca.ProfilePolicy
 	d.Hint = "editpolicy.hint"
 	if own := d.Hint + "." + d.Kind; v.Lang.Has(own) {
 		d.Hint = own
@@ -154,9 +163,9 @@ func (pg *Pages) showEditor(w http.ResponseWriter, r *kit.Request, status int, d
 		return err
 	}
 	object := parseObject(d.Text)
-	d.Known, d.Fields, d.AsForm = len(found) > 0, newFields(v, d.Kind, object, existing), d.AsForm && object != nil
+	d.Known, d.Fields, d.AsForm = len(found) > 0, newFields(v, pg.kind(d.Kind), object, existing), d.AsForm && object != nil
 	d.AsForm = d.AsForm && len(d.Fields) > 0
-	if slices.Contains(existing[encryptionKeys], d.Name) { // padding is for RSA keys
+	if slices.Contains(existing[feature.EncryptionKeys], d.Name) { // padding is for RSA keys
 		d.Fields = slices.DeleteFunc(d.Fields, func(f field) bool { return f.Path == "pkcs1" && f.Value == "" })
 	}
 	if d.Preview == nil {
@@ -172,14 +181,14 @@ func (pg *Pages) showEditor(w http.ResponseWriter, r *kit.Request, status int, d
 }
 
 // readEditor reads the editor's form.
-func readEditor(r *kit.Request) editData {
+func (pg *Pages) readEditor(r *kit.Request) editData {
 	d := editData{
 		Text:   strings.ReplaceAll(r.Fields.Get("document"), "\r\n", "\n"),
 		Test:   r.Fields.Get("test"),
 		Reason: r.Fields.Get("reason"),
 	}
 	if r.Fields.Get("view") == "form" {
-		d.Text = applyForm(r.PathValue("kind"), d.Text, r.Fields)
+		d.Text = applyForm(pg.kind(r.PathValue("kind")), d.Text, r.Fields)
 	}
 	d.AsForm = cmp.Or(r.Fields.Get("show"), r.Fields.Get("view")) == "form"
 	return d
@@ -197,10 +206,13 @@ func (pg *Pages) canonical(kind, name, document string) ([]byte, error) {
 // previewPolicy is POST /console/policies/{kind}/{name}/preview: it keeps nothing. Script asks for the part
 // of the page while somebody types.
 func (pg *Pages) previewPolicy(w http.ResponseWriter, r *kit.Request) error {
+	if _, err := pg.editable(r, r.PathValue("kind")); err != nil {
+		return err
+	}
 	if _, err := pg.versions(r.Context(), r.PathValue("kind"), r.PathValue("name")); err != nil {
 		return err
 	}
-	d := readEditor(r)
+	d := pg.readEditor(r)
 	if !r.Partial {
 		return pg.showEditor(w, r, http.StatusOK, d)
 	}
@@ -217,10 +229,13 @@ func (pg *Pages) previewPolicy(w http.ResponseWriter, r *kit.Request) error {
 // editPolicy is POST /console/policies/{kind}/{name}/edit: it keeps a draft, or asks the officers at once.
 func (pg *Pages) editPolicy(w http.ResponseWriter, r *kit.Request) error {
 	kind, name := r.PathValue("kind"), r.PathValue("name")
+	if _, err := pg.editable(r, kind); err != nil {
+		return err
+	}
 	if _, err := pg.versions(r.Context(), kind, name); err != nil {
 		return err
 	}
-	d := readEditor(r)
+	d := pg.readEditor(r)
 	text, err := pg.canonical(kind, name, d.Text)
 	if d.Problem = refusalText(err); d.Problem != "" {
 		return pg.showEditor(w, r, http.StatusUnprocessableEntity, d)

@@ -8,14 +8,20 @@ import (
 
 	"chancery/ca"
 	"chancery/ca/certprofile"
+	"chancery/cmd/features"
+	"chancery/feature"
 	"chancery/kms"
 	"chancery/ops/requests"
 )
 
+var allKinds = requests.PolicyKinds(features.All())
+
+func kindNamed(name string) feature.PolicyKind { return (&Pages{Kinds: allKinds}).kind(name) }
+
 // untouched is what a browser sends for a form that nobody changed.
-func untouched(kind, document string) url.Values {
+func untouched(kind feature.PolicyKind, document string) url.Values {
 	fields := url.Values{}
-	for _, m := range forms[kind] {
+	for _, m := range membersOf(kind) {
 		current := m.current(parseObject(document))
 		fields.Set(m.Name(), strings.Join(current, "\r\n"))
 		for _, value := range current {
@@ -30,8 +36,9 @@ func FuzzUntouchedFormChangesNothing(f *testing.F) {
 		f.Add(string(p.JSON))
 	}
 	f.Add("description: \"two\\nlines \"\napproval: false\nissuers: []\nkeys: [Ed25519, P-256]\n")
+	profile := kindNamed(ca.ProfilePolicy)
 	f.Fuzz(func(t *testing.T, document string) {
-		after := applyForm(ca.ProfilePolicy, document, untouched(ca.ProfilePolicy, document))
+		after := applyForm(profile, document, untouched(profile, document))
 		if !reflect.DeepEqual(parseObject(after), parseObject(document)) {
 			t.Errorf("%s\nbecame\n%s", document, after)
 		}
@@ -40,7 +47,8 @@ func FuzzUntouchedFormChangesNothing(f *testing.F) {
 
 // Every field sets a member that the policy's own reader knows, with a value that it accepts.
 func TestFormsMatchTheirPolicies(t *testing.T) {
-	for kind, members := range forms {
+	for _, kind := range allKinds {
+		members := membersOf(kind)
 		if len(members) == 0 {
 			continue
 		}
@@ -52,41 +60,41 @@ func TestFormsMatchTheirPolicies(t *testing.T) {
 			}
 		}
 		document := applyForm(kind, "{}", fields)
-		if err := requests.PolicyKinds[kind]("server", []byte(document)); err != nil {
-			t.Errorf("%s: %v\n%s", kind, err, document)
+		if err := kind.Read("server", []byte(document)); err != nil {
+			t.Errorf("%s: %v\n%s", kind.Name, err, document)
 		}
 		if cleared := applyForm(kind, document, nil); cleared != "{}" {
-			t.Errorf("%s: an empty form leaves %s", kind, cleared)
+			t.Errorf("%s: an empty form leaves %s", kind.Name, cleared)
 		}
-		if err := requests.PolicyKinds[kind]("server", []byte(`{"isuer": 1}`)); err == nil ||
+		if err := kind.Read("server", []byte(`{"isuer": 1}`)); err == nil ||
 			!strings.Contains(err.Error(), "isuer is not known") {
-			t.Errorf("%s: a misspelt member: %v", kind, err)
+			t.Errorf("%s: a misspelt member: %v", kind.Name, err)
 		}
 	}
 }
 
 // What a new policy begins with can be seen in its form: nobody submits an example unawares.
 func TestExamplesHaveNoHiddenMembers(t *testing.T) {
-	for _, k := range policyKinds {
-		if forms[k.kind] == nil {
-			t.Errorf("%s has no form", k.kind)
+	for _, k := range allKinds {
+		if k.Example == "" && k.Folder != "" {
+			t.Errorf("%s has no example", k.Name)
 		}
-		if len(forms[k.kind]) == 0 { // its editor shows the text
+		if len(k.Form) == 0 { // its editor shows the text
 			continue
 		}
-		if hidden := applyForm(k.kind, k.example, nil); hidden != "{}" {
-			t.Errorf("%s: an emptied form submits %s", k.kind, hidden)
+		if hidden := applyForm(k, k.Example, nil); hidden != "{}" {
+			t.Errorf("%s: an emptied form submits %s", k.Name, hidden)
 		}
 	}
 }
 
 func TestContextIsEditedAsLines(t *testing.T) {
 	const document = `{"context": {"app": [], "customer": ["eu-*", "a=b"]}}`
-	fields := untouched(kms.PolicyKind, document)
+	fields := untouched(kindNamed(kms.PolicyKind), document)
 	if got := fields.Get("f.context"); got != "app\r\ncustomer=eu-*\r\ncustomer=a=b" {
 		t.Errorf("it is shown as %q", got)
 	}
-	if got := applyForm(kms.PolicyKind, "{}", fields); !reflect.DeepEqual(parseObject(got), parseObject(document)) {
+	if got := applyForm(kindNamed(kms.PolicyKind), "{}", fields); !reflect.DeepEqual(parseObject(got), parseObject(document)) {
 		t.Errorf("it is read as %s", got)
 	}
 }

@@ -9,14 +9,9 @@ import (
 	"chancery/acme"
 	"chancery/admin"
 	"chancery/admin/policy"
-	"chancery/admin/workload"
 	"chancery/ca"
 	"chancery/ca/certprofile"
-	"chancery/enrol/devices"
-	"chancery/enrol/mounts"
-	"chancery/kms"
-	"chancery/signing"
-	"chancery/sshca"
+	"chancery/feature"
 	"chancery/web/console/kit"
 	"chancery/web/console/urls"
 )
@@ -84,12 +79,13 @@ func (pg *Pages) profiles(w http.ResponseWriter, r *kit.Request) error {
 // provisioners is GET /console/acme/provisioners.
 func (pg *Pages) provisioners(w http.ResponseWriter, r *kit.Request) error {
 	v := r.View("acme", "provisioners.title", nil)
-	rows, err := pg.listOf(r.Context(), v, provisionerPolicy)
+	rows, err := pg.listOf(r.Context(), v, acme.PolicyKind)
 	if err != nil {
 		return err
 	}
-	if !slices.ContainsFunc(rows, func(row listed) bool { return row.Name == acme.DefaultProvisioner }) {
-		d := implied(provisionerPolicy, acme.DefaultProvisioner)
+	hasDefault := slices.ContainsFunc(rows, func(row listed) bool { return row.Name == acme.DefaultProvisioner })
+	if !hasDefault && r.Site.Features.Has(feature.ACME) {
+		d := implied(acme.PolicyKind, acme.DefaultProvisioner)
 		rows = slices.Insert(rows, 0, listed{policyRow: newPolicyRow(v, d), json: d.JSON})
 	}
 	for i := range rows {
@@ -116,35 +112,24 @@ type home struct {
 	Crumbs []kit.ActionLink
 }
 
-func homeOf(v *kit.View, kind, name string) home {
-	at := func(page, title string, p admin.Permission, to urls.Path) home {
-		h := home{Page: page}
-		if v.Session.Principal.MaySome(p) {
-			h.Crumbs = []kit.ActionLink{{Text: v.Lang.Text(title), To: to}}
-		}
-		return h
+func (pg *Pages) homeOf(v *kit.View, kind, name string) home {
+	at, declared := v.Site.PolicyHome(kind)
+	ofKey := pg.kind(kind).OfKey
+	switch {
+	case ofKey:
+		at = kit.PolicyHome{Page: "keys", Text: "nav.keys", Permission: admin.ReadKeys, To: urls.Keys.List()}
+	case !declared:
+		at = kit.PolicyHome{Page: "policies", Text: "nav.policies", Permission: admin.ReadPolicies, To: urls.Policies.Profiles()}
 	}
-	switch kind {
-	case provisionerPolicy:
-		return at("acme", "provisioners.title", admin.ReadPolicies, urls.Policies.Provisioners())
-	case signing.PolicyKind, kms.PolicyKind:
-		h := at("keys", "nav.keys", admin.ReadKeys, urls.Keys.List())
-		if v.MayOn(admin.ReadKeys, admin.Resource{Key: name}) {
-			h.Crumbs = append(h.Crumbs, kit.ActionLink{Text: name, To: urls.Policies.Governed(kind, name)})
-		}
-		return h
-	case workload.PolicyKind, mounts.PolicyKind:
-		return at("auth", "nav.auth", admin.ReadPolicies, urls.Auth.List())
-	case devices.PolicyKind:
-		return at("devices", "nav.devices", admin.ReadCertificates, urls.Devices.List())
-	case sshca.PolicyKind:
-		return at("ssh", "nav.ssh", admin.ReadCertificates, urls.SSH.List())
-	case kms.StoreKind:
-		return at("sealing", "nav.sealing", admin.ReadKeys, urls.Sealing.List())
-	case ca.IssuerPolicy, ca.ServerPolicy:
-		return at("cas", "nav.cas", admin.ReadCertificates, urls.CAs.List())
+
+	h := home{Page: at.Page}
+	if v.Session.Principal.MaySome(at.Permission) && v.Site.Serves(at.To) {
+		h.Crumbs = []kit.ActionLink{{Text: v.Lang.Text(at.Text), To: at.To}}
 	}
-	return at("policies", "nav.policies", admin.ReadPolicies, urls.Policies.Profiles())
+	if ofKey && v.MayOn(admin.ReadKeys, admin.Resource{Key: name}) {
+		h.Crumbs = append(h.Crumbs, kit.ActionLink{Text: name, To: urls.Policies.Governed(kind, name)})
+	}
+	return h
 }
 
 // heading names a policy: "Profile tls-server", "Who may use orders".

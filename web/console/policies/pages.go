@@ -10,6 +10,7 @@ import (
 	"chancery/admin"
 	"chancery/admin/policy"
 	"chancery/ca"
+	"chancery/feature"
 	"chancery/hsmstore"
 	acmepages "chancery/web/console/acme"
 	"chancery/web/console/approvals"
@@ -36,6 +37,8 @@ type Book interface {
 // Pages is this face of the console.
 type Pages struct {
 	Policies Book
+	Kinds    feature.PolicyKinds
+	Withheld map[string]error // the built-in profiles of the features that are off
 	// Preview returns what a profile would make of a request, and stores nothing.
 	Preview func(ctx context.Context, profile string, json []byte, r ca.Request) (*ca.Preview, error)
 	// Plan checks changes as a request for them would be checked, and says whom they affect.
@@ -50,6 +53,7 @@ type Pages struct {
 
 // Table returns what the face adds to the console.
 func (pg *Pages) Table() kit.Table {
+	policyFields := editorFields(pg.Kinds)
 	return kit.Table{
 		Bundle: bundle,
 		Routes: []kit.Route{

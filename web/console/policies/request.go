@@ -57,7 +57,7 @@ func (pg *Pages) draftPolicy(w http.ResponseWriter, r *kit.Request, change polic
 	if err != nil {
 		return kit.InvalidRequest(err)
 	}
-	page := policyView(r, change.Kind, change.Name).Page
+	page := pg.policyView(r, change.Kind, change.Name).Page
 	return pg.Drafts.ShowEncoded(w, r, page, admin.ChangePolicy, []string{change.Act()}, parameters)
 }
 

@@ -11,38 +11,16 @@ import (
 	"chancery/acme"
 	"chancery/admin"
 	"chancery/admin/policy"
-	"chancery/admin/workload"
 	"chancery/ca"
-	"chancery/enrol/devices"
-	"chancery/enrol/mounts"
-	"chancery/kms"
-	"chancery/signing"
-	"chancery/sshca"
+	"chancery/feature"
 	"chancery/web/console/kit"
 	"chancery/web/console/urls"
 )
 
-// provisionerPolicy is the kind of policy that says what ACME clients get.
-const provisionerPolicy = "provisioner"
-
-// policyKinds are the kinds, each with what a new one begins with. Those that govern something that may be in use begin
-// empty.
-var policyKinds = []struct{ kind, example string }{
-	{ca.ProfilePolicy, `{"description": "Servers that speak TLS", "keys": ["P-256"], "validity": "90d", "names": {"kinds": ["dns"]}, ` +
-		`"key_usage": ["digitalSignature"], "ext_key_usage": ["serverAuth"]}`},
-	{provisionerPolicy, `{}`},
-	{signing.PolicyKind, `{}`},
-	{kms.PolicyKind, `{}`},
-	{kms.StoreKind, `{}`},
-	{workload.PolicyKind, `{"method": "kubernetes", "issuer": "https://cluster.example", "roles": {"web": ` +
-		`{"namespaces": ["shop"], "service_accounts": ["*"], "grants": ["enroller"], "ttl": "1h"}}}`},
-	{mounts.PolicyKind, `{"roles": {"web": {"profile": "workload", "requesters": ["login:k8s/web/*"], ` +
-		`"names": ["dns:*.{namespace}.svc"], "max_ttl": "30d"}}}`},
-	{devices.PolicyKind, `{"protocols": ["est", "scep"], "profile": "network-device", "names": ["dns:**.net.example"]}`},
-	{sshca.PolicyKind, `{"users": {"roles": {"default": {"requesters": ["officer:*"], "principals": ["{user}"], "ttl": "8h"}}}, ` +
-		`"hosts": {"roles": {"default": {"principals": ["dns:**.net.example"], "ttl": "30d"}}}}`},
-	{ca.IssuerPolicy, `{}`},
-	{ca.ServerPolicy, `{}`},
+// kind returns the declaration of a kind, or the zero value if there is none.
+func (pg *Pages) kind(name string) feature.PolicyKind {
+	kind, _ := pg.Kinds.Find(name)
+	return kind
 }
 
 func policyKind(v *kit.View, kind string) string { return v.Label("policy.", kind) }
@@ -53,7 +31,7 @@ func (pg *Pages) inForce(ctx context.Context) ([]policy.Document, error) {
 	if err != nil {
 		return nil, err
 	}
-	all := ca.WithBuiltinProfiles(set.All())
+	all := slices.DeleteFunc(ca.WithBuiltinProfiles(set.All()), func(d policy.Document) bool { return feature.IsWithheld(pg.Withheld, d) })
 	slices.SortStableFunc(all, func(a, b policy.Document) int { return cmp.Compare(a.Name, b.Name) })
 	return all, nil
 }
@@ -107,7 +85,7 @@ func newPolicyRow(v *kit.View, d policy.Document) policyRow {
 
 // versions are those of one policy, newest first, with the built-in one.
 func (pg *Pages) versions(ctx context.Context, kind, name string) ([]policy.Document, error) {
-	if !slices.ContainsFunc(policyKinds, func(k struct{ kind, example string }) bool { return k.kind == kind }) || !urls.IsName(name) {
+	if pg.kind(kind).Example == "" || !urls.IsName(name) {
 		return nil, kit.ErrNotFound
 	}
 	found, err := pg.Policies.Versions(ctx, kind, name)
@@ -119,7 +97,7 @@ func (pg *Pages) versions(ctx context.Context, kind, name string) ([]policy.Docu
 		return nil, err
 	}
 	for _, d := range ca.BuiltinProfiles(set.All()) {
-		if kind == d.Kind && name == d.Name {
+		if kind == d.Kind && name == d.Name && !feature.IsWithheld(pg.Withheld, d) {
 			if slices.ContainsFunc(found, func(d policy.Document) bool { return d.State == policy.Active }) {
 				d.State = policy.Replaced
 			}
@@ -145,6 +123,7 @@ type policyData struct {
 	Diff       []kit.DiffLine
 	Against    string // what the difference is to
 	Active     bool   // the one that is shown is in force
+	Activate   bool   // it can be put into force
 	Retire     bool   // there is an active version that can be retired
 }
 
@@ -155,16 +134,15 @@ func (pg *Pages) policyPage(w http.ResponseWriter, r *kit.Request) error {
 	if err != nil {
 		return err
 	}
+	declared := pg.kind(kind)
+	isOff := !r.Site.Features.Has(declared.Feature)
 	if len(found) == 0 {
-		standsAlone := []string{
-			ca.ProfilePolicy, kms.StoreKind, workload.PolicyKind, mounts.PolicyKind, devices.PolicyKind, sshca.PolicyKind,
-		}
-		if slices.Contains(standsAlone, kind) || kind == provisionerPolicy && name != acme.DefaultProvisioner {
+		if !isImplied(declared, name) || isOff {
 			return kit.ErrNotFound // these exist only through their policy
 		}
 		found = []policy.Document{implied(kind, name)}
 	}
-	v := policyView(r, kind, name)
+	v := pg.policyView(r, kind, name)
 	at, err := findVersion(found, r.URL.Query().Get("version"))
 	if err != nil {
 		return err
@@ -172,8 +150,8 @@ func (pg *Pages) policyPage(w http.ResponseWriter, r *kit.Request) error {
 	d := policyData{
 		Kind:     kind,
 		Name:     name,
-		Home:     homeOf(v, kind, name),
-		Settings: settings(v, kind, found[at].JSON),
+		Home:     pg.homeOf(v, kind, name),
+		Settings: settings(v, declared, found[at].JSON),
 		Text:     kit.Snippet(indentJSON(found[at].JSON)),
 		Active:   found[at].State == policy.Active,
 	}
@@ -185,8 +163,11 @@ func (pg *Pages) policyPage(w http.ResponseWriter, r *kit.Request) error {
 	}
 	d.Shown = d.Versions[at]
 	d.Empty = len(parseObject(string(d.Text))) == 0
-	d.More = kind != ca.ProfilePolicy && applyForm(kind, string(d.Text), nil) != "{}"
-	d.Edit = urls.Policies.EditVersion(kind, name, d.Shown.Version)
+	d.More = kind != ca.ProfilePolicy && applyForm(declared, string(d.Text), nil) != "{}"
+	if !isOff {
+		d.Edit = urls.Policies.EditVersion(kind, name, d.Shown.Version)
+		d.Activate = !d.Active
+	}
 	before, err := pg.activeText(ctx, kind, name)
 	if err != nil {
 		return err
@@ -201,10 +182,10 @@ func (pg *Pages) policyPage(w http.ResponseWriter, r *kit.Request) error {
 	if before != nil {
 		d.Diff = diffLines(indentJSON(before), indentJSON(found[at].JSON))
 	}
-	if kind == provisionerPolicy {
+	if kind == acme.PolicyKind && !isOff {
 		d.Directory = acme.DirectoryURL(r.Site.PublicURL, name)
 	}
-	if kind == provisionerPolicy && d.Active && v.MayOn(admin.IssueCertificates, admin.Resource{}) {
+	if kind == acme.PolicyKind && !isOff && d.Active && v.MayOn(admin.IssueCertificates, admin.Resource{}) {
 		d.NewKey = urls.ACME.NewBinding().With("provisioner", name)
 	}
 	command := ""
@@ -218,10 +199,15 @@ func (pg *Pages) policyPage(w http.ResponseWriter, r *kit.Request) error {
 	return bundle.Show(w, http.StatusOK, "policy", v)
 }
 
+// isImplied reports whether the thing of a name exists without a policy.
+func isImplied(kind feature.PolicyKind, name string) bool {
+	return kind.OfKey || kind.Implied != nil && kind.Implied(name)
+}
+
 // policyView starts a page about one policy.
-func policyView(r *kit.Request, kind, name string) *kit.View {
+func (pg *Pages) policyView(r *kit.Request, kind, name string) *kit.View {
 	v := r.View("", "policy.title", nil)
-	v.Page, v.Title = homeOf(v, kind, name).Page, heading(v, kind, name)
+	v.Page, v.Title = pg.homeOf(v, kind, name).Page, heading(v, kind, name)
 	return v
 }
 

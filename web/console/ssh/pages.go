@@ -74,6 +74,9 @@ func (pg *Pages) Table() kit.Table {
 			{Text: "ssh.invite", AnyOf: []admin.Permission{admin.IssueCertificates}, To: urls.SSH.Invite()},
 		},
 		FindByName: pg.find,
+		PolicyHomes: map[string]kit.PolicyHome{
+			sshca.PolicyKind: {Page: "ssh", Text: "nav.ssh", Permission: admin.ReadCertificates, To: urls.SSH.List()},
+		},
 	}
 }
 

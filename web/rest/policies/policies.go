@@ -3,19 +3,17 @@ package policies
 
 import (
 	"context"
-	"encoding/json/v2"
 	"errors"
 	"net/http"
 
-	"chancery/acme"
 	"chancery/admin"
 	"chancery/admin/policy"
 	"chancery/api"
 	"chancery/ca"
 	"chancery/ca/certprofile"
+	"chancery/feature"
 	"chancery/internal/plaintext"
 	"chancery/internal/refusal"
-	"chancery/ops/requests"
 	"chancery/web"
 	"chancery/web/problem"
 )
@@ -24,7 +22,10 @@ import (
 type Face struct {
 	Authority Authority
 	Book      Book
-	ACMENames acme.Names // of the default provisioner, until officers define it
+	// Withheld has the built-in profiles of the features that are off.
+	Withheld map[string]error
+	// DefaultProvisioner returns the document of the ACME provisioner that exists without a policy, or nil if there is none.
+	DefaultProvisioner func(inForce *policy.Set) ([]byte, error)
 	// Plan checks changes as a request for them would be checked, and says whom they affect.
 	Plan func(ctx context.Context, by admin.Principal, changes []policy.Change) (warnings []string, err error)
 }
@@ -74,12 +75,12 @@ func (s *Face) policies(c web.Context) error {
 	}
 	out := api.PolicyList{Policies: []api.Policy{}}
 	for _, d := range ca.WithBuiltinProfiles(set.All()) {
-		out.Policies = append(out.Policies, documentOf(d))
-	}
-	if _, defined := set.Find(requests.ProvisionerPolicy, acme.DefaultProvisioner); !defined {
-		if out.DefaultProvisioner, err = json.Marshal(acme.Provisioner{Names: s.ACMENames}); err != nil {
-			return err
+		if !feature.IsWithheld(s.Withheld, d) {
+			out.Policies = append(out.Policies, documentOf(d))
 		}
+	}
+	if out.DefaultProvisioner, err = s.DefaultProvisioner(set); err != nil {
+		return err
 	}
 	return web.WriteJSON(c, http.StatusOK, out)
 }
@@ -100,7 +101,7 @@ func (s *Face) policyVersions(c web.Context) error {
 		return err
 	}
 	for _, d := range ca.BuiltinProfiles(set.All()) {
-		if kind == d.Kind && name == d.Name {
+		if kind == d.Kind && name == d.Name && !feature.IsWithheld(s.Withheld, d) {
 			out.Policies = append(out.Policies, documentOf(d))
 			if len(found) > 0 && found[0].State != policy.Retired {
 				out.Policies[len(found)].State = policy.Replaced

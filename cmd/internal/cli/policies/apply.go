@@ -19,24 +19,20 @@ import (
 
 	"chancery/admin"
 	"chancery/admin/policy"
-	"chancery/admin/workload"
 	"chancery/api"
 	"chancery/ca"
+	"chancery/cmd/features"
 	"chancery/cmd/internal/cli/approve"
 	"chancery/cmd/internal/cli/client"
 	"chancery/cmd/internal/cli/command"
-	"chancery/enrol/devices"
-	"chancery/enrol/mounts"
+	"chancery/feature"
 	"chancery/hsmstore/versions"
 	"chancery/internal/exit"
 	"chancery/internal/jsondoc"
 	"chancery/internal/plaintext"
 	"chancery/internal/textfile"
 	"chancery/internal/yamlfile"
-	"chancery/kms"
 	"chancery/ops/requests"
-	"chancery/signing"
-	"chancery/sshca"
 )
 
 // ApplyCommand returns chancery apply.
@@ -93,24 +89,21 @@ func ApplyCommand() *cobra.Command {
 	return command.Needs(c, admin.ReadPolicies, admin.ReadApprovals, admin.Propose)
 }
 
-// policyFolders are the folders of a tree of policies and the kinds that are in them.
-var policyFolders = map[string]string{
-	"profiles":     "profile",
-	"issuers":      "issuer",
-	"provisioners": "provisioner",
-	"signing":      signing.PolicyKind,
-	"sealing":      kms.PolicyKind,
-	"xks":          kms.StoreKind,
-	"logins":       workload.PolicyKind,
-	"mounts":       mounts.PolicyKind,
-	"enrolments":   devices.PolicyKind,
-	"ssh":          sshca.PolicyKind,
-	"server":       ca.ServerPolicy,
+// policyFolders returns the folders of a tree of policies, each with the kind that is in it.
+func policyFolders() map[string]feature.PolicyKind {
+	folders := map[string]feature.PolicyKind{}
+	for _, kind := range requests.PolicyKinds(features.All()) {
+		if kind.Folder != "" {
+			folders[kind.Folder] = kind
+		}
+	}
+	return folders
 }
 
 // readPolicies reads a tree of documents. It tells w of the files that it skips where a document would be.
 func readPolicies(dir string, w io.Writer) ([]policy.Change, error) {
 	var out []policy.Change
+	folders := policyFolders()
 	err := filepath.WalkDir(dir+string(filepath.Separator), func(path string, d fs.DirEntry, err error) error { // dir may be a link
 		if err != nil {
 			return err
@@ -118,15 +111,15 @@ func readPolicies(dir string, w io.Writer) ([]policy.Change, error) {
 		if d.IsDir() || strings.HasPrefix(d.Name(), ".") {
 			return nil
 		}
-		kind := policyFolders[strings.ToLower(filepath.Base(filepath.Dir(path)))]
+		kind, inFolder := folders[strings.ToLower(filepath.Base(filepath.Dir(path)))]
 		if !slices.Contains([]string{".json", ".yaml", ".yml"}, strings.ToLower(filepath.Ext(path))) {
-			if kind != "" || policyFolders[d.Name()] != "" {
+			if _, likeFolder := folders[d.Name()]; inFolder || likeFolder {
 				fmt.Fprintf(w, "skipping %s: it is not a file that ends in .json, .yaml or .yml\n", plaintext.Visible(path))
 			}
 			return nil
 		}
-		if kind == "" {
-			return fmt.Errorf("%s: it is not in any of the folders %s", path, strings.Join(slices.Sorted(maps.Keys(policyFolders)), ", "))
+		if !inFolder {
+			return fmt.Errorf("%s: it is not in any of the folders %s", path, strings.Join(slices.Sorted(maps.Keys(folders)), ", "))
 		}
 		change, err := readPolicy(kind, path)
 		out = append(out, change)
@@ -139,7 +132,7 @@ func readPolicies(dir string, w io.Writer) ([]policy.Change, error) {
 }
 
 // readPolicy reads one document and checks it as the server does.
-func readPolicy(kind, path string) (none policy.Change, _ error) {
+func readPolicy(kind feature.PolicyKind, path string) (none policy.Change, _ error) {
 	b, err := command.ReadFile(path)
 	if err != nil {
 		return none, err
@@ -164,10 +157,10 @@ func readPolicy(kind, path string) (none policy.Change, _ error) {
 		return none, fmt.Errorf("%s: %s has no value; give it one, or remove the line", path, name)
 	}
 	name := strings.TrimSuffix(filepath.Base(path), ext)
-	if err := requests.PolicyKinds[kind](name, v); err != nil {
+	if err := kind.Read(name, v); err != nil {
 		return none, fmt.Errorf("%s: %w", path, err)
 	}
-	return policy.Change{Kind: kind, Name: name, Document: v}, nil
+	return policy.Change{Kind: kind.Name, Name: name, Document: v}, nil
 }
 
 // difference prints what is to change and returns it.

@@ -1,6 +1,7 @@
 package policies
 
 import (
+	"cmp"
 	"fmt"
 	"io"
 	"strconv"
@@ -9,10 +10,10 @@ import (
 
 	"chancery/admin"
 	"chancery/api"
+	"chancery/cmd/features"
 	"chancery/cmd/internal/cli/client"
 	"chancery/cmd/internal/cli/command"
 	"chancery/internal/plaintext"
-	"chancery/kms"
 )
 
 // PolicyCommands returns the commands of chancery policy that are for all kinds.
@@ -20,8 +21,21 @@ func PolicyCommands() []*cobra.Command {
 	return []*cobra.Command{policyListCommand(), policyShowCommand()}
 }
 
-// encryptionKind is how the kind [kms.PolicyKind] is shown.
-const encryptionKind = "encryption"
+// shownKind returns what people call a kind of policy.
+func shownKind(name string) string {
+	kind, _ := features.All().PolicyKinds().Find(name)
+	return cmp.Or(kind.Shown, name)
+}
+
+// storedKind is the reverse of shownKind. It takes the stored name too.
+func storedKind(shown string) string {
+	for _, kind := range features.All().PolicyKinds() {
+		if kind.Shown != "" && kind.Shown == shown {
+			return kind.Name
+		}
+	}
+	return shown
+}
 
 func policyListCommand() *cobra.Command {
 	var v client.View
@@ -31,9 +45,7 @@ func policyListCommand() *cobra.Command {
 		return v.Show(c, "/api/v1/policies", &list, func(w io.Writer) {
 			fmt.Fprintln(w, "NAME\tKIND\tVERSION\tAUTHOR")
 			for _, p := range list.Policies {
-				if p.Kind == kms.PolicyKind {
-					p.Kind = encryptionKind
-				}
+				p.Kind = shownKind(p.Kind)
 				version := "built in"
 				if p.Version > 0 {
 					version = strconv.FormatUint(p.Version, 10)
@@ -55,11 +67,7 @@ func policyShowCommand() *cobra.Command {
 		Example: "  chancery policy show encryption orders\n  chancery policy show provisioner default --version 2",
 	}
 	c.RunE = func(c *cobra.Command, args []string) error {
-		kind := args[0]
-		if kind == encryptionKind {
-			kind = kms.PolicyKind
-		}
-		p, err := fetchPolicy(c, &r, kind, args[1], version)
+		p, err := fetchPolicy(c, &r, storedKind(args[0]), args[1], version)
 		if err != nil {
 			return err
 		}

@@ -1,4 +1,4 @@
-package requests
+package acme
 
 import (
 	"crypto/rand"
@@ -9,24 +9,27 @@ import (
 	"testing"
 	"time"
 
-	"chancery/acme"
 	"chancery/admin/policy"
+	"chancery/feature"
 	"chancery/test/fake/attester"
 )
 
 func TestFirstDefaultProvisionerKeepsConfiguredNames(t *testing.T) {
-	a := Policies{ACMENames: acme.Names{Permit: []string{"lab.internal"}, Deny: []string{"hsm.lab.internal"}}}
+	names := Names{Permit: []string{"lab.internal"}, Deny: []string{"hsm.lab.internal"}}
+	reviewOf := func(changes ...policy.Change) review {
+		return review{feature.NewReview(policy.NewSet(), changes...), names}
+	}
 	for document, warns := range map[string]bool{
 		`{}`: true,
 		`{"names": {"permit": ["lab.internal"]}}`:                               true,
 		`{"names": {"permit": ["lab.internal"], "deny": ["hsm.lab.internal"]}}`: false,
 	} {
-		change := policy.Change{Kind: ProvisionerPolicy, Name: acme.DefaultProvisioner, Document: []byte(document)}
-		if got := a.droppedNames(policy.NewSet(), []policy.Change{change}); (got != nil) != warns {
+		change := policy.Change{Kind: PolicyKind, Name: DefaultProvisioner, Document: []byte(document)}
+		if got := reviewOf(change).droppedNames(); (got != nil) != warns {
 			t.Errorf("%s: %q", document, got)
 		}
 	}
-	if got := a.droppedNames(policy.NewSet(), nil); got != nil {
+	if got := reviewOf().droppedNames(); got != nil {
 		t.Errorf("without a change: %q", got)
 	}
 }
@@ -48,8 +51,8 @@ func TestRootsOutOfDateAreNamedBeforeTheVote(t *testing.T) {
 		}
 		text := pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: der})
 		document := fmt.Appendf(nil, `{"attestation": {"devices": ["A"], "roots": {"tpm": %q}}}`, text)
-		change := policy.Change{Kind: ProvisionerPolicy, Name: "devices", Document: document}
-		got := strings.Join(Policies{}.admittedDevices(policy.NewSet(), []policy.Change{change}), "\n")
+		change := policy.Change{Kind: PolicyKind, Name: "devices", Document: document}
+		got := strings.Join(review{Review: feature.NewReview(policy.NewSet(), change)}.admittedDevices(), "\n")
 		if !strings.Contains(got, want.has) || strings.Contains(got, want.lacks) {
 			t.Errorf("valid from year %d: %s", years, got)
 		}

@@ -1,0 +1,70 @@
+package devices
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"chancery/admin"
+	"chancery/feature"
+)
+
+// policyKind declares the provisioner of devices. It is edited as text.
+func policyKind() feature.PolicyKind {
+	return feature.PolicyKind{
+		Name:       PolicyKind,
+		Folder:     "enrolments",
+		Read:       feature.Reads(Read),
+		Requesters: feature.ListsOf(Read),
+		Example:    `{"protocols": ["est", "scep"], "profile": "network-device", "names": ["dns:**.net.example"]}`,
+	}
+}
+
+// checkPolicies refuses a provisioner of devices that could never serve a request. Its key may come later, or with the same vote.
+func checkPolicies(_ context.Context, r *feature.Review) error {
+	for _, p := range ProvisionersOf(r.After, false) {
+		if !r.Changed(PolicyKind, p.Name) {
+			continue
+		}
+		err := r.CheckRoute(r.After, p.Profile, p.Issuer, p.CheckProfile)
+		if key, exists := r.Key(p.SCEP.Key); err == nil && exists {
+			err = feature.WithoutCode(p.CheckKeyPurpose(key.Purpose))
+		}
+		if err != nil {
+			return fmt.Errorf("enrolment %s: %w", p.Name, err)
+		}
+	}
+	return nil
+}
+
+// warnOfPolicies says what a change means for devices.
+func (s *Service) warnOfPolicies(_ context.Context, r *feature.Review, _ admin.Principal) (feature.Warnings, error) {
+	var warnings []string
+	for _, c := range r.Changes {
+		if c.Kind == PolicyKind && c.Document == nil {
+			warnings = append(warnings, fmt.Sprintf("the devices of provisioner %s could no longer enrol or renew", c.Name))
+		}
+	}
+
+	for _, p := range ProvisionersOf(r.After, false) {
+		if r.Changed(PolicyKind, p.Name) {
+			warnings = append(warnings, p.Warnings()...)
+			warnings = append(warnings, feature.UnusableRoots(p.Name, p.Roots(), time.Now())...)
+			if p.TakesClientCertificates() && !s.cfg.ESTListener {
+				warnings = append(warnings, fmt.Sprintf(
+					"provisioner %s takes no certificates by EST, so no device renews, until the server has the setting listen.est",
+					p.Name))
+			}
+			if _, exists := r.Key(p.SCEP.Key); p.Serves(SCEP) && !exists {
+				warnings = append(warnings,
+					fmt.Sprintf("provisioner %s serves SCEP once there is a key %s of the purpose envelope", p.Name, p.SCEP.Key))
+			}
+			continue
+		}
+		err := r.CheckRoute(r.After, p.Profile, p.Issuer, p.CheckProfile)
+		if err != nil && r.CheckRoute(r.Before, p.Profile, p.Issuer, p.CheckProfile) == nil {
+			warnings = append(warnings, fmt.Sprintf("provisioner %s would refuse every device: %v", p.Name, err))
+		}
+	}
+	return feature.Warnings{Access: warnings}, nil
+}

@@ -1,0 +1,149 @@
+package mounts
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"chancery/admin"
+	"chancery/admin/policy"
+	"chancery/admin/workload"
+	"chancery/feature"
+)
+
+// policyKinds declares logins and mounts. Both are mostly roles, of any number and name, so they have no forms.
+func policyKinds() []feature.PolicyKind {
+	login := feature.PolicyKind{
+		Name:          workload.PolicyKind,
+		Folder:        "logins",
+		Read:          feature.Reads(workload.ReadLogin),
+		Activated:     workload.Ended, // short tokens end for good when their roles change
+		ForeignIssuer: true,           // it signs tokens
+		Example: `{"method": "kubernetes", "issuer": "https://cluster.example", "roles": {"web": ` +
+			`{"namespaces": ["shop"], "service_accounts": ["*"], "grants": ["enroller"], "ttl": "1h"}}}`,
+	}
+	mount := feature.PolicyKind{
+		Name:       PolicyKind,
+		Folder:     "mounts",
+		Read:       feature.Reads(ReadMount),
+		Requesters: feature.ListsOf(ReadMount),
+		Example: `{"roles": {"web": {"profile": "workload", "requesters": ["login:k8s/web/*"], ` +
+			`"names": ["dns:*.{namespace}.svc"], "max_ttl": "30d"}}}`,
+	}
+	return []feature.PolicyKind{login, mount}
+}
+
+// checkPolicies refuses a login or a mount that could never serve a request.
+func (s *Service) checkPolicies(ctx context.Context, r *feature.Review) error {
+	logins := workload.LoginsOf(r.After)
+	for _, l := range logins {
+		if !r.Changed(workload.PolicyKind, l.Name) {
+			continue
+		}
+		if at := slices.IndexFunc(logins, func(o *workload.Login) bool { return o != l && o.Path == l.Path }); at >= 0 {
+			return fmt.Errorf("login %s: login %s has the path %s; choose another", l.Name, logins[at].Name, l.Path)
+		}
+		if err := l.Check(s.cfg.Dev); err != nil && l.Method.TakesJWT() {
+			return fmt.Errorf("login %s: %w", l.Name, err)
+		}
+	}
+
+	all := MountsOf(r.After, false)
+	for _, m := range all {
+		if !r.Changed(PolicyKind, m.Name) {
+			continue
+		}
+		if at := slices.IndexFunc(all, func(o *Mount) bool { return o != m && Overlap(o.Path, m.Path) }); at >= 0 {
+			return fmt.Errorf("mount %s: its path overlaps %s, that of mount %s; choose another", m.Name, all[at].Path, all[at].Name)
+		}
+		if err := s.checkMount(ctx, r, m); err != nil {
+			return fmt.Errorf("mount %s: %w", m.Name, err)
+		}
+	}
+	return nil
+}
+
+func (s *Service) checkMount(ctx context.Context, r *feature.Review, m *Mount) error {
+	if key := s.cfg.KeyAt(ctx, m.Path); key != "" {
+		return fmt.Errorf("the key %s has that path; choose another", key)
+	}
+
+	for _, name := range m.RoleNames() {
+		if err := checkRole(r, r.After, m, m.Roles[name]); err != nil {
+			return fmt.Errorf("roles.%s: %w", name, err)
+		}
+	}
+
+	if m.Intermediate == nil {
+		return nil
+	}
+	if err := s.cfg.CA.Hierarchy.MaySignBriefCAs(m.Intermediate.Approval()); err != nil {
+		return fmt.Errorf("intermediate: %w", feature.WithoutCode(err))
+	}
+	return nil
+}
+
+// checkRole returns why a role would issue nothing under a set of policies.
+func checkRole(r *feature.Review, set *policy.Set, m *Mount, role *Role) error {
+	return r.CheckRoute(set, role.Profile, m.Issuer, role.CheckProfile)
+}
+
+// warnOfPolicies says whom a change affects, among the programs that log in or ask a mount.
+func warnOfPolicies(_ context.Context, r *feature.Review, _ admin.Principal) (feature.Warnings, error) {
+	var warnings []string
+	logins := workload.LoginsOf(r.After)
+	for _, old := range workload.LoginsOf(r.Before) {
+		for _, role := range old.EndedBy(logins) {
+			warnings = append(warnings, fmt.Sprintf("the tokens of role %s of login %s would end at once", role, old.Name))
+		}
+	}
+
+	for _, m := range MountsOf(r.After, false) {
+		changed := r.Changed(PolicyKind, m.Name)
+		for _, name := range m.RoleNames() {
+			role := m.Roles[name]
+			if err := checkRole(r, r.After, m, role); err != nil && checkRole(r, r.Before, m, role) == nil {
+				warnings = append(warnings, fmt.Sprintf("role %s of mount %s would refuse every request: %v", name, m.Name, err))
+			}
+			if why := unreachable(role, logins); why != "" && (changed || unreachable(role, workload.LoginsOf(r.Before)) == "") {
+				warnings = append(warnings, fmt.Sprintf("role %s of mount %s: %s", name, m.Name, why))
+			}
+		}
+		if i := m.Intermediate; i != nil && changed {
+			warnings = append(warnings, fmt.Sprintf(
+				"mount %s gives CAs for %s to %s without a vote; what they sign is not in the audit log",
+				m.Name, strings.Join(i.Permit, ", "), strings.Join(i.Requesters, ", ")))
+		}
+	}
+	return feature.Warnings{Stopped: warnings}, nil
+}
+
+// unreachable says why a login that a role names could not use it, or returns "".
+func unreachable(role *Role, logins []*workload.Login) string {
+	for _, pattern := range role.Requesters {
+		parts := strings.Split(pattern, "/")
+		name, isLogin := strings.CutPrefix(parts[0], "login:")
+		if !isLogin || len(parts) == 1 {
+			continue
+		}
+		at := slices.IndexFunc(logins, func(l *workload.Login) bool { return l.Name == name })
+		if at < 0 || !logins[at].Method.TakesJWT() {
+			return fmt.Sprintf("%s matches nobody, as there is no login %s with roles; a service account is machine:NAME/*", pattern, name)
+		}
+		enrols := func(roleName string) bool {
+			who := admin.Principal{Kind: admin.ByLogin, Assignments: logins[at].Roles[roleName].Assignments()}
+			return workload.Matches(parts[1:2], roleName) && who.MaySome(admin.EnrolCertificates)
+		}
+		if !slices.ContainsFunc(slices.Collect(maps.Keys(logins[at].Roles)), enrols) {
+			return fmt.Sprintf("%s matches nobody, as login %s has no such role that grants %s", pattern, name, admin.Enroller)
+		}
+		for _, variable := range role.Variables() {
+			if logins[at].Method == workload.Kubernetes && !slices.Contains(workload.PodClaims(), variable) {
+				return fmt.Sprintf("pods have no {%s}, only %s", variable, strings.Join(workload.PodClaims(), ", "))
+			}
+		}
+	}
+	return ""
+}

@@ -1,0 +1,142 @@
+package feature
+
+import (
+	"slices"
+
+	"chancery/admin/policy"
+	"chancery/admin/requesters"
+	"chancery/audit"
+	"chancery/ca"
+)
+
+// PolicyKind is one kind of document that officers put into force.
+type PolicyKind struct {
+	Name    string // as requests, the API and the ledger spell it
+	Shown   string // what the command line calls it, if that differs
+	Folder  string // in which chancery apply finds its files; "": no file sets it
+	Feature Name   // filled in by [List.PolicyKinds]
+
+	// Read refuses a document that could not be used. What depends on other policies or on keys is for a [Reviewer] to refuse.
+	Read policy.Check
+	// Requesters returns the lists of requesters in a document; it may be nil.
+	Requesters func(name string, document []byte) []requesters.List
+	// Activated returns the rows that end what the policies no longer allow, after any change; it may be nil.
+	Activated func(before, after *policy.Set) []audit.Projection
+
+	// OfKey is set if a document is named after the key that it governs.
+	OfKey bool
+	// Implied reports whether the thing of a name exists without a document. If it is nil, none does but a key.
+	Implied func(name string) bool
+	// ForeignIssuer is set if the member issuer does not name a CA, as it does in all other kinds.
+	ForeignIssuer bool
+
+	// Example is what a new document begins with in the console. A kind without one has no pages there.
+	Example string
+	// Form lists the members that the console has fields for. Without any, a document is edited as text.
+	Form []Field
+}
+
+// Reads makes [PolicyKind.Read] of the parser of a kind.
+func Reads[D any](parse func(name string, document []byte) (D, error)) policy.Check {
+	return func(name string, document []byte) error {
+		_, err := parse(name, document)
+		return err
+	}
+}
+
+// ListsOf makes [PolicyKind.Requesters] of the parser of a kind. A document that cannot be read has no lists, and is reported for that.
+func ListsOf[D interface{ RequesterLists() []requesters.List }](
+	parse func(name string, document []byte) (D, error),
+) func(string, []byte) []requesters.List {
+	return func(name string, document []byte) []requesters.List {
+		parsed, err := parse(name, document)
+		if err != nil {
+			return nil
+		}
+		return parsed.RequesterLists()
+	}
+}
+
+// PolicyKinds is a list of kinds.
+type PolicyKinds []PolicyKind
+
+// PolicyKinds returns the kinds of all features.
+func (l List) PolicyKinds() (all PolicyKinds) {
+	for _, d := range l {
+		for _, kind := range d.PolicyKinds {
+			kind.Feature = d.Name
+			all = append(all, kind)
+		}
+	}
+	return all
+}
+
+// Find returns the kind of a name.
+func (ks PolicyKinds) Find(name string) (PolicyKind, bool) {
+	at := slices.IndexFunc(ks, func(k PolicyKind) bool { return k.Name == name })
+	if at < 0 {
+		return PolicyKind{}, false
+	}
+	return ks[at], true
+}
+
+// Checks returns how each kind is read, as a [policy.Book] takes it.
+func (ks PolicyKinds) Checks() map[string]policy.Check {
+	checks := map[string]policy.Check{}
+	for _, k := range ks {
+		checks[k.Name] = k.Read
+	}
+	return checks
+}
+
+// RequesterMistakes returns the patterns of requesters in a document that match nobody.
+func (ks PolicyKinds) RequesterMistakes(kind, name string, document []byte) []requesters.Mistake {
+	k, _ := ks.Find(kind)
+	if k.Requesters == nil {
+		return nil
+	}
+	return requesters.Mistakes(k.Requesters(name, document)...)
+}
+
+// IsWithheld reports whether a document is a built-in profile that [List.WithheldProfiles] has named.
+func IsWithheld(withheld map[string]error, d policy.Document) bool {
+	builtIn := d.Kind == ca.ProfilePolicy && d.Version == 0
+	return builtIn && withheld[d.Name] != nil
+}
+
+// Field is a member of a policy in the console's form. Its label is the text "field.KIND.PATH".
+type Field struct {
+	Path      string // with dots
+	Control   Control
+	Values    string // the options, separated by spaces; or else an example
+	Offers    Source
+	AllIfNone bool // no tick means all options, so the form shows them ticked
+}
+
+// Control is how a member is entered.
+type Control string
+
+// The controls.
+const (
+	OneLine Control = "text"
+	Number  Control = "number"
+	Flag    Control = "flag"
+	Lines   Control = "lines" // a list of texts
+	Pairs   Control = "pairs" // lists of texts by name, as lines of NAME=TEXT; NAME alone has an empty list
+	Ticks   Control = "ticks" // a list from the options
+	Menu    Control = "menu"  // one of the options
+)
+
+// Source is a kind of thing that a field names, so that the form can offer those that exist.
+type Source int
+
+// The sources.
+const (
+	Typed Source = iota // the field has no list
+	ProfileNames
+	IssuerNames
+	OCSPKeys
+	EncryptionKeys
+	AccountNames
+	RequesterNames // patterns can be typed besides
+)

@@ -1,0 +1,170 @@
+package requests
+
+import (
+	"context"
+	"encoding/json/v2"
+	"fmt"
+	"reflect"
+	"slices"
+
+	"chancery/admin/policy"
+	"chancery/ca"
+	"chancery/ca/certprofile"
+	"chancery/feature"
+	"chancery/hsmstore/versions"
+	"chancery/internal/refusal"
+)
+
+// Check refuses, before any officer is asked, changes that could never work: first by the rules for all kinds, then by those of each
+// feature.
+func (a Policies) Check(ctx context.Context, p policy.Parameters) error {
+	if err := a.Book.Check(p.Changes); err != nil {
+		return err
+	}
+	r, err := a.review(ctx, p.Changes)
+	if err != nil {
+		return err
+	}
+
+	for _, check := range []func(*feature.Review) error{a.checkOn, checkRetired, checkSchedules, a.checkRequesters, a.checkReferences} {
+		if err := check(r); err != nil {
+			return err
+		}
+	}
+	for _, c := range p.Changes {
+		if err := a.tryProfile(ctx, c); err != nil {
+			return fmt.Errorf("%s %s: %w", c.Kind, c.Name, err)
+		}
+	}
+
+	for _, f := range a.Features {
+		if f.Policies.Check == nil {
+			continue
+		}
+		if err := f.Policies.Check(ctx, r); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// checkOn refuses to set anything up for a feature that is off, or with one of its built-in profiles.
+func (a Policies) checkOn(r *feature.Review) error {
+	for _, c := range r.Changes {
+		if a.setsNothingUp(r.Before, c) {
+			continue
+		}
+
+		if err := a.On.Require(a.kindOf(c).Feature); err != nil {
+			return err
+		}
+		for _, profile := range feature.ReferencesIn(c.Document).Profiles {
+			if err := r.CheckOffered(r.After, profile); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+// setsNothingUp reports whether a change takes a policy out of force, leaves it as it is, or only gives it another CA. The
+// rotation of a CA must do the last, or the policy would name a closed CA when its feature is turned on again.
+func (a Policies) setsNothingUp(now *policy.Set, c policy.Change) bool {
+	if c.Document == nil {
+		return true
+	}
+
+	current, inForce := now.Find(c.Kind, c.Name)
+	var before, after map[string]any
+	if !inForce || json.Unmarshal(current.JSON, &before) != nil || json.Unmarshal(c.Document, &after) != nil {
+		return false
+	}
+
+	if !a.kindOf(c).ForeignIssuer {
+		delete(before, "issuer")
+		delete(after, "issuer")
+	}
+	return reflect.DeepEqual(before, after)
+}
+
+// checkRetired refuses a request that would only take out of force what is not in force.
+func checkRetired(r *feature.Review) error {
+	if len(r.Changes) != 1 || r.Changes[0].Document != nil {
+		return nil
+	}
+
+	c := r.Changes[0]
+	if _, inForce := r.Before.Find(c.Kind, c.Name); inForce {
+		return nil
+	}
+	if c.Kind == ca.ProfilePolicy {
+		return fmt.Errorf("officers have put no %s %s into force; a built-in profile stays, and is narrowed with requesters",
+			c.Kind, c.Name)
+	}
+	return fmt.Errorf("officers have put no %s %s into force; chancery policy list shows what is", c.Kind, c.Name)
+}
+
+func checkSchedules(r *feature.Review) error {
+	for _, c := range r.Changes {
+		if c.Kind == versions.PolicyKind {
+			return fmt.Errorf("the versions of a key change only by a rotation: chancery key rotate %s", c.Name)
+		}
+	}
+	return nil
+}
+
+// checkRequesters refuses a change that adds a pattern which matches nobody. One that is in force in the same list may stay, so
+// that it does not hold up a rotation or an urgent change. The health report names it until it is gone.
+func (a Policies) checkRequesters(r *feature.Review) error {
+	for _, c := range r.Changes {
+		current, _ := r.Before.Find(c.Kind, c.Name)
+		inForce := a.Kinds.RequesterMistakes(c.Kind, c.Name, current.JSON)
+
+		for _, mistake := range a.Kinds.RequesterMistakes(c.Kind, c.Name, c.Document) {
+			if !slices.Contains(inForce, mistake) {
+				return fmt.Errorf("%s %s: %w", c.Kind, c.Name, mistake)
+			}
+		}
+	}
+	return nil
+}
+
+// checkReferences refuses policies that would name an issuer or profile that does not exist. A policy may still be named after a
+// future key or issuer, and a profile list a future issuer, so that it applies from the start.
+func (a Policies) checkReferences(r *feature.Review) error {
+	for _, c := range r.Changes {
+		if a.kindOf(c).ForeignIssuer {
+			continue
+		}
+		if err := a.checkExist(feature.ReferencesIn(c.Document), r.After); err != nil {
+			return fmt.Errorf("%s %s: %w", c.Kind, c.Name, err)
+		}
+	}
+	return nil
+}
+
+func (a Policies) checkExist(named feature.References, set *policy.Set) error {
+	for _, name := range named.Issuers {
+		if !a.HasIssuer(name) {
+			return fmt.Errorf("there is no issuer %q; create it first", refusal.Clip(name))
+		}
+	}
+	for _, name := range named.Profiles {
+		if !feature.HasProfile(set, name) {
+			return fmt.Errorf("there is no profile %q; activate it first, or in the same request", refusal.Clip(name))
+		}
+	}
+	return nil
+}
+
+// tryProfile refuses a profile whose certificates the lints would stop.
+func (a Policies) tryProfile(ctx context.Context, c policy.Change) error {
+	if c.Kind != ca.ProfilePolicy || c.Document == nil {
+		return nil
+	}
+	profile, err := certprofile.Read(c.Name, c.Document)
+	if err != nil {
+		return err
+	}
+	return feature.WithoutCode(a.Try(ctx, profile))
+}
