@@ -15,6 +15,7 @@ import (
 	"chancery/admin"
 	"chancery/cmd/internal/config"
 	"chancery/hsmstore"
+	"chancery/internal/event"
 	"chancery/ops/notices"
 	"chancery/test/kit/manual"
 	"chancery/test/kit/repo"
@@ -157,7 +158,7 @@ func TestDocsSettings(t *testing.T) {
 	for page, text := range manual.Pages(t) {
 		for _, name := range manual.Find("`([a-z]+\\.[a-z0-9_.]+)[`:]", strings.ReplaceAll(text, "[]", "")) {
 			section, _, _ := strings.Cut(name, ".")
-			lookalike := admin.Permission(name).Known() || slices.Contains(notices.Events, notices.Event(name))
+			lookalike := admin.Permission(name).Known() || slices.Contains(event.Subscribable, event.Type(name))
 			if exists(section) && !exists(name) && !lookalike {
 				t.Errorf("%s: the setting %s does not exist", page, name)
 			}

@@ -6,22 +6,22 @@ import (
 	"time"
 
 	"chancery/admin"
-	"chancery/ops/notices"
+	"chancery/internal/event"
 	"chancery/ops/successors"
 )
 
 // What keeps programs out.
 var (
-	HTTPSEnds      = &Kind{Name: "https-certificate", Job: Access, Event: notices.ServerProblem, NoticeSubject: "certificate of {node}"}
-	CredentialEnds = &Kind{Name: "credential-ends", Job: Access, Event: notices.MachineExpiring}
-	Ownerless      = &Kind{Name: "credential-ownerless", Job: Access, Event: notices.MachineStopped}
-	AccountKey     = &Kind{Name: "credential-key", Job: Access, Event: notices.MachineStopped, NoticeSubject: "key of {subject}"}
+	HTTPSEnds      = &Kind{Name: "https-certificate", Job: Access, Event: event.ServerProblem, NoticeSubject: "certificate of {node}"}
+	CredentialEnds = &Kind{Name: "credential-ends", Job: Access, Event: event.MachineExpiring}
+	Ownerless      = &Kind{Name: "credential-ownerless", Job: Access, Event: event.MachineStopped}
+	AccountKey     = &Kind{Name: "credential-key", Job: Access, Event: event.MachineStopped, NoticeSubject: "key of {subject}"}
 	Superseded     = &Kind{
-		Name: "credential-replaced", Job: Access, Event: notices.MachineExpiring, NoticeSubject: "old credential of {subject}",
+		Name: "credential-replaced", Job: Access, Event: event.MachineExpiring, NoticeSubject: "old credential of {subject}",
 	}
 
 	ClientCertificate = &Kind{
-		Name: "client-certificate", Job: Access, Event: notices.MachineExpiring, NoticeSubject: "certificate of {subject}",
+		Name: "client-certificate", Job: Access, Event: event.MachineExpiring, NoticeSubject: "certificate of {subject}",
 	}
 )
 

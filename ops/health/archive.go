@@ -1,17 +1,19 @@
 package health
 
-import "chancery/ops/notices"
+import (
+	"chancery/internal/event"
+)
 
 // What is wrong with the archive. The CA works without it.
 var (
-	ArchiveStopped = &Kind{Name: "archive", Job: Server, Event: notices.ServerProblem}
-	ArchiveDamaged = &Kind{Name: "archive-damaged", Job: Server, Event: notices.ServerProblem}
+	ArchiveStopped = &Kind{Name: "archive", Job: Server, Event: event.ServerProblem}
+	ArchiveDamaged = &Kind{Name: "archive-damaged", Job: Server, Event: event.ServerProblem}
 )
 
 // What may hide tampering with the database.
 var (
-	ArchiveUnverified = &Kind{Name: "archive-unverified", Job: Server, Event: notices.LedgerAlarm, NoticeSubject: "archive at {node}"}
-	ArchiveAhead      = &Kind{Name: "archive-ahead", Job: Server, Event: notices.LedgerAlarm, NoticeSubject: "dates in the archive"}
+	ArchiveUnverified = &Kind{Name: "archive-unverified", Job: Server, Event: event.LedgerAlarm, NoticeSubject: "archive at {node}"}
+	ArchiveAhead      = &Kind{Name: "archive-ahead", Job: Server, Event: event.LedgerAlarm, NoticeSubject: "dates in the archive"}
 )
 
 func (j *judge) archive() {

@@ -3,13 +3,13 @@ package health
 import (
 	"strings"
 
-	"chancery/ops/notices"
+	"chancery/internal/event"
 	"chancery/ops/publish"
 )
 
 // What does not reach other hosts.
 var (
-	CRLNotPublished = &Kind{Name: "crl-upload", Job: Revocation, Event: notices.CRLOld, NoticeSubject: "uploads to {subject}"}
+	CRLNotPublished = &Kind{Name: "crl-upload", Job: Revocation, Event: event.CRLOld, NoticeSubject: "uploads to {subject}"}
 	NoticesFail     = &Kind{Name: "notices", Job: Server}
 )
 

@@ -2,11 +2,11 @@ package health
 
 import (
 	"chancery/ca/endpoint"
-	"chancery/ops/notices"
+	"chancery/internal/event"
 )
 
 // EndpointBroken is a listed TLS endpoint whose clients fail. It is a warning, because the CA itself works.
-var EndpointBroken = &Kind{Name: "endpoint", Job: Access, Event: notices.EndpointBroken}
+var EndpointBroken = &Kind{Name: "endpoint", Job: Access, Event: event.EndpointBroken}
 
 func (j *judge) endpoints() {
 	for _, e := range j.BrokenEndpoints {

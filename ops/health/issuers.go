@@ -6,18 +6,18 @@ import (
 	"time"
 
 	"chancery/audit"
-	"chancery/ops/notices"
+	"chancery/internal/event"
 	"chancery/signing"
 )
 
 // What stops certificates, now or later.
 var (
-	IssuerStopped  = &Kind{Name: "issuer-stopped", Job: Certificates, Event: notices.IssuanceStopped}
-	RouteBroken    = &Kind{Name: "policy-unusable", Job: Certificates, Event: notices.IssuanceStopped}
-	IssuerShortens = &Kind{Name: "issuer-shortens", Job: Certificates, Event: notices.IssuerShortening}
-	IssuerEnds     = &Kind{Name: "issuer-ends", Job: Certificates, Event: notices.IssuerExpiring}
+	IssuerStopped  = &Kind{Name: "issuer-stopped", Job: Certificates, Event: event.IssuanceStopped}
+	RouteBroken    = &Kind{Name: "policy-unusable", Job: Certificates, Event: event.IssuanceStopped}
+	IssuerShortens = &Kind{Name: "issuer-shortens", Job: Certificates, Event: event.IssuerShortening}
+	IssuerEnds     = &Kind{Name: "issuer-ends", Job: Certificates, Event: event.IssuerExpiring}
 
-	SubordinateEnds = &Kind{Name: "subordinate-ends", Job: Certificates, Event: notices.IssuerExpiring}
+	SubordinateEnds = &Kind{Name: "subordinate-ends", Job: Certificates, Event: event.IssuerExpiring}
 )
 
 func (r Route) name() string {

@@ -20,6 +20,7 @@ import (
 	"chancery/ca/revocation"
 	"chancery/hsmstore"
 	"chancery/hsmstore/gather"
+	"chancery/internal/event"
 	"chancery/ops/health"
 	"chancery/ops/jobs"
 	"chancery/ops/notices"
@@ -290,7 +291,7 @@ func TestJudge(t *testing.T) {
 			if !strings.Contains(string(page), "`"+one.Kind.Name+"`") {
 				t.Errorf("docs/operating/monitoring.md lacks the check %s", one.Kind.Name)
 			}
-			if one.Kind.Event != "" && !slices.Contains(notices.Events, one.Kind.Event) {
+			if one.Kind.Event != "" && !slices.Contains(event.Subscribable, one.Kind.Event) {
 				t.Errorf("no target can ask for %s", one.Kind.Event)
 			}
 			private := []string{"alpha", "beta", "far", "release", "orders", "due", "lapsed", "backup", "/var"}

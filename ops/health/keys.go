@@ -9,19 +9,19 @@ import (
 	"chancery/audit"
 	"chancery/hsmstore"
 	"chancery/hsmstore/protocol/keyalg"
-	"chancery/ops/notices"
+	"chancery/internal/event"
 	"chancery/signing"
 )
 
 // What keeps a key from signing or decrypting.
 var (
-	KeyAway        = &Kind{Name: "key-away", Job: Keys, Event: notices.HSMMember, NoticeSubject: "key {subject} at {node}"}
-	KeyStopped     = &Kind{Name: "key-stopped", Job: Keys, Event: notices.KeyStopped}
+	KeyAway        = &Kind{Name: "key-away", Job: Keys, Event: event.HSMMember, NoticeSubject: "key {subject} at {node}"}
+	KeyStopped     = &Kind{Name: "key-stopped", Job: Keys, Event: event.KeyStopped}
 	KeyUnproved    = &Kind{Name: "key-unproved", Job: Keys}
-	KeyDrift       = &Kind{Name: "key-drift", Job: Keys, Event: notices.ServerProblem, NoticeSubject: "{subject} at {node}"}
-	KeyNeedsBackup = &Kind{Name: "key-needs-backup", Job: Restore, Event: notices.BackupIncomplete, NoticeSubject: "key {subject}"}
-	KeyCertificate = &Kind{Name: "key-certificate", Job: Keys, Event: notices.KeyExpiring}
-	NoTimestamps   = &Kind{Name: "no-timestamps", Job: Keys, Event: notices.ServerProblem, NoticeSubject: "timestamps at {node}"}
+	KeyDrift       = &Kind{Name: "key-drift", Job: Keys, Event: event.ServerProblem, NoticeSubject: "{subject} at {node}"}
+	KeyNeedsBackup = &Kind{Name: "key-needs-backup", Job: Restore, Event: event.BackupIncomplete, NoticeSubject: "key {subject}"}
+	KeyCertificate = &Kind{Name: "key-certificate", Job: Keys, Event: event.KeyExpiring}
+	NoTimestamps   = &Kind{Name: "no-timestamps", Job: Keys, Event: event.ServerProblem, NoticeSubject: "timestamps at {node}"}
 )
 
 const someKey = "a key cannot be used"

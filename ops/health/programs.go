@@ -15,18 +15,18 @@ import (
 	"chancery/enrol/devices"
 	"chancery/enrol/intune"
 	"chancery/enrol/mounts"
+	"chancery/internal/event"
 	"chancery/internal/refusal"
-	"chancery/ops/notices"
 )
 
 // LoginFails is about a login of programs.
-var LoginFails = &Kind{Name: "login-fails", Job: Certificates, Event: notices.IssuanceStopped}
+var LoginFails = &Kind{Name: "login-fails", Job: Certificates, Event: event.IssuanceStopped}
 
 // DeviceRootEnds is about the roots that vouch for a provisioner's devices.
-var DeviceRootEnds = &Kind{Name: "device-root-ends", Job: Certificates, Event: notices.IssuerExpiring}
+var DeviceRootEnds = &Kind{Name: "device-root-ends", Job: Certificates, Event: event.IssuerExpiring}
 
 // NoESTListener is about devices that cannot renew.
-var NoESTListener = &Kind{Name: "no-est-listener", Job: Certificates, Event: notices.IssuanceStopped}
+var NoESTListener = &Kind{Name: "no-est-listener", Job: Certificates, Event: event.IssuanceStopped}
 
 // readPrograms reads the logins, and adds a route for each role of a mount and each provisioner of devices.
 func (p *Parts) readPrograms(ctx context.Context, s *Stored, set *policy.Set, profiles map[string]*certprofile.Profile) (err error) {

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"chancery/api"
+	"chancery/internal/event"
 	"chancery/ops/notices"
 )
 
@@ -47,7 +48,7 @@ func (s Severity) String() string { return [...]string{"ok", "warning", "broken"
 type Kind struct {
 	Name  string
 	Job   Job
-	Event notices.Event // "": it sends no notice
+	Event event.Type // "": it sends no notice
 	// NoticeSubject is the subject of its notices, with {subject} and {node}; "": that of the finding. What differs between
 	// nodes must name the node.
 	NoticeSubject string

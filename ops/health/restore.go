@@ -6,18 +6,18 @@ import (
 
 	"chancery/audit"
 	"chancery/hsmstore"
+	"chancery/internal/event"
 	"chancery/ops/backup"
-	"chancery/ops/notices"
 )
 
 // What would go wrong in a restore. All are warnings, because nothing has stopped yet.
 var (
-	NoBackup      = &Kind{Name: "no-backup", Job: Restore, Event: notices.BackupIncomplete}
-	KeysMissing   = &Kind{Name: "backup-keys-missing", Job: Restore, Event: notices.BackupIncomplete, NoticeSubject: "keys of {subject}"}
-	NoManifest    = &Kind{Name: "backup-manifest", Job: Restore, Event: notices.BackupIncomplete, NoticeSubject: "manifest of {subject}"}
-	BackupFails   = &Kind{Name: "backup-unverified", Job: Restore, Event: notices.BackupIncomplete, NoticeSubject: "{subject} at {node}"}
-	BackupOld     = &Kind{Name: "backup-old", Job: Restore, Event: notices.BackupOld}
-	BackupNotSent = &Kind{Name: "backup-copy", Job: Restore, Event: notices.BackupOld}
+	NoBackup      = &Kind{Name: "no-backup", Job: Restore, Event: event.BackupIncomplete}
+	KeysMissing   = &Kind{Name: "backup-keys-missing", Job: Restore, Event: event.BackupIncomplete, NoticeSubject: "keys of {subject}"}
+	NoManifest    = &Kind{Name: "backup-manifest", Job: Restore, Event: event.BackupIncomplete, NoticeSubject: "manifest of {subject}"}
+	BackupFails   = &Kind{Name: "backup-unverified", Job: Restore, Event: event.BackupIncomplete, NoticeSubject: "{subject} at {node}"}
+	BackupOld     = &Kind{Name: "backup-old", Job: Restore, Event: event.BackupOld}
+	BackupNotSent = &Kind{Name: "backup-copy", Job: Restore, Event: event.BackupOld}
 )
 
 // Unsaved returns the keys that should be in a backup and that no backup token has.

@@ -7,13 +7,13 @@ import (
 
 	"chancery/ca"
 	"chancery/ca/keyless"
-	"chancery/ops/notices"
+	"chancery/internal/event"
 )
 
 // What keeps clients from learning whether a certificate is revoked.
 var (
-	CRLOld    = &Kind{Name: "crl-old", Job: Revocation, Event: notices.CRLOld}
-	Responder = &Kind{Name: "ocsp", Job: Revocation, Event: notices.OCSPOld}
+	CRLOld    = &Kind{Name: "crl-old", Job: Revocation, Event: event.CRLOld}
+	Responder = &Kind{Name: "ocsp", Job: Revocation, Event: event.OCSPOld}
 )
 
 // relied reports whether clients may still check certificates of an issuer.

@@ -5,11 +5,11 @@ import (
 
 	"chancery/hsmstore"
 	"chancery/hsmstore/versions"
-	"chancery/ops/notices"
+	"chancery/internal/event"
 )
 
 // RotationDue is a key on a schedule that has no prepared version left.
-var RotationDue = &Kind{Name: "rotation-due", Job: Keys, Event: notices.KeyExpiring, NoticeSubject: "versions of {subject}"}
+var RotationDue = &Kind{Name: "rotation-due", Job: Keys, Event: event.KeyExpiring, NoticeSubject: "versions of {subject}"}
 
 // Rotated is a key with a schedule.
 type Rotated struct {

@@ -9,24 +9,24 @@ import (
 	"chancery/audit"
 	"chancery/audit/verify"
 	"chancery/hsmstore"
-	"chancery/ops/notices"
+	"chancery/internal/event"
 )
 
 // What can be wrong with a node itself.
 var (
-	LedgerClosed   = &Kind{Name: "ledger-closed", Job: Server, Event: notices.LedgerAlarm}
-	LedgerAlarm    = &Kind{Name: "ledger-alarm", Job: Server, Event: notices.LedgerAlarm}
-	CRLWrong       = &Kind{Name: "crl-wrong", Job: Revocation, Event: notices.LedgerAlarm}
-	CRLAhead       = &Kind{Name: "crl-ahead", Job: Revocation, Event: notices.CRLOld, NoticeSubject: "clock of {node}"}
-	ClockRanAhead  = &Kind{Name: "clock-ran-ahead", Job: Server, Event: notices.CRLOld, NoticeSubject: "clock of {node}"}
-	ClockJumped    = &Kind{Name: "clock-jumped", Job: Server, Event: notices.ServerProblem, NoticeSubject: "clock jump at {node}"}
-	ClockDiffers   = &Kind{Name: "clock-differs", Job: Server, Event: notices.ServerProblem, NoticeSubject: "time at {node}"}
-	Unsynchronized = &Kind{Name: "clock-unsynchronized", Job: Server, Event: notices.ServerProblem, NoticeSubject: "clock of {node}"}
-	Database       = &Kind{Name: "database", Job: Server, Event: notices.ServerProblem, NoticeSubject: "database at {node}"}
-	DiskFull       = &Kind{Name: "disk-full", Job: Server, Event: notices.ServerProblem, NoticeSubject: "writing {subject} at {node}"}
-	DiskLow        = &Kind{Name: "disk-low", Job: Server, Event: notices.ServerProblem, NoticeSubject: "room for {subject} at {node}"}
-	NoHSM          = &Kind{Name: "no-hsm", Job: Server, Event: notices.ServerProblem, NoticeSubject: "HSMs at {node}"}
-	HSMDown        = &Kind{Name: "hsm-down", Job: Server, Event: notices.HSMMember, NoticeSubject: "{subject} at {node}"}
+	LedgerClosed   = &Kind{Name: "ledger-closed", Job: Server, Event: event.LedgerAlarm}
+	LedgerAlarm    = &Kind{Name: "ledger-alarm", Job: Server, Event: event.LedgerAlarm}
+	CRLWrong       = &Kind{Name: "crl-wrong", Job: Revocation, Event: event.LedgerAlarm}
+	CRLAhead       = &Kind{Name: "crl-ahead", Job: Revocation, Event: event.CRLOld, NoticeSubject: "clock of {node}"}
+	ClockRanAhead  = &Kind{Name: "clock-ran-ahead", Job: Server, Event: event.CRLOld, NoticeSubject: "clock of {node}"}
+	ClockJumped    = &Kind{Name: "clock-jumped", Job: Server, Event: event.ServerProblem, NoticeSubject: "clock jump at {node}"}
+	ClockDiffers   = &Kind{Name: "clock-differs", Job: Server, Event: event.ServerProblem, NoticeSubject: "time at {node}"}
+	Unsynchronized = &Kind{Name: "clock-unsynchronized", Job: Server, Event: event.ServerProblem, NoticeSubject: "clock of {node}"}
+	Database       = &Kind{Name: "database", Job: Server, Event: event.ServerProblem, NoticeSubject: "database at {node}"}
+	DiskFull       = &Kind{Name: "disk-full", Job: Server, Event: event.ServerProblem, NoticeSubject: "writing {subject} at {node}"}
+	DiskLow        = &Kind{Name: "disk-low", Job: Server, Event: event.ServerProblem, NoticeSubject: "room for {subject} at {node}"}
+	NoHSM          = &Kind{Name: "no-hsm", Job: Server, Event: event.ServerProblem, NoticeSubject: "HSMs at {node}"}
+	HSMDown        = &Kind{Name: "hsm-down", Job: Server, Event: event.HSMMember, NoticeSubject: "{subject} at {node}"}
 	HSMIdle        = &Kind{Name: "hsm-idle", Job: Server}
 )
 

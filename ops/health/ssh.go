@@ -6,12 +6,12 @@ import (
 	"strings"
 	"time"
 
-	"chancery/ops/notices"
+	"chancery/internal/event"
 	"chancery/sshca"
 )
 
 // SSHHostEnds is about hosts that have not renewed their SSH certificates.
-var SSHHostEnds = &Kind{Name: "ssh-host-ends", Job: Certificates, Event: notices.Expiring}
+var SSHHostEnds = &Kind{Name: "ssh-host-ends", Job: Certificates, Event: event.Expiring}
 
 // SSHHost is one that should have renewed.
 type SSHHost struct {

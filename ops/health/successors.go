@@ -4,15 +4,15 @@ import (
 	"maps"
 	"slices"
 
-	"chancery/ops/notices"
+	"chancery/internal/event"
 	"chancery/ops/successors"
 )
 
 // What the CA needs in order to outlive its certificates (P13).
 var (
-	SuccessorDue   = &Kind{Name: "successor-due", Job: Certificates, Event: notices.SuccessorDue}
-	RootRetires    = &Kind{Name: "root-retires", Job: Certificates, Event: notices.IssuerExpiring, NoticeSubject: "trust in {subject}"}
-	IssuerUnusable = &Kind{Name: "issuer-unusable", Job: Certificates, Event: notices.IssuanceStopped, NoticeSubject: "loading {subject}"}
+	SuccessorDue   = &Kind{Name: "successor-due", Job: Certificates, Event: event.SuccessorDue}
+	RootRetires    = &Kind{Name: "root-retires", Job: Certificates, Event: event.IssuerExpiring, NoticeSubject: "trust in {subject}"}
+	IssuerUnusable = &Kind{Name: "issuer-unusable", Job: Certificates, Event: event.IssuanceStopped, NoticeSubject: "loading {subject}"}
 )
 
 // distributeHorizon is how long before the end of a replaced root its clients are recalled. Nothing shows whether they have the

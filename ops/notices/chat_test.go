@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"chancery/internal/egress"
+	"chancery/internal/event"
 	"chancery/ops/notices"
 )
 
@@ -32,7 +33,7 @@ func TestChats(t *testing.T) {
 			t.Fatal(err)
 		}
 		if err := chat.Send(t.Context(), "1", notices.Notice{
-			Type: notices.Expiring, Data: notices.Data{Subject: evil, Text: "It ends.", Cure: "Renew it."},
+			Type: event.Expiring, Data: notices.Data{Subject: evil, Text: "It ends.", Cure: "Renew it."},
 		}); err != nil {
 			t.Fatal(err)
 		}

@@ -4,11 +4,13 @@ import (
 	"encoding/json"
 	"strings"
 	"testing"
+
+	"chancery/internal/event"
 )
 
 func TestNoNoticeReordersText(t *testing.T) {
 	const name, shown = "a\u202egpj.exe", `a\u202egpj.exe`
-	n := Notice{Type: Issued, Data: Data{Subject: name, Text: name, Cure: name, Certificate: &Certificate{Requester: name}}}
+	n := Notice{Type: event.Issued, Data: Data{Subject: name, Text: name, Cure: name, Certificate: &Certificate{Requester: name}}}
 
 	for _, f := range []Format{Standard, Slack, Teams} {
 		body, err := f.body(n)

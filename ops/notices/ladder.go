@@ -7,12 +7,13 @@ import (
 
 	"chancery/audit"
 	"chancery/ca"
+	"chancery/internal/event"
 )
 
 // Reminder is one rung of the ladder: how long before a certificate expires a notice is sent.
 type Reminder struct {
 	Name    string
-	Event   Event
+	Event   event.Type
 	MaxLead time.Duration // before expiry, and no more than
 	Share   Share         // of the certificate's lifetime
 	ACME    bool          // only what an ACME client ordered, which should renew automatically
@@ -33,13 +34,13 @@ const (
 // ladder reminds 30, 14, 7 and 1 days before a certificate valid for a year or longer expires, and proportionally for shorter
 // ones. For 90 days that is: 7, 3 ½, 2 and ¼ days.
 var ladder = func() []*Reminder {
-	last := &Reminder{Name: "1", Event: Expiring, MaxLead: day, Share: Share{1, 365}}
-	week := &Reminder{Name: "7", Event: Expiring, MaxLead: 7 * day, Share: Share{7, 365}, Next: last}
-	two := &Reminder{Name: "14", Event: Expiring, MaxLead: 14 * day, Share: Share{14, 365}, Next: week}
-	month := &Reminder{Name: "30", Event: Expiring, MaxLead: 30 * day, Share: Share{30, 365}, Next: two}
+	last := &Reminder{Name: "1", Event: event.Expiring, MaxLead: day, Share: Share{1, 365}}
+	week := &Reminder{Name: "7", Event: event.Expiring, MaxLead: 7 * day, Share: Share{7, 365}, Next: last}
+	two := &Reminder{Name: "14", Event: event.Expiring, MaxLead: 14 * day, Share: Share{14, 365}, Next: week}
+	month := &Reminder{Name: "30", Event: event.Expiring, MaxLead: 30 * day, Share: Share{30, 365}, Next: two}
 	// ACME clients renew with a third of the time left; a quarter is late.
-	overdue := &Reminder{Name: "overdue", Event: Overdue, MaxLead: 30 * day, Share: Share{1, 4}, ACME: true}
-	expired := &Reminder{Name: "expired", Event: Expired, Share: Share{0, 1}}
+	overdue := &Reminder{Name: "overdue", Event: event.Overdue, MaxLead: 30 * day, Share: Share{1, 4}, ACME: true}
+	expired := &Reminder{Name: "expired", Event: event.Expired, Share: Share{0, 1}}
 	return []*Reminder{overdue, month, two, week, last, expired}
 }()
 
@@ -82,7 +83,7 @@ func (s *Service) remind(ctx context.Context, r *Reminder) error {
 		ReminderQuery{MaxLead: r.MaxLead, Share: r.Share, Shortest: shortest, ACME: r.ACME, From: last, To: now},
 		func(c ca.StoredCertificate) error {
 			left := c.NotAfter.Sub(now)
-			if left <= 0 && r.Event != Expired || r.Next != nil && left <= r.Next.Lead(c.NotAfter.Sub(c.NotBefore)) {
+			if left <= 0 && r.Event != event.Expired || r.Next != nil && left <= r.Next.Lead(c.NotAfter.Sub(c.NotBefore)) {
 				return nil // too late to renew; or the next reminder covers it
 			}
 			found = append(found, c)
@@ -113,12 +114,12 @@ func (s *Service) expiryNotice(c ca.StoredCertificate, r *Reminder, now time.Tim
 		Text: fmt.Sprintf("The certificate %s for %s expires at %s, in %s, and there is no newer one for the same names.",
 			serial, name, c.NotAfter.UTC().Format(time.RFC3339), roughDuration(c.NotAfter.Sub(now))),
 		Cure: "Renew it, or revoke it if it is no longer needed."}}
-	if r.Event == Expired {
+	if r.Event == event.Expired {
 		n.Data.Text = fmt.Sprintf("The certificate %s for %s expired at %s, and there is no newer one for the same names.",
 			serial, name, c.NotAfter.UTC().Format(time.RFC3339))
 		n.Data.Cure = "Clients now reject it. Renew it, or dismiss it in the console if it is no longer needed."
 	}
-	if r.Event == Overdue {
+	if r.Event == event.Overdue {
 		n.Data.Text = fmt.Sprintf("The ACME client of %s should have renewed the certificate %s by now: it expires at %s, in %s.",
 			name, serial, c.NotAfter.UTC().Format(time.RFC3339), roughDuration(c.NotAfter.Sub(now)))
 		n.Data.Cure = "Check the client's log on that host (certbot: certbot renew --dry-run); its timer may be off, " +

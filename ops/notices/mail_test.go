@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 
+	"chancery/internal/event"
 	"chancery/ops/notices"
 )
 
@@ -18,7 +19,7 @@ func TestMailHeader(t *testing.T) {
 		Address: "mail.test:25", From: "Zertifikate für alle <ca@example.com>", To: []string{"a@example.com", "Bob <b@example.com>"},
 	}
 	raw, err := notices.Message(cfg, notices.Notice{
-		Type: notices.Issued, Data: notices.Data{Subject: evil, Text: evil, Certificate: &notices.Certificate{Names: []string{evil}}},
+		Type: event.Issued, Data: notices.Data{Subject: evil, Text: evil, Certificate: &notices.Certificate{Names: []string{evil}}},
 	})
 	if err != nil {
 		t.Fatal(err)

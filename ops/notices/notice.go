@@ -4,54 +4,15 @@ import (
 	"time"
 
 	"chancery/audit"
+	"chancery/internal/event"
 )
-
-// Event is the kind of a notice. Receivers branch on it; it never changes its meaning.
-type Event string
-
-// The events.
-const (
-	Issued           Event = "certificate.issued"
-	Expiring         Event = "certificate.expiring"
-	Overdue          Event = "certificate.renewal-overdue"
-	Expired          Event = "certificate.expired"
-	CRLOld           Event = "crl.old"
-	OCSPOld          Event = "ocsp.old"
-	HSMMember        Event = "hsm.member-down"
-	LedgerAlarm      Event = "ledger.alarm"
-	BackupOld        Event = "backup.old"
-	MachineExpiring  Event = "machine.expiring"
-	IssuanceStopped  Event = "issuance.stopped"
-	IssuerShortening Event = "issuer.shortening"
-	IssuerExpiring   Event = "issuer.expiring"
-	SuccessorDue     Event = "issuer.successor-due"
-	KeyStopped       Event = "key.stopped"
-	KeyExpiring      Event = "key.certificate-expiring"
-	BackupIncomplete Event = "backup.incomplete"
-	ServerProblem    Event = "server.problem"
-	MachineStopped   Event = "machine.stopped"
-	EndpointBroken   Event = "endpoint.broken"
-	JobFailed        Event = "job.failed"
-	Decided          Event = "signing.decided"
-	Test             Event = "test"
-)
-
-// Events are those that a target can ask for.
-var Events = []Event{
-	Issued, Expiring, Overdue, Expired, CRLOld, OCSPOld, BackupOld, HSMMember, LedgerAlarm, JobFailed, Decided, MachineExpiring,
-	IssuanceStopped, IssuerShortening, IssuerExpiring, KeyStopped, KeyExpiring, BackupIncomplete, ServerProblem, SuccessorDue,
-	MachineStopped, EndpointBroken,
-}
-
-// OnDemand are the events that a target gets only if it asks for them.
-var OnDemand = []Event{Issued, Decided}
 
 // Notice is what a target gets. Its JSON is the body of a webhook (Standard Webhooks,
 // "Payload structure").
 type Notice struct {
-	Type Event     `json:"type"`
-	Time time.Time `json:"timestamp"`
-	Data Data      `json:"data"`
+	Type event.Type `json:"type"`
+	Time time.Time  `json:"timestamp"`
+	Data Data       `json:"data"`
 }
 
 // Data is what happened, for people and for programs.
@@ -99,7 +60,7 @@ type Receipt struct {
 
 // Trouble is something that is wrong at this moment.
 type Trouble struct {
-	Event   Event
+	Event   event.Type
 	Subject string
 	Text    string
 	Cure    string
@@ -109,7 +70,7 @@ type Trouble struct {
 
 // PutTrouble records a trouble. If no node has recorded it before, Then commits with it.
 type PutTrouble struct {
-	Event   Event
+	Event   event.Type
 	Subject string
 	Text    string
 	Node    string
@@ -119,14 +80,14 @@ type PutTrouble struct {
 
 // EndTrouble forgets a trouble that is over; Then commits with it if it was recorded.
 type EndTrouble struct {
-	Event   Event
+	Event   event.Type
 	Subject string
 	Then    []audit.Projection
 }
 
 // TouchTrouble says that a trouble persists.
 type TouchTrouble struct {
-	Event   Event
+	Event   event.Type
 	Subject string
 	Node    string
 	At      time.Time
@@ -149,7 +110,7 @@ func (PutReminderScan) Projection() {}
 
 // StoredTrouble is a stored trouble.
 type StoredTrouble struct {
-	Event       Event
+	Event       event.Type
 	Subject     string
 	Text        string
 	Node        string    // that saw it last
@@ -161,6 +122,6 @@ type TargetSummary struct {
 	Name   string
 	Mail   bool
 	To     string // recipients, or the host of a webhook: the rest of its URL may be a secret
-	Events []Event
+	Events []event.Type
 	Names  []string // that it owns
 }

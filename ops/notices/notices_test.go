@@ -21,6 +21,7 @@ import (
 	"chancery/ca"
 	"chancery/ca/san"
 	"chancery/dbstore/tables"
+	"chancery/internal/event"
 	"chancery/ops/jobs"
 	"chancery/ops/notices"
 	"chancery/test/kit/await"
@@ -176,7 +177,7 @@ func newRoom(t *testing.T) *fixture {
 			Now: func() time.Time { return r.now },
 		})
 		r.nodes[i], err = notices.New(notices.Config{
-			Targets: []notices.Target{{Name: "ops", Events: notices.Events[1:], Sender: r.inbox}}, Ledger: r.ledger, Jobs: runner,
+			Targets: []notices.Target{{Name: "ops", Events: event.Subscribable[1:], Sender: r.inbox}}, Ledger: r.ledger, Jobs: runner,
 			Storage: store.Notices(), Log: quiet, Node: fmt.Sprint("node-", i),
 			Now: func() time.Time { return r.now }, Troubles: func(context.Context) ([]notices.Trouble, error) { return r.wrong, nil },
 			Certificate: func(_ context.Context, serial string) (*ca.Certificate, error) {
@@ -308,20 +309,20 @@ func TestLadder(t *testing.T) {
 // immediately, bypassing a ledger that accepts no writes.
 func TestTroubles(t *testing.T) {
 	r := newRoom(t)
-	r.wrong = []notices.Trouble{{Event: notices.HSMMember, Subject: "alpha", Text: "alpha is down"}}
+	r.wrong = []notices.Trouble{{Event: event.HSMMember, Subject: "alpha", Text: "alpha is down"}}
 	r.look(0)
 	r.look(time.Minute, "hsm.member-down alpha false")
 	r.look(time.Hour)
 	r.wrong = nil
 	r.look(time.Minute, "hsm.member-down alpha true") // the node that saw it last says so
 	r.look(time.Minute)
-	r.wrong = []notices.Trouble{{Event: notices.HSMMember, Subject: "alpha", Text: "alpha is down"}}
+	r.wrong = []notices.Trouble{{Event: event.HSMMember, Subject: "alpha", Text: "alpha is down"}}
 	r.look(time.Second)
 	r.wrong = nil
 	r.look(time.Minute)
 
 	*r.ledger.away = true
-	r.wrong = []notices.Trouble{{Event: notices.LedgerAlarm, Subject: "P9", Text: "closed", Fatal: true}}
+	r.wrong = []notices.Trouble{{Event: event.LedgerAlarm, Subject: "P9", Text: "closed", Fatal: true}}
 	if _, err := r.nodes[0].Try(t.Context(), "nobody"); err == nil {
 		t.Error("there is a target nobody")
 	}

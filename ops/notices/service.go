@@ -16,6 +16,7 @@ import (
 	"chancery/audit"
 	"chancery/ca"
 	"chancery/internal/certfile"
+	"chancery/internal/event"
 	"chancery/ops/jobs"
 )
 
@@ -30,7 +31,7 @@ type Sender interface {
 // Target is a receiver.
 type Target struct {
 	Name   string
-	Events []Event // that it gets whatever they are about; owners' targets may have none
+	Events []event.Type // that it gets whatever they are about; owners' targets may have none
 	Sender Sender
 }
 
@@ -127,7 +128,7 @@ func (s *Service) jobsFor(targets []string, n Notice, serial, key string) (out [
 }
 
 // subscribed returns the targets that get an event whatever it is about.
-func (s *Service) subscribed(e Event) (out []string) {
+func (s *Service) subscribed(e event.Type) (out []string) {
 	for _, t := range s.cfg.Targets {
 		if slices.Contains(t.Events, e) {
 			out = append(out, t.Name)
@@ -138,11 +139,11 @@ func (s *Service) subscribed(e Event) (out []string) {
 
 // Issued returns what commits with a certificate: notices for the owners of its names. One that nobody owns costs nothing.
 func (s *Service) Issued(c ca.PutCertificate) []audit.Projection {
-	targets := s.targetsOf(Issued, c)
+	targets := s.targetsOf(event.Issued, c)
 	if len(targets) == 0 {
 		return nil
 	}
-	n := Notice{Type: Issued, Time: s.cfg.Now(), Data: Data{Subject: nameOf(c),
+	n := Notice{Type: event.Issued, Time: s.cfg.Now(), Data: Data{Subject: nameOf(c),
 		Cure: "If nobody on your team requested it, have it revoked and find out who did."}}
 	n.Data.Text = fmt.Sprintf("The certificate %x for %s was issued to %s (profile %s), valid until %s.",
 		c.Serial, n.Data.Subject, c.Requester, c.Profile, c.NotAfter.UTC().Format(time.RFC3339))
@@ -151,16 +152,16 @@ func (s *Service) Issued(c ca.PutCertificate) []audit.Projection {
 
 // SigningDecided returns what commits with the end of a request for a signature.
 func (s *Service) SigningDecided(r Request, reason string) []audit.Projection {
-	n := Notice{Type: Decided, Time: s.cfg.Now(), Data: Data{Subject: r.ID, Request: &r}}
+	n := Notice{Type: event.Decided, Time: s.cfg.Now(), Data: Data{Subject: r.ID, Request: &r}}
 	n.Data.Text = fmt.Sprintf("The request %s of %s for a signature by key %s is %s.", r.ID, r.Requester, r.Key, r.State)
 	if reason != "" {
 		n.Data.Text += " " + reason
 	}
-	return s.jobsFor(s.subscribed(Decided), n, "", r.ID)
+	return s.jobsFor(s.subscribed(event.Decided), n, "", r.ID)
 }
 
 // targetsOf returns the targets that want the event for all certificates, and the owners of the names.
-func (s *Service) targetsOf(e Event, c ca.PutCertificate) []string {
+func (s *Service) targetsOf(e event.Type, c ca.PutCertificate) []string {
 	targets := append(s.subscribed(e), s.owners.targetsFor(c.Names)...)
 	slices.Sort(targets)
 	return slices.Compact(targets)
@@ -184,16 +185,16 @@ func nameOf(c ca.PutCertificate) string {
 // GaveUp returns what commits when a job of any kind fails permanently. A failure to report a failure is not itself reported.
 func (s *Service) GaveUp(j jobs.Job, why string) []audit.Projection {
 	var p delivery
-	if j.Kind == JobKind && json.Unmarshal(j.Payload, &p) == nil && p.Notice.Type == JobFailed {
+	if j.Kind == JobKind && json.Unmarshal(j.Payload, &p) == nil && p.Notice.Type == event.JobFailed {
 		return nil
 	}
-	n := Notice{Type: JobFailed, Time: s.cfg.Now(), Data: Data{Subject: j.Kind + " " + j.Key,
+	n := Notice{Type: event.JobFailed, Time: s.cfg.Now(), Data: Data{Subject: j.Kind + " " + j.Key,
 		Text: fmt.Sprintf("A job of kind %s failed %d times and will not be retried: %s", j.Kind, j.Attempts, why),
 		Cure: "Correct the cause; for a notice try chancery notices test " + p.Target + "."}}
 	if p.Target == "" {
 		n.Data.Cure = "Correct the cause; the next CRL, or a restart of the server, triggers another attempt."
 	}
-	others := slices.DeleteFunc(s.subscribed(JobFailed), func(t string) bool { return t == p.Target })
+	others := slices.DeleteFunc(s.subscribed(event.JobFailed), func(t string) bool { return t == p.Target })
 	return s.jobsFor(others, n, "", fmt.Sprintf("%s/%d", j.Key, j.Claims))
 }
 
@@ -251,7 +252,7 @@ func (s *Service) Try(ctx context.Context, target string) (known bool, err error
 		return false, err
 	}
 	n := Notice{
-		Type: Test,
+		Type: event.Test,
 		Time: s.cfg.Now(),
 		Data: Data{Subject: "test", Text: "This is a test notice from this certificate authority. Nothing is wrong."},
 	}

@@ -19,6 +19,7 @@ import (
 	"time"
 
 	"chancery/internal/egress"
+	"chancery/internal/event"
 	"chancery/ops/notices"
 )
 
@@ -165,7 +166,7 @@ func (r *relay) receivers() (out []string) {
 	return out
 }
 
-var word = notices.Notice{Type: notices.Test, Data: notices.Data{Subject: "x", Text: "x"}}
+var word = notices.Notice{Type: event.Test, Data: notices.Data{Subject: "x", Text: "x"}}
 
 // Exchange accepts only LOGIN, others PLAIN; a server that accepts no password says so.
 func TestSigningInToMailServers(t *testing.T) {

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"chancery/audit"
+	"chancery/internal/event"
 	"chancery/ops/jobs"
 )
 
@@ -78,7 +79,7 @@ func (s *Service) troubles(ctx context.Context) error {
 	return err
 }
 
-func resolvedNotice(e Event, subject, text string, since, now time.Time) Notice {
+func resolvedNotice(e event.Type, subject, text string, since, now time.Time) Notice {
 	n := Notice{Type: e, Time: now, Data: Data{Subject: subject, Text: "Resolved: " + text, Over: true}}
 	if !since.IsZero() {
 		n.Data.Since = &since
@@ -99,7 +100,7 @@ func (s *Service) reportTrouble(ctx context.Context, t Trouble, now time.Time) e
 	n := t.notice(now)
 	err := s.cfg.Ledger.Write(ctx, PutTrouble{Event: t.Event, Subject: t.Subject, Text: t.Text, Node: s.cfg.Node, At: now,
 		Then: s.jobsFor(s.subscribed(t.Event), n, "", fmt.Sprintf("%s/%d", t.Subject, now.UnixMicro()))})
-	if t.Event != LedgerAlarm && t.Event != ServerProblem || !errors.Is(err, audit.ErrUnavailable) {
+	if t.Event != event.LedgerAlarm && t.Event != event.ServerProblem || !errors.Is(err, audit.ErrUnavailable) {
 		return err
 	}
 	s.direct[t.key()] = PutTrouble{Event: t.Event, Subject: t.Subject, Text: t.Text, At: now}

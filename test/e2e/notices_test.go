@@ -21,7 +21,7 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"chancery/ops/notices"
+	"chancery/internal/event"
 	"chancery/test/kit/await"
 	"chancery/test/kit/site"
 	"chancery/test/kit/story"
@@ -197,7 +197,7 @@ publish:
 		s.Start()
 		n := next(t, pay.Got)
 		c := n.Data.Certificate
-		if n.Type != notices.Issued || n.Data.Subject != "till-1.pay.example.lab" || c == nil || c.Serial != cert.Serial ||
+		if n.Type != event.Issued || n.Data.Subject != "till-1.pay.example.lab" || c == nil || c.Serial != cert.Serial ||
 			c.PEM != cert.Certificate || c.Receipt.Index == 0 || !strings.HasSuffix(c.Receipt.ProofURL, cert.Serial+"/proof") {
 			t.Errorf("%+v %+v", n, c)
 		}
@@ -229,7 +229,7 @@ publish:
 
 	t.Step("a channel can be tested", func() {
 		cmd.Run(0, "notices", "test", "ops")
-		if n := next(t, ops.Got); n.Type != notices.Test {
+		if n := next(t, ops.Got); n.Type != event.Test {
 			t.Errorf("%+v", n)
 		}
 		ops.Down.Store(true)

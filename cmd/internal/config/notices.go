@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"chancery/internal/egress"
+	"chancery/internal/event"
 	"chancery/ops/notices"
 )
 
@@ -96,17 +97,17 @@ func (c *Config) NoticeTargets(g *egress.Guard) (targets []notices.Target, owner
 	return targets, owners, nil
 }
 
-func (c *Config) events(t TargetConfig) (out []notices.Event, err error) {
+func (c *Config) events(t TargetConfig) (out []event.Type, err error) {
 	for _, text := range t.Events {
-		if !slices.Contains(notices.Events, notices.Event(text)) {
-			return nil, fmt.Errorf("events: %q is unknown; allowed: %s", text, joined(notices.Events))
+		if !slices.Contains(event.Subscribable, event.Type(text)) {
+			return nil, fmt.Errorf("events: %q is unknown; allowed: %s", text, joined(event.Subscribable))
 		}
-		out = append(out, notices.Event(text))
+		out = append(out, event.Type(text))
 	}
 	if len(out) > 0 || slices.ContainsFunc(c.Owners, func(o OwnerConfig) bool { return o.Target == t.Name }) {
 		return out, nil
 	}
-	return slices.DeleteFunc(slices.Clone(notices.Events), func(e notices.Event) bool { return slices.Contains(notices.OnDemand, e) }), nil
+	return slices.DeleteFunc(slices.Clone(event.Subscribable), func(e event.Type) bool { return slices.Contains(event.OnDemand, e) }), nil
 }
 
 // shortName reports whether a target name is valid: it appears in keys and on command lines.

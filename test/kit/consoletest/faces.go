@@ -12,6 +12,7 @@ import (
 	"chancery/cmd/features"
 	"chancery/feature"
 	"chancery/hsmstore"
+	"chancery/internal/event"
 	opskeys "chancery/ops/keys"
 	"chancery/ops/notices"
 	"chancery/ops/requests"
@@ -166,7 +167,7 @@ func (f *Fixture) Faces(b Backend, open *kit.Sessions) []console.Face {
 		&connect.Pages{Planner: fakesealing.Planner{}, Keys: f.Cluster.Keys, Request: b.Board.Show, Drafts: drafts},
 		&use.Pages{Signer: refusingSigner{f.Signer}, Cipher: fakesealing.Service{}, Keys: f.Cluster.Keys},
 		&settings.Pages{Service: f.Service, Health: fakeHealth{f}.Report, Targets: []notices.TargetSummary{
-			{Name: "ops", To: "hooks.corp.example", Events: notices.Events[1:5]},
+			{Name: "ops", To: "hooks.corp.example", Events: event.Subscribable[1:5]},
 			{Name: "pay", Mail: true, To: "pay@corp.example", Names: []string{"pay.corp.example"}},
 		}},
 		&auth.Pages{Workloads: fakeprograms.Programs{}, Mounts: fakeprograms.Programs{}.Mounts},
