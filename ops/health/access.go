@@ -6,22 +6,27 @@ import (
 	"time"
 
 	"chancery/admin"
+	"chancery/feature/checkup"
 	"chancery/internal/event"
 	"chancery/ops/successors"
 )
 
 // What keeps programs out.
 var (
-	HTTPSEnds      = &Kind{Name: "https-certificate", Job: Access, Event: event.ServerProblem, NoticeSubject: "certificate of {node}"}
-	CredentialEnds = &Kind{Name: "credential-ends", Job: Access, Event: event.MachineExpiring}
-	Ownerless      = &Kind{Name: "credential-ownerless", Job: Access, Event: event.MachineStopped}
-	AccountKey     = &Kind{Name: "credential-key", Job: Access, Event: event.MachineStopped, NoticeSubject: "key of {subject}"}
-	Superseded     = &Kind{
-		Name: "credential-replaced", Job: Access, Event: event.MachineExpiring, NoticeSubject: "old credential of {subject}",
+	HTTPSEnds = &checkup.Kind{
+		Name: "https-certificate", Job: checkup.Access, Event: event.ServerProblem, NoticeSubject: "certificate of {node}",
+	}
+	CredentialEnds = &checkup.Kind{Name: "credential-ends", Job: checkup.Access, Event: event.MachineExpiring}
+	Ownerless      = &checkup.Kind{Name: "credential-ownerless", Job: checkup.Access, Event: event.MachineStopped}
+	AccountKey     = &checkup.Kind{
+		Name: "credential-key", Job: checkup.Access, Event: event.MachineStopped, NoticeSubject: "key of {subject}",
+	}
+	Superseded = &checkup.Kind{
+		Name: "credential-replaced", Job: checkup.Access, Event: event.MachineExpiring, NoticeSubject: "old credential of {subject}",
 	}
 
-	ClientCertificate = &Kind{
-		Name: "client-certificate", Job: Access, Event: event.MachineExpiring, NoticeSubject: "certificate of {subject}",
+	ClientCertificate = &checkup.Kind{
+		Name: "client-certificate", Job: checkup.Access, Event: event.MachineExpiring, NoticeSubject: "certificate of {subject}",
 	}
 )
 
@@ -34,28 +39,29 @@ func (j *judge) https() {
 	late := j.within(c.NotAfter.Sub(c.NotBefore)/4, c.NotAfter)
 	renewal := j.routeObstacle("tls-server", "")
 	if at := slices.IndexFunc(j.Issuers, func(i Issuer) bool { return i.Default && i.NotAfter.Equal(c.NotAfter) }); at >= 0 {
-		renewal = cmp.Or(renewal, &obstacle{why: say("it ends with its issuer"), cure: j.successorCure(&j.Issuers[at])})
+		renewal = cmp.Or(renewal, &checkup.Obstacle{Why: checkup.Say("it ends with its issuer"), Cure: j.successorCure(&j.Issuers[at])})
 	}
 	if j.NotRenewed != "" {
-		cure := say("The profile tls-server and an open issuer must permit the server's name: %s", "chancery apply -f DIR")
-		renewal = cmp.Or(renewal, &obstacle{why: j.NotRenewed, cure: cure})
+		cure := checkup.Say("The profile tls-server and an open issuer must permit the server's name: %s", "chancery apply -f DIR")
+		renewal = cmp.Or(renewal, &checkup.Obstacle{Why: j.NotRenewed, Cure: cure})
 	}
-	j.addEnd(End{Kind: EndOfHTTPS, Name: j.Node, At: c.NotAfter, Renews: !late && renewal == nil})
+	j.addEnd(checkup.End{Kind: EndOfHTTPS, Name: j.Node, At: c.NotAfter, Renews: !late && renewal == nil})
 	if renewal == nil {
 		if !late && !j.Now.Before(c.NotBefore) {
 			return
 		}
-		renewal = &obstacle{why: say("its successor is overdue, and the server's log says why"), cure: "chancery doctor"}
+		renewal = &checkup.Obstacle{Why: checkup.Say("its successor is overdue, and the server's log says why"), Cure: "chancery doctor"}
 	}
-	f := Finding{Kind: HTTPSEnds, Severity: Warning, Subject: j.Node, Ends: c.NotAfter, Cure: renewal.cure}
-	f.Public = "the certificate of this server is valid from " + date(c.NotBefore) + " to " + date(c.NotAfter)
+	f := checkup.Finding{Kind: HTTPSEnds, Severity: checkup.Warning, Subject: j.Node, Ends: c.NotAfter, Cure: renewal.Cure}
+	f.Public = "the certificate of this server is valid from " + checkup.Date(c.NotBefore) + " to " + checkup.Date(c.NotAfter)
 	switch {
 	case j.Stopgap || j.Now.After(c.NotAfter) || j.Now.Before(c.NotBefore):
-		f.Severity = Broken
+		f.Severity = checkup.Broken
 		f.Public = "this server has no valid certificate"
-		f.Text = say("Clients cannot connect, because the server's own certificate is not valid now: %s", renewal.why)
-	case j.within(Horizon, c.NotAfter):
-		f.Text = say("Clients cannot connect from %s, when the server's own certificate ends: %s", date(c.NotAfter), renewal.why)
+		f.Text = checkup.Say("Clients cannot connect, because the server's own certificate is not valid now: %s", renewal.Why)
+	case j.within(checkup.Horizon, c.NotAfter):
+		f.Text = checkup.Say("Clients cannot connect from %s, when the server's own certificate ends: %s",
+			checkup.Date(c.NotAfter), renewal.Why)
 	default:
 		return
 	}
@@ -73,10 +79,10 @@ func (j *judge) credentials() {
 	}
 	valid := 0
 	for _, m := range j.Machines {
-		if m.IsCurrent(j.Now) && j.within(min(Horizon, m.End().Sub(m.Created)/3), m.End()) { // no new token helps with that
+		if m.IsCurrent(j.Now) && j.within(min(checkup.Horizon, m.End().Sub(m.Created)/3), m.End()) { // no new token helps with that
 			m.Expires, m.TokenLife = m.End(), 0
 		}
-		f := Finding{Kind: CredentialEnds, Severity: Warning, Subject: m.Name, Ends: m.Expires, Cure: j.credentialCure(m)}
+		f := checkup.Finding{Kind: CredentialEnds, Severity: checkup.Warning, Subject: m.Name, Ends: m.Expires, Cure: j.credentialCure(m)}
 		if !m.Replaced.IsZero() {
 			j.superseded(m)
 			continue
@@ -92,25 +98,25 @@ func (j *judge) credentials() {
 		life := cmp.Or(m.TokenLife, m.Expires.Sub(m.Created))
 		if j.Now.Before(m.Expires) {
 			valid++
-			j.addEnd(End{Kind: EndOfCredential, Name: m.Name, At: m.End()})
+			j.addEnd(checkup.End{Kind: EndOfCredential, Name: m.Name, At: m.End()})
 			j.clientCertificate(m)
 		}
 		switch {
 		case m.Expires.Before(newest[m.Name]), m.End().Sub(m.Created) <= day: // replaced, or made for one task
 			continue
-		case !j.within(min(Horizon, life/3), m.Expires):
+		case !j.within(min(checkup.Horizon, life/3), m.Expires):
 			continue
 		case j.Now.Before(m.Expires):
-			f.Text = say("The program %s loses its access at %s", m.Name, date(m.Expires))
+			f.Text = checkup.Say("The program %s loses its access at %s", m.Name, checkup.Date(m.Expires))
 			f.Public = "the credential of a program ends within 30 days"
-		case m.LastUsed.IsZero() || j.within(-Horizon, m.Expires):
+		case m.LastUsed.IsZero() || j.within(-checkup.Horizon, m.Expires):
 			continue
 		default:
-			f.Text = say("The program %s lost its access at %s", m.Name, date(m.Expires))
+			f.Text = checkup.Say("The program %s lost its access at %s", m.Name, checkup.Date(m.Expires))
 		}
 		j.add(f)
 	}
-	j.summarize(Access, "valid credentials of programs: %d", valid)
+	j.summarize(checkup.Access, "valid credentials of programs: %d", valid)
 }
 
 // clientCertificate reports a program that has not renewed its certificate, which no vote can do for it.
@@ -130,15 +136,15 @@ func (j *judge) clientCertificate(m admin.Machine) {
 		return
 	}
 
-	at := slices.IndexFunc(j.Routes, func(r Route) bool { return r.Profile == profile })
-	if at < 0 || !ends.Before(m.Expires) || !j.within(min(Horizon, j.Routes[at].Validity/4), ends) {
+	at := slices.IndexFunc(j.Routes, func(r checkup.Route) bool { return r.Profile == profile })
+	if at < 0 || !ends.Before(m.Expires) || !j.within(min(checkup.Horizon, j.Routes[at].Validity/4), ends) {
 		return
 	}
 
-	j.add(Finding{
-		Kind: ClientCertificate, Severity: Warning, Subject: m.Name, Ends: ends,
-		Text: say("The program %s has no valid client certificate from %s on", m.Name, date(ends)),
-		Cure: say("Certify its key again: %s", "chancery cert issue NAME --profile "+profile+" --key FILE --out FILE"),
+	j.add(checkup.Finding{
+		Kind: ClientCertificate, Severity: checkup.Warning, Subject: m.Name, Ends: ends,
+		Text: checkup.Say("The program %s has no valid client certificate from %s on", m.Name, checkup.Date(ends)),
+		Cure: checkup.Say("Certify its key again: %s", "chancery cert issue NAME --profile "+profile+" --key FILE --out FILE"),
 	})
 }
 
@@ -151,11 +157,11 @@ func (j *judge) superseded(old admin.Machine) {
 	if !forgotten && !old.LastUsed.After(halfway) {
 		return
 	}
-	j.add(Finding{
-		Kind: Superseded, Severity: Warning, Subject: old.Name, Ends: old.Expires,
-		Text: say("The program %s has not switched to its new credential, and its old one works only until %s",
-			old.Name, date(old.Expires)),
-		Cure: say("Switch it, or revoke the account if you did not ask for the new one. After switching: %s",
+	j.add(checkup.Finding{
+		Kind: Superseded, Severity: checkup.Warning, Subject: old.Name, Ends: old.Expires,
+		Text: checkup.Say("The program %s has not switched to its new credential, and its old one works only until %s",
+			old.Name, checkup.Date(old.Expires)),
+		Cure: checkup.Say("Switch it, or revoke the account if you did not ask for the new one. After switching: %s",
 			"chancery service-account revoke "+old.Name+" --replaced --reason TEXT"),
 	})
 }
@@ -171,21 +177,21 @@ func (j *judge) credentialCure(m admin.Machine) string {
 // ownerless reports a credential that lost its roles when its owner did, until it is revoked or would have ended anyway.
 func (j *judge) ownerless(m admin.Machine) {
 	if j.Now.Before(m.Expires) {
-		j.add(Finding{
-			Kind: Ownerless, Severity: Warning, Subject: m.Name,
-			Text: say("The program %s has lost access, because its owner %s may no longer give it", m.Name, m.Owner),
-			Cure: say("Keep it with %s, or give it a new credential, then: %s",
+		j.add(checkup.Finding{
+			Kind: Ownerless, Severity: checkup.Warning, Subject: m.Name,
+			Text: checkup.Say("The program %s has lost access, because its owner %s may no longer give it", m.Name, m.Owner),
+			Cure: checkup.Say("Keep it with %s, or give it a new credential, then: %s",
 				"chancery service-account adopt "+m.Name, "chancery service-account revoke "+m.ID+" --reason TEXT"),
 		})
 	}
 }
 
 // keyFinding reports an account whose key is blocked, or whose client certificate was revoked, until it gets another key or is revoked.
-func keyFinding(m admin.Machine) Finding {
-	return Finding{
-		Kind: AccountKey, Severity: Warning, Subject: m.Name,
-		Text: say("The program %s has lost access: %s", m.Name, m.KeyProblem),
-		Cure: say("Release the hold or unblock the key, or give it a certificate for a new key with %s, or end it: %s",
+func keyFinding(m admin.Machine) checkup.Finding {
+	return checkup.Finding{
+		Kind: AccountKey, Severity: checkup.Warning, Subject: m.Name,
+		Text: checkup.Say("The program %s has lost access: %s", m.Name, m.KeyProblem),
+		Cure: checkup.Say("Release the hold or unblock the key, or give it a certificate for a new key with %s, or end it: %s",
 			"chancery service-account rotate "+m.Name+" --cert FILE", "chancery service-account revoke "+m.Name+" --reason TEXT"),
 	}
 }

@@ -3,14 +3,15 @@ package health
 import (
 	"strings"
 
+	"chancery/feature/checkup"
 	"chancery/internal/event"
 	"chancery/ops/publish"
 )
 
 // What does not reach other hosts.
 var (
-	CRLNotPublished = &Kind{Name: "crl-upload", Job: Revocation, Event: event.CRLOld, NoticeSubject: "uploads to {subject}"}
-	NoticesFail     = &Kind{Name: "notices", Job: Server}
+	CRLNotPublished = &checkup.Kind{Name: "crl-upload", Job: checkup.Revocation, Event: event.CRLOld, NoticeSubject: "uploads to {subject}"}
+	NoticesFail     = &checkup.Kind{Name: "notices", Job: checkup.Server}
 )
 
 // failedAttempts is after how many attempts a delivery is reported.
@@ -25,15 +26,15 @@ func (j *judge) deliveries() {
 			continue
 		}
 		seen[[2]string{job.Kind, target}] = true
-		f := Finding{
-			Kind: NoticesFail, Severity: Warning, Subject: target,
-			Text: say("Notices do not reach %s", target),
+		f := checkup.Finding{
+			Kind: NoticesFail, Severity: checkup.Warning, Subject: target,
+			Text: checkup.Say("Notices do not reach %s", target),
 			Cure: "chancery notices test " + target,
 		}
 		if job.Kind == publish.JobKind {
 			f.Kind = CRLNotPublished
-			f.Text = say("New CRLs do not reach %s, so clients that fetch them there miss revocations", target)
-			f.Cure = say("The server's log says why; check that entry of publish.targets")
+			f.Text = checkup.Say("New CRLs do not reach %s, so clients that fetch them there miss revocations", target)
+			f.Cure = checkup.Say("The server's log says why; check that entry of publish.targets")
 		}
 		j.add(f)
 	}

@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"chancery/enrol/intune"
+	"chancery/feature/checkup"
 	"chancery/hsmstore"
 	"chancery/ops/health"
 	"chancery/test/fake/fakeintune"
@@ -18,21 +19,21 @@ import (
 
 func TestWhatStopsDevicesIsFound(t *testing.T) {
 	for name, c := range map[string]struct {
-		route    health.Route
-		kind     *health.Kind // nil: nothing is found
-		severity health.Severity
+		route    checkup.Route
+		kind     *checkup.Kind // nil: nothing is found
+		severity checkup.Severity
 	}{
-		"a root that lasts":  {route: health.Route{RootsEnd: start.Add(year), Key: "release"}},
-		"a root that ends":   {health.Route{RootsEnd: start.Add(60 * day)}, health.DeviceRootEnds, health.Warning},
-		"an expired root":    {health.Route{RootsEnd: start}, health.DeviceRootEnds, health.Broken},
-		"no listener of EST": {health.Route{NoListener: true}, health.NoESTListener, health.Warning},
-		"a disabled key":     {health.Route{Key: "orders"}, health.RouteBroken, health.Broken},
+		"a root that lasts":  {route: checkup.Route{RootsEnd: start.Add(year), Key: "release"}},
+		"a root that ends":   {checkup.Route{RootsEnd: start.Add(60 * day)}, health.DeviceRootEnds, checkup.Warning},
+		"an expired root":    {checkup.Route{RootsEnd: start}, health.DeviceRootEnds, checkup.Broken},
+		"no listener of EST": {checkup.Route{NoListener: true}, health.NoESTListener, checkup.Warning},
+		"a disabled key":     {checkup.Route{Key: "orders"}, health.RouteBroken, checkup.Broken},
 	} {
 		f := sound(day)
 		f.Keys[orders].State = hsmstore.KeyDisabled
 		c.route.Mount, c.route.Issuer = "enrolment net", "issuing"
 		f.Routes = append(f.Routes, c.route)
-		all := slices.DeleteFunc(health.Judge(f).Findings, func(one health.Finding) bool { return one.Subject != c.route.Mount })
+		all := slices.DeleteFunc(health.Judge(f).Findings, func(one checkup.Finding) bool { return one.Subject != c.route.Mount })
 		if c.kind == nil && len(all) > 0 || c.kind != nil && (len(all) != 1 || all[0].Kind != c.kind || all[0].Severity != c.severity) {
 			t.Errorf("%s: %+v", name, all)
 		}
@@ -40,13 +41,13 @@ func TestWhatStopsDevicesIsFound(t *testing.T) {
 }
 
 // findingAbout returns what is found about a provisioner of devices.
-func findingAbout(t *testing.T, r health.Route) health.Finding {
+func findingAbout(t *testing.T, r checkup.Route) checkup.Finding {
 	t.Helper()
 	f := sound(day)
 	r.Mount, r.Issuer = "enrolment net", "issuing"
 	f.Routes = append(f.Routes, r)
 	all := health.Judge(f).Findings
-	at := slices.IndexFunc(all, func(one health.Finding) bool { return one.Subject == r.Mount })
+	at := slices.IndexFunc(all, func(one checkup.Finding) bool { return one.Subject == r.Mount })
 	if at < 0 {
 		t.Fatalf("nothing is found: %+v", all)
 	}
@@ -54,7 +55,7 @@ func findingAbout(t *testing.T, r health.Route) health.Finding {
 }
 
 func TestExpiredRootOfDevicesIsCalledExpired(t *testing.T) {
-	if got := findingAbout(t, health.Route{RootsEnd: start}).Text; !strings.Contains(got, "expired on") {
+	if got := findingAbout(t, checkup.Route{RootsEnd: start}).Text; !strings.Contains(got, "expired on") {
 		t.Error(got)
 	}
 }
@@ -79,7 +80,7 @@ func TestEachFailureOfIntuneHasItsCure(t *testing.T) {
 	} {
 		client := intune.Client{HTTP: await.Client, Secret: func(string) (string, error) { return c.secret, c.unread }}
 		app := intune.Settings{Tenant: fakeintune.Tenant, ClientID: fakeintune.ClientID, LoginURL: c.login, GraphURL: c.graph}
-		got := findingAbout(t, health.Route{Err: fmt.Errorf("%w: %w", intune.ErrUnavailable, client.Check(t.Context(), app))})
+		got := findingAbout(t, checkup.Route{Err: fmt.Errorf("%w: %w", intune.ErrUnavailable, client.Check(t.Context(), app))})
 		if !strings.Contains(got.Text, c.text) || !strings.Contains(got.Cure, c.cure) {
 			t.Errorf("%s: %s", got.Text, got.Cure)
 		}

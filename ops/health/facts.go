@@ -9,6 +9,7 @@ import (
 	"chancery/ca"
 	"chancery/ca/endpoint"
 	"chancery/ca/keyless"
+	"chancery/feature/checkup"
 	"chancery/hsmstore"
 	"chancery/hsmstore/drift"
 	"chancery/ops/archiver"
@@ -75,12 +76,12 @@ type Disk struct {
 // Stored are the facts that come from the database or depend on it.
 type Stored struct {
 	Issuers         []Issuer
-	Routes          []Route
+	Routes          []checkup.Route
 	KeyCertificates map[ca.KeyCertificate]time.Time // when the last valid certificate of a key of the cluster ends
 	Supplied        map[string]time.Time            // by key: when the certificate in its signing policy ends
 	Encryption      []EncryptionKey
 	Rotated         []Rotated
-	Quotas          []Quota
+	Quotas          []checkup.Quota
 	QuotasFree      time.Time         // the end of the hour for which they were read
 	Recipients      []Recipient       // that are not removed
 	LeftOut         map[string]string // keys that no backup can hold, and why
@@ -102,23 +103,6 @@ type Issuer struct {
 	CRLs      []ca.CRLRecord
 	Due       []ca.CRLRecord  // those to be reissued, if its key is offline
 	Keyless   keyless.Issuers // the CAs above it that a restore could not bring back
-}
-
-// Route leads from a profile, or a provisioner with one of its profiles, to the issuer that signs.
-type Route struct {
-	Profile     string
-	Provisioner string // "": the profile itself
-	Mount       string // a role of a PKI mount or a provisioner of devices, in words, in place of one of ACME
-	Issuer      string
-	Key         string // that it needs besides the issuer's, or ""
-	Validity    time.Duration
-	KeyAlone    bool      // there is no issuer, as with SSH
-	RootsEnd    time.Time // of those that vouch for its devices; zero: it has none
-	NoListener  bool      // its devices have certificates to show, and this node asks for none
-	Requests    bool      // it certifies CSRs
-	Shipped     bool      // the profile or provisioner is as it came with the program
-	InUse       bool      // it is shipped and fails, and certificates that it gave are still valid
-	Err         error     // why profile, provisioner and issuer do not fit together
 }
 
 // EncryptionKey is a sealing key with all its versions.

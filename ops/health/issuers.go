@@ -6,21 +6,22 @@ import (
 	"time"
 
 	"chancery/audit"
+	"chancery/feature/checkup"
 	"chancery/internal/event"
 	"chancery/signing"
 )
 
 // What stops certificates, now or later.
 var (
-	IssuerStopped  = &Kind{Name: "issuer-stopped", Job: Certificates, Event: event.IssuanceStopped}
-	RouteBroken    = &Kind{Name: "policy-unusable", Job: Certificates, Event: event.IssuanceStopped}
-	IssuerShortens = &Kind{Name: "issuer-shortens", Job: Certificates, Event: event.IssuerShortening}
-	IssuerEnds     = &Kind{Name: "issuer-ends", Job: Certificates, Event: event.IssuerExpiring}
+	IssuerStopped  = &checkup.Kind{Name: "issuer-stopped", Job: checkup.Certificates, Event: event.IssuanceStopped}
+	RouteBroken    = &checkup.Kind{Name: "policy-unusable", Job: checkup.Certificates, Event: event.IssuanceStopped}
+	IssuerShortens = &checkup.Kind{Name: "issuer-shortens", Job: checkup.Certificates, Event: event.IssuerShortening}
+	IssuerEnds     = &checkup.Kind{Name: "issuer-ends", Job: checkup.Certificates, Event: event.IssuerExpiring}
 
-	SubordinateEnds = &Kind{Name: "subordinate-ends", Job: Certificates, Event: event.IssuerExpiring}
+	SubordinateEnds = &checkup.Kind{Name: "subordinate-ends", Job: checkup.Certificates, Event: event.IssuerExpiring}
 )
 
-func (r Route) name() string {
+func nameOf(r checkup.Route) string {
 	if r.Mount != "" {
 		return r.Mount
 	}
@@ -33,7 +34,7 @@ func (r Route) name() string {
 // setUp reports whether the CA is meant to issue by a route. A shipped profile that its issuer was never made for is not, such
 // as smime under an issuer for TLS. Nor is the default provisioner, which cannot be removed, once its profile excludes ACME and no
 // client is left to renew.
-func (r Route) setUp() bool {
+func setUp(r checkup.Route) bool {
 	return (r.Provisioner+r.Mount != "" || r.Requests) && (r.Err == nil || !r.Shipped || r.InUse)
 }
 
@@ -46,29 +47,35 @@ func (j *judge) chainOf(i *Issuer) (chain []*Issuer) {
 }
 
 // issuerObstacle returns why an issuer signs no certificates now, or nil.
-func (j *judge) issuerObstacle(name string) *obstacle {
+func (j *judge) issuerObstacle(name string) *checkup.Obstacle {
 	i := j.issuerByName[name]
 	if i == nil {
-		return &obstacle{why: say("there is no issuer %s", name), cure: "chancery ca list"}
+		return &checkup.Obstacle{Why: checkup.Say("there is no issuer %s", name), Cure: "chancery ca list"}
 	}
 	for _, up := range j.chainOf(i) {
 		switch {
 		case up.Revoked:
-			return &obstacle{why: say("the certificate of %s is revoked", up.Name), cure: j.successorCure(up)}
+			return &checkup.Obstacle{Why: checkup.Say("the certificate of %s is revoked", up.Name), Cure: j.successorCure(up)}
 		case j.Now.After(up.NotAfter):
-			return &obstacle{why: say("the certificate of %s expired at %s", up.Name, date(up.NotAfter)), cure: j.successorCure(up)}
+			return &checkup.Obstacle{
+				Why:  checkup.Say("the certificate of %s expired at %s", up.Name, checkup.Date(up.NotAfter)),
+				Cure: j.successorCure(up),
+			}
 		case j.Now.Before(up.NotBefore):
-			return &obstacle{
-				why:  say("the certificate of %s is not valid before %s", up.Name, date(up.NotBefore)),
-				cure: say("Check the clock, and if it is right: %s", j.successorCure(up)),
+			return &checkup.Obstacle{
+				Why:  checkup.Say("the certificate of %s is not valid before %s", up.Name, checkup.Date(up.NotBefore)),
+				Cure: checkup.Say("Check the clock, and if it is right: %s", j.successorCure(up)),
 			}
 		}
 	}
 	switch {
 	case i.Closed:
-		return &obstacle{why: say("it is closed"), cure: say("Name another issuer in these policies: %s", "chancery apply -f DIR")}
+		return &checkup.Obstacle{
+			Why:  checkup.Say("it is closed"),
+			Cure: checkup.Say("Name another issuer in these policies: %s", "chancery apply -f DIR"),
+		}
 	case i.Halted:
-		return &obstacle{why: say("its CRL is incorrect and has not been reissued yet"), cure: "chancery audit verify"}
+		return &checkup.Obstacle{Why: checkup.Say("its CRL is incorrect and has not been reissued yet"), Cure: "chancery audit verify"}
 	}
 	return j.keyObstacle(i.Key)
 }
@@ -78,18 +85,18 @@ func (j *judge) issuance() {
 	works := map[string]bool{}
 	stopped := map[string][]string{} // by issuer
 	for _, r := range j.Routes {
-		if !r.setUp() {
+		if !setUp(r) {
 			continue
 		}
-		name := r.name()
+		name := nameOf(r)
 		if _, seen := works[name]; !seen {
 			works[name] = true
 		}
 		if r.Err != nil {
 			works[name] = false
-			j.add(Finding{
-				Kind: RouteBroken, Severity: Broken, Subject: name,
-				Text:   say("Every request to %s is refused: %s", name, r.Err),
+			j.add(checkup.Finding{
+				Kind: RouteBroken, Severity: checkup.Broken, Subject: name,
+				Text:   checkup.Say("Every request to %s is refused: %s", name, r.Err),
 				Cure:   routeCure(r.Err),
 				Public: "a profile or provisioner cannot issue certificates",
 			})
@@ -97,9 +104,9 @@ func (j *judge) issuance() {
 		}
 		if o := j.keyObstacle(r.Key); r.Key != "" && o != nil {
 			works[name] = false
-			j.add(Finding{
-				Kind: RouteBroken, Severity: Broken, Subject: name, Cure: o.cure,
-				Text:   say("Every request to %s is refused: %s", name, o.why),
+			j.add(checkup.Finding{
+				Kind: RouteBroken, Severity: checkup.Broken, Subject: name, Cure: o.Cure,
+				Text:   checkup.Say("Every request to %s is refused: %s", name, o.Why),
 				Public: "a profile or provisioner cannot issue certificates",
 			})
 			continue
@@ -108,7 +115,7 @@ func (j *judge) issuance() {
 			continue
 		}
 		o := j.issuerObstacle(r.Issuer)
-		if o == nil || o.offline && r.Provisioner+r.Mount == "" { // people can wait for officers, programs cannot
+		if o == nil || o.Offline && r.Provisioner+r.Mount == "" { // people can wait for officers, programs cannot
 			continue
 		}
 		works[name] = false
@@ -120,10 +127,10 @@ func (j *judge) issuance() {
 		if affects := stopped[r.Issuer]; affects != nil {
 			delete(stopped, r.Issuer)
 			o := j.issuerObstacle(r.Issuer)
-			j.add(Finding{
-				Kind: IssuerStopped, Severity: Broken, Subject: r.Issuer, Affects: affects,
-				Text:   say("The issuer %s signs no certificates: %s", r.Issuer, o.why),
-				Cure:   o.cure,
+			j.add(checkup.Finding{
+				Kind: IssuerStopped, Severity: checkup.Broken, Subject: r.Issuer, Affects: affects,
+				Text:   checkup.Say("The issuer %s signs no certificates: %s", r.Issuer, o.Why),
+				Cure:   o.Cure,
 				Public: "the issuer " + r.Issuer + " signs no certificates",
 			})
 		}
@@ -138,9 +145,10 @@ func (j *judge) issuance() {
 			working++
 		}
 	}
-	j.summarize(Certificates, "%d of %d profiles and provisioners can issue", working, len(works))
-	if at := slices.IndexFunc(j.Routes, func(r Route) bool { return r.Provisioner != "" && !r.setUp() }); at >= 0 {
-		j.summarize(Certificates, "%s; %s is off: %s", j.report.Summary[Certificates], j.Routes[at].name(), j.Routes[at].Err)
+	j.summarize(checkup.Certificates, "%d of %d profiles and provisioners can issue", working, len(works))
+	if at := slices.IndexFunc(j.Routes, func(r checkup.Route) bool { return r.Provisioner != "" && !setUp(r) }); at >= 0 {
+		off := j.Routes[at]
+		j.summarize(checkup.Certificates, "%s; %s is off: %s", j.report.Summary[checkup.Certificates], nameOf(off), off.Err)
 	}
 }
 
@@ -167,13 +175,13 @@ func (j *judge) reliance(i *Issuer) (all, shortened []string) {
 			}
 			validity = min(validity, i.NotAfter.Sub(i.NotBefore)/3)
 		}
-		if r.Issuer == i.Name && r.setUp() && r.Err == nil {
-			note(r.name(), validity)
+		if r.Issuer == i.Name && setUp(r) && r.Err == nil {
+			note(nameOf(r), validity)
 		}
 	}
 	for _, below := range j.Issuers {
 		relies := below.Parent == i.Name && below.Name != i.Name && i.Successor == "" // else its own successor goes to that one
-		if relies && j.open(&below) && !j.within(-Horizon, below.NotAfter) {
+		if relies && j.open(&below) && !j.within(-checkup.Horizon, below.NotAfter) {
 			// An adopted issuer may last as long as its root, which is no reason to warn from the first day.
 			note("issuer "+below.Name, min(below.NotAfter.Sub(below.NotBefore), i.NotAfter.Sub(i.NotBefore)/3))
 		}
@@ -191,27 +199,27 @@ func (j *judge) issuerEnds() {
 	for n := range j.Issuers {
 		i := &j.Issuers[n]
 		all, shortened := j.reliance(i)
-		if !j.open(i) || len(all) == 0 && (j.isParent(i) || j.within(-Horizon, i.NotAfter)) {
+		if !j.open(i) || len(all) == 0 && (j.isParent(i) || j.within(-checkup.Horizon, i.NotAfter)) {
 			continue
 		}
 		kind := EndOfIssuer
 		if i.Parent == i.Name && !i.External {
 			kind = EndOfRoot
 		}
-		j.addEnd(End{Kind: kind, Name: i.Name, At: i.NotAfter})
-		f := Finding{Severity: Warning, Subject: i.Name, Ends: i.NotAfter, Cure: j.successorCure(i)}
-		f.Public = "the certificate of the issuer " + i.Name + " ends at " + date(i.NotAfter)
+		j.addEnd(checkup.End{Kind: kind, Name: i.Name, At: i.NotAfter})
+		f := checkup.Finding{Severity: checkup.Warning, Subject: i.Name, Ends: i.NotAfter, Cure: j.successorCure(i)}
+		f.Public = "the certificate of the issuer " + i.Name + " ends at " + checkup.Date(i.NotAfter)
 		if j.Now.After(i.NotAfter) && len(all) > 0 { // what relies on it is reported as stopped
 			continue
 		}
 		if len(shortened) > 0 {
 			f.Kind, f.Affects = IssuerShortens, shortened
-			f.Text = say("Certificates from %s are shortened to the end of its chain, %s", i.Name, date(i.NotAfter))
+			f.Text = checkup.Say("Certificates from %s are shortened to the end of its chain, %s", i.Name, checkup.Date(i.NotAfter))
 			j.add(f)
 		}
-		if j.within(Horizon, i.NotAfter) {
+		if j.within(checkup.Horizon, i.NotAfter) {
 			f.Kind, f.Affects = IssuerEnds, all
-			f.Text = say("Clients reject all certificates of %s from %s, the end of its chain", i.Name, date(i.NotAfter))
+			f.Text = checkup.Say("Clients reject all certificates of %s from %s, the end of its chain", i.Name, checkup.Date(i.NotAfter))
 			j.add(f)
 		}
 	}
@@ -224,32 +232,32 @@ func (j *judge) subordinateEnds() {
 		cut := slices.ContainsFunc(j.chainOf(&j.Issuers[n]), func(up *Issuer) bool { return up.Revoked })
 		for _, s := range j.Issuers[n].Subordinates {
 			ends := s.Cert.NotAfter
-			if cut || s.Revoked != nil || s.Renewed || j.within(-Horizon, ends) {
+			if cut || s.Revoked != nil || s.Renewed || j.within(-checkup.Horizon, ends) {
 				continue
 			}
-			j.addEnd(End{Kind: EndOfSubordinate, Name: s.Name, At: ends})
-			if !j.within(min(3*Horizon, ends.Sub(s.Cert.NotBefore)/3), ends) {
+			j.addEnd(checkup.End{Kind: EndOfSubordinate, Name: s.Name, At: ends})
+			if !j.within(min(3*checkup.Horizon, ends.Sub(s.Cert.NotBefore)/3), ends) {
 				continue
 			}
 			renew := "chancery ca sign " + s.Name + " --csr FILE"
-			j.add(Finding{
-				Kind: SubordinateEnds, Severity: Warning, Subject: s.Name, Ends: ends,
-				Text: say("Clients reject all certificates of %s from %s, the end of its chain", s.Name, date(ends)),
-				Cure: say("Have its owner create a request, or revoke it if it is no longer used: %s", renew),
+			j.add(checkup.Finding{
+				Kind: SubordinateEnds, Severity: checkup.Warning, Subject: s.Name, Ends: ends,
+				Text: checkup.Say("Clients reject all certificates of %s from %s, the end of its chain", s.Name, checkup.Date(ends)),
+				Cure: checkup.Say("Have its owner create a request, or revoke it if it is no longer used: %s", renew),
 			})
 		}
 	}
 }
 
 // routeObstacle returns why the keys of the cluster get no certificates of a profile, or nil. issuer may be "".
-func (j *judge) routeObstacle(profile, issuer string) *obstacle {
-	at := slices.IndexFunc(j.Routes, func(r Route) bool { return r.Profile == profile && r.Provisioner+r.Mount == "" })
+func (j *judge) routeObstacle(profile, issuer string) *checkup.Obstacle {
+	at := slices.IndexFunc(j.Routes, func(r checkup.Route) bool { return r.Profile == profile && r.Provisioner+r.Mount == "" })
 	if at < 0 {
 		return nil // the database has not been read yet
 	}
 	r := j.Routes[at]
 	if r.Err != nil && issuer == "" {
-		return &obstacle{why: r.Err.Error(), cure: say("Correct the policy: %s", "chancery apply -f DIR")}
+		return &checkup.Obstacle{Why: r.Err.Error(), Cure: checkup.Say("Correct the policy: %s", "chancery apply -f DIR")}
 	}
 	issuer = cmp.Or(issuer, r.Issuer)
 	if i := j.issuerByName[issuer]; i != nil && i.Closed && !i.Revoked && j.Now.Before(i.NotAfter) {

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"chancery/audit"
+	"chancery/feature/checkup"
 	"chancery/hsmstore"
 )
 
@@ -43,7 +44,7 @@ type judge struct {
 func newJudge(f *Facts) *judge {
 	j := &judge{
 		Facts:        f,
-		report:       &Report{At: f.Now, Node: f.Node, Summary: map[Job]string{}, Facts: f},
+		report:       &Report{At: f.Now, Node: f.Node, Summary: map[checkup.Job]string{}, Facts: f},
 		keyByName:    make(map[string]*hsmstore.KeyInfo, len(f.Keys)),
 		issuerByName: map[string]*Issuer{},
 	}
@@ -58,20 +59,20 @@ func newJudge(f *Facts) *judge {
 	return j
 }
 
-func (j *judge) add(f Finding) { j.report.Findings = append(j.report.Findings, f) }
+func (j *judge) add(f checkup.Finding) { j.report.Findings = append(j.report.Findings, f) }
 
-func (j *judge) addEnd(e End) { j.report.Ends = append(j.report.Ends, e) }
+func (j *judge) addEnd(e checkup.End) { j.report.Ends = append(j.report.Ends, e) }
 
-func (j *judge) summarize(job Job, format string, args ...any) {
+func (j *judge) summarize(job checkup.Job, format string, args ...any) {
 	j.report.Summary[job] = fmt.Sprintf(format, args...)
 }
 
 // qualifySummaries keeps a job that is broken from reading as if all were well, where the fault is the node's.
 func (j *judge) qualifySummaries() {
-	if !slices.ContainsFunc(j.report.Findings, func(f Finding) bool { return f.Part != "" && f.Kind.Job == Server }) {
+	if !slices.ContainsFunc(j.report.Findings, func(f checkup.Finding) bool { return f.Part != "" && f.Kind.Job == checkup.Server }) {
 		return
 	}
-	for _, job := range []Job{Certificates, Revocation, Keys} {
+	for _, job := range []checkup.Job{checkup.Certificates, checkup.Revocation, checkup.Keys} {
 		j.summarize(job, "this node cannot sign; otherwise %s", j.report.Summary[job])
 	}
 }
@@ -79,51 +80,40 @@ func (j *judge) qualifySummaries() {
 // within reports whether a time is past, or nearer than d.
 func (j *judge) within(d time.Duration, at time.Time) bool { return at.Sub(j.Now) <= d }
 
-// obstacle is why something cannot sign, with the cure.
-type obstacle struct {
-	why, cure string
-	offline   bool // its key waits for officers, as it is meant to
-}
-
 // keyObstacle returns why a key cannot be used now, or nil.
-func (j *judge) keyObstacle(name string) *obstacle {
+func (j *judge) keyObstacle(name string) *checkup.Obstacle {
 	k := j.keyByName[name]
 	switch {
 	case k == nil || k.State == hsmstore.KeyDestroyed:
-		return &obstacle{why: say("the key %s does not exist any more", name), cure: "chancery key list"}
+		return &checkup.Obstacle{Why: checkup.Say("the key %s does not exist any more", name), Cure: "chancery key list"}
 	case k.State == hsmstore.KeyDisabled && (len(k.Members) > 0 || k.Purpose == audit.PurposeSealing):
-		return &obstacle{why: say("the key %s is disabled", name), cure: "chancery key enable " + name + " --reason TEXT"}
+		return &checkup.Obstacle{Why: checkup.Say("the key %s is disabled", name), Cure: "chancery key enable " + name + " --reason TEXT"}
 	case k.Lost():
-		return &obstacle{why: say("the key %s was lost with its HSMs", name), cure: j.lostKeyCure(k)}
+		return &checkup.Obstacle{Why: checkup.Say("the key %s was lost with its HSMs", name), Cure: j.lostKeyCure(k)}
 	case k.State == hsmstore.KeyQuarantined:
-		return &obstacle{
-			why:  say("the key %s reused an ECDSA nonce and is quarantined", name),
-			cure: say("Revoke everything that it signed, and replace it"),
+		return &checkup.Obstacle{
+			Why:  checkup.Say("the key %s reused an ECDSA nonce and is quarantined", name),
+			Cure: checkup.Say("Revoke everything that it signed, and replace it"),
 		}
 	case k.State == hsmstore.KeyUnproved:
-		return &obstacle{
-			why:  say("the key %s has not been verified on every HSM", name),
-			cure: say("Finish its ceremony: %s", "chancery key show "+name),
+		return &checkup.Obstacle{
+			Why:  checkup.Say("the key %s has not been verified on every HSM", name),
+			Cure: checkup.Say("Finish its ceremony: %s", "chancery key show "+name),
 		}
 	case len(k.Ready) > 0:
 		return nil
 	}
 	for _, m := range j.Members {
 		if m.Role == hsmstore.RoleOffline && slices.Contains(k.Members, m.Name) {
-			return &obstacle{
-				why:     say("the key %s is on the offline HSM %s", name, m.Name),
-				cure:    "chancery hsm activate " + m.Name + " --reason TEXT",
-				offline: true,
+			return &checkup.Obstacle{
+				Why:     checkup.Say("the key %s is on the offline HSM %s", name, m.Name),
+				Cure:    "chancery hsm activate " + m.Name + " --reason TEXT",
+				Offline: true,
 			}
 		}
 	}
-	return &obstacle{why: say("no HSM that holds the key %s can use it", name), cure: "chancery doctor"}
+	return &checkup.Obstacle{Why: checkup.Say("no HSM that holds the key %s can use it", name), Cure: "chancery doctor"}
 }
-
-// say formats a text for people. The console translates these, and a test finds them by this name.
-func say(format string, args ...any) string { return fmt.Sprintf(format, args...) }
-
-func date(t time.Time) string { return t.UTC().Format("2006-01-02 15:04 UTC") }
 
 // someOf lists the first few names.
 func someOf(names []string) string {

@@ -18,6 +18,7 @@ import (
 	"chancery/ca"
 	"chancery/ca/keyless"
 	"chancery/ca/revocation"
+	"chancery/feature/checkup"
 	"chancery/hsmstore"
 	"chancery/hsmstore/gather"
 	"chancery/internal/event"
@@ -68,7 +69,7 @@ func sound(age time.Duration) *health.Facts {
 	f.Disks = []health.Disk{{Use: "journal", Dir: "/var/lib/chancery", Free: 50 << 30, Size: 100 << 30}}
 	f.Issuers = []health.Issuer{issuer("root", 20*year, now), issuer("issuing", 5*year, now)}
 	f.Issuers[issuing].OCSP = "responder"
-	f.Routes = []health.Route{
+	f.Routes = []checkup.Route{
 		{Profile: "tls-server", Issuer: "issuing", Validity: 90 * day, Requests: true, Shipped: true},
 		{Profile: "code-signing", Issuer: "issuing", Validity: year, Requests: true, Shipped: true},
 		{Profile: "time-stamping", Issuer: "issuing", Validity: 3 * year, Requests: true, Shipped: true},
@@ -94,7 +95,7 @@ func machine(f *health.Facts, name string, age, left time.Duration) *admin.Machi
 
 func quota(f *health.Facts, inHour, inAll uint64, left time.Duration) {
 	used := gather.Used{InHour: inHour, InAll: inAll}
-	f.Quotas = []health.Quota{{Key: "release", Quota: gather.Quota{PerHour: 10, Total: 100}, Used: used}}
+	f.Quotas = []checkup.Quota{{Key: "release", Quota: gather.Quota{PerHour: 10, Total: 100}, Used: used}}
 	f.QuotasFree = f.Now.Add(left)
 }
 
@@ -127,7 +128,7 @@ func lose(f *health.Facts, keys ...int) {
 func found(r *health.Report) string {
 	var out []string
 	for _, f := range r.Findings {
-		out = append(out, f.Kind.Name+" "+f.Subject+map[health.Severity]string{health.Broken: "!"}[f.Severity])
+		out = append(out, f.Kind.Name+" "+f.Subject+map[checkup.Severity]string{checkup.Broken: "!"}[f.Severity])
 	}
 	return strings.Join(out, ", ")
 }
@@ -237,7 +238,7 @@ func TestJudge(t *testing.T) {
 			rotated("shared", 3*day, time.Hour, time.Hour)
 		}, "credential-replaced forgotten, credential-replaced shared"},
 		{"accounts beside routes without a profile", func(f *facts) {
-			f.Routes = append(f.Routes, health.Route{Mount: "ssh default users", KeyAlone: true, Key: "release"})
+			f.Routes = append(f.Routes, checkup.Route{Mount: "ssh default users", KeyAlone: true, Key: "release"})
 			machine(f, "token", day, year)
 			machine(f, "no-certificate", day, year).Kind = admin.MachineCertificate
 		}, ""},
@@ -336,11 +337,11 @@ func TestCuresOfKeys(t *testing.T) {
 func TestSummariesAgreeWithTheState(t *testing.T) {
 	f := sound(year)
 	quota(f, 10, 99, time.Minute)
-	if got := health.Judge(f).Summary[health.Keys]; got != "5 of 6 keys can be used" {
+	if got := health.Judge(f).Summary[checkup.Keys]; got != "5 of 6 keys can be used" {
 		t.Errorf("with a used-up quota: %q", got)
 	}
 	f.HSMsReady = false
-	if got := health.Judge(f).Summary[health.Revocation]; !strings.Contains(got, "cannot sign") {
+	if got := health.Judge(f).Summary[checkup.Revocation]; !strings.Contains(got, "cannot sign") {
 		t.Errorf("without an HSM: %q", got)
 	}
 }

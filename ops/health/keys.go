@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"chancery/audit"
+	"chancery/feature/checkup"
 	"chancery/hsmstore"
 	"chancery/hsmstore/protocol/keyalg"
 	"chancery/internal/event"
@@ -15,16 +16,17 @@ import (
 
 // What keeps a key from signing or decrypting.
 var (
-	KeyAway        = &Kind{Name: "key-away", Job: Keys, Event: event.HSMMember, NoticeSubject: "key {subject} at {node}"}
-	KeyStopped     = &Kind{Name: "key-stopped", Job: Keys, Event: event.KeyStopped}
-	KeyUnproved    = &Kind{Name: "key-unproved", Job: Keys}
-	KeyDrift       = &Kind{Name: "key-drift", Job: Keys, Event: event.ServerProblem, NoticeSubject: "{subject} at {node}"}
-	KeyNeedsBackup = &Kind{Name: "key-needs-backup", Job: Restore, Event: event.BackupIncomplete, NoticeSubject: "key {subject}"}
-	KeyCertificate = &Kind{Name: "key-certificate", Job: Keys, Event: event.KeyExpiring}
-	NoTimestamps   = &Kind{Name: "no-timestamps", Job: Keys, Event: event.ServerProblem, NoticeSubject: "timestamps at {node}"}
+	KeyAway        = &checkup.Kind{Name: "key-away", Job: checkup.Keys, Event: event.HSMMember, NoticeSubject: "key {subject} at {node}"}
+	KeyUnproved    = &checkup.Kind{Name: "key-unproved", Job: checkup.Keys}
+	KeyDrift       = &checkup.Kind{Name: "key-drift", Job: checkup.Keys, Event: event.ServerProblem, NoticeSubject: "{subject} at {node}"}
+	KeyNeedsBackup = &checkup.Kind{
+		Name: "key-needs-backup", Job: checkup.Restore, Event: event.BackupIncomplete, NoticeSubject: "key {subject}",
+	}
+	KeyCertificate = &checkup.Kind{Name: "key-certificate", Job: checkup.Keys, Event: event.KeyExpiring}
+	NoTimestamps   = &checkup.Kind{
+		Name: "no-timestamps", Job: checkup.Keys, Event: event.ServerProblem, NoticeSubject: "timestamps at {node}",
+	}
 )
-
-const someKey = "a key cannot be used"
 
 // keys judges each key by itself. Somebody chose to disable a key, so that is a warning; where it stops another job, the check of
 // that job calls it broken.
@@ -54,23 +56,23 @@ func (j *judge) keys() {
 		}
 		total++
 		o := j.keyObstacle(k.Name)
-		if o == nil || o.offline {
+		if o == nil || o.Offline {
 			if !spent[k.Name] {
 				ready++
 			}
 			continue
 		}
-		f := Finding{
-			Kind: KeyStopped, Severity: Broken, Subject: k.Name, Cure: o.cure, Public: someKey,
-			Text: say("Requests that need %s are refused: %s", k.Name, o.why),
+		f := checkup.Finding{
+			Kind: checkup.KeyStopped, Severity: checkup.Broken, Subject: k.Name, Cure: o.Cure, Public: checkup.SomeKey,
+			Text: checkup.Say("Requests that need %s are refused: %s", k.Name, o.Why),
 		}
 		switch {
 		case elsewhere[k.Name], k.Purpose == audit.PurposeSealing && (k.State == hsmstore.KeyDisabled || k.Lost()):
 			continue
 		case k.State == hsmstore.KeyDisabled, len(k.Members) == 0: // nothing brings a lost key back
-			f.Severity, f.Public = Warning, ""
+			f.Severity, f.Public = checkup.Warning, ""
 		case k.State == hsmstore.KeyUnproved:
-			f.Kind, f.Severity, f.Public = KeyUnproved, Warning, ""
+			f.Kind, f.Severity, f.Public = KeyUnproved, checkup.Warning, ""
 		case k.State == hsmstore.KeyUsable && !j.HSMsReady: // said once for all
 			continue
 		case k.State == hsmstore.KeyUsable:
@@ -79,24 +81,25 @@ func (j *judge) keys() {
 		j.add(f)
 	}
 	for _, d := range j.Drift {
-		j.add(Finding{
-			Kind: KeyDrift, Severity: Warning, Subject: d.Key + " on " + d.Member, Cure: d.Cure,
-			Text: say("An HSM differs from what the ledger records: %s", d),
+		j.add(checkup.Finding{
+			Kind: KeyDrift, Severity: checkup.Warning, Subject: d.Key + " on " + d.Member, Cure: d.Cure,
+			Text: checkup.Say("An HSM differs from what the ledger records: %s", d),
 		})
 	}
-	j.summarize(Keys, "%d of %d keys can be used", ready, total)
+	j.summarize(checkup.Keys, "%d of %d keys can be used", ready, total)
 }
 
 // unnoticedMLDSA reports whether no other check would tell that an issuer's key is away: the node stays ready without ML-DSA keys,
 // and issuance judges only the issuers that profiles lead to.
 func unnoticedMLDSA(j *judge, i *Issuer) bool {
 	k := j.keyByName[i.Key]
-	reported := slices.ContainsFunc(j.report.Findings, func(f Finding) bool { return f.Kind == IssuerStopped && f.Subject == i.Name })
+	isStopped := func(f checkup.Finding) bool { return f.Kind == IssuerStopped && f.Subject == i.Name }
+	reported := slices.ContainsFunc(j.report.Findings, isStopped)
 	return k != nil && k.State == hsmstore.KeyUsable && keyalg.IsMLDSA(k.Algorithm) && !reported
 }
 
 // IfDisabled returns what would be found, besides that the key itself is stopped, if it were disabled now.
-func (r *Report) IfDisabled(key string) []Finding {
+func (r *Report) IfDisabled(key string) []checkup.Finding {
 	facts := *r.Facts
 	facts.Keys = slices.Clone(facts.Keys)
 	for i := range facts.Keys {
@@ -108,7 +111,7 @@ func (r *Report) IfDisabled(key string) []Finding {
 	for _, f := range r.Findings {
 		known[f.Text] = true
 	}
-	return slices.DeleteFunc(Judge(&facts).Shown(), func(f Finding) bool { return f.Kind == KeyStopped || known[f.Text] })
+	return slices.DeleteFunc(Judge(&facts).Shown(), func(f checkup.Finding) bool { return f.Kind == checkup.KeyStopped || known[f.Text] })
 }
 
 // StopsWith is [Report.IfDisabled] in sentences.
@@ -116,7 +119,7 @@ func (r *Report) StopsWith(key string) (out []string) {
 	for _, f := range r.IfDisabled(key) {
 		out = append(out, f.Text)
 		if len(f.Affects) > 0 {
-			out = append(out, say("That affects %s", strings.Join(f.Affects, ", ")))
+			out = append(out, checkup.Say("That affects %s", strings.Join(f.Affects, ", ")))
 		}
 	}
 	return out
@@ -140,29 +143,30 @@ func (j *judge) encryptionKeys() {
 		switch {
 		case len(disabled) > 0:
 			o := j.keyObstacle(disabled[0])
-			f := Finding{
-				Kind: KeyStopped, Severity: Warning, Subject: k.Name, Cure: o.cure,
-				Text: say("Programs can neither encrypt nor decrypt with %s: %s", k.Name, o.why),
+			f := checkup.Finding{
+				Kind: checkup.KeyStopped, Severity: checkup.Warning, Subject: k.Name, Cure: o.Cure,
+				Text: checkup.Say("Programs can neither encrypt nor decrypt with %s: %s", k.Name, o.Why),
 			}
 			if len(usable) > 0 { // versions that nobody disabled are stopped too
-				f.Severity, f.Public = Broken, someKey
+				f.Severity, f.Public = checkup.Broken, checkup.SomeKey
 			}
 			j.add(f)
 		case len(lost) > 0 && len(usable) == 0:
-			j.add(Finding{
-				Kind: KeyStopped, Severity: Broken, Subject: k.Name, Public: someKey, Cure: j.newVersionCure(k),
-				Text: say("Programs can neither encrypt nor decrypt with %s: %s", k.Name, j.keyObstacle(lost[0]).why),
+			j.add(checkup.Finding{
+				Kind: checkup.KeyStopped, Severity: checkup.Broken, Subject: k.Name, Public: checkup.SomeKey, Cure: j.newVersionCure(k),
+				Text: checkup.Say("Programs can neither encrypt nor decrypt with %s: %s", k.Name, j.keyObstacle(lost[0]).Why),
 			})
 		case len(k.Versions) == 0:
-			j.add(Finding{
-				Kind: KeyStopped, Severity: Broken, Subject: k.Name, Public: someKey,
-				Text: say("Programs can neither encrypt nor decrypt with %s: %s", k.Name, say("its policy retires every version")),
-				Cure: say("Correct the policy: %s", "chancery apply -f DIR"),
+			j.add(checkup.Finding{
+				Kind: checkup.KeyStopped, Severity: checkup.Broken, Subject: k.Name, Public: checkup.SomeKey,
+				Text: checkup.Say("Programs can neither encrypt nor decrypt with %s: %s",
+					k.Name, checkup.Say("its policy retires every version")),
+				Cure: checkup.Say("Correct the policy: %s", "chancery apply -f DIR"),
 			})
 		case len(lost) > 0 && !k.Encrypts:
-			j.add(Finding{
-				Kind: KeyStopped, Severity: Broken, Subject: k.Name, Public: someKey, Cure: j.newVersionCure(k),
-				Text: say("Programs cannot encrypt with %s: %s", k.Name, j.keyObstacle(lost[len(lost)-1]).why),
+			j.add(checkup.Finding{
+				Kind: checkup.KeyStopped, Severity: checkup.Broken, Subject: k.Name, Public: checkup.SomeKey, Cure: j.newVersionCure(k),
+				Text: checkup.Say("Programs cannot encrypt with %s: %s", k.Name, j.keyObstacle(lost[len(lost)-1]).Why),
 			})
 		default:
 			j.waitingVersion(k)
@@ -177,7 +181,8 @@ func (j *judge) newVersionCure(k EncryptionKey) string {
 	case k.Waiting == "":
 		return "chancery key rotate " + k.Name
 	case j.LeftOut[k.Waiting] != "":
-		return say("No manifest can have %s. Back it up with the vendor's tools, and set vendor_backup: true in its sealing policy: %s",
+		return checkup.Say(
+			"No manifest can have %s. Back it up with the vendor's tools, and set vendor_backup: true in its sealing policy: %s",
 			k.Waiting, "chancery apply -f DIR")
 	}
 	return j.backupCure()
@@ -187,10 +192,10 @@ func (j *judge) waitingVersion(k EncryptionKey) {
 	if k.Waiting == "" {
 		return
 	}
-	f := Finding{Kind: KeyNeedsBackup, Severity: Warning, Subject: k.Name, Cure: j.newVersionCure(k)}
-	f.Text = say("Programs cannot encrypt with %s until a backup manifest has it", k.Name)
+	f := checkup.Finding{Kind: KeyNeedsBackup, Severity: checkup.Warning, Subject: k.Name, Cure: j.newVersionCure(k)}
+	f.Text = checkup.Say("Programs cannot encrypt with %s until a backup manifest has it", k.Name)
 	if k.Encrypts {
-		f.Text = say("An older version of %s encrypts until a backup manifest has %s", k.Name, k.Waiting)
+		f.Text = checkup.Say("An older version of %s encrypts until a backup manifest has %s", k.Name, k.Waiting)
 	}
 	j.add(f)
 }
@@ -200,11 +205,11 @@ func (j *judge) lostVersions(k EncryptionKey, lost []string) {
 	for _, name := range lost {
 		o := j.keyObstacle(name)
 		if k.Waiting != "" || slices.Contains(lost, k.Versions[len(k.Versions)-1]) {
-			o.cure = j.newVersionCure(k)
+			o.Cure = j.newVersionCure(k)
 		}
-		j.add(Finding{
-			Kind: KeyStopped, Severity: Warning, Subject: name, Cure: o.cure,
-			Text: say("Requests that need %s are refused: %s", name, o.why),
+		j.add(checkup.Finding{
+			Kind: checkup.KeyStopped, Severity: checkup.Warning, Subject: name, Cure: o.Cure,
+			Text: checkup.Say("Requests that need %s are refused: %s", name, o.Why),
 		})
 	}
 }
@@ -227,16 +232,16 @@ func (j *judge) keyCertificates() {
 			last[at] = ends
 		}
 	}
-	renewals := map[string]*obstacle{}
+	renewals := map[string]*checkup.Obstacle{}
 	resting := j.resting()
 	for _, k := range j.Keys {
 		if _, rests := resting[k.Name]; rests || k.State != hsmstore.KeyUsable {
 			continue
 		}
 		if ends, ok := j.Supplied[k.Name]; ok {
-			j.keyCertificate(k, ends, &obstacle{
-				why:  say("it comes from another CA"),
-				cure: say("Put a new certificate into the signing policy of the key: %s", "chancery apply -f DIR"),
+			j.keyCertificate(k, ends, &checkup.Obstacle{
+				Why:  checkup.Say("it comes from another CA"),
+				Cure: checkup.Say("Put a new certificate into the signing policy of the key: %s", "chancery apply -f DIR"),
 			})
 			continue
 		}
@@ -250,9 +255,9 @@ func (j *judge) keyCertificates() {
 		j.keyCertificate(k, last[keyProfile{sha256.Sum256(k.SPKI), profile}], renewals[profile])
 	}
 	if j.stamps && j.Unsynchronized != nil {
-		j.add(Finding{
-			Kind: NoTimestamps, Severity: Broken, Subject: "timestamps",
-			Text:   say("No timestamps are issued while no time service sets the clock"),
+		j.add(checkup.Finding{
+			Kind: NoTimestamps, Severity: checkup.Broken, Subject: "timestamps",
+			Text:   checkup.Say("No timestamps are issued while no time service sets the clock"),
 			Cure:   "timedatectl set-ntp true",
 			Public: "no timestamps are issued",
 		})
@@ -260,26 +265,27 @@ func (j *judge) keyCertificates() {
 }
 
 // keyCertificate judges the certificate of one key. ends is zero if it never had one.
-func (j *judge) keyCertificate(k hsmstore.KeyInfo, ends time.Time, renewal *obstacle) {
+func (j *judge) keyCertificate(k hsmstore.KeyInfo, ends time.Time, renewal *checkup.Obstacle) {
 	kind := EndOfSigning
 	if k.Purpose == audit.PurposeTimestamp {
 		kind = EndOfTimestamps
 	}
 	if j.Now.Before(ends) {
-		j.addEnd(End{Kind: kind, Name: k.Name, At: ends, Renews: renewal == nil})
+		j.addEnd(checkup.End{Kind: kind, Name: k.Name, At: ends, Renews: renewal == nil})
 	}
-	if renewal == nil || !j.within(Horizon, ends) {
+	if renewal == nil || !j.within(checkup.Horizon, ends) {
 		return
 	}
-	f := Finding{Kind: KeyCertificate, Severity: Warning, Subject: k.Name, Cure: renewal.cure, Ends: ends}
-	f.Text = say("The key %s signs nothing without a certificate, and gets none: %s", k.Name, renewal.why)
+	f := checkup.Finding{Kind: KeyCertificate, Severity: checkup.Warning, Subject: k.Name, Cure: renewal.Cure, Ends: ends}
+	f.Text = checkup.Say("The key %s signs nothing without a certificate, and gets none: %s", k.Name, renewal.Why)
 	switch {
 	case ends.IsZero(): // it has never been used
 	case j.Now.Before(ends):
-		f.Text = say("The key %s signs nothing from %s, because its certificate cannot be renewed: %s", k.Name, date(ends), renewal.why)
+		f.Text = checkup.Say("The key %s signs nothing from %s, because its certificate cannot be renewed: %s",
+			k.Name, checkup.Date(ends), renewal.Why)
 		f.Public = "the certificate of a signing key ends within 30 days"
 	default:
-		f.Severity, f.Public = Broken, someKey
+		f.Severity, f.Public = checkup.Broken, checkup.SomeKey
 	}
 	j.add(f)
 }

@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"chancery/audit"
+	"chancery/feature/checkup"
 	"chancery/hsmstore"
 )
 
@@ -13,9 +14,9 @@ func (j *judge) lostKeyCure(k *hsmstore.KeyInfo) string {
 		return j.lostIssuerCure(&j.Issuers[at])
 	}
 	if k.Purpose == audit.PurposeSealing {
-		return say("What it encrypted cannot be opened. Record that it is gone: %s", "chancery key destroy "+k.Name)
+		return checkup.Say("What it encrypted cannot be opened. Record that it is gone: %s", "chancery key destroy "+k.Name)
 	}
-	return say("Put a new key in its place, then record that this one is gone: %s", "chancery key destroy "+k.Name)
+	return checkup.Say("Put a new key in its place, then record that this one is gone: %s", "chancery key destroy "+k.Name)
 }
 
 // lostIssuerCure returns the next step for an issuer whose key is lost. CAs are replaced from the top down.
@@ -32,15 +33,16 @@ func (j *judge) lostIssuerCure(i *Issuer) string {
 	parent := j.issuerByName[i.Parent]
 	switch {
 	case i.External:
-		return say("Repeat this until it is done: %s", rotate+" --compromised")
+		return checkup.Say("Repeat this until it is done: %s", rotate+" --compromised")
 	case parent == i && i.Successor != "":
-		return say("Put another CA in its place, and close this one: %s", "chancery ceremony run FILE; chancery apply -f DIR")
+		return checkup.Say("Put another CA in its place, and close this one: %s", "chancery ceremony run FILE; chancery apply -f DIR")
 	case parent == i:
 		return rotate
 	case parent != nil && parent.Lost && parent.Parent == parent.Name && !parent.External:
-		return say("Have every client trust the root %s. Then repeat this until it is done: %s", parent.Successor, rotate+" --compromised")
+		return checkup.Say("Have every client trust the root %s. Then repeat this until it is done: %s",
+			parent.Successor, rotate+" --compromised")
 	}
-	return say("Repeat this until it is done: %s", rotate+" --compromised")
+	return checkup.Say("Repeat this until it is done: %s", rotate+" --compromised")
 }
 
 // openBelow returns the highest open issuer below one, or nil.

@@ -21,6 +21,7 @@ import (
 	"chancery/enrol/devices"
 	"chancery/enrol/intune"
 	"chancery/feature"
+	"chancery/feature/checkup"
 	"chancery/hsmstore"
 	"chancery/hsmstore/gather"
 	"chancery/internal/certfile"
@@ -134,7 +135,7 @@ func (p *Parts) Probe(ctx context.Context) (out Probed) {
 
 // Stored implements [Sources].
 func (p *Parts) Stored(ctx context.Context) (s Stored, err error) {
-	if s.Machines, err = p.Machines.Storage.LiveMachines(ctx, time.Now().Add(-Horizon)); err != nil {
+	if s.Machines, err = p.Machines.Storage.LiveMachines(ctx, time.Now().Add(-checkup.Horizon)); err != nil {
 		return s, fmt.Errorf("reading machines: %w", err)
 	}
 	for _, read := range []func(context.Context, *Stored) error{
@@ -216,14 +217,14 @@ func (p *Parts) readRoutes(ctx context.Context, s *Stored) error {
 		}
 		_, changed := set.Find(ca.ProfilePolicy, profile.Name)
 		route, err := registry.Route(profile, "")
-		s.Routes = append(s.Routes, Route{
+		s.Routes = append(s.Routes, checkup.Route{
 			Profile: profile.Name, Issuer: route.Issuer, Validity: time.Duration(profile.Validity),
 			Requests: profile.For(certprofile.Requests), Shipped: !changed, Err: err,
 		})
 	}
 	for _, d := range set.Kind(ca.ProfilePolicy) {
 		if byName[d.Name] == nil {
-			s.Routes = append(s.Routes, Route{Profile: d.Name, Requests: true, Err: ca.CheckProfile(d.Name, d.JSON)})
+			s.Routes = append(s.Routes, checkup.Route{Profile: d.Name, Requests: true, Err: ca.CheckProfile(d.Name, d.JSON)})
 		}
 	}
 	if err := p.readPrograms(ctx, s, set, byName); err != nil {
@@ -240,7 +241,7 @@ func (p *Parts) readRoutes(ctx context.Context, s *Stored) error {
 	for _, d := range provisioners {
 		provisioner, err := acme.ReadProvisioner(d.Name, d.JSON)
 		if err != nil {
-			s.Routes = append(s.Routes, Route{Provisioner: d.Name, Err: err})
+			s.Routes = append(s.Routes, checkup.Route{Provisioner: d.Name, Err: err})
 			continue
 		}
 		shipped := false
@@ -249,7 +250,7 @@ func (p *Parts) readRoutes(ctx context.Context, s *Stored) error {
 			shipped = len(p.ACMENames.Permit) == 0
 		}
 		for _, name := range provisioner.Offered() {
-			r := Route{Provisioner: d.Name, Profile: name, Shipped: shipped, Err: fmt.Errorf("there is no profile %q", name)}
+			r := checkup.Route{Provisioner: d.Name, Profile: name, Shipped: shipped, Err: fmt.Errorf("there is no profile %q", name)}
 			if profile := byName[name]; profile != nil {
 				r.Validity = time.Duration(profile.Validity)
 				r.Issuer, r.Err = provisioner.Route(profile, registry.Route)
@@ -269,7 +270,7 @@ func (p *Parts) readRoutes(ctx context.Context, s *Stored) error {
 }
 
 // hasClients reports whether one of the newest orders got a certificate by a route, which its client will want to renew.
-func (p *Parts) hasClients(ctx context.Context, r Route) (bool, error) {
+func (p *Parts) hasClients(ctx context.Context, r checkup.Route) (bool, error) {
 	newest, err := p.Orders(ctx, acme.OrderFilter{Status: acme.Valid}, acme.Cursor{}, 500)
 	if err != nil {
 		return false, fmt.Errorf("reading ACME orders: %w", err)
@@ -309,7 +310,7 @@ func (p *Parts) readKeyCertificates(ctx context.Context, s *Stored) error {
 
 func (p *Parts) readRetried(ctx context.Context, s *Stored) error {
 	for _, kind := range []string{publish.JobKind, notices.JobKind} {
-		waiting, err := p.Jobs.DueJobs(ctx, kind, time.Now().Add(Horizon), 200)
+		waiting, err := p.Jobs.DueJobs(ctx, kind, time.Now().Add(checkup.Horizon), 200)
 		if err != nil {
 			return fmt.Errorf("reading jobs: %w", err)
 		}

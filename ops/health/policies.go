@@ -4,10 +4,11 @@ import (
 	"context"
 
 	"chancery/admin/requesters"
+	"chancery/feature/checkup"
 )
 
 // MatchesNobody is about a pattern of requesters that an earlier release let into a policy.
-var MatchesNobody = &Kind{Name: "matches-nobody", Job: Access}
+var MatchesNobody = &checkup.Kind{Name: "matches-nobody", Job: checkup.Access}
 
 // PolicyMistake is the first pattern of a policy in force that matches nobody.
 type PolicyMistake struct {
@@ -31,10 +32,11 @@ func (p *Parts) readPolicyMistakes(ctx context.Context, s *Stored) error {
 
 func policyMistakes(j *judge) {
 	for _, m := range j.PolicyMistakes {
-		j.add(Finding{
-			Kind: MatchesNobody, Severity: Warning, Subject: m.Policy,
-			Text: say("In the policy %s, %q in %s matches nobody, so it neither admits nor confines anyone", m.Policy, m.Pattern, m.Member),
-			Cure: say("Write one of %s, then: %s", m.Hint, "chancery apply -f DIR"),
+		j.add(checkup.Finding{
+			Kind: MatchesNobody, Severity: checkup.Warning, Subject: m.Policy,
+			Text: checkup.Say("In the policy %s, %q in %s matches nobody, so it neither admits nor confines anyone",
+				m.Policy, m.Pattern, m.Member),
+			Cure: checkup.Say("Write one of %s, then: %s", m.Hint, "chancery apply -f DIR"),
 		})
 	}
 }

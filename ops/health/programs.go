@@ -15,18 +15,19 @@ import (
 	"chancery/enrol/devices"
 	"chancery/enrol/intune"
 	"chancery/enrol/mounts"
+	"chancery/feature/checkup"
 	"chancery/internal/event"
 	"chancery/internal/refusal"
 )
 
 // LoginFails is about a login of programs.
-var LoginFails = &Kind{Name: "login-fails", Job: Certificates, Event: event.IssuanceStopped}
+var LoginFails = &checkup.Kind{Name: "login-fails", Job: checkup.Certificates, Event: event.IssuanceStopped}
 
 // DeviceRootEnds is about the roots that vouch for a provisioner's devices.
-var DeviceRootEnds = &Kind{Name: "device-root-ends", Job: Certificates, Event: event.IssuerExpiring}
+var DeviceRootEnds = &checkup.Kind{Name: "device-root-ends", Job: checkup.Certificates, Event: event.IssuerExpiring}
 
 // NoESTListener is about devices that cannot renew.
-var NoESTListener = &Kind{Name: "no-est-listener", Job: Certificates, Event: event.IssuanceStopped}
+var NoESTListener = &checkup.Kind{Name: "no-est-listener", Job: checkup.Certificates, Event: event.IssuanceStopped}
 
 // readPrograms reads the logins, and adds a route for each role of a mount and each provisioner of devices.
 func (p *Parts) readPrograms(ctx context.Context, s *Stored, set *policy.Set, profiles map[string]*certprofile.Profile) (err error) {
@@ -36,7 +37,7 @@ func (p *Parts) readPrograms(ctx context.Context, s *Stored, set *policy.Set, pr
 	registry := p.Authority.Registry
 	for _, m := range mounts.MountsOf(set, false) {
 		if m.Broken != nil {
-			s.Routes = append(s.Routes, Route{Mount: "mount " + m.Name, Err: m.Broken})
+			s.Routes = append(s.Routes, checkup.Route{Mount: "mount " + m.Name, Err: m.Broken})
 		}
 		for _, name := range m.RoleNames() {
 			role := m.Roles[name]
@@ -48,7 +49,7 @@ func (p *Parts) readPrograms(ctx context.Context, s *Stored, set *policy.Set, pr
 			s.Routes = append(s.Routes, r)
 		}
 		if i := m.Intermediate; i != nil {
-			r := Route{Mount: "mount " + m.Name + " intermediate", Profile: ca.BriefCAProfile, Validity: i.MaxTTL.Std()}
+			r := checkup.Route{Mount: "mount " + m.Name + " intermediate", Profile: ca.BriefCAProfile, Validity: i.MaxTTL.Std()}
 			if r.Issuer, r.Err = registry.ServingIssuer(ctx, i.Issuer); r.Err == nil {
 				r.Err = p.Authority.Hierarchy.MaySignBriefCAs(i.Approval())
 			}
@@ -63,9 +64,9 @@ func (p *Parts) readPrograms(ctx context.Context, s *Stored, set *policy.Set, pr
 const intuneWait = 2 * time.Second
 
 // deviceRoutes returns a route for each provisioner of devices, and another for its SCEP, which can fail alone.
-func (p *Parts) deviceRoutes(ctx context.Context, set *policy.Set, profiles map[string]*certprofile.Profile) (routes []Route) {
+func (p *Parts) deviceRoutes(ctx context.Context, set *policy.Set, profiles map[string]*certprofile.Profile) (routes []checkup.Route) {
 	for _, d := range devices.ProvisionersOf(set, false) {
-		r := Route{Err: d.Broken}
+		r := checkup.Route{Err: d.Broken}
 		if d.Broken == nil {
 			r = routeOf(ctx, p.Authority.Registry, d.Issuer, d.Profile, profiles, d.CheckProfile)
 		}
@@ -75,7 +76,7 @@ func (p *Parts) deviceRoutes(ctx context.Context, set *policy.Set, profiles map[
 		if r.Err == nil && d.Serves(devices.SCEP) {
 			if len(d.Protocols) > 1 {
 				routes = append(routes, r)
-				r = Route{Mount: r.Mount + " by SCEP", Profile: r.Profile, Issuer: r.Issuer, Validity: r.Validity}
+				r = checkup.Route{Mount: r.Mount + " by SCEP", Profile: r.Profile, Issuer: r.Issuer, Validity: r.Validity}
 			}
 			r.Key = d.SCEP.Key
 			r.Err = p.checkSCEP(ctx, d, r.Issuer, profiles[devices.RAProfile])
@@ -88,7 +89,7 @@ func (p *Parts) deviceRoutes(ctx context.Context, set *policy.Set, profiles map[
 
 // builtInSCEP returns a route for the provisioner of development only if its key gets no certificate. Nobody has set it up, and its
 // key is created with the first request, so nothing else about it is a finding.
-func (p *Parts) builtInSCEP(ctx context.Context, set *policy.Set) (routes []Route) {
+func (p *Parts) builtInSCEP(ctx context.Context, set *policy.Set) (routes []checkup.Route) {
 	for _, d := range devices.ProvisionersOf(set, p.Dev) {
 		if d.Entry != 0 {
 			continue
@@ -96,7 +97,7 @@ func (p *Parts) builtInSCEP(ctx context.Context, set *policy.Set) (routes []Rout
 
 		issuer := p.Authority.Registry.IssuerFor(ctx, d.Profile, d.Issuer)
 		if err := p.checkRA(ctx, d, issuer); err != nil {
-			routes = append(routes, Route{Mount: "enrolment " + d.Name + " by SCEP", Profile: d.Profile, Issuer: issuer, Err: err})
+			routes = append(routes, checkup.Route{Mount: "enrolment " + d.Name + " by SCEP", Profile: d.Profile, Issuer: issuer, Err: err})
 		}
 	}
 
@@ -151,25 +152,27 @@ func (p *Parts) checkSCEP(ctx context.Context, d *devices.Provisioner, issuer st
 func routeCure(err error) string {
 	switch {
 	case errors.Is(err, errRAKey):
-		return say("Generate another key, and name it as scep.key in the provisioner: %s", "chancery key generate NAME --purpose envelope")
+		return checkup.Say("Generate another key, and name it as scep.key in the provisioner: %s",
+			"chancery key generate NAME --purpose envelope")
 	case !errors.Is(err, intune.ErrUnavailable):
-		return say("Correct the policy: %s", "chancery apply -f DIR")
+		return checkup.Say("Correct the policy: %s", "chancery apply -f DIR")
 	case errors.Is(err, intune.ErrSecret):
-		return say("Give this node the application's client secret, in the setting enrol.intune_secrets")
+		return checkup.Say("Give this node the application's client secret, in the setting enrol.intune_secrets")
 	case errors.Is(err, intune.ErrOutage):
-		return say("Check that this node can reach Microsoft's services, and that they are up")
+		return checkup.Say("Check that this node can reach Microsoft's services, and that they are up")
 	case errors.Is(err, intune.ErrLogin):
-		return say("Compare the secret in enrol.intune_secrets, and the policy's tenant and client_id, with the application in Entra ID")
+		return checkup.Say(
+			"Compare the secret in enrol.intune_secrets, and the policy's tenant and client_id, with the application in Entra ID")
 	}
-	return say("In Entra ID, check the application's permissions, an administrator's consent to them, and the licence for Intune")
+	return checkup.Say("In Entra ID, check the application's permissions, an administrator's consent to them, and the licence for Intune")
 }
 
 // routeOf follows a profile, which must fit a policy, to the issuer that signs in the place of the named one.
 func routeOf(
 	ctx context.Context, registry *ca.Registry, issuer, name string,
 	profiles map[string]*certprofile.Profile, fits func(*certprofile.Profile) error,
-) Route {
-	r := Route{Profile: name}
+) checkup.Route {
+	r := checkup.Route{Profile: name}
 	profile := profiles[name]
 	if profile == nil {
 		r.Err = fmt.Errorf("there is no profile %q", name)
@@ -190,10 +193,10 @@ func routeOf(
 
 func (j *judge) logins() {
 	for _, name := range slices.Sorted(maps.Keys(j.Logins)) {
-		j.add(Finding{
-			Kind: LoginFails, Severity: Broken, Subject: name,
-			Text:   say("The login %s cannot get the keys of its issuer: %s", name, j.Logins[name]),
-			Cure:   say("Check that the issuer answers, and may be reached. Otherwise paste its keys into the login's policy"),
+		j.add(checkup.Finding{
+			Kind: LoginFails, Severity: checkup.Broken, Subject: name,
+			Text:   checkup.Say("The login %s cannot get the keys of its issuer: %s", name, j.Logins[name]),
+			Cure:   checkup.Say("Check that the issuer answers, and may be reached. Otherwise paste its keys into the login's policy"),
 			Public: "a login of programs cannot get the keys of its issuer",
 		})
 	}
@@ -202,18 +205,19 @@ func (j *judge) logins() {
 func deviceRootEnds(j *judge) {
 	told := map[string]bool{} // a provisioner has a route for each profile
 	for _, r := range j.Routes {
-		if r.RootsEnd.IsZero() || !j.within(3*Horizon, r.RootsEnd) || told[r.name()] {
+		if r.RootsEnd.IsZero() || !j.within(3*checkup.Horizon, r.RootsEnd) || told[nameOf(r)] {
 			continue
 		}
-		told[r.name()] = true
-		f := Finding{
-			Kind: DeviceRootEnds, Severity: Warning, Subject: r.name(), Ends: r.RootsEnd,
-			Text: say("A root that vouches for the devices of %s ends on %s", r.name(), date(r.RootsEnd)),
-			Cure: say("Add its successor to the policy: %s", "chancery apply -f DIR"),
+		told[nameOf(r)] = true
+		f := checkup.Finding{
+			Kind: DeviceRootEnds, Severity: checkup.Warning, Subject: nameOf(r), Ends: r.RootsEnd,
+			Text: checkup.Say("A root that vouches for the devices of %s ends on %s", nameOf(r), checkup.Date(r.RootsEnd)),
+			Cure: checkup.Say("Add its successor to the policy: %s", "chancery apply -f DIR"),
 		}
 		if j.within(0, r.RootsEnd) {
-			f.Severity = Broken
-			f.Text = say("A root that vouches for the devices of %s expired on %s, so they are refused", r.name(), date(r.RootsEnd))
+			f.Severity = checkup.Broken
+			f.Text = checkup.Say("A root that vouches for the devices of %s expired on %s, so they are refused",
+				nameOf(r), checkup.Date(r.RootsEnd))
 			f.Public = "a root that vouches for devices has expired"
 		}
 		j.add(f)
@@ -223,10 +227,10 @@ func deviceRootEnds(j *judge) {
 func missingListeners(j *judge) {
 	for _, r := range j.Routes {
 		if r.NoListener {
-			j.add(Finding{
-				Kind: NoESTListener, Severity: Warning, Subject: r.name(),
-				Text: say("The devices of %s cannot show a certificate by EST, so they cannot renew", r.name()),
-				Cure: say("Add the setting listen.est and restart the server"),
+			j.add(checkup.Finding{
+				Kind: NoESTListener, Severity: checkup.Warning, Subject: nameOf(r),
+				Text: checkup.Say("The devices of %s cannot show a certificate by EST, so they cannot renew", nameOf(r)),
+				Cure: checkup.Say("Add the setting listen.est and restart the server"),
 			})
 		}
 	}

@@ -6,20 +6,14 @@ import (
 	"time"
 
 	"chancery/admin"
+	"chancery/feature/checkup"
 	"chancery/hsmstore/gather"
 	"chancery/hsmstore/versions"
 	"chancery/signing"
 )
 
 // QuotaSpent is a key whose policy allows no more uses.
-var QuotaSpent = &Kind{Name: "quota-spent", Job: Keys}
-
-// Quota is the limit in the policy of a key, with what has been used of it.
-type Quota struct {
-	Key string
-	gather.Quota
-	gather.Used
-}
+var QuotaSpent = &checkup.Kind{Name: "quota-spent", Job: checkup.Keys}
 
 func (p *Parts) readQuotas(ctx context.Context, s *Stored) error {
 	limits, err := p.limits(ctx)
@@ -46,13 +40,13 @@ func (p *Parts) readQuotas(ctx context.Context, s *Stored) error {
 }
 
 // limits returns those of the keys that encrypt or decrypt, and of those with a signing policy.
-func (p *Parts) limits(ctx context.Context) (all []Quota, err error) {
+func (p *Parts) limits(ctx context.Context) (all []checkup.Quota, err error) {
 	keys, err := p.Sealer.Keys(ctx, admin.Principal{Kind: admin.ByAdminToken})
 	if err != nil {
 		return nil, err
 	}
 	for _, k := range keys {
-		all = append(all, Quota{Key: k.Name, Quota: k.Quota()})
+		all = append(all, checkup.Quota{Key: k.Name, Quota: k.Quota()})
 	}
 	set, err := p.Policies.InForce(ctx)
 	if err != nil {
@@ -64,7 +58,8 @@ func (p *Parts) limits(ctx context.Context) (all []Quota, err error) {
 			continue
 		}
 		if rules, err := signing.ReadPolicy(d.JSON); err == nil {
-			all = append(all, Quota{Key: d.Name, Quota: gather.Quota{Counter: key.Counter, PerHour: rules.PerHour, Total: rules.Total}})
+			limit := gather.Quota{Counter: key.Counter, PerHour: rules.PerHour, Total: rules.Total}
+			all = append(all, checkup.Quota{Key: d.Name, Quota: limit})
 		}
 	}
 	return all, nil
@@ -75,18 +70,18 @@ func (j *judge) quotas() {
 	for _, q := range j.Quotas {
 		switch {
 		case q.Total > 0 && q.InAll >= q.Total:
-			j.add(Finding{
-				Kind: QuotaSpent, Severity: Warning, Subject: q.Key,
-				Text: say("Requests that need %s are refused: %s", q.Key,
-					say("it has made all the signatures that its policy allows (%d)", q.Total)),
-				Cure: say("Raise %s in the policy of the key: %s", "total", "chancery apply -f DIR"),
+			j.add(checkup.Finding{
+				Kind: QuotaSpent, Severity: checkup.Warning, Subject: q.Key,
+				Text: checkup.Say("Requests that need %s are refused: %s", q.Key,
+					checkup.Say("it has made all the signatures that its policy allows (%d)", q.Total)),
+				Cure: checkup.Say("Raise %s in the policy of the key: %s", "total", "chancery apply -f DIR"),
 			})
 		case q.PerHour > 0 && q.InHour >= q.PerHour && j.Now.Before(j.QuotasFree):
-			j.add(Finding{
-				Kind: QuotaSpent, Severity: Broken, Subject: q.Key, Public: someKey,
-				Text: say("Requests that need %s are refused until %s: its policy has an hourly limit of %d",
-					q.Key, date(j.QuotasFree), q.PerHour),
-				Cure: say("Raise %s in the policy of the key: %s", "per_hour", "chancery apply -f DIR"),
+			j.add(checkup.Finding{
+				Kind: QuotaSpent, Severity: checkup.Broken, Subject: q.Key, Public: checkup.SomeKey,
+				Text: checkup.Say("Requests that need %s are refused until %s: its policy has an hourly limit of %d",
+					q.Key, checkup.Date(j.QuotasFree), q.PerHour),
+				Cure: checkup.Say("Raise %s in the policy of the key: %s", "per_hour", "chancery apply -f DIR"),
 			})
 		}
 	}

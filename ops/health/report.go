@@ -7,109 +7,39 @@ import (
 	"time"
 
 	"chancery/api"
-	"chancery/internal/event"
+	"chancery/feature/checkup"
 	"chancery/ops/notices"
 )
 
-// Horizon is how long before an end it is announced, at the latest.
-const Horizon = 30 * day
-
 const day = 24 * time.Hour
-
-// Job is something that users rely on the CA for.
-type Job string
-
-// The jobs.
-const (
-	Certificates Job = "certificates" // each profile and provisioner can issue
-	Revocation   Job = "revocation"   // CRLs and OCSP responses are fresh
-	Keys         Job = "keys"         // each key can sign or decrypt
-	Restore      Job = "restore"      // the keys could be restored today
-	Access       Job = "access"       // programs can connect and authenticate
-	Server       Job = "server"       // ledger, database, HSMs, clock and disks are sound
-)
-
-// Jobs lists all jobs.
-var Jobs = []Job{Certificates, Revocation, Keys, Restore, Access, Server}
-
-// Severity is the state of a job, or what a finding does to it.
-type Severity int
-
-// The severities. Metrics have these numbers.
-const (
-	OK      Severity = iota
-	Warning          // it works, but will stop or is at risk
-	Broken           // it does not work now
-)
-
-func (s Severity) String() string { return [...]string{"ok", "warning", "broken"}[s] }
-
-// Kind is what findings of one check have in common.
-type Kind struct {
-	Name  string
-	Job   Job
-	Event event.Type // "": it sends no notice
-	// NoticeSubject is the subject of its notices, with {subject} and {node}; "": that of the finding. What differs between
-	// nodes must name the node.
-	NoticeSubject string
-}
-
-// Finding is one thing that is wrong, or will be.
-type Finding struct {
-	Kind     *Kind
-	Severity Severity
-	Subject  string    // name of an issuer, key, HSM and so on; it stays the same while the finding lasts
-	Text     string    // what it means for users, and why
-	Cure     string    // the command, where there is one
-	Affects  []string  // profiles and provisioners
-	Ends     time.Time // the deadline, if there is one
-	// Public is what anonymous callers read instead of Text; "": nothing. It may say what certificates, CRLs and failing requests
-	// show anyway. It must not help an attacker: no names of programs or HSMs, and nothing about backups.
-	Public string
-
-	// Part is set if this node can sign nothing because of it, so that a load balancer should pass it by: ledger, ca or hsm.
-	Part string
-	Err  error // the cause, for those who translate errors
-}
-
-// EndKind says what ends.
-type EndKind string
 
 // What has an end.
 const (
-	EndOfIssuer      EndKind = "issuer"
-	EndOfRoot        EndKind = "root"
-	EndOfSubordinate EndKind = "subordinate-ca"
-	EndOfCRL         EndKind = "crl"
-	EndOfResponder   EndKind = "ocsp-responder"
-	EndOfSigning     EndKind = "signing-certificate"
-	EndOfTimestamps  EndKind = "timestamp-certificate"
-	EndOfHTTPS       EndKind = "https-certificate"
-	EndOfCredential  EndKind = "credential"
+	EndOfIssuer      checkup.EndKind = "issuer"
+	EndOfRoot        checkup.EndKind = "root"
+	EndOfSubordinate checkup.EndKind = "subordinate-ca"
+	EndOfCRL         checkup.EndKind = "crl"
+	EndOfResponder   checkup.EndKind = "ocsp-responder"
+	EndOfSigning     checkup.EndKind = "signing-certificate"
+	EndOfTimestamps  checkup.EndKind = "timestamp-certificate"
+	EndOfHTTPS       checkup.EndKind = "https-certificate"
+	EndOfCredential  checkup.EndKind = "credential"
 )
-
-// End is the date of something in use.
-type End struct {
-	Kind   EndKind
-	Name   string
-	At     time.Time
-	Renews bool // the server renews it, and nothing prevents that now
-}
 
 // Report is the health of one node at one time. It must not be changed.
 type Report struct {
 	At       time.Time
 	Node     string
-	Findings []Finding // worst first, then by job
-	Ends     []End     // earliest first, however far away
-	Summary  map[Job]string
+	Findings []checkup.Finding // worst first, then by job
+	Ends     []checkup.End     // earliest first, however far away
+	Summary  map[checkup.Job]string
 	Facts    *Facts
 }
 
 // State returns the worst severity of a job. What stops the node from signing breaks every job that needs a signature.
-func (r *Report) State(job Job) (worst Severity) {
+func (r *Report) State(job checkup.Job) (worst checkup.Severity) {
 	for _, f := range r.Findings {
-		if f.Kind.Job == job || f.Part != "" && f.Kind.Job == Server && job != Restore && job != Access {
+		if f.Kind.Job == job || f.Part != "" && f.Kind.Job == checkup.Server && job != checkup.Restore && job != checkup.Access {
 			worst = max(worst, f.Severity)
 		}
 	}
@@ -117,9 +47,9 @@ func (r *Report) State(job Job) (worst Severity) {
 }
 
 // Worst returns the worst severity of all jobs.
-func (r *Report) Worst() Severity {
+func (r *Report) Worst() checkup.Severity {
 	if len(r.Findings) == 0 {
-		return OK
+		return checkup.OK
 	}
 	return r.Findings[0].Severity
 }
@@ -128,8 +58,8 @@ func (r *Report) Worst() Severity {
 const maxShown = 20
 
 // Shown returns the findings for people: beyond the first few of a kind, one stands for the rest.
-func (r *Report) Shown() (out []Finding) {
-	total, seen := map[*Kind]int{}, map[*Kind]int{}
+func (r *Report) Shown() (out []checkup.Finding) {
+	total, seen := map[*checkup.Kind]int{}, map[*checkup.Kind]int{}
 	for _, f := range r.Findings {
 		total[f.Kind]++
 	}
@@ -139,10 +69,10 @@ func (r *Report) Shown() (out []Finding) {
 		case n <= maxShown:
 			out = append(out, f)
 		case n == maxShown+1:
-			out = append(out, Finding{
+			out = append(out, checkup.Finding{
 				Kind: f.Kind, Severity: f.Severity, Subject: "more",
-				Text: say("More findings of the kind %s: %d", f.Kind.Name, total[f.Kind]-maxShown),
-				Cure: say("Cure those that are listed, then look again"),
+				Text: checkup.Say("More findings of the kind %s: %d", f.Kind.Name, total[f.Kind]-maxShown),
+				Cure: checkup.Say("Cure those that are listed, then look again"),
 			})
 		}
 	}
@@ -153,7 +83,7 @@ func (r *Report) Shown() (out []Finding) {
 func (r *Report) Status() api.Status {
 	out := api.Status{State: r.Worst().String(), Node: r.Node, At: r.At.UTC().Truncate(time.Second)}
 	out.Findings, out.Ends = []api.Finding{}, []api.End{}
-	for _, job := range Jobs {
+	for _, job := range checkup.Jobs {
 		out.Jobs = append(out.Jobs, api.Job{Name: string(job), State: r.State(job).String(), Summary: r.Summary[job]})
 	}
 	for _, f := range r.Shown() {
@@ -162,10 +92,10 @@ func (r *Report) Status() api.Status {
 			Affects: f.Affects, Ends: f.Ends.UTC(),
 		})
 	}
-	seen := map[EndKind]int{}
+	seen := map[checkup.EndKind]int{}
 	for _, e := range r.Ends {
 		seen[e.Kind]++
-		if e.Kind != EndOfCRL && e.At.Sub(r.At) <= Horizon && seen[e.Kind] <= maxShown { // CRLs always end soon
+		if e.Kind != EndOfCRL && e.At.Sub(r.At) <= checkup.Horizon && seen[e.Kind] <= maxShown { // CRLs always end soon
 			out.Ends = append(out.Ends, api.End{Kind: string(e.Kind), Name: e.Name, At: e.At.UTC(), Renews: e.Renews})
 		}
 	}
@@ -201,16 +131,16 @@ func (r *Report) Troubles() (out []notices.Trouble) {
 }
 
 func (r *Report) sort() {
-	slices.SortStableFunc(r.Findings, func(a, b Finding) int {
-		return cmp.Or(cmp.Compare(b.Severity, a.Severity), cmp.Compare(a.rank(), b.rank()))
+	slices.SortStableFunc(r.Findings, func(a, b checkup.Finding) int {
+		return cmp.Or(cmp.Compare(b.Severity, a.Severity), cmp.Compare(rank(a), rank(b)))
 	})
-	slices.SortStableFunc(r.Ends, func(a, b End) int { return a.At.Compare(b.At) })
+	slices.SortStableFunc(r.Ends, func(a, b checkup.End) int { return a.At.Compare(b.At) })
 }
 
 // rank puts what stops everything before what follows from it.
-func (f Finding) rank() int {
-	if f.Part != "" && f.Kind.Job == Server {
+func rank(f checkup.Finding) int {
+	if f.Part != "" && f.Kind.Job == checkup.Server {
 		return -1
 	}
-	return slices.Index(Jobs, f.Kind.Job)
+	return slices.Index(checkup.Jobs, f.Kind.Job)
 }

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"chancery/audit"
+	"chancery/feature/checkup"
 	"chancery/hsmstore"
 	"chancery/internal/event"
 	"chancery/ops/backup"
@@ -12,12 +13,18 @@ import (
 
 // What would go wrong in a restore. All are warnings, because nothing has stopped yet.
 var (
-	NoBackup      = &Kind{Name: "no-backup", Job: Restore, Event: event.BackupIncomplete}
-	KeysMissing   = &Kind{Name: "backup-keys-missing", Job: Restore, Event: event.BackupIncomplete, NoticeSubject: "keys of {subject}"}
-	NoManifest    = &Kind{Name: "backup-manifest", Job: Restore, Event: event.BackupIncomplete, NoticeSubject: "manifest of {subject}"}
-	BackupFails   = &Kind{Name: "backup-unverified", Job: Restore, Event: event.BackupIncomplete, NoticeSubject: "{subject} at {node}"}
-	BackupOld     = &Kind{Name: "backup-old", Job: Restore, Event: event.BackupOld}
-	BackupNotSent = &Kind{Name: "backup-copy", Job: Restore, Event: event.BackupOld}
+	NoBackup    = &checkup.Kind{Name: "no-backup", Job: checkup.Restore, Event: event.BackupIncomplete}
+	KeysMissing = &checkup.Kind{
+		Name: "backup-keys-missing", Job: checkup.Restore, Event: event.BackupIncomplete, NoticeSubject: "keys of {subject}",
+	}
+	NoManifest = &checkup.Kind{
+		Name: "backup-manifest", Job: checkup.Restore, Event: event.BackupIncomplete, NoticeSubject: "manifest of {subject}",
+	}
+	BackupFails = &checkup.Kind{
+		Name: "backup-unverified", Job: checkup.Restore, Event: event.BackupIncomplete, NoticeSubject: "{subject} at {node}",
+	}
+	BackupOld     = &checkup.Kind{Name: "backup-old", Job: checkup.Restore, Event: event.BackupOld}
+	BackupNotSent = &checkup.Kind{Name: "backup-copy", Job: checkup.Restore, Event: event.BackupOld}
 )
 
 // Unsaved returns the keys that should be in a backup and that no backup token has.
@@ -59,7 +66,7 @@ func (r Recipient) Restorable() bool {
 
 func (j *judge) backupCure() string {
 	if len(j.Recipients) == 0 {
-		return say("Add a token to hsm.backups in the settings, then: %s", "chancery hsm backup NAME --designate")
+		return checkup.Say("Add a token to hsm.backups in the settings, then: %s", "chancery hsm backup NAME --designate")
 	}
 	return "chancery hsm backup " + j.Recipients[0].Name + " --out DIR"
 }
@@ -69,9 +76,9 @@ func (j *judge) restore() {
 		return
 	}
 	if unsaved := j.Unsaved(); len(j.Recipients) == 0 && len(unsaved) > 0 {
-		j.add(Finding{
-			Kind: NoBackup, Severity: Warning, Subject: "backup", Cure: j.backupCure(),
-			Text: say("There is no backup, so these keys are lost with the HSMs: %s", someOf(unsaved)),
+		j.add(checkup.Finding{
+			Kind: NoBackup, Severity: checkup.Warning, Subject: "backup", Cure: j.backupCure(),
+			Text: checkup.Say("There is no backup, so these keys are lost with the HSMs: %s", someOf(unsaved)),
 		})
 	}
 	for _, r := range j.Recipients {
@@ -79,58 +86,60 @@ func (j *judge) restore() {
 	}
 	for _, c := range j.Copies {
 		if time.Duration(c.Failures)*backup.CheckInterval > time.Hour {
-			j.add(Finding{
-				Kind: BackupNotSent, Severity: Warning, Subject: c.Recipient + " at " + c.Site,
-				Text: say("The newest manifest for %s cannot be copied to %s: %s", c.Recipient, c.Site, c.Err),
-				Cure: say("Check that entry of hsm.backup_copies"),
+			j.add(checkup.Finding{
+				Kind: BackupNotSent, Severity: checkup.Warning, Subject: c.Recipient + " at " + c.Site,
+				Text: checkup.Say("The newest manifest for %s cannot be copied to %s: %s", c.Recipient, c.Site, c.Err),
+				Cure: checkup.Say("Check that entry of hsm.backup_copies"),
 			})
 		}
 	}
-	j.summarize(Restore, "the keys could not all be restored today")
+	j.summarize(checkup.Restore, "the keys could not all be restored today")
 	if at := slices.IndexFunc(j.Recipients, Recipient.Restorable); at >= 0 {
 		r := j.Recipients[at]
-		j.summarize(Restore, "keys that could be restored from %s: %d, as of %s", r.Name, r.Keys, date(r.Manifest.At))
+		j.summarize(checkup.Restore, "keys that could be restored from %s: %d, as of %s", r.Name, r.Keys, checkup.Date(r.Manifest.At))
 	}
 	if left := j.Unsavable(); len(left) > 0 {
-		j.summarize(Restore, "%s; these need their vendor's backup: %s", j.report.Summary[Restore], someOf(left))
+		j.summarize(checkup.Restore, "%s; these need their vendor's backup: %s", j.report.Summary[checkup.Restore], someOf(left))
 	}
 }
 
 func (j *judge) recipient(r Recipient) {
-	warn := func(kind *Kind, text, cure string) {
-		j.add(Finding{Kind: kind, Severity: Warning, Subject: r.Name, Text: text, Cure: cure})
+	warn := func(kind *checkup.Kind, text, cure string) {
+		j.add(checkup.Finding{Kind: kind, Severity: checkup.Warning, Subject: r.Name, Text: text, Cure: cure})
 	}
 	command := "chancery hsm backup " + r.Name
 	if len(r.Missing) > 0 {
-		warn(KeysMissing, say("Keys are missing from the backup %s (%d): %s", r.Name, len(r.Missing), someOf(r.Missing)),
+		warn(KeysMissing, checkup.Say("Keys are missing from the backup %s (%d): %s", r.Name, len(r.Missing), someOf(r.Missing)),
 			command+" --out DIR")
 	}
 	switch {
 	case r.Searching:
 	case r.Manifest.Index == 0:
-		warn(NoManifest, say("Nothing can be restored from %s, because it has no manifest", r.Name), command+" --out DIR")
+		warn(NoManifest, checkup.Say("Nothing can be restored from %s, because it has no manifest", r.Name), command+" --out DIR")
 	case r.Wrapped.Index > r.Manifest.Index:
-		warn(NoManifest, say("The newest keys cannot be restored from %s, because its last manifest is from %s",
-			r.Name, date(r.Manifest.At)), command+" --out DIR")
+		warn(NoManifest, checkup.Say("The newest keys cannot be restored from %s, because its last manifest is from %s",
+			r.Name, checkup.Date(r.Manifest.At)), command+" --out DIR")
 	case r.DataObject.Index > r.Manifest.Index:
-		warn(NoManifest, say("The newest PKCS #11 data objects cannot be restored from %s, because its last manifest is from %s",
-			r.Name, date(r.Manifest.At)), command+" --out DIR")
-	case j.Now.Sub(r.Manifest.At) > Horizon && !r.Daily:
-		warn(BackupOld, say("A restore from %s would lose all revocations and decisions since %s", r.Name, date(r.Manifest.At)),
-			say("Set hsm.backup_dir for daily manifests, or: %s", command+" --out DIR"))
+		warn(NoManifest, checkup.Say("The newest PKCS #11 data objects cannot be restored from %s, because its last manifest is from %s",
+			r.Name, checkup.Date(r.Manifest.At)), command+" --out DIR")
+	case j.Now.Sub(r.Manifest.At) > checkup.Horizon && !r.Daily:
+		warn(BackupOld, checkup.Say("A restore from %s would lose all revocations and decisions since %s",
+			r.Name, checkup.Date(r.Manifest.At)),
+			checkup.Say("Set hsm.backup_dir for daily manifests, or: %s", command+" --out DIR"))
 	}
 	if r.Failure != "" {
-		warn(BackupFails, say("The last verification of the backup %s failed: %s", r.Name, r.Failure), command+" --verify --out DIR")
+		warn(BackupFails, checkup.Say("The last verification of the backup %s failed: %s",
+			r.Name, r.Failure), command+" --verify --out DIR")
 	}
-	cure := say("The server's log says why; this tests the token: %s", command+" --verify --out DIR")
+	cure := checkup.Say("The server's log says why; this tests the token: %s", command+" --verify --out DIR")
 	switch {
 	case !r.Daily:
 	case j.UnwrittenBackup != nil && j.Now.Sub(r.NewestFile) >= backup.Interval:
-		warn(BackupOld, say("The daily manifest for %s cannot be written: %s", r.Name, j.UnwrittenBackup.Error()),
-			say("Mend that; the server tries again within ten minutes"))
+		warn(BackupOld, checkup.Say("The daily manifest for %s cannot be written: %s", r.Name, j.UnwrittenBackup.Error()),
+			checkup.Say("Mend that; the server tries again within ten minutes"))
 	case r.NewestFile.IsZero() && j.Uptime >= 2*backup.CheckInterval:
-		warn(BackupOld, say("hsm.backup_dir has no manifest for %s", r.Name), cure)
+		warn(BackupOld, checkup.Say("hsm.backup_dir has no manifest for %s", r.Name), cure)
 	case !r.NewestFile.IsZero() && j.Now.Sub(r.NewestFile) >= 2*backup.Interval:
-		warn(BackupOld, say("The last daily manifest for %s is from %s", r.Name, date(r.NewestFile)), cure)
+		warn(BackupOld, checkup.Say("The last daily manifest for %s is from %s", r.Name, checkup.Date(r.NewestFile)), cure)
 	}
 }

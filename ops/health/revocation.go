@@ -7,13 +7,14 @@ import (
 
 	"chancery/ca"
 	"chancery/ca/keyless"
+	"chancery/feature/checkup"
 	"chancery/internal/event"
 )
 
 // What keeps clients from learning whether a certificate is revoked.
 var (
-	CRLOld    = &Kind{Name: "crl-old", Job: Revocation, Event: event.CRLOld}
-	Responder = &Kind{Name: "ocsp", Job: Revocation, Event: event.OCSPOld}
+	CRLOld    = &checkup.Kind{Name: "crl-old", Job: checkup.Revocation, Event: event.CRLOld}
+	Responder = &checkup.Kind{Name: "ocsp", Job: checkup.Revocation, Event: event.OCSPOld}
 )
 
 // relied reports whether clients may still check certificates of an issuer.
@@ -29,7 +30,7 @@ func (j *judge) crls() {
 		if !j.relied(i) {
 			continue
 		}
-		end := End{Kind: EndOfCRL, Name: i.Name, Renews: j.keyObstacle(i.Key) == nil}
+		end := checkup.End{Kind: EndOfCRL, Name: i.Name, Renews: j.keyObstacle(i.Key) == nil}
 		for _, c := range i.CRLs {
 			if c.Number == 0 {
 				continue
@@ -54,10 +55,10 @@ func (j *judge) crls() {
 		}
 	}
 	if total == 0 {
-		j.summarize(Revocation, "no issuer in service has a CRL")
+		j.summarize(checkup.Revocation, "no issuer in service has a CRL")
 		return
 	}
-	j.summarize(Revocation, "%d of %d CRLs are valid", fresh, total)
+	j.summarize(checkup.Revocation, "%d of %d CRLs are valid", fresh, total)
 }
 
 // keylessCRLs reports the CRLs that nothing can renew since a restore, while an issuer below relies on them. It returns their ends.
@@ -84,58 +85,58 @@ func (j *judge) keylessCRLs() (ends []time.Time) {
 			ends = append(ends, at)
 		}
 		if own := ends[first:]; len(own) > 0 {
-			j.addEnd(End{Kind: EndOfCRL, Name: k.Name, At: slices.MinFunc(own, time.Time.Compare)})
+			j.addEnd(checkup.End{Kind: EndOfCRL, Name: k.Name, At: slices.MinFunc(own, time.Time.Compare)})
 		}
 	}
 	return ends
 }
 
 func (j *judge) keylessCRL(name string, ends time.Time, below string) {
-	f := Finding{Kind: CRLOld, Severity: Warning, Subject: name, Ends: ends}
-	f.Cure = say("Replace them with CAs under another root, and close them: %s", "chancery ceremony run FILE")
-	f.Text = say("The key that signs the CRL %s was not restored. From %s, clients that check the whole chain reject these CAs: %s",
-		name, date(ends), below)
+	f := checkup.Finding{Kind: CRLOld, Severity: checkup.Warning, Subject: name, Ends: ends}
+	f.Cure = checkup.Say("Replace them with CAs under another root, and close them: %s", "chancery ceremony run FILE")
+	f.Text = checkup.Say("The key that signs the CRL %s was not restored. From %s, clients that check the whole chain reject these CAs: %s",
+		name, checkup.Date(ends), below)
 	switch {
 	case !j.Now.Before(ends):
-		f.Severity = Broken
-		f.Public = "the CRL " + name + " expired at " + date(ends)
-	case j.within(Horizon, ends):
-		f.Public = "the CRL " + name + " is not being renewed, and ends at " + date(ends)
+		f.Severity = checkup.Broken
+		f.Public = "the CRL " + name + " expired at " + checkup.Date(ends)
+	case j.within(checkup.Horizon, ends):
+		f.Public = "the CRL " + name + " is not being renewed, and ends at " + checkup.Date(ends)
 	}
 	j.add(f)
 }
 
 func (j *judge) crl(i *Issuer, c ca.CRLRecord) {
-	name, ends := ca.CRLPath(i.Name, c.Shard, false), date(c.NextUpdate)
-	f := Finding{Kind: CRLOld, Severity: Warning, Subject: name, Ends: c.NextUpdate}
+	name, ends := ca.CRLPath(i.Name, c.Shard, false), checkup.Date(c.NextUpdate)
+	f := checkup.Finding{Kind: CRLOld, Severity: checkup.Warning, Subject: name, Ends: c.NextUpdate}
 	f.Public = "the CRL " + name + " is not being renewed, and ends at " + ends
 	o := j.keyObstacle(i.Key)
 	if o == nil && (j.Unwritten != nil || j.Unread != nil) {
-		o = &obstacle{why: say("nothing can be recorded"), cure: "chancery doctor"}
+		o = &checkup.Obstacle{Why: checkup.Say("nothing can be recorded"), Cure: "chancery doctor"}
 	}
 	// CRLs are renewed when half of their validity has passed.
 	late := j.within(c.NextUpdate.Sub(c.ThisUpdate)/4, c.NextUpdate)
 	if o == nil && late {
-		o = &obstacle{why: say("its successor is overdue, and the server's log says why"), cure: "chancery doctor"}
+		o = &checkup.Obstacle{Why: checkup.Say("its successor is overdue, and the server's log says why"), Cure: "chancery doctor"}
 	}
 	due := slices.ContainsFunc(i.Due, func(d ca.CRLRecord) bool { return d.Shard == c.Shard })
 	switch {
-	case o == nil, o.offline && !due && !late:
+	case o == nil, o.Offline && !due && !late:
 		return
 	case !j.Now.Before(c.NextUpdate):
-		f.Severity = Broken
-		f.Text = say("Clients reject the certificates of %s, because the CRL %s expired at %s: %s", i.Name, name, ends, o.why)
+		f.Severity = checkup.Broken
+		f.Text = checkup.Say("Clients reject the certificates of %s, because the CRL %s expired at %s: %s", i.Name, name, ends, o.Why)
 		f.Public = "the CRL " + name + " expired at " + ends
-	case o.offline && j.Now.Before(c.Renew):
-		f.Text = say("A certificate of %s was revoked, and its CRL does not list it yet: %s", i.Name, o.why)
+	case o.Offline && j.Now.Before(c.Renew):
+		f.Text = checkup.Say("A certificate of %s was revoked, and its CRL does not list it yet: %s", i.Name, o.Why)
 		f.Public = ""
 	default:
-		f.Text = say("No new CRL %s is signed, and clients reject the certificates of %s from %s: %s", name, i.Name, ends, o.why)
+		f.Text = checkup.Say("No new CRL %s is signed, and clients reject the certificates of %s from %s: %s", name, i.Name, ends, o.Why)
 	}
-	if o.offline && f.Severity == Warning {
+	if o.Offline && f.Severity == checkup.Warning {
 		f.Public = "" // routine for an offline key
 	}
-	f.Cure = o.cure
+	f.Cure = o.Cure
 	j.add(f)
 }
 
@@ -152,7 +153,7 @@ func (j *judge) responders() {
 		}
 		renewal := j.routeObstacle(ca.OCSPProfile, i.Name)
 		if j.Now.Before(ends) {
-			j.addEnd(End{Kind: EndOfResponder, Name: i.Name, At: ends, Renews: renewal == nil})
+			j.addEnd(checkup.End{Kind: EndOfResponder, Name: i.Name, At: ends, Renews: renewal == nil})
 		}
 		stop := j.keyObstacle(i.OCSP)
 		if stop == nil && !j.Now.Before(ends) {
@@ -160,27 +161,27 @@ func (j *judge) responders() {
 		}
 		switch {
 		case stop != nil:
-			j.add(Finding{
-				Kind: Responder, Severity: Broken, Subject: i.Name, Cure: stop.cure,
-				Text:   say("No OCSP responses are signed for %s: %s", i.Name, stop.why),
+			j.add(checkup.Finding{
+				Kind: Responder, Severity: checkup.Broken, Subject: i.Name, Cure: stop.Cure,
+				Text:   checkup.Say("No OCSP responses are signed for %s: %s", i.Name, stop.Why),
 				Public: "no OCSP responses are signed for the issuer " + i.Name,
 			})
-		case renewal != nil && j.within(renewal.horizon(), ends):
-			j.add(Finding{
-				Kind: Responder, Severity: Warning, Subject: i.Name, Cure: renewal.cure, Ends: ends,
-				Text: say("OCSP for %s stops at %s, because the certificate of its responder cannot be renewed: %s",
-					i.Name, date(ends), renewal.why),
-				Public: "the certificate of the OCSP responder of " + i.Name + " ends at " + date(ends),
+		case renewal != nil && j.within(horizonOf(renewal), ends):
+			j.add(checkup.Finding{
+				Kind: Responder, Severity: checkup.Warning, Subject: i.Name, Cure: renewal.Cure, Ends: ends,
+				Text: checkup.Say("OCSP for %s stops at %s, because the certificate of its responder cannot be renewed: %s",
+					i.Name, checkup.Date(ends), renewal.Why),
+				Public: "the certificate of the OCSP responder of " + i.Name + " ends at " + checkup.Date(ends),
 			})
 		}
 	}
 }
 
-// horizon returns how long before its end a certificate that cannot be renewed is reported. One from an offline key never can
+// horizonOf returns how long before its end a certificate that cannot be renewed is reported. One from an offline key never can
 // without officers, and a responder's lasts only 30 days, so it is reported when it is due.
-func (o *obstacle) horizon() time.Duration {
-	if o.offline {
-		return Horizon / 3
+func horizonOf(o *checkup.Obstacle) time.Duration {
+	if o.Offline {
+		return checkup.Horizon / 3
 	}
-	return Horizon
+	return checkup.Horizon
 }

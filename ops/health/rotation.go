@@ -3,13 +3,14 @@ package health
 import (
 	"context"
 
+	"chancery/feature/checkup"
 	"chancery/hsmstore"
 	"chancery/hsmstore/versions"
 	"chancery/internal/event"
 )
 
 // RotationDue is a key on a schedule that has no prepared version left.
-var RotationDue = &Kind{Name: "rotation-due", Job: Keys, Event: event.KeyExpiring, NoticeSubject: "versions of {subject}"}
+var RotationDue = &checkup.Kind{Name: "rotation-due", Job: checkup.Keys, Event: event.KeyExpiring, NoticeSubject: "versions of {subject}"}
 
 // Rotated is a key with a schedule.
 type Rotated struct {
@@ -65,12 +66,12 @@ func (j *judge) rotations() {
 	for _, r := range j.Rotated {
 		current, last := j.versionsOf(r)
 		k, due := j.keyByName[versions.Name(r.Name, current)], r.Start(max(last+1, r.Next))
-		if r.EveryDays == 0 || k == nil || k.State != hsmstore.KeyUsable || current < last || !j.within(Horizon, due) {
+		if r.EveryDays == 0 || k == nil || k.State != hsmstore.KeyUsable || current < last || !j.within(checkup.Horizon, due) {
 			continue
 		}
-		j.add(Finding{
-			Kind: RotationDue, Severity: Warning, Subject: r.Name, Ends: due, Cure: "chancery key rotate " + r.Name + " --ahead 4",
-			Text: say("The key %s has no prepared version for its rotation at %s", r.Name, date(due)),
+		j.add(checkup.Finding{
+			Kind: RotationDue, Severity: checkup.Warning, Subject: r.Name, Ends: due, Cure: "chancery key rotate " + r.Name + " --ahead 4",
+			Text: checkup.Say("The key %s has no prepared version for its rotation at %s", r.Name, checkup.Date(due)),
 		})
 	}
 }

@@ -8,26 +8,35 @@ import (
 
 	"chancery/audit"
 	"chancery/audit/verify"
+	"chancery/feature/checkup"
 	"chancery/hsmstore"
 	"chancery/internal/event"
 )
 
 // What can be wrong with a node itself.
 var (
-	LedgerClosed   = &Kind{Name: "ledger-closed", Job: Server, Event: event.LedgerAlarm}
-	LedgerAlarm    = &Kind{Name: "ledger-alarm", Job: Server, Event: event.LedgerAlarm}
-	CRLWrong       = &Kind{Name: "crl-wrong", Job: Revocation, Event: event.LedgerAlarm}
-	CRLAhead       = &Kind{Name: "crl-ahead", Job: Revocation, Event: event.CRLOld, NoticeSubject: "clock of {node}"}
-	ClockRanAhead  = &Kind{Name: "clock-ran-ahead", Job: Server, Event: event.CRLOld, NoticeSubject: "clock of {node}"}
-	ClockJumped    = &Kind{Name: "clock-jumped", Job: Server, Event: event.ServerProblem, NoticeSubject: "clock jump at {node}"}
-	ClockDiffers   = &Kind{Name: "clock-differs", Job: Server, Event: event.ServerProblem, NoticeSubject: "time at {node}"}
-	Unsynchronized = &Kind{Name: "clock-unsynchronized", Job: Server, Event: event.ServerProblem, NoticeSubject: "clock of {node}"}
-	Database       = &Kind{Name: "database", Job: Server, Event: event.ServerProblem, NoticeSubject: "database at {node}"}
-	DiskFull       = &Kind{Name: "disk-full", Job: Server, Event: event.ServerProblem, NoticeSubject: "writing {subject} at {node}"}
-	DiskLow        = &Kind{Name: "disk-low", Job: Server, Event: event.ServerProblem, NoticeSubject: "room for {subject} at {node}"}
-	NoHSM          = &Kind{Name: "no-hsm", Job: Server, Event: event.ServerProblem, NoticeSubject: "HSMs at {node}"}
-	HSMDown        = &Kind{Name: "hsm-down", Job: Server, Event: event.HSMMember, NoticeSubject: "{subject} at {node}"}
-	HSMIdle        = &Kind{Name: "hsm-idle", Job: Server}
+	LedgerClosed  = &checkup.Kind{Name: "ledger-closed", Job: checkup.Server, Event: event.LedgerAlarm}
+	LedgerAlarm   = &checkup.Kind{Name: "ledger-alarm", Job: checkup.Server, Event: event.LedgerAlarm}
+	CRLWrong      = &checkup.Kind{Name: "crl-wrong", Job: checkup.Revocation, Event: event.LedgerAlarm}
+	CRLAhead      = &checkup.Kind{Name: "crl-ahead", Job: checkup.Revocation, Event: event.CRLOld, NoticeSubject: "clock of {node}"}
+	ClockRanAhead = &checkup.Kind{Name: "clock-ran-ahead", Job: checkup.Server, Event: event.CRLOld, NoticeSubject: "clock of {node}"}
+	ClockJumped   = &checkup.Kind{
+		Name: "clock-jumped", Job: checkup.Server, Event: event.ServerProblem, NoticeSubject: "clock jump at {node}",
+	}
+	ClockDiffers   = &checkup.Kind{Name: "clock-differs", Job: checkup.Server, Event: event.ServerProblem, NoticeSubject: "time at {node}"}
+	Unsynchronized = &checkup.Kind{
+		Name: "clock-unsynchronized", Job: checkup.Server, Event: event.ServerProblem, NoticeSubject: "clock of {node}",
+	}
+	Database = &checkup.Kind{Name: "database", Job: checkup.Server, Event: event.ServerProblem, NoticeSubject: "database at {node}"}
+	DiskFull = &checkup.Kind{
+		Name: "disk-full", Job: checkup.Server, Event: event.ServerProblem, NoticeSubject: "writing {subject} at {node}",
+	}
+	DiskLow = &checkup.Kind{
+		Name: "disk-low", Job: checkup.Server, Event: event.ServerProblem, NoticeSubject: "room for {subject} at {node}",
+	}
+	NoHSM   = &checkup.Kind{Name: "no-hsm", Job: checkup.Server, Event: event.ServerProblem, NoticeSubject: "HSMs at {node}"}
+	HSMDown = &checkup.Kind{Name: "hsm-down", Job: checkup.Server, Event: event.HSMMember, NoticeSubject: "{subject} at {node}"}
+	HSMIdle = &checkup.Kind{Name: "hsm-idle", Job: checkup.Server}
 )
 
 // readiness finds what should make a load balancer pass this node by, the first cause first. It needs no stored facts, and of
@@ -40,22 +49,22 @@ func (j *judge) readiness() {
 		case a.Closed:
 			explained = true
 			f.Kind, f.Part = LedgerClosed, "ledger"
-			f.Text = say("The ledger is closed, and nothing is signed: %s", a)
+			f.Text = checkup.Say("The ledger is closed, and nothing is signed: %s", a)
 			f.Public = "the ledger is closed, nothing is signed: " + a.String()
 		case a.Promise == "P4":
 			f.Kind, f.Part = CRLWrong, "ca"
-			f.Text = say("An issuer signs no certificates until its CRL is reissued: %s", a)
+			f.Text = checkup.Say("An issuer signs no certificates until its CRL is reissued: %s", a)
 			f.Public = "an issuer cannot sign certificates: " + a.String()
 		default:
 			continue
 		}
-		f.Severity = Broken
+		f.Severity = checkup.Broken
 		j.add(f)
 	}
 	if j.CRLAhead != nil {
-		j.add(Finding{
-			Kind: CRLAhead, Severity: Broken, Subject: "clock", Part: "ca",
-			Text: say("Clients reject all certificates of an issuer: %s", j.CRLAhead),
+		j.add(checkup.Finding{
+			Kind: CRLAhead, Severity: checkup.Broken, Subject: "clock", Part: "ca",
+			Text: checkup.Say("Clients reject all certificates of an issuer: %s", j.CRLAhead),
 			Cure: "chancery doctor",
 			Public: "clients will reject all certificates of an issuer: its CRL is dated ahead of the clock and could not be replaced; " +
 				"the log has the cause",
@@ -64,10 +73,10 @@ func (j *judge) readiness() {
 	for _, d := range j.Disks {
 		if d.Err != nil {
 			explained = true
-			j.add(Finding{
-				Kind: DiskFull, Severity: Broken, Subject: d.Use, Part: "ledger",
-				Text: say("Nothing is signed, because %s cannot be written: %s", d.Dir, d.Err),
-				Cure: say("Make room on that disk, or repair it; never delete or shorten a journal"),
+			j.add(checkup.Finding{
+				Kind: DiskFull, Severity: checkup.Broken, Subject: d.Use, Part: "ledger",
+				Text: checkup.Say("Nothing is signed, because %s cannot be written: %s", d.Dir, d.Err),
+				Cure: checkup.Say("Make room on that disk, or repair it; never delete or shorten a journal"),
 				Err:  fmt.Errorf("%w: nothing can be recorded in %s: %w", audit.ErrUnavailable, d.Dir, d.Err),
 			})
 		}
@@ -76,39 +85,39 @@ func (j *judge) readiness() {
 		j.add(databaseFinding(err, j.Unwritten != nil))
 	}
 	if !j.HSMsReady && !slices.ContainsFunc(j.Disks, func(d Disk) bool { return d.Err != nil }) { // workers stop on a full disk
-		j.add(Finding{
-			Kind: NoHSM, Severity: Broken, Subject: "HSMs", Part: "hsm",
-			Text: say("No HSM can sign for an issuer or for the ledger"),
-			Cure: say("%s names the cause. If every HSM is lost for good: %s", "chancery doctor", "chancery hsm replace --help"),
+		j.add(checkup.Finding{
+			Kind: NoHSM, Severity: checkup.Broken, Subject: "HSMs", Part: "hsm",
+			Text: checkup.Say("No HSM can sign for an issuer or for the ledger"),
+			Cure: checkup.Say("%s names the cause. If every HSM is lost for good: %s", "chancery doctor", "chancery hsm replace --help"),
 			Err:  fmt.Errorf("hsm: %w", hsmstore.ErrUnavailable),
 		})
 	}
 }
 
-func databaseFinding(err error, unwritten bool) Finding {
-	f := Finding{
-		Kind: Database, Severity: Broken, Subject: "database",
-		Text:   say("Health could not be read from the database, so this report may be out of date: %s", err),
-		Cure:   say("Check the database and the network to it, then: %s", "chancery doctor"),
+func databaseFinding(err error, unwritten bool) checkup.Finding {
+	f := checkup.Finding{
+		Kind: Database, Severity: checkup.Broken, Subject: "database",
+		Text:   checkup.Say("Health could not be read from the database, so this report may be out of date: %s", err),
+		Cure:   checkup.Say("Check the database and the network to it, then: %s", "chancery doctor"),
 		Public: "the database cannot be read",
 	}
 	if unwritten {
-		f.Text = say("Nothing is signed, revoked or decrypted, because nothing can be recorded: %s", err)
+		f.Text = checkup.Say("Nothing is signed, revoked or decrypted, because nothing can be recorded: %s", err)
 		f.Part, f.Err, f.Public = "ledger", fmt.Errorf("ledger: %w", err), ""
 	}
 	switch {
 	case errors.Is(err, audit.ErrSchema):
-		f.Cure = say("Upgrade this node")
+		f.Cure = checkup.Say("Upgrade this node")
 	case errors.Is(err, audit.ErrDiskFull):
-		f.Cure = say("Make room on that disk, or enlarge it; never delete or shorten a journal")
+		f.Cure = checkup.Say("Make room on that disk, or enlarge it; never delete or shorten a journal")
 	}
 	return f
 }
 
-func alarmFinding(a verify.Alarm) Finding {
-	f := Finding{
-		Kind: LedgerAlarm, Severity: Warning, Subject: a.Promise,
-		Text:   say("The ledger has an alarm: %s", a),
+func alarmFinding(a verify.Alarm) checkup.Finding {
+	f := checkup.Finding{
+		Kind: LedgerAlarm, Severity: checkup.Warning, Subject: a.Promise,
+		Text:   checkup.Say("The ledger has an alarm: %s", a),
 		Cure:   "chancery audit verify",
 		Public: a.String(),
 	}
@@ -129,28 +138,28 @@ func (j *judge) alarms() {
 
 func (j *judge) clock() {
 	for _, what := range j.CRLsReplaced[:min(1, len(j.CRLsReplaced))] { // one cause, however many CRLs
-		j.add(Finding{
-			Kind: ClockRanAhead, Severity: Warning, Subject: "clock",
-			Text:   say("Clients may reject new certificates: %s", what),
-			Cure:   say("Find out what set the clock, and renew certificates whose notBefore is in the future"),
+		j.add(checkup.Finding{
+			Kind: ClockRanAhead, Severity: checkup.Warning, Subject: "clock",
+			Text:   checkup.Say("Clients may reject new certificates: %s", what),
+			Cure:   checkup.Say("Find out what set the clock, and renew certificates whose notBefore is in the future"),
 			Public: what,
 		})
 	}
-	for _, doubt := range []Finding{
-		{Kind: ClockJumped, Severity: Warning, Public: j.ClockJump}, // it may have been a correction
-		{Kind: ClockDiffers, Severity: Broken, Public: j.ClockMismatch},
+	for _, doubt := range []checkup.Finding{
+		{Kind: ClockJumped, Severity: checkup.Warning, Public: j.ClockJump}, // it may have been a correction
+		{Kind: ClockDiffers, Severity: checkup.Broken, Public: j.ClockMismatch},
 	} {
 		if doubt.Public != "" {
 			doubt.Subject = "clock"
-			doubt.Text = say("Clients may reject new certificates: %s", doubt.Public)
-			doubt.Cure = say("Check the clock")
+			doubt.Text = checkup.Say("Clients may reject new certificates: %s", doubt.Public)
+			doubt.Cure = checkup.Say("Check the clock")
 			j.add(doubt)
 		}
 	}
 	if j.Unsynchronized != nil {
-		j.add(Finding{
-			Kind: Unsynchronized, Severity: Warning, Subject: "clock",
-			Text: say("No time service sets the clock, so certificates and CRLs may get wrong dates"),
+		j.add(checkup.Finding{
+			Kind: Unsynchronized, Severity: checkup.Warning, Subject: "clock",
+			Text: checkup.Say("No time service sets the clock, so certificates and CRLs may get wrong dates"),
 			Cure: "timedatectl set-ntp true",
 		})
 	}
@@ -162,10 +171,10 @@ const minFree = 1 << 30
 func (j *judge) disks() {
 	for _, d := range j.Disks {
 		if d.Err == nil && d.Size > 0 && d.Free < max(min(minFree, d.Size/2), d.Size/20) {
-			j.add(Finding{
-				Kind: DiskLow, Severity: Warning, Subject: d.Use,
-				Text: say("The disk of %s is nearly full: %d MiB are left", d.Dir, d.Free>>20),
-				Cure: say("Make room on that disk, or enlarge it; never delete or shorten a journal"),
+			j.add(checkup.Finding{
+				Kind: DiskLow, Severity: checkup.Warning, Subject: d.Use,
+				Text: checkup.Say("The disk of %s is nearly full: %d MiB are left", d.Dir, d.Free>>20),
+				Cure: checkup.Say("Make room on that disk, or enlarge it; never delete or shorten a journal"),
 			})
 		}
 	}
@@ -174,7 +183,7 @@ func (j *judge) disks() {
 func (j *judge) members() {
 	up := 0
 	for _, m := range j.Members {
-		f := Finding{Kind: HSMDown, Severity: Warning, Subject: m.Name, Cure: "chancery doctor --hsm " + m.Name}
+		f := checkup.Finding{Kind: HSMDown, Severity: checkup.Warning, Subject: m.Name, Cure: "chancery doctor --hsm " + m.Name}
 		switch m.State {
 		case hsmstore.Up:
 			up++
@@ -183,20 +192,20 @@ func (j *judge) members() {
 			continue
 		case hsmstore.Out:
 			f.Kind = HSMIdle
-			f.Text = say("HSM member %s is drained and gets no requests", m.Name)
+			f.Text = checkup.Say("HSM member %s is drained and gets no requests", m.Name)
 			f.Cure = "chancery hsm admit " + m.Name + " --reason TEXT"
 		case hsmstore.Starting:
-			f.Text = say("HSM member %s is starting", m.Name)
+			f.Text = checkup.Say("HSM member %s is starting", m.Name)
 		case hsmstore.Fenced:
-			f.Text = say("HSM member %s is fenced and needs an operator", m.Name)
+			f.Text = checkup.Say("HSM member %s is fenced and needs an operator", m.Name)
 			f.Cure += "; chancery hsm admit " + m.Name + " --reason TEXT"
 		default:
-			f.Text = say("HSM member %s is down", m.Name)
+			f.Text = checkup.Say("HSM member %s is down", m.Name)
 		}
 		if m.Err != nil {
 			f.Text += ": " + m.Err.Error()
 		}
 		j.add(f)
 	}
-	j.summarize(Server, "%d of %d HSMs are up", up, len(j.Members))
+	j.summarize(checkup.Server, "%d of %d HSMs are up", up, len(j.Members))
 }

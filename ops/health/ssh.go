@@ -6,12 +6,13 @@ import (
 	"strings"
 	"time"
 
+	"chancery/feature/checkup"
 	"chancery/internal/event"
 	"chancery/sshca"
 )
 
 // SSHHostEnds is about hosts that have not renewed their SSH certificates.
-var SSHHostEnds = &Kind{Name: "ssh-host-ends", Job: Certificates, Event: event.Expiring}
+var SSHHostEnds = &checkup.Kind{Name: "ssh-host-ends", Job: checkup.Certificates, Event: event.Expiring}
 
 // SSHHost is one that should have renewed.
 type SSHHost struct {
@@ -30,10 +31,10 @@ func (p *Parts) readSSH(ctx context.Context, s *Stored) error {
 			continue
 		}
 		if c.Broken != nil {
-			s.Routes = append(s.Routes, Route{Mount: "ssh " + c.Name, Err: c.Broken})
+			s.Routes = append(s.Routes, checkup.Route{Mount: "ssh " + c.Name, Err: c.Broken})
 		}
 		for _, signer := range c.Signers() {
-			r := Route{Mount: "ssh " + c.Name + " " + string(signer.Type) + "s", KeyAlone: true}
+			r := checkup.Route{Mount: "ssh " + c.Name + " " + string(signer.Type) + "s", KeyAlone: true}
 			r.Key, r.Err = p.SSH.Check(ctx, signer)
 			s.Routes = append(s.Routes, r)
 		}
@@ -56,10 +57,10 @@ func overdueSSHHosts(j *judge) {
 	for _, h := range hosts[:min(len(hosts), 5)] {
 		first = append(first, h.Name)
 	}
-	j.add(Finding{
-		Kind: SSHHostEnds, Severity: Warning, Subject: "ssh", Ends: hosts[0].Ends,
-		Text: say("SSH hosts that have not renewed their certificates: %d. From %s on, these end first: %s",
-			len(hosts), date(hosts[0].Ends), strings.Join(first, ", ")),
-		Cure: say("Renew on the hosts, or revoke those that are gone: %s", "chancery ssh list --type host --ends-within 30d"),
+	j.add(checkup.Finding{
+		Kind: SSHHostEnds, Severity: checkup.Warning, Subject: "ssh", Ends: hosts[0].Ends,
+		Text: checkup.Say("SSH hosts that have not renewed their certificates: %d. From %s on, these end first: %s",
+			len(hosts), checkup.Date(hosts[0].Ends), strings.Join(first, ", ")),
+		Cure: checkup.Say("Renew on the hosts, or revoke those that are gone: %s", "chancery ssh list --type host --ends-within 30d"),
 	})
 }

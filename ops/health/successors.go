@@ -4,15 +4,20 @@ import (
 	"maps"
 	"slices"
 
+	"chancery/feature/checkup"
 	"chancery/internal/event"
 	"chancery/ops/successors"
 )
 
 // What the CA needs in order to outlive its certificates (P13).
 var (
-	SuccessorDue   = &Kind{Name: "successor-due", Job: Certificates, Event: event.SuccessorDue}
-	RootRetires    = &Kind{Name: "root-retires", Job: Certificates, Event: event.IssuerExpiring, NoticeSubject: "trust in {subject}"}
-	IssuerUnusable = &Kind{Name: "issuer-unusable", Job: Certificates, Event: event.IssuanceStopped, NoticeSubject: "loading {subject}"}
+	SuccessorDue = &checkup.Kind{Name: "successor-due", Job: checkup.Certificates, Event: event.SuccessorDue}
+	RootRetires  = &checkup.Kind{
+		Name: "root-retires", Job: checkup.Certificates, Event: event.IssuerExpiring, NoticeSubject: "trust in {subject}",
+	}
+	IssuerUnusable = &checkup.Kind{
+		Name: "issuer-unusable", Job: checkup.Certificates, Event: event.IssuanceStopped, NoticeSubject: "loading {subject}",
+	}
 )
 
 // distributeHorizon is how long before the end of a replaced root its clients are recalled. Nothing shows whether they have the
@@ -22,7 +27,7 @@ const distributeHorizon = 180 * day
 // successorCure returns the step that replaces an issuer.
 func (j *judge) successorCure(i *Issuer) string {
 	if i.External && !i.Closed {
-		return say("Have the CA above it sign this request, then import the certificate: %s", "chancery ca csr "+i.Key)
+		return checkup.Say("Have the CA above it sign this request, then import the certificate: %s", "chancery ca csr "+i.Key)
 	}
 	for _, up := range j.chainOf(i) { // it may have to wait for the successor of a CA above it
 		if cure := j.waitingRequest(func(n successors.Need) bool { return n.Issuer == up.Name }); cure != "" {
@@ -50,9 +55,9 @@ func (j *judge) waitingRequest(matches func(successors.Need) bool) string {
 	case n.Obstacle == "":
 		return vote
 	case n.Approved:
-		return say("Request %s is approved, and waits for this: %s", n.Request, n.Obstacle)
+		return checkup.Say("Request %s is approved, and waits for this: %s", n.Request, n.Obstacle)
 	}
-	return say("Officers vote with %s and it also waits for this: %s", vote, n.Obstacle)
+	return checkup.Say("Officers vote with %s and it also waits for this: %s", vote, n.Obstacle)
 }
 
 // successors reports the issuers that are in the last third of their lives, and the roots that clients must stop relying on.
@@ -62,29 +67,31 @@ func (j *judge) successors() {
 		if i == nil || i.Successor != "" {
 			continue
 		}
-		f := Finding{Kind: SuccessorDue, Severity: Warning, Subject: i.Name, Ends: i.NotAfter, Cure: j.successorCure(i)}
+		f := checkup.Finding{Kind: SuccessorDue, Severity: checkup.Warning, Subject: i.Name, Ends: i.NotAfter, Cure: j.successorCure(i)}
 		switch {
 		case n.Request != "":
-			f.Text = say("%s needs a successor, as its end is %s, and the server has requested one", i.Name, date(i.NotAfter))
+			f.Text = checkup.Say("%s needs a successor, as its end is %s, and the server has requested one",
+				i.Name, checkup.Date(i.NotAfter))
 		case i.External:
-			f.Text = say("%s needs a new certificate, as its end is %s", i.Name, date(i.NotAfter))
+			f.Text = checkup.Say("%s needs a new certificate, as its end is %s", i.Name, checkup.Date(i.NotAfter))
 		default:
-			f.Text = say("%s needs a successor, as its end is %s, and none can be requested now: %s", i.Name, date(i.NotAfter), n.Obstacle)
+			f.Text = checkup.Say("%s needs a successor, as its end is %s, and none can be requested now: %s",
+				i.Name, checkup.Date(i.NotAfter), n.Obstacle)
 		}
 		if n.Failure != "" {
-			failure := say("the previous request failed: %s", n.Failure)
+			failure := checkup.Say("the previous request failed: %s", n.Failure)
 			f.Text += "; " + failure
 		}
 		j.add(f)
 	}
 	for _, i := range j.Issuers {
 		if i.Parent == i.Name && !i.External && i.Successor != "" && j.within(distributeHorizon, i.NotAfter) && j.Now.Before(i.NotAfter) {
-			j.add(Finding{
-				Kind: RootRetires, Severity: Warning, Subject: i.Name, Ends: i.NotAfter,
-				Text: say("Clients that trust only %s, and not %s, reject all certificates from %s",
-					i.Name, i.Successor, date(i.NotAfter)),
+			j.add(checkup.Finding{
+				Kind: RootRetires, Severity: checkup.Warning, Subject: i.Name, Ends: i.NotAfter,
+				Text: checkup.Say("Clients that trust only %s, and not %s, reject all certificates from %s",
+					i.Name, i.Successor, checkup.Date(i.NotAfter)),
 				Cure:   "chancery ca rotate " + i.Name,
-				Public: "the root " + i.Name + " ends at " + date(i.NotAfter) + "; its successor is " + i.Successor,
+				Public: "the root " + i.Name + " ends at " + checkup.Date(i.NotAfter) + "; its successor is " + i.Successor,
 			})
 		}
 	}
@@ -93,8 +100,8 @@ func (j *judge) successors() {
 // unusableIssuers reports those that did not load, or have constraints that cannot be applied.
 func (j *judge) unusableIssuers() {
 	for _, name := range slices.Sorted(maps.Keys(j.Unusable)) {
-		f := Finding{Kind: IssuerUnusable, Severity: Broken, Subject: name, Cure: "chancery audit verify"}
-		f.Text = say("The issuer %s signs no certificates: %s", name, j.Unusable[name])
+		f := checkup.Finding{Kind: IssuerUnusable, Severity: checkup.Broken, Subject: name, Cure: "chancery audit verify"}
+		f.Text = checkup.Say("The issuer %s signs no certificates: %s", name, j.Unusable[name])
 		f.Public = "the issuer " + name + " signs no certificates"
 		if i := j.issuerByName[name]; i != nil {
 			if !j.open(i) {

@@ -7,6 +7,7 @@ import (
 
 	. "chancery/test/kit/consoletest"
 
+	"chancery/feature/checkup"
 	"chancery/ops/health"
 )
 
@@ -24,6 +25,6 @@ func TestSettingsPage(t *testing.T) {
 	if strings.Contains(v.Get("/console/settings").Body.String(), "Not working") {
 		t.Error("a job is broken without a cause")
 	}
-	f.Findings = []health.Finding{{Kind: health.IssuerStopped, Severity: health.Broken}}
+	f.Findings = []checkup.Finding{{Kind: health.IssuerStopped, Severity: checkup.Broken}}
 	Has(t, v.Get("/console/settings"), 200, "Not working")
 }

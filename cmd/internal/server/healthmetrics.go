@@ -8,6 +8,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"chancery/ca"
+	"chancery/feature/checkup"
 	"chancery/ops/health"
 	"chancery/ops/jobs"
 	"chancery/ops/notices"
@@ -85,7 +86,7 @@ func (m healthMetrics) Collect(ch chan<- prometheus.Metric) {
 }
 
 func collectReport(g gauges, r *health.Report) {
-	for _, job := range health.Jobs {
+	for _, job := range checkup.Jobs {
 		g.set(healthState, float64(r.State(job)), string(job))
 	}
 	found := map[[3]string]int{}

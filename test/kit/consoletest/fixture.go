@@ -39,6 +39,7 @@ import (
 	"chancery/ca"
 	"chancery/ca/revocation"
 	"chancery/ca/san"
+	"chancery/feature/checkup"
 	"chancery/hsmstore"
 	"chancery/internal/refusal"
 	"chancery/ops/health"
@@ -317,7 +318,7 @@ type Fixture struct {
 	Backup       health.Recipient
 	BackupChecks []hsmstore.BackupCheck
 	BackupFault  error              // of whatever opens a backup token
-	Findings     []health.Finding   // besides what follows from Members and Keys
+	Findings     []checkup.Finding  // besides what follows from Members and Keys
 	written      []audit.Projection // through the catalog
 }
 

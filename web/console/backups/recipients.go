@@ -9,6 +9,7 @@ import (
 
 	"chancery/admin"
 	"chancery/audit"
+	"chancery/feature/checkup"
 	"chancery/hsmstore"
 	"chancery/ops/health"
 	"chancery/web/console/kit"
@@ -66,7 +67,7 @@ func (pg *Pages) show(w http.ResponseWriter, r *kit.Request, status int, refused
 	v := r.View("backups", "backups.title", nil)
 	d := backupsData{Answer: answer(v, facts), Refused: refused}
 	for _, f := range report.Shown() {
-		if f.Kind.Job == health.Restore {
+		if f.Kind.Job == checkup.Restore {
 			d.Findings = append(d.Findings, findingRow{kit.Untrusted(f.Text), kit.Untrusted(v.Advice(admin.ManageBackups, f.Cure))})
 		}
 	}

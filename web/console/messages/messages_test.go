@@ -89,7 +89,7 @@ func needsEntry(file string, parent ast.Node, text string) bool {
 		if strings.Contains(file, "ops/keys/") {
 			return called == "refusal.New" || called == "say" || called == "refuse"
 		}
-		return called == "refusal.New" && !strings.Contains(file, "/signing/") || called == "say" && strings.Contains(file, "/health/")
+		return called == "refusal.New" && !strings.Contains(file, "/signing/") || called == "checkup.Say"
 	case *ast.KeyValueExpr:
 		return types.ExprString(p.Key) == "Cure" || strings.HasSuffix(file, "drift/drift.go")
 	}

@@ -6,6 +6,7 @@ import (
 
 	"chancery/admin"
 	"chancery/audit"
+	"chancery/feature/checkup"
 	"chancery/hsmstore"
 	"chancery/ops/health"
 	. "chancery/test/kit/consoletest"
@@ -14,9 +15,9 @@ import (
 // The overview begins with what needs a person, and each number leads to its list. Someone who may see less is told less.
 func TestOverview(t *testing.T) {
 	f := Busy(t)
-	f.Findings = []health.Finding{
-		{Kind: health.CRLOld, Severity: health.Warning, Text: "CRL issuing.crl is stale", Cure: "look at the log"},
-		{Kind: health.IssuerStopped, Severity: health.Broken, Text: "no certificates", Affects: []string{"profile smime"}},
+	f.Findings = []checkup.Finding{
+		{Kind: health.CRLOld, Severity: checkup.Warning, Text: "CRL issuing.crl is stale", Cure: "look at the log"},
+		{Kind: health.IssuerStopped, Severity: checkup.Broken, Text: "no certificates", Affects: []string{"profile smime"}},
 	}
 	f.Board.Put("officer:bob", admin.GenerateKey,
 		`{"name":"x","purpose":"code","algorithm":"P-256"}`, admin.GenerateKeyAct("x", "code", "P-256", nil))
@@ -45,8 +46,10 @@ func TestOverview(t *testing.T) {
 
 func TestOverviewLeadsToWhatIsStuck(t *testing.T) {
 	f := Filled(t)
-	f.Findings = []health.Finding{
-		{Kind: health.IssuerStopped, Severity: health.Broken, Subject: "ca", Text: "stopped", Cure: "chancery key enable k1 --reason TEXT"},
+	f.Findings = []checkup.Finding{
+		{
+			Kind: health.IssuerStopped, Severity: checkup.Broken, Subject: "ca", Text: "stopped", Cure: "chancery key enable k1 --reason TEXT",
+		},
 	}
 	a := f.Board.Put("officer:ada", admin.GenerateKey, `{"name":"k2"}`, "x")
 	a.WaitsFor = "its SO PIN is missing"

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"chancery/admin"
+	"chancery/feature/checkup"
 	"chancery/ops/health"
 	"chancery/web/console/approvals"
 	"chancery/web/console/kit"
@@ -63,18 +64,18 @@ func requestNotices(v *kit.View, pending []*admin.Approval) (out []notice) {
 // healthNotices shows the report. Someone who may not read it learns only that requests for certificates may fail.
 func healthNotices(v *kit.View, report *health.Report) (out []notice) {
 	if !v.MayOn(admin.ReadSettings, admin.Resource{}) {
-		if report.State(health.Certificates) == health.Broken {
+		if report.State(checkup.Certificates) == checkup.Broken {
 			out = append(out, notice{State: v.Badge("bad", "notice.cannotIssue")})
 		}
 		return out
 	}
 	for _, f := range report.Shown() {
 		tone := "warn"
-		if f.Severity == health.Broken || f.Kind == health.HSMDown || f.Kind == health.LedgerAlarm { // these need someone now
+		if f.Severity == checkup.Broken || f.Kind == health.HSMDown || f.Kind == health.LedgerAlarm { // these need someone now
 			tone = "bad"
 		}
 		button := ""
-		if f.Kind.Job == health.Restore {
+		if f.Kind.Job == checkup.Restore {
 			button = "notice.backUp"
 		}
 		out = append(out, notice{
@@ -89,12 +90,12 @@ func healthNotices(v *kit.View, report *health.Report) (out []notice) {
 }
 
 // placeOf returns the page on which a finding is dealt with.
-func placeOf(f health.Finding) urls.Path {
+func placeOf(f checkup.Finding) urls.Path {
 	if rest, disabled := strings.CutPrefix(f.Cure, "chancery key enable "); disabled { // whatever that key stops
 		key, _, _ := strings.Cut(rest, " ")
 		return urls.Keys.Show(key)
 	}
-	if f.Subject == "more" && f.Kind.Job == health.Keys {
+	if f.Subject == "more" && f.Kind.Job == checkup.Keys {
 		return urls.Keys.List()
 	}
 	switch f.Kind {
@@ -112,17 +113,17 @@ func placeOf(f health.Finding) urls.Path {
 		return urls.SSH.Find(urls.SSHFilter{Type: "host"}, 0)
 	case health.EndpointBroken:
 		return urls.Endpoints.List()
-	case health.KeyStopped, health.KeyAway, health.KeyCertificate, health.QuotaSpent:
+	case checkup.KeyStopped, health.KeyAway, health.KeyCertificate, health.QuotaSpent:
 		return urls.Keys.Show(f.Subject)
 	case health.CredentialEnds, health.Ownerless, health.AccountKey, health.Superseded:
 		return urls.Machines.List()
 	}
 	switch f.Kind.Job {
-	case health.Certificates, health.Revocation:
+	case checkup.Certificates, checkup.Revocation:
 		return urls.CAs.List()
-	case health.Keys:
+	case checkup.Keys:
 		return urls.Keys.List()
-	case health.Restore:
+	case checkup.Restore:
 		return urls.Backups.List()
 	}
 	return urls.Settings.Page()

@@ -4,7 +4,7 @@ import (
 	"net/http"
 
 	"chancery/admin"
-	"chancery/ops/health"
+	"chancery/feature/checkup"
 	"chancery/ops/notices"
 	"chancery/web/console/kit"
 )
@@ -25,7 +25,7 @@ type jobRow struct {
 	State kit.Badge
 }
 
-var tones = map[health.Severity]string{health.OK: "ok", health.Warning: "warn", health.Broken: "bad"}
+var tones = map[checkup.Severity]string{checkup.OK: "ok", checkup.Warning: "warn", checkup.Broken: "bad"}
 
 type settingRow struct {
 	Key, Value, Source kit.Untrusted
@@ -44,7 +44,7 @@ func (pg *Pages) showSettings(w http.ResponseWriter, r *kit.Request, d settingsD
 	d.Started = v.Timestamp(s.Started)
 	d.Notices = pg.Targets
 	report := pg.Health(r.Context())
-	for _, job := range health.Jobs {
+	for _, job := range checkup.Jobs {
 		state := report.State(job)
 		d.Jobs = append(d.Jobs, jobRow{v.Lang.Text("job." + string(job)), v.Badge(tones[state], "health."+state.String())})
 	}
