@@ -20,5 +20,6 @@ func (s *Server) Running() feature.Running {
 		Routes:   []feature.Route{{Prefix: "/acme/", Handler: s.Handler()}},
 		Loops:    []feature.Loop{s.Run},
 		Policies: feature.Reviewer{Check: s.checkPolicies, Warn: s.warnOfPolicies},
+		Health:   s.healthCheck(),
 	}
 }

@@ -10,6 +10,7 @@ type Status struct {
 	Jobs     []Job     `json:"jobs"`
 	Findings []Finding `json:"findings"` // worst first
 	Ends     []End     `json:"ends"`     // within 30 days, earliest first
+	Notes    []Note    `json:"notes,omitempty"`
 }
 
 // Job is something that users rely on the CA for.
@@ -37,4 +38,11 @@ type End struct {
 	Name   string    `json:"name"`
 	At     time.Time `json:"at"`
 	Renews bool      `json:"renews"` // the server renews it, and nothing prevents that now
+}
+
+// Note is advice about a CA in which nothing is wrong because of it. It belongs to no job, and changes no state.
+type Note struct {
+	Check string `json:"check"`
+	Text  string `json:"text"`
+	Cure  string `json:"cure"`
 }

@@ -3,6 +3,8 @@ package feature
 import (
 	"context"
 	"net/http"
+
+	"chancery/feature/checkup"
 )
 
 // Declaration is what a feature says of itself without a server.
@@ -42,6 +44,8 @@ type Running struct {
 
 	// Policies judges changes of policies before the vote.
 	Policies Reviewer
+	// Health is its part in the report of the server's health.
+	Health checkup.Check
 }
 
 // Route is a protocol that a feature serves itself, and whose callers it authenticates. Its parts of the REST API and of the console

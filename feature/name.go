@@ -24,6 +24,9 @@ const (
 // Names returns all features, in the order of the manual.
 func Names() []Name { return []Name{ACME, Signing, Encryption, Devices, SSH, Vault} }
 
+// ReportOrder returns the features in the order of their findings in the health report, which is released output.
+func ReportOrder() []Name { return []Name{Vault, Devices, SSH, ACME, Encryption, Signing} }
+
 // Set says which features are on. In the zero value all are, as in a server without the setting.
 type Set struct {
 	off []Name

@@ -17,5 +17,6 @@ func (s *Service) Running() feature.Running {
 	return feature.Running{
 		Name:     feature.Encryption,
 		Policies: feature.Reviewer{Check: s.checkPolicies, Warn: s.warnOfPolicies},
+		Health:   s.healthCheck(),
 	}
 }

@@ -16,6 +16,7 @@ func Feature() feature.Declaration {
 // Running returns what the feature does in a server.
 func (s *Signer) Running() feature.Running {
 	return feature.Running{
-		Name: feature.Signing,
+		Name:   feature.Signing,
+		Health: s.healthCheck(),
 	}
 }

@@ -20,6 +20,7 @@ func (s *Service) Running() feature.Running {
 	return feature.Running{
 		Name:     feature.SSH,
 		Policies: feature.Reviewer{Check: s.checkPolicies, Warn: warnOfPolicies},
+		Health:   s.healthCheck(),
 	}
 }
 

@@ -16,7 +16,7 @@ func Feature() feature.Declaration {
 }
 
 // Running returns what the feature does in a server. The two protocols are packages above this one, so it is given their handlers.
-func (s *Service) Running(est, scep http.Handler) feature.Running {
+func (s *Service) Running(est, scep http.Handler, node Node) feature.Running {
 	return feature.Running{
 		Name: feature.Devices,
 		Routes: []feature.Route{
@@ -24,5 +24,6 @@ func (s *Service) Running(est, scep http.Handler) feature.Running {
 			{Prefix: SCEPPrefix, Handler: scep, Plain: true},
 		},
 		Policies: feature.Reviewer{Check: checkPolicies, Warn: s.warnOfPolicies},
+		Health:   s.healthCheck(node),
 	}
 }

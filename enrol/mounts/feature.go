@@ -15,9 +15,10 @@ func Feature() feature.Declaration {
 }
 
 // Running returns what the feature does in a server.
-func (s *Service) Running() feature.Running {
+func (s *Service) Running(api API) feature.Running {
 	return feature.Running{
 		Name:     feature.Vault,
 		Policies: feature.Reviewer{Check: s.checkPolicies, Warn: warnOfPolicies},
+		Health:   s.healthCheck(api),
 	}
 }

@@ -10,6 +10,9 @@ import (
 // Horizon is how long before an end it is announced, at the latest.
 const Horizon = 30 * 24 * time.Hour
 
+// MaxShown is how many findings or ends of one kind a view lists.
+const MaxShown = 20
+
 // Job is something that users rely on the CA for.
 type Job string
 

@@ -1,20 +1,51 @@
 package checkup
 
-import "time"
+import (
+	"context"
+	"fmt"
+	"time"
 
-// Route leads from a profile, or a provisioner with one of its profiles, to the issuer that signs.
+	"chancery/audit"
+	"chancery/ca/certprofile"
+)
+
+// Route leads from a profile, or from a policy with one of its profiles, to the issuer or key that signs.
 type Route struct {
-	Profile     string
-	Provisioner string // "": the profile itself
-	Mount       string // a role of a PKI mount or a provisioner of devices, in words, in place of one of ACME
-	Issuer      string
-	Key         string // that it needs besides the issuer's, or ""
-	Validity    time.Duration
-	KeyAlone    bool      // there is no issuer, as with SSH
-	RootsEnd    time.Time // of those that vouch for its devices; zero: it has none
-	NoListener  bool      // its devices have certificates to show, and this node asks for none
-	Requests    bool      // it certifies CSRs
-	Shipped     bool      // the profile or provisioner is as it came with the program
-	InUse       bool      // it is shipped and fails, and certificates that it gave are still valid
-	Err         error     // why profile, provisioner and issuer do not fit together
+	Policy   string // as findings name it, such as "provisioner default"; "": the profile itself
+	Profile  string
+	Purpose  audit.Purpose // of the keys of the cluster that the profile is for, if any
+	Issuer   string
+	Key      string // that it needs besides the issuer's, or ""
+	KeyAlone bool   // that key signs, and there is no issuer
+	Validity time.Duration
+	RootsEnd time.Time // of those that vouch for its devices; zero: it has none
+	Requests bool      // the profile itself certifies CSRs
+	Shipped  bool      // the profile or policy is as it came with the program
+	InUse    bool      // it is shipped and fails, and certificates that it gave are still valid
+
+	Err  error  // why policy, profile and issuer do not fit together
+	Cure string // for Err; "": the policy must be corrected
+}
+
+// Route follows a profile, which must fit a policy, to the issuer that signs in the place of the named one. The caller names the policy.
+func (s *Setup) Route(ctx context.Context, issuer, profileName string, fits func(*certprofile.Profile) error) Route {
+	r := Route{Profile: profileName}
+	profile := s.Profiles[profileName]
+	if profile == nil {
+		r.Err = fmt.Errorf("there is no profile %q", profileName)
+		return r
+	}
+
+	r.Validity = profile.Validity.Std()
+	if r.Err = fits(profile); r.Err != nil {
+		return r
+	}
+
+	if issuer != "" {
+		issuer, _ = s.Registry.ServingIssuer(ctx, issuer) // it fails only without a name
+	}
+	route, err := s.Registry.Route(profile, issuer)
+	r.Issuer = route.Issuer
+	r.Err = err
+	return r
 }

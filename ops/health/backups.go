@@ -6,12 +6,7 @@ import (
 	"slices"
 	"time"
 
-	"chancery/admin"
 	"chancery/audit"
-	"chancery/hsmstore"
-	"chancery/internal/refusal"
-	"chancery/kms"
-	"chancery/kms/tenant"
 	"chancery/ops/backup"
 )
 
@@ -20,7 +15,9 @@ import (
 type backupEntries struct {
 	low, top          uint64
 	manifest, wrapped map[string]Entry
-	dataObject        Entry // the last one that a PKCS #11 program stored
+	dataObject        Entry // the last one that needs a manifest
+
+	needsManifest func(audit.Leaf) bool
 }
 
 // searchTime bounds a search of the ledger in one reading; the next one continues it.
@@ -29,7 +26,7 @@ const searchTime = 500 * time.Millisecond
 // follow reads the events below size that are new, and older ones until each recipient's last manifest is known.
 func (b *backupEntries) follow(ctx context.Context, entries audit.FindStorage, size uint64, recipients []Recipient) (err error) {
 	if b.manifest == nil || len(recipients) == 0 {
-		*b = backupEntries{low: size, top: size, manifest: map[string]Entry{}, wrapped: map[string]Entry{}}
+		*b = backupEntries{low: size, top: size, manifest: map[string]Entry{}, wrapped: map[string]Entry{}, needsManifest: b.needsManifest}
 	}
 	for below := size; below > b.top; {
 		if below, err = b.readPage(ctx, entries, below); err != nil {
@@ -64,8 +61,7 @@ func (b *backupEntries) readPage(ctx context.Context, entries audit.FindStorage,
 		if err != nil { // the sweeper reports entries that do not decode
 			continue
 		}
-		event, _ := l.Get(audit.TagState)
-		if l.Op == audit.OpTenantKey && tenant.Event(event) == tenant.Stored && e.Index > b.dataObject.Index {
+		if e.Index > b.dataObject.Index && b.needsManifest(l) {
 			b.dataObject = Entry{e.Index, l.Time}
 		}
 		if l.Op != audit.OpBackup {
@@ -97,6 +93,7 @@ func (p *Parts) readRecipients(ctx context.Context, s *Stored) error {
 			s.Recipients = append(s.Recipients, Recipient{RecipientStatus: r, Daily: p.BackupDir != ""})
 		}
 	}
+	p.backups.needsManifest = p.Features.needsManifest
 	if err := p.backups.follow(ctx, p.Entries, size, s.Recipients); err != nil {
 		return err
 	}
@@ -116,53 +113,18 @@ func (p *Parts) readRecipients(ctx context.Context, s *Stored) error {
 	return nil
 }
 
-func (p *Parts) readEncryption(ctx context.Context, s *Stored) error {
-	keys, err := p.Sealer.Keys(ctx, admin.Principal{Kind: admin.ByAdminToken})
-	if err != nil {
-		return err
-	}
-	saved := savedKeys(s)
-	waiting, begun := 0, time.Now()
-	for _, k := range keys {
-		newest := k.Newest()
-		if k.Purpose != audit.PurposeSealing || newest.State() == hsmstore.KeyDestroyed {
-			continue
-		}
-		e := EncryptionKey{Name: k.Name, Encrypts: !newest.Lost() || !k.Policy.VendorBackup}
-		for _, v := range k.Versions() {
-			if v.Number >= k.Policy.OldestVersion {
-				e.Versions = append(e.Versions, v.Name())
-			}
-		}
-		// The exact answer may take a search of the ledger, which is remembered. The finding about the backup covers the rest.
-		shown := waiting < maxShown || slices.ContainsFunc(k.Versions(), kms.Version.Lost)
-		if !saved(newest) && !k.Policy.VendorBackup && shown && time.Since(begun) < searchTime {
-			current, err := p.Sealer.Current(ctx, k)
-			if err != nil && !refusal.Is(err, refusal.WrongState) {
-				return err
-			}
-			e.Encrypts = err == nil && !current.Lost() && current.State() != hsmstore.KeyDestroyed
-			if current.Number != newest.Number && !newest.Lost() {
-				e.Waiting = newest.Name()
-				waiting++
-			}
-		}
-		s.Encryption = append(s.Encryption, e)
-	}
-	return nil
-}
-
-// savedKeys returns a function that reports whether a version is on a backup token and older than that token's last manifest.
-func savedKeys(s *Stored) func(kms.Version) bool {
+// backedUp returns [checkup.Setup.BackedUp].
+func (s *Stored) backedUp() func(key string, entry uint64) bool {
 	missing := map[[2]string]bool{}
 	for _, r := range s.Recipients {
 		for _, name := range r.Missing {
 			missing[[2]string{r.Name, name}] = true
 		}
 	}
-	return func(v kms.Version) bool {
-		return s.LeftOut[v.Name()] == "" && slices.ContainsFunc(s.Recipients, func(r Recipient) bool {
-			return r.Searching || v.CreationEntry() < r.Manifest.Index && !missing[[2]string{r.Name, v.Name()}]
+
+	return func(key string, entry uint64) bool {
+		return s.LeftOut[key] == "" && slices.ContainsFunc(s.Recipients, func(r Recipient) bool {
+			return r.Searching || entry < r.Manifest.Index && !missing[[2]string{r.Name, key}]
 		})
 	}
 }

@@ -4,6 +4,8 @@
 // A [Monitor] gathers [Facts], and [Judge] turns them into a report. Gathering signs nothing, and takes a few queries however
 // many keys there are. While the database is away, the facts that it gave last are judged at the present time.
 //
-// To add a check: put what it needs into [Facts], declare its [Kind], and report a [Finding] from one of [checks]. Its texts need
-// entries in web/console/messages/health.ja.json, and its kind a row in docs/operating/monitoring.md.
+// This package checks what every CA has. Each feature declares its own [checkup.Check], and [Features] only loops over them.
+//
+// To add a check here: put what it needs into [Facts], declare its [checkup.Kind], and report a [checkup.Finding] from one of [checks].
+// Its texts need entries in web/console/messages/health.ja.json, and its kind a row in docs/operating/monitoring.md.
 package health

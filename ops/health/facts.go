@@ -49,6 +49,7 @@ type Live struct {
 	Needs           []successors.Need // what is near its end, with the request for it
 	ClockJump       string            // how the clock jumped within the last hour; "": it did not
 	ClockMismatch   string            // how it differs from the database server's; "": it does not
+	Off             Off
 }
 
 // OwnCertificate is the certificate with which the server answers.
@@ -78,19 +79,18 @@ type Stored struct {
 	Issuers         []Issuer
 	Routes          []checkup.Route
 	KeyCertificates map[ca.KeyCertificate]time.Time // when the last valid certificate of a key of the cluster ends
-	Supplied        map[string]time.Time            // by key: when the certificate in its signing policy ends
-	Encryption      []EncryptionKey
 	Rotated         []Rotated
-	Quotas          []checkup.Quota
+	Quotas          []Quota
 	QuotasFree      time.Time         // the end of the hour for which they were read
 	Recipients      []Recipient       // that are not removed
 	LeftOut         map[string]string // keys that no backup can hold, and why
 	Machines        []admin.Machine   // not revoked, and not expired for longer than the horizon
 	Ownerless       map[string]bool   // IDs of those whose owner may no longer give their roles
-	Logins          map[string]error  // of programs: those that fail, by name
 	PolicyMistakes  []PolicyMistake
-	SSHOverdue      []SSHHost
 	Retried         []jobs.Job // CRL uploads and notices that keep failing
+
+	Judges []func(*checkup.Present) checkup.Verdict // of the features, each with the facts that it has gathered
+	Use    Use                                      // empty in development
 }
 
 // Issuer is an issuer with its CRLs.
@@ -103,14 +103,6 @@ type Issuer struct {
 	CRLs      []ca.CRLRecord
 	Due       []ca.CRLRecord  // those to be reissued, if its key is offline
 	Keyless   keyless.Issuers // the CAs above it that a restore could not bring back
-}
-
-// EncryptionKey is a sealing key with all its versions.
-type EncryptionKey struct {
-	Name     string
-	Versions []string // keys of the cluster that are not retired
-	Waiting  string   // the newest version, if it does not encrypt for lack of a backup
-	Encrypts bool     // some version does
 }
 
 // Recipient is a backup token.

@@ -8,7 +8,6 @@ import (
 	"chancery/audit"
 	"chancery/feature/checkup"
 	"chancery/internal/event"
-	"chancery/signing"
 )
 
 // What stops certificates, now or later.
@@ -18,24 +17,18 @@ var (
 	IssuerShortens = &checkup.Kind{Name: "issuer-shortens", Job: checkup.Certificates, Event: event.IssuerShortening}
 	IssuerEnds     = &checkup.Kind{Name: "issuer-ends", Job: checkup.Certificates, Event: event.IssuerExpiring}
 
+	DeviceRootEnds  = &checkup.Kind{Name: "device-root-ends", Job: checkup.Certificates, Event: event.IssuerExpiring}
 	SubordinateEnds = &checkup.Kind{Name: "subordinate-ends", Job: checkup.Certificates, Event: event.IssuerExpiring}
 )
 
-func nameOf(r checkup.Route) string {
-	if r.Mount != "" {
-		return r.Mount
-	}
-	if r.Provisioner != "" {
-		return "provisioner " + r.Provisioner
-	}
-	return "profile " + r.Profile
-}
+// nameOf returns what findings call a route.
+func nameOf(r checkup.Route) string { return cmp.Or(r.Policy, "profile "+r.Profile) }
 
 // setUp reports whether the CA is meant to issue by a route. A shipped profile that its issuer was never made for is not, such
 // as smime under an issuer for TLS. Nor is the default provisioner, which cannot be removed, once its profile excludes ACME and no
 // client is left to renew.
 func setUp(r checkup.Route) bool {
-	return (r.Provisioner+r.Mount != "" || r.Requests) && (r.Err == nil || !r.Shipped || r.InUse)
+	return (r.Policy != "" || r.Requests) && (r.Err == nil || !r.Shipped || r.InUse)
 }
 
 // chainOf returns an issuer and the local ones above it.
@@ -97,7 +90,7 @@ func (j *judge) issuance() {
 			j.add(checkup.Finding{
 				Kind: RouteBroken, Severity: checkup.Broken, Subject: name,
 				Text:   checkup.Say("Every request to %s is refused: %s", name, r.Err),
-				Cure:   routeCure(r.Err),
+				Cure:   cmp.Or(r.Cure, checkup.Say("Correct the policy: %s", "chancery apply -f DIR")),
 				Public: "a profile or provisioner cannot issue certificates",
 			})
 			continue
@@ -115,7 +108,7 @@ func (j *judge) issuance() {
 			continue
 		}
 		o := j.issuerObstacle(r.Issuer)
-		if o == nil || o.Offline && r.Provisioner+r.Mount == "" { // people can wait for officers, programs cannot
+		if o == nil || o.Offline && r.Policy == "" { // people can wait for officers, programs cannot
 			continue
 		}
 		works[name] = false
@@ -135,10 +128,12 @@ func (j *judge) issuance() {
 			})
 		}
 	}
-	j.logins()
-	deviceRootEnds(j)
-	missingListeners(j)
-	overdueSSHHosts(j)
+
+	// What has stopped comes before the roots that end, and other warnings after them.
+	j.addDeclared(checkup.Certificates, checkup.Broken)
+	j.deviceRootEnds()
+	j.addDeclared(checkup.Certificates, checkup.Warning)
+
 	working := 0
 	for _, ok := range works {
 		if ok {
@@ -146,9 +141,34 @@ func (j *judge) issuance() {
 		}
 	}
 	j.summarize(checkup.Certificates, "%d of %d profiles and provisioners can issue", working, len(works))
-	if at := slices.IndexFunc(j.Routes, func(r checkup.Route) bool { return r.Provisioner != "" && !setUp(r) }); at >= 0 {
+	if at := slices.IndexFunc(j.Routes, func(r checkup.Route) bool { return r.Policy != "" && !setUp(r) }); at >= 0 {
 		off := j.Routes[at]
 		j.summarize(checkup.Certificates, "%s; %s is off: %s", j.report.Summary[checkup.Certificates], nameOf(off), off.Err)
+	}
+}
+
+// deviceRootEnds announces the end of the roots that vouch for the devices of a route.
+func (j *judge) deviceRootEnds() {
+	told := map[string]bool{} // a provisioner has a route for each profile
+	for _, r := range j.Routes {
+		name := nameOf(r)
+		if r.RootsEnd.IsZero() || !j.within(3*checkup.Horizon, r.RootsEnd) || told[name] {
+			continue
+		}
+		told[name] = true
+
+		ends := checkup.Date(r.RootsEnd)
+		f := checkup.Finding{
+			Kind: DeviceRootEnds, Severity: checkup.Warning, Subject: name, Ends: r.RootsEnd,
+			Text: checkup.Say("A root that vouches for the devices of %s ends on %s", name, ends),
+			Cure: checkup.Say("Add its successor to the policy: %s", "chancery apply -f DIR"),
+		}
+		if j.within(0, r.RootsEnd) {
+			f.Severity = checkup.Broken
+			f.Text = checkup.Say("A root that vouches for the devices of %s expired on %s, so they are refused", name, ends)
+			f.Public = "a root that vouches for devices has expired"
+		}
+		j.add(f)
 	}
 }
 
@@ -169,7 +189,7 @@ func (j *judge) reliance(i *Issuer) (all, shortened []string) {
 	}
 	for _, r := range j.Routes {
 		validity := r.Validity
-		if r.Shipped && r.Profile == signing.ProfileFor(audit.PurposeTimestamp) { // it would warn for most of the issuer's life
+		if r.Shipped && r.Purpose == audit.PurposeTimestamp { // it would warn for most of the issuer's life
 			if !j.stamps {
 				continue
 			}
@@ -251,7 +271,7 @@ func (j *judge) subordinateEnds() {
 
 // routeObstacle returns why the keys of the cluster get no certificates of a profile, or nil. issuer may be "".
 func (j *judge) routeObstacle(profile, issuer string) *checkup.Obstacle {
-	at := slices.IndexFunc(j.Routes, func(r checkup.Route) bool { return r.Profile == profile && r.Provisioner+r.Mount == "" })
+	at := slices.IndexFunc(j.Routes, func(r checkup.Route) bool { return r.Profile == profile && r.Policy == "" })
 	if at < 0 {
 		return nil // the database has not been read yet
 	}

@@ -11,15 +11,16 @@ import (
 	"chancery/hsmstore"
 )
 
-// checks are all that is judged.
+// checks are all that is judged. Findings of one job and severity stay in this order.
 var checks = []func(*judge){
+	(*judge).askFeatures,
 	(*judge).readiness, (*judge).alarms, (*judge).clock, (*judge).disks, (*judge).members,
 	(*judge).issuance, (*judge).unusableIssuers, (*judge).issuerEnds, (*judge).subordinateEnds, (*judge).successors,
 	(*judge).crls, (*judge).responders, (*judge).deliveries,
-	(*judge).quotas, (*judge).keys, (*judge).encryptionKeys, (*judge).keyCertificates, (*judge).rotations,
+	(*judge).quotas, (*judge).keys, (*judge).addAllDeclared, (*judge).rotations,
 	(*judge).restore, (*judge).archive,
 	(*judge).https, (*judge).credentials, policyMistakes, (*judge).endpoints,
-	(*judge).qualifySummaries,
+	(*judge).qualifySummaries, (*judge).unusedFeatures,
 }
 
 // Judge makes the report for a set of facts.
@@ -38,7 +39,8 @@ type judge struct {
 	report       *Report
 	keyByName    map[string]*hsmstore.KeyInfo
 	issuerByName map[string]*Issuer
-	stamps       bool // there is a key for timestamps
+	declared     checkup.Verdict // of the features, until it is in the report
+	stamps       bool            // there is a key for timestamps
 }
 
 func newJudge(f *Facts) *judge {

@@ -22,10 +22,12 @@ import (
 	"chancery/hsmstore"
 	"chancery/hsmstore/gather"
 	"chancery/internal/event"
+	"chancery/kms"
 	"chancery/ops/health"
 	"chancery/ops/jobs"
 	"chancery/ops/notices"
 	"chancery/ops/publish"
+	"chancery/signing"
 	"chancery/test/kit/manual"
 )
 
@@ -55,10 +57,23 @@ const (
 	responder, release, orders, ordersTwo = 2, 3, 4, 5
 )
 
+// facts are those of a CA with signing and encryption.
+type facts struct {
+	health.Facts
+	signing.HealthFacts
+	Encryption kms.HealthFacts
+}
+
+func (f *facts) report() *health.Report { return health.Judge(&f.Facts) }
+
 // sound is a CA of some age in which nothing but time has passed.
-func sound(age time.Duration) *health.Facts {
+func sound(age time.Duration) *facts {
 	now := start.Add(age)
-	f := &health.Facts{Now: now, Node: "n1"}
+	f := &facts{Facts: health.Facts{Now: now, Node: "n1"}}
+	f.Judges = []func(*checkup.Present) checkup.Verdict{
+		func(p *checkup.Present) checkup.Verdict { return f.Encryption.Judge(p) },
+		func(p *checkup.Present) checkup.Verdict { return f.Judge(p) },
+	}
 	f.HSMsReady = true
 	f.Members = []hsmstore.MemberStatus{{Name: "alpha", State: hsmstore.Up}, {Name: "beta", State: hsmstore.Up}}
 	f.Keys = []hsmstore.KeyInfo{
@@ -72,12 +87,12 @@ func sound(age time.Duration) *health.Facts {
 	f.Routes = []checkup.Route{
 		{Profile: "tls-server", Issuer: "issuing", Validity: 90 * day, Requests: true, Shipped: true},
 		{Profile: "code-signing", Issuer: "issuing", Validity: year, Requests: true, Shipped: true},
-		{Profile: "time-stamping", Issuer: "issuing", Validity: 3 * year, Requests: true, Shipped: true},
+		{Profile: "time-stamping", Purpose: audit.PurposeTimestamp, Issuer: "issuing", Validity: 3 * year, Requests: true, Shipped: true},
 		{Profile: "ocsp", Issuer: "issuing", Validity: 30 * day, Shipped: true},
-		{Profile: "tls-server", Provisioner: "default", Issuer: "issuing", Validity: 90 * day},
+		{Profile: "tls-server", Policy: "provisioner default", Issuer: "issuing", Validity: 90 * day},
 	}
 	f.KeyCertificates = map[ca.KeyCertificate]time.Time{certificate("responder", "ocsp"): now.Add(20 * day)}
-	f.Encryption = []health.EncryptionKey{{Name: "orders", Versions: []string{"orders", "orders.v2"}, Encrypts: true}}
+	f.Encryption = kms.HealthFacts{{Name: "orders", Versions: []string{"orders", "orders.v2"}, Encrypts: true}}
 	f.LeftOut = map[string]string{}
 	f.Recipients = []health.Recipient{{Manifest: health.Entry{Index: 9, At: now}, Wrapped: health.Entry{Index: 8}}}
 	f.Recipients[0].Name, f.Recipients[0].Keys = "far", len(f.Keys)
@@ -88,24 +103,25 @@ func certificate(key, profile string) ca.KeyCertificate {
 	return ca.KeyCertificate{Key: sha256.Sum256([]byte(key)), Issuer: sha256.Sum256([]byte("issuing")), Profile: profile}
 }
 
-func machine(f *health.Facts, name string, age, left time.Duration) *admin.Machine {
+func machine(f *facts, name string, age, left time.Duration) *admin.Machine {
 	f.Machines = append(f.Machines, admin.Machine{Name: name, Created: f.Now.Add(-age), Expires: f.Now.Add(left)})
 	return &f.Machines[len(f.Machines)-1]
 }
 
-func quota(f *health.Facts, inHour, inAll uint64, left time.Duration) {
+func quota(f *facts, inHour, inAll uint64, left time.Duration) {
 	used := gather.Used{InHour: inHour, InAll: inAll}
-	f.Quotas = []checkup.Quota{{Key: "release", Quota: gather.Quota{PerHour: 10, Total: 100}, Used: used}}
+	limit := checkup.Quota{Key: "release", Quota: gather.Quota{PerHour: 10, Total: 100}}
+	f.Quotas = []health.Quota{{Quota: limit, Used: used}}
 	f.QuotasFree = f.Now.Add(left)
 }
 
-func offlineRoot(f *health.Facts) {
+func offlineRoot(f *facts) {
 	f.Members = append(f.Members, hsmstore.MemberStatus{Name: "safe", State: hsmstore.Inactive, Role: hsmstore.RoleOffline})
 	f.Keys[root].Members, f.Keys[root].Ready = []string{"safe"}, nil
 }
 
 // lostRoot adds an issuer whose root a restore could not bring back.
-func lostRoot(f *health.Facts, left time.Duration) *health.Issuer {
+func lostRoot(f *facts, left time.Duration) *health.Issuer {
 	below := issuer("below", 5*year, f.Now)
 	below.Parent, below.Key = "below", "issuing"
 	last := map[uint64]*revocation.Published{0: {NextUpdate: f.Now.Add(left)}}
@@ -115,7 +131,7 @@ func lostRoot(f *health.Facts, left time.Duration) *health.Issuer {
 }
 
 // lose makes keys, and the issuers of their names, lost.
-func lose(f *health.Facts, keys ...int) {
+func lose(f *facts, keys ...int) {
 	for _, n := range keys {
 		f.Keys[n].Members, f.Keys[n].Ready = nil, nil
 		if n <= issuing {
@@ -134,7 +150,6 @@ func found(r *health.Report) string {
 }
 
 func TestJudge(t *testing.T) {
-	type facts = health.Facts
 	page, err := fs.ReadFile(manual.Repository, "docs/operating/monitoring.md")
 	if err != nil {
 		t.Fatal(err)
@@ -238,7 +253,7 @@ func TestJudge(t *testing.T) {
 			rotated("shared", 3*day, time.Hour, time.Hour)
 		}, "credential-replaced forgotten, credential-replaced shared"},
 		{"accounts beside routes without a profile", func(f *facts) {
-			f.Routes = append(f.Routes, checkup.Route{Mount: "ssh default users", KeyAlone: true, Key: "release"})
+			f.Routes = append(f.Routes, checkup.Route{Policy: "ssh default users", KeyAlone: true, Key: "release"})
 			machine(f, "token", day, year)
 			machine(f, "no-certificate", day, year).Kind = admin.MachineCertificate
 		}, ""},
@@ -278,7 +293,7 @@ func TestJudge(t *testing.T) {
 	} {
 		f := sound(year)
 		c.change(f)
-		r := health.Judge(f)
+		r := f.report()
 		if got := found(r); got != c.want {
 			t.Errorf("%s: found %q, want %q", c.name, got, c.want)
 		}
@@ -304,7 +319,6 @@ func TestJudge(t *testing.T) {
 }
 
 func TestCuresOfKeys(t *testing.T) {
-	type facts = health.Facts
 	succeed := func(f *facts) { f.Issuers[root].Successor = "root-2" }
 	for _, c := range []struct {
 		lost       []int
@@ -327,7 +341,7 @@ func TestCuresOfKeys(t *testing.T) {
 		f := sound(year)
 		lose(f, c.lost...)
 		c.change(f)
-		r := health.Judge(f)
+		r := f.report()
 		if first, _, _ := strings.Cut(found(r), ", "); first != c.want || !strings.Contains(r.Findings[0].Cure, c.cure) {
 			t.Errorf("lost %v: want %s with the cure %q, found %+v", c.lost, c.want, c.cure, r.Findings)
 		}
@@ -337,11 +351,11 @@ func TestCuresOfKeys(t *testing.T) {
 func TestSummariesAgreeWithTheState(t *testing.T) {
 	f := sound(year)
 	quota(f, 10, 99, time.Minute)
-	if got := health.Judge(f).Summary[checkup.Keys]; got != "5 of 6 keys can be used" {
+	if got := f.report().Summary[checkup.Keys]; got != "5 of 6 keys can be used" {
 		t.Errorf("with a used-up quota: %q", got)
 	}
 	f.HSMsReady = false
-	if got := health.Judge(f).Summary[checkup.Revocation]; !strings.Contains(got, "cannot sign") {
+	if got := f.report().Summary[checkup.Revocation]; !strings.Contains(got, "cannot sign") {
 		t.Errorf("without an HSM: %q", got)
 	}
 }
@@ -350,7 +364,7 @@ func TestSummariesAgreeWithTheState(t *testing.T) {
 func TestEndsAreAnnounced(t *testing.T) {
 	first := map[string]time.Duration{}
 	for age := day; age < 6*year; age += day {
-		r := health.Judge(sound(age))
+		r := sound(age).report()
 		for _, f := range r.Findings {
 			if _, seen := first[f.Kind.Name]; !seen {
 				first[f.Kind.Name] = 5*year - age
@@ -371,12 +385,12 @@ func TestEndsAreAnnounced(t *testing.T) {
 func TestEndOfRoot(t *testing.T) {
 	f := sound(15*year + day)
 	f.Issuers[issuing].NotBefore, f.Issuers[issuing].NotAfter = start.Add(14*year), start.Add(19*year)
-	if got := found(health.Judge(f)); got != "issuer-shortens root" {
+	if got := found(f.report()); got != "issuer-shortens root" {
 		t.Errorf("found %q", got)
 	}
 	f.Now = start.Add(20*year - day)
 	f.Issuers[issuing].Closed = true
-	if got := found(health.Judge(f)); strings.Contains(got, "issuer-ends") || strings.Contains(got, "issuer-shortens") {
+	if got := found(f.report()); strings.Contains(got, "issuer-ends") || strings.Contains(got, "issuer-shortens") {
 		t.Errorf("after the rollover: %q", got)
 	}
 }
@@ -392,7 +406,7 @@ func TestTroubles(t *testing.T) {
 		f.Keys = append(f.Keys, k)
 	}
 	var got []string
-	for _, trouble := range health.Judge(f).Troubles() {
+	for _, trouble := range f.report().Troubles() {
 		got = append(got, string(trouble.Event)+" "+trouble.Subject)
 	}
 	for _, want := range []string{"hsm.member-down beta at n1", "hsm.member-down key k0 at n1", "crl.old clock of n1"} {
@@ -408,6 +422,6 @@ func BenchmarkJudge(b *testing.B) {
 		f.Keys = append(f.Keys, key(fmt.Sprint("k", i), audit.PurposeCode))
 	}
 	for b.Loop() {
-		health.Judge(f)
+		f.report()
 	}
 }

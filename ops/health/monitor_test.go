@@ -14,7 +14,7 @@ import (
 
 // database is a source that can fail, or hang whatever its context says.
 type database struct {
-	facts *health.Facts
+	facts *facts
 	reads int
 	err   error
 	hang  chan struct{}

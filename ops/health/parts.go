@@ -8,7 +8,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"chancery/acme"
 	"chancery/admin"
 	"chancery/admin/policy"
 	"chancery/audit"
@@ -18,28 +17,20 @@ import (
 	"chancery/ca/endpoint"
 	"chancery/ca/keyless"
 	"chancery/ca/revocation"
-	"chancery/enrol/devices"
-	"chancery/enrol/intune"
-	"chancery/feature"
 	"chancery/feature/checkup"
 	"chancery/hsmstore"
 	"chancery/hsmstore/gather"
 	"chancery/internal/certfile"
-	"chancery/kms"
 	"chancery/ops/archiver"
 	"chancery/ops/backup"
 	"chancery/ops/jobs"
 	"chancery/ops/notices"
 	"chancery/ops/publish"
 	"chancery/ops/successors"
-	"chancery/signing"
-	"chancery/sshca"
 )
 
 // Parts are the parts of a running server. They implement [Sources].
 type Parts struct {
-	PolicyKinds feature.PolicyKinds
-
 	Node      string
 	Started   time.Time
 	Ledger    *audit.Ledger
@@ -48,24 +39,17 @@ type Parts struct {
 	Authority *ca.Authority
 	Publisher *revocation.Publisher
 	Policies  *policy.Book
-	Sealer    *kms.Service
 	Copies    *backup.Copies
 	Keyless   keyless.Issuers
 	Endpoints *endpoint.Watcher
-	SSH       *sshca.Service
+	Features  Features
+	Dev       bool // features are on to be tried, so none is noted as unused
 
-	Rows        Rows
-	Quotas      Quotas
-	Entries     audit.FindStorage
-	Jobs        jobs.Storage
-	Machines    *admin.Machines
-	Logins      func(ctx context.Context) (map[string]error, error) // see [workload.Service.Failures]
-	Intune      func(context.Context, intune.Settings) error        // logs in to a tenant
-	ESTListener bool                                                // this node has one that asks for client certificates
-	Orders      func(ctx context.Context, f acme.OrderFilter, after acme.Cursor, limit int) ([]acme.Order, error)
-
-	SCEP func(ctx context.Context, p *devices.Provisioner, issuer string) error // see scep.Server.CheckRA
-	Dev  bool                                                                   // there is a built-in provisioner of devices
+	Rows     Rows
+	Quotas   Quotas
+	Entries  audit.FindStorage
+	Jobs     jobs.Storage
+	Machines *admin.Machines
 
 	Disks        []Disk
 	BackupDir    string
@@ -73,7 +57,6 @@ type Parts struct {
 	Archive      func() archiver.State
 	Needs        func() []successors.Need
 	Clock        func() (jump, mismatch string)
-	ACMENames    acme.Names   // of the default provisioner, until officers define it
 	Synchronized func() error // nil: the clock is not judged
 
 	UnwrittenBackup *atomic.Pointer[error] // see [backup.Service.RunDaily]
@@ -104,6 +87,7 @@ func (p *Parts) Live(all bool) Live {
 	l.Uptime = time.Since(p.Started)
 	l.Members = p.HSM.Members()
 	l.Keys = p.HSM.Keys()
+	l.Off = p.Features.off()
 	l.Copies = p.Copies.States()
 	if err := p.UnwrittenBackup.Load(); err != nil {
 		l.UnwrittenBackup = *err
@@ -139,8 +123,7 @@ func (p *Parts) Stored(ctx context.Context) (s Stored, err error) {
 		return s, fmt.Errorf("reading machines: %w", err)
 	}
 	for _, read := range []func(context.Context, *Stored) error{
-		p.readIssuers, p.readRoutes, p.readKeyCertificates, p.readRecipients, p.readEncryption, p.readQuotas, p.readRetried,
-		p.readSchedules, p.readPolicyMistakes,
+		p.readIssuers, p.readRecipients, p.readSetup, p.readRetried, p.readSchedules, p.readPolicyMistakes,
 	} {
 		if err := read(ctx, &s); err != nil {
 			return s, err
@@ -199,101 +182,85 @@ func earliestEnd(end time.Time, certificates [][]byte) time.Time {
 	return end
 }
 
-func (p *Parts) readRoutes(ctx context.Context, s *Stored) error {
+// readSetup reads the profiles, and what the features make of the CA as it is set up. The recipients must have been read.
+func (p *Parts) readSetup(ctx context.Context, s *Stored) error {
 	set, err := p.Policies.InForce(ctx)
 	if err != nil {
 		return err
 	}
-	registry := p.Authority.Registry
-	profiles, err := registry.Profiles(ctx)
+	profiles, err := p.Authority.Registry.Profiles(ctx)
 	if err != nil {
 		return err
 	}
-	byName := map[string]*certprofile.Profile{}
+
+	setup := &checkup.Setup{
+		Policies: set, Registry: p.Authority.Registry, Profiles: map[string]*certprofile.Profile{},
+		Keys: p.HSM.Keys(), BackedUp: s.backedUp(),
+	}
 	for _, profile := range profiles {
-		byName[profile.Name] = profile
+		setup.Profiles[profile.Name] = profile
+	}
+	s.Routes = profileRoutes(setup, profiles)
+
+	if !p.Dev {
+		if s.Use, err = p.Features.Use(ctx, setup); err != nil {
+			return err
+		}
+	}
+	return p.readFeatures(ctx, s, setup)
+}
+
+// profileRoutes returns a route for each profile that is not for CAs, and for each that cannot be read.
+func profileRoutes(setup *checkup.Setup, profiles []*certprofile.Profile) (routes []checkup.Route) {
+	for _, profile := range profiles {
 		if profile.IsCA() {
 			continue
 		}
-		_, changed := set.Find(ca.ProfilePolicy, profile.Name)
-		route, err := registry.Route(profile, "")
-		s.Routes = append(s.Routes, checkup.Route{
-			Profile: profile.Name, Issuer: route.Issuer, Validity: time.Duration(profile.Validity),
+
+		_, changed := setup.Policies.Find(ca.ProfilePolicy, profile.Name)
+		route, err := setup.Registry.Route(profile, "")
+		routes = append(routes, checkup.Route{
+			Profile: profile.Name, Purpose: profile.Purpose, Issuer: route.Issuer, Validity: profile.Validity.Std(),
 			Requests: profile.For(certprofile.Requests), Shipped: !changed, Err: err,
 		})
 	}
-	for _, d := range set.Kind(ca.ProfilePolicy) {
-		if byName[d.Name] == nil {
-			s.Routes = append(s.Routes, checkup.Route{Profile: d.Name, Requests: true, Err: ca.CheckProfile(d.Name, d.JSON)})
+
+	for _, d := range setup.Policies.Kind(ca.ProfilePolicy) {
+		if setup.Profiles[d.Name] == nil {
+			routes = append(routes, checkup.Route{Profile: d.Name, Requests: true, Err: ca.CheckProfile(d.Name, d.JSON)})
 		}
 	}
-	if err := p.readPrograms(ctx, s, set, byName); err != nil {
-		return err
-	}
-	if err := p.readSSH(ctx, s); err != nil {
-		return err
-	}
-	provisioners := set.Kind(acme.PolicyKind)
-	_, defined := set.Find(acme.PolicyKind, acme.DefaultProvisioner)
-	if !defined {
-		provisioners = append(provisioners, policy.Document{Name: acme.DefaultProvisioner, JSON: []byte("{}")})
-	}
-	for _, d := range provisioners {
-		provisioner, err := acme.ReadProvisioner(d.Name, d.JSON)
-		if err != nil {
-			s.Routes = append(s.Routes, checkup.Route{Provisioner: d.Name, Err: err})
-			continue
-		}
-		shipped := false
-		if d.Name == acme.DefaultProvisioner && !defined {
-			provisioner.Names = p.ACMENames
-			shipped = len(p.ACMENames.Permit) == 0
-		}
-		for _, name := range provisioner.Offered() {
-			r := checkup.Route{Provisioner: d.Name, Profile: name, Shipped: shipped, Err: fmt.Errorf("there is no profile %q", name)}
-			if profile := byName[name]; profile != nil {
-				r.Validity = time.Duration(profile.Validity)
-				r.Issuer, r.Err = provisioner.Route(profile, registry.Route)
-			}
-			if provisioner.Attestation != nil {
-				r.RootsEnd = provisioner.Attestation.RootsEnd()
-			}
-			if r.Shipped && r.Err != nil {
-				if r.InUse, err = p.hasClients(ctx, r); err != nil {
-					return err
-				}
-			}
-			s.Routes = append(s.Routes, r)
-		}
-	}
-	return nil
+	return routes
 }
 
-// hasClients reports whether one of the newest orders got a certificate by a route, which its client will want to renew.
-func (p *Parts) hasClients(ctx context.Context, r checkup.Route) (bool, error) {
-	newest, err := p.Orders(ctx, acme.OrderFilter{Status: acme.Valid}, acme.Cursor{}, 500)
-	if err != nil {
-		return false, fmt.Errorf("reading ACME orders: %w", err)
-	}
-	return slices.ContainsFunc(newest, func(o acme.Order) bool {
-		return o.Provisioner == r.Provisioner && time.Since(o.Created) < r.Validity
-	}), nil
-}
-
-func (p *Parts) readKeyCertificates(ctx context.Context, s *Stored) error {
-	set, err := p.Policies.InForce(ctx)
+// readFeatures gathers the facts of the features. Their quotas and certificates take one query each, however many they are.
+func (p *Parts) readFeatures(ctx context.Context, s *Stored, setup *checkup.Setup) error {
+	all, err := p.Features.Gather(ctx, setup)
 	if err != nil {
 		return err
 	}
-	s.Supplied = map[string]time.Time{}
-	for _, d := range set.Kind(signing.PolicyKind) {
-		if ends := signing.SuppliedUntil(d.JSON); !ends.IsZero() {
-			s.Supplied[d.Name] = ends
+
+	var quotas []checkup.Quota
+	var certified [][32]byte
+	for _, facts := range all {
+		s.Routes = append(s.Routes, facts.Routes...)
+		quotas = append(quotas, facts.Quotas...)
+		certified = append(certified, facts.Certified...)
+		if facts.Judge != nil {
+			s.Judges = append(s.Judges, facts.Judge)
 		}
 	}
-	var keys [][32]byte
+
+	if err := p.readKeyCertificates(ctx, s, certified); err != nil {
+		return err
+	}
+	return p.readQuotas(ctx, s, quotas)
+}
+
+// readKeyCertificates reads when the certificates end of OCSP responders, of service accounts, and of some other keys.
+func (p *Parts) readKeyCertificates(ctx context.Context, s *Stored, keys [][32]byte) (err error) {
 	for _, k := range p.HSM.AllKeys() {
-		if k.State() == hsmstore.KeyUsable && (k.Purpose() == audit.PurposeOCSP || signing.ProfileFor(k.Purpose()) != "") {
+		if k.State() == hsmstore.KeyUsable && k.Purpose() == audit.PurposeOCSP {
 			keys = append(keys, sha256.Sum256(k.SPKI()))
 		}
 	}

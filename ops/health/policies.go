@@ -22,8 +22,12 @@ func (p *Parts) readPolicyMistakes(ctx context.Context, s *Stored) error {
 		return err
 	}
 
+	kinds := p.Features.PolicyKinds
 	for _, d := range set.All() {
-		if mistakes := p.PolicyKinds.RequesterMistakes(d.Kind, d.Name, d.JSON); len(mistakes) > 0 {
+		if kind, _ := kinds.Find(d.Kind); !p.Features.On.Has(kind.Feature) {
+			continue
+		}
+		if mistakes := kinds.RequesterMistakes(d.Kind, d.Name, d.JSON); len(mistakes) > 0 {
 			s.PolicyMistakes = append(s.PolicyMistakes, PolicyMistake{Policy: d.Kind + " " + d.Name, Mistake: mistakes[0]})
 		}
 	}

@@ -5,28 +5,29 @@ import (
 	"fmt"
 	"time"
 
-	"chancery/admin"
 	"chancery/feature/checkup"
 	"chancery/hsmstore/gather"
-	"chancery/hsmstore/versions"
-	"chancery/signing"
 )
 
 // QuotaSpent is a key whose policy allows no more uses.
 var QuotaSpent = &checkup.Kind{Name: "quota-spent", Job: checkup.Keys}
 
-func (p *Parts) readQuotas(ctx context.Context, s *Stored) error {
-	limits, err := p.limits(ctx)
-	if err != nil {
-		return err
-	}
+// Quota is the limit in the policy of a key, with what has been used of it.
+type Quota struct {
+	checkup.Quota
+	gather.Used
+}
+
+// readQuotas reads how much has been used of those that set a limit.
+func (p *Parts) readQuotas(ctx context.Context, s *Stored, quotas []checkup.Quota) error {
 	var counters [][32]byte
-	for _, q := range limits {
+	for _, q := range quotas {
 		if q.PerHour > 0 || q.Total > 0 {
-			s.Quotas = append(s.Quotas, q)
+			s.Quotas = append(s.Quotas, Quota{Quota: q})
 			counters = append(counters, q.Counter)
 		}
 	}
+
 	now := time.Now()
 	used, err := p.Quotas.QuotasUsed(ctx, counters, now)
 	if err != nil {
@@ -37,32 +38,6 @@ func (p *Parts) readQuotas(ctx context.Context, s *Stored) error {
 	}
 	s.QuotasFree = now.Truncate(time.Hour).Add(time.Hour)
 	return nil
-}
-
-// limits returns those of the keys that encrypt or decrypt, and of those with a signing policy.
-func (p *Parts) limits(ctx context.Context) (all []checkup.Quota, err error) {
-	keys, err := p.Sealer.Keys(ctx, admin.Principal{Kind: admin.ByAdminToken})
-	if err != nil {
-		return nil, err
-	}
-	for _, k := range keys {
-		all = append(all, checkup.Quota{Key: k.Name, Quota: k.Quota()})
-	}
-	set, err := p.Policies.InForce(ctx)
-	if err != nil {
-		return nil, err
-	}
-	for _, d := range set.Kind(signing.PolicyKind) {
-		key, err := versions.Find(p.HSM, set, d.Name, time.Now())
-		if err != nil { // a policy may precede its key
-			continue
-		}
-		if rules, err := signing.ReadPolicy(d.JSON); err == nil {
-			limit := gather.Quota{Counter: key.Counter, PerHour: rules.PerHour, Total: rules.Total}
-			all = append(all, checkup.Quota{Key: d.Name, Quota: limit})
-		}
-	}
-	return all, nil
 }
 
 // quotas finds the keys that have used up theirs. A total never frees, and reaching it is how some keys are meant to end.

@@ -20,8 +20,6 @@ const (
 	EndOfSubordinate checkup.EndKind = "subordinate-ca"
 	EndOfCRL         checkup.EndKind = "crl"
 	EndOfResponder   checkup.EndKind = "ocsp-responder"
-	EndOfSigning     checkup.EndKind = "signing-certificate"
-	EndOfTimestamps  checkup.EndKind = "timestamp-certificate"
 	EndOfHTTPS       checkup.EndKind = "https-certificate"
 	EndOfCredential  checkup.EndKind = "credential"
 )
@@ -33,6 +31,7 @@ type Report struct {
 	Findings []checkup.Finding // worst first, then by job
 	Ends     []checkup.End     // earliest first, however far away
 	Summary  map[checkup.Job]string
+	Notes    []api.Note // advice, which only the status shows; it changes no state
 	Facts    *Facts
 }
 
@@ -54,9 +53,6 @@ func (r *Report) Worst() checkup.Severity {
 	return r.Findings[0].Severity
 }
 
-// maxShown is how many findings or ends of one kind a view lists.
-const maxShown = 20
-
 // Shown returns the findings for people: beyond the first few of a kind, one stands for the rest.
 func (r *Report) Shown() (out []checkup.Finding) {
 	total, seen := map[*checkup.Kind]int{}, map[*checkup.Kind]int{}
@@ -66,12 +62,12 @@ func (r *Report) Shown() (out []checkup.Finding) {
 	for _, f := range r.Findings {
 		seen[f.Kind]++
 		switch n := seen[f.Kind]; {
-		case n <= maxShown:
+		case n <= checkup.MaxShown:
 			out = append(out, f)
-		case n == maxShown+1:
+		case n == checkup.MaxShown+1:
 			out = append(out, checkup.Finding{
 				Kind: f.Kind, Severity: f.Severity, Subject: "more",
-				Text: checkup.Say("More findings of the kind %s: %d", f.Kind.Name, total[f.Kind]-maxShown),
+				Text: checkup.Say("More findings of the kind %s: %d", f.Kind.Name, total[f.Kind]-checkup.MaxShown),
 				Cure: checkup.Say("Cure those that are listed, then look again"),
 			})
 		}
@@ -81,7 +77,7 @@ func (r *Report) Shown() (out []checkup.Finding) {
 
 // Status returns the report as the API has it.
 func (r *Report) Status() api.Status {
-	out := api.Status{State: r.Worst().String(), Node: r.Node, At: r.At.UTC().Truncate(time.Second)}
+	out := api.Status{State: r.Worst().String(), Node: r.Node, At: r.At.UTC().Truncate(time.Second), Notes: r.Notes}
 	out.Findings, out.Ends = []api.Finding{}, []api.End{}
 	for _, job := range checkup.Jobs {
 		out.Jobs = append(out.Jobs, api.Job{Name: string(job), State: r.State(job).String(), Summary: r.Summary[job]})
@@ -95,7 +91,7 @@ func (r *Report) Status() api.Status {
 	seen := map[checkup.EndKind]int{}
 	for _, e := range r.Ends {
 		seen[e.Kind]++
-		if e.Kind != EndOfCRL && e.At.Sub(r.At) <= checkup.Horizon && seen[e.Kind] <= maxShown { // CRLs always end soon
+		if e.Kind != EndOfCRL && e.At.Sub(r.At) <= checkup.Horizon && seen[e.Kind] <= checkup.MaxShown { // CRLs always end soon
 			out.Ends = append(out.Ends, api.End{Kind: string(e.Kind), Name: e.Name, At: e.At.UTC(), Renews: e.Renews})
 		}
 	}

@@ -69,6 +69,9 @@ func (j *judge) rotations() {
 		if r.EveryDays == 0 || k == nil || k.State != hsmstore.KeyUsable || current < last || !j.within(checkup.Horizon, due) {
 			continue
 		}
+		if j.Off.owns(k) {
+			continue
+		}
 		j.add(checkup.Finding{
 			Kind: RotationDue, Severity: checkup.Warning, Subject: r.Name, Ends: due, Cure: "chancery key rotate " + r.Name + " --ahead 4",
 			Text: checkup.Say("The key %s has no prepared version for its rotation at %s", r.Name, checkup.Date(due)),

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"time"
 
+	"chancery/acme"
 	"chancery/audit"
 	"chancery/ca/catalog"
 	"chancery/cmd/features"
@@ -113,7 +114,8 @@ func (s *servingCA) consoleFaces(views certificates.SavedViews) []console.Face {
 	return []console.Face{
 		&overview.Pages{
 			Cluster: s.hsm, Certificates: s.authority.Inventory, Board: s.board,
-			Orders: s.db.ACME().ACMESearchOrders, Health: s.health, Catalog: catalog, Enrolments: s.enrolments.List,
+			FailedOrders: acme.OrderSearch(s.db.ACME().ACMESearchOrders).FailedLately,
+			Health:       s.health, Catalog: catalog, Enrolments: s.enrolments.List,
 			ACMEDirectory: s.cfg.PublicURL + "/acme/directory", First: s.firstUses(),
 		},
 		&certificates.Pages{

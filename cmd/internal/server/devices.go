@@ -38,14 +38,15 @@ func (s *servingCA) buildDevices(context.Context) (servedFeature, error) {
 	}
 	s.devices = devices.New(cfg)
 
-	s.scep = &scep.Server{Devices: s.devices, CA: s.authority, Keys: s.hsm, Setting: s.setting, Node: s.cfg.NodeID}
+	scepServer := &scep.Server{Devices: s.devices, CA: s.authority, Keys: s.hsm, Setting: s.setting, Node: s.cfg.NodeID}
 	estServer := &est.Server{Devices: s.devices, Registry: s.authority.Registry}
 
 	faces := func(parts *consoleParts) ([]web.Face, []console.Face) {
 		api := []web.Face{&devicesrest.Face{Devices: s.devices}}
 		return api, []console.Face{&devicespages.Pages{Devices: s.devices, Planner: s.connections, Drafts: parts.drafts}}
 	}
-	return servedFeature{Running: s.devices.Running(estServer, s.scep), faces: faces}, nil
+	node := devices.Node{ESTListener: s.hasESTListener(), Key: s.hsm.KeyInAnyState, CheckRA: scepServer.CheckRA}
+	return servedFeature{Running: s.devices.Running(estServer, scepServer, node), faces: faces}, nil
 }
 
 func (n *node) hasESTListener() bool { return n.dev || n.cfg.Listen.EST != "" }

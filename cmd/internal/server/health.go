@@ -7,21 +7,25 @@ import (
 
 	"chancery/api"
 	"chancery/cmd/internal/config"
+	"chancery/feature"
 	"chancery/ops/health"
 	"chancery/ops/notices"
 	"chancery/web/problem"
 )
 
 func (s *servingCA) newHealth() healthViews {
+	features := health.Features{On: s.on, PolicyKinds: policyKinds(), GenesisKey: config.DocumentName}
+	for _, f := range s.features {
+		features.All = append(features.All, f.Running)
+	}
+
 	parts := &health.Parts{
-		Node: s.cfg.NodeID, Started: s.started, Ledger: s.ledger, Sweeper: s.sweeper, HSM: s.hsm, Authority: s.authority, Publisher: s.crls,
-		Policies: s.policies, PolicyKinds: policyKinds(), Sealer: s.sealer, Copies: s.outbound.copies, Keyless: s.keyless,
-		Rows: s.db.CA(), Quotas: s.db.Uses(), Entries: s.db, Jobs: s.db.Jobs(),
-		Machines: s.machines, Orders: s.db.ACME().ACMESearchOrders,
-		Disks: disksOf(s.cfg), BackupDir: s.cfg.HSM.BackupDir, UnwrittenBackup: &s.unwrittenBackup,
-		HTTPS: s.own.state, Needs: s.successors.Needs, Clock: s.clock.doubts,
-		ACMENames: s.acmeNames(), Endpoints: s.endpoints, Logins: s.workloads.Failures, Archive: s.archiver.State,
-		Intune: s.outbound.intune.Check, ESTListener: s.hasESTListener(), SSH: s.ssh, SCEP: s.scep.CheckRA, Dev: s.dev,
+		Node: s.cfg.NodeID, Started: s.started, Dev: s.dev, Features: features,
+		Ledger: s.ledger, Sweeper: s.sweeper, HSM: s.hsm, Authority: s.authority, Publisher: s.crls, Policies: s.policies,
+		Copies: s.outbound.copies, Keyless: s.keyless, Endpoints: s.endpoints,
+		Rows: s.db.CA(), Quotas: s.db.Uses(), Entries: s.db, Jobs: s.db.Jobs(), Machines: s.machines,
+		Disks: disksOf(s.cfg, s.on), BackupDir: s.cfg.HSM.BackupDir, UnwrittenBackup: &s.unwrittenBackup,
+		HTTPS: s.own.state, Needs: s.successors.Needs, Clock: s.clock.doubts, Archive: s.archiver.State,
 	}
 	if !s.dev { // whose machine often has no time service
 		parts.Synchronized = synchronized
@@ -30,7 +34,7 @@ func (s *servingCA) newHealth() healthViews {
 }
 
 // disksOf returns the folders on this machine that grow.
-func disksOf(cfg *config.Config) []health.Disk {
+func disksOf(cfg *config.Config, on feature.Set) []health.Disk {
 	out := []health.Disk{{Use: "journal", Dir: filepath.Dir(cfg.Ledger.Journal), Essential: true}}
 	if path, ok := strings.CutPrefix(cfg.Database, "sqlite:"); ok {
 		out = append(out, health.Disk{Use: "database", Dir: filepath.Dir(path), Essential: true})
@@ -38,7 +42,7 @@ func disksOf(cfg *config.Config) []health.Disk {
 	if dir := cfg.HSM.BackupDir; dir != "" {
 		out = append(out, health.Disk{Use: "backups", Dir: dir})
 	}
-	if dir := cfg.Signing.Spool; dir != "" {
+	if dir := cfg.Signing.Spool; dir != "" && on.Has(feature.Signing) {
 		out = append(out, health.Disk{Use: "spool", Dir: dir})
 	}
 	return out

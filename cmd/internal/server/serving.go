@@ -15,7 +15,6 @@ import (
 	"chancery/ca/responder"
 	"chancery/enrol/devices"
 	"chancery/enrol/mounts"
-	"chancery/enrol/scep"
 	"chancery/feature"
 	"chancery/ops/algorithms"
 	"chancery/ops/cas"
@@ -50,7 +49,6 @@ type servingCA struct {
 	acme     *acme.Server
 	files    *signing.Signer
 	devices  *devices.Service
-	scep     *scep.Server
 	ssh      *sshca.Service
 	mounts   *mounts.Service
 	edge     *web.Server // the protocols of other products ask it who a caller is

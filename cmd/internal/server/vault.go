@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"chancery/admin"
+	"chancery/audit"
 	"chancery/enrol/mounts"
 	"chancery/web"
 	"chancery/web/compat/gateway"
@@ -29,7 +30,14 @@ func (s *servingCA) buildVault(context.Context) (servedFeature, error) {
 		}
 		return api, []console.Face{&authpages.Pages{Workloads: s.workloads, Mounts: s.mounts.Mounts}}
 	}
-	return servedFeature{Running: s.mounts.Running(), faces: faces}, nil
+
+	besides := mounts.API{
+		LoginFailures: s.workloads.Failures,
+		Purposes: []audit.Purpose{
+			audit.PurposeSealing, audit.PurposeDecrypt, audit.PurposeDigest, audit.PurposeSSHUser, audit.PurposeSSHHost,
+		},
+	}
+	return servedFeature{Running: s.mounts.Running(besides), faces: faces}, nil
 }
 
 // keyAt returns the name of the encryption key that a path of Vault's API leads to, or "".

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"chancery/acme"
 	"chancery/admin"
 	"chancery/audit"
 	"chancery/ca/endpoint"
@@ -20,7 +21,7 @@ import (
 	"chancery/test/fake/fakesealing"
 	"chancery/web/console"
 	"chancery/web/console/account"
-	"chancery/web/console/acme"
+	acmepages "chancery/web/console/acme"
 	"chancery/web/console/algorithms"
 	"chancery/web/console/approvals"
 	"chancery/web/console/auth"
@@ -105,7 +106,8 @@ func (f *Fixture) Faces(b Backend, open *kit.Sessions) []console.Face {
 		},
 		&overview.Pages{
 			Cluster: f.Cluster, Certificates: b.Certificates, Board: b.Board,
-			Orders: f.Office.ACMESearchOrders, Health: fakeHealth{f}, Catalog: catalog, Enrolments: b.Enrolments.List,
+			FailedOrders: acme.OrderSearch(f.Office.ACMESearchOrders).FailedLately,
+			Health:       fakeHealth{f}, Catalog: catalog, Enrolments: b.Enrolments.List,
 			ACMEDirectory: b.ACMEDirectory, First: &overview.FirstUses{Signed: yes, Encrypted: yes},
 		},
 		&certificates.Pages{
@@ -127,7 +129,7 @@ func (f *Fixture) Faces(b Backend, open *kit.Sessions) []console.Face {
 			},
 		},
 		&algorithms.Pages{Report: f.algorithms},
-		&acme.Pages{Records: f.Office, Office: f.Office, Policies: f.Policies.InForce},
+		&acmepages.Pages{Records: f.Office, Office: f.Office, Policies: f.Policies.InForce},
 		&hsms.Pages{
 			Cluster: f.Cluster, Membership: f.Cluster, Custody: f.Cluster, Drift: f.Cluster, Tokens: fakeTokens{},
 			Activity: activity, Ledger: b.Ledger, Drafts: drafts,

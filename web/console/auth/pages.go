@@ -15,6 +15,7 @@ import (
 	"chancery/enrol/devices"
 	"chancery/enrol/mounts"
 	"chancery/feature"
+	"chancery/feature/checkup"
 	"chancery/internal/refusal"
 	"chancery/web/console/kit"
 	"chancery/web/console/urls"
@@ -60,6 +61,9 @@ func (pg *Pages) Table() kit.Table {
 		PolicyHomes: map[string]kit.PolicyHome{
 			workload.PolicyKind: {Page: "auth", Text: "nav.auth", Permission: admin.ReadPolicies, To: urls.Auth.List()},
 			mounts.PolicyKind:   {Page: "auth", Text: "nav.auth", Permission: admin.ReadPolicies, To: urls.Auth.List()},
+		},
+		Places: map[*checkup.Kind]kit.Place{
+			mounts.LoginFails: func(string) urls.Path { return urls.Auth.List() },
 		},
 	}
 }

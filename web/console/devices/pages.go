@@ -13,6 +13,7 @@ import (
 	"chancery/admin"
 	"chancery/enrol/devices"
 	"chancery/feature"
+	"chancery/feature/checkup"
 	"chancery/ops/setup"
 	"chancery/web/console/approvals"
 	"chancery/web/console/kit"
@@ -69,6 +70,9 @@ func (pg *Pages) Table() kit.Table {
 		},
 		PolicyHomes: map[string]kit.PolicyHome{
 			devices.PolicyKind: {Page: "devices", Text: "nav.devices", Permission: admin.ReadCertificates, To: urls.Devices.List()},
+		},
+		Places: map[*checkup.Kind]kit.Place{
+			devices.NoESTListener: func(string) urls.Path { return urls.Settings.Page() },
 		},
 	}
 }

@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"chancery/feature"
+	"chancery/feature/checkup"
+	"chancery/web/console/urls"
 )
 
 // Site is the console as a handler sees it: its settings, and the menu, texts and explainers of all faces.
@@ -27,6 +29,7 @@ type Site struct {
 	explainers map[string]Explainer
 	reporters  map[string]Reporter
 	homes      map[string]PolicyHome
+	places     map[*checkup.Kind]Place
 }
 
 // Add loads what a face contributes, so that a broken template stops the server from starting. It must not be called once
@@ -37,11 +40,13 @@ func (s *Site) Add(t Table) error {
 		s.explainers = map[string]Explainer{}
 		s.reporters = map[string]Reporter{}
 		s.homes = map[string]PolicyHome{}
+		s.places = map[*checkup.Kind]Place{}
 	}
 	s.addPages(t)
 	maps.Copy(s.explainers, t.Explainers)
 	maps.Copy(s.reporters, t.Reporters)
 	maps.Copy(s.homes, t.PolicyHomes)
+	maps.Copy(s.places, t.Places)
 	maps.Copy(s.texts[English], t.English)
 	if t.Bundle == nil { // the face has no page of its own
 		return nil
@@ -62,6 +67,15 @@ func (s *Site) Add(t Table) error {
 func (s *Site) PolicyHome(kind string) (PolicyHome, bool) {
 	home, declared := s.homes[kind]
 	return home, declared
+}
+
+// PlaceOf returns the page that a face has named for a finding, or "" if none has.
+func (s *Site) PlaceOf(f checkup.Finding) urls.Path {
+	place, named := s.places[f.Kind]
+	if !named {
+		return ""
+	}
+	return place(f.Subject)
 }
 
 // Texts returns a copy of all texts of a language, by key.

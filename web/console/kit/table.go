@@ -13,6 +13,7 @@ import (
 
 	"chancery/admin"
 	"chancery/feature"
+	"chancery/feature/checkup"
 	"chancery/web/console/urls"
 )
 
@@ -28,6 +29,8 @@ type Table struct {
 	FindByName Finder
 	Explainers map[string]Explainer // by the action of a request to the officers
 	Reporters  map[string]Reporter  // likewise
+	// Places says where the findings of its feature's health check are dealt with.
+	Places map[*checkup.Kind]Place
 	// PolicyHomes says, by kind, where the pages of the policies that govern this face's things belong.
 	PolicyHomes map[string]PolicyHome
 	English     map[string]string // texts whose English wording belongs to a lower package
@@ -40,6 +43,9 @@ type PolicyHome struct {
 	Permission admin.Permission
 	To         urls.Path
 }
+
+// Place returns the page on which a finding about a subject is dealt with.
+type Place func(subject string) urls.Path
 
 // Two rules besides the permissions of package admin. The zero value allows nobody: a route must say who may use it.
 const (

@@ -80,7 +80,8 @@ func needsEntry(file string, parent ast.Node, text string) bool {
 	if !prose.MatchString(text) || command.MatchString(text) {
 		return false
 	}
-	if strings.Contains(file, "/enrol/") || strings.Contains(file, "/sshca/") { // most of these go only to devices and hosts
+	toDevicesAndHosts := strings.Contains(file, "/enrol/") || strings.Contains(file, "/sshca/") // most of their texts go only to these
+	if toDevicesAndHosts && !strings.HasSuffix(file, "/health.go") {
 		return false
 	}
 	switch p := parent.(type) {

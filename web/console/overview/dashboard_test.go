@@ -48,7 +48,8 @@ func TestOverviewLeadsToWhatIsStuck(t *testing.T) {
 	f := Filled(t)
 	f.Findings = []checkup.Finding{
 		{
-			Kind: health.IssuerStopped, Severity: checkup.Broken, Subject: "ca", Text: "stopped", Cure: "chancery key enable k1 --reason TEXT",
+			Kind: health.IssuerStopped, Severity: checkup.Broken, Subject: "ca", Text: "stopped",
+			Cure: "chancery key enable k1 --reason TEXT",
 		},
 	}
 	a := f.Board.Put("officer:ada", admin.GenerateKey, `{"name":"k2"}`, "x")

@@ -81,7 +81,7 @@ func healthNotices(v *kit.View, report *health.Report) (out []notice) {
 		out = append(out, notice{
 			Button:  button,
 			State:   kit.Badge{Tone: tone, Icon: tone, Text: kit.Sanitize(v.Lang.Message(f.Text), kit.MaxRunes)},
-			To:      placeOf(f),
+			To:      placeOf(v.Site, f),
 			Affects: kit.Untrusted(strings.Join(f.Affects, ", ")),
 			Cure:    kit.Untrusted(v.Advice(admin.Propose, f.Cure)),
 		})
@@ -90,7 +90,7 @@ func healthNotices(v *kit.View, report *health.Report) (out []notice) {
 }
 
 // placeOf returns the page on which a finding is dealt with.
-func placeOf(f checkup.Finding) urls.Path {
+func placeOf(site *kit.Site, f checkup.Finding) urls.Path {
 	if rest, disabled := strings.CutPrefix(f.Cure, "chancery key enable "); disabled { // whatever that key stops
 		key, _, _ := strings.Cut(rest, " ")
 		return urls.Keys.Show(key)
@@ -98,22 +98,20 @@ func placeOf(f checkup.Finding) urls.Path {
 	if f.Subject == "more" && f.Kind.Job == checkup.Keys {
 		return urls.Keys.List()
 	}
+	if to := site.PlaceOf(f); to != "" {
+		return to
+	}
+
 	switch f.Kind {
 	case health.HSMDown, health.HSMIdle, health.NoHSM, health.KeyDrift:
 		return urls.Members.List()
 	case health.LedgerAlarm, health.LedgerClosed:
 		return urls.Ledger.List()
-	case health.LoginFails:
-		return urls.Auth.List()
 	case health.RouteBroken, health.DeviceRootEnds:
 		return urls.Policies.Profiles()
-	case health.NoESTListener:
-		return urls.Settings.Page()
-	case health.SSHHostEnds:
-		return urls.SSH.Find(urls.SSHFilter{Type: "host"}, 0)
 	case health.EndpointBroken:
 		return urls.Endpoints.List()
-	case checkup.KeyStopped, health.KeyAway, health.KeyCertificate, health.QuotaSpent:
+	case checkup.KeyStopped, health.KeyAway, health.QuotaSpent:
 		return urls.Keys.Show(f.Subject)
 	case health.CredentialEnds, health.Ownerless, health.AccountKey, health.Superseded:
 		return urls.Machines.List()

@@ -8,7 +8,6 @@ import (
 	"sync"
 	"time"
 
-	"chancery/acme"
 	"chancery/admin"
 	"chancery/ca"
 	"chancery/ca/catalog"
@@ -58,9 +57,9 @@ type Pages struct {
 	Catalog      *catalog.Catalog
 	Enrolments   func(ctx context.Context) ([]admin.Enrolment, error)
 	Board        Board
-	// Orders lists ACME orders, newest first.
-	Orders func(ctx context.Context, f acme.OrderFilter, after acme.Cursor, limit int) ([]acme.Order, error)
-	Health Health
+	// FailedOrders counts the ACME orders that failed in the last day, up to a limit.
+	FailedOrders func(ctx context.Context, now time.Time, limit int) (int, error)
+	Health       Health
 
 	First *FirstUses
 

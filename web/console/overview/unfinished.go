@@ -4,13 +4,12 @@ import (
 	"cmp"
 	"context"
 	"strconv"
-	"time"
 
-	"chancery/acme"
 	"chancery/admin"
 	"chancery/ca"
 	"chancery/ca/catalog"
 	"chancery/ca/certsearch"
+	"chancery/feature"
 	"chancery/web/console/certificates"
 	"chancery/web/console/kit"
 	"chancery/web/console/officers"
@@ -120,16 +119,11 @@ func (pg *Pages) overdueNotices(ctx context.Context, v *kit.View) ([]notice, err
 
 // failedOrderNotices counts the ACME orders that failed in the last day.
 func (pg *Pages) failedOrderNotices(ctx context.Context, v *kit.View) ([]notice, error) {
-	if !v.MayOn(admin.ReadCertificates, admin.Resource{}) {
+	if !v.Site.Features.Has(feature.ACME) || !v.MayOn(admin.ReadCertificates, admin.Resource{}) {
 		return nil, nil
 	}
-	found, err := pg.Orders(ctx, acme.OrderFilter{Status: acme.Invalid, Now: v.Now}, acme.Cursor{}, maxCounted+1)
-	n := 0
-	for _, o := range found {
-		if v.Now.Sub(o.Created) < 24*time.Hour {
-			n++
-		}
-	}
+
+	n, err := pg.FailedOrders(ctx, v.Now, maxCounted+1)
 	if err != nil {
 		return nil, err
 	}

@@ -9,6 +9,7 @@ import (
 
 	"chancery/admin"
 	"chancery/feature"
+	"chancery/feature/checkup"
 	"chancery/ops/keys"
 	"chancery/signing"
 	"chancery/web/console/kit"
@@ -58,5 +59,8 @@ func (pg *Pages) Table() kit.Table {
 			{Text: "verify.title", To: urls.Signing.Verify()},
 		},
 		Explainers: map[string]kit.Explainer{admin.SignFile: explainSignature},
+		Places: map[*checkup.Kind]kit.Place{
+			signing.KeyCertificate: urls.Keys.Show,
+		},
 	}
 }

@@ -10,6 +10,7 @@ import (
 	"chancery/admin"
 	"chancery/enrol/devices"
 	"chancery/feature"
+	"chancery/feature/checkup"
 	"chancery/ops/setup"
 	"chancery/sshca"
 	"chancery/web/console/approvals"
@@ -76,6 +77,9 @@ func (pg *Pages) Table() kit.Table {
 		FindByName: pg.find,
 		PolicyHomes: map[string]kit.PolicyHome{
 			sshca.PolicyKind: {Page: "ssh", Text: "nav.ssh", Permission: admin.ReadCertificates, To: urls.SSH.List()},
+		},
+		Places: map[*checkup.Kind]kit.Place{
+			sshca.HostEnds: func(string) urls.Path { return urls.SSH.Find(urls.SSHFilter{Type: "host"}, 0) },
 		},
 	}
 }

@@ -92,6 +92,10 @@ func show(w io.Writer, s api.Status) {
 			line("  cure: %s", f.Cure)
 		}
 	}
+	for _, n := range s.Notes {
+		line("\nNOTE: %s", n.Text)
+		line("  %s", n.Cure)
+	}
 	if len(s.Ends) > 0 {
 		line("\nENDS WITHIN 30 DAYS\tKIND\tNAME\tRENEWAL")
 	}

@@ -1,0 +1,115 @@
+package acme
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"chancery/admin/policy"
+	"chancery/feature/checkup"
+)
+
+// health checks the provisioners.
+type health struct {
+	records Inspector
+	names   Names // of the default provisioner, until officers define it
+}
+
+func (s *Server) healthCheck() checkup.Check {
+	h := health{records: s.cfg.Storage.Inspector, names: s.cfg.Names}
+	return checkup.Check{Gather: h.gather, Used: h.hasAccount}
+}
+
+// hasAccount reports whether a client has registered.
+func (h health) hasAccount(ctx context.Context, _ *checkup.Setup) (bool, error) {
+	accounts, err := h.records.ACMEAccounts(ctx, Cursor{}, 1)
+	if err != nil {
+		return false, fmt.Errorf("reading ACME accounts: %w", err)
+	}
+	return len(accounts) > 0, nil
+}
+
+// gather returns a route for each profile that a provisioner offers.
+func (h health) gather(ctx context.Context, setup *checkup.Setup) (checkup.Facts, error) {
+	documents := setup.Policies.Kind(PolicyKind)
+	_, defined := setup.Policies.Find(PolicyKind, DefaultProvisioner)
+	if !defined {
+		documents = append(documents, policy.Document{Name: DefaultProvisioner, JSON: []byte("{}")})
+	}
+
+	var facts checkup.Facts
+	for _, d := range documents {
+		builtIn := d.Name == DefaultProvisioner && !defined
+		routes, err := h.routesOf(ctx, setup, d, builtIn)
+		if err != nil {
+			return checkup.Facts{}, err
+		}
+		facts.Routes = append(facts.Routes, routes...)
+	}
+	return facts, nil
+}
+
+func (h health) routesOf(ctx context.Context, setup *checkup.Setup, d policy.Document, builtIn bool) ([]checkup.Route, error) {
+	name := "provisioner " + d.Name
+	p, err := ReadProvisioner(d.Name, d.JSON)
+	if err != nil {
+		return []checkup.Route{{Policy: name, Err: err}}, nil
+	}
+
+	// An operator who lists names in the settings has set the built-in provisioner up.
+	shipped := builtIn && len(h.names.Permit) == 0
+	if builtIn {
+		p.Names = h.names
+	}
+
+	var routes []checkup.Route
+	for _, offered := range p.Offered() {
+		r := checkup.Route{Policy: name, Profile: offered, Shipped: shipped, Err: fmt.Errorf("there is no profile %q", offered)}
+		if profile := setup.Profiles[offered]; profile != nil {
+			r.Validity = profile.Validity.Std()
+			r.Issuer, r.Err = p.Route(profile, setup.Registry.Route)
+		}
+		if p.Attestation != nil {
+			r.RootsEnd = p.Attestation.RootsEnd()
+		}
+
+		if r.Shipped && r.Err != nil {
+			if r.InUse, err = h.hasClients(ctx, d.Name, r.Validity); err != nil {
+				return nil, err
+			}
+		}
+		routes = append(routes, r)
+	}
+	return routes, nil
+}
+
+// hasClients reports whether one of the newest orders got a certificate from a provisioner, which its client will want to renew.
+func (h health) hasClients(ctx context.Context, provisioner string, validity time.Duration) (bool, error) {
+	newest, err := h.records.ACMESearchOrders(ctx, OrderFilter{Status: Valid}, Cursor{}, 500)
+	if err != nil {
+		return false, fmt.Errorf("reading ACME orders: %w", err)
+	}
+
+	willRenew := func(o Order) bool { return o.Provisioner == provisioner && time.Since(o.Created) < validity }
+	return slices.ContainsFunc(newest, willRenew), nil
+}
+
+// OrderSearch is [Inspector.ACMESearchOrders].
+type OrderSearch func(ctx context.Context, f OrderFilter, after Cursor, limit int) ([]Order, error)
+
+// FailedLately counts the orders that were made in the last day and have failed, up to a limit.
+func (search OrderSearch) FailedLately(ctx context.Context, now time.Time, limit int) (int, error) {
+	failed, err := search(ctx, OrderFilter{Status: Invalid, Now: now}, Cursor{}, limit)
+	if err != nil {
+		return 0, err
+	}
+
+	n := 0
+	for _, o := range failed {
+		if now.Sub(o.Created) < 24*time.Hour {
+			n++
+		}
+	}
+	return n, nil
+}

@@ -1,0 +1,180 @@
+package devices
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"chancery/audit"
+	"chancery/enrol/intune"
+	"chancery/feature/checkup"
+	"chancery/hsmstore"
+	"chancery/internal/event"
+	"chancery/internal/refusal"
+)
+
+// NoESTListener is the kind of finding about devices that cannot renew.
+var NoESTListener = &checkup.Kind{Name: "no-est-listener", Job: checkup.Certificates, Event: event.IssuanceStopped}
+
+// Node is what the health check must know of the server that it runs in.
+type Node struct {
+	ESTListener bool // it has one that asks for client certificates
+
+	// Key finds a key of the cluster in any state.
+	Key func(name string) (*hsmstore.Key, error)
+	// CheckRA tries what a request by SCEP does first, without signing; see scep.Server.CheckRA.
+	CheckRA func(ctx context.Context, p *Provisioner, issuer string) error
+}
+
+// health checks the provisioners on one node.
+type health struct {
+	node   Node
+	intune *intune.Client
+	dev    bool // there is a built-in provisioner
+}
+
+func (s *Service) healthCheck(node Node) checkup.Check {
+	return checkup.Check{
+		Purposes: []audit.Purpose{audit.PurposeEnvelope},
+		Gather:   health{node: node, intune: s.cfg.Intune, dev: s.cfg.Dev}.gather,
+	}
+}
+
+func (h health) gather(ctx context.Context, setup *checkup.Setup) (checkup.Facts, error) {
+	var routes []checkup.Route
+	var stranded withoutListener
+	for _, p := range ProvisionersOf(setup.Policies, false) {
+		routes = append(routes, h.routesOf(ctx, setup, p)...)
+		if p.TakesClientCertificates() && !h.node.ESTListener {
+			stranded = append(stranded, routeName(p))
+		}
+	}
+	routes = append(routes, h.builtInSCEP(ctx, setup)...)
+
+	for i := range routes {
+		routes[i].Cure = cureOf(routes[i].Err)
+	}
+	return checkup.Facts{Routes: routes, Judge: stranded.judge}, nil
+}
+
+func routeName(p *Provisioner) string { return "enrolment " + p.Name }
+
+// routesOf returns the route of a provisioner, and another for its SCEP if that can fail alone.
+func (h health) routesOf(ctx context.Context, setup *checkup.Setup, p *Provisioner) (routes []checkup.Route) {
+	r := checkup.Route{Err: p.Broken}
+	if p.Broken == nil {
+		r = setup.Route(ctx, p.Issuer, p.Profile, p.CheckProfile)
+	}
+	r.Policy = routeName(p)
+	r.RootsEnd = p.RootsEnd()
+	if r.Err != nil || !p.Serves(SCEP) {
+		return []checkup.Route{r}
+	}
+
+	if len(p.Protocols) > 1 {
+		routes = append(routes, r)
+		r = checkup.Route{Policy: r.Policy + " by SCEP", Profile: r.Profile, Issuer: r.Issuer, Validity: r.Validity}
+	}
+	r.Key = p.SCEP.Key
+	r.Err = h.checkSCEP(ctx, setup, p, r.Issuer)
+	return append(routes, r)
+}
+
+// builtInSCEP returns a route for the provisioner of development only if its key gets no certificate. Nobody has set it up, and its
+// key is created with the first request, so nothing else about it is a finding.
+func (h health) builtInSCEP(ctx context.Context, setup *checkup.Setup) (routes []checkup.Route) {
+	for _, p := range ProvisionersOf(setup.Policies, h.dev) {
+		if p.Entry != 0 {
+			continue
+		}
+
+		issuer := setup.Registry.IssuerFor(ctx, p.Profile, p.Issuer)
+		if err := h.checkRA(ctx, p, issuer); err != nil {
+			routes = append(routes, checkup.Route{Policy: routeName(p) + " by SCEP", Profile: p.Profile, Issuer: issuer, Err: err})
+		}
+	}
+	return routes
+}
+
+// errRAKey means that the key of a provisioner's SCEP must be replaced.
+var errRAKey = errors.New("its key cannot be certified")
+
+// checkRA tries what a request by SCEP does first. A stopped key, a stopped issuer and an outage have their own findings.
+func (h health) checkRA(ctx context.Context, p *Provisioner, issuer string) error {
+	refused := refusal.As(h.node.CheckRA(ctx, p, issuer))
+	switch {
+	case refused == nil, refused.Code == refusal.IssuerUnavailable:
+		return nil
+	case refused.Code == refusal.BadPublicKey:
+		return fmt.Errorf("%w: %s: %s", errRAKey, p.SCEP.Key, refused.Detail)
+	}
+	return refused
+}
+
+// intuneWait bounds how long a report waits for a login at Microsoft, which goes on without it.
+const intuneWait = 2 * time.Second
+
+func (h health) checkSCEP(ctx context.Context, setup *checkup.Setup, p *Provisioner, issuer string) error {
+	key, err := h.node.Key(p.SCEP.Key) // its state is judged with those of all keys
+	if err != nil {
+		return fmt.Errorf("there is no key %s; ask for it: chancery key generate %[1]s --purpose envelope", p.SCEP.Key)
+	}
+	if err := p.CheckKeyPurpose(key.Purpose()); err != nil {
+		return err
+	}
+
+	ofRA := setup.Profiles[RAProfile]
+	if ofRA == nil || ofRA.Purpose != audit.PurposeEnvelope {
+		return fmt.Errorf("profile %s must certify keys for %s", RAProfile, audit.PurposeEnvelope)
+	}
+	if _, err := setup.Registry.Route(ofRA, issuer); err != nil {
+		return err
+	}
+	if err := h.checkRA(ctx, p, issuer); err != nil {
+		return err
+	}
+	if p.Intune == nil {
+		return nil
+	}
+
+	wait, cancel := context.WithTimeout(ctx, intuneWait)
+	defer cancel()
+	if err := h.intune.Check(wait, *p.Intune); err != nil {
+		return fmt.Errorf("%w: %w", intune.ErrUnavailable, err)
+	}
+	return nil
+}
+
+// cureOf says what to do about the error of a route, or returns "" if correcting the policy is all that it takes.
+func cureOf(err error) string {
+	switch {
+	case errors.Is(err, errRAKey):
+		return checkup.Say("Generate another key, and name it as scep.key in the provisioner: %s",
+			"chancery key generate NAME --purpose envelope")
+	case !errors.Is(err, intune.ErrUnavailable):
+		return ""
+	case errors.Is(err, intune.ErrSecret):
+		return checkup.Say("Give this node the application's client secret, in the setting enrol.intune_secrets")
+	case errors.Is(err, intune.ErrOutage):
+		return checkup.Say("Check that this node can reach Microsoft's services, and that they are up")
+	case errors.Is(err, intune.ErrLogin):
+		return checkup.Say(
+			"Compare the secret in enrol.intune_secrets, and the policy's tenant and client_id, with the application in Entra ID")
+	}
+	return checkup.Say("In Entra ID, check the application's permissions, an administrator's consent to them, and the licence for Intune")
+}
+
+// withoutListener names the provisioners whose devices have certificates to show, while this node asks for none.
+type withoutListener []string
+
+func (names withoutListener) judge(*checkup.Present) (v checkup.Verdict) {
+	for _, name := range names {
+		v.Add(checkup.Finding{
+			Kind: NoESTListener, Severity: checkup.Warning, Subject: name,
+			Text: checkup.Say("The devices of %s cannot show a certificate by EST, so they cannot renew", name),
+			Cure: checkup.Say("Add the setting listen.est and restart the server"),
+		})
+	}
+	return v
+}

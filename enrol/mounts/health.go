@@ -1,0 +1,98 @@
+package mounts
+
+import (
+	"context"
+	"maps"
+	"slices"
+
+	"chancery/audit"
+	"chancery/ca"
+	"chancery/feature/checkup"
+	"chancery/hsmstore"
+	"chancery/internal/event"
+)
+
+// LoginFails is the kind of finding about a login of programs.
+var LoginFails = &checkup.Kind{Name: "login-fails", Job: checkup.Certificates, Event: event.IssuanceStopped}
+
+// API is what Vault's API serves besides the mounts, as far as the health check must know it.
+type API struct {
+	// LoginFailures is [workload.Service.Failures].
+	LoginFailures func(context.Context) (map[string]error, error)
+	// Purposes are those of the keys of other features that programs can use through it.
+	Purposes []audit.Purpose
+}
+
+// health checks the logins and the mounts.
+type health struct {
+	api API
+	ca  *ca.Authority
+}
+
+func (s *Service) healthCheck(api API) checkup.Check {
+	h := health{api: api, ca: s.cfg.CA}
+	return checkup.Check{Gather: h.gather, Used: h.mayBeUsed}
+}
+
+// mayBeUsed reports whether there is a key that programs can use through the API. That takes neither a login nor a mount, and nothing
+// records by which API a key was used. Advice to turn the feature off must not stop those programs.
+func (h health) mayBeUsed(_ context.Context, setup *checkup.Setup) (bool, error) {
+	isServed := func(k hsmstore.KeyInfo) bool { return slices.Contains(h.api.Purposes, k.Purpose) }
+	return slices.ContainsFunc(setup.Keys, isServed), nil
+}
+
+func (h health) gather(ctx context.Context, setup *checkup.Setup) (checkup.Facts, error) {
+	failures, err := h.api.LoginFailures(ctx)
+	if err != nil {
+		return checkup.Facts{}, err
+	}
+
+	var routes []checkup.Route
+	for _, m := range MountsOf(setup.Policies, false) {
+		routes = append(routes, h.routesOf(ctx, setup, m)...)
+	}
+	return checkup.Facts{Routes: routes, Judge: failingLogins(failures).judge}, nil
+}
+
+// routesOf returns a route for each role of a mount, and one for the CAs that it may sign.
+func (h health) routesOf(ctx context.Context, setup *checkup.Setup, m *Mount) (routes []checkup.Route) {
+	mount := "mount " + m.Name
+	if m.Broken != nil {
+		routes = append(routes, checkup.Route{Policy: mount, Err: m.Broken})
+	}
+
+	for _, name := range m.RoleNames() {
+		role := m.Roles[name]
+		r := setup.Route(ctx, m.Issuer, role.Profile, role.CheckProfile)
+		r.Policy = mount + " role " + name
+		if role.MaxTTL != 0 {
+			r.Validity = min(r.Validity, role.MaxTTL.Std())
+		}
+		routes = append(routes, r)
+	}
+
+	if i := m.Intermediate; i != nil {
+		r := checkup.Route{Policy: mount + " intermediate", Profile: ca.BriefCAProfile, Validity: i.MaxTTL.Std()}
+		r.Issuer, r.Err = setup.Registry.ServingIssuer(ctx, i.Issuer)
+		if r.Err == nil {
+			r.Err = h.ca.Hierarchy.MaySignBriefCAs(i.Approval())
+		}
+		routes = append(routes, r)
+	}
+	return routes
+}
+
+// failingLogins says why logins refuse every program, by their names.
+type failingLogins map[string]error
+
+func (logins failingLogins) judge(*checkup.Present) (v checkup.Verdict) {
+	for _, name := range slices.Sorted(maps.Keys(logins)) {
+		v.Add(checkup.Finding{
+			Kind: LoginFails, Severity: checkup.Broken, Subject: name,
+			Text:   checkup.Say("The login %s cannot get the keys of its issuer: %s", name, logins[name]),
+			Cure:   checkup.Say("Check that the issuer answers, and may be reached. Otherwise paste its keys into the login's policy"),
+			Public: "a login of programs cannot get the keys of its issuer",
+		})
+	}
+	return v
+}

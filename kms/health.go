@@ -1,0 +1,236 @@
+package kms
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"chancery/admin"
+	"chancery/audit"
+	"chancery/feature/checkup"
+	"chancery/hsmstore"
+	"chancery/internal/event"
+	"chancery/internal/refusal"
+	"chancery/kms/tenant"
+)
+
+// KeyNeedsBackup is the kind of finding about a version that does not encrypt, because no backup has it.
+var KeyNeedsBackup = &checkup.Kind{
+	Name: "key-needs-backup", Job: checkup.Restore, Event: event.BackupIncomplete, NoticeSubject: "key {subject}",
+}
+
+// health checks the encryption keys.
+type health struct{ service *Service }
+
+func (s *Service) healthCheck() checkup.Check {
+	h := health{s}
+	return checkup.Check{
+		Purposes:      []audit.Purpose{audit.PurposeSealing, audit.PurposeDecrypt},
+		Gather:        h.gather,
+		Guard:         h.guard,
+		Used:          hasDigestKey,
+		NeedsManifest: storesDataObject,
+	}
+}
+
+// hasDigestKey reports whether there is a key that signs digests. It belongs to signing, but programs may reach it by the API of AWS KMS.
+func hasDigestKey(_ context.Context, setup *checkup.Setup) (bool, error) {
+	return slices.ContainsFunc(setup.Keys, func(k hsmstore.KeyInfo) bool { return k.Purpose == audit.PurposeDigest }), nil
+}
+
+// storesDataObject reports whether an entry records that a program has stored a data object of PKCS #11.
+func storesDataObject(l audit.Leaf) bool {
+	state, _ := l.Get(audit.TagState)
+	return l.Op == audit.OpTenantKey && tenant.Event(state) == tenant.Stored
+}
+
+// KeyHealth is what the health check has gathered about a sealing key with all its versions.
+type KeyHealth struct {
+	Name     string
+	Versions []string // keys of the cluster that are not retired
+	Waiting  string   // the newest version, if it does not encrypt for lack of a backup
+	Encrypts bool     // some version does
+}
+
+// HealthFacts are those of all sealing keys.
+type HealthFacts []KeyHealth
+
+func (h health) gather(ctx context.Context, setup *checkup.Setup) (checkup.Facts, error) {
+	sealing, quotas, err := h.read(ctx, setup)
+	if err != nil {
+		return checkup.Facts{}, err
+	}
+	return checkup.Facts{Quotas: quotas, Judge: sealing.Judge}, nil
+}
+
+func (h health) guard(ctx context.Context, setup *checkup.Setup) (checkup.Facts, error) {
+	sealing, _, err := h.read(ctx, setup)
+	if err != nil {
+		return checkup.Facts{}, err
+	}
+	return checkup.Facts{Judge: sealing.JudgeData}, nil
+}
+
+// searchTime bounds the searches of the ledger in one reading. Their answers are remembered, so the next reading gets further.
+const searchTime = 500 * time.Millisecond
+
+func (h health) read(ctx context.Context, setup *checkup.Setup) (sealing HealthFacts, quotas []checkup.Quota, err error) {
+	keys, err := h.service.Keys(ctx, admin.Principal{Kind: admin.ByAdminToken})
+	if err != nil {
+		return nil, nil, err
+	}
+
+	begun := time.Now()
+	waiting := 0
+	for _, k := range keys {
+		quotas = append(quotas, checkup.Quota{Key: k.Name, Quota: k.Quota()})
+
+		newest := k.Newest()
+		if k.Purpose != audit.PurposeSealing || newest.State() == hsmstore.KeyDestroyed {
+			continue
+		}
+		one := KeyHealth{Name: k.Name, Encrypts: !newest.Lost() || !k.Policy.VendorBackup}
+		for _, v := range k.Versions() {
+			if v.Number >= k.Policy.OldestVersion {
+				one.Versions = append(one.Versions, v.Name())
+			}
+		}
+
+		// The exact answer may take a search of the ledger. The finding about the backup covers the keys that are not asked.
+		backedUp := k.Policy.VendorBackup || setup.BackedUp(newest.Name(), newest.CreationEntry())
+		shown := waiting < checkup.MaxShown || slices.ContainsFunc(k.Versions(), Version.Lost)
+		if !backedUp && shown && time.Since(begun) < searchTime {
+			current, err := h.service.Current(ctx, k)
+			if err != nil && !refusal.Is(err, refusal.WrongState) {
+				return nil, nil, err
+			}
+			one.Encrypts = err == nil && !current.Lost() && current.State() != hsmstore.KeyDestroyed
+			if current.Number != newest.Number && !newest.Lost() {
+				one.Waiting = newest.Name()
+				waiting++
+			}
+		}
+		sealing = append(sealing, one)
+	}
+	return sealing, quotas, nil
+}
+
+// Judge finds the keys with which programs cannot encrypt or decrypt.
+func (keys HealthFacts) Judge(now *checkup.Present) (v checkup.Verdict) {
+	for _, k := range keys {
+		states := k.states(now)
+		if f, stopped := k.stopped(now, states); stopped {
+			v.Add(f)
+			continue
+		}
+
+		k.addWaiting(&v, now)
+		for _, name := range states.lost {
+			// A lost version can be destroyed only once a newer one encrypts.
+			f := lostVersion(now, name)
+			if k.Waiting != "" || slices.Contains(states.lost, k.Versions[len(k.Versions)-1]) {
+				f.Cure = k.newVersionCure(now)
+			}
+			v.Add(f)
+		}
+	}
+	return v
+}
+
+// JudgeData finds only what endangers encrypted data: a version that is lost, or in no backup. It is for the time in which the
+// feature is off. No program waits for a key then, so nothing is broken.
+func (keys HealthFacts) JudgeData(now *checkup.Present) (v checkup.Verdict) {
+	for _, k := range keys {
+		k.addWaiting(&v, now)
+		for _, name := range k.states(now).lost {
+			v.Add(lostVersion(now, name))
+		}
+	}
+	return v
+}
+
+// versionStates are the names of a key's versions, by their state.
+type versionStates struct {
+	disabled, lost, usable []string
+}
+
+func (k KeyHealth) states(now *checkup.Present) (s versionStates) {
+	for _, name := range k.Versions {
+		switch v := now.Key(name); {
+		case v == nil:
+		case v.State == hsmstore.KeyDisabled:
+			s.disabled = append(s.disabled, name)
+		case v.State == hsmstore.KeyUsable && len(v.Members) == 0:
+			s.lost = append(s.lost, name)
+		case v.State == hsmstore.KeyUsable:
+			s.usable = append(s.usable, name)
+		}
+	}
+	return s
+}
+
+// stopped returns the finding about a key that does not encrypt because of the state of its versions, if there is one.
+func (k KeyHealth) stopped(now *checkup.Present, s versionStates) (checkup.Finding, bool) {
+	f := checkup.Finding{Kind: checkup.KeyStopped, Severity: checkup.Broken, Subject: k.Name, Public: checkup.SomeKey}
+	neither := func(why string) string {
+		return checkup.Say("Programs can neither encrypt nor decrypt with %s: %s", k.Name, why)
+	}
+
+	switch {
+	case len(s.disabled) > 0:
+		o := now.KeyObstacle(s.disabled[0])
+		f.Text = neither(o.Why)
+		f.Cure = o.Cure
+		if len(s.usable) == 0 { // nothing is stopped but what somebody chose to stop
+			f.Severity = checkup.Warning
+			f.Public = ""
+		}
+	case len(s.lost) > 0 && len(s.usable) == 0:
+		f.Text = neither(now.KeyObstacle(s.lost[0]).Why)
+		f.Cure = k.newVersionCure(now)
+	case len(k.Versions) == 0:
+		f.Text = neither(checkup.Say("its policy retires every version"))
+		f.Cure = checkup.Say("Correct the policy: %s", "chancery apply -f DIR")
+	case len(s.lost) > 0 && !k.Encrypts:
+		f.Text = checkup.Say("Programs cannot encrypt with %s: %s", k.Name, now.KeyObstacle(s.lost[len(s.lost)-1]).Why)
+		f.Cure = k.newVersionCure(now)
+	default:
+		return checkup.Finding{}, false
+	}
+	return f, true
+}
+
+// newVersionCure returns the next step towards a new version that encrypts.
+func (k KeyHealth) newVersionCure(now *checkup.Present) string {
+	switch {
+	case k.Waiting == "":
+		return "chancery key rotate " + k.Name
+	case now.LeftOut[k.Waiting] != "":
+		return checkup.Say(
+			"No manifest can have %s. Back it up with the vendor's tools, and set vendor_backup: true in its sealing policy: %s",
+			k.Waiting, "chancery apply -f DIR")
+	}
+	return now.BackupCure
+}
+
+// addWaiting reports the version that waits for a backup, if there is one.
+func (k KeyHealth) addWaiting(v *checkup.Verdict, now *checkup.Present) {
+	if k.Waiting == "" {
+		return
+	}
+
+	f := checkup.Finding{Kind: KeyNeedsBackup, Severity: checkup.Warning, Subject: k.Name, Cure: k.newVersionCure(now)}
+	f.Text = checkup.Say("Programs cannot encrypt with %s until a backup manifest has it", k.Name)
+	if k.Encrypts {
+		f.Text = checkup.Say("An older version of %s encrypts until a backup manifest has %s", k.Name, k.Waiting)
+	}
+	v.Add(f)
+}
+
+func lostVersion(now *checkup.Present, name string) checkup.Finding {
+	o := now.KeyObstacle(name)
+	return checkup.Finding{
+		Kind: checkup.KeyStopped, Severity: checkup.Warning, Subject: name, Cure: o.Cure,
+		Text: checkup.Say("Requests that need %s are refused: %s", name, o.Why),
+	}
+}

@@ -1,0 +1,197 @@
+package health
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"chancery/api"
+	"chancery/audit"
+	"chancery/feature"
+	"chancery/feature/checkup"
+	"chancery/hsmstore"
+)
+
+// Features are the checks that the features of a server declare.
+type Features struct {
+	All         []feature.Running // whether they are on or off
+	On          feature.Set
+	PolicyKinds feature.PolicyKinds // with those that every CA has
+
+	// GenesisKey is the key that a CA is created with for a feature's sake, whether it will use that feature or not.
+	GenesisKey string
+}
+
+// inReportOrder returns all features in the order of their findings.
+func (fs *Features) inReportOrder() []feature.Running {
+	order := feature.ReportOrder()
+	byPlace := func(a, b feature.Running) int { return slices.Index(order, a.Name) - slices.Index(order, b.Name) }
+	return slices.SortedStableFunc(slices.Values(fs.All), byPlace)
+}
+
+// off returns which keys belong to the features that are off.
+func (fs *Features) off() Off {
+	off := Off{GenesisKey: fs.GenesisKey}
+	for _, f := range fs.All {
+		if !fs.On.Has(f.Name) {
+			off.Purposes = append(off.Purposes, f.Health.Purposes...)
+		}
+	}
+	return off
+}
+
+// needsManifest reports whether an entry stores data of a feature, on or off, that nothing but a manifest brings back.
+func (fs *Features) needsManifest(l audit.Leaf) bool {
+	return slices.ContainsFunc(fs.All, func(f feature.Running) bool { return f.Health.NeedsManifest != nil && f.Health.NeedsManifest(l) })
+}
+
+// Gather returns the facts of the features that are on, and those that guard the data of the others.
+func (fs *Features) Gather(ctx context.Context, setup *checkup.Setup) ([]checkup.Facts, error) {
+	var all []checkup.Facts
+	for _, f := range fs.inReportOrder() {
+		gather := f.Health.Gather
+		if !fs.On.Has(f.Name) {
+			gather = f.Health.Guard
+		}
+		if gather == nil {
+			continue
+		}
+
+		facts, err := gather(ctx, setup)
+		if err != nil {
+			return nil, err
+		}
+		all = append(all, facts)
+	}
+	return all, nil
+}
+
+// Use says of the features that are on which have ever been used.
+type Use struct {
+	Used, Unused []feature.Name
+}
+
+// Use finds out which of the features that are on have ever been used.
+func (fs *Features) Use(ctx context.Context, setup *checkup.Setup) (Use, error) {
+	var use Use
+	for _, f := range fs.All {
+		if !fs.On.Has(f.Name) {
+			continue
+		}
+
+		used, err := fs.used(ctx, f, setup)
+		if err != nil {
+			return Use{}, err
+		}
+		if used {
+			use.Used = append(use.Used, f.Name)
+		} else {
+			use.Unused = append(use.Unused, f.Name)
+		}
+	}
+	return use, nil
+}
+
+// used asks the database only if neither a policy nor a key gives the answer.
+func (fs *Features) used(ctx context.Context, f feature.Running, setup *checkup.Setup) (bool, error) {
+	hasPolicy := slices.ContainsFunc(fs.PolicyKinds, func(kind feature.PolicyKind) bool {
+		return kind.Feature == f.Name && len(setup.Policies.Kind(kind.Name)) > 0
+	})
+	hasKey := slices.ContainsFunc(setup.Keys, func(k hsmstore.KeyInfo) bool {
+		return k.Name != fs.GenesisKey && slices.Contains(f.Health.Purposes, k.Purpose)
+	})
+
+	switch {
+	case hasPolicy || hasKey:
+		return true, nil
+	case f.Health.Used == nil:
+		return false, nil
+	}
+	return f.Health.Used(ctx, setup)
+}
+
+// Off says which keys belong to the features that are off.
+type Off struct {
+	Purposes   []audit.Purpose
+	GenesisKey string // see [Features.GenesisKey]
+}
+
+// owns reports whether a key belongs to a feature that is off.
+func (o Off) owns(k *hsmstore.KeyInfo) bool { return slices.Contains(o.Purposes, k.Purpose) }
+
+// guards reports whether such a key is reported all the same, because what it has signed or encrypted is in danger.
+func (o Off) guards(k *hsmstore.KeyInfo) bool {
+	return k.Name != o.GenesisKey && (k.Lost() || k.State == hsmstore.KeyQuarantined)
+}
+
+// askFeatures lets each feature judge its facts. What they find waits in j.declared for its place in the report.
+func (j *judge) askFeatures() {
+	present := &checkup.Present{
+		Now: j.Now, Keys: j.Keys, Unsynchronized: j.Unsynchronized != nil,
+		Resting: j.resting(), LeftOut: j.LeftOut, BackupCure: j.backupCure(),
+		Key:             func(name string) *hsmstore.KeyInfo { return j.keyByName[name] },
+		KeyObstacle:     j.keyObstacle,
+		ProfileObstacle: func(profile string) *checkup.Obstacle { return j.routeObstacle(profile, "") },
+		CertificateEnds: j.certificateEnds(),
+	}
+
+	for _, judge := range j.Judges {
+		v := judge(present)
+		j.declared.Findings = append(j.declared.Findings, v.Findings...)
+		j.declared.Ends = append(j.declared.Ends, v.Ends...)
+	}
+}
+
+// certificateEnds returns [checkup.Present.CertificateEnds]. A certificate below a revoked CA counts as none.
+func (j *judge) certificateEnds() func(key [32]byte, profile string) time.Time {
+	cut := map[[32]byte]bool{}
+	for n := range j.Issuers {
+		i := &j.Issuers[n]
+		cut[i.SPKI] = slices.ContainsFunc(j.chainOf(i), func(up *Issuer) bool { return up.Revoked })
+	}
+
+	type keyProfile struct {
+		key     [32]byte
+		profile string
+	}
+	last := map[keyProfile]time.Time{}
+	for c, ends := range j.KeyCertificates {
+		if at := (keyProfile{c.Key, c.Profile}); !cut[c.Issuer] && ends.After(last[at]) {
+			last[at] = ends
+		}
+	}
+	return func(key [32]byte, profile string) time.Time { return last[keyProfile{key, profile}] }
+}
+
+// addDeclared moves the features' findings of one job and severity into the report.
+func (j *judge) addDeclared(job checkup.Job, severity checkup.Severity) {
+	var others []checkup.Finding
+	for _, f := range j.declared.Findings {
+		if f.Kind.Job == job && f.Severity == severity {
+			j.add(f)
+		} else {
+			others = append(others, f)
+		}
+	}
+	j.declared.Findings = others
+}
+
+// addAllDeclared moves all that is left of the features' verdicts into the report.
+func (j *judge) addAllDeclared() {
+	j.report.Findings = append(j.report.Findings, j.declared.Findings...)
+	j.report.Ends = append(j.report.Ends, j.declared.Ends...)
+	j.declared = checkup.Verdict{}
+}
+
+// unusedFeatures notes those that could be turned off. Each answers strangers, and is code that a CA need not expose.
+func (j *judge) unusedFeatures() {
+	if len(j.Use.Unused) == 0 {
+		return
+	}
+
+	j.report.Notes = append(j.report.Notes, api.Note{
+		Check: "features-unused",
+		Text:  "These features are on, and nothing shows that they have been used: " + feature.Only(j.Use.Unused...).String(),
+		Cure:  "To turn them off, restart the server with the setting features: " + feature.Only(j.Use.Used...).String(),
+	})
+}

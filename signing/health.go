@@ -1,0 +1,161 @@
+package signing
+
+import (
+	"context"
+	"crypto/sha256"
+	"fmt"
+	"time"
+
+	"chancery/audit"
+	"chancery/feature/checkup"
+	"chancery/hsmstore"
+	"chancery/hsmstore/gather"
+	"chancery/hsmstore/versions"
+	"chancery/internal/event"
+)
+
+// The kinds of findings about what keeps a key from signing.
+var (
+	KeyCertificate = &checkup.Kind{Name: "key-certificate", Job: checkup.Keys, Event: event.KeyExpiring}
+	NoTimestamps   = &checkup.Kind{
+		Name: "no-timestamps", Job: checkup.Keys, Event: event.ServerProblem, NoticeSubject: "timestamps at {node}",
+	}
+)
+
+// The certificates of keys, as the report lists their ends.
+const (
+	endOfSigning    checkup.EndKind = "signing-certificate"
+	endOfTimestamps checkup.EndKind = "timestamp-certificate"
+)
+
+// health checks the keys that sign files and timestamps.
+type health struct {
+	keys    Keys
+	storage Storage
+}
+
+func (s *Signer) healthCheck() checkup.Check {
+	h := health{keys: s.cfg.Keys, storage: s.cfg.Storage}
+	return checkup.Check{
+		Purposes: []audit.Purpose{
+			audit.PurposeDocument, audit.PurposeCode, audit.PurposeTimestamp, audit.PurposeOpenPGP, audit.PurposeDigest,
+		},
+		Gather: h.gather,
+		Used:   h.hasSigned,
+	}
+}
+
+// hasSigned reports whether there is a signature. The key that every CA is created with makes one without any setup.
+func (h health) hasSigned(ctx context.Context, _ *checkup.Setup) (bool, error) {
+	newest, err := h.storage.Signatures(ctx, 0, 1)
+	if err != nil {
+		return false, fmt.Errorf("reading signatures: %w", err)
+	}
+	return len(newest) > 0, nil
+}
+
+// HealthFacts are what the health check has gathered.
+type HealthFacts struct {
+	Supplied map[string]time.Time // by key: when the certificate in its signing policy ends
+}
+
+func (h health) gather(_ context.Context, setup *checkup.Setup) (checkup.Facts, error) {
+	own := HealthFacts{Supplied: map[string]time.Time{}}
+	var facts checkup.Facts
+	for _, d := range setup.Policies.Kind(PolicyKind) {
+		if ends := SuppliedUntil(d.JSON); !ends.IsZero() {
+			own.Supplied[d.Name] = ends
+		}
+
+		key, err := versions.Find(h.keys, setup.Policies, d.Name, time.Now())
+		if err != nil { // a policy may precede its key
+			continue
+		}
+		if rules, err := ReadPolicy(d.JSON); err == nil {
+			limit := gather.Quota{Counter: key.Counter, PerHour: rules.PerHour, Total: rules.Total}
+			facts.Quotas = append(facts.Quotas, checkup.Quota{Key: d.Name, Quota: limit})
+		}
+	}
+
+	for _, k := range setup.Keys {
+		if k.State == hsmstore.KeyUsable && ProfileFor(k.Purpose) != "" {
+			facts.Certified = append(facts.Certified, sha256.Sum256(k.SPKI))
+		}
+	}
+
+	facts.Judge = own.Judge
+	return facts, nil
+}
+
+// Judge finds the keys whose certificates end, and a clock that stops timestamps. Certificates from this CA are issued and renewed
+// when they are needed, so their end is a finding only while that would fail.
+func (f HealthFacts) Judge(now *checkup.Present) (v checkup.Verdict) {
+	fromAnotherCA := &checkup.Obstacle{
+		Why:  checkup.Say("it comes from another CA"),
+		Cure: checkup.Say("Put a new certificate into the signing policy of the key: %s", "chancery apply -f DIR"),
+	}
+	renewals := map[string]*checkup.Obstacle{} // by profile
+	stamps := false
+	for _, k := range now.Keys {
+		if k.State != hsmstore.KeyUsable {
+			continue
+		}
+		stamps = stamps || k.Purpose == audit.PurposeTimestamp
+		if _, rests := now.Resting[k.Name]; rests {
+			continue
+		}
+
+		if ends, supplied := f.Supplied[k.Name]; supplied {
+			judgeCertificate(&v, now, k, ends, fromAnotherCA)
+			continue
+		}
+
+		profile := ProfileFor(k.Purpose)
+		if profile == "" {
+			continue
+		}
+		if _, known := renewals[profile]; !known {
+			renewals[profile] = now.ProfileObstacle(profile)
+		}
+		judgeCertificate(&v, now, k, now.CertificateEnds(sha256.Sum256(k.SPKI), profile), renewals[profile])
+	}
+
+	if stamps && now.Unsynchronized {
+		v.Add(checkup.Finding{
+			Kind: NoTimestamps, Severity: checkup.Broken, Subject: "timestamps",
+			Text:   checkup.Say("No timestamps are issued while no time service sets the clock"),
+			Cure:   "timedatectl set-ntp true",
+			Public: "no timestamps are issued",
+		})
+	}
+	return v
+}
+
+// judgeCertificate judges the certificate of one key. ends is zero if it never had one, and renewal is nil if nothing prevents that.
+func judgeCertificate(v *checkup.Verdict, now *checkup.Present, k hsmstore.KeyInfo, ends time.Time, renewal *checkup.Obstacle) {
+	valid := now.Now.Before(ends)
+	if valid {
+		kind := endOfSigning
+		if k.Purpose == audit.PurposeTimestamp {
+			kind = endOfTimestamps
+		}
+		v.Ends = append(v.Ends, checkup.End{Kind: kind, Name: k.Name, At: ends, Renews: renewal == nil})
+	}
+	if renewal == nil || !now.Within(checkup.Horizon, ends) {
+		return
+	}
+
+	f := checkup.Finding{Kind: KeyCertificate, Severity: checkup.Warning, Subject: k.Name, Cure: renewal.Cure, Ends: ends}
+	f.Text = checkup.Say("The key %s signs nothing without a certificate, and gets none: %s", k.Name, renewal.Why)
+	switch {
+	case ends.IsZero(): // it has never been used
+	case valid:
+		f.Text = checkup.Say("The key %s signs nothing from %s, because its certificate cannot be renewed: %s",
+			k.Name, checkup.Date(ends), renewal.Why)
+		f.Public = "the certificate of a signing key ends within 30 days"
+	default:
+		f.Severity = checkup.Broken
+		f.Public = checkup.SomeKey
+	}
+	v.Add(f)
+}

@@ -1,0 +1,86 @@
+package sshca
+
+import (
+	"context"
+	"slices"
+	"strings"
+	"time"
+
+	"chancery/audit"
+	"chancery/feature/checkup"
+	"chancery/internal/event"
+)
+
+// HostEnds is the kind of finding about hosts that have not renewed their certificates.
+var HostEnds = &checkup.Kind{Name: "ssh-host-ends", Job: checkup.Certificates, Event: event.Expiring}
+
+func (s *Service) healthCheck() checkup.Check {
+	return checkup.Check{
+		Purposes: []audit.Purpose{User.Purpose(), Host.Purpose()},
+		Gather:   s.gatherHealth,
+	}
+}
+
+// gatherHealth returns a route for each signer that officers have put into force, and reads the hosts that are overdue.
+func (s *Service) gatherHealth(ctx context.Context, _ *checkup.Setup) (checkup.Facts, error) {
+	all, err := s.CAs(ctx)
+	if err != nil {
+		return checkup.Facts{}, err
+	}
+
+	var routes []checkup.Route
+	for _, c := range all {
+		if c.Entry == 0 { // the built-in CA gets its keys with their first use
+			continue
+		}
+		if c.Broken != nil {
+			routes = append(routes, checkup.Route{Policy: "ssh " + c.Name, Err: c.Broken})
+		}
+		for _, signer := range c.Signers() {
+			r := checkup.Route{Policy: "ssh " + c.Name + " " + string(signer.Type) + "s", KeyAlone: true}
+			r.Key, r.Err = s.Check(ctx, signer)
+			routes = append(routes, r)
+		}
+	}
+
+	overdue, err := s.Overdue(ctx)
+	if err != nil {
+		return checkup.Facts{}, err
+	}
+	var hosts overdueHosts
+	for _, c := range overdue {
+		_, ends := Validity(c.Certificate)
+		hosts = append(hosts, overdueHost{name: c.ValidPrincipals[0], ends: ends})
+	}
+	slices.SortFunc(hosts, func(a, b overdueHost) int { return a.ends.Compare(b.ends) })
+
+	return checkup.Facts{Routes: routes, Judge: hosts.judge}, nil
+}
+
+// overdueHost is one that should have renewed its certificate.
+type overdueHost struct {
+	name string
+	ends time.Time
+}
+
+// overdueHosts are sorted by their ends.
+type overdueHosts []overdueHost
+
+// judge makes one finding of them all, as one cause often stops many.
+func (hosts overdueHosts) judge(*checkup.Present) (v checkup.Verdict) {
+	if len(hosts) == 0 {
+		return v
+	}
+
+	var first []string
+	for _, h := range hosts[:min(len(hosts), 5)] {
+		first = append(first, h.name)
+	}
+	v.Add(checkup.Finding{
+		Kind: HostEnds, Severity: checkup.Warning, Subject: "ssh", Ends: hosts[0].ends,
+		Text: checkup.Say("SSH hosts that have not renewed their certificates: %d. From %s on, these end first: %s",
+			len(hosts), checkup.Date(hosts[0].ends), strings.Join(first, ", ")),
+		Cure: checkup.Say("Renew on the hosts, or revoke those that are gone: %s", "chancery ssh list --type host --ends-within 30d"),
+	})
+	return v
+}
