@@ -10,6 +10,15 @@ func Feature() feature.Declaration {
 		Name:        feature.ACME,
 		Profiles:    []string{"attested-device"},
 		PolicyKinds: []feature.PolicyKind{policyKind()},
+		Records:     records(),
+	}
+}
+
+// Stored returns what the feature does with its rows.
+func Stored() feature.Stored {
+	return feature.Stored{
+		Name:      feature.ACME,
+		Replayers: replayers,
 	}
 }
 

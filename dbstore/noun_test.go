@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"chancery/audit"
+	"chancery/cmd/features"
 	"chancery/dbstore"
 	"chancery/dbstore/acme"
 	"chancery/dbstore/cache"
@@ -119,7 +120,7 @@ func TestEveryProjectionHasAWriter(t *testing.T) {
 	}
 	defer s.Close()
 
-	for _, kind := range recovery.Kinds {
+	for _, kind := range recovery.NewTable(features.All()).Kinds() {
 		for _, p := range kind.Rows {
 			if !s.Stores(p) {
 				t.Errorf("no noun in package tables has a writer for %T", p)

@@ -5,6 +5,7 @@ import (
 	"net/http"
 
 	"chancery/feature/checkup"
+	"chancery/feature/fate"
 )
 
 // Declaration is what a feature says of itself without a server.
@@ -15,6 +16,8 @@ type Declaration struct {
 	Profiles []string
 	// PolicyKinds are the kinds of documents with which officers govern it.
 	PolicyKinds []PolicyKind
+	// Records are its ledger operations and rows, with what becomes of them when the database is lost.
+	Records []fate.Kind
 }
 
 // List is the declarations of several features, in the order in which they are asked.

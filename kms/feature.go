@@ -2,6 +2,7 @@ package kms
 
 import (
 	"chancery/feature"
+	"chancery/kms/tenant"
 )
 
 // Feature declares encryption.
@@ -9,6 +10,16 @@ func Feature() feature.Declaration {
 	return feature.Declaration{
 		Name:        feature.Encryption,
 		PolicyKinds: policyKinds(),
+		Records:     records(),
+	}
+}
+
+// Stored returns what the feature does with its rows.
+func Stored(rows tenant.Reader) feature.Stored {
+	s := storedTenants{rows}
+	return feature.Stored{
+		Name:      feature.Encryption,
+		Replayers: s.replayers,
 	}
 }
 

@@ -10,6 +10,7 @@ func Feature() feature.Declaration {
 		Name:        feature.Signing,
 		Profiles:    []string{"code-signing", "document-signing", "time-stamping"},
 		PolicyKinds: []feature.PolicyKind{policyKind()},
+		Records:     records(),
 	}
 }
 

@@ -12,6 +12,15 @@ func Feature() feature.Declaration {
 	return feature.Declaration{
 		Name:        feature.SSH,
 		PolicyKinds: []feature.PolicyKind{policyKind()},
+		Records:     records(),
+	}
+}
+
+// Stored returns what the feature does with its rows.
+func Stored() feature.Stored {
+	return feature.Stored{
+		Name:      feature.SSH,
+		Replayers: replayers,
 	}
 }
 

@@ -12,6 +12,7 @@ func Feature() feature.Declaration {
 		Name:        feature.Devices,
 		Profiles:    []string{DefaultProfile, RAProfile},
 		PolicyKinds: []feature.PolicyKind{policyKind()},
+		Records:     records(),
 	}
 }
 

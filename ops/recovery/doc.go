@@ -1,7 +1,8 @@
 // Package recovery decides what survives the loss of the database (P12), and puts it back.
 //
-// One table ([Kinds]) gives the fate of every ledger operation and every projection, in a recovery and in a restore; a test
-// fails for one that it lacks. [Lasting] reads it to choose what the ledger copies into the decision journal.
+// One [Table] gives the fate of every ledger operation and every projection, in a recovery and in a restore; a test fails for one
+// that it lacks. This package lists what every CA has, and each feature declares the rest, with replayers of its own. A feature that
+// is off is treated like any other. [Table.Lasting] chooses what the ledger copies into the decision journal.
 //
 // A recovery appends the lost entries again, with their ID and time, before the entry that carries the officers' warrant. Both
 // verifiers therefore judge them like any others, and the root that the officers sign covers them.
@@ -9,7 +10,7 @@
 // What a recovery appends is journaled like any other entry, and replaces the lost lines. So each row that a replayer writes must
 // lead the next recovery to the same change; a test asks that of every row.
 //
-// The journal is a file, and proves nothing. So no row is taken from it as it is:
+// The journal is a file, and proves nothing. So no row is taken from it as it is, here or by a feature:
 //
 //   - What narrows access is always repeated, and what ends a key or a member only under a grant for that.
 //   - What widens access needs a request with the signatures of the officers of its time, which are verified again, and must be

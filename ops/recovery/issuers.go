@@ -12,6 +12,7 @@ import (
 	"chancery/audit"
 	"chancery/ca"
 	"chancery/ca/san"
+	"chancery/feature/fate"
 	"chancery/internal/certfile"
 	"chancery/ops/requests"
 )
@@ -28,13 +29,13 @@ func (r *run) issuer(spki [32]byte) *ca.IssuerRecord {
 
 // certificate puts back the certificate of a new CA, or a cross-certificate, and returns the row of its intent too. The
 // signature by a key of the cluster shows that it is genuine.
-func (r *run) certificate(q *request, intent, done *entry) (c change, reserved []audit.Projection, err error) {
-	made, isNew := rowOf[ca.PutIssuer](done)
+func (r *run) certificate(q *request, intent, done *entry) (c fate.Change, reserved []audit.Projection, err error) {
+	made, isNew := fate.First[ca.PutIssuer](done.Rows)
 	der := made.DER
-	if cross, ok := rowOf[ca.PutCrossCertificate](done); ok && !isNew {
+	if cross, ok := fate.First[ca.PutCrossCertificate](done.Rows); ok && !isNew {
 		der = cross.DER
 	}
-	outside, isSubordinate := rowOf[ca.PutSubordinate](done)
+	outside, isSubordinate := fate.First[ca.PutSubordinate](done.Rows)
 	if isSubordinate {
 		der = outside.DER
 	}
@@ -46,16 +47,16 @@ func (r *run) certificate(q *request, intent, done *entry) (c change, reserved [
 	if err != nil {
 		return c, nil, err
 	}
-	serial, _ := rowOf[ca.ReserveSerial](intent)
-	if intent.index >= r.lost.Common && audit.EvidenceDigest(serial.Evidence) != intent.digest(audit.TagEvidence) {
-		return c, nil, errMismatch
+	serial, _ := fate.First[ca.ReserveSerial](intent.Rows)
+	if intent.index >= r.lost.Common && audit.EvidenceDigest(serial.Evidence) != intent.Digest(audit.TagEvidence) {
+		return c, nil, fate.ErrMismatch
 	}
-	stored, _ := rowOf[ca.PutCertificate](done)
+	stored, _ := fate.First[ca.PutCertificate](done.Rows)
 	row := ca.PutCertificate{
 		Issuer:    signer.hash,
 		Serial:    cert.SerialNumber.Bytes(),
 		Profile:   stored.Profile,
-		Requester: intent.text(audit.TagRequester),
+		Requester: intent.Text(audit.TagRequester),
 		Names:     san.Of(cert),
 		NotBefore: cert.NotBefore,
 		NotAfter:  cert.NotAfter,
@@ -73,7 +74,7 @@ func (r *run) certificate(q *request, intent, done *entry) (c change, reserved [
 	default:
 		c, err = r.crossCertificate(q, row)
 	}
-	c.rows = append(rows{row}, c.rows...)
+	c.Rows = append(rows{row}, c.Rows...)
 	return c, reserved, err
 }
 
@@ -81,42 +82,42 @@ func (r *run) certificate(q *request, intent, done *entry) (c change, reserved [
 func signedUnder(intent, done *entry, signer *key, der []byte) (*x509.Certificate, error) {
 	cert, err := certfile.Parse(der)
 	if err != nil {
-		return nil, errMismatch
+		return nil, fate.ErrMismatch
 	}
 	public, err := x509.ParsePKIXPublicKey(signer.SPKI)
 	if err != nil {
-		return nil, errMismatch
+		return nil, fate.ErrMismatch
 	}
 	serial, _ := intent.Get(audit.TagSerial)
 	switch {
-	case !cert.IsCA, signer.Purpose != audit.PurposeIssuer, signer.hash != intent.digest(audit.TagIssuer),
-		sha256.Sum256(der) != done.digest(audit.TagArtefact),
-		sha256.Sum256(cert.RawTBSCertificate) != intent.digest(audit.TagTBSHash),
+	case !cert.IsCA, signer.Purpose != audit.PurposeIssuer, signer.hash != intent.Digest(audit.TagIssuer),
+		sha256.Sum256(der) != done.Digest(audit.TagArtefact),
+		sha256.Sum256(cert.RawTBSCertificate) != intent.Digest(audit.TagTBSHash),
 		!bytes.Equal(cert.SerialNumber.Bytes(), serial),
 		(&x509.Certificate{PublicKey: public}).CheckSignature(cert.SignatureAlgorithm, cert.RawTBSCertificate, cert.Signature) != nil:
-		return nil, errMismatch
+		return nil, fate.ErrMismatch
 	}
 	return cert, nil
 }
 
-func (r *run) newIssuer(q *request, name string, cert ca.PutCertificate) (change, error) {
+func (r *run) newIssuer(q *request, name string, cert ca.PutCertificate) (fate.Change, error) {
 	own := slices.IndexFunc(r.keys, func(k *key) bool { return k.hash == cert.SPKI && k.Purpose == audit.PurposeIssuer })
 	if own < 0 {
-		return change{}, errNothing
+		return fate.Change{}, fate.ErrNothing
 	}
 	put := ca.PutIssuer{Name: name, SPKI: cert.SPKI, KeyName: r.keys[own].Name, Parent: name, DER: cert.DER}
 	act := admin.SignRootAct(name)
 	if cert.Issuer != cert.SPKI {
 		parent := r.issuer(cert.Issuer)
 		if parent == nil {
-			return change{}, errMismatch
+			return fate.Change{}, fate.ErrMismatch
 		}
 		put.Parent, act = parent.Name, admin.SignCAAct(parent.Name, name)
 	}
 	if !q.allows(act) {
-		return change{}, errMismatch
+		return fate.Change{}, fate.ErrMismatch
 	}
-	return change{rows: rows{put}, says: "CA " + name, then: func(uint64) {
+	return fate.Change{Rows: rows{put}, Says: "CA " + name, Then: func(uint64) {
 		r.addIssuer(put, nil)
 		r.keepsSerial(cert)
 	}}, nil
@@ -134,36 +135,36 @@ func (r *run) keepsSerial(cert ca.PutCertificate) {
 	}
 }
 
-func (r *run) crossCertificate(q *request, cert ca.PutCertificate) (change, error) {
+func (r *run) crossCertificate(q *request, cert ca.PutCertificate) (fate.Change, error) {
 	by, of := r.issuer(cert.Issuer), r.issuer(cert.SPKI)
 	if by == nil || of == nil || !q.allows(admin.CrossSignAct(by.Name, of.Name)) {
-		return change{}, errMismatch
+		return fate.Change{}, fate.ErrMismatch
 	}
-	return change{
-		rows: rows{ca.PutCrossCertificate{Of: of.SPKI, By: by.Name, DER: cert.DER}},
-		says: fmt.Sprintf("the cross-certificate of CA %s by %s", of.Name, by.Name),
-		then: func(uint64) { r.keepsSerial(cert) },
+	return fate.Change{
+		Rows: rows{ca.PutCrossCertificate{Of: of.SPKI, By: by.Name, DER: cert.DER}},
+		Says: fmt.Sprintf("the cross-certificate of CA %s by %s", of.Name, by.Name),
+		Then: func(uint64) { r.keepsSerial(cert) },
 	}, nil
 }
 
 // subordinate takes the name of a CA whose key is elsewhere from what the officers signed.
-func (r *run) subordinate(q *request, cert ca.PutCertificate) (change, error) {
+func (r *run) subordinate(q *request, cert ca.PutCertificate) (fate.Change, error) {
 	p, err := requests.DecodeParameters[admin.SubordinateParameters](q.Parameters)
 	if err != nil {
-		return change{}, errMismatch
+		return fate.Change{}, fate.ErrMismatch
 	}
 	csr, err := certfile.ParseRequest(p.CSR)
 	if err != nil {
-		return change{}, errMismatch
+		return fate.Change{}, fate.ErrMismatch
 	}
 	by := r.issuer(cert.Issuer)
 	if by == nil || by.Name != p.Issuer || !q.allows(p.Act()) || sha256.Sum256(csr.RawSubjectPublicKeyInfo) != cert.SPKI {
-		return change{}, errMismatch
+		return fate.Change{}, fate.ErrMismatch
 	}
-	return change{
-		rows: rows{ca.PutSubordinate{Issuer: by.SPKI, Name: p.Name, DER: cert.DER}},
-		says: fmt.Sprintf("the certificate of the subordinate CA %s by %s", p.Name, by.Name),
-		then: func(uint64) { r.keepsSerial(cert) },
+	return fate.Change{
+		Rows: rows{ca.PutSubordinate{Issuer: by.SPKI, Name: p.Name, DER: cert.DER}},
+		Says: fmt.Sprintf("the certificate of the subordinate CA %s by %s", p.Name, by.Name),
+		Then: func(uint64) { r.keepsSerial(cert) },
 	}, nil
 }
 
@@ -187,28 +188,28 @@ func (r *run) adoption(e *entry) (p admin.AdoptIssuerParameters, parent string, 
 	if len(above) > 0 {
 		chain = sha256.Sum256(bytes.Join(above, nil))
 	}
-	if chain != e.digest(audit.TagChain) { // the rules compare the entry's other fields with the act
-		return p, "", nil, errMismatch
+	if chain != e.Digest(audit.TagChain) { // the rules compare the entry's other fields with the act
+		return p, "", nil, fate.ErrMismatch
 	}
 	return p, parent, above, nil
 }
 
-func (r *run) adoptedIssuer(e *entry) (change, error) {
+func (r *run) adoptedIssuer(e *entry) (fate.Change, error) {
 	p, parent, above, err := r.adoption(e)
 	if err != nil {
-		return change{}, err
+		return fate.Change{}, err
 	}
 	cert, err := certfile.Parse(p.Certificate)
 	if err != nil {
-		return change{}, err
+		return fate.Change{}, err
 	}
 	spki := sha256.Sum256(cert.RawSubjectPublicKeyInfo)
 	if !slices.ContainsFunc(r.keys, func(k *key) bool { return k.Name == p.Key && k.hash == spki }) {
-		return change{}, fmt.Errorf("key %s of CA %s did not come back", p.Key, p.Name)
+		return fate.Change{}, fmt.Errorf("key %s of CA %s did not come back", p.Key, p.Name)
 	}
 	this, _ := e.Uint(audit.TagThisUpdate)
 	if int64(this) != max(p.CRLTime.Unix(), 0) {
-		return change{}, errMismatch
+		return fate.Change{}, fate.ErrMismatch
 	}
 	row := ca.PutRestoredIssuer{
 		PutIssuer: ca.PutIssuer{Name: p.Name, SPKI: spki, KeyName: p.Key, Parent: parent, DER: p.Certificate},
@@ -217,24 +218,26 @@ func (r *run) adoptedIssuer(e *entry) (change, error) {
 		Until:     cert.NotAfter,
 		Adoption:  &ca.Adoption{Above: above, Points: p.CRLURLs},
 	}
-	return change{rows: rows{row}, says: "the imported CA " + p.Name, then: func(uint64) { r.addIssuer(row.PutIssuer, row.Adoption) }}, nil
+	return fate.Change{Rows: rows{row}, Says: "the imported CA " + p.Name, Then: func(uint64) {
+		r.addIssuer(row.PutIssuer, row.Adoption)
+	}}, nil
 }
 
-func (r *run) renewedIssuer(e *entry) (change, error) {
+func (r *run) renewedIssuer(e *entry) (fate.Change, error) {
 	p, parent, above, err := r.adoption(e)
 	if err != nil {
-		return change{}, err
+		return fate.Change{}, err
 	}
-	is := r.issuer(e.digest(audit.TagIssuer))
+	is := r.issuer(e.Digest(audit.TagIssuer))
 	if is == nil || is.Adoption == nil {
-		return change{}, errMismatch
+		return fate.Change{}, fate.ErrMismatch
 	}
 	row := ca.PutRenewedIssuer{Issuer: is.SPKI, Parent: parent, DER: p.Certificate, Above: above}
 	row.Was = ca.CrossCertificate{DER: is.DER, Above: is.Adoption.Above}
 	if is.Parent != is.Name {
 		row.Was.By = is.Parent
 	}
-	return change{rows: rows{row}, says: "the new certificate of CA " + is.Name, then: func(uint64) {
+	return fate.Change{Rows: rows{row}, Says: "the new certificate of CA " + is.Name, Then: func(uint64) {
 		is.DER, is.Parent, is.Adoption.Above = row.DER, row.Parent, row.Above
 	}}, nil
 }

@@ -9,36 +9,9 @@ import (
 
 	"chancery/audit"
 	"chancery/ca"
+	"chancery/feature/fate"
 	"chancery/hsmstore/record"
 )
-
-// rowFormat is how one projection appears in the decision journal.
-type rowFormat struct {
-	name   string
-	of     reflect.Type
-	part   func(audit.Projection) audit.Projection
-	decode func([]byte) (audit.Projection, error)
-}
-
-func rowAs[P audit.Projection](name string) rowFormat { return partOf(name, func(p P) P { return p }) }
-
-func partOf[P audit.Projection](name string, part func(P) P) rowFormat {
-	return standingFor(name, part)
-}
-
-// standingFor journals a row of the type P as one of the type Kept.
-func standingFor[P, Kept audit.Projection](name string, part func(P) Kept) rowFormat {
-	return rowFormat{
-		name: name,
-		of:   reflect.TypeFor[P](),
-		part: func(p audit.Projection) audit.Projection { return part(p.(P)) },
-		decode: func(text []byte) (audit.Projection, error) {
-			var p Kept
-			err := json.Unmarshal(text, &p)
-			return p, err
-		},
-	}
-}
 
 // namedRow is an element of [audit.Lasting].Rows.
 type namedRow struct {
@@ -47,33 +20,33 @@ type namedRow struct {
 }
 
 // Lasting implements [audit.Options].Lasting. Issuance, signing and encryption pass it without an allocation.
-func Lasting(leaf *audit.Leaf, projections []audit.Projection) ([]byte, error) {
+func (t *Table) Lasting(leaf *audit.Leaf, projections []audit.Projection) ([]byte, error) {
 	if leaf == nil {
-		return nil, checkWithoutEntry(projections)
+		return nil, t.checkWithoutEntry(projections)
 	}
-	if !lasts(leaf, projections) {
+	if !t.lasts(leaf, projections) {
 		return nil, nil
 	}
 	out := []namedRow{}
 	for _, p := range projections {
-		i := slices.IndexFunc(journaled, func(f rowFormat) bool { return f.of == reflect.TypeOf(p) })
+		i := slices.IndexFunc(t.journaled, func(f fate.Format) bool { return f.Of == reflect.TypeOf(p) })
 		if i < 0 {
 			continue
 		}
-		text, err := json.Marshal(journaled[i].part(p), json.OmitZeroStructFields(true), jsontext.AllowInvalidUTF8(true))
+		text, err := json.Marshal(t.journaled[i].Part(p), json.OmitZeroStructFields(true), jsontext.AllowInvalidUTF8(true))
 		if err != nil {
 			return nil, fmt.Errorf("encoding a %T for the decision journal: %w", p, err)
 		}
-		out = append(out, namedRow{journaled[i].name, text})
+		out = append(out, namedRow{t.journaled[i].Name, text})
 	}
 	return json.Marshal(out)
 }
 
 // lasts reports whether a recovery needs an entry. Of the uses of keys it needs those that make a key usable or a CA.
-func lasts(leaf *audit.Leaf, projections []audit.Projection) bool {
+func (t *Table) lasts(leaf *audit.Leaf, projections []audit.Projection) bool {
 	switch leaf.Kind {
 	case audit.KindEvent:
-		return replayers[leaf.Op] != nil
+		return t.replayed[leaf.Op]
 	case audit.KindIntent:
 		_, granted := leaf.Get(audit.TagGrant)
 		return granted && (leaf.Op == audit.OpKeyProof || leaf.Op == audit.OpCertificate)
@@ -89,41 +62,27 @@ func lasts(leaf *audit.Leaf, projections []audit.Projection) bool {
 	return false
 }
 
-// returning are the projections of the kinds that return in a recovery.
-var returning = func() map[reflect.Type]bool {
-	types := map[reflect.Type]bool{}
-	for _, k := range Kinds {
-		for _, p := range k.Rows {
-			if k.Recovery == Returns {
-				types[reflect.TypeOf(p)] = true
-			}
-		}
-	}
-	return types
-}()
-
 // checkWithoutEntry refuses a row that is promised to return, but that no journal would hold.
-func checkWithoutEntry(projections []audit.Projection) error {
+func (t *Table) checkWithoutEntry(projections []audit.Projection) error {
 	for _, p := range projections {
 		if shares, ok := p.(record.PutShares); ok && !shares.Current { // its entry follows when the PIN has changed
 			continue
 		}
-		if returning[reflect.TypeOf(p)] {
+		if t.returning[reflect.TypeOf(p)] {
 			return fmt.Errorf("a %T must be written with an entry, or a recovery would lose it", p)
 		}
 	}
 	return nil
 }
 
-// entry is a lost entry as the journal claims it.
+// entry is a lost entry with its place in the lost ledger.
 type entry struct {
-	audit.Leaf
+	fate.Entry
 	index uint64 // that it had
 	hash  [32]byte
-	rows  []audit.Projection
 }
 
-func decodeEntry(l audit.Lasting) (*entry, error) {
+func (t *Table) decodeEntry(l audit.Lasting) (*entry, error) {
 	leaf, err := audit.DecodeLeaf(l.Leaf)
 	if err != nil {
 		return nil, err
@@ -134,47 +93,15 @@ func decodeEntry(l audit.Lasting) (*entry, error) {
 	}
 	e := &entry{Leaf: leaf, index: l.Index, hash: audit.LeafHash(l.Leaf)}
 	for _, n := range named {
-		i := slices.IndexFunc(journaled, func(f rowFormat) bool { return f.name == n.Name })
+		i := slices.IndexFunc(t.journaled, func(f fate.Format) bool { return f.Name == n.Name })
 		if i < 0 {
 			return nil, fmt.Errorf("a row of kind %q is from a newer version", audit.Text(n.Name, 40))
 		}
-		p, err := journaled[i].decode(n.Row)
+		p, err := t.journaled[i].Decode(n.Row)
 		if err != nil {
 			return nil, err
 		}
-		e.rows = append(e.rows, p)
+		e.Rows = append(e.Rows, p)
 	}
 	return e, nil
-}
-
-func (e *entry) text(t audit.Tag) string {
-	b, _ := e.Get(t)
-	return string(b)
-}
-
-func (e *entry) digest(t audit.Tag) [32]byte {
-	h, _ := e.Hash(t)
-	return h
-}
-
-func (e *entry) has(t audit.Tag) bool {
-	_, ok := e.Get(t)
-	return ok
-}
-
-// set replaces a field, or removes it if the value is empty.
-func (e *entry) set(t audit.Tag, value []byte) {
-	f := audit.Fields(slices.DeleteFunc(slices.Clone(e.Fields), func(f audit.Field) bool { return f.Tag == t }))
-	f.Bytes(t, value)
-	e.Fields = f.Sorted()
-}
-
-// rowOf returns an entry's first row of a type.
-func rowOf[P audit.Projection](e *entry) (row P, ok bool) {
-	for _, p := range e.rows {
-		if row, ok = p.(P); ok {
-			break
-		}
-	}
-	return row, ok
 }

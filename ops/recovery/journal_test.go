@@ -11,12 +11,16 @@ import (
 	"chancery/admin"
 	"chancery/audit"
 	"chancery/ca"
+	"chancery/cmd/features"
+	"chancery/feature/fate"
 	"chancery/hsmstore/record"
 )
 
+var table = NewTable(features.All())
+
 func TestJournalHoldsNoSecrets(t *testing.T) {
 	secret := [32]byte(bytes.Repeat([]byte{0xff}, 32))
-	rows, err := Lasting(&audit.Leaf{Kind: audit.KindEvent, Op: audit.OpMachine}, rows{
+	rows, err := table.Lasting(&audit.Leaf{Kind: audit.KindEvent, Op: audit.OpMachine}, rows{
 		admin.PutMachine{Machine: admin.Machine{ID: "1", Name: "app", Secret: secret}},
 		acme.PutBinding{Binding: acme.Binding{ID: "2", Key: secret[:]}},
 	})
@@ -40,8 +44,8 @@ var rebuilt = map[string]rows{
 // This holds for the rows that only a recovery writes too: its entries are all that the next recovery has.
 func TestEveryRowThatReturnsIsRecoverable(t *testing.T) {
 	ways := map[reflect.Type]int{}
-	for _, format := range journaled {
-		ways[format.of]++
+	for _, format := range table.journaled {
+		ways[format.Of]++
 	}
 	for _, some := range rebuilt {
 		for _, row := range some {
@@ -49,7 +53,7 @@ func TestEveryRowThatReturnsIsRecoverable(t *testing.T) {
 		}
 	}
 
-	for row := range returning {
+	for row := range table.returning {
 		if ways[row] != 1 {
 			t.Errorf("%v is %d times in journaled and rebuilt, want once: say how a recovery gets it back", row, ways[row])
 		}
@@ -59,7 +63,7 @@ func TestEveryRowThatReturnsIsRecoverable(t *testing.T) {
 func TestARepeatedRotationIsJournaledAsARotation(t *testing.T) {
 	want := admin.RetireCredentials{Account: "1", Keep: "2", At: time.Unix(5, 0).UTC(), Ends: time.Unix(9, 0).UTC()}
 	for _, written := range (rows{want, admin.ReplayRotation{To: admin.Machine{ID: "3", Secret: [32]byte{1}}, Retire: want}}) {
-		got, _ := rowOf[admin.RotateMachine](throughJournal(t, written))
+		got, _ := fate.First[admin.RotateMachine](throughJournal(t, written).Rows)
 		if got.Retire != want || got.To.Secret != [32]byte{} {
 			t.Errorf("a %T comes back as %+v, want %+v and no secret", written, got, want)
 		}
@@ -68,7 +72,7 @@ func TestARepeatedRotationIsJournaledAsARotation(t *testing.T) {
 
 func TestARotationWithoutItsRowIsReported(t *testing.T) {
 	e := throughJournal(t)
-	e.set(audit.TagReason, []byte("credential 3 of build replaces 2"))
+	e.Set(audit.TagReason, []byte("credential 3 of build replaces 2"))
 
 	if _, err := new(run).machine(e); err == nil || !strings.Contains(err.Error(), "of build") {
 		t.Errorf("got %v, want an error that names the account", err)
@@ -83,12 +87,12 @@ func throughJournal(t *testing.T, written ...audit.Projection) *entry {
 	if err != nil {
 		t.Fatal(err)
 	}
-	text, err := Lasting(&leaf, written)
+	text, err := table.Lasting(&leaf, written)
 	if err != nil {
 		t.Fatal(err)
 	}
 
-	e, err := decodeEntry(audit.Lasting{Leaf: encoded, Rows: text})
+	e, err := table.decodeEntry(audit.Lasting{Leaf: encoded, Rows: text})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -99,7 +103,7 @@ func TestIssuanceIsNotJournaled(t *testing.T) {
 	for _, kind := range []audit.Kind{audit.KindIntent, audit.KindDone} {
 		leaf, with := &audit.Leaf{Kind: kind, Op: audit.OpCertificate}, rows{ca.ReserveSerial{}, ca.PutCertificate{}}
 		allocations := testing.AllocsPerRun(10, func() {
-			if text, err := Lasting(leaf, with); text != nil || err != nil {
+			if text, err := table.Lasting(leaf, with); text != nil || err != nil {
 				t.Errorf("%s, %v", text, err)
 			}
 		})
@@ -110,7 +114,7 @@ func TestIssuanceIsNotJournaled(t *testing.T) {
 }
 
 func TestWithdrawalNeedsEntry(t *testing.T) {
-	if _, err := Lasting(nil, rows{admin.RevokeMachine{ID: "1", At: time.Now()}}); err == nil {
+	if _, err := table.Lasting(nil, rows{admin.RevokeMachine{ID: "1", At: time.Now()}}); err == nil {
 		t.Error("a withdrawal is written that no journal would hold")
 	}
 }
@@ -163,7 +167,7 @@ func FuzzDecisionJournal(f *testing.F) {
 			t.Fatal(err)
 		}
 		for _, l := range append(d.Entries, audit.Lasting{Leaf: leaf, Rows: rows}) {
-			if e, err := decodeEntry(l); err == nil && e.hash != audit.LeafHash(l.Leaf) {
+			if e, err := table.decodeEntry(l); err == nil && e.hash != audit.LeafHash(l.Leaf) {
 				t.Error("an entry has another hash than its leaf")
 			}
 		}

@@ -9,6 +9,7 @@ import (
 
 	"chancery/admin"
 	"chancery/audit"
+	"chancery/feature/fate"
 	"chancery/hsmstore/protocol/keyalg"
 	"chancery/hsmstore/record"
 	"chancery/hsmstore/rollback"
@@ -25,41 +26,41 @@ type key struct {
 
 var liveStates = []record.KeyState{record.KeyUnproved, record.KeyUsable, record.KeyDisabled, record.KeyQuarantined}
 
-// keyOf returns the key that an entry names; errNothing if it did not come back, which has been reported.
+// keyOf returns the key that an entry names; fate.ErrNothing if it did not come back, which has been reported.
 func (r *run) keyOf(e *entry) (*key, error) {
 	for _, k := range r.keys {
-		if k.hash == e.digest(audit.TagKey) && k.State != record.KeyDestroyed {
+		if k.hash == e.Digest(audit.TagKey) && k.State != record.KeyDestroyed {
 			return k, nil
 		}
 	}
-	return nil, errNothing
+	return nil, fate.ErrNothing
 }
 
 // becomes is the change that moves a key to a state.
-func (k *key) becomes(to record.KeyState, says string) change {
-	return change{
-		rows: rows{record.SetKeyState{ID: k.ID, From: []record.KeyState{k.State}, To: to}},
-		says: says,
-		then: func(uint64) { k.State = to },
+func (k *key) becomes(to record.KeyState, says string) fate.Change {
+	return fate.Change{
+		Rows: rows{record.SetKeyState{ID: k.ID, From: []record.KeyState{k.State}, To: to}},
+		Says: says,
+		Then: func(uint64) { k.State = to },
 	}
 }
 
-func (r *run) newKey(e *entry) (change, error) {
+func (r *run) newKey(e *entry) (fate.Change, error) {
 	q, err := r.granted(e)
 	if err != nil {
-		return change{}, err
+		return fate.Change{}, err
 	}
 	m := r.memberOf(e)
-	row, _ := rowOf[record.PutKey](e)
+	row, _ := fate.First[record.PutKey](e.Rows)
 	purpose, _ := e.Uint(audit.TagPurpose)
 	spki, _ := e.Get(audit.TagSPKI)
-	if m == nil || sha256.Sum256(spki) != e.digest(audit.TagKey) {
-		return change{}, errMismatch
+	if m == nil || sha256.Sum256(spki) != e.Digest(audit.TagKey) {
+		return fate.Change{}, fate.ErrMismatch
 	}
 	k := &key{hash: sha256.Sum256(spki), from: e}
 	k.KeyRecord = record.KeyRecord{
 		ID:        row.ID,
-		Name:      e.text(audit.TagKeyName),
+		Name:      e.Text(audit.TagKeyName),
 		Purpose:   audit.Purpose(purpose),
 		Algorithm: row.Algorithm,
 		SPKI:      spki,
@@ -69,11 +70,11 @@ func (r *run) newKey(e *entry) (change, error) {
 		State:     record.KeyUnproved,
 	}
 	if _, _, err := keyalg.ParseSPKI(k.SPKI, k.Algorithm); err != nil || !k.completeFrom(q, row.KeyRecord) {
-		return change{}, errMismatch
+		return fate.Change{}, fate.ErrMismatch
 	}
-	c := change{rows: rows{record.PutKey{KeyRecord: k.KeyRecord}}, then: func(uint64) { r.keys = append(r.keys, k) }}
+	c := fate.Change{Rows: rows{record.PutKey{KeyRecord: k.KeyRecord}}, Then: func(uint64) { r.keys = append(r.keys, k) }}
 	if k.Purpose != audit.PurposeProbe {
-		c.says = fmt.Sprintf("key %s (%s, %s)", k.Name, k.Purpose, k.Algorithm)
+		c.Says = fmt.Sprintf("key %s (%s, %s)", k.Name, k.Purpose, k.Algorithm)
 	}
 	return c, nil
 }
@@ -145,132 +146,132 @@ func (r *run) checkKeys(check KeyCheck) error {
 }
 
 // copiedTo adds a member to those that hold a key. A worker uses no copy that differs from the pinned public half.
-func (r *run) copiedTo(k *key, member string, c change) (change, error) {
+func (r *run) copiedTo(k *key, member string, c fate.Change) (fate.Change, error) {
 	if r.member(member) == nil {
-		return change{}, errMismatch
+		return fate.Change{}, fate.ErrMismatch
 	}
-	c.rows = append(c.rows, record.KeyCopied{ID: k.ID, Member: member})
-	c.then = func(uint64) { k.Members = append(k.Members, member) }
+	c.Rows = append(c.Rows, record.KeyCopied{ID: k.ID, Member: member})
+	c.Then = func(uint64) { k.Members = append(k.Members, member) }
 	return c, nil
 }
 
-func (r *run) keyCopy(e *entry) (change, error) {
+func (r *run) keyCopy(e *entry) (fate.Change, error) {
 	k, err := r.keyOf(e)
 	if err != nil {
-		return change{}, err
+		return fate.Change{}, err
 	}
-	if _, ok := rowOf[record.KeyCopied](e); !ok { // the copy's proof adds the member
-		return change{}, nil
+	if _, ok := fate.First[record.KeyCopied](e.Rows); !ok { // the copy's proof adds the member
+		return fate.Change{}, nil
 	}
-	return r.copiedTo(k, e.text(audit.TagMember), change{})
+	return r.copiedTo(k, e.Text(audit.TagMember), fate.Change{})
 }
 
 // proof repeats the proof with which a key became usable, or a joining member got it.
-func (r *run) proof(intent, done *entry) (change, error) {
+func (r *run) proof(intent, done *entry) (fate.Change, error) {
 	k, err := r.keyOf(intent)
 	if err != nil {
-		return change{}, err
+		return fate.Change{}, err
 	}
-	if purpose, _ := intent.Uint(audit.TagPurpose); audit.Purpose(purpose) != k.Purpose || intent.has(audit.TagSerial) {
-		return change{}, errMismatch
+	if purpose, _ := intent.Uint(audit.TagPurpose); audit.Purpose(purpose) != k.Purpose || intent.Has(audit.TagSerial) {
+		return fate.Change{}, fate.ErrMismatch
 	}
-	if row, ok := rowOf[record.KeyCopied](done); ok {
-		return r.copiedTo(k, row.Member, change{})
+	if row, ok := fate.First[record.KeyCopied](done.Rows); ok {
+		return r.copiedTo(k, row.Member, fate.Change{})
 	}
 	if k.State != record.KeyUnproved {
-		return change{}, errNothing
+		return fate.Change{}, fate.ErrNothing
 	}
 	return k.becomes(record.KeyUsable, ""), nil
 }
 
-func (r *run) keyState(e *entry) (change, error) {
+func (r *run) keyState(e *entry) (fate.Change, error) {
 	k, err := r.keyOf(e)
 	if err != nil {
-		return change{}, err
+		return fate.Change{}, err
 	}
-	to := record.KeyState(e.text(audit.TagState))
+	to := record.KeyState(e.Text(audit.TagState))
 	holdsData := k.Purpose == audit.PurposeSealing || k.Purpose == audit.PurposeDecrypt || k.Purpose == audit.PurposeSecret
 	switch {
-	case e.has(audit.TagGrant):
+	case e.Has(audit.TagGrant):
 		return r.keyEnded(e, k, to)
 	case to == k.State:
-		return change{}, errNothing
+		return fate.Change{}, fate.ErrNothing
 	case to == record.KeyDisabled && k.State == record.KeyUsable:
 		return k.becomes(to, fmt.Sprintf("key %s is disabled", k.Name)), nil
 	case to == record.KeyQuarantined && !holdsData: // only a key that signs can repeat a nonce, and a quarantine is final
 		return k.becomes(to, fmt.Sprintf("key %s is quarantined", k.Name)), nil
 	case to == record.KeyUsable && k.wasDisabled:
 		r.notBack("that key %s was enabled; it stays disabled: chancery key enable %[1]s", k.Name)
-		return change{}, errNothing
+		return fate.Change{}, fate.ErrNothing
 	case to == record.KeyUsable && k.State == record.KeyDisabled:
 		return k.becomes(to, fmt.Sprintf("key %s is enabled again", k.Name)), nil
 	case to == record.KeyDestroyed && k.State == record.KeyUnproved && k.from != nil && k.from.Op == audit.OpKeyImport:
 		return k.withoutCopies(e, k.becomes(to, fmt.Sprintf("the import of key %s failed", k.Name))), nil
 	}
-	return change{}, errMismatch
+	return fate.Change{}, fate.ErrMismatch
 }
 
 // keyEnded repeats a destruction that left some copies, or the end of the checkpoint key of a member that leaves.
-func (r *run) keyEnded(e *entry, k *key, to record.KeyState) (change, error) {
+func (r *run) keyEnded(e *entry, k *key, to record.KeyState) (fate.Change, error) {
 	q, err := r.granted(e)
 	if err != nil {
-		return change{}, err
+		return fate.Change{}, err
 	}
 	if to == k.State && q.allows(admin.DestroyKeyAct(k.Name, k.hash)) {
-		return k.withoutCopies(e, change{says: fmt.Sprintf("some copies of key %s are destroyed", k.Name)}), nil
+		return k.withoutCopies(e, fate.Change{Says: fmt.Sprintf("some copies of key %s are destroyed", k.Name)}), nil
 	}
 	m := r.member(k.Origin)
 	if to == record.KeyDestroyed && k.Purpose == audit.PurposeCheckpoint && m != nil && q.allows(admin.RemoveMemberAct(m.Name, m.Serial)) {
 		return k.becomes(to, ""), nil
 	}
-	return change{}, errMismatch
+	return fate.Change{}, fate.ErrMismatch
 }
 
 // withoutCopies adds to a change the copies that an entry says are gone.
-func (k *key) withoutCopies(e *entry, c change) change {
-	for _, row := range e.rows {
+func (k *key) withoutCopies(e *entry, c fate.Change) fate.Change {
+	for _, row := range e.Rows {
 		if gone, ok := row.(record.KeyGone); ok {
-			c.rows = append(c.rows, record.KeyGone{ID: k.ID, Member: gone.Member})
+			c.Rows = append(c.Rows, record.KeyGone{ID: k.ID, Member: gone.Member})
 		}
 	}
 	return c
 }
 
-func (r *run) keyDestroyed(e *entry) (change, error) {
+func (r *run) keyDestroyed(e *entry) (fate.Change, error) {
 	k, err := r.keyOf(e)
 	if err != nil {
-		return change{}, err
+		return fate.Change{}, err
 	}
 	return k.withoutCopies(e, k.becomes(record.KeyDestroyed, fmt.Sprintf("key %s is destroyed", k.Name))), nil
 }
 
-func (r *run) keyExported(e *entry) (change, error) {
-	return change{says: fmt.Sprintf("the record that key %s was exported", e.text(audit.TagKeyName))}, nil
+func (r *run) keyExported(e *entry) (fate.Change, error) {
+	return fate.Change{Says: fmt.Sprintf("the record that key %s was exported", e.Text(audit.TagKeyName))}, nil
 }
 
-func (r *run) backup(e *entry) (change, error) {
-	name, serial := e.text(audit.TagRecipient), e.text(audit.TagSerialNumber)
-	switch state := e.text(audit.TagState); {
-	case state == "designated" && !e.has(audit.TagKey):
-		row, _ := rowOf[record.PutRecipient](e)
+func (r *run) backup(e *entry) (fate.Change, error) {
+	name, serial := e.Text(audit.TagRecipient), e.Text(audit.TagSerialNumber)
+	switch state := e.Text(audit.TagState); {
+	case state == "designated" && !e.Has(audit.TagKey):
+		row, _ := fate.First[record.PutRecipient](e.Rows)
 		put := record.PutRecipient{RecipientRecord: record.RecipientRecord{Name: name, Serial: serial, Label: row.Label}}
-		return change{rows: rows{put}, says: fmt.Sprintf("backup token %s (%s)", name, serial)}, nil
-	case state == "removed" && !e.has(audit.TagKey):
-		return change{rows: rows{record.RecipientRemoved{Name: name}}, says: fmt.Sprintf("backup token %s is removed", name)}, nil
+		return fate.Change{Rows: rows{put}, Says: fmt.Sprintf("backup token %s (%s)", name, serial)}, nil
+	case state == "removed" && !e.Has(audit.TagKey):
+		return fate.Change{Rows: rows{record.RecipientRemoved{Name: name}}, Says: fmt.Sprintf("backup token %s is removed", name)}, nil
 	case state != "":
-		return change{}, errMismatch
-	case !e.has(audit.TagKey): // a manifest was written, so the keys in it may seal
-		return change{}, nil
+		return fate.Change{}, fate.ErrMismatch
+	case !e.Has(audit.TagKey): // a manifest was written, so the keys in it may seal
+		return fate.Change{}, nil
 	}
 	k, err := r.keyOf(e)
 	if err != nil {
-		return change{}, err
+		return fate.Change{}, err
 	}
-	row, _ := rowOf[record.PutBackup](e)
+	row, _ := fate.First[record.PutBackup](e.Rows)
 	blob := sha256.Sum256(row.Blob)
 	if recorded, _ := e.Get(audit.TagSubject); !bytes.Equal(recorded, blob[:]) {
-		return change{}, errMismatch
+		return fate.Change{}, fate.ErrMismatch
 	}
 	row.Key, row.Recipient = k.ID, name
-	return change{rows: rows{row}}, nil
+	return fate.Change{Rows: rows{row}}, nil
 }

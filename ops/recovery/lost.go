@@ -27,7 +27,7 @@ type Lost struct {
 }
 
 // Gather merges what the journals of one or more nodes know.
-func Gather(losses ...audit.Loss) *Lost {
+func (t *Table) Gather(losses ...audit.Loss) *Lost {
 	l := &Lost{Common: audit.NoIndex, Skipped: map[string]string{}}
 	seen := map[string]bool{}
 	for _, loss := range losses {
@@ -40,7 +40,7 @@ func Gather(losses ...audit.Loss) *Lost {
 		}
 	}
 	slices.SortStableFunc(l.Entries, func(a, b audit.Lasting) int { return cmp.Compare(a.Index, b.Index) })
-	l.gatherSerials(losses)
+	l.gatherSerials(t, losses)
 	return l
 }
 
@@ -105,7 +105,7 @@ type lostSerial struct {
 
 // gatherSerials reduces the revocations and releases to their result. Package ca records that under the officers' recovery,
 // because the certificate may be lost too.
-func (l *Lost) gatherSerials(losses []audit.Loss) {
+func (l *Lost) gatherSerials(table *Table, losses []audit.Loss) {
 	var all []*lostSerial
 	byName := map[string]*lostSerial{}
 	find := func(s audit.LostSerial) *lostSerial {
@@ -122,12 +122,12 @@ func (l *Lost) gatherSerials(losses []audit.Loss) {
 		}
 	}
 	for _, kept := range l.Entries {
-		e, err := decodeEntry(kept)
-		if err != nil || !e.has(audit.TagSerial) {
+		e, err := table.decodeEntry(kept)
+		if err != nil || !e.Has(audit.TagSerial) {
 			continue
 		}
 		shard, _ := e.Uint(audit.TagShard)
-		s := find(audit.LostSerial{Issuer: e.digest(audit.TagIssuer), Serial: []byte(e.text(audit.TagSerial)), Shard: shard})
+		s := find(audit.LostSerial{Issuer: e.Digest(audit.TagIssuer), Serial: []byte(e.Text(audit.TagSerial)), Shard: shard})
 		switch {
 		case e.Op == audit.OpRevoke:
 			s.revoke(e)
@@ -154,7 +154,7 @@ var hold = ca.CertificateHold.String()
 
 // revoke follows the rule of [ca.RevokeSerial].
 func (s *lostSerial) revoke(e *entry) {
-	reason := e.text(audit.TagReason)
+	reason := e.Text(audit.TagReason)
 	at, _ := e.Uint(audit.TagRevokedAt)
 	switch {
 	case s.Reason == "" || s.Reason == hold:

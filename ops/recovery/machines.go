@@ -7,42 +7,43 @@ import (
 
 	"chancery/admin"
 	"chancery/audit"
+	"chancery/feature/fate"
 	"chancery/ops/requests"
 )
 
-func (r *run) machine(e *entry) (change, error) {
-	if e.has(audit.TagGrant) {
+func (r *run) machine(e *entry) (fate.Change, error) {
+	if e.Has(audit.TagGrant) {
 		return r.decidedMachine(e)
 	}
-	if row, ok := rowOf[admin.PutMachine](e); ok {
-		r.unsigned = append(r.unsigned, credential{row.ID, "service account " + row.Name})
-		return change{}, errNothing
+	if row, ok := fate.First[admin.PutMachine](e.Rows); ok {
+		r.noteUnsigned(row.ID, "service account "+row.Name)
+		return fate.Change{}, fate.ErrNothing
 	}
-	if row, ok := rowOf[admin.RotateMachine](e); ok {
+	if row, ok := fate.First[admin.RotateMachine](e.Rows); ok {
 		return r.retiredCredentials(e, row.Retire)
 	}
-	row, ok := rowOf[admin.RevokeMachine](e)
+	row, ok := fate.First[admin.RevokeMachine](e.Rows)
 	if !ok {
-		return change{}, withoutRow(e)
+		return fate.Change{}, withoutRow(e)
 	}
 	if row.Account {
 		r.ended(row.ID)
 	}
-	c := change{
-		rows:     rows{admin.RevokeMachine{ID: audit.Text(row.ID, 64), At: notBeforeEpoch(e.Time), Account: row.Account}},
-		says:     fmt.Sprintf("credential %s is revoked", row.ID),
-		optional: true,
+	c := fate.Change{
+		Rows:     rows{admin.RevokeMachine{ID: audit.Text(row.ID, 64), At: e.RowTime(), Account: row.Account}},
+		Says:     fmt.Sprintf("credential %s is revoked", row.ID),
+		Optional: true,
 	}
 	all, err := r.account(row.ID)
-	if errors.Is(err, errNothing) { // it may be one that came back in this recovery
+	if errors.Is(err, fate.ErrNothing) { // it may be one that came back in this recovery
 		return c, nil
 	}
 	if err != nil {
-		return change{}, err
+		return fate.Change{}, err
 	}
-	c.says = fmt.Sprintf("credential %s of service account %s is revoked", row.ID, all[0].Name)
+	c.Says = fmt.Sprintf("credential %s of service account %s is revoked", row.ID, all[0].Name)
 	if row.Account {
-		c.says = fmt.Sprintf("service account %s (%s) is revoked", all[0].Name, row.ID)
+		c.Says = fmt.Sprintf("service account %s (%s) is revoked", all[0].Name, row.ID)
 	}
 	return c, nil
 }
@@ -50,43 +51,43 @@ func (r *run) machine(e *entry) (change, error) {
 // withoutRow reports an entry that the journal holds without its change. Release 0.3.0 wrote these when it recovered a rotation.
 // The entry's reason names the account, but nothing says when the old credential was to end.
 func withoutRow(e *entry) error {
-	return fmt.Errorf("an old credential may work again, so rotate its service account; the journal says only: %s", e.text(audit.TagReason))
+	return fmt.Errorf("an old credential may work again, so rotate its service account; the journal says only: %s", e.Text(audit.TagReason))
 }
 
-// account finds the credentials of an account, or returns errNothing: it was created in the lost time too.
+// account finds the credentials of an account, or returns fate.ErrNothing: it was created in the lost time too.
 func (r *run) account(id string) (admin.Credentials, error) {
 	all, err := r.db.Machines.Credentials(r.ctx, audit.Text(id, 64))
 	if err != nil {
 		return nil, errors.Join(audit.ErrUnavailable, err)
 	}
 	if len(all) == 0 {
-		return nil, errNothing
+		return nil, fate.ErrNothing
 	}
 	return all, nil
 }
 
 // retiredCredentials repeats the half of a rotation that narrows access. Only the journal vouches for the new credential.
-func (r *run) retiredCredentials(e *entry, row admin.RetireCredentials) (change, error) {
+func (r *run) retiredCredentials(e *entry, row admin.RetireCredentials) (fate.Change, error) {
 	all, err := r.account(row.Account)
 	if err != nil {
-		return change{}, err
+		return fate.Change{}, err
 	}
 	one := all[0]
 	r.ended(one.AccountID())
-	r.unsigned = append(r.unsigned, credential{one.AccountID(), "the new credential of service account " + one.Name})
-	e.set(audit.TagState, []byte("replaced"))
-	return change{
-		rows: rows{row},
-		says: fmt.Sprintf("the replaced credentials of service account %s end by %s; chancery service-account rotate gives it a new one",
+	r.noteUnsigned(one.AccountID(), "the new credential of service account "+one.Name)
+	e.Set(audit.TagState, []byte("replaced"))
+	return fate.Change{
+		Rows: rows{row},
+		Says: fmt.Sprintf("the replaced credentials of service account %s end by %s; chancery service-account rotate gives it a new one",
 			one.Name, row.Ends.UTC().Format(time.RFC3339)),
 	}, nil
 }
 
 // decidedMachine repeats a change from the parameters that the officers signed.
-func (r *run) decidedMachine(e *entry) (change, error) {
+func (r *run) decidedMachine(e *entry) (fate.Change, error) {
 	q, err := r.granted(e)
 	if err != nil {
-		return change{}, err
+		return fate.Change{}, err
 	}
 	switch q.asked.Action {
 	case admin.AdoptAccount:
@@ -97,71 +98,71 @@ func (r *run) decidedMachine(e *entry) (change, error) {
 	return renewedMachine(r, e, q)
 }
 
-func adoptedMachine(r *run, e *entry, q *request) (change, error) {
+func adoptedMachine(r *run, e *entry, q *request) (fate.Change, error) {
 	p, err := requests.DecodeParameters[admin.AdoptMachineParameters](q.Parameters)
 	if err != nil || !q.allows(p.Act()) {
-		return change{}, errMismatch
+		return fate.Change{}, fate.ErrMismatch
 	}
 	all, err := r.account(p.ID)
 	if err != nil {
-		return change{}, err
+		return fate.Change{}, err
 	}
-	return change{
-		rows:     rows{admin.AdoptMachine{Account: all[0].AccountID(), At: notBeforeEpoch(e.Time)}},
-		says:     fmt.Sprintf("service account %s (%s) belongs to the organisation", p.Name, p.ID),
-		optional: true,
+	return fate.Change{
+		Rows:     rows{admin.AdoptMachine{Account: all[0].AccountID(), At: e.RowTime()}},
+		Says:     fmt.Sprintf("service account %s (%s) belongs to the organisation", p.Name, p.ID),
+		Optional: true,
 	}, nil
 }
 
-func rotatedMachine(r *run, e *entry, q *request) (change, error) {
+func rotatedMachine(r *run, e *entry, q *request) (fate.Change, error) {
 	p, err := requests.DecodeParameters[admin.RotateMachineParameters](q.Parameters)
 	if err != nil || !q.allows(p.Act()) {
-		return change{}, errMismatch
+		return fate.Change{}, fate.ErrMismatch
 	}
 	fresh, err := admin.CredentialOf(p.TokenDigest)
 	if err != nil {
-		return change{}, errMismatch
+		return fate.Change{}, fate.ErrMismatch
 	}
 	all, err := r.account(p.ID)
 	if err != nil {
-		return change{}, err
+		return fate.Change{}, err
 	}
 	// The database does not know which credentials were used in the lost time, so the journal says which one stays.
-	journaled, _ := rowOf[admin.RotateMachine](e)
-	planned := all.Rotated(fresh, p.Rotation(), notBeforeEpoch(e.Time))
+	journaled, _ := fate.First[admin.RotateMachine](e.Rows)
+	planned := all.Rotated(fresh, p.Rotation(), e.RowTime())
 	row := admin.ReplayRotation{To: planned.To, Retire: planned.Retire}
 	row.To.TokenLife = p.Rotation().TokenLife
 	row.Retire.Keep = journaled.Retire.Keep
 	r.ended(row.To.Account)
-	return change{rows: rows{row}, says: fmt.Sprintf("service account %s has the token %s", p.Name, fresh.ID), optional: true}, nil
+	return fate.Change{Rows: rows{row}, Says: fmt.Sprintf("service account %s has the token %s", p.Name, fresh.ID), Optional: true}, nil
 }
 
-func renewedMachine(r *run, e *entry, q *request) (change, error) {
+func renewedMachine(r *run, e *entry, q *request) (fate.Change, error) {
 	p, err := requests.DecodeParameters[admin.RenewMachinesParameters](q.Parameters)
 	if err != nil {
-		return change{}, errMismatch
+		return fate.Change{}, fate.ErrMismatch
 	}
 	if until, _ := e.Uint(audit.TagExpires); int64(until) != p.Until.Unix() {
-		return change{}, errMismatch
+		return fate.Change{}, fate.ErrMismatch
 	}
-	journaled, _ := rowOf[admin.RenewMachine](e) // earlier releases have only the digest of the credential
+	journaled, _ := fate.First[admin.RenewMachine](e.Rows) // earlier releases have only the digest of the credential
 	for _, asked := range p.Machines {
 		all, err := r.account(asked.ID)
-		if errors.Is(err, errNothing) {
+		if errors.Is(err, fate.ErrNothing) {
 			continue
 		}
 		if err != nil {
-			return change{}, err
+			return fate.Change{}, err
 		}
 		m := all[0]
-		isMeant := m.AccountID() == journaled.ID || m.Subject() == e.digest(audit.TagSubject)
+		isMeant := m.AccountID() == journaled.ID || m.Subject() == e.Digest(audit.TagSubject)
 		if isMeant && q.allows(admin.RenewMachineAct(asked.ID, m.Name, p.Until)) {
-			return change{
-				rows:     rows{admin.RenewMachine{ID: m.AccountID(), At: e.Time, Expires: p.Until}},
-				says:     fmt.Sprintf("service account %s (%s) is renewed until %s", m.Name, asked.ID, p.Until.UTC().Format(time.DateOnly)),
-				optional: true,
+			return fate.Change{
+				Rows:     rows{admin.RenewMachine{ID: m.AccountID(), At: e.Time, Expires: p.Until}},
+				Says:     fmt.Sprintf("service account %s (%s) is renewed until %s", m.Name, asked.ID, p.Until.UTC().Format(time.DateOnly)),
+				Optional: true,
 			}, nil
 		}
 	}
-	return change{}, errNothing // it was created in the lost time too
+	return fate.Change{}, fate.ErrNothing // it was created in the lost time too
 }

@@ -7,6 +7,7 @@ import (
 
 	"chancery/admin"
 	"chancery/audit"
+	"chancery/feature/fate"
 	"chancery/hsmstore/hsmconfig"
 	"chancery/hsmstore/protocol"
 	"chancery/hsmstore/record"
@@ -25,25 +26,25 @@ func (r *run) member(name string) *record.MemberRecord {
 
 // memberOf returns the member that an entry names with its token, or nil.
 func (r *run) memberOf(e *entry) *record.MemberRecord {
-	m := r.member(e.text(audit.TagMember))
-	if m == nil || m.Serial != e.text(audit.TagSerialNumber) {
+	m := r.member(e.Text(audit.TagMember))
+	if m == nil || m.Serial != e.Text(audit.TagSerialNumber) {
 		return nil
 	}
 	return m
 }
 
-func (r *run) newMember(e *entry) (change, error) {
+func (r *run) newMember(e *entry) (fate.Change, error) {
 	q, err := r.granted(e)
 	if err != nil {
-		return change{}, err
+		return fate.Change{}, err
 	}
 	p, err := requests.DecodeParameters[admin.MemberParameters](q.Parameters)
 	if err != nil {
-		return change{}, err
+		return fate.Change{}, err
 	}
-	row, _ := rowOf[record.PutMember](e)
+	row, _ := fate.First[record.PutMember](e.Rows)
 	if (row.Replication == hsmconfig.ReplicateNative) != (p.Replication == string(hsmconfig.ReplicateNative)) {
-		return change{}, errMismatch
+		return fate.Change{}, fate.ErrMismatch
 	}
 	m := record.MemberRecord{
 		Name:        p.Name,
@@ -53,56 +54,56 @@ func (r *run) newMember(e *entry) (change, error) {
 		Role:        protocol.Role(p.Role),
 		Standing:    record.StandingDrained,
 	}
-	return change{
-		rows: rows{record.PutMember{MemberRecord: m}},
-		says: fmt.Sprintf("HSM %s (token %s) joins", m.Name, m.Serial),
-		then: func(uint64) {
+	return fate.Change{
+		Rows: rows{record.PutMember{MemberRecord: m}},
+		Says: fmt.Sprintf("HSM %s (token %s) joins", m.Name, m.Serial),
+		Then: func(uint64) {
 			delete(r.withdrawn, m.Name)
 			r.Members = append(r.Members, m)
 		},
 	}, nil
 }
 
-func (r *run) memberState(e *entry) (change, error) {
-	if !e.has(audit.TagState) {
+func (r *run) memberState(e *entry) (fate.Change, error) {
+	if !e.Has(audit.TagState) {
 		return r.shares(e)
 	}
-	m := r.member(e.text(audit.TagMember))
+	m := r.member(e.Text(audit.TagMember))
 	if m == nil {
-		return change{}, errNothing
+		return fate.Change{}, fate.ErrNothing
 	}
-	to := record.Standing(e.text(audit.TagState))
-	c := change{
-		rows: rows{record.SetStanding{Member: m.Name, To: to}},
-		says: fmt.Sprintf("HSM %s is %s", m.Name, to),
-		then: func(uint64) { m.Standing = to },
+	to := record.Standing(e.Text(audit.TagState))
+	c := fate.Change{
+		Rows: rows{record.SetStanding{Member: m.Name, To: to}},
+		Says: fmt.Sprintf("HSM %s is %s", m.Name, to),
+		Then: func(uint64) { m.Standing = to },
 	}
 	switch was := r.withdrawn[m.Name]; {
 	case to == record.StandingRemoved: // the rules require its grant, as for a retirement
 		return r.memberRemoved(m, c), nil
 	case to == record.StandingActive && was != "":
 		r.notBack("that HSM %s was admitted; it stays %s: chancery hsm admit %[1]s", m.Name, m.Standing)
-		return change{}, errNothing
+		return fate.Change{}, fate.ErrNothing
 	case to == record.StandingDrained && was == record.StandingFenced:
-		return change{}, errNothing
+		return fate.Change{}, fate.ErrNothing
 	case to == record.StandingActive, to == record.StandingDrained, to == record.StandingFenced, to == record.StandingRetired:
 		return c, nil
 	}
-	return change{}, errMismatch
+	return fate.Change{}, fate.ErrMismatch
 }
 
 // memberRemoved adds to a removal that the member holds no key any more, and that its probe key has ended.
-func (r *run) memberRemoved(m *record.MemberRecord, c change) change {
+func (r *run) memberRemoved(m *record.MemberRecord, c fate.Change) fate.Change {
 	held := slices.DeleteFunc(slices.Clone(r.keys), func(k *key) bool {
 		return k.State == record.KeyDestroyed && k.Purpose != audit.PurposeCheckpoint || !slices.Contains(k.Members, m.Name)
 	})
 	for _, k := range held {
-		c.rows = append(c.rows, record.KeyGone{ID: k.ID, Member: m.Name})
+		c.Rows = append(c.Rows, record.KeyGone{ID: k.ID, Member: m.Name})
 		if k.Purpose == audit.PurposeProbe {
-			c.rows = append(c.rows, record.SetKeyState{ID: k.ID, From: liveStates, To: record.KeyDestroyed})
+			c.Rows = append(c.Rows, record.SetKeyState{ID: k.ID, From: liveStates, To: record.KeyDestroyed})
 		}
 	}
-	c.then = func(uint64) {
+	c.Then = func(uint64) {
 		m.Standing = record.StandingRemoved
 		for _, k := range held {
 			k.Members = slices.DeleteFunc(k.Members, func(name string) bool { return name == m.Name })
@@ -115,14 +116,14 @@ func (r *run) memberRemoved(m *record.MemberRecord, c change) change {
 }
 
 // shares puts back the only copy of a PIN. False shares open nothing: a ceremony process knows the hashes of those that it made.
-func (r *run) shares(e *entry) (change, error) {
-	row, _ := rowOf[record.PutShares](e)
+func (r *run) shares(e *entry) (fate.Change, error) {
+	row, _ := fate.First[record.PutShares](e.Rows)
 	hash, err := row.Set.Hash()
-	recorded := e.digest(audit.TagSubject)
+	recorded := e.Digest(audit.TagSubject)
 	known := row.Set.Of == protocol.PINOfSO || row.Set.Of == protocol.PINOfUser
-	if err != nil || !known || hash != hex.EncodeToString(recorded[:]) || row.Set.Member != e.text(audit.TagMember) {
-		return change{}, errMismatch
+	if err != nil || !known || hash != hex.EncodeToString(recorded[:]) || row.Set.Member != e.Text(audit.TagMember) {
+		return fate.Change{}, fate.ErrMismatch
 	}
 	row.Current = true
-	return change{rows: rows{row}, says: fmt.Sprintf("the officers' shares of the %s of HSM %s", row.Set.Of, row.Set.Member)}, nil
+	return fate.Change{Rows: rows{row}, Says: fmt.Sprintf("the officers' shares of the %s of HSM %s", row.Set.Of, row.Set.Member)}, nil
 }

@@ -13,10 +13,10 @@ import (
 	"chancery/audit"
 	"chancery/audit/verify"
 	"chancery/ca"
+	"chancery/feature"
+	"chancery/feature/fate"
 	"chancery/hsmstore/record"
 	"chancery/hsmstore/rollback"
-	"chancery/kms/blob"
-	"chancery/kms/tenant"
 )
 
 // Database reads what is left.
@@ -41,11 +41,12 @@ type Database struct {
 		Issuers(ctx context.Context) ([]ca.IssuerRecord, error)
 		BlockedKey(ctx context.Context, spki [32]byte) (*ca.BlockedKey, error)
 	}
-	Tenants tenant.Reader
+	Features []feature.Stored
 }
 
 // Replayer puts lost entries back into one ledger.
 type Replayer struct {
+	table   *Table
 	db      Database
 	ledger  *audit.Ledger
 	genesis audit.Leaf
@@ -62,12 +63,16 @@ type entryID struct {
 }
 
 // NewReplayer reads the ledger's decisions. The ledger's sequencer must not run during [Replayer.Plan] and [Replayer.Run].
-func NewReplayer(ctx context.Context, db Database, ledger *audit.Ledger) (*Replayer, error) {
+func NewReplayer(ctx context.Context, table *Table, db Database, ledger *audit.Ledger) (*Replayer, error) {
+	if err := table.CheckReplayers(db.Features); err != nil {
+		return nil, err
+	}
+
 	genesis, err := ledger.Leaf(ctx, 0)
 	if err != nil {
 		return nil, fmt.Errorf("reading entry 0: %w", err)
 	}
-	p := &Replayer{db: db, ledger: ledger, genesis: genesis, present: map[entryID]bool{}}
+	p := &Replayer{table: table, db: db, ledger: ledger, genesis: genesis, present: map[entryID]bool{}}
 	return p, p.read(ctx, ledger.Head().Size)
 }
 
@@ -85,7 +90,7 @@ func (p *Replayer) read(ctx context.Context, size uint64) error {
 			if err != nil {
 				return fmt.Errorf("%w: entry %d: %v", audit.ErrTampered, s.Index, err)
 			}
-			judges := leaf.Op == audit.OpRestore || replayers[leaf.Op] != nil && leaf.Op != audit.OpRevoke
+			judges := leaf.Op == audit.OpRestore || p.table.replayed[leaf.Op] && leaf.Op != audit.OpRevoke
 			if judges && s.Index >= p.size {
 				found = append(found, &entry{Leaf: leaf, index: s.Index})
 			}
@@ -167,6 +172,8 @@ type run struct {
 	rules *verify.Rules
 	id    audit.LedgerID
 
+	ofFeatures map[audit.Op]fate.Replayer
+
 	events    []*entry              // of the ledger
 	intents   map[[32]byte]*entry   // lost ones, by leaf hash
 	grants    map[[32]byte][32]byte // proposals, by the hash that their grant had
@@ -174,8 +181,7 @@ type run struct {
 	keys      []*key
 	withdrawn map[string]record.Standing // members that the database does not have as active
 	issuers   []ca.IssuerRecord
-	tenants   map[blob.KeyID]tenant.Key // the records that the pass has written
-	changed   map[[2]string]bool        // policies that were decided after the loss
+	changed   map[[2]string]bool // policies that were decided after the loss
 	unsigned  []credential
 	unclosed  [][32]byte // done entries that failed after their intent was put back
 }
@@ -189,11 +195,12 @@ func (p *Replayer) run(ctx context.Context, tx *audit.Replay, lost *Lost) (*run,
 		return nil, err
 	}
 	r := &run{ctx: ctx, db: p.db, tx: tx, lost: lost, rules: verify.NewRules(p.genesis), id: p.genesis.Ledger}
+	r.ofFeatures = featureReplayers(p.db.Features)
 	r.Revoked = len(lost.Serials)
 	if err := r.load(p.events); err != nil {
 		return nil, err
 	}
-	for _, e := range r.decode() {
+	for _, e := range r.decode(p.table) {
 		why, skipped := lost.Skipped[hex.EncodeToString(e.hash[:])]
 		switch {
 		case p.present[entryID{e.ID, e.Kind}], e.Kind == audit.KindIntent:
@@ -217,14 +224,13 @@ func (p *Replayer) run(ctx context.Context, tx *audit.Replay, lost *Lost) (*run,
 // load reads the state that the entries are put back on.
 func (r *run) load(events []*entry) (err error) {
 	r.events = events
-	r.tenants = map[blob.KeyID]tenant.Key{}
 	r.changed, r.requests, r.withdrawn = map[[2]string]bool{}, map[[32]byte]*request{}, map[string]record.Standing{}
 	for _, e := range events {
 		if err := r.rules.Admit(e.index, e.Leaf); err != nil {
 			return fmt.Errorf("the database that is left does not verify: %w", err)
 		}
-		if e.Op == audit.OpPolicy && e.index >= r.lost.Common && !e.has(audit.TagReplays) {
-			r.changed[[2]string{e.text(audit.TagPolicyKind), e.text(audit.TagPolicyName)}] = true
+		if e.Op == audit.OpPolicy && e.index >= r.lost.Common && !e.Has(audit.TagReplays) {
+			r.changed[[2]string{e.Text(audit.TagPolicyKind), e.Text(audit.TagPolicyName)}] = true
 		}
 	}
 	if r.Rosters, err = r.db.Admin.Rosters(r.ctx); err != nil {
@@ -252,10 +258,10 @@ func (r *run) load(events []*entry) (err error) {
 }
 
 // decode returns the entries that can be read, and notes those that others refer to.
-func (r *run) decode() (out []*entry) {
+func (r *run) decode(table *Table) (out []*entry) {
 	r.intents, r.grants = map[[32]byte]*entry{}, map[[32]byte][32]byte{}
 	for _, l := range r.lost.Entries {
-		e, err := decodeEntry(l)
+		e, err := table.decodeEntry(l)
 		if err == nil && e.Ledger != r.id {
 			err = errors.New("it belongs to another ledger")
 		}
@@ -267,40 +273,28 @@ func (r *run) decode() (out []*entry) {
 		case e.Kind == audit.KindIntent:
 			r.intents[e.hash] = e
 		case e.Op == audit.OpGrant:
-			r.grants[e.digest(audit.TagGrant)] = e.digest(audit.TagProposalHash)
+			r.grants[e.Digest(audit.TagGrant)] = e.Digest(audit.TagProposalHash)
 		}
 		out = append(out, e)
 	}
 	return out
 }
 
-// change is what repeats a lost entry, besides the entry itself.
-type change struct {
-	rows     []audit.Projection
-	says     string             // to the officers
-	optional bool               // a conflict means that there is nothing to do: it is gone, or already so
-	then     func(index uint64) // updates the pass once the entry is back
-}
-
-// errNothing ends the replay of an entry that needs no repeating.
-var errNothing = errors.New("there is nothing to repeat")
-
-// errMismatch refuses a line of the journal that contradicts itself or the request that it claims.
-var errMismatch = errors.New("it is not what the officers approved, or the journal was changed")
-
 // replay puts one entry back, or reports why not. An error ends the recovery.
 func (r *run) replay(e *entry) error {
-	var c change
-	err := errNothing
+	var c fate.Change
+	err := fate.ErrNothing
 	switch {
 	case e.Kind == audit.KindDone:
 		c, err = r.done(e)
 	case e.Kind == audit.KindEvent && replayers[e.Op] != nil:
 		c, err = replayers[e.Op](r, e)
+	case e.Kind == audit.KindEvent && r.ofFeatures[e.Op] != nil:
+		c, err = r.ofFeatures[e.Op](r.ctx, &e.Entry, fate.Report{NotBack: r.notBack, Unsigned: r.noteUnsigned, Ended: r.ended})
 	}
 	var back audit.Opened
 	if err == nil {
-		back, err = r.append(e, c.rows...)
+		back, err = r.append(e, c.Rows...)
 		if err != nil && e.Kind == audit.KindDone {
 			r.unclosed = append(r.unclosed, e.hash)
 		}
@@ -308,15 +302,15 @@ func (r *run) replay(e *entry) error {
 	switch {
 	case errors.Is(err, audit.ErrUnavailable), errors.Is(err, audit.ErrTampered), r.ctx.Err() != nil:
 		return errors.Join(err, r.ctx.Err())
-	case errors.Is(err, errNothing), c.optional && errors.Is(err, audit.ErrConflict):
+	case errors.Is(err, fate.ErrNothing), c.Optional && errors.Is(err, audit.ErrConflict):
 	case err != nil:
 		r.notBack("entry %d (%s): %v", e.index, e.Op, err)
 	default:
-		if c.then != nil {
-			c.then(back.Index)
+		if c.Then != nil {
+			c.Then(back.Index)
 		}
-		if c.says != "" {
-			r.Back = append(r.Back, audit.Text(c.says, maxLine))
+		if c.Says != "" {
+			r.Back = append(r.Back, audit.Text(c.Says, maxLine))
 		}
 	}
 	return nil
@@ -324,21 +318,21 @@ func (r *run) replay(e *entry) error {
 
 // append records an entry under its new index.
 func (r *run) append(e *entry, rows ...audit.Projection) (audit.Opened, error) {
-	if e.has(audit.TagGrant) && e.Op != audit.OpGrant {
+	if e.Has(audit.TagGrant) && e.Op != audit.OpGrant {
 		q, err := r.granted(e)
 		if err != nil {
 			return audit.Opened{}, err
 		}
-		e.set(audit.TagGrant, q.Grant[:])
+		e.Set(audit.TagGrant, q.Grant[:])
 	}
 	// Personal values are not journaled, so their commitments could not be opened.
 	e.Fields = slices.DeleteFunc(slices.Clone(e.Fields), func(f audit.Field) bool { return f.Tag.Committed() })
 	// With a proof of this entry, a forged line would make a forged manifest pass. Its kind still says that there was one.
 	if manifest, ok := e.Get(audit.TagManifest); ok {
 		veiled := audit.Digest("lost-manifest", manifest)
-		e.set(audit.TagManifest, veiled[:])
+		e.Set(audit.TagManifest, veiled[:])
 	}
-	e.set(audit.TagReplays, binary.BigEndian.AppendUint64(nil, e.index))
+	e.Set(audit.TagReplays, binary.BigEndian.AppendUint64(nil, e.index))
 	return r.tx.Append(e.Leaf, func(index uint64, leaf audit.Leaf) error {
 		var v *audit.Violation
 		err := r.rules.Admit(index, leaf)
@@ -357,16 +351,16 @@ func (r *run) notBack(format string, args ...any) {
 }
 
 // done puts back a signature that made a key usable or a CA, after its intent.
-func (r *run) done(e *entry) (change, error) {
+func (r *run) done(e *entry) (fate.Change, error) {
 	intent, inLedger, err := r.intentOf(e)
 	if err != nil {
-		return change{}, err
+		return fate.Change{}, err
 	}
 	q, err := r.granted(intent)
 	if err != nil {
-		return change{}, err
+		return fate.Change{}, err
 	}
-	var c change
+	var c fate.Change
 	var reserved []audit.Projection
 	switch e.Op {
 	case audit.OpKeyProof:
@@ -374,24 +368,24 @@ func (r *run) done(e *entry) (change, error) {
 	case audit.OpCertificate:
 		c, reserved, err = r.certificate(q, intent, e)
 	default:
-		err = errMismatch
+		err = fate.ErrMismatch
 	}
 	if err != nil {
-		return change{}, err
+		return fate.Change{}, err
 	}
 	if !inLedger {
 		again := *intent
 		opened, err := r.append(&again, reserved...)
 		if err != nil {
-			return change{}, err
+			return fate.Change{}, err
 		}
 		e.Closes = opened.Index
-		e.set(audit.TagIntentHash, opened.Hash[:])
+		e.Set(audit.TagIntentHash, opened.Hash[:])
 	}
-	for i, row := range c.rows {
+	for i, row := range c.Rows {
 		if cert, ok := row.(ca.PutCertificate); ok {
 			cert.Intent = e.Closes
-			c.rows[i] = cert
+			c.Rows[i] = cert
 		}
 	}
 	return c, nil
@@ -399,7 +393,7 @@ func (r *run) done(e *entry) (change, error) {
 
 // intentOf finds the intent that an entry closes: among the lost ones, or in the ledger if the backup was made between the two.
 func (r *run) intentOf(e *entry) (intent *entry, inLedger bool, err error) {
-	hash := e.digest(audit.TagIntentHash)
+	hash := e.Digest(audit.TagIntentHash)
 	intent = r.intents[hash]
 	if e.Closes < r.lost.Common {
 		err = r.db.Ledger.Leaves(r.ctx, e.Closes, e.Closes+1, func(index uint64, b []byte) error {

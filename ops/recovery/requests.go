@@ -12,6 +12,7 @@ import (
 	"chancery/admin"
 	"chancery/admin/policy"
 	"chancery/audit"
+	"chancery/feature/fate"
 	"chancery/ops/requests"
 )
 
@@ -26,7 +27,7 @@ type request struct {
 // errUngranted refuses what claims a decision that nobody can show.
 var errUngranted = errors.New("the officers' signatures for it are missing")
 
-// request finds a proposal; errNothing if there is none.
+// request finds a proposal; fate.ErrNothing if there is none.
 func (r *run) request(hash [32]byte) (*request, error) {
 	if q := r.requests[hash]; q != nil {
 		return q, nil
@@ -37,7 +38,7 @@ func (r *run) request(hash [32]byte) (*request, error) {
 func (r *run) storedRequest(id string) (*request, error) {
 	rec, err := r.db.Admin.Proposal(r.ctx, id)
 	if errors.Is(err, audit.ErrNotFound) {
-		return nil, errNothing
+		return nil, fate.ErrNothing
 	}
 	if err != nil {
 		return nil, errors.Join(audit.ErrUnavailable, err)
@@ -59,7 +60,7 @@ func (r *run) storedRequest(id string) (*request, error) {
 // granted returns the request under which an entry was written. It must be approved and not have ended, so neither the grant of
 // genesis nor an old decision covers anything.
 func (r *run) granted(e *entry) (*request, error) {
-	grant := e.digest(audit.TagGrant)
+	grant := e.Digest(audit.TagGrant)
 	var q *request
 	id, err := r.db.Admin.ProposalOfGrant(r.ctx, grant)
 	switch {
@@ -70,7 +71,7 @@ func (r *run) granted(e *entry) (*request, error) {
 	default:
 		return nil, errors.Join(audit.ErrUnavailable, err)
 	}
-	if errors.Is(err, errNothing) || err == nil && q.State != admin.Approved {
+	if errors.Is(err, fate.ErrNothing) || err == nil && q.State != admin.Approved {
 		return nil, errUngranted
 	}
 	return q, err
@@ -95,95 +96,95 @@ func (r *run) signer(e *entry, q *request, d admin.Decision) (string, error) {
 		return "", errUngranted
 	}
 	signature, _ := e.Get(audit.TagVote)
-	name, _, err := rosters[i].Signer(e.digest(audit.TagOfficer), uint8(d), q.Proposal, signature)
+	name, _, err := rosters[i].Signer(e.Digest(audit.TagOfficer), uint8(d), q.Proposal, signature)
 	if err != nil {
 		return "", fmt.Errorf("no officer signed it: %v", err)
 	}
 	if rosters[i].Asked(q.asked.Requester, name) != (d == admin.Request) {
-		return "", errMismatch
+		return "", fate.ErrMismatch
 	}
 	return name, nil
 }
 
-func (r *run) proposal(e *entry) (change, error) {
-	row, _ := rowOf[admin.PutProposal](e)
+func (r *run) proposal(e *entry) (fate.Change, error) {
+	row, _ := fate.First[admin.PutProposal](e.Rows)
 	raw, _ := e.Get(audit.TagProposal)
 	asked, err := admin.DecodeProposal(raw)
 	if err != nil || asked.Ledger != r.id || asked.Parameters != admin.ParametersDigest(row.Parameters) {
-		return change{}, errMismatch
+		return fate.Change{}, fate.ErrMismatch
 	}
 	q := &request{asked: asked, from: e}
 	q.Record = admin.Record{Hash: admin.ProposalHash(raw), Proposal: raw, Parameters: row.Parameters, Expires: asked.Expires}
 	q.State = admin.Pending
-	if e.has(audit.TagOfficer) {
+	if e.Has(audit.TagOfficer) {
 		if _, err := r.signer(e, q, admin.Request); err != nil {
-			return change{}, err
+			return fate.Change{}, err
 		}
 		q.Signature, _ = e.Get(audit.TagVote)
 	}
-	return change{rows: rows{admin.PutProposal{Record: q.Record}}, then: func(uint64) { r.requests[q.Hash] = q }}, nil
+	return fate.Change{Rows: rows{admin.PutProposal{Record: q.Record}}, Then: func(uint64) { r.requests[q.Hash] = q }}, nil
 }
 
-func (r *run) vote(e *entry) (change, error) {
-	q, err := r.request(e.digest(audit.TagProposalHash))
+func (r *run) vote(e *entry) (fate.Change, error) {
+	q, err := r.request(e.Digest(audit.TagProposalHash))
 	if err != nil {
-		return change{}, err
+		return fate.Change{}, err
 	}
-	row, _ := rowOf[admin.PutVote](e)
+	row, _ := fate.First[admin.PutVote](e.Rows)
 	decision, _ := e.Uint(audit.TagDecision)
 	v := admin.VoteRecord{SPKI: row.SPKI, Decision: admin.Decision(decision)}
 	v.Signature, _ = e.Get(audit.TagVote)
 	if v.Officer, err = r.signer(e, q, v.Decision); err != nil {
-		return change{}, err
+		return fate.Change{}, err
 	}
-	if sha256.Sum256(v.SPKI) != e.digest(audit.TagOfficer) {
-		return change{}, errMismatch
+	if sha256.Sum256(v.SPKI) != e.Digest(audit.TagOfficer) {
+		return fate.Change{}, fate.ErrMismatch
 	}
 	put := admin.PutVote{Proposal: q.Hash, Officer: v.Officer, SPKI: v.SPKI, Decision: v.Decision, Signature: v.Signature, At: row.At}
-	return change{rows: rows{put}, then: func(index uint64) {
+	return fate.Change{Rows: rows{put}, Then: func(index uint64) {
 		v.Leaf = index
 		q.votes = append(q.votes, v)
 	}}, nil
 }
 
 // grant verifies the decision again. Its hash changes, because it covers the indexes of the votes.
-func (r *run) grant(e *entry) (change, error) {
-	q, err := r.request(e.digest(audit.TagProposalHash))
+func (r *run) grant(e *entry) (fate.Change, error) {
+	q, err := r.request(e.Digest(audit.TagProposalHash))
 	if err != nil {
-		return change{}, err
+		return fate.Change{}, err
 	}
 	roster := r.Rosters.Current()
 	w := q.warrant(roster)
 	if _, _, err := w.Check(r.id, roster.Digest(), q.asked.NotBefore); err != nil { // the rules check the entry's time
-		return change{}, err
+		return fate.Change{}, err
 	}
 	if admin.ParametersDigest(q.Parameters) != q.asked.Parameters {
-		return change{}, errMismatch
+		return fate.Change{}, fate.ErrMismatch
 	}
-	row, _ := rowOf[admin.SpendProposal](e)
+	row, _ := fate.First[admin.SpendProposal](e.Rows)
 	spend := admin.SpendProposal{Proposal: q.Hash, Grant: w.Grant(), Roster: roster.Version, Node: row.Node, At: row.At}
 	var indexes []byte
 	for _, v := range w.Votes {
 		spend.Votes = append(spend.Votes, v.Leaf)
 		indexes = binary.BigEndian.AppendUint64(indexes, v.Leaf)
 	}
-	e.set(audit.TagGrant, spend.Grant[:])
-	e.set(audit.TagVotes, indexes)
-	return change{rows: rows{spend}, then: func(uint64) { q.State, q.Grant = admin.Approved, spend.Grant }}, nil
+	e.Set(audit.TagGrant, spend.Grant[:])
+	e.Set(audit.TagVotes, indexes)
+	return fate.Change{Rows: rows{spend}, Then: func(uint64) { q.State, q.Grant = admin.Approved, spend.Grant }}, nil
 }
 
-func (r *run) end(e *entry) (change, error) {
-	q, err := r.request(e.digest(audit.TagProposalHash))
+func (r *run) end(e *entry) (fate.Change, error) {
+	q, err := r.request(e.Digest(audit.TagProposalHash))
 	if err != nil {
-		return change{}, err
+		return fate.Change{}, err
 	}
-	row, _ := rowOf[admin.EndProposal](e)
-	if row.Result != nil && audit.Digest("result", row.Result) != e.digest(audit.TagSubject) {
-		return change{}, errMismatch
+	row, _ := fate.First[admin.EndProposal](e.Rows)
+	if row.Result != nil && audit.Digest("result", row.Result) != e.Digest(audit.TagSubject) {
+		return fate.Change{}, fate.ErrMismatch
 	}
-	end := admin.EndProposal{Proposal: q.Hash, From: q.State, To: admin.State(e.text(audit.TagOutcome)), Result: row.Result}
-	end.Reason = e.text(audit.TagReason)
-	return change{rows: rows{end}, then: func(uint64) { q.State = end.To }}, nil
+	end := admin.EndProposal{Proposal: q.Hash, From: q.State, To: admin.State(e.Text(audit.TagOutcome)), Result: row.Result}
+	end.Reason = e.Text(audit.TagReason)
+	return fate.Change{Rows: rows{end}, Then: func(uint64) { q.State = end.To }}, nil
 }
 
 // skipUngranted leaves out the lost requests that were never approved. Nothing shows who made them, and officers would trust
@@ -201,29 +202,29 @@ func (r *run) skipUngranted() {
 	}
 }
 
-func (r *run) roster(e *entry) (change, error) {
+func (r *run) roster(e *entry) (fate.Change, error) {
 	q, err := r.granted(e)
 	if err != nil {
-		return change{}, err
+		return fate.Change{}, err
 	}
 	p, err := requests.DecodeParameters[admin.RosterParameters](q.Parameters)
 	if err != nil {
-		return change{}, err
+		return fate.Change{}, err
 	}
 	before := r.Rosters.Current()
 	c := admin.RosterChange{Roster: p.Roster, Warrant: *q.warrant(before)}
 	if err := c.Follows(before.Digest()); err != nil {
-		return change{}, err
+		return fate.Change{}, err
 	}
 	c.Warrant.Votes = r.countedVotes(q, c.Warrant.Votes)
 	var differences []string
 	for _, d := range before.Differences(c.Roster) {
 		differences = append(differences, d.What)
 	}
-	return change{
-		rows: rows{admin.PutRosterChange{RosterChange: c}},
-		says: fmt.Sprintf("version %d of the people and quorum, which changes: %s", c.Roster.Version, strings.Join(differences, ", ")),
-		then: func(index uint64) {
+	return fate.Change{
+		Rows: rows{admin.PutRosterChange{RosterChange: c}},
+		Says: fmt.Sprintf("version %d of the people and quorum, which changes: %s", c.Roster.Version, strings.Join(differences, ", ")),
+		Then: func(index uint64) {
 			c.Leaf = index
 			r.Rosters.Changes = append(r.Rosters.Changes, c)
 		},
@@ -247,25 +248,26 @@ func (r *run) countedVotes(q *request, approvals []admin.VoteRecord) []admin.Vot
 	return slices.DeleteFunc(approvals, func(v admin.VoteRecord) bool { return !counted[v.Leaf] })
 }
 
-func (r *run) policy(e *entry) (change, error) {
+func (r *run) policy(e *entry) (fate.Change, error) {
 	q, err := r.granted(e)
 	if err != nil {
-		return change{}, err
+		return fate.Change{}, err
 	}
-	d := policy.Document{Kind: e.text(audit.TagPolicyKind), Name: e.text(audit.TagPolicyName), Author: q.asked.Requester, Made: e.Time}
-	if row, ok := rowOf[policy.Enforce](e); ok {
+	d := policy.Document{Kind: e.Text(audit.TagPolicyKind), Name: e.Text(audit.TagPolicyName), Author: q.asked.Requester, Made: e.Time}
+	if row, ok := fate.First[policy.Enforce](e.Rows); ok {
 		d.JSON, d.Version = row.JSON, row.Version
-	} else if row, ok := rowOf[policy.Reinstate](e); ok {
+	} else if row, ok := fate.First[policy.Reinstate](e.Rows); ok {
 		d.JSON, d.Version = row.JSON, row.Version
 	}
-	if d.Digest() != e.digest(audit.TagSubject) || d.Version > 1<<31 { // the rules compare the entry with the acts
-		return change{}, errMismatch
+	if d.Digest() != e.Digest(audit.TagSubject) || d.Version > 1<<31 { // the rules compare the entry with the acts
+		return fate.Change{}, fate.ErrMismatch
 	}
 	if r.changed[[2]string{d.Kind, d.Name}] {
-		return change{}, fmt.Errorf("%s %s was decided again after the loss", d.Kind, d.Name)
+		return fate.Change{}, fmt.Errorf("%s %s was decided again after the loss", d.Kind, d.Name)
 	}
-	if e.text(audit.TagState) == string(policy.Retired) {
-		return change{rows: rows{policy.Enforce{Kind: d.Kind, Name: d.Name}}, says: fmt.Sprintf("the end of %s %s", d.Kind, d.Name)}, nil
+	if e.Text(audit.TagState) == string(policy.Retired) {
+		end := policy.Enforce{Kind: d.Kind, Name: d.Name}
+		return fate.Change{Rows: rows{end}, Says: fmt.Sprintf("the end of %s %s", d.Kind, d.Name)}, nil
 	}
-	return change{rows: rows{policy.Reinstate{Document: d}}, says: fmt.Sprintf("%s %s, as approved", d.Kind, d.Name)}, nil
+	return fate.Change{Rows: rows{policy.Reinstate{Document: d}}, Says: fmt.Sprintf("%s %s, as approved", d.Kind, d.Name)}, nil
 }

@@ -14,6 +14,7 @@ import (
 
 	"chancery/api"
 	"chancery/cmd/features"
+	"chancery/feature/fate"
 	"chancery/ops/recovery"
 	"chancery/ops/requests"
 	"chancery/test/kit/await"
@@ -37,8 +38,8 @@ func (l *lives) historyLeaves() {
 // isComplete fails for a kind that outlasts the database, or a kind of policy, that no thing stands for.
 func (l *lives) isComplete() {
 	var kinds []string
-	for _, k := range recovery.Kinds {
-		if k.Recovery == recovery.Returns || k.Restore == recovery.Returns {
+	for _, k := range recovery.NewTable(features.All()).Kinds() {
+		if k.Recovery == fate.Returns || k.Restore == fate.Returns {
 			kinds = append(kinds, k.What)
 		}
 	}
@@ -129,7 +130,7 @@ func (l *lives) fleetingThingsAreMadeAgain() {
 		if !one.fleeting {
 			continue
 		}
-		if gone := recovery.GoneInRecovery(); !slices.Contains(gone, one.covers[0]) {
+		if gone := recovery.NewTable(features.All()).GoneInRecovery(); !slices.Contains(gone, one.covers[0]) {
 			l.T.Errorf("%s: a recovery does not say that it is lost: %q", one.kind, gone)
 		}
 		l.expect("after a recovery", l.KMS, one, "kept", false)
@@ -227,7 +228,7 @@ func TestTheLifeOfEveryThing(t *testing.T) {
 
 	for _, one := range l.things { // 4: only the backup token is left
 		if !one.restored {
-			if gone := recovery.GoneInRestore(); !slices.Contains(gone, one.covers[0]) {
+			if gone := recovery.NewTable(features.All()).GoneInRestore(); !slices.Contains(gone, one.covers[0]) {
 				t.Errorf("%s: a restore does not say that it is lost: %q", one.kind, gone)
 			}
 			continue

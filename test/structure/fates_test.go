@@ -9,21 +9,24 @@ import (
 	"testing"
 
 	"chancery/audit"
+	"chancery/cmd/features"
+	"chancery/feature/fate"
 	"chancery/ops/recovery"
 )
 
 // P12: anyone who adds a ledger operation or a projection says what becomes of it when the database is lost.
 func TestEveryRecordHasAFate(t *testing.T) {
 	ops, rows := map[audit.Op]int{}, map[string]int{}
-	for _, k := range recovery.Kinds {
+	fates := recovery.NewTable(features.All())
+	for _, k := range fates.Kinds() {
 		if k.What == "" || k.Recovery == 0 || k.Restore == 0 {
 			t.Errorf("the kind %q lacks a name or a fate", k.What)
 		}
 		for _, op := range k.Ops {
 			ops[op]++
-			rows, err := recovery.Lasting(&audit.Leaf{Kind: audit.KindEvent, Op: op}, nil)
-			if err != nil || (rows != nil) != (k.Recovery == recovery.Returns) {
-				t.Errorf("operation %s must have a replayer if, and only if, %q return in a recovery (%v)", op, k.What, err)
+			rows, err := fates.Lasting(&audit.Leaf{Kind: audit.KindEvent, Op: op}, nil)
+			if err != nil || (rows != nil) != (k.Recovery == fate.Returns) {
+				t.Errorf("operation %s must be journaled if, and only if, %q return in a recovery (%v)", op, k.What, err)
 			}
 		}
 		for _, p := range k.Rows {
@@ -31,7 +34,7 @@ func TestEveryRecordHasAFate(t *testing.T) {
 			rows[strings.TrimPrefix(typ.PkgPath(), module)+"."+typ.Name()]++
 		}
 	}
-	const table = "Kinds in ops/recovery/fates.go"
+	const table = "ops/recovery/fates.go and the Records of the features"
 	for n := range math.MaxUint16 {
 		if op := audit.Op(n); !strings.HasPrefix(op.String(), "op(") && ops[op] != 1 {
 			t.Errorf("operation %s is %d times in %s; state its fate once", op, ops[op], table)

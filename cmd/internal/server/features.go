@@ -3,7 +3,11 @@ package server
 import (
 	"context"
 
+	"chancery/acme"
+	"chancery/dbstore/tables"
 	"chancery/feature"
+	"chancery/kms"
+	"chancery/sshca"
 	"chancery/web"
 	"chancery/web/console"
 )
@@ -38,6 +42,15 @@ func (s *servingCA) buildFeatures(ctx context.Context) error {
 		s.features = append(s.features, built)
 	}
 	return nil
+}
+
+// StoredFeatures binds the features to a database, for the commands that work without a server. The setting features has no say here.
+func StoredFeatures(db *tables.Store) []feature.Stored {
+	return []feature.Stored{
+		acme.Stored(),
+		kms.Stored(db.Encryption()),
+		sshca.Stored(),
+	}
 }
 
 // allFeatures returns what the features do, also those that are off.

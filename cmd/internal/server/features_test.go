@@ -7,7 +7,9 @@ import (
 	"testing"
 
 	"chancery/cmd/features"
+	"chancery/dbstore/tables"
 	"chancery/feature"
+	"chancery/ops/recovery"
 	"chancery/test/kit/manual"
 	"chancery/test/kit/tier"
 )
@@ -76,5 +78,11 @@ func TestFeaturesThatAreOffAnswerNoStrangerAndRunNothing(t *testing.T) {
 	slices.Sort(declared)
 	if want := slices.Sorted(slices.Values(feature.Names())); !slices.Equal(built, want) || !slices.Equal(declared, want) {
 		t.Errorf("the server builds %v and the program declares %v, want %v", built, declared, want)
+	}
+}
+
+func TestEveryFeatureReplaysWhatItJournals(t *testing.T) {
+	if err := recovery.NewTable(features.All()).CheckReplayers(StoredFeatures(new(tables.Store))); err != nil {
+		t.Error(err)
 	}
 }

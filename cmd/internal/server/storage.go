@@ -13,6 +13,7 @@ import (
 	"chancery/admin"
 	"chancery/audit"
 	"chancery/ca"
+	"chancery/cmd/features"
 	"chancery/cmd/internal/config"
 	"chancery/cmd/internal/database"
 	"chancery/dbstore/tables"
@@ -99,7 +100,7 @@ func (s *storage) openLedger(ctx context.Context) (err error) {
 		Build:                s.build,
 		Journal:              s.journal,
 		Decisions:            s.decisions,
-		Lasting:              recovery.Lasting,
+		Lasting:              recovery.NewTable(features.All()).Lasting,
 		Anchor:               anchor,
 		Log:                  s.log,
 		Shared:               s.db.Shared(),

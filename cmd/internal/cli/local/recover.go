@@ -12,9 +12,11 @@ import (
 	"chancery/admin"
 	"chancery/audit"
 	"chancery/audit/archive"
+	"chancery/cmd/features"
 	"chancery/cmd/internal/cli/command"
 	"chancery/cmd/internal/config"
 	"chancery/cmd/internal/database"
+	"chancery/cmd/internal/server"
 	"chancery/dbstore/tables"
 	"chancery/hsmstore"
 	"chancery/hsmstore/rollback"
@@ -53,6 +55,9 @@ func auditRecoverCommand() *cobra.Command {
 	r.flags(c)
 	return command.NeedsNone(c, "works on a database that no server uses, with the officers' warrant")
 }
+
+// fates returns what a recovery and a restore do with each record, also with those of a feature that is off.
+func fates() *recovery.Table { return recovery.NewTable(features.All()) }
 
 // recoverer lets a ledger continue from a database that has lost its newest entries.
 //
@@ -135,7 +140,7 @@ func (r *recoverer) openLedger(ctx context.Context, shared bool) (err error) {
 		Node:    r.cfg.NodeID,
 		Build:   r.build,
 		Journal: r.journal,
-		Lasting: recovery.Lasting,
+		Lasting: fates().Lasting,
 		Recover: true,
 		Shared:  shared,
 		Log:     r.log,
@@ -149,9 +154,9 @@ func (r *recoverer) openLedger(ctx context.Context, shared bool) (err error) {
 		Machines: r.db.ServiceAccounts(),
 		Cluster:  r.db.Cluster(),
 		CA:       r.db.CA(),
-		Tenants:  r.db.Encryption(),
+		Features: server.StoredFeatures(r.db),
 	}
-	r.replayer, err = recovery.NewReplayer(ctx, left, r.ledger)
+	r.replayer, err = recovery.NewReplayer(ctx, fates(), left, r.ledger)
 	return err
 }
 

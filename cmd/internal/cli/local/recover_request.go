@@ -13,7 +13,6 @@ import (
 	"chancery/admin"
 	"chancery/audit"
 	"chancery/internal/exit"
-	"chancery/ops/recovery"
 	"chancery/ops/requests"
 )
 
@@ -34,7 +33,7 @@ func (r *recoverer) writeRequest(ctx context.Context) error {
 	if err := r.openLedger(ctx, false); err != nil {
 		return err
 	}
-	lost := recovery.Gather(losses...)
+	lost := fates().Gather(losses...)
 	plan, err := r.replayer.Plan(ctx, lost, r.findKeys)
 	if err != nil {
 		return err
@@ -53,7 +52,7 @@ func (r *recoverer) writeRequest(ctx context.Context) error {
 		Reason:   audit.Text(r.reason, 500),
 		Replayed: plan.Replayed,
 		Back:     shortened(plan.Back),
-		NotBack:  append(shortened(notBack), recovery.GoneInRecovery()...),
+		NotBack:  append(shortened(notBack), fates().GoneInRecovery()...),
 	}
 	var w requests.WarrantFile
 	if w.Lost, decided.Lost, err = lost.Encode(); err != nil {
@@ -74,7 +73,7 @@ func (r *recoverer) writeRequest(ctx context.Context) error {
 	fmt.Fprintf(&b, "The database holds %d entries. From entry %d on, the journals and anchor record other entries, which would be "+
 		"abandoned; %d certificates that they issued or revoked would be revoked.\n", loss.Size, loss.Common, plan.Revoked)
 	writeList(&b, "Comes back", plan.Back)
-	writeList(&b, "Does not come back from the lost time", append(notBack, recovery.GoneInRecovery()...))
+	writeList(&b, "Does not come back from the lost time", append(notBack, fates().GoneInRecovery()...))
 	fmt.Fprintf(&b, "\nRequest %s\n", r.howToSign(roster))
 	_, err = io.WriteString(r.out, b.String())
 	return err

@@ -255,7 +255,7 @@ func (a *approved) record(ctx context.Context) error {
 			return err
 		}
 		writeList(&a.report, "Came back", done.Back)
-		writeList(&a.report, "Did not come back from the lost time", append(done.NotBack, recovery.GoneInRecovery()...))
+		writeList(&a.report, "Did not come back from the lost time", append(done.NotBack, fates().GoneInRecovery()...))
 		_, err = tx.Append(leaf, nil, audit.PutRecovery{Replayed: done.Replayed})
 		return err
 	})
@@ -267,7 +267,7 @@ func (a *approved) record(ctx context.Context) error {
 
 // replayOwn puts back what this node's journal has and the request lacks. The same rules hold, so it needs no second approval.
 func (a *approved) replayOwn(ctx context.Context) (*recovery.Lost, error) {
-	own := recovery.Gather(a.loss)
+	own := fates().Gather(a.loss)
 	own.Skip(a.signed)
 	plan, err := a.replayer.Plan(ctx, own, a.findKeys)
 	if err != nil {

@@ -23,7 +23,6 @@ import (
 	"chancery/cmd/internal/server"
 	"chancery/internal/exit"
 	"chancery/ops/backup"
-	"chancery/ops/recovery"
 	"chancery/ops/requests"
 )
 
@@ -100,7 +99,7 @@ type restore struct {
 
 // notRestored says what a restore from this manifest does not bring back.
 func notRestored(m *backup.Manifest) []string {
-	return append(shortened(m.Lacks()), recovery.GoneInRestore()...)
+	return append(shortened(m.Lacks()), fates().GoneInRestore()...)
 }
 
 // restoreParameters returns what the officers decide on.
@@ -146,7 +145,7 @@ func (r *restore) writeRequest(m *backup.Manifest) error {
 	var b strings.Builder
 	fmt.Fprintf(&b, "The backup holds %d keys, %d CAs, %d revocations, %d policies, %d service accounts and %d ACME accounts.\n",
 		len(m.WrappedKeys), len(m.RestoredIssuers), m.Revoked, len(m.Policies), len(m.Machines), len(m.Accounts))
-	writeList(&b, "Does not come back", append(m.Lacks(), recovery.GoneInRestore()...))
+	writeList(&b, "Does not come back", append(m.Lacks(), fates().GoneInRestore()...))
 	fmt.Fprintf(&b, "\nrequest %s\n", r.howToSign(roster))
 	_, err = io.WriteString(r.out, b.String())
 	return err
@@ -209,7 +208,7 @@ func (r *restore) run(ctx context.Context, m *backup.Manifest) error {
 		"  Accounts      %d service accounts, %d ACME accounts\n  Root SHA-256  %s\n  Admin token   %s\n",
 		made.Origin, m.Origin, len(m.WrappedKeys), len(m.Policies), len(m.Machines), len(m.Accounts), server.Fingerprint(made.Root),
 		r.tokenFile)
-	writeList(&b, "Did not come back", append(m.Lacks(), recovery.GoneInRestore()...))
+	writeList(&b, "Did not come back", append(m.Lacks(), fates().GoneInRestore()...))
 	b.WriteString("\nNow start it. Retire the old cluster if it can still run, and designate a new backup recipient.\n")
 	_, err = io.WriteString(r.out, b.String())
 	return err

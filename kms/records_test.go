@@ -1,4 +1,4 @@
-package recovery
+package kms
 
 import (
 	"context"
@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"chancery/audit"
+	"chancery/feature/fate"
 	"chancery/kms/blob"
 	"chancery/kms/tenant"
 )
@@ -27,27 +28,29 @@ func TestAJournalNeverWidensAStoredTenantKey(t *testing.T) {
 	doomed.Disabled = true
 	doomed.Oldest = 2
 	doomed.DestroyAt = now.Add(time.Hour)
-	replay := func(at time.Time, journaled tenant.Key) (*run, change, error) {
-		r := &run{ctx: t.Context(), db: Database{Tenants: oneTenant{key: doomed}}}
+
+	var told []string
+	report := fate.Report{NotBack: func(format string, _ ...any) { told = append(told, format) }}
+	replay := func(at time.Time, journaled tenant.Key) (fate.Change, error) {
 		lost, _ := tenant.Entry(tenant.Started, "", "", tenant.Put{Key: enabled})
-		c, err := r.tenantKeys(&entry{Leaf: audit.Leaf{Time: at, Fields: lost.Fields.Sorted()}, rows: rows{tenant.Put{Key: journaled}}})
-		return r, c, err
+		e := &fate.Entry{Leaf: audit.Leaf{Time: at, Fields: lost.Fields.Sorted()}, Rows: []audit.Projection{tenant.Put{Key: journaled}}}
+		return Stored(oneTenant{key: doomed}).Replayers()[audit.OpTenantKey](t.Context(), e, report)
 	}
 
-	r, c, err := replay(now, enabled)
+	c, err := replay(now, enabled)
 	if err != nil {
 		t.Fatal(err)
 	}
-	if k := c.rows[0].(tenant.Put).Key; k.State(now.AddDate(1, 0, 0)) != tenant.Disabled || k.Oldest != 2 || k.Revision != 3 {
+	if k := c.Rows[0].(tenant.Put).Key; k.State(now.AddDate(1, 0, 0)) != tenant.Disabled || k.Oldest != 2 || k.Revision != 3 {
 		t.Errorf("a key whose destruction was cancelled comes back as %+v", k)
 	}
-	if len(r.NotBack) != 2 {
-		t.Errorf("the officers are told %q", r.NotBack)
+	if len(told) != 2 {
+		t.Errorf("the officers are told %q", told)
 	}
-	if _, _, err := replay(now.Add(2*time.Hour), enabled); !errors.Is(err, errMismatch) {
+	if _, err := replay(now.Add(2*time.Hour), enabled); !errors.Is(err, fate.ErrMismatch) {
 		t.Errorf("a change after the destruction: %v", err)
 	}
-	if _, _, err := replay(now, doomed); !errors.Is(err, errMismatch) {
+	if _, err := replay(now, doomed); !errors.Is(err, fate.ErrMismatch) {
 		t.Errorf("a row that its entry does not describe: %v", err)
 	}
 }
@@ -58,17 +61,17 @@ func TestChangesAfterACancelledDestructionAreRepeated(t *testing.T) {
 	cancelled, held := stored, stored
 	stored.DestroyAt = now.Add(time.Hour)
 	held.Held = true
-	r := &run{ctx: t.Context(), db: Database{Tenants: oneTenant{key: stored}}, tenants: map[blob.KeyID]tenant.Key{}}
+	pass := &tenantPass{left: oneTenant{key: stored}, written: map[blob.KeyID]tenant.Key{}}
 	for day, k := range []tenant.Key{cancelled, held} {
 		lost, _ := tenant.Entry(tenant.Changed, "", "", tenant.Put{Key: k})
 		leaf := audit.Leaf{Time: now.AddDate(0, 0, day), Fields: lost.Fields.Sorted()}
-		c, err := r.tenantKeys(&entry{Leaf: leaf, rows: rows{tenant.Put{Key: k}}})
+		c, err := pass.replay(t.Context(), &fate.Entry{Leaf: leaf, Rows: []audit.Projection{tenant.Put{Key: k}}}, fate.Report{})
 		if err != nil {
 			t.Fatalf("the change of day %d: %v", day, err)
 		}
-		c.then(0)
+		c.Then(0)
 	}
-	if k := r.tenants[stored.ID]; !k.Held || k.Revision != 4 {
+	if k := pass.written[stored.ID]; !k.Held || k.Revision != 4 {
 		t.Errorf("it comes back as %+v", k)
 	}
 }

@@ -1,0 +1,16 @@
+package feature
+
+import (
+	"chancery/audit"
+	"chancery/feature/fate"
+)
+
+// Stored is what a feature does with its rows. It is bound to a database and needs no server, and it does not depend on whether the
+// feature is on. Any of its functions may be nil.
+type Stored struct {
+	Name Name
+
+	// Replayers returns one for each operation of its [Declaration].Records that returns in a recovery. A recovery goes through the
+	// journal several times and calls it for each pass, so they can remember what that pass has written.
+	Replayers func() map[audit.Op]fate.Replayer
+}

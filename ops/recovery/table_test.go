@@ -1,0 +1,81 @@
+package recovery
+
+import (
+	"slices"
+	"strings"
+	"testing"
+
+	"chancery/audit"
+	"chancery/feature"
+	"chancery/feature/fate"
+)
+
+// Officers sign these lists, so what release 0.3.0 had keeps its words and its order.
+func TestWhatIsGoneIsListedAsReleased(t *testing.T) {
+	inRecovery := []string{
+		"new ACME accounts",
+		"open enrolment links",
+		"erasures of personal data",
+		"the list of issued and imported certificates, with owners and notes",
+		"the audit log of signatures, encryptions and sign-ins",
+		"ACME orders, authorizations, contacts and early renewals",
+		"console sessions and saved views",
+		"invitations of devices",
+		"the list of SSH certificates",
+		"command-line logins",
+		"short tokens of programs, and the list of their refusals",
+		"drafts of policies, reports and watched endpoints",
+		"descriptions of keys",
+	}
+	if got := table.GoneInRecovery(); !slices.Equal(got, inRecovery) {
+		t.Errorf("GoneInRecovery() = %q, want %q", got, inRecovery)
+	}
+
+	inRestore := []string{
+		"HSMs and backup tokens",
+		"requests and votes",
+		"external account keys",
+		"open enrolment links",
+		"the list of issued and imported certificates, with owners and notes",
+		"the audit log of signatures, encryptions and sign-ins",
+		"ACME orders, authorizations, contacts and early renewals",
+		"console sessions and saved views",
+		"invitations of devices",
+		"the list of SSH certificates",
+		"command-line logins",
+		"short tokens of programs, and the list of their refusals",
+		"drafts of policies, reports and watched endpoints",
+	}
+	if got := table.GoneInRestore(); !slices.Equal(got, inRestore) {
+		t.Errorf("GoneInRestore() = %q, want %q", got, inRestore)
+	}
+}
+
+func TestTheJournalKeepsItsReleasedNames(t *testing.T) {
+	const released = `
+		proposal vote grant proposal-end policy policy-reinstated key key-copied key-gone key-state tenant-key member shares
+		recipient backup serial issuer cross-certificate subordinate machine-revoked enrolment-closed binding-revoked
+		account-deactivated account-key certificate machine machine-rotated machine-renewed binding`
+
+	for name := range strings.FieldsSeq(released) {
+		if !slices.ContainsFunc(table.journaled, func(f fate.Format) bool { return f.Name == name }) {
+			t.Errorf("a row %q of an earlier journal could not be read", name)
+		}
+	}
+}
+
+func TestEveryJournaledOperationNeedsOneReplayer(t *testing.T) {
+	if err := NewTable(nil).CheckReplayers(nil); err != nil {
+		t.Errorf("without features: %v", err)
+	}
+	if err := table.CheckReplayers(nil); err == nil {
+		t.Error("a recovery may begin without the replayers of the features")
+	}
+
+	for what, op := range map[string]audit.Op{"that has one": audit.OpPolicy, "that is not journaled": audit.OpCRL} {
+		extra := feature.Stored{Replayers: func() map[audit.Op]fate.Replayer { return map[audit.Op]fate.Replayer{op: nil} }}
+		if err := NewTable(nil).CheckReplayers([]feature.Stored{extra}); err == nil {
+			t.Errorf("a feature may replay an operation %s", what)
+		}
+	}
+}

@@ -1,0 +1,11 @@
+package signing
+
+import (
+	"chancery/audit"
+	"chancery/feature/fate"
+)
+
+// records says what becomes of the rows of signatures when the database is lost. They are part of the audit log.
+func records() []fate.Kind {
+	return []fate.Kind{{What: fate.AuditLog, Recovery: fate.Gone, Restore: fate.Gone, Rows: []audit.Projection{Begin{}, PutSignature{}}}}
+}

@@ -1,0 +1,33 @@
+package sshca
+
+import (
+	"context"
+
+	"chancery/audit"
+	"chancery/feature/fate"
+)
+
+// records says what becomes of certificates and revocations when the database is lost.
+func records() []fate.Kind {
+	return []fate.Kind{
+		{
+			What: "the list of SSH certificates", Place: fate.AfterSessions, Recovery: fate.Gone, Restore: fate.Gone,
+			Ops:  []audit.Op{audit.OpSSHUser, audit.OpSSHHost},
+			Rows: []audit.Projection{PutCertificate{}},
+		},
+		{What: "SSH revocations", Recovery: fate.Returns, Restore: fate.Returns, Ops: []audit.Op{audit.OpSSHRevoke}},
+	}
+}
+
+func replayers() map[audit.Op]fate.Replayer {
+	return map[audit.Op]fate.Replayer{audit.OpSSHRevoke: replayRevocation}
+}
+
+// replayRevocation repeats every revocation that can be read. Its entry is its only record, so there are no rows.
+func replayRevocation(_ context.Context, e *fate.Entry, _ fate.Report) (fate.Change, error) {
+	r, err := ReadRevocation(e.Leaf)
+	if err != nil {
+		return fate.Change{}, err
+	}
+	return fate.Change{Says: r.What() + " is revoked"}, nil
+}
