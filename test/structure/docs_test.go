@@ -103,7 +103,7 @@ func TestDocsLength(t *testing.T) {
 }
 
 func TestDocsPathsAndTargets(t *testing.T) {
-	targets := manual.Find(`(?m)^([a-z-]+):`, manual.Read(t, "Makefile"))
+	targets := manual.Find(`(?m)^([a-z0-9-]+):`, manual.Read(t, "Makefile"))
 	for page, text := range manual.Pages(t) {
 		code := strings.Join(manual.Code(text), "\n")
 		for _, name := range manual.Find(`(?m)(?:^| )(?:\./)?([a-z]+/[\w./-]*)`, code) {
@@ -114,7 +114,7 @@ func TestDocsPathsAndTargets(t *testing.T) {
 				t.Errorf("%s: %s does not exist", page, name)
 			}
 		}
-		for _, target := range manual.Find(`(?m)^make ([a-z-]+)`, code) {
+		for _, target := range manual.Find(`(?m)^make ([a-z0-9-]+)`, code) {
 			if !slices.Contains(targets, target) {
 				t.Errorf("%s: make has no target %s", page, target)
 			}
