@@ -11,14 +11,17 @@ func Feature() feature.Declaration {
 		Profiles:    []string{"attested-device"},
 		PolicyKinds: []feature.PolicyKind{policyKind()},
 		Records:     records(),
+		Manifest:    manifestMember(),
 	}
 }
 
 // Stored returns what the feature does with its rows.
-func Stored() feature.Stored {
+func Stored(rows StoredRows) feature.Stored {
+	s := stored{rows}
 	return feature.Stored{
 		Name:      feature.ACME,
 		Replayers: replayers,
+		Backup:    s.backup,
 	}
 }
 

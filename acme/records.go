@@ -8,6 +8,14 @@ import (
 	"chancery/feature/fate"
 )
 
+// StoredRows reads what a backup and an export hold of ACME. Lists have the newest first.
+type StoredRows interface {
+	ACMEAccounts(ctx context.Context, after Cursor, limit int) ([]Account, error)
+}
+
+// stored is what a database has of ACME.
+type stored struct{ rows StoredRows }
+
 // records says what becomes of ACME's rows when the database is lost.
 func records() []fate.Kind {
 	return []fate.Kind{

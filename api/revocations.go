@@ -40,7 +40,7 @@ type BulkResult struct {
 	Failed  []BulkFailure `json:"failed"`
 	SameKey []Summary     `json:"same_key,omitempty"` // still valid, with the key of one that was revoked for key compromise
 
-	RevokedSSH int `json:"revoked_ssh,omitzero"` // SSH certificates that had one of the keys
+	OtherKinds int `json:"revoked_ssh,omitzero"` // SSH certificates that had one of the keys
 
 	Unpublished []string `json:"unpublished,omitempty"` // why no CRL carries some of the revocations, and what to do
 }
@@ -70,7 +70,7 @@ type BlockedPage struct {
 	Keys []BlockedKey `json:"keys"`
 	Next string       `json:"next,omitempty"` // URL of the next page
 
-	SSHKeys []BlockedKey `json:"ssh_keys,omitempty"` // on the last page: those that were revoked by their SSH fingerprint
+	OfOtherKinds []BlockedKey `json:"ssh_keys,omitempty"` // on the last page: those that were revoked by their SSH fingerprint
 }
 
 // ChangedKey names the key that was blocked or unblocked.

@@ -18,6 +18,8 @@ type Declaration struct {
 	PolicyKinds []PolicyKind
 	// Records are its ledger operations and rows, with what becomes of them when the database is lost.
 	Records []fate.Kind
+	// Manifest is its part of a backup, or nil.
+	Manifest *ManifestMember
 }
 
 // List is the declarations of several features, in the order in which they are asked.

@@ -11,6 +11,7 @@ func Feature() feature.Declaration {
 		Name:        feature.Encryption,
 		PolicyKinds: policyKinds(),
 		Records:     records(),
+		Manifest:    manifestMember(),
 	}
 }
 
@@ -20,6 +21,7 @@ func Stored(rows tenant.Reader) feature.Stored {
 	return feature.Stored{
 		Name:      feature.Encryption,
 		Replayers: s.replayers,
+		Backup:    s.backup,
 	}
 }
 

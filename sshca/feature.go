@@ -13,14 +13,17 @@ func Feature() feature.Declaration {
 		Name:        feature.SSH,
 		PolicyKinds: []feature.PolicyKind{policyKind()},
 		Records:     records(),
+		Manifest:    manifestMember(),
 	}
 }
 
 // Stored returns what the feature does with its rows.
-func Stored() feature.Stored {
+func Stored(revocations *Revocations) feature.Stored {
+	s := stored{revocations}
 	return feature.Stored{
 		Name:      feature.SSH,
 		Replayers: replayers,
+		Backup:    s.backup,
 	}
 }
 

@@ -7,6 +7,11 @@ import (
 	"chancery/feature/fate"
 )
 
+// stored is what a database has of SSH.
+type stored struct {
+	revocations *Revocations
+}
+
 // records says what becomes of certificates and revocations when the database is lost.
 func records() []fate.Kind {
 	return []fate.Kind{

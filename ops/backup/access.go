@@ -14,23 +14,19 @@ import (
 	"strings"
 	"time"
 
-	"chancery/acme"
 	"chancery/admin"
 	"chancery/admin/policy"
 	"chancery/audit"
 	"chancery/ca/adopt"
 	"chancery/hsmstore/record"
 	"chancery/internal/refusal"
-	"chancery/kms/tenant"
 )
 
 // Access reads who may do what, so that programs go on after a restore.
 type Access struct {
 	Policies func(context.Context) (*policy.Set, error)
 	Machines func(ctx context.Context, at time.Time) ([]admin.Machine, error)
-	Accounts func(ctx context.Context, after acme.Cursor, limit int) ([]acme.Account, error)
 	Pepper   Pepper
-	Tenants  tenant.Reader
 }
 
 // Pepper returns the secret that the HSMs derive for AWS access keys, or a *refusal.Error if they have no usable key for it.
@@ -44,6 +40,10 @@ type manifestPolicy struct {
 	JSON    string    `json:"document"` // a string, because its digest is of these exact bytes
 	Author  string    `json:"author"`
 	Made    time.Time `json:"made"`
+}
+
+func (p manifestPolicy) document() policy.Document {
+	return policy.Document{Kind: p.Kind, Name: p.Name, Version: p.Version, JSON: []byte(p.JSON), Author: p.Author, Made: p.Made}
 }
 
 // manifestMachine is a service account. The hash of a token authenticates some requests by itself, so it is only here encrypted.
@@ -68,21 +68,6 @@ type manifestMachine struct {
 	Issuer []byte `json:"issuer_sha256,omitempty"`
 }
 
-// manifestAccount is an ACME account without its contacts, which are personal data.
-type manifestAccount struct {
-	ID          string      `json:"id"`
-	Provisioner string      `json:"provisioner"`
-	Group       string      `json:"group,omitempty"`
-	Thumbprint  string      `json:"thumbprint"`
-	JWK         string      `json:"jwk"`
-	Status      acme.Status `json:"status"`
-	TermsAgreed bool        `json:"terms_agreed,omitzero"`
-	Created     time.Time   `json:"created"`
-}
-
-// accountPage is how many ACME accounts are read or written at once.
-const accountPage = 1000
-
 func (a Access) write(ctx context.Context, into *Document) error {
 	set, err := a.Policies(ctx)
 	if err != nil {
@@ -93,23 +78,6 @@ func (a Access) write(ctx context.Context, into *Document) error {
 	}
 	if into.Machines, err = a.machines(ctx, into.Made); err != nil {
 		return fmt.Errorf("service accounts for the manifest: %w", err)
-	}
-	if into.Tenants, err = a.Tenants.TenantKeys(ctx, ""); err != nil {
-		return fmt.Errorf("tenant keys for the manifest: %w", err)
-	}
-	dropDestroyedValues(into.Tenants, into.Made)
-	for after, more := (acme.Cursor{}), true; more; {
-		page, err := a.Accounts(ctx, after, accountPage)
-		if err != nil {
-			return fmt.Errorf("ACME accounts for the manifest: %w", err)
-		}
-		for _, one := range page {
-			after = acme.Cursor{Created: one.Created, ID: one.ID}
-			into.Accounts = append(into.Accounts, manifestAccount{
-				one.ID, one.Provisioner, one.Group, one.Thumbprint, string(one.JWK), one.Status, one.TermsAgreed, one.Created,
-			})
-		}
-		more = len(page) == accountPage
 	}
 	return nil
 }
@@ -181,7 +149,7 @@ func (m *Manifest) checkMachines() error {
 // RestorePolicies puts the predecessor's policies into force.
 func (m *Manifest) RestorePolicies(ctx context.Context, ledger *audit.Ledger, from adopt.Predecessor) error {
 	for _, p := range m.Policies {
-		d := policy.Document{Kind: p.Kind, Name: p.Name, Version: p.Version, JSON: []byte(p.JSON), Author: p.Author, Made: p.Made}
+		d := p.document()
 		var f audit.Fields
 		f.Hash(audit.TagSubject, d.Digest())
 		f.Text(audit.TagPolicyKind, d.Kind)
@@ -196,7 +164,7 @@ func (m *Manifest) RestorePolicies(ctx context.Context, ledger *audit.Ledger, fr
 	return nil
 }
 
-// RestoreAccounts gives the predecessor's service accounts and ACME accounts their access again.
+// RestoreAccounts gives the predecessor's service accounts their access again.
 func (m *Manifest) RestoreAccounts(ctx context.Context, ledger *audit.Ledger, pepper Pepper) (err error) {
 	var seal cipher.AEAD
 	if slices.ContainsFunc(m.Machines, func(one manifestMachine) bool { return one.Sealed != nil }) {
@@ -208,18 +176,6 @@ func (m *Manifest) RestoreAccounts(ctx context.Context, ledger *audit.Ledger, pe
 		row := one.restored(seal)
 		if _, err := ledger.Append(ctx, row.RestoredFrom(m.Origin), admin.PutMachine{Machine: row}); err != nil {
 			return fmt.Errorf("restoring service account %s: %w", one.Name, err)
-		}
-	}
-	for page := range slices.Chunk(m.Accounts, accountPage) {
-		var rows []audit.Projection
-		for _, a := range page {
-			rows = append(rows, acme.CreateAccount{Account: acme.Account{
-				ID: a.ID, Provisioner: a.Provisioner, Group: a.Group, Thumbprint: a.Thumbprint, JWK: []byte(a.JWK), Status: a.Status,
-				TermsAgreed: a.TermsAgreed, Created: a.Created,
-			}})
-		}
-		if err := ledger.Write(ctx, rows...); err != nil {
-			return fmt.Errorf("restoring ACME accounts: %w", err)
 		}
 	}
 	return nil
@@ -253,7 +209,7 @@ func (m *Manifest) Lacks() []string {
 		out = append(out, "policies, service accounts and ACME accounts, which manifests of version 1 lack. Only the built-in policies "+
 			"will be in force: run chancery apply before clients can reach the CA")
 	}
-	out = append(out, m.lackingTenants()...)
+	out = append(out, m.featuresLack()...)
 	for _, name := range slices.Sorted(maps.Keys(m.LeftOut)) {
 		if why := m.LeftOut[name]; why != record.LedgersOwn {
 			out = append(out, audit.Text("key "+name+": "+why, 200))

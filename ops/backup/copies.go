@@ -14,6 +14,7 @@ import (
 	"sync"
 	"time"
 
+	"chancery/feature"
 	"chancery/hsmstore"
 	"chancery/ops/publish"
 )
@@ -55,7 +56,7 @@ func (c *Copies) States() []CopyState {
 }
 
 // send brings every site up to date with the manifests in dir. A site that fails does not keep the others from theirs.
-func (c *Copies) send(ctx context.Context, dir string, recipients []hsmstore.RecipientRecord, now time.Time) error {
+func (c *Copies) send(ctx context.Context, features feature.List, dir string, recipients []hsmstore.RecipientRecord, now time.Time) error {
 	if c == nil || len(c.sites) == 0 {
 		return nil
 	}
@@ -65,7 +66,7 @@ func (c *Copies) send(ctx context.Context, dir string, recipients []hsmstore.Rec
 	after := map[[2]string]CopyState{}
 	var errs []error
 	for _, r := range recipients {
-		path, m, missing := newestValid(dir, r.Name, now)
+		path, m, missing := newestValid(features, dir, r.Name, now)
 		if missing == nil && m == nil {
 			missing = errors.New("there is no manifest to copy")
 		}
@@ -74,7 +75,7 @@ func (c *Copies) send(ctx context.Context, dir string, recipients []hsmstore.Rec
 			st.Recipient, st.Site = r.Name, name
 			st.Err = missing
 			if missing == nil && st.hash != m.Hash {
-				st.Err = copyTo(ctx, site, path, m)
+				st.Err = copyTo(ctx, features, site, path, m)
 			}
 			if st.Err == nil {
 				st.Made, st.hash, st.Failures = m.Made, m.Hash, 0
@@ -92,7 +93,7 @@ func (c *Copies) send(ctx context.Context, dir string, recipients []hsmstore.Rec
 }
 
 // copyTo stores a manifest at a site, its proof first, and opens what comes back.
-func copyTo(ctx context.Context, site publish.Target, path string, m *Manifest) error {
+func copyTo(ctx context.Context, features feature.List, site publish.Target, path string, m *Manifest) error {
 	proof, err := roundTrip(ctx, site, strings.TrimSuffix(path, ManifestSuffix)+ProofSuffix)
 	if err != nil {
 		return err
@@ -101,7 +102,7 @@ func copyTo(ctx context.Context, site publish.Target, path string, m *Manifest) 
 	if err != nil {
 		return err
 	}
-	back, err := Open(text, proof)
+	back, err := Open(features, text, proof)
 	if err == nil && back.Hash != m.Hash {
 		err = errors.New("it is another manifest")
 	}

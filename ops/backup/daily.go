@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"chancery/api"
+	"chancery/feature"
 	"chancery/hsmstore"
 )
 
@@ -26,6 +27,7 @@ const (
 // dailyJob makes the daily backups.
 type dailyJob struct {
 	dir      string // hsm.backup_dir
+	features feature.List
 	keys     backupKeys
 	manifest func(ctx context.Context, name string) (api.BackupManifest, error)
 	copies   *Copies // may be nil
@@ -74,12 +76,12 @@ func (j *dailyJob) run(ctx context.Context, now time.Time) error {
 		}
 	}
 	// Also while a token cannot be reached. The clock is read again, because a manifest may have been made since.
-	return errors.Join(append(errs, j.copies.send(ctx, j.dir, all, time.Now()))...)
+	return errors.Join(append(errs, j.copies.send(ctx, j.features, j.dir, all, time.Now()))...)
 }
 
 // write makes a manifest unless there is a valid one from today.
 func (j *dailyJob) write(ctx context.Context, name string, now time.Time) (fresh bool, err error) {
-	if _, last, err := newestValid(j.dir, name, now); err != nil || last != nil && now.Sub(last.Made) < Interval {
+	if _, last, err := newestValid(j.features, j.dir, name, now); err != nil || last != nil && now.Sub(last.Made) < Interval {
 		return false, err
 	}
 	m, err := j.manifest(ctx, name)
@@ -138,6 +140,7 @@ func (s *Service) RunDaily(
 	}
 	job := &dailyJob{
 		dir:      dir,
+		features: s.Features,
 		keys:     s.HSM.Backups,
 		manifest: s.Manifest,
 		copies:   copies,

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"chancery/api"
+	"chancery/feature"
 	"chancery/internal/exit"
 	"chancery/internal/safefile"
 )
@@ -19,7 +20,7 @@ const (
 )
 
 // Read reads a manifest and the proof beside it. A verification failure has exit code 7.
-func Read(path string) (*Manifest, error) {
+func Read(features feature.List, path string) (*Manifest, error) {
 	base, ok := strings.CutSuffix(path, ManifestSuffix)
 	if !ok {
 		return nil, exit.Errorf(exit.Usage, "--manifest %s: a manifest's name ends in %s, its proof's in %s",
@@ -33,7 +34,7 @@ func Read(path string) (*Manifest, error) {
 	if err != nil {
 		return nil, fmt.Errorf("proof of the manifest: %w; it must be in the same folder", err)
 	}
-	m, err := Open(text, proof)
+	m, err := Open(features, text, proof)
 	if err != nil {
 		return nil, exit.Errorf(exit.Verify, "manifest %s: %w", path, err)
 	}
@@ -91,10 +92,10 @@ func NewestMade(dir, name string, now time.Time) time.Time {
 }
 
 // newestValid returns a recipient's newest manifest, or none. It passes over damaged ones, and those dated by a wrong clock.
-func newestValid(dir, name string, now time.Time) (path string, m *Manifest, err error) {
+func newestValid(features feature.List, dir, name string, now time.Time) (path string, m *Manifest, err error) {
 	all, err := List(dir, name)
 	for _, path := range slices.Backward(all) {
-		if m, err := Read(path); err == nil && !m.Made.After(now) {
+		if m, err := Read(features, path); err == nil && !m.Made.After(now) {
 			return path, m, nil
 		}
 	}

@@ -6,6 +6,7 @@ import (
 	"crypto/sha256"
 	"crypto/x509"
 	"encoding/hex"
+	"encoding/json/jsontext"
 	"encoding/json/v2"
 	"errors"
 	"fmt"
@@ -17,11 +18,10 @@ import (
 	"chancery/ca"
 	"chancery/ca/adopt"
 	"chancery/ca/keyless"
+	"chancery/feature"
 	"chancery/hsmstore"
 	"chancery/internal/certfile"
 	"chancery/internal/exit"
-	"chancery/kms/tenant"
-	"chancery/sshca"
 )
 
 // The versions of manifests. This program reads both and writes the second.
@@ -54,10 +54,9 @@ type Document struct {
 
 	Policies []manifestPolicy  `json:"policies,omitempty"`         // in force
 	Machines []manifestMachine `json:"service_accounts,omitempty"` // with access
-	Accounts []manifestAccount `json:"acme_accounts,omitempty"`
-	Tenants  []tenant.Key      `json:"tenant_keys,omitempty"` // also the destroyed ones
 
-	SSHRevoked []sshca.Revocation `json:"ssh_revocations,omitempty"`
+	// Features has the members that follow: one for each [feature.ManifestMember] whose list is not empty.
+	Features jsontext.Value `json:",embed"`
 }
 
 // ManifestRecipient is the token that can unwrap the keys of a manifest.
@@ -165,12 +164,31 @@ type Manifest struct {
 	RestoredIssuers []adopt.RestoredIssuer
 	BlockedKeys     []ca.BlockedKey
 	Replaced        string // when HSMs were replaced and which key the officers named, or ""
+
+	parts []featurePart
 }
 
-// Open checks a manifest against its proof and against itself.
-func Open(text, proof []byte) (*Manifest, error) {
+// encode returns the bytes of a manifest, whose hash the ledger records.
+func (m *Document) encode() ([]byte, error) {
+	return json.Marshal(m, json.Deterministic(true), jsontext.WithIndent("  "))
+}
+
+// decode is the inverse of [Document.encode]. It verifies nothing.
+func decode(features feature.List, text []byte) (_ *Manifest, err error) {
 	m := &Manifest{Hash: sha256.Sum256(text)}
 	if err := json.Unmarshal(text, &m.Document, json.RejectUnknownMembers(true)); err != nil {
+		return nil, err
+	}
+	if m.parts, err = decodeFeatures(features, m.Features); err != nil {
+		return nil, err
+	}
+	return m, nil
+}
+
+// Open checks a manifest against its proof and against itself. It needs all features of the program, whether they are on or not.
+func Open(features feature.List, text, proof []byte) (*Manifest, error) {
+	m, err := decode(features, text)
+	if err != nil {
 		return nil, fmt.Errorf("it is not a manifest of version %d or older: %w", manifestVersion, err)
 	}
 	if m.Version < keysOnlyVersion || m.Version > manifestVersion {
@@ -321,7 +339,7 @@ func (m *Manifest) decodeContents() error {
 		}
 		m.BlockedKeys = append(m.BlockedKeys, ca.BlockedKey{SPKI: [32]byte(key), Reason: audit.Text(b.Reason, 200), At: b.At})
 	}
-	if err := m.checkTenants(); err != nil {
+	if err := m.checkFeatures(); err != nil {
 		return err
 	}
 	return m.checkMachines()

@@ -16,6 +16,7 @@ import (
 
 	"chancery/api"
 	"chancery/audit"
+	"chancery/cmd/features"
 	"chancery/hsmstore"
 	"chancery/internal/exit"
 )
@@ -50,7 +51,7 @@ func TestManifestFiles(t *testing.T) {
 		}
 	}
 	for _, path := range []string{filepath.Join(dir, "notes"), list[0]} {
-		if _, err := Read(path); err == nil {
+		if _, err := Read(features.All(), path); err == nil {
 			t.Errorf("read %s", path)
 		}
 	}
@@ -61,7 +62,7 @@ func FuzzOpenManifest(f *testing.F) {
 		[]byte("c2sp.org/tlog-proof@v1\nextra \nindex 0\n\n"))
 	f.Add([]byte(`{"version":2}`), []byte{})
 	f.Fuzz(func(t *testing.T, text, proof []byte) {
-		if _, err := Open(text, proof); err == nil {
+		if _, err := Open(features.All(), text, proof); err == nil {
 			t.Error("a manifest that no ledger recorded was opened")
 		}
 	})

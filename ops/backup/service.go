@@ -5,8 +5,6 @@ import (
 	"context"
 	"crypto/sha256"
 	"encoding/hex"
-	"encoding/json/jsontext"
-	"encoding/json/v2"
 	"errors"
 	"fmt"
 	"os"
@@ -21,10 +19,10 @@ import (
 	"chancery/ca"
 	"chancery/ca/keyless"
 	"chancery/ca/revocation"
+	"chancery/feature"
 	"chancery/hsmstore"
 	"chancery/hsmstore/protocol"
 	"chancery/internal/certfile"
-	"chancery/sshca"
 )
 
 // Service is the running server's side of backups: it lists recipients, makes manifests and verifies keys.
@@ -36,6 +34,10 @@ type Service struct {
 	Checkpoints *audit.Checkpointer
 	Keyless     keyless.Issuers
 	Rows        Rows
+
+	// All features of the program, whether they are on or not, and what reads their rows.
+	Features feature.List
+	Stored   []feature.Stored
 }
 
 // Rows reads the part of a manifest that needs no HSM.
@@ -44,8 +46,6 @@ type Rows struct {
 	Leaves  func(ctx context.Context, from, to uint64, fn func(index uint64, leaf []byte) error) error
 	Rosters func(context.Context) (admin.History, error)
 	Access  Access
-	// SSHRevoked is [sshca.Revocations.All].
-	SSHRevoked func(context.Context, time.Time) ([]sshca.Revocation, error)
 }
 
 // Recipients lists the recipients with the keys that each has and lacks.
@@ -150,6 +150,9 @@ func (s *Service) Manifest(ctx context.Context, name string) (out api.BackupMani
 	if err := s.Rows.write(ctx, &m); err != nil {
 		return out, err
 	}
+	if m.Features, err = encodeFeatures(ctx, s.Features, s.Stored, m.Made); err != nil {
+		return out, err
+	}
 	if at := s.Ledger.Replaced(); at > 0 {
 		err := s.Rows.Leaves(ctx, at, at+1, func(_ uint64, b []byte) error { m.Replacement = bytes.Clone(b); return nil })
 		if err != nil {
@@ -164,7 +167,7 @@ func (s *Service) Manifest(ctx context.Context, name string) (out api.BackupMani
 			return out, err
 		}
 	}
-	if out.Manifest, err = json.Marshal(m, json.Deterministic(true), jsontext.WithIndent("  ")); err != nil {
+	if out.Manifest, err = m.encode(); err != nil {
 		return out, err
 	}
 	sum := sha256.Sum256(out.Manifest)
@@ -184,7 +187,7 @@ func (s *Service) Manifest(ctx context.Context, name string) (out api.BackupMani
 	out.Name = fmt.Sprintf("%s-%s-%x", name, m.Made.Format("20060102T150405Z"), sum[:4])
 	// What is written today must be readable on the day when it is needed.
 	var unsigned *note.UnverifiedNoteError
-	if _, err := Open(out.Manifest, out.Proof); errors.As(err, &unsigned) {
+	if _, err := Open(s.Features, out.Manifest, out.Proof); errors.As(err, &unsigned) {
 		return out, fmt.Errorf(
 			"%w: a manifest needs a checkpoint signed by a key from entry 0 or a replacement, and no member with one is up "+
 				"(chancery audit keys)",
@@ -233,9 +236,6 @@ func (s Rows) write(ctx context.Context, m *Document) (err error) {
 			m.Blocked = append(m.Blocked, manifestBlocked{hex.EncodeToString(k.SPKI[:]), k.Reason, k.At})
 		}
 		more = len(page) == blockedPage
-	}
-	if m.SSHRevoked, err = s.SSHRevoked(ctx, m.Made); err != nil {
-		return err
 	}
 	return s.Access.write(ctx, m)
 }

@@ -3,19 +3,18 @@ package server
 import (
 	"context"
 
+	"chancery/cmd/features"
 	"chancery/ops/backup"
 )
 
 func (s *openCA) backups() *backup.Service {
-	access := backup.Access{
-		Policies: s.policies.InForce, Machines: s.db.ServiceAccounts().LiveMachines, Accounts: s.db.ACME().ACMEAccounts,
-		Pepper:  s.sealer.Pepper,
-		Tenants: s.db.Encryption(),
+	access := backup.Access{Policies: s.policies.InForce, Machines: s.db.ServiceAccounts().LiveMachines, Pepper: s.sealer.Pepper}
+	return &backup.Service{
+		HSM: s.hsm, Authority: s.authority, Publisher: s.crls, Ledger: s.ledger, Checkpoints: s.checkpoint, Keyless: s.keyless,
+		Rows:     backup.Rows{Storage: s.db.CA(), Leaves: s.db.Leaves, Rosters: s.db.People().Rosters, Access: access},
+		Features: features.All(),
+		Stored:   storedFeatures(s.db, s.otherKinds),
 	}
-	return &backup.Service{HSM: s.hsm, Authority: s.authority, Publisher: s.crls,
-		Ledger: s.ledger, Checkpoints: s.checkpoint, Keyless: s.keyless,
-		Rows: backup.Rows{Storage: s.db.CA(), Leaves: s.db.Leaves, Rosters: s.db.People().Rosters, Access: access,
-			SSHRevoked: s.sshRevoked.All}}
 }
 
 func (s *servingCA) runBackups(ctx context.Context) error {

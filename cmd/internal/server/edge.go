@@ -68,7 +68,7 @@ func (s *servingCA) apiFaces(pages http.Handler) []web.Face {
 			Inventory: s.authority.Inventory, Revoker: s.revoker, Selections: s.revoker,
 			Board: s.board, RevokeAlone: s.cfg.RevokeAloneLimit(),
 		},
-		&certificates.BlockedKeys{Blocklist: s.revoker, SSHRevocations: s.sshRevoked.All},
+		&certificates.BlockedKeys{Blocklist: s.revoker, OfOtherKinds: s.otherKinds.blockedKeys},
 		&hsms.Face{
 			Membership: s.hsm.Membership, Custody: s.hsm.Custody, Drift: s.hsm.Drift,
 			Cluster: s.hsm, Tokens: tokens, Candidate: tokens.Candidate,

@@ -7,7 +7,6 @@ import (
 	"chancery/dbstore/tables"
 	"chancery/feature"
 	"chancery/kms"
-	"chancery/sshca"
 	"chancery/web"
 	"chancery/web/console"
 )
@@ -45,11 +44,13 @@ func (s *servingCA) buildFeatures(ctx context.Context) error {
 }
 
 // StoredFeatures binds the features to a database, for the commands that work without a server. The setting features has no say here.
-func StoredFeatures(db *tables.Store) []feature.Stored {
+func StoredFeatures(db *tables.Store) []feature.Stored { return storedFeatures(db, otherKindsIn(db)) }
+
+func storedFeatures(db *tables.Store, others *otherKinds) []feature.Stored {
 	return []feature.Stored{
-		acme.Stored(),
+		acme.Stored(db.ACME()),
 		kms.Stored(db.Encryption()),
-		sshca.Stored(),
+		storedSSH(others),
 	}
 }
 

@@ -23,7 +23,6 @@ import (
 	"chancery/ops/archiver"
 	"chancery/ops/cas"
 	"chancery/ops/requests"
-	"chancery/sshca"
 )
 
 // openCA is the second stage: a CA that can sign and record, but answers nobody and runs no background work. The commands init, restore
@@ -50,10 +49,7 @@ type openCA struct {
 
 	// These hold data of features that the CA itself must respect, whether the features are on or not.
 	sealer     *kms.Service
-	sshRevoked *sshca.Revocations
-
-	// revokeSSH revokes the SSH certificates of stolen keys. The serving CA sets it.
-	revokeSSH func(ctx context.Context, keys map[[32]byte]bool, requester, reason string) (int, error)
+	otherKinds *otherKinds
 }
 
 // openCA builds the CA on a cluster whose genesis has generated its keys.
@@ -85,7 +81,7 @@ func (s *openCA) readPolicies(ctx context.Context) (err error) {
 	}
 
 	s.sealer = s.newSealing()
-	s.sshRevoked = sshca.NewRevocations(s.ledger, s.db.Events)
+	s.otherKinds = s.followOtherKinds()
 	return nil
 }
 
@@ -117,13 +113,8 @@ func (s *openCA) buildAuthority(ctx context.Context) error {
 		HasAccount: func(ctx context.Context, key crypto.PublicKey) (bool, error) {
 			return acme.HasAccount(ctx, s.db.ACME(), key)
 		},
-		BlockedByOtherKinds: s.sshRevoked.BlockedKey,
-		RevokeOtherKinds: func(ctx context.Context, keys map[[32]byte]bool, requester, reason string) (int, error) {
-			if s.revokeSSH == nil { // only a serving CA revokes on request
-				return 0, nil
-			}
-			return s.revokeSSH(ctx, keys, requester, reason)
-		},
+		BlockedByOtherKinds: s.otherKinds.revoked.BlockedKey,
+		RevokeOtherKinds:    s.otherKinds.revokeWithKeys,
 	}
 	s.authority, err = ca.New(ctx, caConfig)
 	if err != nil {

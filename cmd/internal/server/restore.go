@@ -25,7 +25,6 @@ import (
 	"chancery/hsmstore/protocol/pintries"
 	"chancery/internal/exit"
 	"chancery/ops/backup"
-	"chancery/sshca"
 )
 
 // ErrHalfRestored means that a restore failed after it had begun its ledger.
@@ -151,11 +150,8 @@ func (s *storage) restore(ctx context.Context, m *backup.Manifest, w *admin.Warr
 	if err := adopt.CarryBlocked(ctx, s.ledger, from, m.BlockedKeys); err != nil {
 		return nil, err
 	}
-	sshRevoked := sshca.NewRevocations(s.ledger, s.db.Events)
-	for _, r := range m.SSHRevoked {
-		if err := sshRevoked.Add(ctx, r); err != nil {
-			return nil, err
-		}
+	if err := m.RestoreWithdrawals(ctx, s.ledger, time.Now()); err != nil {
+		return nil, err
 	}
 	if err := m.RestorePolicies(ctx, s.ledger, from); err != nil {
 		return nil, err
@@ -167,7 +163,7 @@ func (s *storage) restore(ctx context.Context, m *backup.Manifest, w *admin.Warr
 	if err := m.RestoreAccounts(ctx, s.ledger, opened.sealer.Pepper); err != nil {
 		return nil, err
 	}
-	if err := m.RestoreTenants(ctx, s.ledger, time.Now()); err != nil {
+	if err := m.RestoreFeatures(ctx, s.ledger, time.Now()); err != nil {
 		return nil, err
 	}
 	if err := opened.crls.FreshCRLs(ctx); err != nil && !errors.Is(err, hsmstore.ErrNoKey) { // a disabled key stays so

@@ -2,8 +2,12 @@ package server
 
 import (
 	"context"
+	"slices"
 	"time"
 
+	"chancery/api"
+	"chancery/dbstore/tables"
+	"chancery/feature"
 	"chancery/sshca"
 	"chancery/web"
 	"chancery/web/console"
@@ -13,7 +17,7 @@ import (
 
 func (s *servingCA) buildSSH(context.Context) (servedFeature, error) {
 	cfg := sshca.Config{
-		Keys: s.hsm, Ledger: s.ledger, Storage: s.db.SSHCertificates(), Revocations: s.sshRevoked, Invitations: s.devices,
+		Keys: s.hsm, Ledger: s.ledger, Storage: s.db.SSHCertificates(), Revocations: s.otherKinds.revoked, Invitations: s.devices,
 		Policies: s.policies.InForce, BlockedKey: s.db.CA().BlockedKey, Record: s.workloads.Record,
 		Dev: s.dev, Now: time.Now, Log: s.log,
 	}
@@ -21,11 +25,52 @@ func (s *servingCA) buildSSH(context.Context) (servedFeature, error) {
 		cfg.Generate = s.shortcuts.generateOnce
 	}
 	s.ssh = sshca.New(cfg)
-	s.revokeSSH = s.ssh.RevokeWithKeys
+	s.otherKinds.service = s.ssh
 
 	faces := func(parts *consoleParts) ([]web.Face, []console.Face) {
-		api := []web.Face{&sshrest.Face{Issuer: s.ssh, Inventory: s.ssh, CAs: s.ssh, HasKeys: sshca.AnyKey(s.hsm.Keys())}}
-		return api, []console.Face{&sshpages.Pages{SSH: s.ssh, Planner: s.connections, Drafts: parts.drafts}}
+		rest := []web.Face{&sshrest.Face{Issuer: s.ssh, Inventory: s.ssh, CAs: s.ssh, HasKeys: sshca.AnyKey(s.hsm.Keys())}}
+		return rest, []console.Face{&sshpages.Pages{SSH: s.ssh, Planner: s.connections, Drafts: parts.drafts}}
 	}
 	return servedFeature{Running: s.ssh.Running(), faces: faces}, nil
+}
+
+func storedSSH(o *otherKinds) feature.Stored { return sshca.Stored(o.revoked) }
+
+// otherKinds are the certificates that are not X.509, which are those of SSH. A key that is stolen is stolen for all kinds, so the CA
+// asks them before it is serving, and whether their feature is on or not.
+type otherKinds struct {
+	revoked *sshca.Revocations
+	service *sshca.Service // nil until the CA serves
+}
+
+// otherKindsIn only reads, from a database that does not grow.
+func otherKindsIn(db *tables.Store) *otherKinds {
+	return &otherKinds{revoked: sshca.RevocationsIn(db.Events)}
+}
+
+func (s *storage) followOtherKinds() *otherKinds {
+	return &otherKinds{revoked: sshca.NewRevocations(s.ledger, s.db.Events)}
+}
+
+// revokeWithKeys revokes the certificates of stolen keys. Only a serving CA does that on request.
+func (o *otherKinds) revokeWithKeys(ctx context.Context, keys map[[32]byte]bool, requester, reason string) (int, error) {
+	if o.service == nil {
+		return 0, nil
+	}
+	return o.service.RevokeWithKeys(ctx, keys, requester, reason)
+}
+
+// blockedKeys lists the keys that were revoked by their SSH fingerprint, newest first.
+func (o *otherKinds) blockedKeys(ctx context.Context) (keys []api.BlockedKey, err error) {
+	all, err := o.revoked.All(ctx, time.Now())
+	if err != nil {
+		return nil, err
+	}
+
+	for _, r := range slices.Backward(all) {
+		if r.Key != "" {
+			keys = append(keys, api.BlockedKey{Key: r.Key, Reason: r.AsBlockedKey().Reason, At: r.At})
+		}
+	}
+	return keys, nil
 }

@@ -20,7 +20,6 @@ import (
 	"chancery/hsmstore"
 	"chancery/ops/algorithms"
 	"chancery/signing/examine"
-	"chancery/sshca"
 	"chancery/test/fake/fakelogins"
 	"chancery/test/fake/fakeprograms"
 	"chancery/test/fake/fakesealing"
@@ -168,8 +167,8 @@ func (p Parts) NewServer() (*web.Server, error) {
 			Board: p.Approvals, RevokeAlone: p.RevokeAlone,
 		},
 		&certificates.BlockedKeys{
-			Blocklist:      role[certificates.Blocklist](p.CA),
-			SSHRevocations: func(context.Context, time.Time) ([]sshca.Revocation, error) { return nil, nil },
+			Blocklist:    role[certificates.Blocklist](p.CA),
+			OfOtherKinds: func(context.Context) ([]api.BlockedKey, error) { return nil, nil },
 		},
 		&certificates.EarlyRenewal{
 			Registry:  role[certificates.Registry](p.CA),

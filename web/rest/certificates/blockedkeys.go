@@ -7,17 +7,14 @@ import (
 	"fmt"
 	"net/http"
 	"net/url"
-	"slices"
 	"strconv"
 	"strings"
-	"time"
 
 	"chancery/admin"
 	"chancery/api"
 	"chancery/ca"
 	"chancery/ca/certsearch"
 	"chancery/ca/revocation"
-	"chancery/sshca"
 	"chancery/web"
 	"chancery/web/problem"
 )
@@ -25,8 +22,8 @@ import (
 // BlockedKeys manages the public keys that get no certificates.
 type BlockedKeys struct {
 	Blocklist Blocklist
-	// SSHRevocations lists those of SSH that matter at a time. The keys among them are blocked too.
-	SSHRevocations func(context.Context, time.Time) ([]sshca.Revocation, error)
+	// OfOtherKinds lists the keys that were revoked for certificates that are not X.509, newest first. They are blocked too.
+	OfOtherKinds func(context.Context) ([]api.BlockedKey, error)
 
 	site web.Site
 }
@@ -73,25 +70,10 @@ func (s *BlockedKeys) blockedKeys(c web.Context) error {
 	}
 	if len(list) == web.MaxLimit {
 		p.Next = fmt.Sprintf("%s/api/v1/blocked-keys?before=%d", s.site.Base, list[len(list)-1].Leaf)
-	} else if p.SSHKeys, err = s.sshKeys(c.Request().Context()); err != nil {
+	} else if p.OfOtherKinds, err = s.OfOtherKinds(c.Request().Context()); err != nil {
 		return err
 	}
 	return web.WriteJSON(c, http.StatusOK, p)
-}
-
-// sshKeys lists the keys that were revoked by their SSH fingerprint, newest first.
-func (s *BlockedKeys) sshKeys(ctx context.Context) (keys []api.BlockedKey, err error) {
-	all, err := s.SSHRevocations(ctx, time.Now())
-	if err != nil {
-		return nil, err
-	}
-
-	for _, r := range slices.Backward(all) {
-		if r.Key != "" {
-			keys = append(keys, api.BlockedKey{Key: r.Key, Reason: r.AsBlockedKey().Reason, At: r.At})
-		}
-	}
-	return keys, nil
 }
 
 // blockKey handles POST /api/v1/blocked-keys. It is safe to repeat. It applies to all issuers and profiles, so a limited role

@@ -323,7 +323,7 @@ func (s *Revocation) revokeMany(c web.Context) error {
 		}
 	}
 	out := api.BulkResult{
-		Revoked: res.Revoked, RevokedSSH: res.OtherKinds, Already: res.Already, Failed: []api.BulkFailure{}, Unpublished: res.Unpublished,
+		Revoked: res.Revoked, OtherKinds: res.OtherKinds, Already: res.Already, Failed: []api.BulkFailure{}, Unpublished: res.Unpublished,
 	}
 	for _, f := range res.Failed {
 		p := problem.For(f.Err)

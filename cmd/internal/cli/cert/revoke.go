@@ -41,7 +41,7 @@ type revocationView struct {
 
 func (v *revocationView) add(more revocationView) {
 	v.ID = more.ID
-	v.RevokedSSH += more.RevokedSSH
+	v.OtherKinds += more.OtherKinds
 	v.Revoked, v.Already, v.Failed = v.Revoked+more.Revoked, v.Already+more.Already, append(v.Failed, more.Failed...)
 	v.Unpublished = slices.Compact(slices.Sorted(slices.Values(append(v.Unpublished, more.Unpublished...))))
 	for _, c := range more.SameKey {
@@ -184,8 +184,8 @@ func (v *revoker) run(c *cobra.Command, args []string) error {
 	if v.key != "" && err == nil {
 		fmt.Fprintln(c.ErrOrStderr(), "The key is blocked.")
 	}
-	if sum.RevokedSSH > 0 {
-		fmt.Fprintf(c.ErrOrStderr(), "SSH certificates with the same key, revoked too: %d\n", sum.RevokedSSH)
+	if sum.OtherKinds > 0 {
+		fmt.Fprintf(c.ErrOrStderr(), "SSH certificates with the same key, revoked too: %d\n", sum.OtherKinds)
 	}
 	if err = errors.Join(err, skipped); err != nil {
 		if stopped, ok := errors.AsType[client.StatusError](err); ok {
@@ -431,7 +431,7 @@ func certBlockedKeys() *cobra.Command {
 				if err := r.Get(c.Context(), path, &page); err != nil {
 					return err
 				}
-				for _, k := range slices.Concat(page.Keys, page.SSHKeys) {
+				for _, k := range slices.Concat(page.Keys, page.OfOtherKinds) {
 					if _, err := fmt.Fprintf(c.OutOrStdout(), "%s  %s  %s\n",
 						plaintext.Visible(k.Key), k.At.UTC().Format(time.RFC3339), plaintext.Visible(k.Reason)); err != nil {
 						return err

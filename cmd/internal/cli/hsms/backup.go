@@ -11,6 +11,7 @@ import (
 	"chancery/admin"
 	"chancery/api"
 	"chancery/audit"
+	"chancery/cmd/features"
 	"chancery/cmd/internal/cli/approve"
 	"chancery/cmd/internal/cli/command"
 	"chancery/internal/exit"
@@ -119,7 +120,7 @@ func (b *backupRequest) run(c *cobra.Command, g *approve.Request, name string) e
 		return err
 	}
 	p.End()
-	opened, err := backup.Open(m.Manifest, m.Proof)
+	opened, err := backup.Open(features.All(), m.Manifest, m.Proof)
 	if err != nil {
 		return exit.Errorf(exit.Verify, "the server's manifest: %w", err)
 	}

@@ -7,6 +7,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"chancery/cmd/features"
 	"chancery/cmd/internal/cli/command"
 	"chancery/cmd/internal/cmdline"
 	"chancery/cmd/internal/config"
@@ -36,7 +37,7 @@ func hsmRehearseCommand() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			m, err := backup.Read(manifestFile)
+			m, err := backup.Read(features.All(), manifestFile)
 			if err != nil {
 				return err
 			}

@@ -18,9 +18,11 @@ import (
 
 	"chancery/admin"
 	"chancery/audit"
+	"chancery/cmd/features"
 	"chancery/cmd/internal/cli/command"
 	"chancery/cmd/internal/config"
 	"chancery/cmd/internal/server"
+	"chancery/feature"
 	"chancery/internal/exit"
 	"chancery/ops/backup"
 	"chancery/ops/requests"
@@ -46,7 +48,7 @@ func hsmRestoreCommand() *cobra.Command {
 			if r.manifest == "" || (r.request == "") == (r.warrant == "") || r.warrant != "" && r.config == "" {
 				return exit.Errorf(exit.Usage, "give --manifest FILE, and either --request FILE, or --config FILE and --warrant FILE")
 			}
-			m, err := backup.Read(r.manifest)
+			m, err := backup.Read(features.All(), r.manifest)
 			if err != nil {
 				return err
 			}
@@ -118,7 +120,7 @@ func restoreParameters(m *backup.Manifest) (parameters []byte, list []string, er
 
 		Policies:        len(m.Policies),
 		ServiceAccounts: len(m.Machines),
-		ACMEAccounts:    len(m.Accounts),
+		ACMEAccounts:    m.Count(feature.ACME),
 		Replaced:        m.Replaced,
 		NotBack:         notRestored(m),
 	})
@@ -144,7 +146,7 @@ func (r *restore) writeRequest(m *backup.Manifest) error {
 	}
 	var b strings.Builder
 	fmt.Fprintf(&b, "The backup holds %d keys, %d CAs, %d revocations, %d policies, %d service accounts and %d ACME accounts.\n",
-		len(m.WrappedKeys), len(m.RestoredIssuers), m.Revoked, len(m.Policies), len(m.Machines), len(m.Accounts))
+		len(m.WrappedKeys), len(m.RestoredIssuers), m.Revoked, len(m.Policies), len(m.Machines), m.Count(feature.ACME))
 	writeList(&b, "Does not come back", append(m.Lacks(), fates().GoneInRestore()...))
 	fmt.Fprintf(&b, "\nrequest %s\n", r.howToSign(roster))
 	_, err = io.WriteString(r.out, b.String())
@@ -206,8 +208,8 @@ func (r *restore) run(ctx context.Context, m *backup.Manifest) error {
 	var b strings.Builder
 	fmt.Fprintf(&b, "The CA has been restored.\n\n  Ledger        %s\n  Predecessor   %s\n  Keys          %d\n  Policies      %d\n"+
 		"  Accounts      %d service accounts, %d ACME accounts\n  Root SHA-256  %s\n  Admin token   %s\n",
-		made.Origin, m.Origin, len(m.WrappedKeys), len(m.Policies), len(m.Machines), len(m.Accounts), server.Fingerprint(made.Root),
-		r.tokenFile)
+		made.Origin, m.Origin, len(m.WrappedKeys), len(m.Policies), len(m.Machines), m.Count(feature.ACME),
+		server.Fingerprint(made.Root), r.tokenFile)
 	writeList(&b, "Did not come back", append(m.Lacks(), fates().GoneInRestore()...))
 	b.WriteString("\nNow start it. Retire the old cluster if it can still run, and designate a new backup recipient.\n")
 	_, err = io.WriteString(r.out, b.String())

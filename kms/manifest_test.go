@@ -1,4 +1,4 @@
-package backup
+package kms
 
 import (
 	"testing"
@@ -14,8 +14,7 @@ func TestARestoreNeitherRevivesNorEndsATenantKey(t *testing.T) {
 	key := func(destroyAt time.Time) tenant.Key {
 		return tenant.Key{ID: blob.NewTenantID(), Names: []string{"t-1"}, Versions: []tenant.Version{{Family: 1}}, DestroyAt: destroyAt}
 	}
-	m := &Manifest{Document: Document{Made: made, Tenants: []tenant.Key{key(made), key(time.Time{}), key(made.Add(time.Hour))}}}
-	restored := m.restoredTenants(now)
+	restored := manifestTenants{key(made), key(time.Time{}), key(made.Add(time.Hour))}.restored(made, now)
 	for i, want := range []tenant.State{tenant.Destroyed, tenant.Enabled, tenant.Doomed} {
 		if k := restored[i]; k.State(now) != want || (len(k.Names) == 1) != (want == tenant.Enabled) {
 			t.Errorf("key %d is %s with the names %v", i, k.State(now), k.Names)
