@@ -19,9 +19,11 @@ func Feature() feature.Declaration {
 func Stored(rows StoredRows) feature.Stored {
 	s := stored{rows}
 	return feature.Stored{
-		Name:      feature.ACME,
-		Replayers: replayers,
-		Backup:    s.backup,
+		Name:       feature.ACME,
+		Replayers:  replayers,
+		Backup:     s.backup,
+		Export:     s.export(),
+		ExportNote: exportNote,
 	}
 }
 

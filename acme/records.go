@@ -11,6 +11,9 @@ import (
 // StoredRows reads what a backup and an export hold of ACME. Lists have the newest first.
 type StoredRows interface {
 	ACMEAccounts(ctx context.Context, after Cursor, limit int) ([]Account, error)
+	ACMEBindings(ctx context.Context, after Cursor, limit int) ([]Binding, error)
+	// ExportAccounts calls fn for each account, oldest first.
+	ExportAccounts(ctx context.Context, fn func(AccountExport) error) error
 }
 
 // stored is what a database has of ACME.

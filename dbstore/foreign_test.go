@@ -8,10 +8,10 @@ import (
 	"testing"
 	"time"
 
+	"chancery/acme"
 	"chancery/audit"
 	"chancery/ca"
 	"chancery/ca/certsearch"
-	acmerows "chancery/dbstore/acme"
 )
 
 // Certificates of another CA keep the most complete data known, are counted when they are revoked, and no serial that was
@@ -107,7 +107,7 @@ func TestForeignRows(t *testing.T) {
 	}); err != nil || found != 2 {
 		t.Errorf("%d from elsewhere: %v", found, err)
 	}
-	if err := r.store.ACME().ExportAccounts(ctx, func(acmerows.AccountExport) error { return nil }); err != nil {
+	if err := r.store.ACME().ExportAccounts(ctx, func(acme.AccountExport) error { return nil }); err != nil {
 		t.Error(err)
 	}
 }

@@ -22,6 +22,7 @@ func Stored(rows tenant.Reader) feature.Stored {
 		Name:      feature.Encryption,
 		Replayers: s.replayers,
 		Backup:    s.backup,
+		Export:    []feature.ExportFile{{Name: "tenant-keys.jsonl", Write: s.export}},
 	}
 }
 

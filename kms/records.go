@@ -4,8 +4,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
+	"time"
 
 	"chancery/audit"
+	"chancery/feature"
 	"chancery/feature/fate"
 	"chancery/internal/p11object"
 	"chancery/kms/blob"
@@ -28,6 +31,14 @@ type storedTenants struct{ rows tenant.Reader }
 func (s storedTenants) replayers() map[audit.Op]fate.Replayer {
 	pass := &tenantPass{left: s.rows, written: map[blob.KeyID]tenant.Key{}}
 	return map[audit.Op]fate.Replayer{audit.OpTenantKey: pass.replay}
+}
+
+func (s storedTenants) export(ctx context.Context, w io.Writer, _ time.Time) error {
+	keys, err := s.rows.TenantKeys(ctx, "")
+	if err != nil {
+		return err
+	}
+	return feature.WriteLines(w, keys)
 }
 
 // tenantPass is one pass of a recovery over the lost changes of tenant keys.

@@ -18,12 +18,14 @@ func Feature() feature.Declaration {
 }
 
 // Stored returns what the feature does with its rows.
-func Stored(revocations *Revocations) feature.Stored {
-	s := stored{revocations}
+func Stored(certificates Storage, revocations *Revocations) feature.Stored {
+	s := stored{certificates, revocations}
 	return feature.Stored{
-		Name:      feature.SSH,
-		Replayers: replayers,
-		Backup:    s.backup,
+		Name:       feature.SSH,
+		Replayers:  replayers,
+		Backup:     s.backup,
+		Export:     s.export(),
+		ExportNote: exportNote,
 	}
 }
 

@@ -9,7 +9,8 @@ import (
 
 // stored is what a database has of SSH.
 type stored struct {
-	revocations *Revocations
+	certificates Storage
+	revocations  *Revocations
 }
 
 // records says what becomes of certificates and revocations when the database is lost.

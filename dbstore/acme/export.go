@@ -6,8 +6,8 @@ import (
 	"database/sql"
 	"encoding/json"
 	"fmt"
-	"time"
 
+	"chancery/acme"
 	"chancery/audit"
 )
 
@@ -29,19 +29,10 @@ func (s *Reader) OrderOfSerial(ctx context.Context, serial string) (order string
 	return order, csr, err
 }
 
-// AccountExport is an ACME account as exported.
-type AccountExport struct {
-	ID      string          `json:"id"`
-	JWK     json.RawMessage `json:"jwk"` // public key (RFC 7517)
-	Contact json.RawMessage `json:"contact"`
-	Status  string          `json:"status"`
-	Created time.Time       `json:"created"`
-}
-
-// ExportAccounts calls fn for each ACME account.
-func (s *Reader) ExportAccounts(ctx context.Context, fn func(AccountExport) error) error {
+// ExportAccounts implements [acme.StoredRows].
+func (s *Reader) ExportAccounts(ctx context.Context, fn func(acme.AccountExport) error) error {
 	return s.db.Each(ctx, func(r *sql.Rows) error {
-		var a AccountExport
+		var a acme.AccountExport
 		var jwk []byte
 		var contact string
 		var created int64

@@ -16,6 +16,15 @@ func Feature() feature.Declaration {
 	}
 }
 
+// Stored returns what the feature does with its rows.
+func Stored(invitations Storage) feature.Stored {
+	s := stored{invitations}
+	return feature.Stored{
+		Name:   feature.Devices,
+		Export: []feature.ExportFile{{Name: "invitations.jsonl", Write: s.export}},
+	}
+}
+
 // Running returns what the feature does in a server. The two protocols are packages above this one, so it is given their handlers.
 func (s *Service) Running(est, scep http.Handler, node Node) feature.Running {
 	return feature.Running{

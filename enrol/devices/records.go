@@ -1,7 +1,13 @@
 package devices
 
 import (
+	"context"
+	"io"
+	"math"
+	"time"
+
 	"chancery/audit"
+	"chancery/feature"
 	"chancery/feature/fate"
 )
 
@@ -12,4 +18,15 @@ func records() []fate.Kind {
 		Ops:  []audit.Op{audit.OpInvitation},
 		Rows: []audit.Projection{PutInvitation{}, EndInvitation{}},
 	}}
+}
+
+// stored is what a database has of devices.
+type stored struct{ invitations Storage }
+
+func (s stored) export(ctx context.Context, w io.Writer, _ time.Time) error {
+	all, err := s.invitations.Before(ctx, math.MaxInt64, math.MaxInt32)
+	if err != nil {
+		return err
+	}
+	return feature.WriteLines(w, all)
 }

@@ -70,7 +70,7 @@ func (db featureRows) events(context.Context, uint64, int) (page []audit.StoredL
 }
 
 func (db featureRows) stored() []feature.Stored {
-	return []feature.Stored{sshca.Stored(sshca.RevocationsIn(db.events)), kms.Stored(db), acme.Stored(db)}
+	return []feature.Stored{sshca.Stored(nil, sshca.RevocationsIn(db.events)), kms.Stored(db), acme.Stored(db)}
 }
 
 // withEveryList has texts that encoders escape differently, a map that they may order differently, and empty lists.

@@ -8,13 +8,10 @@ import (
 	"math"
 	"time"
 
-	"chancery/acme"
 	"chancery/admin"
 	"chancery/admin/logins"
-	"chancery/enrol/devices"
 	"chancery/hsmstore"
 	"chancery/internal/plaintext"
-	"chancery/kms/tenant"
 )
 
 // These lines of a full export say what existed and who had access. They hold no secret, nor the digest of one.
@@ -54,14 +51,6 @@ type (
 		Created time.Time `json:"created"`
 		Expires time.Time `json:"expires"`
 	}
-	exportedBinding struct {
-		ID          string    `json:"kid"`
-		Label       string    `json:"label"`
-		Provisioner string    `json:"provisioner"`
-		Group       string    `json:"group,omitempty"`
-		Expires     time.Time `json:"expires"`
-		Revoked     time.Time `json:"revoked,omitzero"`
-	}
 )
 
 // writeLines writes a file with one JSON object for each item.
@@ -95,14 +84,6 @@ func (l *fullExport) keys(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	tenants, err := l.st.Encryption().TenantKeys(ctx, "")
-	if err != nil {
-		return err
-	}
-	err = writeLines(l.x, "tenant-keys.jsonl", tenants, func(k tenant.Key) tenant.Key { return k })
-	if err != nil {
-		return err
-	}
 	members, err := l.st.Cluster().Members(ctx)
 	if err != nil {
 		return err
@@ -126,29 +107,11 @@ func (l *fullExport) credentials(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	invitations, err := l.st.Invitations().Before(ctx, math.MaxInt64, math.MaxInt32)
-	if err != nil {
-		return err
-	}
-	err = writeLines(l.x, "invitations.jsonl", invitations, func(i devices.Invitation) devices.Invitation { return i })
-	if err != nil {
-		return err
-	}
 	people, err := l.st.Logins().Confirmed(ctx)
 	if err != nil {
 		return err
 	}
-	err = writeLines(l.x, "logins.jsonl", people, func(one logins.Login) exportedLogin {
+	return writeLines(l.x, "logins.jsonl", people, func(one logins.Login) exportedLogin {
 		return exportedLogin{ID: one.ID, Kind: one.Kind, Person: one.Subject, Created: one.Created, Expires: one.Expires}
-	})
-	if err != nil {
-		return err
-	}
-	bindings, err := l.st.ACME().ACMEBindings(ctx, acme.Cursor{}, math.MaxInt32)
-	if err != nil {
-		return err
-	}
-	return writeLines(l.x, "external-account-keys.jsonl", bindings, func(b acme.Binding) exportedBinding {
-		return exportedBinding{ID: b.ID, Label: b.Label, Provisioner: b.Provisioner, Group: b.Group, Expires: b.Expires, Revoked: b.Revoked}
 	})
 }

@@ -13,7 +13,8 @@ import (
 	"time"
 
 	"chancery/ca"
-	"chancery/dbstore/acme"
+	"chancery/dbstore/tables"
+	"chancery/feature"
 	"chancery/internal/certfile"
 	"chancery/internal/plaintext"
 )
@@ -21,13 +22,13 @@ import (
 // Totals counts what a full export holds. Foreign certificates were issued before their issuer was adopted.
 type Totals struct{ Certificates, Issuers, Foreign int }
 
-// WriteAll writes everything that is needed to move to another CA into the folder out.
-func (e *Snapshot) WriteAll(ctx context.Context, out string) (Totals, error) {
+// WriteAll writes everything that is needed to move to another CA into the folder out. stored binds the features to the snapshot.
+func (e *Snapshot) WriteAll(ctx context.Context, out string, stored func(*tables.Store) []feature.Stored) (Totals, error) {
 	x := tree{out}
 	if err := e.WriteLedger(ctx, x.path("ledger")); err != nil { // it refuses the folder of another ledger
 		return Totals{}, fmt.Errorf("exporting to %s: %w", x.path("ledger"), err)
 	}
-	l := fullExport{Snapshot: e, x: x, now: time.Now(), index: map[[32]byte]io.Writer{}}
+	l := fullExport{Snapshot: e, x: x, features: stored(e.st), now: time.Now(), index: map[[32]byte]io.Writer{}}
 	if err := l.run(ctx); err != nil {
 		return Totals{}, fmt.Errorf("exporting to %s: %w", out, err)
 	}
@@ -37,10 +38,11 @@ func (e *Snapshot) WriteAll(ctx context.Context, out string) (Totals, error) {
 // fullExport is an export of everything.
 type fullExport struct {
 	*Snapshot
-	x       tree
-	now     time.Time
-	issuers []ca.IssuerRecord
-	index   map[[32]byte]io.Writer // index.txt by issuer
+	x        tree
+	features []feature.Stored
+	now      time.Time
+	issuers  []ca.IssuerRecord
+	index    map[[32]byte]io.Writer // index.txt by issuer
 
 	count, foreign int
 }
@@ -57,19 +59,31 @@ func (l *fullExport) run(ctx context.Context) (err error) {
 	if err := l.indexes(l.issuers, func() error { return errors.Join(l.certificates(ctx), l.foreignCertificates(ctx)) }); err != nil {
 		return err
 	}
-	for _, write := range []func(context.Context) error{l.policies, l.keys, l.credentials, l.ssh} {
+	for _, write := range []func(context.Context) error{l.policies, l.keys, l.credentials, l.featureFiles} {
 		if err := write(ctx); err != nil {
 			return err
 		}
 	}
-	err = l.x.stream("acme-accounts.jsonl", func(w io.Writer) error {
-		enc := plaintext.NewJSONEncoder(w)
-		return l.st.ACME().ExportAccounts(ctx, func(a acme.AccountExport) error { return enc.Encode(a) })
-	})
-	if err == nil {
-		err = l.x.put("README.txt", []byte(exportReadme))
+	return errors.Join(l.x.put("README.txt", l.readme()), l.x.sync())
+}
+
+func (l *fullExport) featureFiles(ctx context.Context) error {
+	for _, f := range l.features {
+		for _, file := range f.Export {
+			if err := l.x.stream(file.Name, func(w io.Writer) error { return file.Write(ctx, w, l.now) }); err != nil {
+				return err
+			}
+		}
 	}
-	return errors.Join(err, l.x.sync())
+	return nil
+}
+
+func (l *fullExport) readme() []byte {
+	text := []byte(readmeStart)
+	for _, f := range l.features {
+		text = append(text, f.ExportNote...)
+	}
+	return append(text, readmeEnd...)
 }
 
 // indexes opens an index.txt for each issuer while fn runs.
@@ -355,7 +369,8 @@ authorityKeyIdentifier = keyid
 authorityKeyIdentifier = keyid
 `
 
-const exportReadme = `Everything needed to migrate from this CA to another one. Nothing here is secret, but it contains names of people and
+// The README is released, so it keeps naming some files of the features among those that every CA has.
+const readmeStart = `Everything needed to migrate from this CA to another one. Nothing here is secret, but it contains names of people and
 machines.
 
 issuers/NAME/
@@ -374,9 +389,9 @@ keys.jsonl            the keys with their CKA_ID and public half, and hsms.jsonl
 tenant-keys.jsonl     the keys that programs created in families, also the destroyed ones
 service-accounts.jsonl, logins.jsonl, external-account-keys.jsonl, invitations.jsonl
                       who had access, without the secrets; ledger/chancery/roster.json has the officers
-acme-accounts.jsonl   ACME accounts with their public keys (JWK, RFC 7517)
-ssh/                  the SSH certificates, and their revocations, also as a KRL for sshd
-ledger/               the ledger with its proofs; chancery-verify ledger checks it without this CA
+`
+
+const readmeEnd = `ledger/               the ledger with its proofs; chancery-verify ledger checks it without this CA
 
 Private keys stay in the HSMs. With the same HSMs, or their vendor's cloning or backup, the next CA uses them in place
 under their CKA_ID. Keys that were generated here are sensitive: they leave a token only wrapped, to a

@@ -4,4 +4,6 @@
 // that is needed to move to another CA. The ledger is exported up to its newest signed checkpoint. An interrupted or older
 // export is continued in place, but a folder that contradicts the database is never overwritten: it may be the only evidence
 // of a rollback.
+//
+// Each feature declares its own files of a full export, and they are written whether it is on or not.
 package export

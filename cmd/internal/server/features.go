@@ -5,6 +5,7 @@ import (
 
 	"chancery/acme"
 	"chancery/dbstore/tables"
+	"chancery/enrol/devices"
 	"chancery/feature"
 	"chancery/kms"
 	"chancery/web"
@@ -50,7 +51,8 @@ func storedFeatures(db *tables.Store, others *otherKinds) []feature.Stored {
 	return []feature.Stored{
 		acme.Stored(db.ACME()),
 		kms.Stored(db.Encryption()),
-		storedSSH(others),
+		devices.Stored(db.Invitations()),
+		storedSSH(db, others),
 	}
 }
 

@@ -34,7 +34,9 @@ func (s *servingCA) buildSSH(context.Context) (servedFeature, error) {
 	return servedFeature{Running: s.ssh.Running(), faces: faces}, nil
 }
 
-func storedSSH(o *otherKinds) feature.Stored { return sshca.Stored(o.revoked) }
+func storedSSH(db *tables.Store, o *otherKinds) feature.Stored {
+	return sshca.Stored(db.SSHCertificates(), o.revoked)
+}
 
 // otherKinds are the certificates that are not X.509, which are those of SSH. A key that is stolen is stolen for all kinds, so the CA
 // asks them before it is serving, and whether their feature is on or not.

@@ -8,6 +8,7 @@ import (
 
 	"chancery/cmd/internal/cli/command"
 	"chancery/cmd/internal/export"
+	"chancery/cmd/internal/server"
 	"chancery/internal/exit"
 )
 
@@ -99,7 +100,7 @@ func exportCommand() *cobra.Command {
 				return err
 			}
 			defer e.Close()
-			n, err := e.WriteAll(c.Context(), out)
+			n, err := e.WriteAll(c.Context(), out, server.StoredFeatures)
 			if err != nil {
 				return err
 			}
