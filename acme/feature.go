@@ -12,6 +12,7 @@ func Feature() feature.Declaration {
 		PolicyKinds: []feature.PolicyKind{policyKind()},
 		Records:     records(),
 		Manifest:    manifestMember(),
+		Endings:     endings(),
 	}
 }
 
@@ -35,5 +36,6 @@ func (s *Server) Running() feature.Running {
 		Loops:    []feature.Loop{s.Run},
 		Policies: feature.Reviewer{Check: s.checkPolicies, Warn: s.warnOfPolicies},
 		Health:   s.healthCheck(),
+		Tracer:   descent{s.cfg.Storage}.tracer(),
 	}
 }

@@ -6,6 +6,7 @@ import (
 
 	"chancery/feature/checkup"
 	"chancery/feature/fate"
+	"chancery/feature/tracing"
 )
 
 // Declaration is what a feature says of itself without a server.
@@ -20,6 +21,8 @@ type Declaration struct {
 	Records []fate.Kind
 	// Manifest is its part of a backup, or nil.
 	Manifest *ManifestMember
+	// Endings say how chancery trace revokes what its [Running].Tracer finds.
+	Endings []tracing.Ending
 }
 
 // List is the declarations of several features, in the order in which they are asked.
@@ -49,6 +52,8 @@ type Running struct {
 
 	// Policies judges changes of policies before the vote.
 	Policies Reviewer
+	// Tracer finds what descends from a leaked credential, also while the feature is off.
+	Tracer tracing.Tracer
 	// Health is its part in the report of the server's health.
 	Health checkup.Check
 }

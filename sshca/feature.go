@@ -14,6 +14,7 @@ func Feature() feature.Declaration {
 		PolicyKinds: []feature.PolicyKind{policyKind()},
 		Records:     records(),
 		Manifest:    manifestMember(),
+		Endings:     endings(),
 	}
 }
 
@@ -35,6 +36,7 @@ func (s *Service) Running() feature.Running {
 		Name:     feature.SSH,
 		Policies: feature.Reviewer{Check: s.checkPolicies, Warn: warnOfPolicies},
 		Health:   s.healthCheck(),
+		Tracer:   s.tracer(),
 	}
 }
 

@@ -215,8 +215,8 @@ func (s *Service) originOfRenewed(ctx context.Context, old *ssh.Certificate) (cr
 	return link.Follow(ctx, s.link)
 }
 
-// OriginOf returns where the line of a certificate began.
-func (s *Service) OriginOf(ctx context.Context, c Certificate) (credential.Origin, error) {
+// originOf returns where the line of a certificate began.
+func (s *Service) originOf(ctx context.Context, c Certificate) (credential.Origin, error) {
 	link, err := linkOf(c)
 	if err != nil {
 		return credential.Origin{}, err

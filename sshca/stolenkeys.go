@@ -62,7 +62,7 @@ func (s *Service) RevokeWithKeys(ctx context.Context, keys map[[32]byte]bool, re
 		return 0, nil
 	}
 
-	err = s.EachValid(ctx, func(c Certificate) error {
+	err = s.eachValid(ctx, func(c Certificate) error {
 		if hash, ok := SPKIHash(c.Key); !ok || !keys[hash] {
 			return nil
 		}
@@ -75,8 +75,8 @@ func (s *Service) RevokeWithKeys(ctx context.Context, keys map[[32]byte]bool, re
 	return revoked, err
 }
 
-// EachValid calls fn for every certificate that has neither ended nor been revoked, newest first.
-func (s *Service) EachValid(ctx context.Context, fn func(Certificate) error) error {
+// eachValid calls fn for every certificate that has neither ended nor been revoked, newest first.
+func (s *Service) eachValid(ctx context.Context, fn func(Certificate) error) error {
 	q := Query{EndsAfter: s.cfg.Now(), Before: math.MaxInt64, Limit: 1024}
 	for {
 		page, err := s.cfg.Storage.Find(ctx, q)

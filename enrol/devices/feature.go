@@ -13,6 +13,7 @@ func Feature() feature.Declaration {
 		Profiles:    []string{DefaultProfile, RAProfile},
 		PolicyKinds: []feature.PolicyKind{policyKind()},
 		Records:     records(),
+		Endings:     endings(),
 	}
 }
 
@@ -35,5 +36,6 @@ func (s *Service) Running(est, scep http.Handler, node Node) feature.Running {
 		},
 		Policies: feature.Reviewer{Check: checkPolicies, Warn: s.warnOfPolicies},
 		Health:   s.healthCheck(node),
+		Tracer:   stored{s.cfg.Storage}.tracer(),
 	}
 }

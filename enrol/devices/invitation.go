@@ -134,8 +134,8 @@ var (
 	idForm       = regexp.MustCompile(`^[0-9a-f]{16}$`)
 )
 
-// IsInvitationID reports whether a text has the form of the ID of an invitation.
-func IsInvitationID(text string) bool { return idForm.MatchString(text) }
+// isInvitationID reports whether a text has the form of the ID of an invitation.
+func isInvitationID(text string) bool { return idForm.MatchString(text) }
 
 func cleaned(password string) string {
 	return strings.ToUpper(strings.Join(strings.Fields(password), ""))

@@ -5,8 +5,8 @@ import (
 	"slices"
 
 	"chancery/admin"
-	"chancery/api"
 	"chancery/ca"
+	"chancery/feature/tracing"
 )
 
 // findServiceAccounts adds those of a person, and notes the keys that may have leaked. Accounts that have ended are followed too, as
@@ -27,10 +27,10 @@ func (f *search) findServiceAccounts(ctx context.Context) error {
 		}
 
 		switch {
-		case covers(f.requester, m.Requester()):
-			err = f.followKey(ctx, m, certain)
+		case covers(f.Requester, m.Requester()):
+			err = f.followKey(ctx, m, tracing.Certain)
 		case obtained[m.AccountID()]: // the account is the thief's doing, but its key need not be
-			err = f.followKey(ctx, m, possible)
+			err = f.followKey(ctx, m, tracing.Possible)
 		}
 		if err != nil {
 			return err
@@ -46,7 +46,7 @@ func (f *search) findServiceAccounts(ctx context.Context) error {
 
 // followKey notes the lines of the certificates of an account's key, which is also the credential with which they renew into any other
 // key. They are at most as certain as limit.
-func (f *search) followKey(ctx context.Context, m admin.Machine, limit certainty) error {
+func (f *search) followKey(ctx context.Context, m admin.Machine, limit tracing.Certainty) error {
 	certificates, err := f.certificatesOfKey(ctx, m.Secret)
 	if err != nil {
 		return err
@@ -68,7 +68,7 @@ func (f *search) followKey(ctx context.Context, m admin.Machine, limit certainty
 		}
 		f.keyLines[origin.Serial] = max(f.keyLines[origin.Serial], sure)
 
-		if limit == certain {
+		if limit == tracing.Certain {
 			f.ofOwnKey = append(f.ofOwnKey, c)
 			f.ownKeyIs[c.Done] = max(f.ownKeyIs[c.Done], sure)
 		}
@@ -77,9 +77,9 @@ func (f *search) followKey(ctx context.Context, m admin.Machine, limit certainty
 }
 
 // mayHaveLeaked judges the key of an account if nobody has reported it as compromised; 0 if it is not the one that leaked.
-func (f *search) mayHaveLeaked(m admin.Machine) certainty {
+func (f *search) mayHaveLeaked(m admin.Machine) tracing.Certainty {
 	// The leaked credential is ended before it is traced, so a later one that works is the cure.
-	isTraced := covers(f.requester, m.Requester())
+	isTraced := covers(f.Requester, m.Requester())
 	isLater := m.ID != m.AccountID() || f.isOfSuccessor(m.Created)
 	isCure := isTraced && isLater && m.IsCurrent(f.now)
 
@@ -92,9 +92,9 @@ func (f *search) mayHaveLeaked(m admin.Machine) certainty {
 	case isCure, endedBefore:
 		return 0
 	case hasLoggedIn:
-		return certain
+		return tracing.Certain
 	case m.HasAccess(f.now):
-		return possible
+		return tracing.Possible
 	}
 	return 0
 }
@@ -111,29 +111,29 @@ func (f *search) addOwnedAccounts(all []admin.Machine) (obtained map[string]bool
 
 	obtained = map[string]bool{}
 	for _, m := range all {
-		owned := covers(f.requester, m.Owner) && !m.OfOrganisation()
+		owned := covers(f.Requester, m.Owner) && !m.OfOrganisation()
 		isNew := !m.Created.Before(f.since)
 		if !owned || !m.Replaced.IsZero() || !isNew && !replaced[m.AccountID()] {
 			continue
 		}
 
-		var found finding
+		var found tracing.Finding
 		switch {
 		case f.isOfSuccessor(m.Created):
 			found = ofSuccessor
 			f.requesters = append(f.requesters, m.Requester())
 		case isNew || !m.RenewedItself:
-			found = finding{sure: certain}
+			found = tracing.Finding{Sure: tracing.Certain}
 			obtained[m.AccountID()] = true
 			f.requesters = append(f.requesters, m.Requester())
 		default:
 			// It has renewed its own token, which is routine. But that also hides whether the owner replaced the one before.
-			found = finding{sure: possible}
+			found = tracing.Finding{Sure: tracing.Possible}
 		}
 
 		if works := m.Revoked.IsZero() && m.End().After(f.now); works {
-			f.addIf(found, api.Descendant{
-				Kind: api.ServiceAccountKind, ID: m.AccountID(), Names: []string{m.Name}, Through: m.Owner, Expires: m.End(),
+			f.addIf(found, tracing.Descendant{
+				Kind: tracing.ServiceAccountKind, ID: m.AccountID(), Names: []string{m.Name}, Through: m.Owner, Expires: m.End(),
 			})
 		}
 	}

@@ -13,11 +13,11 @@ import (
 	"time"
 
 	"chancery/admin"
-	"chancery/api"
 	"chancery/audit"
 	"chancery/ca"
 	"chancery/ca/certsearch"
 	"chancery/ca/credential"
+	"chancery/feature/tracing"
 )
 
 // hour returns a time of the tests. Every search is made at hour 100.
@@ -108,7 +108,7 @@ func (r *records) finds(requester string, since time.Time, wantRevoked, wantApar
 		Entry:        func(_ context.Context, n uint64) (audit.Leaf, error) { return audit.Leaf{Time: hour(int(n))}, nil },
 		Now:          func() time.Time { return hour(100) },
 	}
-	f := s.newSearch(start{requester: requester}, since)
+	f := s.newSearch(tracing.Start{Requester: requester}, since)
 	r.check(f.findServiceAccounts(r.t.Context()))
 	r.check(f.findRequests(r.t.Context()))
 	r.check(f.findCertificates(r.t.Context()))
@@ -118,7 +118,7 @@ func (r *records) finds(requester string, since time.Time, wantRevoked, wantApar
 	}
 }
 
-func ids(all []api.Descendant) string {
+func ids(all []tracing.Descendant) string {
 	var ids []string
 	for _, d := range all {
 		ids = append(ids, d.ID)

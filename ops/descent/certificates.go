@@ -11,26 +11,22 @@ import (
 	"time"
 
 	"chancery/admin"
-	"chancery/api"
 	"chancery/ca"
 	"chancery/ca/certsearch"
 	"chancery/ca/credential"
+	"chancery/feature/tracing"
 	"chancery/internal/certfile"
-	"chancery/sshca"
 )
-
-// indirectRequesters match the certificates whose requester does not say who is behind them: renewals, and those of devices.
-var indirectRequesters = []string{credential.RenewalPrefix + "*", "est:*", "scep:*"}
 
 // findCertificates adds the X.509 certificates that are valid or on hold.
 func (f *search) findCertificates(ctx context.Context) error {
-	if f.sshLine != "" {
+	if !f.CanLeadTo(tracing.CertificateKind) {
 		return nil
 	}
 
-	byACME := map[string]bool{}
-	for _, requester := range f.acmeAccounts {
-		byACME[requester] = true
+	ofFeature := map[string]bool{}
+	for _, requester := range f.ofFeatures {
+		ofFeature[requester] = true
 	}
 
 	seen := map[uint64]bool{}
@@ -40,7 +36,7 @@ func (f *search) findCertificates(ctx context.Context) error {
 			return nil
 		}
 		seen[c.Done] = true
-		return f.considerCertificate(ctx, c, byACME)
+		return f.considerCertificate(ctx, c, ofFeature)
 	}
 
 	for _, c := range f.ofOwnKey {
@@ -61,14 +57,14 @@ func (f *search) findCertificates(ctx context.Context) error {
 
 // patterns returns the searches by requester that find all candidates.
 func (f *search) patterns() []string {
-	patterns := slices.Clone(f.acmeAccounts)
+	patterns := slices.Clone(f.ofFeatures)
 	for _, name := range f.requesters {
 		patterns = append(patterns, name, name+"/*")
 		if name == admin.AdminToken {
 			patterns = append(patterns, "api:"+name)
 		}
 	}
-	return append(patterns, indirectRequesters...)
+	return append(patterns, f.indirect...)
 }
 
 // certificatesOfKey returns all that have a key (SHA-256 of its SPKI), also those that have ended.
@@ -82,11 +78,11 @@ func (f *search) certificatesOfKey(ctx context.Context, key [32]byte) (all []*ca
 
 // considerFirstOfLine looks at the one certificate of a line that no search for renewals finds.
 func (f *search) considerFirstOfLine(ctx context.Context, consider func(*ca.Certificate) error) error {
-	if f.line == "" {
+	if f.Line == "" {
 		return nil
 	}
 
-	terms, err := certsearch.Parse("serial:0x"+f.line, f.now)
+	terms, err := certsearch.Parse("serial:0x"+f.Line, f.now)
 	if err != nil {
 		return err
 	}
@@ -117,7 +113,7 @@ func (f *search) each(ctx context.Context, terms []certsearch.Term, fn func(*ca.
 	}
 }
 
-func (f *search) considerCertificate(ctx context.Context, c *ca.Certificate, byACME map[string]bool) error {
+func (f *search) considerCertificate(ctx context.Context, c *ca.Certificate, ofFeature map[string]bool) error {
 	origin, err := f.originOf(ctx, c)
 	if errors.Is(err, ca.ErrEvidenceGone) {
 		origin = credential.Origin{Requester: credential.UnknownRequester, Serial: c.Serial}
@@ -125,9 +121,11 @@ func (f *search) considerCertificate(ctx context.Context, c *ca.Certificate, byA
 		return err
 	}
 
-	d := api.Descendant{Kind: api.CertificateKind, ID: c.Serial, Names: namesOf(c), Through: through(c.Serial, origin), Expires: c.NotAfter}
-	found := finding{sure: certain}
-	if origin.Serial != f.line && !byACME[origin.Requester] {
+	d := tracing.Descendant{
+		Kind: tracing.CertificateKind, ID: c.Serial, Names: namesOf(c), Through: tracing.Through(c.Serial, origin), Expires: c.NotAfter,
+	}
+	found := tracing.Finding{Sure: tracing.Certain}
+	if origin.Serial != f.Line && !ofFeature[origin.Requester] {
 		if found, err = f.judge(ctx, d, origin); err != nil {
 			return err
 		}
@@ -137,13 +135,13 @@ func (f *search) considerCertificate(ctx context.Context, c *ca.Certificate, byA
 	if err != nil {
 		return err
 	}
-	if ofKey > found.sure {
-		found = finding{sure: ofKey, doubt: "the key of a service account may be somebody else's"}
+	if ofKey > found.Sure {
+		found = tracing.Finding{Sure: ofKey, Doubt: "the key of a service account may be somebody else's"}
 	}
 
 	// Revoking a client certificate stops the account that logs in with its key. That may be an innocent one whose CSR a thief has used.
-	if account := f.accountOf(c); found.sure != 0 && account != "" {
-		found = finding{sure: possible, doubt: "its key logs in as " + account}
+	if account := f.accountOf(c); found.Sure != 0 && account != "" {
+		found = tracing.Finding{Sure: tracing.Possible, Doubt: "its key logs in as " + account}
 	}
 
 	f.addIf(found, d)
@@ -151,7 +149,7 @@ func (f *search) considerCertificate(ctx context.Context, c *ca.Certificate, byA
 }
 
 // judgeByKey says whether a certificate has the key of a service account that may have leaked, or renews one that has; 0 if neither.
-func (f *search) judgeByKey(ctx context.Context, c *ca.Certificate, origin credential.Origin) (certainty, error) {
+func (f *search) judgeByKey(ctx context.Context, c *ca.Certificate, origin credential.Origin) (tracing.Certainty, error) {
 	own := f.ownKeyIs[c.Done]
 	ofLine := f.keyLines[origin.Serial]
 	if ofLine <= own || c.Serial == origin.Serial {
@@ -186,7 +184,7 @@ func (f *search) accountOf(c *ca.Certificate) string {
 // originOf reads the evidence only where the requester does not say enough.
 func (f *search) originOf(ctx context.Context, c *ca.Certificate) (credential.Origin, error) {
 	isIndirect := func(pattern string) bool { return strings.HasPrefix(c.Requester, strings.TrimSuffix(pattern, "*")) }
-	if slices.ContainsFunc(indirectRequesters, isIndirect) {
+	if slices.ContainsFunc(f.indirect, isIndirect) {
 		return f.Origin(ctx, c)
 	}
 	return credential.Origin{Requester: c.Requester, Serial: c.Serial, Entry: c.Done}, nil
@@ -208,62 +206,34 @@ func namesOf(c *ca.Certificate) (names []string) {
 	return []string{cert.Subject.String()}
 }
 
-// findSSHCertificates adds the SSH certificates that are valid.
-func (f *search) findSSHCertificates(ctx context.Context) error {
-	if f.line != "" || f.accountKey != "" {
-		return nil
-	}
-
-	return f.SSH.EachValid(ctx, func(c sshca.Certificate) error {
-		origin, err := f.SSH.OriginOf(ctx, c)
-		if err != nil {
-			return err
-		}
-
-		serial := sshca.Serial(c.Serial).String()
-		_, until := sshca.Validity(c.Certificate)
-		d := api.Descendant{
-			Kind: api.SSHCertificateKind, ID: serial, Names: c.ValidPrincipals, Through: through(serial, origin), Expires: until,
-		}
-		if origin.Serial == f.sshLine {
-			f.add(d)
-			return nil
-		}
-
-		found, err := f.judge(ctx, d, origin)
-		f.addIf(found, d)
-		return err
-	})
-}
-
 // judge says whether the line of a certificate began with the credential or one of its descendants.
-func (f *search) judge(ctx context.Context, d api.Descendant, origin credential.Origin) (finding, error) {
-	if f.invitation != "" && origin.Invitation == f.invitation {
-		return finding{sure: certain}, nil
+func (f *search) judge(ctx context.Context, d tracing.Descendant, origin credential.Origin) (tracing.Finding, error) {
+	if f.Invitation != "" && origin.Invitation == f.Invitation {
+		return tracing.Finding{Sure: tracing.Certain}, nil
 	}
 
 	by := origin.Requester
 	if f.descends(origin.Inviter) {
 		by = origin.Inviter
 	}
-	isLost := by == credential.UnknownRequester && (f.names == nil || slices.Equal(f.names, d.Names))
+	isLost := by == credential.UnknownRequester && (f.Names == nil || slices.Equal(f.Names, d.Names))
 	if !isLost && !f.descends(by) {
-		return finding{}, nil
+		return tracing.Finding{}, nil
 	}
 
 	var at time.Time
 	if !f.since.IsZero() || f.hasNamesake(by) {
 		var err error
 		if at, err = f.timeOf(ctx, origin.Entry); err != nil {
-			return finding{}, err
+			return tracing.Finding{}, err
 		}
 	}
 
 	switch {
 	case f.isBeforeSince(at):
-		return finding{}, nil
+		return tracing.Finding{}, nil
 	case isLost:
-		return finding{sure: possible}, nil
+		return tracing.Finding{Sure: tracing.Possible}, nil
 	}
 	return f.obtainedBy(by, at), nil
 }

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"chancery/admin"
+	"chancery/feature/tracing"
 )
 
 // What is obtained records only the name of its requester, and a name can be given again. Since it has one holder at a time, the time
@@ -20,14 +21,14 @@ type namesakes struct {
 
 // The findings for what a namesake may have obtained.
 var (
-	ofSuccessor = finding{sure: possible, doubt: "after the name was given again"}
-	ofAdopted   = finding{sure: possible, doubt: "or its adopted namesake"}
+	ofSuccessor = tracing.Finding{Sure: tracing.Possible, Doubt: "after the name was given again"}
+	ofAdopted   = tracing.Finding{Sure: tracing.Possible, Doubt: "or its adopted namesake"}
 )
 
 func (f *search) noteNamesakes(ctx context.Context, all []admin.Machine) error {
 	accounts := map[string][]admin.Machine{}
 	for _, m := range all {
-		if m.Replaced.IsZero() && covers(f.requester, m.Owner) {
+		if m.Replaced.IsZero() && covers(f.Requester, m.Owner) {
 			accounts[m.Requester()] = append(accounts[m.Requester()], m)
 		}
 	}
@@ -39,7 +40,7 @@ func (f *search) noteNamesakes(ctx context.Context, all []admin.Machine) error {
 	}
 
 	givenAgain := f.accountCreatedAgain(all)
-	if person, isPerson := strings.CutPrefix(f.requester, admin.OfficerRequester("")); isPerson {
+	if person, isPerson := strings.CutPrefix(f.Requester, admin.OfficerRequester("")); isPerson {
 		history, err := f.Rosters(ctx)
 		if err != nil {
 			return err
@@ -57,9 +58,9 @@ func (f *search) noteNamesakes(ctx context.Context, all []admin.Machine) error {
 // accountCreatedAgain returns when an account that works took the traced name from one that was revoked; zero if none did.
 func (f *search) accountCreatedAgain(all []admin.Machine) time.Time {
 	wasRevoked := func(m admin.Machine) bool {
-		return covers(f.requester, m.Requester()) && !m.Revoked.IsZero() && !m.Revoked.Before(f.since)
+		return covers(f.Requester, m.Requester()) && !m.Revoked.IsZero() && !m.Revoked.Before(f.since)
 	}
-	works := func(m admin.Machine) bool { return covers(f.requester, m.Requester()) && m.IsCurrent(f.now) }
+	works := func(m admin.Machine) bool { return covers(f.Requester, m.Requester()) && m.IsCurrent(f.now) }
 
 	successor := slices.IndexFunc(all, works)
 	if successor < 0 || !slices.ContainsFunc(all, wasRevoked) {
@@ -79,9 +80,9 @@ func (f *search) hasNamesake(requester string) bool {
 }
 
 // obtainedBy says whether what a requester obtained at a time descends from the credential. The time is zero if it is not known.
-func (f *search) obtainedBy(requester string, at time.Time) finding {
+func (f *search) obtainedBy(requester string, at time.Time) tracing.Finding {
 	if !f.descends(requester) {
-		return finding{}
+		return tracing.Finding{}
 	}
 
 	var byAdopted, byOwned bool
@@ -94,13 +95,13 @@ func (f *search) obtainedBy(requester string, at time.Time) finding {
 
 	switch {
 	case byAdopted && !byOwned:
-		return finding{}
+		return tracing.Finding{}
 	case byAdopted:
 		return ofAdopted
 	case f.isOfSuccessor(at), at.IsZero() && !f.namesakes.givenAgain.IsZero():
 		return ofSuccessor
 	}
-	return finding{sure: certain}
+	return tracing.Finding{Sure: tracing.Certain}
 }
 
 // heldItsName reports whether a time lies in the life of an account. Its ends are stored to the second, so both count.

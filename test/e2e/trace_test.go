@@ -17,7 +17,10 @@ import (
 	"golang.org/x/crypto/acme"
 	"golang.org/x/crypto/ssh"
 
+	acmeserver "chancery/acme"
 	"chancery/api"
+	"chancery/enrol/devices"
+	"chancery/feature/tracing"
 	"chancery/internal/certfile"
 	"chancery/sshca"
 	"chancery/sshca/sshapi"
@@ -50,7 +53,7 @@ type haul struct {
 	all []string // as "KIND ID"
 }
 
-func (h *haul) note(kind api.DescendantKind, id string) { h.all = append(h.all, string(kind)+" "+id) }
+func (h *haul) note(kind tracing.Kind, id string) { h.all = append(h.all, string(kind)+" "+id) }
 
 func (l *leak) post(token, path string, body, into any) {
 	l.T.Helper()
@@ -66,7 +69,7 @@ func (l *leak) obtain(account string) *haul {
 	l.obtainACME(h, account+".localhost")
 
 	l.post(h.token, "/api/v1/enrol/invitations", api.InvitationRequest{Names: []string{"later.example.org"}}, &h.invitation)
-	h.note(api.InvitationKind, h.invitation.ID)
+	h.note(devices.InvitationKind, h.invitation.ID)
 	return h
 }
 
@@ -74,13 +77,13 @@ func (l *leak) obtainCertificates(h *haul, name string) {
 	var issued struct{ Certificate string }
 	l.post(h.token, "/api/v1/certificates", members{"profile": "mtls", "csr": l.csr(name)}, &issued)
 	h.renewed = parsePEM(issued.Certificate)
-	h.note(api.CertificateKind, hexSerial(h.renewed))
+	h.note(tracing.CertificateKind, hexSerial(h.renewed))
 
 	for range 2 {
 		next, err := l.renew(h.renewed)
 		l.Check(err)
 		h.renewed = next
-		h.note(api.CertificateKind, hexSerial(next))
+		h.note(tracing.CertificateKind, hexSerial(next))
 	}
 }
 
@@ -120,7 +123,7 @@ func (l *leak) obtainDevice(h *haul, name string) {
 		next, err := l.enrol("est", "default", password, h.device, device.Named(name))
 		l.Check(err)
 		h.device = next
-		h.note(api.CertificateKind, hexSerial(next))
+		h.note(tracing.CertificateKind, hexSerial(next))
 		password = ""
 	}
 }
@@ -129,25 +132,25 @@ func (l *leak) obtainHost(h *haul, name string) {
 	var i api.Invitation
 	l.post(h.token, sshapi.InvitationsPath, sshapi.InvitationRequest{Names: []string{name}}, &i)
 	h.host = must1(l.ssh.enrol(i.Password, h.hostKey))
-	h.note(api.SSHCertificateKind, sshca.Serial(h.host.Serial).String())
+	h.note(sshca.CertificateKind, sshca.Serial(h.host.Serial).String())
 
 	for range 2 {
 		h.host = must1(l.ssh.renew(h.host, h.hostKey))
-		h.note(api.SSHCertificateKind, sshca.Serial(h.host.Serial).String())
+		h.note(sshca.CertificateKind, sshca.Serial(h.host.Serial).String())
 	}
 }
 
 func (l *leak) obtainACME(h *haul, name string) {
 	l.post(h.token, "/api/v1/acme/eab", api.BindingRequest{Label: name, Reusable: true, Lifetime: 3600}, &h.accountKey)
-	h.note(api.AccountKeyKind, h.accountKey.KID)
+	h.note(acmeserver.AccountKeyKind, h.accountKey.KID)
 
 	client, account, err := l.register(h.accountKey)
 	l.Check(err)
-	h.note(api.ACMEAccountKind, account.URI[strings.LastIndex(account.URI, "/")+1:])
+	h.note(acmeserver.AccountKind, account.URI[strings.LastIndex(account.URI, "/")+1:])
 
 	chain, err := l.responder.Certificate(client, name, &x509.CertificateRequest{DNSNames: []string{name}})
 	l.Check(err)
-	h.note(api.CertificateKind, hexSerial(must1(x509.ParseCertificate(chain[0]))))
+	h.note(tracing.CertificateKind, hexSerial(must1(x509.ParseCertificate(chain[0]))))
 }
 
 func (l *leak) register(key api.Binding) (*acme.Client, *acme.Account, error) {
@@ -289,7 +292,7 @@ func TestTraceAfterALeak(whole *testing.T) {
 
 	t.Step("what is enrolled goes on renewing", func() {
 		stolen.device = must1(l.enrol("est", "default", "", stolen.device, device.Named(stolen.device.DNSNames[0])))
-		stolen.note(api.CertificateKind, hexSerial(stolen.device))
+		stolen.note(tracing.CertificateKind, hexSerial(stolen.device))
 		l.finds(stolen.all, "machine:desk")
 	})
 

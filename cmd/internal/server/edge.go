@@ -112,14 +112,11 @@ func (s *servingCA) newDescent() *descent.Service {
 		Logins:       s.workloads.Logins,
 		Requests:     s.board.List,
 		Rosters:      s.board.Rosters,
-		Invitations:  s.db.Invitations(),
-		ACME:         s.db.ACME(),
 		Certificates: s.authority.Inventory,
 		Origin:       s.credentials.OriginOf,
-		SSH:          s.ssh,
-		SSHRows:      s.db.SSHCertificates(),
 		Entry:        s.ledger.Leaf,
 		Now:          time.Now,
+		Features:     s.allFeatures(),
 	}
 }
 

@@ -8,6 +8,7 @@ import (
 
 	"chancery/admin"
 	"chancery/api"
+	"chancery/feature/tracing"
 	"chancery/internal/refusal"
 	"chancery/sshca/sshapi"
 	"chancery/test/fake/fakeprograms"
@@ -141,8 +142,8 @@ func fakeDescendants(_ context.Context, credential string, _ time.Time) (api.Des
 	}
 
 	ends := time.Unix(1790000000, 0).UTC()
-	return api.Descendants{Descendants: []api.Descendant{
-		{Kind: api.ServiceAccountKind, ID: ApprovalID, Names: []string{"ci"}, Through: credential, Expires: ends},
-		{Kind: api.CertificateKind, ID: "4f2a", Names: []string{"www.example.org"}, Through: "renewal of 51", Expires: ends},
+	return api.Descendants{Descendants: []tracing.Descendant{
+		{Kind: tracing.ServiceAccountKind, ID: ApprovalID, Names: []string{"ci"}, Through: credential, Expires: ends},
+		{Kind: tracing.CertificateKind, ID: "4f2a", Names: []string{"www.example.org"}, Through: "renewal of 51", Expires: ends},
 	}}, nil
 }

@@ -9,6 +9,7 @@ import (
 
 	"chancery/admin"
 	"chancery/api"
+	"chancery/feature/tracing"
 	"chancery/web"
 	"chancery/web/problem"
 )
@@ -47,7 +48,7 @@ func (s *Face) list(c web.Context) error {
 	}
 
 	if !web.Principal(c).May(admin.ReadMachines, admin.Resource{}) {
-		isAccount := func(d api.Descendant) bool { return d.Kind == api.ServiceAccountKind }
+		isAccount := func(d tracing.Descendant) bool { return d.Kind == tracing.ServiceAccountKind }
 		all := len(found.Descendants) + len(found.Untraced)
 		found.Descendants = slices.DeleteFunc(found.Descendants, isAccount)
 		found.Untraced = slices.DeleteFunc(found.Untraced, isAccount)

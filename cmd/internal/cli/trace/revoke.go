@@ -7,17 +7,19 @@ import (
 	"fmt"
 	"net/url"
 	"slices"
+	"strings"
 
 	"github.com/spf13/cobra"
 
 	"chancery/admin"
 	"chancery/api"
 	"chancery/ca"
+	"chancery/cmd/features"
 	"chancery/cmd/internal/cli/client"
 	"chancery/cmd/internal/cli/command"
+	"chancery/feature/tracing"
 	"chancery/internal/exit"
 	"chancery/internal/plaintext"
-	"chancery/sshca/sshapi"
 )
 
 // maxRounds bounds how often the search is repeated. A thief can renew a certificate between the search and its revocation, but each
@@ -29,10 +31,11 @@ const certificateBatch = 1000
 
 // revocation is the progress of --revoke.
 type revocation struct {
-	api    *client.Remote
-	reason string
+	api     *client.Remote
+	reason  string
+	endings []tracing.Ending // of the features
 
-	tried    map[api.DescendantKind]map[string]bool
+	tried    map[tracing.Kind]map[string]bool
 	revoked  int
 	failures []error
 }
@@ -43,7 +46,10 @@ func (t *tracer) revokeAll(c *cobra.Command, path string, found api.Descendants)
 		return err
 	}
 
-	r := revocation{api: &t.view.API, reason: t.reason, tried: map[api.DescendantKind]map[string]bool{}}
+	r := revocation{api: &t.view.API, reason: t.reason, tried: map[tracing.Kind]map[string]bool{}}
+	for _, d := range features.All() {
+		r.endings = append(r.endings, d.Endings...)
+	}
 	err := r.untilNoneIsLeft(c.Context(), path, found)
 
 	for _, failure := range r.failures {
@@ -99,7 +105,7 @@ func (r *revocation) untilNoneIsLeft(ctx context.Context, path string, found api
 }
 
 // untried returns the descendants that no earlier round has had, and remembers them.
-func (r *revocation) untried(all []api.Descendant) (fresh []api.Descendant) {
+func (r *revocation) untried(all []tracing.Descendant) (fresh []tracing.Descendant) {
 	for _, d := range all {
 		if r.tried[d.Kind] == nil {
 			r.tried[d.Kind] = map[string]bool{}
@@ -113,10 +119,10 @@ func (r *revocation) untried(all []api.Descendant) (fresh []api.Descendant) {
 }
 
 // revoke goes on after a refusal, so that a missing role for one kind does not leave the others working. Other errors stop it.
-func (r *revocation) revoke(ctx context.Context, all []api.Descendant) error {
+func (r *revocation) revoke(ctx context.Context, all []tracing.Descendant) error {
 	var serials []string
 	for _, d := range all {
-		if d.Kind == api.CertificateKind {
+		if d.Kind == tracing.CertificateKind {
 			serials = append(serials, "0x"+d.ID)
 			continue
 		}
@@ -149,21 +155,25 @@ func (r *revocation) count(what string, refused error) {
 	r.revoked++
 }
 
-func (r *revocation) revokeOne(ctx context.Context, d api.Descendant) error {
+func (r *revocation) revokeOne(ctx context.Context, d tracing.Descendant) error {
 	id := url.PathEscape(d.ID)
 	switch d.Kind {
-	case api.ServiceAccountKind:
+	case tracing.ServiceAccountKind:
 		return r.api.Post(ctx, "/api/v1/machines/"+id+"/revoke", api.ReasonRequest{Reason: r.reason}, new(json.RawMessage))
-	case api.RequestKind:
+	case tracing.RequestKind:
 		return r.cancel(ctx, id)
-	case api.InvitationKind:
-		return r.api.Post(ctx, "/api/v1/enrol/invitations/"+id+"/revoke", struct{}{}, new(json.RawMessage))
-	case api.AccountKeyKind:
-		return r.api.Post(ctx, "/api/v1/acme/eab/"+id+"/revoke", struct{}{}, new(json.RawMessage))
-	case api.ACMEAccountKind:
-		return r.api.Post(ctx, "/api/v1/acme/accounts/"+id+"/deactivate", struct{}{}, new(json.RawMessage))
-	case api.SSHCertificateKind:
-		return r.api.Post(ctx, sshapi.RevokePath, sshapi.RevokeRequest{Serial: d.ID, Reason: r.reason}, new(json.RawMessage))
+	}
+
+	for _, ending := range r.endings {
+		if ending.Kind != d.Kind {
+			continue
+		}
+
+		var body any = struct{}{}
+		if ending.Body != nil {
+			body = ending.Body(d.ID, r.reason)
+		}
+		return r.api.Post(ctx, strings.ReplaceAll(ending.Path, "{id}", id), body, new(json.RawMessage))
 	}
 	return fmt.Errorf("this version of the command cannot revoke a %s", plaintext.Visible(string(d.Kind)))
 }

@@ -16,6 +16,7 @@ import (
 	"chancery/cmd/internal/cli/client"
 	"chancery/cmd/internal/cli/command"
 	"chancery/cmd/internal/cmdline"
+	"chancery/feature/tracing"
 	"chancery/internal/exit"
 	"chancery/internal/period"
 	"chancery/internal/plaintext"
@@ -109,7 +110,7 @@ func parseSince(text string, now time.Time) (time.Time, error) {
 	return time.Time{}, exit.Errorf(exit.Usage, "--since: write %q as 2027-01-31, 2027-01-31T08:00:00+01:00 or 36h", text)
 }
 
-func printRows(w io.Writer, rows []api.Descendant) {
+func printRows(w io.Writer, rows []tracing.Descendant) {
 	if len(rows) == 0 {
 		return
 	}
@@ -142,7 +143,7 @@ func printNotes(w io.Writer, credential string, found api.Descendants) {
 		printRows(table, found.Untraced)
 		_ = table.Flush() // nobody can be told that standard error has failed
 
-		if slices.ContainsFunc(found.Untraced, func(d api.Descendant) bool { return d.Kind == api.CertificateKind }) {
+		if slices.ContainsFunc(found.Untraced, func(d tracing.Descendant) bool { return d.Kind == tracing.CertificateKind }) {
 			fmt.Fprintln(w, "If a certificate's key logs in as an innocent account, first issue it another one for the same key,\n"+
 				"or it is locked out. Then revoke the listed one with --cause superseded.")
 		}

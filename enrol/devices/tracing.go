@@ -1,0 +1,70 @@
+package devices
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math"
+	"strings"
+
+	"chancery/audit"
+	"chancery/feature/tracing"
+	"chancery/internal/refusal"
+)
+
+// InvitationKind is an invitation among the descendants of a credential.
+const InvitationKind tracing.Kind = "invitation"
+
+func endings() []tracing.Ending {
+	return []tracing.Ending{{Kind: InvitationKind, Path: "/api/v1/enrol/invitations/{id}/revoke"}}
+}
+
+func (s stored) tracer() tracing.Tracer {
+	return tracing.Tracer{
+		Stage:    tracing.Invitations,
+		Forms:    []tracing.Form{{Prefix: "invitation", Placeholder: "ID", Read: s.startAtInvitation}},
+		Indirect: []string{"est:*", "scep:*"},
+		Find:     s.findInvitations,
+	}
+}
+
+// startAtInvitation accepts any ID at first, since the row of an invitation is removed long before its device stops renewing.
+func (s stored) startAtInvitation(_ context.Context, name string) (from tracing.Start, exists bool, err error) {
+	id := strings.ToLower(name)
+	checkListed := func(ctx context.Context) error {
+		_, err := s.invitations.ByID(ctx, id)
+		if errors.Is(err, audit.ErrNotFound) {
+			return refusal.New(refusal.NotFound, "of", "nothing descends from invitation %s, and it is not listed; check the ID", id)
+		}
+		return err
+	}
+	return tracing.Start{Invitation: id, CheckExists: checkListed}, isInvitationID(id), nil
+}
+
+// findInvitations adds the open ones. Those that have ended with their creator's access are among them, as a role can be given back.
+func (s stored) findInvitations(ctx context.Context, search tracing.Search) error {
+	const pageSize = 500
+	for before := uint64(math.MaxInt64); ; {
+		page, err := s.invitations.Before(ctx, before, pageSize)
+		if err != nil {
+			return fmt.Errorf("listing invitations: %w", err)
+		}
+
+		for _, i := range page {
+			before = i.Entry
+			found := search.ObtainedBy(i.Inviter, i.Created)
+			if i.ID == search.Invitation {
+				found = tracing.Finding{Sure: tracing.Certain}
+			}
+
+			if !i.Created.Before(search.Since) && i.State(search.Now) == Open {
+				search.Add(found, tracing.Descendant{
+					Kind: InvitationKind, ID: i.ID, Names: i.Names, Through: i.Inviter, Expires: i.Expires,
+				})
+			}
+		}
+		if len(page) < pageSize {
+			return nil
+		}
+	}
+}

@@ -1,0 +1,77 @@
+package sshca
+
+import (
+	"context"
+	"errors"
+
+	"chancery/audit"
+	"chancery/feature/tracing"
+	"chancery/internal/refusal"
+	"chancery/sshca/sshapi"
+)
+
+// CertificateKind is an SSH certificate among the descendants of a credential.
+const CertificateKind tracing.Kind = "ssh-certificate"
+
+func endings() []tracing.Ending {
+	body := func(serial, reason string) any { return sshapi.RevokeRequest{Serial: serial, Reason: reason} }
+	return []tracing.Ending{{Kind: CertificateKind, Path: sshapi.RevokePath, Body: body}}
+}
+
+func (s *Service) tracer() tracing.Tracer {
+	return tracing.Tracer{
+		Stage: tracing.Certificates,
+		Forms: []tracing.Form{{Prefix: "ssh", Placeholder: "SERIAL", Read: s.startAtLine}},
+		Find:  s.findCertificates,
+	}
+}
+
+// startAtLine begins a search at the first certificate of the line of renewals to which a serial belongs.
+func (s *Service) startAtLine(ctx context.Context, text string) (from tracing.Start, exists bool, err error) {
+	serial, err := ParseSerial(text)
+	if err != nil {
+		return from, false, err
+	}
+	c, err := s.cfg.Storage.BySerial(ctx, serial)
+	if errors.Is(err, audit.ErrNotFound) {
+		return from, false, refusal.New(refusal.NotFound, "of", "there is no SSH certificate %s", serial)
+	}
+	if err != nil {
+		return from, false, err
+	}
+
+	origin, err := s.originOf(ctx, c)
+	if err != nil {
+		return from, false, err
+	}
+	return tracing.Start{Line: origin.Serial, Names: c.ValidPrincipals, Only: CertificateKind}, true, nil
+}
+
+// findCertificates adds those that are valid.
+func (s *Service) findCertificates(ctx context.Context, search tracing.Search) error {
+	if !search.CanLeadTo(CertificateKind) {
+		return nil
+	}
+
+	return s.eachValid(ctx, func(c Certificate) error {
+		origin, err := s.originOf(ctx, c)
+		if err != nil {
+			return err
+		}
+
+		serial := Serial(c.Serial).String()
+		_, until := Validity(c.Certificate)
+		d := tracing.Descendant{
+			Kind: CertificateKind, ID: serial, Names: c.ValidPrincipals, Through: tracing.Through(serial, origin), Expires: until,
+		}
+
+		found := tracing.Finding{Sure: tracing.Certain}
+		if origin.Serial != search.Line {
+			if found, err = search.Judge(ctx, d, origin); err != nil {
+				return err
+			}
+		}
+		search.Add(found, d)
+		return nil
+	})
+}
