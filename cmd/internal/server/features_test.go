@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"chancery/cmd/features"
+	"chancery/dbstore"
 	"chancery/dbstore/tables"
 	"chancery/feature"
 	"chancery/ops/recovery"
@@ -82,7 +83,8 @@ func TestFeaturesThatAreOffAnswerNoStrangerAndRunNothing(t *testing.T) {
 }
 
 func TestEveryFeatureReplaysWhatItJournals(t *testing.T) {
-	if err := recovery.NewTable(features.All()).CheckReplayers(StoredFeatures(new(tables.Store))); err != nil {
+	unread := &tables.Store{Store: new(dbstore.Store)}
+	if err := recovery.NewTable(features.All()).CheckReplayers(StoredFeatures(unread)); err != nil {
 		t.Error(err)
 	}
 }
