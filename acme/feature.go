@@ -2,6 +2,7 @@ package acme
 
 import (
 	"chancery/feature"
+	"chancery/feature/connect"
 )
 
 // Feature declares enrolment by ACME.
@@ -10,6 +11,7 @@ func Feature() feature.Declaration {
 		Name:        feature.ACME,
 		Profiles:    []string{"attested-device"},
 		PolicyKinds: []feature.PolicyKind{policyKind()},
+		Offers:      []connect.Offer{offer()},
 		Records:     records(),
 		Manifest:    manifestMember(),
 		Endings:     endings(),
@@ -36,6 +38,7 @@ func (s *Server) Running() feature.Running {
 		Loops:    []feature.Loop{s.Run},
 		Policies: feature.Reviewer{Check: s.checkPolicies, Warn: s.warnOfPolicies},
 		Health:   s.healthCheck(),
+		Connect:  connect.Handler{Plan: planConnection, Give: s.Office.giveAccountKey, Collect: s.Office.collectAccountKey},
 		Tracer:   descent{s.cfg.Storage}.tracer(),
 	}
 }

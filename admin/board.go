@@ -27,7 +27,7 @@ type Executor func(ctx context.Context, g *Grant, parameters []byte) (result any
 type Action struct {
 	// Acts derives from the parameters (canonical JSON) what the grant has to list, and refuses parameters that could not be
 	// carried out; the error is for the requester.
-	Acts    func(parameters []byte) ([]string, error)
+	Acts    func(ctx context.Context, parameters []byte) ([]string, error)
 	Execute Executor
 	// MayAsk refuses a requester for whom the parameters were not written; it may be nil.
 	MayAsk func(requester string, parameters []byte) error
@@ -113,7 +113,8 @@ func NewBoard(cfg Config) (*Board, error) {
 	b := &Board{cfg: cfg, now: inForceOf(cfg.Rosters), made: map[[32]byte]bool{}, queued: make(chan struct{}, 1)}
 	b.cfg.Actions = map[string]Action{}
 	maps.Copy(b.cfg.Actions, cfg.Actions)
-	b.cfg.Actions[ChangeRoster] = Action{Acts: RosterActs, Execute: b.changeRoster}
+	rosterActs := func(_ context.Context, parameters []byte) ([]string, error) { return RosterActs(parameters) }
+	b.cfg.Actions[ChangeRoster] = Action{Acts: rosterActs, Execute: b.changeRoster}
 	return b, nil
 }
 

@@ -91,12 +91,16 @@ func (r *room) build(roster admin.Roster) {
 	r.board, err = admin.NewBoard(admin.Config{
 		Ledger: r.ledger, Storage: r.db.People(), Rosters: admin.History{Base: roster}, Log: slog.New(slog.DiscardHandler),
 		Now: func() time.Time { return time.Unix(r.now.Load(), 0) }, Actions: map[string]admin.Action{
-			testAction: {Acts: testActs, Execute: r.execute}, admin.SignFile: {Acts: testActs, Execute: r.execute},
+			testAction: {Acts: checkTestAction, Execute: r.execute}, admin.SignFile: {Acts: checkTestAction, Execute: r.execute},
 		},
 	})
 	if err != nil {
 		r.t.Fatal(err)
 	}
+}
+
+func checkTestAction(_ context.Context, parameters []byte) ([]string, error) {
+	return testActs(parameters)
 }
 
 func testActs(parameters []byte) ([]string, error) {
@@ -237,7 +241,7 @@ func TestANodeAwaitsWhatAnotherHasCarriedOut(t *testing.T) {
 	other := must(admin.NewBoard(admin.Config{
 		Ledger: otherNode{r.ledger}, Storage: r.db.People(), Rosters: admin.History{Base: r.roster},
 		Now:             func() time.Time { return time.Unix(r.now.Load(), 0) },
-		Actions:         map[string]admin.Action{testAction: {Acts: testActs, Execute: r.execute}},
+		Actions:         map[string]admin.Action{testAction: {Acts: checkTestAction, Execute: r.execute}},
 		AwaitOtherNodes: func(context.Context) { waits++ },
 	}))
 	expect := func(when string, want int) {
@@ -781,7 +785,7 @@ func TestApprovedActsPrecedeTheSweep(t *testing.T) {
 	r.board = must(admin.NewBoard(admin.Config{
 		Ledger: r.ledger, Storage: r.db.People(), Rosters: admin.History{Base: r.roster}, Log: slog.New(slog.DiscardHandler),
 		Now:     func() time.Time { return time.Unix(r.now.Load(), 0) },
-		Actions: map[string]admin.Action{testAction: {Acts: testActs, Execute: r.execute, Obstacle: obstacle}},
+		Actions: map[string]admin.Action{testAction: {Acts: checkTestAction, Execute: r.execute, Obstacle: obstacle}},
 	}))
 	waiting, urgent := r.propose("waiting"), r.propose("urgent")
 	for _, a := range []*admin.Approval{waiting, urgent} {
@@ -805,7 +809,7 @@ func TestOnlyARequestThatStaysPendingIsObsolete(t *testing.T) {
 	r.board = must(admin.NewBoard(admin.Config{
 		Ledger: r.ledger, Storage: r.db.People(), Rosters: admin.History{Base: r.roster}, Log: slog.New(slog.DiscardHandler),
 		Now:     func() time.Time { return time.Unix(r.now.Load(), 0) },
-		Actions: map[string]admin.Action{testAction: {Acts: testActs, Execute: r.execute, Recheck: recheck}},
+		Actions: map[string]admin.Action{testAction: {Acts: checkTestAction, Execute: r.execute, Recheck: recheck}},
 	}))
 	id := r.propose("k").ID
 	if got := must(r.board.Show(t.Context(), id)).Obsolete; got != "its key exists" {

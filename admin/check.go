@@ -50,7 +50,7 @@ func (b *Board) checkAsk(ctx context.Context, f inForce, a Ask) ([]byte, []strin
 			return nil, nil, refusal.New(refusal.BadProposal, "parameters", "%v", err)
 		}
 	}
-	acts, err := action.Acts(parameters)
+	acts, err := action.Acts(ctx, parameters)
 	if r := refusal.As(err); r != nil && (r.Code.Source() == refusal.Officers || r.Code == refusal.FeatureOff) {
 		return nil, nil, r
 	}

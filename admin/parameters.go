@@ -40,7 +40,7 @@ const (
 	RenewMachines    = "renew-machines"          // programs keep their access for longer: [RenewMachinesParameters]
 	AdoptAccount     = "adopt-machine"           // a service account belongs to the organisation: [AdoptMachineParameters]
 	RotateAccount    = "rotate-machine"          // such an account gets a new token: [RotateMachineParameters]
-	ConnectProgram   = "connect-program"         // a program gets a key, a policy and a credential: requests.ConnectParameters
+	ConnectProgram   = "connect-program"         // a program gets a key, a policy and a credential: connect.Parameters
 	RevokeMany       = "revoke-certificates"     // many certificates are revoked: [RevokeManyParameters]
 	AdoptIssuer      = "adopt-issuer"            // a CA continues here with its key and certificate: [AdoptIssuerParameters]
 	IssueCertificate = "issue-certificate"       // one certificate, under a profile that requires approval: [IssueParameters]

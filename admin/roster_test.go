@@ -689,7 +689,7 @@ func TestRosterChangesMeanwhile(t *testing.T) {
 	r.board = must(admin.NewBoard(admin.Config{
 		Ledger: r.ledger, Storage: s, Rosters: admin.History{Base: r.roster}, Log: slog.New(slog.DiscardHandler),
 		Now:     func() time.Time { return time.Unix(r.now.Load(), 0) },
-		Actions: map[string]admin.Action{testAction: {Acts: testActs, Execute: r.execute}},
+		Actions: map[string]admin.Action{testAction: {Acts: checkTestAction, Execute: r.execute}},
 	}))
 	read := make(chan error, 1)
 	go func() {

@@ -4,8 +4,11 @@ import (
 	"context"
 	"net/http"
 
+	"chancery/admin"
 	"chancery/feature/checkup"
+	"chancery/feature/connect"
 	"chancery/feature/fate"
+	"chancery/feature/request"
 	"chancery/feature/tracing"
 )
 
@@ -17,6 +20,12 @@ type Declaration struct {
 	Profiles []string
 	// PolicyKinds are the kinds of documents with which officers govern it.
 	PolicyKinds []PolicyKind
+	// Purposes are those of the keys that only this feature uses.
+	Purposes []Purpose
+	// Requests are what it asks officers for, besides policies and keys.
+	Requests request.List
+	// Offers are its uses of the request that connects a program.
+	Offers []connect.Offer
 	// Records are its ledger operations and rows, with what becomes of them when the database is lost.
 	Records []fate.Kind
 	// Manifest is its part of a backup, or nil.
@@ -52,6 +61,10 @@ type Running struct {
 
 	// Policies judges changes of policies before the vote.
 	Policies Reviewer
+	// Actions carry out the requests of its declaration, by their names.
+	Actions map[string]admin.Action
+	// Connect plans the uses that it offers.
+	Connect connect.Handler
 	// Tracer finds what descends from a leaked credential, also while the feature is off.
 	Tracer tracing.Tracer
 	// Health is its part in the report of the server's health.

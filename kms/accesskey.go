@@ -5,6 +5,7 @@ import (
 	"fmt"
 
 	"chancery/admin"
+	"chancery/feature/connect"
 	"chancery/hsmstore"
 	"chancery/internal/refusal"
 )
@@ -13,7 +14,7 @@ import (
 // would open everything. So it also depends on a pepper that the HSMs derive, once for each start.
 
 // PepperKey is the name of the key of purpose secret that the pepper comes from.
-const PepperKey = "aws-access"
+const PepperKey = connect.AWSKey
 
 // Pepper returns what the secrets of AWS access keys depend on. A development server does without the key until it has one.
 func (s *Service) Pepper(ctx context.Context) ([]byte, error) {

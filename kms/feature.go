@@ -2,6 +2,7 @@ package kms
 
 import (
 	"chancery/feature"
+	"chancery/feature/connect"
 	"chancery/kms/tenant"
 )
 
@@ -10,6 +11,8 @@ func Feature() feature.Declaration {
 	return feature.Declaration{
 		Name:        feature.Encryption,
 		PolicyKinds: policyKinds(),
+		Purposes:    purposes(),
+		Offers:      offers(),
 		Records:     records(),
 		Manifest:    manifestMember(),
 	}
@@ -32,5 +35,6 @@ func (s *Service) Running() feature.Running {
 		Name:     feature.Encryption,
 		Policies: feature.Reviewer{Check: s.checkPolicies, Warn: s.warnOfPolicies},
 		Health:   s.healthCheck(),
+		Connect:  connect.Handler{Plan: s.planConnection},
 	}
 }

@@ -23,8 +23,6 @@ var algorithms = map[audit.Purpose][]string{
 	audit.PurposeCode:      cmsAlgorithms,
 	audit.PurposeTimestamp: cmsAlgorithms,
 	audit.PurposeOpenPGP:   {"P-256", "P-384", "RSA-2048", "RSA-3072", "RSA-4096"},
-	audit.PurposeSSHUser:   sshAlgorithms,
-	audit.PurposeSSHHost:   sshAlgorithms,
 	audit.PurposeDigest: {
 		"P-256", "P-384", "P-521", "RSA-2048", "RSA-3072", "RSA-4096", "RSA-PSS-2048", "RSA-PSS-3072", "RSA-PSS-4096", keyalg.Ed25519,
 	},
@@ -32,9 +30,6 @@ var algorithms = map[audit.Purpose][]string{
 
 // cmsAlgorithms are those of RFC 5754 and RFC 9882. [formats.CheckKey] limits the formats of ML-DSA keys.
 var cmsAlgorithms = append([]string{"P-256", "P-384", "P-521", "RSA-2048", "RSA-3072", "RSA-4096"}, keyalg.MLDSA...)
-
-// sshAlgorithms are those of RFC 5656, RFC 8332 (rsa-sha2-256) and RFC 8709.
-var sshAlgorithms = []string{"P-256", "P-384", "P-521", "RSA-2048", "RSA-3072", "RSA-4096", keyalg.Ed25519}
 
 // CanSign reports why a key of a purpose could never sign with an algorithm; nil: it can. Officers should not be asked
 // for such a key.
@@ -48,9 +43,6 @@ func CanSign(purpose audit.Purpose, algorithm string) error {
 	}
 	if purpose == audit.PurposeOpenPGP && keyalg.HasOtherHash(algorithm) {
 		return fmt.Errorf("algorithm %s: the hash of an OpenPGP key follows from its kind; leave the hash out", algorithm)
-	}
-	if (purpose == audit.PurposeSSHUser || purpose == audit.PurposeSSHHost) && keyalg.HasOtherHash(algorithm) {
-		return fmt.Errorf("algorithm %s: the hash of an SSH CA follows from its kind; leave the hash out", algorithm)
 	}
 	return nil
 }
@@ -83,6 +75,3 @@ func checkHash(name string, key *hsmstore.Key, hash crypto.Hash) error {
 	}
 	return nil
 }
-
-// KeyProfile returns the profile of the certificates that keys of a purpose get; "": they get none automatically.
-func KeyProfile(purpose audit.Purpose) string { return keyProfiles[purpose] }

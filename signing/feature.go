@@ -1,7 +1,10 @@
 package signing
 
 import (
+	"chancery/admin"
 	"chancery/feature"
+	"chancery/feature/connect"
+	"chancery/feature/request"
 )
 
 // Feature declares the signing of files and digests, and timestamps.
@@ -10,6 +13,9 @@ func Feature() feature.Declaration {
 		Name:        feature.Signing,
 		Profiles:    []string{"code-signing", "document-signing", "time-stamping"},
 		PolicyKinds: []feature.PolicyKind{policyKind()},
+		Purposes:    purposes(),
+		Requests:    request.List{SignFile},
+		Offers:      []connect.Offer{offer()},
 		Records:     records(),
 	}
 }
@@ -17,7 +23,9 @@ func Feature() feature.Declaration {
 // Running returns what the feature does in a server.
 func (s *Signer) Running() feature.Running {
 	return feature.Running{
-		Name:   feature.Signing,
-		Health: s.healthCheck(),
+		Name:    feature.Signing,
+		Health:  s.healthCheck(),
+		Actions: map[string]admin.Action{SignFile.Name: SignFile.Bind(request.Handler[Order]{Execute: s.signGranted})},
+		Connect: connect.Handler{Plan: planConnection},
 	}
 }

@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"chancery/feature"
+	"chancery/feature/connect"
 	"chancery/hsmstore"
 )
 
@@ -12,6 +13,8 @@ func Feature() feature.Declaration {
 	return feature.Declaration{
 		Name:        feature.SSH,
 		PolicyKinds: []feature.PolicyKind{policyKind()},
+		Purposes:    purposes(),
+		Offers:      []connect.Offer{offer()},
 		Records:     records(),
 		Manifest:    manifestMember(),
 		Endings:     endings(),
@@ -36,6 +39,7 @@ func (s *Service) Running() feature.Running {
 		Name:     feature.SSH,
 		Policies: feature.Reviewer{Check: s.checkPolicies, Warn: warnOfPolicies},
 		Health:   s.healthCheck(),
+		Connect:  connect.Handler{Plan: s.planConnection},
 		Tracer:   s.tracer(),
 	}
 }

@@ -47,17 +47,12 @@ func ReadParameters(parameters []byte) (Parameters, error) {
 	return p, nil
 }
 
-// Acts returns the acts that parameters ask for.
-func Acts(parameters []byte) ([]string, error) {
-	p, err := ReadParameters(parameters)
-	if err != nil {
-		return nil, err
-	}
-	var acts []string
+// Acts returns what officers sign for the changes.
+func (p Parameters) Acts() (acts []string) {
 	for _, c := range p.Changes {
 		acts = append(acts, c.Act())
 	}
-	return acts, nil
+	return acts
 }
 
 // Check refuses changes of kinds that this server does not know, and documents that their kinds refuse.

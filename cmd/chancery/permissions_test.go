@@ -25,6 +25,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"chancery/admin"
+	"chancery/cmd/features"
 	"chancery/cmd/internal/cli/command"
 	"chancery/internal/certfile"
 	"chancery/internal/exit"
@@ -53,6 +54,8 @@ import (
 	signingrest "chancery/web/rest/signing"
 	"chancery/web/rest/ssh"
 )
+
+var derive = requests.Declared(features.All()).Derive
 
 // arguments let each command get as far as its requests; given alternatives, it is run once for each.
 var arguments = map[string]string{
@@ -120,7 +123,7 @@ func answers(t *testing.T, roster admin.Roster) (id string, out map[string]strin
 	next.Quorum++
 	parameters := must(admin.ChangeParameters(roster, next))
 	terms := admin.Terms{Ledger: [32]byte{1}, Roster: roster, RosterDigest: roster.Digest(), PolicyDigest: roster.PolicyDigest()}
-	p := terms.Draft(admin.ChangeRoster, must(requests.Derive(admin.ChangeRoster, parameters)), parameters, admin.AdminToken,
+	p := terms.Draft(admin.ChangeRoster, must(derive(admin.ChangeRoster, parameters)), parameters, admin.AdminToken,
 		time.Now(), time.Hour)
 	raw := must(p.Encode())
 	id = admin.ProposalID(admin.ProposalHash(raw))

@@ -4,6 +4,7 @@ import (
 	"net/http"
 
 	"chancery/feature"
+	"chancery/feature/connect"
 )
 
 // Feature declares the enrolment of devices by EST and SCEP.
@@ -12,6 +13,8 @@ func Feature() feature.Declaration {
 		Name:        feature.Devices,
 		Profiles:    []string{DefaultProfile, RAProfile},
 		PolicyKinds: []feature.PolicyKind{policyKind()},
+		Purposes:    []feature.Purpose{envelopePurpose()},
+		Offers:      []connect.Offer{offer()},
 		Records:     records(),
 		Endings:     endings(),
 	}
@@ -36,6 +39,7 @@ func (s *Service) Running(est, scep http.Handler, node Node) feature.Running {
 		},
 		Policies: feature.Reviewer{Check: checkPolicies, Warn: s.warnOfPolicies},
 		Health:   s.healthCheck(node),
+		Connect:  connect.Handler{Plan: planConnection},
 		Tracer:   stored{s.cfg.Storage}.tracer(),
 	}
 }

@@ -259,7 +259,7 @@ func parseStep(one map[string]any) (s Step, err error) {
 	if err != nil {
 		return s, err
 	}
-	if _, err := requests.Derive(s.Action, j); err != nil {
+	if _, err := centralRequests.Derive(s.Action, j); err != nil {
 		return s, fmt.Errorf("%s: %w", s.Kind, err)
 	}
 	return s, nil
@@ -288,6 +288,9 @@ func (s *Step) setIssuer(r caStep, parent, profile, algorithm string) {
 	s.Done = func(h *Snapshot) (string, bool, error) { return h.hasIssuer(p) }
 }
 
+// centralRequests are all that the steps of a ceremony make: none is a feature's.
+var centralRequests = requests.Declared(nil)
+
 // Digest names exactly this file.
 func (c *Ceremony) Digest() string {
 	sum := sha256.Sum256(c.Text)
@@ -313,7 +316,7 @@ func (c *Ceremony) WritePlan(w io.Writer, h *Snapshot) error {
 		if err != nil {
 			return err
 		}
-		list, err := requests.Derive(s.Action, parameters)
+		list, err := centralRequests.Derive(s.Action, parameters)
 		if err != nil {
 			return err
 		}

@@ -5,8 +5,11 @@ import (
 	"strings"
 	"testing"
 
+	"chancery/cmd/features"
 	"chancery/ops/requests"
 )
+
+var derive = requests.Declared(features.All()).Derive
 
 // FuzzCeremony: a file is refused with a reason, or each of its steps is an act that officers can
 // be asked for.
@@ -28,7 +31,7 @@ func FuzzCeremony(f *testing.F) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			if list, err := requests.Derive(s.Action, b); err != nil || len(list) == 0 || s.What == "" || c.Reason(i) == "" {
+			if list, err := derive(s.Action, b); err != nil || len(list) == 0 || s.What == "" || c.Reason(i) == "" {
 				t.Errorf("step %d, %s: %v, %v", i, s.What, list, err)
 			}
 		}

@@ -6,10 +6,9 @@ import (
 	"time"
 
 	"chancery/admin"
-	"chancery/audit"
 	"chancery/audit/activity"
+	"chancery/feature"
 	"chancery/hsmstore"
-	"chancery/signing"
 )
 
 // Activity reads the uses of keys; *activity.Counter is one.
@@ -37,9 +36,8 @@ type Impact struct {
 // Impact says what and whom it would stop to disable, retire or destroy a version. A principal whose role is limited to the key
 // gets no names of other things.
 func (s Service) Impact(ctx context.Context, by admin.Principal, k Key, v Version, stop Stop) (Impact, error) {
-	out := Impact{Effects: effects(k, v, stop)}
-	if stop != Retire && k.Is(audit.PurposeIssuer, audit.PurposeOCSP, audit.PurposeSecret, audit.PurposeEnvelope,
-		audit.PurposeSSHUser, audit.PurposeSSHHost) {
+	out := Impact{Effects: effects(s.Purposes, k, v, stop)}
+	if stop != Retire && s.Purposes.Named(k.Purpose).ServesJobs {
 		others := s.IfDisabled(ctx, v.ClusterKey)
 		if len(others) > 0 && !by.May(admin.ReadSettings, admin.Resource{}) {
 			others = []string{say("Certificates, CRLs or OCSP responses that depend on the key stop too")}
@@ -64,7 +62,8 @@ func (s Service) Impact(ctx context.Context, by admin.Principal, k Key, v Versio
 	return out, nil
 }
 
-func effects(k Key, v Version, stop Stop) []string {
+func effects(purposes feature.Purposes, k Key, v Version, stop Stop) []string {
+	purpose := purposes.Named(k.Purpose)
 	switch {
 	case stop == Disable && k.Encrypts():
 		return []string{say("Programs can neither encrypt nor decrypt with any version of %s until it is enabled again", k.Name)}
@@ -73,14 +72,8 @@ func effects(k Key, v Version, stop Stop) []string {
 	case stop == Retire && k.Encrypts():
 		return []string{say("What version %d of %s or an earlier one encrypted can no longer be decrypted", v.Number, k.Name)}
 	case stop == Retire:
-		out := Rotation{Name: k.Name, Wish: Wish{Retire: v.Number}}.Describe()
-		if k.Is(audit.PurposeOpenPGP) {
-			out = append(out, say("People who import the OpenPGP key from then on cannot verify what those versions signed"))
-		}
-		if k.Is(audit.PurposeSSHUser, audit.PurposeSSHHost) {
-			out = append(out, say("Their SSH certificates stop working wherever the CA's keys are fetched again, and do not renew"))
-		}
-		return out
+		out := Rotation{Name: k.Name, Wish: Wish{Retire: v.Number}}.Describe(purposes)
+		return append(out, purpose.IfRetired...)
 	case k.Encrypts():
 		out := []string{say("What version %d of %s encrypted can never be decrypted again, except after a restore", v.Number, k.Name)}
 		if k.stoppedOnlyBy(v) {
@@ -88,11 +81,7 @@ func effects(k Key, v Version, stop Stop) []string {
 		}
 		return out
 	}
-	out := []string{say("Version %d of %s never signs again", v.Number, k.Name)}
-	if signing.ProfileFor(v.Info.Purpose) != "" && v.Info.Purpose != audit.PurposeTimestamp || k.Is(audit.PurposeDigest) {
-		out = append(out, say("Its certificates for signing are revoked, so only signatures with a timestamp stay valid"))
-	}
-	return out
+	return append([]string{say("Version %d of %s never signs again", v.Number, k.Name)}, purpose.IfDestroyed...)
 }
 
 // stoppedOnlyBy reports whether other versions would work if a disabled one were gone.

@@ -13,6 +13,7 @@ import (
 	"chancery/admin"
 	"chancery/admin/policy"
 	"chancery/audit"
+	"chancery/feature"
 	"chancery/hsmstore"
 	"chancery/hsmstore/versions"
 	"chancery/internal/refusal"
@@ -109,6 +110,7 @@ func (k Key) Hashes() (out [][32]byte) {
 
 // Service describes the keys of a server.
 type Service struct {
+	Purposes feature.Purposes
 	Keys     func() []hsmstore.KeyInfo
 	Policies func(context.Context) (*policy.Set, error)
 	// Encryption knows which version of an encryption key is backed up.

@@ -12,6 +12,7 @@ import (
 	"chancery/admin"
 	"chancery/admin/policy"
 	"chancery/audit"
+	"chancery/feature"
 	"chancery/hsmstore"
 	"chancery/hsmstore/versions"
 	"chancery/internal/refusal"
@@ -53,22 +54,11 @@ func refuse(field, format string, args ...any) error {
 }
 
 // MayRotate says how a key without versions is replaced, or why it is not. It is nil for a key that can be rotated.
-func (k Key) MayRotate() error {
-	switch {
-	case k.Is(audit.PurposeIssuer):
-		return refuse("name", "key %s belongs to a CA, and is replaced with its certificate: chancery ca rotate %s", k.Name, k.Name)
-	case k.Is(audit.PurposeOCSP):
-		return refuse("name",
-			"key %s answers OCSP requests; generate another one, and name it as ocsp.key in the settings of its CA", k.Name)
-	case k.Is(audit.PurposeEnvelope):
-		return refuse("name", "key %s opens SCEP requests; generate another one, and name it as scep.key in its provisioners", k.Name)
-	case k.Is(audit.PurposeSecret):
-		return refuse("name",
-			"the server derives secrets from key %s, which would all change; generate another key, and name it where this one is named",
-			k.Name)
-	case k.Internal():
-		return refuse("name", "key %s belongs to one HSM, and is replaced with it: chancery hsm add, then chancery hsm remove", k.Name)
-	case k.State == Unproved:
+func (k Key) MayRotate(purposes feature.Purposes) error {
+	if cannot := purposes.Named(k.Purpose).CannotRotate; cannot != nil {
+		return cannot(k.Name)
+	}
+	if k.State == Unproved {
 		return refuse("name", "the ceremony of key %s was interrupted; request the key again", k.Name)
 	}
 	return nil
@@ -114,8 +104,8 @@ func (w Wish) check() error {
 }
 
 // Plan returns the request that fulfils a wish, as of k.At. Errors: *refusal.Error.
-func (k Key) Plan(w Wish) (Rotation, error) {
-	if err := k.MayRotate(); err != nil {
+func (k Key) Plan(purposes feature.Purposes, w Wish) (Rotation, error) {
+	if err := k.MayRotate(purposes); err != nil {
 		return Rotation{}, err
 	}
 	if err := w.check(); err != nil {
@@ -228,9 +218,9 @@ func (k Key) mayRetire(number, current int) error {
 }
 
 // Retire returns the request that retires a version and all earlier ones. encryption is the key's encryption policy, or nil.
-func (k Key) Retire(number int, encryption []byte) (action string, parameters any, err error) {
+func (k Key) Retire(purposes feature.Purposes, number int, encryption []byte) (action string, parameters any, err error) {
 	if !k.Encrypts() {
-		p, err := k.Plan(Wish{Retire: number})
+		p, err := k.Plan(purposes, Wish{Retire: number})
 		return admin.RotateKey, p, err
 	}
 	if err := k.mayRetire(number, k.Current); err != nil {
@@ -288,14 +278,14 @@ func (p Rotation) Specs() (specs []hsmstore.KeySpec, err error) {
 }
 
 // Check refuses a rotation that does not follow from its wish for the key as it is now.
-func (k Key) Check(p Rotation) error {
+func (k Key) Check(purposes feature.Purposes, p Rotation) error {
 	stale := fmt.Errorf("key %s has changed since the rotation was planned; ask again: chancery key rotate %s", k.Name, k.Name)
 	earliest := k.At.Add(-admin.MaxLifetime - time.Hour) // no request is older
 	if p.At.Before(earliest) || p.At.After(k.At.Add(time.Hour)) || k.started(p.At) != k.started(k.At) {
 		return stale
 	}
 	k.At = p.At
-	want, err := k.Plan(p.Wish)
+	want, err := k.Plan(purposes, p.Wish)
 	if err != nil {
 		return err
 	}
@@ -308,7 +298,7 @@ func (k Key) Check(p Rotation) error {
 }
 
 // Describe says what a rotation does, one sentence an item.
-func (p Rotation) Describe() (out []string) {
+func (p Rotation) Describe(purposes feature.Purposes) (out []string) {
 	s := p.Schedule
 	if p.Wish.Retire > 0 {
 		return []string{say("Version %d of %s and all earlier ones are retired: the server no longer publishes them or verifies with them",
@@ -334,23 +324,15 @@ func (p Rotation) Describe() (out []string) {
 	if p.Wish.AllHSMs {
 		out = append(out, say("New versions are copied to all HSMs and wrapped for the backup tokens"))
 	}
-	switch p.Purpose {
-	case audit.PurposeSealing.String():
+	if p.Purpose == audit.PurposeSealing.String() {
 		if len(p.Members) > 0 {
 			return append(out, say("No backup manifest can have a version on named HSMs, so its policy needs vendor_backup: true"))
 		}
 		if len(p.Generate) > 0 {
 			out = append(out, say("A new version encrypts only once a backup manifest has it"))
 		}
-	case audit.PurposeOpenPGP.String(), audit.PurposeDigest.String(), audit.PurposeDecrypt.String():
-		out = append(out, say("Each version has its own public key, which everyone who keeps a copy needs, PKCS#11 agents included"))
-	case audit.PurposeSSHUser.String(), audit.PurposeSSHHost.String():
-		out = append(out, say("SSH servers and clients must fetch the CA's keys again before a new version takes over"))
 	}
-	if p.Purpose == audit.PurposeDecrypt.String() {
-		out = append(out, say("With PKCS #1 v1.5 padding, an earlier version decrypts only if the request names it"))
-	}
-	return out
+	return append(out, purposes.Named(p.Purpose).IfRotated...)
 }
 
 // say formats a text for people. The console translates these, and a test finds them by this name.

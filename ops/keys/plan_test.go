@@ -5,26 +5,29 @@ import (
 	"testing"
 	"time"
 
+	"chancery/cmd/features"
 	"chancery/internal/refusal"
 	"chancery/ops/keys"
 )
+
+var purposes = keys.Purposes(features.All())
 
 func TestOfficersAreToldAllThatARotationDoes(t *testing.T) {
 	k := keys.Key{Name: "release", Purpose: "code", Algorithm: "P-256", Current: 2, Versions: []keys.Version{
 		{Number: 1, State: keys.Previous}, {Number: 2, State: keys.Current},
 	}}
-	if _, err := k.Plan(keys.Wish{Retire: 1}); err != nil {
+	if _, err := k.Plan(purposes, keys.Wish{Retire: 1}); err != nil {
 		t.Fatal(err)
 	}
 	one := 1
 	for _, w := range []keys.Wish{{Now: true}, {EveryDays: &one}, {Ahead: &one}, {Members: []string{"alpha"}}} {
 		w.Retire = 1
-		if p, err := k.Plan(w); !refusal.Is(err, refusal.BadProposal) {
-			t.Errorf("%+v is described as %q: %v", w, p.Describe(), err)
+		if p, err := k.Plan(purposes, w); !refusal.Is(err, refusal.BadProposal) {
+			t.Errorf("%+v is described as %q: %v", w, p.Describe(purposes), err)
 		}
 	}
-	p, err := k.Plan(keys.Wish{Now: true, Members: []string{"alpha"}})
-	if told := strings.Join(p.Describe(), "\n"); err != nil || !strings.Contains(told, "only on these HSMs: alpha") {
+	p, err := k.Plan(purposes, keys.Wish{Now: true, Members: []string{"alpha"}})
+	if told := strings.Join(p.Describe(purposes), "\n"); err != nil || !strings.Contains(told, "only on these HSMs: alpha") {
 		t.Errorf("%s: %v", told, err)
 	}
 }
@@ -32,14 +35,14 @@ func TestOfficersAreToldAllThatARotationDoes(t *testing.T) {
 func TestBackdatedPlanIsRefused(t *testing.T) {
 	k := keys.Key{Name: "release", Purpose: "code", Algorithm: "P-256", Current: 1, At: time.Date(2030, 1, 1, 0, 0, 0, 0, time.UTC)}
 	k.Versions = []keys.Version{{Number: 1, State: keys.Current}}
-	p, err := k.Plan(keys.Wish{EveryDays: new(90)})
+	p, err := k.Plan(purposes, keys.Wish{EveryDays: new(90)})
 	if err != nil {
 		t.Fatal(err)
 	}
 	for days, refused := range map[int]bool{7: false, 8: true} {
 		later := k
 		later.At = k.At.AddDate(0, 0, days)
-		if err := later.Check(p); (err != nil) != refused {
+		if err := later.Check(purposes, p); (err != nil) != refused {
 			t.Errorf("after %d days: %v", days, err)
 		}
 	}
@@ -49,12 +52,12 @@ func TestNamedHSMsCarryOverUntilAllAreAskedFor(t *testing.T) {
 	k := keys.Key{Name: "release", Purpose: "code", Algorithm: "P-256", Current: 1}
 	k.Versions = []keys.Version{{Number: 1, State: keys.Current, Confined: []string{"alpha"}}}
 	for all, want := range map[bool]string{false: "They have no backup", true: "copied to all HSMs"} {
-		p, err := k.Plan(keys.Wish{Now: true, AllHSMs: all})
-		if told := strings.Join(p.Describe(), "\n"); err != nil || !strings.Contains(told, want) || (len(p.Members) == 0) != all {
+		p, err := k.Plan(purposes, keys.Wish{Now: true, AllHSMs: all})
+		if told := strings.Join(p.Describe(purposes), "\n"); err != nil || !strings.Contains(told, want) || (len(p.Members) == 0) != all {
 			t.Errorf("%v, %s: %v", p.Members, told, err)
 		}
 	}
-	if _, err := k.Plan(keys.Wish{EveryDays: new(0)}); !keys.IsUnchanged(err) || !refusal.Is(err, refusal.BadProposal) {
+	if _, err := k.Plan(purposes, keys.Wish{EveryDays: new(0)}); !keys.IsUnchanged(err) || !refusal.Is(err, refusal.BadProposal) {
 		t.Errorf("ending a schedule that it does not have: %v", err)
 	}
 }
@@ -63,7 +66,7 @@ func TestRetiringNamesTheMissingBackup(t *testing.T) {
 	k := keys.Key{Name: "orders", Purpose: "sealing", Current: 1, Versions: []keys.Version{
 		{Number: 1, State: keys.Current}, {Number: 2, State: keys.NeedsBackup},
 	}}
-	if _, _, err := k.Retire(1, nil); err == nil || !strings.Contains(err.Error(), "chancery hsm backup") {
+	if _, _, err := k.Retire(purposes, 1, nil); err == nil || !strings.Contains(err.Error(), "chancery hsm backup") {
 		t.Error(err)
 	}
 }

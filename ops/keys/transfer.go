@@ -5,11 +5,12 @@ import (
 
 	"chancery/admin"
 	"chancery/audit"
+	"chancery/feature"
+	"chancery/feature/connect"
 	"chancery/hsmstore"
 	"chancery/hsmstore/versions"
 	"chancery/internal/dn"
 	"chancery/internal/refusal"
-	"chancery/kms"
 )
 
 // This file says what it means that a key leaves the HSMs, or comes from elsewhere.
@@ -17,7 +18,7 @@ import (
 // MayExport refuses each version of a disabled key, and the secret from which credentials are derived.
 func (k Key) MayExport(v Version) error {
 	switch {
-	case k.Is(audit.PurposeSecret) && k.Name == kms.PepperKey:
+	case k.Is(audit.PurposeSecret) && k.Name == connect.AWSKey:
 		return refusal.New(refusal.WrongState, "name", "key %s is the server's own: AWS access keys are derived from it", k.Name)
 	case k.State == Disabled, v.State == Disabled, v.Info.State == hsmstore.KeyDisabled:
 		return refusal.New(refusal.WrongState, "name", "key %s is disabled; it can be exported once it is enabled again", k.Name)
@@ -26,25 +27,12 @@ func (k Key) MayExport(v Version) error {
 }
 
 // IfExported says what the recipient of an exported version can do, and what does not go with it.
-func (k Key) IfExported(v Version) []string {
+func (k Key) IfExported(purposes feature.Purposes, v Version) []string {
 	var out []string
-	switch {
-	case k.Encrypts():
-		out = append(out, say("The recipient can decrypt all that version %d of %s has encrypted or will encrypt", v.Number, k.Name))
-	case k.Is(audit.PurposeIssuer):
-		out = append(out, say("The recipient can issue certificates as the CA of key %s, and its clients will accept them", k.Name))
-	case k.Is(audit.PurposeSSHUser, audit.PurposeSSHHost):
-		out = append(out, say("The recipient can issue SSH certificates for any name with key %s", k.Name))
-	case k.Is(audit.PurposeOCSP):
-		out = append(out, say("The recipient can answer with key %s that a revoked certificate is good", k.Name))
-	case k.Is(audit.PurposeTimestamp):
-		out = append(out, say("The recipient can sign timestamps for any time with key %s", k.Name))
-	case k.Is(audit.PurposeCode, audit.PurposeDocument, audit.PurposeOpenPGP, audit.PurposeDigest):
-		out = append(out, say("The recipient can sign anything with key %s", k.Name))
+	if ofPurpose := purposes.Named(k.Purpose).IfExported; ofPurpose != nil {
+		out = ofPurpose(k.Name, v.Number)
 	}
-	if k.Is(audit.PurposeSealing) {
-		out = append(out, say("The recipient can also make ciphertexts that this server accepts"))
-	}
+
 	out = append(out, say("No policy limits the exported copy, the audit log does not see its uses, and it cannot be disabled"))
 	if v.State == Retired {
 		out = append(out, say("Version %d is retired here, but the copy will work", v.Number))

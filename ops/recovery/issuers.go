@@ -14,7 +14,6 @@ import (
 	"chancery/ca/san"
 	"chancery/feature/fate"
 	"chancery/internal/certfile"
-	"chancery/ops/requests"
 )
 
 // issuer returns the CA of a key, or nil.
@@ -149,7 +148,7 @@ func (r *run) crossCertificate(q *request, cert ca.PutCertificate) (fate.Change,
 
 // subordinate takes the name of a CA whose key is elsewhere from what the officers signed.
 func (r *run) subordinate(q *request, cert ca.PutCertificate) (fate.Change, error) {
-	p, err := requests.DecodeParameters[admin.SubordinateParameters](q.Parameters)
+	p, err := admin.DecodeParameters[admin.SubordinateParameters](q.Parameters)
 	if err != nil {
 		return fate.Change{}, fate.ErrMismatch
 	}
@@ -175,7 +174,7 @@ func (r *run) adoption(e *entry) (p admin.AdoptIssuerParameters, parent string, 
 	if err != nil {
 		return p, "", nil, err
 	}
-	if p, err = requests.DecodeParameters[admin.AdoptIssuerParameters](q.Parameters); err != nil {
+	if p, err = admin.DecodeParameters[admin.AdoptIssuerParameters](q.Parameters); err != nil {
 		return p, "", nil, err
 	}
 	parent, above = p.Name, p.Chain

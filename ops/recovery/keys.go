@@ -13,7 +13,6 @@ import (
 	"chancery/hsmstore/protocol/keyalg"
 	"chancery/hsmstore/record"
 	"chancery/hsmstore/rollback"
-	"chancery/ops/requests"
 )
 
 // key is a key of the cluster as the pass has it.
@@ -87,7 +86,7 @@ func (k *key) completeFrom(q *request, row record.KeyRecord) bool {
 		k.Confined, k.Adopted = true, row.Adopted
 		return k.Adopted != nil && q.allows(admin.AdoptKeyAct(k.Name, purpose, k.Algorithm, k.Subject, k.hash, k.Adopted.Weak...))
 	case audit.OpKeyImport:
-		p, err := requests.DecodeParameters[admin.ImportParameters](q.Parameters)
+		p, err := admin.DecodeParameters[admin.ImportParameters](q.Parameters)
 		k.Confined = len(p.Members) > 0
 		return err == nil && q.allows(admin.ImportKeyAct(k.Name, purpose, k.Algorithm, k.Subject, k.hash))
 	}

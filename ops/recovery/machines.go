@@ -8,7 +8,6 @@ import (
 	"chancery/admin"
 	"chancery/audit"
 	"chancery/feature/fate"
-	"chancery/ops/requests"
 )
 
 func (r *run) machine(e *entry) (fate.Change, error) {
@@ -99,7 +98,7 @@ func (r *run) decidedMachine(e *entry) (fate.Change, error) {
 }
 
 func adoptedMachine(r *run, e *entry, q *request) (fate.Change, error) {
-	p, err := requests.DecodeParameters[admin.AdoptMachineParameters](q.Parameters)
+	p, err := admin.DecodeParameters[admin.AdoptMachineParameters](q.Parameters)
 	if err != nil || !q.allows(p.Act()) {
 		return fate.Change{}, fate.ErrMismatch
 	}
@@ -115,7 +114,7 @@ func adoptedMachine(r *run, e *entry, q *request) (fate.Change, error) {
 }
 
 func rotatedMachine(r *run, e *entry, q *request) (fate.Change, error) {
-	p, err := requests.DecodeParameters[admin.RotateMachineParameters](q.Parameters)
+	p, err := admin.DecodeParameters[admin.RotateMachineParameters](q.Parameters)
 	if err != nil || !q.allows(p.Act()) {
 		return fate.Change{}, fate.ErrMismatch
 	}
@@ -138,7 +137,7 @@ func rotatedMachine(r *run, e *entry, q *request) (fate.Change, error) {
 }
 
 func renewedMachine(r *run, e *entry, q *request) (fate.Change, error) {
-	p, err := requests.DecodeParameters[admin.RenewMachinesParameters](q.Parameters)
+	p, err := admin.DecodeParameters[admin.RenewMachinesParameters](q.Parameters)
 	if err != nil {
 		return fate.Change{}, fate.ErrMismatch
 	}

@@ -11,7 +11,6 @@ import (
 	"chancery/hsmstore/hsmconfig"
 	"chancery/hsmstore/protocol"
 	"chancery/hsmstore/record"
-	"chancery/ops/requests"
 )
 
 // member returns a member that has not left, or nil.
@@ -38,7 +37,7 @@ func (r *run) newMember(e *entry) (fate.Change, error) {
 	if err != nil {
 		return fate.Change{}, err
 	}
-	p, err := requests.DecodeParameters[admin.MemberParameters](q.Parameters)
+	p, err := admin.DecodeParameters[admin.MemberParameters](q.Parameters)
 	if err != nil {
 		return fate.Change{}, err
 	}

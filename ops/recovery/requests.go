@@ -13,7 +13,6 @@ import (
 	"chancery/admin/policy"
 	"chancery/audit"
 	"chancery/feature/fate"
-	"chancery/ops/requests"
 )
 
 // request is a proposal with its votes, from the database or put back.
@@ -207,7 +206,7 @@ func (r *run) roster(e *entry) (fate.Change, error) {
 	if err != nil {
 		return fate.Change{}, err
 	}
-	p, err := requests.DecodeParameters[admin.RosterParameters](q.Parameters)
+	p, err := admin.DecodeParameters[admin.RosterParameters](q.Parameters)
 	if err != nil {
 		return fate.Change{}, err
 	}

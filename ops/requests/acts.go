@@ -1,9 +1,11 @@
 package requests
 
 import (
+	"context"
 	"time"
 
 	"chancery/admin"
+	"chancery/feature"
 )
 
 // Group is the actions on one kind of thing, by the names that proposals use.
@@ -22,6 +24,42 @@ func Table(groups ...Group) map[string]admin.Action {
 		}
 	}
 	return all
+}
+
+// Features is the group of the actions that features declare.
+type Features struct {
+	All []feature.Running
+	On  feature.Set
+}
+
+// Actions implements [Group]. Those of a feature that is off refuse, also a request that officers approve after it was turned off.
+func (a Features) Actions() map[string]admin.Action {
+	all := map[string]admin.Action{}
+	for _, f := range a.All {
+		for name, action := range f.Actions {
+			if off := a.On.Require(f.Name); off != nil {
+				action = refusing(off)
+			}
+			all[name] = action
+		}
+	}
+	return all
+}
+
+func refusing(err error) admin.Action {
+	return admin.Action{
+		Acts:    func(context.Context, []byte) ([]string, error) { return nil, err },
+		Execute: func(context.Context, *admin.Grant, []byte) (any, error) { return nil, err },
+	}
+}
+
+// bounded gives a check [inspectTime].
+func bounded[P any](check func(context.Context, P) error) func(context.Context, P) error {
+	return func(ctx context.Context, p P) error {
+		ctx, cancel := context.WithTimeout(ctx, inspectTime)
+		defer cancel()
+		return check(ctx, p)
+	}
 }
 
 // inspectTime bounds the inspection of a token while a request waits.

@@ -6,6 +6,7 @@ import (
 
 	"chancery/admin"
 	"chancery/audit"
+	"chancery/feature/request"
 	"chancery/hsmstore"
 )
 
@@ -20,12 +21,18 @@ type Backups struct {
 // Actions implements [Group].
 func (a Backups) Actions() map[string]admin.Action {
 	return map[string]admin.Action{
-		admin.BackupRecipient: {
-			Acts: a.checkDesignate, Execute: a.designate, Obstacle: obstacle(a.readyToDesignate), Recheck: a.recheckDesignate,
-		},
-		admin.RemoveRecipient: {Acts: a.checkRemoveRecipient, Execute: a.removeRecipient},
-		admin.Backup:          {Acts: a.checkBackup, Execute: a.backup, Obstacle: obstacle(a.readyToBackUp)},
-		admin.RetireCluster:   {Acts: a.checkRetire, Execute: a.retire},
+		admin.BackupRecipient: designateRecipient.Bind(request.Handler[admin.RecipientParameters]{
+			Check: a.checkDesignate, Execute: a.designate, Obstacle: a.readyToDesignate, Recheck: a.recheckDesignate,
+		}),
+		admin.RemoveRecipient: removeRecipient.Bind(request.Handler[admin.RecipientParameters]{
+			Check: a.checkRemoveRecipient, Execute: a.removeRecipient,
+		}),
+		admin.Backup: backUp.Bind(request.Handler[admin.BackupParameters]{
+			Check: a.checkBackup, Execute: a.backup, Obstacle: a.readyToBackUp,
+		}),
+		admin.RetireCluster: retireCluster.Bind(request.Handler[admin.RetireParameters]{
+			Execute: a.retire,
+		}),
 	}
 }
 
@@ -47,30 +54,22 @@ func WithManifests(actions map[string]admin.Action, hsm *hsmstore.Store, save fu
 	return actions
 }
 
-func (a Backups) checkDesignate(parameters []byte) ([]string, error) {
-	p, err := DecodeParameters[admin.RecipientParameters](parameters)
-	if err != nil {
-		return nil, err
-	}
-	ctx, cancel := context.WithTimeout(context.Background(), inspectTime)
+func (a Backups) checkDesignate(ctx context.Context, p admin.RecipientParameters) error {
+	ctx, cancel := context.WithTimeout(ctx, inspectTime)
 	defer cancel()
 	_, now, err := a.Tokens.RecipientCandidate(ctx, p.Name)
 	if err != nil {
-		return nil, err
+		return err
 	}
 	now.Why = p.Why // it is not a fact of the token
 	if now != p {
-		return nil, fmt.Errorf("serial: the token of backup recipient %s is now %s, but the request says %s; ask for it again",
+		return fmt.Errorf("serial: the token of backup recipient %s is now %s, but the request says %s; ask for it again",
 			p.Name, now.Serial, audit.Text(p.Serial, 64))
 	}
-	return backupActsOf(admin.BackupRecipient, parameters)
+	return nil
 }
 
-func (a Backups) designate(ctx context.Context, g *admin.Grant, parameters []byte) (any, error) {
-	p, err := DecodeParameters[admin.RecipientParameters](parameters)
-	if err != nil {
-		return nil, err
-	}
+func (a Backups) designate(ctx context.Context, g *admin.Grant, p admin.RecipientParameters) (any, error) {
 	cfg, now, err := a.Tokens.RecipientCandidate(ctx, p.Name)
 	if err != nil {
 		return nil, err
@@ -86,65 +85,49 @@ func (a Backups) designate(ctx context.Context, g *admin.Grant, parameters []byt
 	return map[string]any{"recipient": rec.Name, "serial": rec.Serial, "next": "chancery hsm backup " + rec.Name}, nil
 }
 
-func (a Backups) checkRemoveRecipient(parameters []byte) ([]string, error) {
-	p, err := DecodeParameters[admin.RecipientParameters](parameters)
-	if err != nil {
-		return nil, err
-	}
-	ctx, cancel := context.WithTimeout(context.Background(), inspectTime)
+func (a Backups) checkRemoveRecipient(ctx context.Context, p admin.RecipientParameters) error {
+	ctx, cancel := context.WithTimeout(ctx, inspectTime)
 	defer cancel()
 	all, err := a.HSM.Backups.Recipients(ctx)
 	if err != nil {
-		return nil, err
+		return err
 	}
 	for _, r := range all {
 		if r.Name == p.Name && r.Serial == p.Serial && !r.Removed {
-			return backupActsOf(admin.RemoveRecipient, parameters)
+			return nil
 		}
 	}
-	return nil, fmt.Errorf("name: there is no backup recipient %q with token %q", audit.Text(p.Name, 64), audit.Text(p.Serial, 64))
+	return fmt.Errorf("name: there is no backup recipient %q with token %q", audit.Text(p.Name, 64), audit.Text(p.Serial, 64))
 }
 
-func (a Backups) removeRecipient(ctx context.Context, g *admin.Grant, parameters []byte) (any, error) {
-	p, err := DecodeParameters[admin.RecipientParameters](parameters)
-	if err != nil {
-		return nil, err
-	}
+func (a Backups) removeRecipient(ctx context.Context, g *admin.Grant, p admin.RecipientParameters) (any, error) {
 	return map[string]string{"removed": p.Name}, a.HSM.Backups.RemoveRecipient(ctx, g, p.Name)
 }
 
-func (a Backups) checkBackup(parameters []byte) ([]string, error) {
-	p, err := DecodeParameters[admin.BackupParameters](parameters)
-	if err != nil {
-		return nil, err
-	}
-	ctx, cancel := context.WithTimeout(context.Background(), inspectTime)
+func (a Backups) checkBackup(ctx context.Context, p admin.BackupParameters) error {
+	ctx, cancel := context.WithTimeout(ctx, inspectTime)
 	defer cancel()
 	missing, err := a.HSM.Backups.MissingBackups(ctx, p.Recipient)
 	if err != nil {
-		return nil, err
+		return err
 	}
 	all, err := a.HSM.Backups.Recipients(ctx)
 	if err != nil {
-		return nil, err
+		return err
 	}
 	for _, r := range all {
 		if r.Name == p.Recipient && r.Serial != p.Serial {
-			return nil, fmt.Errorf("serial: backup recipient %s is token %s, but the request says %s",
+			return fmt.Errorf("serial: backup recipient %s is token %s, but the request says %s",
 				r.Name, r.Serial, audit.Text(p.Serial, 64))
 		}
 	}
 	if len(missing) == 0 {
-		return nil, fmt.Errorf("recipient: %s already has every key; its manifest needs no approval", p.Recipient)
+		return fmt.Errorf("recipient: %s already has every key; its manifest needs no approval", p.Recipient)
 	}
-	return backupActsOf(admin.Backup, parameters)
+	return nil
 }
 
-func (a Backups) backup(ctx context.Context, g *admin.Grant, parameters []byte) (any, error) {
-	p, err := DecodeParameters[admin.BackupParameters](parameters)
-	if err != nil {
-		return nil, err
-	}
+func (a Backups) backup(ctx context.Context, g *admin.Grant, p admin.BackupParameters) (any, error) {
 	keys, err := a.HSM.Backups.Backup(ctx, g, p.Recipient)
 	if err != nil {
 		return nil, err
@@ -152,15 +135,7 @@ func (a Backups) backup(ctx context.Context, g *admin.Grant, parameters []byte) 
 	return map[string]any{"recipient": p.Recipient, "keys": keys}, nil
 }
 
-func (a Backups) checkRetire(parameters []byte) ([]string, error) {
-	return backupActsOf(admin.RetireCluster, parameters)
-}
-
-func (a Backups) retire(ctx context.Context, g *admin.Grant, parameters []byte) (any, error) {
-	p, err := DecodeParameters[admin.RetireParameters](parameters)
-	if err != nil {
-		return nil, err
-	}
+func (a Backups) retire(ctx context.Context, g *admin.Grant, p admin.RetireParameters) (any, error) {
 	if err := a.HSM.Retire(ctx, g, p.Reason, a.Checkpoints.Sign); err != nil {
 		return nil, err
 	}

@@ -2,17 +2,15 @@ package requests
 
 import (
 	"context"
-	"crypto/sha256"
 	"errors"
 	"fmt"
-	"slices"
 	"strings"
 
 	"chancery/admin"
 	"chancery/audit"
 	"chancery/ca"
-	"chancery/ca/certprofile"
 	"chancery/ca/revocation"
+	"chancery/feature/request"
 )
 
 // Certificates issues certificates whose profile needs approval, and revokes more than one person may.
@@ -25,17 +23,17 @@ type Certificates struct {
 // Actions implements [Group].
 func (a Certificates) Actions() map[string]admin.Action {
 	return map[string]admin.Action{
-		admin.IssueCertificate: {Acts: issueActs, Execute: a.issueGranted},
-		admin.RevokeMany:       {Acts: a.checkRevokeCertificates, Execute: a.revokeCertificates},
+		admin.IssueCertificate: issueCertificate.Bind(request.Handler[admin.IssueParameters]{
+			Execute: a.issueGranted,
+		}),
+		admin.RevokeMany: revokeMany.Bind(request.Handler[admin.RevokeManyParameters]{
+			Check: a.checkRevokeCertificates, Execute: a.revokeCertificates,
+		}),
 	}
 }
 
 // issueGranted issues a certificate that officers approved.
-func (a Certificates) issueGranted(ctx context.Context, g *admin.Grant, parameters []byte) (any, error) {
-	p, err := DecodeParameters[admin.IssueParameters](parameters)
-	if err != nil {
-		return nil, err
-	}
+func (a Certificates) issueGranted(ctx context.Context, g *admin.Grant, p admin.IssueParameters) (any, error) {
 	prepared, err := a.Authority.Prepare(ctx, ca.Request{Profile: p.Profile, Issuer: p.Issuer, CSR: p.CSR, Requester: p.Requester, Grant: g,
 		Evidence: audit.Evidence{{Name: "request", Value: "by the officers' grant, asked for by " + p.Requester}}})
 	if err != nil {
@@ -49,22 +47,11 @@ func (a Certificates) issueGranted(ctx context.Context, g *admin.Grant, paramete
 }
 
 // checkRevokeCertificates refuses a request that is bound to fail, before any officer is asked.
-func (a Certificates) checkRevokeCertificates(parameters []byte) ([]string, error) {
-	p, err := DecodeParameters[admin.RevokeManyParameters](parameters)
-	if err != nil {
-		return nil, err
-	}
-	if err := revocation.MayRevokeFor(p.Cause); err != nil {
-		return nil, err
-	}
-	return Derive(admin.RevokeMany, parameters)
+func (a Certificates) checkRevokeCertificates(_ context.Context, p admin.RevokeManyParameters) error {
+	return revocation.MayRevokeFor(p.Cause)
 }
 
-func (a Certificates) revokeCertificates(ctx context.Context, g *admin.Grant, parameters []byte) (any, error) {
-	p, err := DecodeParameters[admin.RevokeManyParameters](parameters)
-	if err != nil {
-		return nil, err
-	}
+func (a Certificates) revokeCertificates(ctx context.Context, g *admin.Grant, p admin.RevokeManyParameters) (any, error) {
 	res, err := a.Revoker.RevokeChosen(ctx, g, p)
 	if err == nil && len(res.Failed) > 0 {
 		err = fmt.Errorf("%d of %d certificates were not revoked, the first is %s: %w",
@@ -108,20 +95,4 @@ func searchFirst(all []*ca.Certificate, n int) string {
 		serials = append(serials, c.Serial)
 	}
 	return "serial:0x" + strings.Join(serials, ",")
-}
-
-// issueActs reads what [admin.IssueCertificate] is to issue.
-func issueActs(parameters []byte) ([]string, error) {
-	p, err := DecodeParameters[admin.IssueParameters](parameters)
-	if err != nil {
-		return nil, err
-	}
-	asked, err := certprofile.RequestedNames(p.CSR)
-	if err != nil {
-		return nil, err
-	}
-	if !slices.Equal(asked, p.Asked) {
-		return nil, fmt.Errorf("asked: the CSR asks for %q, the parameters say %q", asked, p.Asked)
-	}
-	return []string{admin.IssueAct(p.Profile, p.Issuer, sha256.Sum256(p.CSR))}, nil
 }

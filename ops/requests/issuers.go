@@ -15,6 +15,7 @@ import (
 	"chancery/ca"
 	"chancery/ca/adopt"
 	"chancery/ca/revocation"
+	"chancery/feature/request"
 	"chancery/hsmstore"
 )
 
@@ -34,47 +35,55 @@ type Issuers struct {
 // Actions implements [Group].
 func (a Issuers) Actions() map[string]admin.Action {
 	return map[string]admin.Action{
-		admin.MakeIssuer:      {Acts: a.checkMakeIssuer, Execute: a.makeIssuer, Obstacle: a.readyToMake},
-		admin.CrossSign:       {Acts: a.checkCrossSign, Execute: a.crossSign, Obstacle: obstacle(a.readyToCrossSign)},
-		admin.SignSubordinate: {Acts: a.checkSubordinate, Execute: a.signSubordinate, Obstacle: obstacle(a.readyToSignSubordinate)},
-		admin.AdoptIssuer:     {Acts: a.checkAdoptIssuer, Execute: a.adoptIssuer},
-		admin.RevokeIssuer:    {Acts: a.checkRevokeIssuer, Execute: a.revokeIssuer},
+		admin.MakeIssuer: makeIssuer.Bind(request.Handler[admin.IssuerParameters]{
+			Check: a.checkMakeIssuer, Execute: a.makeIssuer, Obstacle: a.readyToMake,
+		}),
+		admin.CrossSign: crossSign.Bind(request.Handler[admin.CrossParameters]{
+			Check: a.checkCrossSign, Execute: a.crossSign, Obstacle: a.readyToCrossSign,
+		}),
+		admin.SignSubordinate: signSubordinate.Bind(request.Handler[admin.SubordinateParameters]{
+			Check: a.checkSubordinate, Execute: a.signSubordinate, Obstacle: a.readyToSignSubordinate,
+		}),
+		admin.AdoptIssuer: adoptIssuer.Bind(request.Handler[admin.AdoptIssuerParameters]{
+			Check: a.checkAdoptIssuer, Execute: a.adoptIssuer,
+		}),
+		admin.RevokeIssuer: revokeIssuer.Bind(request.Handler[admin.RevokeIssuerParameters]{
+			Check: a.checkRevokeIssuer, Execute: a.revokeIssuer,
+		}),
 	}
 }
 
 // checkMakeIssuer refuses a request that is bound to fail, before any officer is asked.
-func (a Issuers) checkMakeIssuer(parameters []byte) ([]string, error) {
-	p, _, _, err := issuerPlan(parameters)
-	if err != nil {
-		return nil, err
+func (a Issuers) checkMakeIssuer(ctx context.Context, p admin.IssuerParameters) error {
+	if _, _, err := issuerPlan(p); err != nil {
+		return err
 	}
+
 	for _, m := range a.HSM.Members() {
 		if slices.Contains(p.Members, m.Name) && m.State == hsmstore.Inactive {
-			return nil, &hsmstore.InactiveError{Member: m.Name}
+			return &hsmstore.InactiveError{Member: m.Name}
 		}
 	}
-	if err := a.requireActive(p.Parent); err != nil {
-		return nil, err
+	if err := a.requireActive(ctx, p.Parent); err != nil {
+		return err
 	}
-	return a.mayMake(parameters)
+	return a.mayMake(ctx, p)
 }
 
 // mayMake is checkMakeIssuer for a request that may wait for an offline parent.
-func (a Issuers) mayMake(parameters []byte) ([]string, error) {
-	p, key, spec, err := issuerPlan(parameters)
+func (a Issuers) mayMake(ctx context.Context, p admin.IssuerParameters) error {
+	key, spec, err := issuerPlan(p)
 	if err != nil {
-		return nil, err
+		return err
 	}
-	ctx := context.Background()
 	if p.KeyThere {
-		err = cmp.Or(a.notImported(ctx, p.Name), lacksOnlyGrant(a.Authority.Hierarchy.PrepareIssuer(ctx, nil, spec)))
-	} else if err = a.Authority.Hierarchy.MayMakeIssuer(ctx, spec, p.Algorithm); err == nil {
-		err = mayGenerate(a.HSM, key)
+		return cmp.Or(a.notImported(ctx, p.Name), lacksOnlyGrant(a.Authority.Hierarchy.PrepareIssuer(ctx, nil, spec)))
 	}
-	if err != nil {
-		return nil, err
+
+	if err := a.Authority.Hierarchy.MayMakeIssuer(ctx, spec, p.Algorithm); err != nil {
+		return err
 	}
-	return issuerActs(parameters)
+	return mayGenerate(a.HSM, key)
 }
 
 // notImported keeps an imported key from being taken for one that an interrupted request generated: the officers, who vote for a
@@ -101,8 +110,8 @@ func lacksOnlyGrant(_ *ca.Prepared, err error) error {
 
 // makeIssuer generates the key of an issuer and has its certificate signed. If the program ends in between, the key exists;
 // the next request says so (key_there), and no second one is generated.
-func (a Issuers) makeIssuer(ctx context.Context, g *admin.Grant, parameters []byte) (any, error) {
-	p, key, spec, err := issuerPlan(parameters)
+func (a Issuers) makeIssuer(ctx context.Context, g *admin.Grant, p admin.IssuerParameters) (any, error) {
+	key, spec, err := issuerPlan(p)
 	if err != nil {
 		return nil, err
 	}
@@ -119,25 +128,14 @@ func (a Issuers) makeIssuer(ctx context.Context, g *admin.Grant, parameters []by
 	return a.issueCA(ctx, prepared)
 }
 
-func (a Issuers) checkCrossSign(parameters []byte) ([]string, error) {
-	p, err := DecodeParameters[admin.CrossParameters](parameters)
-	if err != nil {
-		return nil, err
+func (a Issuers) checkCrossSign(ctx context.Context, p admin.CrossParameters) error {
+	if err := a.requireActive(ctx, p.By); err != nil {
+		return err
 	}
-	if err := a.requireActive(p.By); err != nil {
-		return nil, err
-	}
-	if err := lacksOnlyGrant(a.Authority.Hierarchy.PrepareCross(context.Background(), nil, p.By, p.Of, p.Profile)); err != nil {
-		return nil, err
-	}
-	return crossActs(parameters)
+	return lacksOnlyGrant(a.Authority.Hierarchy.PrepareCross(ctx, nil, p.By, p.Of, p.Profile))
 }
 
-func (a Issuers) crossSign(ctx context.Context, g *admin.Grant, parameters []byte) (any, error) {
-	p, err := DecodeParameters[admin.CrossParameters](parameters)
-	if err != nil {
-		return nil, err
-	}
+func (a Issuers) crossSign(ctx context.Context, g *admin.Grant, p admin.CrossParameters) (any, error) {
 	prepared, err := a.Authority.Hierarchy.PrepareCross(ctx, g, p.By, p.Of, p.Profile)
 	if err != nil {
 		return nil, err
@@ -146,22 +144,11 @@ func (a Issuers) crossSign(ctx context.Context, g *admin.Grant, parameters []byt
 }
 
 // checkSubordinate lets the request wait for an offline parent.
-func (a Issuers) checkSubordinate(parameters []byte) ([]string, error) {
-	p, err := DecodeParameters[admin.SubordinateParameters](parameters)
-	if err != nil {
-		return nil, err
-	}
-	if err := lacksOnlyGrant(a.Authority.Hierarchy.PrepareSubordinate(context.Background(), nil, p)); err != nil {
-		return nil, err
-	}
-	return []string{p.Act()}, nil
+func (a Issuers) checkSubordinate(ctx context.Context, p admin.SubordinateParameters) error {
+	return lacksOnlyGrant(a.Authority.Hierarchy.PrepareSubordinate(ctx, nil, p))
 }
 
-func (a Issuers) signSubordinate(ctx context.Context, g *admin.Grant, parameters []byte) (any, error) {
-	p, err := DecodeParameters[admin.SubordinateParameters](parameters)
-	if err != nil {
-		return nil, err
-	}
+func (a Issuers) signSubordinate(ctx context.Context, g *admin.Grant, p admin.SubordinateParameters) (any, error) {
 	prepared, err := a.Authority.Hierarchy.PrepareSubordinate(ctx, g, p)
 	if err != nil {
 		return nil, err
@@ -175,24 +162,15 @@ func (a Issuers) signSubordinate(ctx context.Context, g *admin.Grant, parameters
 }
 
 // checkAdoptIssuer refuses a request that is bound to fail, before any officer is asked.
-func (a Issuers) checkAdoptIssuer(parameters []byte) ([]string, error) {
-	spec, err := adoptedIssuer(parameters)
-	if err != nil {
-		return nil, err
-	}
-	ctx, cancel := context.WithTimeout(context.Background(), inspectTime)
+func (a Issuers) checkAdoptIssuer(ctx context.Context, p admin.AdoptIssuerParameters) error {
+	ctx, cancel := context.WithTimeout(ctx, inspectTime)
 	defer cancel()
-	if _, err := a.Adoptions.Adoptable(ctx, spec); err != nil {
-		return nil, err
-	}
-	return Derive(admin.AdoptIssuer, parameters)
+	_, err := a.Adoptions.Adoptable(ctx, adoptedIssuer(p))
+	return err
 }
 
-func (a Issuers) adoptIssuer(ctx context.Context, g *admin.Grant, parameters []byte) (any, error) {
-	spec, err := adoptedIssuer(parameters)
-	if err != nil {
-		return nil, err
-	}
+func (a Issuers) adoptIssuer(ctx context.Context, g *admin.Grant, p admin.AdoptIssuerParameters) (any, error) {
+	spec := adoptedIssuer(p)
 	if err := a.Adoptions.Adopt(ctx, g, spec); err != nil {
 		return nil, err
 	}
@@ -204,27 +182,14 @@ func (a Issuers) adoptIssuer(ctx context.Context, g *admin.Grant, parameters []b
 }
 
 // checkRevokeIssuer refuses a request that is bound to fail, before any officer is asked.
-func (a Issuers) checkRevokeIssuer(parameters []byte) ([]string, error) {
-	p, err := DecodeParameters[admin.RevokeIssuerParameters](parameters)
-	if err != nil {
-		return nil, err
-	}
+func (a Issuers) checkRevokeIssuer(ctx context.Context, p admin.RevokeIssuerParameters) error {
 	if len(p.Serials) > 0 {
-		err = lacksOnlyGrant(nil, a.Revoker.RevokeSubordinate(context.Background(), nil, p))
-	} else {
-		err = a.Revoker.MayRevokeIssuer(context.Background(), p.Name, p.Cause)
+		return lacksOnlyGrant(nil, a.Revoker.RevokeSubordinate(ctx, nil, p))
 	}
-	if err != nil {
-		return nil, err
-	}
-	return p.Acts(), nil
+	return a.Revoker.MayRevokeIssuer(ctx, p.Name, p.Cause)
 }
 
-func (a Issuers) revokeIssuer(ctx context.Context, g *admin.Grant, parameters []byte) (any, error) {
-	p, err := DecodeParameters[admin.RevokeIssuerParameters](parameters)
-	if err != nil {
-		return nil, err
-	}
+func (a Issuers) revokeIssuer(ctx context.Context, g *admin.Grant, p admin.RevokeIssuerParameters) (any, error) {
 	if len(p.Serials) > 0 {
 		return map[string]string{"revoked": p.Name}, a.Revoker.RevokeSubordinate(ctx, g, p)
 	}
@@ -232,8 +197,8 @@ func (a Issuers) revokeIssuer(ctx context.Context, g *admin.Grant, parameters []
 }
 
 // requireActive returns an error if an issuer's key is on an offline member which nobody has activated.
-func (a Issuers) requireActive(issuer string) error {
-	issuers, err := a.Authority.Registry.Issuers(context.Background())
+func (a Issuers) requireActive(ctx context.Context, issuer string) error {
+	issuers, err := a.Authority.Registry.Issuers(ctx)
 	if err != nil {
 		return err
 	}

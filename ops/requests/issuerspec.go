@@ -21,28 +21,25 @@ var (
 	issuerAlgorithms = slices.Concat(classicalIssuers, keyalg.MLDSA)
 )
 
-// issuerPlan reads the parameters of admin.MakeIssuer.
-func issuerPlan(parameters []byte) (p admin.IssuerParameters, key hsmstore.KeySpec, spec ca.IssuerSpec, err error) {
-	if p, err = DecodeParameters[admin.IssuerParameters](parameters); err != nil {
-		return p, key, spec, err
-	}
+// issuerPlan returns the key and the certificate that the parameters of admin.MakeIssuer ask for.
+func issuerPlan(p admin.IssuerParameters) (key hsmstore.KeySpec, spec ca.IssuerSpec, err error) {
 	subject, err := certprofile.SubjectDER(p.Subject)
 	if err != nil {
-		return p, key, spec, err
+		return key, spec, err
 	}
 	if !keyalg.Among(issuerAlgorithms, p.Algorithm) {
-		return p, key, spec, fmt.Errorf("algorithm %q cannot be used for issuers; allowed: %s",
+		return key, spec, fmt.Errorf("algorithm %q cannot be used for issuers; allowed: %s",
 			audit.Text(p.Algorithm, 64), strings.Join(issuerAlgorithms, ", "))
 	}
 	for _, name := range append([]string{p.Name, p.Parent}, p.Members...) {
 		if err := hsmconfig.CheckName("issuer or member", name); err != nil {
-			return p, key, spec, err
+			return key, spec, err
 		}
 	}
 	key = hsmstore.KeySpec{Name: p.Name, Purpose: audit.PurposeIssuer, Algorithm: p.Algorithm, Subject: subject, Members: p.Members}
 	spec = ca.IssuerSpec{Name: p.Name, Profile: p.Profile, KeyName: p.Name, RawSubject: subject, Parent: p.Parent}
 	spec.Limits, err = certprofile.ParseConstraints(p.Permit, p.Deny)
-	return p, key, spec, err
+	return key, spec, err
 }
 
 // IssuerAct returns the act that allows the certificate of a root or an intermediate to be signed.
@@ -53,8 +50,8 @@ func IssuerAct(i ca.IssuerSpec) string {
 	return admin.SignCAAct(i.Parent, i.Name)
 }
 
-func issuerActs(parameters []byte) ([]string, error) {
-	p, key, spec, err := issuerPlan(parameters)
+func issuerActs(p admin.IssuerParameters) ([]string, error) {
+	key, spec, err := issuerPlan(p)
 	if err != nil {
 		return nil, err
 	}
@@ -64,20 +61,7 @@ func issuerActs(parameters []byte) ([]string, error) {
 	return []string{key.Act(), IssuerAct(spec)}, nil
 }
 
-func crossActs(parameters []byte) ([]string, error) {
-	p, err := DecodeParameters[admin.CrossParameters](parameters)
-	if err != nil {
-		return nil, err
-	}
-	return []string{admin.CrossSignAct(p.By, p.Of)}, nil
-}
-
-// adoptedIssuer reads the parameters of admin.AdoptIssuer.
-func adoptedIssuer(parameters []byte) (adopt.Issuer, error) {
-	p, err := DecodeParameters[admin.AdoptIssuerParameters](parameters)
-	if err != nil {
-		return adopt.Issuer{}, err
-	}
+func adoptedIssuer(p admin.AdoptIssuerParameters) adopt.Issuer {
 	return adopt.Issuer{
 		Name:      p.Name,
 		KeyName:   p.Key,
@@ -88,7 +72,7 @@ func adoptedIssuer(parameters []byte) (adopt.Issuer, error) {
 		CRLThis:   p.CRLTime.Truncate(time.Second),
 		Revoked:   p.Revoked,
 		Renews:    p.Renews,
-	}, nil
+	}
 }
 
 // CheckFirstIssuer refuses an algorithm that the built-in profiles of issuers do not certify.

@@ -2,29 +2,33 @@ package requests
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"log/slog"
 
 	"chancery/admin"
 	"chancery/admin/policy"
+	"chancery/feature/request"
 	"chancery/hsmstore"
 	"chancery/hsmstore/versions"
 	"chancery/ops/keys"
-	"chancery/signing"
 )
 
 // KeyRotations adds versions to keys, schedules them and retires them.
 type KeyRotations struct {
-	Keys   Keys
-	Book   *policy.Book
-	Signer *signing.Signer
-	Log    *slog.Logger
+	Keys Keys
+	Book *policy.Book
+	// Certify issues the certificate of a key's current version, if such keys have one.
+	Certify func(ctx context.Context, key string) error
+	Log     *slog.Logger
 }
 
 // Actions implements [Group].
 func (a KeyRotations) Actions() map[string]admin.Action {
-	return map[string]admin.Action{admin.RotateKey: {Acts: a.check, Execute: a.rotate, Obstacle: obstacle(a.ready), Recheck: a.recheck}}
+	return map[string]admin.Action{
+		admin.RotateKey: rotateKey(a.Keys.Life.Purposes).Bind(request.Handler[keys.Rotation]{
+			Permit: a.permit, Check: bounded(a.recheck), Execute: a.rotate, Obstacle: a.ready, Recheck: a.recheck,
+		}),
+	}
 }
 
 // keyRotation is the parameters of admin.RotateKey, with the work that they stand for.
@@ -34,10 +38,8 @@ type keyRotation struct {
 	changes []policy.Change
 }
 
-func readKeyRotation(parameters []byte) (r keyRotation, err error) {
-	if r.Rotation, err = DecodeParameters[keys.Rotation](parameters); err != nil {
-		return r, err
-	}
+func workOf(p keys.Rotation) (r keyRotation, err error) {
+	r.Rotation = p
 	if r.specs, err = r.Specs(); err != nil {
 		return r, err
 	}
@@ -45,8 +47,8 @@ func readKeyRotation(parameters []byte) (r keyRotation, err error) {
 	return r, err
 }
 
-func keyRotationActs(parameters []byte) (list []string, err error) {
-	r, err := readKeyRotation(parameters)
+func keyRotationActs(p keys.Rotation) (list []string, err error) {
+	r, err := workOf(p)
 	if err != nil {
 		return nil, err
 	}
@@ -59,18 +61,22 @@ func keyRotationActs(parameters []byte) (list []string, err error) {
 	return list, nil
 }
 
-// check refuses a request that is bound to fail, before any officer is asked.
-func (a KeyRotations) check(parameters []byte) ([]string, error) {
-	ctx, cancel := context.WithTimeout(context.Background(), inspectTime)
-	defer cancel()
-	if err := a.recheck(ctx, parameters); err != nil {
-		return nil, err
-	}
-	return keyRotationActs(parameters)
+// bringsVersion reports whether a rotation has another version take over, now or later. That may be one that is prepared.
+func bringsVersion(p keys.Rotation) bool {
+	scheduled := p.Wish.EveryDays != nil && *p.Wish.EveryDays > 0
+	return len(p.Generate) > 0 || p.Wish.Now || scheduled
 }
 
-func (a KeyRotations) recheck(ctx context.Context, parameters []byte) error {
-	r, err := readKeyRotation(parameters)
+// permit lets the key of a feature that is off only lose versions, or its schedule.
+func (a KeyRotations) permit(_ context.Context, p keys.Rotation) error {
+	if !bringsVersion(p) {
+		return nil
+	}
+	return a.Keys.permit(p.Purpose)
+}
+
+func (a KeyRotations) recheck(ctx context.Context, p keys.Rotation) error {
+	r, err := workOf(p)
 	if err != nil {
 		return err
 	}
@@ -78,17 +84,17 @@ func (a KeyRotations) recheck(ctx context.Context, parameters []byte) error {
 	if err != nil {
 		return err
 	}
-	if err := k.Check(r.Rotation); err != nil {
+	if err := k.Check(a.Keys.Life.Purposes, r.Rotation); err != nil {
 		return err
 	}
 	set, err := a.Book.InForce(ctx)
 	if err != nil {
 		return err
 	}
-	newVersion := len(r.specs) > 0 || r.Wish.Now || r.Wish.EveryDays != nil && *r.Wish.EveryDays > 0 // also a prepared one
-	if d, _ := set.Find(signing.PolicyKind, r.Name); newVersion && !signing.SuppliedUntil(d.JSON).IsZero() {
-		return fmt.Errorf("the certificate of key %s comes from another CA, and would not fit a new version; generate another key, "+
-			"and have that CA certify it", r.Name)
+	if check := a.Keys.Life.Purposes.Named(k.Purpose).CheckNewVersion; check != nil && bringsVersion(p) {
+		if err := check(set, r.Name); err != nil {
+			return err
+		}
 	}
 	for _, spec := range r.specs {
 		if nameFree(a.Keys.HSM, spec.Name) != nil {
@@ -126,11 +132,11 @@ type RotatedKey struct {
 
 // rotate puts the schedule into force first, so that no new version is ever seen as a key of its own, or before its turn. If the
 // ceremony then fails, the key works as before, and the next request continues from there.
-func (a KeyRotations) rotate(ctx context.Context, g *admin.Grant, parameters []byte) (any, error) {
-	if err := a.recheck(ctx, parameters); err != nil {
+func (a KeyRotations) rotate(ctx context.Context, g *admin.Grant, p keys.Rotation) (any, error) {
+	if err := a.recheck(ctx, p); err != nil {
 		return nil, err
 	}
-	r, err := readKeyRotation(parameters)
+	r, err := workOf(p)
 	if err != nil {
 		return nil, err
 	}
@@ -159,7 +165,7 @@ func (a KeyRotations) rotate(ctx context.Context, g *admin.Grant, parameters []b
 		return nil, err
 	}
 	result.SPKI = fmt.Sprintf("%x", current.SPKIHash())
-	if _, err := a.Signer.Show(ctx, r.Name); err != nil && !errors.Is(err, signing.ErrNoKey) { // which issues its certificate
+	if err := a.Certify(ctx, r.Name); err != nil {
 		a.Log.Warn("the new version of a key has no certificate yet", "key", result.Key, "err", err)
 	}
 	return result, nil

@@ -13,10 +13,11 @@ import (
 	"chancery/audit"
 	"chancery/ca"
 	"chancery/ca/revocation"
+	"chancery/feature"
+	"chancery/feature/request"
 	"chancery/hsmstore"
 	"chancery/internal/refusal"
 	"chancery/ops/keys"
-	"chancery/signing"
 )
 
 // Keys generates, adopts, imports, repairs and destroys keys.
@@ -25,6 +26,7 @@ type Keys struct {
 	Authority *ca.Authority
 	Revoker   *revocation.Revoker
 	Life      keys.Service
+	On        feature.Set
 	InUse     func(key string) string // why a key must not be destroyed, or ""
 	// OlderNodes counts the running nodes that have an older version than this one.
 	OlderNodes func(context.Context) (int, error)
@@ -32,28 +34,44 @@ type Keys struct {
 
 // Actions implements [Group].
 func (a Keys) Actions() map[string]admin.Action {
+	purposes := a.Life.Purposes
 	return map[string]admin.Action{
-		admin.GenerateKey: {Acts: a.checkGenerateKey, Execute: a.generateKey, Obstacle: a.readyToGenerate},
-		admin.AdoptKey:    {Acts: a.checkAdoptKey, Execute: a.adoptKey, Obstacle: obstacle(a.readyToAdopt), Recheck: a.recheckAdopt},
-		admin.ImportKey:   {Acts: a.checkImportKey, Execute: a.importKey, Obstacle: a.readyToImport, Recheck: a.recheckImport},
-		admin.ExportKey:   {Acts: a.checkExportKey, Execute: a.exportKey, Obstacle: obstacle(a.readyToExport), Recheck: a.recheckExport},
-		admin.RepairKey:   {Acts: a.checkRepairKey, Execute: a.repairKey, Obstacle: obstacle(a.readyToRepair)},
-		admin.DestroyKey: {
-			Acts: a.checkDestroyKey, Execute: a.destroyKey, Obstacle: obstacle(a.readyToDestroy), Recheck: a.recheckDestroy,
-		},
+		admin.GenerateKey: generateKey(purposes).Bind(request.Handler[admin.KeyParameters]{
+			Permit: func(_ context.Context, p admin.KeyParameters) error { return a.permit(p.Purpose) },
+			Check:  a.CheckGenerate, Execute: a.generateKey, Obstacle: a.ReadyToGenerate,
+		}),
+		admin.AdoptKey: adoptKey.Bind(request.Handler[admin.AdoptParameters]{
+			Permit: func(_ context.Context, p admin.AdoptParameters) error { return a.permit(p.Purpose) },
+			Check:  a.checkAdoptKey, Execute: a.adoptKey, Obstacle: a.readyToAdopt, Recheck: a.recheckAdopt,
+		}),
+		admin.ImportKey: importKey(purposes).Bind(request.Handler[admin.ImportParameters]{
+			Permit: func(_ context.Context, p admin.ImportParameters) error { return a.permit(p.Purpose) },
+			Check:  a.checkImportKey, Execute: a.importKey, Obstacle: a.readyToImport, Recheck: a.recheckImport,
+		}),
+		admin.ExportKey: exportKey.Bind(request.Handler[admin.ExportParameters]{
+			Check: a.checkExportKey, Execute: a.exportKey, Obstacle: a.readyToExport, Recheck: a.recheckExport,
+		}),
+		admin.RepairKey: repairKey.Bind(request.Handler[admin.RepairParameters]{
+			Check: a.checkRepairKey, Execute: a.repairKey, Obstacle: a.readyToRepair,
+		}),
+		admin.DestroyKey: destroyKey.Bind(request.Handler[admin.DestroyParameters]{
+			Check: a.checkDestroyKey, Execute: a.destroyKey, Obstacle: a.readyToDestroy, Recheck: a.recheckDestroy,
+		}),
 	}
 }
 
-// checkGenerateKey refuses a request that is bound to fail, before any officer is asked.
-func (a Keys) checkGenerateKey(parameters []byte) ([]string, error) {
-	spec, err := keySpec(parameters)
+// permit refuses a new key for a feature that is off.
+func (a Keys) permit(purpose string) error {
+	return a.On.Require(a.Life.Purposes.Named(purpose).Feature)
+}
+
+// CheckGenerate refuses a key that could not be generated, before any officer is asked.
+func (a Keys) CheckGenerate(ctx context.Context, p admin.KeyParameters) error {
+	spec, err := keySpec(a.Life.Purposes, p)
 	if err != nil {
-		return nil, err
+		return err
 	}
-	if err := a.mayCreate(context.Background(), spec); err != nil {
-		return nil, err
-	}
-	return Derive(admin.GenerateKey, parameters)
+	return a.mayCreate(ctx, spec)
 }
 
 // mayCreate refuses a key that could not be generated, or would get no certificate.
@@ -61,7 +79,7 @@ func (a Keys) mayCreate(ctx context.Context, spec hsmstore.KeySpec) error {
 	if err := mayGenerate(a.HSM, spec); err != nil {
 		return err
 	}
-	profile := certificateProfiles[spec.Purpose]
+	profile := a.Life.Purposes.Named(spec.Purpose.String()).Profile
 	if profile == "" {
 		return nil
 	}
@@ -73,8 +91,8 @@ func (a Keys) mayCreate(ctx context.Context, spec hsmstore.KeySpec) error {
 }
 
 // generateKey carries out admin.GenerateKey.
-func (a Keys) generateKey(ctx context.Context, g *admin.Grant, parameters []byte) (any, error) {
-	spec, err := keySpec(parameters)
+func (a Keys) generateKey(ctx context.Context, g *admin.Grant, p admin.KeyParameters) (any, error) {
+	spec, err := keySpec(a.Life.Purposes, p)
 	if err != nil {
 		return nil, err
 	}
@@ -87,53 +105,55 @@ func (a Keys) generateKey(ctx context.Context, g *admin.Grant, parameters []byte
 }
 
 // checkAdoptKey does a dry run of the adoption, so that anything that would be refused is refused now.
-func (a Keys) checkAdoptKey(parameters []byte) ([]string, error) {
-	spec, p, err := adoptSpec(parameters)
+func (a Keys) checkAdoptKey(ctx context.Context, p admin.AdoptParameters) error {
+	spec, err := adoptSpec(a.Life.Purposes, p)
 	if err != nil {
-		return nil, err
+		return err
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), inspectTime)
+
+	ctx, cancel := context.WithTimeout(ctx, inspectTime)
 	defer cancel()
 	spec.DryRun = true
 	report, err := a.HSM.Lifecycle.Adopt(ctx, nil, spec)
 	if err != nil {
-		return nil, err
+		return err
 	}
-	acts, err := Derive(admin.AdoptKey, parameters)
-	if err == nil && report.Act != acts[0] {
-		err = fmt.Errorf("spki_sha256: the token holds a key other than %s", audit.Text(p.SPKI, 64))
+
+	acts, err := adoptKeyActs(p)
+	if err != nil {
+		return err
 	}
-	return acts, err
+	if report.Act != acts[0] {
+		return fmt.Errorf("spki_sha256: the token holds a key other than %s", audit.Text(p.SPKI, 64))
+	}
+	return nil
 }
 
-func (a Keys) adoptKey(ctx context.Context, g *admin.Grant, parameters []byte) (any, error) {
-	spec, _, err := adoptSpec(parameters)
+func (a Keys) adoptKey(ctx context.Context, g *admin.Grant, p admin.AdoptParameters) (any, error) {
+	spec, err := adoptSpec(a.Life.Purposes, p)
 	if err != nil {
 		return nil, err
 	}
 	return a.HSM.Lifecycle.Adopt(ctx, g, spec)
 }
 
-func (a Keys) checkImportKey(parameters []byte) ([]string, error) {
-	spec, session, err := importSpec(parameters)
+func (a Keys) checkImportKey(_ context.Context, p admin.ImportParameters) error {
+	spec, err := importSpec(a.Life.Purposes, p)
 	if err != nil {
-		return nil, err
+		return err
 	}
 	if err := keys.CheckArrival(spec.Name, spec.Purpose); err != nil {
-		return nil, err
+		return err
 	}
-	if err := a.HSM.Imports.CheckImport(session, spec); err != nil {
-		return nil, err
-	}
-	return Derive(admin.ImportKey, parameters)
+	return a.HSM.Imports.CheckImport(p.Session, spec)
 }
 
-func (a Keys) importKey(ctx context.Context, g *admin.Grant, parameters []byte) (any, error) {
-	spec, session, err := importSpec(parameters)
+func (a Keys) importKey(ctx context.Context, g *admin.Grant, p admin.ImportParameters) (any, error) {
+	spec, err := importSpec(a.Life.Purposes, p)
 	if err != nil {
 		return nil, err
 	}
-	k, err := a.HSM.Imports.FinishImport(ctx, g, session, spec)
+	k, err := a.HSM.Imports.FinishImport(ctx, g, p.Session, spec)
 	if err != nil {
 		return nil, err
 	}
@@ -141,59 +161,37 @@ func (a Keys) importKey(ctx context.Context, g *admin.Grant, parameters []byte) 
 	return map[string]string{"key": spec.Name, "spki_sha256": hex.EncodeToString(hash[:])}, nil
 }
 
-func (a Keys) checkRepairKey(parameters []byte) ([]string, error) {
-	p, err := DecodeParameters[admin.RepairParameters](parameters)
-	if err != nil {
-		return nil, err
-	}
+func (a Keys) checkRepairKey(_ context.Context, p admin.RepairParameters) error {
 	if err := a.requireKey(p.Name, ""); err != nil {
-		return nil, err
+		return err
 	}
 	for _, k := range a.HSM.Keys() {
 		if k.Name == p.Name && !slices.Contains(k.Members, p.Member) {
-			return nil, fmt.Errorf("member: key %s is not on HSM %q; its HSMs are %s",
+			return fmt.Errorf("member: key %s is not on HSM %q; its HSMs are %s",
 				p.Name, audit.Text(p.Member, 64), strings.Join(k.Members, ", "))
 		}
 	}
-	if err := a.HSM.Lifecycle.MayRepair(p.Name, p.Member); err != nil {
-		return nil, err
-	}
-	return Derive(admin.RepairKey, parameters)
+	return a.HSM.Lifecycle.MayRepair(p.Name, p.Member)
 }
 
-func (a Keys) repairKey(ctx context.Context, g *admin.Grant, parameters []byte) (any, error) {
-	p, err := DecodeParameters[admin.RepairParameters](parameters)
-	if err != nil {
-		return nil, err
-	}
+func (a Keys) repairKey(ctx context.Context, g *admin.Grant, p admin.RepairParameters) (any, error) {
 	return map[string]string{"key": p.Name, "member": p.Member}, a.HSM.Lifecycle.Repair(ctx, g, p.Name, p.Member)
 }
 
-func (a Keys) checkDestroyKey(parameters []byte) ([]string, error) {
-	p, err := DecodeParameters[admin.DestroyParameters](parameters)
-	if err != nil {
-		return nil, err
-	}
+func (a Keys) checkDestroyKey(ctx context.Context, p admin.DestroyParameters) error {
 	if why := a.InUse(p.Name); why != "" {
-		return nil, fmt.Errorf("name: key %s cannot be destroyed: %s", p.Name, why)
+		return fmt.Errorf("name: key %s cannot be destroyed: %s", p.Name, why)
 	}
 	if err := a.requireKey(p.Name, p.SPKI); err != nil {
-		return nil, err
+		return err
 	}
 	if err := a.HSM.Lifecycle.MayDestroy(p.Name); err != nil {
-		return nil, err
+		return err
 	}
-	if err := a.sparesOtherVersions(context.Background(), p.Name); err != nil {
-		return nil, err
-	}
-	return Derive(admin.DestroyKey, parameters)
+	return a.sparesOtherVersions(ctx, p.Name)
 }
 
-func (a Keys) destroyKey(ctx context.Context, g *admin.Grant, parameters []byte) (any, error) {
-	p, err := DecodeParameters[admin.DestroyParameters](parameters)
-	if err != nil {
-		return nil, err
-	}
+func (a Keys) destroyKey(ctx context.Context, g *admin.Grant, p admin.DestroyParameters) (any, error) {
 	if err := a.sparesOtherVersions(ctx, p.Name); err != nil {
 		return nil, err
 	}
@@ -207,15 +205,17 @@ func (a Keys) destroyKey(ctx context.Context, g *admin.Grant, parameters []byte)
 	return report, nil
 }
 
-// revokeCertificatesOf revokes those with which a destroyed key signed files. That of a timestamping key stays: verifiers would reject
-// every timestamp that it made.
+// revokeCertificatesOf revokes those with which a destroyed key signed files.
 func (a Keys) revokeCertificatesOf(ctx context.Context, spki string) error {
 	hash, err := spkiHash(spki)
 	if err != nil {
 		return err
 	}
-	for _, purpose := range []audit.Purpose{audit.PurposeCode, audit.PurposeDocument} {
-		if err := a.Revoker.RevokeOfKey(ctx, hash, signing.ProfileFor(purpose)); err != nil {
+	for _, purpose := range a.Life.Purposes {
+		if !purpose.RevokedWithKey {
+			continue
+		}
+		if err := a.Revoker.RevokeOfKey(ctx, hash, purpose.Profile); err != nil {
 			return err
 		}
 	}
@@ -243,23 +243,6 @@ func (a Keys) requireKey(name, spki string) error {
 		return nil
 	}
 	return fmt.Errorf("name: there is no key %q", audit.Text(name, 64))
-}
-
-// certificateProfiles are those under which this CA certifies its own keys. Without a certificate such a key signs
-// nothing.
-var certificateProfiles = map[audit.Purpose]string{
-	audit.PurposeDocument: signing.KeyProfile(audit.PurposeDocument), audit.PurposeCode: signing.KeyProfile(audit.PurposeCode),
-	audit.PurposeTimestamp: signing.KeyProfile(audit.PurposeTimestamp), audit.PurposeOCSP: ca.OCSPProfile,
-}
-
-// CertificateProfile returns the profile that certifies keys of the named purpose, or "".
-func CertificateProfile(purpose string) string {
-	for p, profile := range certificateProfiles {
-		if p.String() == purpose {
-			return profile
-		}
-	}
-	return ""
 }
 
 // mayGenerate refuses a key that the cluster could not generate.

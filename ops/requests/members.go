@@ -8,6 +8,7 @@ import (
 
 	"chancery/admin"
 	"chancery/audit"
+	"chancery/feature/request"
 	"chancery/hsmstore"
 )
 
@@ -23,36 +24,34 @@ type Members struct {
 // Actions implements [Group].
 func (a Members) Actions() map[string]admin.Action {
 	return map[string]admin.Action{
-		admin.AddMember:    {Acts: a.checkAddMember, Execute: a.addMember, Obstacle: obstacle(a.readyToAdd), Recheck: a.recheckAdd},
-		admin.RemoveMember: {Acts: a.checkRemoveMember, Execute: a.removeMember},
-		admin.SplitSOPIN:   {Acts: a.checkSplit, Execute: a.splitSOPIN, Obstacle: obstacle(a.readyToSplit)},
+		admin.AddMember: addMember.Bind(request.Handler[admin.MemberParameters]{
+			Check: a.checkAddMember, Execute: a.addMember, Obstacle: a.readyToAdd, Recheck: a.recheckAdd,
+		}),
+		admin.RemoveMember: removeMember.Bind(request.Handler[admin.RemoveParameters]{
+			Check: a.checkRemoveMember, Execute: a.removeMember,
+		}),
+		admin.SplitSOPIN: splitSOPIN.Bind(request.Handler[admin.SplitParameters]{
+			Check: a.checkSplit, Execute: a.splitSOPIN, Obstacle: a.readyToSplit,
+		}),
 	}
 }
 
-func (a Members) checkAddMember(parameters []byte) ([]string, error) {
-	p, err := DecodeParameters[admin.MemberParameters](parameters)
-	if err != nil {
-		return nil, err
-	}
-	ctx, cancel := context.WithTimeout(context.Background(), inspectTime)
+func (a Members) checkAddMember(ctx context.Context, p admin.MemberParameters) error {
+	ctx, cancel := context.WithTimeout(ctx, inspectTime)
 	defer cancel()
 	now, err := a.Tokens.Candidate(ctx, p.Name)
 	if err != nil {
-		return nil, err
+		return err
 	}
 	now.Why = p.Why // it is not a fact of the token
 	if now != p {
-		return nil, fmt.Errorf("name: the token of HSM %s is now %s by %s, but the request says %s by %s; ask for it again",
+		return fmt.Errorf("name: the token of HSM %s is now %s by %s, but the request says %s by %s; ask for it again",
 			p.Name, now.Serial, now.Manufacturer, audit.Text(p.Serial, 64), audit.Text(p.Manufacturer, 64))
 	}
-	return Derive(admin.AddMember, parameters)
+	return nil
 }
 
-func (a Members) addMember(ctx context.Context, g *admin.Grant, parameters []byte) (any, error) {
-	p, err := DecodeParameters[admin.MemberParameters](parameters)
-	if err != nil {
-		return nil, err
-	}
+func (a Members) addMember(ctx context.Context, g *admin.Grant, p admin.MemberParameters) (any, error) {
 	now, err := a.Tokens.Candidate(ctx, p.Name) // the configuration may have changed since the vote
 	if err != nil {
 		return nil, err
@@ -76,66 +75,50 @@ func (a Members) addMember(ctx context.Context, g *admin.Grant, parameters []byt
 	return map[string]any{"member": p.Name, "serial": p.Serial, "steps": steps}, err
 }
 
-func (a Members) checkRemoveMember(parameters []byte) ([]string, error) {
-	p, err := DecodeParameters[admin.RemoveParameters](parameters)
-	if err != nil {
-		return nil, err
-	}
+func (a Members) checkRemoveMember(_ context.Context, p admin.RemoveParameters) error {
 	for _, m := range a.HSM.Members() {
 		switch {
 		case m.Name != p.Name:
 		case m.Serial != p.Serial:
-			return nil, fmt.Errorf("serial: HSM %s has token %s", m.Name, m.Serial)
+			return fmt.Errorf("serial: HSM %s has token %s", m.Name, m.Serial)
 		case m.State != hsmstore.Out && m.State != hsmstore.Fenced && m.State != hsmstore.Absent:
-			return nil, fmt.Errorf("name: HSM %s is %s; drain or fence it first", m.Name, m.State)
+			return fmt.Errorf("name: HSM %s is %s; drain or fence it first", m.Name, m.State)
 		default:
 			if err := a.HSM.Membership.MayRemove(p.Name); err != nil {
-				return nil, err
+				return err
 			}
-			return Derive(admin.RemoveMember, parameters)
+			return nil
 		}
 	}
-	return nil, fmt.Errorf("name: there is no HSM %q", audit.Text(p.Name, 64))
+	return fmt.Errorf("name: there is no HSM %q", audit.Text(p.Name, 64))
 }
 
-func (a Members) removeMember(ctx context.Context, g *admin.Grant, parameters []byte) (any, error) {
-	p, err := DecodeParameters[admin.RemoveParameters](parameters)
-	if err != nil {
-		return nil, err
-	}
+func (a Members) removeMember(ctx context.Context, g *admin.Grant, p admin.RemoveParameters) (any, error) {
 	return map[string]string{"removed": p.Name}, a.HSM.Membership.RemoveMember(ctx, g, p.Name)
 }
 
-func (a Members) checkSplit(parameters []byte) ([]string, error) {
-	p, err := DecodeParameters[admin.SplitParameters](parameters)
+func (a Members) checkSplit(ctx context.Context, p admin.SplitParameters) error {
+	rosters, err := a.Rosters(ctx)
 	if err != nil {
-		return nil, err
-	}
-	rosters, err := a.Rosters(context.Background())
-	if err != nil {
-		return nil, err
+		return err
 	}
 	holders := rosters.Current().ShareHolders()
 	if p.Threshold < admin.MinQuorum || p.Threshold > admin.MaxQuorum || p.Threshold > len(holders) {
-		return nil, fmt.Errorf("threshold: %d of %d officers with a CLI key is not possible; M must be %d to %d",
+		return fmt.Errorf("threshold: %d of %d officers with a CLI key is not possible; M must be %d to %d",
 			p.Threshold, len(holders), admin.MinQuorum, admin.MaxQuorum)
 	}
 	if !slices.ContainsFunc(a.HSM.Members(), func(m hsmstore.MemberStatus) bool { return m.Name == p.Member }) {
-		return nil, fmt.Errorf("member: there is no HSM %q", audit.Text(p.Member, 64))
+		return fmt.Errorf("member: there is no HSM %q", audit.Text(p.Member, 64))
 	}
 	if a.DeviceSO(p.Member) {
-		return nil, fmt.Errorf(
+		return fmt.Errorf(
 			"member: the SO of %s is opened by the vendor's quorum at the device (so_pin: device), so there is no SO PIN to split; "+
 				"change who belongs to the quorum with the vendor's tools", p.Member)
 	}
-	return Derive(admin.SplitSOPIN, parameters)
+	return nil
 }
 
-func (a Members) splitSOPIN(ctx context.Context, g *admin.Grant, parameters []byte) (any, error) {
-	p, err := DecodeParameters[admin.SplitParameters](parameters)
-	if err != nil {
-		return nil, err
-	}
+func (a Members) splitSOPIN(ctx context.Context, g *admin.Grant, p admin.SplitParameters) (any, error) {
 	if err := a.HSM.Custody.SplitSOPIN(ctx, g, p.Member, p.Threshold); err != nil {
 		return nil, err
 	}

@@ -13,17 +13,6 @@ import (
 
 // This file has what requests wait for; see [admin.Action]. Parameters that cannot be read are no obstacle: the act fails.
 
-// obstacle makes that of an action from a check of its parameters.
-func obstacle[P any](check func(context.Context, admin.Effort, P) error) func(context.Context, admin.Effort, []byte) error {
-	return func(ctx context.Context, effort admin.Effort, parameters []byte) error {
-		p, err := DecodeParameters[P](parameters)
-		if err != nil {
-			return nil
-		}
-		return check(ctx, effort, p)
-	}
-}
-
 // nodesUpgraded keeps keys of later purposes and algorithms from older nodes, which know neither them nor the entries of their uses.
 func nodesUpgraded(ctx context.Context, olderNodes func(context.Context) (int, error), purpose, algorithm string) error {
 	known, _ := audit.ParsePurpose(purpose) // an unknown one is refused elsewhere
@@ -44,8 +33,9 @@ func allUpgraded(ctx context.Context, olderNodes func(context.Context) (int, err
 	return nil
 }
 
-func (a Keys) readyToGenerate(ctx context.Context, effort admin.Effort, parameters []byte) error {
-	spec, err := keySpec(parameters)
+// ReadyToGenerate returns what the generation of a key waits for.
+func (a Keys) ReadyToGenerate(ctx context.Context, effort admin.Effort, p admin.KeyParameters) error {
+	spec, err := keySpec(a.Life.Purposes, p)
 	if err != nil {
 		return nil
 	}
@@ -53,13 +43,13 @@ func (a Keys) readyToGenerate(ctx context.Context, effort admin.Effort, paramete
 	return errors.Join(nodes, a.HSM.Lifecycle.ReadyToGenerate(ctx, effort, spec))
 }
 
-func (a Keys) readyToImport(ctx context.Context, effort admin.Effort, parameters []byte) error {
-	spec, session, err := importSpec(parameters)
+func (a Keys) readyToImport(ctx context.Context, effort admin.Effort, p admin.ImportParameters) error {
+	spec, err := importSpec(a.Life.Purposes, p)
 	if err != nil {
 		return nil
 	}
 	nodes := nodesUpgraded(ctx, a.OlderNodes, spec.Purpose.String(), spec.Algorithm)
-	return errors.Join(nodes, a.HSM.Imports.ReadyToImport(ctx, effort, session, spec))
+	return errors.Join(nodes, a.HSM.Imports.ReadyToImport(ctx, effort, p.Session, spec))
 }
 
 func (a Keys) readyToAdopt(ctx context.Context, _ admin.Effort, p admin.AdoptParameters) error {
@@ -79,27 +69,27 @@ func (a Keys) readyToDestroy(_ context.Context, _ admin.Effort, p admin.DestroyP
 }
 
 // readyToSign returns what an issuer's key waits for. A lost one never comes back, so the act fails instead.
-func (a Issuers) readyToSign(issuer string) error {
-	if err := a.requireActive(issuer); !refusal.Is(err, refusal.WrongState) {
+func (a Issuers) readyToSign(ctx context.Context, issuer string) error {
+	if err := a.requireActive(ctx, issuer); !refusal.Is(err, refusal.WrongState) {
 		return err
 	}
 	return nil
 }
 
-func (a Issuers) readyToCrossSign(_ context.Context, _ admin.Effort, p admin.CrossParameters) error {
-	return a.readyToSign(p.By)
+func (a Issuers) readyToCrossSign(ctx context.Context, _ admin.Effort, p admin.CrossParameters) error {
+	return a.readyToSign(ctx, p.By)
 }
 
-func (a Issuers) readyToSignSubordinate(_ context.Context, _ admin.Effort, p admin.SubordinateParameters) error {
-	return a.readyToSign(p.Issuer)
+func (a Issuers) readyToSignSubordinate(ctx context.Context, _ admin.Effort, p admin.SubordinateParameters) error {
+	return a.readyToSign(ctx, p.Issuer)
 }
 
-func (a Issuers) readyToMake(ctx context.Context, effort admin.Effort, parameters []byte) error {
-	p, key, _, err := issuerPlan(parameters)
+func (a Issuers) readyToMake(ctx context.Context, effort admin.Effort, p admin.IssuerParameters) error {
+	key, _, err := issuerPlan(p)
 	if err != nil {
 		return nil
 	}
-	if err := a.readyToSign(p.Parent); err != nil {
+	if err := a.readyToSign(ctx, p.Parent); err != nil {
 		return err
 	}
 	if p.KeyThere {

@@ -12,11 +12,7 @@ import (
 
 // overtaken refuses a request to change policies of which one has changed since the ledger entry made. A request carries whole
 // documents, so it would undo that change.
-func (a Policies) overtaken(ctx context.Context, made uint64, parameters []byte) error {
-	p, err := policy.ReadParameters(parameters)
-	if err != nil {
-		return err
-	}
+func (a Policies) overtaken(ctx context.Context, made uint64, p policy.Parameters) error {
 	set, err := a.Book.InForce(ctx)
 	if err != nil {
 		return err

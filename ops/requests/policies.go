@@ -13,6 +13,7 @@ import (
 	"chancery/ca"
 	"chancery/ca/certprofile"
 	"chancery/feature"
+	"chancery/feature/request"
 	"chancery/hsmstore"
 	"chancery/internal/refusal"
 )
@@ -37,18 +38,10 @@ type Policies struct {
 
 // Actions implements [Group].
 func (a Policies) Actions() map[string]admin.Action {
-	check := func(parameters []byte) ([]string, error) {
-		p, err := policy.ReadParameters(parameters)
-		if err != nil {
-			return nil, err
-		}
-		if err := a.Check(context.Background(), p); err != nil {
-			return nil, err
-		}
-		return policy.Acts(parameters)
-	}
 	return map[string]admin.Action{
-		admin.ChangePolicy: {Acts: check, Execute: a.changePolicy, Overtaken: a.overtaken},
+		admin.ChangePolicy: changePolicy.Bind(request.Handler[policy.Parameters]{
+			Permit: a.permit, Check: a.Check, Execute: a.changePolicy, Overtaken: a.overtaken,
+		}),
 	}
 }
 
@@ -143,11 +136,7 @@ func defaultsToMLDSA(r *feature.Review) []string {
 		"would get, those for signing keys too", after.Issuer)}
 }
 
-func (a Policies) changePolicy(ctx context.Context, g *admin.Grant, parameters []byte) (any, error) {
-	p, err := policy.ReadParameters(parameters)
-	if err != nil {
-		return nil, err
-	}
+func (a Policies) changePolicy(ctx context.Context, g *admin.Grant, p policy.Parameters) (any, error) {
 	done := []string{}
 	for _, c := range p.Changes {
 		done = append(done, c.Kind+" "+c.Name)

@@ -48,6 +48,15 @@ func (a Policies) Check(ctx context.Context, p policy.Parameters) error {
 	return nil
 }
 
+// permit applies checkOn to a request that may have been made while a feature was still on.
+func (a Policies) permit(ctx context.Context, p policy.Parameters) error {
+	r, err := a.review(ctx, p.Changes)
+	if err != nil {
+		return err
+	}
+	return a.checkOn(r)
+}
+
 // checkOn refuses to set anything up for a feature that is off, or with one of its built-in profiles.
 func (a Policies) checkOn(r *feature.Review) error {
 	for _, c := range r.Changes {

@@ -21,7 +21,7 @@ func recheckOf(action admin.Action) func(context.Context, []byte) error {
 		if action.Recheck != nil {
 			err = action.Recheck(ctx, parameters)
 		} else {
-			_, err = action.Acts(parameters)
+			_, err = action.Acts(ctx, parameters)
 		}
 		if mayPass(err) {
 			return nil
@@ -41,28 +41,16 @@ func mayPass(err error) bool {
 	return slices.ContainsFunc(passing, func(target error) bool { return errors.Is(err, target) })
 }
 
-func (a Keys) recheckImport(_ context.Context, parameters []byte) error {
-	p, err := DecodeParameters[admin.ImportParameters](parameters)
-	if err != nil {
-		return err
-	}
+func (a Keys) recheckImport(_ context.Context, p admin.ImportParameters) error {
 	return cmp.Or(nameFree(a.HSM, p.Name), a.HSM.Imports.CheckSession(p.Session))
 }
 
-func (a Keys) recheckExport(ctx context.Context, parameters []byte) error {
-	p, err := DecodeParameters[admin.ExportParameters](parameters)
-	if err != nil {
-		return err
-	}
+func (a Keys) recheckExport(ctx context.Context, p admin.ExportParameters) error {
 	return cmp.Or(a.notDestroyed(p.Name), a.mayLeave(ctx, p.Name), a.HSM.Lifecycle.MayExport(p))
 }
 
 // recheckDestroy leaves out the waiting time, which takes a search of the ledger.
-func (a Keys) recheckDestroy(_ context.Context, parameters []byte) error {
-	p, err := DecodeParameters[admin.DestroyParameters](parameters)
-	if err != nil {
-		return err
-	}
+func (a Keys) recheckDestroy(_ context.Context, p admin.DestroyParameters) error {
 	return a.notDestroyed(p.Name)
 }
 
@@ -73,19 +61,11 @@ func (a Keys) notDestroyed(name string) error {
 	return nil
 }
 
-func (a Keys) recheckAdopt(_ context.Context, parameters []byte) error {
-	p, err := DecodeParameters[admin.AdoptParameters](parameters)
-	if err != nil {
-		return err
-	}
+func (a Keys) recheckAdopt(_ context.Context, p admin.AdoptParameters) error {
 	return nameFree(a.HSM, p.Name)
 }
 
-func (a Members) recheckAdd(ctx context.Context, parameters []byte) error {
-	p, err := DecodeParameters[admin.MemberParameters](parameters)
-	if err != nil {
-		return err
-	}
+func (a Members) recheckAdd(ctx context.Context, p admin.MemberParameters) error {
 	for _, m := range a.HSM.Members() {
 		if m.Name == p.Name && m.State != hsmstore.Out {
 			return fmt.Errorf("member %s is already in the cluster and is %s", m.Name, m.State)
@@ -94,10 +74,6 @@ func (a Members) recheckAdd(ctx context.Context, parameters []byte) error {
 	return a.HSM.Backups.NotRecipient(ctx, p.Serial)
 }
 
-func (a Backups) recheckDesignate(ctx context.Context, parameters []byte) error {
-	p, err := DecodeParameters[admin.RecipientParameters](parameters)
-	if err != nil {
-		return err
-	}
+func (a Backups) recheckDesignate(ctx context.Context, p admin.RecipientParameters) error {
 	return a.HSM.Backups.MayDesignate(ctx, p.Name, p.Serial)
 }

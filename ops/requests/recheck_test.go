@@ -21,7 +21,7 @@ func TestRecheckReportsOnlyWhatLasts(t *testing.T) {
 	} {
 		err := fmt.Errorf("checking: %w", cause)
 		for _, action := range []admin.Action{
-			{Acts: func([]byte) ([]string, error) { return nil, err }},
+			{Acts: func(context.Context, []byte) ([]string, error) { return nil, err }},
 			{Recheck: func(context.Context, []byte) error { return err }},
 		} {
 			if got := recheckOf(action)(t.Context(), nil); (got != nil) != lasts {

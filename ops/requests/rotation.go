@@ -2,13 +2,13 @@ package requests
 
 import (
 	"context"
-	"encoding/json/v2"
 	"errors"
 	"fmt"
 	"reflect"
 
 	"chancery/admin"
 	"chancery/admin/policy"
+	"chancery/feature/request"
 )
 
 // RotationParameters are the parameters of [admin.RotateIssuer]: all that puts a successor in an issuer's place, in one vote.
@@ -34,28 +34,27 @@ type Rotations struct {
 
 // Actions implements [Group].
 func (a Rotations) Actions() map[string]admin.Action {
-	return map[string]admin.Action{admin.RotateIssuer: {Acts: a.check, Execute: a.rotate, Obstacle: a.ready}}
+	return map[string]admin.Action{
+		admin.RotateIssuer: rotateIssuer.Bind(request.Handler[RotationParameters]{
+			Check: a.check, Execute: a.rotate, Obstacle: a.ready,
+		}),
+	}
 }
 
-// readRotation returns the parameters, and those of admin.MakeIssuer within them.
-func readRotation(parameters []byte) (p RotationParameters, issuer []byte, err error) {
-	if p, err = DecodeParameters[RotationParameters](parameters); err != nil {
-		return p, nil, err
+func readRotation(parameters []byte) (RotationParameters, error) {
+	p, err := admin.DecodeParameters[RotationParameters](parameters)
+	if err != nil {
+		return p, err
 	}
 	if p.Issuer == nil || p.Issuer.Name != p.Successor || p.Successor == p.Name {
-		return p, nil, errors.New("issuer must describe the successor, which needs a name of its own")
+		return p, errors.New("issuer must describe the successor, which needs a name of its own")
 	}
-	issuer, err = json.Marshal(p.Issuer)
-	return p, issuer, err
+	return p, nil
 }
 
-func rotationActs(parameters []byte) (list []string, err error) {
-	p, issuer, err := readRotation(parameters)
-	if err != nil {
-		return nil, err
-	}
+func rotationActs(p RotationParameters) (list []string, err error) {
 	if !p.Exists {
-		if list, err = issuerActs(issuer); err != nil {
+		if list, err = issuerActs(*p.Issuer); err != nil {
 			return nil, err
 		}
 	}
@@ -69,47 +68,36 @@ func rotationActs(parameters []byte) (list []string, err error) {
 }
 
 // check refuses a request that is bound to fail, before any officer is asked.
-func (a Rotations) check(parameters []byte) ([]string, error) {
-	p, issuer, err := readRotation(parameters)
-	if err != nil {
-		return nil, err
-	}
-	ctx, cancel := context.WithTimeout(context.Background(), inspectTime)
-	defer cancel()
-	if err := a.checkCurrent(ctx, p); err != nil {
-		return nil, err
+func (a Rotations) check(ctx context.Context, p RotationParameters) error {
+	if err := bounded(a.checkCurrent)(ctx, p); err != nil {
+		return err
 	}
 	for _, c := range p.Changes {
 		if _, err := a.Policies.Book.Canonical(c.Kind, c.Name, c.Document); err != nil {
-			return nil, fmt.Errorf("%s %s: %w", c.Kind, c.Name, err)
+			return fmt.Errorf("%s %s: %w", c.Kind, c.Name, err)
 		}
 	}
-	if !p.Exists {
-		if _, err := a.Issuers.mayMake(issuer); err != nil {
-			return nil, err
-		}
+
+	if p.Exists {
+		return nil
 	}
-	return rotationActs(parameters)
+	return a.Issuers.mayMake(ctx, *p.Issuer)
 }
 
 // ready returns what an approved rotation waits for. An older node would not read the settings that close the old issuer.
-func (a Rotations) ready(ctx context.Context, effort admin.Effort, parameters []byte) error {
-	p, issuer, err := readRotation(parameters)
-	if err != nil {
-		return err
-	}
+func (a Rotations) ready(ctx context.Context, effort admin.Effort, p RotationParameters) error {
 	if err := allUpgraded(ctx, a.OlderNodes); err != nil {
 		return err
 	}
 	if p.CrossSign {
-		if err := a.Issuers.readyToSign(p.Name); err != nil {
+		if err := a.Issuers.readyToSign(ctx, p.Name); err != nil {
 			return err
 		}
 	}
 	if p.Exists {
 		return nil
 	}
-	return a.Issuers.readyToMake(ctx, effort, issuer)
+	return a.Issuers.readyToMake(ctx, effort, *p.Issuer)
 }
 
 // checkCurrent refuses a rotation that was planned for another state. It carries whole policies, and would undo what officers
@@ -130,22 +118,18 @@ func (a Rotations) checkCurrent(ctx context.Context, p RotationParameters) error
 
 // rotate creates the successor and hands over to it. Wherever it is interrupted, the old issuer still works, and the next
 // request continues from there.
-func (a Rotations) rotate(ctx context.Context, g *admin.Grant, parameters []byte) (any, error) {
-	p, issuer, err := readRotation(parameters)
-	if err != nil {
-		return nil, err
-	}
+func (a Rotations) rotate(ctx context.Context, g *admin.Grant, p RotationParameters) (_ any, err error) {
 	if err := a.checkCurrent(ctx, p); err != nil {
 		return nil, err
 	}
 	result := map[string]any{"successor": p.Successor}
 	if !p.Exists {
-		if result["certificate"], err = a.Issuers.makeIssuer(ctx, g, issuer); err != nil {
+		if result["certificate"], err = a.Issuers.makeIssuer(ctx, g, *p.Issuer); err != nil {
 			return nil, err
 		}
 	}
 	if p.CrossSign {
-		if result["cross_certificate"], err = a.crossSign(ctx, g, p.Name, issuer); err != nil {
+		if result["cross_certificate"], err = a.crossSign(ctx, g, p.Name, *p.Issuer); err != nil {
 			return nil, err
 		}
 	}
@@ -161,8 +145,8 @@ func withSuccessor(p RotationParameters) RotationParameters {
 	return p
 }
 
-func (a Rotations) crossSign(ctx context.Context, g *admin.Grant, old string, issuer []byte) (any, error) {
-	_, _, spec, err := issuerPlan(issuer)
+func (a Rotations) crossSign(ctx context.Context, g *admin.Grant, old string, issuer admin.IssuerParameters) (any, error) {
+	_, spec, err := issuerPlan(issuer)
 	if err != nil {
 		return nil, err
 	}

@@ -8,53 +8,53 @@ import (
 	"slices"
 	"time"
 
-	"chancery/acme"
 	"chancery/admin"
-	"chancery/kms"
+	"chancery/feature"
+	"chancery/feature/connect"
+	"chancery/feature/request"
 	"chancery/ops/requests"
 )
 
 // Service plans and carries out [admin.ConnectProgram].
 type Service struct {
+	Declared feature.List
+	Features []feature.Running // also those that are off
+	On       feature.Set
+
 	Keys     requests.Keys
 	Policies requests.Policies
-	// Machines is made on demand, as it needs the board that this group is a part of.
-	Machines   *admin.Machines
-	NewBinding func(context.Context, acme.Binding) (acme.Binding, error)
-	Binding    func(ctx context.Context, id string) (acme.Binding, error)
+	Machines *admin.Machines
 	// SaveManifests writes the manifests that a new encryption key waits for, unless [requests.WithManifests] does.
 	// It returns their folder.
 	SaveManifests func(context.Context) (dir string, err error)
-	Stores        func(context.Context) ([]*kms.Store, error)
 	Dev           bool
 }
 
 // Planner is what the API and the console need of a [Service].
 type Planner interface {
-	Plan(ctx context.Context, requester string, w requests.Wish) (requests.ConnectParameters, error)
+	Plan(ctx context.Context, requester string, w connect.Wish) (connect.Parameters, error)
 	HasBackupToken(ctx context.Context) (bool, error)
-	UnusedAccountKey(ctx context.Context, r Result) (b acme.Binding, ok bool, err error)
-}
-
-// Result is what the act made.
-type Result struct {
-	Key         string `json:"key,omitzero"`
-	Account     string `json:"service_account,omitzero"`
-	Provisioner string `json:"provisioner,omitzero"`
-	AccountKey  string `json:"kid,omitzero"`
-	Manifests   string `json:"manifests,omitzero"` // folder on the server
+	Collect(ctx context.Context, site connect.Site, p connect.Parameters, r connect.Result) ([]connect.Recipe, error)
 }
 
 // Actions implements [requests.Group].
 func (s *Service) Actions() map[string]admin.Action {
-	return map[string]admin.Action{admin.ConnectProgram: {MayAsk: mayAsk, Acts: s.check, Obstacle: s.ready, Execute: s.connect}}
+	handler := request.Handler[connect.Parameters]{MayAsk: mayAsk, Check: s.check, Obstacle: s.ready, Execute: s.connect}
+	return map[string]admin.Action{admin.ConnectProgram: requests.Connect(s.Declared).Bind(handler)}
 }
 
-func mayAsk(requester string, parameters []byte) error {
-	p, err := requests.DecodeParameters[requests.ConnectParameters](parameters)
-	if err != nil {
-		return err
+// handler returns that of the feature which offers a use.
+func (s *Service) handler(use connect.Use) connect.Handler {
+	offering := s.Declared.Offering(use)
+	for _, f := range s.Features {
+		if f.Name == offering {
+			return f.Connect
+		}
 	}
+	return connect.Handler{}
+}
+
+func mayAsk(requester string, p connect.Parameters) error {
 	if requester != p.Owner && requester != admin.LoginProposer(p.Owner) {
 		return fmt.Errorf("owner: the credential belongs to its requester, which is %s", requester)
 	}
@@ -64,50 +64,48 @@ func mayAsk(requester string, parameters []byte) error {
 // checkTime bounds the reading of the database for a check.
 const checkTime = 20 * time.Second
 
-func (s *Service) check(parameters []byte) ([]string, error) {
-	ctx, cancel := context.WithTimeout(context.Background(), checkTime)
+func (s *Service) check(ctx context.Context, p connect.Parameters) error {
+	ctx, cancel := context.WithTimeout(ctx, checkTime)
 	defer cancel()
-	p, err := s.planned(ctx, parameters)
-	if err != nil {
-		return nil, err
+	if _, err := s.checkPlanned(ctx, p); err != nil {
+		return err
 	}
 	if p.IsFulfilled() {
-		return nil, ErrFulfilled
+		return ErrFulfilled
 	}
-	return p.Acts()
+	return nil
 }
 
 // ErrFulfilled refuses a request that would do nothing.
 var ErrFulfilled = errors.New("the provisioner is already in force like this")
 
-// planned reads parameters, which must be what their wish takes now.
-func (s *Service) planned(ctx context.Context, parameters []byte) (requests.ConnectParameters, error) {
-	p, err := requests.DecodeParameters[requests.ConnectParameters](parameters)
-	if err != nil {
-		return p, err
-	}
+// checkPlanned refuses parameters that are not what their wish takes now, and otherwise returns their offer.
+func (s *Service) checkPlanned(ctx context.Context, p connect.Parameters) (connect.Offer, error) {
 	now, err := s.Plan(ctx, p.Owner, p.Wish)
 	if err != nil {
-		return p, err
+		return connect.Offer{}, err
 	}
+
 	now.Why = p.Why
 	if !reflect.DeepEqual(now, p) {
-		return p, errors.New("the key or its policy has changed since this request was written; ask again")
+		return connect.Offer{}, errors.New("the key or its policy has changed since this request was written; ask again")
 	}
-	return p, nil
+	return s.Declared.Offers().Find(p.Use)
 }
 
-func (s *Service) ready(ctx context.Context, effort admin.Effort, parameters []byte) error {
-	p, err := requests.DecodeParameters[requests.ConnectParameters](parameters)
-	if err != nil {
-		return nil // the act fails
-	}
-	keys, err := p.NewKeys()
+// ready returns what the keys wait for. Parameters that make no sense are no obstacle: the act fails.
+func (s *Service) ready(ctx context.Context, effort admin.Effort, p connect.Parameters) error {
+	offer, err := s.Declared.Offers().Find(p.Use)
 	if err != nil {
 		return nil
 	}
+	keys, err := offer.NewKeys(p)
+	if err != nil {
+		return nil
+	}
+
 	for _, key := range keys {
-		if err := s.Keys.Actions()[admin.GenerateKey].Obstacle(ctx, effort, key); err != nil {
+		if err := s.Keys.ReadyToGenerate(ctx, effort, key); err != nil {
 			return err
 		}
 	}
@@ -116,28 +114,31 @@ func (s *Service) ready(ctx context.Context, effort admin.Effort, parameters []b
 
 // connect carries out the request. The policy comes first, so that the key is never without it, and the credential last, so that
 // a request that was interrupted can be made again under the same name.
-func (s *Service) connect(ctx context.Context, g *admin.Grant, parameters []byte) (any, error) {
-	p, err := s.planned(ctx, parameters)
+func (s *Service) connect(ctx context.Context, g *admin.Grant, p connect.Parameters) (any, error) {
+	offer, err := s.checkPlanned(ctx, p)
 	if err != nil {
 		return nil, err
 	}
-	if p.Use.PolicyKind() != "" {
-		return s.connectDevices(ctx, g, p)
+	if offer.Gives == connect.NoCredential {
+		return s.provision(ctx, g, offer, p)
 	}
-	if err := s.Policies.Book.Activate(ctx, g, p.Changes(), "officers"); err != nil {
+
+	if err := s.Policies.Book.Activate(ctx, g, offer.Changes(p), "officers"); err != nil {
 		return nil, err
 	}
-	if p.Use == requests.ACME {
-		return s.createAccountKey(ctx, g, p)
+	if offer.Gives == connect.Secret {
+		return s.handler(p.Use).Give(ctx, g, p)
 	}
-	if err := s.generateKeys(ctx, g, p); err != nil {
+
+	if err := s.generateKeys(ctx, g, offer, p); err != nil {
 		return nil, err
 	}
-	if _, err := s.Machines.Create(ctx, g, p.Machine()); err != nil {
+	if _, err := s.Machines.Create(ctx, g, offer.Machine(p)); err != nil {
 		return nil, err
 	}
-	result := Result{Key: p.Key, Account: p.Name}
-	if p.Use.Encrypts() && slices.Contains(p.Generate, p.Key) {
+
+	result := connect.Result{Key: p.Key, Account: p.Name}
+	if offer.Encrypts && slices.Contains(p.Generate, p.Key) {
 		if result.Manifests, err = s.SaveManifests(ctx); err != nil {
 			return nil, fmt.Errorf("key and service account exist, but the key encrypts nothing until a manifest is written: %w", err)
 		}
@@ -146,8 +147,8 @@ func (s *Service) connect(ctx context.Context, g *admin.Grant, parameters []byte
 }
 
 // generateKeys uses one ceremony, because a token accepts a warrant only once.
-func (s *Service) generateKeys(ctx context.Context, g *admin.Grant, p requests.ConnectParameters) error {
-	specs, err := p.KeySpecs()
+func (s *Service) generateKeys(ctx context.Context, g *admin.Grant, offer connect.Offer, p connect.Parameters) error {
+	specs, err := requests.KeysToConnect(s.Keys.Life.Purposes, offer, p)
 	if err != nil {
 		return err
 	}
@@ -158,24 +159,13 @@ func (s *Service) generateKeys(ctx context.Context, g *admin.Grant, p requests.C
 	return err
 }
 
-// connectDevices generates the key first: if that fails, the provisioner that was to be replaced still serves its devices.
-func (s *Service) connectDevices(ctx context.Context, g *admin.Grant, p requests.ConnectParameters) (any, error) {
-	if err := s.generateKeys(ctx, g, p); err != nil {
+// provision generates the keys first: if that fails, the provisioner that was to be replaced still serves its clients.
+func (s *Service) provision(ctx context.Context, g *admin.Grant, offer connect.Offer, p connect.Parameters) (any, error) {
+	if err := s.generateKeys(ctx, g, offer, p); err != nil {
 		return nil, err
 	}
-	if err := s.Policies.Book.Activate(ctx, g, p.Changes(), "officers"); err != nil {
+	if err := s.Policies.Book.Activate(ctx, g, offer.Changes(p), "officers"); err != nil {
 		return nil, err
 	}
-	return Result{Key: p.Key, Provisioner: p.Name}, nil
-}
-
-func (s *Service) createAccountKey(ctx context.Context, g *admin.Grant, p requests.ConnectParameters) (any, error) {
-	if err := g.Spend(p.AccountKeyAct()); err != nil {
-		return nil, err
-	}
-	b, err := s.NewBinding(ctx, acme.Binding{Provisioner: p.Name, Label: p.Name, Creator: p.Owner, Expires: time.Now().Add(p.Lifetime())})
-	if err != nil {
-		return nil, fmt.Errorf("the provisioner exists, but has no external account key: %w", err)
-	}
-	return Result{Provisioner: p.Name, AccountKey: b.ID}, nil
+	return connect.Result{Key: p.Key, Provisioner: p.Name}, nil
 }

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 
+	"chancery/cmd/features"
 	"chancery/ops/requests"
 	. "chancery/test/kit/consoletest"
 	"chancery/web/bodies"
@@ -23,8 +24,9 @@ func TestFaces(t *testing.T) {
 	f := NewFixture(t)
 	cfg := console.Config{Sessions: &kit.Sessions{Store: f.Sessions, Rosters: f.Board.Rosters}, PublicURL: f.Backend.PublicURL,
 		Bodies: bodies.New(bodies.DefaultLimits(1 << 30)), Now: f.Clock}
-	drafts := &approvals.Drafts{Board: f.Board, Acts: requests.Derive}
-	c, err := console.New(cfg, &serviceaccounts.Pages{Machines: f.Machines, Keys: f.Cluster.Keys, Drafts: drafts})
+	drafts := &approvals.Drafts{Board: f.Board, Acts: requests.Declared(features.All()).Derive}
+	offers := features.All().Offers()
+	c, err := console.New(cfg, &serviceaccounts.Pages{Machines: f.Machines, Keys: f.Cluster.Keys, Drafts: drafts, Offers: offers})
 	if err != nil {
 		t.Fatal(err)
 	}

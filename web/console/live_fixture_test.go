@@ -88,7 +88,7 @@ func newLiveConsole(t *testing.T) *liveConsole {
 	return h
 }
 
-func keyActs(parameters []byte) ([]string, error) {
+func keyActs(_ context.Context, parameters []byte) ([]string, error) {
 	var p admin.KeyParameters
 	if err := json.Unmarshal(parameters, &p); err != nil || p.Name == "" {
 		return nil, errors.New("name is missing")
@@ -97,7 +97,7 @@ func keyActs(parameters []byte) ([]string, error) {
 }
 
 func makeKey(_ context.Context, g *admin.Grant, parameters []byte) (any, error) {
-	acts, err := keyActs(parameters)
+	acts, err := keyActs(context.Background(), parameters)
 	if err != nil {
 		return nil, err
 	}

@@ -14,6 +14,7 @@ import (
 	"chancery/cmd/features"
 	"chancery/ops/notices"
 	"chancery/ops/requests"
+	"chancery/signing"
 )
 
 // buildBoard makes the board on which officers decide, with all that it can carry out.
@@ -75,13 +76,14 @@ func (s *servingCA) actions() map[string]admin.Action {
 	}
 	keys := requests.Keys{
 		HSM: s.hsm, Authority: s.authority, Revoker: s.revoker, Life: s.keyLife(), InUse: s.keyInUse, OlderNodes: s.db.OlderNodes,
+		On: s.on,
 	}
 	s.connections = s.newConnections(keys)
 
 	actions := requests.Table(
 		keys,
 		s.connections,
-		requests.KeyRotations{Keys: keys, Book: s.policies, Signer: s.files, Log: s.log},
+		requests.KeyRotations{Keys: keys, Book: s.policies, Certify: s.files.Certify, Log: s.log},
 		requests.Members{HSM: s.hsm, Tokens: s.tokens(), Rosters: s.db.People().Rosters, DeviceSO: s.cfg.DeviceSO, Log: s.log},
 		requests.Backups{HSM: s.hsm, Tokens: s.tokens(), Ledger: s.ledger, Checkpoints: s.checkpoint},
 		issuers,
@@ -89,7 +91,7 @@ func (s *servingCA) actions() map[string]admin.Action {
 		requests.Machines{Service: s.machines},
 		requests.Certificates{Authority: s.authority, Revoker: s.revoker, PublicURL: s.cfg.PublicURL},
 		s.policyActs(),
-		requests.Signatures{Signer: s.files},
+		requests.Features{All: s.allFeatures(), On: s.on},
 	)
 	return requests.WithManifests(actions, s.hsm, s.saveManifests)
 }
@@ -170,7 +172,7 @@ func (s *servingCA) proposalEnded(rec admin.Record, to admin.State, reason strin
 	if err != nil || p.Action != admin.SignFile {
 		return nil
 	}
-	o, err := requests.SigningOrder(rec.Parameters)
+	o, err := signing.SignFile.Decode(rec.Parameters)
 	if err != nil { // an older version may have accepted what this one does not; nobody waits for that any more
 		return nil
 	}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"path/filepath"
 
+	"chancery/cmd/features"
 	"chancery/ops/requests"
 	"chancery/ops/setup"
 )
@@ -11,8 +12,8 @@ import (
 // newConnections builds what connects programs.
 func (s *servingCA) newConnections(keys requests.Keys) *setup.Service {
 	return &setup.Service{
-		Keys: keys, Policies: s.policyActs(), Machines: s.machines, Binding: s.db.ACME().ACMEBinding, Dev: s.dev,
-		Stores: s.sealer.Stores, NewBinding: s.acme.Office.NewBinding,
+		Declared: features.All(), Features: s.allFeatures(), On: s.on,
+		Keys: keys, Policies: s.policyActs(), Machines: s.machines, Dev: s.dev,
 		SaveManifests: func(ctx context.Context) (string, error) {
 			if dir := s.backupDir(); dir != "" {
 				return dir, nil

@@ -100,7 +100,7 @@ func (s *servingCA) consoleParts() *consoleParts {
 		Find: s.ledgerView().findQuickly, Keys: s.hsm.Keys,
 		Rosters: s.board.Rosters, Request: s.board.Show, RequestOfGrant: s.db.People().ProposalOfGrant, Enrolments: s.enrolments.List,
 	}
-	return &consoleParts{drafts: &approvals.Drafts{Board: s.board, Acts: requests.Derive}, entries: entries}
+	return &consoleParts{drafts: &approvals.Drafts{Board: s.board, Acts: requests.Declared(features.All()).Derive}, entries: entries}
 }
 
 // consoleFaces lists the parts of the console that belong to no feature.
@@ -136,7 +136,7 @@ func (s *servingCA) consoleFaces(views certificates.SavedViews) []console.Face {
 			Life: s.keyLife(), Cluster: s.hsm, Lifecycle: s.sealer.Switch(s.hsm.Lifecycle), Imports: s.hsm.Imports,
 			Encryption: s.sealer.Show, InUse: s.keyInUse, OpenPGPKey: s.files.OpenPGPKey, Machines: s.machines.List,
 			Backups: s.db.Cluster().BackupHolders, ExportCAKeys: s.cfg.HSM.ExportCAKeys,
-			Issuers: s.authority.Registry.Issuers, Ledger: entries, Drafts: drafts, Purposes: requests.KeyPurposes,
+			Issuers: s.authority.Registry.Issuers, Ledger: entries, Drafts: drafts,
 		},
 		&cas.Pages{
 			Issuers: s.authority.Registry.Issuers, CRL: s.crls.CRL, Rotation: s.planner.Rotation,
@@ -155,8 +155,8 @@ func (s *servingCA) consoleFaces(views certificates.SavedViews) []console.Face {
 		&ledger.Pages{Ledger: entries, Keys: s.keyLife().List, Members: s.hsm.Members, Replacement: s.ledgerView().replacement},
 		&approvals.Pages{Board: s.board, Expiring: s.db.People().ProposalsExpiring, Drafts: drafts, Ledger: entries},
 		&officers.Pages{Ledger: entries, Rosters: s.board.Rosters, Enrolments: s.enrolments, Drafts: drafts},
-		&serviceaccounts.Pages{Machines: s.machines, Keys: s.hsm.Keys, Drafts: drafts},
-		&connect.Pages{Planner: s.connections, Keys: s.hsm.Keys, Request: s.board.Show, Drafts: drafts},
+		&serviceaccounts.Pages{Offers: features.All().Offers(), Machines: s.machines, Keys: s.hsm.Keys, Drafts: drafts},
+		&connect.Pages{Features: features.All(), On: s.on, Planner: s.connections, Keys: s.hsm.Keys, Request: s.board.Show, Drafts: drafts},
 		&use.Pages{Signer: s.files, Cipher: s.sealer, Keys: s.hsm.Keys},
 		&settings.Pages{Service: s.service(), Health: s.health.Report, Targets: s.cfg.NoticeSummaries()},
 		&logins.Pages{Logins: s.logins, Refused: s.ledger.Refused},

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"chancery/audit/activity"
+	"chancery/cmd/features"
 	"chancery/ops/keys"
 )
 
@@ -18,6 +19,6 @@ func (s *servingCA) keyLife() keys.Service {
 	ifDisabled := func(ctx context.Context, key string) []string { return s.health.Report(ctx).StopsWith(key) }
 	return keys.Service{
 		Keys: s.hsm.Keys, Policies: s.policies.InForce, Encryption: s.sealer.List, Activity: s.useCounter(), IfDisabled: ifDisabled,
-		Now: time.Now,
+		Purposes: keys.Purposes(features.All()), Now: time.Now,
 	}
 }

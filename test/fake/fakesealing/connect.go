@@ -4,28 +4,26 @@ import (
 	"cmp"
 	"context"
 
-	"chancery/acme"
 	"chancery/admin"
+	"chancery/feature/connect"
 	"chancery/internal/refusal"
-	"chancery/ops/requests"
-	"chancery/ops/setup"
 )
 
 // Planner grants every wish that has a name, on a server without keys and policies.
 type Planner struct{}
 
-func (Planner) Plan(_ context.Context, requester string, w requests.Wish) (requests.ConnectParameters, error) {
+func (Planner) Plan(_ context.Context, requester string, w connect.Wish) (connect.Parameters, error) {
 	if w.Name == "" {
-		return requests.ConnectParameters{}, refusal.New(refusal.BadProposal, "name", "the name is missing")
+		return connect.Parameters{}, refusal.New(refusal.BadProposal, "name", "the name is missing")
 	}
 	w.Key = cmp.Or(w.Key, w.Name)
-	return requests.ConnectParameters{Wish: w, Owner: requester}, nil
+	return connect.Parameters{Wish: w, Owner: requester}, nil
 }
 
 func (Planner) HasBackupToken(context.Context) (bool, error) { return false, nil }
 
-func (Planner) UnusedAccountKey(context.Context, setup.Result) (acme.Binding, bool, error) {
-	return acme.Binding{}, false, nil
+func (Planner) Collect(context.Context, connect.Site, connect.Parameters, connect.Result) ([]connect.Recipe, error) {
+	return nil, nil
 }
 
 // Connection returns a pending request of the admin token, under any ID.

@@ -6,6 +6,7 @@ import (
 
 	"chancery/admin/policy"
 	"chancery/audit/activity"
+	"chancery/cmd/features"
 	"chancery/hsmstore"
 	"chancery/ops/keys"
 )
@@ -14,6 +15,7 @@ import (
 func Life(list func() []hsmstore.KeyInfo) keys.Service {
 	return keys.Service{
 		Keys: list, Encryption: Service{}.List, Activity: Service{}, Now: func() time.Time { return when },
+		Purposes:   keys.Purposes(features.All()),
 		Policies:   func(context.Context) (*policy.Set, error) { return policy.NewSet(), nil },
 		IfDisabled: func(context.Context, string) []string { return nil },
 	}

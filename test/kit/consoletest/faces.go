@@ -138,7 +138,6 @@ func (f *Fixture) Faces(b Backend, open *kit.Sessions) []console.Face {
 			Life: f.keyLife(), Cluster: f.Cluster, Lifecycle: f.Cluster, Imports: f.Cluster, Encryption: fakesealing.Service{}.Show,
 			InUse: keyInUse, OpenPGPKey: openPGPKey, Machines: b.Machines.List, Backups: fakeBackups{f}.Holders,
 			Issuers: fakeHierarchy{}.Issuers, Ledger: b.Ledger, Drafts: drafts,
-			Purposes: []audit.Purpose{audit.PurposeCode, audit.PurposeDocument},
 		},
 		&cas.Pages{
 			Issuers: fakeHierarchy{}.Issuers, CRL: fakeHierarchy{}.CRL, Rotation: fakeHierarchy{}.Rotation,
@@ -165,8 +164,10 @@ func (f *Fixture) Faces(b Backend, open *kit.Sessions) []console.Face {
 		},
 		&approvals.Pages{Board: b.Board, Expiring: b.Expiring, Drafts: drafts, Ledger: b.Ledger},
 		&officers.Pages{Ledger: b.Ledger, Rosters: b.Board.Rosters, Enrolments: b.Enrolments, Drafts: drafts},
-		&serviceaccounts.Pages{Machines: b.Machines, Keys: f.Cluster.Keys, Drafts: drafts},
-		&connect.Pages{Planner: fakesealing.Planner{}, Keys: f.Cluster.Keys, Request: b.Board.Show, Drafts: drafts},
+		&serviceaccounts.Pages{Offers: features.All().Offers(), Machines: b.Machines, Keys: f.Cluster.Keys, Drafts: drafts},
+		&connect.Pages{
+			Features: features.All(), Planner: fakesealing.Planner{}, Keys: f.Cluster.Keys, Request: b.Board.Show, Drafts: drafts,
+		},
 		&use.Pages{Signer: refusingSigner{f.Signer}, Cipher: fakesealing.Service{}, Keys: f.Cluster.Keys},
 		&settings.Pages{Service: f.Service, Health: fakeHealth{f}.Report, Targets: []notices.TargetSummary{
 			{Name: "ops", To: "hooks.corp.example", Events: event.Subscribable[1:5]},

@@ -158,7 +158,7 @@ func (pg *Pages) newBinding(w http.ResponseWriter, r *kit.Request) error {
 			if err != nil { // the key is shown only now, so its lines do with an example
 				r.Site.Log.Warn("the names of a provisioner could not be read", "id", r.ID, "err", err)
 			}
-			d.Panes = v.Panes(r.Site.Shell.Site().ACMELines(b, domains))
+			d.Panes = v.Panes(acme.BindingLines(r.Site.Shell.Site(), b, domains))
 		}
 	}
 	v.SetEquivalent("acme eab list", "/api/v1/acme/eab")

@@ -55,7 +55,7 @@ func (t topic) thing() string {
 // wish says who wants what: "admin wants to create the encryption key billing."
 func wish(v *kit.View, p admin.Proposal, parameters []byte) string {
 	t, who := readTopic(parameters), v.Requester(p.Requester).String()
-	if intent := kit.IntentOf(p.Action, parameters); intent.Kind != "" {
+	if intent := v.Site.IntentOf(p.Action, parameters); intent.Kind != "" {
 		return v.IntentWish(intent, who)
 	}
 	for _, key := range []string{"wish." + p.Action + "." + t.Purpose, "wish." + p.Action} {

@@ -1,6 +1,7 @@
 package connect
 
 import (
+	"cmp"
 	"context"
 	"encoding/hex"
 	"encoding/json/v2"
@@ -11,11 +12,10 @@ import (
 
 	"chancery/admin"
 	"chancery/admin/policy"
-	"chancery/audit"
+	"chancery/feature"
+	"chancery/feature/connect"
 	"chancery/hsmstore"
 	"chancery/internal/refusal"
-	"chancery/kms"
-	"chancery/ops/requests"
 	"chancery/ops/setup"
 	"chancery/web/console/kit"
 	"chancery/web/console/urls"
@@ -25,45 +25,77 @@ import (
 var formFields = []string{"use", "name", "key", "purpose", "days", "aws", "vendor_backup", "domains", "profile", "reason"}
 
 type formData struct {
-	Kind     requests.Use // Encryption, Signing or ACME
+	Offer    connect.Offer // of the current tab
 	Tabs     []kit.Tab
 	Key      string
-	Keys     []string // that exist and suit the use
-	Uses     []kit.Choice
+	Keys     []string     // that exist and suit the use
+	Uses     []kit.Choice // if the tab has several
 	Purposes []kit.Choice
 	AskAWS   bool // AWS access keys need a key that does not exist yet
 	NoBackup bool
 	More     bool // the folded fields are shown
 }
 
+// tabs returns the offers that have a tab on the form. Those of features that are off have none.
+func (pg *Pages) tabs() connect.Offers {
+	return slices.DeleteFunc(pg.Features.Offers(), func(o connect.Offer) bool {
+		return o.Gives == connect.NoCredential || o.VariantOf != "" || !pg.On.Has(pg.Features.Offering(o.Use))
+	})
+}
+
+// defaultOffer returns that of the first tab. If there is no tab, it is one that is off, and so is the form.
+func (pg *Pages) defaultOffer() connect.Offer {
+	first, _ := append(pg.tabs(), pg.Features.Offers()...).Find("")
+	return first
+}
+
+// offer returns that of a use. An unknown use gets the zero value, and is refused when it is planned.
+func (pg *Pages) offer(use connect.Use) connect.Offer {
+	offer, _ := pg.Features.Offers().Find(use)
+	return offer
+}
+
 // formPage is GET /console/connect.
 func (pg *Pages) formPage(w http.ResponseWriter, r *kit.Request) error {
 	query := r.URL.Query()
-	return pg.showForm(w, r, http.StatusOK, r.View("machines", "connect.title", nil), requests.Use(query.Get("use")), query.Get("key"))
+	use := connect.Use(query.Get("use"))
+	if err := pg.On.Require(pg.Features.Offering(use)); err != nil {
+		return err
+	}
+	return pg.showForm(w, r, http.StatusOK, r.View("machines", "connect.title", nil), use, query.Get("key"))
 }
 
-func (pg *Pages) showForm(w http.ResponseWriter, r *kit.Request, status int, v *kit.View, use requests.Use, key string) error {
-	d := formData{Kind: requests.Encryption, Key: key, AskAWS: !v.Site.Dev}
-	if use == requests.Signing || use == requests.ACME {
-		d.Kind = use
+func (pg *Pages) showForm(w http.ResponseWriter, r *kit.Request, status int, v *kit.View, use connect.Use, key string) error {
+	current, err := pg.tabs().Find(cmp.Or(pg.offer(use).VariantOf, use))
+	if err != nil {
+		current = pg.defaultOffer()
 	}
-	for _, kind := range []requests.Use{requests.Encryption, requests.Signing, requests.ACME} {
-		name := string(kind)
-		tab := kit.Tab{Name: name, Text: v.Lang.Text("connect.tab." + name), To: urls.Connect.New(name, ""), Current: kind == d.Kind}
+
+	d := formData{Offer: current, Key: key, AskAWS: !v.Site.Dev && pg.On.Has(feature.Encryption)}
+	for _, o := range pg.tabs() {
+		name := string(o.Use)
+		tab := kit.Tab{Name: name, Text: v.Lang.Text("connect.tab." + name), To: urls.Connect.New(name, ""), Current: o.Use == current.Use}
 		d.Tabs = append(d.Tabs, tab)
 	}
-	for _, u := range []requests.Use{requests.Encryption, requests.EncryptOnly, requests.DecryptOnly} {
-		d.Uses = append(d.Uses, kit.Choice{Value: string(u), Text: v.Lang.Text("connect.use." + string(u)), Chosen: u == use})
+	for _, o := range pg.Features.Offers() {
+		if name := string(o.Use); cmp.Or(o.VariantOf, o.Use) == current.Use {
+			d.Uses = append(d.Uses, kit.Choice{Value: name, Text: v.Lang.Text("connect.use." + name), Chosen: o.Use == use})
+		}
 	}
-	for _, p := range setup.SigningPurposes {
-		d.Purposes = append(d.Purposes, kit.Choice{Value: p, Text: v.Lang.Text("connect.purpose." + p), Chosen: p == v.Sent("purpose")})
+	if len(current.Purposes) > 1 {
+		for _, p := range current.Purposes {
+			d.Purposes = append(d.Purposes, kit.Choice{Value: p, Text: v.Lang.Text("connect.purpose." + p), Chosen: p == v.Sent("purpose")})
+		}
 	}
+
 	for _, k := range pg.Keys() {
-		d.AskAWS = d.AskAWS && k.Name != kms.PepperKey
-		if name := setup.KeyName(k.Name); suits(k, d.Kind) && !slices.Contains(d.Keys, name) {
+		d.AskAWS = d.AskAWS && k.Name != connect.AWSKey
+		suits := k.State == hsmstore.KeyUsable && slices.Contains(current.Purposes, k.Purpose.String())
+		if name := setup.KeyName(k.Name); suits && !slices.Contains(d.Keys, name) {
 			d.Keys = append(d.Keys, name)
 		}
 	}
+
 	hasToken, err := pg.Planner.HasBackupToken(r.Context())
 	if err != nil {
 		return err
@@ -74,21 +106,15 @@ func (pg *Pages) showForm(w http.ResponseWriter, r *kit.Request, status int, v *
 	return bundle.Show(w, status, "form", v)
 }
 
-func suits(k hsmstore.KeyInfo, kind requests.Use) bool {
-	if kind == requests.Signing {
-		return k.State == hsmstore.KeyUsable && slices.Contains(setup.SigningPurposes, k.Purpose.String())
-	}
-	return k.State == hsmstore.KeyUsable && k.Purpose == audit.PurposeSealing
-}
-
 // review is POST /console/connect: it drafts the request, and leaves the program's token with the browser.
 func (pg *Pages) review(w http.ResponseWriter, r *kit.Request) error {
 	field := func(name string) string { return strings.TrimSpace(r.Fields.Get(name)) }
-	wish := requests.Wish{
-		Name: field("name"), Use: requests.Use(field("use")), Key: field("key"), Purpose: field("purpose"), Profile: field("profile"),
-		AWS: field("aws") != "", VendorBackup: field("vendor_backup") != "", Domains: setup.Domains(field("domains")),
+	wish := connect.Wish{
+		Name: field("name"), Use: connect.Use(field("use")), Key: field("key"), Purpose: field("purpose"), Profile: field("profile"),
+		AWS: field("aws") != "", VendorBackup: field("vendor_backup") != "", Domains: connect.Domains(field("domains")),
 	}
-	if wish.Use.PolicyKind() != "" { // these are not programs, and have forms of their own
+	offer := pg.offer(wish.Use)
+	if offer.Gives == connect.NoCredential { // these are not programs, and have forms of their own
 		return kit.ErrBadForm
 	}
 	if days := field("days"); days != "" {
@@ -99,9 +125,9 @@ func (pg *Pages) review(w http.ResponseWriter, r *kit.Request) error {
 		wish.Days = n
 	}
 	token := admin.PlanToken()
-	if wish.Use != requests.ACME {
+	if offer.Gives == connect.Token {
 		wish.TokenDigest = admin.TokenDigest(token)
-		wish.AWS = wish.AWS || slices.ContainsFunc(pg.Keys(), func(k hsmstore.KeyInfo) bool { return k.Name == kms.PepperKey })
+		wish.AWS = wish.AWS || slices.ContainsFunc(pg.Keys(), func(k hsmstore.KeyInfo) bool { return k.Name == connect.AWSKey })
 	}
 	p, err := pg.Planner.Plan(r.Context(), r.Session.Principal.Requester(), wish)
 	if refused := refusal.As(err); refused != nil && slices.Contains(formFields, refused.Field) && refused.Field != "use" {
@@ -112,7 +138,7 @@ func (pg *Pages) review(w http.ResponseWriter, r *kit.Request) error {
 	if err != nil {
 		return err
 	}
-	if p.Use != requests.ACME {
+	if offer.Gives == connect.Token {
 		kit.KeepToken(w, token)
 	}
 	return pg.Drafts.SubmittedTo(urls.Connect.Submit()).Show(w, r, "machines", admin.ConnectProgram, p)
@@ -124,14 +150,15 @@ func (pg *Pages) submit(w http.ResponseWriter, r *kit.Request) error {
 	if err != nil {
 		return kit.ErrBadForm
 	}
-	p, err := requests.DecodeParameters[requests.ConnectParameters](parameters)
+	p, err := admin.DecodeParameters[connect.Parameters](parameters)
 	if err != nil {
 		return kit.ErrBadForm
 	}
-	if r.Fields.Get("action") != admin.ConnectProgram || p.Use.PolicyKind() != "" { // this route vouches for what it submits
+	offer := pg.offer(p.Use)
+	if r.Fields.Get("action") != admin.ConnectProgram || offer.Gives == connect.NoCredential { // this route vouches for what it submits
 		return kit.ErrBadForm
 	}
-	if p.Use != requests.ACME {
+	if offer.Gives == connect.Token {
 		token := r.KeptToken(p.TokenDigest)
 		if token == "" {
 			return kit.Failure{Status: http.StatusConflict, Text: "error.tokenGone"}
@@ -146,23 +173,25 @@ func (pg *Pages) submit(w http.ResponseWriter, r *kit.Request) error {
 }
 
 // explain tells the officers what the program gets.
-func explain(ctx context.Context, v *kit.View, parameters []byte) ([]kit.Explanation, error) {
-	p, err := requests.DecodeParameters[requests.ConnectParameters](parameters)
+func (pg *Pages) explain(ctx context.Context, v *kit.View, parameters []byte) ([]kit.Explanation, error) {
+	p, err := admin.DecodeParameters[connect.Parameters](parameters)
 	if err != nil {
 		return nil, nil
 	}
-	explainUse := explainProgram
-	switch p.Use {
-	case requests.Devices:
-		explainUse = explainDevices
-	case requests.SSH:
-		explainUse = explainSSH
+
+	offer := pg.offer(p.Use)
+	var e kit.Explanation
+	if own, declared := v.Site.Setup(p.Use); declared {
+		e = own.Explain(v, p)
+	} else {
+		e = explainProgram(v, offer, p)
 	}
-	e := explainUse(v, p)
-	if p.Changes() == nil {
+
+	changes := offer.Changes(p)
+	if changes == nil {
 		return []kit.Explanation{e}, nil
 	}
-	change, err := json.Marshal(policy.Parameters{Changes: p.Changes()})
+	change, err := json.Marshal(policy.Parameters{Changes: changes})
 	if err != nil {
 		return nil, err
 	}
@@ -170,10 +199,10 @@ func explain(ctx context.Context, v *kit.View, parameters []byte) ([]kit.Explana
 	return append([]kit.Explanation{e}, more...), err
 }
 
-func explainProgram(v *kit.View, p requests.ConnectParameters) kit.Explanation {
+func explainProgram(v *kit.View, offer connect.Offer, p connect.Parameters) kit.Explanation {
 	e := kit.Explanation{Title: v.Lang.Text("connect.gets", kit.Sanitize(p.Name, 64))}
 	v.AddRows(&e, "connect.may", v.Label("connect.use.", string(p.Use)), "connect.domains", strings.Join(p.Domains, ", "))
-	if p.Use != requests.ACME {
+	if offer.Gives == connect.Token {
 		text := "connect.existingKey"
 		if slices.Contains(p.Generate, p.Key) {
 			text = "connect.newKey"
@@ -187,7 +216,7 @@ func explainProgram(v *kit.View, p requests.ConnectParameters) kit.Explanation {
 		v.AddRows(&e, "nav.backups", v.Lang.Text("connect.vendorBackup"))
 	}
 	credential := "connect.token"
-	if p.Use == requests.ACME {
+	if offer.Gives == connect.Secret {
 		credential = "connect.accountKey"
 	}
 	v.AddRows(&e, "connect.credential", v.Lang.Text(credential, p.Days, kit.Person(p.Owner)))

@@ -7,6 +7,7 @@ import (
 	"embed"
 
 	"chancery/admin"
+	"chancery/feature"
 	"chancery/hsmstore"
 	"chancery/ops/setup"
 	"chancery/web/console/approvals"
@@ -21,6 +22,9 @@ var bundle = kit.NewBundle(files)
 
 // Pages is this face of the console.
 type Pages struct {
+	Features feature.List
+	On       feature.Set
+
 	Planner setup.Planner
 	Keys    func() []hsmstore.KeyInfo
 	Request func(ctx context.Context, id string) (*admin.Approval, error)
@@ -32,7 +36,10 @@ func (pg *Pages) Table() kit.Table {
 	return kit.Table{
 		Bundle: bundle,
 		Routes: []kit.Route{
-			{Path: "/console/connect", Permission: admin.Propose, Get: pg.formPage, Post: pg.review, Fields: formFields},
+			{
+				Path: "/console/connect", Permission: admin.Propose, Feature: pg.Features.Offering(pg.defaultOffer().Use),
+				Get: pg.formPage, Post: pg.review, Fields: formFields,
+			},
 			{
 				Path: "/console/connect/ask", Permission: admin.Propose,
 				Post: pg.submit, MaxForm: kit.LongForm, Fields: approvals.SubmitFields,
@@ -41,7 +48,7 @@ func (pg *Pages) Table() kit.Table {
 			{Path: "/console/connect/{id}/saved", Permission: admin.Propose, Post: pg.saved},
 		},
 		Unlisted:   []kit.MenuItem{{Text: "connect.title", AnyOf: []admin.Permission{admin.Propose}, To: urls.Connect.New("", "")}},
-		Explainers: map[string]kit.Explainer{admin.ConnectProgram: explain},
+		Explainers: map[string]kit.Explainer{admin.ConnectProgram: pg.explain},
 		Reporters:  map[string]kit.Reporter{admin.ConnectProgram: report},
 	}
 }

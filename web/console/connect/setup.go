@@ -5,8 +5,8 @@ import (
 	"net/http"
 
 	"chancery/admin"
+	"chancery/feature/connect"
 	"chancery/internal/refusal"
-	"chancery/ops/requests"
 	"chancery/ops/setup"
 	"chancery/web/console/kit"
 	"chancery/web/console/urls"
@@ -14,7 +14,7 @@ import (
 
 // setupData is the page that follows a request until the program works.
 type setupData struct {
-	requests.ConnectParameters
+	setup.Connection
 	ID         string
 	State      admin.State
 	Have, Want int // approvals
@@ -38,14 +38,14 @@ func (pg *Pages) setup(w http.ResponseWriter, r *kit.Request) error {
 	if err != nil {
 		return err
 	}
-	p, result, err := setup.Read(a, r.Session.Principal.Requester())
+	p, err := setup.Read(pg.Features.Offers(), a, r.Session.Principal.Requester())
 	if refusal.Is(err, refusal.NoSuchItem) {
 		return kit.RedirectPage(w, r, urls.Approvals.Show(a.ID))
 	}
 	if err != nil {
 		return err
 	}
-	d := setupData{ConnectParameters: p, ID: a.ID, State: a.State, Want: a.Quorum, Manifests: kit.Untrusted(result.Manifests)}
+	d := setupData{Connection: p, ID: a.ID, State: a.State, Want: a.Quorum, Manifests: kit.Untrusted(p.Result.Manifests)}
 	d.Problem = kit.Untrusted(a.Reason + a.Obsolete)
 	if d.Problem == "" {
 		d.Problem = kit.Untrusted(a.WaitsFor)
@@ -65,14 +65,15 @@ func (pg *Pages) setup(w http.ResponseWriter, r *kit.Request) error {
 	d.Buttons = []kit.ActionLink{{ID: "request", Text: v.Lang.Text("connect.request"), To: urls.Approvals.Show(a.ID)}}
 	site := r.Site.Shell.Site()
 	if d.Token = r.KeptToken(p.TokenDigest); d.Token != "" && (d.Open() || d.State == admin.Done) {
-		d.Panes = v.Panes(site.Lines(p.Wish, setup.Credential{Token: d.Token}))
+		d.Panes = v.Panes(pg.Features.Offers().Lines(site, p.Wish, connect.Credential{Token: d.Token}))
 	}
-	key, unused, err := pg.Planner.UnusedAccountKey(r.Context(), result)
+	withSecret, err := pg.Planner.Collect(r.Context(), site, p.Parameters, p.Result)
 	if err != nil {
 		return err
 	}
-	if d.Confirm = unused && !r.Session.IsFresh(v.Now); unused && !d.Confirm {
-		d.Panes = v.Panes(site.ACMELines(key, p.Domains))
+	d.Confirm = withSecret != nil && !r.Session.IsFresh(v.Now)
+	if withSecret != nil && !d.Confirm {
+		d.Panes = v.Panes(withSecret)
 	}
 	return bundle.Show(w, http.StatusOK, "setup", v)
 }
@@ -83,7 +84,7 @@ func (pg *Pages) saved(w http.ResponseWriter, r *kit.Request) error {
 	if err != nil {
 		return err
 	}
-	p, _, err := setup.Read(a, r.Session.Principal.Requester())
+	p, err := setup.Read(pg.Features.Offers(), a, r.Session.Principal.Requester())
 	if err != nil {
 		return err
 	}
@@ -93,16 +94,14 @@ func (pg *Pages) saved(w http.ResponseWriter, r *kit.Request) error {
 
 // report tells the page of a request what it has made.
 func report(_ context.Context, v *kit.View, a *admin.Approval) (kit.Outcome, error) {
-	p, err := requests.DecodeParameters[requests.ConnectParameters](a.Parameters)
+	p, err := admin.DecodeParameters[connect.Parameters](a.Parameters)
 	if err != nil {
 		return kit.Outcome{}, err
 	}
-	switch p.Use {
-	case requests.Devices:
-		return reportDevices(v, p), nil
-	case requests.SSH:
-		return reportSSH(v, p), nil
+	if own, declared := v.Site.Setup(p.Use); declared {
+		return own.Report(v, p), nil
 	}
+
 	out := kit.Outcome{Text: v.Lang.Text("connect.done", kit.Untrusted(p.Name))}
 	if p.Owner == v.Session.Principal.Requester() {
 		out.Links = append(out.Links, kit.ActionLink{Text: v.Lang.Text("connect.paste"), To: urls.Connect.Show(a.ID), Main: true})

@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"chancery/enrol/devices"
+	"chancery/enrol/namerules"
 	"chancery/internal/refusal"
-	"chancery/ops/setup"
 	"chancery/web/console/kit"
 	"chancery/web/console/urls"
 )
@@ -58,7 +58,7 @@ func (pg *Pages) invite(w http.ResponseWriter, r *kit.Request) error {
 	}
 	ctx, cancel := r.Detach()
 	defer cancel()
-	wish := devices.Wish{Provisioner: v.Sent("provisioner"), Names: setup.Names(v.Sent("names")), Lifetime: time.Duration(days) * day}
+	wish := devices.Wish{Provisioner: v.Sent("provisioner"), Names: namerules.Split(v.Sent("names")), Lifetime: time.Duration(days) * day}
 	i, err := pg.Devices.Invite(ctx, r.Session.Principal, wish)
 	if refused := refusal.As(err); refused != nil {
 		field := "names"

@@ -14,6 +14,7 @@ import (
 	"chancery/enrol/devices"
 	"chancery/feature"
 	"chancery/feature/checkup"
+	"chancery/feature/connect"
 	"chancery/ops/setup"
 	"chancery/web/console/approvals"
 	"chancery/web/console/kit"
@@ -68,6 +69,7 @@ func (pg *Pages) Table() kit.Table {
 			{Text: "devices.invite", AnyOf: []admin.Permission{admin.IssueCertificates}, To: urls.Devices.Invite()},
 			{Text: "refusals.devices", AnyOf: []admin.Permission{admin.ReadCertificates}, To: urls.Devices.Refusals()},
 		},
+		Setups: map[connect.Use]kit.Setup{devices.Use: {Intent: "enrol-devices", Explain: explainSetup, Report: reportSetup}},
 		PolicyHomes: map[string]kit.PolicyHome{
 			devices.PolicyKind: {Page: "devices", Text: "nav.devices", Permission: admin.ReadCertificates, To: urls.Devices.List()},
 		},

@@ -6,8 +6,9 @@ import (
 
 	"chancery/admin"
 	"chancery/audit"
+	"chancery/enrol/devices"
+	"chancery/feature/connect"
 	"chancery/internal/refusal"
-	"chancery/ops/requests"
 	"chancery/ops/setup"
 	"chancery/web/console/kit"
 )
@@ -36,14 +37,14 @@ func (pg *Pages) setup(w http.ResponseWriter, r *kit.Request) error {
 		v.Reject(field, v.Lang.Message(english))
 		return showSetup(w, http.StatusUnprocessableEntity, v)
 	}
-	document, err := setup.DeviceWish{
+	document, err := devices.Outline{
 		Names: []string{field("names")}, Protocols: strings.Split(field("protocols"), ","),
 		Profile: field("profile"), Issuer: field("issuer"), Key: field("key"),
 	}.Document()
 	if err != nil { // the text is not UTF-8
 		return kit.ErrBadForm
 	}
-	wish := requests.Wish{Name: field("name"), Use: requests.Devices, Provisioner: document}
+	wish := connect.Wish{Name: field("name"), Use: devices.Use, Provisioner: document}
 	if field("software_key") != "" {
 		wish.Purpose = audit.PurposeSecret.String()
 	}

@@ -85,8 +85,8 @@ func (pg *Pages) access(r *kit.Request, v *kit.View, k keys.Key, h head) (any, e
 	d := accessData{head: h}
 	if !signsFiles(k) && !k.Encrypts() {
 		d.Indirect = v.Lang.Text("access.server")
-		if k.Is(audit.PurposeIssuer, audit.PurposeOCSP, audit.PurposeTimestamp, audit.PurposeSSHUser, audit.PurposeSSHHost) {
-			d.Indirect = v.Lang.Text("access." + k.Purpose)
+		if own := "access." + k.Purpose; v.Lang.Has(own) {
+			d.Indirect = v.Lang.Text(own)
 		}
 		return d, nil
 	}
@@ -98,7 +98,8 @@ func (pg *Pages) access(r *kit.Request, v *kit.View, k keys.Key, h head) (any, e
 	if len(d.Rules) == 0 {
 		d.NoPolicy = v.Lang.Text("access.open." + policy.kind)
 	}
-	if v.MayOn(admin.WritePolicies, admin.Resource{}) {
+	isOn := v.Site.Features.Has(pg.Life.Purposes.Named(k.Purpose).Feature)
+	if isOn && v.MayOn(admin.WritePolicies, admin.Resource{}) {
 		text := "access.write"
 		if policy.governed {
 			text = "access.edit"

@@ -37,8 +37,8 @@ func (pg *Pages) showAdopt(w http.ResponseWriter, r *kit.Request, d adoptData) e
 		name := kit.Sanitize(m.Name, 64) // a valid name is unchanged
 		d.Members = append(d.Members, kit.Choice{Value: name, Text: name, Chosen: name == string(d.Member)})
 	}
-	for _, p := range pg.Purposes {
-		d.Purposes = append(d.Purposes, kit.Choice{Value: p.String(), Text: v.Label("purpose.", p.String())})
+	for _, name := range pg.Life.Purposes.On(v.Site.Features).Listed() {
+		d.Purposes = append(d.Purposes, kit.Choice{Value: name, Text: v.Label("purpose.", name)})
 	}
 	v.Data = d
 	return Bundle.Show(w, http.StatusOK, "adopt", v)

@@ -9,12 +9,12 @@ import (
 
 	"chancery/admin"
 	"chancery/audit"
+	"chancery/feature/connect"
 	"chancery/hsmstore"
 	"chancery/hsmstore/protocol"
 	"chancery/hsmstore/protocol/keyalg"
 	"chancery/internal/certfile"
 	"chancery/internal/refusal"
-	"chancery/kms"
 	"chancery/ops/keys"
 	"chancery/web/console/kit"
 	"chancery/web/console/ledger"
@@ -25,7 +25,7 @@ import (
 func (pg *Pages) exportObstacle(v *kit.View, k keys.Key, version keys.Version) string {
 	ofCA := protocol.IsCAPurpose(version.Info.Purpose)
 	switch {
-	case k.Internal(), k.Is(audit.PurposeSecret) && (k.Name == kms.PepperKey || pg.InUse(version.ClusterKey) != ""):
+	case k.Internal(), k.Is(audit.PurposeSecret) && (k.Name == connect.AWSKey || pg.InUse(version.ClusterKey) != ""):
 		return v.Lang.Text("export-key.own")
 	case version.Info.Adopted != nil, k.Algorithm == keyalg.Ed25519, ofCA && version.Info.Confined:
 		return v.Lang.Text("export-key.confined")
@@ -58,7 +58,7 @@ func (pg *Pages) showExport(w http.ResponseWriter, v *kit.View, status int, k ke
 		Name: kit.Untrusted(version.ClusterKey), To: urls.Keys.Act("export", version.ClusterKey), Back: urls.Keys.Show(k.Name),
 		Obstacle: pg.exportObstacle(v, k, version),
 	}
-	for _, effect := range k.IfExported(version) {
+	for _, effect := range k.IfExported(pg.Life.Purposes, version) {
 		d.Effects = append(d.Effects, kit.Untrusted(v.Lang.Message(effect)))
 	}
 	v.Data = d
@@ -112,7 +112,7 @@ func (pg *Pages) explainExport(ctx context.Context, v *kit.View, parameters []by
 	e := kit.Explanation{Title: v.Lang.Text("export-key.title")}
 	v.AddRows(&e, "col.key", k.Name, "col.version", kit.Thousands(uint64(version.Number)), "col.purpose", v.Label("purpose.", k.Purpose),
 		"export-key.recipientHash", fmt.Sprintf("%x", sha256.Sum256(p.WrappingKey)))
-	for _, effect := range k.IfExported(version) {
+	for _, effect := range k.IfExported(pg.Life.Purposes, version) {
 		e.Affects = append(e.Affects, kit.Verbatim(v.Lang.Message(effect)))
 	}
 	return []kit.Explanation{e}, nil

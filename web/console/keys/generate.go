@@ -9,36 +9,16 @@ import (
 
 	"chancery/admin"
 	"chancery/audit"
+	"chancery/feature"
 	"chancery/hsmstore"
 	"chancery/hsmstore/hsmconfig"
 	"chancery/hsmstore/protocol/keyalg"
 	"chancery/web/console/kit"
 )
 
-// kind is a purpose with the algorithms that the form offers for it. The first is the default.
-type kind struct {
-	purpose    audit.Purpose
-	algorithms []string
-}
-
-var (
-	usual  = []string{"P-256", "P-384", "RSA-3072", "RSA-4096"}
-	forSSH = slices.Concat(usual, []string{"P-521", keyalg.Ed25519})
-)
-
-var kinds = []kind{
-	{audit.PurposeSealing, []string{keyalg.HMAC256}},
-	{audit.PurposeCode, usual},
-	{audit.PurposeDocument, usual},
-	{audit.PurposeOpenPGP, usual},
-	{audit.PurposeDigest, slices.Concat(usual, []string{"P-521", "RSA-2048", "RSA-PSS-2048", "RSA-PSS-3072", "RSA-PSS-4096", "Ed25519"})},
-	{audit.PurposeDecrypt, []string{"RSA-OAEP-3072", "RSA-OAEP-2048", "RSA-OAEP-4096"}},
-	{audit.PurposeEnvelope, []string{"RSA-OAEP-2048", "RSA-OAEP-3072", "RSA-OAEP-4096"}}, // not every device takes more than 2048 bits
-	{audit.PurposeSSHUser, forSSH},
-	{audit.PurposeSSHHost, forSSH},
-	{audit.PurposeTimestamp, usual},
-	{audit.PurposeOCSP, usual},
-	{audit.PurposeSecret, []string{keyalg.HMAC256, keyalg.AES256}},
+// offered returns the purposes for which the forms make keys.
+func (pg *Pages) offered(v *kit.View) feature.Purposes {
+	return pg.Life.Purposes.On(v.Site.Features).InForm()
 }
 
 // PostQuantum lists the ML-DSA algorithms that serve a purpose, and that some HSM has which would get a new key for it.
@@ -54,9 +34,10 @@ func PostQuantum(members []hsmstore.MemberStatus, purpose audit.Purpose) (out []
 	return out
 }
 
-// kindOf returns the kind of a purpose, or else the first.
-func kindOf(purpose string) kind {
-	return kinds[max(0, slices.IndexFunc(kinds, func(k kind) bool { return k.purpose.String() == purpose }))]
+// offeredOrFirst returns the purpose of a name if it is offered, or else the first that is.
+func (pg *Pages) offeredOrFirst(v *kit.View, name string) feature.Purpose {
+	offered := pg.offered(v)
+	return offered[max(0, slices.IndexFunc(offered, func(p feature.Purpose) bool { return p.ID.String() == name }))]
 }
 
 // newKeyData is the page that drafts a request for a key.
@@ -72,16 +53,16 @@ func (pg *Pages) newKeyPage(w http.ResponseWriter, r *kit.Request) error {
 	if r.Partial {
 		block = "algorithms"
 	}
-	v.Data = pg.newKeyForm(v, kindOf(r.URL.Query().Get("purpose")))
+	v.Data = pg.newKeyForm(v, pg.offeredOrFirst(v, r.URL.Query().Get("purpose")))
 	return Bundle.ShowBlock(w, http.StatusOK, "newkey", block, v)
 }
 
-func (pg *Pages) newKeyForm(v *kit.View, chosen kind) newKeyData {
-	others := slices.Concat(chosen.algorithms[1:], PostQuantum(pg.Cluster.Members(), chosen.purpose))
-	d := newKeyData{Default: chosen.algorithms[0], Algorithms: kit.Choices(others, v.Sent("algorithm"))}
-	for _, k := range kinds {
-		name := k.purpose.String()
-		d.Purposes = append(d.Purposes, kit.Choice{Value: name, Text: v.Label("purpose.", name), Chosen: k.purpose == chosen.purpose})
+func (pg *Pages) newKeyForm(v *kit.View, chosen feature.Purpose) newKeyData {
+	others := slices.Concat(chosen.Algorithms[1:], PostQuantum(pg.Cluster.Members(), chosen.ID))
+	d := newKeyData{Default: chosen.Algorithms[0], Algorithms: kit.Choices(others, v.Sent("algorithm"))}
+	for _, p := range pg.offered(v) {
+		name := p.ID.String()
+		d.Purposes = append(d.Purposes, kit.Choice{Value: name, Text: v.Label("purpose.", name), Chosen: p.ID == chosen.ID})
 	}
 	return d
 }
@@ -103,8 +84,8 @@ func (pg *Pages) newName(v *kit.View) string {
 // newKey is POST /console/keys/new: it drafts the request.
 func (pg *Pages) newKey(w http.ResponseWriter, r *kit.Request) error {
 	v := r.View("keys", "newkey.title", nil)
-	chosen := kindOf(v.Sent("purpose"))
-	p := admin.KeyParameters{Name: pg.newName(v), Purpose: v.Sent("purpose"), Algorithm: cmp.Or(v.Sent("algorithm"), chosen.algorithms[0])}
+	chosen := pg.offeredOrFirst(v, v.Sent("purpose"))
+	p := admin.KeyParameters{Name: pg.newName(v), Purpose: v.Sent("purpose"), Algorithm: cmp.Or(v.Sent("algorithm"), chosen.Algorithms[0])}
 	if v.FieldError("name") == nil {
 		if err := pg.draftKey(w, r, p); err == nil || !v.RejectFor("algorithm", err) {
 			return err

@@ -30,21 +30,21 @@ type importData struct {
 }
 
 // importPurposes are those of the keys that can be created here, and that of a CA.
-func importPurposes() (out []audit.Purpose) {
-	for _, k := range kinds {
-		out = append(out, k.purpose)
+func (pg *Pages) importPurposes(v *kit.View) (out []audit.Purpose) {
+	for _, p := range pg.offered(v) {
+		out = append(out, p.ID)
 	}
 	return append(out, audit.PurposeIssuer)
 }
 
-// sentPurpose returns the purpose that the form has chosen, or else that of code.
-func sentPurpose(v *kit.View) audit.Purpose {
-	for _, p := range importPurposes() {
+// sentPurpose returns the purpose that the form has chosen, or else that of code if it is offered.
+func (pg *Pages) sentPurpose(v *kit.View) audit.Purpose {
+	for _, p := range pg.importPurposes(v) {
 		if p.String() == v.Sent("purpose") {
 			return p
 		}
 	}
-	return audit.PurposeCode
+	return pg.offeredOrFirst(v, audit.PurposeCode.String()).ID
 }
 
 // importPage is GET /console/keys/import.
@@ -59,8 +59,8 @@ func (pg *Pages) showImport(w http.ResponseWriter, v *kit.View, status int, term
 			d.Members = append(d.Members, kit.Choices([]string{m.Name}, v.Sent("member"))...)
 		}
 	}
-	purpose := sentPurpose(v)
-	for _, p := range importPurposes() {
+	purpose := pg.sentPurpose(v)
+	for _, p := range pg.importPurposes(v) {
 		choice := kit.Choice{Value: p.String(), Text: v.Label("purpose.", p.String()), Chosen: p == purpose}
 		d.Purposes = append(d.Purposes, choice)
 		if choice.Chosen {
@@ -88,7 +88,7 @@ func (pg *Pages) importKey(w http.ResponseWriter, r *kit.Request) error {
 	terms := hsmstore.ImportTerms{Session: v.Sent("session"), Hash: v.Sent("hash"), WrappingKey: wrapping}
 	p := admin.ImportParameters{Session: terms.Session, Purpose: v.Sent("purpose"), Mechanism: hsmstore.ImportRSAAES}
 	p.Name = pg.newName(v)
-	if problem := readWrapped(v.Sent("wrapped"), sentPurpose(v), &p); problem != "" {
+	if problem := readWrapped(v.Sent("wrapped"), pg.sentPurpose(v), &p); problem != "" {
 		v.Reject("wrapped", v.Lang.Text(problem))
 	}
 	if v.FieldError("name") == nil && v.FieldError("wrapped") == nil {

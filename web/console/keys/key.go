@@ -123,13 +123,16 @@ func (pg *Pages) headActs(ctx context.Context, v *kit.View, k keys.Key) (acts []
 	if !may(v, admin.Propose, k) || k.State == keys.Destroyed {
 		return acts, nil
 	}
+	if !v.Site.Features.Has(pg.Life.Purposes.Named(k.Purpose).Feature) { // nothing new is set up for it
+		return acts, nil
+	}
 	if usable && k.Is(audit.PurposeSealing) {
 		add("connect", "connect.title", urls.Connect.New("", k.Name))
 	}
 	if usable && k.Is(audit.PurposeDocument, audit.PurposeCode, audit.PurposeDigest, audit.PurposeOpenPGP) {
 		add("connect", "connect.build", urls.Connect.New("signing", k.Name))
 	}
-	if k.MayRotate() == nil {
+	if k.MayRotate(pg.Life.Purposes) == nil {
 		add("rotate-key", "rotate-key.button", urls.Keys.Act("rotate", k.Name))
 	}
 	issuers, err := pg.issuersOf(ctx, k)
@@ -184,7 +187,7 @@ func (pg *Pages) overview(r *kit.Request, v *kit.View, k keys.Key, h head) (any,
 		Description: kit.Verbatim(k.Versions[0].Info.Description), More: urls.Ledger.Find(urls.LedgerFilter{Key: k.Name}),
 	}
 	d.Derives = k.Is(audit.PurposeSealing)
-	if k.MayRotate() == nil {
+	if k.MayRotate(pg.Life.Purposes) == nil {
 		d.Version = k.Current
 		d.Rotation = scheduleText(v, k)
 	}

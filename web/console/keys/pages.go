@@ -8,7 +8,6 @@ import (
 	"embed"
 
 	"chancery/admin"
-	"chancery/audit"
 	"chancery/ca"
 	"chancery/hsmstore"
 	"chancery/kms"
@@ -59,11 +58,10 @@ type Pages struct {
 	OpenPGPKey func(ctx context.Context, name, requester string) ([]byte, error)
 	Machines   func(ctx context.Context) ([]admin.Machine, error)
 	// Backups names the backup tokens that have a key, also after it is destroyed here.
-	Backups  func(ctx context.Context, key hsmstore.KeyID) ([]string, error)
-	Issuers  func(ctx context.Context) ([]ca.IssuerInfo, error)
-	Ledger   *ledger.Reader
-	Drafts   *approvals.Drafts
-	Purposes []audit.Purpose // of keys that officers may request
+	Backups func(ctx context.Context, key hsmstore.KeyID) ([]string, error)
+	Issuers func(ctx context.Context) ([]ca.IssuerInfo, error)
+	Ledger  *ledger.Reader
+	Drafts  *approvals.Drafts
 	// ExportCAKeys is the setting hsm.export_ca_keys.
 	ExportCAKeys bool
 }

@@ -227,7 +227,7 @@ func (pg *Pages) draftRetirement(w http.ResponseWriter, r *kit.Request, k keys.K
 		return err
 	}
 	encryption, _ := set.Find(kms.PolicyKind, k.Name)
-	action, parameters, err := k.Retire(version.Number, encryption.JSON)
+	action, parameters, err := k.Retire(pg.Life.Purposes, version.Number, encryption.JSON)
 	if err != nil {
 		return err
 	}

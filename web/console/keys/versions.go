@@ -54,7 +54,7 @@ func scheduleText(v *kit.View, k keys.Key) string {
 
 func (pg *Pages) versions(r *kit.Request, v *kit.View, k keys.Key, h head) (any, error) {
 	d := versionsData{head: h, Rotation: scheduleText(v, k)}
-	if err := k.MayRotate(); err != nil {
+	if err := k.MayRotate(pg.Life.Purposes); err != nil {
 		d.Rotation = v.Lang.Message(refusal.As(err).Detail)
 	} else if may(v, admin.Propose, k) && k.State != keys.Destroyed {
 		d.Schedule = []kit.ActionLink{{ID: "schedule", Text: v.Lang.Text("schedule.button"), To: urls.Keys.Act("schedule", k.Name)}}
@@ -114,18 +114,18 @@ func (pg *Pages) rotatePage(page string) kit.Handler {
 		if err != nil {
 			return err
 		}
-		return showRotate(w, r.View("keys", page+"-key.title", nil), page, k, http.StatusOK)
+		return pg.showRotate(w, r.View("keys", page+"-key.title", nil), page, k, http.StatusOK)
 	}
 }
 
-func showRotate(w http.ResponseWriter, v *kit.View, page string, k keys.Key, status int) error {
-	plan, err := k.Plan(keys.Wish{Now: true})
+func (pg *Pages) showRotate(w http.ResponseWriter, v *kit.View, page string, k keys.Key, status int) error {
+	plan, err := k.Plan(pg.Life.Purposes, keys.Wish{Now: true})
 	if err != nil { // that tab says how the key is replaced
 		return kit.Redirect(w, urls.Keys.Tab("versions", k.Name))
 	}
 	_, prepared := k.NextRotation()
 	d := rotateData{Name: kit.Untrusted(k.Name), Slug: k.Name, Rotation: scheduleText(v, k), MaxAhead: keys.MaxAhead}
-	for _, line := range plan.Describe() {
+	for _, line := range plan.Describe(pg.Life.Purposes) {
 		d.Means = append(d.Means, kit.Untrusted(v.Lang.Message(line)))
 	}
 	d.Confined = kit.Untrusted(strings.Join(plan.Members, ", "))
@@ -156,16 +156,16 @@ func (pg *Pages) rotate(page string) kit.Handler {
 			field = "every"
 			wish = readSchedule(v)
 			if v.FieldError("every") != nil || v.FieldError("ahead") != nil {
-				return showRotate(w, v, page, k, http.StatusUnprocessableEntity)
+				return pg.showRotate(w, v, page, k, http.StatusUnprocessableEntity)
 			}
 		}
 		wish.AllHSMs = v.Sent("all_hsms") == "yes"
-		plan, err := k.Plan(wish)
+		plan, err := k.Plan(pg.Life.Purposes, wish)
 		if err == nil {
 			err = pg.Drafts.Show(w, r, "keys", admin.RotateKey, plan)
 		}
 		if err != nil && v.RejectFor(field, err) {
-			return showRotate(w, v, page, k, http.StatusUnprocessableEntity)
+			return pg.showRotate(w, v, page, k, http.StatusUnprocessableEntity)
 		}
 		return err
 	}
@@ -199,7 +199,7 @@ func (pg *Pages) explainRotation(ctx context.Context, v *kit.View, parameters []
 	}
 	e := kit.Explanation{Title: v.Lang.Text("rotate-key.title")}
 	v.AddRows(&e, "col.key", p.Name, "col.purpose", v.Label("purpose.", p.Purpose), "tag.18", p.Algorithm)
-	for _, line := range p.Describe() {
+	for _, line := range p.Describe(pg.Life.Purposes) {
 		e.Affects = append(e.Affects, kit.Verbatim(v.Lang.Message(line)))
 	}
 	return []kit.Explanation{e}, nil

@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"chancery/admin"
+	"chancery/feature/connect"
 )
 
 // People cannot read some parameters: a certificate, a statement about a file, the text of a profile. These are explained
@@ -70,3 +71,16 @@ type Reporter func(ctx context.Context, v *View, a *admin.Approval) (Outcome, er
 
 // Reporter returns the one for an action, or nil.
 func (s *Site) Reporter(action string) Reporter { return s.reporters[action] }
+
+// Setup is how a face tells of the request for one of its provisioners, which travels as a request to connect a program.
+type Setup struct {
+	Intent  string // the kind of [Intent] that heads the request
+	Explain func(v *View, p connect.Parameters) Explanation
+	Report  func(v *View, p connect.Parameters) Outcome
+}
+
+// Setup returns the one that a face has declared for a use.
+func (s *Site) Setup(use connect.Use) (Setup, bool) {
+	setup, declared := s.setups[use]
+	return setup, declared
+}

@@ -4,6 +4,7 @@ import (
 	"encoding/json/v2"
 
 	"chancery/admin"
+	"chancery/feature/connect"
 )
 
 // Intent is what a request is for, where its action serves several ends. Its texts are "action.KIND" and "wish.KIND".
@@ -17,10 +18,10 @@ type Intent struct {
 const RetireVersions = "retire-versions"
 
 // IntentOf returns the intent that the parameters alone show.
-func IntentOf(action string, parameters []byte) Intent {
+func (s *Site) IntentOf(action string, parameters []byte) Intent {
 	var p struct {
-		Name string `json:"name"`
-		Use  string `json:"use"`
+		Name string      `json:"name"`
+		Use  connect.Use `json:"use"`
 		Wish struct {
 			Now       bool `json:"now"`
 			EveryDays *int `json:"every_days"`
@@ -30,15 +31,13 @@ func IntentOf(action string, parameters []byte) Intent {
 	if action != admin.RotateKey && action != admin.ConnectProgram || json.Unmarshal(parameters, &p) != nil {
 		return Intent{}
 	}
-	if action == admin.ConnectProgram && p.Use == "devices" {
-		return Intent{"enrol-devices", p.Name, 0}
-	}
-	if action == admin.ConnectProgram && p.Use == "ssh" {
-		return Intent{"set-up-ssh", p.Name, 0}
-	}
 	if action == admin.ConnectProgram {
+		if setup, declared := s.Setup(p.Use); declared {
+			return Intent{setup.Intent, p.Name, 0}
+		}
 		return Intent{}
 	}
+
 	w, now := p.Wish, ""
 	if w.Now {
 		now = "-now"

@@ -6,13 +6,12 @@ import (
 	"time"
 
 	"chancery/admin"
-	"chancery/api"
-	"chancery/ops/setup"
+	"chancery/feature/connect"
 )
 
 // Site returns what writes the lines that connect a program.
-func (s Shell) Site() setup.Site {
-	return setup.Site{
+func (s Shell) Site() connect.Site {
+	return connect.Site{
 		URL: s.URL, HTTPURL: s.HTTPURL, RootSHA256: s.RootSHA256, BinDir: s.BinDir, HTTP01Port: s.HTTP01Port, DevDir: s.DevDir,
 	}
 }
@@ -30,7 +29,7 @@ type PanePart struct {
 }
 
 // Panes returns recipes as a page shows them, each with the text recipe.CLIENT if there is one.
-func (v *View) Panes(recipes []api.Recipe) (out []Pane) {
+func (v *View) Panes(recipes []connect.Recipe) (out []Pane) {
 	for _, r := range recipes {
 		part := PanePart{Code: Snippet(r.Lines)}
 		if key := "recipe." + r.Client; v.Lang.Has(key) {

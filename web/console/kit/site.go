@@ -9,6 +9,7 @@ import (
 
 	"chancery/feature"
 	"chancery/feature/checkup"
+	"chancery/feature/connect"
 	"chancery/web/console/urls"
 )
 
@@ -28,6 +29,7 @@ type Site struct {
 	texts      map[string]map[string]string // by language and key
 	explainers map[string]Explainer
 	reporters  map[string]Reporter
+	setups     map[connect.Use]Setup
 	homes      map[string]PolicyHome
 	places     map[*checkup.Kind]Place
 }
@@ -39,12 +41,14 @@ func (s *Site) Add(t Table) error {
 		s.texts = map[string]map[string]string{English: {}, Japanese: {}}
 		s.explainers = map[string]Explainer{}
 		s.reporters = map[string]Reporter{}
+		s.setups = map[connect.Use]Setup{}
 		s.homes = map[string]PolicyHome{}
 		s.places = map[*checkup.Kind]Place{}
 	}
 	s.addPages(t)
 	maps.Copy(s.explainers, t.Explainers)
 	maps.Copy(s.reporters, t.Reporters)
+	maps.Copy(s.setups, t.Setups)
 	maps.Copy(s.homes, t.PolicyHomes)
 	maps.Copy(s.places, t.Places)
 	maps.Copy(s.texts[English], t.English)

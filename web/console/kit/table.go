@@ -14,6 +14,7 @@ import (
 	"chancery/admin"
 	"chancery/feature"
 	"chancery/feature/checkup"
+	"chancery/feature/connect"
 	"chancery/web/console/urls"
 )
 
@@ -31,6 +32,7 @@ type Table struct {
 	Reporters  map[string]Reporter  // likewise
 	// Places says where the findings of its feature's health check are dealt with.
 	Places map[*checkup.Kind]Place
+	Setups map[connect.Use]Setup // by the use of a request to connect a program
 	// PolicyHomes says, by kind, where the pages of the policies that govern this face's things belong.
 	PolicyHomes map[string]PolicyHome
 	English     map[string]string // texts whose English wording belongs to a lower package

@@ -30,7 +30,7 @@ func (v *View) ListedTitle(a *admin.Approval) string {
 
 // RequestTitle says in words what a request to the officers would do.
 func (v *View) RequestTitle(action string, parameters []byte) string {
-	if intent := IntentOf(action, parameters); intent.Kind != "" {
+	if intent := v.Site.IntentOf(action, parameters); intent.Kind != "" {
 		return v.IntentTitle(intent)
 	}
 	title := v.Label("action.", action)

@@ -8,8 +8,6 @@ import (
 	"net/http"
 	"slices"
 	"time"
-
-	"chancery/signing"
 )
 
 // UploadTime is the time limit of an upload.
@@ -18,10 +16,16 @@ const UploadTime = 15 * time.Minute
 // Upload is a form with a file (RFC 7578).
 type Upload struct {
 	Parts map[string][]byte // those before the file
-	File  signing.Upload    // not read yet, so it is never held in memory
+	File  UploadedFile      // not read yet, so it is never held in memory
 
 	form *multipart.Reader
 	body *limitedBody
+}
+
+// UploadedFile is a file of unknown size.
+type UploadedFile struct {
+	Body io.Reader
+	Name string // as its owner calls it; never used as a path
 }
 
 // partSlack is what a form may have besides the content of its parts, in bytes.
@@ -49,7 +53,7 @@ func ReadUpload(w http.ResponseWriter, r *Request, most int64, names ...string) 
 		_, twice := u.Parts[name]
 		switch {
 		case name == "file":
-			u.File = signing.Upload{Body: r.Content.File(part, -1), Size: -1, Name: part.FileName()}
+			u.File = UploadedFile{Body: r.Content.File(part, -1), Name: part.FileName()}
 		case twice, name != FormToken && !slices.Contains(names, name):
 			return u, ErrBadForm
 		default:

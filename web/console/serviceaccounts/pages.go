@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"chancery/admin"
+	"chancery/feature/connect"
 	"chancery/hsmstore"
 	"chancery/web/console/approvals"
 	"chancery/web/console/kit"
@@ -39,6 +40,7 @@ type Pages struct {
 	Machines Registry
 	Keys     func() []hsmstore.KeyInfo
 	Drafts   *approvals.Drafts
+	Offers   connect.Offers // their lines are shown to a new account with the same roles
 }
 
 // Table returns what the face adds to the console.

@@ -10,12 +10,9 @@ import (
 	"time"
 
 	"chancery/admin"
-	"chancery/api"
-	"chancery/audit"
+	"chancery/feature/connect"
 	"chancery/hsmstore"
 	"chancery/internal/refusal"
-	"chancery/kms"
-	"chancery/ops/requests"
 	"chancery/ops/setup"
 	"chancery/web/console/kit"
 	"chancery/web/console/officers"
@@ -172,24 +169,25 @@ func (pg *Pages) key(name string) (hsmstore.KeyInfo, bool) {
 }
 
 // lines returns what connects a new service account: for the key that its roles are about, or else to log in.
-func (pg *Pages) lines(v *kit.View, m admin.Machine, token string) []api.Recipe {
-	_, hasAWS := pg.key(kms.PepperKey)
-	wish := requests.Wish{Name: m.Name, AWS: hasAWS}
+func (pg *Pages) lines(v *kit.View, m admin.Machine, token string) []connect.Recipe {
+	_, hasAWS := pg.key(connect.AWSKey)
+	wish := connect.Wish{Name: m.Name, AWS: hasAWS}
+
 	for _, role := range m.Roles {
 		key, ok := pg.key(role.Key)
-		if !ok || key.Purpose != audit.PurposeSealing && !slices.Contains(setup.SigningPurposes, key.Purpose.String()) {
+		if !ok {
 			continue
 		}
-		at := slices.IndexFunc(requests.Uses, func(use requests.Use) bool {
-			needs := use.Roles(role.Key)
-			return len(needs) > 0 && !slices.ContainsFunc(needs, func(a admin.Assignment) bool { return !slices.Contains(m.Roles, a) })
+		lacks := func(a admin.Assignment) bool { return !slices.Contains(m.Roles, a) }
+		at := slices.IndexFunc(pg.Offers, func(o connect.Offer) bool {
+			return slices.Contains(o.Purposes, key.Purpose.String()) && !slices.ContainsFunc(o.Assignments(role.Key), lacks)
 		})
 		if at >= 0 {
-			wish.Use, wish.Key, wish.Purpose = requests.Uses[at], role.Key, key.Purpose.String()
+			wish.Use, wish.Key, wish.Purpose = pg.Offers[at].Use, role.Key, key.Purpose.String()
 			break
 		}
 	}
-	return v.Site.Shell.Site().Lines(wish, setup.Credential{Token: token})
+	return pg.Offers.Lines(v.Site.Shell.Site(), wish, connect.Credential{Token: token})
 }
 
 // findMachine finds the current credential of the account in the path.

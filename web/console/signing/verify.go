@@ -118,7 +118,7 @@ func (pg *Pages) verify(w http.ResponseWriter, r *kit.Request) error {
 	if err != nil {
 		return err
 	}
-	file := form.File
+	file := signing.Upload{Body: form.File.Body, Size: -1, Name: form.File.Name}
 	detached := func() ([]byte, error) { return form.Optional("signature", maxDetached) }
 	if file.Name == "" {
 		return pg.showVerify(w, r, http.StatusUnprocessableEntity, verifyData{Problem: kit.Untrusted(r.Lang.Text("verify.none"))})

@@ -11,6 +11,7 @@ import (
 	"chancery/enrol/devices"
 	"chancery/feature"
 	"chancery/feature/checkup"
+	"chancery/feature/connect"
 	"chancery/ops/setup"
 	"chancery/sshca"
 	"chancery/web/console/approvals"
@@ -75,6 +76,7 @@ func (pg *Pages) Table() kit.Table {
 			{Text: "ssh.invite", AnyOf: []admin.Permission{admin.IssueCertificates}, To: urls.SSH.Invite()},
 		},
 		FindByName: pg.find,
+		Setups:     map[connect.Use]kit.Setup{sshca.Use: {Intent: "set-up-ssh", Explain: explainSetup, Report: reportSetup}},
 		PolicyHomes: map[string]kit.PolicyHome{
 			sshca.PolicyKind: {Page: "ssh", Text: "nav.ssh", Permission: admin.ReadCertificates, To: urls.SSH.List()},
 		},

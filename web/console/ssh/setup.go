@@ -5,9 +5,9 @@ import (
 	"strings"
 
 	"chancery/admin"
+	"chancery/feature/connect"
 	"chancery/internal/refusal"
-	"chancery/ops/requests"
-	"chancery/ops/setup"
+	"chancery/sshca"
 	"chancery/web/console/kit"
 )
 
@@ -36,11 +36,11 @@ func (pg *Pages) setup(w http.ResponseWriter, r *kit.Request) error {
 	if field("users")+field("hosts") == "" {
 		return reject("users", r.Lang.Text("ssh.setup.nobody"))
 	}
-	document, err := setup.SSHWish{Users: []string{field("users")}, Domain: field("domain"), Hosts: []string{field("hosts")}}.Document()
+	document, err := sshca.Outline{Users: []string{field("users")}, Domain: field("domain"), Hosts: []string{field("hosts")}}.Document()
 	if err != nil { // the text is not UTF-8
 		return kit.ErrBadForm
 	}
-	wish := requests.Wish{Name: field("name"), Use: requests.SSH, Provisioner: document, Algorithm: field("algorithm")}
+	wish := connect.Wish{Name: field("name"), Use: sshca.Use, Provisioner: document, Algorithm: field("algorithm")}
 	p, err := pg.Planner.Plan(r.Context(), r.Session.Principal.Requester(), wish)
 	if refused := refusal.As(err); refused != nil {
 		return reject(setupFieldOf(refused), r.Lang.Message(refused.Detail))

@@ -5,8 +5,6 @@ import (
 	neturl "net/url"
 	"slices"
 	"strings"
-
-	"chancery/acme"
 )
 
 // Return is a return address: the page that sign-in, step-up and a change of language lead back to. It can only be one of the
@@ -43,14 +41,14 @@ var returnPages = []returnPage{
 	page("hold:*", "certificates/*/hold", IsSerial),
 	page("release:*", "certificates/*/release", IsSerial),
 	page("orders", "acme/orders"),
-	page("order:*", "acme/orders/*", acme.IsID),
-	page("problem:*", "acme/problems/*", acme.IsID),
+	page("order:*", "acme/orders/*", isACMEID),
+	page("problem:*", "acme/problems/*", isACMEID),
 	page("accounts", "acme/accounts"),
-	page("account:*", "acme/accounts/*", acme.IsID),
-	page("deactivate:*", "acme/accounts/*/deactivate", acme.IsID),
+	page("account:*", "acme/accounts/*", isACMEID),
+	page("deactivate:*", "acme/accounts/*/deactivate", isACMEID),
 	page("bindings", "acme/bindings"),
 	page("new-binding", "acme/bindings/new"),
-	page("revoke-binding:*", "acme/bindings/*/revoke", acme.IsID),
+	page("revoke-binding:*", "acme/bindings/*/revoke", isACMEID),
 	page("hsm", "hsm"),
 	page("hsm-add", "hsm/add"),
 	page("hsm:*", "hsm/*", isHSMName),

@@ -90,7 +90,7 @@ func (pg *Pages) sign(w http.ResponseWriter, r *kit.Request) error {
 	if _, detached := form.Parts["detached"]; detached {
 		upload.Format = "cms"
 	}
-	file, err := pg.Signer.File(ctx, upload, form.File)
+	file, err := pg.Signer.File(ctx, upload, signing.Upload{Body: form.File.Body, Size: -1, Name: form.File.Name})
 	if refused := refusal.As(err); refused != nil {
 		if cause, _, malformed := strings.Cut(refused.Detail, "; format=cms"); malformed { // the cure of the API
 			return refuse(r.Lang.Text("sign.malformed", kit.Untrusted(cause)))

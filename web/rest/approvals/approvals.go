@@ -12,6 +12,7 @@ import (
 
 	"chancery/admin"
 	"chancery/api"
+	"chancery/feature"
 	"chancery/internal/refusal"
 	"chancery/ops/keys"
 	"chancery/web"
@@ -20,8 +21,9 @@ import (
 
 // Face holds what these routes need.
 type Face struct {
-	Board Board
-	Key   func(ctx context.Context, name string) (keys.Key, error)
+	Board    Board
+	Key      func(ctx context.Context, name string) (keys.Key, error)
+	Purposes feature.Purposes
 
 	site web.Site
 }
@@ -75,7 +77,8 @@ func (s *Face) proposeRotation(c web.Context) error {
 		return err
 	}
 	now := body.Now || body.EveryDays == nil && body.Ahead == nil
-	plan, err := k.Plan(keys.Wish{Now: now, EveryDays: body.EveryDays, Ahead: body.Ahead, Members: body.Members, AllHSMs: body.AllHSMs})
+	wish := keys.Wish{Now: now, EveryDays: body.EveryDays, Ahead: body.Ahead, Members: body.Members, AllHSMs: body.AllHSMs}
+	plan, err := k.Plan(s.Purposes, wish)
 	if err != nil {
 		return err
 	}

@@ -2,12 +2,13 @@
 package connect
 
 import (
+	"cmp"
 	"context"
 	"net/http"
 
 	"chancery/admin"
 	"chancery/api"
-	"chancery/ops/requests"
+	"chancery/feature/connect"
 	"chancery/ops/setup"
 	"chancery/web"
 )
@@ -15,7 +16,8 @@ import (
 // Face holds what these routes need.
 type Face struct {
 	Service setup.Planner
-	Site    setup.Site
+	Offers  connect.Offers
+	Site    connect.Site
 	Request func(ctx context.Context, id string) (*admin.Approval, error)
 }
 
@@ -29,7 +31,7 @@ func (s *Face) Routes(web.Site) []web.Route {
 
 // plan handles POST /api/v1/connections/plan. It stores nothing.
 func (s *Face) plan(c web.Context) error {
-	var wish requests.Wish
+	var wish connect.Wish
 	if err := web.ReadPolicyJSON(c, &wish); err != nil {
 		return err
 	}
@@ -50,25 +52,24 @@ func (s *Face) lines(c web.Context) error {
 	if err != nil {
 		return err
 	}
-	p, result, err := setup.Read(a, web.Principal(c).Requester())
+	asked, err := setup.Read(s.Offers, a, web.Principal(c).Requester())
 	if err != nil {
 		return err
 	}
-	out := api.Connection{Recipes: []api.Recipe{}}
-	if p.Use != requests.ACME {
-		credential := setup.Credential{File: values.Get("token_file")}
-		if credential.File == "" {
-			credential.File = p.Name + ".token"
-		}
-		out.Recipes = s.Site.Lines(p.Wish, credential)
+
+	out := api.Connection{Recipes: []connect.Recipe{}}
+	if asked.Offer.Gives == connect.Token {
+		credential := connect.Credential{File: cmp.Or(values.Get("token_file"), asked.Name+".token")}
+		out.Recipes = s.Offers.Lines(s.Site, asked.Wish, credential)
 	}
-	b, unused, err := s.Service.UnusedAccountKey(c.Request().Context(), result)
+	withSecret, err := s.Service.Collect(c.Request().Context(), s.Site, asked.Parameters, asked.Result)
 	if err != nil {
 		return err
 	}
-	if unused {
-		out.Recipes = s.Site.ACMELines(b, p.Domains)
+	if withSecret != nil {
+		out.Recipes = withSecret
 	}
+
 	c.Response().Header().Set("Cache-Control", "no-store")
 	return web.WriteJSON(c, http.StatusOK, out)
 }

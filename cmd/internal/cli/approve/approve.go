@@ -29,6 +29,7 @@ import (
 	"chancery/api"
 	"chancery/audit"
 	"chancery/ca/certprofile"
+	"chancery/cmd/features"
 	"chancery/cmd/internal/cli/client"
 	"chancery/cmd/internal/cli/command"
 	"chancery/cmd/internal/cmdline"
@@ -301,7 +302,7 @@ func (a *Proposal) check(id string) (admin.Proposal, error) {
 	if err != nil {
 		return p, exit.With(exit.Verify, err)
 	}
-	list, err := requests.Derive(p.Action, parameters)
+	list, err := requests.Declared(features.All()).Derive(p.Action, parameters)
 	switch {
 	case admin.ProposalID(admin.ProposalHash(a.Proposal)) != id:
 		err = errors.New("the server sent a different request")
@@ -410,7 +411,7 @@ func parameterText(value json.RawMessage) string {
 
 // printIssuer shows what the certificate of an adopted or renewed issuer allows, since nobody can tell from its bytes.
 func (a *Proposal) printIssuer(b *bytes.Buffer) error {
-	p, err := requests.DecodeParameters[admin.AdoptIssuerParameters](a.Parameters)
+	p, err := admin.DecodeParameters[admin.AdoptIssuerParameters](a.Parameters)
 	if err != nil {
 		return exit.With(exit.Verify, err)
 	}
@@ -433,7 +434,7 @@ func (a *Proposal) printIssuer(b *bytes.Buffer) error {
 
 // printSubordinate shows who a CA with a key elsewhere is, and what it will be able to sign.
 func (a *Proposal) printSubordinate(b *bytes.Buffer) error {
-	p, err := requests.DecodeParameters[admin.SubordinateParameters](a.Parameters)
+	p, err := admin.DecodeParameters[admin.SubordinateParameters](a.Parameters)
 	if err != nil {
 		return exit.With(exit.Verify, err)
 	}
@@ -457,7 +458,7 @@ func (a *Proposal) printSubordinate(b *bytes.Buffer) error {
 
 // printReplacement shows a replacement of HSMs in words, and last what cannot be undone.
 func (a *Proposal) printReplacement(b *bytes.Buffer) error {
-	p, err := requests.DecodeParameters[admin.ReplaceParameters](a.Parameters)
+	p, err := admin.DecodeParameters[admin.ReplaceParameters](a.Parameters)
 	if err != nil {
 		return exit.With(exit.Verify, err)
 	}
@@ -479,7 +480,7 @@ func (a *Proposal) printReplacement(b *bytes.Buffer) error {
 
 // printRoster shows how a roster differs from the one in force, whose digest it names.
 func (a *Proposal) printRoster(b *bytes.Buffer) error {
-	next, err := requests.DecodeParameters[admin.RosterParameters](a.Parameters)
+	next, err := admin.DecodeParameters[admin.RosterParameters](a.Parameters)
 	if err != nil {
 		return exit.With(exit.Verify, err)
 	}

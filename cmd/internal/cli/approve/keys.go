@@ -11,6 +11,7 @@ import (
 
 	"chancery/admin"
 	"chancery/api"
+	"chancery/cmd/features"
 	"chancery/cmd/internal/cli/client"
 	"chancery/internal/plaintext"
 	"chancery/ops/keys"
@@ -55,14 +56,8 @@ func (a *Proposal) warnOfKey(ctx context.Context, w io.Writer, r *client.Remote)
 		PrintImpact(ctx, w, r, p.Name, keys.Destroy, 0)
 	case a.Action == admin.ExportKey:
 		warnOfExport(ctx, w, r, a.Parameters)
-	case a.Action == admin.ImportKey, a.Action == admin.AdoptKey:
-		warnOfArrival(w, a.Action, a.Parameters)
 	case a.Action == admin.RotateKey && p.Wish.Retire > 0:
 		PrintImpact(ctx, w, r, p.Name, keys.Retire, p.Wish.Retire)
-	case a.Action == admin.RotateKey:
-		for _, line := range p.Describe() {
-			fmt.Fprintf(w, "note       %s\n", plaintext.Visible(line))
-		}
 	}
 }
 
@@ -88,17 +83,7 @@ func warnOfExport(ctx context.Context, w io.Writer, r *client.Remote, parameters
 		fmt.Fprintln(w, "warning    the server did not say what this key is for")
 	}
 	version, _ := k.Named(p.Name) // without it, only what holds for every key is printed
-	for _, effect := range k.IfExported(version) {
+	for _, effect := range k.IfExported(keys.Purposes(features.All()), version) {
 		fmt.Fprintf(w, "warning    %s\n", plaintext.Visible(effect))
-	}
-}
-
-func warnOfArrival(w io.Writer, action string, parameters []byte) {
-	var key keys.Arrival
-	if json.Unmarshal(parameters, &key) != nil {
-		return
-	}
-	for _, line := range key.Describe(action) {
-		fmt.Fprintf(w, "warning    %s\n", plaintext.Visible(line))
 	}
 }

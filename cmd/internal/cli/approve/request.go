@@ -14,6 +14,7 @@ import (
 	"chancery/admin"
 	"chancery/api"
 	"chancery/audit"
+	"chancery/cmd/features"
 	"chancery/cmd/internal/cli/client"
 	"chancery/cmd/internal/cli/command"
 	"chancery/cmd/internal/cmdline"
@@ -69,7 +70,7 @@ func (g *Request) Run(c *cobra.Command, action string, parameters any) error {
 	if err != nil {
 		return exit.With(exit.Usage, err)
 	}
-	list, err := requests.Derive(action, canonical)
+	list, err := requests.Declared(features.All()).Derive(action, canonical)
 	if err != nil {
 		return exit.With(exit.Usage, err)
 	}

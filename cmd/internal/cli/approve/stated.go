@@ -6,6 +6,8 @@ import (
 	"strings"
 
 	"chancery/admin"
+	"chancery/cmd/features"
+	"chancery/feature/request"
 	"chancery/internal/exit"
 	"chancery/internal/plaintext"
 	"chancery/ops/requests"
@@ -16,18 +18,25 @@ func printStated(w io.Writer, action string, parameters []byte) error {
 	if names := admin.StatedParameters(action, parameters); len(names) > 0 {
 		fmt.Fprintf(w, "unchecked  %s: as stated by the requester\n", strings.Join(names, ", "))
 	}
-	if action != admin.SignFile {
-		return nil
-	}
 
-	order, err := requests.SigningOrder(parameters)
+	meaning, err := requests.Declared(features.All()).Meaning(action, parameters)
 	if err != nil {
 		return exit.With(exit.Verify, err)
 	}
-
-	s := order.Statement
-	fmt.Fprintf(w, "signs      the %s digest %x, as the format %s\n", plaintext.Visible(s.Hash), s.Digest, plaintext.Visible(s.Format))
-	fmt.Fprintf(w, "warning    the requester states that this is a file of %d bytes with the SHA-256 %x.\n", s.Size, s.Artefact)
-	fmt.Fprintln(w, "           The server has not seen the file. The signature may be for another one, even if sha256sum agrees.")
+	printLines(w, meaning.Description)
 	return nil
+}
+
+// advise says in words what a pending request does. It reads only what officers sign.
+func (a *Proposal) advise(w io.Writer) {
+	meaning, err := requests.Declared(features.All()).Meaning(a.Action, a.Parameters)
+	if err == nil && a.State == admin.Pending { // parameters that cannot be read are refused before a vote
+		printLines(w, meaning.Advice)
+	}
+}
+
+func printLines(w io.Writer, lines []request.Line) {
+	for _, line := range lines {
+		fmt.Fprintf(w, "%-10s %s\n", line.Label, plaintext.Visible(line.Text))
+	}
 }

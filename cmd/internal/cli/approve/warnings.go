@@ -45,8 +45,7 @@ func PlanPolicies(ctx context.Context, w io.Writer, r *client.Remote, changes []
 // not keep anyone from voting.
 func (a *Proposal) warn(ctx context.Context, w io.Writer, r *client.Remote) {
 	a.warnOfKey(ctx, w, r)
-	a.explainDevices(w)
-	a.explainSSH(w)
+	a.advise(w)
 	if a.State == admin.Pending && a.needsVendorBackup() {
 		fmt.Fprintln(w, "warning    no backup manifest can have a key with named HSMs, so it encrypts only if its policy has "+
 			"vendor_backup: true")

@@ -16,18 +16,21 @@ import (
 	"chancery/admin"
 	"chancery/api"
 	"chancery/audit"
+	"chancery/cmd/features"
 	"chancery/cmd/internal/cli/approve"
 	"chancery/cmd/internal/cli/command"
+	"chancery/feature/connect"
 	"chancery/internal/exit"
 	"chancery/internal/plaintext"
 	"chancery/internal/safefile"
-	"chancery/ops/requests"
-	"chancery/ops/setup"
 )
+
+// encryption is the default use, and the word for the purpose of its keys.
+const encryption = "encryption"
 
 type connection struct {
 	approve.Request
-	wish         requests.Wish
+	wish         connect.Wish
 	use          string
 	out, request string
 }
@@ -60,7 +63,7 @@ func Command() *cobra.Command {
 	}
 	o.CallerFlags(c)
 	f := c.Flags()
-	f.StringVar(&o.use, "for", string(requests.Encryption),
+	f.StringVar(&o.use, "for", encryption,
 		"what the program does: encryption, encrypt-only, decrypt-only, signing or acme")
 	f.StringVar(&o.wish.Key, "key", "", "the key to use or to generate; default NAME")
 	f.StringVar(&o.wish.Purpose, "purpose", "", "purpose of a new signing key: code (the default), document, digest or openpgp")
@@ -73,32 +76,55 @@ func Command() *cobra.Command {
 	f.StringVar(&o.request, "request", "", "print the lines of your earlier request with this `ID` again")
 	command.OutFlag(c, &o.out, "new file for the API token; default NAME.token")
 	command.CompleteFlag(c, "for", command.FixedWords("encryption", "encrypt-only", "decrypt-only", "signing", "acme"))
-	command.CompleteFlag(c, "purpose", command.FixedWords(setup.SigningPurposes...))
+	command.CompleteFlag(c, "purpose", command.FixedWords(purposeChoices()...))
 	return command.Needs(c, admin.ReadApprovals, admin.Propose)
 }
 
-func (o *connection) ask(c *cobra.Command) error {
-	o.wish.Use = requests.Use(strings.ToLower(o.use))
-	if o.wish.Use == requests.Devices {
-		return exit.Errorf(exit.Usage, "for devices, run %s enrol setup", command.Program())
+// purposeChoices returns the purposes of the uses that have more than one.
+func purposeChoices() (all []string) {
+	for _, offer := range features.All().Offers() {
+		if len(offer.Purposes) > 1 {
+			all = append(all, offer.Purposes...)
+		}
 	}
-	if o.wish.Use == requests.SSH {
-		return exit.Errorf(exit.Usage, "for SSH, run %s ssh create", command.Program())
-	}
+	return all
+}
+
+// chooseOffer sets the use and the purpose of the wish. Unless the use is named, the purpose says which is meant.
+func (o *connection) chooseOffer(named bool) (connect.Offer, error) {
+	o.wish.Use = connect.Use(strings.ToLower(o.use))
 	o.wish.Purpose = strings.ToLower(o.wish.Purpose)
-	if o.wish.Purpose == string(requests.Encryption) {
+	if o.wish.Purpose == encryption {
 		o.wish.Purpose = audit.PurposeSealing.String()
 	}
-	if !c.Flags().Changed("for") && slices.Contains(setup.SigningPurposes, o.wish.Purpose) {
-		o.wish.Use = requests.Signing
+
+	offers := features.All().Offers()
+	implied := slices.IndexFunc(offers, func(offer connect.Offer) bool { return slices.Contains(offer.Purposes, o.wish.Purpose) })
+	if !named && implied >= 0 {
+		o.wish.Use = offers[implied].Use
 	}
+
+	offer, _ := offers.Find(o.wish.Use) // the server refuses a use that it does not know
+	if offer.Gives == connect.NoCredential {
+		return offer, exit.Errorf(exit.Usage, "for %s, run %s %s", offer.Title, command.Program(), offer.Command)
+	}
+	return offer, nil
+}
+
+func (o *connection) ask(c *cobra.Command) error {
+	offer, err := o.chooseOffer(c.Flags().Changed("for"))
+	if err != nil {
+		return err
+	}
+	hasToken := offer.Gives == connect.Token
+
 	token := admin.PlanToken()
-	if o.wish.Use != requests.ACME {
+	if hasToken {
 		o.wish.TokenDigest = admin.TokenDigest(token)
 	} else if o.out != "" {
 		return exit.Errorf(exit.Usage, "--out is for an API token, and ACME clients get none")
 	}
-	var p requests.ConnectParameters
+	var p connect.Parameters
 	if err := o.API.Post(command.ChangesNothing(c.Context()), "/api/v1/connections/plan", o.wish, &p); err != nil {
 		return err
 	}
@@ -106,7 +132,7 @@ func (o *connection) ask(c *cobra.Command) error {
 		return exit.Errorf(exit.Verify, "the server planned the request for another API token")
 	}
 	dry, _ := c.Flags().GetBool("dry-run")
-	if p.Use != requests.ACME && !dry { // first, so that no request lacks its token
+	if hasToken && !dry { // first, so that no request lacks its token
 		o.out = cmp.Or(o.out, strings.ToLower(o.wish.Name)+".token")
 		err := safefile.WriteNew(o.out, []byte(token+"\n"), 0o600)
 		if errors.Is(err, fs.ErrExist) {
@@ -116,13 +142,13 @@ func (o *connection) ask(c *cobra.Command) error {
 			return fmt.Errorf("--out: %w", err)
 		}
 	}
-	err := o.Run(c, admin.ConnectProgram, p)
-	if o.ID == "" && p.Use != requests.ACME && !dry {
+	err = o.Run(c, admin.ConnectProgram, p)
+	if o.ID == "" && hasToken && !dry {
 		return errors.Join(err, os.Remove(o.out))
 	}
 	if exit.Code(err) == exit.Pending && !o.JSON {
 		again := command.Program() + " connect --request " + o.ID
-		if p.Use != requests.ACME {
+		if hasToken {
 			again += " --out " + plaintext.ShellQuote(o.out)
 			fmt.Fprintf(c.OutOrStdout(), "The API token is in %s, and works once they have approved. ", o.out)
 		}

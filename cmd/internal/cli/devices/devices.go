@@ -21,9 +21,9 @@ import (
 	"chancery/cmd/internal/cli/command"
 	"chancery/cmd/internal/cmdline"
 	"chancery/enrol/devices"
+	"chancery/enrol/namerules"
 	"chancery/internal/exit"
 	"chancery/internal/plaintext"
-	"chancery/ops/setup"
 )
 
 const invitationsPath = "/api/v1/enrol/invitations"
@@ -61,7 +61,7 @@ func inviteCommand() *cobra.Command {
 			return exit.Errorf(exit.Usage, "a name has no spaces; for a common name write %s", plaintext.ShellQuote("subject:CN="+args[at]))
 		}
 		var raw json.RawMessage
-		body := api.InvitationRequest{Names: setup.Names(args...), Provisioner: provisioner, Lifetime: int64(lifetime / time.Second)}
+		body := api.InvitationRequest{Names: namerules.Split(args...), Provisioner: provisioner, Lifetime: int64(lifetime / time.Second)}
 		if err := v.API.Post(c.Context(), invitationsPath, body, &raw); err != nil {
 			return err
 		}

@@ -13,15 +13,14 @@ import (
 	"chancery/cmd/internal/cli/approve"
 	"chancery/cmd/internal/cli/command"
 	"chancery/enrol/devices"
+	"chancery/feature/connect"
 	"chancery/internal/exit"
 	"chancery/internal/plaintext"
-	"chancery/ops/requests"
-	"chancery/ops/setup"
 )
 
 type setupOptions struct {
 	approve.Request
-	wish        setup.DeviceWish
+	wish        devices.Outline
 	file        string
 	softwareKey bool
 }
@@ -63,11 +62,11 @@ func (o *setupOptions) run(c *cobra.Command, args []string) error {
 	if err != nil {
 		return exit.Errorf(exit.Usage, "provisioner %s: %w", name, err)
 	}
-	wish := requests.Wish{Name: name, Use: requests.Devices, Provisioner: document}
+	wish := connect.Wish{Name: name, Use: devices.Use, Provisioner: document}
 	if o.softwareKey {
 		wish.Purpose = audit.PurposeSecret.String()
 	}
-	var p requests.ConnectParameters
+	var p connect.Parameters
 	if err := o.API.Post(command.ChangesNothing(c.Context()), "/api/v1/connections/plan", wish, &p); err != nil {
 		return err
 	}

@@ -26,7 +26,7 @@ func checkKeyCanWork(ctx context.Context, r *client.Remote, purpose, algorithm s
 		return nil
 	}
 	var policies api.PolicyList
-	if name := requests.CertificateProfile(purpose); name != "" && r.Get(ctx, "/api/v1/policies", &policies) == nil {
+	if name := purposes().Named(purpose).Profile; name != "" && r.Get(ctx, "/api/v1/policies", &policies) == nil {
 		for _, p := range policies.Policies {
 			var spec certprofile.Spec
 			if p.Kind != ca.ProfilePolicy || p.Name != name || json.Unmarshal(p.Document, &spec) != nil {

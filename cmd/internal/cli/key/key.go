@@ -9,6 +9,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -16,10 +17,12 @@ import (
 	"chancery/admin"
 	"chancery/api"
 	"chancery/audit"
+	"chancery/cmd/features"
 	"chancery/cmd/internal/cli/approve"
 	"chancery/cmd/internal/cli/client"
 	"chancery/cmd/internal/cli/command"
 	"chancery/cmd/internal/cmdline"
+	"chancery/feature"
 	"chancery/hsmstore"
 	"chancery/hsmstore/protocol/keyalg"
 	"chancery/internal/certfile"
@@ -122,7 +125,7 @@ func keyGenerateCommand() *cobra.Command {
 	}
 	g.Flags(c)
 	addPurposeFlag(c, &p.Purpose, "document",
-		"permanent purpose: encryption, document, code, openpgp, digest, decrypt, timestamp, ocsp, secret, envelope, ssh-user, ssh-host; "+
+		"permanent purpose: "+purposeHelp()+"; "+
 			"issuer with --subject")
 	c.Flags().Var(dn.Flag{Name: &p.Subject}, "subject",
 		"subject of an issuer whose certificate another CA signs (chancery ca csr): O=Lab,CN=Lab CA")
@@ -429,9 +432,22 @@ func subjectOf(path string) ([]byte, error) {
 	return cert.RawSubject, nil
 }
 
+func purposes() feature.Purposes { return keys.Purposes(features.All()) }
+
 func purposeNames() (out []string) {
-	for _, p := range requests.KeyPurposes {
-		out = append(out, cmp.Or(purposeWords[p.String()], p.String()))
+	for _, name := range purposes().Listed() {
+		out = append(out, cmp.Or(purposeWords[name], name))
 	}
 	return out
+}
+
+// purposeHelp lists the purposes for the help of a flag: the most wanted first, and without that of the server's own keys.
+func purposeHelp() string {
+	names := []string{encryption, "document", "code", "openpgp", "digest", "decrypt", "timestamp"}
+	for _, name := range purposeNames() {
+		if !slices.Contains(names, name) && name != audit.PurposeCheckpoint.String() {
+			names = append(names, name)
+		}
+	}
+	return strings.Join(names, ", ")
 }

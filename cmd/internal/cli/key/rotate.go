@@ -92,14 +92,14 @@ func RotateCommand() *cobra.Command {
 		if err != nil {
 			return err
 		}
-		plan, err := k.Plan(wish)
+		plan, err := k.Plan(purposes(), wish)
 		if keys.IsUnchanged(err) {
 			return reportUnchanged(c.OutOrStdout(), k, g.JSON)
 		}
 		if err != nil {
 			return asUsage(err)
 		}
-		for _, line := range plan.Describe() {
+		for _, line := range plan.Describe(purposes()) {
 			fmt.Fprintf(c.ErrOrStderr(), "note       %s\n", plaintext.Visible(line))
 		}
 		g.Warned = true
@@ -182,7 +182,7 @@ func keyRetireCommand() *cobra.Command {
 		if err != nil {
 			return err
 		}
-		action, parameters, err := k.Retire(version, document)
+		action, parameters, err := k.Retire(purposes(), version, document)
 		if err != nil {
 			return asUsage(err)
 		}

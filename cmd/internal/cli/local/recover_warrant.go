@@ -16,7 +16,6 @@ import (
 	"chancery/hsmstore/rollback"
 	"chancery/internal/exit"
 	"chancery/ops/recovery"
-	"chancery/ops/requests"
 )
 
 // approved is a recovery that the officers have signed, as one node carries it out.
@@ -101,7 +100,7 @@ func (r *recoverer) readWarrant() (*approved, error) {
 		return nil, err
 	}
 	a := &approved{recoverer: r, digest: admin.ParametersDigest(parameters), grant: r.file.Warrant.Grant()}
-	if a.decided, err = requests.DecodeParameters[admin.RecoverParameters](parameters); err != nil {
+	if a.decided, err = admin.DecodeParameters[admin.RecoverParameters](parameters); err != nil {
 		return nil, err
 	}
 	if a.decided.Replayed >= a.decided.Size {

@@ -111,7 +111,7 @@ func (r *replacer) checkNotReplaced(ctx context.Context, db *tables.Store) error
 	if r.file == nil {
 		return nil
 	}
-	asked, err := requests.DecodeParameters[admin.ReplaceParameters](r.file.Parameters)
+	asked, err := admin.DecodeParameters[admin.ReplaceParameters](r.file.Parameters)
 	if err != nil {
 		return exit.Errorf(exit.Auth, "warrant %s: %w", r.warrant, err)
 	}
@@ -264,7 +264,7 @@ func (r *replacer) approved() (p admin.ReplaceParameters, err error) {
 	if err != nil {
 		return p, err
 	}
-	asked, err := requests.DecodeParameters[admin.ReplaceParameters](r.file.Parameters)
+	asked, err := admin.DecodeParameters[admin.ReplaceParameters](r.file.Parameters)
 	if err != nil {
 		return p, err
 	}

@@ -14,6 +14,7 @@ import (
 
 	"chancery/admin"
 	"chancery/audit"
+	"chancery/cmd/features"
 	"chancery/cmd/internal/cli/command"
 	"chancery/cmd/internal/cmdline"
 	"chancery/cmd/internal/config"
@@ -127,7 +128,7 @@ func openRequest(path string) (*os.File, error) {
 
 // propose completes a request that has its canonical parameters, and saves it.
 func (r *requestFiles) propose(w requests.WarrantFile, action string, ledger audit.LedgerID, roster admin.Roster) error {
-	list, err := requests.Derive(action, w.Parameters)
+	list, err := requests.Declared(features.All()).Derive(action, w.Parameters)
 	if err != nil {
 		return err
 	}

@@ -130,7 +130,7 @@ func restoreParameters(m *backup.Manifest) (parameters []byte, list []string, er
 	if parameters, err = admin.CanonicalParameters(j); err != nil {
 		return nil, nil, err
 	}
-	list, err = requests.Derive(admin.Restore, parameters)
+	list, err = requests.Declared(features.All()).Derive(admin.Restore, parameters)
 	return parameters, list, err
 }
 

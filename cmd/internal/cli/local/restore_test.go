@@ -14,11 +14,14 @@ import (
 
 	"chancery/admin"
 	"chancery/audit"
+	"chancery/cmd/features"
 	"chancery/cmd/internal/cli/approve"
 	"chancery/internal/exit"
 	"chancery/ops/backup"
 	"chancery/ops/requests"
 )
+
+var derive = requests.Declared(features.All()).Derive
 
 func TestOldManifest(t *testing.T) {
 	m := &backup.Manifest{}
@@ -88,7 +91,7 @@ func TestSignFile(t *testing.T) {
 	// Another action, perfect in its form.
 	parameters := must(admin.CanonicalParameters([]byte(`{"algorithm":"P-256","name":"k1","purpose":"document"}`)))
 	terms := admin.Terms{Ledger: m.LedgerID, Roster: roster, RosterDigest: roster.Digest(), PolicyDigest: roster.PolicyDigest()}
-	proposal := must(terms.Draft(admin.GenerateKey, must(requests.Derive(admin.GenerateKey, parameters)), parameters, admin.AdminToken,
+	proposal := must(terms.Draft(admin.GenerateKey, must(derive(admin.GenerateKey, parameters)), parameters, admin.AdminToken,
 		time.Now(), time.Hour).Encode())
 	w := requests.WarrantFile{
 		Parameters: json.RawMessage(parameters), Warrant: admin.Warrant{Proposal: proposal, Votes: []admin.VoteRecord{}, Roster: roster},

@@ -11,16 +11,15 @@ import (
 	"chancery/admin/policy"
 	"chancery/cmd/internal/cli/approve"
 	"chancery/cmd/internal/cli/command"
+	"chancery/feature/connect"
 	"chancery/internal/exit"
 	"chancery/internal/plaintext"
-	"chancery/ops/requests"
-	"chancery/ops/setup"
 	"chancery/sshca"
 )
 
 type creation struct {
 	approve.Request
-	wish            setup.SSHWish
+	wish            sshca.Outline
 	file, algorithm string
 }
 
@@ -53,8 +52,8 @@ func (o *creation) run(c *cobra.Command, args []string) error {
 	if _, err := sshca.Read(name, document); err != nil {
 		return exit.Errorf(exit.Usage, "SSH CA %s: %w", name, err)
 	}
-	var p requests.ConnectParameters
-	wish := requests.Wish{Name: name, Use: requests.SSH, Provisioner: document, Algorithm: o.algorithm}
+	var p connect.Parameters
+	wish := connect.Wish{Name: name, Use: sshca.Use, Provisioner: document, Algorithm: o.algorithm}
 	if err := o.API.Post(command.ChangesNothing(c.Context()), "/api/v1/connections/plan", wish, &p); err != nil {
 		return err
 	}

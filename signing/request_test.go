@@ -1,4 +1,4 @@
-package requests
+package signing_test
 
 import (
 	"crypto/sha256"
@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"chancery/admin"
+	"chancery/signing"
 	"chancery/signing/artefact"
 )
 
@@ -24,7 +25,7 @@ func TestOrderOf(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		o, err := SigningOrder(p)
+		o, err := signing.SignFile.Decode(p)
 		if (err == nil) != good || good && (o.Claims["ref"] != "main" || n == 32 && o.ID != sum) {
 			t.Errorf("a request of %d octets: %+v, %v", n, o, err)
 		}

@@ -1,20 +1,21 @@
-package connect
+package devices
 
 import (
 	"slices"
 	"strings"
 
 	"chancery/audit"
-	"chancery/ops/requests"
+	"chancery/enrol/devices"
+	"chancery/feature/connect"
 	"chancery/web/console/kit"
 	"chancery/web/console/urls"
 )
 
-// explainDevices tells the officers what devices get from a provisioner.
-func explainDevices(v *kit.View, p requests.ConnectParameters) kit.Explanation {
+// explainSetup tells the officers what devices get from a provisioner.
+func explainSetup(v *kit.View, p connect.Parameters) kit.Explanation {
 	e := kit.Explanation{Title: v.Lang.Text("connect.devices.get", kit.Sanitize(p.Name, 64))}
 	warn := func(text string) { e.Affects = append(e.Affects, kit.Verbatim(text)) }
-	d, err := p.DeviceProvisioner()
+	d, err := devices.Read(p.Name, p.Provisioner)
 	if err != nil {
 		warn(v.Lang.Message(err.Error()))
 		return e
@@ -23,7 +24,7 @@ func explainDevices(v *kit.View, p requests.ConnectParameters) kit.Explanation {
 	if slices.Equal(d.Names, []string{"*"}) {
 		names = v.Lang.Text("connect.devices.anyName")
 	}
-	v.AddRows(&e, "devices.protocols", requests.ProtocolNames(d, ", "), "devices.names", names, "col.profile", d.Profile,
+	v.AddRows(&e, "devices.protocols", d.ProtocolNames(", "), "devices.names", names, "col.profile", d.Profile,
 		"devices.issuer", d.Issuer)
 	if d.ServiceAccounts != nil {
 		v.AddRows(&e, "connect.devices.uninvited", strings.Join(d.ServiceAccounts.Requesters, ", "))
@@ -39,7 +40,7 @@ func explainDevices(v *kit.View, p requests.ConnectParameters) kit.Explanation {
 	if p.Purpose == audit.PurposeSecret.String() {
 		warn(v.Lang.Text("connect.devices.softwareKey", p.Key))
 	}
-	if p.Replaces != 0 && !p.Unchanged {
+	if p.ReplacesProvisioner() {
 		warn(v.Lang.Text("connect.devices.replaces", p.Name))
 	}
 	for _, warning := range d.Warnings() {
@@ -48,7 +49,7 @@ func explainDevices(v *kit.View, p requests.ConnectParameters) kit.Explanation {
 	return e
 }
 
-func reportDevices(v *kit.View, p requests.ConnectParameters) kit.Outcome {
+func reportSetup(v *kit.View, p connect.Parameters) kit.Outcome {
 	return kit.Outcome{
 		Text:  v.Lang.Text("connect.devices.done", kit.Untrusted(p.Name)),
 		Links: []kit.ActionLink{{Text: v.Lang.Text("connect.devices.urls"), To: urls.Devices.List(), Main: true}},

@@ -1,18 +1,18 @@
-package connect
+package ssh
 
 import (
 	"cmp"
 	"slices"
 	"strings"
 
-	"chancery/ops/requests"
+	"chancery/feature/connect"
 	"chancery/sshca"
 	"chancery/web/console/kit"
 	"chancery/web/console/urls"
 )
 
-// explainSSH tells the officers who gets what from an SSH CA.
-func explainSSH(v *kit.View, p requests.ConnectParameters) kit.Explanation {
+// explainSetup tells the officers who gets what from an SSH CA.
+func explainSetup(v *kit.View, p connect.Parameters) kit.Explanation {
 	e := kit.Explanation{Title: v.Lang.Text("connect.ssh.gives", kit.Sanitize(p.Name, 64))}
 	warn := func(text string) { e.Affects = append(e.Affects, kit.Verbatim(text)) }
 	c, err := sshca.Read(p.Name, p.Provisioner)
@@ -31,7 +31,7 @@ func explainSSH(v *kit.View, p requests.ConnectParameters) kit.Explanation {
 		}
 		v.AddRows(&e, "connect.key", key)
 	}
-	if p.Replaces != 0 && !p.Unchanged {
+	if p.ReplacesProvisioner() {
 		warn(v.Lang.Text("connect.ssh.replaces", p.Name))
 		for _, lack := range c.Lacks() {
 			warn(v.Lang.Message(lack))
@@ -43,7 +43,7 @@ func explainSSH(v *kit.View, p requests.ConnectParameters) kit.Explanation {
 	return e
 }
 
-func reportSSH(v *kit.View, p requests.ConnectParameters) kit.Outcome {
+func reportSetup(v *kit.View, p connect.Parameters) kit.Outcome {
 	return kit.Outcome{
 		Text:  v.Lang.Text("connect.ssh.done", kit.Untrusted(p.Name)),
 		Links: []kit.ActionLink{{Text: v.Lang.Text("connect.ssh.show"), To: urls.SSH.List(), Main: true}},

@@ -1,10 +1,10 @@
-package setup_test
+package namerules_test
 
 import (
 	"slices"
 	"testing"
 
-	"chancery/ops/setup"
+	"chancery/enrol/namerules"
 )
 
 func TestNameRulesAsPeopleTypeThem(t *testing.T) {
@@ -16,7 +16,7 @@ func TestNameRulesAsPeopleTypeThem(t *testing.T) {
 		"*@corp.example\nsubject:O=A, Inc": {"email:*@corp.example", "subject:O=A, Inc"},
 		" ,\n":                             nil,
 	} {
-		if got := setup.NameRules(typed); !slices.Equal(got, want) {
+		if got := namerules.Typed(typed); !slices.Equal(got, want) {
 			t.Errorf("%q: got %q, want %q", typed, got, want)
 		}
 	}

@@ -1,0 +1,136 @@
+package acme
+
+import (
+	"cmp"
+	"context"
+	"encoding/base64"
+	"fmt"
+	"net/netip"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"chancery/admin"
+	"chancery/feature/connect"
+	"chancery/internal/plaintext"
+)
+
+// accountKeyDays is how long an external account key is valid, unless the wish says otherwise. It is needed only once.
+const accountKeyDays = 7
+
+// offer declares the connection of ACME clients: a new provisioner, and an external account key for it.
+func offer() connect.Offer {
+	return connect.Offer{Use: "acme", Place: 5, Gives: connect.Secret, PolicyKind: PolicyKind, Example: "web", SecretAct: accountKeyAct}
+}
+
+func accountKeyAct(p connect.Parameters) string {
+	return fmt.Sprintf("create-external-account-key %q of %q for %s", p.Name, p.Owner, p.Lifetime())
+}
+
+func planConnection(ctx context.Context, p *connect.Plan) error {
+	if p.Key+p.Purpose+p.Algorithm+p.TokenDigest != "" || p.AWS || p.VendorBackup {
+		return connect.Refuse("use", "ACME clients get certificates; leave out what describes a key")
+	}
+
+	p.Days = cmp.Or(p.Days, accountKeyDays)
+	if _, exists := p.InForce.Find(PolicyKind, p.Name); exists || p.Name == DefaultProvisioner {
+		return connect.Refuse("name", "provisioner %s exists; choose another name, or create an external account key for it", p.Name)
+	}
+
+	if _, err := ReadProvisioner(p.Name, []byte("{}")); err != nil {
+		return connect.Refuse("name", "%v", err)
+	}
+
+	if p.Domains = connect.Domains(p.Domains...); len(p.Domains) == 0 {
+		return connect.Refuse("domains", "name the domains or networks for which the clients may get certificates")
+	}
+
+	provisioner := Provisioner{Profile: p.Profile, Names: Names{Permit: p.Domains}, ExternalAccount: true}
+	if err := p.SetPolicy(provisioner); err != nil {
+		return connect.Refuse("domains", "%v", err)
+	}
+
+	if p.Profile != "" {
+		return p.CheckPolicy(ctx, "profile")
+	}
+	return p.CheckPolicy(ctx, "domains")
+}
+
+func (off *Office) giveAccountKey(ctx context.Context, g *admin.Grant, p connect.Parameters) (connect.Result, error) {
+	if err := g.Spend(accountKeyAct(p)); err != nil {
+		return connect.Result{}, err
+	}
+
+	b, err := off.NewBinding(ctx, Binding{Provisioner: p.Name, Label: p.Name, Creator: p.Owner, Expires: time.Now().Add(p.Lifetime())})
+	if err != nil {
+		return connect.Result{}, fmt.Errorf("the provisioner exists, but has no external account key: %w", err)
+	}
+	return connect.Result{Provisioner: p.Name, AccountKey: b.ID}, nil
+}
+
+// collectAccountKey returns the lines with the external account key that a request made. There are none before the request is done,
+// and none once the key is used, revoked or expired.
+func (off *Office) collectAccountKey(
+	ctx context.Context, s connect.Site, p connect.Parameters, r connect.Result,
+) ([]connect.Recipe, error) {
+	if r.AccountKey == "" {
+		return nil, nil
+	}
+	b, err := off.cfg.Storage.Accounts.ACMEBinding(ctx, r.AccountKey)
+	if err != nil {
+		return nil, err
+	}
+
+	unused := b.Accounts == 0 && b.Revoked.IsZero() && b.Expires.After(time.Now())
+	if !unused {
+		return nil, nil
+	}
+	return BindingLines(s, b, p.Domains), nil
+}
+
+// BindingLines returns the lines with which each ACME client registers with an external account key and gets a certificate.
+// domains are those that the provisioner permits.
+func BindingLines(s connect.Site, b Binding, domains []string) []connect.Recipe {
+	directory := plaintext.ShellQuote(DirectoryURL(s.URL, b.Provisioner))
+	host := exampleHost(s, domains)
+	key := base64.RawURLEncoding.EncodeToString(b.Key)
+	certbot := "REQUESTS_CA_BUNDLE=" + connect.RootFile +
+		" certbot certonly --non-interactive --agree-tos --register-unsafely-without-email" +
+		" --standalone --server " + directory + " --eab-kid=" + b.ID + " --eab-hmac-key=" + key + " -d " + host
+	lego := " --server " + directory + " --accept-tos --email web@example.internal --http --domains " + host + " --eab"
+	lego5, lego4 := lego+" --eab.kid="+b.ID+" --eab.hmac="+key, lego+" --kid="+b.ID+" --hmac="+key
+	if s.HTTP01Port != 0 && s.HTTP01Port != 80 {
+		port := strconv.Itoa(s.HTTP01Port)
+		certbot += " --http-01-port " + port
+		lego5 += " --http.address :" + port
+		lego4 += " --http.port :" + port
+	}
+	if s.DevDir != "" { // as an ordinary user
+		certbot += " --config-dir certbot/config --work-dir certbot/work --logs-dir certbot/logs"
+	}
+	return []connect.Recipe{
+		connect.NewRecipe("certbot", "certbot", s.Bootstrap(), certbot),
+		connect.NewRecipe("lego5", "lego 5", s.Bootstrap(), "LEGO_CA_CERTIFICATES="+connect.RootFile+" lego run"+lego5),
+		connect.NewRecipe("lego4", "lego 4", s.Bootstrap(), "LEGO_CA_CERTIFICATES="+connect.RootFile+" lego"+lego4+" run"),
+	}
+}
+
+// exampleHost returns a name that a provisioner permits, quoted. A domain includes itself.
+func exampleHost(s connect.Site, domains []string) string {
+	at := slices.IndexFunc(domains, func(d string) bool {
+		_, err := netip.ParsePrefix(d)
+		return err != nil
+	})
+	switch {
+	case at >= 0 && strings.Contains(domains[at], "."):
+		return plaintext.ShellQuote(domains[at])
+	case at >= 0:
+		return plaintext.ShellQuote("demo." + domains[at])
+	case len(domains) > 0:
+		return `"$(hostname -i)"`
+	case s.DevDir != "":
+		return "demo.localhost"
+	}
+	return `"$(hostname -f)"`
+}

@@ -1,0 +1,14 @@
+package admin
+
+import (
+	"encoding/json/v2"
+	"fmt"
+)
+
+// DecodeParameters reads the parameters of an action, strictly.
+func DecodeParameters[P any](parameters []byte) (p P, err error) {
+	if err := json.Unmarshal(parameters, &p, json.RejectUnknownMembers(true)); err != nil {
+		return p, fmt.Errorf("the parameters are not those of a %T; chancery hsm and chancery key build them", p)
+	}
+	return p, nil
+}

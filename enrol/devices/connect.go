@@ -1,0 +1,151 @@
+package devices
+
+import (
+	"cmp"
+	"context"
+	"encoding/json/v2"
+	"slices"
+	"strings"
+
+	"chancery/audit"
+	"chancery/enrol/namerules"
+	"chancery/feature/connect"
+	"chancery/feature/request"
+	"chancery/hsmstore"
+	"chancery/hsmstore/protocol/keyalg"
+	"chancery/internal/refusal"
+)
+
+// Use is that of the request for a provisioner of devices with its SCEP key.
+const Use connect.Use = "devices"
+
+func offer() connect.Offer {
+	return connect.Offer{
+		Use: Use, Place: 6, Gives: connect.NoCredential, PolicyKind: PolicyKind, Title: "devices", Command: "enrol setup", Advise: advise,
+	}
+}
+
+// Outline is a provisioner of devices as a form or flags give it.
+type Outline struct {
+	Names           []string // see [namerules.Typed]
+	Protocols       []string
+	Profile, Issuer string
+	Key             string // for SCEP
+}
+
+// Document returns the provisioner, unchecked.
+func (w Outline) Document() ([]byte, error) {
+	p := Provisioner{Profile: w.Profile, Issuer: w.Issuer, Names: namerules.Typed(w.Names...), SCEP: SCEPSettings{Key: w.Key}}
+	for _, protocol := range w.Protocols {
+		p.Protocols = append(p.Protocols, Protocol(strings.ToLower(strings.TrimSpace(protocol))))
+	}
+	return json.Marshal(p)
+}
+
+// planConnection plans a provisioner of devices, and the key that its SCEP needs.
+func planConnection(ctx context.Context, p *connect.Plan) error {
+	if p.TokenDigest+p.Profile != "" || p.Days != 0 || len(p.Domains) > 0 || p.AWS || p.VendorBackup || p.Provisioner == nil {
+		return connect.Refuse("use", "for devices, give a name and a provisioner, and at most the purpose of its key")
+	}
+	if err := p.TakeProvisioner(); err != nil {
+		return err
+	}
+
+	provisioner, err := Read(p.Name, p.Provisioner)
+	if err != nil {
+		return err
+	}
+	if err := planSCEPKey(ctx, provisioner, p); err != nil {
+		return err
+	}
+	return p.CheckPolicy(ctx, "provisioner")
+}
+
+// planSCEPKey sets key, purpose and algorithm: those of the key that scep.key names, or of the one to generate.
+func planSCEPKey(ctx context.Context, provisioner *Provisioner, p *connect.Plan) error {
+	if !provisioner.Serves(SCEP) {
+		if p.Key+p.Purpose+p.Algorithm != "" {
+			return connect.Refuse("purpose", "only SCEP needs a key; add scep to the protocols, or leave out what describes a key")
+		}
+		return nil
+	}
+
+	if p.Key != "" && p.Key != provisioner.SCEP.Key {
+		return connect.Refuse("key", "the provisioner names its key, as scep.key")
+	}
+
+	p.Key = provisioner.SCEP.Key
+	if key, exists := p.Server.Key(p.Key); exists {
+		return useSCEPKey(provisioner, key, p)
+	}
+
+	p.Purpose = cmp.Or(p.Purpose, audit.PurposeEnvelope.String())
+	switch p.Purpose {
+	case audit.PurposeEnvelope.String():
+		p.Algorithm = cmp.Or(p.Algorithm, KeyAlgorithm)
+	case audit.PurposeSecret.String():
+		p.Algorithm = cmp.Or(p.Algorithm, keyalg.HMAC256)
+	default:
+		return connect.Refuse("purpose", "a key with the purpose %s cannot be connected for %s", refusal.Clip(p.Purpose), p.Use)
+	}
+
+	p.Generate = []string{p.Key}
+	return p.CheckNewKeys(ctx)
+}
+
+func useSCEPKey(provisioner *Provisioner, key hsmstore.KeyInfo, p *connect.Plan) error {
+	if key.State != hsmstore.KeyUsable {
+		return connect.Refuse("key", "key %s is not usable; enable it, or name another key", p.Key)
+	}
+
+	purpose := key.Purpose.String()
+	asWished := cmp.Or(p.Purpose, purpose) == purpose && cmp.Or(p.Algorithm, key.Algorithm) == key.Algorithm
+	if !asWished || provisioner.CheckKeyPurpose(key.Purpose) != nil {
+		return connect.Refuse("key", "key %s exists with the purpose %s and the algorithm %s; name another key (--key)",
+			p.Key, purpose, key.Algorithm)
+	}
+
+	p.Purpose = purpose
+	p.Algorithm = key.Algorithm
+	return nil
+}
+
+// ProtocolNames lists the protocols of a provisioner as people write them.
+func (p *Provisioner) ProtocolNames(separator string) string {
+	var names []string
+	for _, protocol := range p.Protocols {
+		names = append(names, strings.ToUpper(string(protocol)))
+	}
+	return strings.Join(names, separator)
+}
+
+// advise says in words what a request for a provisioner does.
+func advise(p connect.Parameters) (lines []request.Line) {
+	d, err := Read(p.Name, p.Provisioner)
+	if err != nil {
+		return []request.Line{request.Linef("warning", "this version cannot read the provisioner: %v", err)}
+	}
+
+	say := func(label, format string, args ...any) { lines = append(lines, request.Linef(label, format, args...)) }
+	names := strings.Join(d.Names, ", ")
+	if slices.Equal(d.Names, []string{"*"}) {
+		names = "any name that the profile allows"
+	}
+	say("means", "devices get certificates of profile %s by %s for %s", d.Profile, d.ProtocolNames(" and "), names)
+	if d.ServiceAccounts != nil {
+		say("means", "%s enrol without an invitation", strings.Join(d.ServiceAccounts.Requesters, ", "))
+	}
+	if len(d.Manufacturers) > 0 {
+		say("means", "devices with a certificate of their manufacturer enrol without an invitation")
+	}
+	if len(p.Generate) > 0 {
+		say("means", "key %s is generated for SCEP", p.Key)
+	}
+	if p.Purpose == audit.PurposeSecret.String() {
+		say("warning", "the key that opens SCEP requests is in the server's memory; key %s only encrypts it for storage", p.Key)
+	}
+	if p.ReplacesProvisioner() {
+		say("warning", "it replaces provisioner %s of entry %d, of which no setting is kept", p.Name, p.Replaces)
+	}
+	return append(lines, request.Lines("warning", d.Warnings())...)
+}

@@ -1,0 +1,133 @@
+package connect
+
+import (
+	"chancery/admin"
+	"chancery/admin/policy"
+	"chancery/audit"
+	"chancery/feature/request"
+	"chancery/hsmstore/protocol/keyalg"
+)
+
+// Offer is a use as its feature declares it.
+type Offer struct {
+	Use   Use
+	Place int // in lists, from 1; the first is the default
+	Gives Gift
+
+	// PolicyKind is that of the policy that the request puts into force.
+	PolicyKind string
+	// Example is a name that the console's form suggests.
+	Example string
+	// VariantOf is the use on whose form this one is a choice; "": it has a form of its own.
+	VariantOf Use
+
+	// These are for a use that gives a [Token].
+	Roles       []admin.Role // that the service account gets for the key
+	Purposes    []string     // that the key may have; the first is the default
+	Algorithm   string       // of a new key, by default
+	Encrypts    bool         // a new key works only once a manifest has it
+	ExistingKey bool         // a new key would be of no use, as it has encrypted nothing
+	Lines       func(Site, Wish, Credential) []Recipe
+
+	// SecretAct is what officers sign for the credential of a use that gives a [Secret].
+	SecretAct func(Parameters) string
+
+	// These are for a use that gives [NoCredential]. Its requests are made by a command of its own, for what Title names.
+	Title, Command string
+	Advise         func(Parameters) []request.Line
+	// NewKey returns a key of Generate. If it is nil, that has the purpose and the algorithm of the wish.
+	NewKey func(p Parameters, name string) (admin.KeyParameters, error)
+}
+
+// Gift is the kind of credential that a request ends with.
+type Gift int
+
+// The kinds.
+const (
+	Token        Gift = iota // a service account with an API token, which the requester has made; the policy is that of its key
+	Secret                   // one that the feature makes for a new provisioner, and that the requester collects
+	NoCredential             // the request is for a provisioner and its keys alone
+)
+
+// GivesToken is for templates.
+func (o Offer) GivesToken() bool { return o.Gives == Token }
+
+// Assignments returns the roles that a program needs for a key.
+func (o Offer) Assignments(key string) (list []admin.Assignment) {
+	for _, role := range o.Roles {
+		list = append(list, admin.Assignment{Role: role, Key: key})
+	}
+	return list
+}
+
+// Machine returns the service account of a use that gives a [Token].
+func (o Offer) Machine(p Parameters) admin.PlannedMachine {
+	return admin.PlannedMachine{Name: p.Name, Owner: p.Owner, Token: p.TokenDigest, Roles: o.Assignments(p.Key), Lifetime: p.Lifetime()}
+}
+
+// Changes returns the policy to put into force, if there is one.
+func (o Offer) Changes(p Parameters) []policy.Change {
+	switch {
+	case o.Gives == NoCredential && !p.Unchanged:
+		return []policy.Change{{Kind: o.PolicyKind, Name: p.Name, Document: p.Provisioner}}
+	case o.Gives == NoCredential, p.Policy == nil:
+		return nil
+	}
+	return []policy.Change{{Kind: o.PolicyKind, Name: o.policyName(p), Document: p.Policy}}
+}
+
+func (o Offer) policyName(p Parameters) string {
+	if o.Gives == Token {
+		return p.Key
+	}
+	return p.Name
+}
+
+// NewKeys returns the keys to generate.
+func (o Offer) NewKeys(p Parameters) (list []admin.KeyParameters, err error) {
+	newKey := o.NewKey
+	if newKey == nil {
+		newKey = wishedKey
+	}
+
+	for _, name := range p.Generate {
+		key, err := newKey(p, name)
+		if err != nil {
+			return nil, err
+		}
+		list = append(list, key)
+	}
+	return list, nil
+}
+
+// wishedKey returns the key that the wish describes. Any other name is that of [AWSKey].
+func wishedKey(p Parameters, name string) (admin.KeyParameters, error) {
+	if name != p.Key {
+		return admin.KeyParameters{Name: name, Purpose: audit.PurposeSecret.String(), Algorithm: keyalg.HMAC256}, nil
+	}
+	return admin.KeyParameters{Name: name, Purpose: p.Purpose, Algorithm: p.Algorithm}, nil
+}
+
+// Offers is a list of offers, by their places.
+type Offers []Offer
+
+// Find returns the offer of a use; "" stands for the first. Errors: *refusal.Error.
+func (all Offers) Find(use Use) (Offer, error) {
+	var uses []Use
+	for _, o := range all {
+		if o.Use == use || use == "" {
+			return o, nil
+		}
+		uses = append(uses, o.Use)
+	}
+	return Offer{}, Refuse("use", "the use must be one of %v", uses)
+}
+
+// Lines returns, for each kind of program, the lines that connect it and try its key. w has the name, and may have use, key and purpose.
+func (all Offers) Lines(s Site, w Wish, c Credential) []Recipe {
+	if o, _ := all.Find(w.Use); o.Lines != nil && w.Key != "" {
+		return o.Lines(s, w, c)
+	}
+	whoami := s.Program("chancery") + " whoami --context " + quote(w.Name)
+	return []Recipe{NewRecipe("chancery", "Chancery", s.Login("chancery", w.Name, c), whoami)}
+}

@@ -1,0 +1,73 @@
+package connect
+
+import (
+	"path/filepath"
+	"strings"
+
+	"chancery/internal/plaintext"
+)
+
+// Recipe is lines to paste into a shell, which connect one kind of program.
+type Recipe struct {
+	Client string `json:"client"`
+	Title  string `json:"title"`
+	Lines  string `json:"lines"`
+}
+
+// Site is how programs reach the server.
+type Site struct {
+	URL, HTTPURL string
+	RootSHA256   string
+	BinDir       string // of Chancery's programs; "": they are on the PATH
+	HTTP01Port   int    // 0: 80
+	DevDir       string // "" in production
+}
+
+// Credential is an API token, or the file that has it.
+type Credential struct{ Token, File string }
+
+var quote = plaintext.ShellQuote
+
+// NewRecipe joins lines.
+func NewRecipe(client, title string, lines ...string) Recipe {
+	return Recipe{Client: client, Title: title, Lines: strings.Join(lines, "\n")}
+}
+
+// Program returns the quoted path of one of Chancery's programs.
+func (s Site) Program(name string) string { return quote(filepath.Join(s.BinDir, name)) }
+
+// Login returns the line with which one of them logs in as a service account.
+func (s Site) Login(program, account string, c Credential) string {
+	line := s.Program(program) + " login " + quote(s.URL) + " --fingerprint " + s.RootSHA256 + " --context " + quote(account)
+	if c.File != "" {
+		return line + " --token-file " + quote(c.File)
+	}
+	return "echo " + c.Token + " | " + line + " --token-file -"
+}
+
+// RootFile is where the lines put the root for the programs of others.
+const RootFile = `"$PWD/chancery-root.pem"`
+
+// Bootstrap returns the line that fetches the root into [RootFile].
+func (s Site) Bootstrap() string {
+	return s.Program("chancery") + " bootstrap --server " + quote(s.HTTPURL) + " --fingerprint " + s.RootSHA256 + " --out chancery-root.pem"
+}
+
+// Vault returns the line that points the clients of Vault at the server.
+func (s Site) Vault(c Credential) string {
+	token := c.Token
+	if c.File != "" {
+		token = `"$(cat ` + quote(c.File) + `)"`
+	}
+	return "export VAULT_ADDR=" + quote(s.URL) + " VAULT_CACERT=" + RootFile + " VAULT_TOKEN=" + token
+}
+
+// AWS returns the lines that point the clients of AWS KMS at the server.
+func (s Site) AWS(account string, c Credential) string {
+	return strings.Join([]string{
+		s.Bootstrap(),
+		s.Login("chancery", account, c),
+		"export $(" + s.Program("chancery") + " service-account aws-key --context " + quote(account) + ")",
+		"export AWS_ENDPOINT_URL_KMS=" + quote(s.URL) + " AWS_CA_BUNDLE=" + RootFile + " AWS_REGION=us-east-1 AWS_DEFAULT_REGION=us-east-1",
+	}, "\n")
+}

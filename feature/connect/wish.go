@@ -1,0 +1,81 @@
+// Package connect is the vocabulary of the request connect-program, which sets something up in one vote: a program with its key, policy
+// and credential, or a provisioner with its keys.
+//
+// The request is one action with one set of [Parameters]. What they mean depends on their [Use], which a feature declares as an [Offer]
+// without a server, and for which it binds a [Handler] to one. Package ops/setup drives both, and names no use.
+package connect
+
+import (
+	"encoding/json/jsontext"
+	"slices"
+	"strings"
+	"time"
+
+	"chancery/admin"
+)
+
+// Use is what a program is connected for.
+type Use string
+
+// Wish is what somebody wants for a program. A [Plan] fills in what is left out.
+type Wish struct {
+	Name string `json:"name"` // of the service account, or of the provisioner
+	Use  Use    `json:"use,omitzero"`
+	Days int    `json:"days,omitzero"` // that the credential is valid
+
+	Key          string `json:"key,omitzero"` // it is generated if there is none of that name
+	Purpose      string `json:"purpose,omitzero"`
+	Algorithm    string `json:"algorithm,omitzero"`
+	TokenDigest  string `json:"token_digest,omitzero"` // see [admin.TokenDigest]
+	AWS          bool   `json:"aws,omitzero"`          // the program needs an AWS access key
+	VendorBackup bool   `json:"vendor_backup,omitzero"`
+
+	Domains []string `json:"domains,omitempty"` // and networks, for which the provisioner issues
+	Profile string   `json:"profile,omitzero"`
+
+	Provisioner jsontext.Value `json:"provisioner,omitzero"` // for a use that gives [NoCredential]: the whole policy
+}
+
+// Parameters are those of [admin.ConnectProgram]: a wish, and what it takes on this server.
+type Parameters struct {
+	admin.Why
+	Wish
+	Owner    string         `json:"owner"`              // of the credential: the requester
+	Generate []string       `json:"generate,omitempty"` // Key, and the key from which AWS access keys are derived
+	Policy   jsontext.Value `json:"policy,omitzero"`    // of the key or provisioner; none: it stays as it is
+
+	Replaces  uint64 `json:"replaces,omitzero"`  // with a Provisioner: the entry that put the one of that name into force
+	Unchanged bool   `json:"unchanged,omitzero"` // that one is as wished
+}
+
+// IsFulfilled reports whether there is nothing to ask for.
+func (p Parameters) IsFulfilled() bool { return p.Unchanged && len(p.Generate) == 0 }
+
+// Lifetime returns how long the credential is valid.
+func (p Parameters) Lifetime() time.Duration { return time.Duration(p.Days) * 24 * time.Hour }
+
+// ReplacesProvisioner reports whether the request puts another document in the place of one that is in force.
+func (p Parameters) ReplacesProvisioner() bool { return p.Replaces != 0 && !p.Unchanged }
+
+// Result is what the act made.
+type Result struct {
+	Key         string `json:"key,omitzero"`
+	Account     string `json:"service_account,omitzero"`
+	Provisioner string `json:"provisioner,omitzero"`
+	AccountKey  string `json:"kid,omitzero"`
+	Manifests   string `json:"manifests,omitzero"` // folder on the server
+}
+
+// AWSKey is the name of the key from which all AWS access keys are derived.
+const AWSKey = "aws-access"
+
+// Domains splits lists as people type them. A provisioner's domain includes its subdomains, so "*.corp.example" means corp.example.
+func Domains(lists ...string) (out []string) {
+	for _, d := range strings.Fields(strings.NewReplacer(",", " ", ";", " ", "、", " ").Replace(strings.Join(lists, " "))) {
+		d = strings.Trim(strings.TrimPrefix(strings.ToLower(d), "*."), ".")
+		if !slices.Contains(out, d) {
+			out = append(out, d)
+		}
+	}
+	return out
+}

@@ -1,0 +1,101 @@
+package feature
+
+import (
+	"slices"
+
+	"chancery/admin/policy"
+	"chancery/audit"
+	"chancery/hsmstore/protocol/keyalg"
+)
+
+// Purpose is what the faces and package ops/keys know of the keys of one purpose. None of it decides what a key signs: the worker has
+// its own checks.
+type Purpose struct {
+	ID      audit.Purpose
+	Feature Name // filled in by [List.Purposes]
+
+	// Listed is its place, from 1, among the purposes for which officers can request a key. With 0 they cannot.
+	Listed int
+	// InForm is its place, from 1, in the console's forms, which offer these Algorithms; the first is the default.
+	InForm     int
+	Algorithms []string
+	// CheckAlgorithm refuses an algorithm that such a key could never sign with; it may be nil.
+	CheckAlgorithm func(algorithm string) error
+
+	// Profile is that under which this CA certifies such keys. Without its certificate the key signs nothing.
+	Profile string
+	// RevokedWithKey is set if that certificate is revoked when the key is destroyed.
+	RevokedWithKey bool
+	// ServesJobs is set if the server uses such keys for jobs of its own, which stop with them.
+	ServesJobs bool
+	// CannotRotate says how such a key is replaced instead. It is nil for keys that have versions.
+	CannotRotate func(key string) error
+	// CheckNewVersion refuses a version that the policy of a key would not fit; it may be nil.
+	CheckNewVersion func(inForce *policy.Set, key string) error
+
+	// These are the sentences that officers are told besides those for every key. IfExported may be nil.
+	IfRotated, IfRetired, IfDestroyed []string
+	IfExported                        func(key string, version int) []string
+}
+
+// UsualAlgorithms returns those that forms offer for most keys that sign.
+func UsualAlgorithms() []string { return []string{"P-256", "P-384", "RSA-3072", "RSA-4096"} }
+
+// PublicKeyChanges is [Purpose.IfRotated] of keys that are trusted by their public key, and not by a certificate.
+const PublicKeyChanges = "Each version has its own public key, which everyone who keeps a copy needs, PKCS#11 agents included"
+
+// Purposes is a table of purposes.
+type Purposes []Purpose
+
+// Purposes returns those of all features.
+func (l List) Purposes() (all Purposes) {
+	for _, d := range l {
+		for _, purpose := range d.Purposes {
+			purpose.Feature = d.Name
+			all = append(all, purpose)
+		}
+	}
+	return all
+}
+
+// Named returns the purpose of a name. An unknown one has no traits.
+func (ps Purposes) Named(name string) Purpose {
+	at := slices.IndexFunc(ps, func(p Purpose) bool { return p.ID.String() == name })
+	if at < 0 {
+		return Purpose{}
+	}
+	return ps[at]
+}
+
+// On returns those that belong to no feature that is off.
+func (ps Purposes) On(on Set) Purposes {
+	return slices.DeleteFunc(slices.Clone(ps), func(p Purpose) bool { return !on.Has(p.Feature) })
+}
+
+// Listed returns the names of those for which officers can request a key.
+func (ps Purposes) Listed() (names []string) {
+	for _, p := range ps.ordered(func(p Purpose) int { return p.Listed }) {
+		names = append(names, p.ID.String())
+	}
+	return names
+}
+
+// InForm returns those that the console's forms offer.
+func (ps Purposes) InForm() Purposes { return ps.ordered(func(p Purpose) int { return p.InForm }) }
+
+func (ps Purposes) ordered(place func(Purpose) int) Purposes {
+	placed := slices.DeleteFunc(slices.Clone(ps), func(p Purpose) bool { return place(p) == 0 })
+	slices.SortStableFunc(placed, func(a, b Purpose) int { return place(a) - place(b) })
+	return placed
+}
+
+// CheckAlgorithm says why a key of a purpose could never work with an algorithm. Officers should not be asked for such a key.
+func (ps Purposes) CheckAlgorithm(purpose, algorithm string) error {
+	if err := keyalg.CheckPurpose(algorithm, purpose); err != nil {
+		return err
+	}
+	if check := ps.Named(purpose).CheckAlgorithm; check != nil {
+		return check(algorithm)
+	}
+	return nil
+}

@@ -1,0 +1,50 @@
+package keys
+
+import (
+	"chancery/audit"
+	"chancery/ca"
+	"chancery/feature"
+	"chancery/hsmstore/protocol/keyalg"
+)
+
+// Purposes returns the table of all purposes: those that every CA has, and those of the features.
+func Purposes(features feature.List) feature.Purposes {
+	ofOneHSM := func(key string) error {
+		return refuse("name", "key %s belongs to one HSM, and is replaced with it: chancery hsm add, then chancery hsm remove", key)
+	}
+
+	central := feature.Purposes{
+		{
+			// It is not listed, because such a key is bound to a subject when it is generated.
+			ID: audit.PurposeIssuer, ServesJobs: true,
+			CannotRotate: func(key string) error {
+				return refuse("name", "key %s belongs to a CA, and is replaced with its certificate: chancery ca rotate %s", key, key)
+			},
+			IfExported: func(key string, _ int) []string {
+				return []string{say("The recipient can issue certificates as the CA of key %s, and its clients will accept them", key)}
+			},
+		},
+		{
+			ID: audit.PurposeOCSP, Listed: 5, InForm: 11, Algorithms: feature.UsualAlgorithms(), Profile: ca.OCSPProfile, ServesJobs: true,
+			CannotRotate: func(key string) error {
+				return refuse("name",
+					"key %s answers OCSP requests; generate another one, and name it as ocsp.key in the settings of its CA", key)
+			},
+			IfExported: func(key string, _ int) []string {
+				return []string{say("The recipient can answer with key %s that a revoked certificate is good", key)}
+			},
+		},
+		{
+			ID: audit.PurposeSecret, Listed: 7, InForm: 12, Algorithms: []string{keyalg.HMAC256, keyalg.AES256}, ServesJobs: true,
+			CannotRotate: func(key string) error {
+				return refuse("name", "the server derives secrets from key %s, which would all change; "+
+					"generate another key, and name it where this one is named", key)
+			},
+		},
+
+		// These come with a member and with genesis. A member that joined before members had their own checkpoint keys may request one.
+		{ID: audit.PurposeCheckpoint, Listed: 13, CannotRotate: ofOneHSM},
+		{ID: audit.PurposeProbe, CannotRotate: ofOneHSM},
+	}
+	return append(central, features.Purposes()...)
+}

@@ -1,0 +1,225 @@
+package requests
+
+import (
+	"crypto/sha256"
+	"encoding/hex"
+	"errors"
+	"fmt"
+	"slices"
+
+	"chancery/admin"
+	"chancery/admin/policy"
+	"chancery/audit"
+	"chancery/ca/certprofile"
+	"chancery/feature"
+	"chancery/feature/request"
+	"chancery/hsmstore/protocol/keyalg"
+	"chancery/ops/keys"
+)
+
+// This file has what officers sign for each request. None of it needs a server.
+
+// Declared returns all requests: those that every CA has, and those of the features.
+func Declared(features feature.List) request.List {
+	purposes := keys.Purposes(features)
+	all := request.List{
+		changeRoster, changePolicy, Connect(features), renewMachines, adoptAccount, rotateAccount,
+		generateKey(purposes), adoptKey, importKey(purposes), rotateKey(purposes), exportKey, repairKey, destroyKey,
+		addMember, removeMember, splitSOPIN,
+		makeIssuer, rotateIssuer, crossSign, signSubordinate, adoptIssuer, revokeIssuer, issueCertificate, revokeMany,
+		designateRecipient, removeRecipient, backUp, retireCluster, restore, replaceHSMs, recoverLedger,
+	}
+	for _, d := range features {
+		all = append(all, d.Requests...)
+	}
+	return all
+}
+
+// oneAct declares a request with a single act, which any parameters have.
+func oneAct[P any](name string, act func(P) string) request.Request[P] {
+	return request.Request[P]{Name: name, Acts: func(p P) ([]string, error) { return []string{act(p)}, nil }}
+}
+
+// People, policies and service accounts.
+var (
+	// The board carries this one out itself, and reads its parameters.
+	changeRoster = request.Request[[]byte]{
+		Name: admin.ChangeRoster,
+		Read: func(parameters []byte) ([]byte, error) { return parameters, nil },
+		Acts: admin.RosterActs,
+	}
+	changePolicy = request.Request[policy.Parameters]{
+		Name: admin.ChangePolicy,
+		Read: policy.ReadParameters,
+		Acts: func(p policy.Parameters) ([]string, error) { return p.Acts(), nil },
+	}
+	renewMachines = request.Request[admin.RenewMachinesParameters]{Name: admin.RenewMachines, Acts: renewalActs}
+	adoptAccount  = oneAct(admin.AdoptAccount, admin.AdoptMachineParameters.Act)
+	rotateAccount = oneAct(admin.RotateAccount, admin.RotateMachineParameters.Act)
+)
+
+func renewalActs(p admin.RenewMachinesParameters) (acts []string, _ error) {
+	for _, m := range p.Machines {
+		acts = append(acts, admin.RenewMachineAct(m.ID, m.Name, p.Until))
+	}
+	return acts, nil
+}
+
+// Keys. What a new one may be depends on the table of purposes.
+var (
+	exportKey  = request.Request[admin.ExportParameters]{Name: admin.ExportKey, Acts: exportActs}
+	repairKey  = oneAct(admin.RepairKey, func(p admin.RepairParameters) string { return admin.RepairKeyAct(p.Name, p.Member) })
+	destroyKey = request.Request[admin.DestroyParameters]{Name: admin.DestroyKey, Acts: destroyActs}
+)
+
+func generateKey(purposes feature.Purposes) request.Request[admin.KeyParameters] {
+	acts := func(p admin.KeyParameters) ([]string, error) {
+		spec, err := keySpec(purposes, p)
+		return []string{spec.Act()}, err
+	}
+	return request.Request[admin.KeyParameters]{Name: admin.GenerateKey, Read: readKey, Acts: acts}
+}
+
+var adoptKey = request.Request[admin.AdoptParameters]{
+	Name: admin.AdoptKey,
+	Acts: adoptKeyActs,
+	Advise: func(p admin.AdoptParameters) []request.Line {
+		return request.Lines("warning", keys.Arrival{Name: p.Name, Purpose: p.Purpose, Subject: p.Subject}.Describe(admin.AdoptKey))
+	},
+}
+
+func adoptKeyActs(p admin.AdoptParameters) ([]string, error) {
+	hash, err := spkiHash(p.SPKI)
+	return []string{admin.AdoptKeyAct(p.Name, p.Purpose, p.Algorithm, p.Subject, hash, p.AcceptWeak...)}, err
+}
+
+func importKey(purposes feature.Purposes) request.Request[admin.ImportParameters] {
+	return request.Request[admin.ImportParameters]{
+		Name: admin.ImportKey,
+		Acts: func(p admin.ImportParameters) ([]string, error) {
+			spec, err := importSpec(purposes, p)
+			return []string{spec.Act()}, err
+		},
+		Advise: func(p admin.ImportParameters) []request.Line {
+			return request.Lines("warning", keys.Arrival{Name: p.Name, Purpose: p.Purpose, Subject: p.Subject}.Describe(admin.ImportKey))
+		},
+	}
+}
+
+func rotateKey(purposes feature.Purposes) request.Request[keys.Rotation] {
+	advise := func(p keys.Rotation) []request.Line {
+		if p.Wish.Retire > 0 { // only the server knows whom that stops
+			return nil
+		}
+		return request.Lines("note", p.Describe(purposes))
+	}
+	return request.Request[keys.Rotation]{Name: admin.RotateKey, Acts: keyRotationActs, Advise: advise}
+}
+
+func exportActs(p admin.ExportParameters) ([]string, error) {
+	hash, err := spkiHash(p.SPKI)
+	return []string{admin.ExportKeyAct(p.Name, hash, sha256.Sum256(p.WrappingKey), p.Mechanism)}, err
+}
+
+func destroyActs(p admin.DestroyParameters) ([]string, error) {
+	hash, err := spkiHash(p.SPKI)
+	return []string{admin.DestroyKeyAct(p.Name, hash)}, err
+}
+
+func spkiHash(s string) (h [32]byte, err error) {
+	b, err := hex.DecodeString(s)
+	if err != nil || len(b) != len(h) {
+		return h, fmt.Errorf("spki_sha256 %q must be the 64 hex digits of the SHA-256 of the public key", audit.Text(s, 80))
+	}
+	return [32]byte(b), nil
+}
+
+// Members of the HSM cluster.
+var (
+	addMember    = request.Request[admin.MemberParameters]{Name: admin.AddMember, Acts: memberActs}
+	removeMember = oneAct(admin.RemoveMember, func(p admin.RemoveParameters) string { return admin.RemoveMemberAct(p.Name, p.Serial) })
+	splitSOPIN   = oneAct(admin.SplitSOPIN, func(p admin.SplitParameters) string { return admin.RotateSOPINAct(p.Member, p.Threshold) })
+)
+
+func memberActs(p admin.MemberParameters) ([]string, error) {
+	acts := []string{
+		admin.AddMemberAct(p.Name, p.Serial, p.Role),
+		admin.GenerateKeyAct(p.ProbeKey, audit.PurposeProbe.String(), keyalg.Probe, nil, p.Name),
+	}
+	if p.CheckpointKey != "" {
+		acts = append(acts, admin.GenerateKeyAct(p.CheckpointKey, audit.PurposeCheckpoint.String(), p.CheckpointAlgorithm, nil, p.Name))
+	}
+	return acts, nil
+}
+
+// CAs and certificates.
+var (
+	makeIssuer      = request.Request[admin.IssuerParameters]{Name: admin.MakeIssuer, Acts: issuerActs}
+	rotateIssuer    = request.Request[RotationParameters]{Name: admin.RotateIssuer, Read: readRotation, Acts: rotationActs}
+	crossSign       = oneAct(admin.CrossSign, func(p admin.CrossParameters) string { return admin.CrossSignAct(p.By, p.Of) })
+	signSubordinate = oneAct(admin.SignSubordinate, admin.SubordinateParameters.Act)
+	adoptIssuer     = request.Request[admin.AdoptIssuerParameters]{Name: admin.AdoptIssuer, Acts: adoptIssuerActs}
+	revokeIssuer    = request.Request[admin.RevokeIssuerParameters]{
+		Name: admin.RevokeIssuer,
+		Acts: func(p admin.RevokeIssuerParameters) ([]string, error) { return p.Acts(), nil },
+	}
+	issueCertificate = request.Request[admin.IssueParameters]{Name: admin.IssueCertificate, Acts: issueActs}
+	revokeMany       = request.Request[admin.RevokeManyParameters]{Name: admin.RevokeMany, Acts: revokeManyActs}
+)
+
+func adoptIssuerActs(p admin.AdoptIssuerParameters) ([]string, error) {
+	act, err := adoptedIssuer(p).Act()
+	return []string{act}, err
+}
+
+func issueActs(p admin.IssueParameters) ([]string, error) {
+	asked, err := certprofile.RequestedNames(p.CSR)
+	if err != nil {
+		return nil, err
+	}
+	if !slices.Equal(asked, p.Asked) {
+		return nil, fmt.Errorf("asked: the CSR asks for %q, the parameters say %q", asked, p.Asked)
+	}
+	return []string{admin.IssueAct(p.Profile, p.Issuer, sha256.Sum256(p.CSR))}, nil
+}
+
+func revokeManyActs(p admin.RevokeManyParameters) ([]string, error) {
+	digest, err := hex.DecodeString(p.Digest)
+	if err != nil || len(digest) != 32 || p.Number < 1 {
+		return nil, errors.New(
+			"number and digest must be those of the certificates that the search found; submit the request in the console, " +
+				"or with chancery cert revoke --search")
+	}
+	return []string{admin.RevokeManyAct(p.Number, [32]byte(digest), p.Cause)}, nil
+}
+
+// Backups, and what is decided while no server runs.
+var (
+	designateRecipient = oneAct(admin.BackupRecipient, func(p admin.RecipientParameters) string {
+		return admin.BackupRecipientAct(p.Name, p.Serial)
+	})
+	removeRecipient = oneAct(admin.RemoveRecipient, func(p admin.RecipientParameters) string {
+		return admin.RemoveRecipientAct(p.Name, p.Serial)
+	})
+	backUp        = oneAct(admin.Backup, func(p admin.BackupParameters) string { return admin.BackupAct(p.Recipient, p.Serial) })
+	retireCluster = oneAct(admin.RetireCluster, func(admin.RetireParameters) string { return admin.RetireAct() })
+	restore       = request.Request[admin.RestoreParameters]{Name: admin.Restore, Acts: restoreActs}
+	replaceHSMs   = request.Request[admin.ReplaceParameters]{Name: admin.ReplaceHSMs, Acts: admin.ReplaceParameters.Acts}
+	recoverLedger = request.Request[admin.RecoverParameters]{Name: admin.RecoverLedger, Acts: recoverActs}
+)
+
+func restoreActs(p admin.RestoreParameters) ([]string, error) {
+	manifest, err := hex.DecodeString(p.Manifest)
+	if err != nil || len(manifest) != 32 {
+		return nil, fmt.Errorf("manifest_sha256 %q must be the 64 hex digits of the SHA-256 of the manifest", audit.Text(p.Manifest, 80))
+	}
+	return []string{admin.RestoreAct([32]byte(manifest))}, nil
+}
+
+func recoverActs(p admin.RecoverParameters) ([]string, error) {
+	root, err := hex.DecodeString(p.Root)
+	if err != nil || len(root) != 32 {
+		return nil, fmt.Errorf("root %q must be 64 hex digits", audit.Text(p.Root, 80))
+	}
+	return []string{admin.RecoverAct(p.Size, [32]byte(root), p.Common, p.Known)}, nil
+}

@@ -1,0 +1,128 @@
+package sshca
+
+import (
+	"cmp"
+	"context"
+	"encoding/json/v2"
+	"slices"
+	"strings"
+	"time"
+
+	"chancery/admin"
+	"chancery/enrol/namerules"
+	"chancery/feature/connect"
+	"chancery/feature/request"
+	"chancery/hsmstore"
+)
+
+// Use is that of the request for an SSH CA with its keys.
+const Use connect.Use = "ssh"
+
+func offer() connect.Offer {
+	return connect.Offer{
+		Use: Use, Place: 7, Gives: connect.NoCredential, PolicyKind: PolicyKind, Title: "SSH", Command: "ssh create",
+		Advise: advise, NewKey: keyToGenerate,
+	}
+}
+
+// keyToGenerate gives a key the purpose of the signer that names it.
+func keyToGenerate(p connect.Parameters, name string) (admin.KeyParameters, error) {
+	c, err := Read(p.Name, p.Provisioner)
+	if err != nil {
+		return admin.KeyParameters{}, err
+	}
+
+	key := admin.KeyParameters{Name: name, Purpose: p.Purpose, Algorithm: cmp.Or(p.Algorithm, KeyAlgorithm)}
+	for _, s := range c.Signers() {
+		if s.Key == name {
+			key.Purpose = s.Type.Purpose().String()
+		}
+	}
+	return key, nil
+}
+
+// Outline is an SSH CA as a form or flags give it: people log in under their own names, and hosts are invited.
+type Outline struct {
+	Users  []string // lists of requesters
+	Domain string   // see [Role]
+	Hosts  []string // see [namerules.Typed]
+}
+
+// Document returns the CA, unchecked.
+func (w Outline) Document() ([]byte, error) {
+	var c CA
+	only := func(r Role) *Signer {
+		return &Signer{Roles: map[string]*Role{DefaultName: &r}}
+	}
+
+	if users := namerules.Split(w.Users...); users != nil || w.Domain != "" {
+		c.Users = only(Role{Requesters: users, Principals: []string{"{user}"}, Domain: w.Domain})
+	}
+
+	if hosts := namerules.Typed(w.Hosts...); hosts != nil {
+		c.Hosts = only(Role{Principals: hosts})
+	}
+	return json.Marshal(c)
+}
+
+// planConnection plans an SSH CA, and the keys that it lacks.
+func (s *Service) planConnection(ctx context.Context, p *connect.Plan) error {
+	forPrograms := p.Key+p.Purpose+p.TokenDigest+p.Profile != "" || p.Days != 0 || len(p.Domains) > 0 || p.AWS || p.VendorBackup
+	if forPrograms || p.Provisioner == nil {
+		return connect.Refuse("use", "for SSH, give a name and a provisioner, and at most the algorithm of its keys")
+	}
+	if err := p.TakeProvisioner(); err != nil {
+		return err
+	}
+
+	c, err := Read(p.Name, p.Provisioner)
+	if err != nil {
+		return err
+	}
+
+	for _, signer := range c.Signers() {
+		key, exists := p.Server.Key(signer.Key)
+		if !exists {
+			p.Generate = append(p.Generate, signer.Key)
+			continue
+		}
+		if _, err := signer.CurrentKey(s.cfg.Keys, p.InForce, time.Now()); err != nil && key.State != hsmstore.KeyUsable {
+			return connect.Refuse("key", "key %s is not usable; enable it, or name another key", signer.Key)
+		}
+		if p.Algorithm != "" && p.Algorithm != key.Algorithm && key.Purpose == signer.Type.Purpose() {
+			return connect.Refuse("algorithm", "key %s exists with the algorithm %s; leave the algorithm out, or name another key",
+				signer.Key, key.Algorithm)
+		}
+	}
+	if err := p.CheckNewKeys(ctx); err != nil {
+		return err
+	}
+	return p.CheckPolicy(ctx, "provisioner")
+}
+
+// advise says in words what a request for an SSH CA does.
+func advise(p connect.Parameters) (lines []request.Line) {
+	c, err := Read(p.Name, p.Provisioner)
+	if err != nil {
+		return []request.Line{request.Linef("warning", "this version cannot read the SSH CA: %v", err)}
+	}
+
+	say := func(label, format string, args ...any) { lines = append(lines, request.Linef(label, format, args...)) }
+	for _, s := range c.Signers() {
+		for _, r := range s.SortedRoles() {
+			say("means", "%s", strings.Join(append([]string{r.Describe()}, r.Limits()...), "; "))
+		}
+		if slices.Contains(p.Generate, s.Key) {
+			say("means", "key %s is generated", s.Key)
+		} else {
+			say("means", "it signs with the existing key %s, so every machine that trusts this key accepts its certificates", s.Key)
+		}
+	}
+	if p.ReplacesProvisioner() {
+		say("warning", "it replaces SSH CA %s of entry %d, whose roles end unless they are listed above", p.Name, p.Replaces)
+		for _, lack := range c.Lacks() {
+			say("warning", "%s", lack)
+		}
+	}
+	return append(lines, request.Lines("warning", c.Warnings())...)
+}
