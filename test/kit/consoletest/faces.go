@@ -84,6 +84,7 @@ type Backend struct {
 	HTTP01Port    int
 	RevokeAlone   int
 	Dev           bool
+	Features      feature.Set
 }
 
 func (c *fakeCluster) Members() []hsmstore.MemberStatus { return c.f.Members }
@@ -156,7 +157,7 @@ func (f *Fixture) Faces(b Backend, open *kit.Sessions) []console.Face {
 		&policies.Pages{
 			Policies: f.Policies, Preview: f.CA.Preview, Plan: fakesealing.Service{}.Plan, Drafts: drafts,
 			Issuers: fakeHierarchy{}.Issuers, Keys: f.Cluster.Keys, Machines: b.Machines.List,
-			Kinds: requests.PolicyKinds(features.All()), Withheld: features.All().WithheldProfiles(feature.Set{}),
+			Kinds: requests.PolicyKinds(features.All()), Withheld: features.All().WithheldProfiles(b.Features),
 		},
 		&ledger.Pages{
 			Ledger: b.Ledger, Keys: f.keyLife().List, Members: f.Cluster.Members,
@@ -166,7 +167,8 @@ func (f *Fixture) Faces(b Backend, open *kit.Sessions) []console.Face {
 		&officers.Pages{Ledger: b.Ledger, Rosters: b.Board.Rosters, Enrolments: b.Enrolments, Drafts: drafts},
 		&serviceaccounts.Pages{Offers: features.All().Offers(), Machines: b.Machines, Keys: f.Cluster.Keys, Drafts: drafts},
 		&connect.Pages{
-			Features: features.All(), Planner: fakesealing.Planner{}, Keys: f.Cluster.Keys, Request: b.Board.Show, Drafts: drafts,
+			Features: features.All(), On: b.Features,
+			Planner: fakesealing.Planner{}, Keys: f.Cluster.Keys, Request: b.Board.Show, Drafts: drafts,
 		},
 		&use.Pages{Signer: refusingSigner{f.Signer}, Cipher: fakesealing.Service{}, Keys: f.Cluster.Keys},
 		&settings.Pages{Service: f.Service, Health: fakeHealth{f}.Report, Targets: []notices.TargetSummary{

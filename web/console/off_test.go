@@ -1,0 +1,38 @@
+package console_test
+
+import (
+	"net/http"
+	"strings"
+	"testing"
+
+	"chancery/feature"
+	. "chancery/test/kit/consoletest"
+)
+
+func TestFormsOfferNothingOfAFeatureThatIsOff(t *testing.T) {
+	only := func(on ...feature.Name) func(*Fixture, *Backend) {
+		return func(_ *Fixture, b *Backend) { b.Features = feature.Only(on...) }
+	}
+	ada := Filled(t, only(feature.Signing)).As(t, "ada")
+
+	for _, c := range []struct{ page, has, lacks string }{
+		{"keys/new", `value="code"`, `value="ssh-user"`},
+		{"keys/new", `value="ocsp"`, `value="sealing"`},
+		{"connect", `name="use" value="signing"`, "use=acme"},
+		{"profiles", "profile/code-signing", "profile/network-device"},
+		{"acme/provisioners", "provisioners", "provisioner/default"},
+	} {
+		if page := Has(t, ada.Get("/console/"+c.page), http.StatusOK, c.has); strings.Contains(page, c.lacks) {
+			t.Errorf("%s offers %s", c.page, c.lacks)
+		}
+	}
+
+	for _, page := range []string{"connect?use=acme", "policies/new?kind=ssh", "policies/sealing/orders/edit"} {
+		Has(t, ada.Get("/console/"+page), http.StatusNotFound, "setting features")
+	}
+
+	withoutPrograms := Filled(t, only(feature.SSH)).As(t, "ada")
+	if page := Has(t, withoutPrograms.Get("/console/machines"), http.StatusOK); strings.Contains(page, "/console/connect") {
+		t.Error("the service accounts lead to a form that has no tab")
+	}
+}
