@@ -40,9 +40,9 @@ func TestFaces(t *testing.T) {
 	weak := f.Backend
 	weak.Secret = weak.Secret[:31]
 	for want, face := range map[string]console.Face{
-		"machines.Pages.Machines": &serviceaccounts.Pages{},
-		"ledger.Reader.Head":      &ledger.Pages{Ledger: &ledger.Reader{}, Members: f.Cluster.Members},
-		"Secret":                  f.Faces(weak, cfg.Sessions)[0],
+		"serviceaccounts.Pages.Machines": &serviceaccounts.Pages{},
+		"ledger.Reader.Head":             &ledger.Pages{Ledger: &ledger.Reader{}, Members: f.Cluster.Members},
+		"Secret":                         f.Faces(weak, cfg.Sessions)[0],
 	} {
 		if _, err := console.New(cfg, face); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("without %s: %v", want, err)
