@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"chancery/audit"
+	"chancery/feature"
 )
 
 // directories resolves URLs and names to the directory of a provisioner.
@@ -19,7 +20,7 @@ type directories struct {
 
 // DefaultProvisioner is the one behind /acme/directory. All others have URLs of their
 // own, below /acme/NAME/.
-const DefaultProvisioner = "default"
+const DefaultProvisioner = feature.DefaultProvisioner
 
 // directory is one provisioner as its clients see it.
 type directory struct {

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"chancery/audit"
+	"chancery/ca/renewal"
 )
 
 // Office is what administrators can do and see: external account keys, accounts, renewal windows and failed orders.
@@ -137,8 +138,8 @@ func (off *Office) Deactivate(ctx context.Context, id, by string) error {
 	return err
 }
 
-// Check validates a window. Errors: *Problem.
-func (w Window) Check(now time.Time) error {
+// CheckWindow validates a window. Errors: *Problem.
+func CheckWindow(w renewal.Window, now time.Time) error {
 	if !w.End.After(w.Start) || !w.End.After(now) {
 		return malformed("end must be after start, and in the future")
 	}
@@ -161,10 +162,10 @@ const windowBatch = 250
 // is "", to the serials that next returns until it returns none. Clients see the window when they next poll, within hours.
 // After an error it may be partly applied; it is safe to repeat. n is the number of serials.
 func (off *Office) RenewEarly(
-	ctx context.Context, w Window, by, issuer string, next func(context.Context) ([]string, error),
+	ctx context.Context, w renewal.Window, by, issuer string, next func(context.Context) ([]string, error),
 ) (n int, err error) {
 	now := off.cfg.Now()
-	if err := w.Check(now); err != nil {
+	if err := CheckWindow(w, now); err != nil {
 		return 0, err
 	}
 	const what = "renewal pulled forward"

@@ -10,6 +10,7 @@ import (
 
 	"chancery/acme"
 	"chancery/audit"
+	"chancery/ca/renewal"
 )
 
 // What administrators change takes effect immediately and is in the ledger, each act once, however many certificates it is
@@ -29,7 +30,7 @@ func TestOffice(t *testing.T) {
 		return out, nil
 	}
 	now := h.clock.now()
-	w := acme.Window{Start: now, End: now.Add(time.Hour), Why: "https://status.example/"}
+	w := renewal.Window{Start: now, End: now.Add(time.Hour), Why: "https://status.example/"}
 	if n, err := h.srv.Office.RenewEarly(ctx, w, "officer:ada", "", next); n != 600 || err != nil {
 		t.Errorf("%d %v", n, err)
 	}
@@ -39,7 +40,7 @@ func TestOffice(t *testing.T) {
 		}
 	}
 	var refused *acme.Problem
-	for _, bad := range []acme.Window{
+	for _, bad := range []renewal.Window{
 		{Start: now, End: now}, {Start: now.Add(-2 * time.Hour), End: now.Add(-time.Hour)}, {Start: now, End: w.End, Why: "javascript:x"},
 	} {
 		if _, err := h.srv.Office.RenewEarly(ctx, bad, "x", "issuing", nil); !errors.As(err, &refused) {

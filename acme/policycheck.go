@@ -18,15 +18,16 @@ import (
 )
 
 // PolicyKind is the kind of policy that says what ACME clients get: a [Provisioner].
-const PolicyKind = "provisioner"
+const PolicyKind = feature.ProvisionerPolicy
 
 func policyKind() feature.PolicyKind {
 	return feature.PolicyKind{
-		Name:    PolicyKind,
-		Folder:  "provisioners",
-		Read:    feature.Reads(ReadProvisioner),
-		Implied: func(name string) bool { return name == DefaultProvisioner },
-		Example: `{}`,
+		Name:     PolicyKind,
+		Folder:   "provisioners",
+		Read:     feature.Reads(ReadProvisioner),
+		Issuance: readIssuance,
+		Implied:  func(name string) bool { return name == DefaultProvisioner },
+		Example:  `{}`,
 		Form: []feature.Field{
 			{Path: "profile", Control: feature.OneLine, Values: "tls-server", Offers: feature.ProfileNames},
 			{Path: "issuer", Control: feature.OneLine, Values: "issuing", Offers: feature.IssuerNames},
@@ -39,6 +40,14 @@ func policyKind() feature.PolicyKind {
 			{Path: "limits.failures_per_hour", Control: feature.Number, Values: "1000"},
 		},
 	}
+}
+
+func readIssuance(name string, document []byte) (feature.Issuance, error) {
+	p, err := ReadProvisioner(name, document)
+	if err != nil {
+		return feature.Issuance{}, err
+	}
+	return feature.Issuance{Issuer: p.Issuer, Default: p.Offered()[0], Profiles: p.Profiles}, nil
 }
 
 // ImpliedProvisioner returns the document of the default provisioner with these names, or nil once officers have defined it.

@@ -10,6 +10,7 @@ import (
 
 	"chancery/ca/answer"
 	"chancery/ca/san"
+	"chancery/feature"
 	"chancery/internal/refusal"
 )
 
@@ -82,6 +83,13 @@ func identifier(n san.Name) Identifier {
 func (p *Problem) Error() string {
 	return strings.TrimPrefix(string(p.Type), errorNS) + ": " + p.Detail
 }
+
+// Objection makes a problem a [feature.Objection], for the REST API and the console.
+func (p *Problem) Objection() (detail string, conflict bool) {
+	return p.Detail, p.Status == http.StatusConflict
+}
+
+var _ feature.Objection = (*Problem)(nil)
 
 func problem(status int, t ProblemType, format string, args ...any) *Problem {
 	return &Problem{Type: t, Status: status, Detail: fmt.Sprintf(format, args...)}

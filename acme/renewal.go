@@ -3,10 +3,8 @@ package acme
 import (
 	"bytes"
 	"context"
-	"crypto/sha256"
 	"crypto/x509"
 	"encoding/base64"
-	"encoding/binary"
 	"encoding/hex"
 	"errors"
 	"fmt"
@@ -16,6 +14,7 @@ import (
 
 	"chancery/audit"
 	"chancery/ca"
+	"chancery/ca/renewal"
 	"chancery/ca/san"
 	"chancery/internal/certfile"
 	"chancery/internal/refusal"
@@ -24,31 +23,11 @@ import (
 // renewals tells clients when to renew, and checks what an order replaces (RFC 9773).
 type renewals struct{ cfg *Config }
 
-// Window is when clients should renew (RFC 9773 §4.2).
-type Window struct {
-	Start, End time.Time
-	Why        string // URL of an explanation, or ""
-	// Waves splits the window for an issuer's certificates. Each is assigned a wave by its serial, so that clients do not all
-	// renew at once. With 0 or 1, all get the whole window.
-	Waves int
-}
-
-// wave returns a certificate's part of the window.
-func (w Window) wave(serial string) Window {
-	if w.Waves > 1 {
-		h := sha256.Sum256([]byte(serial))
-		at, length := time.Duration(binary.BigEndian.Uint64(h[:8])%uint64(w.Waves)), w.End.Sub(w.Start)/time.Duration(w.Waves)
-		w.Start = w.Start.Add(at * length)
-		w.End = w.Start.Add(length)
-	}
-	return w
-}
-
 // SetWindow tells the holders of certificates to renew at a different time from usual.
 type SetWindow struct {
 	Serials []string // lower-case hex; none: all of the issuer's
 	Issuer  string   // name
-	Window  Window
+	Window  renewal.Window
 	Now     time.Time
 }
 
@@ -117,20 +96,20 @@ func (rn *renewals) renewalInfo(ctx context.Context, id string) (*reply, error) 
 // window returns the window that was set for the certificate. By default it starts at two thirds of the lifetime and lasts a
 // twentieth of it, so that certificates issued together are not renewed together. If the certificate or its issuer is
 // revoked, the window is in the past.
-func (rn *renewals) window(ctx context.Context, c *ca.Certificate, cert *x509.Certificate) (Window, error) {
+func (rn *renewals) window(ctx context.Context, c *ca.Certificate, cert *x509.Certificate) (renewal.Window, error) {
 	if c.Revoked != nil || c.Cut {
-		return Window{Start: cert.NotBefore, End: cert.NotBefore.Add(time.Second)}, nil
+		return renewal.Window{Start: cert.NotBefore, End: cert.NotBefore.Add(time.Second)}, nil
 	}
 	life := cert.NotAfter.Sub(cert.NotBefore)
-	usual := Window{Start: cert.NotBefore.Add(life * 2 / 3), End: cert.NotBefore.Add(life*2/3 + life/20)}
+	usual := renewal.Window{Start: cert.NotBefore.Add(life * 2 / 3), End: cert.NotBefore.Add(life*2/3 + life/20)}
 	set, err := rn.cfg.Storage.Orders.ACMEWindow(ctx, c.Serial, c.Issuer, cert.NotBefore)
 	switch {
 	case errors.Is(err, audit.ErrNotFound):
 		return usual, nil
 	case err != nil:
-		return Window{}, fmt.Errorf("reading the renewal window: %w", err)
+		return renewal.Window{}, fmt.Errorf("reading the renewal window: %w", err)
 	}
-	set = set.wave(c.Serial)
+	set = set.Wave(c.Serial)
 	if set.Start.After(usual.Start) { // nobody is told to renew later than usual
 		usual.Why = set.Why
 		return usual, nil

@@ -15,6 +15,7 @@ import (
 
 	"chancery/acme"
 	"chancery/ca"
+	"chancery/ca/renewal"
 	"chancery/test/kit/await"
 )
 
@@ -73,29 +74,31 @@ func TestRenewalInfo(t *testing.T) {
 	}
 	now := time.Now().Truncate(time.Second)
 	set(acme.SetWindow{
-		Issuer: "soft", Window: acme.Window{Start: now.Add(time.Minute), End: now.Add(2 * time.Minute), Why: "https://ca.example/why"},
+		Issuer: "soft", Window: renewal.Window{Start: now.Add(time.Minute), End: now.Add(2 * time.Minute), Why: "https://ca.example/why"},
 	})
 	if got, _ := h.renewal(id); !got.SuggestedWindow.Start.Equal(now.Add(time.Minute)) || got.ExplanationURL != "https://ca.example/why" {
 		t.Errorf("%+v", got)
 	}
 	h.clock.advance(time.Second)
-	set(acme.SetWindow{Serials: []string{cert.SerialNumber.Text(16)}, Window: acme.Window{Start: now, End: now.Add(time.Minute)}})
+	set(acme.SetWindow{Serials: []string{cert.SerialNumber.Text(16)}, Window: renewal.Window{Start: now, End: now.Add(time.Minute)}})
 	if got, _ := h.renewal(id); !got.SuggestedWindow.Start.Equal(now) {
 		t.Errorf("%+v", got)
 	}
 	h.clock.advance(time.Second)
-	set(acme.SetWindow{Serials: []string{cert.SerialNumber.Text(16)}, Window: acme.Window{Start: now, End: now.Add(time.Millisecond)}})
+	set(acme.SetWindow{Serials: []string{cert.SerialNumber.Text(16)}, Window: renewal.Window{Start: now, End: now.Add(time.Millisecond)}})
 	if w, _ := h.renewal(id); !w.SuggestedWindow.End.After(w.SuggestedWindow.Start) {
 		t.Errorf("a window without an inside: %+v", w)
 	}
 	h.clock.advance(time.Second)
-	set(acme.SetWindow{Serials: []string{cert.SerialNumber.Text(16)}, Window: acme.Window{Start: now, End: cert.NotAfter.Add(time.Hour)}})
+	set(acme.SetWindow{
+		Serials: []string{cert.SerialNumber.Text(16)}, Window: renewal.Window{Start: now, End: cert.NotAfter.Add(time.Hour)},
+	})
 	if got, _ := h.renewal(id); got.SuggestedWindow.End.After(usual.SuggestedWindow.End) {
 		t.Errorf("some are told to renew later than they would: %+v", got)
 	}
 	h.clock.advance(time.Second)
 	set(acme.SetWindow{
-		Serials: []string{cert.SerialNumber.Text(16)}, Window: acme.Window{Start: cert.NotAfter, End: cert.NotAfter.Add(time.Hour)},
+		Serials: []string{cert.SerialNumber.Text(16)}, Window: renewal.Window{Start: cert.NotAfter, End: cert.NotAfter.Add(time.Hour)},
 	})
 	if got, _ := h.renewal(id); got.SuggestedWindow != usual.SuggestedWindow {
 		t.Errorf("told to renew when it is too late: %+v", got)
@@ -267,7 +270,7 @@ func TestRenewalWaves(t *testing.T) {
 		ids = append(ids, id)
 	}
 	now := time.Now().Truncate(time.Second)
-	if _, err := h.srv.Office.RenewEarly(t.Context(), acme.Window{Start: now, End: now.Add(6 * time.Minute), Waves: 3},
+	if _, err := h.srv.Office.RenewEarly(t.Context(), renewal.Window{Start: now, End: now.Add(6 * time.Minute), Waves: 3},
 		"officer:ada", "soft", nil); err != nil {
 		t.Fatal(err)
 	}
@@ -286,7 +289,7 @@ func TestRenewalWaves(t *testing.T) {
 		t.Errorf("all have the same wave: %v", seen)
 	}
 	for _, waves := range []int{-1, 1001, 7} { // 7 would have less than a minute each
-		if _, err := h.srv.Office.RenewEarly(t.Context(), acme.Window{Start: now, End: now.Add(6 * time.Minute), Waves: waves},
+		if _, err := h.srv.Office.RenewEarly(t.Context(), renewal.Window{Start: now, End: now.Add(6 * time.Minute), Waves: waves},
 			"x", "soft", nil); err == nil {
 			t.Errorf("%d waves in six minutes", waves)
 		}

@@ -9,6 +9,7 @@ import (
 	"chancery/acme/validation"
 	"chancery/audit"
 	"chancery/ca"
+	"chancery/ca/renewal"
 	"chancery/ca/revocation"
 	"chancery/ca/san"
 )
@@ -201,7 +202,7 @@ type OrderRows interface {
 	ACMEReplaced(ctx context.Context, certID string, now time.Time) (bool, error)
 	// ACMEWindow returns the newest window that was set, since a time, for a certificate or for all certificates of its
 	// issuer.
-	ACMEWindow(ctx context.Context, serial, issuer string, since time.Time) (Window, error)
+	ACMEWindow(ctx context.Context, serial, issuer string, since time.Time) (renewal.Window, error)
 }
 
 // BacklogRows finds what is to be resumed or purged.

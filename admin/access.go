@@ -18,7 +18,7 @@ type Permission string
 const (
 	ReadCertificates   Permission = "certificates.read"
 	IssueCertificates  Permission = "certificates.issue"
-	EnrolCertificates  Permission = "certificates.enrol" // at a PKI mount or SSH CA, which must also name the requester
+	EnrolCertificates  Permission = "certificates.enrol" // where a policy must also name the requester
 	RevokeCertificates Permission = "certificates.revoke"
 	SignDocuments      Permission = "documents.sign"
 	SealData           Permission = "data.seal"

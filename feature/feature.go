@@ -81,3 +81,10 @@ type Route struct {
 
 // Loop is background work. It returns nil when its context is done; an error ends the server.
 type Loop func(ctx context.Context) error
+
+// Objection is an error in the form of a feature's own protocol, which an administrator can get too.
+type Objection interface {
+	error
+	// Objection returns the words for a person, and whether the request conflicts with the state of things or is wrong in itself.
+	Objection() (detail string, conflict bool)
+}

@@ -76,3 +76,9 @@ func (s Set) String() string {
 	}
 	return "[" + strings.Join(names, ", ") + "]"
 }
+
+// The names of ACME's policies are shared, because ceremony files, the rotation of issuers and the console's lists spell them too.
+const (
+	ProvisionerPolicy  = "provisioner"
+	DefaultProvisioner = "default" // it exists without a document
+)

@@ -23,6 +23,13 @@ type PolicyKind struct {
 	// Activated returns the rows that end what the policies no longer allow, after any change; it may be nil.
 	Activated func(before, after *policy.Set) []audit.Projection
 
+	// Issuance reads which certificates a document lets its clients choose; it may be nil.
+	Issuance func(name string, document []byte) (Issuance, error)
+	// Signers reads whom a document lets sign with its key; it may be nil.
+	Signers func(document []byte) (admits func(requester string) bool, err error)
+
+	// RetiresVersions is set if the member oldest_version retires the earlier versions of its key.
+	RetiresVersions bool
 	// OfKey is set if a document is named after the key that it governs.
 	OfKey bool
 	// Implied reports whether the thing of a name exists without a document. If it is nil, none does but a key.
@@ -34,6 +41,13 @@ type PolicyKind struct {
 	Example string
 	// Form lists the members that the console has fields for. Without any, a document is edited as text.
 	Form []Field
+}
+
+// Issuance is which certificates the clients of a policy can choose.
+type Issuance struct {
+	Issuer   string            // that signs all of them, or ""
+	Default  string            // the profile of a client that names none
+	Profiles map[string]string // those that the document lists by name, with their descriptions
 }
 
 // Reads makes [PolicyKind.Read] of the parser of a kind.

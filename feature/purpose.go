@@ -32,10 +32,20 @@ type Purpose struct {
 	CannotRotate func(key string) error
 	// CheckNewVersion refuses a version that the policy of a key would not fit; it may be nil.
 	CheckNewVersion func(inForce *policy.Set, key string) error
+	// Retire returns the key's policy with another oldest version, given the document in force or nil. It is nil for keys whose
+	// schedule retires their versions.
+	Retire func(key string, inForce []byte, oldest int) (policy.Change, error)
 
 	// These are the sentences that officers are told besides those for every key. IfExported may be nil.
 	IfRotated, IfRetired, IfDestroyed []string
 	IfExported                        func(key string, version int) []string
+}
+
+// Standing is what a feature knows of a version of its key, and the cluster does not.
+type Standing struct {
+	Usable      bool
+	Retired     bool
+	NeedsBackup bool // it is not used until a backup manifest has it
 }
 
 // UsualAlgorithms returns those that forms offer for most keys that sign.

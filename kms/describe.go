@@ -7,6 +7,7 @@ import (
 
 	"chancery/admin"
 	"chancery/audit"
+	"chancery/feature"
 	"chancery/hsmstore"
 	"chancery/internal/refusal"
 )
@@ -58,6 +59,19 @@ func (all Descriptions) Find(clusterKey string) (Description, VersionDescription
 		}
 	}
 	return Description{}, VersionDescription{}, false
+}
+
+// Standings returns those of all versions, by their names in the cluster.
+func (all Descriptions) Standings() map[string]feature.Standing {
+	standings := map[string]feature.Standing{}
+	for _, d := range all {
+		for _, v := range d.Versions {
+			standings[v.ClusterKey] = feature.Standing{
+				Usable: v.State == string(hsmstore.KeyUsable), Retired: v.Retired, NeedsBackup: v.State == NeedsBackup,
+			}
+		}
+	}
+	return standings
 }
 
 // Retired is the state of a version that the policy of its key has taken out of use.

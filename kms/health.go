@@ -25,7 +25,6 @@ type health struct{ service *Service }
 func (s *Service) healthCheck() checkup.Check {
 	h := health{s}
 	return checkup.Check{
-		Purposes:      []audit.Purpose{audit.PurposeSealing, audit.PurposeDecrypt},
 		Gather:        h.gather,
 		Guard:         h.guard,
 		Used:          hasDigestKey,

@@ -12,13 +12,14 @@ import (
 func policyKinds() []feature.PolicyKind {
 	read := func(_ string, document []byte) (Policy, error) { return ReadPolicy(document) }
 	ofKey := feature.PolicyKind{
-		Name:       PolicyKind,
-		Shown:      "encryption",
-		Folder:     "sealing",
-		Read:       feature.Reads(read),
-		Requesters: feature.ListsOf(read),
-		OfKey:      true,
-		Example:    `{}`,
+		Name:            PolicyKind,
+		Shown:           "encryption",
+		Folder:          "sealing",
+		RetiresVersions: true,
+		Read:            feature.Reads(read),
+		Requesters:      feature.ListsOf(read),
+		OfKey:           true,
+		Example:         `{}`,
 		Form: []feature.Field{
 			{Path: "sealers", Control: feature.Lines, Values: "machine:app/*", Offers: feature.RequesterNames},
 			{Path: "openers", Control: feature.Lines, Values: "machine:app/officer:ada", Offers: feature.RequesterNames},

@@ -1,8 +1,10 @@
 package kms
 
 import (
+	"encoding/json/v2"
 	"fmt"
 
+	"chancery/admin/policy"
 	"chancery/audit"
 	"chancery/feature"
 	"chancery/hsmstore/protocol/keyalg"
@@ -16,16 +18,38 @@ func purposes() []feature.Purpose {
 	return []feature.Purpose{
 		{
 			ID: audit.PurposeSealing, Listed: 8, InForm: 1, Algorithms: []string{keyalg.HMAC256},
+			Retire: retireBefore,
 			IfExported: func(key string, version int) []string {
 				return append(decryptsAll(key, version), "The recipient can also make ciphertexts that this server accepts")
 			},
 		},
 		{
 			ID: audit.PurposeDecrypt, Listed: 9, InForm: 6, Algorithms: []string{"RSA-OAEP-3072", "RSA-OAEP-2048", "RSA-OAEP-4096"},
+			Retire: retireBefore,
 			IfRotated: []string{
 				feature.PublicKeyChanges, "With PKCS #1 v1.5 padding, an earlier version decrypts only if the request names it",
 			},
 			IfExported: decryptsAll,
 		},
 	}
+}
+
+// retireBefore never lowers the oldest version, which would bring retired ones back.
+func retireBefore(key string, inForce []byte, oldest int) (change policy.Change, err error) {
+	var rules Policy
+	if inForce != nil {
+		if rules, err = ReadPolicy(inForce); err != nil {
+			return policy.Change{}, err
+		}
+	}
+	rules.OldestVersion = max(rules.OldestVersion, oldest)
+
+	change = policy.Change{Kind: PolicyKind, Name: key}
+	if change.Document, err = json.Marshal(rules); err != nil {
+		return policy.Change{}, err
+	}
+	if err := change.Document.Canonicalize(); err != nil {
+		return policy.Change{}, err
+	}
+	return change, nil
 }

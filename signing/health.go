@@ -37,9 +37,6 @@ type health struct {
 func (s *Signer) healthCheck() checkup.Check {
 	h := health{keys: s.cfg.Keys, storage: s.cfg.Storage}
 	return checkup.Check{
-		Purposes: []audit.Purpose{
-			audit.PurposeDocument, audit.PurposeCode, audit.PurposeTimestamp, audit.PurposeOpenPGP, audit.PurposeDigest,
-		},
 		Gather: h.gather,
 		Used:   h.hasSigned,
 	}

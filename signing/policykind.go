@@ -14,6 +14,7 @@ func policyKind() feature.PolicyKind {
 		Folder:     "signing",
 		Read:       feature.Reads(read),
 		Requesters: feature.ListsOf(read),
+		Signers:    readSigners,
 		OfKey:      true,
 		Example:    `{}`,
 		Form: []feature.Field{
@@ -30,4 +31,12 @@ func policyKind() feature.PolicyKind {
 			{Path: "approval", Control: feature.Flag},
 		},
 	}
+}
+
+func readSigners(document []byte) (admits func(requester string) bool, err error) {
+	p, err := ReadPolicy(document)
+	if err != nil {
+		return nil, err
+	}
+	return p.Admits, nil
 }

@@ -6,7 +6,6 @@ import (
 	"strings"
 	"time"
 
-	"chancery/audit"
 	"chancery/feature/checkup"
 	"chancery/internal/event"
 )
@@ -16,8 +15,7 @@ var HostEnds = &checkup.Kind{Name: "ssh-host-ends", Job: checkup.Certificates, E
 
 func (s *Service) healthCheck() checkup.Check {
 	return checkup.Check{
-		Purposes: []audit.Purpose{User.Purpose(), Host.Purpose()},
-		Gather:   s.gatherHealth,
+		Gather: s.gatherHealth,
 	}
 }
 

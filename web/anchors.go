@@ -11,7 +11,6 @@ import (
 	"sync"
 	"time"
 
-	"chancery/enrol/devices"
 	"chancery/internal/certfile"
 )
 
@@ -102,9 +101,12 @@ func (s *Server) only(prefix string) http.Handler {
 	})
 }
 
+// estPrefix is where RFC 7030 §3.2.2 puts EST.
+const estPrefix = "/.well-known/est/"
+
 // estServer speaks TLS 1.2 too, and takes any client certificate whose key the client has: each provisioner has its own roots.
 func (s *Server) estServer(ctx context.Context) *http.Server {
-	srv := s.server(ctx, s.only(devices.ESTPrefix))
+	srv := s.server(ctx, s.only(estPrefix))
 	srv.TLSConfig = tlsConfig(s.cfg.GetCertificate)
 	srv.TLSConfig.ClientAuth = tls.RequestClientCert
 	srv.TLSConfig.SessionTicketsDisabled = true // a ticket would stand for the certificate that has just been replaced

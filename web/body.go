@@ -7,7 +7,6 @@ import (
 	"os"
 	"time"
 
-	"chancery/signing"
 	"chancery/web/bodies"
 	"chancery/web/problem"
 )
@@ -70,13 +69,11 @@ func (l *LongBody) Read(p []byte) (int, error) {
 }
 
 // Part returns a file that is a part of the body.
-func (l *LongBody) Part(content io.Reader, name string) signing.Upload {
-	return signing.Upload{Body: l.body.File(content, -1), Size: -1, Name: name}
-}
+func (l *LongBody) Part(content io.Reader) io.Reader { return l.body.File(content, -1) }
 
-// Upload returns the body of a request that is a file.
-func Upload(c Context, name string) signing.Upload {
+// OpenFile returns the body of a request that is a file, and its announced size or -1.
+func OpenFile(c Context) (content io.Reader, size int64) {
 	l := OpenLongBody(c, 0)
-	size := c.Request().ContentLength
-	return signing.Upload{Body: l.body.File(l, size), Size: size, Name: name}
+	size = c.Request().ContentLength
+	return l.body.File(l, size), size
 }

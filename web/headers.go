@@ -14,7 +14,6 @@ import (
 
 	"github.com/labstack/echo/v4"
 
-	"chancery/enrol/devices"
 	"chancery/internal/plaintext"
 	"chancery/internal/refusal"
 	"chancery/web/problem"
@@ -165,7 +164,7 @@ func (s *Server) guarded(d Door) echo.MiddlewareFunc {
 				return next(c)
 			}
 			below := func(prefix string) bool { return strings.HasPrefix(r.URL.Path, prefix) }
-			if d == DoorHTTP && (below("/acme/") || below("/api/") || below(devices.ESTPrefix)) {
+			if d == DoorHTTP && (below("/acme/") || below("/api/") || below(estPrefix)) {
 				return problem.New(problem.NotFound,
 					"this is served over HTTPS only, at %s; if you sent a token here, it crossed the network in clear: replace it",
 					s.site.Base)

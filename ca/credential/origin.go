@@ -55,10 +55,10 @@ func InvitationProof(id, inviter string, entry uint64) string {
 
 var invitationProof = regexp.MustCompile(`^password of invitation (\w+) \(created by (.+) in entry (\d+)\)$`)
 
-// RenewalProof returns the fact "proof" of a certificate that a device or an SSH host got for its previous one.
+// RenewalProof returns the fact "proof" of a certificate that its holder got for its previous one.
 func RenewalProof(serial string) string { return fmt.Sprintf("key of certificate %s", serial) }
 
-// Link is one certificate of a line, for X.509 or SSH.
+// Link is one certificate of a line, of whatever kind.
 type Link struct {
 	Serial    string
 	Requester string

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"chancery/acme"
+	"chancery/ca/renewal"
 	"chancery/dbstore"
 )
 
@@ -29,7 +30,7 @@ func setWindow(t *dbstore.Tx, p acme.SetWindow) error {
 }
 
 // ACMEWindow implements [acme.OrderRows].
-func (s *Reader) ACMEWindow(ctx context.Context, serial, issuer string, since time.Time) (acme.Window, error) {
+func (s *Reader) ACMEWindow(ctx context.Context, serial, issuer string, since time.Time) (renewal.Window, error) {
 	var r struct {
 		Begins, Ends int64
 		Why          string
@@ -38,7 +39,7 @@ func (s *Reader) ACMEWindow(ctx context.Context, serial, issuer string, since ti
 	err := s.db.ORM(ctx).Table("renewal_window").Where("scope IN ? AND made >= ?",
 		[]string{"serial:" + serial, "issuer:" + issuer}, micros(since)).
 		Order("made DESC").Take(&r).Error
-	return acme.Window{Start: fromMicros(r.Begins), End: fromMicros(r.Ends), Why: r.Why, Waves: r.Waves}, dbstore.MapError(err)
+	return renewal.Window{Start: fromMicros(r.Begins), End: fromMicros(r.Ends), Why: r.Why, Waves: r.Waves}, dbstore.MapError(err)
 }
 
 // Successor finds the order that replaces a certificate. Without its first comparison no

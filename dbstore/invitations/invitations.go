@@ -1,4 +1,4 @@
-// Package invitations has the SQL of the one-time passwords with which devices and SSH hosts enrol.
+// Package invitations has the SQL of the one-time passwords with which devices and hosts enrol.
 package invitations
 
 import (

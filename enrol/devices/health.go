@@ -36,8 +36,7 @@ type health struct {
 
 func (s *Service) healthCheck(node Node) checkup.Check {
 	return checkup.Check{
-		Purposes: []audit.Purpose{audit.PurposeEnvelope},
-		Gather:   health{node: node, intune: s.cfg.Intune, dev: s.cfg.Dev}.gather,
+		Gather: health{node: node, intune: s.cfg.Intune, dev: s.cfg.Dev}.gather,
 	}
 }
 

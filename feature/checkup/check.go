@@ -23,10 +23,6 @@ import (
 
 // Check is a feature's part in the health of a server. Each function may be nil.
 type Check struct {
-	// Purposes say which keys are the feature's. While it is off, neither they nor its policies are judged, unless a key is lost or
-	// quarantined. While it is on, such a key or policy shows that it is in use.
-	Purposes []audit.Purpose
-
 	// Gather is called while the feature is on.
 	Gather func(context.Context, *Setup) (Facts, error)
 

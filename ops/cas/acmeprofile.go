@@ -9,12 +9,12 @@ import (
 	"maps"
 	"slices"
 
-	"chancery/acme"
 	"chancery/admin"
 	"chancery/admin/policy"
 	"chancery/api"
 	"chancery/ca"
 	"chancery/ca/certprofile"
+	"chancery/feature"
 )
 
 // acmeProfileStep lets ACME clients choose an issuer: it copies a profile for that issuer, and adds the copy to what a provisioner
@@ -28,13 +28,14 @@ type acmeProfileStep struct {
 	Description string   `yaml:"description"`
 
 	issuerComes, likeComes bool // an earlier step creates it
+	provisioners           feature.PolicyKind
 }
 
 func (s *Step) setACMEProfile(r *acmeProfileStep) error {
 	if r.Name == "" || r.Issuer == "" {
 		return errors.New("acme_profile: give the name of the new profile, and its issuer")
 	}
-	r.Provisioner = cmp.Or(r.Provisioner, acme.DefaultProvisioner)
+	r.Provisioner = cmp.Or(r.Provisioner, feature.DefaultProvisioner)
 	r.Description = cmp.Or(r.Description, "Certificates from "+r.Issuer)
 	s.What = fmt.Sprintf("ACME profile %s from %s, offered by the provisioner %s", r.Name, r.Issuer, r.Provisioner)
 	s.Action = admin.ChangePolicy
@@ -55,14 +56,14 @@ func (s *Step) setACMEProfile(r *acmeProfileStep) error {
 
 // changes returns what is left to do.
 func (r acmeProfileStep) changes(all api.PolicyList) (out []policy.Change, err error) {
-	text := documentIn(all, acme.PolicyKind, r.Provisioner)
-	if text == nil && r.Provisioner == acme.DefaultProvisioner {
+	text := documentIn(all, feature.ProvisionerPolicy, r.Provisioner)
+	if text == nil && r.Provisioner == feature.DefaultProvisioner {
 		text = all.DefaultProvisioner
 	}
 	if text == nil {
 		return nil, fmt.Errorf("provisioner %s does not exist; chancery policy list shows those that do", r.Provisioner)
 	}
-	p, err := acme.ReadProvisioner(r.Provisioner, text)
+	p, err := r.provisioners.Issuance(r.Provisioner, text)
 	if err != nil {
 		return nil, err
 	}
@@ -70,7 +71,7 @@ func (r acmeProfileStep) changes(all api.PolicyList) (out []policy.Change, err e
 		return nil, fmt.Errorf("provisioner %s has all its orders signed by %s; first move that from its issuer to the issuers of "+
 			"its profiles, or name another provisioner", r.Provisioner, p.Issuer)
 	}
-	profile, err := r.profile(all, cmp.Or(r.Like, p.Offered()[0]))
+	profile, err := r.profile(all, cmp.Or(r.Like, p.Default))
 	if err != nil {
 		return nil, err
 	}
@@ -85,7 +86,7 @@ func (r acmeProfileStep) changes(all api.PolicyList) (out []policy.Change, err e
 	if text, err = withMembers(text, map[string]any{"profiles": profiles}); err != nil {
 		return nil, err
 	}
-	return append(out, policy.Change{Kind: acme.PolicyKind, Name: r.Provisioner, Document: text}), nil
+	return append(out, policy.Change{Kind: feature.ProvisionerPolicy, Name: r.Provisioner, Document: text}), nil
 }
 
 // profile returns the profile as it is to be, or nil if it is in force. Of one that exists, only the keys are changed.

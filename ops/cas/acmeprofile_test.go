@@ -11,7 +11,7 @@ import (
 
 func ceremonyOf(t *testing.T, steps string) *Ceremony {
 	t.Helper()
-	c, err := parseCeremony([]byte("ceremony: Test\nsteps:\n" + steps))
+	c, err := parseCeremony([]byte("ceremony: Test\nsteps:\n"+steps), kinds)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -20,6 +20,7 @@ import (
 	"chancery/api"
 	"chancery/audit"
 	"chancery/ca"
+	"chancery/feature"
 	"chancery/hsmstore/protocol/keyalg"
 	"chancery/internal/dn"
 	"chancery/internal/exit"
@@ -89,12 +90,12 @@ type (
 var stepKinds = []string{"root", "intermediate", "cross_certificate", "default_issuer", "ocsp_key", "ocsp_responder", "acme_profile"}
 
 // ReadCeremony reads a ceremony's file. Errors name line, column and what is allowed.
-func ReadCeremony(path string) (*Ceremony, error) {
+func ReadCeremony(path string, kinds feature.PolicyKinds) (*Ceremony, error) {
 	text, err := os.ReadFile(path)
 	if err != nil {
 		return nil, err
 	}
-	c, err := parseCeremony(text)
+	c, err := parseCeremony(text, kinds)
 	if err != nil {
 		return nil, exit.Errorf(exit.Usage, "%s: %w", path, err)
 	}
@@ -104,7 +105,7 @@ func ReadCeremony(path string) (*Ceremony, error) {
 // maxSteps bounds a ceremony: people have to read it.
 const maxSteps = 50
 
-func parseCeremony(text []byte) (*Ceremony, error) {
+func parseCeremony(text []byte, kinds feature.PolicyKinds) (*Ceremony, error) {
 	if len(text) > 64<<10 {
 		return nil, errors.New("it is larger than 64 KiB; a ceremony must be short enough to review")
 	}
@@ -133,6 +134,7 @@ func parseCeremony(text []byte) (*Ceremony, error) {
 			step.Parameters = p
 		}
 		if r := step.acmeProfile; r != nil {
+			r.provisioners, _ = kinds.Find(feature.ProvisionerPolicy) // a feature that is off is declared too
 			r.issuerComes = c.algorithmOf(r.Issuer) != ""
 			r.likeComes = slices.ContainsFunc(c.Steps, func(s Step) bool { return s.acmeProfile != nil && s.acmeProfile.Name == r.Like })
 		}

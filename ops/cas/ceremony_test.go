@@ -19,7 +19,7 @@ func FuzzCeremony(f *testing.F) {
 			"[\"dns:lab\"]}\n- cross_certificate: {by: r, of: i}\n- default_issuer: {issuer: i}\n"))
 	f.Add([]byte("ceremony: &a [*a]\nsteps: {}"))
 	f.Fuzz(func(t *testing.T, text []byte) {
-		c, err := parseCeremony(text)
+		c, err := parseCeremony(text, kinds)
 		if err != nil {
 			if err.Error() == "" || c != nil {
 				t.Errorf("refused with %q and %v", err, c)
@@ -40,10 +40,13 @@ func FuzzCeremony(f *testing.F) {
 
 func TestCeremonyWithMissingValue(t *testing.T) {
 	const text = "ceremony: Lab\nsteps:\n- intermediate:\n    name: lab\n    issuer: root\n    subject: {O: Lab, CN: Lab}\n"
-	if _, err := parseCeremony([]byte(text)); err != nil {
+	if _, err := parseCeremony([]byte(text), kinds); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := parseCeremony([]byte(text + "    permit:\n")); err == nil || !strings.Contains(err.Error(), "permit has no value") {
+	if _, err := parseCeremony([]byte(text+"    permit:\n"), kinds); err == nil ||
+		!strings.Contains(err.Error(), "permit has no value") {
 		t.Errorf("got %v", err)
 	}
 }
+
+var kinds = features.All().PolicyKinds()

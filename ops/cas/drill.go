@@ -10,11 +10,12 @@ import (
 	"sync"
 	"time"
 
-	"chancery/acme"
 	"chancery/api"
 	"chancery/audit"
 	"chancery/ca"
 	"chancery/ca/drill"
+	"chancery/ca/renewal"
+	"chancery/feature"
 	"chancery/hsmstore"
 	"chancery/internal/refusal"
 )
@@ -45,7 +46,7 @@ type Records struct {
 	Search audit.FindStorage
 	Leaves func(ctx context.Context, from, to uint64, fn func(index uint64, leaf []byte) error) error
 	// Window returns the period in which clients were told to renew, or audit.ErrNotFound.
-	Window func(ctx context.Context, serial, issuer string, since time.Time) (acme.Window, error)
+	Window func(ctx context.Context, serial, issuer string, since time.Time) (renewal.Window, error)
 }
 
 // NewDrills returns the drills of one node. Background drills start once Run is called.
@@ -313,7 +314,7 @@ func aboutReplacement(old api.Issuer, to string) (func(*audit.Leaf) bool, error)
 			return is(audit.TagKeyName, to)
 		case audit.OpPolicy:
 			return is(audit.TagPolicyName, old.Name, to) ||
-				is(audit.TagPolicyKind, ca.ProfilePolicy, ca.ServerPolicy, acme.PolicyKind)
+				is(audit.TagPolicyKind, ca.ProfilePolicy, ca.ServerPolicy, feature.ProvisionerPolicy)
 		case audit.OpRevoke:
 			b, _ := l.Get(audit.TagSerial)
 			return hex.EncodeToString(b) == serial

@@ -8,10 +8,10 @@ import (
 	"maps"
 	"slices"
 
-	"chancery/acme"
 	"chancery/admin/policy"
 	"chancery/api"
 	"chancery/ca"
+	"chancery/feature"
 	"chancery/internal/plaintext"
 )
 
@@ -97,10 +97,10 @@ func (e *editor) listInProfiles(old, to string, replace bool) {
 // redirect has everything that names an issuer name its successor.
 func (e *editor) redirect(old api.Issuer, to string) {
 	e.listInProfiles(old.Name, to, true)
-	for _, name := range e.names(acme.PolicyKind) {
-		if doc := e.read(acme.PolicyKind, name); doc["issuer"] == old.Name {
+	for _, name := range e.names(feature.ProvisionerPolicy) {
+		if doc := e.read(feature.ProvisionerPolicy, name); doc["issuer"] == old.Name {
 			doc["issuer"] = to
-			e.put(acme.PolicyKind, name, doc)
+			e.put(feature.ProvisionerPolicy, name, doc)
 		}
 	}
 	if old.Default {

@@ -11,7 +11,6 @@ import (
 	"text/tabwriter"
 	"time"
 
-	"chancery/acme"
 	"chancery/admin"
 	"chancery/admin/policy"
 	"chancery/api"
@@ -19,6 +18,7 @@ import (
 	"chancery/ca"
 	"chancery/ca/certpath"
 	"chancery/ca/certprofile"
+	"chancery/ca/renewal"
 	"chancery/hsmstore"
 	"chancery/internal/dn"
 	"chancery/internal/exit"
@@ -49,7 +49,7 @@ type PlannedStep struct {
 type Compromise struct {
 	Left     int // certificates in use that it has signed
 	Replaced int // … and its successor
-	Window   acme.Window
+	Window   renewal.Window
 }
 
 // Print writes the steps as a table.

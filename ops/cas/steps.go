@@ -3,7 +3,7 @@ package cas
 import (
 	"time"
 
-	"chancery/acme"
+	"chancery/ca/renewal"
 )
 
 // Sentences about the replacement of a CA. The server, its API and its reports, whose bytes the ledger covers, have them in
@@ -52,10 +52,10 @@ type DrillRequest struct {
 type Replacement struct {
 	Successor string
 	Steps     []RotationStep
-	Left      int         // certificates in use that the issuer has signed
-	Replaced  int         // … and the successor
-	Window    acme.Window // in which clients are told to renew; zero: they are not
-	Reports   []uint64    // ledger entries, newest first
+	Left      int            // certificates in use that the issuer has signed
+	Replaced  int            // … and the successor
+	Window    renewal.Window // in which clients are told to renew; zero: they are not
+	Reports   []uint64       // ledger entries, newest first
 
 	Running bool   // a drill is in progress here
 	Looked  int    // certificates that it has examined

@@ -18,6 +18,10 @@ type Features struct {
 	On          feature.Set
 	PolicyKinds feature.PolicyKinds // with those that every CA has
 
+	// Purposes say which keys are a feature's. While it is off, neither they nor its policies are judged, unless a key is lost or
+	// quarantined. While it is on, such a key or policy shows that it is in use.
+	Purposes feature.Purposes
+
 	// GenesisKey is the key that a CA is created with for a feature's sake, whether it will use that feature or not.
 	GenesisKey string
 }
@@ -32,9 +36,9 @@ func (fs *Features) inReportOrder() []feature.Running {
 // off returns which keys belong to the features that are off.
 func (fs *Features) off() Off {
 	off := Off{GenesisKey: fs.GenesisKey}
-	for _, f := range fs.All {
-		if !fs.On.Has(f.Name) {
-			off.Purposes = append(off.Purposes, f.Health.Purposes...)
+	for _, p := range fs.Purposes {
+		if !fs.On.Has(p.Feature) {
+			off.Purposes = append(off.Purposes, p.ID)
 		}
 	}
 	return off
@@ -98,7 +102,7 @@ func (fs *Features) used(ctx context.Context, f feature.Running, setup *checkup.
 		return kind.Feature == f.Name && len(setup.Policies.Kind(kind.Name)) > 0
 	})
 	hasKey := slices.ContainsFunc(setup.Keys, func(k hsmstore.KeyInfo) bool {
-		return k.Name != fs.GenesisKey && slices.Contains(f.Health.Purposes, k.Purpose)
+		return k.Name != fs.GenesisKey && fs.Purposes.Named(k.Purpose.String()).Feature == f.Name
 	})
 
 	switch {

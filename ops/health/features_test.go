@@ -87,13 +87,16 @@ func TestFeaturesThatAreOffReportOnlyDangersToTheirData(t *testing.T) {
 func TestUse(t *testing.T) {
 	yes := func(context.Context, *checkup.Setup) (bool, error) { return true, nil }
 	features := health.Features{
-		On:          feature.Only(feature.ACME, feature.Signing, feature.Encryption, feature.Devices, feature.Vault),
-		GenesisKey:  "document",
+		On:         feature.Only(feature.ACME, feature.Signing, feature.Encryption, feature.Devices, feature.Vault),
+		GenesisKey: "document",
+		Purposes: feature.Purposes{
+			{ID: audit.PurposeDocument, Feature: feature.Signing}, {ID: audit.PurposeSealing, Feature: feature.Encryption},
+		},
 		PolicyKinds: feature.PolicyKinds{{Name: "enrolment", Feature: feature.Devices}, {Name: "mount", Feature: feature.Vault}},
 		All: []feature.Running{
 			{Name: feature.ACME, Health: checkup.Check{Used: yes}},
-			{Name: feature.Signing, Health: checkup.Check{Purposes: []audit.Purpose{audit.PurposeDocument}}},
-			{Name: feature.Encryption, Health: checkup.Check{Purposes: []audit.Purpose{audit.PurposeSealing}}},
+			{Name: feature.Signing},
+			{Name: feature.Encryption},
 			{Name: feature.Devices},
 			{Name: feature.SSH, Health: checkup.Check{Used: yes}},
 			{Name: feature.Vault},

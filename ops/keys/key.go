@@ -17,7 +17,6 @@ import (
 	"chancery/hsmstore"
 	"chancery/hsmstore/versions"
 	"chancery/internal/refusal"
-	"chancery/kms"
 )
 
 // State is that of a key or a version: one of these, or a [hsmstore.KeyState].
@@ -28,8 +27,8 @@ const (
 	Current     State = "current"  // the version that signs or encrypts
 	Previous    State = "previous" // it still verifies or decrypts
 	Prepared    State = "prepared" // it waits for its turn
-	Retired     State = kms.Retired
-	NeedsBackup State = kms.NeedsBackup
+	Retired     State = "retired"
+	NeedsBackup State = "needs-backup"
 
 	Usable    = State(hsmstore.KeyUsable)
 	Disabled  = State(hsmstore.KeyDisabled)
@@ -113,9 +112,9 @@ type Service struct {
 	Purposes feature.Purposes
 	Keys     func() []hsmstore.KeyInfo
 	Policies func(context.Context) (*policy.Set, error)
-	// Encryption knows which version of an encryption key is backed up.
-	Encryption func(context.Context, admin.Principal) ([]kms.Description, error)
-	Activity   Activity
+	// Standings are those of the versions of encryption keys, by their names in the cluster.
+	Standings func(context.Context) (map[string]feature.Standing, error)
+	Activity  Activity
 	// IfDisabled says in words which other jobs would stop with a key of the cluster.
 	IfDisabled func(ctx context.Context, clusterKey string) []string
 	Now        func() time.Time
@@ -165,9 +164,9 @@ func (s Service) describe(ctx context.Context, wanted func(Key) bool) ([]Key, er
 		return nil, err
 	}
 	keys := slices.DeleteFunc(group(set, s.Keys()), func(k Key) bool { return !wanted(k) })
-	var encryption kms.Descriptions
+	var standings map[string]feature.Standing
 	if slices.ContainsFunc(keys, Key.Encrypts) {
-		if encryption, err = s.Encryption(ctx, admin.Principal{Kind: admin.ByAdminToken}); err != nil {
+		if standings, err = s.Standings(ctx); err != nil {
 			return nil, err
 		}
 	}
@@ -180,7 +179,7 @@ func (s Service) describe(ctx context.Context, wanted func(Key) bool) ([]Key, er
 		if k.Schedule.Purpose != k.Purpose {
 			k.Schedule = versions.Schedule{}
 		}
-		k.judge(encryption)
+		k.judge(standings)
 	}
 	return keys, nil
 }
@@ -211,13 +210,13 @@ func group(set *policy.Set, all []hsmstore.KeyInfo) (keys []Key) {
 }
 
 // judge finds the current version, and the states of the key and its versions.
-func (k *Key) judge(encryption kms.Descriptions) {
+func (k *Key) judge(standings map[string]feature.Standing) {
 	k.Current = k.Versions[0].Number
 	stopped, unsaved := false, false
 	for i := range k.Versions {
 		v := &k.Versions[i]
-		_, described, _ := encryption.Find(v.ClusterKey)
-		retired := v.Number < k.Schedule.Oldest || described.Retired
+		standing := standings[v.ClusterKey]
+		retired := v.Number < k.Schedule.Oldest || standing.Retired
 		stopped = stopped || v.State == Disabled && !retired
 		switch {
 		case v.State == Unproved:
@@ -225,12 +224,12 @@ func (k *Key) judge(encryption kms.Descriptions) {
 			if v.State != Destroyed {
 				v.State = Retired
 			}
-		case k.Schedule.Waits(v.Number, k.At) && State(described.State) != Usable:
+		case k.Schedule.Waits(v.Number, k.At) && !standing.Usable:
 			v.Starts = k.Schedule.Start(v.Number)
 			if v.State == Usable {
 				v.State = Prepared
 			}
-		case State(described.State) == NeedsBackup:
+		case standing.NeedsBackup:
 			v.State = NeedsBackup
 			unsaved = true
 		default:

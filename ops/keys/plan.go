@@ -16,7 +16,6 @@ import (
 	"chancery/hsmstore"
 	"chancery/hsmstore/versions"
 	"chancery/internal/refusal"
-	"chancery/kms"
 )
 
 // How many versions one vote prepares.
@@ -219,21 +218,15 @@ func (k Key) mayRetire(number, current int) error {
 
 // Retire returns the request that retires a version and all earlier ones. encryption is the key's encryption policy, or nil.
 func (k Key) Retire(purposes feature.Purposes, number int, encryption []byte) (action string, parameters any, err error) {
-	if !k.Encrypts() {
+	byPolicy := purposes.Named(k.Purpose).Retire
+	if byPolicy == nil {
 		p, err := k.Plan(purposes, Wish{Retire: number})
 		return admin.RotateKey, p, err
 	}
 	if err := k.mayRetire(number, k.Current); err != nil {
 		return "", nil, err
 	}
-	var rules kms.Policy
-	if encryption != nil {
-		if rules, err = kms.ReadPolicy(encryption); err != nil {
-			return "", nil, err
-		}
-	}
-	rules.OldestVersion = max(rules.OldestVersion, number+1)
-	change, err := changeTo(kms.PolicyKind, k.Name, rules)
+	change, err := byPolicy(k.Name, encryption, number+1)
 	if err != nil {
 		return "", nil, err
 	}

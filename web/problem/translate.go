@@ -3,12 +3,11 @@ package problem
 import (
 	"cmp"
 	"errors"
-	"net/http"
 	"strings"
 
-	"chancery/acme"
 	"chancery/ca/answer"
 	"chancery/ca/certsearch"
+	"chancery/feature"
 	"chancery/hsmstore"
 	"chancery/internal/plaintext"
 	"chancery/internal/refusal"
@@ -70,7 +69,7 @@ func For(err error) *Problem {
 	var declined *refusal.Error
 	var search *certsearch.Error
 	var ready *NotReadyError
-	var office *acme.Problem
+	var objection feature.Objection
 	switch {
 	case errors.As(err, &p):
 		return p
@@ -80,11 +79,12 @@ func For(err error) *Problem {
 		return refused(declined)
 	case errors.As(err, &search):
 		return New(BadParameter, "%s", search.Error()).At("", "q")
-	case errors.As(err, &office):
-		if office.Status == http.StatusConflict {
-			return New(Conflict, "%s", office.Detail)
+	case errors.As(err, &objection):
+		detail, conflict := objection.Objection()
+		if conflict {
+			return New(Conflict, "%s", detail)
 		}
-		return New(BadParameter, "%s", office.Detail)
+		return New(BadParameter, "%s", detail)
 	case errors.As(err, &ready):
 		p := New(NotReady, "%s", ready.Error())
 		p.Part = ready.Part

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"chancery/api"
+	"chancery/cmd/features"
 	"chancery/cmd/internal/config"
 	"chancery/feature"
 	"chancery/ops/health"
@@ -14,13 +15,13 @@ import (
 )
 
 func (s *servingCA) newHealth() healthViews {
-	features := health.Features{On: s.on, PolicyKinds: policyKinds(), GenesisKey: config.DocumentName}
+	checks := health.Features{On: s.on, Purposes: features.All().Purposes(), PolicyKinds: policyKinds(), GenesisKey: config.DocumentName}
 	for _, f := range s.features {
-		features.All = append(features.All, f.Running)
+		checks.All = append(checks.All, f.Running)
 	}
 
 	parts := &health.Parts{
-		Node: s.cfg.NodeID, Started: s.started, Dev: s.dev, Features: features,
+		Node: s.cfg.NodeID, Started: s.started, Dev: s.dev, Features: checks,
 		Ledger: s.ledger, Sweeper: s.sweeper, HSM: s.hsm, Authority: s.authority, Publisher: s.crls, Policies: s.policies,
 		Copies: s.outbound.copies, Keyless: s.keyless, Endpoints: s.endpoints,
 		Rows: s.db.CA(), Quotas: s.db.Uses(), Entries: s.db, Jobs: s.db.Jobs(), Machines: s.machines,

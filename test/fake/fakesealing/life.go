@@ -4,17 +4,25 @@ import (
 	"context"
 	"time"
 
+	"chancery/admin"
 	"chancery/admin/policy"
 	"chancery/audit/activity"
 	"chancery/cmd/features"
+	"chancery/feature"
 	"chancery/hsmstore"
+	"chancery/kms"
 	"chancery/ops/keys"
 )
 
 // Life describes some keys, none of which has a schedule. The same two programs use them all.
 func Life(list func() []hsmstore.KeyInfo) keys.Service {
+	standings := func(ctx context.Context) (map[string]feature.Standing, error) {
+		all, err := Service{}.List(ctx, admin.Principal{Kind: admin.ByAdminToken})
+		return kms.Descriptions(all).Standings(), err
+	}
+
 	return keys.Service{
-		Keys: list, Encryption: Service{}.List, Activity: Service{}, Now: func() time.Time { return when },
+		Keys: list, Standings: standings, Activity: Service{}, Now: func() time.Time { return when },
 		Purposes:   keys.Purposes(features.All()),
 		Policies:   func(context.Context) (*policy.Set, error) { return policy.NewSet(), nil },
 		IfDisabled: func(context.Context, string) []string { return nil },

@@ -12,6 +12,7 @@ import (
 	"chancery/admin"
 	"chancery/ca"
 	"chancery/ca/drill"
+	"chancery/ca/renewal"
 	"chancery/ca/revocation"
 	"chancery/internal/dn"
 	"chancery/internal/refusal"
@@ -60,7 +61,7 @@ func (f *FakeDrills) Replacement(_ context.Context, issuer string) (*cas.Replace
 	}
 	return &cas.Replacement{
 		Successor: "issuing-2", Steps: []cas.RotationStep{next}, Left: 1200, Replaced: 400,
-		Window: acme.Window{Start: Start, End: Start.Add(time.Hour), Waves: 4}, Reports: []uint64{7},
+		Window: renewal.Window{Start: Start, End: Start.Add(time.Hour), Waves: 4}, Reports: []uint64{7},
 		Running: len(f.Begun) > 0, Looked: 200, Failed: cas.DrillBroken,
 	}, nil
 }
@@ -109,7 +110,7 @@ func (f *FakeDrills) Report(_ context.Context, entry uint64) (*ca.ReportRecord, 
 
 // RenewEarly implements cas.Renewals.
 func (f *fakeOffice) RenewEarly(
-	_ context.Context, w acme.Window, by, issuer string, _ func(context.Context) ([]string, error),
+	_ context.Context, w renewal.Window, by, issuer string, _ func(context.Context) ([]string, error),
 ) (int, error) {
 	if w.Why == "javascript:x" {
 		return 0, &acme.Problem{Type: acme.Malformed, Detail: "the explanation must be a URL"}

@@ -9,6 +9,7 @@ import (
 	"chancery/acme"
 	"chancery/acme/validation"
 	"chancery/audit"
+	"chancery/ca/renewal"
 	"chancery/ca/san"
 )
 
@@ -108,9 +109,9 @@ func (f *FakeOffice) Deactivate(_ context.Context, id, _ string) error {
 }
 
 func (f *FakeOffice) RenewEarly(
-	ctx context.Context, w acme.Window, _, issuer string, next func(context.Context) ([]string, error),
+	ctx context.Context, w renewal.Window, _, issuer string, next func(context.Context) ([]string, error),
 ) (int, error) {
-	if err := w.Check(time.Now()); err != nil {
+	if err := acme.CheckWindow(w, time.Now()); err != nil {
 		return 0, err
 	}
 	f.Early = []string{issuer}

@@ -6,10 +6,10 @@ import (
 	"fmt"
 	"time"
 
-	"chancery/acme"
 	"chancery/admin"
 	"chancery/ca"
 	"chancery/ca/drill"
+	"chancery/ca/renewal"
 	"chancery/ca/revocation"
 	"chancery/internal/refusal"
 	"chancery/ops/cas"
@@ -21,7 +21,7 @@ type fakeDrills struct{ fail *error }
 func (f fakeDrills) Replacement(context.Context, string) (*cas.Replacement, error) {
 	at := time.Unix(1790000000, 0)
 	return &cas.Replacement{
-		Successor: "issuing-2", Left: 3, Replaced: 1, Window: acme.Window{Start: at, End: at.Add(time.Hour), Waves: 4},
+		Successor: "issuing-2", Left: 3, Replaced: 1, Window: renewal.Window{Start: at, End: at.Add(time.Hour), Waves: 4},
 		Steps: []cas.RotationStep{{What: "new issuer issuing-2", State: "next"}},
 	}, *f.fail
 }

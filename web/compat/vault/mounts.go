@@ -8,7 +8,6 @@ import (
 	"chancery/feature"
 	"chancery/internal/refusal"
 	"chancery/kms"
-	"chancery/sshca"
 	"chancery/web/compat/gateway"
 )
 
@@ -38,24 +37,16 @@ func (c *call) listMounts(ctx context.Context) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	cas, err := c.SSH.CAs(ctx)
+	ofSigners, err := c.signerMounts(ctx)
 	if err != nil {
 		return nil, err
-	}
-	if !c.Features.Has(feature.SSH) {
-		cas = nil
 	}
 
 	out := map[string]mountAnswer{}
 	if c.Features.Has(feature.Encryption) || c.Features.Has(feature.Signing) {
 		out[transitMount.Path+"/"] = describeMount(transitMount)
 	}
-	for _, ca := range cas {
-		for _, signer := range ca.Signers() {
-			out[signer.Path+"/"] = describeMount(sshMount(signer))
-		}
-	}
-	for _, m := range all {
+	for _, m := range append(ofSigners, all...) {
 		out[m.Path+"/"] = describeMount(m)
 	}
 	return out, nil
@@ -67,20 +58,6 @@ func (c *call) mountOf(ctx context.Context, path string) (*mounts.Mount, string,
 	}
 	m, _, rest, err := definedMount(ctx, c.Backend, path)
 	return m, rest, err
-}
-
-// definedMount returns the mount of a policy that a path is in, or nil, and its signer if it is for SSH. Officers cannot give two
-// of them one path, but a mount may have that of the SSH CA of development.
-func definedMount(ctx context.Context, b *gateway.Backend, path string) (m *mounts.Mount, signer *sshca.Signer, rest string, err error) {
-	m, rest, err = b.Mounts.Find(ctx, path)
-	if m != nil || err != nil {
-		return m, nil, rest, err
-	}
-	signer, rest, err = b.SSH.AtPath(ctx, path)
-	if signer == nil {
-		return nil, nil, "", err
-	}
-	return sshMount(signer), signer, rest, nil
 }
 
 func (c *call) readMount(ctx context.Context) (any, error) {

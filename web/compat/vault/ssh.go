@@ -14,6 +14,7 @@ import (
 
 	"chancery/admin"
 	"chancery/enrol/mounts"
+	"chancery/feature"
 	"chancery/internal/refusal"
 	"chancery/kms"
 	"chancery/sshca"
@@ -210,4 +211,33 @@ func (c sshCall) describeRole(context.Context) (any, error) {
 		TTL: int64(r.TTL.Std() / time.Second), MaxTTL: int64(r.MaxTTL.Std() / time.Second),
 		Principals: r.Principals, Extensions: r.Extensions,
 	}, nil
+}
+
+// signerMounts returns a mount for each signer of the SSH CAs, or none while their feature is off.
+func (c *call) signerMounts(ctx context.Context) (all []*mounts.Mount, err error) {
+	cas, err := c.SSH.CAs(ctx)
+	if err != nil || !c.Features.Has(feature.SSH) {
+		return nil, err
+	}
+
+	for _, ca := range cas {
+		for _, signer := range ca.Signers() {
+			all = append(all, sshMount(signer))
+		}
+	}
+	return all, nil
+}
+
+// definedMount returns the mount of a policy that a path is in, or nil, and its signer if it is for SSH. Officers cannot give two
+// of them one path, but a mount may have that of the SSH CA of development.
+func definedMount(ctx context.Context, b *gateway.Backend, path string) (m *mounts.Mount, signer *sshca.Signer, rest string, err error) {
+	m, rest, err = b.Mounts.Find(ctx, path)
+	if m != nil || err != nil {
+		return m, nil, rest, err
+	}
+	signer, rest, err = b.SSH.AtPath(ctx, path)
+	if signer == nil {
+		return nil, nil, "", err
+	}
+	return sshMount(signer), signer, rest, nil
 }

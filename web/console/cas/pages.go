@@ -7,10 +7,10 @@ import (
 	"embed"
 	"time"
 
-	"chancery/acme"
 	"chancery/admin"
 	"chancery/ca"
 	"chancery/ca/certprofile"
+	"chancery/ca/renewal"
 	"chancery/ca/revocation"
 	"chancery/hsmstore"
 	"chancery/ops/cas"
@@ -38,7 +38,7 @@ type Drills interface {
 // Renewals is the part of the ACME server that schedules renewals.
 type Renewals interface {
 	// RenewEarly tells the holders of certificates when to renew: those of an issuer, or those that next gives.
-	RenewEarly(ctx context.Context, w acme.Window, by, issuer string, next func(context.Context) ([]string, error)) (int, error)
+	RenewEarly(ctx context.Context, w renewal.Window, by, issuer string, next func(context.Context) ([]string, error)) (int, error)
 }
 
 // Pages is this face of the console.

@@ -7,10 +7,11 @@ import (
 	"strings"
 	"time"
 
-	"chancery/acme"
 	"chancery/admin"
 	"chancery/ca"
 	"chancery/ca/drill"
+	"chancery/ca/renewal"
+	"chancery/feature"
 	"chancery/web/console/kit"
 	"chancery/web/console/urls"
 )
@@ -77,16 +78,17 @@ func (pg *Pages) scheduleWaves(w http.ResponseWriter, r *kit.Request) error {
 	ctx, cancel := r.Detach()
 	defer cancel()
 	start := v.Now.UTC().Truncate(time.Second)
-	_, err = pg.Renewals.RenewEarly(ctx, acme.Window{
+	_, err = pg.Renewals.RenewEarly(ctx, renewal.Window{
 		Start: start,
 		End:   start.Add(time.Duration(number*hours) * time.Hour),
 		Waves: number,
 		Why:   d.Why,
 	}, r.Session.Principal.Requester(), i.Name, nil)
-	var refused *acme.Problem
+	var refused feature.Objection
 	switch {
 	case errors.As(err, &refused):
-		return again(refused.Detail)
+		detail, _ := refused.Objection()
+		return again(detail)
 	case err != nil:
 		return err
 	}

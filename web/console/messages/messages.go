@@ -11,6 +11,7 @@ import (
 	"cmp"
 	"embed"
 	"encoding/json/v2"
+	"io/fs"
 	"regexp"
 	"slices"
 	"strconv"
@@ -43,9 +44,10 @@ type entry struct {
 
 // catalogue has the most specific entries first.
 var catalogue = sync.OnceValue(func() (all []*entry) {
-	for _, name := range []string{"refusals", "answers", "hsm", "acme", "attestation", "health", "keys", "connect", "devices", "ssh"} {
+	names, _ := fs.Glob(files, "*.ja.json") // it fails only for a bad pattern
+	for _, name := range names {
 		var texts map[string]string
-		data, err := files.ReadFile(name + ".ja.json")
+		data, err := files.ReadFile(name)
 		if err := cmp.Or(err, json.Unmarshal(data, &texts)); err != nil {
 			panic("messages: embedded files: " + err.Error())
 		}

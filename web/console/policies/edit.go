@@ -20,7 +20,6 @@ import (
 	"chancery/internal/certfile"
 	"chancery/internal/dn"
 	"chancery/internal/refusal"
-	"chancery/kms"
 	"chancery/web/console/certificates"
 	"chancery/web/console/kit"
 	"chancery/web/console/urls"
@@ -118,8 +117,8 @@ func (pg *Pages) editPolicyPage(w http.ResponseWriter, r *kit.Request) error {
 	if d.Text == "" {
 		d.Text = indentJSON([]byte(declared.Example))
 	}
-	if oldest, err := strconv.Atoi(r.URL.Query().Get("oldest_version")); err == nil && kind == kms.PolicyKind {
-		if d.Text, err = pg.retiring(r.Context(), name, oldest); err != nil {
+	if oldest, err := strconv.Atoi(r.URL.Query().Get("oldest_version")); err == nil && pg.kind(kind).RetiresVersions {
+		if d.Text, err = pg.retiring(r.Context(), kind, name, oldest); err != nil {
 			return err
 		}
 	}
@@ -135,8 +134,8 @@ func (pg *Pages) editPolicyPage(w http.ResponseWriter, r *kit.Request) error {
 }
 
 // retiring returns the policy of a key as it is in force, with another oldest_version.
-func (pg *Pages) retiring(ctx context.Context, key string, oldest int) (string, error) {
-	active, err := pg.activeText(ctx, kms.PolicyKind, key)
+func (pg *Pages) retiring(ctx context.Context, kind, key string, oldest int) (string, error) {
+	active, err := pg.activeText(ctx, kind, key)
 	if err != nil {
 		return "", err
 	}

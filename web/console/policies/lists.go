@@ -4,14 +4,13 @@ import (
 	"context"
 	"net/http"
 	"slices"
-	"strings"
 
-	"chancery/acme"
 	"chancery/admin"
 	"chancery/admin/policy"
 	"chancery/ca"
 	"chancery/ca/certprofile"
 	"chancery/feature"
+	acmepages "chancery/web/console/acme"
 	"chancery/web/console/kit"
 	"chancery/web/console/urls"
 )
@@ -24,11 +23,8 @@ func toProfiles(w http.ResponseWriter, _ *kit.Request) error {
 // listed is a profile or provisioner in its list.
 type listed struct {
 	policyRow
-	Validity  kit.Untrusted
-	Directory string
-	Profile   kit.Untrusted
-	Names     kit.Untrusted
-	EAB       bool
+	acmepages.Provisioner
+	Validity kit.Untrusted
 
 	json []byte
 }
@@ -79,23 +75,17 @@ func (pg *Pages) profiles(w http.ResponseWriter, r *kit.Request) error {
 // provisioners is GET /console/acme/provisioners.
 func (pg *Pages) provisioners(w http.ResponseWriter, r *kit.Request) error {
 	v := r.View("acme", "provisioners.title", nil)
-	rows, err := pg.listOf(r.Context(), v, acme.PolicyKind)
+	rows, err := pg.listOf(r.Context(), v, feature.ProvisionerPolicy)
 	if err != nil {
 		return err
 	}
-	hasDefault := slices.ContainsFunc(rows, func(row listed) bool { return row.Name == acme.DefaultProvisioner })
+	hasDefault := slices.ContainsFunc(rows, func(row listed) bool { return row.Name == feature.DefaultProvisioner })
 	if !hasDefault && r.Site.Features.Has(feature.ACME) {
-		d := implied(acme.PolicyKind, acme.DefaultProvisioner)
+		d := implied(feature.ProvisionerPolicy, feature.DefaultProvisioner)
 		rows = slices.Insert(rows, 0, listed{policyRow: newPolicyRow(v, d), json: d.JSON})
 	}
-	for i := range rows {
-		row := &rows[i]
-		row.Directory = acme.DirectoryURL(r.Site.PublicURL, row.Name)
-		if p, err := acme.ReadProvisioner(row.Name, row.json); err == nil { // else its page says what is wrong
-			row.Profile = kit.Untrusted(strings.Join(p.Offered(), ", "))
-			row.Names = kit.Untrusted(strings.Join(p.Names.Permit, ", "))
-			row.EAB = p.ExternalAccount
-		}
+	for i, row := range rows {
+		rows[i].Provisioner = acmepages.DescribeProvisioner(r.Site, row.Name, row.json)
 	}
 	v.SetEquivalent("", "/api/v1/policies")
 	return bundle.Show(w, http.StatusOK, "provisioners", v.With(rows))

@@ -18,7 +18,6 @@ import (
 	"chancery/ca"
 	"chancery/ca/certprofile"
 	"chancery/internal/refusal"
-	"chancery/kms"
 	"chancery/web/console/kit"
 )
 
@@ -92,7 +91,7 @@ func (pg *Pages) explainChange(ctx context.Context, v *kit.View, parameters []by
 			}
 			e.Diff = diffLines(text, indentJSON(change.Document))
 			e.Same = e.Diff == nil
-			e.Intent = retirement(change, before)
+			e.Intent = pg.retirement(change, before)
 		}
 		out = append(out, e)
 	}
@@ -100,8 +99,8 @@ func (pg *Pages) explainChange(ctx context.Context, v *kit.View, parameters []by
 }
 
 // retirement returns the intent of a change that does nothing but retire versions of an encryption key.
-func retirement(change policy.Change, before []byte) kit.Intent {
-	if change.Kind != kms.PolicyKind {
+func (pg *Pages) retirement(change policy.Change, before []byte) kit.Intent {
+	if !pg.kind(change.Kind).RetiresVersions {
 		return kit.Intent{}
 	}
 	now, then := parseObject(cmp.Or(string(before), "{}")), parseObject(string(change.Document))

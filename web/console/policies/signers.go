@@ -5,16 +5,16 @@ import (
 
 	"chancery/admin"
 	"chancery/admin/policy"
-	"chancery/signing"
 	"chancery/web/console/kit"
 )
 
 // refusedSigners names the service accounts that can sign with a key now, and could not after a change of its policy.
 func (pg *Pages) refusedSigners(ctx context.Context, v *kit.View, c policy.Change) (out []kit.Untrusted, err error) {
-	if c.Kind != signing.PolicyKind || c.Document == nil || !v.MayOn(admin.ReadMachines, admin.Resource{}) {
+	signersOf := pg.kind(c.Kind).Signers
+	if signersOf == nil || c.Document == nil || !v.MayOn(admin.ReadMachines, admin.Resource{}) {
 		return nil, nil
 	}
-	next, err := signing.ReadPolicy(c.Document)
+	admitsNext, err := signersOf(c.Document)
 	if err != nil {
 		return nil, err
 	}
@@ -22,9 +22,9 @@ func (pg *Pages) refusedSigners(ctx context.Context, v *kit.View, c policy.Chang
 	if err != nil {
 		return nil, err
 	}
-	now, err := signing.ReadPolicy(active)
+	admitsNow, err := signersOf(active)
 	if err != nil { // there is none, or one that this change mends
-		now = &signing.Policy{}
+		admitsNow = func(string) bool { return true }
 	}
 	machines, err := pg.Machines(ctx)
 	if err != nil {
@@ -33,7 +33,7 @@ func (pg *Pages) refusedSigners(ctx context.Context, v *kit.View, c policy.Chang
 	for _, m := range machines {
 		who := admin.Principal{Kind: admin.ByMachine, Name: m.Name, Owner: m.Owner, Assignments: m.Roles}
 		signs := m.IsCurrent(v.Now) && who.May(admin.SignDocuments, admin.Resource{Key: c.Name})
-		if signs && now.Admits(who.Requester()) && !next.Admits(who.Requester()) {
+		if signs && admitsNow(who.Requester()) && !admitsNext(who.Requester()) {
 			out = append(out, kit.Untrusted(v.Lang.Text("policy.refusesSigner", v.Requester(who.Requester()), kit.Sanitize(c.Name, 64))))
 		}
 	}

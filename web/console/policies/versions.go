@@ -8,11 +8,11 @@ import (
 	"slices"
 	"strconv"
 
-	"chancery/acme"
 	"chancery/admin"
 	"chancery/admin/policy"
 	"chancery/ca"
 	"chancery/feature"
+	acmepages "chancery/web/console/acme"
 	"chancery/web/console/kit"
 	"chancery/web/console/urls"
 )
@@ -182,10 +182,10 @@ func (pg *Pages) policyPage(w http.ResponseWriter, r *kit.Request) error {
 	if before != nil {
 		d.Diff = diffLines(indentJSON(before), indentJSON(found[at].JSON))
 	}
-	if kind == acme.PolicyKind && !isOff {
-		d.Directory = acme.DirectoryURL(r.Site.PublicURL, name)
+	if kind == feature.ProvisionerPolicy && !isOff {
+		d.Directory = acmepages.DescribeProvisioner(r.Site, name, found[at].JSON).Directory
 	}
-	if kind == acme.PolicyKind && !isOff && d.Active && v.MayOn(admin.IssueCertificates, admin.Resource{}) {
+	if kind == feature.ProvisionerPolicy && !isOff && d.Active && v.MayOn(admin.IssueCertificates, admin.Resource{}) {
 		d.NewKey = urls.ACME.NewBinding().With("provisioner", name)
 	}
 	command := ""

@@ -10,22 +10,22 @@ import (
 	"iter"
 	"time"
 
-	"chancery/acme"
 	"chancery/admin"
 	"chancery/api"
 	"chancery/audit"
 	"chancery/ca"
 	"chancery/ca/certprofile"
+	"chancery/ca/renewal"
 	"chancery/ca/revocation"
 	"chancery/internal/certfile"
 	"chancery/signing/signapi"
 	"chancery/web"
 )
 
-// Office is the administrative side of ACME. Its refusals are *acme.Problem.
+// Office is the administrative side of ACME. Its refusals are of the type feature.Objection.
 type Office interface {
 	// RenewEarly tells clients when to renew: all certificates of an issuer, or the serials that next returns.
-	RenewEarly(ctx context.Context, w acme.Window, by, issuer string, next func(context.Context) ([]string, error)) (int, error)
+	RenewEarly(ctx context.Context, w renewal.Window, by, issuer string, next func(context.Context) ([]string, error)) (int, error)
 }
 
 // Blocklist keeps the public keys that get no certificates.

@@ -6,11 +6,11 @@ import (
 	"strings"
 	"time"
 
-	"chancery/acme"
 	"chancery/admin"
 	"chancery/api"
 	"chancery/ca"
 	"chancery/ca/certsearch"
+	"chancery/ca/renewal"
 	"chancery/web"
 	"chancery/web/problem"
 )
@@ -67,7 +67,7 @@ func (s *EarlyRenewal) renewEarly(c web.Context) error {
 		return problem.New(problem.BadParameter, "waves apply to all certificates of an issuer; leave it out, or name the issuer").
 			At("/waves", "")
 	}
-	n, err := s.Office.RenewEarly(ctx, acme.Window{Start: body.Start, End: body.End, Why: body.Explanation, Waves: body.Waves},
+	n, err := s.Office.RenewEarly(ctx, renewal.Window{Start: body.Start, End: body.End, Why: body.Explanation, Waves: body.Waves},
 		web.Requester(c), body.Issuer, next)
 	if err != nil {
 		return err

@@ -10,9 +10,9 @@ import (
 	"strings"
 	"testing"
 
-	"chancery/acme"
 	"chancery/audit"
 	"chancery/ca"
+	"chancery/ca/renewal"
 	"chancery/ca/revocation"
 	. "chancery/test/kit/webtest"
 )
@@ -68,7 +68,9 @@ type renewing struct {
 	told []string
 }
 
-func (o *renewing) RenewEarly(ctx context.Context, _ acme.Window, _, _ string, next func(context.Context) ([]string, error)) (int, error) {
+func (o *renewing) RenewEarly(
+	ctx context.Context, _ renewal.Window, _, _ string, next func(context.Context) ([]string, error),
+) (int, error) {
 	for {
 		serials, err := next(ctx)
 		if o.told = append(o.told, serials...); len(serials) == 0 || err != nil {

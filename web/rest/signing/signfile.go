@@ -37,7 +37,7 @@ func (s *Signing) signFile(c web.Context) error {
 	}
 	ctx, cancel := web.DetachSlow(c)
 	defer cancel()
-	file, err := s.Signer.File(ctx, o, web.Upload(c, name))
+	file, err := s.Signer.File(ctx, o, uploadOf(c, name))
 	if err != nil {
 		return withQueryParameter(s.refusedToSign(c, o.Order, err))
 	}
@@ -114,4 +114,10 @@ func withQueryParameter(err error) error {
 	in := *r
 	in.Field = strings.TrimPrefix(strings.TrimPrefix(r.Field, "/statement"), "/")
 	return &in
+}
+
+// uploadOf returns the file that is the body of a request.
+func uploadOf(c web.Context, name string) signing.Upload {
+	content, size := web.OpenFile(c)
+	return signing.Upload{Body: content, Size: size, Name: name}
 }

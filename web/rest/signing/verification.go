@@ -70,7 +70,7 @@ func (s *Verification) receiveSigned(c web.Context, name string) (file *signing.
 		if err := requireBareFile(c.Request().Header); err != nil {
 			return nil, nil, err
 		}
-		file, err = s.Spool.Keep(web.Upload(c, name))
+		file, err = s.Spool.Keep(uploadOf(c, name))
 		return file, nil, err
 	}
 	defer func() {
@@ -119,7 +119,7 @@ func (s *Verification) receiveSigned(c web.Context, name string) (file *signing.
 		if name == "" {
 			name = part.FileName()
 		}
-		if file, err = s.Spool.Keep(body.Part(part, name)); err != nil {
+		if file, err = s.Spool.Keep(signing.Upload{Body: body.Part(part), Size: -1, Name: name}); err != nil {
 			return nil, nil, err
 		}
 	}

@@ -10,11 +10,11 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"chancery/acme"
 	"chancery/admin"
 	"chancery/api"
 	"chancery/ca"
 	"chancery/ca/drill"
+	"chancery/ca/renewal"
 	"chancery/cmd/internal/cli/approve"
 	"chancery/cmd/internal/cli/ceremony"
 	"chancery/cmd/internal/cli/client"
@@ -69,7 +69,7 @@ func caRotateCommand() *cobra.Command {
 				}
 				followed = &cas.Compromise{Left: state.Left, Replaced: state.Replaced}
 				if w := state.Window; w != nil {
-					followed.Window = acme.Window{Start: w.Start, End: w.End, Why: w.Explanation, Waves: w.Waves}
+					followed.Window = renewal.Window{Start: w.Start, End: w.End, Why: w.Explanation, Waves: w.Waves}
 				}
 			}
 			r, err := cas.PlanRotation(h, now.Policies, name, to, commonName, followed)

@@ -13,6 +13,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"chancery/admin"
+	"chancery/cmd/features"
 	"chancery/cmd/internal/cli/approve"
 	"chancery/cmd/internal/cli/client"
 	"chancery/cmd/internal/cli/command"
@@ -69,7 +70,7 @@ func ceremonyPlanCommand() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			cer, err := cas.ReadCeremony(file)
+			cer, err := cas.ReadCeremony(file, features.All().PolicyKinds())
 			if err != nil {
 				return err
 			}
@@ -100,7 +101,7 @@ func ceremonyRunCommand() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			cer, err := cas.ReadCeremony(file)
+			cer, err := cas.ReadCeremony(file, features.All().PolicyKinds())
 			if err != nil {
 				return err
 			}

@@ -16,6 +16,7 @@ import (
 
 	"chancery/admin"
 	"chancery/api"
+	"chancery/cmd/features"
 	"chancery/cmd/internal/cli/approve"
 	"chancery/cmd/internal/cli/client"
 	"chancery/cmd/internal/cli/command"
@@ -36,7 +37,7 @@ func ceremonyRehearseCommand() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			cer, err := cas.ReadCeremony(file)
+			cer, err := cas.ReadCeremony(file, features.All().PolicyKinds())
 			if err != nil {
 				return err
 			}
