@@ -66,6 +66,12 @@ func (r Route) WithBasic() Route {
 	return r
 }
 
+// Of makes the route one of a feature, in a face that every CA has.
+func (r Route) Of(name feature.Name) Route {
+	r.feature = name
+	return r
+}
+
 // EvenIfOff keeps the route while its feature is off. It is for revoking what the feature has issued, and for finding what to revoke.
 func (r Route) EvenIfOff() Route {
 	r.evenIfOff = true

@@ -3,7 +3,9 @@ package e2e
 import (
 	"bytes"
 	"encoding/binary"
+	"encoding/json"
 	"fmt"
+	"io"
 	"net"
 	"net/http"
 	"os"
@@ -134,6 +136,40 @@ func TestOnlySigning(whole *testing.T) {
 		}
 	})
 	t.Step("the audit log verifies", func() { s.Settled() })
+}
+
+// Vault's API and the pages of keys lead to several features. Each use of a key asks for its own.
+func TestNoSharedRouteUsesAKeyOfAFeatureThatIsOff(t *testing.T) {
+	t.Parallel()
+	s := site.NewKMS(t, "", "")
+	s.Generate("orders", "sealing", "HMAC-256")
+	s.Generate("release", "digest", "P-256")
+	restartWith := func(list string) {
+		s.Stop()
+		setFeatures(s.Site, list)
+		s.Start()
+	}
+	refused := func(feature, method, path string, body any) {
+		t.Helper()
+		request := must1(http.NewRequest(method, s.URL(path), bytes.NewReader(must1(json.Marshal(body)))))
+		request.Header.Set("Authorization", "Bearer "+s.Token())
+		request.Header.Set("Content-Type", "application/json")
+		response := must1(s.Client().Do(request))
+		defer response.Body.Close()
+		if answer := string(must1(io.ReadAll(response.Body))); !strings.Contains(answer, "the feature "+feature+" is off") {
+			t.Errorf("%s %s = %d %s, want a refusal because %s is off", method, path, response.StatusCode, answer, feature)
+		}
+	}
+
+	restartWith("[vault, signing]")
+	refused("encryption", "POST", "/v1/transit/encrypt/orders", members{"plaintext": ""})
+	refused("encryption", "POST", "/v1/transit/verify/orders", members{"input": "", "hmac": "vault:v1:AAAA"})
+	refused("ssh", "POST", "/v1/ssh-client-signer/sign/default", members{})
+
+	restartWith("[vault, encryption]")
+	refused("signing", "POST", "/v1/transit/sign/release", members{"input": "AAAA"})
+	refused("signing", "POST", "/api/v1/keys/document/certificate-request", members{})
+	refused("signing", "POST", "/api/v1/token", members{})
 }
 
 func TestAProvisionerThatCanIssueNothingStoresNothing(t *testing.T) {

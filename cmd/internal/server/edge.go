@@ -74,6 +74,7 @@ func (s *servingCA) apiFaces(pages http.Handler) []web.Face {
 			Cluster: s.hsm, Tokens: tokens, Candidate: tokens.Candidate,
 		},
 		&keys.Face{
+			Purposes:  features.All().Purposes(),
 			Authority: s.authority, Lifecycle: s.sealer.Switch(s.hsm.Lifecycle), Imports: s.hsm.Imports, Cluster: s.hsm, Life: s.keyLife(),
 		},
 		&cas.Face{

@@ -15,6 +15,7 @@ import (
 	"chancery/admin/workload"
 	"chancery/ca/credential"
 	"chancery/cmd/internal/config"
+	"chancery/feature"
 	"chancery/internal/exit"
 )
 
@@ -63,6 +64,9 @@ func (s *servingCA) newWorkloads(ctx context.Context) (*workload.Service, error)
 	builds, err := buildRules(s.cfg)
 	if err != nil {
 		return nil, err
+	}
+	if !s.on.Has(feature.Signing) { // builds only sign, so no issuer of their tokens is asked for its keys
+		builds = nil
 	}
 	adminToken, err := s.isAdminToken(ctx)
 	if err != nil {

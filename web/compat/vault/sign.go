@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"chancery/audit"
+	"chancery/feature"
 	"chancery/hsmstore/protocol/keyalg"
 	"chancery/internal/refusal"
 	"chancery/kms"
@@ -243,6 +244,9 @@ type verifyAnswer struct {
 
 func (c *call) verify(ctx context.Context, all, in verifyRequest) (*verifyAnswer, error) {
 	if in.Signature == "" && in.HMAC != "" {
+		if err := c.Features.Require(feature.Encryption); err != nil { // the path also serves the feature signing
+			return nil, err
+		}
 		return verifyHMAC(ctx, c, all, in)
 	}
 	if in.Signature == "" {

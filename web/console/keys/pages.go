@@ -9,6 +9,7 @@ import (
 
 	"chancery/admin"
 	"chancery/ca"
+	"chancery/feature"
 	"chancery/hsmstore"
 	"chancery/kms"
 	"chancery/ops/keys"
@@ -93,7 +94,7 @@ func (pg *Pages) Table() kit.Table {
 			{Path: "/console/keys/{name}", Permission: kit.SignedIn, Get: pg.tab("overview", pg.overview)},
 			{Path: "/console/keys/{name}/access", Permission: kit.SignedIn, Get: pg.tab("access", pg.access)},
 			{Path: "/console/keys/{name}/public.pem", Permission: kit.SignedIn, Get: pg.publicKey},
-			{Path: "/console/keys/{name}/openpgp.asc", Permission: kit.SignedIn, Get: pg.openPGPKey},
+			{Path: "/console/keys/{name}/openpgp.asc", Permission: kit.SignedIn, Get: pg.openPGPKey, Feature: feature.Signing},
 
 			{Path: "/console/keys/{name}/versions", Permission: admin.ReadKeys, Get: pg.tab("versions", pg.versions)},
 			{Path: "/console/keys/{name}/activity", Permission: admin.ReadKeys, Get: pg.tab("activity", pg.activity)},

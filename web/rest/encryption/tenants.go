@@ -26,12 +26,17 @@ const tenantsPath = "/api/v1/sealing/tenant-keys"
 // tenantRoutes have no name in their paths, because names can have slashes.
 func (s *Face) tenantRoutes() []web.Route {
 	routes := []web.Route{
-		web.Get(tenantsPath, web.Authenticated, s.listTenants),
-		web.Get(tenantsPath+"/show", admin.ReadKeys, s.showTenant),
+		web.Get(tenantsPath, web.Authenticated, s.listTenants).EvenIfOff(),
+		web.Get(tenantsPath+"/show", admin.ReadKeys, s.showTenant).EvenIfOff(),
 	}
-	for _, act := range []kms.TenantAct{kms.CreateAct, kms.RotateAct, kms.DestroyAct, kms.DisableAct, kms.EnableAct, kms.RecoverAct} {
-		routes = append(routes, web.Post(tenantsPath+"/"+string(act), act.Permission(), s.actOnTenant(act)))
+
+	act := func(act kms.TenantAct) web.Route {
+		return web.Post(tenantsPath+"/"+string(act), act.Permission(), s.actOnTenant(act))
 	}
+	routes = append(routes, act(kms.CreateAct), act(kms.RotateAct), act(kms.EnableAct))
+
+	// A destruction that was scheduled must stay one that can be called off.
+	routes = append(routes, act(kms.DisableAct).EvenIfOff(), act(kms.DestroyAct).EvenIfOff(), act(kms.RecoverAct).EvenIfOff())
 	return routes
 }
 

@@ -12,6 +12,7 @@ import (
 
 	"chancery/admin"
 	"chancery/api"
+	"chancery/feature"
 	"chancery/hsmstore"
 	"chancery/internal/dn"
 	"chancery/internal/plaintext"
@@ -27,10 +28,14 @@ type Face struct {
 	Imports   Imports
 	Cluster   Cluster
 	Life      keys.Service
+	Purposes  feature.Purposes // of the features
+
+	on feature.Set
 }
 
 // Routes implements [web.Face].
-func (s *Face) Routes(web.Site) []web.Route {
+func (s *Face) Routes(site web.Site) []web.Route {
+	s.on = site.Features
 	return []web.Route{
 		web.Get("/api/v1/keys", admin.ReadKeys, s.listKeys),
 		web.Post("/api/v1/keys/inspect", admin.ManageHSM, s.inspectKey),
@@ -210,6 +215,9 @@ func (s *Face) certificateRequest(c web.Context) error {
 	defer cancel()
 	k, err := s.Life.Find(ctx, name)
 	if err != nil {
+		return err
+	}
+	if err := s.on.Require(s.Purposes.Named(k.Purpose).Feature); err != nil { // the key signs the request
 		return err
 	}
 	if k.Name == name { // the certificate must fit the version that signs

@@ -14,6 +14,7 @@ import (
 	"chancery/admin"
 	"chancery/api"
 	"chancery/ca"
+	"chancery/feature"
 	"chancery/internal/certfile"
 	"chancery/internal/ratelimit"
 	"chancery/web"
@@ -35,7 +36,7 @@ type Face struct {
 func (s *Face) Routes(site web.Site) []web.Route {
 	s.site = site
 	return []web.Route{
-		web.Post("/api/v1/token", web.Public, s.token),
+		web.Post("/api/v1/token", web.Public, s.token).Of(feature.Signing),
 		web.Get("/api/v1/machines", admin.ReadMachines, s.machines),
 		web.Post("/api/v1/machines", admin.ManageMachines, s.makeMachine),
 		web.Post("/api/v1/machines/{id}/revoke", admin.ManageMachines, s.revokeMachine),
