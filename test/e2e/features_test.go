@@ -164,7 +164,7 @@ func TestNoSharedRouteUsesAKeyOfAFeatureThatIsOff(t *testing.T) {
 	restartWith("[vault, signing]")
 	refused("encryption", "POST", "/v1/transit/encrypt/orders", members{"plaintext": ""})
 	refused("encryption", "POST", "/v1/transit/verify/orders", members{"input": "", "hmac": "vault:v1:AAAA"})
-	refused("ssh", "POST", "/v1/ssh-client-signer/sign/default", members{})
+	refused("ssh", "POST", "/v1/ssh/sign/default", members{})
 
 	restartWith("[vault, encryption]")
 	refused("signing", "POST", "/v1/transit/sign/release", members{"input": "AAAA"})
