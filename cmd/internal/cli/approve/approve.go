@@ -208,7 +208,7 @@ func approveVote(use string, d admin.Decision) *cobra.Command {
 			if err := json.Unmarshal(answer, &after); err != nil {
 				return fmt.Errorf("reading the server's response: %w", err)
 			}
-			if wait && after.open() {
+			if wait && after.State != admin.Done { // one that has ended in another way is a failure, with its reason
 				fmt.Fprint(c.ErrOrStderr(), after.waitNote())
 				follower := Request{API: r, JSON: asJSON}
 				return follower.Await(c, &after)
