@@ -169,6 +169,9 @@ func walk(n ast.Node, key string, out map[string]yamlValue) {
 		}
 		walk(n.Value, name, out)
 	case *ast.SequenceNode:
+		if len(n.Values) == 0 { // an empty list may mean something else than no list
+			out[key] = yamlValue{"[]", n.GetToken().Position.Line}
+		}
 		for i, v := range n.Values {
 			walk(v, fmt.Sprintf("%s[%d]", key, i), out)
 		}

@@ -114,6 +114,9 @@ func parseConfig(path string, raw []byte) (*Config, error) {
 	if len(bytes.TrimSpace(raw)) == 0 {
 		return &c, nil
 	}
+	if err := checkFeaturesAreAList(raw); err != nil {
+		return nil, exit.Errorf(exit.Config, "config %s: %w", path, err)
+	}
 	if err := yamlfile.Decode(raw, &c); err != nil {
 		return nil, exit.Errorf(exit.Config, "config %s: %w; allowed keys are listed in docs/reference/chancery.yaml", path, err)
 	}
