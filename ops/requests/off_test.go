@@ -35,6 +35,7 @@ func TestPoliciesWhileTheirFeatureIsOff(t *testing.T) {
 		"changed":                   {web(`{"issuer":"new"}`), true},
 		"new":                       {policy.Change{Kind: "ssh", Name: "web", Document: []byte(`{}`)}, true},
 		"naming a withheld profile": {naming("network-device"), true},
+		"a withheld profile itself": {policy.Change{Kind: "profile", Name: "scep-ra", Document: []byte(`{}`)}, true},
 		"naming the officers' own":  {naming("code-signing"), false},
 	} {
 		r := feature.NewReview(inForce, c.change)

@@ -67,6 +67,14 @@ func (a Policies) checkOn(r *feature.Review) error {
 		if err := a.On.Require(a.kindOf(c).Feature); err != nil {
 			return err
 		}
+
+		// An export has the built-in profiles too. Applying it must not turn those of a feature that is off into the officers' own.
+		if c.Kind == ca.ProfilePolicy {
+			if err := r.CheckOffered(r.Before, c.Name); err != nil {
+				return err
+			}
+		}
+
 		for _, profile := range feature.ReferencesIn(c.Document).Profiles {
 			if err := r.CheckOffered(r.After, profile); err != nil {
 				return err

@@ -108,6 +108,9 @@ func (s *Face) policyVersions(c web.Context) error {
 			}
 		}
 	}
+	if off := s.Withheld[name]; len(out.Policies) == 0 && kind == ca.ProfilePolicy && off != nil {
+		return off
+	}
 	if len(out.Policies) == 0 {
 		return problem.New(problem.NotFound, "there is no %s %s; chancery policy list shows them", problem.Quote(kind), problem.Quote(name))
 	}
