@@ -33,6 +33,10 @@ func (s *Server) fail(err error, c Context) {
 		s.ready.doubted.Store(true)
 	}
 	k := problem.KindOf(p.Slug)
+	if k.Slug == problem.FeatureOff && strings.HasPrefix(c.Request().URL.Path, "/v1/") {
+		// To Vault's clients a 404 means that a key or certificate does not exist, and they do not show its text.
+		k.Status = http.StatusBadRequest
+	}
 	if k.Status >= 500 {
 		level := slog.LevelError
 		if k.Retry > 0 {

@@ -66,8 +66,12 @@ func othersAreOff(s *site.Site, on string) {
 
 		want := fmt.Sprintf("the feature %s is off on this server; to turn it on, add it to the setting features", f.name)
 		status, err := s.API(s.Client(), "", f.method, f.path, nil, nil)
-		if status != http.StatusNotFound || err == nil || !strings.Contains(err.Error(), want) {
-			t.Errorf("%s %s = %d, %v; want 404 and %q", f.method, f.path, status, err, want)
+		wantStatus := http.StatusNotFound
+		if f.name == "vault" { // whose clients take a 404 for a key that is gone
+			wantStatus = http.StatusBadRequest
+		}
+		if status != wantStatus || err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("%s %s = %d, %v; want %d and %q", f.method, f.path, status, err, wantStatus, want)
 		}
 		if out, code := s.Try(f.command...); code == 0 || !strings.Contains(out, want) {
 			t.Errorf("chancery %s ends with %d, want a failure with %q:\n%s", strings.Join(f.command, " "), code, want, out)
