@@ -128,9 +128,9 @@ func connectionLines(s connect.Site, w connect.Wish, c connect.Credential) []con
 		aws = "aws kms describe-key --key-id alias/" + key
 	}
 
-	list := []connect.Recipe{
-		connect.NewRecipe("chancery", "Chancery", s.Login("chancery", w.Name, c), own),
-		connect.NewRecipe("vault", "Vault API", s.Bootstrap(), s.Vault(c), vault),
+	list := []connect.Recipe{connect.NewRecipe("chancery", "Chancery", s.Login("chancery", w.Name, c), own)}
+	if !s.WithoutVault {
+		list = append(list, connect.NewRecipe("vault", "Vault API", s.Bootstrap(), s.Vault(c), vault))
 	}
 	if w.AWS || s.DevDir != "" {
 		list = append(list, connect.NewRecipe("aws", "AWS KMS API", s.AWS(w.Name, c), aws))

@@ -21,6 +21,7 @@ type Site struct {
 	BinDir       string // of Chancery's programs; "": they are on the PATH
 	HTTP01Port   int    // 0: 80
 	DevDir       string // "" in production
+	WithoutVault bool   // the server does not serve Vault's API
 }
 
 // Credential is an API token, or the file that has it.

@@ -131,11 +131,17 @@ func (c *Console) add(t kit.Table) error {
 		if rt.Permission != kit.Public && rt.Permission != kit.SignedIn && !rt.Permission.Known() {
 			return fmt.Errorf("console: route %s does not say who may use it", rt.Path)
 		}
-		if off := c.site.Refusal(t, rt); off != nil {
+		off := c.site.Off(t, rt)
+		if off != nil && !rt.EvenIfOff {
 			rt = refusing(rt, off)
 		}
 		c.mux.HandleFunc(rt.Path, func(w http.ResponseWriter, r *http.Request) {
-			c.run(w, r, func(w http.ResponseWriter, r *kit.Request) error { return c.dispatch(rt, w, r) })
+			c.run(w, r, func(w http.ResponseWriter, r *kit.Request) error {
+				if rt.EvenIfOff {
+					r.Off = off
+				}
+				return c.dispatch(rt, w, r)
+			})
 		})
 	}
 

@@ -31,6 +31,10 @@ func TestFormsOfferNothingOfAFeatureThatIsOff(t *testing.T) {
 		Has(t, ada.Get("/console/"+page), http.StatusNotFound, "setting features")
 	}
 
+	for _, stays := range []string{"ssh", "devices", "acme/accounts", "acme/provisioners"} {
+		Has(t, ada.Get("/console/"+stays), http.StatusOK, `id="feature-off"`, "setting features")
+	}
+
 	withoutPrograms := Filled(t, only(feature.SSH)).As(t, "ada")
 	if page := Has(t, withoutPrograms.Get("/console/machines"), http.StatusOK); strings.Contains(page, "/console/connect") {
 		t.Error("the service accounts lead to a form that has no tab")

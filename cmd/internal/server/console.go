@@ -13,6 +13,7 @@ import (
 	"chancery/audit"
 	"chancery/ca/catalog"
 	"chancery/cmd/features"
+	"chancery/feature"
 	"chancery/internal/exit"
 	"chancery/ops/requests"
 	"chancery/web/console"
@@ -77,7 +78,7 @@ func (s *servingCA) newConsole(ctx context.Context, ofFeatures []console.Face) (
 func (s *storage) shell(page landing.Page) kit.Shell {
 	shell := kit.Shell{
 		URL: s.cfg.PublicURL, HTTPURL: s.cfg.PublicHTTPURL, RootSHA256: page.RootFingerprint,
-		CertbotLine: page.CertbotLine, HTTP01Port: s.cfg.ACME.Validation.HTTPPort,
+		CertbotLine: page.CertbotLine, HTTP01Port: s.cfg.ACME.Validation.HTTPPort, WithoutVault: !s.on.Has(feature.Vault),
 	}
 	if s.dev {
 		shell.DevDir = filepath.Dir(s.settings[0])

@@ -9,18 +9,15 @@ import (
 	"chancery/web/console/urls"
 )
 
-// Refusal returns why a route of a table is not served, or nil if it is.
-func (s *Site) Refusal(t Table, rt Route) error {
-	if rt.EvenIfOff {
-		return nil
-	}
+// Off returns the refusal that names the setting if the feature of a table's route is off, and otherwise nil.
+func (s *Site) Off(t Table, rt Route) error {
 	return s.Features.Require(cmp.Or(rt.Feature, t.Feature))
 }
 
 // addPages notes which of a table's pages are off, and gives the others their places in the menu and in Ctrl-K.
 func (s *Site) addPages(t Table) {
 	for _, rt := range t.Routes {
-		s.pages.Handle(rt.Path, pageState{served: s.Refusal(t, rt) == nil})
+		s.pages.Handle(rt.Path, pageState{served: rt.EvenIfOff || s.Off(t, rt) == nil})
 	}
 	if !s.Features.Has(t.Feature) {
 		return

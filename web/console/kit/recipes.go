@@ -13,6 +13,7 @@ import (
 func (s Shell) Site() connect.Site {
 	return connect.Site{
 		URL: s.URL, HTTPURL: s.HTTPURL, RootSHA256: s.RootSHA256, BinDir: s.BinDir, HTTP01Port: s.HTTP01Port, DevDir: s.DevDir,
+		WithoutVault: s.WithoutVault,
 	}
 }
 

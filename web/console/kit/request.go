@@ -28,6 +28,7 @@ type Request struct {
 	Fields  neturl.Values // the form of a POST, checked against the route
 	Content *bodies.Body  // the body of a POST, once its sender is authorized
 	Partial bool          // htmx asks for a part of the page
+	Off     error         // why the page's feature is off, for the few pages that stay then; nil: it is on
 
 	unlimited *http.Request // as it was before LimitTime
 }

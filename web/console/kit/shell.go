@@ -16,6 +16,8 @@ type Shell struct {
 	HTTP01Port  int    // that http-01 connects to; 0: 80
 	DevDir      string // the folder of chancery dev, absolute; "" in production
 	BinDir      string // the folder of the programs; "": they are on the PATH
+
+	WithoutVault bool // the server does not serve Vault's API
 }
 
 // profileDir is where officers keep their CLI keys, beside the contexts of chancery login.

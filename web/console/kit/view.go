@@ -44,6 +44,14 @@ func (r *Request) View(page, title string, data any) *View {
 	return v
 }
 
+// FeatureOff returns what a page says above its content while its feature is off, or "".
+func (v *View) FeatureOff() string {
+	if v.request == nil || v.request.Off == nil {
+		return ""
+	}
+	return v.request.Off.Error()
+}
+
 // NeedsPasskey reports whether the user cannot submit requests because they came by single sign-on.
 func (v *View) NeedsPasskey() bool {
 	return v.Session != nil && v.Session.Principal.NeedsPasskey(admin.Propose)
