@@ -7,7 +7,7 @@
 
 # What the server offers besides X.509 certificates by its API and console: some of acme, signing, encryption, devices, ssh and vault.
 # Without the setting all are on, and with [] none is. See docs/operating/features.md
-features: [acme, signing]
+features: [acme, signing]                           # default: all
 
 # --- Addresses (docs/operating/network.md) ---
 

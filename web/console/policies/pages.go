@@ -59,7 +59,10 @@ func (pg *Pages) Table() kit.Table {
 		Routes: []kit.Route{
 			{Path: "/console/policies", Permission: admin.ReadPolicies, Get: toProfiles},
 			{Path: "/console/profiles", Permission: admin.ReadPolicies, Get: pg.profiles},
-			{Path: "/console/acme/provisioners", Permission: admin.ReadPolicies, Get: pg.provisioners, Feature: feature.ACME, EvenIfOff: true},
+			{
+				Path: "/console/acme/provisioners", Permission: admin.ReadPolicies, Get: pg.provisioners,
+				Feature: feature.ACME, EvenIfOff: true,
+			},
 			{Path: "/console/policies/new", Permission: admin.WritePolicies, Get: pg.newPolicyPage},
 			{Path: "/console/policies/{kind}/{name}", Permission: admin.ReadPolicies, Get: pg.policyPage},
 			{
