@@ -12,11 +12,11 @@ import (
 
 // Admission says who may ask for a profile, before there is a CSR. Accounts, orders and validations cost storage and connections, so a
 // provisioner that can issue nothing must not let strangers start them.
-type Admission interface {
+type Admission struct {
 	// Profile is [ca.Registry.Profile].
-	Profile(ctx context.Context, name string) (*certprofile.Profile, error)
+	Profile func(ctx context.Context, name string) (*certprofile.Profile, error)
 	// Admit is [ca.Authority.Admit].
-	Admit(ctx context.Context, r ca.Request) (*certprofile.Profile, error)
+	Admit func(ctx context.Context, r ca.Request) (*certprofile.Profile, error)
 }
 
 // admitAccount refuses an account to which none of the profiles would give a certificate.

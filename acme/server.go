@@ -29,7 +29,7 @@ type Config struct {
 	Storage     Storage
 	NonceKey    []byte // 32 random bytes, the same on all nodes and after restarts
 
-	Admission Admission // nil: a profile refuses only when an order is finalized
+	Admission *Admission // nil: a profile refuses only when an order is finalized
 	// CheckKey is [credential.Checker.CheckKey].
 	CheckKey func(ctx context.Context, spki [32]byte, key crypto.PublicKey) error
 	// Creator returns the creator of an external account key with the roles that it has now, or admin.ErrAccessEnded.

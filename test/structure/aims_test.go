@@ -34,6 +34,13 @@ var reasons = map[string]string{
 	"cmd/internal/server.openCA":    "it embeds the storage, whose methods count; its own only wire other packages together",
 	"cmd/internal/server.servingCA": "it embeds the two stages before it, whose methods count; each feature's are in a file of its name",
 
+	"dbstore/tables.Store":                 "it embeds the core, and adds one accessor for each noun",
+	"dbstore/tables.ledgerAndCertificates": "it only joins two readers, for the verifier that needs both",
+
+	"test/kit/catest.Faulty":   "it embeds the storage that it makes fail",
+	"test/kit/kmstest.Fixture": "it embeds the service under test",
+	"test/kit/kmstest.Gateway": "it embeds the fixture",
+
 	"hsmstore/worker/internal/keyops.Token": "it is one session on one token, and its methods are all that a ceremony can do there",
 }
 

@@ -8,7 +8,6 @@ import (
 	"chancery/acme"
 	"chancery/acme/validation"
 	"chancery/admin/policy"
-	"chancery/ca"
 	"chancery/cmd/internal/config"
 	"chancery/feature"
 	"chancery/hsmstore"
@@ -73,7 +72,7 @@ func (s *servingCA) newACME(ctx context.Context) (*acme.Server, error) {
 		Ledger:      s.ledger,
 		Storage:     s.db.ACME().Storage(),
 		NonceKey:    nonceKey,
-		Admission:   admission{s.authority, s.authority.Registry},
+		Admission:   &acme.Admission{Profile: s.authority.Registry.Profile, Admit: s.authority.Admit},
 		CheckKey:    s.credentials.CheckKey,
 		Creator:     s.workloads.Creator,
 		Log:         s.log,
@@ -139,10 +138,4 @@ func (s *openCA) provisioners() func(context.Context, string) (*acme.Provisioner
 		}
 		return p, err
 	}
-}
-
-// admission implements [acme.Admission].
-type admission struct {
-	*ca.Authority
-	*ca.Registry
 }
