@@ -51,11 +51,11 @@ func readIssuance(name string, document []byte) (feature.Issuance, error) {
 }
 
 // ImpliedProvisioner returns the document of the default provisioner with these names, or nil once officers have defined it.
-func (n Names) ImpliedProvisioner(set *policy.Set) ([]byte, error) {
+func (p Names) ImpliedProvisioner(set *policy.Set) ([]byte, error) {
 	if _, defined := set.Find(PolicyKind, DefaultProvisioner); defined {
 		return nil, nil
 	}
-	return json.Marshal(Provisioner{Names: n})
+	return json.Marshal(Provisioner{Names: p})
 }
 
 // review is a change of policies as ACME sees it.
