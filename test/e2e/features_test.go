@@ -2,7 +2,6 @@ package e2e
 
 import (
 	"bytes"
-	"encoding/binary"
 	"encoding/json"
 	"fmt"
 	"io"
@@ -170,6 +169,14 @@ func TestNoSharedRouteUsesAKeyOfAFeatureThatIsOff(t *testing.T) {
 	refused("encryption", "POST", "/v1/transit/verify/orders", members{"input": "", "hmac": "vault:v1:AAAA"})
 	refused("ssh", "POST", "/v1/ssh/sign/default", members{})
 
+	refused("encryption", "POST", "/api/v1/sealing/tenant-keys/recover", members{})
+	for _, act := range []string{"disable", "destroy", "enable"} { // the last calls a destruction off
+		_, err := s.API(s.Client(), s.Token(), "POST", "/api/v1/sealing/tenant-keys/"+act, members{"key": "none", "reason": "a test"}, nil)
+		if err == nil || strings.Contains(err.Error(), "is off") {
+			t.Errorf("%s of a tenant key that does not exist = %v, want the answer of its handler", act, err)
+		}
+	}
+
 	restartWith("[vault, encryption]")
 	refused("signing", "POST", "/v1/transit/sign/release", members{"input": "AAAA"})
 	refused("signing", "POST", "/api/v1/keys/document/certificate-request", members{})
@@ -260,7 +267,7 @@ func TestDataOfAFeatureThatIsOffSurvives(whole *testing.T) {
 
 		p.checks = append(p.checks, func(on *site.KMS) {
 			status, list := on.Get(on.Client(), sshapi.KRLPath)
-			if status != http.StatusOK || !strings.Contains(list, string(binary.BigEndian.AppendUint64(nil, gone.Serial))) {
+			if status != http.StatusOK || !strings.Contains(list, gone.KeyId) { // a host is revoked with its renewals, by their key ID
 				t.Errorf("the list of revocations answers %d, without SSH certificate %d", status, gone.Serial)
 			}
 		})

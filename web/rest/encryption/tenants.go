@@ -33,10 +33,10 @@ func (s *Face) tenantRoutes() []web.Route {
 	act := func(act kms.TenantAct) web.Route {
 		return web.Post(tenantsPath+"/"+string(act), act.Permission(), s.actOnTenant(act))
 	}
-	routes = append(routes, act(kms.CreateAct), act(kms.RotateAct), act(kms.EnableAct))
+	routes = append(routes, act(kms.CreateAct), act(kms.RotateAct), act(kms.RecoverAct))
 
-	// A destruction that was scheduled must stay one that can be called off.
-	routes = append(routes, act(kms.DisableAct).EvenIfOff(), act(kms.DestroyAct).EvenIfOff(), act(kms.RecoverAct).EvenIfOff())
+	// Enabling a key is also what calls its destruction off, so it must stay while destroying does.
+	routes = append(routes, act(kms.DisableAct).EvenIfOff(), act(kms.DestroyAct).EvenIfOff(), act(kms.EnableAct).EvenIfOff())
 	return routes
 }
 
