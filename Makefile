@@ -70,17 +70,16 @@ test-rest:
 	@$(MAKE) --no-print-directory -k test-lane-1 test-lane-2
 
 # Programs that Debian lacks come from conda-forge, through micromamba; without it their tests run only where the programs are in PATH.
-FOREIGN_PATH = $$PATH:$(CURDIR)/bin/foreign/bin:$(CURDIR)/bin/foreign-kms/bin:$(CURDIR)/bin/foreign-deploy/bin
 deps-lane-1: deps-all bin/foreign bin/foreign-pq
 deps-lane-2: deps-lane-1 bin/node bin/foreign-kms bin/foreign-deploy bin/foreign-java bin/test-base.tar
 
 # The rest of our own tests, after a make test that has just passed, and the race detector.
 test-lane-1: deps-lane-1
-	@PATH="$(FOREIGN_PATH)" go run ./test/tiers lane-1
+	@PATH="$$PATH:$(CURDIR)/bin/foreign/bin" go run ./test/tiers lane-1
 
 # The optimized release with its package, containers and tutorials; programs of others; the tests that run alone. It needs no other run.
 test-lane-2: deps-lane-2
-	@PATH="$(FOREIGN_PATH)" go run ./test/tiers lane-2
+	@PATH="$$PATH:$(CURDIR)/bin/foreign/bin:$(CURDIR)/bin/foreign-kms/bin:$(CURDIR)/bin/foreign-deploy/bin" go run ./test/tiers lane-2
 
 # With -trimpath all checkouts share one build cache, yet the files that cgo generates hold the full path of their source, and the linter
 # opens it. A compiler flag that has no effect in a module, -D, gives this checkout its own cache entries for the packages with cgo.
