@@ -28,11 +28,12 @@ func TestEveryTestRunsInALane(t *testing.T) {
 }
 
 func TestTestsThatRunAloneAreFound(t *testing.T) {
-	const source = "func TestA(t *testing.T) {\n\ttier.Alone(t)\n}\n\nfunc TestB(t *testing.T) {\n\ttier.Slow(t)\n}\n"
+	const source = "func TestA(t *testing.T) {\n\ttier.Alone(t)\n}\n\nfunc TestB(t *testing.T) {\n\ttier.Slow(t)\n}\n" +
+		"func FuzzC(f *testing.F) {\n\ttier.Alone(f)\n}\n"
 
 	names, err := testsAlone(fstest.MapFS{"a_test.go": {Data: []byte(source)}})
-	if err != nil || !slices.Equal(names, []string{"TestA"}) {
-		t.Errorf("testsAlone = %v, %v; want [TestA]", names, err)
+	if err != nil || !slices.Equal(names, []string{"TestA", "FuzzC"}) {
+		t.Errorf("testsAlone = %v, %v; want [TestA FuzzC]", names, err)
 	}
 }
 

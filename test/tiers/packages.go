@@ -94,8 +94,9 @@ func sharesState(dir fs.FS) (found bool, err error) {
 	return found, err
 }
 
-// callsAlone matches a test whose first statement is tier.Alone. The first lane fails for a test that calls it in another way.
-var callsAlone = regexp.MustCompile(`(?m)^func (Test\w+)\(t \*testing\.T\) \{\n\ttier\.Alone\(t\)`)
+// callsAlone matches a test or a fuzz target whose first statement is tier.Alone. The first lane fails for one that calls it in
+// another way.
+var callsAlone = regexp.MustCompile(`(?m)^func ((?:Test|Fuzz)\w+)\(\w+ \*testing\.[TF]\) \{\n\ttier\.Alone\(`)
 
 // testsAlone returns the names of a folder's tests that must run alone.
 func testsAlone(dir fs.FS) (names []string, err error) {
