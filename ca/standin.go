@@ -23,6 +23,7 @@ func (a *Authority) StandIn(ctx context.Context, name, successor string) (*Stand
 	if err != nil {
 		return nil, err
 	}
+
 	cert := a.renewed(ctx, like)
 	if successor != "" && a.Registry.HasIssuer(successor) {
 		if like, err = a.Registry.Issuer(successor); err != nil {
@@ -30,6 +31,7 @@ func (a *Authority) StandIn(ctx context.Context, name, successor string) (*Stand
 		}
 		cert = like.cert
 	}
+
 	is := &Issuer{
 		registry:      a.Registry,
 		name:          cmp.Or(successor, name),
@@ -46,6 +48,7 @@ func (a *Authority) StandIn(ctx context.Context, name, successor string) (*Stand
 	if like.IsTop() {
 		is.parent = is.name
 	}
+
 	settings := *like.settings()
 	settings.Closed = false
 	is.set.Store(&settings)

@@ -24,10 +24,12 @@ func (s *Reader) FinishedOrders(ctx context.Context, ended time.Time) (out []arc
 			&validated); err != nil {
 			return err
 		}
+
 		if len(out) == 0 || out[len(out)-1].ID != o.ID {
 			o.Created = time.UnixMicro(created).UTC()
 			out = append(out, o)
 		}
+
 		if validated != 0 {
 			a.Validated = time.UnixMicro(validated).UTC()
 		}

@@ -38,11 +38,13 @@ func (s *Reader) Issuers(ctx context.Context) ([]ca.IssuerRecord, error) {
 	if err := s.db.ORM(ctx).Order("name").Find(&rows).Error; err != nil {
 		return nil, dbstore.MapError(err)
 	}
+
 	out := make([]ca.IssuerRecord, len(rows))
 	for i, r := range rows {
 		out[i] = ca.IssuerRecord{Name: r.Name, KeyName: r.KeyName, Parent: r.Parent, DER: r.Der, CRLNumber: uint64(r.CrlNumber)}
 		copy(out[i].SPKI[:], r.SpkiHash)
 	}
+
 	err := s.db.Each(ctx, func(r *sql.Rows) error {
 		var of, above []byte
 		var c ca.CrossCertificate
@@ -60,6 +62,7 @@ func (s *Reader) Issuers(ctx context.Context) ([]ca.IssuerRecord, error) {
 		}
 		return nil
 	}, "SELECT spki_hash, signed_by, der, above FROM issuer_cross ORDER BY leaf")
+
 	if err == nil {
 		err = s.adoptions(ctx, out)
 	}

@@ -29,6 +29,7 @@ func dropCertificates(t *dbstore.Tx, p archive.DropCertificates) error {
 		if err != nil {
 			return err
 		}
+
 		type statement struct {
 			query string
 			args  []any
@@ -39,12 +40,14 @@ func dropCertificates(t *dbstore.Tx, p archive.DropCertificates) error {
 			{"DELETE FROM serial WHERE issuer = ? AND serial = ?", []any{issuer, serial}},
 			{"DELETE FROM ocsp_answer WHERE issuer = ? AND serial = ?", []any{issuer, serial}},
 		}
+
 		// A table without content is told what to forget (sqlite.org/fts5.html, "The 'delete' Command").
 		if !t.Postgres() && t.HasTextIndex() {
 			statements = append(statements, statement{`INSERT INTO inventory_text (inventory_text, rowid, text)
 				SELECT 'delete', done, cn || ' ' || names FROM inventory WHERE done = ? AND done <= (SELECT text FROM inventory_mark)`,
 				[]any{int64(done)}})
 		}
+
 		for _, s := range statements {
 			if _, err := t.Exec(s.query, s.args...); err != nil {
 				return err

@@ -20,6 +20,7 @@ func (w writer) putForeign(t *dbstore.Tx, p ca.PutForeign) error {
 	if !last.Valid {
 		last.Int64 = certificates.FirstForeign
 	}
+
 	next := last.Int64 + 1
 	var rows []ca.InventoryRow
 	listed := map[string]bool{}
@@ -31,6 +32,7 @@ func (w writer) putForeign(t *dbstore.Tx, p ca.PutForeign) error {
 		if err != nil {
 			return err
 		}
+
 		var place int64
 		err = t.Row([]any{&place}, "SELECT done FROM inventory WHERE done < 0 AND serial = ? AND issuer = ?", c.Serial, p.Issuer[:])
 		switch {
@@ -43,20 +45,24 @@ func (w writer) putForeign(t *dbstore.Tx, p ca.PutForeign) error {
 				return err
 			}
 		}
+
 		r := p.Rows[i]
 		r.Done = uint64(next)
 		rows, listed[string(c.Serial)] = append(rows, r), true
 		next++
 	}
+
 	if len(rows) == 0 {
 		return nil
 	}
 	if err := insertInventory(t, rows); err != nil || !t.HasTextIndex() {
 		return err
 	}
+
 	if !t.Postgres() {
 		return indexText(t, last.Int64, next-1)
 	}
+
 	all := postings{}
 	for _, r := range rows {
 		all.add(int64(r.Done), r.CN+" "+r.Names, w.index.steps.SegmentBits)

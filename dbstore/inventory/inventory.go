@@ -4,7 +4,7 @@
 // It is derived data on which only searches depend. It follows the done entries 200 certificates at a time,
 // through the sequencer, pausing four times as long as each write takes. Newer certificates are matched directly
 // by ca.Query.Matches, which the SQL is also tested against. Triggers on the revocation table keep the status
-// current, whoever revokes. Certificates from other CAs have positions far below 0, so every index, trigger and
+// current for every revocation. Certificates from other CAs have positions far below 0, so every index, trigger and
 // page works for them and they sort last. A certificate renews the latest earlier one with the same names and
 // profile. Each row holds a hash of both, and the older row holds its successor's done entry, so "overdue" is an
 // index lookup. The view inventory_link says when a revoked certificate counts as a successor.

@@ -27,9 +27,11 @@ func putInventory(t *dbstore.Tx, p ca.PutInventory) error {
 			return err
 		}
 	}
+
 	if !t.HasTextIndex() || t.Postgres() {
 		return nil
 	}
+
 	var from, to sql.NullInt64
 	if err := t.Row([]any{&from}, "SELECT text FROM inventory_mark WHERE id = 1"); err != nil {
 		return err
@@ -38,6 +40,7 @@ func putInventory(t *dbstore.Tx, p ca.PutInventory) error {
 		from); err != nil || !to.Valid {
 		return err
 	}
+
 	if err := indexText(t, from.Int64, to.Int64); err != nil {
 		return err
 	}

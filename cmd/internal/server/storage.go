@@ -63,6 +63,7 @@ func (s *storage) openLedger(ctx context.Context) (err error) {
 	if err = s.db.LockNode(ctx, s.cfg.NodeID); err != nil {
 		return err
 	}
+
 	risks, err := s.db.Risks(ctx)
 	if err != nil {
 		return err
@@ -70,12 +71,14 @@ func (s *storage) openLedger(ctx context.Context) (err error) {
 	for _, r := range risks {
 		s.log.Warn(r)
 	}
+
 	if s.journal, err = audit.OpenJournal(s.cfg.Ledger.Journal); err != nil {
 		return err
 	}
 	if s.decisions, err = audit.OpenDecisions(s.journal, s.db, s.db); err != nil {
 		return err
 	}
+
 	anchor, _, err := s.cfg.Anchors()
 	if err != nil {
 		return err
@@ -92,6 +95,7 @@ func (s *storage) openLedger(ctx context.Context) (err error) {
 	if err != nil {
 		return err
 	}
+
 	s.ledger, err = audit.Open(ctx, s.db, audit.Options{
 		CheckpointKeyEntries: hsmstore.CheckpointKeyEntries(keys),
 		Archived:             archived,
@@ -109,6 +113,7 @@ func (s *storage) openLedger(ctx context.Context) (err error) {
 	if err != nil {
 		return err
 	}
+
 	return s.verifyClock(ctx, time.Now())
 }
 
