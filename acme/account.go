@@ -140,6 +140,7 @@ func (s *Server) account(ctx context.Context, q *request) (*reply, error) {
 	if q.asGet() {
 		return accountReply(q.at, 0, q.account), nil
 	}
+
 	var in struct {
 		Contact *[]string `json:"contact"`
 		Status  Status    `json:"status"`
@@ -147,6 +148,7 @@ func (s *Server) account(ctx context.Context, q *request) (*reply, error) {
 	if err := q.env.object(&in); err != nil {
 		return nil, err
 	}
+
 	a := q.account
 	var err error
 	switch {
@@ -163,6 +165,7 @@ func (s *Server) account(ctx context.Context, q *request) (*reply, error) {
 	if err != nil {
 		return nil, fmt.Errorf("updating account: %w", err)
 	}
+
 	return accountReply(q.at, 0, a), nil
 }
 
@@ -171,6 +174,7 @@ func checkContacts(contacts []string) error {
 	if len(contacts) > maxContacts {
 		return problem(http.StatusBadRequest, InvalidContact, "there are %d contacts; at most %d are allowed", len(contacts), maxContacts)
 	}
+
 	for i, c := range contacts {
 		scheme, address, ok := strings.Cut(c, ":")
 		if !ok || !strings.EqualFold(scheme, "mailto") {
@@ -182,6 +186,7 @@ func checkContacts(contacts []string) error {
 				i+1)
 		}
 	}
+
 	return nil
 }
 

@@ -19,6 +19,7 @@ func HasAccount(ctx context.Context, s AccountRows, key crypto.PublicKey) (bool,
 	if err != nil {
 		return false, nil // of a type that no account can have
 	}
+
 	_, err = s.ACMEAccountByKey(ctx, "", k.thumbprint)
 	if errors.Is(err, audit.ErrNotFound) {
 		return false, nil
@@ -26,6 +27,7 @@ func HasAccount(ctx context.Context, s AccountRows, key crypto.PublicKey) (bool,
 	if err != nil {
 		return false, fmt.Errorf("comparing with account keys: %w", err)
 	}
+
 	return true, nil
 }
 

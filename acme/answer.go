@@ -23,17 +23,20 @@ func (s *Server) writeReply(w http.ResponseWriter, at directory, rep *reply) {
 			rep = &reply{status: http.StatusInternalServerError}
 		}
 	}
+
 	h := w.Header()
 	s.headers(h, at)
 	if rep.location != "" {
 		h.Set("Location", rep.location)
 	}
+
 	for _, l := range rep.links {
 		h.Add("Link", l)
 	}
 	if rep.retryAfter > 0 {
 		h.Set("Retry-After", seconds(rep.retryAfter))
 	}
+
 	if rep.body != nil {
 		h.Set("Content-Type", "application/json")
 		if rep.contentType != "" {
@@ -41,9 +44,11 @@ func (s *Server) writeReply(w http.ResponseWriter, at directory, rep *reply) {
 		}
 		h.Set("Content-Length", strconv.Itoa(len(body)))
 	}
+
 	if rep.status == 0 {
 		rep.status = http.StatusOK
 	}
+
 	w.WriteHeader(rep.status)
 	w.Write(body)
 }
@@ -73,10 +78,12 @@ func (s *Server) fail(w http.ResponseWriter, r *http.Request, at directory, q *r
 	if internal {
 		s.cfg.Log.Error("acme request failed", "path", r.URL.Path, "status", p.Status, "err", err)
 	}
+
 	h := w.Header()
 	if p.allow != "" {
 		h.Set("Allow", p.allow)
 	}
+
 	rep := &reply{status: p.Status, location: p.location, retryAfter: p.retryAfter, contentType: "application/problem+json", body: p}
 	if p.link != "" {
 		rep.links = []string{p.link}
@@ -99,10 +106,12 @@ func (s *Server) countRefusal(r *http.Request, p *Problem) {
 	if !counted[p.Type] {
 		return
 	}
+
 	parts := strings.Split(strings.TrimPrefix(r.URL.EscapedPath(), "/acme/"), "/")
 	if len(parts) > 1 {
 		parts[1] = "{id}"
 	}
+
 	at := strings.Join(parts, "/")
 	if _, known := s.routes[at]; !known {
 		at = ""

@@ -40,6 +40,7 @@ func body(v any) []byte {
 // algorithm, extensions that are not understood.
 func TestAttack_ACME_01(t *testing.T) {
 	t.Parallel()
+
 	h := newHouse(t)
 	c := h.member()
 	url := h.url + "/acme/new-order"
@@ -48,17 +49,20 @@ func TestAttack_ACME_01(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	other := &client{h: h, key: rsaKey, http: await.Client}
 	a := other.post("/acme/new-account", header{}, func(h header) { h["alg"] = "RS256" })
 	if a.status != 201 {
 		t.Fatalf("RS256 account: %d %s", a.status, a.body)
 	}
+
 	zeros := bytes.Replace(jwk(rsaKey.Public()), []byte(`"AQAB"`), []byte(`"AAEAAQ"`), 1) // the same key (RFC 8555 §8.1)
 	if same := other.post("/acme/new-account", header{}, func(h header) {
 		h["alg"], h["jwk"] = "RS256", json.RawMessage(zeros)
 	}); same.status != 200 || same.header.Get("Location") != a.header.Get("Location") {
 		t.Errorf("a key with zeros in front: %d %s", same.status, same.body)
 	}
+
 	mac := func() []byte {
 		head := c.header(url)
 		head["alg"] = "HS256"
@@ -68,11 +72,13 @@ func TestAttack_ACME_01(t *testing.T) {
 		jws["signature"] = b64(m.Sum(nil))
 		return body(jws)
 	}
+
 	with := func(change func(header)) []byte {
 		head := c.header(url)
 		change(head)
 		return body(sign(c.key, head, payload))
 	}
+
 	none := with(func(h header) { h["alg"] = "none" })
 	for name, req := range map[string][]byte{
 		"none":          none,
@@ -94,6 +100,7 @@ func TestAttack_ACME_01(t *testing.T) {
 			}
 		})
 	}
+
 	for name, change := range map[string]func(header){
 		"crit":       func(h header) { h["crit"] = []string{"exp"}; h["exp"] = 1 },
 		"empty crit": func(h header) { h["crit"] = []string{} },
@@ -104,6 +111,7 @@ func TestAttack_ACME_01(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) { c.send(url, with(change)).wants(t, 400, "malformed") })
 	}
+
 	t.Run("another key", func(t *testing.T) {
 		c.send(url, body(sign(newKey(t), c.header(url), payload))).wants(t, 400, "malformed")
 	})
@@ -112,6 +120,7 @@ func TestAttack_ACME_01(t *testing.T) {
 // Weak account keys.
 func TestWeakAccountKeys(t *testing.T) {
 	t.Parallel()
+
 	h := newHouse(t)
 	p256 := newKey(t)
 	off := jwk(p256.Public())
@@ -120,6 +129,7 @@ func TestWeakAccountKeys(t *testing.T) {
 	big1024.Add(big1024, big.NewInt(1))
 	n2048 := new(big.Int).Lsh(big.NewInt(1), 2047)
 	n2048.Add(n2048, big.NewInt(1))
+
 	for name, key := range map[string]string{
 		"RSA-1024":   string(jwk(&rsa.PublicKey{N: big1024, E: 65537})),
 		"RSA e=3":    string(jwk(&rsa.PublicKey{N: n2048, E: 3})),
@@ -142,11 +152,13 @@ func TestWeakAccountKeys(t *testing.T) {
 			if err := acme.ParseKey([]byte(key)); err == nil {
 				t.Error("accepted")
 			}
+
 			c := h.client()
 			url := h.url + "/acme/new-account"
 			head := header{"alg": "ES256", "nonce": c.nonce(), "url": url, "jwk": json.RawMessage(key)}
 			var buf bytes.Buffer // verbatim, with duplicate members
 			fmt.Fprintf(&buf, `{"alg":"ES256","nonce":%q,"url":%q,"jwk":%s}`, head["nonce"], url, key)
+
 			jws := sign(c.key, header{}, []byte("{}"))
 			jws["protected"] = b64(buf.Bytes())
 			if a := c.send(url, body(jws)); a.status != 400 {
@@ -159,6 +171,7 @@ func TestWeakAccountKeys(t *testing.T) {
 // Two signatures, unprotected headers, jwk and kid together or missing.
 func TestAttack_ACME_02(t *testing.T) {
 	t.Parallel()
+
 	h := newHouse(t)
 	c := h.member()
 	url := h.url + "/acme/new-order"
@@ -168,6 +181,7 @@ func TestAttack_ACME_02(t *testing.T) {
 		change(head)
 		return sign(c.key, head, payload)
 	}
+
 	plain := jws(func(header) {})
 	cases := map[string]map[string]any{
 		"both":    jws(func(h header) { h["jwk"] = jwk(c.key.Public()) }),
@@ -188,9 +202,11 @@ func TestAttack_ACME_02(t *testing.T) {
 		"no protected": {"payload": plain["payload"], "header": map[string]any{"alg": "ES256"}, "signature": plain["signature"]},
 		"null":         {"payload": nil, "protected": plain["protected"], "signature": plain["signature"]},
 	}
+
 	for name, jws := range cases {
 		t.Run(name, func(t *testing.T) { c.send(url, body(jws)).wants(t, 400, "malformed") })
 	}
+
 	// The account alone determines the key: other key hints are ignored (RFC 7515 §4).
 	t.Run("keys from elsewhere", func(t *testing.T) {
 		a := c.post("/acme/new-order", dnsNames("a.lab"), func(h header) {
@@ -200,6 +216,7 @@ func TestAttack_ACME_02(t *testing.T) {
 			t.Errorf("%d %s", a.status, a.body)
 		}
 	})
+
 	t.Run("kid for newAccount", func(t *testing.T) { c.post("/acme/new-account", header{}).wants(t, 400, "malformed") })
 	for name, kid := range map[string]string{
 		"foreign": "https://other/acme/account/x", "unknown": h.url + "/acme/account/AAAAAAAAAAAAAAAAAAAAAA",
@@ -214,6 +231,7 @@ func TestAttack_ACME_02(t *testing.T) {
 // The url header is not the request's URL.
 func TestAttack_ACME_04(t *testing.T) {
 	t.Parallel()
+
 	h := newHouse(t)
 	c := h.member()
 	right := h.url + "/acme/new-order"
@@ -229,6 +247,7 @@ func TestAttack_ACME_04(t *testing.T) {
 			c.post(right, dnsNames("a.lab"), func(h header) { h["url"] = url }).wants(t, 401, "unauthorized")
 		})
 	}
+
 	t.Run("missing", func(t *testing.T) {
 		c.post(right, dnsNames("a.lab"), func(h header) { delete(h, "url") }).wants(t, 401, "unauthorized")
 	})
@@ -241,6 +260,7 @@ func TestAttack_ACME_04(t *testing.T) {
 // Nonces: missing, reused in parallel, from another node, old, long.
 func TestAttack_ACME_05(t *testing.T) {
 	t.Parallel()
+
 	h := newHouse(t)
 	c := h.member()
 	use := func(nonce any) answer {
@@ -252,8 +272,10 @@ func TestAttack_ACME_05(t *testing.T) {
 	if changed[20] = 'A'; good[20] == 'A' {
 		changed[20] = 'B'
 	}
+
 	old := c.nonce()
 	h.clock.advance(61 * time.Minute)
+
 	for name, n := range map[string]string{
 		"empty": "", "foreign": foreign, "old": old, "long": strings.Repeat("A", 10<<10), "changed": string(changed),
 	} {
@@ -264,6 +286,7 @@ func TestAttack_ACME_05(t *testing.T) {
 			}
 		})
 	}
+
 	t.Run("missing", func(t *testing.T) {
 		a := c.post("/acme/new-order", dnsNames("a.lab"), func(h header) { delete(h, "nonce") })
 		a.wants(t, 400, "badNonce")
@@ -271,6 +294,7 @@ func TestAttack_ACME_05(t *testing.T) {
 			t.Errorf("the nonce of the refusal: %s", again.body)
 		}
 	})
+
 	t.Run("no base64url", func(t *testing.T) { use("!!!").wants(t, 400, "malformed") })
 	t.Run("reuse", func(t *testing.T) {
 		url := h.url + "/acme/new-order"
@@ -288,11 +312,13 @@ func TestAttack_ACME_05(t *testing.T) {
 				}
 			})
 		}
+
 		wg.Wait()
 		if won.Load() != 1 || lost.Load() != 99 {
 			t.Errorf("%d of 100 uses of one nonce succeeded", won.Load())
 		}
 	})
+
 	t.Run("restart", func(t *testing.T) {
 		n := c.nonce()
 		h.restart()
@@ -301,6 +327,7 @@ func TestAttack_ACME_05(t *testing.T) {
 		}
 		use(n).wants(t, 400, "badNonce")
 	})
+
 	t.Run("bad signature spends nothing", func(t *testing.T) {
 		n := c.nonce()
 		url := h.url + "/acme/new-order"
@@ -316,6 +343,7 @@ func TestAttack_ACME_05(t *testing.T) {
 // A million nonces cost no memory, and the server still answers.
 func TestAttack_ACME_06(t *testing.T) {
 	tier.Slow(t)
+
 	n := acme.NewNonces(make([]byte, 32), time.Now)
 	first := n.Make()
 	var before, after runtime.MemStats
@@ -324,6 +352,7 @@ func TestAttack_ACME_06(t *testing.T) {
 	for range 1_000_000 {
 		n.Make()
 	}
+
 	runtime.GC()
 	runtime.ReadMemStats(&after)
 	if grew := int64(after.HeapAlloc) - int64(before.HeapAlloc); grew > 1<<20 {
@@ -332,12 +361,14 @@ func TestAttack_ACME_06(t *testing.T) {
 	if !n.Use(first) || n.Use(first) {
 		t.Error("the first nonce must be good once")
 	}
+
 	for range 3000 { // spent all over 3 × 2^26 nonces
 		n.Skip(1 << 16)
 		if s := n.Make(); !n.Use(s) || n.Use(s) {
 			t.Fatal("a fresh nonce must be good once")
 		}
 	}
+
 	if n.Chunks() > 1024 {
 		t.Errorf("%d chunks are kept", n.Chunks())
 	}
@@ -349,6 +380,7 @@ func TestAttack_ACME_06(t *testing.T) {
 // Bodies that are not a flattened JWS.
 func TestAttack_ACME_07(t *testing.T) {
 	t.Parallel()
+
 	h := newHouse(t)
 	c := h.member()
 	url := h.url + "/acme/new-order"
@@ -357,6 +389,7 @@ func TestAttack_ACME_07(t *testing.T) {
 	for _, u := range utf16.Encode([]rune("\ufeff" + string(good()))) {
 		wide = append(wide, byte(u>>8), byte(u))
 	}
+
 	dup := bytes.Replace(good(), []byte(`{`), []byte(`{"payload":"e30",`), 1)
 	deep := []byte(`{"protected":` + strings.Repeat("[", 20000) + strings.Repeat("]", 20000) + `}`)
 	for name, b := range map[string][]byte{
@@ -370,6 +403,7 @@ func TestAttack_ACME_07(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) { c.send(url, b).wants(t, 400, "malformed") })
 	}
+
 	t.Run("1 MiB", func(t *testing.T) {
 		c.send(url, bytes.Repeat([]byte(" "), 1<<20)).wants(t, 413, "malformed")
 	})
@@ -378,6 +412,7 @@ func TestAttack_ACME_07(t *testing.T) {
 			c.send(url, good(), func(r *http.Request) { r.Header.Set("Content-Type", ct) }).wants(t, 415, "malformed")
 		})
 	}
+
 	t.Run("gzip", func(t *testing.T) {
 		c.send(url, good(), func(r *http.Request) { r.Header.Set("Content-Encoding", "gzip") }).wants(t, 415, "malformed")
 	})
@@ -386,6 +421,7 @@ func TestAttack_ACME_07(t *testing.T) {
 		jws["protected"] = b64([]byte(`{"alg":"ES256","alg":"none","url":"` + url + `"}`))
 		c.send(url, body(jws)).wants(t, 400, "malformed")
 	})
+
 	for name, payload := range map[string]string{
 		"duplicate": `{"identifiers":[],"identifiers":[]}`, "array": "[]", "text": `"x"`, "trailing": "{}{}", "type": `{"identifiers":5}`,
 	} {
@@ -422,6 +458,7 @@ func FuzzQuote(f *testing.F) {
 	} {
 		f.Add(s)
 	}
+
 	f.Fuzz(func(t *testing.T, s string) {
 		q := strings.TrimSuffix(acme.Quote(s), "…")
 		if len(q) > 64*4+2 {

@@ -45,6 +45,7 @@ func (a answer) limited(t *testing.T) {
 // One account that keeps opening orders gets exactly as many as are allowed, and harms nobody else.
 func TestAttack_ACME_31_OpenOrders(t *testing.T) {
 	t.Parallel()
+
 	h := newHouse(t, func(c *acme.Config) { c.MaxOpenOrders = 7 })
 	c := h.member()
 	var got, limited atomic.Int64
@@ -61,13 +62,16 @@ func TestAttack_ACME_31_OpenOrders(t *testing.T) {
 			}
 		})
 	}
+
 	wg.Wait()
 	if got.Load() != 7 || limited.Load() != 93 {
 		t.Errorf("%d orders were made, %d refused", got.Load(), limited.Load())
 	}
+
 	h.member().order("a.lab")
 	var list struct{ Orders []string }
 	c.get(c.kid+"/orders", &list)
+
 	var o order
 	c.get(list.Orders[0], &o)
 	c.post(o.Authorizations[0], map[string]any{"status": "deactivated"}) // one slot is free again
@@ -78,12 +82,14 @@ func TestAttack_ACME_31_OpenOrders(t *testing.T) {
 		o := c.ready("c.lab")
 		c.post(o.Finalize, csrFor(t, "c.lab")).into(t, 200, &o) // one that is finalized does not count
 	}
+
 	c.order("a.lab")
 }
 
 // Accounts from one address are bounded.
 func TestAttack_ACME_31_Accounts(t *testing.T) {
 	t.Parallel()
+
 	h := newHouse(t, with(`{"limits": {"accounts_per_hour": 3}}`))
 	for i, remote := range []string{"203.0.113.9:1", "203.0.113.9:2", "[2001:db8:1:2::1]:1", "[2001:db8:1:2:ffff::9]:1"} {
 		c := h.client()
@@ -96,6 +102,7 @@ func TestAttack_ACME_31_Accounts(t *testing.T) {
 			c.from(remote, "/acme/new-account", struct{}{}).into(t, 200, &struct{}{}) // looking up one's own account is not a registration
 		}
 	}
+
 	h.client().from("203.0.113.10:1", "/acme/new-account", struct{}{}).into(t, 201, &struct{}{})
 	h.clock.advance(time.Hour)
 	h.client().from("203.0.113.9:1", "/acme/new-account", struct{}{}).into(t, 201, &struct{}{})
@@ -108,6 +115,7 @@ func TestAttack_ACME_31_Accounts(t *testing.T) {
 // through 127 labels.
 func TestAttack_ACME_31_Finalize(t *testing.T) {
 	t.Parallel()
+
 	h := newHouse(t, with(`{"caa": ["ca.example"], "limits": {"failures_per_hour": 2}}`))
 	c := h.member()
 	o := c.ready("a.lab")
@@ -115,6 +123,7 @@ func TestAttack_ACME_31_Finalize(t *testing.T) {
 	for range 2 {
 		c.post(o.Finalize, csrFor(t, "a.lab")).wants(t, 403, "caa")
 	}
+
 	c.post(o.Finalize, csrFor(t, "a.lab")).limited(t)
 	if p := c.fails(strings.Repeat("a.", 100) + "lab"); kind(p) != "caa" || !strings.Contains(p.Detail, "labels") {
 		t.Errorf("%+v", p)
@@ -125,11 +134,13 @@ func TestAttack_ACME_31_Finalize(t *testing.T) {
 // renewal that the CA asked for is free.
 func TestAttack_ACME_31_Rates(t *testing.T) {
 	t.Parallel()
+
 	h := newHouse(t, with(`{"limits": {"orders_per_hour": 5, "same_names_per_day": 2, "failures_per_hour": 2}}`))
 	c := h.member()
 	_, id := c.got("a.lab")
 	c.order("a.lab")
 	c.post("/acme/new-order", dnsNames("a.lab")).limited(t)
+
 	renewal := dnsNames("a.lab")
 	renewal["replaces"] = id
 	c.post("/acme/new-order", renewal).into(t, 201, &order{})
@@ -137,6 +148,7 @@ func TestAttack_ACME_31_Rates(t *testing.T) {
 	for range 2 {
 		stranger.post("/acme/new-order", renewal).into(t, 201, &order{})
 	}
+
 	stranger.post("/acme/new-order", renewal).limited(t)
 	h.dns.Set("bad.lab", "NXDOMAIN")
 	h.dns.Set("worse.lab", "NXDOMAIN")
@@ -144,6 +156,7 @@ func TestAttack_ACME_31_Rates(t *testing.T) {
 	c.fails("worse.lab")
 	c.post("/acme/new-order", dnsNames("b.lab")).limited(t) // it would need a validation
 	c.post("/acme/new-authz", header{"identifier": header{"type": "dns", "value": "b.lab"}}).limited(t)
+
 	h.restart()
 	c.post("/acme/new-order", dnsNames("b.lab")).limited(t)
 	h.member().order("b.lab")
@@ -151,6 +164,7 @@ func TestAttack_ACME_31_Rates(t *testing.T) {
 	for _, name := range []string{"b.lab", "c.lab", "d.lab", "e.lab", "f.lab"} {
 		c.order(name)
 	}
+
 	c.post("/acme/new-order", dnsNames("g.lab")).limited(t)
 	h.clock.advance(13 * time.Minute) // the bucket fills up evenly
 	c.order("g.lab")
@@ -168,21 +182,25 @@ func TestAttack_ACME_31_Sources(t *testing.T) {
 		evil.Add(1)
 		<-hold
 	})
+
 	taken := 0
 	for i := range 100 {
 		taken += q.Add(fmt.Sprint("evil", i), "203.0.113.9", 200)
 	}
+
 	if taken != 8192 {
 		t.Errorf("%d places were taken from one address", taken)
 	}
 	if n := q.Add("good", "203.0.113.10", 100) + q.Add("good2", "", 100); n != 200 {
 		t.Errorf("others got %d of 200 places", n)
 	}
+
 	q.Open(t.Context())
 	await.Until(t, "192 validations of one address run beside all of the others", func() bool { return good.Load()+evil.Load() >= 392 })
 	if good.Load() != 200 || evil.Load() != 192 {
 		t.Errorf("%d of 200 validations of others were carried out beside %d", good.Load(), evil.Load())
 	}
+
 	close(hold)
 	await.Until(t, "the queue is empty", q.Empty)
 	q.Drain()
@@ -194,6 +212,7 @@ func TestAttack_ACME_31_Sources(t *testing.T) {
 // Expired orders do not stay forever; what led to a certificate does.
 func TestSweep(t *testing.T) {
 	t.Parallel()
+
 	h := newHouse(t)
 	c := h.member()
 	used := c.ready("used.lab")
@@ -202,9 +221,11 @@ func TestSweep(t *testing.T) {
 	for range 12 {
 		c.order("a.lab", "b.lab")
 	}
+
 	proved := c.ready("proved.lab")
 	sweep := func(want int) {
 		t.Helper()
+
 		total := 0
 		for range 5 {
 			n, err := h.srv.SweepOnce(t.Context())
@@ -213,10 +234,12 @@ func TestSweep(t *testing.T) {
 			}
 			total += n
 		}
+
 		if total != want {
 			t.Errorf("%d orders were deleted, not %d", total, want)
 		}
 	}
+
 	h.clock.advance(36 * 24 * time.Hour)
 	sweep(0)
 	open := c.order("open.lab")
@@ -225,6 +248,7 @@ func TestSweep(t *testing.T) {
 	for _, url := range append([]string{both.url, proved.url, both.Authorizations[1]}, proved.Authorizations...) {
 		c.post(url, nil).wants(t, 404, "unauthorized")
 	}
+
 	c.get(used.url, &used)
 	if z := c.authz(used.Authorizations[0]); used.Status != "valid" || z.Status != "expired" || len(z.Challenges) != 1 {
 		t.Errorf("%+v %+v", used, z)
@@ -232,6 +256,7 @@ func TestSweep(t *testing.T) {
 	if c.post(used.Certificate, nil).status != 200 || c.prove(open.Authorizations[0]).Status != "valid" {
 		t.Error("a living object was deleted")
 	}
+
 	for table, want := range map[string]int{"acme_order": 2, "acme_order_authz": 2, "acme_authz": 2, "acme_challenge": 6} {
 		if n := h.rows(table); n != want {
 			t.Errorf("%s has %d rows, not %d", table, n, want)
@@ -255,6 +280,7 @@ func (h *fixture) rows(table string) (n int) {
 // A CSR with thousands of names is refused before the pairwise comparison.
 func TestAttack_ACME_14_ManyNames(t *testing.T) {
 	tier.Alone(t)
+
 	h := newHouse(t)
 	c := h.member()
 	o := c.ready("a.lab")
@@ -262,11 +288,13 @@ func TestAttack_ACME_14_ManyNames(t *testing.T) {
 	for i := range 2500 {
 		tmpl.DNSNames = append(tmpl.DNSNames, strconv.Itoa(i)+".lab")
 	}
+
 	many := map[string]any{"csr": csr(t, newKey(t), tmpl)}
 	began := time.Now()
 	for range 10 {
 		c.post(o.Finalize, many).wants(t, 400, "badCSR")
 	}
+
 	await.Within(t, "refusing ten CSRs", time.Since(began), 3*time.Second)
 	c.post(o.Finalize, csrFor(t, "a.lab")).into(t, 200, &o)
 }
@@ -274,6 +302,7 @@ func TestAttack_ACME_14_ManyNames(t *testing.T) {
 // A payload that is not a JSON object changes nothing, not even null, which decodes into everything.
 func TestAttack_ACME_07_NotAnObject(t *testing.T) {
 	t.Parallel()
+
 	h := newHouse(t)
 	c := h.member()
 	o := c.ready("a.lab")
@@ -289,6 +318,7 @@ func TestAttack_ACME_07_NotAnObject(t *testing.T) {
 		fresh := h.client()
 		fresh.post("/acme/new-account", payload).wants(t, 400, "malformed")
 	}
+
 	if z := c.authz(o.Authorizations[0]); z.Status != "valid" {
 		t.Errorf("%+v", z)
 	}
@@ -306,6 +336,7 @@ func TestAttack_ACME_05_EarlierProcess(t *testing.T) {
 	early := first.Make()
 	now = now.Add(9 * time.Minute)
 	late, late2, late3 := first.Make(), first.Make(), first.Make()
+
 	now = now.Add(2 * time.Minute)
 	second := acme.NewNonces(key, clock)
 	if second.Use(early) {
@@ -314,14 +345,17 @@ func TestAttack_ACME_05_EarlierProcess(t *testing.T) {
 	if !second.Use(late) || second.Use(late) {
 		t.Error("a recent one is not good, or is good twice")
 	}
+
 	now = now.Add(7 * time.Minute)
 	if !second.Use(late2) {
 		t.Error("not good after 9 minutes")
 	}
+
 	now = now.Add(2 * time.Minute)
 	if second.Use(late3) || second.Use(late) {
 		t.Error("still good after 11 minutes")
 	}
+
 	now = now.Add(5 * time.Hour) // two nodes behind a load balancer
 	for range 3 {
 		if n := first.Make(); !second.Use(n) || second.Use(n) {
@@ -333,6 +367,7 @@ func TestAttack_ACME_05_EarlierProcess(t *testing.T) {
 // The status of a redirect's target is not revealed: it may belong to someone else.
 func TestAttack_ACME_22_RedirectOracle(t *testing.T) {
 	t.Parallel()
+
 	h := newHouse(t)
 	c := h.member()
 	var details []string
@@ -345,9 +380,11 @@ func TestAttack_ACME_22_RedirectOracle(t *testing.T) {
 			}
 			http.Redirect(w, r, "/internal", http.StatusFound)
 		})
+
 		p := c.fails("a.lab")
 		details = append(details, p.Type+p.Detail)
 	}
+
 	for _, d := range details[1:] {
 		if d != details[0] {
 			t.Errorf("%q and %q can be told apart", details[0], d)
@@ -360,6 +397,7 @@ func TestAttack_ACME_22_RedirectOracle(t *testing.T) {
 func TestAttack_ACME_13_Storm(t *testing.T) {
 	tier.Slow(t)
 	t.Parallel()
+
 	h := newHouse(t)
 	for round := range 12 {
 		c := h.member()
@@ -373,15 +411,18 @@ func TestAttack_ACME_13_Storm(t *testing.T) {
 				wg.Go(f)
 			}
 		}
+
 		ok := func(a answer) {
 			if a.status >= 500 {
 				t.Errorf("%d %s", a.status, a.body)
 			}
 		}
+
 		finalize := csrFor(t, name)
 		act(40, func() { ok(c.post(o.Finalize, finalize)) })
 		act(20, func() { ok(c.post(o.url, nil)) })
 		act(20, func() { ok(c.post("/acme/new-order", dnsNames(name))) })
+
 		switch round % 3 {
 		case 0:
 			act(20, func() { ok(c.post(o.Authorizations[0], map[string]any{"status": "deactivated"})) })
@@ -393,11 +434,13 @@ func TestAttack_ACME_13_Storm(t *testing.T) {
 				body(map[string]any{"account": c.kid, "oldKey": jwk(c.key.Public())}))
 			act(20, func() { ok(c.post(url, inner)) })
 		}
+
 		wg.Wait()
 		stored, err := h.store.ACME().ACMEOrder(t.Context(), o.url[strings.LastIndexByte(o.url, '/')+1:])
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		issued := h.ca.count() - before
 		switch {
 		case stored.Status == acme.Valid && issued == 1:

@@ -24,6 +24,7 @@ import (
 // keyChange: who may not, and races.
 func TestAttack_ACME_10(t *testing.T) {
 	t.Parallel()
+
 	h := newHouse(t)
 	c, other := h.member(), h.member()
 	link := h.url + "/acme/key-change"
@@ -34,6 +35,7 @@ func TestAttack_ACME_10(t *testing.T) {
 		change(head, payload)
 		return sign(signer.key, head, body(payload))
 	}
+
 	nextClient := &client{h: h, key: next}
 	same := func(_, _ header) {}
 	for name, in := range map[string]map[string]any{
@@ -55,6 +57,7 @@ func TestAttack_ACME_10(t *testing.T) {
 			}
 		})
 	}
+
 	t.Run("key of another account", func(t *testing.T) {
 		in := sign(other.key, header{"alg": "ES256", "url": link, "jwk": jwk(other.key.Public())},
 			body(header{"account": c.kid, "oldKey": jwk(c.key.Public())}))
@@ -64,6 +67,7 @@ func TestAttack_ACME_10(t *testing.T) {
 			t.Errorf("Location %q", a.header.Get("Location"))
 		}
 	})
+
 	t.Run("race", func(t *testing.T) {
 		var won atomic.Int64
 		var winner atomic.Pointer[client]
@@ -83,6 +87,7 @@ func TestAttack_ACME_10(t *testing.T) {
 				}
 			})
 		}
+
 		wg.Wait()
 		if won.Load() != 1 {
 			t.Fatalf("%d roll-overs won", won.Load())
@@ -95,6 +100,7 @@ func TestAttack_ACME_10(t *testing.T) {
 // Another account's objects, and guessed ids.
 func TestAttack_ACME_11(t *testing.T) {
 	t.Parallel()
+
 	h := newHouse(t)
 	a, b := h.member(), h.member()
 	o := b.ready("b.lab")
@@ -102,6 +108,7 @@ func TestAttack_ACME_11(t *testing.T) {
 	pending := b.order("p.lab")
 	pz := b.authz(pending.Authorizations[0])
 	b.post(o.Finalize, csrFor(t, "b.lab")).into(t, 200, &o)
+
 	ids := map[string]bool{}
 	for name, req := range map[string]struct {
 		url     string
@@ -122,6 +129,7 @@ func TestAttack_ACME_11(t *testing.T) {
 			}
 		})
 	}
+
 	t.Run("account", func(t *testing.T) {
 		a.post(b.kid, nil).wants(t, 403, "unauthorized")
 		a.post(b.kid, header{"status": "deactivated"}).wants(t, 403, "unauthorized")
@@ -131,6 +139,7 @@ func TestAttack_ACME_11(t *testing.T) {
 			t.Errorf("id of %s is no 128 bits", u)
 		}
 	}
+
 	if h.web.conns.Load() != 1 {
 		t.Errorf("%d validations", h.web.conns.Load())
 	}
@@ -139,16 +148,19 @@ func TestAttack_ACME_11(t *testing.T) {
 // A deactivated account can do nothing.
 func TestAttack_ACME_12(t *testing.T) {
 	t.Parallel()
+
 	h := newHouse(t)
 	c := h.member()
 	o := c.ready("a.lab")
 	done := c.ready("done.lab")
 	c.post(done.Finalize, csrFor(t, "done.lab")).into(t, 200, &done)
+
 	var acct struct{ Status string }
 	c.post(c.kid, header{"status": "deactivated"}).into(t, 200, &acct)
 	if acct.Status != "deactivated" {
 		t.Fatal(acct)
 	}
+
 	for _, u := range []string{c.kid, c.kid + "/orders", o.url, o.Authorizations[0], done.Certificate} {
 		c.post(u, nil).wants(t, 401, "unauthorized")
 	}
@@ -156,6 +168,7 @@ func TestAttack_ACME_12(t *testing.T) {
 	c.post("/acme/new-order", dnsNames("b.lab")).wants(t, 401, "unauthorized")
 	c.post(c.kid, header{"status": "valid"}).wants(t, 401, "unauthorized")
 	c.post(h.url+"/acme/key-change", header{}).wants(t, 401, "unauthorized")
+
 	again := &client{h: h, key: c.key, http: c.http}
 	again.post("/acme/new-account", header{}).wants(t, 401, "unauthorized")
 	again.post("/acme/new-account", header{"onlyReturnExisting": true}).wants(t, 401, "unauthorized")
@@ -164,10 +177,12 @@ func TestAttack_ACME_12(t *testing.T) {
 // The order's state machine, and exactly one certificate.
 func TestAttack_ACME_13(t *testing.T) {
 	t.Parallel()
+
 	h := newHouse(t)
 	c := h.member()
 	o := c.order("a.lab")
 	c.post(o.Finalize, csrFor(t, "a.lab")).wants(t, 403, "orderNotReady")
+
 	c.prove(o.Authorizations[0])
 	var wg sync.WaitGroup
 	var ok, refused atomic.Int64
@@ -183,6 +198,7 @@ func TestAttack_ACME_13(t *testing.T) {
 			}
 		})
 	}
+
 	wg.Wait()
 	if n := h.ca.count(); n != 1 {
 		t.Fatalf("%d certificates", n)
@@ -190,6 +206,7 @@ func TestAttack_ACME_13(t *testing.T) {
 	if ok.Load() < 1 {
 		t.Fatal("nobody got an answer")
 	}
+
 	c.get(o.url, &o)
 	if o.Status != "valid" {
 		t.Fatalf("%+v", o)
@@ -203,6 +220,7 @@ func TestAttack_ACME_13(t *testing.T) {
 // Two servers on one database, as two nodes are: still exactly one certificate.
 func TestFinalizeOnTwoNodes(t *testing.T) {
 	t.Parallel()
+
 	h := newHouse(t)
 	c := h.member()
 	o := c.ready("a.lab")
@@ -210,6 +228,7 @@ func TestFinalizeOnTwoNodes(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	var turn atomic.Int64
 	first := h.srv
 	h.swap(func() *acme.Server {
@@ -218,6 +237,7 @@ func TestFinalizeOnTwoNodes(t *testing.T) {
 		}
 		return first
 	})
+
 	var both, wg sync.WaitGroup
 	both.Add(2)
 	h.ca.beforeIntent.Store(new(func() { both.Done(); both.Wait() })) // both are prepared before either begins
@@ -225,6 +245,7 @@ func TestFinalizeOnTwoNodes(t *testing.T) {
 	for range 2 {
 		reqs = append(reqs, body(sign(c.key, c.header(o.Finalize), body(csrFor(t, "a.lab")))))
 	}
+
 	for _, req := range reqs { // the two meet different servers
 		wg.Go(func() {
 			if a := c.send(o.Finalize, req); a.status != 200 {
@@ -241,6 +262,7 @@ func TestFinalizeOnTwoNodes(t *testing.T) {
 // The names of the CSR are not those of the order.
 func TestAttack_ACME_14(t *testing.T) {
 	t.Parallel()
+
 	h := newHouse(t)
 	c := h.member()
 	o := c.ready("a.lab", "b.lab")
@@ -263,10 +285,12 @@ func TestAttack_ACME_14(t *testing.T) {
 			c.post(o.Finalize, header{"csr": csr(t, newKey(t), tmpl)}).wants(t, 400, "badCSR")
 		})
 	}
+
 	t.Run("account key", func(t *testing.T) {
 		c.post(o.Finalize, header{"csr": csr(t, c.key, &x509.CertificateRequest{DNSNames: names})}).wants(t, 400, "badCSR")
 		c.post(o.Finalize, header{"csr": csr(t, h.member().key, &x509.CertificateRequest{DNSNames: names})}).wants(t, 400, "badCSR")
 	})
+
 	for name, in := range map[string]any{
 		"no CSR": header{}, "padded": header{"csr": "AA=="}, "garbage": header{"csr": "AAAA"}, "empty": "",
 	} {
@@ -276,15 +300,18 @@ func TestAttack_ACME_14(t *testing.T) {
 			}
 		})
 	}
+
 	if h.ca.count() != 0 {
 		t.Fatal("a certificate was issued")
 	}
+
 	// After all that the order is still ready, and another case and a CN are fine.
 	a := c.post(o.Finalize, header{
 		"csr": csr(t, newKey(t), &x509.CertificateRequest{
 			DNSNames: []string{"B.LAB", "A.lab"}, Subject: pkix.Name{CommonName: "a.lab", Organization: []string{"acme.sh"}},
 		}),
 	})
+
 	a.into(t, 200, &o)
 	if o.Status != "valid" {
 		t.Errorf("%+v", o)
@@ -295,11 +322,13 @@ func TestAttack_ACME_14(t *testing.T) {
 func TestAttack_ACME_15(t *testing.T) {
 	tier.Slow(t)
 	t.Parallel()
+
 	h := newHouse(t)
 	c := h.member()
 	c.ready("a.lab")
 	o := c.order("a.lab", "b.lab")
 	c.post(o.Finalize, csrFor(t, "a.lab", "b.lab")).wants(t, 403, "orderNotReady")
+
 	for _, n := range []int{1, 2, 3, 5, 10, 33, 100} {
 		t.Run(fmt.Sprint(n), func(t *testing.T) {
 			c := h.member()
@@ -308,10 +337,12 @@ func TestAttack_ACME_15(t *testing.T) {
 			for i := range n {
 				names = append(names, fmt.Sprintf("n%d-of-%d.lab", i, n))
 			}
+
 			o := c.order(names...)
 			if len(o.Authorizations) != n {
 				t.Fatalf("%d authorizations", len(o.Authorizations))
 			}
+
 			for i, u := range o.Authorizations {
 				if i == n-1 {
 					c.post(o.Finalize, csrFor(t, names...)).wants(t, 403, "orderNotReady")
@@ -320,18 +351,21 @@ func TestAttack_ACME_15(t *testing.T) {
 					t.Fatalf("%+v", z)
 				}
 			}
+
 			after := h.dns.Asked()
 			for _, name := range names {
 				if after[name+" A"]-before[name+" A"] != 1 {
 					t.Errorf("%s was looked up %d times", name, after[name+" A"]-before[name+" A"])
 				}
 			}
+
 			c.post(o.Finalize, csrFor(t, names...)).into(t, 200, &o)
 			if o.Status != "valid" {
 				t.Errorf("%+v", o)
 			}
 		})
 	}
+
 	t.Run("101", func(t *testing.T) {
 		var names []string
 		for i := range 101 {
@@ -344,11 +378,13 @@ func TestAttack_ACME_15(t *testing.T) {
 // Names that nobody gets.
 func TestAttack_ACME_26(t *testing.T) {
 	t.Parallel()
+
 	h := newHouse(t, func(c *acme.Config) {
 		c.Validation.LocalhostToLoopback = false
 		c.Names = acme.Names{Deny: []string{"secret.lab", "10.9.0.0/16"}, PrivateOnly: true}
 	})
 	c := h.member()
+
 	cases := map[string]string{ // name → type
 		"localhost": "rejectedIdentifier", "x.localhost": "rejectedIdentifier", "com": "rejectedIdentifier", "co.uk": "rejectedIdentifier",
 		"example.com": "rejectedIdentifier", "secret.lab": "rejectedIdentifier", "x.secret.lab": "rejectedIdentifier",
@@ -363,6 +399,7 @@ func TestAttack_ACME_26(t *testing.T) {
 		"169.254.169.254": "rejectedIdentifier", "10.9.1.1": "rejectedIdentifier", "::1": "rejectedIdentifier",
 		"::ffff:10.0.0.1": "rejectedIdentifier", "fe80::1%eth0": "rejectedIdentifier",
 	}
+
 	for name, kind := range cases {
 		t.Run(name, func(t *testing.T) {
 			a := c.post("/acme/new-order", dnsNames(name))
@@ -373,6 +410,7 @@ func TestAttack_ACME_26(t *testing.T) {
 			plain(t, a.body)
 		})
 	}
+
 	t.Run("an IP as dns", func(t *testing.T) {
 		c.post("/acme/new-order", header{"identifiers": []header{{"type": "dns", "value": "127.0.0.1"}}}).
 			wants(t, 400, "rejectedIdentifier")
@@ -381,12 +419,14 @@ func TestAttack_ACME_26(t *testing.T) {
 		c.post("/acme/new-order", header{"identifiers": []header{{"type": "email\x1b", "value": "a@b"}}}).
 			wants(t, 400, "unsupportedIdentifier")
 	})
+
 	t.Run("each has its subproblem", func(t *testing.T) {
 		p := c.post("/acme/new-order", dnsNames("ok.lab", "com", "*.lab", "secret.lab")).wants(t, 400, "rejectedIdentifier")
 		if len(p.Subproblems) != 3 {
 			t.Errorf("%+v", p)
 		}
 	})
+
 	t.Run("not before", func(t *testing.T) {
 		c.post("/acme/new-order", header{"identifiers": dnsNames("a.lab")["identifiers"], "notAfter": "2020-01-01T00:00:00Z"}).
 			wants(t, 400, "malformed")
@@ -478,6 +518,7 @@ func TestAccounts(t *testing.T) {
 
 func TestRevocation(t *testing.T) {
 	t.Parallel()
+
 	h := newHouse(t)
 	owner := h.member()
 	issue := func(key *client, name string) string {
@@ -489,18 +530,21 @@ func TestRevocation(t *testing.T) {
 		}
 		return b64(c.DER)
 	}
+
 	certKey := h.client()
 	one := issue(certKey, "one.lab")
 	stranger := h.member()
 	stranger.post("/acme/revoke-cert", header{"certificate": one}).wants(t, 403, "unauthorized")
 	h.client().post("/acme/revoke-cert", header{"certificate": one}).wants(t, 403, "unauthorized")
 	owner.post("/acme/revoke-cert", header{"certificate": one, "reason": 7}).wants(t, 400, "badRevocationReason")
+
 	for _, odd := range []any{1.5, "1"} {
 		if p := owner.post("/acme/revoke-cert", header{"certificate": one, "reason": odd}).
 			wants(t, 400, "badRevocationReason"); !strings.Contains(p.Detail, "whole number") {
 			t.Error(p.Detail)
 		}
 	}
+
 	if p := owner.post("/acme/revoke-cert", header{"certificate": one, "reason": 6}).
 		wants(t, 400, "badRevocationReason"); !strings.Contains(p.Detail, "allowed: 0, 1") {
 		t.Error(p.Detail)
@@ -512,11 +556,13 @@ func TestRevocation(t *testing.T) {
 		t.Errorf("by the certificate's key: %d %s", a.status, a.body)
 	}
 	owner.post("/acme/revoke-cert", header{"certificate": one}).wants(t, 400, "alreadyRevoked")
+
 	two := issue(h.client(), "two.lab")
 	stranger.ready("two.lab")
 	if a := stranger.post("/acme/revoke-cert", header{"certificate": two}); a.status != 200 {
 		t.Errorf("by an account that is authorized for all names: %d %s", a.status, a.body)
 	}
+
 	three := issue(h.client(), "three.lab")
 	if a := owner.post("/acme/revoke-cert", header{"certificate": three, "reason": nil}); a.status != 200 {
 		t.Errorf("by the owner, whose client writes null for no reason: %d %s", a.status, a.body)
@@ -526,6 +572,7 @@ func TestRevocation(t *testing.T) {
 // The holder of a certificate that another CA issued, with a name that Go does not read, can revoke it.
 func TestRevocationOfOddName(t *testing.T) {
 	t.Parallel()
+
 	h := newHouse(t)
 	holder := h.client()
 	tmpl := &x509.Certificate{
@@ -536,6 +583,7 @@ func TestRevocationOfOddName(t *testing.T) {
 		t.Fatal(err)
 	}
 	der = bytes.ReplaceAll(der, []byte("h1xold"), []byte("h1_old")) // no character of a PrintableString
+
 	h.ca.mu.Lock()
 	h.ca.old = map[string]*ca.Certificate{"4f2a": {Serial: "4f2a", Issuer: "soft", DER: der, Predecessor: true}}
 	h.ca.mu.Unlock()
@@ -549,6 +597,7 @@ func TestRevocationOfOddName(t *testing.T) {
 // authorized for its names.
 func TestRevocationAfterRestore(t *testing.T) {
 	t.Parallel()
+
 	h := newHouse(t)
 	owner, certKey := h.member(), h.client()
 	old := func(name string) string {
@@ -558,12 +607,15 @@ func TestRevocationAfterRestore(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		h.ca.mu.Lock()
 		defer h.ca.mu.Unlock()
+
 		delete(h.ca.issued, c.Serial)
 		h.ca.old = map[string]*ca.Certificate{c.Serial: {Serial: c.Serial, Issuer: c.Issuer, DER: c.DER, Names: c.Names, Predecessor: true}}
 		return b64(c.DER)
 	}
+
 	one := old("one.lab")
 	h.client().post("/acme/revoke-cert", header{"certificate": one}).wants(t, 403, "unauthorized")
 	h.member().post("/acme/revoke-cert", header{"certificate": one}).wants(t, 403, "unauthorized")

@@ -16,6 +16,7 @@ import (
 // What a stranger's host sends back can always be stored: a result that cannot be would be fetched again forever.
 func TestAttack_ACME_22_NotText(t *testing.T) {
 	t.Parallel()
+
 	h := newHouse(t)
 	c := h.member()
 	for _, target := range []string{"/x?\xff\xfe", "http://[fe80::1%25\xff]/", "http://[fe80::1%25<script>]/"} {
@@ -25,6 +26,7 @@ func TestAttack_ACME_22_NotText(t *testing.T) {
 				w.WriteHeader(http.StatusFound)
 			}
 		})
+
 		p := c.fails("a.lab")
 		if kind(p) != "connection" && kind(p) != "incorrectResponse" {
 			t.Errorf("%q: %+v", target, p)
@@ -36,6 +38,7 @@ func TestAttack_ACME_22_NotText(t *testing.T) {
 // Steps are for administrators who may read them, not for reading hosts by redirects.
 func TestAttack_ACME_22_Steps(t *testing.T) {
 	t.Parallel()
+
 	h := newHouse(t)
 	c := h.member()
 	h.web.with(func(w http.ResponseWriter, r *http.Request) {
@@ -45,6 +48,7 @@ func TestAttack_ACME_22_Steps(t *testing.T) {
 		}
 		w.Write([]byte("password=open sesame"))
 	})
+
 	o := c.order("a.lab")
 	c.prove(o.Authorizations[0])
 	steps := fmt.Sprint(authzOf(t, h, o).Challenges)
@@ -56,6 +60,7 @@ func TestAttack_ACME_22_Steps(t *testing.T) {
 // A wildcard also covers denied names below it.
 func TestAttack_ACME_26_Wildcard(t *testing.T) {
 	t.Parallel()
+
 	h := newHouse(t, with(
 		`{"names": {"deny": ["secret.corp.lab"]}, "groups": {"all": {"preapproved": ["corp.lab"], "names": {"deny": ["hr.staff.lab"]}}}}`))
 	c := h.client()
@@ -63,9 +68,11 @@ func TestAttack_ACME_26_Wildcard(t *testing.T) {
 	for _, name := range []string{"*.corp.lab", "*.staff.lab"} {
 		c.post("/acme/new-order", dnsNames(name)).wants(t, 400, "rejectedIdentifier")
 	}
+
 	if o := c.order("*.web.corp.lab", "corp.lab"); o.Status != "ready" {
 		t.Errorf("%+v", o)
 	}
+
 	for _, rule := range []string{"*.secret.lab", "::ffff:10.0.0.0/104"} { // they would deny next to nothing
 		if _, err := acme.ReadProvisioner("web", []byte(`{"names": {"deny": ["`+rule+`"]}}`)); err == nil {
 			t.Errorf("%s is a rule", rule)
@@ -76,6 +83,7 @@ func TestAttack_ACME_26_Wildcard(t *testing.T) {
 // A permission that officers withdraw is also withdrawn for ready orders and earlier validations.
 func TestPolicyTakenBack(t *testing.T) {
 	t.Parallel()
+
 	const all = `{"profiles": {"short-lived": "six days"}, "groups": {"web": {"names": {"permit": ["web.lab", ` +
 		`"example.com"]}}}, "subdomains": true}`
 	for name, c := range map[string]struct{ from, to string }{
@@ -90,6 +98,7 @@ func TestPolicyTakenBack(t *testing.T) {
 			cl := h.client()
 			cl.enrol(h.binding(func(b *acme.Binding) { b.Group = "web" }))
 			h.dns.Add(t, "a.example.com. A 127.0.0.1")
+
 			ids := dnsNames("a.example.com")
 			ids["profile"] = "short-lived"
 			var o order
@@ -97,10 +106,12 @@ func TestPolicyTakenBack(t *testing.T) {
 			if z := cl.prove(o.Authorizations[0]); z.Status != "valid" {
 				t.Fatalf("%+v", z)
 			}
+
 			text = strings.Replace(all, c.from, c.to, 1)
 			if name == "group" {
 				text = `{"profiles": {"short-lived": "six days"}}`
 			}
+
 			if a := cl.post(o.Finalize, csrFor(t, "a.example.com")); a.status != 403 {
 				t.Errorf("finalize: %d %s", a.status, a.body)
 			}
@@ -115,6 +126,7 @@ func TestPolicyTakenBack(t *testing.T) {
 // A removed provisioner does not leave its validations looping.
 func TestProvisionerTakenBack(t *testing.T) {
 	t.Parallel()
+
 	var gone atomic.Bool
 	h := newHouse(t, func(c *acme.Config) {
 		c.Provisioner = func(_ context.Context, name string) (*acme.Provisioner, error) {
@@ -124,9 +136,11 @@ func TestProvisionerTakenBack(t *testing.T) {
 			return &acme.Provisioner{}, nil
 		}
 	})
+
 	c := h.client()
 	a := c.post("/acme/web/new-account", header{})
 	c.kid = a.header.Get("Location")
+
 	var o order
 	c.post("/acme/web/new-order", dnsNames("a.lab")).into(t, 201, &o)
 	z := c.authz(o.Authorizations[0])
@@ -134,6 +148,7 @@ func TestProvisionerTakenBack(t *testing.T) {
 	c.post(z.Challenges[0].URL, header{})
 	gone.Store(true)
 	h.restart()
+
 	id := o.Authorizations[0][strings.LastIndexByte(o.Authorizations[0], '/')+1:]
 	await.Until(t, "the authorization is invalid", func() bool {
 		list, err := h.store.ACME().ACMEAuthzs(t.Context(), id)
@@ -147,11 +162,13 @@ func TestProvisionerTakenBack(t *testing.T) {
 // One certificate has one successor, however many ask at once.
 func TestAttack_ACME_29_Race(t *testing.T) {
 	t.Parallel()
+
 	h := newHouse(t)
 	c := h.member()
 	_, id := c.got("a.lab")
 	ids := dnsNames("a.lab")
 	ids["replaces"] = id
+
 	var won atomic.Int64
 	var all sync.WaitGroup
 	for range 20 {
@@ -164,6 +181,7 @@ func TestAttack_ACME_29_Race(t *testing.T) {
 			}
 		})
 	}
+
 	all.Wait()
 	if won.Load() != 1 {
 		t.Errorf("%d orders replace one certificate", won.Load())
@@ -174,6 +192,7 @@ func TestAttack_ACME_29_Race(t *testing.T) {
 // revoke others' certificates there.
 func TestRevocationInAnotherZone(t *testing.T) {
 	t.Parallel()
+
 	var h *fixture
 	h = newHouse(t, func(c *acme.Config) {
 		c.Provisioner = func(_ context.Context, name string) (*acme.Provisioner, error) {
@@ -184,16 +203,19 @@ func TestRevocationInAnotherZone(t *testing.T) {
 			return p, nil
 		}
 	})
+
 	owner, neighbour := h.member(), h.member()
 	cert, _ := owner.got("a.lab")
 	c := h.client()
 	c.kid = c.post("/acme/plant/new-account", header{}).header.Get("Location")
+
 	var o order
 	c.post("/acme/plant/new-order", dnsNames("a.lab")).into(t, 201, &o)
 	if z := c.prove(o.Authorizations[0]); z.Status != "valid" {
 		t.Fatalf("%+v", z)
 	}
 	c.post("/acme/plant/revoke-cert", header{"certificate": b64(cert.Raw)}).wants(t, 403, "unauthorized")
+
 	neighbour.ready("a.lab")
 	if a := neighbour.post("/acme/revoke-cert", header{"certificate": b64(cert.Raw)}); a.status != 200 {
 		t.Errorf("%d %s", a.status, a.body)

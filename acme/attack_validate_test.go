@@ -135,6 +135,7 @@ func kind(p problem) string { return strings.TrimPrefix(p.Type, "urn:ietf:params
 func TestAttack_ACME_17(t *testing.T) {
 	tier.Slow(t)
 	t.Parallel()
+
 	var port uint16
 	h := newHouse(t, func(c *acme.Config) {
 		port = c.Validation.HTTPPort
@@ -142,6 +143,7 @@ func TestAttack_ACME_17(t *testing.T) {
 		c.Validation.DenyNetworks = prefixes("10.66.0.0/16")
 		c.Validation.DenyAddrs = []string{fmt.Sprintf("10.5.5.5:%d", port)}
 	})
+
 	var d dials
 	d.watch(h)
 	c := h.member()
@@ -156,21 +158,25 @@ func TestAttack_ACME_17(t *testing.T) {
 			t.Errorf("%v: %+v", list, p)
 		}
 	}
+
 	if p := c.fails("nobody.localhost"); kind(p) != "connection" {
 		t.Errorf("%+v", p)
 	}
+
 	for _, ip := range []string{"127.0.0.1", "::1", "169.254.169.254", "0.0.0.0", "fd00:ec2::254", "64:ff9b::7f00:1", "10.66.1.1"} {
 		c.post("/acme/new-order", dnsNames(ip)).wants(t, 400, "rejectedIdentifier")
 	}
 	if got := d.all(); len(got) > 0 || h.web.conns.Load() > 0 {
 		t.Errorf("dialed %v", got)
 	}
+
 	for name, code := range map[string]string{"gone.lab": "NXDOMAIN", "broken.lab": "SERVFAIL"} {
 		h.dns.Set(name, code)
 		if p := c.fails(name); kind(p) != "dns" {
 			t.Errorf("%s: %+v", name, p)
 		}
 	}
+
 	h.dns.Set("empty.lab")
 	if p := c.fails("empty.lab"); kind(p) != "dns" {
 		t.Errorf("%+v", p)
@@ -192,6 +198,7 @@ func TestOwnListenerIsNeverReached(t *testing.T) {
 // Rebinding: only what was checked is dialed, and each hop is checked again.
 func TestAttack_ACME_18(t *testing.T) {
 	t.Parallel()
+
 	h := newHouse(t)
 	var d dials
 	d.watch(h)
@@ -200,10 +207,12 @@ func TestAttack_ACME_18(t *testing.T) {
 	if z := c.prove(c.order("a.lab").Authorizations[0]); z.Status != "valid" {
 		t.Fatalf("%+v", z)
 	}
+
 	want := fmt.Sprintf("127.0.0.1:%d", h.web.port)
 	if got := d.all(); len(got) != 1 || got[0] != want || h.dns.Asked()["a.lab A"] != 1 {
 		t.Errorf("dialed %v after %d lookups", got, h.dns.Asked()["a.lab A"])
 	}
+
 	h.dns.Turns("b.lab", "127.0.0.1", "169.254.169.254")
 	h.web.with(func(w http.ResponseWriter, r *http.Request) {
 		http.Redirect(w, r, fmt.Sprintf("http://b.lab:%d/other", h.web.port), http.StatusFound)
@@ -219,9 +228,11 @@ func TestAttack_ACME_18(t *testing.T) {
 // Redirects: where they may lead.
 func TestRedirects(t *testing.T) {
 	t.Parallel()
+
 	h := newHouse(t)
 	var d dials
 	d.watch(h)
+
 	c := h.member()
 	own := fmt.Sprintf(":%d", h.web.port)
 	for name, target := range map[string]string{
@@ -236,15 +247,18 @@ func TestRedirects(t *testing.T) {
 			w.Header().Set("Location", target)
 			w.WriteHeader(http.StatusFound)
 		})
+
 		before := len(d.all())
 		if p := c.fails("a.lab"); kind(p) != "connection" && kind(p) != "dns" {
 			t.Errorf("%s: %+v", name, p)
 		}
+
 		hops := len(d.all()) - before
 		if name == "loop" && hops != 6 || name != "loop" && hops != 1 {
 			t.Errorf("%s: %d hops", name, hops)
 		}
 	}
+
 	h.web.with(func(w http.ResponseWriter, r *http.Request) {
 		if strings.HasPrefix(r.URL.Path, "/.well-known/") {
 			http.Redirect(w, r, "/moved?t="+r.URL.Path[len("/.well-known/acme-challenge/"):], http.StatusMovedPermanently)
@@ -254,6 +268,7 @@ func TestRedirects(t *testing.T) {
 		defer h.web.mu.Unlock()
 		io.WriteString(w, h.web.keys[r.URL.Query().Get("t")])
 	})
+
 	if z := c.prove(c.order("ok.lab").Authorizations[0]); z.Status != "valid" {
 		t.Errorf("%+v", z.Challenges[0].Error)
 	}
@@ -262,6 +277,7 @@ func TestRedirects(t *testing.T) {
 // Bodies that are endless, slow, compressed, or hold more than the key authorization.
 func TestAttack_ACME_20(t *testing.T) {
 	tier.Alone(t)
+
 	h := newHouse(t, func(c *acme.Config) { c.Validation.Timeout = await.Scaled(500 * time.Millisecond) })
 	c := h.member()
 	key := func(r *http.Request) string {
@@ -269,6 +285,7 @@ func TestAttack_ACME_20(t *testing.T) {
 		defer h.web.mu.Unlock()
 		return h.web.keys[strings.TrimPrefix(r.URL.Path, "/.well-known/acme-challenge/")]
 	}
+
 	var sent atomic.Int64
 	flood := func(w io.Writer, chunk string) {
 		for {
@@ -278,6 +295,7 @@ func TestAttack_ACME_20(t *testing.T) {
 			}
 		}
 	}
+
 	slow := func(w http.ResponseWriter, r *http.Request, b string) {
 		for i := range b {
 			select {
@@ -289,6 +307,7 @@ func TestAttack_ACME_20(t *testing.T) {
 			w.(http.Flusher).Flush()
 		}
 	}
+
 	raw := func(b string, more string) http.HandlerFunc {
 		return func(w http.ResponseWriter, r *http.Request) {
 			conn, _, err := w.(http.Hijacker).Hijack()
@@ -296,6 +315,7 @@ func TestAttack_ACME_20(t *testing.T) {
 				return
 			}
 			defer conn.Close()
+
 			_, _ = io.WriteString(conn, b)
 			if more != "" {
 				flood(conn, more)
@@ -304,6 +324,7 @@ func TestAttack_ACME_20(t *testing.T) {
 			}
 		}
 	}
+
 	for name, hook := range map[string]http.HandlerFunc{
 		"10 GB": func(w http.ResponseWriter, r *http.Request) {
 			w.Header().Set("Content-Length", "10737418240")
@@ -352,9 +373,11 @@ func TestAttack_ACME_20(t *testing.T) {
 // Tokens and ids have one alphabet; paths lead nowhere else.
 func TestAttack_ACME_21(t *testing.T) {
 	t.Parallel()
+
 	h := newHouse(t)
 	c := h.member()
 	token := regexp.MustCompile(`^[A-Za-z0-9_-]{43}$`)
+
 	seen := map[string]bool{}
 	for range 50 {
 		ch := c.authz(c.order("a.lab").Authorizations[0]).Challenges[0]
@@ -363,6 +386,7 @@ func TestAttack_ACME_21(t *testing.T) {
 		}
 		seen[ch.Token] = true
 	}
+
 	for _, id := range []string{
 		"..", "%2e%2e", "%2e%2e%2f", "%00", strings.Repeat("a", 4096), "AAAAAAAAAAAAAAAAAAAAAA", "'%20OR%201=1--", "a%0d%0aX:1",
 	} {
@@ -380,6 +404,7 @@ func TestAttack_ACME_21(t *testing.T) {
 // Nothing of a target's response is echoed.
 func TestAttack_ACME_22(t *testing.T) {
 	t.Parallel()
+
 	h := newHouse(t)
 	c := h.member()
 	const secret = "s3cr3t-of-an-internal-service"
@@ -413,6 +438,7 @@ func TestAttack_ACME_22(t *testing.T) {
 				t.Errorf("%s: %s", name, text)
 			}
 		}
+
 		plain(t, a.body)
 	}
 }
@@ -421,11 +447,13 @@ func TestAttack_ACME_22(t *testing.T) {
 // many slow targets does not keep others waiting.
 func TestAttack_ACME_31(t *testing.T) {
 	tier.Alone(t)
+
 	h := newHouse(t)
 	c := h.member()
 	o := c.order("a.lab")
 	z := c.authz(o.Authorizations[0])
 	c.provision(z.Challenges[0])
+
 	var running, most atomic.Int64
 	hold := make(chan struct{})
 	h.srv.OnDial(func(ctx context.Context, next func(context.Context, string, string) (net.Conn, error), addr string) (net.Conn, error) {
@@ -442,6 +470,7 @@ func TestAttack_ACME_31(t *testing.T) {
 		}
 		return next(ctx, "tcp", addr)
 	})
+
 	var wg sync.WaitGroup
 	for range 8 {
 		wg.Go(func() {
@@ -452,11 +481,13 @@ func TestAttack_ACME_31(t *testing.T) {
 			}
 		})
 	}
+
 	wg.Wait()
 	c.settle(o.Authorizations[0])
 	if n := h.web.conns.Load(); n != 1 {
 		t.Errorf("%d validations of one challenge", n)
 	}
+
 	slow := h.member()
 	var last string
 	for i := range 60 {
@@ -466,6 +497,7 @@ func TestAttack_ACME_31(t *testing.T) {
 		ch := slow.authz(last).Challenges[0]
 		wg.Go(func() { slow.post(ch.URL, header{}) })
 	}
+
 	began := time.Now()
 	h.member().ready("quick.lab")
 	await.Within(t, "the order of another account", time.Since(began), 3*time.Second)
@@ -473,6 +505,7 @@ func TestAttack_ACME_31(t *testing.T) {
 	if n := most.Load(); n > 32 {
 		t.Errorf("%d validations of one account at a time", n)
 	}
+
 	close(hold)
 	if z := slow.settle(last); z.Status != "invalid" {
 		t.Errorf("%+v", z)

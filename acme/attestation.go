@@ -29,10 +29,12 @@ func parseDevice(q *request, id Identifier) (san.Name, *Problem) {
 			Detail: "this provisioner certifies only devices; order one permanent-identifier and nothing else",
 		}
 	}
+
 	n, p := parseValue(san.Device, id.Value)
 	if p != nil {
 		return n, p
 	}
+
 	switch a := q.at.Attestation; {
 	case q.at.permits(q.account, n):
 		return n, nil
@@ -41,6 +43,7 @@ func parseDevice(q *request, id Identifier) (san.Name, *Problem) {
 	case !a.lists(n.Value):
 		return n, rejected("the provisioner does not let the device " + n.Value + " enrol; officers can add it to attestation.devices")
 	}
+
 	return n, rejected("the group of this account does not include the device " + n.Value + "; officers can add it to the group's devices")
 }
 
@@ -58,11 +61,13 @@ func (s *Server) answerAttestation(ctx context.Context, q *request, a Authz, c C
 	if err := q.env.object(&in); err != nil {
 		return nil, err
 	}
+
 	now := s.cfg.Now()
 	attested, err := in.verify(q, c, now)
 	if err == nil {
 		err = q.at.Attestation.checkDevice(attested, a.Name.Value)
 	}
+
 	steps := attestationSteps(attested, err)
 	var result audit.Projection = ChallengeValid{
 		ID:        c.ID,
@@ -77,6 +82,7 @@ func (s *Server) answerAttestation(ctx context.Context, q *request, a Authz, c C
 		cost := s.failureCost(ctx, PendingValidation{Account: a.Account, Provisioner: q.at.name})
 		result = ChallengeInvalid{ID: c.ID, Authz: a.ID, Steps: steps, Error: p, Cost: cost}
 	}
+
 	err = s.cfg.Ledger.Write(ctx, ChallengeProcessing{ID: c.ID, Authz: a.ID, Now: now}, result)
 	if err != nil && !errors.Is(err, audit.ErrConflict) { // in a conflict, another answer was first
 		return nil, fmt.Errorf("storing the result of an attestation: %w", err)
@@ -84,6 +90,7 @@ func (s *Server) answerAttestation(ctx context.Context, q *request, a Authz, c C
 	if _, c, err = s.ownChallenge(ctx, q); err != nil {
 		return nil, err
 	}
+
 	return challengeReply(q.at, c), nil
 }
 
@@ -96,10 +103,12 @@ func (in attestationResponse) verify(q *request, c Challenge, now time.Time) (*a
 	case in.Object == "":
 		return nil, errors.New("the response has no attObj; on Apple devices set Attest and HardwareBound to true")
 	}
+
 	object, err := decode64("attObj", in.Object)
 	if err != nil {
 		return nil, errors.New("attObj is not base64url without padding; update the client")
 	}
+
 	asked := attest.Challenge{Token: c.Token, KeyAuthorization: c.Token + "." + q.account.Thumbprint}
 	return attest.Verify(object, q.at.Attestation.Roots, asked, now)
 }
@@ -114,9 +123,11 @@ func (a *Attestation) checkDevice(r *attest.Result, ordered string) error {
 		return fmt.Errorf("the order is for %s, but the attestation is of %s; on Apple devices set ClientIdentifier to the serial number",
 			ordered, r.Identifiers[0])
 	}
+
 	if !a.accepts(r, ordered) {
 		return errors.New("the device is listed in the provisioner's attestation.deny under another of its identifiers")
 	}
+
 	return nil
 }
 
@@ -125,10 +136,12 @@ func attestationSteps(r *attest.Result, err error) []validation.Step {
 	if r == nil {
 		return nil
 	}
+
 	verdict := "accepted"
 	if err != nil {
 		verdict = "refused"
 	}
+
 	steps := []validation.Step{
 		{What: "root", Target: string(r.Format), Result: "SHA-256 " + r.Root},
 		{What: "key", Target: "SPKI", Result: "SHA-256 " + r.Key},
@@ -136,6 +149,7 @@ func attestationSteps(r *attest.Result, err error) []validation.Step {
 	if r.OS != "" {
 		steps = append(steps, validation.Step{What: "os", Target: "version", Result: r.OS})
 	}
+
 	return append(steps, validation.Step{What: "device", Target: strings.Join(r.Identifiers, " "), Result: verdict})
 }
 
@@ -171,6 +185,7 @@ func (s *Server) checkDeviceCSR(ctx context.Context, o Order, r *x509.Certificat
 	if err != nil {
 		return fmt.Errorf("reading authorizations: %w", err)
 	}
+
 	key, err := attest.KeyHash(r.PublicKey)
 	if err != nil {
 		return badCSR("%v", err)
@@ -178,6 +193,7 @@ func (s *Server) checkDeviceCSR(ctx context.Context, o Order, r *x509.Certificat
 	if attested := authzs[0].attested(); attested == nil || attested.Key != key {
 		return badCSR("the key of the CSR is not the one that the device attested; sign the CSR with that key")
 	}
+
 	device := o.Names[0]
 	asked := certprofile.CSR{CertificateRequest: r}
 	if err := asked.ReadNames(); err != nil {
@@ -186,11 +202,13 @@ func (s *Server) checkDeviceCSR(ctx context.Context, o Order, r *x509.Certificat
 	if slices.ContainsFunc(asked.Names, func(n san.Name) bool { return n != device }) {
 		return badCSR("the CSR asks for names that the attestation does not prove; leave subjectAltName out")
 	}
+
 	for _, a := range r.Subject.Names {
 		if (a.Type.Equal(oidCommonName) || a.Type.Equal(oidSerialNumber)) && a.Value != device.Value {
 			return badCSR("commonName and serialNumber in the subject of the CSR must be %s, or left out", device.Value)
 		}
 	}
+
 	return nil
 }
 

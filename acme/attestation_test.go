@@ -58,6 +58,7 @@ type enrolment struct {
 func (c *client) orderDevice(id string) *enrolment {
 	t := c.h.t
 	t.Helper()
+
 	e := &enrolment{client: c, deviceKey: newKey(t)}
 	a := c.post("/acme/new-order", identifiers(deviceID(id)))
 	a.into(t, 201, &e.order)
@@ -66,6 +67,7 @@ func (c *client) orderDevice(id string) *enrolment {
 	if z.Status != "pending" || z.Identifier != deviceID(id) || len(z.Challenges) != 1 || z.Challenges[0].Type != "device-attest-01" {
 		t.Fatalf("authorization: %+v", z)
 	}
+
 	e.challenge = z.Challenges[0]
 	return e
 }
@@ -116,6 +118,7 @@ func withOtherName(kind san.Kind, value string) x509.CertificateRequest {
 
 func TestDeviceEnrols(t *testing.T) {
 	t.Parallel()
+
 	h, _ := newDeviceHouse(t, forDevices(ourDevices))
 	c := h.member()
 	for i, request := range []x509.CertificateRequest{{}, {Subject: pkix.Name{CommonName: "MINE"}}, withOtherName(san.Device, "MINE")} {
@@ -126,6 +129,7 @@ func TestDeviceEnrols(t *testing.T) {
 		if done.Status != "valid" || done.Identifiers[0] != deviceID("MINE") {
 			t.Fatalf("order: %+v", done)
 		}
+
 		proofs := strings.Join(h.ca.order[i].Evidence.All("proof"), "\n")
 		for _, want := range []string{"device-attest-01", "device MINE, format apple", attest.Fingerprint(appleCA.Root), "OS 26.1"} {
 			if !strings.Contains(proofs, want) {
@@ -133,12 +137,14 @@ func TestDeviceEnrols(t *testing.T) {
 			}
 		}
 	}
+
 	byUDID := c.orderDevice("UDID-7")
 	byUDID.passes(asApple(byUDID, appleCA, "7")).finalize(x509.CertificateRequest{}).into(t, 200, new(order))
 }
 
 func TestNobodyGetsAnothersDevice(t *testing.T) {
 	t.Parallel()
+
 	h, _ := newDeviceHouse(t, forDevices(ourDevices))
 	for _, format := range []struct {
 		attest       attestation
@@ -193,6 +199,7 @@ func TestNobodyGetsAnothersDevice(t *testing.T) {
 			t.Errorf("another key: %s", p.Detail)
 		}
 	}
+
 	c := h.member()
 	lost := c.orderDevice("UDID-LAB-LOST")
 	lost.fails(t, asApple(lost, appleCA, "LAB-LOST"), "attestation.deny")
@@ -232,11 +239,13 @@ func TestWhichDevicesMayOrder(t *testing.T) {
 
 func TestDevicesMayBeWrittenAsListsPrintThem(t *testing.T) {
 	t.Parallel()
+
 	h, _ := newDeviceHouse(t, forDevices(`"devices": ["device:MINE", "Device:LAB-*"], "deny": ["device:LAB-0007"]`))
 	c := h.member()
 	c.orderDevice("MINE")
 	c.orderDevice("LAB-9")
 	c.post("/acme/new-order", identifiers(deviceID("LAB-0007"))).wants(t, 400, "rejectedIdentifier")
+
 	for _, name := range []string{"LAB-9", "device:LAB-9", "device:lab-9"} {
 		found, err := h.store.ACME().ACMESearchOrders(t.Context(), acme.OrderFilter{Name: name}, acme.Cursor{}, 10)
 		if err != nil || len(found) != 1 {
@@ -247,9 +256,11 @@ func TestDevicesMayBeWrittenAsListsPrintThem(t *testing.T) {
 
 func TestRefusedDeviceIsNamedWithItsReason(t *testing.T) {
 	t.Parallel()
+
 	h, _ := newDeviceHouse(t, `{"groups": {"one": {"devices": ["LAB-1"]}}, `+forDevices(ourDevices)[1:])
 	c := h.client()
 	c.enrol(h.binding(func(b *acme.Binding) { b.Group = "one" }))
+
 	for id, why := range map[string]string{
 		"STRANGER": "add it to attestation.devices", "LAB-LOST": "is denied", "LAB-2": "group's devices",
 	} {
@@ -280,6 +291,7 @@ func TestRefusedCSROfADeviceHasItsOwnRemedy(t *testing.T) {
 
 func TestPolicyIsCheckedAgainAfterAttestation(t *testing.T) {
 	t.Parallel()
+
 	h, policy := newDeviceHouse(t, "{}")
 	c := h.member()
 	for _, next := range []string{
@@ -298,9 +310,11 @@ func TestPolicyIsCheckedAgainAfterAttestation(t *testing.T) {
 
 func TestAttestationDoesNotEntitleToRevoke(t *testing.T) {
 	t.Parallel()
+
 	h, _ := newDeviceHouse(t, forDevices(ourDevices))
 	first, second := h.member().orderDevice("MINE"), h.member().orderDevice("MINE")
 	second.passes(asTPM(second, tpmCA, "MINE"))
+
 	var done order
 	first.passes(asApple(first, appleCA, "MINE")).finalize(x509.CertificateRequest{}).into(t, 200, &done)
 	revoke := map[string]string{"certificate": b64(leaf(t, first.post(done.Certificate, nil).body))}
@@ -312,6 +326,7 @@ func TestAttestationDoesNotEntitleToRevoke(t *testing.T) {
 
 func TestAttestationSettings(t *testing.T) {
 	t.Parallel()
+
 	also := func(member string) string { return "{" + member + ", " + forDevices(ourDevices)[1:] }
 	rooted := func(roots string) string { return `{"attestation": {"any_device": true, "roots": {` + roots + `}}}` }
 	for text, want := range map[string]string{

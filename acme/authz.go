@@ -31,6 +31,7 @@ func (s *Server) authzReply(at directory, a Authz) *reply {
 		Wildcard:   a.Name.Wildcard(),
 		Subdomains: a.Subdomains,
 	}
+
 	slices.SortFunc(a.Challenges, func(b, c Challenge) int { return rank(b) - rank(c) })
 	for _, c := range a.Challenges {
 		if c.Status == Pending && a.Status != Pending && a.Status != Deactivated { // only the attempted challenge is shown (§7.1.4)
@@ -38,10 +39,12 @@ func (s *Server) authzReply(at directory, a Authz) *reply {
 		}
 		obj.Challenges = append(obj.Challenges, challengeObjectOf(at, c))
 	}
+
 	rep := &reply{body: obj}
 	if obj.Status == Pending && slices.ContainsFunc(a.Challenges, func(c Challenge) bool { return c.Status == Processing }) {
 		rep.retryAfter = time.Second // RFC 8555 §7.5.1
 	}
+
 	return rep
 }
 
@@ -57,6 +60,7 @@ func (s *Server) authz(ctx context.Context, q *request) (*reply, error) {
 	if q.asGet() {
 		return s.authzReply(q.at, a), nil
 	}
+
 	var in struct {
 		Status Status `json:"status"`
 	}
@@ -69,6 +73,7 @@ func (s *Server) authz(ctx context.Context, q *request) (*reply, error) {
 	if now := a.At(s.cfg.Now()); now != Pending && now != Valid {
 		return nil, malformed("the authorization is %s; only a pending or valid one can be deactivated", now)
 	}
+
 	id := identifier(a.Name)
 	why := problem(http.StatusForbidden, Unauthorized, "the authorization for a name of the order was deactivated; make a new order")
 	why.Subproblems = []*Problem{{Type: Unauthorized, Detail: "the authorization was deactivated", Identifier: &id}}
@@ -78,6 +83,7 @@ func (s *Server) authz(ctx context.Context, q *request) (*reply, error) {
 	if a, err = s.ownAuthz(ctx, q); err != nil {
 		return nil, err
 	}
+
 	return s.authzReply(q.at, a), nil
 }
 

@@ -58,15 +58,18 @@ func noBinding(text jsontext.Value) bool {
 	if text == nil || json.Unmarshal(text, &one) == nil {
 		return one == ""
 	}
+
 	var members map[string]string
 	if json.Unmarshal(text, &members) != nil {
 		return false
 	}
+
 	for _, v := range members {
 		if v != "" {
 			return false
 		}
 	}
+
 	return true
 }
 

@@ -38,9 +38,11 @@ func (c *client) bind(b acme.Binding, head header, payload []byte) header {
 			delete(all, k)
 		}
 	}
+
 	if payload == nil {
 		payload = jwk(c.key.Public())
 	}
+
 	text, _ := json.Marshal(all)
 	p, body := b64(text), b64(payload)
 	m := hmac.New(sha256.New, b.Key)
@@ -59,8 +61,10 @@ func (c *client) enrol(b acme.Binding) {
 
 func TestAttack_ACME_09(t *testing.T) {
 	t.Parallel()
+
 	h := newHouse(t, with(printers))
 	h.client().post("/acme/new-account", header{}).wants(t, 403, "externalAccountRequired")
+
 	good := h.binding(nil)
 	wrongKey := good
 	wrongKey.Key = make([]byte, 32)
@@ -68,9 +72,11 @@ func TestAttack_ACME_09(t *testing.T) {
 	if err := h.ledger.Write(t.Context(), acme.RevokeBinding{ID: revoked.ID, At: h.clock.now()}); err != nil {
 		t.Fatal(err)
 	}
+
 	foreign := h.binding(nil)
 	foreign.ID = "AAAAAAAAAAAAAAAAAAAAAA"
 	h.clock.advance(2 * time.Second)
+
 	for name, c := range map[string]struct {
 		b       acme.Binding
 		head    header
@@ -94,9 +100,11 @@ func TestAttack_ACME_09(t *testing.T) {
 			cl.post("/acme/new-account", header{"externalAccountBinding": cl.bind(c.b, c.head, c.payload)}).wants(t, c.status, c.kind)
 		})
 	}
+
 	for _, bad := range []any{"x", header{"protected": "x"}, []any{}, 1} {
 		h.client().post("/acme/new-account", header{"externalAccountBinding": bad}).wants(t, 400, "malformed")
 	}
+
 	var won atomic.Int64
 	var all sync.WaitGroup
 	for range 50 {
@@ -110,10 +118,12 @@ func TestAttack_ACME_09(t *testing.T) {
 			}
 		})
 	}
+
 	all.Wait()
 	if won.Load() != 1 {
 		t.Errorf("%d accounts with a binding for one", won.Load())
 	}
+
 	many := h.binding(func(b *acme.Binding) { b.Reusable = true })
 	h.client().enrol(many)
 	h.client().enrol(many)
@@ -126,11 +136,13 @@ func TestAttack_ACME_09(t *testing.T) {
 // an order that is ready.
 func TestPreapproved(t *testing.T) {
 	t.Parallel()
+
 	text := printers
 	h := newHouse(t, withText(&text))
 	c, outsider := h.client(), h.client()
 	c.enrol(h.binding(func(b *acme.Binding) { b.Group = "printers" }))
 	outsider.enrol(h.binding(nil))
+
 	for name, status := range map[string]string{
 		"a.hall.print.lab": "ready", "hall.print.lab": "ready", "*.hall.print.lab": "ready", "10.7.7.1": "ready", "b.print.lab": "pending",
 		"10.7.1.1": "pending",
@@ -139,15 +151,18 @@ func TestPreapproved(t *testing.T) {
 			t.Errorf("%s: %+v", name, o)
 		}
 	}
+
 	c.post("/acme/new-order", dnsNames("c.lab")).wants(t, 400, "rejectedIdentifier")
 	if o := outsider.order("a.hall.print.lab"); o.Status != "pending" {
 		t.Errorf("who is in no group: %+v", o)
 	}
+
 	o := c.order("a.hall.print.lab")
 	c.post(o.Finalize, csrFor(t, "a.hall.print.lab")).into(t, 200, &o)
 	if o.Status != "valid" || !strings.Contains(evidence(h.ca.order[0].Evidence), "approved beforehand for group printers") {
 		t.Errorf("%+v %s", o, evidence(h.ca.order[0].Evidence))
 	}
+
 	late := c.order("b.hall.print.lab")
 	text = strings.Replace(printers, `"hall.print.lab", `, "", 1)
 	c.post(late.Finalize, csrFor(t, "b.hall.print.lab")).wants(t, 403, "rejectedIdentifier")
@@ -166,6 +181,7 @@ func evidence(e audit.Evidence) (out string) {
 // A name can be proved before there is an order, including its subdomains.
 func TestPreauthorization(t *testing.T) {
 	t.Parallel()
+
 	h := newHouse(t, with(`{"subdomains": true}`), func(c *acme.Config) { c.MaxOpenOrders = 3 })
 	c := h.member()
 	ask := func(name string, subdomains bool) answer {
@@ -180,6 +196,7 @@ func TestPreauthorization(t *testing.T) {
 	if o := c.order("a.lab"); o.Status != "ready" {
 		t.Errorf("%+v", o)
 	}
+
 	a = ask("zone.lab", true)
 	c.proveByDNS(a.header.Get("Location"))
 	if o := c.order("x.y.zone.lab"); o.Status != "ready" {
@@ -187,6 +204,7 @@ func TestPreauthorization(t *testing.T) {
 	}
 	ask("*.lab.lab", false).wants(t, 400, "malformed")
 	ask("com", false).wants(t, 403, "rejectedIdentifier")
+
 	ask("c.lab", false).into(t, 201, &z)
 	ask("d.lab", false).limited(t)
 	h.clock.advance(40 * 24 * time.Hour)
@@ -198,6 +216,7 @@ func TestPreauthorization(t *testing.T) {
 // Clients that always write the member, like the Go client of eggsampler, have no binding.
 func TestEmptyBinding(t *testing.T) {
 	t.Parallel()
+
 	h := newHouse(t)
 	closed := newHouse(t, with(`{"external_account_required": true}`))
 	for _, empty := range []string{`null`, `""`, `{}`, `{"protected": "", "payload": "", "signature": ""}`} {
@@ -208,6 +227,7 @@ func TestEmptyBinding(t *testing.T) {
 		}
 		closed.client().post("/acme/new-account", `{"externalAccountBinding": `+empty+`}`).wants(t, 403, "externalAccountRequired")
 	}
+
 	for _, some := range []string{`"x"`, `[]`, `1`, `{"protected": "", "payload": "e30", "signature": ""}`, `{"protected": {}}`} {
 		h.client().post("/acme/new-account", `{"externalAccountBinding": `+some+`}`).wants(t, 400, "malformed")
 	}

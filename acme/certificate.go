@@ -14,6 +14,7 @@ func (s *Server) certificate(ctx context.Context, q *request) (*reply, error) {
 	if err := mustBeGet(q); err != nil {
 		return nil, err
 	}
+
 	o, err := s.ownOrder(ctx, q)
 	if err != nil {
 		return nil, err
@@ -21,16 +22,19 @@ func (s *Server) certificate(ctx context.Context, q *request) (*reply, error) {
 	if o.Status != Valid {
 		return nil, problem(http.StatusNotFound, Malformed, "the order is %s and has no certificate", o.At(s.cfg.Now()))
 	}
+
 	c, fresh := s.issued.Peek(o.Serial)
 	if fresh {
 		s.issued.Remove(o.Serial)
 	} else if c, err = s.cfg.Authority.Certificate(ctx, o.Serial); err != nil {
 		return nil, fmt.Errorf("reading certificate: %w", err)
 	}
+
 	chains, err := s.cfg.Authority.Chains(c.Issuer)
 	if err != nil || len(chains) == 0 { // a former issuer
 		chains = [][][]byte{c.Chain}
 	}
+
 	nth := 0
 	if text := q.http.URL.Query().Get("chain"); text != "" {
 		if nth, err = strconv.Atoi(text); err != nil || nth < 0 || nth >= len(chains) {
@@ -38,16 +42,19 @@ func (s *Server) certificate(ctx context.Context, q *request) (*reply, error) {
 				"the certificate has %d chains; follow the Link headers with rel=\"alternate\"", len(chains))
 		}
 	}
+
 	rep := &reply{contentType: "application/pem-certificate-chain"}
 	for i := range chains {
 		if i != nth {
 			rep.links = append(rep.links, "<"+q.at.url("/certificate/%s?chain=%d", o.ID, i)+`>;rel="alternate"`)
 		}
 	}
+
 	var body []byte
 	for _, der := range append([][]byte{c.DER}, chains[nth]...) {
 		body = append(body, pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: der})...)
 	}
+
 	rep.body = body
 	return rep, nil
 }

@@ -56,6 +56,7 @@ func (s *Server) challenge(ctx context.Context, q *request) (*reply, error) {
 	if q.asGet() || c.Status != Pending {
 		return challengeReply(q.at, c), nil
 	}
+
 	if err := q.env.object(&struct{}{}); err != nil {
 		return nil, err
 	}
@@ -68,12 +69,14 @@ func (s *Server) challenge(ctx context.Context, q *request) (*reply, error) {
 	if a.Name.Kind == san.Device { // device-attest-01 is its only challenge
 		return s.answerAttestation(ctx, q, a, c)
 	}
+
 	source := sourceOf(q.http)
 	if !s.work.reserve(a.Account, source) {
 		p := problem(http.StatusServiceUnavailable, RateLimited, "too many validations are queued; try again later")
 		p.retryAfter = retrySoon
 		return nil, p
 	}
+
 	late := &lateStart{start: ChallengeProcessing{ID: c.ID, Authz: a.ID, Now: s.cfg.Now()}}
 	finished, taken := s.work.start(PendingValidation{
 		Challenge:   c,
@@ -84,19 +87,23 @@ func (s *Server) challenge(ctx context.Context, q *request) (*reply, error) {
 		source:      source,
 		late:        late,
 	})
+
 	select {
 	case <-finished:
 	case <-time.After(settleTime):
 	case <-ctx.Done():
 	}
+
 	if taken {
 		if err := late.write(ctx, s.cfg.Ledger); err != nil && !errors.Is(err, audit.ErrConflict) {
 			return nil, fmt.Errorf("storing the start of a validation: %w", err)
 		}
 	}
+
 	if _, c, err = s.ownChallenge(ctx, q); err != nil {
 		return nil, err
 	}
+
 	return challengeReply(q.at, c), nil
 }
 
@@ -112,6 +119,7 @@ func (s *Server) ownChallenge(ctx context.Context, q *request) (Authz, Challenge
 			}
 		}
 	}
+
 	return Authz{}, Challenge{}, noSuch("challenge")
 }
 

@@ -36,10 +36,12 @@ func TestConformanceTable(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	page, err := os.ReadFile("../docs/reference/acme-conformance.md")
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	line := regexp.MustCompile(`^\| \d+(\.\d+){0,3} \| (MUST|MUST NOT|SHOULD|SHOULD NOT) \| \S.{9,} \| (Test\w+(?:, Test\w+)*) \|$`)
 	rows, rfc := map[string]int{}, ""
 	for i, text := range strings.Split(string(page), "\n") {
@@ -49,18 +51,21 @@ func TestConformanceTable(t *testing.T) {
 		if !strings.HasPrefix(text, "|") || strings.HasPrefix(text, "| § ") || strings.HasPrefix(text, "| --- ") {
 			continue
 		}
+
 		rows[rfc]++
 		m := line.FindStringSubmatch(text)
 		if m == nil {
 			t.Errorf("line %d must be like | 7.1.2 | MUST | what | TestName |: %s", i+1, text)
 			continue
 		}
+
 		for _, name := range strings.Split(m[3], ", ") {
 			if !tests[name] {
 				t.Errorf("line %d: there is no %s", i+1, name)
 			}
 		}
 	}
+
 	for _, rfc := range []string{"RFC 8555", "RFC 8737", "RFC 8738", "RFC 9773", "RFC 9444"} {
 		if rows[rfc] == 0 {
 			t.Errorf("nothing of %s", rfc)
@@ -71,11 +76,13 @@ func TestConformanceTable(t *testing.T) {
 // Unsigned requests get the directory and nonces, and nothing else; signed ones may fetch these too.
 func TestUnsignedRequests(t *testing.T) {
 	t.Parallel()
+
 	h := newHouse(t)
 	c := h.member()
 	o := c.ready("a.lab")
 	challenge := c.authz(o.Authorizations[0]).Challenges[0].URL
 	c.post(o.Finalize, csrFor(t, "a.lab")).into(t, 200, &o)
+
 	get := func(r *http.Request) { r.Method = http.MethodGet }
 	for _, url := range []string{c.kid, c.kid + "/orders", o.url, o.Finalize, o.Authorizations[0], challenge, o.Certificate,
 		h.url + "/acme/new-account", h.url + "/acme/new-order", h.url + "/acme/new-authz", h.url + "/acme/key-change",
@@ -85,6 +92,7 @@ func TestUnsignedRequests(t *testing.T) {
 			t.Errorf("%s: Allow %q", url, a.header.Get("Allow"))
 		}
 	}
+
 	for path, status := range map[string]int{"/acme/directory": 200, "/acme/new-nonce": 204} {
 		signed, plain := c.post(path, nil), c.send(h.url+path, nil, get)
 		if status == 200 && !strings.Contains(string(plain.body), `"renewalInfo":"`+h.url+`/acme/renewal-info"`) {
@@ -103,6 +111,7 @@ func TestUnsignedRequests(t *testing.T) {
 // An account has what the client may set, and nothing that the server does not know.
 func TestAccountObject(t *testing.T) {
 	t.Parallel()
+
 	const terms = "https://ca.example/terms/2"
 	h := newHouse(t, with(printers), func(c *acme.Config) { c.TermsOfService = terms })
 	c := h.client()
@@ -117,11 +126,13 @@ func TestAccountObject(t *testing.T) {
 		!strings.Contains(strings.Join(a.header.Values("Link"), ""), "<"+terms+`>;rel="terms-of-service"`) {
 		t.Errorf("%v %s", a.header, a.body)
 	}
+
 	wish["termsOfServiceAgreed"] = true
 	var got header
 	a = c.post("/acme/new-account", wish)
 	a.into(t, 201, &got)
 	c.kid = a.header.Get("Location")
+
 	want := header{
 		"status": "valid", "contact": []any{"mailto:a@b.c"}, "termsOfServiceAgreed": true, "orders": c.kid + "/orders",
 		"externalAccountBinding": bound,
@@ -129,12 +140,14 @@ func TestAccountObject(t *testing.T) {
 	if !reflect.DeepEqual(got, want) {
 		t.Errorf("%v instead of %v", got, want)
 	}
+
 	delete(want, "externalAccountBinding")
 	got = nil
 	c.post(c.kid, header{"orders": "x", "termsOfServiceAgreed": false, "status": "revoked", "surprise": 1}).into(t, 200, &got)
 	if !reflect.DeepEqual(got, want) {
 		t.Errorf("%v instead of %v", got, want)
 	}
+
 	var dir struct {
 		Meta struct {
 			TermsOfService          string
@@ -150,6 +163,7 @@ func TestAccountObject(t *testing.T) {
 // its certificates.
 func TestNewKeyOfAccount(t *testing.T) {
 	t.Parallel()
+
 	h := newHouse(t)
 	c := h.member()
 	ready, pending := c.ready("ready.lab"), c.order("pending.lab")
@@ -157,12 +171,14 @@ func TestNewKeyOfAccount(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	link := h.url + "/acme/key-change"
 	inner := sign(next, header{"alg": "EdDSA", "url": link, "jwk": jwk(next.Public())},
 		body(header{"account": c.kid, "oldKey": jwk(c.key.Public())}))
 	if a := c.post(link, inner); a.status != 200 {
 		t.Fatalf("%d %s", a.status, a.body)
 	}
+
 	c.key = next
 	c.prove(pending.Authorizations[0])
 	for name, o := range map[string]order{"ready.lab": ready, "pending.lab": pending} {
@@ -170,9 +186,11 @@ func TestNewKeyOfAccount(t *testing.T) {
 			t.Errorf("%+v", o)
 		}
 	}
+
 	c.post(c.kid, header{"status": "deactivated"})
 	h.ca.mu.Lock()
 	defer h.ca.mu.Unlock()
+
 	for serial, cert := range h.ca.issued {
 		if cert.Revoked != nil {
 			t.Errorf("%s was revoked", serial)
@@ -183,15 +201,18 @@ func TestNewKeyOfAccount(t *testing.T) {
 // The largest request there is changes one ML-DSA-87 key for another. The new key orders, and the old one is refused.
 func TestMLDSAAccount(t *testing.T) {
 	t.Parallel()
+
 	h := newHouse(t)
 	c := h.member()
 	link := h.url + "/acme/key-change"
+
 	var previous crypto.Signer
 	for range 2 {
 		next, err := mldsa.GenerateKey(mldsa.MLDSA87())
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		inner := sign(next, header{"alg": "ML-DSA-87", "url": link, "jwk": jwk(next.Public())},
 			body(header{"account": c.kid, "oldKey": jwk(c.key.Public())}))
 		if a := c.post(link, inner); a.status != 200 {
@@ -199,6 +220,7 @@ func TestMLDSAAccount(t *testing.T) {
 		}
 		previous, c.key = c.key, next
 	}
+
 	c.ready("pq.lab")
 	c.key = previous
 	if a := c.post(c.kid, header{}); a.status < 400 {
@@ -295,6 +317,7 @@ func TestErrorTypes(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	registered := " accountDoesNotExist alreadyReplaced alreadyRevoked badCSR badNonce badPublicKey badRevocationReason " +
 		"badSignatureAlgorithm caa compound connection dns externalAccountRequired incorrectResponse invalidContact malformed " +
 		"orderNotReady rateLimited rejectedIdentifier serverInternal tls unauthorized unsupportedContact unsupportedIdentifier " +
@@ -305,6 +328,7 @@ func TestErrorTypes(t *testing.T) {
 			t.Errorf("%s is not registered", m[1])
 		}
 	}
+
 	if len(all) != len(strings.Fields(registered)) {
 		t.Errorf("%d types", len(all))
 	}
@@ -313,25 +337,30 @@ func TestErrorTypes(t *testing.T) {
 // A credential for one interface works for no other: a binding's key, bearer tokens, names of policies.
 func TestAttack_ACME_27(t *testing.T) {
 	t.Parallel()
+
 	two := printers
 	h := newHouse(t, withText(&two))
 	b := h.binding(func(b *acme.Binding) { b.Reusable = true })
 	c := h.client()
 	there := h.url + "/acme/web/new-account"
+
 	// of another provisioner
 	c.post(there, header{"externalAccountBinding": c.bind(b, header{"url": there}, nil)}).wants(t, 401, "unauthorized")
 	c.post("/acme/new-account", header{"externalAccountBinding": header{"kid": b.ID, "key": b64(b.Key)}}).wants(t, 400, "malformed")
+
 	for _, bearer := range []string{"Bearer " + b64(b.Key), "Bearer " + b.ID, "Basic " + b64([]byte(b.ID+":"+b64(b.Key)))} {
 		text := body(sign(c.key, c.header(h.url+"/acme/new-account"), []byte("{}")))
 		c.send(h.url+"/acme/new-account", text, func(r *http.Request) { r.Header.Set("Authorization", bearer) }).
 			wants(t, 403, "externalAccountRequired")
 	}
+
 	for _, kid := range []string{b.ID, h.url + "/acme/account/" + b.ID, "default", "printers", h.url + "/acme/directory"} {
 		c.kid = kid
 		c.post("/acme/new-order", dnsNames("a.lab")).wants(t, 400, "accountDoesNotExist")
 		mac := c.bind(b, header{"kid": kid, "nonce": c.nonce(), "url": h.url + "/acme/new-order"}, body(dnsNames("a.lab")))
 		c.send(h.url+"/acme/new-order", body(mac)).wants(t, 400, "badSignatureAlgorithm")
 	}
+
 	c.kid = ""
 	c.enrol(b)
 	for _, profile := range []string{"default", "printers", "tls-server", b.ID} { // tls-server is the provisioner's, but not offered
@@ -339,6 +368,7 @@ func TestAttack_ACME_27(t *testing.T) {
 		wish["profile"] = profile
 		c.post("/acme/new-order", wish).wants(t, 400, "invalidProfile")
 	}
+
 	if h.ca.prepared.Load() != 0 {
 		t.Error("a certificate was prepared")
 	}
@@ -347,6 +377,7 @@ func TestAttack_ACME_27(t *testing.T) {
 // Challenges that nobody offered or knows, and odd answers, prove nothing and break nothing.
 func TestAttack_ACME_28(t *testing.T) {
 	t.Parallel()
+
 	provisioner := `{}`
 	h := newHouse(t, withText(&provisioner))
 	c := h.member()
@@ -355,9 +386,11 @@ func TestAttack_ACME_28(t *testing.T) {
 	for _, odd := range []string{`[]`, `null`, `"x"`, `5`, `{`, `{}{}`, `{"a":1,"a":2}`, "\xa0", "\x80"} {
 		c.post(first.URL, odd).wants(t, 400, "malformed")
 	}
+
 	for _, path := range []string{"device-attest-01", "AAAAAAAAAAAAAAAAAAAAAA", first.Token, ""} {
 		c.post("/acme/challenge/"+path, header{}).wants(t, 404, "unauthorized")
 	}
+
 	// A type that this version does not know, as another one may have left it.
 	account := strings.TrimPrefix(c.kid, h.url+"/acme/account/")
 	one := func(n string) string { return strings.Repeat(n, 21) + "A" }
@@ -377,11 +410,13 @@ func TestAttack_ACME_28(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		c.post("/acme/challenge/"+challenge, json.RawMessage(odd))
 		if z := c.settle(h.url + "/acme/authz/" + authz); z.Status != "invalid" || kind(*z.Challenges[0].Error) != "unauthorized" {
 			t.Errorf("%s: %+v", odd, z)
 		}
 	}
+
 	provisioner = `{"challenges": ["dns-01"]}` // http-01 is not offered any more
 	if z := c.prove(o.Authorizations[0]); z.Status != "invalid" || h.web.conns.Load() != 0 {
 		t.Errorf("%+v", z)

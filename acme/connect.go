@@ -98,6 +98,7 @@ func BindingLines(s connect.Site, b Binding, domains []string) []connect.Recipe 
 	certbot := "REQUESTS_CA_BUNDLE=" + connect.RootFile +
 		" certbot certonly --non-interactive --agree-tos --register-unsafely-without-email" +
 		" --standalone --server " + directory + " --eab-kid=" + b.ID + " --eab-hmac-key=" + key + " -d " + host
+
 	lego := " --server " + directory + " --accept-tos --email web@example.internal --http --domains " + host + " --eab"
 	lego5, lego4 := lego+" --eab.kid="+b.ID+" --eab.hmac="+key, lego+" --kid="+b.ID+" --hmac="+key
 	if s.HTTP01Port != 0 && s.HTTP01Port != 80 {
@@ -106,9 +107,11 @@ func BindingLines(s connect.Site, b Binding, domains []string) []connect.Recipe 
 		lego5 += " --http.address :" + port
 		lego4 += " --http.port :" + port
 	}
+
 	if s.DevDir != "" { // as an ordinary user
 		certbot += " --config-dir certbot/config --work-dir certbot/work --logs-dir certbot/logs"
 	}
+
 	return []connect.Recipe{
 		connect.NewRecipe("certbot", "certbot", s.Bootstrap(), certbot),
 		connect.NewRecipe("lego5", "lego 5", s.Bootstrap(), "LEGO_CA_CERTIFICATES="+connect.RootFile+" lego run"+lego5),
@@ -132,5 +135,6 @@ func exampleHost(s connect.Site, domains []string) string {
 	case s.DevDir != "":
 		return "demo.localhost"
 	}
+
 	return `"$(hostname -f)"`
 }

@@ -65,6 +65,7 @@ func (p *Provisioner) checkAttestation() error {
 		}
 		return nil
 	}
+
 	otherChallenge := slices.ContainsFunc(p.Challenges, func(m validation.Method) bool { return m != validation.DeviceAttest01 })
 	switch {
 	case otherChallenge || p.Names.limitsHosts() || slices.ContainsFunc(groups, Group.limitsHosts):
@@ -75,12 +76,14 @@ func (p *Provisioner) checkAttestation() error {
 		return errors.New("attestation: either list in devices which ones may enrol, or set any_device to true; an attestation " +
 			"shows that a device is genuine, not that it is yours")
 	}
+
 	for format, roots := range a.Roots {
 		if !slices.Contains(attest.Formats, format) || len(roots.Certificates) == 0 {
 			return fmt.Errorf("attestation.roots: %s is not a supported format, or has no roots; allowed: apple, tpm",
 				quote(string(format)))
 		}
 	}
+
 	return errors.Join(a.Devices.check("attestation.devices"), a.Deny.check("attestation.deny"))
 }
 
@@ -127,6 +130,7 @@ func (a *Attestation) checkProfile(profile *certprofile.Profile, limits []*certp
 		return fmt.Errorf("profile %s is not for devices; name attested-device, or one with the kind device and subject.common_name any",
 			profile.Name)
 	}
+
 	isDevice := func(r certprofile.NameRule) bool { return r.Kind == san.Device }
 	for _, c := range append(slices.Clip(limits), &profile.Names.Constraints) {
 		// The constraints of a certificate say nothing about other kinds; those of a profile refuse them.
@@ -135,6 +139,7 @@ func (a *Attestation) checkProfile(profile *certprofile.Profile, limits []*certp
 			return fmt.Errorf("profile %s or its issuer permits only names of other kinds than device", profile.Name)
 		}
 	}
+
 	return nil
 }
 
@@ -145,12 +150,14 @@ func (a *Attestation) Warnings(provisioner string, earlier *Attestation, now tim
 		out = append(out, fmt.Sprintf("provisioner %s lets any device enrol that its roots vouch for, no matter who owns it; "+
 			"Apple's root vouches for every Apple device in the world", provisioner))
 	}
+
 	for _, entry := range a.Devices {
 		if start, open := readEntry(entry); open {
 			out = append(out, fmt.Sprintf("provisioner %s lets any device enrol whose identifier begins with %s, no matter who owns it",
 				provisioner, start))
 		}
 	}
+
 	for _, format := range attest.Formats {
 		for _, root := range a.Roots[format].Certificates {
 			isNew := earlier == nil || !earlier.Roots[format].Has(attest.Fingerprint(root))
@@ -160,5 +167,6 @@ func (a *Attestation) Warnings(provisioner string, earlier *Attestation, now tim
 			}
 		}
 	}
+
 	return out
 }

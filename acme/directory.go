@@ -83,10 +83,12 @@ func (ds *directories) byName(ctx context.Context, name string) (directory, erro
 	if name != DefaultProvisioner {
 		below = "/" + name
 	}
+
 	d := directory{name: name, base: ds.base + below}
 	for _, a := range ds.earlier {
 		d.earlier = append(d.earlier, a.base+below)
 	}
+
 	var err error
 	d.Provisioner, err = ds.provisioner(ctx, name)
 	return d, err
@@ -115,6 +117,7 @@ func (ds *directories) object(d directory) ([]byte, error) {
 		ExternalAccount bool              `json:"externalAccountRequired,omitzero"`
 		Subdomains      bool              `json:"subdomainAuthAllowed,omitzero"` // RFC 9444 §4.4
 	}
+
 	return json.Marshal(struct {
 		NewNonce    string `json:"newNonce"`
 		NewAccount  string `json:"newAccount"`

@@ -112,6 +112,7 @@ func (d *dispatcher) tidy(account string) {
 func (d *dispatcher) start(v PendingValidation) (finished <-chan struct{}, taken bool) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
+
 	l := d.lane(v.Account)
 	l.reserved--
 	if ch, ok := d.flying[v.Challenge.Authz]; ok {
@@ -119,6 +120,7 @@ func (d *dispatcher) start(v PendingValidation) (finished <-chan struct{}, taken
 		d.tidy(v.Account)
 		return ch, false
 	}
+
 	ch := make(chan struct{})
 	d.flying[v.Challenge.Authz] = ch
 	l.queue = append(l.queue, v)
@@ -144,6 +146,7 @@ func (d *dispatcher) pump() {
 			next++
 			continue
 		}
+
 		d.turn = slices.Delete(d.turn, next, next+1)
 		l.queue = l.queue[1:]
 		l.queued = false
@@ -162,8 +165,10 @@ func (d *dispatcher) runOne(v PendingValidation) {
 			d.again()
 		}
 	}()
+
 	d.mu.Lock()
 	defer d.mu.Unlock()
+
 	l := d.lanes[v.Account]
 	l.running--
 	d.occupy(v.source, -1)

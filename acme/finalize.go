@@ -32,9 +32,11 @@ type flights struct {
 func (f *flights) enter(id string) (leave func(), busy <-chan struct{}) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
+
 	if ch, ok := f.m[id]; ok {
 		return nil, ch
 	}
+
 	ch := make(chan struct{})
 	f.m[id] = ch
 	return func() {
@@ -59,10 +61,12 @@ func (s *Server) finalize(ctx context.Context, q *request) (*reply, error) {
 	if err := q.env.object(&in); err != nil {
 		return nil, err
 	}
+
 	der, err := decode64("csr", in.CSR)
 	if err != nil {
 		return nil, err
 	}
+
 	o, err := s.ownOrder(ctx, q)
 	if err != nil {
 		return nil, err
@@ -70,45 +74,54 @@ func (s *Server) finalize(ctx context.Context, q *request) (*reply, error) {
 	if err := s.readyOrder(o); err != nil {
 		return nil, err
 	}
+
 	cost := s.limits.finalizeCost(q)
 	if err := s.limits.check(ctx, cost); err != nil {
 		return nil, err
 	}
+
 	for {
 		leave, busy := s.issuing.enter(o.ID)
 		if busy == nil {
 			defer leave()
 			break
 		}
+
 		select {
 		case <-busy:
 		case <-ctx.Done():
 			return nil, ctx.Err()
 		}
+
 		if o, err = s.ownOrder(ctx, q); err != nil || o.Status != Ready {
 			return s.orderOr(q.at, o, err)
 		}
 	}
+
 	if o, err = s.ownOrder(ctx, q); err != nil || o.Status != Ready { // it may have changed while we waited
 		return s.orderOr(q.at, o, err)
 	}
 	if err := s.checkCSR(ctx, q.key, o, der); err != nil {
 		return nil, withDevice(err, o)
 	}
+
 	detached, cancel := context.WithTimeout(context.WithoutCancel(ctx), issueTime)
 	defer cancel()
+
 	settled := false
 	defer func() {
 		if !settled { // a panic: what it left in processing is resumed
 			s.markLeftover(o.ID, "")
 		}
 	}()
+
 	serial, failed := s.issue(detached, o, der, clientOf(q.http))
 	settled = true
 	if failed == nil {
 		o.Status = Issued.Order.To
 		return s.orderReply(q.at, 0, o), nil
 	}
+
 	// Where did it stop? The order shows: before step 2 it is still ready.
 	after, err := s.ownOrder(detached, q)
 	switch {
@@ -127,6 +140,7 @@ func (s *Server) finalize(ctx context.Context, q *request) (*reply, error) {
 		return nil, problem(http.StatusForbidden, Unauthorized,
 			"the account or an authorization of the order is no longer valid; create a new order")
 	}
+
 	if p, internal := problemFor(failed); !internal && p.Status < http.StatusInternalServerError {
 		if noCSRHelps(failed) {
 			if err := s.cfg.Ledger.Write(detached, OrderInvalid{ID: o.ID, Error: p}); err != nil && !errors.Is(err, audit.ErrConflict) {
@@ -137,6 +151,7 @@ func (s *Server) finalize(ctx context.Context, q *request) (*reply, error) {
 			s.cfg.Log.Warn("acme: a refused finalization was not counted", "order", o.ID, "err", err)
 		}
 	}
+
 	return nil, withDevice(failed, o)
 }
 
@@ -182,6 +197,7 @@ func (s *Server) issue(ctx context.Context, o Order, csr []byte, client string) 
 	if err != nil {
 		return "", err
 	}
+
 	var p Prepared
 	var c *ca.Certificate
 	for try := 0; ; try++ {
@@ -200,6 +216,7 @@ func (s *Server) issue(ctx context.Context, o Order, csr []byte, client string) 
 		if err != nil {
 			return "", fmt.Errorf("preparing certificate: %w", err)
 		}
+
 		c, err = s.cfg.Authority.Issue(ctx, p, ca.Projections{
 			Intent: []audit.Projection{
 				OrderProcessing{ID: o.ID, Account: o.Account, CSR: csr, Serial: p.Serial(), Old: o.Serial, Now: s.cfg.Now()},
@@ -210,9 +227,11 @@ func (s *Server) issue(ctx context.Context, o Order, csr []byte, client string) 
 			break
 		}
 	}
+
 	if err != nil {
 		return p.Serial(), fmt.Errorf("issuing certificate: %w", err)
 	}
+
 	s.issued.Add(p.Serial(), c)
 	return p.Serial(), nil
 }
@@ -226,6 +245,7 @@ func (s *Server) evidence(ctx context.Context, at directory, o Order) (audit.Evi
 	if err != nil {
 		return nil, fmt.Errorf("reading authorizations: %w", err)
 	}
+
 	e := audit.Evidence{{Name: "request", Value: "ACME finalize (RFC 8555)"}, {Name: "order", Value: o.ID},
 		{Name: "account", Value: o.Account}}
 	account, err := s.cfg.Storage.Accounts.ACMEAccount(ctx, o.Account)
@@ -235,10 +255,12 @@ func (s *Server) evidence(ctx context.Context, at directory, o Order) (audit.Evi
 	if err := s.prover.mayIssue(ctx, at, account, o, authzs); err != nil {
 		return nil, err
 	}
+
 	for i, a := range authzs {
 		if !a.covers(o.Names[i]) || a.Account != o.Account { // every name, never one name many times
 			return nil, fmt.Errorf("order %s: authorization %d is for another name", o.ID, i)
 		}
+
 		e = append(e, audit.Fact{Name: "authorization", Value: fmt.Sprintf("name %d %s", i+1, a.ID)})
 		if a.Granted {
 			e = append(e, audit.Fact{
@@ -246,6 +268,7 @@ func (s *Server) evidence(ctx context.Context, at directory, o Order) (audit.Evi
 				Value: fmt.Sprintf("name %d approved beforehand for group %s of provisioner %s", i+1, account.Group, at.name),
 			})
 		}
+
 		for _, c := range a.Challenges {
 			if c.Status == Valid {
 				e = append(e, audit.Fact{
@@ -255,10 +278,12 @@ func (s *Server) evidence(ctx context.Context, at directory, o Order) (audit.Evi
 				})
 			}
 		}
+
 		if r := a.attested(); r != nil {
 			e = append(e, attestedFact(i+1, a.Name, r))
 		}
 	}
+
 	return e, nil
 }
 
@@ -278,16 +303,19 @@ func (s *Server) checkCSR(ctx context.Context, account *accountKey, o Order, der
 	if o.Names[0].Kind == san.Device { // it is the only name
 		return s.checkDeviceCSR(ctx, o, r)
 	}
+
 	asked, err := csrNames(r)
 	if err != nil {
 		return err
 	}
+
 	missing := slices.ContainsFunc(o.Names, func(n san.Name) bool { return !slices.Contains(asked, n) })
 	if missing || len(asked) != len(o.Names) {
 		return badCSR(
 			"the names of the CSR (subjectAltName and commonName) must be exactly the identifiers of the order: "+
 				"it has %d names, the order %d (RFC 8555 §7.4)", len(asked), len(o.Names))
 	}
+
 	return nil
 }
 
@@ -297,6 +325,7 @@ func (s *Server) notAccountKey(ctx context.Context, account *accountKey, r *x509
 	if account != nil && account.equal(r.PublicKey) {
 		return reused
 	}
+
 	used, err := HasAccount(ctx, s.cfg.Storage.Accounts, r.PublicKey)
 	if err != nil {
 		return err
@@ -304,6 +333,7 @@ func (s *Server) notAccountKey(ctx context.Context, account *accountKey, r *x509
 	if used {
 		return reused
 	}
+
 	return nil
 }
 
@@ -316,6 +346,7 @@ func csrNames(r *x509.CertificateRequest) ([]san.Name, error) {
 	if n := len(r.DNSNames) + len(r.IPAddresses); n > maxNames { // before the pairwise comparison
 		return nil, badCSR("subjectAltName of the CSR has %d names; at most %d are allowed in one certificate", n, maxNames)
 	}
+
 	var names []san.Name
 	add := func(kind san.Kind, s string) bool {
 		n, err := san.Parse(kind, s)
@@ -324,16 +355,19 @@ func csrNames(r *x509.CertificateRequest) ([]san.Name, error) {
 		}
 		return err == nil
 	}
+
 	for _, d := range r.DNSNames {
 		if !add(san.DNS, d) {
 			return nil, badCSR("subjectAltName of the CSR contains a dNSName that is not a valid name")
 		}
 	}
+
 	for _, ip := range r.IPAddresses {
 		add(san.IP, ip.String())
 	}
 	if cn := r.Subject.CommonName; cn != "" && !add(san.DNS, cn) && !add(san.IP, cn) {
 		return nil, badCSR("commonName of the CSR must be one of the order's identifiers, or left out")
 	}
+
 	return names, nil
 }

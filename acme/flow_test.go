@@ -18,6 +18,7 @@ import (
 // The whole journey with the client that half the Go world uses.
 func TestJourneyWithGoClient(t *testing.T) {
 	t.Parallel()
+
 	h := newHouse(t)
 	ctx := t.Context()
 	key := newKey(t)
@@ -29,21 +30,25 @@ func TestJourneyWithGoClient(t *testing.T) {
 	if got, err := cl.GetReg(ctx, ""); err != nil || got.URI != acct.URI {
 		t.Fatalf("GetReg: %v %v", got, err)
 	}
+
 	names := []string{"a.lab", "b.lab"}
 	o, err := cl.AuthorizeOrder(ctx, append(xacme.DomainIDs(names...), xacme.IPIDs("127.0.0.1")...))
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	for _, u := range o.AuthzURLs {
 		z, err := cl.GetAuthorization(ctx, u)
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		ch := z.Challenges[0]
 		resp, err := cl.HTTP01ChallengeResponse(ch.Token)
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		h.web.put(ch.Token, resp)
 		if _, err := cl.Accept(ctx, ch); err != nil {
 			t.Fatal(err)
@@ -52,9 +57,11 @@ func TestJourneyWithGoClient(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+
 	if o, err = cl.WaitOrder(ctx, o.URI); err != nil {
 		t.Fatal(err)
 	}
+
 	der, err := decode(csrFor(t, "a.lab", "b.lab", "127.0.0.1")["csr"].(string))
 	if err != nil {
 		t.Fatal(err)
@@ -63,6 +70,7 @@ func TestJourneyWithGoClient(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	leaf, err := x509.ParseCertificate(chain[0])
 	if err != nil || !slices.Equal(leaf.DNSNames, names) || len(leaf.IPAddresses) != 1 || len(chain) != 2 {
 		t.Fatalf("certificate: %v %v", leaf.DNSNames, err)
@@ -70,12 +78,14 @@ func TestJourneyWithGoClient(t *testing.T) {
 	if !strings.HasPrefix(url, h.url+"/acme/certificate/") {
 		t.Errorf("certificate URL %s", url)
 	}
+
 	if err := cl.RevokeCert(ctx, nil, chain[0], xacme.CRLReasonSuperseded); err != nil {
 		t.Fatal(err)
 	}
 	if err := cl.RevokeCert(ctx, nil, chain[0], xacme.CRLReasonSuperseded); err != nil { // the client takes alreadyRevoked as success
 		t.Fatal(err)
 	}
+
 	if err := cl.AccountKeyRollover(ctx, newKey(t)); err != nil {
 		t.Fatal(err)
 	}
@@ -85,6 +95,7 @@ func TestJourneyWithGoClient(t *testing.T) {
 	if _, err := cl.AuthorizeOrder(ctx, xacme.DomainIDs("c.lab")); err == nil {
 		t.Fatal("a deactivated account could order")
 	}
+
 	for _, host := range h.web.hosts {
 		if strings.Contains(host, ":") {
 			t.Errorf("Host %q has a port", host)
@@ -94,6 +105,7 @@ func TestJourneyWithGoClient(t *testing.T) {
 
 func TestDirectoryAndNonce(t *testing.T) {
 	t.Parallel()
+
 	h := newHouse(t)
 	for _, c := range []struct {
 		method, path string
@@ -109,6 +121,7 @@ func TestDirectoryAndNonce(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		resp.Body.Close()
 		if resp.StatusCode != c.status || !regexp.MustCompile(`^[A-Za-z0-9_-]{22,}$`).MatchString(resp.Header.Get("Replay-Nonce")) ||
 			resp.Header.Get("Cache-Control") != "no-store" ||
@@ -120,6 +133,7 @@ func TestDirectoryAndNonce(t *testing.T) {
 
 func TestDownloadIsPEM(t *testing.T) {
 	t.Parallel()
+
 	h := newHouse(t)
 	c := h.member()
 	o := c.ready("a.lab")
@@ -128,10 +142,12 @@ func TestDownloadIsPEM(t *testing.T) {
 	if o.Status != "valid" || a.header.Get("Location") != o.url {
 		t.Fatalf("finalize: %+v %v", o, a.header)
 	}
+
 	got := c.post(o.Certificate, nil)
 	if got.status != 200 || got.header.Get("Content-Type") != "application/pem-certificate-chain" {
 		t.Fatalf("download: %d %v", got.status, got.header)
 	}
+
 	var chain []*x509.Certificate
 	var strict []byte
 	for b, rest := pem.Decode(got.body); b != nil; b, rest = pem.Decode(rest) {
@@ -141,6 +157,7 @@ func TestDownloadIsPEM(t *testing.T) {
 		}
 		chain, strict = append(chain, cert), append(strict, pem.EncodeToMemory(b)...)
 	}
+
 	if len(chain) != 2 || chain[0].IsCA || chain[0].CheckSignatureFrom(chain[1]) != nil || string(strict) != string(got.body) {
 		t.Errorf("%d certificates in the chain: %s", len(chain), got.body)
 	}
@@ -149,6 +166,7 @@ func TestDownloadIsPEM(t *testing.T) {
 // A second order for the same name needs no new proof, until the authorization is deactivated.
 func TestAuthzReuse(t *testing.T) {
 	t.Parallel()
+
 	h := newHouse(t)
 	c := h.member()
 	first := c.ready("a.lab")
@@ -159,11 +177,13 @@ func TestAuthzReuse(t *testing.T) {
 	if other := h.member().order("a.lab"); other.Status != "pending" {
 		t.Fatalf("another account profits: %+v", other)
 	}
+
 	var z authz
 	c.post(first.Authorizations[0], map[string]any{"status": "deactivated"}).into(t, 200, &z)
 	if z.Status != "deactivated" {
 		t.Fatalf("%+v", z)
 	}
+
 	for _, o := range []order{first, second} {
 		c.get(o.url, &o)
 		if o.Status != "invalid" || o.Error == nil {
@@ -171,6 +191,7 @@ func TestAuthzReuse(t *testing.T) {
 		}
 		c.post(o.Finalize, csrFor(t, "a.lab")).wants(t, 403, "orderNotReady")
 	}
+
 	if third := c.order("a.lab"); third.Status != "pending" {
 		t.Fatalf("%+v", third)
 	}
@@ -178,6 +199,7 @@ func TestAuthzReuse(t *testing.T) {
 
 func TestFailedChallengeEndsOrderAtOnce(t *testing.T) {
 	t.Parallel()
+
 	h := newHouse(t)
 	c := h.member()
 	o := c.order("a.lab", "b.lab")
@@ -188,14 +210,17 @@ func TestFailedChallengeEndsOrderAtOnce(t *testing.T) {
 		z.Challenges[0].Error.Identifier != nil || z.Challenges[0].Error.Subproblems[0].Identifier.Value != "a.lab" {
 		t.Fatalf("%+v", z)
 	}
+
 	c.get(o.url, &o)
 	if o.Status != "invalid" || o.Error == nil || o.Error.Type != "urn:ietf:params:acme:error:incorrectResponse" {
 		t.Fatalf("%+v", o)
 	}
+
 	// Its other challenge leads nowhere, but does no harm.
 	if z := c.prove(o.Authorizations[1]); z.Status != "valid" {
 		t.Fatalf("%+v", z)
 	}
+
 	c.get(o.url, &o)
 	if o.Status != "invalid" {
 		t.Fatalf("an invalid order rose again: %+v", o)
@@ -204,10 +229,12 @@ func TestFailedChallengeEndsOrderAtOnce(t *testing.T) {
 
 func TestExpiry(t *testing.T) {
 	t.Parallel()
+
 	h := newHouse(t)
 	c := h.member()
 	pending, ready := c.order("p.lab"), c.ready("r.lab")
 	h.clock.advance(8 * 24 * 60 * 60 * 1e9)
+
 	for _, o := range []order{pending, ready} {
 		c.get(o.url, &o)
 		if o.Status != "invalid" || o.Error == nil {
@@ -215,6 +242,7 @@ func TestExpiry(t *testing.T) {
 		}
 		c.post(o.Finalize, csrFor(t, "r.lab")).wants(t, 403, "orderNotReady")
 	}
+
 	z := c.authz(pending.Authorizations[0])
 	if z.Status != "invalid" {
 		t.Errorf("%+v", z)
@@ -223,6 +251,7 @@ func TestExpiry(t *testing.T) {
 	if z := c.authz(ready.Authorizations[0]); z.Status != "valid" {
 		t.Errorf("%+v", z)
 	}
+
 	h.clock.advance(23 * 24 * 60 * 60 * 1e9)
 	if z := c.authz(ready.Authorizations[0]); z.Status != "expired" {
 		t.Errorf("%+v", z)
@@ -234,6 +263,7 @@ func TestExpiry(t *testing.T) {
 
 func TestOrdersList(t *testing.T) {
 	t.Parallel()
+
 	h := newHouse(t)
 	c := h.member()
 	var list struct{ Orders []string }
@@ -241,20 +271,24 @@ func TestOrdersList(t *testing.T) {
 	if list.Orders == nil || len(list.Orders) != 0 {
 		t.Fatalf("%+v", list)
 	}
+
 	want := map[string]bool{}
 	for range 230 {
 		want[c.order("a.lab").url] = true
 	}
+
 	pages, url := 0, c.kid+"/orders"
 	for url != "" {
 		a := c.get(url, &list)
 		pages++
+
 		for _, o := range list.Orders {
 			if !want[o] {
 				t.Fatalf("%s is listed twice or is foreign", o)
 			}
 			delete(want, o)
 		}
+
 		url = ""
 		for _, l := range a.header.Values("Link") {
 			if next, ok := strings.CutSuffix(l, `>;rel="next"`); ok {
@@ -262,6 +296,7 @@ func TestOrdersList(t *testing.T) {
 			}
 		}
 	}
+
 	if pages != 3 || len(want) != 0 {
 		t.Fatalf("%d pages, %d orders missing", pages, len(want))
 	}

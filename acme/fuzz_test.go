@@ -21,6 +21,7 @@ func FuzzNewOrder(f *testing.F) {
 	h := newHouse(f, with(
 		`{"subdomains": true, "profiles": {"short-lived": ""}, "limits": {"orders_per_hour": -1, "same_names_per_day": -1}}`))
 	c := h.member()
+
 	for _, s := range []string{
 		`{"identifiers":[{"type":"dns","value":"a.lab"}]}`, `{"identifiers":[{"type":"dns","value":"a.b.lab","ancestorDomain":"b.lab"}],` +
 			`"profile":"short-lived","notAfter":"2027-01-01T00:00:00Z"}`,
@@ -29,6 +30,7 @@ func FuzzNewOrder(f *testing.F) {
 	} {
 		f.Add(s)
 	}
+
 	f.Fuzz(func(t *testing.T, payload string) {
 		h.t = t
 		a := c.post("/acme/new-order", payload)
@@ -46,6 +48,7 @@ func FuzzBinding(f *testing.F) {
 	} {
 		f.Add(s)
 	}
+
 	f.Fuzz(func(t *testing.T, binding string) {
 		h.t = t
 		a := h.client().post("/acme/new-account", `{"externalAccountBinding":`+binding+`}`)
@@ -62,6 +65,7 @@ func FuzzCertID(f *testing.F) {
 	for _, s := range []string{id, "", ".", "AA.AA", id + "A", "aYhba4dGQEHhs3uEe6CuLN4ByNQ.AIdlQyE"} {
 		f.Add(s)
 	}
+
 	f.Fuzz(func(t *testing.T, id string) {
 		r := httptest.NewRequest(http.MethodGet, h.url+"/acme/renewal-info/"+url.PathEscape(id), nil)
 		w := httptest.NewRecorder()

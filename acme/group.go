@@ -28,6 +28,7 @@ func (p *Provisioner) checkGroups() error {
 		if err := g.Names.check(); err != nil {
 			return fmt.Errorf("group %s: %w", name, err)
 		}
+
 		if err := (Names{Permit: g.Preapproved}).check(); err != nil {
 			return fmt.Errorf("group %s: preapproved: %w", name, err)
 		}
@@ -35,6 +36,7 @@ func (p *Provisioner) checkGroups() error {
 			return fmt.Errorf("group %s: %w", name, err)
 		}
 	}
+
 	return nil
 }
 

@@ -67,27 +67,32 @@ func (c *clock) advance(d time.Duration) { c.offset.Add(int64(d)) }
 
 func newHouse(t testing.TB, change ...func(*acme.Config)) *fixture {
 	t.Helper()
+
 	h := &fixture{t: t, clock: &clock{}}
 	h.path = filepath.Join(t.TempDir(), "chancery.db")
 	store, err := tables.Open(t.Context(), readydb.SQLite(t, h.path))
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	ledger, err := audit.Open(t.Context(), store, audit.Options{Log: slog.New(slog.DiscardHandler)})
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	run(t, func(ctx context.Context) { _ = ledger.Run(ctx) }, func() { store.Close() })
 	if err := ledger.Genesis(t.Context(),
 		audit.Genesis{Random: [32]byte{1}, Dev: true, Domain: "ca.example", Acts: []string{"x"}}); err != nil {
 		t.Fatal(err)
 	}
+
 	h.store, h.ledger = store, &faultyLedger{Ledger: ledger}
 	h.ca = newSoftCA(t, h.ledger)
 	h.dns = nameserver.New(t)
 	h.web = newResponder(t)
 	front := httptest.NewUnstartedServer(nil)
 	h.url = "http://" + front.Listener.Addr().String()
+
 	key := sha256.Sum256([]byte("nonce key of the test"))
 	h.cfg = acme.Config{
 		PublicURL: h.url, Authority: h.ca, Ledger: h.ledger, Storage: store.ACME().Storage(), NonceKey: key[:], Now: h.clock.now,
@@ -99,17 +104,21 @@ func newHouse(t testing.TB, change ...func(*acme.Config)) *fixture {
 		Validation: validation.Config{HTTPPort: h.web.port, Resolvers: []string{h.dns.Addr}, LocalhostToLoopback: true,
 			AllowNetworks: []netip.Prefix{netip.MustParsePrefix("127.0.0.0/8")}},
 	}
+
 	for _, f := range change {
 		f(&h.cfg)
 	}
+
 	h.srv, err = acme.New(h.cfg)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	h.swap(func() *acme.Server { return h.srv })
 	front.Config.Handler = http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { (*h.pick.Load())().Handler().ServeHTTP(w, r) })
 	front.Start()
 	t.Cleanup(front.Close)
+
 	h.start()
 	return h
 }
@@ -214,9 +223,11 @@ func newResponder(t testing.TB) *responder {
 			r.conns.Add(1)
 		}
 	}
+
 	s.Start()
 	r.stop = sync.OnceFunc(s.Close)
 	t.Cleanup(r.stop)
+
 	r.port = netip.MustParseAddrPort(s.Listener.Addr().String()).Port()
 	return r
 }
@@ -227,6 +238,7 @@ func (r *responder) ServeHTTP(w http.ResponseWriter, q *http.Request) {
 	r.hosts = append(r.hosts, q.Host)
 	hook := r.hook
 	r.mu.Unlock()
+
 	switch {
 	case hook != nil:
 		hook(w, q)
@@ -351,11 +363,13 @@ func (c *client) header(url string) map[string]any {
 	if k, ok := c.key.(*mldsa.PrivateKey); ok {
 		h["alg"] = k.PublicKey().Parameters().String()
 	}
+
 	if c.kid != "" {
 		h["kid"] = c.kid
 	} else {
 		h["jwk"] = jwk(c.key.Public())
 	}
+
 	return h
 }
 
@@ -365,6 +379,7 @@ func sign(key crypto.Signer, header any, payload []byte) map[string]any {
 	if err != nil {
 		panic(err)
 	}
+
 	p, c := b64(head), b64(payload)
 	sum := sha256.Sum256([]byte(p + "." + c))
 	var sig []byte
@@ -388,38 +403,46 @@ func sign(key crypto.Signer, header any, payload []byte) map[string]any {
 			panic(err)
 		}
 	}
+
 	return map[string]any{"protected": p, "payload": c, "signature": b64(sig)}
 }
 
 func (c *client) send(url string, body []byte, change ...func(*http.Request)) answer {
 	c.h.t.Helper()
+
 	req, err := http.NewRequest(http.MethodPost, url, bytes.NewReader(body))
 	if err != nil {
 		c.h.t.Fatal(err)
 	}
+
 	req.Header.Set("Content-Type", "application/jose+json")
 	for _, f := range change {
 		f(req)
 	}
+
 	resp, err := c.http.Do(req)
 	if err != nil {
 		c.h.t.Error(err)
 		return answer{header: http.Header{}}
 	}
 	defer resp.Body.Close()
+
 	b, err := io.ReadAll(resp.Body)
 	if err != nil {
 		c.h.t.Error(err)
 	}
+
 	return answer{resp.StatusCode, resp.Header, b}
 }
 
 // post signs and sends a payload; nil is a POST-as-GET. A path is made absolute.
 func (c *client) post(url string, payload any, change ...func(header map[string]any)) answer {
 	c.h.t.Helper()
+
 	if strings.HasPrefix(url, "/") {
 		url = c.h.url + url
 	}
+
 	var p []byte
 	switch v := payload.(type) {
 	case nil:
@@ -428,10 +451,12 @@ func (c *client) post(url string, payload any, change ...func(header map[string]
 	default:
 		p, _ = json.Marshal(v)
 	}
+
 	h := c.header(url)
 	for _, f := range change {
 		f(h)
 	}
+
 	body, _ := json.Marshal(sign(c.key, h, p))
 	return c.send(url, body)
 }
@@ -459,6 +484,7 @@ func (a answer) into(t testing.TB, status int, v any) {
 // wants checks a problem document.
 func (a answer) wants(t testing.TB, status int, kind string) problem {
 	t.Helper()
+
 	var p problem
 	if err := json.Unmarshal(a.body, &p); err != nil || a.status != status || p.Type != "urn:ietf:params:acme:error:"+kind {
 		t.Errorf("got %d %s, want %d %s", a.status, a.body, status, kind)
@@ -466,12 +492,14 @@ func (a answer) wants(t testing.TB, status int, kind string) problem {
 	if p.Identifier != nil { // only in subproblems (RFC 8555 §6.7.1)
 		t.Errorf("%s", a.body)
 	}
+
 	if a.header.Get("Content-Type") != "application/problem+json" {
 		t.Errorf("content type %q", a.header.Get("Content-Type"))
 	}
 	if a.header.Get("Replay-Nonce") == "" || !strings.Contains(a.header.Get("Link"), `rel="index"`) {
 		t.Errorf("no nonce or index link: %v", a.header)
 	}
+
 	return p
 }
 
@@ -534,16 +562,19 @@ func (c *client) settle(url string) authz {
 
 func (c *client) ready(names ...string) order {
 	c.h.t.Helper()
+
 	o := c.order(names...)
 	for _, u := range o.Authorizations {
 		if z := c.prove(u); z.Status != "valid" {
 			c.h.t.Fatalf("authorization: %+v", z)
 		}
 	}
+
 	c.get(o.url, &o)
 	if o.Status != "ready" {
 		c.h.t.Fatalf("order: %+v", o)
 	}
+
 	return o
 }
 
@@ -571,6 +602,7 @@ func csrFor(t testing.TB, names ...string) map[string]any {
 // until polls the server for an order to reach a status.
 func (c *client) until(o *order, status string) {
 	c.h.t.Helper()
+
 	await.Until(c.h.t, "the order is "+status, func() bool {
 		if o.Status == status {
 			return true

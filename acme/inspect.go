@@ -50,6 +50,7 @@ func (s *Server) record(r *http.Request, q *request, p *Problem) {
 		Agent:   strings.Trim(quote(r.UserAgent()), `"`),
 		Problem: p,
 	}
+
 	if p.Instance != "" { // where a person must agree to something (RFC 8555 §7.3.3)
 		return
 	}
@@ -57,6 +58,7 @@ func (s *Server) record(r *http.Request, q *request, p *Problem) {
 	if routine[p.Type] || p.Status >= http.StatusInternalServerError { // these are in the log; what failed may be the database
 		return
 	}
+
 	who := "address " + sourceOf(r)
 	if q != nil && q.account.ID != "" {
 		i.Account, who = q.account.ID, "account "+q.account.ID
@@ -64,6 +66,7 @@ func (s *Server) record(r *http.Request, q *request, p *Problem) {
 			i.Order = q.id
 		}
 	}
+
 	i.Path = i.Path[:min(len(i.Path), 200)]
 	ctx := context.WithoutCancel(r.Context())
 	cost := append(s.limits.charge(100, 0, time.Hour, "problems", "problems", who),
@@ -71,6 +74,7 @@ func (s *Server) record(r *http.Request, q *request, p *Problem) {
 	if s.cfg.Storage.Accounts.ACMEAfford(ctx, cost) != nil {
 		return
 	}
+
 	if err := s.cfg.Ledger.Write(ctx, PutIncident{Incident: i, Cost: cost}); err != nil && !errors.As(err, new(*Limited)) {
 		s.cfg.Log.Warn("acme: a refused request was not recorded", "instance", i.ID, "err", err)
 	}
@@ -112,6 +116,7 @@ func (off *Office) Inspect(ctx context.Context, id string) (*Timeline, error) {
 	if err != nil {
 		return nil, fmt.Errorf("reading order: %w", err)
 	}
+
 	t := &Timeline{Order: o}
 	if t.Account, err = off.cfg.Storage.Accounts.ACMEAccount(ctx, o.Account); err != nil {
 		return nil, fmt.Errorf("reading account: %w", err)
@@ -119,12 +124,14 @@ func (off *Office) Inspect(ctx context.Context, id string) (*Timeline, error) {
 	if t.Authzs, err = off.cfg.Storage.Orders.ACMEAuthzs(ctx, o.Authzs...); err != nil && !errors.Is(err, audit.ErrNotFound) {
 		return nil, fmt.Errorf("reading authorizations: %w", err)
 	}
+
 	for _, a := range t.Authzs { // what the client chose comes first
 		slices.SortStableFunc(a.Challenges, func(a, b Challenge) int { return cmp.Compare(len(b.Steps), len(a.Steps)) })
 	}
 	if t.Incidents, err = off.cfg.Storage.Inspector.ACMEIncidents(ctx, o.Account, o.ID, 100); err != nil {
 		return nil, fmt.Errorf("reading refused requests: %w", err)
 	}
+
 	t.Remedy = t.remedy(off.cfg.Now())
 	return t, nil
 }
@@ -140,6 +147,7 @@ func (off *Office) Try(ctx context.Context, challenge string) (validation.Report
 	if err != nil {
 		return validation.Report{}, fmt.Errorf("reading account: %w", err)
 	}
+
 	i := slices.IndexFunc(a.Challenges, func(c Challenge) bool { return c.ID == challenge })
 	return off.prover.check(ctx, PendingValidation{
 		Challenge:   a.Challenges[i],
@@ -202,6 +210,7 @@ func (t *Timeline) remedy(now time.Time) Remedy {
 			}
 		}
 	}
+
 	switch st := t.Order.At(now); {
 	case st == Valid:
 		return Remedy{}
@@ -214,6 +223,7 @@ func (t *Timeline) remedy(now time.Time) Remedy {
 		code := "order-" + string(st)
 		return Remedy{code, Remedies[code]}
 	}
+
 	return why.remedy()
 }
 

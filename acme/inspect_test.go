@@ -78,11 +78,13 @@ func TestInspector(t *testing.T) {
 // Administrators find orders of all accounts.
 func TestSearchOrders(t *testing.T) {
 	t.Parallel()
+
 	h := newHouse(t)
 	a, b := h.member(), h.member()
 	a.order("a.lab", "x.lab")
 	b.order("b.lab")
 	b.ready("x.lab")
+
 	for _, c := range []struct {
 		f    acme.OrderFilter
 		want int
@@ -96,10 +98,12 @@ func TestSearchOrders(t *testing.T) {
 			t.Errorf("%+v: %d orders, %v", c.f, len(list), err)
 		}
 	}
+
 	first, err := h.store.ACME().ACMESearchOrders(t.Context(), acme.OrderFilter{}, acme.Cursor{}, 2)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	rest, err := h.store.ACME().
 		ACMESearchOrders(t.Context(), acme.OrderFilter{}, acme.Cursor{Created: first[1].Created, ID: first[1].ID}, 10)
 	if err != nil || len(rest) != 1 {

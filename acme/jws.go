@@ -43,12 +43,14 @@ func readBody(r *http.Request) ([]byte, error) {
 	if r.Header.Get("Content-Encoding") != "" {
 		return nil, problem(http.StatusUnsupportedMediaType, Malformed, "Content-Encoding is not supported; send the JWS unencoded")
 	}
+
 	large := func() error {
 		return problem(http.StatusRequestEntityTooLarge, Malformed, "the request is larger than %d bytes", maxBody)
 	}
 	if r.ContentLength > maxBody {
 		return nil, large()
 	}
+
 	body, err := io.ReadAll(io.LimitReader(r.Body, maxBody+1))
 	if err != nil {
 		return nil, malformed("the request's body could not be read completely")
@@ -56,6 +58,7 @@ func readBody(r *http.Request) ([]byte, error) {
 	if len(body) > maxBody {
 		return nil, large()
 	}
+
 	return body, nil
 }
 
@@ -71,6 +74,7 @@ func parseJWS(body []byte) (*envelope, error) {
 	if err := json.Unmarshal(body, &flat); err != nil {
 		return nil, malformed("the body is not a JWS in flattened JSON serialization (RFC 7515 §7.2.2): %s", jsonFault(err))
 	}
+
 	switch {
 	case flat.Signatures != nil:
 		return nil, malformed("a JWS must have one signature in the member signature; signatures is not allowed (RFC 8555 §6.2)")
@@ -79,6 +83,7 @@ func parseJWS(body []byte) (*envelope, error) {
 	case flat.Protected == nil || flat.Payload == nil || flat.Signature == nil:
 		return nil, malformed("a JWS needs the string members protected, payload and signature")
 	}
+
 	env := &envelope{protected: *flat.Protected, payload: *flat.Payload}
 	protected, err := decode64("protected", env.protected)
 	if err != nil {
@@ -87,12 +92,14 @@ func parseJWS(body []byte) (*envelope, error) {
 	if env.content, err = decode64("payload", env.payload); err != nil {
 		return nil, err
 	}
+
 	if env.signature, err = decode64("signature", *flat.Signature); err != nil {
 		return nil, err
 	}
 	if err := json.Unmarshal(protected, &env.header); err != nil {
 		return nil, malformed("the protected header is not a JSON object as required by RFC 8555 §6.2: %s", jsonFault(err))
 	}
+
 	return env, env.header.check()
 }
 
@@ -111,6 +118,7 @@ func (h *header) check() error {
 	case h.KID == nil && h.JWK == nil:
 		return malformed("the protected header needs kid, or jwk for a new account (RFC 8555 §6.2)")
 	}
+
 	return nil
 }
 
@@ -164,5 +172,6 @@ func jsonFault(err error) string {
 	case strings.Contains(text, "EOF"):
 		return "it ends too early"
 	}
+
 	return "it is not valid JSON"
 }

@@ -40,6 +40,7 @@ func parseKey(raw []byte) (*accountKey, error) {
 	if err := json.Unmarshal(raw, &members); err != nil {
 		return nil, malformed("jwk is not a JSON object (RFC 7517 §4): %s", jsonFault(err))
 	}
+
 	for _, private := range []string{"d", "p", "q", "dp", "dq", "qi", "k", "oth", "priv"} {
 		if _, there := members[private]; there {
 			return nil, problem(http.StatusBadRequest, BadPublicKey,
@@ -47,6 +48,7 @@ func parseKey(raw []byte) (*accountKey, error) {
 					"create a new one and send its public part only")
 		}
 	}
+
 	var k jose.JSONWebKey
 	if err := k.UnmarshalJSON(raw); err != nil || !k.Valid() || !k.IsPublic() {
 		return nil, badKey("jwk is not a valid public key")
@@ -54,6 +56,7 @@ func parseKey(raw []byte) (*accountKey, error) {
 	if err := strong(k.Key); err != nil {
 		return nil, err
 	}
+
 	return newKey(k.Key)
 }
 
@@ -92,6 +95,7 @@ func strong(public crypto.PublicKey) error {
 	default:
 		return badKey("the type of jwk is not allowed")
 	}
+
 	return nil
 }
 
@@ -115,6 +119,7 @@ func (k *accountKey) algorithms() []string {
 	case *mldsa.PublicKey:
 		return []string{p.Parameters().String()}
 	}
+
 	return nil
 }
 
@@ -136,8 +141,10 @@ func (k *accountKey) verifies(alg string, input, sig []byte) bool {
 	case "ES512":
 		hash = crypto.SHA512
 	}
+
 	h := hash.New()
 	h.Write(input)
+
 	switch p := k.public.(type) {
 	case *ecdsa.PublicKey:
 		n := (p.Params().BitSize + 7) / 8
@@ -152,5 +159,6 @@ func (k *accountKey) verifies(alg string, input, sig []byte) bool {
 	case *mldsa.PublicKey:
 		return mldsa.Verify(p, input, sig, nil) == nil
 	}
+
 	return false
 }

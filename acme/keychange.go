@@ -17,6 +17,7 @@ func (s *Server) keyChange(ctx context.Context, q *request) (*reply, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	switch {
 	case inner.header.JWK == nil:
 		return nil, malformed("the inner JWS must contain the new key as jwk (RFC 8555 §7.3.5)")
@@ -25,6 +26,7 @@ func (s *Server) keyChange(ctx context.Context, q *request) (*reply, error) {
 	case inner.header.URL != q.env.header.URL:
 		return nil, malformed("url of the inner JWS must be that of the outer one (RFC 8555 §7.3.5)")
 	}
+
 	next, err := parseKey(inner.header.JWK)
 	if err != nil {
 		return nil, err
@@ -32,6 +34,7 @@ func (s *Server) keyChange(ctx context.Context, q *request) (*reply, error) {
 	if err := inner.verify(next); err != nil {
 		return nil, err
 	}
+
 	var in struct {
 		Account string         `json:"account"`
 		OldKey  jsontext.Value `json:"oldKey"`
@@ -42,6 +45,7 @@ func (s *Server) keyChange(ctx context.Context, q *request) (*reply, error) {
 	if in.Account != *q.env.header.KID {
 		return nil, malformed("account in the inner payload must be the kid of the outer JWS (RFC 8555 §7.3.5)")
 	}
+
 	old, err := parseKey(in.OldKey)
 	if err != nil {
 		return nil, err
@@ -49,12 +53,14 @@ func (s *Server) keyChange(ctx context.Context, q *request) (*reply, error) {
 	if old.thumbprint != q.account.Thumbprint {
 		return nil, malformed("oldKey in the inner payload must be the account's current key (RFC 8555 §7.3.5)")
 	}
+
 	if err := s.notBlocked(ctx, next); err != nil {
 		return nil, err
 	}
 	if err := s.notCertified(ctx, next); err != nil {
 		return nil, err
 	}
+
 	// Its entry stays forever, so it is limited like a new account.
 	id := q.account.ID
 	_, err = s.cfg.Ledger.Append(ctx, act("account key changed", requester(id), id, nil), Spend{Cost: s.limits.newAccountCost(q)},
@@ -70,6 +76,7 @@ func (s *Server) keyChange(ctx context.Context, q *request) (*reply, error) {
 	case err != nil:
 		return nil, fmt.Errorf("storing the new key: %w", err)
 	}
+
 	return accountReply(q.at, 0, q.account), nil
 }
 

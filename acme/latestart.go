@@ -21,14 +21,17 @@ func (l *lateStart) write(ctx context.Context, to Ledger, result ...audit.Projec
 	if l == nil {
 		return to.Write(ctx, result...)
 	}
+
 	l.mu.Lock()
 	defer l.mu.Unlock()
+
 	if !l.stored {
 		result = append([]audit.Projection{l.start}, result...)
 	}
 	if len(result) == 0 {
 		return nil
 	}
+
 	err := to.Write(ctx, result...)
 	l.stored = l.stored || err == nil || errors.Is(err, audit.ErrConflict)
 	return err

@@ -118,12 +118,14 @@ func (l *limiter) orderCost(q *request, o Order, proofs bool) []Charge {
 			l.charge(q.at.Limits.SameNames, 1000, 24*time.Hour, "orders per account with exactly the same names",
 				"names", o.Account, hex.EncodeToString(sum[:16]))...)
 	}
+
 	if proofs {
 		for _, c := range l.failureCost(q.at, o.Account) {
 			c.CheckOnly = true
 			out = append(out, c)
 		}
 	}
+
 	return out
 }
 

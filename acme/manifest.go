@@ -74,5 +74,6 @@ func (m manifestAccounts) Restore(ctx context.Context, to feature.Restoration) e
 			return fmt.Errorf("restoring ACME accounts: %w", err)
 		}
 	}
+
 	return nil
 }

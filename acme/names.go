@@ -48,6 +48,7 @@ func (pr *prover) parseNames(q *request, ids []wanted) (names []san.Name, ancest
 		return nil, nil, problem(http.StatusBadRequest, RejectedIdentifier,
 			"this provisioner certifies only devices; order one permanent-identifier and nothing else")
 	}
+
 	var bad []*Problem
 	ancestors = map[san.Name]string{}
 	for _, id := range ids {
@@ -55,6 +56,7 @@ func (pr *prover) parseNames(q *request, ids []wanted) (names []san.Name, ancest
 		if p == nil {
 			p = checkAncestor(n, id.Ancestor)
 		}
+
 		_, seen := ancestors[n]
 		switch {
 		case p != nil:
@@ -66,9 +68,11 @@ func (pr *prover) parseNames(q *request, ids []wanted) (names []san.Name, ancest
 			names = append(names, n)
 		}
 	}
+
 	if len(bad) == 0 {
 		return names, ancestors, nil
 	}
+
 	all := &Problem{Type: bad[0].Type, Status: http.StatusBadRequest, Detail: bad[0].Detail, Subproblems: bad}
 	if len(bad) > 1 {
 		all.Detail = "several identifiers are refused; the subproblems give the reasons"
@@ -78,6 +82,7 @@ func (pr *prover) parseNames(q *request, ids []wanted) (names []san.Name, ancest
 			}
 		}
 	}
+
 	return nil, nil, all
 }
 
@@ -85,6 +90,7 @@ func checkAncestor(n san.Name, ancestor string) *Problem {
 	if ancestor == "" {
 		return nil
 	}
+
 	a, err := san.Parse(san.DNS, ancestor)
 	suffix, icann := publicsuffix.PublicSuffix(ancestor)
 	if err != nil || a.Value != ancestor || a.Wildcard() || icann && suffix == ancestor || a == n ||
@@ -94,6 +100,7 @@ func checkAncestor(n san.Name, ancestor string) *Problem {
 			Detail: "ancestorDomain must be a lower-case domain above the name, and not a public suffix (RFC 9444 §4)",
 		}
 	}
+
 	return nil
 }
 
@@ -141,14 +148,17 @@ func (pr *prover) parseName(q *request, id Identifier) (san.Name, *Problem) {
 			Detail: "this provisioner certifies no devices; use the directory of one that has attestation",
 		}
 	}
+
 	kind := san.Kind(id.Type)
 	if kind != san.DNS && kind != san.IP {
 		return san.Name{}, &Problem{Type: UnsupportedIdentifier, Detail: "the type of the identifier is not supported; allowed: dns, ip"}
 	}
+
 	n, p := parseValue(kind, id.Value)
 	if p != nil {
 		return n, p
 	}
+
 	granted := q.at.preapproved(q.account, n)
 	switch {
 	case kind == san.DNS:
@@ -156,6 +166,7 @@ func (pr *prover) parseName(q *request, id Identifier) (san.Name, *Problem) {
 	case !granted:
 		p = pr.checkAddress(q.at, n)
 	}
+
 	switch {
 	case p != nil:
 		return n, p
@@ -166,6 +177,7 @@ func (pr *prover) parseName(q *request, id Identifier) (san.Name, *Problem) {
 			"no challenge of this provisioner can validate the name: a wildcard needs dns-01 (RFC 8555 §7.1.3), " +
 				"an IP address needs http-01 or tls-alpn-01 (RFC 8738)")
 	}
+
 	return n, nil
 }
 
@@ -181,6 +193,7 @@ func (pr *prover) checkDomain(allowed Names, n san.Name) *Problem {
 	if (d == "localhost" || strings.HasSuffix(d, ".localhost")) && !pr.cfg.Validation.LocalhostToLoopback {
 		return rejected("names under localhost mean a different machine to every client (RFC 6761 §6.3) and cannot be certified")
 	}
+
 	suffix, icann := publicsuffix.PublicSuffix(d)
 	switch {
 	case n.Wildcard() && !strings.Contains(d, "."):
@@ -190,6 +203,7 @@ func (pr *prover) checkDomain(allowed Names, n san.Name) *Problem {
 	case allowed.PrivateOnly && public(n):
 		return rejected("the name is under a public top-level domain; this CA serves private names only")
 	}
+
 	return nil
 }
 
@@ -205,16 +219,19 @@ func (p Names) permits(n san.Name) bool {
 	if p.PrivateOnly && n.Kind == san.DNS && public(n) {
 		return false
 	}
+
 	for _, e := range p.Deny { // a wildcard must not cover a denied name either
 		if covers(e, n) || n.Wildcard() && strings.HasSuffix(e, "."+host(n)) {
 			return false
 		}
 	}
+
 	for _, e := range p.Permit {
 		if covers(e, n) {
 			return true
 		}
 	}
+
 	return len(p.Permit) == 0
 }
 

@@ -82,14 +82,17 @@ func (n *nonces) check(s string) (nonce, bool) {
 	if len(s) != nonceLength {
 		return nonce{}, false
 	}
+
 	b, err := base64.RawURLEncoding.Strict().DecodeString(s)
 	if err != nil || len(b) != nonceSize || !hmac.Equal(b[20:], n.tag(b[:20])) {
 		return nonce{}, false
 	}
+
 	life := nonceLife
 	if binary.BigEndian.Uint64(b) != n.epoch {
 		life = foreignLife
 	}
+
 	age := n.now().Sub(time.Unix(int64(binary.BigEndian.Uint32(b[8:])), 0))
 	return nonce(b[:20]), age < life && age > -time.Minute
 }
@@ -99,26 +102,31 @@ func (n *nonces) spend(x nonce) bool {
 	epoch, counter := binary.BigEndian.Uint64(x[:]), binary.BigEndian.Uint64(x[12:])
 	n.mu.Lock()
 	defer n.mu.Unlock()
+
 	s := n.spentBy(epoch)
 	if s == nil {
 		return false
 	}
+
 	at, most := counter/chunkBits, uint64(itsChunks)
 	s.newest = max(s.newest, at)
 	if epoch == n.epoch {
 		s.newest, most = n.counter.Load()/chunkBits, ownChunks
 	}
+
 	for ; s.newest >= most && s.oldest <= s.newest-most; s.oldest++ {
 		delete(s.chunks, s.oldest)
 	}
 	if at < s.oldest {
 		return false
 	}
+
 	c := s.chunks[at]
 	if c == nil {
 		c = new([chunkBits / 64]uint64)
 		s.chunks[at] = c
 	}
+
 	word, bit := counter%chunkBits/64, uint64(1)<<(counter%64)
 	if c[word]&bit != 0 {
 		return false
@@ -139,6 +147,7 @@ func (n *nonces) spentBy(epoch uint64) *spent {
 		s = &spent{chunks: map[uint64]*[chunkBits / 64]uint64{}}
 		n.spent[epoch] = s
 	}
+
 	s.used = now
 	return s
 }

@@ -60,6 +60,7 @@ func (off *Office) NewBinding(ctx context.Context, b Binding) (Binding, error) {
 	if !isProvisionerName(b.Provisioner) {
 		return Binding{}, malformed("there is no provisioner %s", quote(b.Provisioner))
 	}
+
 	d, err := off.dirs.byName(ctx, b.Provisioner)
 	if p := (*Problem)(nil); errors.As(err, &p) {
 		return Binding{}, malformed("there is no provisioner %s", b.Provisioner)
@@ -73,14 +74,17 @@ func (off *Office) NewBinding(ctx context.Context, b Binding) (Binding, error) {
 	if len(b.Label) > maxLabel || audit.Text(b.Label, maxLabel) != b.Label {
 		return Binding{}, malformed("label must be a single line of at most %d bytes", maxLabel)
 	}
+
 	b.Created = off.cfg.Now()
 	if !b.Expires.After(b.Created) {
 		return Binding{}, malformed("expires must be in the future")
 	}
+
 	b.ID = newID()
 	if b.Key, err = base64.RawURLEncoding.DecodeString(randomWord(32)); err != nil {
 		return Binding{}, err
 	}
+
 	entry := act("binding made", b.Creator, b.ID, func(f *audit.Fields) {
 		f.Text(audit.TagPolicyName, b.Provisioner)
 		f.Uint64(audit.TagExpires, uint64(b.Expires.Unix()))
@@ -88,6 +92,7 @@ func (off *Office) NewBinding(ctx context.Context, b Binding) (Binding, error) {
 	if _, err := off.cfg.Ledger.Append(ctx, entry, PutBinding{b}); err != nil {
 		return Binding{}, fmt.Errorf("storing the external account key: %w", err)
 	}
+
 	return b, nil
 }
 
@@ -150,6 +155,7 @@ func CheckWindow(w renewal.Window, now time.Time) error {
 	if w.Waves < 0 || w.Waves > maxWaves || w.Waves > 1 && w.End.Sub(w.Start)/time.Duration(w.Waves) < time.Minute {
 		return malformed("waves must be at most %d, and each of them at least a minute long", maxWaves)
 	}
+
 	return nil
 }
 
@@ -168,17 +174,20 @@ func (off *Office) RenewEarly(
 	if err := CheckWindow(w, now); err != nil {
 		return 0, err
 	}
+
 	const what = "renewal pulled forward"
 	if issuer != "" {
 		entry := act(what, by, issuer, func(f *audit.Fields) { f.Text(audit.TagIssuerName, issuer) })
 		_, err := off.cfg.Ledger.Append(ctx, entry, SetWindow{Issuer: issuer, Window: w, Now: now})
 		return 0, err
 	}
+
 	for {
 		serials, err := next(ctx)
 		if err != nil || len(serials) == 0 {
 			return n, err
 		}
+
 		for len(serials) > 0 {
 			part := serials[:min(len(serials), windowBatch)]
 			set := SetWindow{Serials: part, Window: w, Now: now}

@@ -17,6 +17,7 @@ import (
 // about.
 func TestOffice(t *testing.T) {
 	t.Parallel()
+
 	h := newHouse(t)
 	c := h.member()
 	ctx, before := t.Context(), h.ledger.Head().Size
@@ -24,6 +25,7 @@ func TestOffice(t *testing.T) {
 	for i := range serials {
 		serials[i] = fmt.Sprintf("%04x", i+0x1000)
 	}
+
 	pages := [][]string{serials[:300], serials[300:], nil}
 	next := func(context.Context) (out []string, _ error) {
 		out, pages = pages[0], pages[1:]
@@ -34,11 +36,13 @@ func TestOffice(t *testing.T) {
 	if n, err := h.srv.Office.RenewEarly(ctx, w, "officer:ada", "", next); n != 600 || err != nil {
 		t.Errorf("%d %v", n, err)
 	}
+
 	for _, s := range []string{serials[0], serials[599]} {
 		if got, err := h.store.ACME().ACMEWindow(ctx, s, "issuing", now.Add(-time.Minute)); err != nil || got.Why != w.Why {
 			t.Errorf("%s: %+v %v", s, got, err)
 		}
 	}
+
 	var refused *acme.Problem
 	for _, bad := range []renewal.Window{
 		{Start: now, End: now}, {Start: now.Add(-2 * time.Hour), End: now.Add(-time.Hour)}, {Start: now, End: w.End, Why: "javascript:x"},
@@ -47,6 +51,7 @@ func TestOffice(t *testing.T) {
 			t.Errorf("%+v: %v", bad, err)
 		}
 	}
+
 	id := path.Base(c.kid)
 	if err := h.srv.Office.Deactivate(ctx, id, "officer:ada"); err != nil {
 		t.Error(err)
@@ -55,6 +60,7 @@ func TestOffice(t *testing.T) {
 	if err := h.srv.Office.Deactivate(ctx, id, "officer:ada"); !errors.As(err, &refused) || refused.Status != 409 {
 		t.Errorf("again: %v", err)
 	}
+
 	if err := h.srv.Office.Deactivate(ctx, "none", "officer:ada"); !errors.Is(err, audit.ErrNotFound) {
 		t.Errorf("none: %v", err)
 	}

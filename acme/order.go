@@ -47,12 +47,14 @@ func (s *Server) orderReply(at directory, status int, o Order) *reply {
 	for _, n := range o.Names {
 		obj.Identifiers = append(obj.Identifiers, identifier(n))
 	}
+
 	for i, a := range o.Authzs {
 		if slices.Contains(o.Authzs[:i], a) {
 			continue
 		}
 		obj.Authorizations = append(obj.Authorizations, at.url("/authz/%s", a))
 	}
+
 	rep := &reply{status: status, location: at.order(o.ID)}
 	switch {
 	case obj.Status == Valid:
@@ -62,6 +64,7 @@ func (s *Server) orderReply(at directory, status int, o Order) *reply {
 	case obj.Status == Invalid && o.Error == nil:
 		obj.Error = problem(http.StatusForbidden, Malformed, "the order was not finalized before it expired; create a new one")
 	}
+
 	rep.body = obj
 	return rep
 }
@@ -79,10 +82,12 @@ func (s *Server) newOrder(ctx context.Context, q *request) (*reply, error) {
 	if err := q.env.object(&in); err != nil {
 		return nil, err
 	}
+
 	names, ancestors, err := s.prover.parseNames(q, in.Identifiers)
 	if err != nil {
 		return nil, err
 	}
+
 	wish := Order{Profile: in.Profile}
 	if wish.NotBefore, wish.NotAfter, err = s.checkOrderOptions(ctx, q.at, in.Profile, in.NotBefore, in.NotAfter); err != nil {
 		return nil, err
@@ -93,12 +98,14 @@ func (s *Server) newOrder(ctx context.Context, q *request) (*reply, error) {
 	if wish.Replaces, err = s.renewals.replaced(ctx, q, in.Replaces, names); err != nil {
 		return nil, err
 	}
+
 	const tries = 3 // an authorization that was found may be deactivated before the order is stored
 	for try := 1; ; try++ {
 		p, err := s.composeOrder(ctx, q, wish, names, ancestors)
 		if err != nil {
 			return nil, err
 		}
+
 		err = s.cfg.Ledger.Write(ctx, p)
 		if err == nil {
 			return s.orderReply(q.at, http.StatusCreated, p.Order), nil
@@ -106,6 +113,7 @@ func (s *Server) newOrder(ctx context.Context, q *request) (*reply, error) {
 		if errors.As(err, new(*Limited)) {
 			s.limits.refused.Add(q.account.ID, struct{}{})
 		}
+
 		if many := (*TooManyOrders)(nil); errors.As(err, &many) {
 			p := problem(http.StatusTooManyRequests, RateLimited,
 				"the account has %d orders that are pending or ready, or more than %d names in them; "+
@@ -139,6 +147,7 @@ func (s *Server) checkOrderOptions(
 		return from, until, problem(http.StatusBadRequest, InvalidProfile,
 			"there is no such profile; meta.profiles in the directory lists the available ones; omit it to let the CA choose")
 	}
+
 	for _, t := range []struct {
 		name, text string
 		at         *time.Time
@@ -151,9 +160,11 @@ func (s *Server) checkOrderOptions(
 		}
 		*t.at = t.at.Truncate(time.Second).UTC()
 	}
+
 	if from.IsZero() && until.IsZero() {
 		return from, until, nil
 	}
+
 	return from, until, s.cfg.Authority.CheckValidity(ctx, at.profile(profile), from, until)
 }
 
@@ -163,6 +174,7 @@ func (s *Server) composeOrder(
 	now := s.cfg.Now().UTC().Truncate(time.Second)
 	o.ID, o.Account, o.Provisioner, o.Status, o.Names = newTimedID(), q.account.ID, q.at.name, Ready, names
 	o.Created, o.Expires = s.cfg.Now().UTC(), now.Add(s.cfg.OrderLife)
+
 	var fresh []Authz
 	for _, n := range names {
 		if q.at.preapproved(q.account, n) {
@@ -175,15 +187,18 @@ func (s *Server) composeOrder(
 				Created: now,
 				Expires: now.Add(s.cfg.OrderLife),
 			}
+
 			fresh, o.Authzs = append(fresh, a), append(o.Authzs, a.ID)
 			continue
 		}
+
 		a, err := s.validAuthz(ctx, q, n, now.Add(minReuse))
 		switch {
 		case err == nil:
 			if a.Expires.Before(o.Expires) { // an order must not outlive its authorizations
 				o.Expires = a.Expires.Add(-time.Second)
 			}
+
 		case errors.Is(err, audit.ErrNotFound):
 			o.Status = Pending
 			subdomains := q.at.Subdomains && ancestors[n] != "" && len(q.at.methods(n, true)) > 0
@@ -196,11 +211,14 @@ func (s *Server) composeOrder(
 			}
 			a = q.at.newAuthz(q.account.ID, n, subdomains, now, now.Add(s.cfg.OrderLife))
 			fresh = append(fresh, a)
+
 		default:
 			return CreateOrder{}, fmt.Errorf("looking for a valid authorization: %w", err)
 		}
+
 		o.Authzs = append(o.Authzs, a.ID)
 	}
+
 	cost := s.limits.orderCost(q, o, o.Status == Pending)
 	return CreateOrder{Order: o, New: fresh, MaxOpen: s.cfg.MaxOpenOrders, Cost: cost}, s.limits.checkOrder(ctx, o.Account, cost)
 }
@@ -269,6 +287,7 @@ func (s *Server) orders(ctx context.Context, q *request) (*reply, error) {
 	if err := mustBeGet(q); err != nil {
 		return nil, err
 	}
+
 	after, err := ParseCursor(q.http.URL.Query().Get("cursor"))
 	if err != nil {
 		return nil, err
@@ -277,6 +296,7 @@ func (s *Server) orders(ctx context.Context, q *request) (*reply, error) {
 	if err != nil {
 		return nil, fmt.Errorf("listing orders: %w", err)
 	}
+
 	body := struct {
 		Orders []string `json:"orders"`
 	}{Orders: []string{}}
@@ -286,6 +306,7 @@ func (s *Server) orders(ctx context.Context, q *request) (*reply, error) {
 			body.Orders = append(body.Orders, q.at.order(o.ID))
 		}
 	}
+
 	if len(list) == ordersPage {
 		next := q.at.account(q.account.ID) + "/orders?cursor=" + list[len(list)-1].Cursor().String()
 		rep.links = []string{"<" + next + `>;rel="next"`}

@@ -93,6 +93,7 @@ func (r review) checkProfilesStay() error {
 			}
 		}
 	}
+
 	return nil
 }
 
@@ -102,6 +103,7 @@ func (r review) checkProvisioners() error {
 		if c.Kind != PolicyKind || c.Document == nil {
 			continue
 		}
+
 		p, err := ReadProvisioner(c.Name, c.Document)
 		if err != nil {
 			return err
@@ -110,6 +112,7 @@ func (r review) checkProvisioners() error {
 			return fmt.Errorf("provisioner %s could issue nothing: %w", c.Name, err)
 		}
 	}
+
 	return nil
 }
 
@@ -148,6 +151,7 @@ func (r review) stoppedProvisioners() (warnings []string) {
 			}
 		}
 	}
+
 	return warnings
 }
 
@@ -176,10 +180,12 @@ func (r review) admittedDevices() (warnings []string) {
 		if c.Kind != PolicyKind {
 			continue
 		}
+
 		next, err := ReadProvisioner(c.Name, c.Document)
 		if err != nil || next.Attestation == nil { // one that is removed lets nobody in
 			continue
 		}
+
 		var earlier *Attestation
 		if old := r.provisioner(r.Before, c.Name); old != nil {
 			earlier = old.Attestation
@@ -189,6 +195,7 @@ func (r review) admittedDevices() (warnings []string) {
 			warnings = append(warnings, feature.UnusableRoots(c.Name, next.Attestation.Roots[format].Certificates, time.Now())...)
 		}
 	}
+
 	return warnings
 }
 
@@ -252,11 +259,13 @@ func (r review) escapedConstraints() (warnings []string) {
 		if old == nil || next == nil {
 			continue
 		}
+
 		for _, profile := range next.Offered() {
 			earlier := old.Offered()[0]
 			if slices.Contains(old.Offered(), profile) {
 				earlier = profile
 			}
+
 			was, err := r.routeOf(r.Before, earlier, old.Issuer)
 			if err != nil {
 				continue
@@ -267,6 +276,7 @@ func (r review) escapedConstraints() (warnings []string) {
 			}
 		}
 	}
+
 	return warnings
 }
 

@@ -29,6 +29,7 @@ func TestFirstDefaultProvisionerKeepsConfiguredNames(t *testing.T) {
 			t.Errorf("%s: %q", document, got)
 		}
 	}
+
 	if got := reviewOf().droppedNames(); got != nil {
 		t.Errorf("without a change: %q", got)
 	}
@@ -49,6 +50,7 @@ func TestRootsOutOfDateAreNamedBeforeTheVote(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		text := pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: der})
 		document := fmt.Appendf(nil, `{"attestation": {"devices": ["A"], "roots": {"tpm": %q}}}`, text)
 		change := policy.Change{Kind: PolicyKind, Name: "devices", Document: document}

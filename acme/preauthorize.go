@@ -33,6 +33,7 @@ func (s *Server) newAuthz(ctx context.Context, q *request) (*reply, error) {
 	if err := s.admitAccount(ctx, q.at.Offered(), q.account.ID); err != nil {
 		return nil, err
 	}
+
 	names, _, err := s.prover.parseNames(q, []wanted{in.Identifier})
 	if p := (*Problem)(nil); errors.As(err, &p) {
 		p.Status = http.StatusForbidden // §7.4.1
@@ -41,6 +42,7 @@ func (s *Server) newAuthz(ctx context.Context, q *request) (*reply, error) {
 		return nil, err
 	}
 	n := names[0]
+
 	// A client that may not have subdomains gets the name only; the object says which (RFC 9444 §4.2).
 	subdomains := (in.Subdomains || in.Identifier.Subdomains) && q.at.Subdomains && len(q.at.methods(n, true)) > 0
 	switch {
@@ -52,9 +54,11 @@ func (s *Server) newAuthz(ctx context.Context, q *request) (*reply, error) {
 	case q.at.preapproved(q.account, n):
 		return nil, problem(http.StatusForbidden, Malformed, "the account needs no authorization for this name; order the certificate")
 	}
+
 	if err := s.limits.check(ctx, s.limits.failureCost(q.at, q.account.ID)); err != nil {
 		return nil, err
 	}
+
 	now := s.cfg.Now().UTC()
 	a := q.at.newAuthz(q.account.ID, n, subdomains, now, now.Add(s.cfg.OrderLife))
 	err = s.cfg.Ledger.Write(ctx, CreateAuthz{Authz: a, Max: s.cfg.MaxOpenOrders})
@@ -70,6 +74,7 @@ func (s *Server) newAuthz(ctx context.Context, q *request) (*reply, error) {
 	if err != nil {
 		return nil, fmt.Errorf("storing authorization: %w", err)
 	}
+
 	rep := s.authzReply(q.at, a)
 	rep.status, rep.location = http.StatusCreated, q.at.url("/authz/%s", a.ID)
 	return rep, nil

@@ -178,10 +178,12 @@ func refused(r *refusal.Error) *Problem {
 		refusal.WrongState:        {ServerInternal, http.StatusConflict},
 		refusal.IssuerUnavailable: {ServerInternal, http.StatusServiceUnavailable},
 	}
+
 	e, ok := types[r.Code]
 	if !ok {
 		e.t, e.status = Malformed, http.StatusBadRequest
 	}
+
 	p := &Problem{Type: e.t, Status: e.status, Detail: stripMarkup(r.Detail)}
 	if r.Field != "" {
 		p.Detail = r.Field + ": " + p.Detail
@@ -193,5 +195,6 @@ func refused(r *refusal.Error) *Problem {
 	if e.status == http.StatusServiceUnavailable {
 		p.retryAfter = retryAfter(answer.Unavailable)
 	}
+
 	return p
 }

@@ -75,6 +75,7 @@ func (pr *prover) check(ctx context.Context, v PendingValidation) (validation.Re
 	if err != nil {
 		return validation.Report{}, err
 	}
+
 	method := validation.Method(v.Challenge.Type)
 	if v.Name.Kind == san.Device {
 		return validation.Report{
@@ -84,6 +85,7 @@ func (pr *prover) check(ctx context.Context, v PendingValidation) (validation.Re
 			},
 		}, nil
 	}
+
 	if !slices.Contains(at.methods(v.Name, false), method) { // the policy has changed since it was offered
 		return validation.Report{
 			Failure: &validation.Failure{
@@ -92,12 +94,14 @@ func (pr *prover) check(ctx context.Context, v PendingValidation) (validation.Re
 			},
 		}, nil
 	}
+
 	r := pr.validator.In(at.Validation).Validate(ctx, validation.Task{Method: method, Host: host(v.Name),
 		Token: v.Challenge.Token, KeyAuthorization: v.Challenge.Token + "." + v.Thumbprint, Accounts: at.accounts(v.Account)})
 	if r.Failure == nil && v.Name.Kind == san.DNS && len(at.CAA) > 0 {
 		caa := pr.checkCAA(ctx, at, v.Account, v.Name, method)
 		r.Failure, r.Steps = caa.Failure, append(r.Steps, caa.Steps...)
 	}
+
 	return r, nil
 }
 
@@ -125,6 +129,7 @@ func (pr *prover) mayIssue(ctx context.Context, at directory, account Account, o
 	if _, ok := at.Profiles[o.Profile]; o.Profile != "" && !ok {
 		return problem(http.StatusForbidden, InvalidProfile, "the order's profile is no longer offered; create a new order")
 	}
+
 	proofs := make([]validation.Method, len(o.Names))
 	for i, n := range o.Names {
 		proven := authzs[i].Granted && at.preapproved(account, n)
@@ -135,6 +140,7 @@ func (pr *prover) mayIssue(ctx context.Context, at directory, account Account, o
 		if n.Kind == san.Device {
 			proven = at.Attestation.accepts(authzs[i].attested(), n.Value)
 		}
+
 		if !at.permits(account, n) || !proven {
 			id := identifier(n)
 			return &Problem{
@@ -147,12 +153,15 @@ func (pr *prover) mayIssue(ctx context.Context, at directory, account Account, o
 			}
 		}
 	}
+
 	if len(at.CAA) == 0 {
 		return nil
 	}
+
 	refused := make([]*Problem, len(o.Names))
 	var g errgroup.Group
 	g.SetLimit(16)
+
 	for i, n := range o.Names {
 		if n.Kind == san.DNS && !authzs[i].Granted {
 			g.Go(func() error {
@@ -161,6 +170,7 @@ func (pr *prover) mayIssue(ctx context.Context, at directory, account Account, o
 			})
 		}
 	}
+
 	_ = g.Wait() // none returns an error
 	var bad []*Problem
 	for i, p := range refused {
@@ -169,9 +179,11 @@ func (pr *prover) mayIssue(ctx context.Context, at directory, account Account, o
 			bad = append(bad, &Problem{Type: p.Type, Detail: p.Detail, Identifier: &id})
 		}
 	}
+
 	if len(bad) == 0 {
 		return nil
 	}
+
 	return &Problem{
 		Type:        CAA,
 		Status:      http.StatusForbidden,

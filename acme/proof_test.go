@@ -39,12 +39,14 @@ func (c *client) proveByDNS(url string) authz {
 // A wildcard is proved by dns-01 alone, at the domain without it.
 func TestWildcard(t *testing.T) {
 	t.Parallel()
+
 	h := newHouse(t)
 	c := h.member()
 	o := c.order("*.a.lab", "a.lab")
 	if len(o.Authorizations) != 2 {
 		t.Fatalf("%+v", o)
 	}
+
 	z := c.authz(o.Authorizations[0])
 	if !z.Wildcard || z.Identifier.Value != "a.lab" || len(z.Challenges) != 1 || z.Challenges[0].Type != "dns-01" {
 		t.Fatalf("%+v", z)
@@ -52,6 +54,7 @@ func TestWildcard(t *testing.T) {
 	if z := c.authz(o.Authorizations[1]); z.Wildcard || len(z.Challenges) != 3 || z.Challenges[0].Type != "http-01" {
 		t.Fatalf("%+v", z)
 	}
+
 	c.proveByDNS(o.Authorizations[0])
 	c.prove(o.Authorizations[1])
 	c.post(o.Finalize, csrFor(t, "*.a.lab", "a.lab")).into(t, 200, &o)
@@ -63,6 +66,7 @@ func TestWildcard(t *testing.T) {
 // An account that proves a domain with its subdomains needs no further proof for any name below.
 func TestSubdomains(t *testing.T) {
 	t.Parallel()
+
 	under := func(ancestor string, names ...string) header {
 		var ids []header
 		for _, n := range names {
@@ -70,6 +74,7 @@ func TestSubdomains(t *testing.T) {
 		}
 		return header{"identifiers": ids}
 	}
+
 	text := `{"subdomains": true}`
 	h := newHouse(t, withText(&text))
 	c := h.member()
@@ -78,15 +83,18 @@ func TestSubdomains(t *testing.T) {
 	if len(o.Authorizations) != 1 {
 		t.Fatalf("%+v", o)
 	}
+
 	z := c.authz(o.Authorizations[0])
 	if !z.SubdomainAuthAllowed || z.Identifier.Value != "zone.lab" || len(z.Challenges) != 1 || z.Challenges[0].Type != "dns-01" {
 		t.Fatalf("%+v", z)
 	}
+
 	c.proveByDNS(o.Authorizations[0])
 	c.post(o.Finalize, csrFor(t, "a.zone.lab", "b.c.zone.lab")).into(t, 200, &o)
 	if o.Status != "valid" {
 		t.Fatalf("%+v", o)
 	}
+
 	for name, status := range map[string]string{
 		"d.zone.lab": "ready", "*.zone.lab": "ready", "zone.lab": "ready", "otherzone.lab": "pending", "lab": "pending",
 	} {
@@ -94,15 +102,19 @@ func TestSubdomains(t *testing.T) {
 			t.Errorf("%s: %+v", name, o)
 		}
 	}
+
 	if o := h.member().order("d.zone.lab"); o.Status != "pending" {
 		t.Error("another account uses the proof")
 	}
+
 	for _, ancestor := range []string{"other.lab", "com", "*.lab", "a.zone.lab", "ZONE.lab", ".lab"} {
 		c.post("/acme/new-order", under(ancestor, "a.zone.lab")).wants(t, 400, "malformed")
 	}
+
 	late := c.order("e.zone.lab")
 	text = `{}`
 	c.post(late.Finalize, csrFor(t, "e.zone.lab")).wants(t, 403, "rejectedIdentifier")
+
 	plainHouse := newHouse(t)
 	c = plainHouse.member()
 	var alone authz
@@ -110,6 +122,7 @@ func TestSubdomains(t *testing.T) {
 		into(t, 201, &alone); alone.SubdomainAuthAllowed || len(alone.Challenges) != 3 {
 		t.Errorf("%+v", alone)
 	}
+
 	c.post("/acme/new-order", under("zone.lab", "a.zone.lab")).into(t, 201, &o)
 	if z := authzOf(t, plainHouse, o); z.Name.Value != "a.zone.lab" || z.Subdomains {
 		t.Errorf("%+v", z)
@@ -128,6 +141,7 @@ func authzOf(t *testing.T, h *fixture, o order) acme.Authz {
 // CAA is checked for each name when it is proved, and again when the certificate is issued.
 func TestCAA(t *testing.T) {
 	t.Parallel()
+
 	h := newHouse(t, with(`{"caa": ["ca.example"]}`))
 	c := h.member()
 	var dir struct {
@@ -136,16 +150,19 @@ func TestCAA(t *testing.T) {
 	if c.get(h.url+"/acme/directory", &dir); !slices.Equal(dir.Meta.CAAIdentities, []string{"ca.example"}) {
 		t.Errorf("%+v", dir)
 	}
+
 	h.dns.Add(t, `no.lab. CAA 0 issue "other.example"`)
 	if z := c.prove(c.order("no.lab").Authorizations[0]); z.Status != "invalid" || kind(*z.Challenges[0].Error) != string(validation.CAA) {
 		t.Errorf("%+v", z)
 	}
+
 	o := c.ready("a.lab", "b.lab", "c.lab")
 	h.dns.Add(t, `b.lab. CAA 0 issue ";"`)
 	p := c.post(o.Finalize, csrFor(t, "a.lab", "b.lab", "c.lab")).wants(t, 403, "caa")
 	if len(p.Subproblems) != 1 || p.Subproblems[0].Identifier.Value != "b.lab" {
 		t.Errorf("%+v", p)
 	}
+
 	h.dns.Set("b.lab", "127.0.0.1") // fixed: the order can continue
 	c.post(o.Finalize, csrFor(t, "a.lab", "b.lab", "c.lab")).into(t, 200, &o)
 	if o.Status != "valid" {

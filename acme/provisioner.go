@@ -67,20 +67,24 @@ func ReadProvisioner(name string, text []byte) (*Provisioner, error) {
 			"a provisioner's name appears in its URL, /acme/NAME/directory: 1 to 32 characters from a-z, 0-9 and -, "+
 				"and not an ACME resource name such as order; got %q", audit.Text(name, 64))
 	}
+
 	p := &Provisioner{}
 	if err := jsondoc.Decode(text, p); err != nil {
 		return nil, err
 	}
+
 	for _, m := range p.Challenges {
 		if !slices.Contains(offered, m) && m != validation.DeviceAttest01 {
 			return nil, fmt.Errorf("challenges: %q is unknown; allowed: %q", audit.Text(string(m), 64), offered)
 		}
 	}
+
 	for _, d := range p.CAA {
 		if n, err := san.Parse(san.DNS, d); err != nil || n.Value != d || n.Wildcard() {
 			return nil, fmt.Errorf("caa: %q is not a lower-case domain name like ca.example", audit.Text(d, 64))
 		}
 	}
+
 	return p, errors.Join(p.Names.check(), p.checkGroups(), p.Validation.Check(), p.checkAttestation())
 }
 
@@ -101,6 +105,7 @@ func (ds *directories) provisioner(ctx context.Context, name string) (*Provision
 			return nil, err
 		}
 	}
+
 	switch {
 	case set == nil && name != DefaultProvisioner:
 		return nil, ds.notFound()
@@ -109,6 +114,7 @@ func (ds *directories) provisioner(ctx context.Context, name string) (*Provision
 	case set.Profile != "":
 		return set, nil
 	}
+
 	p := *set
 	p.Profile = ds.cfg.Profile
 	return &p, nil

@@ -14,6 +14,7 @@ import (
 // account with each, and no URL of one serves an account of the other.
 func TestProvisioners(t *testing.T) {
 	t.Parallel()
+
 	h := newHouse(t, func(c *acme.Config) {
 		c.Provisioner = func(_ context.Context, name string) (*acme.Provisioner, error) {
 			if name != "web" {
@@ -22,6 +23,7 @@ func TestProvisioners(t *testing.T) {
 			return acme.ReadProvisioner(name, []byte(`{"names":{"permit":["web.lab"]}}`))
 		}
 	})
+
 	key := newKey(t)
 	account := func(path string) string {
 		t.Helper()
@@ -32,6 +34,7 @@ func TestProvisioners(t *testing.T) {
 		}
 		return a.URI
 	}
+
 	c := h.client()
 	c.key = key
 	c.kid = account("/acme/directory")
@@ -39,9 +42,11 @@ func TestProvisioners(t *testing.T) {
 		t.Error("no order with the default provisioner")
 	}
 	c.post("/acme/web/new-order", dnsNames("a.web.lab")).wants(t, 400, "accountDoesNotExist")
+
 	c.kid = account("/acme/web/directory")
 	c.post("/acme/new-order", dnsNames("a.web.lab")).wants(t, 400, "accountDoesNotExist")
 	c.post("/acme/web/new-order", dnsNames("a.lab")).wants(t, 400, "rejectedIdentifier")
+
 	var o order
 	c.post("/acme/web/new-order", dnsNames("a.web.lab")).into(t, 201, &o)
 	c.prove(o.Authorizations[0])
@@ -50,9 +55,11 @@ func TestProvisioners(t *testing.T) {
 	if done.Status != "valid" {
 		t.Errorf("order: %+v", done)
 	}
+
 	for _, path := range []string{"/acme/other/new-order", "/acme/default/new-order", "/acme/web/web/new-order", "/acme/web"} {
 		c.post(path, dnsNames("a.web.lab")).wants(t, 404, "malformed")
 	}
+
 	for _, name := range []string{"order", "directory", "", "A", "a b", "-a", "a/b"} {
 		if _, err := acme.ReadProvisioner(name, []byte("{}")); err == nil {
 			t.Errorf("provisioner %q", name)

@@ -29,6 +29,7 @@ func (p *purger) run(ctx context.Context) {
 		case n == sweepBatch:
 			pause = sweepPause
 		}
+
 		select {
 		case <-time.After(pause):
 		case <-ctx.Done():
@@ -46,6 +47,7 @@ func (p *purger) purge(ctx context.Context) (n int, err error) {
 	if err != nil {
 		return 0, err
 	}
+
 	alone, err := p.cfg.Storage.Backlog.ACMEStaleAuthzs(ctx, before, sweepBatch)
 	if err != nil {
 		return 0, err
@@ -53,5 +55,6 @@ func (p *purger) purge(ctx context.Context) (n int, err error) {
 	if err := p.cfg.Ledger.Write(ctx, PurgeOrders{IDs: ids, Authzs: alone, Before: before, Now: now}); err != nil {
 		return 0, fmt.Errorf("deleting expired orders: %w", err)
 	}
+
 	return max(len(ids), len(alone)), nil
 }

@@ -53,6 +53,7 @@ func (rn *renewals) byCertID(ctx context.Context, id string) (*ca.Certificate, *
 	if err != nil || len(serial) == 0 || len(serial) > 21 || len(key) > 64 {
 		return nil, nil, unknown
 	}
+
 	c, err := rn.cfg.Authority.Certificate(ctx, hex.EncodeToString(bytes.TrimLeft(serial, "\x00")))
 	var denial *refusal.Error
 	if errors.Is(err, audit.ErrNotFound) || errors.As(err, &denial) {
@@ -61,10 +62,12 @@ func (rn *renewals) byCertID(ctx context.Context, id string) (*ca.Certificate, *
 	if err != nil {
 		return nil, nil, fmt.Errorf("looking up certificate: %w", err)
 	}
+
 	cert, err := certfile.Parse(c.DER)
 	if err != nil || certID(cert) != id { // for some imported certificates only the serial is known
 		return nil, nil, unknown
 	}
+
 	return c, cert, nil
 }
 
@@ -74,6 +77,7 @@ func (rn *renewals) renewalInfo(ctx context.Context, id string) (*reply, error) 
 	if err != nil {
 		return nil, err
 	}
+
 	w, err := rn.window(ctx, c, cert)
 	if err != nil {
 		return nil, err
@@ -82,6 +86,7 @@ func (rn *renewals) renewalInfo(ctx context.Context, id string) (*reply, error) 
 	if !w.End.After(w.Start) { // clients could not use it (RFC 9773 §4.2)
 		w.End = w.Start.Add(time.Second)
 	}
+
 	type window struct {
 		Start string `json:"start"`
 		End   string `json:"end"`
@@ -100,6 +105,7 @@ func (rn *renewals) window(ctx context.Context, c *ca.Certificate, cert *x509.Ce
 	if c.Revoked != nil || c.Cut {
 		return renewal.Window{Start: cert.NotBefore, End: cert.NotBefore.Add(time.Second)}, nil
 	}
+
 	life := cert.NotAfter.Sub(cert.NotBefore)
 	usual := renewal.Window{Start: cert.NotBefore.Add(life * 2 / 3), End: cert.NotBefore.Add(life*2/3 + life/20)}
 	set, err := rn.cfg.Storage.Orders.ACMEWindow(ctx, c.Serial, c.Issuer, cert.NotBefore)
@@ -109,6 +115,7 @@ func (rn *renewals) window(ctx context.Context, c *ca.Certificate, cert *x509.Ce
 	case err != nil:
 		return renewal.Window{}, fmt.Errorf("reading the renewal window: %w", err)
 	}
+
 	set = set.Wave(c.Serial)
 	if set.Start.After(usual.Start) { // nobody is told to renew later than usual
 		usual.Why = set.Why
@@ -117,6 +124,7 @@ func (rn *renewals) window(ctx context.Context, c *ca.Certificate, cert *x509.Ce
 	if set.End.After(usual.End) {
 		set.End = usual.End
 	}
+
 	return set, nil
 }
 
@@ -127,6 +135,7 @@ func (rn *renewals) replaced(ctx context.Context, q *request, id string, names [
 	if id == "" {
 		return "", nil
 	}
+
 	c, _, err := rn.byCertID(ctx, id)
 	if errors.As(err, new(*Problem)) {
 		return "", nil
@@ -137,6 +146,7 @@ func (rn *renewals) replaced(ctx context.Context, q *request, id string, names [
 	if c.Requester != requester(q.account.ID) || !sharesName(c.Names, names) {
 		return "", nil
 	}
+
 	already, err := rn.cfg.Storage.Orders.ACMEReplaced(ctx, id, rn.cfg.Now())
 	if err != nil {
 		return "", fmt.Errorf("looking for a successor: %w", err)
@@ -144,6 +154,7 @@ func (rn *renewals) replaced(ctx context.Context, q *request, id string, names [
 	if already {
 		return "", alreadyReplaced()
 	}
+
 	return id, nil
 }
 

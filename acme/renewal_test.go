@@ -26,17 +26,20 @@ type renewalInfo struct {
 
 func (h *fixture) renewal(id string) (info renewalInfo, status int) {
 	h.t.Helper()
+
 	resp, err := await.Client.Get(h.url + "/acme/renewal-info/" + id)
 	if err != nil {
 		h.t.Fatal(err)
 	}
 	defer resp.Body.Close()
+
 	if err := json.NewDecoder(resp.Body).Decode(&info); err != nil {
 		h.t.Fatal(err)
 	}
 	if resp.StatusCode == 200 && resp.Header.Get("Retry-After") == "" {
 		h.t.Error("no Retry-After (RFC 9773 §4.3)")
 	}
+
 	return info, resp.StatusCode
 }
 
@@ -57,6 +60,7 @@ func (c *client) got(names ...string) (*x509.Certificate, string) {
 // earlier if the operator says so, never later.
 func TestRenewalInfo(t *testing.T) {
 	t.Parallel()
+
 	h := newHouse(t)
 	c := h.member()
 	cert, id := c.got("a.lab")
@@ -65,6 +69,7 @@ func TestRenewalInfo(t *testing.T) {
 	if w := usual.SuggestedWindow; w.Start.Sub(cert.NotBefore) < life/2 || !w.End.After(w.Start) || !w.End.Before(cert.NotAfter) {
 		t.Errorf("%+v of %s to %s", w, cert.NotBefore, cert.NotAfter)
 	}
+
 	set := func(w acme.SetWindow) {
 		t.Helper()
 		w.Now = h.clock.now()
@@ -72,6 +77,7 @@ func TestRenewalInfo(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+
 	now := time.Now().Truncate(time.Second)
 	set(acme.SetWindow{
 		Issuer: "soft", Window: renewal.Window{Start: now.Add(time.Minute), End: now.Add(2 * time.Minute), Why: "https://ca.example/why"},
@@ -79,16 +85,19 @@ func TestRenewalInfo(t *testing.T) {
 	if got, _ := h.renewal(id); !got.SuggestedWindow.Start.Equal(now.Add(time.Minute)) || got.ExplanationURL != "https://ca.example/why" {
 		t.Errorf("%+v", got)
 	}
+
 	h.clock.advance(time.Second)
 	set(acme.SetWindow{Serials: []string{cert.SerialNumber.Text(16)}, Window: renewal.Window{Start: now, End: now.Add(time.Minute)}})
 	if got, _ := h.renewal(id); !got.SuggestedWindow.Start.Equal(now) {
 		t.Errorf("%+v", got)
 	}
+
 	h.clock.advance(time.Second)
 	set(acme.SetWindow{Serials: []string{cert.SerialNumber.Text(16)}, Window: renewal.Window{Start: now, End: now.Add(time.Millisecond)}})
 	if w, _ := h.renewal(id); !w.SuggestedWindow.End.After(w.SuggestedWindow.Start) {
 		t.Errorf("a window without an inside: %+v", w)
 	}
+
 	h.clock.advance(time.Second)
 	set(acme.SetWindow{
 		Serials: []string{cert.SerialNumber.Text(16)}, Window: renewal.Window{Start: now, End: cert.NotAfter.Add(time.Hour)},
@@ -96,6 +105,7 @@ func TestRenewalInfo(t *testing.T) {
 	if got, _ := h.renewal(id); got.SuggestedWindow.End.After(usual.SuggestedWindow.End) {
 		t.Errorf("some are told to renew later than they would: %+v", got)
 	}
+
 	h.clock.advance(time.Second)
 	set(acme.SetWindow{
 		Serials: []string{cert.SerialNumber.Text(16)}, Window: renewal.Window{Start: cert.NotAfter, End: cert.NotAfter.Add(time.Hour)},
@@ -103,14 +113,17 @@ func TestRenewalInfo(t *testing.T) {
 	if got, _ := h.renewal(id); got.SuggestedWindow != usual.SuggestedWindow {
 		t.Errorf("told to renew when it is too late: %+v", got)
 	}
+
 	issued, err := h.ca.Certificate(t.Context(), cert.SerialNumber.Text(16))
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	issued.Cut = true
 	if got, _ := h.renewal(id); !got.SuggestedWindow.End.Before(time.Now()) {
 		t.Errorf("a certificate of a revoked issuer: %+v", got)
 	}
+
 	issued.Cut = false
 	c.post("/acme/revoke-cert", header{"certificate": b64(cert.Raw)})
 	if got, _ := h.renewal(id); !got.SuggestedWindow.End.Before(time.Now()) {
@@ -121,6 +134,7 @@ func TestRenewalInfo(t *testing.T) {
 // An unknown certificate, someone else's, and one that was replaced.
 func TestAttack_ACME_29(t *testing.T) {
 	t.Parallel()
+
 	h := newHouse(t)
 	c, other := h.member(), h.member()
 	cert, id := c.got("a.lab", "b.lab")
@@ -134,11 +148,13 @@ func TestAttack_ACME_29(t *testing.T) {
 			t.Errorf("%.80q: status %d", bad, status)
 		}
 	}
+
 	order := func(c *client, replaces string, names ...string) answer {
 		ids := dnsNames(names...)
 		ids["replaces"] = replaces
 		return c.post("/acme/new-order", ids)
 	}
+
 	for _, elsewhere := range []answer{
 		order(other, id, "a.lab"), order(c, id, "c.lab"), order(c, key+"."+wrong, "a.lab"), order(c, "x", "a.lab"),
 	} {
@@ -147,6 +163,7 @@ func TestAttack_ACME_29(t *testing.T) {
 			t.Errorf("an order replaces what its account cannot renew: %s", elsewhere.body)
 		}
 	}
+
 	var first wideOrder
 	a := order(c, id, "a.lab")
 	a.into(t, 201, &first)
@@ -154,6 +171,7 @@ func TestAttack_ACME_29(t *testing.T) {
 		t.Errorf("%+v", first)
 	}
 	order(c, id, "a.lab", "b.lab").wants(t, 409, "alreadyReplaced") // first is about to
+
 	c.post(first.Authorizations[0], header{"status": "deactivated"})
 	order(c, id, "a.lab").into(t, 201, &first) // that one failed
 	c.prove(first.Authorizations[0])
@@ -168,9 +186,11 @@ func TestAttack_ACME_29(t *testing.T) {
 // For some certificates that came from another CA only the serial is known. A client that names one gets its order.
 func TestRenewalOfBareSerial(t *testing.T) {
 	t.Parallel()
+
 	h := newHouse(t)
 	c := h.member()
 	cert, id := c.got("a.lab")
+
 	h.ca.mu.Lock()
 	serial := fmt.Sprintf("%04x", cert.SerialNumber)
 	h.ca.issued[serial] = &ca.Certificate{Serial: serial, Issuer: "soft", NotAfter: cert.NotAfter, Predecessor: true}
@@ -178,6 +198,7 @@ func TestRenewalOfBareSerial(t *testing.T) {
 	if _, status := h.renewal(id); status != 404 {
 		t.Errorf("renewal info: status %d", status)
 	}
+
 	ids := dnsNames("a.lab")
 	ids["replaces"] = id
 	c.post("/acme/new-order", ids).into(t, 201, &order{})
@@ -191,6 +212,7 @@ type wideOrder struct {
 // A client chooses among the profiles that are offered, and times that they allow.
 func TestProfilesAndTimes(t *testing.T) {
 	t.Parallel()
+
 	h := newHouse(t, with(`{"profile": "tls-server", "profiles": {"short-lived": "six days"}}`))
 	c := h.member()
 	ask := func(more header) answer {
@@ -200,10 +222,12 @@ func TestProfilesAndTimes(t *testing.T) {
 		}
 		return c.post("/acme/new-order", ids)
 	}
+
 	ask(header{"profile": "code-signing"}).wants(t, 400, "invalidProfile")
 	ask(header{"notAfter": "tomorrow"}).wants(t, 400, "malformed")
 	ask(header{"notAfter": time.Now().Add(-time.Hour).Format(time.RFC3339)}).wants(t, 400, "malformed")
 	ask(header{"notAfter": time.Now().Add(1000 * time.Hour).Format(time.RFC3339)}).wants(t, 400, "malformed")
+
 	end := time.Now().Add(5 * time.Hour).UTC().Truncate(time.Second)
 	var o wideOrder
 	a := ask(header{"profile": "short-lived", "notAfter": end.Format(time.RFC3339)})
@@ -211,11 +235,13 @@ func TestProfilesAndTimes(t *testing.T) {
 	if o.Profile != "short-lived" || o.NotAfter != end.Format(time.RFC3339) {
 		t.Errorf("%s", a.body)
 	}
+
 	c.prove(o.Authorizations[0])
 	c.post(o.Finalize, csrFor(t, "a.lab")).into(t, 200, &o)
 	if r := h.ca.order[0]; r.Profile != "short-lived" || !r.NotAfter.Equal(end) {
 		t.Errorf("%+v", r)
 	}
+
 	var dir struct {
 		Meta struct{ Profiles map[string]string }
 	}
@@ -228,10 +254,12 @@ func TestProfilesAndTimes(t *testing.T) {
 // All chains can be fetched; browsers may ask.
 func TestAlternateChains(t *testing.T) {
 	t.Parallel()
+
 	h := newHouse(t)
 	c := h.member()
 	o := c.ready("a.lab")
 	c.post(o.Finalize, csrFor(t, "a.lab")).into(t, 200, &o)
+
 	a := c.post(o.Certificate, nil)
 	var other string
 	for _, l := range a.header.Values("Link") {
@@ -239,17 +267,20 @@ func TestAlternateChains(t *testing.T) {
 			other = l[1:strings.Index(l, ">")]
 		}
 	}
+
 	count := func(b []byte) (n int) {
 		for p, rest := pem.Decode(b); p != nil; p, rest = pem.Decode(rest) {
 			n++
 		}
 		return n
 	}
+
 	alternate := c.post(other, nil).body
 	if count(a.body) != 2 || count(alternate) != 3 || !bytes.Equal(leaf(t, a.body), leaf(t, alternate)) {
 		t.Errorf("%q: %s", other, a.body)
 	}
 	c.post(o.Certificate+"?chain=2", nil).wants(t, 404, "malformed")
+
 	req, _ := http.NewRequest(http.MethodOptions, h.url+"/acme/new-order", nil)
 	resp, err := await.Client.Do(req)
 	if err != nil || resp.StatusCode != 204 || resp.Header.Get("Access-Control-Allow-Origin") != "*" ||
@@ -262,6 +293,7 @@ func TestAlternateChains(t *testing.T) {
 // have the same.
 func TestRenewalWaves(t *testing.T) {
 	t.Parallel()
+
 	h := newHouse(t)
 	c := h.member()
 	var ids []string
@@ -269,11 +301,13 @@ func TestRenewalWaves(t *testing.T) {
 		_, id := c.got(fmt.Sprintf("w%d.lab", i))
 		ids = append(ids, id)
 	}
+
 	now := time.Now().Truncate(time.Second)
 	if _, err := h.srv.Office.RenewEarly(t.Context(), renewal.Window{Start: now, End: now.Add(6 * time.Minute), Waves: 3},
 		"officer:ada", "soft", nil); err != nil {
 		t.Fatal(err)
 	}
+
 	seen := map[time.Duration]bool{}
 	for _, id := range ids {
 		got, _ := h.renewal(id)
@@ -285,9 +319,11 @@ func TestRenewalWaves(t *testing.T) {
 		}
 		seen[at] = true
 	}
+
 	if len(seen) < 2 { // all in one: once in 177,147 runs
 		t.Errorf("all have the same wave: %v", seen)
 	}
+
 	for _, waves := range []int{-1, 1001, 7} { // 7 would have less than a minute each
 		if _, err := h.srv.Office.RenewEarly(t.Context(), renewal.Window{Start: now, End: now.Add(6 * time.Minute), Waves: waves},
 			"x", "soft", nil); err == nil {

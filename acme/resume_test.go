@@ -30,6 +30,7 @@ func on[P audit.Projection](err error) func(audit.Projection) error {
 // stored CSR, under a new serial, and ends valid.
 func TestResumeOrder(t *testing.T) {
 	t.Parallel()
+
 	for name, arrange := range map[string]func(h *fixture){
 		"HSM gone": func(h *fixture) { h.ca.afterIntent.Store(new(func() error { return audit.ErrUnavailable })) },
 		"done lost": func(h *fixture) {
@@ -41,6 +42,7 @@ func TestResumeOrder(t *testing.T) {
 			c := h.member()
 			o := c.ready("a.lab")
 			arrange(h)
+
 			a := c.post(o.Finalize, csrFor(t, "a.lab"))
 			a.into(t, 200, &o)
 			if o.Status != "processing" || a.header.Get("Retry-After") != "1" || a.header.Get("Location") != o.url {
@@ -50,6 +52,7 @@ func TestResumeOrder(t *testing.T) {
 				t.Fatal("a certificate was released")
 			}
 			c.post(o.Finalize, csrFor(t, "a.lab")).wants(t, 403, "orderNotReady")
+
 			h.stop() // or an attempt in the background could have this serial, and succeed once the fault is gone
 			first, _ := h.store.ACME().ACMEOrder(t.Context(), o.url[strings.LastIndex(o.url, "/")+1:])
 			h.ca.afterIntent.Store(nil)
@@ -58,6 +61,7 @@ func TestResumeOrder(t *testing.T) {
 			if got := c.post(o.Certificate, nil); got.status != 200 {
 				t.Fatalf("%s", got.body)
 			}
+
 			last, _ := h.store.ACME().ACMEOrder(t.Context(), first.ID)
 			if last.Serial == first.Serial || h.ca.count() != 1 {
 				t.Errorf("serial %s then %s, %d certificates", first.Serial, last.Serial, h.ca.count())
@@ -69,6 +73,7 @@ func TestResumeOrder(t *testing.T) {
 // The same without a restart: the fault clears.
 func TestResumeOrderByItself(t *testing.T) {
 	t.Parallel()
+
 	h := newHouse(t)
 	c := h.member()
 	o := c.ready("a.lab")
@@ -79,6 +84,7 @@ func TestResumeOrderByItself(t *testing.T) {
 		}
 		return nil
 	}))
+
 	c.post(o.Finalize, csrFor(t, "a.lab")).into(t, 200, &o)
 	c.until(&o, "valid")
 	if h.ca.count() != 1 {
@@ -89,6 +95,7 @@ func TestResumeOrderByItself(t *testing.T) {
 // What cannot be resumed becomes invalid.
 func TestResumeRefused(t *testing.T) {
 	t.Parallel()
+
 	for name, change := range map[string]func(h *fixture, c *client, o order){
 		"refusal": func(h *fixture, c *client, o order) {
 			h.ca.afterIntent.Store(new(func() error {
@@ -123,6 +130,7 @@ func TestResumeRefused(t *testing.T) {
 func TestResumeValidation(t *testing.T) {
 	tier.Slow(t)
 	t.Parallel()
+
 	t.Run("before it began", func(t *testing.T) {
 		h := newHouse(t)
 		c := h.member()
@@ -130,22 +138,26 @@ func TestResumeValidation(t *testing.T) {
 		z := c.authz(o.Authorizations[0])
 		c.provision(z.Challenges[0])
 		h.stop()
+
 		var ch challenge
 		c.post(z.Challenges[0].URL, header{}).into(t, 200, &ch)
 		if ch.Status != "processing" {
 			t.Fatalf("%+v", ch)
 		}
+
 		h.restart()
 		if z := c.settle(o.Authorizations[0]); z.Status != "valid" {
 			t.Fatalf("%+v", z)
 		}
 	})
+
 	t.Run("result lost", func(t *testing.T) {
 		h := newHouse(t)
 		c := h.member()
 		o := c.order("a.lab")
 		z := c.authz(o.Authorizations[0])
 		c.provision(z.Challenges[0])
+
 		var tries atomic.Int64
 		h.ledger.failOn(func(p audit.Projection) error {
 			if _, ok := p.(acme.ChallengeValid); ok && tries.Add(1) == 1 {
@@ -153,11 +165,13 @@ func TestResumeValidation(t *testing.T) {
 			}
 			return nil
 		})
+
 		c.post(z.Challenges[0].URL, header{})
 		if z := c.settle(o.Authorizations[0]); z.Status != "valid" || tries.Load() < 2 {
 			t.Fatalf("%+v after %d tries", z, tries.Load())
 		}
 	})
+
 	t.Run("given up meanwhile", func(t *testing.T) {
 		h := newHouse(t)
 		c := h.member()
@@ -171,6 +185,7 @@ func TestResumeValidation(t *testing.T) {
 			<-hold
 			return next(ctx, "tcp", addr)
 		})
+
 		c.provision(z.Challenges[0])
 		c.post(z.Challenges[0].URL, header{})
 		<-begun
@@ -189,11 +204,13 @@ func TestResumeValidation(t *testing.T) {
 // same request succeeds later.
 func TestUnavailable(t *testing.T) {
 	t.Parallel()
+
 	h := newHouse(t)
 	c := h.member()
 	o := c.ready("a.lab")
 	pending := c.order("p.lab")
 	ch := c.authz(pending.Authorizations[0]).Challenges[0]
+
 	check := func(a answer) {
 		t.Helper()
 		a.wants(t, 503, "serverInternal")
@@ -201,6 +218,7 @@ func TestUnavailable(t *testing.T) {
 			t.Errorf("%v %s", a.header, a.body)
 		}
 	}
+
 	for _, fault := range []error{audit.ErrUnavailable, audit.ErrBusy} {
 		h.ledger.failOn(func(audit.Projection) error { return fmt.Errorf("%w: secret path", fault) })
 		check(h.client().post("/acme/new-account", header{}))
@@ -210,11 +228,13 @@ func TestUnavailable(t *testing.T) {
 		check(c.post(c.kid, header{"status": "deactivated"}))
 		check(c.post(o.Authorizations[0], header{"status": "deactivated"}))
 	}
+
 	h.ledger.failOn(func(audit.Projection) error { return nil })
 	c.post(o.Finalize, csrFor(t, "a.lab")).into(t, 200, &o)
 	if o.Status != "valid" {
 		t.Errorf("%+v", o)
 	}
+
 	c.prove(pending.Authorizations[0])
 	c.get(pending.url, &pending)
 	if pending.Status != "ready" {
@@ -225,6 +245,7 @@ func TestUnavailable(t *testing.T) {
 // A client that hangs up does not abort its certificate.
 func TestClientHangsUp(t *testing.T) {
 	t.Parallel()
+
 	h := newHouse(t)
 	c := h.member()
 	o := c.ready("a.lab")
@@ -234,6 +255,7 @@ func TestClientHangsUp(t *testing.T) {
 	req, _ := http.NewRequestWithContext(ctx, "POST", o.Finalize,
 		strings.NewReader(string(body(sign(c.key, c.header(o.Finalize), body(csrFor(t, "a.lab")))))))
 	req.Header.Set("Content-Type", "application/jose+json")
+
 	gone := make(chan struct{})
 	go func() { defer close(gone); _, _ = await.Client.Do(req) }()
 	<-begun
@@ -247,9 +269,11 @@ func TestClientHangsUp(t *testing.T) {
 func TestResumeLeavesRunningAlone(t *testing.T) {
 	tier.Slow(t)
 	t.Parallel()
+
 	h := newHouse(t)
 	c, other := h.member(), h.member()
 	h.dns.Set("slow.lab", "10.0.0.1")
+
 	var slow atomic.Int64
 	begun, hold := make(chan struct{}), make(chan struct{})
 	h.srv.OnDial(func(ctx context.Context, next func(context.Context, string, string) (net.Conn, error), addr string) (net.Conn, error) {
@@ -262,10 +286,12 @@ func TestResumeLeavesRunningAlone(t *testing.T) {
 		<-hold
 		return nil, errInjected
 	})
+
 	o := c.order("slow.lab")
 	ch := c.authz(o.Authorizations[0]).Challenges[0]
 	c.post(ch.URL, header{})
 	<-begun
+
 	var tries atomic.Int64
 	h.ledger.failOn(func(p audit.Projection) error {
 		if _, ok := p.(acme.ChallengeValid); ok && tries.Add(1) == 1 {
@@ -273,6 +299,7 @@ func TestResumeLeavesRunningAlone(t *testing.T) {
 		}
 		return nil
 	})
+
 	other.ready("quick.lab") // its first result is lost, so Run looks through all
 	close(hold)
 	if z := c.settle(o.Authorizations[0]); z.Status != "invalid" || slow.Load() != 3 || tries.Load() != 2 {
@@ -285,6 +312,7 @@ func TestResumeLeavesRunningAlone(t *testing.T) {
 func TestResumeLeavesOtherNodesAlone(t *testing.T) {
 	tier.Slow(t)
 	t.Parallel()
+
 	h := newHouse(t)
 	c := h.member()
 	o := c.ready("a.lab")
@@ -292,11 +320,13 @@ func TestResumeLeavesOtherNodesAlone(t *testing.T) {
 	fails := func() error { tries.Add(1); return audit.ErrBusy }
 	h.ca.afterIntent.Store(&fails)
 	c.post(o.Finalize, csrFor(t, "a.lab")).into(t, 200, &o)
+
 	id := o.url[strings.LastIndex(o.url, "/")+1:]
 	left, err := h.store.ACME().ACMEOrder(t.Context(), id)
 	if err != nil || left.Status != acme.Processing {
 		t.Fatalf("%+v, %v", left, err)
 	}
+
 	await.Until(t, "this node means to finish the order", func() bool { return h.srv.Leftovers() == 1 })
 	for { // whatever this node tries meanwhile
 		if left, err = h.store.ACME().ACMEOrder(t.Context(), id); err != nil {
@@ -308,6 +338,7 @@ func TestResumeLeavesOtherNodesAlone(t *testing.T) {
 			break
 		}
 	}
+
 	h.ca.afterIntent.Store(nil)
 	before := tries.Load()
 	await.Until(t, "this node gives the order up", func() bool { return h.srv.Leftovers() == 0 })

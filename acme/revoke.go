@@ -28,6 +28,7 @@ func (s *Server) revokeCert(ctx context.Context, q *request) (*reply, error) {
 	if err := q.env.object(&in); err != nil {
 		return nil, err
 	}
+
 	reason := 0                                      // RFC 8555 §7.6: it may be left out
 	if in.Reason != nil && in.Reason.Kind() != 'n' { // null: some clients write every member
 		var err error
@@ -36,14 +37,17 @@ func (s *Server) revokeCert(ctx context.Context, q *request) (*reply, error) {
 				"reason must be a whole number without quotes (RFC 8555 §7.6); allowed: 0, 1, 3, 4, 5, 9")
 		}
 	}
+
 	if reason == int(ca.CertificateHold) { // ACME has no way to release a hold
 		return nil, problem(http.StatusBadRequest, BadRevocationReason,
 			"reason 6, certificateHold, cannot be requested through ACME, which has no way to release a hold; allowed: 0, 1, 3, 4, 5, 9")
 	}
+
 	der, err := decode64("certificate", in.Certificate)
 	if err != nil {
 		return nil, err
 	}
+
 	unknown := problem(http.StatusNotFound, Malformed, "this CA has not issued this certificate; certificate must be its DER in base64url")
 	c, err := s.cfg.Authority.CertificateByDER(ctx, der)
 	if errors.Is(err, audit.ErrNotFound) || refusal.Is(err, refusal.NotFound) || err == nil && !bytes.Equal(c.DER, der) {
@@ -52,19 +56,23 @@ func (s *Server) revokeCert(ctx context.Context, q *request) (*reply, error) {
 	if err != nil {
 		return nil, fmt.Errorf("looking up certificate: %w", err)
 	}
+
 	who, err := s.mayRevoke(ctx, q, c)
 	if err != nil {
 		return nil, err
 	}
+
 	// Once requested, a revocation completes even if the client disconnects.
 	ask := revocation.Request{Issuer: c.Issuer, Serial: c.Serial, Reason: ca.Reason(reason), Requester: who, Client: clientOf(q.http)}
 	if c.Predecessor {
 		ask.Certificate = c.DER
 	}
+
 	err = s.cfg.Authority.Revoke(context.WithoutCancel(ctx), ask)
 	if err != nil {
 		return nil, fmt.Errorf("revoking: %w", err)
 	}
+
 	return &reply{}, nil
 }
 
@@ -80,9 +88,11 @@ func (s *Server) mayRevoke(ctx context.Context, q *request, c *ca.Certificate) (
 		}
 		return "acme:certificate-key", nil
 	}
+
 	if who = requester(q.account.ID); c.Requester == who {
 		return who, nil
 	}
+
 	view, err := s.resolversOf(ctx, c)
 	if err != nil {
 		return "", err
@@ -91,6 +101,7 @@ func (s *Server) mayRevoke(ctx context.Context, q *request, c *ca.Certificate) (
 		return "", problem(http.StatusForbidden, Unauthorized,
 			"the account did not order this certificate, and its authorizations were validated through different name servers")
 	}
+
 	for _, n := range c.Names {
 		_, err := s.validAuthz(ctx, q, n, s.cfg.Now())
 		if errors.Is(err, audit.ErrNotFound) {
@@ -101,9 +112,11 @@ func (s *Server) mayRevoke(ctx context.Context, q *request, c *ca.Certificate) (
 			return "", fmt.Errorf("looking for authorizations: %w", err)
 		}
 	}
+
 	if len(c.Names) == 0 {
 		return "", problem(http.StatusForbidden, Unauthorized, "the account did not order this certificate")
 	}
+
 	return who, nil
 }
 
@@ -114,16 +127,19 @@ func (s *Server) resolversOf(ctx context.Context, c *ca.Certificate) ([]string, 
 	if !byACME {
 		return nil, nil
 	}
+
 	owner, err := s.cfg.Storage.Accounts.ACMEAccount(ctx, id)
 	var by directory
 	if err == nil {
 		by, err = s.dirs.byName(ctx, owner.Provisioner)
 	}
+
 	switch {
 	case errors.Is(err, audit.ErrNotFound), errors.As(err, new(*Problem)): // no more
 		return nil, nil
 	case err != nil:
 		return nil, fmt.Errorf("looking up the certificate's requester: %w", err)
 	}
+
 	return by.Validation.Resolvers, nil
 }

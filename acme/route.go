@@ -33,6 +33,7 @@ func (p *Provisioner) Route(profile *certprofile.Profile, find func(*certprofile
 	case len(profile.Requesters) > 0 && !slices.ContainsFunc(profile.Requesters, matchesAnAccount):
 		return "", fmt.Errorf("profile %s is not for ACME accounts; add acme:* to its requesters", profile.Name)
 	}
+
 	route, err := find(profile, p.Issuer)
 	if err != nil {
 		return route.Issuer, err
@@ -40,12 +41,14 @@ func (p *Provisioner) Route(profile *certprofile.Profile, find func(*certprofile
 	if p.Attestation != nil {
 		return route.Issuer, p.Attestation.checkProfile(profile, route.Constraints)
 	}
+
 	if !p.Names.anyAllowed(profile.Names.Kinds, []*certprofile.Constraints{&profile.Names.Constraints}) {
 		return route.Issuer, fmt.Errorf("profile %s allows none of the provisioner's names", profile.Name)
 	}
 	if !p.Names.anyAllowed(profile.Names.Kinds, append(route.Constraints, &profile.Names.Constraints)) {
 		return route.Issuer, fmt.Errorf("the name constraints of issuer %s allow none of the provisioner's names", route.Issuer)
 	}
+
 	return route.Issuer, nil
 }
 
@@ -69,6 +72,7 @@ func (p Names) anyAllowed(kinds []san.Kind, limits []*certprofile.Constraints) b
 			entries = append(entries, rule.Value)
 		}
 	}
+
 	for _, entry := range entries {
 		for _, n := range samplesOf(entry) {
 			refuses := func(c *certprofile.Constraints) bool { return c.Refuses(n) != "" }
@@ -77,6 +81,7 @@ func (p Names) anyAllowed(kinds []san.Kind, limits []*certprofile.Constraints) b
 			}
 		}
 	}
+
 	return false
 }
 
@@ -89,11 +94,13 @@ func samplesOf(entry string) []san.Name {
 		}
 		return []san.Name{{Kind: san.DNS, Value: entry}}
 	}
+
 	first := network.Masked().Addr()
 	b := first.AsSlice()
 	for bit := network.Bits(); bit < len(b)*8; bit++ {
 		b[bit/8] |= 0x80 >> (bit % 8)
 	}
+
 	last, _ := netip.AddrFromSlice(b)
 	return []san.Name{{Kind: san.IP, Value: first.String()}, {Kind: san.IP, Value: last.String()}}
 }

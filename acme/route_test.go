@@ -12,6 +12,7 @@ import (
 
 func TestRoute(t *testing.T) {
 	t.Parallel()
+
 	for _, c := range []struct{ profile, permit, constraints, refused string }{
 		{"tls-server", ``, ``, ""},
 		{"root", ``, ``, "does not certify requests"},
@@ -28,10 +29,12 @@ func TestRoute(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		route := ca.Route{Issuer: "issuing"}
 		if rule, err := certprofile.ParseNameRule(c.constraints); err == nil {
 			route.Constraints = []*certprofile.Constraints{{Permit: []certprofile.NameRule{rule}}}
 		}
+
 		_, err = p.Route(certprofile.Builtin()[c.profile], func(*certprofile.Profile, string) (ca.Route, error) { return route, nil })
 		if (err == nil) != (c.refused == "") || err != nil && !strings.Contains(err.Error(), c.refused) {
 			t.Errorf("%+v: %v", c, err)
@@ -42,11 +45,13 @@ func TestRoute(t *testing.T) {
 // An order that no CSR can finalize has failed, and its remedy is the provisioner's. A bad CSR leaves it ready (RFC 8555 §7.4).
 func TestOrderRefusedAtTheLastStep(t *testing.T) {
 	t.Parallel()
+
 	h := newHouse(t, with(`{"profile": "root"}`))
 	c := h.member()
 	o := c.ready("a.lab")
 	c.post(o.Finalize, csrFor(t, "b.lab")).wants(t, 400, "badCSR")
 	c.post(o.Finalize, csrFor(t, "a.lab")).wants(t, 400, "invalidProfile")
+
 	tl, err := h.srv.Office.Inspect(t.Context(), path.Base(o.url))
 	if err != nil {
 		t.Fatal(err)
@@ -54,6 +59,7 @@ func TestOrderRefusedAtTheLastStep(t *testing.T) {
 	if tl.Order.Error == nil || tl.Remedy.Code != "order-refused" || tl.Incidents[0].Remedy().Code != "order-refused" {
 		t.Errorf("%+v", tl)
 	}
+
 	filter := acme.OrderFilter{Status: acme.Invalid, Now: h.clock.now()}
 	failed, err := h.store.ACME().ACMESearchOrders(t.Context(), filter, acme.Cursor{}, 9)
 	if err != nil || len(failed) != 1 {

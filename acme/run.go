@@ -31,12 +31,15 @@ const (
 func (s *Server) Run(ctx context.Context) error {
 	s.work.open(ctx)
 	defer s.work.drain()
+
 	var sweeping sync.WaitGroup
 	defer sweeping.Wait()
+
 	sweeping.Go(func() { s.purger.run(ctx) })
 	pause := firstPause
 	others := time.NewTicker(rescanInterval)
 	defer others.Stop()
+
 	for {
 		more, err := s.resume(ctx)
 		switch {
@@ -48,12 +51,14 @@ func (s *Server) Run(ctx context.Context) error {
 		default:
 			pause = firstPause
 		}
+
 		var timer <-chan time.Time
 		knock := s.again
 		if more { // keep the pause even if requests keep hitting a broken database
 			timer, knock = time.After(pause), nil
 			pause = min(2*pause, longPause)
 		}
+
 		select {
 		case <-timer:
 		case <-knock:
@@ -62,6 +67,7 @@ func (s *Server) Run(ctx context.Context) error {
 		case <-ctx.Done():
 			return nil
 		}
+
 		if ctx.Err() != nil {
 			return nil
 		}
@@ -112,6 +118,7 @@ func (s *Server) resume(ctx context.Context) (more bool, err error) {
 	if err != nil {
 		return true, fmt.Errorf("listing challenges in processing: %w", err)
 	}
+
 	more = len(challenges) == resumePage
 	for _, v := range challenges {
 		if !s.work.reserve(v.Account, v.source) {
@@ -120,6 +127,7 @@ func (s *Server) resume(ctx context.Context) (more bool, err error) {
 		}
 		s.work.start(v)
 	}
+
 	if !s.left.listed {
 		orders, err := s.cfg.Storage.Backlog.ACMEProcessingOrders(ctx, resumePage)
 		if err != nil {
@@ -130,8 +138,10 @@ func (s *Server) resume(ctx context.Context) (more bool, err error) {
 		}
 		s.left.listed = len(orders) < resumePage
 	}
+
 	var g errgroup.Group
 	g.SetLimit(8)
+
 	for id, serial := range s.left.all() {
 		g.Go(func() error {
 			leave, busy := s.issuing.enter(id)
@@ -139,13 +149,16 @@ func (s *Server) resume(ctx context.Context) (more bool, err error) {
 				return nil
 			}
 			defer leave()
+
 			err := s.resumeOrder(ctx, id, serial)
 			if err == nil {
 				s.left.remove(id)
 			}
+
 			return err
 		})
 	}
+
 	err = g.Wait()
 	return more || !s.left.listed || len(s.left.all()) > 0, err
 }
@@ -156,8 +169,10 @@ func (s *Server) resumeOrder(ctx context.Context, id, serial string) error {
 	if err := ctx.Err(); err != nil {
 		return err
 	}
+
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), issueTime)
 	defer cancel()
+
 	o, err := s.cfg.Storage.Orders.ACMEOrder(ctx, id)
 	if err != nil {
 		return fmt.Errorf("reading order: %w", err)
@@ -165,12 +180,14 @@ func (s *Server) resumeOrder(ctx context.Context, id, serial string) error {
 	if o.Status != Processing || serial != "" && o.Serial != serial { // finished, or another node has it
 		return nil
 	}
+
 	var tried string
 	failed := s.protect("resuming order", func() (err error) { tried, err = s.issue(ctx, o, o.CSR, ""); return err })
 	if failed == nil {
 		s.cfg.Log.Info("acme order resumed", "order", id)
 		return nil
 	}
+
 	var denial *refusal.Error
 	var why *Problem
 	switch {
@@ -196,6 +213,7 @@ func (s *Server) resumeOrder(ctx context.Context, id, serial string) error {
 		}
 		return failed
 	}
+
 	was := o.Serial
 	if o, err = s.cfg.Storage.Orders.ACMEOrder(ctx, id); err != nil {
 		return fmt.Errorf("reading order: %w", err)
@@ -203,11 +221,13 @@ func (s *Server) resumeOrder(ctx context.Context, id, serial string) error {
 	if o.Serial != was && o.Serial != tried && !errors.Is(failed, errPanic) { // a panic does not say which serial it tried
 		return nil // another node has it
 	}
+
 	s.cfg.Log.Warn("acme order could not be resumed", "order", id, "err", failed)
 	err = s.cfg.Ledger.Write(ctx, OrderInvalid{ID: id, Serial: o.Serial, Error: why})
 	if err != nil && !errors.Is(err, audit.ErrConflict) {
 		return fmt.Errorf("storing that order failed: %w", err)
 	}
+
 	return nil
 }
 
@@ -249,9 +269,11 @@ func (s *Server) runValidation(ctx context.Context, v PendingValidation) bool {
 	if !a.awaits(v.Challenge.ID) { // decided since it was queued
 		return true
 	}
+
 	var p *Problem
 	var r validation.Report
 	err = s.protect("validation", func() (err error) { r, err = s.prover.check(ctx, v); return err })
+
 	p = failed(r.Failure)
 	switch {
 	case errors.Is(err, errPanic):
@@ -260,6 +282,7 @@ func (s *Server) runValidation(ctx context.Context, v PendingValidation) bool {
 		s.cfg.Log.Error("acme validation must wait", "challenge", v.Challenge.ID, "err", err)
 		return false
 	}
+
 	c := v.Challenge
 	var result audit.Projection = ChallengeValid{
 		ID:        c.ID,
@@ -268,11 +291,13 @@ func (s *Server) runValidation(ctx context.Context, v PendingValidation) bool {
 		Validated: s.cfg.Now(),
 		Expires:   s.cfg.Now().Add(s.cfg.AuthzLife),
 	}
+
 	if p != nil {
 		id := identifier(v.Name)
 		p.Subproblems = []*Problem{{Type: p.Type, Detail: p.Detail, Identifier: &id}}
 		result = ChallengeInvalid{ID: c.ID, Authz: c.Authz, Steps: r.Steps, Error: p, Cost: s.failureCost(ctx, v)}
 	}
+
 	err = v.late.write(ctx, s.cfg.Ledger, result)
 	switch {
 	case err == nil:
@@ -282,5 +307,6 @@ func (s *Server) runValidation(ctx context.Context, v PendingValidation) bool {
 		s.cfg.Log.Error("acme validation could not be stored and will be repeated", "challenge", c.ID, "err", err)
 		return false
 	}
+
 	return true
 }

@@ -79,12 +79,14 @@ func New(cfg Config) (*Server, error) {
 	if err != nil {
 		return nil, fmt.Errorf("acme: PublicURL %w", err)
 	}
+
 	switch {
 	case cfg.Authority == nil || cfg.Ledger == nil || cfg.Storage == (Storage{}):
 		return nil, errors.New("acme: Authority, Ledger and Storage must be set")
 	case len(cfg.NonceKey) != 32:
 		return nil, errors.New("acme: NonceKey must have 32 bytes")
 	}
+
 	if cfg.Profile == "" {
 		cfg.Profile = defaultProfile
 	}
@@ -94,6 +96,7 @@ func New(cfg Config) (*Server, error) {
 	if cfg.AuthzLife == 0 {
 		cfg.AuthzLife = 30 * 24 * time.Hour
 	}
+
 	if cfg.MaxOpenOrders == 0 {
 		cfg.MaxOpenOrders = 1000
 	}
@@ -103,6 +106,7 @@ func New(cfg Config) (*Server, error) {
 	if cfg.Log == nil {
 		cfg.Log = slog.Default()
 	}
+
 	s := &Server{
 		cfg:      &cfg,
 		dirs:     &directories{cfg: &cfg, base: present.base},
@@ -114,6 +118,7 @@ func New(cfg Config) (*Server, error) {
 		issued:   newRecent[*ca.Certificate](1024),
 		again:    make(chan struct{}, 1),
 	}
+
 	for _, text := range cfg.EarlierURLs {
 		a, err := parseAddress(text)
 		if err != nil {
@@ -123,14 +128,17 @@ func New(cfg Config) (*Server, error) {
 			s.dirs.earlier = append(s.dirs.earlier, a)
 		}
 	}
+
 	if err := cfg.Names.check(); err != nil {
 		return nil, err
 	}
+
 	s.prover = &prover{cfg: s.cfg, dirs: s.dirs}
 	s.Office = &Office{cfg: s.cfg, dirs: s.dirs, prover: s.prover}
 	if s.prover.validator, err = validation.New(cfg.Validation); err != nil {
 		return nil, err
 	}
+
 	s.work = newDispatcher(s.runValidation, func() { time.AfterFunc(firstPause, s.resumeSoon) })
 	s.issuing.m = map[string]chan struct{}{}
 	s.left.orders = map[string]string{}
@@ -216,6 +224,7 @@ func (s *Server) serve(w http.ResponseWriter, r *http.Request) {
 		s.fail(w, r, at, nil, err)
 		return
 	}
+
 	get := r.Method == http.MethodGet || r.Method == http.MethodHead
 	var rep *reply
 	var q *request
@@ -247,6 +256,7 @@ func (s *Server) serve(w http.ResponseWriter, r *http.Request) {
 	default:
 		rep, q, err = s.post(r, at, e, id)
 	}
+
 	if err != nil {
 		s.fail(w, r, at, q, err)
 		return
@@ -344,12 +354,14 @@ func (s *Server) resolveKID(ctx context.Context, q *request) error {
 	if err != nil {
 		return unknown()
 	}
+
 	if q.account, err = s.cfg.Storage.Accounts.ACMEAccount(ctx, id); errors.Is(err, audit.ErrNotFound) ||
 		err == nil && q.account.Provisioner != q.at.name {
 		return unknown()
 	} else if err != nil {
 		return fmt.Errorf("reading account: %w", err)
 	}
+
 	q.key, err = s.keys.get(q.account)
 	return err
 }

@@ -62,6 +62,7 @@ func newSoftCA(t testing.TB, l acme.Ledger) *softCA {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	cert, _ := x509.ParseCertificate(der)
 	c := &softCA{t: t, ledger: l, key: key, cert: cert, issued: map[string]*ca.Certificate{}}
 	c.serial.Store(0x1000)
@@ -88,12 +89,14 @@ func (c *softCA) Issue(ctx context.Context, pp acme.Prepared, with ca.Projection
 	if err := c.ledger.Write(ctx, with.Intent...); err != nil {
 		return nil, err
 	}
+
 	c.intents.Add(1)
 	if f := c.afterIntent.Load(); f != nil {
 		if err := (*f)(); err != nil {
 			return nil, err
 		}
 	}
+
 	n, _ := new(big.Int).SetString(p.serial, 16)
 	tmpl := &x509.Certificate{SerialNumber: n, NotBefore: time.Now().Add(-time.Minute), NotAfter: time.Now().Add(time.Hour)}
 	for _, name := range p.req.Names {
@@ -103,15 +106,19 @@ func (c *softCA) Issue(ctx context.Context, pp acme.Prepared, with ca.Projection
 			tmpl.DNSNames = append(tmpl.DNSNames, name.Value)
 		}
 	}
+
 	der, err := x509.CreateCertificate(rand.Reader, tmpl, c.cert, p.csr.PublicKey, c.key)
 	if err != nil {
 		return nil, err
 	}
+
 	c.mu.Lock()
 	defer c.mu.Unlock()
+
 	if err := c.ledger.Write(ctx, with.Done...); err != nil {
 		return nil, err
 	}
+
 	cert := &ca.Certificate{
 		Serial: p.serial, Issuer: "soft", DER: der, Chain: [][]byte{c.cert.Raw}, Names: p.req.Names, Requester: p.req.Requester,
 	}
@@ -125,10 +132,12 @@ func (c *softCA) count() int { c.mu.Lock(); defer c.mu.Unlock(); return len(c.is
 func (c *softCA) Revoke(_ context.Context, r revocation.Request) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
+
 	cert := c.issued[r.Serial]
 	if o := c.old[r.Serial]; o != nil && bytes.Equal(r.Certificate, o.DER) {
 		cert = o
 	}
+
 	switch {
 	case cert == nil:
 		return &refusal.Error{Code: refusal.NotFound, Detail: "no such certificate"}
@@ -137,6 +146,7 @@ func (c *softCA) Revoke(_ context.Context, r revocation.Request) error {
 	case r.Reason < 0 || r.Reason > 10 || r.Reason == 7:
 		return &refusal.Error{Code: refusal.BadReason, Field: "reason", Detail: "not allowed"}
 	}
+
 	cert.Revoked = &ca.Revocation{Reason: r.Reason, At: time.Now()}
 	return nil
 }
@@ -166,12 +176,14 @@ func (c *softCA) CertificateByDER(ctx context.Context, der []byte) (*ca.Certific
 	if err != nil {
 		return nil, &refusal.Error{Code: refusal.NotFound, Detail: "no certificate"}
 	}
+
 	c.mu.Lock()
 	old := c.old[fmt.Sprintf("%04x", x.SerialNumber)]
 	c.mu.Unlock()
 	if old != nil {
 		return old, nil
 	}
+
 	return c.Certificate(ctx, fmt.Sprintf("%04x", x.SerialNumber))
 }
 

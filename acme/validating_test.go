@@ -10,6 +10,7 @@ import (
 // A client that polls while a name is being validated learns when to ask again (RFC 8555 §7.5.1).
 func TestRetryAfterWhileValidating(t *testing.T) {
 	t.Parallel()
+
 	h := newHouse(t)
 	c := h.member()
 	asked, answer := make(chan struct{}, 10), make(chan struct{})
@@ -18,6 +19,7 @@ func TestRetryAfterWhileValidating(t *testing.T) {
 		<-answer
 		http.NotFound(w, r)
 	})
+
 	o := c.order("a.lab")
 	h.dns.Set("a.lab", "127.0.0.1")
 	var z authz
@@ -27,10 +29,12 @@ func TestRetryAfterWhileValidating(t *testing.T) {
 	if a := c.post(z.Challenges[0].URL, header{}); a.header.Get("Retry-After") != "1" {
 		t.Errorf("challenge: %v", a.header)
 	}
+
 	await.Receive(t, "the validation", asked)
 	if a := c.get(o.Authorizations[0], &z); a.header.Get("Retry-After") != "1" || z.Status != "pending" {
 		t.Errorf("authorization: %s, %v", z.Status, a.header)
 	}
+
 	close(answer)
 	c.settle(o.Authorizations[0])
 	if a := c.get(o.Authorizations[0], &z); a.header.Get("Retry-After") != "" {

@@ -177,6 +177,7 @@ func (a Assignment) String() string {
 func ParseAssignment(s string) (a Assignment, err error) {
 	role, rest, limited := strings.Cut(s, ",")
 	a.Role = Role(plaintext.StoredRole(role))
+
 	for limited {
 		var field string
 		field, rest, limited = strings.Cut(rest, ",")
@@ -188,6 +189,7 @@ func ParseAssignment(s string) (a Assignment, err error) {
 		}
 		*into = value
 	}
+
 	return a, a.Check()
 }
 
@@ -196,14 +198,17 @@ func (a Assignment) Check() error {
 	if !slices.Contains(Roles, a.Role) {
 		return fmt.Errorf("there is no role %q; allowed: %v", audit.Text(string(a.Role), 64), RoleWords())
 	}
+
 	for _, limit := range []string{a.Issuer, a.Profile, a.Key} {
 		if audit.Text(limit, 128) != limit || strings.ContainsAny(limit, ",=") {
 			return fmt.Errorf("role %s: a limit is the name of an issuer, profile or key", a.Role)
 		}
 	}
+
 	if (a.Issuer != "" || a.Profile != "" || a.Key != "") && !slices.ContainsFunc(Permissions(), a.allowsAny) {
 		return fmt.Errorf("role %s has no permission that can be limited to %s", a.Role, strings.TrimPrefix(a.String(), string(a.Role)+","))
 	}
+
 	return nil
 }
 
@@ -218,11 +223,13 @@ func CheckAssignments(as []Assignment) error {
 		if seen[a] {
 			return fmt.Errorf("role %s is listed twice", a)
 		}
+
 		seen[a] = true
 		if a.Role == Auditor && len(as) > 1 {
 			return fmt.Errorf("an auditor can have no other role: auditors must not change anything")
 		}
 	}
+
 	return nil
 }
 
@@ -283,6 +290,7 @@ func (p Principal) Following(l Lineage) Principal {
 			}
 		}
 	}
+
 	return p
 }
 
@@ -359,6 +367,7 @@ func (p Principal) Requester() string {
 	case ByLogin:
 		return "login:" + p.Name
 	}
+
 	return "nobody"
 }
 

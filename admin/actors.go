@@ -20,6 +20,7 @@ func (h History) KeyOwners() map[[32]byte]string {
 			}
 		}
 	}
+
 	return owners
 }
 

@@ -68,6 +68,7 @@ func (p SubordinateParameters) Act() string {
 			words = append(words, limit[:]...)
 		}
 	}
+
 	return act(words...)
 }
 

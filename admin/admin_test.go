@@ -31,6 +31,7 @@ func TestSpendOnce(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	var won atomic.Int32
 	var wg sync.WaitGroup
 	for range 100 {
@@ -44,6 +45,7 @@ func TestSpendOnce(t *testing.T) {
 	if won.Load() != 1 {
 		t.Fatalf("spent %d times", won.Load())
 	}
+
 	for name, bad := range map[string]*admin.Grant{"nil": nil, "zero": {}, "other act": g} {
 		if err := bad.Spend(admin.AddMemberAct("m9", "0001", "")); !errors.Is(err, admin.ErrNotGranted) {
 			t.Errorf("%s: %v", name, err)
@@ -63,10 +65,12 @@ func TestResumeGenesis(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	leaf, err := audit.Genesis{Random: [32]byte{1}, Dev: true, Domain: "d.example", Acts: acts}.Leaf(time.Unix(1, 0))
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	again, err := admin.ResumeGenesis(leaf, func(a string) bool { return a == acts[0] })
 	if err != nil {
 		t.Fatal(err)
@@ -77,9 +81,11 @@ func TestResumeGenesis(t *testing.T) {
 	if again.Spend(acts[0]) == nil {
 		t.Error("what is done was granted again")
 	}
+
 	if err := again.Spend(acts[1]); err != nil {
 		t.Error(err)
 	}
+
 	leaf.Kind = audit.KindEvent
 	if _, err := admin.ResumeGenesis(leaf, nil); err == nil {
 		t.Error("an event made a grant")
@@ -98,15 +104,18 @@ func TestOfficerFile(t *testing.T) {
 	if err := k.Save(path); !errors.Is(err, fs.ErrExist) {
 		t.Errorf("overwrote a key: %v", err)
 	}
+
 	l, err := admin.LoadOfficerKey("ada", path)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	a, err := k.Officer()
 	b, err2 := l.Officer()
 	if err != nil || err2 != nil || !slices.Equal(a.SPKI, b.SPKI) {
 		t.Errorf("another key came back: %v %v", err, err2)
 	}
+
 	if err := os.Chmod(path, 0o640); err != nil {
 		t.Fatal(err)
 	}

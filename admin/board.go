@@ -101,6 +101,7 @@ func NewBoard(cfg Config) (*Board, error) {
 	if err := cfg.Rosters.Current().Check(); err != nil {
 		return nil, fmt.Errorf("officers: %w", err)
 	}
+
 	if cfg.Log == nil {
 		cfg.Log = slog.Default()
 	}
@@ -110,6 +111,7 @@ func NewBoard(cfg Config) (*Board, error) {
 	if cfg.AwaitOtherNodes == nil {
 		cfg.AwaitOtherNodes = func(context.Context) {}
 	}
+
 	b := &Board{cfg: cfg, now: inForceOf(cfg.Rosters), made: map[[32]byte]bool{}, queued: make(chan struct{}, 1)}
 	b.cfg.Actions = map[string]Action{}
 	maps.Copy(b.cfg.Actions, cfg.Actions)
@@ -139,6 +141,7 @@ func (t Terms) Draft(action string, acts []string, parameters []byte, requester 
 	if lifetime == 0 {
 		lifetime = DefaultLifetime
 	}
+
 	p := Proposal{
 		Ledger:     t.Ledger,
 		Action:     action,
@@ -149,6 +152,7 @@ func (t Terms) Draft(action string, acts []string, parameters []byte, requester 
 		Requester:  requester,
 		NotBefore:  now.UTC().Truncate(time.Second),
 	}
+
 	p.Expires = p.NotBefore.Add(lifetime.Truncate(time.Second))
 	rand.Read(p.Nonce[:])
 	return p
@@ -205,6 +209,7 @@ func (b *Board) Propose(ctx context.Context, a Ask) (*Approval, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	unsigned := a.Requester
 	if a.Officer != "" {
 		unsigned = ""
@@ -212,10 +217,12 @@ func (b *Board) Propose(ctx context.Context, a Ask) (*Approval, error) {
 	if err := b.Room(ctx, unsigned); err != nil {
 		return nil, err
 	}
+
 	p, raw, key, err := b.proposal(f, a, parameters, acts)
 	if err != nil {
 		return nil, err
 	}
+
 	rec := Record{
 		Hash:       ProposalHash(raw),
 		Proposal:   raw,
@@ -224,6 +231,7 @@ func (b *Board) Propose(ctx context.Context, a Ask) (*Approval, error) {
 		Expires:    p.Expires,
 		State:      Pending,
 	}
+
 	var fields audit.Fields
 	fields.Bytes(audit.TagProposal, raw)
 	fields.Hash(audit.TagProposalHash, rec.Hash)
@@ -231,6 +239,7 @@ func (b *Board) Propose(ctx context.Context, a Ask) (*Approval, error) {
 		fields.Hash(audit.TagOfficer, sha256.Sum256(key))
 		fields.Bytes(audit.TagVote, a.Signature)
 	}
+
 	leaf, err := b.cfg.Ledger.Append(ctx, audit.Event(audit.OpProposal, fields), PutProposal{rec})
 	if errors.Is(err, audit.ErrExists) {
 		return nil, refusal.New(refusal.Closed, "proposal", "this exact request was already submitted; make a new one")
@@ -238,11 +247,13 @@ func (b *Board) Propose(ctx context.Context, a Ask) (*Approval, error) {
 	if err != nil {
 		return nil, fmt.Errorf("recording the proposal: %w", err)
 	}
+
 	rec.Leaf = leaf.Index
 	if b.cfg.Proposed != nil {
 		b.cfg.Proposed(ctx, ProposalID(rec.Hash))
 		return b.Show(ctx, ProposalID(rec.Hash))
 	}
+
 	return b.approval(ctx, Probe, rec, nil)
 }
 
@@ -253,6 +264,7 @@ func (b *Board) Room(ctx context.Context, requester string) error {
 		return refusal.New(refusal.NotAllowed, "",
 			"an account of the organisation cannot ask the officers, as any of them might hold its token; use an account that has an owner")
 	}
+
 	waiting, err := b.cfg.Storage.Proposals(ctx, Pending, maxPending)
 	if err != nil {
 		return fmt.Errorf("listing proposals: %w", err)
@@ -264,6 +276,7 @@ func (b *Board) Room(ctx context.Context, requester string) error {
 		return refusal.New(refusal.Closed, "", "%d requests from %s are already waiting for the officers; let them decide first",
 			maxAsked, requester)
 	}
+
 	return nil
 }
 
@@ -275,12 +288,14 @@ func (b *Board) proposal(f inForce, a Ask, parameters []byte, acts []string) (p 
 		if len(a.Proposal)+len(a.Signature) > 0 {
 			return p, nil, nil, refusal.New(refusal.BadProposal, "officer", "a signed request must name its officer")
 		}
+
 		if a.Requester == "" {
 			a.Requester = AdminToken
 		}
 		if strings.HasPrefix(a.Requester, OfficerRequester("")) {
 			return p, nil, nil, refusal.New(refusal.VoteRefused, "proposal", "an officer must sign their own request")
 		}
+
 		p = terms.Draft(a.Action, acts, parameters, a.Requester, b.cfg.Now(), a.Lifetime)
 		if raw, err = p.Encode(); err != nil {
 			return p, nil, nil, refusal.New(refusal.BadProposal, "", "%v", err)
@@ -289,8 +304,10 @@ func (b *Board) proposal(f inForce, a Ask, parameters []byte, acts []string) (p 
 			return p, nil, nil, refusal.New(refusal.VoteRefused, "", "too few officers are left who may approve a request from %s",
 				p.Requester)
 		}
+
 		return p, raw, nil, nil
 	}
+
 	o, ok := f.roster.Officer(a.Officer)
 	if !ok {
 		return p, nil, nil, refusal.New(refusal.VoteRefused, "officer", "%q is not an officer of this CA", audit.Text(a.Officer, 64))
@@ -298,6 +315,7 @@ func (b *Board) proposal(f inForce, a Ask, parameters []byte, acts []string) (p 
 	if p, err = DecodeProposal(a.Proposal); err != nil {
 		return p, nil, nil, refusal.New(refusal.BadProposal, "proposal", "%v", err)
 	}
+
 	want := terms.Draft(a.Action, acts, parameters, OfficerRequester(o.Name), p.NotBefore, p.Expires.Sub(p.NotBefore))
 	want.Nonce = p.Nonce
 	expected, err := want.Encode()
@@ -317,9 +335,11 @@ func (b *Board) proposal(f inForce, a Ask, parameters []byte, acts []string) (p 
 			"officer %s cannot approve a request from officer %s, and without that vote %d approvals are not possible; "+
 				"an administrator who does not vote, or the admin token, must submit it", o.Name, o.Name, f.roster.Quorum)
 	}
+
 	if key, err = f.roster.verifyBallot(o, a.Passkey, Request, a.Proposal, a.Signature); err != nil {
 		return p, nil, nil, refusal.New(refusal.VoteRefused, "signature", "%v", err)
 	}
+
 	return p, a.Proposal, key, nil
 }
 
@@ -339,6 +359,7 @@ func (b *Board) Vote(ctx context.Context, id string, v Ballot) (*Approval, error
 	if err != nil {
 		return nil, err
 	}
+
 	rec, err := b.record(ctx, id)
 	if err != nil {
 		return nil, err
@@ -347,12 +368,14 @@ func (b *Board) Vote(ctx context.Context, id string, v Ballot) (*Approval, error
 	if err != nil {
 		return nil, err
 	}
+
 	var fields audit.Fields
 	fields.Hash(audit.TagProposalHash, rec.Hash)
 	fields.Hash(audit.TagOfficer, sha256.Sum256(key))
 	fields.Uint8(audit.TagDecision, uint8(v.Decision))
 	fields.Bytes(audit.TagVote, v.Signature)
 	fields.Text(audit.TagReason, v.Reason)
+
 	_, err = b.cfg.Ledger.Append(ctx, audit.Event(audit.OpVote, fields),
 		PutVote{Proposal: rec.Hash, Officer: o.Name, SPKI: key, Decision: v.Decision, Signature: v.Signature, At: b.cfg.Now()})
 	switch {
@@ -363,9 +386,11 @@ func (b *Board) Vote(ctx context.Context, id string, v Ballot) (*Approval, error
 	case err != nil:
 		return nil, fmt.Errorf("recording the vote: %w", err)
 	}
+
 	if err := b.settle(ctx, rec); err != nil {
 		return nil, err
 	}
+
 	return b.Show(ctx, id)
 }
 
@@ -375,6 +400,7 @@ func (b *Board) mayVote(f inForce, rec Record, v Ballot) (o Officer, key []byte,
 	if err != nil {
 		return o, nil, fmt.Errorf("%w: proposal %s: %v", audit.ErrTampered, ProposalID(rec.Hash), err)
 	}
+
 	now := b.cfg.Now()
 	o, ok := f.roster.Officer(v.Officer)
 	switch {
@@ -403,9 +429,11 @@ func (b *Board) mayVote(f inForce, rec Record, v Ballot) (o Officer, key []byte,
 	case asksAs(p.Requester, o.Name):
 		return o, nil, refusal.New(refusal.VoteRefused, "officer", "officer %s is the requester; others must decide", o.Name)
 	}
+
 	if key, err = f.roster.verifyBallot(o, v.Passkey, v.Decision, rec.Proposal, v.Signature); err != nil {
 		return o, nil, refusal.New(refusal.VoteRefused, "signature", "%v", err)
 	}
+
 	return o, key, nil
 }
 
@@ -485,17 +513,21 @@ func (b *Board) grant(ctx context.Context, f inForce, rec Record, p Proposal, vo
 	if ParametersDigest(rec.Parameters) != p.Parameters {
 		return fmt.Errorf("%w: proposal %s: the stored parameters are not those that were signed", audit.ErrTampered, ProposalID(rec.Hash))
 	}
+
 	spend := SpendProposal{Proposal: rec.Hash, Grant: w.Grant(), Roster: f.roster.Version, Node: b.cfg.Ledger.Node(), At: now}
 	for _, v := range votes {
 		spend.Votes = append(spend.Votes, v.Leaf)
 	}
+
 	var fields audit.Fields
 	fields.Hash(audit.TagGrant, spend.Grant)
 	fields.Hash(audit.TagProposalHash, rec.Hash)
 	fields.Bytes(audit.TagVotes, voteIndexes(spend.Votes))
+
 	b.mu.Lock()
 	b.made[rec.Hash] = true // before it can be found in the database
 	b.mu.Unlock()
+
 	_, err = b.cfg.Ledger.Append(ctx, audit.Event(audit.OpGrant, fields), spend)
 	if errors.Is(err, audit.ErrConflict) {
 		return nil
@@ -503,6 +535,7 @@ func (b *Board) grant(ctx context.Context, f inForce, rec Record, p Proposal, vo
 	if err != nil {
 		return fmt.Errorf("recording the grant: %w", err)
 	}
+
 	rec.Grant, rec.State = spend.Grant, Approved
 	b.enqueue(job{rec: rec, p: p, grant: officersGrant(w, acts)})
 	return nil
@@ -524,6 +557,7 @@ func (b *Board) end(ctx context.Context, rec Record, from, to State, result []by
 	f.Hash(audit.TagProposalHash, rec.Hash)
 	f.Text(audit.TagOutcome, string(to))
 	f.Text(audit.TagReason, reason)
+
 	if from == Approved {
 		op = audit.OpGrantResult
 		f.Hash(audit.TagGrant, rec.Grant)
@@ -531,14 +565,17 @@ func (b *Board) end(ctx context.Context, rec Record, from, to State, result []by
 	if result != nil {
 		f.Hash(audit.TagSubject, audit.Digest("result", result))
 	}
+
 	commit := []audit.Projection{EndProposal{Proposal: rec.Hash, From: from, To: to, Result: result, Reason: reason}}
 	if b.cfg.Ended != nil {
 		commit = append(commit, b.cfg.Ended(rec, to, reason)...)
 	}
+
 	_, err := b.cfg.Ledger.Append(ctx, audit.Event(op, f), commit...)
 	if err != nil {
 		return fmt.Errorf("recording that proposal %s is %s: %w", ProposalID(rec.Hash), to, err)
 	}
+
 	return nil
 }
 
@@ -549,6 +586,7 @@ func (b *Board) Cancel(ctx context.Context, id string) (*Approval, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	err = b.end(ctx, rec, Pending, Cancelled, nil, "")
 	if errors.Is(err, audit.ErrConflict) {
 		return nil, refusal.New(refusal.Closed, "", "the request is no longer pending; only pending requests can be cancelled")
@@ -556,6 +594,7 @@ func (b *Board) Cancel(ctx context.Context, id string) (*Approval, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	return b.Show(ctx, id)
 }
 
@@ -605,6 +644,7 @@ func (b *Board) Show(ctx context.Context, id string) (*Approval, error) {
 	if err != nil {
 		return nil, fmt.Errorf("reading votes: %w", err)
 	}
+
 	a, err := b.approval(ctx, Recall, rec, votes)
 	if err != nil {
 		return nil, err
@@ -612,15 +652,18 @@ func (b *Board) Show(ctx context.Context, id string) (*Approval, error) {
 	if a.Objections, err = b.objections(ctx, votes); err != nil {
 		return nil, err
 	}
+
 	if rec.State == Done && rec.Node != b.cfg.Ledger.Node() && rec.EndLeaf > b.awaited.Load() { // the reader's next step relies on it
 		b.cfg.AwaitOtherNodes(ctx)
 		if ctx.Err() == nil {
 			b.awaited.Store(rec.EndLeaf)
 		}
 	}
+
 	if rec.State != Pending {
 		return a, nil
 	}
+
 	why := b.cfg.Actions[a.Asked.Action].obsolete(ctx, rec)
 	if why == nil {
 		return a, nil
@@ -628,9 +671,11 @@ func (b *Board) Show(ctx context.Context, id string) (*Approval, error) {
 	if rec, err = b.record(ctx, id); err != nil {
 		return nil, err
 	}
+
 	if rec.State == Pending { // otherwise the recheck may have met the request's own result
 		a.Obsolete = audit.Text(why.Error(), 1000)
 	}
+
 	return a, nil
 }
 
@@ -655,10 +700,12 @@ func (b *Board) List(ctx context.Context, state State) ([]*Approval, error) {
 	if state != "" && !slices.Contains(States, state) {
 		return nil, refusal.New(refusal.BadProposal, "state", "there is no such state; allowed: %v", States)
 	}
+
 	recs, err := b.cfg.Storage.Proposals(ctx, state, listed)
 	if err != nil {
 		return nil, fmt.Errorf("listing proposals: %w", err)
 	}
+
 	out := make([]*Approval, len(recs))
 	for i, rec := range recs {
 		votes, err := b.cfg.Storage.Votes(ctx, rec.Hash)
@@ -669,5 +716,6 @@ func (b *Board) List(ctx context.Context, state State) ([]*Approval, error) {
 			return nil, err
 		}
 	}
+
 	return out, nil
 }

@@ -54,6 +54,7 @@ const testAction = "generate-key"
 
 func newRoom(t *testing.T, quorum int, names ...string) *room {
 	t.Helper()
+
 	r := &room{college: newCollege(quorum, names...), t: t, url: database(t)}
 	r.now.Store(1790000000)
 	r.open()
@@ -62,13 +63,16 @@ func newRoom(t *testing.T, quorum int, names ...string) *room {
 	}, admin.PutRoster{History: admin.History{Base: r.roster}}); err != nil {
 		t.Fatal(err)
 	}
+
 	r.build(r.roster)
 	t.Cleanup(func() { r.close() })
+
 	return r
 }
 
 func (r *room) open() {
 	r.t.Helper()
+
 	var err error
 	if r.db, err = tables.Open(r.t.Context(), r.url); err != nil {
 		r.t.Fatal(err)
@@ -78,6 +82,7 @@ func (r *room) open() {
 	}); err != nil {
 		r.t.Fatal(err)
 	}
+
 	ctx, cancel := context.WithCancel(context.Background())
 	done := make(chan struct{})
 	go func() { defer close(done); _ = r.ledger.Run(ctx) }()
@@ -87,6 +92,7 @@ func (r *room) open() {
 // build recreates the board, as a start does.
 func (r *room) build(roster admin.Roster) {
 	r.t.Helper()
+
 	var err error
 	r.board, err = admin.NewBoard(admin.Config{
 		Ledger: r.ledger, Storage: r.db.People(), Rosters: admin.History{Base: roster}, Log: slog.New(slog.DiscardHandler),
@@ -118,6 +124,7 @@ func (r *room) execute(_ context.Context, g *admin.Grant, parameters []byte) (an
 	if !ok {
 		return nil, errors.New("no warrant")
 	}
+
 	if _, _, err := w.Check(r.ledger.ID(), r.roster.Digest(), time.Unix(r.now.Load(), 0)); err != nil {
 		return nil, err
 	}
@@ -127,6 +134,7 @@ func (r *room) execute(_ context.Context, g *admin.Grant, parameters []byte) (an
 	if err := g.Spend(acts[0]); err != nil {
 		return nil, err
 	}
+
 	r.spends.Add(1)
 	return map[string]string{"key": "made"}, r.fail
 }
@@ -136,6 +144,7 @@ func (r *room) run() (stop func()) {
 	ctx, cancel := context.WithCancel(context.Background())
 	done := make(chan error, 1)
 	go func(b *admin.Board) { done <- b.Run(ctx) }(r.board)
+
 	stop = sync.OnceFunc(func() {
 		cancel()
 		if err := <-done; err != nil {
@@ -143,6 +152,7 @@ func (r *room) run() (stop func()) {
 		}
 	})
 	r.t.Cleanup(stop)
+
 	return stop
 }
 
@@ -180,6 +190,7 @@ func (r *room) size() uint64 { return must(r.db.Head(r.t.Context())).Size }
 // leaves counts the leaves of an operation.
 func (r *room) leaves(op audit.Op) (n int) {
 	r.t.Helper()
+
 	err := r.db.Leaves(r.t.Context(), 0, r.size(), func(_ uint64, b []byte) error {
 		l, err := audit.DecodeLeaf(b)
 		if err == nil && l.Op == op {
@@ -190,6 +201,7 @@ func (r *room) leaves(op audit.Op) (n int) {
 	if err != nil {
 		r.t.Fatal(err)
 	}
+
 	return n
 }
 
@@ -204,6 +216,7 @@ func TestApprove(t *testing.T) {
 	if a.Asked.Expires.Sub(a.Asked.NotBefore) != admin.DefaultLifetime {
 		t.Errorf("it lives %s", a.Asked.Expires.Sub(a.Asked.NotBefore))
 	}
+
 	if err := r.approve(0, a.ID, a.Proposal); err != nil {
 		t.Fatal(err)
 	}
@@ -213,6 +226,7 @@ func TestApprove(t *testing.T) {
 	if err := r.approve(2, a.ID, a.Proposal); err != nil {
 		t.Fatal(err)
 	}
+
 	s := r.wait(a.ID, admin.Done)
 	if string(s.Result) != `{"key":"made"}` || s.Grant == ([32]byte{}) || r.spends.Load() != 1 || s.EndLeaf <= s.GrantLeaf {
 		t.Errorf("%+v", s)
@@ -220,6 +234,7 @@ func TestApprove(t *testing.T) {
 	if g, e := r.leaves(audit.OpGrant), r.leaves(audit.OpGrantResult); g != 1 || e != 1 {
 		t.Errorf("%d grants, %d results", g, e)
 	}
+
 	// A spent proposal has no further effect, even after a late vote.
 	if err := r.approve(1, a.ID, a.Proposal); !refused(err, refusal.Closed, "done") {
 		t.Error(err)
@@ -244,22 +259,26 @@ func TestANodeAwaitsWhatAnotherHasCarriedOut(t *testing.T) {
 		Actions:         map[string]admin.Action{testAction: {Acts: checkTestAction, Execute: r.execute}},
 		AwaitOtherNodes: func(context.Context) { waits++ },
 	}))
+
 	expect := func(when string, want int) {
 		t.Helper()
 		if waits != want {
 			t.Errorf("%s: %d waits, want %d", when, waits, want)
 		}
 	}
+
 	a := r.propose("k1")
 	must(other.Show(t.Context(), a.ID))
 	expect("while it is pending", 0)
 	if err := errors.Join(r.approve(0, a.ID, a.Proposal), r.approve(1, a.ID, a.Proposal)); err != nil {
 		t.Fatal(err)
 	}
+
 	r.wait(a.ID, admin.Done)
 	must(other.Show(t.Context(), a.ID))
 	must(other.Show(t.Context(), a.ID))
 	expect("once it is done", 1)
+
 	must(other.Propose(t.Context(), admin.Ask{Action: testAction, Parameters: []byte(`{"name": "k2"}`)}))
 	expect("before a new request", 2)
 }
@@ -276,6 +295,7 @@ func TestAttack_WEB_07_ForgedRequester(t *testing.T) {
 	if a, err := r.board.Propose(t.Context(), ask); !refused(err, refusal.BadProposal, "who the requester is") {
 		t.Errorf("ATTACK WORKED: %+v %v", a, err)
 	}
+
 	ask.Vouched = true
 	if _, err := r.board.Propose(t.Context(), ask); err != nil {
 		t.Error(err)
@@ -314,6 +334,7 @@ func TestHSM11Quorum(t *testing.T) {
 			admin.Ballot{Officer: officer, Decision: admin.Approve, Signature: must(r.keys[key].SignVote(admin.Approve, raw))})
 		return err
 	}
+
 	for name, c := range map[string]struct {
 		attack func(r *room, a *admin.Approval) error
 		code   refusal.Code
@@ -389,6 +410,7 @@ func TestHSM11Quorum(t *testing.T) {
 			if err := lowered.Check(t.Context(), r.ledger.Leaf); !errors.Is(err, audit.ErrTampered) {
 				t.Errorf("start with a lowered quorum: %v", err)
 			}
+
 			_, err := admin.NewBoard(admin.Config{
 				Ledger: r.ledger, Storage: r.db.People(), Rosters: lowered, Actions: map[string]admin.Action{"x": {}},
 			})
@@ -398,6 +420,7 @@ func TestHSM11Quorum(t *testing.T) {
 			if err := vote(r, a.ID, "ada", 0, a.Proposal); !errors.Is(err, audit.ErrTampered) {
 				t.Errorf("a vote with a lowered quorum: %v", err)
 			}
+
 			exec(r, "UPDATE roster SET quorum = 2")
 			return vote(r, a.ID, "ada", 0, a.Proposal)
 		}, code: refusal.VoteRefused, says: "has already voted"},
@@ -430,6 +453,7 @@ func TestHSM11Quorum(t *testing.T) {
 			if err := r.approve(0, a.ID, a.Proposal); err != nil { // M-1
 				t.Fatal(err)
 			}
+
 			if err := c.attack(r, a); !refused(err, c.code, c.says) {
 				t.Errorf("%v; want %s: …%s…", err, c.code, c.says)
 			}
@@ -439,6 +463,7 @@ func TestHSM11Quorum(t *testing.T) {
 			if c.dead {
 				return
 			}
+
 			if err := r.approve(1, a.ID, a.Proposal); err != nil {
 				t.Fatal(err)
 			}
@@ -467,12 +492,14 @@ func TestHSM11ForgedRows(t *testing.T) {
 	if !strings.HasPrefix(r.url, "sqlite:") {
 		t.Skip("writes past the server into a SQLite file")
 	}
+
 	r.run()
 	a := r.propose("k1")
 	exec(r, fmt.Sprintf("INSERT INTO vote SELECT 90, hash, 'cyd', x'%x', 1, x'3006020101020101' FROM proposal", r.roster.Officers[2].SPKI))
 	if err := r.approve(0, a.ID, a.Proposal); !errors.Is(err, audit.ErrTampered) {
 		t.Errorf("with a forged vote: %v", err)
 	}
+
 	exec(r, "DELETE FROM vote WHERE leaf = 90; UPDATE proposal SET parameters = '{\"name\":\"evil\"}'")
 	if err := r.approve(1, a.ID, a.Proposal); !errors.Is(err, audit.ErrTampered) {
 		t.Errorf("with other parameters: %v", err)
@@ -486,6 +513,7 @@ func TestHSM11ForgedRows(t *testing.T) {
 func TestHSM11RequesterApprovesOwn(t *testing.T) {
 	r := newRoom(t, 2, "ada", "bob", "cyd")
 	r.run()
+
 	ask := func(i int, edit func(*admin.Proposal)) admin.Ask {
 		params := must(admin.CanonicalParameters([]byte(`{"name":"k1"}`)))
 		p := must(r.board.Terms(t.Context())).Draft(testAction, must(testActs(params)), params, admin.OfficerRequester(r.keys[i].Name),
@@ -497,6 +525,7 @@ func TestHSM11RequesterApprovesOwn(t *testing.T) {
 			Signature: must(r.keys[i].SignVote(admin.Request, raw)),
 		}
 	}
+
 	same := func(*admin.Proposal) {}
 	good := ask(0, same)
 	a, err := r.board.Propose(t.Context(), good)
@@ -506,6 +535,7 @@ func TestHSM11RequesterApprovesOwn(t *testing.T) {
 	if err := r.approve(0, a.ID, a.Proposal); !refused(err, refusal.VoteRefused, "is the requester") {
 		t.Error(err)
 	}
+
 	_, err = r.board.Vote(t.Context(), a.ID, admin.Ballot{Officer: "ada", Decision: admin.Approve, Signature: good.Signature})
 	if !refused(err, refusal.VoteRefused, "is the requester") {
 		t.Error(err)
@@ -513,6 +543,7 @@ func TestHSM11RequesterApprovesOwn(t *testing.T) {
 	if _, err := r.board.Propose(t.Context(), good); !refused(err, refusal.Closed, "already submitted") {
 		t.Errorf("the same request again: %v", err)
 	}
+
 	for name, c := range map[string]struct {
 		ask  admin.Ask
 		says string
@@ -543,13 +574,16 @@ func TestHSM11RequesterApprovesOwn(t *testing.T) {
 			t.Errorf("%s: %v; want %q", name, err, c.says)
 		}
 	}
+
 	for i := 1; i < 3; i++ {
 		if err := r.approve(i, a.ID, a.Proposal); err != nil {
 			t.Fatal(err)
 		}
 	}
+
 	r.wait(a.ID, admin.Done)
 	r.verify()
+
 	// Of two officers with a quorum of two, none can ask.
 	two := newRoom(t, 2, "ada", "bob")
 	r = two
@@ -565,6 +599,7 @@ func TestHSM12ParallelApprovals(t *testing.T) {
 	for i := range 20 {
 		names = append(names, fmt.Sprintf("officer-%02d", i))
 	}
+
 	r := newRoom(t, 10, names...)
 	r.run()
 	boards := []*admin.Board{r.board}
@@ -573,6 +608,7 @@ func TestHSM12ParallelApprovals(t *testing.T) {
 	boards = append(boards, r.board)
 	a := r.propose("k1")
 	start := make(chan struct{})
+
 	var wg sync.WaitGroup
 	var counted atomic.Int32
 	for i := range 100 { // each officer five times
@@ -589,6 +625,7 @@ func TestHSM12ParallelApprovals(t *testing.T) {
 			}
 		})
 	}
+
 	close(start)
 	wg.Wait()
 	s := r.wait(a.ID, admin.Done)
@@ -610,7 +647,9 @@ func TestHSM12Crash(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+
 	r.wait(a.ID, admin.Approved)
+
 	// The server restarts.
 	r.close()
 	r.open()
@@ -621,14 +660,17 @@ func TestHSM12Crash(t *testing.T) {
 	if err := r.approve(1, b.ID, b.Proposal); err != nil { // before Run, in this process
 		t.Fatal(err)
 	}
+
 	stop := r.run()
 	if s := r.wait(a.ID, admin.Failed); !strings.Contains(s.Reason, "interrupted") {
 		t.Errorf("%+v", s)
 	}
+
 	r.wait(b.ID, admin.Done)
 	if r.ran.Load() != 1 {
 		t.Errorf("executed %d times", r.ran.Load())
 	}
+
 	// An executor that fails.
 	r.fail = errors.New("HSM member beta: unplugged")
 	for i := range 2 {
@@ -636,10 +678,12 @@ func TestHSM12Crash(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+
 	if s := r.wait(c.ID, admin.Failed); !strings.Contains(s.Reason, "unplugged") || s.Result != nil {
 		t.Errorf("%+v", s)
 	}
 	stop()
+
 	// An undecided proposal expires.
 	d := r.propose("k4")
 	r.now.Add(86400)
@@ -654,6 +698,7 @@ func TestTamperApprovals(t *testing.T) {
 	if !strings.HasPrefix(database(t), "sqlite:") {
 		t.Skip("one database suffices: the verifier reads rows, not SQL")
 	}
+
 	for name, change := range map[string]string{
 		"vote removed":       "DELETE FROM vote WHERE officer = 'ada' AND decision = 1",
 		"vote of another":    "UPDATE vote SET officer = 'cyd' WHERE officer = 'bob'",
@@ -684,11 +729,13 @@ func TestTamperApprovals(t *testing.T) {
 					t.Fatal(err)
 				}
 			}
+
 			r.wait(a.ID, admin.Done)
 			r.propose("k2")
 			if rep, err := verify.Ledger(t.Context(), r.db.VerifySource(), nil); err != nil || rep.Grants != 1 {
 				t.Fatalf("before: %+v %v", rep, err)
 			}
+
 			exec(r, change)
 			_, err := verify.Ledger(t.Context(), r.db.VerifySource(), nil)
 			var v *audit.Violation
@@ -737,6 +784,7 @@ func TestForgedDecisions(t *testing.T) {
 			var f audit.Fields
 			op := forge(r, &f, a)
 			must(r.ledger.Append(t.Context(), audit.Event(op, f)))
+
 			_, err := verify.Ledger(t.Context(), r.db.VerifySource(), nil)
 			var v *audit.Violation
 			if !errors.As(err, &v) {
@@ -755,12 +803,14 @@ func TestOneRequesterCannotFillTheBoard(t *testing.T) {
 			admin.Ask{Action: testAction, Parameters: fmt.Appendf(nil, `{"name": "k%d"}`, i), Requester: requester})
 		return err
 	}
+
 	made := 0
 	for i := range 100 {
 		if ask("machine:build", i) == nil {
 			made++
 		}
 	}
+
 	if err := ask("machine:build", 100); made == 0 || made > 20 || !refused(err, refusal.Closed, "machine:build") {
 		t.Errorf("%d proposals, then %v", made, err)
 	}
@@ -782,17 +832,20 @@ func TestApprovedActsPrecedeTheSweep(t *testing.T) {
 		}
 		return errors.New("its token is away")
 	}
+
 	r.board = must(admin.NewBoard(admin.Config{
 		Ledger: r.ledger, Storage: r.db.People(), Rosters: admin.History{Base: r.roster}, Log: slog.New(slog.DiscardHandler),
 		Now:     func() time.Time { return time.Unix(r.now.Load(), 0) },
 		Actions: map[string]admin.Action{testAction: {Acts: checkTestAction, Execute: r.execute, Obstacle: obstacle}},
 	}))
+
 	waiting, urgent := r.propose("waiting"), r.propose("urgent")
 	for _, a := range []*admin.Approval{waiting, urgent} {
 		if err := errors.Join(r.approve(0, a.ID, a.Proposal), r.approve(1, a.ID, a.Proposal)); err != nil {
 			t.Fatal(err)
 		}
 	}
+
 	hangs.Store(true)
 	r.run()
 	r.wait(urgent.ID, admin.Done)
@@ -811,10 +864,12 @@ func TestOnlyARequestThatStaysPendingIsObsolete(t *testing.T) {
 		Now:     func() time.Time { return time.Unix(r.now.Load(), 0) },
 		Actions: map[string]admin.Action{testAction: {Acts: checkTestAction, Execute: r.execute, Recheck: recheck}},
 	}))
+
 	id := r.propose("k").ID
 	if got := must(r.board.Show(t.Context(), id)).Obsolete; got != "its key exists" {
 		t.Errorf("while it is pending: %q", got)
 	}
+
 	meanwhile = func() { must(r.board.Cancel(t.Context(), id)) }
 	if got := must(r.board.Show(t.Context(), id)).Obsolete; got != "" {
 		t.Errorf("decided during the recheck: %q", got)

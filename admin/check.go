@@ -22,6 +22,7 @@ func (b *Board) Check(ctx context.Context, a Ask) error {
 		return refusal.New(refusal.VoteRefused, "", "too few other officers can vote to reach %d approvals; someone else must submit it",
 			f.roster.Quorum)
 	}
+
 	return b.Room(ctx, "")
 }
 
@@ -38,6 +39,7 @@ func (b *Board) checkAsk(ctx context.Context, f inForce, a Ask) ([]byte, []strin
 			"%s cannot be requested directly, because the server must establish who the requester is; "+
 				"request the certificate or the signature, and the officers will be asked", a.Action)
 	}
+
 	parameters, err := CanonicalParameters(a.Parameters)
 	if err != nil {
 		return nil, nil, refusal.New(refusal.BadProposal, "parameters", "%v", err)
@@ -45,11 +47,13 @@ func (b *Board) checkAsk(ctx context.Context, f inForce, a Ask) ([]byte, []strin
 	if err := checkReason(parameters); err != nil {
 		return nil, nil, err
 	}
+
 	if action.MayAsk != nil {
 		if err := action.MayAsk(a.requester(), parameters); err != nil {
 			return nil, nil, refusal.New(refusal.BadProposal, "parameters", "%v", err)
 		}
 	}
+
 	acts, err := action.Acts(ctx, parameters)
 	if r := refusal.As(err); r != nil && (r.Code.Source() == refusal.Officers || r.Code == refusal.FeatureOff) {
 		return nil, nil, r
@@ -60,6 +64,7 @@ func (b *Board) checkAsk(ctx context.Context, f inForce, a Ask) ([]byte, []strin
 	if err := f.mayChange(a.Action, parameters); err != nil {
 		return nil, nil, err
 	}
+
 	return parameters, acts, nil
 }
 

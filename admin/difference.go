@@ -24,10 +24,12 @@ func (r Roster) Differences(next Roster) (out []Difference) {
 			out = append(out, Difference{what, before, after})
 		}
 	}
+
 	differ("quorum", strconv.Itoa(r.Quorum), strconv.Itoa(next.Quorum))
 	differ("approvals by CLI key", strconv.Itoa(r.CLI), strconv.Itoa(next.CLI))
 	differ("relying party of passkeys", r.RPID, next.RPID)
 	differ("origins of passkeys", strings.Join(r.Origins, " "), strings.Join(next.Origins, " "))
+
 	for _, name := range namesInEither(r.Officers, next.Officers, func(o Officer) string { return o.Name }) {
 		a, was := r.Officer(name)
 		b, is := next.Officer(name)
@@ -39,6 +41,7 @@ func (r Roster) Differences(next Roster) (out []Difference) {
 			differ("passkey of officer "+name, x, y)
 		}
 	}
+
 	group := func(r Roster, name string) string {
 		for _, g := range r.Groups {
 			if g.Name == name {
@@ -47,9 +50,11 @@ func (r Roster) Differences(next Roster) (out []Difference) {
 		}
 		return ""
 	}
+
 	for _, name := range namesInEither(r.Groups, next.Groups, func(g Group) string { return g.Name }) {
 		differ("group "+name, group(r, name), group(next, name))
 	}
+
 	return out
 }
 

@@ -114,10 +114,12 @@ func (e *Enrolments) Open(
 	if lifetime == 0 {
 		lifetime = DefaultEnrolment
 	}
+
 	rosters, err := e.Board.Rosters(ctx)
 	if err != nil {
 		return "", en, err
 	}
+
 	now := e.now().UTC().Truncate(time.Second)
 	en = Enrolment{
 		ID:      randomHex(8),
@@ -128,25 +130,30 @@ func (e *Enrolments) Open(
 		Expires: now.Add(lifetime.Truncate(time.Second)),
 		State:   EnrolmentOpen,
 	}
+
 	if lifetime < time.Minute || lifetime > MaxEnrolment {
 		return "", en, refusal.New(refusal.BadProposal, "lifetime", "a link's lifetime must be 1m to %s", MaxEnrolment)
 	}
 	if err := en.check(rosters.Current()); err != nil {
 		return "", en, err
 	}
+
 	all, err := e.List(ctx)
 	if err != nil {
 		return "", en, err
 	}
+
 	open := slices.DeleteFunc(all, func(o Enrolment) bool { return o.State != EnrolmentOpen || !o.Expires.After(now) })
 	if len(open) >= maxEnrolments {
 		return "", en, refusal.New(refusal.Closed, "", "%d links are already open; withdraw some", maxEnrolments)
 	}
+
 	secret = randomHex(32)
 	row := PutEnrolment{Enrolment: en, Hash: sha256.Sum256([]byte(secret))}
 	if _, err := e.Ledger.Append(ctx, en.event("opened", by), row); err != nil {
 		return "", en, fmt.Errorf("recording an enrolment: %w", err)
 	}
+
 	return secret, en, nil
 }
 
@@ -162,6 +169,7 @@ func (en Enrolment) check(r Roster) error {
 		return refusal.New(refusal.BadProposal, "roles", "%q is not on the roster: name at least one role; allowed: %v",
 			audit.Text(en.Name, 64), Roles)
 	}
+
 	probe := Roster{Version: 1}
 	if err := probe.checkOfficer(Officer{Name: en.Name, SPKI: nil, Passkeys: nil, Roles: []Assignment{{Role: Auditor}}}); err != nil &&
 		!errors.Is(err, errNoKey) {
@@ -170,6 +178,7 @@ func (en Enrolment) check(r Roster) error {
 	if err := CheckAssignments(en.Roles); err != nil {
 		return refusal.New(refusal.BadProposal, "roles", "%v", err)
 	}
+
 	return nil
 }
 
@@ -179,6 +188,7 @@ func (en Enrolment) event(state, by string) audit.Entry {
 	f.Hash(audit.TagSubject, en.Subject())
 	f.Text(audit.TagRequester, by)
 	f.Text(audit.TagState, state)
+
 	var roles [][]byte
 	for _, a := range en.Roles {
 		roles = append(roles, []byte(a.String()))
@@ -186,6 +196,7 @@ func (en Enrolment) event(state, by string) audit.Entry {
 	if len(roles) > 0 {
 		f.List(audit.TagRoles, roles...)
 	}
+
 	f.Uint64(audit.TagExpires, uint64(en.Expires.Unix()))
 	if state == EnrolmentDone {
 		var keys [][]byte
@@ -195,6 +206,7 @@ func (en Enrolment) event(state, by string) audit.Entry {
 		}
 		f.List(audit.TagAttributes, keys...)
 	}
+
 	return audit.Event(audit.OpEnrol, f)
 }
 
@@ -220,6 +232,7 @@ func (e *Enrolments) AddPasskey(ctx context.Context, secret string, k Passkey) (
 	if err := k.Check(); err != nil {
 		return en, refusal.New(refusal.BadProposal, "passkey", "%v", err)
 	}
+
 	rosters, err := e.Board.Rosters(ctx)
 	if err != nil {
 		return en, err
@@ -230,6 +243,7 @@ func (e *Enrolments) AddPasskey(ctx context.Context, secret string, k Passkey) (
 	if len(en.Passkeys) >= 2*2 {
 		return en, refusal.New(refusal.Closed, "passkey", "a link can register at most four passkeys")
 	}
+
 	err = e.Ledger.Write(ctx, AddPasskey{ID: en.ID, Passkey: k, At: e.now()})
 	switch {
 	case errors.Is(err, audit.ErrExists):
@@ -239,6 +253,7 @@ func (e *Enrolments) AddPasskey(ctx context.Context, secret string, k Passkey) (
 	case err != nil:
 		return en, fmt.Errorf("storing a passkey: %w", err)
 	}
+
 	return e.Find(ctx, secret)
 }
 
@@ -257,13 +272,16 @@ func (e *Enrolments) Finish(ctx context.Context, secret string, seen int) (Enrol
 		return en, nil, refusal.New(refusal.Closed, "passkey",
 			"more passkeys were registered with this link in the meantime; review them first")
 	}
+
 	if en.Leaf, err = e.close(ctx, en, EnrolmentDone, OfficerRequester(en.Name)); err != nil {
 		return en, nil, err
 	}
+
 	en.State = EnrolmentDone
 	if en.By != AdminToken {
 		return en, nil, nil
 	}
+
 	a, err := e.Ask(ctx, en)
 	return en, a, err
 }
@@ -293,6 +311,7 @@ func (e *Enrolments) Parameters(ctx context.Context, en Enrolment) ([]byte, erro
 	if err != nil {
 		return nil, err
 	}
+
 	if err := e.checkRecorded(ctx, en); err != nil {
 		return nil, err
 	}
@@ -300,6 +319,7 @@ func (e *Enrolments) Parameters(ctx context.Context, en Enrolment) ([]byte, erro
 		return nil, refusal.New(refusal.Closed, "id",
 			"the passkeys of this link are on the roster, or were removed from it; create a new link")
 	}
+
 	now := rosters.Current()
 	return ChangeParameters(now, e.Next(now, en))
 }
@@ -332,6 +352,7 @@ func (e *Enrolments) checkRecorded(ctx context.Context, en Enrolment) error {
 	if err != nil {
 		return fmt.Errorf("reading the entry of an enrolment: %w", err)
 	}
+
 	want := en.event(EnrolmentDone, OfficerRequester(en.Name))
 	other := func(f audit.Field) bool {
 		v, _ := leaf.Get(f.Tag)
@@ -342,6 +363,7 @@ func (e *Enrolments) checkRecorded(ctx context.Context, en Enrolment) error {
 			"entry %d, which completed this enrolment, has different passkeys or roles: they were changed since; create a new link",
 			en.Leaf)
 	}
+
 	return nil
 }
 
@@ -397,18 +419,22 @@ func (e *Enrolments) Next(r Roster, en Enrolment) Roster {
 	if r.RPID == "" {
 		r.RPID, r.Origins = e.RPID, slices.Clone(e.Origins)
 	}
+
 	i := slices.IndexFunc(r.Officers, func(o Officer) bool { return o.Name == en.Name })
 	if i < 0 {
 		i, r.Officers = len(r.Officers), append(r.Officers, Officer{Name: en.Name})
 	}
+
 	o := &r.Officers[i]
 	for _, k := range en.Passkeys {
 		if !slices.ContainsFunc(o.Passkeys, func(have Passkey) bool { return bytes.Equal(have.ID, k.ID) }) {
 			o.Passkeys = append(slices.Clip(o.Passkeys), k)
 		}
 	}
+
 	if len(en.Roles) > 0 {
 		o.Roles = slices.Clone(en.Roles)
 	}
+
 	return r
 }

@@ -37,18 +37,22 @@ func ResumeGenesis(leaf0 audit.Leaf, done func(act string) bool) (*Grant, error)
 	if leaf0.Kind != audit.KindGenesis {
 		return nil, fmt.Errorf("%w: a %s leaf is not a genesis", ErrNotGranted, leaf0.Kind)
 	}
+
 	list, ok := leaf0.Get(audit.TagActs)
 	if !ok {
 		return nil, fmt.Errorf("%w: the genesis leaf lists no acts", ErrNotGranted)
 	}
+
 	items, err := audit.ParseList(list)
 	if err != nil {
 		return nil, fmt.Errorf("reading the acts of genesis: %w", err)
 	}
+
 	acts := make([]string, len(items))
 	for i, it := range items {
 		acts[i] = string(it)
 	}
+
 	return genesis(acts, done)
 }
 
@@ -56,6 +60,7 @@ func genesis(acts []string, done func(string) bool) (*Grant, error) {
 	if len(acts) == 0 {
 		return nil, fmt.Errorf("%w: a grant needs at least one act", ErrNotGranted)
 	}
+
 	g := &Grant{left: make(map[string]int), hash: genesisHash(acts)}
 	for _, a := range acts {
 		if a == "" || audit.Text(a, 1024) != a {
@@ -65,6 +70,7 @@ func genesis(acts []string, done func(string) bool) (*Grant, error) {
 			g.left[a]++
 		}
 	}
+
 	return g, nil
 }
 
@@ -87,8 +93,10 @@ func (g *Grant) Spend(act string) error {
 	if g == nil {
 		return fmt.Errorf("%w: %q: there is no grant", ErrNotGranted, act)
 	}
+
 	g.mu.Lock()
 	defer g.mu.Unlock()
+
 	n, listed := g.left[act]
 	switch {
 	case !listed:
@@ -96,6 +104,7 @@ func (g *Grant) Spend(act string) error {
 	case n == 0:
 		return fmt.Errorf("%w: %q was already spent", ErrNotGranted, act)
 	}
+
 	g.left[act] = n - 1
 	return nil
 }

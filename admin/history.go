@@ -40,10 +40,12 @@ func (c RosterChange) Follows(before [32]byte) error {
 	if err := c.Roster.Check(); err != nil {
 		return fmt.Errorf("roster %d: %w", c.Roster.Version, err)
 	}
+
 	p, err := DecodeProposal(c.Warrant.Proposal)
 	if err != nil {
 		return fmt.Errorf("roster %d: %w", c.Roster.Version, err)
 	}
+
 	acts, _, err := c.Warrant.Check(p.Ledger, before, p.NotBefore)
 	want := ChangeRosterAct(c.Roster.Version, before, c.Roster.Digest())
 	switch {
@@ -54,6 +56,7 @@ func (c RosterChange) Follows(before [32]byte) error {
 	case c.Roster.Version != c.Warrant.Roster.Version+1:
 		return fmt.Errorf("%w: roster %d cannot follow roster %d", ErrNotGranted, c.Roster.Version, c.Warrant.Roster.Version)
 	}
+
 	return nil
 }
 
@@ -72,6 +75,7 @@ func (h History) CheckChain(first [32]byte) (after []RosterChange, err error) {
 			begun, after = true, h.Changes[i+1:]
 		}
 	}
+
 	if !begun {
 		return nil, fmt.Errorf(
 			"%w: the officers or the quorum in the database are not those that leaf 0 names; restore the database from a backup",
@@ -80,6 +84,7 @@ func (h History) CheckChain(first [32]byte) (after []RosterChange, err error) {
 	if err := h.Base.Check(); err != nil {
 		return nil, fmt.Errorf("%w: the officers: %w", audit.ErrTampered, err)
 	}
+
 	return after, nil
 }
 
@@ -90,16 +95,19 @@ func (h History) Check(ctx context.Context, leaf func(ctx context.Context, index
 	if err != nil {
 		return fmt.Errorf("reading leaf 0: %w", err)
 	}
+
 	first, _ := zero.Hash(audit.TagRoster)
 	after, err := h.CheckChain(first)
 	if err != nil {
 		return err
 	}
+
 	for _, c := range after {
 		if err := c.checkRecorded(ctx, leaf); err != nil {
 			return err
 		}
 	}
+
 	return nil
 }
 
@@ -142,12 +150,14 @@ func (h History) returns() map[string]time.Time {
 		for _, o := range previous.Officers {
 			known[o.Name] = true
 		}
+
 		for _, o := range change.Roster.Officers {
 			if _, stayed := previous.Officer(o.Name); known[o.Name] && !stayed {
 				request, _ := DecodeProposal(change.Warrant.Proposal) // [RosterChange.Follows] has read it
 				returned[o.Name] = request.NotBefore
 			}
 		}
+
 		previous = change.Roster
 	}
 	return returned
@@ -170,12 +180,14 @@ func (b *Board) current(ctx context.Context) (Roster, error) {
 	if err != nil {
 		return Roster{}, fmt.Errorf("reading the roster: %w", err)
 	}
+
 	b.mu.Lock()
 	now := b.now
 	b.mu.Unlock()
 	if version != now.roster.Version {
 		now, err = b.refresh(ctx)
 	}
+
 	return now.roster, err
 }
 
@@ -196,6 +208,7 @@ func (b *Board) refresh(ctx context.Context) (inForce, error) {
 	b.mu.Lock()
 	now := b.now // taken before the database is read, so the stored roster cannot be older
 	b.mu.Unlock()
+
 	stored, err := b.cfg.Storage.Rosters(ctx)
 	if err != nil {
 		return inForce{}, fmt.Errorf("reading the roster: %w", err)
@@ -203,6 +216,7 @@ func (b *Board) refresh(ctx context.Context) (inForce, error) {
 	if len(stored.Changes) < len(now.history.Changes) {
 		return inForce{}, fmt.Errorf("%w: the database lost roster %d; restore it from a backup", audit.ErrTampered, now.roster.Version)
 	}
+
 	next := now
 	for _, c := range stored.Changes[len(now.history.Changes):] {
 		if err := c.Follows(next.digest); err != nil {
@@ -215,14 +229,18 @@ func (b *Board) refresh(ctx context.Context) (inForce, error) {
 		h.Changes = append(h.Changes[:len(h.Changes):len(h.Changes)], c)
 		next = inForceOf(h)
 	}
+
 	if got := stored.Current().Digest(); got != next.digest {
 		return inForce{}, fmt.Errorf("%w: the roster in the database differs from the one this server knows", audit.ErrTampered)
 	}
+
 	b.mu.Lock()
 	defer b.mu.Unlock()
+
 	if len(next.history.Changes) > len(b.now.history.Changes) {
 		b.now = next
 	}
+
 	return next, nil
 }
 
@@ -234,11 +252,13 @@ func (b *Board) quorumOf(p Proposal) int {
 	if h.Base.Digest() == p.Roster {
 		return h.Base.Quorum
 	}
+
 	for _, c := range h.Changes {
 		if c.Roster.Digest() == p.Roster {
 			return c.Roster.Quorum
 		}
 	}
+
 	return 0
 }
 
@@ -248,6 +268,7 @@ func RosterActs(parameters []byte) ([]string, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	before, err := hex.DecodeString(p.Before)
 	if err != nil || len(before) != 32 {
 		return nil, errors.New("before must be the digest of the roster in force, 64 hex digits")
@@ -258,6 +279,7 @@ func RosterActs(parameters []byte) ([]string, error) {
 	if p.Roster.Version == 0 {
 		return nil, errors.New("roster.version must be one more than that of the roster in force")
 	}
+
 	return []string{ChangeRosterAct(p.Roster.Version, [32]byte(before), p.Roster.Digest())}, nil
 }
 
@@ -273,6 +295,7 @@ func (f inForce) mayChange(action string, parameters []byte) error {
 	if action != ChangeRoster {
 		return nil
 	}
+
 	p, err := rosterParameters(parameters)
 	if err != nil {
 		return refusal.New(refusal.BadProposal, "parameters", "%v", err)
@@ -282,6 +305,7 @@ func (f inForce) mayChange(action string, parameters []byte) error {
 			"the roster in force has version %d and digest %x; the next one must have version %d and name that digest",
 			f.roster.Version, f.digest, f.roster.Version+1)
 	}
+
 	return nil
 }
 
@@ -295,26 +319,32 @@ func (b *Board) changeRoster(ctx context.Context, g *Grant, parameters []byte) (
 	if err := f.mayChange(ChangeRoster, parameters); err != nil {
 		return nil, err
 	}
+
 	p, err := rosterParameters(parameters)
 	if err != nil {
 		return nil, err
 	}
+
 	w, ok := g.Warrant()
 	if !ok {
 		return nil, fmt.Errorf("%w: only the officers can change the roster", ErrNotGranted)
 	}
+
 	c := RosterChange{Roster: p.Roster, Warrant: *w}
 	if err := c.Follows(f.digest); err != nil {
 		return nil, err
 	}
+
 	digest := c.Roster.Digest()
 	if err := g.Spend(ChangeRosterAct(c.Roster.Version, f.digest, digest)); err != nil {
 		return nil, err
 	}
+
 	var fields audit.Fields
 	fields.Hash(audit.TagGrant, g.Hash())
 	fields.Hash(audit.TagRoster, digest)
 	fields.Uint64(audit.TagVersion, c.Roster.Version)
+
 	leaf, err := b.cfg.Ledger.Append(ctx, audit.Event(audit.OpRoster, fields), PutRosterChange{c})
 	if errors.Is(err, audit.ErrExists) {
 		return nil, errors.New("another roster change came first; review it, then submit a new request")
@@ -322,10 +352,12 @@ func (b *Board) changeRoster(ctx context.Context, g *Grant, parameters []byte) (
 	if err != nil {
 		return nil, fmt.Errorf("recording the roster: %w", err)
 	}
+
 	result := map[string]any{"version": c.Roster.Version, "roster": hex.EncodeToString(digest[:]), "entry": leaf.Index}
 	if f, err = b.refresh(ctx); err != nil {
 		return nil, err
 	}
+
 	if b.cfg.RosterChanged != nil {
 		if err := b.cfg.RosterChanged(ctx, f.history); err != nil {
 			b.cfg.Log.Warn("the roster is in force; components that could not be notified will load it at the next act",
@@ -333,6 +365,7 @@ func (b *Board) changeRoster(ctx context.Context, g *Grant, parameters []byte) (
 			result["note"] = audit.Text(err.Error(), 500)
 		}
 	}
+
 	b.sweep(ctx)
 	return result, nil
 }

@@ -159,10 +159,12 @@ func (m *Machines) ByToken(ctx context.Context, token string) (Principal, error)
 	if audit.Text(id, len(id)) != id { // PostgreSQL fails on a NUL, which the JSON of a login can carry
 		return Principal{}, ErrUnknownMachine
 	}
+
 	one, err := m.Storage.Machine(ctx, id)
 	if err != nil && !errors.Is(err, audit.ErrNotFound) {
 		return Principal{}, fmt.Errorf("reading a machine: %w", err)
 	}
+
 	sum := sha256.Sum256([]byte(secret))
 	if one.Verifier != [32]byte{} && one.Verifier == (Machine{ID: id, Secret: sum}).Subject() {
 		one.Secret = sum
@@ -171,6 +173,7 @@ func (m *Machines) ByToken(ctx context.Context, token string) (Principal, error)
 	if subtle.ConstantTimeCompare(sum[:], one.Secret[:]) != 1 || err != nil || one.Kind != MachineToken {
 		return Principal{}, ErrUnknownMachine
 	}
+
 	return m.principal(ctx, one)
 }
 
@@ -213,6 +216,7 @@ func (m *Machines) ByCertificate(ctx context.Context, issuer, spki [32]byte) (Pr
 	if m.Lineage != nil { // the certificate may have been renewed since its issuer was replaced
 		issuers = append(issuers, m.Lineage.Predecessors(issuer)...)
 	}
+
 	for _, by := range issuers {
 		one, err := m.Storage.MachineByCertificate(ctx, by, spki)
 		if err != nil && !errors.Is(err, audit.ErrNotFound) {
@@ -222,6 +226,7 @@ func (m *Machines) ByCertificate(ctx context.Context, issuer, spki [32]byte) (Pr
 			return m.principal(ctx, one)
 		}
 	}
+
 	return Principal{}, ErrUnknownMachine
 }
 
@@ -296,11 +301,13 @@ func (m *Machines) Ownerless(ctx context.Context, all []Machine) (map[string]boo
 			owner = owner.Following(m.Lineage)
 			owners[one.Owner] = owner
 		}
+
 		lostRole := slices.ContainsFunc(one.Roles, func(a Assignment) bool { return !owner.mayGive(a) })
 		if !one.OfOrganisation() && (lostRole || m.isNamesake(owner, one)) {
 			ids[one.ID] = true
 		}
 	}
+
 	return ids, nil
 }
 
@@ -324,15 +331,18 @@ func (m *Machines) owner(ctx context.Context, requester string) (Principal, erro
 		}
 		return Principal{Kind: ByAdminToken}, nil
 	}
+
 	roster, err := m.Board.current(ctx)
 	if err != nil {
 		return Principal{}, err
 	}
+
 	for _, o := range roster.Officers {
 		if OfficerRequester(o.Name) == requester {
 			return roster.Principal(o), nil
 		}
 	}
+
 	return Principal{}, nil
 }
 
@@ -358,6 +368,7 @@ func (m *Machines) touch(ctx context.Context, one Machine, now time.Time) {
 	if m.touched == nil || len(m.touched) > 10*maxMachines {
 		m.touched = map[string]time.Time{}
 	}
+
 	last := m.touched[one.ID]
 	due := now.Sub(last) >= time.Minute && now.Sub(one.LastUsed).Abs() >= time.Minute // the clock may have run ahead
 	if due {
@@ -408,12 +419,14 @@ func (m *Machines) mayPut(ctx context.Context, by Principal, one Machine, lifeti
 	if lifetime < time.Minute || lifetime > MaxMachineLife {
 		return refusal.New(refusal.BadProposal, "lifetime", "a service account's access must last 1m to %s", MaxMachineLife)
 	}
+
 	if err := CheckAssignments(one.Roles); err != nil {
 		return refusal.New(refusal.BadProposal, "roles", "%v", err)
 	}
 	if len(one.Roles) == 0 || len(one.Roles) > maxRoles {
 		return refusal.New(refusal.BadProposal, "roles", "name 1 to %d roles; allowed: %v", maxRoles, Roles)
 	}
+
 	for _, a := range one.Roles {
 		if !by.mayGive(a) {
 			return refusal.New(refusal.NotAllowed, "roles",
@@ -421,10 +434,12 @@ func (m *Machines) mayPut(ctx context.Context, by Principal, one Machine, lifeti
 				by.Requester(), a, machineRoles)
 		}
 	}
+
 	live, err := m.Storage.LiveMachines(ctx, m.now())
 	if err != nil {
 		return fmt.Errorf("listing machines: %w", err)
 	}
+
 	for _, o := range live {
 		if o.Name == one.Name {
 			return refusal.New(refusal.Closed, "name",
@@ -432,10 +447,12 @@ func (m *Machines) mayPut(ctx context.Context, by Principal, one Machine, lifeti
 				o.Name, o.ID)
 		}
 	}
+
 	live = slices.DeleteFunc(live, func(o Machine) bool { return !o.Replaced.IsZero() })
 	if len(live) >= maxMachines {
 		return refusal.New(refusal.Closed, "", "%d service accounts already have access; revoke some", maxMachines)
 	}
+
 	return nil
 }
 
@@ -445,12 +462,14 @@ func (m *Machines) put(ctx context.Context, by Principal, one Machine, lifetime 
 	if err := m.mayPut(ctx, by, one, lifetime); err != nil {
 		return one, err
 	}
+
 	if one.ID == "" {
 		one.ID = randomHex(8)
 	}
 	one.Owner = by.Requester()
 	one.Created = m.now().UTC().Truncate(time.Second)
 	one.EndAccountAt(one.Created.Add(lifetime.Truncate(time.Second)), one.Created)
+
 	_, err := m.Ledger.Append(ctx, one.event("granted", by, ""), PutMachine{one})
 	if errors.Is(err, audit.ErrExists) {
 		return one, errTaken
@@ -458,6 +477,7 @@ func (m *Machines) put(ctx context.Context, by Principal, one Machine, lifetime 
 	if err != nil {
 		return one, fmt.Errorf("recording a machine: %w", err)
 	}
+
 	return one, nil
 }
 
@@ -488,6 +508,7 @@ func (one Machine) fields(state, by, reason string) (f audit.Fields) {
 	for _, a := range one.Roles {
 		roles = append(roles, []byte(a.String()))
 	}
+
 	f.List(audit.TagRoles, roles...)
 	f.Uint64(audit.TagExpires, uint64(one.End().Unix()))
 	return f
@@ -520,10 +541,12 @@ func (m *Machines) revocable(ctx context.Context, by Principal, id, reason strin
 		return nil, refusal.New(refusal.BadProposal, "reason",
 			"give a reason, in 1 to 256 bytes of plain text; it is recorded in the ledger")
 	}
+
 	all, err := m.credentials(ctx, id)
 	if err != nil {
 		return nil, err
 	}
+
 	switch one := all[0]; {
 	case one.RevocableBy(by):
 		return all, nil

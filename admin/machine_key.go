@@ -28,5 +28,6 @@ func (m *Machines) WithKeyProblems(ctx context.Context, all []Machine) ([]Machin
 			return nil, err
 		}
 	}
+
 	return all, nil
 }

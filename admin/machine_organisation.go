@@ -48,6 +48,7 @@ func (m *Machines) adoptable(ctx context.Context, p AdoptMachineParameters) (Mac
 	if err != nil {
 		return Machine{}, err
 	}
+
 	one := all[0]
 	switch {
 	case !one.Revoked.IsZero():
@@ -57,6 +58,7 @@ func (m *Machines) adoptable(ctx context.Context, p AdoptMachineParameters) (Mac
 	case slices.ContainsFunc(one.Roles, func(a Assignment) bool { return !slices.Contains(machineRoles, a.Role) }):
 		return one, refusal.New(refusal.NotAllowed, "roles", "an account of the organisation can have only the roles %v", machineRoles)
 	}
+
 	return one, nil
 }
 
@@ -75,6 +77,7 @@ func (m *Machines) Adopt(ctx context.Context, g *Grant, p AdoptMachineParameters
 	if err := g.Spend(p.Act()); err != nil {
 		return err
 	}
+
 	f := one.fields("renewed", "officers", one.Name+" belongs to the organisation")
 	f.Hash(audit.TagGrant, g.Hash())
 	_, err = m.Ledger.Append(ctx, audit.Event(audit.OpMachine, f), AdoptMachine{Account: one.AccountID(), At: m.now()})
@@ -84,6 +87,7 @@ func (m *Machines) Adopt(ctx context.Context, g *Grant, p AdoptMachineParameters
 	if err != nil {
 		return fmt.Errorf("recording the adoption of a machine: %w", err)
 	}
+
 	return nil
 }
 
@@ -119,10 +123,12 @@ func (m *Machines) plannedRotation(ctx context.Context, p RotateMachineParameter
 	if err := m.mayRotate(ctx, all[0], p.Rotation()); err != nil {
 		return RotateMachine{}, err
 	}
+
 	fresh, err := m.newCredential(ctx, p.TokenDigest)
 	if err != nil {
 		return RotateMachine{}, err
 	}
+
 	return all.Rotated(fresh, p.Rotation(), m.now()), nil
 }
 

@@ -51,9 +51,11 @@ func CredentialOf(digest string) (Machine, error) {
 		one.ID = parts[1]
 		_, _ = hex.Decode(one.Verifier[:], []byte(parts[2])) // the pattern admits only hex digits
 	}
+
 	if one.Verifier == [32]byte{} {
 		return one, errNotNew
 	}
+
 	rand.Read(one.Secret[:]) // until the token is first presented
 	return one, nil
 }
@@ -66,10 +68,12 @@ func (m *Machines) newCredential(ctx context.Context, digest string) (Machine, e
 	if err != nil {
 		return one, err
 	}
+
 	all, err := m.List(ctx)
 	if err != nil {
 		return one, err
 	}
+
 	same, err := m.Storage.Credentials(ctx, one.ID)
 	if err != nil {
 		return one, fmt.Errorf("reading a machine: %w", err)
@@ -77,6 +81,7 @@ func (m *Machines) newCredential(ctx context.Context, digest string) (Machine, e
 	if len(same) > 0 || slices.ContainsFunc(all, func(o Machine) bool { return o.Subject() == one.Verifier }) {
 		return one, errNotNew
 	}
+
 	return one, nil
 }
 
@@ -87,6 +92,7 @@ func (m *Machines) planned(ctx context.Context, p PlannedMachine) (Machine, Prin
 		return one, Principal{}, err
 	}
 	one.Name, one.Roles = p.Name, p.Roles
+
 	owner, err := m.owner(ctx, p.Owner)
 	if err != nil {
 		return one, owner, err
@@ -94,6 +100,7 @@ func (m *Machines) planned(ctx context.Context, p PlannedMachine) (Machine, Prin
 	if owner.Kind == "" {
 		return one, owner, refusal.New(refusal.NotAllowed, "", "only an administrator can create a service account")
 	}
+
 	return one, owner, m.mayPut(ctx, owner, one, p.Lifetime)
 }
 

@@ -74,14 +74,17 @@ func (m *Machines) DueForRenewal(ctx context.Context) (due []Machine, err error)
 	if len(recent) == 0 {
 		return nil, nil
 	}
+
 	all, err := m.List(ctx)
 	if err != nil {
 		return nil, err
 	}
+
 	for _, one := range recent {
 		if slices.ContainsFunc(all, func(o Machine) bool { return o.Name == one.Name && o.Created.After(one.Created) }) {
 			continue // it was replaced, even if that one is revoked by now
 		}
+
 		roles, err := m.rolesOf(ctx, one)
 		if err != nil {
 			return nil, err
@@ -90,6 +93,7 @@ func (m *Machines) DueForRenewal(ctx context.Context) (due []Machine, err error)
 			due = append(due, one)
 		}
 	}
+
 	slices.SortFunc(due, func(a, b Machine) int { return a.End().Compare(b.End()) })
 	return due, nil
 }
@@ -104,10 +108,12 @@ func (m *Machines) MayRenew(ctx context.Context, p RenewMachinesParameters) erro
 	if life := p.Until.Sub(now); life < time.Minute || life > MaxMachineLife+maxSkew {
 		return refusal.New(refusal.BadProposal, "until", "a service account's access must last 1m to %s", MaxMachineLife)
 	}
+
 	live, err := m.Storage.LiveMachines(ctx, now)
 	if err != nil {
 		return fmt.Errorf("listing machines: %w", err)
 	}
+
 	for _, asked := range p.Machines {
 		one, err := m.renewable(ctx, asked, p.Until)
 		if err != nil {
@@ -120,6 +126,7 @@ func (m *Machines) MayRenew(ctx context.Context, p RenewMachinesParameters) erro
 		}
 		live = append(live, one)
 	}
+
 	return nil
 }
 
@@ -141,6 +148,7 @@ func (m *Machines) renewable(ctx context.Context, asked RenewedMachine, until ti
 	if err != nil {
 		return Machine{}, err
 	}
+
 	one := all[0]
 	if !one.Revoked.IsZero() {
 		return one, refusal.New(refusal.Closed, "id", "service account %s is already revoked", one.Name)
@@ -152,6 +160,7 @@ func (m *Machines) renewable(ctx context.Context, asked RenewedMachine, until ti
 		return one, refusal.New(refusal.Closed, "until", "service account %s already has access until %s",
 			one.Name, one.End().Format(time.RFC3339))
 	}
+
 	return one, nil
 }
 
@@ -174,9 +183,11 @@ func (m *Machines) Renew(ctx context.Context, g *Grant, p RenewMachinesParameter
 			return result, fmt.Errorf("renewing machine %s: %w", asked.Name, err)
 		}
 	}
+
 	if len(result.Renewed) == 0 {
 		return result, fmt.Errorf("nothing was renewed: %s changed since the request was made", strings.Join(result.Skipped, ", "))
 	}
+
 	return result, nil
 }
 
@@ -188,6 +199,7 @@ func (m *Machines) renew(ctx context.Context, g *Grant, asked RenewedMachine, un
 	if err := g.Spend(RenewMachineAct(asked.ID, one.Name, until)); err != nil {
 		return err
 	}
+
 	one.AccountEnds = until
 	f := one.fields("renewed", "officers", "")
 	f.Hash(audit.TagGrant, g.Hash())

@@ -103,6 +103,7 @@ func TestAccessFollowsAnIssuer(t *testing.T) {
 	key := [32]byte{9}
 	limited := []admin.Assignment{{Role: admin.RegistrationOfficer, Issuer: "old", Profile: "mtls"}}
 	must(m.AddCertificate(t.Context(), officer("dan", adm), "shop", [32]byte{1}, key, limited, time.Hour))
+
 	p := must(m.ByCertificate(t.Context(), [32]byte{2}, key))
 	for on, want := range map[admin.Resource]bool{
 		{Issuer: "new", Profile: "mtls"}: true, {Issuer: "new", Profile: "smime"}: false, {Issuer: "other", Profile: "mtls"}: false,
@@ -111,6 +112,7 @@ func TestAccessFollowsAnIssuer(t *testing.T) {
 			t.Errorf("%+v: want %v", on, want)
 		}
 	}
+
 	if _, err := m.ByCertificate(t.Context(), [32]byte{3}, key); !errors.Is(err, admin.ErrUnknownMachine) {
 		t.Errorf("the same key under an unrelated issuer: %v", err)
 	}

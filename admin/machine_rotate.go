@@ -63,14 +63,17 @@ func (all Credentials) Rotated(fresh Machine, how Rotation, now time.Time) Rotat
 	to.RenewedItself = false
 	to.Account = from.AccountID()
 	to.TokenLife = cmp.Or(how.TokenLife, from.TokenLife)
+
 	if to.Kind != MachineToken {
 		to.TokenLife = 0
 	}
+
 	to.EndAccountAt(from.End(), now)
 	retire := RetireCredentials{Account: to.Account, Keep: from.ID, At: now, Ends: now.Add(how.Overlap)}
 	if all.newestNeverArrived(now) {
 		retire.Keep = all[1].ID
 	}
+
 	return RotateMachine{From: from, To: to, Retire: retire}
 }
 
@@ -131,6 +134,7 @@ func (m *Machines) rotateAsOwner(ctx context.Context, by Principal, id string, f
 	if err != nil {
 		return Machine{}, err
 	}
+
 	switch one := all[0]; {
 	case one.OfOrganisation():
 		return one, refusal.New(refusal.NotAllowed, "id",
@@ -141,9 +145,11 @@ func (m *Machines) rotateAsOwner(ctx context.Context, by Principal, id string, f
 	case fresh.Kind != MachineToken && how.TokenLife != 0:
 		return one, ErrTokenLifeOfCertificate
 	}
+
 	if err := m.mayRotate(ctx, all[0], how); err != nil {
 		return Machine{}, err
 	}
+
 	change := all.Rotated(fresh, how, m.now())
 	return m.rotate(ctx, change, change.To.fields("granted", by.Requester(), change.reason()))
 }
@@ -161,11 +167,13 @@ func (m *Machines) RenewOwnToken(ctx context.Context, token string, overlap time
 	if err != nil {
 		return "", Machine{}, err
 	}
+
 	id := token[len(tokenPrefix):][:16]
 	all, err := m.credentials(ctx, id)
 	if err != nil {
 		return "", Machine{}, err
 	}
+
 	one := all[0]
 	isCurrent := one.ID == id && one.Replaced.IsZero()
 	isRetry := all.newestNeverArrived(m.now()) && all[1].ID == id && one.RenewedItself && one.Replaced.IsZero()
@@ -178,10 +186,12 @@ func (m *Machines) RenewOwnToken(ctx context.Context, token string, overlap time
 		return "", one, refusal.New(refusal.Closed, "",
 			"this token was already replaced; use the new one, and if you did not ask for it, revoke service account %s", one.Name)
 	}
+
 	how := Rotation{Overlap: overlap}
 	if err := m.mayRotate(ctx, one, how); err != nil {
 		return "", one, err
 	}
+
 	next, fresh := newTokenCredential()
 	change := all.Rotated(fresh, how, m.now())
 	change.Retire.Keep = id // also if its use could not be noted
@@ -190,6 +200,7 @@ func (m *Machines) RenewOwnToken(ctx context.Context, token string, overlap time
 	if err != nil {
 		return "", one, err
 	}
+
 	return next, one, nil
 }
 

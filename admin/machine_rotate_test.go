@@ -93,16 +93,19 @@ func TestTwoCredentialsOverlap(t *testing.T) {
 	second := s.rotate()
 	s.ended("a token that was replaced before its first use", mislaid)
 	s.works("in the overlap", s.first, second)
+
 	during := byAWS()
 	s.wait(aDay)
 	s.ended("after the overlap", s.first)
 	if after := byAWS(); during != nil || after == nil {
 		t.Errorf("the old AWS access key in the overlap: %v; after it: %v", during, after)
 	}
+
 	third := s.rotate()
 	if err := s.m.EndOverlap(t.Context(), s.dan, s.one.ID, "switched"); err != nil {
 		t.Fatal(err)
 	}
+
 	s.ended("after the overlap was ended", second)
 	s.works("after the overlap was ended", third)
 	if all := must(s.m.List(t.Context())); len(all) != 2 || !all[0].Expires.Equal(s.one.Expires) {
@@ -123,6 +126,7 @@ func TestRevokingAnAccountEndsAllItsCredentials(t *testing.T) {
 		if err := s.m.Revoke(t.Context(), s.dan, pick(must(s.m.List(t.Context()))), "leaked"); err != nil {
 			t.Fatal(err)
 		}
+
 		s.ended("revoked by "+by, s.first, second, third)
 		_, _, err := s.m.RotateToken(t.Context(), s.dan, s.one.ID, admin.Rotation{})
 		s.refused(err, "already revoked")
@@ -156,6 +160,7 @@ func TestOnlyOneHolderOfATokenGoesOn(t *testing.T) {
 	s.works("the second attempt", second)
 	_, _, err := s.m.RenewOwnToken(t.Context(), s.first, time.Hour)
 	s.refused(err, "already replaced")
+
 	s.wait(10 * time.Minute)
 	s.ended("an hour after the first attempt", s.first)
 	s.wait(7 * aDay)
@@ -172,11 +177,13 @@ func TestOnlyOfficersExtendAnAccountThatRenewsItself(t *testing.T) {
 	if err != nil || !last.Expires.Equal(s.one.End()) {
 		t.Fatalf("until %s, and the account ends at %s: %v", last.Expires, s.one.End(), err)
 	}
+
 	s.works("near the end", token)
 	due := must(s.m.DueForRenewal(t.Context()))
 	if len(due) != 1 {
 		t.Fatalf("due: %+v", due)
 	}
+
 	p := admin.RenewMachinesParameters{Machines: []admin.RenewedMachine{due[0].Renewed()}, Until: s.m.Now().Add(365 * aDay)}
 	token = s.renewOwn(s.renewOwn(token)) // while the request waits
 	must(s.m.Renew(t.Context(), grantOf(admin.RenewMachineAct(s.one.ID, "shop", p.Until)), p))

@@ -19,6 +19,7 @@ import (
 // CLI keys, and dan, by a passkey, with the roles.
 func (r *room) machines(roles ...admin.Assignment) *admin.Machines {
 	r.t.Helper()
+
 	dan := newAuthenticator(p256())
 	err := r.change(func(n *admin.Roster) {
 		n.RPID, n.Origins = rpID, []string{origin}
@@ -27,6 +28,7 @@ func (r *room) machines(roles ...admin.Assignment) *admin.Machines {
 	if err != nil {
 		r.t.Fatal(err)
 	}
+
 	return &admin.Machines{
 		Ledger: r.ledger, Storage: r.db.ServiceAccounts(), Board: r.board, Now: func() time.Time { return time.Unix(r.now.Load(), 0) },
 	}
@@ -61,6 +63,7 @@ func officer(name string, roles []admin.Assignment) admin.Principal {
 func TestMachine(t *testing.T) {
 	r := newRoom(t, 2, "ada", "bob")
 	r.run()
+
 	ctx, adm := t.Context(), role(admin.Administrator)
 	m := r.machines(adm...)
 	before := r.leaves(audit.OpMachine)
@@ -73,21 +76,25 @@ func TestMachine(t *testing.T) {
 		one.Expires.Sub(one.Created) != time.Hour {
 		t.Errorf("%s %+v", token, one)
 	}
+
 	p, err := m.ByToken(ctx, token)
 	if err != nil || p.Kind != admin.ByMachine || p.Requester() != "machine:build.ci-1/officer:dan" || !slices.Equal(p.Assignments, only) {
 		t.Fatalf("%+v %v", p, err)
 	}
+
 	// Of the secret, only its digest is kept.
 	kept := must(r.db.ServiceAccounts().Machine(ctx, one.ID))
 	if _, secret, _ := strings.Cut(strings.TrimPrefix(token, "chy_"), "_"); kept.Secret != sha256.Sum256([]byte(secret)) ||
 		strings.Contains(fmt.Sprintf("%+v", kept), secret) {
 		t.Errorf("%+v", kept)
 	}
+
 	// A use is noted at most once a minute.
 	at := time.Unix(r.now.Load(), 0).UTC()
 	if !kept.LastUsed.Equal(at) {
 		t.Errorf("last used %s, want %s", kept.LastUsed, at)
 	}
+
 	for _, c := range []struct {
 		after int64
 		want  time.Time
@@ -100,12 +107,14 @@ func TestMachine(t *testing.T) {
 			t.Errorf("last used %s, want %s", got, c.want)
 		}
 	}
+
 	if err := m.Revoke(ctx, officer("dan", adm), one.ID, "test"); err != nil {
 		t.Fatal(err)
 	}
 	if _, err := m.ByToken(ctx, token); !errors.Is(err, admin.ErrUnknownMachine) {
 		t.Errorf("ATTACK WORKED: revoked: %v", err)
 	}
+
 	if err := m.Revoke(ctx, officer("dan", adm), one.ID, "test"); !refused(err, refusal.Closed, "already revoked") {
 		t.Errorf("revoked twice: %v", err)
 	}
@@ -115,15 +124,18 @@ func TestMachine(t *testing.T) {
 	if n := r.leaves(audit.OpMachine) - before; n != 2 {
 		t.Errorf("%d entries, want one for its access and one for its end", n)
 	}
+
 	// It expires to the second.
 	token, one, err = m.NewToken(ctx, officer("dan", adm), "build.ci-1", only, time.Minute)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	r.now.Add(59)
 	if _, err := m.ByToken(ctx, token); err != nil {
 		t.Error(err)
 	}
+
 	r.now.Add(1)
 	if _, err := m.ByToken(ctx, token); !errors.Is(err, admin.ErrUnknownMachine) {
 		t.Errorf("ATTACK WORKED: expired at %s: %v", one.Expires, err)
@@ -141,15 +153,18 @@ func TestAttack_WEB_06_Tokens(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	other, _, err := m.NewToken(ctx, officer("dan", adm), "two", role(admin.Auditor), time.Hour)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	spki := sha256.Sum256([]byte("k"))
 	cert, err := m.AddCertificate(ctx, officer("dan", adm), "three", [32]byte{1}, spki, role(admin.Auditor), time.Hour)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	secret := token[len(token)-64:]
 	for name, text := range map[string]string{
 		"empty": "", "prefix": "chy_", "id alone": "chy_" + one.ID, "no secret": "chy_" + one.ID + "_",
@@ -167,6 +182,7 @@ func TestAttack_WEB_06_Tokens(t *testing.T) {
 			t.Errorf("ATTACK WORKED: %s: %+v %v", name, p, err)
 		}
 	}
+
 	if _, err := m.ByToken(ctx, token); err != nil {
 		t.Errorf("the right one: %v", err)
 	}
@@ -186,10 +202,12 @@ func TestMachineCertificate(t *testing.T) {
 	if p, err := m.ByCertificate(ctx, issuer, spki); err != nil || p.Name != "robot" {
 		t.Errorf("%+v %v", p, err)
 	}
+
 	tok, _, err := m.NewToken(ctx, officer("dan", adm), "token", role(admin.Auditor), time.Hour)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	for name, c := range map[string][2][32]byte{
 		"another issuer": {{3}, spki}, "another key": {issuer, {3}}, "the other way round": {spki, issuer},
 		"no issuer": {{}, spki}, "nothing": {},
@@ -199,6 +217,7 @@ func TestMachineCertificate(t *testing.T) {
 			t.Errorf("ATTACK WORKED: %s: %v", name, err)
 		}
 	}
+
 	if _, err := m.AddCertificate(ctx, officer("dan", adm), "second", issuer, spki, role(admin.Signer), time.Hour); !refused(err,
 		refusal.Closed, "revoke that first") {
 		t.Errorf("one certificate, two machines: %v", err)
@@ -206,6 +225,7 @@ func TestMachineCertificate(t *testing.T) {
 	if err := m.Revoke(ctx, officer("dan", adm), one.ID, "renewed"); err != nil {
 		t.Fatal(err)
 	}
+
 	if _, err := m.ByCertificate(ctx, issuer, spki); !errors.Is(err, admin.ErrUnknownMachine) {
 		t.Errorf("ATTACK WORKED: revoked: %v", err)
 	}
@@ -297,6 +317,7 @@ func TestAttack_WEB_07_Machines(t *testing.T) {
 func TestAttack_WEB_06_MachineOfWhoLeft(t *testing.T) {
 	r := newRoom(t, 2, "ada", "bob")
 	r.run()
+
 	ctx := t.Context()
 	both := role(admin.Administrator, admin.CryptoOfficer)
 	m := r.machines(both...)
@@ -308,6 +329,7 @@ func TestAttack_WEB_06_MachineOfWhoLeft(t *testing.T) {
 	if _, err := m.AddCertificate(ctx, dan, "vault", [32]byte{1}, [32]byte{2}, role(admin.CryptoOfficer), time.Hour); err != nil {
 		t.Fatal(err)
 	}
+
 	for _, step := range []struct {
 		name   string
 		owner  []admin.Assignment
@@ -324,6 +346,7 @@ func TestAttack_WEB_06_MachineOfWhoLeft(t *testing.T) {
 		if step.name != "as it was made" {
 			r.roles(step.owner...)
 		}
+
 		p, err := m.ByToken(ctx, token)
 		var has []admin.Role
 		for _, a := range p.Assignments {
@@ -332,6 +355,7 @@ func TestAttack_WEB_06_MachineOfWhoLeft(t *testing.T) {
 		if !slices.Equal(has, step.has) || (len(step.has) == 0) != errors.Is(err, admin.ErrUnknownMachine) {
 			t.Errorf("ATTACK WORKED: its owner %s: it has %v, %v", step.name, has, err)
 		}
+
 		if _, err := m.ByCertificate(ctx, [32]byte{1}, [32]byte{2}); (err == nil) != step.certIn {
 			t.Errorf("ATTACK WORKED: its owner %s: the certificate: %v", step.name, err)
 		}
@@ -351,12 +375,14 @@ func TestMachineOfTheAdminToken(t *testing.T) {
 	if one.Owner != admin.AdminToken {
 		t.Errorf("owner %q", one.Owner)
 	}
+
 	if _, err := m.ByToken(ctx, token); err != nil {
 		t.Error(err)
 	}
 	if ids, err := m.Ownerless(ctx, []admin.Machine{one}); err != nil || len(ids) > 0 {
 		t.Errorf("ownerless: %v, %v", ids, err)
 	}
+
 	m.TokenOver = func(context.Context) (bool, error) { return true, nil }
 	if _, err := m.ByToken(ctx, token); !errors.Is(err, admin.ErrUnknownMachine) {
 		t.Errorf("ATTACK WORKED: %v", err)
@@ -392,11 +418,13 @@ func TestManyMachines(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	m.Storage = many{MachineStorage: r.db.ServiceAccounts(), live: 1000}
 	if _, _, err := m.NewToken(ctx, officer("dan", adm), "more", role(admin.Signer), time.Hour); !refused(err,
 		refusal.Closed, "revoke some") {
 		t.Errorf("of 1000 that live: %v", err)
 	}
+
 	// Nor do they block their name.
 	m.Storage = r.db.ServiceAccounts()
 	r.now.Store(one.Expires.Unix())
@@ -428,6 +456,7 @@ func TestMachinesAtOnce(t *testing.T) {
 		for i := range 16 {
 			go func() { errs <- ask(i) }()
 		}
+
 		made := 0
 		for range 16 {
 			switch err := <-errs; {
@@ -437,10 +466,12 @@ func TestMachinesAtOnce(t *testing.T) {
 				t.Errorf("%s: %v", name, err)
 			}
 		}
+
 		if n := r.leaves(audit.OpMachine) - before; made != 1 || n != 1 {
 			t.Errorf("ATTACK WORKED: one %s: %d machines, %d entries", name, made, n)
 		}
 	}
+
 	r.verify()
 }
 
@@ -456,6 +487,7 @@ func TestRestoredMachineLearnsItsSecret(t *testing.T) {
 		Verifier: admin.Machine{ID: id, Secret: sha256.Sum256([]byte(secret))}.Subject(), Created: now, Expires: now.Add(time.Hour),
 	}
 	must(r.ledger.Append(ctx, one.RestoredFrom("old"), admin.PutMachine{Machine: one}))
+
 	byMAC := func() error {
 		_, err := m.ByMACKey(ctx, func(key []byte) bool { return slices.Equal(key, must(admin.MACKey(token))) })
 		return err
@@ -465,6 +497,7 @@ func TestRestoredMachineLearnsItsSecret(t *testing.T) {
 			t.Fatalf("%s: %v", wrong, err)
 		}
 	}
+
 	if _, err := m.ByToken(ctx, token); err != nil || byMAC() != nil {
 		t.Errorf("%v, %v", err, byMAC())
 	}

@@ -75,6 +75,7 @@ func (k *OfficerKey) Save(path string) error {
 	if err := safefile.WriteNew(path, pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: der}), 0o600); err != nil {
 		return fmt.Errorf("saving the key of officer %s: %w", k.Name, err)
 	}
+
 	return nil
 }
 
@@ -88,10 +89,12 @@ func LoadOfficerKey(name, path string) (*OfficerKey, error) {
 	if st.Mode().Perm()&0o077 != 0 {
 		return nil, fmt.Errorf("%s: mode %04o lets others read the key; set it to 0600: %w", path, st.Mode().Perm(), fs.ErrPermission)
 	}
+
 	b, err := os.ReadFile(path)
 	if err != nil {
 		return nil, fmt.Errorf("reading the key of officer %s: %w", name, err)
 	}
+
 	der, err := certfile.OnlyBlock(b, "PRIVATE KEY")
 	if err != nil {
 		return nil, fmt.Errorf("%s is not an officer's key: %w", path, err)
@@ -100,10 +103,12 @@ func LoadOfficerKey(name, path string) (*OfficerKey, error) {
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", path, err)
 	}
+
 	k, ok := any.(*ecdsa.PrivateKey)
 	if !ok || k.Curve != elliptic.P256() {
 		return nil, fmt.Errorf("%s: an officer's key must be P-256", path)
 	}
+
 	return &OfficerKey{Name: name, key: k}, nil
 }
 

@@ -87,6 +87,7 @@ func (m *Machines) Creator(ctx context.Context, c Creator) (Principal, error) {
 		// lasts until it expires or is revoked, and this role stands for the one with which it was created.
 		return Principal{Kind: ByOIDC, Name: name, Assignments: []Assignment{{Role: RegistrationOfficer}}}, nil
 	}
+
 	return Principal{}, ErrAccessEnded
 }
 

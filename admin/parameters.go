@@ -62,10 +62,12 @@ func WithReason(parameters []byte, reason string) ([]byte, error) {
 	if reason == "" {
 		return CanonicalParameters(parameters)
 	}
+
 	var all map[string]jsontext.Value
 	if err := json.Unmarshal(parameters, &all); err != nil {
 		return nil, fmt.Errorf("parameters: not a JSON object: %w", err)
 	}
+
 	b, err := json.Marshal(reason)
 	if err != nil {
 		return nil, fmt.Errorf("reason: %w", err)
@@ -74,6 +76,7 @@ func WithReason(parameters []byte, reason string) ([]byte, error) {
 	if b, err = json.Marshal(all, json.Deterministic(true)); err != nil {
 		return nil, fmt.Errorf("parameters: %w", err)
 	}
+
 	return CanonicalParameters(b)
 }
 

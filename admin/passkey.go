@@ -68,6 +68,7 @@ func (a Assertion) Verify(spki []byte, rpID string, origins []string, challenge 
 	if err := json.Unmarshal(a.ClientDataJSON, &client); err != nil { // a member that is listed twice is refused
 		return errors.New("its client data is not valid JSON")
 	}
+
 	rp := sha256.Sum256([]byte(rpID))
 	switch {
 	case client.Type != "webauthn.get":
@@ -81,10 +82,12 @@ func (a Assertion) Verify(spki []byte, rpID string, origins []string, challenge 
 	case a.AuthenticatorData[32]&flagUserPresent == 0 || a.AuthenticatorData[32]&flagUserVerified == 0:
 		return errors.New("the authenticator did not verify its user; set a PIN or biometrics")
 	}
+
 	sum := sha256.Sum256(a.ClientDataJSON)
 	if err := verifyWith(spki, append(bytes.Clone(a.AuthenticatorData), sum[:]...), a.Signature); err != nil {
 		return err
 	}
+
 	return nil
 }
 
@@ -104,6 +107,7 @@ func passkeyPublic(spki []byte) (any, error) {
 	if err != nil {
 		return nil, fmt.Errorf("passkey: %w", err)
 	}
+
 	switch k := pub.(type) {
 	case *ecdsa.PublicKey:
 		if k.Curve == elliptic.P256() {
@@ -116,6 +120,7 @@ func passkeyPublic(spki []byte) (any, error) {
 			return k, nil
 		}
 	}
+
 	return nil, errors.New("a passkey must be ES256, EdDSA or RS256 with 2048 to 4096 bits")
 }
 
@@ -124,6 +129,7 @@ func verifyWith(spki, message, signature []byte) error {
 	if err != nil {
 		return err
 	}
+
 	sum, ok := sha256.Sum256(message), false
 	switch k := pub.(type) {
 	case *ecdsa.PublicKey:
@@ -136,5 +142,6 @@ func verifyWith(spki, message, signature []byte) error {
 	if !ok {
 		return errors.New("its signature does not verify")
 	}
+
 	return nil
 }

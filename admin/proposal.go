@@ -68,11 +68,13 @@ func (p Proposal) Encode() ([]byte, error) {
 	if err := p.check(); err != nil {
 		return nil, err
 	}
+
 	var targets audit.Fields
 	items := make([][]byte, len(p.Acts))
 	for i, a := range p.Acts {
 		items[i] = []byte(a)
 	}
+
 	targets.List(audit.TagActs, items...)
 	seconds := func(t time.Time) []byte { return binary.BigEndian.AppendUint64(nil, uint64(t.Unix())) }
 	var b []byte
@@ -82,9 +84,11 @@ func (p Proposal) Encode() ([]byte, error) {
 		b = binary.BigEndian.AppendUint32(b, uint32(len(v)))
 		b = append(b, v...)
 	}
+
 	if len(b) > maxProposal {
 		return nil, fmt.Errorf("%w: %d bytes, at most %d allowed; ask for fewer acts at once", ErrProposal, len(b), maxProposal)
 	}
+
 	return b, nil
 }
 
@@ -96,6 +100,7 @@ func DecodeProposal(b []byte) (Proposal, error) {
 	if err != nil {
 		return p, err
 	}
+
 	for tag, into := range map[int]*[32]byte{
 		pLedger:     (*[32]byte)(&p.Ledger),
 		pParameters: &p.Parameters,
@@ -108,6 +113,7 @@ func DecodeProposal(b []byte) (Proposal, error) {
 		}
 		copy(into[:], values[tag])
 	}
+
 	for tag, into := range map[int]*time.Time{pNotBefore: &p.NotBefore, pExpires: &p.Expires} {
 		v := values[tag]
 		if len(v) != 8 || binary.BigEndian.Uint64(v) > math.MaxInt32*1000 { // some 68,000 years
@@ -115,14 +121,17 @@ func DecodeProposal(b []byte) (Proposal, error) {
 		}
 		*into = time.Unix(int64(binary.BigEndian.Uint64(v)), 0).UTC()
 	}
+
 	p.Action, p.Requester = string(values[pAction]), string(values[pRequester])
 	acts, err := audit.ParseList(values[pTargets])
 	if err != nil {
 		return p, fmt.Errorf("%w: targets: %v", ErrProposal, err)
 	}
+
 	for _, a := range acts {
 		p.Acts = append(p.Acts, string(a))
 	}
+
 	again, err := p.Encode()
 	if err != nil {
 		return p, err
@@ -130,6 +139,7 @@ func DecodeProposal(b []byte) (Proposal, error) {
 	if !bytes.Equal(again, b) {
 		return p, fmt.Errorf("%w: not in canonical encoding", ErrProposal)
 	}
+
 	return p, nil
 }
 
@@ -138,10 +148,12 @@ func splitProposal(b []byte) (values [pEnd][]byte, err error) {
 	if len(b) > maxProposal {
 		return values, fmt.Errorf("%w: %d bytes, at most %d allowed", ErrProposal, len(b), maxProposal)
 	}
+
 	for tag := pLedger; tag < pEnd; tag++ {
 		if len(b) < 6 {
 			return values, fmt.Errorf("%w: it ends before tag %d", ErrProposal, tag)
 		}
+
 		got, n := int(binary.BigEndian.Uint16(b)), binary.BigEndian.Uint32(b[2:])
 		b = b[6:]
 		if got != tag {
@@ -152,9 +164,11 @@ func splitProposal(b []byte) (values [pEnd][]byte, err error) {
 		}
 		values[tag], b = b[:n], b[n:]
 	}
+
 	if len(b) > 0 {
 		return values, fmt.Errorf("%w: %d trailing bytes", ErrProposal, len(b))
 	}
+
 	return values, nil
 }
 
@@ -165,20 +179,24 @@ func (p Proposal) check() error {
 			return fmt.Errorf("%w: %s %q is not plain text of 1 to %d bytes", ErrProposal, name, s, maxText)
 		}
 	}
+
 	if len(p.Acts) == 0 || len(p.Acts) > maxActs {
 		return fmt.Errorf("%w: %d acts, must be 1 to %d", ErrProposal, len(p.Acts), maxActs)
 	}
+
 	for _, a := range p.Acts {
 		if a == "" || audit.Text(a, maxAct) != a {
 			return fmt.Errorf("%w: act %q is not plain text of 1 to %d bytes", ErrProposal, a, maxAct)
 		}
 	}
+
 	if p.NotBefore.Unix() <= 0 || p.Expires.Unix() > math.MaxInt32*1000 || p.NotBefore.Nanosecond() != 0 || p.Expires.Nanosecond() != 0 {
 		return fmt.Errorf("%w: its times must be whole seconds after 1970", ErrProposal)
 	}
 	if life := p.Expires.Sub(p.NotBefore); life <= 0 || life > MaxLifetime {
 		return fmt.Errorf("%w: its lifetime is %s, must be positive and at most %s", ErrProposal, life, MaxLifetime)
 	}
+
 	return nil
 }
 

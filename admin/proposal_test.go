@@ -72,32 +72,38 @@ func TestVectors(t *testing.T) {
 			t.Errorf("policy %d of %d: %x", p.Quorum, p.Officers, got)
 		}
 	}
+
 	for _, p := range all.Parameters {
 		c, err := admin.CanonicalParameters([]byte(p.Given))
 		if got := admin.ParametersDigest(c); err != nil || string(c) != p.Canonical || hex.EncodeToString(got[:]) != p.Digest {
 			t.Errorf("parameters %s: %s %x %v", p.Given, c, got, err)
 		}
 	}
+
 	for _, v := range all.Proposals {
 		b, err := v.proposal().Encode()
 		if err != nil || hex.EncodeToString(b) != v.Proposal {
 			t.Errorf("%s: %x %v", v.Name, b, err)
 			continue
 		}
+
 		back, err := admin.DecodeProposal(b)
 		if err != nil || !reflect.DeepEqual(back, v.proposal()) {
 			t.Errorf("%s: decoded as %+v %v", v.Name, back, err)
 		}
+
 		h := admin.ProposalHash(b)
 		if hex.EncodeToString(h[:]) != v.Hash || admin.ProposalID(h) != v.ID {
 			t.Errorf("%s: hash %x", v.Name, h)
 		}
+
 		for d := range v.Approvals {
 			digest := admin.ApprovalDigest(admin.Decision(d), b)
 			if hex.EncodeToString(digest[:]) != v.Approvals[d] || string(admin.VoteText(admin.Decision(d), b)) != v.Texts[d] {
 				t.Errorf("%s: decision %d: %x", v.Name, d, digest)
 			}
 		}
+
 		var votes []uint64
 		for _, s := range v.Votes {
 			votes = append(votes, must(strconv.ParseUint(s, 10, 64)))
@@ -137,6 +143,7 @@ func TestDecodeProposalIsStrict(t *testing.T) {
 			t.Errorf("%s: %v", name, err)
 		}
 	}
+
 	for _, j := range []string{``, `{`, `{"a":1,"a":2}`, `{"a":1} {}`, "{\"a\":\"\xff\"}"} {
 		if _, err := admin.CanonicalParameters([]byte(j)); err == nil {
 			t.Errorf("parameters %q were taken", j)
@@ -149,6 +156,7 @@ func FuzzDecodeProposal(f *testing.F) {
 	for _, v := range load(f).Proposals {
 		f.Add(unhex(v.Proposal))
 	}
+
 	f.Fuzz(func(t *testing.T, b []byte) {
 		p, err := admin.DecodeProposal(b)
 		if err != nil {
@@ -164,6 +172,7 @@ func TestActTexts(t *testing.T) {
 	h := hash32("aa" + "bb0000000000000000000000000000000000000000000000000000000000" + "cc")
 	hex := "aabb0000000000000000000000000000000000000000000000000000000000cc"
 	name := []byte{0x30, 0}
+
 	for got, want := range map[string]string{
 		admin.GenerateKeyAct("k", "code", "P-256", nil):           "generate-key k code P-256",
 		admin.GenerateKeyAct("k", "code", "P-256", nil, "b", "a"): "generate-key k code P-256 on a,b",
@@ -186,6 +195,7 @@ func TestActTexts(t *testing.T) {
 			t.Errorf("got %q, want %q", got, want)
 		}
 	}
+
 	if admin.AdoptKeyAct("k", "issuer", "P-256", name, h) == admin.AdoptKeyAct("k", "issuer", "P-256", nil, h) {
 		t.Error("the subject is not in the act")
 	}

@@ -47,6 +47,7 @@ func (p ReplaceParameters) Acts() ([]string, error) {
 	if rootErr != nil || wrappedErr != nil || len(root) != sha256.Size || len(wrapped) != sha256.Size {
 		return nil, errors.New("root and keys_sha256 must be 64 hex digits each")
 	}
+
 	acts := []string{
 		ReplaceAct(p.Size, [32]byte(root), p.Checkpoint.SPKI),
 		RestoreAct([32]byte(wrapped)),
@@ -57,9 +58,11 @@ func (p ReplaceParameters) Acts() ([]string, error) {
 	if p.Designated {
 		acts = append(acts, RemoveRecipientAct(p.Recipient, p.Serial))
 	}
+
 	for _, m := range p.Lost {
 		acts = append(acts, RemoveMemberAct(m.Name, m.Serial))
 	}
+
 	return acts, nil
 }
 
@@ -95,28 +98,34 @@ func (r *Replacement) open(genesis audit.Leaf) (k NamedKey, err error) {
 	if err != nil {
 		return k, err
 	}
+
 	list, _ := l.Get(audit.TagWarrant)
 	items, err := audit.ParseList(list)
 	if err != nil || len(items) == 0 || l.Op != audit.OpReplace {
 		return k, errors.New("the entry records none")
 	}
+
 	p, err := DecodeProposal(items[0])
 	if err != nil {
 		return k, err
 	}
+
 	var size uint64
 	var root []byte
 	if _, err := fmt.Sscanf(p.Acts[0], ReplaceHSMs+" %d %x", &size, &root); err != nil || len(root) != sha256.Size {
 		return k, errors.New("its warrant is for something else")
 	}
+
 	roster, err := r.Officers.since(genesis, p.Roster)
 	if err != nil {
 		return k, err
 	}
+
 	w, err := audit.ReplacementWarrant(size, l, genesis.Ledger, [32]byte(root), p.Roster)
 	if err != nil {
 		return k, err
 	}
+
 	spki, _ := l.Get(audit.TagSPKI)
 	note, _ := l.Get(audit.TagCheckpoint)
 	return NamedKey{SPKI: spki, At: p.NotBefore, Checkpoint: string(note)}, w.CheckVotes(roster)
@@ -129,6 +138,7 @@ func (h History) since(genesis audit.Leaf, digest [32]byte) (Roster, error) {
 	if err != nil {
 		return Roster{}, err
 	}
+
 	all := []Roster{History{Base: h.Base, Changes: h.Changes[:len(h.Changes)-len(after)]}.Current()}
 	for _, c := range after {
 		if p, err := DecodeProposal(c.Warrant.Proposal); err != nil || p.Ledger != genesis.Ledger {
@@ -136,9 +146,11 @@ func (h History) since(genesis audit.Leaf, digest [32]byte) (Roster, error) {
 		}
 		all = append(all, c.Roster)
 	}
+
 	at := slices.IndexFunc(all, func(r Roster) bool { return r.Digest() == digest })
 	if at < 0 {
 		return Roster{}, errors.New("its warrant is not from officers of this ledger")
 	}
+
 	return all[at], nil
 }

@@ -27,10 +27,12 @@ func TestAttack_HSM_11_RosterRolledBack(t *testing.T) {
 			if !strings.HasPrefix(r.url, "sqlite:") {
 				t.Skip("writes past the server into a SQLite file")
 			}
+
 			stop := r.run()
 			if err := r.change(func(n *admin.Roster) { n.Officers = n.Officers[:2] }); err != nil {
 				t.Fatal(err)
 			}
+
 			at := must(r.board.Rosters(t.Context())).Changes[0].Leaf
 			r.verify()
 			s := verify.NewSweeper(r.ledger, r.db, verify.SweepOptions{Every: 20 * time.Millisecond})
@@ -43,16 +45,19 @@ func TestAttack_HSM_11_RosterRolledBack(t *testing.T) {
 					t.Error(err)
 				}
 			}()
+
 			await.Until(t, "the sweeper has read all", func() bool { return s.State().Swept == r.size() })
 			if r.ledger.Broken() != nil {
 				t.Fatal(r.ledger.Broken())
 			}
+
 			stop()
 			exec(r, sql)
 			await.Until(t, "the ledger is closed", func() bool { return r.ledger.Broken() != nil })
 			if a := s.State().Alarms[0]; a.Promise != "P7" || a.Index != at || !a.Closed {
 				t.Errorf("alarm %+v, want P7 at entry %d", a, at)
 			}
+
 			h, err := r.db.People().Rosters(t.Context())
 			if err == nil && len(h.Changes) > 0 { // with none left, the tokens and audit verify know better
 				err = h.Check(t.Context(), r.ledger.Leaf)
@@ -60,6 +65,7 @@ func TestAttack_HSM_11_RosterRolledBack(t *testing.T) {
 					t.Errorf("a start: %v", err)
 				}
 			}
+
 			var v *audit.Violation
 			if _, err := verify.Ledger(t.Context(), r.db.VerifySource(), nil); !errors.As(err, &v) && !errors.Is(err, audit.ErrTampered) {
 				t.Errorf("audit verify: %v", err)

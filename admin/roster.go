@@ -60,16 +60,19 @@ func (r Roster) Check() error {
 		return fmt.Errorf("a quorum of %d of %d officers is not possible; M is %d to %d and at most the number of voting officers",
 			r.Quorum, voters, MinQuorum, MaxQuorum)
 	}
+
 	seen := map[string]bool{}
 	twice := func(what string) bool { was := seen[what]; seen[what] = true; return was }
 	for _, o := range r.Officers {
 		if err := r.checkOfficer(o); err != nil {
 			return err
 		}
+
 		again := twice("name " + o.Name)
 		for _, k := range o.Keys() {
 			again = twice("key "+string(k)) || again
 		}
+
 		for _, k := range o.Passkeys {
 			again = twice("id "+string(k.ID)) || again
 		}
@@ -77,6 +80,7 @@ func (r Roster) Check() error {
 			return fmt.Errorf("officer %s: the same name or key twice; officers must be distinct people", o.Name)
 		}
 	}
+
 	if r.Version == 0 {
 		if len(r.Groups) > 0 || r.CLI != 0 || r.RPID != "" || len(r.Origins) > 0 {
 			return fmt.Errorf("the roster of version 0 has neither groups nor passkeys")
@@ -86,6 +90,7 @@ func (r Roster) Check() error {
 	if err := r.checkRP(); err != nil {
 		return err
 	}
+
 	return r.checkGroups()
 }
 
@@ -93,6 +98,7 @@ func (r Roster) checkOfficer(o Officer) error {
 	if o.Name == "" || audit.Text(o.Name, 64) != o.Name {
 		return fmt.Errorf("officer name %q: must be 1 to 64 bytes of plain text", o.Name)
 	}
+
 	if r.Version == 0 {
 		if len(o.Passkeys)+len(o.Roles) > 0 {
 			return fmt.Errorf("officer %s: the roster of version 0 has CLI keys only", o.Name)
@@ -100,28 +106,34 @@ func (r Roster) checkOfficer(o Officer) error {
 		_, err := ParseOfficer(o.Name, o.SPKI)
 		return err
 	}
+
 	if strings.ContainsAny(o.Name, "/\n") {
 		return fmt.Errorf("officer name %q: must not contain a slash", o.Name)
 	}
+
 	if o.SPKI != nil {
 		if _, err := ParseOfficer(o.Name, o.SPKI); err != nil {
 			return err
 		}
 	}
+
 	if len(o.Passkeys) > maxPasskeys || len(o.Roles) > maxRoles || len(o.Roles) == 0 {
 		return fmt.Errorf("officer %s: needs at least one role, at most %d passkeys and %d roles", o.Name, maxPasskeys, maxRoles)
 	}
+
 	for _, k := range o.Passkeys {
 		if err := k.Check(); err != nil {
 			return fmt.Errorf("officer %s: %w", o.Name, err)
 		}
 	}
+
 	if err := CheckAssignments(o.Roles); err != nil {
 		return fmt.Errorf("officer %s: %w", o.Name, err)
 	}
 	if len(o.Keys()) == 0 {
 		return fmt.Errorf("officer %s: %w", o.Name, errNoKey)
 	}
+
 	return nil
 }
 
@@ -137,6 +149,7 @@ func (r Roster) checkRP() error {
 		strings.ContainsAny(r.RPID, ":/ \n") {
 		return fmt.Errorf("passkeys need rp_id, a host name, and origins; rp_id is %q", audit.Text(r.RPID, 128))
 	}
+
 	for _, o := range r.Origins {
 		u, err := url.Parse(o)
 		if err != nil || u.Scheme+"://"+u.Host != o || u.Hostname() != r.RPID && !strings.HasSuffix(u.Hostname(), "."+r.RPID) ||
@@ -145,6 +158,7 @@ func (r Roster) checkRP() error {
 				audit.Text(o, 128), r.RPID)
 		}
 	}
+
 	return nil
 }
 
@@ -156,23 +170,28 @@ func (r Roster) checkGroups() error {
 			cli++
 		}
 	}
+
 	if r.CLI < 0 || r.CLI > cli || r.CLI > MaxQuorum {
 		return fmt.Errorf("cli_votes is %d, but %d voting officers have a CLI key", r.CLI, cli)
 	}
+
 	for _, g := range r.Groups {
 		if g.Name == "" || audit.Text(g.Name, 64) != g.Name || strings.ContainsAny(g.Name, " \n") || names[g.Name] {
 			return fmt.Errorf("group name %q: must be unique, and 1 to 64 bytes without spaces", audit.Text(g.Name, 64))
 		}
+
 		names[g.Name] = true
 		for i, m := range g.Members {
 			if o, ok := r.Officer(m); !ok || !o.votes(r.Version) || slices.Contains(g.Members[:i], m) {
 				return fmt.Errorf("group %s: %q is not a voting officer, or is listed twice", g.Name, audit.Text(m, 64))
 			}
 		}
+
 		if g.Quorum < 1 || g.Quorum > MaxQuorum || g.Quorum > len(g.Members) {
 			return fmt.Errorf("group %s: %d of %d is not possible", g.Name, g.Quorum, len(g.Members))
 		}
 	}
+
 	return nil
 }
 
@@ -229,6 +248,7 @@ func (r Roster) Successor() Roster {
 	next := r
 	next.Version++
 	next.Officers = slices.Clone(r.Officers)
+
 	for i := range next.Officers {
 		o := &next.Officers[i]
 		o.Passkeys, o.Roles = slices.Clone(o.Passkeys), slices.Clone(o.Roles)
@@ -236,10 +256,12 @@ func (r Roster) Successor() Roster {
 			o.Roles = []Assignment{{Role: CryptoOfficer}}
 		}
 	}
+
 	next.Groups = slices.Clone(r.Groups)
 	for i := range next.Groups {
 		next.Groups[i].Members = slices.Clone(next.Groups[i].Members)
 	}
+
 	next.Origins = slices.Clone(r.Origins)
 	return next
 }
@@ -289,6 +311,7 @@ func (r Roster) checkQuorum(approved []string, cli int) error {
 	if cli < r.CLI {
 		return fmt.Errorf("%d approvals by a CLI key, %d needed", cli, r.CLI)
 	}
+
 	for _, g := range r.Groups {
 		n := 0
 		for _, name := range approved {
@@ -300,6 +323,7 @@ func (r Roster) checkQuorum(approved []string, cli int) error {
 			return fmt.Errorf("%d approvals of group %s, %d needed", n, g.Name, g.Quorum)
 		}
 	}
+
 	return nil
 }
 
@@ -316,6 +340,7 @@ func (r Roster) Signer(key [32]byte, decision uint8, proposal, signature []byte)
 			return o.Name, bytes.Equal(k, o.SPKI), r.VerifyVote(o, k, Decision(decision), proposal, signature)
 		}
 	}
+
 	return "", false, errors.New("the key is not on this roster")
 }
 
@@ -341,6 +366,7 @@ func (r Roster) canStillApprove(requester string, rejected []string) bool {
 			cli++
 		}
 	}
+
 	return r.checkQuorum(left, cli) == nil
 }
 
@@ -351,6 +377,7 @@ func (r Roster) Digest() [32]byte {
 	if r.Version == 0 {
 		return RosterDigest(r.Officers, r.Quorum)
 	}
+
 	b := binary.BigEndian.AppendUint64(nil, r.Version)
 	count := func(n int) { b = binary.BigEndian.AppendUint16(b, uint16(n)) }
 	text := func(texts ...string) {
@@ -358,6 +385,7 @@ func (r Roster) Digest() [32]byte {
 			b = append(binary.BigEndian.AppendUint32(b, uint32(len(t))), t...)
 		}
 	}
+
 	count(r.Quorum)
 	count(r.CLI)
 	text(r.RPID)
@@ -365,6 +393,7 @@ func (r Roster) Digest() [32]byte {
 	text(r.Origins...)
 	officers := slices.SortedFunc(slices.Values(r.Officers), func(a, b Officer) int { return strings.Compare(a.Name, b.Name) })
 	count(len(officers))
+
 	for _, o := range officers {
 		text(o.Name, string(o.SPKI))
 		count(len(o.Passkeys))
@@ -376,14 +405,17 @@ func (r Roster) Digest() [32]byte {
 			text(string(a.Role), a.Issuer, a.Profile, a.Key)
 		}
 	}
+
 	groups := slices.SortedFunc(slices.Values(r.Groups), func(a, b Group) int { return strings.Compare(a.Name, b.Name) })
 	count(len(groups))
+
 	for _, g := range groups {
 		text(g.Name)
 		count(g.Quorum)
 		count(len(g.Members))
 		text(g.Members...)
 	}
+
 	return audit.Digest("people", b)
 }
 

@@ -90,6 +90,7 @@ func TestAssertion(t *testing.T) {
 		if err := a.Passkey.Check(); err != nil {
 			t.Errorf("%s: %v", name, err)
 		}
+
 		back, err := admin.DecodeAssertion(a.assert(challenge, nil).Encode())
 		if err == nil {
 			err = back.Verify(a.SPKI, rpID, []string{origin}, challenge)
@@ -98,6 +99,7 @@ func TestAssertion(t *testing.T) {
 			t.Errorf("%s: %v", name, err)
 		}
 	}
+
 	a, other := newAuthenticator(p256()), newAuthenticator(p256())
 	for name, c := range map[string]struct {
 		make func() admin.Assertion
@@ -149,6 +151,7 @@ func TestAssertion(t *testing.T) {
 func FuzzDecodeAssertion(f *testing.F) {
 	f.Add(admin.Assertion{AuthenticatorData: make([]byte, 37), ClientDataJSON: []byte(`{}`), Signature: []byte{1}}.Encode())
 	f.Add([]byte{})
+
 	f.Fuzz(func(t *testing.T, b []byte) {
 		a, err := admin.DecodeAssertion(b)
 		if err != nil {
@@ -174,6 +177,7 @@ func (r *room) enrolments() *admin.Enrolments {
 // change carries a change of the roster out, approved by officers 0 and 1 with CLI keys.
 func (r *room) change(edit func(*admin.Roster)) error {
 	r.t.Helper()
+
 	now := must(r.board.Rosters(r.t.Context())).Current()
 	next := now.Successor()
 	edit(&next)
@@ -181,11 +185,13 @@ func (r *room) change(edit func(*admin.Roster)) error {
 	if err != nil {
 		return err
 	}
+
 	for i := range 2 {
 		if err := r.approve(i, a.ID, a.Proposal); err != nil {
 			return err
 		}
 	}
+
 	r.wait(a.ID, admin.Done)
 	return nil
 }
@@ -307,17 +313,20 @@ func TestAttack_WEB_09_PasskeyOfAnother(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	add := func() {
 		t.Helper()
 		if _, err := e.AddPasskey(ctx, secret, newAuthenticator(p256()).Passkey); err != nil {
 			t.Fatal(err)
 		}
 	}
+
 	add()
 	add() // of another
 	if _, _, err := e.Finish(ctx, secret, 1); !refused(err, refusal.Closed, "in the meantime") {
 		t.Errorf("ATTACK WORKED: finished with a passkey that the person was not shown: %v", err)
 	}
+
 	m.then = add
 	if _, _, err := e.Finish(ctx, secret, 2); !refused(err, refusal.Closed, "in the meantime") {
 		t.Errorf("ATTACK WORKED: finished while another passkey came: %v", err)
@@ -328,6 +337,7 @@ func TestAttack_WEB_09_PasskeyOfAnother(t *testing.T) {
 	if en, _, err = e.Finish(ctx, secret, 3); err != nil || len(en.Passkeys) != 3 {
 		t.Fatalf("%+v %v", en, err)
 	}
+
 	m.then = nil
 	if _, err := e.AddPasskey(ctx, secret, newAuthenticator(p256()).Passkey); err == nil {
 		t.Error("ATTACK WORKED: a passkey came after the end")
@@ -346,6 +356,7 @@ func TestAttack_WEB_09_UsedLink(t *testing.T) {
 	if _, err := e.AddPasskey(ctx, secret, newAuthenticator(p256()).Passkey); err != nil {
 		t.Fatal(err)
 	}
+
 	en, _, err := e.Finish(ctx, secret, 1)
 	if err != nil {
 		t.Fatal(err)
@@ -356,6 +367,7 @@ func TestAttack_WEB_09_UsedLink(t *testing.T) {
 	if err := r.change(func(n *admin.Roster) { *n = e.Next(must(r.board.Rosters(ctx)).Current(), en) }); err != nil {
 		t.Fatal(err)
 	}
+
 	err = r.change(func(n *admin.Roster) {
 		n.Officers = slices.DeleteFunc(n.Officers, func(o admin.Officer) bool { return o.Name == "dan" })
 	})
@@ -370,12 +382,14 @@ func TestAttack_WEB_09_UsedLink(t *testing.T) {
 // Anyone who makes many links cannot hide one that is open behind them: it is listed, counted and can be withdrawn.
 func TestAttack_WEB_09_HiddenLink(t *testing.T) {
 	tier.Slow(t)
+
 	r := newRoom(t, 2, "ada", "bob")
 	e, ctx := r.enrolments(), t.Context()
 	_, hidden, err := e.Open(ctx, "ada", nil, admin.OfficerRequester("bob"), admin.MaxEnrolment)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	for range 200 {
 		r.now.Add(1)
 		_, en, err := e.Open(ctx, "bob", nil, admin.OfficerRequester("bob"), time.Minute)
@@ -386,6 +400,7 @@ func TestAttack_WEB_09_HiddenLink(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+
 	if err := e.Withdraw(ctx, hidden.ID, admin.AdminToken); err != nil {
 		t.Errorf("ATTACK WORKED: a link that is open cannot be withdrawn: %v", err)
 	}
@@ -404,6 +419,7 @@ func TestOwnRequest(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	parameters := []byte(`{"name":"k1"}`)
 	p := must(r.board.Terms(ctx)).Draft(testAction, must(testActs(parameters)), parameters, admin.OfficerRequester("dan"),
 		time.Unix(r.now.Load(), 0), 0)
@@ -416,10 +432,12 @@ func TestOwnRequest(t *testing.T) {
 	if _, err := r.board.Propose(ctx, forged); !refused(err, refusal.VoteRefused, "different challenge") {
 		t.Errorf("asked with an approval: %v", err)
 	}
+
 	if _, err := r.board.Propose(ctx, admin.Ask{Action: testAction, Parameters: parameters, Requester: "officer:dan"}); !refused(err,
 		refusal.VoteRefused, "must sign their own request") {
 		t.Errorf("asked in an officer's name: %v", err)
 	}
+
 	a, err := r.board.Propose(ctx, ask)
 	if err != nil {
 		t.Fatal(err)
@@ -427,6 +445,7 @@ func TestOwnRequest(t *testing.T) {
 	if err := r.ballot(a.ID, "dan", dan, raw); !refused(err, refusal.VoteRefused, "others must decide") {
 		t.Errorf("own request approved: %v", err)
 	}
+
 	m, err := r.board.Propose(ctx, admin.Ask{
 		Action: testAction, Parameters: []byte(`{"name":"k2"}`),
 		Requester: admin.Principal{Kind: admin.ByMachine, Name: "ci", Owner: "officer:dan"}.Requester(),
@@ -443,6 +462,7 @@ func TestOwnRequest(t *testing.T) {
 func TestGroups(t *testing.T) {
 	r := newRoom(t, 2, "ada", "bob", "cyd")
 	r.run()
+
 	dan, eve := newAuthenticator(p256()), newAuthenticator(p256())
 	co := []admin.Assignment{{Role: admin.CryptoOfficer}}
 	err := r.change(func(n *admin.Roster) {
@@ -452,6 +472,7 @@ func TestGroups(t *testing.T) {
 			admin.Officer{
 				Name: "aud", Passkeys: []admin.Passkey{newAuthenticator(p256()).Passkey}, Roles: []admin.Assignment{{Role: admin.Auditor}},
 			})
+
 		n.Groups = []admin.Group{
 			{Name: "security", Quorum: 1, Members: []string{"ada", "dan"}},
 			{Name: "operations", Quorum: 1, Members: []string{"bob", "eve"}},
@@ -460,6 +481,7 @@ func TestGroups(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	r.roster = must(r.board.Rosters(t.Context())).Current()
 	pending := func(what string, a *admin.Approval) {
 		t.Helper()
@@ -467,26 +489,31 @@ func TestGroups(t *testing.T) {
 			t.Errorf("%s: it is %s", what, s.State)
 		}
 	}
+
 	a := r.propose("k1")
 	for _, v := range []error{r.ballot(a.ID, "dan", dan, a.Proposal), r.approve(0, a.ID, a.Proposal), r.approve(2, a.ID, a.Proposal)} {
 		if v != nil {
 			t.Fatal(v)
 		}
 	}
+
 	pending("three approvals, none of operations", a)
 	if err := r.ballot(a.ID, "eve", eve, a.Proposal); err != nil {
 		t.Fatal(err)
 	}
+
 	r.wait(a.ID, admin.Done)
 	b := r.propose("k2")
 	if err := errors.Join(r.ballot(b.ID, "dan", dan, b.Proposal), r.ballot(b.ID, "eve", eve, b.Proposal)); err != nil {
 		t.Fatal(err)
 	}
+
 	pending("both groups, but no CLI key", b)
 	if err := r.approve(2, b.ID, b.Proposal); err != nil {
 		t.Fatal(err)
 	}
 	r.wait(b.ID, admin.Done)
+
 	// Both members of a group reject, so it can no longer be approved.
 	c := r.propose("k3")
 	must(r.board.Vote(t.Context(), c.ID,
@@ -546,6 +573,7 @@ func TestRosterRefused(t *testing.T) {
 			t.Errorf("%s: %v; want %q", name, err, c.says)
 		}
 	}
+
 	if r.leaves(audit.OpProposal) != 0 {
 		t.Error("something of it was asked for")
 	}
@@ -561,10 +589,12 @@ func TestHSM11ForgedRoster(t *testing.T) {
 	if !strings.HasPrefix(r.url, "sqlite:") {
 		t.Skip("writes past the server into a SQLite file")
 	}
+
 	r.run()
 	if err := r.change(func(n *admin.Roster) { n.Officers = n.Officers[:2] }); err != nil { // cyd leaves
 		t.Fatal(err)
 	}
+
 	good := must(r.board.Rosters(t.Context()))
 	zero, _ := must(r.ledger.Leaf(t.Context(), 0)).Hash(audit.TagRoster)
 	stranger := newCollege(2, "eve", "mal")
@@ -589,9 +619,11 @@ func TestHSM11ForgedRoster(t *testing.T) {
 			t.Errorf("%s: %v", name, err)
 		}
 	}
+
 	if after, err := good.CheckChain(zero); err != nil || len(after) != 1 {
 		t.Errorf("the good one: %v, %d", err, len(after))
 	}
+
 	a := r.propose("k1")
 	exec(r, "DELETE FROM roster_change")
 	if err := r.approve(2, a.ID, a.Proposal); !errors.Is(err, audit.ErrTampered) {
@@ -618,15 +650,18 @@ func TestRoles(t *testing.T) {
 			t.Errorf("the admin token lacks %s", p)
 		}
 	}
+
 	if (admin.Roster{Version: 1}).Votes(admin.Officer{Roles: []admin.Assignment{{Role: admin.Administrator}}}) ||
 		has(admin.CryptoOfficer, admin.ManageOfficers) || has(admin.Administrator, admin.SignDocuments) {
 		t.Error("duties are not separated")
 	}
+
 	limited := admin.Principal{
 		Kind: admin.ByMachine, Name: "x", Assignments: []admin.Assignment{
 			{Role: admin.RegistrationOfficer, Issuer: "issuing", Profile: "tls-server"}, {Role: admin.Signer, Key: "release"},
 		},
 	}
+
 	for _, c := range []struct {
 		p    admin.Permission
 		on   admin.Resource
@@ -644,6 +679,7 @@ func TestRoles(t *testing.T) {
 			t.Errorf("%s on %+v: %t", c.p, c.on, got)
 		}
 	}
+
 	everything := []admin.Assignment{{Role: admin.Administrator}, {Role: admin.CryptoOfficer}}
 	for kind, denied := range map[admin.PrincipalKind][]admin.Permission{
 		admin.ByOIDC:    {admin.Propose, admin.Vote, admin.ManageOfficers, admin.ManageMachines},
@@ -655,6 +691,7 @@ func TestRoles(t *testing.T) {
 			}
 		}
 	}
+
 	for text, ok := range map[string]bool{
 		"signer,key=release": true, "registration-officer,issuer=issuing,profile=tls-server": true, "auditor": true, "god": false,
 		"signer,key=": false, "signer,key=a,key=b": false, "administrator,key=a": true, "signer,issuer=x": false, "": false,
@@ -691,6 +728,7 @@ func TestRosterChangesMeanwhile(t *testing.T) {
 		Now:     func() time.Time { return time.Unix(r.now.Load(), 0) },
 		Actions: map[string]admin.Action{testAction: {Acts: checkTestAction, Execute: r.execute}},
 	}))
+
 	read := make(chan error, 1)
 	go func() {
 		_, err := r.board.Rosters(t.Context())
@@ -701,6 +739,7 @@ func TestRosterChangesMeanwhile(t *testing.T) {
 	if err := r.change(func(n *admin.Roster) { n.Officers = n.Officers[:2] }); err != nil {
 		t.Fatal(err)
 	}
+
 	close(s.answered)
 	if err := <-read; err != nil {
 		t.Error(err)
@@ -715,10 +754,12 @@ func TestReason(t *testing.T) {
 		string(must(admin.WithReason([]byte(`{"name":"k1"}`), ""))) != `{"name":"k1"}` {
 		t.Errorf("%s %s", with, again)
 	}
+
 	a := must(r.board.Propose(t.Context(), admin.Ask{Action: testAction, Parameters: with}))
 	if admin.ParametersDigest(with) != a.Asked.Parameters || !strings.Contains(string(a.Parameters), `for \"builds\" of <2027>`) {
 		t.Errorf("%s", a.Parameters)
 	}
+
 	for _, bad := range []string{`"a\nb"`, `7`, `"` + strings.Repeat("x", 501) + `"`} {
 		_, err := r.board.Propose(t.Context(), admin.Ask{Action: testAction, Parameters: []byte(`{"name":"k1","reason":` + bad + `}`)})
 		if !refused(err, refusal.BadProposal, "reason") {
@@ -733,6 +774,7 @@ func TestNobodyIsLockedOut(t *testing.T) {
 	r := newRoom(t, 2, "ada", "bob")
 	next := r.roster.Successor()
 	next.RPID, next.Origins = rpID, []string{origin}
+
 	phone := newAuthenticator(p256()).Passkey
 	for role, administered := range map[admin.Role]bool{
 		admin.Auditor: false, admin.CryptoOfficer: true, admin.RegistrationOfficer: false, admin.Signer: false, admin.Administrator: true,
@@ -747,6 +789,7 @@ func TestNobodyIsLockedOut(t *testing.T) {
 			t.Errorf("a passkey of one %s: %t", role, with.Administered())
 		}
 	}
+
 	r.run()
 	if err := r.change(func(n *admin.Roster) {
 		n.RPID, n.Origins = rpID, []string{origin}
@@ -755,6 +798,7 @@ func TestNobodyIsLockedOut(t *testing.T) {
 	}); err != nil {
 		t.Fatal(err)
 	}
+
 	now := must(r.board.Rosters(t.Context())).Current()
 	cyd, _ := now.Officer("cyd")
 	m := &admin.Machines{
@@ -762,12 +806,14 @@ func TestNobodyIsLockedOut(t *testing.T) {
 		TokenOver: func(context.Context) (bool, error) { return true, nil },
 		Now:       func() time.Time { return time.Unix(r.now.Load(), 0) },
 	}
+
 	var roles []admin.Permission
 	for _, role := range admin.Roles {
 		token, _, err := m.NewToken(t.Context(), now.Principal(cyd), "desk-"+string(role), []admin.Assignment{{Role: role}}, time.Hour)
 		if err != nil {
 			continue
 		}
+
 		p := must(m.ByToken(t.Context(), token))
 		for _, perm := range admin.Permissions() {
 			if p.May(perm, admin.Resource{}) {
@@ -775,11 +821,13 @@ func TestNobodyIsLockedOut(t *testing.T) {
 			}
 		}
 	}
+
 	for _, perm := range []admin.Permission{admin.Propose, admin.ReadApprovals, admin.Vote} {
 		if !slices.Contains(roles, perm) {
 			t.Errorf("no machine of the only administrator has %s: nobody can hand in what ada and bob sign", perm)
 		}
 	}
+
 	if now.Votes(cyd) {
 		t.Error("an administrator votes")
 	}
@@ -801,11 +849,13 @@ func TestAttack_HSM_11_EnrolmentSwapped(t *testing.T) {
 		if !strings.HasPrefix(r.url, "sqlite:") {
 			t.Skip("writes past the server into a SQLite file")
 		}
+
 		e := r.enrolments()
 		secret, en, err := e.Open(t.Context(), "dan", []admin.Assignment{{Role: admin.CryptoOfficer}}, "officer:ada", 0)
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		must(e.AddPasskey(t.Context(), secret, newAuthenticator(p256()).Passkey))
 		if _, _, err := e.Finish(t.Context(), secret, 1); err != nil {
 			t.Fatal(err)
@@ -813,6 +863,7 @@ func TestAttack_HSM_11_EnrolmentSwapped(t *testing.T) {
 		if sql != "" {
 			exec(r, "PRAGMA foreign_keys = OFF; "+sql)
 		}
+
 		all := must(e.List(t.Context()))
 		if _, err := e.Parameters(t.Context(), all[0]); (err == nil) != (sql == "") || len(all) != 1 {
 			t.Errorf("%s of %s: %v", what, en.ID, err)
@@ -828,6 +879,7 @@ func TestEnrolmentsOfBefore(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	r.now.Add(60)
 	var rows []audit.Projection
 	for i := range 200 {
@@ -838,6 +890,7 @@ func TestEnrolmentsOfBefore(t *testing.T) {
 			}, Hash: [32]byte{byte(i), 1},
 		})
 	}
+
 	if err := r.ledger.Write(t.Context(), rows...); err != nil {
 		t.Fatal(err)
 	}
@@ -857,6 +910,7 @@ func TestMachinesOfBefore(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	r.now.Add(60)
 	var rows []audit.Projection
 	for i := range 1000 {
@@ -867,12 +921,14 @@ func TestMachinesOfBefore(t *testing.T) {
 		}
 		rows = append(rows, admin.PutMachine{Machine: one}, admin.RevokeMachine{ID: one.ID, At: now})
 	}
+
 	if err := r.ledger.Write(t.Context(), rows...); err != nil {
 		t.Fatal(err)
 	}
 	if _, _, err := m.NewToken(t.Context(), by, "old", signer, time.Hour); !refused(err, refusal.Closed, "already has access") {
 		t.Errorf("a second one of that name: %v", err)
 	}
+
 	if _, _, err := m.NewToken(t.Context(), by, "next", signer, time.Hour); err != nil {
 		t.Error(err)
 	}
@@ -891,6 +947,7 @@ func TestAttack_WEB_18_HiddenDifference(t *testing.T) {
 	officers := func(roles ...admin.Assignment) admin.Roster {
 		return admin.Roster{Version: 1, Quorum: 2, Officers: []admin.Officer{{Name: "mallory", Roles: roles}}}
 	}
+
 	group := func(members ...string) admin.Roster {
 		return admin.Roster{Version: 1, Quorum: 2, Groups: []admin.Group{{Name: "night", Quorum: 1, Members: members}}}
 	}
@@ -908,10 +965,12 @@ func TestAttack_WEB_18_HiddenDifference(t *testing.T) {
 				}
 			}
 		}
+
 		if d := c[0].Differences(c[1]); len(d) != 1 || d[0].Before == d[0].After {
 			t.Errorf("ATTACK WORKED: %s: the officers are shown %+v", name, d)
 		}
 	}
+
 	if d := group("ada").Differences(group("bob", "ada")); len(d) != 1 || d[0].After != "1 of ada, bob" {
 		t.Errorf("%+v", d)
 	}
@@ -925,6 +984,7 @@ func TestAttack_WEB_19_Label(t *testing.T) {
 	if err := mallory.Check(); err != nil {
 		t.Fatal(err)
 	}
+
 	before := admin.Roster{
 		Version: 1, Quorum: 2, Officers: []admin.Officer{{Name: "ada", Roles: []admin.Assignment{{Role: admin.CryptoOfficer}}}},
 	}

@@ -45,6 +45,7 @@ const sweepEvery = 10 * time.Second
 func (b *Board) Run(ctx context.Context) error {
 	tick := time.NewTicker(sweepEvery)
 	defer tick.Stop()
+
 	for done := false; ; {
 		if !done { // retry until the database is back; failing that, the next start does it
 			if err := b.failInterrupted(ctx); err == nil {
@@ -53,9 +54,11 @@ func (b *Board) Run(ctx context.Context) error {
 				b.cfg.Log.Warn("grants interrupted by the last shutdown are not recorded yet", "err", err)
 			}
 		}
+
 		b.executeQueued(ctx) // first, because the sweep may wait for tokens that these acts do not need
 		b.sweep(ctx)
 		b.executeQueued(ctx)
+
 		select {
 		case <-ctx.Done():
 			for j, ok := b.next(); ok; j, ok = b.next() {
@@ -83,6 +86,7 @@ func (b *Board) failInterrupted(ctx context.Context) error {
 	if err != nil {
 		return fmt.Errorf("listing proposals: %w", err)
 	}
+
 	for _, rec := range recs {
 		if rec.Node != b.cfg.Ledger.Node() || b.madeHere(rec.Hash) {
 			continue
@@ -91,6 +95,7 @@ func (b *Board) failInterrupted(ctx context.Context) error {
 			return err
 		}
 	}
+
 	return nil
 }
 
@@ -149,17 +154,20 @@ func (b *Board) carryOut(ctx context.Context, j job) (result any, err error) {
 			err = errors.New("the server failed in a way that it did not foresee; its log has the cause")
 		}
 	}()
+
 	if f, err := b.refresh(ctx); err != nil {
 		return nil, err
 	} else if j.p.Roster != f.digest {
 		return nil, errors.New("the roster of the officers changed before it was carried out; ask again")
 	}
+
 	action := b.cfg.Actions[j.p.Action]
 	if action.Overtaken != nil {
 		if err := action.Overtaken(ctx, j.rec.Leaf, j.rec.Parameters); err != nil {
 			return nil, err
 		}
 	}
+
 	b.cfg.Log.Info("officers approved; acting", "id", ProposalID(j.rec.Hash), "action", j.p.Action)
 	return action.Execute(ctx, j.grant, j.rec.Parameters)
 }
@@ -170,11 +178,13 @@ const resultTime = 5 * time.Second
 func (b *Board) result(j job, out []byte, failure error) {
 	ctx, cancel := context.WithTimeout(context.Background(), resultTime)
 	defer cancel()
+
 	to, reason := Done, ""
 	if failure != nil {
 		to, reason = Failed, audit.Text(failure.Error(), 500)
 		b.cfg.Log.Warn("an approved act failed", "id", ProposalID(j.rec.Hash), "err", failure)
 	}
+
 	if err := b.end(ctx, j.rec, Approved, to, out, reason); err != nil {
 		b.cfg.Log.Error("the outcome of an approved act is not recorded; the next start records it as interrupted",
 			"id", ProposalID(j.rec.Hash), "err", err)

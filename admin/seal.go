@@ -18,10 +18,12 @@ func SealTo(spki []byte, info string, plain []byte) ([]byte, error) {
 	if err != nil {
 		return nil, fmt.Errorf("sealing: %w", err)
 	}
+
 	pub, ok := any.(*ecdsa.PublicKey)
 	if !ok || pub.Curve != elliptic.P256() {
 		return nil, fmt.Errorf("sealing: the key must be P-256")
 	}
+
 	dh, err := pub.ECDH()
 	if err != nil {
 		return nil, fmt.Errorf("sealing: %w", err)
@@ -30,6 +32,7 @@ func SealTo(spki []byte, info string, plain []byte) ([]byte, error) {
 	if err != nil {
 		return nil, fmt.Errorf("sealing: %w", err)
 	}
+
 	return hpke.Seal(to, hpke.HKDFSHA256(), hpke.AES256GCM(), []byte(info), plain)
 }
 

@@ -29,10 +29,12 @@ func TestRosterVectors(t *testing.T) {
 			Vote      string   `json:"vote"`
 		} `json:"assertions"`
 	}
+
 	if err := json.Unmarshal(must(os.ReadFile("testdata/vectors.json")), &all); err != nil || len(all.Rosters) == 0 ||
 		len(all.Assertions) == 0 {
 		t.Fatalf("%d rosters, %d assertions: %v", len(all.Rosters), len(all.Assertions), err)
 	}
+
 	for _, v := range all.Rosters {
 		var r admin.Roster
 		if err := json.Unmarshal(v.Roster, &r, json.RejectUnknownMembers(true)); err != nil {
@@ -45,6 +47,7 @@ func TestRosterVectors(t *testing.T) {
 			t.Errorf("%s: digest %x", v.Name, got)
 		}
 	}
+
 	for _, v := range all.Assertions {
 		a, err := admin.DecodeAssertion(unhex(v.Vote))
 		if err == nil {

@@ -74,6 +74,7 @@ func (r Roster) VerifyVote(o Officer, spki []byte, d Decision, proposal, signatu
 	if !o.Holds(spki) {
 		return fmt.Errorf("the key does not belong to officer %s", o.Name)
 	}
+
 	if !bytes.Equal(spki, o.SPKI) {
 		a, err := DecodeAssertion(signature)
 		if err == nil {
@@ -84,15 +85,18 @@ func (r Roster) VerifyVote(o Officer, spki []byte, d Decision, proposal, signatu
 		}
 		return nil
 	}
+
 	pub, err := x509.ParsePKIXPublicKey(spki)
 	if err != nil {
 		return fmt.Errorf("officer %s: %w", o.Name, err)
 	}
+
 	key, ok := pub.(*ecdsa.PublicKey)
 	sum := sha256.Sum256(VoteText(d, proposal))
 	if !ok || !ecdsa.VerifyASN1(key, sum[:], signature) {
 		return fmt.Errorf("the signature is not by officer %s over %q of exactly this request", o.Name, d)
 	}
+
 	return nil
 }
 
@@ -107,9 +111,11 @@ func (r Roster) verifyBallot(o Officer, passkey []byte, d Decision, proposal, si
 		}
 		spki = k.SPKI
 	}
+
 	if spki == nil {
 		return nil, fmt.Errorf("officer %s has no CLI key", o.Name)
 	}
+
 	return spki, r.VerifyVote(o, spki, d, proposal, signature)
 }
 
@@ -127,6 +133,7 @@ func (b *Board) objections(ctx context.Context, votes []VoteRecord) (map[string]
 		reason, _ := entry.Get(audit.TagReason)
 		reasons[v.Officer] = string(reason)
 	}
+
 	return reasons, nil
 }
 
@@ -153,6 +160,7 @@ func (r Roster) reachedBy(approvals []VoteRecord) error {
 			cli++
 		}
 	}
+
 	return r.checkQuorum(names, cli)
 }
 

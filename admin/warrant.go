@@ -34,14 +34,17 @@ func (w *Warrant) Check(ledger audit.LedgerID, rosterDigest [32]byte, now time.T
 	if w == nil {
 		return nil, nonce, fmt.Errorf("%w: there is no warrant", ErrNotGranted)
 	}
+
 	p, err := DecodeProposal(w.Proposal)
 	if err != nil {
 		return nil, nonce, fmt.Errorf("%w: %w", ErrNotGranted, err)
 	}
+
 	roster := w.Roster
 	if err := roster.Check(); err != nil {
 		return nil, nonce, fmt.Errorf("%w: %w", ErrNotGranted, err)
 	}
+
 	digest := roster.Digest()
 	switch {
 	case p.Ledger != ledger:
@@ -56,9 +59,11 @@ func (w *Warrant) Check(ledger audit.LedgerID, rosterDigest [32]byte, now time.T
 	default:
 		err = w.checkVotes(p, roster)
 	}
+
 	if err != nil {
 		return nil, nonce, fmt.Errorf("%w: %w", ErrNotGranted, err)
 	}
+
 	return p.Acts, p.Nonce, nil
 }
 
@@ -79,11 +84,13 @@ func (w *Warrant) checkVotes(p Proposal, roster Roster) error {
 		case i > 0 && v.Leaf <= w.Votes[i-1].Leaf:
 			return fmt.Errorf("vote %d: leaf indexes must increase", i)
 		}
+
 		if err := roster.VerifyVote(o, v.SPKI, Approve, w.Proposal, v.Signature); err != nil {
 			return fmt.Errorf("vote %d: %w", i, err)
 		}
 		voted[o.Name] = true
 	}
+
 	return roster.reachedBy(w.Votes)
 }
 

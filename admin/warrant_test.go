@@ -59,10 +59,12 @@ func TestWarrantCheck(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		var back admin.Warrant
 		if err := json.Unmarshal(b, &back); err != nil {
 			t.Fatal(err)
 		}
+
 		acts, nonce, err := back.Check(ledger, c.roster.Digest(), now)
 		if err != nil || !slices.Equal(acts, []string{act}) || nonce == ([32]byte{}) {
 			t.Fatalf("a good warrant: %v %x %v", acts, nonce, err)
@@ -142,6 +144,7 @@ func TestWarrantCheck(t *testing.T) {
 			if x.edit != nil {
 				x.edit(w)
 			}
+
 			at, led := now, ledger
 			if !x.at.IsZero() {
 				at = x.at
@@ -149,6 +152,7 @@ func TestWarrantCheck(t *testing.T) {
 			if x.led != (audit.LedgerID{}) {
 				led = x.led
 			}
+
 			acts, _, err := w.Check(led, c.roster.Digest(), at)
 			if !errors.Is(err, admin.ErrNotGranted) || !strings.Contains(err.Error(), x.says) || acts != nil {
 				t.Errorf("%v %v; want %q", acts, err, x.says)
@@ -166,12 +170,14 @@ func TestCheckRoster(t *testing.T) {
 	if _, err := (admin.History{Base: c.roster}).CheckChain(first); err != nil {
 		t.Error(err)
 	}
+
 	lowered := admin.Roster{Officers: c.roster.Officers, Quorum: 1}
 	for _, r := range []admin.Roster{{}, lowered, newCollege(2, "eve", "mal").roster} {
 		if _, err := (admin.History{Base: r}).CheckChain(first); err == nil {
 			t.Errorf("%+v passes for the roster of leaf 0", r)
 		}
 	}
+
 	if err := lowered.Check(); err == nil {
 		t.Error("a quorum of one")
 	}

@@ -28,10 +28,12 @@ func appendAnchor(path, note string) error {
 		return err
 	}
 	defer f.Close()
+
 	st, err := f.Stat()
 	if err != nil {
 		return err
 	}
+
 	text := note + "\n"
 	if size := st.Size(); size > 0 {
 		last := make([]byte, 1)
@@ -42,9 +44,11 @@ func appendAnchor(path, note string) error {
 			text = "\n" + text
 		}
 	}
+
 	if _, err := f.WriteString(text); err != nil {
 		return errors.Join(err, f.Truncate(st.Size()))
 	}
+
 	return errors.Join(f.Sync(), f.Close())
 }
 
@@ -70,9 +74,11 @@ func ReadAnchor(r io.Reader, origin string, fn func(note string) error) error {
 				continue
 			}
 		}
+
 		note.WriteString(line)
 		note.WriteByte('\n')
 	}
+
 	return sc.Err()
 }
 
@@ -82,6 +88,7 @@ func (l *Ledger) compareAnchor(ctx context.Context) (size uint64, err error) {
 	if l.opt.Anchor == "" {
 		return 0, nil
 	}
+
 	f, err := os.Open(l.opt.Anchor)
 	if errors.Is(err, os.ErrNotExist) {
 		return 0, nil
@@ -90,10 +97,12 @@ func (l *Ledger) compareAnchor(ctx context.Context) (size uint64, err error) {
 		return 0, fmt.Errorf("opening the anchor: %w", err)
 	}
 	defer f.Close()
+
 	st, err := f.Stat()
 	if err != nil {
 		return 0, err
 	}
+
 	head := l.Head()
 	if head.Size == 0 {
 		if st.Size() > 0 {
@@ -103,6 +112,7 @@ func (l *Ledger) compareAnchor(ctx context.Context) (size uint64, err error) {
 		}
 		return 0, nil
 	}
+
 	at, err := l.st.Recoveries(ctx)
 	if err != nil {
 		return 0, fmt.Errorf("reading recoveries: %w", err)
@@ -111,6 +121,7 @@ func (l *Ledger) compareAnchor(ctx context.Context) (size uint64, err error) {
 	if err != nil {
 		return 0, err
 	}
+
 	var newest Checkpoint
 	off := max(st.Size()-anchorTail, 0)
 	err = ReadAnchor(io.NewSectionReader(f, off, st.Size()-off), l.Origin(), func(note string) error {
@@ -121,19 +132,23 @@ func (l *Ledger) compareAnchor(ctx context.Context) (size uint64, err error) {
 			}
 			return fmt.Errorf("%w: the anchor %s: %v", ErrTampered, l.opt.Anchor, err)
 		}
+
 		if GaveUp(recs, c.Size) {
 			if same, err := l.isPrefix(ctx, head, c); err != nil || !same {
 				return err
 			}
 		}
+
 		if c.Size > newest.Size {
 			newest = c
 		}
+
 		return nil
 	})
 	if err != nil {
 		return 0, err
 	}
+
 	if newest.Size > head.Size {
 		return 0, fmt.Errorf(
 			"%w: a checkpoint of %d entries is anchored in %s, the database holds %d: it was rolled back. %s. Nothing is signed until then",
@@ -142,6 +157,7 @@ func (l *Ledger) compareAnchor(ctx context.Context) (size uint64, err error) {
 	if newest.Size == 0 {
 		return 0, nil
 	}
+
 	same, err := l.isPrefix(ctx, head, newest)
 	if err != nil {
 		return 0, err
@@ -150,6 +166,7 @@ func (l *Ledger) compareAnchor(ctx context.Context) (size uint64, err error) {
 		return 0, fmt.Errorf("%w: the first %d entries are not those of the checkpoint anchored in %s",
 			ErrTampered, newest.Size, l.opt.Anchor)
 	}
+
 	return newest.Size, nil
 }
 
@@ -164,6 +181,7 @@ func (l *Ledger) SetAsideAnchors(ctx context.Context, path, aside string, size u
 	if err != nil {
 		return 0, fmt.Errorf("reading the anchor: %w", err)
 	}
+
 	var kept []byte
 	err = ReadAnchor(bytes.NewReader(text), l.Origin(), func(note string) error {
 		body, _, _ := strings.Cut(note, "\n\n")
@@ -177,12 +195,14 @@ func (l *Ledger) SetAsideAnchors(ctx context.Context, path, aside string, size u
 				return nil
 			}
 		}
+
 		kept = append(append(kept, note...), '\n')
 		return nil
 	})
 	if err != nil {
 		return 0, err
 	}
+
 	if moved == 0 {
 		return 0, nil
 	}
@@ -192,6 +212,7 @@ func (l *Ledger) SetAsideAnchors(ctx context.Context, path, aside string, size u
 	if err := safefile.Write(path, kept, 0o600); err != nil {
 		return 0, fmt.Errorf("rewriting the anchor: %w", err)
 	}
+
 	return moved, nil
 }
 

@@ -111,6 +111,7 @@ func TestAStartReadsNoArchive(t *testing.T) {
 	tier.Slow(t)
 	tier.WithoutRace(t)
 	t.Parallel()
+
 	b := newLedger(t)
 	store := b.withArchive()
 	newHouse(b)
@@ -122,6 +123,7 @@ func TestAStartReadsNoArchive(t *testing.T) {
 	if size := must(os.Stat(b.path("journal"))).Size(); size > 64<<10 {
 		t.Errorf("the journal still has %d bytes", size)
 	}
+
 	store.reads.Store(0)
 	b.files = archive.New(store)
 	b.restart()
@@ -130,15 +132,18 @@ func TestAStartReadsNoArchive(t *testing.T) {
 	if err := b.sweepOnce(); err != nil {
 		t.Error(err)
 	}
+
 	size := b.ledger.Head().Size
 	must(audit.Proof(context.Background(), b.db, size-1, size))
 	if n := store.reads.Load(); n > 0 {
 		t.Errorf("a start, a round of the sweeper and a new entry's proof read %d files of the archive", n)
 	}
+
 	must(0, b.archiver().Pass(context.Background()))
 	if n := store.reads.Load(); n > 2 {
 		t.Errorf("the archiver read %d files although it had checked all", n)
 	}
+
 	for index := uint64(0); index < size; index += 4099 {
 		leaf := must(must(b.ledger.Leaf(context.Background(), index)).Encode())
 		proof := must(audit.Proof(context.Background(), b.db, index, size))
@@ -146,6 +151,7 @@ func TestAStartReadsNoArchive(t *testing.T) {
 			t.Errorf("entry %d: %v", index, err)
 		}
 	}
+
 	if rep, err := b.verify(); err != nil || rep.Archived <= archive.Block || rep.Certificates != 4 {
 		t.Errorf("verify: %+v, %v", rep, err)
 	}
@@ -154,9 +160,11 @@ func TestAStartReadsNoArchive(t *testing.T) {
 // A start looks at the entry before the generation of each checkpoint key, which may be in the stretch before.
 func TestAStartFindsCheckpointKeysWithoutTheArchive(t *testing.T) {
 	t.Parallel()
+
 	b := newLedger(t)
 	b.withArchive()
 	b.fill(100)
+
 	inside := newLateKey(t).born(t, b.ledger)
 	b.fill(27)
 	first := newLateKey(t).born(t, b.ledger)
@@ -164,6 +172,7 @@ func TestAStartFindsCheckpointKeysWithoutTheArchive(t *testing.T) {
 	if archived := must(b.db.History().Size(t.Context())); first != archived {
 		t.Fatalf("the second key is in entry %d, and the archive ends at %d", first, archived)
 	}
+
 	b.db.SetArchive(archive.New(nil))
 	for _, entry := range []uint64{inside, first} {
 		if _, err := audit.Open(t.Context(), b.db, audit.Options{Node: "n", CheckpointKeyEntries: []uint64{entry}}); err != nil {
@@ -210,6 +219,7 @@ func TestArchivedCertificatesAreLookedUpOneAtATime(t *testing.T) {
 
 func TestNothingLeavesWithoutAGoodCopy(t *testing.T) {
 	t.Parallel()
+
 	b := newLedger(t)
 	store := b.withArchive()
 	b.fill(200)
@@ -217,6 +227,7 @@ func TestNothingLeavesWithoutAGoodCopy(t *testing.T) {
 	if must(0, b.archiver().Pass(context.Background())); b.rows("archive_stretch") > 0 {
 		t.Error("young entries were archived")
 	}
+
 	b.ahead.Store(int64(2 * time.Hour))
 	store.garble.Store(true)
 	a := b.archiver()
@@ -226,6 +237,7 @@ func TestNothingLeavesWithoutAGoodCopy(t *testing.T) {
 	if b.rows("ledger_leaf") != 401 || b.rows("archive_stretch") > 0 {
 		t.Error("entries have left")
 	}
+
 	store.garble.Store(false)
 	if must(0, a.Pass(context.Background())); a.State().Entries != 256 || a.State().Stopped != nil {
 		t.Errorf("once it works: %+v", a.State())
@@ -236,11 +248,13 @@ func TestNothingLeavesWithoutAGoodCopy(t *testing.T) {
 func TestACertificateIsNotArchivedUnderOtherNames(t *testing.T) {
 	onlySQLite(t)
 	t.Parallel()
+
 	b := newLedger(t)
 	b.withArchive()
 	newHouse(b)
 	b.fill(200)
 	b.checkpoint()
+
 	b.exec("UPDATE certificate SET names = 'dns:other.example' WHERE names = 'dns:three.example'")
 	b.ahead.Store(int64(2 * time.Hour))
 	if err := b.archiver().Pass(context.Background()); !errors.Is(err, audit.ErrTampered) || b.rows("archive_stretch") > 0 {
@@ -251,18 +265,22 @@ func TestACertificateIsNotArchivedUnderOtherNames(t *testing.T) {
 // The certificates of the house are valid for a day.
 func TestArchiveAndAClockThatJumps(t *testing.T) {
 	t.Parallel()
+
 	b := newLedger(t)
 	b.withArchive()
 	newHouse(b).certificate("four.example", nil)
 	b.fill(200)
 	b.checkpoint()
+
 	b.ahead.Store(int64(365 * 24 * time.Hour))
 	b.fill(300)
 	b.checkpoint()
+
 	must(0, b.archiver().Pass(context.Background()))
 	b.ahead.Store(0)
 	b.fill(300)
 	b.archiveAll()
+
 	newest := must(b.db.History().Newest(context.Background()))
 	if newest.To != b.ledger.Head().Size/256*256 || newest.Horizon.After(notAfter) {
 		t.Errorf("the archive ends at %d of %d, and lets certificates leave until %s", newest.To, b.ledger.Head().Size, newest.Horizon)
@@ -274,6 +292,7 @@ func TestArchiveAndAClockThatJumps(t *testing.T) {
 
 func TestAnErasureWhileItsStretchIsCopied(t *testing.T) {
 	t.Parallel()
+
 	b := newLedger(t)
 	store := b.withArchive()
 	erased := b.appended(audit.Private{Tag: audit.TagAddress, Value: "192.0.2.7"})
@@ -284,11 +303,13 @@ func TestAnErasureWhileItsStretchIsCopied(t *testing.T) {
 			must(b.ledger.Erase(context.Background(), audit.OpeningsOf("192.0.2.7"), "asked", "test", ""))
 		}
 	}
+
 	b.archiveAll()
 	b.archiveAll()
 	if b.rows("opening WHERE idx < 256") > 0 || len(b.stored(erased.Index)) > 0 || len(b.stored(kept.Index)) != 1 {
 		t.Errorf("%d rows; erased: %v; kept: %v", b.rows("opening"), b.stored(erased.Index), b.stored(kept.Index))
 	}
+
 	ended := audit.OpeningsBefore(time.Now().Add(8 * 365 * 24 * time.Hour))
 	if n := must(b.ledger.Erase(context.Background(), ended, "ended", "test", "")); n != 1 {
 		t.Errorf("at the end of their retention, %d archived values were erased", n)
@@ -300,11 +321,13 @@ func TestAnErasureWhileItsStretchIsCopied(t *testing.T) {
 
 func TestErasureGoesOnPastDamage(t *testing.T) {
 	t.Parallel()
+
 	b := newLedger(t)
 	store := b.withArchive()
 	b.appended(audit.Private{Tag: audit.TagAddress, Value: "192.0.2.7"})
 	b.fill(200)
 	b.archiveAll()
+
 	live := b.appended(audit.Private{Tag: audit.TagAddress, Value: "192.0.2.7"})
 	must(0, os.Remove(must(filepath.Glob(string(store.Folder) + "/*/*/personal-*"))[0]))
 	n, err := b.ledger.Erase(context.Background(), audit.OpeningsOf("192.0.2.7"), "asked", "test", "")
@@ -317,18 +340,21 @@ func TestErasureGoesOnPastDamage(t *testing.T) {
 func TestGivingUpALostFileOfPersonalData(t *testing.T) {
 	onlySQLite(t)
 	t.Parallel()
+
 	b := newLedger(t)
 	store := b.withArchive()
 	b.appended(audit.Private{Tag: audit.TagAddress, Value: "192.0.2.7"})
 	b.fill(200)
 	b.archiveAll()
 	must(0, os.Remove(must(filepath.Glob(string(store.Folder) + "/*/*/personal-*"))[0]))
+
 	a := b.archiver()
 	a.Checked = b.path("checked by another node")
 	must(0, a.Pass(t.Context()))
 	if _, err := os.Stat(a.Checked); err != nil || len(a.State().Damaged) != 1 || a.State().Unverified != nil {
 		t.Errorf("the entries are whole: %v, %+v", err, a.State())
 	}
+
 	b.exec("UPDATE archive_key SET secret = zeroblob(32) WHERE begins = 0")
 	must(b.ledger.Erase(t.Context(), audit.OpeningsOf("192.0.2.7"), "asked", "test", ""))
 	must(0, a.Pass(t.Context()))
@@ -394,6 +420,7 @@ func TestAttack_AUD_20_inventedSummary(t *testing.T) {
 		newHouse(b)
 		b.fill(200)
 		b.checkpoint()
+
 		ctx := context.Background()
 		c := &archive.Contents{}
 		must(0, b.db.Leaves(ctx, 0, 256, func(_ uint64, leaf []byte) error { c.Leaves = append(c.Leaves, leaf); return nil }))
@@ -401,12 +428,14 @@ func TestAttack_AUD_20_inventedSummary(t *testing.T) {
 		r := must(b.files.Write(ctx, b.ledger.ID(), c))
 		r.Summary = must(verify.Summarize(c))
 		r.Summary.Kept = slices.DeleteFunc(r.Summary.Kept, func(i uint64) bool { return must(b.ledger.Leaf(ctx, i)).Op == audit.OpRevoke })
+
 		entry, row, err := r.Announce()
 		must(0, err)
 		must(b.ledger.Append(ctx, entry, row))
 		if !withFiles {
 			must(0, os.RemoveAll(filepath.Join(string(store.Folder), r.Folder)))
 		}
+
 		a := b.archiver()
 		err = a.Pass(ctx)
 		if closed := b.ledger.Broken() != nil; err == nil || closed != withFiles || !withFiles && len(a.State().Damaged) != 1 {
@@ -435,10 +464,12 @@ func TestAttack_AUD_20_stretchWithoutFiles(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
+
 			b := newLedger(t)
 			b.withArchive()
 			b.fill(200)
 			b.archiveAll()
+
 			whole := b.files
 			b.files = archive.New(c.store)
 			pass := func(a *archiver.Archiver) (alarm bool) {
@@ -446,11 +477,13 @@ func TestAttack_AUD_20_stretchWithoutFiles(t *testing.T) {
 				_ = a.Pass(context.Background())
 				return a.State().Unverified != nil
 			}
+
 			old, fresh := b.archiver(), b.archiver()
 			fresh.Checked = b.path("checked by another node")
 			if alarm := pass(fresh); alarm != c.atOnce || pass(old) {
 				t.Errorf("at once: %+v; the node that has read it: %+v", fresh.State(), old.State())
 			}
+
 			b.ahead.Add(int64(16 * time.Minute))
 			if !pass(fresh) || pass(old) || b.ledger.Broken() != nil {
 				t.Errorf("later: %+v; the node that has read it: %+v; the ledger: %v", fresh.State(), old.State(), b.ledger.Broken())
@@ -458,6 +491,7 @@ func TestAttack_AUD_20_stretchWithoutFiles(t *testing.T) {
 			if _, err := b.verify(); err == nil {
 				t.Error("the ledger was verified")
 			}
+
 			fresh.Files = whole
 			if pass(fresh) {
 				t.Errorf("with the files: %+v", fresh.State())
@@ -483,6 +517,7 @@ func TestAttack_AUD_20_secondRecord(t *testing.T) {
 	for name, claims := range map[string]uint64{"announced as it is": 256, "announced as the next stretch": 512} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
+
 			b := withOneStretch(t)
 			r := must(b.db.History().Newest(context.Background())).Record
 			r.Summary.Attempts[0].Count += 1000
@@ -492,6 +527,7 @@ func TestAttack_AUD_20_secondRecord(t *testing.T) {
 			f.Uint64(audit.TagCount, 256)
 			f.Hash(audit.TagManifest, r.Sums)
 			f.Hash(audit.TagSubject, audit.Digest("archive", raw))
+
 			entry := must(b.ledger.Append(context.Background(), audit.Event(audit.OpArchive, f)))
 			b.exec(fmt.Sprintf("UPDATE archive_stretch SET entry = %d, record = x'%x'", entry.Index, raw))
 			b.caught()
@@ -505,11 +541,13 @@ func TestAttack_AUD_20_stretchInsideAnother(t *testing.T) {
 	for _, ends := range []uint64{512, 768} {
 		t.Run(fmt.Sprint(ends), func(t *testing.T) {
 			t.Parallel()
+
 			b := newLedger(t)
 			b.withArchive()
 			newHouse(b)
 			b.fill(400)
 			b.archiveAll()
+
 			r := must(b.db.History().Newest(context.Background())).Record
 			r.From, r.To = 256, ends
 			r.Horizon = notAfter.AddDate(1, 0, 0)
@@ -555,12 +593,14 @@ func TestAttack_AUD_20_expiredCertificate(t *testing.T) {
 // The ledger keeps being written, and the sweeper keeps watching the files.
 func TestTrimming(t *testing.T) {
 	t.Parallel()
+
 	b := newLedger(t)
 	c := audit.NewCheckpointer(b.ledger, b.db, b.signer, b.path("anchor"))
 	for range 400 {
 		b.fill(2)
 		must(0, c.Sign(context.Background()))
 	}
+
 	s := b.sweeping(verify.SweepOptions{Every: 5 * time.Millisecond})
 	b.await("the sweeper has seen the files", func() bool { return !s.State().Whole.IsZero() })
 	pieces := map[[32]byte][]byte{}
@@ -569,16 +609,19 @@ func TestTrimming(t *testing.T) {
 		if err := trim(256, func([]byte) error { return io.ErrShortWrite }); err != nil {
 			t.Errorf("%s: trimmed although less than half can go: %v", name, err)
 		}
+
 		err := trim(1280, func([]byte) error { return io.ErrShortWrite })
 		if err == nil || !bytes.Equal(must(os.ReadFile(b.path(name))), before) {
 			t.Errorf("%s: changed although its piece was not kept: %v", name, err)
 		}
+
 		var left []byte
 		must(0, trim(1280, func(piece []byte) error {
 			pieces[sha256.Sum256(piece)], left = piece, piece
 			b.fill(1)
 			return c.Sign(context.Background())
 		}))
+
 		after := must(os.ReadFile(b.path(name)))
 		if name == "journal" {
 			_, after, _ = bytes.Cut(after, []byte("\n"))
@@ -587,6 +630,7 @@ func TestTrimming(t *testing.T) {
 			t.Errorf("%s: of %d bytes, %d have left and %d stay", name, len(before), len(left), len(after))
 		}
 	}
+
 	b.fill(1)
 	must(0, c.Sign(context.Background()))
 	at := time.Now()
@@ -594,12 +638,14 @@ func TestTrimming(t *testing.T) {
 	if alarms := s.State().Alarms; len(alarms) > 0 {
 		t.Errorf("alarms: %v", alarms)
 	}
+
 	if rep, err := b.verify(); err != nil || rep.Journaled < rep.Size-1282 {
 		t.Errorf("verify: %+v, %v", rep, err)
 	}
 	if _, err := audit.FindLoss(context.Background(), b.db, b.journal, "", 100, nil); err == nil {
 		t.Error("a loss was judged without the beginning of the journal")
 	}
+
 	must(0, b.journal.Extend(100, func(digest [32]byte) ([]byte, error) { return pieces[digest], nil }))
 	must(audit.FindLoss(context.Background(), b.db, b.journal, "", 100, nil))
 	must(0, os.Truncate(b.path("anchor"), 10))

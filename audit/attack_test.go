@@ -99,19 +99,23 @@ func TestAttack_AUD_08(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	fails(&f.before, "%w: connection refused", audit.ErrUnavailable)
 	if _, err := b.ledger.Done(ctx, o, audit.Done{}, ca.PutSetting{Name: "row", Value: []byte{1}}); !errors.Is(err, audit.ErrUnavailable) {
 		t.Errorf("Done: %v", err)
 	}
+
 	f.before.Store(nil)
 	b.stop()
 	if err := b.open(); err != nil {
 		t.Fatal(err)
 	}
+
 	open, err := b.ledger.OpenIntents(ctx)
 	if err != nil || len(open) != 1 || open[0].Index != o.Index {
 		t.Fatalf("open: %v, %v", open, err)
 	}
+
 	if _, err := b.db.Setting(ctx, "row"); !errors.Is(err, audit.ErrNotFound) {
 		t.Errorf("the row is there: %v", err)
 	}
@@ -126,6 +130,7 @@ func TestAttack_AUD_09(t *testing.T) {
 	b, f := newFaulty(t)
 	ctx := context.Background()
 	fails(&f.after, "%w: connection reset", audit.ErrUncertain)
+
 	o, err := b.ledger.Begin(ctx, intent(1)) // was made
 	if err != nil {
 		t.Fatal(err)
@@ -133,6 +138,7 @@ func TestAttack_AUD_09(t *testing.T) {
 	if _, err := b.ledger.Done(ctx, o, audit.Done{Signature: [32]byte{1}, Artefact: [32]byte{1}}); err != nil {
 		t.Error(err)
 	}
+
 	f.after.Store(nil)
 	fails(&f.before, "%w: connection reset", audit.ErrUncertain) // was not made
 	b.unavailable()
@@ -145,12 +151,14 @@ func TestAttack_AUD_09(t *testing.T) {
 func TestAttack_AUD_09_head_unreadable(t *testing.T) {
 	tier.Slow(t)
 	t.Parallel()
+
 	b, f := newFaulty(t)
 	fails(&f.after, "%w: connection reset", audit.ErrUncertain)
 	fails(&f.read, "%w: connection refused", audit.ErrUnavailable)
 	if _, err := b.ledger.Begin(context.Background(), intent(1)); !errors.Is(err, audit.ErrDisk) || !errors.Is(err, audit.ErrUnavailable) {
 		t.Errorf("Begin: %v", err)
 	}
+
 	f.after.Store(nil)
 	f.read.Store(nil)
 	b.closed(audit.ErrDisk)
@@ -160,14 +168,17 @@ func TestAttack_AUD_09_head_unreadable(t *testing.T) {
 // closed expects a ledger that accepts nothing more until a restart.
 func (b *bench) closed(why error) {
 	b.Helper()
+
 	for range 3 {
 		if err := b.ledger.Write(context.Background()); !errors.Is(err, audit.ErrUnavailable) {
 			b.Errorf("Write: %v", err)
 		}
 	}
+
 	if !errors.Is(b.ledger.Broken(), why) {
 		b.Errorf("Broken: %v, want %v", b.ledger.Broken(), why)
 	}
+
 	b.stop()
 	if !errors.Is(b.ended, why) {
 		b.Errorf("Run ended with %v, want %v", b.ended, why)
@@ -190,6 +201,7 @@ func TestAttack_AUD_14(t *testing.T) {
 		b.closed(audit.ErrDisk)
 		b.verified(0, 0)
 	})
+
 	t.Run("journal", func(t *testing.T) {
 		b := newLedger(t)
 		r, w, err := os.Pipe()
@@ -197,11 +209,14 @@ func TestAttack_AUD_14(t *testing.T) {
 			t.Fatal(err)
 		}
 		defer r.Close()
+
 		b.journal.OnPipe(w)
+
 		// The batch may be committed; nobody may act upon it.
 		if _, err := b.ledger.Begin(context.Background(), intent(1)); !errors.Is(err, audit.ErrUnavailable) {
 			t.Errorf("Begin: %v", err)
 		}
+
 		b.closed(audit.ErrDisk)
 		if open, err := b.ledger.OpenIntents(context.Background()); err != nil || len(open) != 1 {
 			t.Errorf("open: %v, %v", open, err)
@@ -228,6 +243,7 @@ func tmpfs(t *testing.T, dir, size string) (resize func(size string)) {
 // intents are refused, nothing is half written, and it continues when there is room.
 func TestAttack_AUD_10(t *testing.T) {
 	tier.Slow(t)
+
 	onlySQLite(t)
 	for _, where := range []string{"both", "database", "journal"} {
 		t.Run(where, func(t *testing.T) {
@@ -237,10 +253,12 @@ func TestAttack_AUD_10(t *testing.T) {
 			if err := os.Mkdir(small, 0o700); err != nil {
 				t.Fatal(err)
 			}
+
 			size := map[string]string{"both": "5m", "database": "5m", "journal": "64k"}[where]
 			resize := tmpfs(t, small, size)
 			whole := newLedger(t) // for its keys
 			b.signer, b.spki = whole.signer, whole.spki
+
 			for name, here := range map[string]bool{"x.db": where != "journal", "journal": where != "database"} {
 				for _, more := range []string{"", "-wal", "-shm"} {
 					if here && (more == "" || name == "x.db") {
@@ -250,6 +268,7 @@ func TestAttack_AUD_10(t *testing.T) {
 					}
 				}
 			}
+
 			b.begin()
 			b.fullAndBack(func() { resize("64m") })
 		})
@@ -259,6 +278,7 @@ func TestAttack_AUD_10(t *testing.T) {
 // A full disk under the tables of a PostgreSQL server.
 func TestAttack_AUD_10_postgres(t *testing.T) {
 	tier.WithoutRace(t)
+
 	onlySQLite(t) // once is enough
 	c := pgcluster.New(t)
 	small, err := os.MkdirTemp("/tmp", "chancery-pg-full-")
@@ -266,6 +286,7 @@ func TestAttack_AUD_10_postgres(t *testing.T) {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { os.RemoveAll(small) })
+
 	owner := ""
 	if os.Getuid() == 0 {
 		u, err := user.Lookup("postgres")
@@ -274,11 +295,13 @@ func TestAttack_AUD_10_postgres(t *testing.T) {
 		}
 		owner = ",mode=700,uid=" + u.Uid + ",gid=" + u.Gid
 	}
+
 	resize := tmpfs(t, small, "20m"+owner)
 	c.SQL("postgres", "CREATE TABLESPACE small LOCATION '"+small+"'")
 	b := &bench{TB: t, dir: t.TempDir(), url: c.Database()}
 	name, _, _ := strings.Cut(strings.TrimPrefix(b.url, "postgres://"), "@")
 	c.SQL("postgres", "ALTER DATABASE "+name+" SET TABLESPACE small")
+
 	whole := newLedger(t) // for its keys
 	b.signer, b.spki = whole.signer, whole.spki
 	b.begin()
@@ -290,10 +313,12 @@ func TestAttack_AUD_10_postgres(t *testing.T) {
 // fullAndBack fills the disk, expects refusals that leave nothing behind, makes room, and expects everything to continue.
 func (b *bench) fullAndBack(makeRoom func()) {
 	b.Helper()
+
 	full := b.untilFull()
 	if full == 0 {
 		b.Fatal("the disk did not get full")
 	}
+
 	b.Logf("full after %d operations", full)
 	for i := range 20 { // a small one may find room yet; what does not leaves nothing
 		before := b.ledger.Head().Size
@@ -302,23 +327,28 @@ func (b *bench) fullAndBack(makeRoom func()) {
 			b.Errorf("Begin: %v, %d entries more", err, after-before)
 		}
 	}
+
 	if err := b.ledger.Broken(); err != nil {
 		b.Errorf("a full disk closed the ledger: %v", err)
 	}
+
 	makeRoom()
 	open, err := b.ledger.OpenIntents(context.Background())
 	if err != nil {
 		b.Fatal(err)
 	}
+
 	for _, o := range open { // intents whose closing leaf found no room
 		if _, err := b.ledger.Orphan(context.Background(), o, "test", nil); err != nil {
 			b.Error(err)
 		}
 	}
+
 	before, err := b.verify()
 	if err != nil || before.Open != 0 {
 		b.Fatalf("verify: %+v, %v", before, err)
 	}
+
 	b.fill(50)
 	b.verified(before.Intents+50, 0)
 	b.stop()
@@ -345,14 +375,17 @@ func (b *bench) untilFull() uint64 {
 					refused.Add(1)
 					return
 				}
+
 				done.Add(1)
 			}
 		})
 	}
+
 	wg.Wait()
 	if refused.Load() == 0 {
 		return 0
 	}
+
 	return done.Load()
 }
 
@@ -378,10 +411,12 @@ func TestAttack_AUD_03(t *testing.T) {
 			if err := b.open(); err != nil {
 				t.Fatal(err)
 			}
+
 			b.fill(10)
 			b.checkpoint()
 			b.stop()
 			restore()
+
 			for _, w := range []string{"journal", "anchor"} {
 				if w != left {
 					if err := os.Remove(b.path(w)); err != nil {
@@ -389,6 +424,7 @@ func TestAttack_AUD_03(t *testing.T) {
 					}
 				}
 			}
+
 			var v *audit.Violation
 			if _, err := b.verify(); !errors.As(err, &v) || v.Index != 21 {
 				t.Errorf("verify: %v; want a violation at entry 21", err)
@@ -403,11 +439,13 @@ func TestAttack_AUD_03(t *testing.T) {
 // backup copies the database; restore puts it back.
 func (b *bench) backup() (restore func()) {
 	b.Helper()
+
 	onlySQLite(b)
 	old, err := os.ReadFile(b.path("x.db"))
 	if err != nil {
 		b.Fatal(err)
 	}
+
 	return func() {
 		if err := errors.Join(os.WriteFile(b.path("x.db"), old, 0o600), os.RemoveAll(b.path("x.db-wal")),
 			os.RemoveAll(b.path("x.db-shm"))); err != nil {
@@ -428,24 +466,30 @@ func TestAttack_AUD_04_regrown(t *testing.T) {
 			if err := b.open(); err != nil {
 				t.Fatal(err)
 			}
+
 			b.fill(10)
 			b.checkpoint()
+
 			b.stop()
 			witness, err := os.ReadFile(b.path(left))
 			if err != nil {
 				t.Fatal(err)
 			}
+
 			restore()
 			if err := errors.Join(os.Remove(b.path("journal")), os.Remove(b.path("anchor")), b.open()); err != nil {
 				t.Fatal(err)
 			}
+
 			b.fill(40)
 			b.checkpoint()
+
 			b.stop()
 			if err := errors.Join(os.Remove(b.path("journal")), os.Remove(b.path("anchor")),
 				os.WriteFile(b.path(left), witness, 0o600)); err != nil {
 				t.Fatal(err)
 			}
+
 			var v *audit.Violation
 			if _, err := b.verify(); !errors.As(err, &v) {
 				t.Errorf("verify: %v; want a violation", err)
@@ -465,6 +509,7 @@ func TestForkedCheckpointClosesLedger(t *testing.T) {
 	if err := b.db.PutCheckpoint(context.Background(), b.ledger.Head().Size, string(other), ""); err != nil {
 		t.Fatal(err)
 	}
+
 	c := audit.NewCheckpointer(b.ledger, b.db, b.signer, "")
 	if err := c.Sign(context.Background()); !errors.Is(err, audit.ErrTampered) {
 		t.Errorf("Sign: %v", err)
@@ -486,17 +531,20 @@ func TestAnchor(t *testing.T) {
 	if _, err := f.WriteString(signed[:len(signed)/2]); err != nil {
 		t.Fatal(err)
 	}
+
 	f.Close()
 	b.fill(1)
 	b.checkpoint()
 	if rep, err := b.verify(); err != nil || rep.Anchored != 2 || rep.Signed != 5 {
 		t.Errorf("verify: %+v, %v", rep, err)
 	}
+
 	c := audit.NewCheckpointer(b.ledger, b.db, b.signer, filepath.Join(b.dir, "later", "anchor"))
 	b.fill(1)
 	if err := c.Sign(context.Background()); err == nil {
 		t.Error("signed without an anchor and did not tell")
 	}
+
 	if err := os.Mkdir(b.path("later"), 0o700); err != nil {
 		t.Fatal(err)
 	}
@@ -513,6 +561,7 @@ func TestJournalCutOff(t *testing.T) {
 	b := newLedger(t)
 	b.fill(2)
 	b.stop()
+
 	f, err := os.OpenFile(b.path("journal"), os.O_WRONLY|os.O_APPEND, 0)
 	if err != nil {
 		t.Fatal(err)
@@ -520,10 +569,12 @@ func TestJournalCutOff(t *testing.T) {
 	if _, err := f.WriteString("5 5 abcdef"); err != nil {
 		t.Fatal(err)
 	}
+
 	f.Close()
 	if err := b.open(); err != nil {
 		t.Fatal(err)
 	}
+
 	b.fill(2)
 	b.stop()
 	if rep, err := b.verify(); err != nil || rep.Journaled != 9 {
@@ -553,6 +604,7 @@ func TestGenesisOnce(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer func() { b.stop() }()
+
 	var wg sync.WaitGroup
 	var won atomic.Int64
 	for range 16 {
@@ -565,6 +617,7 @@ func TestGenesisOnce(t *testing.T) {
 			}
 		})
 	}
+
 	wg.Wait()
 	if won.Load() != 1 || b.ledger.Head().Size != 1 {
 		t.Errorf("%d genesis leaves, size %d", won.Load(), b.ledger.Head().Size)
@@ -592,6 +645,7 @@ func TestPanickingProjectionFailsAlone(t *testing.T) {
 			}
 		})
 	}
+
 	wg.Wait()
 	if rep, err := b.verify(); err != nil || rep.Size != 57 {
 		t.Errorf("verify: %+v, %v", rep, err)
@@ -601,6 +655,7 @@ func TestPanickingProjectionFailsAlone(t *testing.T) {
 // Anyone who calls while the sequencer ends is answered, once, and correctly.
 func TestShutdownAnswersAll(t *testing.T) {
 	tier.Slow(t)
+
 	for range 20 {
 		b := newLedger(t)
 		var wg sync.WaitGroup
@@ -619,6 +674,7 @@ func TestShutdownAnswersAll(t *testing.T) {
 				}
 			})
 		}
+
 		time.Sleep(2 * time.Millisecond)
 		b.stop()
 		wg.Wait()
@@ -654,6 +710,7 @@ func TestAttack_AUD_21(t *testing.T) {
 	if err := b.open(); err != nil {
 		t.Fatal(err)
 	}
+
 	entry := func(ahead time.Duration) audit.Appended {
 		t.Helper()
 		b.ahead.Store(int64(ahead))
@@ -663,6 +720,7 @@ func TestAttack_AUD_21(t *testing.T) {
 		}
 		return a
 	}
+
 	for _, step := range []struct {
 		ahead  time.Duration
 		alarms int
@@ -676,6 +734,7 @@ func TestAttack_AUD_21(t *testing.T) {
 			t.Errorf("%v: %d alarms, want %d", step.ahead, n, step.alarms)
 		}
 	}
+
 	rep, err := b.verify()
 	if err != nil || rep.Backward != 2 || rep.Checkpoints < 6 {
 		t.Errorf("verify: %+v, %v", rep, err)

@@ -17,6 +17,7 @@ func TestBatchRoot(t *testing.T) {
 		}
 		return d.Sum(nil)
 	}
+
 	const ctx = "chancery/batch-item/v1"
 	leaf := func(item string) []byte { return h([]byte{0}, h([]byte{byte(len(ctx))}, []byte(ctx), []byte(item))) }
 	want := h([]byte{1}, h([]byte{1}, leaf("a"), leaf("b")), leaf("c"))
@@ -45,6 +46,7 @@ func TestBatchesAreBounded(t *testing.T) {
 		b := newLedger(t)
 		in := intent(0)
 		in.Op, in.MaxAttempts, in.Batch, in.Issuer, in.Serial = tc.op, 3, tc.n, [32]byte{}, nil
+
 		o, err := b.ledger.Begin(t.Context(), in)
 		if err == nil {
 			_, err = b.ledger.Done(t.Context(), o,
@@ -53,6 +55,7 @@ func TestBatchesAreBounded(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		if _, err := verify.Ledger(t.Context(), b.db.VerifySource(), nil); (err == nil) != tc.good {
 			t.Errorf("%s: %v", name, err)
 		}

@@ -71,14 +71,17 @@ func ParseCheckpoint(text string) (Checkpoint, error) {
 	if len(lines) != 4 || lines[3] != "" {
 		return Checkpoint{}, errors.New("a checkpoint must have three lines")
 	}
+
 	size, err := strconv.ParseUint(lines[1], 10, 63)
 	if err != nil || lines[1] != strconv.FormatUint(size, 10) {
 		return Checkpoint{}, errors.New("size is not a decimal number")
 	}
+
 	root, err := base64.StdEncoding.Strict().DecodeString(lines[2])
 	if err != nil || len(root) != tlog.HashSize {
 		return Checkpoint{}, errors.New("root is not the base64 of 32 bytes")
 	}
+
 	return Checkpoint{Origin: lines[0], Size: size, Root: tlog.Hash(root)}, nil
 }
 
@@ -108,6 +111,7 @@ func newNoteVerifier(origin string, spki []byte) (*noteVerifier, error) {
 	if err != nil {
 		return nil, fmt.Errorf("checkpoint key: %w", err)
 	}
+
 	v := &noteVerifier{name: origin, pub: pub}
 	var sum [32]byte
 	switch k := pub.(type) {
@@ -123,6 +127,7 @@ func newNoteVerifier(origin string, spki []byte) (*noteVerifier, error) {
 	default:
 		return nil, fmt.Errorf("checkpoint key is %T, must be Ed25519 or ECDSA P-256", pub)
 	}
+
 	v.hash = binary.BigEndian.Uint32(sum[:])
 	return v, nil
 }
@@ -175,10 +180,12 @@ func OpenNote(signed, origin string, keys [][]byte) (Checkpoint, *note.Note, err
 		}
 		vs = append(vs, v)
 	}
+
 	n, err := note.Open([]byte(signed), note.VerifierList(vs...))
 	if err != nil {
 		return Checkpoint{}, nil, fmt.Errorf("checkpoint: %w", err)
 	}
+
 	c, err := ParseCheckpointOf(n.Text, origin)
 	c.Note = signed
 	return c, n, err
@@ -231,6 +238,7 @@ func (c *Checkpointer) Run(ctx context.Context) error {
 			<-ctx.Done()
 			return nil
 		}
+
 		select {
 		case <-c.ledger.changed:
 		case <-ctx.Done():
@@ -241,10 +249,12 @@ func (c *Checkpointer) Run(ctx context.Context) error {
 			}
 			return nil
 		}
+
 		if err := c.Sign(ctx); err != nil && ctx.Err() == nil {
 			c.log.Error("checkpoint not signed", "err", err)
 			c.retry()
 		}
+
 		select {
 		case <-time.After(time.Second):
 		case <-ctx.Done():
@@ -270,11 +280,13 @@ func (c *Checkpointer) Sign(ctx context.Context) error {
 	if signed.Size == 0 {
 		return nil
 	}
+
 	for _, s := range c.logs { // without the lock: a log system may be slow
 		if err := s.Send(signed); err != nil {
 			c.log.Error("checkpoint did not reach a log system; a later one will cover it", "size", signed.Size, "err", err)
 		}
 	}
+
 	return nil
 }
 
@@ -310,10 +322,12 @@ func (c *Checkpointer) sign(ctx context.Context) (Checkpoint, error) {
 	if err := c.ledger.Broken(); err != nil {
 		return none, err
 	}
+
 	head := c.ledger.Head()
 	if head.Size == 0 || head.Size == c.last {
 		return none, nil
 	}
+
 	origin := c.ledger.Origin()
 	if c.ledger.opt.Shared {
 		if err := CheckHeadStored(ctx, c.ledger.st, head); err != nil {
@@ -323,20 +337,24 @@ func (c *Checkpointer) sign(ctx context.Context) (Checkpoint, error) {
 			return other, err
 		}
 	}
+
 	body := head.Body(origin)
 	if err := c.stored.PutCheckpoint(ctx, head.Size, string(body), ""); err != nil {
 		return none, fmt.Errorf("storing checkpoint %d: %w", head.Size, err)
 	}
+
 	lines, err := c.signer.SignCheckpoint(ctx, body)
 	if err != nil {
 		return none, fmt.Errorf("signing checkpoint %d: %w", head.Size, err)
 	}
+
 	signed := string(body) + "\n"
 	for i := range lines {
 		l := &lines[i]
 		if l.Err != nil {
 			continue
 		}
+
 		var v *noteVerifier
 		switch v, l.Err = c.lineKey(ctx, l); {
 		case l.Err != nil:
@@ -346,6 +364,7 @@ func (c *Checkpointer) sign(ctx context.Context) (Checkpoint, error) {
 			signed += v.line(l.Signature)
 		}
 	}
+
 	c.logMissing(lines)
 	if vouched, err := c.vouched(ctx, head.Size, lines); err != nil {
 		return none, err
@@ -356,6 +375,7 @@ func (c *Checkpointer) sign(ctx context.Context) (Checkpoint, error) {
 		return none, fmt.Errorf(
 			"checkpoint %d is signed only by keys whose generation no earlier checkpoint covers; it waits for an older key", head.Size)
 	}
+
 	opened, err := OpenCheckpoint(signed, origin, c.ledger.checkpointKeys())
 	if err != nil {
 		return none, err
@@ -363,6 +383,7 @@ func (c *Checkpointer) sign(ctx context.Context) (Checkpoint, error) {
 	if err := c.stored.PutCheckpoint(ctx, head.Size, string(body), signed); err != nil {
 		return none, fmt.Errorf("storing signed checkpoint %d: %w", head.Size, err)
 	}
+
 	c.last, c.unanchored = head.Size, signed
 	return opened, nil
 }
@@ -376,12 +397,14 @@ func (c *Checkpointer) vouched(ctx context.Context, size uint64, lines []Checkpo
 			eldest = min(eldest, l.CreationEntry)
 		}
 	}
+
 	if eldest == 0 || eldest == NoIndex { // a note with no lines is reported elsewhere
 		return true, nil
 	}
 	if at := c.ledger.Replaced(); at > 0 && eldest == at+1 {
 		return true, nil
 	}
+
 	note, err := c.Latest(ctx)
 	if errors.Is(err, ErrNotFound) {
 		return false, nil
@@ -389,6 +412,7 @@ func (c *Checkpointer) vouched(ctx context.Context, size uint64, lines []Checkpo
 	if err != nil {
 		return false, fmt.Errorf("reading the newest checkpoint: %w", err)
 	}
+
 	covers, err := noteSize(note)
 	return err == nil && covers > eldest && covers < size, err
 }
@@ -407,6 +431,7 @@ func (c *Checkpointer) signedElsewhere(ctx context.Context, head Head) (Checkpoi
 	if covers, err := noteSize(note); err != nil || covers < size {
 		return Checkpoint{}, err
 	}
+
 	other, err := OpenCheckpoint(note, c.ledger.Origin(), c.ledger.checkpointKeys())
 	if err != nil {
 		return Checkpoint{}, nil // by keys that are not known here yet: sign another one
@@ -414,6 +439,7 @@ func (c *Checkpointer) signedElsewhere(ctx context.Context, head Head) (Checkpoi
 	if other.Size == size && other.Root != head.Root() {
 		return Checkpoint{}, fmt.Errorf("%w: checkpoint %d, signed by another node, is for a different tree", ErrTampered, size)
 	}
+
 	c.last, c.unanchored = size, note
 	return other, nil
 }
@@ -430,6 +456,7 @@ func (c *Checkpointer) logMissing(lines []CheckpointLine) {
 			names, why = append(names, l.Key), append(why, fmt.Errorf("%s: %w", l.Key, l.Err))
 		}
 	}
+
 	missing := strings.Join(names, " ")
 	switch {
 	case missing == c.missing && (missing == "" || time.Since(c.logged) < logMissingEvery):
@@ -440,6 +467,7 @@ func (c *Checkpointer) logMissing(lines []CheckpointLine) {
 		c.log.Warn("checkpoint lacks signatures from some keys; the others vouch for it",
 			"keys", missing, "signed", len(lines)-len(names), "err", errors.Join(why...))
 	}
+
 	c.missing, c.logged = missing, time.Now()
 }
 
@@ -478,6 +506,7 @@ func (c *Checkpointer) ProofText(ctx context.Context, index uint64) ([]byte, err
 	if err != nil {
 		return nil, err
 	}
+
 	size, err := noteSize(signed)
 	if err != nil {
 		return nil, err
@@ -485,17 +514,21 @@ func (c *Checkpointer) ProofText(ctx context.Context, index uint64) ([]byte, err
 	if index >= size {
 		return nil, fmt.Errorf("%w: no checkpoint covers entry %d yet; try again in two seconds", ErrNotFound, index)
 	}
+
 	proof, err := Proof(ctx, c.ledger.st, index, size)
 	if err != nil {
 		return nil, err
 	}
+
 	var leaf []byte
 	if err := c.ledger.st.Leaves(ctx, index, index+1, func(_ uint64, b []byte) error { leaf = b; return nil }); err != nil {
 		return nil, err
 	}
+
 	out := fmt.Appendf(nil, "c2sp.org/tlog-proof@v1\nextra %s\nindex %d\n", base64.StdEncoding.EncodeToString(leaf), index)
 	for _, h := range proof {
 		out = append(out, base64.StdEncoding.EncodeToString(h[:])+"\n"...)
 	}
+
 	return append(append(out, '\n'), signed...), nil
 }

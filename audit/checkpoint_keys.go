@@ -28,6 +28,7 @@ func (c *Checkpointer) lineKey(ctx context.Context, line *CheckpointLine) (*note
 			return nil, fmt.Errorf("%w: leaf %d records the generation of another checkpoint key", ErrTampered, line.CreationEntry)
 		}
 	}
+
 	return newNoteVerifier(l.Origin(), line.SPKI)
 }
 
@@ -38,22 +39,27 @@ func (l *Ledger) addCheckpointKey(ctx context.Context, index uint64) (spki []byt
 	if err != nil && !errors.Is(err, ErrNotFound) {
 		return nil, fmt.Errorf("reading the entry of a checkpoint key: %w", err)
 	}
+
 	before, err := l.Leaf(ctx, max(index, 1)-1)
 	if err != nil && !errors.Is(err, ErrNotFound) {
 		return nil, fmt.Errorf("reading the entry before that of a checkpoint key: %w", err)
 	}
+
 	l.mu.Lock()
 	defer l.mu.Unlock()
+
 	if spki = generatedCheckpointKey(leaf, l.grant); spki == nil {
 		return nil, fmt.Errorf("%w: leaf %d does not record the generation of a checkpoint key under a grant of the officers",
 			ErrTampered, index)
 	}
+
 	if !slices.ContainsFunc(l.keys, func(k []byte) bool { return bytes.Equal(k, spki) }) {
 		l.keys = append(slices.Clone(l.keys), spki)
 	}
 	if named, _ := before.Get(TagSPKI); before.Op == OpReplace && bytes.Equal(named, spki) {
 		l.replaced = max(l.replaced, index-1)
 	}
+
 	return spki, nil
 }
 
@@ -91,6 +97,7 @@ func CheckpointKeys(ctx context.Context, r Reader, births []uint64) (id LedgerID
 	if err != nil {
 		return id, "", nil, fmt.Errorf("%w: leaf 0: %w", ErrTampered, err)
 	}
+
 	for _, index := range births {
 		err := r.Leaves(ctx, index, index+1, func(_ uint64, b []byte) error {
 			leaf, err := DecodeLeaf(b)
@@ -106,5 +113,6 @@ func CheckpointKeys(ctx context.Context, r Reader, births []uint64) (id LedgerID
 			return id, "", nil, fmt.Errorf("reading the entry of a checkpoint key: %w", err)
 		}
 	}
+
 	return id, origin, keys, nil
 }

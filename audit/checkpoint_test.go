@@ -48,15 +48,18 @@ func TestCheckpointLines(t *testing.T) {
 	}
 	birth := func(grant [32]byte) uint64 {
 		t.Helper()
+
 		var f audit.Fields
 		f.Bytes(audit.TagSPKI, spki)
 		f.Hash(audit.TagKey, sha256.Sum256(spki))
+
 		f.Uint8(audit.TagPurpose, uint8(audit.PurposeCheckpoint))
 		f.Hash(audit.TagGrant, grant)
 		a, err := b.ledger.Append(t.Context(), audit.Event(audit.OpKeyGenerate, f))
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		return a.Index
 	}
 	var acts audit.Fields
@@ -99,6 +102,7 @@ func TestCheckpointLines(t *testing.T) {
 		if err := c.Sign(t.Context()); err != nil {
 			t.Fatalf("%s: %v", step.what, err)
 		}
+
 		note, err := c.Latest(t.Context())
 		if err != nil || strings.Count(note, "\n— ") != step.lines {
 			t.Errorf("%s: %v\n%s", step.what, err, note)
@@ -138,6 +142,7 @@ func TestCheckpointOfNewKeyWaits(t *testing.T) {
 	ctx := t.Context()
 	b.fill(3)
 	b.checkpoint()
+
 	pub, key, err := ed25519.GenerateKey(rand.Reader)
 	if err != nil {
 		t.Fatal(err)
@@ -146,19 +151,23 @@ func TestCheckpointOfNewKeyWaits(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	var f audit.Fields
 	f.Bytes(audit.TagSPKI, spki)
 	f.Hash(audit.TagKey, sha256.Sum256(spki))
+
 	f.Uint8(audit.TagPurpose, uint8(audit.PurposeCheckpoint))
 	f.Hash(audit.TagGrant, [32]byte{7})
 	born, err := b.ledger.Append(ctx, audit.Event(audit.OpKeyGenerate, f))
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	alone := func(body []byte) audit.CheckpointLine {
 		return audit.CheckpointLine{Key: "checkpoint-gamma", SPKI: spki, CreationEntry: born.Index, Signature: ed25519.Sign(key, body)}
 	}
 	signer := &lineSigner{b.signer, alone}
+
 	latest := func(c *audit.Checkpointer, byNew bool) string {
 		t.Helper()
 		note, err := c.Latest(ctx)
@@ -170,24 +179,29 @@ func TestCheckpointOfNewKeyWaits(t *testing.T) {
 		}
 		return note
 	}
+
 	c := audit.NewCheckpointer(b.ledger, b.db, signer, "")
 	if err := c.Sign(ctx); err == nil || !strings.Contains(err.Error(), "waits for an older key") || b.ledger.Broken() != nil {
 		t.Fatalf("%v, ledger %v", err, b.ledger.Broken())
 	}
+
 	before := latest(c, false)
 	signer.line = nil
 	if err := c.Sign(ctx); err != nil {
 		t.Fatal(err)
 	}
+
 	covering := latest(c, false)
 	if covering == before {
 		t.Fatal("the older key has signed nothing")
 	}
+
 	signer.line = alone
 	again := audit.NewCheckpointer(b.ledger, b.db, signer, "") // as after a restart
 	if err := again.Sign(ctx); err != nil || latest(again, false) != covering {
 		t.Fatalf("%v: the checkpoint that covers the birth was replaced", err)
 	}
+
 	b.fill(1)
 	if err := again.Sign(ctx); err != nil {
 		t.Fatal(err)
@@ -211,12 +225,14 @@ func TestCheckpointerLeavesTheServerUp(t *testing.T) {
 	written := make(chan error, 1)
 	go func() { written <- b.ledger.Write(t.Context()) }()
 	<-writing
+
 	err := audit.NewCheckpointer(b.ledger, contradicted{b.db}, b.signer, "").Sign(t.Context())
 	close(release)
 	<-written
 	if !errors.Is(err, audit.ErrTampered) || b.ledger.Broken() == nil {
 		t.Errorf("Sign: %v; the ledger: %v", err, b.ledger.Broken())
 	}
+
 	b.stop()
 	if b.ended != nil {
 		t.Errorf("the sequencer ended the server: %v", b.ended)

@@ -18,10 +18,12 @@ func (l *Ledger) RanAhead(ctx context.Context, from uint64, now, dated time.Time
 		}
 		return leaf.Time
 	}
+
 	size := l.Head().Size
 	if size == 0 || at(0).After(now) { // nothing is older than the ledger
 		return false, failed
 	}
+
 	after := min(from, size-1)
 	for after < size && !at(after).After(now) && failed == nil {
 		after++
@@ -29,10 +31,12 @@ func (l *Ledger) RanAhead(ctx context.Context, from uint64, now, dated time.Time
 	if after == size || failed != nil {
 		return true, failed
 	}
+
 	before := after // the last entry that is not ahead: found by exponential, then binary search
 	for step := uint64(1); at(before).After(now) && failed == nil; step *= 2 {
 		after, before = before, before-min(step, before)
 	}
+
 	for after-before > 1 && failed == nil {
 		if middle := before + (after-before)/2; at(middle).After(now) {
 			after = middle
@@ -40,6 +44,7 @@ func (l *Ledger) RanAhead(ctx context.Context, from uint64, now, dated time.Time
 			before = middle
 		}
 	}
+
 	return at(after).Sub(at(before)) >= dated.Sub(now)/2, failed
 }
 

@@ -12,6 +12,7 @@ func TestRanAhead(t *testing.T) {
 	const day = 24 * time.Hour
 	b := newLedger(t)
 	born := time.Now()
+
 	entry := func(after time.Duration) {
 		t.Helper()
 		b.ahead.Store(int64(after))
@@ -19,6 +20,7 @@ func TestRanAhead(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+
 	asked := func(what string, now, dated time.Duration, want bool) {
 		t.Helper()
 		got, err := b.ledger.RanAhead(t.Context(), b.ledger.Head().Size-1, born.Add(now), born.Add(dated))
@@ -26,14 +28,17 @@ func TestRanAhead(t *testing.T) {
 			t.Errorf("%s: %t, %v", what, got, err)
 		}
 	}
+
 	for i := range time.Duration(30) {
 		entry(i * day)
 	}
+
 	asked("late by weeks", 5*day, 29*day, false)
 	asked("before the ledger was born", -time.Hour, 29*day, false)
 	for range 3 {
 		entry(400 * day)
 	}
+
 	asked("was a year ahead", 30*day, 400*day, true)
 	entry(30 * day)
 	entry(30*day + time.Hour)

@@ -64,6 +64,7 @@ func OpenDecisions(j *Journal, ledger Reader, db LastingReader) (*Decisions, err
 	if d.f, err = openAppend(d.path, os.O_RDWR); err != nil {
 		return nil, fmt.Errorf("opening the decision journal: %w", err)
 	}
+
 	err = d.readSize()
 	if err == nil {
 		err = d.endLine()
@@ -71,6 +72,7 @@ func OpenDecisions(j *Journal, ledger Reader, db LastingReader) (*Decisions, err
 	if err != nil {
 		return nil, errors.Join(fmt.Errorf("reading the decision journal %s: %w", d.path, err), d.Close())
 	}
+
 	return d, nil
 }
 
@@ -94,6 +96,7 @@ func ReadDecisions(r io.Reader) (Decided, error) {
 		if len(text) == 0 {
 			return d, nil
 		}
+
 		var line decisionLine
 		err = json.Unmarshal(text, &line)
 		switch {
@@ -132,6 +135,7 @@ func (d *Decisions) start(ctx context.Context, size uint64) error {
 			return err
 		}
 	}
+
 	kept, all, err := d.findEnd(ctx, d.tail(), size)
 	if err == nil && kept == 0 {
 		kept, all, err = d.findEnd(ctx, d.whole(), size)
@@ -139,14 +143,17 @@ func (d *Decisions) start(ctx context.Context, size uint64) error {
 	if err != nil {
 		return fmt.Errorf("reading the decision journal %s: %w", d.path, err)
 	}
+
 	if kept < all {
 		if err := d.appendLines(decisionLine{Cut: new(d.next)}); err != nil {
 			return err
 		}
 	}
+
 	if err := d.follow(ctx, size); err != nil {
 		return err
 	}
+
 	return d.flush()
 }
 
@@ -156,11 +163,13 @@ func (d *Decisions) findEnd(ctx context.Context, part io.Reader, size uint64) (k
 	if err != nil {
 		return 0, 0, err
 	}
+
 	kept = sort.Search(len(found.Entries), func(i int) bool {
 		e := found.Entries[i]
 		if e.Index >= size {
 			return true
 		}
+
 		differs := false
 		err = errors.Join(err, d.ledger.Leaves(ctx, e.Index, e.Index+1, func(_ uint64, leaf []byte) error {
 			differs = !slices.Equal(leaf, e.Leaf)
@@ -168,9 +177,11 @@ func (d *Decisions) findEnd(ctx context.Context, part io.Reader, size uint64) (k
 		}))
 		return differs
 	})
+
 	if kept > 0 {
 		d.next = found.Entries[kept-1].Index + 1
 	}
+
 	return kept, len(found.Entries), err
 }
 
@@ -179,6 +190,7 @@ func (d *Decisions) follow(ctx context.Context, size uint64) error {
 	if d.next >= size {
 		return nil
 	}
+
 	err := d.db.LastingEntries(ctx, d.next, size, func(e Lasting) error {
 		if !e.Rows.IsValid() { // one damaged row must not stop every node (P13); a recovery reports the entry as unreadable
 			e.Rows = jsontext.Value(`"damaged in the database"`)
@@ -188,6 +200,7 @@ func (d *Decisions) follow(ctx context.Context, size uint64) error {
 	if err != nil {
 		return fmt.Errorf("copying entries to the decision journal: %w", err)
 	}
+
 	d.next = size
 	return nil
 }
@@ -214,8 +227,10 @@ func (d *Decisions) appendLines(lines ...decisionLine) error {
 		}
 		b = append(append(b, text...), '\n')
 	}
+
 	d.mu.Lock()
 	defer d.mu.Unlock()
+
 	d.dirty = true
 	return d.append(b)
 }

@@ -23,11 +23,13 @@ func TestP13DamagedDecisionDoesNotStopStart(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer j.Close()
+
 	d, err := OpenDecisions(j, nil, storedLasting{{Index: 1, Rows: []byte(`[{"na`)}, {Index: 2}, {Index: 3, Rows: []byte(`[]`)}})
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer d.Close()
+
 	if err := d.start(t.Context(), 4); err != nil {
 		t.Fatal(err)
 	}

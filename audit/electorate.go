@@ -46,6 +46,7 @@ func ReadElectorates(ctx context.Context, src rosterReader, leaf0 [32]byte) (e E
 	if e.Rows, err = src.RosterRows(ctx); err != nil {
 		return e, err
 	}
+
 	e.first = -1
 	for i, r := range e.Rows {
 		if r.Digest() == leaf0 {
@@ -54,6 +55,7 @@ func ReadElectorates(ctx context.Context, src rosterReader, leaf0 [32]byte) (e E
 		if i == 0 {
 			continue
 		}
+
 		before := e.Rows[i-1]
 		if r.Version != before.Version+1 {
 			return e, violate(r.Leaf, "the database holds roster %d after roster %d", r.Version, before.Version)
@@ -62,9 +64,11 @@ func ReadElectorates(ctx context.Context, src rosterReader, leaf0 [32]byte) (e E
 			return e, violate(r.Leaf, "the database contains a roster that the officers did not approve: %v", err)
 		}
 	}
+
 	if len(e.Rows) > 0 && e.first < 0 {
 		return e, violate(0, "the officers or the quorum in the database are not those that it names")
 	}
+
 	return e, nil
 }
 

@@ -93,6 +93,7 @@ func (in Intent) entry(node, build string) Entry {
 	f.Hash(TagTBSHash, in.TBSHash)
 	f.Uint64(TagTBSLength, in.TBSLength)
 	f.Hash(TagIssuer, in.Issuer)
+
 	f.Bytes(TagSerial, in.Serial)
 	f.Hash(TagProfile, in.Profile)
 	f.Hash(TagEvidence, in.Evidence)
@@ -101,6 +102,7 @@ func (in Intent) entry(node, build string) Entry {
 	f.Uint8(TagMaxAttempts, in.MaxAttempts)
 	f.Text(TagNode, node)
 	f.Text(TagBuild, build)
+
 	if in.CRL != nil {
 		f.Uint64(TagCRLNumber, in.CRL.Number)
 		f.Uint64(TagThisUpdate, uint64(in.CRL.ThisUpdate.Unix()))
@@ -113,12 +115,14 @@ func (in Intent) entry(node, build string) Entry {
 	} else {
 		f.Shard(in.Shard)
 	}
+
 	if in.SSHSerial != 0 {
 		f.Text(TagSSHSerial, strconv.FormatUint(in.SSHSerial, 10))
 	}
 	if in.Batch > 0 {
 		f.Uint64(TagBatch, in.Batch)
 	}
+
 	f.Text(TagSerialNumber, in.Member)
 	f = append(f, in.Uses...)
 	return Entry{Kind: KindIntent, Op: in.Op, Closes: NoIndex, Fields: f, Private: in.Private, precondition: in.Precondition}
@@ -204,6 +208,7 @@ func (l *Ledger) Session(ctx context.Context, s Session) error {
 	if s.Out {
 		outcome = "signed out"
 	}
+
 	var f Fields
 	f.Text(TagRequester, s.Requester)
 	f.Text(TagOutcome, outcome)

@@ -50,6 +50,7 @@ func (l *Ledger) Erase(ctx context.Context, which Selection, reason, requester, 
 	if which.value != nil && hasValue(TagAddress, []string{client}, *which.value) {
 		client = ""
 	}
+
 	defer func() {
 		if erased == 0 {
 			return
@@ -58,11 +59,13 @@ func (l *Ledger) Erase(ctx context.Context, which Selection, reason, requester, 
 			l.opt.Log.Warn("erased values may stay in the database's log files for a while", "err", err)
 		}
 	}()
+
 	record := func(refs ...OpeningRef) Entry {
 		var list []byte
 		for _, r := range refs {
 			list = binary.BigEndian.AppendUint16(binary.BigEndian.AppendUint64(list, r.Index), uint16(r.Tag))
 		}
+
 		var f Fields
 		f.Text(TagRequester, requester)
 		f.Text(TagReason, reason)
@@ -72,8 +75,10 @@ func (l *Ledger) Erase(ctx context.Context, which Selection, reason, requester, 
 		e.Private = []Private{{TagAddress, client}}
 		return e
 	}
+
 	var unreadable error // one stretch must not keep the values of all later ones from being erased
 	which.query.Unreadable = func(err error) { unreadable = cmp.Or(unreadable, err) }
+
 	for conflicts := 0; ; {
 		page, err := l.firstPageToErase(ctx, which)
 		if err != nil {
@@ -85,9 +90,11 @@ func (l *Ledger) Erase(ctx context.Context, which Selection, reason, requester, 
 			}
 			return erased, nil
 		}
+
 		if err := page.recall(ctx, l.opt.Recall); err != nil {
 			return erased, fmt.Errorf("fetching personal values from the archive: %w", err)
 		}
+
 		n, err := l.erasePage(ctx, page, record)
 		erased += n
 		if errors.Is(err, ErrConflict) && conflicts < 1000 { // someone else erased some of them
@@ -119,6 +126,7 @@ func (p *toErase) add(s StoredOpenings, o Opening, value *string) {
 	if value != nil && !o.Is(*value) {
 		return
 	}
+
 	p.next = s.Index + 1
 	if value != nil && o.Tag == TagNotes {
 		notes, _ := ReadNotes(o.Value) // Is has read them
@@ -127,6 +135,7 @@ func (p *toErase) add(s StoredOpenings, o Opening, value *string) {
 			return
 		}
 	}
+
 	p.whole = append(p.whole, OpeningRef{s.Index, o.Tag})
 }
 
@@ -146,6 +155,7 @@ func (l *Ledger) firstPageToErase(ctx context.Context, which Selection) (page to
 	if errors.Is(err, full) {
 		err = nil
 	}
+
 	return page, err
 }
 
@@ -154,6 +164,7 @@ func (p *toErase) recall(ctx context.Context, recall func(context.Context, uint6
 	if recall == nil {
 		return nil
 	}
+
 	tiles := map[uint64]bool{}
 	for _, r := range p.whole {
 		tiles[r.Index/TileWidth] = true
@@ -161,11 +172,13 @@ func (p *toErase) recall(ctx context.Context, recall func(context.Context, uint6
 	for _, rest := range p.partly {
 		tiles[rest.index/TileWidth] = true
 	}
+
 	for n := range tiles {
 		if err := recall(ctx, n*TileWidth); err != nil {
 			return err
 		}
 	}
+
 	return nil
 }
 
@@ -176,6 +189,7 @@ func (l *Ledger) erasePage(ctx context.Context, page toErase, record func(...Ope
 			return 0, err
 		}
 	}
+
 	var g errgroup.Group
 	var n atomic.Int64
 	for _, rest := range page.partly {
@@ -184,11 +198,13 @@ func (l *Ledger) erasePage(ctx context.Context, page toErase, record func(...Ope
 			if err != nil {
 				return err
 			}
+
 			root, _ := holder.Hash(TagNotesRoot)
 			intent, movedBefore := holder.Uint(TagNotesOf)
 			if !movedBefore {
 				intent = rest.index
 			}
+
 			refs := []OpeningRef{{rest.index, TagNotes}}
 			e := record(refs...)
 			e.Fields.Hash(TagNotesRoot, root)
@@ -197,9 +213,11 @@ func (l *Ledger) erasePage(ctx context.Context, page toErase, record func(...Ope
 			if _, err = l.Append(ctx, e, EraseOpenings{refs}, KeepNotes{intent}); err == nil {
 				n.Add(1)
 			}
+
 			return err
 		})
 	}
+
 	err := g.Wait()
 	return len(page.whole) + int(n.Load()), err
 }
@@ -212,6 +230,7 @@ const eraseEvery = 24 * time.Hour
 func (l *Ledger) RunRetention(ctx context.Context) error {
 	timer := time.NewTicker(eraseEvery)
 	defer timer.Stop()
+
 	for {
 		n, err := l.Erase(ctx, OpeningsBefore(l.opt.Now()), "retention ended", "node:"+l.opt.Node, "")
 		switch {
@@ -222,6 +241,7 @@ func (l *Ledger) RunRetention(ctx context.Context) error {
 		case n > 0:
 			l.opt.Log.Info("personal values past their retention are erased", "count", n)
 		}
+
 		select {
 		case <-timer.C:
 		case <-ctx.Done():

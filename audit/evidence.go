@@ -48,6 +48,7 @@ func ParseEvidence(record []byte) (Evidence, error) {
 	if !ok || text != "" && !strings.HasSuffix(text, "\n") {
 		return nil, errors.New("it is not an evidence record")
 	}
+
 	var e Evidence
 	for line := range strings.Lines(text) {
 		name, value, ok := strings.Cut(strings.TrimSuffix(line, "\n"), " ")
@@ -56,6 +57,7 @@ func ParseEvidence(record []byte) (Evidence, error) {
 		}
 		e = append(e, Fact{name, value})
 	}
+
 	return e, nil
 }
 

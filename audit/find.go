@@ -64,11 +64,13 @@ func (f *Filter) matches(l *Leaf) bool {
 		!f.Since.IsZero() && l.Time.Before(f.Since) || !f.Until.IsZero() && l.Time.After(f.Until) {
 		return false
 	}
+
 	if len(f.Keys) > 0 {
 		if key, ok := l.Hash(TagKey); !ok || !slices.Contains(f.Keys, key) {
 			return false
 		}
 	}
+
 	if f.Member != "" {
 		member, _ := l.Get(TagMember)
 		source, _ := l.Get(TagSource)
@@ -76,6 +78,7 @@ func (f *Filter) matches(l *Leaf) bool {
 			return false
 		}
 	}
+
 	if f.Serial != nil {
 		serial, _ := l.Get(TagSerial)
 		ofSSH, isSSH := l.Get(TagSSHSerial) // its decimal digits were read as hex
@@ -83,6 +86,7 @@ func (f *Filter) matches(l *Leaf) bool {
 			return false
 		}
 	}
+
 	if f.Actor != "" {
 		actor, _ := l.Get(TagRequester)
 		if uses, _ := l.Get(TagCallers); uses != nil {
@@ -92,6 +96,7 @@ func (f *Filter) matches(l *Leaf) bool {
 			return false
 		}
 	}
+
 	return true
 }
 
@@ -111,10 +116,12 @@ func Find(ctx context.Context, st FindStorage, size, below uint64, f Filter, lim
 		}
 		below = at
 	}
+
 	look := s.scanAll
 	if f.onlyEvents() {
 		look = s.scanEvents
 	}
+
 	err := look(ctx, below)
 	return s.page, err
 }
@@ -145,12 +152,14 @@ func (s *search) position(ctx context.Context, until time.Time, size uint64) (ui
 		if err != nil {
 			return 0, err
 		}
+
 		if at.After(until.Add(time.Minute)) {
 			high = mid
 		} else {
 			low = mid + 1
 		}
 	}
+
 	return low, nil
 }
 
@@ -166,6 +175,7 @@ func (s *search) visit(index uint64, raw []byte) (more bool) {
 		s.closed[l.Closes] = Found{Index: index, Ended: l.Kind}
 		return true
 	}
+
 	if !s.filter.Since.IsZero() && l.Time.Before(s.filter.Since.Add(-time.Minute)) {
 		s.page.Next = 0
 		return false
@@ -173,6 +183,7 @@ func (s *search) visit(index uint64, raw []byte) (more bool) {
 	if !s.filter.matches(&l) {
 		return true
 	}
+
 	found := Found{Index: index, Leaf: l, Raw: bytes.Clone(raw), End: NoIndex}
 	if end, ok := s.closed[index]; ok {
 		found.End, found.Ended = end.Index, end.Ended
@@ -180,6 +191,7 @@ func (s *search) visit(index uint64, raw []byte) (more bool) {
 	if s.filter.Outcome != 0 && found.Ended != s.filter.Outcome {
 		return true
 	}
+
 	s.page.Found = append(s.page.Found, found)
 	return len(s.page.Found) < s.limit
 }
@@ -196,6 +208,7 @@ func (s *search) scanAll(ctx context.Context, below uint64) error {
 	if err != nil {
 		return err
 	}
+
 	for to := below; to > 0; {
 		from := to - min(to, findChunk)
 		chunk := make([][]byte, 0, findChunk)
@@ -205,17 +218,20 @@ func (s *search) scanAll(ctx context.Context, below uint64) error {
 		}); err != nil {
 			return err
 		}
+
 		for i, leaf := range slices.Backward(chunk) {
 			s.page.Next = from + uint64(i)
 			if !s.visit(from+uint64(i), leaf) {
 				return nil
 			}
 		}
+
 		to = from
 		if time.Now().After(s.end) {
 			return nil
 		}
 	}
+
 	return nil
 }
 
@@ -226,12 +242,14 @@ func (s *search) scanEvents(ctx context.Context, below uint64) error {
 		if err != nil {
 			return err
 		}
+
 		for _, l := range chunk {
 			below, s.page.Next = l.Index, l.Index
 			if !s.visit(l.Index, l.Bytes) {
 				return nil
 			}
 		}
+
 		if len(chunk) < findChunk {
 			s.page.Next = 0
 			return nil

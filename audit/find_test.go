@@ -43,6 +43,7 @@ func TestFind(t *testing.T) {
 		m = append(m, b)
 		return uint64(len(m) - 1)
 	}
+
 	add(audit.Leaf{Kind: audit.KindGenesis, Op: audit.OpGenesis, Closes: audit.NoIndex})
 	keys := [2][32]byte{{1}, {2}}
 	const rounds = 700
@@ -51,18 +52,21 @@ func TestFind(t *testing.T) {
 			Kind: audit.KindIntent, Op: audit.OpCMS, ID: audit.OpID{byte(i)}, Closes: audit.NoIndex,
 			Fields: []audit.Field{{Tag: audit.TagKey, Value: keys[i%2][:]}, {Tag: audit.TagRequester, Value: []byte("api:Ada")}},
 		})
+
 		if i%7 == 0 {
 			add(audit.Leaf{
 				Kind: audit.KindEvent, Op: audit.OpMemberState, Closes: audit.NoIndex,
 				Fields: []audit.Field{{Tag: audit.TagMember, Value: []byte("alpha")}},
 			})
 		}
+
 		kind := audit.KindDone
 		if i%10 == 0 {
 			kind = audit.KindFailed
 		}
 		add(audit.Leaf{Kind: kind, Op: audit.OpCMS, ID: audit.OpID{byte(i)}, Closes: in})
 	}
+
 	size := uint64(len(m))
 	for name, c := range map[string]struct {
 		filter audit.Filter
@@ -85,16 +89,19 @@ func TestFind(t *testing.T) {
 				if err != nil {
 					t.Fatal(err)
 				}
+
 				for _, f := range p.Found {
 					if seen[f.Index] || f.Leaf.Kind == audit.KindIntent && f.End == audit.NoIndex || len(p.Found) > limit {
 						t.Errorf("%s: entry %d twice, or without its end", name, f.Index)
 					}
 					seen[f.Index] = true
 				}
+
 				if below = p.Next; below == 0 {
 					break
 				}
 			}
+
 			if len(seen) != c.want {
 				t.Errorf("%s, %d a page: %d found, want %d", name, limit, len(seen), c.want)
 			}

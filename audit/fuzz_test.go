@@ -25,6 +25,7 @@ func FuzzOpenCheckpoint(f *testing.F) {
 	if err != nil {
 		f.Fatal(err)
 	}
+
 	spki, err := x509.MarshalPKIXPublicKey(key.Public())
 	if err != nil {
 		f.Fatal(err)
@@ -33,6 +34,7 @@ func FuzzOpenCheckpoint(f *testing.F) {
 	if err != nil {
 		f.Fatal(err)
 	}
+
 	sign := func(body string) string {
 		sig, err := softSigner{key}.SignCheckpoint(context.Background(), []byte(body))
 		if err != nil {
@@ -42,12 +44,14 @@ func FuzzOpenCheckpoint(f *testing.F) {
 		raw := append([]byte{byte(id >> 24), byte(id >> 16), byte(id >> 8), byte(id)}, sig[0].Signature...)
 		return body + "\n\u2014 " + origin + " " + base64.StdEncoding.EncodeToString(raw) + "\n"
 	}
+
 	root := base64.StdEncoding.EncodeToString(make([]byte, 32))
 	f.Add(sign(origin + "\n1\n" + root + "\n"))
 	f.Add(sign(origin + "\n01\n" + root + "\n"))
 	f.Add(sign(origin + "\n1\n" + root + "\nmore\n"))
 	f.Add(sign("other\n1\n" + root + "\n"))
 	f.Add(origin + "\n1\n" + root + "\n\n\u2014 " + origin + " AAAA\n")
+
 	f.Fuzz(func(t *testing.T, signed string) {
 		// What the fuzzer cannot sign is signed for it: the body is then what it wants.
 		body, _, _ := strings.Cut(signed, "\n\n")
@@ -103,6 +107,7 @@ func FuzzTiles(f *testing.F) {
 		whole.leaves = append(whole.leaves, leaf)
 		hashes = append(hashes, audit.LeafHash(leaf))
 	}
+
 	whole.tiles = map[string][]byte{}
 	for n := range 2 {
 		var tile []byte
@@ -111,16 +116,19 @@ func FuzzTiles(f *testing.F) {
 		}
 		whole.tiles[fmt.Sprint("0/", n)] = tile
 	}
+
 	whole.head = audit.HeadOf(hashes)
 	root := whole.head.Root()
 	f.Add(uint8(0), uint16(0), []byte(nil), uint16(0), uint16(1))
 	f.Add(uint8(1), uint16(8100), []byte("xyz"), uint16(599), uint16(300))
 	f.Add(uint8(0), uint16(32), []byte{0}, uint16(1), uint16(256))
+
 	f.Fuzz(func(t *testing.T, n uint8, at uint16, with []byte, index, old uint16) {
 		s := shelf{leaves: whole.leaves, head: whole.head, tiles: map[string][]byte{}}
 		for name, tile := range whole.tiles {
 			s.tiles[name] = append([]byte(nil), tile...)
 		}
+
 		name := fmt.Sprint("0/", n%2)
 		tile := s.tiles[name]
 		s.tiles[name] = append(tile[:min(int(at), len(tile))], append(with, tile[min(int(at)+len(with), len(tile)):]...)...)
@@ -129,6 +137,7 @@ func FuzzTiles(f *testing.F) {
 		if err != nil {
 			return
 		}
+
 		if err := tlog.CheckRecord(record, size, root, int64(i), hashes[i]); err != nil {
 			t.Errorf("proof of %d from tiles that are not the tree's: %v", i, err)
 		}

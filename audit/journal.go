@@ -71,6 +71,7 @@ func OpenJournal(path string) (*Journal, error) {
 	if err != nil {
 		return nil, fmt.Errorf("opening the intent journal (ledger.journal): %w", err)
 	}
+
 	j := newJournal(f)
 	err = errors.Join(j.lock(), j.scan())
 	if err == nil {
@@ -80,6 +81,7 @@ func OpenJournal(path string) (*Journal, error) {
 		f.Close()
 		return nil, err
 	}
+
 	return j, nil
 }
 
@@ -138,10 +140,12 @@ func ReadJournal(r io.Reader, fn func(index uint64, hash tlog.Hash), cut func(si
 		if len(f) != 5 {
 			continue
 		}
+
 		b, err := strconv.ParseUint(f[0], 10, 63)
 		if err != nil {
 			continue
 		}
+
 		if f[1] == markRecovering {
 			if b == began+uint64(len(batch)) { // a repeated mark, after a committed batch
 				for _, r := range batch {
@@ -152,18 +156,21 @@ func ReadJournal(r io.Reader, fn func(index uint64, hash tlog.Hash), cut func(si
 			batch, began, base = batch[:0], b, b
 			continue
 		}
+
 		n, nerr := strconv.ParseUint(f[1], 10, 63)
 		h, herr := hex.DecodeString(f[2])
 		record := nerr == nil && herr == nil && len(h) == tlog.HashSize
 		if !record && f[1] != "-" && f[1] != markRecovered {
 			continue
 		}
+
 		base = max(base, b)
 		if b == began+uint64(len(batch)) && (len(batch) == 0 || batch[0].index == began) {
 			for _, r := range batch {
 				fn(r.index, r.hash)
 			}
 		}
+
 		if f[1] == markRecovered {
 			cut(b, true)
 		}
@@ -174,6 +181,7 @@ func ReadJournal(r io.Reader, fn func(index uint64, hash tlog.Hash), cut func(si
 			batch = append(batch, journalRecord{index: n, hash: tlog.Hash(h)})
 		}
 	}
+
 	return base, sc.Err()
 }
 
@@ -181,6 +189,7 @@ func ReadJournal(r io.Reader, fn func(index uint64, hash tlog.Hash), cut func(si
 func (j *Journal) compareSize(h Head) error {
 	j.mu.Lock()
 	defer j.mu.Unlock()
+
 	switch {
 	case j.cut:
 		return fmt.Errorf(
@@ -192,6 +201,7 @@ func (j *Journal) compareSize(h Head) error {
 				"%s. Nothing is signed until then",
 			ErrTampered, j.path, j.base, h.Size, rollbackCure)
 	}
+
 	return nil
 }
 
@@ -199,6 +209,7 @@ func (j *Journal) compareSize(h Head) error {
 func (j *Journal) compareLeaves(ctx context.Context, r Reader, h Head, skip uint64) error {
 	j.mu.Lock()
 	defer j.mu.Unlock()
+
 	kept := map[uint64]tlog.Hash{}
 	from := h.Size
 	forget := func(size uint64, whole bool) {
@@ -207,6 +218,7 @@ func (j *Journal) compareLeaves(ctx context.Context, r Reader, h Head, skip uint
 	if _, err := ReadJournal(j.tail(), func(i uint64, hash tlog.Hash) { kept[i] = hash; from = min(from, i) }, forget); err != nil {
 		return fmt.Errorf("reading the intent journal %s: %w", j.path, err)
 	}
+
 	return r.Leaves(ctx, max(from, skip), h.Size, func(i uint64, leaf []byte) error {
 		if want, ok := kept[i]; ok && want != LeafHash(leaf) {
 			return fmt.Errorf(
@@ -224,8 +236,10 @@ func (j *Journal) write(base uint64, recs []journalRecord) error {
 	for _, r := range recs {
 		b = fmt.Appendf(b, "%d %d %x %s %s\n", base, r.index, r.hash[:], r.issuer, r.serial)
 	}
+
 	j.mu.Lock()
 	defer j.mu.Unlock()
+
 	marked := j.marked
 	if j.cut && j.size-marked > journalTail/2 {
 		b = append(fmt.Appendf(nil, markLine, base, markRecovering, j.grant), b...)
@@ -234,6 +248,7 @@ func (j *Journal) write(base uint64, recs []journalRecord) error {
 	if err := j.append(b); err != nil {
 		return err
 	}
+
 	j.base, j.marked = max(j.base, base), marked
 	return nil
 }
@@ -243,11 +258,13 @@ func (j *Journal) seal(size uint64, decided ...Lasting) error {
 	if size == 0 {
 		return nil
 	}
+
 	last := "-"
 	if len(decided) > 0 {
 		hash := LeafHash(decided[len(decided)-1].Leaf)
 		last = hex.EncodeToString(hash[:])
 	}
+
 	j.mu.Lock()
 	err := j.append(fmt.Appendf(nil, "%d - %s - -\n", size, last))
 	if err == nil {
@@ -257,6 +274,7 @@ func (j *Journal) seal(size uint64, decided ...Lasting) error {
 	if err != nil {
 		return err
 	}
+
 	return j.sync()
 }
 

@@ -24,6 +24,7 @@ func openAppend(path string, mode int) (*os.File, error) {
 	if !errors.Is(err, os.ErrNotExist) {
 		return f, err
 	}
+
 	if f, err = os.OpenFile(path, mode|os.O_APPEND|os.O_CREATE, 0o600); err != nil {
 		return nil, err
 	}
@@ -31,6 +32,7 @@ func openAppend(path string, mode int) (*os.File, error) {
 		f.Close()
 		return nil, err
 	}
+
 	return f, nil
 }
 
@@ -57,6 +59,7 @@ func (j *journalFile) endLine() error {
 	if j.size == 0 {
 		return nil
 	}
+
 	last := make([]byte, 1)
 	if _, err := j.f.ReadAt(last, j.size-1); err != nil {
 		return err
@@ -64,6 +67,7 @@ func (j *journalFile) endLine() error {
 	if last[0] != '\n' {
 		return j.append([]byte{'\n'})
 	}
+
 	return nil
 }
 
@@ -81,6 +85,7 @@ func (j *journalFile) append(b []byte) error {
 	if j.f == nil {
 		return fmt.Errorf("%w: the %s %s is closed", ErrUnavailable, j.name, j.path)
 	}
+
 	if _, err := j.f.Write(b); err != nil {
 		// A partial write on a full disk must not become the start of the next line.
 		if terr := j.f.Truncate(j.size); terr != nil {
@@ -88,6 +93,7 @@ func (j *journalFile) append(b []byte) error {
 		}
 		return fmt.Errorf("%w: writing the %s: %w", ErrUnavailable, j.name, err)
 	}
+
 	j.size += int64(len(b))
 	return nil
 }

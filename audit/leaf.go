@@ -88,6 +88,7 @@ func (l Leaf) Encode() ([]byte, error) {
 	if n > MaxLeaf {
 		return nil, fmt.Errorf("%w: %d bytes, at most %d allowed", ErrLeaf, n, MaxLeaf)
 	}
+
 	b := make([]byte, 0, n)
 	b = append(b, leafMagic...)
 	b = append(b, byte(l.Kind))
@@ -101,9 +102,11 @@ func (l Leaf) Encode() ([]byte, error) {
 		b = binary.BigEndian.AppendUint32(b, uint32(len(f.Value)))
 		b = append(b, f.Value...)
 	}
+
 	if err := l.check(); err != nil {
 		return nil, err
 	}
+
 	return b, nil
 }
 
@@ -118,16 +121,19 @@ func DecodeLeaf(b []byte) (Leaf, error) {
 	l.Op = Op(binary.BigEndian.Uint16(b[5:]))
 	copy(l.Ledger[:], b[7:])
 	copy(l.ID[:], b[39:])
+
 	us := binary.BigEndian.Uint64(b[55:])
 	if us > math.MaxInt64 {
 		return l, fmt.Errorf("%w: time out of range", ErrLeaf)
 	}
 	l.Time = time.UnixMicro(int64(us)).UTC()
 	l.Closes = binary.BigEndian.Uint64(b[63:])
+
 	for rest := b[leafHeader:]; len(rest) > 0; {
 		if len(rest) < 6 {
 			return l, fmt.Errorf("%w: %d trailing bytes", ErrLeaf, len(rest))
 		}
+
 		tag, n := Tag(binary.BigEndian.Uint16(rest)), binary.BigEndian.Uint32(rest[2:])
 		rest = rest[6:]
 		if uint64(n) > uint64(len(rest)) {
@@ -136,6 +142,7 @@ func DecodeLeaf(b []byte) (Leaf, error) {
 		l.Fields = append(l.Fields, Field{tag, bytes.Clone(rest[:n])})
 		rest = rest[n:]
 	}
+
 	return l, l.check()
 }
 
@@ -153,11 +160,13 @@ func (l Leaf) check() error {
 	if (l.Kind == KindGenesis) != (l.Op == OpGenesis) {
 		return fmt.Errorf("%w: kind %s is not valid with op %s", ErrLeaf, l.Kind, l.Op)
 	}
+
 	last := -1
 	for _, f := range l.Fields {
 		if int(f.Tag) <= last {
 			return fmt.Errorf("%w: tag %d after tag %d; tags must increase", ErrLeaf, f.Tag, last)
 		}
+
 		last = int(f.Tag)
 		sh, known := tagShapes[f.Tag]
 		if !known {
@@ -170,6 +179,7 @@ func (l Leaf) check() error {
 			return fmt.Errorf("%w: tag %d: %v", ErrLeaf, f.Tag, err)
 		}
 	}
+
 	return nil
 }
 
@@ -183,9 +193,11 @@ func (s shape) check(v []byte) error {
 	case shapeU64:
 		n = 8
 	}
+
 	if len(v) != n {
 		return fmt.Errorf("%d bytes, must be %d", len(v), n)
 	}
+
 	switch {
 	case len(v) == 0:
 		return errors.New("empty")
@@ -194,6 +206,7 @@ func (s shape) check(v []byte) error {
 	case s == shapeText:
 		return checkText(v)
 	}
+
 	return nil
 }
 
@@ -214,11 +227,13 @@ func checkText(v []byte) error {
 	if !utf8.Valid(v) || !norm.NFC.IsNormal(v) {
 		return errors.New("not UTF-8 in NFC")
 	}
+
 	for _, r := range string(v) {
 		if unicode.IsControl(r) || r == '\u2028' || r == '\u2029' {
 			return fmt.Errorf("control character %U", r)
 		}
 	}
+
 	return nil
 }
 
@@ -227,6 +242,7 @@ func Text(s string, max int) string {
 	if len(s) <= max && printableASCII(s) {
 		return s
 	}
+
 	s = norm.NFC.String(string([]rune(s))) // []rune replaces invalid UTF-8
 	out := make([]rune, 0, len(s))
 	n := 0
@@ -239,6 +255,7 @@ func Text(s string, max int) string {
 		}
 		out = append(out, r)
 	}
+
 	return norm.NFC.String(string(out))
 }
 

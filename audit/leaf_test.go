@@ -72,25 +72,30 @@ func TestVectors(t *testing.T) {
 			t.Errorf("Digest(%q) = %x, want %s", d.Name, got, d.Digest)
 		}
 	}
+
 	for _, c := range v.Commitments {
 		o := audit.Opening{Tag: c.Tag, Salt: [32]byte(unhex(t, c.Salt)), Value: unhex(t, c.Value)}
 		if got := o.Commitment(audit.LedgerID(unhex(t, c.Ledger)), audit.OpID(unhex(t, c.ID))); hex.EncodeToString(got[:]) != c.Commitment {
 			t.Errorf("commitment %x, want %s", got, c.Commitment)
 		}
 	}
+
 	for _, c := range v.Evidence {
 		if got := audit.EvidenceDigest(unhex(t, c.Record)); hex.EncodeToString(got[:]) != c.Digest {
 			t.Errorf("digest of evidence %x, want %s", got, c.Digest)
 		}
 	}
+
 	if len(v.Commitments) == 0 || len(v.Evidence) == 0 {
 		t.Error("vectors are missing")
 	}
+
 	for _, c := range v.Leaves {
 		closes, err := strconv.ParseUint(c.Closes, 10, 64)
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		l := audit.Leaf{
 			Kind: audit.Kind(c.Kind), Op: audit.Op(c.Op), Ledger: audit.LedgerID(unhex(t, c.Ledger)), ID: audit.OpID(unhex(t, c.ID)),
 			Time: time.UnixMicro(c.TimeUS), Closes: closes,
@@ -98,6 +103,7 @@ func TestVectors(t *testing.T) {
 		for _, f := range c.Fields {
 			l.Fields = append(l.Fields, audit.Field{Tag: audit.Tag(f.Tag), Value: unhex(t, f.Value)})
 		}
+
 		b, err := l.Encode()
 		if err != nil || hex.EncodeToString(b) != c.Leaf {
 			t.Errorf("%s: Encode = %x, %v; want %s", c.Name, b, err, c.Leaf)
@@ -106,6 +112,7 @@ func TestVectors(t *testing.T) {
 		if h := audit.LeafHash(b); hex.EncodeToString(h[:]) != c.Hash {
 			t.Errorf("%s: hash %x, want %s", c.Name, h, c.Hash)
 		}
+
 		back, err := audit.DecodeLeaf(b)
 		if err != nil {
 			t.Errorf("%s: Decode: %v", c.Name, err)
@@ -114,6 +121,7 @@ func TestVectors(t *testing.T) {
 			t.Errorf("%s: decoding and encoding gives %x, %v", c.Name, again, err)
 		}
 	}
+
 	g := audit.Genesis{
 		Random: [32]byte(unhex(t, v.Genesis.Random)), Dev: true, Domain: v.Genesis.Domain, Roster: [32]byte(unhex(t, v.Genesis.Roster)),
 		Acts: v.Genesis.Acts,
@@ -121,10 +129,12 @@ func TestVectors(t *testing.T) {
 	for _, k := range v.Genesis.Keys {
 		g.CheckpointKeys = append(g.CheckpointKeys, unhex(t, k))
 	}
+
 	l, err := g.Leaf(time.UnixMicro(v.Genesis.TimeUS))
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	b, err := l.Encode()
 	if err != nil || hex.EncodeToString(b) != v.Genesis.Leaf || hex.EncodeToString(l.Ledger[:]) != v.Genesis.Ledger {
 		t.Errorf("genesis = %x, id %x, %v; want %s", b, l.Ledger, err, v.Genesis.Leaf)
@@ -143,6 +153,7 @@ func TestLeafRefused(t *testing.T) {
 		b = binary.BigEndian.AppendUint32(b, uint32(len(v)))
 		return append(b, v...)
 	}
+
 	for name, b := range map[string][]byte{
 		"empty":                  nil,
 		"short header":           good[:header-1],
@@ -195,6 +206,7 @@ func FuzzDecodeLeaf(f *testing.F) {
 	for _, c := range readVectors(f).Leaves {
 		f.Add(unhex(f, c.Leaf))
 	}
+
 	f.Fuzz(func(t *testing.T, b []byte) {
 		l, err := audit.DecodeLeaf(b)
 		if err != nil {

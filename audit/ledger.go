@@ -72,6 +72,7 @@ func Open(ctx context.Context, st Storage, opt Options) (*Ledger, error) {
 	if opt.Queue == 0 {
 		opt.Queue = 4096
 	}
+
 	if opt.Batch == 0 {
 		opt.Batch = 1024
 	}
@@ -81,6 +82,7 @@ func Open(ctx context.Context, st Storage, opt Options) (*Ledger, error) {
 	if opt.Retain == 0 {
 		opt.Retain = DefaultRetain
 	}
+
 	l := &Ledger{
 		st:      st,
 		opt:     opt,
@@ -89,6 +91,7 @@ func Open(ctx context.Context, st Storage, opt Options) (*Ledger, error) {
 		changed: make(chan struct{}, 1),
 		refused: newRefusals(),
 	}
+
 	head, err := st.Head(ctx)
 	if err != nil {
 		return nil, fmt.Errorf("reading the ledger's head: %w", err)
@@ -97,10 +100,12 @@ func Open(ctx context.Context, st Storage, opt Options) (*Ledger, error) {
 	if l.edge, err = loadEdge(ctx, st, head); err != nil {
 		return nil, err
 	}
+
 	if head.Size > 0 {
 		if err := l.readGenesis(ctx); err != nil {
 			return nil, err
 		}
+
 		for _, index := range opt.CheckpointKeyEntries {
 			if index == 0 {
 				continue
@@ -110,17 +115,20 @@ func Open(ctx context.Context, st Storage, opt Options) (*Ledger, error) {
 			}
 		}
 	}
+
 	if opt.Recover {
 		return l, nil
 	}
 	if err := compareWitnesses(ctx, l); err != nil {
 		return nil, err
 	}
+
 	if opt.Decisions != nil {
 		if err := opt.Decisions.start(ctx, head.Size); err != nil {
 			return nil, err
 		}
 	}
+
 	return l, nil
 }
 
@@ -135,6 +143,7 @@ func compareWitnesses(ctx context.Context, l *Ledger) error {
 	if err := j.compareSize(l.head); err != nil {
 		return err
 	}
+
 	anchored, wrong := l.compareAnchor(ctx)
 	if wrong != nil { // the journal may know the first entry that differs
 		anchored = l.head.Size
@@ -142,6 +151,7 @@ func compareWitnesses(ctx context.Context, l *Ledger) error {
 	if err := j.compareLeaves(ctx, l.st, l.head, min(anchored, l.opt.Archived)); err != nil {
 		return err
 	}
+
 	return wrong
 }
 
@@ -150,6 +160,7 @@ func (l *Ledger) readGenesis(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+
 	zero := g
 	zero.Ledger = LedgerID{}
 	b, err := zero.Encode()
@@ -159,6 +170,7 @@ func (l *Ledger) readGenesis(ctx context.Context) error {
 	if id := LedgerID(Digest("ledger", b)); id != g.Ledger || g.Kind != KindGenesis {
 		return fmt.Errorf("%w: leaf 0 is not the genesis of this ledger", ErrTampered)
 	}
+
 	domain, _ := g.Get(TagDomain)
 	list, _ := g.Get(TagCheckpointKeys)
 	keys, err := ParseList(list)
@@ -166,6 +178,7 @@ func (l *Ledger) readGenesis(ctx context.Context) error {
 		return fmt.Errorf("%w: leaf 0: %v", ErrTampered, err)
 	}
 	acts, _ := g.Get(TagActs)
+
 	l.mu.Lock()
 	l.id, l.origin, l.keys, l.grant = g.Ledger, Origin(string(domain), g.Ledger), keys, GenesisGrant(acts)
 	l.mu.Unlock()
@@ -182,9 +195,11 @@ func (l *Ledger) Append(ctx context.Context, e Entry, p ...Projection) (Appended
 	case leaf.Ledger == (LedgerID{}):
 		return Appended{}, fmt.Errorf("%w: the ledger has no genesis yet", ErrUnavailable)
 	}
+
 	if leaf.ID == (OpID{}) {
 		leaf.ID = NewOpID()
 	}
+
 	p = append(p[:len(p):len(p)], l.commitTo(&e.Fields, leaf, e.Private, e.retainUntil)...)
 	leaf.Fields = e.Fields.Sorted()
 	it, err := l.newItem(leaf, p)
@@ -195,6 +210,7 @@ func (l *Ledger) Append(ctx context.Context, e Entry, p ...Projection) (Appended
 	if err := l.submit(ctx, it); err != nil {
 		return Appended{}, err
 	}
+
 	return Appended{Index: it.leaf.Index, Bytes: it.leaf.Bytes, Leaf: leaf}, nil
 }
 
@@ -203,19 +219,23 @@ func (l *Ledger) newItem(leaf Leaf, p []Projection) (*item, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	it := &item{leaf: &StoredLeaf{Kind: leaf.Kind, Closes: leaf.Closes, Bytes: b}, content: leaf, proj: p}
 	if leaf.Kind == KindIntent {
 		it.leaf.Node = l.opt.Node
 	}
+
 	if l.opt.Lasting == nil {
 		return it, nil
 	}
 	if it.lasting, err = l.opt.Lasting(&it.content, p); err != nil {
 		return nil, err
 	}
+
 	if it.lasting != nil {
 		it.proj = append(slices.Clip(p), PutLasting{it.lasting})
 	}
+
 	return it, nil
 }
 
@@ -272,6 +292,7 @@ func (l *Ledger) openIntents(ctx context.Context, node string) ([]Opened, error)
 	if err != nil {
 		return nil, fmt.Errorf("reading open intents: %w", err)
 	}
+
 	var out []Opened
 	for _, s := range leaves {
 		leaf, err := DecodeLeaf(s.Bytes)
@@ -283,6 +304,7 @@ func (l *Ledger) openIntents(ctx context.Context, node string) ([]Opened, error)
 		}
 		out = append(out, Opened{Index: s.Index, Hash: LeafHash(s.Bytes), Leaf: leaf})
 	}
+
 	return out, nil
 }
 
@@ -360,10 +382,12 @@ func (g Genesis) Leaf(now time.Time) (Leaf, error) {
 	f.Bytes(TagPrevious, []byte(g.Previous))
 	f.List(TagCheckpointKeys, g.CheckpointKeys...)
 	f.Hash(TagRoster, g.Roster)
+
 	acts := make([][]byte, len(g.Acts))
 	for i, a := range g.Acts {
 		acts[i] = []byte(a)
 	}
+
 	f.List(TagActs, acts...)
 	leaf := Leaf{Kind: KindGenesis, Op: OpGenesis, Time: now.UTC().Truncate(time.Microsecond), Closes: NoIndex, Fields: f.Sorted()}
 	leaf.ID = OpID(g.Random[:16])
@@ -381,6 +405,7 @@ func (l *Ledger) Genesis(ctx context.Context, g Genesis, p ...Projection) error 
 	if err != nil {
 		return err
 	}
+
 	b, err := leaf.Encode()
 	if err != nil {
 		return err
@@ -388,9 +413,11 @@ func (l *Ledger) Genesis(ctx context.Context, g Genesis, p ...Projection) error 
 	if l.Head().Size != 0 {
 		return fmt.Errorf("%w: the ledger already has a genesis", ErrExists)
 	}
+
 	sl := &StoredLeaf{Kind: KindGenesis, Closes: NoIndex, Bytes: b}
 	if err := l.submit(ctx, &item{leaf: sl, content: leaf, proj: p}); err != nil {
 		return err
 	}
+
 	return l.readGenesis(context.WithoutCancel(ctx))
 }

@@ -81,6 +81,7 @@ type bench struct {
 // newLedger makes a ledger with its genesis in a new folder.
 func newLedger(t testing.TB) *bench {
 	t.Helper()
+
 	k, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {
 		t.Fatal(err)
@@ -89,10 +90,12 @@ func newLedger(t testing.TB) *bench {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	b := &bench{TB: t, dir: t.TempDir(), signer: softSigner{k}, spki: spki, url: database(t)}
 	if path, ok := strings.CutPrefix(b.url, "sqlite:"); ok {
 		b.dir = filepath.Dir(path)
 	}
+
 	b.begin()
 	return b
 }
@@ -123,25 +126,30 @@ func (b *bench) open() error {
 	if err != nil {
 		return err
 	}
+
 	j, err := audit.OpenJournal(b.path("journal"))
 	if err != nil {
 		return errors.Join(err, db.Close())
 	}
+
 	db.SetArchive(b.files)
 	st := audit.Storage(db)
 	if b.wrap != nil {
 		st = b.wrap(db)
 	}
+
 	l, err := audit.Open(ctx, st, audit.Options{Node: "n", Build: "test", Journal: j, Anchor: b.path("anchor"), Log: b.logger(),
 		Archived: must(db.History().Size(ctx)), Recall: db.Recall,
 		Now: func() time.Time { return time.Now().Add(time.Duration(b.ahead.Load())) }})
 	if err != nil {
 		return errors.Join(err, j.Close(), db.Close())
 	}
+
 	run, cancel := context.WithCancel(ctx)
 	ended := make(chan error, 1)
 	go func() { ended <- l.Run(run) }()
 	b.db, b.ledger, b.journal = db, l, j
+
 	b.stop = func() {
 		cancel()
 		b.ended = <-ended
@@ -149,6 +157,7 @@ func (b *bench) open() error {
 		db.Close()
 		b.stop = func() {}
 	}
+
 	return nil
 }
 
@@ -174,22 +183,26 @@ func (b *bench) checkpoint() string {
 
 func (b *bench) verify() (verify.Report, error) {
 	b.Helper()
+
 	db, err := tables.OpenSnapshot(context.Background(), b.url)
 	if err != nil {
 		b.Fatal(err)
 	}
 	defer db.Close()
+
 	db.SetArchive(b.files.Fresh())
 	var journal io.Reader
 	if j, err := os.Open(b.path("journal")); err == nil {
 		defer j.Close()
 		journal = j
 	}
+
 	var anchors []io.Reader
 	if a, err := os.Open(b.path("anchor")); err == nil {
 		defer a.Close()
 		anchors = append(anchors, a)
 	}
+
 	return verify.Ledger(context.Background(), db.VerifySource(), journal, anchors...)
 }
 
@@ -203,6 +216,7 @@ func intent(i int) audit.Intent {
 // fill runs n whole operations from several callers at once.
 func (b *bench) fill(n int) {
 	b.Helper()
+
 	ctx := context.Background()
 	var wg sync.WaitGroup
 	var next atomic.Int64
@@ -233,11 +247,13 @@ func TestLedgerGrowsAndVerifies(t *testing.T) {
 	if err != nil || rep.Intents != 720 || rep.Done != 720 || rep.Open != 0 || rep.Size != 1441 {
 		t.Fatalf("verify: %+v, %v", rep, err)
 	}
+
 	// The same after a restart, and it continues growing.
 	b.stop()
 	if err := b.open(); err != nil {
 		t.Fatal(err)
 	}
+
 	b.fill(300)
 	last := b.checkpoint()
 	if rep, err = b.verify(); err != nil || rep.Size != 2041 || rep.Checkpoints != 2 {
@@ -249,6 +265,7 @@ func TestLedgerGrowsAndVerifies(t *testing.T) {
 // foreign checks checkpoints and proofs with golang.org/x/mod alone.
 func (b *bench) foreign(first, last string) {
 	b.Helper()
+
 	open := func(signed string) (size int64, root tlog.Hash) {
 		v, err := audit.NoteVerifier(b.ledger.Origin(), b.spki)
 		if err != nil {
@@ -258,6 +275,7 @@ func (b *bench) foreign(first, last string) {
 		if err != nil {
 			b.Fatal(err)
 		}
+
 		f := strings.Split(n.Text, "\n")
 		raw, err := base64.StdEncoding.DecodeString(f[2])
 		if err != nil {
@@ -266,16 +284,20 @@ func (b *bench) foreign(first, last string) {
 		if _, err := fmt.Sscan(f[1], &size); err != nil {
 			b.Fatal(err)
 		}
+
 		return size, tlog.Hash(raw)
 	}
+
 	n1, r1 := open(first)
 	n2, r2 := open(last)
 	ctx := context.Background()
+
 	for _, i := range []uint64{0, 1, 255, 256, 511, 512, 1023, uint64(n2 - 1)} {
 		p, err := audit.Proof(ctx, b.db, i, uint64(n2))
 		if err != nil {
 			b.Fatalf("proof of %d: %v", i, err)
 		}
+
 		var leaf []byte
 		if err := b.db.Leaves(ctx, i, i+1, func(_ uint64, x []byte) error { leaf = x; return nil }); err != nil {
 			b.Fatal(err)
@@ -287,6 +309,7 @@ func (b *bench) foreign(first, last string) {
 			b.Errorf("proof of %d holds for another leaf", i)
 		}
 	}
+
 	tp, err := audit.TreeProof(ctx, b.db, uint64(n1), uint64(n2))
 	if err != nil {
 		b.Fatal(err)
@@ -304,6 +327,7 @@ func TestPoisonedItemFailsAlone(t *testing.T) {
 	if err := put("taken"); err != nil {
 		t.Fatal(err)
 	}
+
 	var wg sync.WaitGroup
 	var ok, exists atomic.Int64
 	for i := range 200 {
@@ -312,6 +336,7 @@ func TestPoisonedItemFailsAlone(t *testing.T) {
 			if i%5 == 0 {
 				name = "taken"
 			}
+
 			_, err := b.ledger.Append(ctx, audit.Event(audit.OpConfig, nil), ca.PutSetting{Name: name, Value: []byte{1}})
 			switch {
 			case err == nil:
@@ -323,6 +348,7 @@ func TestPoisonedItemFailsAlone(t *testing.T) {
 			}
 		})
 	}
+
 	wg.Wait()
 	if ok.Load() != 160 || exists.Load() != 40 {
 		t.Errorf("%d stored, %d refused; want 160 and 40", ok.Load(), exists.Load())
@@ -339,6 +365,7 @@ func TestIntentIsClosedOnce(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	var wg sync.WaitGroup
 	var won atomic.Int64
 	for i := range 20 {
@@ -356,10 +383,12 @@ func TestIntentIsClosedOnce(t *testing.T) {
 			}
 		})
 	}
+
 	wg.Wait()
 	if won.Load() != 1 {
 		t.Errorf("closed %d times", won.Load())
 	}
+
 	open, err := b.ledger.OpenIntents(ctx)
 	if err != nil || len(open) != 0 {
 		t.Errorf("open intents %v, %v", open, err)
@@ -374,6 +403,7 @@ func TestTamper(t *testing.T)        { tamper(t, "other") }
 // tamper runs the cases of one row of attacks.
 func tamper(t *testing.T, row string) {
 	tier.Slow(t)
+
 	onlySQLite(t)
 	setup := func(t *testing.T) *bench {
 		b := newLedger(t)
@@ -385,6 +415,7 @@ func tamper(t *testing.T, row string) {
 		b.stop()
 		return b
 	}
+
 	const drop = "DROP TRIGGER ledger_leaf_keep_u; DROP TRIGGER ledger_leaf_keep_d; DROP TRIGGER ledger_tile_keep_u;"
 	flip := "substr(leaf, 1, 56) || x'05' || substr(leaf, 58)" // a byte of the time, which is 6 until 2032
 	for _, c := range []struct {
@@ -409,19 +440,23 @@ func tamper(t *testing.T, row string) {
 		if !strings.HasPrefix(c.name, row) {
 			continue
 		}
+
 		t.Run(c.name, func(t *testing.T) {
 			b := setup(t)
 			if _, err := b.verify(); err != nil {
 				t.Fatalf("before: %v", err)
 			}
+
 			raw, err := sql.Open("sqlite3", b.path("x.db"))
 			if err != nil {
 				t.Fatal(err)
 			}
 			defer raw.Close()
+
 			if _, err := raw.Exec(c.sql); err != nil {
 				t.Fatal(err)
 			}
+
 			_, err = b.verify()
 			var v *audit.Violation
 			if !errors.As(err, &v) || v.Index != c.want {
@@ -437,6 +472,7 @@ func TestAttack_AUD_04(t *testing.T) {
 	b := newLedger(t)
 	b.fill(10)
 	b.stop()
+
 	yesterday, err := os.ReadFile(b.path("x.db"))
 	if err != nil {
 		t.Fatal(err)
@@ -444,6 +480,7 @@ func TestAttack_AUD_04(t *testing.T) {
 	if err := b.open(); err != nil {
 		t.Fatal(err)
 	}
+
 	b.fill(10)
 	b.stop()
 	if err := errors.Join(os.WriteFile(b.path("x.db"), yesterday, 0o600), os.RemoveAll(b.path("x.db-wal")),
@@ -464,6 +501,7 @@ func TestAttack_AUD_05(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	body, _, _ := strings.Cut(good, "\n\n")
 	body += "\n"
 	id := sha256.Sum256(b.spki)
@@ -471,6 +509,7 @@ func TestAttack_AUD_05(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	origin := b.ledger.Origin()
 	forged := body + "\n\u2014 " + origin + " " + base64.StdEncoding.EncodeToString(append(bytes.Clone(id[:4]), sig[0].Signature...)) + "\n"
 	for name, n := range map[string]string{
@@ -480,6 +519,7 @@ func TestAttack_AUD_05(t *testing.T) {
 			t.Errorf("%s: accepted", name)
 		}
 	}
+
 	if _, err := audit.OpenCheckpoint(good, origin, [][]byte{b.spki}); err != nil {
 		t.Error(err)
 	}
@@ -495,6 +535,7 @@ func BenchmarkOperation(b *testing.B) {
 			var next atomic.Int64
 			b.ResetTimer()
 			start := time.Now()
+
 			for range callers {
 				wg.Go(func() {
 					for i := next.Add(1); i <= int64(b.N); i = next.Add(1) {
@@ -537,15 +578,18 @@ func TestHangingDatabase(t *testing.T) {
 	if err := b.open(); err != nil {
 		t.Fatal(err)
 	}
+
 	size := b.ledger.Head().Size
 	first := make(chan error, 1)
 	go func() { _, err := b.ledger.Begin(t.Context(), intent(1)); first <- err }()
 	<-s.begun
 	ctx, cancel := context.WithTimeout(t.Context(), 50*time.Millisecond)
 	defer cancel()
+
 	if _, err := b.ledger.Begin(ctx, intent(2)); !errors.Is(err, audit.ErrUnavailable) || !errors.Is(err, context.DeadlineExceeded) {
 		t.Errorf("behind a database that hangs: %v", err)
 	}
+
 	close(s.hold)
 	if err := <-first; err != nil {
 		t.Error(err)

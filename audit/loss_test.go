@@ -18,6 +18,7 @@ func TestFindLoss(t *testing.T) {
 	b := newLedger(t)
 	b.fill(10) // 20 entries after leaf 0
 	b.checkpoint()
+
 	b.stop()
 	line := func(base, index int) string { return fmt.Sprintf("%d %d %064x - -\n", base, index, 1) }
 	mark := func(size int, what string) string { return fmt.Sprintf("%d %s %064x - -\n", size, what, 7) }
@@ -40,6 +41,7 @@ func TestFindLoss(t *testing.T) {
 		if err := os.WriteFile(path, []byte(c.journal), 0o600); err != nil {
 			t.Fatal(err)
 		}
+
 		j, err := audit.OpenJournal(path)
 		if err != nil {
 			t.Fatal(err)
@@ -47,6 +49,7 @@ func TestFindLoss(t *testing.T) {
 		if err := b.open(); err != nil {
 			t.Fatal(err)
 		}
+
 		l, err := audit.FindLoss(context.Background(), b.db, j, b.path("anchor"), 0, nil)
 		j.Close()
 		b.stop()
@@ -64,24 +67,29 @@ func TestLostShard(t *testing.T) {
 	if _, err := b.ledger.Begin(context.Background(), in); err != nil {
 		t.Fatal(err)
 	}
+
 	b.stop()
 	lines, err := os.ReadFile(b.path("journal"))
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	path := b.path("another")
 	text := strings.ReplaceAll(string(lines), "\n1 1 ", "\n30 40 ") // of an entry that the database does not have
 	if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
 		t.Fatal(err)
 	}
+
 	j, err := audit.OpenJournal(path)
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer j.Close()
+
 	if err := b.open(); err != nil {
 		t.Fatal(err)
 	}
+
 	l, err := audit.FindLoss(context.Background(), b.db, j, "", 0, nil)
 	if err != nil || len(l.Serials) != 1 || l.Serials[0].Shard != 12 || string(l.Serials[0].Serial) != "\x4f\x01" {
 		t.Errorf("%+v, %v in\n%s", l.Serials, err, text)
@@ -93,14 +101,17 @@ func TestAttack_AUD_04_ForgedRecovery(t *testing.T) {
 	b := newLedger(t)
 	b.fill(3)
 	b.checkpoint()
+
 	var f audit.Fields
 	f.Uint64(audit.TagCommon, 0)
 	f.Uint64(audit.TagKnown, 1<<40)
 	f.Hash(audit.TagGrant, [32]byte{7})
+
 	f.List(audit.TagWarrant, []byte("proposal"), []byte("vote"))
 	if _, err := b.ledger.Append(t.Context(), audit.Event(audit.OpRecovery, f), audit.PutRecovery{}); err != nil {
 		t.Fatal(err)
 	}
+
 	b.stop()
 	if err := b.open(); !errors.Is(err, audit.ErrTampered) {
 		t.Fatalf("a ledger with a forged recovery starts: %v", err)
@@ -118,17 +129,20 @@ func TestCheckpointOfLostEntries(t *testing.T) {
 	if err := b.db.PutCheckpoint(t.Context(), size+1, body(size+1), ""); !errors.Is(err, audit.ErrTampered) {
 		t.Errorf("a checkpoint above the head is stored: %v", err)
 	}
+
 	raw, err := sql.Open("sqlite3", b.path("x.db"))
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer raw.Close()
+
 	if _, err := raw.Exec("INSERT INTO ledger_checkpoint (size, body, note) VALUES (?, ?, '')", size+1, body(size+1)); err != nil {
 		t.Fatal(err)
 	}
 	if _, err := b.ledger.Append(t.Context(), audit.Event(audit.OpRecovery, audit.Fields{}), audit.PutRecovery{}); err != nil {
 		t.Fatal(err)
 	}
+
 	if err := b.db.Checkpoints(t.Context(), func(size uint64, _, _ string) error {
 		return fmt.Errorf("checkpoint %d is still there", size)
 	}); err != nil {

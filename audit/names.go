@@ -145,6 +145,7 @@ func (f Field) Show() any {
 			return out
 		}
 	}
+
 	return hex.EncodeToString(f.Value)
 }
 

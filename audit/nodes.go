@@ -46,6 +46,7 @@ func CheckHeadStored(ctx context.Context, r Reader, head Head) error {
 	if now.Size < head.Size {
 		return Lost(now.Size, head.Size)
 	}
+
 	stored := hashes(ctx, r, now.Size)
 	root, err := tlog.TreeHash(int64(head.Size), stored)
 	if err != nil {
@@ -54,6 +55,7 @@ func CheckHeadStored(ctx context.Context, r Reader, head Head) error {
 	if root == head.Root() {
 		return nil
 	}
+
 	whole, err := tlog.TreeHash(int64(now.Size), stored)
 	if err != nil {
 		return fmt.Errorf("computing the tree of %d entries: %w", now.Size, err)
@@ -61,6 +63,7 @@ func CheckHeadStored(ctx context.Context, r Reader, head Head) error {
 	if whole != now.Root() { // no failover leaves a database that contradicts itself
 		return fmt.Errorf("%w: stored tiles and leaves do not produce the root of head %d", ErrTampered, now.Size)
 	}
+
 	return fmt.Errorf("%w: the first %d entries differ from those that this process knows: %w", ErrTampered, head.Size, ErrLost)
 }
 
@@ -76,11 +79,13 @@ func (l *Ledger) catchUp(ctx context.Context, head Head) error {
 	case head.Size == l.edge.Size() || l.edge.Size() == 0:
 		return behind
 	}
+
 	l.mu.RLock()
 	id, tell := l.id, l.foreign
 	l.mu.RUnlock()
 	next := l.edge.clone()
 	var recs []journalRecord
+
 	var leaves []Leaf
 	err := l.st.Leaves(ctx, l.edge.Size(), head.Size, func(index uint64, b []byte) error {
 		leaf, err := DecodeLeaf(b)
@@ -90,6 +95,7 @@ func (l *Ledger) catchUp(ctx context.Context, head Head) error {
 		if node, _ := leaf.Get(TagNode); leaf.Ledger != id || leaf.Kind == KindIntent && string(node) == l.opt.Node {
 			return fmt.Errorf("%w: entry %d cannot have been written by another node", ErrTampered, index)
 		}
+
 		next.Add(LeafHash(b))
 		recs = append(recs, record(index, b, leaf))
 		leaves = append(leaves, leaf)
@@ -101,12 +107,14 @@ func (l *Ledger) catchUp(ctx context.Context, head Head) error {
 	if !next.Equal(head) {
 		return fmt.Errorf("%w: entries %d to %d do not produce the head's tree", ErrTampered, l.edge.Size(), head.Size-1)
 	}
+
 	// Every lasting entry is an event, or is followed by one: the result of its request. Issuance alone costs no query.
 	if l.opt.Decisions != nil && slices.ContainsFunc(leaves, func(l Leaf) bool { return l.Kind == KindEvent }) {
 		if err := l.opt.Decisions.follow(ctx, head.Size); err != nil {
 			return err
 		}
 	}
+
 	if l.opt.Journal != nil { // its fsync comes with the next batch: the writer's own journal has them
 		for part := range slices.Chunk(recs, l.opt.Batch) {
 			if err := l.opt.Journal.write(part[0].index, part); err != nil {
@@ -114,12 +122,14 @@ func (l *Ledger) catchUp(ctx context.Context, head Head) error {
 			}
 		}
 	}
+
 	for i, leaf := range leaves {
 		for _, fn := range tell {
 			fn(recs[i].index, leaf)
 		}
 		l.newest = newestEntry{at: leaf.Time, foreign: true}
 	}
+
 	l.advance(next)
 	return nil
 }
@@ -128,16 +138,19 @@ func (l *Ledger) catchUp(ctx context.Context, head Head) error {
 func (l *Ledger) pollHead() error {
 	ctx, cancel := context.WithTimeout(context.Background(), 5*time.Second)
 	defer cancel()
+
 	head, err := l.st.Head(ctx)
 	if err != nil || l.edge.Equal(head) || l.Broken() != nil {
 		return nil
 	}
+
 	if err := l.catchUp(ctx, head); errors.Is(err, ErrTampered) || errors.Is(err, ErrDisk) {
 		l.fence(err)
 		if !l.isHalted() {
 			return l.Broken()
 		}
 	}
+
 	return nil
 }
 

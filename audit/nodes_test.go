@@ -31,10 +31,12 @@ type node struct {
 // nodes makes a ledger and opens it as several nodes.
 func nodes(t *testing.T, names ...string) (*bench, []*node) {
 	t.Helper()
+
 	b := newLedger(t)
 	if strings.HasPrefix(b.url, "sqlite:") {
 		t.Skip("several nodes need PostgreSQL")
 	}
+
 	b.stop()
 	var out []*node
 	for _, name := range names {
@@ -43,27 +45,32 @@ func nodes(t *testing.T, names ...string) (*bench, []*node) {
 		t.Cleanup(n.close)
 		out = append(out, n)
 	}
+
 	return b, out
 }
 
 func (n *node) open(t *testing.T, b *bench) {
 	t.Helper()
+
 	ctx := context.Background()
 	var err error
 	if n.db, err = tables.Open(ctx, b.url); err != nil {
 		t.Fatal(err)
 	}
+
 	if err := n.db.LockNode(ctx, n.name); err != nil {
 		t.Fatal(err)
 	}
 	if n.journal, err = audit.OpenJournal(b.path("journal-" + n.name)); err != nil {
 		t.Fatal(err)
 	}
+
 	n.ledger, err = audit.Open(ctx, n.db,
 		audit.Options{Node: n.name, Build: "test", Journal: n.journal, Shared: true, Log: slog.New(slog.DiscardHandler)})
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	run, stop := context.WithCancel(ctx)
 	n.stop, n.ended = stop, make(chan error, 1)
 	go func() { n.ended <- n.ledger.Run(run) }()
@@ -105,6 +112,7 @@ func (n *node) operations(t *testing.T, count, callers int) {
 // it for some seconds, not until its connection is found dead.
 func TestNodeHangs(t *testing.T) {
 	tier.Alone(t)
+
 	_, all := nodes(t, "a", "b")
 	held, release, ended := make(chan struct{}), make(chan struct{}), make(chan error, 1)
 	go func() {
@@ -115,6 +123,7 @@ func TestNodeHangs(t *testing.T) {
 			return err
 		})
 	}()
+
 	<-held
 	began := time.Now()
 	all[1].operations(t, 1, 1)
@@ -135,11 +144,13 @@ func TestNodes(t *testing.T) {
 	for i, n := range all {
 		n.ledger.OnForeign(func(index uint64, _ audit.Leaf) { heard[i] = append(heard[i], index) })
 	}
+
 	var wg sync.WaitGroup
 	for _, n := range all {
 		wg.Go(func() { n.operations(t, each, 8) })
 	}
 	wg.Wait()
+
 	for i, n := range all { // an empty write brings a node up to date
 		if err := n.ledger.Write(context.Background()); err != nil {
 			t.Fatal(err)
@@ -147,19 +158,23 @@ func TestNodes(t *testing.T) {
 		if got := n.ledger.Head().Size; got != 1+2*each*uint64(len(all)) {
 			t.Errorf("node %s knows %d entries", n.name, got)
 		}
+
 		n.close() // its sequencer has ended: what it heard may be read
 		if len(heard[i]) != 2*each*(len(all)-1) {
 			t.Errorf("node %s heard of %d entries of others, want %d", n.name, len(heard[i]), 2*each*(len(all)-1))
 		}
+
 		for j := 1; j < len(heard[i]); j++ {
 			if heard[i][j] <= heard[i][j-1] {
 				t.Fatalf("node %s heard of entry %d after %d", n.name, heard[i][j], heard[i][j-1])
 			}
 		}
 	}
+
 	if _, err := b.verify(); err != nil {
 		t.Error(err)
 	}
+
 	for _, n := range all {
 		j, err := audit.OpenJournal(b.path("journal-" + n.name))
 		if err != nil {
@@ -183,6 +198,7 @@ func TestStillAsked(t *testing.T) {
 			disabled.Store(true)
 		}
 	})
+
 	in := intent(1)
 	in.Precondition = func() error {
 		if disabled.Load() {
@@ -190,6 +206,7 @@ func TestStillAsked(t *testing.T) {
 		}
 		return nil
 	}
+
 	o, err := b.ledger.Begin(t.Context(), in)
 	if err != nil {
 		t.Fatal(err)
@@ -197,11 +214,13 @@ func TestStillAsked(t *testing.T) {
 	if _, err := b.ledger.Failed(t.Context(), o, "test", nil); err != nil {
 		t.Fatal(err)
 	}
+
 	var f audit.Fields
 	f.Text(audit.TagState, "disabled")
 	if _, err := a.ledger.Append(t.Context(), audit.Event(audit.OpKeyState, f)); err != nil {
 		t.Fatal(err)
 	}
+
 	size := a.ledger.Head().Size
 	if _, err := b.ledger.Begin(t.Context(), in); err == nil || !strings.Contains(err.Error(), "the key is disabled") {
 		t.Errorf("an intent behind the entry that forbids it: %v", err)
@@ -219,8 +238,10 @@ func TestAbandoned(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	found := func() (left []audit.Left) {
 		t.Helper()
+
 		if err := b.ledger.Abandoned(t.Context(), func(l audit.Left) error {
 			left = append(left, l)
 			for _, o := range l.Intents {
@@ -232,11 +253,14 @@ func TestAbandoned(t *testing.T) {
 		}); err != nil {
 			t.Fatal(err)
 		}
+
 		return left
 	}
+
 	if left := found(); len(left) != 0 {
 		t.Fatalf("a node that lives was taken for dead: %v", left)
 	}
+
 	a.close()
 	var left []audit.Left
 	await.Until(t, "the end of node a's session, which PostgreSQL notices a moment after it is closed", func() bool {
@@ -249,6 +273,7 @@ func TestAbandoned(t *testing.T) {
 	if left := found(); len(left) != 0 {
 		t.Errorf("still left open: %v", left)
 	}
+
 	a.open(t, bench)
 	if open, err := a.ledger.OpenIntents(t.Context()); err != nil || len(open) != 0 {
 		t.Errorf("node a finds %v open, %v", open, err)
@@ -266,6 +291,7 @@ func TestForgedForeignEntry(t *testing.T) {
 	if forger.db, err = tables.Open(ctx, bench.url); err != nil {
 		t.Fatal(err)
 	}
+
 	if forger.journal, err = audit.OpenJournal(bench.path("journal-forger")); err != nil {
 		t.Fatal(err)
 	}
@@ -273,13 +299,16 @@ func TestForgedForeignEntry(t *testing.T) {
 		audit.Options{Node: "a", Journal: forger.journal, Shared: true, Log: slog.New(slog.DiscardHandler)}); err != nil {
 		t.Fatal(err)
 	}
+
 	run, stop := context.WithCancel(ctx)
 	forger.stop, forger.ended = stop, make(chan error, 1)
 	go func() { forger.ended <- forger.ledger.Run(run) }()
 	t.Cleanup(forger.close)
+
 	if _, err := forger.ledger.Begin(ctx, intent(7)); err != nil {
 		t.Fatal(err)
 	}
+
 	err = <-a.ended // on its own: it writes nothing
 	a.ended <- err
 	if !errors.Is(err, audit.ErrTampered) || !errors.Is(a.ledger.Broken(), audit.ErrTampered) {
@@ -307,6 +336,7 @@ func TestCheckpointerFindsTampering(t *testing.T) {
 			a := all[0]
 			a.operations(t, 10, 1)
 			b.changeRows(change)
+
 			err := audit.NewCheckpointer(a.ledger, a.db, b.signer, "").Sign(t.Context())
 			if !errors.Is(err, audit.ErrTampered) || errors.Is(err, audit.ErrLost) {
 				t.Fatalf("Sign: %v", err)
@@ -342,6 +372,7 @@ func TestSweeperLeavesAFailoverToTheSequencer(t *testing.T) {
 			a.operations(t, 5, 1)
 			a.stop()             // so that the sweeper is first
 			a.ended <- <-a.ended // for close
+
 			steps := &countedSnapshots{Store: a.db}
 			s := verify.NewSweeper(a.ledger, steps, verify.SweepOptions{Every: 5 * time.Millisecond})
 			run, stop := context.WithCancel(t.Context())
@@ -349,15 +380,18 @@ func TestSweeperLeavesAFailoverToTheSequencer(t *testing.T) {
 			wg.Go(func() { must(0, s.Run(run)) })
 			defer wg.Wait()
 			defer stop()
+
 			b.await("all is read", func() bool { return s.State().Swept == a.ledger.Head().Size })
 			steps.paused.Lock()
 			resume := sync.OnceFunc(steps.paused.Unlock)
 			defer resume()
+
 			b.changeRows(`DELETE FROM ledger_leaf WHERE idx >= (SELECT size FROM standby);
 				UPDATE ledger_head SET (size, nodes) = (SELECT size, nodes FROM standby)`)
 			other := &node{name: "b"}
 			other.open(t, b)
 			t.Cleanup(other.close)
+
 			other.operations(t, since, 1)
 			enough := steps.ended.Load() + 6
 			resume()

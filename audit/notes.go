@@ -33,9 +33,11 @@ func (n Note) With(name, value string) Note {
 	if !plain(value) {
 		value = strconv.QuoteToASCII(value)
 	}
+
 	if n == "" {
 		return Note(name + "=" + value)
 	}
+
 	return n + Note("\n"+name+"="+value)
 }
 
@@ -125,9 +127,11 @@ func deflate(text []byte) string {
 		n := byte(len(text))
 		return string(append([]byte{1, n, 0, ^n, 0xff}, text...))
 	}
+
 	var out strings.Builder
 	w := deflaters.Get().(*flate.Writer)
 	defer deflaters.Put(w)
+
 	w.Reset(&out)
 	_, _ = w.Write(text) // a Builder does not fail
 	_ = w.Close()
@@ -144,6 +148,7 @@ func ReadNotes(opening []byte) (Notes, error) {
 	if err != nil || !found || len(text) > maxText || strings.Count(rest, "\x00") >= MaxUses {
 		return nil, errNotes
 	}
+
 	var notes Notes
 	for part := range strings.SplitSeq(rest, "\x00") {
 		if seed != "" {
@@ -153,6 +158,7 @@ func ReadNotes(opening []byte) (Notes, error) {
 		if len(part) < textAt {
 			return nil, errNotes
 		}
+
 		switch head, err := hex.DecodeString(part[1:textAt]); {
 		case err == nil && part[0] == '+':
 			notes = append(notes, saltNote(Note(part[textAt:]), [32]byte(head)))
@@ -162,6 +168,7 @@ func ReadNotes(opening []byte) (Notes, error) {
 			return nil, errNotes
 		}
 	}
+
 	return notes, nil
 }
 

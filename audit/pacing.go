@@ -31,17 +31,20 @@ func (l *Ledger) collectBatch(first *item, pace pacing) (batch []*item) {
 		if len(batch) == l.opt.Batch {
 			return batch
 		}
+
 		select {
 		case it = <-l.queue:
 			continue
 		default:
 		}
+
 		if len(batch) >= pace.size {
 			return batch
 		}
 		if over == nil {
 			over = time.After(time.Until(pace.until))
 		}
+
 		select {
 		case it = <-l.queue:
 		case <-over:

@@ -64,6 +64,7 @@ func hasValue(tag Tag, lines []string, text string) bool {
 	if text == "" {
 		return false
 	}
+
 	text = norm.NFC.String(text) // normalized as [Text] normalized the value
 	ip, err := netip.ParseAddr(text)
 	same := func(part string) bool {
@@ -76,6 +77,7 @@ func hasValue(tag Tag, lines []string, text string) bool {
 		other, perr := netip.ParseAddr(part)
 		return perr == nil && other.Unmap() == ip.Unmap()
 	}
+
 	for _, line := range lines {
 		i := strings.IndexAny(line, "=:")
 		if tag == TagNotes { // its names may contain colons
@@ -85,6 +87,7 @@ func hasValue(tag Tag, lines []string, text string) bool {
 			return true
 		}
 	}
+
 	return false
 }
 
@@ -171,6 +174,7 @@ func (l *Ledger) commitTo(f *Fields, leaf Leaf, private []Private, until time.Ti
 	if len(private) == 0 {
 		return nil
 	}
+
 	*f = slices.Clone(*f) // the caller may keep using its own
 	var open []Opening
 	for _, v := range private {
@@ -182,9 +186,11 @@ func (l *Ledger) commitTo(f *Fields, leaf Leaf, private []Private, until time.Ti
 		f.Hash(v.Tag, o.Commitment(leaf.Ledger, leaf.ID))
 		open = append(open, o)
 	}
+
 	if len(open) > 0 {
 		p = []Projection{PutOpenings{RetainUntil: cmp.Or(until, leaf.Time.Add(l.opt.Retain).Truncate(time.Second)), Openings: open}}
 	}
+
 	return p
 }
 

@@ -58,6 +58,7 @@ func TestCommitments(t *testing.T) {
 	if bytes.Contains(a.Bytes, []byte("192.0.2.7")) {
 		t.Error("the value appears in the leaf")
 	}
+
 	// The same value again: nobody sees that it is the same.
 	again := b.appended(audit.Private{Tag: audit.TagAddress, Value: "192.0.2.7"})
 	one, _ := a.Leaf.Hash(audit.TagAddress)
@@ -65,6 +66,7 @@ func TestCommitments(t *testing.T) {
 	if one == two || one == ([32]byte{}) {
 		t.Errorf("commitments %x and %x", one, two)
 	}
+
 	wrong := open[0]
 	for what, o := range map[string]audit.Opening{
 		"value": {Tag: wrong.Tag, Salt: wrong.Salt, Value: []byte("192.0.2.8")},
@@ -75,13 +77,16 @@ func TestCommitments(t *testing.T) {
 			t.Errorf("another %s opens it", what)
 		}
 	}
+
 	if open[0].Opens(again.Leaf) {
 		t.Error("it opens the commitment of another entry")
 	}
+
 	rows, err := audit.DecodeOpenings(audit.EncodeOpenings(open))
 	if err != nil || len(rows) != 1 || !rows[0].Opens(a.Leaf) {
 		t.Errorf("decoded %v, %v", rows, err)
 	}
+
 	enc := audit.EncodeOpenings(open)
 	for n := 1; n < len(enc); n++ {
 		if _, err := audit.DecodeOpenings(enc[:n]); err == nil {
@@ -96,6 +101,7 @@ func TestOpeningsFailAlone(t *testing.T) {
 	ctx := context.Background()
 	o := must(b.ledger.Begin(ctx, intent(1)))
 	must(b.ledger.Failed(ctx, o, "a test", nil))
+
 	var wg sync.WaitGroup
 	for i := range 64 {
 		wg.Go(func() {
@@ -104,6 +110,7 @@ func TestOpeningsFailAlone(t *testing.T) {
 				e = audit.Entry{Kind: audit.KindFailed, Op: audit.OpCRL, ID: o.Leaf.ID, Closes: o.Index}
 			}
 			e.Private = []audit.Private{{Tag: audit.TagAddress, Value: fmt.Sprint("192.0.2.", i)}}
+
 			a, err := b.ledger.Append(ctx, e)
 			switch {
 			case i%8 == 0 && !errors.Is(err, audit.ErrConflict), i%8 != 0 && err != nil:
@@ -113,6 +120,7 @@ func TestOpeningsFailAlone(t *testing.T) {
 			}
 		})
 	}
+
 	wg.Wait()
 	b.checkpoint()
 	if rep, err := b.verify(); err != nil || rep.Size != 59 {
@@ -130,11 +138,13 @@ func TestOpeningIs(t *testing.T) {
 			t.Errorf("%q is not found", text)
 		}
 	}
+
 	for _, text := range []string{"", "Jane", "example", "a.example\n", "1", "Roe"} {
 		if o.Is(text) {
 			t.Errorf("%q is found", text)
 		}
 	}
+
 	if accent := (audit.Opening{Tag: audit.TagAsked, Value: []byte("CN=Ren\u00e9")}); !accent.Is("Rene\u0301") {
 		t.Error("a name is not found when its accents are written apart")
 	}
@@ -215,6 +225,7 @@ func TestAttack_AUD_18(t *testing.T) {
 // Many are erased in pages, each by an entry of its own.
 func TestEraseMany(t *testing.T) {
 	tier.Slow(t)
+
 	b := newLedger(t)
 	var wg sync.WaitGroup
 	for range 8 {
@@ -230,12 +241,14 @@ func TestEraseMany(t *testing.T) {
 			}
 		})
 	}
+
 	wg.Wait()
 	size := b.ledger.Head().Size
 	if n, err := b.ledger.Erase(context.Background(), audit.OpeningsOf("Jane Roe"), "a test", "test", ""); n != 1200 || err != nil ||
 		b.ledger.Head().Size != size+3 {
 		t.Errorf("%d erased by %d entries, %v", n, b.ledger.Head().Size-size, err)
 	}
+
 	var erased atomic.Int64 // by several at once: each is erased once
 	for range 4 {
 		wg.Go(func() {
@@ -250,6 +263,7 @@ func TestEraseMany(t *testing.T) {
 		t.Errorf("%d erased", erased.Load())
 	}
 	b.checkpoint()
+
 	if rep, err := b.verify(); err != nil || rep.Opened != 600 || rep.Erased != 1800 {
 		t.Errorf("%+v %v", rep, err)
 	}
@@ -259,6 +273,7 @@ func TestEraseMany(t *testing.T) {
 // SQLite made when it moved them.
 func TestEraseLeavesNoCopies(t *testing.T) {
 	tier.Slow(t)
+
 	onlySQLite(t)
 	b := newLedger(t)
 	const each, groups = 400, 20
@@ -274,12 +289,14 @@ func TestEraseLeavesNoCopies(t *testing.T) {
 		})
 	}
 	wg.Wait()
+
 	for n := range groups {
 		must(b.ledger.Erase(context.Background(), audit.OpeningsOf(group(n)), "a test", "test", ""))
 		for erased := range n + 1 {
 			b.absent(group(erased))
 		}
 	}
+
 	b.checkpoint()
 	if rep, err := b.verify(); err != nil || rep.Erased != 8*each {
 		t.Errorf("%+v %v", rep, err)
@@ -293,6 +310,7 @@ func TestEraseNamesWhoAsks(t *testing.T) {
 	for range 2 {
 		b.appended(audit.Private{Tag: audit.TagAddress, Value: "192.0.2.2"})
 	}
+
 	must(b.ledger.Erase(context.Background(), audit.EntryOpenings(a.Index), "a test", "test", "192.0.2.3"))
 	if open := b.stored(b.ledger.Head().Size - 1); len(open) != 1 || string(open[0].Value) != "192.0.2.3" {
 		t.Errorf("%v", open)
@@ -302,6 +320,7 @@ func TestEraseNamesWhoAsks(t *testing.T) {
 		t.Errorf("%d erased, the entry commits to it again", n)
 	}
 	b.checkpoint()
+
 	if rep, err := b.verify(); err != nil || rep.Erased != 3 || rep.Opened != 1 {
 		t.Errorf("%+v %v", rep, err)
 	}
@@ -333,6 +352,7 @@ func TestEraseHalf(t *testing.T) {
 	if err := b.open(); err != nil {
 		t.Fatal(err)
 	}
+
 	var wg sync.WaitGroup
 	for range 8 {
 		wg.Go(func() {
@@ -343,6 +363,7 @@ func TestEraseHalf(t *testing.T) {
 	}
 	wg.Wait()
 	f.armed = true
+
 	n, err := b.ledger.Erase(context.Background(), audit.OpeningsOf("192.0.2.1"), "a test", "test", "")
 	if n != 512 || !errors.Is(err, audit.ErrUnavailable) || f.scrubs.Load() != 1 {
 		t.Errorf("%d erased, %v, %d scrubs", n, err, f.scrubs.Load())
@@ -359,6 +380,7 @@ func TestEraseNodes(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+
 	var erased atomic.Int64
 	var wg sync.WaitGroup
 	for i := range 8 {
@@ -370,6 +392,7 @@ func TestEraseNodes(t *testing.T) {
 			}
 		})
 	}
+
 	for _, n := range all {
 		wg.Go(func() { n.operations(t, 50, 4) })
 	}
@@ -377,9 +400,11 @@ func TestEraseNodes(t *testing.T) {
 	if erased.Load() != 600 {
 		t.Errorf("%d erased", erased.Load())
 	}
+
 	for _, n := range all {
 		n.close()
 	}
+
 	if err := b.open(); err != nil {
 		t.Fatal(err)
 	}
@@ -392,6 +417,7 @@ func TestEraseNodes(t *testing.T) {
 // absent expects a value to be in no file of the database, or in no row of it.
 func (b *bench) absent(value string) {
 	b.Helper()
+
 	if !strings.HasPrefix(b.url, "sqlite:") {
 		all := audit.OpeningQuery{To: 1 << 62}
 		err := b.db.Openings(context.Background(), all, func(s audit.StoredOpenings) error {
@@ -405,6 +431,7 @@ func (b *bench) absent(value string) {
 		}
 		return
 	}
+
 	path := strings.TrimPrefix(b.url, "sqlite:")
 	for _, end := range []string{"", "-wal"} {
 		content, err := os.ReadFile(path + end)
@@ -435,10 +462,12 @@ func TestAttack_AUD_19(t *testing.T) {
 		}
 		return n
 	}
+
 	if found(salt) != 1 {
 		t.Fatal("with the salt it is not found: this test would see nothing")
 	}
 	must(b.ledger.Erase(context.Background(), audit.EntryOpenings(a.Index), "a test", "test", ""))
+
 	// What is left to guess with: no salt, and what appears in the entry.
 	h := audit.LeafHash(a.Bytes)
 	guesses := [][32]byte{{}, h, a.Leaf.Ledger, c, sha256.Sum256(a.Bytes)}
@@ -448,6 +477,7 @@ func TestAttack_AUD_19(t *testing.T) {
 	if slices.Contains(guesses, salt) || bytes.Contains(a.Bytes, salt[:8]) {
 		t.Error("the salt can be guessed")
 	}
+
 	b.absent(string(salt[:]))
 	if again := b.appended(audit.Private{Tag: audit.TagAddress, Value: "10.0.3.77"}); b.stored(again.Index)[0].Salt == salt {
 		t.Error("a salt comes twice")
@@ -457,6 +487,7 @@ func TestAttack_AUD_19(t *testing.T) {
 // Someone who erases without an entry, or lies about an opening, is noticed.
 func TestTamperOpenings(t *testing.T) {
 	tier.Slow(t)
+
 	onlySQLite(t)
 	for what, change := range map[string]string{
 		"opening removed": "DELETE FROM opening WHERE idx = (SELECT min(idx) FROM opening)",
@@ -478,6 +509,7 @@ func TestTamperOpenings(t *testing.T) {
 			for _, ip := range []string{"192.0.2.1", "192.0.2.2", "192.0.2.3"} {
 				erased = b.appended(audit.Private{Tag: audit.TagAddress, Value: ip}).Index
 			}
+
 			b.appended(audit.Private{Tag: audit.TagAddress, Value: "192.0.2.4"})
 			record := audit.Evidence{{Name: "order", Value: "x"}}.Record()
 			in := h.intent()
@@ -486,20 +518,25 @@ func TestTamperOpenings(t *testing.T) {
 				ca.ReserveSerial{Issuer: h.spki, Serial: in.Serial, NotAfter: notAfter, Evidence: record}))
 			must(b.ledger.Erase(context.Background(), audit.EntryOpenings(erased), "a test", "test", ""))
 			b.checkpoint()
+
 			if _, err := b.verify(); err != nil {
 				t.Fatal(err)
 			}
+
 			b.stop()
 			raw := must(sql.Open("sqlite3", b.path("x.db")))
 			defer raw.Close()
+
 			if strings.Contains(change, "%d") {
 				change = fmt.Sprintf(change, erased)
 			}
+
 			if res, err := raw.Exec(change); err != nil {
 				t.Fatal(err)
 			} else if n, _ := res.RowsAffected(); n != 1 {
 				t.Fatalf("%d rows changed", n)
 			}
+
 			_, err := b.verify()
 			var v *audit.Violation
 			if !errors.As(err, &v) {
@@ -522,18 +559,22 @@ func TestRetention(t *testing.T) {
 	b.stop()
 	ctx, cancel := context.WithCancel(context.Background())
 	defer cancel()
+
 	b.db = must(tables.Open(ctx, b.url))
 	defer b.db.Close()
+
 	later := time.Now().Add(audit.DefaultRetain + time.Minute)
 	log := make(told, 8)
 	l := must(audit.Open(ctx, b.db,
 		audit.Options{Node: "n", Now: func() time.Time { return later }, Retain: time.Hour, Log: slog.New(slog.NewTextHandler(log, nil))}))
 	done := make(chan error, 2)
 	go func() { done <- l.Run(ctx) }()
+
 	e := audit.Event(audit.OpSession, nil)
 	e.Private = []audit.Private{{Tag: audit.TagAddress, Value: "192.0.2.2"}}
 	kept := must(l.Append(ctx, e))
 	go func() { done <- l.RunRetention(ctx) }()
+
 	for line := ""; !strings.Contains(line, "past their retention are erased"); {
 		select {
 		case line = <-log:
@@ -541,13 +582,16 @@ func TestRetention(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+
 	if b.stored(old.Index) != nil || len(b.stored(kept.Index)) != 1 {
 		t.Errorf("openings %v and %v", b.stored(old.Index), b.stored(kept.Index))
 	}
+
 	last := must(l.Leaf(ctx, l.Head().Size-1))
 	if why, _ := last.Get(audit.TagReason); last.Op != audit.OpErase || string(why) != "retention ended" {
 		t.Errorf("%+v", last)
 	}
+
 	cancel()
 	for range 2 {
 		if err := <-done; err != nil {
@@ -566,18 +610,22 @@ func TestRefusals(t *testing.T) {
 		b.ledger.Refused(audit.Refusal{Kind: "acme:unauthorized", Detail: "new-order", Client: fmt.Sprintf("192.0.%d.%d", i>>8&255, i&255)})
 	}
 	b.ledger.Refused(audit.Refusal{Kind: "api:badCSR", Detail: "csr"})
+
 	for i := range 1000 { // kinds are of a fixed set; if they were not, it would still be few entries
 		b.ledger.Refused(audit.Refusal{Kind: fmt.Sprint("kind", i)})
 	}
+
 	size := b.ledger.Head().Size
 	cancel() // what is counted is written when the server ends
 	if err := <-ended; err != nil {
 		t.Fatal(err)
 	}
+
 	grew := b.ledger.Head().Size - size
 	if grew > 65 {
 		t.Errorf("%d entries", grew)
 	}
+
 	total, seen := uint64(0), map[string]audit.Leaf{}
 	for i := size; i < size+grew; i++ {
 		l := must(b.ledger.Leaf(context.Background(), i))
@@ -590,6 +638,7 @@ func TestRefusals(t *testing.T) {
 			t.Errorf("%d addresses", len(open))
 		}
 	}
+
 	if n, _ := seen["acme:unauthorized"].Uint(audit.TagCount); total != 101_001 || n != 100_000 {
 		t.Errorf("%d counted, %d of the one kind", total, n)
 	}
@@ -610,10 +659,12 @@ func TestRefusalsWhileUnavailable(t *testing.T) {
 		b.ledger.Refused(audit.Refusal{Kind: "a", Client: "192.0.2.1"})
 	}
 	b.ledger.Refused(audit.Refusal{Kind: "a", Client: "192.0.2.2"})
+
 	fails(&f.before, "%w: down", audit.ErrUnavailable)
 	if err := b.ledger.FlushRefusals(ctx); !errors.Is(err, audit.ErrUnavailable) {
 		t.Fatal(err)
 	}
+
 	f.before.Store(nil)
 	began := uint64(time.Now().Unix())
 	b.ahead.Store(int64(2 * time.Second))
@@ -621,6 +672,7 @@ func TestRefusalsWhileUnavailable(t *testing.T) {
 	if err := b.ledger.FlushRefusals(ctx); err != nil {
 		t.Fatal(err)
 	}
+
 	index := b.ledger.Head().Size - 1
 	l := must(b.ledger.Leaf(ctx, index))
 	open := b.stored(index)
@@ -630,6 +682,7 @@ func TestRefusalsWhileUnavailable(t *testing.T) {
 	if since, _ := l.Uint(audit.TagSince); since > began {
 		t.Errorf("counted since %d, the first came before %d", since, began)
 	}
+
 	if err := b.ledger.FlushRefusals(ctx); err != nil || b.ledger.Head().Size != index+1 {
 		t.Errorf("nothing is left, but it grows: %v", err)
 	}
@@ -641,6 +694,7 @@ func TestEvidence(t *testing.T) {
 	if want := "chancery/evidence/v1\norder x y\nproof a\uFFFDb\nproof c\n"; string(record) != want {
 		t.Errorf("%q", record)
 	}
+
 	back, err := audit.ParseEvidence(record)
 	if err != nil || !bytes.Equal(back.Record(), record) || len(back.All("proof")) != 2 {
 		t.Errorf("%v %v", back, err)
@@ -649,6 +703,7 @@ func TestEvidence(t *testing.T) {
 		d == audit.EvidenceDigest(record[:len(record)-1]) {
 		t.Errorf("digest %x", d)
 	}
+
 	for _, bad := range []string{
 		"", "order x\n", "chancery/evidence/v1\norder x", "chancery/evidence/v1\norder\n", "chancery/evidence/v1\n\n",
 		"chancery/evidence/v2\n",

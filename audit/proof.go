@@ -37,18 +37,21 @@ func ParseProof(proof []byte) (p ProofParts, err error) {
 	if !ok || len(lines) < 3 || lines[0] != "c2sp.org/tlog-proof@v1" {
 		return bad("it is not a version 1 proof with extra data")
 	}
+
 	p.Note = note
 	extra, ok1 := strings.CutPrefix(lines[1], "extra ")
 	number, ok2 := strings.CutPrefix(lines[2], "index ")
 	if !ok1 || !ok2 {
 		return bad("lines extra and index expected")
 	}
+
 	if p.Raw, err = base64.StdEncoding.Strict().DecodeString(extra); err != nil {
 		return bad("extra is not base64")
 	}
 	if p.Index, err = strconv.ParseUint(number, 10, 63); err != nil || strconv.FormatUint(p.Index, 10) != number {
 		return bad("index %q is not a decimal number", Text(number, 32))
 	}
+
 	for _, line := range lines[3:] {
 		h, err := base64.StdEncoding.Strict().DecodeString(line)
 		if err != nil || len(h) != tlog.HashSize {
@@ -56,6 +59,7 @@ func ParseProof(proof []byte) (p ProofParts, err error) {
 		}
 		p.Hashes = append(p.Hashes, tlog.Hash(h))
 	}
+
 	return p, nil
 }
 
@@ -67,18 +71,21 @@ func OpenProof(proof []byte, origin string, keys [][]byte) (p Proven, err error)
 		return p, err
 	}
 	p.Index = parts.Index
+
 	if p.Checkpoint, err = OpenCheckpoint(parts.Note, origin, keys); err != nil {
 		return Proven{}, err
 	}
 	if p.Index >= p.Checkpoint.Size {
 		return Proven{}, fmt.Errorf("tlog-proof: entry %d is not below the size %d of its checkpoint", p.Index, p.Checkpoint.Size)
 	}
+
 	if err := tlog.CheckRecord(parts.Hashes, int64(p.Checkpoint.Size), p.Checkpoint.Root, int64(p.Index), LeafHash(parts.Raw)); err != nil {
 		return Proven{}, fmt.Errorf("tlog-proof: the checkpoint does not contain the entry")
 	}
 	if p.Leaf, err = DecodeLeaf(parts.Raw); err != nil {
 		return Proven{}, err
 	}
+
 	return p, nil
 }
 
@@ -104,10 +111,12 @@ func (p *ProofParts) Path(size uint64) ([]PathStep, error) {
 			low += half
 		}
 	}
+
 	slices.Reverse(steps)
 	if len(steps) != len(p.Hashes) {
 		return nil, fmt.Errorf("tlog-proof: %d hashes for a path of %d steps", len(p.Hashes), len(steps))
 	}
+
 	node := LeafHash(p.Raw)
 	for i := range steps {
 		s := &steps[i]
@@ -119,6 +128,7 @@ func (p *ProofParts) Path(size uint64) ([]PathStep, error) {
 		}
 		s.Node = node
 	}
+
 	return steps, nil
 }
 
@@ -146,12 +156,14 @@ func OpenGenesis(b []byte) (l Leaf, origin string, keys [][]byte, err error) {
 	if l, err = DecodeLeaf(b); err != nil {
 		return l, "", nil, err
 	}
+
 	zero := l
 	zero.Ledger = LedgerID{}
 	z, err := zero.Encode()
 	if err != nil || l.Kind != KindGenesis || LedgerID(Digest("ledger", z)) != l.Ledger {
 		return l, "", nil, fmt.Errorf("%w: it is not a genesis: the ledger id is not the digest of the leaf", ErrLeaf)
 	}
+
 	domain, _ := l.Get(TagDomain)
 	list, _ := l.Get(TagCheckpointKeys)
 	keys, err = ParseList(list)

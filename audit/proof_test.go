@@ -13,9 +13,11 @@ import (
 // proofOf makes a small signed ledger and the proof of one of its leaves.
 func proofOf(t testing.TB) (b *bench, proof []byte, index uint64) {
 	t.Helper()
+
 	b = newLedger(t)
 	var f audit.Fields
 	f.Hash(audit.TagManifest, [32]byte{7})
+
 	for range 5 {
 		a, err := b.ledger.Append(t.Context(), audit.Event(audit.OpBackup, f))
 		if err != nil {
@@ -23,14 +25,17 @@ func proofOf(t testing.TB) (b *bench, proof []byte, index uint64) {
 		}
 		index = a.Index - min(a.Index, 2)
 	}
+
 	cp := audit.NewCheckpointer(b.ledger, b.db, b.signer, "")
 	if err := cp.Sign(t.Context()); err != nil {
 		t.Fatal(err)
 	}
+
 	proof, err := cp.ProofText(t.Context(), index)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	return b, proof, index
 }
 
@@ -44,6 +49,7 @@ func TestOpenProof(t *testing.T) {
 	if _, err := audit.OpenProof(proof, "other/ledger/00", keys); err == nil {
 		t.Error("opened with another origin")
 	}
+
 	// Whatever is changed, it does not open, or is the same proof.
 	lines := strings.SplitAfter(string(proof), "\n")
 	for i := range lines {
@@ -52,6 +58,7 @@ func TestOpenProof(t *testing.T) {
 			t.Errorf("opened without line %d", i)
 		}
 	}
+
 	for i := range proof {
 		bad := bytes.Clone(proof)
 		bad[i] ^= 1
@@ -60,6 +67,7 @@ func TestOpenProof(t *testing.T) {
 			t.Errorf("octet %d was changed and it proves something else", i)
 		}
 	}
+
 	if _, err := audit.OpenProof([]byte(strings.Replace(string(proof), "index ", "index 0", 1)), b.ledger.Origin(), keys); err == nil {
 		t.Error("opened with a number of another form")
 	}
@@ -87,30 +95,36 @@ func TestProofPath(t *testing.T) {
 		}
 		return out, nil
 	})
+
 	for size := int64(1); size < 40; size++ {
 		more, err := tlog.StoredHashesForRecordHash(size-1, audit.LeafHash([]byte{byte(size - 1)}), read)
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		stored = append(stored, more...)
 		root, err := tlog.TreeHash(size, read)
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		for i := range size {
 			hashes, err := tlog.ProveRecord(size, i, read)
 			if err != nil {
 				t.Fatal(err)
 			}
+
 			p := audit.ProofParts{Raw: []byte{byte(i)}, Index: uint64(i), Hashes: hashes}
 			steps, err := p.Path(uint64(size))
 			if err != nil {
 				t.Fatalf("entry %d of %d: %v", i, size, err)
 			}
+
 			node, covered := audit.LeafHash(p.Raw), uint64(1)
 			for _, s := range steps {
 				node, covered = s.Node, covered+s.To-s.From
 			}
+
 			if node != root || covered != uint64(size) {
 				t.Errorf("entry %d of %d: the path covers %d entries and leads to %x", i, size, covered, node)
 			}

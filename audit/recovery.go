@@ -87,19 +87,23 @@ func FindLoss(ctx context.Context, r RecoveryReader, j *Journal, anchor string, 
 	if _, err := loadEdge(ctx, r, head); err != nil {
 		return Loss{}, err
 	}
+
 	if at == 0 || at > head.Size {
 		at = head.Size
 	}
+
 	l := Loss{Size: at, Answered: map[tlog.Hash]uint64{}, Recovered: map[[32]byte]bool{}}
 	if l.Root, err = tlog.TreeHash(int64(at), hashes(ctx, r, head.Size)); err != nil {
 		return Loss{}, fmt.Errorf("computing the tree of %d entries: %w", at, err)
 	}
+
 	var origin string
 	var keys [][]byte
 	err = r.Leaves(ctx, 0, 1, func(_ uint64, b []byte) (err error) { l.Genesis, origin, _, err = OpenGenesis(b); return err })
 	if err != nil {
 		return Loss{}, fmt.Errorf("%w: leaf 0: %v", ErrTampered, err)
 	}
+
 	l.Ledger = l.Genesis.Ledger
 	if _, _, keys, err = CheckpointKeys(ctx, r, births); err != nil {
 		return Loss{}, err
@@ -107,12 +111,14 @@ func FindLoss(ctx context.Context, r RecoveryReader, j *Journal, anchor string, 
 	if l.Decided, err = readDecisionsOf(j); err != nil {
 		return Loss{}, err
 	}
+
 	if err := l.readJournal(ctx, r, head, j); err != nil {
 		return Loss{}, err
 	}
 	if err := l.readAnchors(ctx, r, head, anchor, origin, keys); err != nil {
 		return Loss{}, err
 	}
+
 	l.Decided.Entries = slices.DeleteFunc(l.Decided.Entries, func(e Lasting) bool { return e.Index < l.Common })
 	return l, nil
 }
@@ -127,6 +133,7 @@ type noted struct {
 func (l *Loss) readJournal(ctx context.Context, r Reader, head Head, j *Journal) error {
 	j.mu.Lock()
 	defer j.mu.Unlock()
+
 	kept := map[uint64]tlog.Hash{}
 	forget := func(size uint64, whole bool) {
 		maps.DeleteFunc(kept, func(i uint64, _ tlog.Hash) bool { return !whole && i >= size })
@@ -134,10 +141,12 @@ func (l *Loss) readJournal(ctx context.Context, r Reader, head Head, j *Journal)
 	if _, err := ReadJournal(j.whole(), func(i uint64, hash tlog.Hash) { kept[i] = hash }, forget); err != nil {
 		return err
 	}
+
 	first, _ := archivedBefore(j.whole())
 	if first > l.Size {
 		return fmt.Errorf("the intent journal %s lacks the entries from %d to %d, which are archived", j.path, l.Size, first-1)
 	}
+
 	l.Common, l.Begun = l.Size, j.cut
 	lines := map[uint64][]noted{}
 	var known uint64    // before an incomplete recovery; the losses of a complete one are settled
@@ -148,10 +157,12 @@ func (l *Loss) readJournal(ctx context.Context, r Reader, head Head, j *Journal)
 		if len(f) != 5 {
 			continue
 		}
+
 		base, err := strconv.ParseUint(f[0], 10, 63)
 		if err != nil {
 			continue
 		}
+
 		third, herr := hex.DecodeString(f[2])
 		if herr != nil || len(third) != 32 {
 			if f[1] == "-" && !recovering {
@@ -159,6 +170,7 @@ func (l *Loss) readJournal(ctx context.Context, r Reader, head Head, j *Journal)
 			}
 			continue
 		}
+
 		switch {
 		case f[1] == markRecovering:
 			if !recovering {
@@ -175,6 +187,7 @@ func (l *Loss) readJournal(ctx context.Context, r Reader, head Head, j *Journal)
 				l.Answered[tlog.Hash(third)] = base
 			}
 		}
+
 		index, err := strconv.ParseUint(f[1], 10, 63)
 		if err != nil {
 			continue
@@ -182,6 +195,7 @@ func (l *Loss) readJournal(ctx context.Context, r Reader, head Head, j *Journal)
 		if !recovering {
 			known = max(known, index+1)
 		}
+
 		issuer, ierr := hex.DecodeString(f[3])
 		text, part, _ := strings.Cut(f[4], "/")
 		serial, serr := hex.DecodeString(text)
@@ -193,10 +207,12 @@ func (l *Loss) readJournal(ctx context.Context, r Reader, head Head, j *Journal)
 	if err := sc.Err(); err != nil {
 		return err
 	}
+
 	l.Known = max(known, l.Size)
 	for i := range lines { // a piece may begin before the size that its mark names
 		first = min(first, i)
 	}
+
 	err := r.Leaves(ctx, first, head.Size, func(i uint64, b []byte) error {
 		h := LeafHash(b)
 		if want, ok := kept[i]; ok && want != h {
@@ -208,6 +224,7 @@ func (l *Loss) readJournal(ctx context.Context, r Reader, head Head, j *Journal)
 	if err != nil {
 		return err
 	}
+
 	seen := map[string]bool{}
 	for _, i := range slices.Sorted(maps.Keys(lines)) {
 		for _, n := range lines[i] {
@@ -217,6 +234,7 @@ func (l *Loss) readJournal(ctx context.Context, r Reader, head Head, j *Journal)
 			}
 		}
 	}
+
 	return nil
 }
 
@@ -225,6 +243,7 @@ func (l *Loss) readAnchors(ctx context.Context, r RecoveryReader, head Head, pat
 	if path == "" {
 		return nil
 	}
+
 	f, err := os.Open(path)
 	if errors.Is(err, os.ErrNotExist) {
 		return nil
@@ -233,6 +252,7 @@ func (l *Loss) readAnchors(ctx context.Context, r RecoveryReader, head Head, pat
 		return fmt.Errorf("opening the anchor: %w", err)
 	}
 	defer f.Close()
+
 	places, err := r.Recoveries(ctx)
 	if err != nil {
 		return fmt.Errorf("reading recoveries: %w", err)
@@ -241,24 +261,29 @@ func (l *Loss) readAnchors(ctx context.Context, r RecoveryReader, head Head, pat
 	if err != nil {
 		return err
 	}
+
 	var newest Checkpoint
 	err = ReadAnchor(f, origin, func(note string) error {
 		c, err := OpenCheckpoint(note, origin, keys)
 		if err != nil || c.Size == 0 || GaveUp(before, c.Size) {
 			return nil // an unsigned note vouches for nothing
 		}
+
 		if c.Size <= head.Size {
 			root, err := tlog.TreeHash(int64(c.Size), hashes(ctx, r, head.Size))
 			if err != nil || root == c.Root {
 				return err
 			}
 		}
+
 		l.Common = min(l.Common, c.Size-1)
 		if c.Size > newest.Size {
 			newest = c
 		}
+
 		return nil
 	})
+
 	l.Known, l.Checkpoint = max(l.Known, newest.Size), newest.Note
 	return err
 }
@@ -285,6 +310,7 @@ func (j *Journal) mark(size uint64, what string, grant [32]byte) error {
 	if err != nil {
 		return err
 	}
+
 	return j.sync()
 }
 
@@ -322,6 +348,7 @@ func ReadRecovered(ctx context.Context, r Reader, at []uint64) (out []Recovered,
 			return nil, err
 		}
 	}
+
 	return out, nil
 }
 
@@ -331,32 +358,39 @@ func (l *Ledger) verifiedRecoveries(ctx context.Context, head Head, at []uint64)
 	if len(at) == 0 {
 		return nil, nil
 	}
+
 	recs, err := ReadRecovered(ctx, l.st, at)
 	if err != nil {
 		return nil, err
 	}
+
 	zero, err := l.Leaf(ctx, 0)
 	if err != nil {
 		return nil, err
 	}
+
 	first, _ := zero.Hash(TagRoster)
 	e, err := ReadElectorates(ctx, l.st, first)
 	if err != nil {
 		return nil, fmt.Errorf("%w: the officers: %w", ErrTampered, err)
 	}
+
 	for _, r := range recs {
 		leaf, err := l.Leaf(ctx, r.From)
 		if err != nil {
 			return nil, err
 		}
+
 		root, err := tlog.TreeHash(int64(r.From), hashes(ctx, l.st, head.Size))
 		if err != nil {
 			return nil, fmt.Errorf("computing the tree of %d entries: %w", r.From, err)
 		}
+
 		electorate, ok := e.InForceAt(r.From)
 		if !ok {
 			return nil, fmt.Errorf("%w: there are no officers", ErrTampered)
 		}
+
 		w, err := RecoveryWarrant(r.From, leaf, zero.Ledger, root, electorate.Digest())
 		if err == nil {
 			err = w.CheckVotes(electorate)
@@ -365,6 +399,7 @@ func (l *Ledger) verifiedRecoveries(ctx context.Context, head Head, at []uint64)
 			return nil, fmt.Errorf("%w: the recovery of %w", ErrTampered, err)
 		}
 	}
+
 	return recs, nil
 }
 

@@ -39,15 +39,18 @@ func newLateKey(t *testing.T) lateKey {
 // born records the key's generation.
 func (k lateKey) born(t *testing.T, l *audit.Ledger) uint64 {
 	t.Helper()
+
 	var f audit.Fields
 	f.Bytes(audit.TagSPKI, k.spki)
 	f.Hash(audit.TagKey, sha256.Sum256(k.spki))
+
 	f.Uint8(audit.TagPurpose, uint8(audit.PurposeCheckpoint))
 	f.Hash(audit.TagGrant, [32]byte{7})
 	a, err := l.Append(context.Background(), audit.Event(audit.OpKeyGenerate, f))
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	return a.Index
 }
 
@@ -78,6 +81,7 @@ func TestAnchorOfLostKey(t *testing.T) {
 	b := newPredecessor(t)
 	b.fill(3)
 	b.checkpoint()
+
 	size := b.ledger.Head().Size
 	b.recover(size, size+20, b.officers[:2])
 	k, origin := newLateKey(t), b.ledger.Origin()
@@ -103,6 +107,7 @@ func (p *predecessor) recover(common, known uint64, voters []*admin.OfficerKey) 
 // recoverBy is recover when the officers are already stored.
 func (p *predecessor) recoverBy(common, known uint64, voters []*admin.OfficerKey) {
 	p.Helper()
+
 	ctx := context.Background()
 	head := p.ledger.Head()
 	terms := admin.Terms{Ledger: p.ledger.ID(), Roster: p.roster, RosterDigest: p.roster.Digest(), PolicyDigest: p.roster.PolicyDigest()}
@@ -115,9 +120,11 @@ func (p *predecessor) recoverBy(common, known uint64, voters []*admin.OfficerKey
 			Signature: must(k.SignVote(admin.Approve, proposal)), Leaf: uint64(i),
 		})
 	}
+
 	var f audit.Fields
 	f.List(audit.TagWarrant, w.Evidence()...)
 	f.Hash(audit.TagGrant, w.Grant())
+
 	f.Uint64(audit.TagCommon, common)
 	f.Uint64(audit.TagKnown, known)
 	must(p.ledger.Append(ctx, audit.Event(audit.OpRecovery, f), audit.PutRecovery{}))
@@ -161,9 +168,11 @@ func TestStartAfterOfficersChanged(t *testing.T) {
 			if c.rows != nil {
 				c.rows(&change)
 			}
+
 			var f audit.Fields
 			f.Hash(audit.TagGrant, change.Warrant.Grant())
 			f.Hash(audit.TagRoster, change.Roster.Digest())
+
 			f.Uint64(audit.TagVersion, 1)
 			must(b.ledger.Append(t.Context(), audit.Event(audit.OpRoster, f), admin.PutRosterChange{RosterChange: change}))
 			b.fill(3)
@@ -171,6 +180,7 @@ func TestStartAfterOfficersChanged(t *testing.T) {
 			if b.roster = change.Roster; c.old {
 				b.roster = before
 			}
+
 			size := b.ledger.Head().Size
 			b.recoverBy(size, size+20, c.voters(b))
 			b.stop()
@@ -189,6 +199,7 @@ func TestLossByLaterKey(t *testing.T) {
 	birth := k.born(t, b.ledger)
 	b.fill(3)
 	b.checkpoint()
+
 	size, origin := b.ledger.Head().Size, b.ledger.Origin()
 	b.anchor(k.note(origin, size+9))
 	b.stop()
@@ -198,11 +209,13 @@ func TestLossByLaterKey(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer db.Close()
+
 	j, err := audit.OpenJournal(b.path("journal"))
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer j.Close()
+
 	for _, c := range []struct {
 		births []uint64
 		known  uint64

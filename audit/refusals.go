@@ -62,6 +62,7 @@ func (s *refusals) add(r Refusal, n uint64, at time.Time) {
 		c = &refusalCount{since: at, detail: r.Detail}
 		s.counts[r.Kind] = c
 	}
+
 	if at.Before(c.since) { // it could not be written before
 		c.since = at
 	}
@@ -70,6 +71,7 @@ func (s *refusals) add(r Refusal, n uint64, at time.Time) {
 		c.clients = append(c.clients, r.Client)
 	}
 	s.mu.Unlock()
+
 	select {
 	case s.due <- struct{}{}:
 	default:
@@ -81,18 +83,21 @@ func (s *refusals) add(r Refusal, n uint64, at time.Time) {
 func (l *Ledger) RunRefusals(ctx context.Context) error {
 	window := time.NewTimer(0)
 	<-window.C
+
 	for {
 		select {
 		case <-l.refused.due:
 		case <-ctx.Done():
 			return l.lastRefusals(ctx)
 		}
+
 		window.Reset(refusalWindow)
 		select {
 		case <-window.C:
 		case <-ctx.Done():
 			return l.lastRefusals(ctx)
 		}
+
 		if err := l.flushRefusals(ctx); err != nil && ctx.Err() == nil {
 			l.opt.Log.Warn("refusals could not be written to the ledger yet", "err", err)
 		}
@@ -116,6 +121,7 @@ func (l *Ledger) flushRefusals(ctx context.Context) error {
 	counts := s.counts
 	s.counts = map[string]*refusalCount{}
 	s.mu.Unlock()
+
 	var errs []error
 	for _, kind := range slices.Sorted(maps.Keys(counts)) {
 		c := counts[kind]
@@ -125,6 +131,7 @@ func (l *Ledger) flushRefusals(ctx context.Context) error {
 		f.Uint64(TagSince, uint64(c.since.Unix()))
 		f.Text(TagReason, c.detail)
 		f.Text(TagNode, l.opt.Node)
+
 		e := Event(OpRefusals, f)
 		e.Private = []Private{{TagAddress, strings.Join(c.clients, "\n")}}
 		if _, err := l.Append(ctx, e); err != nil {
@@ -132,6 +139,7 @@ func (l *Ledger) flushRefusals(ctx context.Context) error {
 			s.restore(kind, c)
 		}
 	}
+
 	return errors.Join(errs...)
 }
 

@@ -43,6 +43,7 @@ func (l *Ledger) Rehearse(ctx context.Context, fn func(*Replay) error) error {
 	if errors.Is(err, errRehearsed) {
 		return nil
 	}
+
 	return err
 }
 
@@ -57,12 +58,14 @@ func (r *Replay) Append(leaf Leaf, admit func(index uint64, leaf Leaf) error, p 
 	if err != nil {
 		return Opened{}, err
 	}
+
 	if node, ok := leaf.Get(TagNode); ok && leaf.Kind == KindIntent {
 		it.leaf.Node = string(node)
 	}
 	if admit != nil {
 		it.admit = func() error { return admit(it.leaf.Index, leaf) }
 	}
+
 	if err := r.ledger.apply(r.tx, r.batch, it); err != nil {
 		return Opened{}, err
 	}
@@ -72,5 +75,6 @@ func (r *Replay) Append(leaf Leaf, admit func(index uint64, leaf Leaf) error, p 
 	if err := r.tx.SetHead(r.Head()); err != nil { // this stores the entry, which the next one may close
 		return Opened{}, errors.Join(ErrUnavailable, err)
 	}
+
 	return Opened{Index: it.leaf.Index, Hash: LeafHash(it.leaf.Bytes), Leaf: leaf}, nil
 }

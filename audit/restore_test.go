@@ -35,6 +35,7 @@ type predecessor struct {
 
 func newPredecessor(t *testing.T) *predecessor {
 	t.Helper()
+
 	key := must(ecdsa.GenerateKey(elliptic.P256(), rand.Reader))
 	p := &predecessor{
 		bench: &bench{
@@ -46,8 +47,10 @@ func newPredecessor(t *testing.T) *predecessor {
 		p.officers = append(p.officers, k)
 		p.roster.Officers = append(p.roster.Officers, must(k.Officer()))
 	}
+
 	must(0, p.open())
 	t.Cleanup(func() { p.stop() })
+
 	g := p.genesis()
 	g.Domain, g.Roster = "old.example", p.roster.Digest()
 	must(0, p.ledger.Genesis(t.Context(), g))
@@ -87,16 +90,20 @@ func newSuccessor(t *testing.T, from *predecessor) *successor {
 // make writes the ledger.
 func (s *successor) make() {
 	s.Helper()
+
 	ctx := context.Background()
 	if path, ok := strings.CutPrefix(s.url, "sqlite:"); ok {
 		s.dir = filepath.Dir(path)
 	}
+
 	must(0, s.open())
 	s.Cleanup(func() { s.stop() })
+
 	g := s.genesis()
 	g.Previous, g.Roster = s.last, s.roster.Digest()
 	must(0, s.ledger.Genesis(ctx, g))
 	must(0, s.ledger.Write(ctx, admin.PutRoster{History: s.history}))
+
 	for _, step := range strings.Fields(s.order) {
 		switch step {
 		case "warrant":
@@ -126,6 +133,7 @@ func (s *successor) make() {
 			})
 		}
 	}
+
 	s.checkpoint()
 }
 
@@ -176,12 +184,14 @@ func (s *successor) issuer() {
 		BasicConstraintsValid: true,
 		KeyUsage:              x509.KeyUsageCertSign | x509.KeyUsageCRLSign, SubjectKeyId: []byte{1},
 	}
+
 	root := must(x509.ParseCertificate(must(x509.CreateCertificate(rand.Reader, tmpl, tmpl, key.Public(), key))))
 	list := &x509.RevocationList{Number: big.NewInt(4), ThisUpdate: now, NextUpdate: notAfter}
 	for _, serial := range []int64{7001, 7002} {
 		list.RevokedCertificateEntries = append(list.RevokedCertificateEntries,
 			x509.RevocationListEntry{SerialNumber: big.NewInt(serial), RevocationTime: now})
 	}
+
 	crl := must(x509.CreateRevocationList(rand.Reader, list, root, key))
 	s.spki = sha256.Sum256(root.RawSubjectPublicKeyInfo)
 	must(adopt.RestoreIssuers(context.Background(), s.ledger,
@@ -203,6 +213,7 @@ func (p *predecessor) change(in audit.LedgerID) admin.RosterChange {
 			Leaf: uint64(i + 1),
 		})
 	}
+
 	return c
 }
 
@@ -227,6 +238,7 @@ func TestVerifyRestored(t *testing.T) {
 	s := newSuccessor(t, newPredecessor(t))
 	s.order += " asked"
 	s.make()
+
 	// An orphan whose certificate someone had and revoked is closed nevertheless.
 	serial := big.NewInt(8003)
 	o := must(s.ledger.Begin(t.Context(), audit.Intent{
@@ -240,6 +252,7 @@ func TestVerifyRestored(t *testing.T) {
 		t.Fatalf("the orphan cannot be closed: %v", err)
 	}
 	s.checkpoint()
+
 	rep, err := s.verify()
 	id := s.from.ledger.ID()
 	if err != nil || rep.Revocations != 4 || rep.Succeeds != hex.EncodeToString(id[:]) {
@@ -251,6 +264,7 @@ func TestVerifyRestored(t *testing.T) {
 // a restore too early.
 func TestAttackRestored(t *testing.T) {
 	tier.Slow(t)
+
 	onlySQLite(t)
 	from, other := newPredecessor(t), newPredecessor(t)
 	for what, c := range map[string]struct {

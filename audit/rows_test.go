@@ -54,6 +54,7 @@ func newHouse(b *bench) *house {
 		h.root = must(x509.ParseCertificate(der))
 		return []audit.Projection{ca.PutIssuer{Name: "root", SPKI: h.spki, KeyName: "root", Parent: "root", DER: der}}
 	})
+
 	h.crl()
 	h.backups()
 	h.certificate("one.example", nil)
@@ -93,9 +94,11 @@ func (h *house) policies() {
 func (h *house) birth(name string, p audit.Purpose, spki []byte) {
 	var f audit.Fields
 	f.Hash(audit.TagKey, sha256.Sum256(spki))
+
 	f.Text(audit.TagKeyName, name)
 	f.Uint8(audit.TagPurpose, uint8(p))
 	f.Hash(audit.TagGrant, genesisGrant())
+
 	must(h.ledger.Append(context.Background(), audit.Event(audit.OpKeyGenerate, f),
 		record.PutKey{
 			KeyRecord: hsmstore.KeyRecord{
@@ -103,10 +106,12 @@ func (h *house) birth(name string, p audit.Purpose, spki []byte) {
 				State: hsmstore.KeyUsable,
 			},
 		}))
+
 	var m audit.Fields
 	m.Text(audit.TagMember, "m1")
 	m.Text(audit.TagSerialNumber, "abc")
 	m.Hash(audit.TagGrant, genesisGrant())
+
 	must(h.ledger.Append(context.Background(), audit.Event(audit.OpMemberAdd, m),
 		record.PutMember{MemberRecord: hsmstore.MemberRecord{Name: "m1", Serial: "abc", Standing: hsmstore.StandingActive}}))
 }
@@ -119,12 +124,14 @@ func (h *house) backups() {
 		set(&f)
 		must(h.ledger.Append(context.Background(), audit.Event(op, f), p))
 	}
+
 	event(audit.OpBackup, record.PutRecipient{RecipientRecord: hsmstore.RecipientRecord{Name: "far", Serial: "5e71"}},
 		func(f *audit.Fields) {
 			f.Text(audit.TagRecipient, "far")
 			f.Text(audit.TagSerialNumber, "5e71")
 			f.Text(audit.TagState, "designated")
 		})
+
 	event(audit.OpBackup, record.PutBackup{
 		BackupRecord: record.BackupRecord{Key: hsmstore.KeyID{1}, Recipient: "far", Blob: []byte("wrapped")},
 	}, func(f *audit.Fields) {
@@ -133,10 +140,12 @@ func (h *house) backups() {
 		f.Text(audit.TagSerialNumber, "5e71")
 		f.Hash(audit.TagSubject, sha256.Sum256([]byte("wrapped")))
 	})
+
 	event(audit.OpMemberState, record.SetStanding{Member: "m1", To: hsmstore.StandingFenced}, func(f *audit.Fields) {
 		f.Text(audit.TagMember, "m1")
 		f.Text(audit.TagState, "fenced")
 	})
+
 	event(audit.OpKeyState, record.SetKeyState{
 		ID: hsmstore.KeyID{1}, From: []hsmstore.KeyState{hsmstore.KeyUsable}, To: hsmstore.KeyDisabled,
 	}, func(f *audit.Fields) {
@@ -181,14 +190,17 @@ func (h *house) certificate(name string, more func(der []byte) []audit.Projectio
 		NotAfter: notAfter,
 		DNSNames: []string{name}, BasicConstraintsValid: true, KeyUsage: x509.KeyUsageCRLSign, SubjectKeyId: []byte{1},
 	}
+
 	parent := h.root
 	if parent == nil {
 		tmpl.IsCA, parent = true, tmpl
 		in.Grant = h.rootGrant
 	}
+
 	der := must(x509.CreateCertificate(rand.Reader, tmpl, parent, h.key.Public(), h.key))
 	c := must(x509.ParseCertificate(der))
 	in.TBSHash, in.TBSLength = sha256.Sum256(c.RawTBSCertificate), uint64(len(c.RawTBSCertificate))
+
 	ctx := context.Background()
 	o := must(h.ledger.Begin(ctx, in, ca.ReserveSerial{Issuer: h.spki, Serial: in.Serial, NotAfter: notAfter}))
 	p := []audit.Projection{
@@ -228,11 +240,13 @@ func (h *house) crl() {
 	this := time.Unix(time.Now().Unix()+h.crls, 0)
 	covers, revoked, err := h.db.CA().Revocations(ctx, h.spki, 0, time.Unix(0, 0))
 	must(0, err)
+
 	tmpl := &x509.RevocationList{Number: big.NewInt(h.crls), ThisUpdate: this, NextUpdate: this.Add(time.Hour)}
 	for _, r := range revoked {
 		tmpl.RevokedCertificateEntries = append(tmpl.RevokedCertificateEntries,
 			x509.RevocationListEntry{SerialNumber: new(big.Int).SetBytes(r.Serial), RevocationTime: r.At, ReasonCode: int(r.Reason)})
 	}
+
 	der := must(x509.CreateRevocationList(rand.Reader, tmpl, h.root, crypto.Signer(h.key)))
 	scope := audit.CRLScope{Number: uint64(h.crls), ThisUpdate: this, Covers: covers}
 	o := must(h.ledger.Begin(ctx, audit.Intent{Op: audit.OpCRL, Key: h.spki, Purpose: audit.PurposeIssuer, Issuer: h.spki, CRL: &scope},
@@ -310,28 +324,35 @@ func TestTamperRows(t *testing.T) {
 	} {
 		t.Run(what, func(t *testing.T) {
 			t.Parallel()
+
 			b := newLedger(t)
 			newHouse(b)
 			b.checkpoint()
+
 			must(b.ledger.Begin(context.Background(), intent(1)))
 			if rep, err := b.verify(); err != nil || rep.Certificates != 4 || rep.Revocations != 3 || rep.Open != 1 || rep.Anchored != 1 {
 				t.Fatalf("before: %+v, %v", rep, err)
 			}
+
 			s := b.sweeping(verify.SweepOptions{Every: 20 * time.Millisecond})
 			b.await("the sweeper has read all twice", func() bool { return !s.State().Whole.IsZero() })
 			if alarms := s.State().Alarms; len(alarms) > 0 {
 				t.Fatalf("alarms before: %v", alarms)
 			}
+
 			raw := must(sql.Open("sqlite3", b.path("x.db")+"?_busy_timeout=300000"))
 			defer raw.Close()
+
 			if _, err := raw.Exec(change); err != nil {
 				t.Fatal(err)
 			}
+
 			_, err := b.verify()
 			var v *audit.Violation
 			if !errors.As(err, &v) {
 				t.Errorf("verify: %v; want a violation", err)
 			}
+
 			b.await("the sweeper finds it, too", func() bool { return len(s.State().Alarms) > 0 })
 			t.Log(err, s.State().Alarms)
 		})
@@ -347,6 +368,7 @@ func TestCRLThatHidesARevocation(t *testing.T) {
 	h.revoke(104, ca.Superseded)
 	hidden := must(sql.Open("sqlite3", b.path("x.db")))
 	defer hidden.Close()
+
 	must(hidden.Exec("CREATE TABLE pocket AS SELECT * FROM revocation WHERE serial = x'68'; DELETE FROM revocation WHERE serial = x'68'"))
 	h.crl()
 	must(hidden.Exec("INSERT INTO revocation SELECT * FROM pocket; DROP TABLE pocket"))
@@ -362,6 +384,7 @@ func TestVerifyRetired(t *testing.T) {
 	newHouse(b)
 	var f audit.Fields
 	f.Hash(audit.TagGrant, genesisGrant())
+
 	f.Text(audit.TagMember, "m1")
 	f.Text(audit.TagState, "retired")
 	must(b.ledger.Append(context.Background(), audit.Event(audit.OpMemberState, f),
@@ -370,6 +393,7 @@ func TestVerifyRetired(t *testing.T) {
 	if _, err := b.verify(); err != nil {
 		t.Fatal(err)
 	}
+
 	must(b.ledger.Begin(context.Background(), intent(1)))
 	b.checkpoint()
 	var v *audit.Violation
@@ -390,6 +414,7 @@ func TestVerifyUngrantedCA(t *testing.T) {
 		return []audit.Projection{ca.PutIssuer{Name: "root", SPKI: h.spki, KeyName: "root", Parent: "root", DER: der}}
 	})
 	b.checkpoint()
+
 	var v *audit.Violation
 	if _, err := b.verify(); !errors.As(err, &v) || !strings.Contains(err.Error(), "CA without a grant") {
 		t.Errorf("verify: %v; want a violation", err)

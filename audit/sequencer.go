@@ -34,6 +34,7 @@ func (l *Ledger) Run(ctx context.Context) error {
 	defer func() {
 		l.ended.Store(true)
 		close(l.stop)
+
 		for { // answer any items that slipped in
 			select {
 			case it := <-l.queue:
@@ -43,6 +44,7 @@ func (l *Ledger) Run(ctx context.Context) error {
 			}
 		}
 	}()
+
 	var pace pacing
 	var others <-chan time.Time
 	if l.opt.Shared {
@@ -50,6 +52,7 @@ func (l *Ledger) Run(ctx context.Context) error {
 		defer t.Stop()
 		others = t.C
 	}
+
 	for {
 		select {
 		case it := <-l.queue:
@@ -59,10 +62,12 @@ func (l *Ledger) Run(ctx context.Context) error {
 				return err
 			}
 			pace = paceAfter(len(batch)+len(l.queue), time.Since(began))
+
 		case <-others:
 			if err := l.pollHead(); err != nil {
 				return err
 			}
+
 		case <-ctx.Done():
 			l.ended.Store(true) // from here on nobody queues anything new
 			for {
@@ -110,6 +115,7 @@ func (l *Ledger) commit(batch []*item) error {
 		}
 		return nil
 	}
+
 	next, err := l.write(batch)
 	switch {
 	case err == nil:
@@ -127,6 +133,7 @@ func (l *Ledger) commit(batch []*item) error {
 		l.opt.Log.Error("ledger cannot be written", "err", err)
 		err = fmt.Errorf("%w: %v", ErrUnavailable, err)
 	}
+
 	for _, it := range batch {
 		if err != nil {
 			it.err = err
@@ -134,9 +141,11 @@ func (l *Ledger) commit(batch []*item) error {
 		it.committed()
 		close(it.finished)
 	}
+
 	if l.isHalted() { // while the batch was written: the sequencer stays and refuses
 		return nil
 	}
+
 	return l.Broken()
 }
 
@@ -149,6 +158,7 @@ func (l *Ledger) write(batch []*item) (next *Edge, err error) {
 	if err := l.Broken(); err != nil {
 		return nil, err
 	}
+
 	fill := func(tx Tx, w *written) error {
 		for _, it := range batch {
 			if err := l.apply(tx, w, it); err != nil {
@@ -157,10 +167,12 @@ func (l *Ledger) write(batch []*item) (next *Edge, err error) {
 		}
 		return nil
 	}
+
 	next, err = l.transact(false, fill)
 	if errors.Is(err, ErrTogether) {
 		next, err = l.transact(true, fill)
 	}
+
 	return next, err
 }
 
@@ -197,6 +209,7 @@ func (l *Ledger) transact(apart bool, fill func(Tx, *written) error) (*Edge, err
 		if apart {
 			tx.Apart()
 		}
+
 		if w, err = l.beginBatch(tx); err != nil {
 			return err
 		}
@@ -206,6 +219,7 @@ func (l *Ledger) transact(apart bool, fill func(Tx, *written) error) (*Edge, err
 		if len(w.recs) == 0 {
 			return nil
 		}
+
 		if err := tx.PutTiles(w.tiles); err != nil {
 			return err
 		}
@@ -215,6 +229,7 @@ func (l *Ledger) transact(apart bool, fill func(Tx, *written) error) (*Edge, err
 		if l.opt.Journal == nil {
 			return nil
 		}
+
 		// A journal on a full disk undoes the batch. Only its fsync runs concurrently with COMMIT.
 		if decided, err = l.writeDecisions(w); err != nil {
 			return err
@@ -222,11 +237,13 @@ func (l *Ledger) transact(apart bool, fill func(Tx, *written) error) (*Edge, err
 		if err := l.opt.Journal.write(w.from, w.recs); err != nil {
 			return err
 		}
+
 		synced = make(chan error, 1)
 		go func() { synced <- errors.Join(l.opt.Journal.sync(), l.opt.Decisions.flush()) }()
 		Failpoint("before-commit")
 		return nil
 	})
+
 	Failpoint("after-commit")
 	var serr error
 	if synced != nil {
@@ -235,17 +252,20 @@ func (l *Ledger) transact(apart bool, fill func(Tx, *written) error) (*Edge, err
 	if errors.Is(err, ErrUncertain) && !errors.Is(err, ErrDisk) {
 		err = l.resolveCommit(w, err)
 	}
+
 	if serr != nil {
 		// Committed or not: a rollback of the database could no longer be noticed, so
 		// nothing of the batch may be acted upon.
 		return nil, errors.Join(serr, err)
 	}
+
 	if decided {
 		err = l.settleDecisions(w, err)
 	}
 	if err != nil {
 		return nil, err
 	}
+
 	return w.next, nil
 }
 
@@ -255,11 +275,13 @@ func (l *Ledger) writeDecisions(w *written) (wrote bool, err error) {
 	if d == nil || len(w.lasting) == 0 {
 		return false, nil
 	}
+
 	if l.opt.Shared {
 		if err := d.follow(context.Background(), w.from); err != nil {
 			return false, err
 		}
 	}
+
 	err = d.write(w.lasting...)
 	return err == nil, err
 }
@@ -278,9 +300,11 @@ func (l *Ledger) settleDecisions(w *written, outcome error) error {
 			l.opt.Log.Warn("a committed batch could not be confirmed in the intent journal", "err", err)
 		}
 		return nil
+
 	case errors.Is(outcome, ErrDisk), errors.Is(outcome, ErrTampered): // it may have been committed
 		return outcome
 	}
+
 	return errors.Join(outcome, l.opt.Decisions.void(w.from))
 }
 
@@ -293,9 +317,11 @@ func (l *Ledger) apply(tx Tx, w *written, it *item) error {
 	if it.precondition != nil {
 		it.err = it.precondition()
 	}
+
 	if it.err != nil {
 		return nil
 	}
+
 	it.err = tx.Item(func() error { return it.apply(tx) })
 	if errors.Is(it.err, ErrUnavailable) || errors.Is(it.err, ErrTampered) || errors.Is(it.err, ErrTogether) {
 		return it.err
@@ -303,6 +329,7 @@ func (l *Ledger) apply(tx Tx, w *written, it *item) error {
 	if it.err != nil || it.leaf == nil {
 		return nil
 	}
+
 	rec := record(it.leaf.Index, it.leaf.Bytes, it.content)
 	w.tiles = append(w.tiles, w.next.Add(rec.hash)...)
 	w.recs = append(w.recs, rec)
@@ -312,6 +339,7 @@ func (l *Ledger) apply(tx Tx, w *written, it *item) error {
 	if it.lasting != nil {
 		w.lasting = append(w.lasting, Lasting{Index: it.leaf.Index, Leaf: it.leaf.Bytes, Rows: it.lasting})
 	}
+
 	l.newest = l.newest.followedBy(it.leaf.Index, it.content.Time, &l.opt)
 	return nil
 }
@@ -326,6 +354,7 @@ func (l *Ledger) resolveCommit(w *written, cause error) error {
 	if w == nil || w.first == nil {
 		return fmt.Errorf("%w: %w", ErrUnavailable, cause)
 	}
+
 	for began := time.Now(); ; time.Sleep(50 * time.Millisecond) {
 		head, err := l.st.Head(context.Background())
 		switch {
@@ -345,6 +374,7 @@ func (l *Ledger) resolveCommit(w *written, cause error) error {
 		case err == nil:
 			return fmt.Errorf("%w: head has size %d, this process knows %d", ErrTampered, head.Size, l.edge.Size())
 		}
+
 		if time.Since(began) > decideFor {
 			return fmt.Errorf("%w: %w; reading the head: %v", ErrDisk, cause, err)
 		}
@@ -403,22 +433,27 @@ func (it *item) apply(tx Tx) (err error) {
 			err = fmt.Errorf("storing %T panicked: %v", p, r)
 		}
 	}()
+
 	if it.leaf != nil && (it.leaf.Kind == KindGenesis) != (it.leaf.Index == 0) {
 		return fmt.Errorf("%w: leaf 0, and only leaf 0, must be a genesis leaf", ErrExists)
 	}
+
 	for _, p = range it.proj {
 		if err := tx.Apply(p, it.leaf); err != nil {
 			return err
 		}
 	}
+
 	if it.leaf == nil {
 		return nil
 	}
+
 	if it.admit != nil {
 		if err := it.admit(); err != nil {
 			return err
 		}
 	}
+
 	return tx.Append(*it.leaf)
 }
 
@@ -435,12 +470,14 @@ func (l *Ledger) submit(ctx context.Context, it *item) error {
 	if l.ended.Load() {
 		return fmt.Errorf("%w: the server is stopping", ErrUnavailable)
 	}
+
 	it.finished = make(chan struct{})
 	select {
 	case l.queue <- it:
 	default:
 		return ErrBusy
 	}
+
 	for gone := ctx.Done(); ; gone = nil {
 		select {
 		case <-it.finished:

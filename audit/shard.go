@@ -15,10 +15,12 @@ func shardOfURL(url string) (shard uint64, ok bool) {
 	if !found || !crl {
 		return 0, false
 	}
+
 	_, number, sharded := strings.Cut(path, "/")
 	if !sharded {
 		return 0, true
 	}
+
 	n, err := strconv.ParseUint(number, 10, 63)
 	return n, err == nil && strconv.FormatUint(n, 10) == number
 }
@@ -43,6 +45,7 @@ func ShardOfCRL(l *x509.RevocationList) (shard uint64, named bool) {
 		if !e.Id.Equal(oidDistribution) {
 			continue
 		}
+
 		var point struct {
 			Name struct {
 				Full []asn1.RawValue `asn1:"optional,tag:0"`
@@ -51,11 +54,13 @@ func ShardOfCRL(l *x509.RevocationList) (shard uint64, named bool) {
 		if rest, err := asn1.Unmarshal(e.Value, &point); err != nil || len(rest) > 0 {
 			return 0, false
 		}
+
 		for _, n := range point.Name.Full {
 			if shard, ok := shardOfURL(string(n.Bytes)); ok && n.Tag == 6 {
 				return shard, true
 			}
 		}
 	}
+
 	return 0, false
 }

@@ -23,12 +23,14 @@ func TestReadCounts(t *testing.T) {
 		got[0].Key[31] != 0xaa || got[1].Line != 3 {
 		t.Errorf("%+v, %v", got, err)
 	}
+
 	for _, to := range []string{"2026-07-01 10:00:00Z", "2026-07-01T12:00:00+0200", "2026-07-01 12:00:00+02"} {
 		same, err := verify.ReadCounts(strings.NewReader(countsHeader + "T1," + someKey + ",7,," + to))
 		if err != nil || same[0].To.UTC().Hour() != 10 {
 			t.Errorf("%s: %+v, %v", to, same, err)
 		}
 	}
+
 	// by a spreadsheet
 	saved := "Uses in July;;;;;\r\nToken serial;Key SPKI SHA256;Count;From;To;Remarks\r\nT1;" + someKey +
 		";7;;2026-07-01T12:00:00Z;\r\n;;;;;\r\n"
@@ -36,6 +38,7 @@ func TestReadCounts(t *testing.T) {
 		got[0].Line != 3 {
 		t.Errorf("%+v, %v", got, err)
 	}
+
 	for name, c := range map[string]struct{ text, says string }{
 		"empty":          {"", "the header"},
 		"header alone":   {countsHeader, "no counts below"},
@@ -95,6 +98,7 @@ func TestSurplusBounds(t *testing.T) {
 	if _, err := b.ledger.Append(ctx, audit.Event(audit.OpMemberAdd, member)); err != nil {
 		t.Fatal(err)
 	}
+
 	begin := func() audit.Opened {
 		in := intent(0)
 		in.MaxAttempts = 3
@@ -104,6 +108,7 @@ func TestSurplusBounds(t *testing.T) {
 		}
 		return o
 	}
+
 	batch := func(n uint64) audit.Opened {
 		in := intent(0)
 		in.Op, in.Purpose, in.MaxAttempts, in.Batch = audit.OpOCSP, audit.PurposeOCSP, 3, n
@@ -113,6 +118,7 @@ func TestSurplusBounds(t *testing.T) {
 		}
 		return o
 	}
+
 	tries := func(n uint32) []audit.Attempt { return []audit.Attempt{{Member: "alpha", Count: n}} }
 	least, most := 0, 0
 	var crashed uint64
@@ -148,6 +154,7 @@ func TestSurplusBounds(t *testing.T) {
 		if err := step.do(); err != nil {
 			t.Fatal(err)
 		}
+
 		least, most = least+step.least, most+step.most
 		tally, err := verify.ReadTally(ctx, b.db, b.ledger.Head().Size)
 		if err != nil {
@@ -158,10 +165,12 @@ func TestSurplusBounds(t *testing.T) {
 		}
 		t.Run(step.name, func(t *testing.T) { checkBounds(t, tally, least, most) })
 	}
+
 	tally, err := verify.ReadTally(ctx, b.db, b.ledger.Head().Size)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	t.Run("the journal tells the attempts before a crash", func(t *testing.T) {
 		c := verify.SignatureCount{Token: "T1", Key: intent(0).Key, To: time.Now()}
 		if got := tally.Compare(c, witness{journals: 1, underIntent: map[uint64]uint64{crashed: 1}}, time.Hour); int(got.Most) != most-2 {
@@ -171,6 +180,7 @@ func TestSurplusBounds(t *testing.T) {
 			t.Error("which intent the crash left open")
 		}
 	})
+
 	t.Run("too few signatures are a note, not an alarm", func(t *testing.T) {
 		later := verify.SignatureCount{Token: "T1", Key: intent(0).Key, To: time.Now().Add(2 * time.Second)}
 		if got := tally.Compare(later, witness{}, 0); got.Surplus || !strings.Contains(got.Note, fmt.Sprintf("at least %d", least)) {
@@ -189,6 +199,7 @@ func checkBounds(t *testing.T, tally *verify.Tally, least, most int) {
 			t.Errorf("%d signatures: surplus %v, at most %d; want at most %d", n, got.Surplus, got.Most, most)
 		}
 	}
+
 	if got := tally.Compare(verify.SignatureCount{Token: "T2", Key: intent(0).Key, Count: 100, To: time.Now()}, witness{},
 		0); !got.Surplus {
 		t.Errorf("a token that the ledger does not know has signed: %s", got)
@@ -205,19 +216,23 @@ func TestSurplusOfOlderKeys(t *testing.T) {
 	b := newLedger(t)
 	var f audit.Fields
 	f.Hash(audit.TagKey, intent(0).Key)
+
 	f.Text(audit.TagKeyName, "old")
 	f.Uint8(audit.TagPurpose, uint8(audit.PurposeIssuer))
 	if _, err := b.ledger.Append(context.Background(), audit.Event(audit.OpKeyAdopt, f)); err != nil {
 		t.Fatal(err)
 	}
+
 	tally, err := verify.ReadTally(context.Background(), b.db, b.ledger.Head().Size)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	c := verify.SignatureCount{Token: "T1", Key: intent(0).Key, Count: 1000, To: time.Now()}
 	if got := tally.Compare(c, witness{}, 0); got.Surplus || !strings.Contains(got.Note, "adopted") {
 		t.Errorf("since it came there: %s", got)
 	}
+
 	c.From = c.To.Add(-time.Minute)
 	if got := tally.Compare(c, witness{}, 0); !got.Surplus || got.Name != "old" {
 		t.Errorf("of the last minute: %s", got)
@@ -233,6 +248,7 @@ func TestCountsBetween(t *testing.T) {
 		}
 		return c
 	}
+
 	for name, c := range map[string]struct {
 		earlier, later verify.SignatureCount
 		count          uint64

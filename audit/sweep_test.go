@@ -30,6 +30,7 @@ func (b *bench) sweeping(opt verify.SweepOptions) *verify.Sweeper {
 			b.Error(err)
 		}
 	})
+
 	return s
 }
 
@@ -44,11 +45,13 @@ func TestSweeperFollows(t *testing.T) {
 	b := newLedger(t)
 	b.fill(300)
 	b.checkpoint()
+
 	s := b.sweeping(verify.SweepOptions{Every: 20 * time.Millisecond, Chunk: 100})
 	size := func() uint64 { return b.ledger.Head().Size }
 	b.await("all is read", func() bool { return s.State().Swept == size() })
 	b.fill(200) // a writer beside it
 	b.checkpoint()
+
 	b.await("what is new is read", func() bool { return s.State().Swept == size() })
 	b.await("all is read again", func() bool { return !s.State().Whole.IsZero() })
 	if st := s.State(); len(st.Alarms) != 0 || b.ledger.Broken() != nil {
@@ -80,14 +83,17 @@ func TestSweeperFinds(t *testing.T) {
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			t.Parallel()
+
 			b := newLedger(t)
 			b.fill(450)
 			b.checkpoint()
+
 			if strings.HasPrefix(c.name, "open intent") {
 				if _, err := b.ledger.Begin(context.Background(), intent(1)); err != nil {
 					t.Fatal(err)
 				}
 			}
+
 			s := b.sweeping(verify.SweepOptions{Every: 20 * time.Millisecond})
 			b.await("all is read twice", func() bool { return !s.State().Whole.IsZero() })
 			raw, err := sql.Open("sqlite3", b.path("x.db")+"?_busy_timeout=300000")
@@ -95,13 +101,16 @@ func TestSweeperFinds(t *testing.T) {
 				t.Fatal(err)
 			}
 			defer raw.Close()
+
 			if _, err := raw.Exec(c.sql); err != nil {
 				t.Fatal(err)
 			}
+
 			b.await("an alarm", func() bool { return len(s.State().Alarms) > 0 })
 			if a := s.State().Alarms[0]; !strings.Contains(c.promise, a.Promise) || c.index > 0 && a.Index != c.index || !a.Closed {
 				t.Errorf("alarm %+v, want %s at entry %d", a, c.promise, c.index)
 			}
+
 			b.await("the ledger is closed", func() bool { return b.ledger.Broken() != nil })
 			if _, err := b.ledger.Begin(context.Background(), intent(2)); !errors.Is(err, audit.ErrUnavailable) ||
 				!errors.Is(err, audit.ErrTampered) {
@@ -117,30 +126,36 @@ func TestSweeperNamesWhatAnotherNoticed(t *testing.T) {
 	for _, when := range []string{"before the first reading", "after it"} {
 		t.Run(when, func(t *testing.T) {
 			t.Parallel()
+
 			b := newLedger(t)
 			b.fill(50)
 			b.checkpoint()
+
 			options := verify.SweepOptions{Every: 20 * time.Millisecond}
 			var s *verify.Sweeper
 			if when == "after it" {
 				s = b.sweeping(options)
 				b.await("all is read twice", func() bool { return !s.State().Whole.IsZero() })
 			}
+
 			b.ledger.Halt(fmt.Errorf("%w: the tree differs", audit.ErrTampered))
 			if a := verify.NewSweeper(b.ledger, b.db, options).State().Alarms; len(a) != 1 || a[0].Promise != "P9" || !a[0].Closed {
 				t.Errorf("alarms before the entry is known: %+v", a)
 			}
+
 			raw, err := sql.Open("sqlite3", b.path("x.db")+"?_busy_timeout=300000")
 			if err != nil {
 				t.Fatal(err)
 			}
 			defer raw.Close()
+
 			if _, err := raw.Exec("DROP TRIGGER ledger_leaf_keep_d; DELETE FROM ledger_leaf WHERE idx = 33"); err != nil {
 				t.Fatal(err)
 			}
 			if s == nil {
 				s = b.sweeping(options)
 			}
+
 			b.await("the one alarm names the entry", func() bool {
 				a := s.State().Alarms
 				return len(a) == 1 && a[0].Promise == "P9" && a[0].Index == 33 && a[0].Closed
@@ -153,12 +168,14 @@ func TestSweeperNamesWhatAnotherNoticed(t *testing.T) {
 // is closed; an entry that stays without a checkpoint is one, too. Neither closes the ledger.
 func TestSweeperWaits(t *testing.T) {
 	t.Parallel()
+
 	b := newLedger(t)
 	b.fill(1)
 	o, err := b.ledger.Begin(context.Background(), intent(1))
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	b.ahead.Store(int64(10 * time.Minute)) // the clock, which is the ledger's
 	s := b.sweeping(verify.SweepOptions{Every: 20 * time.Millisecond})
 	count := func(promise string) (n int) {
@@ -169,19 +186,23 @@ func TestSweeperWaits(t *testing.T) {
 		}
 		return n
 	}
+
 	for range 3 { // the first reading, and two checks, of which one has ended
 		at := s.State().At
 		b.await("the sweeper reaches the head", func() bool { return s.State().At.After(at) })
 	}
+
 	if a := s.State().Alarms; len(a) != 0 {
 		t.Errorf("alarms before the intent and the checkpoint were given time: %v", a)
 	}
+
 	b.ahead.Store(int64(20 * time.Minute))
 	b.await("no checkpoint", func() bool { return count("P9") == 1 })
 	b.await("the open intent", func() bool { return count("P1") == 1 })
 	if a := s.State().Alarms; b.ledger.Broken() != nil {
 		t.Errorf("the ledger is closed because of %v", a)
 	}
+
 	if _, err := b.ledger.Orphan(context.Background(), o, "test", nil); err != nil {
 		t.Fatal(err)
 	}
@@ -197,6 +218,7 @@ func BenchmarkSweep(b *testing.B) {
 		h.certificate(fmt.Sprintf("n%d.example", i), nil)
 	}
 	l.checkpoint()
+
 	b.ResetTimer()
 	before := cpuTime(b)
 	for range b.N {
@@ -204,6 +226,7 @@ func BenchmarkSweep(b *testing.B) {
 			b.Fatal(err)
 		}
 	}
+
 	n := float64(b.N) * float64(l.ledger.Head().Size)
 	b.ReportMetric(n/b.Elapsed().Seconds(), "entries/s")
 	cpu := (cpuTime(b) - before).Seconds() / n // of one entry
@@ -227,9 +250,11 @@ func TestSweeperKeepsWitnesses(t *testing.T) {
 	} {
 		t.Run(file, func(t *testing.T) {
 			t.Parallel()
+
 			b := newLedger(t)
 			b.fill(20)
 			b.checkpoint()
+
 			var looks atomic.Int64
 			s := b.sweeping(verify.SweepOptions{Every: 20 * time.Millisecond, Counts: func(map[uint64]bool) (verify.CountsReading, error) {
 				looks.Add(1)
@@ -238,6 +263,7 @@ func TestSweeperKeepsWitnesses(t *testing.T) {
 			b.await("three looks", func() bool { return looks.Load() > 3 })
 			b.fill(20)
 			b.checkpoint()
+
 			b.await("three looks more", func() bool { return looks.Load() > 6 })
 			if a := s.State().Alarms; len(a) > 0 {
 				t.Fatalf("alarms before: %v", a)
@@ -245,6 +271,7 @@ func TestSweeperKeepsWitnesses(t *testing.T) {
 			if err := cut(b.path(file)); err != nil {
 				t.Fatal(err)
 			}
+
 			found := func() bool {
 				a := s.State().Alarms
 				return len(a) == 1 && a[0].Promise == "P9" && strings.Contains(a[0].What, file)
@@ -252,6 +279,7 @@ func TestSweeperKeepsWitnesses(t *testing.T) {
 			b.await("an alarm", found)
 			b.fill(20)
 			b.checkpoint()
+
 			was := looks.Load()
 			b.await("three looks after", func() bool { return looks.Load() > was+3 })
 			if !found() || b.ledger.Broken() != nil {
@@ -265,9 +293,11 @@ func TestSweeperKeepsWitnesses(t *testing.T) {
 // stays, until the counter begins again.
 func TestSweeperCounts(t *testing.T) {
 	t.Parallel()
+
 	b := newLedger(t)
 	b.fill(10)
 	b.checkpoint()
+
 	now := time.Now()
 	at := func(hours int) time.Time { return now.Add(time.Duration(hours) * time.Hour) }
 	var reading atomic.Pointer[verify.SignatureCount]
@@ -279,6 +309,7 @@ func TestSweeperCounts(t *testing.T) {
 		}
 		return verify.CountsReading{}, errors.New("line 7: no counts")
 	}})
+
 	surplus := func() (out []string) {
 		for _, a := range s.State().Alarms {
 			if a.Promise == "surplus" {
@@ -287,32 +318,38 @@ func TestSweeperCounts(t *testing.T) {
 		}
 		return out
 	}
+
 	read := func(count uint64, from, to int) {
 		reading.Store(&verify.SignatureCount{Token: "T1", Key: intent(0).Key, Count: count, From: at(from), To: at(to)})
 		before := asked.Load()
 		b.await("two looks", func() bool { return asked.Load() > before+2 }) // the first of them has been compared
 	}
+
 	b.await("an unreadable file", func() bool { a := surplus(); return len(a) == 1 && strings.Contains(a[0], "cannot be read") })
 	read(1000, -5, 1) // from here on
 	if a := surplus(); len(a) != 0 {
 		t.Errorf("the first reading: %v", a)
 	}
+
 	b.ahead.Store(int64(2 * time.Hour))
 	b.fill(5)
 	read(1005, -5, 3)
 	if a := surplus(); len(a) != 0 {
 		t.Errorf("as many as are recorded: %v", a)
 	}
+
 	read(1007, -5, 4)
 	if a := surplus(); len(a) != 1 || !strings.Contains(a[0], "2 were made outside it") {
 		t.Errorf("two more: %v", a)
 	}
+
 	reading.Store(nil)
 	b.await("both", func() bool { return len(surplus()) == 2 })
 	read(1007, -5, 5)
 	if a := surplus(); len(a) != 1 {
 		t.Errorf("it is not over: %v", a)
 	}
+
 	read(0, 5, 6) // a counter that begins after it was judged
 	if a := surplus(); len(a) != 0 {
 		t.Errorf("a new counter: %v", a)

@@ -50,10 +50,12 @@ func NewSyslog(where string) (*Syslog, error) {
 	default:
 		return nil, bad
 	}
+
 	host, err := os.Hostname()
 	if err != nil || host == "" {
 		host = "-"
 	}
+
 	return &Syslog{network: network, addr: addr, host: host}, nil
 }
 
@@ -65,10 +67,12 @@ const syslogPRI = 13*8 + 5
 func (s *Syslog) Send(c Checkpoint) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+
 	now := time.Now()
 	if now.Before(s.rest) {
 		return nil
 	}
+
 	text := fmt.Sprintf(
 		"<%d>1 %s %s chancery %d checkpoint [checkpoint@32473 origin=\"%s\" size=\"%d\" root=\"%s\" note=\"%s\"] signed "+
 			"checkpoint of %d entries",
@@ -77,6 +81,7 @@ func (s *Syslog) Send(c Checkpoint) error {
 	if s.network == "tcp" {
 		text = fmt.Sprintf("%d %s", len(text), text)
 	}
+
 	err := s.write(text)
 	if err != nil { // the log system may have restarted: retry on a new connection
 		err = s.write(text)
@@ -85,6 +90,7 @@ func (s *Syslog) Send(c Checkpoint) error {
 		s.rest = time.Now().Add(syslogRest)
 		return fmt.Errorf("syslog %s: %w", s.addr, err)
 	}
+
 	return nil
 }
 
@@ -95,6 +101,7 @@ func (s *Syslog) write(text string) (err error) {
 			return err
 		}
 	}
+
 	if err = s.conn.SetWriteDeadline(time.Now().Add(syslogTime)); err == nil {
 		_, err = s.conn.Write([]byte(text))
 	}
@@ -102,6 +109,7 @@ func (s *Syslog) write(text string) (err error) {
 		_ = s.conn.Close()
 		s.conn = nil
 	}
+
 	return err
 }
 
@@ -114,6 +122,7 @@ func (s *Syslog) connect() (net.Conn, error) {
 			out <- dialled{conn, err}
 		}(s.dial)
 	}
+
 	select {
 	case d := <-s.dial:
 		s.dial = nil

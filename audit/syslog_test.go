@@ -23,14 +23,17 @@ var checkpointRecord = regexp.MustCompile(
 // checkRecord checks one message of the log system against the signed note that the database has.
 func checkRecord(t *testing.T, record, signed string) {
 	t.Helper()
+
 	m := checkpointRecord.FindStringSubmatch(record)
 	if m == nil {
 		t.Fatalf("no RFC 5424 record: %q", record)
 	}
+
 	note, err := base64.StdEncoding.DecodeString(m[4])
 	if err != nil || string(note) != signed {
 		t.Errorf("note %q (%v), signed was %q", note, err, signed)
 	}
+
 	lines := strings.Split(signed, "\n")
 	if m[1] != lines[0] || m[2] != lines[1] || m[3] != lines[2] {
 		t.Errorf("record has %q, the checkpoint %q", m[1:4], lines[:3])

@@ -30,15 +30,18 @@ func (c *Checkpointer) PublishedTile(ctx context.Context, level int, n, w uint64
 	if err := c.published(ctx, level, n, w); err != nil {
 		return nil, err
 	}
+
 	st := c.ledger.st
 	if w == TileWidth {
 		return st.Tile(ctx, level, n)
 	}
+
 	var hs []tlog.Hash
 	if level == 0 {
 		err := st.Leaves(ctx, n*TileWidth, n*TileWidth+w, func(_ uint64, leaf []byte) error { hs = append(hs, LeafHash(leaf)); return nil })
 		return flatten(hs), err
 	}
+
 	for i := range w {
 		below, err := st.Tile(ctx, level-1, n*TileWidth+i)
 		if errors.Is(err, ErrNotFound) || err == nil && len(below) != TileWidth*tlog.HashSize {
@@ -49,6 +52,7 @@ func (c *Checkpointer) PublishedTile(ctx context.Context, level int, n, w uint64
 		}
 		hs = append(hs, rootOf(unflatten(below)))
 	}
+
 	return flatten(hs), nil
 }
 
@@ -71,6 +75,7 @@ func (c *Checkpointer) published(ctx context.Context, level int, n, w uint64) er
 	if err != nil {
 		return err
 	}
+
 	size, err := noteSize(signed)
 	if err != nil {
 		return err
@@ -78,5 +83,6 @@ func (c *Checkpointer) published(ctx context.Context, level int, n, w uint64) er
 	if have := size >> (8 * level); w < 1 || w > TileWidth || n > have/TileWidth || n*TileWidth+w > have {
 		return fmt.Errorf("%w: the newest checkpoint has %d entries, which do not fill that tile", ErrNotFound, size)
 	}
+
 	return nil
 }

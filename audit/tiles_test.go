@@ -39,22 +39,26 @@ func TestPublishedTiles(t *testing.T) {
 	if _, err := c.PublishedTile(t.Context(), 0, 0, 1); !errors.Is(err, audit.ErrNotFound) {
 		t.Errorf("before the first checkpoint: %v", err)
 	}
+
 	b.fill(700)
 	note := b.checkpoint()
 	cp, err := audit.OpenCheckpoint(note, b.ledger.Origin(), [][]byte{b.spki})
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	size := b.ledger.Head().Size
 	b.fill(300)
 	if cp.Size != size || b.ledger.Head().Size <= size+256 {
 		t.Fatalf("a checkpoint of %d entries, then %d", cp.Size, b.ledger.Head().Size)
 	}
+
 	// All hashes are read and authenticated once, not again for each proof.
 	indexes := make([]int64, tlog.StoredHashCount(int64(size)))
 	for i := range indexes {
 		indexes[i] = int64(i)
 	}
+
 	hashes := must(tlog.TileHashReader(tlog.Tree{N: int64(size), Hash: cp.Root}, published{t, c}).ReadHashes(indexes))
 	r := tlog.HashReaderFunc(func(want []int64) (out []tlog.Hash, _ error) {
 		for _, i := range want {
@@ -62,12 +66,14 @@ func TestPublishedTiles(t *testing.T) {
 		}
 		return out, nil
 	})
+
 	for n := uint64(0); n*256 < size; n++ {
 		w := min(256, size-n*256)
 		bundle, err := c.PublishedEntries(t.Context(), n, w)
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		for i := n * 256; i < n*256+w; i++ {
 			l := 2 + int(binary.BigEndian.Uint16(bundle))
 			p, err := tlog.ProveRecord(int64(size), int64(i), r)
@@ -79,10 +85,12 @@ func TestPublishedTiles(t *testing.T) {
 			}
 			bundle = bundle[l:]
 		}
+
 		if len(bundle) > 0 {
 			t.Errorf("bundle %d has %d bytes too many", n, len(bundle))
 		}
 	}
+
 	last, width := size/256, size%256
 	for _, bad := range []struct {
 		level int
@@ -95,6 +103,7 @@ func TestPublishedTiles(t *testing.T) {
 			t.Errorf("tile %+v: %v", bad, err)
 		}
 	}
+
 	if _, err := c.PublishedEntries(t.Context(), last, width+1); !errors.Is(err, audit.ErrNotFound) {
 		t.Errorf("entries behind the checkpoint: %v", err)
 	}

@@ -60,15 +60,18 @@ func (e *Edge) add(level int, h tlog.Hash) []Tile {
 	index := e.n >> (8 * level)
 	e.rng = appendRange(e.rng, index, h)
 	e.n += 1 << (8 * level)
+
 	var full []Tile
 	for ; ; level++ {
 		for len(e.tiles) <= level {
 			e.tiles = append(e.tiles, nil)
 		}
+
 		e.tiles[level] = append(e.tiles[level], h)
 		if len(e.tiles[level]) < TileWidth {
 			return full
 		}
+
 		index /= TileWidth
 		full = append(full, Tile{Level: level, N: index, Data: flatten(e.tiles[level])})
 		h = rootOf(e.tiles[level])
@@ -120,6 +123,7 @@ func loadEdge(ctx context.Context, r Reader, head Head) (*Edge, error) {
 	if bits.OnesCount64(head.Size) != len(head.Range) {
 		return nil, fmt.Errorf("%w: head of size %d holds %d hashes", ErrTampered, head.Size, len(head.Range))
 	}
+
 	e := &Edge{n: head.Size, rng: append([]tlog.Hash(nil), head.Range...)}
 	for level, count := 0, head.Size; count > 0; level, count = level+1, count/TileWidth {
 		from := count - count%TileWidth
@@ -135,6 +139,7 @@ func loadEdge(ctx context.Context, r Reader, head Head) (*Edge, error) {
 			}
 			part = append(part, h)
 		}
+
 		if level == 0 {
 			err := r.Leaves(ctx, from, count, func(_ uint64, leaf []byte) error {
 				part = append(part, LeafHash(leaf))
@@ -144,11 +149,14 @@ func loadEdge(ctx context.Context, r Reader, head Head) (*Edge, error) {
 				return nil, fmt.Errorf("reading the newest leaves: %w", err)
 			}
 		}
+
 		e.tiles = append(e.tiles, part)
 	}
+
 	if root, err := e.rootOfTiles(); err != nil || root != head.Root() {
 		return nil, fmt.Errorf("%w: stored tiles and leaves do not produce the root of head %d", ErrTampered, head.Size)
 	}
+
 	return e, nil
 }
 
@@ -225,10 +233,12 @@ func Continues(ctx context.Context, r Reader, size uint64, origin, signed string
 	if c.Size == 0 {
 		return true, nil
 	}
+
 	root, err := tlog.TreeHash(int64(c.Size), hashes(ctx, r, size))
 	if err != nil {
 		return false, fmt.Errorf("the tree of the first %d entries: %w", c.Size, err)
 	}
+
 	return root == c.Root, nil
 }
 
@@ -238,6 +248,7 @@ func node(ctx context.Context, r Reader, size uint64, level int, n uint64) (tlog
 	if (n+1)<<level > size {
 		return tlog.Hash{}, fmt.Errorf("%w: node %d/%d is not in a tree of %d", ErrNotFound, level, n, size)
 	}
+
 	tileLevel, inner := level/8, level%8
 	first := n << inner // first hash of tileLevel below the node
 	count := uint64(1) << inner
@@ -253,6 +264,7 @@ func node(ctx context.Context, r Reader, size uint64, level int, n uint64) (tlog
 	if !errors.Is(err, ErrNotFound) {
 		return tlog.Hash{}, err
 	}
+
 	var part []tlog.Hash
 	if tileLevel == 0 {
 		err := r.Leaves(ctx, first, first+count, func(_ uint64, leaf []byte) error {
@@ -275,6 +287,7 @@ func node(ctx context.Context, r Reader, size uint64, level int, n uint64) (tlog
 			part = append(part, h)
 		}
 	}
+
 	return rootOf(part), nil
 }
 

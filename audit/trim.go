@@ -50,6 +50,7 @@ func (j *Journal) Trim(size uint64, keep PieceKeeper) error {
 		return nil
 	}
 	defer t.discard()
+
 	err := t.findCut(func(_, line string) (uint64, bool) {
 		f := strings.Fields(line)
 		if len(f) != 5 || f[1] == markArchived {
@@ -65,6 +66,7 @@ func (j *Journal) Trim(size uint64, keep PieceKeeper) error {
 	if t.cut == 0 {
 		return nil
 	}
+
 	var mark []byte
 	err = t.eachPiece(func(lines []byte) error {
 		piece := slices.Concat(mark, lines)
@@ -77,8 +79,10 @@ func (j *Journal) Trim(size uint64, keep PieceKeeper) error {
 	if err := t.copyRest(mark); err != nil {
 		return err
 	}
+
 	j.trims.Add(1)
 	defer j.trims.Add(1)
+
 	return j.replace(&t)
 }
 
@@ -86,9 +90,11 @@ func (j *Journal) Trim(size uint64, keep PieceKeeper) error {
 func (j *Journal) replace(t *trimming) error {
 	j.mu.Lock()
 	defer j.mu.Unlock()
+
 	if j.f != t.old {
 		return fmt.Errorf("%w: the intent journal is closed", ErrUnavailable)
 	}
+
 	next, err := os.OpenFile(t.next.Name(), os.O_RDWR|os.O_APPEND, 0)
 	if err != nil {
 		return err
@@ -96,10 +102,12 @@ func (j *Journal) replace(t *trimming) error {
 	if err := syscall.Flock(int(next.Fd()), syscall.LOCK_EX|syscall.LOCK_NB); err != nil {
 		return errors.Join(err, next.Close())
 	}
+
 	err = t.commit()
 	if !isAt(next, j.path) {
 		return errors.Join(err, next.Close())
 	}
+
 	t.old.Close()
 	j.f = next
 	if err == nil {
@@ -108,6 +116,7 @@ func (j *Journal) replace(t *trimming) error {
 	if err != nil { // after a power failure the name might lead to the old file
 		return j.giveUp(err)
 	}
+
 	return nil
 }
 
@@ -131,14 +140,17 @@ func (c *Checkpointer) TrimAnchor(size uint64, keep PieceKeeper) error {
 		return err
 	}
 	defer old.Close()
+
 	t := trimming{old: old, path: c.anchor}
 	defer t.discard()
+
 	c.mu.Lock()
 	t.length, err = old.Seek(0, io.SeekEnd)
 	c.mu.Unlock()
 	if err != nil {
 		return err
 	}
+
 	origin := c.ledger.Origin()
 	err = t.findCut(func(before, line string) (uint64, bool) {
 		covers, err := strconv.ParseUint(line, 10, 63)
@@ -150,6 +162,7 @@ func (c *Checkpointer) TrimAnchor(size uint64, keep PieceKeeper) error {
 	if t.cut == 0 {
 		return nil
 	}
+
 	t.cut -= int64(len(origin)) + 1
 	if err := t.eachPiece(keep); err != nil {
 		return err
@@ -157,11 +170,14 @@ func (c *Checkpointer) TrimAnchor(size uint64, keep PieceKeeper) error {
 	if err := t.copyRest(nil); err != nil {
 		return err
 	}
+
 	c.mu.Lock()
 	defer c.mu.Unlock()
+
 	j := c.ledger.opt.Journal
 	j.trims.Add(1)
 	defer j.trims.Add(1)
+
 	return t.commit()
 }
 
@@ -180,6 +196,7 @@ func (t *trimming) findCut(about func(before, line string) (index uint64, ok boo
 	if t.length < 2*minTrim {
 		return nil
 	}
+
 	scan := func(from int64, stop func(index uint64) bool) (at int64, index uint64, err error) {
 		lines := bufio.NewReader(io.NewSectionReader(t.old, from, t.length-from))
 		for before := ""; ; {
@@ -190,6 +207,7 @@ func (t *trimming) findCut(about func(before, line string) (index uint64, ok boo
 			if err != nil {
 				return 0, 0, err
 			}
+
 			text := strings.TrimSuffix(line, "\n")
 			if index, ok := about(before, text); ok && stop(index) {
 				return from, index, nil
@@ -198,6 +216,7 @@ func (t *trimming) findCut(about func(before, line string) (index uint64, ok boo
 			from += int64(len(line))
 		}
 	}
+
 	_, middle, err := scan(t.length/2, func(uint64) bool { return true })
 	if err != nil {
 		return err
@@ -205,10 +224,12 @@ func (t *trimming) findCut(about func(before, line string) (index uint64, ok boo
 	if middle >= size {
 		return nil
 	}
+
 	at, _, err := scan(0, func(index uint64) bool { return index >= size })
 	if at >= t.length/2 {
 		t.cut = at
 	}
+
 	return err
 }
 
@@ -219,6 +240,7 @@ func (t *trimming) eachPiece(fn func([]byte) error) error {
 		if _, err := t.old.ReadAt(piece, from); err != nil {
 			return err
 		}
+
 		if end := bytes.LastIndexByte(piece, '\n'); end >= 0 {
 			piece = piece[:end+1]
 		}
@@ -227,6 +249,7 @@ func (t *trimming) eachPiece(fn func([]byte) error) error {
 		}
 		from += int64(len(piece))
 	}
+
 	return nil
 }
 
@@ -269,10 +292,12 @@ func archivedBefore(r io.Reader) (size uint64, piece [32]byte) {
 	if len(f) != 5 || f[1] != markArchived {
 		return 0, piece
 	}
+
 	size, err := strconv.ParseUint(f[0], 10, 63)
 	if err != nil {
 		return 0, piece
 	}
+
 	digest, err := hex.DecodeString(f[2])
 	if err != nil {
 		return 0, piece
@@ -280,6 +305,7 @@ func archivedBefore(r io.Reader) (size uint64, piece [32]byte) {
 	if len(digest) != len(piece) {
 		return 0, piece
 	}
+
 	return size, [32]byte(digest)
 }
 
@@ -287,6 +313,7 @@ func archivedBefore(r io.Reader) (size uint64, piece [32]byte) {
 func (j *Journal) Extend(size uint64, fetch func(digest [32]byte) ([]byte, error)) error {
 	j.mu.Lock()
 	defer j.mu.Unlock()
+
 	for {
 		below, digest := archivedBefore(j.whole())
 		if below <= size {

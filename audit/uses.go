@@ -70,6 +70,7 @@ func (u *Uses) Encode() (Fields, Private) {
 	callerAt := map[[2]string]byte{}
 	var callers [][]byte
 	var list []byte
+
 	var previous Use
 	for i := range u.List {
 		use, flags := &u.List[i], len(list)
@@ -81,12 +82,14 @@ func (u *Uses) Encode() (Fields, Private) {
 			list = append(list, callerAt[who])
 			list[flags] |= newCaller
 		}
+
 		if prefix := use.Subject[:prefixSize]; !bytes.HasPrefix(previous.Subject, prefix) {
 			list = append(list, prefix...)
 			list[flags] |= newPrefix
 		}
 		list, previous = append(list, use.Subject[prefixSize:]...), *use
 	}
+
 	notes, private := saltNotes(u.List)
 	u.notes, u.NotesRoot = notes, notes.Root()
 	var f Fields
@@ -107,15 +110,18 @@ func (l Leaf) eachUse(visit func(caller byte, prefix, rest []byte)) (n int) {
 		if flags > newCaller|newPrefix || n == 0 && flags != newCaller|newPrefix || n == MaxUses || len(list) < restAt+restSize {
 			return 0
 		}
+
 		if flags&newCaller != 0 {
 			caller = list[1]
 		}
 		if flags&newPrefix != 0 {
 			prefix = list[restAt-prefixSize : restAt]
 		}
+
 		visit(caller, prefix, list[restAt:restAt+restSize])
 		list = list[restAt+restSize:]
 	}
+
 	return n
 }
 
@@ -127,6 +133,7 @@ func (l Leaf) Uses() (u Uses, err error) {
 	if err != nil || !l.Op.ListsUses() || n == 0 {
 		return u, fmt.Errorf("%w: it does not list 1 to %d uses", ErrLeaf, MaxUses)
 	}
+
 	var ok bool
 	callers := make([]Use, len(texts))
 	for i, text := range texts {
@@ -134,9 +141,11 @@ func (l Leaf) Uses() (u Uses, err error) {
 			return u, fmt.Errorf("%w: a caller is not an action and a requester", ErrLeaf)
 		}
 	}
+
 	u.Key, _ = l.Hash(TagKey)
 	u.NotesRoot, ok = l.Hash(TagNotesRoot)
 	u.List = make([]Use, 0, n)
+
 	l.eachUse(func(caller byte, prefix, rest []byte) {
 		if int(caller) < len(callers) {
 			use := callers[caller]
@@ -147,6 +156,7 @@ func (l Leaf) Uses() (u Uses, err error) {
 	if !ok || len(u.List) < n {
 		return Uses{}, fmt.Errorf("%w: a use has a caller or note that is not listed", ErrLeaf)
 	}
+
 	return u, nil
 }
 
@@ -217,6 +227,7 @@ func pathIn(hs []tlog.Hash, position int) [][]byte {
 		beside := rootOf(other)
 		path, hs = append(path, beside[:]), own
 	}
+
 	slices.Reverse(path)
 	return path
 }
@@ -233,6 +244,7 @@ func (l *Ledger) Uses(ctx context.Context, index uint64, intent Leaf) (Uses, err
 	if err != nil {
 		return u, err
 	}
+
 	err = l.st.Openings(ctx, OpeningsAt(index), func(s StoredOpenings) error {
 		for _, o := range s.Openings {
 			if o.Tag == TagNotes && !u.OpenNotes(o.Value) {
@@ -241,6 +253,7 @@ func (l *Ledger) Uses(ctx context.Context, index uint64, intent Leaf) (Uses, err
 		}
 		return nil
 	})
+
 	return u, err
 }
 

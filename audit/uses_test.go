@@ -24,6 +24,7 @@ func someUses(n int) (audit.Uses, audit.Leaf, audit.Private) {
 			u.List[i].Note = audit.AddressNote("192.0.2.1").With("a=b:c", fmt.Sprint("\n\n", i)).With("aws:user", "jane")
 		}
 	}
+
 	f, notes := u.Encode()
 	f.Hash(audit.TagKey, u.Key)
 	return u, audit.Leaf{Op: audit.OpSeal, Fields: f.Sorted()}, notes
@@ -36,6 +37,7 @@ func TestUses(t *testing.T) {
 		if err != nil || !got.OpenNotes([]byte(notes.Value)) || !reflect.DeepEqual(got, want) || leaf.Messages() != uint64(n) {
 			t.Fatalf("%d uses are not read as written: %v", n, err)
 		}
+
 		for i := 0; i < n; i += 1 + n/10 {
 			p := got.Prove(i)
 			var path tlog.RecordProof
@@ -46,6 +48,7 @@ func TestUses(t *testing.T) {
 				t.Errorf("use %d of %d: %v", i, n, err)
 			}
 		}
+
 		if opening := (audit.Opening{Tag: notes.Tag, Value: []byte(notes.Value)}); n > 1 &&
 			!(opening.Is("jane") && opening.Is("192.0.2.1")) {
 			t.Error("the values of notes cannot be found for erasure")
@@ -67,6 +70,7 @@ func TestUseRecord(t *testing.T) {
 func FuzzUses(f *testing.F) {
 	_, l, notes := someUses(3)
 	f.Add(l.Fields[1].Value, l.Fields[2].Value, l.Fields[3].Value, []byte(notes.Value))
+
 	f.Fuzz(func(t *testing.T, list, callers, hashes, opening []byte) {
 		l := audit.Leaf{Op: audit.OpSeal, Fields: []audit.Field{
 			{Tag: audit.TagUses, Value: list}, {Tag: audit.TagCallers, Value: callers}, {Tag: audit.TagNotesRoot, Value: hashes}}}
@@ -98,6 +102,7 @@ func TestUseSize(t *testing.T) {
 		u.List = append(u.List, audit.Use{Action: "seal", Requester: "machine:app", Subject: append([]byte("time"), sum[:12]...),
 			Note: audit.AddressNote("192.0.2.1").With("context.order", fmt.Sprint(100000+i))})
 	}
+
 	fields, notes := u.Encode()
 	size := len(notes.Value)
 	for _, f := range fields {

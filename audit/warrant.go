@@ -38,6 +38,7 @@ func (w *Warrant) CheckVotes(e Electorate) error {
 		if len(v) <= 32 {
 			return violate(w.Leaf, "a vote of its warrant cannot be read")
 		}
+
 		officer, cli, err := e.Signer([32]byte(v[:32]), DecisionApprove, w.Proposal, v[32:])
 		if err != nil || slices.Contains(approved, officer) || e.Asked(string(ProposalField(w.Proposal, 7)), officer) {
 			return violate(w.Leaf, "a vote of its warrant is not from an officer, or is a duplicate")
@@ -47,9 +48,11 @@ func (w *Warrant) CheckVotes(e Electorate) error {
 			n++
 		}
 	}
+
 	if err := e.Enough(approved, n); err != nil {
 		return violate(w.Leaf, "its warrant has too few approvals: %v", err)
 	}
+
 	return nil
 }
 
@@ -81,6 +84,7 @@ func fileWarrant(index uint64, l Leaf, ledger LedgerID, roster [32]byte, action,
 	if err != nil || len(items) < 2 {
 		return nil, violate(index, "its warrant cannot be read")
 	}
+
 	w := &Warrant{Leaf: index, At: l.Time, Proposal: items[0], Votes: items[1:]}
 	acts, err := ParseList(ProposalField(w.Proposal, 4))
 	hash := Digest("proposal", w.Proposal)
@@ -88,6 +92,7 @@ func fileWarrant(index uint64, l Leaf, ledger LedgerID, roster [32]byte, action,
 	for i := range w.Votes {
 		places = binary.BigEndian.AppendUint64(places, uint64(i))
 	}
+
 	grant, _ := l.Hash(TagGrant)
 	switch {
 	case err != nil || string(ProposalField(w.Proposal, 2)) != action ||
@@ -100,6 +105,7 @@ func fileWarrant(index uint64, l Leaf, ledger LedgerID, roster [32]byte, action,
 	case Digest("grant", places) != grant:
 		return nil, violate(index, "its grant is not that of its warrant")
 	}
+
 	return w, nil
 }
 
@@ -121,6 +127,7 @@ func ProposalField(proposal []byte, tag uint16) []byte {
 		}
 		b = b[6+n:]
 	}
+
 	return nil
 }
 

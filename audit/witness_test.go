@@ -54,13 +54,16 @@ func TestJournalKnowsWhatIsCommitted(t *testing.T) {
 // complete (AUD-04).
 func TestLongRecoveryCutShort(t *testing.T) {
 	tier.Slow(t)
+
 	b := newLedger(t)
 	if err := b.journal.BeginRecovery(b.ledger.Head().Size, [32]byte{7}); err != nil {
 		t.Fatal(err)
 	}
+
 	var f audit.Fields
 	f.Hash(audit.TagIssuer, [32]byte{1})
 	f.Bytes(audit.TagSerial, bytes.Repeat([]byte{9}, 20))
+
 	for size := 0; size < 5<<19; { // journalTail is 1 MiB
 		var wg sync.WaitGroup
 		for range 500 {
@@ -71,12 +74,14 @@ func TestLongRecoveryCutShort(t *testing.T) {
 			})
 		}
 		wg.Wait()
+
 		st, err := os.Stat(b.path("journal"))
 		if err != nil || t.Failed() {
 			t.Fatal(err)
 		}
 		size = int(st.Size())
 	}
+
 	b.stop()
 	if err := b.open(); !errors.Is(err, audit.ErrTampered) || !strings.Contains(err.Error(), "not finished") {
 		t.Fatalf("a ledger starts in the middle of a recovery: %v", err)
@@ -88,6 +93,7 @@ func TestLongRecoveryCutShort(t *testing.T) {
 func FuzzWitnesses(f *testing.F) {
 	f.Add([]byte("0 0 " + strings.Repeat("ab", 32) + " - -\n1 - - - -\n"))
 	f.Add([]byte("o\n1\nAAAA\n\n\u2014 o x\n\no\n2\n"))
+
 	f.Fuzz(func(t *testing.T, b []byte) {
 		_, _ = audit.ReadJournal(bytes.NewReader(b), func(uint64, tlog.Hash) {}, func(uint64, bool) {})
 		_ = audit.ReadAnchor(bytes.NewReader(b), "o", func(note string) error {

@@ -21,6 +21,7 @@ func TestKeyOfAccountIsRefused(t *testing.T) {
 	h := home(t)
 	csr := csrtest.GoodWithNewKey("account.lab.internal")
 	old := h.Issue(t, h.Authority, csr)
+
 	a, err := ca.New(t.Context(), ca.Config{
 		Keys: h.HSM, Ledger: h.Ledger, Storage: h.DB.CAStorage(), URL: "http://ca.example:8080/", API: "https://ca.example",
 		Issuer: "issuing",
@@ -30,6 +31,7 @@ func TestKeyOfAccountIsRefused(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	ask := func(r ca.Request) func() error {
 		r.Profile, r.CSR, r.Requester = "tls-server", csr, "test"
 		return func() error { _, err := a.Prepare(t.Context(), r); return err }
@@ -37,6 +39,7 @@ func TestKeyOfAccountIsRefused(t *testing.T) {
 	if r := h.Refuses(t, "the key of an account", ask(ca.Request{}), refusal.BadPublicKey); !strings.Contains(r.Detail, "ACME account") {
 		t.Error(r)
 	}
+
 	for what, r := range map[string]ca.Request{
 		"renewal": {Renews: must(x509.ParseCertificate(old.DER))}, "ACME, which has compared it": {AccountKeysChecked: true},
 	} {
@@ -44,6 +47,7 @@ func TestKeyOfAccountIsRefused(t *testing.T) {
 			t.Errorf("%s: %v", what, err)
 		}
 	}
+
 	another := must(ecdsa.GenerateKey(elliptic.P256(), rand.Reader))
 	csr = must(x509.CreateCertificateRequest(rand.Reader, &x509.CertificateRequest{DNSNames: []string{"account.lab.internal"}}, another))
 	h.Refuses(t, "a renewal with the key of an account",

@@ -31,6 +31,7 @@ func (d *Adoption) parseChain() (out []*Issuer, err error) {
 	if d == nil {
 		return nil, nil
 	}
+
 	for _, der := range d.Above {
 		cert, err := certfile.Parse(der)
 		if err != nil {
@@ -40,6 +41,7 @@ func (d *Adoption) parseChain() (out []*Issuer, err error) {
 		up.limits, up.unusable = certpath.Read(up.name, cert)
 		out = append(out, up)
 	}
+
 	return out, nil
 }
 
@@ -63,6 +65,7 @@ func readIssuer(name string, der []byte, adoption *Adoption) (*Issuer, error) {
 		return nil, err
 	}
 	certpath.Complete(cert)
+
 	i := &Issuer{name: name, cert: cert, spki: KeyOf(cert), adoption: adoption, issuerState: &issuerState{}}
 	if i.externalChain, err = adoption.parseChain(); err != nil {
 		return nil, err
@@ -70,9 +73,11 @@ func readIssuer(name string, der []byte, adoption *Adoption) (*Issuer, error) {
 	i.selfSigned = certpath.IsRoot(cert)
 	i.limits, i.unusable = certpath.Read(name, cert)
 	i.limits.Own = i.limits.Own || adoption == nil
+
 	for _, up := range i.externalChain {
 		i.unusable = cmp.Or(i.unusable, up.unusable)
 	}
+
 	return i, nil
 }
 
@@ -135,6 +140,7 @@ func (reg *Registry) Loaded() (out []LoadedIssuer) {
 			Ends:        i.chainEnd(),
 		})
 	}
+
 	return out
 }
 
@@ -143,15 +149,18 @@ func (reg *Registry) Loaded() (out []LoadedIssuer) {
 func (reg *Registry) Unusable() map[string]error {
 	reg.mu.RLock()
 	defer reg.mu.RUnlock()
+
 	out := map[string]error{}
 	for name, u := range reg.unloaded {
 		out[name] = u.err
 	}
+
 	for _, i := range reg.issuers {
 		if i.unusable != nil {
 			out[i.name] = i.unusable
 		}
 	}
+
 	return out
 }
 
@@ -163,18 +172,23 @@ func (reg *Registry) Load(ctx context.Context, name string) (err error) {
 			reg.others.notify()
 		}
 	}()
+
 	reg.replacing.Lock()
 	defer reg.replacing.Unlock()
+
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), time.Minute) // other loads wait for the lock
 	defer cancel()
+
 	recs, err := reg.cfg.Storage.Issuers.Issuers(ctx)
 	if err != nil {
 		return fmt.Errorf("reading issuers: %w", err)
 	}
+
 	at := slices.IndexFunc(recs, func(r IssuerRecord) bool { return r.Name == name })
 	if at < 0 {
 		return fmt.Errorf("issuer %s: %w", name, audit.ErrNotFound)
 	}
+
 	_, err = reg.loadRecord(recs[at])
 	return err
 }

@@ -54,6 +54,7 @@ func (arc *Archive) Report(ctx context.Context, entry uint64) (*ReportRecord, er
 	if err != nil {
 		return nil, err
 	}
+
 	leaf, err := arc.cfg.Ledger.Leaf(ctx, entry)
 	if err != nil {
 		return nil, fmt.Errorf("reading the entry of the report: %w", err)
@@ -61,6 +62,7 @@ func (arc *Archive) Report(ctx context.Context, entry uint64) (*ReportRecord, er
 	if sum, ok := leaf.Hash(audit.TagArtefact); !ok || sum != sha256.Sum256(r.Body) {
 		return nil, fmt.Errorf("the report of entry %d does not match the hash in the ledger", entry)
 	}
+
 	return r, nil
 }
 

@@ -26,6 +26,7 @@ import (
 // crl is the newest CRL of the issuing CA as its readers see it.
 func (h *fixture) crl(t testing.TB) (l *x509.RevocationList, entries map[string]int) {
 	t.Helper()
+
 	p, err := h.Authority.Publisher.CRL(t.Context(), "issuing", 0, false)
 	if err != nil {
 		t.Fatal(err)
@@ -33,6 +34,7 @@ func (h *fixture) crl(t testing.TB) (l *x509.RevocationList, entries map[string]
 	if l, err = x509.ParseRevocationList(p.DER); err != nil {
 		t.Fatal(err)
 	}
+
 	issuing := must(x509.ParseCertificate(must(h.Authority.Registry.IssuerCertificate("issuing"))))
 	if err := l.CheckSignatureFrom(issuing); err != nil {
 		t.Fatal(err)
@@ -40,6 +42,7 @@ func (h *fixture) crl(t testing.TB) (l *x509.RevocationList, entries map[string]
 	if !l.NextUpdate.Equal(p.NextUpdate) || !l.ThisUpdate.Equal(p.ThisUpdate) || l.Number.Uint64() != p.Number {
 		t.Errorf("CRL %v of %v, next %v; recorded %+v", l.Number, l.ThisUpdate, l.NextUpdate, p)
 	}
+
 	entries = map[string]int{}
 	for _, e := range l.RevokedCertificateEntries {
 		entries[hex.EncodeToString(e.SerialNumber.Bytes())] = e.ReasonCode
@@ -47,6 +50,7 @@ func (h *fixture) crl(t testing.TB) (l *x509.RevocationList, entries map[string]
 			t.Errorf("%x has the reason unspecified, which is to be left out (RFC 5280 §5.3.1)", e.SerialNumber)
 		}
 	}
+
 	return l, entries
 }
 
@@ -88,6 +92,7 @@ func TestAttack_CA_29(t *testing.T) {
 				h.Advance(time.Second)
 			})
 		}
+
 		for range 2 {
 			for _, a := range []*catest.Node{h.Authority, other} {
 				wg.Go(func() {
@@ -105,6 +110,7 @@ func TestAttack_CA_29(t *testing.T) {
 				})
 			}
 		}
+
 		wg.Wait()
 		h.fresh(t)
 		l, _ := h.crl(t)
@@ -126,15 +132,18 @@ func TestAttack_CA_29(t *testing.T) {
 		if !l.ThisUpdate.After(before.ThisUpdate) {
 			t.Errorf("CRL %d is of %v, its predecessor %d of %v", n, l.ThisUpdate, before.Number, before.ThisUpdate)
 		}
+
 		has := map[string]bool{}
 		for _, e := range l.RevokedCertificateEntries {
 			has[hex.EncodeToString(e.SerialNumber.Bytes())] = true
 		}
+
 		for _, r := range revocations {
 			if r.by.Before(l.ThisUpdate) && !has[r.serial] {
 				t.Errorf("CRL %d of %v lacks %s, revoked by %v", n, l.ThisUpdate, r.serial, r.by)
 			}
 		}
+
 		before = l
 	}
 	if len(lists) < 2 {
@@ -153,6 +162,7 @@ func TestCRLHoldsWhatCameWhileItWaited(t *testing.T) {
 	l, _ := h.crl(t)
 	third := h.Issue(t, h.Authority, csrtest.Good())
 	h.Revoke(t, third.Serial, ca.Superseded)
+
 	// The clock of this node is at the last CRL's second, so it waits; while it asks for the time a second time, another
 	// revocation commits.
 	asked := 0
@@ -165,9 +175,11 @@ func TestCRLHoldsWhatCameWhileItWaited(t *testing.T) {
 		}
 		return l.ThisUpdate.Add(2 * time.Second)
 	}, onlyIssuer{h.DB.CA(), "issuing"})
+
 	if err := waiting.Publisher.FreshCRLs(t.Context()); err != nil {
 		t.Fatal(err)
 	}
+
 	next, entries := h.crl(t)
 	if asked < 4 || !next.ThisUpdate.After(l.ThisUpdate) {
 		t.Fatalf("asked %d times, CRL of %v", asked, next.ThisUpdate)
@@ -205,19 +217,23 @@ func TestAttack_CA_29_expiry(t *testing.T) {
 	if !listed() {
 		t.Fatal("not listed")
 	}
+
 	h.Advance(c.NotAfter.Add(-time.Hour).Sub(h.Now()))
 	h.fresh(t)
 	if !listed() {
 		t.Fatal("vanished before its end")
 	}
+
 	h.Advance(24 * time.Hour)
 	repair := catest.BreakOn[ca.PutCRL](t, h.CA, audit.ErrConflict)
 	if err := h.Authority.Publisher.FreshCRLs(t.Context()); !errors.Is(err, audit.ErrConflict) {
 		t.Fatal(err)
 	}
+
 	repair()
 	h.Advance(24 * time.Hour)
 	h.fresh(t)
+
 	l, _ := h.crl(t)
 	if !l.ThisUpdate.After(c.NotAfter) {
 		t.Fatalf("CRL of %v, end %v", l.ThisUpdate, c.NotAfter)
@@ -225,6 +241,7 @@ func TestAttack_CA_29_expiry(t *testing.T) {
 	if !listed() {
 		t.Error("the first CRL published after the end lacks the entry")
 	}
+
 	h.Advance(24 * time.Hour)
 	h.fresh(t)
 	if listed() {
@@ -242,6 +259,7 @@ func TestRevokedAhead(t *testing.T) {
 		revocation.Request{Serial: c.Serial, Reason: ca.Superseded, Requester: "test"}); err != nil {
 		t.Fatal(err)
 	}
+
 	h.fresh(t)
 	if _, entries := h.crl(t); entries[c.Serial] != int(ca.Superseded) {
 		t.Errorf("the CRL lacks it: %v", entries)
@@ -251,6 +269,7 @@ func TestRevokedAhead(t *testing.T) {
 func TestAttack_CA_30(t *testing.T) {
 	h := home(t)
 	h.fresh(t)
+
 	// A node whose clock is slow continues after the last CRL: what it revokes shows at once, and clients keep the CRL with
 	// the later thisUpdate.
 	for what, back := range map[string]time.Duration{"a year": 365 * 24 * time.Hour, "a minute": time.Minute} {
@@ -261,14 +280,17 @@ func TestAttack_CA_30(t *testing.T) {
 		if err := late.Publisher.FreshCRLs(t.Context()); err != nil {
 			t.Fatalf("%s: %v", what, err)
 		}
+
 		l, entries := h.crl(t)
 		if _, ok := entries[c.Serial]; !ok || !l.ThisUpdate.After(was.ThisUpdate) || l.ThisUpdate.After(h.Now()) ||
 			!l.NextUpdate.After(h.Now()) {
 			t.Errorf("%s: CRL of %v to %v after one of %v, listed: %t", what, l.ThisUpdate, l.NextUpdate, was.ThisUpdate, ok)
 		}
 	}
+
 	c := h.Issue(t, h.Authority, csrtest.GoodWithNewKey("lost.lab.example"))
 	h.Revoke(t, c.Serial, ca.KeyCompromise) // a CRL is due
+
 	// Storage itself refuses a number or a time that does not increase.
 	before, _ := h.crl(t)
 	issuing := h.spki(t, "issuing")
@@ -282,16 +304,19 @@ func TestAttack_CA_30(t *testing.T) {
 			t.Errorf("%s: %v", what, err)
 		}
 	}
+
 	if err := h.Ledger.Write(t.Context(),
 		ca.PutCRL{Issuer: issuing, Number: before.Number.Uint64() - 1, DER: []byte("old")}); !errors.Is(err, audit.ErrConflict) {
 		t.Errorf("an older CRL over a newer one: %v", err)
 	}
+
 	h.fresh(t)
 	after, entries := h.crl(t)
 	if reason, ok := entries[c.Serial]; !ok || reason != int(ca.KeyCompromise) || after.Number.Cmp(before.Number) <= 0 ||
 		!after.ThisUpdate.After(before.ThisUpdate) {
 		t.Errorf("CRL %v after %v, entry %v", after.Number, before.Number, entries[c.Serial])
 	}
+
 	// Nothing changed: nothing is signed.
 	h.Untouched(t, func() { h.fresh(t) })
 }
@@ -307,6 +332,7 @@ func TestCRLsAreDatedBack(t *testing.T) {
 	at := h.Now().Truncate(time.Second)
 	h.Authority.Set("issuing", ca.IssuerSettings{CRL: ca.CRLSettings{Delta: true}})
 	defer h.Authority.Set("issuing", ca.IssuerSettings{})
+
 	h.fresh(t)
 	for _, k := range []struct {
 		issuer string
@@ -322,6 +348,7 @@ func TestCRLsAreDatedBack(t *testing.T) {
 		if k.issuer == "root" || k.delta { // which has no more than the complete one
 			continue
 		}
+
 		l := must(x509.ParseRevocationList(p.DER))
 		i := slices.IndexFunc(l.RevokedCertificateEntries, func(e x509.RevocationListEntry) bool {
 			return hex.EncodeToString(e.SerialNumber.Bytes()) == c.Serial
@@ -331,6 +358,7 @@ func TestCRLsAreDatedBack(t *testing.T) {
 			t.Errorf("%+v: entry %d of %+v, revoked at %v", k, i, l.RevokedCertificateEntries, at)
 		}
 	}
+
 	// A short validity keeps most of its time.
 	h.Authority.Set("issuing", ca.IssuerSettings{CRL: ca.CRLSettings{Validity: certprofile.Duration(5 * time.Minute)}})
 	h.Advance(24 * time.Hour)
@@ -356,11 +384,13 @@ func TestCRLFromTheFutureIsReplaced(t *testing.T) {
 				h.Revoke(t, h.Issue(t, h.Authority, csrtest.Good()).Serial, ca.Superseded)
 				h.fresh(t)
 			}
+
 			wrong, _ := h.crl(t)
 			h.Advance(-off)
 			if wrong.ThisUpdate.Before(h.Now()) {
 				t.Fatalf("a CRL of %v at %v", wrong.ThisUpdate, h.Now())
 			}
+
 			h.Revoke(t, late.Serial, ca.Superseded)
 			repair := catest.BreakOn[ca.PutCRL](t, h.CA, audit.ErrUnavailable)
 			if err := h.Authority.Publisher.FreshCRLs(t.Context()); err == nil {
@@ -369,20 +399,24 @@ func TestCRLFromTheFutureIsReplaced(t *testing.T) {
 			if _, err := h.Authority.Publisher.FromFuture(); err == nil {
 				t.Error("it could not be replaced, and nobody is told")
 			}
+
 			repair()
 			h.fresh(t)
 			l, entries := h.crl(t)
 			if l.Number.Cmp(wrong.Number) <= 0 || l.ThisUpdate.After(h.Now()) || l.NextUpdate.Before(h.Now()) {
 				t.Errorf("CRL %v of %v after %v of %v, at %v", l.Number, l.ThisUpdate, wrong.Number, wrong.ThisUpdate, h.Now())
 			}
+
 			for _, c := range []*ca.Certificate{early, late} {
 				if _, ok := entries[c.Serial]; !ok {
 					t.Errorf("the CRL lacks %s", c.Serial)
 				}
 			}
+
 			if notes, err := h.Authority.Publisher.FromFuture(); err != nil || len(notes) == 0 {
 				t.Errorf("alarms %q, %v", notes, err)
 			}
+
 			h.Untouched(t, func() { h.fresh(t) })
 			h.Verify(t)
 		})
@@ -398,12 +432,14 @@ func TestKeyCompromiseReplacesReasonOnCRL(t *testing.T) {
 	if r, ok := entries[c.Serial]; !ok || r != 0 {
 		t.Fatalf("reason %d, %v", r, ok)
 	}
+
 	h.Revoke(t, c.Serial, ca.KeyCompromise)
 	h.fresh(t)
 	after, entries := h.crl(t)
 	if entries[c.Serial] != int(ca.KeyCompromise) {
 		t.Errorf("reason %d", entries[c.Serial])
 	}
+
 	at := func(l *x509.RevocationList) (at time.Time) {
 		for _, e := range l.RevokedCertificateEntries {
 			if hex.EncodeToString(e.SerialNumber.Bytes()) == c.Serial {
@@ -412,6 +448,7 @@ func TestKeyCompromiseReplacesReasonOnCRL(t *testing.T) {
 		}
 		return at
 	}
+
 	if !at(before).Equal(at(after)) {
 		t.Errorf("its date moved from %v to %v", at(before), at(after))
 	}
@@ -423,6 +460,7 @@ func TestAttack_CA_32(t *testing.T) {
 	h := home(t)
 	h.fresh(t)
 	from := h.Ledger.Head().Size
+
 	prepare := func() *ca.Prepared {
 		p, err := h.Authority.Prepare(t.Context(), ca.Request{Profile: "tls-server", CSR: csrtest.Good()})
 		if err != nil {
@@ -430,12 +468,14 @@ func TestAttack_CA_32(t *testing.T) {
 		}
 		return p
 	}
+
 	orphan := prepare()
 	repair := catest.BreakOn[ca.PutCertificate](t, h.CA, audit.ErrConflict)
 	mine := ca.PutSetting{Name: "done-" + orphan.Serial(), Value: []byte{1}}
 	if c, err := h.Authority.Issue(t.Context(), orphan, ca.Projections{Done: []audit.Projection{mine}}); err == nil || c != nil {
 		t.Fatalf("issued %v although its row cannot be written: %v", c, err)
 	}
+
 	repair()
 	if _, err := h.DB.Setting(t.Context(), mine.Name); !errors.Is(err, audit.ErrNotFound) {
 		t.Errorf("the caller's row is there: %v", err)
@@ -443,6 +483,7 @@ func TestAttack_CA_32(t *testing.T) {
 	if _, err := h.Authority.Issue(t.Context(), orphan, ca.Projections{}); !errors.Is(err, ca.ErrSpent) {
 		t.Errorf("issued again: %v", err)
 	}
+
 	// An intent that never reached an HSM: its serial is burned, not revoked.
 	gone, cancel := context.WithCancel(t.Context())
 	unsigned := prepare()
@@ -452,6 +493,7 @@ func TestAttack_CA_32(t *testing.T) {
 			t.Errorf("issued although the intent cannot be written: %v", err)
 		}
 	})
+
 	repair()
 	cancel()
 	h.Untouched(t, func() {
@@ -459,6 +501,7 @@ func TestAttack_CA_32(t *testing.T) {
 			t.Errorf("a client that is gone: %v", err)
 		}
 	})
+
 	h.fresh(t)
 	_, entries := h.crl(t)
 	if _, ok := entries[orphan.Serial()]; !ok {
@@ -467,6 +510,7 @@ func TestAttack_CA_32(t *testing.T) {
 	if _, ok := entries[unsigned.Serial()]; ok {
 		t.Error("a serial that nobody signed is on the CRL")
 	}
+
 	if _, err := h.Authority.Inventory.Certificate(t.Context(), orphan.Serial()); !refusal.Is(err, refusal.NotFound) {
 		t.Errorf("the orphan is a certificate: %v", err)
 	}
@@ -486,6 +530,7 @@ func TestRunMakesCRLs(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	made := make(chan string, 16)
 	watch := func(pr audit.Projection) error {
 		if _, ok := pr.(ca.PutCRL); ok {
@@ -497,8 +542,10 @@ func TestRunMakesCRLs(t *testing.T) {
 		return nil
 	}
 	h.DB.Fail.Store(&watch)
+
 	stop := catest.Background(h.Authority.Publisher.Run)
 	defer stop()
+
 	listed := func(serial string) {
 		t.Helper()
 		for {
@@ -509,18 +556,22 @@ func TestRunMakesCRLs(t *testing.T) {
 			}
 		}
 	}
+
 	h.Advance(2 * time.Second)
 	h.Revoke(t, c.Serial, ca.Superseded)
 	listed(c.Serial)
+
 	lose := func(pr audit.Projection) error {
 		if _, ok := pr.(ca.PutCertificate); ok {
 			return audit.ErrConflict
 		}
 		return watch(pr)
 	}
+
 	h.Advance(2 * time.Second)
 	h.DB.Fail.Store(&lose)
 	defer h.DB.Fail.Store(nil)
+
 	if _, err := h.Authority.Issue(t.Context(), p, ca.Projections{}); err == nil {
 		t.Fatal("issued")
 	}
@@ -537,10 +588,12 @@ func TestHaltedIssuer(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	spki := sha256.Sum256(must(x509.ParseCertificate(must(a.Registry.IssuerCertificate("issuing")))).RawSubjectPublicKeyInfo)
 	before, _ := h.crl(t)
 	a.Publisher.Halt(spki, 0, "its CRL is wrong")
 	defer a.Publisher.Halt(spki, 0, "")
+
 	h.Refuses(t, "halted", func() error { return h.Prepare(csrtest.Good()) }, refusal.IssuerUnavailable)
 	h.Refuses(t, "prepared before", func() error {
 		_, err := a.Issue(context.Background(), prepared, ca.Projections{})
@@ -550,6 +603,7 @@ func TestHaltedIssuer(t *testing.T) {
 	if after, _ := h.crl(t); after.Number.Cmp(before.Number) <= 0 {
 		t.Errorf("CRL %v after %v: no new one", after.Number, before.Number)
 	}
+
 	a.Publisher.Halt(spki, 0, "")
 	h.Issue(t, a, csrtest.Good())
 }

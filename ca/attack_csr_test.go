@@ -55,6 +55,7 @@ func TestAttack_CA_02(t *testing.T) {
 			t.Errorf("%s: field %s", what, r.Field)
 		}
 	}
+
 	issuing := must(x509.ParseCertificate(must(h.Authority.Registry.IssuerCertificate("issuing"))))
 	h.Refuses(t, "the issuer's own key",
 		func() error { return h.Prepare(csrtest.WithKey(issuing.RawSubjectPublicKeyInfo)) }, refusal.BadCSR)
@@ -147,6 +148,7 @@ func TestAttack_CA_04(t *testing.T) {
 		e.Critical = true
 		h.Refuses(t, what+", critical", func() error { return h.Prepare(csrtest.Asking(name, e).DER()) }, refusal.BadCSR)
 	}
+
 	for what, e := range map[string]pkix.Extension{
 		"CA:FALSE": csrtest.Ext(csrtest.OIDBasic, []byte{0x30, 0}), "CA:FALSE in full": csrtest.Ext(csrtest.OIDBasic,
 			[]byte{0x30, 3, 1, 1, 0}),
@@ -161,6 +163,7 @@ func TestAttack_CA_04(t *testing.T) {
 			t.Errorf("%s: CA %v, usage %b", what, c.IsCA, c.KeyUsage)
 		}
 	}
+
 	for _, profile := range []string{"root", "issuing", "", "TLS-server", "../root", strings.Repeat("x", 1<<20)} {
 		h.Refuses(t, "profile", func() error {
 			_, err := h.Authority.Prepare(context.Background(), ca.Request{Profile: profile, CSR: csrtest.Good()})
@@ -183,6 +186,7 @@ func TestAttack_CA_05(t *testing.T) {
 		h.Refuses(t, what, func() error { return h.Prepare(eku(id)) }, refusal.BadCSR)
 		h.Refuses(t, what+" behind serverAuth", func() error { return h.Prepare(eku(server, id)) }, refusal.BadCSR)
 	}
+
 	p, err := h.Authority.Prepare(t.Context(), ca.Request{Profile: "tls-server", CSR: eku(server, client)})
 	if err != nil {
 		t.Fatal(err)
@@ -208,11 +212,13 @@ func TestAttack_CA_06(t *testing.T) {
 			}, refusal.BadCSR)
 		}
 	}
+
 	// Must-staple is tolerated and left out: there is no OCSP responder to staple from.
 	staple := pkix.Extension{Id: asn1.ObjectIdentifier{1, 3, 6, 1, 5, 5, 7, 1, 24}, Value: []byte{0x30, 3, 2, 1, 5}}
 	if err := h.Prepare(csrtest.Asking(name, staple).DER()); err != nil {
 		t.Errorf("must-staple: %v", err)
 	}
+
 	otherName := append([]byte{0x30, 19, 0xa0, 17, 6, 10}, 0x2b, 6, 1, 4, 1, 0x82, 0x37, 0x14, 2, 3)
 	otherName = append(otherName, 0xa0, 3, 0x0c, 1, 'x')
 	for what, value := range map[string][]byte{
@@ -233,6 +239,7 @@ func TestAttack_CA_06(t *testing.T) {
 			return h.Prepare(csrtest.Request{Attrs: [][]byte{csrtest.Extensions(csrtest.Ext(csrtest.OIDSAN, value))}}.DER())
 		}, refusal.BadCSR)
 	}
+
 	h.Refuses(t, "no names at all", func() error { return h.Prepare(csrtest.Request{}.DER()) }, refusal.BadCSR)
 	r := csrtest.Asking(name, csrtest.Ext(asn1.ObjectIdentifier{2, 5, 29, 14}, []byte{4, 1, 7}))
 	r.Attrs = append(r.Attrs, csrtest.Attribute(csrtest.OIDChallenge, []byte{0x0c, 1, 'x'}))
@@ -258,6 +265,7 @@ func TestAttack_CA_07(t *testing.T) {
 		h.Refuses(t, name, func() error { return h.Prepare(csrtest.Good("ok.lab", name)) }, refusal.BadCSR)
 		h.Refuses(t, name, func() error { _, err := san.Parse(san.DNS, name); return err }, refusal.BadName)
 	}
+
 	for _, name := range []string{
 		strings.Repeat("a", 63) + ".lab", strings.Repeat("a.", 126) + "a", "localhost", "a-b.lab", "1a.lab", "0.a",
 	} {
@@ -265,6 +273,7 @@ func TestAttack_CA_07(t *testing.T) {
 			t.Errorf("%s: %v", name, err)
 		}
 	}
+
 	for _, name := range []string{"", "1.2.3", "1.2.3.4.5", "01.2.3.4", "::ffff:192.0.2.1", "fe80::1%eth0", "::1 ", "a.lab", "1.2.3.4/24"} {
 		h.Refuses(t, name, func() error { _, err := san.Parse(san.IP, name); return err }, refusal.BadName)
 	}
@@ -295,6 +304,7 @@ func TestAttack_CA_08(t *testing.T) {
 	} {
 		h.Refuses(t, what, func() error { return h.Prepare(csrtest.Good(name)) }, refusal.BadCSR)
 	}
+
 	for _, name := range []string{
 		"xn--bcher-kva.lab", a("пример") + ".lab", a("日本語example") + ".lab", a("αβγ") + ".lab", "*.xn--bcher-kva.lab",
 	} {
@@ -332,6 +342,7 @@ func TestAttack_CA_09(t *testing.T) {
 			t.Errorf("%s: %v", what, got)
 		}
 	}
+
 	for what, r := range map[string]csrtest.Request{
 		"one of the names": {Subject: csrtest.Subject("ok.lab"), Attrs: csrtest.Asking(csrtest.DNS("a.lab", "ok.lab")).Attrs},
 		"in other case":    {Subject: csrtest.Subject("OK.lab"), Attrs: csrtest.Asking(csrtest.DNS("ok.lab")).Attrs},
@@ -361,25 +372,30 @@ func TestAttack_CA_10(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	c := parseTBS(t, p.TBS())
 	if strings.Join(c.DNSNames, " ") != "ok.lab b.lab" || len(c.IPAddresses) != 2 {
 		t.Errorf("names %v %v", c.DNSNames, c.IPAddresses)
 	}
+
 	// Entitled names: exactly these, in their own order, and a copy of them.
 	names := []san.Name{{Kind: san.DNS, Value: "b.lab"}, {Kind: san.DNS, Value: "ok.lab"}}
 	p, err = h.Authority.Prepare(t.Context(), ca.Request{Profile: "tls-server", CSR: csrtest.Good("OK.lab", "b.lab"), Names: names})
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	names[0].Value = "evil.lab"
 	got, err := h.Authority.Issue(t.Context(), p, ca.Projections{})
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	stored, err := h.Authority.Inventory.Certificate(t.Context(), got.Serial)
 	if err != nil || stored.Names[0].Value != "b.lab" {
 		t.Errorf("stored names %v, %v", stored.Names, err)
 	}
+
 	for _, names := range [][]san.Name{
 		{}, {{Kind: san.DNS, Value: "ok.lab"}}, {{Kind: san.DNS, Value: "ok.lab"}, {Kind: san.DNS, Value: "ok.lab"}},
 		{{Kind: san.DNS, Value: "ok.lab"}, {Kind: san.IP, Value: "b.lab"}},
@@ -400,10 +416,12 @@ func TestAttack_CA_11(t *testing.T) {
 	} {
 		h.Refuses(t, name, func() error { return h.Prepare(csrtest.Good(name)) }, refusal.BadCSR)
 	}
+
 	if err := h.Prepare(csrtest.Good("*.svc.lab", "svc.lab")); err != nil {
 		t.Error(err)
 	}
 	defer h.Authority.SwapProfile("tls-server", func(p *certprofile.Spec) { p.Names.Wildcards = false })()
+
 	if r := h.Refuses(t, "profile without wildcards", func() error {
 		return h.Prepare(csrtest.Good("svc.lab", "*.lab"))
 	}, refusal.BadName); r.Subject == nil || r.Subject.(san.Name).Value != "*.lab" {
@@ -415,8 +433,10 @@ func TestAttack_CA_11(t *testing.T) {
 // hashes 8 MiB with SHA-512 in 10 ms; a slower one gets proportionally more.
 func within(t *testing.T, what string, d time.Duration, f func()) {
 	t.Helper()
+
 	runtime.LockOSThread()
 	defer runtime.UnlockOSThread()
+
 	used := func() time.Duration {
 		var u unix.Rusage
 		if err := unix.Getrusage(unix.RUSAGE_THREAD, &u); err != nil {
@@ -424,15 +444,18 @@ func within(t *testing.T, what string, d time.Duration, f func()) {
 		}
 		return time.Duration(u.Utime.Nano() + u.Stime.Nano())
 	}
+
 	best := time.Hour
 	for range 3 {
 		began := used()
 		f()
 		best = min(best, used()-began)
 	}
+
 	if best <= d {
 		return
 	}
+
 	data := bytes.Repeat([]byte{1}, 8<<20)
 	began := used()
 	sha512.Sum512(data)
@@ -443,6 +466,7 @@ func within(t *testing.T, what string, d time.Duration, f func()) {
 
 func TestAttack_CA_18(t *testing.T) {
 	tier.Alone(t)
+
 	h := home(t)
 	one := big.NewInt(1)
 	random := func(bits int) *big.Int { // odd, of exactly that many bits
@@ -455,6 +479,7 @@ func TestAttack_CA_18(t *testing.T) {
 	for !q.ProbablyPrime(10) {
 		q.Add(q, big.NewInt(2))
 	}
+
 	// The ROCA form: a power of 65537 modulo the product of the first 39 primes.
 	m := big.NewInt(1)
 	for n, found := int64(2), 0; found < 39; n++ {
@@ -463,9 +488,11 @@ func TestAttack_CA_18(t *testing.T) {
 			found++
 		}
 	}
+
 	roca := new(big.Int).Exp(big.NewInt(65537), big.NewInt(123456789), m)
 	k := new(big.Int).Div(new(big.Int).Sub(new(big.Int).Lsh(one, 2048), one), m)
 	roca.Add(roca, k.Mul(k.Sub(k, one), m))
+
 	for what, tc := range map[string]struct {
 		n *big.Int
 		e int64
@@ -484,15 +511,18 @@ func TestAttack_CA_18(t *testing.T) {
 		h.Refuses(t, what, func() error { return h.Prepare(csr) }, refusal.BadPublicKey)
 		within(t, what, 50*time.Millisecond, func() { _ = h.Prepare(csr) })
 	}
+
 	r := h.Refuses(t, "close primes",
 		func() error { return h.Prepare(csrtest.WithKey(csrtest.RSASPKI(new(big.Int).Mul(p, q), 65537))) }, refusal.BadPublicKey)
 	if !strings.Contains(r.Detail, "close together") {
 		t.Error(r)
 	}
+
 	r = h.Refuses(t, "ROCA", func() error { return h.Prepare(csrtest.WithKey(csrtest.RSASPKI(roca, 65537))) }, refusal.BadPublicKey)
 	if !strings.Contains(r.Detail, "ROCA") {
 		t.Error(r)
 	}
+
 	sane := csrtest.Asking(csrtest.DNS("www.lab.example"))
 	sane.Signer = csrtest.RSAKey()
 	if err := h.Prepare(sane.DER()); err != nil {
@@ -507,6 +537,7 @@ func TestAttack_CA_20(t *testing.T) {
 	point := must(must(ecdsa.GenerateKey(elliptic.P256(), rand.Reader)).PublicKey.Bytes())
 	off := bytes.Clone(point)
 	off[64] ^= 1
+
 	spki := must(x509.MarshalPKIXPublicKey(csrtest.ECKey().Public()))
 	for what, key := range map[string][]byte{
 		"Ed25519":        must(x509.MarshalPKIXPublicKey(ed.Public())),
@@ -546,25 +577,31 @@ func dsaSPKI() []byte {
 
 func TestAttack_CA_34(t *testing.T) {
 	tier.Alone(t)
+
 	h := home(t)
 	many := make([]string, 10_000)
 	for i := range many {
 		many[i] = "a.b"
 	}
+
 	var exts []pkix.Extension
 	for i := range 3000 {
 		exts = append(exts, csrtest.Ext(asn1.ObjectIdentifier{1, 2, 3, i}, []byte{5, 0}))
 	}
+
 	var attrs [][]byte
 	for range 3000 {
 		attrs = append(attrs, csrtest.Attribute(csrtest.OIDChallenge, []byte{5, 0}))
 	}
+
 	var cns []string
 	for range 3000 {
 		cns = append(cns, "a.b")
 	}
+
 	full := csrtest.Asking(csrtest.DNS("a.b"))
 	full.Subject = csrtest.Subject(cns...)
+
 	for what, csr := range map[string][]byte{
 		"1 MiB":             append(csrtest.Good(), make([]byte, 1<<20)...),
 		"1 MiB, right":      csrtest.Asking(csrtest.DNS(strings.Repeat("a", 1<<20))).DER(),
@@ -587,9 +624,11 @@ func TestAttack_CA_34(t *testing.T) {
 			t.Errorf("%s: %d bytes of heap", what, n)
 		}
 	}
+
 	if err := h.Prepare(csrtest.Request{Attrs: append(attrs[:10], csrtest.Asking(csrtest.DNS("a.b")).Attrs...)}.DER()); err != nil {
 		t.Error("attributes that are known to nobody:", err)
 	}
+
 	distinct := make([]string, 100)
 	for i := range distinct {
 		distinct[i] = strings.Repeat("a", i%60+1) + string(rune('a'+i/60)) + "x.lab.example"

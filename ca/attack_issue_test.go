@@ -50,6 +50,7 @@ func TestAttack_CA_14(t *testing.T) {
 		refusal.IssuerUnavailable); !strings.Contains(r.Detail, "pathLen") {
 		t.Error(r)
 	}
+
 	for what, s := range map[string]ca.IssuerSpec{
 		"leaf profile":              change(func(s *ca.IssuerSpec) { s.Profile = "tls-server" }),
 		"profile root below a root": change(func(s *ca.IssuerSpec) { s.Profile = "root" }),
@@ -64,6 +65,7 @@ func TestAttack_CA_14(t *testing.T) {
 	} {
 		h.Refuses(t, what, issuer(h.Grant, s), refusal.BadProfile)
 	}
+
 	h.Refuses(t, "no such parent", issuer(h.Grant, change(func(s *ca.IssuerSpec) { s.Parent = "nobody" })), refusal.NotFound)
 	h.Untouched(t, func() {
 		for what, g := range map[string]*admin.Grant{"no grant": nil, "empty grant": {}, "other acts": h.Grant} {
@@ -75,6 +77,7 @@ func TestAttack_CA_14(t *testing.T) {
 			t.Error(err)
 		}
 	})
+
 	// After 21 years the root of 20 covers no CA.
 	late := h.Another(t, "issuing", func() time.Time { return h.Now().AddDate(21, 0, 0) }, h.DB.CA())
 	h.Refuses(t, "its issuer has expired", func() error {
@@ -161,15 +164,18 @@ func (b border) Issuers(ctx context.Context) ([]ca.IssuerRecord, error) {
 // lasting is storage in which the issuing CA is valid from 2040 to 2070.
 func (h *fixture) lasting(t testing.TB) catest.Rows {
 	t.Helper()
+
 	k, err := h.HSM.Key("issuing")
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	tmpl := &x509.Certificate{
 		SerialNumber: big.NewInt(1), RawSubject: k.Subject(), NotBefore: time.Date(2040, 1, 1, 0, 0, 0, 0, time.UTC),
 		NotAfter: time.Date(2070, 1, 1, 0, 0, 0, 0, time.UTC),
 		IsCA:     true, BasicConstraintsValid: true, KeyUsage: x509.KeyUsageCertSign | x509.KeyUsageCRLSign, SubjectKeyId: []byte{1, 2, 3},
 	}
+
 	parent := &x509.Certificate{Subject: pkix.Name{CommonName: "somebody"}}
 	return border{h.DB.CA(), "issuing", must(x509.CreateCertificate(nil, tmpl, parent, k.Public(), csrtest.ECKey()))}
 }
@@ -197,6 +203,7 @@ func TestAttack_CA_16(t *testing.T) {
 			t.Errorf("%v: %v", tc.now, err)
 			continue
 		}
+
 		c := parseTBS(t, p.TBS())
 		if got := c.NotAfter.Sub(c.NotBefore); got != 90*24*time.Hour-time.Second {
 			t.Errorf("%v: valid for %v", tc.now, got)
@@ -205,12 +212,14 @@ func TestAttack_CA_16(t *testing.T) {
 			!p.NotAfter().Equal(c.NotAfter) {
 			t.Errorf("%v: notBefore %v", tc.now, c.NotBefore)
 		}
+
 		form := func(at time.Time) []byte {
 			if at.Year() >= 2050 {
 				return append([]byte{generalized, 15}, at.UTC().Format("20060102150405Z")...)
 			}
 			return append([]byte{utc, 13}, at.UTC().Format("060102150405Z")...)
 		}
+
 		validity := append(form(c.NotBefore), form(c.NotAfter)...)
 		i := bytes.Index(p.TBS(), validity)
 		if i < 0 || p.TBS()[i] != tc.from || p.TBS()[i+len(form(c.NotBefore))] != tc.until {
@@ -233,6 +242,7 @@ func TestAttack_CA_17(t *testing.T) {
 			return err
 		}, refusal.IssuerUnavailable)
 	}
+
 	for what, change := range map[string]func(*x509.Certificate){
 		"negative":      func(c *x509.Certificate) { c.NotAfter = c.NotBefore.Add(-time.Second) },
 		"zero":          func(c *x509.Certificate) { c.NotAfter = c.NotBefore },
@@ -266,11 +276,13 @@ func TestAttack_CA_22(t *testing.T) {
 		if seen[[16]byte(s)] {
 			t.Fatalf("serial %x twice", s)
 		}
+
 		seen[[16]byte(s)] = true
 		for i := range ones {
 			ones[i] += int(s[i/8] >> (7 - i%8) & 1)
 		}
 	}
+
 	// 126 bits are random: each is one about half of the time (6 sigma are 950).
 	for i := 2; i < 128; i++ {
 		if d := ones[i] - n/2; d < -950 || d > 950 {
@@ -308,27 +320,32 @@ func TestAttack_CA_23(t *testing.T) {
 		}
 		return p
 	}
+
 	// Taken: a new one is generated, and the whole certificate made and linted again.
 	p := prepare()
 	first := p.Serial()
 	if err := h.take(t.Context(), first, issuing); err != nil {
 		t.Fatal(err)
 	}
+
 	signed := h.Signatures(t)
 	c, err := h.Authority.Issue(t.Context(), p, ca.Projections{})
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	cert := must(x509.ParseCertificate(c.DER))
 	if c.Serial == first || c.Serial != p.Serial() || hex.EncodeToString(cert.SerialNumber.Bytes()) != c.Serial ||
 		h.Signatures(t) != signed+1 {
 		t.Errorf("serial %s after %s, %d signatures", c.Serial, first, h.Signatures(t)-signed)
 	}
+
 	// Projections of the caller may name the serial: they are never committed with another.
 	p = prepare()
 	if err := h.take(t.Context(), p.Serial(), issuing); err != nil {
 		t.Fatal(err)
 	}
+
 	h.Untouched(t, func() {
 		mine := ca.PutSetting{Name: "order-" + p.Serial(), Value: []byte(p.Serial())}
 		if _, err := h.Authority.Issue(t.Context(), p, ca.Projections{Intent: []audit.Projection{mine}}); !errors.Is(err,
@@ -339,6 +356,7 @@ func TestAttack_CA_23(t *testing.T) {
 			t.Error("the caller's projection was committed")
 		}
 	})
+
 	// A random source that only repeats itself ends in an error.
 	repair := catest.BreakOn[ca.ReserveSerial](t, h.CA, ca.ErrSerialTaken)
 	h.Untouched(t, func() {
@@ -346,11 +364,14 @@ func TestAttack_CA_23(t *testing.T) {
 			t.Error(err)
 		}
 	})
+
 	repair()
+
 	// Many nodes take one serial at once: one gets it.
 	serial := hex.EncodeToString(ca.NewSerial())
 	var wg sync.WaitGroup
 	var mu sync.Mutex
+
 	got, refused := 0, 0
 	for range 8 {
 		wg.Go(func() {
@@ -364,6 +385,7 @@ func TestAttack_CA_23(t *testing.T) {
 			}
 		})
 	}
+
 	wg.Wait()
 	if got != 1 || refused != 7 {
 		t.Errorf("%d got the serial, %d were refused", got, refused)
@@ -380,6 +402,7 @@ func TestAttack_CA_24(t *testing.T) {
 		t.Fatal(err)
 	}
 	tbs := bytes.Clone(p.TBS())
+
 	// A reload in the middle makes another profile of the same name.
 	restore := h.Authority.SwapProfile("tls-server", func(p *certprofile.Spec) {
 		p.Validity, p.KeyUsage = certprofile.Duration(400*24*time.Hour), []string{"keyEncipherment", "contentCommitment"}
@@ -389,14 +412,17 @@ func TestAttack_CA_24(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	cert := must(x509.ParseCertificate(c.DER))
 	if !bytes.Equal(cert.RawTBSCertificate, tbs) {
 		t.Error("signed were other bytes than linted")
 	}
+
 	stored, err := h.DB.CA().Certificate(t.Context(), h.spki(t, "issuing"), cert.SerialNumber.Bytes())
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	intent, err := h.Ledger.Leaf(t.Context(), stored.Intent)
 	if err != nil {
 		t.Fatal(err)
@@ -404,12 +430,14 @@ func TestAttack_CA_24(t *testing.T) {
 	if sum, _ := intent.Hash(audit.TagTBSHash); sum != sha256.Sum256(tbs) {
 		t.Error("the intent names other bytes")
 	}
+
 	found := 0
 	for _, m := range h.Members {
 		recs, err := journal.Read(m.JournalPath)
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		for _, r := range recs {
 			if r.Kind == journal.KindIntent && r.Number == stored.Intent {
 				found++
@@ -419,6 +447,7 @@ func TestAttack_CA_24(t *testing.T) {
 			}
 		}
 	}
+
 	if found != 1 {
 		t.Errorf("%d signatures under one intent", found)
 	}
@@ -432,17 +461,20 @@ func TestAttack_CA_27(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	cert := must(x509.ParseCertificate(must(h.Authority.Registry.IssuerCertificate("odd"))))
 	if !bytes.Equal(cert.RawSubject, k.Subject()) || cert.Subject.CommonName != catest.OddName || len(cert.DNSNames) != 0 ||
 		cert.MaxPathLen != 0 || !cert.MaxPathLenZero {
 		t.Errorf("subject %v, names %v", cert.Subject, cert.DNSNames)
 	}
+
 	huge := catest.SpareSpec
 	huge.Subject.CommonName = strings.Repeat("x", 10<<20)
 	h.Refuses(t, "10 MB", func() error {
 		_, err := h.Authority.Hierarchy.PrepareIssuer(context.Background(), h.Grant, huge)
 		return err
 	}, refusal.BadProfile)
+
 	requester := catest.OddName + "\x00\n"
 	p, err := h.Authority.Prepare(t.Context(), ca.Request{Profile: "tls-server", CSR: csrtest.Good(), Requester: requester})
 	if err != nil {
@@ -486,16 +518,20 @@ func TestAttack_CA_28(t *testing.T) {
 	} {
 		h.Refuses(t, what, revoke(tc.req), tc.code)
 	}
+
 	h.Revoke(t, c.Serial, ca.Superseded)
 	first, err := a.Inventory.Certificate(t.Context(), c.Serial)
 	if err != nil || first.Revoked == nil || first.Revoked.Reason != ca.Superseded {
 		t.Fatalf("%+v, %v", first, err)
 	}
+
 	h.Advance(time.Hour)
 	h.Refuses(t, "a second time", revoke(revocation.Request{Serial: c.Serial, Reason: ca.AffiliationChanged}), refusal.AlreadyRevoked)
+
 	h.Revoke(t, c.Serial, ca.KeyCompromise)
 	h.Refuses(t, "after a compromise", revoke(revocation.Request{Serial: c.Serial, Reason: ca.Superseded}), refusal.AlreadyRevoked)
 	h.Refuses(t, "the compromise again", revoke(revocation.Request{Serial: c.Serial, Reason: ca.KeyCompromise}), refusal.AlreadyRevoked)
+
 	last, err := a.Inventory.Certificate(t.Context(), c.Serial)
 	if err != nil || last.Revoked.Reason != ca.KeyCompromise || !last.Revoked.At.Equal(first.Revoked.At) {
 		t.Errorf("%+v, %v", last.Revoked, err)

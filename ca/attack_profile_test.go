@@ -47,14 +47,17 @@ func TestNamesInstead(t *testing.T) {
 	defer h.Authority.SwapProfile("tls-client", func(p *certprofile.Spec) {
 		p.Subject = certprofile.SubjectSpec{Take: []string{"CN"}}
 	})()
+
 	name := san.Name{Kind: san.DNS, Value: "b.lab"}
 	r := ca.Request{Profile: "tls-client",
 		CSR: csrtest.Good("a.lab"), Names: []san.Name{name, name}, OverrideNames: true, Requester: "test"}
 	if c := parseTBS(t, must(h.Authority.Prepare(t.Context(), r)).TBS()); len(c.DNSNames) != 1 || c.DNSNames[0] != "b.lab" {
 		t.Errorf("names %v", c.DNSNames)
 	}
+
 	r.CSR = csrtest.WithSubject(pkix.Name{CommonName: "admin.lab"}, x509.CertificateRequest{DNSNames: []string{"admin.lab"}})
 	h.Refuses(t, "a CN that is no name of it", h.asks(r), refusal.BadCSR)
+
 	r.CSR = csrtest.WithSubject(pkix.Name{CommonName: "B.lab"}, x509.CertificateRequest{DNSNames: []string{"b.lab"}})
 	if c := parseTBS(t, must(h.Authority.Prepare(t.Context(), r)).TBS()); c.Subject.CommonName != "b.lab" {
 		t.Errorf("CN %q", c.Subject.CommonName)
@@ -69,6 +72,7 @@ func TestDeniedNamesWrittenOtherwise(t *testing.T) {
 			must(certprofile.ParseNameRule("uri:https://lab.internal/admin")), must(certprofile.ParseNameRule("email:root@lab.internal")),
 		}
 	})()
+
 	for _, u := range []string{
 		"https://lab.internal/admin", "https://lab.internal/%61dmin", "https://lab.internal/admin?x", "https://lab.internal//admin",
 		"https://lab.internal:443/admin", "https://lab.internal:/admin", "https://lab.internal/x%2fy",
@@ -76,8 +80,10 @@ func TestDeniedNamesWrittenOtherwise(t *testing.T) {
 		h.Refuses(t, u, h.asks(ca.Request{Profile: "tls-client", CSR: csrtest.Asking([]csrtest.GeneralName{{Tag: 6, Value: u}}).DER()}),
 			refusal.BadName, refusal.BadCSR)
 	}
+
 	h.Refuses(t, "mail", h.asks(ca.Request{Profile: "tls-client",
 		CSR: csrtest.Asking([]csrtest.GeneralName{{Tag: 1, Value: "Root@lab.internal"}}).DER()}), refusal.BadName)
+
 	for _, u := range []string{"https://lab.internal/administration", "https://lab.internal:8443/a%2Fb?c=%20"} {
 		if err := h.asks(ca.Request{Profile: "tls-client",
 			CSR: csrtest.Asking([]csrtest.GeneralName{{Tag: 6, Value: u}}).DER()})(); err != nil {
@@ -93,6 +99,7 @@ func TestTemplateRefuses(t *testing.T) {
 		p.Template = `{{ if eq .Subject.CommonName "root" }}{{ fail "no root" }}{{ end }}{"subject": {"commonName": "{{ ` +
 			`.Subject.CommonName }}"}, "extKeyUsage": ["emailProtection"]}`
 	})()
+
 	for _, cn := range []string{"a\nb", "root", strings.Repeat("x", 20_000)} {
 		h.Refuses(t, "a CN that the template does not take", h.asks(ca.Request{
 			Profile: "smime", CSR: csrtest.WithSubject(pkix.Name{CommonName: cn},
@@ -109,11 +116,13 @@ func TestRenewalSaysNothingNew(t *testing.T) {
 		p.Subject = certprofile.SubjectSpec{Take: []string{"CN"}}
 		p.Names.Kinds, p.Names.Min, p.CSRExtensions = []san.Kind{san.Email}, new(int), []string{id.String()}
 	})()
+
 	with := func(cn, value string, mail ...string) []byte {
 		return csrtest.WithSubject(pkix.Name{CommonName: cn}, x509.CertificateRequest{
 			EmailAddresses: mail, ExtraExtensions: []pkix.Extension{{Id: id, Value: append([]byte{12, byte(len(value))}, value...)}},
 		})
 	}
+
 	end := h.Now().Add(24 * time.Hour).Truncate(time.Second)
 	first := must(h.Authority.Prepare(t.Context(),
 		ca.Request{Profile: "tls-client", CSR: with("alice", "one"), Requester: "test", NotAfter: end}))
@@ -123,11 +132,13 @@ func TestRenewalSaysNothingNew(t *testing.T) {
 	if got.Subject.CommonName != "alice" || got.NotAfter.Sub(got.NotBefore) > old.NotAfter.Sub(old.NotBefore) {
 		t.Errorf("renewed: %s, %s long", got.Subject, got.NotAfter.Sub(got.NotBefore))
 	}
+
 	for _, e := range got.Extensions {
 		if e.Id.Equal(id) && string(e.Value[2:]) != "one" {
 			t.Errorf("extension %q", e.Value)
 		}
 	}
+
 	r.CSR = with("alice", "one", "admin@lab.internal")
 	h.Refuses(t, "a name where there was none", h.asks(r), refusal.BadCSR)
 }
@@ -143,6 +154,7 @@ func TestForgedPendingIssuer(t *testing.T) {
 		SerialNumber: new(big.Int).SetBytes(serial), RawSubject: spare.Subject(), NotBefore: h.Now(), NotAfter: h.Now().Add(time.Hour),
 		IsCA: true, BasicConstraintsValid: true, KeyUsage: x509.KeyUsageCertSign | x509.KeyUsageCRLSign,
 	}
+
 	forged := must(x509.ParseCertificate(must(x509.CreateCertificate(rand.Reader, tmpl,
 		&x509.Certificate{RawSubject: above.RawSubject, SubjectKeyId: above.SubjectKeyId}, own.Public(), own)))).RawTBSCertificate
 	op, err := root.Begin(t.Context(),
@@ -151,6 +163,7 @@ func TestForgedPendingIssuer(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	signed := h.Signatures(t)
 	h.Authority.Hierarchy.FinishIssuers(t.Context(), []ca.PendingIssuer{
 		{Intent: op.Index(), Name: "evil", KeyName: "spare", Parent: "root", Profile: "issuing", Requester: "ceremony", TBS: forged},
@@ -158,6 +171,7 @@ func TestForgedPendingIssuer(t *testing.T) {
 	if n := h.Signatures(t) - signed; n != 0 {
 		t.Errorf("%d signatures for a key of somebody else", n)
 	}
+
 	for _, o := range must(h.Ledger.OpenIntents(t.Context())) {
 		if o.Index == op.Index() {
 			t.Error("its intent stays open")
@@ -188,6 +202,7 @@ func TestPathLengthOfIssuerAbove(t *testing.T) {
 			DER: must(x509.CreateCertificate(rand.Reader, tmpl, tmpl, key.Public(), own)),
 		}
 	}
+
 	a := h.Another(t, "issuing", h.Now, parted{h.DB.CA(), []ca.IssuerRecord{certificate("root", 1), certificate("issuing", -1)}})
 	below := catest.SpareSpec
 	below.Parent = "issuing"

@@ -20,6 +20,7 @@ func BenchmarkRevokeList(b *testing.B) {
 	issuer := h.spki(b, "issuing")
 	db := must(sql.Open("sqlite3", filepath.Join(h.Dir, "chancery.db")+"?_busy_timeout=60000&_txlock=immediate"))
 	defer db.Close()
+
 	filled := 0
 	for _, reason := range []ca.Reason{ca.Superseded, ca.KeyCompromise} {
 		b.Run(reason.String(), func(b *testing.B) {
@@ -37,11 +38,14 @@ func BenchmarkRevokeList(b *testing.B) {
 					SELECT issuer, ?, ?, ?, profile, requester, names, not_before, not_after, ?, der, shard FROM certificate
 					WHERE issuer = ? AND serial = ?`, serial, -3000000-filled, -3000000-filled,
 					spki, issuer[:], csrtest.Unhex(b, c.Serial)))
+
 				serials, filled = append(serials, hex.EncodeToString(serial)), filled+1
 				_ = i
 			}
+
 			must(0, tx.Commit())
 			b.ResetTimer()
+
 			for len(serials) > 0 {
 				n := min(1000, len(serials))
 				res, err := h.Authority.Revoker.RevokeMany(b.Context(),
@@ -57,6 +61,7 @@ func BenchmarkRevokeList(b *testing.B) {
 				}
 				serials = serials[n:]
 			}
+
 			b.ReportMetric(float64(b.N)/b.Elapsed().Seconds(), "revocations/s")
 		})
 	}

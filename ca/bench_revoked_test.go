@@ -24,14 +24,18 @@ const (
 // order. Their certificates are short.
 func revokeMillion(b *testing.B, h *fixture, issuer [32]byte) {
 	b.Helper()
+
 	db := must(sql.Open("sqlite3", filepath.Join(h.Dir, "chancery.db")+"?_busy_timeout=60000&_txlock=immediate"))
 	defer db.Close()
+
 	db.SetMaxOpenConns(1)
 	ends, size := h.Now().Add(60*24*time.Hour).Unix(), h.Ledger.Head().Size
+
 	// In the order of their random serials, and with indexes and triggers made afterwards: ten times faster.
 	must(db.Exec(`CREATE TEMP TABLE n AS WITH RECURSIVE c(i) AS (SELECT 0 UNION ALL SELECT i + 1 FROM c WHERE i + 1 < ?)
 		SELECT i / ? AS shard, unhex(printf('4f%014x%016x', i * 2654435761 % 4294967296, i)) AS serial FROM c ORDER BY serial`,
 		million, shardSize))
+
 	var names, indexes []string
 	rows := must(db.Query(
 		"SELECT type || ' ' || name, sql FROM sqlite_master WHERE type IN ('index', 'trigger') AND sql IS NOT NULL AND tbl_name IN " +
@@ -41,11 +45,13 @@ func revokeMillion(b *testing.B, h *fixture, issuer [32]byte) {
 		must(0, rows.Scan(&name, &text))
 		names, indexes = append(names, name), append(indexes, text)
 	}
+
 	must(0, rows.Err())
 	tx := must(db.Begin())
 	for _, name := range names {
 		must(tx.Exec("DROP " + name))
 	}
+
 	for _, q := range []string{
 		"INSERT INTO serial (issuer, serial, intent, not_after, shard) SELECT ?1, serial, rowid - 2000000, ?2, shard FROM n",
 		"INSERT INTO certificate (issuer, serial, done, intent, profile, requester, names, not_before, not_after, spki_hash, der, " +
@@ -56,9 +62,11 @@ func revokeMillion(b *testing.B, h *fixture, issuer [32]byte) {
 	} {
 		must(tx.Exec(q, issuer[:], ends))
 	}
+
 	for _, text := range indexes {
 		must(tx.Exec(text))
 	}
+
 	must(tx.Exec("DELETE FROM crl WHERE issuer = ?", issuer[:]))
 	must(tx.Exec("INSERT INTO crl SELECT ?1, shard, 0, ?2, 1, ?2, ?2 + 86400, ?3, ?2 + 43200, 0, 0, 0, x'00' FROM n GROUP BY shard",
 		issuer[:], h.Now().Unix()-60, int64(size)))
@@ -85,6 +93,7 @@ func BenchmarkRevoked(b *testing.B) {
 		for range b.N {
 			serials = append(serials, h.Issue(b, a, csrtest.Good()).Serial)
 		}
+
 		b.ResetTimer()
 		for _, s := range serials {
 			if err := a.Revoker.Revoke(b.Context(),
@@ -98,6 +107,7 @@ func BenchmarkRevoked(b *testing.B) {
 		for range b.N {
 			serials = append(serials, h.Issue(b, a, csrtest.Good()).Serial)
 		}
+
 		b.ResetTimer()
 		res, err := a.Revoker.RevokeMany(b.Context(), revocation.BulkRequest{Reason: ca.Superseded, Requester: "bench"},
 			func(yield func(string, error) bool) {
@@ -116,13 +126,16 @@ func BenchmarkRevoked(b *testing.B) {
 		for _, n := range shards {
 			a.Publisher.Halt(issuer, n, "bench")
 		}
+
 		h.Advance(2 * time.Second)
 		if err := a.Publisher.FreshCRLs(b.Context()); err != nil {
 			b.Fatal(err)
 		}
+
 		for _, n := range shards {
 			a.Publisher.Halt(issuer, n, "")
 		}
+
 		return len(must(a.Publisher.CRL(b.Context(), "parted", shards[0], false)).DER)
 	}
 	b.Run("nothing-due", func(b *testing.B) {
@@ -160,6 +173,7 @@ func BenchmarkRevoked(b *testing.B) {
 				b.Fatal(err)
 			}
 		}
+
 		runtime.GC()
 		var m runtime.MemStats
 		runtime.ReadMemStats(&m)

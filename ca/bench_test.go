@@ -49,8 +49,10 @@ func BenchmarkIssue(b *testing.B) {
 			if followed {
 				defer catest.Background(h.Authority.Inventory.RunInventory)()
 			}
+
 			used := cpuTime()
 			b.SetParallelism(16)
+
 			b.RunParallel(func(pb *testing.PB) {
 				for pb.Next() {
 					p, err := h.Authority.Prepare(context.Background(),
@@ -65,6 +67,7 @@ func BenchmarkIssue(b *testing.B) {
 					}
 				}
 			})
+
 			b.ReportMetric(float64((cpuTime()-used).Microseconds())/float64(b.N), "cpu-µs/cert") // without the HSM's workers
 			b.ReportMetric(float64(b.N)/b.Elapsed().Seconds(), "certs/s")
 		})

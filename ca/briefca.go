@@ -27,6 +27,7 @@ func (h *Hierarchy) PrepareBriefCA(ctx context.Context, approval StandingApprova
 	if len(approval.Permit) == 0 || r.EndsBy.IsZero() {
 		return nil, refusal.New(refusal.BadProfile, "limits", "a CA without a vote needs name constraints and an end")
 	}
+
 	prof, err := h.registry.profileFor(ctx, BriefCAProfile, certprofile.Issuers)
 	if err != nil {
 		return nil, err
@@ -35,6 +36,7 @@ func (h *Hierarchy) PrepareBriefCA(ctx context.Context, approval StandingApprova
 		return nil, refusal.New(refusal.BadProfile, "profile", "profile %s is not for this requester; it is for %v",
 			prof.Name, prof.Requesters)
 	}
+
 	p, err := h.prepareOutside(ctx, admin.SubordinateParameters{
 		Name:   rand.Text(), // that of no other CA, so the key of a subordinate CA is refused
 		Issuer: h.registry.inPlaceOf(approval.Issuer), Profile: BriefCAProfile, CSR: r.CSR, Permit: approval.Permit, Deny: approval.Deny,
@@ -42,17 +44,20 @@ func (h *Hierarchy) PrepareBriefCA(ctx context.Context, approval StandingApprova
 	if err != nil {
 		return nil, err
 	}
+
 	// With the subject of a CA that officers decided on, it could sign that one's CRLs (RFC 5280 §6.3.3 f).
 	others, err := h.registry.Subordinates(ctx)
 	if err != nil {
 		return nil, err
 	}
+
 	for _, other := range others {
 		if other.Revoked == nil && !h.cfg.Now().After(other.Cert.NotAfter) && certpath.SameName(p.tmpl.RawSubject, other.Cert.RawSubject) {
 			return nil, refusal.New(refusal.BadCSR, "csr.subject", "it is the subject of CA %s; create the request with another",
 				other.Name)
 		}
 	}
+
 	return p, nil
 }
 
@@ -69,6 +74,7 @@ func (h *Hierarchy) MaySignBriefCAs(approval StandingApproval) error {
 	if err != nil {
 		return err
 	}
+
 	path, err := is.path()
 	if err != nil {
 		return err
@@ -76,5 +82,6 @@ func (h *Hierarchy) MaySignBriefCAs(approval StandingApproval) error {
 	if err := path.AllowsLevels(1); err != nil {
 		return err
 	}
+
 	return path.AllowsRules(approval.Permit)
 }

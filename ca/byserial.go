@@ -41,6 +41,7 @@ func (inv *Inventory) Certificate(ctx context.Context, text string) (*Certificat
 	if err != nil {
 		return nil, err
 	}
+
 	if n.Decimal != nil {
 		other, err := inv.withSerial(ctx, n.Decimal)
 		if err != nil {
@@ -53,15 +54,18 @@ func (inv *Inventory) Certificate(ctx context.Context, text string) (*Certificat
 		}
 		found = append(found, other...)
 	}
+
 	if len(found) == 0 {
 		return nil, inv.Missing(text)
 	}
+
 	c := inv.registry.Describe(found[0])
 	for _, other := range found[1:] {
 		if o := inv.registry.Describe(other); !bytes.Equal(o.DER, c.DER) || o.Issuer != c.Issuer {
 			c.Namesakes = append(c.Namesakes, o.Issuer)
 		}
 	}
+
 	return c, nil
 }
 
@@ -79,11 +83,13 @@ func (inv *Inventory) withSerial(ctx context.Context, octets []byte) (out []*Sto
 		}
 		out, here[i] = append(out, s), true
 	}
+
 	none := len(out) == 0
 	for _, i := range all {
 		if here[i] || !none && i.adoption == nil {
 			continue
 		}
+
 		s, err := inv.cfg.Storage.Certificates.Foreign(ctx, i.spki, octets)
 		if errors.Is(err, audit.ErrNotFound) {
 			continue
@@ -93,6 +99,7 @@ func (inv *Inventory) withSerial(ctx context.Context, octets []byte) (out []*Sto
 		}
 		out = append(out, s)
 	}
+
 	return out, nil
 }
 
@@ -135,6 +142,7 @@ func (inv *Inventory) CertificateByDER(ctx context.Context, der []byte) (*Certif
 	if err != nil || c.SerialNumber.Sign() <= 0 {
 		return nil, none
 	}
+
 	octets := c.SerialNumber.Bytes()
 	for _, i := range inv.registry.All() {
 		s, err := inv.cfg.Storage.Certificates.Certificate(ctx, i.spki, octets)
@@ -148,10 +156,12 @@ func (inv *Inventory) CertificateByDER(ctx context.Context, der []byte) (*Certif
 			return nil, none
 		}
 	}
+
 	is := inv.registry.IssuerOfUnrecorded(c)
 	if is == nil {
 		return nil, none
 	}
+
 	found := &Certificate{
 		Serial:      fmt.Sprintf("%x", octets),
 		Issuer:      is.name,
@@ -163,6 +173,7 @@ func (inv *Inventory) CertificateByDER(ctx context.Context, der []byte) (*Certif
 		Adopted:     is.adoption != nil,
 		Unrecorded:  inv.cfg.Predecessor == "" && is.adoption == nil,
 	}
+
 	state, err := inv.cfg.Storage.Certificates.SerialState(ctx, is.spki, octets)
 	if err != nil {
 		return nil, fmt.Errorf("checking whether certificate %x is revoked: %w", octets, err)

@@ -32,6 +32,7 @@ func TestRevokeBySpelling(t *testing.T) {
 		}
 		return strings.Join(out, sep)
 	}
+
 	var list []string
 	for _, spell := range []func(*ca.Certificate) string{
 		func(c *ca.Certificate) string { return strings.ToUpper(c.Serial) },
@@ -48,6 +49,7 @@ func TestRevokeBySpelling(t *testing.T) {
 		}
 		list = append(list, text)
 	}
+
 	list = append(list, "12O4")
 	res, err := h.Authority.Revoker.RevokeMany(t.Context(), revocation.BulkRequest{Reason: ca.Superseded, Requester: "test"},
 		func(yield func(string, error) bool) {
@@ -79,6 +81,7 @@ func TestSerialOfTwo(t *testing.T) {
 			t.Fatalf("%+v %v", res, err)
 		}
 	}
+
 	bring("odd", 0x7654321, 7654321, 0x55512)
 	bring("issuing", 0x55512)
 	find := func(text string) func() error {
@@ -88,11 +91,13 @@ func TestSerialOfTwo(t *testing.T) {
 		!strings.Contains(r.Detail, fmt.Sprintf("0x%x", 7654321)) {
 		t.Error(r)
 	}
+
 	for text, want := range map[string]string{"0x7654321": "07654321", fmt.Sprintf("%x", 7654321): fmt.Sprintf("%x", 7654321)} {
 		if c, err := a.Inventory.Certificate(t.Context(), text); err != nil || c.Serial != want {
 			t.Errorf("%s: %+v %v", text, c, err)
 		}
 	}
+
 	c, err := a.Inventory.Certificate(t.Context(), "0x55512")
 	if err != nil || len(c.Namesakes) != 1 {
 		t.Fatalf("%+v %v", c, err)
@@ -103,10 +108,12 @@ func TestSerialOfTwo(t *testing.T) {
 // Anyone who has stolen a key can use all its certificates: they are named, and revoked together if that is asked for.
 func TestSameKey(t *testing.T) {
 	h := home(t)
+
 	// it will be blocked
 	csr := must(x509.CreateCertificateRequest(rand.Reader, &x509.CertificateRequest{DNSNames: []string{"stolen.lab.example"}},
 		must(ecdsa.GenerateKey(elliptic.P256(), rand.Reader))))
 	first, second, third := h.Issue(t, h.Authority, csr), h.Issue(t, h.Authority, csr), h.Issue(t, h.Authority, csr)
+
 	revoke := func(r revocation.BulkRequest, serial string) revocation.BulkResult {
 		t.Helper()
 		r.Requester = "test"
@@ -116,17 +123,21 @@ func TestSameKey(t *testing.T) {
 		}
 		return res
 	}
+
 	if res := revoke(revocation.BulkRequest{Reason: ca.Superseded}, first.Serial); res.Revoked != 1 || len(res.SameKey) != 0 {
 		t.Errorf("superseded: %+v", res)
 	}
+
 	res := revoke(revocation.BulkRequest{Reason: ca.KeyCompromise}, first.Serial)
 	if len(res.SameKey) != 2 || res.SameKey[0].Serial != second.Serial || res.SameKey[1].Serial != third.Serial {
 		t.Errorf("compromised: %+v", res)
 	}
+
 	res = revoke(revocation.BulkRequest{Reason: ca.KeyCompromise, SameKey: true}, second.Serial)
 	if res.Revoked != 2 || len(res.SameKey) != 0 {
 		t.Errorf("with the others: %+v", res)
 	}
+
 	if c, err := h.Authority.Inventory.Certificate(t.Context(), third.Serial); err != nil || c.Revoked == nil ||
 		c.Revoked.Reason != ca.KeyCompromise {
 		t.Errorf("%+v %v", c, err)
@@ -147,12 +158,14 @@ func TestSameKeyAfterStop(t *testing.T) {
 			h.Revoke(t, first.Serial, ca.KeyCompromise)
 			ctx, cancel := context.WithCancel(t.Context())
 			defer cancel()
+
 			ask := revocation.BulkRequest{Reason: ca.KeyCompromise, Requester: "test", SameKey: true, May: func(c *ca.Certificate) error {
 				if name == "the time is up" || c.Serial == second.Serial {
 					cancel()
 				}
 				return nil
 			}}
+
 			res, err := h.Authority.Revoker.RevokeMany(ctx, ask, func(yield func(string, error) bool) {
 				for range 256 { // a whole page, so that it is handled before the list continues
 					if !yield("0x"+first.Serial, nil) {

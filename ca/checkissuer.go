@@ -27,6 +27,7 @@ func (i *Issuer) checkCovers(tmpl *x509.Certificate, names []san.Name) error {
 		return refusal.New(refusal.IssuerUnavailable, "issuer",
 			"the CRL of issuer %s is incorrect; no certificate is signed until it is reissued", i.name)
 	}
+
 	path, err := i.path()
 	if err != nil {
 		return err
@@ -34,11 +35,13 @@ func (i *Issuer) checkCovers(tmpl *x509.Certificate, names []san.Name) error {
 	if err := path.Allows(tmpl, names); err != nil {
 		return err
 	}
+
 	for _, up := range chain {
 		if up.revoked.Load() {
 			return refusal.New(refusal.IssuerUnavailable, "issuer", "the certificate of issuer %s is revoked", up.name)
 		}
 	}
+
 	return nil
 }
 
@@ -49,6 +52,7 @@ func (i *Issuer) path() (path certpath.Path, err error) {
 			return nil, err
 		}
 	}
+
 	for _, up := range i.above() {
 		if up.unusable != nil {
 			return nil, refusal.New(refusal.IssuerUnavailable, "issuer",
@@ -56,5 +60,6 @@ func (i *Issuer) path() (path certpath.Path, err error) {
 		}
 		path = append(path, up.limits)
 	}
+
 	return path, nil
 }

@@ -17,6 +17,7 @@ import (
 // choose is what someone asks officers to revoke.
 func (h *fixture) choose(t *testing.T, search, cause string, want int) admin.RevokeManyParameters {
 	t.Helper()
+
 	find := func(limit int) revocation.Chosen {
 		return must(revocation.Choose(t.Context(), h.Authority.Inventory.Certificates, search, ca.Query{At: h.Now()}, limit,
 			(*ca.Certificate).EndEntity))
@@ -28,10 +29,12 @@ func (h *fixture) choose(t *testing.T, search, cause string, want int) admin.Rev
 	if c := find(want - 1); !c.More || c.Digest != [32]byte{} {
 		t.Errorf("one less: %+v", c)
 	}
+
 	p := admin.RevokeManyParameters{Search: search, Cause: cause}
 	if err := h.Authority.Revoker.KeepChosen(t.Context(), &found, &p, "test", ""); err != nil {
 		t.Fatal(err)
 	}
+
 	return p
 }
 
@@ -43,6 +46,7 @@ func TestRevokeChosen(t *testing.T) {
 	for range 4 {
 		all = append(all, h.Issue(t, a, csrtest.Good("fleet.lab.example")))
 	}
+
 	h.Revoke(t, all[3].Serial, ca.Superseded)
 	p := h.choose(t, "fleet.lab", "keyCompromise", 3)
 	if c := must(revocation.Choose(t.Context(), a.Inventory.Certificates, "", ca.Query{At: h.Now()}, 10,
@@ -53,6 +57,7 @@ func TestRevokeChosen(t *testing.T) {
 		l.Certificates[0] != "issuing/"+all[2].Serial {
 		t.Errorf("%+v", l)
 	}
+
 	report := must(a.Drills.KeepReport(t.Context(), &drill.Report{Issuer: "issuing"}, ""))
 	for what, change := range map[string]func(*admin.RevokeManyParameters){
 		"a report":       func(p *admin.RevokeManyParameters) { p.List = report.Entry },
@@ -68,6 +73,7 @@ func TestRevokeChosen(t *testing.T) {
 			t.Errorf("%s: %v", what, err)
 		}
 	}
+
 	if c, err := a.Inventory.Certificate(t.Context(), all[0].Serial); err != nil || c.Revoked != nil {
 		t.Errorf("revoked without a grant: %v %v", c, err)
 	}
@@ -101,6 +107,7 @@ func TestNobodyStopsRevocation(t *testing.T) {
 		h.Revoke(t, own.Serial, ca.Superseded)
 		h.Revoke(t, held.Serial, ca.CertificateHold)
 		h.Issue(t, h.Authority, csrtest.Good("b."+name))
+
 		// only the grant is missing
 		if _, err := h.Authority.Revoker.RevokeChosen(t.Context(), nil, p); !errors.Is(err, admin.ErrNotGranted) {
 			t.Errorf("%q: ATTACK WORKED: %v", state, err)

@@ -48,6 +48,7 @@ func (h *Hierarchy) PrepareCross(ctx context.Context, g *admin.Grant, by, of, pr
 	if err != nil {
 		return nil, err
 	}
+
 	target, err := h.registry.Issuer(of)
 	if err != nil {
 		return nil, err
@@ -59,6 +60,7 @@ func (h *Hierarchy) PrepareCross(ctx context.Context, g *admin.Grant, by, of, pr
 	if chain := is.chain(); slices.ContainsFunc(chain, func(der []byte) bool { return string(der) == string(target.cert.Raw) }) {
 		return nil, refusal.New(refusal.BadProfile, "by", "issuer %s is already below %s; the chains would form a loop", by, of)
 	}
+
 	return h.prepareCross(g, is, target, prof)
 }
 
@@ -71,14 +73,17 @@ func (h *Hierarchy) PrepareRollover(ctx context.Context, g *admin.Grant, old str
 	if prof, err = prof.WithLimits(next.Limits); err != nil {
 		return nil, err
 	}
+
 	is, err := h.registry.Issuer(old)
 	if err != nil {
 		return nil, err
 	}
+
 	target, err := h.registry.Issuer(next.Name)
 	if err != nil {
 		return nil, err
 	}
+
 	return h.prepareCross(g, is, target, prof)
 }
 
@@ -93,6 +98,7 @@ func (h *Hierarchy) prepareCross(g *admin.Grant, is, target *Issuer, prof *certp
 		req: Request{Profile: prof.Name, Requester: "ceremony",
 			Evidence: audit.Evidence{{Name: "request", Value: "a cross-certificate, by the grant of the intent"}}},
 	}
+
 	end := earlier(target.cert.NotAfter, is.chainEnd())
 	if now := h.cfg.Now(); end.Before(now.Add(prof.Validity.Std() - prof.Backdate.Std())) {
 		p.req.NotAfter = end
@@ -100,22 +106,26 @@ func (h *Hierarchy) prepareCross(g *admin.Grant, is, target *Issuer, prof *certp
 	if err := h.authority.fill(p, target.cert.RawSubjectPublicKeyInfo); err != nil {
 		return nil, err
 	}
+
 	p.givenSubject = target.adoption != nil
 	p.tmpl.RawSubject, p.tmpl.SubjectKeyId = target.cert.RawSubject, target.cert.SubjectKeyId
 	if err := is.checkCovers(p.tmpl, nil); err != nil {
 		return nil, err
 	}
+
 	if k, ok := p.pub.(*ecdsa.PublicKey); ok { // an adopted key has passed no other check
 		if err := certprofile.CheckPoint("key", k); err != nil {
 			return nil, err
 		}
 	}
+
 	if err := p.encode(); err != nil {
 		return nil, err
 	}
 	if err := g.Spend(admin.CrossSignAct(by, of)); err != nil {
 		return nil, fmt.Errorf("cross-signing %s: %w", of, err)
 	}
+
 	return p, nil
 }
 
@@ -152,6 +162,7 @@ func (i *Issuer) chains() [][][]byte {
 		i.registry.mu.RLock()
 		cross := i.cross
 		i.registry.mu.RUnlock()
+
 		for _, c := range cross {
 			if c.expired(now) {
 				continue
@@ -162,9 +173,11 @@ func (i *Issuer) chains() [][][]byte {
 				out = append(out, slices.Concat(below, [][]byte{c.DER}, by.chain()))
 			}
 		}
+
 		if i.IsTop() {
 			return out
 		}
+
 		below = append(slices.Clip(below), i.cert.Raw)
 		up, err := i.registry.Issuer(i.parent)
 		if err != nil {

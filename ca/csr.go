@@ -33,6 +33,7 @@ func (a *Authority) CreateCSR(ctx context.Context, keyName string, subject dn.Na
 		return nil, refusal.New(refusal.BadProfile, "key", "key %s is for %s; other CAs certify keys for %v",
 			key.Name(), key.Purpose(), foreignCertificates)
 	}
+
 	name := key.Subject()
 	if key.Purpose() != audit.PurposeIssuer {
 		if subject.CommonName() == "" {
@@ -43,10 +44,12 @@ func (a *Authority) CreateCSR(ctx context.Context, keyName string, subject dn.Na
 			return nil, refusal.New(refusal.BadName, "subject", "%v", err)
 		}
 	}
+
 	alg, hash, err := tosign.Algorithm(key)
 	if err != nil {
 		return nil, err
 	}
+
 	info, err := tosign.Capture(key.Public(), func(s crypto.Signer) error {
 		_, err := x509.CreateCertificateRequest(rand.Reader, &x509.CertificateRequest{RawSubject: name, SignatureAlgorithm: alg}, s)
 		return err
@@ -54,15 +57,18 @@ func (a *Authority) CreateCSR(ctx context.Context, keyName string, subject dn.Na
 	if err != nil {
 		return nil, err
 	}
+
 	op, err := key.Begin(ctx, hsmstore.SignRequest{Op: audit.OpRequest, Message: info, Requester: requester, Class: hsmstore.ClassAPI})
 	if err != nil {
 		return nil, err
 	}
 	defer op.Close()
+
 	sig, err := op.SignMessage(rand.Reader, info, hash)
 	if err != nil {
 		return nil, fmt.Errorf("signing the CSR for key %s: %w", key.Name(), err)
 	}
+
 	der, err := asn1.Marshal(struct {
 		Info, Algorithm asn1.RawValue
 		Signature       asn1.BitString
@@ -71,6 +77,7 @@ func (a *Authority) CreateCSR(ctx context.Context, keyName string, subject dn.Na
 	if err != nil {
 		return nil, fmt.Errorf("encoding the request: %w", err)
 	}
+
 	made, err := x509.ParseCertificateRequest(der)
 	if err == nil {
 		err = made.CheckSignature()
@@ -81,5 +88,6 @@ func (a *Authority) CreateCSR(ctx context.Context, keyName string, subject dn.Na
 	if _, err := op.Commit(ctx, audit.Done{Artefact: sha256.Sum256(der)}); err != nil {
 		return nil, fmt.Errorf("recording the CSR for key %s: %w", key.Name(), err)
 	}
+
 	return der, nil
 }

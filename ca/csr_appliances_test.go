@@ -20,6 +20,7 @@ func TestRequestsOfWindowsAndAppliances(t *testing.T) {
 	with := func(id ...int) csrtest.Request { return csrtest.Asking(two, csrtest.Ext(id, []byte{5, 0})) }
 	old := csrtest.Asking(two)
 	old.SHA1 = true
+
 	for what, r := range map[string]csrtest.Request{
 		"S/MIME capabilities": with(1, 2, 840, 113549, 1, 9, 15), "name of a template": with(1, 3, 6, 1, 4, 1, 311, 20, 2),
 		"template":             with(1, 3, 6, 1, 4, 1, 311, 21, 7),
@@ -35,10 +36,12 @@ func TestRequestsOfWindowsAndAppliances(t *testing.T) {
 			t.Errorf("%s: %v", what, err)
 			continue
 		}
+
 		c := parseTBS(t, p.TBS())
 		if !slices.Equal(c.DNSNames, []string{"a.lab.example", "b.lab.example"}) {
 			t.Errorf("%s: %q", what, c.DNSNames)
 		}
+
 		for _, e := range c.Extensions {
 			if (e.Id[0] != 2 || e.Id[1] != 5) && !e.Id.Equal(asn1.ObjectIdentifier{1, 3, 6, 1, 5, 5, 7, 1, 1}) {
 				t.Errorf("%s: the certificate has %s", what, e.Id)

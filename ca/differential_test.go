@@ -89,6 +89,7 @@ func (c chance) asked(limited bool) (profile string, r *x509.CertificateRequest)
 	if limited {
 		below = "lab.internal"
 	}
+
 	r = &x509.CertificateRequest{}
 	mail := func() string { return c.word("abcXYZ019!#$%&'*+/=?^_`{|}~-", 20) + "@" + c.host(below) }
 	link := func() *url.URL {
@@ -116,6 +117,7 @@ func (c chance) asked(limited bool) (profile string, r *x509.CertificateRequest)
 	case "code-signing":
 		r.Subject = pkix.Name{CommonName: c.person(below), Organization: []string{c.text(60)}, Country: []string{"JP"}}
 	}
+
 	return profile, r
 }
 
@@ -128,16 +130,19 @@ func (c chance) hostile() []byte {
 		}
 		return string(b)
 	}
+
 	names := []string{
 		"www.lab.example", "lab.example.", ".lab.example", "a..lab", "*", "*.*.lab", "a*.lab", "xn--", "xn--a.lab", "10.0.0.1",
 		"a.lab\x00.evil", " a.lab", "a.lab\n", "Ａ.lab", "a_b.lab", "-a.lab", "a-.lab", "AB--c.lab",
 		"a@b", "a@b@c", "\"a b\"@c.lab", "https://u@a.lab/", "https://a.lab#f", "https://[::1%25x]/", "spiffe://a", "\x7f\x00\x00\x01",
 		"\x00\x00", strings.Repeat("a", 64) + ".lab", strings.Repeat("a.", 130) + "lab", octets(40),
 	}
+
 	var sans []csrtest.GeneralName
 	for range 1 + c.IntN(3) {
 		sans = append(sans, csrtest.GeneralName{Tag: []int{1, 2, 2, 2, 6, 7, 8, c.IntN(31)}[c.IntN(8)], Value: names[c.IntN(len(names))]})
 	}
+
 	r := csrtest.Asking(sans)
 	if c.IntN(2) == 0 {
 		r = csrtest.Request{
@@ -147,6 +152,7 @@ func (c chance) hostile() []byte {
 					{1, 2, 3, 4}}[c.IntN(6)], []byte(octets(20))))},
 		}
 	}
+
 	der := r.DER()
 	if c.IntN(3) == 0 {
 		der = csrtest.Good()
@@ -154,6 +160,7 @@ func (c chance) hostile() []byte {
 			der[c.IntN(len(der))] ^= byte(1 << c.IntN(8))
 		}
 	}
+
 	return der
 }
 
@@ -173,11 +180,13 @@ var everyCertificate = os.Getenv("CHANCERY_ALL") != ""
 
 func newVerifiers(t *testing.T) *verifiers {
 	t.Helper()
+
 	h := home(t)
 	v := &verifiers{issuers: map[string][]byte{}, roots: x509.NewCertPool(), between: x509.NewCertPool(), dir: t.TempDir()}
 	v.authority = h.Another(t, "issuing", time.Now, h.DB.CA()) // certtool can only verify at the current time
 	root := must(v.authority.Registry.IssuerCertificate("root"))
 	v.roots.AddCert(must(x509.ParseCertificate(root)))
+
 	var chain [][]byte
 	for _, name := range []string{"issuing", "limited"} {
 		der := must(v.authority.Registry.IssuerCertificate(name))
@@ -185,6 +194,7 @@ func newVerifiers(t *testing.T) *verifiers {
 		v.between.AddCert(must(x509.ParseCertificate(der)))
 		chain = append(chain, der)
 	}
+
 	v.rootFile = catest.WritePEM(t, "root.pem", "CERTIFICATE", root)
 	v.chainFile = catest.WritePEM(t, "chain.pem", "CERTIFICATE", chain...)
 	v.nss = t.TempDir()
@@ -199,11 +209,13 @@ func (v *verifiers) ask(t *testing.T, i int, r ca.Request) error {
 	if err != nil {
 		return err
 	}
+
 	c, err := v.authority.Issue(t.Context(), p, ca.Projections{})
 	if err != nil {
 		t.Errorf("request %d: %v", i, err)
 		return nil
 	}
+
 	v.judge(t, i, r.Issuer, c)
 	return nil
 }
@@ -219,17 +231,20 @@ func (v *verifiers) judge(t *testing.T, i int, issuer string, c *ca.Certificate)
 	if err != nil {
 		t.Errorf("Go refuses certificate %d: %v", i, err)
 	}
+
 	file := filepath.Join(v.dir, fmt.Sprintf("%d.pem", i))
 	pair := append(catest.PEM("CERTIFICATE", c.DER), catest.PEM("CERTIFICATE", v.issuers[issuer])...)
 	if err := os.WriteFile(file, pair, 0o600); err != nil {
 		t.Error(err)
 	}
+
 	v.mu.Lock()
 	v.files = append(v.files, file)
 	v.mu.Unlock()
 	if i%10 != 0 && !everyCertificate {
 		return
 	}
+
 	catest.RunTool(t, true, "certtool", "--verify", "--load-ca-certificate", v.rootFile, "--infile", file)
 	leafFile, between := file+".leaf", file+".issuer"
 	for name, der := range map[string][]byte{leafFile: c.DER, between: v.issuers[issuer]} {
@@ -237,9 +252,11 @@ func (v *verifiers) judge(t *testing.T, i int, issuer string, c *ca.Certificate)
 			t.Error(err)
 		}
 	}
+
 	usage := map[x509.ExtKeyUsage]string{
 		x509.ExtKeyUsageClientAuth: "0", x509.ExtKeyUsageServerAuth: "1", x509.ExtKeyUsageEmailProtection: "4",
 	}
+
 	// NSS does not know document signing, and accepts code signing only from CAs made for it
 	if len(leaf.ExtKeyUsage) > 0 && usage[leaf.ExtKeyUsage[0]] != "" {
 		catest.RunTool(t, true, "vfychain", "-d", v.nss, "-u", usage[leaf.ExtKeyUsage[0]], leafFile, between)
@@ -264,11 +281,13 @@ func atRandom(t *testing.T, f func(i int, c chance)) (n int) {
 	if err != nil {
 		t.Fatalf("CHANCERY_SEED: %v", err)
 	}
+
 	t.Logf("CHANCERY_SEED=%d", seed)
 	n = 500
 	if everyCertificate {
 		n *= 4
 	}
+
 	var wg sync.WaitGroup
 	workers := 4 * runtime.NumCPU()
 	for worker := range workers {
@@ -285,11 +304,13 @@ func atRandom(t *testing.T, f func(i int, c chance)) (n int) {
 // Whatever the CA issues, other people's programs accept, and so does its own standard library.
 func TestVerifiersAgree(t *testing.T) {
 	tier.WithoutRace(t)
+
 	v := newVerifiers(t)
 	keys := []*ecdsa.PrivateKey{csrtest.ECKey()}
 	for _, c := range []elliptic.Curve{elliptic.P256(), elliptic.P384()} {
 		keys = append(keys, must(ecdsa.GenerateKey(c, rand.Reader)))
 	}
+
 	n := atRandom(t, func(i int, c chance) {
 		issuer := []string{"issuing", "limited"}[i%2]
 		profile, r := c.asked(issuer == "limited")
@@ -298,6 +319,7 @@ func TestVerifiersAgree(t *testing.T) {
 			t.Errorf("request %d for %s by %s: %v\n%+v", i, profile, issuer, err, r)
 		}
 	})
+
 	if len(v.files) < n {
 		t.Errorf("%d certificates for %d requests", len(v.files), n)
 	}
@@ -307,6 +329,7 @@ func TestVerifiersAgree(t *testing.T) {
 // A hostile request is refused with a reason, or gets a certificate that all verifiers accept.
 func TestVerifiersAgreeOnHostileRequests(t *testing.T) {
 	tier.WithoutRace(t)
+
 	v := newVerifiers(t)
 	var refused atomic.Int64
 	n := atRandom(t, func(i int, c chance) {
@@ -320,6 +343,7 @@ func TestVerifiersAgreeOnHostileRequests(t *testing.T) {
 			t.Errorf("request %d: %v", i, err)
 		}
 	})
+
 	if int(refused.Load()) < n/2 {
 		t.Errorf("only %d of %d were refused", refused.Load(), n)
 	}

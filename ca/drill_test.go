@@ -26,15 +26,18 @@ func TestDrill(t *testing.T) {
 	zone := strings.ToLower(rand.Text()) + ".lab.internal"
 	by := func(requester string, names ...string) *ca.Certificate {
 		t.Helper()
+
 		p, err := h.Authority.Prepare(t.Context(),
 			ca.Request{Profile: "tls-server", Issuer: "limited", CSR: csrtest.GoodWithNewKey(names...), Requester: requester})
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		c, err := h.Authority.Issue(t.Context(), p, ca.Projections{})
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		return c
 	}
 	var blocked *ca.Certificate

@@ -39,10 +39,12 @@ func (p *Prepared) encode() error {
 		return err
 	}
 	p.tmpl.SignatureAlgorithm = sigAlg
+
 	parent := p.issuer.cert
 	if parent == nil {
 		parent = p.tmpl // a root
 	}
+
 	spki, err := x509.MarshalPKIXPublicKey(p.pub)
 	if err != nil {
 		return err
@@ -50,6 +52,7 @@ func (p *Prepared) encode() error {
 	if p.tbs, err = p.encodeTBS(parent, spki); err != nil {
 		return err
 	}
+
 	der, err := tosign.AssembleUnsigned(p.tbs, p.issuer.key.Public())
 	if err != nil {
 		return err
@@ -60,11 +63,13 @@ func (p *Prepared) encode() error {
 	if err := p.readBack(p.linted, parent.RawSubject, spki); err != nil {
 		return err
 	}
+
 	if p.becomes != nil {
 		if err := CheckLoadable(der, nil); err != nil {
 			return err
 		}
 	}
+
 	p.lint, err = certprofile.LintCertificate(certpath.WithPlainNames(der, p.issuer.adoption != nil, p.givenSubject), p.profile.LintSet)
 	return p.lintRefusal(err)
 }
@@ -93,6 +98,7 @@ func (p *Prepared) readBack(c *x509.Certificate, issuerName, spki []byte) error 
 	if len(subject) == 0 {
 		subject = noName
 	}
+
 	switch {
 	case !bytes.Equal(c.RawTBSCertificate, p.tbs):
 		return errors.New("reading back the certificate: unexpected TBS bytes")
@@ -114,6 +120,7 @@ func (p *Prepared) readBack(c *x509.Certificate, issuerName, spki []byte) error 
 		!bytes.Equal(c.SubjectKeyId, p.tmpl.SubjectKeyId) || !bytes.Equal(c.AuthorityKeyId, p.tmpl.AuthorityKeyId):
 		return errors.New("reading back the certificate: unexpected path length or key identifiers")
 	}
+
 	for _, e := range c.Extensions {
 		known := slices.ContainsFunc(p.tmpl.ExtraExtensions, func(w pkix.Extension) bool {
 			return w.Id.Equal(e.Id) && w.Critical == e.Critical && bytes.Equal(w.Value, e.Value)
@@ -122,6 +129,7 @@ func (p *Prepared) readBack(c *x509.Certificate, issuerName, spki []byte) error 
 			return fmt.Errorf("reading back the certificate: unexpected extension %s", e.Id)
 		}
 	}
+
 	return nil
 }
 

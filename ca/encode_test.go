@@ -24,6 +24,7 @@ func TestProfilesEncodeAsCryptoX509(t *testing.T) {
 			compared++
 		}
 	}
+
 	if compared < 10 {
 		t.Errorf("only %d certificates were compared", compared)
 	}

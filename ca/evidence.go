@@ -21,6 +21,7 @@ func (p *Prepared) evidence() audit.Evidence {
 	if p.fullLife > 0 {
 		e = append(e, audit.Fact{Name: shortenedFact, Value: p.fullLife.String()})
 	}
+
 	e = append(e, audit.Fact{Name: "profile", Value: fmt.Sprintf("%s %x", p.profile.Name, p.profile.Digest())},
 		audit.Fact{Name: "linter", Value: p.profile.LintSet.Name},
 		audit.Fact{
@@ -31,6 +32,7 @@ func (p *Prepared) evidence() audit.Evidence {
 	for _, n := range p.lint.Notices {
 		e = append(e, audit.Fact{Name: "lint-notice", Value: n})
 	}
+
 	return e
 }
 
@@ -43,10 +45,12 @@ func (inv *Inventory) Evidence(ctx context.Context, c *Certificate) (audit.Evide
 	if c.Predecessor {
 		return nil, fmt.Errorf("%w: certificate %s was issued elsewhere", audit.ErrNotFound, c.Serial)
 	}
+
 	i, err := inv.registry.Issuer(c.Issuer)
 	if err != nil {
 		return nil, err
 	}
+
 	serial, err := ParseSerial(c.Serial)
 	if err != nil {
 		return nil, err
@@ -55,10 +59,12 @@ func (inv *Inventory) Evidence(ctx context.Context, c *Certificate) (audit.Evide
 	if err != nil && !errors.Is(err, audit.ErrNotFound) {
 		return nil, fmt.Errorf("reading the evidence of certificate %s: %w", c.Serial, err)
 	}
+
 	done, err := inv.cfg.Ledger.Leaf(ctx, c.Done)
 	if err != nil {
 		return nil, fmt.Errorf("reading the entry of certificate %s: %w", c.Serial, err)
 	}
+
 	intent, err := inv.cfg.Ledger.Leaf(ctx, done.Closes)
 	if err != nil {
 		return nil, fmt.Errorf("reading the intent of certificate %s: %w", c.Serial, err)
@@ -69,6 +75,7 @@ func (inv *Inventory) Evidence(ctx context.Context, c *Certificate) (audit.Evide
 	if record == nil && intent.KeepsEvidence() {
 		return nil, fmt.Errorf("certificate %s: %w", c.Serial, ErrEvidenceGone)
 	}
+
 	if record == nil {
 		return nil, fmt.Errorf("reading the evidence of certificate %s: %w", c.Serial, audit.ErrNotFound)
 	}
@@ -76,6 +83,7 @@ func (inv *Inventory) Evidence(ctx context.Context, c *Certificate) (audit.Evide
 		return nil, fmt.Errorf("%w: the evidence of certificate %s is not what entry %d commits to",
 			audit.ErrTampered, c.Serial, done.Closes)
 	}
+
 	return audit.ParseEvidence(record)
 }
 

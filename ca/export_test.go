@@ -34,12 +34,14 @@ func (a *Authority) SwapProfile(name string, change func(*certprofile.Spec)) (re
 	if err != nil {
 		panic(err)
 	}
+
 	spec := old.profiles[name].Spec
 	change(&spec)
 	p, err := certprofile.New(name, spec)
 	if err != nil {
 		panic(err)
 	}
+
 	now := &rules{set: old.set, profiles: maps.Clone(old.profiles)}
 	now.profiles[name] = p
 	a.Registry.inForce.Store(now)
@@ -65,12 +67,14 @@ func (a *Authority) PrepareSamples(ctx context.Context, profile string) (out []*
 	if err != nil {
 		return nil
 	}
+
 	samples, _ := prof.Samples()
 	for _, sample := range samples {
 		if p, err := a.decideOn(ctx, prof, is, sample, Request{}); err == nil {
 			out = append(out, p)
 		}
 	}
+
 	return out
 }
 

@@ -21,20 +21,24 @@ func TestImportCRL(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	ask := revocation.CRLRequest{Issuer: "issuing", DER: published.DER, Requester: "test"}
 	res, err := h.Authority.Revoker.ImportCRL(t.Context(), ask)
 	if err != nil || res.Entries == 0 || res.Already != res.Entries || res.Revoked != 0 {
 		t.Errorf("%+v %v", res, err)
 	}
+
 	next, err := h.Authority.Publisher.CRL(t.Context(), "issuing", 0, false)
 	if err != nil || next.Number <= res.Number {
 		t.Errorf("the next CRL is not above %d: %v", res.Number, err)
 	}
+
 	for what, r := range map[string]revocation.CRLRequest{
 		"another's": {Issuer: "root", DER: published.DER}, "no CRL": {Issuer: "issuing", DER: c.DER},
 	} {
 		h.Refuses(t, what, func() error { _, err := h.Authority.Revoker.ImportCRL(context.Background(), r); return err }, refusal.BadCSR)
 	}
+
 	var denial *refusal.Error
 	if _, err := h.Authority.Revoker.ImportCRL(t.Context(), revocation.CRLRequest{Issuer: "nobody"}); !errors.As(err, &denial) {
 		t.Error(err)

@@ -78,6 +78,7 @@ func inventoryRow(s *StoredCertificate) (InventoryRow, error) {
 	if err != nil {
 		return InventoryRow{}, fmt.Errorf("reading stored certificate %x: %w", s.Serial, err)
 	}
+
 	r := InventoryRow{
 		Done:      s.Done,
 		Issuer:    s.Issuer,
@@ -90,6 +91,7 @@ func inventoryRow(s *StoredCertificate) (InventoryRow, error) {
 		Due:       RenewalDue(s.NotBefore, s.NotAfter),
 		Chain:     Lineage(s.Profile, s.Names, c.RawSubject),
 	}
+
 	return r, nil
 }
 
@@ -99,11 +101,13 @@ func Lineage(profile string, names []san.Name, subject []byte) [16]byte {
 	for _, n := range names {
 		same = append(same, n.String())
 	}
+
 	slices.Sort(same)
 	same = slices.Compact(same)
 	if len(same) == 0 {
 		same = []string{string(subject)}
 	}
+
 	h := sha256.Sum256([]byte(profile + "\x00" + strings.Join(same, "\x00")))
 	return [16]byte(h[:])
 }
@@ -122,12 +126,14 @@ func (inv *Inventory) follow(ctx context.Context) (added int, err error) {
 	if err != nil || len(u.Certificates) == 0 && !u.Names {
 		return 0, err
 	}
+
 	rows := make([]InventoryRow, len(u.Certificates))
 	for i := range rows {
 		if rows[i], err = inventoryRow(&u.Certificates[i]); err != nil {
 			return 0, err
 		}
 	}
+
 	err = inv.cfg.Ledger.Write(ctx, PutInventory{After: u.After, Rows: rows})
 	if errors.Is(err, audit.ErrConflict) { // another node was quicker
 		return 0, nil
@@ -135,6 +141,7 @@ func (inv *Inventory) follow(ctx context.Context) (added int, err error) {
 	if u.Names {
 		return inventoryBatch, err
 	}
+
 	return len(rows), err
 }
 
@@ -151,17 +158,20 @@ func (inv *Inventory) RunInventory(ctx context.Context) error {
 				n = inventoryBatch
 			}
 		}
+
 		if ctx.Err() != nil {
 			return nil
 		}
 		if err != nil && !failing {
 			inv.cfg.Log.Warn("the inventory is falling behind the certificates; searches will be slower", "err", err)
 		}
+
 		failing = err != nil
 		pause := inventoryPause
 		if n == inventoryBatch {
 			pause = inventoryShare * time.Since(begin)
 		}
+
 		select {
 		case <-ctx.Done():
 			return nil
@@ -213,6 +223,7 @@ func (inv *Inventory) Certificates(ctx context.Context, q Query) (Page, error) {
 	if q.At.IsZero() {
 		q.At = inv.cfg.Now()
 	}
+
 	for _, t := range q.Terms {
 		if t.Key == certsearch.ByIssuer && !inv.registry.HasIssuer(t.Text) {
 			return Page{}, &certsearch.Error{
@@ -222,6 +233,7 @@ func (inv *Inventory) Certificates(ctx context.Context, q Query) (Page, error) {
 			}
 		}
 	}
+
 	var p Page
 	if len(q.Terms) == 0 && q.Within == nil && q.Before >= 0 {
 		rows, err := inv.cfg.Storage.Inventory.Newest(ctx, uint64(q.Before), 0, q.Limit+1)
@@ -235,16 +247,19 @@ func (inv *Inventory) Certificates(ctx context.Context, q Query) (Page, error) {
 		}
 		return p, inv.appendForeign(ctx, q, &p)
 	}
+
 	// Certificates not yet in the inventory are newer than all that are.
 	mark, err := inv.cfg.Storage.Inventory.InventoryMark(ctx)
 	if err != nil {
 		return p, err
 	}
+
 	for looked := 0; q.Before == 0 || q.Before > int64(mark)+1; {
 		rows, err := inv.cfg.Storage.Inventory.Newest(ctx, uint64(q.Before), mark, 200)
 		if err != nil {
 			return p, err
 		}
+
 		for i := range rows {
 			c := inv.registry.Describe(&rows[i])
 			q.Before = rows[i].Place
@@ -256,10 +271,12 @@ func (inv *Inventory) Certificates(ctx context.Context, q Query) (Page, error) {
 				return p, nil
 			}
 		}
+
 		if len(rows) < 200 {
 			q.Before = int64(mark) + 1
 		}
 	}
+
 	q.Limit -= len(p.Certificates)
 	rows, next, err := inv.cfg.Storage.Inventory.Certificates(ctx, q)
 	if err != nil {
@@ -282,6 +299,7 @@ func (inv *Inventory) appendForeign(ctx context.Context, q Query, p *Page) error
 		p.Next = 1
 		return nil
 	}
+
 	p.add(inv.registry, rows)
 	p.Next = next
 	return nil

@@ -27,16 +27,19 @@ func (a *Authority) Issue(ctx context.Context, p *Prepared, with Projections) (*
 	if !p.spent.CompareAndSwap(false, true) {
 		return nil, ErrSpent
 	}
+
 	if p.issuer.cert != nil {
 		if err := p.issuer.checkCovers(p.tmpl, p.names); err != nil {
 			return nil, err
 		}
 	}
+
 	// 8. The intent: serial, digest of the TBS, profile and evidence are durable before the HSM is called.
 	op, err := a.begin(ctx, p, with)
 	if err != nil {
 		return nil, err
 	}
+
 	return a.finish(ctx, op, p, with.Done)
 }
 
@@ -49,11 +52,13 @@ func (a *Authority) finish(ctx context.Context, op *hsmstore.Operation, p *Prepa
 			a.Registry.RequestCRL()
 		}
 	}()
+
 	// 9. The cluster signs; the signature is verified with the pinned key.
 	_, hash, err := tosign.Algorithm(p.issuer.key)
 	if err != nil {
 		return nil, err
 	}
+
 	sig, err := op.SignMessage(rand.Reader, p.tbs, hash)
 	if err != nil {
 		return nil, fmt.Errorf("signing certificate %s: %w", p.Serial(), err)
@@ -61,11 +66,13 @@ func (a *Authority) finish(ctx context.Context, op *hsmstore.Operation, p *Prepa
 	if p.becomes != nil {
 		audit.Failpoint("issuer-signed")
 	}
+
 	// 10. The certificate is assembled from the captured TBS and checked once more.
 	der, err := tosign.Assemble(p.tbs, sig)
 	if err != nil {
 		return nil, err
 	}
+
 	cert, err := tosign.ParseSigned(der, p.linted)
 	if err != nil {
 		return nil, fmt.Errorf("reading certificate %s: %w", p.Serial(), err)
@@ -73,6 +80,7 @@ func (a *Authority) finish(ctx context.Context, op *hsmstore.Operation, p *Prepa
 	if err := tosign.CheckAssembled(cert, p.parent(cert), p.issuer.key, p.tbs, sig); err != nil {
 		return nil, fmt.Errorf("checking certificate %s against its issuer: %w", p.Serial(), err)
 	}
+
 	// 11. Done entry, certificate row and the caller's rows commit together.
 	row := PutCertificate{
 		Issuer:    p.issuer.spki,
@@ -87,6 +95,7 @@ func (a *Authority) finish(ctx context.Context, op *hsmstore.Operation, p *Prepa
 		SPKI:      sha256.Sum256(cert.RawSubjectPublicKeyInfo),
 		DER:       der,
 	}
+
 	projections := append(a.cfg.WithCompanions(row), with...)
 	if b := p.becomes; b != nil {
 		projections = append(projections, PutIssuer{Name: b.Name, SPKI: row.SPKI, KeyName: b.KeyName, Parent: b.Parent, DER: der})
@@ -97,6 +106,7 @@ func (a *Authority) finish(ctx context.Context, op *hsmstore.Operation, p *Prepa
 	if p.subordinate != "" {
 		projections = append(projections, PutSubordinate{Issuer: p.issuer.spki, Name: p.subordinate, DER: der})
 	}
+
 	done, err := op.Commit(ctx, audit.Done{Artefact: sha256.Sum256(der)}, projections...)
 	if errors.Is(err, ErrKeyBlocked) {
 		return nil, refusal.New(refusal.BadPublicKey, "csr.subjectPublicKeyInfo",
@@ -105,22 +115,27 @@ func (a *Authority) finish(ctx context.Context, op *hsmstore.Operation, p *Prepa
 	if err != nil {
 		return nil, fmt.Errorf("recording certificate %s: %w", p.Serial(), err)
 	}
+
 	committed = true
 	a.issued.add(Issuance{Issuer: p.issuer.name, Profile: p.profile.Name})
+
 	if b := p.becomes; b != nil {
 		if err := a.Registry.addIssuer(PutIssuer{Name: b.Name, KeyName: b.KeyName, Parent: b.Parent, DER: der}, nil); err != nil {
 			return nil, err
 		}
 		a.Registry.RequestCRL()
 	}
+
 	if p.crosses != "" {
 		a.Registry.addCross(row.SPKI, CrossCertificate{By: p.issuer.name, DER: der})
 	}
+
 	c := a.Registry.Describe(&StoredCertificate{PutCertificate: row, Done: done.Index})
 	c.Receipt.Leaf = done.Bytes
 	if p.csr != nil {
 		c.leftOut = func() certprofile.Omissions { return certprofile.LeftOutOf(p.csr, cert) }
 	}
+
 	return c, nil
 }
 
@@ -143,6 +158,7 @@ func (a *Authority) begin(ctx context.Context, p *Prepared, with Projections) (*
 		if p.becomes != nil {
 			intent = append(intent, PutPendingIssuer{p.pending()})
 		}
+
 		op, err := p.issuer.key.Begin(ctx, hsmstore.SignRequest{
 			Op:          audit.OpCertificate,
 			Message:     p.tbs,
@@ -165,6 +181,7 @@ func (a *Authority) begin(ctx context.Context, p *Prepared, with Projections) (*
 		case try == maxDraws:
 			return nil, fmt.Errorf("%w: %d times in a row; the random source is broken", err, try)
 		}
+
 		if err := p.encode(); err != nil {
 			return nil, err
 		}

@@ -125,6 +125,7 @@ func (h *fixture) served(t testing.TB, issuer string, shard uint64) []byte {
 // that fails is a defect of ours, and the requester could do nothing about it.
 func TestAllowedRequestsPassLint(t *testing.T) {
 	tier.WithoutRace(t)
+
 	h := home(t)
 	names := [][]csrtest.GeneralName{
 		csrtest.DNS("localhost"), csrtest.DNS("a.lab"), csrtest.DNS("*.lab"), csrtest.DNS("a.test", "b.internal", "c.local",
@@ -134,11 +135,13 @@ func TestAllowedRequestsPassLint(t *testing.T) {
 		append(csrtest.DNS("xn--bcher-kva.lab"), csrtest.IP("0.0.0.0")...),
 		csrtest.DNS("0x7f.lab", "example.com", "www.example.co.uk"),
 	}
+
 	for _, n := range names {
 		if err := h.Prepare(csrtest.Asking(n).DER()); err != nil {
 			t.Errorf("%v: %v", n, err)
 		}
 	}
+
 	for _, k := range []elliptic.Curve{elliptic.P256(), elliptic.P384(), elliptic.P521()} {
 		r := csrtest.Asking(names[1])
 		r.Signer = must(ecdsa.GenerateKey(k, rand.Reader))
@@ -146,6 +149,7 @@ func TestAllowedRequestsPassLint(t *testing.T) {
 			t.Errorf("%s: %v", k.Params().Name, err)
 		}
 	}
+
 	for _, bits := range []int{3072, 4096} {
 		r := csrtest.Asking(names[1])
 		r.Signer = must(rsa.GenerateKey(rand.Reader, bits))
@@ -153,6 +157,7 @@ func TestAllowedRequestsPassLint(t *testing.T) {
 			t.Errorf("RSA-%d: %v", bits, err)
 		}
 	}
+
 	for _, alg := range []x509.SignatureAlgorithm{x509.SHA256WithRSAPSS, x509.SHA512WithRSA} {
 		csr := must(x509.CreateCertificateRequest(rand.Reader,
 			&x509.CertificateRequest{SignatureAlgorithm: alg, DNSNames: []string{"a.lab"}}, csrtest.RSAKey()))
@@ -194,14 +199,17 @@ func TestLintCatchesBadTemplate(t *testing.T) {
 
 func TestPreparedIsSpentOnce(t *testing.T) {
 	tier.Journey(t)
+
 	h := home(t)
 	p, err := h.Authority.Prepare(t.Context(), ca.Request{Profile: "tls-server", CSR: csrtest.Good()})
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	signed := h.Signatures(t)
 	var wg sync.WaitGroup
 	var mu sync.Mutex
+
 	done, spent := 0, 0
 	for range 8 {
 		wg.Go(func() {
@@ -215,10 +223,12 @@ func TestPreparedIsSpentOnce(t *testing.T) {
 			}
 		})
 	}
+
 	wg.Wait()
 	if done != 1 || spent != 7 || h.Signatures(t) != signed+1 {
 		t.Errorf("issued %d times, refused %d times, %d signatures", done, spent, h.Signatures(t)-signed)
 	}
+
 	// A request that is refused gives nothing that could be issued.
 	if p, err := h.Authority.Prepare(t.Context(), ca.Request{Profile: "tls-server", CSR: csrtest.Good("a..b")}); p != nil || err == nil {
 		t.Errorf("%v, %v", p, err)
@@ -241,6 +251,7 @@ func TestParallelIssue(t *testing.T) {
 					t.Error(err)
 					return
 				}
+
 				c, err := h.Authority.Issue(context.Background(), p, ca.Projections{})
 				if err != nil {
 					t.Error(err)
@@ -250,6 +261,7 @@ func TestParallelIssue(t *testing.T) {
 			}
 		})
 	}
+
 	wg.Wait()
 	seen := map[string]bool{}
 	for _, s := range append(serials[0], serials[1]...) {
@@ -258,6 +270,7 @@ func TestParallelIssue(t *testing.T) {
 	if len(seen) != workers*each {
 		t.Errorf("%d distinct serials of %d", len(seen), workers*each)
 	}
+
 	n := h.Leaves(t, from)
 	if n["certificate intent"] != workers*each || n["certificate done"] != workers*each ||
 		n["certificate orphan"]+n["certificate failed"] != 0 {
@@ -266,6 +279,7 @@ func TestParallelIssue(t *testing.T) {
 	if r := h.Verify(t); r.Open != 0 {
 		t.Errorf("%d intents are open", r.Open)
 	}
+
 	page, err := h.Authority.Inventory.Certificates(t.Context(),
 		ca.Query{Limit: 500, Terms: []certsearch.Term{{Key: certsearch.BySAN, Text: "w1." + run, ASCII: "w1." + run}}})
 	if err != nil || len(page.Certificates) != each {
@@ -283,6 +297,7 @@ func TestLedgerAway(t *testing.T) {
 			t.Error(err)
 		}
 	})
+
 	repair()
 	h.Revoke(t, c.Serial, ca.Unspecified)
 	repair = catest.BreakOn[ca.BeginCRL](t, h.CA, audit.ErrUnavailable)
@@ -292,6 +307,7 @@ func TestLedgerAway(t *testing.T) {
 			t.Error(err)
 		}
 	})
+
 	repair()
 	h.fresh(t)
 	if _, entries := h.crl(t); len(entries) == 0 {

@@ -42,10 +42,12 @@ func (reg *Registry) Issuers(ctx context.Context) ([]IssuerInfo, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	below, err := reg.Subordinates(ctx)
 	if err != nil {
 		return nil, err
 	}
+
 	var out []IssuerInfo
 	for _, i := range reg.All() {
 		info := IssuerInfo{
@@ -59,6 +61,7 @@ func (reg *Registry) Issuers(ctx context.Context) ([]IssuerInfo, error) {
 			Halted:  i.Halted(),
 			Lost:    i.key.Lost(),
 		}
+
 		if i.SignedElsewhere() {
 			info.ExternalParent = i.cert.Issuer.String()
 			info.Above = i.adoption.Above
@@ -67,20 +70,24 @@ func (reg *Registry) Issuers(ctx context.Context) ([]IssuerInfo, error) {
 		info.Ends = i.chainEnd()
 		info.Successor = i.settings().Successor
 		info.Last = i.settings().Last
+
 		if i.unusable != nil {
 			info.Unusable = i.unusable.Error()
 		}
 		if o := i.settings().OCSP; o.Enabled {
 			info.OCSP = o.Key
 		}
+
 		if info.Closed = i.settings().Closed; info.Closed {
 			if info.LastEnds, err = i.lastEnds(ctx); err != nil {
 				return nil, err
 			}
 		}
+
 		reg.mu.RLock()
 		info.Cross = i.cross
 		reg.mu.RUnlock()
+
 		if up, err := reg.Issuer(i.parent); err == nil {
 			s, err := reg.cfg.Storage.Certificates.Certificate(ctx, up.spki, i.cert.SerialNumber.Bytes())
 			if err != nil && !errors.Is(err, audit.ErrNotFound) {
@@ -91,8 +98,10 @@ func (reg *Registry) Issuers(ctx context.Context) ([]IssuerInfo, error) {
 				info.Profile = s.Profile
 			}
 		}
+
 		out = append(out, info)
 	}
+
 	return out, nil
 }
 
@@ -102,6 +111,7 @@ func (i *Issuer) lastEnds(ctx context.Context) (last time.Time, err error) {
 	if err != nil {
 		return last, err
 	}
+
 	for _, s := range shards {
 		ends, err := i.registry.cfg.Storage.CRLs.LastCertificate(ctx, i.spki, s.Shard, OCSPProfile)
 		if err != nil {
@@ -111,6 +121,7 @@ func (i *Issuer) lastEnds(ctx context.Context) (last time.Time, err error) {
 			last = ends
 		}
 	}
+
 	return last, nil
 }
 

@@ -98,6 +98,7 @@ func (a *Authority) CertificateOfOwnKey(ctx context.Context, issuer string, k Ow
 		return nil, fmt.Errorf("waiting for the certificate of key %s: %w", key, err)
 	}
 	defer present.lock.Release(1)
+
 	now := a.cfg.Now()
 	if c := present.Certificate; c != nil && !a.due(ctx, c, issuer, now) {
 		if present.looked.After(came) { // one check serves everyone who waited for it
@@ -110,6 +111,7 @@ func (a *Authority) CertificateOfOwnKey(ctx context.Context, issuer string, k Ow
 		}
 		present.Certificate = nil // callers waiting for this check must not use it, even if there is no replacement
 	}
+
 	var by [32]byte // any
 	if issuer != "" {
 		is, err := a.Registry.Issuer(issuer)
@@ -118,10 +120,12 @@ func (a *Authority) CertificateOfOwnKey(ctx context.Context, issuer string, k Ow
 		}
 		by = is.spki
 	}
+
 	stored, err := a.cfg.Storage.Keys.CertificateOfKey(ctx, by, k.SPKIHash(), profile)
 	if err != nil && !errors.Is(err, audit.ErrNotFound) {
 		return nil, err
 	}
+
 	var c *Certificate
 	if err == nil {
 		c = a.Registry.Describe(stored)
@@ -129,6 +133,7 @@ func (a *Authority) CertificateOfOwnKey(ctx context.Context, issuer string, k Ow
 			c = nil
 		}
 	}
+
 	if c == nil || a.due(ctx, c, issuer, now) || len(c.Chain) == 0 {
 		next, err := a.certifyKey(ctx, issuer, k, profile)
 		switch {
@@ -141,6 +146,7 @@ func (a *Authority) CertificateOfOwnKey(ctx context.Context, issuer string, k Ow
 			return c, nil
 		}
 	}
+
 	present.Certificate = c
 	return c, nil
 }
@@ -212,6 +218,7 @@ func (a *Authority) CertifyLike(ctx context.Context, key string, like *Certifica
 	if err != nil {
 		return nil, err
 	}
+
 	had, err := a.cfg.Storage.Keys.KeyCertified(ctx, k.SPKIHash())
 	if err != nil {
 		return nil, err
@@ -219,11 +226,13 @@ func (a *Authority) CertifyLike(ctx context.Context, key string, like *Certifica
 	if had {
 		return nil, audit.ErrNotFound
 	}
+
 	line := append([]string{like.Issuer}, a.Registry.Successors(like.Issuer)...)
 	p, err := a.prepareKey(ctx, line[len(line)-1], k, like.Profile, like)
 	if err != nil {
 		return nil, err
 	}
+
 	return a.Issue(ctx, p, Projections{})
 }
 
@@ -237,10 +246,12 @@ func (a *Authority) due(ctx context.Context, c *Certificate, issuer string, now 
 	case !c.EndsWithIssuer:
 		return !now.Before(renewAt(c))
 	}
+
 	prof, err := a.Registry.profileFor(ctx, c.Profile, certprofile.ClusterKeys)
 	if err != nil {
 		return false
 	}
+
 	next, err := a.Registry.issuerFor(prof, issuer)
 	return err == nil && next.chainEnd().After(c.NotAfter)
 }
@@ -261,16 +272,19 @@ func (a *Authority) prepareKey(ctx context.Context, issuer string, key OwnKey, p
 		return nil, refusal.New(refusal.BadProfile, "profile", "key %s is for %s, profile %s is for keys for %s",
 			name, key.Purpose(), profile, prof.Purpose)
 	}
+
 	if err := certprofile.CheckKey("key", key.Public(), prof.Keys); err != nil {
 		return nil, err
 	}
 	if err := a.checkBlocked(ctx, "key", key.SPKIHash(), key.Public()); err != nil {
 		return nil, err
 	}
+
 	is, err := a.Registry.issuerFor(prof, issuer)
 	if err != nil {
 		return nil, err
 	}
+
 	owner := name
 	if a.cfg.Policies != nil {
 		set, err := a.cfg.Policies.InForce(ctx)
@@ -279,6 +293,7 @@ func (a *Authority) prepareKey(ctx context.Context, issuer string, key OwnKey, p
 		}
 		owner, _ = versions.Owner(set, name, key.Purpose(), key.Algorithm())
 	}
+
 	p := &Prepared{
 		issuer:  is,
 		profile: prof,
@@ -287,20 +302,24 @@ func (a *Authority) prepareKey(ctx context.Context, issuer string, key OwnKey, p
 		req: Request{Profile: profile, Requester: "key:" + name,
 			Evidence: audit.Evidence{{Name: "request", Value: "certificate of a key of the cluster, whose possession its birth proves"}}},
 	}
+
 	if a.cfg.Keys.PurposeOf(key.SPKIHash()) == 0 {
 		p.req.Evidence[0].Value = "certificate of a key that the server generated in software"
 	}
 	if like != nil {
 		p.names = like.Names
 	}
+
 	if err := a.fill(p, key.SPKI()); err != nil {
 		return nil, err
 	}
+
 	subject, err := is.subjectOfKey(keyTitles[prof.Purpose] + ", key " + owner)
 	if err != nil {
 		return nil, err
 	}
 	p.tmpl.RawSubject = subject
+
 	if like != nil {
 		earlier, err := certfile.Parse(like.DER)
 		if err != nil {
@@ -312,6 +331,7 @@ func (a *Authority) prepareKey(ctx context.Context, issuer string, key OwnKey, p
 			p.life = like.NotAfter.Sub(p.tmpl.NotBefore) + time.Second
 		}
 	}
+
 	err = is.checkCovers(p.tmpl, p.names)
 	if err != nil && p.names != nil && like == nil { // an issuer that may not name the address certifies the key without it
 		p.names, p.tmpl.URIs = nil, nil
@@ -320,9 +340,11 @@ func (a *Authority) prepareKey(ctx context.Context, issuer string, key OwnKey, p
 	if err != nil {
 		return nil, err
 	}
+
 	if err := p.encode(); err != nil {
 		return nil, err
 	}
+
 	return p, nil
 }
 
@@ -332,6 +354,7 @@ func (i *Issuer) subjectOfKey(commonName string) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	subject, err := path.SubjectFor(commonName)
 	if subject == nil && err == nil {
 		subject, err = asn1.Marshal(pkix.Name{Organization: i.cert.Subject.Organization, CommonName: commonName}.ToRDNSequence())
@@ -339,6 +362,7 @@ func (i *Issuer) subjectOfKey(commonName string) ([]byte, error) {
 	if err != nil {
 		return nil, fmt.Errorf("encoding the subject: %w", err)
 	}
+
 	return subject, nil
 }
 

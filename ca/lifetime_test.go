@@ -32,6 +32,7 @@ func TestCertificatesEndWithTheirIssuer(t *testing.T) {
 			t.Errorf("%s before the end: until %s, %q", left, c.NotAfter, c.Warnings())
 		}
 	}
+
 	a, end := before(t, h.CA, 10*aDay)
 	h.Refuses(t, "an end that was asked for", func() error {
 		_, err := a.Prepare(t.Context(), ca.Request{Profile: "tls-server", CSR: csrtest.Good(), NotAfter: end.Add(time.Second)})
@@ -46,6 +47,7 @@ func TestRenewalOfAShortenedCertificate(t *testing.T) {
 		r.Profile, r.CSR = "tls-server", csrtest.Good()
 		return must(x509.ParseCertificate(must(a.Issue(t.Context(), must(a.Prepare(t.Context(), r)), ca.Projections{})).DER))
 	}
+
 	life := func(c *x509.Certificate) time.Duration { return c.NotAfter.Sub(c.NotBefore) }
 	first := issue(h.Authority, ca.Request{NotAfter: h.Now().Add(7 * aDay).Truncate(time.Second)})
 	late, _ := before(t, h.CA, aDay)
@@ -98,10 +100,12 @@ func TestAnIssuerThatDoesNotLoadStopsOnlyItself(t *testing.T) {
 		if c, err := a.Inventory.CertificateByDER(t.Context(), earlier.DER); err == nil && !c.Cut {
 			t.Errorf("%s: its certificates are trusted, though it may be revoked", why)
 		}
+
 		unusable := a.Registry.Unusable()
 		if len(unusable) != 1 || !strings.Contains(unusable["limited"].Error(), why) || !a.Registry.HasIssuer("limited") {
 			t.Errorf("%s: %v", why, unusable)
 		}
+
 		h.Refuses(t, why, func() error {
 			_, err := a.Prepare(t.Context(), ca.Request{Profile: "tls-server", Issuer: "limited", CSR: csrtest.Good()})
 			return err

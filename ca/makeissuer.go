@@ -36,6 +36,7 @@ func (h *Hierarchy) PrepareIssuer(ctx context.Context, g *admin.Grant, spec Issu
 	if err != nil {
 		return nil, err
 	}
+
 	p := &Prepared{
 		profile: prof,
 		pub:     key.Public(),
@@ -44,6 +45,7 @@ func (h *Hierarchy) PrepareIssuer(ctx context.Context, g *admin.Grant, spec Issu
 		req: Request{Profile: spec.Profile, Requester: "ceremony",
 			Evidence: audit.Evidence{{Name: "request", Value: "an issuer, by the grant of the intent"}}},
 	}
+
 	act := admin.SignCAAct(spec.Parent, spec.Name)
 	if spec.Parent == spec.Name {
 		act = admin.SignRootAct(spec.Name)
@@ -51,21 +53,25 @@ func (h *Hierarchy) PrepareIssuer(ctx context.Context, g *admin.Grant, spec Issu
 	} else if p.issuer, err = h.registry.issuerFor(prof, spec.Parent); err != nil {
 		return nil, err
 	}
+
 	if err := h.authority.fill(p, key.SPKI()); err != nil {
 		return nil, err
 	}
+
 	p.tmpl.RawSubject = key.Subject()
 	if spec.Parent == spec.Name {
 		p.tmpl.AuthorityKeyId = p.tmpl.SubjectKeyId // its own key signs it (RFC 5280 §4.2.1.1)
 	} else if err := p.issuer.checkCovers(p.tmpl, nil); err != nil {
 		return nil, err
 	}
+
 	if err := p.encode(); err != nil {
 		return nil, err
 	}
 	if err := g.Spend(act); err != nil {
 		return nil, fmt.Errorf("creating issuer %s: %w", spec.Name, err)
 	}
+
 	return p, nil
 }
 
@@ -81,15 +87,18 @@ func (h *Hierarchy) MayMakeIssuer(ctx context.Context, spec IssuerSpec, algorith
 	if prof.SelfSigned {
 		return h.tryRoot(prof, spec.RawSubject)
 	}
+
 	p := &Prepared{profile: prof, becomes: &spec}
 	if p.issuer, err = h.registry.issuerFor(prof, spec.Parent); err != nil {
 		return err
 	}
+
 	standIn, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader) // for the new key; nothing is signed
 	if err != nil {
 		return err
 	}
 	p.pub = standIn.Public()
+
 	spki, err := x509.MarshalPKIXPublicKey(p.pub)
 	if err != nil {
 		return err
@@ -97,10 +106,12 @@ func (h *Hierarchy) MayMakeIssuer(ctx context.Context, spec IssuerSpec, algorith
 	if err := h.authority.fill(p, spki); err != nil {
 		return err
 	}
+
 	p.tmpl.RawSubject = spec.RawSubject
 	if err := p.issuer.checkCovers(p.tmpl, nil); err != nil {
 		return err
 	}
+
 	return p.encode()
 }
 
@@ -110,6 +121,7 @@ func (h *Hierarchy) issuerProfile(ctx context.Context, spec IssuerSpec) (*certpr
 	if err != nil {
 		return nil, err
 	}
+
 	if prof, err = prof.WithLimits(spec.Limits); err != nil {
 		return nil, err
 	}
@@ -117,6 +129,7 @@ func (h *Hierarchy) issuerProfile(ctx context.Context, spec IssuerSpec) (*certpr
 		return nil, refusal.New(refusal.BadProfile, "parent",
 			"profile root is for self-signed issuers, the other profiles for subordinate ones")
 	}
+
 	if !certprofile.ValidIssuerName(spec.Name) {
 		return nil, refusal.New(refusal.BadProfile, "name",
 			"an issuer's name appears in URLs: 1 to 64 letters, digits, hyphens, underscores and dots, beginning with a letter or digit")
@@ -127,6 +140,7 @@ func (h *Hierarchy) issuerProfile(ctx context.Context, spec IssuerSpec) (*certpr
 	if err := h.cfg.Keyless.CheckName(spec.Name, nil); err != nil {
 		return nil, err
 	}
+
 	return prof, CheckNoSubordinate(ctx, h.cfg.Storage.Issuers, spec.Name)
 }
 
@@ -137,10 +151,12 @@ func (h *Hierarchy) checkSpec(ctx context.Context, spec IssuerSpec) (*hsmstore.K
 	if err != nil {
 		return nil, nil, err
 	}
+
 	key, err := h.cfg.Keys.Key(spec.KeyName)
 	if err != nil {
 		return nil, nil, err
 	}
+
 	subject := spec.RawSubject
 	if subject == nil {
 		subject, err = asn1.Marshal(spec.Subject.ToRDNSequence())
@@ -148,6 +164,7 @@ func (h *Hierarchy) checkSpec(ctx context.Context, spec IssuerSpec) (*hsmstore.K
 	if err != nil {
 		return nil, nil, refusal.New(refusal.BadProfile, "subject", "it cannot be encoded as a Name (RFC 5280 §4.1.2.6)")
 	}
+
 	switch {
 	case key.Purpose() != audit.PurposeIssuer:
 		return nil, nil, refusal.New(refusal.BadProfile, "key", "key %s is for %s, not for an issuer", key.Name(), key.Purpose())
@@ -156,6 +173,7 @@ func (h *Hierarchy) checkSpec(ctx context.Context, spec IssuerSpec) (*hsmstore.K
 	case !bytes.Equal(subject, key.Subject()):
 		return nil, nil, refusal.New(refusal.BadProfile, "subject", "key %s is bound to another subject", key.Name())
 	}
+
 	return key, prof, certprofile.CheckKey("key", key.Public(), prof.Keys)
 }
 

@@ -23,11 +23,13 @@ func (q *Query) Matches(c *Certificate) bool {
 	}) {
 		return false
 	}
+
 	for i := range q.Terms {
 		if c.matches(&q.Terms[i], q.At) == q.Terms[i].Not {
 			return false
 		}
 	}
+
 	return true
 }
 
@@ -66,6 +68,7 @@ func (c *Certificate) matches(t *certsearch.Term, now time.Time) bool {
 	case certsearch.ByState:
 		return c.Is(certsearch.State(t.Text), now)
 	}
+
 	return false
 }
 
@@ -88,5 +91,6 @@ func (c *Certificate) Is(s certsearch.State, now time.Time) bool {
 	case certsearch.Overdue:
 		return lives && !now.Before(RenewalDue(c.NotBefore, c.NotAfter)) && !c.Renewed && !c.Predecessor
 	}
+
 	return false
 }

@@ -30,11 +30,13 @@ func TestSearchByPEM(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	tmpl := &x509.Certificate{SerialNumber: big.NewInt(0x4f2a), Subject: pkix.Name{CommonName: "Jane Doe"}}
 	der, err := x509.CreateCertificate(rand.Reader, tmpl, tmpl, k.Public(), k)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	der = bytes.ReplaceAll(der, []byte("Jane Doe"), []byte("Jane_Doe")) // which Go does not read, and other CAs have issued
 	spki, _ := x509.MarshalPKIXPublicKey(k.Public())
 	csr, _ := x509.CreateCertificateRequest(rand.Reader, &x509.CertificateRequest{}, k)
@@ -49,6 +51,7 @@ func TestSearchByPEM(t *testing.T) {
 		if kind != "PUBLIC KEY" {
 			forms = append(forms, base64.StdEncoding.EncodeToString(der))
 		}
+
 		for _, in := range forms {
 			terms, err := certsearch.Parse(in, searchNow)
 			if err != nil {
@@ -71,6 +74,7 @@ func FuzzParseSearch(f *testing.F) {
 	} {
 		f.Add(s)
 	}
+
 	c := &ca.Certificate{Serial: "4f2a", Names: []san.Name{{Kind: san.DNS, Value: "www.example.org"}}}
 	f.Fuzz(func(t *testing.T, s string) {
 		terms, err := certsearch.Parse(s, searchNow)
@@ -81,11 +85,13 @@ func FuzzParseSearch(f *testing.F) {
 			}
 			return
 		}
+
 		for _, term := range terms {
 			if (term.Key == certsearch.BySerial || term.Key == certsearch.ByKey) != (len(term.Octets) > 0) || len(term.Octets) > 32 {
 				t.Errorf("%+v", term)
 			}
 		}
+
 		(&ca.Query{Terms: terms, At: searchNow}).Matches(c)
 	})
 }

@@ -94,6 +94,7 @@ func TestSubjectsAndNames(t *testing.T) {
 			t.Errorf("%s: %v", what, err)
 			continue
 		}
+
 		got := must(x509.ParseCertificate(p.DER))
 		left := strings.Join(certprofile.LeftOut(r.CSR, p.DER).Texts(), " ")
 		if subjectOf(got) != c.want || left != c.leftOut || !slices.Equal(san.Of(got), must(csr.Names(c.names))) {
@@ -118,11 +119,13 @@ func TestFreeCommonNameOfServers(t *testing.T) {
 	defer h.Authority.SwapProfile("service", func(p *certprofile.Spec) {
 		p.Names.Permit = []certprofile.NameRule{must(certprofile.ParseNameRule("dns:a.lab"))}
 	})()
+
 	for _, cn := range []string{
 		"bank.example", "bank.example.", "bank。example", "bücher.example", "*.a.lab", "system:node:a", "ab--c.bank.example",
 	} {
 		h.Refuses(t, cn, h.asks(ca.Request{Profile: "service", CSR: typed("", "CN="+cn)}), refusal.BadName)
 	}
+
 	proved := must(csr.Names("db.a.lab"))
 	for _, subject := range []string{"CN=postgres", "/CN=postgres/CN=db.a.lab"} {
 		h.Refuses(t, subject, h.asks(ca.Request{Profile: "service", CSR: typed("db.a.lab", subject), Names: proved}), refusal.BadCSR)
@@ -148,6 +151,7 @@ func TestAddressesAsCommonNames(t *testing.T) {
 			}
 		}
 	}
+
 	r := ca.Request{Profile: "service", Issuer: "limited", CSR: typed("", "CN=::1")}
 	h.Refuses(t, "outside the name constraints", h.asks(r), refusal.BadName)
 }
@@ -171,6 +175,7 @@ func TestSlipsAreRefusedWithTheirCure(t *testing.T) {
 			t.Errorf("%s, want %q: %v", c.Profile, c.want, err)
 		}
 	}
+
 	if why := (dn.Attribute{Type: "C", Value: "Germany"}).Problem(); !strings.Contains(why, "such as DE") {
 		t.Errorf("a country's name: %s", why)
 	}
@@ -183,6 +188,7 @@ func TestEveryCommonNameIsShownAndFound(t *testing.T) {
 	if got := certfile.CommonName(issued.DER); got != "postgres, jane" {
 		t.Errorf("shown as %q", got)
 	}
+
 	for _, text := range []string{"postgres", "cn:jane"} {
 		if q := (ca.Query{Terms: must(certsearch.Parse(text, issued.NotBefore))}); !q.Matches(issued) {
 			t.Errorf("%s does not find it", text)
@@ -236,6 +242,7 @@ func TestNobodyWritesThemselvesAnAccount(t *testing.T) {
 		r.Profile, r.Requester = "wifi", requester
 		h.Refuses(t, what, h.asks(r), refusal.BadName, refusal.BadCSR)
 	}
+
 	for what, c := range map[string]struct {
 		change func(*certprofile.Spec)
 		names  string
@@ -259,6 +266,7 @@ func TestNobodyWritesThemselvesAnAccount(t *testing.T) {
 func TestEntitledAccountsAreKeptAndRenewed(t *testing.T) {
 	h := home(t)
 	defer h.Authority.SwapProfile("smartcard-logon", func(p *certprofile.Spec) { p.Names.Entitled = []string{"machine:mdm/*"} })()
+
 	const subject = "/DC=lab/DC=a/OU=Users/CN=j@a.lab"
 	accounts := must(csr.Names("upn:j@a.lab sid:" + aSID))
 	asking := typed("upn:j@a.lab sid:"+aSID, subject)
@@ -272,6 +280,7 @@ func TestEntitledAccountsAreKeptAndRenewed(t *testing.T) {
 		if stored := must(h.Authority.Inventory.CertificateByDER(t.Context(), issued.DER)); !slices.Equal(stored.Names, accounts) {
 			t.Errorf("%s: stored with %v", what, stored.Names)
 		}
+
 		r = ca.Request{Profile: r.Profile, CSR: typed("", "CN=admin"), Renews: must(x509.ParseCertificate(issued.DER))}
 		c := parseTBS(t, must(h.Authority.Prepare(t.Context(), r)).TBS())
 		if !slices.Equal(san.Of(c), accounts) || subjectOf(c) != subject {
@@ -299,6 +308,7 @@ func TestLintsAreFoundBeforeTheVote(t *testing.T) {
 			t.Errorf("%s: %v", p.Name, err)
 		}
 	}
+
 	const server, commonName = `"ext_key_usage": ["serverAuth"], `, "e_subject_common_name_not_exactly_from_san"
 	const ownKeys = `"certifies": ["cluster-keys"], "key_purpose": "code", `
 	for members, lint := range map[string]string{

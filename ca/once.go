@@ -59,6 +59,7 @@ func (a *Authority) Repeat(ctx context.Context, once Once) (*Certificate, error)
 	if r.Open {
 		return nil, ErrInProgress
 	}
+
 	s, err := a.cfg.Storage.Certificates.Certificate(ctx, r.Issuer, r.Serial)
 	if errors.Is(err, audit.ErrNotFound) {
 		return nil, nil // it failed
@@ -66,6 +67,7 @@ func (a *Authority) Repeat(ctx context.Context, once Once) (*Certificate, error)
 	if err != nil {
 		return nil, err
 	}
+
 	return a.Registry.Describe(s), nil
 }
 
@@ -81,10 +83,12 @@ func (a *Authority) IssueOnce(ctx context.Context, r Request, o Once) (*Certific
 		if c, err := a.Repeat(ctx, o); c != nil || err != nil {
 			return c, err
 		}
+
 		p, err := a.Prepare(ctx, r)
 		if err != nil {
 			return nil, err
 		}
+
 		c, err := a.Issue(ctx, p, Projections{Intent: []audit.Projection{a.once(o, p)}})
 		if again := errors.Is(err, ErrSerialTaken) || errors.Is(err, audit.ErrConflict); !again || try == maxDraws {
 			return c, err

@@ -19,12 +19,14 @@ import (
 // behind returns a node that holds the CRLs of "issuing" from before a certificate was revoked.
 func behind(t *testing.T, h *fixture) (a *catest.Node, db *catest.Outage, revoked *ca.Certificate) {
 	t.Helper()
+
 	h.fresh(t)
 	db = &catest.Outage{Reader: h.DB.CA()}
 	a = h.Another(t, "issuing", h.Now, db)
 	if err := a.Publisher.CRLs(t.Context(), "issuing", func(*revocation.Published) error { return nil }); err != nil {
 		t.Fatal(err)
 	}
+
 	revoked = h.Issue(t, h.Authority, csrtest.Good())
 	h.Revoke(t, revoked.Serial, ca.Superseded)
 	h.fresh(t)
@@ -43,6 +45,7 @@ func TestCopiesOfCRLsAreCurrent(t *testing.T) {
 	if _, err := a.Publisher.CurrentCRL(t.Context(), "issuing", 0, false); !errors.Is(err, audit.ErrUnavailable) {
 		t.Errorf("a mirror's CRL without the database: %v", err)
 	}
+
 	db.Numbers.Store(nil)
 	if _, lists, err := a.Publisher.Validation(t.Context(), certs); err != nil || !bytes.Equal(lists[0], h.served(t, "issuing", 0)) {
 		t.Errorf("not the newest CRL: %v", err)

@@ -69,6 +69,7 @@ func (o *outside) moveBelow(root []byte, rootKey crypto.Signer, middle, own limi
 		made := csrtest.NewExternalCA(o.Now())
 		root, rootKey = made.Cert.Raw, made.Key
 	}
+
 	middleKey := csrtest.NewExternalCA(o.Now()).Key
 	sign := func(c x509.Certificate, change limit, key crypto.PublicKey, parent []byte, by crypto.Signer) []byte {
 		c.SerialNumber, c.NotBefore, c.NotAfter = big.NewInt(time.Now().UnixNano()), o.Now().Add(-time.Hour), o.Now().AddDate(3, 0, 0)
@@ -76,6 +77,7 @@ func (o *outside) moveBelow(root []byte, rootKey crypto.Signer, middle, own limi
 		change(&c)
 		return must(x509.CreateCertificate(rand.Reader, &c, must(certfile.Parse(parent)), key, by))
 	}
+
 	between := sign(x509.Certificate{Subject: pkix.Name{CommonName: "Policy CA"}}, middle, middleKey.Public(), root, rootKey)
 	in := adopt.Issuer{
 		Name: "outer", KeyName: "odd", Above: [][]byte{between, root}, Renews: o.chain != nil,
@@ -85,6 +87,7 @@ func (o *outside) moveBelow(root []byte, rootKey crypto.Signer, middle, own limi
 	if err == nil {
 		o.chain = [][]byte{in.DER, between, root}
 	}
+
 	return err
 }
 
@@ -93,6 +96,7 @@ func (o *outside) issue(request string) ([]byte, error) {
 	words := strings.Fields(request)
 	r := ca.Request{Profile: words[0], Issuer: "outer", Requester: admin.AdminToken, OverrideNames: true}
 	ids := map[string][]int{"O": {2, 5, 4, 10}, "OU": {2, 5, 4, 11}, "CN": {2, 5, 4, 3}, "E": {1, 2, 840, 113549, 1, 9, 1}}
+
 	var subject pkix.Name
 	for _, word := range words[1:] {
 		if attribute, value, found := strings.Cut(word, "="); found {
@@ -103,6 +107,7 @@ func (o *outside) issue(request string) ([]byte, error) {
 		kind, value, _ := strings.Cut(word, ":")
 		r.Names = append(r.Names, must(san.ParsePrivate(san.Kind(kind), value)))
 	}
+
 	r.CSR = csrtest.WithSubject(subject, x509.CertificateRequest{})
 	p, err := o.Authority.Prepare(o.t.Context(), r)
 	if err != nil {
@@ -111,12 +116,14 @@ func (o *outside) issue(request string) ([]byte, error) {
 		}
 		return nil, err
 	}
+
 	c := must(o.Authority.Issue(o.t.Context(), p, ca.Projections{}))
 	for _, der := range o.chain {
 		if up := must(certfile.Parse(der)); c.NotBefore.Before(up.NotBefore) || c.NotAfter.After(up.NotAfter) {
 			o.t.Errorf("%s lasts beyond %s", request, up.Subject)
 		}
 	}
+
 	return c.DER, nil
 }
 
@@ -138,6 +145,7 @@ func (o *outside) verify(about string, issued map[string][]byte) {
 			o.t.Errorf("%s: Go refuses %s: %v", about, request, err)
 		}
 	}
+
 	if len(issued) > 0 && strings.Count(catest.RunTool(o.t, true, "openssl", args...), ": OK") != len(issued) {
 		o.t.Errorf("%s: OpenSSL refuses", about)
 	}
@@ -145,11 +153,13 @@ func (o *outside) verify(about string, issued map[string][]byte) {
 
 func TestChainsUnderOutsideRoots(t *testing.T) {
 	t.Parallel()
+
 	o := newOutside(t)
 	policy := func(c *x509.Certificate) { c.Policies = []x509.OID{must(x509.ParseOID("1.2.3.4"))} }
 	o.Authority.SwapProfile("tls-client", func(p *certprofile.Spec) {
 		p.Policies = []certprofile.PolicyID{{ID: certprofile.OID{1, 2, 3, 4}}}
 	})
+
 	oldKey := must(rsa.GenerateKey(rand.Reader, 2048))
 	var paths []string
 	for about, c := range map[string]struct {
@@ -187,11 +197,13 @@ func TestChainsUnderOutsideRoots(t *testing.T) {
 		if err := o.moveBelow(c.root, oldKey, c.middle, c.own); err != nil {
 			t.Fatalf("%s: %v", about, err)
 		}
+
 		for _, request := range c.refused {
 			if _, err := o.issue(request); err == nil || !strings.Contains(err.Error(), "issuer ") {
 				t.Errorf("%s: %s: %v", about, request, err)
 			}
 		}
+
 		issued := map[string][]byte{}
 		for _, request := range c.issued {
 			der, err := o.issue(request)
@@ -202,8 +214,10 @@ func TestChainsUnderOutsideRoots(t *testing.T) {
 			paths = append(paths, catest.WritePEM(t, about, "CERTIFICATE", slices.Concat([][]byte{der}, o.chain)...))
 			o.askGnuTLSAndNSS(about, der)
 		}
+
 		o.verify(about, issued)
 	}
+
 	out := catest.RunTool(t, true, "java", append([]string{"testdata/Verify.java"}, paths...)...)
 	if strings.Count(out, ": OK") != len(paths) {
 		t.Errorf("Java refuses:\n%s", out)
@@ -219,6 +233,7 @@ func (o *outside) askGnuTLSAndNSS(about string, der []byte) {
 	if slices.Contains(must(x509.ParseCertificate(der)).ExtKeyUsage, x509.ExtKeyUsageServerAuth) {
 		usage = "1"
 	}
+
 	nss := o.t.TempDir()
 	catest.RunTool(o.t, true, "certutil", "-N", "-d", nss, "--empty-password")
 	catest.RunTool(o.t, true, "certutil", "-A", "-d", nss, "-n", "root", "-t", "CT,C,C", "-i", file(o.chain[2]))
@@ -229,6 +244,7 @@ func (o *outside) askGnuTLSAndNSS(about string, der []byte) {
 func TestWhateverIsIssuedVerifies(t *testing.T) {
 	tier.WithoutRace(t)
 	t.Parallel()
+
 	o := newOutside(t)
 	seed := must(strconv.ParseUint(cmp.Or(os.Getenv("CHANCERY_SEED"), "1"), 10, 64))
 	random := mathrand.New(mathrand.NewPCG(seed, 0))
@@ -239,6 +255,7 @@ func TestWhateverIsIssuedVerifies(t *testing.T) {
 		}
 		return out
 	}
+
 	const rules = `+dns:corp.test +dns:.corp.test +dns:A.Corp.test +dns: -dns:x.corp.test -dns:.a.corp.test -dns:_b.corp.test -dns:
 		+email:corp.test +email:.corp.test +email:j@corp.test +email: -email:a.corp.test -email:J@corp.test -email:
 		+uri:corp.test +uri:.corp.test +uri: -uri:corp.test -uri:.a.corp.test +ip:10.0.0.0/8 +ip:fd00::/8 -ip:10.1.0.0/16 -ip:0.0.0.0/0
@@ -250,12 +267,14 @@ func TestWhateverIsIssuedVerifies(t *testing.T) {
 	const attributes = `O=Test O=test O=Else OU=A CN=a.corp.test CN=else.test CN=jane CN=Jane+Doe CN=10.2.0.1 CN=a_b.test CN=*.corp.test
 		E=j@corp.test E=j@a.corp.test`
 	profiles := strings.Fields("person person person person person tls-server tls-client service vpn wifi smartcard-logon smime")
+
 	total := 0
 	for range 40 {
 		middle, own := some(3, rules), some(3, rules)
 		if err := o.moveBelow(nil, nil, constrained(middle...), constrained(own...)); err != nil {
 			t.Fatalf("%v %v: %v", middle, own, err)
 		}
+
 		issued := map[string][]byte{}
 		for range 25 {
 			request := strings.Join(slices.Concat([]string{profiles[random.IntN(len(profiles))]}, some(2, attributes), some(2, names)), " ")
@@ -263,9 +282,11 @@ func TestWhateverIsIssuedVerifies(t *testing.T) {
 				issued[request] = der
 			}
 		}
+
 		o.verify(fmt.Sprintf("seed %d, %v below %v", seed, own, middle), issued)
 		total += len(issued)
 	}
+
 	if total < 100 {
 		t.Errorf("only %d of 1000 requests were issued", total)
 	}

@@ -23,12 +23,14 @@ func (f *peerIssuers) observe(index uint64, l audit.Leaf) {
 	if l.Op != audit.OpCertificate {
 		return
 	}
+
 	if _, granted := l.Hash(audit.TagGrant); granted && l.Kind == audit.KindIntent {
 		f.begun[index] = true
 	}
 	if !f.begun[l.Closes] || l.Kind == audit.KindIntent {
 		return
 	}
+
 	delete(f.begun, l.Closes)
 	f.notify()
 }
@@ -59,6 +61,7 @@ func (reg *Registry) Follow(ctx context.Context) {
 		case <-again:
 			pause = min(2*pause, longestReloadPause)
 		}
+
 		complete, err := reg.reload(ctx)
 		if err != nil {
 			reg.cfg.Log.Warn("the issuers of other nodes cannot be read now", "err", err)
@@ -73,10 +76,12 @@ func (reg *Registry) Follow(ctx context.Context) {
 func (reg *Registry) reload(ctx context.Context) (complete bool, err error) {
 	reg.replacing.Lock()
 	defer reg.replacing.Unlock()
+
 	recs, err := reg.cfg.Storage.Issuers.Issuers(ctx)
 	if err != nil {
 		return false, fmt.Errorf("reading issuers: %w", err)
 	}
+
 	complete = true
 	for _, r := range recs {
 		isNew, err := reg.loadRecord(r)
@@ -88,11 +93,13 @@ func (reg *Registry) reload(ctx context.Context) (complete bool, err error) {
 			reg.cfg.Log.Info("another node has created or renewed an issuer", "issuer", r.Name)
 		}
 	}
+
 	for _, i := range reg.All() { // one that loads late, or whose parent does, may have been revoked long ago
 		if err := i.LoadRevoked(ctx); err != nil {
 			return false, err
 		}
 	}
+
 	return complete, nil
 }
 
@@ -105,12 +112,14 @@ func (reg *Registry) loadRecord(r IssuerRecord) (isNew bool, err error) {
 			return false, err
 		}
 	}
+
 	for _, c := range r.Cross {
 		reg.addCross(r.SPKI, c)
 	}
 	if isNew {
 		reg.onChange()
 	}
+
 	return isNew, nil
 }
 

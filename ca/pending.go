@@ -84,6 +84,7 @@ func (h *Hierarchy) resumed(w PendingIssuer, signer crypto.PublicKey) (*Prepared
 	if err != nil {
 		return nil, err
 	}
+
 	der, err := tosign.Assemble(w.TBS, []byte{0})
 	if err != nil {
 		return nil, err
@@ -92,6 +93,7 @@ func (h *Hierarchy) resumed(w PendingIssuer, signer crypto.PublicKey) (*Prepared
 	if err != nil {
 		return nil, fmt.Errorf("the pending certificate cannot be read: %w", err)
 	}
+
 	p := &Prepared{
 		profile: &certprofile.Profile{Name: w.Profile},
 		tbs:     w.TBS,
@@ -105,6 +107,7 @@ func (h *Hierarchy) resumed(w PendingIssuer, signer crypto.PublicKey) (*Prepared
 	} else if p.issuer, err = h.registry.Issuer(w.Parent); err != nil {
 		return nil, err
 	}
+
 	spki, err := x509.MarshalPKIXPublicKey(signer)
 	if err != nil {
 		return nil, err
@@ -115,5 +118,6 @@ func (h *Hierarchy) resumed(w PendingIssuer, signer crypto.PublicKey) (*Prepared
 		return nil, fmt.Errorf("%w: the pending certificate of issuer %s is not for a new issuer's key %s, or not by its parent",
 			audit.ErrTampered, w.Name, w.KeyName)
 	}
+
 	return p, nil
 }

@@ -105,6 +105,7 @@ func (a *Authority) Prepare(ctx context.Context, r Request) (*Prepared, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	p, err := a.decide(ctx, prof, r)
 	if err != nil {
 		return nil, err
@@ -112,6 +113,7 @@ func (a *Authority) Prepare(ctx context.Context, r Request) (*Prepared, error) {
 	if err := p.checkEntitled(); err != nil {
 		return nil, err
 	}
+
 	// The officers' grant is spent last, so that a refusal costs no vote.
 	if prof.Approval {
 		if err := r.Grant.Spend(admin.IssueAct(prof.Name, p.issuer.name, sha256.Sum256(r.CSR))); err != nil {
@@ -119,6 +121,7 @@ func (a *Authority) Prepare(ctx context.Context, r Request) (*Prepared, error) {
 		}
 		p.grant = r.Grant.Hash()
 	}
+
 	return p, nil
 }
 
@@ -134,6 +137,7 @@ func (a *Authority) decide(ctx context.Context, prof *certprofile.Profile, r Req
 	if err := is.checkDirect(prof); err != nil {
 		return nil, err
 	}
+
 	// 2. The request: form, proof of possession, key, extensions.
 	req, err := certprofile.ParseCSR(r.CSR, prof)
 	if err != nil {
@@ -156,16 +160,20 @@ func (a *Authority) decideOn(
 	if err := a.checkNoAccount(ctx, req.PublicKey, r); err != nil {
 		return nil, err
 	}
+
 	// 3. The names: exactly those that the requester is entitled to, and the profile allows.
 	if r.Renews != nil {
 		r.Names = append([]san.Name{}, san.Of(r.Renews)...) // an empty list allows no names
 	}
+
 	names, err := namesFor(prof, req, r)
 	if err != nil {
 		return nil, err
 	}
+
 	p := &Prepared{issuer: is, profile: prof, pub: req.PublicKey, csr: req.CertificateRequest, req: r, asked: req.Requested(names)}
 	p.names = append(names, prof.FixedAccounts()...)
+
 	// 4. The subject. A renewal must not change it.
 	asked, extensions := req.AskedSubject(), req.Extensions
 	if r.Renews != nil {
@@ -177,6 +185,7 @@ func (a *Authority) decideOn(
 			return nil, err
 		}
 	}
+
 	var subject []byte
 	if prof.Template != "" {
 		p.profile, subject, err = prof.ApplyTemplate(req.Subject.CommonName, names)
@@ -194,12 +203,15 @@ func (a *Authority) decideOn(
 		return nil, refusal.New(refusal.BadCSR, "csr",
 			"the certificate would name nobody; ask for a name, or a subject that profile %s takes", prof.Name)
 	}
+
 	// 5. Validity and all else that the profile decides, within what the issuer may sign.
 	if err := a.fill(p, req.RawSubjectPublicKeyInfo); err != nil {
 		return nil, err
 	}
+
 	p.tmpl.RawSubject = subject
 	p.profile.CopiedExtensions(p.tmpl, extensions)
+
 	err = is.checkCovers(p.tmpl, names)
 	if refused := refusal.As(err); refused != nil && refused.Field == "csr.subject" && prof.CommonNameIsOptional() {
 		// Name constraints can forbid a CN that the certificate does as well without.
@@ -212,6 +224,7 @@ func (a *Authority) decideOn(
 		return nil, err
 	}
 	p.tmpl.ExtraExtensions = append(p.tmpl.ExtraExtensions, san.AccountExtensions(names, p.tmpl.RawSubject == nil)...)
+
 	// 6. to 8. Serial, TBS bytes, lint.
 	return p, p.encode()
 }
@@ -223,17 +236,20 @@ func namesFor(prof *certprofile.Profile, req *certprofile.CSR, r Request) ([]san
 		if err := req.Rename(r.Names, prof); err != nil {
 			return nil, err
 		}
+
 	case r.Names != nil:
 		for _, n := range r.Names {
 			if n.IsOtherName() { // few programs can write one into a request
 				req.Add(n)
 			}
 		}
+
 		if r.Renews == nil && prof.Subject.CommonName == certprofile.AnyText { // the requester proved names, and nothing else
 			if err := req.ReadCommonName(); err != nil {
 				return nil, err
 			}
 		}
+
 		if r.Renews != nil && len(r.Names) == 0 && len(req.Names) > 0 {
 			return nil, refusal.New(refusal.BadCSR, "csr.subjectAltName",
 				"the request asks for %s, but the certificate that it renews has only a subject; leave the names out, or ask for a new one",
@@ -245,6 +261,7 @@ func namesFor(prof *certprofile.Profile, req *certprofile.CSR, r Request) ([]san
 		}
 		req.Names = r.Names
 	}
+
 	names := slices.DeleteFunc(slices.Clone(req.Names), func(n san.Name) bool { return slices.Contains(prof.FixedAccounts(), n) })
 	return names, prof.CheckNamesOf(names)
 }
@@ -259,6 +276,7 @@ func (p *Prepared) checkEntitled() error {
 	if prof.Approval || r.Requester == "api:"+admin.AdminToken || prof.Entitles(r.Requester) {
 		return nil
 	}
+
 	for _, n := range p.names {
 		if n.Kind == san.Device && !attested {
 			return refusal.New(refusal.BadName, "csr.subjectAltName",
@@ -272,6 +290,7 @@ func (p *Prepared) checkEntitled() error {
 				r.Requester, refusal.Clip(n.Value), prof.Name)
 		}
 	}
+
 	return nil
 }
 
@@ -285,6 +304,7 @@ func (a *Authority) checkKeyUse(ctx context.Context, prof *certprofile.Profile, 
 	if err := a.checkBlocked(ctx, field, spki, key); err != nil || !prof.FreshKey {
 		return err
 	}
+
 	used, err := a.cfg.Storage.Keys.KeyCertified(ctx, spki)
 	if err != nil {
 		return fmt.Errorf("looking for other certificates of the key: %w", err)
@@ -292,6 +312,7 @@ func (a *Authority) checkKeyUse(ctx context.Context, prof *certprofile.Profile, 
 	if used {
 		return refusal.New(refusal.BadPublicKey, field, "the key already has a certificate; profile %s needs a new key for each", prof.Name)
 	}
+
 	return nil
 }
 
@@ -302,6 +323,7 @@ func (a *Authority) fill(p *Prepared, spki []byte) error {
 	if p.issuer.cert != nil {
 		parent = p.issuer.cert
 	}
+
 	from, err := a.validity(p)
 	if err != nil {
 		return err
@@ -309,6 +331,7 @@ func (a *Authority) fill(p *Prepared, spki []byte) error {
 	if parent != nil {
 		a.shorten(p, from)
 	}
+
 	t := &x509.Certificate{
 		NotBefore:             from,
 		NotAfter:              from.Add(p.life - time.Second),
@@ -319,10 +342,12 @@ func (a *Authority) fill(p *Prepared, spki []byte) error {
 		ExtKeyUsage:           prof.EKU,
 		UnknownExtKeyUsage:    prof.OtherEKU,
 	}
+
 	if prof.IsCA() {
 		t.MaxPathLen, t.MaxPathLenZero = prof.MaxPathLen(), prof.MaxPathLen() == 0
 		prof.Constraints.Constrain(t)
 	}
+
 	for _, n := range p.names {
 		switch n.Kind {
 		case san.DNS:
@@ -339,9 +364,11 @@ func (a *Authority) fill(p *Prepared, spki []byte) error {
 			t.URIs = append(t.URIs, u)
 		}
 	}
+
 	if err := prof.AddExtensions(t); err != nil {
 		return err
 	}
+
 	if parent != nil {
 		t.AuthorityKeyId = parent.SubjectKeyId
 		t.IssuingCertificateURL = []string{a.issuerURL(p.issuer.name)}
@@ -353,6 +380,7 @@ func (a *Authority) fill(p *Prepared, spki []byte) error {
 			}
 		}
 	}
+
 	p.tmpl = t
 	return nil
 }
@@ -381,9 +409,11 @@ func list(ns []san.Name) string {
 		}
 		s += refusal.Clip(n.Value)
 	}
+
 	if s == "" {
 		return "nothing"
 	}
+
 	return s
 }
 

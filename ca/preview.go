@@ -21,6 +21,7 @@ func (a *Authority) Preview(ctx context.Context, name string, json []byte, r Req
 	if err != nil {
 		return nil, err
 	}
+
 	p, err := a.decide(ctx, prof, r)
 	if err != nil {
 		return nil, err
@@ -29,5 +30,6 @@ func (a *Authority) Preview(ctx context.Context, name string, json []byte, r Req
 	if err != nil {
 		return nil, fmt.Errorf("previewing: %w", err)
 	}
+
 	return &Preview{DER: der, Issuer: p.issuer.name, Notices: p.lint.Notices}, nil
 }

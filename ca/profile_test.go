@@ -46,27 +46,32 @@ func TestShippedProfiles(t *testing.T) {
 		"network-device":   {Subject: pkix.Name{CommonName: "switch 7"}, DNSNames: []string{"a.lab"}},
 		"time-stamping":    {Subject: pkix.Name{CommonName: "Time-stamps"}},
 	}
+
 	names["smartcard-logon"].Subject.CommonName = "Zoë"
 	keys := map[certprofile.KeyAlgorithm]any{
 		"P-256": csrtest.ECKey(), "P-384": must(ecdsa.GenerateKey(elliptic.P384(), rand.Reader)), "RSA-2048": csrtest.RSAKey(),
 		"RSA-3072": must(rsa.GenerateKey(rand.Reader, 3072)),
 	}
+
 	shipped := 0
 	for _, p := range must(h.Authority.Registry.Profiles(t.Context())) {
 		shipped++
 		if !p.For(certprofile.Requests) {
 			continue
 		}
+
 		r := names[p.Name]
 		if r == nil {
 			t.Errorf("%s: no request to try it with", p.Name)
 			continue
 		}
+
 		for _, alg := range p.Keys {
 			key := keys[alg]
 			if key == nil {
 				continue
 			}
+
 			der := must(x509.CreateCertificateRequest(rand.Reader, r, key))
 			request := ca.Request{Profile: p.Name, CSR: der, Requester: "api:admin-token"}
 			switch p.Name {
@@ -75,11 +80,13 @@ func TestShippedProfiles(t *testing.T) {
 			case "network-device":
 				request.Requester = "est:network"
 			}
+
 			prep, err := h.Authority.Prepare(t.Context(), request)
 			if err != nil {
 				t.Errorf("%s %s: %v", p.Name, alg, err)
 				continue
 			}
+
 			c := parseTBS(t, prep.TBS())
 			if got := c.Subject.CommonName; got != r.Subject.CommonName {
 				t.Errorf("%s: CN %q", p.Name, got)
@@ -89,6 +96,7 @@ func TestShippedProfiles(t *testing.T) {
 			}
 		}
 	}
+
 	if shipped != len(certprofile.ShippedProfiles()) || shipped < 12 {
 		t.Errorf("%d profiles", shipped)
 	}
@@ -106,6 +114,7 @@ func TestNameRules(t *testing.T) {
 		}
 		p.Names.Wildcards = true
 	})()
+
 	ask := func(names ...csrtest.GeneralName) error {
 		_, err := h.Authority.Prepare(t.Context(), ca.Request{Profile: "tls-client", CSR: csrtest.Asking(names).DER(), Requester: "test"})
 		return err
@@ -120,6 +129,7 @@ func TestNameRules(t *testing.T) {
 			t.Errorf("%v: %v", good, err)
 		}
 	}
+
 	for rule, bad := range map[string][]csrtest.GeneralName{
 		"deny dns:secret.lab.internal":  csrtest.DNS("x.secret.lab.internal"),
 		"deny dns:secret.lab.internal ": csrtest.DNS("*.lab.internal"), // it would cover the secret one
@@ -145,11 +155,13 @@ func TestTemplateProfile(t *testing.T) {
 				`"sans": {{ toJson .SANs }}, "extKeyUsage": ["serverAuth", "1.3.6.1.5.5.7.3.17"],
 			"extensions": [{"id": "1.3.6.1.4.1.99999.7", "value": "{{ asn1Enc "utf8:rack 7" }}"}]}`
 	})()
+
 	c := parseTBS(t, must(h.Authority.Prepare(t.Context(),
 		ca.Request{Profile: "tls-server", CSR: csrtest.Good("a.lab"), Requester: "test"})).TBS())
 	if c.Subject.String() != "CN=a.lab,O=Lab" || len(c.UnknownExtKeyUsage) != 1 || c.DNSNames[0] != "a.lab" {
 		t.Errorf("%v %v %v", c.Subject, c.UnknownExtKeyUsage, c.DNSNames)
 	}
+
 	// Text from the requester cannot break out of the template.
 	csr := must(x509.CreateCertificateRequest(rand.Reader,
 		&x509.CertificateRequest{Subject: pkix.Name{CommonName: `a","sans":["evil"]`}, DNSNames: []string{"a.lab"}}, csrtest.ECKey()))

@@ -46,6 +46,7 @@ func loadRegistry(ctx context.Context, cfg *Config, onChange func()) (*Registry,
 	if err != nil {
 		return nil, fmt.Errorf("reading issuers: %w", err)
 	}
+
 	for _, r := range recs {
 		if err := reg.addIssuer(PutIssuer{Name: r.Name, KeyName: r.KeyName, Parent: r.Parent, DER: r.DER}, r.Adoption); err != nil {
 			cfg.Log.Error("ALARM: an issuer cannot be loaded and signs nothing", "issuer", r.Name, "err", err)
@@ -53,11 +54,13 @@ func loadRegistry(ctx context.Context, cfg *Config, onChange func()) (*Registry,
 			reg.others.notify() // its key may be on its way from another node
 			continue
 		}
+
 		for _, c := range r.Cross {
 			reg.addCross(r.SPKI, c)
 		}
 		reg.issuers[r.Name].earlierCRLs = r.CRLNumber > 0
 	}
+
 	for _, i := range reg.issuers {
 		if err := i.LoadRevoked(ctx); err != nil {
 			return nil, err
@@ -66,6 +69,7 @@ func loadRegistry(ctx context.Context, cfg *Config, onChange func()) (*Registry,
 			return nil, err
 		}
 	}
+
 	return reg, nil
 }
 
@@ -75,6 +79,7 @@ func (i *Issuer) LoadRevoked(ctx context.Context) error {
 	if err != nil {
 		return nil //nolint:nilerr // while its parent is not loaded, it signs no certificates
 	}
+
 	s, err := i.registry.cfg.Storage.Certificates.Certificate(ctx, up.spki, i.cert.SerialNumber.Bytes())
 	if err != nil && !errors.Is(err, audit.ErrNotFound) {
 		return fmt.Errorf("issuer %s: %w", i.name, err)
@@ -82,6 +87,7 @@ func (i *Issuer) LoadRevoked(ctx context.Context) error {
 	if err == nil && s.Revoked != nil && i.revoked.CompareAndSwap(false, true) {
 		i.registry.cfg.Log.Warn("issuer is revoked and issues no more certificates", "issuer", i.name)
 	}
+
 	return nil
 }
 
@@ -94,6 +100,7 @@ func (reg *Registry) addIssuer(r PutIssuer, adoption *Adoption) error {
 	}
 	i.registry = reg
 	i.parent = r.Parent
+
 	if i.key, err = reg.cfg.Keys.KeyInAnyState(r.KeyName); err != nil {
 		return fmt.Errorf("issuer %s: %w", name, err)
 	}
@@ -103,11 +110,13 @@ func (reg *Registry) addIssuer(r PutIssuer, adoption *Adoption) error {
 	if i.unusable != nil {
 		reg.cfg.Log.Error("ALARM: an issuer signs only CRLs until it has another certificate", "issuer", name, "err", i.unusable)
 	}
+
 	reg.mu.Lock()
 	reg.setSettings(reg.inForce.Load(), i)    // under the lock, or rules that come into force now would miss this issuer
 	if was := reg.issuers[name]; was != nil { // it is renewed
 		i.issuerState, i.cross = was.issuerState, was.cross
 	}
+
 	reg.issuers[name] = i
 	delete(reg.unloaded, name)
 	reg.mu.Unlock()
@@ -119,14 +128,17 @@ func (reg *Registry) Issuer(name string) (*Issuer, error) {
 	if name == "" {
 		name = reg.cfg.Issuer
 	}
+
 	reg.mu.RLock()
 	defer reg.mu.RUnlock()
+
 	if i, ok := reg.issuers[name]; ok {
 		return i, nil
 	}
 	if u, ok := reg.unloaded[name]; ok {
 		return nil, refusal.New(refusal.IssuerUnavailable, "issuer", "the issuer could not be loaded: %v", u.err)
 	}
+
 	return nil, refusal.New(refusal.NotFound, "issuer", "there is no issuer %q", refusal.Clip(name))
 }
 
@@ -140,16 +152,19 @@ func (reg *Registry) HasIssuer(name string) bool {
 func (reg *Registry) UsesKey(name string) bool {
 	reg.mu.RLock()
 	defer reg.mu.RUnlock()
+
 	for _, i := range reg.issuers {
 		if i.key.Name() == name {
 			return true
 		}
 	}
+
 	for _, u := range reg.unloaded {
 		if u.KeyName == name || u.Name == name {
 			return true
 		}
 	}
+
 	return false
 }
 
@@ -166,6 +181,7 @@ func (reg *Registry) IssuerCertificate(name string) ([]byte, error) {
 func (reg *Registry) Roots() [][]byte {
 	reg.mu.RLock()
 	defer reg.mu.RUnlock()
+
 	var out [][]byte
 	for _, i := range reg.issuers {
 		if i.IsTop() {
@@ -177,6 +193,7 @@ func (reg *Registry) Roots() [][]byte {
 			}
 		}
 	}
+
 	slices.SortFunc(out, bytes.Compare) // the same order every time
 	out = slices.CompactFunc(out, bytes.Equal)
 	return slices.DeleteFunc(out, func(der []byte) bool {
@@ -196,12 +213,14 @@ func (i *Issuer) chain() [][]byte {
 		}
 		i = up
 	}
+
 	if n := len(i.externalChain); n > 0 {
 		out = append(out, i.cert.Raw)
 		for _, up := range i.externalChain[:n-1] {
 			out = append(out, up.cert.Raw)
 		}
 	}
+
 	return out
 }
 
@@ -210,8 +229,10 @@ func (reg *Registry) Describe(s *StoredCertificate) *Certificate {
 	if s.Done == 0 {
 		s.readDER()
 	}
+
 	c := &Certificate{Serial: hex.EncodeToString(s.Serial), Profile: s.Profile, DER: s.DER, NotBefore: s.NotBefore, NotAfter: s.NotAfter,
 		Names: s.Names, Requester: s.Requester, Done: s.Done, Revoked: s.Revoked, Renewed: s.Renewed, Predecessor: s.Done == 0}
+
 	reg.mu.RLock()
 	var found *Issuer
 	for _, i := range reg.issuers {
@@ -219,23 +240,28 @@ func (reg *Registry) Describe(s *StoredCertificate) *Certificate {
 			found = i
 		}
 	}
+
 	for _, u := range reg.unloaded {
 		c.Cut = c.Cut || u.SPKI == s.Issuer
 	}
 	reg.mu.RUnlock()
+
 	if found != nil {
 		c.Issuer, c.Chain, c.Cut = found.name, found.defaultChain(), found.chainRevoked()
 		c.EndsWithIssuer = c.NotAfter.Equal(found.chainEnd()) && !bytes.Equal(s.DER, found.cert.Raw)
 		c.Adopted = found.adoption != nil
 	}
+
 	if c.Predecessor {
 		return c
 	}
+
 	c.Receipt = audit.Receipt{
 		Origin:   reg.cfg.Ledger.Origin(),
 		Index:    s.Done,
 		ProofURL: reg.cfg.API + "/api/v1/certificates/" + c.Serial + "/proof",
 	}
+
 	return c
 }
 

@@ -33,6 +33,7 @@ func TestNumbersBegin(t *testing.T) {
 			t.Errorf("%s: CRL numbers begin at %d, the ones before at %d", what, again, first)
 		}
 	}
+
 	if first < 1<<40 || first >= 1<<62 {
 		t.Errorf("CRL numbers begin at %d", first)
 	}
@@ -129,6 +130,7 @@ func TestRevokePredecessors(t *testing.T) {
 				t.Errorf("predecessor %q: %+v %v", predecessor, carried, err)
 			}
 		})
+
 		if found, err := at(h.Now, predecessor).Inventory.CertificateByDER(t.Context(), c.DER); err != nil ||
 			found.Unrecorded != (predecessor == "") {
 			t.Errorf("predecessor %q: %+v %v", predecessor, found, err)

@@ -23,24 +23,29 @@ func (reg *Registry) Route(p *certprofile.Profile, issuer string) (Route, error)
 	if err != nil {
 		return Route{}, err
 	}
+
 	route := Route{Issuer: is.name}
 	if p.For(certprofile.Requests) {
 		if err := is.checkDirect(p); err != nil {
 			return route, err
 		}
 	}
+
 	path, err := is.path()
 	if err != nil {
 		return route, err
 	}
+
 	for _, up := range is.above() {
 		route.MLDSA = route.MLDSA || up.cert.PublicKeyAlgorithm == x509.MLDSA
 	}
+
 	for _, up := range path {
 		if up.Names != nil {
 			route.Constraints = append(route.Constraints, up.Names)
 		}
 	}
+
 	always := &x509.Certificate{ExtKeyUsage: p.EKU, UnknownExtKeyUsage: p.OtherEKU} // what no request changes
 	if err := p.AddExtensions(always); err != nil {
 		return route, err
@@ -48,6 +53,7 @@ func (reg *Registry) Route(p *certprofile.Profile, issuer string) (Route, error)
 	if p.Template != "" { // it may add policies
 		return route, path.AllowsUsages(always)
 	}
+
 	return route, path.Allows(always, nil)
 }
 

@@ -70,6 +70,7 @@ func CheckSettingsWith(keys Keys) policy.Check {
 		if err != nil || !s.OCSP.Enabled {
 			return err
 		}
+
 		key, err := keys.Key(s.OCSP.Key)
 		switch {
 		case errors.Is(err, hsmstore.ErrNoKey):
@@ -80,6 +81,7 @@ func CheckSettingsWith(keys Keys) policy.Check {
 		case key.Purpose() != audit.PurposeOCSP:
 			return fmt.Errorf("ocsp.key: key %s is for %s; a responder needs a key for %s", key.Name(), key.Purpose(), audit.PurposeOCSP)
 		}
+
 		return nil
 	}
 }
@@ -111,6 +113,7 @@ func (reg *Registry) rules(ctx context.Context) (*rules, error) {
 				return nil, err
 			}
 		}
+
 		if was != nil && was.set == set {
 			return was, nil
 		}
@@ -129,6 +132,7 @@ func (reg *Registry) readRules(set *policy.Set) *rules {
 			if d.Version == 0 && !bypassesClientProfiles(d.Name) { // parsed already
 				continue
 			}
+
 			p, err := certprofile.Read(d.Name, d.JSON)
 			if err != nil {
 				reg.cfg.Log.Error("a profile in force cannot be read by this version", "profile", d.Name, "version", d.Version, "err", err)
@@ -176,11 +180,13 @@ func (reg *Registry) setSettings(r *rules, i *Issuer) {
 	if r == nil || r.set == nil {
 		return
 	}
+
 	d, ok := r.set.Find(IssuerPolicy, i.name)
 	if !ok {
 		i.set.Store(nil)
 		return
 	}
+
 	s, err := readSettings(d.JSON)
 	if err != nil {
 		reg.cfg.Log.Error("settings in force cannot be read by this version; keeping the previous ones",
@@ -204,12 +210,14 @@ func (reg *Registry) profileFor(ctx context.Context, name string, what certprofi
 	if p, ok := r.profiles[name]; ok && p.For(what) {
 		return p, nil
 	}
+
 	if err, ok := r.unread[name]; ok {
 		return nil, refusal.New(refusal.BadProfile, "profile", "profile %s was written for a newer version of this program: %v", name, err)
 	}
 	if why, withheld := reg.cfg.Withheld[name]; withheld && r.profiles[name] == nil {
 		return nil, why
 	}
+
 	return nil, refusal.New(refusal.BadProfile, "profile", "there is no profile %q for %s; allowed: %s",
 		refusal.Clip(name), strings.ReplaceAll(string(what), "-", " "), strings.Join(r.names(what), ", "))
 }
@@ -252,6 +260,7 @@ func (reg *Registry) issuerFor(p *certprofile.Profile, name string) (*Issuer, er
 		}
 		return reg.Issuer(name)
 	}
+
 	if name == "" {
 		name = p.Issuers[0]
 	}
@@ -259,6 +268,7 @@ func (reg *Registry) issuerFor(p *certprofile.Profile, name string) (*Issuer, er
 		return nil, refusal.New(refusal.BadProfile, "issuer", "profile %s is not signed by %q; allowed: %s",
 			p.Name, refusal.Clip(name), strings.Join(p.Issuers, ", "))
 	}
+
 	return reg.Issuer(name)
 }
 

@@ -39,6 +39,7 @@ func TestSettingsNeverGoBack(t *testing.T) {
 			t.Error(err)
 		}
 	}
+
 	reading, resume := make(chan struct{}), make(chan struct{})
 	book.set.Store(policy.NewSet())
 	book.pause.Store(new(func() { close(reading); <-resume }))
@@ -48,6 +49,7 @@ func TestSettingsNeverGoBack(t *testing.T) {
 	book.set.Store(policy.NewSet(policy.Document{
 		Kind: ca.IssuerPolicy, Name: "issuing", JSON: []byte(`{"ocsp":{"enabled":true,"key":"ocsp"}}`),
 	}))
+
 	refresh()
 	close(resume)
 	slow.Wait()

@@ -26,11 +26,13 @@ func (inv *Inventory) SameKey(ctx context.Context, c *Certificate) (out []*Certi
 	if err != nil {
 		return nil, fmt.Errorf("looking for certificates with the key of %s: %w", c.Serial, err)
 	}
+
 	for i := range found {
 		if other := inv.registry.Describe(&found[i]); other.Issuer != c.Issuer || other.Serial != c.Serial {
 			out = append(out, other)
 		}
 	}
+
 	return out, nil
 }
 
@@ -56,6 +58,7 @@ func (a *Authority) checkNoAccount(ctx context.Context, key crypto.PublicKey, r 
 	if same, ok := key.(interface{ Equal(crypto.PublicKey) bool }); ok && r.Renews != nil && same.Equal(r.Renews.PublicKey) {
 		return nil
 	}
+
 	used, err := a.cfg.HasAccount(ctx, key)
 	if err != nil {
 		return err
@@ -64,5 +67,6 @@ func (a *Authority) checkNoAccount(ctx context.Context, key crypto.PublicKey, r 
 		return refusal.New(refusal.BadPublicKey, "csr.subjectPublicKeyInfo",
 			"the key belongs to an ACME account (RFC 8555 §11.1); generate another key for the certificate")
 	}
+
 	return nil
 }

@@ -71,12 +71,14 @@ func (i *Issuer) CRLSettings() CRLSettings {
 			c.Validity = certprofile.Duration(offlineCRLValidity)
 		}
 	}
+
 	if c.ShardSize == 0 {
 		c.ShardSize = defaultShardSize
 	}
 	if c.Within == 0 {
 		c.Within = certprofile.Duration(defaultWithin)
 	}
+
 	return c
 }
 
@@ -112,6 +114,7 @@ func (o OCSPSettings) Check() error {
 	case o.Live < 0 || o.Live > maxLive:
 		return fmt.Errorf("ocsp.live is %d; allowed: 1 to %d responses per second, %d is typical", o.Live, maxLive, defaultLive)
 	}
+
 	return nil
 }
 

@@ -31,10 +31,12 @@ func (a *Authority) Shadow(ctx context.Context, name string, json []byte, issuer
 	if err != nil {
 		return Shadow{}, err
 	}
+
 	cert, err := certfile.Parse(der)
 	if err != nil {
 		return Shadow{}, refusal.New(refusal.BadCSR, "certificate", "it cannot be read as a certificate (RFC 5280 §4.1)")
 	}
+
 	var denial *refusal.Error
 	req, err := certprofile.RequestFor(cert, prof)
 	if err == nil {
@@ -46,6 +48,7 @@ func (a *Authority) Shadow(ctx context.Context, name string, json []byte, issuer
 	if errors.As(err, &denial) {
 		return Shadow{Refused: denial}, nil
 	}
+
 	return Shadow{}, err
 }
 
@@ -54,6 +57,7 @@ func (reg *Registry) draftOrActive(ctx context.Context, name string, json []byte
 	if json == nil {
 		return reg.profileFor(ctx, name, certprofile.Requests)
 	}
+
 	prof, err := certprofile.Read(name, json)
 	if err != nil {
 		return nil, refusal.New(refusal.BadProfile, "document", "%v", err)
@@ -61,6 +65,7 @@ func (reg *Registry) draftOrActive(ctx context.Context, name string, json []byte
 	if !prof.For(certprofile.Requests) {
 		return nil, refusal.New(refusal.BadProfile, "document", "profile %s is not for requests, so it cannot be previewed with one", name)
 	}
+
 	return prof, nil
 }
 

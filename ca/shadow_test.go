@@ -19,6 +19,7 @@ func TestShadow(t *testing.T) {
 	if s, err := h.Authority.Shadow(t.Context(), "tls-server", nil, "", c.DER); err != nil || s.Refused != nil || len(s.Differs) > 0 {
 		t.Errorf("its own certificate: %+v %v", s, err)
 	}
+
 	root := csrtest.NewExternalCA(h.Now())
 	issue := func(change func(*x509.Certificate)) []byte {
 		tmpl := &x509.Certificate{
@@ -28,6 +29,7 @@ func TestShadow(t *testing.T) {
 		change(tmpl)
 		return must(x509.CreateCertificate(rand.Reader, tmpl, root.Cert, csrtest.ECKey().Public(), root.Key))
 	}
+
 	s, err := h.Authority.Shadow(t.Context(), "tls-server", nil, "", issue(func(*x509.Certificate) {}))
 	var members []string
 	for _, d := range s.Differs {
@@ -36,6 +38,7 @@ func TestShadow(t *testing.T) {
 	if err != nil || s.Refused != nil || !strings.Contains(strings.Join(members, " "), "validity ext_key_usage") {
 		t.Errorf("%+v %v", s, err)
 	}
+
 	for what, change := range map[string]func(*x509.Certificate){
 		"a name that is none": func(c *x509.Certificate) { c.DNSNames = []string{"a_b.example.org"} },
 		"a CA":                func(c *x509.Certificate) { c.IsCA, c.BasicConstraintsValid = true, true },
@@ -44,6 +47,7 @@ func TestShadow(t *testing.T) {
 			t.Errorf("%s: %+v %v", what, s, err)
 		}
 	}
+
 	h.Refuses(t, "no profile", func() error {
 		_, err := h.Authority.Shadow(context.Background(), "none", nil, "", c.DER)
 		return err

@@ -67,6 +67,7 @@ func (i *Issuer) MarkCRL(shard uint64, wrong bool) (before, now bool) {
 	w := &i.wrong
 	w.mu.Lock()
 	defer w.mu.Unlock()
+
 	before = len(w.shards) > 0
 	if !wrong {
 		delete(w.shards, shard)
@@ -75,6 +76,7 @@ func (i *Issuer) MarkCRL(shard uint64, wrong bool) (before, now bool) {
 	} else {
 		w.shards[shard] = true
 	}
+
 	return before, len(w.shards) > 0
 }
 

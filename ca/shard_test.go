@@ -36,15 +36,18 @@ func (h *fixture) parted(t testing.TB, crl ca.CRLSettings) *catest.Node {
 // list is a CRL of the issuer parted; ok is false if there is none.
 func list(t testing.TB, a *catest.Node, shard uint64, delta bool) (l *x509.RevocationList, reasons map[string]int) {
 	t.Helper()
+
 	p, err := a.Publisher.CRL(t.Context(), "parted", shard, delta)
 	if err != nil {
 		t.Fatalf("CRL of shard %d: %v", shard, err)
 	}
+
 	l = must(x509.ParseRevocationList(p.DER))
 	reasons = map[string]int{}
 	for _, e := range l.RevokedCertificateEntries {
 		reasons[hex.EncodeToString(e.SerialNumber.Bytes())] = e.ReasonCode
 	}
+
 	return l, reasons
 }
 
@@ -53,6 +56,7 @@ func shardOf(c *ca.Certificate) uint64 { return audit.ShardOf(must(x509.ParseCer
 // checks has openssl look at a certificate with the CRLs given.
 func (h *fixture) checks(t *testing.T, ok bool, c *ca.Certificate, crls [][]byte, more ...string) string {
 	t.Helper()
+
 	dir := t.TempDir()
 	write := func(name, kind string, ders ...[]byte) string {
 		var b []byte
@@ -65,11 +69,13 @@ func (h *fixture) checks(t *testing.T, ok bool, c *ca.Certificate, crls [][]byte
 		}
 		return path
 	}
+
 	args := append([]string{
 		"verify", "-x509_strict", "-crl_check", "-attime", strconv.FormatInt(h.Now().Unix(), 10), "-CAfile",
 		write("root.pem", "CERTIFICATE", h.Authority.Registry.Roots()[0]),
 		"-untrusted", write("chain.pem", "CERTIFICATE", c.Chain...), "-CRLfile", write("crls.pem", "X509 CRL", crls...),
 	}, more...)
+
 	return catest.RunTool(t, ok, "openssl", append(args, write("leaf.pem", "CERTIFICATE", c.DER))...)
 }
 
@@ -84,6 +90,7 @@ func TestShards(t *testing.T) {
 		t.Fatalf("shard %d; the only CRL names its scope: %v", shardOf(first), named)
 	}
 	h.checks(t, true, first, [][]byte{alone.Raw})
+
 	var last *ca.Certificate
 	for n := 0; last == nil || shardOf(last) < 2; n++ {
 		if n > 20 {
@@ -92,15 +99,18 @@ func TestShards(t *testing.T) {
 		last = h.Issue(t, a, csrtest.Good())
 		h.FreshCRLs(t, a)
 	}
+
 	second := h.Issue(t, a, csrtest.Good())
 	if shardOf(second) != shardOf(last) {
 		t.Fatalf("shards %d and %d", shardOf(last), shardOf(second))
 	}
+
 	for _, c := range []*ca.Certificate{first, last} {
 		if err := a.Revoker.Revoke(t.Context(), revocation.Request{Serial: c.Serial, Reason: ca.Superseded}); err != nil {
 			t.Fatal(err)
 		}
 	}
+
 	h.FreshCRLs(t, a)
 	var all [][]byte
 	collect := func(p *revocation.Published) error { all = append(all, p.DER); return nil }
@@ -110,6 +120,7 @@ func TestShards(t *testing.T) {
 	if len(all) != 4 { // three shards, and the root's
 		t.Fatalf("%d CRLs", len(all))
 	}
+
 	numbers := map[string]bool{}
 	for shard := range uint64(3) {
 		l, entries := list(t, a, shard, false)
@@ -119,6 +130,7 @@ func TestShards(t *testing.T) {
 		if numbers[l.Number.String()] {
 			t.Errorf("CRL number %v twice", l.Number)
 		}
+
 		numbers[l.Number.String()] = true
 		for _, c := range []*ca.Certificate{first, last} {
 			if _, on := entries[c.Serial]; on != (shardOf(c) == shard) {
@@ -126,18 +138,22 @@ func TestShards(t *testing.T) {
 			}
 		}
 	}
+
 	h.checks(t, false, first, all)
 	h.checks(t, false, last, all)
 	h.checks(t, true, second, all)
+
 	zero, _ := list(t, a, 0, false)
 	if out := h.checks(t, false, second, [][]byte{zero.Raw}); !strings.Contains(out, "scope") {
 		t.Errorf("with another shard's CRL: %s", out)
 	}
+
 	// A shard whose certificates have all expired gets no CRLs any more; the open one does.
 	h.Advance(second.NotAfter.Sub(h.Now()) + 48*time.Hour)
 	h.FreshCRLs(t, a)
 	h.Advance(48 * time.Hour)
 	h.FreshCRLs(t, a)
+
 	ended, _ := list(t, a, 0, false)
 	open, _ := list(t, a, 2, false)
 	if h.Now().Before(ended.NextUpdate) || h.Now().After(open.NextUpdate) {
@@ -149,17 +165,20 @@ func TestShards(t *testing.T) {
 // A hold is on the CRL until it is released, or gives way to another reason.
 func TestHoldAndRelease(t *testing.T) {
 	tier.Journey(t)
+
 	h := home(t)
 	a := h.parted(t, ca.CRLSettings{Delta: true})
 	held, kept := h.Issue(t, a, csrtest.Good()), h.Issue(t, a, csrtest.Good())
 	shard := shardOf(held)
 	h.FreshCRLs(t, a)
+
 	hold := func(c *ca.Certificate) {
 		t.Helper()
 		if err := a.Revoker.Revoke(t.Context(), revocation.Request{Serial: c.Serial, Reason: ca.CertificateHold}); err != nil {
 			t.Fatal(err)
 		}
 	}
+
 	release := func(serial string) func() error {
 		return func() error {
 			return a.Revoker.Release(context.Background(), revocation.ReleaseRequest{Serial: serial})
@@ -167,21 +186,25 @@ func TestHoldAndRelease(t *testing.T) {
 	}
 	h.Refuses(t, "release of what is good", release(held.Serial), refusal.NotHeld)
 	h.Refuses(t, "release of nothing", release("4f2a"), refusal.NotFound)
+
 	hold(held)
 	hold(kept)
 	h.Refuses(t, "a second hold", func() error {
 		return a.Revoker.Revoke(context.Background(), revocation.Request{Serial: held.Serial, Reason: ca.CertificateHold})
 	}, refusal.AlreadyRevoked)
+
 	h.FreshCRLs(t, a)
 	before, entries := list(t, a, shard, false)
 	if entries[held.Serial] != 6 || entries[kept.Serial] != 6 {
 		t.Fatalf("entries %v", entries)
 	}
 	h.checks(t, false, held, [][]byte{before.Raw})
+
 	since := must(a.Inventory.Certificate(t.Context(), kept.Serial)).Revoked.At
 	if err := release(held.Serial)(); err != nil {
 		t.Fatal(err)
 	}
+
 	h.Advance(time.Hour)
 	if err := a.Revoker.Revoke(t.Context(), revocation.Request{Serial: kept.Serial, Reason: ca.PrivilegeWithdrawn}); err != nil {
 		t.Fatal(err)
@@ -191,6 +214,7 @@ func TestHoldAndRelease(t *testing.T) {
 		t.Errorf("after the hold: %+v, on hold since %v", c.Revoked, since)
 	}
 	h.Refuses(t, "release of what is revoked for good", release(kept.Serial), refusal.NotHeld)
+
 	h.FreshCRLs(t, a)
 	after, entries := list(t, a, shard, false)
 	if _, on := entries[held.Serial]; on || entries[kept.Serial] != int(ca.PrivilegeWithdrawn) {
@@ -200,16 +224,19 @@ func TestHoldAndRelease(t *testing.T) {
 	if c := must(a.Inventory.Certificate(t.Context(), held.Serial)); c.Revoked != nil {
 		t.Errorf("released, but %+v", c.Revoked)
 	}
+
 	// A client with the previous CRL gets the rest from the delta CRL.
 	delta, changed := list(t, a, shard, true)
 	if changed[held.Serial] != 8 || delta.Number.Cmp(after.Number) != 0 || !delta.ThisUpdate.Equal(after.ThisUpdate) {
 		t.Errorf("delta CRL %v of %v with %v, the complete one is %v of %v",
 			delta.Number, delta.ThisUpdate, changed, after.Number, after.ThisUpdate)
 	}
+
 	both := [][]byte{before.Raw, delta.Raw}
 	h.checks(t, true, held, both, "-use_deltas", "-extended_crl")
 	h.checks(t, false, kept, both, "-use_deltas", "-extended_crl")
 	h.Verify(t)
+
 	// On hold once more, and released once more: the ledger and its rows agree all the time.
 	hold(held)
 	h.Verify(t)
@@ -228,6 +255,7 @@ func TestRevokeMany(t *testing.T) {
 	for range 30 {
 		serials = append(serials, h.Issue(t, a, csrtest.Good()).Serial)
 	}
+
 	h.Revoke(t, serials[0], ca.Superseded)
 	forbidden := errors.New("not yours")
 	ask := revocation.BulkRequest{Reason: ca.CessationOfOperation, Requester: "test", May: func(c *ca.Certificate) error {
@@ -236,6 +264,7 @@ func TestRevokeMany(t *testing.T) {
 		}
 		return nil
 	}}
+
 	from := h.Ledger.Head().Size
 	given := func(yield func(string, error) bool) {
 		for _, s := range append([]string{"4f2a", "no serial"}, serials...) {
@@ -244,6 +273,7 @@ func TestRevokeMany(t *testing.T) {
 			}
 		}
 	}
+
 	res, err := a.Revoker.RevokeMany(t.Context(), ask, given)
 	if err != nil || res.Revoked != 28 || res.Already != 1 || len(res.Failed) != 3 {
 		t.Fatalf("%+v, %v", res, err)
@@ -254,11 +284,13 @@ func TestRevokeMany(t *testing.T) {
 	if res, err := a.Revoker.RevokeMany(t.Context(), ask, given); err != nil || res.Revoked != 0 || res.Already != 29 {
 		t.Errorf("again: %+v, %v", res, err)
 	}
+
 	// What a search finds, page by page.
 	var hosts []*ca.Certificate
 	for range 3 {
 		hosts = append(hosts, h.Issue(t, a, csrtest.Good("gone.lab.example")))
 	}
+
 	terms := must(certsearch.Parse("gone.lab.example state:good", h.Now()))
 	if res, err := a.Revoker.RevokeFound(t.Context(), revocation.BulkRequest{Reason: ca.CessationOfOperation},
 		ca.Query{Terms: terms}); err != nil || res.Revoked != 3 {
@@ -267,14 +299,17 @@ func TestRevokeMany(t *testing.T) {
 	if c := must(a.Inventory.Certificate(t.Context(), hosts[0].Serial)); c.Revoked == nil {
 		t.Error("what was found is not revoked")
 	}
+
 	var denial *refusal.Error
 	if _, err := a.Revoker.RevokeFound(t.Context(), revocation.BulkRequest{}, ca.Query{}); !errors.As(err, &denial) {
 		t.Errorf("by a search for everything: %v", err)
 	}
+
 	stop := errors.New("the list cannot be read")
 	if _, err := a.Revoker.RevokeMany(t.Context(), ask, func(yield func(string, error) bool) { yield("", stop) }); !errors.Is(err, stop) {
 		t.Errorf("a list that breaks off: %v", err)
 	}
+
 	h.fresh(t)
 	_, entries := h.crl(t)
 	for i, s := range serials {
@@ -300,48 +335,59 @@ func TestBlockedKeys(t *testing.T) {
 		string(pem.EncodeToMemory(&pem.Block{Type: "PUBLIC KEY", Bytes: cert.RawSubjectPublicKeyInfo})))); public != key {
 		t.Fatalf("key %x and %x", key, public)
 	}
+
 	prepared, err := a.Prepare(t.Context(), ca.Request{Profile: "tls-server", CSR: csr})
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	res, err := a.Revoker.RevokeKey(t.Context(), revocation.BulkRequest{Reason: ca.Superseded, Requester: "test"}, key)
 	if err != nil || res.Revoked != 2 {
 		t.Fatalf("%+v, %v", res, err)
 	}
+
 	for _, c := range []*ca.Certificate{one, two} {
 		if c := must(a.Inventory.Certificate(t.Context(), c.Serial)); c.Revoked == nil {
 			t.Errorf("%s is not revoked", c.Serial)
 		}
 	}
+
 	if r := h.Refuses(t, "a blocked key",
 		func() error { return h.Prepare(csr) }, refusal.BadPublicKey); !strings.Contains(r.Detail, "superseded") {
 		t.Errorf("it does not say why: %v", r)
 	}
+
 	// What was prepared before is signed, and then withheld and revoked.
 	var denial *refusal.Error
 	if _, err := a.Issue(t.Context(), prepared, ca.Projections{}); !errors.As(err, &denial) || denial.Code != refusal.BadPublicKey {
 		t.Errorf("prepared before: %v", err)
 	}
+
 	h.fresh(t)
 	if _, entries := h.crl(t); !func() bool { _, on := entries[prepared.Serial()]; return on }() {
 		t.Error("what was withheld is not on the CRL")
 	}
+
 	free := revocation.KeyChange{Key: key, Reason: "a mistake", Requester: "test"}
 	if err := a.Revoker.UnblockKey(t.Context(), free); err != nil {
 		t.Fatal(err)
 	}
 	h.Refuses(t, "unblocked twice", func() error { return a.Revoker.UnblockKey(context.Background(), free) }, refusal.NotFound)
+
 	three := h.Issue(t, a, csr)
 	h.Revoke(t, three.Serial, ca.KeyCompromise)
 	h.Refuses(t, "a compromised key", func() error { return h.Prepare(csr) }, refusal.BadPublicKey)
+
 	blocked, err := a.Revoker.BlockedKeys(t.Context(), 0, 1)
 	if err != nil || len(blocked) != 1 || blocked[0].SPKI != key || blocked[0].Reason != "keyCompromise" {
 		t.Errorf("%+v, %v", blocked, err)
 	}
+
 	issuing := h.spki(t, "issuing")
 	h.Refuses(t, "an issuer's key", func() error {
 		return a.Revoker.BlockKey(context.Background(), revocation.KeyChange{Key: issuing, Reason: "x"})
 	}, refusal.BadPublicKey)
+
 	for _, bad := range []string{
 		"", "abcd", "-----BEGIN CERTIFICATE-----\nMAA=\n-----END CERTIFICATE-----\n", "-----BEGIN X-----\nMAA=\n-----END X-----\n",
 	} {
@@ -349,6 +395,7 @@ func TestBlockedKeys(t *testing.T) {
 			t.Errorf("%q: %v", bad, err)
 		}
 	}
+
 	h.Verify(t)
 }
 
@@ -375,16 +422,19 @@ func TestAttack_CA_33(t *testing.T) {
 	old := must(st.CRL(t.Context(), k, true))
 	h.Revoke(t, h.Issue(t, h.Authority, csrtest.Good()).Serial, ca.Superseded)
 	h.fresh(t)
+
 	newer := must(a.Publisher.CRL(t.Context(), "issuing", 0, false))
 	if newer.Number <= old.Number {
 		t.Fatalf("CRL %d after %d", newer.Number, old.Number)
 	}
+
 	renamed := *old
 	renamed.Number = newer.Number + 1
 	st.old[k] = &renamed
 	if p, err := a.Publisher.CRL(t.Context(), "issuing", 0, false); !errors.Is(err, audit.ErrTampered) {
 		t.Errorf("ATTACK WORKED: CRL %d under another number: %+v, %v", old.Number, p, err)
 	}
+
 	st.old[k] = old
 	if p := must(a.Publisher.CRL(t.Context(), "issuing", 0, false)); p.Number != newer.Number {
 		t.Errorf("ATTACK WORKED: CRL %d is handed out after %d", p.Number, newer.Number)

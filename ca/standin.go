@@ -61,6 +61,7 @@ func (a *Authority) renewed(ctx context.Context, old *Issuer) *x509.Certificate 
 	if old.cert.MaxPathLenZero {
 		name = "issuing"
 	}
+
 	cert, now := *old.cert, a.cfg.Now().UTC().Truncate(time.Second)
 	life := cert.NotAfter.Sub(cert.NotBefore)
 	if prof, err := a.Registry.profileFor(ctx, name, certprofile.Issuers); err == nil && !old.IsTop() {
@@ -70,6 +71,7 @@ func (a *Authority) renewed(ctx context.Context, old *Issuer) *x509.Certificate 
 	if up, err := a.Registry.Issuer(old.parent); err == nil && up != old && up.cert.NotAfter.Before(cert.NotAfter) {
 		cert.NotAfter = up.cert.NotAfter
 	}
+
 	return &cert
 }
 

@@ -46,6 +46,7 @@ func (reg *Registry) Subordinates(ctx context.Context) (all []Subordinate, err e
 	if err != nil {
 		return nil, fmt.Errorf("reading issuers: %w", err)
 	}
+
 	for _, r := range recs {
 		for _, row := range r.Subordinates {
 			cert, err := certfile.Parse(row.DER)
@@ -53,6 +54,7 @@ func (reg *Registry) Subordinates(ctx context.Context) (all []Subordinate, err e
 				reg.cfg.Log.Error("the certificate of a subordinate CA cannot be read", "name", row.Name, "err", err)
 				continue
 			}
+
 			state, err := reg.cfg.Storage.Certificates.SerialState(ctx, r.SPKI, cert.SerialNumber.Bytes())
 			if err != nil {
 				return nil, fmt.Errorf("checking whether CA %s is revoked: %w", row.Name, err)
@@ -60,10 +62,12 @@ func (reg *Registry) Subordinates(ctx context.Context) (all []Subordinate, err e
 			all = append(all, Subordinate{Name: row.Name, Parent: r.Name, Cert: cert, Revoked: state.Revoked})
 		}
 	}
+
 	slices.SortStableFunc(all, func(a, b Subordinate) int { return a.Cert.NotAfter.Compare(b.Cert.NotAfter) })
 	for n, s := range all {
 		all[n].Renewed = slices.ContainsFunc(all[n+1:], func(next Subordinate) bool { return next.Name == s.Name && next.Revoked == nil })
 	}
+
 	return all, nil
 }
 
@@ -94,6 +98,7 @@ func (h *Hierarchy) PrepareSubordinate(ctx context.Context, g *admin.Grant, r ad
 	if r.Profile == BriefCAProfile {
 		return nil, refusal.New(refusal.BadProfile, "profile", "profile %s is only for sign-intermediate at a PKI mount", r.Profile)
 	}
+
 	p, err := h.prepareOutside(ctx, r, Request{Requester: "ceremony",
 		Evidence: audit.Evidence{{Name: "request", Value: "a CA whose key is elsewhere, by the grant of the intent"}}})
 	if err != nil {
@@ -104,6 +109,7 @@ func (h *Hierarchy) PrepareSubordinate(ctx context.Context, g *admin.Grant, r ad
 	if err := g.Spend(r.Act()); err != nil {
 		return nil, fmt.Errorf("signing CA %s: %w", r.Name, err)
 	}
+
 	return p, nil
 }
 
@@ -116,6 +122,7 @@ func (h *Hierarchy) prepareOutside(ctx context.Context, r admin.SubordinateParam
 	if err := h.checkKeyIsHere(ctx, r.Issuer); err != nil {
 		return nil, err
 	}
+
 	is, err := h.registry.issuerFor(prof, r.Issuer)
 	if err != nil {
 		return nil, err
@@ -123,6 +130,7 @@ func (h *Hierarchy) prepareOutside(ctx context.Context, r admin.SubordinateParam
 	if err := is.checkOpen(); err != nil {
 		return nil, err
 	}
+
 	req, err := certprofile.ParseCARequest(r.CSR, prof)
 	if err != nil {
 		return nil, err
@@ -131,12 +139,14 @@ func (h *Hierarchy) prepareOutside(ctx context.Context, r admin.SubordinateParam
 		return nil, refusal.New(refusal.BadCSR, "csr.nameConstraints",
 			"it asks for name constraints, which are not copied; give them as permit and deny, for the officers to see")
 	}
+
 	if err := req.CheckWithin(prof.Constraints); err != nil {
 		return nil, err
 	}
 	if err := h.checkSubordinate(ctx, r, prof, is, req); err != nil {
 		return nil, err
 	}
+
 	asked.Profile = prof.Name
 	asked.CSR = r.CSR
 	p := &Prepared{issuer: is, profile: prof, pub: req.PublicKey, names: req.Names, givenSubject: true, req: asked}
@@ -147,6 +157,7 @@ func (h *Hierarchy) prepareOutside(ctx context.Context, r admin.SubordinateParam
 	if len(req.KeyID) > 0 {
 		p.tmpl.SubjectKeyId = req.KeyID
 	}
+
 	prof.CopiedExtensions(p.tmpl, req.Extensions)
 	if err := is.checkCovers(p.tmpl, p.names); err != nil {
 		return nil, err
@@ -154,6 +165,7 @@ func (h *Hierarchy) prepareOutside(ctx context.Context, r admin.SubordinateParam
 	if err := p.encode(); err != nil {
 		return nil, err
 	}
+
 	return p, nil
 }
 
@@ -179,23 +191,28 @@ func (h *Hierarchy) subordinateProfile(ctx context.Context, r admin.SubordinateP
 		return nil, refusal.New(refusal.BadProfile, "profile",
 			"profile root is for self-signed issuers, the other profiles for subordinate ones")
 	}
+
 	spec := prof.Spec
 	spec.PathLen = &r.PathLen
+
 	if r.Validity != "" {
 		if spec.Validity, err = certprofile.ParseDuration(r.Validity); err != nil {
 			return nil, refusal.New(refusal.BadValidity, "validity", "%v", err)
 		}
 	}
+
 	if spec.Validity > prof.Validity {
 		return nil, refusal.New(refusal.BadValidity, "validity", "profile %s allows at most %s", prof.Name, prof.Validity)
 	}
 	if prof, err = certprofile.New(prof.Name, spec); err != nil {
 		return nil, refusal.New(refusal.BadProfile, "limits", "%v", err)
 	}
+
 	limits, err := certprofile.ParseConstraints(r.Permit, r.Deny)
 	if err != nil {
 		return nil, refusal.New(refusal.BadProfile, "limits", "%v", err)
 	}
+
 	return prof.WithLimits(limits)
 }
 
@@ -212,6 +229,7 @@ func (h *Hierarchy) checkSubordinate(
 	case h.registry.HasIssuer(r.Name):
 		return refusal.New(refusal.BadProfile, "name", "issuer %s exists", r.Name)
 	}
+
 	path, err := is.path()
 	if err != nil {
 		return err
@@ -222,6 +240,7 @@ func (h *Hierarchy) checkSubordinate(
 	if err := path.AllowsRules(r.Permit); err != nil {
 		return err
 	}
+
 	// With the name of a CA above it, it would escape path lengths and name constraints (RFC 5280 §6.1.4 l); with that of any
 	// CA here, it could sign that one's CRLs (§6.3.3 f).
 	for _, other := range append(h.registry.All(), is.top().externalChain...) {
@@ -229,9 +248,11 @@ func (h *Hierarchy) checkSubordinate(
 			return refusal.New(refusal.BadCSR, "csr.subject", "it is the subject of CA %s; create the request with another", other.name)
 		}
 	}
+
 	if err := h.checkSubordinateKey(ctx, r.Name, req.RawSubjectPublicKeyInfo); err != nil {
 		return err
 	}
+
 	return h.authority.checkKeyUse(ctx, prof, req.SPKI, req.PublicKey)
 }
 
@@ -241,6 +262,7 @@ func (h *Hierarchy) checkSubordinateKey(ctx context.Context, name string, spki [
 	if err != nil {
 		return err
 	}
+
 	for _, s := range earlier {
 		if !bytes.Equal(s.Cert.RawSubjectPublicKeyInfo, spki) {
 			continue
@@ -254,5 +276,6 @@ func (h *Hierarchy) checkSubordinateKey(ctx context.Context, name string, spki [
 				"it is the key of CA %s; renew that CA under its name, or create the request with a new key", s.Name)
 		}
 	}
+
 	return nil
 }

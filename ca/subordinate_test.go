@@ -55,6 +55,7 @@ func TestRequestsOfOtherCAs(t *testing.T) {
 		if err != nil {
 			t.Fatalf("%s: %v", about, err)
 		}
+
 		c := must(certfile.Parse(must(h.Authority.Issue(t.Context(), p, ca.Projections{})).DER))
 		asked := must(certfile.ParseRequest(last.CSR))
 		if !bytes.Equal(c.RawSubject, asked.RawSubject) || len(san.Of(c)) != len(asked.DNSNames)+len(asked.URIs) || c.MaxPathLen != 1 ||
@@ -119,6 +120,7 @@ func TestSubordinatesThatAreRefused(t *testing.T) {
 	asking := func(e ...pkix.Extension) []byte {
 		return csrtest.WithSubject(mesh, x509.CertificateRequest{ExtraExtensions: e})
 	}
+
 	type request = admin.SubordinateParameters
 	for want, change := range map[string]func(*request){
 		"pathLen 0":             func(r *request) { r.Issuer = "issuing" },

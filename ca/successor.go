@@ -60,18 +60,22 @@ func (i *Issuer) defaultChain() [][]byte {
 	if via == "" {
 		return chain
 	}
+
 	by, err := i.registry.Issuer(via)
 	if err != nil || by.chainRevoked() || len(top.externalChain) > 0 {
 		return chain
 	}
+
 	i.registry.mu.RLock()
 	cross := top.cross
 	i.registry.mu.RUnlock()
+
 	for _, c := range slices.Backward(cross) {
 		if c.By == via && !c.expired(i.registry.cfg.Now()) {
 			return slices.Concat(chain, [][]byte{c.DER}, by.chain())
 		}
 	}
+
 	return chain
 }
 
@@ -94,11 +98,13 @@ func (reg *Registry) MainChain() (names []string, root []byte) {
 	if r := reg.inForce.Load(); r != nil {
 		name = r.issuer
 	}
+
 	i, err := reg.Issuer(name)
 	if err != nil {
 		return nil, nil
 	}
 	root = i.top().rootCertificate()
+
 	for err == nil {
 		names = slices.Insert(names, 0, i.name)
 		if i.IsTop() {
@@ -106,5 +112,6 @@ func (reg *Registry) MainChain() (names []string, root []byte) {
 		}
 		i, err = reg.Issuer(i.parent)
 	}
+
 	return names, root
 }

@@ -19,14 +19,17 @@ func (a *Authority) TryProfile(ctx context.Context, prof *certprofile.Profile) e
 	if err != nil {
 		return nil
 	}
+
 	samples, err := prof.Samples()
 	if err != nil {
 		return err
 	}
+
 	subject, err := dn.Name{{Type: "C", Value: "DE"}, {Type: "O", Value: "Sample"}, {Type: dn.CN, Value: "Sample"}}.DER()
 	if err != nil {
 		return err
 	}
+
 	var tripped *certprofile.Findings
 	for _, sample := range samples {
 		if prof.For(certprofile.Requests) {
@@ -37,6 +40,7 @@ func (a *Authority) TryProfile(ctx context.Context, prof *certprofile.Profile) e
 		if err == nil {
 			return nil
 		}
+
 		refused := refusal.As(err)
 		if refused == nil {
 			return err
@@ -45,9 +49,11 @@ func (a *Authority) TryProfile(ctx context.Context, prof *certprofile.Profile) e
 			tripped = found
 		}
 	}
+
 	if tripped == nil {
 		return nil
 	}
+
 	return refusal.New(refusal.BadProfile, "lints", "its certificates would fail these lints: %s; %s", tripped.String(), tripped.Cure())
 }
 
@@ -57,6 +63,7 @@ func (a *Authority) tryOwnKey(prof *certprofile.Profile, is *Issuer, pub crypto.
 	if prof.SelfSigned {
 		p.issuer, p.pub = &Issuer{key: is.key}, is.key.Public()
 	}
+
 	spki, err := x509.MarshalPKIXPublicKey(p.pub)
 	if err != nil {
 		return err
@@ -64,6 +71,7 @@ func (a *Authority) tryOwnKey(prof *certprofile.Profile, is *Issuer, pub crypto.
 	if err := a.fill(p, spki); err != nil {
 		return err
 	}
+
 	if prof.SelfSigned {
 		p.tmpl.AuthorityKeyId = p.tmpl.SubjectKeyId
 	}
@@ -77,6 +85,7 @@ func (p *Prepared) lintRefusal(err error) error {
 	if !ok {
 		return err
 	}
+
 	refused := refusal.New(refusal.BadCSR, "csr", "under profile %s the certificate would fail these lints: %s; %s",
 		p.profile.Name, found.String(), found.Cure())
 	if p.req.CSR == nil {

@@ -164,6 +164,7 @@ func (c *Certificate) OfCA() (bool, error) {
 	if c.IsBriefCA() { // no officer decided on it either
 		return false, nil
 	}
+
 	for rest := c.DER; ; {
 		_, after, found := bytes.Cut(rest, basicConstraints)
 		if !found {
@@ -174,9 +175,11 @@ func (c *Certificate) OfCA() (bool, error) {
 		}
 		rest = after
 	}
+
 	x, err := certfile.Parse(c.DER)
 	if err != nil {
 		return false, fmt.Errorf("reading stored certificate %s: %w", c.Serial, err)
 	}
+
 	return x.IsCA, nil
 }

@@ -24,15 +24,18 @@ func (a *Authority) validity(p *Prepared) (from time.Time, err error) {
 	if p.renewedLife > 0 { // a one-day certificate cannot be renewed for a year
 		p.life = min(p.life, p.renewedLife)
 	}
+
 	from = now.Add(-time.Duration(p.profile.Backdate)).Truncate(time.Second)
 	if !p.req.EndsBy.IsZero() {
 		from = now.Add(-min(time.Duration(p.profile.Backdate), briefBackdate)).Truncate(time.Second)
 	}
+
 	if p.issuer != nil && p.issuer.cert != nil {
 		if start := chainStart(p.issuer.above()); from.Before(start) {
 			from = start
 		}
 	}
+
 	if by := p.req.EndsBy.Truncate(time.Second); !by.IsZero() {
 		if !by.After(from) {
 			return from, refusal.New(refusal.BadValidity, "not_after", "%s is before the start of the certificate",
@@ -40,6 +43,7 @@ func (a *Authority) validity(p *Prepared) (from time.Time, err error) {
 		}
 		p.life = min(p.life, by.Sub(from)+time.Second)
 	}
+
 	if at := p.req.NotBefore; !at.IsZero() {
 		if at.Nanosecond() != 0 || at.Before(now.Add(-certprofile.MaxBackdate)) || at.After(now.Add(p.life)) {
 			return from, refusal.New(refusal.BadValidity, "not_before", "%s must be a whole second between an hour ago and %s",
@@ -47,6 +51,7 @@ func (a *Authority) validity(p *Prepared) (from time.Time, err error) {
 		}
 		from = at.UTC()
 	}
+
 	if at := p.req.NotAfter; !at.IsZero() {
 		if at.Nanosecond() != 0 || !at.After(from) || at.Sub(from)+time.Second > p.life || !at.After(now) {
 			return from, refusal.New(refusal.BadValidity, "not_after",
@@ -55,6 +60,7 @@ func (a *Authority) validity(p *Prepared) (from time.Time, err error) {
 		}
 		p.life = at.Sub(from) + time.Second
 	}
+
 	return from, nil
 }
 
@@ -110,6 +116,7 @@ func (a *Authority) lifeOf(ctx context.Context, old *x509.Certificate) (time.Dur
 	if !a.Registry.isChainEnd(old.NotAfter) {
 		return life, nil
 	}
+
 	c, err := a.Inventory.CertificateByDER(ctx, old.Raw)
 	if err != nil {
 		return 0, err
@@ -118,6 +125,7 @@ func (a *Authority) lifeOf(ctx context.Context, old *x509.Certificate) (time.Dur
 	if err != nil && !errors.Is(err, audit.ErrNotFound) {
 		return 0, err
 	}
+
 	full := evidence.All(shortenedFact)
 	if len(full) == 0 {
 		return life, nil
@@ -125,6 +133,7 @@ func (a *Authority) lifeOf(ctx context.Context, old *x509.Certificate) (time.Dur
 	if life, err = time.ParseDuration(full[0]); err != nil {
 		return 0, fmt.Errorf("reading the evidence of certificate %s: %w", c.Serial, err)
 	}
+
 	return life, nil
 }
 

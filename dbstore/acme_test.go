@@ -43,6 +43,7 @@ type acmeFixture struct {
 
 func newACMERoom(t *testing.T) *acmeFixture {
 	t.Helper()
+
 	r := &acmeFixture{t: t, url: ready(t), now: time.Date(2026, 11, 25, 12, 0, 0, 0, time.UTC)}
 	var err error
 	if r.store, err = tables.Open(t.Context(), r.url); err != nil {
@@ -51,10 +52,12 @@ func newACMERoom(t *testing.T) *acmeFixture {
 	if r.led, err = audit.Open(t.Context(), r.store, audit.Options{Log: slog.New(slog.DiscardHandler)}); err != nil {
 		t.Fatal(err)
 	}
+
 	ctx, cancel := context.WithCancel(context.Background())
 	done := make(chan struct{})
 	go func() { defer close(done); _ = r.led.Run(ctx) }()
 	t.Cleanup(func() { cancel(); <-done; r.store.Close() })
+
 	return r
 }
 
@@ -87,6 +90,7 @@ func (r *acmeFixture) newOrder(account string, reuse []acme.Authz, names ...stri
 	for _, a := range reuse {
 		o.Names, o.Authzs = append(o.Names, a.Name), append(o.Authzs, a.ID)
 	}
+
 	for _, n := range names {
 		o.Status = acme.Pending
 		a := acme.Authz{
@@ -99,6 +103,7 @@ func (r *acmeFixture) newOrder(account string, reuse []acme.Authz, names ...stri
 		}
 		o.Names, o.Authzs, p.New = append(o.Names, a.Name), append(o.Authzs, a.ID), append(p.New, a)
 	}
+
 	p.Order = o
 	return p
 }
@@ -138,6 +143,7 @@ func TestACMEAccountRows(t *testing.T) {
 	if _, err := r.store.ACME().ACMEAccountByKey(t.Context(), "default", "nobody"); !errors.Is(err, audit.ErrNotFound) {
 		t.Fatal(err)
 	}
+
 	dup := a
 	dup.ID = r.id()
 	r.write(audit.ErrExists, acme.CreateAccount{Account: dup})
@@ -148,6 +154,7 @@ func TestACMEAccountRows(t *testing.T) {
 	if got, err := r.store.ACME().ACMEAccountByKey(t.Context(), "default", "new"); err != nil || got.ID != a.ID || len(got.Contact) != 0 {
 		t.Fatalf("%v %v", got, err)
 	}
+
 	r.write(nil, acme.DeactivateAccount{ID: a.ID})
 	for _, p := range []audit.Projection{acme.DeactivateAccount{ID: a.ID}, acme.UpdateContact{ID: a.ID}, r.newOrder(a.ID, nil, "a.lab"),
 		acme.ChangeAccountKey{ID: a.ID, Old: "new", Thumbprint: "newer", JWK: b.JWK}, r.newOrder("nobody", nil, "a.lab")} {
@@ -168,6 +175,7 @@ func TestACMERates(t *testing.T) {
 		}
 		return write
 	}
+
 	for i, c := range []struct {
 		after        time.Duration
 		look, always bool
@@ -323,6 +331,7 @@ func TestACMEOrderPages(t *testing.T) {
 		same = p.Order.Created
 		r.write(nil, p)
 	}
+
 	seen := map[string]bool{}
 	var after acme.Cursor
 	for {
@@ -330,6 +339,7 @@ func TestACMEOrderPages(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		for _, o := range list {
 			if seen[o.ID] {
 				t.Fatal("twice")
@@ -337,10 +347,12 @@ func TestACMEOrderPages(t *testing.T) {
 			seen[o.ID] = true
 			after = acme.Cursor{Created: o.Created, ID: o.ID}
 		}
+
 		if len(list) < 7 {
 			break
 		}
 	}
+
 	if len(seen) != 25 {
 		t.Fatalf("%d orders", len(seen))
 	}
@@ -361,20 +373,24 @@ func (r *acmeFixture) readsFewRows() {
 		steps[2] = append(steps[2], acme.OrderProcessing{ID: p.Order.ID, Account: account, Serial: p.Order.ID, Now: r.now})
 		steps[3] = append(steps[3], acme.OrderValid{ID: p.Order.ID, Serial: p.Order.ID})
 	}
+
 	db, err := sql.Open("pgx", r.url)
 	if err != nil {
 		r.t.Fatal(err)
 	}
 	defer db.Close()
+
 	for _, step := range steps {
 		r.write(nil, step[:len(step)/orders]...)
 	}
 	if _, err := db.Exec("ANALYZE"); err != nil {
 		r.t.Fatal(err)
 	}
+
 	for _, step := range steps {
 		r.write(nil, step[len(step)/orders:]...)
 	}
+
 	var updated, read int
 	await.Until(r.t, "the writer has reported its work", func() bool {
 		r.account() // it reports at the end of a transaction
@@ -385,6 +401,7 @@ func (r *acmeFixture) readsFewRows() {
 		}
 		return updated == 3*orders
 	})
+
 	if read > 50*orders {
 		r.t.Errorf("%d rows were read for each order", read/orders)
 	}
@@ -398,11 +415,13 @@ func TestACMEPlans(t *testing.T) {
 		r.readsFewRows() // the plans of a small table in PostgreSQL say nothing
 		return
 	}
+
 	db, err := sql.Open("sqlite3", path)
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer db.Close()
+
 	for _, q := range []string{
 		"SELECT * FROM acme_authz WHERE account = ? AND name = ? AND expires > ? AND status = 'valid' ORDER BY expires DESC LIMIT 1",
 		"SELECT * FROM acme_order WHERE account = ? AND status <> 'invalid' AND created <= ? AND (created < ? OR id < ?) ORDER BY " +
@@ -429,10 +448,12 @@ func TestACMEPlans(t *testing.T) {
 		for i := range args {
 			args[i] = "x"
 		}
+
 		rows, err := db.Query("EXPLAIN QUERY PLAN "+q, args...)
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		var plan []string
 		for rows.Next() {
 			var a, b, c int
@@ -445,11 +466,13 @@ func TestACMEPlans(t *testing.T) {
 		if err := rows.Err(); err != nil {
 			t.Fatal(err)
 		}
+
 		rows.Close()
 		if strings.Contains(q, "length(authzs)") && !strings.Contains(plan[0], "COVERING INDEX acme_order_open") ||
 			strings.Contains(q, acmerows.Unissued) && !strings.Contains(plan[0], "acme_order_failed") {
 			t.Errorf("%s\n%s", q, plan)
 		}
+
 		for _, line := range plan {
 			if strings.HasPrefix(line, "SCAN") && !strings.Contains(line, "_processing") || strings.Contains(line, "TEMP B-TREE") {
 				t.Errorf("%s\n%s", q, strings.Join(plan, "\n"))
@@ -465,6 +488,7 @@ func TestACMEOpenOrders(t *testing.T) {
 	a := r.account()
 	add := func(fits bool, life time.Duration) acme.CreateOrder {
 		t.Helper()
+
 		p := r.newOrder(a.ID, nil, "a.lab")
 		p.Order.Expires, p.MaxOpen = r.now.Add(life), 3
 		err := r.led.Write(t.Context(), p)
@@ -475,8 +499,10 @@ func TestACMEOpenOrders(t *testing.T) {
 		if many != nil && !many.Until.Equal(r.now.Add(time.Hour)) {
 			t.Fatalf("until %s", many.Until)
 		}
+
 		return p
 	}
+
 	first := add(true, 2*time.Hour)
 	add(true, 3*time.Hour)
 	add(true, time.Minute)
@@ -486,6 +512,7 @@ func TestACMEOpenOrders(t *testing.T) {
 	r.write(nil, acme.DeactivateAuthz{ID: first.New[0].ID, Account: a.ID})
 	add(true, 4*time.Hour)
 	add(false, time.Hour)
+
 	other := r.account().ID
 	names := func(n int) (out []string) {
 		for i := range n {
@@ -493,6 +520,7 @@ func TestACMEOpenOrders(t *testing.T) {
 		}
 		return out
 	}
+
 	for i, n := range []int{20, 11, 10, 1} {
 		p := r.newOrder(other, nil, names(n)...)
 		p.MaxOpen = 3
@@ -512,10 +540,12 @@ func TestProcessingOrdersOfOthers(t *testing.T) {
 		audit.Genesis{Random: [32]byte{1}, Domain: "ca.example", CheckpointKeys: [][]byte{{1}}, Acts: []string{"x"}}); err != nil {
 		t.Fatal(err)
 	}
+
 	acct := r.account().ID
 	create := r.newOrder(acct, nil, "a.example")
 	r.write(nil, create)
 	r.prove(create.New[0])
+
 	o := create.Order
 	listed := func() int {
 		t.Helper()
@@ -525,6 +555,7 @@ func TestProcessingOrdersOfOthers(t *testing.T) {
 		}
 		return len(list)
 	}
+
 	serial := []byte{0x5e, 0x01}
 	in := audit.Intent{
 		Op: audit.OpCertificate, Key: [32]byte{1}, Purpose: audit.PurposeIssuer, Serial: serial, Issuer: [32]byte{2}, TBSHash: [32]byte{3},
@@ -533,6 +564,7 @@ func TestProcessingOrdersOfOthers(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	if n := listed(); n != 0 {
 		t.Errorf("%d orders are listed although the intent is open", n)
 	}

@@ -63,6 +63,7 @@ func (w *walker) step() (p audit.Projection, want bool) {
 	if len(w.orders) == 0 || w.rnd.IntN(12) == 0 {
 		return w.order()
 	}
+
 	o := w.orders[len(w.orders)-1-w.rnd.IntN(min(len(w.orders), 6))]
 	a := o.needs[w.rnd.IntN(len(o.needs))]
 	c := w.rnd.IntN(len(a.challenges))
@@ -73,6 +74,7 @@ func (w *walker) step() (p audit.Projection, want bool) {
 			*state = "processing"
 		}
 		return acme.ChallengeProcessing{ID: id, Authz: authz, Now: w.now}, want
+
 	case 4, 5, 6, 7:
 		if want = *state == "processing"; want {
 			*state, a.status = "valid", "valid"
@@ -83,16 +85,19 @@ func (w *walker) step() (p audit.Projection, want bool) {
 			}
 		}
 		return acme.ChallengeValid{ID: id, Authz: authz, Validated: w.now, Expires: w.now.Add(24 * time.Hour)}, want
+
 	case 8:
 		if want = *state == "processing"; want {
 			*state, a.status = "invalid", "invalid"
 			w.fail(a)
 		}
 		return acme.ChallengeInvalid{ID: id, Authz: authz, Error: &acme.Problem{Type: acme.DNS}}, want
+
 	case 9:
 		if w.rnd.IntN(4) > 0 {
 			break
 		}
+
 		if want = a.status == "pending" || a.status == "valid"; want {
 			a.status = "deactivated"
 			for i, s := range a.challenges {
@@ -102,7 +107,9 @@ func (w *walker) step() (p audit.Projection, want bool) {
 			}
 			w.fail(a)
 		}
+
 		return acme.DeactivateAuthz{ID: authz, Account: w.account, Error: &acme.Problem{Type: acme.Unauthorized}}, want
+
 	case 10, 11, 12:
 		w.serial++
 		next := fmt.Sprintf("%s-%d", w.account, w.serial)
@@ -114,15 +121,18 @@ func (w *walker) step() (p audit.Projection, want bool) {
 			o.status, o.serial = "processing", next
 		}
 		return p, want
+
 	case 13, 14:
 		if want = o.status == "processing"; want {
 			o.status = "valid"
 		}
 		return acme.OrderValid{ID: o.id, Serial: o.serial}, want
 	}
+
 	if want = o.status == "processing" || o.status == "ready"; want {
 		o.status = "invalid"
 	}
+
 	return acme.OrderInvalid{ID: o.id, Serial: o.serial, Error: &acme.Problem{Type: acme.ServerInternal}}, want
 }
 
@@ -135,6 +145,7 @@ func (w *walker) order() (audit.Projection, bool) {
 		a := w.authzs[w.rnd.IntN(len(w.authzs))]
 		reuse, o.needs, want = append(reuse, a.real), append(o.needs, a), want && a.status == "valid"
 	}
+
 	var fresh []string
 	for i := range w.rnd.IntN(3) {
 		fresh = append(fresh, fmt.Sprintf("n%d.lab", i))
@@ -142,6 +153,7 @@ func (w *walker) order() (audit.Projection, bool) {
 	if len(fresh)+len(reuse) == 0 {
 		fresh = []string{"a.lab"}
 	}
+
 	p := w.newOrder(w.account, reuse, fresh...)
 	o.id, o.status = p.Order.ID, string(p.Order.Status)
 	for _, a := range p.New {
@@ -150,6 +162,7 @@ func (w *walker) order() (audit.Projection, bool) {
 	if want {
 		w.orders, w.authzs = append(w.orders, o), append(w.authzs, o.needs[len(reuse):]...)
 	}
+
 	return p, want
 }
 
@@ -157,10 +170,12 @@ func (w *walker) order() (audit.Projection, bool) {
 // CHANCERY_ALL=1 a million.
 func TestACMEStateMachine(t *testing.T) {
 	tier.Slow(t)
+
 	steps := 20_000
 	if os.Getenv("CHANCERY_ALL") != "" {
 		steps = 1_000_000
 	}
+
 	const walkers = 100 // accounts, which share commits
 	r := newACMERoom(t)
 	var all sync.WaitGroup
@@ -176,12 +191,14 @@ func TestACMEStateMachine(t *testing.T) {
 						t.Error(err)
 					}
 				}
+
 				p, want := w.step()
 				if err := r.led.Write(t.Context(), p); (err == nil) != want || err != nil && !errors.Is(err, audit.ErrConflict) {
 					t.Errorf("walker %d, step %d: %T: %v, want success: %v", n, i, p, err, want)
 					return
 				}
 			}
+
 			w.compare()
 		})
 	}
@@ -209,15 +226,18 @@ func (w *walker) compare() {
 			w.t.Errorf("order is %s with serial %q, not %s with %q; %v", o.Status, o.Serial, m.status, m.serial, err)
 		}
 	}
+
 	for _, m := range w.authzs {
 		sameAsStored(w, func(r *acmerows.Reader) (acme.Authz, error) {
 			return r.ACMEAuthzByChallenge(w.t.Context(), m.real.Challenges[0].ID)
 		})
+
 		list, err := w.store.ACME().ACMEAuthzs(w.t.Context(), m.real.ID)
 		if err != nil || string(list[0].Status) != m.status {
 			w.t.Errorf("authorization: %+v, not %s; %v", list, m.status, err)
 			continue
 		}
+
 		for _, c := range list[0].Challenges {
 			for i, real := range m.real.Challenges {
 				if real.ID == c.ID && string(c.Status) != m.challenges[i] {

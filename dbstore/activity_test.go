@@ -19,6 +19,7 @@ func BenchmarkActivity(b *testing.B) {
 		b.Fatal(err)
 	}
 	defer db.Close()
+
 	keys := [][32]byte{{1}, {2}, {3}, {4}}
 	put := activity.Put{To: 1}
 	for day := range activity.Day(days) {
@@ -28,9 +29,11 @@ func BenchmarkActivity(b *testing.B) {
 			put.Counts = append(put.Counts, activity.Count{Key: keys[day*4/days], Day: day, Use: use})
 		}
 	}
+
 	if err := db.Update(ctx, func(tx audit.Tx) error { return tx.Apply(put, nil) }); err != nil {
 		b.Fatal(err)
 	}
+
 	counter := activity.Counter{Storage: db.Uses(), Size: func() uint64 { return 1 },
 		Leaves: func(context.Context, uint64, uint64, func(uint64, []byte) error) error { return nil }}
 	for _, span := range []activity.Day{30, days} {

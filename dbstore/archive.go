@@ -38,6 +38,7 @@ func (r ArchiveReader) Matching(ctx context.Context, clauses string, args ...any
 	if r.db.older {
 		return nil, nil
 	}
+
 	err = r.db.Each(ctx, func(rows *sql.Rows) error {
 		var s archive.Stretch
 		var begins, ends, until int64
@@ -46,12 +47,14 @@ func (r ArchiveReader) Matching(ctx context.Context, clauses string, args ...any
 		if err := rows.Scan(&begins, &ends, &s.Entry, &s.Raw, &cleared, &s.Personal.Place, &until, &s.Personal.Revision, &key); err != nil {
 			return err
 		}
+
 		if s.Record, err = archive.ParseRecord(s.Raw); err != nil {
 			return err
 		}
 		if uint64(begins) != s.From || uint64(ends) != s.To {
 			return fmt.Errorf("%w: the row of the archived %s has other numbers than its record", audit.ErrTampered, s)
 		}
+
 		s.Cleared = cleared != 0
 		s.Personal.Until = time.Unix(until, 0).UTC()
 		copy(s.Personal.Key[:], key)
@@ -59,6 +62,7 @@ func (r ArchiveReader) Matching(ctx context.Context, clauses string, args ...any
 		return nil
 	}, `SELECT s.begins, s.ends, s.entry, s.record, s.cleared, s.place, s.until, s.revision, k.secret
 		FROM archive_stretch s LEFT JOIN archive_key k ON k.begins = s.begins `+clauses, args...)
+
 	return out, err
 }
 
@@ -134,17 +138,20 @@ func (r ArchiveReader) Leaves(ctx context.Context, from, to uint64, fn func(uint
 	if err != nil {
 		return 0, err
 	}
+
 	n := from / audit.TileWidth
 	leaves, err := r.db.Archive().Bundle(ctx, s.Record, n)
 	if err != nil {
 		return 0, err
 	}
+
 	to = min(to, (n+1)*audit.TileWidth)
 	for index := from; index < to; index++ {
 		if err := fn(index, bytes.Clone(leaves[index%audit.TileWidth])); err != nil {
 			return 0, err
 		}
 	}
+
 	return to, nil
 }
 
@@ -165,6 +172,7 @@ func (r ArchiveReader) Closing(ctx context.Context, intent uint64) (uint64, erro
 	if err != nil {
 		return 0, err
 	}
+
 	for n := intent / audit.TileWidth; n*audit.TileWidth < s.To; n++ {
 		leaves, err := r.db.Archive().Bundle(ctx, s.Record, n)
 		if err != nil {
@@ -176,6 +184,7 @@ func (r ArchiveReader) Closing(ctx context.Context, intent uint64) (uint64, erro
 			}
 		}
 	}
+
 	return 0, audit.ErrNotFound
 }
 
@@ -186,6 +195,7 @@ func (r ArchiveReader) EachCheckpoint(ctx context.Context, fn func(size uint64, 
 		if err != nil {
 			return err
 		}
+
 		for _, note := range notes {
 			body, _, _ := strings.Cut(note, "\n\n")
 			c, err := audit.ParseCheckpoint(body + "\n")
@@ -196,6 +206,7 @@ func (r ArchiveReader) EachCheckpoint(ctx context.Context, fn func(size uint64, 
 				return err
 			}
 		}
+
 		return nil
 	})
 }

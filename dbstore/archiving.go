@@ -30,6 +30,7 @@ func putStretch(t *Tx, p archive.Put, at *audit.StoredLeaf) error {
 	if uint64(ends) != p.From || ends > 0 && cleared == 0 {
 		return fmt.Errorf("%w: the archive ends at entry %d", audit.ErrConflict, ends)
 	}
+
 	_, err = t.Exec(`INSERT INTO archive_stretch (begins, ends, entry, record, cleared, place, until, revision)
 		VALUES (?, ?, ?, ?, 0, 0, 0, 0)`, int64(p.From), int64(p.To), int64(at.Index), p.Raw)
 	if err != nil {
@@ -38,6 +39,7 @@ func putStretch(t *Tx, p archive.Put, at *audit.StoredLeaf) error {
 	if _, err := t.Exec("INSERT INTO archive_key (begins, secret) VALUES (?, ?)", int64(p.From), noKey[:]); err != nil {
 		return err
 	}
+
 	_, err = t.Exec("UPDATE ledger_head SET needs = ? WHERE id = 1 AND needs < ?", archiveMigration, archiveMigration)
 	return err
 }
@@ -87,10 +89,12 @@ func cleared(t *Tx, p archive.Cleared) error {
 				tiles = append(tiles, first/audit.TileWidth)
 			}
 		}
+
 		if err := dropFromLedger(t, nil, tiles); err != nil {
 			return err
 		}
 	}
+
 	_, err := t.Exec("UPDATE archive_stretch SET cleared = 1 WHERE begins = ?", int64(p.From))
 	return err
 }

@@ -24,6 +24,7 @@ func TestAttack_CFG_06(t *testing.T) {
 			ends <- err
 		}()
 	}
+
 	failed := 0
 	for range nodes {
 		if err := <-ends; err != nil {
@@ -31,23 +32,28 @@ func TestAttack_CFG_06(t *testing.T) {
 			t.Logf("at once: %v", err)
 		}
 	}
+
 	if failed > 0 && (strings.HasPrefix(url, "postgres") || failed == nodes) {
 		t.Errorf("%d of %d nodes could not start", failed, nodes)
 	}
+
 	if s, err := tables.Open(t.Context(), url); err != nil {
 		t.Errorf("afterwards: %v", err)
 	} else {
 		s.Close()
 	}
+
 	driver, name := "sqlite3", strings.TrimPrefix(url, "sqlite:")
 	if strings.HasPrefix(url, "postgres") {
 		driver, name = "pgx", url
 	}
+
 	db, err := sql.Open(driver, name)
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer db.Close()
+
 	var before, after int
 	count := func(n *int) {
 		t.Helper()
@@ -55,10 +61,12 @@ func TestAttack_CFG_06(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+
 	if _, err := db.Exec("INSERT INTO goose_db_version (version_id, is_applied) VALUES (9999, " +
 		map[string]string{"pgx": "true", "sqlite3": "1"}[driver] + ")"); err != nil {
 		t.Fatal(err)
 	}
+
 	count(&before)
 	if s, err := tables.Open(t.Context(), url); err == nil || !strings.Contains(err.Error(), "schema 9999") ||
 		!strings.Contains(err.Error(), "start the newer one") {
@@ -67,6 +75,7 @@ func TestAttack_CFG_06(t *testing.T) {
 			s.Close()
 		}
 	}
+
 	if count(&after); after != before {
 		t.Error("the older program changed the schema")
 	}

@@ -26,12 +26,14 @@ func TestWithdrawnAtOnce(t *testing.T) {
 		}
 		defer other.Close()
 	}
+
 	a, later := r.account(), r.now.Add(time.Hour)
 	order := r.newOrder(a.ID, nil, "a.example")
 	charge := []acme.Charge{{Bucket: "once", Size: 1, Per: time.Hour, Now: r.now}}
 	r.write(nil, order,
 		acme.PutBinding{Binding: acme.Binding{ID: "binding", Key: []byte{1}, Created: r.now, Expires: later}},
 		admin.PutMachine{Machine: admin.Machine{ID: "machine", Name: "build", Kind: admin.MachineToken, Created: r.now, Expires: later}})
+
 	for _, c := range []struct {
 		change audit.Projection
 		holds  func() (bool, error)
@@ -92,6 +94,7 @@ func TestOrdersAreBounded(t *testing.T) {
 		if i >= 7 {
 			want = nil
 		}
+
 		if !errors.Is(order, want) || !errors.Is(authz, want) || !errors.Is(challenge, want) {
 			t.Errorf("reading %d: order %v, authorization %v, challenge %v; want %v", i, order, authz, challenge, want)
 		}

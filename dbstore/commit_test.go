@@ -18,10 +18,12 @@ func TestCommitCutOff(t *testing.T) {
 	if !strings.HasPrefix(r.url, "postgres") {
 		t.Skip("SQLite has no sessions")
 	}
+
 	ctx := t.Context()
 	if err := r.led.Genesis(ctx, audit.Genesis{Random: [32]byte{1}, Dev: true, Domain: "d.example", Acts: []string{"x"}}); err != nil {
 		t.Fatal(err)
 	}
+
 	begin := r.led.Head().Size
 	var written atomic.Uint64
 	var over atomic.Bool
@@ -38,6 +40,7 @@ func TestCommitCutOff(t *testing.T) {
 			}
 		})
 	}
+
 	db := behind(t, r.url)
 	cut := 0
 	for end := time.Now().Add(20 * time.Second); cut == 0 || cut < 30 && time.Now().Before(end); {
@@ -49,6 +52,7 @@ func TestCommitCutOff(t *testing.T) {
 		}
 		cut += n
 	}
+
 	over.Store(true)
 	writers.Wait()
 	if err := r.led.Broken(); err != nil || cut == 0 {

@@ -29,16 +29,19 @@ func (r *shardRoom) commit(t *testing.T, want error, p ...audit.Projection) uint
 
 func (r *shardRoom) due(t *testing.T, want ...uint64) {
 	t.Helper()
+
 	list, err := r.store.CA().DueCRLs(t.Context(), r.now)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	var got []uint64
 	for _, c := range list {
 		if c.Issuer == shardIssuer {
 			got = append(got, c.Shard)
 		}
 	}
+
 	if len(got) != len(want) || len(got) > 0 && got[0] != want[0] || len(got) > 1 && got[1] != want[1] {
 		t.Fatalf("due are the shards %v, want %v", got, want)
 	}
@@ -74,17 +77,20 @@ func (r *shardRoom) revoke(t *testing.T, want error, serial byte, why ca.Reason,
 // newShards gives an issuer two shards with current CRLs, and three certificates: the first two end at the time returned.
 func newShards(t *testing.T) (*shardRoom, time.Time) {
 	t.Helper()
+
 	r := &shardRoom{acmeFixture: newACMERoom(t), now: time.Now().Add(-4 * time.Hour).UTC().Truncate(time.Second)}
 	if err := r.led.Genesis(t.Context(),
 		audit.Genesis{Random: [32]byte{1}, Dev: true, Domain: "d.example", Acts: []string{"x"}}); err != nil {
 		t.Fatal(err)
 	}
+
 	r.commit(t, nil, ca.PutIssuer{Name: "one", SPKI: shardIssuer, KeyName: "one", Parent: "one", DER: []byte{1}})
 	r.commit(t, nil, ca.PutIssuer{Name: "two", SPKI: [32]byte{8}, KeyName: "two", Parent: "two", DER: []byte{1}})
 	r.due(t, 0)
 	r.crl(t, 0, r.now.Add(time.Hour))
 	r.crl(t, 1, r.now.Add(time.Hour))
 	r.due(t)
+
 	ends := r.now.Add(24 * time.Hour)
 	r.issue(t, 0, 1, 1, ends)
 	r.issue(t, 1, 2, 1, ends)
@@ -100,6 +106,7 @@ func TestShardCountsAndEnds(t *testing.T) {
 	if _, n, err := r.store.CA().OpenShard(t.Context(), shardIssuer, 1); err != nil || n != 1 {
 		t.Errorf("counted on to %d, %v", n, err)
 	}
+
 	if at, err := r.store.CA().ShardEnds(t.Context(), shardIssuer, 1); err != nil || !at.Equal(ends.Add(time.Hour)) {
 		t.Errorf("shard 1 ends at %v, %v", at, err)
 	}
@@ -120,6 +127,7 @@ func TestRevocationMakesItsShardDue(t *testing.T) {
 	r.due(t, 1)
 	r.crl(t, 1, r.now.Add(time.Hour))
 	r.due(t)
+
 	from := r.led.Head().Size
 	r.commit(t, nil, ca.ReleaseSerial{Issuer: shardIssuer, Serial: []byte{2}})
 	r.commit(t, audit.ErrConflict, ca.ReleaseSerial{Issuer: shardIssuer, Serial: []byte{2}})
@@ -129,6 +137,7 @@ func TestRevocationMakesItsShardDue(t *testing.T) {
 		list[0].Reason != 8 {
 		t.Errorf("released %+v, %v", list, err)
 	}
+
 	r.revoke(t, nil, 2, ca.CertificateHold, r.now)
 	r.revoke(t, nil, 2, ca.Superseded, r.now.Add(time.Minute))
 	r.revoke(t, audit.ErrExists, 2, ca.PrivilegeWithdrawn, r.now.Add(time.Hour))
@@ -148,6 +157,7 @@ func TestDeltaCRLRows(t *testing.T) {
 	delta := audit.CRLScope{Number: r.number, ThisUpdate: r.now, Covers: 2, Shard: 1, Base: base}
 	older := delta
 	older.Number--
+
 	r.commit(t, audit.ErrConflict, ca.BeginCRL{Issuer: shardIssuer, Scope: older})
 	r.commit(t, nil, ca.BeginCRL{Issuer: shardIssuer, Scope: delta})
 	r.commit(t, nil, ca.PutCRL{
@@ -157,6 +167,7 @@ func TestDeltaCRLRows(t *testing.T) {
 		string(d.DER) != "delta" || d.Base != *base {
 		t.Errorf("delta CRL %+v, %v", d, err)
 	}
+
 	r.due(t)
 	r.crl(t, 1, r.now.Add(time.Hour))
 	r.due(t, 1)
@@ -175,6 +186,7 @@ func TestCRLNumbersAndTimesIncrease(t *testing.T) {
 	if list, err := r.store.CA().CRLs(t.Context(), shardIssuer); err != nil || len(list) != 1 || list[0].Shard != 1 {
 		t.Errorf("renewed are %+v, %v", list, err)
 	}
+
 	r.commit(t, nil, ca.RaiseCRLs{Issuer: shardIssuer, Number: r.number + 100, This: r.now})
 	r.commit(t, audit.ErrConflict, ca.RaiseCRLs{Issuer: shardIssuer, Number: r.number + 200, This: r.now.Add(-time.Second)})
 }
@@ -190,6 +202,7 @@ func TestBlockedKeyRows(t *testing.T) {
 	if _, err := r.store.CA().BlockedKey(t.Context(), [32]byte{1}); !errors.Is(err, audit.ErrNotFound) {
 		t.Errorf("before it is blocked: %v", err)
 	}
+
 	r.commit(t, nil, ca.BlockKey{SPKI: [32]byte{1}, Reason: "lost", At: r.now})
 	r.commit(t, nil, ca.BlockKey{SPKI: [32]byte{1}, Reason: "again", At: r.now})
 	r.commit(t, nil, ca.ReserveSerial{Issuer: shardIssuer, Serial: []byte{4}, Shard: 1, NotAfter: ends})
@@ -199,6 +212,7 @@ func TestBlockedKeyRows(t *testing.T) {
 	if k, err := r.store.CA().BlockedKey(t.Context(), [32]byte{1}); err != nil || k.Reason != "lost" || !k.At.Equal(r.now) {
 		t.Errorf("%+v, %v", k, err)
 	}
+
 	r.commit(t, nil, ca.UnblockKey{SPKI: [32]byte{1}, Reason: "found", At: r.now})
 	r.commit(t, audit.ErrNotFound, ca.UnblockKey{SPKI: [32]byte{1}, Reason: "found", At: r.now})
 	r.commit(t, nil, withheld)

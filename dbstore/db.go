@@ -183,11 +183,13 @@ func MapError(err error) error {
 	case errors.Is(err, sql.ErrNoRows), errors.Is(err, gorm.ErrRecordNotFound):
 		return audit.ErrNotFound
 	}
+
 	if mapped := sqliteError(err); mapped != nil {
 		return mapped
 	}
 	if mapped := postgresError(err); mapped != nil {
 		return mapped
 	}
+
 	return err
 }

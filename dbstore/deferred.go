@@ -58,10 +58,12 @@ func (t *Tx) storeLeaves() error {
 	if len(t.leaves) == 0 {
 		return nil
 	}
+
 	var index, openIndex []int64
 	var kind []int16
 	var closes []*int64
 	var leaf [][]byte
+
 	var openNode []string
 	for _, l := range t.leaves {
 		index = append(index, int64(l.Index))
@@ -72,12 +74,14 @@ func (t *Tx) storeLeaves() error {
 			v := int64(l.Closes)
 			c = &v
 		}
+
 		closes = append(closes, c)
 		if l.Kind == audit.KindIntent {
 			openIndex = append(openIndex, int64(l.Index))
 			openNode = append(openNode, l.Node)
 		}
 	}
+
 	t.leaves = nil
 	if err := t.Put(
 		"INSERT INTO ledger_leaf (idx, kind, closes, leaf) SELECT * FROM unnest(?::bigint[], ?::smallint[], ?::bigint[], ?::bytea[])",
@@ -87,11 +91,13 @@ func (t *Tx) storeLeaves() error {
 		}
 		return err
 	}
+
 	if len(openIndex) > 0 {
 		if err := t.Put("INSERT INTO ledger_open (idx, node) SELECT * FROM unnest(?::bigint[], ?::text[])",
 			openIndex, openNode); err != nil {
 			return err
 		}
 	}
+
 	return t.storeOpenings()
 }

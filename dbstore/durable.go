@@ -22,6 +22,7 @@ func checkDurable(ctx context.Context, db interface {
 		if err := db.QueryRowContext(ctx, "SELECT current_setting($1)", want.name).Scan(&v); err != nil {
 			return nil, err
 		}
+
 		switch {
 		case slices.Contains(strings.Fields(want.allowed), v): // local: durable here; standbys are not waited for
 		case slices.Contains(without, want.name):
@@ -39,5 +40,6 @@ func checkDurable(ctx context.Context, db interface {
 					"role and the database) and reload", want.name, v)
 		}
 	}
+
 	return risks, nil
 }

@@ -17,6 +17,7 @@ func TestDurableInAnotherWay(t *testing.T) {
 	if !strings.HasPrefix(database(t), "postgres") {
 		t.Skip("SQLite has no such settings")
 	}
+
 	c := pgcluster.New(t, "full_page_writes=off")
 	url := c.Database()
 	if s, err := tables.Open(t.Context(), url); err == nil || !strings.Contains(err.Error(), "database_without: [full_page_writes]") {
@@ -25,11 +26,13 @@ func TestDurableInAnotherWay(t *testing.T) {
 	if s, err := tables.Open(t.Context(), url, "fsync"); err == nil {
 		t.Errorf("another setting was named, and it opened: %v", s)
 	}
+
 	s, err := tables.Open(t.Context(), url, "fsync", "full_page_writes")
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer s.Close()
+
 	risks, err := s.Risks(t.Context())
 	if err != nil || len(risks) != 1 || !strings.Contains(risks[0], "full_page_writes=off") {
 		t.Errorf("%q %v", risks, err)
@@ -73,11 +76,13 @@ func TestClosedFileIsComplete(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	reader, err := s.Reader(t.Context())
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer reader.Close()
+
 	if _, err := reader.ExecContext(t.Context(), "SELECT count(*) FROM sqlite_schema"); err != nil {
 		t.Fatal(err)
 	}

@@ -13,6 +13,7 @@ func TestEvents(t *testing.T) {
 	if err := r.led.Genesis(ctx, audit.Genesis{Random: [32]byte{1}, Dev: true, Domain: "d.example", Acts: []string{"x"}}); err != nil {
 		t.Fatal(err)
 	}
+
 	var want []uint64
 	for range 3 {
 		if _, err := r.led.Begin(ctx, audit.Intent{Op: audit.OpCMS, Purpose: audit.PurposeDocument, MaxAttempts: 1}); err != nil {
@@ -24,6 +25,7 @@ func TestEvents(t *testing.T) {
 		}
 		want = append([]uint64{a.Index}, want...)
 	}
+
 	for below, rest := range map[uint64][]uint64{audit.NoIndex >> 1: want[:2], want[0]: want[1:], want[2]: nil} {
 		got, err := r.store.Events(ctx, below, 2)
 		if err != nil || len(got) != len(rest) {

@@ -45,6 +45,7 @@ func (e explaining) explain(ctx context.Context, query string, args []any) error
 		return err
 	}
 	defer rows.Close()
+
 	for rows.Next() {
 		var unused int
 		var step string
@@ -53,6 +54,7 @@ func (e explaining) explain(ctx context.Context, query string, args []any) error
 		}
 		e.step(step)
 	}
+
 	return rows.Err()
 }
 

@@ -16,6 +16,7 @@ func exposed(dsn string) []string {
 	if err != nil {
 		return nil // openPool has already reported it
 	}
+
 	open := ""
 	look := func(host string, t *tls.Config) {
 		// With verify-ca, pgx checks the chain in a function of its own.
@@ -23,6 +24,7 @@ func exposed(dsn string) []string {
 			open = host
 		}
 	}
+
 	look(c.Host, c.TLSConfig)
 	for _, f := range c.Fallbacks {
 		look(f.Host, f.TLSConfig)
@@ -30,6 +32,7 @@ func exposed(dsn string) []string {
 	if open == "" {
 		return nil
 	}
+
 	return []string{
 		fmt.Sprintf(
 			"nothing verifies that %s is your PostgreSQL, and the connection may be in clear text: "+

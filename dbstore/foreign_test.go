@@ -22,6 +22,7 @@ func TestForeignRows(t *testing.T) {
 	if err := r.led.Genesis(ctx, audit.Genesis{Random: [32]byte{1}, Dev: true, Domain: "d.example", Acts: []string{"x"}}); err != nil {
 		t.Fatal(err)
 	}
+
 	issuer := [32]byte{9}
 	end := time.Now().UTC().Truncate(time.Second).AddDate(1, 0, 0)
 	event := func(want error, p audit.Projection) {
@@ -30,12 +31,14 @@ func TestForeignRows(t *testing.T) {
 			t.Fatalf("%T: %v, want %v", p, err, want)
 		}
 	}
+
 	put := func(c ca.ForeignCertificate) {
 		r.write(nil, ca.PutForeign{
 			Issuer: issuer, Certificates: []ca.ForeignCertificate{c},
 			Rows: []ca.InventoryRow{{Issuer: issuer, Serial: c.Serial, NotAfter: c.NotAfter}},
 		})
 	}
+
 	put(ca.ForeignCertificate{Serial: []byte{1}, NotAfter: end.AddDate(9, 0, 0)})
 	put(ca.ForeignCertificate{Serial: []byte{1}, NotAfter: end, DER: []byte{0x30}})
 	put(ca.ForeignCertificate{Serial: []byte{1}, NotAfter: end.AddDate(9, 0, 0)})
@@ -43,6 +46,7 @@ func TestForeignRows(t *testing.T) {
 	if c, err := r.store.CA().Foreign(ctx, issuer, []byte{1}); err != nil || !c.NotAfter.Equal(end) || len(c.DER) != 1 {
 		t.Errorf("%+v %v", c, err)
 	}
+
 	// For the second only the serial is known; both are found.
 	for serial, ders := range map[byte]int{1: 1, 2: 0} {
 		got, _, err := r.store.Inventory().
@@ -52,9 +56,11 @@ func TestForeignRows(t *testing.T) {
 			t.Errorf("searching for serial %d: %+v %v", serial, got, err)
 		}
 	}
+
 	if _, err := r.store.CA().Foreign(ctx, issuer, []byte{3}); !errors.Is(err, audit.ErrNotFound) {
 		t.Errorf("a serial that nobody brought: %v", err)
 	}
+
 	revoke := ca.CarryRevocation{
 		Issuer: issuer, Serial: []byte{1}, Reason: ca.Superseded, At: end.AddDate(-1, 0, 0), NotAfter: end, Foreign: true,
 	}
@@ -66,10 +72,12 @@ func TestForeignRows(t *testing.T) {
 	if n, err := r.store.CA().ForeignRevocations(ctx, issuer); n != 1 || err != nil {
 		t.Errorf("%d revocations: %v", n, err)
 	}
+
 	event(nil, ca.PutRestoredIssuer{
 		PutIssuer: ca.PutIssuer{Name: "corp", SPKI: issuer, KeyName: "corp", Parent: "corp", DER: []byte{1}}, CRLNumber: 42, CRLThis: end,
 		Until: end, Adoption: &ca.Adoption{Points: []string{"http://a/b", "http://c/d"}},
 	})
+
 	all, err := r.store.CA().Issuers(ctx)
 	if err != nil || len(all) != 1 || all[0].CRLNumber != 42 || all[0].Adoption == nil || len(all[0].Adoption.Points) != 2 ||
 		len(all[0].Adoption.Above) != 0 {
@@ -78,26 +86,31 @@ func TestForeignRows(t *testing.T) {
 	if at, err := r.store.CA().LastCertificate(ctx, issuer, 0, ""); err != nil || !at.Equal(end) {
 		t.Errorf("nothing was issued here, but the last imported certificate expires at %v, %v; want %v", at, err, end)
 	}
+
 	_, key, err := ed25519.GenerateKey(nil)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	tmpl := &x509.Certificate{SerialNumber: big.NewInt(1)}
 	root, err := x509.CreateCertificate(nil, tmpl, tmpl, key.Public(), key)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	renew := ca.PutRenewedIssuer{
 		Issuer: issuer, Parent: "corp", DER: []byte{2}, Above: [][]byte{root},
 		Was: ca.CrossCertificate{DER: []byte{1}, Above: [][]byte{root, root}},
 	}
 	event(nil, renew)
 	event(audit.ErrConflict, renew) // another node was faster
+
 	all, err = r.store.CA().Issuers(ctx)
 	if err != nil || len(all) != 1 || all[0].DER[0] != 2 || all[0].CRLNumber != 42 || len(all[0].Adoption.Above) != 1 ||
 		len(all[0].Adoption.Points) != 2 || len(all[0].Cross) != 1 || all[0].Cross[0].DER[0] != 1 || len(all[0].Cross[0].Above) != 2 {
 		t.Errorf("renewed: %+v %v", all, err)
 	}
+
 	found := 0
 	if err := r.store.CA().SerialsWithoutCertificate(ctx, func(of [32]byte, c ca.ForeignCertificate) error {
 		if found++; of != issuer || (c.Revoked != nil) != (c.Serial[0] == 1) {
@@ -107,6 +120,7 @@ func TestForeignRows(t *testing.T) {
 	}); err != nil || found != 2 {
 		t.Errorf("%d from elsewhere: %v", found, err)
 	}
+
 	if err := r.store.ACME().ExportAccounts(ctx, func(acme.AccountExport) error { return nil }); err != nil {
 		t.Error(err)
 	}

@@ -23,6 +23,7 @@ func TestAttack_WEB_08(t *testing.T) {
 	account := r.account()
 	order := r.newOrder(account.ID, nil, "one.lab")
 	r.write(nil, order)
+
 	for _, evil := range []string{
 		"1 OR 1=1", "' OR ''='", `" OR ""="`, "x'; DROP TABLE acme_order; --", "id) OR (1=1", "%", "_", "?", "$1", "\\",
 	} {
@@ -41,6 +42,7 @@ func TestAttack_WEB_08(t *testing.T) {
 				t.Errorf("ATTACK WORKED: %s %q: %v", name, evil, err)
 			}
 		}
+
 		orders, err := r.store.ACME().ACMESearchOrders(ctx, acme.OrderFilter{Name: evil, Account: evil, Status: acme.Status(evil)},
 			acme.Cursor{ID: evil}, 10)
 		policies, err2 := r.store.Policies().PolicyVersions(ctx, evil, evil)
@@ -48,6 +50,7 @@ func TestAttack_WEB_08(t *testing.T) {
 		if err := errors.Join(err, err2, err3); err != nil || len(orders)+len(policies)+len(views) != 0 {
 			t.Errorf("ATTACK WORKED: lists with %q: %d %d %d, %v", evil, len(orders), len(policies), len(views), err)
 		}
+
 		for _, key := range certsearch.Keys {
 			q := ca.Query{Limit: 10, At: r.now, Terms: []certsearch.Term{{Key: key, Text: evil, ASCII: evil, Octets: []byte(evil)}}}
 			if found, _, err := r.store.Inventory().Certificates(ctx, q); err != nil || len(found) != 0 {
@@ -55,6 +58,7 @@ func TestAttack_WEB_08(t *testing.T) {
 			}
 		}
 	}
+
 	if got := r.order(order.Order.ID); got.Account != account.ID {
 		t.Errorf("the order is %+v", got)
 	}
@@ -68,10 +72,12 @@ func TestAttack_WEB_08_Statements(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	nouns, err := filepath.Glob("*/*.go")
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	var files []*ast.File
 	constants := map[string]bool{"where": true}
 	for _, name := range slices.Concat(core, nouns) {
@@ -79,10 +85,12 @@ func TestAttack_WEB_08_Statements(t *testing.T) {
 		if noSQL || strings.HasSuffix(name, "_test.go") {
 			continue
 		}
+
 		f, err := parser.ParseFile(set, name, nil, 0)
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		files = append(files, f)
 		for _, d := range f.Decls {
 			if g, ok := d.(*ast.GenDecl); ok && g.Tok == token.CONST {
@@ -94,6 +102,7 @@ func TestAttack_WEB_08_Statements(t *testing.T) {
 			}
 		}
 	}
+
 	var literal func(ast.Expr) bool
 	literal = func(e ast.Expr) bool {
 		if sum, ok := e.(*ast.BinaryExpr); ok { // one text over several lines
@@ -102,6 +111,7 @@ func TestAttack_WEB_08_Statements(t *testing.T) {
 		l, ok := e.(*ast.BasicLit)
 		return ok && l.Kind == token.STRING
 	}
+
 	statements := []string{"Where", "Or", "Not", "Order", "Having", "Group", "Joins", "Select", "Omit", "Table"}
 	finals := []string{"First", "Take", "Last", "Find", "Delete"} // what follows their first argument is a condition
 	seen := 0
@@ -111,10 +121,12 @@ func TestAttack_WEB_08_Statements(t *testing.T) {
 			if !ok {
 				return true
 			}
+
 			f, ok := call.Fun.(*ast.SelectorExpr)
 			if !ok || len(call.Args) == 0 {
 				return true
 			}
+
 			at := set.Position(call.Pos())
 			word, isWord := call.Args[0].(*ast.Ident)
 			switch {
@@ -128,9 +140,11 @@ func TestAttack_WEB_08_Statements(t *testing.T) {
 			case slices.Contains(finals, f.Sel.Name) && len(call.Args) > 1 && strings.Contains(at.Filename, "acme"):
 				t.Errorf("%s: %s has a condition of its own", at, f.Sel.Name)
 			}
+
 			return true
 		})
 	}
+
 	if seen < 20 {
 		t.Errorf("%d statements were looked at", seen)
 	}

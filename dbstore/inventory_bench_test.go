@@ -30,20 +30,24 @@ var benchNow = time.Date(2026, 11, 25, 12, 0, 0, 0, time.UTC)
 // PostgreSQL database that CHANCERY_BENCH_POSTGRES names.
 func manyCertificates(b *testing.B) *tables.Store {
 	b.Helper()
+
 	url := benchDatabase(b)
 	if !strings.HasPrefix(url, "sqlite:") {
 		return manyOnPostgres(b, url)
 	}
+
 	dir, err := os.UserCacheDir()
 	if err != nil {
 		b.Fatal(err)
 	}
+
 	dir = filepath.Join(dir, "chancery-bench")
 	file := filepath.Join(dir, fmt.Sprintf("certificates-%d-1.db", many))
 	if _, err := os.Stat(file); err != nil {
 		if err := os.MkdirAll(dir, 0o700); err != nil {
 			b.Fatal(err)
 		}
+
 		os.Remove(file + ".new")
 		if err := fillMany(b, "sqlite:"+file+".new").Close(); err != nil { // checkpoints the WAL into the file
 			b.Fatal(err)
@@ -52,10 +56,12 @@ func manyCertificates(b *testing.B) *tables.Store {
 			b.Fatal(err)
 		}
 	}
+
 	s, err := tables.Open(b.Context(), "sqlite:"+file)
 	if err != nil {
 		b.Fatal(err)
 	}
+
 	return s
 }
 
@@ -80,10 +86,12 @@ func benchDatabase(b *testing.B) string {
 
 func fillMany(b *testing.B, url string) *tables.Store {
 	b.Helper()
+
 	s, err := tables.Open(b.Context(), url)
 	if err != nil {
 		b.Fatal(err)
 	}
+
 	begin := time.Now()
 	issuing, root := [32]byte{1}, [32]byte{2}
 	put := func(at uint64, ps ...audit.Projection) {
@@ -96,6 +104,7 @@ func fillMany(b *testing.B, url string) *tables.Store {
 						return err
 					}
 				}
+
 				if err := tx.Apply(p, &audit.StoredLeaf{Index: at}); err != nil {
 					return err
 				}
@@ -105,10 +114,12 @@ func fillMany(b *testing.B, url string) *tables.Store {
 			b.Fatal(err)
 		}
 	}
+
 	put(1, ca.PutIssuer{Name: "issuing", SPKI: issuing, KeyName: "issuing", Parent: "root", DER: []byte{1}},
 		ca.PutIssuer{Name: "root", SPKI: root, KeyName: "root", Parent: "root", DER: []byte{1}})
 	der := make([]byte, 700)
 	const hosts, batch, life = many / 12, 10_000, 90 * 24 * time.Hour
+
 	var mark uint64
 	for n := 0; n < many; n += batch {
 		var ps []audit.Projection
@@ -123,6 +134,7 @@ func fillMany(b *testing.B, url string) *tables.Store {
 					1+host%200), NotBefore: from, NotAfter: from.Add(life - time.Second), SPKI: sha256.Sum256(h[:]), DER: der,
 			}
 			name := fmt.Sprintf("w%06d.%s.corp.example", host, []string{"eu", "us", "ap"}[host%3])
+
 			switch {
 			case i < 2:
 				c.Issuer, c.Profile = root, "issuing"
@@ -131,31 +143,38 @@ func fillMany(b *testing.B, url string) *tables.Store {
 			case host%10 == 3:
 				c.Profile = "tls-client"
 			}
+
 			if host%500 == 11 && i > many/2 { // hosts that were decommissioned
 				name = fmt.Sprintf("retired-%d.corp.example", i)
 			}
+
 			c.Names = []san.Name{
 				{Kind: san.DNS, Value: name},
 				{Kind: san.DNS, Value: fmt.Sprintf("svc-%x.cluster.example", sha256.Sum256([]byte(name)))[:20]},
 			}
+
 			chain := sha256.Sum256([]byte(c.Profile + name))
 			done := c.Intent + 1
 			ps = append(ps, c)
 			if i%200 == 5 {
 				ps = append(ps, ca.RevokeSerial{Issuer: c.Issuer, Serial: c.Serial, Reason: ca.Superseded, At: from})
 			}
+
 			in.Rows = append(in.Rows, ca.InventoryRow{
 				Done: done, Issuer: c.Issuer, Serial: c.Serial, Profile: c.Profile, Requester: c.Requester, CN: name,
 				Names:    name + " " + c.Names[1].Value,
 				NotAfter: c.NotAfter, Due: ca.RenewalDue(c.NotBefore, c.NotAfter), Chain: [16]byte(chain[:16]),
 			})
+
 			mark = done
 		}
+
 		put(mark, append(ps, in)...)
 		for range batch / 500 { // the index of parts goes in steps
 			put(mark, ca.PutInventory{After: mark})
 		}
 	}
+
 	b.Logf("%d certificates made in %v", many, time.Since(begin).Round(time.Second))
 	return s
 }
@@ -163,20 +182,24 @@ func fillMany(b *testing.B, url string) *tables.Store {
 // manyOnPostgres makes similar data in the database itself, in a minute or two.
 func manyOnPostgres(b *testing.B, url string) *tables.Store {
 	b.Helper()
+
 	s, err := tables.Open(b.Context(), url)
 	if err != nil {
 		b.Fatal(err)
 	}
+
 	db, err := sql.Open("pgx", url)
 	if err != nil {
 		b.Fatal(err)
 	}
 	defer db.Close()
+
 	var there int
 	if err := db.QueryRowContext(b.Context(), "SELECT count(*) FROM inventory").Scan(&there); err != nil || there == many {
 		indexNames(b, s)
 		return s
 	}
+
 	begin := time.Now()
 	for _, q := range []string{
 		"INSERT INTO issuer (name, spki_hash, key_name, parent, der, crl_number) VALUES ('issuing', '\\x01', 'issuing', 'root', '', 0), " +
@@ -207,6 +230,7 @@ func manyOnPostgres(b *testing.B, url string) *tables.Store {
 			b.Fatalf("%.60s: %v", q, err)
 		}
 	}
+
 	indexNames(b, s)
 	b.Logf("%d certificates made in %v", many, time.Since(begin).Round(time.Second))
 	return s
@@ -228,12 +252,14 @@ func BenchmarkSearch(b *testing.B) {
 func benchmarkSearch(b *testing.B) {
 	s := manyCertificates(b)
 	defer s.Close()
+
 	middle := int64(many)
 	all, _, err := s.Inventory().Certificates(b.Context(),
 		ca.Query{Limit: 1, At: benchNow, Before: middle, Terms: []certsearch.Term{{Key: certsearch.ByProfile, Text: "tls-server"}}})
 	if err != nil || len(all) == 0 {
 		b.Fatal(err, len(all))
 	}
+
 	one, worst := all[0], 0.0
 	for _, c := range []struct {
 		name, search string
@@ -258,6 +284,7 @@ func benchmarkSearch(b *testing.B) {
 			if err != nil {
 				b.Fatal(err)
 			}
+
 			var slowest time.Duration
 			found, more, used := 0, int64(0), cpuTime()
 			for b.Loop() {
@@ -274,6 +301,7 @@ func benchmarkSearch(b *testing.B) {
 				}
 				found, slowest = len(rows), max(slowest, time.Since(begin))
 			}
+
 			b.ReportMetric(float64((cpuTime()-used).Microseconds())/1000/float64(b.N), "cpu-ms/op")
 			ms := b.Elapsed().Seconds() * 1000 / float64(b.N)
 			worst = max(worst, ms)
@@ -283,11 +311,13 @@ func benchmarkSearch(b *testing.B) {
 			b.ReportMetric(float64(min(more, 1)), "more")
 		})
 	}
+
 	b.Run("slowest", func(b *testing.B) {
 		for b.Loop() { // of the searches before it
 		}
 		b.ReportMetric(worst, "ms")
 	})
+
 	b.Run("expiry", func(b *testing.B) {
 		for b.Loop() {
 			if _, err := s.Inventory().Expiry(b.Context(), benchNow, benchNow.AddDate(0, 3, 0)); err != nil {

@@ -37,15 +37,18 @@ var smallSteps = inventory.Steps{First: 5, Few: 20, AtOnce: 7, Round: 11, Segmen
 func TestSearchFindsWhatItMeans(t *testing.T) {
 	tier.WithoutRace(t)
 	tier.Slow(t)
+
 	s, err := tables.Open(t.Context(), ready(t))
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer s.Close()
+
 	s.Inventory().ScaleDown(smallSteps)
 	r := rand.New(rand.NewPCG(1, 2))
 	model := randomCertificates(t, s, r)
 	indexNames(t, s)
+
 	now := benchNow
 	words := []string{"www", "eu", "w1", "example", "api.us", "%", "_", "a", "no such", "jane", "w1*"}
 	term := func() string {
@@ -61,31 +64,37 @@ func TestSearchFindsWhatItMeans(t *testing.T) {
 			"expires:2026-10-05..2026-11-20", "expires:<2026-11", "key:" + keyOf(c), "serial:" + c.Serial + "," + model[0].Serial,
 		}[r.IntN(18)]
 	}
+
 	hits := 0
 	for n := range 500 {
 		text := term()
 		for range r.IntN(4) {
 			text += " " + term()
 		}
+
 		terms, err := certsearch.Parse(text, now)
 		if err != nil {
 			t.Fatalf("%q: %v", text, err)
 		}
+
 		q := ca.Query{Limit: 1 + r.IntN(30), Terms: terms, At: now}
 		if n%5 == 0 {
 			q.Within = []ca.Scope{{Issuer: "issuing", Profile: "tls-client"}, {Issuer: "root"}}[:r.IntN(3)]
 		}
+
 		var want, got []string
 		for _, c := range slices.Backward(model) {
 			if q.Matches(c) {
 				want = append(want, c.Serial)
 			}
 		}
+
 		for pages := 0; ; pages++ {
 			found, next, err := s.Inventory().Certificates(t.Context(), q)
 			if err != nil || pages > len(model) {
 				t.Fatalf("%q: %v, %d pages", text, err, pages)
 			}
+
 			for _, c := range found {
 				got = append(got, hex.EncodeToString(c.Serial))
 			}
@@ -93,6 +102,7 @@ func TestSearchFindsWhatItMeans(t *testing.T) {
 				break
 			}
 		}
+
 		hits += len(got)
 		if !slices.Equal(got, want) {
 			t.Fatalf("%q within %v: found %d, not %d\n%v\n%v", text, q.Within, len(got), len(want), got, want)
@@ -101,6 +111,7 @@ func TestSearchFindsWhatItMeans(t *testing.T) {
 			checkSorted(t, s, q, catalog.Orders[n%3], want)
 		}
 	}
+
 	checkNotes(t, s, model)
 	if hits < 1000 {
 		t.Errorf("only %d found in all: the searches say little", hits)
@@ -119,6 +130,7 @@ func keyOf(c *ca.Certificate) string {
 // randomCertificates puts some into the database and returns them, oldest first.
 func randomCertificates(t *testing.T, s *tables.Store, r *rand.Rand) (model []*ca.Certificate) {
 	t.Helper()
+
 	issuers := map[string][32]byte{"issuing": {1}, "root": {2}}
 	var keys []*ecdsa.PrivateKey
 	for range 20 {
@@ -128,6 +140,7 @@ func randomCertificates(t *testing.T, s *tables.Store, r *rand.Rand) (model []*c
 		}
 		keys = append(keys, k)
 	}
+
 	type change struct {
 		at uint64
 		audit.Projection
@@ -137,6 +150,7 @@ func randomCertificates(t *testing.T, s *tables.Store, r *rand.Rand) (model []*c
 	for name, spki := range issuers {
 		apply(1, ca.PutIssuer{Name: name, SPKI: spki, KeyName: name, Parent: "root", DER: []byte{1}})
 	}
+
 	// Those of another CA come after all others, in the order in which they came.
 	for i := range 40 {
 		host := fmt.Sprintf("%s%d.%s.example", []string{"www", "old"}[r.IntN(2)], r.IntN(30), []string{"eu", "us"}[r.IntN(2)])
@@ -149,6 +163,7 @@ func randomCertificates(t *testing.T, s *tables.Store, r *rand.Rand) (model []*c
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		c := &ca.Certificate{
 			Issuer: "issuing", Serial: hex.EncodeToString(tmpl.SerialNumber.Bytes()), DER: der, NotBefore: tmpl.NotBefore,
 			NotAfter: tmpl.NotAfter, Names: []san.Name{{Kind: san.DNS, Value: host}}, Predecessor: true,
@@ -158,12 +173,14 @@ func randomCertificates(t *testing.T, s *tables.Store, r *rand.Rand) (model []*c
 			Issuer: issuers["issuing"], Serial: tmpl.SerialNumber.Bytes(), CN: host, Names: host, NotAfter: c.NotAfter,
 			Due: ca.RenewalDue(c.NotBefore, c.NotAfter), SPKI: spki,
 		}
+
 		if i%3 == 0 { // at first only its serial is known
 			apply(1, ca.PutForeign{
 				Issuer: row.Issuer, Certificates: []ca.ForeignCertificate{{Serial: row.Serial, NotAfter: c.NotAfter.AddDate(9, 0, 0)}},
 				Rows: []ca.InventoryRow{{Issuer: row.Issuer, Serial: row.Serial, NotAfter: c.NotAfter.AddDate(9, 0, 0)}},
 			})
 		}
+
 		put := ca.PutForeign{
 			Issuer: row.Issuer, Certificates: []ca.ForeignCertificate{{Serial: row.Serial, NotAfter: c.NotAfter, DER: der}},
 			Rows: []ca.InventoryRow{row},
@@ -181,8 +198,10 @@ func randomCertificates(t *testing.T, s *tables.Store, r *rand.Rand) (model []*c
 			apply(uint64(2+i), both[first])
 			apply(uint64(2+i), both[1-first])
 		}
+
 		model = append(model, c)
 	}
+
 	chains := map[[16]byte][]*ca.Certificate{}
 	in := ca.PutInventory{}
 	for i := range 400 {
@@ -194,14 +213,17 @@ func randomCertificates(t *testing.T, s *tables.Store, r *rand.Rand) (model []*c
 		if r.IntN(50) == 0 {
 			c.Issuer, c.Profile = "root", "issuing"
 		}
+
 		serial := make([]byte, 16)
 		for j := range serial {
 			serial[j] = byte(r.Uint32())
 		}
+
 		serial[0] = serial[0]&0x7f | 0x40
 		c.Serial = hex.EncodeToString(serial)
 		c.NotBefore = benchNow.Add(-time.Duration(400-i) * 8 * time.Hour)
 		c.NotAfter = c.NotBefore.Add(time.Duration(1+r.IntN(100))*24*time.Hour - time.Second)
+
 		cn := []string{host, "Jane Doe", ""}[r.IntN(3)]
 		k := keys[r.IntN(len(keys))]
 		tmpl := &x509.Certificate{SerialNumber: new(big.Int).SetBytes(serial), Subject: pkix.Name{CommonName: cn}}
@@ -209,6 +231,7 @@ func randomCertificates(t *testing.T, s *tables.Store, r *rand.Rand) (model []*c
 		if c.DER, err = x509.CreateCertificate(crand.Reader, tmpl, tmpl, k.Public(), k); err != nil {
 			t.Fatal(err)
 		}
+
 		spki, _ := hex.DecodeString(keyOf(c))
 		apply(c.Done-1, ca.ReserveSerial{Issuer: issuers[c.Issuer], Serial: serial, NotAfter: c.NotAfter})
 		apply(c.Done, ca.PutCertificate{
@@ -219,6 +242,7 @@ func randomCertificates(t *testing.T, s *tables.Store, r *rand.Rand) (model []*c
 			c.Revoked = &ca.Revocation{Reason: []ca.Reason{ca.Superseded, ca.CertificateHold}[r.IntN(2)], At: benchNow}
 			apply(c.Done+1, ca.RevokeSerial{Issuer: issuers[c.Issuer], Serial: serial, Reason: c.Revoked.Reason, At: benchNow})
 		}
+
 		h := sha256.Sum256([]byte(c.Profile + host))
 		chain := [16]byte(h[:16])
 		chains[chain] = append(chains[chain], c)
@@ -230,6 +254,7 @@ func randomCertificates(t *testing.T, s *tables.Store, r *rand.Rand) (model []*c
 			apply(c.Done, in)
 			in = ca.PutInventory{After: c.Done}
 		}
+
 		if model = append(model, c); r.IntN(20) == 0 {
 			if old := model[r.IntN(len(model))]; old.Revoked == nil && !old.Predecessor {
 				old.Revoked = &ca.Revocation{Reason: ca.KeyCompromise, At: benchNow}
@@ -238,6 +263,7 @@ func randomCertificates(t *testing.T, s *tables.Store, r *rand.Rand) (model []*c
 			}
 		}
 	}
+
 	for _, chain := range chains {
 		for i, c := range chain {
 			c.Renewed = slices.ContainsFunc(chain[i+1:], func(next *ca.Certificate) bool {
@@ -245,6 +271,7 @@ func randomCertificates(t *testing.T, s *tables.Store, r *rand.Rand) (model []*c
 			})
 		}
 	}
+
 	if err := s.Update(t.Context(), func(tx audit.Tx) error {
 		for _, c := range changes {
 			if err := tx.Apply(c.Projection, &audit.StoredLeaf{Index: c.at}); err != nil {
@@ -255,6 +282,7 @@ func randomCertificates(t *testing.T, s *tables.Store, r *rand.Rand) (model []*c
 	}); err != nil {
 		t.Fatal(err)
 	}
+
 	return model
 }
 
@@ -265,6 +293,7 @@ func TestAttack_SearchersCrowdOut(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer s.Close()
+
 	randomCertificates(t, s, rand.New(rand.NewPCG(1, 2)))
 	var searchers sync.WaitGroup
 	var crowded atomic.Bool
@@ -283,6 +312,7 @@ func TestAttack_SearchersCrowdOut(t *testing.T) {
 			}
 		})
 	}
+
 	if searchers.Wait(); crowded.Load() {
 		t.Error("ATTACK WORKED: searches hold more than half of the connections")
 	}
@@ -294,11 +324,13 @@ func TestSearchBySerialPrefixFindsNoOthers(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer s.Close()
+
 	model := randomCertificates(t, s, rand.New(rand.NewPCG(1, 2)))
 	prefixes := []string{"41ff", "ff", "80"}
 	for _, c := range model[len(model)-20:] {
 		prefixes = append(prefixes, c.Serial[:4])
 	}
+
 	for _, prefix := range prefixes {
 		terms, err := certsearch.Parse("serial:"+prefix+"*", benchNow)
 		if err != nil {
@@ -308,6 +340,7 @@ func TestSearchBySerialPrefixFindsNoOthers(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		want := slices.DeleteFunc(slices.Clone(model), func(c *ca.Certificate) bool { return !strings.HasPrefix(c.Serial, prefix) })
 		if len(found) != len(want) {
 			t.Errorf("%d certificates begin with %s, and %d were found", len(want), prefix, len(found))

@@ -25,9 +25,11 @@ func (db *DB) Ledger() LedgerReader { return LedgerReader{db} }
 func (s *Store) Update(ctx context.Context, fn func(audit.Tx) error) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+
 	if err := ctx.Err(); err != nil {
 		return fmt.Errorf("%w: %w", audit.ErrUnavailable, err)
 	}
+
 	idle := s.conn != nil
 	t, err := s.beginTx(ctx)
 	if err != nil && idle && s.conn == nil { // the connection broke while it was idle; the database may be back
@@ -36,6 +38,7 @@ func (s *Store) Update(ctx context.Context, fn func(audit.Tx) error) error {
 	if err != nil {
 		return err
 	}
+
 	err = fn(t)
 	if err == nil { // what belongs to no entry
 		err = t.store()
@@ -50,11 +53,13 @@ func (s *Store) Update(ctx context.Context, fn func(audit.Tx) error) error {
 		}
 		return err
 	}
+
 	_, err = t.Exec("COMMIT")
 	t.updateCaches(err)
 	if err != nil {
 		return t.commitFailed(err)
 	}
+
 	return nil
 }
 
@@ -65,11 +70,13 @@ func (s *Store) beginTx(ctx context.Context) (*Tx, error) {
 			return nil, unavailable(err)
 		}
 	}
+
 	t := &Tx{ctx: context.WithoutCancel(ctx), s: s, deferred: deferred{fast: true}}
 	if _, err := t.Exec(s.db.begin); err != nil {
 		s.dropConnection()
 		return nil, fmt.Errorf("%w: beginning: %v", audit.ErrUnavailable, err)
 	}
+
 	return t, nil
 }
 
@@ -95,6 +102,7 @@ func (t *Tx) commitFailed(err error) error {
 		t.s.reconnect()
 		return fmt.Errorf("%w: COMMIT: %v", is, err)
 	}
+
 	return errors.Join(fmt.Errorf("%w: COMMIT: %v", is, err), t.rollback())
 }
 
@@ -105,13 +113,16 @@ func (t *Tx) rollback() error {
 			t.s.disconnect() // the end of its session rolls back the transaction
 			return nil
 		}
+
 		// SQLite itself rolls back on some errors (full disk); there is then nothing left to undo.
 		var one int
 		if t.s.conn.QueryRowContext(t.ctx, "SELECT 1").Scan(&one) == nil {
 			return nil
 		}
+
 		return fmt.Errorf("rolling back: %w", err)
 	}
+
 	return nil
 }
 
@@ -124,9 +135,11 @@ func (t *Tx) Item(fn func() error) error {
 		}
 		return err
 	}
+
 	if _, err := t.Exec("SAVEPOINT item"); err != nil {
 		return unavailable(err)
 	}
+
 	waiting, applied := len(t.openings), len(t.applied)
 	ferr := fn()
 	if ferr != nil {
@@ -135,9 +148,11 @@ func (t *Tx) Item(fn func() error) error {
 			return unavailable(err)
 		}
 	}
+
 	if _, err := t.Exec("RELEASE item"); err != nil {
 		return unavailable(err)
 	}
+
 	return ferr
 }
 
@@ -182,10 +197,12 @@ func (t *Tx) Append(l audit.StoredLeaf) error {
 		}
 		closes = int64(l.Closes)
 	}
+
 	if t.Postgres() {
 		t.leaves = append(t.leaves, l)
 		return nil
 	}
+
 	if _, err := t.Exec("INSERT INTO ledger_leaf (idx, kind, closes, leaf) VALUES (?, ?, ?, ?)",
 		int64(l.Index), int64(l.Kind), closes, l.Bytes); err != nil {
 		if errors.Is(err, audit.ErrExists) {
@@ -193,10 +210,12 @@ func (t *Tx) Append(l audit.StoredLeaf) error {
 		}
 		return err
 	}
+
 	if l.Kind == audit.KindIntent {
 		_, err := t.Exec("INSERT INTO ledger_open (idx, node) VALUES (?, ?)", int64(l.Index), l.Node)
 		return err
 	}
+
 	return nil
 }
 
@@ -218,10 +237,12 @@ func (t *Tx) SetHead(h audit.Head) error {
 	if err := t.store(); err != nil {
 		return err
 	}
+
 	nodes := make([]byte, 0, len(h.Range)*tlog.HashSize)
 	for _, n := range h.Range {
 		nodes = append(nodes, n[:]...)
 	}
+
 	err := t.Swap("UPDATE ledger_head SET size = ?, nodes = ? WHERE id = 1", int64(h.Size), nodes)
 	if errors.Is(err, audit.ErrConflict) {
 		return fmt.Errorf("%w: there is no head row", audit.ErrTampered)
@@ -229,6 +250,7 @@ func (t *Tx) SetHead(h audit.Head) error {
 	if err != nil {
 		return err
 	}
+
 	return t.flush() // the journal is written next, and only for a batch that was stored
 }
 
@@ -255,6 +277,7 @@ func (s LedgerReader) Leaves(ctx context.Context, from, to uint64, fn func(uint6
 			return err
 		}
 	}
+
 	return nil
 }
 
@@ -263,12 +286,14 @@ func (s LedgerReader) liveLeaves(ctx context.Context, from, to uint64, fn func(u
 	if from > to {
 		return 0, fmt.Errorf("%w: leaf %d is missing", audit.ErrTampered, from)
 	}
+
 	rows, err := s.db.Query(ctx, "SELECT idx, leaf FROM ledger_leaf WHERE idx >= ? AND idx < ? ORDER BY idx",
 		int64(from), int64(to))
 	if err != nil {
 		return 0, MapError(err)
 	}
 	defer rows.Close()
+
 	for next = from; rows.Next(); next++ {
 		var idx int64
 		var leaf sql.RawBytes
@@ -282,6 +307,7 @@ func (s LedgerReader) liveLeaves(ctx context.Context, from, to uint64, fn func(u
 			return 0, err
 		}
 	}
+
 	return next, MapError(rows.Err())
 }
 
@@ -294,6 +320,7 @@ func (s LedgerReader) Events(ctx context.Context, below uint64, limit int) (out 
 		return nil, MapError(err)
 	}
 	defer rows.Close()
+
 	for rows.Next() {
 		var idx int64
 		l := audit.StoredLeaf{Kind: audit.KindEvent, Closes: audit.NoIndex}
@@ -303,6 +330,7 @@ func (s LedgerReader) Events(ctx context.Context, below uint64, limit int) (out 
 		l.Index = uint64(idx)
 		out = append(out, l)
 	}
+
 	return out, MapError(rows.Err())
 }
 
@@ -323,6 +351,7 @@ func (s LedgerReader) openNodes(ctx context.Context) (out []string, err error) {
 		return nil, MapError(err)
 	}
 	defer rows.Close()
+
 	for rows.Next() {
 		var node string
 		if err := rows.Scan(&node); err != nil {
@@ -330,6 +359,7 @@ func (s LedgerReader) openNodes(ctx context.Context) (out []string, err error) {
 		}
 		out = append(out, node)
 	}
+
 	return out, MapError(rows.Err())
 }
 
@@ -341,6 +371,7 @@ func (s LedgerReader) OpenIntents(ctx context.Context, node string) ([]audit.Sto
 		return nil, MapError(err)
 	}
 	defer rows.Close()
+
 	var out []audit.StoredLeaf
 	for rows.Next() {
 		l := audit.StoredLeaf{Kind: audit.KindIntent, Closes: audit.NoIndex, Node: node}
@@ -349,6 +380,7 @@ func (s LedgerReader) OpenIntents(ctx context.Context, node string) ([]audit.Sto
 		}
 		out = append(out, l)
 	}
+
 	return out, MapError(rows.Err())
 }
 
@@ -366,10 +398,12 @@ func (s *Store) PutCheckpoint(ctx context.Context, size uint64, body, note strin
 		if uint64(entries) < size { // a failover between two transactions: its checkpoint must not stay behind
 			return fmt.Errorf("checkpoint: %w", audit.Lost(uint64(entries), size))
 		}
+
 		if _, err := t.Exec("INSERT INTO ledger_checkpoint (size, body, note) VALUES (?, ?, '') ON CONFLICT (size) DO NOTHING",
 			int64(size), body); err != nil {
 			return err
 		}
+
 		var have string
 		if err := t.Row([]any{&have}, "SELECT body FROM ledger_checkpoint WHERE size = ?", int64(size)); err != nil {
 			return err
@@ -380,6 +414,7 @@ func (s *Store) PutCheckpoint(ctx context.Context, size uint64, body, note strin
 		if note == "" {
 			return nil
 		}
+
 		return t.CAS("UPDATE ledger_checkpoint SET note = ? WHERE size = ?", note, int64(size))
 	})
 }

@@ -75,6 +75,7 @@ func TestRevokedSuccessor(t *testing.T) {
 	l.issue(0)
 	l.finds(lapsed, nil, 2)
 	l.apply(hold(2, -time.Hour))
+
 	l.finds(lapsed, nil, 1)
 	l.issue(0, hold(3, -time.Hour))
 	l.finds(lapsed, nil, 1)
@@ -84,6 +85,7 @@ func TestRevokedSuccessor(t *testing.T) {
 	l.finds(lapsed, nil, 4)
 	l.apply(hold(4, time.Minute)) // a service is retired: its old certificates are no worry
 	l.finds(lapsed, nil)
+
 	counts, err := l.s.Inventory().Expiry(t.Context(), benchNow, benchNow.AddDate(0, 0, 1))
 	if err != nil || len(counts) != 1 || counts[0].Certificates != 2 || counts[0].Renewed != 2 {
 		t.Errorf("%+v, %v", counts, err)
@@ -95,6 +97,7 @@ func TestOwnersByIssuer(t *testing.T) {
 	for issuer := range byte(3) {
 		l.issue(issuer)
 	}
+
 	of := func(issuer string) catalog.NoteKey { return catalog.NoteKey{Issuer: issuer} }
 	l.apply(catalog.PutNote{NoteKey: of("a"), Note: catalog.Note{Owner: "Web", Text: "rack 7"}, AnyIssuer: true})
 	l.apply(catalog.PutNote{NoteKey: of("b"), Note: catalog.Note{Owner: "Lab"}, KeepText: true})
@@ -103,6 +106,7 @@ func TestOwnersByIssuer(t *testing.T) {
 	l.finds(certsearch.Term{Key: certsearch.ByOwner, Text: "web", Not: true}, []ca.Scope{{Issuer: "c"}}, 3)
 	l.finds(certsearch.Term{Key: certsearch.ByOwner, Text: "lab"}, nil, 2)
 	l.apply(catalog.PutNote{NoteKey: of("c"), Note: catalog.Note{Owner: "Pay"}, KeepText: true, AnyIssuer: true})
+
 	notes, err := l.s.Inventory().Notes(t.Context(), [][16]byte{{}})
 	if err != nil || notes[of("b")].Text != "" || notes[of("c")].Text != "rack 7" {
 		t.Errorf("%v, %v", notes, err)

@@ -25,30 +25,36 @@ import (
 // behind opens the database of a URL directly, bypassing the store.
 func behind(t *testing.T, url string) *sql.DB {
 	t.Helper()
+
 	driver, name := "sqlite3", strings.TrimPrefix(url, "sqlite:")
 	if strings.HasPrefix(url, "postgres") {
 		driver, name = "pgx", url
 	}
+
 	db, err := sql.Open(driver, name)
 	if err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { db.Close() })
+
 	return db
 }
 
 // migratedTo makes a database as a version that knew the migrations up to a number left it.
 func migratedTo(t *testing.T, url string, version int64) *sql.DB {
 	t.Helper()
+
 	db := behind(t, url)
 	dialect, files, folder := goose.DialectSQLite3, fs.FS(migrations.SQLite), "sqlite"
 	if strings.HasPrefix(url, "postgres") {
 		dialect, files, folder = goose.DialectPostgres, migrations.Postgres, "postgres"
 	}
+
 	files, err := fs.Sub(files, folder)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	p, err := goose.NewProvider(dialect, db, files)
 	if err == nil {
 		_, err = p.UpTo(t.Context(), version)
@@ -56,6 +62,7 @@ func migratedTo(t *testing.T, url string, version int64) *sql.DB {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	return db
 }
 
@@ -69,6 +76,7 @@ func TestMigrateTogether(t *testing.T) {
 		if old > 0 {
 			migratedTo(t, url, old)
 		}
+
 		var nodes errgroup.Group
 		for range 2 {
 			nodes.Go(func() error {
@@ -79,9 +87,11 @@ func TestMigrateTogether(t *testing.T) {
 				return s.Close()
 			})
 		}
+
 		if err := nodes.Wait(); err != nil {
 			t.Errorf("from %d: %v", old, err)
 		}
+
 		var twice int
 		if err := behind(t, url).QueryRowContext(t.Context(), "SELECT count(*) - count(DISTINCT version_id) FROM goose_db_version").
 			Scan(&twice); err != nil || twice != 0 {
@@ -99,8 +109,10 @@ func TestNewerSchema(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer s.Close()
+
 	r := rand.New(rand.NewPCG(1, 2))
 	randomCertificates(t, s, r)
+
 	write := func() error {
 		return s.Update(t.Context(), func(tx audit.Tx) error {
 			if _, err := tx.Head(); err != nil {
@@ -109,6 +121,7 @@ func TestNewerSchema(t *testing.T) {
 			return tx.Apply(ca.PutSetting{Name: fmt.Sprint(r.Uint64()), Value: []byte{1}}, nil)
 		})
 	}
+
 	read := func() {
 		t.Helper()
 		for range 50 { // on every connection of the pool
@@ -117,6 +130,7 @@ func TestNewerSchema(t *testing.T) {
 			}
 		}
 	}
+
 	read()
 	db := behind(t, url)
 	change := func(statements ...string) {
@@ -127,6 +141,7 @@ func TestNewerSchema(t *testing.T) {
 			}
 		}
 	}
+
 	// One that is merely not known here, though its number may be lower than others.
 	var number int
 	if err := db.QueryRowContext(t.Context(),
@@ -134,6 +149,7 @@ func TestNewerSchema(t *testing.T) {
 		Scan(&number); err != nil {
 		t.Fatal(err)
 	}
+
 	change("ALTER TABLE certificate ADD COLUMN later TEXT", fmt.Sprintf(
 		"INSERT INTO goose_db_version (version_id, is_applied) VALUES (%d, ",
 		number)+map[bool]string{true: "true", false: "1"}[strings.HasPrefix(url, "postgres")]+")")
@@ -144,14 +160,17 @@ func TestNewerSchema(t *testing.T) {
 	if again, err := tables.Open(t.Context(), url); !errors.Is(err, audit.ErrSchema) || !strings.Contains(err.Error(), "newer version") {
 		t.Errorf("an older program opens the database: %v, %v", again, err)
 	}
+
 	change(fmt.Sprintf("UPDATE ledger_head SET needs = %d", number))
 	if err := write(); !errors.Is(err, audit.ErrSchema) {
 		t.Errorf("writing what a newer version does not allow: %v", err)
 	}
+
 	read()
 	if !strings.HasPrefix(url, "postgres") {
 		return
 	}
+
 	change("ALTER TABLE certificate DROP COLUMN spki_hash")
 	if _, err := s.CA().CertificatesWithKey(t.Context(), [32]byte{1}, benchNow, 0, 1); !errors.Is(err, audit.ErrSchema) {
 		t.Errorf("reading what is gone: %v", err)
@@ -168,6 +187,7 @@ func TestMigrateCRLs(t *testing.T) {
 		}
 		return "x'" + s + "'"
 	}
+
 	one, two := strings.Repeat("07", 32), strings.Repeat("08", 32)
 	for _, q := range []string{
 		"INSERT INTO issuer (name, spki_hash, key_name, parent, der, crl_number, crl_this, crl_next, crl_cover, crl) VALUES ('one', " +
@@ -181,18 +201,22 @@ func TestMigrateCRLs(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+
 	if err := db.Close(); err != nil {
 		t.Fatal(err)
 	}
+
 	s, err := tables.Open(t.Context(), url)
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer s.Close()
+
 	due, err := s.CA().DueCRLs(t.Context(), time.Unix(1800000001, 0))
 	if err != nil || len(due) != 2 || due[0].Number != 5 || due[0].Covers != 9 || due[0].Begun.Unix() != 1800000000 || due[1].Number != 0 {
 		t.Errorf("due: %+v, %v", due, err)
 	}
+
 	c, err := s.CA().CRL(t.Context(), ca.CRLKey{Issuer: [32]byte([]byte(strings.Repeat("\x07", 32)))}, true)
 	if err != nil || string(c.DER) != "\x01\x02" || c.NextUpdate.Unix() != 1800086400 {
 		t.Errorf("CRL: %+v, %v", c, err)
@@ -211,16 +235,19 @@ func TestMigrateFewerPages(t *testing.T) {
 		VALUES ('old', 'a', 'invalid', '', '', 1, 2, '', '')`); err != nil {
 		t.Fatal(err)
 	}
+
 	s, err := tables.Open(t.Context(), url)
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer s.Close()
+
 	open := ""
 	err = s.OpenRows(t.Context(), func(index uint64, node string) error { open += fmt.Sprint(index, node); return nil })
 	if err != nil || open != "7first" {
 		t.Errorf("open intents: %q, %v", open, err)
 	}
+
 	err = s.ACME().ACMEAfford(t.Context(), []acme.Charge{{Bucket: "orders", Size: 1, Per: time.Hour, Now: time.Unix(8, 0)}})
 	if !errors.As(err, new(*acme.Limited)) {
 		t.Errorf("the exhausted limit: %v", err)

@@ -37,6 +37,7 @@ func (s *Store) EachDeadNode(ctx context.Context, self string, fn func(node stri
 	if err != nil {
 		return fmt.Errorf("reading whose intents are open: %w", err)
 	}
+
 	ifDead := func(node string) error {
 		release, dead, err := s.lockDead(ctx, node)
 		if err != nil || !dead {
@@ -45,6 +46,7 @@ func (s *Store) EachDeadNode(ctx context.Context, self string, fn func(node stri
 		defer release()
 		return fn(node)
 	}
+
 	for _, node := range nodes {
 		if node == self {
 			continue
@@ -53,6 +55,7 @@ func (s *Store) EachDeadNode(ctx context.Context, self string, fn func(node stri
 			return fmt.Errorf("node %s: %w", node, err)
 		}
 	}
+
 	return nil
 }
 
@@ -70,6 +73,7 @@ func (s *Store) Exclusive(ctx context.Context, work string) (release func(), err
 	if !s.db.Postgres() {
 		return func() {}, nil
 	}
+
 	for {
 		release, ok, err := s.tryLock(ctx, exclusiveLock, work)
 		if err != nil || ok {
@@ -92,6 +96,7 @@ func (s *Store) tryLock(ctx context.Context, class int, name string) (release fu
 	if err = conn.QueryRowContext(ctx, "SELECT pg_try_advisory_lock($1, $2)", class, lockKey(name)).Scan(&ok); err != nil || !ok {
 		return nil, false, errors.Join(MapError(err), conn.Close())
 	}
+
 	return func() { // the end of the session frees the lock, whatever state the connection is in
 		_ = conn.Raw(func(any) error { return driver.ErrBadConn })
 		conn.Close()
@@ -115,8 +120,10 @@ func (s *Store) takeNodeLock(ctx context.Context) error {
 	if s.node == "" {
 		return nil
 	}
+
 	wait, cancel := context.WithTimeout(ctx, 30*time.Second)
 	defer cancel()
+
 	const lock = "SELECT pg_advisory_lock_shared($1, $2), pg_advisory_lock($3, $4)"
 	if _, err := s.conn.ExecContext(wait, lock, versionLock, slices.Max(s.schema), nodeLock, lockKey(s.node)); err != nil {
 		if errors.Is(err, context.DeadlineExceeded) {
@@ -125,6 +132,7 @@ func (s *Store) takeNodeLock(ctx context.Context) error {
 		}
 		return MapError(err)
 	}
+
 	return nil
 }
 
@@ -160,6 +168,7 @@ func (s *Store) connect(ctx context.Context) error {
 		s.disconnect()
 		return err
 	}
+
 	if _, err := conn.ExecContext(ctx, byKeys); err != nil {
 		s.disconnect()
 		return MapError(err)
@@ -168,6 +177,7 @@ func (s *Store) connect(ctx context.Context) error {
 		s.disconnect()
 		return err
 	}
+
 	return nil
 }
 

@@ -16,6 +16,7 @@ func TestOlderNodes(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+
 	var store *tables.Store
 	for _, node := range []string{"other", "this"} {
 		s, err := tables.Open(ctx, url)
@@ -24,9 +25,11 @@ func TestOlderNodes(t *testing.T) {
 		check(s.LockNode(ctx, node))
 		store = s
 	}
+
 	db, err := sql.Open("pgx", url)
 	check(err)
 	defer db.Close()
+
 	// The classes of these locks are what versions of the program agree on.
 	for older, locks := range []string{
 		"SELECT 1",

@@ -78,6 +78,7 @@ func (w WriterOf[P]) untyped() *writer {
 	if w.forget != nil {
 		out.forget = func(p audit.Projection) { w.forget(p.(P)) }
 	}
+
 	if w.together != nil {
 		out.together = func(t *Tx, all []audit.Projection) {
 			typed := make([]P, len(all))
@@ -87,6 +88,7 @@ func (w WriterOf[P]) untyped() *writer {
 			w.together(t, typed)
 		}
 	}
+
 	return out
 }
 

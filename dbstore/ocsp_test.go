@@ -53,15 +53,18 @@ func TestOCSPRows(t *testing.T) {
 	}
 	due := func(at time.Time, after uint64, over int, want ...byte) responder.Due {
 		t.Helper()
+
 		d, err := r.store.CA().OCSPDue(ctx, issuer, after, at, 100)
 		if err != nil || len(d.Serials) != len(want) || len(d.Over) != over {
 			t.Fatalf("due: %+v, %v; want %v", d, err, want)
 		}
+
 		for i, serial := range want {
 			if d.Serials[i][0] != serial {
 				t.Errorf("due: %v, want %v", d.Serials, want)
 			}
 		}
+
 		return d
 	}
 	d := due(now, 0, 0, 1, 2, 3)

@@ -40,6 +40,7 @@ func (t *Tx) storeOpenings() error {
 	if len(t.openings) == 0 {
 		return nil
 	}
+
 	var index, until []int64
 	var data [][]byte
 	for _, r := range t.openings {
@@ -47,6 +48,7 @@ func (t *Tx) storeOpenings() error {
 		until = append(until, r.until)
 		data = append(data, r.data)
 	}
+
 	t.openings = nil
 	return t.Put("INSERT INTO opening (idx, retain_until, data) SELECT * FROM unnest(?::bigint[], ?::bigint[], ?::bytea[])",
 		index, until, data)
@@ -57,10 +59,12 @@ func (t *Tx) eraseOpenings(p audit.EraseOpenings) error {
 	if err := noteErasure(t, p.Refs); err != nil {
 		return err
 	}
+
 	stored, err := t.openingsOf(p.Refs)
 	if err != nil {
 		return err
 	}
+
 	var gone, changed []int64
 	var left [][]byte
 	for refs := p.Refs; len(refs) > 0; {
@@ -68,11 +72,13 @@ func (t *Tx) eraseOpenings(p audit.EraseOpenings) error {
 		for n < len(refs) && refs[n].Index == refs[0].Index {
 			n++
 		}
+
 		index := int64(refs[0].Index)
 		blank, err := blanked(stored[index], refs[:n])
 		if err != nil {
 			return err
 		}
+
 		if !t.Postgres() {
 			err = t.CAS("UPDATE opening SET data = ? WHERE idx = ?", audit.EncodeOpenings(blank), index)
 		} else if rest := unerased(blank); len(rest) == 0 {
@@ -86,9 +92,11 @@ func (t *Tx) eraseOpenings(p audit.EraseOpenings) error {
 		}
 		refs = refs[n:]
 	}
+
 	if !t.Postgres() {
 		return nil
 	}
+
 	return t.eraseTogether(gone, changed, left)
 }
 
@@ -100,6 +108,7 @@ func blanked(data []byte, refs []audit.OpeningRef) ([]audit.Opening, error) {
 	if err != nil {
 		return nil, fmt.Errorf("%w: openings of entry %d: %w", audit.ErrTampered, refs[0].Index, err)
 	}
+
 	n := 0
 	for i, o := range stored {
 		if slices.ContainsFunc(refs, func(r audit.OpeningRef) bool { return r.Tag == o.Tag }) {
@@ -107,9 +116,11 @@ func blanked(data []byte, refs []audit.OpeningRef) ([]audit.Opening, error) {
 			n++
 		}
 	}
+
 	if n != len(refs) {
 		return nil, fmt.Errorf("%w: openings of entry %d are missing", audit.ErrConflict, refs[0].Index)
 	}
+
 	return stored, nil
 }
 
@@ -122,11 +133,13 @@ func (t *Tx) eraseTogether(gone, changed []int64, left [][]byte) error {
 	if err != nil || len(changed) == 0 {
 		return err
 	}
+
 	n, err = t.Exec("UPDATE opening o SET data = x.data FROM unnest(?::bigint[], ?::bytea[]) AS x (idx, data) WHERE o.idx = x.idx",
 		changed, left)
 	if err == nil && n != int64(len(changed)) {
 		err = audit.ErrConflict
 	}
+
 	return err
 }
 
@@ -145,19 +158,23 @@ func (t *Tx) openingsOf(refs []audit.OpeningRef) (map[int64][]byte, error) {
 		}
 		return out, nil
 	}
+
 	var indexes []int64
 	for _, r := range refs {
 		indexes = append(indexes, int64(r.Index))
 	}
+
 	st, err := t.stmt("SELECT idx, data FROM opening WHERE idx = ANY(?::bigint[])")
 	if err != nil {
 		return nil, err
 	}
+
 	rows, err := st.QueryContext(t.ctx, indexes)
 	if err != nil {
 		return nil, MapError(err)
 	}
 	defer rows.Close()
+
 	for rows.Next() {
 		var index int64
 		var data []byte
@@ -166,6 +183,7 @@ func (t *Tx) openingsOf(refs []audit.OpeningRef) (map[int64][]byte, error) {
 		}
 		out[index] = data
 	}
+
 	return out, MapError(rows.Err())
 }
 
@@ -186,6 +204,7 @@ func (s *Store) Scrub(ctx context.Context) error {
 	if s.db.Postgres() {
 		return nil
 	}
+
 	for range scrubTries {
 		if left, err := s.truncateWAL(ctx); err != nil || !left {
 			return err
@@ -196,6 +215,7 @@ func (s *Store) Scrub(ctx context.Context) error {
 		case <-time.After(scrubPause):
 		}
 	}
+
 	return errors.New("a reader of an older snapshot holds SQLite's write-ahead log")
 }
 
@@ -204,14 +224,17 @@ func (s *Store) Scrub(ctx context.Context) error {
 func (s *Store) truncateWAL(ctx context.Context) (left bool, err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+
 	if _, err := s.conn.ExecContext(ctx, "PRAGMA busy_timeout = 0"); err != nil {
 		return false, err
 	}
 	defer func() { _, _ = s.conn.ExecContext(context.WithoutCancel(ctx), "PRAGMA busy_timeout = 10000") }()
+
 	var busy, log, done int
 	err = s.conn.QueryRowContext(ctx, "PRAGMA wal_checkpoint(TRUNCATE)").Scan(&busy, &log, &done)
 	if mapped := MapError(err); errors.Is(mapped, audit.ErrUnavailable) {
 		return true, nil // locked
 	}
+
 	return busy != 0, err
 }

@@ -19,6 +19,7 @@ func (r ArchiveReader) Openings(ctx context.Context, q audit.OpeningQuery, fn fu
 	if q.Entry != 0 {
 		return r.openingsAt(ctx, q, fn)
 	}
+
 	for q.From < q.To {
 		var s archive.Stretch
 		part := q
@@ -31,21 +32,26 @@ func (r ArchiveReader) Openings(ctx context.Context, q audit.OpeningQuery, fn fu
 			case !errors.Is(err, audit.ErrNotFound):
 				return err
 			}
+
 			if s.Personal.Place != archive.InDatabase {
 				return nil
 			}
+
 			return snap.storedOpenings(ctx, part, fn)
 		})
 		if err != nil {
 			return err
 		}
+
 		if s.Personal.Place != archive.InDatabase {
 			if err := r.archivedOpenings(ctx, s, part, fn); err != nil {
 				return err
 			}
 		}
+
 		q.From = part.To
 	}
+
 	return nil
 }
 
@@ -54,12 +60,14 @@ func (r ArchiveReader) storedOpenings(ctx context.Context, q audit.OpeningQuery,
 	if !q.Before.IsZero() {
 		query, args = query+" AND retain_until < ?", append(args, q.Before.Unix())
 	}
+
 	return r.db.Each(ctx, func(rows *sql.Rows) error {
 		var index, until int64
 		var data []byte
 		if err := rows.Scan(&index, &until, &data); err != nil {
 			return err
 		}
+
 		open, err := audit.DecodeOpenings(data)
 		if err != nil {
 			return fmt.Errorf("%w: openings of entry %d: %w", audit.ErrTampered, index, err)
@@ -67,6 +75,7 @@ func (r ArchiveReader) storedOpenings(ctx context.Context, q audit.OpeningQuery,
 		if open = unerased(open); len(open) == 0 {
 			return nil
 		}
+
 		return fn(audit.StoredOpenings{Index: uint64(index), RetainUntil: time.Unix(until, 0).UTC(), Openings: open})
 	}, query+" ORDER BY idx", args...)
 }
@@ -83,6 +92,7 @@ func (r ArchiveReader) archivedOpenings(
 	if !wanted(s.Personal.Until) {
 		return nil
 	}
+
 	all, err := r.db.Archive().Personal(ctx, s)
 	if q.Unreadable != nil && errors.Is(err, archive.ErrUnreadable) {
 		q.Unreadable(err)
@@ -91,6 +101,7 @@ func (r ArchiveReader) archivedOpenings(
 	if err != nil {
 		return err
 	}
+
 	for _, o := range all {
 		if o.Index < q.From || o.Index >= q.To || !wanted(o.RetainUntil) {
 			continue
@@ -99,6 +110,7 @@ func (r ArchiveReader) archivedOpenings(
 			return err
 		}
 	}
+
 	return nil
 }
 
@@ -109,6 +121,7 @@ func (r ArchiveReader) openingsAt(ctx context.Context, q audit.OpeningQuery, fn 
 		if err := snap.Openings(ctx, audit.OpeningQuery{From: q.Entry, To: q.Entry + 1, Before: q.Before}, fn); err != nil {
 			return err
 		}
+
 		erasure, err := db.Numbers(ctx, "SELECT erasure FROM kept_notes WHERE intent = ?", int64(q.Entry))
 		if err != nil {
 			return err
@@ -116,6 +129,7 @@ func (r ArchiveReader) openingsAt(ctx context.Context, q audit.OpeningQuery, fn 
 		if len(erasure) == 0 {
 			return nil
 		}
+
 		kept := audit.OpeningQuery{From: erasure[0], To: erasure[0] + 1, Before: q.Before}
 		return snap.Openings(ctx, kept, func(s audit.StoredOpenings) error { // the erasure's other openings are its own
 			s.Openings = slices.DeleteFunc(s.Openings, func(o audit.Opening) bool { return o.Tag != audit.TagNotes })
@@ -146,12 +160,14 @@ func dropPersonal(t *Tx, p archive.DropPersonal) error {
 	if err != nil {
 		return err
 	}
+
 	if err := deleteOpenings(t, p.From, p.To); err != nil {
 		return err
 	}
 	if p.To < uint64(ends) {
 		return nil
 	}
+
 	return t.CAS("UPDATE archive_stretch SET place = ? WHERE begins = ?", int(archive.InArchive), int64(p.Stretch))
 }
 
@@ -212,6 +228,7 @@ func recall(t *Tx, s archive.Stretch, all []audit.StoredOpenings) error {
 	if n == 0 {
 		return nil
 	}
+
 	for _, o := range all {
 		_, err := t.Exec("INSERT INTO opening (idx, retain_until, data) VALUES (?, ?, ?) ON CONFLICT DO NOTHING",
 			int64(o.Index), o.RetainUntil.Unix(), audit.EncodeOpenings(o.Openings))
@@ -219,6 +236,7 @@ func recall(t *Tx, s archive.Stretch, all []audit.StoredOpenings) error {
 			return err
 		}
 	}
+
 	return t.CAS("UPDATE archive_key SET secret = ? WHERE begins = ?", noKey[:], int64(s.From))
 }
 
@@ -230,6 +248,7 @@ func noteErasure(t *Tx, refs []audit.OpeningRef) error {
 		if int64(ref.Index) < passed {
 			continue
 		}
+
 		var place archive.Place
 		err := t.Row([]any{&passed, &place}, `UPDATE archive_stretch SET revision = revision + 1
 			WHERE begins = (SELECT max(begins) FROM archive_stretch WHERE begins <= ?) AND ends > ? RETURNING ends, place`,
@@ -244,5 +263,6 @@ func noteErasure(t *Tx, refs []audit.OpeningRef) error {
 			return fmt.Errorf("%w: the openings of entry %d have gone to the archive", audit.ErrConflict, ref.Index)
 		}
 	}
+
 	return nil
 }

@@ -59,6 +59,7 @@ func (t *Tx) Require(dest []any, judge func(found bool) error, query string, arg
 		}
 		return judge(err == nil)
 	}
+
 	if !t.pipelined() {
 		return verdict(t.Row(dest, query, args...))
 	}

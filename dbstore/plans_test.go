@@ -18,15 +18,18 @@ func TestCertificatePlans(t *testing.T) {
 	if !strings.HasPrefix(url, "sqlite:") {
 		t.Skip("one database suffices: the plans of a small table in PostgreSQL say nothing")
 	}
+
 	s, err := tables.Open(t.Context(), url)
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer s.Close()
+
 	s.Inventory().ScaleDown(smallSteps)
 	randomCertificates(t, s, rand.New(rand.NewPCG(1, 2)))
 	var plan string
 	s.Explain(func(step string) { plan += step + "\n" })
+
 	unbounded := regexp.MustCompile(`SCAN (certificate|inventory|[cil])\b|\(issuer=\?\)`)
 	check := func(what string, err error, want string) {
 		t.Helper()
@@ -38,6 +41,7 @@ func TestCertificatePlans(t *testing.T) {
 		}
 		plan = ""
 	}
+
 	for _, text := range []string{"serial:aabbcc", "serial:aabbcc*", "serial:aabbcc,aabbdd", "serial:123456"} {
 		terms, err := certsearch.Parse(text, benchNow)
 		if err != nil {
@@ -46,5 +50,6 @@ func TestCertificatePlans(t *testing.T) {
 		_, _, err = s.Inventory().Certificates(t.Context(), ca.Query{Limit: 5, Terms: terms, At: benchNow})
 		check(text, err, "certificate_3 (issuer=? AND serial")
 	}
+
 	check("reminders", s.Notices().DueForReminder(t.Context(), notices.ReminderQuery{}, nil), "inventory_chain (chain=?)")
 }

@@ -69,6 +69,7 @@ func (s *Store) openPostgres(ctx context.Context, dsn string) error {
 	if s.db.rwdb, err = openPool(dsn, fmt.Sprintf("SET idle_in_transaction_session_timeout = %d", idleTime.Milliseconds())); err != nil {
 		return err
 	}
+
 	s.db.rwdb.SetMaxOpenConns(4) // the writing connection, locks; migrations and their lock
 	if err := checkSession(ctx, s.db.rwdb); err != nil {
 		return err
@@ -77,11 +78,13 @@ func (s *Store) openPostgres(ctx context.Context, dsn string) error {
 		return err
 	}
 	s.risks = append(s.risks, exposed(dsn)...)
+
 	// seconds, attempts: nodes that start together wait for the first
 	locker, err := lock.NewPostgresSessionLocker(lock.WithLockTimeout(1, 300))
 	if err != nil {
 		return err
 	}
+
 	files, err := fs.Sub(migrations.Postgres, "postgres")
 	if err != nil {
 		return err
@@ -92,10 +95,12 @@ func (s *Store) openPostgres(ctx context.Context, dsn string) error {
 	if err := checkRole(ctx, s.db.rwdb); err != nil {
 		return err
 	}
+
 	s.db.parts = true
 	if err := s.connect(ctx); err != nil {
 		return err
 	}
+
 	db, err := openPool(dsn)
 	if err != nil {
 		return err
@@ -142,6 +147,7 @@ func openPool(dsn string, set ...string) (*sql.DB, error) {
 		c.ConnectTimeout = dialTime
 	}
 	c.ValidateConnect = pgconn.ValidateConnectTargetSessionAttrsReadWrite
+
 	c.DialFunc = (&net.Dialer{Control: func(network, _ string, raw syscall.RawConn) (err error) {
 		if !strings.HasPrefix(network, "tcp") {
 			return nil
@@ -153,6 +159,7 @@ func openPool(dsn string, set ...string) (*sql.DB, error) {
 		}
 		return err
 	}, KeepAliveConfig: net.KeepAliveConfig{Enable: true, Idle: deadTime / 2, Interval: deadTime / 8, Count: 4}}).DialContext
+
 	begin := strings.Join(append(set, serverSide, noJIT), "; ")
 	return stdlib.OpenDB(*c, stdlib.OptionAfterConnect(func(ctx context.Context, conn *pgx.Conn) error {
 		_, err := conn.Exec(ctx, begin, pgx.QueryExecModeSimpleProtocol)
@@ -171,6 +178,7 @@ func (s *Store) Risks(ctx context.Context) (out []string, err error) {
 	if !s.db.Postgres() {
 		return nil, nil
 	}
+
 	var names, commit string
 	var standbys int
 	out = slices.Clone(s.risks)
@@ -185,6 +193,7 @@ func (s *Store) Risks(ctx context.Context) (out []string, err error) {
 			"PostgreSQL has standbys and does not wait for them (synchronous_standby_names=%q, synchronous_commit=%s): "+
 				"a failover would lose the newest entries, and the ledger would have to be recovered", names, commit))
 	}
+
 	return out, nil
 }
 
@@ -195,6 +204,7 @@ func snapshotPostgres(ctx context.Context, dsn string) (*Store, error) {
 		return nil, fmt.Errorf("database: %w", withoutSecret(err))
 	}
 	s.db.rwdb = db // closed by Close, after the connection
+
 	if s.conn, err = db.Conn(ctx); err == nil {
 		_, err = s.conn.ExecContext(ctx, "BEGIN ISOLATION LEVEL REPEATABLE READ READ ONLY")
 	}
@@ -205,6 +215,7 @@ func snapshotPostgres(ctx context.Context, dsn string) (*Store, error) {
 	if err != nil {
 		return nil, errors.Join(fmt.Errorf("database: %w", withoutSecret(err)), s.Close())
 	}
+
 	return s, nil
 }
 
@@ -236,6 +247,7 @@ func checkSession(ctx context.Context, db *sql.DB) error {
 		defer c.Close()
 		conns[i] = c
 	}
+
 	for range 4 {
 		for i, c := range conns {
 			var pid int
@@ -250,6 +262,7 @@ func checkSession(ctx context.Context, db *sql.DB) error {
 			backends[i] = pid
 		}
 	}
+
 	return nil
 }
 
@@ -264,6 +277,7 @@ func checkRole(ctx context.Context, db *sql.DB) error {
 			"the role is a superuser, who can change the ledger; make one for the service: CREATE ROLE chancery LOGIN; " +
 				"CREATE DATABASE chancery OWNER chancery")
 	}
+
 	for _, table := range []string{"ledger_leaf", "ledger_tile"} {
 		for _, right := range []string{"UPDATE", "DELETE", "TRUNCATE"} {
 			var has bool
@@ -277,6 +291,7 @@ func checkRole(ctx context.Context, db *sql.DB) error {
 			}
 		}
 	}
+
 	return nil
 }
 
@@ -296,13 +311,17 @@ func postgresError(err error) error {
 			pe.Code == "25006", strings.HasPrefix(pe.Code, "40"), pe.Code == "25P02", pe.Code == "25P03", pe.Code == oldPlan:
 			return fmt.Errorf("%w: %w", audit.ErrUnavailable, err)
 		}
+
 		if pe.Code == "42703" || pe.Code == "42P01" { // undefined_column, undefined_table
 			return fmt.Errorf("%w: %w", audit.ErrSchema, err)
 		}
+
 		return err
+
 	case errors.As(err, &ce), errors.Is(err, sql.ErrConnDone), pgconn.Timeout(err), connectionLost(err):
 		return fmt.Errorf("%w: %w", audit.ErrUnavailable, err)
 	}
+
 	return nil
 }
 
@@ -320,6 +339,7 @@ func connectionLost(err error) bool {
 	case errors.As(err, &pe):
 		return strings.HasPrefix(pe.Code, "57P") || strings.HasPrefix(pe.Code, "08") // admin_shutdown, crash_shutdown, …
 	}
+
 	return errors.Is(err, driver.ErrBadConn) || pgconn.SafeToRetry(err) || errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) ||
 		errors.As(err, &ne) ||
 		strings.Contains(err.Error(), "conn closed") // pgx has no sentinel for it

@@ -14,17 +14,20 @@ import (
 func TestFirstWriteAfterRestart(t *testing.T) {
 	tier.Journey(t)
 	t.Parallel()
+
 	cluster := pgcluster.New(t)
 	db, err := tables.Open(t.Context(), cluster.Database())
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer db.Close()
+
 	writes := 0
 	write := func(audit.Tx) error { writes++; return nil }
 	if err := db.Update(t.Context(), write); err != nil {
 		t.Fatal(err)
 	}
+
 	cluster.Stop(syscall.SIGINT)
 	cluster.Start()
 	if err := db.Update(t.Context(), write); err != nil || writes != 2 {

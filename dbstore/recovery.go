@@ -44,6 +44,7 @@ func (s LedgerReader) Recoveries(ctx context.Context) (out []uint64, err error) 
 		return nil, MapError(err)
 	}
 	defer rows.Close()
+
 	for rows.Next() {
 		var leaf uint64
 		if err := rows.Scan(&leaf); err != nil {
@@ -51,5 +52,6 @@ func (s LedgerReader) Recoveries(ctx context.Context) (out []uint64, err error) 
 		}
 		out = append(out, leaf)
 	}
+
 	return out, MapError(rows.Err())
 }

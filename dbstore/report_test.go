@@ -21,15 +21,18 @@ func TestMigrateReports(t *testing.T) {
 			"2000000, '', 3000000)"); err != nil {
 		t.Fatal(err)
 	}
+
 	db.Close()
 	s, err := tables.Open(t.Context(), url)
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer s.Close()
+
 	if w, err := s.ACME().ACMEWindow(t.Context(), "4f", "issuing", time.Unix(2, 0)); err != nil || w.Waves != 1 || w.End.Unix() != 2 {
 		t.Errorf("%+v %v", w, err)
 	}
+
 	body := []byte("{\"\x00\xff")
 	if err := s.Update(t.Context(), func(tx audit.Tx) error {
 		return errors.Join(tx.Apply(ca.PutReport{Issuer: "issuing", Body: body}, &audit.StoredLeaf{Index: 5}),
@@ -40,6 +43,7 @@ func TestMigrateReports(t *testing.T) {
 	if r, err := s.CA().Report(t.Context(), 7); err != nil || r.Issuer != "issuing" || !bytes.Equal(r.Body, body) {
 		t.Errorf("%+v %v", r, err)
 	}
+
 	if _, err := s.CA().Report(t.Context(), 6); !errors.Is(err, audit.ErrNotFound) {
 		t.Error(err)
 	}

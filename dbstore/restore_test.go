@@ -19,16 +19,19 @@ import (
 // authority is a root with a CRL, as a predecessor would have it.
 func authority(t *testing.T, revoked ...int64) (adopt.RestoredIssuer, [32]byte) {
 	t.Helper()
+
 	k, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	now := time.Now().UTC().Truncate(time.Second)
 	tmpl := &x509.Certificate{
 		SerialNumber: big.NewInt(1), Subject: pkix.Name{CommonName: "Root"}, NotBefore: now, NotAfter: now.Add(time.Hour), IsCA: true,
 		BasicConstraintsValid: true,
 		KeyUsage:              x509.KeyUsageCertSign | x509.KeyUsageCRLSign, SubjectKeyId: []byte{1},
 	}
+
 	der, err := x509.CreateCertificate(rand.Reader, tmpl, tmpl, k.Public(), k)
 	if err != nil {
 		t.Fatal(err)
@@ -37,15 +40,18 @@ func authority(t *testing.T, revoked ...int64) (adopt.RestoredIssuer, [32]byte) 
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	list := &x509.RevocationList{Number: big.NewInt(41), ThisUpdate: now, NextUpdate: now.Add(time.Hour)}
 	for _, serial := range revoked {
 		list.RevokedCertificateEntries = append(list.RevokedCertificateEntries,
 			x509.RevocationListEntry{SerialNumber: big.NewInt(serial), RevocationTime: now, ReasonCode: int(ca.Superseded)})
 	}
+
 	crl, err := x509.CreateRevocationList(rand.Reader, list, cert, k)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	return adopt.RestoredIssuer{
 		Name: "root", KeyName: "root", Parent: "root", DER: der, CRL: crl, CRLNumber: 42,
 	}, sha256.Sum256(cert.RawSubjectPublicKeyInfo)
@@ -60,6 +66,7 @@ func TestRestoreRows(t *testing.T) {
 	}); err != nil {
 		t.Fatal(err)
 	}
+
 	from := adopt.Predecessor{Origin: "old.example/ledger/00", Manifest: [32]byte{3}, Grant: [32]byte{4}}
 	root, spki := authority(t, 7001, 7002)
 	other, _ := authority(t)
@@ -76,13 +83,16 @@ func TestRestoreRows(t *testing.T) {
 			t.Errorf("restored with %s", what)
 		}
 	}
+
 	if n, err := adopt.RestoreIssuers(ctx, r.led, from, []adopt.RestoredIssuer{root}); err != nil || n != 2 {
 		t.Fatalf("%d revocations: %v", n, err)
 	}
+
 	recs, err := r.store.CA().Issuers(ctx)
 	if err != nil || len(recs) != 1 || recs[0].CRLNumber < uint64(time.Now().Add(-time.Hour).Unix())<<24 || recs[0].SPKI != spki {
 		t.Fatalf("%+v %v", recs, err)
 	}
+
 	_, revoked, err := r.store.CA().Revocations(ctx, spki, 0, time.Now())
 	if err != nil || len(revoked) != 2 || revoked[0].Reason != ca.Superseded {
 		t.Fatalf("%+v %v", revoked, err)

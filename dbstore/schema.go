@@ -26,18 +26,21 @@ func migrate(ctx context.Context, db *sql.DB, d goose.Dialect, files fs.FS, opts
 	if err != nil {
 		return nil, fmt.Errorf("reading migrations: %w", err)
 	}
+
 	for _, f := range p.ListSources() {
 		known = append(known, f.Version)
 	}
 	if _, err := p.GetDBVersion(ctx); err != nil { // makes the table of versions
 		return nil, fmt.Errorf("reading the schema version: %w", err)
 	}
+
 	var newest int64
 	rows, err := db.QueryContext(ctx, "SELECT version_id FROM "+goose.DefaultTablename)
 	if err != nil {
 		return nil, fmt.Errorf("reading the schema version: %w", err)
 	}
 	defer rows.Close()
+
 	for rows.Next() {
 		var have int64
 		if err := rows.Scan(&have); err != nil {
@@ -50,11 +53,13 @@ func migrate(ctx context.Context, db *sql.DB, d goose.Dialect, files fs.FS, opts
 	if err := rows.Err(); err != nil {
 		return nil, fmt.Errorf("reading the schema version: %w", err)
 	}
+
 	if newest > 0 {
 		return nil, fmt.Errorf("%w: schema %d is from a newer version; start the newer one", audit.ErrSchema, newest)
 	}
 	if _, err := p.Up(ctx); err != nil {
 		return nil, fmt.Errorf("bringing the schema up to date: %w", err)
 	}
+
 	return known, nil
 }

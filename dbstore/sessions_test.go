@@ -24,6 +24,7 @@ func TestSessions(t *testing.T) {
 			t.Fatalf("%T: got %v, want %v", p[0], err, want)
 		}
 	}
+
 	one := sessions.Session{
 		Kind: sessions.Officer, Subject: "ada", Credential: []byte{1, 2}, Entry: [32]byte{3}, Created: now, Seen: now, Authenticated: now,
 		Form: "form", Op: audit.NewOpID(),
@@ -31,6 +32,7 @@ func TestSessions(t *testing.T) {
 	a, b, c := sessions.IDOf("a"), sessions.IDOf("b"), sessions.IDOf("c")
 	write(nil, sessions.Put{ID: a, Session: one})
 	write(audit.ErrExists, sessions.Put{ID: a, Session: one})
+
 	got, err := s.Session(ctx, a)
 	if err != nil || got.Subject != "ada" || got.Kind != sessions.Officer || got.Entry != one.Entry || got.Op != one.Op ||
 		got.Form != "form" || !got.Created.Equal(now) || !got.Seen.Equal(now) || !got.Authenticated.Equal(now) ||
@@ -40,6 +42,7 @@ func TestSessions(t *testing.T) {
 	if _, err := s.Session(ctx, b); !errors.Is(err, audit.ErrNotFound) {
 		t.Errorf("none: %v", err)
 	}
+
 	write(nil, sessions.Touch{ID: a, At: now.Add(time.Minute)}, sessions.Touch{ID: a, At: now.Add(-time.Minute)},
 		sessions.Touch{ID: b, At: now})
 	later := now.Add(2 * time.Minute)
@@ -51,21 +54,25 @@ func TestSessions(t *testing.T) {
 	if got, err := s.Session(ctx, b); err != nil || got.Form != "other" || !got.Authenticated.Equal(later) || !got.Created.Equal(now) {
 		t.Errorf("%+v %v", got, err)
 	}
+
 	// A sign-in ends the session that the browser had.
 	write(nil, sessions.Put{ID: c, Replaces: b, Session: one})
 	if _, err := s.Session(ctx, b); !errors.Is(err, audit.ErrNotFound) {
 		t.Errorf("signing in again keeps the old session: %v", err)
 	}
+
 	write(nil, sessions.Close{ID: c}, sessions.Close{ID: c})
 	if _, err := s.Session(ctx, c); !errors.Is(err, audit.ErrNotFound) {
 		t.Errorf("closed: %v", err)
 	}
+
 	// Not too many: the longest idle session goes first, as do expired ones.
 	for i := range sessions.Max + 10 {
 		one.Subject, one.Created, one.Seen = fmt.Sprint("ada", i/sessions.MaxPerPerson), now.Add(time.Duration(i)*time.Second),
 			now.Add(time.Duration(i)*time.Second)
 		write(nil, sessions.Put{ID: sessions.ID{byte(i), byte(i >> 8), 1}, Session: one})
 	}
+
 	count := func() (n int) {
 		for i := range sessions.Max + 10 {
 			if _, err := s.Session(ctx, sessions.ID{byte(i), byte(i >> 8), 1}); err == nil {
@@ -74,17 +81,20 @@ func TestSessions(t *testing.T) {
 		}
 		return n
 	}
+
 	if n := count(); n != sessions.Max {
 		t.Errorf("%d sessions", n)
 	}
 	if _, err := s.Session(ctx, sessions.ID{9, 0, 1}); !errors.Is(err, audit.ErrNotFound) {
 		t.Error("who was away longest stays")
 	}
+
 	one.Created, one.Seen = now.Add(time.Hour), now.Add(time.Hour)
 	write(nil, sessions.Put{ID: a, Session: one})
 	if n := count(); n != 0 {
 		t.Errorf("%d sessions that ended stay", n)
 	}
+
 	var won atomic.Int32
 	var wg sync.WaitGroup
 	for range 20 {
@@ -97,11 +107,13 @@ func TestSessions(t *testing.T) {
 			}
 		})
 	}
+
 	wg.Wait()
 	if won.Load() != 1 {
 		t.Errorf("a challenge was spent %d times", won.Load())
 	}
 	write(nil, sessions.Spend{Challenge: [32]byte{8}, Expires: now.Add(2 * time.Hour), At: now.Add(time.Hour)})
+
 	// the row has gone: nobody accepts the challenge any more
 	write(nil, sessions.Spend{Challenge: [32]byte{7}, Expires: now.Add(2 * time.Hour), At: now.Add(time.Hour)})
 }
@@ -112,6 +124,7 @@ func TestAttack_WEB_03_ManySessions(t *testing.T) {
 	r := newACMERoom(t)
 	ctx, s := t.Context(), r.store.Sessions(r.led)
 	now := time.Date(2026, 11, 25, 9, 30, 0, 0, time.UTC)
+
 	put := func(id sessions.ID, kind, subject string, at time.Time) {
 		t.Helper()
 		one := sessions.Session{
@@ -121,6 +134,7 @@ func TestAttack_WEB_03_ManySessions(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+
 	bob, eve := sessions.IDOf("bob"), sessions.IDOf("eve")
 	put(bob, sessions.Officer, "bob", now)
 	put(eve, sessions.OIDC, "mallory", now)
@@ -128,16 +142,19 @@ func TestAttack_WEB_03_ManySessions(t *testing.T) {
 	for i := range sessions.Max + 10 {
 		put(sessions.ID{byte(i), byte(i >> 8), 1}, sessions.Officer, "mallory", now.Add(time.Duration(i)*time.Second))
 	}
+
 	for i := range sessions.Max + 10 {
 		if _, err := s.Session(ctx, sessions.ID{byte(i), byte(i >> 8), 1}); err == nil {
 			open++
 		}
 	}
+
 	for name, id := range map[string]sessions.ID{"bob": bob, "eve": eve} {
 		if _, err := s.Session(ctx, id); err != nil {
 			t.Errorf("ATTACK WORKED: %s is signed out: %v", name, err)
 		}
 	}
+
 	if open != sessions.MaxPerPerson {
 		t.Errorf("one person has %d sessions", open)
 	}
@@ -155,6 +172,7 @@ func TestViews(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+
 	if err := put("ada", "one more", "x"); !errors.Is(err, audit.ErrConflict) {
 		t.Errorf("one too many: %v", err)
 	}
@@ -162,6 +180,7 @@ func TestViews(t *testing.T) {
 		s.Write(ctx, sessions.DropView{Kind: sessions.Officer, Subject: "ada", Name: "view 01"})); err != nil {
 		t.Fatal(err)
 	}
+
 	got, err := s.Views(ctx, sessions.Officer, "ada")
 	if err != nil || len(got) != sessions.MaxViews-1 || got[0] != (sessions.View{Name: "view 00", Query: "state:overdue"}) ||
 		got[1].Name != "view 02" {

@@ -44,11 +44,13 @@ func TestSQLiteTakesNoParameters(t *testing.T) {
 			}
 		}
 	}
+
 	for _, name := range []string{"", ":memory:", "file:a.db", "file::memory:"} {
 		if err := dburl.Check("sqlite:" + name); err == nil {
 			t.Errorf("%q is taken for a file", name)
 		}
 	}
+
 	if left, err := os.ReadDir(dir); err != nil || len(left) > 0 {
 		t.Errorf("left behind: %v, %v", left, err)
 	}
@@ -58,21 +60,25 @@ func TestSQLiteTakesNoParameters(t *testing.T) {
 func pooler(t *testing.T, database, mode string) string {
 	t.Helper()
 	tier.Real(t)
+
 	bin, err := exec.LookPath("pgbouncer")
 	if err != nil {
 		if bin = "/usr/sbin/pgbouncer"; !exists(bin) { // where ordinary users do not look
 			t.Skip("pgbouncer is missing; make deps-all installs it")
 		}
 	}
+
 	u, err := url.Parse(database)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	dir, err := os.MkdirTemp("/tmp", "chancery-pool-") // short, for a socket's path
 	if err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { os.RemoveAll(dir) })
+
 	write := func(name, text string) string {
 		file := filepath.Join(dir, name)
 		if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
@@ -80,6 +86,7 @@ func pooler(t *testing.T, database, mode string) string {
 		}
 		return file
 	}
+
 	users := write("users", fmt.Sprintf("%q \"\"\n", u.User.Username()))
 	ini := write("ini", fmt.Sprintf(
 		"[databases]\n* = host=%s\n[pgbouncer]\nlisten_addr =\nlisten_port = 6432\nunix_socket_dir = %s\nauth_type = trust\n"+
@@ -91,14 +98,17 @@ func pooler(t *testing.T, database, mode string) string {
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		uid, _ := strconv.Atoi(who.Uid)
 		for _, file := range []string{dir, users, ini} {
 			if err := os.Chown(file, uid, -1); err != nil {
 				t.Fatal(err)
 			}
 		}
+
 		args = []string{"-u", "postgres", ini}
 	}
+
 	cmd := exec.Command(bin, args...)
 	log := &strings.Builder{}
 	cmd.Stderr = log
@@ -106,6 +116,7 @@ func pooler(t *testing.T, database, mode string) string {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _ = cmd.Process.Kill(); _ = cmd.Wait() })
+
 	listens := func() bool { // the socket's file is there a moment earlier
 		conn, err := net.Dial("unix", filepath.Join(dir, ".s.PGSQL.6432"))
 		return err == nil && conn.Close() == nil
@@ -117,6 +128,7 @@ func pooler(t *testing.T, database, mode string) string {
 			t.Fatalf("pgbouncer does not start:\n%s", log)
 		}
 	}
+
 	u.RawQuery = url.Values{"host": {dir}, "port": {"6432"}}.Encode()
 	return u.String()
 }
@@ -130,6 +142,7 @@ func TestPooler(t *testing.T) {
 		if !strings.HasPrefix(through, "postgres") {
 			return
 		}
+
 		s, err := tables.Open(t.Context(), pooler(t, through, mode))
 		if mode == "session" && err != nil {
 			t.Errorf("session mode: %v", err)
@@ -137,6 +150,7 @@ func TestPooler(t *testing.T) {
 		if mode == "transaction" && (err == nil || !strings.Contains(err.Error(), "session mode")) {
 			t.Errorf("transaction mode: %v", err)
 		}
+
 		if s != nil {
 			s.Close()
 		}

@@ -19,6 +19,7 @@ func TestSignatureEntry(t *testing.T) {
 		audit.Genesis{Random: [32]byte{1}, Dev: true, Domain: "d.example", Acts: []string{"x"}}); err != nil {
 		t.Fatal(err)
 	}
+
 	value := append([]byte("head"), bytes.Repeat([]byte{0xff, 0}, 2000)...)
 	leaf, err := r.led.Append(t.Context(), audit.Event(audit.OpConfig, nil),
 		signing.PutSignature{ID: [32]byte{1}, Key: "release", Format: "cms", Value: value, At: time.Unix(1790000000, 0)})
@@ -28,11 +29,13 @@ func TestSignatureEntry(t *testing.T) {
 	if at, err := r.store.Signing().SignatureEntry(t.Context(), value); err != nil || at != leaf.Index {
 		t.Errorf("%d %v, want %d", at, err, leaf.Index)
 	}
+
 	for _, other := range [][]byte{value[1:], value[:40], value[len(value)-32:], {1}, nil} {
 		if at, err := r.store.Signing().SignatureEntry(t.Context(), other); !errors.Is(err, audit.ErrNotFound) {
 			t.Errorf("%d bytes of another: %d %v", len(other), at, err)
 		}
 	}
+
 	if made, err := r.store.Signing().Signatures(t.Context(), 0, 5); err != nil || len(made) != 1 || made[0].Key != "release" ||
 		made[0].Done != leaf.Index || made[0].Format != "cms" {
 		t.Errorf("the list has %+v %v", made, err)
@@ -49,6 +52,7 @@ func TestQuotasUsed(t *testing.T) {
 	r.write(nil, gather.Spend{Quota: gather.Quota{Counter: busy}, Uses: 5, At: before})
 	r.write(nil, gather.Spend{Quota: gather.Quota{Counter: busy}, Uses: 2, At: r.now})
 	r.write(nil, gather.Spend{Quota: gather.Quota{Counter: idle}, Uses: 3, At: before})
+
 	got, err := r.store.Uses().QuotasUsed(t.Context(), [][32]byte{busy, idle, unused}, r.now)
 	if err != nil {
 		t.Fatal(err)

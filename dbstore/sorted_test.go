@@ -18,9 +18,11 @@ import (
 // checkSorted expects the same results in another order, page by page, and their count.
 func checkSorted(t *testing.T, s *tables.Store, q ca.Query, order catalog.Order, want []string) {
 	t.Helper()
+
 	if n, err := s.Inventory().Count(t.Context(), q); err != nil || n.Number > len(want) || !n.More && n.Number != len(want) {
 		t.Errorf("%+v: counted %+v of %d, %v", q.Terms, n, len(want), err)
 	}
+
 	var got []string
 	var ends []time.Time
 	for q.Limit += 20; ; {
@@ -31,6 +33,7 @@ func checkSorted(t *testing.T, s *tables.Store, q ca.Query, order catalog.Order,
 		if err != nil || len(got) > len(want) {
 			t.Fatalf("%+v by %s: %v after %d of %d", q.Terms, order, err, len(got), len(want))
 		}
+
 		for _, c := range found {
 			got, ends = append(got, hex.EncodeToString(c.Serial)), append(ends, c.NotAfter)
 		}
@@ -38,9 +41,11 @@ func checkSorted(t *testing.T, s *tables.Store, q ca.Query, order catalog.Order,
 			break
 		}
 	}
+
 	if order == catalog.EndsLast {
 		slices.Reverse(ends)
 	}
+
 	slices.Sort(got)
 	if !slices.Equal(got, slices.Sorted(slices.Values(want))) ||
 		order != catalog.ByName && !slices.IsSortedFunc(ends, time.Time.Compare) {

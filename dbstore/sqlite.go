@@ -58,10 +58,12 @@ func openSQLite(ctx context.Context, path string) (*Store, error) {
 	if err := dburl.CheckSQLite(path); err != nil {
 		return nil, fmt.Errorf("database: %w", err)
 	}
+
 	keepMemory()
 	if err := writable(path); err != nil {
 		return nil, fmt.Errorf("database: %w", err)
 	}
+
 	// A new file is private to this user, and so are -wal and -shm, which SQLite creates with the same mode. An old one is
 	// not touched: closing it here would drop SQLite's locks on it.
 	switch f, err := os.OpenFile(path, os.O_RDWR|os.O_CREATE|os.O_EXCL, 0o600); {
@@ -70,10 +72,12 @@ func openSQLite(ctx context.Context, path string) (*Store, error) {
 	case !errors.Is(err, fs.ErrExist):
 		return nil, fmt.Errorf("database: %w", err)
 	}
+
 	// synchronous(FULL): a commit is on the disk when it returns, which P1 relies on. secure_delete(FAST): what is deleted
 	// inside a page that is written anyway is overwritten.
 	// database/sql gives a connection to one goroutine at a time, so SQLite needs no mutex for it.
 	const common = "_synchronous=FULL&_busy_timeout=10000&_foreign_keys=on&_secure_delete=fast&_mutex=no"
+
 	// Negative sizes are KiB. The caches hold the upper levels of the indexes; larger ones would fill with pages that are
 	// written once, and that the kernel has too.
 	rwdb, err := sql.Open(sqliteWriter, sqliteFile(path)+"?"+common+"&_txlock=immediate&_cache_size=-8192")
@@ -83,6 +87,7 @@ func openSQLite(ctx context.Context, path string) (*Store, error) {
 	rwdb.SetMaxOpenConns(1)
 	s := newStore(sqliteDialect())
 	s.db.rwdb = rwdb
+
 	files, err := fs.Sub(migrations.SQLite, "sqlite")
 	if err == nil {
 		s.schema, err = migrate(ctx, rwdb, goose.DialectSQLite3, files)
@@ -99,6 +104,7 @@ func openSQLite(ctx context.Context, path string) (*Store, error) {
 	if err != nil {
 		return nil, errors.Join(fmt.Errorf("database %s: %w", path, err), s.Close())
 	}
+
 	return s, nil
 }
 
@@ -125,6 +131,7 @@ func snapshotSQLite(ctx context.Context, path string) (*Store, error) {
 	if _, err := os.Stat(path); err != nil {
 		return nil, fmt.Errorf("database: %w", err)
 	}
+
 	s := newStore(sqliteDialect())
 	if err := s.readSQLite(sqliteFile(path) + "?mode=ro&_busy_timeout=10000&_query_only=on"); err != nil {
 		return nil, err
@@ -133,6 +140,7 @@ func snapshotSQLite(ctx context.Context, path string) (*Store, error) {
 	if _, err := s.db.rodb.db.ExecContext(ctx, "BEGIN"); err != nil {
 		return nil, errors.Join(MapError(err), s.Close())
 	}
+
 	return s, nil
 }
 
@@ -170,6 +178,7 @@ func sqliteError(err error) error {
 	case se.Code != sqlite3.ErrConstraint:
 		return fmt.Errorf("%w: %w", audit.ErrUnavailable, err) // I/O error, lock: nobody's fault
 	}
+
 	return err
 }
 

@@ -21,6 +21,7 @@ func TestSSHCertificatesAreFoundAndSwept(t *testing.T) {
 	day := func(n int) time.Time { return now.AddDate(0, 0, n) }
 	put := func(serial uint64, certType uint32, principal string, from int) {
 		t.Helper()
+
 		c := sshca.Certificate{Role: "default", Issuer: fmt.Sprint("key-", certType), Requester: "officer:Ada", Entry: serial}
 		c.Certificate = &ssh.Certificate{
 			Key: signer.PublicKey(), Serial: serial, CertType: certType, ValidPrincipals: []string{principal},
@@ -33,8 +34,10 @@ func TestSSHCertificatesAreFoundAndSwept(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+
 	expect := func(q sshca.Query, want string) {
 		t.Helper()
+
 		q.Before, q.Limit = math.MaxInt64, 9
 		found, err := r.store.SSHCertificates().Find(t.Context(), q)
 		var serials []uint64
@@ -45,20 +48,24 @@ func TestSSHCertificatesAreFoundAndSwept(t *testing.T) {
 			t.Errorf("%+v finds %v, %v; want %s", q, serials, err, want)
 		}
 	}
+
 	put(1, ssh.UserCert, "gone", -440)
 	put(2, ssh.UserCert, "a_b", -25)
 	put(3, ssh.HostCert, "renewed", -25)
 	put(4, ssh.HostCert, "late", -25)
 	put(5, ssh.HostCert, "renewed", -10)
+
 	for text, want := range map[string]string{
 		"ADA": "[5 4 3 2 1]", "_": "[2]", "%": "[]", "4": "[4]", "0x4": "[4]", "\x00": "[]",
 		ssh.FingerprintSHA256(signer.PublicKey())[7:17]: "[5 4 3 2 1]",
 	} {
 		expect(sshca.Query{Text: text}, want)
 	}
+
 	expect(sshca.Query{EndsAfter: now, EndsBefore: day(7)}, "[4 2]")
 	expect(sshca.Query{Type: sshca.Host, OverdueAt: now}, "[4]")
 	expect(sshca.Query{Within: []admin.Resource{{Issuer: "key-1"}, {Issuer: "key-2", Profile: "other"}}}, "[2 1]")
+
 	put(16, ssh.UserCert, "sweeps", 0)
 	expect(sshca.Query{Type: sshca.User}, "[16 2]")
 	put(32, ssh.UserCert, "a-year-ahead", 366)

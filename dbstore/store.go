@@ -88,6 +88,7 @@ func OpenSnapshot(ctx context.Context, database string) (*Store, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	var found int
 	if err := s.db.One(ctx, []any{&found}, tables); err != nil {
 		return nil, errors.Join(fmt.Errorf("database: %w", err), s.Close())
@@ -102,11 +103,13 @@ func (s *Store) Close() error {
 	if s.db.rodb.db != nil {
 		errs = append(errs, s.db.rodb.db.Close())
 	}
+
 	if !s.db.Postgres() && s.conn != nil {
 		// SQLite empties the log when its last connection closes, but one that still reads may be open until the process ends.
 		// If a reader keeps its snapshot for longer, the log stays, and nothing is lost.
 		_ = s.Scrub(context.Background())
 	}
+
 	for _, st := range s.stmts {
 		errs = append(errs, st.Close())
 	}
@@ -116,5 +119,6 @@ func (s *Store) Close() error {
 	if s.db.rwdb != nil {
 		errs = append(errs, s.db.rwdb.Close())
 	}
+
 	return errors.Join(errs...)
 }

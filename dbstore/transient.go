@@ -19,6 +19,7 @@ func IsTransient(err error) bool {
 	var pe *pgconn.PgError
 	var dns *net.DNSError
 	var op *net.OpError
+
 	var se sqlite3.Error
 	switch {
 	case err == nil:
@@ -38,5 +39,6 @@ func IsTransient(err error) bool {
 	case errors.As(err, &op):
 		return !errors.Is(err, fs.ErrPermission)
 	}
+
 	return pgconn.Timeout(err) || connectionLost(err)
 }

@@ -34,6 +34,7 @@ func (t *Tx) stmt(query string) (*sql.Stmt, error) {
 	if st, ok := t.s.stmts[query]; ok {
 		return st, nil
 	}
+
 	st, err := t.s.conn.PrepareContext(t.ctx, t.s.db.rebind(query))
 	if err != nil {
 		return nil, fmt.Errorf("preparing %q: %w", query, MapError(err))

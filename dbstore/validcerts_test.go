@@ -27,11 +27,13 @@ import (
 // storeWithValid has an issuer "corp" with n valid certificates, an expired one and a revoked one.
 func storeWithValid(t testing.TB, n int, der []byte) *tables.Store {
 	t.Helper()
+
 	s, err := tables.Open(t.Context(), database(t))
 	if err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { s.Close() })
+
 	issuer := [32]byte{1}
 	all := []audit.Projection{ca.PutIssuer{Name: "corp", SPKI: issuer, KeyName: "corp", Parent: "corp", DER: der}}
 	for i := range n + 2 {
@@ -42,17 +44,20 @@ func storeWithValid(t testing.TB, n int, der []byte) *tables.Store {
 		if i == 0 {
 			c.NotAfter = benchNow.Add(-time.Second)
 		}
+
 		all = append(all, ca.ReserveSerial{Issuer: issuer, Serial: c.Serial, NotAfter: c.NotAfter}, c)
 		if i == 1 {
 			all = append(all, ca.RevokeSerial{Issuer: issuer, Serial: c.Serial, Reason: ca.Superseded, At: benchNow})
 		}
 	}
+
 	applyAll(t, s, all...)
 	return s
 }
 
 func applyAll(t testing.TB, s *tables.Store, all ...audit.Projection) {
 	t.Helper()
+
 	at := uint64(1)
 	for some := range slices.Chunk(all, 10_000) {
 		err := s.Update(t.Context(), func(tx audit.Tx) error {
@@ -92,11 +97,13 @@ func TestValidCertificates(t *testing.T) {
 		}
 		return p
 	}
+
 	const withoutIssuer = 0
 	ours := imported(1, n+3)
 	applyAll(t, s, imported(withoutIssuer, 5), ours, ca.CarryRevocation{
 		Issuer: ours.Issuer, Serial: ours.Certificates[1].Serial, Reason: ca.Superseded, At: benchNow, NotAfter: benchNow, Foreign: true,
 	})
+
 	got := map[string]int{}
 	err := s.CA().Valid().Walk(t.Context(), benchNow, func(issuer, profile string, _ time.Time, der []byte) {
 		got[issuer+"/"+profile+"/"+string(der)]++
@@ -114,6 +121,7 @@ func BenchmarkAlgorithms(b *testing.B) {
 	if err := errors.Join(err1, err2); err != nil {
 		b.Fatal(err)
 	}
+
 	kind, _, _ := strings.Cut(database(b), ":")
 	for name, key := range map[string]crypto.Signer{"P-256": classical, "ML-DSA-65": postQuantum} {
 		b.Run(kind+"/"+name, func(b *testing.B) {
@@ -122,10 +130,12 @@ func BenchmarkAlgorithms(b *testing.B) {
 				KeyUsage: x509.KeyUsageDigitalSignature, ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth},
 				CRLDistributionPoints: []string{"http://ca.corp.example/crl"}, IssuingCertificateURL: []string{"http://ca.corp.example/ca"},
 			}
+
 			der, err := x509.CreateCertificate(nil, template, template, key.Public(), key)
 			if err != nil {
 				b.Fatal(err)
 			}
+
 			s := storeWithValid(b, n, der)
 			used := cpuTime()
 			for b.Loop() {
@@ -134,6 +144,7 @@ func BenchmarkAlgorithms(b *testing.B) {
 					Issuers: func(context.Context) ([]ca.IssuerInfo, error) { return nil, nil },
 					Keys:    func(context.Context) ([]keys.Key, error) { return nil, nil },
 				}
+
 				var r *algorithms.Report
 				for err = algorithms.ErrCounting; errors.Is(err, algorithms.ErrCounting); {
 					r, err = service.Report(b.Context(), admin.Principal{Kind: admin.ByAdminToken})
@@ -142,6 +153,7 @@ func BenchmarkAlgorithms(b *testing.B) {
 					b.Fatal(r, err)
 				}
 			}
+
 			b.ReportMetric((cpuTime()-used).Seconds()/float64(b.N), "cpu-s/op")
 		})
 	}

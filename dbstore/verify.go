@@ -15,10 +15,12 @@ func (s LedgerReader) StoredLeaves(ctx context.Context, from, to uint64, fn func
 		if err := r.Scan(&l.Index, &l.Kind, &closes, &l.Bytes); err != nil {
 			return err
 		}
+
 		l.Closes = audit.NoIndex
 		if closes.Valid {
 			l.Closes = uint64(closes.Int64)
 		}
+
 		return fn(l)
 	}, "SELECT idx, kind, closes, leaf FROM ledger_leaf WHERE idx >= ? AND idx < ? ORDER BY idx", int64(from), int64(to))
 }

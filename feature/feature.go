@@ -49,6 +49,7 @@ func (l List) WithheldProfiles(on Set) map[string]error {
 			withheld[profile] = off
 		}
 	}
+
 	return withheld
 }
 

@@ -150,6 +150,7 @@ func UnusableRoots(provisioner string, roots []*x509.Certificate, now time.Time)
 				name, provisioner, root.NotBefore.Format(time.RFC3339)))
 		}
 	}
+
 	return warnings
 }
 

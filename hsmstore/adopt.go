@@ -23,6 +23,7 @@ func (lc *Lifecycle) InspectKey(ctx context.Context, member string, ckaID []byte
 	if q.WantsAll() {
 		return report, errors.New("give the CKA_ID or the label of the key on the token")
 	}
+
 	objects, err := lc.cluster.objectsOn(ctx, member, q)
 	if err == nil && len(objects) == 0 {
 		q.Secret = true
@@ -31,6 +32,7 @@ func (lc *Lifecycle) InspectKey(ctx context.Context, member string, ckaID []byte
 	if err != nil {
 		return report, err
 	}
+
 	switch len(objects) {
 	case 0:
 		return report, fmt.Errorf("%w: member %s has no private key with CKA_ID %x, label %q", ErrNoKey, member, ckaID, label)
@@ -43,6 +45,7 @@ func (lc *Lifecycle) InspectKey(ctx context.Context, member string, ckaID []byte
 		return report, fmt.Errorf("member %s has %d private keys that match; name one by CKA_ID and label: %s",
 			member, len(objects), strings.Join(ids, "; "))
 	}
+
 	report.Object = objects[0]
 	report.Assess()
 	return report, nil
@@ -59,6 +62,7 @@ func (lc *Lifecycle) Adopt(ctx context.Context, grant *admin.Grant, spec AdoptSp
 		return AdoptReport{}, err
 	}
 	defer unlock()
+
 	report, err := lc.InspectKey(ctx, spec.Member, spec.CKAID, spec.Label)
 	if err != nil {
 		return report, fmt.Errorf("key %q: %w", spec.Name, err)
@@ -69,11 +73,13 @@ func (lc *Lifecycle) Adopt(ctx context.Context, grant *admin.Grant, spec AdoptSp
 	if err := grant.Spend(report.Act); err != nil {
 		return report, fmt.Errorf("key %q: %w", spec.Name, err)
 	}
+
 	m := lc.cluster.member(spec.Member)
 	rec := KeyRecord{Name: spec.Name, Purpose: spec.Purpose, Algorithm: spec.Algorithm, SPKI: report.Object.SPKI, Subject: spec.Subject,
 		Origin: spec.Member, Members: []string{spec.Member}, Confined: true, State: KeyUnproved}
 	rec.Adopted = report.Locator(len(spec.CKAID) > 0 && spec.Label != "")
 	rec.Adopted.Weak = report.Weak
+
 	if k, err := lc.keys.named(spec.Name); err == nil {
 		rec = k.record() // an adoption that was interrupted before the proof
 	} else {
@@ -82,6 +88,7 @@ func (lc *Lifecycle) Adopt(ctx context.Context, grant *admin.Grant, spec AdoptSp
 			return report, err
 		}
 	}
+
 	_, err = lc.prove(ctx, grant, []*pendingKey{{spec: KeySpec{Name: spec.Name}, members: []*member{m}, origin: m, rec: rec}})
 	return report, err
 }
@@ -94,6 +101,7 @@ func (lc *Lifecycle) checkAdoption(spec AdoptSpec, report *AdoptReport) error {
 	if err := (KeySpec{Name: spec.Name, Purpose: spec.Purpose, Algorithm: spec.Algorithm, Subject: spec.Subject}).validate(); err != nil {
 		return err
 	}
+
 	switch {
 	case spec.Purpose == audit.PurposeProbe || spec.Purpose == audit.PurposeCheckpoint || spec.Purpose == audit.PurposeSecret:
 		return fmt.Errorf("key %q: keys of %s must be generated here (those of secret may be imported) and cannot be adopted",
@@ -102,11 +110,14 @@ func (lc *Lifecycle) checkAdoption(spec AdoptSpec, report *AdoptReport) error {
 		return fmt.Errorf("key %q: member %s has the role %s and holds no keys for %s",
 			spec.Name, spec.Member, lc.cluster.member(spec.Member).cfg.Role, spec.Purpose)
 	}
+
 	if err := report.Check(spec); err != nil {
 		return err
 	}
+
 	hash := sha256.Sum256(report.Object.SPKI)
 	report.Act = admin.AdoptKeyAct(spec.Name, spec.Purpose.String(), spec.Algorithm, spec.Subject, hash, report.Weak...)
+
 	for _, k := range lc.keys.all() {
 		unfinished := k.adopted != nil && k.State() == KeyUnproved && k.name == spec.Name && k.spkiHash == hash &&
 			k.purpose == spec.Purpose &&
@@ -115,6 +126,7 @@ func (lc *Lifecycle) checkAdoption(spec AdoptSpec, report *AdoptReport) error {
 			return fmt.Errorf("key %q with SPKI %x is already in the cluster: %w", k.name, k.spkiHash[:8], audit.ErrExists)
 		}
 	}
+
 	return nil
 }
 
@@ -126,15 +138,18 @@ func (lc *Lifecycle) recordAdoption(
 	if err != nil {
 		return 0, err
 	}
+
 	if len(report.Weak) > 0 {
 		f.List(audit.TagWeak, texts(report.Weak)...)
 	}
 	if len(attestation) > 0 {
 		f.Bytes(audit.TagAttestation, attestation)
 	}
+
 	a, err := lc.ledger.Append(ctx, audit.Event(audit.OpKeyAdopt, f), record.PutKey{KeyRecord: rec})
 	if err != nil {
 		return 0, fmt.Errorf("recording the adoption of key %q: %w", rec.Name, err)
 	}
+
 	return a.Index, nil
 }

@@ -215,6 +215,7 @@ func TestAttack_HSM_06(t *testing.T) {
 		if err != nil || !slices.Contains(report.Never, tc.want) {
 			t.Errorf("%s: %+v, %v", tc.want, report, err)
 		}
+
 		spec := hsmstore.AdoptSpec{
 			Name: "leaky", Purpose: audit.PurposeOCSP, Algorithm: "P-256", Member: "m1", CKAID: id[:],
 			AcceptWeak: append(report.Weak, tc.want),
@@ -230,12 +231,14 @@ func TestAttack_HSM_06(t *testing.T) {
 // otherwise afterwards gets no signature.
 func TestDatabaseCannotChangeAdoptedKey(t *testing.T) {
 	t.Parallel()
+
 	c := copyCluster(t)
 	pkcs11Tool(t, c.Members[0], "--keypairgen", "--key-type", "EC:prime256v1", "--label", "theirs", "--id", "77")
 	stop, err := c.Open(t.Context())
 	must(err)
 	report, err := c.Store.Lifecycle.InspectKey(t.Context(), "m1", []byte{0x77}, "")
 	must(err)
+
 	spec := hsmstore.AdoptSpec{
 		Name: "theirs", Purpose: audit.PurposeDocument, Algorithm: "P-256", Member: "m1", CKAID: []byte{0x77}, AcceptWeak: report.Weak,
 	}
@@ -243,6 +246,7 @@ func TestDatabaseCannotChangeAdoptedKey(t *testing.T) {
 		t.Fatal(err)
 	}
 	stop()
+
 	stop, err = c.Open(t.Context(), func(cfg *hsmstore.Config) {
 		for i, k := range cfg.Keys {
 			if k.Name == "theirs" {
@@ -252,6 +256,7 @@ func TestDatabaseCannotChangeAdoptedKey(t *testing.T) {
 	})
 	must(err)
 	defer stop()
+
 	k := c.Key(t, "theirs")
 	if err := once(t.Context(), k, issue(t, k)); !errors.Is(err, hsmstore.ErrUnavailable) {
 		t.Errorf("a certificate from an adopted document key: %v", err)
@@ -276,6 +281,7 @@ func certificateFor(t *testing.T, spki []byte) []byte {
 // says what it is for.
 func TestAttack_HSM_06_RelabelledByTheDatabase(t *testing.T) {
 	t.Parallel()
+
 	for what, adopted := range map[string]bool{"as adopted": true, "as it is": false} {
 		c := copyCluster(t)
 		stop, err := c.Open(t.Context())
@@ -285,6 +291,7 @@ func TestAttack_HSM_06_RelabelledByTheDatabase(t *testing.T) {
 			t.Fatal(err)
 		}
 		stop()
+
 		stop, err = c.Open(t.Context(), func(cfg *hsmstore.Config) {
 			for i, k := range cfg.Keys {
 				if k.Name == "docs" {
@@ -296,6 +303,7 @@ func TestAttack_HSM_06_RelabelledByTheDatabase(t *testing.T) {
 			}
 		})
 		must(err)
+
 		k := c.Key(t, "docs")
 		if err := once(t.Context(), k, issue(t, k)); err == nil {
 			t.Errorf("ATTACK WORKED: a document key %s signs a certificate", what)

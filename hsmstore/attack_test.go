@@ -19,6 +19,7 @@ import (
 // or nothing.
 func TestMessageChangedAfterBegin(t *testing.T) {
 	t.Parallel()
+
 	c := newCluster(t)
 	k := c.Key(t, "issuing")
 	req := issue(t, k)
@@ -27,6 +28,7 @@ func TestMessageChangedAfterBegin(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer op.Close()
+
 	copy(req.Message, tbs(t, "Issuing CA", newSerial()))
 	if _, err := op.SignMessage(nil, req.Message, k.Hash()); !errors.Is(err, hsmstore.ErrOtherMessage) {
 		t.Errorf("changed message: %v", err)
@@ -39,6 +41,7 @@ func TestMessageChangedAfterBegin(t *testing.T) {
 // Everyone does everything with one operation at once: one signature, one end.
 func TestOperationUnderConcurrency(t *testing.T) {
 	t.Parallel()
+
 	c := newCluster(t)
 	k := c.Key(t, "issuing")
 	for range 30 {
@@ -47,6 +50,7 @@ func TestOperationUnderConcurrency(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		var wg sync.WaitGroup
 		var signed, committed atomic.Int64
 		for range 4 {
@@ -57,17 +61,20 @@ func TestOperationUnderConcurrency(t *testing.T) {
 					t.Error(err)
 				}
 			})
+
 			wg.Go(func() {
 				if _, err := op.Commit(t.Context(), audit.Done{Artefact: [32]byte{1}}); err == nil {
 					committed.Add(1)
 				}
 			})
+
 			wg.Go(func() {
 				if err := op.Close(); err != nil {
 					t.Error(err)
 				}
 			})
 		}
+
 		wg.Wait()
 		got := c.DB.Closing(op.Index())
 		switch {
@@ -78,6 +85,7 @@ func TestOperationUnderConcurrency(t *testing.T) {
 			t.Errorf("%d signatures, %d commits, closed as %s", signed.Load(), committed.Load(), got)
 		}
 	}
+
 	c.nothingHeld(t)
 }
 
@@ -92,6 +100,7 @@ func (c *cluster) nothingHeld(t *testing.T) {
 // Every way to fail releases its slots.
 func TestPlacesComeBack(t *testing.T) {
 	t.Parallel()
+
 	c := newCluster(t)
 	k := c.Key(t, "issuing")
 	gone, cancel := context.WithCancel(t.Context())
@@ -100,11 +109,13 @@ func TestPlacesComeBack(t *testing.T) {
 	if _, err := k.Begin(gone, req); err == nil {
 		t.Error("began for a caller that has gone")
 	}
+
 	ctx, leave := context.WithCancel(t.Context())
 	op, err := k.Begin(ctx, req)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	leave()
 	if _, err := op.SignMessage(nil, req.Message, k.Hash()); !errors.Is(err, context.Canceled) {
 		t.Errorf("signed for a caller that has gone: %v", err)
@@ -112,10 +123,12 @@ func TestPlacesComeBack(t *testing.T) {
 	if err := op.Close(); err != nil || c.DB.Closing(op.Index()) != audit.KindFailed {
 		t.Errorf("closed as %s: %v", c.DB.Closing(op.Index()), err)
 	}
+
 	c.DB.FailWith(errors.New("disk full"))
 	if _, err := k.Begin(t.Context(), issue(t, k)); !errors.Is(err, audit.ErrUnavailable) {
 		t.Errorf("Begin: %v", err)
 	}
+
 	c.DB.FailWith(nil)
 	c.nothingHeld(t)
 	c.Store.Close()
@@ -128,6 +141,7 @@ func TestPlacesComeBack(t *testing.T) {
 // not only by its next start.
 func TestSweepClosesWhatStayedOpen(t *testing.T) {
 	t.Parallel()
+
 	c := newCluster(t)
 	k := c.Key(t, "issuing")
 	req := issue(t, k)
@@ -135,6 +149,7 @@ func TestSweepClosesWhatStayedOpen(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	alive, err := k.Begin(t.Context(), issue(t, k))
 	if err != nil {
 		t.Fatal(err)
@@ -142,10 +157,12 @@ func TestSweepClosesWhatStayedOpen(t *testing.T) {
 	if _, err := op.SignMessage(nil, req.Message, k.Hash()); err != nil {
 		t.Fatal(err)
 	}
+
 	c.DB.FailWith(errors.New("disk full"))
 	if err := op.Close(); err == nil {
 		t.Error("Close tells nothing")
 	}
+
 	c.DB.FailWith(nil)
 	c.Store.Sweep(t.Context())
 	if got := c.DB.Closing(op.Index()); got != audit.KindOrphan || len(c.DB.Orphans()) != 1 {
@@ -154,6 +171,7 @@ func TestSweepClosesWhatStayedOpen(t *testing.T) {
 	if got := c.DB.Closing(alive.Index()); got != 0 {
 		t.Errorf("an operation that is alive was closed as %s", got)
 	}
+
 	if err := alive.Close(); err != nil {
 		t.Error(err)
 	}
@@ -162,6 +180,7 @@ func TestSweepClosesWhatStayedOpen(t *testing.T) {
 // The answer to the commit of a done leaf is lost: the head shows that it was made, and the caller gets its certificate.
 func TestAttack_AUD_09(t *testing.T) {
 	t.Parallel()
+
 	c := newCluster(t)
 	k := c.Key(t, "issuing")
 	req := issue(t, k)
@@ -169,11 +188,13 @@ func TestAttack_AUD_09(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	sig, err := op.SignMessage(nil, req.Message, k.Hash())
 	if err != nil {
 		t.Fatal(err)
 	}
 	size := c.DB.Size()
+
 	c.DB.Mu.Lock()
 	c.DB.Lose = true
 	c.DB.Mu.Unlock()
@@ -189,6 +210,7 @@ func TestAttack_AUD_09(t *testing.T) {
 // learns that it is not what it was.
 func TestWorkerNoticesRollback(t *testing.T) {
 	t.Parallel()
+
 	c := newCluster(t, func(cfg *hsmstore.Config) { cfg.Members = cfg.Members[:1] })
 	signer := c.Store.CheckpointSigner()
 	if _, err := signer.SignCheckpoint(t.Context(), checkpoint(c.Ledger.Origin(), 1<<40, 1)); err != nil {
@@ -197,6 +219,7 @@ func TestWorkerNoticesRollback(t *testing.T) {
 	if _, err := signer.SignCheckpoint(t.Context(), checkpoint(c.Ledger.Origin(), 1<<39, 1)); !errors.Is(err, audit.ErrTampered) {
 		t.Errorf("smaller tree: %v", err)
 	}
+
 	if err := audit.NewCheckpointer(c.Ledger, c.DB, signer, "").Sign(t.Context()); !errors.Is(err, audit.ErrTampered) {
 		t.Errorf("Sign: %v", err)
 	}
@@ -208,6 +231,7 @@ func TestWorkerNoticesRollback(t *testing.T) {
 // A module in a folder where anyone can put another one (HSM-16).
 func TestAttack_HSM_16(t *testing.T) {
 	t.Parallel()
+
 	c := copyCluster(t)
 	m := c.Members[0]
 	for what, lay := range map[string]func(dir string) (string, error){
@@ -229,6 +253,7 @@ func TestAttack_HSM_16(t *testing.T) {
 		must(os.Chmod(open, 0o777))
 		cfg := m
 		cfg.Module = path
+
 		s, err := hsmstore.Open(t.Context(), hsmstore.Config{Members: []hsmstore.MemberConfig{cfg}, Ledger: openLedger(t, c)})
 		if err == nil {
 			s.Close()
@@ -258,6 +283,7 @@ func TestHugeMessage(t *testing.T) {
 	if c.DB.Size() != size {
 		t.Error("an intent was written")
 	}
+
 	time.Sleep(50 * time.Millisecond)
 	if m := c.status("m1"); m.Starts != 1 || m.State != hsmstore.Up {
 		t.Errorf("%+v", m)

@@ -58,6 +58,7 @@ func backUpNewKeys(ctx context.Context, grant *admin.Grant, to keybackup.OpenRec
 			return err
 		}
 	}
+
 	return nil
 }
 

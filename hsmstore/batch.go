@@ -36,6 +36,7 @@ func (k *Key) partSize(n int) int {
 	if k.alg.Symmetric() {
 		budget = macPartTime
 	}
+
 	for _, m := range k.door.cluster.list() {
 		if m.sealed.Load() || !k.isOn(m) || m.linkFor(k.id) == nil {
 			continue
@@ -46,6 +47,7 @@ func (k *Key) partSize(n int) int {
 		}
 		maxSize = max(1, min(maxSize, int(budget/pace.(time.Duration))))
 	}
+
 	parts := (n + maxSize - 1) / maxSize
 	return (n + parts - 1) / parts
 }
@@ -73,6 +75,7 @@ func (k *Key) BeginUses(ctx context.Context, req SignRequest, messages [][]byte,
 	if len(uses) == 0 || len(uses) > audit.MaxUses || len(messages) != len(uses) || req.Message != nil {
 		return nil, fmt.Errorf("%w: a batch has 1 to %d uses, each with its message", ErrRefused, audit.MaxUses)
 	}
+
 	size := 0
 	for i, m := range messages {
 		if size += len(uses[i].Note); size > audit.MaxNotes {
@@ -81,12 +84,14 @@ func (k *Key) BeginUses(ctx context.Context, req SignRequest, messages [][]byte,
 		req.batch = append(req.batch, bytes.Clone(m))
 		uses[i].Subject = keyuse.Subject(req.Op, req.batch[i])
 	}
+
 	req.uses = audit.Uses{Key: k.spkiHash, List: uses}
 	listed, notes := req.uses.Encode()
 	req.listed, req.Private = listed, []audit.Private{notes}
 	if req.Op.Confidential() {
 		req.Projections = append(slices.Clip(req.Projections), audit.IndexUses{Uses: req.uses, At: k.door.ledger.Options().Now()})
 	}
+
 	return k.Begin(ctx, req)
 }
 
@@ -117,20 +122,24 @@ func (r SignRequest) hashAndLength() (hash [32]byte, octets uint64) {
 func (op *Operation) SignAll() ([][]byte, error) {
 	op.mu.Lock()
 	defer op.mu.Unlock()
+
 	if op.req.batch == nil {
 		return nil, fmt.Errorf("%w: intent %d is for one message", ErrOtherMessage, op.opened.Index)
 	}
 	if op.used || op.closed {
 		return nil, fmt.Errorf("%w: intent %d", ErrUsed, op.opened.Index)
 	}
+
 	op.used = true
 	defer op.leaveQueue()
+
 	g, ctx := errgroup.WithContext(op.ctx)
 	size, width := 1, backgroundWidth
 	if op.req.listed != nil {
 		size, width = op.key.partSize(len(op.req.batch)), awaitedWidth
 	}
 	g.SetLimit(width)
+
 	var parts []*signature
 	for several := range slices.Chunk(op.req.batch, size) {
 		part := &signature{key: op.key, intent: op.opened.Index, several: several, attempts: op.req.MaxAttempts}
@@ -142,6 +151,7 @@ func (op *Operation) SignAll() ([][]byte, error) {
 			return op.signAndCheckNonces(part)
 		})
 	}
+
 	err := g.Wait()
 	var out [][]byte
 	for _, part := range parts {
@@ -154,12 +164,14 @@ func (op *Operation) SignAll() ([][]byte, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	op.signed = true
 	if op.req.Op.Confidential() { // not even a hash of secrets is recorded
 		op.record, _ = op.opened.Leaf.Hash(audit.TagTBSHash)
 	} else {
 		op.record = audit.BatchRoot(out)
 	}
+
 	return out, nil
 }
 

@@ -17,6 +17,7 @@ import (
 func TestBatch(t *testing.T) {
 	tier.Journey(t)
 	t.Parallel()
+
 	c := newCluster(t)
 	k := c.Key(t, "ocsp")
 	messages := [][]byte{responseData(t, ocsp.Good), responseData(t, ocsp.Revoked), responseData(t, ocsp.Unknown)}
@@ -26,28 +27,34 @@ func TestBatch(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer op.Close()
+
 	if _, err := op.SignMessage(nil, messages[0], k.Hash()); err == nil {
 		t.Error("a message of a batch is signed on its own")
 	}
 	if _, err := op.SignMessage(nil, nil, k.Hash()); err == nil {
 		t.Error("nothing is signed")
 	}
+
 	sigs, err := op.SignAll()
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	for i, m := range messages {
 		if d := sha256.Sum256(m); !ecdsa.VerifyASN1(k.Public().(*ecdsa.PublicKey), d[:], sigs[i]) {
 			t.Errorf("signature %d does not verify", i)
 		}
 	}
+
 	if _, err := op.SignAll(); !errors.Is(err, hsmstore.ErrUsed) {
 		t.Errorf("second use: %v", err)
 	}
+
 	done, err := op.Commit(t.Context(), audit.Done{})
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	in := c.DB.Leaf(op.Index())
 	if h, _ := in.Hash(audit.TagTBSHash); h != audit.BatchRoot(messages) || in.Messages() != 3 {
 		t.Errorf("the intent is for %d messages %x", in.Messages(), h)
@@ -55,6 +62,7 @@ func TestBatch(t *testing.T) {
 	if h, _ := done.Leaf.Hash(audit.TagSignature); h != audit.BatchRoot(sigs) {
 		t.Error("done does not name the signatures")
 	}
+
 	tries := uint32(0)
 	for _, a := range op.Attempts() {
 		tries += a.Count
@@ -62,6 +70,7 @@ func TestBatch(t *testing.T) {
 	if tries != 3 {
 		t.Errorf("attempts: %v", op.Attempts())
 	}
+
 	size := c.DB.Size()
 	issuing := c.Key(t, "issuing")
 	for what, try := range map[string]func() error{
@@ -79,6 +88,7 @@ func TestBatch(t *testing.T) {
 			t.Errorf("%s: %v", what, err)
 		}
 	}
+
 	if c.DB.Size() != size {
 		t.Error("a refused batch is on the ledger")
 	}

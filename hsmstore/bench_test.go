@@ -32,6 +32,7 @@ func rawSigner() {
 	case os.Args[4] == "issuer:root":
 		size = 48
 	}
+
 	sessions := []pkcs11.SessionHandle{session}
 	if strings.Contains(os.Args[2], "hsmfault") { // a far HSM: one session waits most of the time
 		slots, err := p.GetSlotList(true)
@@ -42,9 +43,11 @@ func rawSigner() {
 			sessions = append(sessions, s)
 		}
 	}
+
 	digest := make([]byte, size)
 	fmt.Println("ready")
 	_, _ = io.ReadAll(os.Stdin)
+
 	var n atomic.Int64
 	var wg sync.WaitGroup
 	end := time.Now().Add(time.Duration(seconds * float64(time.Second)))
@@ -58,6 +61,7 @@ func rawSigner() {
 			}
 		})
 	}
+
 	wg.Wait()
 	fmt.Println(n.Load())
 }
@@ -75,12 +79,14 @@ func rawOpen(module, pin, name string) (*pkcs11.Ctx, pkcs11.SessionHandle, pkcs1
 	must(p.Initialize())
 	slots, err := p.GetSlotList(true)
 	must(err)
+
 	session, err := p.OpenSession(slots[0], pkcs11.CKF_SERIAL_SESSION|pkcs11.CKF_RW_SESSION)
 	must(err)
 	must(p.Login(session, pkcs11.CKU_USER, pin))
 	must(p.FindObjectsInit(session, []*pkcs11.Attribute{
 		pkcs11.NewAttribute(pkcs11.CKA_CLASS, pkcs11.CKO_PRIVATE_KEY), pkcs11.NewAttribute(pkcs11.CKA_LABEL, "chancery:"+name),
 	}))
+
 	hs, _, err := p.FindObjects(session, 1)
 	must(err)
 	must(p.FindObjectsFinal(session))
@@ -129,12 +135,14 @@ func rawSign(members []hsmstore.MemberConfig, key string, seconds float64) (tota
 		must(err)
 		cmd := exec.Command("/proc/self/exe", "raw-signer", m.Module, pin, key, fmt.Sprint(seconds))
 		cmd.Env = append(os.Environ(), m.Env...)
+
 		in, err := cmd.StdinPipe()
 		must(err)
 		out, err := cmd.StdoutPipe()
 		must(err)
 		must(cmd.Start())
 		ready.Add(1)
+
 		wg.Go(func() {
 			line := make([]byte, len("ready\n"))
 			_, err := io.ReadFull(out, line)
@@ -142,17 +150,21 @@ func rawSign(members []hsmstore.MemberConfig, key string, seconds float64) (tota
 			ready.Done()
 			<-start
 			in.Close()
+
 			text, err := io.ReadAll(out)
 			must(err)
 			n, err := strconv.Atoi(strings.TrimSpace(string(text)))
 			must(err)
 			must(cmd.Wait())
+
 			mu.Lock()
 			defer mu.Unlock()
+
 			total += n
 			cpu += cmd.ProcessState.UserTime() + cmd.ProcessState.SystemTime()
 		})
 	}
+
 	ready.Wait()
 	close(start)
 	wg.Wait()
@@ -167,6 +179,7 @@ func BenchmarkShare(b *testing.B) {
 			c := newCluster(b)
 			const rounds, seconds = 3, 1.0
 			var raw, store int
+
 			var rawCPU, storeCPU time.Duration
 			for b.Loop() {
 				raw, store, rawCPU, storeCPU = 0, 0, 0, 0
@@ -179,6 +192,7 @@ func BenchmarkShare(b *testing.B) {
 					storeCPU += self2 - self + workers2 - workers
 				}
 			}
+
 			// what the share is when nobody else takes the cores
 			b.ReportMetric(float64(rawCPU)/float64(storeCPU)*float64(store)/float64(raw), "cpu-share")
 			b.ReportMetric(float64(raw)/rounds/seconds, "raw-sign/s")
@@ -199,6 +213,7 @@ func BenchmarkOneCaller(b *testing.B) {
 			raw += n
 			store += c.signFor(b, "issuing", 1, time.Duration(seconds*float64(time.Second)), c.Store.AskWorker)
 		}
+
 		r, s := rounds*seconds*1e6/float64(raw), rounds*seconds*1e6/float64(store)
 		b.ReportMetric(r, "raw-µs")
 		b.ReportMetric(s, "store-µs")
@@ -225,11 +240,13 @@ func (c *cluster) signFor(
 			}
 		})
 	}
+
 	wg.Wait()
 	n := 0
 	for _, d := range done {
 		n += d
 	}
+
 	return int(float64(n) * float64(d) / float64(time.Since(began)))
 }
 
@@ -243,12 +260,15 @@ func BenchmarkSessions(b *testing.B) {
 			for i := range f.Members {
 				f.Members[i].Sessions = n
 			}
+
 			f.start(b, func(cfg *hsmstore.Config) { cfg.SignTimeout = 5 * time.Second })
 			for _, ctl := range f.ctl {
 				ctl.SetLatency(way)
 			}
+
 			callers := 2 * n * len(f.Members)
 			f.signFor(b, "issuing", callers, 2*time.Second, f.Store.SignRaw) // the sessions grow
+
 			for b.Loop() {
 				rate := f.signFor(b, "issuing", callers, 2*time.Second, f.Store.SignRaw) / 2
 				sessions := 0
@@ -270,10 +290,12 @@ func BenchmarkIdle(b *testing.B) {
 	var wg sync.WaitGroup
 	wg.Go(func() { must(c.Store.Run(ctx)) })
 	c.signFor(b, "issuing", 24, time.Second, c.Store.SignRaw) // a worker that has worked
+
 	for b.Loop() {
 		const while = 6 * time.Second
 		self, workers := cpuTime(c)
 		time.Sleep(while)
+
 		self2, workers2 := cpuTime(c)
 		b.ReportMetric(100*(self2-self+workers2-workers).Seconds()/while.Seconds(), "%core")
 		resident, own := 0.0, 0.0
@@ -281,9 +303,11 @@ func BenchmarkIdle(b *testing.B) {
 			pid := c.Store.WorkerProcess(m.Name).Pid
 			resident, own = max(resident, memoryMB(pid, "VmRSS:")), max(own, memoryMB(pid, "RssAnon:"))
 		}
+
 		b.ReportMetric(resident, "worker-MB")
 		b.ReportMetric(own, "worker-own-MB") // without the pages of files, which all processes share
 	}
+
 	cancel()
 	wg.Wait()
 }
@@ -311,6 +335,7 @@ func BenchmarkManyMembers(b *testing.B) {
 	f.slow()
 	const callers = 8 * manyMembers
 	f.signFor(b, "document", callers, time.Second, f.Store.SignRaw)
+
 	for b.Loop() {
 		const while = 4 * time.Second
 		self, workers := cpuTime(f.cluster)
@@ -327,6 +352,7 @@ func BenchmarkManyMembers(b *testing.B) {
 		b.ReportMetric(1e6*(self2-self).Seconds()/float64(n), "store-cpu-µs/sign")
 		b.ReportMetric(1e6*(workers2-workers).Seconds()/float64(n), "worker-cpu-µs/sign")
 	}
+
 	raw, cpu := rawSign(f.Members, "document:document", 3)
 	b.ReportMetric(float64(raw)/3, "raw-sign/s")
 	b.ReportMetric(float64(cpu.Microseconds())/float64(raw), "raw-cpu-µs/sign")
@@ -388,10 +414,12 @@ func cpuTime(c *cluster) (self, workers time.Duration) {
 		sys, _ := strconv.Atoi(f[12])
 		return time.Duration(user+sys) * 10 * time.Millisecond
 	}
+
 	self = read("self")
 	for _, m := range c.Members {
 		workers += read(strconv.Itoa(c.Store.WorkerProcess(m.Name).Pid))
 	}
+
 	return self, workers
 }
 
@@ -404,6 +432,7 @@ func parallel(b *testing.B, c *cluster, callers int, do func(context.Context) er
 	for range b.N {
 		work <- struct{}{}
 	}
+
 	close(work)
 	var wg sync.WaitGroup
 	for range callers {
@@ -415,6 +444,7 @@ func parallel(b *testing.B, c *cluster, callers int, do func(context.Context) er
 			}
 		})
 	}
+
 	wg.Wait()
 	b.ReportMetric(float64(b.N)/time.Since(began).Seconds(), "sign/s")
 	self2, workers2 := cpuTime(c)

@@ -57,12 +57,14 @@ func (c checkpointSigner) SignCheckpoint(ctx context.Context, body []byte) ([]au
 	if len(keys) == 0 {
 		return nil, fmt.Errorf("%w: a proved key of purpose checkpoint", ErrNoKey)
 	}
+
 	up := map[*Key]bool{}
 	for _, k := range keys {
 		if m, _ := c.door.choose(&signature{key: k}, nil); m != nil {
 			up[k] = true
 		}
 	}
+
 	lines := make([]audit.CheckpointLine, len(keys))
 	var wg sync.WaitGroup
 	for i, k := range keys {
@@ -71,12 +73,14 @@ func (c checkpointSigner) SignCheckpoint(ctx context.Context, body []byte) ([]au
 			lines[i].Err = fmt.Errorf("%w: member %s is not up", ErrUnavailable, strings.Join(k.Members(), ", "))
 			continue
 		}
+
 		attempts := uint8(defaultAttempts)
 		if len(up) > 1 && len(k.Members()) == 1 { // do not wait for a member that dies while signing
 			attempts = 1
 		}
 		wg.Go(func() { lines[i].Signature, lines[i].Err = c.door.signCheckpoint(ctx, k, body, attempts) })
 	}
+
 	wg.Wait()
 	var errs []error
 	signed := false
@@ -87,9 +91,11 @@ func (c checkpointSigner) SignCheckpoint(ctx context.Context, body []byte) ([]au
 		signed = signed || l.Err == nil
 		errs = append(errs, l.Err)
 	}
+
 	if !signed {
 		return nil, errors.Join(errs...)
 	}
+
 	return lines, nil
 }
 
@@ -103,10 +109,12 @@ func (dr *door) signCheckpoint(ctx context.Context, k *Key, body []byte, attempt
 	if p.Kind != keyuse.KindCheckpoint {
 		return nil, fmt.Errorf("%w: the message is not a checkpoint", ErrRefused)
 	}
+
 	if err := dr.cluster.queue.Acquire(ctx, ClassRevocation); err != nil {
 		return nil, fmt.Errorf("%w: waiting to sign a checkpoint: %w", ErrUnavailable, err)
 	}
 	defer dr.cluster.queue.Release(ClassRevocation)
+
 	sig, err := dr.sign(ctx, &signature{
 		key:      k,
 		intent:   audit.NoIndex,
@@ -121,6 +129,7 @@ func (dr *door) signCheckpoint(ctx context.Context, k *Key, body []byte, attempt
 	if err != nil {
 		return nil, err
 	}
+
 	if n, ok := k.nonce(sig, sha256.Sum256(body)); ok {
 		if err = k.nonces.Check(n.R, n.Message); err == nil {
 			err = dr.ledger.Write(ctx, n)
@@ -132,6 +141,7 @@ func (dr *door) signCheckpoint(ctx context.Context, k *Key, body []byte, attempt
 			return nil, fmt.Errorf("releasing a checkpoint: %w", err)
 		}
 	}
+
 	return sig, nil
 }
 

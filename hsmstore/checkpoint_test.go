@@ -24,6 +24,7 @@ import (
 func begin(t *testing.T, genesis func(c *cluster) error, names ...string) *cluster {
 	t.Helper()
 	tier.Real(t)
+
 	c := &cluster{storetest.Empty(t.TempDir())}
 	for _, n := range names {
 		role := hsmstore.RoleAll
@@ -35,10 +36,12 @@ func begin(t *testing.T, genesis func(c *cluster) error, names ...string) *clust
 		m.Role = role
 		c.Members = append(c.Members, m)
 	}
+
 	c.Start(t)
 	if err := genesis(c); err != nil {
 		t.Fatal(err)
 	}
+
 	return c
 }
 
@@ -54,19 +57,23 @@ func usual(c *cluster) error {
 // lines expects a line of exactly these keys for a checkpoint, each by that very key.
 func (c *cluster) lines(t *testing.T, size uint64, names ...string) {
 	t.Helper()
+
 	body := checkpoint(c.Ledger.Origin(), size, 1)
 	lines, err := c.Store.CheckpointSigner().SignCheckpoint(t.Context(), body)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	var signed []string
 	for _, l := range lines {
 		if l.Err != nil {
 			continue
 		}
+
 		signed = append(signed, l.Key)
 		sum := sha256.Sum256(body)
 		ok := false
+
 		switch pub := c.Store.AnyKey(l.Key).Public().(type) {
 		case ed25519.PublicKey:
 			ok = ed25519.Verify(pub, body, l.Signature)
@@ -77,6 +84,7 @@ func (c *cluster) lines(t *testing.T, size uint64, names ...string) {
 			t.Errorf("the line of %s does not verify", l.Key)
 		}
 	}
+
 	if !slices.Equal(signed, names) {
 		t.Errorf("signed by %v, want %v", signed, names)
 	}
@@ -136,6 +144,7 @@ func TestCheckpointLines(t *testing.T) {
 			!strings.Contains(fmt.Sprint(a), "EXTRACTABLE=false") {
 			t.Errorf("%s: %v: %v", name, a, err)
 		}
+
 		if _, err := c.Store.Lifecycle.GenerateKey(ctx, granting("x"), hsmstore.KeySpec{
 			Name: "more", Purpose: audit.PurposeCheckpoint, Algorithm: "P-256",
 		}); err == nil || !strings.Contains(err.Error(), "never leaves") {
@@ -151,6 +160,7 @@ func TestCheckpointLines(t *testing.T) {
 // whatever the other members say.
 func TestOneMemberNoticesRollback(t *testing.T) {
 	t.Parallel()
+
 	c := newCluster(t)
 	if _, err := c.Store.SignExempt(t.Context(), c.Key(t, "checkpoint-m2"), checkpoint(c.Ledger.Origin(), 1<<40, 1)); err != nil {
 		t.Fatal(err)
@@ -185,6 +195,7 @@ func TestRoleCheckpoint(t *testing.T) {
 			!strings.Contains(err.Error(), "has the role checkpoint") {
 			t.Errorf("a document key for m2: %v", err)
 		}
+
 		if op == 1 { // copied there
 			spec.Members = []string{"m1", "m2"}
 			if _, err := c.Store.Lifecycle.GenerateKey(ctx, granting(spec.Act()), spec); err == nil ||
@@ -192,6 +203,7 @@ func TestRoleCheckpoint(t *testing.T) {
 				t.Errorf("a copy of a document key for m2: %v", err)
 			}
 		}
+
 		c.Store.SetRole("m2", hsmstore.RoleAll) // a server that lies: the token's own account decides
 	}
 	c.Store.SetRole("m2", hsmstore.RoleCheckpoint)
@@ -241,6 +253,7 @@ func TestRoleCheckpoint(t *testing.T) {
 // that join get that key and one of their own.
 func TestOldCheckpointKey(t *testing.T) {
 	t.Parallel()
+
 	old := hsmstore.KeySpec{Name: "checkpoint", Purpose: audit.PurposeCheckpoint, Algorithm: "P-256"}
 	c := begin(t, func(c *cluster) error {
 		acts := []string{old.Act(), ocspSpec.Act()}
@@ -252,6 +265,7 @@ func TestOldCheckpointKey(t *testing.T) {
 		return c.Store.GenesisOfOld(context.Background(), grant,
 			audit.Genesis{Random: [32]byte{1}, Dev: true, Domain: "ca.example", Acts: acts}, old, ocspSpec)
 	}, "m1", "m2")
+
 	c.lines(t, 20, "checkpoint")
 	must(c.Store.Membership.Drain(t.Context(), "m1", "test", false))
 	c.lines(t, 21, "checkpoint")
@@ -260,10 +274,12 @@ func TestOldCheckpointKey(t *testing.T) {
 	if k := c.Key(t, "checkpoint"); !slices.Equal(k.Members(), []string{"m1", "m2", "m3"}) {
 		t.Errorf("the old key is on %v", k.Members())
 	}
+
 	c.lines(t, 22, "checkpoint", "checkpoint-m3")
 	for _, m := range []string{"m1", "m2"} {
 		must(c.Store.Membership.Drain(t.Context(), m, "test", false))
 		must(c.Store.Membership.RemoveMember(t.Context(), granting(admin.RemoveMemberAct(m, c.status(m).Serial)), m))
 	}
+
 	c.lines(t, 23, "checkpoint", "checkpoint-m3")
 }

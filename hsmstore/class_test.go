@@ -22,6 +22,7 @@ func TestQueueOrder(t *testing.T) {
 	ctx := t.Context()
 	must(q.Acquire(ctx, hsmstore.ClassAPI))
 	must(q.Acquire(ctx, hsmstore.ClassAPI))
+
 	var mu sync.Mutex
 	var order []hsmstore.Class
 	var wg sync.WaitGroup
@@ -39,6 +40,7 @@ func TestQueueOrder(t *testing.T) {
 		})
 		until(t, "it to wait", func() bool { return q.Waiting() == i+1 })
 	}
+
 	q.Release(hsmstore.ClassAPI) // one slot goes round; the other stays taken
 	wg.Wait()
 	want := []hsmstore.Class{
@@ -66,10 +68,12 @@ func TestQueueBoundsBulk(t *testing.T) {
 			}
 		})
 	}
+
 	until(t, "all to have come", func() bool { return int(got.Load())+q.Waiting() == 2*places })
 	if n := got.Load(); n != places/2 {
 		t.Errorf("bulk signing has %d of %d places", n, places)
 	}
+
 	for range places / 2 { // the other half is for the others, without waiting
 		must(q.Acquire(t.Context(), hsmstore.ClassOCSP))
 	}
@@ -79,6 +83,7 @@ func TestQueueBoundsBulk(t *testing.T) {
 	if n := got.Load(); n != places/2 {
 		t.Errorf("bulk signing took %d places again beside others", n-places/2)
 	}
+
 	q.Release(hsmstore.ClassBulk) // one is always for it
 	until(t, "bulk signing to go on", func() bool { return got.Load() == places/2+1 })
 	cancel()
@@ -87,6 +92,7 @@ func TestQueueBoundsBulk(t *testing.T) {
 	for range places / 2 {
 		q.Release(hsmstore.ClassOCSP)
 	}
+
 	if n := q.Running(); n != 0 || q.Waiting() != 0 {
 		t.Errorf("%d run, %d wait, when all have gone", n, q.Waiting())
 	}
@@ -99,6 +105,7 @@ func TestBulkLeavesPlaces(t *testing.T) {
 		ctl.ResetCounts()
 		ctl.Hang(hsmfault.Sign)
 	}
+
 	var wg sync.WaitGroup
 	flood := func(n int, c hsmstore.Class) {
 		for range n {
@@ -111,9 +118,11 @@ func TestBulkLeavesPlaces(t *testing.T) {
 			})
 		}
 	}
+
 	running := func() int { _, n := f.Store.Waiting(); return n }
 	flood(64, hsmstore.ClassBulk)
 	until(t, "the flood", func() bool { n, _ := f.Store.Waiting(); return n == 64 })
+
 	const places = 2 * 2 * 4 // two members with four sessions
 	until(t, "bulk signing to take its half", func() bool { return running() == places/2 })
 	flood(3, hsmstore.ClassRevocation)
@@ -138,12 +147,14 @@ func classes(b *testing.B, network bool) {
 	if network {
 		f.slow()
 	}
+
 	must(onceAs(f.cluster, "issuing", hsmstore.ClassAPI)) // remembers
 	for b.Loop() {
 		f.p99(b, "idle")
 		end, wg := make(chan struct{}), sync.WaitGroup{}
 		var bulk atomic.Int64
 		began := time.Now()
+
 		for range 64 {
 			wg.Go(func() {
 				for {
@@ -152,6 +163,7 @@ func classes(b *testing.B, network bool) {
 						return
 					default:
 					}
+
 					if err := onceAs(f.cluster, "document", hsmstore.ClassBulk); err != nil {
 						b.Error(err)
 						return
@@ -160,6 +172,7 @@ func classes(b *testing.B, network bool) {
 				}
 			})
 		}
+
 		f.p99(b, "flood")
 		close(end)
 		wg.Wait()
@@ -172,20 +185,24 @@ func onceAs(c *cluster, key string, class hsmstore.Class) error {
 	if err != nil {
 		return err
 	}
+
 	req := hsmstore.SignRequest{Op: audit.OpCMS, Message: attributes(oidData, 32), Class: class}
 	if key == "issuing" {
 		req = issueOnce()
 		req.Class = class
 	}
+
 	op, err := k.Begin(context.Background(), req)
 	if err != nil {
 		return err
 	}
 	defer op.Close()
+
 	sig, err := op.SignMessage(nil, req.Message, k.Hash())
 	if err != nil {
 		return err
 	}
+
 	_, err = op.Commit(context.Background(), audit.Done{Artefact: sha256.Sum256(sig)})
 	return err
 }
@@ -215,6 +232,7 @@ func (f *faulty) p99(b *testing.B, when string) {
 			}
 			took = append(took, time.Since(at))
 		}
+
 		slices.Sort(took)
 		b.ReportMetric(float64(took[len(took)*99/100].Microseconds()), when+"-"+name+"-p99-µs")
 		b.ReportMetric(float64(took[len(took)/2].Microseconds()), when+"-"+name+"-p50-µs")

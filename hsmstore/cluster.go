@@ -65,6 +65,7 @@ func (cl *cluster) enrolledMembers(records []MemberRecord) ([]*member, error) {
 			out = append(out, cl.newMember(c, Starting))
 		}
 	}
+
 	for _, r := range records {
 		if r.Standing == StandingRemoved {
 			continue
@@ -75,6 +76,7 @@ func (cl *cluster) enrolledMembers(records []MemberRecord) ([]*member, error) {
 		}
 		out = append(out, m)
 	}
+
 	// hsm add needs a server, and that needs a member.
 	if records != nil && slices.ContainsFunc(out, func(m *member) bool { return m.state != Absent && m.cfg.Role != RoleOffline }) {
 		for _, c := range cl.configured {
@@ -83,6 +85,7 @@ func (cl *cluster) enrolledMembers(records []MemberRecord) ([]*member, error) {
 			}
 		}
 	}
+
 	return out, nil
 }
 
@@ -97,6 +100,7 @@ func (cl *cluster) memberFromRecord(r MemberRecord) (*member, error) {
 	if ok && c.TokenSerial != "" && c.TokenSerial != r.Serial {
 		return nil, fmt.Errorf("%w: member %s: token %s is enrolled, the configuration names %s", ErrToken, r.Name, r.Serial, c.TokenSerial)
 	}
+
 	state := Starting
 	switch {
 	case r.Standing == StandingRetired:
@@ -119,6 +123,7 @@ func (cl *cluster) memberFromRecord(r MemberRecord) (*member, error) {
 			"%w: member %s was enrolled with %s, the configuration says %s; a role cannot be changed: correct hsm.members, "+
 				"or remove the member and add another", ErrToken, r.Name, protocol.RoleText(r.Role), protocol.RoleText(c.Role))
 	}
+
 	c.TokenSerial, c.Replication, c.Role = r.Serial, r.Replication, r.Role
 	m := cl.newMember(c, state)
 	m.label, m.standing = r.Label, r.Standing
@@ -127,6 +132,7 @@ func (cl *cluster) memberFromRecord(r MemberRecord) (*member, error) {
 			ErrModule, r.Name)
 		m.log.Error("enrolled HSM member is not configured on this node")
 	}
+
 	return m, nil
 }
 
@@ -137,6 +143,7 @@ func (cl *cluster) newMember(cfg MemberConfig, state State) *member {
 			return cl.shares.Collect(ctx, c, p, nil)
 		}
 	}
+
 	c.AtDevice = cl.shares.WaitAtDevice
 	m := &member{
 		cfg:     c,
@@ -150,6 +157,7 @@ func (cl *cluster) newMember(cfg MemberConfig, state State) *member {
 	if c.Role == RoleOffline {
 		m.cfg.LendPIN = m.lendPIN
 	}
+
 	return m
 }
 
@@ -228,9 +236,11 @@ func (cl *cluster) bringUp(ctx context.Context, m *member) error {
 	if err := pintries.Forget(m.cfg.JournalPath); err != nil {
 		return err
 	}
+
 	m.mu.Lock()
 	m.state, m.err, m.badSigs = Starting, nil, 0
 	m.mu.Unlock()
+
 	r := m.launch(cl.running)
 	select {
 	case <-r.settled:
@@ -238,10 +248,12 @@ func (cl *cluster) bringUp(ctx context.Context, m *member) error {
 		m.halt()
 		return ctx.Err()
 	}
+
 	if st := m.status(); st.State != Up {
 		m.halt()
 		return fmt.Errorf("member %s failed to start: %w", m.cfg.Name, st.whyNotUp())
 	}
+
 	return nil
 }
 
@@ -257,6 +269,7 @@ func (cl *cluster) awaitToken(ctx context.Context) {
 		if !doubtful || cl.anyUp() {
 			return
 		}
+
 		select {
 		case <-woken:
 		case <-time.After(backoffMax):
@@ -335,11 +348,13 @@ func (cl *cluster) loadRequest(member string) protocol.LoadRequest {
 	if p := cl.keys.probeKey(member); p != nil && p.usable() && slices.Contains(*p.members.Load(), member) {
 		req.Probe = p.id
 	}
+
 	for _, k := range cl.keys.all() {
 		if slices.Contains(*k.members.Load(), member) && k.State() != KeyDestroyed {
 			req.Keys = append(req.Keys, k.pinned())
 		}
 	}
+
 	return req
 }
 
@@ -348,6 +363,7 @@ func (cl *cluster) loadRequest(member string) protocol.LoadRequest {
 func (cl *cluster) reloadKeys(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, process.StartTimeout)
 	defer cancel()
+
 	for _, m := range cl.list() {
 		l := m.worker()
 		if l == nil {
@@ -357,6 +373,7 @@ func (cl *cluster) reloadKeys(ctx context.Context) error {
 			return fmt.Errorf("registering keys with member %s: %w", m.cfg.Name, err)
 		}
 	}
+
 	return nil
 }
 
@@ -372,6 +389,7 @@ func (cl *cluster) recordMember(ctx context.Context, grant *admin.Grant, st Memb
 	if st.Role != RoleAll {
 		f.Text(audit.TagRole, string(st.Role))
 	}
+
 	row := record.PutMember{
 		MemberRecord: MemberRecord{
 			Name:        st.Name,
@@ -382,9 +400,11 @@ func (cl *cluster) recordMember(ctx context.Context, grant *admin.Grant, st Memb
 			Standing:    as,
 		},
 	}
+
 	if _, err := cl.ledger.Append(ctx, audit.Event(audit.OpMemberAdd, f), row); err != nil {
 		return fmt.Errorf("enrolling member %s: %w", st.Name, err)
 	}
+
 	return nil
 }
 
@@ -395,12 +415,14 @@ func (cl *cluster) recordStanding(ctx context.Context, m *member, to Standing, r
 	f.Text(audit.TagMember, m.cfg.Name)
 	f.Text(audit.TagSerialNumber, m.status().Serial)
 	f.Text(audit.TagState, string(to))
+
 	_, err := cl.ledger.Append(context.WithoutCancel(ctx), audit.Event(audit.OpMemberState, f),
 		record.SetStanding{Member: m.cfg.Name, To: to})
 	if err != nil {
 		m.log.Error("state of an HSM member could not be recorded", "standing", to, "err", err)
 		return fmt.Errorf("recording that member %s is %s: %w", m.cfg.Name, to, err)
 	}
+
 	m.noteOwnDecision(to)
 	cl.requestSync() // another node may have recorded a later decision
 	return nil

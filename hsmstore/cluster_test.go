@@ -32,6 +32,7 @@ func TestMain(m *testing.M) {
 		parentProcess()
 		os.Exit(0)
 	}
+
 	code := m.Run()
 	storetest.RemoveTemplate()
 	os.Exit(code)
@@ -78,6 +79,7 @@ var (
 // tbs makes a TBSCertificate of the issuer with that name.
 func tbs(t testing.TB, issuer string, serial *big.Int) []byte {
 	t.Helper()
+
 	lint := lintKey()
 	parent := &x509.Certificate{RawSubject: name(issuer), Subject: pkix.Name{CommonName: issuer}}
 	der, err := x509.CreateCertificate(rand.Reader,
@@ -86,10 +88,12 @@ func tbs(t testing.TB, issuer string, serial *big.Int) []byte {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	cert, err := x509.ParseCertificate(der)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	return cert.RawTBSCertificate
 }
 
@@ -121,10 +125,12 @@ func once(ctx context.Context, k *hsmstore.Key, req hsmstore.SignRequest) error 
 		return err
 	}
 	defer op.Close()
+
 	sig, err := op.SignMessage(nil, req.Message, k.Hash())
 	if err != nil {
 		return err
 	}
+
 	_, err = op.Commit(ctx, audit.Done{Artefact: sha256.Sum256(sig)})
 	return err
 }

@@ -46,6 +46,7 @@ func (c *Config) validate() error {
 	if len(c.Members) == 0 {
 		return errors.New("hsmstore: at least one HSM member is required")
 	}
+
 	seen, all := map[string]bool{}, false
 	for _, m := range c.Members {
 		if err := m.Validate(); err != nil {
@@ -57,9 +58,11 @@ func (c *Config) validate() error {
 		seen[m.Name] = true
 		all = all || m.Role == RoleAll
 	}
+
 	if !all {
 		return errors.New("hsmstore: every HSM member has a role; at least one must have none and hold the other keys")
 	}
+
 	if c.Log == nil {
 		c.Log = slog.Default()
 	}
@@ -72,5 +75,6 @@ func (c *Config) validate() error {
 	if c.Queue == 0 {
 		c.Queue = 4096
 	}
+
 	return nil
 }

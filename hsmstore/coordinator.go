@@ -54,6 +54,7 @@ func (co *coordinator) lock(ctx context.Context, timeout time.Duration) (unlock 
 					"chancery hsm share); try again later: %w", ErrBusy, err)
 		}
 	}
+
 	for !co.acting.TryLock() {
 		if time.Now().After(end) {
 			release()
@@ -66,11 +67,13 @@ func (co *coordinator) lock(ctx context.Context, timeout time.Duration) (unlock 
 			return nil, err
 		}
 	}
+
 	if co.nodes != nil { // the previous act may have run on another node
 		if err := co.syncLocked(ctx); err != nil {
 			co.log.Error("changes to keys and members made by other nodes could not be loaded yet", "err", err)
 		}
 	}
+
 	return func() { co.acting.Unlock(); release() }, nil
 }
 
@@ -112,6 +115,7 @@ func (co *coordinator) onForeignEntry(_ uint64, l audit.Leaf) {
 	if l.Kind == audit.KindIntent || !slices.Contains(keyOps, l.Op) {
 		return
 	}
+
 	state, _ := l.Get(audit.TagState)
 	switch l.Op {
 	case audit.OpKeyState, audit.OpKeyDestroy:
@@ -125,6 +129,7 @@ func (co *coordinator) onForeignEntry(_ uint64, l audit.Leaf) {
 			co.cluster.retired.Store(true)
 		}
 	}
+
 	co.cluster.requestSync()
 }
 
@@ -154,6 +159,7 @@ func (co *coordinator) followNodes(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		}
+
 		if err := co.sync(ctx); err != nil && ctx.Err() == nil {
 			co.log.Error("changes to keys and members made by other nodes could not be loaded yet", "err", err)
 			co.cluster.requestSync()
@@ -162,6 +168,7 @@ func (co *coordinator) followNodes(ctx context.Context) {
 			}
 			continue
 		}
+
 		if err := co.cluster.broadcastCurrentRosters(ctx); err != nil && ctx.Err() == nil {
 			co.log.Error("the roster could not be sent to every HSM member", "err", err)
 		}
@@ -187,15 +194,18 @@ func (co *coordinator) syncLocked(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+
 	for _, r := range keys {
 		if err := co.syncKey(r, was.keys[r.Name]); err != nil { // as at a start, the other keys and the members go on
 			co.log.Error(unloadableKey, "key", r.Name, "err", err)
 		}
 	}
+
 	var errs []error
 	for _, r := range members {
 		errs = append(errs, co.syncMember(ctx, r, was.members[r.Name]))
 	}
+
 	co.cluster.resizeQueue()
 	errs = append(errs, co.cluster.reloadKeys(ctx))
 	for _, r := range keys { // some modules show another node's new key only to a new worker
@@ -204,6 +214,7 @@ func (co *coordinator) syncLocked(ctx context.Context) error {
 			errs = append(errs, co.cluster.awaitKeysOn(ctx, m, []KeyID{r.ID}))
 		}
 	}
+
 	return errors.Join(errs...)
 }
 
@@ -240,13 +251,16 @@ func (co *coordinator) syncKey(r KeyRecord, was *KeyState) error {
 		co.log.Info("loaded a key created by another node", "key", r.Name, "state", r.State)
 		return nil
 	}
+
 	if !slices.Equal(k.Members(), r.Members) {
 		k.setMembers(r.Members)
 	}
+
 	k.description.Store(&r.Description)
 	if was != nil && *was != r.State && *was != KeyQuarantined && k.state.CompareAndSwap(was, &r.State) {
 		co.log.Warn("state of a key changed by another node", "key", r.Name, "from", *was, "to", r.State)
 	}
+
 	return nil
 }
 
@@ -258,16 +272,19 @@ func (co *coordinator) syncMember(ctx context.Context, r MemberRecord, decisions
 	if m == nil {
 		return co.syncNewMember(r)
 	}
+
 	was, newer := m.applyStanding(r.Standing, decisions)
 	if was == r.Standing || !newer {
 		return nil
 	}
 	m.log.Warn("state of an HSM member changed by another node", "from", was, "to", r.Standing)
+
 	if r.Standing == StandingDrained || r.Standing == StandingRemoved {
 		if err := co.cluster.deactivate(ctx, m, "another node took the member out"); err != nil {
 			m.log.Error("the end of an activation is not recorded", "err", err)
 		}
 	}
+
 	switch st := m.status().State; r.Standing {
 	case StandingRemoved:
 		co.cluster.drop(m)
@@ -296,6 +313,7 @@ func (co *coordinator) syncMember(ctx context.Context, r MemberRecord, decisions
 			m.launch(co.cluster.running) // it comes up when it can
 		}
 	}
+
 	return nil
 }
 
@@ -304,6 +322,7 @@ func (co *coordinator) syncNewMember(r MemberRecord) error {
 	if r.Standing == StandingRemoved {
 		return nil
 	}
+
 	m, err := co.cluster.memberFromRecord(r)
 	if err != nil {
 		return err
@@ -312,6 +331,7 @@ func (co *coordinator) syncNewMember(r MemberRecord) error {
 	if m.status().State == Starting {
 		m.launch(co.cluster.running)
 	}
+
 	return nil
 }
 

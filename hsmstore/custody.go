@@ -36,6 +36,7 @@ func (cu *Custody) SplitSOPIN(ctx context.Context, grant *admin.Grant, name stri
 		return err
 	}
 	defer unlock()
+
 	m, err := cu.cluster.memberInState(name, Up, Out, Down, Suspect, Inactive)
 	if err != nil {
 		return err
@@ -46,19 +47,23 @@ func (cu *Custody) SplitSOPIN(ctx context.Context, grant *admin.Grant, name stri
 	if !cu.shares.HasStore() || cu.mandates.History == nil {
 		return fmt.Errorf("%w: there are no officers to split the SO PIN of member %s among", ErrStanding, name)
 	}
+
 	act := admin.RotateSOPINAct(name, threshold)
 	if err := grant.Spend(act); err != nil {
 		return fmt.Errorf("member %s: %w", name, err)
 	}
+
 	cfg := m.cfg
 	if m.errIfInactive() != nil { // the SO does not need the user PIN, which nobody has now
 		cfg.LendPIN = nil
 	}
+
 	p, err := process.StartCeremony(ctx, cfg, m.status().Serial, cu.mandates.ForGrant(ctx, grant).For(act), true)
 	if err != nil {
 		return err
 	}
 	defer p.End()
 	defer cu.cluster.logins.Forget()
+
 	return cu.shares.RotatePIN(ctx, name, p, PINOfSO, threshold)
 }

@@ -30,10 +30,12 @@ func TestOnDatabase(t *testing.T) {
 
 	start := func() (*tables.Store, *audit.Ledger, *hsmstore.Store, func()) {
 		t.Helper()
+
 		db, err := tables.Open(ctx, file)
 		must(err)
 		ledger, err := audit.Open(ctx, db, audit.Options{Node: "n1", Build: "test"})
 		must(err)
+
 		run, cancel := context.WithCancel(context.Background())
 		ended := make(chan struct{})
 		go func() { defer close(ended); _ = ledger.Run(run) }()

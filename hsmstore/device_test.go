@@ -37,11 +37,13 @@ func cloud(t *testing.T, env ...string) *faulty {
 // born returns the attributes that the leaf of a key's generation has.
 func (c *cluster) born(t *testing.T, name string) (list []string) {
 	t.Helper()
+
 	for i := range c.DB.Size() {
 		l := c.DB.Leaf(i)
 		if got, _ := l.Get(audit.TagKeyName); l.Op != audit.OpKeyGenerate || string(got) != name {
 			continue
 		}
+
 		raw, _ := l.Get(audit.TagAttributes)
 		items, err := audit.ParseList(raw)
 		must(err)
@@ -49,6 +51,7 @@ func (c *cluster) born(t *testing.T, name string) (list []string) {
 			list = append(list, string(item))
 		}
 	}
+
 	return list
 }
 
@@ -56,6 +59,7 @@ func (c *cluster) born(t *testing.T, name string) (list []string) {
 // the worker binds the key to its purpose and issuer name instead.
 func TestCloudHSM(t *testing.T) {
 	tier.Real(t)
+
 	for what, tc := range map[string]struct {
 		env  []string
 		want []string
@@ -66,18 +70,21 @@ func TestCloudHSM(t *testing.T) {
 	} {
 		t.Run(what, func(t *testing.T) {
 			t.Parallel()
+
 			f := cloud(t, tc.env...)
 			spec := hsmstore.KeySpec{Name: "cloudy", Purpose: audit.PurposeIssuer, Algorithm: "P-256", Subject: name("Cloudy CA")}
 			k, err := f.Store.Lifecycle.GenerateKey(t.Context(), granting(spec.Act()), spec)
 			if err != nil {
 				t.Fatal(err)
 			}
+
 			got := f.born(t, "cloudy")
 			for _, w := range append(tc.want, "SENSITIVE=true", "EXTRACTABLE=false") {
 				if !slices.Contains(got, w) {
 					t.Errorf("the ledger has %q, not %s", got, w)
 				}
 			}
+
 			good := tbs(t, "Cloudy CA", newSerial())
 			if _, err := f.Store.SignOn(t.Context(), k, "m1", 7, good); err != nil {
 				t.Error(err)
@@ -93,11 +100,13 @@ func TestCloudHSM(t *testing.T) {
 // officers' act.
 func TestCloudHSMBinding(t *testing.T) {
 	t.Parallel()
+
 	c := cloud(t)
 	spec := hsmstore.KeySpec{Name: "cloudy", Purpose: audit.PurposeIssuer, Algorithm: "P-256", Subject: name("Cloudy CA")}
 	if _, err := c.Store.Lifecycle.GenerateKey(t.Context(), granting(spec.Act()), spec); err != nil {
 		t.Fatal(err)
 	}
+
 	c.Store.Close()
 	change := func(cfg *hsmstore.Config) {
 		cfg.Enrolled = cfg.Enrolled[:1]
@@ -107,26 +116,31 @@ func TestCloudHSMBinding(t *testing.T) {
 			}
 		}
 	}
+
 	stop, err := c.Open(t.Context(), change)
 	must(err)
 	defer stop()
+
 	for id, why := range c.status("m1").Bad {
 		if strings.Contains(why, "another purpose or subject") {
 			return
 		}
 		t.Logf("%x: %s", id, why)
 	}
+
 	t.Error("the worker takes the key under another name")
 }
 
 // Keys get into such a device from outside, too.
 func TestCloudHSMImport(t *testing.T) {
 	t.Parallel()
+
 	f := cloud(t)
 	f.ctl["m1"].SetInvisible(0)
 	f.ctl["m1"].SetNoExport(false)
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	must(err)
+
 	i := f.importing(t)
 	spec := hsmstore.ImportSpec{
 		Name: "imported", Purpose: audit.PurposeDocument, Algorithm: "P-256", SPKI: marshalSPKI(key.Public()),
@@ -140,6 +154,7 @@ func TestCloudHSMImport(t *testing.T) {
 // A transient fault of the device weakens no key.
 func TestFaultIsNoRefusal(t *testing.T) {
 	t.Parallel()
+
 	f, ctl := vendor(t, 0)
 	for i, times := range []int{1, 2, 3} {
 		ctl.Fail(hsmfault.GenerateKeyPair, pkcs11.CKR_GENERAL_ERROR, times)
@@ -157,16 +172,19 @@ func TestFaultIsNoRefusal(t *testing.T) {
 // Some modules read the token once: new keys are seen by new workers only.
 func TestReadsOnce(t *testing.T) {
 	tier.Real(t)
+
 	for what, start := range map[string]func(*testing.T) *faulty{
 		"native": func(t *testing.T) *faulty { f, _ := vendor(t, 0); return f },
 		"others": func(t *testing.T) *faulty { return newFaulty(t) },
 	} {
 		t.Run(what, func(t *testing.T) {
 			t.Parallel()
+
 			f := start(t)
 			for _, ctl := range f.ctl {
 				ctl.SetReadsOnce(true)
 			}
+
 			spec := hsmstore.KeySpec{Name: "late", Purpose: audit.PurposeDocument, Algorithm: "P-256"}
 			if what == "others" { // a key of two members is copied by a process that began before its generation
 				if _, err := f.Store.Lifecycle.GenerateKey(t.Context(), granting(spec.Act()), spec); err == nil ||
@@ -175,11 +193,13 @@ func TestReadsOnce(t *testing.T) {
 				}
 				spec.Name, spec.Members = "single", []string{"m1"}
 			}
+
 			began := time.Now()
 			k, err := f.Store.Lifecycle.GenerateKey(t.Context(), granting(spec.Act()), spec)
 			if err != nil {
 				t.Fatal(err)
 			}
+
 			t.Logf("usable after %v", time.Since(began))
 			if err := once(t.Context(), k, hsmstore.SignRequest{Op: audit.OpCMS, Message: attributes(oidData, 32)}); err != nil {
 				t.Error(err)
@@ -195,6 +215,7 @@ func TestReadsOnce(t *testing.T) {
 // it, and keys that are generated for them.
 func TestJoinNative(t *testing.T) {
 	t.Parallel()
+
 	f := copyFaulty(t)
 	f.vendor(t, 0)
 	m, err := softhsm.WriteConfig(f.Dir, "m3")
@@ -204,13 +225,16 @@ func TestJoinNative(t *testing.T) {
 	if _, err := f.Store.Drift.Verify(t.Context()); err != nil {
 		t.Error(err)
 	}
+
 	everywhere := hsmstore.KeySpec{Name: "everywhere", Purpose: audit.PurposeDocument, Algorithm: "P-256"}
 	if err := f.Store.Lifecycle.MayGenerate(everywhere); err == nil || !strings.Contains(err.Error(), "name the one member") {
 		t.Errorf("a key for all members, before officers are asked: %v", err)
 	}
+
 	spec := everywhere
 	spec.Name, spec.Members = "mine", []string{"m3"}
 	must(f.Store.Lifecycle.MayGenerate(spec))
+
 	k, err := f.Store.Lifecycle.GenerateKey(t.Context(), granting(spec.Act()), spec)
 	if err != nil {
 		t.Fatal(err)

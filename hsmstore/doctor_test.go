@@ -31,6 +31,7 @@ type examination struct {
 
 func newExamination(t testing.TB) *examination {
 	t.Helper()
+
 	f := copyFaulty(t)
 	x := &examination{faulty: f, m: f.Members[1], o: doctor.Options{Keys: f.DB.Keys(), Timeout: await.Patience}}
 	for _, r := range f.DB.Members() {
@@ -40,12 +41,14 @@ func newExamination(t testing.TB) *examination {
 			x.o.Others = append(x.o.Others, r.Serial)
 		}
 	}
+
 	return x
 }
 
 // Each broken setup is named by the call that shows it, the code, a cause and a command.
 func TestDoctorBrokenSetups(t *testing.T) {
 	tier.Real(t)
+
 	copyModule := func(t *testing.T, mode os.FileMode) string {
 		t.Helper()
 		b, err := os.ReadFile(hsmfault.Build(t))
@@ -55,12 +58,15 @@ func TestDoctorBrokenSetups(t *testing.T) {
 		must(os.Chmod(p, mode))
 		return p
 	}
+
 	const wrong = "wrong-pin-4711"
+
 	// Debian shows SoftHSM's default configuration, which has no tokens, to root and the group softhsm only.
 	defaultCall, defaultCode, defaultSays := "C_GetTokenInfo", "CKR_TOKEN_NOT_PRESENT", "SOFTHSM2_CONF is not in env"
 	if _, err := os.ReadFile("/etc/softhsm/softhsm2.conf"); err != nil {
 		defaultCall, defaultCode, defaultSays = "C_Initialize", "CKR_GENERAL_ERROR", "cannot read: open /etc/softhsm/softhsm2.conf"
 	}
+
 	for _, tc := range []struct {
 		name       string
 		change     func(*testing.T, *examination)
@@ -162,6 +168,7 @@ func TestDoctorBrokenSetups(t *testing.T) {
 			x := newExamination(t)
 			tc.change(t, x)
 			x.ctl["m2"].ResetCounts()
+
 			d := doctor.Diagnose(t.Context(), x.m, x.o)
 			s, bad := d.Trouble()
 			if !bad || d.OK {
@@ -173,6 +180,7 @@ func TestDoctorBrokenSetups(t *testing.T) {
 			if n := x.ctl["m2"].Count(hsmfault.Login); n != tc.logins {
 				t.Errorf("C_Login was called %d times, %d expected", n, tc.logins)
 			}
+
 			j, err := json.Marshal(d)
 			must(err)
 			for _, secret := range x.pins(t) {
@@ -180,6 +188,7 @@ func TestDoctorBrokenSetups(t *testing.T) {
 					t.Errorf("a PIN is in the result: %s", j)
 				}
 			}
+
 			if strings.Contains(string(j), wrong) || strings.Contains(s.Next, "MEMBER") || strings.Contains(s.Next, "MODULE") {
 				t.Errorf("%s", j)
 			}
@@ -191,6 +200,7 @@ func TestDoctorBrokenSetups(t *testing.T) {
 func TestDoctorHealthy(t *testing.T) {
 	tier.Journey(t)
 	t.Parallel()
+
 	x := newExamination(t)
 	for name, o := range map[string]doctor.Options{"enrolled keys": x.o, "labels": {}, "no login": {NoLogin: true}} {
 		x.ctl["m2"].ResetCounts()
@@ -199,10 +209,12 @@ func TestDoctorHealthy(t *testing.T) {
 		if !d.OK || d.Member != "m2" {
 			t.Errorf("%s: %+v", name, d)
 		}
+
 		logins := uint64(1)
 		if o.NoLogin {
 			logins = 0
 		}
+
 		if n := x.ctl["m2"].Count(hsmfault.Login); n != logins {
 			t.Errorf("%s: %d logins", name, n)
 		}
@@ -245,37 +257,45 @@ func (x *examination) softhsm() string {
 // withoutPIN makes a token that has no user PIN yet.
 func (x *examination) withoutPIN(t *testing.T, label string) {
 	t.Helper()
+
 	for _, kv := range x.m.Env {
 		k, v, _ := strings.Cut(kv, "=")
 		t.Setenv(k, v)
 	}
+
 	so, err := x.m.SOPIN()
 	must(err)
 	p := pkcs11.New(x.softhsm())
 	must(p.Initialize())
 	defer p.Destroy()
 	defer p.Finalize()
+
 	slots, err := p.GetSlotList(true)
 	must(err)
+
 	for _, s := range slots {
 		if ti, err := p.GetTokenInfo(s); err == nil && ti.Flags&pkcs11.CKF_TOKEN_INITIALIZED == 0 {
 			must(p.InitToken(s, so, label))
 			return
 		}
 	}
+
 	t.Fatal("no empty slot")
 }
 
 // withoutDependency makes a library that needs another one that is not there.
 func withoutDependency(t *testing.T) string {
 	t.Helper()
+
 	gcc, err := exec.LookPath("gcc")
 	if err != nil {
 		t.Skip("gcc is missing")
 	}
+
 	dir := t.TempDir()
 	src := filepath.Join(dir, "x.c")
 	must(os.WriteFile(src, []byte("int f(void) { return 1; }\n"), 0o600))
+
 	needed, lib := filepath.Join(dir, "libchancerymissing.so"), filepath.Join(dir, "module.so")
 	for _, args := range [][]string{
 		{"-shared", "-fPIC", "-Wl,-soname,libchancerymissing.so", "-o", needed, src},
@@ -285,6 +305,7 @@ func withoutDependency(t *testing.T) string {
 			t.Fatalf("%v: %s", err, out)
 		}
 	}
+
 	must(os.Remove(needed))
 	must(os.Chmod(lib, 0o755))
 	return lib
@@ -293,11 +314,13 @@ func withoutDependency(t *testing.T) string {
 // Interrupting the doctor is not reported as a crash, and no process stays behind.
 func TestDoctorInterrupted(t *testing.T) {
 	tier.Alone(t)
+
 	x := newExamination(t)
 	calls := x.ctl["m2"].Count(hsmfault.GetSlotList)
 	x.ctl["m2"].Hang(hsmfault.GetSlotList)
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
+
 	var began time.Time
 	go func() {
 		for x.ctl["m2"].Count(hsmfault.GetSlotList) == calls { // as soon as it hangs there
@@ -306,10 +329,12 @@ func TestDoctorInterrupted(t *testing.T) {
 		began = time.Now()
 		cancel()
 	}()
+
 	d := doctor.Diagnose(ctx, x.m, x.o)
 	if s, bad := d.Trouble(); !bad || s.Code != "INTERRUPTED" || s.Call != "C_GetSlotList" {
 		t.Errorf("%+v", d)
 	}
+
 	await.Within(t, "ending the doctor", time.Since(began), 10*time.Second) // it would hang forever
 	if n := x.ctl["m2"].Sessions(); n != 0 {
 		t.Errorf("%d sessions are open", n)

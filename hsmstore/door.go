@@ -86,16 +86,19 @@ func (k *Key) begin(ctx context.Context, req SignRequest, pinned *member) (*Oper
 	if err := k.countRefusal(req.Op, k.checkRequest(req)); err != nil {
 		return nil, err
 	}
+
 	if req.MaxAttempts == 0 {
 		req.MaxAttempts = defaultAttempts
 	}
 	if req.Issuer == ([32]byte{}) && k.purpose == audit.PurposeIssuer && req.Op != audit.OpKeyProof {
 		req.Issuer = k.spkiHash
 	}
+
 	if limit := dr.maxBegun * req.Class.Quarters() / 4; dr.begun.Add(1) > int64(max(1, limit)) {
 		dr.begun.Add(-1)
 		return nil, fmt.Errorf("%w: %d operations are waiting; nothing was started, try again later", ErrBusy, limit)
 	}
+
 	err := dr.withDiskFull(dr.awaitMember(ctx, &signature{key: k, pinned: pinned}))
 	dr.used.Store(true)
 	if dr.cluster.retired.Load() { // after it is counted: Retire waits for what has begun
@@ -105,6 +108,7 @@ func (k *Key) begin(ctx context.Context, req SignRequest, pinned *member) (*Oper
 		dr.begun.Add(-1)
 		return nil, err
 	}
+
 	hash, octets := req.hashAndLength()
 	in := audit.Intent{
 		Op:          req.Op,
@@ -127,9 +131,11 @@ func (k *Key) begin(ctx context.Context, req SignRequest, pinned *member) (*Oper
 		CRL:         req.CRL,
 		Private:     req.Private,
 	}
+
 	if req.Op == audit.OpSeal { // at worst each message has a check value of its own
 		in.MaxAttempts *= 2
 	}
+
 	in.Precondition = func() error {
 		if dr.cluster.retired.Load() {
 			return protocol.ErrRetired
@@ -139,19 +145,23 @@ func (k *Key) begin(ctx context.Context, req SignRequest, pinned *member) (*Oper
 		}
 		return nil
 	}
+
 	if pinned != nil {
 		in.Member = pinned.status().Serial
 	}
+
 	opened, err := dr.ledger.Begin(ctx, in, req.Projections...)
 	if err != nil {
 		dr.begun.Add(-1)
 		return nil, fmt.Errorf("committing the intent to use key %s: %w", k.name, err)
 	}
 	dr.ownIntents.Store(opened.Index, struct{}{})
+
 	var digest []byte
 	if req.batch == nil {
 		digest = keyuse.DigestToSign(k.alg, k.purpose, req.Message, hash)
 	}
+
 	return &Operation{ctx: ctx, key: k, req: req, opened: opened, waits: true,
 		sig: signature{key: k, intent: opened.Index, message: req.Message, digest: digest, pinned: pinned, attempts: req.MaxAttempts}}, nil
 }
@@ -175,12 +185,14 @@ func (k *Key) checkRequest(req SignRequest) error {
 	if !known {
 		return fmt.Errorf("%w: operation %s signs no message", ErrRefused, req.Op)
 	}
+
 	b := k.binding()
 	for _, m := range req.messages() {
 		if err := k.checkMessage(&b, req, want, m); err != nil {
 			return err
 		}
 	}
+
 	return nil
 }
 
@@ -188,6 +200,7 @@ func (k *Key) checkMessage(b *keyuse.Binding, req SignRequest, want keyuse.Kind,
 	if len(message) > protocol.MaxMessage {
 		return fmt.Errorf("%w: a message of %d bytes; at most %d are signed", ErrRefused, len(message), protocol.MaxMessage)
 	}
+
 	p, err := b.Parse(message)
 	switch {
 	case err != nil:
@@ -205,6 +218,7 @@ func (k *Key) checkMessage(b *keyuse.Binding, req SignRequest, want keyuse.Kind,
 		(k.purpose == audit.PurposeSSHUser) != (req.Op == audit.OpSSHUser) && p.Kind == keyuse.KindSSH:
 		return fmt.Errorf("%w: a %s key cannot perform operation %s", ErrRefused, k.purpose, req.Op)
 	}
+
 	return nil
 }
 
@@ -272,16 +286,21 @@ func (op *Operation) SignMessage(_ io.Reader, message []byte, opts crypto.Signer
 	if opts != nil && opts.HashFunc() != op.key.alg.Hash {
 		return nil, fmt.Errorf("%w: key %s signs with %v, %v was requested", ErrOtherMessage, op.key.name, op.key.alg.Hash, opts.HashFunc())
 	}
+
 	op.mu.Lock()
 	defer op.mu.Unlock()
+
 	if op.used || op.closed || op.req.batch != nil {
 		return nil, fmt.Errorf("%w: intent %d", ErrUsed, op.opened.Index)
 	}
+
 	op.used = true
 	defer op.leaveQueue()
+
 	if err := op.signAndCheckNonces(&op.sig); err != nil {
 		return nil, err
 	}
+
 	op.signed, op.record = true, sha256.Sum256(op.sig.results[0])
 	return op.sig.results[0], nil
 }
@@ -293,10 +312,12 @@ func (op *Operation) signAndCheckNonces(r *signature) error {
 		return fmt.Errorf("%w: waiting for an HSM: %w", ErrUnavailable, err)
 	}
 	defer dr.cluster.queue.Release(op.req.Class)
+
 	audit.Failpoint("after-intent")
 	if _, err := dr.sign(op.ctx, r); err != nil {
 		return fmt.Errorf("signing under intent %d: %w", op.opened.Index, err)
 	}
+
 	for i, message := range r.messages() {
 		if n, ok := op.key.nonce(r.results[i], sha256.Sum256(message)); ok {
 			if err := op.key.nonces.Check(n.R, n.Message); err != nil {
@@ -306,6 +327,7 @@ func (op *Operation) signAndCheckNonces(r *signature) error {
 			r.nonces = append(r.nonces, n)
 		}
 	}
+
 	audit.Failpoint("after-signature")
 	return nil
 }
@@ -328,12 +350,14 @@ func (op *Operation) leaveQueue() {
 func (op *Operation) Commit(ctx context.Context, done audit.Done, p ...audit.Projection) (audit.Appended, error) {
 	op.mu.Lock()
 	defer op.mu.Unlock()
+
 	switch {
 	case op.closed:
 		return audit.Appended{}, fmt.Errorf("%w: intent %d is closed", ErrUsed, op.opened.Index)
 	case !op.signed:
 		return audit.Appended{}, fmt.Errorf("intent %d has no signature to commit", op.opened.Index)
 	}
+
 	done.Signature, done.Attempts = op.record, op.sig.tries
 	if op.req.Op.ListsUses() {
 		done.Artefact, _ = op.opened.Leaf.Hash(audit.TagTBSHash)
@@ -341,10 +365,12 @@ func (op *Operation) Commit(ctx context.Context, done audit.Done, p ...audit.Pro
 	if op.key.State() == KeyQuarantined {
 		return audit.Appended{}, nonceError(op.key, op.opened.Index)
 	}
+
 	p = slices.Clip(p)
 	for _, n := range op.sig.nonces {
 		p = append(p, n)
 	}
+
 	var a audit.Appended
 	err := retryWhileBusy(func() (err error) {
 		a, err = op.key.door.ledger.Done(context.WithoutCancel(ctx), op.opened, done, p...)
@@ -358,6 +384,7 @@ func (op *Operation) Commit(ctx context.Context, done audit.Done, p ...audit.Pro
 		op.unsure = op.unsure || errors.Is(err, audit.ErrUnavailable)
 		return audit.Appended{}, fmt.Errorf("committing what was signed under intent %d: %w", op.opened.Index, err)
 	}
+
 	audit.Failpoint("after-done")
 	op.close()
 	return a, nil
@@ -370,9 +397,11 @@ func (op *Operation) Commit(ctx context.Context, done audit.Done, p ...audit.Pro
 func (op *Operation) Close() error {
 	op.mu.Lock()
 	defer op.mu.Unlock()
+
 	if op.closed {
 		return nil
 	}
+
 	dr := op.key.door
 	ctx := context.WithoutCancel(op.ctx)
 	err := retryWhileBusy(func() (err error) {
@@ -380,21 +409,25 @@ func (op *Operation) Close() error {
 			_, err = dr.ledger.Failed(ctx, op.opened, "no signature was made", op.sig.tries)
 			return err
 		}
+
 		reason := "a signature may exist; it was not released"
 		if op.signed {
 			reason = "a signature was made and not released"
 		}
+
 		_, err = dr.ledger.Orphan(ctx, op.opened, reason, op.sig.tries, orphaned(op.opened)...)
 		return err
 	})
 	if op.unsure && errors.Is(err, audit.ErrConflict) {
 		err = nil // the commit of unknown outcome succeeded: the intent is closed
 	}
+
 	op.close()
 	if err != nil {
 		dr.log.Error("intent stays open for now", "intent", op.opened.Index, "err", err)
 		return fmt.Errorf("closing intent %d: %w", op.opened.Index, err)
 	}
+
 	return nil
 }
 

@@ -24,29 +24,35 @@ import (
 func TestSignAndCommit(t *testing.T) {
 	tier.Journey(t)
 	t.Parallel()
+
 	c := newCluster(t)
 	k := c.Key(t, "issuing")
 	req := issue(t, k)
 	req.Projections = []audit.Projection{storetest.Note{Text: "reserved"}}
+
 	ctx, cancel := context.WithCancel(t.Context())
 	op, err := k.Begin(ctx, req)
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer op.Close()
+
 	sig, err := op.SignMessage(nil, req.Message, k.Hash())
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	digest := sha256.Sum256(req.Message)
 	if !ecdsa.VerifyASN1(k.Public().(*ecdsa.PublicKey), digest[:], sig) {
 		t.Fatal("signature does not verify")
 	}
+
 	cancel() // what is signed is committed all the same
 	a, err := op.Commit(ctx, audit.Done{Artefact: sha256.Sum256(sig)}, storetest.Note{Text: "row"})
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	if err := op.Close(); err != nil {
 		t.Fatal(err)
 	}
@@ -56,6 +62,7 @@ func TestSignAndCommit(t *testing.T) {
 	if h, _ := a.Leaf.Hash(audit.TagSignature); h != sha256.Sum256(sig) {
 		t.Error("done does not name the signature")
 	}
+
 	in := c.DB.Leaf(op.Index())
 	if h, _ := in.Hash(audit.TagTBSHash); h != digest {
 		t.Error("the intent does not name the message")
@@ -63,6 +70,7 @@ func TestSignAndCommit(t *testing.T) {
 	if h, _ := in.Hash(audit.TagIssuer); h != k.SPKIHash() {
 		t.Error("the intent does not name the issuer")
 	}
+
 	last := c.DB.Applied[len(c.DB.Applied)-3:]
 	if seen, ok := last[2].(record.SeenNonce); last[0] != (storetest.Note{Text: "reserved"}) ||
 		last[1] != (storetest.Note{Text: "row"}) || !ok ||
@@ -77,6 +85,7 @@ func TestSignAndCommit(t *testing.T) {
 // An Operation is what x509 takes as a signer.
 func TestOperationInX509(t *testing.T) {
 	t.Parallel()
+
 	c := newCluster(t)
 	k := c.Key(t, "root")
 	template := &x509.Certificate{
@@ -88,19 +97,23 @@ func TestOperationInX509(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	dry, err := x509.ParseCertificate(der)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	op, err := k.Begin(t.Context(), hsmstore.SignRequest{Op: audit.OpCertificate, Message: dry.RawTBSCertificate, Serial: []byte{77}})
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer op.Close()
+
 	der, err = x509.CreateCertificate(rand.Reader, template, template, k.Public(), op)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	root, err := x509.ParseCertificate(der)
 	if err != nil {
 		t.Fatal(err)
@@ -112,6 +125,7 @@ func TestOperationInX509(t *testing.T) {
 
 func TestOperationSignsOneMessageOnce(t *testing.T) {
 	t.Parallel()
+
 	c := newCluster(t)
 	k := c.Key(t, "issuing")
 	req := issue(t, k)
@@ -119,10 +133,12 @@ func TestOperationSignsOneMessageOnce(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	other := tbs(t, "Issuing CA", newSerial())
 	if _, err := op.SignMessage(nil, other, k.Hash()); !errors.Is(err, hsmstore.ErrOtherMessage) {
 		t.Errorf("other message: %v", err)
 	}
+
 	wrong := sha256.Sum256(other)
 	if _, err := op.Sign(nil, wrong[:], crypto.SHA256); !errors.Is(err, hsmstore.ErrOtherMessage) {
 		t.Errorf("other digest: %v", err)
@@ -133,6 +149,7 @@ func TestOperationSignsOneMessageOnce(t *testing.T) {
 	if _, err := op.Commit(t.Context(), audit.Done{}); err == nil {
 		t.Error("committed without a signature")
 	}
+
 	digest := sha256.Sum256(req.Message)
 	if _, err := op.Sign(nil, digest[:], crypto.SHA256); err != nil {
 		t.Errorf("digest of the message: %v", err)
@@ -140,12 +157,14 @@ func TestOperationSignsOneMessageOnce(t *testing.T) {
 	if _, err := op.SignMessage(nil, req.Message, k.Hash()); !errors.Is(err, hsmstore.ErrUsed) {
 		t.Errorf("second use: %v", err)
 	}
+
 	if err := op.Close(); err != nil {
 		t.Fatal(err)
 	}
 	if kind := c.DB.Closing(op.Index()); kind != audit.KindOrphan {
 		t.Errorf("signed and not committed was closed as %v", kind)
 	}
+
 	o := c.DB.Orphans()
 	if len(o) != 1 || o[0].Intent != op.Index() || o[0].Issuer != k.SPKIHash() || string(o[0].Serial) != string(req.Serial) ||
 		time.Since(o[0].At) > time.Minute {
@@ -155,6 +174,7 @@ func TestOperationSignsOneMessageOnce(t *testing.T) {
 
 func TestCloseWithoutSignature(t *testing.T) {
 	t.Parallel()
+
 	c := newCluster(t)
 	k := c.Key(t, "issuing")
 	ctx, cancel := context.WithCancel(t.Context())
@@ -162,6 +182,7 @@ func TestCloseWithoutSignature(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	cancel() // a client that has gone does not leave an open intent
 	if err := errors.Join(op.Close(), op.Close()); err != nil {
 		t.Fatal(err)
@@ -177,11 +198,13 @@ func TestCloseWithoutSignature(t *testing.T) {
 // What Begin refuses leaves no intent in the ledger; it is counted there.
 func TestBeginRefuses(t *testing.T) {
 	t.Parallel()
+
 	c := newCluster(t)
 	issuing, document := c.Key(t, "issuing"), c.Key(t, "document")
 	good := issue(t, issuing)
 	with := func(change func(*hsmstore.SignRequest)) hsmstore.SignRequest { r := good; change(&r); return r }
 	size := c.DB.Size()
+
 	for what, tc := range map[string]struct {
 		key *hsmstore.Key
 		req hsmstore.SignRequest
@@ -198,18 +221,22 @@ func TestBeginRefuses(t *testing.T) {
 			t.Errorf("%s: %v", what, err)
 		}
 	}
+
 	if c.DB.Size() != size {
 		t.Errorf("%d leaves were written", c.DB.Size()-size)
 	}
+
 	ended, end := context.WithCancel(t.Context())
 	end()
 	if err := c.Ledger.RunRefusals(ended); err != nil { // writes what is counted
 		t.Fatal(err)
 	}
+
 	l, err := c.Ledger.Leaf(t.Context(), size)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	kind, _ := l.Get(audit.TagRefusal)
 	if n, _ := l.Uint(audit.TagCount); l.Op != audit.OpRefusals || string(kind) != "hsm:door" || n != 7 {
 		t.Errorf("counted %d of %s by a leaf of %s", n, kind, l.Op)
@@ -262,6 +289,7 @@ func TestLedgerFails(t *testing.T) {
 // A projection that does not fit takes the whole commit with it.
 func TestCommitConflict(t *testing.T) {
 	t.Parallel()
+
 	c := newCluster(t)
 	k := c.Key(t, "issuing")
 	req := issue(t, k)
@@ -269,6 +297,7 @@ func TestCommitConflict(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	if _, err := op.SignMessage(nil, req.Message, k.Hash()); err != nil {
 		t.Fatal(err)
 	}
@@ -287,6 +316,7 @@ func TestKeyIsNoSigner(t *testing.T) {
 	if k.Implements(signer) {
 		t.Error("Key is a crypto.Signer")
 	}
+
 	for i := range k.NumMethod() {
 		m := k.Method(i)
 		for j := range m.Type.NumOut() {
@@ -299,6 +329,7 @@ func TestKeyIsNoSigner(t *testing.T) {
 
 func TestCheckpointSigner(t *testing.T) {
 	t.Parallel()
+
 	c := newCluster(t)
 	s := c.Store.CheckpointSigner()
 	body := checkpoint(c.Ledger.Origin(), 40, 1)
@@ -306,6 +337,7 @@ func TestCheckpointSigner(t *testing.T) {
 	if err != nil || len(lines) != 2 {
 		t.Fatalf("%d lines: %v", len(lines), err)
 	}
+
 	for i, m := range []string{"m1", "m2"} {
 		k := c.Key(t, hsmstore.CheckpointKeyName(m))
 		if l := lines[i]; l.Err != nil || l.Key != k.Name() || k.Algorithm() != "Ed25519" ||
@@ -313,6 +345,7 @@ func TestCheckpointSigner(t *testing.T) {
 			t.Errorf("line of %s: %+v", m, l)
 		}
 	}
+
 	k := c.Key(t, "checkpoint-m1")
 	text := hsmstore.ProofText(c.Ledger.ID(), k.SPKIHash(), c.status("m1").Serial, [32]byte{1})
 	for what, body := range map[string][]byte{"other origin": checkpoint("x", 41, 1), "key proof": text} {

@@ -61,11 +61,13 @@ func (dc *DriftChecker) verify(ctx context.Context, within time.Duration) (Drift
 	if dc.ledger.ID() == (audit.LedgerID{}) {
 		return Drift{}, fmt.Errorf("%w: there is no ledger yet", ErrUnavailable)
 	}
+
 	unlock, err := dc.coordinator.lock(ctx, shortLockTimeout)
 	if err != nil {
 		return Drift{}, err
 	}
 	defer unlock()
+
 	dc.judged.Store(dc.keys.puts.Load())
 	recent := map[keyOnWorker]time.Time{}
 	for k, at := range dc.proved {
@@ -73,18 +75,21 @@ func (dc *DriftChecker) verify(ctx context.Context, within time.Duration) (Drift
 			recent[k] = at
 		}
 	}
+
 	dc.proved = recent
 	d := Drift{At: time.Now().UTC(), Findings: []Finding{}}
 	recorded, err := dc.verifyOrigins(ctx, &d)
 	if err != nil {
 		return d, err
 	}
+
 	for _, m := range dc.cluster.list() {
 		l := m.worker()
 		if l == nil || m.sealed.Load() {
 			d.Unasked = append(d.Unasked, m.cfg.Name)
 			continue
 		}
+
 		if err := dc.verifyMember(ctx, m, l, recorded, &d); err != nil {
 			if ctx.Err() != nil || m.worker() == l {
 				return d, fmt.Errorf("checking the keys of member %s: %w", m.cfg.Name, err)
@@ -92,17 +97,21 @@ func (dc *DriftChecker) verify(ctx context.Context, within time.Duration) (Drift
 			d.Unasked = append(d.Unasked, m.cfg.Name) // its worker ended meanwhile
 			continue
 		}
+
 		d.Asked = append(d.Asked, m.cfg.Name)
 	}
+
 	for _, name := range d.Unasked {
 		st := dc.cluster.member(name).publicStatus()
 		if st.State != Out && st.State != Inactive && st.State != Joining && st.Standing != StandingFenced {
 			d.Unreachable = append(d.Unreachable, name)
 		}
 	}
+
 	for i, f := range d.Findings {
 		d.Findings[i].Cure = drift.Cures[f.Kind]
 	}
+
 	slices.SortFunc(d.Findings, func(a, b Finding) int { return strings.Compare(a.String(), b.String()) })
 	return d, dc.latest.Record(ctx, dc.ledger, dc.log, d)
 }
@@ -114,6 +123,7 @@ func (dc *DriftChecker) verifyOrigins(ctx context.Context, d *Drift) (recorded m
 		if k.State() == KeyDestroyed {
 			continue
 		}
+
 		why, err := drift.MissingOrigin(ctx, dc.ledger, k.record())
 		if err != nil {
 			return nil, err
@@ -124,6 +134,7 @@ func (dc *DriftChecker) verifyOrigins(ctx context.Context, d *Drift) (recorded m
 		}
 		d.Findings = append(d.Findings, Finding{Kind: drift.NoOrigin, Key: k.name, Detail: why})
 	}
+
 	return recorded, nil
 }
 
@@ -131,6 +142,7 @@ func (dc *DriftChecker) verifyOrigins(ctx context.Context, d *Drift) (recorded m
 func (dc *DriftChecker) verifyMember(ctx context.Context, m *member, l *process.Link, recorded map[KeyID]bool, d *Drift) error {
 	ask, cancel := context.WithTimeout(ctx, process.StartTimeout)
 	defer cancel()
+
 	// Earlier marks are re-evaluated. An interrupted check leaves them in place, and a key with no recorded origin stays
 	// marked throughout.
 	before := m.resetDrift(recorded)
@@ -140,14 +152,17 @@ func (dc *DriftChecker) verifyMember(ctx context.Context, m *member, l *process.
 			m.restoreDrift(before)
 		}
 	}()
+
 	if err := m.load(ask, l, dc.cluster.loadRequest(m.cfg.Name)); err != nil {
 		return err
 	}
+
 	bad := m.status().Bad
 	for _, k := range dc.keys.all() {
 		if !k.isOn(m) || k.State() == KeyDestroyed || k.State() == KeyUnproved {
 			continue
 		}
+
 		f := Finding{Key: k.name, Member: m.cfg.Name}
 		switch why := bad[k.id]; {
 		case !recorded[k.id]:
@@ -172,10 +187,12 @@ func (dc *DriftChecker) verifyMember(ctx context.Context, m *member, l *process.
 				return err
 			}
 		}
+
 		if f.Kind != "" {
 			d.Findings = append(d.Findings, f)
 		}
 	}
+
 	judged = true
 	objects, err := dc.cluster.objectsOn(ctx, m.cfg.Name, protocol.ObjectsRequest{})
 	if err != nil {
@@ -233,6 +250,7 @@ func (m *member) resetDrift(recorded map[KeyID]bool) map[KeyID]string {
 func (m *member) restoreDrift(old map[KeyID]string) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
+
 	for id, why := range old {
 		if m.drift == nil {
 			m.drift = map[KeyID]string{}
@@ -241,6 +259,7 @@ func (m *member) restoreDrift(old map[KeyID]string) {
 			m.drift[id], m.bad[id] = why, why
 		}
 	}
+
 	m.publish()
 }
 

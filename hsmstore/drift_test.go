@@ -36,6 +36,7 @@ func (c *cluster) verify(t *testing.T) (out []string) {
 // destroyObjects destroys objects of a member's token as someone with the PIN could.
 func destroyObjects(t *testing.T, m hsmstore.MemberConfig, class uint, label string) {
 	t.Helper()
+
 	inToken(t, m, func(p *pkcs11.Ctx, session pkcs11.SessionHandle) {
 		must(p.FindObjectsInit(session,
 			[]*pkcs11.Attribute{pkcs11.NewAttribute(pkcs11.CKA_CLASS, class), pkcs11.NewAttribute(pkcs11.CKA_LABEL, label)}))
@@ -45,6 +46,7 @@ func destroyObjects(t *testing.T, m hsmstore.MemberConfig, class uint, label str
 		if len(hs) == 0 {
 			t.Errorf("member %s has no %s", m.Name, label)
 		}
+
 		for _, h := range hs {
 			must(p.DestroyObject(session, h))
 		}
@@ -56,11 +58,13 @@ func destroyObjects(t *testing.T, m hsmstore.MemberConfig, class uint, label str
 func TestVerifyClean(t *testing.T) {
 	tier.Journey(t)
 	t.Parallel()
+
 	c := newCluster(t, func(cfg *hsmstore.Config) { cfg.CeremonyOnly = func(name string) bool { return name == "root" } })
 	before := c.DB.Size()
 	if found := c.verify(t); found != nil {
 		t.Fatalf("an intact cluster shows %v", found)
 	}
+
 	proofs := 0
 	for i := before; i < c.DB.Size(); i++ {
 		l := c.DB.Leaf(i)
@@ -70,10 +74,12 @@ func TestVerifyClean(t *testing.T) {
 		if key, _ := l.Hash(audit.TagKey); key == c.Key(t, "root").SPKIHash() {
 			t.Error("the root was used outside a ceremony")
 		}
+
 		if l.Kind == audit.KindDone {
 			proofs++
 		}
 	}
+
 	if want := 2 * (len(allSpecs) + 1 - 1); proofs != want { // and the checkpoint key, without the root
 		t.Errorf("%d proofs, not %d", proofs, want)
 	}
@@ -93,6 +99,7 @@ func TestDriftAndRepair(t *testing.T) {
 	if found := c.verify(t); !slices.Equal(found, []string{"absent/ocsp/m2", "changed/issuing/m2"}) {
 		t.Errorf("findings %v", found)
 	}
+
 	drifts := func() (n int) {
 		for i := before; i < c.DB.Size(); i++ {
 			if l := c.DB.Leaf(i); l.Op == audit.OpKeyDrift {
@@ -101,19 +108,23 @@ func TestDriftAndRepair(t *testing.T) {
 		}
 		return n
 	}
+
 	if c.verify(t); drifts() != 1 {
 		t.Errorf("%d leaves about one set of findings", drifts())
 	}
+
 	for range 8 {
 		if _, err := use(ctx, c.Key(t, "ocsp"), req); err != nil {
 			t.Fatal(err)
 		}
 	}
+
 	for _, info := range c.Store.Keys() {
 		if info.Name == "ocsp" && !slices.Equal(info.Ready, []string{"m1"}) {
 			t.Errorf("ready on %v", info.Ready)
 		}
 	}
+
 	act := admin.RepairKeyAct("ocsp", "m2")
 	for what, try := range map[string]error{
 		"without a grant":  c.Store.Lifecycle.Repair(ctx, nil, "ocsp", "m2"),
@@ -127,17 +138,20 @@ func TestDriftAndRepair(t *testing.T) {
 			t.Errorf("%s: repaired", what)
 		}
 	}
+
 	for _, n := range []string{"ocsp", "issuing"} {
 		if err := c.Store.Lifecycle.Repair(ctx, granting(admin.RepairKeyAct(n, "m2")), n, "m2"); err != nil {
 			t.Fatal(err)
 		}
 	}
+
 	if found := c.verify(t); found != nil {
 		t.Errorf("after the repair: %v", found)
 	}
 	if drifts() != 2 {
 		t.Errorf("%d leaves about drift and its end", drifts())
 	}
+
 	text := hsmstore.ProofText(c.Ledger.ID(), c.Key(t, "ocsp").SPKIHash(), c.status("m2").Serial, [32]byte{1})
 	if _, err := c.Store.SignOn(ctx, c.Key(t, "ocsp"), "m2", 1, text); err != nil {
 		t.Error(err)
@@ -148,10 +162,12 @@ func TestDriftAndRepair(t *testing.T) {
 // gone, and both are alarms.
 func TestAttack_HSM_13(t *testing.T) {
 	t.Parallel()
+
 	c := copyCluster(t)
 	ctx := t.Context()
 	stop, err := c.Open(ctx)
 	must(err)
+
 	home := filepath.Join(c.Dir, "hsm", "m2", "tokens")
 	backup := filepath.Join(t.TempDir(), "tokens")
 	must(os.CopyFS(backup, os.DirFS(home)))
@@ -159,16 +175,19 @@ func TestAttack_HSM_13(t *testing.T) {
 	if _, err := c.Store.Lifecycle.Destroy(ctx, granting(admin.DestroyKeyAct("tsa", k.SPKIHash())), "tsa"); err != nil {
 		t.Fatal(err)
 	}
+
 	late := hsmstore.KeySpec{Name: "late", Purpose: audit.PurposeOCSP, Algorithm: "P-256"}
 	if _, err := c.Store.Lifecycle.GenerateKey(ctx, granting(late.Act()), late); err != nil {
 		t.Fatal(err)
 	}
+
 	stop()
 	must(os.RemoveAll(home))
 	must(os.CopyFS(home, os.DirFS(backup)))
 	stop, err = c.Open(ctx)
 	must(err)
 	defer stop()
+
 	found := c.verify(t)
 	if !slices.Equal(found, []string{"absent/late/m2", "returned/tsa/m2"}) {
 		t.Errorf("findings %v", found)
@@ -191,12 +210,14 @@ func TestDriftFindsStrangers(t *testing.T) {
 		ID: [16]byte{9}, Name: "planted", Purpose: audit.PurposeOCSP, CreationEntry: 2,
 	}, nil)
 	plant(t, m, "chancery:issuer:ghost", hsmstore.KeyRecord{ID: [16]byte{8}}, nil)
+
 	var document hsmstore.KeyRecord
 	for _, r := range c.DB.Keys() {
 		if r.Name == "document" {
 			document = r
 		}
 	}
+
 	plant(t, m, "double", hsmstore.KeyRecord{ID: document.ID}, nil)
 	inToken(t, m, func(p *pkcs11.Ctx, session pkcs11.SessionHandle) {
 		a := pkcs11.NewAttribute
@@ -205,15 +226,18 @@ func TestDriftFindsStrangers(t *testing.T) {
 			a(pkcs11.CKA_LABEL, "wrapper")})
 		must(err)
 	})
+
 	stop, err := c.Open(t.Context(), func(cfg *hsmstore.Config) { cfg.Keys = append(cfg.Keys, planted) })
 	must(err)
 	defer stop()
+
 	found := c.verify(t)
 	for _, want := range []string{"no-birth/planted/", "unknown//m1", "changed/document/m1", "duplicate/document/m1", "wrapping//m1"} {
 		if !slices.Contains(found, want) {
 			t.Errorf("%s is not found", want)
 		}
 	}
+
 	if _, err := use(t.Context(), c.Key(t, "planted"),
 		hsmstore.SignRequest{Op: audit.OpOCSP, Message: responseData(t, ocsp.Good)}); !errors.Is(err, hsmstore.ErrUnavailable) {
 		t.Errorf("a key without a birth signed: %v", err)
@@ -235,6 +259,7 @@ func TestCallersWhoGoAway(t *testing.T) {
 	if found := c.verify(t); !slices.Equal(found, []string{"no-birth/issuing/"}) {
 		t.Fatalf("findings %v", found)
 	}
+
 	k := c.Key(t, "issuing")
 	starts := c.status("m1").Starts + c.status("m2").Starts
 	for i := range 30 {
@@ -246,6 +271,7 @@ func TestCallersWhoGoAway(t *testing.T) {
 			t.Fatal("ATTACK WORKED: a key without a birth signs after a check that was cut short")
 		}
 	}
+
 	if err := once(t.Context(), c.Key(t, "document"),
 		hsmstore.SignRequest{Op: audit.OpCMS, Message: attributes(oidData, 32), Requester: "test"}); err != nil {
 		t.Error(err)

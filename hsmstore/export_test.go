@@ -163,6 +163,7 @@ func (s *Store) AskWorker(ctx context.Context, k *Key, intent uint64, message []
 	if err != nil {
 		return nil, err
 	}
+
 	f, err := s.cluster.ask(m, l, r.frame, s.cluster.signTimeout)
 	if err != nil {
 		return nil, err
@@ -170,6 +171,7 @@ func (s *Store) AskWorker(ctx context.Context, k *Key, intent uint64, message []
 	if f.Op != protocol.StatusOK {
 		return nil, fmt.Errorf("status %d: %s", f.Op, f.Payload)
 	}
+
 	return f.Payload, nil
 }
 

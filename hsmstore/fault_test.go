@@ -66,6 +66,7 @@ func (c *cluster) load(t *testing.T, n int) (stop func() (done, failed int64, wo
 	var wg sync.WaitGroup
 	var end atomic.Bool
 	t.Cleanup(func() { end.Store(true); wg.Wait() }) // after a failure, too
+
 	for range n {
 		req := issue(t, k)
 		wg.Go(func() {
@@ -77,12 +78,14 @@ func (c *cluster) load(t *testing.T, n int) (stop func() (done, failed int64, wo
 				} else {
 					done.Add(1)
 				}
+
 				if d := int64(time.Since(began)); d > worst.Load() {
 					worst.Store(d)
 				}
 			}
 		})
 	}
+
 	return func() (int64, int64, time.Duration) {
 		end.Store(true)
 		wg.Wait()
@@ -93,9 +96,11 @@ func (c *cluster) load(t *testing.T, n int) (stop func() (done, failed int64, wo
 func TestKillWorkerUnderLoad(t *testing.T) {
 	tier.Journey(t)
 	t.Parallel()
+
 	c := newCluster(t, patient)
 	stop := c.load(t, 24)
 	c.awaitCalls(t, "m1")
+
 	for _, m := range []string{"m1", "m2", "m1"} {
 		starts := c.status(m).Starts
 		if err := c.Store.WorkerProcess(m).Kill(); err != nil {
@@ -105,11 +110,13 @@ func TestKillWorkerUnderLoad(t *testing.T) {
 		t.Logf("member %s is back after %v", m, back)
 		c.awaitCalls(t, m)
 	}
+
 	done, failed, worst := stop()
 	t.Logf("%d certificates, %d errors, worst call %v", done, failed, worst)
 	if failed != 0 || done == 0 {
 		t.Errorf("%d of %d callers saw an error", failed, done)
 	}
+
 	for i := range c.DB.Size() {
 		if l := c.DB.Leaf(i); l.Kind == audit.KindFailed || l.Kind == audit.KindOrphan {
 			t.Errorf("leaf %d is %s", i, l.Kind)
@@ -132,11 +139,13 @@ func (c *cluster) hang(t *testing.T, member string) {
 
 func TestAttack_HSM_04_HangUnderLoad(t *testing.T) {
 	tier.Alone(t)
+
 	c := newCluster(t, func(cfg *hsmstore.Config) { cfg.SignTimeout = await.Scaled(2 * time.Second) })
 	stop := c.load(t, 8)
 	c.awaitCalls(t, "m2")
 	starts := c.status("m2").Starts
 	c.hang(t, "m2")
+
 	back := c.await(t, "m2", func(s hsmstore.MemberStatus) bool { return s.State == hsmstore.Up && s.Starts > starts })
 	done, failed, worst := stop()
 	t.Logf("%d certificates, %d errors, worst call %v, hung member back after %v", done, failed, worst, back)
@@ -159,14 +168,17 @@ func TestProbeFindsHang(t *testing.T) {
 // away takes the token out of a member; back puts it in again.
 func (c *cluster) away(t *testing.T, member string) (back func()) {
 	t.Helper()
+
 	found, err := filepath.Glob(filepath.Join(c.Dir, "hsm", member, "tokens", "*"))
 	if err != nil || len(found) != 1 {
 		t.Fatal(found, err)
 	}
+
 	pocket := filepath.Join(c.Dir, member+".away")
 	if err := os.Rename(found[0], pocket); err != nil {
 		t.Fatal(err)
 	}
+
 	return func() {
 		if err := os.Rename(pocket, found[0]); err != nil {
 			t.Fatal(err)
@@ -176,6 +188,7 @@ func (c *cluster) away(t *testing.T, member string) (back func()) {
 
 func TestTokenGoneAndBack(t *testing.T) {
 	t.Parallel()
+
 	c := newCluster(t)
 	back := c.away(t, "m1")
 	stop := c.load(t, 4)
@@ -183,6 +196,7 @@ func TestTokenGoneAndBack(t *testing.T) {
 	if err := c.status("m1").Err; !errors.Is(err, hsmstore.ErrToken) {
 		t.Errorf("without its token: %v", err)
 	}
+
 	back()
 	c.await(t, "m1", func(s hsmstore.MemberStatus) bool { return s.State == hsmstore.Up })
 	if _, failed, _ := stop(); failed != 0 {
@@ -203,6 +217,7 @@ func TestBalance(t *testing.T) {
 
 func TestWrongPIN(t *testing.T) {
 	t.Parallel()
+
 	c := copyCluster(t)
 	asked := 0
 	c.Members[1].PIN = func() (string, error) { asked++; return "wrong-pin-canary", nil }
@@ -211,11 +226,13 @@ func TestWrongPIN(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer stop()
+
 	await.Receive(t, "the end of the supervision of m2", c.Store.SupervisionEnded("m2"))
 	st := c.status("m2")
 	if st.State != hsmstore.Fenced || !errors.Is(st.Err, hsmstore.ErrPIN) || st.Starts != 1 || asked != 1 {
 		t.Errorf("%+v after %d questions for the PIN", st, asked)
 	}
+
 	if err := once(t.Context(), c.Key(t, "issuing"), issue(t, nil)); err != nil {
 		t.Errorf("the other member: %v", err)
 	}
@@ -227,6 +244,7 @@ func TestWrongPIN(t *testing.T) {
 func TestOpenSaysWhy(t *testing.T) {
 	tier.Real(t)
 	t.Parallel()
+
 	writable := filepath.Join(t.TempDir(), "evil.so")
 	if err := os.WriteFile(writable, []byte("x"), 0o600); err != nil {
 		t.Fatal(err)
@@ -234,10 +252,12 @@ func TestOpenSaysWhy(t *testing.T) {
 	if err := os.Chmod(writable, 0o666); err != nil {
 		t.Fatal(err)
 	}
+
 	notModule := filepath.Join(t.TempDir(), "not.so")
 	if err := os.WriteFile(notModule, []byte("x"), 0o600); err != nil {
 		t.Fatal(err)
 	}
+
 	for _, tc := range []struct {
 		what   string
 		change func(*hsmstore.MemberConfig)
@@ -254,6 +274,7 @@ func TestOpenSaysWhy(t *testing.T) {
 			c := copyCluster(t)
 			c.Members = c.Members[:1]
 			tc.change(&c.Members[0])
+
 			stop, err := c.Open(t.Context(), func(cfg *hsmstore.Config) { cfg.Enrolled, cfg.Settle = nil, time.Millisecond })
 			if err == nil {
 				stop()
@@ -263,6 +284,7 @@ func TestOpenSaysWhy(t *testing.T) {
 			}
 		})
 	}
+
 	if _, err := hsmstore.Open(t.Context(), hsmstore.Config{Members: copyCluster(t).Members}); err == nil {
 		t.Error("opened without a ledger")
 	}
@@ -270,6 +292,7 @@ func TestOpenSaysWhy(t *testing.T) {
 
 func TestAllMembersDown(t *testing.T) {
 	t.Parallel()
+
 	c := newCluster(t)
 	k := c.Key(t, "issuing")
 	req := issue(t, k)
@@ -277,11 +300,13 @@ func TestAllMembersDown(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	for _, m := range c.Members {
 		c.away(t, m.Name)
 		_ = c.Store.WorkerProcess(m.Name).Kill()
 		c.await(t, m.Name, func(s hsmstore.MemberStatus) bool { return s.State == hsmstore.Down && s.Starts > 2 })
 	}
+
 	size := c.DB.Size()
 	if _, err := k.Begin(t.Context(), issue(t, k)); !errors.Is(err, hsmstore.ErrUnavailable) {
 		t.Errorf("Begin: %v", err)
@@ -289,6 +314,7 @@ func TestAllMembersDown(t *testing.T) {
 	if c.DB.Size() != size || c.Store.Ready() {
 		t.Error("an intent was written, or the store calls itself ready")
 	}
+
 	if _, err := op.SignMessage(nil, req.Message, k.Hash()); !errors.Is(err, hsmstore.ErrUnavailable) {
 		t.Errorf("SignMessage: %v", err)
 	}
@@ -299,6 +325,7 @@ func TestAllMembersDown(t *testing.T) {
 
 func TestAttack_HSM_19_QueueIsBounded(t *testing.T) {
 	t.Parallel()
+
 	c := newCluster(t, func(cfg *hsmstore.Config) { cfg.Queue = 4 })
 	k := c.Key(t, "issuing")
 	var ops []*hsmstore.Operation
@@ -309,25 +336,30 @@ func TestAttack_HSM_19_QueueIsBounded(t *testing.T) {
 		}
 		ops = append(ops, op)
 	}
+
 	size := c.DB.Size()
 	if _, err := k.Begin(t.Context(), issue(t, k)); !errors.Is(err, hsmstore.ErrBusy) || c.DB.Size() != size {
 		t.Errorf("fourth operation: %v", err)
 	}
+
 	urgent := issue(t, k)
 	urgent.Class = hsmstore.ClassRevocation
 	op, err := k.Begin(t.Context(), urgent)
 	if err != nil {
 		t.Fatalf("what is urgent finds no place: %v", err)
 	}
+
 	ops = append(ops, op)
 	if _, err := k.Begin(t.Context(), urgent); !errors.Is(err, hsmstore.ErrBusy) {
 		t.Errorf("fifth operation: %v", err)
 	}
+
 	for _, op := range ops {
 		if err := op.Close(); err != nil {
 			t.Error(err)
 		}
 	}
+
 	if err := once(t.Context(), k, issue(t, k)); err != nil {
 		t.Errorf("after the others closed: %v", err)
 	}
@@ -337,6 +369,7 @@ func TestAttack_HSM_19_QueueIsBounded(t *testing.T) {
 // member that makes two of them is fenced.
 func TestWrongSignatureFences(t *testing.T) {
 	t.Parallel()
+
 	c := newCluster(t, func(cfg *hsmstore.Config) { cfg.Members = cfg.Members[:1] })
 	k := c.Key(t, "issuing")
 	req := issue(t, k)
@@ -344,10 +377,12 @@ func TestWrongSignatureFences(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	k.SetPinned(lintKey().Public())
 	if _, err := op.SignMessage(nil, req.Message, k.Hash()); !errors.Is(err, hsmstore.ErrUnavailable) {
 		t.Errorf("SignMessage: %v", err)
 	}
+
 	c.await(t, "m1", func(s hsmstore.MemberStatus) bool { return s.State == hsmstore.Fenced })
 	if err := op.Close(); err != nil || c.DB.Closing(op.Index()) != audit.KindOrphan {
 		t.Errorf("closed as %v: %v", c.DB.Closing(op.Index()), err)
@@ -375,6 +410,7 @@ func TestAttack_HSM_19_TenThousandCallers(t *testing.T) {
 			}
 		})
 	}
+
 	wg.Wait()
 	if done.Load() < 750 || busy.Load() == 0 {
 		t.Errorf("%d done, %d told to wait", done.Load(), busy.Load())

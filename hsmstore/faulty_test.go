@@ -37,6 +37,7 @@ type faulty struct {
 // copyFaulty is copyCluster behind the module; it is not open yet.
 func copyFaulty(t testing.TB) *faulty {
 	t.Helper()
+
 	lib := hsmfault.Build(t)
 	f := &faulty{cluster: copyCluster(t), ctl: map[string]*hsmfault.Control{}}
 	for i := range f.Members {
@@ -46,6 +47,7 @@ func copyFaulty(t testing.TB) *faulty {
 		m.Module, m.Env = lib, append(slices.Clone(m.Env), ctl.Env()...)
 		f.ctl[m.Name] = ctl
 	}
+
 	return f
 }
 
@@ -59,11 +61,13 @@ func newFaulty(t testing.TB, change ...func(*hsmstore.Config)) *faulty {
 // start opens the store until the end of the test.
 func (f *faulty) start(t testing.TB, change ...func(*hsmstore.Config)) {
 	t.Helper()
+
 	quick := func(cfg *hsmstore.Config) { cfg.Settle = time.Second }
 	stop, err := f.Open(context.Background(), append([]func(*hsmstore.Config){quick}, change...)...)
 	if err != nil {
 		t.Fatalf("opening the store: %v\n%s", err, f.Log)
 	}
+
 	t.Cleanup(func() {
 		stop()
 		if t.Failed() {
@@ -81,6 +85,7 @@ type loading struct {
 
 func (c *cluster) loading(t *testing.T, callers int) *loading {
 	t.Helper()
+
 	k := c.Key(t, "issuing")
 	l := &loading{}
 	for range callers {
@@ -93,6 +98,7 @@ func (c *cluster) loading(t *testing.T, callers int) *loading {
 					t.Error("caller error:", err)
 					return
 				}
+
 				l.done.Add(1)
 				took := int64(time.Since(began))
 				for old := l.worst.Load(); took > old && !l.worst.CompareAndSwap(old, took); old = l.worst.Load() {
@@ -100,7 +106,9 @@ func (c *cluster) loading(t *testing.T, callers int) *loading {
 			}
 		})
 	}
+
 	t.Cleanup(l.stop)
+
 	return l
 }
 
@@ -143,6 +151,7 @@ func isUp(s hsmstore.MemberStatus) bool { return s.State == hsmstore.Up }
 // own.
 func TestAttack_HSM_03_FaultUnderLoad(t *testing.T) {
 	tier.Alone(t)
+
 	const lasting = 5 * time.Second
 	failing := func(fn hsmfault.Function, rv hsmfault.CKR) func(*testing.T, *faulty) func() {
 		return func(t *testing.T, f *faulty) func() {
@@ -150,6 +159,7 @@ func TestAttack_HSM_03_FaultUnderLoad(t *testing.T) {
 			return func() { f.ctl["m2"].Heal(fn) }
 		}
 	}
+
 	for _, tc := range []struct {
 		name   string
 		lasts  time.Duration // 0: it is over when it has happened
@@ -204,20 +214,24 @@ func TestAttack_HSM_03_FaultUnderLoad(t *testing.T) {
 			if tc.lasts > 0 {
 				time.Sleep(tc.lasts) // the fault is one of that length
 			}
+
 			during := l.done.Load() - before
 			if cure != nil {
 				cure()
 			}
+
 			back := f.await(t, "m2", func(s hsmstore.MemberStatus) bool { return isUp(s) && s.Starts > starts })
 			calls := f.status("m2").Calls
 			f.await(t, "m2", func(s hsmstore.MemberStatus) bool { return s.Calls > calls+20 })
 			l.stop()
+
 			done, failed, worst := l.done.Load(), l.failed.Load(), time.Duration(l.worst.Load())
 			t.Logf("%d certificates, %d of them during the fault, %d errors, worst call %v, member back after %v",
 				done, during, failed, worst.Round(time.Millisecond), back.Round(time.Millisecond))
 			if tc.lasts > 0 && during == 0 {
 				t.Error("nothing was signed during the fault")
 			}
+
 			await.Within(t, "the worst call", worst, 2*time.Second) // its end and a second try
 			f.settled(t)
 		})
@@ -228,6 +242,7 @@ func TestAttack_HSM_03_FaultUnderLoad(t *testing.T) {
 // one is put in its place, which has another serial number.
 func (c *cluster) initToken(t *testing.T, m hsmstore.MemberConfig, label string, fresh bool) {
 	t.Helper()
+
 	m.Env, m.Module = m.Env[:1], storetest.Layout(c.Dir, m.Name).Module
 	if fresh {
 		c.away(t, m.Name)
@@ -236,12 +251,14 @@ func (c *cluster) initToken(t *testing.T, m hsmstore.MemberConfig, label string,
 		}
 		return
 	}
+
 	inToken(t, m, func(p *pkcs11.Ctx, session pkcs11.SessionHandle) {
 		slots, err := p.GetSlotList(true)
 		must(err)
 		must(p.CloseAllSessions(slots[0]))
 		so, err := m.SOPIN()
 		must(err)
+
 		pin, err := m.PIN()
 		must(err)
 		must(p.InitToken(slots[0], so, label))
@@ -256,6 +273,7 @@ func (c *cluster) initToken(t *testing.T, m hsmstore.MemberConfig, label string,
 // The other member continues.
 func TestForeignToken(t *testing.T) {
 	tier.Real(t)
+
 	for _, tc := range []struct {
 		name   string
 		change func(*testing.T, *faulty)
@@ -291,9 +309,11 @@ func TestForeignToken(t *testing.T) {
 			if tc.state == hsmstore.Down {
 				f.await(t, "m2", func(s hsmstore.MemberStatus) bool { return s.Starts > starts+2 })
 			}
+
 			if st := f.status("m2"); !errors.Is(st.Err, hsmstore.ErrToken) {
 				t.Errorf("error %v", st.Err)
 			}
+
 			calls := f.status("m2").Calls
 			l.more(t, l.done.Load()+50)
 			l.stop()
@@ -315,10 +335,12 @@ func (c *cluster) endWorker(member string) {
 // A fenced member stays out when its token is back, until a person admits it.
 func TestForeignTokenStaysFenced(t *testing.T) {
 	t.Parallel()
+
 	f := newFaulty(t)
 	f.ctl["m2"].SetSerial("0123456789abcdef")
 	must(f.Store.WorkerProcess("m2").Kill())
 	f.await(t, "m2", func(s hsmstore.MemberStatus) bool { return s.State == hsmstore.Fenced })
+
 	starts := f.status("m2").Starts
 	f.ctl["m2"].ResetCounts()
 	f.ctl["m2"].SetSerial("")
@@ -327,6 +349,7 @@ func TestForeignTokenStaysFenced(t *testing.T) {
 	if st := f.status("m2"); st.State != hsmstore.Fenced || st.Starts != starts || f.ctl["m2"].Count(hsmfault.Initialize) != 0 {
 		t.Errorf("a fenced member was tried: %+v", st)
 	}
+
 	if err := f.Store.Membership.Admit(t.Context(), "m2", "the right token is back"); err != nil {
 		t.Fatal(err)
 	}
@@ -336,10 +359,12 @@ func TestForeignTokenStaysFenced(t *testing.T) {
 // A PIN that is not accepted is tried once. Operators are notified.
 func TestAttack_HSM_01_WrongPINIsTriedOnce(t *testing.T) {
 	t.Parallel()
+
 	f := newFaulty(t)
 	ctl := f.ctl["m2"]
 	ctl.FailLogin(pkcs11.CKR_PIN_INCORRECT, hsmfault.Always)
 	ctl.ResetCounts()
+
 	l := f.loading(t, 4)
 	must(f.Store.WorkerProcess("m2").Kill())
 	f.await(t, "m2", func(s hsmstore.MemberStatus) bool { return s.State == hsmstore.Fenced })
@@ -350,6 +375,7 @@ func TestAttack_HSM_01_WrongPINIsTriedOnce(t *testing.T) {
 	if st := f.status("m2"); st.State != hsmstore.Fenced || !errors.Is(st.Err, hsmstore.ErrPIN) {
 		t.Errorf("%+v", st)
 	}
+
 	alarm := false
 	for line := range strings.Lines(f.Log.String()) {
 		alarm = alarm || strings.Contains(line, "level=ERROR") && strings.Contains(line, "fenced") && strings.Contains(line, "member=m2")
@@ -357,6 +383,7 @@ func TestAttack_HSM_01_WrongPINIsTriedOnce(t *testing.T) {
 	if !alarm {
 		t.Error("no alarm")
 	}
+
 	l.stop()
 	f.settled(t)
 }
@@ -366,6 +393,7 @@ func TestAttack_HSM_01_WrongPINIsTriedOnce(t *testing.T) {
 func TestAttack_CA_25_WrongSignatures(t *testing.T) {
 	tier.Real(t)
 	t.Parallel()
+
 	for kind, name := range map[hsmfault.WrongKind]string{
 		hsmfault.FlippedBit: "flipped bit", hsmfault.OtherKey: "other key", hsmfault.OtherData: "other data",
 		hsmfault.Truncated: "truncated",
@@ -377,6 +405,7 @@ func TestAttack_CA_25_WrongSignatures(t *testing.T) {
 			f.await(t, "m2", func(s hsmstore.MemberStatus) bool { return s.State == hsmstore.Fenced })
 			l.more(t, l.done.Load()+50)
 			l.stop()
+
 			until(t, "the leaf", func() bool { return len(f.standings("m2")) > 0 })
 			if s := f.standings("m2"); !slices.Equal(s, []string{"fenced"}) {
 				t.Errorf("recorded: %v", s)
@@ -404,10 +433,12 @@ func (c *cluster) standings(member string) (out []string) {
 // One wrong signature is a warning; the same operation gets a right one.
 func TestOneWrongSignature(t *testing.T) {
 	t.Parallel()
+
 	f := newFaulty(t)
 	for _, ctl := range f.ctl { // whichever member it meets
 		ctl.WrongSignatures(hsmfault.FlippedBit, 1)
 	}
+
 	k := f.Key(t, "issuing")
 	for range 20 { // once verifies nothing itself: the signature is inspected here
 		req := issue(t, k)
@@ -415,6 +446,7 @@ func TestOneWrongSignature(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		sig, err := op.SignMessage(nil, req.Message, k.Hash())
 		if err != nil || !verifies(k, req.Message, sig) {
 			t.Errorf("released: %x: %v", sig, err)
@@ -423,11 +455,13 @@ func TestOneWrongSignature(t *testing.T) {
 			t.Error(err)
 		}
 	}
+
 	for _, m := range []string{"m1", "m2"} {
 		if st := f.status(m); !isUp(st) {
 			t.Errorf("%+v", st)
 		}
 	}
+
 	if n := strings.Count(f.Log.String(), "signature that does not verify"); n != 2 {
 		t.Errorf("%d wrong signatures were seen", n)
 	}
@@ -437,6 +471,7 @@ func TestOneWrongSignature(t *testing.T) {
 // All members away: nothing is begun, and it continues on its own when one is back.
 func TestAllDownAndBack(t *testing.T) {
 	tier.Alone(t)
+
 	const timeout = 500 * time.Millisecond
 	f := newFaulty(t, func(cfg *hsmstore.Config) { cfg.SignTimeout = await.Scaled(timeout) })
 	for m, ctl := range f.ctl {
@@ -445,21 +480,25 @@ func TestAllDownAndBack(t *testing.T) {
 		must(f.Store.WorkerProcess(m).Kill())
 		f.await(t, m, func(s hsmstore.MemberStatus) bool { return s.State == hsmstore.Down && s.Starts > 2 })
 	}
+
 	k := f.Key(t, "issuing")
 	size := f.DB.Size()
 	began := time.Now()
 	if _, err := k.Begin(t.Context(), issue(t, k)); !errors.Is(err, hsmstore.ErrUnavailable) {
 		t.Errorf("Begin: %v", err)
 	}
+
 	await.Within(t, "the answer", time.Since(began), 4*timeout) // they may be back at any moment
 	began = time.Now()
 	if _, err := k.Begin(t.Context(), issue(t, k)); !errors.Is(err, hsmstore.ErrUnavailable) {
 		t.Errorf("a later Begin: %v", err)
 	}
+
 	await.Within(t, "a later Begin", time.Since(began), timeout)
 	if f.DB.Size() != size || f.Store.Ready() {
 		t.Error("an intent was written, or the store calls itself ready")
 	}
+
 	f.ctl["m1"].SetAbsent(false)
 	t.Logf("back after %v", f.await(t, "m1", isUp))
 	if err := once(t.Context(), k, issue(t, k)); err != nil || !f.Store.Ready() {

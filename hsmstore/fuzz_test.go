@@ -24,6 +24,7 @@ func FuzzInspect(f *testing.F) {
 	} {
 		f.Add(seed)
 	}
+
 	f.Fuzz(func(t *testing.T, message []byte) {
 		passed := 0
 		for purpose := range audit.Purpose(12) {
@@ -33,6 +34,7 @@ func FuzzInspect(f *testing.F) {
 			if !try(message) {
 				continue
 			}
+
 			if purpose != audit.PurposeCode && !bytes.HasPrefix(message, []byte("chancery/key-proof/v1")) {
 				passed++
 			}
@@ -40,6 +42,7 @@ func FuzzInspect(f *testing.F) {
 				t.Errorf("%s: %x passes with an octet more or less as well", purpose, message)
 			}
 		}
+
 		if passed > 1 {
 			t.Errorf("%x passes for %d purposes", message, passed)
 		}

@@ -45,6 +45,7 @@ func (p KeySpec) validate() error {
 	if _, err := keyalg.ByName(p.Algorithm); err != nil {
 		return fmt.Errorf("key %s: %w", p.Name, err)
 	}
+
 	if err := keyalg.CheckPurpose(p.Algorithm, p.Purpose.String()); err != nil {
 		return fmt.Errorf("key %s: %w", p.Name, err)
 	}
@@ -54,6 +55,7 @@ func (p KeySpec) validate() error {
 	if (p.Purpose == audit.PurposeIssuer) != (len(p.Subject) > 0) {
 		return fmt.Errorf("key %s: issuer keys have a subject, no others do", p.Name)
 	}
+
 	return nil
 }
 
@@ -94,11 +96,13 @@ func (lc *Lifecycle) GenerateKeys(ctx context.Context, grant *admin.Grant, specs
 			return nil, fmt.Errorf("key %q: a checkpoint key never leaves its member; name the one that is to hold it", p.Name)
 		}
 	}
+
 	unlock, err := lc.coordinator.lock(ctx, lockTimeout(grant))
 	if err != nil {
 		return nil, err
 	}
 	defer unlock()
+
 	return lc.generate(ctx, grant, lc.mandates.ForGrant(ctx, grant), specs)
 }
 
@@ -111,26 +115,31 @@ func (lc *Lifecycle) generate(ctx context.Context, grant *admin.Grant, auth prot
 		}
 		wanted = append(wanted, p.Act())
 	}
+
 	recipients, err := lc.backups.hooks.Open(ctx, auth.For(wanted...), slices.ContainsFunc(specs, KeySpec.backedUp))
 	if err != nil {
 		return nil, err
 	}
 	defer recipients.End()
+
 	pending, acts, err := lc.prepare(grant, specs)
 	if err != nil {
 		return nil, err
 	}
+
 	for _, b := range pending {
 		if err := lc.checkNameUnused(ctx, b); err != nil {
 			return nil, err
 		}
 	}
+
 	for _, b := range pending {
 		b.backup = recipients.Any() && b.spec.backedUp() && !b.origin.native() && !b.origin.cfg.WeakUnwrap
 		if err := recipients.CanHold(b.spec.Name, b.spec.Algorithm); b.backup && err != nil {
 			return nil, err
 		}
 	}
+
 	auth = auth.For(acts...)
 	sources, err := openSources(ctx, auth, pending)
 	defer sources.end()
@@ -140,6 +149,7 @@ func (lc *Lifecycle) generate(ctx context.Context, grant *admin.Grant, auth prot
 	if err := lc.generateAtOrigins(ctx, auth, pending); err != nil {
 		return nil, err
 	}
+
 	for _, b := range pending {
 		if !b.fresh {
 			continue
@@ -150,6 +160,7 @@ func (lc *Lifecycle) generate(ctx context.Context, grant *admin.Grant, auth prot
 		}
 		defer lc.keepUnfinished(b)
 	}
+
 	err = lc.copyToMembers(ctx, sources, auth, pending, func(c copied, b *pendingKey) error {
 		return lc.recordCopy(ctx, grant, c, b, record.KeyCopied{ID: b.rec.ID, Member: c.member.cfg.Name})
 	})
@@ -159,6 +170,7 @@ func (lc *Lifecycle) generate(ctx context.Context, grant *admin.Grant, auth prot
 	if err := backUpNewKeys(ctx, grant, recipients, sources, pending); err != nil {
 		return nil, err
 	}
+
 	return lc.prove(ctx, grant, pending)
 }
 
@@ -184,6 +196,7 @@ func (lc *Lifecycle) prepare(grant *admin.Grant, specs []KeySpec) ([]*pendingKey
 		if err := spec.validate(); err != nil {
 			return nil, nil, err
 		}
+
 		b := &pendingKey{spec: spec, fresh: true}
 		old := lc.keys.lookup(spec.Name)
 		if old != nil {
@@ -193,10 +206,12 @@ func (lc *Lifecycle) prepare(grant *admin.Grant, specs []KeySpec) ([]*pendingKey
 			}
 			b.fresh, b.rec = false, old.record()
 		}
+
 		var err error
 		if b.members, err = lc.membersFor(spec); err != nil {
 			return nil, nil, err
 		}
+
 		for _, m := range b.members {
 			if err := m.errIfInactive(); err != nil {
 				return nil, nil, fmt.Errorf("key %q: %w", spec.Name, err)
@@ -206,19 +221,23 @@ func (lc *Lifecycle) prepare(grant *admin.Grant, specs []KeySpec) ([]*pendingKey
 					ErrUnavailable, spec.Name, m.cfg.Name, st.State)
 			}
 		}
+
 		if b.fresh && len(b.members) > 0 {
 			b.origin = originAmong(b.members)
 		} else if b.origin = lc.cluster.member(b.rec.Origin); b.origin == nil {
 			return nil, nil, fmt.Errorf("key %q: its origin %q is not a member", spec.Name, b.rec.Origin)
 		}
+
 		out = append(out, b)
 	}
+
 	for _, b := range out {
 		if err := grant.Spend(b.spec.Act()); err != nil {
 			return nil, nil, fmt.Errorf("key %q: %w", b.spec.Name, err)
 		}
 		acts = append(acts, b.spec.Act())
 	}
+
 	return out, acts, nil
 }
 
@@ -234,6 +253,7 @@ func (lc *Lifecycle) checkNameUnused(ctx context.Context, b *pendingKey) error {
 	if !b.fresh || purpose != audit.PurposeSealing && purpose != audit.PurposeDecrypt {
 		return nil
 	}
+
 	q := protocol.ObjectsRequest{Label: protocol.KeyLabel(purpose, b.spec.Name), Secret: purpose == audit.PurposeSealing}
 	for _, m := range b.members {
 		found, err := lc.cluster.objectsOn(ctx, m.cfg.Name, q)
@@ -245,6 +265,7 @@ func (lc *Lifecycle) checkNameUnused(ctx context.Context, b *pendingKey) error {
 				"data. Keep it, and use another name or the next version with chancery key generate", b.spec.Name, m.cfg.Name)
 		}
 	}
+
 	return nil
 }
 
@@ -262,6 +283,7 @@ func (lc *Lifecycle) membersFor(spec KeySpec) (all []*member, err error) {
 				"key %q: member %s has the role %s and holds no keys for %s; name other members, or none for all that may",
 				spec.Name, m.cfg.Name, m.cfg.Role, spec.Purpose)
 		}
+
 		if spec.Members == nil && m.replicates() && m.mayHold(spec.Purpose) && !(spec.SkipNative && m.native()) || named {
 			if err := m.status().Profile.CheckKey(spec.Name, spec.Algorithm); err != nil {
 				return nil, fmt.Errorf("key %q: member %s: %w", spec.Name, m.cfg.Name, err)
@@ -269,6 +291,7 @@ func (lc *Lifecycle) membersFor(spec KeySpec) (all []*member, err error) {
 			all = append(all, m)
 		}
 	}
+
 	if len(all) == 0 && without != nil {
 		return nil, fmt.Errorf("key %q: no HSM that could hold it has %s (it is missing on %s); add one that has it, or choose "+
 			"another algorithm. chancery doctor shows what a device has", spec.Name, spec.Algorithm, strings.Join(without, ", "))
@@ -276,6 +299,7 @@ func (lc *Lifecycle) membersFor(spec KeySpec) (all []*member, err error) {
 	if len(all) == 0 || spec.Members != nil && len(all) != len(spec.Members) {
 		return nil, fmt.Errorf("key %q: its members %v are not all members of the cluster", spec.Name, spec.Members)
 	}
+
 	return all, checkCopyable(spec, all)
 }
 
@@ -297,10 +321,12 @@ func checkCopyable(spec KeySpec, members []*member) error {
 	if len(members) < 2 {
 		return nil
 	}
+
 	names := make([]string, len(members))
 	for i, m := range members {
 		names[i] = m.cfg.Name
 	}
+
 	for _, m := range members {
 		if !m.replicates() {
 			return fmt.Errorf(
@@ -313,11 +339,13 @@ func checkCopyable(spec KeySpec, members []*member) error {
 					"name the one member that is to hold the key, one of %s", spec.Name, m.cfg.Name, strings.Join(names, ", "))
 		}
 	}
+
 	if spec.Algorithm == keyalg.Ed25519 {
 		return fmt.Errorf(
 			"key %q: Ed25519 keys cannot be copied between HSMs (SoftHSM 2.6 refuses to wrap them, CKR_KEY_UNEXTRACTABLE); "+
 				"name the one member that is to hold the key, one of %s, or use P-256", spec.Name, strings.Join(names, ", "))
 	}
+
 	return nil
 }
 
@@ -337,25 +365,31 @@ func (lc *Lifecycle) generateAtOrigins(ctx context.Context, auth protocol.Mandat
 				Act:        b.spec.Act(),
 				Replicable: !b.spec.staysOnMember() && !b.origin.native() && b.origin.replicates(),
 			}
+
 			if b.fresh && b.origin == m {
 				rand.Read(b.object.ID[:])
 				mine, objects = append(mine, b), append(objects, b.object)
 			}
 		}
+
 		if len(mine) == 0 {
 			continue
 		}
+
 		created, err := lc.generateOn(ctx, m, auth, objects)
 		if err != nil {
 			return err
 		}
+
 		for i, b := range mine {
 			if _, _, err := keyalg.ParseSPKI(created[i].SPKI, b.spec.Algorithm); err != nil {
 				return fmt.Errorf("member %s: key %q was generated as a different kind of key", m.cfg.Name, b.spec.Name)
 			}
+
 			b.created = created[i]
 			b.object = objects[i]
 			b.object.SPKI = created[i].SPKI
+
 			b.rec = KeyRecord{
 				ID:        objects[i].ID,
 				Name:      b.spec.Name,
@@ -370,6 +404,7 @@ func (lc *Lifecycle) generateAtOrigins(ctx context.Context, auth protocol.Mandat
 			}
 		}
 	}
+
 	return nil
 }
 
@@ -420,6 +455,7 @@ func (lc *Lifecycle) generateOn(
 		return nil, err
 	}
 	defer c.End()
+
 	var created []protocol.CreatedKey
 	if err := c.Do(ctx, protocol.CmdGenerate, keys, &created); err != nil {
 		return nil, err
@@ -427,11 +463,13 @@ func (lc *Lifecycle) generateOn(
 	if len(created) != len(keys) {
 		return nil, fmt.Errorf("ceremony on member %s: %d keys were requested, %d were generated", m.cfg.Name, len(keys), len(created))
 	}
+
 	for i := range created {
 		if created[i].ID != keys[i].ID {
 			return nil, fmt.Errorf("ceremony on member %s: another key was generated", m.cfg.Name)
 		}
 	}
+
 	return created, nil
 }
 
@@ -456,6 +494,7 @@ func (lc *Lifecycle) checkResumable(ctx context.Context, spec KeySpec) error {
 	if old == nil || old.State() != KeyUnproved {
 		return nil
 	}
+
 	imported, err := lc.WasImported(ctx, name)
 	if err != nil {
 		return err
@@ -463,6 +502,7 @@ func (lc *Lifecycle) checkResumable(ctx context.Context, spec KeySpec) error {
 	if imported || old.adopted != nil {
 		return fmt.Errorf("key %q: its import or adoption is unfinished; repeat that, or choose another name: %w", name, audit.ErrExists)
 	}
+
 	members, err := lc.membersFor(spec)
 	if err != nil {
 		return err
@@ -471,6 +511,7 @@ func (lc *Lifecycle) checkResumable(ctx context.Context, spec KeySpec) error {
 		return fmt.Errorf("key %q: its generation is unfinished; repeat it for the same HSMs, or choose another name: %w",
 			name, audit.ErrExists)
 	}
+
 	return lc.checkHolders(old, members)
 }
 

@@ -38,12 +38,14 @@ func (bs *Bootstrap) GenesisActs(more ...KeySpec) []string {
 	for _, p := range bs.checkpointSpecs() {
 		acts = append(acts, p.Act())
 	}
+
 	for _, m := range bs.cluster.list() {
 		acts = append(acts, joinActs(m.cfg.Name, m.status().Serial, m.cfg.Role, []KeySpec{bs.keys.probeSpec(m.cfg.Name)})...)
 	}
 	for _, p := range more {
 		acts = append(acts, p.Act())
 	}
+
 	return acts
 }
 
@@ -69,18 +71,22 @@ func (bs *Bootstrap) Genesis(ctx context.Context, grant *admin.Grant, g audit.Ge
 func (bs *Bootstrap) genesis(ctx context.Context, grant *admin.Grant, g audit.Genesis, specs []KeySpec) error {
 	bs.coordinator.acting.Lock()
 	defer bs.coordinator.acting.Unlock()
+
 	// 1. The keys, on every member.
 	for _, m := range bs.cluster.list() {
 		specs = append(specs, bs.keys.probeSpec(m.cfg.Name))
 	}
+
 	pending, acts, err := bs.lifecycle.prepare(grant, specs)
 	if err != nil {
 		return err
 	}
+
 	auth := protocol.Mandate{Acts: acts, RosterChain: protocol.RosterChain{Roster: hex.EncodeToString(g.Roster[:])}}
 	if err := checkTargets(ctx, auth, pending); err != nil {
 		return err
 	}
+
 	sources, err := openSources(ctx, auth, pending)
 	defer sources.end()
 	if err != nil {
@@ -89,6 +95,7 @@ func (bs *Bootstrap) genesis(ctx context.Context, grant *admin.Grant, g audit.Ge
 	if err := bs.lifecycle.generateAtOrigins(ctx, auth, pending); err != nil {
 		return err
 	}
+
 	copies := map[*pendingKey][]copied{}
 	err = bs.lifecycle.copyToMembers(ctx, sources, auth, pending, func(c copied, b *pendingKey) error {
 		copies[b] = append(copies[b], c)
@@ -97,6 +104,7 @@ func (bs *Bootstrap) genesis(ctx context.Context, grant *admin.Grant, g audit.Ge
 	if err != nil {
 		return err
 	}
+
 	// 2. Leaf 0, and what happened before it.
 	err = bs.startLedger(ctx, grant, g, pending, func(b *pendingKey) error {
 		for _, c := range copies[b] {
@@ -109,9 +117,11 @@ func (bs *Bootstrap) genesis(ctx context.Context, grant *admin.Grant, g audit.Ge
 	if err != nil {
 		return err
 	}
+
 	if err := bs.enrol(ctx, grant); err != nil {
 		return err
 	}
+
 	// 3. The proofs, with which the keys become usable.
 	_, err = bs.lifecycle.prove(ctx, grant, pending)
 	return err
@@ -134,6 +144,7 @@ func checkTargets(ctx context.Context, auth protocol.Mandate, pending []*pending
 			c.End()
 		}
 	}
+
 	return nil
 }
 
@@ -149,19 +160,23 @@ func (bs *Bootstrap) startLedger(
 			g.CheckpointKeys, rows = append(g.CheckpointKeys, b.rec.SPKI), append(rows, record.PutKey{KeyRecord: b.rec})
 		}
 	}
+
 	if err := bs.ledger.Genesis(ctx, g, rows...); err != nil {
 		return fmt.Errorf("writing the genesis leaf: %w", err)
 	}
+
 	for _, b := range pending {
 		var row []audit.Projection
 		named := b.rec.Purpose == audit.PurposeCheckpoint
 		if !named {
 			row = append(row, record.PutKey{KeyRecord: b.rec})
 		}
+
 		index, err := bs.lifecycle.recordGeneration(ctx, grant, b, row...)
 		if err != nil {
 			return err
 		}
+
 		if !named {
 			b.rec.CreationEntry = index
 		}
@@ -169,6 +184,7 @@ func (bs *Bootstrap) startLedger(
 			return err
 		}
 	}
+
 	return nil
 }
 
@@ -181,6 +197,7 @@ func (bs *Bootstrap) ResumeGenesis(ctx context.Context, grant *admin.Grant) erro
 		if k.purpose != audit.PurposeCheckpoint {
 			continue
 		}
+
 		known = true
 		if k.State() == KeyUnproved {
 			spec := KeySpec{Name: k.name, Purpose: k.purpose, Algorithm: k.alg.Name}
@@ -190,25 +207,31 @@ func (bs *Bootstrap) ResumeGenesis(ctx context.Context, grant *admin.Grant) erro
 			unproved = append(unproved, spec)
 		}
 	}
+
 	if !known {
 		return fmt.Errorf("resuming genesis: %w: a checkpoint key, which leaf 0 names", ErrNoKey)
 	}
+
 	if len(unproved) > 0 {
 		if _, err := bs.lifecycle.GenerateKeys(ctx, grant, unproved...); err != nil {
 			return err
 		}
 	}
+
 	bs.coordinator.acting.Lock()
 	defer bs.coordinator.acting.Unlock()
+
 	if err := bs.enrol(ctx, grant); err != nil {
 		return err
 	}
+
 	var probes []KeySpec
 	for _, m := range bs.cluster.list() {
 		if p := bs.keys.probeSpec(m.cfg.Name); !bs.ActDone(p.Act()) {
 			probes = append(probes, p)
 		}
 	}
+
 	_, err := bs.lifecycle.generate(ctx, grant, protocol.Mandate{}, probes)
 	return err
 }
@@ -236,6 +259,7 @@ func (bs *Bootstrap) enrol(ctx context.Context, grant *admin.Grant) error {
 			return err
 		}
 	}
+
 	return nil
 }
 
@@ -250,15 +274,18 @@ func (bs *Bootstrap) SealGenesis(ctx context.Context) error {
 			}
 			continue
 		}
+
 		l := m.worker()
 		if l == nil {
 			continue // at its next start
 		}
+
 		var ok json.RawMessage
 		if err := l.Control(ctx, protocol.OpSeal, struct{}{}, &ok); err != nil {
 			return fmt.Errorf("sealing the genesis of member %s: %w", m.cfg.Name, err)
 		}
 	}
+
 	return nil
 }
 

@@ -20,6 +20,7 @@ import (
 func newTokens(t *testing.T) (*storetest.Cluster, *hsmfault.Control) {
 	tier.Real(t)
 	t.Parallel()
+
 	c := storetest.Empty(t.TempDir())
 	control := hsmfault.New(t, filepath.Join(c.Dir, "control"))
 	for _, name := range []string{"m1", "m2"} {
@@ -30,6 +31,7 @@ func newTokens(t *testing.T) (*storetest.Cluster, *hsmfault.Control) {
 		m.Env = append(m.Env, control.Env()...)
 		c.Members = append(c.Members, m)
 	}
+
 	return c, control
 }
 
@@ -47,11 +49,13 @@ func TestGenesisWithAWrongSOPINGeneratesNothing(t *testing.T) {
 		leaf := audit.Genesis{Random: [32]byte{1}, Dev: true, Domain: "ca.example", Acts: acts}
 		return c.Store.Bootstrap.Genesis(t.Context(), grant, leaf, storetest.IssuerSpec)
 	}
+
 	for _, soPIN := range []func() (string, error){nil, func() (string, error) { return "so-4712", nil }} {
 		if err := genesis(soPIN); !errors.Is(err, hsmstore.ErrPIN) {
 			t.Fatal(err)
 		}
 	}
+
 	must(genesis(right))
 	c.Start(t)
 	drift, err := c.Store.Drift.Verify(t.Context())

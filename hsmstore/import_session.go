@@ -83,6 +83,7 @@ func (im *Imports) BeginImport(ctx context.Context, memberName string) (*ImportS
 	if !im.importing.CompareAndSwap(false, true) {
 		return nil, ErrImportOpen
 	}
+
 	i := &ImportSession{imports: im, member: m, expires: time.Now().Add(importLife)}
 	if err := i.start(ctx); err != nil {
 		i.Close()
@@ -117,9 +118,11 @@ func (i *ImportSession) Expires() time.Time { return i.expires }
 func (i *ImportSession) Close() error {
 	i.mu.Lock()
 	defer i.mu.Unlock()
+
 	if i.closed {
 		return nil
 	}
+
 	i.closed = true
 	if i.timer != nil {
 		i.timer.Stop()
@@ -127,6 +130,7 @@ func (i *ImportSession) Close() error {
 	if i.proc != nil {
 		i.proc.End()
 	}
+
 	i.imports.importing.Store(false)
 	return nil
 }
@@ -144,10 +148,12 @@ func (i *ImportSession) Finish(ctx context.Context, grant *admin.Grant, spec Imp
 		return nil, err
 	}
 	defer unlock()
+
 	members, err := i.mayImport(spec)
 	if err != nil {
 		return nil, err
 	}
+
 	auth := im.mandates.ForGrant(ctx, grant).For(spec.Act())
 	recipients, err := im.backups.hooks.Open(ctx, auth,
 		KeySpec{Purpose: spec.Purpose, Algorithm: spec.Algorithm, Members: spec.Members}.backedUp())
@@ -155,6 +161,7 @@ func (i *ImportSession) Finish(ctx context.Context, grant *admin.Grant, spec Imp
 		return nil, err
 	}
 	defer recipients.End()
+
 	if err := recipients.CanHold(spec.Name, spec.Algorithm); err != nil && !i.member.native() {
 		return nil, err
 	}
@@ -162,9 +169,11 @@ func (i *ImportSession) Finish(ctx context.Context, grant *admin.Grant, spec Imp
 		return nil, fmt.Errorf("key %q: %w", spec.Name, err)
 	}
 	defer i.Close()
+
 	if auth.Err != nil {
 		return nil, fmt.Errorf("key %q: %w", spec.Name, auth.Err)
 	}
+
 	var b *pendingKey
 	if old := im.unfinished(spec); old != nil {
 		b, err = im.resume(ctx, grant, old, members)
@@ -174,16 +183,19 @@ func (i *ImportSession) Finish(ctx context.Context, grant *admin.Grant, spec Imp
 	if err != nil {
 		return nil, err
 	}
+
 	b.backup = recipients.Any() && !b.origin.native()
 	if b.backup || len(b.targets()) > 0 {
 		if err := im.copyAndBackUp(ctx, grant, b, auth, recipients); err != nil {
 			return nil, err
 		}
 	}
+
 	keys, err := im.lifecycle.prove(ctx, grant, []*pendingKey{b})
 	if err != nil {
 		return nil, err
 	}
+
 	return keys[0], nil
 }
 
@@ -193,12 +205,14 @@ func (im *Imports) unfinished(spec ImportSpec) *Key {
 	if k == nil || k.State() != KeyUnproved || k.adopted != nil {
 		return nil
 	}
+
 	rec := k.record()
 	same := bytes.Equal(rec.SPKI, spec.SPKI) && bytes.Equal(rec.Subject, spec.Subject) && rec.Purpose == spec.Purpose &&
 		rec.Algorithm == spec.Algorithm && rec.Confined == (spec.Members != nil)
 	if !same {
 		return nil
 	}
+
 	return k
 }
 
@@ -224,6 +238,7 @@ func (im *Imports) resume(ctx context.Context, grant *admin.Grant, k *Key, membe
 	if err := im.door.proveOn(ctx, grant, k, origin); err != nil {
 		return nil, fmt.Errorf("key %q: %w", k.name, err)
 	}
+
 	object := rec.Object()
 	object.Replicable = !origin.native()
 	return &pendingKey{spec: KeySpec{Name: k.name}, members: members, origin: origin, object: object, rec: rec}, nil
@@ -234,6 +249,7 @@ func (i *ImportSession) bringIn(
 	ctx context.Context, grant *admin.Grant, auth protocol.Mandate, spec ImportSpec, members []*member,
 ) (_ *pendingKey, err error) {
 	im := i.imports
+
 	// 1. Unwrap it into the token.
 	o := protocol.KeyObject{
 		Name:       spec.Name,
@@ -243,6 +259,7 @@ func (i *ImportSession) bringIn(
 		SPKI:       spec.SPKI,
 		Replicable: !i.member.native(),
 	}
+
 	rand.Read(o.ID[:])
 	auth.Account = i.member.cfg.JournalPath + protocol.AccountSuffix
 	var got protocol.Imported
@@ -253,6 +270,7 @@ func (i *ImportSession) bringIn(
 	if got.Failed {
 		return nil, fmt.Errorf("key %q: %w", spec.Name, ErrImport)
 	}
+
 	// 2. Record it in the ledger.
 	b := &pendingKey{spec: KeySpec{Name: spec.Name}, members: members, origin: i.member, object: o, created: got.Created,
 		rec: KeyRecord{ID: o.ID, Name: spec.Name, Purpose: spec.Purpose, Algorithm: spec.Algorithm, SPKI: spec.SPKI, Subject: spec.Subject,
@@ -261,10 +279,12 @@ func (i *ImportSession) bringIn(
 		fmt.Sprintf("%s, OAEP %s, %s", spec.Mechanism, i.pair.Hash, got.How)); err != nil {
 		return nil, errors.Join(err, i.undo(ctx))
 	}
+
 	// 3. Prove that it is the expected key before copying it anywhere.
 	if err := i.proveImport(ctx, grant, b); err != nil {
 		return nil, err
 	}
+
 	return b, nil
 }
 
@@ -288,6 +308,7 @@ func (i *ImportSession) mayImport(spec ImportSpec) ([]*member, error) {
 	if spec.Purpose == audit.PurposeProbe || spec.Purpose == audit.PurposeCheckpoint {
 		return nil, fmt.Errorf("key %q: keys of %s must be generated here and cannot be imported", spec.Name, spec.Purpose)
 	}
+
 	pub, alg, err := keyalg.ParseSPKI(spec.SPKI, spec.Algorithm)
 	if err != nil {
 		return nil, fmt.Errorf("key %q: %w", spec.Name, err)
@@ -298,12 +319,14 @@ func (i *ImportSession) mayImport(spec ImportSpec) ([]*member, error) {
 	if k, ok := pub.(*rsa.PublicKey); ok && k.E != 65537 {
 		return nil, fmt.Errorf("key %q: its RSA exponent is %d, and only 65537 is supported", spec.Name, k.E)
 	}
+
 	if err := protocol.CheckWrapped(spec.Blob); err != nil {
 		return nil, fmt.Errorf("blob: %w", err)
 	}
 	if err := i.pair.CheckBlob(spec.Name, spec.Algorithm, pub, spec.Mechanism, spec.Blob); err != nil {
 		return nil, err
 	}
+
 	var members []*member
 	for _, m := range im.cluster.list() {
 		if spec.Members != nil && !slices.Contains(spec.Members, m.cfg.Name) || !m.replicates() || !m.mayHold(spec.Purpose) {
@@ -312,6 +335,7 @@ func (i *ImportSession) mayImport(spec ImportSpec) ([]*member, error) {
 		if m.goesWithout(spec.Algorithm) && spec.Members == nil && m != i.member {
 			continue
 		}
+
 		if m.goesWithout(spec.Algorithm) {
 			return nil, fmt.Errorf("key %q: member %s has no %s keys; import it on one that has", spec.Name, m.cfg.Name, spec.Algorithm)
 		}
@@ -321,6 +345,7 @@ func (i *ImportSession) mayImport(spec ImportSpec) ([]*member, error) {
 		}
 		members = append(members, m)
 	}
+
 	if !slices.Contains(members, i.member) || spec.Members != nil && len(members) != len(spec.Members) {
 		return nil, fmt.Errorf(
 			"key %q: its members %v must be members of the cluster whose role allows it, and the session's %s one of them",
@@ -332,6 +357,7 @@ func (i *ImportSession) mayImport(spec ImportSpec) ([]*member, error) {
 	if old := im.unfinished(spec); old != nil {
 		return members, im.mayResume(old, members)
 	}
+
 	return members, im.keys.checkUnused(spec.Name, sha256.Sum256(spec.SPKI))
 }
 
@@ -357,26 +383,31 @@ func (i *ImportSession) proveImport(ctx context.Context, grant *admin.Grant, b *
 		return fmt.Errorf("key %q: %w", b.rec.Name, err)
 	}
 	im.keys.put(k)
+
 	if err := im.cluster.reloadKeys(ctx); err != nil {
 		return err
 	}
 	if err := im.cluster.awaitKeysOn(ctx, i.member, []KeyID{k.id}); err != nil {
 		return err
 	}
+
 	err = im.door.proveOn(ctx, grant, k, i.member)
 	if !errors.Is(err, errBadSig) && !errors.Is(err, errKeyFault) && !errors.Is(err, errUnusable) {
 		return err
 	}
+
 	im.log.Warn("imported key failed its key proof", "key", k.name, "err", err)
 	if err := i.undo(ctx); err != nil {
 		return fmt.Errorf("key %q: %w; removing it: %w", k.name, ErrImport, err)
 	}
+
 	_, err = im.ledger.Append(context.WithoutCancel(ctx),
 		audit.Event(audit.OpKeyState, k.stateFields(KeyDestroyed, "the imported key did not prove itself against its public half")),
 		record.SetKeyState{ID: k.id, From: []KeyState{KeyUnproved}, To: KeyDestroyed}, record.KeyGone{ID: k.id, Member: i.member.cfg.Name})
 	if err != nil {
 		return fmt.Errorf("recording that key %q is gone: %w", k.name, err)
 	}
+
 	k.setMembers(nil)
 	k.setState(KeyDestroyed)
 	return fmt.Errorf("key %q: %w", k.name, ErrImport)
@@ -396,11 +427,13 @@ func (im *Imports) copyAndBackUp(
 	if err != nil {
 		return err
 	}
+
 	err = im.lifecycle.copyToMembers(ctx, from, auth, []*pendingKey{b}, func(c copied, b *pendingKey) error {
 		return im.lifecycle.recordCopy(ctx, grant, c, b, record.KeyCopied{ID: b.rec.ID, Member: c.member.cfg.Name})
 	})
 	if err != nil {
 		return err
 	}
+
 	return backUpNewKeys(ctx, grant, to, from, []*pendingKey{b})
 }

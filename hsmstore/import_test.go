@@ -44,12 +44,14 @@ func wrapOctets(t *testing.T, i *hsmstore.ImportSession, mechanism string, clear
 // wrapBy is wrapOctets with an AES key of so many bits between.
 func wrapBy(t *testing.T, i *hsmstore.ImportSession, mechanism string, clear []byte, bits int) []byte {
 	t.Helper()
+
 	dir := t.TempDir()
 	write := func(name string, b []byte) string {
 		p := filepath.Join(dir, name)
 		must(os.WriteFile(p, b, 0o600))
 		return p
 	}
+
 	openssl := func(args ...string) []byte {
 		out := filepath.Join(dir, "out")
 		if text, err := exec.Command("openssl", append(args, "-out", out)...).CombinedOutput(); err != nil {
@@ -59,15 +61,18 @@ func wrapBy(t *testing.T, i *hsmstore.ImportSession, mechanism string, clear []b
 		must(err)
 		return b
 	}
+
 	hash := strings.ToLower(strings.ReplaceAll(i.Hash(), "-", ""))
 	oaep := func(clear []byte) []byte {
 		return openssl("pkeyutl", "-encrypt", "-pubin", "-inkey",
 			write("wrapping.pem", pem.EncodeToMemory(&pem.Block{Type: "PUBLIC KEY", Bytes: i.WrappingKey()})), "-in", write("clear", clear),
 			"-pkeyopt", "rsa_padding_mode:oaep", "-pkeyopt", "rsa_oaep_md:"+hash, "-pkeyopt", "rsa_mgf1_md:"+hash)
 	}
+
 	if mechanism == hsmstore.ImportRSAOAEP {
 		return oaep(clear)
 	}
+
 	aes := make([]byte, bits/8)
 	rand.Read(aes)
 	return append(oaep(aes), openssl("enc", fmt.Sprintf("-id-aes%d-wrap-pad", bits), "-iv", "A65959A6", "-K", hex.EncodeToString(aes),
@@ -89,6 +94,7 @@ func (c *cluster) importing(t *testing.T) *hsmstore.ImportSession {
 // generated in an HSM.
 func TestImport(t *testing.T) {
 	t.Parallel()
+
 	c := newCluster(t)
 	ctx := t.Context()
 	rsaKey, err := rsa.GenerateKey(rand.Reader, 2048)
@@ -97,6 +103,7 @@ func TestImport(t *testing.T) {
 	must(err)
 	p256, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	must(err)
+
 	for _, tc := range []struct {
 		name, algorithm, mechanism string
 		key                        crypto.Signer
@@ -116,21 +123,25 @@ func TestImport(t *testing.T) {
 		if err != nil {
 			t.Fatalf("%s: %v", tc.name, err)
 		}
+
 		l := c.DB.Leaf(before)
 		list, _ := l.Get(audit.TagAttributes)
 		how, _ := l.Get(audit.TagMechanism)
 		if l.Op != audit.OpKeyImport || !bytes.Contains(list, []byte("LOCAL=false")) || !bytes.Contains(list, []byte("SENSITIVE=true")) {
 			t.Errorf("leaf %s: %s", l.Op, list)
 		}
+
 		t.Logf("%s", how)
 		if want := max(1, 2-len(tc.members)); len(k.Members()) != want {
 			t.Errorf("%s is on %v", tc.name, k.Members())
 		}
+
 		message := responseData(t, ocsp.Good)
 		sig, err := use(ctx, k, hsmstore.SignRequest{Op: audit.OpOCSP, Message: message})
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		verifyOpenSSL(t, k, message, sig)
 		for _, m := range k.Members() {
 			text := hsmstore.ProofText(c.Ledger.ID(), k.SPKIHash(), c.status(m).Serial, [32]byte{1})
@@ -138,10 +149,12 @@ func TestImport(t *testing.T) {
 				t.Errorf("%s on %s: %v", tc.name, m, err)
 			}
 		}
+
 		if _, err := i.Finish(ctx, granting(spec.Act()), spec); err == nil {
 			t.Error("a session took two blobs")
 		}
 	}
+
 	if found := c.verify(t); found != nil {
 		t.Errorf("after the imports: %v", found)
 	}
@@ -154,12 +167,14 @@ func TestAttack_HSM_09(t *testing.T) {
 	ctx := t.Context()
 	rsaKey, err := rsa.GenerateKey(rand.Reader, 2048)
 	must(err)
+
 	other, err := rsa.GenerateKey(rand.Reader, 2048)
 	must(err)
 	ec, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	must(err)
 	otherEC, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	must(err)
+
 	flip := func(at int) func([]byte) []byte {
 		return func(b []byte) []byte {
 			if at < 0 {
@@ -169,6 +184,7 @@ func TestAttack_HSM_09(t *testing.T) {
 			return b
 		}
 	}
+
 	answers := map[string][]string{}
 	for what, tc := range map[string]struct {
 		wrapped, named crypto.Signer
@@ -190,6 +206,7 @@ func TestAttack_HSM_09(t *testing.T) {
 		if _, is := tc.named.(*ecdsa.PrivateKey); is {
 			alg = "P-256"
 		}
+
 		var blob []byte
 		switch {
 		case tc.wrapped != nil:
@@ -203,14 +220,17 @@ func TestAttack_HSM_09(t *testing.T) {
 				blob = wrapBy(t, i, hsmstore.ImportRSAAES, pkcs8, 128)
 			}
 		}
+
 		if tc.change != nil {
 			blob = tc.change(blob)
 		}
+
 		spec := hsmstore.ImportSpec{
 			Name: "oracle-" + strings.ReplaceAll(strings.ToLower(what), " ", "-"), Purpose: audit.PurposeOCSP, Algorithm: alg,
 			SPKI:      marshalSPKI(tc.named.Public()),
 			Mechanism: hsmstore.ImportRSAAES, Blob: blob,
 		}
+
 		_, err := i.Finish(ctx, granting(spec.Act()), spec)
 		if !errors.Is(err, hsmstore.ErrImport) {
 			t.Errorf("%s: %v", what, err)
@@ -219,15 +239,18 @@ func TestAttack_HSM_09(t *testing.T) {
 		if _, err := c.Store.KeyInAnyState(spec.Name); !errors.Is(err, hsmstore.ErrNoKey) {
 			t.Errorf("%s: the name is used up: %v", what, err)
 		}
+
 		text := strings.ReplaceAll(err.Error(), spec.Name, "NAME")
 		answers[text] = append(answers[text], what)
 		if _, err := i.Finish(ctx, granting(spec.Act()), spec); err == nil || errors.Is(err, hsmstore.ErrImport) {
 			t.Errorf("%s: the session took another blob: %v", what, err)
 		}
 	}
+
 	if len(answers) != 1 {
 		t.Errorf("%d answers: %v", len(answers), answers)
 	}
+
 	for _, m := range c.Members {
 		look(t, m, func(get func(uint) []byte, _ uint) {
 			if label := string(get(3)); strings.Contains(label, "oracle") {
@@ -235,6 +258,7 @@ func TestAttack_HSM_09(t *testing.T) {
 			}
 		})
 	}
+
 	if st := c.status("m1"); st.State != hsmstore.Up {
 		t.Errorf("m1 is %s", st.State)
 	}
@@ -247,10 +271,12 @@ func TestAttack_HSM_09(t *testing.T) {
 // continues.
 func TestImportRefuses(t *testing.T) {
 	t.Parallel()
+
 	c := newCluster(t)
 	ctx := t.Context()
 	key, err := rsa.GenerateKey(rand.Reader, 2048)
 	must(err)
+
 	i := c.importing(t)
 	if i.Hash() != "SHA-1" || !slices.Equal(i.Mechanisms(), []string{hsmstore.ImportRSAAES, hsmstore.ImportRSAOAEP}) {
 		t.Errorf("session: %s, %v", i.Hash(), i.Mechanisms())
@@ -258,6 +284,7 @@ func TestImportRefuses(t *testing.T) {
 	if _, err := c.Store.Imports.BeginImport(ctx, "m2"); !errors.Is(err, hsmstore.ErrImportOpen) {
 		t.Errorf("a second session: %v", err)
 	}
+
 	good := hsmstore.ImportSpec{
 		Name: "later", Purpose: audit.PurposeOCSP, Algorithm: "RSA-2048", SPKI: marshalSPKI(key.Public()), Mechanism: hsmstore.ImportRSAAES,
 		Blob: wrapFor(t, i, hsmstore.ImportRSAAES, key),
@@ -284,6 +311,7 @@ func TestImportRefuses(t *testing.T) {
 			t.Errorf("%s: %v", what, err)
 		}
 	}
+
 	if _, err := i.Finish(ctx, nil, good); !errors.Is(err, admin.ErrNotGranted) {
 		t.Errorf("without a grant: %v", err)
 	}
@@ -298,9 +326,11 @@ func TestImportRefuses(t *testing.T) {
 // An import that fails after it is recorded is finished by another import, and never by a request to generate that name.
 func TestUnfinishedImport(t *testing.T) {
 	t.Parallel()
+
 	c, away := withThirdHSM(t)
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	must(err)
+
 	spec := hsmstore.ImportSpec{
 		Name: "corp", Purpose: audit.PurposeIssuer, Subject: name("corp"), Algorithm: "P-256", SPKI: marshalSPKI(key.Public()),
 		Mechanism: hsmstore.ImportRSAAES, Members: []string{"m1", "m2", "m3"},
@@ -311,21 +341,25 @@ func TestUnfinishedImport(t *testing.T) {
 		spec.Blob = wrapFor(t, i, spec.Mechanism, key)
 		return i.Finish(t.Context(), granting(spec.Act()), spec)
 	}
+
 	away.Store(true)
 	if _, err := bring(spec); err == nil {
 		t.Fatal("it was copied without the SO PIN")
 	}
+
 	away.Store(false)
 	c.halfway(t, spec.Name)
 	own := hsmstore.KeySpec{Name: spec.Name, Purpose: spec.Purpose, Subject: spec.Subject, Algorithm: spec.Algorithm}
 	if _, err := c.Store.Lifecycle.GenerateKey(t.Context(), granting(own.Act()), own); !errors.Is(err, audit.ErrExists) {
 		t.Errorf("generating a key of its name: %v", err)
 	}
+
 	fewer := spec
 	fewer.Members = []string{"m1", "m3"}
 	if _, err := bring(fewer); err == nil || !strings.Contains(err.Error(), "left it on m2") {
 		t.Errorf("without an HSM that has a copy: %v", err)
 	}
+
 	k, err := bring(spec)
 	if err != nil {
 		t.Fatal(err)
@@ -336,12 +370,14 @@ func TestUnfinishedImport(t *testing.T) {
 // A generation that failed halfway is finished by another one, without a restart, and never by an import.
 func TestUnfinishedGeneration(t *testing.T) {
 	t.Parallel()
+
 	c, away := withThirdHSM(t)
 	own := hsmstore.KeySpec{Name: "corp", Purpose: audit.PurposeCode, Algorithm: "P-256", Members: []string{"m1", "m2", "m3"}}
 	away.Store(true)
 	if _, err := c.Store.Lifecycle.GenerateKey(t.Context(), granting(own.Act()), own); err == nil {
 		t.Fatal("it was copied without the SO PIN")
 	}
+
 	away.Store(false)
 	first := c.halfway(t, own.Name)
 	for want, members := range map[string][]string{"left it on m2": {"m1"}, "for the same HSMs": nil} {
@@ -354,6 +390,7 @@ func TestUnfinishedGeneration(t *testing.T) {
 			}
 		}
 	}
+
 	other, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	must(err)
 	i := c.importing(t)
@@ -364,6 +401,7 @@ func TestUnfinishedGeneration(t *testing.T) {
 	if _, err := i.Finish(t.Context(), granting(spec.Act()), spec); !errors.Is(err, audit.ErrExists) {
 		t.Errorf("importing it: %v", err)
 	}
+
 	i.Close()
 	k, err := c.Store.Lifecycle.GenerateKey(t.Context(), granting(own.Act()), own)
 	if err != nil {
@@ -378,6 +416,7 @@ func TestUnfinishedGeneration(t *testing.T) {
 // withThirdHSM returns a running cluster of three. While away is set, the SO PIN of the third does not come.
 func withThirdHSM(t *testing.T) (c *cluster, away *atomic.Bool) {
 	t.Helper()
+
 	c = newCluster(t)
 	away = new(atomic.Bool)
 	m3 := c.NewToken(t, "m3")
@@ -388,6 +427,7 @@ func withThirdHSM(t *testing.T) (c *cluster, away *atomic.Bool) {
 		}
 		return right()
 	}
+
 	c.join(t, m3)
 	c.await(t, "m3", func(s hsmstore.MemberStatus) bool { return s.State == hsmstore.Up })
 	return c, away

@@ -53,8 +53,10 @@ func (im *Imports) OpenImport(ctx context.Context, member string) (ImportTerms, 
 	if err != nil {
 		return ImportTerms{}, err
 	}
+
 	im.opened.mu.Lock()
 	defer im.opened.mu.Unlock()
+
 	im.opened.id, im.opened.session = rand.Text(), i
 	return ImportTerms{
 		Session:     im.opened.id,
@@ -116,10 +118,12 @@ func (im *Imports) FinishImport(ctx context.Context, grant *admin.Grant, id stri
 		im.opened.session = nil
 	}
 	im.opened.mu.Unlock()
+
 	if i == nil {
 		return nil, noImport(id)
 	}
 	defer i.Close()
+
 	return i.Finish(ctx, grant, spec)
 }
 

@@ -50,6 +50,7 @@ func newKey(dr *door, r KeyRecord) (*Key, error) {
 	if !keyuse.SignsAnything(r.Purpose) {
 		return nil, fmt.Errorf("keys of %s sign nothing", r.Purpose)
 	}
+
 	k := &Key{door: dr, id: r.ID, name: r.Name, purpose: r.Purpose, alg: alg, spki: r.SPKI, spkiHash: sha256.Sum256(r.SPKI),
 		pub: pub, subject: r.Subject, origin: r.Origin, creationEntry: r.CreationEntry, adopted: r.Adopted, confined: r.Confined}
 	k.setMembers(r.Members)

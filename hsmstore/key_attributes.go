@@ -23,6 +23,7 @@ func (lc *Lifecycle) Attributes(ctx context.Context, name string) ([]MemberAttri
 	if err != nil {
 		return nil, err
 	}
+
 	var out []MemberAttributes
 	for _, member := range k.Members() {
 		a := MemberAttributes{Member: member}
@@ -31,11 +32,13 @@ func (lc *Lifecycle) Attributes(ctx context.Context, name string) ([]MemberAttri
 				a.GivenUp = protocol.GivenUp(l)
 			}
 		}
+
 		if a.Objects, err = lc.cluster.objectsOn(ctx, member, k.objectsRequest()); err != nil {
 			a.Err = err.Error()
 		}
 		out = append(out, a)
 	}
+
 	return out, nil
 }
 
@@ -53,15 +56,19 @@ func (cl *cluster) objectsOn(ctx context.Context, member string, q protocol.Obje
 	if m == nil {
 		return nil, fmt.Errorf("%w: %q is not a member; members are %v", ErrUnavailable, member, cl.names())
 	}
+
 	l := m.worker()
 	if l == nil {
 		return nil, fmt.Errorf("%w: member %s is %s", ErrUnavailable, member, m.status().State)
 	}
+
 	ctx, cancel := context.WithTimeout(ctx, process.StartTimeout)
 	defer cancel()
+
 	var out []TokenObject
 	if err := l.Control(ctx, protocol.OpObjects, q, &out); err != nil {
 		return nil, fmt.Errorf("%w: asking member %s for its objects: %w", ErrUnavailable, member, err)
 	}
+
 	return out, nil
 }

@@ -34,6 +34,7 @@ func (lc *Lifecycle) Destroy(ctx context.Context, grant *admin.Grant, name strin
 		return DestroyReport{}, err
 	}
 	defer unlock()
+
 	var report DestroyReport
 	k, err := lc.keys.named(name)
 	if err != nil {
@@ -42,20 +43,24 @@ func (lc *Lifecycle) Destroy(ctx context.Context, grant *admin.Grant, name strin
 	if err := lc.checkDestroy(k); err != nil {
 		return report, err
 	}
+
 	act := admin.DestroyKeyAct(name, k.spkiHash)
 	if err := grant.Spend(act); err != nil {
 		return report, fmt.Errorf("key %q: %w", name, err)
 	}
 	auth := lc.mandates.ForGrant(ctx, grant)
+
 	// 1. No new operation starts; those in progress fail or finish. Disabling a lost version would stop the other versions.
 	if k.State() == KeyUsable && !k.Lost() {
 		if err := lc.changeState(ctx, k, KeyUsable, KeyDisabled, "to be destroyed"); err != nil {
 			return report, err
 		}
 	}
+
 	if lc.recipientsOf != nil {
 		report.Backups = lc.recipientsOf(k.id)
 	}
+
 	// 2. Destroy the copies, one member after the other. A crash leaves the key disabled.
 	var gone []audit.Projection
 	var failed []error
@@ -69,20 +74,24 @@ func (lc *Lifecycle) Destroy(ctx context.Context, grant *admin.Grant, name strin
 			report.Left, failed = append(report.Left, member), append(failed, err)
 			continue
 		}
+
 		lc.evictFromWorker(ctx, m, k)
 		report.Copies = append(report.Copies, fmt.Sprintf("member %s token %s", member, m.status().Serial))
 		gone = append(gone, record.KeyGone{ID: k.id, Member: member})
 	}
+
 	// 3. Record what was destroyed.
 	if err := lc.recordDestroyed(ctx, grant, k, report, gone); err != nil {
 		return report, err
 	}
+
 	k.setMembers(report.Left)
 	if len(failed) > 0 {
 		return report, fmt.Errorf(
 			"key %q is disabled, and its copies on %s could not be destroyed; bring the members up and destroy it again: %w",
 			name, strings.Join(report.Left, ", "), errors.Join(failed...))
 	}
+
 	k.setState(KeyDestroyed)
 	lc.log.Warn("key is destroyed", "key", name, "copies", report.Copies, "backups", report.Backups)
 	return report, nil
@@ -99,17 +108,20 @@ func (lc *Lifecycle) checkDestroy(k *Key) error {
 	if k.purpose == audit.PurposeCheckpoint {
 		return fmt.Errorf("key %q signs the checkpoints of this ledger; it is removed with its member", k.name)
 	}
+
 	if lc.inUse != nil {
 		if why := lc.inUse(k.name); why != "" {
 			return fmt.Errorf("key %q is in use: %s; end that first", k.name, why)
 		}
 	}
+
 	for _, member := range k.Members() {
 		if m := lc.cluster.member(member); m != nil && m.worker() == nil {
 			return fmt.Errorf("%w: key %q: member %s is %s; every member that holds the key must be up, so that no copy stays behind",
 				ErrUnavailable, k.name, member, m.status().State)
 		}
 	}
+
 	return nil
 }
 
@@ -148,16 +160,19 @@ func (lc *Lifecycle) recordDestroyed(ctx context.Context, grant *admin.Grant, k 
 		}
 		gone = append(gone, record.SetKeyState{ID: k.id, From: from, To: KeyDestroyed})
 	}
+
 	f := k.stateFields(state, reason)
 	f.Hash(audit.TagGrant, grant.Hash())
 	copies := texts(r.Copies)
 	for _, b := range r.Backups {
 		copies = append(copies, []byte("backup "+b))
 	}
+
 	f.List(audit.TagCopies, copies...)
 	if _, err := lc.ledger.Append(context.WithoutCancel(ctx), audit.Event(op, f), gone...); err != nil {
 		return fmt.Errorf("recording the destruction of key %q: %w", k.name, err)
 	}
+
 	return nil
 }
 

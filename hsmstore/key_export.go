@@ -31,6 +31,7 @@ func (lc *Lifecycle) planExport(p admin.ExportParameters) (q protocol.Export, fr
 	if _, err := q.Check(); err != nil {
 		return q, nil, err
 	}
+
 	switch from = lc.cluster.wrappingSource(k); {
 	case !k.usable():
 		err = fmt.Errorf("name: key %s is %s; only a usable key can be exported", k.name, k.State())
@@ -43,6 +44,7 @@ func (lc *Lifecycle) planExport(p admin.ExportParameters) (q protocol.Export, fr
 	case from == nil || k.adopted != nil:
 		err = fmt.Errorf("name: key %s: %w; adopted keys and those of native HSMs never leave", k.name, ErrNoWrapper)
 	}
+
 	return q, from, err
 }
 
@@ -57,6 +59,7 @@ func (lc *Lifecycle) Export(
 		return nil, err
 	}
 	defer unlock()
+
 	q, from, err := lc.planExport(p)
 	if err != nil {
 		return nil, err
@@ -67,11 +70,13 @@ func (lc *Lifecycle) Export(
 	if err := grant.Spend(q.Act()); err != nil {
 		return nil, fmt.Errorf("key %q: %w", p.Name, err)
 	}
+
 	c, err := process.StartCeremony(ctx, from.cfg, from.status().Serial, lc.mandates.ForGrant(ctx, grant).For(q.Act()), true)
 	if err != nil {
 		return nil, err
 	}
 	defer c.End()
+
 	var out protocol.Exported
 	if err := c.Do(ctx, protocol.CmdExport, q, &out); err != nil {
 		return nil, err
@@ -82,6 +87,7 @@ func (lc *Lifecycle) Export(
 	if err := allowed(); err != nil {
 		return nil, err
 	}
+
 	var f audit.Fields
 	f.Hash(audit.TagKey, sha256.Sum256(q.Key.SPKI))
 	f.Text(audit.TagKeyName, p.Name)
@@ -90,8 +96,10 @@ func (lc *Lifecycle) Export(
 	f.Text(audit.TagRecipient, fmt.Sprintf("%x", sha256.Sum256(q.WrappingKey)))
 	f.Text(audit.TagMechanism, q.Mechanism+", OAEP "+out.Hash)
 	f.Hash(audit.TagSubject, sha256.Sum256(out.Blob))
+
 	if _, err := lc.ledger.Append(ctx, audit.Event(audit.OpKeyExport, f)); err != nil {
 		return nil, fmt.Errorf("recording the export of key %q: %w", p.Name, err)
 	}
+
 	return &out, nil
 }

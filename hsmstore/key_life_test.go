@@ -37,10 +37,12 @@ func use(ctx context.Context, k *hsmstore.Key, req hsmstore.SignRequest) ([]byte
 		return nil, err
 	}
 	defer op.Close()
+
 	sig, err := op.SignMessage(nil, req.Message, k.Hash())
 	if err != nil {
 		return nil, err
 	}
+
 	_, err = op.Commit(ctx, audit.Done{Artefact: sha256.Sum256(sig)})
 	return sig, err
 }
@@ -53,6 +55,7 @@ func verifyGo(k *hsmstore.Key, message, sig []byte) bool {
 		h.Write(message)
 		digest = h.Sum(nil)
 	}
+
 	switch pub := k.Public().(type) {
 	case *ecdsa.PublicKey:
 		return ecdsa.VerifyASN1(pub, digest, sig)
@@ -64,18 +67,21 @@ func verifyGo(k *hsmstore.Key, message, sig []byte) bool {
 		}
 		return rsa.VerifyPKCS1v15(pub, crypto.SHA256, digest, sig) == nil
 	}
+
 	return false
 }
 
 // verifyOpenSSL checks a signature by the openssl command.
 func verifyOpenSSL(t *testing.T, k *hsmstore.Key, message, sig []byte) {
 	t.Helper()
+
 	dir := t.TempDir()
 	write := func(name string, b []byte) string {
 		p := filepath.Join(dir, name)
 		must(os.WriteFile(p, b, 0o600))
 		return p
 	}
+
 	pub := write("pub.pem", pem.EncodeToMemory(&pem.Block{Type: "PUBLIC KEY", Bytes: k.SPKI()}))
 	args := []string{
 		"pkeyutl", "-verify", "-pubin", "-inkey", pub, "-rawin", "-in", write("message", message), "-sigfile", write("sig", sig),
@@ -86,6 +92,7 @@ func verifyOpenSSL(t *testing.T, k *hsmstore.Key, message, sig []byte) {
 	if strings.Contains(k.Algorithm(), "PSS") {
 		args = append(args, "-pkeyopt", "rsa_padding_mode:pss", "-pkeyopt", "rsa_pss_saltlen:digest") // MGF1 has the same hash
 	}
+
 	if out, err := exec.Command("openssl", args...).CombinedOutput(); err != nil {
 		t.Errorf("openssl does not verify a signature of %s: %v\n%s", k.Algorithm(), err, out)
 	}
@@ -94,6 +101,7 @@ func verifyOpenSSL(t *testing.T, k *hsmstore.Key, message, sig []byte) {
 // Keys of every algorithm are generated, copied where they can be, and sign what Go and openssl verify.
 func TestEveryAlgorithm(t *testing.T) {
 	t.Parallel()
+
 	c := newCluster(t)
 	var specs []hsmstore.KeySpec
 	var acts []string
@@ -107,10 +115,12 @@ func TestEveryAlgorithm(t *testing.T) {
 		}
 		specs, acts = append(specs, spec), append(acts, spec.Act())
 	}
+
 	keys, err := c.Store.Lifecycle.GenerateKeys(t.Context(), granting(acts...), specs...)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	for i, k := range keys {
 		message := responseData(t, ocsp.Good)
 		sig, err := use(t.Context(), k, hsmstore.SignRequest{Op: audit.OpOCSP, Message: message})
@@ -121,15 +131,18 @@ func TestEveryAlgorithm(t *testing.T) {
 		if !verifyGo(k, message, sig) {
 			t.Errorf("%s: Go does not verify the signature", k.Algorithm())
 		}
+
 		verifyOpenSSL(t, k, message, sig)
 		attributes, err := c.Store.Lifecycle.Attributes(t.Context(), k.Name())
 		must(err)
+
 		for _, a := range attributes {
 			if a.Err != "" || len(a.Objects) != 1 || len(a.Objects[0].Mechanisms) != 1 || a.Objects[0].Bits == 0 ||
 				string(a.Objects[0].SPKI) != string(k.SPKI()) {
 				t.Errorf("%s on %s: %+v", k.Algorithm(), a.Member, a)
 			}
 		}
+
 		if want := max(1, 2-len(specs[i].Members)); len(attributes) != want {
 			t.Errorf("%s is on %d members, not %d", k.Algorithm(), len(attributes), want)
 		}
@@ -140,6 +153,7 @@ func TestEveryAlgorithm(t *testing.T) {
 // member should hold too.
 func TestKeysThatCannotSpread(t *testing.T) {
 	t.Parallel()
+
 	c := newCluster(t, func(cfg *hsmstore.Config) {
 		cfg.Members = slices.Clone(cfg.Members)
 		cfg.Members[1].Replication = hsmstore.ReplicateNative
@@ -149,6 +163,7 @@ func TestKeysThatCannotSpread(t *testing.T) {
 			}
 		}
 	})
+
 	size := c.DB.Size()
 	for _, spec := range []hsmstore.KeySpec{
 		{Name: "x", Purpose: audit.PurposeOCSP, Algorithm: "Ed25519"},
@@ -163,6 +178,7 @@ func TestKeysThatCannotSpread(t *testing.T) {
 			t.Errorf("the act was spent: %v", err)
 		}
 	}
+
 	if c.DB.Size() != size {
 		t.Error("leaves were written")
 	}
@@ -171,6 +187,7 @@ func TestKeysThatCannotSpread(t *testing.T) {
 // A key that is generated on a vendor's cluster is non-extractable, and becomes usable after three proofs in a row.
 func TestKeyOnNativeMember(t *testing.T) {
 	t.Parallel()
+
 	c := newCluster(t, func(cfg *hsmstore.Config) {
 		cfg.Members = slices.Clone(cfg.Members)
 		cfg.Members[1].Replication = hsmstore.ReplicateNative
@@ -180,21 +197,25 @@ func TestKeyOnNativeMember(t *testing.T) {
 			}
 		}
 	})
+
 	spec := hsmstore.KeySpec{Name: "native", Purpose: audit.PurposeOCSP, Algorithm: "P-256", Members: []string{"m2"}}
 	before := c.DB.Size()
 	k, err := c.Store.Lifecycle.GenerateKey(t.Context(), granting(spec.Act()), spec)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	proofs := 0
 	for i := before; i < c.DB.Size(); i++ {
 		if l := c.DB.Leaf(i); l.Op == audit.OpKeyProof && l.Kind == audit.KindDone {
 			proofs++
 		}
 	}
+
 	if proofs != 3 {
 		t.Errorf("%d proofs, not 3", proofs)
 	}
+
 	a, err := c.Store.Lifecycle.Attributes(t.Context(), k.Name())
 	must(err)
 	if len(a) != 1 || len(a[0].Objects) != 1 || !slices.Contains(a[0].Objects[0].Attributes, "EXTRACTABLE=false") ||
@@ -207,6 +228,7 @@ func TestKeyOnNativeMember(t *testing.T) {
 // gets no signature, and the other way round.
 func TestPaddingIsBoundOnToken(t *testing.T) {
 	t.Parallel()
+
 	c := copyCluster(t)
 	stop, err := c.Open(t.Context())
 	must(err)
@@ -215,6 +237,7 @@ func TestPaddingIsBoundOnToken(t *testing.T) {
 	_, err = c.Store.Lifecycle.GenerateKeys(t.Context(), granting(pss.Act(), v15.Act()), pss, v15)
 	stop()
 	must(err)
+
 	stop, err = c.Open(t.Context(), func(cfg *hsmstore.Config) {
 		for i, k := range cfg.Keys {
 			switch k.Name {
@@ -227,12 +250,14 @@ func TestPaddingIsBoundOnToken(t *testing.T) {
 	})
 	must(err)
 	defer stop()
+
 	for _, n := range []string{"pss", "v15"} {
 		if _, err := use(t.Context(), c.Key(t, n),
 			hsmstore.SignRequest{Op: audit.OpOCSP, Message: responseData(t, ocsp.Good)}); !errors.Is(err, hsmstore.ErrUnavailable) {
 			t.Errorf("%s: %v", n, err)
 		}
 	}
+
 	if !strings.Contains(c.Log.String(), "CKA_ALLOWED_MECHANISMS") {
 		t.Error("the log does not say why")
 	}
@@ -315,6 +340,7 @@ func TestDestroy(t *testing.T) {
 	if _, err := c.Store.Lifecycle.Destroy(ctx, granting(act), "document"); err == nil || !strings.Contains(err.Error(), inUse) {
 		t.Errorf("a key in use: %v", err)
 	}
+
 	inUse = ""
 	if _, err := c.Store.Lifecycle.Destroy(ctx, granting(admin.DestroyKeyAct("document", [32]byte{})), "document"); !errors.Is(err,
 		admin.ErrNotGranted) {
@@ -323,6 +349,7 @@ func TestDestroy(t *testing.T) {
 	if k.State() != hsmstore.KeyUsable {
 		t.Fatalf("a refused destruction left the key %s", k.State())
 	}
+
 	report, err := c.Store.Lifecycle.Destroy(ctx, granting(act), "document")
 	if err != nil {
 		t.Fatal(err)
@@ -330,12 +357,14 @@ func TestDestroy(t *testing.T) {
 	if len(report.Copies) != 2 || len(report.Left) != 0 || !slices.Equal(report.Backups, []string{"vault-2"}) {
 		t.Errorf("report %+v", report)
 	}
+
 	l := c.DB.Leaf(c.DB.Size() - 1)
 	list, _ := l.Get(audit.TagCopies)
 	items, err := audit.ParseList(list)
 	if err != nil || l.Op != audit.OpKeyDestroy || len(items) != 3 || string(items[2]) != "backup vault-2" {
 		t.Errorf("leaf %s lists %s: %v", l.Op, items, err)
 	}
+
 	for _, m := range c.Members {
 		look(t, m, func(get func(uint) []byte, _ uint) {
 			if label := string(get(3)); strings.HasSuffix(label, ":document") { // CKA_LABEL
@@ -343,6 +372,7 @@ func TestDestroy(t *testing.T) {
 			}
 		})
 	}
+
 	if _, err := k.Begin(ctx, hsmstore.SignRequest{Op: audit.OpCMS}); !errors.Is(err, hsmstore.ErrNoKey) {
 		t.Errorf("a destroyed key: %v", err)
 	}
@@ -352,12 +382,14 @@ func TestDestroy(t *testing.T) {
 	if _, err := c.Store.Lifecycle.Destroy(ctx, granting(act), "document"); !errors.Is(err, hsmstore.ErrNoKey) {
 		t.Errorf("destroyed twice: %v", err)
 	}
+
 	for _, n := range []string{hsmstore.CheckpointKeyName("m1"), hsmstore.ProbeKeyName("m1")} {
 		k := c.Store.AnyKey(n)
 		if _, err := c.Store.Lifecycle.Destroy(ctx, granting(admin.DestroyKeyAct(n, k.SPKIHash())), n); err == nil {
 			t.Errorf("%s was destroyed", n)
 		}
 	}
+
 	for _, r := range c.DB.Keys() {
 		if r.Name == "document" && (r.State != hsmstore.KeyDestroyed || len(r.Members) != 0) {
 			t.Errorf("record %+v", r)
@@ -368,10 +400,12 @@ func TestDestroy(t *testing.T) {
 // A copy that cannot be destroyed keeps the key disabled, and a second try ends it.
 func TestDestroyIsRepeatable(t *testing.T) {
 	t.Parallel()
+
 	c := newCluster(t)
 	ctx := t.Context()
 	k := c.Key(t, "tsa")
 	act := admin.DestroyKeyAct("tsa", k.SPKIHash())
+
 	// The PIN of m2 is unavailable for a moment: its worker is up, its ceremony fails.
 	pin := filepath.Join(c.Dir, "hsm", "m2", "pin")
 	must(os.Rename(pin, pin+".away"))
@@ -382,6 +416,7 @@ func TestDestroyIsRepeatable(t *testing.T) {
 	if k.State() != hsmstore.KeyDisabled || fmt.Sprint(k.Members()) != "[m2]" {
 		t.Errorf("key is %s on %v", k.State(), k.Members())
 	}
+
 	must(os.Rename(pin+".away", pin))
 	if report, err = c.Store.Lifecycle.Destroy(ctx, granting(act), "tsa"); err != nil || len(report.Copies) != 1 ||
 		k.State() != hsmstore.KeyDestroyed {
@@ -394,6 +429,7 @@ func TestDestroyIsRepeatable(t *testing.T) {
 func TestAttack_HSM_15(t *testing.T) {
 	tier.Real(t)
 	t.Parallel()
+
 	for what, breakIt := range map[string]func(*hsmfault.Control){
 		"constant":   func(c *hsmfault.Control) { c.ConstantRandom(0xa5) },
 		"all zeros":  func(c *hsmfault.Control) { c.ConstantRandom(0) },
@@ -402,11 +438,13 @@ func TestAttack_HSM_15(t *testing.T) {
 		t.Run(what, func(t *testing.T) {
 			f := copyFaulty(t)
 			breakIt(f.ctl["m2"])
+
 			for range 2 { // a source that repeats itself shows at the second start
 				stop, err := f.Open(t.Context())
 				if err != nil {
 					t.Fatal(err)
 				}
+
 				st := f.status("m2")
 				err = once(t.Context(), f.Key(t, "issuing"), issue(t, f.Key(t, "issuing")))
 				stop()
@@ -420,6 +458,7 @@ func TestAttack_HSM_15(t *testing.T) {
 					return
 				}
 			}
+
 			t.Error("the member is in use")
 		})
 	}
@@ -437,6 +476,7 @@ func TestKeyLifeOnDatabase(t *testing.T) {
 	must(softhsm.InitToken(ctx, m, m.TokenLabel))
 	start := func() (*tables.Store, *audit.Ledger, *hsmstore.Store, func()) {
 		t.Helper()
+
 		db, err := tables.Open(ctx, "sqlite:"+filepath.Join(dir, "chancery.db"))
 		must(err)
 		ledger, err := audit.Open(ctx, db, audit.Options{Node: "n1", Build: "test"})
@@ -444,6 +484,7 @@ func TestKeyLifeOnDatabase(t *testing.T) {
 		run, cancel := context.WithCancel(context.Background())
 		ended := make(chan struct{})
 		go func() { defer close(ended); _ = ledger.Run(run) }()
+
 		keys, err := db.Cluster().Keys(ctx)
 		must(err)
 		enrolled, err := db.Cluster().Members(ctx)

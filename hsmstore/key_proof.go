@@ -26,21 +26,25 @@ func (lc *Lifecycle) prove(ctx context.Context, grant *admin.Grant, pending []*p
 		lc.keys.put(k)
 		keys[i] = k
 	}
+
 	if err := lc.cluster.reloadKeys(ctx); err != nil {
 		return nil, err
 	}
 	if err := lc.cluster.awaitKeysVisible(ctx, pending); err != nil {
 		return nil, err
 	}
+
 	for i, b := range pending {
 		if b.becomes == "" {
 			b.becomes = KeyUsable
 		}
+
 		for j, m := range b.members {
 			var last []audit.Projection
 			if j == len(b.members)-1 {
 				last = append(last, record.SetKeyState{ID: b.rec.ID, From: []KeyState{KeyUnproved}, To: b.becomes})
 			}
+
 			proof := lc.door.proveOn
 			if m.native() {
 				proof = lc.door.proveNative
@@ -49,8 +53,10 @@ func (lc *Lifecycle) prove(ctx context.Context, grant *admin.Grant, pending []*p
 				return nil, fmt.Errorf("proving key %q on member %s: %w", b.spec.Name, m.cfg.Name, err)
 			}
 		}
+
 		keys[i].setState(b.becomes)
 	}
+
 	return keys, nil
 }
 
@@ -65,11 +71,13 @@ const (
 func (dr *door) proveNative(ctx context.Context, grant *admin.Grant, k *Key, m *member, p ...audit.Projection) error {
 	ctx, cancel := context.WithTimeout(ctx, protocol.NativeTimeout)
 	defer cancel()
+
 	for good := 0; ; {
 		var last []audit.Projection
 		if good == nativeProofs-1 {
 			last = p
 		}
+
 		err := dr.proveOn(ctx, grant, k, m, last...)
 		if err == nil {
 			if good++; good == nativeProofs {
@@ -80,12 +88,14 @@ func (dr *door) proveNative(ctx context.Context, grant *admin.Grant, k *Key, m *
 		if !errors.Is(err, ErrUnavailable) && !errors.Is(err, errUnusable) {
 			return err
 		}
+
 		good = 0
 		select {
 		case <-time.After(protocol.NativePause):
 		case <-ctx.Done():
 			return fmt.Errorf("the nodes behind the module did not all know the key within %v: %w", protocol.NativeTimeout, err)
 		}
+
 		if err := dr.cluster.reloadKeys(ctx); err != nil {
 			return err
 		}
@@ -99,6 +109,7 @@ func (dr *door) proveOn(ctx context.Context, grant *admin.Grant, k *Key, m *memb
 	if why != "" {
 		return fmt.Errorf("%w: %s", errUnusable, why)
 	}
+
 	var nonce [32]byte
 	rand.Read(nonce[:])
 	text := keyuse.ProofText(dr.ledger.ID(), k.spkiHash, m.status().Serial, nonce)
@@ -107,10 +118,12 @@ func (dr *door) proveOn(ctx context.Context, grant *admin.Grant, k *Key, m *memb
 		return err
 	}
 	defer op.Close()
+
 	sig, err := op.SignMessage(nil, text, k.alg.Hash)
 	if err != nil {
 		return err
 	}
+
 	// The artefact of a proof is text and signature together.
 	_, err = op.Commit(ctx, audit.Done{Artefact: sha256.Sum256(append(text[:len(text):len(text)], sig...))}, p...)
 	return err

@@ -24,15 +24,18 @@ func (lc *Lifecycle) Repair(ctx context.Context, grant *admin.Grant, name, membe
 		return err
 	}
 	defer unlock()
+
 	k, m, from, err := lc.planRepair(name, memberName)
 	if err != nil {
 		return err
 	}
+
 	act := admin.RepairKeyAct(name, memberName)
 	if err := grant.Spend(act); err != nil {
 		return fmt.Errorf("key %q: %w", name, err)
 	}
 	auth := lc.mandates.ForGrant(ctx, grant)
+
 	// 1. It is not used here until it is proved.
 	m.markDrift(k, "it is being repaired")
 	src, err := from.openSource(ctx, auth.For(act))
@@ -40,10 +43,12 @@ func (lc *Lifecycle) Repair(ctx context.Context, grant *admin.Grant, name, membe
 		return err
 	}
 	defer src.End()
+
 	// 2. Destroy what is there.
 	if err := clearOn(ctx, m, auth.For(act), k); err != nil {
 		return err
 	}
+
 	// 3. Make a new copy and record it.
 	rec := k.record()
 	rec.Origin = from.cfg.Name
@@ -53,6 +58,7 @@ func (lc *Lifecycle) Repair(ctx context.Context, grant *admin.Grant, name, membe
 	if err != nil {
 		return err
 	}
+
 	// 4. The proof.
 	m.clearDrift()
 	if err := lc.cluster.reloadKeys(ctx); err != nil {
@@ -62,6 +68,7 @@ func (lc *Lifecycle) Repair(ctx context.Context, grant *admin.Grant, name, membe
 		m.markDrift(k, "its repair was not proved")
 		return fmt.Errorf("proving key %q on member %s: %w", name, memberName, err)
 	}
+
 	lc.log.Warn("key is repaired", "key", name, "member", memberName, "from", from.cfg.Name)
 	return nil
 }
@@ -72,6 +79,7 @@ func (lc *Lifecycle) planRepair(name, memberName string) (*Key, *member, *member
 	if err != nil {
 		return nil, nil, nil, err
 	}
+
 	m := lc.cluster.member(memberName)
 	switch {
 	case m == nil || !slices.Contains(k.Members(), memberName):
@@ -87,11 +95,13 @@ func (lc *Lifecycle) planRepair(name, memberName string) (*Key, *member, *member
 	case m.worker() == nil:
 		return nil, nil, nil, fmt.Errorf("%w: member %s is %s", ErrUnavailable, memberName, m.status().State)
 	}
+
 	for _, from := range lc.cluster.list() {
 		if from != m && k.isOn(from) && from.linkFor(k.id) != nil && !from.native() && !from.cfg.WeakUnwrap {
 			return k, m, from, nil
 		}
 	}
+
 	return nil, nil, nil, fmt.Errorf("%w: no other member that is up has a good copy of key %q; restore it from a backup",
 		ErrUnavailable, name)
 }

@@ -20,16 +20,19 @@ func (k *Key) Secret(ctx context.Context, label, requester string) (secret [32]b
 			"%w: key %q of purpose %s cannot derive a secret for label %q; a key of purpose secret and a label of a-z, 0-9, '.', "+
 				"'/', '_', '-' are needed", ErrRefused, k.name, k.purpose, label)
 	}
+
 	for half := range 2 {
 		text := keyuse.SecretText(label, half+1)
 		op, err := k.Begin(ctx, SignRequest{Op: audit.OpSecret, Message: text, Requester: requester})
 		if err != nil {
 			return secret, err
 		}
+
 		mac, err := op.SignMessage(nil, text, k.alg.Hash)
 		if err == nil {
 			_, err = op.Commit(ctx, audit.Done{Artefact: sha256.Sum256(text)}) // nothing of the secret itself
 		}
+
 		cerr := op.Close()
 		if err == nil {
 			err = cerr
@@ -39,5 +42,6 @@ func (k *Key) Secret(ctx context.Context, label, requester string) (secret [32]b
 		}
 		copy(secret[half*keyalg.MACSize:], mac[:keyalg.MACSize])
 	}
+
 	return secret, nil
 }

@@ -32,6 +32,7 @@ func (kr *keyring) checkpointSpec(member string, edwards bool) KeySpec {
 func (kr *keyring) unusedName(spec KeySpec) KeySpec {
 	kr.mu.RLock()
 	defer kr.mu.RUnlock()
+
 	base := spec.Name
 	for n := 2; ; n++ {
 		k := kr.byName[spec.Name]

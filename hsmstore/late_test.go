@@ -15,6 +15,7 @@ import (
 // that continues in time is kept; one that does not gets a new worker.
 func TestHangingMemberDelaysNobody(t *testing.T) {
 	tier.Alone(t)
+
 	for name, hang := range map[string]func(t *testing.T, f *faulty) (release func()){
 		"its worker is stopped": func(t *testing.T, f *faulty) func() {
 			p := f.Store.WorkerProcess("m2")
@@ -36,6 +37,7 @@ func TestHangingMemberDelaysNobody(t *testing.T) {
 			if st.State != hsmstore.Up || st.Starts != starts || st.Outstanding == 0 {
 				t.Errorf("the member that hangs: %+v", st)
 			}
+
 			release()
 			await.Until(t, "the member has answered what it kept", func() bool { return f.status("m2").Outstanding < 8 })
 			calls := f.status("m2").Calls

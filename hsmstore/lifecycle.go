@@ -63,10 +63,12 @@ func (lc *Lifecycle) changeState(ctx context.Context, k *Key, from, to KeyState,
 	if *old != from {
 		return fmt.Errorf("%w: key %q is %s; only a key that is %s can become %s", ErrNoKey, k.name, k.ShownState(), from, to)
 	}
+
 	p = append([]audit.Projection{record.SetKeyState{ID: k.id, From: []KeyState{from}, To: to}}, p...)
 	if _, err := lc.ledger.Append(context.WithoutCancel(ctx), audit.Event(audit.OpKeyState, k.stateFields(to, reason)), p...); err != nil {
 		return fmt.Errorf("recording that key %q is %s: %w", k.name, to, err)
 	}
+
 	k.state.CompareAndSwap(old, &to)
 	lc.cluster.requestSync() // another node may have recorded a later decision
 	lc.log.Warn("state of a key changed", "key", k.name, "from", from, "to", to, "reason", reason)

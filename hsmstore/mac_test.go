@@ -68,6 +68,7 @@ func TestSecretKey(t *testing.T) {
 	if len(k.Members()) != 2 || k.State() != hsmstore.KeyUsable {
 		t.Fatalf("it is %s on %v", k.State(), k.Members())
 	}
+
 	t.Run("is backed up", func(t *testing.T) {
 		backed, err := c.Store.Backups.BackupKeys(ctx, "far")
 		must(err)
@@ -76,6 +77,7 @@ func TestSecretKey(t *testing.T) {
 			t.Errorf("rehearsal: %+v %v", checks, err)
 		}
 	})
+
 	t.Run("leaves only under a trusted key", func(t *testing.T) {
 		attributes, err := c.Store.Lifecycle.Attributes(ctx, "sealing")
 		must(err)
@@ -86,6 +88,7 @@ func TestSecretKey(t *testing.T) {
 			}
 		}
 	})
+
 	a, err := k.Secret(ctx, "nonces/1", "test")
 	must(err)
 	m3 := c.NewToken(t, "m3")
@@ -96,6 +99,7 @@ func TestSecretKey(t *testing.T) {
 			t.Errorf("on m3: %x %v", mac, err)
 		}
 	})
+
 	t.Run("gives no secret while it is disabled", func(t *testing.T) {
 		must(c.Store.Lifecycle.Disable(ctx, "sealing", "test"))
 		if _, err := k.Secret(ctx, "nonces/1", "test"); !errors.Is(err, hsmstore.ErrNoKey) {
@@ -103,6 +107,7 @@ func TestSecretKey(t *testing.T) {
 		}
 		must(c.Store.Lifecycle.Enable(ctx, "sealing", "test"))
 	})
+
 	t.Run("is destroyed on every member", func(t *testing.T) {
 		report, err := c.Store.Lifecycle.Destroy(ctx, granting(admin.DestroyKeyAct("sealing", k.SPKIHash())), "sealing")
 		if err != nil || !slices.Equal(report.Backups, []string{"far"}) || len(report.Copies) != 3 {
@@ -119,20 +124,24 @@ func TestSecretKey(t *testing.T) {
 // A label has one secret, on whichever node it is made; each half is in the ledger.
 func TestSecretsAreTheSameOnEveryMember(t *testing.T) {
 	t.Parallel()
+
 	c, k, _ := withSecretKey(t)
 	ctx := t.Context()
 	before := c.DB.Size()
 	a, err := k.Secret(ctx, "nonces/1", "test")
 	must(err)
+
 	leaves := map[audit.Kind]int{}
 	for i := before; i < c.DB.Size(); i++ {
 		if l := c.DB.Leaf(i); l.Op == audit.OpSecret {
 			leaves[l.Kind]++
 		}
 	}
+
 	if leaves[audit.KindIntent] != 2 || leaves[audit.KindDone] != 2 {
 		t.Errorf("leaves %v", leaves)
 	}
+
 	seen := map[[32]byte]bool{a: true}
 	for _, label := range []string{"nonces/2", "nonces"} {
 		s, err := k.Secret(ctx, label, "test")
@@ -141,6 +150,7 @@ func TestSecretsAreTheSameOnEveryMember(t *testing.T) {
 		}
 		seen[s] = true
 	}
+
 	for _, m := range []string{"m1", "m2"} {
 		for half := range 2 {
 			mac, err := c.Store.SignOn(ctx, k, m, 7, hsmstore.SecretText("nonces/1", half+1))
@@ -154,23 +164,27 @@ func TestSecretsAreTheSameOnEveryMember(t *testing.T) {
 // It signs nothing else, and no other key gives secrets.
 func TestSecretKeySignsNothingElse(t *testing.T) {
 	t.Parallel()
+
 	c, k, _ := withSecretKey(t)
 	ctx := t.Context()
 	if _, err := k.Begin(ctx, hsmstore.SignRequest{Op: audit.OpOCSP, Message: responseData(t, ocsp.Good)}); !errors.Is(err,
 		hsmstore.ErrRefused) {
 		t.Errorf("it signs OCSP answers: %v", err)
 	}
+
 	if _, err := c.Store.SignOn(ctx, k, "m1", 7, responseData(t, ocsp.Good)); !errors.Is(err, hsmstore.ErrRefused) {
 		t.Errorf("its worker signs OCSP answers: %v", err)
 	}
 	if _, err := c.Key(t, "ocsp").Secret(ctx, "x", "test"); !errors.Is(err, hsmstore.ErrRefused) {
 		t.Errorf("an OCSP key gives secrets: %v", err)
 	}
+
 	for _, label := range []string{"", "A", "x\n2", strings.Repeat("x", 101)} {
 		if _, err := k.Secret(ctx, label, "test"); !errors.Is(err, hsmstore.ErrRefused) {
 			t.Errorf("label %q: %v", label, err)
 		}
 	}
+
 	for _, bad := range []hsmstore.KeySpec{
 		{Name: "x", Purpose: audit.PurposeSecret, Algorithm: "P-256"}, {Name: "x", Purpose: audit.PurposeOCSP, Algorithm: "AES-256"},
 	} {
@@ -192,6 +206,7 @@ func TestSecretKeyResistsThePIN(t *testing.T) {
 		if _, err := p.WrapKey(session, []*pkcs11.Mechanism{pkcs11.NewMechanism(0x210A, nil)}, h, h); err == nil {
 			t.Error("it wraps")
 		}
+
 		if err := p.SetAttributeValue(session, h, []*pkcs11.Attribute{pkcs11.NewAttribute(pkcs11.CKA_ENCRYPT, true)}); err == nil {
 			t.Error("it can be changed")
 		}
@@ -199,6 +214,7 @@ func TestSecretKeyResistsThePIN(t *testing.T) {
 			len(as[0].Value) > 0 {
 			t.Error("its value is shown")
 		}
+
 		own, err := p.GenerateKey(session, []*pkcs11.Mechanism{pkcs11.NewMechanism(pkcs11.CKM_AES_KEY_GEN, nil)},
 			[]*pkcs11.Attribute{pkcs11.NewAttribute(pkcs11.CKA_TOKEN, false),
 				pkcs11.NewAttribute(pkcs11.CKA_VALUE_LEN, 32), pkcs11.NewAttribute(pkcs11.CKA_WRAP, true),
@@ -208,6 +224,7 @@ func TestSecretKeyResistsThePIN(t *testing.T) {
 			t.Error("it leaves under a key that is not trusted")
 		}
 	})
+
 	if found := c.verify(t); found != nil {
 		t.Errorf("findings %v", found)
 	}
@@ -218,23 +235,27 @@ func TestSecretKeyIsRepaired(t *testing.T) {
 	ctx := t.Context()
 	attributes, err := c.Store.Lifecycle.Attributes(ctx, "sealing")
 	must(err)
+
 	// Lost on a member: found, repaired from the other.
 	destroyObjects(t, c.Members[1], pkcs11.CKO_SECRET_KEY, "chancery:secret:sealing")
 	if found := c.verify(t); !slices.Equal(found, []string{"absent/sealing/m2"}) {
 		t.Errorf("findings %v", found)
 	}
 	must(c.Store.Lifecycle.Repair(ctx, granting(admin.RepairKeyAct("sealing", "m2")), "sealing", "m2"))
+
 	// Exchanged by someone with the PIN: its check value reveals it.
 	destroyObjects(t, c.Members[1], pkcs11.CKO_SECRET_KEY, "chancery:secret:sealing")
 	plantSecret(t, c.Members[1], attributes[0].Objects[0].CKAID, "chancery:secret:sealing")
 	if found := c.verify(t); !slices.Equal(found, []string{"unproved/sealing/m2"}) {
 		t.Errorf("findings %v", found)
 	}
+
 	for range 8 {
 		if again, err := k.Secret(ctx, "nonces/1", "test"); err != nil || again != a {
 			t.Fatalf("another secret: %v", err)
 		}
 	}
+
 	must(c.Store.Lifecycle.Repair(ctx, granting(admin.RepairKeyAct("sealing", "m2")), "sealing", "m2"))
 	if found := c.verify(t); found != nil {
 		t.Errorf("findings %v", found)
@@ -251,6 +272,7 @@ func TestImportSecretKey(t *testing.T) {
 		if err != nil {
 			t.Fatalf("%s: %v", name, err)
 		}
+
 		got, err := k.Secret(t.Context(), "x", "test")
 		want := append(opensslCMAC(t, value, hsmstore.SecretText("x", 1)), opensslCMAC(t, value, hsmstore.SecretText("x", 2))...)
 		if err != nil || string(got[:]) != string(want) {
@@ -260,6 +282,7 @@ func TestImportSecretKey(t *testing.T) {
 			t.Errorf("%s is on %v", name, k.Members())
 		}
 	}
+
 	// Not the key of its check value; too short.
 	i := c.importing(t)
 	value := make([]byte, 32)
@@ -270,12 +293,14 @@ func TestImportSecretKey(t *testing.T) {
 	if _, err := i.Finish(t.Context(), granting(spec.Act()), spec); !errors.Is(err, hsmstore.ErrImport) {
 		t.Errorf("a key of another check value: %v", err)
 	}
+
 	i.Close()
 	for _, mechanism := range []string{hsmstore.ImportRSAAES, hsmstore.ImportRSAOAEP} {
 		if _, err := c.importAES(t, "short", mechanism, value[:16]); err == nil {
 			t.Errorf("AES-128 came in by %s", mechanism)
 		}
 	}
+
 	inToken(t, c.Members[0], func(p *pkcs11.Ctx, session pkcs11.SessionHandle) {
 		for _, name := range []string{"other", "short"} {
 			if findLabel(p, session, pkcs11.CKO_SECRET_KEY, "chancery:secret:"+name) != 0 {
@@ -288,8 +313,10 @@ func TestImportSecretKey(t *testing.T) {
 // plantSecret makes an AES key of that CKA_ID and label, as someone with the PIN could.
 func plantSecret(t *testing.T, m hsmstore.MemberConfig, ckaID, label string) {
 	t.Helper()
+
 	id, err := hex.DecodeString(ckaID)
 	must(err)
+
 	inToken(t, m, func(p *pkcs11.Ctx, session pkcs11.SessionHandle) {
 		var template []*pkcs11.Attribute
 		for a, v := range map[uint]bool{
@@ -300,6 +327,7 @@ func plantSecret(t *testing.T, m hsmstore.MemberConfig, ckaID, label string) {
 		} {
 			template = append(template, pkcs11.NewAttribute(a, v))
 		}
+
 		template = append(template, pkcs11.NewAttribute(pkcs11.CKA_ID, id), pkcs11.NewAttribute(pkcs11.CKA_LABEL, label),
 			pkcs11.NewAttribute(pkcs11.CKA_VALUE_LEN, 32), pkcs11.NewAttribute(pkcs11.CKA_MODIFIABLE, false))
 		_, err := p.GenerateKey(session, []*pkcs11.Mechanism{pkcs11.NewMechanism(pkcs11.CKM_AES_KEY_GEN, nil)}, template)

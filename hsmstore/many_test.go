@@ -29,6 +29,7 @@ const (
 // serial numbers.
 func copyMany(t testing.TB, n int) (*faulty, func(*hsmstore.Config)) {
 	t.Helper()
+
 	lib := hsmfault.Build(t)
 	c := copyCluster(t)
 	one := c.Members[0]
@@ -38,12 +39,14 @@ func copyMany(t testing.TB, n int) (*faulty, func(*hsmstore.Config)) {
 	probe := keys[slices.IndexFunc(keys, func(r hsmstore.KeyRecord) bool { return r.Name == hsmstore.ProbeKeyName(one.Name) })]
 	var names []string
 	var probes []hsmstore.KeyRecord
+
 	var enrolled []hsmstore.MemberRecord
 	for i := range n {
 		name := fmt.Sprintf("h%02d", i+1)
 		home := filepath.Join(c.Dir, "hsm", name)
 		must(os.CopyFS(home, os.DirFS(filepath.Join(c.Dir, "hsm", one.Name))))
 		_ = os.Remove(filepath.Join(home, "worker.journal"))
+
 		conf := filepath.Join(home, "softhsm2.conf")
 		text, err := os.ReadFile(conf)
 		must(err)
@@ -53,6 +56,7 @@ func copyMany(t testing.TB, n int) (*faulty, func(*hsmstore.Config)) {
 		m := storetest.Layout(c.Dir, name)
 		ctl := hsmfault.New(t, filepath.Join(c.Dir, name+".control"))
 		ctl.Delegate(m.Module)
+
 		serial := fmt.Sprintf("%016x", i+1)
 		ctl.SetSerial(serial)
 		m.Module, m.Env, m.TokenLabel = lib, append(m.Env[:1:1], ctl.Env()...), one.TokenLabel
@@ -64,6 +68,7 @@ func copyMany(t testing.TB, n int) (*faulty, func(*hsmstore.Config)) {
 			Name: name, Serial: serial, Label: one.TokenLabel, Replication: hsmstore.ReplicateWrap, Standing: hsmstore.StandingActive,
 		})
 	}
+
 	return f, func(cfg *hsmstore.Config) {
 		cfg.Enrolled, cfg.Keys = enrolled, probes
 		for _, r := range keys {
@@ -163,6 +168,7 @@ func TestManyMembers(t *testing.T) {
 // rawLoad signs documents without the ledger and returns the rate.
 func (c *cluster) rawLoad(t testing.TB, callers int, d time.Duration) float64 {
 	t.Helper()
+
 	k := c.Key(t, "document")
 	message := attributes(oidData, 32)
 	var wg sync.WaitGroup
@@ -179,10 +185,12 @@ func (c *cluster) rawLoad(t testing.TB, callers int, d time.Duration) float64 {
 			}
 		})
 	}
+
 	wg.Wait()
 	n := 0
 	for _, d := range done {
 		n += d
 	}
+
 	return float64(n) / time.Since(began).Seconds()
 }

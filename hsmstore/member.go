@@ -139,14 +139,17 @@ const (
 func (m *member) launch(ctx context.Context) *supervision {
 	ctx, cancel := context.WithCancel(ctx)
 	r := &supervision{cancel: cancel, settled: make(chan struct{}), ended: make(chan struct{})}
+
 	m.mu.Lock()
 	m.run = r
 	m.mu.Unlock()
+
 	m.cluster.wg.Go(func() {
 		defer close(r.ended)
 		defer cancel()
 		m.supervise(ctx, r)
 	})
+
 	return r
 }
 
@@ -165,9 +168,11 @@ func (m *member) halt() {
 // supervise keeps a worker running until ctx ends or the member is fenced.
 func (m *member) supervise(ctx context.Context, r *supervision) {
 	defer r.done()
+
 	wait := backoffMin
 	var foreign time.Time // since when another token seems to be there
 	m.setState(Starting, nil)
+
 	for ctx.Err() == nil {
 		l, err := m.start(ctx)
 		if err == nil {
@@ -177,9 +182,11 @@ func (m *member) supervise(ctx context.Context, r *supervision) {
 				wait = backoffMin
 			}
 		}
+
 		if ctx.Err() != nil {
 			return
 		}
+
 		// A token whose files or network are coming back can look like an empty or a different one.
 		switch {
 		case !errors.Is(err, ErrForeign):
@@ -193,6 +200,7 @@ func (m *member) supervise(ctx context.Context, r *supervision) {
 			m.setState(Fenced, err)
 			return
 		}
+
 		if m.status().State == Fenced {
 			return
 		}
@@ -204,13 +212,16 @@ func (m *member) supervise(ctx context.Context, r *supervision) {
 			m.setState(Starting, nil)
 			continue
 		}
+
 		m.setState(Down, err)
 		r.done()
+
 		select {
 		case <-time.After(wait):
 		case <-ctx.Done():
 			return
 		}
+
 		wait = min(2*wait, backoffMax)
 	}
 }
@@ -227,15 +238,18 @@ func (m *member) start(ctx context.Context) (*process.Link, error) {
 	if err := protocol.CheckModule(m.cfg.Module); err != nil {
 		return nil, err
 	}
+
 	var source protocol.PINSource
 	if m.cfg.PINSource != nil { // before the PIN is read, so that a correction in between is not taken for the rejected PIN
 		source = m.cfg.PINSource()
 	}
+
 	secrets, err := m.cfg.Secrets()
 	if err != nil {
 		return nil, err
 	}
 	pin := sha256.Sum256([]byte(strings.Join(secrets, "")))
+
 	m.mu.Lock()
 	m.starts++
 	accepted := m.accepted == pin
@@ -245,10 +259,12 @@ func (m *member) start(ctx context.Context) (*process.Link, error) {
 		m.cluster.log.Warn("the end of a worker journal was never written, as after a power cut, and is dropped",
 			"member", m.cfg.Name, "bytes", n)
 	}
+
 	p, err := process.Start(protocol.WorkerCommand, m.cfg, secrets...)
 	if err != nil {
 		return nil, err
 	}
+
 	l := process.NewLink(p, m.setSessions, m.workerEnded)
 	load := m.cluster.loadRequest(m.cfg.Name)
 	load.Module, load.Reserved, load.Label, load.Serial, load.Journal = m.cfg.Module, m.cfg.Reserved, m.cfg.TokenLabel,
@@ -257,6 +273,7 @@ func (m *member) start(ctx context.Context) (*process.Link, error) {
 	load.Weak, load.DeviceSettings = m.cfg.WeakUnwrap, m.cfg.Current().DeviceSettings
 	load.Role = m.cfg.Role
 	load.InParts = m.cfg.JournalInParts
+
 	load.Member = m.cfg.Name
 	load.PIN = source
 	load.PINAccepted = accepted
@@ -265,6 +282,7 @@ func (m *member) start(ctx context.Context) (*process.Link, error) {
 	load.RetryMillis = int(m.cluster.signTimeout.Milliseconds() * 8 / 10)
 	ctx, cancel := context.WithTimeout(ctx, process.StartTimeout)
 	defer cancel()
+
 	err = m.load(ctx, l, load)
 	if err == nil {
 		m.mu.Lock()
@@ -279,6 +297,7 @@ func (m *member) start(ctx context.Context) (*process.Link, error) {
 		l.Kill()
 		return nil, l.Cause(err)
 	}
+
 	return l, nil
 }
 
@@ -288,16 +307,19 @@ func (m *member) firstProbe(l *process.Link) error {
 	if k == nil || !k.isOn(m) || !k.usable() {
 		return nil // the probe key is not generated yet
 	}
+
 	m.mu.Lock()
 	why := m.bad[k.id]
 	m.mu.Unlock()
 	if why != "" {
 		return fmt.Errorf("%w: probe key: %s", ErrToken, why)
 	}
+
 	_, err := m.cluster.try(m, l, m.probe(k), m.cluster.signTimeout)
 	if err != nil {
 		return fmt.Errorf("probing after the start: %w", err)
 	}
+
 	return nil
 }
 
@@ -311,6 +333,7 @@ func (m *member) recordReplacement(ctx context.Context) error {
 	if k := m.cluster.keys.probeKey(st.Name); k == nil || !k.isOn(m) || !k.usable() {
 		return protocol.Faultf(protocol.ExitForeign, "%w: a member without a probe key cannot have a replacement", ErrForeign)
 	}
+
 	var f audit.Fields
 	f.Text(audit.TagMember, st.Name)
 	f.Text(audit.TagSerialNumber, cmp.Or(st.Replacement, st.Serial))
@@ -318,6 +341,7 @@ func (m *member) recordReplacement(ctx context.Context) error {
 	if _, err := m.cluster.ledger.Append(ctx, audit.Event(audit.OpMemberDevice, f)); err != nil {
 		return fmt.Errorf("recording the member's device: %w", err)
 	}
+
 	m.standIn = st.Replacement
 	return nil
 }
@@ -329,14 +353,17 @@ func (m *member) load(ctx context.Context, l *process.Link, req protocol.LoadReq
 		return err
 	}
 	unproved := m.cluster.keys.unproved()
+
 	m.mu.Lock()
 	defer m.mu.Unlock()
+
 	if m.serial != "" && m.serial != reply.Status.Serial {
 		return &protocol.Fault{
 			Code: protocol.ExitForeign,
 			Err:  fmt.Errorf("%w: token %s is enrolled, but %s was found", ErrForeign, m.serial, reply.Status.Serial),
 		}
 	}
+
 	m.serial, m.label, m.head = reply.Status.Serial, reply.Status.Label, reply.Status
 	for _, k := range req.Keys {
 		id := hex.EncodeToString(k.ID[:])
@@ -352,10 +379,12 @@ func (m *member) load(ctx context.Context, l *process.Link, req protocol.LoadReq
 			}
 		}
 	}
+
 	m.setSessions(reply.Status.Sessions)
 	if m.link == l && m.state == Up {
 		m.live.Store(&live{l, maps.Clone(m.bad)})
 	}
+
 	return nil
 }
 
@@ -370,9 +399,11 @@ func (m *member) serve(ctx context.Context, l *process.Link, r *supervision) err
 	if err := m.cluster.sendRostersAtStart(ctx, m, l); err != nil {
 		m.log.Error("the roster could not be sent to the worker; it will get it at the next ceremony, or refuse that ceremony", "err", err)
 	}
+
 	m.mu.Lock()
 	m.link = l
 	m.setStateLocked(Up, nil)
+
 	if m.state == Up { // it may have been fenced while its worker started
 		m.live.Store(&live{l, maps.Clone(m.bad)})
 	}
@@ -381,10 +412,12 @@ func (m *member) serve(ctx context.Context, l *process.Link, r *supervision) err
 	m.cluster.resizeQueue()
 	r.done()
 	m.cluster.signalUp()
+
 	select {
 	case <-l.Done():
 	case <-ctx.Done():
 	}
+
 	m.mu.Lock()
 	m.link = nil
 	m.live.Store(nil)
@@ -394,10 +427,12 @@ func (m *member) serve(ctx context.Context, l *process.Link, r *supervision) err
 		l.Proc.Stop()
 		return ctx.Err()
 	}
+
 	err := l.Cause(l.Err())
 	if errors.Is(err, errRenewed) {
 		return err
 	}
+
 	m.log.Warn("worker ended", "exit", l.Proc.Wait(), "err", err, "stderr", l.Proc.Stderr.String())
 	return err
 }
@@ -415,11 +450,13 @@ func (m *member) setStateLocked(s State, err error) {
 	if s != Up {
 		m.live.Store(nil)
 	}
+
 	if s != m.state {
 		attrs := []any{"from", m.state, "to", s}
 		if err != nil {
 			attrs = append(attrs, "err", err)
 		}
+
 		switch s {
 		case Fenced:
 			m.log.Error("HSM member is fenced and needs an operator; if the server keeps running, fix the cause and run: "+
@@ -434,8 +471,10 @@ func (m *member) setStateLocked(s State, err error) {
 		default:
 			m.log.Debug("HSM member", attrs...)
 		}
+
 		m.state, m.since = s, time.Now()
 	}
+
 	if err != nil || s == Up || s == Inactive {
 		m.err = err
 	}
@@ -458,6 +497,7 @@ func (m *member) wrongSignature(l *process.Link) {
 	n := m.badSigs
 	m.mu.Unlock()
 	m.log.Error("HSM made a signature that does not verify", "count", n)
+
 	if n == 2 { // concurrent bad signatures change nothing further
 		m.setState(Fenced, fmt.Errorf("%w: %d times; the key or the HSM is damaged", errBadSig, n))
 		l.FailWith(errBadSig)
@@ -480,6 +520,7 @@ func (m *member) publicStatus() MemberStatus {
 func (m *member) status() MemberStatus {
 	m.mu.Lock()
 	defer m.mu.Unlock()
+
 	s := MemberStatus{
 		Name:        m.cfg.Name,
 		State:       m.state,
@@ -500,6 +541,7 @@ func (m *member) status() MemberStatus {
 		Profile:     m.head.Profile,
 		Replacement: m.head.Replacement,
 	}
+
 	if m.state == Down {
 		s.Cure = protocol.Cure(s.Name, m.err)
 	}
@@ -509,10 +551,12 @@ func (m *member) status() MemberStatus {
 	if m.activation != nil {
 		s.Until = m.activation.until.UTC().Truncate(time.Second)
 	}
+
 	copy(s.JournalHead[:], m.head.JournalHead)
 	if m.link != nil {
 		s.Pid = m.link.Proc.OS().Pid
 	}
+
 	return s
 }
 
@@ -541,10 +585,12 @@ func (m *member) refreshStatus(ctx context.Context) {
 	if l == nil {
 		return
 	}
+
 	var st protocol.WorkerStatus
 	if err := l.Control(ctx, protocol.OpStatus, struct{}{}, &st); err != nil {
 		return
 	}
+
 	m.mu.Lock()
 	m.head = st
 	m.mu.Unlock()

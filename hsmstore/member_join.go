@@ -41,14 +41,17 @@ func (ms *Membership) Inspect(ctx context.Context, cfg MemberConfig) (Candidate,
 	keys := slices.Clone(cand.Own)
 	joining := ms.cluster.newMember(cfg, Out)
 	joining.assumeProfile(cand.profile)
+
 	for _, k := range ms.missingOn(joining) {
 		keys = append(keys, KeySpec{Name: k.name, Algorithm: k.alg.Name})
 	}
+
 	for _, k := range keys {
 		if err := cand.profile.CheckKey(k.Name, k.Algorithm); err != nil {
 			return cand, fmt.Errorf("%w: member %s could not hold key %s: %w", ErrStanding, cfg.Name, k.Name, err)
 		}
 	}
+
 	return cand, nil
 }
 
@@ -57,11 +60,13 @@ func (cl *cluster) inspect(ctx context.Context, auth protocol.Mandate, cfg Membe
 	if err := cfg.Validate(); err != nil {
 		return Candidate{}, err
 	}
+
 	c, err := process.StartCeremony(ctx, process.Launcher{Member: cfg}, cfg.TokenSerial, auth, false)
 	if err != nil {
 		return Candidate{}, err
 	}
 	defer c.End()
+
 	t := c.Token
 	own := cl.ownSpecs(cfg, t)
 	return Candidate{
@@ -109,11 +114,13 @@ func (ms *Membership) AddMember(ctx context.Context, grant *admin.Grant, cfg Mem
 	if progress == nil {
 		progress = func(string) {}
 	}
+
 	unlock, err := ms.coordinator.lock(ctx, lockTimeout(grant))
 	if err != nil {
 		return err
 	}
 	defer unlock()
+
 	auth := ms.mandates.ForGrant(ctx, grant)
 	cand, err := ms.cluster.inspect(ctx, auth, cfg)
 	if err != nil {
@@ -122,6 +129,7 @@ func (ms *Membership) AddMember(ctx context.Context, grant *admin.Grant, cfg Mem
 	if err := ms.backups.NotRecipient(ctx, cand.Serial); err != nil {
 		return err
 	}
+
 	progress(fmt.Sprintf("token %s (%s %s) found", cand.Serial, cand.Manufacturer, cand.Model))
 	m, err := ms.joiningMember(cfg, cand)
 	if err != nil {
@@ -130,11 +138,13 @@ func (ms *Membership) AddMember(ctx context.Context, grant *admin.Grant, cfg Mem
 	if err := grant.Spend(cand.Acts[0]); err != nil {
 		return fmt.Errorf("member %s: %w", cfg.Name, err)
 	}
+
 	sources, keys, err := ms.openSourcesFor(ctx, auth, m)
 	defer sources.end() // generates its transport key while the worker starts
 	if err != nil {
 		return err
 	}
+
 	if cfg.Role == RoleOffline {
 		if err := ms.custody.drawPIN(ctx, auth, m, cand); err != nil {
 			return err
@@ -142,9 +152,11 @@ func (ms *Membership) AddMember(ctx context.Context, grant *admin.Grant, cfg Mem
 		defer m.endKeeper()
 		progress("a user PIN that nobody has seen is split among the officers")
 	}
+
 	if err := ms.startJoining(ctx, grant, m); err != nil {
 		return err
 	}
+
 	defer func() {
 		if err != nil { // enrolled, but it has not joined: drained, as the database has it
 			m.halt()
@@ -154,12 +166,14 @@ func (ms *Membership) AddMember(ctx context.Context, grant *admin.Grant, cfg Mem
 			}
 		}
 	}()
+
 	progress("worker is up, member is enrolled and still drained")
 	if specs := ms.keys.stillToGenerate(cand.Own); len(specs) > 0 {
 		if _, err := ms.lifecycle.generate(ctx, grant, auth, specs); err != nil {
 			return fmt.Errorf("member %s: its own keys: %w", cfg.Name, err)
 		}
 	}
+
 	for from, objects := range keys {
 		err := ms.lifecycle.replicate(ctx, from, sources[from], auth.For(cand.Acts...), map[*member][]protocol.KeyObject{m: objects},
 			func(c copied) error {
@@ -171,18 +185,21 @@ func (ms *Membership) AddMember(ctx context.Context, grant *admin.Grant, cfg Mem
 			return err
 		}
 	}
+
 	if err := ms.proveCopies(ctx, grant, m, progress); err != nil {
 		return err
 	}
 	if err := ms.recordActive(ctx, m, "joined"); err != nil {
 		return err
 	}
+
 	m.sealed.Store(false)
 	if cfg.Role == RoleOffline {
 		m.goInactive()
 		progress("the member is offline and inactive; to use it: chancery hsm activate " + cfg.Name)
 		return nil
 	}
+
 	ms.cluster.signalUp()
 	progress("every copy passed its key proof; the member now receives requests")
 	return nil
@@ -195,6 +212,7 @@ func (ms *Membership) joiningMember(cfg MemberConfig, cand Candidate) (*member, 
 		if st.State == Out && st.Serial == cand.Serial { // it may have gained ML-DSA, and then lacks those keys
 			m.assumeProfile(cand.profile)
 		}
+
 		switch {
 		case m.cfg.Name == cfg.Name && m.cfg.Role != cfg.Role:
 			return nil, fmt.Errorf(
@@ -216,6 +234,7 @@ func (ms *Membership) joiningMember(cfg MemberConfig, cand Candidate) (*member, 
 			return nil, fmt.Errorf("%w: token %s is already member %s", audit.ErrExists, cand.Serial, m.cfg.Name)
 		}
 	}
+
 	cfg.TokenSerial = cand.Serial
 	m := ms.cluster.newMember(cfg, Out)
 	m.assumeProfile(cand.profile)
@@ -243,6 +262,7 @@ func (ms *Membership) missingOn(m *member) (out []*Key) {
 			out = append(out, k)
 		}
 	}
+
 	slices.SortFunc(out, func(a, b *Key) int { return int(a.creationEntry) - int(b.creationEntry) })
 	return out
 }
@@ -271,6 +291,7 @@ func (ms *Membership) openSourcesFor(
 		if from == nil {
 			return out, nil, fmt.Errorf("%w: no member that can copy key %s is up", ErrUnavailable, k.name)
 		}
+
 		if out[from] == nil {
 			src, err := from.openSource(ctx, auth.For(act))
 			if err != nil {
@@ -278,8 +299,10 @@ func (ms *Membership) openSourcesFor(
 			}
 			out[from] = src
 		}
+
 		keys[from] = append(keys[from], k.record().Object())
 	}
+
 	return out, keys, nil
 }
 
@@ -289,6 +312,7 @@ func (ms *Membership) startJoining(ctx context.Context, grant *admin.Grant, m *m
 	if !known {
 		ms.cluster.setList(append(slices.Clone(ms.cluster.list()), m))
 	}
+
 	if err := ms.cluster.bringUp(ctx, m); err != nil {
 		if !known {
 			ms.cluster.drop(m)
@@ -298,10 +322,12 @@ func (ms *Membership) startJoining(ctx context.Context, grant *admin.Grant, m *m
 	if known {
 		return nil
 	}
+
 	if err := ms.cluster.recordMember(ctx, grant, m.status(), StandingDrained); err != nil {
 		ms.cluster.drop(m)
 		return err
 	}
+
 	return nil
 }
 
@@ -313,6 +339,7 @@ func (ms *Membership) proveCopies(ctx context.Context, grant *admin.Grant, m *me
 	for _, k := range missing {
 		load.Keys = append(load.Keys, k.pinned())
 	}
+
 	l := m.worker()
 	if l == nil {
 		return fmt.Errorf("%w: member %s went down while joining", ErrUnavailable, m.cfg.Name)
@@ -320,6 +347,7 @@ func (ms *Membership) proveCopies(ctx context.Context, grant *admin.Grant, m *me
 	if err := m.load(ctx, l, load); err != nil {
 		return fmt.Errorf("registering keys with member %s: %w", m.cfg.Name, err)
 	}
+
 	for _, k := range missing {
 		if err := ms.door.proveOn(ctx, grant, k, m, record.KeyCopied{ID: k.id, Member: m.cfg.Name}); err != nil {
 			return fmt.Errorf("proving key %q on member %s: %w", k.name, m.cfg.Name, err)
@@ -327,5 +355,6 @@ func (ms *Membership) proveCopies(ctx context.Context, grant *admin.Grant, m *me
 		k.setMembers(append(k.Members(), m.cfg.Name)) // the member is sealed until all are proved
 		progress(fmt.Sprintf("key %s passed its key proof", k.name))
 	}
+
 	return nil
 }

@@ -52,6 +52,7 @@ func (ms *Membership) Drain(ctx context.Context, name, reason string, force bool
 		return err
 	}
 	defer unlock()
+
 	m, err := ms.cluster.memberInState(name, Up, Starting, Suspect, Down, Inactive)
 	if err != nil {
 		return err
@@ -59,17 +60,20 @@ func (ms *Membership) Drain(ctx context.Context, name, reason string, force bool
 	if err := ms.checkNotLast(m); err != nil && !force {
 		return err
 	}
+
 	if err := ms.cluster.recordStanding(ctx, m, StandingDrained, reason); err != nil {
 		return err
 	}
 	if err := ms.cluster.deactivate(ctx, m, "it is drained"); err != nil {
 		return err
 	}
+
 	m.setState(Out, nil)
 	ms.cluster.resizeQueue()
 	if err := m.awaitIdle(ctx); err != nil {
 		m.log.Warn("drained with requests in progress; they are retried elsewhere", "err", err)
 	}
+
 	m.halt()
 	return nil
 }
@@ -87,6 +91,7 @@ func (ms *Membership) checkNotLast(m *member) error {
 				ErrStanding, m.cfg.Name, k.name)
 		}
 	}
+
 	return nil
 }
 
@@ -97,11 +102,13 @@ func (ms *Membership) Fence(ctx context.Context, name, reason string) error {
 	if err != nil {
 		return err
 	}
+
 	out := func() {
 		m.setState(Fenced, fmt.Errorf("fenced: %s", audit.Text(reason, 200)))
 		m.halt()
 		ms.cluster.resizeQueue()
 	}
+
 	out()
 	err = ms.cluster.recordStanding(ctx, m, StandingFenced, reason)
 	out() // even if it was readmitted meanwhile
@@ -116,13 +123,16 @@ func (ms *Membership) Admit(ctx context.Context, name, reason string) error {
 		return err
 	}
 	defer unlock()
+
 	if ms.cluster.retired.Load() {
 		return protocol.ErrRetired
 	}
+
 	m, err := ms.cluster.memberInState(name, Out, Fenced)
 	if err != nil {
 		return err
 	}
+
 	if m.cfg.Role == RoleOffline { // its keys are proved when it is activated
 		err := ms.cluster.recordStanding(ctx, m, StandingActive, reason)
 		if err == nil {
@@ -131,9 +141,11 @@ func (ms *Membership) Admit(ctx context.Context, name, reason string) error {
 		}
 		return err
 	}
+
 	was := m.status()
 	m.halt()
 	m.sealed.Store(true) // no requests before the proofs
+
 	err = ms.cluster.bringUp(ctx, m)
 	if err == nil {
 		err = ms.proveKeysOn(ctx, m)
@@ -152,6 +164,7 @@ func (ms *Membership) Admit(ctx context.Context, name, reason string) error {
 		m.mu.Unlock()
 		return fmt.Errorf("member %s is not admitted: %w", name, err)
 	}
+
 	m.sealed.Store(false)
 	ms.cluster.resizeQueue()
 	ms.cluster.signalUp()
@@ -166,11 +179,13 @@ func (ms *Membership) proveKeysOn(ctx context.Context, m *member) error {
 			held = append(held, k)
 		}
 	}
+
 	for _, k := range held {
 		if err := ms.door.proveOn(ctx, nil, k, m); err != nil {
 			return fmt.Errorf("proving key %q: %w", k.name, err)
 		}
 	}
+
 	return nil
 }
 
@@ -183,10 +198,12 @@ func (ms *Membership) RemoveMember(ctx context.Context, grant *admin.Grant, name
 		return err
 	}
 	defer unlock()
+
 	m, err := ms.cluster.memberInState(name, Out, Fenced, Absent)
 	if err != nil {
 		return err
 	}
+
 	held, ends, err := ms.planRemoval(m, name)
 	if err != nil {
 		return err
@@ -194,11 +211,13 @@ func (ms *Membership) RemoveMember(ctx context.Context, grant *admin.Grant, name
 	if err := grant.Spend(admin.RemoveMemberAct(name, m.status().Serial)); err != nil {
 		return fmt.Errorf("member %s: %w", name, err)
 	}
+
 	for _, k := range ends { // first, so that a crash leaves a member that can be removed again
 		if err := ms.endCheckpointKey(ctx, grant, k); err != nil {
 			return err
 		}
 	}
+
 	rows := []audit.Projection{record.SetStanding{Member: name, To: StandingRemoved}}
 	for _, k := range held {
 		rows = append(rows, record.KeyGone{ID: k.id, Member: name})
@@ -210,6 +229,7 @@ func (ms *Membership) RemoveMember(ctx context.Context, grant *admin.Grant, name
 			})
 		}
 	}
+
 	var f audit.Fields
 	f.Hash(audit.TagGrant, grant.Hash())
 	f.Text(audit.TagMember, name)
@@ -218,12 +238,14 @@ func (ms *Membership) RemoveMember(ctx context.Context, grant *admin.Grant, name
 	if _, err := ms.ledger.Append(ctx, audit.Event(audit.OpMemberState, f), rows...); err != nil {
 		return fmt.Errorf("removing member %s: %w", name, err)
 	}
+
 	for _, k := range held {
 		k.setMembers(slices.DeleteFunc(k.Members(), func(n string) bool { return n == name }))
 		if k.purpose == audit.PurposeProbe {
 			k.setState(KeyDestroyed)
 		}
 	}
+
 	ms.cluster.drop(m)
 	return nil
 }

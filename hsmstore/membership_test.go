@@ -28,6 +28,7 @@ func (c *cluster) join(t testing.TB, m hsmstore.MemberConfig) {
 // A member joins under load with eleven keys; nobody notices, and it carries its share.
 func TestAddMemberUnderLoad(t *testing.T) {
 	t.Parallel()
+
 	c := newCluster(t)
 	for i := range 11 - len(allSpecs) - 1 {
 		spec := hsmstore.KeySpec{Name: fmt.Sprintf("more-%d", i), Purpose: audit.PurposeOCSP, Algorithm: "P-384"}
@@ -35,10 +36,12 @@ func TestAddMemberUnderLoad(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+
 	m3 := c.NewToken(t, "m3")
 	stop := c.load(t, 24)
 	began := time.Now()
 	c.join(t, m3)
+
 	took := time.Since(began)
 	c.await(t, "m3", func(s hsmstore.MemberStatus) bool { return s.State == hsmstore.Up && s.Calls > 200 })
 	done, failed, worst := stop()
@@ -46,11 +49,13 @@ func TestAddMemberUnderLoad(t *testing.T) {
 	if failed != 0 || done == 0 {
 		t.Errorf("%d of %d callers saw an error", failed, done)
 	}
+
 	for _, k := range c.Store.Keys() {
 		if k.Purpose != audit.PurposeProbe && k.Purpose != audit.PurposeCheckpoint && (len(k.Members) != 3 || len(k.Ready) != 3) {
 			t.Errorf("key %s is on %v, ready on %v", k.Name, k.Members, k.Ready)
 		}
 	}
+
 	// Everything is in the database: the next start has three members.
 	c.Members = append(c.Members, m3)
 	c.Store.Close()
@@ -59,16 +64,19 @@ func TestAddMemberUnderLoad(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer stop2()
+
 	for _, m := range c.Store.Members() {
 		if m.State != hsmstore.Up || len(m.Bad) != 0 {
 			t.Errorf("after a restart: %+v", m)
 		}
 	}
+
 	for _, m := range []string{"m1", "m2"} {
 		if err := c.Store.Membership.Drain(t.Context(), m, "test", false); err != nil {
 			t.Errorf("draining %s: %v", m, err)
 		}
 	}
+
 	if err := once(t.Context(), c.Key(t, "issuing"), issue(t, nil)); err != nil {
 		t.Errorf("the new member alone: %v", err)
 	}
@@ -80,12 +88,14 @@ func TestAddMemberUnderLoad(t *testing.T) {
 // What must not join does not, and leaves nothing behind.
 func TestAddMemberRefused(t *testing.T) {
 	t.Parallel()
+
 	c := newCluster(t)
 	m3 := c.NewToken(t, "m3")
 	cand, err := c.Store.Membership.Inspect(t.Context(), m3)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	size := c.DB.Size()
 	twice := m3
 	twice.Name = "m1"
@@ -93,6 +103,7 @@ func TestAddMemberRefused(t *testing.T) {
 	sameToken.Name = "m9"
 	wrongPIN := m3
 	wrongPIN.PIN = func() (string, error) { return "0000", nil }
+
 	for what, tc := range map[string]struct {
 		cfg   hsmstore.MemberConfig
 		grant *admin.Grant
@@ -109,6 +120,7 @@ func TestAddMemberRefused(t *testing.T) {
 			t.Errorf("%s: %v", what, err)
 		}
 	}
+
 	if n := len(c.Store.Members()); n != 2 || c.DB.Size() != size {
 		t.Errorf("%d members, %d new leaves", n, c.DB.Size()-size)
 	}
@@ -119,6 +131,7 @@ func TestAddMemberRefused(t *testing.T) {
 func TestMemberLife(t *testing.T) {
 	tier.Journey(t)
 	t.Parallel()
+
 	c := newCluster(t)
 	ctx := t.Context()
 	stop := c.load(t, 8)
@@ -128,9 +141,11 @@ func TestMemberLife(t *testing.T) {
 			t.Fatalf("member %s is %s (%v), expected %s", name, st.State, st.Err, want)
 		}
 	}
+
 	if err := c.Store.Membership.Drain(ctx, "m2", "maintenance", false); err != nil {
 		t.Fatal(err)
 	}
+
 	state("m2", hsmstore.Out)
 	if p := c.Store.WorkerProcess("m2"); p != nil {
 		t.Error("a drained member has a worker")
@@ -138,14 +153,17 @@ func TestMemberLife(t *testing.T) {
 	if err := c.Store.Membership.Admit(ctx, "m2", "back"); err != nil {
 		t.Fatal(err)
 	}
+
 	state("m2", hsmstore.Up)
 	if err := c.Store.Membership.Fence(ctx, "m2", "looks odd"); err != nil {
 		t.Fatal(err)
 	}
+
 	state("m2", hsmstore.Fenced)
 	if err := c.Store.Membership.RemoveMember(ctx, nil, "m1"); !errors.Is(err, hsmstore.ErrStanding) {
 		t.Errorf("removing a member that is up: %v", err)
 	}
+
 	serial := c.status("m2").Serial
 	if err := c.Store.Membership.RemoveMember(ctx, granting(admin.RemoveMemberAct("m2", "x")), "m2"); !errors.Is(err, admin.ErrNotGranted) {
 		t.Errorf("removing with a grant for another token: %v", err)
@@ -156,9 +174,11 @@ func TestMemberLife(t *testing.T) {
 	if n := len(c.Store.Members()); n != 1 {
 		t.Errorf("%d members", n)
 	}
+
 	if err := c.Store.Membership.Admit(ctx, "m2", ""); !errors.Is(err, hsmstore.ErrNoMember) {
 		t.Errorf("admitting a member that left: %v", err)
 	}
+
 	fresh := c.Members[1]
 	fresh.TokenSerial = ""
 	c.join(t, fresh) // the same token: its copies are taken as they are and proved
@@ -166,6 +186,7 @@ func TestMemberLife(t *testing.T) {
 	if _, failed, _ := stop(); failed != 0 {
 		t.Errorf("%d errors", failed)
 	}
+
 	standing := map[string]hsmstore.Standing{}
 	for _, m := range c.DB.Members() {
 		standing[m.Name] = m.Standing
@@ -178,16 +199,19 @@ func TestMemberLife(t *testing.T) {
 // What people decided about a member holds after a restart.
 func TestStandingOutlivesRestart(t *testing.T) {
 	t.Parallel()
+
 	c := newCluster(t)
 	if err := c.Store.Membership.Fence(t.Context(), "m2", "test"); err != nil {
 		t.Fatal(err)
 	}
+
 	c.Store.Close()
 	stop, err := c.Open(t.Context())
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer stop()
+
 	if st := c.status("m2"); st.State != hsmstore.Fenced || st.Starts != 0 {
 		t.Errorf("after a restart: %+v", st)
 	}

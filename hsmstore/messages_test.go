@@ -75,6 +75,7 @@ var lint384 = sync.OnceValue(func() *ecdsa.PrivateKey {
 // rootTBS returns a TBSCertificate under the root's name with the root's algorithm.
 func rootTBS(t testing.TB) []byte {
 	t.Helper()
+
 	k := lint384()
 	parent := &x509.Certificate{RawSubject: name("Root CA"), Subject: pkix.Name{CommonName: "Root CA"}}
 	der, err := x509.CreateCertificate(rand.Reader,
@@ -83,16 +84,19 @@ func rootTBS(t testing.TB) []byte {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	cert, err := x509.ParseCertificate(der)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	return cert.RawTBSCertificate
 }
 
 // crl returns a TBSCertList of the issuer with that name.
 func crl(t testing.TB, issuer string) []byte {
 	t.Helper()
+
 	ca := &x509.Certificate{
 		RawSubject: name(issuer), Subject: pkix.Name{CommonName: issuer}, SubjectKeyId: []byte{1}, KeyUsage: x509.KeyUsageCRLSign,
 	}
@@ -103,16 +107,19 @@ func crl(t testing.TB, issuer string) []byte {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	l, err := x509.ParseRevocationList(der)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	return l.RawTBSRevocationList
 }
 
 // responseData returns the ResponseData of one OCSP response.
 func responseData(t testing.TB, status int) []byte {
 	t.Helper()
+
 	ca := &x509.Certificate{
 		RawSubject: name("Issuing CA"), Subject: pkix.Name{CommonName: "Issuing CA"}, PublicKey: lintKey().Public(),
 		RawSubjectPublicKeyInfo: marshalSPKI(lintKey().Public()),
@@ -124,10 +131,12 @@ func responseData(t testing.TB, status int) []byte {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	r, err := ocsp.ParseResponse(der, nil)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	return r.TBSResponseData
 }
 

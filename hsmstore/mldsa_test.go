@@ -41,8 +41,10 @@ func withMLDSA(t *testing.T) *cluster {
 
 func TestMLDSA(t *testing.T) {
 	t.Parallel()
+
 	c := withMLDSA(t)
 	c.Start(t)
+
 	for name, want := range map[string][]string{keyalg.MLDSA44: {"m1"}, keyalg.MLDSA65: {"m1", "m2"}, keyalg.MLDSA87: {"m1", "m2"}} {
 		spec := hsmstore.KeySpec{Name: strings.ToLower(name), Purpose: audit.PurposeOCSP, Algorithm: name}
 		k, err := c.Store.Lifecycle.GenerateKey(t.Context(), granting(spec.Act()), spec)
@@ -52,6 +54,7 @@ func TestMLDSA(t *testing.T) {
 		if !slices.Equal(k.Members(), want) {
 			t.Errorf("%s is on %v", name, k.Members())
 		}
+
 		message := responseData(t, ocsp.Good)
 		sig, err := use(t.Context(), k, hsmstore.SignRequest{Op: audit.OpOCSP, Message: message})
 		if err != nil || mldsa.Verify(k.Public().(*mldsa.PublicKey), message, sig, nil) != nil {
@@ -61,6 +64,7 @@ func TestMLDSA(t *testing.T) {
 			t.Errorf("%s signed what is not an OCSP response", name)
 		}
 	}
+
 	if found := c.verify(t); found != nil {
 		t.Errorf("drift: %v", found)
 	}
@@ -69,6 +73,7 @@ func TestMLDSA(t *testing.T) {
 // For a recovery, a member without the algorithm does not prove that a key never existed.
 func TestMLDSA_FindKeys(t *testing.T) {
 	t.Parallel()
+
 	c := withMLDSA(t)
 	c.Start(t)
 	spec := hsmstore.KeySpec{Name: "new", Purpose: audit.PurposeOCSP, Algorithm: keyalg.MLDSA44}
@@ -76,6 +81,7 @@ func TestMLDSA_FindKeys(t *testing.T) {
 	must(err)
 	keys := slices.DeleteFunc(c.DB.Keys(), func(k hsmstore.KeyRecord) bool { return k.Name != "new" })
 	keys[0].Members = []string{"m1", "m2"}
+
 	for want, m1 := range map[rollback.Presence]string{
 		rollback.Present: c.Members[0].Module, rollback.Unasked: "/nowhere/module.so", rollback.Absent: "",
 	} {
@@ -93,17 +99,20 @@ func TestMLDSA_FindKeys(t *testing.T) {
 
 func TestMLDSA_Export(t *testing.T) {
 	t.Parallel()
+
 	c := withMLDSA(t)
 	c.Start(t)
 	spec := hsmstore.KeySpec{Name: "mine", Purpose: audit.PurposeCode, Algorithm: keyalg.MLDSA87, Members: []string{"m1"}}
 	k, err := c.Store.Lifecycle.GenerateKey(t.Context(), granting(spec.Act()), spec)
 	must(err)
+
 	to, err := rsa.GenerateKey(rand.Reader, 2048)
 	must(err)
 	p := admin.ExportParameters{Name: "mine", WrappingKey: marshalSPKI(to.Public()), Mechanism: hsmstore.ImportRSAAES}
 	act := admin.ExportKeyAct("mine", k.SPKIHash(), sha256.Sum256(p.WrappingKey), p.Mechanism)
 	out, err := c.Store.Lifecycle.Export(t.Context(), granting(act), p, func() error { return nil })
 	must(err)
+
 	kek, err := rsa.DecryptOAEP(crypto.SHA1.New(), nil, to, out.Blob[:to.Size()], nil)
 	must(err)
 	body, opened := filepath.Join(t.TempDir(), "body"), filepath.Join(t.TempDir(), "key")
@@ -112,6 +121,7 @@ func TestMLDSA_Export(t *testing.T) {
 		"-in", body, "-out", opened)
 	der, err := os.ReadFile(opened)
 	must(err)
+
 	key, err := x509.ParsePKCS8PrivateKey(certfile.SeedOnly(der))
 	if err != nil || !key.(*mldsa.PrivateKey).PublicKey().Equal(k.Public()) {
 		t.Errorf("another key was exported: %v", err)
@@ -131,17 +141,20 @@ func TestMLDSA_Adopt(t *testing.T) {
 			append(slices.Clip(both), attr(pkcs11.CKA_SENSITIVE, true), attr(pkcs11.CKA_SIGN, true)))
 		must(err)
 	})
+
 	c.Start(t)
 	report, err := c.Store.Lifecycle.InspectKey(t.Context(), "m1", nil, "theirs")
 	if err != nil || !slices.Equal(report.Algorithms, []string{keyalg.MLDSA65}) || report.Object.KeyType != "ML-DSA" {
 		t.Fatalf("%v: %+v", err, report)
 	}
+
 	spec := hsmstore.AdoptSpec{
 		Name: "old", Purpose: audit.PurposeOCSP, Algorithm: keyalg.MLDSA65, Member: "m1", Label: "theirs", AcceptWeak: report.Weak,
 	}
 	if _, err := c.Store.Lifecycle.Adopt(t.Context(), adopting(t, c, spec), spec); err != nil {
 		t.Fatal(err)
 	}
+
 	request := hsmstore.SignRequest{Op: audit.OpOCSP, Message: responseData(t, ocsp.Good)}
 	if _, err := use(t.Context(), c.Key(t, "old"), request); err != nil {
 		t.Error(err)
@@ -150,12 +163,14 @@ func TestMLDSA_Adopt(t *testing.T) {
 
 func TestMLDSA_Qualify(t *testing.T) {
 	t.Parallel()
+
 	q := qualify(t, withMLDSA(t).Members[1], keyalg.MLDSA...)
 	for _, a := range q.Facts.Algorithms {
 		if a.OK == (a.Name == keyalg.MLDSA44) {
 			t.Errorf("%+v", a)
 		}
 	}
+
 	copied := slices.ContainsFunc(q.Wrapping.Keys, func(j doctor.Journey) bool { return j.Algorithm == keyalg.MLDSA65 && j.Way != "" })
 	if !copied || q.Verdict != doctor.VerdictWrap {
 		t.Errorf("%s: %+v", q.Verdict, q.Wrapping)

@@ -43,6 +43,7 @@ func (f *faulty) vendor(t testing.TB, sessions int, change ...func(*hsmstore.Con
 // no other member.
 func TestNativeUnderLoad(t *testing.T) {
 	tier.Real(t)
+
 	for _, tc := range []struct {
 		name    string
 		restart bool // the worker is expected to end
@@ -62,9 +63,11 @@ func TestNativeUnderLoad(t *testing.T) {
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			t.Parallel()
+
 			f, ctl := vendor(t, 0, patient)
 			l := f.loading(t, 24)
 			l.more(t, 100)
+
 			starts, began := f.status("m1").Starts, time.Now()
 			tc.inject(ctl)
 			before := l.done.Load()
@@ -73,6 +76,7 @@ func TestNativeUnderLoad(t *testing.T) {
 			} else if time.Sleep(1500 * time.Millisecond); f.status("m1").Starts != starts { // a window of the throttle and a half
 				t.Error("the worker was given up")
 			}
+
 			l.more(t, before+50)
 			l.stop()
 			t.Logf("%d certificates, %d of them in %v since, %d errors, worst call %v", l.done.Load(), l.done.Load()-before,
@@ -88,9 +92,11 @@ func TestNativeSessionCap(t *testing.T) {
 	if n := f.status("m1").Sessions; n != 4 {
 		t.Errorf("%d sessions without a cap", n)
 	}
+
 	ctl.SetSessionCap(3)
 	l := f.loading(t, 24)
 	l.more(t, 100)
+
 	starts := f.status("m1").Starts
 	must(f.Store.WorkerProcess("m1").Kill())
 	f.await(t, "m1", func(s hsmstore.MemberStatus) bool { return isUp(s) && s.Starts > starts })
@@ -100,6 +106,7 @@ func TestNativeSessionCap(t *testing.T) {
 	if n := f.status("m1").Sessions; n != 2 || ctl.Sessions() != 3 { // one of three is for control
 		t.Errorf("%d sessions sign, %d are open, under a cap of 3", n, ctl.Sessions())
 	}
+
 	l.stop()
 	f.settled(t)
 }
@@ -107,6 +114,7 @@ func TestNativeSessionCap(t *testing.T) {
 // signing runs callers that sign without the ledger, for a while, and returns the rate.
 func (c *cluster) signing(t testing.TB, callers int, d time.Duration) float64 {
 	t.Helper()
+
 	k := c.Key(t, "issuing")
 	message := issue(t, k).Message
 	var n atomic.Int64
@@ -123,6 +131,7 @@ func (c *cluster) signing(t testing.TB, callers int, d time.Duration) float64 {
 			}
 		})
 	}
+
 	wg.Wait()
 	return float64(n.Load()) / time.Since(began).Seconds()
 }
@@ -131,6 +140,7 @@ func (c *cluster) signing(t testing.TB, callers int, d time.Duration) float64 {
 // C_SignInit and C_Sign.
 func TestNativeRateFollowsSessions(t *testing.T) {
 	tier.Alone(t)
+
 	const way = 50 * time.Millisecond // far more than a busy processor adds
 	var rates []float64
 	for _, sessions := range []int{4, 16} {
@@ -143,9 +153,11 @@ func TestNativeRateFollowsSessions(t *testing.T) {
 		if n := f.status("m1").Sessions; n != int64(sessions) {
 			t.Errorf("%d sessions of %d", n, sessions)
 		}
+
 		rates = append(rates, f.signing(t, 2*sessions, await.Scaled(time.Second)))
 		t.Logf("%d sessions: %.0f/s of %.0f/s", sessions, rates[len(rates)-1], float64(sessions)/(2*way).Seconds())
 	}
+
 	if rates[1] < 1.5*rates[0] {
 		t.Errorf("16 sessions make %.0f signatures/s, 4 make %.0f", rates[1], rates[0])
 	}
@@ -161,10 +173,12 @@ func TestAttack_HSM_14_NativeBirth(t *testing.T) {
 	if _, err := f.Store.Lifecycle.GenerateKey(t.Context(), granting(spec.Act()), spec); err != nil {
 		t.Fatal(err)
 	}
+
 	took := time.Since(began)
 	if took < 300*time.Millisecond {
 		t.Errorf("the key was usable after %v, when no other node can have it", took)
 	}
+
 	k := f.Key(t, "native")
 	for range 50 {
 		serial := newSerial()
@@ -173,6 +187,7 @@ func TestAttack_HSM_14_NativeBirth(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+
 	found := false
 	look(t, storetest.Layout(f.Dir, "m1"), func(get func(uint) []byte, class uint) {
 		if class != pkcs11.CKO_PRIVATE_KEY || !strings.HasSuffix(string(get(pkcs11.CKA_LABEL)), ":native") {
@@ -183,6 +198,7 @@ func TestAttack_HSM_14_NativeBirth(t *testing.T) {
 			t.Error("the key can leave")
 		}
 	})
+
 	if !found {
 		t.Error("the key is not on the token")
 	}

@@ -19,8 +19,10 @@ func (s *Store) AwaitOtherNodes(ctx context.Context) {
 	if co.nodes == nil {
 		return
 	}
+
 	ctx, cancel := context.WithTimeout(ctx, awaitNodesTimeout)
 	defer cancel()
+
 	for {
 		keys, _, err := co.nodes.Rows(ctx)
 		if err != nil || !slices.ContainsFunc(keys, co.isBehind) {

@@ -13,6 +13,7 @@ import (
 // meanwhile happens.
 func offline(t *testing.T, state KeyState, standing Standing, meanwhile func(*Key, *member)) (*Store, *Key, *member) {
 	t.Helper()
+
 	log := slog.New(slog.DiscardHandler)
 	s := newStore(t.Context(), Config{Log: log})
 	k := &Key{door: s.door, name: "k"}
@@ -22,6 +23,7 @@ func offline(t *testing.T, state KeyState, standing Standing, meanwhile func(*Ke
 	m := s.cluster.newMember(MemberConfig{Name: "beta"}, Up)
 	m.log, m.standing = log, standing
 	s.cluster.members.Store(&[]*member{m})
+
 	s.coordinator.nodes = &Nodes{Rows: func(context.Context) ([]KeyRecord, []MemberRecord, error) {
 		keys, members := []KeyRecord{
 			{Name: "k", State: KeyUsable, Members: []string{"beta"}},
@@ -29,7 +31,9 @@ func offline(t *testing.T, state KeyState, standing Standing, meanwhile func(*Ke
 		meanwhile(k, m)
 		return keys, members, nil
 	}}
+
 	t.Cleanup(func() { s.Close() })
+
 	return s, k, m
 }
 
@@ -63,6 +67,7 @@ func TestActWaitsForOtherNodes(t *testing.T) {
 		<-theirs
 		return func() {}, nil
 	}
+
 	done := make(chan error, 1)
 	go func() {
 		unlock, err := s.coordinator.lock(t.Context(), shortLockTimeout)
@@ -71,8 +76,10 @@ func TestActWaitsForOtherNodes(t *testing.T) {
 		}
 		done <- err
 	}()
+
 	<-waits
 	check(t, s.coordinator.sync(await.Context(t)))
+
 	k.setState(KeyDisabled)
 	close(theirs)
 	check(t, <-done)
@@ -94,6 +101,7 @@ func TestAwaitOtherNodes(t *testing.T) {
 			}
 			return rows(ctx)
 		}
+
 		s.AwaitOtherNodes(t.Context())
 		if k.State() != want || here == want && reads != 1 {
 			t.Errorf("a key that was %s here is %s after %d reads", here, k.State(), reads)
@@ -110,6 +118,7 @@ func TestAKeyThatCannotBeLoadedHoldsUpNothing(t *testing.T) {
 		return append([]KeyRecord{{Name: "broken", State: KeyUsable}}, keys...), members, err
 	}
 	check(t, s.coordinator.sync(t.Context()))
+
 	s.AwaitOtherNodes(t.Context())
 	if k.State() != KeyUsable || s.keys.lookup("broken") != nil || reads != 2 {
 		t.Errorf("the key after it is %s; %d reads", k.State(), reads)
@@ -121,12 +130,14 @@ func TestAdmittedElsewhereAndNotReachable(t *testing.T) {
 	s, k, m := offline(t, KeyDisabled, StandingDrained, func(*Key, *member) {})
 	m.setState(Out, nil)
 	check(t, s.coordinator.sync(t.Context()))
+
 	m.mu.Lock()
 	r := m.run
 	m.mu.Unlock()
 	if r == nil || !m.restarting() || k.State() != KeyUsable {
 		t.Fatalf("member %s has no supervision; key %s", m.status().State, k.State())
 	}
+
 	select {
 	case <-r.ended:
 		t.Error("the supervision has ended")

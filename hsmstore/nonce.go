@@ -20,15 +20,18 @@ func (dr *door) quarantine(ctx context.Context, k *Key) {
 	if k.State() == KeyQuarantined {
 		return
 	}
+
 	k.setState(KeyQuarantined)
 	dr.log.Error(
 		"ECDSA nonce repeated: the private key may be known to anyone with both signatures; the key is quarantined, revoke what it signed",
 		"key", k.name)
+
 	var f audit.Fields
 	f.Hash(audit.TagKey, k.spkiHash)
 	f.Text(audit.TagKeyName, k.name)
 	f.Text(audit.TagState, string(KeyQuarantined))
 	f.Text(audit.TagReason, "an ECDSA nonce served two messages")
+
 	_, err := dr.ledger.Append(context.WithoutCancel(ctx), audit.Event(audit.OpKeyState, f),
 		record.SetKeyState{ID: k.id, From: []KeyState{KeyUnproved, KeyUsable, KeyDisabled}, To: KeyQuarantined})
 	if err != nil && !errors.Is(err, audit.ErrConflict) {

@@ -54,12 +54,14 @@ func newKnown() known {
 // into puts the key on a member's token, as one of ours.
 func (k *known) into(t *testing.T, m hsmstore.MemberConfig) {
 	t.Helper()
+
 	a := pkcs11.NewAttribute
 	params := a(pkcs11.CKA_EC_PARAMS, marshal(asn1.ObjectIdentifier{1, 2, 840, 10045, 3, 1, 7}))
 	point, err := k.priv.PublicKey.Bytes()
 	must(err)
 	value, err := k.priv.Bytes()
 	must(err)
+
 	names := []*pkcs11.Attribute{
 		a(pkcs11.CKA_TOKEN, true), a(pkcs11.CKA_KEY_TYPE, pkcs11.CKK_EC), params, a(pkcs11.CKA_ID, k.rec.ID[:]),
 		a(pkcs11.CKA_LABEL, "chancery:issuer:known"), a(pkcs11.CKA_SUBJECT, k.rec.Subject),
@@ -74,6 +76,7 @@ func (k *known) into(t *testing.T, m hsmstore.MemberConfig) {
 			a(pkcs11.CKA_VERIFY, true), a(pkcs11.CKA_EC_POINT, marshal(point)), a(pkcs11.CKA_MODIFIABLE, false)))
 		must(err)
 	})
+
 	k.rec.Origin, k.rec.Members = m.Name, append(k.rec.Members, m.Name)
 }
 
@@ -85,10 +88,12 @@ func (k *known) sign(nonce *ecdsa.PrivateKey, message []byte) []byte {
 		must(err)
 		return new(big.Int).SetBytes(b)
 	}
+
 	point, err := nonce.PublicKey.Bytes()
 	must(err)
 	r := new(big.Int).SetBytes(point[1:33])
 	r.Mod(r, n)
+
 	digest := sha256.Sum256(message)
 	s := new(big.Int).Mul(r, scalar(k.priv))
 	s.Add(s, new(big.Int).SetBytes(digest[:]))
@@ -100,6 +105,7 @@ func (k *known) sign(nonce *ecdsa.PrivateKey, message []byte) []byte {
 // repeat makes two requests whose signatures will have one nonce.
 func (k *known) repeat(t *testing.T, ctls ...*hsmfault.Control) (one, two hsmstore.SignRequest) {
 	t.Helper()
+
 	nonce, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	must(err)
 	one, two = issue(t, nil), issue(t, nil)
@@ -109,6 +115,7 @@ func (k *known) repeat(t *testing.T, ctls ...*hsmfault.Control) (one, two hsmsto
 			ctl.Forge(t, digest[:], k.sign(nonce, req.Message))
 		}
 	}
+
 	return one, two
 }
 
@@ -161,6 +168,7 @@ func TestAttack_CA_26_NonceReuse(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+
 	other := issue(t, k)
 	waiting, err := k.Begin(t.Context(), other) // begun before, signed after
 	must(err)
@@ -168,6 +176,7 @@ func TestAttack_CA_26_NonceReuse(t *testing.T) {
 	must(err)
 	_, err = ready.SignMessage(nil, other.Message, k.Hash())
 	must(err)
+
 	op, err := k.Begin(t.Context(), two)
 	must(err)
 	sig, err := op.SignMessage(nil, two.Message, k.Hash())
@@ -177,12 +186,14 @@ func TestAttack_CA_26_NonceReuse(t *testing.T) {
 	if f.ctl["m1"].Forged()+f.ctl["m2"].Forged() != 4 {
 		t.Error("the signatures did not come from the module")
 	}
+
 	if _, err := op.Commit(t.Context(), audit.Done{}); err == nil {
 		t.Error("the second message was committed")
 	}
 	if err := op.Close(); err != nil || f.DB.Closing(op.Index()) != audit.KindOrphan {
 		t.Errorf("closed as %v: %v", f.DB.Closing(op.Index()), err)
 	}
+
 	revoked := f.DB.Orphans()
 	if len(revoked) != 1 || string(revoked[0].Serial) != string(two.Serial) {
 		t.Errorf("revoked: %+v", revoked)
@@ -193,9 +204,11 @@ func TestAttack_CA_26_NonceReuse(t *testing.T) {
 	if st := k.State(); st != hsmstore.KeyQuarantined {
 		t.Errorf("the key is %s", st)
 	}
+
 	if _, err := k.Begin(t.Context(), issue(t, k)); !errors.Is(err, hsmstore.ErrNoKey) {
 		t.Errorf("Begin of a quarantined key: %v", err)
 	}
+
 	signed := f.ctl["m1"].Count(hsmfault.Sign) + f.ctl["m2"].Count(hsmfault.Sign)
 	if _, err := waiting.SignMessage(nil, other.Message, k.Hash()); !errors.Is(err, hsmstore.ErrUnavailable) {
 		t.Errorf("an operation that had begun: %v", err)
@@ -206,6 +219,7 @@ func TestAttack_CA_26_NonceReuse(t *testing.T) {
 	if _, err := ready.Commit(t.Context(), audit.Done{}); !errors.Is(err, hsmstore.ErrNonceReused) {
 		t.Errorf("an operation that had signed: %v", err)
 	}
+
 	must(waiting.Close())
 	must(ready.Close())
 	if err := once(t.Context(), f.Key(t, "issuing"), issue(t, nil)); err != nil {
@@ -232,11 +246,13 @@ type node struct {
 
 func startNode(t *testing.T, url, name string, m hsmstore.MemberConfig) *node {
 	t.Helper()
+
 	ctx := context.Background()
 	n := &node{}
 	var err error
 	n.db, err = tables.Open(ctx, url)
 	must(err)
+
 	n.ledger, err = audit.Open(ctx, n.db, audit.Options{Node: name, Build: "test"})
 	must(err)
 	run, cancel := context.WithCancel(ctx)
@@ -244,6 +260,7 @@ func startNode(t *testing.T, url, name string, m hsmstore.MemberConfig) *node {
 	go func() { defer close(ended); _ = n.ledger.Run(run) }()
 	keys, err := n.db.Cluster().Keys(ctx)
 	must(err)
+
 	members, err := n.db.Cluster().Members(ctx)
 	must(err)
 	m.JournalPath += "." + name

@@ -23,13 +23,16 @@ var softokn = func() string {
 // newNSS makes an NSS database with a PIN, as a member.
 func newNSS(t testing.TB, c *cluster, name string) hsmstore.MemberConfig {
 	t.Helper()
+
 	if softokn == "" {
 		t.Skip("NSS softokn is not installed: apt-get install libnss3")
 	}
+
 	dir := filepath.Join(c.Dir, name)
 	if err := os.Mkdir(dir, 0o700); err != nil {
 		t.Fatal(err)
 	}
+
 	reserved := "configdir='sql:" + dir + "' certPrefix='' keyPrefix='' secmod='secmod.db' tokenDescription='" + name +
 		"' dbTokenDescription='" + name + "' cryptoTokenDescription='crypto-" + name + "'"
 	const pin = "nss-pin-1234"
@@ -38,9 +41,11 @@ func newNSS(t testing.TB, c *cluster, name string) hsmstore.MemberConfig {
 	var pins runtime.Pinner
 	pins.Pin(&b[0])
 	defer pins.Unpin()
+
 	must(p.Initialize(pkcs11.InitializeWithReserved(unsafe.Pointer(&b[0]))))
 	slots, err := p.GetSlotList(true)
 	must(err)
+
 	for _, s := range slots {
 		info, err := p.GetTokenInfo(s)
 		must(err)
@@ -48,11 +53,13 @@ func newNSS(t testing.TB, c *cluster, name string) hsmstore.MemberConfig {
 		if info.Label != name {
 			continue
 		}
+
 		session, err := p.OpenSession(s, pkcs11.CKF_SERIAL_SESSION|pkcs11.CKF_RW_SESSION)
 		must(err)
 		must(p.Login(session, pkcs11.CKU_SO, ""))
 		must(p.InitPIN(session, pin))
 	}
+
 	must(p.Finalize())
 	p.Destroy()
 	return hsmstore.MemberConfig{
@@ -71,6 +78,7 @@ func TestSecondVendor(t *testing.T) {
 	must(err)
 	secret, err := sealing.Secret(t.Context(), "x", "test")
 	must(err)
+
 	strict := nss
 	strict.WeakUnwrap = false
 	strict.SOPIN = func() (string, error) { return "", nil }
@@ -78,20 +86,24 @@ func TestSecondVendor(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	if err := c.Store.Membership.AddMember(t.Context(), granting(cand.Acts...), strict, nil); err == nil {
 		t.Fatal("a module without unwrap templates joined unasked")
 	} else {
 		t.Logf("refused: %v", err)
 	}
+
 	c.join(t, nss)
 	for _, m := range []string{"m1", "m2"} {
 		if err := c.Store.Membership.Drain(t.Context(), m, "test", true); err != nil {
 			t.Fatal(err)
 		}
 	}
+
 	if again, err := sealing.Secret(t.Context(), "x", "test"); err != nil || again != secret {
 		t.Errorf("another secret in NSS: %v", err)
 	}
+
 	for name, req := range map[string]hsmstore.SignRequest{
 		"issuing": issue(t, nil), "document": {Op: audit.OpCMS, Message: attributes(oidData, 32)},
 	} {

@@ -83,12 +83,14 @@ func (cu *Custody) Activate(ctx context.Context, name, reason string, lasts time
 	case !cu.shares.HasStore() || cu.mandates.History == nil:
 		return Collection{}, fmt.Errorf("%w: there are no officers who hold the PIN of member %s", ErrStanding, name)
 	}
+
 	if _, err := cu.cluster.memberInState(name, Inactive); err != nil {
 		return Collection{}, err
 	}
 	if lasts == 0 {
 		lasts = DefaultActivation
 	}
+
 	waiting, failed := make(chan Collection, 1), make(chan error, 1)
 	w := &shares.Activation{Reason: reason, Lasts: lasts, Waiting: func(c Collection) { waiting <- c }}
 	for _, one := range cu.Collecting() {
@@ -102,9 +104,11 @@ func (cu *Custody) Activate(ctx context.Context, name, reason string, lasts time
 			return one, nil // it is already waiting
 		}
 	}
+
 	if !m.opening.CompareAndSwap(false, true) {
 		return Collection{}, fmt.Errorf("%w: member %s is being activated", ErrStanding, name)
 	}
+
 	cu.cluster.background(func(ctx context.Context) {
 		defer m.opening.Store(false)
 		err := cu.activate(ctx, m, w)
@@ -116,6 +120,7 @@ func (cu *Custody) Activate(ctx context.Context, name, reason string, lasts time
 		}
 		failed <- err
 	})
+
 	select {
 	case c := <-waiting:
 		return c, nil
@@ -132,6 +137,7 @@ func (cu *Custody) activate(ctx context.Context, m *member, w *shares.Activation
 	if err != nil {
 		return err
 	}
+
 	cfg := m.cfg
 	cfg.LendPIN = nil // nobody keeps the PIN yet
 	p, err := process.StartCeremony(ctx, cfg, m.status().Serial, protocol.Mandate{RosterChain: chain}, false)
@@ -142,12 +148,14 @@ func (cu *Custody) activate(ctx context.Context, m *member, w *shares.Activation
 		p.End()
 		return err
 	}
+
 	unlock, err := cu.coordinator.lock(ctx, approvedLockTimeout)
 	if err != nil {
 		p.End()
 		return err
 	}
 	defer unlock()
+
 	now, err := cu.cluster.memberInState(m.cfg.Name, Inactive) // not drained, fenced or removed while officers gave their shares
 	if err == nil && now != m {
 		err = fmt.Errorf("%w: member %s has been replaced", ErrStanding, m.cfg.Name)
@@ -156,10 +164,12 @@ func (cu *Custody) activate(ctx context.Context, m *member, w *shares.Activation
 		p.End()
 		return err
 	}
+
 	until := time.Now().Add(w.Lasts)
 	if err := m.setKeeper(ctx, p, until); err != nil {
 		return err
 	}
+
 	// Record it in the ledger before any key can be used.
 	if err = cu.cluster.recordActivation(ctx, m, audit.OpActivate, w.Reason, until); err == nil {
 		err = cu.cluster.bringUp(ctx, m)
@@ -167,6 +177,7 @@ func (cu *Custody) activate(ctx context.Context, m *member, w *shares.Activation
 	if err != nil {
 		return errors.Join(err, cu.cluster.deactivate(context.WithoutCancel(ctx), m, "it did not come up"))
 	}
+
 	cu.cluster.resizeQueue()
 	cu.cluster.signalUp()
 	cu.cluster.background(func(ctx context.Context) { cu.deactivateAt(ctx, m, until) })
@@ -181,8 +192,10 @@ func (cu *Custody) deactivateAt(ctx context.Context, m *member, until time.Time)
 	if a == nil {
 		return
 	}
+
 	over := time.NewTicker(endInterval)
 	defer over.Stop()
+
 	for !expired(until, time.Now()) {
 		select {
 		case <-over.C:
@@ -192,6 +205,7 @@ func (cu *Custody) deactivateAt(ctx context.Context, m *member, until time.Time)
 			return
 		}
 	}
+
 	if err := cu.cluster.deactivate(ctx, m, "its time is over"); err != nil {
 		m.log.Error("the end of an activation is not recorded", "err", err)
 	}
@@ -219,16 +233,19 @@ func (cu *Custody) Deactivate(ctx context.Context, name, reason string) error {
 func (cl *cluster) deactivate(ctx context.Context, m *member, reason string) error {
 	m.closing.Lock() // a second caller waits until the member is inactive
 	defer m.closing.Unlock()
+
 	m.mu.Lock()
 	a := m.activation
 	m.mu.Unlock()
 	if a == nil {
 		return nil // someone was faster
 	}
+
 	m.live.Store(nil)
 	if err := m.awaitIdle(ctx); err != nil {
 		m.log.Warn("deactivated with requests in progress", "err", err)
 	}
+
 	m.goInactive()
 	return cl.recordActivation(ctx, m, audit.OpDeactivate, reason, time.Time{})
 }
@@ -251,21 +268,25 @@ func (cl *cluster) recordActivation(ctx context.Context, m *member, op audit.Op,
 	if op == audit.OpActivate {
 		f.Uint64(audit.TagExpires, uint64(until.Unix()))
 	}
+
 	a, err := account.Read(m.cfg.JournalPath + protocol.AccountSuffix)
 	if err != nil {
 		return err
 	}
+
 	if op == audit.OpActivate {
 		if err := a.Append("active"); err != nil {
 			return err
 		}
 	}
+
 	if _, err := cl.ledger.Append(context.WithoutCancel(ctx), audit.Event(op, f)); err != nil {
 		return fmt.Errorf("recording that offline member %s was activated or deactivated: %w", m.cfg.Name, err)
 	}
 	if op == audit.OpDeactivate {
 		return a.Append("inactive")
 	}
+
 	return nil
 }
 
@@ -275,6 +296,7 @@ func (cu *Custody) recordCrashedActivations(ctx context.Context) {
 		if m.cfg.Role != RoleOffline || m.status().State == Absent {
 			continue
 		}
+
 		a, err := account.Read(m.cfg.JournalPath + protocol.AccountSuffix)
 		if err == nil && a.Active {
 			err = cu.cluster.recordActivation(ctx, m, audit.OpDeactivate, "the server ended while it was active", time.Time{})
@@ -291,16 +313,19 @@ func (cu *Custody) drawPIN(ctx context.Context, auth protocol.Mandate, m *member
 	if !cu.shares.HasStore() || cu.mandates.History == nil {
 		return fmt.Errorf("%w: there are no officers to split the PIN of member %s among", ErrStanding, m.cfg.Name)
 	}
+
 	rosters, err := cu.mandates.History(ctx)
 	if err != nil {
 		return fmt.Errorf("reading the officers: %w", err)
 	}
+
 	roster := rosters.Current()
 	if n := len(roster.ShareHolders()); n < roster.Quorum {
 		return fmt.Errorf(
 			"%w: the PIN of an offline member is held in shares, of which %d are needed, and %d officers have a CLI key for one; "+
 				"give others one first: chancery people change", ErrStanding, roster.Quorum, n)
 	}
+
 	cfg := m.cfg
 	cfg.LendPIN = nil
 	p, err := process.StartCeremony(ctx, cfg, cand.Serial, auth.For(cand.Acts...), true)
@@ -311,6 +336,7 @@ func (cu *Custody) drawPIN(ctx context.Context, auth protocol.Mandate, m *member
 		p.End()
 		return err
 	}
+
 	return m.setKeeper(ctx, p, time.Time{})
 }
 
@@ -355,12 +381,16 @@ func (m *member) lendPIN(to *os.File) error {
 	if a == nil {
 		return &InactiveError{m.cfg.Name}
 	}
+
 	a.mu.Lock()
 	defer a.mu.Unlock()
+
 	ctx, cancel := context.WithTimeout(context.Background(), process.StartTimeout)
 	defer cancel()
+
 	if err := a.keeper.LendPIN(ctx, to); err != nil {
 		return fmt.Errorf("%w (the process that kept its PIN has exited: %w)", &InactiveError{m.cfg.Name}, err)
 	}
+
 	return nil
 }

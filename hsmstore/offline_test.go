@@ -27,6 +27,7 @@ var deepSpec = hsmstore.KeySpec{
 
 func newOffline(t *testing.T) *offline {
 	t.Helper()
+
 	keys, officers := people(t, 3)
 	c := &offline{cluster: copyCluster(t), keys: keys, quorum: 2}
 	c.Start(t, func(cfg *hsmstore.Config) {
@@ -35,6 +36,7 @@ func newOffline(t *testing.T) *offline {
 			return admin.History{Base: admin.Roster{Officers: officers, Quorum: c.quorum}}, nil
 		}
 	})
+
 	vault := c.NewToken(t, "vault")
 	vault.Role, vault.PIN = hsmstore.RoleOffline, nil
 	c.join(t, vault)
@@ -72,16 +74,19 @@ func (c *offline) activate(t *testing.T, lasts time.Duration) {
 // Keys are generated there while it is active, and none is copied to it or from it.
 func TestOfflineMemberKeepsItsKeys(t *testing.T) {
 	t.Parallel()
+
 	c := newOffline(t)
 	if _, err := c.Store.Lifecycle.GenerateKey(t.Context(), granting(deepSpec.Act()), deepSpec); !asleep(err) {
 		t.Errorf("a birth on an inactive member: %v", err)
 	}
+
 	c.activate(t, time.Hour)
 	both := deepSpec
 	both.Members = []string{"m1", "vault"}
 	if _, err := c.Store.Lifecycle.GenerateKey(t.Context(), granting(both.Act()), both); err == nil {
 		t.Error("ATTACK WORKED: a key is on an offline member and on another one")
 	}
+
 	everywhere := hsmstore.KeySpec{Name: "shallow", Purpose: audit.PurposeIssuer, Algorithm: "P-256", Subject: issuerSpec.Subject}
 	if k, err := c.Store.Lifecycle.GenerateKey(t.Context(), granting(everywhere.Act()), everywhere); err != nil || len(k.Members()) != 2 {
 		t.Errorf("a key for all members: %v, %v", k, err)
@@ -96,6 +101,7 @@ func TestOfflineMember(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	t.Run("signs after its worker died", func(t *testing.T) {
 		pid := 0
 		c.await(t, "vault", func(s hsmstore.MemberStatus) bool { pid = s.Pid; return pid > 0 })
@@ -107,6 +113,7 @@ func TestOfflineMember(t *testing.T) {
 			t.Error(err)
 		}
 	})
+
 	t.Run("stops when it is deactivated", func(t *testing.T) {
 		if err := c.Store.Custody.Deactivate(t.Context(), "vault", "test"); err != nil {
 			t.Fatal(err)
@@ -118,6 +125,7 @@ func TestOfflineMember(t *testing.T) {
 			t.Error("the cluster is not ready because an offline member sleeps")
 		}
 	})
+
 	t.Run("stops when its time is over", func(t *testing.T) {
 		c.quorum = 3
 		c.activate(t, await.Scaled(2*time.Second))
@@ -126,21 +134,25 @@ func TestOfflineMember(t *testing.T) {
 			t.Errorf("ATTACK WORKED: after its time: %v", err)
 		}
 	})
+
 	one := c.ask(t, time.Hour)
 	t.Run("needs the quorum that has risen", func(t *testing.T) {
 		if n := one.Sets[0].Threshold; n != 3 || one.Lasts() != time.Hour {
 			t.Errorf("ATTACK WORKED: the quorum is 3 now, and %d officers activate the member, for %v", n, one.Lasts())
 		}
 	})
+
 	t.Run("is not activated for longer than officers were asked", func(t *testing.T) {
 		if _, err := c.Store.Custody.Activate(t.Context(), "vault", "test", 24*time.Hour); !errors.Is(err, hsmstore.ErrStanding) {
 			t.Errorf("a longer activation while officers give shares for a short one: %v", err)
 		}
 	})
+
 	t.Run("stays drained whatever shares arrive", func(t *testing.T) {
 		if err := c.Store.Membership.Drain(t.Context(), "vault", "test", false); err != nil {
 			t.Error(err)
 		}
+
 		c.give(t, one)
 		c.await(t, "vault", func(s hsmstore.MemberStatus) bool { return s.Err != nil }) // of the activation
 		if s := c.status("vault"); s.State != hsmstore.Out {

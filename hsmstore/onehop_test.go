@@ -14,6 +14,7 @@ import (
 // has.
 func TestOneHop(t *testing.T) {
 	t.Parallel()
+
 	c := copyCluster(t)
 	module := hsmfault.Build(t)
 	put := func(m hsmstore.MemberConfig, oneHop bool) hsmstore.MemberConfig {
@@ -23,15 +24,18 @@ func TestOneHop(t *testing.T) {
 		m.Module, m.Env = module, append(m.Env, ctl.Env()...)
 		return m
 	}
+
 	m3, m4 := put(c.NewToken(t, "m3"), true), put(c.NewToken(t, "m4"), false)
 	for i := range c.Members {
 		c.Members[i] = put(c.Members[i], true)
 	}
+
 	stop, err := c.Open(t.Context())
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer stop()
+
 	before := c.DB.Size()
 	for _, spec := range []hsmstore.KeySpec{
 		{
@@ -43,6 +47,7 @@ func TestOneHop(t *testing.T) {
 			t.Fatalf("%v\n%s", err, c.Log)
 		}
 	}
+
 	c.join(t, m3)
 	c.join(t, m4)
 	ways := map[string]map[string]int{}
@@ -51,18 +56,22 @@ func TestOneHop(t *testing.T) {
 		if l.Op != audit.OpKeyReplicate {
 			continue
 		}
+
 		member, _ := l.Get(audit.TagMember)
 		mechanism, _ := l.Get(audit.TagMechanism)
 		if ways[string(member)] == nil {
 			ways[string(member)] = map[string]int{}
 		}
+
 		way, _, _ := strings.Cut(string(mechanism), ",")
 		ways[string(member)][way]++
 	}
+
 	n := len(allSpecs) + 3
 	if ways["m2"]["one hop"] != 3 || ways["m3"]["one hop"] != n || ways["m4"]["reverse-KEK"] != n {
 		t.Errorf("copied by: %v", ways)
 	}
+
 	for _, m := range []string{"m2", "m3", "m4"} {
 		for _, key := range []string{"ec", "rsa", "issuing", "aes"} {
 			message := attributes(oidData, 32)
@@ -72,6 +81,7 @@ func TestOneHop(t *testing.T) {
 			if key == "aes" {
 				message = hsmstore.SecretText("x", 1)
 			}
+
 			if _, err := c.Store.SignOn(t.Context(), c.Key(t, key), m, 7, message); err != nil {
 				t.Errorf("key %s on %s: %v", key, m, err)
 			}

@@ -28,6 +28,7 @@ type restarted struct {
 
 func newRestarted(t *testing.T) *restarted {
 	t.Parallel()
+
 	f := copyFaulty(t)
 	f.Members = f.Members[:1]
 	r := &restarted{faulty: f, t: t, control: f.ctl["m1"], source: protocol.PINSource{Name: "credential:pin"}}
@@ -44,6 +45,7 @@ func newRestarted(t *testing.T) *restarted {
 // starts starts the server n times, and returns the outcome of the last. logins is their number since the test began.
 func (r *restarted) starts(n int, logins uint64, change ...func(*hsmstore.Config)) (err error) {
 	r.t.Helper()
+
 	for range n {
 		var stop func()
 		stop, err = r.Open(r.t.Context(), change...)
@@ -51,9 +53,11 @@ func (r *restarted) starts(n int, logins uint64, change ...func(*hsmstore.Config
 			stop()
 		}
 	}
+
 	if got := r.control.Count(hsmfault.Login); got != logins {
 		r.t.Fatalf("%d logins, want %d; the last start: %v", got, logins, err)
 	}
+
 	return err
 }
 
@@ -101,6 +105,7 @@ func TestRecordOfLoginsSaysNothingAboutThePIN(t *testing.T) {
 		records[string(record)] = true
 		must(pintries.Forget(r.Members[0].JournalPath))
 	}
+
 	if len(records) != 1 {
 		t.Errorf("the record depends on the PIN: %v", records)
 	}
@@ -150,6 +155,7 @@ func TestFailedLoginThatTheTokenCountedIsARejection(t *testing.T) {
 				_, err := r.Open(t.Context())
 				ended <- err
 			}()
+
 			await.Until(t, "the login", func() bool { return r.control.Count(hsmfault.Login) == 1 })
 			r.control.AddTokenFlags(flag)
 			r.control.Release()

@@ -46,6 +46,7 @@ func (ms *Membership) planRemoval(m *member, name string) (held, ends []*Key, er
 			held = append(held, k)
 		}
 	}
+
 	for _, k := range held {
 		alone := len(k.Members()) == 1 && k.State() != KeyDestroyed
 		switch {
@@ -60,5 +61,6 @@ func (ms *Membership) planRemoval(m *member, name string) (held, ends []*Key, er
 				ErrStanding, name, k.name)
 		}
 	}
+
 	return held, ends, nil
 }

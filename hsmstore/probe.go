@@ -52,6 +52,7 @@ func (s *Store) TakeCounts() []Counts {
 			JournalHead: st.JournalHead,
 		})
 	}
+
 	return out
 }
 
@@ -61,19 +62,23 @@ func (s *Store) HourlyCounts(ctx context.Context) {
 	if s.ledger.ID() == (audit.LedgerID{}) {
 		return
 	}
+
 	for _, m := range s.cluster.list() {
 		ask, cancel := context.WithTimeout(ctx, time.Second)
 		m.refreshStatus(ask)
 		cancel()
 	}
+
 	taken := s.TakeCounts()
 	var items [][]byte
 	for _, c := range taken {
 		items = append(items, []byte(c.Member), binary.BigEndian.AppendUint64(nil, c.Probes),
 			binary.BigEndian.AppendUint64(nil, c.Checkpoints), c.JournalHead[:])
 	}
+
 	var f audit.Fields
 	f.List(audit.TagCounts, items...)
+
 	if _, err := s.ledger.Append(ctx, audit.Event(audit.OpCounts, f)); err != nil {
 		for _, c := range taken {
 			if m := s.cluster.member(c.Member); m != nil {
@@ -92,14 +97,17 @@ func (s *Store) probeIdle(ctx context.Context) {
 		if time.Since(time.Unix(0, m.lastUse.Load())) < probeInterval {
 			continue
 		}
+
 		k := s.keys.probeKey(m.cfg.Name)
 		if k == nil || !k.usable() { // the worker may not know one that is being generated
 			continue
 		}
+
 		l := m.linkFor(k.id)
 		if l == nil || m.outstanding.Load() > 0 {
 			continue
 		}
+
 		s.probing.Go(func() {
 			if _, err := s.cluster.try(m, l, m.probe(k), s.cluster.signTimeout); err != nil && ctx.Err() == nil {
 				m.log.Warn("probe failed", "err", err)

@@ -36,8 +36,10 @@ func reportSelf() {
 	if path == "" {
 		return
 	}
+
 	asked := make(chan os.Signal, 1)
 	signal.Notify(asked, syscall.SIGUSR1)
+
 	go func() {
 		for range asked {
 			r := report{Arguments: os.Args, Environment: os.Environ()}
@@ -48,6 +50,7 @@ func reportSelf() {
 					r.Descriptors = append(r.Descriptors, link)
 				}
 			}
+
 			text, err := json.Marshal(r)
 			must(err)
 			must(os.WriteFile(path+".new", text, 0o600))
@@ -59,6 +62,7 @@ func reportSelf() {
 // reporting returns a cluster whose first worker says what it has.
 func reporting(t *testing.T) (c *cluster, pid int, r report) {
 	t.Helper()
+
 	path := filepath.Join(t.TempDir(), "report")
 	c = newCluster(t, func(cfg *hsmstore.Config) {
 		cfg.Members = slices.Clone(cfg.Members)
@@ -67,6 +71,7 @@ func reporting(t *testing.T) (c *cluster, pid int, r report) {
 	pid = c.Store.WorkerProcess("m1").Pid
 	must(syscall.Kill(pid, syscall.SIGUSR1))
 	await.Until(t, "the worker has said what it has", func() bool { _, err := os.Stat(path); return err == nil })
+
 	text, err := os.ReadFile(path)
 	must(err)
 	must(json.Unmarshal(text, &r))
@@ -83,6 +88,7 @@ func TestAttack_HSM_02_SecretsOfWorker(t *testing.T) {
 		strings.Contains(own, pin) {
 		t.Errorf("the PIN is in the arguments or the environment, or these are not all: %q", own)
 	}
+
 	limits, err := os.ReadFile(fmt.Sprintf("/proc/%d/limits", pid))
 	must(err)
 	if !strings.Contains(string(limits), "Max core file size        0                    0 ") {
@@ -91,6 +97,7 @@ func TestAttack_HSM_02_SecretsOfWorker(t *testing.T) {
 	if strings.Contains(c.Log.String(), pin) {
 		t.Error("the PIN is in the log")
 	}
+
 	// The terminal's signals do not end it.
 	must(syscall.Kill(pid, syscall.SIGINT))
 	must(syscall.Kill(pid, syscall.SIGTERM))
@@ -124,6 +131,7 @@ func TestWorkersEndWithKilledParent(t *testing.T) {
 	if _, err := fmt.Fscan(out, &a, &b); err != nil {
 		t.Fatal(err)
 	}
+
 	must(cmd.Process.Kill())
 	_ = cmd.Wait()
 	for _, pid := range []int{a, b} {
@@ -140,14 +148,17 @@ func zombie(pid int) bool {
 // a name, it listens on nothing, and the program does not play worker for a shell.
 func TestAttack_HSM_18_WorkerSocket(t *testing.T) {
 	t.Parallel()
+
 	_, _, r := reporting(t)
 	table, err := os.ReadFile("/proc/net/unix")
 	must(err)
+
 	sockets := 0
 	for _, link := range r.Descriptors {
 		if !strings.HasPrefix(link, "socket:[") {
 			continue
 		}
+
 		sockets++
 		inode := strings.TrimSuffix(strings.TrimPrefix(link, "socket:["), "]")
 		for line := range strings.Lines(string(table)) {
@@ -157,9 +168,11 @@ func TestAttack_HSM_18_WorkerSocket(t *testing.T) {
 			}
 		}
 	}
+
 	if sockets != 1 {
 		t.Errorf("the worker has %d sockets, one is expected", sockets)
 	}
+
 	cmd := exec.Command("/proc/self/exe", "hsm-worker", "m1")
 	out, err := cmd.CombinedOutput()
 	if err == nil || !bytes.Contains(out, []byte("not by hand")) {

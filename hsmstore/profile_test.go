@@ -27,6 +27,7 @@ import (
 // another device is refused.
 func TestProfileIsAdvice(t *testing.T) {
 	t.Parallel()
+
 	profile := device.Profile{
 		Manufacturer: "SoftHSM project", Model: "SoftHSM v2", RefusesPrivate: device.OptionalPrivate,
 		Lacks: []string{"RSA-2048"}, Sessions: 8,
@@ -34,6 +35,7 @@ func TestProfileIsAdvice(t *testing.T) {
 	f := copyFaulty(t)
 	f.Members[0].Profile = &profile
 	f.vendor(t, 0)
+
 	spec := hsmstore.KeySpec{Name: "strict", Purpose: audit.PurposeIssuer, Algorithm: "P-256", Subject: name("Strict")}
 	if _, err := f.Store.Lifecycle.GenerateKey(t.Context(), granting(spec.Act()), spec); err != nil {
 		t.Fatal(err)
@@ -41,11 +43,13 @@ func TestProfileIsAdvice(t *testing.T) {
 	if got := strings.Join(f.born(t, "strict"), " "); strings.Contains(got, "without") || f.status("m1").Sessions != 2 {
 		t.Errorf("attributes %s, %d sessions", got, f.status("m1").Sessions)
 	}
+
 	c := newCluster(t)
 	m := c.NewToken(t, "m3")
 	m.Replication = hsmstore.ReplicateWrap
 	other, closed := profile, profile
 	other.Model, closed.NoCopies = "Luna", "no trusted keys"
+
 	for want, p := range map[string]*device.Profile{
 		"has no RSA-2048 keys": &profile, "write a new one": &other, "replication: native": &closed,
 	} {
@@ -59,6 +63,7 @@ func TestProfileIsAdvice(t *testing.T) {
 // A key whose CKA_ID the module cuts is refused and removed, so that nobody is later told to destroy a real one.
 func TestShortIDs(t *testing.T) {
 	t.Parallel()
+
 	f := copyFaulty(t)
 	m := &f.Members[0]
 	module, env := lookalike.OldYubiHSM.Play(t, f.ctl["m1"])
@@ -66,6 +71,7 @@ func TestShortIDs(t *testing.T) {
 	pin := m.PIN
 	m.Module, m.Env, m.PIN = module, append(m.Env, env...), func() (string, error) { p, err := pin(); return "0001" + p, err }
 	f.vendor(t, 0)
+
 	spec := hsmstore.KeySpec{Name: "cut", Purpose: audit.PurposeDocument, Algorithm: "P-256"}
 	if _, err := f.Store.Lifecycle.GenerateKey(t.Context(), granting(spec.Act()), spec); err == nil ||
 		!strings.Contains(err.Error(), "shows 2 bytes") {
@@ -79,6 +85,7 @@ func TestShortIDs(t *testing.T) {
 // Reads that a cluster throttles cost no worker, and attributes that it lacks do not make every attribute a call.
 func TestReadsOfACluster(t *testing.T) {
 	t.Parallel()
+
 	f := cloud(t)
 	ctl := f.ctl["m1"]
 	read := func() {
@@ -87,6 +94,7 @@ func TestReadsOfACluster(t *testing.T) {
 			t.Fatalf("%+v, %v", got, err)
 		}
 	}
+
 	ctl.Fail(hsmfault.GetAttributeValue, pkcs11.CKR_DEVICE_ERROR, 4)
 	ctl.Fail(hsmfault.FindObjectsInit, pkcs11.CKR_FUNCTION_FAILED, 4)
 	read()
@@ -100,8 +108,10 @@ func TestReadsOfACluster(t *testing.T) {
 // Another device stands in for a native member only if the settings name it and it has the probe key.
 func TestReplacement(t *testing.T) {
 	t.Parallel()
+
 	var named atomic.Value
 	named.Store("ELSEWHERE")
+
 	f, ctl := vendor(t, 0, func(cfg *hsmstore.Config) {
 		cfg.Settle = time.Hour
 		cfg.Reread = func(string) (m hsmstore.MemberConfig, _ error) {
@@ -109,6 +119,7 @@ func TestReplacement(t *testing.T) {
 			return m, nil
 		}
 	})
+
 	refused := func(why string) {
 		t.Helper()
 		f.endWorker("m1")
@@ -116,12 +127,14 @@ func TestReplacement(t *testing.T) {
 			return s.State == hsmstore.Down && strings.Contains(fmt.Sprint(s.Err), why)
 		})
 	}
+
 	enrolled, logins := f.status("m1").Serial, ctl.Count(hsmfault.Login)
 	ctl.SetSerial("SPARE")
 	refused("replacement_serial")
 	if ctl.Count(hsmfault.Login) != logins {
 		t.Error("a token that nobody named was given the PIN")
 	}
+
 	named.Store(protocol.AnySerial)
 	f.await(t, "m1", isUp)
 	entry := f.DB.Leaf(f.DB.Size() - 1)
@@ -129,10 +142,12 @@ func TestReplacement(t *testing.T) {
 		f.status("m1").Serial != enrolled {
 		t.Errorf("the last entry is %v of %s; %+v", entry.Op, serial, f.status("m1"))
 	}
+
 	spec := hsmstore.KeySpec{Name: "later", Purpose: audit.PurposeDocument, Algorithm: "P-256"}
 	if _, err := f.Store.Lifecycle.GenerateKey(t.Context(), granting(spec.Act()), spec); err != nil {
 		t.Error(err)
 	}
+
 	f.initToken(t, f.Members[0], f.Members[0].TokenLabel, true)
 	refused("does not hold the member's probe key")
 }
@@ -140,6 +155,7 @@ func TestReplacement(t *testing.T) {
 // An idle member whose token is gone is down within ten seconds, says why and what to do, and stays so through every retry.
 func TestGoneTokenStaysDown(t *testing.T) {
 	tier.Alone(t)
+
 	for what, open := range map[string]func(*testing.T) *cluster{
 		"wrap":   func(t *testing.T) *cluster { return newCluster(t) },
 		"native": func(t *testing.T) *cluster { f, _ := vendor(t, 0); return f.cluster },
@@ -150,17 +166,20 @@ func TestGoneTokenStaysDown(t *testing.T) {
 			ended := make(chan error)
 			go func() { ended <- c.Store.Run(ctx) }()
 			defer func() { stop(); must(<-ended) }()
+
 			until(t, "the first check of the keys", func() bool { _, ok := c.Store.Drift.LastDrift(); return ok })
 			back := c.away(t, "m1")
 			took := c.await(t, "m1", func(s hsmstore.MemberStatus) bool { return s.State == hsmstore.Down })
 			t.Logf("down after %v", took)
 			await.Within(t, "noticing that the token is gone", took, 10*time.Second)
+
 			first := c.status("m1")
 			c.await(t, "m1", func(s hsmstore.MemberStatus) bool { return s.Starts > first.Starts+2 })
 			if st := c.status("m1"); !st.Since.Equal(first.Since) || !errors.Is(st.Err, hsmstore.ErrToken) ||
 				!strings.Contains(st.Cure, "reconnect the HSM") {
 				t.Errorf("since %v: %+v", first.Since, st)
 			}
+
 			back()
 			c.await(t, "m1", isUp)
 		})
@@ -170,6 +189,7 @@ func TestGoneTokenStaysDown(t *testing.T) {
 // The doctor names the daemon that a module needs, and passes on what the module wrote.
 func TestDoctorQuotesTheModule(t *testing.T) {
 	t.Parallel()
+
 	f := copyFaulty(t)
 	m := f.Members[0]
 	m.Module = lookalike.Named(t, "libopencryptoki.so.0")
@@ -178,6 +198,7 @@ func TestDoctorQuotesTheModule(t *testing.T) {
 	if s, _ := doctor.Diagnose(t.Context(), m, patient).Trouble(); !strings.Contains(s.Cause, "pkcsslotd is not running") {
 		t.Errorf("without its daemon: %+v", s)
 	}
+
 	m.Env = []string{"HSMFAULT_CONTROL=" + f.Dir + "/nothing"}
 	if s, _ := doctor.Diagnose(t.Context(), m, patient).Trouble(); !strings.Contains(s.Detail, "is missing or of another size") {
 		t.Errorf("a module that says why: %+v", s)
@@ -187,10 +208,12 @@ func TestDoctorQuotesTheModule(t *testing.T) {
 // A node whose module reads the token once gets to use the key that another node has generated.
 func TestKeyOfAnotherNode(t *testing.T) {
 	t.Parallel()
+
 	f, ctl := vendor(t, 0)
 	ctl.SetReadsOnce(true)
 	m, enrolled := f.Members[0], f.DB.Members()[:1]
 	m.JournalPath, enrolled[0].Replication = m.JournalPath+"-second", hsmstore.ReplicateNative
+
 	second, err := hsmstore.Open(t.Context(), hsmstore.Config{
 		Members: []hsmstore.MemberConfig{m}, Ledger: f.Ledger, Keys: f.DB.Keys(), Enrolled: enrolled, Log: slog.New(slog.DiscardHandler),
 		Nodes: &hsmstore.Nodes{
@@ -202,6 +225,7 @@ func TestKeyOfAnotherNode(t *testing.T) {
 	})
 	must(err)
 	defer func() { must(second.Close()) }()
+
 	spec := hsmstore.KeySpec{Name: "theirs", Purpose: audit.PurposeDocument, Algorithm: "P-256"}
 	_, err = f.Store.Lifecycle.GenerateKey(t.Context(), granting(spec.Act()), spec)
 	must(err)

@@ -31,11 +31,13 @@ func qualify(t *testing.T, m hsmstore.MemberConfig, algorithms ...string) doctor
 
 func qualifyWithin(t *testing.T, timeout time.Duration, m hsmstore.MemberConfig, algorithms ...string) doctor.Qualification {
 	t.Helper()
+
 	m.TokenSerial = ""
 	q := doctor.Qualify(t.Context(), m, doctor.Options{Timeout: timeout, Algorithms: algorithms})
 	t.Logf("%s", q.Markdown())
 	j, err := json.Marshal(q)
 	must(err)
+
 	for _, s := range []hsmconfig.Secret{m.PIN, m.SOPIN} {
 		if s == nil {
 			continue
@@ -46,9 +48,11 @@ func qualifyWithin(t *testing.T, timeout time.Duration, m hsmstore.MemberConfig,
 			t.Error("a PIN is in the report")
 		}
 	}
+
 	if !strings.Contains(q.Markdown(), string(q.Verdict)) || len(q.Why) == 0 {
 		t.Error("no verdict, or no reason for it")
 	}
+
 	return q
 }
 
@@ -66,6 +70,7 @@ func weak(q doctor.Qualification, what string) bool {
 // SoftHSM copies by wrapping, and a refused weak unwrap proves it.
 func TestQualifySoftHSM(t *testing.T) {
 	t.Parallel()
+
 	x := newExamination(t)
 	before := x.objects(t)
 	q := qualify(t, x.m)
@@ -78,11 +83,13 @@ func TestQualifySoftHSM(t *testing.T) {
 		}) {
 		t.Errorf("algorithms: %+v", q.Facts.Algorithms)
 	}
+
 	for _, c := range q.Facts.Checks {
 		if !c.Known || !c.Honoured {
 			t.Errorf("%+v", c)
 		}
 	}
+
 	if len(q.Wrapping.Keys) != 3 || q.Wrapping.Keys[2].Weak || q.Wrapping.Keys[0].Weak || q.Wrapping.Keys[1].Weak {
 		t.Errorf("wrapping: %+v", q.Wrapping)
 	}
@@ -97,9 +104,11 @@ func TestQualifySoftHSM(t *testing.T) {
 // Without the SO PIN nothing is claimed about copies by wrapping.
 func TestQualifyWithoutSO(t *testing.T) {
 	t.Parallel()
+
 	x := newExamination(t)
 	x.m.SOPIN = nil
 	x.ctl["m2"].SetSessionCap(20)
+
 	q := qualify(t, x.m, quickAlgorithms...)
 	if q.Verdict != doctor.VerdictNative || q.Wrapping.Tried ||
 		!slices.ContainsFunc(q.Why, func(s string) bool { return strings.Contains(s, "--so-pin") }) {
@@ -148,6 +157,7 @@ func TestQualifyNSS(t *testing.T) {
 // What crashes or hangs in the middle is not usable; what was found out before is kept.
 func TestQualifyCrashAndHang(t *testing.T) {
 	tier.Alone(t)
+
 	for name, tc := range map[string]struct {
 		change func(*hsmfault.Control)
 		why    string
@@ -170,6 +180,7 @@ func TestQualifyCrashAndHang(t *testing.T) {
 			await.Within(t, "the examination", time.Since(began), 30*time.Second)
 		})
 	}
+
 	if _, err := os.Stat("core"); err == nil {
 		t.Error("a core dump is left")
 	}

@@ -25,12 +25,14 @@ const quorumCards = 3
 // logs in at the device. Their SO PINs are nowhere but in the device.
 func (f *faulty) atDevice(t *testing.T, names ...string) {
 	t.Helper()
+
 	for _, name := range names {
 		file := filepath.Join(f.Dir, "hsm", name, "so-pin")
 		pin, err := hsmconfig.FileSecret(file)()
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		must(os.Remove(file))
 		f.ctl[name].SetProtectedPath(t, quorumCards, pin)
 		for i := range f.Members {
@@ -74,12 +76,15 @@ func (f *faulty) soLogins() (n uint64) {
 // it, while others sign.
 func TestVendorQuorum(t *testing.T) {
 	tier.Real(t)
+
 	for what, members := range map[string][]string{"first": {"m1"}, "second": {"m2"}, "both": {"m1", "m2"}} {
 		t.Run(what, func(t *testing.T) {
 			t.Parallel()
+
 			f := copyFaulty(t)
 			f.atDevice(t, members...)
 			f.start(t)
+
 			issuing := f.Key(t, "issuing")
 			ended, seen := f.bearing(t.Context(), "quorum"), map[string]bool{}
 			for range members { // the sending one first, then the other
@@ -91,6 +96,7 @@ func TestVendorQuorum(t *testing.T) {
 					}
 					return len(list) == 1 && !seen[one.Member]
 				})
+
 				seen[one.Member] = true
 				ctl, before := f.ctl[one.Member], f.ctl[one.Member].SOLogins()
 				if left := time.Until(one.Expires); one.Token == "" || left < 4*time.Minute || left > 5*time.Minute {
@@ -99,42 +105,51 @@ func TestVendorQuorum(t *testing.T) {
 				if err := f.Store.Custody.GiveShare(t.Context(), one.ID, "alice", "x", []byte("x")); !errors.Is(err, hsmstore.ErrNoMember) {
 					t.Errorf("a share for a device: %v", err)
 				}
+
 				says := "member " + one.Member + " waits for the vendor's quorum at the device"
 				until(t, "the log says "+says, func() bool { return strings.Contains(f.Log.String(), says) })
 				ctl.PresentCards(quorumCards - 1)
+
 				for range 20 { // one card short for a while: nothing happens, and others sign
 					if err := once(t.Context(), issuing, issue(t, issuing)); err != nil {
 						t.Error(err)
 					}
 					time.Sleep(10 * time.Millisecond)
 				}
+
 				select {
 				case err := <-ended:
 					t.Fatalf("ended with %d of %d cards: %v", quorumCards-1, quorumCards, err)
 				default:
 				}
+
 				if got := f.waiting(); len(got) != 1 || got[0] != one.Member || ctl.SOLogins() != before {
 					t.Errorf("%v wait, %d logins with %d of %d cards", got, ctl.SOLogins()-before, quorumCards-1, quorumCards)
 				}
+
 				ctl.PresentCards(1)
 				until(t, "the SO to be logged in", func() bool { return ctl.SOLogins() == before+1 })
 			}
+
 			if err := <-ended; err != nil {
 				t.Fatal(err)
 			}
 			if got := f.Store.Custody.Collecting(); len(got) != 0 {
 				t.Errorf("%+v still wait", got)
 			}
+
 			for _, k := range f.Store.Keys() {
 				if k.Name == "quorum" && len(k.Ready) != 2 {
 					t.Errorf("the key is ready on %v", k.Ready)
 				}
 			}
+
 			for _, name := range members {
 				if n := f.ctl[name].QuorumAsked(); n != 1 {
 					t.Errorf("member %s asked for the quorum %d times", name, n)
 				}
 			}
+
 			f.settled(t)
 		})
 	}
@@ -144,11 +159,13 @@ func TestVendorQuorum(t *testing.T) {
 // if nothing had happened.
 func TestVendorQuorumRefused(t *testing.T) {
 	t.Parallel()
+
 	f := copyFaulty(t)
 	f.atDevice(t, "m1", "m2")
 	f.start(t)
 	ended := f.bearing(t.Context(), "refused")
 	until(t, "a member to wait at the device", func() bool { return len(f.waiting()) == 1 })
+
 	first := f.waiting()[0]
 	f.ctl[first].PresentCards(quorumCards - 1)
 	f.ctl[first].RefuseQuorum()
@@ -156,6 +173,7 @@ func TestVendorQuorumRefused(t *testing.T) {
 		!strings.Contains(err.Error(), "refused or aborted at the device") || !strings.Contains(err.Error(), "CKR_FUNCTION_CANCELED") {
 		t.Errorf("refused: %v", err)
 	}
+
 	ctx, cancel := context.WithCancel(t.Context())
 	ended = f.bearing(ctx, "stopped")
 	until(t, "a member to wait at the device", func() bool { return len(f.waiting()) == 1 })
@@ -166,12 +184,14 @@ func TestVendorQuorumRefused(t *testing.T) {
 	if n := f.soLogins(); n != 0 || len(f.Store.Custody.Collecting()) != 0 {
 		t.Errorf("%d logins, %+v still wait", n, f.Store.Custody.Collecting())
 	}
+
 	for _, name := range []string{"m1", "m2"} {
 		if st := f.status(name); !isUp(st) {
 			t.Errorf("member %s is %s", name, st.State)
 		}
 		f.ctl[name].PresentCards(quorumCards)
 	}
+
 	if err := <-f.bearing(t.Context(), "refused"); err != nil {
 		t.Errorf("with the cards: %v", err)
 	}
@@ -182,25 +202,30 @@ func TestVendorQuorumRefused(t *testing.T) {
 // own is told apart before.
 func TestVendorQuorumNoDevice(t *testing.T) {
 	t.Parallel()
+
 	f := copyFaulty(t)
 	f.atDevice(t, "m1", "m2")
 	for _, ctl := range f.ctl {
 		ctl.SetProtectedPath(t, 0, "")
 	}
+
 	f.start(t)
 	logins := f.ctl["m1"].Count(hsmfault.Login) + f.ctl["m2"].Count(hsmfault.Login)
 	err := <-f.bearing(t.Context(), "none")
 	if !errors.Is(err, hsmstore.ErrPIN) {
 		t.Fatalf("%v", err)
 	}
+
 	for _, says := range []string{"ceremony on member m", "serial number", "CKF_PROTECTED_AUTHENTICATION_PATH is not set", "file:PATH"} {
 		if !strings.Contains(err.Error(), says) {
 			t.Errorf("the error does not say %q: %v", says, err)
 		}
 	}
+
 	if n := f.ctl["m1"].Count(hsmfault.Login) + f.ctl["m2"].Count(hsmfault.Login); n != logins || f.soLogins() != 0 {
 		t.Errorf("%d logins were tried", n-logins)
 	}
+
 	d := doctor.Diagnose(t.Context(), f.Members[0], doctor.Options{})
 	if s, bad := d.Trouble(); !bad || s.Code != "CKF_PROTECTED_AUTHENTICATION_PATH" || !strings.Contains(s.Next, "member m1") {
 		t.Errorf("the doctor says %+v", s)
@@ -210,6 +235,7 @@ func TestVendorQuorumNoDevice(t *testing.T) {
 // There is no SO PIN that could be split, and a PIN from us does not open the device.
 func TestVendorQuorumNoPIN(t *testing.T) {
 	t.Parallel()
+
 	f := copyFaulty(t)
 	pin, err := f.Members[1].SOPIN()
 	must(err)
@@ -219,6 +245,7 @@ func TestVendorQuorumNoPIN(t *testing.T) {
 	f.start(t, func(cfg *hsmstore.Config) {
 		cfg.Shares, cfg.Rosters = sharesOf{f.DB}, rosterOf(officers)
 	})
+
 	grant := granting(admin.RotateSOPINAct("m1", 2))
 	err = f.Store.Custody.SplitSOPIN(t.Context(), grant, "m1", 2)
 	if !errors.Is(err, hsmstore.ErrStanding) || !strings.Contains(err.Error(), "member m1") ||
@@ -228,12 +255,14 @@ func TestVendorQuorumNoPIN(t *testing.T) {
 	if err := grant.Spend(admin.RotateSOPINAct("m1", 2)); err != nil {
 		t.Errorf("the grant was spent: %v", err)
 	}
+
 	if err := f.Store.Custody.SplitSOPIN(t.Context(), granting(admin.RotateSOPINAct("m2", 2)), "m2", 2); !errors.Is(err, hsmstore.ErrPIN) {
 		t.Errorf("a PIN for a device: %v", err)
 	}
 	if n := f.soLogins(); n != 0 {
 		t.Errorf("%d logins", n)
 	}
+
 	both := f.Members[1]
 	both.DeviceSO = true
 	if _, err := f.Store.Membership.Inspect(t.Context(), both); err == nil || !strings.Contains(err.Error(), "only one of device") {

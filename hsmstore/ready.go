@@ -30,6 +30,7 @@ func (lc *Lifecycle) ReadyToGenerate(ctx context.Context, effort admin.Effort, s
 	if err != nil {
 		return nil
 	}
+
 	for _, m := range members {
 		if err := m.errIfInactive(); err != nil {
 			return err
@@ -38,6 +39,7 @@ func (lc *Lifecycle) ReadyToGenerate(ctx context.Context, effort admin.Effort, s
 			return fmt.Errorf("member %s is %s; all members of a new key must be up", m.cfg.Name, state)
 		}
 	}
+
 	return lc.readyToCopy(ctx, effort, spec, originAmong(members), members)
 }
 
@@ -55,15 +57,18 @@ func (lc *Lifecycle) readyToCopy(ctx context.Context, effort admin.Effort, spec 
 			}
 		}
 	}
+
 	if origin.forBackup().Wraps {
 		if err := lc.backups.ReadyToHold(ctx, effort, spec.Name, spec.Algorithm, recipients); err != nil {
 			return err
 		}
 	}
+
 	var needed []*member
 	if len(members) > 1 || len(recipients) > 0 && origin.forBackup().Wraps {
 		needed = slices.DeleteFunc(slices.Clone(members), func(m *member) bool { return m != origin && m.cfg.WeakUnwrap })
 	}
+
 	return errors.Join(lc.cluster.checkSOs(ctx, effort, needed...), lc.backups.CheckRecipients(ctx, effort, recipients...))
 }
 
@@ -77,10 +82,12 @@ func (im *Imports) ReadyToImport(ctx context.Context, effort admin.Effort, id st
 	if session == nil {
 		return nil
 	}
+
 	members, err := session.mayImport(spec)
 	if err != nil {
 		return passing(err)
 	}
+
 	key := KeySpec{Name: spec.Name, Purpose: spec.Purpose, Algorithm: spec.Algorithm, Members: spec.Members}
 	return im.lifecycle.readyToCopy(ctx, effort, key, session.member, members)
 }
@@ -140,6 +147,7 @@ func (ms *Membership) ReadyToAdd(ctx context.Context, effort admin.Effort, cfg M
 	if p, inspected := ms.inspected.Load(serial); inspected {
 		joining.assumeProfile(p.(device.Profile))
 	}
+
 	var sources []*member
 	for _, k := range ms.missingOn(joining) {
 		from := ms.cluster.wrappingSource(k)
@@ -150,6 +158,7 @@ func (ms *Membership) ReadyToAdd(ctx context.Context, effort admin.Effort, cfg M
 			sources = append(sources, from)
 		}
 	}
+
 	token := pincheck.Token{Launcher: joining.cfg, Serial: serial, Outside: true}
 	token.SO = cfg.Role == RoleOffline || len(sources) > 0 && !cfg.WeakUnwrap
 	return errors.Join(ms.cluster.checkSOs(ctx, effort, sources...), ms.cluster.logins.Check(ctx, effort, token))

@@ -27,6 +27,7 @@ func (dr *door) closeOpen(ctx context.Context, why string, age time.Duration) (i
 	if err != nil {
 		return 0, err
 	}
+
 	n := 0
 	for _, o := range open {
 		if _, ours := dr.ownIntents.Load(o.Index); ours || age > 0 && time.Since(o.Leaf.Time) < age {
@@ -38,6 +39,7 @@ func (dr *door) closeOpen(ctx context.Context, why string, age time.Duration) (i
 		}
 		n++
 	}
+
 	return n, nil
 }
 
@@ -79,9 +81,11 @@ func (dr *door) closeAbandoned(ctx context.Context) error {
 			}
 			n++
 		}
+
 		if n > 0 {
 			dr.log.Warn("a node stopped and left intents open; they are closed and their serials revoked", "node", left.Node, "count", n)
 		}
+
 		return nil
 	})
 }

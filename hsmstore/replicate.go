@@ -28,6 +28,7 @@ func (lc *Lifecycle) replicate(
 	if err := src.Wait(); err != nil {
 		return err
 	}
+
 	for _, target := range lc.cluster.list() {
 		if len(keys[target]) == 0 {
 			continue
@@ -39,6 +40,7 @@ func (lc *Lifecycle) replicate(
 			return fmt.Errorf("copying keys from member %s to %s: %w", from.cfg.Name, target.cfg.Name, err)
 		}
 	}
+
 	return nil
 }
 
@@ -64,6 +66,7 @@ func openSources(ctx context.Context, auth protocol.Mandate, pending []*pendingK
 		}
 		out[b.origin] = src
 	}
+
 	return out, nil
 }
 
@@ -91,10 +94,12 @@ func (lc *Lifecycle) copyToMembers(
 	for _, b := range pending {
 		byID[b.rec.ID] = b
 	}
+
 	for _, m := range lc.cluster.list() {
 		if from[m] == nil {
 			continue
 		}
+
 		keys := map[*member][]protocol.KeyObject{}
 		for _, b := range pending {
 			if b.origin != m {
@@ -104,22 +109,26 @@ func (lc *Lifecycle) copyToMembers(
 				keys[target] = append(keys[target], b.object)
 			}
 		}
+
 		err := lc.replicate(ctx, m, from[m], auth, keys, func(c copied) error {
 			b := byID[c.key.ID]
 			if err := record(c, b); err != nil {
 				return err
 			}
 			b.rec.Members = append(b.rec.Members, c.member.cfg.Name)
+
 			// If a later step fails, another attempt or a destruction must know of this copy.
 			if k := lc.keys.lookup(b.rec.Name); k != nil && k.id == b.rec.ID {
 				k.setMembers(b.rec.Members)
 			}
+
 			return nil
 		})
 		if err != nil {
 			return err
 		}
 	}
+
 	return nil
 }
 

@@ -25,6 +25,7 @@ func (bs *Bootstrap) Restore(ctx context.Context, grant *admin.Grant, g audit.Ge
 	if head := bs.ledger.Head(); head.Size != 0 {
 		return fmt.Errorf("restore: %w: the ledger has %d leaves; restore into an empty database", audit.ErrExists, head.Size)
 	}
+
 	m, err := bs.restoreMember(r)
 	if err != nil {
 		return err
@@ -33,13 +34,16 @@ func (bs *Bootstrap) Restore(ctx context.Context, grant *admin.Grant, g audit.Ge
 	if err != nil {
 		return err
 	}
+
 	for _, a := range bs.RestoreActs(r.Manifest) {
 		if !slices.Contains(g.Acts, a) {
 			return fmt.Errorf("restore: %w: leaf 0 must list %q", admin.ErrNotGranted, a)
 		}
 	}
+
 	bs.coordinator.acting.Lock()
 	defer bs.coordinator.acting.Unlock()
+
 	// 1. Generate this ledger's own keys, while that needs no warrant.
 	pending, own, err := bs.lifecycle.prepare(grant, append(bs.checkpointSpecs(), bs.keys.probeSpec(m.cfg.Name)))
 	if err != nil {
@@ -48,15 +52,18 @@ func (bs *Bootstrap) Restore(ctx context.Context, grant *admin.Grant, g audit.Ge
 	if err := bs.lifecycle.generateAtOrigins(ctx, protocol.Mandate{Acts: own, RosterChain: restore.Rosters()}, pending); err != nil {
 		return err
 	}
+
 	// 2. Unwrap the keys.
 	created, err := restore.Unwrap(ctx)
 	if err != nil {
 		return err
 	}
+
 	var restored []*pendingKey
 	for i, k := range r.Keys {
 		restored = append(restored, restoredKey(m, k.KeyRecord, created[i]))
 	}
+
 	// 3. Leaf 0 names the predecessor's last checkpoint; then what happened before it.
 	if err := bs.startLedger(ctx, grant, g, pending, func(*pendingKey) error { return nil }); err != nil {
 		return err
@@ -64,18 +71,22 @@ func (bs *Bootstrap) Restore(ctx context.Context, grant *admin.Grant, g audit.Ge
 	if err := restore.RecordWarrant(ctx); err != nil {
 		return err
 	}
+
 	for _, b := range restored {
 		if b.rec.CreationEntry, err = bs.recordRestored(ctx, grant, b, r); err != nil {
 			return err
 		}
 	}
+
 	if err := bs.enrol(ctx, grant); err != nil {
 		return err
 	}
+
 	// 4. The proofs, which return the keys to their previous states.
 	if _, err := bs.lifecycle.prove(ctx, grant, append(pending, restored...)); err != nil {
 		return err
 	}
+
 	bs.restore = restore
 	return nil
 }
@@ -107,10 +118,12 @@ func (bs *Bootstrap) restoreMember(r Restoration) (*member, error) {
 			}
 			have = append(have, fmt.Sprintf("%s (token %s)", m.cfg.Name, m.status().Serial))
 		}
+
 		return nil, fmt.Errorf(
 			"%w: a restore begins with one member, the recipient %s with token %s; hsm.members names %v. Name only it; "+
 				"others join afterwards by hsm add", ErrForeign, r.Recipient.Name, r.Recipient.Serial, have)
 	}
+
 	switch st := list[0].status(); {
 	case st.State != Up:
 		return nil, fmt.Errorf("%w: member %s is %s", ErrUnavailable, st.Name, st.State)
@@ -118,6 +131,7 @@ func (bs *Bootstrap) restoreMember(r Restoration) (*member, error) {
 		return nil, fmt.Errorf("%w: hsm.members gives %s role: %s, but the keys of the backup are restored there; omit the role",
 			ErrForeign, st.Name, st.Role)
 	}
+
 	return list[0], nil
 }
 
@@ -145,9 +159,11 @@ func (bs *Bootstrap) recordRestored(ctx context.Context, grant *admin.Grant, b *
 	f.Hash(audit.TagManifest, r.Manifest)
 	f.Text(audit.TagSource, r.Origin)
 	f.Text(audit.TagState, string(b.becomes))
+
 	a, err := bs.ledger.Append(ctx, audit.Event(audit.OpRestore, f), record.PutKey{KeyRecord: b.rec})
 	if err != nil {
 		return 0, fmt.Errorf("recording the restored key %q: %w", b.rec.Name, err)
 	}
+
 	return a.Index, nil
 }

@@ -20,16 +20,19 @@ func (s *Store) Resume(ctx context.Context, intent uint64, message []byte) (*Ope
 	if err != nil {
 		return nil, err
 	}
+
 	i := slices.IndexFunc(open, func(o audit.Opened) bool { return o.Index == intent })
 	if i < 0 {
 		s.door.ownIntents.Delete(intent)
 		return nil, fmt.Errorf("%w: intent %d is closed", ErrUsed, intent)
 	}
+
 	op, err := s.door.resume(ctx, open[i], message)
 	if err != nil {
 		s.door.ownIntents.Delete(intent) // the next sweep closes it
 		return nil, fmt.Errorf("resuming intent %d: %w", intent, err)
 	}
+
 	return op, nil
 }
 
@@ -38,24 +41,29 @@ func (dr *door) resume(ctx context.Context, o audit.Opened, message []byte) (*Op
 	if want, _ := o.Leaf.Hash(audit.TagTBSHash); want != hash {
 		return nil, ErrOtherMessage
 	}
+
 	spki, _ := o.Leaf.Hash(audit.TagKey)
 	k := dr.keys.withSPKIHash(spki)
 	if k == nil || !k.usable() {
 		return nil, fmt.Errorf("%w: of SPKI %x", ErrNoKey, spki[:8])
 	}
+
 	req := SignRequest{Op: o.Leaf.Op, Message: slices.Clone(message)}
 	req.Serial, _ = o.Leaf.Get(audit.TagSerial)
 	if err := k.checkRequest(req); err != nil {
 		return nil, err
 	}
+
 	tries, sum, err := dr.journalledAttempts(spki, o.Index)
 	if err != nil {
 		return nil, err
 	}
+
 	maxAttempts, _ := o.Leaf.Uint(audit.TagMaxAttempts)
 	if sum >= maxAttempts {
 		return nil, fmt.Errorf("%w: it was already tried %d times", ErrRefused, sum)
 	}
+
 	digest := keyuse.DigestToSign(k.alg, k.purpose, req.Message, hash)
 	dr.begun.Add(1)
 	return &Operation{ctx: ctx, key: k, req: req, opened: o, waits: true,
@@ -77,6 +85,7 @@ func (dr *door) journalledAttempts(spki [32]byte, intent uint64) (tries []audit.
 		if err := uses.Read(map[uint64]bool{intent: true}); err != nil {
 			return nil, 0, err
 		}
+
 		n, known := uses.Under(m.status().Serial, spki, intent)
 		if !known { // it may have been tried
 			n++
@@ -86,5 +95,6 @@ func (dr *door) journalledAttempts(spki [32]byte, intent uint64) (tries []audit.
 			sum += n
 		}
 	}
+
 	return tries, sum, nil
 }

@@ -42,12 +42,15 @@ func (s *Store) Retire(ctx context.Context, grant *admin.Grant, reason string, l
 		return err
 	}
 	defer unlock()
+
 	if err := grant.Spend(admin.RetireAct()); err != nil {
 		return err
 	}
+
 	s.cluster.retired.Store(true)
 	s.Backups.hooks.EndVerification()
 	s.door.awaitIdle(ctx)
+
 	for _, m := range s.cluster.list() {
 		var f audit.Fields
 		f.Text(audit.TagReason, audit.Text(reason, 500))
@@ -60,14 +63,17 @@ func (s *Store) Retire(ctx context.Context, grant *admin.Grant, reason string, l
 			return fmt.Errorf("recording that member %s is retired: %w; signing has stopped here regardless", m.cfg.Name, err)
 		}
 	}
+
 	if last != nil {
 		if err := last(ctx); err != nil {
 			s.log.Warn("last checkpoint of a retired cluster not signed", "err", err)
 		}
 	}
+
 	for _, m := range s.cluster.list() {
 		s.cluster.retireMember(ctx, m)
 	}
+
 	s.cluster.resizeQueue()
 	s.log.Warn("the cluster is retired; nothing is signed any more", "reason", reason)
 	return nil

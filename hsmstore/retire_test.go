@@ -14,15 +14,18 @@ import (
 // and ceremony processes have written it down themselves.
 func TestRetire(t *testing.T) {
 	t.Parallel()
+
 	c, tokens := withBackups(t, "far")
 	rec := c.Designate(t, tokens["far"])
 	if _, err := c.Store.Backups.Backup(t.Context(), granting(admin.BackupAct("far", rec.Serial)), "far"); err != nil {
 		t.Fatal(err)
 	}
+
 	key := c.Key(t, "issuing")
 	if err := c.Store.Retire(t.Context(), granting(admin.BackupAct("far", rec.Serial)), "test", nil); !errors.Is(err, admin.ErrNotGranted) {
 		t.Fatalf("retired without a grant: %v", err)
 	}
+
 	must(once(t.Context(), key, issue(t, nil)))
 	signed := false
 	must(c.Store.Retire(t.Context(), granting(admin.RetireAct()), "elsewhere", func(context.Context) error { signed = true; return nil }))
@@ -30,6 +33,7 @@ func TestRetire(t *testing.T) {
 	if err := once(t.Context(), key, issue(t, nil)); !errors.Is(err, hsmstore.ErrUnavailable) || !signed {
 		t.Errorf("a retired cluster signs: %v", err)
 	}
+
 	if _, err := c.Store.Backups.VerifyBackup(t.Context(), "far"); !errors.Is(err, hsmstore.ErrUnavailable) {
 		t.Errorf("a retired cluster proves its backup: %v", err)
 	}
@@ -40,6 +44,7 @@ func TestRetire(t *testing.T) {
 		t.Error("ready")
 	}
 	must(c.Store.Close())
+
 	// Someone who writes to the database undoes it there.
 	c.DB.Mu.Lock()
 	for i, p := range c.DB.Applied {
@@ -49,6 +54,7 @@ func TestRetire(t *testing.T) {
 		}
 	}
 	c.DB.Mu.Unlock()
+
 	old := c.Store
 	stop, err := c.Open(context.Background())
 	if err == nil {
@@ -58,6 +64,7 @@ func TestRetire(t *testing.T) {
 	if err == nil {
 		t.Error("ATTACK WORKED: it signs again")
 	}
+
 	c.Store = old // for the cleanup
 	t.Log(err)
 }

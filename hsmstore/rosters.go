@@ -49,6 +49,7 @@ func (cl *cluster) broadcastRosters(ctx context.Context, chain protocol.RosterCh
 			errs = append(errs, fmt.Errorf("sending the roster to member %s: %w", m.cfg.Name, err))
 		}
 	}
+
 	return errors.Join(errs...)
 }
 

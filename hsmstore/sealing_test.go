@@ -79,6 +79,7 @@ func TestSealingKey(t *testing.T) {
 		} {
 			template = append(template, pkcs11.NewAttribute(attribute, v))
 		}
+
 		_, err := p.CreateObject(session, template)
 		must(err)
 	})
@@ -121,6 +122,7 @@ func TestSealingBatches(t *testing.T) {
 		uses := slices.Repeat([]gather.Use{{Message: sealMessage, Action: "open"}}, n)
 		got, err := new(gather.Gatherer).DoTogether(t.Context(), gather.Lane{Key: k, Op: audit.OpSeal}, uses)
 		must(err)
+
 		for _, m := range f.Members {
 			all, err := journal.Read(m.JournalPath)
 			must(err)
@@ -130,6 +132,7 @@ func TestSealingBatches(t *testing.T) {
 				}
 			}
 		}
+
 		return records
 	}
 	await.Until(t, "a batch is one journal record", func() bool { return requests() == 1 })
@@ -150,10 +153,12 @@ func TestSealingBatches(t *testing.T) {
 		if c := compare(); c.Surplus || c.Note != "" {
 			t.Error(c)
 		}
+
 		for range 3 {
 			_, err := f.Store.SignOn(t.Context(), k, m.Name, 7, sealMessage)
 			must(err)
 		}
+
 		if c := compare(); !c.Surplus {
 			t.Errorf("after uses without an intent: %v", c)
 		}

@@ -28,6 +28,7 @@ type sharesOf struct{ DB *storetest.Memory }
 func (s sharesOf) Shares(_ context.Context, member string, of hsmstore.PINOf) (current, next *hsmstore.ShareSet, _ error) {
 	s.DB.Mu.Lock()
 	defer s.DB.Mu.Unlock()
+
 	for _, p := range s.DB.Applied {
 		if p, ok := p.(record.PutShares); ok && p.Set.Member == member && p.Set.Of == of {
 			set := p.Set
@@ -38,12 +39,14 @@ func (s sharesOf) Shares(_ context.Context, member string, of hsmstore.PINOf) (c
 			}
 		}
 	}
+
 	return current, next, nil
 }
 
 // people makes officers with keys.
 func people(t testing.TB, n int) (keys []*admin.OfficerKey, officers []admin.Officer) {
 	t.Helper()
+
 	for i := range n {
 		k, err := admin.NewOfficerKey(fmt.Sprintf("officer-%d", i+1))
 		if err != nil {
@@ -55,6 +58,7 @@ func people(t testing.TB, n int) (keys []*admin.OfficerKey, officers []admin.Off
 		}
 		keys, officers = append(keys, k), append(officers, o)
 	}
+
 	return keys, officers
 }
 
@@ -68,6 +72,7 @@ func rosterOf(officers []admin.Officer) func(context.Context) (admin.History, er
 // collecting waits for a ceremony of a member that wants shares.
 func (c *cluster) collecting(t testing.TB, member string) hsmstore.Collection {
 	t.Helper()
+
 	var found hsmstore.Collection
 	await.Until(t, "a ceremony of member "+member+" collects shares", func() bool {
 		for _, one := range c.Store.Custody.Collecting() {
@@ -78,12 +83,14 @@ func (c *cluster) collecting(t testing.TB, member string) hsmstore.Collection {
 		}
 		return false
 	})
+
 	return found
 }
 
 // splitPINs returns a cluster whose SO PINs are split 2 of 3, and the keys of the officers.
 func splitPINs(t *testing.T) (*cluster, []*admin.OfficerKey) {
 	t.Helper()
+
 	c := copyCluster(t)
 	keys, officers := people(t, 3)
 	change := func(cfg *hsmstore.Config) {
@@ -93,9 +100,11 @@ func splitPINs(t *testing.T) (*cluster, []*admin.OfficerKey) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	if err := c.Store.Custody.SplitSOPIN(t.Context(), nil, "m1", 2); !errors.Is(err, admin.ErrNotGranted) {
 		t.Errorf("without a grant: %v", err)
 	}
+
 	for _, m := range []string{"m1", "m2"} {
 		if err := c.Store.Custody.SplitSOPIN(t.Context(), granting(admin.RotateSOPINAct(m, 2)), m, 2); err != nil {
 			t.Fatal(err)
@@ -104,10 +113,12 @@ func splitPINs(t *testing.T) (*cluster, []*admin.OfficerKey) {
 			t.Fatal(err)
 		}
 	}
+
 	stop()
 	for i := range c.Members {
 		c.Members[i].SplitSO, c.Members[i].SOPIN = true, nil
 	}
+
 	c.Start(t, change)
 	return c, keys
 }
@@ -117,6 +128,7 @@ func (c *cluster) generate(t *testing.T, name string, give func(one hsmstore.Col
 	spec := hsmstore.KeySpec{Name: name, Purpose: audit.PurposeOCSP, Algorithm: "P-256"}
 	ctx, hangUp := context.WithCancel(t.Context())
 	defer hangUp()
+
 	var wg sync.WaitGroup
 	for _, m := range []string{"m1", "m2"} {
 		wg.Go(func() {
@@ -129,6 +141,7 @@ func (c *cluster) generate(t *testing.T, name string, give func(one hsmstore.Col
 		})
 	}
 	defer wg.Wait()
+
 	_, err := c.Store.Lifecycle.GenerateKey(ctx, granting(spec.Act()), spec)
 	return err
 }
@@ -145,6 +158,7 @@ func (c *cluster) give(t *testing.T, one hsmstore.Collection, k *admin.OfficerKe
 func TestSplitSOPIN(t *testing.T) {
 	tier.Journey(t)
 	t.Parallel()
+
 	c, keys := splitPINs(t)
 	before, _, _ := sharesOf{c.DB}.Shares(t.Context(), "m1", hsmstore.PINOfSO)
 	t.Run("two officers generate a key", func(t *testing.T) { generateWithShares(t, c, keys) })
@@ -152,6 +166,7 @@ func TestSplitSOPIN(t *testing.T) {
 	if before.ID == after.ID {
 		t.Error("the SO PIN was not changed after its use")
 	}
+
 	t.Run("the old shares open nothing", func(t *testing.T) {
 		err := c.generate(t, "late", func(one hsmstore.Collection) {
 			if err := c.give(t, one, keys[0], *before); !errors.Is(err, hsmstore.ErrRefused) && one.Member == "m1" {
@@ -167,6 +182,7 @@ func TestSplitSOPIN(t *testing.T) {
 			t.Fatal(err)
 		}
 	})
+
 	t.Run("a crash before the new set was recorded loses nothing", func(t *testing.T) { crashBeforeRecord(t, c, keys, before, after) })
 	t.Run("a set that someone wrote to the database is not asked for", func(t *testing.T) {
 		c.DB.Mu.Lock()
@@ -189,11 +205,13 @@ func generateWithShares(t *testing.T, c *cluster, keys []*admin.OfficerKey) {
 		if err != nil {
 			t.Error(err)
 		}
+
 		for what, box := range map[string][]byte{"forged": forged, "garbage": []byte("x")} {
 			if err := c.Store.Custody.GiveShare(t.Context(), one.ID, "officer-1", set.ID, box); !errors.Is(err, hsmstore.ErrRefused) {
 				t.Errorf("a %s share: %v", what, err)
 			}
 		}
+
 		for _, k := range []*admin.OfficerKey{keys[0], keys[0], keys[2]} { // the same twice is one
 			if err := c.give(t, one, k, set); err != nil {
 				t.Error(err)
@@ -203,6 +221,7 @@ func generateWithShares(t *testing.T, c *cluster, keys []*admin.OfficerKey) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	if err := once(t.Context(), c.Key(t, "issuing"), issue(t, nil)); err != nil {
 		t.Error(err)
 	}
@@ -221,6 +240,7 @@ func crashBeforeRecord(t *testing.T, c *cluster, keys []*admin.OfficerKey, befor
 		}
 	}
 	c.DB.Mu.Unlock()
+
 	account := c.Members[0].JournalPath + ".mandates"
 	text, err := os.ReadFile(account)
 	must(err)
@@ -228,12 +248,14 @@ func crashBeforeRecord(t *testing.T, c *cluster, keys []*admin.OfficerKey, befor
 	if !strings.HasPrefix(lines[len(lines)-1], "split ") {
 		t.Fatalf("the account ends with %q", lines[len(lines)-1])
 	}
+
 	must(os.WriteFile(account, []byte(strings.Join(lines[:len(lines)-1], "")), 0o600))
 	crashed := len(c.DB.Applied)
 	err = c.generate(t, "after-crash", func(one hsmstore.Collection) {
 		if one.Member == "m1" && len(one.Sets) != 2 {
 			t.Errorf("%d sets of m1", len(one.Sets))
 		}
+
 		for _, k := range keys[1:] {
 			for _, set := range one.Sets {
 				if err := c.give(t, one, k, set); err != nil {
@@ -245,6 +267,7 @@ func crashBeforeRecord(t *testing.T, c *cluster, keys []*admin.OfficerKey, befor
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	// What was found to be in force was on record before another was drawn: two crashes in a
 	// row lose nothing.
 	c.DB.Mu.Lock()
@@ -263,6 +286,7 @@ func crashBeforeRecord(t *testing.T, c *cluster, keys []*admin.OfficerKey, befor
 // Nobody knows a split PIN, so nobody could log in with the vendor's tools instead.
 func TestSharesMayUseTheLastAttempt(t *testing.T) {
 	t.Parallel()
+
 	f := copyFaulty(t)
 	keys, officers := people(t, 3)
 	change := func(cfg *hsmstore.Config) {
@@ -271,6 +295,7 @@ func TestSharesMayUseTheLastAttempt(t *testing.T) {
 	split := func() error {
 		return f.Store.Custody.SplitSOPIN(t.Context(), granting(admin.RotateSOPINAct("m1", 2)), "m1", 2)
 	}
+
 	stop, err := f.Open(t.Context(), change)
 	must(err)
 	must(split())
@@ -278,6 +303,7 @@ func TestSharesMayUseTheLastAttempt(t *testing.T) {
 	f.Members[0].SplitSO, f.Members[0].SOPIN = true, nil
 	f.start(t, change)
 	f.ctl["m1"].AddTokenFlags(pkcs11.CKF_SO_PIN_FINAL_TRY)
+
 	done := make(chan error, 1)
 	go func() { done <- split() }()
 	one := f.collecting(t, "m1")
@@ -292,6 +318,7 @@ func TestSharesMayUseTheLastAttempt(t *testing.T) {
 // A person who hangs up while giving a share does not end the ceremony of the others.
 func TestShareOfWhoHangsUp(t *testing.T) {
 	t.Parallel()
+
 	c := copyCluster(t)
 	keys, officers := people(t, 3)
 	change := func(cfg *hsmstore.Config) {
@@ -302,26 +329,31 @@ func TestShareOfWhoHangsUp(t *testing.T) {
 	must(c.Store.Custody.SplitSOPIN(t.Context(), granting(admin.RotateSOPINAct("m1", 2)), "m1", 2))
 	stop()
 	c.Members[0].SplitSO, c.Members[0].SOPIN = true, nil
+
 	stop, err = c.Open(t.Context(), change)
 	must(err)
 	defer stop()
+
 	done := make(chan error, 1)
 	go func() {
 		spec := hsmstore.KeySpec{Name: "x", Purpose: audit.PurposeOCSP, Algorithm: "P-256"}
 		_, err := c.Store.Lifecycle.GenerateKey(t.Context(), granting(spec.Act()), spec)
 		done <- err
 	}()
+
 	one := c.collecting(t, "m1")
 	gone, cut := context.WithCancel(t.Context())
 	cut()
 	if err := c.Store.Custody.GiveShare(gone, one.ID, "nobody", "none", []byte("x")); !errors.Is(err, hsmstore.ErrRefused) {
 		t.Errorf("garbage: %v", err)
 	}
+
 	for _, k := range keys[:2] {
 		box, err := one.Sets[0].OpenFor(k, one.Key)
 		must(err)
 		must(c.Store.Custody.GiveShare(gone, one.ID, k.Name, one.Sets[0].ID, box))
 	}
+
 	if err := <-done; err != nil {
 		t.Error(err)
 	}

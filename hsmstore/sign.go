@@ -64,6 +64,7 @@ func (r *signature) accept(answer []byte) bool {
 		r.results = [][]byte{answer}
 		return r.key.alg.Verify(r.key.pub, r.digest, answer)
 	}
+
 	r.fastest, r.results = protocol.ParseSeveralAnswer(answer)
 	return slices.EqualFunc(r.several, r.results, func(m, result []byte) bool {
 		if e, ok := keyuse.EnvelopeIn(r.key.purpose, m); ok { // only the worker has the block, and has verified it
@@ -100,6 +101,7 @@ func (dr *door) sign(ctx context.Context, r *signature) ([]byte, error) {
 		if r.key.State() == KeyQuarantined { // since this operation began
 			return nil, nonceError(r.key, r.intent)
 		}
+
 		m, l, perr := dr.pick(ctx, r, last)
 		if perr != nil {
 			return nil, dr.withDiskFull(errors.Join(perr, err))
@@ -110,16 +112,19 @@ func (dr *door) sign(ctx context.Context, r *signature) ([]byte, error) {
 		if i == r.attempts-1 { // no other member is asked after this one, so a late answer is better than none
 			timeout = dr.cluster.signTimeout
 		}
+
 		if sig, err = dr.cluster.try(m, l, r, timeout); err == nil {
 			return sig, nil
 		}
 		if errors.Is(err, ErrRefused) {
 			return nil, err
 		}
+
 		dr.failovers.Add(1)
 		r.key.paces.Delete(m) // the part may have been too large
 		m.log.Warn("signature attempt failed", "key", r.key.name, "intent", r.intent, "err", err)
 	}
+
 	return nil, dr.withDiskFull(fmt.Errorf("%w: %d attempts with key %s: %w", ErrUnavailable, r.attempts, r.key.name, err))
 }
 
@@ -161,6 +166,7 @@ func (cl *cluster) ask(m *member, l *process.Link, request func(id uint64) []byt
 	m.outstanding.Add(1)
 	deadline := time.NewTimer(timeout)
 	defer deadline.Stop()
+
 	ch, err := l.Send(request, deadline.C)
 	var f protocol.Frame
 	if err == nil {
@@ -173,6 +179,7 @@ func (cl *cluster) ask(m *member, l *process.Link, request func(id uint64) []byt
 		}
 		return f, err
 	}
+
 	m.late.Add(1)
 	cl.background(func(ctx context.Context) {
 		defer m.outstanding.Add(-1)
@@ -184,6 +191,7 @@ func (cl *cluster) ask(m *member, l *process.Link, request func(id uint64) []byt
 			m.suspect(l, err)
 		}
 	})
+
 	return protocol.Frame{}, fmt.Errorf("%w within %v", errLate, timeout)
 }
 
@@ -192,6 +200,7 @@ func (cl *cluster) try(m *member, l *process.Link, r *signature, timeout time.Du
 	m.calls.Add(1)
 	m.count.add(r.exempt)
 	r.count(m.cfg.Name)
+
 	began := time.Now()
 	f, err := cl.ask(m, l, r.frame, timeout)
 	n := len(r.messages())
@@ -200,6 +209,7 @@ func (cl *cluster) try(m *member, l *process.Link, r *signature, timeout time.Du
 		m.stats.Failed(err)
 		return nil, fmt.Errorf("member %s: %w", m.cfg.Name, err)
 	}
+
 	switch f.Op {
 	case protocol.StatusRefused:
 		return nil, fmt.Errorf("%w: member %s: %s", ErrRefused, m.cfg.Name, f.Payload)
@@ -213,6 +223,7 @@ func (cl *cluster) try(m *member, l *process.Link, r *signature, timeout time.Du
 		l.FailWith(protocol.ErrDied)
 		return nil, fmt.Errorf("member %s: unknown status %d", m.cfg.Name, f.Op)
 	}
+
 	r.sent = true
 	if !r.accept(f.Payload) {
 		if r.key.State() != KeyUnproved { // a key being proved for the first time may not be the key it was claimed to be
@@ -220,6 +231,7 @@ func (cl *cluster) try(m *member, l *process.Link, r *signature, timeout time.Du
 		}
 		return nil, fmt.Errorf("member %s: %w", m.cfg.Name, errBadSig)
 	}
+
 	now := time.Now()
 	for range n {
 		m.stats.Signed(Use{Purpose: r.key.purpose, Mechanism: r.key.alg.MechanismName()}, now.Sub(began))
@@ -227,6 +239,7 @@ func (cl *cluster) try(m *member, l *process.Link, r *signature, timeout time.Du
 	if r.several != nil {
 		r.key.notePace(m, r.fastest)
 	}
+
 	m.lastUse.Store(now.UnixNano())
 	r.key.uses.Add(uint64(n))
 	r.key.lastUse.Store(now.UnixNano())
@@ -241,8 +254,10 @@ func (dr *door) pick(ctx context.Context, r *signature, not *member) (*member, *
 	if m, l := dr.choose(r, not); m != nil {
 		return m, l, nil
 	}
+
 	deadline := time.NewTimer(dr.cluster.signTimeout)
 	defer deadline.Stop()
+
 	for {
 		woken := dr.cluster.upSignal()
 		if m, l := dr.choose(r, not); m != nil {
@@ -251,6 +266,7 @@ func (dr *door) pick(ctx context.Context, r *signature, not *member) (*member, *
 		if m, l := dr.choose(r, nil); m != nil {
 			return m, l, nil
 		}
+
 		select {
 		case <-woken:
 		case <-deadline.C:
@@ -276,6 +292,7 @@ func (dr *door) awaitMember(ctx context.Context, r *signature) error {
 		if m, _ := dr.choose(r, nil); m != nil {
 			return nil
 		}
+
 		left := time.Duration(0)
 		for _, m := range dr.cluster.list() {
 			if (r.pinned == nil || r.pinned == m) && r.key.isOn(m) && m.restarting() {
@@ -286,12 +303,14 @@ func (dr *door) awaitMember(ctx context.Context, r *signature) error {
 				left = max(left, grace-time.Since(time.Unix(0, m.endedAt.Load())))
 			}
 		}
+
 		if left <= 0 {
 			if m := dr.cluster.offlineHolder(r.key); m != nil && m.errIfInactive() != nil {
 				return fmt.Errorf("key %s: %w", r.key.name, m.errIfInactive())
 			}
 			return fmt.Errorf("%w: no member that holds key %s is up; nothing was started, try again later", ErrUnavailable, r.key.name)
 		}
+
 		deadline := time.NewTimer(left)
 		select {
 		case <-woken:
@@ -301,6 +320,7 @@ func (dr *door) awaitMember(ctx context.Context, r *signature) error {
 		case <-dr.cluster.running.Done():
 			left = 0
 		}
+
 		deadline.Stop()
 		if left == 0 {
 			return fmt.Errorf("%w: waiting for a member that holds key %s; nothing was started", ErrUnavailable, r.key.name)
@@ -321,25 +341,30 @@ func (dr *door) choose(r *signature, not *member) (best *member, link *process.L
 		}
 		return nil, nil
 	}
+
 	var least int64
 	equals := 0
 	for _, m := range dr.cluster.list() {
 		if m == not || m.sealed.Load() || !r.key.isOn(m) {
 			continue
 		}
+
 		l := m.linkFor(r.key.id)
 		if l == nil {
 			continue
 		}
+
 		var load int64
 		if not != nil {
 			load = -m.lastUse.Load()
 		} else if load = m.outstanding.Load(); load >= dr.cluster.slots(m) {
 			load += 1 << 32
 		}
+
 		if m.late.Load() > 0 { // it may hang
 			load += 1 << 62
 		}
+
 		switch {
 		case best == nil || load < least:
 			equals = 1
@@ -350,7 +375,9 @@ func (dr *door) choose(r *signature, not *member) (best *member, link *process.L
 		default:
 			continue
 		}
+
 		best, link, least = m, l, load
 	}
+
 	return best, link
 }

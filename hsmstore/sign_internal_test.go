@@ -16,10 +16,12 @@ func TestNoFlagSkipsVerification(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	private, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	r := &signature{key: &Key{alg: alg, pub: private.Public()}, digest: alg.Digest([]byte("message"))}
 	fields := reflect.ValueOf(r).Elem()
 	for i := range fields.NumField() {
@@ -27,6 +29,7 @@ func TestNoFlagSkipsVerification(t *testing.T) {
 			*(*bool)(f.Addr().UnsafePointer()) = true
 		}
 	}
+
 	for message, want := range map[string]bool{"message": true, "another message": false} {
 		sig, err := ecdsa.SignASN1(rand.Reader, private, alg.Digest([]byte(message)))
 		if err != nil {

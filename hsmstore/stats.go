@@ -25,6 +25,7 @@ func (s *Store) Stats() Stats {
 	out := Stats{Failovers: s.door.failovers.Load(), Waiting: map[Class]int{}}
 	waiting, running := s.cluster.queue.Depth()
 	out.Running = running
+
 	for c, n := range waiting {
 		out.Waiting[Class(c)] = n
 	}
@@ -34,5 +35,6 @@ func (s *Store) Stats() Stats {
 	if d, ok := s.Drift.LastDrift(); ok {
 		out.Findings = len(d.Findings)
 	}
+
 	return out
 }

@@ -54,6 +54,7 @@ func newStore(ctx context.Context, cfg Config) *Store {
 		configured: cfg.Members, signTimeout: cfg.SignTimeout, settle: cfg.Settle, concurrency: cfg.Concurrency,
 		up: make(chan struct{}), changed: make(chan struct{}, 1), reread: cfg.Reread, severalNodes: cfg.Nodes != nil,
 	}
+
 	s.cluster.queue.BulkLimit = s.cluster.bulkSlots
 	s.cluster.running, s.cluster.cancel = context.WithCancel(context.WithoutCancel(ctx))
 	s.door = &door{
@@ -66,16 +67,19 @@ func newStore(ctx context.Context, cfg Config) *Store {
 	s.Drift = &DriftChecker{
 		ledger: s.ledger, log: s.log, keys: s.keys, cluster: s.cluster, door: s.door, coordinator: s.coordinator,
 	}
+
 	service, hooks := keybackup.New(keybackup.Config{
 		Ledger: s.ledger, Log: s.log, Cluster: backupView{s}, Mandates: mandates, Logins: s.cluster.logins,
 		Stored: cfg.Backup, Token: cfg.BackupToken, AtDevice: collector.WaitAtDevice,
 	})
 	s.Backups = &Backups{Service: service, cluster: s.cluster, hooks: hooks}
+
 	s.Lifecycle = &Lifecycle{
 		ledger: s.ledger, log: s.log, keys: s.keys, cluster: s.cluster, mandates: mandates, door: s.door,
 		coordinator: s.coordinator, backups: s.Backups,
 		inUse: cfg.InUse, recipientsOf: cfg.Backups, copier: transfer.NewCopier(cfg.Log), exportCAKeys: cfg.ExportCAKeys,
 	}
+
 	s.Imports = &Imports{
 		ledger: s.ledger, log: s.log, keys: s.keys, cluster: s.cluster, mandates: mandates, door: s.door,
 		coordinator: s.coordinator, backups: s.Backups, lifecycle: s.Lifecycle,
@@ -97,6 +101,7 @@ func Open(ctx context.Context, cfg Config) (*Store, error) {
 	if err := cfg.validate(); err != nil {
 		return nil, err
 	}
+
 	s := newStore(ctx, cfg)
 	for _, r := range cfg.Keys {
 		k, err := newKey(s.door, r)
@@ -106,6 +111,7 @@ func Open(ctx context.Context, cfg Config) (*Store, error) {
 		}
 		s.keys.put(k)
 	}
+
 	members, err := s.cluster.enrolledMembers(cfg.Enrolled)
 	if err != nil {
 		return nil, err
@@ -114,11 +120,13 @@ func Open(ctx context.Context, cfg Config) (*Store, error) {
 		s.cluster.cancel()
 		return nil, fmt.Errorf("opening the HSM store: %w", protocol.ErrRetired)
 	}
+
 	s.cluster.members.Store(&members)
 	if cfg.Nodes != nil { // from here on; what changed while the rows were read is read again
 		s.ledger.OnForeign(s.coordinator.onForeignEntry)
 		s.cluster.changed <- struct{}{}
 	}
+
 	var runs []*supervision
 	for _, m := range members {
 		if m.state == Starting {
@@ -127,6 +135,7 @@ func Open(ctx context.Context, cfg Config) (*Store, error) {
 			m.setState(Out, errors.New("it lacks keys, as after an hsm add that failed; run chancery hsm add again"))
 		}
 	}
+
 	for _, r := range runs {
 		select {
 		case <-r.settled:
@@ -135,6 +144,7 @@ func Open(ctx context.Context, cfg Config) (*Store, error) {
 			return nil, ctx.Err()
 		}
 	}
+
 	s.cluster.awaitToken(ctx)
 	if s.cluster.anyUp() {
 		if cfg.Nodes != nil {
@@ -142,6 +152,7 @@ func Open(ctx context.Context, cfg Config) (*Store, error) {
 		}
 		return s, nil
 	}
+
 	err = fmt.Errorf("%w: no member came up", ErrUnavailable)
 	for _, st := range s.Members() {
 		err = fmt.Errorf("%w; member %s: %w", err, st.Name, st.whyNotUp())
@@ -149,6 +160,7 @@ func Open(ctx context.Context, cfg Config) (*Store, error) {
 	if cfg.Enrolled != nil && !errors.Is(err, ErrPIN) {
 		err = fmt.Errorf("%w. If every HSM is lost for good, see chancery hsm replace --help", err)
 	}
+
 	s.Close()
 	return nil, fmt.Errorf("opening the HSM store: %w", err)
 }
@@ -180,6 +192,7 @@ func (s *Store) Ready() bool {
 	if s.cluster.retired.Load() || !s.cluster.anyUp() {
 		return false
 	}
+
 	checkpoints := false // one is enough
 	someIssuer, missesMLDSA := false, false
 	for _, k := range s.keys.all() {
@@ -197,6 +210,7 @@ func (s *Store) Ready() bool {
 			return false
 		}
 	}
+
 	return !s.closed.Load() && checkpoints && (someIssuer || !missesMLDSA)
 }
 
@@ -243,13 +257,16 @@ func (s *Store) Keys() []KeyInfo {
 		if at := k.lastUse.Load(); at > 0 {
 			info.LastUse = time.Unix(0, at).UTC()
 		}
+
 		for _, m := range s.cluster.list() {
 			if k.isOn(m) && m.linkFor(k.id) != nil {
 				info.Ready = append(info.Ready, m.cfg.Name)
 			}
 		}
+
 		out = append(out, info)
 	}
+
 	return out
 }
 
@@ -277,12 +294,16 @@ func (s *Store) Run(ctx context.Context) error {
 	s.Custody.recordCrashedActivations(ctx)
 	probes := time.NewTicker(probeInterval)
 	defer probes.Stop()
+
 	hour := time.NewTicker(countsInterval)
 	defer hour.Stop()
+
 	sweep := time.NewTicker(sweepInterval)
 	defer sweep.Stop()
+
 	check := time.NewTimer(driftFirst)
 	defer check.Stop()
+
 	for skipped := false; ; {
 		select {
 		case <-probes.C:
@@ -323,5 +344,6 @@ func (s *Store) Find(query string) (out []KeyInfo) {
 			out = append(out, info)
 		}
 	}
+
 	return out
 }

@@ -27,12 +27,14 @@ import (
 // inToken opens a member's token in this process, with its user logged in.
 func inToken(t *testing.T, m hsmstore.MemberConfig, fn func(*pkcs11.Ctx, pkcs11.SessionHandle)) {
 	t.Helper()
+
 	k, v, _ := strings.Cut(m.Env[0], "=")
 	t.Setenv(k, v)
 	p := pkcs11.New(m.Module)
 	must(p.Initialize())
 	defer p.Destroy()
 	defer p.Finalize()
+
 	slots, err := p.GetSlotList(true)
 	must(err)
 	session, err := p.OpenSession(slots[0], pkcs11.CKF_SERIAL_SESSION|pkcs11.CKF_RW_SESSION)
@@ -51,10 +53,12 @@ func look(t *testing.T, m hsmstore.MemberConfig, fn func(get func(uint) []byte, 
 
 func lookAt(t *testing.T, p *pkcs11.Ctx, session pkcs11.SessionHandle, fn func(get func(uint) []byte, class uint)) {
 	t.Helper()
+
 	must(p.FindObjectsInit(session, nil))
 	hs, _, err := p.FindObjects(session, 1000)
 	must(err)
 	must(p.FindObjectsFinal(session))
+
 	for _, h := range hs {
 		get := func(a uint) []byte {
 			as, err := p.GetAttributeValue(session, h, []*pkcs11.Attribute{pkcs11.NewAttribute(a, nil)})
@@ -90,15 +94,18 @@ func TestObjectsOnTokens(t *testing.T) {
 				if subject := get(pkcs11.CKA_SUBJECT); (len(subject) > 0) != strings.HasPrefix(label, "chancery:issuer:") {
 					t.Errorf("member %s: %s is bound to subject %x", m.Name, label, subject)
 				}
+
 			case pkcs11.CKO_PUBLIC_KEY:
 				public[label] = true
 				if is(pkcs11.CKA_MODIFIABLE) || is(pkcs11.CKA_WRAP) || is(pkcs11.CKA_TRUSTED) {
 					t.Errorf("member %s: public object of %s can do too much", m.Name, label)
 				}
+
 			default:
 				t.Errorf("member %s: object %q of class %d is left over", m.Name, label, class)
 			}
 		})
+
 		want := len(allSpecs) + 2 // checkpoint, probe
 		if len(private) != want || fmt.Sprint(private) != fmt.Sprint(public) {
 			t.Errorf("member %s: private keys %v, public keys %v", m.Name, private, public)
@@ -109,12 +116,14 @@ func TestObjectsOnTokens(t *testing.T) {
 // A grant is spent, a name is unique, and a key that is not proved is not given out.
 func TestGenerateNeedsGrant(t *testing.T) {
 	t.Parallel()
+
 	c := newCluster(t)
 	spec := hsmstore.KeySpec{Name: "late", Purpose: audit.PurposeOCSP, Algorithm: "P-256"}
 	size := c.DB.Size()
 	if _, err := c.Store.Lifecycle.GenerateKey(t.Context(), nil, spec); !errors.Is(err, admin.ErrNotGranted) {
 		t.Errorf("without a grant: %v", err)
 	}
+
 	grant := func(acts ...string) *admin.Grant { // as if of officers
 		g, err := admin.Genesis(audit.Head{}, acts)
 		must(err)
@@ -126,6 +135,7 @@ func TestGenerateNeedsGrant(t *testing.T) {
 	if _, err := c.Store.Lifecycle.GenerateKey(t.Context(), grant(ocspSpec.Act()), ocspSpec); !errors.Is(err, audit.ErrExists) {
 		t.Errorf("a name that is taken: %v", err)
 	}
+
 	for what, bad := range map[string]hsmstore.KeySpec{
 		"no purpose":              {Name: "x", Algorithm: "P-256"},
 		"no algorithm":            {Name: "x", Purpose: audit.PurposeOCSP},
@@ -137,6 +147,7 @@ func TestGenerateNeedsGrant(t *testing.T) {
 			t.Errorf("%s: a key was generated", what)
 		}
 	}
+
 	if c.DB.Size() != size {
 		t.Error("leaves were written")
 	}
@@ -148,11 +159,13 @@ func TestGenerateNeedsGrant(t *testing.T) {
 // A ceremony that a crash interrupted after the generation is resumed: the key is copied, proved and then usable.
 func TestUnfinishedKeyIsTakenUp(t *testing.T) {
 	t.Parallel()
+
 	c := copyCluster(t)
 	stop, err := c.Open(t.Context(), func(cfg *hsmstore.Config) { cfg.Members, cfg.Enrolled = cfg.Members[:1], nil })
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	spec := hsmstore.KeySpec{Name: "late", Purpose: audit.PurposeOCSP, Algorithm: "P-384"}
 	g, err := admin.Genesis(audit.Head{}, []string{spec.Act()})
 	must(err)
@@ -160,6 +173,7 @@ func TestUnfinishedKeyIsTakenUp(t *testing.T) {
 		t.Fatal(err)
 	}
 	stop()
+
 	// The database forgets the proof: as if the process had died before it.
 	for i, p := range slices.Backward(c.DB.Applied) {
 		if _, last := p.(record.SetKeyState); last {
@@ -167,21 +181,25 @@ func TestUnfinishedKeyIsTakenUp(t *testing.T) {
 			break
 		}
 	}
+
 	if stop, err = c.Open(t.Context()); err != nil {
 		t.Fatal(err)
 	}
 	defer stop()
+
 	if _, err := c.Store.Key("late"); !errors.Is(err, hsmstore.ErrNoKey) {
 		t.Fatalf("an unproved key was given out: %v", err)
 	}
 	if c.Store.Bootstrap.ActDone(spec.Act()) || !c.Store.Bootstrap.ActDone(ocspSpec.Act()) {
 		t.Error("ActDone is wrong")
 	}
+
 	g, err = admin.Genesis(audit.Head{}, []string{spec.Act()})
 	must(err)
 	if _, err = c.Store.Lifecycle.GenerateKey(t.Context(), g, spec); err != nil {
 		t.Fatal(err)
 	}
+
 	for _, m := range []string{"m1", "m2"} {
 		text := hsmstore.ProofText(c.Ledger.ID(), c.Key(t, "late").SPKIHash(), c.status(m).Serial, [32]byte{1})
 		if _, err := c.Store.SignOn(t.Context(), c.Key(t, "late"), m, 1, text); err != nil {
@@ -193,11 +211,13 @@ func TestUnfinishedKeyIsTakenUp(t *testing.T) {
 // The leaves of the genesis tell the whole story of every key.
 func TestGenesisLeaves(t *testing.T) {
 	t.Parallel()
+
 	c := newCluster(t)
 	count := map[string]int{}
 	for i := range c.DB.Size() {
 		l := c.DB.Leaf(i)
 		count[l.Op.String()+"/"+l.Kind.String()]++
+
 		if l.Op == audit.OpKeyGenerate || l.Op == audit.OpKeyReplicate {
 			list, _ := l.Get(audit.TagAttributes)
 			items, err := audit.ParseList(list)
@@ -205,10 +225,12 @@ func TestGenesisLeaves(t *testing.T) {
 				t.Errorf("leaf %d: attributes %s", i, items)
 			}
 		}
+
 		if g, ok := l.Hash(audit.TagGrant); l.Op != audit.OpGenesis && l.Kind != audit.KindDone && (!ok || g == [32]byte{}) {
 			t.Errorf("leaf %d (%s %s) names no grant", i, l.Op, l.Kind)
 		}
 	}
+
 	n, own := len(allSpecs), 2*2 // each member has a checkpoint key and a probe key of its own
 	want := map[string]int{
 		"genesis/genesis": 1, "member-add/event": 2, "key-generate/event": n + own, "key-replicate/event": n, "key-proof/intent": 2*n + own,
@@ -217,11 +239,13 @@ func TestGenesisLeaves(t *testing.T) {
 	if fmt.Sprint(count) != fmt.Sprint(want) {
 		t.Errorf("leaves %v, expected %v", count, want)
 	}
+
 	for _, k := range c.Store.Keys() {
 		if k.State != hsmstore.KeyUsable || len(k.Ready) != len(k.Members) {
 			t.Errorf("key %s: %+v", k.Name, k)
 		}
 	}
+
 	if !c.Store.Ready() {
 		t.Error("not ready")
 	}
@@ -235,6 +259,7 @@ func TestSoftHSMLayoutIsPrivate(t *testing.T) {
 	must(err)
 	p1, err := a.PIN()
 	must(err)
+
 	p2, err := b.PIN()
 	must(err)
 	so, err := a.SOPIN()
@@ -242,6 +267,7 @@ func TestSoftHSMLayoutIsPrivate(t *testing.T) {
 	if p1 != p2 || p1 == so || len(p1) < 20 {
 		t.Error("PINs changed, are alike or short")
 	}
+
 	for _, f := range []string{"pin", "so-pin", "softhsm2.conf"} {
 		st, err := os.Stat(dir + "/hsm/m1/" + f)
 		must(err)
@@ -249,6 +275,7 @@ func TestSoftHSMLayoutIsPrivate(t *testing.T) {
 			t.Errorf("%s has mode %o", f, st.Mode().Perm())
 		}
 	}
+
 	must(os.Chmod(dir+"/hsm/m1/pin", 0o644))
 	if _, err := a.PIN(); err == nil {
 		t.Error("a PIN file that others may read was used")
@@ -261,20 +288,24 @@ func TestSoftHSMLayoutIsPrivate(t *testing.T) {
 // plant puts a key pair on a token as someone with the user PIN could, and gives its record.
 func plant(t *testing.T, m hsmstore.MemberConfig, label string, rec hsmstore.KeyRecord, change map[uint]bool) hsmstore.KeyRecord {
 	t.Helper()
+
 	a := pkcs11.NewAttribute
 	flags := map[uint]bool{
 		pkcs11.CKA_TOKEN: true, pkcs11.CKA_PRIVATE: true, pkcs11.CKA_SENSITIVE: true, pkcs11.CKA_SIGN: true, pkcs11.CKA_EXTRACTABLE: true,
 		pkcs11.CKA_WRAP_WITH_TRUSTED: true, pkcs11.CKA_DECRYPT: false, pkcs11.CKA_UNWRAP: false, pkcs11.CKA_MODIFIABLE: false,
 	}
 	maps.Copy(flags, change)
+
 	names := []*pkcs11.Attribute{a(pkcs11.CKA_ID, rec.ID[:]), a(pkcs11.CKA_LABEL, label)}
 	if rec.Subject != nil {
 		names = append(names, a(pkcs11.CKA_SUBJECT, rec.Subject))
 	}
+
 	private := slices.Clone(names)
 	for f, v := range flags {
 		private = append(private, a(f, v))
 	}
+
 	public := append(names, a(pkcs11.CKA_TOKEN, true), a(pkcs11.CKA_VERIFY, true),
 		a(pkcs11.CKA_EC_PARAMS, marshal(asn1.ObjectIdentifier{1, 2, 840, 10045, 3, 1, 7})))
 	inToken(t, m, func(p *pkcs11.Ctx, session pkcs11.SessionHandle) {
@@ -282,6 +313,7 @@ func plant(t *testing.T, m hsmstore.MemberConfig, label string, rec hsmstore.Key
 		must(err)
 		as, err := p.GetAttributeValue(session, h, []*pkcs11.Attribute{a(pkcs11.CKA_EC_POINT, nil)})
 		must(err)
+
 		var point []byte
 		_, err = asn1.Unmarshal(as[0].Value, &point)
 		must(err)
@@ -289,6 +321,7 @@ func plant(t *testing.T, m hsmstore.MemberConfig, label string, rec hsmstore.Key
 		must(err)
 		rec.SPKI = marshalSPKI(pub)
 	})
+
 	rec.Algorithm, rec.Origin, rec.Members, rec.State = "P-256", m.Name, []string{m.Name}, hsmstore.KeyUsable
 	return rec
 }
@@ -314,11 +347,13 @@ func TestWeakKeysAreRefused(t *testing.T) {
 		rec := hsmstore.KeyRecord{ID: [16]byte{byte(i + 1)}, Name: fmt.Sprintf("planted-%d", i), Purpose: audit.PurposeOCSP}
 		recs = append(recs, plant(t, c.Members[0], tc.label, rec, tc.change))
 	}
+
 	stop, err := c.Open(t.Context(), func(cfg *hsmstore.Config) { cfg.Keys = append(cfg.Keys, recs...) })
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer stop()
+
 	req := hsmstore.SignRequest{Op: audit.OpOCSP, Message: responseData(t, ocsp.Good)}
 	for i, r := range recs {
 		err := once(t.Context(), c.Key(t, r.Name), req)
@@ -339,11 +374,13 @@ func TestDatabaseCannotChangePurpose(t *testing.T) {
 		ID: [16]byte{2}, Name: "renamed", Purpose: audit.PurposeIssuer, Subject: name("Other CA"),
 	}, nil)
 	other.Subject = name("Issuing CA")
+
 	stop, err := c.Open(t.Context(), func(cfg *hsmstore.Config) { cfg.Keys = append(cfg.Keys, rec, other) })
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer stop()
+
 	for _, n := range []string{"turned", "renamed"} {
 		op, err := c.Key(t, n).Begin(t.Context(), issue(t, nil))
 		if n == "turned" && errors.Is(err, hsmstore.ErrUnavailable) {
@@ -352,6 +389,7 @@ func TestDatabaseCannotChangePurpose(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		if _, err := op.SignMessage(nil, op.Message(), crypto.SHA256); !errors.Is(err, hsmstore.ErrRefused) {
 			t.Errorf("%s: %v", n, err)
 		}
@@ -364,6 +402,7 @@ func TestDatabaseCannotChangePurpose(t *testing.T) {
 // A genesis that a crash interrupted right after leaf 0 is finished by the next start, under the same grant.
 func TestResumeGenesis(t *testing.T) {
 	t.Parallel()
+
 	c := copyCluster(t)
 	c.DB.StoredLeaves, c.DB.Applied = c.DB.StoredLeaves[:1], c.DB.Applied[:2]
 	c.DB.StoredHead = audit.Head{Size: 1, Range: []tlog.Hash{audit.LeafHash(c.DB.StoredLeaves[0])}}
@@ -372,10 +411,12 @@ func TestResumeGenesis(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer stop()
+
 	if _, err := c.Store.CheckpointSigner().SignCheckpoint(t.Context(), checkpoint(c.Ledger.Origin(), 2, 1)); !errors.Is(err,
 		hsmstore.ErrNoKey) {
 		t.Errorf("the checkpoint key is usable before its proof: %v", err)
 	}
+
 	grant, err := admin.ResumeGenesis(c.DB.Leaf(0), c.Store.Bootstrap.ActDone)
 	must(err)
 	if err := c.Store.Bootstrap.ResumeGenesis(t.Context(), grant); err != nil {
@@ -384,12 +425,14 @@ func TestResumeGenesis(t *testing.T) {
 	if _, err := c.Store.Lifecycle.GenerateKey(t.Context(), grant, issuerSpec); err != nil {
 		t.Fatal(err)
 	}
+
 	if err := once(t.Context(), c.Key(t, "issuing"), issue(t, nil)); err != nil {
 		t.Error(err)
 	}
 	if _, err := c.Store.CheckpointSigner().SignCheckpoint(t.Context(), checkpoint(c.Ledger.Origin(), 3, 1)); err != nil {
 		t.Error(err)
 	}
+
 	c.Store.ProbeNow(t.Context())
 	if n := c.Store.TakeCounts(); n[0].Probes != 1 || n[1].Probes != 1 {
 		t.Errorf("probes: %+v", n)

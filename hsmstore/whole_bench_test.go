@@ -33,16 +33,19 @@ type whole struct {
 // newWhole generates its keys. With slow, the members go through the module that can take time.
 func newWhole(b *testing.B, url string, slow bool) *whole {
 	b.Helper()
+
 	ctx := context.Background()
 	dir, err := os.MkdirTemp("", "chancery-whole-") // SoftHSM's configuration takes no '='
 	must(err)
 	b.Cleanup(func() { os.RemoveAll(dir) })
+
 	w := &whole{dir: dir}
 	var members []hsmstore.MemberConfig
 	for _, n := range []string{"m1", "m2"} {
 		m, err := softhsm.WriteConfig(w.dir, n)
 		must(err)
 		must(softhsm.InitToken(ctx, m, m.TokenLabel))
+
 		if slow {
 			ctl := hsmfault.New(b, filepath.Join(w.dir, n+".control"))
 			ctl.Delegate(m.Module)
@@ -50,14 +53,18 @@ func newWhole(b *testing.B, url string, slow bool) *whole {
 			m.Sessions = wholeSessions
 			w.ctl = append(w.ctl, ctl)
 		}
+
 		members = append(members, m)
 	}
+
 	db, err := tables.Open(ctx, url)
 	must(err)
 	b.Cleanup(func() { db.Close() })
+
 	journal, err := audit.OpenJournal(filepath.Join(w.dir, "intents"))
 	must(err)
 	b.Cleanup(func() { journal.Close() })
+
 	log := slog.New(slog.DiscardHandler)
 	w.ledger, err = audit.Open(ctx, db, audit.Options{Node: "n1", Build: "bench", Journal: journal, Shared: db.Shared(), Log: log})
 	must(err)
@@ -65,9 +72,11 @@ func newWhole(b *testing.B, url string, slow bool) *whole {
 	ended := make(chan struct{})
 	go func() { defer close(ended); _ = w.ledger.Run(run) }()
 	b.Cleanup(func() { cancel(); <-ended })
+
 	w.store, err = hsmstore.Open(ctx, hsmstore.Config{Members: members, Ledger: w.ledger, Log: log})
 	must(err)
 	b.Cleanup(func() { w.store.Close() })
+
 	release := hsmstore.KeySpec{Name: "release", Purpose: audit.PurposeDocument, Algorithm: "RSA-3072"}
 	acts := w.store.Bootstrap.GenesisActs(issuerSpec, documentSpec, release)
 	grant, err := admin.Genesis(w.ledger.Head(), acts)
@@ -84,6 +93,7 @@ func (w *whole) age(entries uint64) {
 		"an old entry, about as long as most are, which is some three hundred octets of this and that: digests, names, times, "+
 			"the build of the program")
 	f.Bytes(audit.TagAttributes, make([]byte, 128))
+
 	var wg sync.WaitGroup
 	var n atomic.Int64
 	missing := int64(entries) - int64(w.ledger.Head().Size)
@@ -109,10 +119,12 @@ func (w *whole) operations(b *testing.B, key string, callers int) {
 			Op: audit.OpCertificate, Message: tbs(b, "Issuing CA", serial), Serial: serial.Bytes(), Requester: "bench",
 		}
 	}
+
 	times := make([][]time.Duration, callers)
 	var wg sync.WaitGroup
 	var n atomic.Int64
 	b.ResetTimer()
+
 	began := time.Now()
 	for i := range callers {
 		wg.Go(func() {
@@ -126,6 +138,7 @@ func (w *whole) operations(b *testing.B, key string, callers int) {
 			}
 		})
 	}
+
 	wg.Wait()
 	b.ReportMetric(float64(b.N)/time.Since(began).Seconds(), "op/s")
 	all := slices.Concat(times...)
@@ -141,6 +154,7 @@ func fsyncs(dir string) float64 {
 	f, err := os.Create(filepath.Join(dir, "fsync"))
 	must(err)
 	defer f.Close()
+
 	buf := make([]byte, 4096)
 	n, began := 0, time.Now()
 	for ; time.Since(began) < 300*time.Millisecond; n++ {
@@ -148,6 +162,7 @@ func fsyncs(dir string) float64 {
 		must(err)
 		must(f.Sync())
 	}
+
 	return float64(n) / time.Since(began).Seconds()
 }
 
@@ -170,6 +185,7 @@ func BenchmarkWhole(b *testing.B) {
 				}
 				return "sqlite:" + filepath.Join(b.TempDir(), "chancery.db")
 			}
+
 			w := newWhole(b, url(), false)
 			for _, old := range []uint64{0, wholeOld} {
 				w.age(old)
@@ -181,13 +197,16 @@ func BenchmarkWhole(b *testing.B) {
 					})
 				}
 			}
+
 			b.Run("RSA-2048/callers=64", func(b *testing.B) { w.operations(b, "document", 64) })
 			b.Run("RSA-3072/callers=64", func(b *testing.B) { w.operations(b, "release", 64) })
+
 			b.Run("RSA-2048/far/callers=128", func(b *testing.B) {
 				far := newWhole(b, url(), true)
 				for _, c := range far.ctl {
 					c.SetLatency(wholeWay)
 				}
+
 				k, err := far.store.Key("document")
 				must(err)
 				var wg sync.WaitGroup
@@ -201,6 +220,7 @@ func BenchmarkWhole(b *testing.B) {
 				}
 				wg.Wait()
 				far.operations(b, "document", 128)
+
 				sessions := 0
 				for _, m := range far.store.Members() {
 					sessions += int(m.Sessions)

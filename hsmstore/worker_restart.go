@@ -37,6 +37,7 @@ func (cl *cluster) awaitKeysVisible(ctx context.Context, pending []*pendingKey) 
 			return err
 		}
 	}
+
 	return nil
 }
 
@@ -48,15 +49,18 @@ func (cl *cluster) awaitKeysOn(ctx context.Context, m *member, ids []KeyID) erro
 		if !m.native() || m.status().Profile.NewKeys == device.AfterRestart || time.Since(began) > restartAfter {
 			return cl.restartWorker(ctx, m)
 		}
+
 		select {
 		case <-time.After(protocol.NativePause):
 		case <-ctx.Done():
 			return ctx.Err()
 		}
+
 		if err := cl.reloadKeys(ctx); err != nil {
 			return err
 		}
 	}
+
 	return nil
 }
 
@@ -73,10 +77,13 @@ func (cl *cluster) restartWorker(ctx context.Context, m *member) error {
 	if old == nil {
 		return nil
 	}
+
 	ctx, cancel := context.WithTimeout(ctx, process.StartTimeout)
 	defer cancel()
+
 	m.log.Info("the HSM's module reads its token only at startup; restarting its worker")
 	old.FailWith(errRenewed)
+
 	for {
 		woken := cl.upSignal()
 		if l := m.worker(); l != nil && l != old {

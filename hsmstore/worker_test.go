@@ -40,16 +40,19 @@ func csr(t *testing.T) []byte {
 
 func otherAlgorithm(t *testing.T) []byte {
 	t.Helper()
+
 	parent := &x509.Certificate{RawSubject: name("Issuing CA"), Subject: pkix.Name{CommonName: "Issuing CA"}}
 	der, err := x509.CreateCertificate(rand.Reader, &x509.Certificate{SerialNumber: big.NewInt(1), DNSNames: []string{"a.example"}}, parent,
 		lint384().Public(), lint384())
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	c, err := x509.ParseCertificate(der)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	return c.RawTBSCertificate
 }
 
@@ -57,6 +60,7 @@ func otherAlgorithm(t *testing.T) []byte {
 // straight to it, past the same checks in Begin.
 func TestAttack_HSM_07_08_WorkerPolicy(t *testing.T) {
 	t.Parallel()
+
 	c := newCluster(t)
 	ctx := t.Context()
 	origin, serial := c.Ledger.Origin(), c.Store.Members()[0].Serial
@@ -67,6 +71,7 @@ func TestAttack_HSM_07_08_WorkerPolicy(t *testing.T) {
 	digest := sha256.Sum256(cert)
 	random := make([]byte, 300)
 	rand.Read(random)
+
 	for _, tc := range []struct {
 		what, key string
 		message   []byte
@@ -130,6 +135,7 @@ func TestAttack_HSM_07_08_WorkerPolicy(t *testing.T) {
 			}
 		})
 	}
+
 	for _, m := range c.Store.Members() {
 		if m.State != hsmstore.Up || m.Starts != 1 {
 			t.Errorf("a refusal harmed member %s: %+v", m.Name, m)
@@ -173,6 +179,7 @@ func TestWorkerDemandsIntent(t *testing.T) {
 // worker does not make it forget.
 func TestCheckpointsGrow(t *testing.T) {
 	t.Parallel()
+
 	c := newCluster(t, patient, func(cfg *hsmstore.Config) { cfg.Members = cfg.Members[:1] })
 	k, origin := c.Key(t, "checkpoint-m1"), c.Ledger.Origin()
 	sign := func(body []byte, ok bool) {
@@ -181,6 +188,7 @@ func TestCheckpointsGrow(t *testing.T) {
 			t.Errorf("%q: ok=%t: %v", body, ok, err)
 		}
 	}
+
 	sign(checkpoint(origin, 10, 1), true)
 	sign(checkpoint(origin, 10, 1), true)
 	sign(checkpoint(origin, 10, 2), false)
@@ -191,13 +199,16 @@ func TestCheckpointsGrow(t *testing.T) {
 	for range 5000 { // further back than one look into the journal
 		sign(checkpoint(origin, 12, 1), true)
 	}
+
 	if err := once(t.Context(), c.Key(t, "issuing"), issue(t, nil)); err != nil {
 		t.Fatal(err)
 	}
+
 	c.kill(t, "m1")
 	sign(checkpoint(origin, 11, 1), false)
 	sign(checkpoint(origin, 12, 2), false)
 	sign(checkpoint(origin, 13, 1), true)
+
 	counts := c.Store.TakeCounts()
 	if n := counts[0].Checkpoints; n < 5000 {
 		t.Errorf("%d checkpoints counted", n)
@@ -209,6 +220,7 @@ func TestCheckpointsGrow(t *testing.T) {
 
 func TestProbe(t *testing.T) {
 	t.Parallel()
+
 	c := newCluster(t)
 	c.Store.TakeCounts() // the probe that each start begins with
 	c.Store.ProbeNow(t.Context())
@@ -217,12 +229,14 @@ func TestProbe(t *testing.T) {
 			t.Errorf("member %s: %d probes", n.Member, n.Probes)
 		}
 	}
+
 	k := c.Store.AnyKey(hsmstore.ProbeKeyName("m1"))
 	for what, text := range map[string][]byte{"other token": hsmstore.ProbeText("1"), "certificate": tbs(t, "Issuing CA", newSerial())} {
 		if _, err := c.Store.SignExempt(t.Context(), k, text); !errors.Is(err, hsmstore.ErrRefused) {
 			t.Errorf("%s: %v", what, err)
 		}
 	}
+
 	c.Store.HourlyCounts(t.Context())
 	last := c.DB.Leaf(c.DB.Size() - 1)
 	list, _ := last.Get(audit.TagCounts)
@@ -235,16 +249,19 @@ func TestProbe(t *testing.T) {
 // The worker's journal reports what was signed, also what the store hid.
 func TestJournal(t *testing.T) {
 	t.Parallel()
+
 	c := newCluster(t, func(cfg *hsmstore.Config) { cfg.Members = cfg.Members[:1] })
 	path := c.Members[0].JournalPath
 	before, err := journal.Read(path)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	k, cert := c.Key(t, "issuing"), tbs(t, "Issuing CA", newSerial())
 	if _, err := c.Store.SignRaw(t.Context(), k, 4711, cert); err != nil {
 		t.Fatal(err)
 	}
+
 	_, _ = c.Store.SignRaw(t.Context(), k, 4712, []byte("refused"))
 	after, err := journal.Read(path)
 	if err != nil {
@@ -253,6 +270,7 @@ func TestJournal(t *testing.T) {
 	if len(after) != len(before)+1 {
 		t.Fatalf("%d records more", len(after)-len(before))
 	}
+
 	r := after[len(after)-1]
 	if r.Kind != journal.KindIntent || r.Number != 4711 || r.Key != k.SPKIHash() || r.SHA256 != sha256.Sum256(cert) {
 		t.Errorf("%+v", r)

@@ -29,9 +29,11 @@ func (s *Service) Pepper(ctx context.Context) ([]byte, error) {
 			"AWS access keys need the usable key %s: chancery key generate %[1]s --purpose secret --algorithm HMAC-256",
 			PepperKey)
 	}
+
 	if known, ok := s.peppers.Load(c.pepper); ok {
 		return known.([]byte), nil
 	}
+
 	// Callers are not authenticated yet: however many come or hang up, the key is used once.
 	derived := s.deriving.DoChan(PepperKey, func() (any, error) {
 		return s.derivePepper(context.WithoutCancel(ctx), c.pepper)

@@ -30,6 +30,7 @@ func offers() []connect.Offer {
 		}
 		return o
 	}
+
 	return []connect.Offer{
 		offer(encryptAndDecrypt, 1, admin.Sealer, admin.Opener),
 		offer(encryptOnly, 2, admin.Sealer),

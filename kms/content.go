@@ -53,6 +53,7 @@ func (m Media) ContentKeys(ctx context.Context, c Caller, key string, asked []Co
 	if version == 1 {
 		name = strings.TrimSuffix(key, ".v1")
 	}
+
 	var u *use
 	var uses []gather.Use
 	for _, ck := range asked {
@@ -61,6 +62,7 @@ func (m Media) ContentKeys(ctx context.Context, c Caller, key string, asked []Co
 		if err != nil {
 			return nil, err
 		}
+
 		uses = append(uses, gather.Use{
 			Message: ck.message(u.key.ID), Action: ActionContentKey, Requester: c.Requester(), Note: u.note(),
 			Finish: func(derived []byte) ([]byte, error) {
@@ -69,12 +71,14 @@ func (m Media) ContentKeys(ctx context.Context, c Caller, key string, asked []Co
 			},
 		})
 	}
+
 	if u == nil {
 		return nil, nil
 	}
 	if c.DryRun {
 		return nil, ErrDryRun
 	}
+
 	lane := gather.Lane{Key: u.version.Key, Op: audit.OpSeal, Quota: u.key.Quota()}
 	results, err := m.Service.batches.DoTogether(ctx, lane, uses)
 	if err == nil && len(results) < len(uses) {
@@ -83,9 +87,11 @@ func (m Media) ContentKeys(ctx context.Context, c Caller, key string, asked []Co
 	if err != nil {
 		return nil, u.explain(err, lane, uses[0].Message)
 	}
+
 	var keys [][]byte
 	for _, r := range results {
 		keys = append(keys, r.Value)
 	}
+
 	return keys, nil
 }

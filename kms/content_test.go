@@ -24,11 +24,13 @@ func TestContentKeysDifferAndShareOneIntent(t *testing.T) {
 	for len(asked) < gather.MaxTogether {
 		asked = append(asked, kms.ContentKey{Content: "film", ID: uuid.UUID{1}, Period: uint32(len(asked))})
 	}
+
 	before := f.SealIntents(t)
 	distinct := map[[16]byte]bool{}
 	for _, key := range must(contentKeys(t, f, administrator, "orders", asked)) {
 		distinct[[16]byte(key)] = true
 	}
+
 	if intents := f.SealIntents(t) - before; len(distinct) != len(asked) || intents != 1 {
 		t.Errorf("%d different keys of %d, under %d intents", len(distinct), len(asked), intents)
 	}
@@ -39,17 +41,20 @@ func TestContentKeysDifferAndShareOneIntent(t *testing.T) {
 
 func TestARotationChangesNoContentKey(t *testing.T) {
 	t.Parallel()
+
 	f := kmstest.New(t, kmstest.SealingKey("videos"), kmstest.SealingKey("videos.v2"))
 	f.SetPolicies(kmstest.Policy("videos", backedUp))
 	of := func(key string) []byte { return must(contentKeys(t, f, administrator, key, film))[0] }
 	if !bytes.Equal(of("videos"), of("videos.v1")) || bytes.Equal(of("videos"), of("videos.v2")) {
 		t.Error("the name of the key does not stand for version 1")
 	}
+
 	for _, key := range []string{"videos.v0", "videos.v3", "videos.v2.v1"} {
 		if _, err := contentKeys(t, f, administrator, key, film); refusal.As(err) == nil {
 			t.Errorf("%s: %v", key, err)
 		}
 	}
+
 	f.SetPolicies(kmstest.Policy("videos", `{"vendor_backup": true, "oldest_version": 2}`))
 	_, err := contentKeys(t, f, administrator, "videos", film)
 	want(t, "a retired version", refusal.WrongState, err)

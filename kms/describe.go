@@ -109,11 +109,13 @@ func (s *Service) List(ctx context.Context, p admin.Principal) ([]Description, e
 	if err != nil {
 		return nil, err
 	}
+
 	var out []Description
 	for _, k := range keys {
 		if k.Purpose == audit.PurposeDigest {
 			continue
 		}
+
 		d, err := s.describe(ctx, k)
 		if err != nil {
 			return nil, err
@@ -123,6 +125,7 @@ func (s *Service) List(ctx context.Context, p admin.Principal) ([]Description, e
 		}
 		out = append(out, d)
 	}
+
 	return out, nil
 }
 
@@ -134,11 +137,13 @@ func (s *Service) describe(ctx context.Context, k *Key) (Description, error) {
 	if k.Purpose != audit.PurposeSealing { // its public key is in use, with or without a backup
 		current = k.Newest()
 	}
+
 	d := Description{Name: k.Name, ID: k.ID.String(), Purpose: k.Purpose.String(), Algorithm: k.Newest().Algorithm(), Enabled: k.Enabled(),
 		Current: current.Number, Governed: k.policyEntry != 0}
 	if k.Purpose == audit.PurposeDecrypt {
 		d.PublicKey = k.Newest().SPKI()
 	}
+
 	for _, v := range k.Versions() {
 		state := v.ShownState()
 		if state == hsmstore.KeyUsable && k.retired(v) {
@@ -148,10 +153,12 @@ func (s *Service) describe(ctx context.Context, k *Key) (Description, error) {
 		} else if state == hsmstore.KeyUsable && v.Number > current.Number {
 			state = NeedsBackup
 		}
+
 		d.Versions = append(d.Versions,
 			VersionDescription{Number: v.Number, ClusterKey: v.Name(), State: string(state), Entry: v.CreationEntry(),
 				Retired: k.retired(v)})
 	}
+
 	return d, nil
 }
 
@@ -164,15 +171,18 @@ func (s *Service) Show(ctx context.Context, p admin.Principal, name string) (Des
 	if k.Purpose == audit.PurposeDigest || k.Tenant != nil || !k.Allows(p, admin.ReadKeys) {
 		return Description{}, Refuse(refusal.NoSuchItem, "there is no such sealing key that you may read")
 	}
+
 	d, err := s.describe(ctx, k)
 	if err != nil {
 		return Description{}, err
 	}
+
 	for i := range d.Versions {
 		if err := s.addTimesAndUses(ctx, k, &d.Versions[i]); err != nil {
 			return Description{}, err
 		}
 	}
+
 	return d, nil
 }
 

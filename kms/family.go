@@ -51,6 +51,7 @@ func (f *Family) check() error {
 	case f.MaxKeys < 0 || f.MaxKeys > largestFamily:
 		return fmt.Errorf("max_keys of a family must be 1 to %d", largestFamily)
 	}
+
 	all := slices.Clone(f.Names)
 	for requester, names := range f.Only {
 		if len(names) == 0 {
@@ -58,11 +59,13 @@ func (f *Family) check() error {
 		}
 		all = append(all, names...)
 	}
+
 	for _, pattern := range all {
 		if pattern != "*" && !nameShape.MatchString(strings.TrimSuffix(pattern, "*")) {
 			return fmt.Errorf("%q matches no key's name; a * can only come at the end", refusal.Clip(pattern))
 		}
 	}
+
 	return nil
 }
 
@@ -134,6 +137,7 @@ func (c *catalogue) tenantKey(p admin.Principal, t tenant.Key) *Key {
 	if family == nil || family.Purpose != audit.PurposeSealing || !family.visibleTo(p) {
 		return nil
 	}
+
 	f := family.Policy.Family
 	if f != nil && !f.reachesKey(p.Requester(), &t) {
 		return nil
@@ -141,6 +145,7 @@ func (c *catalogue) tenantKey(p admin.Principal, t tenant.Key) *Key {
 	if f == nil && t.Creator != p.Requester() && !family.Allows(p, admin.ReadKeys) { // Family.Only went with the family
 		return nil
 	}
+
 	return family.tenantKey(t)
 }
 
@@ -191,6 +196,7 @@ func (k *Key) checkTenantState(version int) error {
 	if k.Policy.Family == nil {
 		return errNoFamily(k.family.Name)
 	}
+
 	switch k.TenantState() {
 	case tenant.Destroyed:
 		return Refuse(refusal.WrongState, "key %s was destroyed", k.Name)
@@ -200,9 +206,11 @@ func (k *Key) checkTenantState(version int) error {
 	case tenant.Disabled:
 		return Refuse(refusal.KeyDisabled, "key %s is disabled; chancery encryption tenant enable %[1]s lets it work again", k.Name)
 	}
+
 	if version < k.Tenant.Oldest {
 		return Refuse(refusal.WrongState, "version %d of key %s is retired by its min_decryption_version", version, k.Name)
 	}
+
 	return nil
 }
 

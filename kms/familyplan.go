@@ -23,6 +23,7 @@ func (ts Tenants) checkNames(ctx context.Context, now, then *Key) error {
 	if then.Policy.Family != nil && len(now.versions) > 0 && now.Purpose != audit.PurposeSealing {
 		return fmt.Errorf("key %s has the purpose %s; a family needs an encryption key", now.Name, now.Purpose)
 	}
+
 	for _, alias := range then.Policy.Aliases {
 		other, err := keyNamed(ctx, ts.service, admin.Principal{Kind: admin.ByAdminToken}, alias)
 		if err != nil && !refusal.Is(err, refusal.NoSuchItem) {
@@ -32,10 +33,12 @@ func (ts Tenants) checkNames(ctx context.Context, now, then *Key) error {
 			return fmt.Errorf("the alias %s is a name of key %s already", alias, other.Reference())
 		}
 	}
+
 	err := ts.checkNodes(ctx, "stop a key with a family or aliases")
 	if refusal.Is(err, refusal.WrongState) {
 		return errors.New(refusal.As(err).Detail)
 	}
+
 	return err
 }
 
@@ -44,6 +47,7 @@ func (ts Tenants) checkNodes(ctx context.Context, harm string) error {
 	if ts.service.cfg.OlderNodes == nil {
 		return nil
 	}
+
 	older, err := ts.service.cfg.OlderNodes(ctx)
 	if err != nil {
 		return err
@@ -51,6 +55,7 @@ func (ts Tenants) checkNodes(ctx context.Context, harm string) error {
 	if older > 0 {
 		return Refuse(refusal.WrongState, "nodes of an earlier version are running, which would %s; upgrade them first", harm)
 	}
+
 	return nil
 }
 
@@ -61,10 +66,12 @@ func (ts Tenants) affected(ctx context.Context, now, then *Key) (warnings []stri
 		warnings = append(warnings, fmt.Sprintf("without a vote, %s could create up to %d keys named %s, and destroy them after %d days",
 			strings.Join(f.Creators, ", "), f.Limit(), strings.Join(f.Names, ", "), then.Policy.Wait()))
 	}
+
 	records, err := ts.service.cfg.Storage.TenantKeys(ctx, now.Name)
 	if err != nil {
 		return nil, err
 	}
+
 	records = slices.DeleteFunc(records, func(t tenant.Key) bool { return t.State(ts.service.cfg.Now()) == tenant.Destroyed })
 	if names := objectsBelow(records, now.Oldest(), then.Oldest()); len(names) > 0 {
 		warnings = append(warnings, fmt.Sprintf("PKCS #11 objects such as %s would stop, and cannot move to a later version: %d",
@@ -74,6 +81,7 @@ func (ts Tenants) affected(ctx context.Context, now, then *Key) (warnings []stri
 		warnings = append(warnings, fmt.Sprintf("PKCS #11 objects such as %s would stop, as they have no context: %d",
 			names[0], len(names)))
 	}
+
 	records = slices.DeleteFunc(records, func(t tenant.Key) bool { return t.State(ts.service.cfg.Now()) != tenant.Enabled })
 	switch {
 	case len(records) == 0:
@@ -88,6 +96,7 @@ func (ts Tenants) affected(ctx context.Context, now, then *Key) (warnings []stri
 		}
 		warnings = append(warnings, confinements(was, f, known, records)...)
 	}
+
 	return warnings, nil
 }
 

@@ -133,6 +133,7 @@ func (keys HealthFacts) Judge(now *checkup.Present) (v checkup.Verdict) {
 			v.Add(f)
 		}
 	}
+
 	return v
 }
 
@@ -165,6 +166,7 @@ func (k KeyHealth) states(now *checkup.Present) (s versionStates) {
 			s.usable = append(s.usable, name)
 		}
 	}
+
 	return s
 }
 

@@ -83,10 +83,12 @@ func (s *Service) events(ctx context.Context, index uint64, intent audit.Leaf, s
 	if !slices.ContainsFunc(listed.List, selected) {
 		return nil, nil
 	}
+
 	uses, err := s.cfg.Ledger.Uses(ctx, index, intent)
 	if err != nil {
 		return nil, err
 	}
+
 	var closing audit.Leaf
 	done, err := s.cfg.Storage.Closing(ctx, index)
 	if err == nil {
@@ -95,17 +97,20 @@ func (s *Service) events(ctx context.Context, index uint64, intent audit.Leaf, s
 	if err != nil && !errors.Is(err, audit.ErrNotFound) {
 		return nil, err
 	}
+
 	var name string
 	for _, k := range s.cfg.Cluster.AllKeys() {
 		if k.SPKIHash() == uses.Key {
 			name = k.Name()
 		}
 	}
+
 	var out []Event
 	for i, u := range slices.Backward(uses.List) {
 		if !selected(u) {
 			continue
 		}
+
 		e := Event{Ciphertext: hex.EncodeToString(u.Subject), ClusterKey: name, Action: u.Action, Requester: u.Requester, Time: intent.Time,
 			Note: strings.FieldsFunc(string(u.Note), func(r rune) bool { return r == '\n' }), Erased: !uses.HasNote(i),
 			Related: u.Note.Get(noteRelated), Intent: index, Position: i, Outcome: "done", Done: done}
@@ -118,8 +123,10 @@ func (s *Service) events(ctx context.Context, index uint64, intent audit.Leaf, s
 		case closing.Withheld(i):
 			e.Outcome = "refused"
 		}
+
 		out = append(out, e)
 	}
+
 	return out, nil
 }
 
@@ -129,10 +136,12 @@ func (s *Service) History(ctx context.Context, id string, before uint64) (Page, 
 		return Page{}, Refuse(refusal.Invalid,
 			"the ID of a ciphertext has 32 hex digits, or 64 for RSA; chancery encryption trace FILE finds it")
 	}
+
 	subject, err := hex.DecodeString(id)
 	if err != nil {
 		return Page{}, err
 	}
+
 	page, err := s.indexedUnder(ctx, audit.SubjectNumber(subject), subject, before)
 	if err != nil {
 		return Page{}, err
@@ -140,22 +149,26 @@ func (s *Service) History(ctx context.Context, id string, before uint64) (Page, 
 	if page.Before > 0 {
 		return page, nil
 	}
+
 	// The oldest use made the ciphertext, and may be indexed only by the second in which that happened.
 	for !slices.ContainsFunc(page.Events, Event.madeCiphertext) {
 		more, err := s.indexedUnder(ctx, audit.SecondNumber(subject), subject, before)
 		if err != nil {
 			return Page{}, err
 		}
+
 		for _, e := range more.Events {
 			if e.madeCiphertext() {
 				page.Events = append(page.Events, e)
 			}
 		}
+
 		if more.Before == 0 {
 			break
 		}
 		before = more.Before
 	}
+
 	return page, nil
 }
 
@@ -165,10 +178,12 @@ func (s *Service) indexedUnder(ctx context.Context, number int64, subject []byte
 	if err != nil {
 		return Page{}, err
 	}
+
 	var page Page
 	if len(intents) == pageSize {
 		page.Before = intents[pageSize-1]
 	}
+
 	for _, index := range intents {
 		intent, err := s.cfg.Ledger.Leaf(ctx, index)
 		if err != nil {
@@ -180,6 +195,7 @@ func (s *Service) indexedUnder(ctx context.Context, number int64, subject []byte
 		}
 		page.Events = append(page.Events, found...)
 	}
+
 	return page, nil
 }
 
@@ -194,9 +210,11 @@ func (s *Service) Copies(ctx context.Context, id string, history Page) ([]string
 				seen = append(seen, e.Related)
 			}
 		}
+
 		if next == len(seen) {
 			return copies, nil
 		}
+
 		var err error
 		if history, err = s.History(ctx, seen[next], 0); err != nil {
 			return nil, err
@@ -219,14 +237,17 @@ func (s *Service) Pending(ctx context.Context, p admin.Principal, key string, ve
 	if err := k.checkOfficersKey(); err != nil {
 		return Page{}, err
 	}
+
 	v, ok := k.Version(version)
 	if !ok {
 		return Page{}, Refuse(refusal.NoSuchItem, "key %s has no version %d", key, version)
 	}
+
 	page := Page{Before: cmp.Or(before, audit.AllEntries)}
 	if page.UnknownBefore, err = s.unknownBefore(ctx, v); err != nil {
 		return Page{}, err
 	}
+
 	deadline := time.Now().Add(2 * time.Second)
 	for page.Before > 0 {
 		last, err := s.cfg.Storage.LastCreating(ctx, v.SPKIHash(), page.Before)
@@ -237,6 +258,7 @@ func (s *Service) Pending(ctx context.Context, p admin.Principal, key string, ve
 		if err != nil {
 			return Page{}, err
 		}
+
 		first := last - min(last, 255)
 		var entries [][]byte
 		err = s.cfg.Entries.Leaves(ctx, first, last+1, func(_ uint64, b []byte) error {
@@ -246,6 +268,7 @@ func (s *Service) Pending(ctx context.Context, p admin.Principal, key string, ve
 		if err != nil {
 			return Page{}, err
 		}
+
 		for i, raw := range slices.Backward(entries) {
 			page.Before = first + uint64(i)
 			if err := s.addPending(ctx, &page, v, raw); err != nil {
@@ -256,6 +279,7 @@ func (s *Service) Pending(ctx context.Context, p admin.Principal, key string, ve
 			}
 		}
 	}
+
 	return page, nil
 }
 
@@ -265,6 +289,7 @@ func (s *Service) unknownBefore(ctx context.Context, v Version) (time.Time, erro
 	if err != nil {
 		return time.Time{}, err
 	}
+
 	start, err := s.cfg.Ledger.Leaf(ctx, slices.Max(append(recoveries, v.CreationEntry())))
 	if err != nil {
 		return time.Time{}, err
@@ -272,6 +297,7 @@ func (s *Service) unknownBefore(ctx context.Context, v Version) (time.Time, erro
 	if start.Op == audit.OpKeyGenerate {
 		return time.Time{}, nil
 	}
+
 	return start.Time, nil
 }
 
@@ -284,14 +310,17 @@ func (s *Service) addPending(ctx context.Context, page *Page, v Version, raw []b
 	if l.Kind != audit.KindIntent || l.Op != audit.OpSeal || !v.isKeyOf(l) {
 		return nil
 	}
+
 	created, err := s.events(ctx, page.Before, l, func(u audit.Use) bool { return slices.Contains(CreatingActions, u.Action) })
 	if err != nil {
 		return err
 	}
+
 	for _, e := range created {
 		if !e.succeeded() || slices.ContainsFunc(page.Events, func(o Event) bool { return o.Ciphertext == e.Ciphertext }) {
 			continue
 		}
+
 		resealed, err := s.resealed(ctx, e)
 		if err != nil {
 			return err
@@ -300,6 +329,7 @@ func (s *Service) addPending(ctx context.Context, page *Page, v Version, raw []b
 			page.Events = append(page.Events, e)
 		}
 	}
+
 	return nil
 }
 
@@ -313,10 +343,12 @@ func (s *Service) resealed(ctx context.Context, created Event) (bool, error) {
 	if err != nil {
 		return false, err
 	}
+
 	for _, e := range history.Events {
 		if e.Action != ActionResealFrom || !e.succeeded() || e.Related == "" {
 			continue
 		}
+
 		successor, err := s.History(ctx, e.Related, 0)
 		if err != nil {
 			return false, err
@@ -325,5 +357,6 @@ func (s *Service) resealed(ctx context.Context, created Event) (bool, error) {
 			return true, nil
 		}
 	}
+
 	return false, nil
 }

@@ -82,6 +82,7 @@ func (k *Key) InService() []Version {
 			started = append(started, v)
 		}
 	}
+
 	return append(started, prepared...)
 }
 
@@ -130,6 +131,7 @@ func (k *Key) Enabled() bool {
 			usable = usable || !k.waits(v)
 		}
 	}
+
 	return usable && (k.Tenant == nil || k.checkTenantState(k.Tenant.Latest()) == nil)
 }
 
@@ -164,10 +166,12 @@ func (s *Service) catalogue(ctx context.Context) (*catalogue, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	version := s.cfg.Cluster.KeysVersion()
 	if c := s.current.Load(); c != nil && c.keysVersion == version && c.policies == policies {
 		return c, nil
 	}
+
 	c := &catalogue{keysVersion: version, policies: policies, keys: map[blob.KeyID]*Key{}, now: s.cfg.Now, dev: s.cfg.Dev}
 	for _, k := range s.cfg.Cluster.AllKeys() {
 		switch k.Purpose() {
@@ -180,17 +184,20 @@ func (s *Service) catalogue(ctx context.Context) (*catalogue, error) {
 			}
 		}
 	}
+
 	c.aliases = map[string]*Key{}
 	for _, k := range c.all {
 		for _, alias := range k.Policy.Aliases {
 			c.aliases[alias] = cmp.Or(c.aliases[alias], c.keys[k.ID])
 		}
 	}
+
 	for _, d := range policies.Kind(StoreKind) {
 		if store, err := ReadStore(d.Name, d.JSON); err == nil { // one from a newer version serves nothing here
 			c.stores = append(c.stores, store)
 		}
 	}
+
 	s.current.Store(c)
 	return c, nil
 }
@@ -203,12 +210,14 @@ func (c *catalogue) add(name string, v Version) {
 	if k != nil && k.Purpose == audit.PurposeSealing && k.Purpose != v.Purpose() {
 		return
 	}
+
 	if k == nil || k.Purpose != v.Purpose() {
 		k = &Key{Name: name, ID: id, Purpose: v.Purpose(), now: c.now, dev: c.dev}
 		if d, ok := c.policies.Find(PolicyKind, name); ok {
 			k.policyEntry = d.Leaf
 			k.Policy, k.policyErr = ReadPolicy(d.JSON)
 		}
+
 		schedule, err := versions.InForce(c.policies, name)
 		if schedule.Purpose == k.Purpose.String() {
 			k.schedule = schedule
@@ -217,6 +226,7 @@ func (c *catalogue) add(name string, v Version) {
 		c.keys[id] = k
 		c.all = append(c.all, k)
 	}
+
 	k.versions = append(k.versions, v)
 	slices.SortFunc(k.versions, func(a, b Version) int { return a.Number - b.Number })
 }
@@ -237,12 +247,14 @@ func (s *Service) Key(ctx context.Context, p admin.Principal, name string) (*Key
 	if !refusal.Is(err, refusal.NoSuchItem) {
 		return k, err
 	}
+
 	owner, number := versions.Split(name)
 	if whole, _ := s.KeyByID(ctx, p, blob.IDOf(owner)); whole != nil {
 		if _, ok := whole.Version(number); ok {
 			return nil, Refuse(refusal.NoSuchItem, "%s is a version of key %s; name the key, which chooses the version", name, owner)
 		}
 	}
+
 	return nil, err
 }
 
@@ -254,16 +266,19 @@ func keyNamed(ctx context.Context, s *Service, p admin.Principal, name string) (
 	if k := c.officersKey(name); k != nil {
 		return s.KeyByID(ctx, p, k.ID)
 	}
+
 	if id, err := uuid.Parse(name); err == nil && blob.KeyID(id).OfTenant() {
 		return s.KeyByID(ctx, p, blob.KeyID(id))
 	}
 	if !nameShape.MatchString(name) {
 		return nil, errNoKey
 	}
+
 	t, err := s.cfg.Storage.TenantKeyNamed(ctx, name)
 	if err == nil && t.State(s.cfg.Now()) == tenant.Destroyed { // its names are free
 		return nil, errNoKey
 	}
+
 	return c.found(p, t, err)
 }
 
@@ -283,6 +298,7 @@ func (s *Service) KeyByID(ctx context.Context, p admin.Principal, id blob.KeyID)
 	if k := c.keys[id]; k != nil && k.visibleTo(p) {
 		return k, nil
 	}
+
 	return nil, errNoKey
 }
 

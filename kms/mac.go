@@ -36,35 +36,43 @@ func (ms MACs) prepare(ctx context.Context, c Caller, in MAC) (*use, error) {
 	if err := k.checkNotObject(); err != nil {
 		return nil, err
 	}
+
 	if in.Version == 0 {
 		if k, err = ms.service.Tenants.rotatedIfDue(ctx, c, k); err != nil {
 			return nil, err
 		}
 	}
+
 	current, err := ms.service.Current(ctx, k)
 	if err != nil {
 		return nil, err
 	}
+
 	latest := current.Number
 	if k.Tenant != nil {
 		latest = k.Tenant.Latest()
 	}
+
 	number := cmp.Or(in.Version, latest)
 	if number < 1 || number > latest {
 		return nil, Refuse(refusal.Invalid, "key %s has the versions 1 to %d", k.Name, latest)
 	}
+
 	inHSM := number
 	if k.Tenant != nil {
 		inHSM = k.Tenant.Versions[number-1].Family
 	}
+
 	v, ok := k.Version(inHSM)
 	if !ok {
 		return nil, ms.service.missingVersion(ctx, k.governing(), inHSM)
 	}
+
 	u := &use{key: k, version: v, caller: c, header: blob.Header{Key: k.ID, Version: uint16(number)}}
 	if err := u.checkState(); err != nil {
 		return nil, err
 	}
+
 	return u, nil
 }
 

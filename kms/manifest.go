@@ -74,11 +74,13 @@ func (m manifestTenants) restored(made, now time.Time) []tenant.Key {
 		if k.State(made) == tenant.Doomed && k.DestroyAt.Before(soonest) {
 			k.DestroyAt = soonest
 		}
+
 		for _, name := range k.Names {
 			if holder[name].ID != k.ID {
 				k.GiveUp(name)
 			}
 		}
+
 		out = append(out, k)
 	}
 	return out
@@ -88,6 +90,7 @@ func (m manifestTenants) restored(made, now time.Time) []tenant.Key {
 func (m manifestTenants) Restore(ctx context.Context, to feature.Restoration) error {
 	g, ctx := errgroup.WithContext(ctx)
 	g.SetLimit(audit.MaxUses) // they share commits
+
 	for _, k := range m.restored(to.Made, to.Now) {
 		g.Go(func() error {
 			entry, rows := tenant.Entry(tenant.Restored, "", "restored from "+to.Origin, tenant.Put{Key: k, At: to.Made})
@@ -97,6 +100,7 @@ func (m manifestTenants) Restore(ctx context.Context, to feature.Restoration) er
 			return nil
 		})
 	}
+
 	return g.Wait()
 }
 

@@ -38,6 +38,7 @@ func (o Objects) family(ctx context.Context, p admin.Principal, name string) (*K
 	if err != nil {
 		return nil, err
 	}
+
 	if err := k.checkOfficersKey(); err != nil {
 		return nil, err
 	}
@@ -46,6 +47,7 @@ func (o Objects) family(ctx context.Context, p admin.Principal, name string) (*K
 			`key %s is not an encryption key with a family; add one with the names ["%[1]s/*"] to its policy, and run chancery apply`,
 			k.Name)
 	}
+
 	return k, nil
 }
 
@@ -56,11 +58,13 @@ func (o Objects) List(ctx context.Context, p admin.Principal, name, label string
 	if err != nil {
 		return p11object.List{}, err
 	}
+
 	keys, err := o.candidates(ctx, p, family, label)
 	if err != nil {
 		return p11object.List{}, err
 	}
 	slices.SortStableFunc(keys, func(a, b *Key) int { return a.Tenant.Created(1).Compare(b.Tenant.Created(1)) })
+
 	list := []p11object.Object{}
 	for _, k := range keys {
 		t := k.Tenant
@@ -69,6 +73,7 @@ func (o Objects) List(ctx context.Context, p admin.Principal, name, label string
 			list = append(list, k.describeObject())
 		}
 	}
+
 	return p11object.List{Objects: list, Warnings: objectWarnings(family, p)}, nil
 }
 
@@ -80,11 +85,13 @@ func objectWarnings(family *Key, p admin.Principal) (warnings []string) {
 	if err := family.checkCreator(p); err != nil {
 		warnings = append(warnings, "no object can be created: "+refusal.As(err).Detail)
 	}
+
 	prefix := objectName(family.Name, "")
 	names := family.Policy.Family.Names
 	if !names.Match(prefix) && !slices.ContainsFunc(names, func(name string) bool { return strings.HasPrefix(name, prefix) }) {
 		warnings = append(warnings, fmt.Sprintf(`no object can be created: the family's policy needs the names ["%s*"]`, prefix))
 	}
+
 	return warnings
 }
 
@@ -92,6 +99,7 @@ func (o Objects) candidates(ctx context.Context, p admin.Principal, family *Key,
 	if label == "" {
 		return o.service.Tenants.Keys(ctx, p, family.Name)
 	}
+
 	k, err := o.service.Key(ctx, p, objectName(family.Name, label))
 	if refusal.Is(err, refusal.NoSuchItem) || err == nil && k.Tenant == nil {
 		return nil, nil
@@ -99,6 +107,7 @@ func (o Objects) candidates(ctx context.Context, p admin.Principal, family *Key,
 	if err != nil {
 		return nil, err
 	}
+
 	return []*Key{k}, nil
 }
 
@@ -115,6 +124,7 @@ func (o Objects) Create(ctx context.Context, c Caller, in p11object.New) (p11obj
 	if err := o.checkNew(ctx, c, family, in); err != nil {
 		return p11object.Object{}, err
 	}
+
 	in.Family = family.Name // not an alias
 	fill := func(family *Key, t *tenant.Key) error { return o.fill(ctx, c, family, t, in) }
 	name := objectName(family.Name, in.Label)
@@ -122,6 +132,7 @@ func (o Objects) Create(ctx context.Context, c Caller, in p11object.New) (p11obj
 	if err != nil {
 		return p11object.Object{}, err
 	}
+
 	var k *Key
 	if len(holder) == 0 {
 		k, err = o.service.Tenants.Create(ctx, c, NewTenant{Family: family.Name, Name: name, complete: fill})
@@ -131,6 +142,7 @@ func (o Objects) Create(ctx context.Context, c Caller, in p11object.New) (p11obj
 	if err != nil {
 		return p11object.Object{}, err
 	}
+
 	return k.describeObject(), nil
 }
 
@@ -155,6 +167,7 @@ func (o Objects) checkNew(ctx context.Context, c Caller, family *Key, in p11obje
 	if err := in.Check(); err != nil {
 		return Refuse(refusal.Invalid, "%v", err)
 	}
+
 	switch name := objectName(family.Name, in.Label); {
 	case in.Label == "":
 		return Refuse(refusal.Invalid, "an object needs a label")
@@ -164,6 +177,7 @@ func (o Objects) checkNew(ctx context.Context, c Caller, family *Key, in p11obje
 		return Refuse(refusal.Denied, `the family %s does not have the name %s for %s; its policy needs the names ["%[1]s/*"]`,
 			family.Name, name, c.Requester())
 	}
+
 	return o.service.Tenants.checkNodes(ctx, "lose the attributes of an object")
 }
 
@@ -174,14 +188,17 @@ func (o Objects) fill(ctx context.Context, c Caller, family *Key, t *tenant.Key,
 		t.ID, err = o.unusedID(ctx, keyType(in.Kind, in.Size), t.Names[0])
 		return err
 	}
+
 	k := family.tenantKey(*t)
 	if err := k.checkAccess(c, audit.PurposeSealing, admin.SealData, nil); err != nil {
 		return err
 	}
+
 	u, err := o.service.sealingUse(ctx, c, k, blob.Binding{})
 	if err != nil {
 		return err
 	}
+
 	sealed, err := o.service.seal(ctx, u, ActionSeal, in.Value)
 	if err != nil {
 		return err
@@ -225,15 +242,18 @@ func (o Objects) Read(ctx context.Context, c Caller, in p11object.Read) (p11obje
 	if err != nil {
 		return p11object.Result{}, err
 	}
+
 	sealed := k.Tenant.Object.Sealed
 	u, err := o.service.prepareOpen(ctx, c, Sealed{Key: k.Reference(), Blob: sealed}, admin.OpenData)
 	if err != nil {
 		return p11object.Result{}, err
 	}
+
 	r, err := o.service.open(ctx, u, ActionOpen, sealed)
 	if err != nil {
 		return p11object.Result{}, err
 	}
+
 	return p11object.Result{Data: r.Plaintext, Version: u.version.Number, Entry: r.Done, Use: r.Position}, nil
 }
 

@@ -215,6 +215,7 @@ func TestSessionKeysBelongToTheirRequesterAndVersion(t *testing.T) {
 		t.Error("two programs have one key")
 	}
 	f.is(refusal.Denied, errOf(f.Objects.Use(t.Context(), user, use)))
+
 	for version, same := range map[int]bool{first.Version: true, first.Version - 1: false} {
 		use.Session.Version = version
 		if bytes.Equal(first.Data, f.compute(maker, use)) != same {
@@ -228,6 +229,7 @@ func TestRetiringAVersionWarnsOfItsObjects(t *testing.T) {
 	key := f.keep(secretKey(p11object.AES, "a"))
 	kmstest.Exec(t, f.Fixture, `UPDATE tenant_key SET record = replace(record, '"family_version":2', '"family_version":1')`)
 	f.is("", errOf(f.Tenants.Disable(t.Context(), maker, key, ""))) // it could be enabled again
+
 	retiring := fmt.Sprintf(tokenPolicy, `"oldest_version": 2,`)
 	change := policy.Change{Kind: kms.PolicyKind, Name: "customers", Document: []byte(retiring)}
 	warnings, err := f.Warnings(t.Context(), cryptoOfficer.Principal, change)
@@ -236,6 +238,7 @@ func TestRetiringAVersionWarnsOfItsObjects(t *testing.T) {
 		t.Errorf("warnings: %q", warnings)
 	}
 	f.is("", errOf(f.Tenants.Enable(t.Context(), maker, key, "", false)))
+
 	f.compute(user, cbc(key))
 	f.SetPolicies(kmstest.Policy("customers", retiring))
 	f.is(refusal.WrongState, errOf(f.Objects.Use(t.Context(), user, cbc(key))))
@@ -254,6 +257,7 @@ func TestAPolicyThatStopsObjectsSaysSo(t *testing.T) {
 	if !strings.Contains(strings.Join(warnings, "\n"), "PKCS #11 objects such as customers/a") {
 		t.Errorf("warnings: %q", warnings)
 	}
+
 	for _, x := range []struct {
 		policy string
 		caller kms.Caller

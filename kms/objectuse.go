@@ -42,10 +42,12 @@ func (o Objects) Use(ctx context.Context, c Caller, in p11object.Use) (p11object
 	if in.Session != nil {
 		find = o.sessionKey
 	}
+
 	k, err := find(ctx, c, in)
 	if err != nil {
 		return p11object.Result{}, err
 	}
+
 	if in.Kind() == p11object.AES {
 		err = k.key.checkBoth(c, nil)
 	} else {
@@ -54,6 +56,7 @@ func (o Objects) Use(ctx context.Context, c Caller, in p11object.Use) (p11object
 	if err != nil {
 		return p11object.Result{}, err
 	}
+
 	if err := in.Check(); err != nil {
 		return p11object.Result{}, Refuse(refusal.Invalid, "%v", err)
 	}
@@ -63,6 +66,7 @@ func (o Objects) Use(ctx context.Context, c Caller, in p11object.Use) (p11object
 	if in.DryRun {
 		return p11object.Result{Version: k.version.Number}, nil
 	}
+
 	done, err := o.service.run(ctx, &k.use, objectActions[in.Action], k.message, func(derived []byte) ([]byte, error) {
 		key, err := hkdf.Expand(sha256.New, derived[:derivedSize], keyType(in.Kind(), k.size), k.size)
 		if err != nil {
@@ -74,6 +78,7 @@ func (o Objects) Use(ctx context.Context, c Caller, in p11object.Use) (p11object
 	if err != nil {
 		return p11object.Result{}, err
 	}
+
 	return p11object.Result{Data: done.Value, Version: k.version.Number, Entry: done.Done, Use: done.Position}, nil
 }
 
@@ -86,11 +91,13 @@ func (o Objects) keptKey(ctx context.Context, c Caller, in p11object.Use) (*obje
 	if _, known := objectActions[in.Action]; known && !k.Tenant.Object.Allows(in.Action) {
 		return nil, Refuse(refusal.Denied, "key %s was generated without the permission to %s", k.Name, in.Action)
 	}
+
 	number := k.Tenant.FamilyVersion()
 	v, ok := k.Version(number)
 	if !ok {
 		return nil, o.service.missingVersion(ctx, k.family, number)
 	}
+
 	u := use{key: k, version: v, caller: c, header: blob.Header{Key: k.ID, Version: 1}}
 	return &objectKey{use: u, message: blob.ObjectMessage(k.ID), size: k.Tenant.Object.Size}, nil
 }
@@ -104,6 +111,7 @@ func (o Objects) sessionKey(ctx context.Context, c Caller, in p11object.Use) (*o
 	if err := family.checkCreator(c.Principal); err != nil {
 		return nil, err
 	}
+
 	s := in.Session
 	if err := (p11object.Attributes{Kind: s.Kind, Size: s.Size}).Check(); err != nil {
 		return nil, Refuse(refusal.Invalid, "%v", err)
@@ -111,14 +119,17 @@ func (o Objects) sessionKey(ctx context.Context, c Caller, in p11object.Use) (*o
 	if s.Kind != in.Kind() || len(s.Seed) != p11object.SeedSize {
 		return nil, Refuse(refusal.Invalid, "a session key has a seed of %d bytes, and the kind that the mode needs", p11object.SeedSize)
 	}
+
 	current, err := o.service.Current(ctx, family)
 	if err != nil {
 		return nil, err
 	}
+
 	v, ok := family.Version(cmp.Or(s.Version, current.Number))
 	if !ok || v.Number > current.Number {
 		return nil, o.service.missingVersion(ctx, family, s.Version)
 	}
+
 	c.Note = c.Note.With("session-key", hex.EncodeToString(s.Seed[:4]))
 	u := use{key: family, version: v, caller: c}
 	return &objectKey{use: u, message: blob.SessionMessage(s.Seed, c.Requester()), size: s.Size}, nil
@@ -137,6 +148,7 @@ func compute(key []byte, in p11object.Use) ([]byte, error) {
 		}
 		return []byte{}, nil
 	}
+
 	block, err := aes.NewCipher(key)
 	if err != nil {
 		return nil, err
@@ -144,10 +156,12 @@ func compute(key []byte, in p11object.Use) ([]byte, error) {
 	if in.Mode == p11object.GCM {
 		return computeGCM(block, in)
 	}
+
 	mode := cipher.NewCBCEncrypter
 	if in.Action == p11object.Decrypt {
 		mode = cipher.NewCBCDecrypter
 	}
+
 	out := make([]byte, len(in.Data))
 	mode(block, in.IV).CryptBlocks(out, in.Data)
 	return out, nil
@@ -164,9 +178,11 @@ func computeGCM(block cipher.Block, in p11object.Use) ([]byte, error) {
 	if in.Action == p11object.Encrypt {
 		return gcm.Seal(nil, in.IV, in.Data, in.AAD), nil
 	}
+
 	plaintext, err := gcm.Open([]byte{}, in.IV, in.Data, in.AAD)
 	if err != nil {
 		return nil, errNotAuthentic
 	}
+
 	return plaintext, nil
 }

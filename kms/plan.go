@@ -25,13 +25,16 @@ func (s *Service) changed(ctx context.Context, change policy.Change) (now, then 
 	if now == nil {
 		now = &Key{Name: change.Name}
 	}
+
 	next := *now
 	next.Policy = Policy{}
+
 	if change.Document != nil {
 		if next.Policy, err = ReadPolicy(change.Document); err != nil {
 			return nil, nil, err
 		}
 	}
+
 	return now, &next, nil
 }
 
@@ -41,6 +44,7 @@ func (s *Service) CheckChange(ctx context.Context, change policy.Change) error {
 	if change.Kind != PolicyKind {
 		return nil
 	}
+
 	now, then, err := s.changed(ctx, change)
 	if err != nil {
 		return err
@@ -51,6 +55,7 @@ func (s *Service) CheckChange(ctx context.Context, change policy.Change) error {
 	if then.Policy.OldestVersion <= 1 {
 		return nil
 	}
+
 	current, err := s.Current(ctx, then)
 	if err != nil && !refusal.Is(err, refusal.WrongState) { // without a backup the current version is 0
 		return err
@@ -59,6 +64,7 @@ func (s *Service) CheckChange(ctx context.Context, change policy.Change) error {
 		return fmt.Errorf("oldest_version %d would stop key %s, because that version does not seal yet; rotate and back up the key first, "+
 			"or stop it with chancery key disable", then.Policy.OldestVersion, then.Name)
 	}
+
 	return nil
 }
 
@@ -70,6 +76,7 @@ func (s *Service) Warnings(ctx context.Context, p admin.Principal, change policy
 	if change.Kind != PolicyKind || !p.May(admin.ReadKeys, admin.Resource{Key: change.Name}) {
 		return nil, nil
 	}
+
 	now, then, err := s.changed(ctx, change)
 	if err != nil {
 		return nil, err
@@ -77,26 +84,32 @@ func (s *Service) Warnings(ctx context.Context, p admin.Principal, change policy
 	if len(now.versions) == 0 && change.Document != nil {
 		return []string{noSuchKey(change.Name)}, nil
 	}
+
 	var warnings []string
 	if then.Enabled() && !now.Enabled() {
 		warnings = append(warnings, fmt.Sprintf("key %s is disabled now, and would work again", now.Name))
 	}
+
 	stopped, err := s.lostBackup(ctx, now, then)
 	if err != nil {
 		return nil, err
 	}
+
 	refused, err := s.refusedUsers(ctx, now, then)
 	if err != nil {
 		return nil, err
 	}
+
 	retired, err := s.retiredVersions(ctx, p, now, then)
 	if err != nil {
 		return nil, err
 	}
+
 	tenants, err := s.Tenants.affected(ctx, now, then)
 	if err != nil {
 		return nil, err
 	}
+
 	return slices.Concat(warnings, stopped, revivedVersions(now, then), refused, retired, tenants), nil
 }
 
@@ -132,15 +145,18 @@ func (s *Service) storeWarnings(ctx context.Context, p admin.Principal, change p
 	if err != nil {
 		return nil, err
 	}
+
 	c, err := s.catalogue(ctx)
 	if err != nil {
 		return nil, err
 	}
+
 	for _, name := range store.Keys {
 		if c.keys[blob.IDOf(name)] == nil && p.May(admin.ReadKeys, admin.Resource{Key: name}) {
 			warnings = append(warnings, noSuchKey(name))
 		}
 	}
+
 	return warnings, nil
 }
 
@@ -151,12 +167,14 @@ func (p Policy) Lists(requester, action string, dev bool) bool {
 	if p.Openers == nil && strings.HasPrefix(requester, "machine:") {
 		opens = dev
 	}
+
 	switch action {
 	case ActionOpen, ActionDecrypt:
 		return opens
 	case ActionKeyExport, ActionContentKey, ActionAESEncrypt, ActionAESDecrypt:
 		return seals && opens
 	}
+
 	return seals
 }
 
@@ -169,6 +187,7 @@ func (s *Service) refusedUsers(ctx context.Context, now, then *Key) (warnings []
 		if err != nil {
 			return nil, err
 		}
+
 		for _, u := range usage {
 			used = true
 			if now.Policy.Lists(u.Requester, u.Action, now.dev) && !then.Policy.Lists(u.Requester, u.Action, then.dev) {
@@ -176,11 +195,13 @@ func (s *Service) refusedUsers(ctx context.Context, now, then *Key) (warnings []
 			}
 		}
 	}
+
 	for _, requester := range slices.Sorted(maps.Keys(refused)) {
 		u := refused[requester]
 		warnings = append(warnings, fmt.Sprintf("%s would be refused; it has used key %s in that way %d times, last at %s",
 			requester, now.Name, u.Count, u.Last.UTC().Format(time.RFC3339)))
 	}
+
 	for _, name := range slices.Sorted(maps.Keys(then.Policy.Context)) {
 		before, demanded := now.Policy.Context[name]
 		if used && (!demanded || !then.Policy.Context[name].covers(before)) {
@@ -188,6 +209,7 @@ func (s *Service) refusedUsers(ctx context.Context, now, then *Key) (warnings []
 				"key %s is in use, and what was sealed without an allowed value for the context %q would no longer open", now.Name, name))
 		}
 	}
+
 	return warnings, nil
 }
 
@@ -210,10 +232,12 @@ func (s *Service) retiredVersions(ctx context.Context, p admin.Principal, now, t
 		if now.retired(v) || !then.retired(v) || now.Purpose != audit.PurposeSealing {
 			continue
 		}
+
 		page, err := s.Pending(ctx, p, now.Name, v.Number, 0)
 		if err != nil {
 			return nil, err
 		}
+
 		switch {
 		case page.Before > 0 || !page.UnknownBefore.IsZero():
 			warnings = append(warnings, fmt.Sprintf(
@@ -225,5 +249,6 @@ func (s *Service) retiredVersions(ctx context.Context, p admin.Principal, now, t
 				v.Number, now.Name, len(page.Events)))
 		}
 	}
+
 	return warnings, nil
 }

@@ -21,6 +21,7 @@ func change(kind, name, document string) policy.Change {
 
 func TestAPolicyThatCannotWorkIsRefused(t *testing.T) {
 	t.Parallel()
+
 	f := kmstest.New(t, kmstest.SealingKey("orders"), kmstest.SealingKey("orders.v2"))
 	for document, says := range map[string]string{
 		`{"vendor_backup": true, "oldest_version": 2}`:  "",
@@ -38,6 +39,7 @@ func TestWarningsNameWhoIsAffected(t *testing.T) {
 	f, ctx := withOrders(t, `{"vendor_backup": true, "openers": ["machine:*"]}`), t.Context()
 	sealed := must(f.Seal(ctx, shop, "orders", nil, unbound))
 	must(f.Open(ctx, shop, kms.Sealed{Blob: sealed.Ciphertext}))
+
 	for _, c := range []struct {
 		change policy.Change
 		says   string

@@ -86,6 +86,7 @@ func ReadPolicy(text []byte) (Policy, error) {
 	if err := jsondoc.Decode(text, &p); err != nil {
 		return Policy{}, err
 	}
+
 	switch {
 	case p.OldestVersion < 0:
 		return Policy{}, errors.New("oldest_version must be the number of a version")
@@ -94,14 +95,17 @@ func ReadPolicy(text []byte) (Policy, error) {
 	case p.Sealers != nil && len(p.Sealers) == 0, p.Openers != nil && len(p.Openers) == 0:
 		return Policy{}, errors.New(`sealers and openers cannot be empty; name requesters, or write ["nobody"]`)
 	}
+
 	for _, alias := range p.Aliases {
 		if err := checkName(alias); err != nil {
 			return Policy{}, errors.New(refusal.As(err).Detail)
 		}
 	}
+
 	if err := p.Family.check(); err != nil {
 		return Policy{}, err
 	}
+
 	return p, nil
 }
 
@@ -116,6 +120,7 @@ func (k *Key) checkRequester(c Caller, permission admin.Permission) error {
 		role = admin.Opener
 		allowed = k.Policy.Openers
 	}
+
 	switch {
 	case !k.Allows(c.Principal, permission):
 		return Refuse(refusal.Denied, "%s lacks the permission %s; the role %s,key=%s has it",
@@ -130,6 +135,7 @@ func (k *Key) checkRequester(c Caller, permission admin.Permission) error {
 			"a service account decrypts only after a vote: list %s under openers in sealing/%s.json, and run chancery apply -f DIR",
 			c.Requester(), k.Name)
 	}
+
 	return nil
 }
 
@@ -138,10 +144,12 @@ func (k *Key) checkAccess(c Caller, purpose audit.Purpose, permission admin.Perm
 	if k.Purpose != purpose {
 		return Refuse(refusal.WrongUsage, "key %s has the purpose %s; this needs one for %s", k.Name, k.Purpose, purpose)
 	}
+
 	k = k.governing()
 	if err := k.checkRequester(c, permission); err != nil {
 		return err
 	}
+
 	size := 0
 	for name, value := range context {
 		size += len(name) + len(value) + 16
@@ -149,11 +157,13 @@ func (k *Key) checkAccess(c Caller, purpose audit.Purpose, permission admin.Perm
 	if size > maxContext {
 		return Refuse(refusal.Invalid, "the context is larger than %d bytes", maxContext)
 	}
+
 	for name, values := range k.Policy.Context {
 		if value, there := context[name]; !there || !values.Match(value) {
 			return Refuse(refusal.Denied, "the policy of key %s requires a context with an allowed value for %q", k.Name, name)
 		}
 	}
+
 	return nil
 }
 
@@ -188,6 +198,7 @@ func ReadStore(name string, text []byte) (*Store, error) {
 	if err := jsondoc.Decode(text, s); err != nil {
 		return nil, err
 	}
+
 	switch {
 	case strings.Contains(name, ".") || hsmconfig.CheckName("key store", name) != nil:
 		return nil, errors.New("the name of a key store is part of its path; use a-z, 0-9, '_' and '-'")
@@ -198,6 +209,7 @@ func ReadStore(name string, text []byte) (*Store, error) {
 	case len(s.Machines) == 0 || len(s.Machines) > 2:
 		return nil, errors.New("machines must name one or two machines, whose tokens are the credentials")
 	}
+
 	return s, nil
 }
 

@@ -14,6 +14,7 @@ func FuzzPolicies(f *testing.F) {
 	} {
 		f.Add([]byte(seed))
 	}
+
 	f.Fuzz(func(t *testing.T, text []byte) {
 		if p, err := kms.ReadPolicy(text); err == nil && (cmp.Or(p.WaitDays, 7) < 7 || p.Openers != nil && len(p.Openers) == 0) {
 			t.Errorf("accepted: %+v", p)

@@ -36,6 +36,7 @@ func policyKinds() []feature.PolicyKind {
 			{Path: "family.max_keys", Control: feature.Number, Values: "10000"},
 		},
 	}
+
 	store := feature.PolicyKind{
 		Name:    StoreKind,
 		Folder:  "xks",
@@ -49,6 +50,7 @@ func policyKinds() []feature.PolicyKind {
 			{Path: "via_services", Control: feature.Lines, Values: "s3.eu-west-1.amazonaws.com"},
 		},
 	}
+
 	return []feature.PolicyKind{ofKey, store}
 }
 

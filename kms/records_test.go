@@ -61,6 +61,7 @@ func TestChangesAfterACancelledDestructionAreRepeated(t *testing.T) {
 	cancelled, held := stored, stored
 	stored.DestroyAt = now.Add(time.Hour)
 	held.Held = true
+
 	pass := &tenantPass{left: oneTenant{key: stored}, written: map[blob.KeyID]tenant.Key{}}
 	for day, k := range []tenant.Key{cancelled, held} {
 		lost, _ := tenant.Entry(tenant.Changed, "", "", tenant.Put{Key: k})
@@ -71,6 +72,7 @@ func TestChangesAfterACancelledDestructionAreRepeated(t *testing.T) {
 		}
 		c.Then(0)
 	}
+
 	if k := pass.written[stored.ID]; !k.Held || k.Revision != 4 {
 		t.Errorf("it comes back as %+v", k)
 	}

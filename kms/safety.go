@@ -23,6 +23,7 @@ func (s *Service) Current(ctx context.Context, k *Key) (Version, error) {
 		if v.State() == hsmstore.KeyUnproved || k.waits(v) {
 			continue
 		}
+
 		backedUp, err := s.backedUp(ctx, k, v)
 		if err != nil {
 			return Version{}, err
@@ -31,9 +32,11 @@ func (s *Service) Current(ctx context.Context, k *Key) (Version, error) {
 			return v, nil
 		}
 	}
+
 	if v := k.Newest(); v.Lost() { // no backup can take it
 		return v, nil
 	}
+
 	return Version{}, Refuse(refusal.WrongState,
 		"key %s seals nothing until a backup manifest has it: chancery hsm backup TOKEN --out DIR. If the HSM's vendor backs it up, "+
 			"its sealing policy needs vendor_backup: true", k.governing().Name)
@@ -52,6 +55,7 @@ func (s *Service) backedUp(ctx context.Context, k *Key, v Version) (bool, error)
 	if state.found || k.Policy.VendorBackup {
 		return true, nil
 	}
+
 	newest, err := s.cfg.Entries.Events(ctx, audit.AllEntries, 1)
 	if err != nil {
 		return false, err
@@ -59,6 +63,7 @@ func (s *Service) backedUp(ctx context.Context, k *Key, v Version) (bool, error)
 	if len(newest) == 0 || newest[0].Index == state.lastEvent {
 		return false, nil
 	}
+
 	found, err := s.findBackup(ctx, v)
 	if err != nil {
 		return false, err
@@ -79,6 +84,7 @@ func (s *Service) findBackup(ctx context.Context, v Version) (bool, error) {
 			return true, nil
 		}
 	}
+
 	// A version that has sealed was backed up then. This spares a search through years of events after each start.
 	_, err := s.cfg.Storage.LastCreating(ctx, v.SPKIHash(), audit.AllEntries)
 	if err == nil {
@@ -87,6 +93,7 @@ func (s *Service) findBackup(ctx context.Context, v Version) (bool, error) {
 	if !errors.Is(err, audit.ErrNotFound) {
 		return false, err
 	}
+
 	manifests := map[string]bool{}
 	_, found, err := s.findEvent(ctx, v, func(l audit.Leaf) bool {
 		token, _ := l.Get(audit.TagRecipient)
@@ -95,6 +102,7 @@ func (s *Service) findBackup(ctx context.Context, v Version) (bool, error) {
 		}
 		return v.isKeyOf(l) && (l.Op == audit.OpRestore || l.Op == audit.OpBackup && manifests[string(token)])
 	})
+
 	return found, err
 }
 
@@ -108,6 +116,7 @@ func (s *Service) findEvent(ctx context.Context, v Version, matches func(audit.L
 		if len(page) == 0 {
 			break
 		}
+
 		for _, e := range page {
 			l, err := audit.DecodeLeaf(e.Bytes)
 			if err != nil {
@@ -119,6 +128,7 @@ func (s *Service) findEvent(ctx context.Context, v Version, matches func(audit.L
 			below = e.Index
 		}
 	}
+
 	return audit.Leaf{}, false, nil
 }
 
@@ -137,15 +147,18 @@ func (s *Service) destroyableFrom(ctx context.Context, k *Key, v Version) (time.
 	if err != nil {
 		return time.Time{}, err
 	}
+
 	since := start.Time
 	if since.IsZero() && k.Purpose == audit.PurposeSealing {
 		if since, err = s.stoppedByAnother(ctx, k, v); err != nil {
 			return time.Time{}, err
 		}
 	}
+
 	if since.IsZero() {
 		return time.Time{}, nil
 	}
+
 	return since.AddDate(0, 0, k.Policy.Wait()), nil
 }
 
@@ -168,6 +181,7 @@ func (s *Service) stoppedByAnother(ctx context.Context, k *Key, v Version) (time
 	if at < 0 {
 		return time.Time{}, nil
 	}
+
 	stop, err := s.disabling(ctx, k.versions[at])
 	if err != nil {
 		return time.Time{}, err
@@ -175,18 +189,22 @@ func (s *Service) stoppedByAnother(ctx context.Context, k *Key, v Version) (time
 	if stop.Time.IsZero() {
 		return time.Time{}, nil
 	}
+
 	created, err := s.Created(ctx, v)
 	if err != nil {
 		return time.Time{}, err
 	}
+
 	usage, err := s.cfg.Storage.Usage(ctx, v.SPKIHash(), 1)
 	if err != nil {
 		return time.Time{}, err
 	}
+
 	times := []time.Time{stop.Time, created}
 	for _, u := range usage {
 		times = append(times, u.Last)
 	}
+
 	if k.policyEntry != 0 {
 		changed, err := s.cfg.Ledger.Leaf(ctx, k.policyEntry)
 		if err != nil {
@@ -194,6 +212,7 @@ func (s *Service) stoppedByAnother(ctx context.Context, k *Key, v Version) (time
 		}
 		times = append(times, changed.Time)
 	}
+
 	return slices.MaxFunc(times, time.Time.Compare), nil
 }
 
@@ -203,6 +222,7 @@ func (s *Service) CheckDestroy(ctx context.Context, clusterKey string) error {
 	if err != nil {
 		return err
 	}
+
 	for _, k := range c.all {
 		for _, v := range k.Versions() {
 			if v.Name() == clusterKey && k.Purpose != audit.PurposeDigest {
@@ -210,6 +230,7 @@ func (s *Service) CheckDestroy(ctx context.Context, clusterKey string) error {
 			}
 		}
 	}
+
 	return nil
 }
 
@@ -219,6 +240,7 @@ func (s *Service) checkSucceeded(ctx context.Context, k *Key, v Version) error {
 	if !slices.ContainsFunc(k.Versions(), func(other Version) bool { return len(other.Members()) > 0 }) {
 		return nil // nothing is left that could stop
 	}
+
 	current, err := s.Current(ctx, k)
 	if err != nil {
 		return err
@@ -226,6 +248,7 @@ func (s *Service) checkSucceeded(ctx context.Context, k *Key, v Version) error {
 	if current.Number <= v.Number {
 		return Refuse(refusal.WrongState, "a newer version of %s must seal first; chancery status shows the next step", k.Name)
 	}
+
 	return nil
 }
 
@@ -250,6 +273,7 @@ func (s *Service) checkWaited(ctx context.Context, k *Key, v Version) error {
 	if lost {
 		return s.checkSucceeded(ctx, k, v)
 	}
+
 	from, err := s.destroyableFrom(ctx, k, v)
 	if err != nil {
 		return err
@@ -260,18 +284,22 @@ func (s *Service) checkWaited(ctx context.Context, k *Key, v Version) error {
 	if !from.IsZero() && !s.cfg.Now().Before(from) {
 		return nil
 	}
+
 	usage, err := s.cfg.Storage.Usage(ctx, v.SPKIHash(), 3)
 	if err != nil {
 		return err
 	}
+
 	var last []string
 	for _, u := range usage {
 		last = append(last, fmt.Sprintf("%s by %s at %s", u.Action, u.Requester, u.Last.Format(time.RFC3339)))
 	}
+
 	wait := "its waiting time ends at " + from.Format(time.RFC3339)
 	if from.IsZero() {
 		wait = "a waiting time begins when it is disabled, or retired by oldest_version in its policy"
 	}
+
 	return Refuse(refusal.WrongState,
 		"what it encrypted would be lost, so %s (last uses: %s)", wait, cmp.Or(strings.Join(last, "; "), "none"))
 }

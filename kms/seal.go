@@ -80,6 +80,7 @@ func (u *use) checkState() error {
 	case !k.Enabled():
 		return Refuse(refusal.KeyDisabled, "key %s is disabled; chancery key enable %[1]s lets it work again", k.Name)
 	}
+
 	return u.key.checkTenantState(int(u.header.Version))
 }
 
@@ -102,10 +103,12 @@ func (s *Service) run(
 	if u.caller.DryRun {
 		return gather.Result{}, ErrDryRun
 	}
+
 	lane := gather.Lane{Key: u.version.Key, Op: audit.OpSeal, Quota: u.key.Quota()}
 	if action == ActionDecrypt {
 		lane.Op = audit.OpDecrypt
 	}
+
 	done, err := s.batches.Do(ctx, lane, gather.Use{Message: message, Action: action, Requester: u.caller.Requester(), Note: u.note(),
 		Finish: func(secret []byte) ([]byte, error) {
 			defer clear(secret)
@@ -114,6 +117,7 @@ func (s *Service) run(
 	if err != nil {
 		return gather.Result{}, u.explain(err, lane, message)
 	}
+
 	return done, nil
 }
 
@@ -129,6 +133,7 @@ func (u *use) explain(err error, lane gather.Lane, message []byte) error {
 		err = Refuse(refusal.BadCiphertext, "%v; chancery encryption trace %x shows its uses with their contexts",
 			blob.ErrInvalid, keyuse.Subject(lane.Op, message))
 	}
+
 	return err
 }
 
@@ -161,12 +166,14 @@ func (s *Service) prepareSeal(ctx context.Context, c Caller, key string, b blob.
 	if err := k.checkAccess(c, audit.PurposeSealing, admin.SealData, b.Context); err != nil {
 		return nil, err
 	}
+
 	if err := k.checkEncrypts(b); err != nil {
 		return nil, err
 	}
 	if k, err = s.Tenants.rotatedIfDue(ctx, c, k); err != nil {
 		return nil, err
 	}
+
 	return s.sealingUse(ctx, c, k, b)
 }
 
@@ -176,16 +183,19 @@ func (s *Service) sealingUse(ctx context.Context, c Caller, k *Key, b blob.Bindi
 	if err != nil {
 		return nil, err
 	}
+
 	header := k.NewHeader(v)
 	u := &use{key: k, version: v, caller: c, binding: b, header: header}
 	if err := u.checkState(); err != nil {
 		return nil, err
 	}
+
 	if c.CheckVersion != nil {
 		if err := c.CheckVersion(int(header.Version)); err != nil {
 			return nil, err
 		}
 	}
+
 	return u, nil
 }
 
@@ -206,6 +216,7 @@ func (s *Service) seal(ctx context.Context, u *use, action string, plaintext []b
 		if err != nil {
 			return nil, err
 		}
+
 		back, err := blob.Open(derived[:derivedSize], sealed, u.binding) // P2
 		if err != nil {
 			return nil, errDoesNotOpen
@@ -213,11 +224,13 @@ func (s *Service) seal(ctx context.Context, u *use, action string, plaintext []b
 		if !bytes.Equal(back, plaintext) {
 			return nil, errDoesNotOpen
 		}
+
 		return sealed, nil
 	})
 	if err != nil {
 		return Result{}, err
 	}
+
 	return u.result(done, nil, done.Value), nil
 }
 
@@ -254,6 +267,7 @@ func (s *Service) DataKey(ctx context.Context, c Caller, key string, generate Ge
 	if err != nil {
 		return Result{}, err
 	}
+
 	dataKey, err := generate()
 	if err != nil {
 		return Result{}, err
@@ -261,6 +275,7 @@ func (s *Service) DataKey(ctx context.Context, c Caller, key string, generate Ge
 	if !reveal {
 		return s.seal(ctx, u, ActionWrappedKey, dataKey)
 	}
+
 	r, err := s.seal(ctx, u, ActionDataKey, dataKey)
 	if err != nil {
 		return Result{}, err
@@ -283,6 +298,7 @@ func keyToOpen(ctx context.Context, s *Service, p admin.Principal, in Sealed) (k
 			return nil, h, s.Tenants.explainDeleted(ctx, p, in, err)
 		}
 	}
+
 	h, ok := blob.Parse(in.Blob)
 	if !ok || len(in.Blob) < blob.HeaderSize+blob.TagSize {
 		return nil, h, Refuse(refusal.BadCiphertext,
@@ -291,6 +307,7 @@ func keyToOpen(ctx context.Context, s *Service, p admin.Principal, in Sealed) (k
 	if k != nil && k.ID == h.Key {
 		return k, h, nil
 	}
+
 	named := k
 	k, err = s.KeyByID(ctx, p, h.Key)
 	unknown := refusal.Is(err, refusal.NoSuchItem)
@@ -309,6 +326,7 @@ func keyToOpen(ctx context.Context, s *Service, p admin.Principal, in Sealed) (k
 			return nil, h, err
 		}
 	}
+
 	return k, h, nil
 }
 
@@ -321,14 +339,17 @@ func (s *Service) prepareOpen(ctx context.Context, c Caller, in Sealed, permissi
 	if err := k.checkAccess(c, audit.PurposeSealing, permission, in.Context); err != nil {
 		return nil, err
 	}
+
 	v, ok := k.Version(h.HSMVersion())
 	if !ok {
 		return nil, s.missingVersion(ctx, k.governing(), h.HSMVersion())
 	}
+
 	u := &use{key: k, version: v, caller: c, binding: in.Binding, header: h}
 	if err := u.checkState(); err != nil {
 		return nil, err
 	}
+
 	return u, nil
 }
 
@@ -370,20 +391,24 @@ func (s *Service) Reseal(ctx context.Context, c Caller, in Sealed, key string, b
 	if err != nil {
 		return Result{}, err
 	}
+
 	needs := admin.OpenData
 	if h, _ := blob.Parse(in.Blob); h.Key == to.key.ID && maps.Equal(in.Context, b.Context) && bytes.Equal(in.AAD, b.AAD) {
 		needs = admin.SealData
 	}
+
 	from, err := s.prepareOpen(ctx, c, in, needs)
 	if err != nil {
 		return Result{}, err
 	}
 	from.caller.Note = c.Note.With(noteRelated, to.header.ID())
 	to.caller.Note = c.Note.With(noteRelated, from.header.ID())
+
 	opened, err := s.open(ctx, from, ActionResealFrom, in.Blob)
 	if err != nil {
 		return Result{}, err
 	}
+
 	r, err := s.seal(ctx, to, ActionResealTo, opened.Plaintext)
 	if err != nil {
 		return Result{}, err
@@ -399,12 +424,14 @@ func (s *Service) DeriveKey(ctx context.Context, c Caller, key string, version i
 	if err != nil {
 		return Result{}, err
 	}
+
 	done, err := s.run(ctx, u, ActionKeyExport, blob.NamedMessage(u.key.ID, name), func(derived []byte) ([]byte, error) {
 		return bytes.Clone(derived[:derivedSize]), nil
 	})
 	if err != nil {
 		return Result{}, err
 	}
+
 	return u.result(done, done.Value, nil), nil
 }
 
@@ -417,14 +444,17 @@ func prepareRelease(ctx context.Context, s *Service, c Caller, key string, versi
 	if err := k.checkOfficersKey(); err != nil {
 		return nil, err
 	}
+
 	u := &use{key: k, caller: c, binding: blob.Binding{Context: pairs}}
 	if err := k.checkBoth(c, pairs); err != nil {
 		return nil, err
 	}
+
 	current, err := s.Current(ctx, k)
 	if err != nil {
 		return nil, err
 	}
+
 	v, ok := k.Version(cmp.Or(version, current.Number))
 	backedUp := ok && v.Number <= current.Number
 	if ok && k.waits(v) { // only if it was in use while the clock was ahead: a key that is released early outlasts the rotation
@@ -446,10 +476,12 @@ func prepareRelease(ctx context.Context, s *Service, c Caller, key string, versi
 		return nil, Refuse(refusal.NoSuchItem,
 			"key %s has no version %d that is backed up; chancery hsm backup TOKEN --out DIR backs it up", key, version)
 	}
+
 	u.version = v
 	if err := u.checkState(); err != nil {
 		return nil, err
 	}
+
 	return u, nil
 }
 
@@ -465,9 +497,11 @@ func (s *Service) Decrypt(ctx context.Context, c Caller, key string, ciphertext 
 	if err := k.checkAccess(c, audit.PurposeDecrypt, admin.OpenData, nil); err != nil {
 		return Result{}, err
 	}
+
 	if oaep == nil {
 		candidates = candidates[:1]
 	}
+
 	var first error
 	for _, v := range candidates {
 		r, err := s.decrypt(ctx, &use{key: k, version: v, caller: c}, ciphertext, oaep)
@@ -476,6 +510,7 @@ func (s *Service) Decrypt(ctx context.Context, c Caller, key string, ciphertext 
 		}
 		first = cmp.Or(first, err)
 	}
+
 	return Result{}, first
 }
 
@@ -488,18 +523,22 @@ func (s *Service) decryptionKey(ctx context.Context, p admin.Principal, name str
 		}
 		return k, []Version{k.Newest()}, nil
 	}
+
 	key, number := versions.Split(name)
 	if number == 1 {
 		key = strings.TrimSuffix(name, ".v1")
 	}
+
 	k, err := s.Key(ctx, p, key)
 	if err != nil {
 		return nil, nil, err
 	}
+
 	v, ok := k.Version(number)
 	if !ok {
 		return nil, nil, unknown
 	}
+
 	return k, []Version{v}, nil
 }
 
@@ -512,11 +551,13 @@ func (s *Service) decrypt(ctx context.Context, u *use, ciphertext []byte, oaep *
 		return Result{}, Refuse(refusal.Denied,
 			"key %s decrypts only OAEP; for PKCS #1 v1.5 its sealing policy needs pkcs1: true", k.Name)
 	}
+
 	number := new(big.Int).SetBytes(ciphertext) // OpenPGP drops leading zeros
 	public, ok := u.version.Public().(*rsa.PublicKey)
 	if !ok || !rsapad.CouldBeCiphertext(number, public) {
 		return Result{}, Refuse(refusal.BadCiphertext, "this is not a ciphertext for key %s", k.Name)
 	}
+
 	message := keyuse.DecryptMessage(number.FillBytes(make([]byte, public.Size())))
 	done, err := s.run(ctx, u, ActionDecrypt, message, func(block []byte) ([]byte, error) {
 		if oaep == nil {
@@ -530,5 +571,6 @@ func (s *Service) decrypt(ctx context.Context, u *use, ciphertext []byte, oaep *
 	if err != nil {
 		return Result{}, err
 	}
+
 	return u.result(done, done.Value, nil), nil
 }

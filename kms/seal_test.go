@@ -69,6 +69,7 @@ func TestAnUnreadablePolicyAllowsNothing(t *testing.T) {
 
 func TestCopiesFollowReseals(t *testing.T) {
 	tier.Journey(t)
+
 	f, ctx := withOrders(t, backedUp), t.Context()
 	sealed := must(f.Seal(ctx, administrator, "orders", nil, unbound)).Ciphertext
 	ids := blob.Find(sealed)
@@ -76,9 +77,11 @@ func TestCopiesFollowReseals(t *testing.T) {
 		sealed = must(f.Reseal(ctx, administrator, kms.Sealed{Blob: sealed}, "orders", unbound)).Ciphertext
 		ids = append(ids, blob.Find(sealed)...)
 	}
+
 	if copies := must(f.Copies(ctx, ids[0], must(f.History(ctx, ids[0], 0)))); !slices.Equal(copies, ids[1:]) {
 		t.Errorf("copies %v, want %v", copies, ids[1:])
 	}
+
 	pending := must(f.Pending(ctx, administrator.Principal, "orders", 1, 0)).Events
 	if len(pending) != 1 || pending[0].Ciphertext != ids[2] {
 		t.Errorf("pending %+v, want only %s", pending, ids[2])
@@ -127,6 +130,7 @@ func TestLargeContextsSpreadOverBatches(t *testing.T) {
 
 func TestDecrypt(t *testing.T) {
 	t.Parallel()
+
 	f := kmstest.New(t, kmstest.DecryptionKey("inbox"))
 	public := must(f.HSM.Key("inbox")).Public().(*rsa.PublicKey)
 	oaep := &rsa.OAEPOptions{Hash: crypto.SHA512}
@@ -136,12 +140,14 @@ func TestDecrypt(t *testing.T) {
 			t.Errorf("got %q, want hi", got.Plaintext)
 		}
 	})
+
 	t.Run("refuses bad ciphertexts", func(t *testing.T) {
 		for what, bad := range map[string][]byte{"empty": nil, "modulus": public.N.Bytes(), "unpadded": bytes.Repeat([]byte{1}, 256)} {
 			_, err := f.Decrypt(t.Context(), administrator, "inbox", bad, oaep)
 			want(t, what, refusal.BadCiphertext, err)
 		}
 	})
+
 	t.Run("by v1.5 only under a policy, and hides invalid padding", func(t *testing.T) {
 		_, err := f.Decrypt(t.Context(), administrator, "inbox", ciphertext, nil)
 		want(t, "without a policy", refusal.Denied, err)

@@ -31,15 +31,18 @@ func (sw Switch) versionsInService(ctx context.Context, name string, state hsmst
 	if !slices.ContainsFunc(all, isLater) { // stopping other keys must not depend on policies
 		return nil, nil
 	}
+
 	c, err := sw.service.catalogue(ctx)
 	if err != nil {
 		return nil, err
 	}
+
 	schedule, _ := versions.InForce(c.policies, name) // if it cannot be read, none is retired
 	oldest := schedule.Oldest
 	if k := c.keys[blob.IDOf(name)]; k != nil {
 		oldest = k.Oldest()
 	}
+
 	first := slices.IndexFunc(all, func(k *hsmstore.Key) bool { return k.Name() == name })
 	byNumber := map[int]string{}
 	for _, k := range all {
@@ -48,9 +51,11 @@ func (sw Switch) versionsInService(ctx context.Context, name string, state hsmst
 			byNumber[number] = k.Name()
 		}
 	}
+
 	for _, number := range slices.Sorted(maps.Keys(byNumber)) {
 		names = append(names, byNumber[number])
 	}
+
 	return names, nil
 }
 
@@ -64,6 +69,7 @@ func (sw Switch) Disable(ctx context.Context, name, reason string) error {
 	if len(usable) == 0 {
 		return sw.Lifecycle.Disable(ctx, name, reason)
 	}
+
 	// It is nil for most other purposes. By name, it could be an alias or a tenant key.
 	sealing, _ := sw.service.KeyByID(ctx, admin.Principal{Kind: admin.ByAdminToken}, blob.IDOf(name))
 	for i, version := range usable {
@@ -75,6 +81,7 @@ func (sw Switch) Disable(ctx context.Context, name, reason string) error {
 			return err
 		}
 	}
+
 	return nil
 }
 
@@ -87,10 +94,12 @@ func (sw Switch) Enable(ctx context.Context, name, reason string) error {
 	if len(disabled) == 0 {
 		return sw.Lifecycle.Enable(ctx, name, reason)
 	}
+
 	for _, version := range disabled {
 		if err := sw.Lifecycle.Enable(ctx, version, reason); err != nil {
 			return err
 		}
 	}
+
 	return nil
 }

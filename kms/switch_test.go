@@ -60,6 +60,7 @@ func TestTheNameOfAKeySwitchesAllItsVersions(t *testing.T) {
 
 func TestASigningKeyIsDisabledWholeAlthoughASealingKeyHasItsName(t *testing.T) {
 	t.Parallel()
+
 	first := hsmstore.KeySpec{Name: "release", Purpose: audit.PurposeCode, Algorithm: "P-256"}
 	second := first
 	second.Name = "release.v2"
@@ -68,6 +69,7 @@ func TestASigningKeyIsDisabledWholeAlthoughASealingKeyHasItsName(t *testing.T) {
 	f.SetPolicies(kmstest.Policy("orders", `{"aliases": ["release"]}`),
 		policy.Document{Kind: versions.PolicyKind, Name: "release", JSON: schedule})
 	want(t, "disabling", "", f.Switch(f.HSM.Lifecycle).Disable(t.Context(), "release", "a leak"))
+
 	for _, k := range f.HSM.AllKeys() {
 		if k.Purpose() == audit.PurposeCode && k.State() != hsmstore.KeyDisabled {
 			t.Errorf("%s still signs", k.Name())

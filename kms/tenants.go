@@ -72,6 +72,7 @@ func (c *catalogue) familyFor(p admin.Principal, in NewTenant) (*Key, error) {
 			names = append(names, k.Name)
 		}
 	}
+
 	if len(names) > 1 {
 		slices.Sort(names)
 		return nil, Refuse(refusal.Invalid, "this key could be in the families %s; choose one with the tag chancery:family or --family",
@@ -80,6 +81,7 @@ func (c *catalogue) familyFor(p admin.Principal, in NewTenant) (*Key, error) {
 	if found == nil {
 		return nil, ErrNoCreator
 	}
+
 	return found, nil
 }
 
@@ -88,15 +90,18 @@ func (ts Tenants) checkFree(c *catalogue, name string) error {
 	if err := checkName(name); err != nil {
 		return err
 	}
+
 	for _, k := range ts.service.cfg.Cluster.AllKeys() {
 		if k.Name() == name {
 			return errTaken(name)
 		}
 	}
+
 	owner, _ := versions.Split(name) // the name of a version, also of a future one, must go on meaning that version
 	if c.officersKey(name) != nil || c.keys[blob.IDOf(strings.TrimSuffix(owner, ".v1"))] != nil {
 		return errTaken(name)
 	}
+
 	return nil
 }
 
@@ -109,12 +114,14 @@ func checkSettings(in tenant.Settings) error {
 	for name, value := range in.Tags {
 		size += len(name) + len(value) + 8
 	}
+
 	switch {
 	case size > maxSettings:
 		return Refuse(refusal.Invalid, "the description and the tags are larger than %d bytes", maxSettings)
 	case in.RotateAfter != 0 && in.RotateAfter < int64(shortestRotation/time.Second):
 		return Refuse(refusal.Invalid, "the period of rotation must be at least 7 days")
 	}
+
 	return nil
 }
 
@@ -140,6 +147,7 @@ func (ts Tenants) Create(ctx context.Context, c Caller, in NewTenant) (*Key, err
 	if err != nil {
 		return nil, err
 	}
+
 	t := tenant.Key{ID: blob.NewTenantID(), Family: family.Name, Creator: c.Requester(), MACOnly: in.MACOnly, Settings: in.Settings}
 	if in.Name != "" {
 		if err := ts.checkFree(all, in.Name); err != nil {
@@ -147,20 +155,24 @@ func (ts Tenants) Create(ctx context.Context, c Caller, in NewTenant) (*Key, err
 		}
 		t.Names = []string{in.Name}
 	}
+
 	first, err := ts.newVersion(ctx, family)
 	if err != nil {
 		return nil, err
 	}
 	t.Versions = []tenant.Version{first}
+
 	if in.complete != nil {
 		if err := in.complete(family, &t); err != nil {
 			return nil, err
 		}
 	}
+
 	event := tenant.Created
 	if t.Object != nil && t.Object.Sealed != nil {
 		event = tenant.Stored
 	}
+
 	limit := family.Policy.Family.Limit()
 	err = ts.record(ctx, c, event, "", limit, &t)
 	switch {
@@ -174,6 +186,7 @@ func (ts Tenants) Create(ctx context.Context, c Caller, in NewTenant) (*Key, err
 	case err != nil:
 		return nil, err
 	}
+
 	return family.tenantKey(t), nil
 }
 
@@ -187,9 +200,11 @@ func (ts Tenants) record(ctx context.Context, c Caller, event tenant.Event, reas
 		t.Revision++
 		puts = append(puts, tenant.Put{Key: *t, At: ts.service.cfg.Now(), Limit: limit})
 	}
+
 	if c.DryRun {
 		return ErrDryRun
 	}
+
 	entry, rows := tenant.Entry(event, c.Requester(), reason, puts...)
 	_, err := ts.service.cfg.Ledger.Append(ctx, entry, rows...)
 	return err
@@ -216,6 +231,7 @@ func (ts Tenants) editable(ctx context.Context, c Caller, key string, ch change)
 	if k.Tenant == nil {
 		return nil, nil, ErrOfficersKey
 	}
+
 	asOfficer := ch.byOfficer && k.Allows(c.Principal, admin.ManageKeys)
 	if err := k.checkCreator(c.Principal); err != nil && !asOfficer {
 		return nil, nil, err
@@ -226,6 +242,7 @@ func (ts Tenants) editable(ctx context.Context, c Caller, key string, ch change)
 	if state := k.TenantState(); state == tenant.Destroyed || state == tenant.Doomed && !ch.whenDoomed {
 		return nil, nil, k.checkTenantState(k.Tenant.Latest())
 	}
+
 	t := *k.Tenant
 	t.Names = slices.Clone(t.Names)
 	t.Versions = slices.Clone(t.Versions)
@@ -233,6 +250,7 @@ func (ts Tenants) editable(ctx context.Context, c Caller, key string, ch change)
 	if err := ts.dropLostNames(ctx, &t); err != nil {
 		return nil, nil, err
 	}
+
 	return k, &t, nil
 }
 
@@ -241,6 +259,7 @@ func (ts Tenants) dropLostNames(ctx context.Context, t *tenant.Key) error {
 	if t.DestroyAt.IsZero() {
 		return nil
 	}
+
 	for _, name := range slices.Clone(t.Names) {
 		holder, err := ts.service.cfg.Storage.TenantKeyNamed(ctx, name)
 		if err != nil && !errors.Is(err, audit.ErrNotFound) {
@@ -250,6 +269,7 @@ func (ts Tenants) dropLostNames(ctx context.Context, t *tenant.Key) error {
 			t.GiveUp(name)
 		}
 	}
+
 	return nil
 }
 
@@ -266,6 +286,7 @@ func (ts Tenants) apply(ctx context.Context, c Caller, key string, ch change) (*
 		if tenant.Digest([]tenant.Put{{Key: *t}}) == tenant.Digest([]tenant.Put{{Key: *k.Tenant}}) {
 			return k, nil
 		}
+
 		err = ts.record(ctx, c, ch.event, ch.reason, 0, t)
 		if errors.Is(err, audit.ErrConflict) {
 			continue
@@ -273,6 +294,7 @@ func (ts Tenants) apply(ctx context.Context, c Caller, key string, ch change) (*
 		if err != nil {
 			return nil, err
 		}
+
 		return k.family.tenantKey(*t), nil
 	}
 }
@@ -286,6 +308,7 @@ func (ts Tenants) Rotate(ctx context.Context, c Caller, key string) (*Key, error
 		if t.Latest() == maxTenantVersions {
 			return Refuse(refusal.WrongState, "key %s has %d versions, and cannot have more", k.Name, maxTenantVersions)
 		}
+
 		next, err := ts.newVersion(ctx, k.family)
 		if err != nil {
 			return err
@@ -301,14 +324,17 @@ func (ts Tenants) rotatedIfDue(ctx context.Context, c Caller, k *Key) (*Key, err
 	if t == nil || t.RotateAfter == 0 || t.Latest() == maxTenantVersions || c.DryRun || k.checkTenantState(t.Latest()) != nil {
 		return k, nil
 	}
+
 	age := ts.service.cfg.Now().Unix() - t.Created(t.Latest()).Unix()
 	if max(age, -age) < t.RotateAfter { // a version from a clock that was ahead must not suspend the rotation
 		return k, nil
 	}
+
 	next, err := ts.newVersion(ctx, k.family)
 	if err != nil {
 		return nil, err
 	}
+
 	rotated := *t
 	rotated.Versions = append(slices.Clone(t.Versions), next)
 	err = ts.record(ctx, c, tenant.Rotated, "its period of rotation has passed", 0, &rotated)
@@ -318,6 +344,7 @@ func (ts Tenants) rotatedIfDue(ctx context.Context, c Caller, k *Key) (*Key, err
 	if err != nil {
 		return nil, err
 	}
+
 	return k.family.tenantKey(rotated), nil
 }
 
@@ -367,10 +394,12 @@ func (ts Tenants) Enable(ctx context.Context, c Caller, key, reason string, canc
 		t.DestroyAt = time.Time{}
 		return ts.takeFormerName(ctx, t)
 	}
+
 	k, err := ts.apply(ctx, c, key, change{event: tenant.Started, reason: reason, byOfficer: true, whenDoomed: cancel, edit: edit})
 	if errors.Is(err, audit.ErrExists) { // a key was created meanwhile
 		return nil, errTaken(cmp.Or(former, key))
 	}
+
 	return k, err
 }
 
@@ -408,6 +437,7 @@ func (ts Tenants) Destroy(ctx context.Context, c Caller, key string, in Destruct
 		case k.isObject() && len(t.Names) > 0: // programs replace an object by destroying it first
 			t.GiveUp(t.Names[0])
 		}
+
 		t.Disabled = true
 		t.DestroyAt = ts.service.cfg.Now().UTC().Truncate(time.Second).AddDate(0, 0, max(in.WaitDays, k.Policy.Wait()))
 		return nil
@@ -434,6 +464,7 @@ func (ts Tenants) addName(ctx context.Context, c Caller, k *Key, t *tenant.Key, 
 	if err := ts.checkFree(all, name); err != nil {
 		return err
 	}
+
 	switch {
 	case k.heldFrom(c):
 		return errHeld(k)
@@ -444,6 +475,7 @@ func (ts Tenants) addName(ctx context.Context, c Caller, k *Key, t *tenant.Key, 
 	case len(t.Names) >= maxTenantNames: // a former name can come back as one more
 		return Refuse(refusal.Invalid, "key %s has %d names, and cannot have more", k.Name, maxTenantNames)
 	}
+
 	t.Names = append(t.Names, name)
 	return nil
 }
@@ -470,6 +502,7 @@ func removal(c Caller, name string) change {
 		case !k.Policy.Family.reaches(c.Requester(), name):
 			return Refuse(refusal.Denied, "the family %s does not have the name %s for %s", t.Family, name, c.Requester())
 		}
+
 		t.Names = slices.DeleteFunc(t.Names, func(other string) bool { return other == name })
 		return nil
 	}}
@@ -488,6 +521,7 @@ func (ts Tenants) MoveName(ctx context.Context, c Caller, name, to string) error
 		if err != nil {
 			return err
 		}
+
 		target, next, err := ts.editable(ctx, c, to, change{})
 		if err != nil {
 			return err
@@ -498,12 +532,14 @@ func (ts Tenants) MoveName(ctx context.Context, c Caller, name, to string) error
 		if from.MACOnly != next.MACOnly {
 			return Refuse(refusal.Invalid, "a name cannot move between a key that encrypts and a key for HMACs")
 		}
+
 		if err := removal(c, name).edit(source, from); err != nil {
 			return err
 		}
 		if err := ts.addName(ctx, c, target, next, name); err != nil {
 			return err
 		}
+
 		err = ts.record(ctx, c, tenant.Renamed, "moved "+name+" from "+from.ID.String(), 0, from, next)
 		if !errors.Is(err, audit.ErrConflict) {
 			return err
@@ -529,6 +565,7 @@ func (ts Tenants) Recover(ctx context.Context, c Caller, in LostTenant) (*Key, e
 	if err := family.checkOfficersKey(); err != nil {
 		return nil, err
 	}
+
 	h, _ := blob.Parse(in.Ciphertext) // without a header, the ID is not a tenant key's
 	_, derivable := family.Version(h.HSMVersion())
 	switch {
@@ -541,11 +578,13 @@ func (ts Tenants) Recover(ctx context.Context, c Caller, in LostTenant) (*Key, e
 	case in.Name != "" && (checkName(in.Name) != nil || !family.offers(c.Principal, in.Name)):
 		return nil, Refuse(refusal.Denied, "the family %s does not have the name %s for %s", family.Name, in.Name, c.Requester())
 	}
+
 	t := tenant.Key{ID: h.Key, Family: family.Name, Creator: c.Requester(), Former: in.Name}
 	t.Versions = slices.Repeat([]tenant.Version{{Created: ts.service.cfg.Now().Unix(), Family: h.HSMVersion()}}, int(h.Version))
 	if err := ts.takeFormerName(ctx, &t); err != nil {
 		return nil, err
 	}
+
 	err = ts.record(ctx, c, tenant.Recovered, in.Reason, 0, &t)
 	if errors.Is(err, audit.ErrExists) { // a key was created meanwhile
 		return nil, errTaken(in.Name)
@@ -556,5 +595,6 @@ func (ts Tenants) Recover(ctx context.Context, c Caller, in LostTenant) (*Key, e
 	if err != nil {
 		return nil, err
 	}
+
 	return family.tenantKey(t), nil
 }

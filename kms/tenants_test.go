@@ -97,6 +97,7 @@ func TestAFamilyBoundsWhoCreatesWhat(t *testing.T) {
 	} {
 		f.is(row.code, errOf(f.Tenants.Create(ctx, row.who, kms.NewTenant{Name: row.name})))
 	}
+
 	f.is(refusal.Denied, errOf(f.Tenants.Rotate(ctx, user, "t-1")))
 	f.is(refusal.Denied, errOf(f.Tenants.Rotate(ctx, maker, "customers")))
 	f.is(refusal.WrongUsage, errOf(f.DeriveKey(ctx, maker, "t-1", 0, "1")))
@@ -115,6 +116,7 @@ func TestAProgramThatIsKeptToSomeNamesReachesNoOtherKey(t *testing.T) {
 		copy(sealed[4:], own.ID[:])
 		f.is(refusal.BadCiphertext, f.open(confined, "", sealed))
 	}
+
 	f.is(refusal.Denied, f.Tenants.AddName(ctx, confined, own.Reference(), "t-2"))
 	f.is(refusal.NoSuchItem, f.Tenants.MoveName(ctx, confined, "t-1", own.Reference()))
 	if keys, err := f.Tenants.Keys(ctx, confined.Principal, ""); err != nil || len(keys) != 1 {
@@ -224,6 +226,7 @@ func TestAFormerNameHoldsOnlyWithinItsFamily(t *testing.T) {
 	f.is("", err)
 	foreign := f.seal(other, "t-1")
 	f.is("", errOf(f.Tenants.Destroy(ctx, other, "t-1", kms.Destruction{AsVault: true})))
+
 	f.create(maker, "t-1")
 	f.is("", errOf(f.Tenants.Enable(ctx, other, k.Reference(), "", true)))
 	f.is("", f.open(reader, "", foreign))
@@ -234,6 +237,7 @@ func TestConcurrentRotationsAreAllKeptAndAPeriodRotatesOnce(t *testing.T) {
 	f, ctx := newFamily(t), t.Context()
 	_, err := f.Tenants.Create(ctx, maker, kms.NewTenant{Name: "t-1", Settings: tenant.Settings{RotateAfter: int64(week / time.Second)}})
 	f.is("", err)
+
 	together := func(do func() error) {
 		var all sync.WaitGroup
 		for range 8 {
@@ -245,6 +249,7 @@ func TestConcurrentRotationsAreAllKeptAndAPeriodRotatesOnce(t *testing.T) {
 		}
 		all.Wait()
 	}
+
 	together(func() error { return errOf(f.Tenants.Rotate(ctx, maker, "t-1")) })
 	f.Ahead = week + time.Minute
 	together(func() error { return errOf(f.Seal(ctx, user, "t-1", nil, blob.Binding{})) })
@@ -258,6 +263,7 @@ func TestEachVersionOfEachKeyHasItsOwnHMAC(t *testing.T) {
 	f.create(maker, "t-1")
 	f.create(maker, "t-2")
 	f.is("", errOf(f.Tenants.Rotate(ctx, maker, "t-1")))
+
 	seen := map[string]bool{}
 	for _, in := range []kms.MAC{{Key: "customers", Version: 1}, {Key: "customers"}, {Key: "t-1", Version: 1}, {Key: "t-1"}, {Key: "t-2"}} {
 		in.Hash = sha256.New
@@ -290,6 +296,7 @@ func TestDisablingANameStopsAllThatOpensUnderIt(t *testing.T) {
 	if err := f.open(confined, "t-1", sealed); strings.Contains(fmt.Sprint(err), "deleted") {
 		t.Errorf("a confined program learns %v", err)
 	}
+
 	f.create(maker, "t-1")
 	f.is("", errOf(f.Tenants.Enable(ctx, cryptoOfficer, old, "", true)))
 	f.is("", f.open(user, "t-1", sealed))
@@ -302,11 +309,13 @@ func TestDisablingANameStopsAllThatOpensUnderIt(t *testing.T) {
 func TestBringingAKeyBackCanLoseItsNameToANewOne(t *testing.T) {
 	f, ctx := newFamily(t), t.Context()
 	f.SetPolicies(kmstest.Policy("customers", `{"vendor_backup": true, "family": {"names": ["t-*"], "creators": ["machine:maker"]}}`))
+
 	for i := range 10 {
 		name := fmt.Sprint("t-", i)
 		old, sealed := f.deleted(name)
 		unknown := blob.NewTenantID()
 		copy(sealed[4:], unknown[:])
+
 		lost := kms.LostTenant{Family: "customers", Name: name, Ciphertext: sealed}
 		var errs [3]error
 		var racing sync.WaitGroup
@@ -314,6 +323,7 @@ func TestBringingAKeyBackCanLoseItsNameToANewOne(t *testing.T) {
 		racing.Go(func() { _, errs[1] = f.Tenants.Enable(ctx, cryptoOfficer, old, "", true) })
 		racing.Go(func() { _, errs[2] = f.Tenants.Recover(ctx, cryptoOfficer, lost) })
 		racing.Wait()
+
 		for _, err := range errs {
 			if err != nil {
 				f.is(refusal.NameTaken, err)

@@ -46,9 +46,11 @@ func (k *Key) describeTenant() TenantDescription {
 		d.FamilyVersion = t.FamilyVersion()
 		d.Stopped = d.Stopped || d.FamilyVersion < k.Oldest()
 	}
+
 	for i := range t.Versions {
 		d.Versions = append(d.Versions, t.Created(i+1))
 	}
+
 	return d
 }
 
@@ -74,13 +76,16 @@ func (ts Tenants) Show(ctx context.Context, p admin.Principal, key string, perio
 		return TenantDescription{}, Refuse(refusal.NoSuchItem,
 			"there is no such tenant key that you may read; name a deleted key by its ID, which chancery encryption tenant list shows")
 	}
+
 	d := k.describeTenant()
 	if d.Uses, err = ts.service.cfg.Storage.TenantActivity(ctx, k.ID, period); err != nil {
 		return TenantDescription{}, err
 	}
+
 	for i, u := range d.Uses {
 		d.Uses[i].Action = activity.Word(u.Action)
 	}
+
 	return d, nil
 }
 
@@ -127,6 +132,7 @@ func (ts Tenants) act(ctx context.Context, c Caller, act TenantAct, in TenantReq
 	if act != CreateAct && act != RecoverAct {
 		in.Key = ts.withoutAlias(ctx, c.Principal, in.Key)
 	}
+
 	switch act {
 	case CreateAct:
 		return ts.Create(ctx, c, NewTenant{Family: in.Family, Name: in.Key, MACOnly: in.MACOnly})
@@ -141,5 +147,6 @@ func (ts Tenants) act(ctx context.Context, c Caller, act TenantAct, in TenantReq
 	case RecoverAct:
 		return ts.Recover(ctx, c, LostTenant{Family: in.Family, Name: in.Key, Ciphertext: in.Ciphertext, Reason: in.Reason})
 	}
+
 	return nil, Refuse(refusal.Invalid, "there is no such act")
 }

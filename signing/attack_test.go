@@ -47,6 +47,7 @@ func TestAttack_SIG_14(t *testing.T) {
 	if _, err := h.signer.Sign(t.Context(), o); err != nil {
 		t.Fatalf("a good certificate: %v", err)
 	}
+
 	for name, policy := range map[string]string{
 		"expired": h.foreign(t,
 			"release", x509.Certificate{NotBefore: now.Add(-2 * time.Hour), NotAfter: now.Add(-time.Minute), ExtKeyUsage: code}),
@@ -64,6 +65,7 @@ func TestAttack_SIG_14(t *testing.T) {
 			t.Errorf("ATTACK WORKED: a certificate that is %s signs: %v, %d entries", name, err, h.ledger.Head().Size-before)
 		}
 	}
+
 	// One of this CA that is revoked is replaced by the next.
 	d, _, _ := h.order(t, "document", "cms", []byte("a deed"))
 	must(h.signer.Sign(t.Context(), d)) // the next signature leaves the certificate's state in memory
@@ -72,6 +74,7 @@ func TestAttack_SIG_14(t *testing.T) {
 	if len(serial)%2 == 1 {
 		serial = "0" + serial
 	}
+
 	if err := h.revoker.Revoke(t.Context(), revocation.Request{Serial: serial, Reason: ca.Superseded, Requester: "test"}); err != nil {
 		t.Fatal(err)
 	}
@@ -88,9 +91,11 @@ func TestAttack_SIG_19(t *testing.T) {
 	if _, err := h.signer.Sign(t.Context(), o); err != nil {
 		t.Fatal(err)
 	}
+
 	other, _, _ := h.order(t, "document", "cms", []byte("two"))
 	stamped := o
 	stamped.Stamp = true
+
 	for name, try := range map[string]signing.Order{"another file": other, "a time-stamp more": stamped} {
 		try.ID = o.ID
 		before := h.ledger.Head().Size
@@ -114,12 +119,14 @@ func TestAttack_SIG_20(t *testing.T) {
 	seen := approved(int(runs.Add(1)-1) % approvedFiles)
 	o, _, _ := h.order(t, "document", "cms", seen)
 	o.Grant = h.grant
+
 	changed, _, _ := h.order(t, "document", "cms", append(bytes.Clone(seen), ' '))
 	mixed := changed
 	mixed.Statement.Artefact = o.Statement.Artefact // the approved file named, another one signed
 	stamped, renamed := o, o
 	stamped.Stamp = true
 	renamed.Statement.Format = "cms-attached"
+
 	for name, try := range map[string]signing.Order{
 		"changed": changed, "changed, with the old name": mixed, "with a time-stamp": stamped, "in another format": renamed,
 	} {
@@ -129,12 +136,14 @@ func TestAttack_SIG_20(t *testing.T) {
 			t.Errorf("ATTACK WORKED: signed without approval: %s: %v", name, err)
 		}
 	}
+
 	if _, err := h.signer.Sign(t.Context(), o); err != nil {
 		t.Errorf("what was approved: %v", err)
 	}
 	if _, err := h.signer.Sign(t.Context(), o); !errors.Is(err, admin.ErrNotGranted) {
 		t.Errorf("ATTACK WORKED: one approval, two signatures: %v", err)
 	}
+
 	// A file that changes on the way from its digest to its signature is not written.
 	h.policy(t, "document", `{}`)
 	p, prepared, f := h.order(t, "document", "pdf", onePage)

@@ -35,6 +35,7 @@ func (s *Signer) SignTogether(ctx context.Context, o Order, more [][]byte) ([]ga
 	if len(more) >= gather.MaxTogether {
 		return nil, refusal.New(refusal.BadStatement, "/digests", "send at most %d digests at once", gather.MaxTogether)
 	}
+
 	p, err := s.plan(ctx, o) // no policy tells one digest from another
 	if err != nil {
 		return nil, err
@@ -43,6 +44,7 @@ func (s *Signer) SignTogether(ctx context.Context, o Order, more [][]byte) ([]ga
 		return nil, refusal.New(refusal.AgainstPolicy, "/key",
 			"officers must approve each signature of key %s, and this request cannot wait for that", o.Key)
 	}
+
 	var uses []gather.Use
 	for i, digest := range append([][]byte{o.Statement.Digest}, more...) {
 		if len(digest) != len(o.Statement.Digest) {
@@ -52,12 +54,14 @@ func (s *Signer) SignTogether(ctx context.Context, o Order, more [][]byte) ([]ga
 		uses = append(uses,
 			gather.Use{Message: keyuse.DigestMessage(digest), Action: "sign", Requester: o.Requester, Note: audit.AddressNote(o.Client)})
 	}
+
 	lane := gather.Lane{Key: p.key, Op: audit.OpDigestBatch,
 		Quota: gather.Quota{Counter: p.versions.Counter, PerHour: p.policy.PerHour, Total: p.policy.Total}}
 	results, err := s.batches.DoTogether(ctx, lane, uses)
 	if errors.Is(err, gather.ErrQuota) {
 		err = p.quotaSpent()
 	}
+
 	return results, err
 }
 

@@ -20,6 +20,7 @@ import (
 // Concurrent callers each get their own signature and their own place in the ledger, and share the quota exactly.
 func TestSignBatched(t *testing.T) {
 	tier.Journey(t)
+
 	h := useFixture(t)
 	h.policy(t, "handshakes", `{"total": 37}`)
 	public := must(h.hsm.Key("handshakes")).Public().(*ecdsa.PublicKey)
@@ -40,6 +41,7 @@ func TestSignBatched(t *testing.T) {
 				t.Errorf("%s got no valid signature: %v", who, err)
 				return
 			}
+
 			done := must(h.ledger.Leaf(t.Context(), got.Done))
 			use := must(h.ledger.Uses(t.Context(), done.Closes, must(h.ledger.Leaf(t.Context(), done.Closes)))).List[got.Position]
 			results, _ := done.Get(audit.TagResults)
@@ -50,10 +52,12 @@ func TestSignBatched(t *testing.T) {
 			}
 		})
 	}
+
 	wg.Wait()
 	if signed.Load() != 37 {
 		t.Errorf("%d signatures under a quota of 37", signed.Load())
 	}
+
 	signTogether(t, h, public)
 	for _, policy := range []string{`{"approval": true}`, `{"requesters": ["machine:other"]}`} {
 		h.policy(t, "handshakes", policy)
@@ -72,12 +76,14 @@ func signTogether(t *testing.T, h *fixture, public *ecdsa.PublicKey) {
 	for i := range byte(33) {
 		digests = append(digests, bytes.Repeat([]byte{i}, 32))
 	}
+
 	o := signing.Order{Key: "handshakes", Statement: signing.DigestStatement("sha256", digests[0]), Requester: strings.Repeat("m", 1024)}
 	for _, more := range [][][]byte{digests[1:], {digests[1], {1}}, {nil}} {
 		if _, err := h.signer.SignTogether(t.Context(), o, more); !refusal.Is(err, refusal.BadStatement) {
 			t.Errorf("too many digests, or a short one: %v", err)
 		}
 	}
+
 	for _, want := range []int{32, 5, 0} {
 		got, err := h.signer.SignTogether(t.Context(), o, digests[1:32])
 		if len(got) != want || (want == 0) != refusal.Is(err, refusal.QuotaSpent) {

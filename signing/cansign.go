@@ -44,6 +44,7 @@ func CanSign(purpose audit.Purpose, algorithm string) error {
 	if purpose == audit.PurposeOpenPGP && keyalg.HasOtherHash(algorithm) {
 		return fmt.Errorf("algorithm %s: the hash of an OpenPGP key follows from its kind; leave the hash out", algorithm)
 	}
+
 	return nil
 }
 

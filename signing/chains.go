@@ -22,6 +22,7 @@ func (cs *chains) parse(key string, c *ca.Certificate) ([]*x509.Certificate, err
 	if slices.EqualFunc(chain, ders, func(c *x509.Certificate, der []byte) bool { return bytes.Equal(c.Raw, der) }) {
 		return chain, nil
 	}
+
 	chain, err := certfile.ParseAll(slices.Concat(ders...))
 	if err != nil {
 		return nil, fmt.Errorf("reading the chain: %w", err)

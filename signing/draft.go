@@ -31,6 +31,7 @@ func (s *Signer) draft(ctx context.Context, p *plan) (draft, error) {
 	switch f := p.frame.(type) {
 	case *artefact.OpenPGP:
 		return s.draftPGP(ctx, p, f)
+
 	case *artefact.Bare:
 		d := &plainDraft{text: keyuse.DigestMessage(f.Digest)}
 		if p.order.Statement.Format == Digest {
@@ -44,6 +45,7 @@ func (s *Signer) draft(ctx context.Context, p *plan) (draft, error) {
 		}
 		return d, err
 	}
+
 	chain, err := s.certificate(ctx, p)
 	if err != nil {
 		return nil, err
@@ -51,10 +53,12 @@ func (s *Signer) draft(ctx context.Context, p *plan) (draft, error) {
 	if text, ok := p.frame.(*artefact.Text); ok {
 		return &plainDraft{text.Message, chain}, nil
 	}
+
 	d, err := cms.New(p.frame.(*artefact.CMS), artefact.Hashes[p.order.Statement.Hash], chain, p.at)
 	if err != nil {
 		return nil, refusal.New(refusal.BadStatement, "/statement", "%v", err)
 	}
+
 	return &cmsDraft{draft: d, key: p.key.Public(), certificates: chain}, nil
 }
 
@@ -92,6 +96,7 @@ func (d *cmsDraft) stamped(ctx context.Context, from Stamps, url, requester stri
 	if _, ok := d.key.(*mldsa.PublicKey); ok {
 		r.Signer = timestamp.PreferMLDSA
 	}
+
 	token, err := from.Stamp(ctx, url, r, requester)
 	if err != nil {
 		return nil, fmt.Errorf("time-stamping the signature: %w", err)

@@ -45,8 +45,10 @@ func (s *Signer) Keyring(ctx context.Context, requester string) (all []byte, err
 			s.cfg.Log.Warn("an OpenPGP key cannot be exported, so nothing that it may have signed can be verified",
 				"key", k.name, "err", failed)
 		}
+
 		all = append(all, key...)
 	}
+
 	return all, err
 }
 

@@ -50,15 +50,18 @@ func (s *Signer) File(ctx context.Context, o FileOrder, u Upload) (*SignedFile, 
 			"officers must approve each signature of key %s, and uploads cannot wait for approval; "+
 				"chancery-sign sign FILE --key %s --wait asks them and waits", o.Key, o.Key)
 	}
+
 	if format := cmp.Or(o.Format, formats.Implied(u.Name)); format != "" {
 		if err := checkFormat(o.Key, v.versions.Current, format, "format"); err != nil {
 			return nil, err
 		}
 	}
+
 	if o.Format != "" && !slices.Contains(v.Formats, o.Format) {
 		return nil, refusal.New(refusal.AgainstPolicy, "format", "key %s signs %v, not %s", o.Key, v.Formats, audit.Text(o.Format, 32))
 	}
 	u.Most = v.Policy.MaxSize
+
 	// 2. The file.
 	file, err := s.cfg.Spool.Keep(u)
 	if err != nil {
@@ -68,6 +71,7 @@ func (s *Signer) File(ctx context.Context, o FileOrder, u Upload) (*SignedFile, 
 	if err != nil {
 		return nil, errors.Join(err, file.Close())
 	}
+
 	return out, nil
 }
 
@@ -81,15 +85,18 @@ func (s *Signer) file(ctx context.Context, o FileOrder, name string, file *Spool
 		return nil, refusal.New(refusal.BadStatement, "level", "levels are for the format pdf; this file is signed as %s", format.Name())
 	}
 	o.Stamp = o.Stamp || o.Level.Stamped()
+
 	// 3. The time appears in the file too, so a retry must use the same one.
 	if err := s.identifyOrder(ctx, &o, format.Name(), file); err != nil {
 		return nil, err
 	}
+
 	// 4. Build the statement, as the client program would.
 	options, err := s.options(ctx, o, format.Name())
 	if err != nil {
 		return nil, err
 	}
+
 	prepared, err := format.Prepare(file.File, options)
 	if errors.Is(err, artefact.ErrMalformed) && o.Format == "" {
 		return nil, refusal.New(refusal.BadStatement, "", "%v; format=cms signs any file as it is, and returns only the signature",
@@ -101,6 +108,7 @@ func (s *Signer) file(ctx context.Context, o FileOrder, name string, file *Spool
 	if err != nil {
 		return nil, fmt.Errorf("reading a file as %s: %w", format.Name(), err)
 	}
+
 	// 5. From here on it is an order like any other.
 	o.Statement = prepared.Statement()
 	sig, err := s.Sign(ctx, o.Order)
@@ -110,6 +118,7 @@ func (s *Signer) file(ctx context.Context, o FileOrder, name string, file *Spool
 	if !sig.Time.Equal(o.at) { // another request with the same id was faster, and its file says another time
 		return nil, ErrInProgress
 	}
+
 	out := &SignedFile{
 		Signature: sig,
 		Format:    format.Name(),
@@ -119,12 +128,14 @@ func (s *Signer) file(ctx context.Context, o FileOrder, name string, file *Spool
 	if ending, detached := prepared.Detached(); detached {
 		out.Ending = ending
 	}
+
 	if o.Level.Lasting() {
 		// 6. The signature is final; validation data is appended after it.
 		if err := s.extend(ctx, o, out); err != nil {
 			return nil, err
 		}
 	}
+
 	return out, nil
 }
 
@@ -137,6 +148,7 @@ func (s *Signer) formatOf(ctx context.Context, o FileOrder, name string, file *S
 	if name != "" {
 		return formats.ToSign(file.File)
 	}
+
 	v, err := s.view(ctx, o.Key)
 	if err != nil {
 		return nil, err
@@ -145,6 +157,7 @@ func (s *Signer) formatOf(ctx context.Context, o FileOrder, name string, file *S
 	if errors.Is(err, formats.ErrNameless) {
 		err = refusal.New(refusal.BadStatement, "name", "%v: send name, such as name=setup.ps1, or format, one of %v", err, v.Formats)
 	}
+
 	return format, err
 }
 
@@ -154,6 +167,7 @@ func (s *Signer) identifyOrder(ctx context.Context, o *FileOrder, format string,
 	if err != nil {
 		return err
 	}
+
 	text, err := json.Marshal(struct {
 		Key, Format, Name string
 		Fields            map[string]string
@@ -163,10 +177,12 @@ func (s *Signer) identifyOrder(ctx context.Context, o *FileOrder, format string,
 	if err != nil {
 		return fmt.Errorf("encoding the order: %w", err)
 	}
+
 	o.source, o.at = audit.Digest("signing-file-order", text), s.cfg.Now().UTC().Truncate(time.Second)
 	if o.ID == ([32]byte{}) {
 		return nil
 	}
+
 	was, err := s.cfg.Storage.Signature(ctx, o.ID)
 	if errors.Is(err, audit.ErrNotFound) {
 		return nil
@@ -174,6 +190,7 @@ func (s *Signer) identifyOrder(ctx context.Context, o *FileOrder, format string,
 	if err == nil && was.Value != nil {
 		o.at = was.At
 	}
+
 	return err
 }
 
@@ -182,10 +199,12 @@ func (s *Signer) options(ctx context.Context, o FileOrder, format string) (artef
 	if err != nil {
 		return artefact.Options{}, err
 	}
+
 	key := all.Current
 	if err := checkFormat(o.Key, key, format, "format"); err != nil { // it may be known only from the content
 		return artefact.Options{}, err
 	}
+
 	out := artefact.Options{Fields: o.Fields, Now: o.at}
 	if !slices.Contains(formats.Textual, format) {
 		out.Hash = contentHash(key)
@@ -193,16 +212,19 @@ func (s *Signer) options(ctx context.Context, o FileOrder, format string) (artef
 	if keyProfiles[key.Purpose()] == "" && format != "kmod" {
 		return out, nil
 	}
+
 	policy, err := s.policy(ctx, o.Key)
 	if err != nil {
 		return out, err
 	}
 	out.Stamped = o.Stamp || policy.Stamp == "always"
+
 	var chain []*x509.Certificate
 	p := &plan{key: key, versions: all, policy: policy, order: o.Order, at: o.at}
 	if chain, err = s.certificate(ctx, p); err == nil && len(chain) > 0 {
 		out.Signer, out.Chain = chain[0], chain[1:]
 	}
+
 	return out, err
 }
 

@@ -32,10 +32,12 @@ func TestFile(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	keyring, err := h.signer.Keyring(t.Context(), "test")
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	for _, c := range []struct {
 		key, format, name, content string
 		fields                     map[string]string
@@ -59,19 +61,23 @@ func TestFile(t *testing.T) {
 				t.Fatal(err)
 			}
 			defer func() { _ = file.Close() }()
+
 			var out bytes.Buffer
 			if err := file.Write(&out); err != nil {
 				t.Fatal(err)
 			}
+
 			signed, beside := out.Bytes(), []byte(nil)
 			if file.Ending == ".p7s" || c.format == "openpgp" {
 				signed, beside = []byte(c.content), out.Bytes()
 			}
+
 			f, err := os.Open(write(t, "file", signed))
 			if err != nil {
 				t.Fatal(err)
 			}
 			defer f.Close()
+
 			r, err := trust.File(f, file.Format, beside,
 				trust.Anchors{Roots: roots, Between: []*x509.Certificate{issuing}, Keyring: keyring})
 			if err != nil || !r.Valid {
@@ -82,6 +88,7 @@ func TestFile(t *testing.T) {
 			}
 		})
 	}
+
 	if _, _, err := h.signer.Entry(t.Context(), make([]byte, 64)); !errors.Is(err, audit.ErrNotFound) {
 		t.Errorf("a signature of nobody: %v", err)
 	}
@@ -90,10 +97,12 @@ func TestFile(t *testing.T) {
 // cosign knows the signer by the address of its key.
 func TestCosign(t *testing.T) {
 	tier.Real(t)
+
 	cosign, err := exec.LookPath("cosign")
 	if err != nil {
 		t.Skip("cosign isn't in PATH: make test-all gets it where micromamba is")
 	}
+
 	h := useFixture(t)
 	const kind = "https://example.org/built/v1"
 	file, err := h.signer.File(t.Context(), signing.FileOrder{
@@ -103,14 +112,17 @@ func TestCosign(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	var out bytes.Buffer
 	if err := errors.Join(file.Write(&out), file.Close()); err != nil {
 		t.Fatal(err)
 	}
+
 	chain := pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: must(h.ca.Registry.IssuerCertificate("issuing"))})
 	for _, root := range h.ca.Registry.Roots() {
 		chain = append(chain, pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: root})...)
 	}
+
 	trusted := filepath.Join(t.TempDir(), "trusted.json")
 	run(t, cosign, "trusted-root", "create", "--fulcio", "url=https://ca.example,certificate-chain="+write(t, "chain.pem", chain),
 		"--out", trusted)
@@ -141,20 +153,24 @@ func TestLevels(t *testing.T) {
 	if err := h.crls.FreshCRLs(t.Context()); err != nil {
 		t.Fatal(err)
 	}
+
 	nss := t.TempDir()
 	run(t, "certutil", "-N", "-d", "sql:"+nss, "--empty-password")
 	run(t, "certutil", "-A", "-d", "sql:"+nss, "-n", "root", "-t", "C,C,C", "-i", rootFile)
+
 	for level, signatures := range map[pdf.Level]int{pdf.LevelB: 1, pdf.LevelT: 1, pdf.LevelLT: 1, pdf.LevelLTA: 2} {
 		file, err := h.signer.File(t.Context(), signing.FileOrder{Order: signing.Order{Key: "document", Requester: "test"}, Level: level},
 			signing.Upload{Body: bytes.NewReader(onePage), Size: -1})
 		if err != nil {
 			t.Fatalf("%s: %v", level, err)
 		}
+
 		var out bytes.Buffer
 		if err := errors.Join(file.Write(&out), file.Close()); err != nil {
 			t.Fatal(err)
 		}
 		path := write(t, "signed.pdf", out.Bytes())
+
 		// pdfsig does not verify time-stamps of documents.
 		if said := run(t, "pdfsig", "-nssdir", "sql:"+nss, path); strings.Count(said, "Signature is Valid.") != 1 ||
 			!strings.Contains(said, "Certificate is Trusted.") {
@@ -166,6 +182,7 @@ func TestLevels(t *testing.T) {
 		if lasts := bytes.Contains(out.Bytes(), []byte("/CRLs")); lasts != level.Lasting() {
 			t.Errorf("%s: there are CRLs: %v", level, lasts)
 		}
+
 		f := must(os.Open(path))
 		r, err := trust.File(f, "", nil, trust.Anchors{Roots: roots})
 		if err != nil || !r.Valid || len(r.Signatures) != signatures || (r.Signatures[0].StampedBy != "") != level.Stamped() {
@@ -188,15 +205,18 @@ func TestModule(t *testing.T) {
 		!strings.Contains(denial.Detail, "certificate") {
 		t.Errorf("without a certificate: %v", err)
 	}
+
 	h.policy(t, "tls", h.foreign(t, "tls", x509.Certificate{
 		NotBefore: time.Now().Add(-time.Hour), NotAfter: time.Now().Add(time.Hour),
 		ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageCodeSigning},
 	}))
+
 	file, err := h.signer.File(t.Context(), order, signing.Upload{Body: strings.NewReader(module), Size: -1})
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer func() { _ = file.Close() }()
+
 	var out bytes.Buffer
 	if err := file.Write(&out); err != nil || !strings.HasSuffix(out.String(), "~Module signature appended~\n") {
 		t.Errorf("%v %q", err, out.String())
@@ -208,6 +228,7 @@ func TestFileRefused(t *testing.T) {
 	h := useFixture(t)
 	h.policy(t, "document", `{"max_size": 3}`)
 	h.policy(t, "release", `{"approval": true}`)
+
 	for name, c := range map[string]struct {
 		key, format string
 		size        int64
@@ -225,10 +246,12 @@ func TestFileRefused(t *testing.T) {
 			t.Errorf("%s: %v", name, err)
 		}
 	}
+
 	if _, err := h.signer.File(t.Context(), signing.FileOrder{Order: signing.Order{Key: "issuing"}}, signing.Upload{}); !errors.Is(err,
 		signing.ErrNoKey) {
 		t.Errorf("the key of an issuer: %v", err)
 	}
+
 	var denial *refusal.Error
 	over := timestamp.Imprint{Hash: crypto.SHA256, Digest: make([]byte, 32)}
 	if _, err := h.signer.StampDocument(t.Context(), signing.Order{Key: "packages", Requester: "test"}, over); !errors.As(err, &denial) ||
@@ -247,6 +270,7 @@ func TestNamelessFile(t *testing.T) {
 	if err := z.Close(); err != nil {
 		t.Fatal(err)
 	}
+
 	for name, c := range map[string]struct{ file, content, format string }{
 		"JAR":             {"", archive.String(), "jar"},
 		"script":          {"", "Write-Output 1\r\n", ""},

@@ -86,20 +86,24 @@ func build(ctx context.Context, module string, more ...hsmstore.KeySpec) (_ *fix
 			undo[i]()
 		}
 	}
+
 	h.close = end
 	defer func() {
 		if err != nil {
 			end()
 		}
 	}()
+
 	if h.dir, err = os.MkdirTemp("", "chancery-signing-test-"); err != nil {
 		return nil, err
 	}
+
 	undo = append(undo, func() { os.RemoveAll(h.dir) })
 	member, err := softhsm.WriteConfig(h.dir, "m1")
 	if err != nil {
 		return nil, err
 	}
+
 	member.Module = cmp.Or(module, member.Module)
 	if err := softhsm.InitToken(ctx, member, member.TokenLabel); err != nil {
 		return nil, err
@@ -107,24 +111,29 @@ func build(ctx context.Context, module string, more ...hsmstore.KeySpec) (_ *fix
 	if h.db, err = tables.Open(ctx, "sqlite:"+filepath.Join(h.dir, "chancery.db")); err != nil {
 		return nil, err
 	}
+
 	undo = append(undo, func() { h.db.Close() })
 	log := slog.New(slog.DiscardHandler)
 	if h.ledger, err = audit.Open(ctx, h.db, audit.Options{Node: "n1", Build: "test", Log: log}); err != nil {
 		return nil, err
 	}
+
 	undo = append(undo, background(h.ledger.Run))
 	if h.hsm, err = hsmstore.Open(ctx, hsmstore.Config{Members: []hsmstore.MemberConfig{member}, Ledger: h.ledger, Log: log}); err != nil {
 		return nil, err
 	}
+
 	undo = append(undo, func() { h.hsm.Close() }) // without its Run, whose key proofs would be among the entries that tests count
 	if err := h.genesis(ctx, log, more); err != nil {
 		return nil, err
 	}
+
 	began := time.Now()
 	h.tsa = signing.NewAuthority(signing.AuthorityConfig{Keys: h.hsm, CA: h.ca, Ledger: h.ledger, Policy: stampPolicy,
 		Clock: func() (time.Time, time.Duration) {
 			return time.Now().Round(0).Add(time.Duration(h.clock.Load())), time.Since(began)
 		}})
+
 	h.signer = signing.New(signing.Config{
 		Keys: h.hsm, CA: h.ca, Validator: h.crls, Ledger: h.ledger, Storage: h.db.Signing(),
 		Stamps: signing.Stamping{Own: h.tsa}, API: "https://ca.example",
@@ -138,6 +147,7 @@ func build(ctx context.Context, module string, more ...hsmstore.KeySpec) (_ *fix
 			return nil, nil
 		},
 	})
+
 	return h, nil
 }
 
@@ -176,6 +186,7 @@ func (h *fixture) genesis(ctx context.Context, log *slog.Logger, more []hsmstore
 		{Name: "a-bad-package", Purpose: audit.PurposeOpenPGP, Algorithm: "P-521"},
 		{Name: "b-bad-package", Purpose: audit.PurposeOpenPGP, Algorithm: "RSA-PSS-2048"},
 	}
+
 	keys = append(keys, more...)
 	acts := append(h.hsm.Bootstrap.GenesisActs(keys...), admin.SignRootAct("root"), admin.SignCAAct("root", "issuing"))
 	for i := range approvedFiles {
@@ -186,15 +197,18 @@ func (h *fixture) genesis(ctx context.Context, log *slog.Logger, more []hsmstore
 			},
 		}.Act()))
 	}
+
 	grant, err := admin.Genesis(h.ledger.Head(), acts)
 	if err != nil {
 		return err
 	}
+
 	h.grant = grant
 	if err := h.hsm.Bootstrap.Genesis(ctx, grant, audit.Genesis{Random: [32]byte{1}, Dev: true, Domain: "ca.example", Acts: acts},
 		keys...); err != nil {
 		return err
 	}
+
 	caConfig := ca.Config{
 		Keys: h.hsm, Ledger: h.ledger, Storage: h.db.CAStorage(), URL: "http://ca.example:8080/", API: "https://ca.example",
 		Issuer: "issuing", Log: log,
@@ -202,8 +216,10 @@ func (h *fixture) genesis(ctx context.Context, log *slog.Logger, more []hsmstore
 	if h.ca, err = ca.New(ctx, caConfig); err != nil {
 		return err
 	}
+
 	h.crls = revocation.NewPublisher(h.ca.Registry, caConfig)
 	h.revoker = revocation.NewRevoker(h.ca, h.crls, caConfig)
+
 	for _, spec := range []ca.IssuerSpec{root, issuing} {
 		p, err := h.ca.Hierarchy.PrepareIssuer(ctx, grant, spec)
 		if err != nil {
@@ -213,17 +229,21 @@ func (h *fixture) genesis(ctx context.Context, log *slog.Logger, more []hsmstore
 			return err
 		}
 	}
+
 	return nil
 }
 
 // policy puts one into force for a key while a test runs.
 func (h *fixture) policy(t testing.TB, key, text string) {
 	t.Helper()
+
 	if _, err := signing.ReadPolicy([]byte(text)); err != nil {
 		t.Fatal(err)
 	}
+
 	h.mu.Lock()
 	defer h.mu.Unlock()
+
 	h.policies[key] = text
 	t.Cleanup(func() {
 		h.mu.Lock()

@@ -37,6 +37,7 @@ func (s *Signer) List(ctx context.Context) ([]KeyView, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	for _, k := range working {
 		v, err := s.view(ctx, k.name)
 		if isTransient(ctx, err) {
@@ -48,6 +49,7 @@ func (s *Signer) List(ctx context.Context) ([]KeyView, error) {
 		}
 		out = append(out, *v)
 	}
+
 	return out, nil
 }
 
@@ -84,18 +86,21 @@ func (s *Signer) view(ctx context.Context, name string) (*KeyView, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	key := all.Current
 	v := &KeyView{Name: name, Purpose: key.Purpose(), Algorithm: key.Algorithm(), SPKI: key.SPKI(), versions: all}
 	v.Hash = artefact.HashName(contentHash(key))
 	if v.Policy, err = s.policy(ctx, name); err != nil {
 		return nil, err
 	}
+
 	for _, f := range signs[key.Purpose()] {
 		allowed := len(v.Policy.Formats) == 0 || slices.Contains(v.Policy.Formats, f)
 		if allowed && formats.CheckKey(f, key.Public()) == nil {
 			v.Formats = append(v.Formats, f)
 		}
 	}
+
 	return v, nil
 }
 

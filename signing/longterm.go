@@ -25,6 +25,7 @@ func (s *Signer) Validation(ctx context.Context, of []*x509.Certificate) (*pdf.V
 	if err != nil {
 		return nil, err
 	}
+
 	v := &pdf.Validation{Certificates: above}
 	for _, der := range lists {
 		l, err := certfile.ParseCRL(der)
@@ -33,6 +34,7 @@ func (s *Signer) Validation(ctx context.Context, of []*x509.Certificate) (*pdf.V
 		}
 		v.CRLs = append(v.CRLs, l)
 	}
+
 	return v, nil
 }
 
@@ -47,19 +49,23 @@ func (s *Signer) StampDocument(ctx context.Context, o Order, over timestamp.Impr
 		return nil, refusal.New(refusal.BadStatement, "/digest",
 			"a sha256, sha384 or sha512 digest of the correct length is expected")
 	}
+
 	// Only someone who may sign documents with the key gets one in its name.
 	if !slices.Contains(v.Formats, "pdf") {
 		return nil, refusal.New(refusal.AgainstPolicy, "/key", "key %s signs %v, but no documents that could be time-stamped",
 			o.Key, v.Formats)
 	}
+
 	o.Stamp, o.Statement = true, artefact.Statement{Format: "pdf", Hash: v.Hash}
 	if err := v.Policy.permits(o, s.cfg.Now()); err != nil {
 		return nil, err
 	}
+
 	token, err := s.cfg.Stamps.Stamp(ctx, v.Policy.StampURL, timestamp.Request{Imprint: over, Signer: timestamp.OnlyClassical}, o.Requester)
 	if err != nil {
 		return nil, fmt.Errorf("time-stamping a document: %w", err)
 	}
+
 	return token, nil
 }
 
@@ -82,6 +88,7 @@ func (s *Signer) extend(ctx context.Context, o FileOrder, out *SignedFile) error
 		}
 		return err
 	}
+
 	scratch := func() (*os.File, error) {
 		f, err := s.cfg.Spool.scratch()
 		if err == nil {
@@ -89,10 +96,12 @@ func (s *Signer) extend(ctx context.Context, o FileOrder, out *SignedFile) error
 		}
 		return f, err
 	}
+
 	signed, err := scratch()
 	if err == nil {
 		err = out.Write(signed)
 	}
+
 	var last *os.File
 	if err == nil {
 		last, err = pdf.Extend(ctx, signed, o.Level, scratch, longTermSource{s, o.Order})
@@ -103,6 +112,7 @@ func (s *Signer) extend(ctx context.Context, o FileOrder, out *SignedFile) error
 	if err != nil {
 		return errors.Join(full(err), done())
 	}
+
 	first := out.Close
 	out.Close = func() error { return errors.Join(first(), done()) }
 	out.Write = func(w io.Writer) error { return pdf.CopyTo(w, last) }

@@ -47,10 +47,12 @@ func TestMLDSA(t *testing.T) {
 		if r := must(trust.File(f, "", sig.Value, trust.Anchors{Roots: roots})); !r.Valid || o.Statement.Hash != "sha512" {
 			t.Errorf("%s: %+v", o.Statement.Hash, r)
 		}
+
 		signer := must(must(cms.Parse(sig.Value)).Verify(&artefact.CMS{ContentType: cms.OIDData, Digest: o.Statement.Digest}))
 		if _, ok := must(timestamp.Read(signer.Stamps[0])).Chain[0].PublicKey.(*mldsa.PublicKey); !ok {
 			t.Error("another key made the time-stamp")
 		}
+
 		file := must(h.signer.File(t.Context(), signing.FileOrder{Order: order, Format: "cms-attached"},
 			signing.Upload{Body: strings.NewReader("a file"), Size: -1, Name: "setup.exe"}))
 		if err := errors.Join(file.Write(new(bytes.Buffer)), file.Close()); err != nil {

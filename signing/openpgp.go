@@ -66,6 +66,7 @@ func (s *Signer) OpenPGPKey(ctx context.Context, name, requester string) ([]byte
 	if err != nil || all.Current.Purpose() != audit.PurposeOpenPGP {
 		return nil, fmt.Errorf("%w: %.64q", ErrNoKey, name)
 	}
+
 	var armored [][]byte
 	for _, key := range slices.Concat([]*hsmstore.Key{all.Current}, all.Earlier, all.Prepared) {
 		if key.ShownState() != hsmstore.KeyUsable {
@@ -77,9 +78,11 @@ func (s *Signer) OpenPGPKey(ctx context.Context, name, requester string) ([]byte
 		}
 		armored = append(armored, one)
 	}
+
 	if len(armored) == 1 {
 		return armored[0], nil
 	}
+
 	var packets []byte
 	for _, one := range armored {
 		more, err := unarmored(one)
@@ -88,6 +91,7 @@ func (s *Signer) OpenPGPKey(ctx context.Context, name, requester string) ([]byte
 		}
 		packets = append(packets, more...)
 	}
+
 	return openpgp.ArmoredKeys(packets), nil
 }
 
@@ -97,10 +101,12 @@ func (s *Signer) openPGPVersion(ctx context.Context, name string, key *hsmstore.
 	if err != nil {
 		return nil, err
 	}
+
 	user := policy.UserID
 	if user == "" {
 		user = name + " key of " + s.cfg.Ledger.Origin()
 	}
+
 	spki := key.SPKIHash()
 	id := audit.Digest("openpgp-user-id", append(spki[:], user...))
 	if known, err := s.cfg.Storage.Signature(ctx, id); err == nil && known.Value != nil {
@@ -108,16 +114,19 @@ func (s *Signer) openPGPVersion(ctx context.Context, name string, key *hsmstore.
 	} else if err != nil && !errors.Is(err, audit.ErrNotFound) {
 		return nil, err
 	}
+
 	pgp, err := s.pgpKey(ctx, key)
 	if err != nil {
 		return nil, err
 	}
+
 	var op *hsmstore.Operation
 	defer func() {
 		if op != nil {
 			op.Close()
 		}
 	}()
+
 	now := s.cfg.Now().UTC().Truncate(time.Second)
 	cert, err := pgp.Certificate(user, func(message []byte) ([]byte, error) {
 		if op, err = key.Begin(ctx,
@@ -133,10 +142,12 @@ func (s *Signer) openPGPVersion(ctx context.Context, name string, key *hsmstore.
 	if err != nil {
 		return nil, err
 	}
+
 	_, err = op.Commit(ctx, audit.Done{Artefact: sha256.Sum256(cert)},
 		PutSignature{ID: id, Order: id, Key: name, Format: "openpgp-key", Digest: id, Value: cert, At: now})
 	if err != nil {
 		return nil, fmt.Errorf("recording the key's user id: %w", err)
 	}
+
 	return cert, nil
 }

@@ -67,28 +67,33 @@ func ReadPolicy(text []byte) (*Policy, error) {
 	if err := jsondoc.Decode(text, p); err != nil {
 		return nil, err
 	}
+
 	for _, f := range p.Formats {
 		if !slices.Contains(Formats(), f) {
 			return nil, fmt.Errorf("formats: %q is unknown; allowed: %s", audit.Text(f, 64), strings.Join(Formats(), ", "))
 		}
 	}
+
 	for _, h := range p.Hashes {
 		if artefact.Hashes[h] == 0 {
 			return nil, fmt.Errorf("hashes: %q is unknown; allowed: sha256, sha384, sha512", audit.Text(h, 64))
 		}
 	}
+
 	if p.MaxSize < 0 {
 		return nil, errors.New("max_size must be a number of bytes")
 	}
 	if !slices.Contains([]string{"", "always", "never"}, p.Stamp) {
 		return nil, errors.New(`stamp must be "always", "never", or omitted to let the requester decide`)
 	}
+
 	if u, err := url.Parse(p.StampURL); p.StampURL != "" && (err != nil || u.Scheme != "http" && u.Scheme != "https" || u.Host == "") {
 		return nil, errors.New("stamp_url must be the URL of a time-stamping authority, http or https")
 	}
 	if _, err := p.chain(); err != nil {
 		return nil, err
 	}
+
 	return p, p.Hours.check()
 }
 
@@ -96,14 +101,17 @@ func (h *Hours) check() error {
 	if h == nil {
 		return nil
 	}
+
 	for _, d := range h.Days {
 		if !slices.Contains(weekdays, d) {
 			return fmt.Errorf("hours: %q is not a day; write mon, tue, wed, thu, fri, sat, sun", audit.Text(d, 16))
 		}
 	}
+
 	if !clockTime.MatchString(h.From) || !clockTime.MatchString(h.To) || h.From == h.To {
 		return errors.New(`hours: from and to must be two times of day in UTC, like "08:00" and "18:00"`)
 	}
+
 	return nil
 }
 
@@ -112,14 +120,17 @@ func (p *Policy) chain() (chain []*x509.Certificate, err error) {
 	if strings.TrimSpace(p.Certificates) == "" {
 		return nil, nil
 	}
+
 	all, err := certfile.Objects([]byte(p.Certificates))
 	if err != nil {
 		return nil, fmt.Errorf("certificates: %w", err)
 	}
+
 	for _, one := range all {
 		if one.Kind != certfile.Certificate { // a private key would be in the ledger permanently
 			return nil, errors.New("certificates: PEM blocks of certificates are expected, the key's own first")
 		}
+
 		c, err := certfile.Parse(one.Bytes)
 		if err != nil {
 			return nil, fmt.Errorf("certificates: %w", err)
@@ -129,6 +140,7 @@ func (p *Policy) chain() (chain []*x509.Certificate, err error) {
 		}
 		chain = append(chain, c)
 	}
+
 	return chain, nil
 }
 
@@ -137,6 +149,7 @@ func (h *Hours) contains(at time.Time) bool {
 	if h == nil {
 		return true
 	}
+
 	at = at.UTC()
 	now, day := at.Format("15:04"), at
 	within := h.From <= now && now < h.To
@@ -146,6 +159,7 @@ func (h *Hours) contains(at time.Time) bool {
 			day = at.AddDate(0, 0, -1)
 		}
 	}
+
 	return within && (len(h.Days) == 0 || slices.Contains(h.Days, weekdays[day.Weekday()]))
 }
 
@@ -166,6 +180,7 @@ func (p *Policy) permits(o Order, at time.Time) error {
 		return refusal.New(refusal.AgainstPolicy, "/statement/hash", "key %s signs digests of %s, not %s",
 			o.Key, strings.Join(p.Hashes, ", "), s.Hash)
 	}
+
 	if p.MaxSize > 0 && s.Size > p.MaxSize {
 		return refusal.New(refusal.AgainstPolicy, "/statement/size", "the file has %d bytes; key %s signs files of at most %d",
 			s.Size, o.Key, p.MaxSize)
@@ -173,12 +188,14 @@ func (p *Policy) permits(o Order, at time.Time) error {
 	if !p.Admits(o.Requester) {
 		return refusal.New(refusal.AgainstPolicy, "", "key %s does not sign for %s", o.Key, o.Requester)
 	}
+
 	for name, values := range p.Claims {
 		if value, there := o.Claims[name]; !there || !slices.Contains(values, value) {
 			return refusal.New(refusal.AgainstPolicy, "", "key %s signs for workloads whose token says %s is %s; yours says %q",
 				o.Key, name, strings.Join(values, " or "), audit.Text(o.Claims[name], 200))
 		}
 	}
+
 	if !p.Hours.contains(at) {
 		return refusal.New(refusal.AgainstPolicy, "", "key %s signs from %s to %s UTC%s",
 			o.Key, p.Hours.From, p.Hours.To, days(p.Hours.Days))
@@ -186,6 +203,7 @@ func (p *Policy) permits(o Order, at time.Time) error {
 	if o.Stamp && p.Stamp == "never" {
 		return refusal.New(refusal.AgainstPolicy, "/timestamp", "signatures of key %s get no time-stamp; omit timestamp", o.Key)
 	}
+
 	return nil
 }
 
@@ -219,11 +237,13 @@ func SuppliedUntil(json []byte) (end time.Time) {
 	if err != nil {
 		return end
 	}
+
 	chain, _ := p.chain() // ReadPolicy has checked it
 	for _, c := range chain {
 		if end.IsZero() || c.NotAfter.Before(end) {
 			end = c.NotAfter
 		}
 	}
+
 	return end
 }

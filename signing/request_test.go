@@ -17,6 +17,7 @@ func TestOrderOf(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	for n, good := range map[int]bool{0: true, 32: true, 31: false} {
 		p, err := json.Marshal(admin.SignParameters{
 			Why: admin.Why{Reason: "r"}, Key: "release", Statement: statement, Requester: "machine:ci",
@@ -25,6 +26,7 @@ func TestOrderOf(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		o, err := signing.SignFile.Decode(p)
 		if (err == nil) != good || good && (o.Claims["ref"] != "main" || n == 32 && o.ID != sum) {
 			t.Errorf("a request of %d octets: %+v, %v", n, o, err)

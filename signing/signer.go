@@ -220,6 +220,7 @@ func (s *Signer) Sign(ctx context.Context, o Order) (*Signature, error) {
 	if err != nil {
 		return nil, fmt.Errorf("encoding the order: %w", err)
 	}
+
 	repeatable := o.ID != [32]byte{}
 	if !repeatable {
 		rand.Read(o.ID[:])
@@ -227,27 +228,32 @@ func (s *Signer) Sign(ctx context.Context, o Order) (*Signature, error) {
 	} else if again, err := s.earlierSignature(ctx, o.ID, digest); again != nil || err != nil {
 		return again, err
 	}
+
 	// 2. The key, and whether its policy allows this.
 	plan, err := s.plan(ctx, o)
 	if err != nil {
 		return nil, err
 	}
+
 	if plan.policy.Approval {
 		if err := spendApproval(o); err != nil {
 			return nil, err
 		}
 	}
+
 	// 3. What exactly the key must sign.
 	d, err := s.draft(ctx, plan)
 	if err != nil {
 		return nil, err
 	}
+
 	// 4. Through the door. The signature is counted and the request stored before the HSM is called.
 	quota := gather.Quota{Counter: plan.versions.Counter, PerHour: plan.policy.PerHour, Total: plan.policy.Total}
 	var counted audit.Projection = gather.Spend{Quota: quota, Uses: 1, At: plan.at}
 	if repeatable {
 		counted = Begin{ID: o.ID, Order: digest, Key: quota.Counter, At: plan.at, PerHour: quota.PerHour, Total: quota.Total}
 	}
+
 	op, err := plan.key.Begin(ctx,
 		hsmstore.SignRequest{Op: plan.op, Message: d.message(), Evidence: [32]byte(o.Statement.Artefact), Requester: o.Requester,
 			Class: hsmstore.ClassBulk, Grant: o.Grant.Hash(), Private: o.private(),
@@ -262,10 +268,12 @@ func (s *Signer) Sign(ctx context.Context, o Order) (*Signature, error) {
 		return nil, err
 	}
 	defer op.Close() // without Commit: failed or orphan; the signature is never released
+
 	raw, err := op.SignMessage(rand.Reader, op.Message(), nil)
 	if err != nil {
 		return nil, fmt.Errorf("signing %s: %w", o.Statement.Format, err)
 	}
+
 	// 5. The finished signature, read back as a verifier would, with its time-stamp.
 	value, err := d.finish(raw)
 	if err == nil && plan.stamp {
@@ -274,6 +282,7 @@ func (s *Signer) Sign(ctx context.Context, o Order) (*Signature, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	row := PutSignature{
 		ID:      o.ID,
 		Order:   digest,
@@ -285,10 +294,12 @@ func (s *Signer) Sign(ctx context.Context, o Order) (*Signature, error) {
 		Stamped: plan.stamp,
 		At:      plan.at,
 	}
+
 	done, err := op.Commit(ctx, audit.Done{Artefact: sha256.Sum256(value)}, row)
 	if err != nil {
 		return nil, fmt.Errorf("recording the signature: %w", err)
 	}
+
 	return s.signature(row, done.Index, done.Bytes), nil
 }
 
@@ -301,6 +312,7 @@ func (s *Signer) earlierSignature(ctx context.Context, id, order [32]byte) (*Sig
 	if err != nil {
 		return nil, fmt.Errorf("looking for an earlier request: %w", err)
 	}
+
 	switch {
 	case was.Order != order:
 		return nil, refusal.New(refusal.SigningKeyReused, "Idempotency-Key",
@@ -310,6 +322,7 @@ func (s *Signer) earlierSignature(ctx context.Context, id, order [32]byte) (*Sig
 	case was.Value == nil:
 		return nil, nil // it failed
 	}
+
 	return s.signature(was.PutSignature, was.Done, was.Leaf), nil
 }
 
@@ -330,6 +343,7 @@ func (s *Signer) Find(ctx context.Context, id [32]byte) (*Signature, error) {
 	if was.Value == nil {
 		return nil, audit.ErrNotFound
 	}
+
 	sig := s.signature(was.PutSignature, was.Done, was.Leaf)
 	sig.Requester, err = s.requester(ctx, was.Done)
 	return sig, err
@@ -379,6 +393,7 @@ func (s *Signer) plan(ctx context.Context, o Order) (*plan, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	key := all.Current
 	if o.Expect != "" && !strings.EqualFold(o.Expect, fmt.Sprintf("%x", key.SPKIHash())) {
 		return nil, refusal.New(refusal.AgainstPolicy, "/key", "key %s was rotated; read its public key again, or restart the agent", o.Key)
@@ -386,10 +401,12 @@ func (s *Signer) plan(ctx context.Context, o Order) (*plan, error) {
 	if err := CanSign(key.Purpose(), key.Algorithm()); err != nil {
 		return nil, refusal.New(refusal.AgainstPolicy, "/key", "key %s: %v; have officers generate another one", o.Key, err)
 	}
+
 	p := &plan{key: key, versions: all, order: o, at: s.cfg.Now().UTC().Truncate(time.Second), op: audit.OpCode}
 	if !o.at.IsZero() {
 		p.at = o.at
 	}
+
 	switch key.Purpose() {
 	case audit.PurposeDocument:
 		p.op = audit.OpCMS
@@ -401,6 +418,7 @@ func (s *Signer) plan(ctx context.Context, o Order) (*plan, error) {
 	case audit.PurposeDigest:
 		p.op = audit.OpDigest
 	}
+
 	if p.frame, err = o.frame(key); err != nil {
 		return nil, err
 	}
@@ -411,6 +429,7 @@ func (s *Signer) plan(ctx context.Context, o Order) (*plan, error) {
 	if err := checkFormat(o.Key, key, o.Statement.Format, "/statement/format"); err != nil {
 		return nil, err
 	}
+
 	if _, isText := p.frame.(*artefact.Text); !isText {
 		if err := checkHash(o.Key, key, artefact.Hashes[o.Statement.Hash]); err != nil {
 			return nil, err
@@ -419,15 +438,18 @@ func (s *Signer) plan(ctx context.Context, o Order) (*plan, error) {
 		return nil, refusal.New(refusal.AgainstPolicy, "/key",
 			"key %s is %s; the format %s needs a key whose algorithm names no hash", o.Key, key.Algorithm(), o.Statement.Format)
 	}
+
 	if p.policy, err = s.policy(ctx, o.Key); err != nil {
 		return nil, err
 	}
+
 	p.stamp = o.Stamp || p.policy.Stamp == "always"
 	if _, takes := p.frame.(*artefact.CMS); p.stamp && !takes { // before it counts as a signature
 		return nil, refusal.New(refusal.AgainstPolicy, "/timestamp",
 			"signatures of the format %s have no place for a time-stamp, which the request or the policy of key %s requires",
 			o.Statement.Format, o.Key)
 	}
+
 	return p, p.policy.permits(o, p.at)
 }
 
@@ -443,15 +465,18 @@ func frameOf(s artefact.Statement) (artefact.Frame, error) {
 		}
 		return &artefact.Bare{Digest: s.Digest}, err
 	}
+
 	format := formats.ByName(s.Format)
 	if format == nil {
 		return nil, refusal.New(refusal.BadStatement, "/statement/format", "there is no format %q; allowed: %v",
 			audit.Text(s.Format, 32), formats.Names())
 	}
+
 	frame, err := format.Frame(s)
 	if err != nil {
 		return nil, refusal.New(refusal.BadStatement, "/statement", "%v", err)
 	}
+
 	return frame, nil
 }
 
@@ -502,13 +527,16 @@ func (s *Signer) certificate(ctx context.Context, p *plan) ([]*x509.Certificate,
 			err = refusal.New(refusal.AgainstPolicy, "/key",
 				"the certificate in the policy of key %s is not for signing code; officers must supply one that is", p.order.Key)
 		}
+
 		if c := foreign[0]; err == nil && (p.at.Before(c.NotBefore) || p.at.After(c.NotAfter)) {
 			err = refusal.New(refusal.AgainstPolicy, "/key",
 				"the certificate of key %s is valid from %s to %s; officers must supply a new one",
 				p.order.Key, c.NotBefore.Format(time.DateOnly), c.NotAfter.Format(time.DateOnly))
 		}
+
 		return foreign, err
 	}
+
 	if p.key.Purpose() == audit.PurposeDigest { // anyone who uses the key asks for its certificates
 		c, err := s.requested(ctx, p)
 		switch {
@@ -519,9 +547,11 @@ func (s *Signer) certificate(ctx context.Context, p *plan) ([]*x509.Certificate,
 		}
 		return s.chains.parse(p.order.Key, c)
 	}
+
 	c, err := s.cfg.CA.CertificateFor(ctx, p.key.Name(), keyProfiles[p.key.Purpose()])
 	if err != nil {
 		return nil, fmt.Errorf("certificate of key %s: %w", p.order.Key, err)
 	}
+
 	return s.chains.parse(p.order.Key, c)
 }

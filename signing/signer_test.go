@@ -29,17 +29,21 @@ import (
 // order prepares a file for a key, as a client does.
 func (h *fixture) order(t testing.TB, key, format string, content []byte) (signing.Order, artefact.Prepared, *os.File) {
 	t.Helper()
+
 	v, err := h.signer.Show(t.Context(), key)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	f := must(os.Open(write(t, "file", content)))
 	t.Cleanup(func() { f.Close() })
+
 	o := artefact.Options{Hash: artefact.Hashes[v.Hash], Now: time.Now()}
 	p, err := formats.ByName(format).Prepare(f, o)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	return signing.Order{Key: key, Statement: p.Statement(), Requester: "machine:ci", Client: "192.0.2.7"}, p, f
 }
 
@@ -67,10 +71,12 @@ func TestSign(t *testing.T) {
 		if sig.Stamped != o.Stamp || sig.Receipt.ProofURL == "" {
 			t.Errorf("%s: %+v", c.key, sig)
 		}
+
 		var detached bytes.Buffer
 		if err := p.Embed(&detached, sig.Value); err != nil {
 			t.Fatal(err)
 		}
+
 		anchors := trust.Anchors{Roots: pool}
 		path := write(t, "sig", detached.Bytes())
 		if c.format == "cms" {
@@ -87,11 +93,13 @@ func TestSign(t *testing.T) {
 			run(t, "gpg", "--homedir", home, "--batch", "--trust-model", "always", "--verify", path, f.Name())
 			_ = exec.Command("gpgconf", "--homedir", home, "--kill", "all").Run()
 		}
+
 		r, err := trust.File(f, "", detached.Bytes(), anchors)
 		if err != nil || !r.Valid || len(r.Signatures) != 1 || (r.Signatures[0].StampedBy != "") != o.Stamp {
 			t.Errorf("%s: %+v, %v", c.key, r, err)
 		}
 	}
+
 	for _, c := range []struct{ key, format string }{
 		{"document", "openpgp"}, {"packages", "cms"}, {"tls", "cms"}, {"tsa", "cms"}, {"issuing", "cms"}, {"nobody", "cms"},
 	} {
@@ -113,6 +121,7 @@ func TestAttack_SIG_13(t *testing.T) {
 			Key: key, Requester: "x", Statement: artefact.Statement{Format: signing.Digest, Hash: hash, Digest: digest, Artefact: sum[:]},
 		})
 	}
+
 	sig, err := bare("tls", "sha256", sum[:])
 	if err != nil {
 		t.Fatal(err)
@@ -120,6 +129,7 @@ func TestAttack_SIG_13(t *testing.T) {
 	if k := must(h.hsm.Key("tls")); !ecdsa.VerifyASN1(k.Public().(*ecdsa.PublicKey), sum[:], sig.Value) {
 		t.Error("the signature is not over the digest")
 	}
+
 	for _, c := range []struct {
 		key, hash string
 		digest    []byte
@@ -141,6 +151,7 @@ func TestAttack_SIG_18(t *testing.T) {
 	rand.Read(o.ID[:])
 	before := h.ledger.Head().Size
 	var wg sync.WaitGroup
+
 	values := make([][]byte, 8)
 	for i := range values {
 		wg.Go(func() {
@@ -153,20 +164,24 @@ func TestAttack_SIG_18(t *testing.T) {
 					t.Error(err)
 					return
 				}
+
 				values[i] = sig.Value
 				return
 			}
 		})
 	}
+
 	wg.Wait()
 	for _, v := range values {
 		if !bytes.Equal(v, values[0]) {
 			t.Error("ATTACK WORKED: one request, two signatures")
 		}
 	}
+
 	if n := h.ledger.Head().Size - before; n != 2 {
 		t.Errorf("%d entries, intent and done are expected", n)
 	}
+
 	other, _, _ := h.order(t, "document", "cms", []byte("another"))
 	other.ID = o.ID
 	if _, err := h.signer.Sign(t.Context(), other); !refusal.Is(err, refusal.SigningKeyReused) {
@@ -177,6 +192,7 @@ func TestAttack_SIG_18(t *testing.T) {
 // A policy also holds for concurrent requests.
 func TestPolicy(t *testing.T) {
 	tier.Journey(t)
+
 	h := useFixture(t)
 	o, _, _ := h.order(t, "release", "cms", []byte("0123456789"))
 	ask := func(o signing.Order) refusal.Code {
@@ -188,6 +204,7 @@ func TestPolicy(t *testing.T) {
 		}
 		return ""
 	}
+
 	now := time.Now().UTC()
 	closed := `{"from": "` + now.Add(2*time.Hour).Format("15:04") + `", "to": "` + now.Add(3*time.Hour).Format("15:04") + `"}`
 	for text, want := range map[string]refusal.Code{
@@ -207,10 +224,12 @@ func TestPolicy(t *testing.T) {
 			t.Errorf("%s: %q, want %q", text, got, want)
 		}
 	}
+
 	counted := len(must(h.signer.List(t.Context())))
 	if counted != 5 {
 		t.Errorf("%d keys sign files, want 5", counted)
 	}
+
 	used := h.count(t, audit.OpDigest)
 	h.policy(t, "tls", fmt.Sprintf(`{"total": %d}`, used+3))
 	var made, refused sync.Map
@@ -222,6 +241,7 @@ func TestPolicy(t *testing.T) {
 				Key: "tls", Requester: "x",
 				Statement: artefact.Statement{Format: signing.Digest, Hash: "sha256", Digest: sum[:], Artefact: sum[:]},
 			})
+
 			var denial *refusal.Error
 			switch {
 			case err == nil:
@@ -233,6 +253,7 @@ func TestPolicy(t *testing.T) {
 			}
 		})
 	}
+
 	wg.Wait()
 	count := func(m *sync.Map) (n int) { m.Range(func(any, any) bool { n++; return true }); return n }
 	if n := count(&made); n != 3 || count(&refused) != 5 {
@@ -295,6 +316,7 @@ func TestQuotaAtEndOfHour(t *testing.T) {
 		})
 		return err
 	}
+
 	if err := errors.Join(at(hour.Add(-time.Second)), at(hour)); err != nil {
 		t.Fatal(err)
 	}

@@ -84,14 +84,17 @@ func (s *Spool) Keep(u Upload) (*Spooled, error) {
 	if u.Size > most {
 		return nil, tooLong(most)
 	}
+
 	fd, err := s.open()
 	if err != nil {
 		return nil, full(err)
 	}
+
 	name := audit.Text(filepath.Base(u.Name), 255)
 	if u.Name == "" {
 		name = "file"
 	}
+
 	f := &Spooled{os.NewFile(uintptr(fd), name)}
 	from := &source{Reader: io.LimitReader(u.Body, most+1)}
 	n, err := io.Copy(f.File, from)
@@ -107,6 +110,7 @@ func (s *Spool) Keep(u Upload) (*Spooled, error) {
 	default:
 		return f, nil
 	}
+
 	return nil, errors.Join(err, f.Close())
 }
 

@@ -21,14 +21,17 @@ func TestAttack_SIG_23_Spool(t *testing.T) {
 			t.Errorf("left behind: %v %v", left, err)
 		}
 	}
+
 	f, err := s.Keep(Upload{Body: strings.NewReader("0123456789"), Size: -1, Name: "../../etc/cron.d/x\n"})
 	if err != nil || f.Name() != "x\uFFFD" {
 		t.Fatalf("%v %q", err, f.Name())
 	}
+
 	empty()
 	if err := f.Close(); err != nil {
 		t.Error(err)
 	}
+
 	for name, u := range map[string]Upload{
 		"long":           {Body: strings.NewReader("0123456789a"), Size: -1},
 		"as announced":   {Body: nil, Size: 11},
@@ -38,11 +41,13 @@ func TestAttack_SIG_23_Spool(t *testing.T) {
 			t.Errorf("%s: %v", name, err)
 		}
 	}
+
 	s.open = func() (int, error) { return unix.Open("/dev/full", unix.O_RDWR|unix.O_CLOEXEC, 0) }
 	for range 2 {
 		if _, err := s.Keep(Upload{Body: strings.NewReader("0")}); !errors.Is(err, ErrDiskFull) {
 			t.Errorf("a full disk: %v", err)
 		}
 	}
+
 	empty()
 }

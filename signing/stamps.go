@@ -30,14 +30,17 @@ func (s Stamping) Stamp(ctx context.Context, url string, r timestamp.Request, re
 	if url == "" {
 		return s.Own.Stamp(ctx, r, requester, "")
 	}
+
 	var err error
 	if r.Nonce, err = rand.Int(rand.Reader, new(big.Int).Lsh(big.NewInt(1), 64)); err != nil {
 		return nil, err
 	}
+
 	token, err := s.request(ctx, url, r)
 	if err != nil {
 		return nil, fmt.Errorf("%w: %s: %w", ErrStamping, url, err)
 	}
+
 	return token, nil
 }
 
@@ -53,23 +56,28 @@ func (s Stamping) request(ctx context.Context, url string, r timestamp.Request) 
 	if err != nil {
 		return nil, err
 	}
+
 	req, err := http.NewRequestWithContext(ctx, http.MethodPost, url, bytes.NewReader(query))
 	if err != nil {
 		return nil, err
 	}
 	req.Header.Set("Content-Type", "application/timestamp-query")
+
 	res, err := s.Client.Do(req)
 	if err != nil {
 		return nil, err
 	}
 	defer res.Body.Close()
+
 	if res.StatusCode != http.StatusOK {
 		return nil, fmt.Errorf("it responded %s", res.Status)
 	}
+
 	answer, err := io.ReadAll(io.LimitReader(res.Body, maxStampResponse))
 	if err != nil {
 		return nil, err
 	}
+
 	token, err := timestamp.ReadResponse(answer, r)
 	if err != nil {
 		return nil, err
@@ -78,5 +86,6 @@ func (s Stamping) request(ctx context.Context, url string, r timestamp.Request) 
 	if err == nil && time.Since(stamp.Time).Abs() > maxStampOff {
 		err = fmt.Errorf("it reports the time as %s", stamp.Time.Format(time.RFC3339))
 	}
+
 	return token, err
 }

@@ -82,12 +82,15 @@ func (a *Authority) time(ctx context.Context) (time.Time, error) {
 			return time.Time{}, fmt.Errorf("%w: %w", ErrClock, err)
 		}
 	}
+
 	newest, err := a.newestEntry(ctx)
 	if err != nil {
 		return time.Time{}, fmt.Errorf("reading the newest entry: %w", err)
 	}
+
 	a.mu.Lock()
 	defer a.mu.Unlock()
+
 	now, passed := a.cfg.Clock()
 	drift := now.Sub(a.start.Add(passed))
 	if jump := drift - a.drift; jump.Abs() > timestamp.Accuracy {
@@ -95,13 +98,16 @@ func (a *Authority) time(ctx context.Context) (time.Time, error) {
 			"%w: it jumped by %v while the server was running; correct it, or restart the server if it is now correct",
 			ErrClock, jump.Round(time.Millisecond))
 	}
+
 	if passed-a.since >= time.Hour { // a clock may be corrected in small steps, but not in many
 		a.drift, a.since = drift, passed
 	}
+
 	floor := a.last
 	if newest.After(floor) {
 		floor = newest
 	}
+
 	if floor.Sub(now) > timestamp.Accuracy {
 		return time.Time{}, fmt.Errorf("%w: it says %s, but there is a time-stamp or entry dated %s",
 			ErrClock, now.UTC().Format(time.RFC3339Nano), floor.UTC().Format(time.RFC3339Nano))
@@ -109,6 +115,7 @@ func (a *Authority) time(ctx context.Context) (time.Time, error) {
 	if now.Before(floor) {
 		now = floor
 	}
+
 	a.last = now
 	return now.UTC().Truncate(time.Microsecond), nil
 }
@@ -140,11 +147,13 @@ func (a *Authority) Stamp(ctx context.Context, r timestamp.Request, requester, c
 	if err != nil {
 		return nil, err
 	}
+
 	err = ErrNoStamps
 	for _, k := range chosen(working, r.Signer) {
 		if len(k.Ready) == 0 {
 			continue
 		}
+
 		token, failed := a.stampWith(ctx, k.Name, r, requester, client)
 		if failed == nil {
 			return token, nil
@@ -152,10 +161,12 @@ func (a *Authority) Stamp(ctx context.Context, r timestamp.Request, requester, c
 		if isTransient(ctx, failed) && !errors.Is(failed, hsmstore.ErrUnavailable) { // no other key would do better
 			return nil, failed
 		}
+
 		if err = errors.Join(failed, err); errors.Is(err, ErrNoStamps) {
 			err = failed
 		}
 	}
+
 	return nil, err
 }
 
@@ -175,6 +186,7 @@ func (a *Authority) stampWith(ctx context.Context, name string, r timestamp.Requ
 	if err != nil {
 		return nil, err
 	}
+
 	cert, err := a.cfg.CA.CertificateFor(ctx, name, keyProfiles[audit.PurposeTimestamp])
 	if err != nil {
 		return nil, fmt.Errorf("certificate of key %s: %w", name, err)
@@ -183,6 +195,7 @@ func (a *Authority) stampWith(ctx context.Context, name string, r timestamp.Requ
 	if err != nil {
 		return nil, err
 	}
+
 	at, err := a.time(ctx)
 	if err != nil {
 		return nil, err
@@ -191,6 +204,7 @@ func (a *Authority) stampWith(ctx context.Context, name string, r timestamp.Requ
 	if err != nil {
 		return nil, err
 	}
+
 	hash := contentHash(key)
 	h := hash.New()
 	h.Write(info)
@@ -198,10 +212,12 @@ func (a *Authority) stampWith(ctx context.Context, name string, r timestamp.Requ
 	if err != nil {
 		return nil, err
 	}
+
 	draft, err := cms.New(&artefact.CMS{ContentType: timestamp.ContentType, Content: content, Digest: h.Sum(nil)}, hash, chain, at)
 	if err != nil {
 		return nil, fmt.Errorf("building a time-stamp: %w", err)
 	}
+
 	evidence := sha256.Sum256(r.Imprint.Digest)
 	result, err := a.batches.Do(ctx, gather.Lane{Key: key, Op: audit.OpTimestampBatch, Class: hsmstore.ClassBulk}, gather.Use{
 		Message: draft.Message(), Action: "stamp", Requester: requester,
@@ -222,5 +238,6 @@ func (a *Authority) stampWith(ctx context.Context, name string, r timestamp.Requ
 	if err != nil {
 		return nil, fmt.Errorf("signing a time-stamp: %w", err)
 	}
+
 	return result.Value, nil
 }

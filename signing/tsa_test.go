@@ -19,6 +19,7 @@ import (
 // openssl accepts our time-stamps, with and without certificates in them.
 func TestStamp(t *testing.T) {
 	tier.Journey(t)
+
 	h := useFixture(t)
 	rootFile, pool := h.roots(t)
 	doc := write(t, "doc", []byte("a document\n"))
@@ -27,22 +28,26 @@ func TestStamp(t *testing.T) {
 		if cert {
 			args = append(args, "-cert")
 		}
+
 		run(t, "openssl", args...)
 		query := must(os.ReadFile(args[6]))
 		r, err := timestamp.ReadRequest(query, h.tsa.Policy())
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		token, err := h.tsa.Stamp(t.Context(), r, "tsa", "")
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		answer := write(t, "answer", must(timestamp.Granted(token)))
 		verify := []string{"ts", "-verify", "-queryfile", args[6], "-in", answer, "-CAfile", rootFile}
 		if cert {
 			if _, err := timestamp.ReadResponse(must(os.ReadFile(answer)), r); err != nil {
 				t.Error(err)
 			}
+
 			stamp := must(timestamp.Read(token))
 			if _, err := stamp.Trust(pool); err != nil || stamp.Over([]byte("a document\n")) != nil {
 				t.Error(err)
@@ -54,6 +59,7 @@ func TestStamp(t *testing.T) {
 		} else {
 			verify = append(verify, "-untrusted", write(t, "chain.pem", pemOf(h.stampChain(t))))
 		}
+
 		run(t, "openssl", verify...)
 	}
 }
@@ -66,6 +72,7 @@ func TestAttack_SIG_15(t *testing.T) {
 	extended := append([]byte{}, good...)
 	extended = append(extended, 0xa0, 0)
 	extended[1] += 2
+
 	for name, c := range map[string]struct {
 		query []byte
 		want  timestamp.Failure
@@ -81,6 +88,7 @@ func TestAttack_SIG_15(t *testing.T) {
 			t.Errorf("%s: %v, want failure %d", name, err, c.want)
 			continue
 		}
+
 		out := run(t, "openssl", "ts", "-reply", "-in", write(t, "a", must(refusal.Response())), "-text")
 		if !strings.Contains(out, "Status: Rejected") {
 			t.Errorf("%s: openssl reads\n%s", name, out)
@@ -100,17 +108,21 @@ func TestAttack_SIG_16(t *testing.T) {
 		}
 		return must(timestamp.Read(token)).Time, nil
 	}
+
 	defer h.clock.Store(0)
+
 	last, err := stamp()
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	for _, jump := range []time.Duration{time.Hour, -time.Hour, 2 * time.Second} {
 		h.clock.Store(int64(jump))
 		if at, err := stamp(); !errors.Is(err, signing.ErrClock) {
 			t.Errorf("ATTACK WORKED: after a jump of %v it stamps %v: %v", jump, at, err)
 		}
 	}
+
 	for _, slew := range []time.Duration{0, -300 * time.Millisecond, 400 * time.Millisecond, 0} { // as a time service corrects it
 		h.clock.Store(int64(slew))
 		at, err := stamp()
@@ -159,6 +171,7 @@ func TestAttack_SIG_16_SmallSteps(t *testing.T) {
 			passed := time.Since(began)
 			return began.Round(0).Add(passed + ahead), passed
 		}})
+
 	sum := sha256.Sum256([]byte("x"))
 	for i, want := range []error{nil, nil, signing.ErrClock} {
 		ahead = time.Duration(i) * 700 * time.Millisecond

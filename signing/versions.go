@@ -38,6 +38,7 @@ func (read Schedules) working(ctx context.Context, keys Keys, now time.Time, wan
 	if err != nil {
 		return nil, err
 	}
+
 	var out []workingKey
 	for _, k := range keys.Keys() {
 		if !wanted(k.Purpose) || k.State != hsmstore.KeyUsable || CanSign(k.Purpose, k.Algorithm) != nil {
@@ -48,6 +49,7 @@ func (read Schedules) working(ctx context.Context, keys Keys, now time.Time, wan
 			out = append(out, workingKey{name, k})
 		}
 	}
+
 	slices.SortFunc(out, func(a, b workingKey) int { return cmp.Compare(a.name, b.name) })
 	return out, nil
 }
@@ -58,6 +60,7 @@ func (s *Signer) find(ctx context.Context, name string, at time.Time) (versions.
 	if err != nil {
 		return versions.Signing{}, err
 	}
+
 	all, err := versions.Find(s.cfg.Keys, set, name, cmp.Or(at, s.cfg.Now()))
 	if err != nil {
 		return versions.Signing{}, err
@@ -65,6 +68,7 @@ func (s *Signer) find(ctx context.Context, name string, at time.Time) (versions.
 	if signs[all.Current.Purpose()] == nil {
 		return versions.Signing{}, fmt.Errorf("%w: %q signs no files", hsmstore.ErrNoKey, name)
 	}
+
 	return all, nil
 }
 
@@ -88,6 +92,7 @@ func (s *Signer) noKey(name string, cause error) error {
 	case state == hsmstore.KeyQuarantined:
 		return StoppedError(fmt.Sprintf("key %s is quarantined; chancery status tells an operator the cure", name))
 	}
+
 	return fmt.Errorf("%w: %.64q", ErrNoKey, name)
 }
 
@@ -99,6 +104,7 @@ func (s *Signer) requested(ctx context.Context, p *plan) (*ca.Certificate, error
 	if !errors.Is(err, audit.ErrNotFound) {
 		return own, err
 	}
+
 	for _, earlier := range slices.Backward(p.versions.Earlier) {
 		like, err := s.cfg.CA.Requested(ctx, earlier.Name(), profile)
 		if errors.Is(err, audit.ErrNotFound) || errors.Is(err, hsmstore.ErrNoKey) {
@@ -110,12 +116,15 @@ func (s *Signer) requested(ctx context.Context, p *plan) (*ca.Certificate, error
 		if !p.at.Before(like.NotAfter) || like.Cut {
 			continue
 		}
+
 		own, err = s.cfg.CA.CertifyLike(ctx, p.key.Name(), like)
 		if refusal.As(err) == nil {
 			return own, err
 		}
+
 		s.cfg.Log.Warn("a new version of a key gets no certificate", "key", p.key.Name(), "err", err) // it still signs digests
 		break
 	}
+
 	return nil, audit.ErrNotFound
 }

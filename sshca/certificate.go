@@ -157,12 +157,14 @@ func (s *Service) List(ctx context.Context, by admin.Principal, q Query) (list [
 	if q.Within, everything = by.Reach(admin.ReadCertificates); q.Within == nil && !everything {
 		return nil, 0, nil
 	}
+
 	limit := q.Limit
 	q.Limit++
 	q.Before = cmp.Or(q.Before, math.MaxInt64)
 	if list, err = s.cfg.Storage.Find(ctx, q); err != nil {
 		return nil, 0, err
 	}
+
 	if len(list) > limit {
 		list = list[:limit]
 		next = list[limit-1].Entry
@@ -170,6 +172,7 @@ func (s *Service) List(ctx context.Context, by admin.Principal, q Query) (list [
 	if err := s.addStates(ctx, list); err != nil {
 		return nil, 0, err
 	}
+
 	return list, next, nil
 }
 
@@ -178,19 +181,23 @@ func (s *Service) addStates(ctx context.Context, list []Certificate) error {
 	if err != nil {
 		return err
 	}
+
 	cut := map[string]bool{} // by the fingerprint of the CA's key
 	for i, c := range list {
 		if list[i].Revoked, err = s.cfg.Revocations.Of(ctx, c.Certificate); err != nil {
 			return err
 		}
+
 		signer := ssh.FingerprintSHA256(c.SignatureKey)
 		if _, known := cut[signer]; !known {
 			key, _ := s.ownKey(signer)
 			_, inUse := isInUse(set, key)
 			cut[signer] = !inUse
 		}
+
 		list[i].Cut = cut[signer]
 	}
+
 	return nil
 }
 
@@ -207,10 +214,12 @@ func (s *Service) Get(ctx context.Context, by admin.Principal, needs admin.Permi
 	if _, ours := s.ownKey(ssh.FingerprintSHA256(c.SignatureKey)); !ours || !isSigned(c.Certificate) { // its key may be revoked next
 		return Certificate{}, fmt.Errorf("%w: no SSH CA here signed what the row of certificate %s holds", audit.ErrTampered, serial)
 	}
+
 	list := []Certificate{c}
 	if err := s.addStates(ctx, list); err != nil {
 		return Certificate{}, err
 	}
+
 	return list[0], nil
 }
 

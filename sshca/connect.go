@@ -86,6 +86,7 @@ func (s *Service) planConnection(ctx context.Context, p *connect.Plan) error {
 			p.Generate = append(p.Generate, signer.Key)
 			continue
 		}
+
 		if _, err := signer.CurrentKey(s.cfg.Keys, p.InForce, time.Now()); err != nil && key.State != hsmstore.KeyUsable {
 			return connect.Refuse("key", "key %s is not usable; enable it, or name another key", signer.Key)
 		}

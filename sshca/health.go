@@ -34,6 +34,7 @@ func (s *Service) gatherHealth(ctx context.Context, _ *checkup.Setup) (checkup.F
 		if c.Broken != nil {
 			routes = append(routes, checkup.Route{Policy: "ssh " + c.Name, Err: c.Broken})
 		}
+
 		for _, signer := range c.Signers() {
 			r := checkup.Route{Policy: "ssh " + c.Name + " " + string(signer.Type) + "s", KeyAlone: true}
 			r.Key, r.Err = s.Check(ctx, signer)

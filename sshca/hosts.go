@@ -38,11 +38,13 @@ func (s *Service) hostRole(ctx context.Context, text string) (*Role, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	for _, c := range all {
 		if len(parts) > 1 && c.Name == parts[0] && c.Hosts != nil && c.Hosts.Roles[parts[1]] != nil {
 			return c.Hosts.Roles[parts[1]], nil
 		}
 	}
+
 	return nil, refusal.New(refusal.Denied, "", "the SSH CA or role of this host is no longer in force; enrol it with a new invitation")
 }
 
@@ -67,6 +69,7 @@ func (s *Service) Invite(
 		}
 		return nil
 	}
+
 	r, names, err := signer.choose(role, admit, func(r *Role) ([]string, error) { return r.judge(hosts, nil) })
 	if err != nil {
 		return devices.Invited{}, err
@@ -74,6 +77,7 @@ func (s *Service) Invite(
 	if _, err := s.signingKey(ctx, signer); err != nil {
 		return devices.Invited{}, err
 	}
+
 	return s.cfg.Invitations.Create(ctx, r.provisioner(), names, by, lifetime)
 }
 
@@ -86,6 +90,7 @@ func (s *Service) Enrol(ctx context.Context, address, password string, key ssh.P
 	if !i.IsForSSH() {
 		return Certificate{}, refusal.New(refusal.Denied, "", "invitation %s is for EST or SCEP; run chancery ssh invite", i.ID)
 	}
+
 	r, err := s.hostRole(ctx, i.Provisioner)
 	if err != nil {
 		return Certificate{}, err
@@ -93,15 +98,18 @@ func (s *Service) Enrol(ctx context.Context, address, password string, key ssh.P
 	if err := s.cfg.Invitations.CheckSameTenure(ctx, i, PolicyKind, r.Signer.CA.Name); err != nil {
 		return Certificate{}, err
 	}
+
 	names, err := r.judge(i.Names, nil)
 	if err != nil {
 		return Certificate{}, err
 	}
+
 	done, err := s.cfg.Invitations.Reserve(i.ID)
 	if err != nil {
 		return Certificate{}, err
 	}
 	defer done()
+
 	issued, err := s.issue(ctx, r, Order{Key: key, Principals: names}, entitlement{
 		requester: r.provisioner() + "/" + string(devices.ByInvitation), address: address, proof: i.Proof(), lineage: r.lineage(i.ID),
 		spend: func(serial Serial) audit.Projection {
@@ -111,6 +119,7 @@ func (s *Service) Enrol(ctx context.Context, address, password string, key ssh.P
 	if errors.Is(err, audit.ErrConflict) {
 		return Certificate{}, devices.JustUsed(i.ID)
 	}
+
 	return issued, err
 }
 

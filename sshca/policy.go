@@ -116,6 +116,7 @@ func Read(name string, text []byte) (*CA, error) {
 	if c.Users == nil && c.Hosts == nil {
 		return nil, errors.New("it needs users, hosts or both")
 	}
+
 	for _, t := range []Type{User, Host} {
 		if s := c.Signer(t); s != nil {
 			s.Type = t
@@ -125,9 +126,11 @@ func Read(name string, text []byte) (*CA, error) {
 			}
 		}
 	}
+
 	if c.Users != nil && c.Hosts != nil && c.Users.Key == c.Hosts.Key {
 		return nil, errors.New("users and hosts need a key each")
 	}
+
 	return c, nil
 }
 
@@ -158,10 +161,12 @@ func (s *Signer) check() error {
 	if s.Type == Host {
 		base += "-host"
 	}
+
 	s.Path = cmp.Or(s.Path, base)
 	if err := hsmconfig.CheckName("key", s.Key); err != nil {
 		return fmt.Errorf("key: %w", err)
 	}
+
 	first, _, _ := strings.Cut(s.Path, "/")
 	if !pathForm.MatchString(s.Path) || slices.Contains([]string{"sys", "auth", "transit"}, first) {
 		return errors.New("path: write it like ssh-client-signer, outside sys, auth and transit")
@@ -169,6 +174,7 @@ func (s *Signer) check() error {
 	if len(s.Roles) == 0 {
 		return errors.New("roles: there is none")
 	}
+
 	for _, name := range slices.Sorted(maps.Keys(s.Roles)) {
 		r := s.Roles[name]
 		if r == nil || !roleName.MatchString(name) {
@@ -180,6 +186,7 @@ func (s *Signer) check() error {
 			return fmt.Errorf("roles.%s: %w", name, err)
 		}
 	}
+
 	return nil
 }
 
@@ -250,9 +257,11 @@ func (r *Role) checkOptions() error {
 	if r.Renewal != nil {
 		return errors.New("renewal is for hosts; users ask again")
 	}
+
 	if r.Extensions == nil {
 		r.Extensions = usualExtensions
 	}
+
 	known := append(slices.Clone(usualExtensions), "no-touch-required")
 	if slices.ContainsFunc(r.Extensions, func(name string) bool { return !slices.Contains(known, name) }) {
 		return fmt.Errorf("extensions: these exist: %s", strings.Join(known, ", "))
@@ -263,15 +272,18 @@ func (r *Role) checkOptions() error {
 	if r.SourceAddress != nil && len(r.SourceAddress) == 0 {
 		return errors.New("source_address is empty; list networks, or leave it out to allow all")
 	}
+
 	for _, text := range r.SourceAddress {
 		// sshd refuses a certificate in which a network has host bits.
 		if network, err := netip.ParsePrefix(text); err != nil || network != network.Masked() {
 			return fmt.Errorf("source_address: %q is not a network like 10.0.0.0/8 or 192.0.2.7/32", refusal.Clip(text))
 		}
 	}
+
 	if strings.ContainsAny(r.Domain, "@* ") {
 		return errors.New("domain is what follows the @ of an address, like corp.example")
 	}
+
 	return nil
 }
 
@@ -285,6 +297,7 @@ func CAsOf(set *policy.Set, dev bool) (all []*CA) {
 	if _, defined := set.Find(PolicyKind, DefaultName); dev && !defined {
 		documents = append(documents, policy.Document{Name: DefaultName, JSON: []byte(devCA)})
 	}
+
 	for _, d := range documents {
 		c, err := Read(d.Name, d.JSON)
 		if err != nil { // a newer version wrote it
@@ -293,6 +306,7 @@ func CAsOf(set *policy.Set, dev bool) (all []*CA) {
 		c.Entry = d.Leaf
 		all = append(all, c)
 	}
+
 	return all
 }
 
@@ -343,5 +357,6 @@ func (c *CA) Warnings() (all []string) {
 			}
 		}
 	}
+
 	return all
 }

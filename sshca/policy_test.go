@@ -80,11 +80,13 @@ func TestHostsAreJudgedAsSSHComparesThem(t *testing.T) {
 	if !slices.Equal(got, []string{"web1.corp.example", "10.1.0.7", "fd00::1"}) {
 		t.Errorf("%q, %v", got, err)
 	}
+
 	for _, name := range []string{"*.corp.example", "a?.corp.example", "x,a.corp.example", "CA.corp.example", "10.2.0.1", "web1", ""} {
 		if _, err := r.judge([]string{name}, nil); err == nil {
 			t.Errorf("%q is allowed", name)
 		}
 	}
+
 	if got := r.Signer.HostPatterns(); !slices.Equal(got, []string{"*.corp.example", "*:*:*", "10.1.*.*", "10.9.0.7"}) {
 		t.Errorf("known_hosts gets %q", got)
 	}
@@ -94,13 +96,16 @@ func FuzzPolicy(f *testing.F) {
 	for text := range doomed {
 		f.Add(text, "jane")
 	}
+
 	f.Add(users(`"principals": ["{user}", "a-*"]`), "a-1")
 	f.Add(hosts(`"principals": ["dns:*.{account}.example", "ip:10.0.0.0/8"]`), "10.0.0.1")
+
 	f.Fuzz(func(t *testing.T, text, name string) {
 		c, err := Read("ca", []byte(text))
 		if err != nil {
 			return
 		}
+
 		for _, s := range c.Signers() {
 			if s.Type == Host && strings.ContainsAny(strings.Join(s.HostPatterns(), ""), " \t\n,!") {
 				t.Errorf("known_hosts gets %q", s.HostPatterns())

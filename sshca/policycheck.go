@@ -44,12 +44,14 @@ func (s *Service) checkPolicies(_ context.Context, r *feature.Review) error {
 			if _, defined := r.After.Find(PolicyKind, c.Name); !defined { // the built-in one gives way to mounts
 				others = places[ofMounts:]
 			}
+
 			for _, other := range others {
 				if (own.changed || other.changed) && mounts.Overlap(own.path, other.path) {
 					return fmt.Errorf("the path %s of the %s overlaps %s of the %s; choose another",
 						own.path, own.owner, other.path, other.owner)
 				}
 			}
+
 			places = append(places, own)
 			if err := checkSignerKey(r, signer); err != nil && changed {
 				return fmt.Errorf("ssh %s: %w", c.Name, err)
@@ -85,10 +87,12 @@ func warnOfPolicies(_ context.Context, r *feature.Review, _ admin.Principal) (fe
 		if !r.Changed(PolicyKind, c.Name) {
 			continue
 		}
+
 		warnings = append(warnings, c.Warnings()...)
 		if _, replaces := r.Before.Find(PolicyKind, c.Name); replaces {
 			warnings = append(warnings, c.Lacks()...)
 		}
+
 		for _, signer := range c.Signers() {
 			for _, other := range all {
 				if twin := other.Signer(signer.Type); other != c && twin != nil && twin.Key == signer.Key {
@@ -96,6 +100,7 @@ func warnOfPolicies(_ context.Context, r *feature.Review, _ admin.Principal) (fe
 						c.Name, signer.Key, other.Name))
 				}
 			}
+
 			if _, exists := r.Key(signer.Key); !exists {
 				warnings = append(warnings,
 					fmt.Sprintf("SSH CA %s signs for %ss once there is a key %s of the purpose %s",

@@ -43,6 +43,7 @@ func (r *Role) values(c Caller) map[string]string {
 			}
 		}
 	}
+
 	return values
 }
 
@@ -73,6 +74,7 @@ func (r *Role) checkPrincipals() (err error) {
 	if err := r.checkVariables(); err != nil {
 		return err
 	}
+
 	if r.Signer.Type == Host {
 		if r.hosts, err = readHostRules(r.Principals); err == nil && len(r.Deny) > 0 {
 			r.deniedHosts, err = readHostRules(r.Deny)
@@ -82,6 +84,7 @@ func (r *Role) checkPrincipals() (err error) {
 		}
 		return err
 	}
+
 	for _, rule := range slices.Concat(r.Principals, r.Deny) {
 		signs := len(variable.FindAllString(rule, -1))
 		if signs > 0 && signs+strings.Count(rule, "*") > 1 {
@@ -92,9 +95,11 @@ func (r *Role) checkPrincipals() (err error) {
 			return fmt.Errorf("%q is not a rule for users; write one name in each, like deploy, app-* or {user}", refusal.Clip(rule))
 		}
 	}
+
 	if slices.ContainsFunc(r.Deny, variable.MatchString) {
 		return errDenyVariable
 	}
+
 	return nil
 }
 
@@ -177,6 +182,7 @@ func (r *Role) judge(asked []string, values map[string]string) (names []string, 
 		return nil, refusal.New(refusal.BadName, "principals", "name 1 to %d principals; role %s allows %s",
 			maxPrincipals, r.Name, r.rulesFor(values))
 	}
+
 	for _, text := range asked {
 		allowed := false
 		if r.Signer.Type == Host {
@@ -193,6 +199,7 @@ func (r *Role) judge(asked []string, values map[string]string) (names []string, 
 			return nil, refusal.New(refusal.BadName, "principals",
 				"%q is not the name of one user, which has up to 128 letters, digits and _ . - @ $ + : =", refusal.Clip(text))
 		}
+
 		if !allowed {
 			return nil, refusal.New(refusal.NotAllowed, "principals", "role %s does not give the principal %s; it allows %s",
 				r.Name, text, r.rulesFor(values))
@@ -201,6 +208,7 @@ func (r *Role) judge(asked []string, values map[string]string) (names []string, 
 			names = append(names, text)
 		}
 	}
+
 	return names, nil
 }
 
@@ -219,11 +227,14 @@ func (r *Role) rulesFor(values map[string]string) string {
 			}
 			rules = append(rules, rule)
 		}
+
 		text = strings.Join(rules, ", ")
 	}
+
 	if len(r.Deny) > 0 {
 		text += ", except " + strings.Join(r.Deny, ", ")
 	}
+
 	return text
 }
 
@@ -242,6 +253,7 @@ func (s *Signer) HostPatterns() (patterns []string) {
 			}
 		}
 	}
+
 	slices.Sort(patterns)
 	return slices.Compact(patterns)
 }
@@ -259,9 +271,11 @@ func networkPattern(text string) string {
 	if !network.Addr().Is4() {
 		return "*:*:*"
 	}
+
 	bytes := strings.Split(network.Addr().String(), ".")
 	for i := network.Bits() / 8; i < len(bytes); i++ {
 		bytes[i] = "*"
 	}
+
 	return strings.Join(bytes, ".")
 }

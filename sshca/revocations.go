@@ -44,6 +44,7 @@ func (r Revocation) Entry() audit.Entry {
 	if !r.Ends.IsZero() {
 		f.Uint64(audit.TagNotAfter, uint64(r.Ends.Unix()))
 	}
+
 	f.Uint64(audit.TagRevokedAt, uint64(r.At.Unix()))
 	f.Text(audit.TagRequester, r.By)
 	f.Text(audit.TagReason, r.Reason)
@@ -62,14 +63,17 @@ func ReadRevocation(l audit.Leaf) (r Revocation, err error) {
 			return r, errors.New("its serial is not a number")
 		}
 	}
+
 	if list, ok := l.Get(audit.TagSSHCAs); ok {
 		if r.CAs, err = audit.ParseList(slices.Clone(list)); err != nil {
 			return r, err
 		}
 	}
+
 	if ends, ok := l.Uint(audit.TagNotAfter); ok {
 		r.Ends = time.Unix(int64(ends), 0).UTC()
 	}
+
 	at, _ := l.Uint(audit.TagRevokedAt)
 	r.At = time.Unix(int64(at), 0).UTC()
 	return r, r.addTo(new(krl.List))
@@ -104,6 +108,7 @@ func (r Revocation) addTo(list *krl.List) error {
 	if r.Key != "" || len(r.CAs) == 0 || (r.Serial == 0) == (r.KeyID == "") {
 		return errors.New("it names neither a key nor a certificate")
 	}
+
 	for _, spki := range r.CAs {
 		key, err := keyOfSPKI(spki)
 		if err != nil {
@@ -115,6 +120,7 @@ func (r Revocation) addTo(list *krl.List) error {
 			list.RevokeSerial(key.Marshal(), uint64(r.Serial))
 		}
 	}
+
 	return nil
 }
 
@@ -172,12 +178,15 @@ func (v *Revocations) note(l audit.Leaf) error {
 	if l.Op != audit.OpSSHRevoke {
 		return nil
 	}
+
 	r, err := ReadRevocation(l)
 	if err != nil {
 		return err
 	}
+
 	v.mu.Lock()
 	defer v.mu.Unlock()
+
 	if other, twice := v.known[r.index()]; twice { // two nodes at once; each may have known another version of the CA's key
 		for _, spki := range other.CAs {
 			if !slices.ContainsFunc(r.CAs, func(own []byte) bool { return slices.Equal(own, spki) }) {
@@ -185,6 +194,7 @@ func (v *Revocations) note(l audit.Leaf) error {
 			}
 		}
 	}
+
 	v.known[r.index()] = r
 	v.list = nil
 	return nil
@@ -212,11 +222,13 @@ func (v *Revocations) read(ctx context.Context) error {
 		return fmt.Errorf("waiting for the revocations of SSH: %w", err)
 	}
 	defer v.reading.Release(1)
+
 	for below, doubts := v.progress(); below > 0; below, doubts = v.progress() {
 		page, err := v.events(ctx, below, 1024)
 		if err != nil {
 			return fmt.Errorf("reading the revocations of SSH: %w", err)
 		}
+
 		below = 0
 		for _, stored := range page {
 			leaf, err := audit.DecodeLeaf(stored.Bytes)
@@ -228,12 +240,14 @@ func (v *Revocations) read(ctx context.Context) error {
 			}
 			below = stored.Index
 		}
+
 		v.mu.Lock()
 		if v.doubts == doubts {
 			v.unread = below
 		}
 		v.mu.Unlock()
 	}
+
 	return nil
 }
 
@@ -261,13 +275,16 @@ func (v *Revocations) first(ctx context.Context, candidates ...revoked) (*Revoca
 	if err := v.read(ctx); err != nil {
 		return nil, err
 	}
+
 	v.mu.Lock()
 	defer v.mu.Unlock()
+
 	for _, one := range candidates {
 		if r, ok := v.known[one]; ok {
 			return &r, nil
 		}
 	}
+
 	return nil, nil
 }
 
@@ -299,11 +316,14 @@ func (v *Revocations) KRL(ctx context.Context, now time.Time) ([]byte, error) {
 	if err := v.read(ctx); err != nil {
 		return nil, err
 	}
+
 	v.mu.Lock()
 	defer v.mu.Unlock()
+
 	if v.list != nil && now.Sub(v.listed).Abs() < time.Hour {
 		return v.list, nil
 	}
+
 	var list krl.List
 	var newest uint64
 	for _, r := range v.all(now) {
@@ -312,6 +332,7 @@ func (v *Revocations) KRL(ctx context.Context, now time.Time) ([]byte, error) {
 		}
 		newest = uint64(r.At.Unix())
 	}
+
 	v.list = list.Marshal(newest)
 	v.listed = now
 	return v.list, nil

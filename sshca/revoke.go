@@ -71,8 +71,10 @@ func (s *Service) revokeCertificate(ctx context.Context, by string, cert *ssh.Ce
 	if cert.Serial == 0 {
 		return Revocation{}, refusal.New(refusal.Invalid, "certificate", "no list can name the serial 0; revoke the certificate's key")
 	}
+
 	r := Revocation{Serial: Serial(cert.Serial), CAs: [][]byte{signer.SPKI}}
 	_, r.Ends = Validity(cert)
+
 	if isLineage(cert) {
 		r = Revocation{KeyID: cert.KeyId, Ends: s.cfg.Now().Add(MaxLifetime).UTC().Truncate(time.Second)}
 		for _, k := range s.cfg.Keys.Keys() { // its renewals may be of other versions, or of a key that the CA had before
@@ -82,6 +84,7 @@ func (s *Service) revokeCertificate(ctx context.Context, by string, cert *ssh.Ce
 		}
 		slices.SortFunc(r.CAs, bytes.Compare)
 	}
+
 	return s.revoke(ctx, by, r, reason)
 }
 
@@ -94,6 +97,7 @@ func (s *Service) RevokeKey(ctx context.Context, by admin.Principal, fingerprint
 	if _, ok := digestOf(fingerprint); !ok {
 		return Revocation{}, refusal.New(refusal.Invalid, "key", "write the fingerprint as ssh-keygen -l does: SHA256: and 43 characters")
 	}
+
 	if k, ours := s.ownKey(fingerprint); ours && k.State == hsmstore.KeyUsable {
 		set, err := s.cfg.Policies(ctx)
 		if err != nil {
@@ -104,6 +108,7 @@ func (s *Service) RevokeKey(ctx context.Context, by admin.Principal, fingerprint
 				"that is key %s of an SSH CA, and would end all its certificates; to do so, disable or retire it first", k.Name)
 		}
 	}
+
 	return s.revoke(ctx, by.Requester(), Revocation{Key: fingerprint}, reason)
 }
 
@@ -119,12 +124,14 @@ func (s *Service) revoke(ctx context.Context, by string, r Revocation, reason st
 	if earlier != nil {
 		return *earlier, nil
 	}
+
 	// Once a key of an SSH CA exists, every node knows these entries, and no later upgrade must hold up a revocation.
 	if !slices.ContainsFunc(s.cfg.Keys.Keys(), isOfSSH) {
 		if err := s.cfg.Invitations.CheckUpgraded(ctx); err != nil {
 			return Revocation{}, err
 		}
 	}
+
 	r.At = s.cfg.Now().UTC().Truncate(time.Second)
 	r.By = by
 	r.Reason = audit.Text(reason, maxReason)

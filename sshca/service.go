@@ -88,6 +88,7 @@ func (s *Service) Find(ctx context.Context, name string) (*CA, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	at := slices.IndexFunc(all, func(c *CA) bool { return c.Name == cmp.Or(name, DefaultName) || name == "" && len(all) == 1 })
 	switch {
 	case len(all) == 0:
@@ -99,6 +100,7 @@ func (s *Service) Find(ctx context.Context, name string) (*CA, error) {
 	case all[at].Broken != nil:
 		return nil, refusal.New(refusal.WrongState, "ca", "this node cannot read the policy of SSH CA %s; upgrade it", all[at].Name)
 	}
+
 	return all[at], nil
 }
 
@@ -120,6 +122,7 @@ func (s *Service) AtPath(ctx context.Context, path string) (found *Signer, rest 
 	if err != nil {
 		return nil, "", err
 	}
+
 	for _, c := range all {
 		for _, signer := range c.Signers() {
 			if rest, within := strings.CutPrefix(path+"/", signer.Path+"/"); within {
@@ -127,6 +130,7 @@ func (s *Service) AtPath(ctx context.Context, path string) (found *Signer, rest 
 			}
 		}
 	}
+
 	return nil, "", nil
 }
 
@@ -156,6 +160,7 @@ func (s *Service) Check(ctx context.Context, signer *Signer) (key string, err er
 	if err != nil {
 		return "", err
 	}
+
 	current, err := signer.CurrentKey(s.cfg.Keys, set, s.cfg.Now())
 	if err != nil {
 		for _, k := range s.cfg.Keys.Keys() {
@@ -165,14 +170,17 @@ func (s *Service) Check(ctx context.Context, signer *Signer) (key string, err er
 		}
 		return "", errors.New(refusal.As(err).Detail)
 	}
+
 	public, err := ssh.NewPublicKey(current.Public())
 	if err != nil {
 		return "", err
 	}
+
 	r, err := s.cfg.Revocations.first(ctx, revoked{key: ssh.FingerprintSHA256(public)})
 	if r != nil {
 		return "", errors.New(errCARevoked.Detail)
 	}
+
 	return current.Name(), err
 }
 
@@ -216,8 +224,10 @@ func (s *Service) Trusted(ctx context.Context, signer *Signer) (keys []ssh.Publi
 	if _, err := versions.InForce(set, signer.Key); err != nil {
 		return nil, err
 	}
+
 	all := s.cfg.Keys.Keys()
 	slices.SortFunc(all, func(a, b hsmstore.KeyInfo) int { return cmp.Compare(a.CreationEntry, b.CreationEntry) })
+
 	for _, k := range all {
 		if owner, inUse := isInUse(set, k); owner != signer.Key || k.Purpose != signer.Type.Purpose() || !inUse {
 			continue
@@ -228,10 +238,12 @@ func (s *Service) Trusted(ctx context.Context, signer *Signer) (keys []ssh.Publi
 		}
 		keys = append(keys, key)
 	}
+
 	if keys == nil { // an empty file would lock everyone out
 		return nil, refusal.New(refusal.KeyDisabled, "", "SSH CA %s has no key yet: chancery key generate %s --purpose %s",
 			signer.CA.Name, signer.Key, signer.Type.Purpose())
 	}
+
 	return keys, nil
 }
 

@@ -50,6 +50,7 @@ func (s *Service) Sign(ctx context.Context, c Caller, signer *Signer, o Order) (
 		}
 		return nil
 	}
+
 	principals := func(r *Role) ([]string, error) {
 		asked := o.Principals
 		if len(asked) == 0 && signer.Type == User {
@@ -60,6 +61,7 @@ func (s *Service) Sign(ctx context.Context, c Caller, signer *Signer, o Order) (
 		}
 		return r.judge(asked, r.values(c))
 	}
+
 	r, names, err := signer.choose(o.Role, admit, principals)
 	if err != nil {
 		return Certificate{}, err
@@ -67,6 +69,7 @@ func (s *Service) Sign(ctx context.Context, c Caller, signer *Signer, o Order) (
 	if o.Lifetime < 0 || o.Lifetime > r.MaxTTL.Std() {
 		return Certificate{}, refusal.New(refusal.BadValidity, "lifetime", "role %s gives certificates for at most %s", r.Name, r.MaxTTL)
 	}
+
 	o.Principals = names
 	proof := "credential " + cmp.Or(c.Credential, c.Login, string(c.Kind))
 	return s.issue(ctx, r, o, entitlement{requester: c.Requester(), address: c.Address, proof: proof, facts: c.Evidence()})
@@ -83,6 +86,7 @@ func (s *Signer) choose(name string, admit func(*Role) error, principals func(*R
 		}
 		candidates = []*Role{s.Roles[name]}
 	}
+
 	var notAdmitted, notAllowed error
 	var fitting, names []string
 	for _, r := range candidates {
@@ -90,6 +94,7 @@ func (s *Signer) choose(name string, admit func(*Role) error, principals func(*R
 			notAdmitted = cmp.Or(notAdmitted, err)
 			continue
 		}
+
 		given, err := principals(r)
 		if err != nil {
 			notAllowed = cmp.Or(notAllowed, err)
@@ -98,15 +103,18 @@ func (s *Signer) choose(name string, admit func(*Role) error, principals func(*R
 		if r.Name == DefaultName {
 			return r, given, nil
 		}
+
 		fitting = append(fitting, r.Name)
 		names = given
 	}
+
 	switch len(fitting) {
 	case 0:
 		return nil, nil, cmp.Or(notAllowed, notAdmitted)
 	case 1:
 		return s.Roles[fitting[0]], names, nil
 	}
+
 	return nil, nil, refusal.New(refusal.Invalid, "role", "name one of these roles (--role): %s", strings.Join(fitting, ", "))
 }
 
@@ -126,10 +134,12 @@ func (s *Service) issue(ctx context.Context, r *Role, o Order, e entitlement) (C
 	if err := s.checkKey(ctx, o.Key); err != nil {
 		return Certificate{}, err
 	}
+
 	key, err := s.signingKey(ctx, r.Signer)
 	if err != nil {
 		return Certificate{}, err
 	}
+
 	cert := r.certificate(o, cmp.Or(e.lineage, e.requester), s.cfg.Now())
 	if cert.SignatureKey, err = ssh.NewPublicKey(key.Public()); err != nil {
 		return Certificate{}, err
@@ -137,6 +147,7 @@ func (s *Service) issue(ctx context.Context, r *Role, o Order, e entitlement) (C
 	if err := s.checkNotRevoked(ctx, cert); err != nil {
 		return Certificate{}, err
 	}
+
 	facts := audit.Evidence{{Name: "ssh", Value: r.Signer.CA.Name}, {Name: "role", Value: r.Name}, {Name: "proof", Value: e.proof},
 		{Name: "key", Value: ssh.FingerprintSHA256(o.Key)}}
 	evidence := append(facts, e.facts...).Record()
@@ -152,6 +163,7 @@ func (s *Service) issue(ctx context.Context, r *Role, o Order, e entitlement) (C
 		return Certificate{}, err
 	}
 	defer op.Close()
+
 	signer, err := ssh.NewSignerFromSigner(op)
 	if err != nil {
 		return Certificate{}, err
@@ -159,6 +171,7 @@ func (s *Service) issue(ctx context.Context, r *Role, o Order, e entitlement) (C
 	if _, err := sshutil.CreateCertificate(cert, signer); err != nil {
 		return Certificate{}, fmt.Errorf("signing an SSH certificate: %w", err)
 	}
+
 	issued := Certificate{
 		Certificate: cert, CA: r.Signer.CA.Name, Role: r.Name, Issuer: r.Signer.Key, Requester: e.requester,
 		Evidence: string(evidence), Entry: op.Index(),
@@ -167,9 +180,11 @@ func (s *Service) issue(ctx context.Context, r *Role, o Order, e entitlement) (C
 	if e.spend != nil {
 		rows = append(rows, e.spend(Serial(cert.Serial)))
 	}
+
 	if _, err := op.Commit(ctx, audit.Done{Artefact: sha256.Sum256(cert.Marshal())}, rows...); err != nil {
 		return Certificate{}, err
 	}
+
 	return issued, nil
 }
 
@@ -184,28 +199,33 @@ func (t Type) op() audit.Op {
 func (r *Role) certificate(o Order, keyID string, now time.Time) *ssh.Certificate {
 	random := make([]byte, 40)
 	rand.Read(random)
+
 	cert := &ssh.Certificate{
 		Nonce: random[:32], Key: o.Key, CertType: ssh.HostCert, KeyId: keyID, ValidPrincipals: o.Principals,
 		Serial:      binary.BigEndian.Uint64(random[32:])>>2 | 1<<62, // it fits a BIGINT, and always has 19 digits
 		ValidAfter:  uint64(now.Add(-backdate).Unix()),
 		ValidBefore: uint64(now.Add(cmp.Or(o.Lifetime, r.TTL.Std())).Unix()),
 	}
+
 	if r.Signer.Type == Host {
 		return cert
 	}
 	cert.CertType = ssh.UserCert
 	cert.Permissions = ssh.Permissions{CriticalOptions: map[string]string{}, Extensions: map[string]string{}}
+
 	for _, name := range r.Extensions {
 		if o.Extensions == nil || slices.Contains(o.Extensions, name) {
 			cert.Extensions[name] = ""
 		}
 	}
+
 	if r.ForceCommand != "" {
 		cert.CriticalOptions["force-command"] = r.ForceCommand
 	}
 	if r.SourceAddress != nil {
 		cert.CriticalOptions["source-address"] = strings.Join(r.SourceAddress, ",")
 	}
+
 	return cert
 }
 
@@ -233,6 +253,7 @@ func (s *Service) checkKey(ctx context.Context, key ssh.PublicKey) error {
 	if len(key.Marshal()) > maxKeySize { // that of a FIDO token has a text of any length
 		return refusal.New(refusal.BadPublicKey, field, "the key has more than %d bytes", maxKeySize)
 	}
+
 	allowed := []certprofile.KeyAlgorithm{"Ed25519", "P-256", "P-384", "P-521"}
 	if k, ok := plain.CryptoPublicKey().(*rsa.PublicKey); ok {
 		if k.N.BitLen() < minRSABits || k.N.BitLen() > maxRSABits {
@@ -241,9 +262,11 @@ func (s *Service) checkKey(ctx context.Context, key ssh.PublicKey) error {
 		}
 		allowed = append(allowed, certprofile.KeyAlgorithm(fmt.Sprintf("RSA-%d", k.N.BitLen())))
 	}
+
 	if err := certprofile.CheckKey(field, plain.CryptoPublicKey(), allowed); err != nil {
 		return err
 	}
+
 	return s.checkNotBlocked(ctx, key)
 }
 
@@ -279,6 +302,7 @@ func (s *Service) checkNotRevoked(ctx context.Context, cert *ssh.Certificate) er
 		return refusal.New(refusal.BadPublicKey, "public_key", "the key has been revoked since %s; create a new one",
 			r.At.Format(time.RFC3339))
 	}
+
 	return refusal.New(refusal.Denied, "", "the certificate of %s has been revoked since %s; enrol again with a new invitation",
 		strings.Join(cert.ValidPrincipals, ", "), r.At.Format(time.RFC3339))
 }

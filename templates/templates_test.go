@@ -35,6 +35,7 @@ func TestEveryPageRendersAndEscapes(t *testing.T) {
 		if err := p.Render(&b); err != nil {
 			t.Errorf("%s: %v", name, err)
 		}
+
 		got := b.String()
 		if !strings.HasPrefix(got, "<!DOCTYPE html>") || !strings.Contains(got, "</html>") || !strings.Contains(got, "<h1>") {
 			t.Errorf("%s is no whole page:\n%s", name, got)
@@ -53,6 +54,7 @@ func TestNothingInline(t *testing.T) {
 	if err != nil || len(files) == 0 {
 		t.Fatal(files, err)
 	}
+
 	for _, f := range files {
 		b, err := os.ReadFile(f)
 		if err != nil {
@@ -62,6 +64,7 @@ func TestNothingInline(t *testing.T) {
 			t.Errorf("%s holds %q", f, m)
 		}
 	}
+
 	if m := regexp.MustCompile(`(?i)@import|url\(|expression`).Find(templates.CSS); m != nil {
 		t.Errorf("the style sheet fetches: %q", m)
 	}

@@ -97,9 +97,11 @@ func Forbidden(p admin.Principal, needs admin.Permission) error {
 		return problem.New(problem.Forbidden, "with single sign-on you cannot submit requests, vote or grant access, whatever your roles; "+
 			"log in with a passkey, or ask an administrator to invite you: chancery people invite NAME")
 	}
+
 	atConsole := p
 	atConsole.Login = ""
 	atConsole.Stale = false
+
 	if !p.MaySome(needs) && atConsole.MaySome(needs) {
 		if needs == admin.Vote {
 			return problem.New(problem.Forbidden, "a command-line login cannot vote; vote in the console, or with a CLI key")
@@ -107,10 +109,12 @@ func Forbidden(p admin.Principal, needs admin.Permission) error {
 		return problem.New(problem.Forbidden,
 			"granting and withdrawing access needs a login from the last %.0f minutes; run chancery login", logins.FreshTime.Minutes())
 	}
+
 	var roles []string
 	for _, r := range needs.Roles() {
 		roles = append(roles, plaintext.Roles([]string{string(r)}))
 	}
+
 	return problem.New(problem.Forbidden, "%s lacks the permission %s here; roles that have it: %s",
 		p.Requester(), needs, strings.Join(roles, ", "))
 }

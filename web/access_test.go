@@ -40,6 +40,7 @@ func TestAttack_WEB_06(t *testing.T) {
 	for _, r := range admin.Roles {
 		who = append(who, struct{ name, token string }{string(r), "role:" + string(r)})
 	}
+
 	var b strings.Builder
 	for _, r := range f.Routes() {
 		if r.Permission == "" {
@@ -49,12 +50,14 @@ func TestAttack_WEB_06(t *testing.T) {
 			fmt.Fprintf(&b, "%s %s: everybody\n", r.Method, r.Path)
 			continue
 		}
+
 		var may []string
 		for _, w := range who {
 			c := Call{Method: r.Method, Path: fillPath.Replace(r.Path)}
 			if r.Method == "POST" {
 				c.Body = f.BodyOf(r.Path)
 			}
+
 			status, problem := f.As(w.token, c)
 			switch {
 			case status == 401 && (w.token == "" || w.token == "expired"):
@@ -65,14 +68,17 @@ func TestAttack_WEB_06(t *testing.T) {
 				may = append(may, w.name)
 			}
 		}
+
 		fmt.Fprintf(&b, "%s %s: %s: %s\n", r.Method, r.Path, r.Permission, strings.Join(may, ", "))
 	}
+
 	const golden = "testdata/roles.golden"
 	if os.Getenv("UPDATE_GOLDEN") != "" {
 		if err := os.WriteFile(golden, []byte(b.String()), 0o644); err != nil {
 			t.Fatal(err)
 		}
 	}
+
 	want := string(Must(os.ReadFile(golden)))
 	for _, line := range difference(want, b.String()) {
 		t.Errorf("the role matrix is not the golden one: %s", line)
@@ -86,11 +92,13 @@ func difference(want, got string) (out []string) {
 			out = append(out, "- "+l)
 		}
 	}
+
 	for _, l := range g {
 		if !slices.Contains(w, l) {
 			out = append(out, "+ "+l)
 		}
 	}
+
 	return out
 }
 
@@ -103,21 +111,25 @@ func TestAttack_WEB_05(t *testing.T) {
 		"role:registration-officer,issuer=issuing,profile=other",
 		"role:signer,key=other", "role:crypto-officer,key=other", "role:administrator,key=other", "role:auditor,issuer=other",
 	}
+
 	for _, r := range f.Routes() {
 		if r.Public || r.Permission == "somebody" {
 			continue
 		}
+
 		for _, tok := range others {
 			c := Call{Method: r.Method, Path: fillPath.Replace(r.Path)}
 			if r.Method == "POST" {
 				c.Body = f.BodyOf(r.Path)
 			}
+
 			status, problem := f.As(tok, c)
 			list := r.Method == "GET" &&
 				(!strings.Contains(r.Path, "{") && strings.HasPrefix(r.Path, "/api/v1/certificates") || r.Path == "/api/v1/keys" ||
 					r.Path == "/api/v1/sign/keys" || r.Path == "/api/v1/sign/requests" || r.Path == "/api/v1/issuers" ||
 					r.Path == "/api/v1/enrol/invitations" || r.Path == "/api/v1/ssh/certificates" ||
 					strings.HasPrefix(r.Path, "/api/v1/algorithms"))
+
 			if r.Path == "/api/v1/revocations" && status == 200 { // it says so of each
 				c.Header = map[string]string{"Authorization": "Bearer " + tok}
 				if body := f.Do(c).Body.String(); strings.Contains(body, `"revoked":0,"already":0`) &&
@@ -125,11 +137,13 @@ func TestAttack_WEB_05(t *testing.T) {
 					continue
 				}
 			}
+
 			if !(status == 404 || status == 403 && problem == "forbidden") && !(list && status == 200) {
 				t.Errorf("ATTACK WORKED: %s %s with %s: %d %s", r.Method, r.Path, tok, status, problem)
 			}
 		}
 	}
+
 	for _, path := range []string{
 		"/api/v1/certificates", "/api/v1/certificates?q=serial:4f2a", "/api/v1/certificates.csv", "/api/v1/certificates.jsonl",
 		"/api/v1/keys", "/api/v1/issuers", "/api/v1/algorithms", "/api/v1/algorithms/cbom",
@@ -141,12 +155,14 @@ func TestAttack_WEB_05(t *testing.T) {
 			}
 		}
 	}
+
 	// What is hidden looks like what does not exist.
 	hidden := f.Do(Call{Path: CertsPath + "/4f2a",
 		Header: map[string]string{"Authorization": "Bearer role:registration-officer,issuer=other"}})
 	missing := f.Do(Call{
 		Path: CertsPath + "/4f2c", Header: map[string]string{"Authorization": "Bearer role:registration-officer,issuer=other"},
 	})
+
 	strip := func(s string) string {
 		var p map[string]any
 		_ = json.Unmarshal([]byte(s), &p)
@@ -156,6 +172,7 @@ func TestAttack_WEB_05(t *testing.T) {
 	if hidden.Code != missing.Code || strip(hidden.Body.String()) != strip(missing.Body.String()) {
 		t.Errorf("hidden: %s\nmissing: %s", hidden.Body, missing.Body)
 	}
+
 	// Nor does a revocation reveal it, whatever is sent with it.
 	for _, body := range []string{`{"reason": "superseded"}`, `{"reason": "superseded", "certificate": "x"}`} {
 		var answers []string
@@ -166,10 +183,12 @@ func TestAttack_WEB_05(t *testing.T) {
 			})
 			answers = append(answers, fmt.Sprint(w.Code, strip(w.Body.String())))
 		}
+
 		if answers[0] != answers[1] {
 			t.Errorf("ATTACK WORKED: revoking what is hidden: %s; what is missing: %s", answers[0], answers[1])
 		}
 	}
+
 	// The caller's own are still visible.
 	for path, tok := range map[string]string{
 		CertsPath + "/4f2a":    "role:registration-officer,issuer=issuing,profile=tls-server",
@@ -192,6 +211,7 @@ func TestAttack_WEB_07_EveryRoute(t *testing.T) {
 		if r.Path == "/api/v1/sign/file" || r.Path == "/api/v1/verify" || r.Path == "/api/v1/cpix/{name}" {
 			continue // those take a file
 		}
+
 		for _, member := range []string{"role", "approved", "is_admin", "owner", "permissions", "state", "requester", "by", "leaf"} {
 			w := f.Do(Call{Method: "POST", Path: fillPath.Replace(r.Path), Body: `{"` + member + `": true}`})
 			if p := Decode(t, w); w.Code != 400 || p["field"] != "/"+member {
@@ -199,6 +219,7 @@ func TestAttack_WEB_07_EveryRoute(t *testing.T) {
 			}
 		}
 	}
+
 	// A machine asks as a machine, whatever it says.
 	f.Do(Call{
 		Method: "POST", Path: "/api/v1/approvals", Body: `{"action": "generate-key", "parameters": {"name": "k1"}}`,
@@ -251,6 +272,7 @@ func TestAttack_WEB_10_AdminDoor(t *testing.T) {
 			}
 		}
 	}
+
 	for _, path := range []string{"/console/", "/acme/directory", "/", "/roots.pem"} {
 		if w := f.AtAdmin(Call{Path: path}); w.Code != 404 {
 			t.Errorf("%s at the admin door: %d", path, w.Code)
@@ -304,6 +326,7 @@ func TestAttack_WEB_10_EachRequest(t *testing.T) {
 		}
 		return Must(x509.ParseCertificate(Must(x509.CreateCertificate(rand.Reader, c, parent, key.Public(), parentKey))))
 	}
+
 	other := Must(ecdsa.GenerateKey(elliptic.P256(), rand.Reader))
 	good := client(key, nil)
 	stored := func(c *x509.Certificate) *ca.Certificate { return &ca.Certificate{DER: c.Raw, Issuer: "issuing"} }
@@ -344,6 +367,7 @@ func TestAttack_WEB_10_EachRequest(t *testing.T) {
 		if c.issuer == nil {
 			c.issuer = issuer
 		}
+
 		have := clients{stored: map[string]*ca.Certificate{string(issuer.Raw): stored(issuer)}}
 		leaf := stored(c.leaf)
 		if c.edit != nil {
@@ -352,22 +376,26 @@ func TestAttack_WEB_10_EachRequest(t *testing.T) {
 		if !c.absent {
 			have.stored[string(c.leaf.Raw)] = leaf
 		}
+
 		f := NewFixture(t, func(cfg *Parts) {
 			have.FakeCA = cfg.CA.(*FakeCA)
 			cfg.CA = have
 			cfg.Machines = oneCertificate{cfg.Machines.(FakeMachines), sha256.Sum256(issuer.RawSubjectPublicKeyInfo),
 				sha256.Sum256(good.RawSubjectPublicKeyInfo)}
 		})
+
 		r := httptest.NewRequest("GET", PublicURL+"/api/v1/keys", nil)
 		r.TLS = &tls.ConnectionState{PeerCertificates: []*x509.Certificate{c.leaf}, DidResume: true}
 		if !c.chain {
 			r.TLS.VerifiedChains = [][]*x509.Certificate{{c.leaf, c.issuer, root}}
 		}
+
 		w := httptest.NewRecorder()
 		f.Admin().ServeHTTP(w, r)
 		if w.Code != c.status {
 			t.Errorf("ATTACK WORKED: %s: %d, want %d: %s", name, w.Code, c.status, w.Body)
 		}
+
 		// On the other listener a client certificate identifies nobody.
 		if w := httptest.NewRecorder(); true {
 			if f.HTTPS().ServeHTTP(w, r); w.Code != 401 {
@@ -384,8 +412,10 @@ func signedRequest(c Call, edit func(said map[string]any, host, method, path *st
 	if method == "" {
 		method = "GET"
 	}
+
 	var nonce [16]byte
 	rand.Read(nonce[:])
+
 	said := map[string]any{"officer": "cyd", "nonce": nonce[:]}
 	if edit != nil {
 		edit(said, &host, &method, &path, &at, &body)
@@ -399,6 +429,7 @@ func signedRequest(c Call, edit func(said map[string]any, host, method, path *st
 	if _, ok := said["signature"]; !ok {
 		said["signature"] = Must(CLIKey().SignRequest(admin.RequestText(host, method, path, at, nonce, body)))
 	}
+
 	return "Officer " + base64.RawURLEncoding.EncodeToString(Must(json.Marshal(said)))
 }
 
@@ -410,6 +441,7 @@ func TestAttack_WEB_09_SignedRequests(t *testing.T) {
 		w := f.Do(c)
 		return w.Code, w.Body.String()
 	}
+
 	drain := Call{Method: "POST", Path: "/api/v1/hsm/members/alpha/drain", Body: `{"reason": "maintenance", "force": true}`}
 	for _, c := range []Call{{Path: "/api/v1/whoami"}, {Path: "/api/v1/approvals?state=pending"}, drain} {
 		if code, body := ask(c, signedRequest(c, nil)); code != 200 ||
@@ -417,6 +449,7 @@ func TestAttack_WEB_09_SignedRequests(t *testing.T) {
 			t.Errorf("%s: %d %s", c.Path, code, body)
 		}
 	}
+
 	// The ledger has no other place for who did it; what someone writes into the reason is not a name.
 	forged := Call{Method: "POST", Path: "/api/v1/hsm/members/alpha/fence", Body: `{"reason": "officer:ada: odd"}`}
 	ask(forged, signedRequest(forged, nil))
@@ -430,6 +463,7 @@ func TestAttack_WEB_09_SignedRequests(t *testing.T) {
 		signedRequest(Call{Method: "POST", Path: "/api/v1/ledger/erase", Body: "{}"}, nil)); code != 403 {
 		t.Errorf("ATTACK WORKED: a crypto officer erases: %d", code)
 	}
+
 	type edit = func(said map[string]any, host, method, path *string, at *time.Time, body *[]byte)
 	for name, e := range map[string]edit{
 		"another body": func(_ map[string]any, _, _, _ *string, _ *time.Time, body *[]byte) {
@@ -460,22 +494,26 @@ func TestAttack_WEB_09_SignedRequests(t *testing.T) {
 			t.Errorf("ATTACK WORKED: %s: %d %s", name, code, body)
 		}
 	}
+
 	once := signedRequest(drain, nil)
 	ask(drain, once)
 	if code, _ := ask(drain, once); code != 401 {
 		t.Errorf("ATTACK WORKED: sent twice: %d", code)
 	}
+
 	for _, h := range []string{"Officer", "Officer ", "Officer !", "Officer e30", "Officer " + strings.Repeat("A", 8192)} {
 		if code, _ := ask(drain, h); code != 401 {
 			t.Errorf("ATTACK WORKED: %.20q: %d", h, code)
 		}
 	}
+
 	w := f.AtAdmin(Call{
 		Path: "/api/v1/whoami", Header: map[string]string{"Authorization": signedRequest(Call{Path: "/api/v1/whoami"}, nil)},
 	})
 	if w.Code != 401 {
 		t.Errorf("ATTACK WORKED: at the admin door: %d", w.Code)
 	}
+
 	long := Call{Method: "POST", Path: drain.Path, Body: `{"reason": "` + strings.Repeat("x", 70<<10) + `"}`}
 	if code, _ := ask(long, signedRequest(long, nil)); code != 413 {
 		t.Errorf("a long body: %d", code)
@@ -508,12 +546,14 @@ func TestAttack_ACME_27_API(t *testing.T) {
 	if code, p := sign("good"); code != 200 {
 		t.Fatalf("cfssl's way in is closed: %d %s", code, p)
 	}
+
 	ofACME := []string{PublicURL + "/acme/account/AAAAAAAAAAAAAAAAAAAAAA", "AAAAAAAAAAAAAAAAAAAAAA", "default"}
 	for _, secret := range append(ofACME, Token, "role:registration-officer") {
 		if code, p := sign(secret); code != 401 {
 			t.Errorf("ATTACK WORKED: %s as auth key of cfssl: %d %s", secret, code, p)
 		}
 	}
+
 	for _, secret := range append(ofACME, "good") {
 		if code, p := f.As(secret, Call{Method: "POST", Path: "/api/v1/certificates", Body: f.IssueBody()}); code != 401 {
 			t.Errorf("ATTACK WORKED: %s as token: %d %s", secret, code, p)
@@ -529,6 +569,7 @@ func TestPermissionBeforeValidation(t *testing.T) {
 		signer    = "role:signer,key=other"
 		sealer    = "role:sealer,key=other+opener,key=other"
 	)
+
 	f := NewFixture(t)
 	for _, c := range []struct{ who, path, body string }{
 		{registrar, "/certificates", `{"profile": "tls-server", "csr": "x"}`},

@@ -30,19 +30,23 @@ const anchorTime = 10 * time.Second
 func (a *anchors) currentPool(ctx context.Context, authority Registry) (*x509.CertPool, error) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
+
 	if a.pool != nil && time.Since(a.at) < anchorTime {
 		return a.pool, nil
 	}
+
 	ders := authority.Roots()
 	issuers, err := authority.Issuers(ctx)
 	if err != nil {
 		return nil, err
 	}
+
 	for _, i := range issuers {
 		if !i.Revoked {
 			ders = append(ders, i.DER)
 		}
 	}
+
 	a.pool, a.at = certfile.PoolOf(ders), time.Now()
 	return a.pool, nil
 }
@@ -63,6 +67,7 @@ func (p *peer) verify(sent []*x509.Certificate, pool *x509.CertPool) (err error)
 	for _, c := range sent[1:] {
 		how.Intermediates.AddCert(c)
 	}
+
 	if p.chains, err = leaf.Verify(how); err != nil {
 		how.KeyUsages = []x509.ExtKeyUsage{x509.ExtKeyUsageAny}
 		if time.Now().After(leaf.NotAfter) {
@@ -73,6 +78,7 @@ func (p *peer) verify(sent []*x509.Certificate, pool *x509.CertPool) (err error)
 	if err == nil {
 		p.certificate = leaf
 	}
+
 	return err
 }
 
@@ -138,16 +144,19 @@ func (s *Server) clientTLS(auth tls.ClientAuthType) *tls.Config {
 	c := tlsConfig(s.cfg.GetCertificate)
 	c.MinVersion, c.CipherSuites = tls.VersionTLS13, nil
 	c.ClientAuth, c.ClientCAs, c.SessionTicketsDisabled = auth, x509.NewCertPool(), true
+
 	c.GetConfigForClient = func(hello *tls.ClientHelloInfo) (*tls.Config, error) {
 		pool, err := s.anchors.currentPool(hello.Context(), s.cfg.Registry)
 		if err != nil {
 			s.site.Log.Error("no client certificate can be accepted", "err", err)
 			return nil, err
 		}
+
 		p, ok := hello.Context().Value(peerKey{}).(*peer)
 		if !ok {
 			return nil, errors.New("web: a connection that the admin listener did not accept")
 		}
+
 		one := c.Clone()
 		one.VerifyConnection = func(state tls.ConnectionState) error {
 			if len(state.PeerCertificates) == 0 {
@@ -158,8 +167,10 @@ func (s *Server) clientTLS(auth tls.ClientAuthType) *tls.Config {
 			}
 			return nil
 		}
+
 		one.ClientCAs, one.GetConfigForClient = pool, nil
 		return one, nil
 	}
+
 	return c
 }

@@ -30,15 +30,18 @@ func ServeTagged(c Context, contentType string, body []byte, sum [32]byte, modif
 	h := c.Response().Header()
 	h.Set("Content-Type", contentType)
 	h.Set("Etag", `"`+hex.EncodeToString(sum[:16])+`"`)
+
 	if age > 0 {
 		h.Set("Cache-Control", fmt.Sprintf("public, max-age=%d, must-revalidate", int(age.Seconds())))
 	} else {
 		h.Set("Cache-Control", "no-cache")
 	}
+
 	r := c.Request()
 	for _, name := range []string{"Range", "If-Range", "If-Match", "If-Unmodified-Since"} {
 		r.Header.Del(name)
 	}
+
 	http.ServeContent(c.Response(), r, "", modified, bytes.NewReader(body))
 	return nil
 }

@@ -31,6 +31,7 @@ func TestAttack_WEB_02(t *testing.T) {
 			}
 		}
 	}
+
 	for _, ct := range []string{
 		"text/plain", "application/x-www-form-urlencoded", "multipart/form-data; boundary=x", "application/json; charset=utf-16",
 		"application/jsonp", "",
@@ -38,6 +39,7 @@ func TestAttack_WEB_02(t *testing.T) {
 		w := f.Do(Call{Method: "POST", Path: CertsPath, Body: f.IssueBody(), Header: map[string]string{"Content-Type": ct}})
 		WantProblem(t, w, 415, "unsupported-media-type")
 	}
+
 	for _, m := range []string{"GET", "HEAD", "PUT", "DELETE", "PATCH"} {
 		w := f.Do(Call{Method: m, Path: CertsPath + "/4f2a/revoke"})
 		if w.Code != 405 {
@@ -47,6 +49,7 @@ func TestAttack_WEB_02(t *testing.T) {
 			t.Errorf("%s revoke: 405 without Allow", m)
 		}
 	}
+
 	if len(f.CA.Revoked) != 0 || f.CA.Asked.Profile != "" {
 		t.Errorf("something reached the CA: %v %v", f.CA.Revoked, f.CA.Asked)
 	}
@@ -70,6 +73,7 @@ func TestAttack_WEB_07(t *testing.T) {
 			t.Errorf("%s: field %q", name, p.Field)
 		}
 	}
+
 	if f.CA.Asked.Profile != "" {
 		t.Errorf("the CA was asked: %+v", f.CA.Asked)
 	}
@@ -109,6 +113,7 @@ func TestAttack_WEB_10_Tokens(t *testing.T) {
 			if r.Public {
 				continue
 			}
+
 			w := f.Do(Call{
 				Method: r.Method, Path: strings.Replace(r.Path, "{serial}", "4f2a", 1), Body: "{}",
 				Header: map[string]string{"Authorization": h},
@@ -119,6 +124,7 @@ func TestAttack_WEB_10_Tokens(t *testing.T) {
 			}
 		}
 	}
+
 	_, twice := f.RoundTrip(Call{Path: CertsPath})
 	twice.Header.Add("Authorization", "Bearer other")
 	rec := httptest.NewRecorder()
@@ -126,10 +132,12 @@ func TestAttack_WEB_10_Tokens(t *testing.T) {
 	WantProblem(t, rec, 401, "unauthorized")
 	w := f.Do(Call{Path: CertsPath + "?access_token=" + Token, NoToken: true})
 	WantProblem(t, w, 401, "unauthorized")
+
 	f.Do(Call{Path: CertsPath, Header: map[string]string{"Authorization": "bearer " + Token}})
 	if strings.Contains(f.Logged.String(), Token) {
 		t.Errorf("the token is in the log:\n%s", f.Logged)
 	}
+
 	p := WantProblem(t, f.Do(Call{Path: CertsPath, Plain: true}), 404, "not-found")
 	if !strings.Contains(p.Detail, PublicURL) {
 		t.Errorf("the HTTP door does not say where the API is: %s", p.Detail)
@@ -153,6 +161,7 @@ func TestAttack_WEB_12(t *testing.T) {
 			if w.Code != 200 && w.Code != 404 {
 				t.Errorf("%s: %d %s", path, w.Code, w.Body)
 			}
+
 			if w.Code == 404 {
 				WantProblem(t, w, 404, "not-found")
 			}
@@ -187,6 +196,7 @@ func TestAttack_WEB_15(t *testing.T) {
 		"key of 60 KB":  `{"` + strings.Repeat("k", 60000) + `": 1}`,
 		"evil key":      `{"<img src=x onerror=alert(1)>\u202e": 1}`,
 	}
+
 	for _, name := range slices.Sorted(maps.Keys(bad)) {
 		w := f.Do(Call{Method: "POST", Path: CertsPath, Body: bad[name]})
 		p := WantProblem(t, w, 400, "bad-json")
@@ -197,12 +207,15 @@ func TestAttack_WEB_15(t *testing.T) {
 			t.Errorf("%s: %s", name, p.Detail)
 		}
 	}
+
 	huge := strings.Repeat(" ", 65<<10)
 	WantProblem(t, f.Do(Call{Method: "POST", Path: CertsPath, Body: huge}), 413, "too-large")
+
 	for _, enc := range []string{"gzip", "br", "x"} {
 		WantProblem(t, f.Do(Call{Method: "POST", Path: CertsPath, Body: f.IssueBody(), Header: map[string]string{"Content-Encoding": enc}}),
 			415, "unsupported-media-type")
 	}
+
 	for _, q := range []string{
 		"limit=0", "limit=-1", "limit=501", "limit=1e2", "limit=", "limit=1&limit=2", "before=0", "before=-1",
 		"before=99999999999999999999", "before=x", "offset=3", "name=", "name=%00", "name=%ff", "name=a%20b",
@@ -227,6 +240,7 @@ func TestAttack_WEB_17(t *testing.T) {
 			if h.Get("Content-Type") != want || h.Get("X-Content-Type-Options") != "nosniff" {
 				t.Errorf("%s %s: %q, %q", m, path, h.Get("Content-Type"), h.Get("X-Content-Type-Options"))
 			}
+
 			csp := h.Get("Content-Security-Policy")
 			if !strings.HasPrefix(csp, "default-src 'none'") || !strings.Contains(csp, "frame-ancestors 'none'") ||
 				strings.Contains(csp, "unsafe") || h.Get("Referrer-Policy") != "no-referrer" {
@@ -234,12 +248,14 @@ func TestAttack_WEB_17(t *testing.T) {
 			}
 		}
 	}
+
 	secure := NewFixture(t)
 	for _, path := range []string{"/", CertsPath, "/acme/directory", "/nothing"} {
 		if secure.Do(Call{Path: path}).Header().Get("Strict-Transport-Security") == "" {
 			t.Errorf("%s: no HSTS", path)
 		}
 	}
+
 	if h := secure.Do(Call{Path: "/roots.pem", Plain: true}).Header(); h.Get("Strict-Transport-Security") != "" {
 		t.Error("HSTS over plain HTTP (RFC 6797 §7.2)")
 	}
@@ -255,6 +271,7 @@ func TestAttack_WEB_23(t *testing.T) {
 		} {
 			WantProblem(t, f.Do(Call{Path: path, Plain: plain}), 404, "not-found")
 		}
+
 		for _, path := range []string{"/", "/healthz", "/acme/directory", CertsPath, "/nothing"} {
 			for _, m := range []string{"TRACE", "CONNECT"} {
 				w := f.Do(Call{Method: m, Path: path, Plain: plain, Header: map[string]string{"X-Secret": "reflected"}})
@@ -265,6 +282,7 @@ func TestAttack_WEB_23(t *testing.T) {
 			}
 		}
 	}
+
 	for _, w := range []http.Header{f.Do(Call{Path: "/nothing"}).Header(), f.Do(Call{Path: "/"}).Header()} {
 		for _, name := range []string{"Server", "X-Powered-By", "Via"} {
 			if w.Get(name) != "" {
@@ -280,18 +298,22 @@ func TestPanicTellsNothing(t *testing.T) {
 	f.CA.OnPrepay = func() { panic("pin=12345678") }
 	w := f.Do(Call{Method: "POST", Path: CertsPath, Body: f.IssueBody()})
 	WantProblem(t, w, 500, "internal")
+
 	acme := f.Do(Call{Method: "POST", Path: "/acme/panic", Body: "{}"})
 	if acme.Code != 500 || Decode(t, acme)["type"] != "urn:ietf:params:acme:error:serverInternal" {
 		t.Errorf("%d %s", acme.Code, acme.Body)
 	}
+
 	for _, body := range []string{w.Body.String(), acme.Body.String()} {
 		if strings.Contains(body, "12345678") || strings.Contains(body, "secret") || strings.Contains(body, ".go:") {
 			t.Errorf("the answer tells: %s", body)
 		}
 	}
+
 	if log := f.Logged.String(); !strings.Contains(log, w.Header().Get("X-Request-Id")) || !strings.Contains(log, "headers.go") {
 		t.Errorf("the log lacks id or stack:\n%s", log)
 	}
+
 	f.CA.OnPrepay = nil
 	if w := f.Do(Call{Method: "POST", Path: CertsPath, Body: f.IssueBody()}); w.Code != 201 {
 		t.Errorf("the next request: %d", w.Code)
@@ -322,6 +344,7 @@ func TestAttack_WEB_14_RequestsUnderWay(t *testing.T) {
 			}
 		})
 	})
+
 	from := func(remote, path string) *httptest.ResponseRecorder {
 		r := httptest.NewRequest("POST", PublicURL+path, nil)
 		r.RemoteAddr = remote
@@ -329,6 +352,7 @@ func TestAttack_WEB_14_RequestsUnderWay(t *testing.T) {
 		f.HTTPS().ServeHTTP(w, r)
 		return w
 	}
+
 	var wg sync.WaitGroup
 	for i := range 1024 {
 		wg.Go(func() { from(fmt.Sprintf("[2001:db8::%x]:9", i), "/acme/hold") }) // one /64
@@ -336,19 +360,23 @@ func TestAttack_WEB_14_RequestsUnderWay(t *testing.T) {
 	for range 1024 {
 		<-entered
 	}
+
 	w := from("[2001:db8::ffff]:9", "/acme/directory")
 	if m := Decode(t, w); w.Code != 503 || m["type"] != "urn:ietf:params:acme:error:rateLimited" || w.Header().Get("Retry-After") != "1" {
 		t.Errorf("%d %s", w.Code, w.Body)
 	}
+
 	w = from("[2001:db8::ffff]:9", "/v1/transit/keys")
 	if w.Code != 503 || !strings.HasPrefix(w.Body.String(), `{"errors":["too many requests`) {
 		t.Errorf("on Vault's paths: %d %s", w.Code, w.Body)
 	}
+
 	for _, other := range []string{"[2001:db8:0:1::1]:9", "203.0.113.9:9", "127.0.0.1:9"} {
 		if w := from(other, "/acme/directory"); w.Code != 200 {
 			t.Errorf("%s: %d", other, w.Code)
 		}
 	}
+
 	close(hold)
 	wg.Wait()
 	if w := from("[2001:db8::1]:9", "/acme/directory"); w.Code != 200 {

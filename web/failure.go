@@ -28,15 +28,18 @@ func (s *Server) fail(err error, c Context) {
 			p.Detail = "SCEP is served at " + s.site.HTTPBase + "/scep/PROVISIONER; chancery enrol list shows the URLs"
 		}
 	}
+
 	s.countRefusal(c, err, p.Slug)
 	if errors.Is(err, audit.ErrUnavailable) || errors.Is(err, hsmstore.ErrUnavailable) || errors.Is(err, errStalled) {
 		s.ready.doubted.Store(true)
 	}
+
 	k := problem.KindOf(p.Slug)
 	if k.Slug == problem.FeatureOff && strings.HasPrefix(c.Request().URL.Path, "/v1/") {
 		// To Vault's clients a 404 means that a key or certificate does not exist, and they do not show its text.
 		k.Status = http.StatusBadRequest
 	}
+
 	if k.Status >= 500 {
 		level := slog.LevelError
 		if k.Retry > 0 {
@@ -44,14 +47,17 @@ func (s *Server) fail(err error, c Context) {
 		}
 		s.site.Log.Log(c.Request().Context(), level, "request failed", "id", RequestID(c), "problem", string(p.Slug), "err", err)
 	}
+
 	if c.Response().Committed {
 		return // the response had begun; it ends here
 	}
+
 	p.Type, p.Title, p.Status, p.Instance = problem.URL(s.site.Base, k.Slug), k.Title, k.Status, "urn:uuid:"+RequestID(c)
 	h := c.Response().Header()
 	for _, name := range []string{"Location", "Link", "Etag", "Last-Modified", "Content-Disposition"} {
 		h.Del(name) // set for a success that did not happen
 	}
+
 	h.Set("Cache-Control", "no-store")
 	if k.Retry > 0 {
 		h.Set("Retry-After", strconv.Itoa(k.Retry))
@@ -59,6 +65,7 @@ func (s *Server) fail(err error, c Context) {
 	if k.Status == http.StatusUnauthorized {
 		h.Add("WWW-Authenticate", `Bearer realm="chancery"`)
 	}
+
 	var b []byte
 	var encErr error
 	contentType := "application/problem+json"
@@ -75,6 +82,7 @@ func (s *Server) fail(err error, c Context) {
 	default:
 		b, encErr = json.Marshal(p)
 	}
+
 	if encErr == nil {
 		encErr = c.Blob(k.Status, contentType, append(b, '\n'))
 	}
@@ -95,9 +103,11 @@ func ofStatus(status int) *problem.Problem {
 	case http.StatusUnsupportedMediaType:
 		return problem.New(problem.UnsupportedMediaType, "the body must be JSON: Content-Type: application/json")
 	}
+
 	if status >= 400 && status < 500 {
 		return problem.New(problem.MalformedRequest, "the request cannot be understood; openapi.yaml describes every request")
 	}
+
 	return problem.New(problem.Internal,
 		"the server failed; its log has the cause under this problem's instance; give that instance to the operator")
 }
@@ -137,5 +147,6 @@ func (s *Server) countRefusal(c Context, err error, k problem.Slug) {
 	default:
 		return
 	}
+
 	s.cfg.Refused(audit.Refusal{Kind: "api:" + kind, Detail: detail, Client: ClientAddress(c)})
 }

@@ -16,6 +16,7 @@ func FuzzIssueBody(f *testing.F) {
 	} {
 		f.Add(s)
 	}
+
 	f.Fuzz(func(t *testing.T, body string) {
 		if body == "" {
 			return
@@ -32,6 +33,7 @@ func FuzzPath(f *testing.F) {
 	for _, s := range []string{"crl/issuing.crl", "ca/../x.cer", "%2e%2e/", "problems/bad-csr", "api/v1/certificates/4f2a", "?a=b"} {
 		f.Add(s)
 	}
+
 	f.Fuzz(func(t *testing.T, path string) {
 		if strings.ContainsFunc(path, func(r rune) bool { return r <= ' ' || r >= 0x7f }) ||
 			strings.Contains(path, "%") && !validEscapes(path) {

@@ -69,17 +69,21 @@ func (s *Server) identify(d Door) echo.MiddlewareFunc {
 			if asksOCSP(c.Request()) {
 				return next(c)
 			}
+
 			h.Set("X-Request-Id", RequestID(c))
 			maps.Copy(h, browserHeaders)
+
 			// Not in dev: HSTS ignores ports and would make http://localhost:8080 unreachable.
 			if d != DoorHTTP && !s.site.Dev {
 				h.Set("Strict-Transport-Security", "max-age=31536000")
 			}
+
 			if r := c.Request(); r.ProtoMajor == 1 && len(r.TransferEncoding) > 0 {
 				// net/http drops a Content-Length beside a chunked coding, so that smuggling cannot be seen here; without a
 				// next request on the connection there is nothing to smuggle (RFC 9112 §6.3).
 				h.Set("Connection", "close")
 			}
+
 			return next(c)
 		}
 	}
@@ -94,10 +98,12 @@ func (s *Server) logged(d Door) echo.MiddlewareFunc {
 			if err := next(c); err != nil {
 				s.fail(err, c)
 			}
+
 			r, res := c.Request(), c.Response()
 			if a, ok := res.Writer.(*firstAnswer); !ok || a.begin() { // else the answer given on its behalf was counted
 				s.traffic.count(r, countedStatus(c), time.Since(start))
 			}
+
 			level := slog.LevelInfo
 			if r.URL.Path == "/healthz" || r.URL.Path == "/readyz" || asksOCSP(r) {
 				level = slog.LevelDebug
@@ -105,6 +111,7 @@ func (s *Server) logged(d Door) echo.MiddlewareFunc {
 			if !s.site.Log.Enabled(r.Context(), level) {
 				return nil
 			}
+
 			s.site.Log.LogAttrs(r.Context(), level, "request", slog.String("id", RequestID(c)), slog.String("door", d.String()),
 				slog.String("method", refusal.Clip(r.Method)), slog.String("path", plaintext.Clip(r.URL.EscapedPath(), 256)),
 				slog.Int("status", res.Status), slog.Int64("bytes", res.Size),
@@ -163,12 +170,14 @@ func (s *Server) guarded(d Door) echo.MiddlewareFunc {
 			if strings.HasPrefix(r.URL.Path, "/acme/") && d == DoorHTTPS || asksOCSP(r) {
 				return next(c)
 			}
+
 			below := func(prefix string) bool { return strings.HasPrefix(r.URL.Path, prefix) }
 			if d == DoorHTTP && (below("/acme/") || below("/api/") || below(estPrefix)) {
 				return problem.New(problem.NotFound,
 					"this is served over HTTPS only, at %s; if you sent a token here, it crossed the network in clear: replace it",
 					s.site.Base)
 			}
+
 			if err := s.crossOrigin.Check(r); err != nil {
 				return problem.New(problem.CrossOrigin,
 					"a page from another origin sent this request (Origin or Sec-Fetch-Site say so); "+
@@ -177,9 +186,11 @@ func (s *Server) guarded(d Door) echo.MiddlewareFunc {
 			if strings.HasPrefix(r.URL.Path, "/console/") { // the console sets its own time limits
 				return next(c)
 			}
+
 			c.Set(keyPeer, r.Context())
 			ctx, cancel := context.WithTimeout(r.Context(), requestTime)
 			defer cancel()
+
 			c.SetRequest(r.WithContext(ctx))
 			return next(c)
 		}

@@ -38,10 +38,12 @@ type readiness struct {
 func (r *readiness) status(ctx context.Context) error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
+
 	stale := r.doubted.Swap(false) && r.err == nil
 	if !stale && !r.at.IsZero() && time.Since(r.at) < readyFor {
 		return r.err
 	}
+
 	if r.running != nil {
 		select {
 		case <-r.running: // too late to be used
@@ -49,7 +51,9 @@ func (r *readiness) status(ctx context.Context) error {
 			return r.answer(errHangs)
 		}
 	}
+
 	r.running = make(chan error, 1)
+
 	// Not the caller's cancellation: the result is shared.
 	go func(ctx context.Context, answer chan<- error) {
 		ctx, cancel := context.WithTimeout(ctx, readyTimeout)
@@ -61,6 +65,7 @@ func (r *readiness) status(ctx context.Context) error {
 		}()
 		answer <- r.check(ctx)
 	}(context.WithoutCancel(ctx), r.running)
+
 	select {
 	case err := <-r.running:
 		r.running = nil
@@ -98,12 +103,14 @@ func (s *Server) readyz(c Context) error {
 		}
 		return c.String(http.StatusOK, text)
 	}
+
 	p := problem.For(err)
 	if p.Slug == problem.Internal {
 		s.site.Log.Error("readiness check failed", "id", RequestID(c), "err", err)
 		p = problem.New(problem.NotReady, "the check failed; the log has the cause under this problem's instance")
 	}
 	p.Slug = problem.NotReady
+
 	if p.Part == "" {
 		p.Part = partOf(err)
 	}

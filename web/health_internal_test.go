@@ -24,9 +24,11 @@ func TestReadinessThatHangs(t *testing.T) {
 			}
 			time.Sleep(2 * readyFor)
 		}
+
 		if checks.Load() != 1 {
 			t.Errorf("%d checks were begun", checks.Load())
 		}
+
 		close(hold)
 		synctest.Wait()
 		if err := r.status(t.Context()); err != nil || checks.Load() != 2 {

@@ -28,6 +28,7 @@ func TestReadiness(t *testing.T) {
 				return answer
 			}
 		})
+
 		ready := func() ProblemDocument {
 			t.Helper()
 			w := f.Do(Call{Path: "/readyz", NoToken: true})
@@ -36,14 +37,17 @@ func TestReadiness(t *testing.T) {
 			}
 			return WantProblem(t, w, 503, "not-ready")
 		}
+
 		for range 5 {
 			if p := ready(); p.Status != 0 {
 				t.Errorf("%+v", p)
 			}
 		}
+
 		if asked != 1 {
 			t.Errorf("asked %d times within a second", asked)
 		}
+
 		for want, err := range map[string]error{
 			"hsm: one member of two answers": &problem.NotReadyError{Part: "hsm", Detail: "one member of two answers"},
 			"ledger":                         audit.ErrUnavailable, "HSM": hsmstore.ErrUnavailable, "time limit": context.DeadlineExceeded,
@@ -59,9 +63,11 @@ func TestReadiness(t *testing.T) {
 				t.Errorf("%v: part %q", err, p.Part)
 			}
 		}
+
 		if w := f.Do(Call{Path: "/healthz", NoToken: true}); w.Code != 200 || w.Body.String() != "ok\n" {
 			t.Errorf("healthz: %d", w.Code)
 		}
+
 		time.Sleep(time.Second)
 		answer = nil
 		if p := ready(); p.Status != 0 {

@@ -69,11 +69,13 @@ func (s *Server) authenticate(c Context) (admin.Principal, error) {
 		}
 		return s.byCertificate(c.Request())
 	}
+
 	if len(h) == 0 {
 		return admin.Principal{}, problem.New(problem.Unauthorized,
 			"the Authorization header is missing; send Authorization: Bearer followed by an API token, "+
 				"or in dev by the content of admin.token")
 	}
+
 	scheme, token, ok := strings.Cut(h[0], " ")
 	if len(h) == 1 && ok && strings.EqualFold(scheme, officerScheme) {
 		return s.byOfficer(c, token)
@@ -82,6 +84,7 @@ func (s *Server) authenticate(c Context) (admin.Principal, error) {
 		return admin.Principal{}, problem.New(problem.Unauthorized,
 			"the Authorization header must appear once and read: Bearer, one space, the token")
 	}
+
 	if s.cfg.AdminToken(token) {
 		over, err := s.cfg.TokenOver(c.Request().Context())
 		if err != nil {
@@ -94,6 +97,7 @@ func (s *Server) authenticate(c Context) (admin.Principal, error) {
 		}
 		return admin.Principal{Kind: admin.ByAdminToken}, nil
 	}
+
 	if logins.IsToken(token) {
 		p, err := s.cfg.Logins.Principal(c.Request().Context(), token)
 		if errors.Is(err, logins.ErrUnknown) {
@@ -101,6 +105,7 @@ func (s *Server) authenticate(c Context) (admin.Principal, error) {
 		}
 		return p, err
 	}
+
 	if workload.IsToken(token) {
 		p, err := s.cfg.Workloads.Principal(c.Request().Context(), token)
 		if denied, ok := errors.AsType[*workload.Denial](err); ok {
@@ -108,11 +113,13 @@ func (s *Server) authenticate(c Context) (admin.Principal, error) {
 		}
 		return p, err
 	}
+
 	p, err := s.cfg.Machines.ByToken(c.Request().Context(), token)
 	if errors.Is(err, admin.ErrUnknownMachine) {
 		return p, problem.New(problem.Unauthorized,
 			"the bearer token gives no access here: it is unknown, revoked or expired, or its owner may no longer grant its roles")
 	}
+
 	return p, err
 }
 
@@ -157,6 +164,7 @@ func (s *Server) ByCertificate(r *http.Request) (admin.Principal, *x509.Certific
 			Told: "client certificate must be supplied; the server asks for one only at the address of its setting listen.programs",
 		}
 	}
+
 	cert := r.TLS.PeerCertificates[0]
 	p, err := s.byCertificate(r)
 	if refused, ok := errors.AsType[*problem.Problem](err); ok {
@@ -164,6 +172,7 @@ func (s *Server) ByCertificate(r *http.Request) (admin.Principal, *x509.Certific
 			Told: refused.Detail, Cause: fmt.Sprintf("the certificate has the serial %x and the issuer %s", cert.SerialNumber, cert.Issuer),
 		}
 	}
+
 	return p, cert, err
 }
 
@@ -179,10 +188,12 @@ func (s *Server) whoami(c Context) error {
 		Login:       p.Login,
 		Expires:     p.Expires,
 	}
+
 	for _, perm := range admin.Permissions() {
 		if p.MaySome(perm) {
 			out.Permissions = append(out.Permissions, perm)
 		}
 	}
+
 	return WriteJSON(c, http.StatusOK, out)
 }

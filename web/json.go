@@ -31,6 +31,7 @@ func ReadLongJSON(c Context, dst any, limit int64) error {
 	if err := wantJSON(c.Request().Header); err != nil {
 		return err
 	}
+
 	body, err := ReadBody(c, limit)
 	if err != nil {
 		return err
@@ -38,12 +39,14 @@ func ReadLongJSON(c Context, dst any, limit int64) error {
 	if len(bytes.TrimSpace(body)) == 0 {
 		return problem.New(problem.BadJSON, "the body is empty; send a JSON object with the members %s", memberNames(dst))
 	}
+
 	if err := checkDepth(body); err != nil {
 		return err
 	}
 	if err := json.Unmarshal(body, dst, json.RejectUnknownMembers(true)); err != nil {
 		return ExplainJSON(err, dst)
 	}
+
 	return nil
 }
 
@@ -59,6 +62,7 @@ func wantJSON(h http.Header) error {
 				At("", "Content-Encoding")
 		}
 	}
+
 	return problem.New(problem.UnsupportedMediaType, "the body must be JSON in UTF-8, sent with Content-Type: application/json").
 		At("", "Content-Type")
 }
@@ -83,6 +87,7 @@ func checkDepth(body []byte) error {
 			return problem.New(problem.BadJSON, "it nests deeper than %d levels", bodyDepth).
 				At(pointer(d.StackPointer()), "")
 		}
+
 		if d.StackDepth() == 0 {
 			if _, err := d.ReadToken(); err != io.EOF {
 				return problem.New(problem.BadJSON, "something follows the JSON object at byte %d; send one object and nothing else",
@@ -112,6 +117,7 @@ func ExplainJSON(err error, dst any) error {
 		return problem.New(problem.BadJSON, "the value has the wrong type: it is %s, expected %s",
 			kindName(semantic.JSONKind), wanted(semantic.GoType)).At(pointer(semantic.JSONPointer), "")
 	}
+
 	return problem.New(problem.BadJSON, "the body cannot be read; send a JSON object with the members %s", memberNames(dst))
 }
 
@@ -144,6 +150,7 @@ func kindName(k jsontext.Kind) string {
 	case jsontext.KindBeginArray:
 		return "an array"
 	}
+
 	return "something else"
 }
 
@@ -159,6 +166,7 @@ func wanted(t reflect.Type) string {
 	case t.Kind() == reflect.Slice:
 		return "an array"
 	}
+
 	return "an object"
 }
 
@@ -167,6 +175,7 @@ func memberNames(dst any) string {
 	if dst == nil {
 		return "of the description in openapi.yaml"
 	}
+
 	var out []string
 	for _, f := range reflect.VisibleFields(reflect.TypeOf(dst).Elem()) {
 		if f.Anonymous { // its own fields follow
@@ -175,6 +184,7 @@ func memberNames(dst any) string {
 		name, _, _ := strings.Cut(f.Tag.Get("json"), ",")
 		out = append(out, cmp.Or(name, f.Name))
 	}
+
 	return strings.Join(out, ", ")
 }
 

@@ -55,11 +55,13 @@ func TestOpenAPIDescribesExactlyTheRoutes(t *testing.T) {
 			permission[key], _ = op.Extensions["x-permission"].(string)
 		}
 	}
+
 	for _, r := range NewFixture(t).Routes() {
 		methods := []string{r.Method}
 		if r.Method == "*" {
 			methods = []string{"GET", "POST"}
 		}
+
 		for _, m := range methods {
 			key := m + " " + r.Path
 			if !described[key] {
@@ -74,6 +76,7 @@ func TestOpenAPIDescribesExactlyTheRoutes(t *testing.T) {
 			delete(described, key)
 		}
 	}
+
 	for key := range described {
 		t.Errorf("openapi.yaml describes %s, which does not exist", key)
 	}
@@ -86,6 +89,7 @@ func TestEveryRouteIsServedWhereTheTableSays(t *testing.T) {
 		"/ssh/{name}", "/ssh/default",
 		"{issuer}", "issuing", "{slug}", "bad-csr", "/tile/{path}", "/tile/0/000", "{path}", "directory", "{index}", "7", "{entry}", "7",
 		"{file}", "all.pem", "{key}", strings.Repeat("ab", 32), "{id}", ApprovalID, "{name}", "issuing", "{target}", "ops", "{use}", "0")
+
 	for _, r := range f.Routes() {
 		for _, plain := range []bool{false, true} {
 			here := r.HTTPS && !plain || r.HTTP && plain
@@ -107,6 +111,7 @@ type checker struct {
 
 func newChecker(t *testing.T) *checker {
 	t.Helper()
+
 	for _, ct := range []string{
 		"application/pkix-crl", "application/pkix-cert", "application/x-pem-file", "text/html", "text/css", "text/csv", "application/jsonl",
 		"application/pem-certificate-chain", "application/pkcs7-mime", "application/x-apple-aspen-config", "application/ocsp-response",
@@ -118,21 +123,25 @@ func newChecker(t *testing.T) *checker {
 				return string(b), err
 			})
 	}
+
 	openapi3filter.RegisterBodyDecoder("application/vnd.cyclonedx+json", openapi3filter.JSONBodyDecoder)
 	router, err := gorillamux.NewRouter(loadOpenAPI(t))
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	return &checker{t: t, router: router, seen: map[string]bool{}}
 }
 
 func (k *checker) check(r *http.Request, w *httptest.ResponseRecorder) {
 	k.t.Helper()
+
 	route, params, err := k.router.FindRoute(r)
 	if err != nil {
 		k.t.Errorf("%s %s: %v", r.Method, r.URL.Path, err)
 		return
 	}
+
 	in := &openapi3filter.ResponseValidationInput{
 		RequestValidationInput: &openapi3filter.RequestValidationInput{Request: r, PathParams: params, Route: route},
 		Status:                 w.Code, Header: w.Header(), Options: &openapi3filter.Options{IncludeResponseStatus: true},
@@ -156,6 +165,7 @@ func TestAnswersMatchOpenAPI(t *testing.T) {
 	sshKey := `{"public_key": "` + sshapi.Line(hostCertificate.Key) + `"`
 	sshRenewal := `{"certificate": "` + sshapi.Line(hostCertificate) + `", "time": 1, "signature": "AAAAAXgAAAABeA=="}`
 	const invitations = "/api/v1/enrol/invitations"
+
 	const keyBody = `{"name": "k1", "purpose": "code", "algorithm": "P-256", "members": ["alpha"]}`
 	const voteBody = `{"officer": "ada", "decision": "approve", "signature": "MAA="}`
 	foreignBody := `{"source_sha256": "` + strings.Repeat("ab", 32) + `", "certificates": [{"serial": "02"}, {"serial": "01", ` +
@@ -768,6 +778,7 @@ func TestAnswersMatchOpenAPI(t *testing.T) {
 		{"acme", Call{Path: "/acme/directory", NoToken: true}, nil, 200, ""},
 		{"acme post", Call{Method: post, Path: "/acme/new-order", Body: "{}", NoToken: true}, nil, 200, ""},
 	}
+
 	for _, c := range cases {
 		t.Run(c.name, func(t *testing.T) {
 			k.t = t
@@ -781,6 +792,7 @@ func TestAnswersMatchOpenAPI(t *testing.T) {
 			k.check(r, w)
 		})
 	}
+
 	for _, r := range f.Routes() {
 		if m := strings.Replace(r.Method, "*", "GET", 1); !k.seen[m+" "+r.Path] {
 			t.Errorf("no case for %s %s", m, r.Path)
@@ -803,11 +815,13 @@ func TestEveryErrorHasItsProblem(t *testing.T) {
 			t.Errorf("%v: %d %s", err, w.Code, w.Body)
 		}
 	}
+
 	status := map[refusal.Code]int{
 		refusal.BadCSR: 400, refusal.BadPublicKey: 400, refusal.BadName: 400, refusal.BadProfile: 400, refusal.BadReason: 400,
 		refusal.AlreadyRevoked: 409, refusal.NotHeld: 409, refusal.Unpublished: 409,
 		refusal.NotFound: 404, refusal.IssuerUnavailable: 503, refusal.Code("new one"): 400,
 	}
+
 	for _, code := range slices.Sorted(maps.Keys(status)) {
 		f.CA.Fail = &refusal.Error{Code: code, Field: "csr.subjectAltName", Detail: "the detail"}
 		w := f.Do(Call{Method: "POST", Path: "/api/v1/certificates", Body: f.IssueBody()})
@@ -815,6 +829,7 @@ func TestEveryErrorHasItsProblem(t *testing.T) {
 		if w.Code != status[code] || m["field"] != "/csr" || m["detail"] != "csr.subjectAltName: the detail" {
 			t.Errorf("%s: %d %s", code, w.Code, w.Body)
 		}
+
 		page := f.Do(Call{Path: strings.TrimPrefix(m["type"].(string), PublicURL), NoToken: true})
 		if page.Code != 200 || !strings.Contains(page.Body.String(), "<h1>") {
 			t.Errorf("%s has no help page: %d", m["type"], page.Code)

@@ -37,6 +37,7 @@ func ReadQuery(c Context, allowed ...string) (url.Values, error) {
 	if err != nil {
 		return nil, problem.New(problem.BadParameter, "the query cannot be read; write ?limit=50&q=example")
 	}
+
 	for key, vs := range values {
 		if !slices.Contains(allowed, key) {
 			return nil, problem.New(problem.BadParameter, "%s is unknown; allowed: %s",
@@ -47,6 +48,7 @@ func ReadQuery(c Context, allowed ...string) (url.Values, error) {
 				At("", refusal.Clip(key))
 		}
 	}
+
 	return values, nil
 }
 
@@ -80,6 +82,7 @@ func ReadCSR(text string) ([]byte, error) {
 	if strings.TrimSpace(text) == "" {
 		return nil, problem.New(problem.BadCSR, "csr is missing; send the output of openssl req -new").At("/csr", "")
 	}
+
 	der, err := certfile.Request([]byte(text))
 	if errors.Is(err, certfile.ErrPrivateKey) {
 		return nil, problem.New(problem.BadCSR, "csr: %s", problem.Printable(err)).At("/csr", "")
@@ -89,6 +92,7 @@ func ReadCSR(text string) ([]byte, error) {
 			"csr: %s; send one PEM block, -----BEGIN CERTIFICATE REQUEST----- … -----END CERTIFICATE REQUEST-----, "+
 				"as openssl req -new writes it", problem.Printable(err)).At("/csr", "")
 	}
+
 	return der, nil
 }
 

@@ -54,6 +54,7 @@ func TestRefusalsAreCounted(t *testing.T) {
 		f.CA.Fail, f.CA.Refusals = x.fail, nil
 		f.CA.Mu.Unlock()
 		f.Do(x.call)
+
 		var want []audit.Refusal
 		if x.want != nil {
 			x.want.Client = "192.0.2.1"

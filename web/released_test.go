@@ -24,6 +24,7 @@ func TestReleasedAPI(t *testing.T) {
 		zipped(t, "openapi.yaml", filepath.Join(released.Dir(t, release), file))
 		return
 	}
+
 	now := described(t, "openapi.yaml")
 	for _, release := range released.All(t) {
 		was := filepath.Join(t.TempDir(), "openapi.yaml")
@@ -32,6 +33,7 @@ func TestReleasedAPI(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		for _, c := range compat.CheckBackwardCompatibility(compat.NewConfig(compat.GetAllChecks()), changes, sources) {
 			if c.GetId() == compat.ResponsePropertyEnumValueAddedId || c.GetId() == compat.ResponseMediaTypeEnumValueAddedId {
 				continue // a new state or kind in a response is an addition
@@ -52,10 +54,12 @@ func described(t *testing.T, file string) *load.SpecInfo {
 
 func zipped(t *testing.T, from, to string) {
 	t.Helper()
+
 	text, err := os.ReadFile(from)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	var b bytes.Buffer
 	w, err := gzip.NewWriterLevel(&b, gzip.BestCompression)
 	if err != nil {
@@ -64,6 +68,7 @@ func zipped(t *testing.T, from, to string) {
 	if _, err := w.Write(text); err != nil {
 		t.Fatal(err)
 	}
+
 	if err := w.Close(); err != nil {
 		t.Fatal(err)
 	}
@@ -77,15 +82,18 @@ func zipped(t *testing.T, from, to string) {
 
 func unzipped(t *testing.T, from, to string) {
 	t.Helper()
+
 	f, err := os.Open(from)
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer f.Close()
+
 	r, err := gzip.NewReader(f)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	text, err := io.ReadAll(r)
 	if err != nil {
 		t.Fatal(err)

@@ -84,12 +84,14 @@ func (s *Server) routeTable(faces []Face) []Route {
 	for _, f := range faces {
 		table = append(table, f.Routes(s.site)...)
 	}
+
 	for i := range table { // the whole API is on the admin listener too
 		if r := &table[i]; r.doors&DoorHTTPS != 0 && (strings.HasPrefix(r.path, "/api/v1/") || strings.HasPrefix(r.path, "/ledger/") ||
 			strings.HasPrefix(r.path, SignServerPrefix) || r.path == "/healthz" || r.path == "/readyz") {
 			r.doors |= DoorAdmin
 		}
 	}
+
 	return table
 }
 
@@ -138,6 +140,7 @@ func (s *Server) Routes() []RouteInfo {
 		if s.refusalOf(r) != nil {
 			continue
 		}
+
 		out = append(out, RouteInfo{
 			Method:     r.method,
 			Path:       r.path,
@@ -150,6 +153,7 @@ func (s *Server) Routes() []RouteInfo {
 			Permission: r.needs,
 		})
 	}
+
 	return out
 }
 

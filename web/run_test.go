@@ -35,6 +35,7 @@ func TestRunServesBothDoors(t *testing.T) {
 			t.Errorf("%s: %s %s", url, res.Proto, body)
 		}
 	}
+
 	if err := r.Stop(); err != nil {
 		t.Error(err)
 	}
@@ -57,6 +58,7 @@ func TestAttack_CFG_04(t *testing.T) {
 			t.Errorf("%s: accepted", name)
 		}
 	}
+
 	res, err := r.Client(func(c *tls.Config) { c.MaxVersion = tls.VersionTLS12 }).Get("https://" + r.HTTPSAddr + "/healthz")
 	if err != nil {
 		t.Fatal(err)
@@ -74,6 +76,7 @@ func TestRunDrains(t *testing.T) {
 			return "note", ctx.Err()
 		}
 	})
+
 	status := make(chan int, 1)
 	go func() {
 		res, err := r.Client().Get("https://" + r.HTTPSAddr + "/ledger/checkpoint")
@@ -85,9 +88,11 @@ func TestRunDrains(t *testing.T) {
 		res.Body.Close()
 		status <- res.StatusCode
 	}()
+
 	<-began
 	stopped := make(chan error, 1)
 	go func() { stopped <- r.Stop() }()
+
 	for { // until the listener is closed, i.e. the stop has begun
 		c, err := net.Dial("tcp", r.HTTPAddr)
 		if err != nil {
@@ -95,11 +100,13 @@ func TestRunDrains(t *testing.T) {
 		}
 		c.Close()
 	}
+
 	select {
 	case err := <-stopped:
 		t.Fatalf("Run ended before the request: %v", err)
 	default:
 	}
+
 	close(finish)
 	if got := <-status; got != 200 {
 		t.Errorf("status %d", got)
@@ -145,6 +152,7 @@ func TestAttack_WEB_14_Smuggling(t *testing.T) {
 		c := Must(net.Dial("tcp", r.HTTPAddr))
 		go func() { _, _ = io.WriteString(c, raw+"GET /smuggled HTTP/1.1\r\nHost: a\r\n\r\n") }()
 		_ = c.SetReadDeadline(time.Now().Add(time.Minute)) // an idle connection may stay for longer
+
 		answer, err := io.ReadAll(c)
 		c.Close()
 		if ne, ok := err.(net.Error); ok && ne.Timeout() {
@@ -157,13 +165,16 @@ func TestAttack_WEB_14_Smuggling(t *testing.T) {
 			t.Errorf("%s: two answers: %q", name, answer)
 		}
 	}
+
 	// Both lengths: RFC 9112 §6.3 lets the chunked coding win and the connection close.
 	c := Must(net.Dial("tcp", r.HTTPAddr))
 	defer c.Close()
+
 	_ = c.SetReadDeadline(time.Now().Add(time.Minute)) // an idle connection may stay for longer
 	_, _ = io.WriteString(c,
 		"POST /nothing HTTP/1.1\r\nHost: a\r\nContent-Length: 4\r\nTransfer-Encoding: chunked\r\n\r\n0\r\n\r\nGET /smuggled HTTP/1.1\r\n"+
 			"Host: a\r\n\r\n")
+
 	answer, _ := io.ReadAll(c)
 	if n := strings.Count(string(answer), "HTTP/1.1 "); n != 1 {
 		t.Errorf("both lengths: %d answers: %q", n, answer)
@@ -171,9 +182,11 @@ func TestAttack_WEB_14_Smuggling(t *testing.T) {
 	if strings.Contains(r.Logged.String(), "smuggled") {
 		t.Errorf("a smuggled request was served:\n%s", r.Logged)
 	}
+
 	// An upgrade to h2c is not offered.
 	up := Must(net.Dial("tcp", r.HTTPAddr))
 	defer up.Close()
+
 	_, _ = io.WriteString(up,
 		"GET /healthz HTTP/1.1\r\nHost: a\r\nConnection: Upgrade, HTTP2-Settings, close\r\nUpgrade: h2c\r\n"+
 			"HTTP2-Settings: AAMAAABkAAQAAP__\r\n\r\n")
@@ -259,11 +272,13 @@ func TestAttack_WEB_14_Slowloris(t *testing.T) {
 				time.Sleep(time.Second)
 			}
 		}()
+
 		_, _ = io.ReadAll(slow)
 		slow.Close()
 		if took := time.Since(start); took > 10*time.Second {
 			t.Errorf("slow headers held the connection for %s", took)
 		}
+
 		start = time.Now()
 		body := plain.dial("192.0.2.1:2")
 		go func() {
@@ -275,11 +290,13 @@ func TestAttack_WEB_14_Slowloris(t *testing.T) {
 				time.Sleep(time.Second)
 			}
 		}()
+
 		_, _ = io.ReadAll(body)
 		body.Close()
 		if took := time.Since(start); took > 30*time.Second {
 			t.Errorf("a slow body held the connection for %s", took)
 		}
+
 		start = time.Now()
 		idle := plain.dial("192.0.2.1:3")
 		go func() { _, _ = io.WriteString(idle, "GET /healthz HTTP/1.1\r\nHost: a\r\n\r\n") }()
@@ -298,11 +315,13 @@ func TestAttack_WEB_14_Crowd(t *testing.T) {
 			open = append(open, plain.dial(fmt.Sprintf("[2001:db8::%x]:%d", port, port+1))) // one /64
 		}
 		synctest.Wait()
+
 		last := open[512]
 		_ = last.SetReadDeadline(time.Now().Add(time.Second))
 		if _, err := last.Read(make([]byte, 1)); err != io.EOF {
 			t.Errorf("connection 513 of one /64: %v", err)
 		}
+
 		get := func(from string) string {
 			c := plain.dial(from)
 			defer c.Close()
@@ -313,6 +332,7 @@ func TestAttack_WEB_14_Crowd(t *testing.T) {
 		if !strings.Contains(get("[2001:db8:0:1::1]:1"), "ok\n") || !strings.Contains(get("192.0.2.1:1"), "ok\n") {
 			t.Error("others are not served")
 		}
+
 		for _, c := range open {
 			c.Close()
 		}
@@ -330,16 +350,19 @@ func TestAttack_WEB_14_CrowdOfMany(t *testing.T) {
 			_, err := c.Read(make([]byte, 1))
 			return err == io.EOF
 		}
+
 		var open []net.Conn
 		for n := range 4096 {
 			open = append(open, plain.dial(fmt.Sprintf("10.0.%d.%d:1", n/256, n%256)))
 		}
+
 		if one := plain.dial("192.0.2.1:1"); !refused(one) {
 			t.Error("connection 4,097 is held")
 		}
 		if refused(open[4095]) {
 			t.Error("connection 4,096 is refused")
 		}
+
 		open[0].Close()
 		synctest.Wait()
 		if one := plain.dial("192.0.2.1:1"); refused(one) {
@@ -347,6 +370,7 @@ func TestAttack_WEB_14_CrowdOfMany(t *testing.T) {
 		} else {
 			one.Close()
 		}
+
 		for _, c := range open {
 			c.Close()
 		}

@@ -79,6 +79,7 @@ func New(cfg Config, faces ...Face) (*Server, error) {
 	if s.site.Log == nil {
 		s.site.Log = slog.Default()
 	}
+
 	var err error
 	if s.site.Base, err = baseURL(cfg.PublicURL, "https"); err != nil {
 		return nil, fmt.Errorf("web: PublicURL: %w", err)
@@ -89,11 +90,13 @@ func New(cfg Config, faces ...Face) (*Server, error) {
 	if err := checkWired(cfg, "Lineage", "Findings", "Log", "GetCertificate"); err != nil {
 		return nil, err
 	}
+
 	for _, f := range faces {
 		if err := checkWired(unwrapped(f)); err != nil {
 			return nil, err
 		}
 	}
+
 	s.routes = s.routeTable(faces)
 	if s.https, err = s.door(DoorHTTPS); err != nil {
 		return nil, err
@@ -104,6 +107,7 @@ func New(cfg Config, faces ...Face) (*Server, error) {
 	if s.admin, err = s.door(DoorAdmin); err != nil {
 		return nil, err
 	}
+
 	return s, nil
 }
 
@@ -125,10 +129,12 @@ func (s *Server) door(d Door) (http.Handler, error) {
 	e.IPExtractor = echo.ExtractIPDirect()
 	e.HTTPErrorHandler = s.fail
 	e.Use(s.identify(d), s.logged(d), s.recovered, s.limitRequests, s.guarded(d))
+
 	for _, r := range s.routes {
 		if r.doors&d == 0 {
 			continue
 		}
+
 		h, err := s.allow(r)
 		if err != nil {
 			return nil, err
@@ -138,11 +144,13 @@ func (s *Server) door(d Door) (http.Handler, error) {
 			e.Match(r.moreMethods, r.echoPath(), h)
 			continue
 		}
+
 		e.Add(r.method, r.echoPath(), h)
 		if r.method == http.MethodGet {
 			e.Add(http.MethodHead, r.echoPath(), h)
 		}
 	}
+
 	return s.answerIfStalled(d, e), nil
 }
 
@@ -184,21 +192,25 @@ func (s *Server) Run(ctx context.Context, l Listeners) error {
 	if s.cfg.GetCertificate == nil {
 		return errors.New("web: GetCertificate must be set to serve TLS")
 	}
+
 	secure, plain := s.server(ctx, s.https), s.server(ctx, s.http)
 	secure.TLSConfig = tlsConfig(s.cfg.GetCertificate)
 	servers := []*http.Server{secure, plain}
 	failed := make(chan error, 5)
 	go func() { failed <- secure.ServeTLS(limited(l.HTTPS, connections, perAddress), "", "") }()
 	go func() { failed <- plain.Serve(limited(l.HTTP, connections, perAddress)) }()
+
 	optional := func(on net.Listener, srv *http.Server) {
 		if on != nil {
 			servers = append(servers, srv)
 			go func() { failed <- srv.ServeTLS(limited(on, connections, perAddress), "", "") }()
 		}
 	}
+
 	optional(l.Admin, s.peerServer(ctx, tls.RequireAnyClientCert, s.admin))
 	optional(l.Programs, s.peerServer(ctx, tls.RequestClientCert, s.only("/v1/")))
 	optional(l.EST, s.estServer(ctx))
+
 	var err error
 	left := len(servers)
 	select {
@@ -206,6 +218,7 @@ func (s *Server) Run(ctx context.Context, l Listeners) error {
 	case err = <-failed:
 		left--
 	}
+
 	s.drain(servers...)
 	for range left {
 		if e := <-failed; err == nil && !errors.Is(e, http.ErrServerClosed) {
@@ -215,6 +228,7 @@ func (s *Server) Run(ctx context.Context, l Listeners) error {
 	if err != nil {
 		return fmt.Errorf("serving: %w", err)
 	}
+
 	return nil
 }
 
@@ -233,6 +247,7 @@ func (s *Server) server(ctx context.Context, h http.Handler) *http.Server {
 		BaseContext: func(net.Listener) context.Context { return context.WithoutCancel(ctx) },
 		Protocols:   new(http.Protocols),
 	}
+
 	srv.Protocols.SetHTTP1(true)
 	srv.Protocols.SetHTTP2(true) // over TLS only; there is no h2c upgrade
 	return srv
@@ -242,6 +257,7 @@ func (s *Server) server(ctx context.Context, h http.Handler) *http.Server {
 func (s *Server) drain(servers ...*http.Server) {
 	ctx, cancel := context.WithTimeout(context.Background(), drainTime)
 	defer cancel()
+
 	done := make(chan struct{})
 	for _, srv := range servers {
 		go func() {
@@ -252,6 +268,7 @@ func (s *Server) drain(servers ...*http.Server) {
 			}
 		}()
 	}
+
 	for range servers {
 		<-done
 	}

@@ -30,6 +30,7 @@ func (s *Server) byOfficer(c Context, text string) (admin.Principal, error) {
 	if err != nil || len(raw) > 4096 || json.Unmarshal(raw, &h, json.RejectUnknownMembers(true)) != nil || len(h.Nonce) != 16 {
 		return admin.Principal{}, none
 	}
+
 	r := c.Request()
 	body, err := bodies.ReadSmall(c.Response().Writer, r)
 	if err != nil {
@@ -40,11 +41,13 @@ func (s *Server) byOfficer(c Context, text string) (admin.Principal, error) {
 		return admin.Principal{}, problem.New(problem.MalformedRequest,
 			"the body could not be read completely; send it again, with the right Content-Length")
 	}
+
 	r.Body = io.NopCloser(bytes.NewReader(body))
 	rosters, err := s.cfg.Board.Rosters(r.Context())
 	if err != nil {
 		return admin.Principal{}, err
 	}
+
 	roster, at, now := rosters.Current(), time.Unix(h.Time, 0), time.Now()
 	o, ok := roster.Officer(h.Officer)
 	signed := admin.RequestText(strings.ToLower(r.Host), r.Method, r.URL.RequestURI(), at, [16]byte(h.Nonce), body)
@@ -52,6 +55,7 @@ func (s *Server) byOfficer(c Context, text string) (admin.Principal, error) {
 		!s.nonces.spend([16]byte(h.Nonce), now) {
 		return admin.Principal{}, none
 	}
+
 	return roster.Principal(o), nil
 }
 
@@ -68,6 +72,7 @@ const maxNonces = 1 << 16
 func (n *nonces) spend(nonce [16]byte, now time.Time) bool {
 	n.mu.Lock()
 	defer n.mu.Unlock()
+
 	if len(n.seen) >= maxNonces {
 		for k, at := range n.seen {
 			if now.Sub(at) > 2*admin.RequestTime {
@@ -75,6 +80,7 @@ func (n *nonces) spend(nonce [16]byte, now time.Time) bool {
 			}
 		}
 	}
+
 	if _, was := n.seen[nonce]; was || len(n.seen) >= maxNonces {
 		return false
 	}

@@ -40,14 +40,17 @@ func (s *Server) answerIfStalled(d Door, e *echo.Echo) http.Handler {
 			e.ServeHTTP(w, r)
 			return
 		}
+
 		a := &firstAnswer{w: w, header: make(http.Header, 20)}
 		done := make(chan any, 1)
 		handlers.run(func() {
 			defer func() { done <- recover() }()
 			e.ServeHTTP(a, r)
 		})
+
 		look := time.NewTimer(firstLook(r))
 		defer look.Stop()
+
 		verdict := make(chan error, 1)
 		for {
 			select {

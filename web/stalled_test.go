@@ -21,6 +21,7 @@ import (
 // the database answers, a slow handler has all its time.
 func TestStalled(t *testing.T) {
 	tier.Slow(t)
+
 	var hangs atomic.Bool
 	release, wrote := make(chan struct{}), make(chan error, 1)
 	f := NewFixture(t, func(c *Parts) {
@@ -30,6 +31,7 @@ func TestStalled(t *testing.T) {
 			}
 			return nil
 		}
+
 		c.Console = http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 			w.Header().Set("X-Handler", "begun")
 			<-release
@@ -38,21 +40,27 @@ func TestStalled(t *testing.T) {
 			wrote <- err
 		})
 	})
+
 	srv := httptest.NewServer(f.HTTPS())
 	defer srv.Close()
+
 	get := func() (*http.Response, string) {
 		t.Helper()
+
 		resp, err := srv.Client().Get(srv.URL + "/console/")
 		if err != nil {
 			t.Fatal(err)
 		}
 		defer resp.Body.Close()
+
 		b, err := io.ReadAll(resp.Body)
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		return resp, string(b)
 	}
+
 	hangs.Store(true)
 	resp, text := get()
 	release <- struct{}{}
@@ -62,6 +70,7 @@ func TestStalled(t *testing.T) {
 	if err := <-wrote; err == nil {
 		t.Error("the handler does not learn that its answer went nowhere")
 	}
+
 	hangs.Store(false)
 	time.AfterFunc(2500*time.Millisecond, func() { release <- struct{}{} })
 	if resp, text := get(); resp.StatusCode != 200 || resp.Header.Get("X-Handler") != "late" || text != "late" {

@@ -91,5 +91,6 @@ func (s *Server) Traffic() []Traffic {
 			out[i].Latency[bucket] = from.latency[bucket].Load()
 		}
 	}
+
 	return out
 }

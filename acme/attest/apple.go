@@ -31,6 +31,7 @@ func verifyApple(statement []byte, roots Roots, c Challenge, now time.Time) (*Re
 	if err := decoder.Unmarshal(statement, &s); err != nil {
 		return nil, errMalformed
 	}
+
 	leaf, root, err := roots.verifyChain(s.Chain, now)
 	if err != nil {
 		return nil, err
@@ -38,21 +39,25 @@ func verifyApple(statement []byte, roots Roots, c Challenge, now time.Time) (*Re
 	if err := checkFreshness(leaf, c.Token); err != nil {
 		return nil, err
 	}
+
 	r := &Result{Format: Apple, Root: root}
 	for _, id := range []asn1.ObjectIdentifier{oidAppleSerial, oidAppleUDID} {
 		if n, err := san.Parse(san.Device, string(extension(leaf, id))); err == nil {
 			r.Identifiers = append(r.Identifiers, n.Value)
 		}
 	}
+
 	if len(r.Identifiers) == 0 {
 		return nil, errors.New("the attestation has neither a serial number nor a UDID, as under User Enrollment; use Device Enrollment")
 	}
+
 	if version := extension(leaf, oidAppleOS); osVersion.Match(version) {
 		r.OS = string(version)
 	}
 	if r.Key, err = KeyHash(leaf.PublicKey); err != nil {
 		return nil, err
 	}
+
 	return r, nil
 }
 
@@ -64,11 +69,13 @@ func checkFreshness(leaf *x509.Certificate, token string) error {
 		return errors.New("the attestation has no freshness code, so it could be a replay; update the device and install its ACME " +
 			"profile again")
 	}
+
 	want := sha256.Sum256([]byte(token))
 	if !bytes.Equal(code, want[:]) {
 		return errors.New("the attestation was made for another challenge; install the ACME profile again, and if the device repeats " +
 			"its old attestation, try again in 7 days")
 	}
+
 	return nil
 }
 

@@ -72,6 +72,7 @@ var decoder = func() cbor.DecMode {
 	if err != nil {
 		panic("attest: " + err.Error()) // the options are constants
 	}
+
 	return mode
 }()
 
@@ -82,10 +83,12 @@ func Verify(attObj []byte, roots map[Format]Roots, c Challenge, now time.Time) (
 	if len(attObj) > maxObject {
 		return nil, fmt.Errorf("attObj has more than %d bytes; send a shorter certificate chain", maxObject)
 	}
+
 	var o object
 	if err := decoder.Unmarshal(attObj, &o); err != nil {
 		return nil, errMalformed
 	}
+
 	trusted, accepted := roots[o.Format]
 	switch {
 	case o.Format == Apple && accepted:
@@ -96,6 +99,7 @@ func Verify(attObj []byte, roots map[Format]Roots, c Challenge, now time.Time) (
 		return nil, fmt.Errorf("this provisioner has no roots for the attestation format %s; officers can add them to attestation.roots",
 			o.Format)
 	}
+
 	return nil, fmt.Errorf("the attestation format %q is not supported; allowed: apple, tpm", refusal.Clip(string(o.Format)))
 }
 

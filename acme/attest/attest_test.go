@@ -58,6 +58,7 @@ func TestWhatIsAttested(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	for _, c := range []struct {
 		object []byte
 		want   attest.Result
@@ -164,6 +165,7 @@ func FuzzTPMStructures(f *testing.F) {
 func FuzzRoots(f *testing.F) {
 	f.Add([]byte(apple.PEM() + factory.PEM()))
 	f.Add([]byte(apple.PEM()[:200] + "\n" + factory.PEM()))
+
 	f.Fuzz(func(t *testing.T, text []byte) {
 		var r attest.Roots
 		if r.UnmarshalText(text) != nil {

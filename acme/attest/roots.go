@@ -79,6 +79,7 @@ func (r Roots) verifyChain(x5c [][]byte, now time.Time) (leaf *x509.Certificate,
 	if leaf.IsCA {
 		return nil, "", errors.New("x5c begins with the certificate of a CA; the device's own must come first")
 	}
+
 	// crypto/x509 leaves a critical subjectAltName unhandled if it knows none of the kinds in it, as in an AK certificate.
 	leaf.UnhandledCriticalExtensions = slices.DeleteFunc(leaf.UnhandledCriticalExtensions, oidSAN.Equal)
 	paths, err := leaf.Verify(x509.VerifyOptions{
@@ -94,6 +95,7 @@ func (r Roots) verifyChain(x5c [][]byte, now time.Time) (leaf *x509.Certificate,
 		return nil, "", fmt.Errorf("the attestation is from %q, and has no valid chain to one of the provisioner's attestation.roots",
 			refusal.Clip(chain[len(chain)-1].Issuer.CommonName))
 	}
+
 	path := paths[0]
 	return leaf, Fingerprint(path[len(path)-1]), nil
 }
@@ -102,6 +104,7 @@ func parseChain(x5c [][]byte) (chain []*x509.Certificate, err error) {
 	if len(x5c) == 0 || len(x5c) > maxChain {
 		return nil, fmt.Errorf("x5c must have 1 to %d certificates; Apple devices send them only if Attest is true", maxChain)
 	}
+
 	for i, der := range x5c {
 		c, err := x509.ParseCertificate(der)
 		if err != nil {
@@ -110,12 +113,14 @@ func parseChain(x5c [][]byte) (chain []*x509.Certificate, err error) {
 		if key, ok := c.PublicKey.(*rsa.PublicKey); ok && key.N.BitLen() > maxRSABits {
 			return nil, fmt.Errorf("certificate %d of x5c has an RSA key of more than %d bits", i+1, maxRSABits)
 		}
+
 		// Certificates with one subject can each follow the others, and every order of them would be tried.
 		if slices.ContainsFunc(chain, func(o *x509.Certificate) bool { return bytes.Equal(o.RawSubject, c.RawSubject) }) {
 			return nil, fmt.Errorf("certificate %d of x5c has the subject of an earlier one", i+1)
 		}
 		chain = append(chain, c)
 	}
+
 	return chain, nil
 }
 

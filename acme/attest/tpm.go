@@ -38,10 +38,12 @@ func verifyTPM(statement []byte, roots Roots, c Challenge, now time.Time) (*Resu
 	if s.Version != "2.0" {
 		return nil, errors.New("ver of the attestation must be 2.0; older TPMs are not supported")
 	}
+
 	ak, root, err := roots.verifyChain(s.Chain, now)
 	if err != nil {
 		return nil, err
 	}
+
 	r := &Result{Format: TPM, Root: root}
 	if r.Identifiers, err = identifiersOfAK(ak); err != nil {
 		return nil, err
@@ -49,10 +51,12 @@ func verifyTPM(statement []byte, roots Roots, c Challenge, now time.Time) (*Resu
 	if err := s.checkSignature(ak); err != nil {
 		return nil, err
 	}
+
 	name, err := certifiedName(s.CertInfo, c.KeyAuthorization)
 	if err != nil {
 		return nil, err
 	}
+
 	key, err := residentKey(s.PubArea, name)
 	if err != nil {
 		return nil, err
@@ -60,6 +64,7 @@ func verifyTPM(statement []byte, roots Roots, c Challenge, now time.Time) (*Resu
 	if r.Key, err = KeyHash(key); err != nil {
 		return nil, err
 	}
+
 	return r, nil
 }
 
@@ -69,14 +74,17 @@ func identifiersOfAK(ak *x509.Certificate) (ids []string, err error) {
 	if !slices.ContainsFunc(ak.UnknownExtKeyUsage, oidAKCertificate.Equal) {
 		return nil, errors.New("the AK certificate lacks the extended key usage 2.23.133.8.3; have it issued again with that usage")
 	}
+
 	for _, n := range san.Of(ak) {
 		if n.Kind == san.Device {
 			ids = append(ids, n.Value)
 		}
 	}
+
 	if len(ids) == 0 {
 		return nil, errors.New("the AK certificate names no device; have it issued again with a permanentIdentifier in its subjectAltName")
 	}
+
 	return ids, nil
 }
 
@@ -91,15 +99,18 @@ func certifiedName(certInfo []byte, keyAuthorization string) ([]byte, error) {
 	if info.Magic != tpm2.TPMGeneratedValue || info.Type != tpm2.TPMSTAttestCertify {
 		return nil, notCertify
 	}
+
 	certified, err := info.Attested.Certify()
 	if err != nil {
 		return nil, notCertify
 	}
+
 	want := sha256.Sum256([]byte(keyAuthorization)) // the draft's attToBeSigned, under the hash of every allowed alg
 	if !bytes.Equal(info.ExtraData.Buffer, want[:]) {
 		return nil, errors.New("the attestation was not made for this challenge and account; certify the key again, with the SHA-256 " +
 			"of the key authorization as qualifying data")
 	}
+
 	return certified.Name.Buffer, nil
 }
 
@@ -130,6 +141,7 @@ func residentKey(pubArea, name []byte) (crypto.PublicKey, error) {
 	if !hasName(pubArea, name) {
 		return nil, errors.New("pubArea is not the key that the TPM certified, or its name algorithm is weaker than SHA-256")
 	}
+
 	unreadable := errors.New("pubArea is not an ECDSA or RSA key")
 	public, err := tpm2.Unmarshal[tpm2.TPMTPublic](pubArea)
 	if err != nil {
@@ -138,9 +150,11 @@ func residentKey(pubArea, name []byte) (crypto.PublicKey, error) {
 	if a := public.ObjectAttributes; !a.FixedTPM || !a.FixedParent || !a.SensitiveDataOrigin {
 		return nil, errors.New("the key could exist outside the TPM; generate it with fixedTPM, fixedParent and sensitiveDataOrigin")
 	}
+
 	key, err := tpm2.Pub(*public)
 	if err != nil {
 		return nil, unreadable
 	}
+
 	return key, nil
 }

@@ -38,6 +38,7 @@ func bareSignature(sig []byte) []byte {
 	if !in.ReadUint16(&scheme) || !in.ReadUint16(&hash) || !in.ReadUint16LengthPrefixed(&first) {
 		return sig
 	}
+
 	switch id := tpm2.TPMAlgID(scheme); {
 	case id == tpm2.TPMAlgRSASSA && in.Empty():
 		return first
@@ -45,5 +46,6 @@ func bareSignature(sig []byte) []byte {
 		der, _ := asn1.Marshal([]*big.Int{new(big.Int).SetBytes(first), new(big.Int).SetBytes(second)}) // integers always encode
 		return der
 	}
+
 	return sig
 }

@@ -32,6 +32,7 @@ func (a *attempt) caa(ctx context.Context, q CAAQuery) *Failure {
 	if strings.Count(q.Domain, ".") >= maxLabels {
 		return failure(CAA, "%s has more than %d labels; its CAA records are not looked up, and nothing is issued", q.Domain, maxLabels)
 	}
+
 	for domain := q.Domain; domain != ""; {
 		in, err := a.lookup(ctx, domain, dns.TypeCAA)
 		if err != nil {
@@ -39,12 +40,14 @@ func (a *attempt) caa(ctx context.Context, q CAAQuery) *Failure {
 				"looking up who may issue for %s: the CAA query for %s: %s; without an answer nothing is issued (RFC 8659 §3)",
 				q.Domain, domain, err)
 		}
+
 		var set []*dns.CAA
 		for _, rr := range in.Answer {
 			if r, ok := rr.(*dns.CAA); ok {
 				set = append(set, r)
 			}
 		}
+
 		if len(set) > 0 {
 			if q.permitted(set) {
 				return nil
@@ -53,8 +56,10 @@ func (a *attempt) caa(ctx context.Context, q CAAQuery) *Failure {
 				"the CAA records of %s do not let this CA issue for %s by %s with this account; "+
 					"its CAA identity is %s (RFC 8659, RFC 8657)", domain, q.Domain, q.Method, strings.Join(q.Issuers, ", "))
 		}
+
 		_, domain, _ = strings.Cut(domain, ".")
 	}
+
 	return nil
 }
 
@@ -74,10 +79,12 @@ func (q CAAQuery) permitted(set []*dns.CAA) bool {
 			}
 		}
 	}
+
 	rules := issue
 	if q.Wildcard && len(wild) > 0 {
 		rules = wild
 	}
+
 	return len(rules) == 0 || slices.ContainsFunc(rules, q.matches)
 }
 
@@ -88,12 +95,14 @@ func (q CAAQuery) matches(value string) bool {
 	if !slices.ContainsFunc(q.Issuers, func(s string) bool { return strings.EqualFold(s, strings.Trim(parts[0], " \t")) }) {
 		return false
 	}
+
 	seen := map[string]bool{}
 	for i, p := range parts[1:] {
 		p = strings.Trim(p, " \t")
 		if p == "" && i == len(parts)-2 {
 			break // "ca.example;"
 		}
+
 		tag, val, ok := strings.Cut(p, "=")
 		tag, val = strings.ToLower(strings.TrimRight(tag, " \t")), strings.TrimLeft(val, " \t")
 		switch {
@@ -104,7 +113,9 @@ func (q CAAQuery) matches(value string) bool {
 		default:
 			return false
 		}
+
 		seen[tag] = true
 	}
+
 	return true
 }

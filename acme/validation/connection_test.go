@@ -25,6 +25,7 @@ import (
 // connection when there is nothing more to say. Addresses are not looked up.
 func TestConnections(t *testing.T) {
 	t.Parallel()
+
 	b := newBench(t)
 	b.cfg.AllowNetworks = append(b.cfg.AllowNetworks, netip.MustParsePrefix("::1/128"))
 	long := "1" + strings.Repeat(".0", 31) + ".ip6.arpa"
@@ -43,6 +44,7 @@ func TestConnections(t *testing.T) {
 		asked := len(b.dns.Asked())
 		v := b.validator()
 		seen := make(chan string, 1)
+
 		var dialed string
 		v.Dial = func(_ context.Context, _, address string) (net.Conn, error) {
 			dialed = address
@@ -57,6 +59,7 @@ func TestConnections(t *testing.T) {
 			}()
 			return ours, nil
 		}
+
 		b.fails("", v.Validate(t.Context(), validation.Task{Method: c.method, Host: c.host, Token: token, KeyAuthorization: keyAuth}))
 		if name := <-seen; dialed != c.dialed || name != c.name {
 			t.Errorf("%s of %s: dialed %s, asked for %s", c.method, c.host, dialed, name)
@@ -90,11 +93,13 @@ func answerTLS(t *testing.T, conn net.Conn, host string) (seen string) {
 	} else {
 		cert.DNSNames = []string{host}
 	}
+
 	key := newKey(t)
 	der, err := x509.CreateCertificate(rand.Reader, cert, cert, key.Public(), key)
 	if err != nil {
 		return err.Error()
 	}
+
 	s := tls.Server(conn, &tls.Config{
 		NextProtos: []string{"acme-tls/1"}, SessionTicketsDisabled: true,
 		GetCertificate: func(h *tls.ClientHelloInfo) (*tls.Certificate, error) {
@@ -105,8 +110,10 @@ func answerTLS(t *testing.T, conn net.Conn, host string) (seen string) {
 	if err := s.Handshake(); err != nil {
 		return err.Error()
 	}
+
 	if more, _ := io.ReadAll(s); len(more) > 0 {
 		seen += " and " + string(more)
 	}
+
 	return seen
 }

@@ -20,6 +20,7 @@ func (a *attempt) targets(ctx context.Context, host string, port uint16) ([]neti
 	if f != nil {
 		return nil, f
 	}
+
 	var out []netip.AddrPort
 	for _, addr := range list {
 		ap := netip.AddrPortFrom(addr.Unmap(), port)
@@ -34,6 +35,7 @@ func (a *attempt) targets(ctx context.Context, host string, port uint16) ([]neti
 		}
 		out = append(out, ap)
 	}
+
 	return out[:min(len(out), maxTargets)], nil
 }
 
@@ -43,11 +45,13 @@ func (a *attempt) connect(ctx context.Context, host string, port uint16) (net.Co
 	if f != nil {
 		return nil, f
 	}
+
 	for i, ap := range targets {
 		try, cancel := ctx, context.CancelFunc(func() {})
 		if i < len(targets)-1 {
 			try, cancel = context.WithTimeout(ctx, tryTime)
 		}
+
 		conn, err := a.Dial(try, "tcp", ap.String())
 		cancel()
 		a.addStep("connect", ap.String(), outcome(err))
@@ -55,6 +59,7 @@ func (a *attempt) connect(ctx context.Context, host string, port uint16) (net.Co
 			return conn, nil
 		}
 	}
+
 	return nil, transientFailure(Connection,
 		"no connection to %s on port %d: nothing is listening there, or a firewall is between this CA and the host",
 		host, port)

@@ -25,6 +25,7 @@ func (a *attempt) dnsAccount01(ctx context.Context) *Failure {
 			result = f
 		}
 	}
+
 	return result
 }
 
@@ -38,6 +39,7 @@ func (a *attempt) txt(ctx context.Context, name string) *Failure {
 	if err != nil {
 		return transientFailure(DNS, "looking up the TXT record of %s: %s", name, err)
 	}
+
 	digest := a.digest()
 	want := base64url(digest[:])
 	found := 0
@@ -49,11 +51,13 @@ func (a *attempt) txt(ctx context.Context, name string) *Failure {
 			}
 		}
 	}
+
 	if found == 0 {
 		return transientFailure(Unauthorized,
 			"%s has no TXT record that this CA's resolver finds; add it, wait until all name servers of the zone have it, "+
 				"and create a new order", name)
 	}
+
 	return failure(IncorrectResponse,
 		"none of the %d TXT records of %s is the digest of the key authorization of this account and token (RFC 8555 §8.4); "+
 			"old ones may still be cached", found, name)

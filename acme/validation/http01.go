@@ -37,6 +37,7 @@ func (a *attempt) http01(ctx context.Context) *Failure {
 	if port != 80 { // so that a relative redirect leads to the same port
 		u.Host += ":" + strconv.Itoa(int(port))
 	}
+
 	for hop := 0; ; hop++ {
 		a.redirected = hop > 0
 		next, body, f := a.get(ctx, u, port)
@@ -51,6 +52,7 @@ func (a *attempt) http01(ctx context.Context) *Failure {
 		case hop == maxHops:
 			return failure(Connection, "%s redirects more than %d times", a.Host, maxHops)
 		}
+
 		if port, f = a.follow(next); f != nil {
 			return f
 		}
@@ -78,6 +80,7 @@ func (a *attempt) follow(u *url.URL) (uint16, *Failure) {
 	if len(u.String()) > 2000 {
 		return bad("its URL is longer than 2000 characters")
 	}
+
 	if addr, err := netip.ParseAddr(u.Hostname()); err == nil {
 		if addr.Zone() != "" { // a zone can contain arbitrary bytes
 			return bad("it leads to an address with an interface zone")
@@ -89,6 +92,7 @@ func (a *attempt) follow(u *url.URL) (uint16, *Failure) {
 		}
 		u.Host = host + portSuffix(u)
 	}
+
 	port := map[string]uint16{"http": 80, "https": 443}[u.Scheme]
 	if text := u.Port(); text != "" {
 		n, err := strconv.ParseUint(text, 10, 16)
@@ -97,9 +101,11 @@ func (a *attempt) follow(u *url.URL) (uint16, *Failure) {
 		}
 		port = uint16(n)
 	}
+
 	if !slices.Contains([]uint16{80, 443, a.httpPort}, port) {
 		return bad("it must lead to port 80 or 443")
 	}
+
 	return port, nil
 }
 
@@ -128,8 +134,10 @@ func (a *attempt) get(ctx context.Context, u *url.URL, port uint16) (redirect *u
 		return nil, nil, f
 	}
 	defer conn.Close()
+
 	plain := conn // conn itself becomes the TLS connection, maybe at the same moment
 	defer context.AfterFunc(ctx, func() { _ = plain.SetDeadline(time.Unix(1, 0)) })()
+
 	if u.Scheme == "https" {
 		secure, err := handshake(ctx, conn, host)
 		a.addStep("tls", host, outcome(err))
@@ -138,12 +146,14 @@ func (a *attempt) get(ctx context.Context, u *url.URL, port uint16) (redirect *u
 		}
 		conn = secure
 	}
+
 	// Without the port: some clients refuse "name:80", and in tests the port stands for 80.
 	head := "GET " + u.RequestURI() + " HTTP/1.1\r\nHost: " + hostInURL(host) + "\r\nUser-Agent: " + userAgent +
 		"\r\nAccept: */*\r\nConnection: close\r\n\r\n"
 	if _, err := io.WriteString(conn, head); err != nil {
 		return nil, nil, noAnswer(host)
 	}
+
 	return a.readAnswer(conn, u)
 }
 
@@ -164,6 +174,7 @@ func (a *attempt) readAnswer(conn net.Conn, u *url.URL) (redirect *url.URL, body
 			break
 		}
 	}
+
 	switch resp.StatusCode {
 	case http.StatusOK:
 	case http.StatusMovedPermanently, http.StatusFound, http.StatusSeeOther, http.StatusTemporaryRedirect, http.StatusPermanentRedirect:
@@ -178,9 +189,11 @@ func (a *attempt) readAnswer(conn net.Conn, u *url.URL) (redirect *url.URL, body
 		a.addStep("answer", u.String(), fmt.Sprintf("status %d", resp.StatusCode))
 		return nil, nil, failure(IncorrectResponse, "%s answered with status %d instead of 200", u.Hostname(), resp.StatusCode)
 	}
+
 	if resp.Header.Get("Content-Encoding") != "" {
 		return nil, nil, failure(IncorrectResponse, "%s sent a compressed response that was not requested", u.Hostname())
 	}
+
 	body, err := io.ReadAll(io.LimitReader(resp.Body, maxAnswer+1))
 	text := fmt.Sprintf("status %d, %d bytes", resp.StatusCode, len(body))
 	if !a.redirected { // otherwise an outsider chose the path, and could collude with a reader of the steps to read any host
@@ -190,6 +203,7 @@ func (a *attempt) readAnswer(conn net.Conn, u *url.URL) (redirect *url.URL, body
 	if err != nil && len(body) <= maxAnswer {
 		return nil, nil, failure(Connection, "%s sent an incomplete response", u.Hostname())
 	}
+
 	return nil, body, nil
 }
 

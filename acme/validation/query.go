@@ -25,6 +25,7 @@ type reply struct {
 func (r *resolver) query(ctx context.Context, host string, qtype uint16) reply {
 	ctx, cancel := context.WithTimeout(ctx, r.patience)
 	defer cancel()
+
 	m := new(dns.Msg)
 	m.SetQuestion(dns.Fqdn(host), qtype)
 	m.SetEdns0(1232, false)
@@ -32,6 +33,7 @@ func (r *resolver) query(ctx context.Context, host string, qtype uint16) reply {
 	replies := make(chan reply, rounds*len(r.servers))
 	again := time.NewTicker(r.patience / 5)
 	defer again.Stop()
+
 	var last reply
 	for asked, answered := 0, 0; ; {
 		waiting := asked > answered
@@ -42,6 +44,7 @@ func (r *resolver) query(ctx context.Context, host string, qtype uint16) reply {
 		} else if !waiting {
 			return last
 		}
+
 		select {
 		case <-again.C:
 		case one := <-replies:
@@ -68,6 +71,7 @@ func ask(ctx context.Context, server string, m *dns.Msg) reply {
 	default:
 		out.err = fmt.Errorf("%s to the %s query%s", dns.RcodeToString[in.Rcode], dns.TypeToString[out.qtype], extended(in))
 	}
+
 	return out
 }
 
@@ -89,12 +93,14 @@ func exchange(ctx context.Context, server string, m *dns.Msg) (in *dns.Msg, err 
 			in, err = nil, errors.New("the answer cannot be read")
 		}
 	}()
+
 	m = m.Copy()
 	m.Id = dns.Id()
 	in, err = exchangeBy(ctx, "udp", server, m)
 	if err == nil && in.Truncated {
 		return exchangeBy(ctx, "tcp", server, m)
 	}
+
 	return in, err
 }
 
@@ -106,13 +112,16 @@ func exchangeBy(ctx context.Context, network, server string, m *dns.Msg) (*dns.M
 	}
 	defer conn.Close()
 	defer context.AfterFunc(ctx, func() { _ = conn.Close() })() // the library heeds only a deadline
+
 	in, _, err := c.ExchangeWithConnContext(ctx, m, conn)
 	if err != nil {
 		return nil, err
 	}
+
 	asked := m.Question[0]
 	if len(in.Question) != 1 || !strings.EqualFold(in.Question[0].Name, asked.Name) || in.Question[0].Qtype != asked.Qtype {
 		return nil, errors.New("answer to another question")
 	}
+
 	return in, nil
 }

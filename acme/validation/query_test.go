@@ -21,6 +21,7 @@ import (
 func TestSlowNameServers(t *testing.T) {
 	tier.Slow(t)
 	t.Parallel()
+
 	const never = time.Hour
 	for name, delays := range map[string][]map[uint16]time.Duration{
 		"five seconds for each answer": {{dns.TypeA: 5 * time.Second, dns.TypeAAAA: 5 * time.Second, dns.TypeCAA: 3500 * time.Millisecond}},
@@ -35,6 +36,7 @@ func TestSlowNameServers(t *testing.T) {
 			_, _ = io.WriteString(w, keyAuth)
 		}))
 		t.Cleanup(host.Close)
+
 		b := newBench(t)
 		b.cfg.Resolvers = nil
 		for _, delay := range delays {
@@ -42,10 +44,12 @@ func TestSlowNameServers(t *testing.T) {
 			s.Delay(delay)
 			b.cfg.Resolvers = append(b.cfg.Resolvers, s.Addr)
 		}
+
 		v := b.validator()
 		v.Dial = func(ctx context.Context, network, _ string) (net.Conn, error) {
 			return new(net.Dialer).DialContext(ctx, network, strings.TrimPrefix(host.URL, "http://"))
 		}
+
 		task := validation.Task{Method: validation.HTTP01, Host: "a.corp.lab", Token: token, KeyAuthorization: keyAuth}
 		reports := make(chan validation.Report, 2)
 		go func() { reports <- v.Validate(t.Context(), task) }()

@@ -57,12 +57,14 @@ func (a *attempt) addresses(ctx context.Context, host string) ([]netip.Addr, *Fa
 	if a.localhost && (host == "localhost" || strings.HasSuffix(host, ".localhost")) {
 		return []netip.Addr{netip.AddrFrom4([4]byte{127, 0, 0, 1})}, nil
 	}
+
 	v4, six := a.bothFamilies(ctx, host)
 	a.noteReply(host, six)
 	a.noteReply(host, v4)
 	if all := append(records(six.msg), records(v4.msg)...); len(all) > 0 {
 		return slices.Compact(all), nil
 	}
+
 	if err := errors.Join(v4.err, six.err); err != nil {
 		return nil, transientFailure(DNS,
 			"looking up the addresses of %s: %s; the name must have an A or AAAA record that this CA's resolver finds",
@@ -71,6 +73,7 @@ func (a *attempt) addresses(ctx context.Context, host string) ([]netip.Addr, *Fa
 	if v4.msg.Rcode == dns.RcodeNameError {
 		return nil, failure(DNS, "there is no name %s (NXDOMAIN); it must have an A or AAAA record that this CA's resolver finds", host)
 	}
+
 	return nil, failure(DNS, "%s has no A or AAAA record; add one", host)
 }
 
@@ -78,8 +81,10 @@ func (a *attempt) addresses(ctx context.Context, host string) ([]netip.Addr, *Fa
 // wait for it is shortened once the other has addresses.
 func (a *attempt) bothFamilies(ctx context.Context, host string) (four, six reply) {
 	defer a.pause()()
+
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
+
 	replies := make(chan reply, 2)
 	go func() { replies <- a.query(ctx, host, dns.TypeA) }()
 	go func() { replies <- a.query(ctx, host, dns.TypeAAAA) }()
@@ -87,9 +92,11 @@ func (a *attempt) bothFamilies(ctx context.Context, host string) (four, six repl
 	if len(records(first.msg)) > 0 {
 		defer time.AfterFunc(a.patience*6/10, cancel).Stop()
 	}
+
 	if first.qtype == dns.TypeA {
 		return first, <-replies
 	}
+
 	return <-replies, first
 }
 
@@ -117,6 +124,7 @@ func records(in *dns.Msg) (out []netip.Addr) {
 	if in == nil {
 		return nil
 	}
+
 	for _, rr := range in.Answer {
 		var ip net.IP
 		switch rr := rr.(type) {
@@ -125,9 +133,11 @@ func records(in *dns.Msg) (out []netip.Addr) {
 		case *dns.AAAA:
 			ip = rr.AAAA
 		}
+
 		if a, ok := netip.AddrFromSlice(ip); ok {
 			out = append(out, a)
 		}
 	}
+
 	return out
 }

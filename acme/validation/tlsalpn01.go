@@ -32,6 +32,7 @@ func (a *attempt) tlsALPN01(ctx context.Context) *Failure {
 	}
 	defer conn.Close()
 	defer context.AfterFunc(ctx, func() { _ = conn.SetDeadline(time.Unix(1, 0)) })()
+
 	server := a.Host
 	if addr, err := netip.ParseAddr(a.Host); err == nil {
 		reverse, err := dns.ReverseAddr(addr.String())
@@ -40,6 +41,7 @@ func (a *attempt) tlsALPN01(ctx context.Context) *Failure {
 		}
 		server = strings.TrimSuffix(reverse, ".")
 	}
+
 	c := tls.Client(conn, &tls.Config{
 		ServerName:         server,
 		NextProtos:         []string{acmeTLS},
@@ -52,6 +54,7 @@ func (a *attempt) tlsALPN01(ctx context.Context) *Failure {
 			"no TLS 1.2 connection to %s on port %d with the protocol %s: the ACME client must answer there while the order "+
 				"is open (RFC 8737 §3)", a.Host, a.tlsPort, acmeTLS)
 	}
+
 	state := c.ConnectionState()
 	a.addStep("tls", server, tls.VersionName(state.Version)+", protocol "+quote(state.NegotiatedProtocol))
 	if state.NegotiatedProtocol != acmeTLS {
@@ -62,6 +65,7 @@ func (a *attempt) tlsALPN01(ctx context.Context) *Failure {
 		a.addStep("answer", server, why)
 		return failure(Unauthorized, "the certificate at %s does not answer the challenge: %s (RFC 8737 §3)", a.Host, why)
 	}
+
 	a.addStep("answer", server, "the certificate of the challenge")
 	return nil
 }
@@ -71,6 +75,7 @@ func (a *attempt) certificateProblem(chain []*x509.Certificate) string {
 	if len(chain) == 0 {
 		return "there is none"
 	}
+
 	cert := chain[0]
 	if !bytes.Equal(cert.RawIssuer, cert.RawSubject) ||
 		cert.CheckSignature(cert.SignatureAlgorithm, cert.RawTBSCertificate, cert.Signature) != nil {
@@ -79,11 +84,13 @@ func (a *attempt) certificateProblem(chain []*x509.Certificate) string {
 	if !a.onlyName(cert) {
 		return "subjectAltName must contain " + a.Host + " and nothing else"
 	}
+
 	found := 0
 	for _, e := range cert.Extensions {
 		if !e.Id.Equal(oidACMEIdentifier) {
 			continue
 		}
+
 		found++
 		var digest []byte
 		rest, err := asn1.Unmarshal(e.Value, &digest)
@@ -95,9 +102,11 @@ func (a *attempt) certificateProblem(chain []*x509.Certificate) string {
 			return "acmeIdentifier does not contain the SHA-256 digest of the key authorization of this account and token"
 		}
 	}
+
 	if found != 1 {
 		return "it must have the extension acmeIdentifier, 1.3.6.1.5.5.7.1.31, once"
 	}
+
 	return ""
 }
 
@@ -114,8 +123,10 @@ func (a *attempt) onlyName(cert *x509.Certificate) bool {
 		}
 		names += len(all)
 	}
+
 	if addr := net.ParseIP(a.Host); addr != nil {
 		return names == 1 && len(cert.IPAddresses) == 1 && cert.IPAddresses[0].Equal(addr)
 	}
+
 	return names == 1 && len(cert.DNSNames) == 1 && strings.EqualFold(cert.DNSNames[0], a.Host)
 }

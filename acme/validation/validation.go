@@ -123,6 +123,7 @@ func New(c Config) (*Validator, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	v := &Validator{resolver: r, httpPort: c.HTTPPort, tlsPort: c.TLSPort, timeout: c.Timeout, Dial: new(net.Dialer).DialContext,
 		pauses: []time.Duration{300 * time.Millisecond, time.Second}, Policy: egress.Policy{Allow: c.AllowNetworks, Deny: c.DenyNetworks}}
 	if v.httpPort == 0 {
@@ -134,6 +135,7 @@ func New(c Config) (*Validator, error) {
 	if v.timeout <= 0 || v.timeout > maxTime {
 		v.timeout = maxTime
 	}
+
 	r.patience = v.timeout
 	for _, s := range c.DenyAddrs {
 		l, err := egress.ParseListener(s)
@@ -142,6 +144,7 @@ func New(c Config) (*Validator, error) {
 		}
 		v.Listen = append(v.Listen, l)
 	}
+
 	return v, nil
 }
 
@@ -158,16 +161,19 @@ func (v *Validator) Unreachable(a netip.Addr) string {
 func (v *Validator) Validate(ctx context.Context, t Task) Report {
 	ctx, a, end := v.begin(ctx, t)
 	defer end()
+
 	methods := map[Method]func(context.Context) *Failure{
 		HTTP01:       a.http01,
 		DNS01:        a.dns01,
 		TLSALPN01:    a.tlsALPN01,
 		DNSAccount01: a.dnsAccount01,
 	}
+
 	check, ok := methods[t.Method]
 	if !ok {
 		return Report{Failure: failure(Unauthorized, "this server does not know the challenge %s", quote(string(t.Method)))}
 	}
+
 	var last *Failure
 	for try := 0; ; try++ {
 		f := check(ctx)
@@ -178,10 +184,12 @@ func (v *Validator) Validate(ctx context.Context, t Task) Report {
 		default:
 			f = failure(Connection, "%s did not answer completely within %s", t.Host, v.timeout)
 		}
+
 		last = f
 		if f == nil || !f.passing || try == len(v.pauses) {
 			return Report{Failure: f, Steps: a.steps}
 		}
+
 		a.addStep("again", "", "after "+v.pauses[try].String())
 		select {
 		case <-time.After(v.pauses[try]):

@@ -64,6 +64,7 @@ func (b *bench) fails(kind validation.Kind, r validation.Report) {
 func TestDNS01(t *testing.T) {
 	tier.Slow(t)
 	t.Parallel()
+
 	b := newBench(t)
 	sum := sha256.Sum256([]byte(keyAuth))
 	right := base64.RawURLEncoding.EncodeToString(sum[:])
@@ -74,15 +75,18 @@ func TestDNS01(t *testing.T) {
 	for range 30 { // too many for one UDP answer
 		b.dns.Add(t, "_acme-challenge.many.lab. TXT "+strings.Repeat("x", 100))
 	}
+
 	b.dns.Add(t, "_acme-challenge.many.lab. TXT "+right)
 	b.dns.Set("_acme-challenge.gone.lab", "NXDOMAIN")
 	b.dns.Set("_acme-challenge.broken.lab", "SERVFAIL")
+
 	for host, kind := range map[string]validation.Kind{"good.lab": "", "elsewhere.lab": "", "halves.lab": "", "many.lab": "",
 		"wrong.lab": validation.IncorrectResponse, "none.lab": validation.Unauthorized, "gone.lab": validation.Unauthorized,
 		"broken.lab": validation.DNS} {
 		b.fails(kind, b.validator().
 			Validate(t.Context(), validation.Task{Method: validation.DNS01, Host: host, Token: token, KeyAuthorization: keyAuth}))
 	}
+
 	// The label of the draft's example (§3.1).
 	b.dns.Add(t, "_ujmmovf2vn55tgye._acme-challenge.example.org. TXT "+right)
 	task := validation.Task{
@@ -90,6 +94,7 @@ func TestDNS01(t *testing.T) {
 		Accounts: []string{"https://example.com/acme/acct/ExampleAccount"},
 	}
 	b.fails("", b.validator().Validate(t.Context(), task))
+
 	// The account had this URL before the server got another name.
 	task.Accounts = append([]string{"https://new.example/acme/acct/ExampleAccount"}, task.Accounts...)
 	b.fails("", b.validator().Validate(t.Context(), task))
@@ -105,6 +110,7 @@ func TestDNS01(t *testing.T) {
 func TestRetry(t *testing.T) {
 	tier.Slow(t)
 	t.Parallel()
+
 	b := newBench(t)
 	v := b.validator()
 	sum := sha256.Sum256([]byte(keyAuth))
@@ -113,6 +119,7 @@ func TestRetry(t *testing.T) {
 	if n := b.dns.Asked()["_acme-challenge.late.lab TXT"]; n != 2 {
 		t.Errorf("asked %d times for a record that came late", n)
 	}
+
 	b.dns.Set("_acme-challenge.never.lab", "SERVFAIL")
 	b.fails(validation.DNS,
 		v.Validate(t.Context(), validation.Task{Method: validation.DNS01, Host: "never.lab", KeyAuthorization: keyAuth}))
@@ -124,6 +131,7 @@ func TestRetry(t *testing.T) {
 // Only the certificate that RFC 8737 §3 describes proves a name.
 func TestAttack_ACME_23(t *testing.T) {
 	t.Parallel()
+
 	sum := sha256.Sum256([]byte(keyAuth))
 	id := func(digest []byte, critical bool, oid ...int) pkix.Extension {
 		der, _ := asn1.Marshal(digest)
@@ -136,6 +144,7 @@ func TestAttack_ACME_23(t *testing.T) {
 		change(&c)
 		return c
 	}
+
 	ca, caKey := x509.Certificate{SerialNumber: big.NewInt(1), Subject: pkix.Name{CommonName: "ca"}}, newKey(t)
 	for name, c := range map[string]struct {
 		host   string
@@ -188,10 +197,12 @@ func TestAttack_ACME_23(t *testing.T) {
 			if c.byCA {
 				parent, signer = &ca, caKey
 			}
+
 			der, err := x509.CreateCertificate(rand.Reader, &c.cert, parent, key.Public(), signer)
 			if err != nil {
 				t.Fatal(err)
 			}
+
 			servers := make(chan string, 8)
 			cfg := &tls.Config{NextProtos: []string{"acme-tls/1"}, GetCertificate: func(h *tls.ClientHelloInfo) (*tls.Certificate, error) {
 				servers <- h.ServerName
@@ -200,11 +211,13 @@ func TestAttack_ACME_23(t *testing.T) {
 			if c.config != nil {
 				c.config(cfg)
 			}
+
 			l, err := tls.Listen("tcp", "127.0.0.1:0", cfg)
 			if err != nil {
 				t.Fatal(err)
 			}
 			defer l.Close()
+
 			go func() {
 				for {
 					conn, err := l.Accept()
@@ -214,6 +227,7 @@ func TestAttack_ACME_23(t *testing.T) {
 					go func() { _ = conn.(*tls.Conn).Handshake(); _, _ = conn.Read(make([]byte, 1)); conn.Close() }()
 				}
 			}()
+
 			b.cfg.TLSPort = netip.MustParseAddrPort(l.Addr().String()).Port()
 			want := "a.lab"
 			if c.host == "" {
@@ -221,6 +235,7 @@ func TestAttack_ACME_23(t *testing.T) {
 			} else {
 				want = "1.0.0.127.in-addr.arpa" // RFC 8738 §6
 			}
+
 			b.fails(c.kind, b.validator().
 				Validate(t.Context(), validation.Task{Method: validation.TLSALPN01, Host: c.host, Token: token, KeyAuthorization: keyAuth}))
 			if c.kind != validation.TLS {
@@ -243,6 +258,7 @@ func newKey(t *testing.T) *ecdsa.PrivateKey {
 // Any doubt leads to a refusal.
 func TestAttack_ACME_25(t *testing.T) {
 	t.Parallel()
+
 	b := newBench(t)
 	const account = "https://ca.example/acme/account/1"
 	for i, c := range []struct {
@@ -286,6 +302,7 @@ func TestAttack_ACME_25(t *testing.T) {
 		for _, r := range c.above {
 			b.dns.Add(t, domain+". CAA "+r)
 		}
+
 		r := b.validator().CheckCAA(t.Context(), validation.CAAQuery{
 			Domain: "host." + domain, Wildcard: c.wild, Issuers: []string{"ca.example"}, Accounts: []string{account},
 			Method: validation.DNS01,
@@ -294,6 +311,7 @@ func TestAttack_ACME_25(t *testing.T) {
 			t.Errorf("%v above %v, wildcard %v: %v", c.records, c.above, c.wild, r.Failure)
 		}
 	}
+
 	b.dns.Set("broken.lab", "SERVFAIL")
 	b.fails(validation.CAA,
 		b.validator().CheckCAA(t.Context(), validation.CAAQuery{Domain: "a.broken.lab", Issuers: []string{"ca.example"}}))
@@ -302,9 +320,11 @@ func TestAttack_ACME_25(t *testing.T) {
 // A zone has resolvers of its own, and its networks open nothing that is closed.
 func TestZone(t *testing.T) {
 	t.Parallel()
+
 	b := newBench(t)
 	other := nameserver.New(t)
 	other.Set("a.lab", "10.1.1.1")
+
 	z := validation.Zone{Resolvers: []string{other.Addr}, Networks: []netip.Prefix{netip.MustParsePrefix("169.254.0.0/16")}}
 	v := b.validator().In(z)
 	b.fails(validation.Connection, v.Validate(t.Context(), validation.Task{Method: validation.HTTP01, Host: "a.lab", Token: token}))

@@ -124,6 +124,7 @@ func ParseCode(typed string) string {
 		if r >= 'a' && r <= 'z' {
 			r += 'A' - 'a'
 		}
+
 		switch {
 		case strings.ContainsRune(codeLetters, r):
 			code = append(code, byte(r))
@@ -131,8 +132,10 @@ func ParseCode(typed string) string {
 			return ""
 		}
 	}
+
 	if len(code) != codeLength {
 		return ""
 	}
+
 	return string(code[:codeLength/2]) + "-" + string(code[codeLength/2:])
 }

@@ -19,6 +19,7 @@ func FuzzParseCode(f *testing.F) {
 		}
 		f.Add(typed)
 	}
+
 	f.Fuzz(func(t *testing.T, typed string) {
 		if code := logins.ParseCode(typed); logins.ParseCode(code) != code {
 			t.Errorf("%q is read as %q, which is not a code", typed, code)
@@ -37,14 +38,17 @@ func TestSingleSignOn(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	by := sessions.Session{Kind: sessions.OIDC, Subject: "eve", Entry: provider{1}, Roles: `[{"role": "administrator"}]`}
 	if err := s.Confirm(t.Context(), one, by); err != nil {
 		t.Fatal(err)
 	}
+
 	who, err := s.Principal(t.Context(), "chl_x")
 	if who.Requester() != "oidc:eve" || !who.MaySome(admin.ReadKeys) || who.MaySome(admin.Propose) || who.MaySome(admin.ManageMachines) {
 		t.Errorf("the terminal is %+v, %v", who, err)
 	}
+
 	s.Provider = provider{2}
 	if _, err := s.Principal(t.Context(), "chl_x"); !errors.Is(err, logins.ErrUnknown) {
 		t.Errorf("after the provider's settings have changed: %v", err)
@@ -57,6 +61,7 @@ func TestEndedLoginStaysEnded(t *testing.T) {
 	change := func(officers ...admin.Officer) {
 		history.Changes = append(history.Changes, admin.RosterChange{Roster: admin.Roster{Officers: officers}})
 	}
+
 	s := fakelogins.New(func(context.Context) (admin.History, error) { return history, nil }, time.Now)
 	logIn := func(token string) {
 		one, err := s.Ask(t.Context(), logins.DigestOf(token), "", "")
@@ -68,18 +73,22 @@ func TestEndedLoginStaysEnded(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+
 	expect := func(when, token string, want error) {
 		if _, err := s.Principal(t.Context(), token); !errors.Is(err, want) {
 			t.Errorf("%s: %v, want %v", when, err, want)
 		}
 	}
+
 	logIn("chl_old")
 	change(ada, bob)
 	expect("after another person joined", "chl_old", nil)
+
 	change(bob)
 	expect("after her removal", "chl_old", logins.ErrUnknown)
 	change(ada, bob)
 	expect("after her return", "chl_old", logins.ErrUnknown)
+
 	logIn("chl_new")
 	change(ada)
 	expect("a login after her return", "chl_new", nil)

@@ -39,10 +39,12 @@ func (s *Service) Ask(ctx context.Context, token Digest, device, address string)
 	}
 	id := audit.Digest("login", one.Op[:])
 	one.ID = hex.EncodeToString(id[:8])
+
 	err := s.Ledger.Write(ctx, Put{one})
 	if errors.Is(err, audit.ErrExists) {
 		return one, refusal.New(refusal.Closed, "", "this login was already started; start a new one")
 	}
+
 	return one, err
 }
 
@@ -85,10 +87,12 @@ func (s *Service) Confirm(ctx context.Context, one Login, by sessions.Session) e
 		}
 		one.Entry = tenure(history, by.Subject, by.Entry)
 	}
+
 	who, err := s.principal(ctx, one)
 	if err != nil {
 		return err
 	}
+
 	own, err := s.list(ctx, func(a Active) bool { return a.Requester == who.Requester() })
 	if err != nil {
 		return err
@@ -96,12 +100,14 @@ func (s *Service) Confirm(ctx context.Context, one Login, by sessions.Session) e
 	if len(own) >= MaxPerPerson {
 		return refusal.New(refusal.Closed, "", "you already have %d command-line logins; revoke one first", MaxPerPerson)
 	}
+
 	one.Created = s.Now().UTC().Truncate(time.Second)
 	one.Expires = one.Created.Add(Life)
 	_, err = s.Ledger.Append(ctx, one.event(who.Requester(), "signed in at the command line", ""), Confirm{one})
 	if errors.Is(err, audit.ErrConflict) {
 		return ErrUnknown
 	}
+
 	return err
 }
 
@@ -131,6 +137,7 @@ func (s *Service) Principal(ctx context.Context, token string) (admin.Principal,
 	if err != nil {
 		return admin.Principal{}, err
 	}
+
 	who, err := s.principal(ctx, one)
 	if err != nil {
 		return admin.Principal{}, err
@@ -159,6 +166,7 @@ func (s *Service) officer(ctx context.Context, p Person) (admin.Principal, error
 	if err != nil {
 		return admin.Principal{}, err
 	}
+
 	roster := history.Current()
 	o, listed := roster.Officer(p.Subject)
 	entry, err := sessions.EntryDigest(roster, o)
@@ -168,6 +176,7 @@ func (s *Service) officer(ctx context.Context, p Person) (admin.Principal, error
 	if !listed || tenure(history, p.Subject, entry) != p.Entry {
 		return admin.Principal{}, ErrUnknown
 	}
+
 	return roster.Principal(o), nil
 }
 
@@ -208,6 +217,7 @@ func (s *Service) list(ctx context.Context, wanted func(Active) bool) (out []Act
 	if err != nil {
 		return nil, fmt.Errorf("listing logins: %w", err)
 	}
+
 	for _, one := range all {
 		who, err := s.principal(ctx, one)
 		if err != nil && !errors.Is(err, ErrUnknown) {
@@ -217,6 +227,7 @@ func (s *Service) list(ctx context.Context, wanted func(Active) bool) (out []Act
 			out = append(out, a)
 		}
 	}
+
 	return out, nil
 }
 
@@ -226,22 +237,27 @@ func (s *Service) Revoke(ctx context.Context, by admin.Principal, id string) err
 	if err != nil {
 		return err
 	}
+
 	missing := refusal.New(refusal.NoSuchItem, "id", "there is no command-line login with this ID")
 	i := slices.IndexFunc(all, func(a Active) bool { return a.ID == id })
 	if i < 0 {
 		return missing
 	}
+
 	one := all[i]
 	if !one.RevocableBy(by) {
 		return refusal.New(refusal.NotAllowed, "id", "only its holder, or an administrator who has just logged in, can revoke a login")
 	}
+
 	reason := ""
 	if by.Login != id {
 		reason = "revoked by " + by.Requester()
 	}
+
 	_, err = s.Ledger.Append(ctx, one.event(one.Requester, "signed out at the command line", reason), End{ID: id})
 	if errors.Is(err, audit.ErrConflict) {
 		return missing
 	}
+
 	return err
 }

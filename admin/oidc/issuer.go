@@ -34,12 +34,14 @@ func fetchMetadata(ctx context.Context, issuer string, loopback bool) (*oidc.Pro
 	if err != nil {
 		return nil, fmt.Errorf("contacting the OpenID provider: %w", err)
 	}
+
 	var named struct {
 		Keys string `json:"jwks_uri"`
 	}
 	if err := found.Claims(&named); err != nil {
 		return nil, fmt.Errorf("reading the OpenID provider's metadata: %w", err)
 	}
+
 	return found, requireHTTPS(named.Keys, loopback)
 }
 

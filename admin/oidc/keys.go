@@ -35,11 +35,13 @@ func (t Trust) Check(loopback bool) error {
 	if t.Issuer == "" {
 		return errors.New("issuer is missing: write the claim iss of the tokens")
 	}
+
 	if t.Roots != "" {
 		if _, err := certfile.Certificates([]byte(t.Roots)); err != nil {
 			return fmt.Errorf("roots: %w", err)
 		}
 	}
+
 	switch {
 	case len(t.Keys) > 0 && t.KeysURL+t.Roots+t.BearerFile != "":
 		return errors.New("with keys nothing is fetched; leave keys_url, roots and bearer_file out")
@@ -49,10 +51,12 @@ func (t Trust) Check(loopback bool) error {
 	case t.KeysURL == "":
 		return checkIssuer(t.Issuer, loopback)
 	}
+
 	withoutQuery, _, _ := strings.Cut(t.KeysURL, "?")
 	if checkIssuer(withoutQuery, loopback) != nil {
 		return errors.New("keys_url must be an https URL")
 	}
+
 	return nil
 }
 
@@ -63,12 +67,14 @@ func (t Trust) pastedKeys() (keys []jose.JSONWebKey, err error) {
 		if strings.HasPrefix(text, "{") {
 			read = keySet
 		}
+
 		more, err := read([]byte(text))
 		if err != nil {
 			return nil, fmt.Errorf("keys[%d]: %w", i, err)
 		}
 		keys = append(keys, more...)
 	}
+
 	return keys, nil
 }
 
@@ -79,6 +85,7 @@ func pemKeys(text []byte) (keys []jose.JSONWebKey, err error) {
 	if err != nil || len(blocks) == 0 {
 		return nil, errNoKeys
 	}
+
 	for _, b := range blocks {
 		var key jose.JSONWebKey
 		if cert, err := x509.ParseCertificate(b.Bytes); err == nil {
@@ -88,6 +95,7 @@ func pemKeys(text []byte) (keys []jose.JSONWebKey, err error) {
 		}
 		keys = append(keys, key)
 	}
+
 	return keys, nil
 }
 
@@ -99,6 +107,7 @@ func keySet(text []byte) (keys []jose.JSONWebKey, err error) {
 	if json.Unmarshal(text, &set) != nil {
 		return nil, errNoKeys
 	}
+
 	for _, raw := range set.Keys {
 		var key jose.JSONWebKey
 		if key.UnmarshalJSON(raw) != nil || key.Use == "enc" {
@@ -109,9 +118,11 @@ func keySet(text []byte) (keys []jose.JSONWebKey, err error) {
 		}
 		keys = append(keys, key)
 	}
+
 	if keys == nil {
 		return nil, errNoKeys
 	}
+
 	return keys, nil
 }
 
@@ -145,6 +156,7 @@ func NewIssuer(t Trust, client func(roots *x509.CertPool) *http.Client, loopback
 	if err := t.Check(loopback); err != nil {
 		return nil, err
 	}
+
 	i := &Issuer{trust: t, loopback: loopback}
 	var roots *x509.CertPool
 	if t.Roots != "" {
@@ -154,6 +166,7 @@ func NewIssuer(t Trust, client func(roots *x509.CertPool) *http.Client, loopback
 		i.client = client(roots)
 	}
 	i.client = limitedClient(i.client)
+
 	pasted, err := t.pastedKeys()
 	if err != nil {
 		return nil, err
@@ -173,10 +186,12 @@ func (i *Issuer) currentKeys(ctx context.Context, now time.Time, missed bool) ([
 	if len(i.trust.Keys) > 0 || !missed && age <= freshFor {
 		return have.all, nil
 	}
+
 	var impatient <-chan time.Time
 	if age <= staleFor {
 		impatient = time.After(patience)
 	}
+
 	done := i.fetching.DoChan("", func() (any, error) {
 		i.refresh(context.WithoutCancel(ctx), now) // others depend on the result
 		return nil, nil
@@ -187,10 +202,12 @@ func (i *Issuer) currentKeys(ctx context.Context, now time.Time, missed bool) ([
 	case <-ctx.Done():
 		return nil, fmt.Errorf("%w: %w", ErrAway, ctx.Err())
 	}
+
 	have = i.keys.Load()
 	if failure := i.failure.Load(); failure != nil && now.Sub(have.at).Abs() > staleFor {
 		return nil, fmt.Errorf("%w: %w", ErrAway, *failure)
 	}
+
 	return have.all, nil
 }
 
@@ -198,6 +215,7 @@ func (i *Issuer) refresh(ctx context.Context, now time.Time) {
 	if now.Sub(i.tried).Abs() <= fetchPause {
 		return
 	}
+
 	i.tried = now
 	keys, err := i.fetch(ctx)
 	if err != nil {
@@ -230,6 +248,7 @@ func (i *Issuer) fetch(ctx context.Context) ([]jose.JSONWebKey, error) {
 		if err != nil {
 			return nil, err
 		}
+
 		metadata.Issuer = ""
 		if json.Unmarshal(text, &metadata) != nil || metadata.Issuer != i.trust.Issuer {
 			return nil, fmt.Errorf("its metadata names the issuer %q", audit.Text(metadata.Issuer, 200))
@@ -238,6 +257,7 @@ func (i *Issuer) fetch(ctx context.Context) ([]jose.JSONWebKey, error) {
 			return nil, err
 		}
 	}
+
 	text, err := i.get(ctx, metadata.Keys)
 	if err != nil {
 		return nil, err
@@ -246,6 +266,7 @@ func (i *Issuer) fetch(ctx context.Context) ([]jose.JSONWebKey, error) {
 	if err != nil {
 		return nil, fmt.Errorf("%s is not a JWK set of public keys", audit.Text(metadata.Keys, 200))
 	}
+
 	return keys, nil
 }
 
@@ -254,6 +275,7 @@ func (i *Issuer) get(ctx context.Context, url string) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	if i.trust.BearerFile != "" {
 		bearer, err := i.bearer()
 		if err != nil {
@@ -261,14 +283,17 @@ func (i *Issuer) get(ctx context.Context, url string) ([]byte, error) {
 		}
 		r.Header.Set("Authorization", "Bearer "+bearer)
 	}
+
 	answer, err := i.client.Do(r)
 	if err != nil {
 		return nil, err
 	}
 	defer answer.Body.Close()
+
 	if answer.StatusCode != http.StatusOK {
 		return nil, fmt.Errorf("%s answers with the status %d", audit.Text(url, 200), answer.StatusCode)
 	}
+
 	return io.ReadAll(answer.Body)
 }
 
@@ -284,13 +309,16 @@ func (i *Issuer) bearer() (string, error) {
 	if !info.Mode().IsRegular() || info.Size() > maxToken {
 		return "", errFile
 	}
+
 	text, err := os.ReadFile(name)
 	if err != nil {
 		return "", errFile
 	}
+
 	token := strings.TrimSpace(string(text))
 	if issuer, _ := IssuerOf(token); issuer != i.trust.Issuer {
 		return "", errFile
 	}
+
 	return token, nil
 }

@@ -79,11 +79,13 @@ func New(cfg Config) (*Provider, error) {
 	if cfg.ClientID == "" || cfg.ClientSecret == "" || cfg.RedirectURL == "" || len(cfg.Roles) == 0 {
 		return nil, errors.New("oidc: client_id, client_secret and roles must be set")
 	}
+
 	for group, roles := range cfg.Roles {
 		if err := admin.CheckAssignments(roles); err != nil || len(roles) == 0 {
 			return nil, fmt.Errorf("oidc: roles of group %q: %w", group, errors.Join(err, noRoles(roles)))
 		}
 	}
+
 	if cfg.GroupsClaim == "" {
 		cfg.GroupsClaim = "groups"
 	}
@@ -104,12 +106,14 @@ func (p *Provider) Fingerprint() [32]byte {
 	for _, s := range append([]string{p.cfg.Issuer, p.cfg.ClientID, p.cfg.GroupsClaim}, p.cfg.Scopes...) {
 		fmt.Fprintf(&b, "%q\n", s)
 	}
+
 	for _, group := range slices.Sorted(maps.Keys(p.cfg.Roles)) {
 		fmt.Fprintf(&b, "%q %q\n", group, p.cfg.Roles[group])
 	}
 	if p.cfg.UserClaim != "" {
 		fmt.Fprintf(&b, "user %q\n", p.cfg.UserClaim)
 	}
+
 	return audit.Digest("oidc-settings", []byte(b.String()))
 }
 
@@ -122,12 +126,14 @@ func (p *Provider) discover(ctx context.Context) (*endpoints, error) {
 	if have != nil {
 		return have, nil
 	}
+
 	// The keys are fetched again later with this context, so it must not end.
 	keep := oidc.ClientContext(context.WithoutCancel(ctx), p.cfg.Client)
 	found, err := fetchMetadata(keep, p.cfg.Issuer, p.cfg.Loopback)
 	if err != nil {
 		return nil, err
 	}
+
 	e := &endpoints{
 		oauth: oauth2.Config{
 			ClientID:     p.cfg.ClientID,
@@ -140,13 +146,16 @@ func (p *Provider) discover(ctx context.Context) (*endpoints, error) {
 			Now: func() time.Time { return time.Now().Add(-leeway) }}),
 		provider: found, loopback: p.cfg.Loopback,
 	}
+
 	for _, u := range []string{e.oauth.Endpoint.AuthURL, e.oauth.Endpoint.TokenURL} {
 		if err := requireHTTPS(u, p.cfg.Loopback); err != nil {
 			return nil, err
 		}
 	}
+
 	p.mu.Lock()
 	defer p.mu.Unlock()
+
 	p.ready = e
 	return e, nil
 }
@@ -227,20 +236,25 @@ func (p *Provider) Finish(ctx context.Context, now time.Time, f Flow, query url.
 	case len(query["iss"]) > 0 && query.Get("iss") != p.cfg.Issuer: // RFC 9207 §2.4
 		return refuse("the response is from another provider")
 	}
+
 	e, err := p.discover(ctx)
 	if err != nil {
 		return Person{}, err
 	}
+
 	ctx, cancel := context.WithTimeout(oidc.ClientContext(ctx, p.cfg.Client), 2*requestTimeout)
 	defer cancel()
+
 	token, err := e.oauth.Exchange(ctx, query.Get("code"), oauth2.VerifierOption(f.Verifier))
 	if err != nil {
 		return refuse("the code was not accepted: %s", audit.Text(err.Error(), 200))
 	}
+
 	raw, ok := token.Extra("id_token").(string)
 	if !ok {
 		return refuse("the provider sent no ID token")
 	}
+
 	id, err := e.verifier.Verify(ctx, raw)
 	if err != nil {
 		return refuse("the ID token: %s", audit.Text(err.Error(), 200))
@@ -248,6 +262,7 @@ func (p *Provider) Finish(ctx context.Context, now time.Time, f Flow, query url.
 	if subtle.ConstantTimeCompare([]byte(id.Nonce), []byte(f.Nonce)) != 1 {
 		return refuse("the ID token was issued for another sign-in")
 	}
+
 	return p.person(now, id, func() (claims, error) { return e.userInfo(ctx, token, id.Subject) })
 }
 
@@ -266,20 +281,24 @@ func (p *Provider) person(now time.Time, id *oidc.IDToken, more func() (claims, 
 	if id.Subject == "" || audit.Text(id.Subject, maxSubject) != id.Subject {
 		return refuse("its subject is not plain text of 1 to %d bytes", maxSubject)
 	}
+
 	// Several audiences are allowed only if we are the one that it was issued for (§2, azp).
 	if azp := raw.text("azp"); len(id.Audience) > 1 && azp != p.cfg.ClientID || azp != "" && azp != p.cfg.ClientID {
 		return refuse("the ID token was issued for %q", audit.Text(azp, 100))
 	}
+
 	who := Person{Subject: id.Subject}
 	if at, ok := raw.number("auth_time"); ok && at > 0 && !time.Unix(at, 0).After(now.Add(leeway)) {
 		who.At = time.Unix(at, 0)
 	}
+
 	more = sync.OnceValues(more)
 	who.User = raw.user(p.cfg.UserClaim, more)
 	groups, err := raw.groups(p.cfg.GroupsClaim, more)
 	if err != nil {
 		return refuse("the groups of %s: %w", id.Subject, err)
 	}
+
 	for _, group := range groups {
 		if who.User != "" && p.cfg.Roles[group] != nil && !slices.Contains(who.Groups, group) {
 			who.Groups = append(who.Groups, group)
@@ -290,12 +309,14 @@ func (p *Provider) person(now time.Time, id *oidc.IDToken, more func() (claims, 
 			}
 		}
 	}
+
 	if len(who.Roles) == 0 {
 		return refuse("%s is in no group that has a role here, of %d that the provider named", id.Subject, len(groups))
 	}
 	if err := admin.CheckAssignments(who.Roles); err != nil {
 		return refuse("the groups of %s: %v", id.Subject, err)
 	}
+
 	return who, nil
 }
 
@@ -327,10 +348,12 @@ func (c claims) user(name string, more func() (claims, error)) string {
 	if _, there := c.all[name]; !there {
 		c, _ = more() // the person can still do all but SSH
 	}
+
 	verified, says := c.all["email_verified"]
 	if user := c.text(name); audit.Text(user, maxSubject) == user && (name != "email" || !says || verified == true || verified == "true") {
 		return user
 	}
+
 	return ""
 }
 

@@ -53,6 +53,7 @@ func TestSignIn(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	authorize(t, i, to)
 	flow = must(oidc.DecodeFlow(flow.Encode()))
 	who, err := p.Finish(t.Context(), now, flow, url.Values{"state": {flow.State}, "code": {"good"}, "iss": {i.URL}})
@@ -63,6 +64,7 @@ func TestSignIn(t *testing.T) {
 		pr.May(admin.Vote, admin.Resource{}) {
 		t.Errorf("%+v", pr)
 	}
+
 	to, _, _ = p.Start(t.Context(), now, true)
 	if q := must(url.Parse(to)).Query(); q.Get("prompt") != "login" || q.Get("max_age") != "120" {
 		t.Errorf("a fresh sign-in asks for %v", q)
@@ -72,6 +74,7 @@ func TestSignIn(t *testing.T) {
 // finish signs in at a provider that was changed first.
 func finish(t *testing.T, change func(*idp.Issuer)) (oidc.Person, error) {
 	t.Helper()
+
 	i := idp.New(t)
 	i.Now = now
 	change(i)
@@ -80,6 +83,7 @@ func finish(t *testing.T, change func(*idp.Issuer)) (oidc.Person, error) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	authorize(t, i, to)
 	return p.Finish(t.Context(), now, flow, url.Values{"state": {flow.State}, "code": {"good"}})
 }
@@ -223,6 +227,7 @@ func TestAttack_WEB_21(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
+
 			authorize(t, i, to)
 			q := url.Values{"state": {flow.State}, "code": {"good"}}
 			if c.spoil != nil {
@@ -234,10 +239,12 @@ func TestAttack_WEB_21(t *testing.T) {
 			if c.flow != nil {
 				c.flow(&flow)
 			}
+
 			who, err := p.Finish(t.Context(), now, flow, q)
 			if !errors.Is(err, oidc.ErrRefused) || !strings.Contains(err.Error(), c.says) || who.Subject != "" {
 				t.Errorf("ATTACK WORKED: %+v %v; want %q", who, err, c.says)
 			}
+
 			for _, path := range i.Asked() {
 				if strings.Contains(path, "evil") {
 					t.Errorf("it asked %s", path)
@@ -264,6 +271,7 @@ func TestConfig(t *testing.T) {
 			t.Errorf("%s: accepted", name)
 		}
 	}
+
 	// A provider that is down is not a refusal: it may come back.
 	away := idp.New(t)
 	c := config(away)
@@ -305,6 +313,7 @@ func TestAttack_WEB_21_PlainKeys(t *testing.T) {
 					`"jwks_uri":"%s://idp.example/k"}`, srv.URL, c.auth, c.token, c.keys)
 		}))
 		defer srv.Close()
+
 		cfg := config(idp.New(t))
 		cfg.Issuer, cfg.Loopback, cfg.Client = srv.URL, false, srv.Client()
 		_, _, err := must(oidc.New(cfg)).Start(t.Context(), now, false)

@@ -48,9 +48,11 @@ func IssuerOf(token string) (string, error) {
 		return "", TokenErrorf("", "it is not a signed JWT of at most %d bytes (RFC 7519): three parts in base64url with dots between them",
 			maxToken)
 	}
+
 	var says struct {
 		Issuer string `json:"iss"`
 	}
+
 	payload, err := base64.RawURLEncoding.DecodeString(parts[1])
 	if err == nil {
 		err = json.Unmarshal(payload, &says)
@@ -58,6 +60,7 @@ func IssuerOf(token string) (string, error) {
 	if err != nil {
 		return "", TokenErrorf("", "its claims cannot be read; send the token as the CI system gave it")
 	}
+
 	return says.Issuer, nil
 }
 
@@ -77,10 +80,12 @@ func (i *Issuer) Verify(ctx context.Context, token string, now time.Time) (*Toke
 	if issuer != i.trust.Issuer {
 		return nil, TokenErrorf("iss", "iss is %q, which is not the issuer of this login", audit.Text(issuer, 200))
 	}
+
 	payload, err := i.signedPayload(ctx, token, now)
 	if err != nil {
 		return nil, err
 	}
+
 	var c claims
 	if err := json.Unmarshal(payload, &c.all); err != nil {
 		return nil, TokenErrorf("", "its claims cannot be read")
@@ -91,10 +96,12 @@ func (i *Issuer) Verify(ctx context.Context, token string, now time.Time) (*Toke
 	if err := c.checkTimes(now); err != nil {
 		return nil, err
 	}
+
 	t := &Token{Subject: c.text("sub"), Audience: c.texts("aud"), claims: c}
 	if t.Subject == "" || audit.Text(t.Subject, maxName) != t.Subject {
 		return nil, TokenErrorf("sub", "sub must be plain text of 1 to %d bytes", maxName)
 	}
+
 	return t, nil
 }
 
@@ -103,16 +110,19 @@ func (i *Issuer) signedPayload(ctx context.Context, token string, now time.Time)
 	for _, name := range algorithms {
 		allowed = append(allowed, jose.SignatureAlgorithm(name))
 	}
+
 	signed, err := jose.ParseSignedCompact(token, allowed)
 	if err != nil {
 		return nil, TokenErrorf("", "the token is not valid: %s", audit.Text(err.Error(), 200))
 	}
+
 	id := signed.Signatures[0].Header.KeyID
 	for _, missed := range []bool{false, true} {
 		keys, err := i.currentKeys(ctx, now, missed)
 		if err != nil {
 			return nil, err
 		}
+
 		for _, key := range keys {
 			if id != "" && key.KeyID != "" && key.KeyID != id {
 				continue
@@ -122,6 +132,7 @@ func (i *Issuer) signedPayload(ctx context.Context, token string, now time.Time)
 			}
 		}
 	}
+
 	return nil, TokenErrorf("", "the token is not valid: no key of its issuer made its signature")
 }
 
@@ -137,6 +148,7 @@ func (c claims) checkTimes(now time.Time) error {
 	if starts, _ := c.all["nbf"].(float64); starts > float64(now.Add(earlyBy).Unix()) {
 		return TokenErrorf("nbf", "the token is not valid yet; compare the clocks of its issuer and of this server")
 	}
+
 	return nil
 }
 
@@ -151,6 +163,7 @@ func (t *Token) Claim(name string) (string, bool) {
 			value = object[member]
 		}
 	}
+
 	switch v := value.(type) {
 	case string:
 		return v, true
@@ -161,6 +174,7 @@ func (t *Token) Claim(name string) (string, bool) {
 			return strconv.FormatFloat(v, 'f', -1, 64), true
 		}
 	}
+
 	return "", false
 }
 
@@ -179,5 +193,6 @@ func (t *Token) ForPolicies() map[string]string {
 		}
 		out[name] = value
 	}
+
 	return out
 }

@@ -36,6 +36,7 @@ func ReadParameters(parameters []byte) (Parameters, error) {
 	if len(p.Changes) == 0 || len(p.Changes) > maxChanges {
 		return p, fmt.Errorf("changes: %d are named, 1 to %d are allowed at once; apply them in several steps", len(p.Changes), maxChanges)
 	}
+
 	seen := map[[2]string]bool{}
 	for _, c := range p.Changes {
 		key := [2]string{c.Kind, c.Name}
@@ -44,6 +45,7 @@ func ReadParameters(parameters []byte) (Parameters, error) {
 		}
 		seen[key] = true
 	}
+
 	return p, nil
 }
 
@@ -68,6 +70,7 @@ func (b *Book) Check(changes []Change) error {
 			return fmt.Errorf("%s %s: %w", c.Kind, c.Name, err)
 		}
 	}
+
 	return nil
 }
 

@@ -188,10 +188,12 @@ func (b *Book) read(ctx context.Context) error {
 		return fmt.Errorf("waiting for the policies in force: %w", err)
 	}
 	defer b.reloading.Release(1)
+
 	changes := b.changes.Load()
 	if b.set.Load() != nil && changes == b.loaded.Load() {
 		return nil
 	}
+
 	set, err := b.load(ctx)
 	if err != nil {
 		return err
@@ -206,6 +208,7 @@ func (b *Book) load(ctx context.Context) (*Set, error) {
 	if err != nil {
 		return nil, fmt.Errorf("reading the policies in force: %w", err)
 	}
+
 	for _, d := range docs {
 		leaf, err := b.ledger.Leaf(ctx, d.Leaf)
 		if err != nil {
@@ -216,6 +219,7 @@ func (b *Book) load(ctx context.Context) (*Set, error) {
 				audit.ErrTampered, d.Kind, d.Name, d.Leaf)
 		}
 	}
+
 	return NewSet(docs...), nil
 }
 
@@ -274,9 +278,11 @@ func canonical(check Check, name string, json []byte) ([]byte, error) {
 			Detail: "it must have 1 to 64 letters, digits, hyphens, underscores and dots, beginning with a letter or digit",
 		}
 	}
+
 	if err := jsondoc.CheckSpaces(json); err != nil {
 		return nil, &refusal.Error{Code: refusal.BadDocument, Field: "document", Detail: oneLine(err)}
 	}
+
 	v := jsontext.Value(slices.Clone(json))
 	if err := v.Canonicalize(); err != nil {
 		return nil, &refusal.Error{
@@ -285,6 +291,7 @@ func canonical(check Check, name string, json []byte) ([]byte, error) {
 			Detail: "it is not valid JSON (RFC 8259), or names a member twice: " + oneLine(err),
 		}
 	}
+
 	if len(v) > maxDocument {
 		return nil, &refusal.Error{
 			Code:  refusal.BadDocument,
@@ -293,9 +300,11 @@ func canonical(check Check, name string, json []byte) ([]byte, error) {
 				"such as a provisioner for each site, and do not shorten it with *", len(v), maxDocument),
 		}
 	}
+
 	if err := check(name, v); err != nil {
 		return nil, &refusal.Error{Code: refusal.BadDocument, Field: "document", Detail: oneLine(err)}
 	}
+
 	return v, nil
 }
 
@@ -319,11 +328,13 @@ func (b *Book) Write(ctx context.Context, kind, name string, json []byte, author
 	if err != nil {
 		return Document{}, err
 	}
+
 	for try := 0; ; try++ {
 		have, err := b.st.PolicyVersions(ctx, kind, name)
 		if err != nil {
 			return Document{}, fmt.Errorf("reading the versions of %s %s: %w", kind, name, err)
 		}
+
 		d := Document{
 			Kind:    kind,
 			Name:    name,
@@ -333,12 +344,14 @@ func (b *Book) Write(ctx context.Context, kind, name string, json []byte, author
 			Author:  author,
 			Made:    time.Now().UTC().Truncate(time.Second),
 		}
+
 		if len(have) > 0 {
 			if last := have[0]; string(last.JSON) == string(text) && last.State != Retired {
 				return last, nil
 			}
 			d.Version = have[0].Version + 1
 		}
+
 		if err = b.ledger.Write(ctx, Put{d}); err == nil || !errors.Is(err, audit.ErrExists) || try == 3 {
 			return d, err
 		}
@@ -353,10 +366,12 @@ func (b *Book) Activate(ctx context.Context, g *admin.Grant, changes []Change, a
 		if err != nil {
 			return err
 		}
+
 		now, active := set.Find(c.Kind, c.Name)
 		if c.Document == nil && !active || active && c.Document != nil && string(now.JSON) == string(c.Document) {
 			continue
 		}
+
 		var version uint64
 		if c.Document != nil {
 			d, err := b.Write(ctx, c.Kind, c.Name, c.Document, author)
@@ -365,9 +380,11 @@ func (b *Book) Activate(ctx context.Context, g *admin.Grant, changes []Change, a
 			}
 			version = d.Version
 		}
+
 		if err := g.Spend(c.Act()); err != nil {
 			return fmt.Errorf("%s %s: %w", c.Kind, c.Name, err)
 		}
+
 		digest, state := c.digest()
 		var f audit.Fields
 		f.Hash(audit.TagSubject, digest)
@@ -375,11 +392,13 @@ func (b *Book) Activate(ctx context.Context, g *admin.Grant, changes []Change, a
 		f.Text(audit.TagState, state)
 		f.Text(audit.TagPolicyKind, c.Kind)
 		f.Text(audit.TagPolicyName, c.Name)
+
 		if _, err := b.ledger.Append(ctx, audit.Event(audit.OpPolicy, f),
 			Enforce{Kind: c.Kind, Name: c.Name, Version: version, JSON: c.Document}); err != nil {
 			return fmt.Errorf("activating %s %s: %w", c.Kind, c.Name, err)
 		}
 		b.changes.Add(1)
 	}
+
 	return nil
 }

@@ -34,10 +34,12 @@ func TestInForceDuringReload(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	earlier, err := book.InForce(t.Context())
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	node.wrote(1, audit.Leaf{Op: audit.OpPolicy})
 	var callers sync.WaitGroup
 	for range 8 {
@@ -75,11 +77,13 @@ func TestInForceWhileAReloadHangs(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	node.wrote(1, audit.Leaf{Op: audit.OpPolicy})
 	go func() { _, _ = book.InForce(t.Context()) }()
 	await.Receive(t, "the reload", storage.reading)
 	ctx, cancel := context.WithTimeout(t.Context(), time.Millisecond)
 	defer cancel()
+
 	failed := make(chan error, 1)
 	go func() { _, err := book.InForce(ctx); failed <- err }()
 	if err := await.Receive(t, "the second caller", failed); !errors.Is(err, context.DeadlineExceeded) {

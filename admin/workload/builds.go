@@ -58,11 +58,13 @@ func (s *Service) Exchange(ctx context.Context, token string) (string, error) {
 	if err != nil {
 		return "", err
 	}
+
 	builder := s.builders[issuer]
 	if builder == nil {
 		return "", oidc.TokenErrorf("iss", "no workload of the issuer %q gets access here; operators name issuers in signing.workloads",
 			audit.Text(issuer, 200))
 	}
+
 	t, err := builder.Verify(ctx, token, s.cfg.Now())
 	if err != nil {
 		return "", err
@@ -71,15 +73,18 @@ func (s *Service) Exchange(ctx context.Context, token string) (string, error) {
 	if err != nil {
 		return "", err
 	}
+
 	name, err := issuerName(issuer)
 	if err != nil {
 		return "", err
 	}
+
 	c := content{Kind: admin.ByWorkload, Subject: name + "/" + t.Subject, Roles: roleTexts(roles), Claims: t.ForPolicies()}
 	made, err := s.start(ctx, c, Lifetimes{TTL: period.Duration(BuildLife), MaxTTL: period.Duration(BuildLife)})
 	if err != nil {
 		return "", err
 	}
+
 	return made.Text, nil
 }
 
@@ -93,15 +98,18 @@ func (s *Service) rolesOfBuild(issuer string, t *oidc.Token) (roles []admin.Assi
 			closest = err
 			continue
 		}
+
 		for _, a := range b.Roles {
 			if !slices.Contains(roles, a) {
 				roles = append(roles, a)
 			}
 		}
 	}
+
 	if roles == nil {
 		return nil, closest
 	}
+
 	return roles, nil
 }
 

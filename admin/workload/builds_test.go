@@ -46,6 +46,7 @@ func workloads(t *testing.T, i *idp.Issuer, more ...workload.Build) *workload.Se
 func TestExchange(t *testing.T) {
 	i := idp.New(t)
 	job(i)
+
 	w := workloads(t, i, workload.Build{
 		Issuer: i.URL, Audience: audience, Claims: map[string][]string{"protected": {"true"}},
 		Roles: []admin.Assignment{{Role: admin.Signer, Key: "nightly"}},
@@ -54,12 +55,14 @@ func TestExchange(t *testing.T) {
 			Issuer: i.URL, Audience: audience, Claims: map[string][]string{"repository": {"example/other"}},
 			Roles: []admin.Assignment{{Role: admin.Signer}},
 		})
+
 	who := must(w.Principal(t.Context(), must(w.Exchange(t.Context(), i.Token()))))
 	host := strings.TrimPrefix(i.URL, "http://")
 	if who.Requester() != "oidc:"+host+"/repo:example/app:ref:refs/tags/v1" || who.Claims["ref"] != "refs/tags/v1" ||
 		who.Claims["run_attempt"] != "1" || who.Claims["exp"] != "" {
 		t.Errorf("%+v", who)
 	}
+
 	for key, want := range map[string]bool{"release": true, "nightly": true, "document": false} {
 		if who.May(admin.SignDocuments, admin.Resource{Key: key}) != want {
 			t.Errorf("key %s: want %v", key, want)
@@ -128,10 +131,12 @@ func TestAttack_WEB_21_IssuersOfOneHost(t *testing.T) {
 		}
 		seen[name] = x[0]
 	}
+
 	// Neither is a number taken for the next one.
 	i := idp.New(t)
 	job(i)
 	i.Claims["project"] = json.RawMessage("9007199254740993")
+
 	w := workloads(t, i, workload.Build{
 		Issuer: i.URL, Audience: audience, Claims: map[string][]string{"project": {"9007199254740992"}},
 		Roles: []admin.Assignment{{Role: admin.Signer, Key: "nightly"}},
@@ -160,6 +165,7 @@ func TestWorkloadRules(t *testing.T) {
 			t.Errorf("%s: accepted", name)
 		}
 	}
+
 	away := logintest.New(t, workload.Build{Issuer: "http://127.0.0.1:1", Audience: audience, Claims: claims, Roles: release})
 	job(i)
 	i.Claims["iss"] = "http://127.0.0.1:1"

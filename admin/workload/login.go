@@ -47,6 +47,7 @@ func (s *Service) LogIn(ctx context.Context, path string, p Proof) (*Token, erro
 	if err != nil {
 		return nil, err
 	}
+
 	at := slices.IndexFunc(all, func(l *Login) bool { return l.Path == path })
 	if at < 0 {
 		var paths []string
@@ -55,10 +56,12 @@ func (s *Service) LogIn(ctx context.Context, path string, p Proof) (*Token, erro
 		}
 		return nil, deny("there is no login at auth/%s", audit.Text(path, 200)).because("the logins are at: %s", strings.Join(paths, ", "))
 	}
+
 	l := all[at]
 	if l.broken != nil {
 		return nil, deny("this server cannot use the login %s", l.Name).because("its policy: %v", l.broken)
 	}
+
 	prove := s.byJWT
 	switch l.Method {
 	case AppRole:
@@ -66,6 +69,7 @@ func (s *Service) LogIn(ctx context.Context, path string, p Proof) (*Token, erro
 	case Certificate:
 		prove = s.byCertificate
 	}
+
 	c, err := prove(ctx, l, p)
 	if err != nil {
 		return nil, err
@@ -87,6 +91,7 @@ func (s *Service) byAppRole(ctx context.Context, _ *Login, p Proof) (content, er
 		wrong.Requester = who.Requester()
 		return content{}, wrong.because("secret_id is the API token of %s, but role_id is another name", who.Name)
 	}
+
 	return contentOf(who), nil
 }
 
@@ -100,6 +105,7 @@ func (s *Service) byCertificate(_ context.Context, _ *Login, p Proof) (content, 
 		wrong.Requester = who.Requester()
 		return content{}, wrong
 	}
+
 	c := contentOf(who)
 	c.Certificate = cert.Raw
 	c.notAfter = min(c.notAfter, cert.NotAfter.Unix())
@@ -111,6 +117,7 @@ func (s *Service) byJWT(ctx context.Context, l *Login, p Proof) (content, error)
 	if err != nil {
 		return content{}, err
 	}
+
 	c := content{Kind: admin.ByLogin, Role: cmp.Or(p.Role, l.DefaultRole), Subject: t.Subject, Claims: t.ForPolicies()}
 	if l.Method == Kubernetes {
 		if c.Claims, err = podOf(t); err != nil {
@@ -118,10 +125,12 @@ func (s *Service) byJWT(ctx context.Context, l *Login, p Proof) (content, error)
 		}
 		c.Subject = c.Claims["namespace"] + "/" + c.Claims["account"]
 	}
+
 	audiences := l.Audiences
 	if len(audiences) == 0 {
 		audiences = s.cfg.Audiences
 	}
+
 	r := l.Roles[c.Role]
 	if wrong := l.admits(t, audiences, c); wrong != nil {
 		wrong.Requester = "login:" + l.Name + "/" + audit.Text(c.Role, 64) + "/" + c.Subject
@@ -142,6 +151,7 @@ func (s *Service) verify(ctx context.Context, l *Login, token string) (*oidc.Tok
 	if issuer, _ := oidc.IssuerOf(token); issuer == secretIssuer {
 		return nil, deny("this token from a Secret never expires; use a projected token, or in cert-manager serviceAccountRef")
 	}
+
 	t, err := l.issuer.Verify(ctx, token, s.cfg.Now())
 	wrong, ok := errors.AsType[*oidc.TokenError](err)
 	switch {
@@ -150,6 +160,7 @@ func (s *Service) verify(ctx context.Context, l *Login, token string) (*oidc.Tok
 	case ok:
 		return nil, deny("%s", wrong.Detail)
 	}
+
 	return t, err
 }
 
@@ -168,11 +179,13 @@ func podOf(t *oidc.Token) (map[string]string, error) {
 			claims[name] = audit.Text(value, 253)
 		}
 	}
+
 	namespace, account := claims["namespace"], claims["account"]
 	plain := func(name string) bool { return kubernetesName.MatchString(name) && !strings.Contains(name, "*") }
 	if !plain(namespace) || !plain(account) || t.Subject != "system:serviceaccount:"+namespace+":"+account {
 		return nil, deny("this is not the token of a Kubernetes service account")
 	}
+
 	return claims, nil
 }
 
@@ -182,6 +195,7 @@ func (l *Login) admits(t *oidc.Token, audiences []string, c content) *Denial {
 		return deny("aud is %s, which this login does not accept", quoted(t.Audience)).
 			because("login %s accepts the audiences %s", l.Name, quoted(audiences))
 	}
+
 	r := l.Roles[c.Role]
 	if c.Role == "" {
 		return deny("role is missing, and this login has no default_role").
@@ -191,6 +205,7 @@ func (l *Login) admits(t *oidc.Token, audiences []string, c content) *Denial {
 		return deny("invalid role name %q", audit.Text(c.Role, 64)).
 			because("login %s has the roles %s", l.Name, quoted(slices.Sorted(maps.Keys(l.Roles))))
 	}
+
 	if l.Method == Kubernetes && !Matches(r.Namespaces, c.Claims["namespace"]) {
 		return deny("namespace %s is not authorized for role %s", c.Claims["namespace"], c.Role).
 			because("the role is for the namespaces %s", quoted(r.Namespaces))
@@ -203,6 +218,7 @@ func (l *Login) admits(t *oidc.Token, audiences []string, c content) *Denial {
 		return deny("%s is %q, which is not authorized for role %s", name, value, c.Role).
 			because("the role needs %s to be one of %s", name, quoted(r.Claims[name]))
 	}
+
 	return nil
 }
 

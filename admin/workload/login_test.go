@@ -108,6 +108,7 @@ func TestSourcesOfKeys(t *testing.T) {
 	if err := errors.Join(os.WriteFile(bearer, []byte(c.issuer.Token()), 0o600), os.WriteFile(pin, []byte("123456"), 0o600)); err != nil {
 		t.Fatal(err)
 	}
+
 	for members, want := range map[string]error{
 		fmt.Sprintf(`"keys": [%q]`, "\ufeff"+strings.ReplaceAll(string(public), "\n", "\r\n")): nil,
 		fmt.Sprintf(`"keys_url": "%s/keys", "bearer_file": %q`, c.issuer.URL, bearer):          nil,
@@ -136,6 +137,7 @@ func TestIssuerReplacesItsKey(t *testing.T) {
 	if _, err := c.LogIn(t.Context(), "k8s", workload.Proof{Role: "web", JWT: old}); err == nil {
 		t.Error("the key that was withdrawn still works")
 	}
+
 	c.issuer.Close()
 	c.Ahead = 30 * time.Minute
 	must(c.logIn())
@@ -162,6 +164,7 @@ func TestAnIssuerThatHangsStopsNoLogin(t *testing.T) {
 	must(c.logIn())
 	network.Store(true)
 	c.Ahead = 30 * time.Minute
+
 	result := make(chan error, 1)
 	go func() {
 		_, err := c.logIn()
@@ -194,6 +197,7 @@ func TestRenewal(t *testing.T) {
 			t.Errorf("after %d minutes it lasts %s, not %s", minutes, got, want)
 		}
 	}
+
 	c.expect("without a renewal", idle, false)
 	c.expect("renewed", token, true)
 	c.Ahead = 3 * time.Hour
@@ -207,11 +211,13 @@ func TestChildren(t *testing.T) {
 	if child.MaySome(admin.SealData) || !child.MaySome(admin.EnrolCertificates) || !child.Expires.Equal(parent.Expires) {
 		t.Errorf("%+v", child)
 	}
+
 	for _, role := range []string{"encrypt,key=orders", "encrypt", "administrator", "root"} {
 		if _, err := c.Child(t.Context(), child, workload.Child{Roles: []string{role}}); err == nil {
 			t.Errorf("ATTACK WORKED: a grandchild with %s", role)
 		}
 	}
+
 	grandchild, sibling := must(c.Child(t.Context(), child, workload.Child{})), must(c.Child(t.Context(), parent, workload.Child{}))
 	if grandchild.MaySome(admin.SealData) {
 		t.Error("ATTACK WORKED: a grandchild got back what its parent gave up")
@@ -221,10 +227,12 @@ func TestChildren(t *testing.T) {
 	}
 	c.expect("the child of a revoked token", grandchild, false)
 	c.expect("its sibling", sibling, true)
+
 	c.Ahead = 30 * time.Minute
 	if _, err := c.Renew(t.Context(), child, 0, nil); err == nil { // a renewal that was in progress on another node
 		c.expect("renewed after its revocation", child, false)
 	}
+
 	c.Ahead = time.Hour
 	c.expect("after the end of its parent", sibling, false)
 }
@@ -242,9 +250,11 @@ func TestWithdrawal(t *testing.T) {
 	token := must(c.logIn())
 	c.setRoles(webRole + `, "other": {"namespaces": ["blog"], "service_accounts": ["*"]}`)
 	c.expect("after another role was added", token, true)
+
 	c.setRoles(strings.Replace(webRole, `"shop", `, "", 1))
 	c.expect("after its role has changed", token, false)
 	c.setRoles(webRole)
+
 	for scope, ends := range map[string]bool{
 		"*": true, "login:k8s": true, "login:k8s/web": true, "login:k8s/web/shop/api": true, "login:k8s/web/shop/db": false,
 		"login:cert": false, "login:k8s/web/*": true,
@@ -255,6 +265,7 @@ func TestWithdrawal(t *testing.T) {
 		}
 		c.expect(scope, token, !ends)
 	}
+
 	for _, scope := range []string{"", "k8s", "login:k9s", "login:k8s/wbe", "login:k8s/w*", "login:k8s/web/shop/*"} {
 		if c.RevokeScope(t.Context(), admin.Principal{Kind: admin.ByAdminToken}, scope, "leaked") == nil {
 			t.Errorf("%q ends nothing, and was accepted", scope)
@@ -272,6 +283,7 @@ func TestTheClockJumps(t *testing.T) {
 	if err := errors.Join(err, c.Revoke(t.Context(), must(c.logIn()))); err != nil { // which removes rows that seem old
 		t.Fatal(err)
 	}
+
 	c.Ahead = 0
 	c.expect("issued a year ahead", early, false)
 	c.expect("revoked before", revoked, false)
@@ -288,6 +300,7 @@ func TestAppRole(t *testing.T) {
 			t.Errorf("%+v logs in", p)
 		}
 	}
+
 	token := must(c.LogIn(t.Context(), "approle", workload.Proof{RoleID: "deploy", SecretID: "secret\n"}))
 	if token.Requester() != account.Requester() || token.Expires.After(account.Expires) {
 		t.Errorf("%+v", token)
@@ -295,11 +308,13 @@ func TestAppRole(t *testing.T) {
 	if _, err := c.LogIn(t.Context(), "approle", workload.Proof{RoleID: "deploy", SecretID: token.Text}); err == nil {
 		t.Error("ATTACK WORKED: a short token logs in again")
 	}
+
 	account.Assignments = account.Assignments[:1]
 	c.Accounts["secret"] = account
 	if must(c.Principal(t.Context(), token.Text)).MaySome(admin.SealData) {
 		t.Error("the token keeps a role that its account has lost")
 	}
+
 	delete(c.Accounts, "secret")
 	c.expect("of a revoked account", token, false)
 }
@@ -334,6 +349,7 @@ func FuzzReadLogin(f *testing.F) {
 	for text := range badLogins {
 		f.Add(text)
 	}
+
 	f.Fuzz(func(t *testing.T, text string) {
 		l, err := workload.ReadLogin("x", []byte(text))
 		if err != nil {

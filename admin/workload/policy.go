@@ -132,6 +132,7 @@ func ReadLogin(name string, text []byte) (*Login, error) {
 		return nil, err
 	}
 	l.Path = cmp.Or(strings.Trim(l.Path, "/"), name)
+
 	if err := CheckPath(l.Path); err != nil {
 		return nil, err
 	}
@@ -141,6 +142,7 @@ func ReadLogin(name string, text []byte) (*Login, error) {
 	if !slices.Contains(Methods, l.Method) {
 		return nil, errors.New("method must be kubernetes, jwt, approle or cert")
 	}
+
 	if err := l.or(Lifetimes{}).check(); err != nil {
 		return nil, err
 	}
@@ -150,12 +152,14 @@ func ReadLogin(name string, text []byte) (*Login, error) {
 		}
 		return l, nil
 	}
+
 	if err := l.checkRoles(); err != nil {
 		return nil, err
 	}
 	if err := l.Check(true); err != nil {
 		return nil, err
 	}
+
 	return l, nil
 }
 
@@ -168,11 +172,13 @@ func (l *Login) checkRoles() error {
 	case slices.Contains(l.Audiences, ""):
 		return errors.New("an audience is empty")
 	}
+
 	for _, name := range slices.Sorted(maps.Keys(l.Roles)) {
 		if err := l.readRole(name, l.Roles[name]); err != nil {
 			return fmt.Errorf("roles.%s: %w", audit.Text(name, 64), err)
 		}
 	}
+
 	return nil
 }
 
@@ -186,6 +192,7 @@ func (l *Login) readRole(name string, r *Role) error {
 	if err := r.checkBounds(l.Method); err != nil {
 		return err
 	}
+
 	r.Lifetimes = r.or(l.Lifetimes)
 	if err := r.check(); err != nil {
 		return err
@@ -193,6 +200,7 @@ func (l *Login) readRole(name string, r *Role) error {
 	if r.Grants == nil {
 		r.Grants = []string{string(admin.Enroller)}
 	}
+
 	for _, text := range r.Grants {
 		a, err := admin.ParseAssignment(text)
 		if err != nil {
@@ -201,16 +209,19 @@ func (l *Login) readRole(name string, r *Role) error {
 		}
 		r.assignments = append(r.assignments, a)
 	}
+
 	if len(r.assignments) == 0 {
 		return errors.New("grants is empty; to shut the role, remove it")
 	}
 	if err := admin.CheckProgramRoles(r.assignments); err != nil {
 		return fmt.Errorf("grants: %w", err)
 	}
+
 	terms, err := json.Marshal([]any{l.Method, l.Issuer, l.Audiences, r}, json.Deterministic(true))
 	if err != nil {
 		return err
 	}
+
 	digest := audit.Digest("login-role", terms)
 	r.digest = digest[:16]
 	return nil
@@ -223,6 +234,7 @@ func (r *Role) checkBounds(m Method) error {
 		}
 		return checkClaims(r.Claims)
 	}
+
 	if len(r.Namespaces) == 0 || len(r.Accounts) == 0 {
 		return errors.New(`list namespaces and service_accounts; ["*"] stands for all`)
 	}
@@ -232,6 +244,7 @@ func (r *Role) checkBounds(m Method) error {
 	if len(r.Claims) == 0 {
 		return nil
 	}
+
 	return checkClaims(r.Claims)
 }
 
@@ -268,12 +281,14 @@ func LoginsOf(set *policy.Set) (all []*Login) {
 		l.Entry = d.Leaf
 		all = append(all, l)
 	}
+
 	for _, m := range []Method{AppRole, Certificate} {
 		name := string(m)
 		if !slices.ContainsFunc(all, func(l *Login) bool { return l.Name == name || l.Path == name }) {
 			all = append(all, &Login{Name: name, Path: name, Method: m})
 		}
 	}
+
 	return all
 }
 
@@ -283,11 +298,14 @@ func (s *Service) Logins(ctx context.Context) ([]*Login, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	s.mu.Lock()
 	defer s.mu.Unlock()
+
 	if set == s.set {
 		return s.logins, nil
 	}
+
 	all := LoginsOf(set)
 	for i, l := range all {
 		if at := slices.IndexFunc(s.logins, func(old *Login) bool { return old.Name == l.Name && old.Entry == l.Entry }); at >= 0 {
@@ -296,6 +314,7 @@ func (s *Service) Logins(ctx context.Context) ([]*Login, error) {
 			l.issuer, l.broken = oidc.NewIssuer(l.Trust, s.cfg.Client, s.cfg.Loopback)
 		}
 	}
+
 	s.set = set
 	s.logins = all
 	return all, nil
@@ -308,6 +327,7 @@ func (s *Service) Failures(ctx context.Context) (map[string]error, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	failures := map[string]error{}
 	for _, l := range all {
 		why := l.broken
@@ -318,6 +338,7 @@ func (s *Service) Failures(ctx context.Context) (map[string]error, error) {
 			failures[l.Name] = why
 		}
 	}
+
 	return failures, nil
 }
 
@@ -340,6 +361,7 @@ func Ended(before, after *policy.Set) (rows []audit.Projection) {
 			rows = append(rows, endScope("login:"+old.Name+"/"+role))
 		}
 	}
+
 	return rows
 }
 

@@ -39,6 +39,7 @@ func (s *Service) Record(ctx context.Context, r Refusal) (bool, error) {
 	if !s.records.Take(from, time.Now(), recordRate) {
 		return false, nil
 	}
+
 	r.Path = audit.Text(r.Path, 200)
 	r.Requester = audit.Text(r.Requester, 500)
 	r.Told = audit.Text(r.Told, 1000)
@@ -46,6 +47,7 @@ func (s *Service) Record(ctx context.Context, r Refusal) (bool, error) {
 	if err := s.cfg.Ledger.Write(ctx, PutRefusal{r}); err != nil {
 		return false, fmt.Errorf("recording a refusal: %w", err)
 	}
+
 	return true, nil
 }
 

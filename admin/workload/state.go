@@ -74,17 +74,21 @@ func (s *Service) Renew(ctx context.Context, t *Token, increment time.Duration, 
 	if c.Certificate != nil && t.Orphan && !bytes.Equal(c.Certificate, client) {
 		return nil, refusal.New(refusal.Invalid, "", "the token is renewed only with the client certificate of its login; log in again")
 	}
+
 	own := c.own()
 	now := s.cfg.Now()
 	wanted := min(now.Add(min(cmp.Or(increment, t.TTL), t.TTL)).Unix(), own.EndsBy)
+
 	// Clients renew right after their login, and some with every request. A gain of less than a tenth is not worth a row.
 	if gain := wanted - t.Expires.Unix(); gain <= 0 || gain*10 < own.TTL && wanted < own.EndsBy {
 		return t, nil
 	}
+
 	renewed := State{ID: own.ID, Mark: c.record, Expires: wanted, Keep: wanted + maxSkew}
 	if err := s.cfg.Ledger.Write(ctx, PutState{renewed, now}); err != nil {
 		return nil, fmt.Errorf("recording the renewal of a token: %w", err)
 	}
+
 	return s.check(ctx, t.Text, c)
 }
 
@@ -107,10 +111,12 @@ func (s *Service) RevokeScope(ctx context.Context, by admin.Principal, scope, re
 	if audit.Text(reason, 256) != reason || reason == "" {
 		return refusal.New(refusal.BadProposal, "reason", "give a reason, in 1 to 256 bytes of plain text; it is recorded in the ledger")
 	}
+
 	scope = strings.TrimSuffix(scope, "/*") // as policies write it
 	if err := s.checkScope(ctx, scope); err != nil {
 		return err
 	}
+
 	var f audit.Fields
 	f.Text(audit.TagRequester, by.Requester())
 	f.Text(audit.TagOutcome, "tokens-revoked")
@@ -118,6 +124,7 @@ func (s *Service) RevokeScope(ctx context.Context, by admin.Principal, scope, re
 	if _, err := s.cfg.Ledger.Append(ctx, audit.Event(audit.OpSession, f), endScope(scope)); err != nil {
 		return fmt.Errorf("recording the revocation of tokens: %w", err)
 	}
+
 	return nil
 }
 
@@ -127,6 +134,7 @@ func (s *Service) checkScope(ctx context.Context, scope string) error {
 	if err != nil {
 		return err
 	}
+
 	kind, rest, _ := strings.Cut(scope, ":")
 	parts := strings.SplitN(rest, "/", 3)
 	known := scope == everything || scope == admin.AdminToken || kind == "oidc" && rest != ""
@@ -137,6 +145,7 @@ func (s *Service) checkScope(ctx context.Context, scope string) error {
 		}
 		known = slices.ContainsFunc(accounts, func(m admin.Machine) bool { return rest == m.Name || rest == m.Name+"/"+m.Owner })
 	}
+
 	for _, l := range all {
 		if kind != "login" || l.Name != parts[0] {
 			continue
@@ -146,9 +155,11 @@ func (s *Service) checkScope(ctx context.Context, scope string) error {
 			known = known && strings.Count(parts[2], "/") == 1
 		}
 	}
+
 	if !known || scope != everything && strings.Contains(scope, "*") || audit.Text(scope, 500) != scope {
 		return refusal.New(refusal.BadProposal, "scope",
 			"name a login, role or service account that exists (login:NAME/ROLE, machine:NAME), a whole requester name, or *")
 	}
+
 	return nil
 }

@@ -36,6 +36,7 @@ func (s *Service) Authenticate(ctx context.Context, text string) (*Token, error)
 		}
 		return s.check(ctx, text, c)
 	}
+
 	who, err := s.lasting(ctx, text)
 	if errors.Is(err, admin.ErrUnknownMachine) {
 		return nil, deny("the token is unknown, revoked or expired, or its owner may no longer grant its roles")
@@ -43,6 +44,7 @@ func (s *Service) Authenticate(ctx context.Context, text string) (*Token, error)
 	if err != nil {
 		return nil, err
 	}
+
 	return &Token{Principal: who, Text: text, content: contentOf(who)}, nil
 }
 
@@ -90,14 +92,17 @@ func (s *Service) extend(ctx context.Context, c content, next link) (*Token, err
 		}
 		c.Marks = c.marksIn(states)
 	}
+
 	if c.notAfter != 0 {
 		next.EndsBy = min(next.EndsBy, c.notAfter)
 	}
+
 	c.Chain = append(slices.Clip(c.Chain), next)
 	text, c, err := s.seal(ctx, c)
 	if err != nil {
 		return nil, err
 	}
+
 	return s.check(ctx, text, c)
 }
 
@@ -113,6 +118,7 @@ func (s *Service) check(ctx context.Context, text string, c content) (*Token, er
 		Text: text, Accessor: own.ID, TTL: time.Duration(own.TTL) * time.Second, Renewable: own.Extends, Orphan: len(c.Chain) == 1,
 		content: c,
 	}
+
 	ends, err := s.checkState(ctx, c)
 	if err == nil {
 		err = s.checkOrigin(ctx, t)
@@ -123,6 +129,7 @@ func (s *Service) check(ctx context.Context, text string, c content) (*Token, er
 	if err != nil {
 		return nil, err
 	}
+
 	t.Short = true
 	t.Token = c.origin()
 	t.Created = time.Unix(own.Issued, 0).UTC()
@@ -245,6 +252,7 @@ func (s *Service) checkCertificate(ctx context.Context, der []byte) error {
 	if der == nil {
 		return nil
 	}
+
 	trusted, err := s.cfg.Trusted(ctx, der)
 	if err != nil {
 		return err
@@ -252,6 +260,7 @@ func (s *Service) checkCertificate(ctx context.Context, der []byte) error {
 	if !trusted {
 		return deny("the certificate with which the token was obtained is revoked, or its key is blocked")
 	}
+
 	return nil
 }
 
@@ -260,6 +269,7 @@ func (c content) workload() (admin.Principal, error) {
 	if c.Kind == admin.ByLogin {
 		who.Name = c.Login + "/" + c.Role + "/" + c.Subject
 	}
+
 	for _, text := range c.Roles {
 		a, err := admin.ParseAssignment(text)
 		if err != nil {
@@ -267,9 +277,11 @@ func (c content) workload() (admin.Principal, error) {
 		}
 		who.Assignments = append(who.Assignments, a)
 	}
+
 	if admin.CheckProgramRoles(who.Assignments) != nil || c.Kind != admin.ByLogin && c.Kind != admin.ByWorkload {
 		return admin.Principal{}, admin.ErrUnknownMachine
 	}
+
 	return who, nil
 }
 
@@ -299,6 +311,7 @@ func (s *Service) Child(ctx context.Context, parent *Token, asked Child) (*Token
 	if asked.Roles != nil && parent.Kind == admin.ByAdminToken {
 		return nil, refusal.New(refusal.Invalid, "", "a child of the admin token has all its rights; for fewer, create a service account")
 	}
+
 	if asked.Roles != nil {
 		c.Roles = nil
 		for _, text := range asked.Roles {
@@ -312,6 +325,7 @@ func (s *Service) Child(ctx context.Context, parent *Token, asked Child) (*Token
 			}
 		}
 	}
+
 	now := s.cfg.Now().Unix()
 	life := min(cmp.Or(asked.MaxTTL, maxLife.Std()), maxLife.Std())
 	ttl := min(cmp.Or(asked.TTL, parent.TTL, defaultTTL.Std()), maxTTL.Std(), life)

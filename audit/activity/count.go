@@ -39,6 +39,7 @@ func (u Use) plus(other Use) Use {
 	if u.Count == 0 {
 		return other
 	}
+
 	u.Count += other.Count
 	if other.First.Before(u.First) {
 		u.First = other.First
@@ -46,6 +47,7 @@ func (u Use) plus(other Use) Use {
 	if other.Last.After(u.Last) {
 		u.Last = other.Last
 	}
+
 	return u
 }
 
@@ -95,6 +97,7 @@ func (c *Counter) Run(ctx context.Context) error {
 			c.Log.Warn("the uses of keys could not be counted", "err", err)
 			pause = time.Minute
 		}
+
 		select {
 		case <-ctx.Done():
 			return nil
@@ -113,6 +116,7 @@ func (c *Counter) Step(ctx context.Context) (more bool, err error) {
 	if size < from+fewEntries {
 		return false, nil
 	}
+
 	to := min(size, from+stepEntries)
 	counts, err := c.read(ctx, from, to, func([32]byte) bool { return true })
 	if err != nil {
@@ -121,6 +125,7 @@ func (c *Counter) Step(ctx context.Context) (more bool, err error) {
 	if err := c.Write(ctx, Put{From: from, To: to, Counts: counts}); err != nil && !errors.Is(err, audit.ErrConflict) {
 		return false, err
 	}
+
 	return to < size, nil
 }
 
@@ -139,9 +144,11 @@ func (c *Counter) read(ctx context.Context, from, to uint64, wanted func(key [32
 		}
 		return nil
 	}
+
 	if err := c.Leaves(ctx, from, max(from, to), visit); err != nil {
 		return nil, fmt.Errorf("reading the entries from %d on: %w", from, err)
 	}
+
 	counts := tally{}
 	for _, closing := range done {
 		if closing.Closes < from {
@@ -149,6 +156,7 @@ func (c *Counter) read(ctx context.Context, from, to uint64, wanted func(key [32
 				return nil, fmt.Errorf("reading entry %d: %w", closing.Closes, err)
 			}
 		}
+
 		intent := intents[closing.Closes]
 		if key, ok := intent.Hash(audit.TagKey); ok && wanted(key) {
 			for _, u := range UsesOf(intent, closing) {
@@ -156,6 +164,7 @@ func (c *Counter) read(ctx context.Context, from, to uint64, wanted func(key [32
 			}
 		}
 	}
+
 	return slices.Collect(maps.Values(counts)), nil
 }
 
@@ -193,6 +202,7 @@ func UsesOf(intent, closing audit.Leaf) (out []Use) {
 		if strings.HasPrefix(requester, ACME+":") {
 			requester = ACME
 		}
+
 		i := slices.IndexFunc(out, func(u Use) bool { return u.Requester == requester && u.Action == action })
 		if i < 0 {
 			i = len(out)
@@ -200,12 +210,14 @@ func UsesOf(intent, closing audit.Leaf) (out []Use) {
 		}
 		out[i].Count += n
 	}
+
 	if !intent.Op.ListsUses() {
 		requester, _ := intent.Get(audit.TagRequester)
 		n, _ := intent.Uint(audit.TagBatch)
 		add(string(requester), intent.Op.String(), max(1, n))
 		return out
 	}
+
 	listed, _ := intent.Uses() // none if they cannot be read
 	for position, u := range listed.List {
 		switch {
@@ -215,5 +227,6 @@ func UsesOf(intent, closing audit.Leaf) (out []Use) {
 			add(u.Requester, Refused, 1)
 		}
 	}
+
 	return out
 }

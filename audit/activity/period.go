@@ -54,6 +54,7 @@ func ParsePeriod(preset, from, to string, now time.Time) (Period, error) {
 	if preset != "" {
 		return Period{}, errors.New("give a period or dates, not both")
 	}
+
 	for day, text := range map[*Day]string{&p.From: from, &p.To: to} {
 		if text == "" {
 			continue
@@ -62,9 +63,11 @@ func ParsePeriod(preset, from, to string, now time.Time) (Period, error) {
 			return Period{}, err
 		}
 	}
+
 	if p.From > p.To {
 		return Period{}, errors.New("the period ends before it begins")
 	}
+
 	return p, nil
 }
 
@@ -94,6 +97,7 @@ func named(preset string, today Day) (Period, error) {
 	case "all":
 		return Period{0, today}, nil
 	}
+
 	if m := recent.FindStringSubmatch(preset); m != nil {
 		n, _ := strconv.Atoi(m[1]) // it has at most four digits
 		from := map[string]Day{
@@ -102,15 +106,18 @@ func named(preset string, today Day) (Period, error) {
 		}
 		return Period{max(0, from[m[2]]), today}, nil
 	}
+
 	if m := quarter.FindStringSubmatch(preset); m != nil {
 		start, _ := time.Parse("2006", m[1]) // it has four digits
 		return months(start.AddDate(0, 3*int(m[2][0]-'1'), 0), 3), nil
 	}
+
 	for layout, length := range map[string]int{"2006": 12, "2006-1": 1} {
 		if start, err := time.Parse(layout, preset); err == nil && start.Unix() >= 0 {
 			return months(start, length), nil
 		}
 	}
+
 	return Period{}, fmt.Errorf("%.40q is not a period; write it as today, yesterday, 90d, 12m, 1y, last-week, this-month, last-year, "+
 		"2026-12, 2026-Q4 or all, or give dates with --from and --to", preset)
 }

@@ -44,17 +44,20 @@ func (c *Counter) Report(ctx context.Context, keys [][32]byte, p Period) (Report
 	if err != nil {
 		return Report{}, err
 	}
+
 	for _, count := range recent {
 		if p.From <= count.Day && count.Day <= p.To {
 			stored = append(stored, count.Use)
 			days[count.Day] += count.Count
 		}
 	}
+
 	r := Report{Period: p, Uses: sum(stored, func(u Use) string { return u.Action }), Days: []DayCount{}, Uncounted: uncounted}
 	for _, day := range slices.Sorted(maps.Keys(days)) {
 		r.Days = append(r.Days, DayCount{day, days[day]})
 		r.Total += days[day]
 	}
+
 	return r, nil
 }
 
@@ -69,6 +72,7 @@ func sum(uses []Use, action func(Use) string) []Use {
 		id := [2]string{u.Requester, u.Action}
 		sums[id] = sums[id].plus(u)
 	}
+
 	out := slices.AppendSeq([]Use{}, maps.Values(sums))
 	slices.SortFunc(out, func(a, b Use) int {
 		return cmp.Or(cmp.Compare(b.Count, a.Count), cmp.Compare(a.Requester, b.Requester), cmp.Compare(a.Action, b.Action))
@@ -82,20 +86,24 @@ func (c *Counter) LastUses(ctx context.Context, keys [][32]byte) (map[[32]byte]t
 	if err != nil {
 		return nil, err
 	}
+
 	out := map[[32]byte]time.Time{}
 	for _, key := range keys {
 		if out[key], err = c.Storage.LastUse(ctx, key); err != nil {
 			return nil, err
 		}
 	}
+
 	recent, _, err := c.recent(ctx, counted, func(key [32]byte) bool { _, asked := out[key]; return asked })
 	if err != nil {
 		return nil, err
 	}
+
 	for _, count := range recent {
 		if count.Last.After(out[count.Key]) {
 			out[count.Key] = count.Last
 		}
 	}
+
 	return out, nil
 }

@@ -57,20 +57,24 @@ func (a *Archive) Write(ctx context.Context, ledger audit.LedgerID, c *Contents)
 	if err != nil {
 		return Record{}, err
 	}
+
 	var sums []byte
 	for _, name := range slices.Sorted(maps.Keys(files)) {
 		sums = fmt.Appendf(sums, "%x  %s\n", sha256.Sum256(files[name]), name) // as sha256sum(1) writes it
 	}
+
 	r := Record{Version: Version, From: c.From, To: c.To(), Sums: sha256.Sum256(sums)}
 	r.Folder = fmt.Sprintf("%x/%012d-%x", ledger[:8], r.From, r.Sums[:8])
 	g, each := errgroup.WithContext(ctx)
 	g.SetLimit(transfers / 2)
+
 	for name, data := range files {
 		g.Go(func() error { return a.put(each, r.Folder+"/"+name, data) })
 	}
 	if err := g.Wait(); err != nil {
 		return Record{}, err
 	}
+
 	return r, a.put(ctx, r.Folder+"/"+sumsFile, sums)
 }
 
@@ -158,12 +162,14 @@ func (a *Archive) fetch(ctx context.Context, f file, open opener) ([]byte, error
 	if a == nil || a.store == nil {
 		return nil, f.fails(ErrNoStore)
 	}
+
 	select {
 	case a.turns <- struct{}{}:
 		defer func() { <-a.turns }()
 	case <-ctx.Done():
 		return nil, ctx.Err()
 	}
+
 	stored, err := a.store.Get(ctx, f.name)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, a.damaged(f.fails(a.whyMissing(ctx, f)))
@@ -174,10 +180,12 @@ func (a *Archive) fetch(ctx context.Context, f file, open opener) ([]byte, error
 	if err != nil {
 		return nil, f.fails(err)
 	}
+
 	content, ok := open(stored)
 	if !ok {
 		return nil, a.damaged(f.fails(ErrAltered))
 	}
+
 	return content, nil
 }
 
@@ -195,17 +203,22 @@ func (a *Archive) fetchCached(ctx context.Context, f file, open opener) ([]byte,
 	if data, ok := a.cached(f.name); ok {
 		return data, nil
 	}
+
 	data, err := a.fetch(ctx, f, open)
 	if err != nil {
 		return nil, err
 	}
+
 	a.mu.Lock()
 	defer a.mu.Unlock()
+
 	a.recent = append(a.recent, cachedFile{f.name, data, time.Now()})
 	a.bytes += len(data)
+
 	for len(a.recent) > 1 && (a.bytes > cachedBytes || len(a.recent) > cachedFiles) {
 		a.dropOldest()
 	}
+
 	return data, nil
 }
 
@@ -213,16 +226,20 @@ func (a *Archive) cached(name string) ([]byte, bool) {
 	if a == nil {
 		return nil, false
 	}
+
 	a.mu.Lock()
 	defer a.mu.Unlock()
+
 	for len(a.recent) > 0 && time.Since(a.recent[0].at) > cachedFor {
 		a.dropOldest()
 	}
+
 	for _, f := range slices.Backward(a.recent) {
 		if f.name == name {
 			return f.data, true
 		}
 	}
+
 	return nil, false
 }
 

@@ -90,23 +90,28 @@ func (c *Contents) files() (map[string][]byte, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	for n := range uint64(len(c.Leaves) / audit.TileWidth) {
 		out[audit.TilePath("entries", c.From/audit.TileWidth+n, audit.TileWidth)] = encodeBundle(c.tile(n))
 	}
+
 	ders := make([]Indexed, len(c.Certificates))
 	for i, cert := range c.Certificates {
 		ders[i] = Indexed{cert.Done, cert.DER}
 	}
+
 	out[certificatesFile] = encodeIndexed(ders)
 	out[evidenceFile] = encodeIndexed(c.Evidence)
 	var notes []byte
 	for _, note := range c.Checkpoints {
 		notes = append(append(notes, note...), noteEnd...)
 	}
+
 	out[checkpointsFile] = notes
 	if out[inventoryFile], err = encodeLines(c.Certificates); err != nil {
 		return nil, err
 	}
+
 	out[ordersFile], err = encodeLines(c.Orders)
 	return out, err
 }
@@ -117,15 +122,18 @@ func (c *Contents) derivedFiles() (map[string][]byte, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	var index []byte
 	for _, r := range rows {
 		index = binary.BigEndian.AppendUint64(index, uint64(r.Subject))
 		index = binary.BigEndian.AppendUint64(index, r.Intent)
 	}
+
 	out := map[string][]byte{usesFile: index}
 	for _, t := range c.Tiles() {
 		out[audit.TilePath("0", t.N, audit.TileWidth)] = t.Data
 	}
+
 	return out, nil
 }
 
@@ -156,14 +164,17 @@ func (c *Contents) Index() ([]IndexRow, error) {
 		if l.Kind != audit.KindIntent || !l.Op.Confidential() {
 			continue
 		}
+
 		uses, err := l.Uses()
 		if err != nil {
 			return nil, &audit.Violation{Index: index, What: err.Error()}
 		}
+
 		for _, subject := range uses.IndexNumbers() {
 			rows = append(rows, IndexRow{subject, index})
 		}
 	}
+
 	slices.SortStableFunc(rows, func(a, b IndexRow) int { return cmp.Compare(a.Subject, b.Subject) })
 	return rows, nil
 }
@@ -186,9 +197,11 @@ func decodeBundle(b []byte) (leaves [][]byte, err error) {
 		leaves = append(leaves, b[2:n:n])
 		b = b[n:]
 	}
+
 	if len(leaves) != audit.TileWidth {
 		return nil, fmt.Errorf("it has %d entries", len(leaves))
 	}
+
 	return leaves, nil
 }
 

@@ -14,6 +14,7 @@ func FuzzFiles(f *testing.F) {
 	f.Add(encodeBundle(make([][]byte, audit.TileWidth)))
 	f.Add([]byte("origin\n1\nroot\n\nsignature\n--\n"))
 	f.Add([]byte(`{"version":1,"from":0,"to":256,"folder":"0123456789abcdef/000000000000-0123456789abcdef"}`))
+
 	f.Fuzz(func(t *testing.T, b []byte) {
 		if values, err := decodeIndexed(b); err == nil && !bytes.Equal(encodeIndexed(values), b) {
 			t.Errorf("records %v", values)
@@ -24,6 +25,7 @@ func FuzzFiles(f *testing.F) {
 		if r, err := ParseRecord(b); err == nil && (r.To <= r.From || r.To-r.From > Block || !filepath.IsLocal(r.Folder)) {
 			t.Errorf("record %+v", r)
 		}
+
 		_, _ = decodeNotes(b)
 		_, _ = decodePersonal(b)
 		_ = intentsIn(b, 1)

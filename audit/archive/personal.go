@@ -53,8 +53,10 @@ func (a *Archive) WritePersonal(ctx context.Context, s Stretch, all []audit.Stor
 	if len(all) == 0 {
 		return p, nil
 	}
+
 	values := make([]Indexed, len(all))
 	p.Until = all[0].RetainUntil
+
 	for i, o := range all {
 		until := binary.BigEndian.AppendUint64(nil, uint64(o.RetainUntil.Unix()))
 		values[i] = Indexed{o.Index, append(until, audit.EncodeOpenings(o.Openings)...)}
@@ -62,11 +64,13 @@ func (a *Archive) WritePersonal(ctx context.Context, s Stretch, all []audit.Stor
 			p.Until = o.RetainUntil
 		}
 	}
+
 	rand.Read(p.Key[:])
 	aead, err := p.Key.aead()
 	if err != nil {
 		return Personal{}, err
 	}
+
 	encrypted := aead.Seal(nil, nil, encodeIndexed(values), []byte(s.Folder))
 	return p, a.putVerified(ctx, p.Key.file(s.Record), encrypted)
 }
@@ -77,10 +81,12 @@ func (a *Archive) Personal(ctx context.Context, s Stretch) ([]audit.StoredOpenin
 	if key == (Key{}) {
 		return nil, nil
 	}
+
 	aead, err := key.aead()
 	if err != nil {
 		return nil, err
 	}
+
 	plain, err := a.fetchCached(ctx, key.file(s.Record), func(stored []byte) ([]byte, bool) {
 		plain, err := aead.Open(nil, nil, stored, []byte(s.Folder))
 		return plain, err == nil
@@ -88,10 +94,12 @@ func (a *Archive) Personal(ctx context.Context, s Stretch) ([]audit.StoredOpenin
 	if err != nil {
 		return nil, err
 	}
+
 	all, err := decodePersonal(plain)
 	if err != nil {
 		return nil, key.file(s.Record).fails(fmt.Errorf("%w: %w", audit.ErrTampered, err))
 	}
+
 	return all, nil
 }
 
@@ -100,6 +108,7 @@ func decodePersonal(b []byte) ([]audit.StoredOpenings, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	all := make([]audit.StoredOpenings, len(values))
 	for i, v := range values {
 		if len(v.Value) < 8 {
@@ -111,5 +120,6 @@ func decodePersonal(b []byte) ([]audit.StoredOpenings, error) {
 			return nil, err
 		}
 	}
+
 	return all, nil
 }

@@ -73,6 +73,7 @@ func (a *Archive) Certificates(ctx context.Context, r Record) ([]Certificate, er
 	if err != nil {
 		return nil, err
 	}
+
 	ders, err := decoded(ctx, a, r, certificatesFile, decodeIndexed)
 	if err != nil {
 		return nil, err
@@ -80,9 +81,11 @@ func (a *Archive) Certificates(ctx context.Context, r Record) ([]Certificate, er
 	if !slices.EqualFunc(certs, ders, func(c Certificate, der Indexed) bool { return c.Done == der.Index }) {
 		return nil, malformed(r, inventoryFile, errors.New("it lists other certificates than the stretch has"))
 	}
+
 	for i := range certs {
 		certs[i].DER = ders[i].Value
 	}
+
 	return certs, nil
 }
 
@@ -118,6 +121,7 @@ func (a *Archive) Read(ctx context.Context, r Record) (c *Contents, err error) {
 	if c.Evidence, err = a.Evidence(ctx, r); err != nil {
 		return nil, err
 	}
+
 	if c.Checkpoints, err = a.Checkpoints(ctx, r); err != nil {
 		return nil, err
 	}
@@ -127,12 +131,15 @@ func (a *Archive) Read(ctx context.Context, r Record) (c *Contents, err error) {
 	if c.Leaves, err = a.leaves(ctx, r); err != nil {
 		return nil, err
 	}
+
 	derived, err := c.derivedFiles()
 	if err != nil {
 		return nil, err
 	}
+
 	g, each := errgroup.WithContext(ctx)
 	g.SetLimit(transfers / 2)
+
 	for name, want := range derived {
 		g.Go(func() error {
 			have, err := a.listed(each, r, name)
@@ -142,6 +149,7 @@ func (a *Archive) Read(ctx context.Context, r Record) (c *Contents, err error) {
 			return err
 		})
 	}
+
 	return c, g.Wait()
 }
 
@@ -149,14 +157,17 @@ func (a *Archive) leaves(ctx context.Context, r Record) ([][]byte, error) {
 	bundles := make([][][]byte, (r.To-r.From)/audit.TileWidth)
 	g, each := errgroup.WithContext(ctx)
 	g.SetLimit(transfers / 2)
+
 	for i := range bundles {
 		g.Go(func() (err error) {
 			bundles[i], err = a.Bundle(each, r, r.From/audit.TileWidth+uint64(i))
 			return err
 		})
 	}
+
 	if err := g.Wait(); err != nil {
 		return nil, err
 	}
+
 	return slices.Concat(bundles...), nil
 }

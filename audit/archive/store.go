@@ -37,11 +37,13 @@ func (d Folder) Get(_ context.Context, name string) ([]byte, error) {
 	if err := d.exists(); err != nil {
 		return nil, err
 	}
+
 	f, err := os.OpenFile(filepath.Join(string(d), name), os.O_RDONLY|syscall.O_NONBLOCK, 0) // a pipe would wait for a writer
 	if err != nil {
 		return nil, err
 	}
 	defer f.Close()
+
 	st, err := f.Stat()
 	if err != nil {
 		return nil, err
@@ -49,10 +51,12 @@ func (d Folder) Get(_ context.Context, name string) ([]byte, error) {
 	if !st.Mode().IsRegular() || st.Size() > maxFile {
 		return nil, ErrAltered
 	}
+
 	data := make([]byte, st.Size())
 	if _, err := io.ReadFull(f, data); err != nil {
 		return nil, err
 	}
+
 	return data, nil
 }
 
@@ -72,6 +76,7 @@ func (d Folder) makeFolder(name string) error {
 	if name == "." {
 		return d.exists()
 	}
+
 	path := filepath.Join(string(d), name)
 	if _, err := os.Stat(path); err == nil {
 		return nil
@@ -82,6 +87,7 @@ func (d Folder) makeFolder(name string) error {
 	if err := os.Mkdir(path, 0o750); err != nil && !errors.Is(err, fs.ErrExist) {
 		return err
 	}
+
 	return safefile.SyncFolder(filepath.Dir(path))
 }
 

@@ -17,6 +17,7 @@ func TestFolderReadsOnlyPlainFilesOfLimitedSize(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	for _, name := range []string{"huge", "pipe"} {
 		if _, err := archive.Folder(dir).Get(t.Context(), name); !archive.IsDamage(err) {
 			t.Fatalf("%s: %v", name, err)

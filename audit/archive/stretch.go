@@ -102,10 +102,12 @@ func ParseRecord(raw []byte) (Record, error) {
 	if r.Version != Version {
 		return r, fmt.Errorf("%w: the archive has a stretch of version %d; run a newer version of Chancery", audit.ErrSchema, r.Version)
 	}
+
 	whole := r.From%audit.TileWidth == 0 && r.To%audit.TileWidth == 0 && r.To < audit.AllEntries
 	if !whole || r.From >= r.To || r.From/Block != (r.To-1)/Block || !folderName.MatchString(r.Folder) {
 		return r, fmt.Errorf("%w: the record of the archived stretch from entry %d is malformed", audit.ErrTampered, r.From)
 	}
+
 	return r, nil
 }
 

@@ -41,15 +41,18 @@ func (m *mandate) allows(l audit.Leaf) bool {
 	if m.ended {
 		return false
 	}
+
 	text := func(t audit.Tag) string { b, _ := l.Get(t); return string(b) }
 	key, _ := l.Hash(audit.TagKey)
 	purpose, _ := l.Uint(audit.TagPurpose)
 	name, member, serial, hash := text(audit.TagKeyName), text(audit.TagMember), text(audit.TagSerialNumber), hex.EncodeToString(key[:])
 	recipient, state := text(audit.TagRecipient), text(audit.TagState)
+
 	find := func(once, whole bool, words []string) bool {
 		for i, w := range words {
 			words[i] = actWord(w)
 		}
+
 		want := strings.Join(words, " ")
 		i := slices.IndexFunc(m.acts, func(act string) bool {
 			return (act == want || !whole && strings.HasPrefix(act, want+" ")) && !(once && m.used[act])
@@ -57,14 +60,17 @@ func (m *mandate) allows(l audit.Leaf) bool {
 		if i >= 0 && once {
 			m.used[m.acts[i]] = true
 		}
+
 		return i >= 0
 	}
+
 	has := func(once bool, words ...string) bool { return find(once, false, words) }
 	p := audit.Purpose(purpose).String()
 	joins := []string{"add-member", member, serial} // nothing may follow: the act of a member with a role is a different one
 	if role := text(audit.TagRole); l.Op == audit.OpMemberAdd && role != "" {
 		joins = append(joins, role)
 	}
+
 	switch l.Op {
 	case audit.OpKeyGenerate:
 		return has(true, "generate-key", name, p)
@@ -125,6 +131,7 @@ func (m *mandate) allows(l audit.Leaf) bool {
 		manifest, _ := l.Hash(audit.TagManifest)
 		return has(false, "restore", hex.EncodeToString(manifest[:]))
 	}
+
 	return true
 }
 

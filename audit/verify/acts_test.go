@@ -21,6 +21,7 @@ func TestGrantIsForItsActs(t *testing.T) {
 		}
 		return f
 	}
+
 	key := [32]byte{0xab}
 	const hash = "ab00000000000000000000000000000000000000000000000000000000000000"
 	born := fields(audit.TagKeyName, "k", audit.TagPurpose, audit.PurposeDocument)
@@ -70,6 +71,7 @@ func TestGrantIsForItsActs(t *testing.T) {
 		p := audit.Digest("proposal", g[0].Value)
 		grant := audit.Digest("grant", p[:])
 		c.f.Hash(audit.TagGrant, grant)
+
 		leaf := audit.Leaf{Kind: audit.KindEvent, Op: c.op, Fields: c.f.Sorted()}
 		if err := a.granted(5, leaf); (err == nil) != c.ok {
 			t.Errorf("%s: %v", what, err)
@@ -77,6 +79,7 @@ func TestGrantIsForItsActs(t *testing.T) {
 		if err := a.granted(6, leaf); c.ok && (err == nil) == c.once {
 			t.Errorf("%s, a second time: %v", what, err)
 		}
+
 		a.grants[grant].ended = true
 		if err := a.granted(7, leaf); err == nil {
 			t.Errorf("%s, after the result: accepted", what)

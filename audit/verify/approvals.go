@@ -88,6 +88,7 @@ func (a *approvals) event(index uint64, l audit.Leaf) error {
 		if !named || (p == nil) != (l.Op == audit.OpProposal) {
 			return violate(index, "its proposal is unknown or a duplicate")
 		}
+
 	case audit.OpKeyGenerate, audit.OpKeyAdopt, audit.OpKeyImport, audit.OpKeyReplicate, audit.OpMemberAdd, audit.OpKeyDestroy,
 		audit.OpPolicy, audit.OpIssuerAdopt, audit.OpIssuerRenew, audit.OpKeyExport:
 		if _, ok := l.Hash(audit.TagGrant); !ok {
@@ -101,14 +102,17 @@ func (a *approvals) event(index uint64, l audit.Leaf) error {
 			a.exported = append(a.exported, Export{Entry: index, Key: string(name)})
 		}
 		return a.granted(index, l)
+
 	case audit.OpMemberState, audit.OpMachine:
 		state, _ := l.Get(audit.TagState)
 		if _, ok := l.Hash(audit.TagGrant); !ok && slices.Contains(grantedStates[l.Op], string(state)) {
 			return violate(index, "it was done without a grant")
 		}
 		return a.granted(index, l)
+
 	case audit.OpRoster:
 		return a.change(index, l)
+
 	case audit.OpRestore:
 		if _, ok := l.Hash(audit.TagGrant); !ok {
 			return violate(index, "it was done without a grant")
@@ -120,6 +124,7 @@ func (a *approvals) event(index uint64, l audit.Leaf) error {
 			a.policy(index, l)
 		}
 		return a.granted(index, l)
+
 	case audit.OpRecovery:
 		if _, ok := l.Get(audit.TagWarrant); ok {
 			if err := a.recovery(index, l); err != nil {
@@ -130,8 +135,10 @@ func (a *approvals) event(index uint64, l audit.Leaf) error {
 			return violate(index, "it was done without a grant")
 		}
 		return a.granted(index, l)
+
 	case audit.OpReplace:
 		return a.replacement(index, l)
+
 	case audit.OpBackup: // a manifest alone gives nothing away
 		_, key := l.Get(audit.TagKey)
 		_, state := l.Get(audit.TagState)
@@ -139,9 +146,11 @@ func (a *approvals) event(index uint64, l audit.Leaf) error {
 			return violate(index, "it was done without a grant")
 		}
 		return a.granted(index, l)
+
 	default:
 		return a.granted(index, l)
 	}
+
 	switch l.Op {
 	case audit.OpProposal:
 		return a.propose(index, l, hash)
@@ -150,6 +159,7 @@ func (a *approvals) event(index uint64, l audit.Leaf) error {
 	case audit.OpGrant:
 		return a.grant(index, l, p, hash)
 	}
+
 	return a.end(index, l, p)
 }
 
@@ -164,10 +174,12 @@ func (a *approvals) change(index uint64, l audit.Leaf) error {
 	if !ok || !named || !counted {
 		return violate(index, "it changes the roster without a grant, or without saying to what")
 	}
+
 	m := a.grants[g]
 	if m == nil || m.ended || !m.spend(fmt.Sprintf("change-roster %d %x %x", version, a.inForce, digest)) {
 		return violate(index, "no officers approved this roster as the successor of the one in force")
 	}
+
 	a.inForce = digest
 	a.changes = append(a.changes, rosterSeen{index, version, digest})
 	return nil
@@ -179,6 +191,7 @@ func (a *approvals) granted(index uint64, l audit.Leaf) error {
 	if !ok {
 		return nil
 	}
+
 	m := a.grants[g]
 	if m == nil {
 		return violate(index, "the grant %x that it names was never made", g[:8])
@@ -186,6 +199,7 @@ func (a *approvals) granted(index uint64, l audit.Leaf) error {
 	if l.Kind == audit.KindEvent && !m.allows(l) {
 		return violate(index, "the grant %x that it names is for something else, or is used up", g[:8])
 	}
+
 	return nil
 }
 
@@ -194,10 +208,12 @@ func (a *approvals) propose(index uint64, l audit.Leaf, hash [32]byte) error {
 	if audit.Digest("proposal", raw) != hash {
 		return violate(index, "the proposal has a different hash")
 	}
+
 	officer, asked := l.Hash(audit.TagOfficer)
 	if !asked && bytes.HasPrefix(audit.ProposalField(raw, 7), []byte("officer:")) {
 		return violate(index, "an officer's request has no signature")
 	}
+
 	if asked {
 		sig, _ := l.Get(audit.TagVote)
 		a.votes[index] = voteSeen{hash, officer, audit.DecisionRequest, sig}
@@ -210,6 +226,7 @@ func (a *approvals) vote(index uint64, l audit.Leaf, p *proposalSeen, hash [32]b
 	v := voteSeen{proposal: hash}
 	v.officer, _ = l.Hash(audit.TagOfficer)
 	v.signature, _ = l.Get(audit.TagVote)
+
 	d, _ := l.Uint(audit.TagDecision)
 	if v.decision = uint8(d); p.state != "pending" || v.decision != audit.DecisionApprove && v.decision != audit.DecisionReject {
 		return violate(index, "a vote on a proposal that is %s", p.state)
@@ -217,11 +234,13 @@ func (a *approvals) vote(index uint64, l audit.Leaf, p *proposalSeen, hash [32]b
 	if !p.inForce(l.Time) {
 		return violate(index, "a vote on a proposal that is not in force")
 	}
+
 	for _, other := range p.votes {
 		if a.votes[other].officer == v.officer {
 			return violate(index, "the officer of entry %d votes again", other)
 		}
 	}
+
 	a.votes[index] = v
 	p.votes = append(p.votes, index)
 	return nil
@@ -244,11 +263,13 @@ func (a *approvals) grant(index uint64, l audit.Leaf, p *proposalSeen, hash [32]
 		!p.inForce(l.Time) {
 		return violate(index, "the proposal is for another ledger or other officers, or was granted outside its validity period")
 	}
+
 	list, _ := l.Get(audit.TagVotes)
 	grant, _ := l.Hash(audit.TagGrant)
 	if p.state != "pending" || len(list)%8 != 0 || audit.Digest("grant", append(hash[:], list...)) != grant {
 		return violate(index, "a grant of a proposal that is %s, or with another hash", p.state)
 	}
+
 	var counted []uint64
 	for b := list; len(b) > 0; b = b[8:] {
 		leaf := binary.BigEndian.Uint64(b)
@@ -258,6 +279,7 @@ func (a *approvals) grant(index uint64, l audit.Leaf, p *proposalSeen, hash [32]
 		}
 		counted = append(counted, leaf)
 	}
+
 	p.grant, p.counted = grant, counted
 	p.state, p.grantLeaf = "approved", index
 	a.grants[p.grant] = newMandate(audit.ProposalField(p.raw, 4))
@@ -271,12 +293,14 @@ func (a *approvals) end(index uint64, l audit.Leaf, p *proposalSeen) error {
 	if l.Op == audit.OpGrantResult {
 		from, allowed = "approved", []string{"done", "failed"}
 	}
+
 	if g, _ := l.Hash(audit.TagGrant); p.state != from || !slices.Contains(allowed, string(outcome)) || g != p.grant {
 		return violate(index, "a proposal that is %s ends as %q", p.state, outcome)
 	}
 	if m := a.grants[p.grant]; m != nil && l.Op == audit.OpGrantResult {
 		m.ended = true
 	}
+
 	p.result, _ = l.Hash(audit.TagSubject)
 	p.state, p.endLeaf = string(outcome), index
 	return nil
@@ -294,6 +318,7 @@ func (a *approvals) finish(ctx context.Context, src Source) error {
 	if err := a.rosters(e); err != nil {
 		return err
 	}
+
 	names := map[uint64]string{} // voters' names, by the index of the vote
 	cli := map[uint64]bool{}
 	for index, v := range a.votes {
@@ -302,10 +327,12 @@ func (a *approvals) finish(ctx context.Context, src Source) error {
 		if !known {
 			return violate(p.leaf, "its proposal names officers that the database does not contain")
 		}
+
 		var err error
 		if names[index], cli[index], err = electorate.Signer(v.officer, v.decision, p.raw, v.signature); err != nil {
 			return violate(index, "no officer signed this: %v", err)
 		}
+
 		requester := string(audit.ProposalField(p.raw, 7))
 		if v.decision == audit.DecisionRequest && requester != "officer:"+names[index] {
 			return violate(index, "the officer who signed is not the requester")
@@ -314,14 +341,17 @@ func (a *approvals) finish(ctx context.Context, src Source) error {
 			return violate(index, "the requester has no vote")
 		}
 	}
+
 	for _, p := range a.proposals {
 		if err := p.decided(e, names, cli); err != nil {
 			return err
 		}
 	}
+
 	if a.succeeds, err = a.restoring.finish(e); err != nil {
 		return err
 	}
+
 	for _, w := range slices.AppendSeq(slices.Clone(a.replacements), maps.Values(a.recoveries)) {
 		electorate, ok := e.WithDigest(audit.ProposalField(w.Proposal, 6))
 		if !ok {
@@ -331,6 +361,7 @@ func (a *approvals) finish(ctx context.Context, src Source) error {
 			return err
 		}
 	}
+
 	return a.rows(ctx, src, names)
 }
 
@@ -343,9 +374,11 @@ func (p *proposalSeen) decided(e audit.Electorates, names map[uint64]string, cli
 		}
 		seen[names[v]] = true
 	}
+
 	if p.grantLeaf == 0 {
 		return nil
 	}
+
 	electorate, _ := e.WithDigest(audit.ProposalField(p.raw, 6))
 	var approved []string
 	n := 0
@@ -355,12 +388,14 @@ func (p *proposalSeen) decided(e audit.Electorates, names map[uint64]string, cli
 			n++
 		}
 	}
+
 	if electorate == nil {
 		return violate(p.grantLeaf, "the grant is from officers that the database does not contain")
 	}
 	if err := electorate.Enough(approved, n); err != nil {
 		return violate(p.grantLeaf, "the grant has too few approvals: %v", err)
 	}
+
 	return nil
 }
 
@@ -372,14 +407,17 @@ func (a *approvals) rosters(e audit.Electorates) error {
 			return violate(r.Leaf, "the database says that it put a roster into force that was already in force before this ledger")
 		}
 	}
+
 	for i, c := range a.changes {
 		if i >= len(stored) || stored[i].Leaf != c.leaf || stored[i].Version != c.version || stored[i].Digest() != c.digest {
 			return violate(c.leaf, "the database does not contain the roster that it put into force")
 		}
 	}
+
 	if len(stored) > len(a.changes) {
 		return violate(stored[len(a.changes)].Leaf, "the database contains a roster that no entry put into force")
 	}
+
 	return nil
 }
 
@@ -389,10 +427,12 @@ func (a *approvals) checkRostersKept(ctx context.Context, src Source) error {
 	if len(a.changes) == 0 {
 		return nil
 	}
+
 	rows, err := src.Approvals.RosterRows(ctx)
 	if err != nil && !errors.Is(err, audit.ErrTampered) {
 		return err
 	}
+
 	for _, c := range a.changes {
 		if !slices.ContainsFunc(rows, func(r audit.RosterRow) bool {
 			return r.Leaf == c.leaf && r.Version == c.version && r.Digest() == c.digest
@@ -400,6 +440,7 @@ func (a *approvals) checkRostersKept(ctx context.Context, src Source) error {
 			return withPromise("P7", violate(c.leaf, "the database does not contain the roster that it put into force"))
 		}
 	}
+
 	return nil
 }
 
@@ -411,6 +452,7 @@ func (a *approvals) rows(ctx context.Context, src Source, names map[uint64]strin
 		if p == nil || r.Leaf != p.leaf || !bytes.Equal(r.Proposal, p.raw) {
 			return violate(r.Leaf, "the database contains a proposal that it does not record")
 		}
+
 		parameters := audit.Digest("parameters", r.Parameters)
 		switch {
 		case r.State != p.state || r.Votes != len(p.votes) || r.GrantLeaf != p.grantLeaf || r.EndLeaf != p.endLeaf || r.Grant != p.grant:
@@ -421,6 +463,7 @@ func (a *approvals) rows(ctx context.Context, src Source, names map[uint64]strin
 		case r.Result != nil && audit.Digest("result", r.Result) != p.result:
 			return violate(p.endLeaf, "the stored result is not the one that was recorded")
 		}
+
 		return nil
 	})
 	if err != nil {
@@ -429,6 +472,7 @@ func (a *approvals) rows(ctx context.Context, src Source, names map[uint64]strin
 	if stored != len(a.proposals) {
 		return violate(0, "%d proposals are stored, the entries record %d", stored, len(a.proposals))
 	}
+
 	votes := 0
 	err = src.Approvals.VoteRows(ctx, func(r VoteRow) error {
 		votes++
@@ -442,6 +486,7 @@ func (a *approvals) rows(ctx context.Context, src Source, names map[uint64]strin
 	if err != nil {
 		return err
 	}
+
 	recorded := 0
 	for _, p := range a.proposals {
 		recorded += len(p.votes)
@@ -449,5 +494,6 @@ func (a *approvals) rows(ctx context.Context, src Source, names map[uint64]strin
 	if votes != recorded {
 		return violate(0, "%d votes are stored, the entries record %d", votes, recorded)
 	}
+
 	return nil
 }

@@ -37,9 +37,11 @@ func (v *verifier) archivedAt(ctx context.Context) (s archive.Stretch, archived 
 	case s.From != next || s.Entry < s.To || s.Entry >= v.head.Size:
 		return s, false, violate(next, "the database has a record of archived %s that does not fit the ledger", s)
 	}
+
 	if err := v.checkAlone(ctx, s); err != nil {
 		return s, false, err
 	}
+
 	var entry audit.Leaf
 	err = v.src.Ledger.StoredLeaves(ctx, s.Entry, s.Entry+1, func(l audit.StoredLeaf) error {
 		entry, _ = audit.DecodeLeaf(l.Bytes) // the pass checks it when it gets there
@@ -54,6 +56,7 @@ func (v *verifier) archivedAt(ctx context.Context) (s archive.Stretch, archived 
 	if s.Horizon.Before(v.horizon) || s.Horizon.After(v.horizon) && s.Horizon.After(s.Summary.Last) {
 		return s, false, violate(s.Entry, "it lets certificates leave that had not expired by the date of the archived %s", s)
 	}
+
 	v.horizon = s.Horizon
 	return s, true, nil
 }
@@ -98,6 +101,7 @@ func (v *verifier) checkArchiveEnds(ctx context.Context) error {
 	case newest.To > v.edge.Size():
 		return violate(v.edge.Size(), "the database has a record of archived %s, and none of the entries before them", newest)
 	}
+
 	return nil
 }
 
@@ -110,19 +114,23 @@ func (v *verifier) checkLeftovers(ctx context.Context, hashes map[uint64]tlog.Ha
 			if err != nil {
 				return err
 			}
+
 			root, err := audit.TileRoot(ctx, v.src.Ledger, v.head.Size, n)
 			if err != nil {
 				return err
 			}
+
 			tile = audit.Tile{N: n, Data: data}
 			if len(data) != audit.TileWidth*tlog.HashSize || tile.Root() != root {
 				return violate(index, "its tile does not hash to the tree")
 			}
 		}
+
 		if hashes[index] != tlog.Hash(tile.Data[index%audit.TileWidth*tlog.HashSize:]) {
 			return violate(index, "it does not have the hash that its tile gives it")
 		}
 	}
+
 	return nil
 }
 
@@ -145,14 +153,17 @@ func (v *verifier) keptOf(ctx context.Context, s archive.Stretch) (kept []audit.
 	if err != nil {
 		return nil, nil, err
 	}
+
 	for i, index := range s.Summary.Kept {
 		if i >= len(kept) || kept[i].Index != index {
 			return nil, nil, violate(index, "it is missing")
 		}
 	}
+
 	if hash.sum() != s.Summary.KeptHash {
 		return nil, nil, violate(s.From, "of the archived %s, one that stays in the database was changed", s)
 	}
+
 	newest, err := v.src.Archive.Newest(ctx)
 	if err != nil {
 		return nil, nil, err
@@ -163,6 +174,7 @@ func (v *verifier) keptOf(ctx context.Context, s archive.Stretch) (kept []audit.
 	if err := v.checkLeftovers(ctx, leftovers); err != nil {
 		return nil, nil, err
 	}
+
 	arts = map[uint64]Artefact{}
 	days := expiringHashes{}
 	err = v.src.Certificates.Artefacts(ctx, s.From, s.To, func(a Artefact) error {
@@ -175,6 +187,7 @@ func (v *verifier) keptOf(ctx context.Context, s archive.Stretch) (kept []audit.
 		if a.Odd != "" {
 			return violate(a.Done, "column %s of certificate %x is not what was recorded", a.Odd, a.Serial)
 		}
+
 		days.add(a)
 		return nil
 	})
@@ -184,6 +197,7 @@ func (v *verifier) keptOf(ctx context.Context, s archive.Stretch) (kept []audit.
 	if !slices.Equal(unexpired(days.sums(), newest.Horizon), unexpired(s.Summary.Expiring, newest.Horizon)) {
 		return nil, nil, withPromise("P3", violate(s.From, "the certificates in the database are not those of the archived %s", s))
 	}
+
 	return kept, arts, nil
 }
 
@@ -203,11 +217,14 @@ func (v *verifier) skim(ctx context.Context, s archive.Stretch) error {
 	if err := checkReserved(ctx, v.src, s.From, s.To); err != nil {
 		return err
 	}
+
 	if err := v.skipTiles(ctx, s); err != nil {
 		return err
 	}
+
 	tokens := v.tally.tokens()
 	v.rows.gaps, v.src.Uses = true, archivedIndex{} // until the next step, which has its own source
+
 	for _, l := range kept {
 		if signsRoot(l.Bytes) {
 			if v.rows.approvals.root, err = audit.RootAt(ctx, v.src.Ledger, v.head.Size, l.Index); err != nil {
@@ -218,6 +235,7 @@ func (v *verifier) skim(ctx context.Context, s archive.Stretch) error {
 			return err
 		}
 	}
+
 	v.rows.gaps = false
 	for done := range arts {
 		return withPromise("P3", violate(done, "a certificate names it as its done leaf, which it is not"))
@@ -225,12 +243,14 @@ func (v *verifier) skim(ctx context.Context, s archive.Stretch) error {
 	if err := v.rows.past.page(ctx, v.src, s.From, s.To); err != nil {
 		return withPromise("P4", err)
 	}
+
 	v.tally.addArchived(s.Summary, tokens)
 	for _, note := range s.Summary.Vouching {
 		if _, err := v.signers.add(note); err != nil {
 			return violate(s.From, "a checkpoint of the archived %s is not signed by the ledger's key: %v", s, err)
 		}
 	}
+
 	v.archived = s.To
 	v.stretches++
 	return withPromise("P9", v.signers.checkNotes())
@@ -246,12 +266,14 @@ func (v *verifier) skipTiles(ctx context.Context, s archive.Stretch) error {
 		if err != nil {
 			return err
 		}
+
 		for _, t := range v.edge.AddTile(root) {
 			if err := v.tile(ctx, t); err != nil {
 				return err
 			}
 		}
 	}
+
 	return nil
 }
 
@@ -267,13 +289,16 @@ func (v *verifier) readArchived(ctx context.Context, s archive.Stretch) error {
 	if err := v.checkKeptRows(ctx, s, c); err != nil {
 		return err
 	}
+
 	live := v.src
 	defer func() { v.src = live }()
+
 	copied := copySource{LedgerReader: live.Ledger, CertificateReader: live.Certificates, contents: c}
 	v.src.Ledger, v.src.Certificates, v.src.Uses = copied, copied, archivedIndex{}
 	if err := v.page(ctx, s.From, s.To); err != nil {
 		return err
 	}
+
 	for intent := s.From; intent < s.To; intent++ {
 		r, reserves := v.rows.serials[intent]
 		if reserves && !s.Summary.Keeps(intent) {
@@ -281,6 +306,7 @@ func (v *verifier) readArchived(ctx context.Context, s archive.Stretch) error {
 			v.rows.serials[intent] = r
 		}
 	}
+
 	v.archived = s.To
 	v.stretches++
 	return nil
@@ -292,6 +318,7 @@ func (v *verifier) checkKeptRows(ctx context.Context, s archive.Stretch, c *arch
 	if err != nil {
 		return err
 	}
+
 	for _, cert := range c.Certificates {
 		row, stored := arts[cert.Done]
 		if (stored || s.Summary.Keeps(cert.Done)) && !reflect.DeepEqual(row, archivedArtefact(cert)) {
@@ -299,9 +326,11 @@ func (v *verifier) checkKeptRows(ctx context.Context, s archive.Stretch, c *arch
 		}
 		delete(arts, cert.Done)
 	}
+
 	for done := range arts {
 		return withPromise("P3", violate(done, "a certificate names it as its done leaf, which it is not"))
 	}
+
 	return checkReserved(ctx, v.src, s.From, s.To)
 }
 
@@ -323,6 +352,7 @@ func (s copySource) StoredLeaves(_ context.Context, from, to uint64, fn func(aud
 			return err
 		}
 	}
+
 	return nil
 }
 

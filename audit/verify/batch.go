@@ -25,6 +25,7 @@ func checkBatch(in audit.Leaf, index uint64, done *audit.Leaf) error {
 	case done == nil:
 		return nil
 	}
+
 	return checkAttempts(in, index, *done)
 }
 

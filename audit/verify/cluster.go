@@ -68,6 +68,7 @@ func (c *cluster) event(index uint64, l audit.Leaf) error {
 	if err := c.role(index, l); err != nil {
 		return err
 	}
+
 	switch l.Op {
 	case audit.OpKeyGenerate, audit.OpKeyAdopt, audit.OpKeyImport, audit.OpRestore:
 		purpose, _ := l.Uint(audit.TagPurpose)
@@ -77,18 +78,22 @@ func (c *cluster) event(index uint64, l audit.Leaf) error {
 		if named && l.Op == audit.OpRestore { // as it was in the predecessor
 			c.states[key] = text(audit.TagState)
 		}
+
 	case audit.OpKeyState:
 		was, now := c.states[key], text(audit.TagState)
 		if was == "destroyed" || was == "quarantined" && now != "destroyed" && now != was || now == "usable" && was != "disabled" {
 			return violate(index, "a key that is %q becomes %q", was, now)
 		}
 		c.states[key] = now
+
 	case audit.OpKeyDestroy:
 		c.states[key] = "destroyed"
+
 	case audit.OpMemberAdd:
 		c.joined[text(audit.TagMember)] = text(audit.TagSerialNumber)
 		c.members[text(audit.TagMember)+"\n"+text(audit.TagSerialNumber)] = true
 		delete(c.standings, text(audit.TagMember))
+
 	case audit.OpMemberState:
 		if state := text(audit.TagState); state != "" { // else its SO PIN was split
 			if was := c.standings[text(audit.TagMember)]; was != state && (was == "removed" || was == "retired") {
@@ -97,6 +102,7 @@ func (c *cluster) event(index uint64, l audit.Leaf) error {
 			c.standings[text(audit.TagMember)] = state
 			c.retired = c.retired || state == "retired"
 		}
+
 	case audit.OpBackup:
 		name := text(audit.TagRecipient)
 		switch text(audit.TagState) {
@@ -111,6 +117,7 @@ func (c *cluster) event(index uint64, l audit.Leaf) error {
 			c.backups[backupOf{key, name}] = BackupRow{Key: key, Recipient: name, Blob: blob, Leaf: index}
 		}
 	}
+
 	return nil
 }
 
@@ -125,6 +132,7 @@ func (c *cluster) role(index uint64, l audit.Leaf) error {
 			return violate(index, "a member joins with role %q, which is not known or not for a token that has other keys", role)
 		}
 		c.roles[serial] = role
+
 	case audit.OpKeyGenerate, audit.OpKeyAdopt, audit.OpKeyImport, audit.OpRestore, audit.OpKeyReplicate:
 		key, named := l.Hash(audit.TagKey)
 		n, told := l.Uint(audit.TagPurpose)
@@ -134,6 +142,7 @@ func (c *cluster) role(index uint64, l audit.Leaf) error {
 		if p := audit.Purpose(n); !named || p == audit.PurposeCheckpoint || p == audit.PurposeProbe {
 			return nil
 		}
+
 		role = c.roles[serial]
 		generated := (l.Op == audit.OpKeyGenerate || l.Op == audit.OpKeyAdopt) && role == "offline" &&
 			audit.Purpose(n) == audit.PurposeIssuer
@@ -145,6 +154,7 @@ func (c *cluster) role(index uint64, l audit.Leaf) error {
 			return violate(index, "a key leaves the offline member %s", from)
 		}
 	}
+
 	return nil
 }
 
@@ -160,22 +170,26 @@ func (c *cluster) finish(ctx context.Context, src Source, checkpointKeys [][]byt
 		if !genesis && (!ok || generated != (keyOrigin{k.Name, k.Purpose})) {
 			return violate(0, "no entry records the origin of key %q for %s", k.Name, k.Purpose)
 		}
+
 		state, told := c.states[hash]
 		switch {
 		case k.Purpose == audit.PurposeProbe: // it is removed with its member
 		case told && k.State != state, !told && k.State != "born" && k.State != "usable":
 			return violate(0, "key %q is %q in the database, which does not match the entries", k.Name, k.State)
 		}
+
 		return nil
 	})
 	if err != nil {
 		return err
 	}
+
 	for hash, k := range c.keys {
 		if !stored[hash] {
 			return violate(0, "key %q is not in the database", k.name)
 		}
 	}
+
 	there := map[string]bool{}
 	err = src.Cluster.MemberRows(ctx, func(m MemberRow) error {
 		there[m.Name] = true
@@ -185,20 +199,24 @@ func (c *cluster) finish(ctx context.Context, src Source, checkpointKeys [][]byt
 		if m.Role != c.roles[m.Serial] {
 			return violate(0, "HSM member %q has role %q in the database, %q according to the entries", m.Name, m.Role, c.roles[m.Serial])
 		}
+
 		want, told := c.standings[m.Name]
 		if told && m.Standing != want || !told && m.Standing != "active" && m.Standing != "drained" {
 			return violate(0, "HSM member %q is %q in the database, which does not match the entries", m.Name, m.Standing)
 		}
+
 		return nil
 	})
 	if err != nil {
 		return err
 	}
+
 	for name := range c.joined {
 		if !there[name] && c.standings[name] != "removed" { // a removed member's row is deleted when its token rejoins under another name
 			return violate(0, "HSM member %q is not in the database", name)
 		}
 	}
+
 	return c.finishBackups(ctx, src)
 }
 
@@ -213,9 +231,11 @@ func (c *cluster) finishBackups(ctx context.Context, src Source) error {
 	if err != nil {
 		return err
 	}
+
 	for name, r := range c.recipients {
 		return violate(r.Leaf, "it designates backup recipient %q, which the database does not have", name)
 	}
+
 	err = src.Cluster.BackupRows(ctx, func(b BackupRow) error {
 		at := backupOf{b.Key, b.Recipient}
 		if c.backups[at] != b {
@@ -227,8 +247,10 @@ func (c *cluster) finishBackups(ctx context.Context, src Source) error {
 	if err != nil {
 		return err
 	}
+
 	for _, b := range c.backups {
 		return violate(b.Leaf, "it wraps a key to backup recipient %q, which the database does not have", b.Recipient)
 	}
+
 	return nil
 }

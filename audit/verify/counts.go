@@ -39,6 +39,7 @@ func ReadCounts(r io.Reader) ([]SignatureCount, error) {
 		for _, name := range row {
 			there[table.Column(name)]++
 		}
+
 		found := 0
 		for _, name := range countColumns {
 			switch there[table.Column(name)] {
@@ -49,18 +50,22 @@ func ReadCounts(r io.Reader) ([]SignatureCount, error) {
 				return true, fmt.Errorf("column %q appears twice", name)
 			}
 		}
+
 		if found > 1 && found < len(countColumns) {
 			return true, fmt.Errorf("a column is missing; needed: %s", strings.Join(countColumns, ", "))
 		}
+
 		headed = found == len(countColumns)
 		return headed, nil
 	}
+
 	var out []SignatureCount
 	seen := map[use]int{}
 	err := table.Read(r, heading, func(line int, row map[string]string) error {
 		if row == nil {
 			return fmt.Errorf("line %d: it has a different number of fields from the header", line)
 		}
+
 		c, err := parseCount(func(column string) string { return strings.TrimSpace(row[table.Column(column)]) })
 		if err != nil {
 			return fmt.Errorf("line %d: %w", line, err)
@@ -69,6 +74,7 @@ func ReadCounts(r io.Reader) ([]SignatureCount, error) {
 		if before, twice := seen[use{c.Token, c.Key}]; twice {
 			return fmt.Errorf("line %d: line %d counts the same key on the same token; one line for each", line, before)
 		}
+
 		seen[use{c.Token, c.Key}] = line
 		out = append(out, c)
 		return nil
@@ -79,6 +85,7 @@ func ReadCounts(r io.Reader) ([]SignatureCount, error) {
 	if err == nil && len(out) == 0 {
 		return nil, errors.New("it has no counts below its header, as after an export that failed")
 	}
+
 	return out, err
 }
 
@@ -86,6 +93,7 @@ func parseCount(get func(column string) string) (c SignatureCount, err error) {
 	if c.Token = get("token_serial"); c.Token == "" || audit.Text(c.Token, 64) != c.Token {
 		return c, fmt.Errorf("token_serial: %q is not a token serial number", audit.Text(c.Token, 64))
 	}
+
 	key, err := hex.DecodeString(get("key_spki_sha256"))
 	if err != nil || len(key) != len(c.Key) {
 		return c, fmt.Errorf("key_spki_sha256: %q is not a SHA-256; write 64 hex digits, as chancery key list --json shows them",
@@ -95,6 +103,7 @@ func parseCount(get func(column string) string) (c SignatureCount, err error) {
 	if c.Count, err = strconv.ParseUint(get("count"), 10, 63); err != nil {
 		return c, fmt.Errorf("count: %q is not a whole number", audit.Text(get("count"), 32))
 	}
+
 	if from := get("from"); from != "" {
 		if c.From, err = parseCountTime(from); err != nil {
 			return c, fmt.Errorf(
@@ -102,12 +111,14 @@ func parseCount(get func(column string) string) (c SignatureCount, err error) {
 					"was put on the token", audit.Text(from, 64))
 		}
 	}
+
 	if c.To, err = parseCountTime(get("to")); err != nil {
 		return c, fmt.Errorf("to: %q is not a time; write e.g. 2026-07-01T00:00:00Z", audit.Text(get("to"), 64))
 	}
 	if !c.From.Before(c.To) {
 		return c, errors.New("to must be later than from")
 	}
+
 	return c, nil
 }
 
@@ -118,6 +129,7 @@ func CountsBetween(earlier, later []SignatureCount) (between []SignatureCount, r
 	for _, c := range earlier {
 		before[use{c.Token, c.Key}] = c
 	}
+
 	for _, c := range later {
 		b, ok := before[use{c.Token, c.Key}]
 		switch {
@@ -128,8 +140,10 @@ func CountsBetween(earlier, later []SignatureCount) (between []SignatureCount, r
 		default:
 			c.Count, c.From = c.Count-b.Count, b.To
 		}
+
 		between = append(between, c)
 	}
+
 	return between, reset
 }
 

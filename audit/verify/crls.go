@@ -17,6 +17,7 @@ func (r *rows) crlRows(ctx context.Context, src Source) error {
 	if err := src.Revocations.CRLRows(ctx, func(row CRLRow) error { rows = append(rows, row); return nil }); err != nil {
 		return err
 	}
+
 	there := map[crlKey]bool{}
 	for _, row := range rows {
 		k := row.key()
@@ -25,21 +26,25 @@ func (r *rows) crlRows(ctx context.Context, src Source) error {
 		if !begun {
 			last.ThisUpdate = r.numbers[k.issuer].ThisUpdate
 		}
+
 		if !last.ThisUpdate.IsZero() && !row.Begun.Equal(last.ThisUpdate) {
 			return violate(0, "%s is at %s, the entries are at %s",
 				k, row.Begun.UTC().Format(time.RFC3339), last.ThisUpdate.UTC().Format(time.RFC3339))
 		}
+
 		if recorded, done := r.crls[k]; done {
 			if err := r.storedCRL(ctx, src, row, recorded); err != nil {
 				return err
 			}
 		}
 	}
+
 	for k := range r.scopes {
 		if !there[k] && !k.delta { // delta CRLs may be discontinued
 			return violate(r.crls[k].leaf, "%s is not in the database", k)
 		}
 	}
+
 	return nil
 }
 
@@ -52,6 +57,7 @@ func (r *rows) storedCRL(ctx context.Context, src Source, row CRLRow, recorded r
 	if sha256.Sum256(der) != recorded.hash || row.Covers != recorded.covers {
 		return violate(recorded.leaf, "%s in the database is not the one that was recorded", k)
 	}
+
 	l, err := certfile.ParseCRL(der)
 	if err != nil {
 		return violate(recorded.leaf, "%s cannot be read: %v", k, err)
@@ -60,6 +66,7 @@ func (r *rows) storedCRL(ctx context.Context, src Source, row CRLRow, recorded r
 	if err == nil && lacks != nil {
 		return violate(lacks.Index, "%s %s", k, lacks.What)
 	}
+
 	return err
 }
 
@@ -72,10 +79,12 @@ func (r *rows) compareCRL(
 	if shard, named := audit.ShardOfCRL(l); named && shard != k.shard || !named && r.sharded[k.issuer] {
 		return violate(c.leaf, "does not say which certificates it is for"), nil, nil
 	}
+
 	listed := make(map[string]bool, len(l.RevokedCertificateEntries))
 	for _, e := range l.RevokedCertificateEntries {
 		listed[string(e.SerialNumber.Bytes())] = e.ReasonCode != removeFromCRL
 	}
+
 	err = src.Revocations.ShardRevocations(ctx, k.issuer, k.shard, func(row RevocationRow) error {
 		on := listed[string(row.Serial)]
 		delete(listed, string(row.Serial))
@@ -83,6 +92,7 @@ func (r *rows) compareCRL(
 		if expires.IsZero() {
 			expires = row.NotAfter
 		}
+
 		switch {
 		case on || expires.Before(l.ThisUpdate) || row.Leaf < c.from:
 		case row.Leaf >= c.covers:
@@ -90,12 +100,15 @@ func (r *rows) compareCRL(
 		case wrong == nil:
 			wrong = violate(c.leaf, "covers entry %d and does not list %x", row.Leaf, row.Serial)
 		}
+
 		return nil
 	})
+
 	for serial, revoked := range listed {
 		if err != nil || wrong != nil {
 			break
 		}
+
 		released, lerr := src.Revocations.ReleaseRow(ctx, k.issuer, []byte(serial))
 		switch {
 		case lerr != nil && !errors.Is(lerr, audit.ErrNotFound):
@@ -104,6 +117,7 @@ func (r *rows) compareCRL(
 			wrong = violate(c.leaf, "lists %x, which is not revoked", serial)
 		}
 	}
+
 	return wrong, missing, err
 }
 

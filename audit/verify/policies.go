@@ -39,6 +39,7 @@ func (a *approvals) checkPolicies(ctx context.Context, src Source) error {
 	if err == nil && n != len(a.policies) {
 		err = violate(0, "the database has %d policies in force, the officers approved %d", n, len(a.policies))
 	}
+
 	return withPromise("P7", err)
 }
 

@@ -37,6 +37,7 @@ func (r *restoring) event(index uint64, l audit.Leaf) error {
 	if r.previous == "" {
 		return violate(index, "it restores something, but leaf 0 names no predecessor")
 	}
+
 	source, _ := l.Get(audit.TagSource)
 	manifest, _ := l.Hash(audit.TagManifest)
 	list, isWarrant := l.Get(audit.TagWarrant)
@@ -50,11 +51,13 @@ func (r *restoring) event(index uint64, l audit.Leaf) error {
 	case !isWarrant && manifest != r.manifest:
 		return violate(index, "it restores from a manifest other than the one the officers approved")
 	}
+
 	if isWarrant {
 		items, err := audit.ParseList(list)
 		if err != nil || len(items) == 0 {
 			return violate(index, "its warrant cannot be read")
 		}
+
 		predecessor, _ := l.Get(audit.TagPredecessor)
 		r.manifest, r.warrant = manifest, &audit.Warrant{
 			Leaf:        index,
@@ -63,8 +66,10 @@ func (r *restoring) event(index uint64, l audit.Leaf) error {
 			Proposal:    items[0],
 			Votes:       items[1:],
 		}
+
 		return nil
 	}
+
 	if state, _ := l.Get(audit.TagState); string(state) == stateComplete {
 		if _, key := l.Get(audit.TagKey); !key {
 			count, _ := l.Uint(audit.TagCount)
@@ -74,6 +79,7 @@ func (r *restoring) event(index uint64, l audit.Leaf) error {
 			r.ended = true
 		}
 	}
+
 	return nil
 }
 
@@ -95,6 +101,7 @@ func (r *restoring) revocation(index uint64, l audit.Leaf) (ends uint64, err err
 	if manifest, _ := l.Hash(audit.TagManifest); manifest != r.manifest {
 		return 0, violate(index, "it carries a revocation over from a manifest other than the one the officers approved")
 	}
+
 	r.carried++
 	return 0, nil
 }
@@ -105,10 +112,12 @@ func (r *restoring) finish(e audit.Electorates) (succeeds string, err error) {
 	if r.previous == "" {
 		return "", nil
 	}
+
 	w := r.warrant
 	if w == nil || !r.ended {
 		return "", violate(0, "it names a predecessor, but the restore was never finished")
 	}
+
 	leaf0, origin, spkis, err := audit.OpenGenesis(w.Predecessor)
 	if err != nil {
 		return "", violate(w.Leaf, "leaf 0 of the predecessor: %v", err)
@@ -116,6 +125,7 @@ func (r *restoring) finish(e audit.Electorates) (succeeds string, err error) {
 	if _, err := audit.OpenCheckpoint(r.previous, origin, spkis); err != nil {
 		return "", violate(0, "the checkpoint of the predecessor that it names is not signed by that ledger's keys: %v", err)
 	}
+
 	field := func(tag uint16) []byte { return audit.ProposalField(w.Proposal, tag) }
 	acts, err := audit.ParseList(field(4))
 	roster, _ := leaf0.Hash(audit.TagRoster)
@@ -128,6 +138,7 @@ func (r *restoring) finish(e audit.Electorates) (succeeds string, err error) {
 	case !w.UsedInTime():
 		return "", violate(w.Leaf, "its warrant was not in force")
 	}
+
 	electorate, ok := e.WithDigest(r.roster[:])
 	if !ok {
 		return "", violate(w.Leaf, "the database does not contain the officers of its warrant")
@@ -135,5 +146,6 @@ func (r *restoring) finish(e audit.Electorates) (succeeds string, err error) {
 	if err := w.CheckVotes(electorate); err != nil {
 		return "", err
 	}
+
 	return hex.EncodeToString(leaf0.Ledger[:]), nil
 }

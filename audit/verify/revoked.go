@@ -92,10 +92,12 @@ func (p *revocationHistory) page(ctx context.Context, src Source, from, to uint6
 	if p == nil {
 		return nil
 	}
+
 	rows, err := readRows(ctx, src, from, to)
 	if err != nil {
 		return err
 	}
+
 	for _, e := range p.events {
 		switch e.what {
 		case rowRevoked, rowOrphaned:
@@ -109,16 +111,19 @@ func (p *revocationHistory) page(ctx context.Context, src Source, from, to uint6
 			return err
 		}
 	}
+
 	p.events = p.events[:0]
 	for leaf, row := range rows.revoked {
 		return violate(leaf, "the database revokes %x, which no entry does", row.Serial)
 	}
+
 	for leaf, row := range rows.released {
 		return violate(leaf, "the database ends the hold of %x, which no entry does", row.Serial)
 	}
 	for leaf, row := range rows.blocked {
 		return violate(leaf, "the database has a record for key %x that no entry supports", row.SPKI)
 	}
+
 	return nil
 }
 
@@ -130,6 +135,7 @@ func (p *revocationHistory) revocation(ctx context.Context, src Source, e rowEve
 		p.earlier[e.key()] = before // it was already revoked, and is unchanged
 		return nil
 	}
+
 	want := e
 	if again {
 		if before.reason != reasonHold && (e.reason != reasonKeyCompromise || before.reason == reasonKeyCompromise) ||
@@ -141,11 +147,13 @@ func (p *revocationHistory) revocation(ctx context.Context, src Source, e rowEve
 		}
 		want.carried, want.ends = before.carried, before.ends
 	}
+
 	if row, here := rows.revoked[e.index]; here && row.Issuer == e.issuer && bytes.Equal(row.Serial, e.serial) {
 		delete(rows.revoked, e.index)
 		p.found++
 		return p.compare(row, want, again)
 	}
+
 	later, err := changedAfter(ctx, src, e)
 	if err != nil {
 		return err
@@ -153,6 +161,7 @@ func (p *revocationHistory) revocation(ctx context.Context, src Source, e rowEve
 	if !later {
 		return violate(e.index, "it revokes %x, which the database does not", e.serial)
 	}
+
 	p.earlier[e.key()] = want
 	return nil
 }
@@ -167,10 +176,12 @@ func changedAfter(ctx context.Context, src Source, e rowEvent) (bool, error) {
 	if !errors.Is(err, audit.ErrNotFound) {
 		return false, err
 	}
+
 	released, err := src.Revocations.ReleaseRow(ctx, e.issuer, e.serial)
 	if errors.Is(err, audit.ErrNotFound) {
 		return false, nil
 	}
+
 	return released.Leaf > e.index, err
 }
 
@@ -185,6 +196,7 @@ func (p *revocationHistory) compare(row RevocationRow, want rowEvent, again bool
 	case want.carried:
 		expires = p.ends[row.Issuer]
 	}
+
 	at := want.at == 0 || row.At.Unix() == int64(want.at) || early && row.At.Unix() < int64(want.at)
 	if want.carried && want.ends != 0 && !row.Expires.IsZero() && !row.Expires.Equal(expires) {
 		return violate(want.index, "it gives the wrong expiry time for certificate %x, which was issued here", row.Serial)
@@ -193,6 +205,7 @@ func (p *revocationHistory) compare(row RevocationRow, want rowEvent, again bool
 		row.Place != want.shard {
 		return violate(want.index, "the row of its revocation of %x does not match", row.Serial)
 	}
+
 	return nil
 }
 
@@ -207,10 +220,12 @@ func (p *revocationHistory) release(ctx context.Context, src Source, e rowEvent,
 		delete(rows.released, e.index)
 		return nil
 	}
+
 	later, err := changedAfter(ctx, src, e)
 	if err == nil && !later {
 		err = violate(e.index, "it ends the hold of %x, which the database does not", e.serial)
 	}
+
 	return err
 }
 
@@ -221,6 +236,7 @@ func blocking(ctx context.Context, src Source, e rowEvent, rows rowsOfPage) erro
 		delete(rows.blocked, e.index)
 		return nil
 	}
+
 	row, err := src.Revocations.BlockedRow(ctx, e.issuer)
 	if err != nil && !errors.Is(err, audit.ErrNotFound) {
 		return err
@@ -228,5 +244,6 @@ func blocking(ctx context.Context, src Source, e rowEvent, rows rowsOfPage) erro
 	if err == nil && (row.Leaf > e.index || row.Leaf < e.index && blocks && row.Blocked) {
 		return nil
 	}
+
 	return violate(e.index, "its record of key %x does not match the database", e.issuer)
 }

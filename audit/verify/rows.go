@@ -87,10 +87,12 @@ func (r *rows) loadIssuers(ctx context.Context, src Source) error {
 				r.past.ends[i.SPKI] = c.NotAfter
 			}
 		}
+
 		hash := sha256.Sum256(i.DER)
 		if _, known := r.issuers[hash]; !known {
 			r.issuers[hash] = false
 		}
+
 		return nil
 	})
 }
@@ -114,15 +116,18 @@ func (r *rows) intent(index uint64, l audit.Leaf) error {
 	if err := r.cluster.intent(index, l); err != nil {
 		return withPromise("P8", err)
 	}
+
 	issuer, _ := l.Hash(audit.TagIssuer)
 	if serial, ok := l.Get(audit.TagSerial); ok && l.Op == audit.OpCertificate && r.serials != nil {
 		evidence, _ := l.Hash(audit.TagEvidence)
 		shard, _ := l.Uint(audit.TagShard)
 		r.serials[index] = reserved{serialDigest(issuer, serial), [16]byte(evidence[:16]), shard, l.KeepsEvidence(), false}
 	}
+
 	if l.Op != audit.OpCRL {
 		return nil
 	}
+
 	return withPromise("P4", r.crlIntent(index, issuer, l))
 }
 
@@ -149,6 +154,7 @@ func (r *rows) crlIntent(index uint64, issuer [32]byte, l audit.Leaf) error {
 	if !ok {
 		return nil
 	}
+
 	k := crlKey{issuer, s.Shard, s.Base != nil}
 	last, again := r.scopes[k]
 	if s.Base != nil {
@@ -162,14 +168,17 @@ func (r *rows) crlIntent(index uint64, issuer [32]byte, l audit.Leaf) error {
 		r.scopes[k] = s
 		return nil
 	}
+
 	of, known := r.numbers[issuer]
 	if !again {
 		last = audit.CRLScope{ThisUpdate: of.ThisUpdate}
 	}
+
 	back := known && !s.ThisUpdate.After(last.ThisUpdate) && !last.ThisUpdate.IsZero() && !last.ThisUpdate.After(l.Time)
 	if known && s.Number <= of.Number || back && !r.gaps || s.Covers < last.Covers || s.Covers > index {
 		return violate(index, "CRL %d goes back before CRL %d, or covers what does not exist yet", s.Number, of.Number)
 	}
+
 	of.Number = s.Number
 	r.numbers[issuer], r.scopes[k] = of, s
 	return nil
@@ -185,6 +194,7 @@ func (r *rows) event(index uint64, l audit.Leaf) error {
 		at, _ := l.Uint(audit.TagRevokedAt)
 		now := rowEvent{index: index, what: rowRevoked, issuer: issuer, serial: serial, reason: text(audit.TagReason), at: at}
 		now.shard, _ = l.Uint(audit.TagShard)
+
 		if text(audit.TagState) == stateLost { // issued in an entry that a recovery gave up
 			if _, granted := l.Hash(audit.TagGrant); !granted {
 				return violate(index, "it revokes what was lost, without a recovery")
@@ -200,26 +210,34 @@ func (r *rows) event(index uint64, l audit.Leaf) error {
 				return withPromise("P4", err)
 			}
 		}
+
 		r.change(now)
 		r.block(index, l, rowBlocked)
+
 	case audit.OpRelease:
 		issuer, _ := l.Hash(audit.TagIssuer)
 		serial, _ := l.Get(audit.TagSerial)
 		shard, _ := l.Uint(audit.TagShard)
 		r.change(rowEvent{index: index, what: rowReleased, issuer: issuer, serial: serial, shard: shard})
+
 	case audit.OpKeyBlock:
 		r.block(index, l, rowBlocked)
+
 	case audit.OpKeyUnblock:
 		r.block(index, l, rowFreed)
+
 	case audit.OpIssuerAdopt:
 		if issuer, _ := l.Hash(audit.TagIssuer); r.numbers[issuer].Number > 0 {
 			return violate(index, "it adopts an issuer that already exists")
 		}
 		r.restored(l)
+
 	case audit.OpIssuerRenew:
 		r.renewed(l)
+
 	case audit.OpRestore:
 		r.restored(l)
+
 	case audit.OpRecovery:
 		if number, ok := l.Uint(audit.TagCRLNumber); ok {
 			issuer, _ := l.Hash(audit.TagIssuer)
@@ -229,9 +247,11 @@ func (r *rows) event(index uint64, l audit.Leaf) error {
 			}
 		}
 	}
+
 	if err := r.cluster.event(index, l); err != nil {
 		return withPromise("P8", err)
 	}
+
 	return withPromise("P7", r.approvals.event(index, l))
 }
 
@@ -268,6 +288,7 @@ func (r *rows) raised(index uint64, issuer [32]byte, number uint64, this time.Ti
 	if last := r.numbers[issuer]; number <= last.Number || this.Before(last.ThisUpdate) {
 		return violate(index, "CRL numbers go back below %d", last.Number)
 	}
+
 	for k, s := range r.scopes {
 		if k.issuer != issuer {
 			continue
@@ -278,6 +299,7 @@ func (r *rows) raised(index uint64, issuer [32]byte, number uint64, this time.Ti
 		s.ThisUpdate = this
 		r.scopes[k] = s
 	}
+
 	r.numbers[issuer] = audit.CRLScope{Number: number, ThisUpdate: this}
 	return nil
 }
@@ -311,15 +333,18 @@ func (r *rows) crl(index uint64, in, done audit.Leaf) {
 	if !numbered {
 		return
 	}
+
 	issuer, _ := in.Hash(audit.TagIssuer)
 	k := crlKey{issuer, s.Shard, s.Base != nil}
 	r.made[k] = s
 	if s.Shard != 0 {
 		r.sharded[issuer] = true // each says which certificates it is for
 	}
+
 	if r.crls == nil {
 		return
 	}
+
 	c := recordedCRL{leaf: index, number: s.Number, covers: s.Covers}
 	if s.Base != nil {
 		c.from = s.Base.Covers
@@ -358,6 +383,7 @@ func (r *rows) serialRows(ctx context.Context, src Source) error {
 	if r.serials == nil {
 		return nil
 	}
+
 	err := src.Certificates.SerialRows(ctx, func(s SerialRow) error {
 		want, ok := r.serials[s.Intent]
 		if !ok || want.serial != serialDigest(s.Issuer, s.Serial) {
@@ -372,17 +398,20 @@ func (r *rows) serialRows(ctx context.Context, src Source) error {
 		if d := audit.EvidenceDigest(s.Evidence); s.Evidence != nil && want.evidence != [16]byte(d[:16]) {
 			return violate(s.Intent, "the evidence that is stored for it is not what it relies on")
 		}
+
 		delete(r.serials, s.Intent)
 		return nil
 	})
 	if err != nil {
 		return err
 	}
+
 	for intent, want := range r.serials {
 		if !want.archived {
 			return violate(intent, "the serial that it reserved is not stored: it could be reused")
 		}
 	}
+
 	return nil
 }
 

@@ -33,9 +33,11 @@ func (r *Rules) Admit(index uint64, l audit.Leaf) error {
 	case l.Op == audit.OpRestore:
 		return r.cluster.event(index, l)
 	}
+
 	if err := r.approvals.event(index, l); err != nil {
 		return err
 	}
+
 	return r.cluster.event(index, l)
 }
 

@@ -77,12 +77,14 @@ func (s *signers) add(text string) (audit.Checkpoint, error) {
 	if err != nil {
 		return c, err
 	}
+
 	seen := seenNote{size: c.Size, root: c.Root, by: verifiedBy(n)}
 	if slices.ContainsFunc(n.UnverifiedSigs, func(sig note.Signature) bool { return sig.Name == s.origin }) {
 		seen.text = text
 	} else if unsigned != nil {
 		return c, unsigned
 	}
+
 	s.notes = append(s.notes, seen)
 	return c, nil
 }
@@ -107,12 +109,14 @@ func (s *signers) event(index uint64, l audit.Leaf, genesis [32]byte) error {
 		if _, over := s.ended[key]; !over {
 			s.ended[key] = index
 		}
+
 	case l.Op == audit.OpReplace:
 		spki, _ := l.Get(audit.TagSPKI)
 		if _, err := audit.NoteVerifier(s.origin, spki); err != nil {
 			return violate(index, "its checkpoint key is invalid")
 		}
 		s.keys = append(s.keys, signerKey{spki: bytes.Clone(spki), birth: index, vouched: index + 1})
+
 	case l.Op == audit.OpKeyGenerate && audit.Purpose(purpose) == audit.PurposeCheckpoint:
 		spki, _ := l.Get(audit.TagSPKI)
 		if slices.ContainsFunc(s.keys, func(k signerKey) bool { return bytes.Equal(k.spki, spki) }) {
@@ -127,6 +131,7 @@ func (s *signers) event(index uint64, l audit.Leaf, genesis [32]byte) error {
 		}
 		s.keys = append(s.keys, signerKey{spki: bytes.Clone(spki), birth: index})
 	}
+
 	return nil
 }
 
@@ -139,6 +144,7 @@ func (s *signers) checkNotes() error {
 	if len(s.notes) == 0 {
 		return nil
 	}
+
 	type signer struct {
 		*signerKey
 		end uint64
@@ -150,12 +156,14 @@ func (s *signers) checkNotes() error {
 		if err != nil {
 			return violate(k.birth, "%v", err)
 		}
+
 		end, over := s.ended[sha256.Sum256(k.spki)]
 		if !over {
 			end = audit.NoIndex
 		}
 		byID[v.KeyHash()] = signer{k, end}
 	}
+
 	slices.SortStableFunc(s.notes, func(a, b seenNote) int { return cmp.Compare(a.size, b.size) })
 	for i := range s.notes {
 		if n := &s.notes[i]; n.text != "" {
@@ -166,17 +174,20 @@ func (s *signers) checkNotes() error {
 			n.by = verifiedBy(opened)
 		}
 	}
+
 	counts := func(n seenNote) bool {
 		return slices.ContainsFunc(n.by, func(id uint32) bool {
 			k := byID[id]
 			return (k.birth == 0 || k.vouched > 0 && k.vouched <= n.size) && k.end >= n.size
 		})
 	}
+
 	for rest := s.notes; len(rest) > 0; {
 		size, n := rest[0].size, 1
 		for n < len(rest) && rest[n].size == size {
 			n++
 		}
+
 		if slices.ContainsFunc(rest[:n], counts) { // there is only one tree of that size
 			for _, k := range byID {
 				if k.birth < size && k.vouched == 0 {
@@ -184,12 +195,14 @@ func (s *signers) checkNotes() error {
 				}
 			}
 		}
+
 		if slices.ContainsFunc(rest[:n], func(n seenNote) bool { return !counts(n) }) {
 			return violate(size,
 				"its checkpoint is signed only by keys that had been retired, or whose generation no earlier checkpoint covers")
 		}
 		rest = rest[n:]
 	}
+
 	s.notes = nil
 	return nil
 }

@@ -45,13 +45,16 @@ func (s *softNote) note(size uint64, keys ...int) string {
 		if i < 0 {
 			i, message = -i, []byte("something else")
 		}
+
 		v, err := audit.NoteVerifier(s.origin, s.spkis[i])
 		if err != nil {
 			s.t.Fatal(err)
 		}
+
 		sig := append(binary.BigEndian.AppendUint32(nil, v.KeyHash()), ed25519.Sign(s.keys[i], message)...)
 		out += "— " + v.Name() + " " + base64.StdEncoding.EncodeToString(sig) + "\n"
 	}
+
 	return out
 }
 
@@ -128,6 +131,7 @@ func TestSigners(t *testing.T) {
 			for range 3 {
 				n.key()
 			}
+
 			s := newSigners(n.origin, n.spkis[:2])
 			var err error
 			for _, text := range c.notes(n) {
@@ -135,6 +139,7 @@ func TestSigners(t *testing.T) {
 					_, err = s.add(text)
 				}
 			}
+
 			for _, e := range c.events {
 				if err == nil {
 					err = s.event(e.index, e.leaf(n), [32]byte{1})
@@ -157,20 +162,24 @@ func TestSignersLostNotes(t *testing.T) {
 	for range 3 {
 		n.key()
 	}
+
 	for _, lost := range []bool{false, true} {
 		s := newSigners(n.origin, n.spkis[:1])
 		c, err := s.add(n.note(20, 0)) // of the other tree
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		stranger, err := s.add(n.note(25, 2))
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		s.forget(stranger)
 		if lost {
 			s.forget(c)
 		}
+
 		if _, err := s.add(n.note(30, 1)); err != nil {
 			t.Fatal(err)
 		}
@@ -194,6 +203,7 @@ func TestVerifierKey(t *testing.T) {
 	if want, err := note.NewEd25519VerifierKey(n.origin, n.keys[0].Public().(ed25519.PublicKey)); err != nil || text != want {
 		t.Errorf("%q, want %q: %v", text, want, err)
 	}
+
 	v, err := note.NewVerifier(text)
 	if err != nil {
 		t.Fatal(err)
@@ -201,6 +211,7 @@ func TestVerifierKey(t *testing.T) {
 	if _, err := note.Open([]byte(n.note(3, 0)), note.VerifierList(v)); err != nil {
 		t.Error(err)
 	}
+
 	for what, spki := range map[string][]byte{
 		"nothing": nil, "no key": {1}, "trailing octet": append(append([]byte(nil), n.spkis[0]...), 0),
 	} {

@@ -41,12 +41,14 @@ func Summarize(c *archive.Contents) (archive.Summary, error) {
 	if err := s.checkRecorded(); err != nil {
 		return archive.Summary{}, withPromise("P3", err)
 	}
+
 	s.chooseKept()
 	sum := archive.Summary{Last: s.leaf(c.To() - 1).Time.UTC(), Kept: slices.Sorted(maps.Keys(s.kept))}
 	var kept keptHash
 	for _, index := range sum.Kept {
 		kept.add(index, c.Leaves[index-c.From])
 	}
+
 	sum.KeptHash = kept.sum()
 	days := expiringHashes{}
 	for _, cert := range c.Certificates {
@@ -54,6 +56,7 @@ func Summarize(c *archive.Contents) (archive.Summary, error) {
 			days.add(s.certs[cert.Done])
 		}
 	}
+
 	sum.Expiring = days.sums()
 	sum.Attempts, sum.Nodes = s.attempts()
 	sum.Vouching = s.vouching()
@@ -61,6 +64,7 @@ func Summarize(c *archive.Contents) (archive.Summary, error) {
 	if len(index) > 0 {
 		sum.Subjects = []int64{index[0].Subject, index[len(index)-1].Subject}
 	}
+
 	return sum, err
 }
 
@@ -76,17 +80,20 @@ func decodeStretch(c *archive.Contents) (*stretch, error) {
 		if l.Closes == audit.NoIndex {
 			continue
 		}
+
 		_, twice := s.closer[l.Closes]
 		if twice || l.Closes >= index || l.Closes >= c.From && s.leaf(l.Closes).Kind != audit.KindIntent {
 			return nil, withPromise("P1", violate(index, "it closes %d, which is not an open intent", l.Closes))
 		}
 		s.closer[l.Closes] = index
 	}
+
 	for _, cert := range c.Certificates {
 		if err := putUnique(s.certs, cert.Done, archivedArtefact(cert)); err != nil {
 			return nil, err
 		}
 	}
+
 	return s, nil
 }
 
@@ -97,6 +104,7 @@ func archivedArtefact(c archive.Certificate) Artefact {
 		return a
 	}
 	a.Serial, a.Odd = parsed.SerialNumber.Bytes(), ""
+
 	if hex.EncodeToString(a.Serial) != c.Serial {
 		a.Odd = "serial"
 	}
@@ -111,6 +119,7 @@ func (s *stretch) checkRecorded() error {
 	for _, e := range s.Evidence {
 		evidence[e.Index] = e.Value
 	}
+
 	unclaimed := maps.Clone(s.certs)
 	for i, l := range s.leaves {
 		index := s.From + uint64(i)
@@ -121,10 +130,12 @@ func (s *stretch) checkRecorded() error {
 		if l.Kind != audit.KindDone || l.Op != audit.OpCertificate {
 			continue
 		}
+
 		a, there := unclaimed[index]
 		if artefact, _ := l.Hash(audit.TagArtefact); !there || a.Hash != artefact || a.Intent != l.Closes {
 			return violate(index, "the certificate that it records is missing, or is not what is stored for it")
 		}
+
 		delete(unclaimed, index)
 		if l.Closes < s.From {
 			continue
@@ -133,9 +144,11 @@ func (s *stretch) checkRecorded() error {
 			return err
 		}
 	}
+
 	for done := range unclaimed {
 		return violate(done, "a certificate names it as its done leaf, which it is not")
 	}
+
 	return nil
 }
 
@@ -147,6 +160,7 @@ func (s *stretch) chooseKept() {
 			s.kept[closer] = true
 		}
 	}
+
 	lastBegun, lastMade := map[crlKey]uint64{}, map[crlKey]uint64{}
 	for i, l := range s.leaves {
 		index := s.From + uint64(i)
@@ -157,11 +171,13 @@ func (s *stretch) chooseKept() {
 			}
 			continue
 		}
+
 		closer, closed := s.closer[index]
 		_, granted := l.Get(audit.TagGrant)
 		if !closed || granted || s.leaf(closer).Kind == audit.KindOrphan || s.certs[closer].CA {
 			keep(index)
 		}
+
 		if scope, numbered := scopeOf(l); numbered && l.Op == audit.OpCRL {
 			issuer, _ := l.Hash(audit.TagIssuer)
 			k := crlKey{issuer, scope.Shard, scope.Base != nil}
@@ -171,6 +187,7 @@ func (s *stretch) chooseKept() {
 			}
 		}
 	}
+
 	// A start looks at the entry before the generation of each checkpoint key, and that may be the last of a stretch.
 	for index := s.From; index < s.To(); index++ {
 		if index+1 < s.To() && !generatesCheckpointKey(s.leaf(index+1)) {
@@ -182,6 +199,7 @@ func (s *stretch) chooseKept() {
 			keep(closes)
 		}
 	}
+
 	for _, intent := range lastBegun {
 		keep(intent)
 	}
@@ -197,6 +215,7 @@ func (s *stretch) attempts() (all []archive.Attempts, nodes []string) {
 		if s.kept[closer] {
 			continue
 		}
+
 		in := s.leaf(intent)
 		key, _ := in.Hash(audit.TagKey)
 		token, _ := in.Get(audit.TagMember)
@@ -204,14 +223,17 @@ func (s *stretch) attempts() (all []archive.Attempts, nodes []string) {
 		for _, a := range audit.ParseAttempts(list) {
 			counts[archive.Attempts{Key: key, Member: a.Member, Token: string(token)}] += uint64(a.Count) * perAttempt(in)
 		}
+
 		if node, _ := in.Get(audit.TagNode); !slices.Contains(nodes, string(node)) {
 			nodes = append(nodes, string(node))
 		}
 	}
+
 	for a, n := range counts {
 		a.Count = n
 		all = append(all, a)
 	}
+
 	slices.SortFunc(all, func(a, b archive.Attempts) int {
 		return cmp.Or(bytes.Compare(a.Key[:], b.Key[:]), cmp.Compare(a.Member, b.Member), cmp.Compare(a.Token, b.Token))
 	})
@@ -238,6 +260,7 @@ func (s *stretch) vouching() (notes []string) {
 		}
 		wanted = false
 	}
+
 	return notes
 }
 
@@ -282,10 +305,12 @@ func CheckCopy(ctx context.Context, tree audit.Reader, size uint64, r archive.Re
 			return violate(t.N*audit.TileWidth, "the copy of the %d entries from here on does not hash to the tree", audit.TileWidth)
 		}
 	}
+
 	sum, err := Summarize(c)
 	if err != nil {
 		return err
 	}
+
 	have, err := json.Marshal(sum)
 	if err != nil {
 		return err
@@ -293,6 +318,7 @@ func CheckCopy(ctx context.Context, tree audit.Reader, size uint64, r archive.Re
 	if want, _ := json.Marshal(r.Summary); !bytes.Equal(have, want) {
 		return violate(r.From, "the summary of the archived %s is not what the archive has", r)
 	}
+
 	for _, note := range sum.Vouching {
 		origin, _, _ := strings.Cut(note, "\n")
 		ours, err := audit.Continues(ctx, tree, size, origin, note)
@@ -303,5 +329,6 @@ func CheckCopy(ctx context.Context, tree audit.Reader, size uint64, r archive.Re
 			return violate(r.From, "the archived %s have a checkpoint of other entries", r)
 		}
 	}
+
 	return nil
 }

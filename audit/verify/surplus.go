@@ -127,6 +127,7 @@ func ReadTally(ctx context.Context, r audit.Reader, size uint64) (*Tally, error)
 			return nil, err
 		}
 	}
+
 	return t, nil
 }
 
@@ -134,6 +135,7 @@ func ReadTally(ctx context.Context, r audit.Reader, size uint64) (*Tally, error)
 func (t *Tally) add(index uint64, l audit.Leaf) {
 	text := func(tag audit.Tag) string { b, _ := l.Get(tag); return string(b) }
 	t.follow(l.Time)
+
 	switch l.Kind {
 	case audit.KindGenesis:
 		list, _ := l.Get(audit.TagCheckpointKeys)
@@ -141,17 +143,20 @@ func (t *Tally) add(index uint64, l audit.Leaf) {
 		for _, spki := range keys {
 			t.kinds[sha256.Sum256(spki)] = audit.PurposeCheckpoint
 		}
+
 	case audit.KindIntent:
 		t.open[index] = l
 		key, _ := l.Hash(audit.TagKey)
 		purpose, _ := l.Uint(audit.TagPurpose)
 		t.kinds[key] = audit.Purpose(purpose)
 		t.nodes[text(audit.TagNode)] = true
+
 	case audit.KindDone, audit.KindFailed, audit.KindOrphan:
 		if in, ok := t.open[l.Closes]; ok {
 			delete(t.open, l.Closes)
 			t.close(in, l)
 		}
+
 	case audit.KindEvent:
 		switch l.Op {
 		case audit.OpMemberAdd:
@@ -167,6 +172,7 @@ func (t *Tally) add(index uint64, l audit.Leaf) {
 				t.older[key] = l.Op == audit.OpKeyAdopt || l.Op == audit.OpRestore
 			}
 		}
+
 		if key, _ := l.Hash(audit.TagKey); t.kinds[key] == audit.PurposeSealing { // a ceremony knows it by its check value
 			t.usesOf("", key).begun.add(l.Time, 1)
 			t.usesOf("", key).closed.add(l.Time, 1)
@@ -187,6 +193,7 @@ func (t *Tally) addArchived(s archive.Summary, before map[string]string) {
 	if t == nil {
 		return
 	}
+
 	for _, a := range s.Attempts {
 		token := t.token[a.Member]
 		if earlier, known := before[a.Member]; known && earlier != token {
@@ -196,6 +203,7 @@ func (t *Tally) addArchived(s archive.Summary, before map[string]string) {
 		u.begun.base += a.Count
 		u.closed.base += a.Count
 	}
+
 	for _, node := range s.Nodes {
 		t.nodes[node] = true
 	}
@@ -208,6 +216,7 @@ func (t *Tally) follow(date time.Time) {
 	if t.keep == 0 {
 		return
 	}
+
 	back := date.Before(t.exact) && t.now().Before(t.exact)
 	switch {
 	case back:
@@ -217,6 +226,7 @@ func (t *Tally) follow(date time.Time) {
 	default:
 		return
 	}
+
 	for _, u := range t.uses {
 		for _, c := range []*timeline{&u.begun, &u.closed, &u.surelyBegun, &u.surelyIn} {
 			c.trim(t.exact, back)
@@ -247,6 +257,7 @@ func (t *Tally) close(in, l audit.Leaf) {
 	if in.Time.After(l.Time) { // the clock went back meanwhile
 		in.Time = l.Time
 	}
+
 	key, _ := in.Hash(audit.TagKey)
 	list, _ := l.Get(audit.TagAttempts)
 	as := audit.ParseAttempts(list)
@@ -256,6 +267,7 @@ func (t *Tally) close(in, l audit.Leaf) {
 		t.lost[l.Closes] = lostUse{key, string(pinned), in.Time, l.Time, n}
 		return
 	}
+
 	for _, a := range as {
 		token, known := t.token[a.Member]
 		if pinned, ok := in.Get(audit.TagMember); ok {
@@ -264,6 +276,7 @@ func (t *Tally) close(in, l audit.Leaf) {
 		if !known {
 			token = "" // its member joined later: it stands for any
 		}
+
 		u := t.usesOf(token, key)
 		u.begun.add(in.Time, uint64(a.Count)*perAttempt(in))
 		u.closed.add(l.Time, uint64(a.Count)*perAttempt(in))
@@ -296,12 +309,14 @@ func (t *Tally) bounds(c SignatureCount, e earlier, w Witness, skew time.Duratio
 			least += u.surelyIn.upTo(c.To.Add(-skew), false)
 		}
 	}
+
 	for _, in := range t.open {
 		pinned, is := in.Get(audit.TagMember)
 		if key, _ := in.Hash(audit.TagKey); key == c.Key && !in.Time.After(c.To.Add(skew)) && (!is || string(pinned) == c.Token) {
 			most += maxAttempts(in) * perAttempt(in)
 		}
 	}
+
 	least, most = least-min(least, e.surelyBegun), most-min(most, e.closed)
 	_, journals := w.Exempt(c.Token, c.Key)
 	for i, x := range t.lost {
@@ -318,6 +333,7 @@ func (t *Tally) bounds(c SignatureCount, e earlier, w Witness, skew time.Duratio
 			}
 		}
 	}
+
 	return least, most
 }
 
@@ -356,10 +372,12 @@ func (c Comparison) String() string {
 	if c.Name == "" {
 		name = "an unknown key"
 	}
+
 	since := "since it was put there"
 	if !c.From.IsZero() {
 		since = "from " + c.From.UTC().Format(time.RFC3339)
 	}
+
 	s := fmt.Sprintf("%s (%x) on token %s: %d signatures %s to %s", name, c.Key, c.Token, c.Count, since, c.To.UTC().Format(time.RFC3339))
 	switch {
 	case c.Surplus:
@@ -367,6 +385,7 @@ func (c Comparison) String() string {
 	case c.Note != "":
 		return s + ": " + c.Note
 	}
+
 	return s + ", all accounted for"
 }
 
@@ -382,6 +401,7 @@ func (t *Tally) compare(c SignatureCount, e earlier, w Witness, skew time.Durati
 		out.Name = purpose.String() // the checkpoint key of genesis
 	}
 	out.Least, out.Most = t.bounds(c, e, w, skew)
+
 	switch {
 	case !known:
 		out.Note = "not compared: the ledger does not know the key, so no artefact of this CA comes from it"
@@ -406,12 +426,14 @@ func (t *Tally) compare(c SignatureCount, e earlier, w Witness, skew time.Durati
 		}
 		out.Most += n
 	}
+
 	switch {
 	case c.Count > out.Most:
 		out.Surplus = true
 	case c.Count < out.Least:
 		out.Note = fmt.Sprintf("the ledger records at least %d: the counter began later, or was reset", out.Least)
 	}
+
 	return out
 }
 
@@ -422,11 +444,13 @@ func (t *Tally) Uncounted(counts []SignatureCount) (out []Comparison) {
 	for _, c := range counts {
 		given[use{c.Token, c.Key}], tokens[c.Token] = true, true
 	}
+
 	for u := range maps.Keys(t.uses) {
 		if tokens[u.token] && !given[u] && t.kinds[u.key] != audit.PurposeSecret {
 			out = append(out, Comparison{SignatureCount: SignatureCount{Token: u.token, Key: u.key}, Name: t.names[u.key]})
 		}
 	}
+
 	slices.SortFunc(out, func(a, b Comparison) int {
 		return cmp.Or(cmp.Compare(a.Token, b.Token), slices.Compare(a.Key[:], b.Key[:]))
 	})
@@ -477,6 +501,7 @@ func (w *surplusWatch) alarms(t *Tally, r CountsReading) []Alarm {
 		if w.at[u].Equal(c.To) {
 			continue
 		}
+
 		w.at[u] = c.To
 		span, e := c, earlier{}
 		if base, ok := w.bases[u]; !c.From.IsZero() && ok && base.Count <= c.Count && base.From.Equal(c.From) {
@@ -492,6 +517,7 @@ func (w *surplusWatch) alarms(t *Tally, r CountsReading) []Alarm {
 			delete(w.worst, u)
 			continue
 		}
+
 		found := t.compare(span, e, r.Witness, watchSkew)
 		if was, ok := w.worst[u]; found.Surplus && (!ok || found.Count-found.Most > was.Count-was.Most) {
 			if ok || len(w.worst) < maxSurplus {
@@ -499,12 +525,14 @@ func (w *surplusWatch) alarms(t *Tally, r CountsReading) []Alarm {
 			}
 		}
 	}
+
 	for u := range w.at { // when there are very many, drop those that are no longer counted
 		if len(w.at) > maxCounters && !given[u] {
 			delete(w.at, u)
 			delete(w.bases, u)
 		}
 	}
+
 	return w.found()
 }
 

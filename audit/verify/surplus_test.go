@@ -47,6 +47,7 @@ func TestSurplusOfOldReading(t *testing.T) {
 		}
 		return w.alarms(tally, CountsReading{Counts: []SignatureCount{c}, Witness: noWitness{}})
 	}
+
 	for _, r := range []struct {
 		count  uint64
 		hour   int
@@ -64,6 +65,7 @@ func TestSurplusAfterTheClockRanAhead(t *testing.T) {
 	tally := signed(key, begin.AddDate(1, 0, 0), 2)
 	tally.now = func() time.Time { return begin }
 	signOnce(tally, key, begin.AddDate(1, 0, 1), begin) // the clock returns during a signature
+
 	w := newSurplusWatch()
 	read := func(count uint64, hour int) []Alarm {
 		at := begin.Add(time.Duration(hour) * time.Hour)
@@ -74,6 +76,7 @@ func TestSurplusAfterTheClockRanAhead(t *testing.T) {
 	if a := append(read(4, 0), read(5, 1)...); len(a) != 0 {
 		t.Errorf("as many as are recorded: %v", a)
 	}
+
 	total := SignatureCount{Token: "T1", Key: key, Count: 5, To: begin.Add(61 * time.Minute)}
 	if c := tally.Compare(total, noWitness{}, watchSkew); c.Surplus {
 		t.Error(c)
@@ -111,6 +114,7 @@ func TestSurplusInvented(t *testing.T) {
 		all = append(all, SignatureCount{Token: "T1", Key: unknown, Count: 1, To: begin})
 		w.alarms(tally, CountsReading{Counts: all, Witness: noWitness{}})
 	}
+
 	if len(w.at) > 2*maxCounters || len(w.worst) > maxSurplus {
 		t.Errorf("%d counters and %d surpluses are kept", len(w.at), len(w.worst))
 	}

@@ -133,6 +133,7 @@ func NewSweeper(l LiveLedger, src Snapshotter, opt SweepOptions) *Sweeper {
 	if opt.Log == nil {
 		opt.Log = l.Options().Log
 	}
+
 	s := &Sweeper{
 		ledger: l,
 		src:    src,
@@ -142,6 +143,7 @@ func NewSweeper(l LiveLedger, src Snapshotter, opt SweepOptions) *Sweeper {
 		old:    map[uint64]time.Time{},
 		now:    l.Options().Now,
 	}
+
 	if j := l.Options().Journal; j != nil {
 		s.kept = append(s.kept, &keptFile{name: "the intent journal", path: j.Path()})
 	}
@@ -151,9 +153,11 @@ func NewSweeper(l LiveLedger, src Snapshotter, opt SweepOptions) *Sweeper {
 	if l.Options().Anchor != "" {
 		s.kept = append(s.kept, &keptFile{name: "the checkpoint anchor", path: l.Options().Anchor})
 	}
+
 	for _, k := range s.kept {
 		k.isIntact(l.Options().Journal.Trims) // a file that is removed before the first sweep must not pass for one that is not there yet
 	}
+
 	return s
 }
 
@@ -161,8 +165,10 @@ func NewSweeper(l LiveLedger, src Snapshotter, opt SweepOptions) *Sweeper {
 func (s *Sweeper) State() Sweep {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+
 	out := s.state
 	out.Alarms = slices.Clone(out.Alarms)
+
 	if err := s.ledger.Broken(); err != nil && !s.hasClosed() {
 		promise := "P1" // nothing can be recorded
 		if errors.Is(err, audit.ErrTampered) {
@@ -170,6 +176,7 @@ func (s *Sweeper) State() Sweep {
 		}
 		out.Alarms = append(out.Alarms, Alarm{Promise: promise, Index: audit.NoIndex, What: err.Error(), Closed: true})
 	}
+
 	if !s.alive.IsZero() && time.Since(s.alive) > stuckFor { // a database, or a disk, that neither answers nor fails
 		out.Alarms = append(out.Alarms, Alarm{
 			Promise: "sweep",
@@ -179,6 +186,7 @@ func (s *Sweeper) State() Sweep {
 			Since: s.alive,
 		})
 	}
+
 	return out
 }
 
@@ -216,6 +224,7 @@ func (s *Sweeper) Run(ctx context.Context) error {
 		default:
 			pause = min(time.Until(look), time.Until(step))
 		}
+
 		select {
 		case <-ctx.Done():
 			return nil
@@ -252,19 +261,23 @@ func (v *verifier) feed(ctx context.Context, src Source, limit uint64) (atHead b
 		return false, err
 	}
 	v.src, v.head = src, head
+
 	from := v.edge.Size()
 	to := min(from+limit, head.Size)
 	if head.Size < from || head.Size == 0 {
 		return false, violate(head.Size, "the ledger ends at %d but had %d entries: entries were cut off", head.Size, max(from, 1))
 	}
+
 	if from == 0 {
 		if err := v.genesis(ctx); err != nil {
 			return false, err
 		}
 	}
+
 	if err := v.rows.loadIssuers(ctx, src); err != nil {
 		return false, err
 	}
+
 	stretch, archived, err := v.archivedAt(ctx)
 	if err != nil {
 		return false, err
@@ -272,10 +285,12 @@ func (v *verifier) feed(ctx context.Context, src Source, limit uint64) (atHead b
 	if archived {
 		return false, v.skim(ctx, stretch)
 	}
+
 	v.marks = v.marks[:0]
 	if err := v.signedSince(ctx, src); err != nil {
 		return false, err
 	}
+
 	err = src.Ranges.CheckpointsBetween(ctx, from+1, to, func(size uint64, body, note string) error {
 		if note == "" && head.Size-size < signedLate {
 			v.unsigned = append(v.unsigned, unsignedRow{size, body})
@@ -285,6 +300,7 @@ func (v *verifier) feed(ctx context.Context, src Source, limit uint64) (atHead b
 	if err != nil {
 		return false, err
 	}
+
 	slices.SortStableFunc(v.marks, func(a, b mark) int { return cmp.Compare(a.Size, b.Size) })
 	if err := checkReserved(ctx, src, from, to); err != nil {
 		return false, err
@@ -292,12 +308,14 @@ func (v *verifier) feed(ctx context.Context, src Source, limit uint64) (atHead b
 	if err := v.page(ctx, from, to); err != nil {
 		return false, err
 	}
+
 	if err := v.signers.checkNotes(); err != nil { // every entry that generates on these notes has been read
 		return false, withPromise("P9", err)
 	}
 	if to < head.Size {
 		return false, nil
 	}
+
 	if signed, err := signedSize(ctx, src); err != nil || signed > head.Size {
 		if err != nil {
 			return false, err
@@ -305,6 +323,7 @@ func (v *verifier) feed(ctx context.Context, src Source, limit uint64) (atHead b
 		return false, violate(head.Size, "there is a checkpoint of %d entries, but the ledger ends at %d: entries were cut off",
 			signed, head.Size)
 	}
+
 	return true, v.checkHead()
 }
 
@@ -333,6 +352,7 @@ func (v *verifier) signedSince(ctx context.Context, src Source) error {
 		return nil
 	}
 	v.unsigned = nil
+
 	err := src.Ranges.CheckpointsBetween(ctx, wait[0].size, wait[len(wait)-1].size, func(size uint64, body, note string) error {
 		for len(wait) > 0 && wait[0].size < size {
 			wait = wait[1:]
@@ -340,6 +360,7 @@ func (v *verifier) signedSince(ctx context.Context, src Source) error {
 		if len(wait) == 0 || wait[0].size != size {
 			return nil
 		}
+
 		was := wait[0]
 		if note == "" {
 			if v.head.Size-size < signedLate {
@@ -350,14 +371,17 @@ func (v *verifier) signedSince(ctx context.Context, src Source) error {
 		if body != was.body || !strings.HasPrefix(note, body) { // the tree was checked against that body
 			return violate(size, "the row of its checkpoint contains a different checkpoint")
 		}
+
 		if _, err := v.signers.add(note); err != nil {
 			return violate(size, "its checkpoint is not signed by the ledger's key: %v", err)
 		}
+
 		return nil
 	})
 	if err != nil {
 		v.unsigned = all
 	}
+
 	return err
 }
 
@@ -386,6 +410,7 @@ func (s *Sweeper) step(ctx context.Context, pass **verifier, limit uint64, atHea
 		}
 		return err
 	})
+
 	var bad *audit.Violation
 	switch {
 	case errors.As(err, &bad):
@@ -405,6 +430,7 @@ func (s *Sweeper) step(ctx context.Context, pass **verifier, limit uint64, atHea
 		}
 		return false
 	}
+
 	s.archived, s.stretches = max(s.archived, v.archived), max(s.stretches, v.stretches)
 	s.failed = time.Time{}
 	s.clear("sweep")
@@ -432,6 +458,7 @@ func (s *Sweeper) advanceFront(ctx context.Context) (reached bool) {
 		if s.hasFinished() || ctx.Err() != nil {
 			return false
 		}
+
 		s.heartbeat()
 		if s.front == nil {
 			s.front, s.tally = newPass(), NewTally()
@@ -442,11 +469,13 @@ func (s *Sweeper) advanceFront(ctx context.Context) (reached bool) {
 			}
 			s.reached = false
 		}
+
 		before := s.front.edge.Size()
 		reached = s.step(ctx, &s.front, s.opt.Chunk, func(src Source) error { return s.front.rows.approvals.checkPolicies(ctx, src) })
 		if s.front == nil {
 			return false
 		}
+
 		s.mu.Lock()
 		s.state.Swept = s.front.edge.Size()
 		if reached {
@@ -465,11 +494,13 @@ func (s *Sweeper) advanceRound(ctx context.Context) {
 	if s.hasFinished() {
 		return
 	}
+
 	if s.round == nil {
 		s.round = newPass()
 		s.round.rows.crls, s.round.rows.past = nil, newRevocationHistory()
 		s.round.rows.past.moving = true
 	}
+
 	ended := s.step(ctx, &s.round, s.opt.Chunk, func(src Source) error {
 		n, err := src.Ledger.Beyond(ctx, s.round.head.Size)
 		if err == nil && n > 0 {
@@ -478,19 +509,24 @@ func (s *Sweeper) advanceRound(ctx context.Context) {
 		if err != nil {
 			return err
 		}
+
 		at, err := src.Ledger.Recoveries(ctx)
 		if err != nil {
 			return err
 		}
+
 		if s.round.recovered, err = audit.ReadRecovered(ctx, src.Ledger, at); errors.Is(err, audit.ErrTampered) {
 			return violate(0, "%v", err)
 		} else if err != nil {
 			return err
 		}
+
 		return s.round.checkRows(ctx)
 	})
+
 	s.mu.Lock()
 	defer s.mu.Unlock()
+
 	s.state.Reread = 0
 	if s.round != nil {
 		s.state.Reread = s.round.edge.Size()
@@ -507,10 +543,12 @@ func (s *Sweeper) checkCurrent(ctx context.Context) {
 	if s.opt.Counts != nil && s.tally != nil { // before the entries: what is counted has its intent by then
 		counts, countsErr = s.opt.Counts(s.tally.Lost())
 	}
+
 	reached := s.advanceFront(ctx)
 	if s.ledger.Broken() != nil || !reached {
 		return
 	}
+
 	s.checkOpenIntents()
 	renew := false
 	err := s.src.Snapshot(ctx, func(src Source) (err error) {
@@ -522,6 +560,7 @@ func (s *Sweeper) checkCurrent(ctx context.Context) {
 		}
 		return err
 	})
+
 	var bad *audit.Violation
 	if errors.As(err, &bad) {
 		s.violated(ctx, bad)
@@ -530,11 +569,13 @@ func (s *Sweeper) checkCurrent(ctx context.Context) {
 	if err != nil && ctx.Err() == nil {
 		s.unreadable(err)
 	}
+
 	if renew && s.opt.CRLs != nil {
 		if err := s.opt.CRLs.FreshCRLs(ctx); err != nil && ctx.Err() == nil {
 			s.log.Error("a CRL that the sweeper found wrong could not be reissued", "err", err)
 		}
 	}
+
 	s.checkCounts(counts, countsErr)
 }
 
@@ -558,6 +599,7 @@ func (s *Sweeper) checkOpenIntents() {
 			delete(s.old, i)
 		}
 	}
+
 	var bad []Alarm
 	for i, in := range s.front.open {
 		node, _ := in.leaf.Get(audit.TagNode)
@@ -568,6 +610,7 @@ func (s *Sweeper) checkOpenIntents() {
 		if now.Sub(in.leaf.Time) < grace {
 			continue
 		}
+
 		if _, noticed := s.old[i]; !noticed {
 			s.old[i] = now
 		}
@@ -575,9 +618,11 @@ func (s *Sweeper) checkOpenIntents() {
 			bad = append(bad, Alarm{Promise: "P1", Index: i, What: "the intent is open and nothing closes it"})
 		}
 	}
+
 	if s.countedAt.IsZero() || !s.counted.Equal(s.front.counts) {
 		s.counted, s.countedAt = s.front.counts, now
 	}
+
 	if now.Sub(s.countedAt) > countedFor {
 		bad = append(bad, Alarm{
 			Promise: "P1",
@@ -585,6 +630,7 @@ func (s *Sweeper) checkOpenIntents() {
 			What:    "no entry counts the checkpoints and probes since " + s.counted.UTC().Format(time.RFC3339),
 		})
 	}
+
 	slices.SortFunc(bad, func(a, b Alarm) int { return strings.Compare(a.String(), b.String()) })
 	s.replaceAlarms("P1", bad)
 }
@@ -612,10 +658,12 @@ func (k *keptFile) isIntact(trims func() uint64) (intact bool) {
 	if err != nil && k.seen == nil {
 		return true // not there yet
 	}
+
 	k.gone = k.gone || err != nil || k.seen != nil && !os.SameFile(now, k.seen) || now.Size() < min(k.size[0], k.size[1])
 	if err == nil {
 		k.seen, k.size = now, [2]int64{k.size[1], now.Size()}
 	}
+
 	return !k.gone
 }
 
@@ -625,6 +673,7 @@ func (s *Sweeper) checkWitnesses(ctx context.Context, src Source) error {
 	if err != nil {
 		return err
 	}
+
 	var bad []Alarm
 	for _, k := range s.kept {
 		if !k.isIntact(s.ledger.Options().Journal.Trims) {
@@ -635,10 +684,12 @@ func (s *Sweeper) checkWitnesses(ctx context.Context, src Source) error {
 			})
 		}
 	}
+
 	if s.checkpointIsLate(covered, s.front.edge.Size()) {
 		what := "no signed checkpoint covers it and what follows, since " + s.awaitedAt.UTC().Format(time.RFC3339)
 		bad = append(bad, Alarm{Promise: "P9", Index: covered, What: what})
 	}
+
 	s.replaceAlarms("P9", bad)
 	return nil
 }
@@ -663,6 +714,7 @@ func (s *Sweeper) checkCounts(r CountsReading, err error) {
 			Alarm{Promise: "surplus", Index: audit.NoIndex, What: "the HSMs' counts cannot be read; the log says why"}))
 		return
 	}
+
 	s.unread = ""
 	s.replaceAlarms("surplus", s.surplus.alarms(s.tally, r))
 }
@@ -678,6 +730,7 @@ func (s *Sweeper) violated(ctx context.Context, v *audit.Violation) (closed bool
 			return false
 		}
 	}
+
 	a := Alarm{Promise: v.Promise, Index: v.Index, What: v.What, Closed: true}
 	if a.Promise == "" {
 		a.Promise = "P9"
@@ -697,6 +750,7 @@ func (s *Sweeper) unreadable(err error) {
 		s.log.Warn("the sweeper could not read the ledger; retrying", "err", err)
 		return
 	}
+
 	s.replaceAlarms("sweep", []Alarm{
 		{
 			Promise: "sweep",
@@ -714,8 +768,10 @@ func (s *Sweeper) replaceAlarms(promise string, now []Alarm) {
 		keep[a.String()] = true
 		s.raise(a)
 	}
+
 	s.mu.Lock()
 	defer s.mu.Unlock()
+
 	s.state.Alarms = slices.DeleteFunc(s.state.Alarms, func(a Alarm) bool {
 		over := a.Promise == promise && !a.Closed && !keep[a.String()]
 		if over {

@@ -22,10 +22,12 @@ func (s *Sweeper) checkRevocations(ctx context.Context, src Source) (renew bool,
 	if err := src.Revocations.CRLRows(ctx, func(r CRLRow) error { rows = append(rows, r); return nil }); err != nil {
 		return false, err
 	}
+
 	names := map[[32]byte]string{}
 	if err := src.Certificates.IssuerRows(ctx, func(i IssuerRow) error { names[i.SPKI] = i.Name; return nil }); err != nil {
 		return false, err
 	}
+
 	var bad []Alarm
 	noticed := map[string]time.Time{}
 	there := map[crlKey]bool{}
@@ -39,14 +41,17 @@ func (s *Sweeper) checkRevocations(ctx context.Context, src Source) (renew bool,
 		}
 		bad = s.recordCRLResult(bad, k, names[k.issuer], what)
 	}
+
 	if len(rows) > 0 {
 		s.turn = (s.turn + rereadCRLs) % len(rows)
 	}
+
 	for k := range s.front.rows.crls {
 		if !there[k] && !k.delta {
 			bad = s.recordCRLResult(bad, k, names[k.issuer], "is gone")
 		}
 	}
+
 	s.unlisted = noticed
 	s.replaceAlarms("P4", bad)
 	return len(bad) > 0, nil
@@ -59,6 +64,7 @@ func (s *Sweeper) recordCRLResult(bad []Alarm, k crlKey, issuer, what string) []
 		if k.delta {
 			kind = "delta CRL"
 		}
+
 		name := fmt.Sprintf("the %s of issuer %q ", kind, issuer)
 		if k.shard != 0 {
 			name = fmt.Sprintf("the %s of issuer %q, shard %d, ", kind, issuer, k.shard)
@@ -66,9 +72,11 @@ func (s *Sweeper) recordCRLResult(bad []Alarm, k crlKey, issuer, what string) []
 		what = name + what
 		bad = append(bad, Alarm{Promise: "P4", Index: audit.NoIndex, What: what})
 	}
+
 	if s.opt.CRLs != nil && !k.delta {
 		s.opt.CRLs.Halt(k.issuer, k.shard, what)
 	}
+
 	return bad
 }
 
@@ -80,20 +88,24 @@ func (s *Sweeper) checkCRL(ctx context.Context, src Source, row CRLRow, turn boo
 	if !done && row.Number == 0 { // its first CRL is not issued yet
 		return "", nil
 	}
+
 	was, known := s.seen[k]
 	changed := s.front.rows.changed[crlKey{issuer: k.issuer, shard: k.shard}]
 	same := known && was.number == row.Number && was.covers == row.Covers && was.changed == changed && !now.After(was.next)
 	if same && !turn {
 		return "", nil
 	}
+
 	der, err := src.Revocations.CRLBytes(ctx, k.issuer, k.shard, k.delta)
 	if err != nil {
 		return "", err
 	}
+
 	hash := sha256.Sum256(der)
 	if same && was.hash == hash {
 		return "", nil
 	}
+
 	delete(s.seen, k)
 	next, what, soon, err := s.front.rows.crlLacks(ctx, src, row, der, recorded, now)
 	if err != nil {
@@ -102,6 +114,7 @@ func (s *Sweeper) checkCRL(ctx context.Context, src Source, row CRLRow, turn boo
 	if soon != "" && row.Number == recorded.number && s.opt.CRLs != nil && s.opt.CRLs.Waits(k.issuer) {
 		return "", nil
 	}
+
 	if soon != "" { // the authority is about to make the next one
 		id := k.String() + soon
 		noticed[id] = now
@@ -112,9 +125,11 @@ func (s *Sweeper) checkCRL(ctx context.Context, src Source, row CRLRow, turn boo
 			what = soon
 		}
 	}
+
 	if what == "" && soon == "" {
 		s.seen[k] = crlSeen{hash: hash, number: row.Number, covers: row.Covers, changed: changed, next: next}
 	}
+
 	return what, nil
 }
 
@@ -132,10 +147,12 @@ func (r *rows) crlLacks(
 		l.Number.Uint64() == recorded.number && (sha256.Sum256(der) != recorded.hash || row.Covers != recorded.covers):
 		return next, fmt.Sprintf("is not number %d as it was recorded", recorded.number), "", nil
 	}
+
 	newer := l.Number.Uint64() > recorded.number // its entry comes with it: the front will have read it by the next check
 	if newer && k.delta {
 		return l.NextUpdate, "", fmt.Sprintf("is number %d, which no entry records", l.Number.Uint64()), nil
 	}
+
 	bad, missing, err := r.compareCRL(ctx, src, k, l, recordedCRL{covers: row.Covers, from: recorded.from})
 	switch {
 	case err != nil:
@@ -156,5 +173,6 @@ func (r *rows) crlLacks(
 	case newer:
 		return l.NextUpdate, "", fmt.Sprintf("is number %d, which no entry records", l.Number.Uint64()), nil
 	}
+
 	return l.NextUpdate, "", "", nil
 }

@@ -56,6 +56,7 @@ func TestSweeperReadsLateNotes(t *testing.T) {
 	n := &softNote{t: t, origin: "ca.example/ledger/00"}
 	n.key()
 	n.key()
+
 	body := func(size uint64) string { return string(audit.Head{Size: size}.Body(n.origin)) }
 	for name, c := range map[string]struct {
 		note string // what is there later
@@ -73,11 +74,13 @@ func TestSweeperReadsLateNotes(t *testing.T) {
 			if err := v.signers.event(10, n.birth(1, 7), [32]byte{1}); err != nil {
 				t.Fatal(err)
 			}
+
 			src.put(11, body(11), "")
 			v.unsigned = []unsignedRow{{11, body(11)}}
 			if err := v.signedSince(t.Context(), Source{Ranges: src}); err != nil || len(v.unsigned) != 1 { // still being signed
 				t.Fatalf("%v, %d wait", err, len(v.unsigned))
 			}
+
 			src.put(11, body(11), c.note)
 			v.head = audit.Head{Size: 13}
 			err := v.signedSince(t.Context(), Source{Ranges: src})
@@ -107,6 +110,7 @@ func TestSweeperUnrecordedCRL(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	now := time.Now()
 	list := x509.RevocationList{Number: big.NewInt(8), ThisUpdate: now.Add(-time.Minute), NextUpdate: now.Add(time.Hour)}
 	der, err := x509.CreateRevocationList(rand.Reader, &list,
@@ -114,6 +118,7 @@ func TestSweeperUnrecordedCRL(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	r := newRows()
 	for number, want := range map[uint64]string{7: "no entry records", 8: "", 9: "not number 9"} {
 		_, wrong, soon, err := r.crlLacks(t.Context(), Source{Revocations: noRevocations{}}, CRLRow{Covers: 5}, der,
@@ -138,6 +143,7 @@ func TestSweeperOpenOfOthers(t *testing.T) {
 		f.Text(audit.TagNode, node)
 		s.front.open[uint64(i)] = openIntent{leaf: audit.Leaf{Time: now, Fields: f.Sorted()}}
 	}
+
 	for _, step := range []struct {
 		after  time.Duration
 		alarms int
@@ -178,6 +184,7 @@ func TestSweeperAwaitsHourlyCounts(t *testing.T) {
 	l := idleLedger{opt: audit.Options{Log: slog.New(slog.DiscardHandler), Now: func() time.Time { return now }}}
 	s := NewSweeper(l, nil, SweepOptions{})
 	s.front = newPass()
+
 	for _, years := range []int{-1, 1} {
 		for hour := range 8 {
 			now = now.Add(time.Hour)
@@ -211,12 +218,14 @@ func TestSweeperWaits(t *testing.T) {
 	if a := s.State().Alarms; len(a) != 0 {
 		t.Errorf("at once: %v", a)
 	}
+
 	s.mu.Lock()
 	s.alive = s.alive.Add(-stuckFor)
 	s.mu.Unlock()
 	if a := s.State().Alarms; len(a) != 1 || a[0].Promise != "sweep" || a[0].Closed {
 		t.Errorf("after a while: %v", a)
 	}
+
 	stop()
 	if err := <-ended; err != nil {
 		t.Error(err)

@@ -22,6 +22,7 @@ func (v *verifier) checkUses(ctx context.Context, index uint64, l audit.Leaf) er
 	if _, lists := l.Get(audit.TagUses); l.Kind != audit.KindIntent || !lists && !l.Op.ListsUses() {
 		return nil
 	}
+
 	uses, err := l.Uses()
 	if err != nil {
 		return violate(index, "%v", err)
@@ -29,20 +30,24 @@ func (v *verifier) checkUses(ctx context.Context, index uint64, l audit.Leaf) er
 	if root, _ := l.Hash(audit.TagTBSHash); root != uses.Root() {
 		return violate(index, "its uses do not hash to its root")
 	}
+
 	v.report.Uses += uint64(len(uses.List))
 	for _, o := range v.openings.page[index] {
 		if o.Tag == audit.TagNotes && !uses.OpenNotes(o.Value) {
 			return violate(index, "its notes are not those of its uses")
 		}
 	}
+
 	if !l.Op.Confidential() {
 		return nil
 	}
+
 	subjects := uses.IndexNumbers()
 	n, err := v.src.Uses.IndexedUses(ctx, index, subjects)
 	if err == nil && n != len(subjects) {
 		err = violate(index, "%d of its %d rows are missing from the index of uses", len(subjects)-n, len(subjects))
 	}
+
 	return err
 }
 
@@ -52,10 +57,12 @@ func (v *verifier) checkKeptNotes(ctx context.Context, index uint64, l audit.Lea
 		if o.Tag != audit.TagNotes {
 			continue
 		}
+
 		root, _ := l.Hash(audit.TagNotesRoot)
 		if notes, err := audit.ReadNotes(o.Value); err != nil || notes.Root() != root {
 			return violate(index, "its notes are not those of its uses")
 		}
+
 		intent, _ := l.Uint(audit.TagNotesOf)
 		found := false
 		err := v.src.Ledger.Openings(ctx, audit.OpeningsAt(intent), func(s audit.StoredOpenings) error {
@@ -66,6 +73,7 @@ func (v *verifier) checkKeptNotes(ctx context.Context, index uint64, l audit.Lea
 			return cmp.Or[error](err, violate(index, "the notes that it keeps cannot be found from entry %d", intent))
 		}
 	}
+
 	return nil
 }
 
@@ -74,6 +82,7 @@ func checkUsesDone(in audit.Leaf, index uint64, done audit.Leaf) error {
 	if !in.Op.ListsUses() {
 		return nil
 	}
+
 	n := int(in.Messages())
 	root, _ := in.Hash(audit.TagTBSHash)
 	if repeated, _ := done.Hash(audit.TagArtefact); repeated != root {
@@ -82,11 +91,13 @@ func checkUsesDone(in audit.Leaf, index uint64, done audit.Leaf) error {
 	if results, _ := done.Get(audit.TagResults); in.Op.Confidential() && len(results) > 0 || !in.Op.Confidential() && len(results) != 32*n {
 		return violate(index, "it records %d results for %d uses of operation %s", len(results)/32, n, in.Op)
 	}
+
 	withheld, _ := done.Get(audit.TagWithheld)
 	for i, position := range withheld {
 		if int(position) >= n || i > 0 && position <= withheld[i-1] {
 			return violate(index, "it withholds use %d of %d, or not in order", position, n)
 		}
 	}
+
 	return checkAttempts(in, index, done)
 }

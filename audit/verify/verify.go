@@ -133,6 +133,7 @@ func Ledger(ctx context.Context, src Source, journal io.Reader, anchors ...io.Re
 	if head.Size == 0 {
 		return v.report, violate(0, "the ledger is empty: there is no genesis")
 	}
+
 	if n, err := src.Ledger.Beyond(ctx, head.Size); err != nil || n > 0 {
 		if err != nil {
 			return v.report, err
@@ -142,6 +143,7 @@ func Ledger(ctx context.Context, src Source, journal io.Reader, anchors ...io.Re
 	if err := v.genesis(ctx); err != nil {
 		return v.report, err
 	}
+
 	at, err := src.Ledger.Recoveries(ctx)
 	if err != nil {
 		return v.report, err
@@ -149,17 +151,20 @@ func Ledger(ctx context.Context, src Source, journal io.Reader, anchors ...io.Re
 	if v.recovered, err = audit.ReadRecovered(ctx, src.Ledger, at); err != nil {
 		return v.report, violate(0, "%v", err)
 	}
+
 	if err := v.readWitnesses(ctx, journal, anchors); err != nil {
 		return v.report, err
 	}
 	if err := v.rows.loadIssuers(ctx, src); err != nil {
 		return v.report, err
 	}
+
 	for v.edge.Size() < head.Size {
 		if err := v.advance(ctx); err != nil {
 			return v.report, err
 		}
 	}
+
 	v.report.Archived = v.archived
 	return v.report, v.finish(ctx)
 }
@@ -212,6 +217,7 @@ func (v *verifier) readWitnesses(ctx context.Context, journal io.Reader, anchors
 				base, v.head.Size)
 		}
 	}
+
 	for _, a := range anchors {
 		err := audit.ReadAnchor(a, v.origin, func(note string) error {
 			v.report.Anchored++
@@ -221,6 +227,7 @@ func (v *verifier) readWitnesses(ctx context.Context, journal io.Reader, anchors
 			return fmt.Errorf("reading an anchor: %w", err)
 		}
 	}
+
 	err := v.src.Ledger.Checkpoints(ctx, func(size uint64, body, note string) error {
 		return v.storedCheckpoint(size, body, note)
 	})
@@ -236,10 +243,12 @@ func (v *verifier) storedCheckpoint(size uint64, body, note string) error {
 			return err
 		}
 	}
+
 	c, err := audit.ParseCheckpoint(body)
 	if err != nil || c.Size != size || c.Origin != v.origin || note != "" && !strings.HasPrefix(note, body) {
 		return violate(size, "the row of its checkpoint contains a different checkpoint")
 	}
+
 	return v.mark(c, false)
 }
 
@@ -272,10 +281,12 @@ func (v *verifier) mark(c audit.Checkpoint, anchored bool) error {
 		return violate(v.head.Size, "there is a checkpoint of %d entries, but the ledger ends at %d: entries were cut off",
 			c.Size, v.head.Size)
 	}
+
 	if c.Size > 0 {
 		c.Note = "" // not needed any more, and there may be many
 		v.marks = append(v.marks, mark{c, anchored})
 	}
+
 	return nil
 }
 
@@ -285,11 +296,13 @@ func (v *verifier) page(ctx context.Context, from, to uint64) error {
 		func(l audit.StoredLeaf) error { leaves = append(leaves, l); return nil }); err != nil {
 		return err
 	}
+
 	for i := range to - from {
 		if i >= uint64(len(leaves)) || leaves[i].Index != from+i {
 			return violate(from+i, "it is missing")
 		}
 	}
+
 	arts := map[uint64]Artefact{}
 	err := v.src.Certificates.Artefacts(ctx, from, to, func(a Artefact) error {
 		if _, twice := arts[a.Done]; twice {
@@ -301,17 +314,21 @@ func (v *verifier) page(ctx context.Context, from, to uint64) error {
 	if err != nil {
 		return err
 	}
+
 	if err := v.openings.read(ctx, v.src, from, to); err != nil {
 		return err
 	}
+
 	for _, l := range leaves {
 		if err := v.leaf(ctx, l, arts); err != nil {
 			return err
 		}
 	}
+
 	for done := range arts {
 		return withPromise("P3", violate(done, "a certificate names it as its done leaf, which it is not"))
 	}
+
 	return withPromise("P4", v.rows.past.page(ctx, v.src, from, to))
 }
 
@@ -323,17 +340,21 @@ func (v *verifier) leaf(ctx context.Context, s audit.StoredLeaf, arts map[uint64
 			return violate(index, "it is not what the intent journal kept")
 		}
 	}
+
 	if signsRoot(s.Bytes) { // what the officers signed is about the entries before it
 		v.rows.approvals.root = v.edge.Head().Root()
 	}
+
 	for _, t := range v.edge.Add(h) {
 		if err := v.tile(ctx, t); err != nil {
 			return err
 		}
 	}
+
 	if err := v.entry(ctx, s, h, arts); err != nil {
 		return err
 	}
+
 	for len(v.marks) > 0 && v.marks[0].Size == index+1 {
 		if m := v.marks[0]; v.edge.Head().Root() != m.Root {
 			if !m.anchored || !audit.GaveUp(v.recovered, m.Size) {
@@ -343,6 +364,7 @@ func (v *verifier) leaf(ctx context.Context, s audit.StoredLeaf, arts map[uint64
 		}
 		v.marks, v.lastOK = v.marks[1:], index+1
 	}
+
 	return nil
 }
 
@@ -359,6 +381,7 @@ func (v *verifier) entry(ctx context.Context, s audit.StoredLeaf, h tlog.Hash, a
 	if s.Kind != l.Kind || s.Closes != l.Closes {
 		return violate(index, "its row is of kind %s and closes %d, which the entry does not say", s.Kind, s.Closes)
 	}
+
 	if v.report.Last.Sub(l.Time) > audit.MaxBackward {
 		v.report.Backward++
 	}
@@ -366,6 +389,7 @@ func (v *verifier) entry(ctx context.Context, s audit.StoredLeaf, h tlog.Hash, a
 	if err := v.openings.leaf(index, l); err != nil {
 		return err
 	}
+
 	if err := v.checkUses(ctx, index, l); err != nil {
 		return withPromise("P1", err)
 	}
@@ -375,12 +399,14 @@ func (v *verifier) entry(ctx context.Context, s audit.StoredLeaf, h tlog.Hash, a
 	if err := v.announcement(index, l); err != nil {
 		return err
 	}
+
 	if l.Op == audit.OpCounts {
 		v.counts = l.Time
 	}
 	if v.tally != nil {
 		v.tally.add(index, l)
 	}
+
 	return nil
 }
 
@@ -393,6 +419,7 @@ func (v *verifier) tile(ctx context.Context, t audit.Tile) error {
 	if string(stored) == string(t.Data) {
 		return nil
 	}
+
 	at := v.lastOK
 	if t.Level == 0 && len(stored) == len(t.Data) {
 		for i := 0; i < audit.TileWidth; i++ {
@@ -402,6 +429,7 @@ func (v *verifier) tile(ctx context.Context, t audit.Tile) error {
 			}
 		}
 	}
+
 	return violate(at, "the entries do not hash to tile %d/%d", t.Level, t.N)
 }
 
@@ -427,6 +455,7 @@ func (v *verifier) trackIntent(index uint64, h tlog.Hash, l audit.Leaf, arts map
 	default:
 		return nil
 	}
+
 	in, ok := v.open[l.Closes]
 	if !ok {
 		return violate(index, "it closes %d, which is not an open intent", l.Closes)
@@ -434,6 +463,7 @@ func (v *verifier) trackIntent(index uint64, h tlog.Hash, l audit.Leaf, arts map
 	if ref, _ := l.Hash(audit.TagIntentHash); ref != in.hash || in.leaf.Op != l.Op || in.leaf.ID != l.ID {
 		return violate(l.Closes, "the leaf %d that closes it names another intent", index)
 	}
+
 	delete(v.open, l.Closes)
 	switch l.Kind {
 	case audit.KindFailed:
@@ -444,6 +474,7 @@ func (v *verifier) trackIntent(index uint64, h tlog.Hash, l audit.Leaf, arts map
 		v.rows.orphan(index, in.leaf)
 		return nil
 	}
+
 	v.report.Done++
 	if err := checkUsesDone(in.leaf, index, l); err != nil {
 		return err
@@ -451,12 +482,14 @@ func (v *verifier) trackIntent(index uint64, h tlog.Hash, l audit.Leaf, arts map
 	if err := checkBatch(in.leaf, l.Closes, &l); err != nil {
 		return err
 	}
+
 	if l.Op == audit.OpCRL {
 		v.rows.crl(index, in.leaf, l)
 	}
 	if l.Op != audit.OpCertificate {
 		return nil
 	}
+
 	return withPromise("P3", v.certificate(index, l, in.leaf, arts))
 }
 
@@ -466,15 +499,18 @@ func (v *verifier) certificate(index uint64, l, in audit.Leaf, arts map[uint64]A
 	if !ok {
 		return violate(index, "it records a certificate that is not stored")
 	}
+
 	delete(arts, index)
 	if err := checkArtefact(index, l, in, a); err != nil {
 		return err
 	}
+
 	if standing := a.Brief && v.rows.approvals.mounted; a.CA && !standing {
 		if err := v.rows.approvals.signsCA(l.Closes, in); err != nil {
 			return withPromise("P7", err)
 		}
 	}
+
 	v.rows.certificate(a.Hash)
 	v.report.Certificates++
 	return nil
@@ -489,15 +525,18 @@ func checkArtefact(index uint64, l, in audit.Leaf, a Artefact) error {
 	if a.Intent != l.Closes || a.Hash != artefact || a.Issuer != issuer || string(a.Serial) != string(serial) || a.TBS != tbs {
 		return violate(index, "the stored certificate %x is not the one that was recorded", a.Serial)
 	}
+
 	if requester, _ := in.Get(audit.TagRequester); a.Odd == "" && audit.Text(a.Requester, 1024) != string(requester) {
 		a.Odd = "requester"
 	}
 	if shard, _ := in.Uint(audit.TagShard); a.Odd == "" && a.Shard != shard {
 		a.Odd = "shard"
 	}
+
 	if a.Odd != "" {
 		return violate(index, "column %s of certificate %x is not what was recorded", a.Odd, a.Serial)
 	}
+
 	return nil
 }
 
@@ -505,11 +544,13 @@ func (v *verifier) finish(ctx context.Context) error {
 	if err := v.checkHead(); err != nil {
 		return err
 	}
+
 	for i, in := range v.open {
 		if v.report.Last.Sub(in.leaf.Time) > closeWithin {
 			return withPromise("P1", violate(i, "the intent was never closed"))
 		}
 	}
+
 	err := v.checkRows(ctx)
 	v.report.Succeeds, v.report.Recovered = v.rows.approvals.succeeds, len(v.rows.approvals.recoveries)
 	v.report.Replaced = len(v.rows.approvals.replacements)
@@ -517,6 +558,7 @@ func (v *verifier) finish(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+
 	root := v.head.Root()
 	v.report.Size, v.report.Open, v.report.Root = v.head.Size, uint64(len(v.open)), hex.EncodeToString(root[:])
 	v.report.Opened, v.report.Erased = v.openings.opened, v.openings.erased
@@ -540,17 +582,20 @@ func (v *verifier) checkRows(ctx context.Context) error {
 	if err := v.openRows(ctx); err != nil {
 		return withPromise("P1", err)
 	}
+
 	if err := v.openings.finish(ctx, v.src, v.head.Size); err != nil {
 		return err
 	}
 	if err := v.rows.finish(ctx, v.src, v.keys); err != nil {
 		return err
 	}
+
 	for _, r := range v.recovered {
 		if _, ok := v.rows.approvals.recoveries[r.From]; !ok {
 			return violate(r.From, "the database lists it as a recovery, which it is not")
 		}
 	}
+
 	return nil
 }
 
@@ -571,6 +616,7 @@ func (v *verifier) openRows(ctx context.Context) error {
 	if err != nil || listed == len(v.open) {
 		return err
 	}
+
 	return violate(slices.Min(slices.Collect(maps.Keys(v.open))), "%d of %d open intents from here on are not listed as open",
 		len(v.open)-listed, len(v.open))
 }

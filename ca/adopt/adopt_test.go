@@ -35,16 +35,19 @@ func TestAdoptable(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	r := must(x509.ParseCertificateRequest(der))
 	if err := r.CheckSignature(); err != nil || r.Subject.CommonName != "Spare" || len(r.Extensions) > 0 {
 		t.Errorf("%v %v", r.Subject, err)
 	}
+
 	root, other := csrtest.NewExternalCA(h.Now()), csrtest.NewExternalCA(h.Now())
 	as := func(*x509.Certificate) {}
 	good := adopt.Issuer{Name: "taken-over", KeyName: "spare", DER: root.Sign(r, as), Above: [][]byte{root.Cert.Raw}}
 	if _, err := h.Adoptions.Adoptable(ctx, good); err != nil {
 		t.Fatal(err)
 	}
+
 	for what, change := range map[string]func(s *adopt.Issuer){
 		"a name that is taken": func(s *adopt.Issuer) { s.Name = "issuing" },
 		"a name with a slash":  func(s *adopt.Issuer) { s.Name = "../x" },
@@ -71,6 +74,7 @@ func TestAdoptable(t *testing.T) {
 			return err
 		}, refusal.BadProfile)
 	}
+
 	// Only its own key may have the name of a CA that was not restored.
 	for _, lost := range [][]byte{good.DER, other.Cert.Raw} {
 		cfg := h.Config("issuing", h.Now, h.DB.CA())
@@ -80,11 +84,13 @@ func TestAdoptable(t *testing.T) {
 			t.Errorf("under the name of a lost CA: %v", err)
 		}
 	}
+
 	h.Untouched(t, func() {
 		if err := h.Adoptions.Adopt(ctx, nil, good); !errors.Is(err, admin.ErrNotGranted) {
 			t.Errorf("without officers: %v", err)
 		}
 	})
+
 	h.Refuses(t, "a request by a key that is no issuer's", func() error {
 		_, err := h.Authority.CreateCSR(context.Background(), "nobody", nil, "test")
 		return asRefusal(err)
@@ -154,6 +160,7 @@ func TestRenewable(t *testing.T) {
 			!ended && string(chains[1][0]) != string(was) {
 			t.Errorf("ended %v: %d chains, %v", ended, len(chains), err)
 		}
+
 		roots := a.Registry.Roots()
 		if there := slices.ContainsFunc(roots, func(der []byte) bool { return string(der) == string(first.Cert.Raw) }); there == ended {
 			t.Errorf("ended %v: the previous root is published: %v", ended, there)
@@ -178,6 +185,7 @@ func (k keptCA) Foreign(_ context.Context, _ [32]byte, serial []byte) (*ca.Store
 // An issuer is in service as soon as its adoption is recorded, and so is its next certificate, beside the previous one.
 func TestAdoptAndRenew(t *testing.T) {
 	tier.Journey(t)
+
 	h := catest.New(t)
 	r := must(x509.ParseCertificateRequest(must(h.Authority.CreateCSR(t.Context(), "spare", nil, "test"))))
 	var want [][]byte // its certificates, newest first
@@ -189,6 +197,7 @@ func TestAdoptAndRenew(t *testing.T) {
 		if err := h.Adoptions.Adopt(t.Context(), must(admin.Genesis(audit.Head{}, []string{must(in.Act())})), in); err != nil {
 			t.Fatal(err)
 		}
+
 		want = slices.Insert(want, 0, in.DER)
 		chains := must(h.Authority.Registry.Chains("outer"))
 		if !slices.EqualFunc(chains, want, func(chain [][]byte, der []byte) bool { return bytes.Equal(chain[0], der) }) {
@@ -198,6 +207,7 @@ func TestAdoptAndRenew(t *testing.T) {
 			t.Errorf("renews %v: its root is not published", renews)
 		}
 	}
+
 	h.FreshCRLs(t, h.Authority)
 	crl := must(x509.ParseRevocationList(must(h.Authority.Publisher.CRL(t.Context(), "outer", 0, false)).DER))
 	if lasts := crl.NextUpdate.Sub(crl.ThisUpdate); lasts > 25*time.Hour {

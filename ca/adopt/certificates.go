@@ -50,6 +50,7 @@ func (s *Service) ImportCertificates(ctx context.Context, r ImportRequest) (res 
 	if err != nil {
 		return res, err
 	}
+
 	var good []ca.ForeignCertificate
 	for i, c := range r.Certificates {
 		if err := s.checkCertificate(ctx, key, &c); err != nil {
@@ -62,6 +63,7 @@ func (s *Service) ImportCertificates(ctx context.Context, r ImportRequest) (res 
 		}
 		good = append(good, c)
 	}
+
 	res.Kept = len(good)
 	if r.DryRun {
 		return res, s.countRevoked(ctx, key.spki, good, &res)
@@ -69,6 +71,7 @@ func (s *Service) ImportCertificates(ctx context.Context, r ImportRequest) (res 
 	if len(good) == 0 {
 		return res, nil
 	}
+
 	put, err := ca.NewPutForeign(key.spki, good...)
 	if err != nil {
 		return res, err
@@ -76,10 +79,12 @@ func (s *Service) ImportCertificates(ctx context.Context, r ImportRequest) (res 
 	if err := s.ledger.Write(ctx, put); err != nil {
 		return res, fmt.Errorf("storing certificates of another CA: %w", err)
 	}
+
 	err = s.revokeAll(ctx, key.spki, r, good, &res)
 	if res.Revoked > 0 {
 		s.registry.RequestCRL()
 	}
+
 	return res, err
 }
 
@@ -89,16 +94,19 @@ func (s *Service) countRevoked(ctx context.Context, issuer [32]byte, all []ca.Fo
 		if c.Revoked == nil {
 			continue
 		}
+
 		state, err := s.storage.Certificates.SerialState(ctx, issuer, c.Serial)
 		if err != nil {
 			return fmt.Errorf("checking whether %x is revoked: %w", c.Serial, err)
 		}
+
 		if state.Revoked == nil {
 			res.Revoked++
 		} else {
 			res.Already++
 		}
 	}
+
 	return nil
 }
 
@@ -136,6 +144,7 @@ func (s *Service) checkCertificate(ctx context.Context, key signer, c *ca.Foreig
 		if err != nil {
 			return bad("certificate", "it cannot be read as a certificate (RFC 5280 §4.1)")
 		}
+
 		serial := cert.SerialNumber.Bytes()
 		over := &x509.Certificate{PublicKey: key.public}
 		switch unsigned := over.CheckSignature(cert.SignatureAlgorithm, cert.RawTBSCertificate, cert.Signature); {
@@ -151,11 +160,14 @@ func (s *Service) checkCertificate(ctx context.Context, key signer, c *ca.Foreig
 		case len(c.Serial) > 0 && !bytes.Equal(c.Serial, serial):
 			return bad("serial", "the certificate has a different one: %x", serial)
 		}
+
 		c.Serial, c.NotAfter = serial, cert.NotAfter
 	}
+
 	if len(c.Serial) == 0 || len(c.Serial) > 20 || c.Serial[0] == 0 {
 		return bad("serial", "it must be positive and at most 20 bytes (RFC 5280 §4.1.2.2)")
 	}
+
 	if c.DER == nil {
 		known, err := s.storage.Certificates.Foreign(ctx, key.spki, c.Serial)
 		if err != nil && !errors.Is(err, audit.ErrNotFound) {
@@ -165,12 +177,14 @@ func (s *Service) checkCertificate(ctx context.Context, key signer, c *ca.Foreig
 			c.NotAfter, c.DER = known.NotAfter, known.DER
 		}
 	}
+
 	if c.NotAfter.Unix() <= 0 {
 		return bad("not_after", "the certificate's expiry is required: its revocation stays on CRLs until then")
 	}
 	if why := s.onlyOfficers(key, c); why != "" {
 		return bad("certificate", "%s", why)
 	}
+
 	s.distrustExpiry(key, c)
 	if v := c.Revoked; v != nil {
 		if !v.Reason.Known() {
@@ -180,6 +194,7 @@ func (s *Service) checkCertificate(ctx context.Context, key signer, c *ca.Foreig
 			return bad("revoked_at", "it must be between %s and now", firstRevocation.Format(time.DateOnly))
 		}
 	}
+
 	_, err := s.storage.Certificates.Certificate(ctx, key.spki, c.Serial)
 	if err == nil {
 		return bad("serial", "certificate %x was issued here", c.Serial)
@@ -187,6 +202,7 @@ func (s *Service) checkCertificate(ctx context.Context, key signer, c *ca.Foreig
 	if !errors.Is(err, audit.ErrNotFound) {
 		return err
 	}
+
 	return nil
 }
 
@@ -197,6 +213,7 @@ func (s *Service) onlyOfficers(key signer, c *ca.ForeignCertificate) string {
 	if c.Revoked == nil {
 		return ""
 	}
+
 	cert, err := certfile.Parse(c.DER)
 	isCA := err == nil && cert.IsCA
 	here, createdHere := false, false
@@ -206,6 +223,7 @@ func (s *Service) onlyOfficers(key signer, c *ca.ForeignCertificate) string {
 			here, createdHere = true, i.Adoption == nil
 		}
 	}
+
 	switch {
 	case createdHere:
 		return "the issuer was created here, so no other CA has signed with its key; " +
@@ -213,6 +231,7 @@ func (s *Service) onlyOfficers(key signer, c *ca.ForeignCertificate) string {
 	case here && isCA:
 		return "it belongs to a CA; officers must approve its revocation"
 	}
+
 	return ""
 }
 
@@ -246,12 +265,15 @@ func (s *Service) revokeAll(
 		if c.Revoked == nil {
 			continue
 		}
+
 		slots <- struct{}{}
 		running.Go(func() {
 			e, rows := by.Encode(c)
 			_, err := s.ledger.Append(ctx, e, rows...)
+
 			mu.Lock()
 			defer mu.Unlock()
+
 			switch {
 			case err == nil:
 				res.Revoked++
@@ -260,9 +282,11 @@ func (s *Service) revokeAll(
 			default:
 				failed = errors.Join(failed, fmt.Errorf("recording the revocation of %x: %w", c.Serial, err))
 			}
+
 			<-slots
 		})
 	}
+
 	running.Wait()
 	return failed
 }

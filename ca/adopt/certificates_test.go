@@ -19,6 +19,7 @@ import (
 // What another CA issued is accepted on its signature or on the importer's word; what was issued here, or by others, is not.
 func TestImportCertificates(t *testing.T) {
 	tier.Journey(t)
+
 	h := catest.Shared(t)
 	c := h.Issue(t, h.Authority, csrtest.Good())
 	end := h.Now().AddDate(1, 0, 0).Truncate(time.Second)
@@ -37,6 +38,7 @@ func TestImportCertificates(t *testing.T) {
 	if err != nil || res.Kept != 1 || res.Revoked != 1 || len(res.Refused) != 6 {
 		t.Errorf("%+v %v", res, err)
 	}
+
 	res, err = h.Adoptions.ImportCertificates(t.Context(), adopt.ImportRequest{
 		Issuer: "spare", Requester: "test", Evidence: [32]byte{1},
 		Certificates: []ca.ForeignCertificate{{Serial: []byte{0x71}, Revoked: revoked}},
@@ -44,6 +46,7 @@ func TestImportCertificates(t *testing.T) {
 	if err != nil || res.Already != 1 || res.Revoked != 0 {
 		t.Errorf("again: %+v %v", res, err)
 	}
+
 	serial := csrtest.Unhex(t, c.Serial)
 	h.Untouched(t, func() {
 		res, err = h.Adoptions.ImportCertificates(t.Context(), adopt.ImportRequest{
@@ -54,6 +57,7 @@ func TestImportCertificates(t *testing.T) {
 			t.Errorf("what was issued here: %+v %v", res, err)
 		}
 	})
+
 	negative := bytes.Replace(c.DER, serial, append([]byte{0x80}, serial[1:]...), 1)
 	res, err = h.Adoptions.ImportCertificates(t.Context(), adopt.ImportRequest{
 		Issuer: "issuing", Requester: "test", Certificates: []ca.ForeignCertificate{{DER: negative}},
@@ -61,6 +65,7 @@ func TestImportCertificates(t *testing.T) {
 	if err != nil || len(res.Refused) != 1 || !strings.Contains(res.Refused[0].Why.Error(), "must be positive") {
 		t.Errorf("a negative serial: %+v %v", res, err)
 	}
+
 	h.Refuses(t, "no issuer", func() error {
 		_, err := h.Adoptions.ImportCertificates(context.Background(), adopt.ImportRequest{Issuer: "nobody"})
 		return err
@@ -86,6 +91,7 @@ func TestAttackForeignRevokesCA(t *testing.T) {
 			}
 		})
 	}
+
 	bring("a serial of nobody", ca.ForeignCertificate{Serial: []byte{0x66}, NotAfter: end, Revoked: revoked})
 	_, restored = node(t, h, "issuing", catest.Adopted{Rows: forgetful, Issuer: "root"})
 	bring("the serial of an issuer", ca.ForeignCertificate{Serial: issuing.SerialNumber.Bytes(), NotAfter: end, Revoked: revoked})
@@ -101,6 +107,7 @@ func TestAttackForeignEndsEarly(t *testing.T) {
 	a, adoptions := node(t, h, "odd", catest.Adopted{Rows: h.DB.CA(), Issuer: "odd"})
 	bring := func(serial byte, end time.Duration) adopt.ImportResult {
 		t.Helper()
+
 		v := &ca.Revocation{Reason: ca.KeyCompromise, At: h.Now().Add(-time.Hour).Truncate(time.Second)}
 		res, err := adoptions.ImportCertificates(t.Context(), adopt.ImportRequest{
 			Issuer: "odd", Requester: "test", Evidence: [32]byte{1}, Certificates: []ca.ForeignCertificate{
@@ -110,11 +117,14 @@ func TestAttackForeignEndsEarly(t *testing.T) {
 		if err != nil || len(res.Refused) > 0 {
 			t.Fatalf("%+v %v", res, err)
 		}
+
 		return res
 	}
+
 	if res := bring(0x81, -time.Hour); res.Revoked != 1 {
 		t.Error("ATTACK WORKED: a wrong date leaves a revocation out")
 	}
+
 	bring(0x81, time.Hour)
 	bring(0x82, time.Minute)
 	for serial := range byte(2) { // an entry stays for one CRL after expiry
@@ -122,6 +132,7 @@ func TestAttackForeignEndsEarly(t *testing.T) {
 		h.FreshCRLs(t, a)
 		bring(0x90+serial, time.Hour)
 	}
+
 	h.FreshCRLs(t, a)
 	listed := map[string]bool{}
 	for _, e := range must(x509.ParseRevocationList(must(a.Publisher.CRL(t.Context(), "odd", 0, false)).DER)).RevokedCertificateEntries {

@@ -53,6 +53,7 @@ func (s *Service) Adopt(ctx context.Context, g *admin.Grant, in Issuer) error {
 	if err != nil {
 		return err
 	}
+
 	cert, err := s.Adoptable(ctx, in)
 	if err != nil {
 		return err
@@ -60,6 +61,7 @@ func (s *Service) Adopt(ctx context.Context, g *admin.Grant, in Issuer) error {
 	if in.Renews {
 		return s.renew(ctx, g, in, act, cert)
 	}
+
 	spki := hashOfSPKI(cert)
 	row := ca.PutRestoredIssuer{
 		PutIssuer: ca.PutIssuer{Name: in.Name, SPKI: spki, KeyName: in.KeyName, Parent: in.Name, DER: in.DER},
@@ -68,15 +70,18 @@ func (s *Service) Adopt(ctx context.Context, g *admin.Grant, in Issuer) error {
 		Until:     cert.NotAfter,
 		Adoption:  &ca.Adoption{Above: in.Above, Points: in.Points},
 	}
+
 	if !in.CRLThis.IsZero() {
 		row.CRLThis = in.CRLThis
 	}
 	if up := s.byCertificate(in.Above); up != "" {
 		row.Parent, row.Adoption.Above = up, nil
 	}
+
 	if err := g.Spend(act); err != nil {
 		return fmt.Errorf("adopting issuer %s: %w", in.Name, err)
 	}
+
 	var f audit.Fields
 	f.Hash(audit.TagIssuer, spki)
 	f.Text(audit.TagIssuerName, in.Name)
@@ -85,13 +90,16 @@ func (s *Service) Adopt(ctx context.Context, g *admin.Grant, in Issuer) error {
 	f.Uint64(audit.TagThisUpdate, uint64(row.CRLThis.Unix()))
 	f.Hash(audit.TagGrant, g.Hash())
 	recordChain(&f, row.Adoption)
+
 	if _, err := s.ledger.Append(ctx, audit.Event(audit.OpIssuerAdopt, f), row); err != nil {
 		return fmt.Errorf("recording the adopted issuer %s: %w", in.Name, err)
 	}
 	defer s.registry.RequestCRL()
+
 	if err := s.registry.Load(ctx, in.Name); err != nil {
 		return fmt.Errorf("issuer %s is adopted, and this node keeps trying to load it: %w", in.Name, err)
 	}
+
 	return nil
 }
 
@@ -104,6 +112,7 @@ func (s *Service) Adoptable(ctx context.Context, in Issuer) (*x509.Certificate, 
 	if err := ca.CheckNoSubordinate(ctx, s.storage.Issuers, in.Name); err != nil {
 		return nil, err
 	}
+
 	have, err := s.storage.Issuers.ForeignRevocations(ctx, hashOfSPKI(cert))
 	if err != nil {
 		return nil, fmt.Errorf("counting the revocations of issuer %s: %w", in.Name, err)
@@ -112,6 +121,7 @@ func (s *Service) Adoptable(ctx context.Context, in Issuer) (*x509.Certificate, 
 		return nil, refusal.New(refusal.BadProfile, "revoked",
 			"the last CRL has %d entries, but %d of them have been imported; import them first (chancery ca adopt does)", in.Revoked, have)
 	}
+
 	return cert, nil
 }
 
@@ -128,16 +138,19 @@ func (s *Service) checkAdopted(in Issuer) (*x509.Certificate, error) {
 	if err != nil {
 		return nil, refusal.New(refusal.BadProfile, "certificate", "it cannot be read as a certificate (RFC 5280 §4.1): %v", err)
 	}
+
 	key, err := s.keys.Key(in.KeyName)
 	if err != nil {
 		return nil, err
 	}
+
 	bad := func(field, format string, args ...any) error {
 		return refusal.New(refusal.BadProfile, field, format, args...)
 	}
 	if err := s.keyless.CheckName(in.Name, cert.RawSubjectPublicKeyInfo); err != nil {
 		return nil, err
 	}
+
 	now := s.now()
 	switch {
 	case !certprofile.ValidIssuerName(in.Name):
@@ -164,12 +177,14 @@ func (s *Service) checkAdopted(in Issuer) (*x509.Certificate, error) {
 	case slices.ContainsFunc(in.Points, func(p string) bool { return !plainURL(p) }):
 		return nil, bad("crl_urls", "a CRL URL must look like http://ca.example/old.crl: ASCII, without spaces, at most 500 bytes")
 	}
+
 	certpath.Complete(cert)
 	if in.Renews {
 		if err := s.checkRenewed(in, cert); err != nil {
 			return nil, err
 		}
 	}
+
 	above, err := parseAbove(in.Above)
 	if err != nil {
 		return nil, err
@@ -177,6 +192,7 @@ func (s *Service) checkAdopted(in Issuer) (*x509.Certificate, error) {
 	if err := certpath.Check(cert, above, now); err != nil {
 		return nil, err
 	}
+
 	return cert, ca.CheckLoadable(in.DER, &ca.Adoption{Above: in.Above})
 }
 

@@ -24,6 +24,7 @@ func (s *Service) checkRenewed(in Issuer, cert *x509.Certificate) error {
 	if err != nil {
 		return err
 	}
+
 	switch {
 	case is.KeyName != in.KeyName:
 		return bad("key", "issuer %s signs with key %s", in.Name, is.KeyName)
@@ -42,6 +43,7 @@ func (s *Service) checkRenewed(in Issuer, cert *x509.Certificate) error {
 	case in.CRLNumber > 0 || !in.CRLThis.IsZero() || in.Revoked > 0 || len(in.Points) > 0:
 		return bad("crl_number", "the CRLs of issuer %s are issued here and continue; do not supply a CRL", in.Name)
 	}
+
 	return nil
 }
 
@@ -49,10 +51,12 @@ func (s *Service) checkRenewed(in Issuer, cert *x509.Certificate) error {
 func (s *Service) renew(ctx context.Context, g *admin.Grant, in Issuer, act string, cert *x509.Certificate) error {
 	s.renewing.Lock()
 	defer s.renewing.Unlock()
+
 	is, err := s.issuer(in.Name)
 	if err != nil {
 		return err
 	}
+
 	row := ca.PutRenewedIssuer{
 		Issuer: is.SPKI,
 		Parent: in.Name,
@@ -60,27 +64,32 @@ func (s *Service) renew(ctx context.Context, g *admin.Grant, in Issuer, act stri
 		Above:  in.Above,
 		Was:    ca.CrossCertificate{DER: is.Certificate.Raw, Above: is.Adoption.Above},
 	}
+
 	if is.Parent != is.Name {
 		row.Was.By = is.Parent
 	}
 	if up := s.byCertificate(in.Above); up != "" {
 		row.Parent, row.Above = up, nil
 	}
+
 	if err := g.Spend(act); err != nil {
 		return fmt.Errorf("renewing issuer %s: %w", in.Name, err)
 	}
+
 	var f audit.Fields
 	f.Hash(audit.TagIssuer, is.SPKI)
 	f.Text(audit.TagIssuerName, in.Name)
 	f.Hash(audit.TagArtefact, sha256.Sum256(in.DER))
 	f.Hash(audit.TagGrant, g.Hash())
 	recordChain(&f, &ca.Adoption{Above: row.Above})
+
 	if _, err := s.ledger.Append(ctx, audit.Event(audit.OpIssuerRenew, f), row); err != nil {
 		return fmt.Errorf("recording the new certificate of issuer %s: %w", in.Name, err)
 	}
 	if err := s.registry.Load(ctx, in.Name); err != nil {
 		return fmt.Errorf("issuer %s is renewed, and this node keeps trying to load it: %w", in.Name, err)
 	}
+
 	s.log.Info("an issuer has a new certificate", "issuer", in.Name, "until", cert.NotAfter)
 	return nil
 }

@@ -47,12 +47,14 @@ func (r RestoredIssuer) Check(parent *x509.Certificate) (map[uint64]*x509.Revoca
 	if err != nil {
 		return nil, fmt.Errorf("issuer %s: %w", r.Name, err)
 	}
+
 	var above []*x509.Certificate
 	if r.Adoption != nil {
 		if above, err = parseAbove(r.Adoption.Above); err != nil {
 			return nil, fmt.Errorf("issuer %s: %w", r.Name, err)
 		}
 	}
+
 	if len(above) > 0 || cert.Equal(parent) {
 		err = certpath.CheckSignatures(cert, above)
 	} else {
@@ -61,12 +63,14 @@ func (r RestoredIssuer) Check(parent *x509.Certificate) (map[uint64]*x509.Revoca
 	if err != nil {
 		return nil, fmt.Errorf("issuer %s: its certificate: %w", r.Name, err)
 	}
+
 	for _, c := range r.Cross {
 		other, err := certfile.Parse(c.DER)
 		if err != nil || !bytes.Equal(other.RawSubjectPublicKeyInfo, cert.RawSubjectPublicKeyInfo) {
 			return nil, fmt.Errorf("issuer %s: one of its cross-certificates is not for its key", r.Name)
 		}
 	}
+
 	for _, s := range r.Subordinates {
 		below, err := certfile.Parse(s.DER)
 		if err == nil {
@@ -76,15 +80,18 @@ func (r RestoredIssuer) Check(parent *x509.Certificate) (map[uint64]*x509.Revoca
 			return nil, fmt.Errorf("issuer %s: the certificate of its subordinate CA %s: %w", r.Name, refusal.Clip(s.Name), err)
 		}
 	}
+
 	if r.CRLNumber >= 1<<62 {
 		return nil, fmt.Errorf("issuer %s: CRL number %d leaves no room for another range", r.Name, r.CRLNumber)
 	}
+
 	out := map[uint64]*x509.RevocationList{}
 	for shard, der := range r.CRLs() {
 		l, err := certfile.ParseCRL(der)
 		if err != nil {
 			return nil, fmt.Errorf("issuer %s: reading its CRL: %w", r.Name, err)
 		}
+
 		if err := l.CheckSignatureFrom(cert); err != nil {
 			return nil, fmt.Errorf("issuer %s: its CRL: %w", r.Name, err)
 		}
@@ -96,6 +103,7 @@ func (r RestoredIssuer) Check(parent *x509.Certificate) (map[uint64]*x509.Revoca
 		}
 		out[shard] = l
 	}
+
 	return out, nil
 }
 
@@ -105,12 +113,14 @@ func (r RestoredIssuer) Revokes(der []byte) bool {
 	if err != nil {
 		return true
 	}
+
 	crls := map[uint64]*x509.RevocationList{}
 	for shard, crl := range r.CRLs() {
 		if crls[shard], err = certfile.ParseCRL(crl); err != nil {
 			return true
 		}
 	}
+
 	return slices.ContainsFunc(append(listed(crls), r.Revoked...), func(e ca.CarryRevocation) bool {
 		return bytes.Equal(e.Serial, cert.SerialNumber.Bytes())
 	})
@@ -143,10 +153,12 @@ func RestoreIssuers(ctx context.Context, ledger *audit.Ledger, from Predecessor,
 		if !ok {
 			return carried, fmt.Errorf("issuer %s: its parent %q is not listed before it", r.Name, refusal.Clip(r.Parent))
 		}
+
 		crls, err := r.Check(parent)
 		if err != nil {
 			return carried, err
 		}
+
 		spki := sha256.Sum256(cert.RawSubjectPublicKeyInfo)
 		row := ca.PutRestoredIssuer{
 			PutIssuer: ca.PutIssuer{Name: r.Name, SPKI: spki, KeyName: r.KeyName, Parent: r.Parent, DER: r.DER},
@@ -158,6 +170,7 @@ func RestoreIssuers(ctx context.Context, ledger *audit.Ledger, from Predecessor,
 
 			Subordinates: r.Subordinates,
 		}
+
 		shards := slices.Sorted(maps.Keys(crls))
 		for _, shard := range shards {
 			if crls[shard].ThisUpdate.After(row.CRLThis) {
@@ -167,15 +180,18 @@ func RestoreIssuers(ctx context.Context, ledger *audit.Ledger, from Predecessor,
 				row.Shards = append(row.Shards, shard)
 			}
 		}
+
 		revoked := r.Revoked
 		if revoked == nil {
 			revoked = listed(crls)
 		}
+
 		for _, one := range revoked {
 			if one.Shard != 0 && !slices.Contains(row.Shards, one.Shard) {
 				row.Shards = append(row.Shards, one.Shard)
 			}
 		}
+
 		var f audit.Fields
 		f.Hash(audit.TagIssuer, spki)
 		f.Hash(audit.TagArtefact, sha256.Sum256(r.DER))
@@ -185,9 +201,11 @@ func RestoreIssuers(ctx context.Context, ledger *audit.Ledger, from Predecessor,
 		f.Hash(audit.TagManifest, from.Manifest)
 		f.Hash(audit.TagGrant, from.Grant)
 		recordChain(&f, r.Adoption)
+
 		if _, err := ledger.Append(ctx, audit.Event(audit.OpRestore, f), row); err != nil {
 			return carried, fmt.Errorf("recording the restored issuer %s: %w", r.Name, err)
 		}
+
 		audit.Failpoint("restored-issuer")
 		for _, one := range revoked {
 			one.Issuer, one.NotAfter = spki, cert.NotAfter
@@ -197,6 +215,7 @@ func RestoreIssuers(ctx context.Context, ledger *audit.Ledger, from Predecessor,
 			carried++
 		}
 	}
+
 	return carried, nil
 }
 
@@ -220,6 +239,7 @@ func carryOver(ctx context.Context, ledger *audit.Ledger, from Predecessor, row 
 	f.Text(audit.TagSource, from.Origin)
 	f.Hash(audit.TagManifest, from.Manifest)
 	f.Shard(row.Shard)
+
 	rows := []audit.Projection{row}
 	if row.Reason == ca.CertificateHold { // a release finds it by its serial
 		put, err := ca.NewPutForeign(row.Issuer, ca.ForeignCertificate{Serial: row.Serial, NotAfter: row.NotAfter})
@@ -228,9 +248,11 @@ func carryOver(ctx context.Context, ledger *audit.Ledger, from Predecessor, row 
 		}
 		rows = []audit.Projection{put, row}
 	}
+
 	if _, err := ledger.Append(ctx, audit.Event(audit.OpRevoke, f), rows...); err != nil {
 		return fmt.Errorf("carrying over the revocation of %x: %w", row.Serial, err)
 	}
+
 	return nil
 }
 
@@ -247,5 +269,6 @@ func CarryBlocked(ctx context.Context, ledger *audit.Ledger, from Predecessor, k
 			return fmt.Errorf("blocking key %x again: %w", k.SPKI, err)
 		}
 	}
+
 	return nil
 }

@@ -24,6 +24,7 @@ func TestCheckRestoredAdoption(t *testing.T) {
 			t.Errorf("restored with %s above it", what)
 		}
 	}
+
 	r.Adoption = &ca.Adoption{Above: [][]byte{root.Cert.Raw}}
 	if _, err := r.Check(self); err != nil {
 		t.Error(err)

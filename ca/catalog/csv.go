@@ -33,10 +33,12 @@ func (t *CSV) Add(c *ca.Certificate) error {
 	for _, n := range c.Names {
 		names = append(names, n.String())
 	}
+
 	at, reason := "", ""
 	if c.Revoked != nil {
 		at, reason = c.Revoked.At.UTC().Format(time.RFC3339), c.Revoked.Reason.String()
 	}
+
 	cells := []string{
 		c.Serial, c.Issuer, c.Profile, strings.Join(names, " "), c.Requester, c.NotBefore.UTC().Format(time.RFC3339),
 		c.NotAfter.UTC().Format(time.RFC3339), strconv.FormatBool(c.Renewed), at, reason, certfile.CommonName(c.DER),
@@ -44,6 +46,7 @@ func (t *CSV) Add(c *ca.Certificate) error {
 	for i := range cells {
 		cells[i] = plaintext.Cell(cells[i])
 	}
+
 	return t.w.Write(cells)
 }
 

@@ -67,10 +67,12 @@ func (c *Catalog) Notes(ctx context.Context, within []ca.Scope, of ...*ca.Certif
 	if len(of) == 0 {
 		return nil, nil
 	}
+
 	lineages := make([][16]byte, len(of))
 	for i, one := range of {
 		lineages[i] = Lineage(one)
 	}
+
 	found, err := c.Storage.Notes(ctx, lineages)
 	out := make([]Note, len(of))
 	for i, l := range lineages {
@@ -79,6 +81,7 @@ func (c *Catalog) Notes(ctx context.Context, within []ca.Scope, of ...*ca.Certif
 			out[i] = found[NoteKey{Lineage: l}]
 		}
 	}
+
 	return out, err
 }
 

@@ -26,6 +26,7 @@ func Check(cert *x509.Certificate, above []*x509.Certificate, now time.Time) err
 	if len(above) > maxAbove {
 		return refusal.New(refusal.BadProfile, "chain", "it has %d certificates, at most %d are accepted", len(above), maxAbove)
 	}
+
 	chain := append([]*x509.Certificate{cert}, above...)
 	var path Path
 	for n, c := range chain {
@@ -36,12 +37,14 @@ func Check(cert *x509.Certificate, above []*x509.Certificate, now time.Time) err
 		if err := checkCA(field, c, now); err != nil {
 			return err
 		}
+
 		limits, err := Read(dn.Text(c.RawSubject), c)
 		if err != nil {
 			return refusal.New(refusal.BadProfile, field, "an issuer cannot work with it: %v", err)
 		}
 		path = append(path, limits)
 	}
+
 	if cert.KeyUsage != 0 && cert.KeyUsage&x509.KeyUsageCRLSign == 0 {
 		return refusal.New(refusal.BadProfile, "certificate",
 			"the keyUsage of %s lacks cRLSign, so clients would reject its CRLs; have it signed again with keyCertSign and cRLSign",
@@ -50,6 +53,7 @@ func Check(cert *x509.Certificate, above []*x509.Certificate, now time.Time) err
 	if err := CheckSignatures(cert, above); err != nil {
 		return err
 	}
+
 	return path.checkNesting()
 }
 
@@ -82,6 +86,7 @@ func checkCA(field string, c *x509.Certificate, now time.Time) error {
 	case len(c.RawSubject) <= len(emptyName):
 		return refusal.New(refusal.BadProfile, field, "a CA certificate has an empty subject; have it signed again with a name")
 	}
+
 	return nil
 }
 
@@ -93,11 +98,13 @@ func CheckSignatures(cert *x509.Certificate, above []*x509.Certificate) error {
 		}
 		cert = up
 	}
+
 	if !IsRoot(cert) {
 		return refusal.New(refusal.BadProfile, "chain",
 			"it does not end with a root; add the certificate of %s, which signed %s, and any above it",
 			refusal.Clip(dn.Text(cert.RawIssuer)), nameOf(cert))
 	}
+
 	return nil
 }
 
@@ -120,6 +127,7 @@ func checkLink(cert, up *x509.Certificate) error {
 			"%s was not signed with the key of this certificate of %s; give the one that belongs to the key that signed",
 			nameOf(cert), nameOf(up))
 	}
+
 	return nil
 }
 
@@ -153,6 +161,7 @@ func signedBy(c, up *x509.Certificate) bool {
 func Above(cert *x509.Certificate, others []*x509.Certificate) (above []*x509.Certificate) {
 	left := slices.Clone(others)
 	slices.SortStableFunc(left, func(a, b *x509.Certificate) int { return b.NotAfter.Compare(a.NotAfter) })
+
 	for !IsRoot(cert) {
 		left = slices.DeleteFunc(left, cert.Equal)
 		at := slices.IndexFunc(left, func(up *x509.Certificate) bool { return signedBy(cert, up) })
@@ -162,9 +171,11 @@ func Above(cert *x509.Certificate, others []*x509.Certificate) (above []*x509.Ce
 		if at < 0 {
 			break
 		}
+
 		cert = left[at]
 		above = append(above, cert)
 	}
+
 	return above
 }
 
@@ -190,6 +201,7 @@ func CheckCRL(l *x509.RevocationList, issuer *x509.Certificate) error {
 		return refusal.New(refusal.BadCSR, "crl",
 			"its signature has an algorithm that cannot be checked here, such as MD5; have the old CA sign a CRL with SHA-256")
 	}
+
 	return refusal.New(refusal.BadCSR, "crl", "it is not a CRL from this issuer: it has its name, but another key signed it")
 }
 

@@ -96,13 +96,16 @@ func TestChainsInAnyOrder(t *testing.T) {
 	if certpath.Lowest(file) != issuer {
 		t.Error("the issuer is not the lowest")
 	}
+
 	above := certpath.Above(issuer, slices.Insert(file, 0, namesake.cert))
 	if !slices.Equal(above, []*x509.Certificate{middle.cert, root.cert}) {
 		t.Errorf("%d certificates above it", len(above))
 	}
+
 	wrong := []*x509.Certificate{namesake.cert}
 	unknown := *issuer
 	unknown.SignatureAlgorithm = x509.UnknownSignatureAlgorithm
+
 	for want, err := range map[string]error{
 		"add the certificate of CN=Root": certpath.CheckSignatures(issuer, above[:1]),
 		"give the chain nearest first":   certpath.CheckSignatures(issuer, above[1:]),
@@ -124,6 +127,7 @@ func TestPoliciesAsGoJudgesThem(t *testing.T) {
 		{csrtest.RequirePolicy(0), {Id: []int{2, 5, 29, 54}, Value: []byte{2, 1, 0}}},
 		{{Id: []int{2, 5, 29, 33}, Value: must(asn1.Marshal([][]asn1.ObjectIdentifier{{{1, 2, 3, 1}, {1, 2, 3, 2}}}))}},
 	}
+
 	root := authority{}.sign("Root", plain)
 	below := func(up authority, name string) (all []authority) {
 		for n := range len(lists) * len(limits) {
@@ -134,6 +138,7 @@ func TestPoliciesAsGoJudgesThem(t *testing.T) {
 		}
 		return all
 	}
+
 	for _, middle := range below(root, "Middle") {
 		for n, issuer := range below(middle, "Issuing") {
 			leaf := issuer.sign("Leaf", func(c *x509.Certificate) {
@@ -142,11 +147,13 @@ func TestPoliciesAsGoJudgesThem(t *testing.T) {
 			}).cert
 			options := x509.VerifyOptions{Roots: x509.NewCertPool(), Intermediates: x509.NewCertPool()}
 			options.Roots.AddCert(root.cert)
+
 			var path certpath.Path
 			for _, c := range []*x509.Certificate{issuer.cert, middle.cert, root.cert} {
 				options.Intermediates.AddCert(c)
 				path = append(path, must(certpath.Read(c.Subject.CommonName, c)))
 			}
+
 			_, theirs := leaf.Verify(options)
 			if ours := path.Allows(leaf, nil); (ours == nil) != (theirs == nil) {
 				t.Errorf("%v under %v under %v: here %v, Go %v",
@@ -159,6 +166,7 @@ func TestPoliciesAsGoJudgesThem(t *testing.T) {
 func FuzzRead(f *testing.F) {
 	f.Add(csrtest.NameConstraints("+o:Corp", "-upn:corp.test", "+dns:").Value)
 	f.Add(authority{}.sign("Root", plain).cert.Raw)
+
 	f.Fuzz(func(t *testing.T, value []byte) {
 		cert := &x509.Certificate{RawSubject: value, Extensions: []pkix.Extension{{Id: []int{2, 5, 29, 30}, Value: value}}}
 		certpath.WithPlainNames(value, true, true)
@@ -167,6 +175,7 @@ func FuzzRead(f *testing.F) {
 		if err != nil {
 			return
 		}
+
 		_ = certpath.Path{c}.Allows(cert, nil)
 		if _, err := (certpath.Path{c}).SubjectFor("a"); err != nil {
 			t.Error(err)

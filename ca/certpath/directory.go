@@ -49,10 +49,12 @@ func canonical(rdn pkix.RelativeDistinguishedNameSET) (out []string) {
 		}
 		return r
 	}
+
 	for _, a := range rdn {
 		words := strings.FieldsFunc(fmt.Sprint(a.Value), func(r rune) bool { return strings.ContainsRune(" \t\r\n\v\f", r) })
 		out = append(out, a.Type.String()+"="+strings.Map(lower, strings.Join(words, " ")))
 	}
+
 	slices.Sort(out)
 	return out
 }
@@ -85,9 +87,11 @@ func WithPlainNames(der []byte, issuer, subject bool) []byte {
 	if !issuer && !subject || !in.ReadASN1(&signed, cbasn1.SEQUENCE) || !signed.ReadASN1(&tbs, cbasn1.SEQUENCE) {
 		return der
 	}
+
 	var fields []byte
 	var field cryptobyte.String
 	var tag cbasn1.Tag
+
 	sequences := 0 // the algorithm, the issuer, and in a certificate the validity and the subject
 	for tbs.ReadAnyASN1Element(&field, &tag) {
 		if tag == cbasn1.SEQUENCE {
@@ -99,8 +103,10 @@ func WithPlainNames(der []byte, issuer, subject bool) []byte {
 				field = []byte("\x30\x12\x31\x10\x30\x0e\x06\x03\x55\x04\x03\x13\x07Subject")
 			}
 		}
+
 		fields = append(fields, field...)
 	}
+
 	var b cryptobyte.Builder
 	b.AddASN1(cbasn1.SEQUENCE, func(b *cryptobyte.Builder) {
 		b.AddASN1(cbasn1.SEQUENCE, func(b *cryptobyte.Builder) { b.AddBytes(fields) })

@@ -32,11 +32,13 @@ func (c *CA) readSubtrees(value cryptobyte.String) error {
 	if !value.ReadASN1(&value, cbasn1.SEQUENCE) {
 		return bad
 	}
+
 	for n, into := range []*[]directoryName{&c.permittedSubjects, &c.excludedSubjects} {
 		var subtrees cryptobyte.String
 		if !value.ReadOptionalASN1(&subtrees, nil, cbasn1.Tag(n).ContextSpecific().Constructed()) {
 			return bad
 		}
+
 		for !subtrees.Empty() {
 			var subtree, base cryptobyte.String
 			var tag cbasn1.Tag
@@ -46,6 +48,7 @@ func (c *CA) readSubtrees(value cryptobyte.String) error {
 			if !subtree.Empty() && string(subtree) != "\x80\x01\x00" { // a minimum of 0 says nothing
 				return fmt.Errorf("a name constraint of %s has a minimum or maximum, which clients reject", nameOf(c.Cert))
 			}
+
 			switch tag {
 			case cbasn1.Tag(0).ContextSpecific().Constructed():
 				c.limitsOtherNames = true
@@ -58,6 +61,7 @@ func (c *CA) readSubtrees(value cryptobyte.String) error {
 			}
 		}
 	}
+
 	return nil
 }
 
@@ -66,6 +70,7 @@ func (c *CA) allowsNames(cert *x509.Certificate, names []san.Name) error {
 	if c.Names == nil {
 		return nil
 	}
+
 	for _, n := range names {
 		if why := c.refuses(n); why != "" {
 			return &refusal.Error{
@@ -76,16 +81,19 @@ func (c *CA) allowsNames(cert *x509.Certificate, names []san.Name) error {
 			}
 		}
 	}
+
 	subject, err := parseName(cert.RawSubject)
 	if err != nil {
 		return refusal.New(refusal.BadName, "csr.subject", "it cannot be encoded as a Name (RFC 5280 §4.1.2.6)")
 	}
+
 	for _, text := range subject.values(oidEmailAddress) {
 		if why := c.refuses(mailbox(text)); why != "" {
 			return refusal.New(refusal.BadName, "csr.subject", "the name constraints of issuer %s do not allow %q: %s",
 				c.Name, refusal.Clip(text), why)
 		}
 	}
+
 	for _, cn := range subject.values(oidCommonName) {
 		for _, n := range c.hostsIn(cn, cert, names) {
 			if why := c.Names.Refuses(n); why != "" {
@@ -95,6 +103,7 @@ func (c *CA) allowsNames(cert *x509.Certificate, names []san.Name) error {
 			}
 		}
 	}
+
 	return c.allowsSubject(subject)
 }
 
@@ -115,6 +124,7 @@ func (c *CA) refuses(n san.Name) string {
 	case n.Kind == san.UPN && c.Own: // officers who limit a CA to a domain do not mean to leave out its users
 		return c.Names.Refuses(mailbox(n.Value))
 	}
+
 	return c.Names.Refuses(n)
 }
 
@@ -128,6 +138,7 @@ func (c *CA) unmatchable(uri string) string {
 	if _, err := netip.ParseAddr(u.Hostname()); err == nil || u.Hostname() == "" {
 		return "clients reject a URI without a host name under name constraints"
 	}
+
 	_, rest, _ := strings.Cut(uri, "://")
 	host, _, colon := strings.Cut(rest, ":")
 	if !colon {
@@ -136,6 +147,7 @@ func (c *CA) unmatchable(uri string) string {
 	if len(c.Cert.PermittedURIDomains) > 0 && host != u.Hostname() {
 		return "OpenSSL does not find its host; end the host with a slash, and write later colons as %3A"
 	}
+
 	return ""
 }
 
@@ -152,6 +164,7 @@ func (c *CA) hostsIn(cn string, cert *x509.Certificate, names []san.Name) (out [
 	if cert.IsCA && cert.Raw != nil { // a CA that exists, like CORP-CA, is not refused for what only Java reads into its name
 		return nil
 	}
+
 	lacks := func(k san.Kind) bool {
 		return !slices.ContainsFunc(names, func(n san.Name) bool { return n.Kind == k })
 	}
@@ -163,11 +176,13 @@ func (c *CA) hostsIn(cn string, cert *x509.Certificate, names []san.Name) (out [
 	if addr, ok := san.AddressIn(cn); ok && strings.ContainsAny(cn, ".:") && lacks(san.IP) && (server || !c.Own) {
 		out = append(out, addr)
 	}
+
 	pattern := server && strings.Contains(cn, "*")
 	isHost := pattern || !cert.IsCA && opensslHost.MatchString(cn) || !c.Own && (server || javaHost.MatchString(cn))
 	if isHost && lacks(san.DNS) {
 		out = append(out, san.Name{Kind: san.DNS, Value: strings.ToLower(cn)})
 	}
+
 	return out
 }
 
@@ -185,6 +200,7 @@ func (c *CA) allowsSubject(subject directoryName) error {
 			"the name constraints of issuer %s permit only subjects within %s, and %q is not; use a profile that gives such a subject",
 			c.Name, c.permittedSubjects[0], refusal.Clip(subject.String()))
 	}
+
 	return nil
 }
 
@@ -194,6 +210,7 @@ func (p Path) SubjectFor(cn string) ([]byte, error) {
 	if at < 0 {
 		return nil, nil
 	}
+
 	base := cryptobyte.String(p[at].permittedSubjects[0].der)
 	base.ReadASN1(&base, cbasn1.SEQUENCE) // it was parsed before
 	var b cryptobyte.Builder
@@ -206,6 +223,7 @@ func (p Path) SubjectFor(cn string) ([]byte, error) {
 			})
 		})
 	})
+
 	return b.Bytes()
 }
 
@@ -221,6 +239,7 @@ func Rules(cert *x509.Certificate) (permitted, excluded []string) {
 		}
 		return out
 	}
+
 	written := certprofile.ConstraintsOf(cert)
 	return list(written.Permit, c.permittedSubjects), list(written.Deny, c.excludedSubjects)
 }

@@ -30,15 +30,19 @@ func Read(name string, cert *x509.Certificate) (*CA, error) {
 		if !e.Id.Equal(oidNameConstraints) {
 			continue
 		}
+
 		c.Names = certprofile.ConstraintsOf(cert)
 		c.Own = slices.ContainsFunc(c.Names.Permit, func(r certprofile.NameRule) bool { return r.Value == certprofile.Nowhere })
+
 		for _, r := range c.Names.Deny { // for Go, the host of a mailbox or URI includes those below it
 			if (r.Kind == san.Email || r.Kind == san.URI) && !strings.HasPrefix(r.Value, ".") && !strings.Contains(r.Value, "@") {
 				c.Names.Deny = append(c.Names.Deny, certprofile.NameRule{Kind: r.Kind, Value: "." + r.Value})
 			}
 		}
+
 		return c, c.readSubtrees(e.Value)
 	}
+
 	return c, nil
 }
 
@@ -55,11 +59,13 @@ func (p Path) Allows(cert *x509.Certificate, names []san.Name) error {
 	if err := p.AllowsLevels(below); err != nil {
 		return err
 	}
+
 	for _, c := range p {
 		if err := c.allowsNames(cert, names); err != nil {
 			return err
 		}
 	}
+
 	return cmp.Or(p.AllowsUsages(cert), p.allowsPolicies(cert))
 }
 
@@ -85,6 +91,7 @@ func (p Path) AllowsLevels(levels int) error {
 				"issuer %s may have %d levels of CAs below it (pathLen), and this would make %d", c.Name, limit, levels+n)
 		}
 	}
+
 	return nil
 }
 
@@ -101,6 +108,7 @@ func (p Path) AllowsRules(permit []string) error {
 			}
 		}
 	}
+
 	return nil
 }
 
@@ -114,9 +122,11 @@ func (p Path) checkNesting() error {
 			}
 		}
 	}
+
 	if r, refused := errors.AsType[*refusal.Error](err); refused {
 		return refusal.New(refusal.BadProfile, "chain", "clients reject this chain: %s; have the CA above sign within its limits", r.Detail)
 	}
+
 	return err
 }
 
@@ -125,21 +135,25 @@ func (c *CA) allowsUsages(cert *x509.Certificate) error {
 	if len(c.Cert.ExtKeyUsage)+len(c.Cert.UnknownExtKeyUsage) == 0 || slices.Contains(c.Cert.ExtKeyUsage, x509.ExtKeyUsageAny) {
 		return nil
 	}
+
 	for _, u := range cert.ExtKeyUsage {
 		if !slices.Contains(c.Cert.ExtKeyUsage, u) {
 			return refusal.New(refusal.IssuerUnavailable, "issuer",
 				"the certificate of issuer %s does not allow all extended key usages of the profile", c.Name)
 		}
 	}
+
 	for _, u := range cert.UnknownExtKeyUsage {
 		if !slices.ContainsFunc(c.Cert.UnknownExtKeyUsage, u.Equal) {
 			return refusal.New(refusal.IssuerUnavailable, "issuer",
 				"the certificate of issuer %s does not allow the extended key usage %s of the profile", c.Name, u)
 		}
 	}
+
 	if cert.IsCA && len(cert.ExtKeyUsage)+len(cert.UnknownExtKeyUsage) == 0 {
 		return refusal.New(refusal.IssuerUnavailable, "issuer",
 			"the certificate of issuer %s is restricted to some extended key usages; a CA below it must list its own", c.Name)
 	}
+
 	return nil
 }

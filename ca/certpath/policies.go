@@ -28,19 +28,23 @@ func (p Path) allowsPolicies(cert *x509.Certificate) error {
 	if strict < 0 {
 		return nil
 	}
+
 	never := len(p) + 2
 	s := policyState{[]string{anyPolicy}, never, never, never}
 	for _, c := range slices.Backward(cas) {
 		s.pass(c.Cert)
 	}
+
 	own, err := policiesOf(cert)
 	if err != nil {
 		return err
 	}
+
 	last := 1 // a CA's certificate is not the last of its path
 	if cert.IsCA {
 		last = 2
 	}
+
 	switch {
 	case s.explicit > last || len(s.valid(own)) > 0:
 		return nil
@@ -49,6 +53,7 @@ func (p Path) allowsPolicies(cert *x509.Certificate) error {
 			"issuer %s requires a certificate policy, and its chain has none in common; have it signed again with a policy of its parent",
 			cas[strict].Name)
 	}
+
 	return refusal.New(refusal.IssuerUnavailable, "issuer",
 		"issuer %s requires a certificate policy; add one of these to the policies of the profile: %s",
 		cas[strict].Name, strings.Join(s.expected, ", "))
@@ -80,6 +85,7 @@ func (s *policyState) pass(c *x509.Certificate) {
 			mapped = append(mapped, m.SubjectDomainPolicy.String())
 		}
 	}
+
 	s.expected = append(s.expected, mapped...)
 	s.explicit = countDown(s.explicit, c.RequireExplicitPolicy, c.RequireExplicitPolicyZero)
 	s.inhibitAny = countDown(s.inhibitAny, c.InhibitAnyPolicy, c.InhibitAnyPolicyZero)
@@ -101,6 +107,7 @@ func policiesOf(c *x509.Certificate) ([]string, error) {
 		if !e.Id.Equal(oidPolicies) {
 			continue
 		}
+
 		var all []struct {
 			ID         asn1.ObjectIdentifier
 			Qualifiers asn1.RawValue `asn1:"optional"`
@@ -108,10 +115,12 @@ func policiesOf(c *x509.Certificate) ([]string, error) {
 		if _, err := asn1.Unmarshal(e.Value, &all); err != nil {
 			return nil, fmt.Errorf("reading back the policies: %w", err)
 		}
+
 		for _, one := range all {
 			out = append(out, one.ID.String())
 		}
 	}
+
 	return out, nil
 }
 

@@ -67,11 +67,13 @@ func (p *Profile) checkPrivateNames(names []san.Name) error {
 		case n.Kind == san.SID && hasSID:
 			return refusal.New(refusal.BadCSR, "csr.subjectAltName", "a certificate can have only one SID")
 		}
+
 		if member != "" {
 			return refusal.New(refusal.BadCSR, "csr.subjectAltName", "profile %s allows %q only if officers set its %s to true",
 				p.Name, refusal.Clip(n.Value), member)
 		}
 		hasSID = hasSID || n.Kind == san.SID
 	}
+
 	return nil
 }

@@ -34,6 +34,7 @@ func ParseCARequest(der []byte, p *Profile) (*CARequest, error) {
 	if len(r.Subject.Names) == 0 {
 		return nil, refusal.New(refusal.BadCSR, "csr.subject", "it is empty, and a CA needs a name; create the request with a subject")
 	}
+
 	subject, err := dn.FromDER(r.RawSubject)
 	unreadable := func(a dn.Attribute) bool { return a.Value == "" || strings.ContainsFunc(a.Value, unicode.IsControl) }
 	if err != nil || slices.ContainsFunc(subject, unreadable) {
@@ -43,19 +44,23 @@ func ParseCARequest(der []byte, p *Profile) (*CARequest, error) {
 	if _, err := RequestedNames(der); err != nil { // officers must be able to read all of it
 		return nil, err
 	}
+
 	c := &CARequest{CSR: &CSR{CertificateRequest: r, SPKI: sha256.Sum256(r.RawSubjectPublicKeyInfo)}}
 	for _, e := range r.Extensions {
 		if err := c.readExtension(e, p); err != nil {
 			return nil, err
 		}
 	}
+
 	if err := c.ReadNames(); err != nil {
 		return nil, err
 	}
+
 	ordinary := []san.Kind{san.DNS, san.IP, san.Email, san.URI}
 	if at := slices.IndexFunc(c.Names, func(n san.Name) bool { return !slices.Contains(ordinary, n.Kind) }); at >= 0 {
 		return nil, refusal.New(refusal.BadCSR, "csr.subjectAltName", "a CA cannot have the name %s; leave it out", c.Names[at])
 	}
+
 	return c, nil
 }
 
@@ -83,6 +88,7 @@ func (c *CARequest) readExtension(e pkix.Extension, p *Profile) error {
 				e.Id, wrong, at)
 		}
 	}
+
 	return nil
 }
 
@@ -92,12 +98,14 @@ func NameForCA(csr []byte) string {
 	if err != nil {
 		return "subordinate"
 	}
+
 	text := strings.ToLower(cmp.Or(r.Subject.CommonName, strings.Join(r.Subject.Organization, " ")))
 	name := strings.Join(strings.FieldsFunc(text, func(c rune) bool { return (c < 'a' || c > 'z') && (c < '0' || c > '9') }), "-")
 	if name == "" {
 		sum := sha256.Sum256(r.RawSubject)
 		return "ca-" + hex.EncodeToString(sum[:4])
 	}
+
 	return name[:min(len(name), 64)]
 }
 
@@ -113,6 +121,7 @@ func SplitRules(text string) []string {
 			rules[i] = "dns:" + rule
 		}
 	}
+
 	return rules
 }
 
@@ -126,9 +135,11 @@ func ParseConstraints(permit, deny []string) (*Constraints, error) {
 		}
 		rules = append(rules, r)
 	}
+
 	if rules == nil {
 		return nil, nil
 	}
+
 	c := &Constraints{} // an empty list stays nil, for the digest of the profile
 	c.Permit = append(c.Permit, rules[:len(permit)]...)
 	c.Deny = append(c.Deny, rules[len(permit):]...)
@@ -161,6 +172,7 @@ func (c *CARequest) CheckWithin(limits *Constraints) error {
 			names = append(slices.Clip(names), san.Name{Kind: san.DNS, Value: strings.ToLower(strings.TrimSuffix(cn, "."))})
 		}
 	}
+
 	for _, n := range names {
 		why := limits.Refuses(n)
 		if limits != nil && !n.Wildcard() && strings.Contains(n.Value, "*") {
@@ -171,5 +183,6 @@ func (c *CARequest) CheckWithin(limits *Constraints) error {
 				refusal.Clip(n.Value), why)
 		}
 	}
+
 	return nil
 }

@@ -79,11 +79,13 @@ func (p *Profile) CFSSL() (words []string, expiry string) {
 			words = append(words, word)
 		}
 	}
+
 	for _, word := range slices.Sorted(maps.Keys(config.ExtKeyUsage)) {
 		if word != "s/mime" && slices.Contains(p.EKU, config.ExtKeyUsage[word]) {
 			words = append(words, word)
 		}
 	}
+
 	return words, time.Duration(p.Validity).String()
 }
 
@@ -94,6 +96,7 @@ func ImportCFSSL(text []byte) (out []ShippedProfile, notes []string, err error) 
 	if err := json.Unmarshal(text, &c); err != nil {
 		return nil, nil, jsondoc.Explain(err, &c)
 	}
+
 	all := maps.Clone(c.Signing.Profiles)
 	if all == nil {
 		all = map[string]*cfsslProfile{}
@@ -101,20 +104,25 @@ func ImportCFSSL(text []byte) (out []ShippedProfile, notes []string, err error) 
 	if c.Signing.Default != nil {
 		all["default"] = c.Signing.Default
 	}
+
 	if len(all) == 0 {
 		return nil, nil, errors.New("it has no signing.profiles and no signing.default")
 	}
+
 	for _, name := range slices.Sorted(maps.Keys(all)) {
 		if all[name] == nil {
 			return nil, nil, fmt.Errorf("profile %s: it is null", refusal.Clip(name))
 		}
+
 		spec, more, err := all[name].spec(c.Signing.Default)
 		if err != nil {
 			return nil, nil, fmt.Errorf("profile %s: %w", refusal.Clip(name), err)
 		}
+
 		for _, n := range more {
 			notes = append(notes, "profile "+refusal.Clip(name)+": "+n)
 		}
+
 		safe := strings.Map(func(r rune) rune {
 			if ValidIssuerName("x" + string(r)) {
 				return r
@@ -124,12 +132,14 @@ func ImportCFSSL(text []byte) (out []ShippedProfile, notes []string, err error) 
 		if _, err := New(safe, spec); err != nil {
 			return nil, nil, fmt.Errorf("profile %s: %w", refusal.Clip(name), err)
 		}
+
 		b, err := json.Marshal(spec, json.Deterministic(true), jsontext.WithIndent("  "))
 		if err != nil {
 			return nil, nil, err
 		}
 		out = append(out, ShippedProfile{safe, append(b, '\n')})
 	}
+
 	return out, notes, nil
 }
 
@@ -140,11 +150,13 @@ func (p *cfsslProfile) spec(def *cfsslProfile) (s Spec, notes []string, err erro
 	if def != nil {
 		expiry = cmp.Or(expiry, def.ExpiryString)
 	}
+
 	life, err := time.ParseDuration(cmp.Or(expiry, "8760h")) // cfssl's default
 	if err != nil || life < time.Minute {
 		return s, nil, fmt.Errorf("expiry: %q is not a duration of at least a minute", refusal.Clip(expiry))
 	}
 	s.Validity = Duration(life.Truncate(time.Second))
+
 	if p.BackdateString != "" {
 		back, err := time.ParseDuration(p.BackdateString)
 		if err != nil || back < 0 {
@@ -155,6 +167,7 @@ func (p *cfsslProfile) spec(def *cfsslProfile) (s Spec, notes []string, err erro
 			note("backdate can be at most 1h, not %s", p.BackdateString)
 		}
 	}
+
 	for _, u := range p.Usage {
 		name := usageOf(u)
 		switch {
@@ -168,6 +181,7 @@ func (p *cfsslProfile) spec(def *cfsslProfile) (s Spec, notes []string, err erro
 			s.ExtKeyUsage = append(s.ExtKeyUsage, name)
 		}
 	}
+
 	if p.CAConstraint.IsCA {
 		s.Certifies, s.KeyUsage, s.ExtKeyUsage, s.Keys = []Subject{Issuers}, []string{"keyCertSign", "cRLSign"}, nil, leafKeys
 		if n := p.CAConstraint.MaxPathLen; n > 0 || p.CAConstraint.MaxPathLenZero {
@@ -181,25 +195,30 @@ func (p *cfsslProfile) spec(def *cfsslProfile) (s Spec, notes []string, err erro
 		s.Names = NamesSpec{Kinds: []san.Kind{san.DNS, san.IP, san.Email, san.URI}, Wildcards: true}
 		s.Subject.CommonName = MatchingName
 		s.CSRExtKeyUsage = []string{"serverAuth", "clientAuth"}
+
 		for _, u := range s.ExtKeyUsage {
 			if !slices.Contains(s.CSRExtKeyUsage, u) {
 				s.CSRExtKeyUsage = append(s.CSRExtKeyUsage, u)
 			}
 		}
 	}
+
 	if p.NameWhitelistString != "" {
 		s.Names.Permit = []NameRule{{Kind: san.DNS, Value: Nowhere}}
 		note("name_whitelist %q is a regular expression; nothing is permitted until you write the domains into names.permit",
 			refusal.Clip(p.NameWhitelistString))
 	}
+
 	if len(p.Policies) > 0 {
 		note("policies are skipped; write them as policies: [{\"id\": …, \"cps\": …}]")
 	}
+
 	for _, name := range p.members {
 		if !slices.Contains(cfsslTaken, strings.ToLower(name)) && !slices.Contains(cfsslNone, strings.ToLower(name)) {
 			note("%s is skipped: it is not supported", refusal.Clip(name))
 		}
 	}
+
 	return s, notes, nil
 }
 

@@ -20,16 +20,19 @@ func TestImportCFSSL(t *testing.T) {
 	        "copy_extensions": true, "Policies": [{"ID": "1.2.3"}]},
 	      "ca": {"usages": ["cert sign", "crl sign"], "expiry": "43800h", "ca_constraint": {"is_ca": true,
 	        "max_path_len": 0, "max_path_len_zero": true}}}}}`
+
 	found, notes, err := certprofile.ImportCFSSL([]byte(text))
 	if err != nil || len(found) != 3 {
 		t.Fatalf("%v %v", found, err)
 	}
+
 	all := map[string]*certprofile.Profile{}
 	for _, f := range found {
 		if all[f.Name], err = certprofile.Read(f.Name, f.JSON); err != nil {
 			t.Fatal(err)
 		}
 	}
+
 	words := func(name string) string { w, expiry := all[name].CFSSL(); return strings.Join(w, ", ") + "; " + expiry }
 	for name, want := range map[string]string{
 		"default": "digital signature, key encipherment, server auth; 2160h0m0s", "www": "digital signature, server auth; 2160h0m0s",
@@ -39,12 +42,14 @@ func TestImportCFSSL(t *testing.T) {
 			t.Errorf("%s: %s, want %s", name, got, want)
 		}
 	}
+
 	if p := all["ca"].PathLen; p == nil || *p != 0 {
 		t.Errorf("path length %v", p)
 	}
 	if p := all["default"]; !p.Takes("CN") || p.CheckNamesOf([]san.Name{{Kind: san.UPN, Value: "a@b.example"}}) == nil {
 		t.Errorf("subject %v, names %v", p.Subject, p.Names.Kinds)
 	}
+
 	told := strings.Join(notes, "\n")
 	for _, want := range []string{
 		`profile www: usage "ipsec user"`, "profile www: name_whitelist", "profile www: copy_extensions", "profile www: policies",
@@ -53,9 +58,11 @@ func TestImportCFSSL(t *testing.T) {
 			t.Errorf("%s is not told:\n%s", want, told)
 		}
 	}
+
 	if len(notes) != 4 {
 		t.Errorf("%q", notes)
 	}
+
 	for _, bad := range []string{
 		``, `{}`, `[]`, `{"signing": {"default": {"usages": "signing"}}}`, `{"signing": {"default": {"expiry": "soon"}}}`,
 		`{"signing": {"profiles": {"x": null}}}`, `{"signing": {"profiles": {"x": 1}}}`,

@@ -51,24 +51,29 @@ func RequestedNames(der []byte) ([]string, error) {
 	if err != nil {
 		return nil, refusal.New(refusal.BadCSR, "csr", "it is not a PKCS #10 request (RFC 2986)")
 	}
+
 	c := &CSR{CertificateRequest: r}
 	if err := c.ReadNames(); err != nil {
 		return nil, err
 	}
+
 	out := []string{}
 	s := r.Subject.String()
 	if asked := c.AskedSubject(); len(asked.Values(dn.CN)) > 1 || len(asked.Values("serialNumber")) > 1 { // s has only the last
 		s = asked.String()
 	}
+
 	if len(s) > maxSubject {
 		return nil, refusal.New(refusal.BadCSR, "csr.subject",
 			"it has more than %d bytes, which is the limit; leave out what is not needed", maxSubject)
 	} else if s != "" {
 		out = append(out, audit.Text(s, 2*maxSubject))
 	}
+
 	for _, n := range c.Names {
 		out = append(out, n.String())
 	}
+
 	return out, nil
 }
 
@@ -87,6 +92,7 @@ func ParseCSR(der []byte, p *Profile) (*CSR, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	for _, e := range r.Extensions {
 		if at, wrong := StrictDER(e.Value); wrong != "" {
 			return nil, refusal.New(refusal.BadCSR, "csr.extensions", "extension %s is not DER (X.690): %s, at byte %d of its value",
@@ -96,6 +102,7 @@ func ParseCSR(der []byte, p *Profile) (*CSR, error) {
 			return nil, err
 		}
 	}
+
 	c := &CSR{CertificateRequest: r, SPKI: sha256.Sum256(r.RawSubjectPublicKeyInfo)}
 	if err := c.ReadNames(); err != nil {
 		return nil, err
@@ -106,6 +113,7 @@ func ParseCSR(der []byte, p *Profile) (*CSR, error) {
 	if p.FreeCommonName() {
 		return c, nil
 	}
+
 	return c, c.ReadCommonName()
 }
 
@@ -133,6 +141,7 @@ func (c *CSR) readMailboxes(p *Profile) error {
 	if !p.Takes(dn.Email) {
 		return nil
 	}
+
 	for _, address := range c.AskedSubject().Values(dn.Email) {
 		n, err := san.Parse(san.Email, address)
 		if err != nil {
@@ -142,6 +151,7 @@ func (c *CSR) readMailboxes(p *Profile) error {
 			c.Add(n)
 		}
 	}
+
 	return nil
 }
 
@@ -154,6 +164,7 @@ func provenCSR(der []byte, p *Profile) (*x509.CertificateRequest, error) {
 	if err := CheckKey("csr.subjectPublicKeyInfo", r.PublicKey, p.Keys); err != nil {
 		return nil, err
 	}
+
 	if spki, err := x509.MarshalPKIXPublicKey(r.PublicKey); err != nil || !bytes.Equal(spki, r.RawSubjectPublicKeyInfo) {
 		return nil, refusal.New(refusal.BadPublicKey, "csr.subjectPublicKeyInfo", "the key is not encoded as RFC 3279 and RFC 5480 require")
 	}
@@ -164,6 +175,7 @@ func provenCSR(der []byte, p *Profile) (*x509.CertificateRequest, error) {
 	if err := r.CheckSignature(); err != nil {
 		return nil, refusal.New(refusal.BadCSR, "csr.signature", "the request is not signed by the key that it carries (RFC 2986 §4.2)")
 	}
+
 	return r, nil
 }
 
@@ -176,10 +188,12 @@ func readCSR(der []byte, p *Profile) (*x509.CertificateRequest, error) {
 		return nil, refusal.New(refusal.BadCSR, "csr",
 			"it is not DER (X.690): %s, at byte %d; create a new one, e.g. with openssl req -new -outform DER", wrong, at)
 	}
+
 	spki, err := onceOnly(der)
 	if err != nil {
 		return nil, err
 	}
+
 	r, err := certfile.ParseRequest(der)
 	if err != nil {
 		if _, malformed := x509.ParsePKIXPublicKey(spki); malformed != nil {
@@ -189,9 +203,11 @@ func readCSR(der []byte, p *Profile) (*x509.CertificateRequest, error) {
 		return nil, refusal.New(refusal.BadCSR, "csr",
 			"it cannot be read as a PKCS #10 request (RFC 2986): %s; create a new one, e.g. with openssl req -new", parseProblem(err))
 	}
+
 	if r.Version != 0 {
 		return nil, refusal.New(refusal.BadCSR, "csr", "its version is %d; there is only version 0 of PKCS #10 (RFC 2986 §4.1)", r.Version)
 	}
+
 	return r, nil
 }
 
@@ -213,6 +229,7 @@ func (c *CSR) ReadNames() error {
 	if err != nil {
 		return asCSR(err)
 	}
+
 	written := append(san.Of(&x509.Certificate{
 		DNSNames: c.DNSNames, IPAddresses: c.IPAddresses, EmailAddresses: c.EmailAddresses, URIs: c.URIs,
 	}), others...)
@@ -220,6 +237,7 @@ func (c *CSR) ReadNames() error {
 		return refusal.New(refusal.BadCSR, "csr.subjectAltName", "it asks for %d names, at most %d are allowed in one certificate",
 			len(written), maxNames)
 	}
+
 	for _, w := range written {
 		if sid, ok := strings.CutPrefix(w.Value, san.SIDInURI); ok && w.Kind == san.URI {
 			w = san.Name{Kind: san.SID, Value: sid}
@@ -230,6 +248,7 @@ func (c *CSR) ReadNames() error {
 		}
 		c.Add(n)
 	}
+
 	return nil
 }
 
@@ -246,6 +265,7 @@ func (c *CSR) ReadCommonName() error {
 			cns++
 		}
 	}
+
 	cn := c.Subject.CommonName
 	switch {
 	case cns == 0 || cns == 1 && cn == "":
@@ -256,20 +276,24 @@ func (c *CSR) ReadCommonName() error {
 	case len(cn) > maxCommonName:
 		return refusal.New(refusal.BadCSR, field, "it has %d characters, at most %d are allowed; leave it out", len(cn), maxCommonName)
 	}
+
 	if n, err := san.ParsePrivate(san.DNS, cn); err == nil && len(c.Names) == 0 {
 		c.Add(n) // old clients put their only name here (RFC 8555 §7.4)
 	}
+
 	n, repeats := nameIn(c.Names, cn)
 	if !repeats {
 		return refusal.New(refusal.BadCSR, field,
 			"%q is not among the subject alternative names; repeat one of them, or use a profile that takes any text there, such as person",
 			refusal.Clip(cn))
 	}
+
 	for i, a := range c.Subject.Names {
 		if a.Type.Equal(oidCommonName) {
 			c.Subject.Names[i].Value = n.Value // as the subject alternative name is written
 		}
 	}
+
 	c.Subject.CommonName = n.Value
 	return nil
 }
@@ -282,6 +306,7 @@ func (c *CSR) Rename(names []san.Name, p *Profile) error {
 			len(names), maxNames)
 	}
 	c.Names = nil
+
 	for _, n := range names {
 		c.Add(n)
 	}
@@ -291,6 +316,7 @@ func (c *CSR) Rename(names []san.Name, p *Profile) error {
 	if p.FreeCommonName() || p.Template == "" && (!p.Takes(dn.CN) || p.Subject.CommonName == MatchingName) {
 		return nil
 	}
+
 	return c.ReadCommonName()
 }
 
@@ -352,6 +378,7 @@ func CheckExtension(id asn1.ObjectIdentifier, value []byte, p *Profile) error {
 		}
 		return nil
 	}
+
 	return refusal.New(refusal.BadCSR, "csr.extensions", "extension %s is not allowed in a request; leave it out: the profile decides", id)
 }
 
@@ -384,6 +411,7 @@ func onceOnly(der []byte) (spki []byte, err error) {
 		!body.ReadOptionalASN1(&attrs, nil, cbasn1.Tag(0).ContextSpecific().Constructed()) || !body.Empty() {
 		return nil, bad
 	}
+
 	requested := false
 	for !attrs.Empty() {
 		var attr, values, exts cryptobyte.String
@@ -398,6 +426,7 @@ func onceOnly(der []byte) (spki []byte, err error) {
 		if requested {
 			return nil, refusal.New(refusal.BadCSR, "csr.attributes", "there are two extension requests; only one is allowed")
 		}
+
 		requested = true
 		if !values.ReadASN1(&exts, cbasn1.SEQUENCE) || !values.Empty() {
 			return nil, bad
@@ -406,6 +435,7 @@ func onceOnly(der []byte) (spki []byte, err error) {
 			return nil, err
 		}
 	}
+
 	return key, nil
 }
 
@@ -419,6 +449,7 @@ func eachOnce(exts cryptobyte.String) error {
 			!ext.SkipASN1(cbasn1.OCTET_STRING) || !ext.Empty() {
 			return refusal.New(refusal.BadCSR, "csr.extensions", "the requested extensions cannot be read (RFC 5280 §4.1)")
 		}
+
 		if len(seen) == maxExtensions {
 			return refusal.New(refusal.BadCSR, "csr.extensions", "there are more than %d extensions", maxExtensions)
 		}
@@ -427,6 +458,7 @@ func eachOnce(exts cryptobyte.String) error {
 		}
 		seen[id.String()] = true
 	}
+
 	return nil
 }
 
@@ -445,6 +477,7 @@ func onlyKnownSANs(value []byte) error {
 	if !in.ReadASN1(&names, cbasn1.SEQUENCE) || !in.Empty() {
 		return refusal.New(refusal.BadCSR, "csr.subjectAltName", "it cannot be read (RFC 5280 §4.2.1.6)")
 	}
+
 	for !names.Empty() {
 		var v cryptobyte.String
 		var tag cbasn1.Tag
@@ -453,6 +486,7 @@ func onlyKnownSANs(value []byte) error {
 				"it contains a kind of name that is not allowed; allowed: dNSName, iPAddress, rfc822Name, uniformResourceIdentifier, UPN")
 		}
 	}
+
 	return nil
 }
 
@@ -467,9 +501,11 @@ func (c *CSR) Requested(names []san.Name) string {
 		}
 		lines = append(lines, kind+"="+audit.Text(fmt.Sprint(a.Value), 1024))
 	}
+
 	for _, n := range names {
 		lines = append(lines, n.String())
 	}
+
 	return strings.Join(lines, "\n")
 }
 

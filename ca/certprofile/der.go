@@ -16,14 +16,17 @@ func StrictDER(b []byte) (at int, wrong string) {
 		if depth > 0 {
 			frame = ends[depth-1]
 		}
+
 		tag, body, end, wrong := derHeader(b, at, frame)
 		if wrong != "" {
 			return at, wrong
 		}
+
 		constructed := tag&0x20 != 0
 		if tag < 0x40 && constructed != (tag&0x1f == 16 || tag&0x1f == 17) {
 			return at, "a SEQUENCE or SET that is primitive, or another type that is constructed"
 		}
+
 		if !constructed {
 			if wrong := derValue(tag, b[body:end]); wrong != "" {
 				return at, wrong
@@ -37,6 +40,7 @@ func StrictDER(b []byte) (at int, wrong string) {
 			depth++
 			at = body
 		}
+
 		for depth > 0 && at == ends[depth-1] {
 			depth--
 		}
@@ -44,9 +48,11 @@ func StrictDER(b []byte) (at int, wrong string) {
 			return at, "trailing bytes after the end"
 		}
 	}
+
 	if depth > 0 || len(b) == 0 {
 		return at, "it ends too early"
 	}
+
 	return 0, ""
 }
 
@@ -56,10 +62,12 @@ func derHeader(b []byte, at, frame int) (tag byte, body, end int, wrong string) 
 	if tag&0x1f == 0x1f || tag == 0 {
 		return 0, 0, 0, "a tag that is not allowed in a request"
 	}
+
 	body = at + 2
 	if body > frame {
 		return 0, 0, 0, "it ends too early"
 	}
+
 	n := int(b[at+1])
 	switch {
 	case n == 0x80:
@@ -79,9 +87,11 @@ func derHeader(b []byte, at, frame int) (tag byte, body, end int, wrong string) 
 			return 0, 0, 0, "a length that is not in its shortest form"
 		}
 	}
+
 	if body+n > frame {
 		return 0, 0, 0, "a length that extends beyond the enclosing element"
 	}
+
 	return tag, body, body + n, ""
 }
 
@@ -116,5 +126,6 @@ func derValue(tag byte, v []byte) (wrong string) {
 			return "an OBJECT IDENTIFIER that ends too early"
 		}
 	}
+
 	return ""
 }

@@ -31,6 +31,7 @@ func RequestFor(cert *x509.Certificate, prof *Profile) (*CSR, error) {
 	if err := CheckKey("csr.subjectPublicKeyInfo", cert.PublicKey, prof.Keys); err != nil {
 		return nil, err
 	}
+
 	r := &x509.CertificateRequest{
 		Subject:                 cert.Subject,
 		RawSubject:              cert.RawSubject,
@@ -42,6 +43,7 @@ func RequestFor(cert *x509.Certificate, prof *Profile) (*CSR, error) {
 		EmailAddresses:          cert.EmailAddresses,
 		URIs:                    cert.URIs,
 	}
+
 	for _, e := range cert.Extensions {
 		if !e.Id.Equal(OIDSAN) && !e.Id.Equal(san.OIDSIDExtension) && !slices.ContainsFunc(prof.Copies, e.Id.Equal) {
 			continue
@@ -51,10 +53,12 @@ func RequestFor(cert *x509.Certificate, prof *Profile) (*CSR, error) {
 		}
 		r.Extensions = append(r.Extensions, e)
 	}
+
 	c := &CSR{CertificateRequest: r, SPKI: sha256.Sum256(cert.RawSubjectPublicKeyInfo)}
 	if err := c.ReadNames(); err != nil || prof.FreeCommonName() {
 		return c, err
 	}
+
 	return c, c.ReadCommonName()
 }
 
@@ -65,6 +69,7 @@ func Differences(was, would *x509.Certificate) (out []Difference) {
 			out = append(out, Difference{member, plaintext.Clip(a, 300), plaintext.Clip(b, 300)})
 		}
 	}
+
 	add("subject", dn.Text(was.RawSubject), dn.Text(would.RawSubject))
 	add("names", sortedNames(was), sortedNames(would))
 	add("validity", days(was), days(would))

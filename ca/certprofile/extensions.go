@@ -43,6 +43,7 @@ func (p *Profile) AddExtensions(t *x509.Certificate) error {
 		t.ExtraExtensions = append(t.ExtraExtensions, pkix.Extension{Id: id, Critical: critical, Value: der})
 		return nil
 	}
+
 	if len(p.Policies) > 0 {
 		type qualifier struct {
 			ID  asn1.ObjectIdentifier
@@ -52,6 +53,7 @@ func (p *Profile) AddExtensions(t *x509.Certificate) error {
 			ID         asn1.ObjectIdentifier
 			Qualifiers []qualifier `asn1:"omitempty"`
 		}
+
 		var all []information
 		for _, id := range p.Policies {
 			i := information{ID: asn1.ObjectIdentifier(id.ID)}
@@ -60,10 +62,12 @@ func (p *Profile) AddExtensions(t *x509.Certificate) error {
 			}
 			all = append(all, i)
 		}
+
 		if err := add(oidPolicies, false, all); err != nil {
 			return err
 		}
 	}
+
 	if p.ExtKeyUsageCritical {
 		var all []asn1.ObjectIdentifier
 		for _, e := range p.ExtKeyUsage {
@@ -73,18 +77,22 @@ func (p *Profile) AddExtensions(t *x509.Certificate) error {
 			}
 			all = append(all, id)
 		}
+
 		if err := add(OIDExtKeyUsage, true, all); err != nil {
 			return err
 		}
 	}
+
 	if p.Revocation == ByNone {
 		if err := add(oidNoRevAvail, false, asn1.NullRawValue); err != nil {
 			return err
 		}
 	}
+
 	for _, e := range p.Extensions {
 		t.ExtraExtensions = append(t.ExtraExtensions, pkix.Extension{Id: asn1.ObjectIdentifier(e.ID), Critical: e.Critical, Value: e.Value})
 	}
+
 	return nil
 }
 
@@ -107,6 +115,7 @@ func (c *Constraints) Constrain(t *x509.Certificate) {
 	if c == nil {
 		return
 	}
+
 	t.PermittedDNSDomainsCritical = true
 	put := func(rules []NameRule, dns, email, uri *[]string, ip *[]*net.IPNet) {
 		for _, r := range rules {
@@ -122,19 +131,23 @@ func (c *Constraints) Constrain(t *x509.Certificate) {
 			}
 		}
 	}
+
 	put(c.Permit, &t.PermittedDNSDomains, &t.PermittedEmailAddresses, &t.PermittedURIDomains, &t.PermittedIPRanges)
 	put(c.Deny, &t.ExcludedDNSDomains, &t.ExcludedEmailAddresses, &t.ExcludedURIDomains, &t.ExcludedIPRanges)
 	if len(c.Permit) == 0 {
 		return
 	}
+
 	none := func(l *[]string) {
 		if len(*l) == 0 {
 			*l = []string{Nowhere}
 		}
 	}
+
 	none(&t.PermittedDNSDomains)
 	none(&t.PermittedEmailAddresses)
 	none(&t.PermittedURIDomains)
+
 	for _, size := range []int{net.IPv4len, net.IPv6len} {
 		all := &net.IPNet{IP: make(net.IP, size), Mask: make(net.IPMask, size)}
 		excluded := slices.ContainsFunc(t.ExcludedIPRanges, func(n *net.IPNet) bool { return n.String() == all.String() })

@@ -23,6 +23,7 @@ func FuzzCSR(f *testing.F) {
 	f.Add(csrtest.Request{Signer: csrtest.RSAKey(), Attrs: csrtest.Asking(csrtest.DNS("a.lab")).Attrs}.DER())
 	f.Add(csrtest.LongForm(csrtest.Good(), 3))
 	f.Add(csrtest.Nested(200))
+
 	f.Fuzz(func(t *testing.T, der []byte) {
 		if at, wrong := certprofile.StrictDER(der); wrong == "" {
 			var v asn1.RawValue
@@ -45,6 +46,7 @@ func FuzzCSRNames(f *testing.F) {
 		csrtest.SANValue(csrtest.GeneralName{Tag: 1, Value: "a@b"}, csrtest.GeneralName{Tag: 6, Value: "https://a/"},
 			csrtest.GeneralName{Tag: 8, Value: "\x2a"}))
 	f.Add(csrtest.Subject("a.lab", "b.lab"), csrtest.Nested(9))
+
 	f.Fuzz(func(t *testing.T, name, san []byte) {
 		if len(name)+len(san) > 1<<15 {
 			return // longer ones are FuzzCSR's
@@ -62,10 +64,12 @@ func checkNames(t *testing.T, der []byte) {
 		}
 		return
 	}
+
 	names := csr.Names
 	if len(names) > 100 {
 		t.Errorf("%d names", len(names))
 	}
+
 	for i, n := range names {
 		if again, err := san.Parse(n.Kind, n.Value); err != nil || again != n || slices.Contains(names[:i], n) {
 			t.Errorf("name %v: %v, %v", n, again, err)
@@ -78,9 +82,11 @@ func FuzzProfile(f *testing.F) {
 	for _, text := range certprofile.ShippedProfiles() {
 		f.Add(text)
 	}
+
 	f.Add([]byte(
 		`{"keys":["P-256"],"validity":"1h","names":{"kinds":["uri"],"permit":["uri:spiffe://a/b"],"deny":["ip:::/0"]},` +
 			`"extensions":[{"oid":"1.2.3","der":"BQA="}]}`))
+
 	f.Fuzz(func(t *testing.T, text []byte) {
 		p, err := certprofile.Read("x", text)
 		if err != nil {
@@ -89,10 +95,12 @@ func FuzzProfile(f *testing.F) {
 			}
 			return
 		}
+
 		again, err := json.Marshal(p.Spec)
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		q, err := certprofile.Read("x", again)
 		if err != nil {
 			t.Fatalf("%s is read as %s, which is refused: %v", text, again, err)
@@ -111,6 +119,7 @@ func FuzzNameRule(f *testing.F) {
 	} {
 		f.Add(s)
 	}
+
 	f.Fuzz(func(t *testing.T, s string) {
 		r, err := certprofile.ParseNameRule(s)
 		if err != nil {

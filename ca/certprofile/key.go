@@ -36,6 +36,7 @@ func algorithmOf(pub crypto.PublicKey) KeyAlgorithm {
 	case *ecdh.PublicKey:
 		return "X25519"
 	}
+
 	return "of an unknown kind"
 }
 
@@ -46,6 +47,7 @@ func CheckKey(field string, pub crypto.PublicKey, allowed []KeyAlgorithm) error 
 	if !slices.Contains(allowed, alg) {
 		return refusal.New(refusal.BadPublicKey, field, "the key is %s; this profile allows %v", alg, allowed)
 	}
+
 	switch k := pub.(type) {
 	case *ecdsa.PublicKey:
 		return CheckPoint(field, k)
@@ -58,6 +60,7 @@ func CheckKey(field string, pub crypto.PublicKey, allowed []KeyAlgorithm) error 
 			return refusal.New(refusal.BadPublicKey, field, "anyone can sign for this key; generate a new key with other software")
 		}
 	}
+
 	return nil
 }
 
@@ -79,6 +82,7 @@ func CheckPoint(field string, k *ecdsa.PublicKey) error {
 	if k.Curve != elliptic.P256() && k.Curve != elliptic.P384() && k.Curve != elliptic.P521() {
 		return refusal.New(refusal.BadPublicKey, field, "the curve is not P-256, P-384 or P-521")
 	}
+
 	point, err := k.Bytes() // checks that the point is on the curve and not infinity
 	if err != nil {
 		return refusal.New(refusal.BadPublicKey, field, "the public point is not on its curve (SP 800-56A §5.6.2.3.3)")
@@ -87,6 +91,7 @@ func CheckPoint(field string, k *ecdsa.PublicKey) error {
 		return refusal.New(refusal.BadPublicKey, field,
 			"the private key is so small that anyone can find it; generate a new key with other software")
 	}
+
 	return nil
 }
 
@@ -116,12 +121,14 @@ func checkRSA(field string, k *rsa.PublicKey) error {
 	if k.N.Bit(0) == 0 || hasSmallFactor(k.N) {
 		return bad("the RSA modulus has a small factor; generate a new key")
 	}
+
 	if fermat(k.N) {
 		return bad("the RSA primes are too close together; generate a new key")
 	}
 	if roca(k.N) {
 		return bad("the RSA key has the ROCA fingerprint (CVE-2017-15361); generate a new key with different firmware")
 	}
+
 	return nil
 }
 
@@ -131,6 +138,7 @@ func fermat(n *big.Int) bool {
 	if b2.Mul(a, a).Cmp(n) == 0 {
 		return true
 	}
+
 	for range fermatRounds {
 		a.Add(a, one)
 		b2.Sub(b2.Mul(a, a), n)
@@ -138,6 +146,7 @@ func fermat(n *big.Int) bool {
 			return true
 		}
 	}
+
 	return false
 }
 
@@ -169,10 +178,12 @@ func roca(n *big.Int) bool {
 			}
 			x = x * 65537 % p
 		}
+
 		if !in {
 			return false
 		}
 	}
+
 	return true
 }
 

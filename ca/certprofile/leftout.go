@@ -50,9 +50,11 @@ func LeftOutOf(r *x509.CertificateRequest, c *x509.Certificate) Omissions {
 			}
 		}
 	}
+
 	for _, e := range r.Extensions {
 		out = append(out, extensionLeftOut(e, c)...)
 	}
+
 	return out[:min(len(out), maxOmissions)]
 }
 
@@ -70,9 +72,11 @@ func attributesLeftOut(requested, issued []byte) (out Omissions) {
 			out = append(out, Omission{a.Type, a.Value})
 		}
 	}
+
 	if reordered {
 		out = append(out, Omission{"order", "request"})
 	}
+
 	return out
 }
 
@@ -98,6 +102,7 @@ func extensionLeftOut(e pkix.Extension, c *x509.Certificate) (out Omissions) {
 	case !slices.ContainsFunc(c.Extensions, func(have pkix.Extension) bool { return have.Id.Equal(e.Id) }):
 		out = append(out, Omission{"extension", e.Id.String()})
 	}
+
 	return out
 }
 

@@ -75,6 +75,7 @@ func lintsWith(spec LintSpec) (*LintSet, error) {
 	if set, ok := lintSets.Load(key); ok {
 		return set.(*LintSet), nil
 	}
+
 	all := lint.GlobalRegistry()
 	known := all.Names()
 	for _, name := range slices.Concat(spec.Add, spec.Skip) {
@@ -83,10 +84,12 @@ func lintsWith(spec LintSpec) (*LintSet, error) {
 				refusal.Clip(name))
 		}
 	}
+
 	broad, err := all.Filter(lint.FilterOptions{IncludeSources: lintSources})
 	if err != nil {
 		return nil, fmt.Errorf("choosing lints: %w", err)
 	}
+
 	names := slices.DeleteFunc(append(broad.Names(), with...), func(n string) bool { return slices.Contains(without, n) })
 	slices.Sort(names)
 	names = slices.Compact(names)
@@ -94,10 +97,12 @@ func lintsWith(spec LintSpec) (*LintSet, error) {
 	if err != nil {
 		return nil, fmt.Errorf("choosing lints: %w", err)
 	}
+
 	var sources []string
 	for _, s := range lintSources {
 		sources = append(sources, string(s))
 	}
+
 	sum := sha256.Sum256([]byte(strings.Join(names, "\n")))
 	name := fmt.Sprintf("zlint %s %s without %s with %s set %d %x",
 		zlintVersion(), strings.Join(sources, ","), strings.Join(without, ","), strings.Join(with, ","), len(names), sum[:8])
@@ -121,6 +126,7 @@ func LintCertificate(der []byte, set *LintSet) (LintReport, error) {
 	if err != nil {
 		return LintReport{}, &Findings{[]string{"parsing (" + err.Error() + ")"}} // an extension that the profile adds or copies
 	}
+
 	config := set.GetConfiguration()
 	return findings(func(yield func(string, *lint.LintResult) bool) {
 		for _, l := range set.plan { // zlint.LintCertificateEx would sort all names and fill a map each time
@@ -139,19 +145,23 @@ func execute(l plannedLint, c *zx.Certificate, config lint.Configuration) (r *li
 	if !l.direct {
 		return l.Execute(c, config)
 	}
+
 	if l.gate != "" {
 		if _, has := c.ExtensionsMap[l.gate]; !has {
 			return notApplicable
 		}
 	}
+
 	defer func() {
 		if v := recover(); v != nil {
 			r = &lint.LintResult{Status: lint.Fatal, Details: fmt.Sprint(v)}
 		}
 	}()
+
 	if rule := l.Lint(); (l.gate != "" || rule.CheckApplies(c)) && l.CheckEffective(c) {
 		return rule.Execute(c)
 	}
+
 	return notApplicable
 }
 
@@ -183,17 +193,20 @@ func findings(results iter.Seq2[string, *lint.LintResult]) (rep LintReport, err 
 		case r.Status == lint.Notice:
 			rep.Notices = append(rep.Notices, name)
 		}
+
 		if r.Status == lint.NA || r.Status == lint.NE {
 			rep.NotApplicable++
 		} else {
 			rep.Ran++
 		}
 	}
+
 	slices.Sort(rep.Notices)
 	if len(found) > 0 {
 		slices.Sort(found)
 		return rep, &Findings{found}
 	}
+
 	return rep, nil
 }
 

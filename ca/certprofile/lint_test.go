@@ -30,6 +30,7 @@ import (
 // zlintFiles returns the content of files in zlint's module.
 func zlintFiles(t *testing.T, pattern string) (texts []string) {
 	t.Helper()
+
 	dir, err := exec.Command("go", "list", "-m", "-f", "{{.Dir}}", "github.com/zmap/zlint/v3").Output()
 	if err != nil {
 		t.Fatal(err)
@@ -38,6 +39,7 @@ func zlintFiles(t *testing.T, pattern string) (texts []string) {
 	if err != nil || len(names) == 0 {
 		t.Fatalf("no %s in zlint: %v", pattern, err)
 	}
+
 	for _, name := range names {
 		text, err := os.ReadFile(name)
 		if err != nil {
@@ -45,6 +47,7 @@ func zlintFiles(t *testing.T, pattern string) (texts []string) {
 		}
 		texts = append(texts, string(text))
 	}
+
 	return texts
 }
 
@@ -55,6 +58,7 @@ func TestGatesAreZlintsConditions(t *testing.T) {
 	for _, m := range declaration.FindAllStringSubmatch(zlintFiles(t, "util/oid.go")[0], -1) {
 		oids[m[1]] = strings.ReplaceAll(m[2], ", ", ".")
 	}
+
 	conditions := map[string]string{} // by package and type
 	condition := regexp.MustCompile(
 		`\*(\w+)\) CheckApplies\(\w+ \*x509.Certificate\) bool \{\n(?:\s*//.*\n)*\treturn util.IsExtInCert\(\w+, util.(\w+)\)\n\}`)
@@ -63,6 +67,7 @@ func TestGatesAreZlintsConditions(t *testing.T) {
 			conditions["*"+folder+"."+m[1]] = oids[m[2]]
 		}
 	}
+
 	for extension, names := range gates {
 		for _, name := range names {
 			rule := lint.GlobalRegistry().CertificateLints().ByName(name).Lint()
@@ -76,14 +81,17 @@ func TestGatesAreZlintsConditions(t *testing.T) {
 // lintsAsZlint compares verdict, findings, notices and counts with those of zlint's own loop.
 func lintsAsZlint(t *testing.T, der []byte) {
 	t.Helper()
+
 	c, err := zx.ParseCertificate(der)
 	if err != nil {
 		return
 	}
+
 	set, err := lintsWith(LintSpec{})
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	want, wantErr := findings(maps.All(zlint.LintCertificateEx(c, set).Results))
 	got, gotErr := LintCertificate(der, set)
 	if !reflect.DeepEqual(got, want) || !slices.Equal(lintsIn(gotErr), lintsIn(wantErr)) {
@@ -119,12 +127,14 @@ func FuzzLintsAsZlint(f *testing.F) {
 	if err != nil {
 		f.Fatal(err)
 	}
+
 	for extension := range gates {
 		var id asn1.ObjectIdentifier
 		for arc := range strings.SplitSeq(extension, ".") {
 			n, _ := strconv.Atoi(arc)
 			id = append(id, n)
 		}
+
 		tmpl := &x509.Certificate{SerialNumber: big.NewInt(1), NotBefore: time.Unix(18e8, 0), NotAfter: time.Unix(19e8, 0),
 			ExtraExtensions: []pkix.Extension{{Id: id, Critical: true, Value: []byte{0x30, 0}}}}
 		der, err := x509.CreateCertificate(rand.Reader, tmpl, tmpl, key.Public(), key)
@@ -133,5 +143,6 @@ func FuzzLintsAsZlint(f *testing.F) {
 		}
 		f.Add(der)
 	}
+
 	f.Fuzz(lintsAsZlint)
 }

@@ -40,6 +40,7 @@ func ParseNameRule(s string) (NameRule, error) {
 	bad := func(want string) (NameRule, error) {
 		return NameRule{}, fmt.Errorf("%q is not a valid name rule: %s", refusal.Clip(s), want)
 	}
+
 	domain := func(s string) bool {
 		_, err := san.ParsePrivate(san.DNS, s)
 		return err == nil && !strings.HasPrefix(s, "*.")
@@ -49,6 +50,7 @@ func ParseNameRule(s string) (NameRule, error) {
 		if r.Value = strings.ToLower(value); !domain(strings.TrimPrefix(r.Value, ".")) {
 			return bad("write a domain without wildcard, e.g. dns:lab.internal, which also covers its subdomains")
 		}
+
 	case san.IP:
 		p, err := netip.ParsePrefix(value)
 		if a, aerr := netip.ParseAddr(value); aerr == nil && a.Zone() == "" {
@@ -58,16 +60,19 @@ func ParseNameRule(s string) (NameRule, error) {
 			return bad("write a network, e.g. ip:10.0.0.0/8")
 		}
 		r.Value, r.net = p.String(), p
+
 	case san.SID:
 		n, err := san.Parse(san.SID, value)
 		if err != nil {
 			return bad("write the SID of a domain or of an account, e.g. sid:S-1-5-21-1-2-3")
 		}
 		r.Value = n.Value
+
 	case san.Device:
 		if _, err := san.Parse(san.Device, strings.TrimSuffix(value, "*")); err != nil {
 			return bad("write a device identifier or its beginning, e.g. device:LAB-*")
 		}
+
 	case san.Email, san.UPN:
 		if strings.Contains(value, "@") {
 			n, err := san.Parse(r.Kind, value)
@@ -80,6 +85,7 @@ func ParseNameRule(s string) (NameRule, error) {
 		if r.Value = strings.ToLower(value); !domain(strings.TrimPrefix(r.Value, ".")) {
 			return bad("write a mailbox, a host or a domain with a leading dot, e.g. email:lab.internal")
 		}
+
 	case san.URI:
 		if strings.Contains(value, ":") {
 			n, err := san.ParsePrivate(san.URI, value)
@@ -92,9 +98,11 @@ func ParseNameRule(s string) (NameRule, error) {
 		if r.Value = strings.ToLower(value); !domain(strings.TrimPrefix(r.Value, ".")) {
 			return bad("write a host, a domain with a leading dot, or the beginning of a URI")
 		}
+
 	default:
 		return bad("it must begin with dns:, ip:, email:, uri:, upn:, sid: or device:")
 	}
+
 	return r, nil
 }
 
@@ -114,6 +122,7 @@ func (r NameRule) Holds(n san.Name) bool {
 	if n.Kind != r.Kind {
 		return false
 	}
+
 	switch n.Kind {
 	case san.DNS:
 		return below(n.Value, r.Value)
@@ -129,6 +138,7 @@ func (r NameRule) Holds(n san.Name) bool {
 		}
 		return atHost(n.Value[strings.LastIndexByte(n.Value, '@')+1:], r.Value)
 	}
+
 	if n.IsURN() { // without regard to case, so that another spelling avoids no rule
 		return strings.HasPrefix(r.Value, "urn:") &&
 			strings.HasPrefix(strings.ToLower(n.Value)+":", strings.ToLower(strings.TrimSuffix(r.Value, ":"))+":")
@@ -137,6 +147,7 @@ func (r NameRule) Holds(n san.Name) bool {
 		rest, begins := strings.CutPrefix(n.Value, r.Value)
 		return begins && (rest == "" || rest[0] == '/' || rest[0] == '?')
 	}
+
 	u, err := url.Parse(n.Value)
 	return err == nil && atHost(u.Hostname(), r.Value)
 }
@@ -182,19 +193,23 @@ func rulesOf(dns []string, networks []*net.IPNet, mail, uris []string) (out []Na
 	for _, d := range dns {
 		out = append(out, NameRule{Kind: san.DNS, Value: strings.ToLower(d)})
 	}
+
 	for _, n := range networks {
 		addr, _ := netip.AddrFromSlice(n.IP) // crypto/x509 has checked length and mask
 		bits, _ := n.Mask.Size()
 		network := netip.PrefixFrom(addr, bits).Masked()
 		out = append(out, NameRule{Kind: san.IP, Value: network.String(), net: network})
 	}
+
 	for _, m := range mail {
 		host := strings.LastIndexByte(m, '@') + 1
 		out = append(out, NameRule{Kind: san.Email, Value: m[:host] + strings.ToLower(m[host:])})
 	}
+
 	for _, u := range uris {
 		out = append(out, NameRule{Kind: san.URI, Value: strings.ToLower(u)})
 	}
+
 	return out
 }
 
@@ -203,11 +218,13 @@ func (c *Constraints) Refuses(n san.Name) string {
 	if c == nil {
 		return ""
 	}
+
 	for _, r := range c.Deny {
 		if r.overlaps(n) {
 			return "the rule deny " + r.String()
 		}
 	}
+
 	permit := c.Permit
 	if c.byKind {
 		permit = slices.DeleteFunc(slices.Clone(permit), func(r NameRule) bool { return r.Kind != n.Kind })
@@ -215,6 +232,7 @@ func (c *Constraints) Refuses(n san.Name) string {
 	if len(permit) > 0 && !slices.ContainsFunc(permit, func(r NameRule) bool { return r.Holds(n) }) {
 		return "no rule permits it; permitted: " + listRules(permit)
 	}
+
 	return ""
 }
 
@@ -234,6 +252,7 @@ func (c *Constraints) check() error {
 	if len(c.Permit)+len(c.Deny) == 0 {
 		return errors.New("name_constraints: it needs permit or deny")
 	}
+
 	for _, r := range slices.Concat(c.Permit, c.Deny) {
 		if r.Kind == san.UPN || r.Kind == san.SID {
 			return fmt.Errorf("name_constraints: %s: limit accounts in the profiles that allow them", r)
@@ -245,6 +264,7 @@ func (c *Constraints) check() error {
 			return fmt.Errorf("name_constraints: %s: a certificate can only name hosts of URIs (RFC 5280 §4.2.1.10)", r)
 		}
 	}
+
 	return nil
 }
 
@@ -266,17 +286,20 @@ func (s *NamesSpec) check() error {
 			return fmt.Errorf("names.kinds: %q is unknown; allowed: %v", refusal.Clip(string(k)), san.Kinds)
 		}
 	}
+
 	if s.Max == 0 {
 		s.Max = maxNames
 	}
 	if s.Max < 1 || s.Max > maxNames || s.Min != nil && (*s.Min < 0 || *s.Min > s.Max) {
 		return fmt.Errorf("names: min and max must be between 0 and %d", maxNames)
 	}
+
 	for _, r := range slices.Concat(s.Permit, s.Deny) {
 		if !slices.Contains(s.Kinds, r.Kind) {
 			return fmt.Errorf("names: the rule %s is for a kind of name that the profile does not allow", r)
 		}
 	}
+
 	return nil
 }
 
@@ -300,6 +323,7 @@ func (p *Profile) CheckNamesOf(names []san.Name) error {
 		return refusal.New(refusal.BadCSR, "csr.subjectAltName", "it has %d names; profile %s allows %d to %d",
 			n, p.Name, p.Names.minimum(), p.Names.Max)
 	}
+
 	for _, n := range names {
 		why, code := "", refusal.BadName
 		switch {
@@ -314,6 +338,7 @@ func (p *Profile) CheckNamesOf(names []san.Name) error {
 		default:
 			why = p.Names.Refuses(n)
 		}
+
 		if why != "" {
 			return &refusal.Error{
 				Code:    code,
@@ -323,5 +348,6 @@ func (p *Profile) CheckNamesOf(names []san.Name) error {
 			}
 		}
 	}
+
 	return p.checkPrivateNames(names)
 }

@@ -148,6 +148,7 @@ func New(name string, s Spec) (*Profile, error) {
 			return nil, err
 		}
 	}
+
 	text, err := json.Marshal(p.Spec, json.Deterministic(true))
 	if err != nil {
 		return nil, fmt.Errorf("encoding the profile: %w", err)
@@ -160,11 +161,13 @@ func (p *Profile) checkWho() (err error) {
 	if len(p.Certifies) == 0 {
 		p.Certifies = []Subject{Requests}
 	}
+
 	for _, c := range p.Certifies {
 		if c != Requests && c != ClusterKeys && c != Issuers {
 			return fmt.Errorf("certifies: %q is unknown; allowed: requests, cluster-keys, issuers", refusal.Clip(string(c)))
 		}
 	}
+
 	if p.IsCA() && len(p.Certifies) > 1 {
 		return errors.New("certifies: a profile for issuers cannot certify anything else")
 	}
@@ -172,20 +175,24 @@ func (p *Profile) checkWho() (err error) {
 		return errors.New(
 			"key_purpose: it is required with certifies cluster-keys, and not allowed otherwise; allowed: code, document, timestamp, ocsp")
 	}
+
 	if p.KeyPurpose != "" {
 		if p.Purpose, err = audit.ParsePurpose(p.KeyPurpose); err != nil || !slices.Contains(certifiedPurposes, p.Purpose) {
 			return fmt.Errorf("key_purpose: keys for %q get no certificates; allowed: code, document, timestamp, ocsp",
 				refusal.Clip(p.KeyPurpose))
 		}
 	}
+
 	if p.SelfSigned && !p.IsCA() {
 		return errors.New("self_signed: only a CA can be self-signed")
 	}
+
 	for _, i := range p.Issuers {
 		if !ValidIssuerName(i) {
 			return fmt.Errorf("issuers: %q is not a valid issuer name", refusal.Clip(i))
 		}
 	}
+
 	return nil
 }
 
@@ -231,12 +238,14 @@ func (p *Profile) checkTimes() error {
 	if p.Backdate == 0 {
 		p.Backdate = Duration(defaultBackdate)
 	}
+
 	switch {
 	case p.Validity < Duration(time.Minute):
 		return errors.New("validity: set how long a certificate is valid, at least 1m, e.g. 90d")
 	case p.Backdate > Duration(MaxBackdate) || p.Backdate >= p.Validity:
 		return fmt.Errorf("backdate: it must be at most 1h, and less than the validity")
 	}
+
 	switch p.Revocation {
 	case "":
 		p.Revocation = ByCRL
@@ -248,6 +257,7 @@ func (p *Profile) checkTimes() error {
 	default:
 		return fmt.Errorf("revocation: %q is unknown; allowed: crl, none, unstated", refusal.Clip(string(p.Revocation)))
 	}
+
 	return nil
 }
 
@@ -255,6 +265,7 @@ func (p *Profile) checkUsage() (err error) {
 	if p.usage, err = keyUsage(p.KeyUsage); err != nil {
 		return err
 	}
+
 	const signs = x509.KeyUsageCertSign | x509.KeyUsageCRLSign
 	switch {
 	case p.usage == 0:
@@ -264,6 +275,7 @@ func (p *Profile) checkUsage() (err error) {
 	case p.IsCA() && p.usage&signs != signs:
 		return errors.New("key_usage: an issuer needs keyCertSign and cRLSign")
 	}
+
 	for _, e := range p.ExtKeyUsage {
 		id, err := usageID(e)
 		if err != nil {
@@ -275,6 +287,7 @@ func (p *Profile) checkUsage() (err error) {
 			p.OtherEKU = append(p.OtherEKU, id)
 		}
 	}
+
 	for _, e := range p.CSRExtKeyUsage {
 		id, err := usageID(e)
 		if err != nil {
@@ -282,6 +295,7 @@ func (p *Profile) checkUsage() (err error) {
 		}
 		p.asksEKU = append(p.asksEKU, id)
 	}
+
 	return nil
 }
 
@@ -318,6 +332,7 @@ func (p *Profile) checkExtensions() error {
 	if p.SubjectKeyID != keyIDSHA256 && p.SubjectKeyID != keyIDSHA1 {
 		return fmt.Errorf("subject_key_id: %q is unknown; allowed: sha-256, sha-1", refusal.Clip(p.SubjectKeyID))
 	}
+
 	seen := map[string]bool{}
 	for _, e := range p.Extensions {
 		id := asn1.ObjectIdentifier(e.ID)
@@ -329,6 +344,7 @@ func (p *Profile) checkExtensions() error {
 		}
 		seen[id.String()] = true
 	}
+
 	for _, text := range p.CSRExtensions {
 		id, err := parseOID(text)
 		if err != nil || slices.ContainsFunc(Governed, id.Equal) || seen[id.String()] {
@@ -336,11 +352,13 @@ func (p *Profile) checkExtensions() error {
 		}
 		p.Copies = append(p.Copies, id)
 	}
+
 	for _, id := range p.Policies {
 		if id.CPS != "" && !webAddress(id.CPS) {
 			return fmt.Errorf("policies: cps %q is not an http or https URL of ASCII characters", refusal.Clip(id.CPS))
 		}
 	}
+
 	return nil
 }
 
@@ -376,6 +394,7 @@ func (p *Profile) lintsOverruled() (out []string) {
 	if !p.allowsKind(san.Email) && (p.IsCA() || p.Takes(dn.Email) || len(p.Subject.Fixed.Values(dn.Email)) > 0) {
 		out = append(out, "e_subj_email_not_in_san")
 	}
+
 	return slices.DeleteFunc(out, func(name string) bool { return slices.Contains(p.Lints.Add, name) })
 }
 
@@ -463,6 +482,7 @@ func (p *Profile) WithLimits(more *Constraints) (*Profile, error) {
 	if more == nil {
 		return p, nil
 	}
+
 	s := p.Spec
 	both := *more
 	if s.Constraints != nil { // two permit lists cannot be merged into one
@@ -475,10 +495,12 @@ func (p *Profile) WithLimits(more *Constraints) (*Profile, error) {
 		}
 		both.Deny = slices.Concat(both.Deny, s.Constraints.Deny)
 	}
+
 	s.Constraints = &both
 	q, err := New(p.Name, s)
 	if err != nil {
 		return nil, refusal.New(refusal.BadProfile, "limits", "%v", err)
 	}
+
 	return q, nil
 }

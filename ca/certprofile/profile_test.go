@@ -26,6 +26,7 @@ func TestProfileMistakes(t *testing.T) {
 	if _, err := certprofile.Read("x", []byte(good)); err != nil {
 		t.Fatal(err)
 	}
+
 	for want, change := range map[string]string{
 		"key_usages": `"key_usages":["digitalSignature"]`,
 		"names.wildcard is not known; did you mean wildcards?": `"names":{"kinds":["dns"],"wildcard":true}`,
@@ -53,10 +54,12 @@ func TestProfileMistakes(t *testing.T) {
 		if err := json.Unmarshal([]byte(good), &all); err != nil {
 			t.Fatal(err)
 		}
+
 		delete(all, strings.Trim(member, `"`))
 		if strings.Contains(change, `"validity":"30d"`) {
 			delete(all, "validity")
 		}
+
 		rest := string(must(json.Marshal(all)))
 		_, err := certprofile.Read("x", []byte("{"+change+","+rest[1:]))
 		if err == nil || !strings.Contains(err.Error(), want) || len(err.Error()) > 900 {

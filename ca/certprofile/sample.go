@@ -25,6 +25,7 @@ func (p *Profile) Samples() (out []*CSR, err error) {
 	for _, kind := range p.Names.Kinds {
 		names = append(names, []san.Name{p.sampleName(kind)})
 	}
+
 	for _, alg := range p.Keys {
 		pub, err := sampleKey(alg)
 		if err != nil {
@@ -34,6 +35,7 @@ func (p *Profile) Samples() (out []*CSR, err error) {
 		if err != nil {
 			return nil, fmt.Errorf("encoding a sample key: %w", err)
 		}
+
 		for _, some := range names {
 			for _, all := range []bool{false, true} {
 				subject := p.sampleSubject(some, all)
@@ -48,6 +50,7 @@ func (p *Profile) Samples() (out []*CSR, err error) {
 			}
 		}
 	}
+
 	return out, nil
 }
 
@@ -59,9 +62,11 @@ func (p *Profile) sampleSubject(names []san.Name, all bool) (subject dn.Name) {
 	if len(names) > 0 && names[0].Kind == san.Email {
 		values[dn.Email] = names[0].Value
 	}
+
 	for _, rule := range p.subject.permit {
 		values[rule.Type] = strings.Replace(rule.Value, "*", "a", 1)
 	}
+
 	for _, typ := range p.Taken() {
 		if values[typ] == "" {
 			values[typ] = "sample"
@@ -70,9 +75,11 @@ func (p *Profile) sampleSubject(names []san.Name, all bool) (subject dn.Name) {
 			subject = append(subject, dn.Attribute{Type: typ, Value: values[typ]})
 		}
 	}
+
 	if p.Template != "" && subject.CommonName() == "" && values[dn.CN] != "" {
 		return subject.WithCommonName(values[dn.CN])
 	}
+
 	return subject
 }
 
@@ -82,11 +89,13 @@ func (p *Profile) sampleName(kind san.Kind) san.Name {
 	if at := slices.IndexFunc(p.Names.Permit, func(r NameRule) bool { return r.Kind == kind }); at >= 0 {
 		value = p.Names.Permit[at].Value
 	}
+
 	if value == "" {
 		value = "example.com"
 	} else if value[0] == '.' {
 		value = "sample" + value
 	}
+
 	switch {
 	case kind == san.IP:
 		value, _, _ = strings.Cut(value, "/")
@@ -97,6 +106,7 @@ func (p *Profile) sampleName(kind san.Kind) san.Name {
 	case (kind == san.Email || kind == san.UPN) && !strings.Contains(value, "@"):
 		value = "sample@" + value
 	}
+
 	return san.Name{Kind: kind, Value: value}
 }
 
@@ -110,10 +120,12 @@ func sampleKey(alg KeyAlgorithm) (crypto.PublicKey, error) {
 		}
 		return key.Public(), nil
 	}
+
 	bits, err := strconv.Atoi(size)
 	if err != nil {
 		return nil, err
 	}
+
 	for {
 		b := make([]byte, bits/8)
 		rand.Read(b)

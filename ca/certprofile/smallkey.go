@@ -39,10 +39,12 @@ func newSmallKeys(c *elliptic.CurveParams) *smallKeys {
 	for s.babies[low(p.x)] = struct{}{}; len(s.babies) < babySteps; s.babies[low(p.x)] = struct{}{} {
 		p = s.add(p, base)
 	}
+
 	stride := s.add(p, p)
 	for p = stride; len(s.strides) < giantSteps; p = s.add(p, stride) {
 		s.strides = append(s.strides, p)
 	}
+
 	return s
 }
 
@@ -82,6 +84,7 @@ func hasSmallKey(k *ecdsa.PublicKey, encoded []byte) bool {
 	if !s.invert(&runs) { // p is a stride, or its negative
 		return true
 	}
+
 	var slope big.Int
 	for i, q := range s.strides {
 		if s.isBaby(s.third(slope.Sub(q.y, p.y).Mul(&slope, &runs[i]), p, q)) ||
@@ -89,6 +92,7 @@ func hasSmallKey(k *ecdsa.PublicKey, encoded []byte) bool {
 			return true
 		}
 	}
+
 	return s.isBaby(p.x)
 }
 
@@ -101,13 +105,16 @@ func (s *smallKeys) invert(values *[giantSteps]big.Int) bool {
 		before[i].Set(product)
 		product.Mul(&before[i], &values[i]).Mod(product, s.prime)
 	}
+
 	if product.ModInverse(product, s.prime) == nil {
 		return false
 	}
+
 	for i := len(values) - 1; i >= 0; i-- {
 		inverse := before[i].Mul(&before[i], product)
 		product.Mul(product, &values[i]).Mod(product, s.prime)
 		values[i].Mod(inverse, s.prime)
 	}
+
 	return true
 }

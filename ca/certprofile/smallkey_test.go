@@ -18,10 +18,12 @@ func TestSmallPrivateKeys(t *testing.T) {
 	for d := int64(8192); d <= 1<<16; d += 8192 {
 		small[d-1], small[d], small[d+1] = true, true, true
 	}
+
 	r := rand.New(rand.NewPCG(1, 2))
 	for range 20 {
 		small[1+r.Int64N(1<<16)], small[1<<17+r.Int64N(1<<60)] = true, false
 	}
+
 	for _, curve := range []elliptic.Curve{elliptic.P256(), elliptic.P384(), elliptic.P521()} {
 		c := curve.Params()
 		for n, want := range small {

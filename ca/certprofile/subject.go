@@ -52,6 +52,7 @@ func (p *Profile) checkSubject() (err error) {
 	if r.require, err = typesNamed(s.Require); err != nil {
 		return err
 	}
+
 	switch s.CommonName {
 	case "":
 	case MatchingName, AnyText:
@@ -61,14 +62,17 @@ func (p *Profile) checkSubject() (err error) {
 	default:
 		return fmt.Errorf("subject.common_name: %q is unknown; allowed: name, any", refusal.Clip(string(s.CommonName)))
 	}
+
 	if s.Order != "" && s.Order != orderOfRequest {
 		return fmt.Errorf("subject.order: %q is unknown; allowed: request", refusal.Clip(s.Order))
 	}
+
 	for _, name := range r.require {
 		if !p.Takes(name) {
 			return fmt.Errorf("subject.require: %s is not among the attributes taken from requests (take)", name)
 		}
 	}
+
 	for _, a := range s.Fixed {
 		if _, err := dn.TypeNamed(a.Type); err != nil {
 			return fmt.Errorf("subject: %w", err)
@@ -79,13 +83,16 @@ func (p *Profile) checkSubject() (err error) {
 		if p.Takes(a.Type) && (a.Type != dn.CN || slices.Contains(s.Take, dn.CN)) {
 			return fmt.Errorf("subject: %s is both fixed and taken from requests", a.Type)
 		}
+
 		if a.Type == dn.CN { // it replaces the request's in a copy of a built-in profile
 			r.take = slices.DeleteFunc(r.take, func(name string) bool { return name == dn.CN })
 		}
 	}
+
 	if r.permit, err = p.valueRules(s.Permit); err != nil {
 		return err
 	}
+
 	r.deny, err = p.valueRules(s.Deny)
 	return err
 }
@@ -143,11 +150,13 @@ func (p *Profile) SubjectOf(asked dn.Name, names []san.Name) ([]byte, error) {
 	if len(taken) > maxAttributes {
 		return nil, refusal.New(refusal.BadCSR, "csr.subject", "it has %d attributes, at most %d are allowed", len(taken), maxAttributes)
 	}
+
 	for _, a := range taken {
 		if err := p.checkAttribute(a); err != nil {
 			return nil, err
 		}
 	}
+
 	if len(taken) > 1 && slices.Equal(p.subject.take, []string{dn.CN}) { // servers disagree on which of them counts
 		return nil, refusal.New(refusal.BadCSR, "csr.subject."+dn.CN,
 			"there are %d of them, and profile %s takes one; give only the holder's, or use a profile for directory names, such as person",
@@ -156,9 +165,11 @@ func (p *Profile) SubjectOf(asked dn.Name, names []san.Name) ([]byte, error) {
 	if err := p.checkRequired(taken, names); err != nil {
 		return nil, err
 	}
+
 	if !p.keepsOrder(taken) {
 		taken = taken.Sorted()
 	}
+
 	return taken.Merge(p.Subject.Fixed).DER()
 }
 
@@ -172,9 +183,11 @@ func (p *Profile) checkRequired(taken dn.Name, names []san.Name) error {
 				"it is missing, and a SID or a name of more than %d characters cannot stand in for it; add a subject such as CN=Jane Doe",
 				maxCommonName)
 		}
+
 		return refusal.New(refusal.BadCSR, "csr.subject."+name, "it is missing; profile %s needs %s in the subject",
 			p.Name, strings.Join(p.Subject.Require, ", "))
 	}
+
 	return nil
 }
 
@@ -219,6 +232,7 @@ func (p *Profile) refusesAttribute(a dn.Attribute) string {
 			return "the rule deny " + (a.Type + "=" + pattern)
 		}
 	}
+
 	permitted := p.subject.permit.Values(a.Type)
 	if len(permitted) > 0 && !slices.ContainsFunc(permitted, func(pattern string) bool { return matches(pattern, a.Value) }) {
 		return "no rule permits it; permitted: " + refusal.Clip(strings.Join(permitted, ", "))
@@ -226,10 +240,12 @@ func (p *Profile) refusesAttribute(a dn.Attribute) string {
 	if a.Type != dn.CN || p.Subject.CommonName != AnyText {
 		return ""
 	}
+
 	n, err := san.Typed(strings.TrimSuffix(a.Value, "."))
 	if p.forServers() && strings.Contains(san.AsHost(a.Value), "*") && !n.Wildcard() { // OpenSSL matches w*.example with www.example
 		return "clients would take it for a wildcard"
 	}
+
 	isHost := err != nil || n.Kind == san.DNS || n.Kind == san.IP
 	switch {
 	case isHost && p.forServers():
@@ -237,6 +253,7 @@ func (p *Profile) refusesAttribute(a dn.Attribute) string {
 	case err != nil, n.Kind == san.DNS:
 		return ""
 	}
+
 	return p.Names.refusesByKind(n)
 }
 
@@ -256,6 +273,7 @@ func (p *Profile) refusesAsHost(cn string) string {
 		}
 		return fmt.Sprintf("clients read it as the address %s: %s", n.Value, why)
 	}
+
 	host := strings.ToLower(strings.TrimSuffix(cn, "."))
 	switch {
 	case !dotted.MatchString(host):
@@ -263,6 +281,7 @@ func (p *Profile) refusesAsHost(cn string) string {
 	case strings.Contains(host, "*") && !p.Names.Wildcards:
 		return "it allows no wildcards"
 	}
+
 	return p.Names.Refuses(san.Name{Kind: san.DNS, Value: host})
 }
 

@@ -72,13 +72,16 @@ func (p *Profile) checkTemplate() error {
 	case len(p.Template) > maxTemplate || p.IsCA():
 		return fmt.Errorf("template: it may have at most %d bytes and cannot be used for issuers", maxTemplate)
 	}
+
 	if err := x509util.ValidateTemplate([]byte(p.Template)); err != nil {
 		return fmt.Errorf("template: %w", err)
 	}
+
 	_, err := p.render("a.example", []san.Name{{Kind: san.DNS, Value: "a.example"}})
 	if _, picky := errors.AsType[*refusal.Error](err); picky { // the template rejects certain names, which is allowed
 		return nil
 	}
+
 	return err
 }
 
@@ -88,6 +91,7 @@ func (p *Profile) render(cn string, names []san.Name) (out rendered, err error) 
 	for _, n := range names {
 		values = append(values, n.Value)
 	}
+
 	for _, v := range append(values, cn) {
 		if strings.ContainsAny(v, "\"\\{}[]`") || strings.ContainsFunc(v, unicode.IsControl) || !utf8.ValidString(v) ||
 			len(v) > san.MaxURI {
@@ -96,6 +100,7 @@ func (p *Profile) render(cn string, names []san.Name) (out rendered, err error) 
 				refusal.Clip(v), p.Name)
 		}
 	}
+
 	var o x509util.Options
 	if err := x509util.WithTemplate(p.Template, x509util.CreateTemplateData(cn, values))(&x509.CertificateRequest{}, &o); err != nil {
 		if said := (*x509util.TemplateError)(nil); errors.As(err, &said) { // raised by its fail function
@@ -106,14 +111,17 @@ func (p *Profile) render(cn string, names []san.Name) (out rendered, err error) 
 	if o.CertBuffer.Len() > maxTemplate {
 		return out, errors.New("template: its output is too long")
 	}
+
 	if err := json.Unmarshal(o.CertBuffer.Bytes(), &out, json.RejectUnknownMembers(true)); err != nil {
 		return out, fmt.Errorf("template: its output: %w", jsondoc.Explain(err, &out))
 	}
+
 	for name := range out.Subject {
 		if templateAttributes[name] == "" {
 			return out, fmt.Errorf("template: its output: subject has no member %q", refusal.Clip(name))
 		}
 	}
+
 	return out, nil
 }
 
@@ -136,6 +144,7 @@ func (p *Profile) applyTemplate(cn string, names []san.Name) (*Profile, []byte, 
 	if slices.ContainsFunc(r.Extensions, Extension.isSID) {
 		return nil, nil, errors.New("a template cannot write a SID; allow the kind sid instead")
 	}
+
 	s := p.Spec
 	s.Template = ""
 	if r.KeyUsage != nil {
@@ -144,15 +153,18 @@ func (p *Profile) applyTemplate(cn string, names []san.Name) (*Profile, []byte, 
 	if r.ExtKeyUsage != nil {
 		s.ExtKeyUsage = r.ExtKeyUsage
 	}
+
 	for _, id := range r.Policies {
 		s.Policies = append(slices.Clip(s.Policies), PolicyID{ID: id})
 	}
+
 	s.Extensions = append(slices.Clip(s.Extensions), r.Extensions...)
 	q, err := New(p.Name, s)
 	if err != nil {
 		return nil, nil, fmt.Errorf("template: its output: %w", err)
 	}
 	q.digest = p.digest
+
 	var subject dn.Name
 	for name, values := range r.Subject {
 		for _, text := range values {
@@ -161,11 +173,13 @@ func (p *Profile) applyTemplate(cn string, names []san.Name) (*Profile, []byte, 
 			}
 		}
 	}
+
 	for _, a := range subject {
 		if err := q.checkAttribute(a); err != nil {
 			return nil, nil, err
 		}
 	}
+
 	der, err := subject.Sorted().DER()
 	return q, der, err
 }

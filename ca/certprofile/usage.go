@@ -42,9 +42,11 @@ func parseOID(s string) (asn1.ObjectIdentifier, error) {
 		}
 		id = append(id, int(n))
 	}
+
 	if len(id) < 2 || id[0] > 2 || id[0] < 2 && id[1] > 39 {
 		return nil, bad
 	}
+
 	return id, nil
 }
 

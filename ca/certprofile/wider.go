@@ -30,10 +30,12 @@ func (c *Constraints) RefusesAll(r NameRule) string {
 	if at := slices.IndexFunc(c.Deny, r.within); at >= 0 {
 		return "the rule deny " + c.Deny[at].String()
 	}
+
 	permit := slices.DeleteFunc(slices.Clone(c.Permit), func(p NameRule) bool { return p.Kind != r.Kind })
 	if len(permit) > 0 && !slices.ContainsFunc(permit, func(p NameRule) bool { return r.within(p) || p.within(r) }) {
 		return "no rule permits it; permitted: " + listRules(permit)
 	}
+
 	return ""
 }
 
@@ -59,12 +61,14 @@ func (l Limits) Beyond(was Limits) Widening {
 			w.Names = append(w.Names, r.String())
 		}
 	}
+
 	now := Constraints{Permit: permit, Deny: deny}
 	for _, r := range readRules(was.Deny) {
 		if now.RefusesAll(r) == "" {
 			w.Names = append(w.Names, r.String())
 		}
 	}
+
 	return w
 }
 

@@ -137,14 +137,17 @@ func Parse(text string, now time.Time) ([]Term, error) {
 	if strings.Contains(text, "-----BEGIN ") {
 		return searchFile(text)
 	}
+
 	if strings.HasPrefix(strings.TrimSpace(text), "MI") && len(text) > 100 { // the base64 of a SEQUENCE of that size starts this way
 		if found, err := searchFile(text); err == nil {
 			return found, nil
 		}
 	}
+
 	if s, ok := pastedSerial(text); ok {
 		return []Term{{Key: BySerial, Octets: s.Octets, Decimal: s.Decimal}}, nil
 	}
+
 	words, err := splitSearch(text)
 	if err != nil {
 		return nil, err
@@ -152,6 +155,7 @@ func Parse(text string, now time.Time) ([]Term, error) {
 	if len(words) > maxTerms {
 		return nil, unsearchable("long", "")
 	}
+
 	var out []Term
 	for _, w := range words {
 		t, err := w.term(now)
@@ -160,6 +164,7 @@ func Parse(text string, now time.Time) ([]Term, error) {
 		}
 		out = append(out, t)
 	}
+
 	return out, nil
 }
 
@@ -187,16 +192,19 @@ func splitSearch(text string) (out []searchWord, err error) {
 				end = i
 				break
 			}
+
 			if (r == ':' || r == '=') && key < 0 && !w.quoted {
 				key = value.Len()
 			}
 			value.WriteRune(r)
 		}
+
 		w.whole, text = text[:end], text[end:]
 		text = strings.TrimLeft(text, " \t\r\n\u3000")
 		if quote {
 			return nil, unsearchable("quote", w.whole)
 		}
+
 		w.value = value.String()
 		if rest, ok := strings.CutPrefix(w.value, "-"); ok && !strings.HasPrefix(w.whole, `"`) {
 			w.value, w.not, key = rest, true, max(key-1, -1)
@@ -206,6 +214,7 @@ func splitSearch(text string) (out []searchWord, err error) {
 		}
 		out = append(out, w)
 	}
+
 	return out, nil
 }
 
@@ -238,6 +247,7 @@ func (w searchWord) term(now time.Time) (t Term, err error) {
 	if slices.Contains(san.Kinds, san.Kind(w.key)) { // as names are typed for a request
 		t.Key = BySAN
 	}
+
 	if !slices.Contains([]Key{BySAN, ByAccount, ByOwner}, t.Key) && inSubject(w.whole) {
 		return bad("subject")
 	}
@@ -247,10 +257,12 @@ func (w searchWord) term(now time.Time) (t Term, err error) {
 	if w.value == "" {
 		return bad("empty")
 	}
+
 	// PostgreSQL rejects NUL in a value
 	if strings.ContainsFunc(w.value, func(r rune) bool { return r < ' ' || r == 0x7f || r == '\ufffd' }) {
 		return bad("text")
 	}
+
 	switch t.Key {
 	case ByName, ByCN, BySAN:
 		if s, ok := pastedSerial(w.value); ok && t.Key == ByName && !w.quoted {
@@ -258,6 +270,7 @@ func (w searchWord) term(now time.Time) (t Term, err error) {
 		}
 		t.Text = strings.ToLower(w.value)
 		t.ASCII = asciiName(t.Text)
+
 	case BySerial:
 		t.Text = ""
 		if strings.Contains(w.value, ",") {
@@ -269,15 +282,18 @@ func (w searchWord) term(now time.Time) (t Term, err error) {
 			}
 			break
 		}
+
 		if octets, ok := serialPrefix(w.value); ok {
 			t.Octets, t.Prefix = octets, true
 			break
 		}
+
 		n, err := serial.Parse(w.value)
 		if err != nil {
 			return bad("serial")
 		}
 		t.Octets, t.Decimal = n.Octets, n.Decimal
+
 	case ByState:
 		t.Text = strings.ToLower(w.value)
 		if t.Text == "valid" { // as lists call it
@@ -286,11 +302,13 @@ func (w searchWord) term(now time.Time) (t Term, err error) {
 		if !slices.Contains(States, State(t.Text)) {
 			return bad("state")
 		}
+
 	case ByExpiry:
 		t.Text = ""
 		if t.From, t.Until, err = searchTime(w.value, now); err != nil {
 			return bad("expires")
 		}
+
 	case ByKey:
 		t.Text = ""
 		if t.Octets, err = hex.DecodeString(strings.ReplaceAll(strings.ToLower(w.value), ":", "")); err != nil ||
@@ -298,6 +316,7 @@ func (w searchWord) term(now time.Time) (t Term, err error) {
 			return bad("keyhash")
 		}
 	}
+
 	return t, nil
 }
 
@@ -341,6 +360,7 @@ func serialPrefix(s string) (octets []byte, ok bool) {
 	if !ok || !hexGroups.MatchString(s) {
 		return nil, false
 	}
+
 	s = strings.NewReplacer(":", "", " ", "", "-", "", "0x", "").Replace(s)
 	b, err := hex.DecodeString(s[:len(s)&^1]) // an odd last digit is dropped, which widens the match
 	b = bytes.TrimLeft(b, "\x00")
@@ -358,11 +378,13 @@ func searchTime(s string, now time.Time) (from, until time.Time, err error) {
 		}
 		return from, until, err
 	}
+
 	rest := strings.TrimLeft(s, "<>=")
 	begin, end, err := searchPoint(rest, now)
 	if err != nil {
 		return from, until, err
 	}
+
 	relative := begin.Equal(end)
 	switch s[:len(s)-len(rest)] {
 	case "<", "<=":
@@ -383,6 +405,7 @@ func searchTime(s string, now time.Time) (from, until time.Time, err error) {
 		}
 		return begin, end, nil
 	}
+
 	return from, until, fmt.Errorf("%s does not begin with one of < <= > >=", s)
 }
 
@@ -398,6 +421,7 @@ func searchPoint(s string, now time.Time) (begin, end time.Time, err error) {
 			}
 		}
 	}
+
 	unit := map[string]time.Duration{"h": time.Hour, "d": 24 * time.Hour, "w": 7 * 24 * time.Hour}
 	if len(s) > 1 {
 		n, err := strconv.ParseUint(s[:len(s)-1], 10, 31)
@@ -406,6 +430,7 @@ func searchPoint(s string, now time.Time) (begin, end time.Time, err error) {
 			return t, t, nil
 		}
 	}
+
 	return begin, end, fmt.Errorf("%q is not a time", refusal.Clip(s))
 }
 
@@ -416,22 +441,27 @@ func searchFile(text string) ([]Term, error) {
 	if strings.Contains(text, "PRIVATE KEY-----") {
 		return nil, unsearchable("secret", "")
 	}
+
 	all, err := certfile.Objects([]byte(text))
 	if err != nil {
 		return nil, unsearchable("pem", "")
 	}
+
 	for _, one := range all {
 		spki := spkiIn(one)
 		if spki == nil {
 			continue
 		}
+
 		h := sha256.Sum256(spki)
 		found := []Term{{Key: ByKey, Octets: h[:]}}
 		if c, err := certfile.Parse(one.Bytes); err == nil && c.SerialNumber.Sign() > 0 {
 			found = append([]Term{{Key: BySerial, Octets: c.SerialNumber.Bytes()}}, found...)
 		}
+
 		return found, nil
 	}
+
 	return nil, unsearchable("pem", "")
 }
 

@@ -61,6 +61,7 @@ func TestParseSearch(t *testing.T) {
 			t.Errorf("%q:\n got %+v %v\nwant %+v", in, got, err, want)
 		}
 	}
+
 	for in, fault := range map[string]string{
 		"colour:red": "key", "https://x": "key", "san:": "empty", "-": "empty", `cn:"Jane`: "quote", "serial:xyz": "serial",
 		"serial:" + strings.Repeat("ab", 21): "serial", "state:bad": "state",

@@ -18,18 +18,22 @@ func KeyOf(text string) (key [32]byte, err error) {
 	if b, err := hex.DecodeString(text); err == nil && len(b) == len(key) {
 		return [32]byte(b), nil
 	}
+
 	all, err := certfile.Objects([]byte(text))
 	if err != nil {
 		return key, bad(err.Error())
 	}
+
 	for _, one := range all {
 		if spki := spkiIn(one); spki != nil {
 			return sha256.Sum256(spki), nil
 		}
 	}
+
 	if all[0].Kind == "" {
 		return key, bad("it is neither")
 	}
+
 	return key, bad("a PEM block " + refusal.Clip(all[0].Kind) + " is not one of these, or cannot be read")
 }
 
@@ -42,15 +46,18 @@ func spkiIn(one certfile.DER) []byte {
 			return c.RawSubjectPublicKeyInfo
 		}
 	}
+
 	if kind("CERTIFICATE REQUEST", "NEW CERTIFICATE REQUEST") {
 		if c, err := certfile.ParseRequest(one.Bytes); err == nil {
 			return c.RawSubjectPublicKeyInfo
 		}
 	}
+
 	if kind("PUBLIC KEY") {
 		if _, err := x509.ParsePKIXPublicKey(one.Bytes); err == nil {
 			return one.Bytes
 		}
 	}
+
 	return nil
 }

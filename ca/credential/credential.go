@@ -204,6 +204,7 @@ func (c *Checker) checkIssuers(ctx context.Context, issuers [][]byte) error {
 			return err
 		}
 	}
+
 	return nil
 }
 

@@ -284,6 +284,7 @@ func TestALineRenewsThirtyTimesAnHour(t *testing.T) {
 func FuzzInvitationProof(f *testing.F) {
 	f.Add("officer:ada")
 	f.Add("oidc:x in entry 1) (created by officer:ada")
+
 	f.Fuzz(func(t *testing.T, inviter string) {
 		if inviter == "" || audit.Text(inviter, 500) != inviter {
 			return

@@ -73,6 +73,7 @@ func (c *Cache) currentAll(ctx context.Context, issuers [][32]byte) (all []*CRL,
 		if err != nil {
 			return nil, err
 		}
+
 		for _, shard := range c.memory.noteShards(issuer, numbers) {
 			k := Key{Issuer: issuer, Shard: shard}
 			c.memory.noteRequest(k)
@@ -83,6 +84,7 @@ func (c *Cache) currentAll(ctx context.Context, issuers [][32]byte) (all []*CRL,
 			all = append(all, crl)
 		}
 	}
+
 	return all, nil
 }
 
@@ -94,6 +96,7 @@ func (c *Cache) Refresh(ctx context.Context, issuer [32]byte) error {
 	}
 	c.memory.noteShards(issuer, numbers)
 	c.memory.forgetClosed(issuer)
+
 	var errs []error
 	for shard, number := range numbers {
 		err := c.refreshShard(ctx, Key{Issuer: issuer, Shard: shard}, number)
@@ -102,6 +105,7 @@ func (c *Cache) Refresh(ctx context.Context, issuer [32]byte) error {
 		}
 		errs = append(errs, err) // one damaged CRL must not leave the others behind
 	}
+
 	return errors.Join(errs...)
 }
 
@@ -111,10 +115,12 @@ func (c *Cache) refreshShard(ctx context.Context, k Key, number uint64) error {
 			return err
 		}
 	}
+
 	k.Delta = true
 	if !c.memory.wants(k) {
 		return nil
 	}
+
 	number, err := c.cfg.Source.Number(ctx, k)
 	if err == nil {
 		_, err = c.atLeast(ctx, k, number)
@@ -123,5 +129,6 @@ func (c *Cache) refreshShard(ctx context.Context, k Key, number uint64) error {
 		c.memory.forget(k)
 		return nil
 	}
+
 	return err
 }

@@ -175,6 +175,7 @@ func TestOutage(t *testing.T) {
 				n.refresh()
 				n.store(shard(0), 3)
 				n.database(fault, fault)
+
 				began := time.Now()
 				for range 5 {
 					n.servesAll(1, 2)
@@ -182,15 +183,19 @@ func TestOutage(t *testing.T) {
 				if took := time.Since(began); took > crlcache.LookupTimeout {
 					t.Errorf("requests in turn took %v", took)
 				}
+
 				ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 				defer cancel()
+
 				if crl, err := n.Current(ctx, shard(0)); !crlcache.IsUnreachable(err) {
 					t.Errorf("a mirror gets %+v, %v", crl, err)
 				}
+
 				n.serves(shard(0), 1)
 				if got, want := strings.Count(n.log.String(), "CRLs from memory"), 1+int(time.Since(began)/time.Minute); got != want {
 					t.Errorf("want a warning per minute, got:\n%s", &n.log)
 				}
+
 				n.database(works, works)
 				time.Sleep(crlcache.LookupTimeout)
 				n.servesAll(3, 2)
@@ -211,6 +216,7 @@ func TestReadThatHangs(t *testing.T) {
 		n.store(shard(0), 3)
 		n.store(shard(1), 4)
 		n.database(works, hangs)
+
 		var clients sync.WaitGroup
 		for range 8 {
 			clients.Go(func() { n.serves(shard(0), 1) })
@@ -230,6 +236,7 @@ func TestFewReadsAtATime(t *testing.T) {
 	onNode(t, 2, func(t *testing.T, n *node) {
 		n.issue(shard(10), 11)
 		n.database(works, hangs)
+
 		for s := range uint64(10) {
 			n.store(shard(s), 1+s)
 			ctx, cancel := context.WithTimeout(t.Context(), time.Millisecond)
@@ -238,6 +245,7 @@ func TestFewReadsAtATime(t *testing.T) {
 			}
 			cancel()
 		}
+
 		n.database(works, works)
 		n.store(shard(10), 12)
 		if n.serves(shard(10), 12); n.reads.Load() != 3 {
@@ -256,6 +264,7 @@ func TestIssuerWithoutCRL(t *testing.T) {
 				t.Errorf("%d CRLs, want %d; %v", len(all), want, err)
 			}
 		}
+
 		n.store(shard(0), 1)
 		serves(1)
 		n.database(away, away)
@@ -283,6 +292,7 @@ func TestSlowReadOfAnOlderCRL(t *testing.T) {
 		n.store(shard(0), 1)
 		resume := make(chan struct{})
 		n.database(works, until(resume))
+
 		var client sync.WaitGroup
 		client.Go(func() { n.serves(shard(0), 1) })
 		synctest.Wait()
@@ -304,6 +314,7 @@ func TestSlowListing(t *testing.T) {
 		n.store(shard(0), 1)
 		resume := make(chan struct{})
 		n.database(until(resume), works)
+
 		var slow sync.WaitGroup
 		slow.Go(n.refresh)
 		synctest.Wait()
@@ -332,12 +343,14 @@ func TestFullMemory(t *testing.T) {
 		for s := range uint64(4) {
 			n.store(shard(s), 20+s)
 		}
+
 		n.refresh()
 		n.issue(shard(4), 24)
 		reads := n.reads.Load()
 		if n.refresh(); n.reads.Load() != reads {
 			t.Errorf("%d reads, although nothing has changed", n.reads.Load()-reads)
 		}
+
 		n.database(away, away)
 		for s, want := range []uint64{20, 0, 22, 23, 24} {
 			n.serves(shard(uint64(s)), want)
@@ -356,6 +369,7 @@ func TestUnrequestedCRLEvictsNothing(t *testing.T) {
 			n.serves(shard(0), 1)
 			n.refresh()
 		}
+
 		n.issue(shard(1), 3)
 		n.database(away, away)
 		if n.serves(shard(0), 1); n.reads.Load() != 3 {
@@ -374,6 +388,7 @@ func TestClosedShardAndDelta(t *testing.T) {
 		n.refresh()
 		n.database(away, away)
 		n.serves(delta, 2)
+
 		n.database(works, works)
 		n.store(shard(0), 0)
 		n.store(delta, 0)
@@ -393,6 +408,7 @@ func TestAttack_CA_33_Evicted(t *testing.T) {
 		n.store(shard(1), 4)
 		n.serves(shard(1), 4)
 		n.issue(shard(2), 5) // there is no room for it
+
 		for _, k := range []crlcache.Key{shard(0), shard(2)} {
 			n.store(k, 1)
 			if crl, err := n.Serve(t.Context(), k); !errors.Is(err, audit.ErrTampered) {
@@ -416,6 +432,7 @@ func TestAttack_CA_33_Shard(t *testing.T) {
 				n.serves(shard(1), 2)
 				return
 			}
+
 			_, one := n.Serve(t.Context(), shard(1))
 			_, all := n.ServeAll(t.Context(), [][32]byte{issuer})
 			if !errors.Is(one, audit.ErrTampered) || !errors.Is(all, audit.ErrTampered) {
@@ -431,6 +448,7 @@ func FuzzNumber(f *testing.F) {
 		f.Add(newCRL(number).DER, number)
 		f.Add(newCRL(number).DER, number+1)
 	}
+
 	f.Fuzz(func(t *testing.T, der []byte, number uint64) {
 		n := &node{rows: map[crlcache.Key]*crlcache.CRL{shard(0): {DER: der, Number: number}}}
 		_, err := crlcache.New(crlcache.Config{Source: n}).Current(t.Context(), shard(0))
@@ -438,6 +456,7 @@ func FuzzNumber(f *testing.F) {
 		if err != nil || unreadable != nil {
 			return
 		}
+
 		// crypto/x509 ignores what follows a malformed field, and takes the last of two numbers. No issuer signs such a CRL.
 		numbers := slices.DeleteFunc(l.Extensions, func(e pkix.Extension) bool { return e.Id.String() != "2.5.29.20" })
 		if len(numbers) == 1 && l.Number.Cmp(new(big.Int).SetUint64(number)) != 0 {

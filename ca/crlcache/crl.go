@@ -34,14 +34,17 @@ func crlNumber(der []byte) (n uint64, ok bool) {
 	if !in.ReadASN1(&list, cbasn1.SEQUENCE) || !list.ReadASN1(&tbs, cbasn1.SEQUENCE) {
 		return 0, false
 	}
+
 	for !tbs.PeekASN1Tag(cbasn1.Tag(0).ContextSpecific().Constructed()) {
 		if !tbs.ReadAnyASN1(&all, nil) {
 			return 0, false
 		}
 	}
+
 	if !tbs.ReadASN1(&all, cbasn1.Tag(0).ContextSpecific().Constructed()) || !all.ReadASN1(&extensions, cbasn1.SEQUENCE) {
 		return 0, false
 	}
+
 	for !extensions.Empty() {
 		var e, value cryptobyte.String
 		var id asn1.ObjectIdentifier
@@ -53,5 +56,6 @@ func crlNumber(der []byte) (n uint64, ok bool) {
 			return n, value.ReadASN1Integer(&n)
 		}
 	}
+
 	return 0, false
 }

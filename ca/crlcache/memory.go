@@ -61,15 +61,18 @@ func (m *memory) put(k Key, crl *CRL) {
 	crl.Hash = sha256.Sum256(crl.DER)
 	m.mu.Lock()
 	defer m.mu.Unlock()
+
 	if crl.Number < m.entries[k].number {
 		return
 	}
+
 	m.drop(k)
 	e := entry{number: crl.Number, size: len(crl.DER), requested: m.entries[k].requested}
 	if m.makeRoom(e) {
 		e.crl, m.size = crl, m.size+e.size
 	}
 	m.entries[k] = e
+
 	if shards, listed := m.shards[k.Issuer]; listed {
 		var next uint64
 		if len(shards) > 0 {
@@ -86,6 +89,7 @@ func (m *memory) makeRoom(e entry) bool {
 	if e.requested == 0 {
 		return m.size+e.size <= m.limit/2
 	}
+
 	for m.size > 0 && m.size+e.size > m.limit {
 		least, found := m.leastRequested(e.requested)
 		if !found {
@@ -93,6 +97,7 @@ func (m *memory) makeRoom(e entry) bool {
 		}
 		m.drop(least)
 	}
+
 	return true
 }
 
@@ -151,10 +156,12 @@ func (e entry) isValid(now time.Time) bool { return e.crl != nil && now.Before(e
 func (m *memory) allValid(issuers [][32]byte, now time.Time) (all []*CRL, ok bool) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
+
 	for _, issuer := range issuers {
 		if _, listed := m.shards[issuer]; !listed {
 			return nil, false
 		}
+
 		for _, shard := range m.shards[issuer] {
 			e := m.entries[Key{Issuer: issuer, Shard: shard}]
 			if !e.isValid(now) {
@@ -163,5 +170,6 @@ func (m *memory) allValid(issuers [][32]byte, now time.Time) (all []*CRL, ok boo
 			all = append(all, e.crl)
 		}
 	}
+
 	return all, true
 }

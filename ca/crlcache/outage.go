@@ -34,10 +34,12 @@ func (c *Cache) ServeAll(ctx context.Context, chain [][32]byte) ([]*CRL, error) 
 			return all, nil
 		}
 	}
+
 	all, fromMemory, err := orFromMemory(ctx, c, func(ctx context.Context) ([]*CRL, error) { return c.currentAll(ctx, chain) }, inMemory)
 	if fromMemory {
 		c.failed.Store(chain[0], time.Now())
 	}
+
 	return all, err
 }
 
@@ -51,10 +53,12 @@ func orFromMemory[T any](
 		lookup, cancel = context.WithTimeout(ctx, LookupTimeout)
 		defer cancel()
 	}
+
 	found, err = current(lookup)
 	if !IsUnreachable(err) || ctx.Err() != nil {
 		return found, false, err
 	}
+
 	held, ok := inMemory() // again: a newer one may have been served during the wait
 	if !ok {
 		return found, false, err
@@ -62,5 +66,6 @@ func orFromMemory[T any](
 	if last := c.warned.Load(); (last == nil || time.Since(*last) >= time.Minute) && c.warned.CompareAndSwap(last, new(time.Now())) {
 		c.cfg.Log.Warn("the database does not answer; serving CRLs from memory, which may lack the latest revocations", "err", err)
 	}
+
 	return held, true, nil
 }

@@ -23,6 +23,7 @@ func (c *Cache) atLeast(ctx context.Context, k Key, number uint64) (*CRL, error)
 		return known.crl, nil
 	}
 	number = max(number, known.number)
+
 	// A read of a CRL that is not in memory waits for its turn, and one that replaces a copy in memory must not (see read).
 	// They have different names, so that the second kind never shares the wait of the first.
 	name := fmt.Sprint(k, number, known.crl == nil)
@@ -32,6 +33,7 @@ func (c *Cache) atLeast(ctx context.Context, k Key, number uint64) (*CRL, error)
 		defer time.AfterFunc(readOverdue, func() { c.reads.Forget(name) }).Stop()
 		return c.read(ctx, k, number)
 	})
+
 	select {
 	case r := <-read:
 		return r.Val.(*CRL), r.Err
@@ -48,9 +50,11 @@ func (c *Cache) read(ctx context.Context, k Key, least uint64) (*CRL, error) {
 		}
 		defer c.readers.Release(1)
 	}
+
 	if known := c.memory.get(k); known.crl != nil && known.number >= least { // another read has ended meanwhile
 		return known.crl, nil
 	}
+
 	crl, err := c.cfg.Source.Read(ctx, k)
 	if isLost(k, least, err) {
 		return nil, fmt.Errorf("%w: the database has lost CRL %d", audit.ErrTampered, least)
@@ -64,6 +68,7 @@ func (c *Cache) read(ctx context.Context, k Key, least uint64) (*CRL, error) {
 	if crl.Number < least {
 		return nil, fmt.Errorf("%w: the database has CRL %d, but it had number %d before", audit.ErrTampered, crl.Number, least)
 	}
+
 	c.memory.put(k, crl)
 	return crl, nil
 }

@@ -43,6 +43,7 @@ func Template(names string, subject dn.Name) (*x509.CertificateRequest, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	t := &x509.CertificateRequest{}
 	for _, n := range all {
 		switch n.Kind {
@@ -60,15 +61,18 @@ func Template(names string, subject dn.Name) (*x509.CertificateRequest, error) {
 			t.URIs = append(t.URIs, u)
 		}
 	}
+
 	if subject.Values(dn.CN) == nil && len(t.DNSNames) > 0 && len(t.DNSNames[0]) <= 64 { // ub-common-name, RFC 5280 appendix A.1
 		subject = subject.WithCommonName(t.DNSNames[0])
 	}
+
 	if len(all)+len(subject) == 0 {
 		return nil, refusal.New(refusal.BadName, "names", "give at least one name, or a subject")
 	}
 	if t.RawSubject, err = subject.DER(); err != nil {
 		return nil, refusal.New(refusal.BadName, "subject", "%v", err)
 	}
+
 	t.ExtraExtensions = san.AccountExtensions(all, len(subject) == 0)
 	return t, nil
 }
@@ -87,10 +91,12 @@ func Info(t *x509.CertificateRequest, spki []byte) ([]byte, error) {
 	if _, err := x509.ParsePKIXPublicKey(spki); err != nil {
 		return nil, refusal.New(refusal.BadPublicKey, "key", "it is not a public key (RFC 5280 §4.1.2.7)")
 	}
+
 	sample, err := Sample(t) // crypto/x509 encodes only what it can sign
 	if err != nil {
 		return nil, err
 	}
+
 	var request struct {
 		Info                 struct{ Version, Subject, Key, Attributes asn1.RawValue }
 		Algorithm, Signature asn1.RawValue
@@ -117,11 +123,13 @@ func GenerateKey(kind string) (crypto.Signer, error) {
 		_, key, err := ed25519.GenerateKey(rand.Reader)
 		return key, err
 	}
+
 	for _, set := range []mldsa.Parameters{mldsa.MLDSA44(), mldsa.MLDSA65(), mldsa.MLDSA87()} {
 		if strings.EqualFold(kind, set.String()) || strings.EqualFold(kind, strings.ReplaceAll(set.String(), "-", "")) { // as lego has it
 			return mldsa.GenerateKey(set)
 		}
 	}
+
 	if curve := map[string]elliptic.Curve{
 		"P-256": elliptic.P256(),
 		"P-384": elliptic.P384(),
@@ -129,8 +137,10 @@ func GenerateKey(kind string) (crypto.Signer, error) {
 	}[strings.ToUpper(kind)]; curve != nil {
 		return ecdsa.GenerateKey(curve, rand.Reader)
 	}
+
 	if size := map[string]int{"RSA-2048": 2048, "RSA-3072": 3072, "RSA-4096": 4096}[strings.ToUpper(kind)]; size != 0 {
 		return rsa.GenerateKey(rand.Reader, size)
 	}
+
 	return nil, fmt.Errorf("key type %q is unknown; allowed: %s", refusal.Clip(kind), strings.Join(EveryKeyType, ", "))
 }

@@ -20,11 +20,13 @@ func TestInfoIsWhatTheKeyWouldSign(t *testing.T) {
 	if err := errors.Join(err, keyErr); err != nil {
 		t.Fatal(err)
 	}
+
 	der, err := x509.CreateCertificateRequest(rand.Reader, tmpl, key)
 	whole, parseErr := x509.ParseCertificateRequest(der)
 	if err := errors.Join(err, parseErr); err != nil {
 		t.Fatal(err)
 	}
+
 	const want = "CN=www.example.test,O=Lab [www.example.test] [10.0.0.1 fd00::1] [a@example.test] [spiffe://lab/db]"
 	if got := fmt.Sprint(whole.Subject, whole.DNSNames, whole.IPAddresses, whole.EmailAddresses, whole.URIs); got != want {
 		t.Error(got)
@@ -42,6 +44,7 @@ func FuzzTemplate(f *testing.F) {
 	for _, s := range []string{"", "a..b", "*.a.test ::1", "@", "x://", "日本.test"} {
 		f.Add(s)
 	}
+
 	f.Fuzz(func(t *testing.T, names string) {
 		tmpl, err := csr.Template(names, nil)
 		if err == nil {

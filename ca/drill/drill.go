@@ -94,6 +94,7 @@ func (s *Service) Drill(ctx context.Context, issuer, successor string, looked fu
 	if err != nil {
 		return nil, err
 	}
+
 	d := drill{
 		keys: s.cfg.Keys, successor: standIn, now: s.cfg.Now(),
 		toll: &Toll{}, rules: map[string]*TollCount{}, people: map[string]*TollCount{},
@@ -101,6 +102,7 @@ func (s *Service) Drill(ctx context.Context, issuer, successor string, looked fu
 	if looked == nil {
 		looked = func(int) {}
 	}
+
 	for q := (ca.Query{At: d.now, Limit: drillPage,
 		Terms: []certsearch.Term{{Key: certsearch.ByIssuer, Text: issuer}, {Key: certsearch.ByState, Text: string(certsearch.Good)}}}); ; {
 		begin := time.Now()
@@ -108,6 +110,7 @@ func (s *Service) Drill(ctx context.Context, issuer, successor string, looked fu
 		if err != nil {
 			return nil, fmt.Errorf("reading the certificates of %s: %w", issuer, err)
 		}
+
 		for _, c := range page.Certificates {
 			if c.Renewed || c.Profile == ca.OCSPProfile {
 				continue
@@ -116,20 +119,24 @@ func (s *Service) Drill(ctx context.Context, issuer, successor string, looked fu
 				return nil, fmt.Errorf("preparing the successor of certificate %s: %w", c.Serial, err)
 			}
 		}
+
 		looked(d.toll.Certificates)
 		if q.Before = page.Next; q.Before == 0 {
 			break
 		}
+
 		select { // use at most half a processor: issuance continues meanwhile
 		case <-ctx.Done():
 			return nil, ctx.Err()
 		case <-time.After(time.Since(begin)):
 		}
 	}
+
 	d.toll.Rules, d.toll.People = ranked(d.rules), ranked(d.people)
 	if d.toll.Replaced, err = s.inUse(ctx, successor); err != nil {
 		return nil, err
 	}
+
 	return d.toll, nil
 }
 
@@ -141,11 +148,13 @@ func (s *Service) inUse(ctx context.Context, issuer string) (n int, err error) {
 	if err != nil {
 		return 0, fmt.Errorf("counting the certificates of %s: %w", issuer, err)
 	}
+
 	for _, e := range ends {
 		if e.Profile != ca.OCSPProfile {
 			n += e.Certificates - e.Renewed
 		}
 	}
+
 	return n, nil
 }
 
@@ -188,6 +197,7 @@ func (d *drill) examine(ctx context.Context, c *ca.Certificate) error {
 	default:
 		d.toll.Renewing++
 	}
+
 	return nil
 }
 
@@ -230,6 +240,7 @@ func (d *drill) list(c *ca.Certificate, rule, why string) {
 		d.toll.More++
 		return
 	}
+
 	one := TollOfCase{Serial: c.Serial, Names: []string{}, Profile: c.Profile, Requester: c.Requester, Rule: rule, Why: why}
 	for i, n := range c.Names {
 		if i == maxCaseNames {
@@ -239,6 +250,7 @@ func (d *drill) list(c *ca.Certificate, rule, why string) {
 		one.Names = append(one.Names, n.String())
 		d.text += len(n.Value)
 	}
+
 	d.text += len(one.Requester) + len(one.Why)
 	d.toll.Cases = append(d.toll.Cases, one)
 }

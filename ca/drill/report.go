@@ -93,6 +93,7 @@ func (s *Service) KeepReport(ctx context.Context, d *Report, client string) (*ca
 	if err != nil {
 		return nil, err
 	}
+
 	sum := sha256.Sum256(is.Certificate().Raw)
 	d.Version = 1
 	d.ID = rand.Text()
@@ -100,6 +101,7 @@ func (s *Service) KeepReport(ctx context.Context, d *Report, client string) (*ca
 	d.SHA256 = fmt.Sprintf("%x", sum)
 	d.Ended = s.cfg.Now().UTC().Truncate(time.Second)
 	d.Reason = audit.Text(d.Reason, ca.MaxKeyReason)
+
 	body, err := json.MarshalIndent(d, "", " ")
 	if err != nil {
 		return nil, fmt.Errorf("writing the report: %w", err)

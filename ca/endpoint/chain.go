@@ -30,14 +30,17 @@ func (f Finding) lacks(now time.Time, roots *x509.CertPool) *x509.Certificate {
 	if err != nil || len(sent) == 0 {
 		return nil
 	}
+
 	others := x509.NewCertPool()
 	for _, c := range sent[1:] {
 		others.AddCert(c)
 	}
+
 	anyUse := []x509.ExtKeyUsage{x509.ExtKeyUsageAny}
 	if _, err := sent[0].Verify(x509.VerifyOptions{Roots: roots, Intermediates: others, CurrentTime: now, KeyUsages: anyUse}); err == nil {
 		return nil
 	}
+
 	for _, der := range f.Issuers {
 		needed, err := certfile.Parse(der)
 		if err != nil {
@@ -50,5 +53,6 @@ func (f Finding) lacks(now time.Time, roots *x509.CertPool) *x509.Certificate {
 			return needed
 		}
 	}
+
 	return nil
 }

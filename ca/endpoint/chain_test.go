@@ -30,12 +30,15 @@ func TestChains(t *testing.T) {
 		if life == forClients {
 			c.ExtKeyUsage = []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth}
 		}
+
 		der, err := x509.CreateCertificate(nil, c, &x509.Certificate{Subject: pkix.Name{CommonName: by}}, key(name).Public(), key(by))
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		return der
 	}
+
 	root, issuer, leaf := sign("root", "root", year), sign("issuer", "root", year), sign("leaf", "issuer", year)
 	cross, stale := sign("root", "old root", year), sign("issuer", "root", -time.Minute)
 	negative := bytes.Replace(leaf, []byte{2, 2, 0x12, 0x34}, []byte{2, 2, 0xff, 0x34}, 1)
@@ -58,6 +61,7 @@ func TestChains(t *testing.T) {
 		results := endpoint.Check(t.Context(), new(net.Dialer).DialContext,
 			[]endpoint.Endpoint{{Address: s.Listener.Addr().String(), Name: "a.lab"}})
 		s.Close()
+
 		found, err := endpoint.Assess(results, now, certfile.PoolOf(c.roots), func(*x509.Certificate) (endpoint.Record, error) {
 			return endpoint.Record{Ours: c.ours != nil, Issuers: c.ours}, nil
 		})

@@ -51,6 +51,7 @@ func Check(ctx context.Context, dial Dial, list []Endpoint) []Result {
 	out := make([]Result, len(list))
 	var g errgroup.Group
 	g.SetLimit(parallel)
+
 	for i, e := range list {
 		g.Go(func() error {
 			chain, err := presented(ctx, dial, e)
@@ -63,6 +64,7 @@ func Check(ctx context.Context, dial Dial, list []Endpoint) []Result {
 			return nil
 		})
 	}
+
 	_ = g.Wait() // failures are in the results
 	return out
 }
@@ -71,21 +73,26 @@ func Check(ctx context.Context, dial Dial, list []Endpoint) []Result {
 func presented(ctx context.Context, dial Dial, e Endpoint) (chain []*x509.Certificate, err error) {
 	ctx, cancel := context.WithTimeout(ctx, checkTimeout)
 	defer cancel()
+
 	conn, err := dial(ctx, "tcp", e.Address)
 	if err != nil {
 		return nil, err
 	}
+
 	// Nothing is entrusted to this connection, and old devices with bad certificates are what it is meant to find.
 	cfg := &tls.Config{ServerName: e.ServerName(), InsecureSkipVerify: true, MinVersion: tls.VersionTLS10}
 	for _, suite := range slices.Concat(tls.CipherSuites(), tls.InsecureCipherSuites()) {
 		cfg.CipherSuites = append(cfg.CipherSuites, suite.ID)
 	}
+
 	cfg.VerifyConnection = func(state tls.ConnectionState) error {
 		chain = state.PeerCertificates
 		return nil
 	}
+
 	client := tls.Client(conn, cfg)
 	defer client.Close()
+
 	err = client.HandshakeContext(ctx)
 	return chain, err
 }
@@ -144,8 +151,10 @@ func Assess(results []Result, now time.Time, roots *x509.CertPool, find func(*x5
 			}
 			f.Status = f.status(now)
 		}
+
 		out[i] = f
 	}
+
 	slices.SortStableFunc(out, func(a, b Finding) int { return a.Certificate.NotAfter.Compare(b.Certificate.NotAfter) })
 	return out, nil
 }
@@ -169,6 +178,7 @@ func (f Finding) status(now time.Time) Status {
 	case (&ca.Certificate{NotBefore: x.NotBefore, NotAfter: x.NotAfter}).Is(certsearch.Expiring, now):
 		return Expiring
 	}
+
 	return Good
 }
 

@@ -26,6 +26,7 @@ func TestParse(t *testing.T) {
 	if list, err := endpoint.Parse([]byte("# saved on a Mac\ra.test:443\rb.test:443\r")); err != nil || len(list) != 2 {
 		t.Errorf("lines that end in CR: %v, %v", list, err)
 	}
+
 	for _, bad := range []string{
 		"a.test", "a.test:0", "a.test:1-9", ":443", "10.0.0.0/8:443", "*.test:443", "https://a.test", "a.test:1 b c",
 	} {

@@ -45,6 +45,7 @@ func Parse(text []byte) (out []Endpoint, err error) {
 	if err != nil {
 		return nil, err
 	}
+
 	number := 0
 	for line := range strings.Lines(string(text)) {
 		number++
@@ -53,12 +54,14 @@ func Parse(text []byte) (out []Endpoint, err error) {
 		if len(words) == 0 {
 			continue
 		}
+
 		e, ok := parseLine(words)
 		if !ok {
 			return nil, fmt.Errorf(
 				"line %d: %q is not HOST:PORT; write e.g. www.example.internal:443, or [fd00::1]:443 www.example.internal",
 				number, refusal.Clip(strings.TrimSpace(line)))
 		}
+
 		if !slices.Contains(out, e) {
 			out = append(out, e)
 		}
@@ -66,6 +69,7 @@ func Parse(text []byte) (out []Endpoint, err error) {
 			return nil, fmt.Errorf("line %d: a list can have at most %d endpoints", number, MaxListed)
 		}
 	}
+
 	return out, nil
 }
 
@@ -75,15 +79,18 @@ func parseLine(words []string) (e Endpoint, ok bool) {
 	if err != nil || portErr != nil || port == 0 || len(words) > 2 {
 		return e, false
 	}
+
 	if addr, err := netip.ParseAddr(host); err == nil && addr.Zone() == "" {
 		host = addr.String()
 	} else if host, ok = hostName(host); !ok {
 		return e, false
 	}
+
 	e.Address, ok = net.JoinHostPort(host, strconv.FormatUint(port, 10)), true
 	if len(words) == 2 {
 		e.Name, ok = hostName(words[1])
 	}
+
 	return e, ok
 }
 

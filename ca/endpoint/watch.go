@@ -42,6 +42,7 @@ func (w *Watcher) Findings(ctx context.Context, now time.Time) ([]Finding, error
 	if err != nil {
 		return nil, err
 	}
+
 	found, err := Assess(results, now, certfile.PoolOf(w.Roots()), func(x *x509.Certificate) (Record, error) {
 		c, err := w.Certificate(ctx, x.Raw)
 		if refusal.Is(err, refusal.NotFound) {
@@ -74,18 +75,22 @@ func (w *Watcher) Check(ctx context.Context) error {
 		return ErrChecking
 	}
 	defer w.checking.Unlock()
+
 	results, err := w.Results(ctx)
 	if err != nil {
 		return err
 	}
+
 	var list []Endpoint
 	for _, r := range results {
 		list = append(list, r.Endpoint)
 	}
+
 	results = Check(ctx, w.Dial, list)
 	if err := ctx.Err(); err != nil { // the endpoints are not to blame
 		return err
 	}
+
 	return w.Write(ctx, Put{Results: results})
 }
 
@@ -93,6 +98,7 @@ func (w *Watcher) Check(ctx context.Context) error {
 func (w *Watcher) Run(ctx context.Context, log *slog.Logger) error {
 	tick := time.NewTicker(time.Minute)
 	defer tick.Stop()
+
 	for {
 		if err := w.refresh(ctx, time.Now()); err != nil && ctx.Err() == nil {
 			log.Warn("the endpoints could not be checked", "err", err)
@@ -114,6 +120,7 @@ func (w *Watcher) refresh(ctx context.Context, now time.Time) error {
 	if !slices.ContainsFunc(found, func(f Finding) bool { return now.Sub(f.At).Abs() >= Interval || f.Problem == unchecked }) {
 		return nil
 	}
+
 	err = w.Check(ctx)
 	if errors.Is(err, ErrChecking) {
 		return nil
@@ -121,6 +128,7 @@ func (w *Watcher) refresh(ctx context.Context, now time.Time) error {
 	if err != nil {
 		return err
 	}
+
 	_, err = w.Findings(ctx, now)
 	return err
 }

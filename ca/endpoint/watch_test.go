@@ -25,12 +25,14 @@ func TestWatcherChecksWhatIsStale(t *testing.T) {
 			return nil, errors.New("connection refused")
 		},
 	}
+
 	if _, err := w.Findings(t.Context(), time.Now()); err != nil {
 		t.Fatal(err)
 	}
 	if broken := w.Broken(); len(broken) != 0 {
 		t.Errorf("broken before any check: %v", broken)
 	}
+
 	for _, step := range []struct {
 		after time.Duration
 		want  int

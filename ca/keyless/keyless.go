@@ -41,6 +41,7 @@ func Load(records []Record) (all Issuers, err error) {
 		if err != nil {
 			return nil, fmt.Errorf("certificate of the CA %q: %w", r.Name, err)
 		}
+
 		i := &Issuer{Record: r, Published: map[uint64]*crlcache.CRL{}, spki: cert.RawSubjectPublicKeyInfo}
 		for shard, der := range r.CRLs {
 			l, err := certfile.ParseCRL(der)
@@ -50,14 +51,17 @@ func Load(records []Record) (all Issuers, err error) {
 			if err != nil {
 				return nil, fmt.Errorf("last CRL of the CA %q: %w", r.Name, err)
 			}
+
 			crl := &crlcache.CRL{DER: der, Hash: sha256.Sum256(der), ThisUpdate: l.ThisUpdate, NextUpdate: l.NextUpdate}
 			if l.Number != nil {
 				crl.Number = l.Number.Uint64()
 			}
 			i.Published[shard] = crl
 		}
+
 		all = append(all, i)
 	}
+
 	return all, nil
 }
 

@@ -78,6 +78,7 @@ func unknownRevocation(columns []string) error {
 					"name it revoked_at, reason or status, or remove it", strings.TrimSpace(name))
 		}
 	}
+
 	return nil
 }
 
@@ -158,6 +159,7 @@ func (r row) standing() (standing, error) {
 		if text == "21" && strings.HasSuffix(name, "disposition") { // Microsoft's; EJBCA's 21 means something else
 			s = revokedNow
 		}
+
 		switch {
 		case text == "" || seen && !known && isNothing(text):
 			continue
@@ -166,11 +168,14 @@ func (r row) standing() (standing, error) {
 		case !known:
 			unknown = cmp.Or(unknown, text)
 		}
+
 		found, seen = max(found, s), true
 	}
+
 	if unknown != "" && found < revokedNow {
 		return unsaid, fmt.Errorf(
 			"its status %.40q is not known; write good or revoked, or remove the column if it means something else", unknown)
 	}
+
 	return found, nil
 }

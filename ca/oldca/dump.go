@@ -31,11 +31,14 @@ func readDump(name string, r *bufio.Reader, tables []string, take func(string, r
 		if err != nil {
 			return fmt.Errorf("%s:%d: %w", name, n, err)
 		}
+
 		switch {
 		case columns == nil:
 			columns = copyColumns(string(line), tables)
+
 		case string(line) == `\.`:
 			columns = nil
+
 		default:
 			fields := strings.Split(string(line), "\t")
 			one := row{}
@@ -48,6 +51,7 @@ func readDump(name string, r *bufio.Reader, tables []string, take func(string, r
 					one[columns[i]] = unescape.Replace(f)
 				}
 			}
+
 			if err := take(fmt.Sprintf("%s:%d", name, n), one); err != nil {
 				return err
 			}
@@ -63,6 +67,7 @@ func copyColumns(line string, tables []string) []string {
 	if !ok || !closed || !isCopy || !strings.HasPrefix(end, "stdin") {
 		return nil
 	}
+
 	name = strings.Trim(name[strings.LastIndexByte(name, '.')+1:], `"`)
 	for _, t := range tables {
 		if strings.EqualFold(t, name) {
@@ -73,6 +78,7 @@ func copyColumns(line string, tables []string) []string {
 			return columns
 		}
 	}
+
 	return nil
 }
 
@@ -86,6 +92,7 @@ func readLine(r *bufio.Reader) ([]byte, error) {
 		if line = append(line, part...); len(line) > maxRow {
 			return nil, fmt.Errorf("a line is longer than %d MiB", maxRow>>20)
 		}
+
 		switch {
 		case errors.Is(err, bufio.ErrBufferFull):
 		case errors.Is(err, io.EOF) && len(line) > 0, err == nil:

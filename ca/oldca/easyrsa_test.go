@@ -14,10 +14,12 @@ import (
 // easy-rsa keeps certificates in folders of its own, and moves what it revokes.
 func TestEasyRSA(t *testing.T) {
 	tier.Real(t)
+
 	const program = "/usr/share/easy-rsa/easyrsa"
 	if _, err := os.Stat(program); err != nil {
 		t.Skip("easy-rsa is not installed")
 	}
+
 	dir := t.TempDir()
 	pki := filepath.Join(dir, "pki")
 	for _, args := range []string{
@@ -30,6 +32,7 @@ func TestEasyRSA(t *testing.T) {
 			t.Fatalf("easyrsa %s: %v\n%s", args, err, out)
 		}
 	}
+
 	got := map[string]bool{}
 	err := oldca.Read(oldca.OpenSSL, pki, func(c *oldca.Certificate, m *oldca.Mistake) error {
 		if m != nil || c.DER == nil {

@@ -13,11 +13,13 @@ func readFile(where string, b []byte, yield Yield) error {
 	if err != nil {
 		return yield(nil, &Mistake{where, err.Error()})
 	}
+
 	for _, one := range all {
 		at := where
 		if len(all) > 1 {
 			at += ", " + one.Where
 		}
+
 		switch {
 		case one.Kind == certfile.Certificate:
 			err = readCertificate(at, one.Bytes, yield)
@@ -34,10 +36,12 @@ func readFile(where string, b []byte, yield Yield) error {
 		default:
 			err = yield(nil, &Mistake{at, "a PEM block " + one.Kind + " contains neither a certificate nor a CRL"})
 		}
+
 		if err != nil {
 			return err
 		}
 	}
+
 	return nil
 }
 
@@ -55,6 +59,7 @@ func readCRL(where string, der []byte, yield Yield) error {
 	if err != nil {
 		return yield(nil, &Mistake{where, "it contains no readable CRL: " + err.Error()})
 	}
+
 	for _, e := range l.RevokedCertificateEntries {
 		if e.SerialNumber.Sign() <= 0 {
 			if err := yield(nil, &Mistake{where, "the serial of one of its entries is not positive"}); err != nil {
@@ -67,5 +72,6 @@ func readCRL(where string, der []byte, yield Yield) error {
 			return err
 		}
 	}
+
 	return nil
 }

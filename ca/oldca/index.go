@@ -24,16 +24,19 @@ func readIndex(name string, r io.Reader, file func(serial string) ([]byte, error
 			return yield(nil, &Mistake{where, err.Error()})
 		}
 		c.Where = where
+
 		b, err := file(number)
 		if err != nil {
 			return err
 		}
+
 		if all, err := certfile.Certificates(b); err == nil {
 			whole := Certificate{DER: all[0]}
 			if whole.complete() == nil && bytes.Equal(whole.Serial, c.Serial) {
 				c.DER = whole.DER
 			}
 		}
+
 		return yield(c, nil)
 	})
 }
@@ -50,6 +53,7 @@ func indexLine(line string) (c *Certificate, number string, err error) {
 	if c.NotAfter, err = indexTime(f[1]); err != nil {
 		return nil, "", fmt.Errorf("expiry: %w", err)
 	}
+
 	switch f[0] {
 	case "V", "E":
 		return c, number, nil
@@ -57,6 +61,7 @@ func indexLine(line string) (c *Certificate, number string, err error) {
 	default:
 		return nil, "", fmt.Errorf("status %.8q is not one of V, R, E", f[0])
 	}
+
 	at, reason, _ := strings.Cut(f[2], ",")
 	if c.RevokedAt, err = indexTime(at); err != nil {
 		return nil, "", fmt.Errorf("revocation: %w", err)
@@ -72,6 +77,7 @@ func indexTime(s string) (time.Time, error) {
 	if len(s) == len("20060102150405Z") {
 		layout = "20060102150405Z"
 	}
+
 	t, err := time.Parse(layout, s)
 	if err != nil {
 		return t, fmt.Errorf("%.20q is not a time like 270131120000Z", s)
@@ -79,6 +85,7 @@ func indexTime(s string) (time.Time, error) {
 	if layout[0] == '0' && t.Year() >= 2050 {
 		t = t.AddDate(-100, 0, 0)
 	}
+
 	return t, nil
 }
 
@@ -122,9 +129,11 @@ func readReason(s string) (int, error) {
 	if r, ok := reasons[table.Column(s)]; ok {
 		return r, nil
 	}
+
 	n, err := strconv.Atoi(s)
 	if err != nil || n < -1 || n > 10 {
 		return 0, fmt.Errorf("%.40q is not a reason from RFC 5280 §5.3.1, by name or number", s)
 	}
+
 	return max(n, 0), nil
 }

@@ -15,17 +15,20 @@ import (
 func readJSON(kind, name string, r io.Reader, list bool, take func(string, row) error) error {
 	d := json.NewDecoder(r)
 	d.UseNumber()
+
 	if list {
 		if _, err := d.Token(); err != nil {
 			return fmt.Errorf("%s: %w", name, err)
 		}
 	}
+
 	for n := 1; !list || d.More(); n++ {
 		var o map[string]any
 		err := d.Decode(&o)
 		if errors.Is(err, io.EOF) && !list {
 			return nil
 		}
+
 		one := flatten(kind, o)
 		if err == nil && kind == CSV {
 			err = unknownRevocation(slices.Sorted(maps.Keys(one)))
@@ -37,6 +40,7 @@ func readJSON(kind, name string, r io.Reader, list bool, take func(string, row) 
 			return err
 		}
 	}
+
 	return nil
 }
 
@@ -61,6 +65,7 @@ func flatten(kind string, o map[string]any) row {
 				out.set(name, "{…}") // not a date or a status, so the record is refused
 			}
 		}
+
 		for _, k := range names {
 			switch v := o[k].(type) {
 			case string, json.Number, bool, int64:
@@ -68,6 +73,7 @@ func flatten(kind string, o map[string]any) row {
 			}
 		}
 	}
+
 	add(o, 0)
 	return out
 }
@@ -99,6 +105,7 @@ func saysRevoked(column, value string) bool {
 		at, err := new(dates).read(value)
 		return err != nil || !at.IsZero()
 	}
+
 	return false
 }
 

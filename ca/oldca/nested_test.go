@@ -54,6 +54,7 @@ func TestRecordsThatDisagree(t *testing.T) {
 			}
 		}
 	}
+
 	nullTime := `{"serial_number": "4267", "status": "good", "revoked_at": {"Time": "0001-01-01T00:00:00Z", "Valid": false}}`
 	if got := said(t, oldca.CFSSL, fileOf(t, nullTime)); got != "x, record 1: 10ab\n" {
 		t.Error(got)

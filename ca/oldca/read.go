@@ -95,6 +95,7 @@ func readTree(root string, yield Yield) error {
 		if err != nil {
 			return err
 		}
+
 		hidden := strings.HasPrefix(d.Name(), ".") && path != root
 		if d.IsDir() {
 			if hidden {
@@ -106,10 +107,12 @@ func readTree(root string, yield Yield) error {
 			path != root {
 			return nil
 		}
+
 		info, err := os.Stat(path)
 		if err != nil {
 			return err
 		}
+
 		where, err := filepath.Rel(filepath.Dir(root), path)
 		if err != nil {
 			return err
@@ -117,10 +120,12 @@ func readTree(root string, yield Yield) error {
 		if !info.Mode().IsRegular() || info.Size() > maxFile {
 			return yield(nil, &Mistake{where, fmt.Sprintf("it is not a file of at most %d MiB", maxFile>>20)})
 		}
+
 		b, err := os.ReadFile(path)
 		if err != nil {
 			return err
 		}
+
 		return readFile(where, b, yield)
 	})
 }
@@ -130,11 +135,13 @@ func readIndexAt(path string, yield Yield) error {
 	if info, err := os.Stat(path); err == nil && info.IsDir() {
 		path = filepath.Join(path, "index.txt")
 	}
+
 	f, err := os.Open(path)
 	if err != nil {
 		return err
 	}
 	defer f.Close()
+
 	dir := filepath.Dir(path)
 	return readIndex(filepath.Base(path), f, func(serial string) ([]byte, error) {
 		for _, place := range besideIndex {

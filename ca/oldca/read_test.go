@@ -24,10 +24,12 @@ var ends = time.Date(2031, 2, 3, 4, 5, 6, 0, time.UTC)
 // made returns a certificate with serial 0x1001, and a CRL with serials 0x1001 and 0x1002.
 func made(t testing.TB) (cert, crl []byte) {
 	t.Helper()
+
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	tmpl := &x509.Certificate{
 		SerialNumber: big.NewInt(0x1001), Subject: pkix.Name{CommonName: "Old"}, NotBefore: ends.AddDate(-1, 0, 0), NotAfter: ends,
 		IsCA: true, BasicConstraintsValid: true, KeyUsage: x509.KeyUsageCRLSign,
@@ -35,10 +37,12 @@ func made(t testing.TB) (cert, crl []byte) {
 	if cert, err = x509.CreateCertificate(rand.Reader, tmpl, tmpl, key.Public(), key); err != nil {
 		t.Fatal(err)
 	}
+
 	c, err := x509.ParseCertificate(cert)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	at := time.Date(2026, 1, 2, 3, 4, 5, 0, time.UTC)
 	crl, err = x509.CreateRevocationList(rand.Reader,
 		&x509.RevocationList{Number: big.NewInt(1), ThisUpdate: at, NextUpdate: at.AddDate(0, 1, 0),
@@ -49,18 +53,21 @@ func made(t testing.TB) (cert, crl []byte) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	return cert, crl
 }
 
 // said writes what was read in words.
 func said(t *testing.T, kind, path string) string {
 	t.Helper()
+
 	var b strings.Builder
 	err := oldca.Read(kind, path, func(c *oldca.Certificate, m *oldca.Mistake) error {
 		if m != nil {
 			fmt.Fprintf(&b, "%s: mistake\n", m.Where)
 			return nil
 		}
+
 		fmt.Fprintf(&b, "%s: %x", c.Where, c.Serial)
 		if c.DER != nil {
 			b.WriteString(" whole")
@@ -71,12 +78,14 @@ func said(t *testing.T, kind, path string) string {
 		if !c.RevokedAt.IsZero() {
 			fmt.Fprintf(&b, " revoked %s for %d", c.RevokedAt.Format("2006-01-02"), c.Reason)
 		}
+
 		b.WriteString("\n")
 		return nil
 	})
 	if err != nil {
 		t.Errorf("%s: %v", kind, err)
 	}
+
 	return b.String()
 }
 
@@ -145,11 +154,13 @@ func TestRead(t *testing.T) {
 					t.Fatal(err)
 				}
 			}
+
 			if got := said(t, tc.kind, filepath.Join(dir, tc.read)); got != tc.want {
 				t.Errorf("read\n%swant\n%s", got, tc.want)
 			}
 		})
 	}
+
 	if err := oldca.Read("word", t.TempDir(), nil); err == nil {
 		t.Error("an unknown kind was read")
 	}
@@ -166,6 +177,7 @@ func TestReadTables(t *testing.T) {
 	}
 	one := want("1002", "2031", "2026-12-01", 4)
 	undated := want("1002", "2031", time.Now().UTC().Add(-time.Hour).Format("2006-01-02"), 4)
+
 	wide := func(s string) string {
 		b := []byte{0xff, 0xfe}
 		for _, r := range s {
@@ -173,6 +185,7 @@ func TestReadTables(t *testing.T) {
 		}
 		return string(b)
 	}
+
 	for what, c := range map[string]struct{ in, want string }{
 		"as documented":        {"serial,not_after,revoked_at,reason\n0x1002,2031-01-01,2026-12-01,superseded\n", one},
 		"headings with blanks": {"Serial Number,Not After,Revoked At,Reason Code\n10:02,2031-01-01,2026-12-01,4\n", one},
@@ -232,11 +245,13 @@ func TestReadTables(t *testing.T) {
 		if err := os.WriteFile(path, []byte(c.in), 0o600); err != nil {
 			t.Fatal(err)
 		}
+
 		got, n := "", 0
 		err := oldca.Read(oldca.CSV, path, func(c *oldca.Certificate, m *oldca.Mistake) error {
 			if n++; m != nil {
 				return m
 			}
+
 			got = fmt.Sprintf("%x", c.Serial)
 			if c.DER != nil {
 				got += " whole"
@@ -245,6 +260,7 @@ func TestReadTables(t *testing.T) {
 			if !c.RevokedAt.IsZero() {
 				got += fmt.Sprintf(" revoked %s for %d", c.RevokedAt.Format("2006-01-02"), c.Reason)
 			}
+
 			return nil
 		})
 		if err != nil {
@@ -265,6 +281,7 @@ func TestSerialsThatMayBeDecimal(t *testing.T) {
 		if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
 			t.Fatal(err)
 		}
+
 		got := 0
 		err := oldca.Read(oldca.CSV, path, func(c *oldca.Certificate, m *oldca.Mistake) error {
 			if m != nil {
@@ -293,6 +310,7 @@ func TestReadFiles(t *testing.T) {
 	if err := os.WriteFile(path, []byte("\ufeff"+strings.TrimSpace(text)+odd+bad), 0o600); err != nil {
 		t.Fatal(err)
 	}
+
 	var got []string
 	err := oldca.Read(oldca.PEM, path, func(c *oldca.Certificate, m *oldca.Mistake) error {
 		if m != nil {
@@ -320,6 +338,7 @@ func TestReadStepCA(t *testing.T) {
 			revoked = c
 			return nil
 		}
+
 		cert, err := x509.ParseCertificate(c.DER)
 		whole = append(whole, cert)
 		return err
@@ -327,6 +346,7 @@ func TestReadStepCA(t *testing.T) {
 	if err != nil || len(whole) != 2 || revoked == nil {
 		t.Fatalf("%d certificates, revoked %+v, %v", len(whole), revoked, err)
 	}
+
 	gone := whole[1]
 	if gone.DNSNames[0] != "gone.corp.example" || gone.SerialNumber.Cmp(new(big.Int).SetBytes(revoked.Serial)) != 0 ||
 		revoked.Reason != 4 || !revoked.NotAfter.Equal(gone.NotAfter) || revoked.RevokedAt.Before(gone.NotBefore) ||
@@ -347,12 +367,14 @@ func FuzzRead(f *testing.F) {
 	f.Add(4, []byte(`{"Serial":"4098","RevokedAt":"2026-01-02T00:00:00Z"}{}`))
 	f.Add(5, []byte("serialNumber\tstatus\n4098\t40\n"))
 	f.Add(5, []byte("COPY public.certificatedata (serialnumber, status) FROM stdin;\n4098\t40\n\\\\.\n"))
+
 	kinds := oldca.Kinds()
 	f.Fuzz(func(t *testing.T, kind int, text []byte) {
 		path := filepath.Join(t.TempDir(), "x.pem")
 		if err := os.WriteFile(path, text, 0o600); err != nil {
 			t.Fatal(err)
 		}
+
 		// an unreadable whole is an error
 		_ = oldca.Read(kinds[uint(kind)%uint(len(kinds))], path, func(c *oldca.Certificate, m *oldca.Mistake) error {
 			switch {

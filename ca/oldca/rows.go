@@ -66,10 +66,12 @@ func (t *notation) serial(r row, c *Certificate) (err error) {
 	case t.kind == EJBCA && t.serials.Letters(): // as its web pages export it
 		base = serial.Hexadecimal
 	}
+
 	if base == serial.Unknown {
 		return fmt.Errorf(
 			"cannot determine whether the serial %.50s is decimal or hexadecimal; name the column serial_decimal or serial_hex", text)
 	}
+
 	c.Serial, err = serial.ParseAs(base, text)
 	return err
 }
@@ -87,9 +89,11 @@ func readRows(kind, name string, open func() (io.ReadCloser, error), yield Yield
 	if err != nil {
 		return err
 	}
+
 	if err := t.dates.check(); err != nil {
 		return fmt.Errorf("%s: %w", name, err)
 	}
+
 	return readOnce(kind, name, open, func(where string, one row) error { return one.yield(t, where, yield) })
 }
 
@@ -99,6 +103,7 @@ func readOnce(kind, name string, open func() (io.ReadCloser, error), take func(s
 		return err
 	}
 	defer f.Close()
+
 	b := bufio.NewReaderSize(textfile.Reader(f), 64<<10)
 	head := peek(b)
 	if kind == EJBCA && isDump(head) { // since version 7 the certificates may be in a table of their own
@@ -107,6 +112,7 @@ func readOnce(kind, name string, open func() (io.ReadCloser, error), take func(s
 	if t := bytes.TrimLeft(head, " \t\r\n"); len(t) > 0 && (t[0] == '{' || t[0] == '[') {
 		return readJSON(kind, name, b, t[0] == '[', take)
 	}
+
 	return readCSV(kind, name, b, take)
 }
 
@@ -130,6 +136,7 @@ func readCSV(kind, name string, r io.Reader, take func(string, row) error) error
 		}
 		return true, nil
 	}
+
 	var taken error
 	err := table.Read(r, heading, func(line int, one map[string]string) error {
 		taken = take(fmt.Sprintf("%s:%d", name, line), one)
@@ -141,6 +148,7 @@ func readCSV(kind, name string, r io.Reader, take func(string, row) error) error
 	case err != nil && taken == nil:
 		return fmt.Errorf("%s: %w", name, err)
 	}
+
 	return err
 }
 
@@ -165,6 +173,7 @@ func (r row) certificate(t *notation) (c *Certificate, err error) {
 	if name := r[disputed]; name != "" {
 		return nil, fmt.Errorf("it has two members %q that disagree about a revocation; remove the one that means something else", name)
 	}
+
 	c = &Certificate{}
 	if text := r.first(certificateColumns...); text != "" {
 		if c.DER, err = derOf(text); err == nil {
@@ -176,11 +185,13 @@ func (r row) certificate(t *notation) (c *Certificate, err error) {
 	if err != nil {
 		return nil, err
 	}
+
 	if c.NotAfter.IsZero() {
 		if c.NotAfter, err = t.dates.read(r.first(endColumns...)); err != nil {
 			return nil, fmt.Errorf("expiry time: %w", err)
 		}
 	}
+
 	c.CA = strings.ToLower(r.first("cafingerprint"))
 	return c, r.revocation(t, c)
 }
@@ -199,11 +210,13 @@ func (r row) revocation(t *notation, c *Certificate) error {
 			status = s
 			continue
 		}
+
 		var err error
 		if at, err = t.dates.read(text); err != nil {
 			return fmt.Errorf("revocation time: %w", err)
 		}
 	}
+
 	stated, err := r.standing()
 	if err != nil && status == unsaid && t.kind != StepCA {
 		return err
@@ -211,9 +224,11 @@ func (r row) revocation(t *notation, c *Certificate) error {
 	if status == good && stated == revokedNow && t.kind == CSV {
 		return errors.New("its column revoked says no, but its status says revoked; remove the column that means something else")
 	}
+
 	if status < revokedNow {
 		status = max(status, stated)
 	}
+
 	why := r.first(reasonColumns...)
 	switch {
 	// one that is active may have a date: it was released from a hold, for the delta CRL (removeFromCRL, 8)
@@ -237,6 +252,7 @@ func (r row) revocation(t *notation, c *Certificate) error {
 		// clocks differ, and no revocation may be dated in the future
 		c.Undated, at = true, time.Now().UTC().Add(-time.Hour).Truncate(time.Second)
 	}
+
 	c.RevokedAt = at
 	reason, err := readReason(why)
 	if err != nil {
@@ -246,6 +262,7 @@ func (r row) revocation(t *notation, c *Certificate) error {
 	if status == heldNow && !isPermanent(why) { // a hold could be released
 		c.Reason = 6
 	}
+
 	return nil
 }
 
@@ -260,6 +277,7 @@ func (c *Certificate) complete() error {
 	case err != nil:
 		return fmt.Errorf("its certificate (%s) cannot be read: %w", certfile.Identify(c.DER), err)
 	}
+
 	c.Serial, c.NotAfter = x.SerialNumber.Bytes(), x.NotAfter
 	return nil
 }
@@ -274,9 +292,11 @@ func derOf(text string) ([]byte, error) {
 		}
 		return all[0], nil
 	}
+
 	der, err := base64.StdEncoding.DecodeString(strings.Join(strings.Fields(text), ""))
 	if err != nil {
 		return nil, errors.New("its certificate is neither PEM nor base64")
 	}
+
 	return der, nil
 }

@@ -27,6 +27,7 @@ func (d *dates) observe(text string) {
 	if m == nil || m[2] == "." { // with dots the day is first wherever they are used
 		return
 	}
+
 	first, _ := strconv.Atoi(m[1])
 	second, _ := strconv.Atoi(m[3])
 	switch {
@@ -101,6 +102,7 @@ func (d *dates) read(text string) (time.Time, error) {
 	if nothing[s] {
 		return time.Time{}, nil
 	}
+
 	bad := fmt.Errorf("%.40q is not a time like 2027-01-31T12:00:00Z", text)
 	if whole.MatchString(s) || excelDay.MatchString(s) {
 		if t := numeric(s); sane(t) {
@@ -109,12 +111,14 @@ func (d *dates) read(text string) (time.Time, error) {
 		return time.Time{}, fmt.Errorf(
 			"%.40q is not a time: neither as seconds nor milliseconds since 1970, nor as an Excel date, nor as 20270131", text)
 	}
+
 	if m := numbered.FindStringSubmatch(s); m != nil {
 		return d.numbered(m, bad)
 	}
 	if t, err := indexTime(s); err == nil {
 		return t, nil
 	}
+
 	for _, l := range layouts {
 		t, err := time.Parse(l, s)
 		if err != nil {
@@ -125,6 +129,7 @@ func (d *dates) read(text string) (time.Time, error) {
 		}
 		return t.UTC(), nil
 	}
+
 	return time.Time{}, bad
 }
 
@@ -135,6 +140,7 @@ func numeric(s string) time.Time {
 	if err != nil || n <= 0 {
 		return time.Time{}
 	}
+
 	switch len(digits) {
 	case 5, 6: // days of Excel and LibreOffice, which count from 1899-12-30
 		days, err := strconv.ParseFloat(strings.ReplaceAll(s, ",", "."), 64)
@@ -157,6 +163,7 @@ func numeric(s string) time.Time {
 	case 18, 19:
 		return time.Unix(0, n).UTC()
 	}
+
 	return time.Time{}
 }
 
@@ -169,10 +176,12 @@ func (d *dates) numbered(m []string, bad error) (time.Time, error) {
 	if m[2] != "." && !d.dayFirst {
 		day, month = month, day
 	}
+
 	year := m[4]
 	if len(year) == 2 {
 		year = "20" + year
 	}
+
 	t, err := time.Parse("2006-1-2", year+"-"+strings.TrimLeft(month, "0")+"-"+strings.TrimLeft(day, "0"))
 	if err != nil || !sane(t) {
 		return time.Time{}, bad
@@ -180,11 +189,13 @@ func (d *dates) numbered(m []string, bad error) (time.Time, error) {
 	if m[5] == "" {
 		return t, nil
 	}
+
 	for _, l := range clocks {
 		if c, err := time.Parse(l, strings.ToUpper(strings.TrimSpace(m[5]))); err == nil {
 			return t.Add(time.Duration(c.Hour())*time.Hour + time.Duration(c.Minute())*time.Minute +
 				time.Duration(c.Second())*time.Second), nil
 		}
 	}
+
 	return time.Time{}, bad
 }

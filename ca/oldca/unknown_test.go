@@ -31,9 +31,11 @@ func TestUnknownColumns(t *testing.T) {
 		"serial,valid\n10ab,no\n":                                                          true,
 		"serial,is_active\n10ab,false\n":                                                   true,
 	}
+
 	for _, name := range []string{"Date de révocation", "cancelled_at", "Withdrawn", "Ingetrokken op", "吊销时间", "Дата отзыва"} {
 		refused["serial,"+name+"\n10ab,2026-12-01\n"] = true
 	}
+
 	for text, want := range refused {
 		err := oldca.Read(oldca.CSV, fileOf(t, text), func(_ *oldca.Certificate, m *oldca.Mistake) error {
 			if m != nil {

@@ -41,9 +41,11 @@ func InOrder(set ...[]byte) ([]byte, error) {
 			})
 		})
 	})
+
 	out, err := b.Bytes()
 	if err != nil {
 		return nil, fmt.Errorf("encoding PKCS#7: %w", err)
 	}
+
 	return out, nil
 }

@@ -50,22 +50,26 @@ func (d ocspData) tbs() ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	id := sha1.Sum(bits)
 	b := cryptobyte.NewBuilder(make([]byte, 0, 512))
 	b.AddASN1(cbasn1.SEQUENCE, func(b *cryptobyte.Builder) {
 		b.AddASN1(explicit(2), func(b *cryptobyte.Builder) { b.AddASN1OctetString(id[:]) })
 		b.AddASN1GeneralizedTime(d.produced)
+
 		b.AddASN1(cbasn1.SEQUENCE, func(b *cryptobyte.Builder) {
 			for i, c := range d.certs {
 				d.single(b, c, d.states[i])
 			}
 		})
+
 		if d.nonce != nil {
 			b.AddASN1(explicit(1), func(b *cryptobyte.Builder) {
 				b.AddASN1(cbasn1.SEQUENCE, func(b *cryptobyte.Builder) { b.AddBytes(d.nonce) })
 			})
 		}
 	})
+
 	return b.Bytes()
 }
 
@@ -85,8 +89,10 @@ func (d ocspData) single(b *cryptobyte.Builder, c certID, s ca.SerialState) {
 		default:
 			b.AddASN1(implicit(2), func(*cryptobyte.Builder) {}) // unknown
 		}
+
 		b.AddASN1GeneralizedTime(d.this)
 		b.AddASN1(explicit(0), func(b *cryptobyte.Builder) { b.AddASN1GeneralizedTime(d.next) })
+
 		if s.Issued && s.Ends.Before(d.produced) {
 			b.AddASN1(explicit(1), func(b *cryptobyte.Builder) {
 				addExtension(b, oidArchiveCutoff, func(b *cryptobyte.Builder) { b.AddASN1GeneralizedTime(d.cutoff) })
@@ -119,10 +125,12 @@ func assembleOCSP(tbs, algorithm, sig, responder []byte) ([]byte, error) {
 			b.AddASN1(cbasn1.SEQUENCE, func(b *cryptobyte.Builder) { b.AddBytes(responder) })
 		})
 	})
+
 	body, err := basic.Bytes()
 	if err != nil {
 		return nil, err
 	}
+
 	var b cryptobyte.Builder
 	b.AddASN1(cbasn1.SEQUENCE, func(b *cryptobyte.Builder) {
 		b.AddASN1Enum(int64(ocsp.Success))
@@ -133,6 +141,7 @@ func assembleOCSP(tbs, algorithm, sig, responder []byte) ([]byte, error) {
 			})
 		})
 	})
+
 	return b.Bytes()
 }
 
@@ -155,6 +164,7 @@ func (d ocspData) readContent(der []byte, issuer *x509.Certificate) (by *x509.Ce
 		if err != nil {
 			return nil, fmt.Errorf("reading it back: %w", err)
 		}
+
 		want, s := ocsp.Unknown, d.states[i]
 		switch {
 		case s.Revoked != nil:
@@ -162,11 +172,13 @@ func (d ocspData) readContent(der []byte, issuer *x509.Certificate) (by *x509.Ce
 		case s.Issued:
 			want = ocsp.Good
 		}
+
 		if r.Status != want || !r.ThisUpdate.Equal(d.this) || !r.NextUpdate.Equal(d.next) ||
 			s.Revoked != nil && (r.RevocationReason != int(s.Revoked.Reason) || !r.RevokedAt.Equal(s.Revoked.At)) {
 			return nil, errors.New("reading it back: the content differs")
 		}
 		by = r.Certificate
 	}
+
 	return by, nil
 }

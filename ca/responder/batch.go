@@ -91,6 +91,7 @@ func (r *Responder) Presign(ctx context.Context) error {
 	if _, err := r.cfg.CA.Registry.Refresh(ctx); err != nil {
 		return err
 	}
+
 	var errs []error
 	for _, i := range r.issuers() {
 		for more := i.Settings.Presign; more; {
@@ -101,6 +102,7 @@ func (r *Responder) Presign(ctx context.Context) error {
 			}
 		}
 	}
+
 	return errors.Join(errs...)
 }
 
@@ -111,11 +113,13 @@ func (r *Responder) presignBatch(ctx context.Context, is *issuer) (more bool, er
 	if err != nil {
 		return false, fmt.Errorf("looking for certificates without an OCSP response: %w", err)
 	}
+
 	if len(due.Over) > 0 {
 		if err := r.cfg.Ledger.Write(ctx, Drop{Issuer: is.SPKI, Serials: due.Over}); err != nil {
 			return false, fmt.Errorf("deleting OCSP responses: %w", err)
 		}
 	}
+
 	if len(due.Serials) == 0 && len(due.Over) > 0 {
 		return true, nil
 	}
@@ -123,6 +127,7 @@ func (r *Responder) presignBatch(ctx context.Context, is *issuer) (more bool, er
 		before := is.presigned.Swap(due.Mark)
 		return due.Mark > before, nil
 	}
+
 	all := make([]ocspData, len(due.Serials))
 	messages := make([][]byte, len(all))
 	var first ocspData // has what all of them share
@@ -130,6 +135,7 @@ func (r *Responder) presignBatch(ctx context.Context, is *issuer) (more bool, er
 	if err != nil {
 		return false, err
 	}
+
 	for i, serial := range due.Serials {
 		all[i] = first
 		all[i].certs, all[i].states = []certID{is.certID(serial)}, []ca.SerialState{{Issued: true, Ends: ca.Never}}
@@ -137,20 +143,24 @@ func (r *Responder) presignBatch(ctx context.Context, is *issuer) (more bool, er
 			return false, fmt.Errorf("encoding an OCSP response: %w", err)
 		}
 	}
+
 	op, err := key.BeginBatch(ctx, hsmstore.SignRequest{Op: audit.OpOCSP, Issuer: is.SPKI, Requester: "ocsp", Class: hsmstore.ClassBulk,
 		Projections: []audit.Projection{BeginBatch{Issuer: is.SPKI, Now: now, Until: now.Add(ocspLease)}}}, messages)
 	if err != nil {
 		return false, err
 	}
 	defer op.Close()
+
 	sigs, err := op.SignAll()
 	if err != nil {
 		return false, fmt.Errorf("signing %d OCSP answers: %w", len(messages), err)
 	}
+
 	renew := first.this.Add(min(is.Settings.RenewAfter(true), first.next.Sub(first.this)/3))
 	if soonest := first.produced.Add(minRenew); renew.Before(soonest) {
 		renew = soonest
 	}
+
 	row := PutBatch{Issuer: is.SPKI, Mark: due.Mark, ThisUpdate: first.this, NextUpdate: first.next, Renew: renew}
 	ders := make([][]byte, len(all))
 	for i, d := range all {
@@ -161,9 +171,11 @@ func (r *Responder) presignBatch(ctx context.Context, is *issuer) (more bool, er
 		ders[i] = answer.DER
 		row.Answers = append(row.Answers, Presigned{Serial: due.Serials[i], DER: answer.DER})
 	}
+
 	if _, err := op.Commit(ctx, audit.Done{Artefact: audit.BatchRoot(ders)}, row); err != nil {
 		return false, fmt.Errorf("recording %d OCSP answers: %w", len(all), err)
 	}
+
 	r.cfg.Log.Info("OCSP responses signed in advance", "issuer", is.Name, "answers", len(all), "until", first.next)
 	return true, nil
 }
@@ -178,6 +190,7 @@ func (i *issuer) certID(serial []byte) certID {
 		})
 		b.AddASN1OctetString([]byte(i.hashed[0].name))
 		b.AddASN1OctetString([]byte(i.hashed[0].key))
+
 		b.AddASN1(cbasn1.INTEGER, func(b *cryptobyte.Builder) {
 			if serial[0] >= 0x80 {
 				b.AddUint8(0)
@@ -185,6 +198,7 @@ func (i *issuer) certID(serial []byte) certID {
 			b.AddBytes(serial)
 		})
 	})
+
 	return certID{raw: b.BytesOrPanic(), issuer: i.hashed[0], serial: serial}
 }
 
@@ -196,6 +210,7 @@ func (r *Responder) presignedOCSP(ctx context.Context, is *issuer, certs []certI
 		string(certs[0].raw) != string(is.certID(certs[0].serial).raw) {
 		return nil, audit.ErrNotFound
 	}
+
 	s, err := r.cfg.Storage.PresignedOCSP(ctx, is.SPKI, certs[0].serial)
 	if err != nil {
 		return nil, err
@@ -203,14 +218,17 @@ func (r *Responder) presignedOCSP(ctx context.Context, is *issuer, certs []certI
 	if now := r.cfg.Now(); now.Before(s.ThisUpdate) || !now.Before(s.ThisUpdate.Add(s.NextUpdate.Sub(s.ThisUpdate)/2)) {
 		return nil, audit.ErrNotFound
 	}
+
 	key, err := r.cfg.Keys.Key(set.Key)
 	if err != nil {
 		return nil, err
 	}
+
 	d := ocspData{certs: certs, states: states, this: s.ThisUpdate, next: s.NextUpdate}
 	by, err := d.readBack(s.DER, is.Certificate)
 	if err != nil || sha256.Sum256(by.RawSubjectPublicKeyInfo) != key.SPKIHash() {
 		return nil, audit.ErrNotFound // signed by a key no longer in use, or not our response
 	}
+
 	return signedOCSP(s.DER, d), nil
 }

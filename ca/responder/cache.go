@@ -87,11 +87,14 @@ func (c *ocspCache) get(key string) *keptAnswer {
 func (c *ocspCache) put(key string, k *keptAnswer) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
+
 	if c.held == nil {
 		c.held = map[string]*keptAnswer{}
 	}
+
 	c.remove(key)
 	c.held[key], c.size = k, c.size+len(key)+len(k.answer.DER)
+
 	for other := range c.held { // random eviction: popular responses are cached again at once
 		if c.size <= ocspCacheSize {
 			return

@@ -38,8 +38,10 @@ func (r *Responder) issuers() (out []*issuer) {
 			}
 			state, _ = r.byName.LoadOrStore(i.Name, &issuerState{hashed: hashed})
 		}
+
 		out = append(out, &issuer{i, state.(*issuerState)})
 	}
+
 	return out
 }
 
@@ -59,6 +61,7 @@ func hashedBy(cert *x509.Certificate) (out [4]hashedIssuer, err error) {
 	if err != nil {
 		return out, err
 	}
+
 	for i, hash := range [...]crypto.Hash{crypto.SHA1, crypto.SHA256, crypto.SHA384, crypto.SHA512} {
 		of := func(b []byte) string {
 			h := hash.New()
@@ -67,5 +70,6 @@ func hashedBy(cert *x509.Certificate) (out [4]hashedIssuer, err error) {
 		}
 		out[i] = hashedIssuer{hash, of(cert.RawSubject), of(bits)}
 	}
+
 	return out, nil
 }

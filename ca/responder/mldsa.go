@@ -26,6 +26,7 @@ func withMLDSAResponder(der []byte) (r basicResponse, by *x509.Certificate) {
 	if len(der) < mldsa.MLDSA44SignatureSize+mldsa.MLDSA44PublicKeySize {
 		return r, nil
 	}
+
 	var outer struct {
 		Status asn1.Enumerated
 		Bytes  struct {
@@ -36,13 +37,16 @@ func withMLDSAResponder(der []byte) (r basicResponse, by *x509.Certificate) {
 	if _, err := asn1.Unmarshal(der, &outer); err != nil {
 		return r, nil
 	}
+
 	if _, err := asn1.Unmarshal(outer.Bytes.Basic, &r); err != nil || len(r.Certificates) != 1 {
 		return r, nil
 	}
+
 	by, err := x509.ParseCertificate(r.Certificates[0].FullBytes)
 	if err != nil || by.PublicKeyAlgorithm != x509.MLDSA {
 		return r, nil
 	}
+
 	return r, by
 }
 
@@ -53,19 +57,23 @@ func (d ocspData) readBackMLDSA(der []byte, r basicResponse, by, issuer *x509.Ce
 	if err != nil {
 		return err
 	}
+
 	again, err := assembleOCSP(r.TBS.FullBytes, alg.Identifier, r.Signature.Bytes, by.Raw)
 	if err != nil || !bytes.Equal(again, der) || !alg.Verify(key, r.TBS.FullBytes, r.Signature.Bytes) {
 		return errors.New("reading it back: it is not what the responder's key signed")
 	}
+
 	if issuer != nil {
 		if err := issuer.CheckSignature(by.SignatureAlgorithm, by.RawTBSCertificate, by.Signature); err != nil {
 			return fmt.Errorf("reading it back: the responder's certificate: %w", err)
 		}
 	}
+
 	bare, err := assembleOCSP(r.TBS.FullBytes, alg.Identifier, r.Signature.Bytes, nil)
 	if err != nil {
 		return err
 	}
+
 	_, err = d.readContent(bare, nil)
 	return err
 }

@@ -18,6 +18,7 @@ func FuzzReadBackMLDSA(f *testing.F) {
 			f.Fatal(err)
 		}
 	}
+
 	// signed returns a response, and the self-signed certificate that stands for both its issuer and its responder.
 	signed := func(seed byte) ([]byte, *x509.Certificate) {
 		key, err := mldsa.NewPrivateKey(mldsa.MLDSA44(), bytes.Repeat([]byte{seed}, mldsa.PrivateKeySize))
@@ -25,24 +26,29 @@ func FuzzReadBackMLDSA(f *testing.F) {
 		template := &x509.Certificate{SerialNumber: big.NewInt(1)}
 		der, err := x509.CreateCertificate(rand.Reader, template, template, key.Public(), key)
 		check(err)
+
 		cert, err := x509.ParseCertificate(der)
 		check(err)
 		tbs, err := ocspData{responder: cert}.tbs()
 		check(err)
+
 		sig, err := key.Sign(nil, tbs, nil)
 		check(err)
 		alg, err := keyalg.ByName(keyalg.MLDSA44)
 		check(err)
+
 		response, err := assembleOCSP(tbs, alg.Identifier, sig, der)
 		check(err)
 		return response, cert
 	}
+
 	good, issuer := signed(1)
 	foreign, _ := signed(2)
 	content, _ := withMLDSAResponder(good)
 	if _, err := (ocspData{}).readBack(good, issuer); err != nil {
 		f.Fatal(err)
 	}
+
 	f.Add(foreign)
 	f.Add(append(bytes.Clone(good), 0))
 	for _, at := range []int{6, 60, len(content.TBS.FullBytes) + 45, 500, len(good) - 1} {
@@ -50,6 +56,7 @@ func FuzzReadBackMLDSA(f *testing.F) {
 		changed[at] ^= 1
 		f.Add(changed)
 	}
+
 	f.Fuzz(func(t *testing.T, der []byte) {
 		if _, err := (ocspData{}).readBack(der, issuer); err == nil && !bytes.Equal(der, good) {
 			t.Error("a changed response was accepted")

@@ -19,6 +19,7 @@ import (
 // While the database hangs, "revoked" is still answered and "good" is not, and nobody waits for the others in turn.
 func TestOCSPWhileTheDatabaseHangs(t *testing.T) {
 	tier.Alone(t)
+
 	h := catest.Shared(t)
 	db := &catest.Outage{Reader: h.DB.CA()}
 	r := newResponderOn(t, h, ca.OCSPSettings{}, h.DB.CA(), db)
@@ -26,6 +27,7 @@ func TestOCSPWhileTheDatabaseHangs(t *testing.T) {
 		csrtest.Good())
 	r.revoke(t, held.Serial, ca.CertificateHold)
 	r.revoke(t, revoked.Serial, ca.Superseded)
+
 	want := map[string][]byte{valid.Serial: ocsp.TryLaterErrorResponse, held.Serial: ocsp.TryLaterErrorResponse}
 	for _, c := range []*ca.Certificate{valid, held, revoked} {
 		a := r.OCSP(t.Context(), r.ask(t, nil, c.Serial), someone)
@@ -33,6 +35,7 @@ func TestOCSPWhileTheDatabaseHangs(t *testing.T) {
 			want[c.Serial] = a.DER
 		}
 	}
+
 	r.ahead.Add(int64(3 * time.Second))
 	db.Serials.Store(&catest.Hangs)
 	began := time.Now()
@@ -43,6 +46,7 @@ func TestOCSPWhileTheDatabaseHangs(t *testing.T) {
 			if i == 0 {
 				nonce = bytes.Repeat([]byte{7}, 32)
 			}
+
 			q := r.ask(t, nonce, serial)
 			clients.Go(func() {
 				if got := r.OCSP(t.Context(), q, someone).DER; !bytes.Equal(got, der) {
@@ -51,6 +55,7 @@ func TestOCSPWhileTheDatabaseHangs(t *testing.T) {
 			})
 		}
 	}
+
 	clients.Wait()
 	await.Within(t, "the last response", time.Since(began), crlcache.LookupTimeout+time.Second)
 	db.Serials.Store(nil)

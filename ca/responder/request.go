@@ -58,6 +58,7 @@ func parseOCSPRequest(der []byte) (q ocspRequest, err error) {
 	if len(der) > MaxRequest {
 		return q, fmt.Errorf("%d bytes; at most %d are accepted", len(der), MaxRequest)
 	}
+
 	in := cryptobyte.String(der)
 	var outer, tbs, list cryptobyte.String
 	if !in.ReadASN1(&outer, cbasn1.SEQUENCE) || !in.Empty() || !outer.ReadASN1(&tbs, cbasn1.SEQUENCE) ||
@@ -69,6 +70,7 @@ func parseOCSPRequest(der []byte) (q ocspRequest, err error) {
 		!tbs.ReadASN1(&list, cbasn1.SEQUENCE) || list.Empty() {
 		return q, errNotOCSP
 	}
+
 	for !list.Empty() {
 		var one cryptobyte.String
 		if len(q.certs) == maxOCSPCerts {
@@ -77,11 +79,13 @@ func parseOCSPRequest(der []byte) (q ocspRequest, err error) {
 		if !list.ReadASN1(&one, cbasn1.SEQUENCE) {
 			return q, errNotOCSP
 		}
+
 		id, err := readCertID(&one)
 		if err != nil {
 			return q, err
 		}
 		q.certs = append(q.certs, id)
+
 		if _, err := readOCSPExtensions(&one, cbasn1.Tag(0).Constructed().ContextSpecific()); err != nil {
 			return q, err
 		}
@@ -89,12 +93,14 @@ func parseOCSPRequest(der []byte) (q ocspRequest, err error) {
 			return q, errNotOCSP
 		}
 	}
+
 	if q.nonce, err = readOCSPExtensions(&tbs, extensionsTag); err != nil {
 		return q, err
 	}
 	if !tbs.Empty() {
 		return q, errNotOCSP
 	}
+
 	return q, nil
 }
 
@@ -104,6 +110,7 @@ func readCertID(in *cryptobyte.String) (id certID, err error) {
 		return id, errNotOCSP
 	}
 	id.raw = raw
+
 	if !raw.ReadASN1(&body, cbasn1.SEQUENCE) || !body.ReadASN1(&alg, cbasn1.SEQUENCE) || !alg.ReadASN1(&oid, cbasn1.OBJECT_IDENTIFIER) ||
 		!alg.Empty() && !bytes.Equal(alg, []byte{5, 0}) || // parameters are absent or NULL
 		!body.ReadASN1(&name, cbasn1.OCTET_STRING) || !body.ReadASN1(&key, cbasn1.OCTET_STRING) ||
@@ -113,6 +120,7 @@ func readCertID(in *cryptobyte.String) (id certID, err error) {
 	if len(id.serial) > 20 {
 		return id, errors.New("a serial of more than 20 bytes (RFC 5280 §4.1.2.2)")
 	}
+
 	id.issuer = hashedIssuer{hashesOf[string(oid)], string(name), string(key)} // an unknown hash matches no issuer
 	return id, nil
 }
@@ -130,12 +138,14 @@ func readOCSPExtensions(in *cryptobyte.String, tag cbasn1.Tag) (nonce []byte, er
 	if !outer.ReadASN1(&list, cbasn1.SEQUENCE) || !outer.Empty() {
 		return nil, errNotOCSP
 	}
+
 	for !list.Empty() {
 		var whole, e, oid, value cryptobyte.String
 		var critical bool
 		if !list.ReadASN1Element(&whole, cbasn1.SEQUENCE) {
 			return nil, errNotOCSP
 		}
+
 		rest := whole
 		if !rest.ReadASN1(&e, cbasn1.SEQUENCE) || !e.ReadASN1(&oid, cbasn1.OBJECT_IDENTIFIER) ||
 			e.PeekASN1Tag(cbasn1.BOOLEAN) && !e.ReadASN1Boolean(&critical) ||
@@ -145,6 +155,7 @@ func readOCSPExtensions(in *cryptobyte.String, tag cbasn1.Tag) (nonce []byte, er
 		if critical && !slices.ContainsFunc(understood, func(known []byte) bool { return bytes.Equal(known, oid) }) {
 			return nil, errors.New("an unknown critical extension")
 		}
+
 		if !bytes.Equal(oid, oidOCSPNonce) || tag != extensionsTag {
 			continue
 		}
@@ -153,6 +164,7 @@ func readOCSPExtensions(in *cryptobyte.String, tag cbasn1.Tag) (nonce []byte, er
 		}
 		nonce = whole
 	}
+
 	return nonce, nil
 }
 

@@ -99,6 +99,7 @@ func (r *Responder) OCSP(ctx context.Context, request []byte, from netip.Addr) *
 	if err != nil {
 		return ocspMalformed
 	}
+
 	look, cancel := context.WithTimeout(ctx, crlcache.LookupTimeout)
 	known, err := r.cfg.CA.Registry.Refresh(look) // settings may have changed
 	cancel()
@@ -106,10 +107,12 @@ func (r *Responder) OCSP(ctx context.Context, request []byte, from netip.Addr) *
 		r.warn("OCSP requests cannot be answered", "err", err)
 		return ocspLater
 	}
+
 	is := r.issuerOf(q.certs)
 	if is == nil {
 		return ocspUnauthorized
 	}
+
 	answer, err := r.currentOCSP(ctx, is, q, from)
 	if err == nil {
 		return answer
@@ -121,6 +124,7 @@ func (r *Responder) OCSP(ctx context.Context, request []byte, from netip.Addr) *
 		}
 		return ocspLater
 	}
+
 	r.warn("OCSP requests cannot be answered", "issuer", is.Name, "err", err)
 	return ocspLater
 }
@@ -160,6 +164,7 @@ func (r *Responder) states(ctx context.Context, is *issuer, certs []certID) ([]c
 	out := make([]ca.SerialState, len(certs))
 	lookup, cancel := context.WithTimeout(ctx, crlcache.LookupTimeout) // a database that hangs is "try later"
 	defer cancel()
+
 	for i, c := range certs {
 		s, err := r.cfg.Storage.SerialState(lookup, is.SPKI, c.serial)
 		if crlcache.IsUnreachable(err) && ctx.Err() == nil { // a slow HSM may have used up the time
@@ -173,6 +178,7 @@ func (r *Responder) states(ctx context.Context, is *issuer, certs []certID) ([]c
 		}
 		out[i] = s
 	}
+
 	return out, nil
 }
 
@@ -195,6 +201,7 @@ const ocspTime = 15 * time.Second
 func (r *Responder) liveOCSP(ctx context.Context, is *issuer, q ocspRequest) (*Answer, error) {
 	ctx, cancel := context.WithTimeout(ctx, ocspTime)
 	defer cancel()
+
 	for range maxAttempts {
 		looked := r.cfg.Now()
 		states, err := r.states(ctx, is, q.certs)
@@ -204,6 +211,7 @@ func (r *Responder) liveOCSP(ctx context.Context, is *issuer, q ocspRequest) (*A
 		if err != nil {
 			return nil, err
 		}
+
 		answer, err := r.signOCSP(ctx, is, ocspData{certs: q.certs, states: states, nonce: q.nonce})
 		if err != nil {
 			return nil, err
@@ -213,6 +221,7 @@ func (r *Responder) liveOCSP(ctx context.Context, is *issuer, q ocspRequest) (*A
 			return answer, nil
 		}
 	}
+
 	return nil, errors.New("signing took too long for the response to still be current")
 }
 
@@ -223,24 +232,30 @@ func (r *Responder) keptOCSP(ctx context.Context, is *issuer, certs []certID, ma
 	if k := r.answers.get(key); k.isFresh(r.cfg.Now()) {
 		return k.answer, nil
 	}
+
 	// Others may wait for the response too, so it is completed even if the first requester disconnects.
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), ocspTime)
 	defer cancel()
+
 	t, mine := r.answers.takeTurn(key)
 	for ; !mine; t, mine = r.answers.takeTurn(key) {
 		if k := r.answers.get(key); k.staysTrue(r.cfg.Now()) && k.key == is.Settings.Key {
 			return k.answer, nil
 		}
+
 		select {
 		case <-t.done:
 		case <-ctx.Done():
 			return nil, ctx.Err()
 		}
+
 		if errors.Is(t.err, errNoDatabase) { // or each request would wait for the database in turn
 			return nil, t.err
 		}
 	}
+
 	defer r.answers.endTurn(key, t)
+
 	answer, err := r.confirmOCSP(ctx, is, certs, may)
 	t.err = err
 	return answer, err
@@ -254,6 +269,7 @@ func (r *Responder) confirmOCSP(ctx context.Context, is *issuer, certs []certID,
 		if k.isFresh(r.cfg.Now()) {
 			return k.answer, nil
 		}
+
 		looked := r.cfg.Now()
 		states, err := r.states(ctx, is, certs)
 		if errors.Is(err, errNotOurs) {
@@ -262,11 +278,13 @@ func (r *Responder) confirmOCSP(ctx context.Context, is *issuer, certs []certID,
 		if err != nil {
 			return nil, err
 		}
+
 		if k != nil {
 			if err := k.wentBack(states); err != nil {
 				return nil, err
 			}
 		}
+
 		// by a clock that had run ahead
 		still := k != nil && k.key == is.Settings.Key && sameStates(k.states, states) && looked.Before(k.answer.NextUpdate) &&
 			!k.answer.ThisUpdate.After(looked)
@@ -274,6 +292,7 @@ func (r *Responder) confirmOCSP(ctx context.Context, is *issuer, certs []certID,
 			k.looked.Store(looked.UnixNano())
 			continue
 		}
+
 		own := len(certs) > 1 || certs[0].rare()
 		if !still && (own || !states[0].Issued && states[0].Revoked == nil) && !may() {
 			if own {
@@ -281,10 +300,12 @@ func (r *Responder) confirmOCSP(ctx context.Context, is *issuer, certs []certID,
 			}
 			return ocspUnauthorized, nil // RFC 5019 §2.2.3 specifies this for unknown serials
 		}
+
 		answer, err := r.presignedOCSP(ctx, is, certs, states)
 		if err != nil {
 			answer, err = r.signOCSP(ctx, is, ocspData{certs: certs, states: states})
 		}
+
 		switch {
 		case err == nil:
 			k = newKept(answer, states, is.Settings.Key)
@@ -294,9 +315,11 @@ func (r *Responder) confirmOCSP(ctx context.Context, is *issuer, certs []certID,
 			r.warn("OCSP responses cannot be renewed; serving the previous ones",
 				"issuer", is.Name, "until", k.answer.NextUpdate, "err", err)
 		}
+
 		k.looked.Store(looked.UnixNano())
 		r.answers.put(key, k)
 	}
+
 	return nil, errors.New("signing took too long for the response to still be current")
 }
 
@@ -306,10 +329,12 @@ func (r *Responder) signOCSP(ctx context.Context, is *issuer, d ocspData) (*Answ
 	if err != nil {
 		return nil, err
 	}
+
 	tbs, err := d.tbs()
 	if err != nil {
 		return nil, fmt.Errorf("encoding an OCSP response: %w", err)
 	}
+
 	lane := gather.Lane{Key: key, Op: audit.OpOCSPBatch, Issuer: is.SPKI, Class: hsmstore.ClassOCSP}
 	result, err := r.batches.Do(ctx, lane, gather.Use{
 		Message: tbs, Action: "answer", Requester: "ocsp",
@@ -325,6 +350,7 @@ func (r *Responder) signOCSP(ctx context.Context, is *issuer, d ocspData) (*Answ
 	if err != nil {
 		return nil, fmt.Errorf("signing an OCSP response: %w", err)
 	}
+
 	return signedOCSP(result.Value, d), nil
 }
 
@@ -339,6 +365,7 @@ func (r *Responder) completeOCSP(ctx context.Context, is *issuer, d *ocspData) (
 	if d.responder, err = is.checkResponder(cert.DER); err != nil {
 		return nil, fmt.Errorf("certificate of the responder of %s: %w", is.Name, err)
 	}
+
 	// producedAt is the time of signing (RFC 6960 §2.4); a thisUpdate ahead of a client's clock makes the response unreliable
 	// (§4.2.2.1), and not all clients allow for slow clocks.
 	d.produced, d.cutoff = r.cfg.Now().UTC().Truncate(time.Second), is.Certificate.NotBefore
@@ -347,6 +374,7 @@ func (r *Responder) completeOCSP(ctx context.Context, is *issuer, d *ocspData) (
 	if d.next.After(d.responder.NotAfter) {
 		d.next = d.responder.NotAfter
 	}
+
 	return r.cfg.Keys.Key(set.Key)
 }
 
@@ -372,10 +400,12 @@ func (d ocspData) checkAssembled(is *issuer, key *hsmstore.Key, der, tbs, sig []
 		}
 		return err
 	}
+
 	bare, err := assembleOCSP(tbs, key.AlgorithmIdentifier(), sig, nil)
 	if err == nil {
 		_, err = d.readContent(bare, nil)
 	}
+
 	return err
 }
 
@@ -388,6 +418,7 @@ func (i *issuer) checkResponder(der []byte) (*x509.Certificate, error) {
 	if c := i.responder.Load(); c != nil && bytes.Equal(c.Raw, der) {
 		return c, nil
 	}
+
 	c, err := certfile.Parse(der)
 	if err == nil {
 		err = i.Certificate.CheckSignature(c.SignatureAlgorithm, c.RawTBSCertificate, c.Signature)
@@ -395,6 +426,7 @@ func (i *issuer) checkResponder(der []byte) (*x509.Certificate, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	i.responder.Store(c)
 	return c, nil
 }

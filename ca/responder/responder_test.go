@@ -58,6 +58,7 @@ func newResponder(t testing.TB, h *catest.CA, set ca.OCSPSettings) *testResponde
 // newResponderOn is newResponder with another view of the database.
 func newResponderOn(t testing.TB, h *catest.CA, set ca.OCSPSettings, issuers catest.Rows, serials responder.Storage) *testResponder {
 	t.Helper()
+
 	r := &testResponder{h: h}
 	cfg := h.Config("issuing", r.now, issuers)
 	cfg.Policies = r
@@ -136,11 +137,13 @@ func (r *testResponder) requested(
 	t testing.TB, oid asn1.ObjectIdentifier, hash crypto.Hash, extensions []pkix.Extension, serials ...string,
 ) []byte {
 	t.Helper()
+
 	type certID struct {
 		Hash      pkix.AlgorithmIdentifier
 		Name, Key []byte
 		Serial    *big.Int
 	}
+
 	type one struct{ ID certID }
 	req := struct {
 		TBS struct {
@@ -153,6 +156,7 @@ func (r *testResponder) requested(
 			one{certID{pkix.AlgorithmIdentifier{Algorithm: oid}, digest(hash, r.issuer.RawSubject),
 				digest(hash, keyBits(r.issuer)), number(t, s)}})
 	}
+
 	req.TBS.Extensions = extensions
 	return must(asn1.Marshal(req))
 }
@@ -188,6 +192,7 @@ func (r *testResponder) orphan(t testing.TB) string {
 
 func TestOpenSSLAsksOCSP(t *testing.T) {
 	tier.Journey(t)
+
 	h := catest.Shared(t)
 	r := newResponder(t, h, ca.OCSPSettings{Live: 1000})
 	srv := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, q *http.Request) {
@@ -196,12 +201,14 @@ func TestOpenSSLAsksOCSP(t *testing.T) {
 		w.Write(r.OCSP(q.Context(), body, someone).DER)
 	}))
 	defer srv.Close()
+
 	good, lost, held := h.Issue(t, r.Node, csrtest.GoodWithNewKey("good.example")), h.Issue(t, r.Node,
 		csrtest.GoodWithNewKey("lost.example")), h.Issue(t,
 		r.Node, csrtest.GoodWithNewKey("held.example"))
 	if leaf := must(x509.ParseCertificate(good.DER)); len(leaf.OCSPServer) != 1 || leaf.OCSPServer[0] != "http://ca.example:8080/ocsp" {
 		t.Errorf("the certificate names the responders %q", leaf.OCSPServer)
 	}
+
 	r.revoke(t, lost.Serial, ca.KeyCompromise)
 	r.revoke(t, held.Serial, ca.CertificateHold)
 	root, issuing := catest.WritePEM(t, "root.pem", "CERTIFICATE", must(r.Registry.IssuerCertificate("root"))), catest.WritePEM(t,
@@ -220,6 +227,7 @@ func TestOpenSSLAsksOCSP(t *testing.T) {
 			}
 		}
 	}
+
 	// Several certificates in one request.
 	out := catest.RunTool(t, true, "openssl", "ocsp", "-url", srv.URL, "-CAfile", root, "-verify_other", issuing, "-issuer", issuing,
 		"-serial", "0x"+good.Serial, "-serial", "0x"+lost.Serial)
@@ -252,12 +260,14 @@ func TestOCSPExtensionsOfOtherPrograms(t *testing.T) {
 			t.Errorf("%s: %+v", what, got)
 		}
 	}
+
 	for oid, hash := range map[int]crypto.Hash{1: crypto.SHA256, 2: crypto.SHA384, 3: crypto.SHA512} {
 		request := r.requested(t, asn1.ObjectIdentifier{2, 16, 840, 1, 101, 3, 4, 2, oid}, hash, nil, c.Serial)
 		if got := r.read(t, r.OCSP(t.Context(), request, someone)); got.Status != ocsp.Good {
 			t.Errorf("%s: %+v", hash, got)
 		}
 	}
+
 	h.Verify(t)
 }
 
@@ -295,16 +305,19 @@ func TestAttack_CA_33_OCSP(t *testing.T) {
 	if before.Status != ocsp.Good || before.NextUpdate.Sub(before.ThisUpdate) != time.Minute {
 		t.Fatalf("%+v", before)
 	}
+
 	r.revoke(t, c.Serial, ca.Superseded)
 	nonce := bytes.Repeat([]byte{7}, 32)
 	live := r.OCSP(t.Context(), r.ask(t, nonce, c.Serial), someone)
 	if got := r.read(t, live); got.Status != ocsp.Revoked || !bytes.Contains(live.DER, nonce) || !live.Own {
 		t.Errorf("with a nonce: %+v", got)
 	}
+
 	r.ahead.Add(int64(3 * time.Second))
 	if got := r.status(t, c.Serial); got.Status != ocsp.Revoked {
 		t.Fatalf("after the revocation: %+v", got)
 	}
+
 	db.on.Store(true)
 	r.ahead.Add(int64(3 * time.Second))
 	q := r.ask(t, nil, c.Serial)
@@ -325,6 +338,7 @@ func TestOCSPAfterRevocation(t *testing.T) {
 			t.Fatalf("%+v", got)
 		}
 	}
+
 	one.revoke(t, c.Serial, ca.CertificateHold)
 	want := func(status int) {
 		t.Helper()
@@ -335,6 +349,7 @@ func TestOCSPAfterRevocation(t *testing.T) {
 			}
 		}
 	}
+
 	want(ocsp.Revoked)
 	if err := one.Revoker.Release(t.Context(), revocation.ReleaseRequest{Serial: c.Serial, Requester: "test"}); err != nil {
 		t.Fatal(err)
@@ -357,10 +372,12 @@ func TestOCSPSignsLittle(t *testing.T) {
 		r.ahead.Add(int64(time.Hour))
 		r.status(t, c.Serial)
 	})
+
 	r.ahead.Add(int64(12 * time.Hour))
 	if again := r.status(t, c.Serial); !again.ProducedAt.After(first.ProducedAt) {
 		t.Error("it was not renewed after half of its time")
 	}
+
 	signed := h.Signatures(t)
 	nonce := bytes.Repeat([]byte{9}, 16)
 	own := 0
@@ -371,9 +388,11 @@ func TestOCSPSignsLittle(t *testing.T) {
 			t.Errorf("without budget: %+v", got)
 		}
 	}
+
 	if n := h.Signatures(t) - signed; own == 0 || own > 4 || n != own+1 { // one for everybody, by the other certID
 		t.Errorf("%d answers with the nonce, %d signatures", own, n)
 	}
+
 	h.Untouched(t, func() {
 		if a := r.OCSP(t.Context(), r.ask(t, nil, "4711"), someone); !bytes.Equal(a.DER, ocsp.UnauthorizedErrorResponse) {
 			t.Error("a serial of nobody is signed for without budget")
@@ -393,6 +412,7 @@ func TestOCSPRefuses(t *testing.T) {
 	for i := range many {
 		many[i] = c.Serial
 	}
+
 	malformed, unauthorized := ocsp.MalformedRequestErrorResponse, ocsp.UnauthorizedErrorResponse
 	root := &testResponder{
 		Node: r.Node, Responder: r.Responder, issuer: must(x509.ParseCertificate(must(r.Registry.IssuerCertificate("root")))),
@@ -431,21 +451,25 @@ func TestOCSPResponderCertificate(t *testing.T) {
 		first.Certificate.ExtKeyUsage[0] != x509.ExtKeyUsageOCSPSigning {
 		t.Errorf("%+v", first.Certificate)
 	}
+
 	r.ahead.Add(int64(19 * 24 * time.Hour)) // 10 of 30 days are left at 20
 	late := r.status(t, c.Serial)
 	if late.Certificate.SerialNumber.Cmp(first.Certificate.SerialNumber) != 0 || late.NextUpdate.After(late.Certificate.NotAfter) {
 		t.Errorf("valid until %v, its certificate until %v", late.NextUpdate, late.Certificate.NotAfter)
 	}
+
 	r.ahead.Add(int64(6 * 24 * time.Hour))
 	repair := catest.BreakOn[ca.ReserveSerial](t, h, audit.ErrConflict) // it cannot be renewed, and continues
 	if same := r.status(t, c.Serial); same.Certificate.SerialNumber.Cmp(first.Certificate.SerialNumber) != 0 {
 		t.Errorf("%+v", same)
 	}
+
 	repair()
 	r.ahead.Add(int64(4 * 24 * time.Hour))
 	if next := r.status(t, c.Serial); next.Certificate.SerialNumber.Cmp(first.Certificate.SerialNumber) == 0 {
 		t.Error("the responder's certificate was not renewed")
 	}
+
 	// One key for two issuers has a certificate by each.
 	r.enable(t, "root", ca.OCSPSettings{Key: "ocsp-later"})
 	root := &testResponder{
@@ -486,6 +510,7 @@ func TestOCSPWithoutHSM(t *testing.T) {
 			t.Error(err)
 		}
 	}()
+
 	if got := r.status(t, c.Serial); got.Status != ocsp.Good {
 		t.Errorf("%+v", got)
 	}
@@ -502,11 +527,13 @@ func TestOCSPInAdvance(t *testing.T) {
 	if err := quiet.Presign(t.Context()); err != nil { // what other tests left there
 		t.Fatal(err)
 	}
+
 	r := newResponder(t, h, ca.OCSPSettings{Presign: true})
 	var all []*ca.Certificate
 	for range 5 {
 		all = append(all, h.Issue(t, r.Node, csrtest.GoodWithNewKey("early.example")))
 	}
+
 	r.revoke(t, all[4].Serial, ca.Superseded)
 	from := h.Ledger.Head().Size
 	if err := r.Presign(t.Context()); err != nil {
@@ -518,6 +545,7 @@ func TestOCSPInAdvance(t *testing.T) {
 	if in := must(h.Ledger.Leaf(t.Context(), from)); in.Messages() != 4 {
 		t.Errorf("the intent is for %d messages", in.Messages())
 	}
+
 	h.Untouched(t, func() {
 		for _, c := range all[:4] {
 			if got := r.status(t, c.Serial); got.Status != ocsp.Good {
@@ -528,20 +556,24 @@ func TestOCSPInAdvance(t *testing.T) {
 			t.Error(err)
 		}
 	})
+
 	if got := r.status(t, all[4].Serial); got.Status != ocsp.Revoked {
 		t.Errorf("%+v", got)
 	}
+
 	// After a revocation the response that is stored is no longer used, on any node.
 	r.revoke(t, all[0].Serial, ca.KeyCompromise)
 	if got := newResponder(t, h, ca.OCSPSettings{Presign: true}).status(t, all[0].Serial); got.Status != ocsp.Revoked {
 		t.Errorf("after the revocation: %+v", got)
 	}
+
 	first := r.status(t, all[1].Serial)
 	r.ahead.Add(int64(9 * time.Hour))
 	from = h.Ledger.Head().Size
 	if err := r.Presign(t.Context()); err != nil {
 		t.Fatal(err)
 	}
+
 	r.ahead.Add(int64(4 * time.Hour)) // the first response would be renewed by now
 	signed := h.Signatures(t)
 	if got := r.status(t, all[1].Serial); !got.ProducedAt.After(first.ProducedAt) || got.Status != ocsp.Good || h.Signatures(t) != signed {
@@ -563,6 +595,7 @@ func BenchmarkPresign(b *testing.B) {
 	if err := r.Presign(b.Context()); err != nil {
 		b.Fatal(err)
 	}
+
 	signed := h.Signatures(b)
 	for b.Loop() {
 		r.ahead.Add(int64(9 * time.Hour)) // all of them are due
@@ -570,5 +603,6 @@ func BenchmarkPresign(b *testing.B) {
 			b.Fatal(err)
 		}
 	}
+
 	b.ReportMetric(float64(h.Signatures(b)-signed)/b.Elapsed().Seconds(), "answer/s")
 }

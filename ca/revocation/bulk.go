@@ -67,6 +67,7 @@ func (rev *Revoker) RevokeMany(ctx context.Context, r BulkRequest, serials iter.
 	if err := checkReason(r.Reason, false); err != nil {
 		return BulkResult{}, err
 	}
+
 	return rev.revokeAll(ctx, r, func(yield func(candidate, error) bool) {
 		var page []string
 		flush := func() bool {
@@ -75,14 +76,17 @@ func (rev *Revoker) RevokeMany(ctx context.Context, r BulkRequest, serials iter.
 				yield(candidate{}, err)
 				return false
 			}
+
 			page = page[:0]
 			for _, c := range found {
 				if !yield(c, nil) {
 					return false
 				}
 			}
+
 			return true
 		}
+
 		for s, err := range serials {
 			if err != nil {
 				yield(candidate{}, err)
@@ -92,6 +96,7 @@ func (rev *Revoker) RevokeMany(ctx context.Context, r BulkRequest, serials iter.
 				return
 			}
 		}
+
 		if len(page) > 0 {
 			flush()
 		}
@@ -109,17 +114,21 @@ func (rev *Revoker) lookUp(ctx context.Context, page []string) ([]candidate, err
 			octets = append(octets, n.Octets)
 		}
 	}
+
 	if len(octets) == 0 {
 		return out, nil
 	}
+
 	var issuers [][32]byte
 	for _, i := range rev.registry.All() {
 		issuers = append(issuers, i.SPKI())
 	}
+
 	found, elsewhere, err := rev.cfg.Storage.Certificates.BySerials(ctx, issuers, octets)
 	if err != nil {
 		return nil, fmt.Errorf("looking for certificates by their serials: %w", err)
 	}
+
 	at := map[string]*ca.StoredCertificate{}
 	for i := range found {
 		if serial := string(found[i].Serial); at[serial] != nil || elsewhere[serial] { // two issuers have this serial
@@ -129,6 +138,7 @@ func (rev *Revoker) lookUp(ctx context.Context, page []string) ([]candidate, err
 			at[serial] = &found[i]
 		}
 	}
+
 	for i := range out {
 		if n, err := ca.ReadSerial(out[i].serial); err == nil && n.Decimal == nil {
 			if s := at[string(n.Octets)]; s != nil {
@@ -136,6 +146,7 @@ func (rev *Revoker) lookUp(ctx context.Context, page []string) ([]candidate, err
 			}
 		}
 	}
+
 	return out, nil
 }
 
@@ -148,6 +159,7 @@ func (rev *Revoker) RevokeFound(ctx context.Context, r BulkRequest, q ca.Query) 
 	if len(q.Terms) == 0 {
 		return BulkResult{}, refusal.New(refusal.NotFound, "query", "it has no search terms, so it would match everything")
 	}
+
 	q.Before, q.Limit = 0, bulkPage
 	return rev.revokeAll(ctx, r, func(yield func(candidate, error) bool) {
 		for {
@@ -156,11 +168,13 @@ func (rev *Revoker) RevokeFound(ctx context.Context, r BulkRequest, q ca.Query) 
 				yield(candidate{}, err)
 				return
 			}
+
 			for _, c := range page.Certificates {
 				if !yield(candidate{serial: c.Serial, cert: c}, nil) {
 					return
 				}
 			}
+
 			if q.Before = page.Next; q.Before == 0 {
 				return
 			}
@@ -192,6 +206,7 @@ func (rev *Revoker) RevokeKey(ctx context.Context, r BulkRequest, key [32]byte) 
 				yield(candidate{}, fmt.Errorf("looking for certificates with the key: %w", err))
 				return
 			}
+
 			for i := range page {
 				c := rev.registry.Describe(&page[i])
 				after = page[i].Place
@@ -199,6 +214,7 @@ func (rev *Revoker) RevokeKey(ctx context.Context, r BulkRequest, key [32]byte) 
 					return
 				}
 			}
+
 			if len(page) < bulkPage {
 				return
 			}
@@ -234,12 +250,14 @@ func (b *bulk) stopped() error {
 func (b *bulk) countOutcome(serial string, refused bool, err error) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
+
 	var denial *refusal.Error
 	isRefusal := errors.As(err, &denial)
 	unpublished := isRefusal && denial.Code == refusal.Unpublished
 	if unpublished {
 		b.res.noteUnpublished(denial.Detail)
 	}
+
 	switch {
 	case WasRevoked(err):
 		b.res.Already++
@@ -265,6 +283,7 @@ func (rev *Revoker) revokeAll(ctx context.Context, r BulkRequest, all iter.Seq2[
 			b.countOutcome("", false, err)
 			break
 		}
+
 		slots <- struct{}{}
 		running.Go(func() {
 			refused, err := rev.revokeOne(ctx, r, &c)
@@ -274,6 +293,7 @@ func (rev *Revoker) revokeAll(ctx context.Context, r BulkRequest, all iter.Seq2[
 		})
 	}
 	running.Wait()
+
 	if len(b.keys) > 0 {
 		otherKinds, err := rev.revokeOtherKinds(ctx, b.keys, r.Requester, r.Reason)
 		b.res.OtherKinds = otherKinds
@@ -285,6 +305,7 @@ func (rev *Revoker) revokeAll(ctx context.Context, r BulkRequest, all iter.Seq2[
 		others, err := rev.leftValid(ctx, b.keys)
 		b.res.SameKey, b.stop = others, cmp.Or(b.stop, err)
 	}
+
 	slices.SortFunc(b.res.Failed, func(x, y BulkFailure) int { return strings.Compare(x.Serial, y.Serial) })
 	return b.res, b.stop
 }
@@ -297,6 +318,7 @@ func (rev *Revoker) revokeOne(ctx context.Context, r BulkRequest, c *candidate) 
 			return false, err
 		}
 	}
+
 	if r.May != nil {
 		var denial *refusal.Error
 		if err := r.May(c.cert); errors.As(err, &denial) && denial.Code == refusal.NotFound && named && denial.Field == "serial" &&
@@ -306,14 +328,17 @@ func (rev *Revoker) revokeOne(ctx context.Context, r BulkRequest, c *candidate) 
 			return true, err
 		}
 	}
+
 	if named {
 		if err := c.cert.Unique(); err != nil {
 			return false, err
 		}
 	}
+
 	if c.stored != nil {
 		return false, rev.revokeListed(ctx, r, c)
 	}
+
 	return false, rev.revokeX509(ctx, Request{
 		Issuer:      c.cert.Issuer,
 		Serial:      c.cert.Serial,
@@ -335,6 +360,7 @@ func (rev *Revoker) revokeListed(ctx context.Context, r BulkRequest, c *candidat
 	if v := c.cert.Revoked; v != nil && !givesWayTo(v.Reason, r.Reason) {
 		return rev.alreadyRevoked(is, c.cert.Serial)
 	}
+
 	err = rev.revokeStored(ctx,
 		pending{is: is, serial: c.stored.Serial, reason: r.Reason, requester: r.Requester, client: r.Client, grant: r.grant}, c.stored)
 	if errors.Is(err, audit.ErrExists) {
@@ -343,6 +369,7 @@ func (rev *Revoker) revokeListed(ctx context.Context, r BulkRequest, c *candidat
 	if err != nil {
 		return err
 	}
+
 	return rev.publish(is)
 }
 

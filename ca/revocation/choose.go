@@ -54,22 +54,26 @@ func Choose(
 	if err != nil {
 		return out, err
 	}
+
 	if slices.ContainsFunc(terms, func(t certsearch.Term) bool {
 		return t.Key == certsearch.ByState && !t.Not && t.Text == string(certsearch.Expired)
 	}) {
 		terms = nil // none of them could be chosen, and there may be millions
 	}
+
 	if len(terms) > 0 { // expired certificates are not on CRLs
 		q.Terms = append(terms, certsearch.Term{Not: true, Key: certsearch.ByState, Text: string(certsearch.Expired)},
 			certsearch.Term{Not: true, Key: certsearch.ByState, Text: string(certsearch.Revoked)})
 	}
 	q.Limit = 500
 	out.Query = q
+
 	for more := len(terms) > 0; more; more = q.Before != 0 {
 		page, err := find(ctx, q)
 		if err != nil {
 			return out, err
 		}
+
 		for _, c := range page.Certificates {
 			if !revocableNow(c) || may(c) != nil {
 				continue
@@ -78,14 +82,17 @@ func Choose(
 				out.More = true
 				return out, nil
 			}
+
 			out.these[placeIn(c)], out.list = true, append(out.list, placeIn(c))
 			out.Number++
 			if len(out.First) < firstChosen {
 				out.First = append(out.First, c)
 			}
 		}
+
 		q.Before = page.Next
 	}
+
 	out.Digest = digestOf(out.list)
 	return out, nil
 }
@@ -122,6 +129,7 @@ func (rev *Revoker) KeepChosen(ctx context.Context, c *Chosen, p *admin.RevokeMa
 	if err != nil {
 		return fmt.Errorf("writing the list of certificates: %w", err)
 	}
+
 	var f audit.Fields
 	f.Text(audit.TagRequester, by)
 	f.Text(audit.TagReason, "certificates that officers are asked to revoke")
@@ -163,6 +171,7 @@ func (rev *Revoker) RevokeChosen(ctx context.Context, g *admin.Grant, p admin.Re
 	if err != nil {
 		return BulkResult{}, err
 	}
+
 	kept, err := rev.archive.Report(ctx, p.List)
 	if err != nil {
 		return BulkResult{}, err
@@ -171,6 +180,7 @@ func (rev *Revoker) RevokeChosen(ctx context.Context, g *admin.Grant, p admin.Re
 	if err != nil {
 		return BulkResult{}, err
 	}
+
 	digest := chosen.Digest()
 	if len(chosen.Certificates) != p.Number || hex.EncodeToString(digest[:]) != p.Digest {
 		return BulkResult{}, refusal.New(refusal.NotFound, "list",
@@ -179,12 +189,14 @@ func (rev *Revoker) RevokeChosen(ctx context.Context, g *admin.Grant, p admin.Re
 	if err := g.Spend(admin.RevokeManyAct(p.Number, digest, p.Cause)); err != nil {
 		return BulkResult{}, fmt.Errorf("revoking certificates: %w", err)
 	}
+
 	may := func(c *ca.Certificate) error {
 		if !revocableNow(c) {
 			return refusal.New(refusal.AlreadyRevoked, "serial", "certificate %s is already revoked", c.Serial)
 		}
 		return c.EndEntity()
 	}
+
 	return rev.revokeAll(ctx, BulkRequest{Reason: reason, Requester: "officers", May: may, grant: g.Hash()},
 		func(yield func(candidate, error) bool) {
 			for _, place := range chosen.Certificates {
@@ -207,10 +219,12 @@ func (rev *Revoker) findListed(ctx context.Context, place string) (*ca.Certifica
 	if err != nil {
 		return nil, err
 	}
+
 	serial, err := ca.ParseSerial(place[at+1:])
 	if err != nil {
 		return nil, err
 	}
+
 	c, err := rev.cfg.Storage.Certificates.Certificate(ctx, is.SPKI(), serial)
 	if errors.Is(err, audit.ErrNotFound) {
 		c, err = rev.cfg.Storage.Certificates.Foreign(ctx, is.SPKI(), serial)
@@ -218,5 +232,6 @@ func (rev *Revoker) findListed(ctx context.Context, place string) (*ca.Certifica
 	if err != nil {
 		return nil, fmt.Errorf("looking up certificate %s: %w", place, err)
 	}
+
 	return rev.registry.Describe(c), nil
 }

@@ -69,6 +69,7 @@ func (pub *Publisher) Run(ctx context.Context) error {
 	following.Go(func() { pub.registry.Follow(ctx) })
 	following.Go(func() { pub.followCRLs(ctx) })
 	defer following.Wait()
+
 	for {
 		next, err := pub.freshen(ctx, true)
 		if err != nil && ctx.Err() == nil {
@@ -77,6 +78,7 @@ func (pub *Publisher) Run(ctx context.Context) error {
 			}
 			next = min(next, time.Second)
 		}
+
 		select {
 		case <-ctx.Done():
 			return nil
@@ -98,20 +100,24 @@ func (pub *Publisher) FreshCRLs(ctx context.Context) error {
 func (pub *Publisher) freshen(ctx context.Context, patient bool) (next time.Duration, err error) {
 	pub.mu.Lock()
 	defer pub.mu.Unlock()
+
 	next = crlTick
 	if _, err := pub.registry.Refresh(ctx); err != nil { // settings that came into force
 		return next, fmt.Errorf("reading the settings of issuers: %w", err)
 	}
+
 	recs, err := pub.cfg.Storage.Issuers.Issuers(ctx)
 	if err != nil {
 		return next, fmt.Errorf("reading issuers: %w", err)
 	}
+
 	var errs []error
 	failed := func(i *ca.Issuer, err error) {
 		if err != nil {
 			errs = append(errs, fmt.Errorf("issuer %s: %w", i.Name(), err))
 		}
 	}
+
 	by := map[[32]byte]*ca.Issuer{}
 	for _, r := range recs {
 		is, err := pub.registry.Issuer(r.Name)
@@ -122,9 +128,11 @@ func (pub *Publisher) freshen(ctx context.Context, patient bool) (next time.Dura
 			errs = append(errs, fmt.Errorf("issuer %s: %w", r.Name, err))
 			continue
 		}
+
 		by[is.SPKI()] = is
 		failed(is, is.LoadRevoked(ctx))
 	}
+
 	due, err := pub.cfg.Storage.CRLs.DueCRLs(ctx, pub.cfg.Now())
 	if err != nil {
 		return next, errors.Join(append(errs, fmt.Errorf("looking for CRLs that are due: %w", err))...)
@@ -133,6 +141,7 @@ func (pub *Publisher) freshen(ctx context.Context, patient bool) (next time.Dura
 	if err != nil {
 		errs = append(errs, err)
 	}
+
 	due = append(due, ahead...)
 	for _, is := range by {
 		wrong, err := pub.wrongCRLsOf(ctx, is, due)
@@ -144,6 +153,7 @@ func (pub *Publisher) freshen(ctx context.Context, patient bool) (next time.Dura
 			due = append(due, old...)
 		}
 	}
+
 	// Several nodes find the same ones due, and should not start with the same one.
 	mathrand.Shuffle(len(due), func(i, j int) { due[i], due[j] = due[j], due[i] })
 	var side parallel
@@ -159,12 +169,14 @@ func (pub *Publisher) freshen(ctx context.Context, patient bool) (next time.Dura
 		}
 		side.run(func() (*ca.Issuer, error) { return is, pub.freshCRL(ctx, is, r) })
 	}
+
 	side.wait(failed)
 	for _, is := range by {
 		if !is.KeyAway() {
 			failed(is, pub.openNext(ctx, is))
 		}
 	}
+
 	return next, errors.Join(errs...)
 }
 
@@ -181,6 +193,7 @@ func (pub *Publisher) wrongCRLsOf(ctx context.Context, is *ca.Issuer, due []ca.C
 		}
 		out = append(out, *r)
 	}
+
 	return out, nil
 }
 
@@ -191,22 +204,26 @@ func (pub *Publisher) openNext(ctx context.Context, is *ca.Issuer) error {
 	if err != nil || !full {
 		return err
 	}
+
 	last := is.OpenShard()
 	first, err := pub.cfg.Storage.CRLs.CRL(ctx, ca.CRLKey{Issuer: is.SPKI()}, false)
 	if err != nil {
 		return err
 	}
+
 	if last == 0 {
 		if err := pub.makeCRL(ctx, is, *first, true); err != nil {
 			return err
 		}
 	}
+
 	// For an adopted or restored issuer, every CRL must be newer than the last one from the old CA. That one may have been
 	// issued a moment ago, which is less than thisUpdate is backdated.
 	r := ca.CRLRecord{CRLKey: ca.CRLKey{Issuer: is.SPKI(), Shard: last + 1}, Begun: first.Begun}
 	if err := pub.makeCRL(ctx, is, r, true); err != nil {
 		return fmt.Errorf("opening shard %d: %w", r.Shard, err)
 	}
+
 	_, err = is.LoadShard(ctx)
 	return err
 }
@@ -235,6 +252,7 @@ func (pub *Publisher) makeCRL(ctx context.Context, is *ca.Issuer, r ca.CRLRecord
 // makeCRLOf is makeCRL with a thisUpdate.
 func (pub *Publisher) makeCRLOf(ctx context.Context, is *ca.Issuer, r ca.CRLRecord, this time.Time, sharded bool) error {
 	set := is.CRLSettings()
+
 	// An entry stays until it has appeared on a published CRL issued after the certificate expired (RFC 5280 §3.3). A CRL
 	// that was intended and failed does not count, nor does one from the future, in which certificates seemed to have
 	// expired. Read after thisUpdate: whatever was revoked before it is in the CRL.
@@ -242,11 +260,13 @@ func (pub *Publisher) makeCRLOf(ctx context.Context, is *ca.Issuer, r ca.CRLReco
 	if err != nil {
 		return fmt.Errorf("reading revocations: %w", err)
 	}
+
 	turn, number, err := pub.nextNumber(ctx, is)
 	if err != nil {
 		return err
 	}
 	defer pub.stateOf(is).numbers.endTurn(turn)
+
 	l := crlPlan{
 		revoked: revoked,
 		made:    later(wholeSecond(pub.cfg.Now()), this),
@@ -255,6 +275,7 @@ func (pub *Publisher) makeCRLOf(ctx context.Context, is *ca.Issuer, r ca.CRLReco
 		sharded: sharded,
 		delta:   set.Delta,
 	}
+
 	if l.renew, err = pub.renewalTime(ctx, is, l); err != nil {
 		return err
 	}
@@ -262,6 +283,7 @@ func (pub *Publisher) makeCRLOf(ctx context.Context, is *ca.Issuer, r ca.CRLReco
 	if err := pub.issueCRL(ctx, is, l); err != nil || !set.Delta {
 		return err
 	}
+
 	return pub.makeDelta(ctx, is, l)
 }
 
@@ -272,6 +294,7 @@ func (pub *Publisher) nextNumber(ctx context.Context, is *ca.Issuer) (turn, numb
 	if err != nil {
 		return 0, 0, fmt.Errorf("reading the last CRL number: %w", err)
 	}
+
 	for _, r := range recs {
 		if r.SPKI == is.SPKI() {
 			numbers := &pub.stateOf(is).numbers
@@ -279,6 +302,7 @@ func (pub *Publisher) nextNumber(ctx context.Context, is *ca.Issuer) (turn, numb
 			return turn, number, nil
 		}
 	}
+
 	return 0, 0, fmt.Errorf("reading the last CRL number: %w", audit.ErrNotFound)
 }
 
@@ -295,6 +319,7 @@ func (pub *Publisher) renewalTime(ctx context.Context, is *ca.Issuer, l crlPlan)
 			return ca.Never, nil
 		}
 	}
+
 	return l.scope.ThisUpdate.Add(validity / 2), nil
 }
 
@@ -307,27 +332,33 @@ func (pub *Publisher) makeDelta(ctx context.Context, is *ca.Issuer, l crlPlan) e
 	if err != nil && !errors.Is(err, audit.ErrNotFound) {
 		return err
 	}
+
 	l.renew = l.next
 	if err == nil && last.Number > 0 && l.scope.ThisUpdate.Before(last.Renew) && !last.ThisUpdate.After(l.scope.ThisUpdate) {
 		base, l.renew = last.Base, last.Renew
 	}
+
 	changed, err := pub.cfg.Storage.CRLs.Released(ctx, is.SPKI(), l.scope.Shard, base.Covers, l.scope.Covers)
 	if err != nil {
 		return fmt.Errorf("reading releases: %w", err)
 	}
+
 	held := map[string]bool{} // again
 	for _, r := range l.revoked {
 		held[string(r.Serial)] = true
 	}
+
 	changed = slices.DeleteFunc(changed, func(r ca.RevokedSerial) bool { return held[string(r.Serial)] })
 	for i := range changed {
 		changed[i].At = l.scope.ThisUpdate
 	}
+
 	for _, r := range l.revoked {
 		if r.Leaf >= base.Covers {
 			changed = append(changed, r)
 		}
 	}
+
 	l.revoked, l.scope.Base = changed, &base
 	return pub.issueCRL(ctx, is, l)
 }
@@ -382,6 +413,7 @@ func (pub *Publisher) crlTemplate(is *ca.Issuer, l crlPlan) (*x509.RevocationLis
 			ReasonCode:     int(r.Reason),
 		}
 	}
+
 	var errs []error
 	add := func(e pkix.Extension, err error) {
 		t.ExtraExtensions, errs = append(t.ExtraExtensions, e), append(errs, err)
@@ -393,11 +425,13 @@ func (pub *Publisher) crlTemplate(is *ca.Issuer, l crlPlan) (*x509.RevocationLis
 		}
 		add(scopeExtension(points...))
 	}
+
 	if l.scope.Base != nil {
 		add(deltaExtension(l.scope.Base.Number))
 	} else if l.delta {
 		add(freshestExtension(pub.cfg.CRLURL(is.Name(), l.scope.Shard, true)))
 	}
+
 	return t, errors.Join(errs...)
 }
 
@@ -480,6 +514,7 @@ func checkCRL(is *ca.Issuer, pub crypto.PublicKey, tbs []byte, want *x509.Revoca
 	if err != nil {
 		return fmt.Errorf("reading it back: %w", err)
 	}
+
 	same := func(a, b x509.RevocationListEntry) bool {
 		return a.SerialNumber.Cmp(b.SerialNumber) == 0 && a.ReasonCode == b.ReasonCode && a.RevocationTime.Equal(b.RevocationTime)
 	}
@@ -492,5 +527,6 @@ func checkCRL(is *ca.Issuer, pub crypto.PublicKey, tbs []byte, want *x509.Revoca
 	case !slices.EqualFunc(l.RevokedCertificateEntries, want.RevokedCertificateEntries, same):
 		return errors.New("reading it back: unexpected entries")
 	}
+
 	return certprofile.LintCRL(certpath.WithPlainNames(der, is.Adoption() != nil, false))
 }

@@ -34,10 +34,12 @@ func (pub *Publisher) futureCRLs(ctx context.Context, due []ca.CRLRecord) (out [
 		return nil, fmt.Errorf("looking for CRLs from the future: %w", err)
 	}
 	pub.future.forget(list)
+
 	for _, r := range list {
 		if slices.ContainsFunc(due, func(d ca.CRLRecord) bool { return d.CRLKey == r.CRLKey }) {
 			continue
 		}
+
 		ahead, err := pub.ranAhead(ctx, r, now)
 		if err != nil {
 			return out, err
@@ -46,6 +48,7 @@ func (pub *Publisher) futureCRLs(ctx context.Context, due []ca.CRLRecord) (out [
 			out = append(out, r)
 		}
 	}
+
 	return out, nil
 }
 
@@ -54,6 +57,7 @@ func (pub *Publisher) recordReplacement(is *ca.Issuer, r ca.CRLRecord, by time.T
 	f := &pub.future
 	f.mu.Lock()
 	defer f.mu.Unlock()
+
 	name := ca.CRLPath(is.Name(), r.Shard, false)
 	if err != nil {
 		if f.failed == nil {
@@ -63,6 +67,7 @@ func (pub *Publisher) recordReplacement(is *ca.Issuer, r ca.CRLRecord, by time.T
 			name, later(r.Begun, r.ThisUpdate).UTC().Format(time.RFC3339), err)
 		return
 	}
+
 	delete(f.failed, r.CRLKey)
 	what := fmt.Sprintf(
 		"the clock had run ahead: the CRL %s was dated %s and was replaced by one dated %s; "+
@@ -92,6 +97,7 @@ func (pub *Publisher) FromFuture() (replaced []string, err error) {
 	f := &pub.future
 	f.mu.Lock()
 	defer f.mu.Unlock()
+
 	for k, r := range f.replaced {
 		if time.Since(r.at) > aheadFor {
 			delete(f.replaced, k)
@@ -99,9 +105,11 @@ func (pub *Publisher) FromFuture() (replaced []string, err error) {
 		}
 		replaced = append(replaced, r.what)
 	}
+
 	slices.Sort(replaced)
 	for _, e := range f.failed {
 		return replaced, e
 	}
+
 	return replaced, nil
 }

@@ -55,10 +55,12 @@ func (pub *Publisher) ofEarlierStart(ctx context.Context, is *ca.Issuer, due []c
 	if numbers.start == 0 {
 		numbers.start = uint64(max(0, pub.cfg.Now().Unix()))
 	}
+
 	list, err := pub.cfg.Storage.CRLs.CRLs(ctx, is.SPKI())
 	if err != nil {
 		return nil, err
 	}
+
 	numbers.older = false
 	for _, r := range list {
 		if r.Number == 0 || r.Number > numbers.atStart(r.Number) {
@@ -69,6 +71,7 @@ func (pub *Publisher) ofEarlierStart(ctx context.Context, is *ca.Issuer, due []c
 			out = append(out, r)
 		}
 	}
+
 	return out, nil
 }
 
@@ -121,6 +124,7 @@ func (s *parallel) run(task func() (*ca.Issuer, error)) {
 	if s.slots == nil {
 		s.slots = make(chan struct{}, runtime.GOMAXPROCS(0))
 	}
+
 	s.slots <- struct{}{}
 	s.running.Go(func() {
 		is, err := task()

@@ -59,6 +59,7 @@ func (pub *Publisher) thisUpdate(ctx context.Context, r ca.CRLRecord, validity t
 		if this.After(last) {
 			return this, nil
 		}
+
 		if last.After(now.Add(MaxClockSkew)) {
 			ahead, err := pub.ranAhead(ctx, r, now)
 			if err != nil || ahead {
@@ -66,9 +67,11 @@ func (pub *Publisher) thisUpdate(ctx context.Context, r ca.CRLRecord, validity t
 			}
 			return next, nil // the clock is slow now; its earlier time was right
 		}
+
 		if next.Sub(this) > MaxClockSkew && !next.After(now) { // by a node whose clock is ahead, or that did not backdate
 			return next, nil
 		}
+
 		wait := next.Sub(this) - now.Sub(now.Truncate(time.Second)) // one per second, so that a burst does not use up the backdating
 		if next.Sub(this) > MaxClockSkew {
 			wait = next.Sub(now)

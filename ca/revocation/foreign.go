@@ -33,6 +33,7 @@ func (by ForeignSource) Encode(c ca.ForeignCertificate) (audit.Entry, []audit.Pr
 	f.Hash(audit.TagForeign, by.Evidence)
 	f.Text(audit.TagRequester, by.Requester)
 	f.Shard(by.shard)
+
 	rows := []audit.Projection{ca.CarryRevocation{
 		Issuer:   by.Issuer,
 		Serial:   c.Serial,
@@ -46,6 +47,7 @@ func (by ForeignSource) Encode(c ca.ForeignCertificate) (audit.Entry, []audit.Pr
 		f.Hash(audit.TagBlocked, ca.KeyOf(cert))
 		rows = append(rows, ca.BlockKey{SPKI: ca.KeyOf(cert), Reason: c.Revoked.Reason.String(), At: c.Revoked.At})
 	}
+
 	e := audit.Event(audit.OpRevoke, f)
 	e.Private = []audit.Private{{Tag: audit.TagAddress, Value: by.Client}}
 	return e, rows
@@ -75,6 +77,7 @@ func (rev *Revoker) revokeUnrecorded(ctx context.Context, r pending, cert *x509.
 		DER:      cert.Raw,
 		Revoked:  &ca.Revocation{Reason: r.reason, At: wholeSecond(rev.cfg.Now())},
 	}
+
 	return rev.storeRevoked(ctx, ForeignSource{
 		Issuer:    r.is.SPKI(),
 		Evidence:  sha256.Sum256(cert.Raw),

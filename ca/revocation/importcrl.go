@@ -50,6 +50,7 @@ func (rev *Revoker) ImportCRL(ctx context.Context, r CRLRequest) (res CRLResult,
 	if err != nil {
 		return res, err
 	}
+
 	if l.Number != nil {
 		res.Number = l.Number.Uint64()
 	}
@@ -58,6 +59,7 @@ func (rev *Revoker) ImportCRL(ctx context.Context, r CRLRequest) (res CRLResult,
 	by := ForeignSource{
 		Issuer: is.SPKI(), Evidence: sha256.Sum256(r.DER), Requester: r.Requester, Client: r.Client, shard: shard, here: true,
 	}
+
 	var mu sync.Mutex
 	var running sync.WaitGroup
 	slots := make(chan struct{}, bulkAtOnce)
@@ -67,6 +69,7 @@ func (rev *Revoker) ImportCRL(ctx context.Context, r CRLRequest) (res CRLResult,
 			missing, eerr := rev.importEntry(ctx, is, by, e, r.DryRun)
 			mu.Lock()
 			defer mu.Unlock()
+
 			switch {
 			case eerr != nil:
 				err = cmp.Or(err, eerr)
@@ -75,9 +78,11 @@ func (rev *Revoker) ImportCRL(ctx context.Context, r CRLRequest) (res CRLResult,
 			default:
 				res.Already++
 			}
+
 			<-slots
 		})
 	}
+
 	running.Wait()
 	if err != nil || r.DryRun {
 		return res, err
@@ -85,6 +90,7 @@ func (rev *Revoker) ImportCRL(ctx context.Context, r CRLRequest) (res CRLResult,
 	if res.Revoked > 0 {
 		rev.registry.RequestCRL()
 	}
+
 	return res, rev.publisher.raiseCRLs(ctx, is, res.Number)
 }
 
@@ -93,6 +99,7 @@ func (rev *Revoker) checkImported(is *ca.Issuer, der []byte) (*x509.RevocationLi
 	bad := func(format string, args ...any) (*x509.RevocationList, error) {
 		return nil, refusal.New(refusal.BadCSR, "crl", format, args...)
 	}
+
 	l, err := certfile.ParseCRL(der)
 	if err != nil {
 		return bad("it cannot be read as a CRL (RFC 5280 §5.1)")
@@ -100,17 +107,20 @@ func (rev *Revoker) checkImported(is *ca.Issuer, der []byte) (*x509.RevocationLi
 	if err := certpath.CheckCRL(l, is.Certificate()); err != nil {
 		return nil, err
 	}
+
 	for _, e := range l.Extensions {
 		if e.Id.Equal(deltaCRLIndicator) {
 			return bad("it is a delta CRL, which has only what changed; give the complete one")
 		}
 	}
+
 	if l.ThisUpdate.After(rev.cfg.Now().Add(MaxClockSkew)) {
 		return bad("it is dated %s, which is in the future: correct the clock", l.ThisUpdate.Format(time.RFC3339))
 	}
 	if l.Number != nil && (!l.Number.IsUint64() || l.Number.Uint64() >= 1<<62) {
 		return bad("its number %v is too high to continue from", l.Number)
 	}
+
 	return l, nil
 }
 
@@ -122,6 +132,7 @@ func (rev *Revoker) importEntry(
 	if !why.Reason.Known() {
 		why.Reason = ca.Unspecified
 	}
+
 	state, err := rev.cfg.Storage.Certificates.SerialState(ctx, is.SPKI(), octets)
 	if err != nil {
 		return false, fmt.Errorf("checking whether %x is revoked: %w", octets, err)
@@ -132,6 +143,7 @@ func (rev *Revoker) importEntry(
 	if dry {
 		return true, nil
 	}
+
 	if state.Issued {
 		err = rev.importStored(ctx, is, by, octets, why)
 	} else {
@@ -140,6 +152,7 @@ func (rev *Revoker) importEntry(
 	if errors.Is(err, audit.ErrExists) { // someone was faster
 		return false, nil
 	}
+
 	return err == nil, err
 }
 
@@ -166,6 +179,7 @@ func (rev *Revoker) importLost(ctx context.Context, is *ca.Issuer, by ForeignSou
 	case err != nil && !errors.Is(err, audit.ErrNotFound):
 		return fmt.Errorf("looking up certificate %x: %w", octets, err)
 	}
+
 	return rev.storeRevoked(ctx, by, c)
 }
 
@@ -176,24 +190,30 @@ func (pub *Publisher) raiseCRLs(ctx context.Context, is *ca.Issuer, number uint6
 	if err != nil {
 		return fmt.Errorf("reading the last CRL number: %w", err)
 	}
+
 	i := slices.IndexFunc(recs, func(r ca.IssuerRecord) bool { return r.SPKI == is.SPKI() })
 	if i < 0 || recs[i].CRLNumber > number {
 		return nil
 	}
+
 	pub.mu.Lock()
 	defer pub.mu.Unlock()
+
 	pub.stateOf(is).numbers.raiseFloor(number)
 	if is.KeyAway() { // its next CRL is made when officers activate its member
 		return nil
 	}
+
 	served, err := pub.cfg.Storage.CRLs.CRLs(ctx, is.SPKI())
 	if err != nil {
 		return fmt.Errorf("reading the CRLs of issuer %s: %w", is.Name(), err)
 	}
+
 	for _, r := range served {
 		if err := pub.makeCRL(ctx, is, r, r.Shard > 0 || is.OpenShard() > 0); err != nil {
 			return fmt.Errorf("issuing a CRL above number %d: %w", number, err)
 		}
 	}
+
 	return nil
 }

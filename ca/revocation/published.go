@@ -68,20 +68,24 @@ func (pub *Publisher) CRLs(ctx context.Context, issuer string, fn func(*Publishe
 			above = is.Adoption().Above
 		}
 	}
+
 	all, err := pub.cache.ServeAll(ctx, chain)
 	if err != nil {
 		return err
 	}
+
 	for _, k := range pub.cfg.Keyless.In(above) {
 		for _, shard := range k.Shards() {
 			all = append(all, k.Published[shard])
 		}
 	}
+
 	for _, p := range all {
 		if err := fn(p); err != nil {
 			return err
 		}
 	}
+
 	return nil
 }
 

@@ -22,6 +22,7 @@ func Recover(
 	if err != nil {
 		return 0, 0, fmt.Errorf("reading issuers: %w", err)
 	}
+
 	now := time.Now().UTC().Truncate(time.Second)
 	ends := map[[32]byte]time.Time{}
 	for _, i := range issuers {
@@ -30,6 +31,7 @@ func Recover(
 			return 0, 0, fmt.Errorf("issuer %s: %w", i.Name, err)
 		}
 		ends[i.SPKI] = cert.NotAfter
+
 		row := ca.RaiseCRLs{Issuer: i.SPKI, Number: NumbersBegin(i.CRLNumber, now), This: now}
 		var f audit.Fields
 		f.Hash(audit.TagIssuer, i.SPKI)
@@ -40,12 +42,14 @@ func Recover(
 			return 0, 0, fmt.Errorf("raising the CRL numbers of issuer %s: %w", i.Name, err)
 		}
 	}
+
 	for _, l := range lost {
 		end, known := ends[l.Issuer]
 		if !known {
 			strange++
 			continue
 		}
+
 		err := revokeLost(ctx, ledger, st, grant, l, now, end)
 		if err != nil && !errors.Is(err, audit.ErrExists) {
 			return revoked, strange, fmt.Errorf("revoking %x: %w", l.Serial, err)
@@ -54,6 +58,7 @@ func Recover(
 			revoked++
 		}
 	}
+
 	return revoked, strange, nil
 }
 
@@ -65,16 +70,19 @@ func revokeLost(
 	if i := slices.IndexFunc(revocable, func(r ca.Reason) bool { return r.String() == l.Reason }); i >= 0 {
 		reason = revocable[i]
 	}
+
 	at := now
 	if l.At.Unix() > 0 && l.At.Before(now) {
 		at = l.At
 	}
+
 	var f audit.Fields
 	f.Hash(audit.TagIssuer, l.Issuer)
 	f.Bytes(audit.TagSerial, l.Serial)
 	f.Text(audit.TagReason, reason.String())
 	f.Uint64(audit.TagRevokedAt, uint64(at.Unix()))
 	f.Hash(audit.TagGrant, grant)
+
 	var row audit.Projection
 	known, err := st.Certificates.Certificate(ctx, l.Issuer, l.Serial)
 	switch {
@@ -91,6 +99,7 @@ func revokeLost(
 		l.Shard = known.Shard
 		row = ca.RevokeSerial{Issuer: l.Issuer, Serial: l.Serial, Reason: reason, At: at}
 	}
+
 	f.Shard(l.Shard)
 	_, err = ledger.Append(ctx, audit.Event(audit.OpRevoke, f), row)
 	return err

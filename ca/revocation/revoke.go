@@ -69,6 +69,7 @@ func checkReason(r ca.Reason, isCA bool) error {
 		}
 		return refusal.New(refusal.BadReason, "reason", "%d is not allowed; allowed: %s", int(r), strings.Join(all, ", "))
 	}
+
 	return nil
 }
 
@@ -129,19 +130,23 @@ func (rev *Revoker) revokeX509(ctx context.Context, r Request) error {
 	if err := checkReason(r.Reason, r.Reason == ca.CACompromise); err != nil {
 		return err
 	}
+
 	serial, err := ca.ParseSerial(r.Serial)
 	if err != nil {
 		return err
 	}
+
 	is, err := rev.registry.Issuer(r.Issuer)
 	if err != nil {
 		return err
 	}
+
 	w := pending{is: is, serial: serial, reason: r.Reason, requester: r.Requester, client: r.Client, grant: r.grant}
 	stored, err := rev.cfg.Storage.Certificates.Certificate(ctx, is.SPKI(), serial)
 	switch {
 	case err == nil:
 		err = rev.revokeStored(ctx, w, stored)
+
 	case errors.Is(err, audit.ErrNotFound):
 		if r.Certificate == nil {
 			var known *ca.StoredCertificate
@@ -155,8 +160,10 @@ func (rev *Revoker) revokeX509(ctx context.Context, r Request) error {
 					r.Serial)
 			}
 		}
+
 		err = rev.revokePresented(ctx, w, r.Certificate)
 	}
+
 	switch {
 	case errors.Is(err, audit.ErrExists):
 		return rev.alreadyRevoked(is, r.Serial)
@@ -165,6 +172,7 @@ func (rev *Revoker) revokeX509(ctx context.Context, r Request) error {
 	case err != nil:
 		return err
 	}
+
 	return rev.publish(is)
 }
 
@@ -197,24 +205,29 @@ func (rev *Revoker) unpublished(is *ca.Issuer) error {
 	if !is.KeyLost() {
 		return nil
 	}
+
 	nearest := "" // CA whose revocation a CRL can carry
 	for at := is; !at.IsTop(); {
 		up, err := rev.registry.Issuer(at.Parent())
 		if err != nil {
 			break
 		}
+
 		if !up.KeyLost() {
 			if at.Revoked() {
 				return nil
 			}
 			nearest = cmp.Or(nearest, at.Name())
 		}
+
 		at = up
 	}
+
 	if nearest == "" {
 		return refusal.New(refusal.Unpublished, "issuer", "this is recorded, but no CRL can show it, because the key of %s was lost "+
 			"with its HSMs. Have the CA above revoke it, or remove its root from the trust stores", is.Name())
 	}
+
 	return refusal.New(refusal.Unpublished, "issuer", "this is recorded, but no CRL can show it, because the key of %s was lost "+
 		"with its HSMs. Revoke the CA: chancery ca revoke %s --cause cessationOfOperation", is.Name(), nearest)
 }
@@ -241,6 +254,7 @@ func (r pending) event(at time.Time, more func(*audit.Fields)) audit.Entry {
 	if r.grant != ([32]byte{}) {
 		f.Hash(audit.TagGrant, r.grant)
 	}
+
 	more(&f)
 	e := audit.Event(audit.OpRevoke, f)
 	e.Private = []audit.Private{{Tag: audit.TagAddress, Value: r.client}}
@@ -261,6 +275,7 @@ func (rev *Revoker) writeRevocation(ctx context.Context, r pending, c *ca.Stored
 	if err := checkReason(r.reason, cert.IsCA); err != nil {
 		return err
 	}
+
 	r.shard = c.Shard
 	rows := []audit.Projection{ca.RevokeSerial{Issuer: r.is.SPKI(), Serial: r.serial, Reason: r.reason, At: at}}
 	blocks := r.reason == ca.KeyCompromise && !cert.IsCA                                       // only officers decide on CA keys
@@ -270,6 +285,7 @@ func (rev *Revoker) writeRevocation(ctx context.Context, r pending, c *ca.Stored
 	if blocks {
 		rows = append(rows, ca.BlockKey{SPKI: c.SPKI, Reason: r.reason.String(), At: at})
 	}
+
 	_, err = rev.cfg.Ledger.Append(ctx, r.event(at, func(f *audit.Fields) {
 		if blocks {
 			f.Hash(audit.TagBlocked, c.SPKI)
@@ -278,6 +294,7 @@ func (rev *Revoker) writeRevocation(ctx context.Context, r pending, c *ca.Stored
 	if err == nil && cert.IsCA {
 		rev.registry.MarkRevoked(r.is, r.serial)
 	}
+
 	return err
 }
 
@@ -300,11 +317,13 @@ func (rev *Revoker) revokeWithoutRow(ctx context.Context, r pending, cert *x509.
 	if rev.cfg.Predecessor == "" {
 		return rev.revokeUnrecorded(ctx, r, cert)
 	}
+
 	at := wholeSecond(rev.cfg.Now())
 	put, err := ca.NewPutForeign(r.is.SPKI(), ca.ForeignCertificate{Serial: r.serial, NotAfter: cert.NotAfter, DER: cert.Raw})
 	if err != nil {
 		return err
 	}
+
 	rows := []audit.Projection{put,
 		ca.CarryRevocation{Issuer: r.is.SPKI(), Serial: r.serial, Shard: r.shard, Reason: r.reason, At: at, NotAfter: cert.NotAfter}}
 	spki := ca.KeyOf(cert)
@@ -312,6 +331,7 @@ func (rev *Revoker) revokeWithoutRow(ctx context.Context, r pending, cert *x509.
 	if blocks {
 		rows = append(rows, ca.BlockKey{SPKI: spki, Reason: r.reason.String(), At: at})
 	}
+
 	_, err = rev.cfg.Ledger.Append(ctx, r.event(at, func(f *audit.Fields) {
 		f.Text(audit.TagSource, rev.cfg.Predecessor)
 		f.Uint64(audit.TagNotAfter, uint64(cert.NotAfter.Unix()))
@@ -319,6 +339,7 @@ func (rev *Revoker) revokeWithoutRow(ctx context.Context, r pending, cert *x509.
 			f.Hash(audit.TagBlocked, spki)
 		}
 	}), rows...)
+
 	return err
 }
 
@@ -347,10 +368,12 @@ func (rev *Revoker) Release(ctx context.Context, r ReleaseRequest) error {
 	if err != nil {
 		return err
 	}
+
 	is, err := rev.registry.Issuer(r.Issuer)
 	if err != nil {
 		return err
 	}
+
 	c, err := rev.cfg.Storage.Certificates.Certificate(ctx, is.SPKI(), serial)
 	if errors.Is(err, audit.ErrNotFound) { // it has no entry here
 		if c, err = rev.cfg.Storage.Certificates.Foreign(ctx, is.SPKI(), serial); err == nil {
@@ -365,6 +388,7 @@ func (rev *Revoker) Release(ctx context.Context, r ReleaseRequest) error {
 	if err != nil {
 		return err
 	}
+
 	var f audit.Fields
 	f.Hash(audit.TagIssuer, is.SPKI())
 	f.Bytes(audit.TagSerial, serial)
@@ -372,6 +396,7 @@ func (rev *Revoker) Release(ctx context.Context, r ReleaseRequest) error {
 	f.Shard(c.Shard)
 	e := audit.Event(audit.OpRelease, f)
 	e.Private = []audit.Private{{Tag: audit.TagAddress, Value: r.Client}}
+
 	_, err = rev.cfg.Ledger.Append(ctx, e, ca.ReleaseSerial{Issuer: is.SPKI(), Serial: serial})
 	if errors.Is(err, audit.ErrConflict) {
 		return refusal.New(refusal.NotHeld, "serial", "certificate %s is not on hold; only a hold can be released", r.Serial)
@@ -379,6 +404,7 @@ func (rev *Revoker) Release(ctx context.Context, r ReleaseRequest) error {
 	if err != nil {
 		return err
 	}
+
 	return rev.publish(is)
 }
 
@@ -392,10 +418,12 @@ func (rev *Revoker) RevokeOfKey(ctx context.Context, key [32]byte, profile strin
 		if err != nil {
 			return err
 		}
+
 		c := rev.registry.Describe(stored)
 		if rev.cfg.Now().After(c.NotAfter) {
 			return nil
 		}
+
 		err = rev.Revoke(ctx, Request{Issuer: c.Issuer, Serial: c.Serial, Reason: ca.CessationOfOperation, Requester: "officers"})
 		if err != nil && !refusal.Is(err, refusal.Unpublished) {
 			return err

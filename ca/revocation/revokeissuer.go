@@ -28,6 +28,7 @@ func (rev *Revoker) revocableIssuer(name, cause string) (is, by *ca.Issuer, reas
 	if is, err = rev.registry.Issuer(name); err != nil {
 		return nil, nil, 0, err
 	}
+
 	reason, err = reasonForCA(cause)
 	switch {
 	case err != nil:
@@ -41,6 +42,7 @@ func (rev *Revoker) revocableIssuer(name, cause string) (is, by *ca.Issuer, reas
 	case is.Revoked():
 		return nil, nil, 0, refusal.New(refusal.AlreadyRevoked, "name", "issuer %s is already revoked", is.Name())
 	}
+
 	if by, err = rev.registry.Issuer(is.Parent()); err != nil {
 		return nil, nil, 0, err
 	}
@@ -49,6 +51,7 @@ func (rev *Revoker) revocableIssuer(name, cause string) (is, by *ca.Issuer, reas
 			"no CRL could show it, because the key of %s was lost with its HSMs. Replace the CA: chancery ca rotate %s --compromised",
 			by.Name(), is.Name())
 	}
+
 	return is, by, reason, nil
 }
 
@@ -73,6 +76,7 @@ func (rev *Revoker) RevokeIssuer(ctx context.Context, g *admin.Grant, name, caus
 	if err != nil {
 		return err
 	}
+
 	serial := is.Certificate().SerialNumber.Bytes()
 	stored, err := rev.cfg.Storage.Certificates.Certificate(ctx, by.SPKI(), serial)
 	if err != nil {
@@ -81,6 +85,7 @@ func (rev *Revoker) RevokeIssuer(ctx context.Context, g *admin.Grant, name, caus
 	if err := g.Spend(admin.RevokeIssuerAct(name, cause)); err != nil {
 		return fmt.Errorf("revoking issuer %s: %w", name, err)
 	}
+
 	err = rev.revokeStored(ctx, pending{is: by, serial: serial, reason: reason, requester: "officers", grant: g.Hash()}, stored)
 	if errors.Is(err, audit.ErrExists) {
 		return refusal.New(refusal.AlreadyRevoked, "name", "issuer %s is already revoked", name)
@@ -88,6 +93,7 @@ func (rev *Revoker) RevokeIssuer(ctx context.Context, g *admin.Grant, name, caus
 	if err != nil {
 		return err
 	}
+
 	return rev.publish(by)
 }
 
@@ -97,10 +103,12 @@ func (rev *Revoker) RevokeSubordinate(ctx context.Context, g *admin.Grant, r adm
 	if err != nil {
 		return err
 	}
+
 	all, err := rev.registry.Subordinates(ctx)
 	if err != nil {
 		return err
 	}
+
 	var chosen []ca.Subordinate
 	var parents []*ca.Issuer
 	for n, serial := range r.Serials {
@@ -109,6 +117,7 @@ func (rev *Revoker) RevokeSubordinate(ctx context.Context, g *admin.Grant, r adm
 			return refusal.New(refusal.NotFound, "serials", "CA %s has no certificate %s; chancery ca show lists them",
 				refusal.Clip(r.Name), refusal.Clip(serial))
 		}
+
 		by, err := rev.registry.Issuer(all[at].Parent)
 		if err != nil {
 			return err
@@ -116,15 +125,18 @@ func (rev *Revoker) RevokeSubordinate(ctx context.Context, g *admin.Grant, r adm
 		if all[at].Revoked != nil || slices.Contains(r.Serials[:n], serial) {
 			return rev.alreadyRevoked(by, serial)
 		}
+
 		chosen = append(chosen, all[at])
 		parents = append(parents, by)
 	}
+
 	acts := r.Acts()
 	var unpublished error
 	for n, s := range chosen {
 		if err := g.Spend(acts[n]); err != nil {
 			return fmt.Errorf("revoking CA %s: %w", r.Name, err)
 		}
+
 		w := pending{is: parents[n], serial: s.Cert.SerialNumber.Bytes(), reason: reason, requester: "officers", grant: g.Hash()}
 		stored, err := rev.cfg.Storage.Certificates.Certificate(ctx, w.is.SPKI(), w.serial)
 		if errors.Is(err, audit.ErrNotFound) { // the ledger before a restore has it
@@ -137,5 +149,6 @@ func (rev *Revoker) RevokeSubordinate(ctx context.Context, g *admin.Grant, r adm
 		}
 		unpublished = cmp.Or(rev.publish(w.is), unpublished)
 	}
+
 	return unpublished
 }

@@ -18,14 +18,17 @@ func (b *bulk) compromised(r BulkRequest, c *candidate, failed error) {
 	if r.Reason != ca.KeyCompromise || c.cert == nil || failed != nil && !refusal.Is(failed, refusal.AlreadyRevoked, refusal.Unpublished) {
 		return
 	}
+
 	var key [32]byte
 	if c.stored != nil {
 		key = c.stored.SPKI
 	} else if cert, err := certfile.Parse(c.cert.DER); err == nil {
 		key = ca.KeyOf(cert)
 	}
+
 	b.mu.Lock()
 	defer b.mu.Unlock()
+
 	b.keys[key] = true
 }
 
@@ -38,11 +41,13 @@ func (rev *Revoker) othersOf(ctx context.Context, keys map[[32]byte]bool) (out [
 		if err != nil {
 			return out, fmt.Errorf("looking for certificates with compromised keys: %w", err)
 		}
+
 		for _, key := range used {
 			found, err := rev.cfg.Storage.Keys.CertificatesWithKey(ctx, key, now, math.MinInt64, ca.MaxSameKey-len(out))
 			if err != nil {
 				return out, fmt.Errorf("looking for certificates with compromised keys: %w", err)
 			}
+
 			for i := range found {
 				out = append(out, rev.registry.Describe(&found[i]))
 			}
@@ -51,6 +56,7 @@ func (rev *Revoker) othersOf(ctx context.Context, keys map[[32]byte]bool) (out [
 			}
 		}
 	}
+
 	return out, nil
 }
 
@@ -64,12 +70,15 @@ func (rev *Revoker) leftValid(ctx context.Context, keys map[[32]byte]bool) ([]*c
 	if err == nil || ctx.Err() == nil {
 		return others, err
 	}
+
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), lastLookTime)
 	defer cancel()
+
 	again, err := rev.othersOf(ctx, keys)
 	if err != nil && len(again) < len(others) {
 		return others, err
 	}
+
 	return again, err
 }
 
@@ -79,6 +88,7 @@ func (rev *Revoker) revokeOthers(ctx context.Context, b *bulk, r BulkRequest) er
 	if err != nil {
 		return err
 	}
+
 	r.SameKey = false
 	more, err := rev.revokeAll(ctx, r, func(yield func(candidate, error) bool) {
 		for _, o := range others {
@@ -87,6 +97,7 @@ func (rev *Revoker) revokeOthers(ctx context.Context, b *bulk, r BulkRequest) er
 			}
 		}
 	})
+
 	b.res.Revoked, b.res.Failed = b.res.Revoked+more.Revoked, append(b.res.Failed, more.Failed...)
 	b.res.OtherKinds += more.OtherKinds
 	b.res.noteUnpublished(more.Unpublished...)

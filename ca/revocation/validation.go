@@ -25,9 +25,11 @@ func (pub *Publisher) Validation(
 		if is == nil || bytes.Equal(c.Raw, is.Certificate().Raw) { // a root is trusted as it is
 			continue
 		}
+
 		if !slices.ContainsFunc(above, is.Certificate().Equal) {
 			above, waiting = append(above, is.Certificate()), append(waiting, is.Certificate())
 		}
+
 		p, err := pub.crlOf(ctx, is, c)
 		if err != nil {
 			return nil, nil, err
@@ -36,6 +38,7 @@ func (pub *Publisher) Validation(
 			lists = append(lists, p.DER)
 		}
 	}
+
 	return above, lists, nil
 }
 
@@ -45,6 +48,7 @@ func (pub *Publisher) crlOf(ctx context.Context, is *ca.Issuer, c *x509.Certific
 	if err != nil {
 		return nil, fmt.Errorf("reading the CRLs of issuer %s: %w", is.Name(), err)
 	}
+
 	var shard uint64
 	for _, r := range shards {
 		if slices.ContainsFunc(c.CRLDistributionPoints, func(url string) bool {
@@ -53,10 +57,12 @@ func (pub *Publisher) crlOf(ctx context.Context, is *ca.Issuer, c *x509.Certific
 			shard = r.Shard
 		}
 	}
+
 	p, err := pub.CurrentCRL(ctx, is.Name(), shard, false)
 	var denial *refusal.Error
 	if errors.As(err, &denial) {
 		return nil, nil
 	}
+
 	return p, err
 }

@@ -48,6 +48,7 @@ func upn(s string) (Name, error) {
 	if user == "" || utf8.RuneCountInString(user) > 256 || strings.ContainsFunc(user, odd) || !norm.NFC.IsNormalString(user) {
 		return Name{}, bad
 	}
+
 	domain, err := dnsName(domain, true)
 	if err != nil {
 		return Name{}, bad
@@ -55,6 +56,7 @@ func upn(s string) (Name, error) {
 	if strings.HasPrefix(domain, "*.") {
 		return Name{}, bad
 	}
+
 	return Name{UPN, user + "@" + domain}, nil
 }
 
@@ -87,11 +89,13 @@ func OtherNames(extensions []pkix.Extension) (out []Name, err error) {
 		if !inSAN && !e.Id.Equal(OIDSIDExtension) {
 			continue
 		}
+
 		in := cryptobyte.String(e.Value)
 		var names cryptobyte.String
 		if !in.ReadASN1(&names, cbasn1.SEQUENCE) || !inSAN && names.Empty() {
 			err = errOtherName()
 		}
+
 		for !names.Empty() {
 			var body cryptobyte.String
 			var tag cbasn1.Tag
@@ -102,6 +106,7 @@ func OtherNames(extensions []pkix.Extension) (out []Name, err error) {
 			if tag != tagOtherName {
 				continue
 			}
+
 			if n, refused := readOtherName(body, inSAN); refused != nil {
 				err = refused
 			} else {
@@ -109,6 +114,7 @@ func OtherNames(extensions []pkix.Extension) (out []Name, err error) {
 			}
 		}
 	}
+
 	return out, err
 }
 
@@ -121,6 +127,7 @@ func readOtherName(body cryptobyte.String, inSAN bool) (Name, error) {
 	if inSAN {
 		kind, want, tag = UPN, oidUPN, cbasn1.UTF8String
 	}
+
 	var id asn1.ObjectIdentifier
 	var value, text cryptobyte.String
 	if !body.ReadASN1ObjectIdentifier(&id) || !body.ReadASN1(&value, tagOtherName) || !body.Empty() {
@@ -132,6 +139,7 @@ func readOtherName(body cryptobyte.String, inSAN bool) (Name, error) {
 	if !id.Equal(want) || !value.ReadASN1(&text, tag) || !value.Empty() {
 		return Name{}, errOtherName()
 	}
+
 	return Parse(kind, string(text))
 }
 
@@ -160,6 +168,7 @@ func generalNames(names []Name) []byte {
 			b.AddASN1(tagOtherName, func(b *cryptobyte.Builder) { add(b, tag, []byte(value)) })
 		})
 	}
+
 	var b cryptobyte.Builder
 	b.AddASN1(cbasn1.SEQUENCE, func(b *cryptobyte.Builder) {
 		for _, n := range names {
@@ -184,5 +193,6 @@ func generalNames(names []Name) []byte {
 			}
 		}
 	})
+
 	return b.BytesOrPanic() // only a bad OID fails
 }

@@ -16,16 +16,19 @@ func AddressIn(text string) (Name, bool) {
 	if a, err := netip.ParseAddr(strings.Trim(text, "[]")); err == nil {
 		return Name{IP, a.WithZone("").Unmap().String()}, true
 	}
+
 	parts := strings.Split(text, ".")
 	if len(parts) > 4 {
 		return Name{}, false
 	}
+
 	var value uint64
 	for i, part := range parts {
 		bits := 8
 		if i == len(parts)-1 { // the last part fills the rest
 			bits = 32 - 8*i
 		}
+
 		n, err := strconv.ParseUint(part, 0, bits)
 		if err != nil {
 			return Name{}, false
@@ -35,9 +38,11 @@ func AddressIn(text string) (Name, bool) {
 		}
 		value = value<<bits | n
 	}
+
 	if len(parts) == 1 && value < 1<<24 {
 		return Name{}, false
 	}
+
 	octets := binary.BigEndian.AppendUint64(nil, value)
 	return Name{IP, netip.AddrFrom4([4]byte(octets[4:])).String()}, true
 }

@@ -17,6 +17,7 @@ func FuzzAddressIn(f *testing.F) {
 		}
 		f.Add(text)
 	}
+
 	f.Fuzz(func(t *testing.T, text string) {
 		if n, ok := san.AddressIn(text); ok {
 			if again, _ := san.Parse(san.IP, n.Value); again != n {

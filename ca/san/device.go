@@ -53,10 +53,12 @@ func readDevice(der cryptobyte.String) (Name, error) {
 	if !assigned {
 		return device(string(value))
 	}
+
 	var id x509.OID
 	if len(assigner) > maxDevice || id.UnmarshalBinary(assigner) != nil {
 		return Name{}, bad
 	}
+
 	return device(string(value) + "/" + id.String())
 }
 

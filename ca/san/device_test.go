@@ -16,6 +16,7 @@ func TestDevices(t *testing.T) {
 		if err != nil || n.Value != text || n.Typed() != "device:"+text {
 			t.Fatalf("%s: %v, %v", text, n, err)
 		}
+
 		extensions := san.AccountExtensions([]san.Name{n}, false)
 		if back, err := san.OtherNames(extensions); err != nil || !slices.Equal(back, []san.Name{n}) {
 			t.Errorf("%s is read back as %v, %v", text, back, err)
@@ -24,6 +25,7 @@ func TestDevices(t *testing.T) {
 			t.Errorf("%s is an account", text)
 		}
 	}
+
 	for _, text := range []string{"", "a,dns:b", "a b", "a*", "-a", "a\n", "ä", "a/", "a/b", "a/1.02", "/1.2", strings.Repeat("a", 65)} {
 		if n, err := san.Parse(san.Device, text); err == nil {
 			t.Errorf("%q is read as %v", text, n)

@@ -22,6 +22,7 @@ func mailbox(s string) (Name, error) {
 	if !ok || local == "" || len(local) > 64 {
 		return bad("write local@host, with 1 to 64 characters before the @ (RFC 5321 §4.5.3.1)")
 	}
+
 	for i := range len(local) {
 		c := local[i]
 		switch {
@@ -32,10 +33,12 @@ func mailbox(s string) (Name, error) {
 				"the part before the @ may contain letters, digits, some symbols and single dots between them; quotes are not accepted")
 		}
 	}
+
 	h, err := DNSName(host)
 	if err != nil || strings.HasPrefix(h, "*.") {
 		return bad("the part after the @ must be a host in ASCII (A-labels)")
 	}
+
 	return Name{Email, local + "@" + h}, nil
 }
 
@@ -51,15 +54,18 @@ func uri(s string, underscores bool) (Name, error) {
 	if len(s) > MaxURI {
 		return bad("it has more than 1,024 characters")
 	}
+
 	for i := range len(s) {
 		if c := s[i]; c <= ' ' || c > '~' || strings.IndexByte(`"<>\^{|},`+"`", c) >= 0 {
 			return bad("it has a character that must be percent-encoded (RFC 3986 §2)")
 		}
 	}
+
 	u, err := url.Parse(s)
 	if err != nil || u.Scheme == "" || u.Opaque != "" || u.Host == "" || u.User != nil || u.Fragment != "" || strings.HasSuffix(s, "#") {
 		return bad("write scheme://host/path, without user name and fragment, e.g. spiffe://lab.internal/build")
 	}
+
 	host := u.Hostname()
 	if a, err := netip.ParseAddr(host); err == nil {
 		if a.Zone() != "" {
@@ -68,25 +74,30 @@ func uri(s string, underscores bool) (Name, error) {
 	} else if h, err := dnsName(host, underscores); err != nil || strings.HasPrefix(h, "*.") {
 		return bad("its host is neither an ASCII DNS name nor an IP address")
 	}
+
 	for part := range strings.SplitSeq(u.EscapedPath(), "/") {
 		if p, err := url.PathUnescape(part); err != nil || p == "." || p == ".." {
 			return bad("its path has a . or .. segment")
 		}
 	}
+
 	port := u.Port()
 	if strings.Contains(u.EscapedPath(), "//") || strings.HasSuffix(u.Host, ":") || strings.HasPrefix(port, "0") ||
 		port != "" && port == usualPorts[u.Scheme] {
 		return bad("omit empty path segments and the scheme's default port")
 	}
+
 	_, rest, _ := strings.Cut(s, "://")
 	end := strings.IndexAny(rest, "/?")
 	if end < 0 {
 		end = len(rest)
 	}
+
 	canonical := strings.ToLower(u.Scheme) + "://" + strings.ToLower(rest[:end]) + rest[end:]
 	if again, err := url.Parse(canonical); err != nil || again.String() != canonical || needlessPercent(canonical) {
 		return bad("write it with as little percent-encoding as it needs")
 	}
+
 	return Name{URI, canonical}, nil
 }
 
@@ -104,5 +115,6 @@ func needlessPercent(s string) bool {
 			return true
 		}
 	}
+
 	return false
 }

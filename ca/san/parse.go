@@ -42,6 +42,7 @@ func Parse(kind Kind, s string) (Name, error) {
 		}
 		return Name{IP, a.String()}, nil
 	}
+
 	return Name{}, refusal.New(refusal.BadName, "name", "kind %q is unknown; allowed: %v", refusal.Clip(string(kind)), Kinds)
 }
 
@@ -65,6 +66,7 @@ func dnsName(s string, underscores bool) (string, error) {
 	if len(s) == 0 || len(s) > 253 {
 		return bad("it must have 1 to 253 characters (RFC 1035 §2.3.4)")
 	}
+
 	lower := make([]byte, len(s))
 	for i := range len(s) {
 		c := s[i]
@@ -78,8 +80,10 @@ func dnsName(s string, underscores bool) (string, error) {
 		default:
 			return bad("only letters, digits, hyphens, dots and one leading \"*.\" are allowed")
 		}
+
 		lower[i] = c
 	}
+
 	name := string(lower)
 	host := strings.TrimPrefix(name, "*.")
 	if _, err := netip.ParseAddr(host); err == nil {
@@ -88,6 +92,7 @@ func dnsName(s string, underscores bool) (string, error) {
 	if last := host[strings.LastIndexByte(host, '.')+1:]; isNumber(last) {
 		return bad("its last label is a number, so programs read it as an IPv4 address (URL Standard, \"ends in a number\")")
 	}
+
 	for label := range strings.SplitSeq(host, ".") {
 		switch {
 		case label == "":
@@ -103,6 +108,7 @@ func dnsName(s string, underscores bool) (string, error) {
 			if err != nil || IsASCII(u) {
 				return bad("an xn-- label is not a valid A-label (RFC 5891 §4)")
 			}
+
 			if back, err := idnaStrict.ToASCII(u); err != nil || back != label {
 				return bad("an xn-- label is not a valid A-label (RFC 5891 §4)")
 			}
@@ -114,9 +120,11 @@ func dnsName(s string, underscores bool) (string, error) {
 			}
 		}
 	}
+
 	if last := host[strings.LastIndexByte(host, '.')+1:]; strings.Trim(last, "0123456789") == "" {
 		return bad("its last label is a number (RFC 1123 §2.1)")
 	}
+
 	return name, nil
 }
 
@@ -150,6 +158,7 @@ func mixed(label string) bool {
 			}
 		}
 	}
+
 	return false
 }
 

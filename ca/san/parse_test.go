@@ -29,6 +29,7 @@ func FuzzTyped(f *testing.F) {
 	for _, text := range []string{"upn:pc$@Corp.lab", "sid:s-1-5-21-1", "URN:a:B", "db_1.lab", "::1", "a@b.lab", "dns://a.lab/x"} {
 		f.Add(text)
 	}
+
 	f.Fuzz(func(t *testing.T, text string) {
 		n, err := san.Typed(text)
 		if err != nil {
@@ -37,6 +38,7 @@ func FuzzTyped(f *testing.F) {
 		if again, _ := san.Typed(n.String()); again != n || strings.Contains(n.Value, ",") {
 			t.Errorf("%q: %v became %v", text, n, again)
 		}
+
 		read, err := san.Accounts(san.AccountExtensions([]san.Name{n}, true))
 		if err != nil {
 			t.Fatal(err)

@@ -62,6 +62,7 @@ func Typed(s string) (Name, error) {
 	if a, err := netip.ParseAddr(s); err == nil {
 		return Parse(IP, a.Unmap().String())
 	}
+
 	prefix, value, found := strings.Cut(s, ":")
 	kind := Kind(strings.ToLower(prefix))
 	switch {
@@ -72,6 +73,7 @@ func Typed(s string) (Name, error) {
 	case strings.Contains(s, "@"):
 		return Parse(Email, s)
 	}
+
 	return ParsePrivate(DNS, s)
 }
 

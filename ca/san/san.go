@@ -44,12 +44,14 @@ func Of(c *x509.Certificate) (out []Name) {
 	for _, ip := range c.IPAddresses {
 		out = append(out, Name{Kind: IP, Value: ip.String()})
 	}
+
 	for _, e := range c.EmailAddresses {
 		out = append(out, Name{Kind: Email, Value: e})
 	}
 	for _, u := range c.URIs {
 		out = append(out, Name{Kind: URI, Value: u.String()})
 	}
+
 	others, _ := OtherNames(c.Extensions) // other CAs write other kinds too
 	return append(out, others...)
 }

@@ -41,6 +41,7 @@ func root() *cobra.Command {
 			"  chancery-sign sign setup.exe --key release --timestamp",
 		SilenceUsage: true, SilenceErrors: true, Version: cmdline.Version(version),
 	}
+
 	s.flags(c)
 	c.AddCommand(signclient.SignCommand(s, ""), signclient.VerifyCommand(s.TrustedRoots), signclient.PolicyCommand(s),
 		signclient.ManualCommand(), cmdline.VersionCommand())
@@ -48,6 +49,7 @@ func root() *cobra.Command {
 	ssh.AddCommand(sshclient.LoginCommand(s.forSSH), sshclient.SignCommand(s.forSSH), sshclient.SetupCommand(s.forSSH),
 		sshclient.EnrolCommand(s.forSSH), sshclient.RenewCommand(s.forSSH))
 	c.AddCommand(ssh)
+
 	logins := login.Commands{Send: send}
 	c.AddCommand(logins.Login(), logins.Logout(), logins.Contexts(), login.Whoami(s.get))
 	cmdline.Finish(c, cmdline.Group{Title: "Start here", Names: "login sign verify ssh"},

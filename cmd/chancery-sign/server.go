@@ -75,6 +75,7 @@ func (s *server) connect() error {
 	if err != nil {
 		return err
 	}
+
 	if u, err := url.Parse(s.Server); err != nil || u.Scheme != "https" || u.Host == "" {
 		return exit.Errorf(exit.Usage, "--server or CHANCERY_URL must be the URL of the server, like https://ca.example, not %q", s.Server)
 	}
@@ -82,10 +83,12 @@ func (s *server) connect() error {
 		s.Credential = connection.Credential{}
 		return s.open()
 	}
+
 	s.vouched = s.Credential == connection.Credential{}
 	if s.vouched && !hasIDToken() {
 		return fmt.Errorf("%w; a CI system can set CHANCERY_ID_TOKEN", s.NoCredential())
 	}
+
 	return s.open()
 }
 
@@ -94,6 +97,7 @@ func (s *server) open() error {
 		return exit.Errorf(exit.Usage, "the context %s has an officer's CLI key, which only chancery can use; run chancery instead",
 			s.Context)
 	}
+
 	transport, err := s.Transport()
 	if err != nil {
 		return err
@@ -101,12 +105,14 @@ func (s *server) open() error {
 	if s.token, err = s.Bearer(); err != nil {
 		return err
 	}
+
 	s.client = &http.Client{
 		Timeout:   time.Minute,
 		Transport: transport,
 		// A redirect could send the token to another place, or to the same one without TLS. The API has none.
 		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
 	}
+
 	return nil
 }
 
@@ -121,11 +127,13 @@ func (s *server) Send(ctx context.Context, method, path, id string, body []byte)
 			return nil, err
 		}
 	}
+
 	if s.vouched && time.Since(s.exchanged) > passLife {
 		if err := s.exchange(ctx); err != nil {
 			return nil, err
 		}
 	}
+
 	for pause, left := 500*time.Millisecond, attempts-1; ; pause, left = 2*pause, left-1 {
 		resp, later, err := s.sendOnce(ctx, method, path, id, body)
 		if err == nil || !later || left == 0 || id == "" && method != http.MethodGet {
@@ -145,6 +153,7 @@ func (s *server) sendOnce(ctx context.Context, method, path, id string, body []b
 	if err != nil {
 		return nil, false, err
 	}
+
 	for name, value := range map[string]string{"Idempotency-Key": id, "Authorization": s.token} {
 		if name == "Authorization" && value != "" {
 			value = "Bearer " + value
@@ -153,9 +162,11 @@ func (s *server) sendOnce(ctx context.Context, method, path, id string, body []b
 			req.Header.Set(name, value)
 		}
 	}
+
 	if body != nil {
 		req.Header.Set("Content-Type", "application/json")
 	}
+
 	if resp, err = s.client.Do(req); err != nil {
 		var untrusted *tls.CertificateVerificationError
 		if errors.As(err, &untrusted) {
@@ -165,13 +176,16 @@ func (s *server) sendOnce(ctx context.Context, method, path, id string, body []b
 		}
 		return nil, true, fmt.Errorf("contacting the server: %w", err)
 	}
+
 	if resp.StatusCode/100 == 2 {
 		return resp, false, nil
 	}
 	defer resp.Body.Close()
+
 	if resp.StatusCode == http.StatusUnauthorized {
 		return nil, false, s.Unauthorized(refusal(resp))
 	}
+
 	later = resp.StatusCode == http.StatusBadGateway || resp.StatusCode == http.StatusServiceUnavailable ||
 		resp.StatusCode == http.StatusGatewayTimeout
 	return nil, later, refusal(resp)

@@ -18,14 +18,17 @@ func TestAttack_RedirectGetsToken(t *testing.T) {
 		w.Write([]byte("{}"))
 	}))
 	defer plain.Close()
+
 	front := httptest.NewTLSServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		http.Redirect(w, r, plain.URL+r.URL.Path, http.StatusTemporaryRedirect)
 	}))
 	defer front.Close()
+
 	root := filepath.Join(t.TempDir(), "root.pem")
 	if err := os.WriteFile(root, pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: front.Certificate().Raw}), 0o600); err != nil {
 		t.Fatal(err)
 	}
+
 	s := &server{Server: front.URL, Token: "secret", Roots: root}
 	_, err := s.Send(t.Context(), http.MethodPost, "/api/v1/sign/attributes", "x", []byte("{}"))
 	if asked {

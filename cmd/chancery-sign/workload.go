@@ -32,6 +32,7 @@ func (s *server) exchange(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+
 	var answer struct {
 		Token string `json:"access_token"`
 	}
@@ -40,6 +41,7 @@ func (s *server) exchange(ctx context.Context) error {
 		"subject_token_type": {"urn:ietf:params:oauth:token-type:jwt"},
 		"subject_token":      {id},
 	}
+
 	req, err := http.NewRequestWithContext(ctx, http.MethodPost, strings.TrimSuffix(s.Server, "/")+"/api/v1/token",
 		strings.NewReader(form.Encode()))
 	if err != nil {
@@ -49,6 +51,7 @@ func (s *server) exchange(ctx context.Context) error {
 	if err := s.fetch(req, &answer); err != nil {
 		return exit.Errorf(exit.Auth, "exchanging the ID token of the CI system: %w", err)
 	}
+
 	s.token, s.exchanged = answer.Token, time.Now()
 	return nil
 }
@@ -58,14 +61,17 @@ func (s *server) idToken(ctx context.Context) (string, error) {
 	if id := os.Getenv("CHANCERY_ID_TOKEN"); id != "" {
 		return strings.TrimSpace(id), nil
 	}
+
 	from, err := url.Parse(os.Getenv("ACTIONS_ID_TOKEN_REQUEST_URL"))
 	if err != nil {
 		return "", fmt.Errorf("ACTIONS_ID_TOKEN_REQUEST_URL: %w", err)
 	}
+
 	audience := os.Getenv("CHANCERY_AUDIENCE")
 	if audience == "" {
 		audience = strings.TrimSuffix(s.Server, "/")
 	}
+
 	query := from.Query()
 	query.Set("audience", audience)
 	from.RawQuery = query.Encode()
@@ -74,6 +80,7 @@ func (s *server) idToken(ctx context.Context) (string, error) {
 		return "", err
 	}
 	req.Header.Set("Authorization", "Bearer "+os.Getenv("ACTIONS_ID_TOKEN_REQUEST_TOKEN"))
+
 	var answer struct{ Value string }
 	resp, err := egress.PublicClient().Do(req) // a different server, so our roots do not apply
 	if err == nil {
@@ -82,6 +89,7 @@ func (s *server) idToken(ctx context.Context) (string, error) {
 	if err != nil {
 		return "", fmt.Errorf("asking GitHub for an ID token: %w", err)
 	}
+
 	return answer.Value, nil
 }
 

@@ -22,6 +22,7 @@ func asCommand() *cobra.Command {
 		Use: strings.ReplaceAll(calls, "\n       ", "\n"), Short: "Verify an export of the audit log, or the proof of one entry",
 		Long: about, Example: examples, CompletionOptions: cobra.CompletionOptions{DisableDefaultCmd: true},
 	}
+
 	for _, m := range regexp.MustCompile(`(?m)^  -(\S+) ?(.*)\n\s+(.*)`).FindAllStringSubmatch(flags, -1) {
 		name, value, usage := m[1], m[2], m[3]
 		if value == "" {
@@ -30,6 +31,7 @@ func asCommand() *cobra.Command {
 			c.Flags().String(name, "", strings.Replace(usage, value, "`"+value+"`", 1))
 		}
 	}
+
 	return c
 }
 

@@ -13,6 +13,7 @@ import (
 // chancery-verify bounds what is signed under the intent of a batch, as the server's verifier does.
 func TestVerifyBatches(t *testing.T) {
 	t.Parallel()
+
 	for name, c := range map[string]struct {
 		op      audit.Op
 		n       uint64
@@ -32,10 +33,12 @@ func TestVerifyBatches(t *testing.T) {
 			if c.op == audit.OpCMS {
 				purpose = audit.PurposeDocument
 			}
+
 			raw := l.proposal(func(p *admin.Proposal) { p.Acts = append(p.Acts, "generate-key docs ocsp P-256") })
 			l.propose(raw)
 			_, grant := l.grant(raw, l.approve(raw, 0), l.approve(raw, 2))
 			l.born(grant, key, purpose)
+
 			intent := l.intent(c.op, purpose, key, []byte("root"), func(f *audit.Fields) {
 				f.Uint64(audit.TagBatch, c.n)
 			})
@@ -44,6 +47,7 @@ func TestVerifyBatches(t *testing.T) {
 				f.List(audit.TagAttempts, []byte("alpha"), binary.BigEndian.AppendUint32(nil, c.tries))
 			})
 			l.mark()
+
 			dir := l.finish()
 			switch {
 			case c.says == "":

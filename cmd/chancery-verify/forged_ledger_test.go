@@ -83,6 +83,7 @@ var destroyed = sha256.Sum256([]byte("key of documents"))
 // newMade begins a ledger; after, if it is not nil, is the ledger that it restores.
 func newMade(t testing.TB, after *made) *made {
 	t.Helper()
+
 	l := &made{
 		t: t, dir: t.TempDir(), key: newECDSA(t), now: time.Unix(1790000000, 0), hashes: map[uint64]tlog.Hash{},
 		leaves: map[uint64]audit.Leaf{},
@@ -93,6 +94,7 @@ func newMade(t testing.TB, after *made) *made {
 		l.officers = append(l.officers, k)
 		l.roster.Officers = append(l.roster.Officers, admin.Officer{Name: fmt.Sprintf("officer-%d", i+1), SPKI: spkiOf(t, k)})
 	}
+
 	l.base = l.roster
 	previous := ""
 	if after != nil {
@@ -103,6 +105,7 @@ func newMade(t testing.TB, after *made) *made {
 		}
 		l.now = after.now.Add(time.Hour)
 	}
+
 	g, err := audit.Genesis{
 		Random: [32]byte{1}, Domain: "ca.example", Roster: l.roster.Digest(), Acts: genesisActs, CheckpointKeys: [][]byte{spkiOf(t, l.key)},
 		Previous: previous,
@@ -110,16 +113,19 @@ func newMade(t testing.TB, after *made) *made {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	l.id, l.origin = g.Ledger, audit.Origin("ca.example", g.Ledger)
 	if l.file, err = os.Create(filepath.Join(l.dir, "certificates")); err != nil {
 		t.Fatal(err)
 	}
+
 	l.certs = bufio.NewWriterSize(l.file, 1<<20)
 	l.dir = filepath.Join(l.dir, "export")
 	l.zero, err = g.Encode()
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	l.raw(l.zero)
 	l.issuerKey = newECDSA(t)
 	return l
@@ -131,6 +137,7 @@ func (l *made) raw(b []byte) uint64 {
 	index := l.size
 	l.hashes[index] = h
 	l.bundle = append(binary.BigEndian.AppendUint16(l.bundle, uint16(len(b))), b...)
+
 	n := l.size
 	for r := h; ; n >>= 1 { // the compact range
 		if n&1 == 0 {
@@ -140,11 +147,13 @@ func (l *made) raw(b []byte) uint64 {
 		r = tlog.NodeHash(l.rng[len(l.rng)-1], r)
 		l.rng = l.rng[:len(l.rng)-1]
 	}
+
 	l.size++
 	if l.size%256 == 0 {
 		write(l.t, l.dir, tilePath("entries", l.size/256-1, 256), l.bundle)
 		l.bundle = l.bundle[:0]
 	}
+
 	for level := 0; ; level++ {
 		if level == len(l.tiles) {
 			l.tiles = append(l.tiles, nil)
@@ -153,6 +162,7 @@ func (l *made) raw(b []byte) uint64 {
 		if len(l.tiles[level]) < 256 {
 			return index
 		}
+
 		write(l.t, l.dir, tilePath(fmt.Sprint(level), l.size>>(8*(level+1))-1, 256), flat(l.tiles[level]))
 		hs := append([]tlog.Hash(nil), l.tiles[level]...)
 		for len(hs) > 1 {
@@ -161,6 +171,7 @@ func (l *made) raw(b []byte) uint64 {
 			}
 			hs = hs[:len(hs)/2]
 		}
+
 		h, l.tiles[level] = hs[0], l.tiles[level][:0]
 	}
 }
@@ -174,6 +185,7 @@ func flat(hs []tlog.Hash) (b []byte) {
 
 func (l *made) add(kind audit.Kind, op audit.Op, id audit.OpID, closes uint64, f audit.Fields) uint64 {
 	l.t.Helper()
+
 	l.now = l.now.Add(time.Millisecond)
 	leaf := audit.Leaf{Kind: kind, Op: op, Ledger: l.id, ID: id, Time: l.now, Closes: closes, Fields: f}
 	sort.Slice(leaf.Fields, func(i, j int) bool { return leaf.Fields[i].Tag < leaf.Fields[j].Tag })
@@ -181,12 +193,14 @@ func (l *made) add(kind audit.Kind, op audit.Op, id audit.OpID, closes uint64, f
 	if err != nil {
 		l.t.Fatal(err)
 	}
+
 	index := l.raw(b)
 	if kind == audit.KindIntent {
 		l.leaves[index] = leaf
 	} else {
 		delete(l.hashes, index)
 	}
+
 	return index
 }
 
@@ -200,14 +214,18 @@ func (l *made) event(op audit.Op, fill func(f *audit.Fields)) uint64 {
 // intent is one to use a key; fill adds to it.
 func (l *made) intent(op audit.Op, purpose audit.Purpose, key []byte, tbs []byte, fill func(f *audit.Fields)) uint64 {
 	l.t.Helper()
+
 	var f audit.Fields
 	f.Hash(audit.TagKey, sha256.Sum256(key))
+
 	f.Uint8(audit.TagPurpose, uint8(purpose))
 	f.Bytes(audit.TagAlgorithm, []byte("\x30\x0a\x06\x08\x2a\x86\x48\xce\x3d\x04\x03\x02"))
 	f.Hash(audit.TagTBSHash, sha256.Sum256(tbs))
+
 	f.Uint64(audit.TagTBSLength, uint64(len(tbs)))
 	f.Hash(audit.TagProfile, [32]byte{7})
 	f.Hash(audit.TagEvidence, [32]byte{8})
+
 	f.Text(audit.TagRequester, "acme:0123456789abcdef")
 	f.Uint8(audit.TagMaxAttempts, 3)
 	f.Text(audit.TagNode, "node-1")
@@ -215,12 +233,14 @@ func (l *made) intent(op audit.Op, purpose audit.Purpose, key []byte, tbs []byte
 	if fill != nil {
 		fill(&f)
 	}
+
 	return l.add(audit.KindIntent, op, audit.NewOpID(), audit.NoIndex, f)
 }
 
 // closing closes an intent; edit changes what the entry says.
 func (l *made) closing(kind audit.Kind, intent uint64, signature, artefact []byte, edit func(leaf *audit.Leaf, f *audit.Fields)) uint64 {
 	l.t.Helper()
+
 	in := l.leaves[intent]
 	var f audit.Fields
 	h := l.hashes[intent]
@@ -229,6 +249,7 @@ func (l *made) closing(kind audit.Kind, intent uint64, signature, artefact []byt
 		f.Hash(audit.TagArtefact, sha256.Sum256(artefact))
 		f.List(audit.TagAttempts, []byte("alpha"), []byte{0, 0, 0, 1})
 	}
+
 	if edit != nil {
 		edit(&in, &f)
 	}
@@ -246,6 +267,7 @@ func (l *made) doc(key []byte) (intent, done uint64) {
 // root makes the one issuer.
 func (l *made) root() {
 	l.t.Helper()
+
 	tmpl := &x509.Certificate{
 		SerialNumber: big.NewInt(1), Subject: pkix.Name{CommonName: "Root"}, NotBefore: l.now, NotAfter: l.now.AddDate(10, 0, 0),
 		IsCA: true, BasicConstraintsValid: true, KeyUsage: x509.KeyUsageCertSign | x509.KeyUsageCRLSign, SubjectKeyId: []byte{1},
@@ -257,6 +279,7 @@ func (l *made) root() {
 	if l.issuer, err = x509.ParseCertificate(der); err != nil {
 		l.t.Fatal(err)
 	}
+
 	l.issuers = append(l.issuers, der)
 	l.record(l.issuer, func(f *audit.Fields) { f.Hash(audit.TagGrant, genesisGrant()) }, nil)
 }
@@ -280,6 +303,7 @@ func genesisGrant() [32]byte {
 // certificate makes one; nothing is recorded.
 func (l *made) certificate(serial int64, ends time.Time, points ...string) *x509.Certificate {
 	l.t.Helper()
+
 	tmpl := &x509.Certificate{
 		SerialNumber: big.NewInt(serial), Subject: pkix.Name{CommonName: "host"}, DNSNames: []string{"host.example"}, NotBefore: l.now,
 		NotAfter: ends, CRLDistributionPoints: points,
@@ -288,10 +312,12 @@ func (l *made) certificate(serial int64, ends time.Time, points ...string) *x509
 	if err != nil {
 		l.t.Fatal(err)
 	}
+
 	c, err := x509.ParseCertificate(der)
 	if err != nil {
 		l.t.Fatal(err)
 	}
+
 	return c
 }
 
@@ -299,6 +325,7 @@ func (l *made) certificate(serial int64, ends time.Time, points ...string) *x509
 // intent says of it, stored what the export holds.
 func (l *made) record(c *x509.Certificate, change func(f *audit.Fields), stored []byte) (intent, done uint64) {
 	l.t.Helper()
+
 	spki := spkiOf(l.t, l.issuerKey)
 	intent = l.intent(audit.OpCertificate, audit.PurposeIssuer, spki, c.RawTBSCertificate, func(f *audit.Fields) {
 		f.Hash(audit.TagIssuer, sha256.Sum256(spki))
@@ -307,10 +334,12 @@ func (l *made) record(c *x509.Certificate, change func(f *audit.Fields), stored 
 			change(f)
 		}
 	})
+
 	done = l.closing(audit.KindDone, intent, c.Signature, c.Raw, nil)
 	if stored == nil {
 		stored = c.Raw
 	}
+
 	l.stored(done, stored)
 	return intent, done
 }
@@ -328,6 +357,7 @@ func (l *made) issue(serial int64) (intent, done uint64) {
 // proved issues a certificate that relies on a record of evidence, which the export has.
 func (l *made) proved(serial int64, requester, lines string) (done uint64) {
 	l.t.Helper()
+
 	record := []byte("chancery/evidence/v1\n" + lines)
 	digest := audit.EvidenceDigest(record)
 	intent, done := l.record(l.certificate(serial, l.now.AddDate(0, 3, 0)), func(f *audit.Fields) {
@@ -340,6 +370,7 @@ func (l *made) proved(serial int64, requester, lines string) (done uint64) {
 			}
 		}
 	}, nil)
+
 	b := binary.BigEndian.AppendUint32(binary.BigEndian.AppendUint64(nil, intent), uint32(len(record)))
 	write(l.t, l.dir, "chancery/evidence.bin", append(b, record...))
 	return done
@@ -390,6 +421,7 @@ func distribution(shard uint64) pkix.Extension {
 // crlOf makes a CRL of any shard, or a delta CRL; a negative serial is one whose hold ended.
 func (l *made) crlOf(s audit.CRLScope, extra []pkix.Extension, serials ...int64) (intent, done uint64, der []byte) {
 	l.t.Helper()
+
 	tmpl := &x509.RevocationList{
 		Number: new(big.Int).SetUint64(s.Number), ThisUpdate: s.ThisUpdate, NextUpdate: s.ThisUpdate.Add(time.Hour), ExtraExtensions: extra,
 	}
@@ -400,6 +432,7 @@ func (l *made) crlOf(s audit.CRLScope, extra []pkix.Extension, serials ...int64)
 		}
 		tmpl.RevokedCertificateEntries = append(tmpl.RevokedCertificateEntries, e)
 	}
+
 	der, err := x509.CreateRevocationList(rand.Reader, tmpl, l.issuer, l.issuerKey)
 	if err != nil {
 		l.t.Fatal(err)
@@ -408,6 +441,7 @@ func (l *made) crlOf(s audit.CRLScope, extra []pkix.Extension, serials ...int64)
 	if err != nil {
 		l.t.Fatal(err)
 	}
+
 	spki := spkiOf(l.t, l.issuerKey)
 	intent = l.intent(audit.OpCRL, audit.PurposeIssuer, spki, c.RawTBSRevocationList, func(f *audit.Fields) {
 		f.Hash(audit.TagIssuer, sha256.Sum256(spki))
@@ -420,12 +454,14 @@ func (l *made) crlOf(s audit.CRLScope, extra []pkix.Extension, serials ...int64)
 			f.Uint64(audit.TagBaseCovers, s.Base.Covers)
 		}
 	})
+
 	return intent, l.closing(audit.KindDone, intent, c.Signature, der, nil), der
 }
 
 // proposal is one as the server drafts it.
 func (l *made) proposal(edit func(p *admin.Proposal)) []byte {
 	l.t.Helper()
+
 	p := admin.Proposal{
 		Ledger: l.id, Action: "generate-key", Parameters: audit.Digest("parameters", madeParameters), Acts: []string{
 			"generate-key docs document P-256", "generate-key docs code P-256", "retire-cluster",
@@ -434,14 +470,17 @@ func (l *made) proposal(edit func(p *admin.Proposal)) []byte {
 		Roster: l.roster.Digest(), Requester: admin.AdminToken, NotBefore: l.now.Truncate(time.Second),
 		Expires: l.now.Truncate(time.Second).Add(time.Hour),
 	}
+
 	rand.Read(p.Nonce[:])
 	if edit != nil {
 		edit(&p)
 	}
+
 	raw, err := p.Encode()
 	if err != nil {
 		l.t.Fatal(err)
 	}
+
 	return raw
 }
 
@@ -483,11 +522,13 @@ func (l *made) approve(raw []byte, officer int) uint64 {
 
 func (l *made) grant(raw []byte, votes ...uint64) (index uint64, grant [32]byte) {
 	l.t.Helper()
+
 	hash := audit.Digest("proposal", raw)
 	var list []byte
 	for _, v := range votes {
 		list = binary.BigEndian.AppendUint64(list, v)
 	}
+
 	grant = audit.Digest("grant", append(hash[:], list...))
 	return l.event(audit.OpGrant, func(f *audit.Fields) {
 		f.Hash(audit.TagProposalHash, hash)
@@ -537,19 +578,23 @@ func (l *made) mark() { l.notes = append(l.notes, l.note()) }
 // finish writes what is left of the export.
 func (l *made) finish() string {
 	l.t.Helper()
+
 	if len(l.bundle) > 0 {
 		write(l.t, l.dir, tilePath("entries", l.size/256, l.size%256), l.bundle)
 	}
+
 	for level, t := range l.tiles {
 		if len(t) > 0 {
 			write(l.t, l.dir, tilePath(fmt.Sprint(level), l.size>>(8*(level+1)), uint64(len(t))), flat(t))
 		}
 	}
+
 	write(l.t, l.dir, "checkpoint", []byte(l.note()))
 	var notes strings.Builder
 	for _, n := range l.notes {
 		notes.WriteString(n + "--\n")
 	}
+
 	write(l.t, l.dir, "chancery/checkpoints", []byte(notes.String()))
 	if err := l.certs.Flush(); err != nil {
 		l.t.Fatal(err)
@@ -557,6 +602,7 @@ func (l *made) finish() string {
 	if err := os.Rename(l.file.Name(), filepath.Join(l.dir, "chancery", "certificates.bin")); err != nil {
 		l.t.Fatal(err)
 	}
+
 	l.file.Close()
 	records := func(all [][]byte) (b []byte) {
 		for _, r := range all {
@@ -564,9 +610,11 @@ func (l *made) finish() string {
 		}
 		return b
 	}
+
 	write(l.t, l.dir, "chancery/crls.bin", records(l.crls))
 	write(l.t, l.dir, "chancery/issuers.bin", records(l.issuers))
 	write(l.t, l.dir, "chancery/orphans.bin", l.orphans)
+
 	for name, v := range map[string]any{
 		"roster": l.rosterFile(),
 		"export": map[string]any{"version": 1, "origin": l.origin, "ledger": hex.EncodeToString(l.id[:]), "size": l.size, "complete": true},
@@ -577,6 +625,7 @@ func (l *made) finish() string {
 		}
 		write(l.t, l.dir, "chancery/"+name+".json", b)
 	}
+
 	return l.dir
 }
 
@@ -584,7 +633,9 @@ func (l *made) finish() string {
 // as it must be: chancery-verify names the entry all the same.
 func TestVerifyCheats(t *testing.T) {
 	t.Parallel()
+
 	docs, other := []byte("key of documents"), []byte("another key")
+
 	// Each story continues from a ledger where all is well and returns the entry that must be named.
 	none := ^uint64(0)
 	for name, story := range map[string]struct {
@@ -782,6 +833,7 @@ func TestVerifyCheats(t *testing.T) {
 			l.issuerKey = newECDSA(l.t)
 			issuer := *l.issuer
 			issuer.PublicKey = &l.issuerKey.PublicKey
+
 			was := l.issuer
 			l.issuer = &issuer
 			tmpl := &x509.RevocationList{
@@ -789,6 +841,7 @@ func TestVerifyCheats(t *testing.T) {
 				NextUpdate:                l.now.Add(time.Hour),
 				RevokedCertificateEntries: []x509.RevocationListEntry{{SerialNumber: big.NewInt(11), RevocationTime: l.now}},
 			}
+
 			der, err := x509.CreateRevocationList(rand.Reader, tmpl, l.issuer, l.issuerKey)
 			if err != nil {
 				l.t.Fatal(err)
@@ -797,6 +850,7 @@ func TestVerifyCheats(t *testing.T) {
 			if err != nil {
 				l.t.Fatal(err)
 			}
+
 			l.issuerKey, l.issuer = mine, was
 			spki := spkiOf(l.t, l.issuerKey)
 			i := l.intent(audit.OpCRL, audit.PurposeIssuer, spki, c.RawTBSRevocationList, func(f *audit.Fields) {
@@ -805,6 +859,7 @@ func TestVerifyCheats(t *testing.T) {
 				f.Uint64(audit.TagThisUpdate, uint64(tmpl.ThisUpdate.Unix()))
 				f.Uint64(audit.TagCovers, l.size)
 			})
+
 			l.crls = [][]byte{der}
 			return l.closing(audit.KindDone, i, c.Signature, der, nil)
 		}},
@@ -962,6 +1017,7 @@ func TestVerifyCheats(t *testing.T) {
 					f.Text(audit.TagState, s)
 				})
 			}
+
 			state("disabled")
 			state("usable")
 			state("quarantined")
@@ -986,10 +1042,12 @@ func TestVerifyCheats(t *testing.T) {
 			if err != nil {
 				l.t.Fatal(err)
 			}
+
 			c, err := x509.ParseCertificate(der)
 			if err != nil {
 				l.t.Fatal(err)
 			}
+
 			_, done := l.record(c, nil, nil)
 			return done
 		}},
@@ -1113,6 +1171,7 @@ func TestVerifyCheats(t *testing.T) {
 			l.revoke(11)
 			l.crl(nil, 11)
 			l.mark()
+
 			index := story.do(l)
 			dir := l.finish()
 			if index == none {
@@ -1132,6 +1191,7 @@ func briefCA(mounted bool, change func(*x509.Certificate)) func(l *made) uint64 
 				p.Acts = []string{"policy mount mesh active " + hex.EncodeToString(digest[:])}
 			})
 			l.propose(raw)
+
 			_, g := l.grant(raw, l.approve(raw, 0), l.approve(raw, 2))
 			l.event(audit.OpPolicy, func(f *audit.Fields) {
 				f.Hash(audit.TagSubject, digest)
@@ -1141,11 +1201,13 @@ func briefCA(mounted bool, change func(*x509.Certificate)) func(l *made) uint64 
 				f.Text(audit.TagPolicyName, "mesh")
 			})
 		}
+
 		tmpl := &x509.Certificate{
 			SerialNumber: big.NewInt(100), Subject: pkix.Name{CommonName: "Mesh"}, NotBefore: l.now, NotAfter: l.now.AddDate(0, 0, 30),
 			IsCA: true, BasicConstraintsValid: true, MaxPathLenZero: true, PermittedURIDomains: []string{"example.org"},
 		}
 		change(tmpl)
+
 		der, err := x509.CreateCertificate(rand.Reader, tmpl, l.issuer, &newECDSA(l.t).PublicKey, l.issuerKey)
 		if err != nil {
 			l.t.Fatal(err)
@@ -1154,6 +1216,7 @@ func briefCA(mounted bool, change func(*x509.Certificate)) func(l *made) uint64 
 		if err != nil {
 			l.t.Fatal(err)
 		}
+
 		_, done := l.record(c, nil, nil)
 		return done
 	}
@@ -1217,12 +1280,14 @@ func follow(edit func(p *admin.Proposal)) func(old *made) {
 	return func(old *made) {
 		next := old.roster.Successor()
 		next.Groups = []admin.Group{{Name: "first", Quorum: 1, Members: []string{old.roster.Officers[0].Name}}}
+
 		raw := old.proposal(func(p *admin.Proposal) {
 			p.Action, p.Acts = admin.ChangeRoster, []string{admin.ChangeRosterAct(next.Version, old.roster.Digest(), next.Digest())}
 			if edit != nil {
 				edit(p)
 			}
 		})
+
 		w, grant, _, _ := old.decide(raw, old.cliVoter(0), old.cliVoter(1))
 		old.changes = append(old.changes, admin.RosterChange{Roster: next, Warrant: w, Leaf: old.follows(next, grant)})
 		old.roster = next
@@ -1239,6 +1304,7 @@ func TestAttack_CFG_09(t *testing.T) {
 	l.revoke(10)
 	l.crl(nil, 10)
 	l.mark()
+
 	dir := l.finish()
 	bin := program.Verifier(t)
 	program.Must(t, []string{"DIR=" + dir, "VERIFY=" + bin}, "unshare", "--map-root-user", "--mount", "--net", "sh", "-euc", `
@@ -1252,6 +1318,7 @@ func TestAttack_CFG_09(t *testing.T) {
 // TestVerifyRestored has a ledger continue from a predecessor, by a warrant of its officers.
 func TestVerifyRestored(t *testing.T) {
 	t.Parallel()
+
 	manifest := restored
 	act := "restore " + hex.EncodeToString(manifest[:])
 	type change struct {
@@ -1263,6 +1330,7 @@ func TestVerifyRestored(t *testing.T) {
 		manifest [32]byte // of the issuer
 		rosters  func(old *made)
 	}
+
 	for name, x := range map[string]struct {
 		change
 		index uint64
@@ -1297,9 +1365,11 @@ func TestVerifyRestored(t *testing.T) {
 			if x.rosters != nil {
 				x.rosters(old)
 			}
+
 			l := newMade(t, old)
 			l.issuerKey, l.issuer, l.issuers = old.issuerKey, old.issuer, old.issuers
 			l.number = 1 << 40
+
 			spki := sha256.Sum256(spkiOf(t, l.issuerKey))
 			raw := l.proposal(func(p *admin.Proposal) {
 				p.Ledger, p.Action, p.Acts = old.id, "restore", []string{act}
@@ -1307,10 +1377,12 @@ func TestVerifyRestored(t *testing.T) {
 					x.proposal(p)
 				}
 			})
+
 			votes := x.votes
 			if votes == nil {
 				votes = []int{0, 2}
 			}
+
 			items := [][]byte{raw}
 			for _, v := range votes {
 				key := l.officers[v]
@@ -1320,6 +1392,7 @@ func TestVerifyRestored(t *testing.T) {
 				officer := sha256.Sum256(l.roster.Officers[v].SPKI)
 				items = append(items, append(officer[:], l.sign(key, 1, raw)...))
 			}
+
 			of := func(m [32]byte, more func(f *audit.Fields)) func(f *audit.Fields) {
 				return func(f *audit.Fields) {
 					f.Hash(audit.TagGrant, genesisGrant())
@@ -1328,24 +1401,28 @@ func TestVerifyRestored(t *testing.T) {
 					more(f)
 				}
 			}
+
 			l.event(audit.OpRestore,
 				of(manifest, func(f *audit.Fields) { f.List(audit.TagWarrant, items...); f.Bytes(audit.TagPredecessor, old.zero) }))
 			m := manifest
 			if x.manifest != m && x.manifest != ([32]byte{}) {
 				m = x.manifest
 			}
+
 			l.event(audit.OpRestore, of(m, func(f *audit.Fields) {
 				f.Hash(audit.TagIssuer, spki)
 				f.Hash(audit.TagArtefact, sha256.Sum256(l.issuer.Raw))
 				f.Uint64(audit.TagCRLNumber, l.number)
 				f.Uint64(audit.TagThisUpdate, 0)
 			}))
+
 			l.event(audit.OpRevoke, func(f *audit.Fields) {
 				f.Hash(audit.TagIssuer, spki)
 				f.Bytes(audit.TagSerial, []byte{42})
 				f.Text(audit.TagSource, old.origin)
 				f.Hash(audit.TagManifest, manifest)
 			})
+
 			if !x.unended {
 				count := uint64(1)
 				if x.count > 0 {
@@ -1354,6 +1431,7 @@ func TestVerifyRestored(t *testing.T) {
 				l.event(audit.OpRestore,
 					of(manifest, func(f *audit.Fields) { f.Text(audit.TagState, "complete"); f.Uint64(audit.TagCount, count) }))
 			}
+
 			l.crl(nil, 42)
 			dir := l.finish()
 			if x.says != "" {
@@ -1374,8 +1452,10 @@ func TestVerifyMillion(t *testing.T) {
 	if _, err := fmt.Sscan(os.Getenv("CHANCERY_ENTRIES"), &entries); err != nil || testing.Short() {
 		t.Skip("set CHANCERY_ENTRIES to a number of entries")
 	}
+
 	l := newMade(t, nil)
 	l.root()
+
 	// One certificate is signed; the others differ in their serial, and their signature is that of the first: chancery-verify
 	// relies on the entries, not on issuers' signatures.
 	first := new(big.Int).Lsh(big.NewInt(1), 126)
@@ -1387,14 +1467,17 @@ func TestVerifyMillion(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	at := bytes.Index(der, first.Bytes())
 	cert, err := x509.ParseCertificate(der)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	tbs := bytes.Index(der, cert.RawTBSCertificate)
 	spki := spkiOf(t, l.issuerKey)
 	began := time.Now()
+
 	var revoked []int64
 	for i := int64(0); int64(l.size) < entries-4; i++ {
 		binary.BigEndian.PutUint64(der[at+8:], uint64(i))
@@ -1406,6 +1489,7 @@ func TestVerifyMillion(t *testing.T) {
 		delete(l.leaves, intent)
 		delete(l.hashes, intent)
 		l.stored(done, der)
+
 		if i%1000 == 7 {
 			serial := bytes.Clone(der[at : at+16])
 			l.event(audit.OpRevoke, func(f *audit.Fields) {
@@ -1414,13 +1498,16 @@ func TestVerifyMillion(t *testing.T) {
 			})
 			revoked = append(revoked, i)
 		}
+
 		if i%1000 == 999 {
 			l.mark()
 		}
 	}
+
 	dir := l.finish()
 	t.Logf("%d entries, %d revocations, %d checkpoints made in %s",
 		l.size, len(revoked), len(l.notes)+1, time.Since(began).Round(time.Millisecond))
+
 	bin := program.Verifier(t)
 	state := filepath.Join(t.TempDir(), "state")
 	for _, args := range [][]string{{dir}, {"--state", state, dir}, {"--state", state, dir}} {
@@ -1431,6 +1518,7 @@ func TestVerifyMillion(t *testing.T) {
 		if err != nil {
 			t.Fatalf("%v\n%s", err, out)
 		}
+
 		usage := cmd.ProcessState.SysUsage().(*syscall.Rusage)
 		t.Logf("chancery-verify %s: %s wall, %s CPU, %d MB peak RSS", strings.Join(args[:len(args)-1], " "), took.Round(time.Millisecond),
 			(cmd.ProcessState.UserTime() + cmd.ProcessState.SystemTime()).Round(time.Millisecond), usage.Maxrss>>10)

@@ -20,6 +20,7 @@ import (
 // excuses kept checkpoints only of what was given up.
 func TestVerifyRecovered(t *testing.T) {
 	t.Parallel()
+
 	type change struct {
 		proposal func(p *admin.Proposal)
 		votes    []int // officers
@@ -33,6 +34,7 @@ func TestVerifyRecovered(t *testing.T) {
 		forked   bool   // the newest checkpoint is of other entries
 		vouches  bool   // what was given up has a checkpoint that would cover the generation of a new key
 	}
+
 	for name, x := range map[string]struct {
 		change
 		at   int // from the recovery's entry
@@ -65,31 +67,37 @@ func TestVerifyRecovered(t *testing.T) {
 			spki := sha256.Sum256(spkiOf(t, l.issuerKey))
 			at, rng := l.size, append(l.rng[:0:0], l.rng...)
 			root := audit.Head{Size: at, Range: rng}.Root()
+
 			// What is lost: entries that no export has any more.
 			lost := audit.Head{Size: at, Range: rng}
 			known := at + 6
 			if x.vouches {
 				known = at + 30
 			}
+
 			for i := range known - at {
 				h := sha256.Sum256([]byte{byte(i)})
 				lost = grown(lost, h)
 			}
+
 			kept := l.signNote(string(lost.Body(l.origin)))
 			if x.larger {
 				lost = grown(lost, sha256.Sum256(nil))
 				kept = l.signNote(string(lost.Body(l.origin)))
 			}
+
 			raw := l.proposal(func(p *admin.Proposal) {
 				p.Action, p.Acts = "recover-ledger", []string{admin.RecoverAct(at, root, at, known)}
 				if x.proposal != nil {
 					x.proposal(p)
 				}
 			})
+
 			votes := x.votes
 			if votes == nil {
 				votes = []int{0, 2}
 			}
+
 			items := [][]byte{raw}
 			hash := audit.Digest("proposal", raw)
 			places := hash[:]
@@ -102,10 +110,12 @@ func TestVerifyRecovered(t *testing.T) {
 				items = append(items, append(officer[:], l.sign(key, 1, raw)...))
 				places = binary.BigEndian.AppendUint64(places, uint64(i))
 			}
+
 			grant := audit.Digest("grant", places)
 			if x.grant {
 				grant[0]++
 			}
+
 			l.event(audit.OpRecovery, func(f *audit.Fields) {
 				f.List(audit.TagWarrant, items...)
 				f.Hash(audit.TagGrant, grant)
@@ -114,16 +124,19 @@ func TestVerifyRecovered(t *testing.T) {
 				f.Bytes(audit.TagCheckpoint, []byte(kept))
 				f.Text(audit.TagReason, "the disk died")
 			})
+
 			number := uint64(1) << 40
 			if x.number > 0 {
 				number = x.number
 			}
+
 			l.event(audit.OpRecovery, func(f *audit.Fields) {
 				f.Hash(audit.TagGrant, grant)
 				f.Hash(audit.TagIssuer, spki)
 				f.Uint64(audit.TagCRLNumber, number)
 				f.Uint64(audit.TagThisUpdate, uint64(l.now.Unix()))
 			})
+
 			l.event(audit.OpRevoke, func(f *audit.Fields) {
 				f.Hash(audit.TagIssuer, spki)
 				f.Bytes(audit.TagSerial, []byte{42})
@@ -132,6 +145,7 @@ func TestVerifyRecovered(t *testing.T) {
 					f.Hash(audit.TagGrant, grant)
 				}
 			})
+
 			l.number = number
 			l.now = l.now.Add(2 * time.Second)
 			if x.larger { // fewer entries than the auditor knows
@@ -139,9 +153,11 @@ func TestVerifyRecovered(t *testing.T) {
 			} else {
 				l.crl(nil, 42)
 			}
+
 			if x.forked {
 				l.rng[0][0]++
 			}
+
 			k := newLate(t)
 			if x.vouches {
 				l.joins(k, l.grantFor("generate-key checkpoint-gamma checkpoint Ed25519 on gamma"))
@@ -152,11 +168,13 @@ func TestVerifyRecovered(t *testing.T) {
 					l.later()
 				}
 			}
+
 			last := l.by(k)
 			dir := l.finish()
 			if x.vouches {
 				write(t, dir, "checkpoint", []byte(last))
 			}
+
 			write(t, filepath.Dir(dir), "kept.txt", []byte(kept))
 			keep := []string{"--trusted-checkpoint", filepath.Join(filepath.Dir(dir), "kept.txt"), dir}
 			switch {

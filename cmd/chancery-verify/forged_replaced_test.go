@@ -30,6 +30,7 @@ func (l *made) replace(k late, x replacing) admin.Replacement {
 	if x.strangers {
 		by = newMade(l.t, nil)
 	}
+
 	root, signed := audit.Head{Size: l.size, Range: l.rng}.Root(), k.spki
 	if x.otherTree {
 		root[0]++
@@ -37,24 +38,29 @@ func (l *made) replace(k late, x replacing) admin.Replacement {
 	if x.otherKey {
 		signed = spkiOf(l.t, newECDSA(l.t))
 	}
+
 	w := admin.Warrant{Proposal: by.proposal(func(p *admin.Proposal) {
 		p.Ledger, p.Action, p.Acts = l.id, admin.ReplaceHSMs, []string{admin.ReplaceAct(l.size, root, signed)}
 		if x.proposal != nil {
 			x.proposal(p)
 		}
 	})}
+
 	if x.votes == nil {
 		x.votes = []int{0, 2}
 	}
+
 	for i, v := range x.votes {
 		vote := admin.VoteRecord{SPKI: by.roster.Officers[v].SPKI, Signature: l.sign(by.officers[v], 1, w.Proposal), Leaf: uint64(i)}
 		w.Votes = append(w.Votes, vote)
 	}
+
 	at := l.event(audit.OpReplace, func(f *audit.Fields) {
 		f.List(audit.TagWarrant, w.Evidence()...)
 		f.Hash(audit.TagGrant, w.Grant())
 		f.Bytes(audit.TagSPKI, k.spki)
 	})
+
 	return admin.Replacement{Entry: l.source().leaves[at], Officers: admin.History{Base: by.base}}
 }
 
@@ -62,6 +68,7 @@ func (l *made) replace(k late, x replacing) admin.Replacement {
 // of the officers signed that key.
 func TestAttack_AUD_05_Replacement(t *testing.T) {
 	t.Parallel()
+
 	for name, x := range map[string]struct {
 		replacing
 		says  string
@@ -82,6 +89,7 @@ func TestAttack_AUD_05_Replacement(t *testing.T) {
 			if _, err := verify.Ledger(t.Context(), l.source().VerifySource(), nil); (err == nil) != (x.says == "") {
 				t.Errorf("audit verify: %v", err)
 			}
+
 			genesis, _, _, err := audit.OpenGenesis(l.zero)
 			if err != nil {
 				t.Fatal(err)
@@ -89,6 +97,7 @@ func TestAttack_AUD_05_Replacement(t *testing.T) {
 			if _, err := r.Open(genesis); (err == nil) != x.alone {
 				t.Errorf("in a manifest: %v", err)
 			}
+
 			dir := l.finish()
 			write(t, dir, "checkpoint", []byte(note))
 			if x.says != "" {
@@ -96,6 +105,7 @@ func TestAttack_AUD_05_Replacement(t *testing.T) {
 			} else if v := program.VerifyExport(t, 0, "--replacement-key", k.digest(), dir); v.Size != 2 {
 				t.Errorf("%+v", v)
 			}
+
 			out, code := program.Run(t, nil, program.Verifier(t), "--replacement-key", k.digest(), l.bundleWith(t, r, note))
 			if (code == 0) != x.alone || x.alone && !strings.Contains(out, k.digest()) {
 				t.Errorf("in a bundle: exit code %d\n%s", code, out)
@@ -107,6 +117,7 @@ func TestAttack_AUD_05_Replacement(t *testing.T) {
 // TestAttack_AUD_05_UnknownReplacement: officers who have left can still sign, so their signatures alone never give exit code 0.
 func TestAttack_AUD_05_UnknownReplacement(t *testing.T) {
 	t.Parallel()
+
 	l, k := newMade(t, nil), newLate(t)
 	r, note := l.replace(k, replacing{}), l.by(k)
 	dir, state := l.finish(), filepath.Join(t.TempDir(), "state")
@@ -116,6 +127,7 @@ func TestAttack_AUD_05_UnknownReplacement(t *testing.T) {
 		broken(t, 1, k.digest(), "--replacement-key", newLate(t).digest(), file)
 		program.VerifyExport(t, 0, "--replacement-key", newLate(t).digest(), "--replacement-key", strings.ToUpper(k.digest()), file)
 	}
+
 	broken(t, 1, k.digest(), "--state", state, dir)
 	program.VerifyExport(t, 0, "--state", state, "--replacement-key", k.digest(), dir)
 	broken(t, 1, k.digest(), "--state", state, dir)
@@ -132,10 +144,12 @@ func (l *made) bundleWith(t *testing.T, r admin.Replacement, note string) (file 
 	if b.Replacement, err = json.Marshal(r); err != nil {
 		t.Fatal(err)
 	}
+
 	encoded, err := b.Encode()
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	dir := t.TempDir()
 	write(t, dir, "bundle.json", encoded)
 	return filepath.Join(dir, "bundle.json")
@@ -148,6 +162,7 @@ func FuzzReplacement(f *testing.F) {
 	if err != nil {
 		f.Fatal(err)
 	}
+
 	f.Add(r.Entry)
 	f.Fuzz(func(t *testing.T, entry []byte) {
 		named, err := (&admin.Replacement{Entry: entry, Officers: r.Officers}).Open(genesis)

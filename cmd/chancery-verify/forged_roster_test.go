@@ -50,10 +50,12 @@ type clientData struct {
 // passkey is one in software; edit changes what is signed.
 func passkey(t testing.TB, name string, key crypto.Signer, edit func(c *clientData, data []byte)) voter {
 	t.Helper()
+
 	spki, err := x509.MarshalPKIXPublicKey(key.Public())
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	return voter{name, spki, func(d admin.Decision, raw []byte) []byte {
 		challenge := admin.ApprovalDigest(d, raw)
 		c := clientData{Type: "webauthn.get", Challenge: base64.RawURLEncoding.EncodeToString(challenge[:]), Origin: "https://ca.example"}
@@ -62,20 +64,24 @@ func passkey(t testing.TB, name string, key crypto.Signer, edit func(c *clientDa
 		if edit != nil {
 			edit(&c, data)
 		}
+
 		text, err := json.Marshal(c)
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		inner := sha256.Sum256(text)
 		message, opts := append(slices.Clone(data), inner[:]...), crypto.Hash(0)
 		if _, ed := key.(ed25519.PrivateKey); !ed {
 			sum := sha256.Sum256(message)
 			message, opts = sum[:], crypto.SHA256
 		}
+
 		sig, err := key.Sign(rand.Reader, message, opts)
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		return admin.Assertion{AuthenticatorData: data, ClientDataJSON: text, Signature: sig}.Encode()
 	}}
 }
@@ -94,6 +100,7 @@ func (l *made) ballot(raw []byte, v voter, d admin.Decision) uint64 {
 // decide goes the whole way to a grant. last is the entry of the last vote.
 func (l *made) decide(raw []byte, voters ...voter) (w admin.Warrant, grant [32]byte, last, at uint64) {
 	l.t.Helper()
+
 	l.propose(raw)
 	w = admin.Warrant{Proposal: raw, Roster: l.roster}
 	var leaves []uint64
@@ -103,6 +110,7 @@ func (l *made) decide(raw []byte, voters ...voter) (w admin.Warrant, grant [32]b
 		w.Votes = append(w.Votes,
 			admin.VoteRecord{Officer: v.name, SPKI: v.spki, Decision: admin.Approve, Signature: v.sign(admin.Approve, raw), Leaf: last})
 	}
+
 	at, grant = l.grant(raw, leaves...)
 	return w, grant, last, at
 }
@@ -204,6 +212,7 @@ func (s *rosterSource) ProposalRows(_ context.Context, fn func(verify.ProposalRo
 		if !ok || r == nil && l.Op != audit.OpProposal {
 			return
 		}
+
 		switch l.Op {
 		case audit.OpProposal:
 			raw, _ := l.Get(audit.TagProposal)
@@ -217,11 +226,13 @@ func (s *rosterSource) ProposalRows(_ context.Context, fn func(verify.ProposalRo
 			r.State, r.GrantLeaf = "approved", i
 		}
 	})
+
 	for _, h := range order {
 		if err := fn(*rows[h]); err != nil {
 			return err
 		}
 	}
+
 	return nil
 }
 
@@ -231,12 +242,14 @@ func (s *rosterSource) VoteRows(_ context.Context, fn func(verify.VoteRow) error
 		if err != nil || l.Op != audit.OpVote {
 			return
 		}
+
 		r := verify.VoteRow{Leaf: i}
 		r.Proposal, _ = l.Hash(audit.TagProposalHash)
 		by, _ := l.Hash(audit.TagOfficer)
 		d, _ := l.Uint(audit.TagDecision)
 		r.Decision = uint8(d)
 		r.Signature, _ = l.Get(audit.TagVote)
+
 		for _, roster := range append([]admin.Roster{s.l.base}, rostersOf(s.l.changes)...) {
 			for _, o := range roster.Officers {
 				for _, k := range append([]admin.Passkey{{SPKI: o.SPKI}}, o.Passkeys...) {
@@ -246,8 +259,10 @@ func (s *rosterSource) VoteRows(_ context.Context, fn func(verify.VoteRow) error
 				}
 			}
 		}
+
 		err = fn(r)
 	})
+
 	return err
 }
 
@@ -352,21 +367,25 @@ var madeParameters = []byte(`{"made":true}`)
 // share no code, both name the entry.
 func TestHSM11Rosters(t *testing.T) {
 	t.Parallel()
+
 	_, edKey, _ := ed25519.GenerateKey(rand.Reader)
 	rsaKey, err := rsa.GenerateKey(rand.Reader, 2048)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	danKey := newECDSA(t)
 	dan, eve, fay := passkey(t, "dan", danKey, nil), passkey(t, "eve", edKey, nil), passkey(t, "fay", rsaKey, nil)
 	danCLI := newECDSA(t)
 	co := []admin.Assignment{{Role: admin.CryptoOfficer}}
 	none := ^uint64(0)
+
 	person := func(v voter, spki []byte, roles []admin.Assignment) admin.Officer {
 		return admin.Officer{
 			Name: v.name, SPKI: spki, Passkeys: []admin.Passkey{{ID: []byte(v.name), SPKI: v.spki, Label: "key"}}, Roles: roles,
 		}
 	}
+
 	// Officers 1 to 3 of leaf 0 decide on these: dan, eve and fay with passkeys, dan with a
 	// CLI key too; gus looks on.
 	gus := passkey(t, "gus", newECDSA(t), nil)
@@ -377,6 +396,7 @@ func TestHSM11Rosters(t *testing.T) {
 			person(gus, nil, []admin.Assignment{{Role: admin.Auditor}}))
 		return n
 	}
+
 	// Then officer-1 leaves, and groups come.
 	third := func(l *made) admin.Roster {
 		n := l.roster.Successor()
@@ -388,6 +408,7 @@ func TestHSM11Rosters(t *testing.T) {
 		}
 		return n
 	}
+
 	act := func(l *made) []byte { return l.proposal(nil) }
 	for name, story := range map[string]struct {
 		says, audit string // what chancery-verify and audit verify say
@@ -574,6 +595,7 @@ func TestHSM11Rosters(t *testing.T) {
 			source := l.source()
 			dir := l.finish()
 			_, err := verify.Ledger(t.Context(), source.VerifySource(), nil)
+
 			if index == none {
 				program.VerifyExport(t, 0, dir)
 				if err != nil {
@@ -581,10 +603,12 @@ func TestHSM11Rosters(t *testing.T) {
 				}
 				return
 			}
+
 			at := index
 			if strings.HasPrefix(story.says, "roster ") { // of all rosters of the export, before any entry
 				at = 0
 			}
+
 			broken(t, at, story.says, dir)
 			var v *audit.Violation
 			if !errors.As(err, &v) || v.Index != index || !strings.Contains(v.What, story.audit) {
@@ -599,12 +623,14 @@ func TestHSM11Rosters(t *testing.T) {
 // CA adds there decides nothing.
 func TestAttack_HSM_11_UnboundRoster(t *testing.T) {
 	tier.Slow(t)
+
 	mal, mel := passkey(t, "officer-1", newECDSA(t), nil), passkey(t, "officer-2", newECDSA(t), nil)
 	grouped := func(l *made, members ...string) {
 		n := l.roster.Successor()
 		n.CLI, n.Groups = 2, []admin.Group{{Name: "old", Quorum: 2, Members: members}}
 		l.change(n, l.cliVoter(0), l.cliVoter(1))
 	}
+
 	for name, story := range map[string]struct {
 		says string
 		do   func(l *made)

@@ -35,6 +35,7 @@ func (l *made) about(op audit.Op, shard uint64, serial int64, reason string) uin
 // both must; scope changes what the second is said to be for.
 func (l *made) publish(scope uint64, zero, one []int64) (done uint64) {
 	l.t.Helper()
+
 	l.crls = nil
 	for shard, serials := range [][]int64{zero, one} {
 		l.number++
@@ -44,26 +45,31 @@ func (l *made) publish(scope uint64, zero, one []int64) (done uint64) {
 		if shard == 1 {
 			names = scope
 		}
+
 		var der []byte
 		_, done, der = l.crlOf(s, []pkix.Extension{distribution(names)}, serials...)
 		l.crls = append(l.crls, der)
 		l.last = s
 	}
+
 	return done
 }
 
 // delta makes the delta CRL to the last complete one of shard 1.
 func (l *made) delta(base audit.CRLBase, change func(*audit.CRLScope), serials ...int64) (intent, done uint64) {
 	l.t.Helper()
+
 	s := l.last
 	s.Base = &base
 	if change != nil {
 		change(&s)
 	}
+
 	number, err := asn1.Marshal(int64(base.Number))
 	if err != nil {
 		l.t.Fatal(err)
 	}
+
 	intent, done, der := l.crlOf(s,
 		[]pkix.Extension{distribution(1), {Id: asn1.ObjectIdentifier{2, 5, 29, 27}, Critical: true, Value: number}}, serials...)
 	l.crls = append(l.crls, der)
@@ -74,6 +80,7 @@ func (l *made) delta(base audit.CRLBase, change func(*audit.CRLScope), serials .
 // chancery-verify names the entry. The ledger that each story begins with has revoked 11.
 func TestVerifyShards(t *testing.T) {
 	t.Parallel()
+
 	none := ^uint64(0)
 	of := func(s ...int64) []int64 { return s }
 	for name, story := range map[string]struct {
@@ -142,6 +149,7 @@ func TestVerifyShards(t *testing.T) {
 			l.in(1, 51)
 			l.about(audit.OpRevoke, 1, 51, "certificateHold")
 			l.publish(1, of(11), of(51))
+
 			base := audit.CRLBase{Number: l.last.Number, Covers: l.last.Covers}
 			l.delta(base, nil)
 			l.about(audit.OpRevoke, 1, 50, "superseded")
@@ -180,6 +188,7 @@ func TestVerifyShards(t *testing.T) {
 			l.revoke(11)
 			l.crl(nil, 11)
 			l.mark()
+
 			index := story.do(l)
 			dir := l.finish()
 			if index == none {

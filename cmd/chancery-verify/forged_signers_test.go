@@ -145,6 +145,7 @@ func TestVerifySigners(t *testing.T) {
 				f.Text(audit.TagKeyName, "checkpoint-gamma")
 				f.Hash(audit.TagGrant, g)
 			})
+
 			l.mark()
 			return l.by(k)
 		}},
@@ -157,6 +158,7 @@ func TestVerifySigners(t *testing.T) {
 				f.Text(audit.TagKeyName, "checkpoint-gamma")
 				f.Hash(audit.TagGrant, g)
 			})
+
 			l.mark()
 			return l.by(k)
 		}},
@@ -255,8 +257,10 @@ func TestVerifySigners(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
+
 			l := newMade(t, nil)
 			l.root()
+
 			last := story.do(l, newLate(t))
 			size := l.size
 			dir := l.finish()
@@ -309,6 +313,7 @@ func (l *made) deep() (grant [32]byte) {
 		f.Text(audit.TagSerialNumber, "0c")
 		f.Hash(audit.TagGrant, grant)
 	})
+
 	return grant
 }
 

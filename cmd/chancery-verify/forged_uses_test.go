@@ -20,11 +20,13 @@ import (
 // Both verifiers check the uses of a batch against its root and its done entry.
 func TestVerifyUses(t *testing.T) {
 	t.Parallel()
+
 	key := []byte("a key")
 	set := func(f *audit.Fields, tag audit.Tag, value []byte) {
 		*f = slices.DeleteFunc(*f, func(f audit.Field) bool { return f.Tag == tag })
 		f.Bytes(tag, value)
 	}
+
 	attempts := func(n uint32) []byte { return audit.EncodeAttempts([]audit.Attempt{{Member: "alpha", Count: n}}) }
 	for name, c := range map[string]struct {
 		closing bool // is what is changed
@@ -51,6 +53,7 @@ func TestVerifyUses(t *testing.T) {
 			for i := range byte(3) {
 				uses.List = append(uses.List, audit.Use{Action: "open", Requester: "ada", Subject: bytes.Repeat([]byte{i}, 16)})
 			}
+
 			listed, _ := uses.Encode()
 			root := uses.Root()
 			l := newMade(t, nil)
@@ -60,6 +63,7 @@ func TestVerifyUses(t *testing.T) {
 					set(f, c.tag, c.value)
 				}
 			})
+
 			var closing audit.Fields
 			done := l.closing(audit.KindDone, intent, nil, nil, func(_ *audit.Leaf, f *audit.Fields) {
 				set(f, audit.TagArtefact, root[:])
@@ -68,6 +72,7 @@ func TestVerifyUses(t *testing.T) {
 				}
 				closing = slices.Clone(*f)
 			})
+
 			l.mark()
 			err := verifyOnServer(t, l.leaves[intent].Fields, closing, audit.IndexUses{Uses: uses})
 			if (err == nil) != (c.says == "") || !strings.Contains(fmt.Sprint(err), c.says) {
@@ -77,6 +82,7 @@ func TestVerifyUses(t *testing.T) {
 				broken(t, map[bool]uint64{false: intent, true: done}[c.closing], c.says, l.finish())
 				return
 			}
+
 			program.VerifyExport(t, 0, l.finish())
 			uses.List = uses.List[1:]
 			err = verifyOnServer(t, l.leaves[intent].Fields, closing, audit.IndexUses{Uses: uses})
@@ -95,22 +101,27 @@ func verifyOnServer(t *testing.T, intent, done audit.Fields, index audit.IndexUs
 			t.Fatal(err)
 		}
 	}
+
 	db, err := tables.Open(t.Context(), readydb.SQLite(t, filepath.Join(t.TempDir(), "db")))
 	check(err)
 	defer db.Close()
+
 	ledger, err := audit.Open(t.Context(), db, audit.Options{Node: "node-1"})
 	check(err)
 	ctx, stop := context.WithCancel(t.Context())
 	ended := make(chan error)
 	go func() { ended <- ledger.Run(ctx) }()
 	defer func() { stop(); check(<-ended) }()
+
 	check(ledger.Genesis(ctx, audit.Genesis{Random: [32]byte{1}, Domain: "ca.example"}))
 	in, err := ledger.Append(ctx, audit.Entry{Kind: audit.KindIntent, Op: audit.OpSeal, Closes: audit.NoIndex, Fields: intent}, index)
 	check(err)
+
 	done = slices.Clone(done)
 	done.Hash(audit.TagIntentHash, audit.LeafHash(in.Bytes))
 	_, err = ledger.Append(ctx, audit.Entry{Kind: audit.KindDone, Op: audit.OpSeal, ID: in.Leaf.ID, Closes: in.Index, Fields: done})
 	check(err)
+
 	_, err = verify.Ledger(ctx, db.VerifySource(), nil)
 	return err
 }

@@ -85,6 +85,7 @@ func run(args []string, out, errs io.Writer) int {
 	fl.StringVar(&s.ledger, "ledger", "", "`ID` of the ledger, 64 hexadecimal digits, from your own records")
 	fl.Var((*list)(&s.trusted), "trusted-checkpoint",
 		"`FILE` with a signed checkpoint that you have kept: the log must continue it; may be given more than once")
+
 	fl.Var((*list)(&s.replacements), "replacement-key",
 		"checkpoint `KEY` that replaced lost HSMs, 64 hexadecimal digits, from your own records; may be given more than once")
 	fl.StringVar(&s.state, "state", "", "`FILE` that is read if it exists, then written, so that the next run continues from there")
@@ -92,6 +93,7 @@ func run(args []string, out, errs io.Writer) int {
 		"verify the signature of each certificate too, not only that it is the one that was recorded")
 	fl.StringVar(&s.keysFrom, "keys-from", "", "any proof `BUNDLE` of the same ledger, to verify a bare tlog-proof with")
 	fl.StringVar(&s.archive, "archive", "", "`FOLDER` with the archive or a copy of it, for an export that was made with --without-archive")
+
 	showVersion := fl.Bool("version", false, "print the version and exit")
 	switch err := fl.Parse(args); {
 	case errors.Is(err, flag.ErrHelp):
@@ -105,11 +107,13 @@ func run(args []string, out, errs io.Writer) int {
 		fl.Usage()
 		return exitError
 	}
+
 	if name := emptyFlag(fl); name != "" {
 		fmt.Fprintf(errs, "chancery-verify: --%s is empty, so it would check nothing; give it a value, or leave it out\n", name)
 		return exitError
 	}
 	s.folder, s.files = fl.Arg(0), fl.Args()[1:]
+
 	// A ledger's name ends with the first 16 digits. Taken as an ID, they would be reported as a forged ledger.
 	if s.ledger != "" && len(s.ledger) != 64 {
 		fmt.Fprintf(errs, "chancery-verify: --ledger needs all 64 digits of the ID, and has %d characters\n", len(s.ledger))
@@ -118,6 +122,7 @@ func run(args []string, out, errs io.Writer) int {
 	if st, err := os.Stat(s.folder); err == nil && st.Mode().IsRegular() {
 		return s.proof(out, errs)
 	}
+
 	report, err := verify(s)
 	var broken *check.Violation
 	code := exitOK
@@ -127,6 +132,7 @@ func run(args []string, out, errs io.Writer) int {
 	case err != nil:
 		code = exitError
 	}
+
 	if s.asJSON {
 		answer := struct {
 			OK        bool             `json:"ok"`
@@ -137,15 +143,19 @@ func run(args []string, out, errs io.Writer) int {
 		if code == exitError {
 			answer.Error = err.Error()
 		}
+
 		if jerr := printJSON(out, answer); jerr != nil {
 			return exitError
 		}
+
 		return code
 	}
+
 	if err != nil {
 		fmt.Fprintf(errs, "chancery-verify: %s: %s\n", s.folder, printable(err.Error()))
 		return code
 	}
+
 	show(out, report)
 	return code
 }
@@ -170,6 +180,7 @@ func (s settings) proof(out, errs io.Writer) int {
 	} else if err != nil {
 		code = exitError
 	}
+
 	if s.asJSON {
 		answer := struct {
 			OK        bool             `json:"ok"`
@@ -180,21 +191,26 @@ func (s settings) proof(out, errs io.Writer) int {
 		if code == exitError {
 			answer.Error = err.Error()
 		}
+
 		if printJSON(out, answer) != nil {
 			return exitError
 		}
+
 		return code
 	}
+
 	if err != nil {
 		fmt.Fprintf(errs, "chancery-verify: %s: %s\n", s.folder, printable(err.Error()))
 		return code
 	}
+
 	fmt.Fprintf(out, "ledger       %s\nid           %s\n", printable(p.Origin), p.Ledger)
 	fmt.Fprintf(out, "entry        %d, %s of %s, at %s\n", p.Index, p.Kind, p.Op, p.Time.Format("2006-01-02 15:04:05 MST"))
 	fmt.Fprintf(out, "checkpoint   of %d entries, root %s, signed by the ledger\n", p.Size, p.Root)
 	if p.Replaced != nil {
 		showReplacement(out, *p.Replaced)
 	}
+
 	if u := p.Use; u != nil {
 		fmt.Fprintf(out, "use          %d: %s by %s, result released: %v\nsubject      %s\nkey          %s\n",
 			u.Position, printable(u.Action), printable(u.Requester), u.Released, u.Subject, u.Key)
@@ -202,9 +218,11 @@ func (s settings) proof(out, errs io.Writer) int {
 			fmt.Fprintf(out, "note         %s\n", printable(line))
 		}
 	}
+
 	for _, f := range p.Files {
 		fmt.Fprintf(out, "recorded     %s\n", printable(f.Name))
 	}
+
 	fmt.Fprintln(out, "OK")
 	return code
 }
@@ -213,6 +231,7 @@ func (s settings) prove() (p check.Proven, err error) {
 	if s.state != "" || s.signatures || len(s.trusted) > 0 || s.archive != "" {
 		return p, errors.New("--archive, --state, --signatures and --trusted-checkpoint are for the folder of an export")
 	}
+
 	b, err := readFile(s.folder, check.MaxProof)
 	if err == nil && bytes.HasPrefix(b, []byte("c2sp.org/tlog-proof")) {
 		b, err = s.bundleAround(b)
@@ -220,6 +239,7 @@ func (s settings) prove() (p check.Proven, err error) {
 	if err != nil {
 		return p, err
 	}
+
 	opt := check.Options{Ledger: strings.ToLower(s.ledger), ReplacementKeys: s.replacements}
 	for _, name := range s.files {
 		files, err := readArtefacts(name)
@@ -228,6 +248,7 @@ func (s settings) prove() (p check.Proven, err error) {
 		}
 		opt.Files = append(opt.Files, files[0]) // a chain follows the certificate
 	}
+
 	return check.Proof(b, opt)
 }
 
@@ -238,10 +259,12 @@ func (s settings) bundleAround(proof []byte) ([]byte, error) {
 			".json at the end; " +
 			"or add --keys-from with any proof bundle of this ledger")
 	}
+
 	b, err := readFile(s.keysFrom, check.MaxProof)
 	if err != nil {
 		return nil, err
 	}
+
 	var bundle map[string]any
 	if err := json.Unmarshal(b, &bundle); err != nil || bundle["genesis"] == nil {
 		return nil, fmt.Errorf("--keys-from %s is not a proof bundle", s.keysFrom)
@@ -289,6 +312,7 @@ func verify(s settings) (r check.Report, err error) {
 		}
 		opt.Trusted = append(opt.Trusted, check.Trusted{Name: name, Note: string(b)})
 	}
+
 	for _, name := range s.files {
 		files, err := readArtefacts(name)
 		if err != nil {
@@ -296,6 +320,7 @@ func verify(s settings) (r check.Report, err error) {
 		}
 		opt.Files = append(opt.Files, files...)
 	}
+
 	if s.state != "" {
 		b, err := readFile(s.state, 4<<30)
 		if err == nil {
@@ -305,16 +330,19 @@ func verify(s settings) (r check.Report, err error) {
 			return r, err
 		}
 	}
+
 	f, err := folder.Open(s.folder)
 	if err != nil {
 		return r, err
 	}
 	defer f.Close()
+
 	if s.archive != "" {
 		if err := f.UseArchive(s.archive); err != nil {
 			return r, err
 		}
 	}
+
 	r, state, err := check.Run(f, opt)
 	if err != nil || s.state == "" {
 		return r, err
@@ -323,6 +351,7 @@ func verify(s settings) (r check.Report, err error) {
 	if err != nil {
 		return r, err
 	}
+
 	return r, writeAtomically(s.state, b)
 }
 
@@ -345,6 +374,7 @@ func writeAtomically(name string, b []byte) error {
 	if err != nil {
 		return err
 	}
+
 	_, err = f.Write(b)
 	if err = errors.Join(err, f.Sync(), f.Close()); err == nil {
 		err = os.Rename(f.Name(), name)
@@ -352,6 +382,7 @@ func writeAtomically(name string, b []byte) error {
 	if err != nil {
 		return errors.Join(err, os.Remove(f.Name()))
 	}
+
 	return nil
 }
 
@@ -365,17 +396,20 @@ func readArtefacts(name string) (files []check.File, err error) {
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", name, err)
 	}
+
 	for _, block := range blocks {
 		if block.kind == "CERTIFICATE" || block.kind == "X509 CRL" || block.kind == "PKCS7" || block.kind == "CMS" {
 			files = append(files, check.File{Name: name, Hash: leaf.Sum(block.der)})
 		}
 	}
+
 	if len(files) == 0 {
 		if len(b) == 0 || b[0] != 0x30 && b[0] != '{' { // SEQUENCE, or JSON
 			return nil, fmt.Errorf("%s is neither PEM nor DER of a certificate, CRL or signature, nor a report", name)
 		}
 		files = []check.File{{Name: name, Hash: leaf.Sum(b)}}
 	}
+
 	return files, nil
 }
 
@@ -385,6 +419,7 @@ func show(out io.Writer, r check.Report) {
 	if r.From > 0 {
 		fmt.Fprintf(out, "             %d of them were verified before\n", r.From)
 	}
+
 	fmt.Fprintf(out, "intents      %d: %d done, %d failed, %d orphaned, %d in flight\n", r.Intents, r.Done, r.Failed, r.Orphans, r.Open)
 	fmt.Fprintf(out, "certificates %d, each with its own done entry; %d revocations; %d CRLs hold what they must\n",
 		r.Certificates, r.Revocations, r.CRLs)
@@ -395,6 +430,7 @@ func show(out io.Writer, r check.Report) {
 	if r.Evidence+r.Openings > 0 {
 		fmt.Fprintf(out, "evidence     of %d intents, each what it rests on; %d commitments opened\n", r.Evidence, r.Openings)
 	}
+
 	fmt.Fprintf(out, "checkpoints  %d older ones agree with the newest\n", r.Checkpoints)
 	for _, f := range r.Files {
 		fmt.Fprintf(out, "recorded     %s by entry %d\n", printable(f.Name), f.Index)
@@ -402,11 +438,13 @@ func show(out io.Writer, r check.Report) {
 	if r.Succeeds != "" {
 		fmt.Fprintf(out, "succeeds     ledger %s: compare with what you know of it\n", r.Succeeds)
 	}
+
 	for _, x := range r.Recoveries {
 		fmt.Fprintf(out,
 			"recovery     at entry %d the officers let the ledger go on, and gave up what had been known as entries %d to %d: %s\n",
 			x.Entry, x.Kept, x.Known, printable(x.Why))
 	}
+
 	for _, x := range r.Replaced {
 		showReplacement(out, x)
 	}
@@ -416,6 +454,7 @@ func show(out io.Writer, r check.Report) {
 	if r.Backward > 0 {
 		fmt.Fprintf(out, "note         the clock went back %d times; the order of entries is their index\n", r.Backward)
 	}
+
 	for _, n := range r.Notes {
 		fmt.Fprintf(out, "note         %s\n", n)
 	}

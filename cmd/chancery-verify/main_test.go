@@ -16,6 +16,7 @@ import (
 // lacks).
 func TestSecondImplementation(t *testing.T) {
 	tier.Real(t) // it runs the go command
+
 	allowed := map[string]string{
 		"golang.org/x/mod/sumdb/note":          "signed notes",
 		"golang.org/x/mod/sumdb/tlog":          "hashes and tiles",
@@ -23,22 +24,26 @@ func TestSecondImplementation(t *testing.T) {
 		"golang.org/x/text/transform":          "used by norm",
 		"golang.org/x/mod/internal/lazyregexp": "",
 	}
+
 	cmd := exec.Command("go", "list", "-deps", "-f", "{{if not .Standard}}{{.ImportPath}}{{end}}", ".")
 	cmd.Env = append(os.Environ(), "CGO_ENABLED=0")
 	out, err := cmd.Output()
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	for _, p := range strings.Fields(string(out)) {
 		if _, ok := allowed[p]; !ok && p != "chancery/cmd/chancery-verify" && !strings.HasPrefix(p, "chancery/cmd/chancery-verify/") {
 			t.Errorf("chancery-verify depends on %s", p)
 		}
 	}
+
 	cmd = exec.Command("go", "list", "-deps", "-f", "{{.ImportPath}}", ".")
 	cmd.Env = append(os.Environ(), "CGO_ENABLED=0")
 	if out, err = cmd.Output(); err != nil {
 		t.Fatal(err)
 	}
+
 	for _, p := range strings.Fields(string(out)) {
 		if p == "net" || p == "net/http" || p == "database/sql" || p == "os/exec" || p == "plugin" {
 			if p == "net" {
@@ -55,6 +60,7 @@ func TestUsage(t *testing.T) {
 	if err := os.WriteFile(file, []byte("text"), 0o600); err != nil {
 		t.Fatal(err)
 	}
+
 	for _, x := range []struct {
 		args []string
 		code int
@@ -83,12 +89,14 @@ func TestUsage(t *testing.T) {
 			t.Errorf("%q: exit code %d, want %d and %q\n%s", x.args, code, x.code, x.says, out.String())
 		}
 	}
+
 	// A folder whose files are not regular files.
 	for _, name := range []string{"chancery/export.json", "checkpoint"} {
 		if err := os.MkdirAll(filepath.Join(dir, name), 0o755); err != nil {
 			t.Fatal(err)
 		}
 	}
+
 	var out bytes.Buffer
 	if code := run([]string{dir}, &out, &out); code != exitError || !strings.Contains(out.String(), "not a regular file") {
 		t.Errorf("exit code %d: %s", code, out.String())

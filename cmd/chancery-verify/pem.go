@@ -20,12 +20,14 @@ func pemBlocks(b []byte) (out []pemBlock, err error) {
 	if len(b) > 1 && (b[0] == '{' || b[0] == 0x30 && b[1] >= 0x80) { // a report, or DER: what appears inside is part of it
 		return nil, nil
 	}
+
 	text := string(toUTF8(b))
 	for n := 1; ; n++ {
 		_, rest, found := strings.Cut(text, "-----BEGIN ")
 		if !found {
 			return out, nil
 		}
+
 		kind, rest, _ := strings.Cut(rest, "-----")
 		body, after, whole := strings.Cut(rest, "-----END "+kind+"-----")
 		if !whole || strings.Contains(body, "-----BEGIN ") {
@@ -34,6 +36,7 @@ func pemBlocks(b []byte) (out []pemBlock, err error) {
 		if _, behind, headers := strings.Cut(strings.ReplaceAll(body, "\r", ""), "\n\n"); headers && strings.Contains(body, ":") {
 			body = behind
 		}
+
 		der, err := base64.StdEncoding.DecodeString(strings.Join(strings.Fields(body), ""))
 		if err != nil || len(der) == 0 {
 			return nil, fmt.Errorf("PEM block %d cannot be read", n)
@@ -52,9 +55,11 @@ func toUTF8(b []byte) []byte {
 	default:
 		return b
 	}
+
 	var units []uint16
 	for b = b[2:]; len(b) > 1; b = b[2:] {
 		units = append(units, order.Uint16(b))
 	}
+
 	return []byte(string(utf16.Decode(units)))
 }

@@ -14,6 +14,7 @@ func TestEachBlockCounts(t *testing.T) {
 	for _, c := range one + two {
 		wide += string([]byte{byte(c), 0})
 	}
+
 	for what, text := range map[string]string{
 		"plain": one + two, "byte order mark": "\ufeff" + one + two, "glued": strings.TrimSpace(one) + two,
 		"CRLF":        strings.ReplaceAll(one+two, "\n", "\r\n"),
@@ -25,11 +26,13 @@ func TestEachBlockCounts(t *testing.T) {
 			t.Errorf("%s: %+v %v", what, got, err)
 		}
 	}
+
 	for what, text := range map[string]string{"cut short": one + two[:len(two)-10], "no base64": strings.Replace(one, "b", "!", 1)} {
 		if got, err := pemBlocks([]byte(text)); err == nil {
 			t.Errorf("%s: %+v", what, got)
 		}
 	}
+
 	for what, text := range map[string]string{
 		"a report": `{"text": "-----BEGIN CERTIFICATE-----"}`, "DER": "\x30\x81\x20-----BEGIN CERTIFICATE-----",
 	} {

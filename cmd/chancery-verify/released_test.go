@@ -15,6 +15,7 @@ func TestReleasedFlags(t *testing.T) {
 	if code := run([]string{"-h"}, io.Discard, &usage); code != exitOK {
 		t.Fatalf("-h ends with %d", code)
 	}
+
 	now := map[string][]string{"chancery-verify": {}}
 	for _, f := range regexp.MustCompile(`(?m)^  -(\S+)( \S+)?`).FindAllStringSubmatch(usage.String(), -1) {
 		kind := "bool" // package flag names the value of all other kinds
@@ -23,5 +24,6 @@ func TestReleasedFlags(t *testing.T) {
 		}
 		now["chancery-verify"] = append(now["chancery-verify"], "--"+f[1]+"="+kind)
 	}
+
 	released.Flags("commands-verify.txt").Check(t, now)
 }

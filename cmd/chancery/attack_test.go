@@ -23,10 +23,12 @@ func TestAttack_CFG_03(t *testing.T) {
 				t.Errorf("%s --%s: %s", c.CommandPath(), f.Name, f.Usage)
 			}
 		})
+
 		for _, below := range c.Commands() {
 			walk(below)
 		}
 	}
+
 	walk(root())
 	if n < 100 {
 		t.Errorf("%d flags were looked at", n)

@@ -30,16 +30,19 @@ func settingNames(section reflect.Type, prefix string) (names []string) {
 		if !field.IsExported() || name == "-" {
 			continue
 		}
+
 		kind := field.Type
 		for kind.Kind() == reflect.Pointer || kind.Kind() == reflect.Slice {
 			kind = kind.Elem()
 		}
+
 		if kind.Kind() == reflect.Struct {
 			names = append(names, settingNames(kind, prefix+name+".")...)
 		} else {
 			names = append(names, prefix+name)
 		}
 	}
+
 	return names
 }
 
@@ -56,6 +59,7 @@ func keysOf(value any, prefix string) (keys []string) {
 			keys = append(keys, keysOf(item, prefix)...)
 		}
 	}
+
 	return keys
 }
 
@@ -64,16 +68,19 @@ func TestDocsSettingsFileIsValidAndComplete(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	for i := range cfg.HSM.Members {
 		cfg.HSM.Members[i].Profile = "" // this machine lacks the file
 	}
 	if _, err := cfg.Members(); err != nil {
 		t.Error(err)
 	}
+
 	var document any
 	if err := yaml.Unmarshal([]byte(manual.Read(t, settingsFile)), &document); err != nil {
 		t.Fatal(err)
 	}
+
 	shown := keysOf(document, "")
 	writtenLike := strings.NewReplacer("hsm.backups.", "hsm.members.", "hsm.backup_copies.", "publish.targets.",
 		"archive.s3.", "publish.targets.s3.")
@@ -87,10 +94,12 @@ func TestDocsSettingsFileIsValidAndComplete(t *testing.T) {
 // programDefaults returns the settings that have a fixed default, with that value.
 func programDefaults(t *testing.T) map[string]any {
 	t.Helper()
+
 	empty := filepath.Join(t.TempDir(), "empty.yaml")
 	if err := os.WriteFile(empty, nil, 0o600); err != nil {
 		t.Fatal(err)
 	}
+
 	cfg, err := config.Load(empty, "")
 	if err != nil {
 		t.Fatal(err)
@@ -99,6 +108,7 @@ func programDefaults(t *testing.T) map[string]any {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	defaults := map[string]any{}
 	inWords := []string{"oidc", "acme.nonce_secret", "ledger.anchors[0]"}
 	for _, setting := range shown {
@@ -106,11 +116,13 @@ func programDefaults(t *testing.T) map[string]any {
 			defaults[setting.Key] = setting.Value
 		}
 	}
+
 	// Where the code that uses a setting supplies the default, it is taken from there.
 	retention, err := cfg.Ledger.Retention()
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	inSource := func(file, pattern string) string {
 		return strings.Join(manual.Find(pattern, manual.Read(t, file)), " ")
 	}
@@ -119,6 +131,7 @@ func programDefaults(t *testing.T) map[string]any {
 	defaults["revoke_alone"] = cfg.RevokeAloneLimit()
 	defaults["sealing.timeout"] = fmt.Sprintf("%dms", cfg.Sealing.RequestTime().Milliseconds())
 	defaults["signing.tsa_rate"] = cfg.Signing.StampsPerSecond()
+
 	defaults["signing.max_file"] = cfg.Signing.MaxFileBytes() >> 20
 	defaults["hsm.members.weak_unwrap"] = config.MemberConfig{}.WeakUnwrap
 	defaults["hsm.members.replication"] = hsmstore.ReplicateWrap
@@ -134,6 +147,7 @@ func TestDocsSettingsFileStatesTheDefaults(t *testing.T) {
 	if err := yaml.UnmarshalWithOptions([]byte(manual.Read(t, settingsFile)), new(any), yaml.CommentToMap(comments)); err != nil {
 		t.Fatal(err)
 	}
+
 	var stated, actual []string
 	notName := regexp.MustCompile(`^\$\.|\[\d+\]`)
 	for path, list := range comments {
@@ -143,6 +157,7 @@ func TestDocsSettingsFileStatesTheDefaults(t *testing.T) {
 			}
 		}
 	}
+
 	for name, value := range programDefaults(t) {
 		actual = append(actual, fmt.Sprintf("%s has the default %v", name, value))
 	}

@@ -72,6 +72,7 @@ func TestDocsEncodings(t *testing.T) {
 			name := map[string]any{"Kind": audit.Kind(n), "Op": audit.Op(n), "Purpose": audit.Purpose(n), "Tag": words[0]}[goType]
 			actual = append(actual, fmt.Sprintf("%d | %s", n, name))
 		}
+
 		_, section, _ := strings.Cut(manual.Read(t, page), "\n## "+heading+"\n")
 		section, _, _ = strings.Cut(section, "\n## ")
 		manual.Compare(t, page+", "+heading, manual.Find(`(?m)^\| (\d+ \| \S+)`, section), actual)

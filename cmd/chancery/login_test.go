@@ -51,8 +51,10 @@ func serveLogin(t *testing.T, token string) (url, fingerprint string) {
 			w.WriteHeader(http.StatusUnauthorized)
 		}
 	})
+
 	s.StartTLS()
 	t.Cleanup(s.Close)
+
 	return s.URL, fmt.Sprintf("%x", sha256.Sum256(s.Certificate().Raw))
 }
 
@@ -98,10 +100,12 @@ func TestLoginWithVariables(t *testing.T) {
 	prints(t, "", "as shop", "login", "--server", shop, "--fingerprint", fingerprint)
 	refuses(t, exit.Usage, "CHANCERY_TOKEN is set", "login")
 	refuses(t, exit.Usage, "may be for "+shop, "login", other, "--fingerprint", fingerprint)
+
 	prints(t, "", "as shop", "login", shop, "--fingerprint", fingerprint, "--context", "ca.example")
 	refuses(t, exit.Usage, "not logged in to https://ca.example", "context", "token", "ca.example")
 	t.Setenv("CHANCERY_URL", other)
 	refuses(t, exit.Usage, "names another server", "login", shop)
+
 	prints(t, "", "Logged in to "+other, "login", "--fingerprint", fingerprint, "--context", "two")
 	prints(t, "", "shop\n", "context", "token", "two")
 	t.Setenv("CHANCERY_TOKEN", "revoked")

@@ -46,6 +46,7 @@ func root() *cobra.Command {
 			"  chancery cert issue www.example.internal --out www",
 		SilenceUsage: true, SilenceErrors: true, Version: cmdline.Version(version),
 	}
+
 	cli.AddCommands(c)
 	c.AddCommand(command.NeedsNone(cmdline.VersionCommand(), "it asks no server"))
 	cmdline.Finish(c, cli.Groups...)
@@ -65,5 +66,6 @@ func exitCode(err error) int {
 	case errors.Is(err, hsmstore.ErrToken), errors.Is(err, hsmstore.ErrUnavailable):
 		return exit.Unavailable
 	}
+
 	return exit.Failure
 }

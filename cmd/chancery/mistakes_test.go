@@ -65,12 +65,14 @@ func TestHelp(t *testing.T) {
 		}
 		return out.String()
 	}
+
 	first := help()
 	_, more, _ := strings.Cut(first, "More:\n")
 	more, _, _ = strings.Cut(more, "\n\n")
 	if !strings.Contains(first, "Start here:\n  dev ") || strings.Count(more, "\n") != 1 { // completion and version
 		t.Errorf("give each command its place in cli.Groups:\n%s", first)
 	}
+
 	own, connection, _ := strings.Cut(help("seal"), "Connection flags")
 	if strings.Contains(own, "--server") || !strings.Contains(connection, "--server") || strings.Contains(connection, "--as") ||
 		!strings.Contains(own, "Examples:\n  chancery encrypt ") {
@@ -116,6 +118,7 @@ func TestEmptyAndHugeListsAreRefused(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+
 	run := func(code int, says string, args ...string) { refuses(t, code, says, append(args, server.flags...)...) }
 	run(exit.Usage, "empty", "reseal", empty, "--to", "orders")
 	run(exit.Usage, "no endpoint", "cert", "look", empty)

@@ -119,6 +119,7 @@ const aProfile = `{"keys": ["P-256"], "validity": "1d", "key_usage": ["digitalSi
 // answers let a command continue, by the path below /api/v1/; id is that of the proposal.
 func answers(t *testing.T, roster admin.Roster) (id string, out map[string]string) {
 	t.Helper()
+
 	next := roster.Successor()
 	next.Quorum++
 	parameters := must(admin.ChangeParameters(roster, next))
@@ -127,6 +128,7 @@ func answers(t *testing.T, roster admin.Roster) (id string, out map[string]strin
 		time.Now(), time.Hour)
 	raw := must(p.Encode())
 	id = admin.ProposalID(admin.ProposalHash(raw))
+
 	text := func(v any) string { return string(must(json.Marshal(v))) }
 	return id, map[string]string{
 		"officers": text(map[string]any{"roster": roster}),
@@ -194,12 +196,14 @@ func (s *recordingServer) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	s.asked = append(s.asked, r.Method+" "+r.URL.Path)
 	reads := s.reads
 	s.mu.Unlock()
+
 	body, ok := s.answers[strings.TrimPrefix(r.URL.Path, "/api/v1/")]
 	if reads && (r.Method == http.MethodGet || ok && r.URL.Path != "/api/v1/approvals") {
 		w.Header().Set("Content-Type", "application/json")
 		io.WriteString(w, cmp.Or(body, "{}"))
 		return
 	}
+
 	w.Header().Set("Content-Type", "application/problem+json")
 	w.WriteHeader(http.StatusForbidden)
 	io.WriteString(w, `{"type": "x/forbidden", "title": "Not permitted", "detail": "x"}`)
@@ -216,8 +220,10 @@ func (s *recordingServer) run(t *testing.T, path, line string, reads bool) (aske
 	c.SetErr(io.Discard)
 	c.SetArgs(slices.Concat(strings.Fields(path), strings.Fields(s.fill.Replace(line)), s.flags))
 	err = c.ExecuteContext(t.Context())
+
 	s.mu.Lock()
 	defer s.mu.Unlock()
+
 	return s.asked, err
 }
 
@@ -226,6 +232,7 @@ func newRecordingServer(t *testing.T) *recordingServer {
 	server := &recordingServer{}
 	s := httptest.NewTLSServer(server)
 	t.Cleanup(s.Close)
+
 	dir := t.TempDir()
 	file := func(name string, b []byte) string {
 		path := filepath.Join(dir, name)
@@ -234,6 +241,7 @@ func newRecordingServer(t *testing.T) *recordingServer {
 		}
 		return path
 	}
+
 	key := must(ecdsa.GenerateKey(elliptic.P256(), rand.Reader))
 	roster := admin.Roster{Version: 1, Quorum: 2}
 	for i, name := range []string{"ada", "bob", "cyd"} {
@@ -245,6 +253,7 @@ func newRecordingServer(t *testing.T) *recordingServer {
 			Name: name, SPKI: must(x509.MarshalPKIXPublicKey(one.Public())), Roles: []admin.Assignment{{Role: admin.CryptoOfficer}},
 		})
 	}
+
 	id, canned := answers(t, roster)
 	caTemplate := &x509.Certificate{
 		SerialNumber: big.NewInt(1), Subject: pkix.Name{CommonName: "Old CA"}, NotBefore: time.Now(), NotAfter: time.Now().Add(time.Hour),
@@ -254,6 +263,7 @@ func newRecordingServer(t *testing.T) *recordingServer {
 	crl := must(x509.CreateRevocationList(rand.Reader,
 		&x509.RevocationList{Number: big.NewInt(1), ThisUpdate: time.Now(), NextUpdate: time.Now().Add(time.Hour),
 			RevokedCertificateEntries: []x509.RevocationListEntry{{SerialNumber: big.NewInt(2), RevocationTime: time.Now()}}}, caCert, key))
+
 	canned["issuers"] = string(must(json.Marshal(map[string]any{
 		"issuers": []any{map[string]any{"name": "issuing", "parent": "root", "certificate": string(certfile.PEM(caCert.Raw))}},
 	})))
@@ -262,12 +272,14 @@ func newRecordingServer(t *testing.T) *recordingServer {
 	canned["keys/k.v2"] = canned["keys/k"]
 	canned["keys/k.v2/versions"] = canned["keys/k/versions"]
 	server.answers = canned
+
 	changed := roster
 	changed.Quorum = 3
 	policies := filepath.Join(dir, "policies")
 	if err := os.MkdirAll(filepath.Join(policies, "profiles"), 0o755); err != nil {
 		t.Fatal(err)
 	}
+
 	file("policies/profiles/web.json", []byte(aProfile))
 	server.fill = strings.NewReplacer("ID", id,
 		"KEY", file("key", pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: must(x509.MarshalPKCS8PrivateKey(key))})),
@@ -282,6 +294,7 @@ func newRecordingServer(t *testing.T) *recordingServer {
 		"OUT", filepath.Join(dir, "out"), "WRAPPED", file("wrapped", make([]byte, 400)),
 		"CERT", file("old.pem", certfile.PEM(caCert.Raw)), "CRL", file("old.crl", crl),
 		"ROSTER", file("roster", must(json.Marshal(changed))))
+
 	server.flags = []string{
 		"--server", s.URL, "--token-file", file("token", []byte("t")), "--roots",
 		file("roots", pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: s.Certificate().Raw})),
@@ -309,6 +322,7 @@ func TestEveryCommandDeclaresItsPermissions(t *testing.T) {
 				t.Errorf("there is no permission %s", p)
 			}
 		}
+
 		if (len(permissions) == 0) == (reason == "") {
 			t.Fatal("it declares no permission, and no reason to need none")
 		}
@@ -326,6 +340,7 @@ func TestEveryCommandNamesItsPermission(t *testing.T) {
 		if reason != "" {
 			return
 		}
+
 		var all []string
 		for _, reads := range []bool{false, true} {
 			for line := range strings.SplitSeq(arguments[path], "|") {
@@ -336,6 +351,7 @@ func TestEveryCommandNamesItsPermission(t *testing.T) {
 				all = append(all, asked...)
 			}
 		}
+
 		left := slices.DeleteFunc(slices.Clone(permissions), func(p admin.Permission) bool { return slices.Contains(notAsked[path], p) })
 		for _, a := range all {
 			p, ok := permissionOf(a)
@@ -344,6 +360,7 @@ func TestEveryCommandNamesItsPermission(t *testing.T) {
 			}
 			left = slices.DeleteFunc(left, func(l admin.Permission) bool { return l == p })
 		}
+
 		// Anyone who may ask may read what waits: an officer who asks does, and --wait.
 		if left = slices.DeleteFunc(left, func(l admin.Permission) bool {
 			return l == admin.ReadApprovals && slices.Contains(permissions, admin.Propose)
@@ -359,11 +376,13 @@ func TestDryRunChangesNothing(t *testing.T) {
 		if _, reason := command.Declared(c); reason != "" || c.Flags().Lookup("dry-run") == nil {
 			return
 		}
+
 		line, _, _ := strings.Cut(arguments[path], "|")
 		asked, err := server.run(t, path, line+" --dry-run", true)
 		if err != nil && notAsked[path] == nil {
 			t.Error(err)
 		}
+
 		for _, a := range asked {
 			// the server is asked to check only
 			checks := a == "POST /api/v1/keys/inspect" || a == "POST /api/v1/policies/plan" || a == "POST /api/v1/connections/plan" ||

@@ -22,6 +22,7 @@ func TestReleasedSettings(t *testing.T) {
 			if !of.Field(i).IsExported() || name == "-" {
 				continue
 			}
+
 			kind, deep := of.Field(i).Type, name
 			for kind.Kind() == reflect.Pointer || kind.Kind() == reflect.Slice {
 				if kind.Kind() == reflect.Slice {
@@ -29,6 +30,7 @@ func TestReleasedSettings(t *testing.T) {
 				}
 				kind = kind.Elem()
 			}
+
 			word := kind.String()
 			if kind.Kind() == reflect.Struct {
 				word = "section"
@@ -37,6 +39,7 @@ func TestReleasedSettings(t *testing.T) {
 			now[at] = append(now[at], name+"="+strings.Repeat("[]", strings.Count(deep, "[]"))+word)
 		}
 	}
+
 	walk(reflect.TypeFor[config.Config](), "(top)")
 	released.List{File: "settings.txt", Thing: "the section %s of the configuration", Part: "the setting %s in %s"}.Check(t, now)
 }

@@ -16,16 +16,19 @@ import (
 // unit reads the packaged unit. A key that appears several times has all its values.
 func unit(t *testing.T) map[string][]string {
 	t.Helper()
+
 	text, err := os.ReadFile("../../deploy/chancery.service")
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	out := map[string][]string{}
 	for line := range strings.Lines(string(text)) {
 		if key, value, ok := strings.Cut(strings.TrimSpace(line), "="); ok && !strings.HasPrefix(key, "#") {
 			out[key] = append(out[key], strings.Fields(value)...)
 		}
 	}
+
 	return out
 }
 
@@ -47,9 +50,11 @@ func TestUnitTriesAgain(t *testing.T) {
 			t.Errorf("%s, exit code %d: started again is %v", name, exitCode(c.err), !stays)
 		}
 	}
+
 	if !slices.Equal(u["StartLimitIntervalSec"], []string{"0"}) || !slices.Equal(u["Restart"], []string{"on-failure"}) {
 		t.Errorf("quick failures end it: %v %v", u["StartLimitIntervalSec"], u["Restart"])
 	}
+
 	// Nodes that start together wait five minutes for the first one's migration (dbstore).
 	if d, err := time.ParseDuration(strings.TrimSuffix(u["TimeoutStartSec"][0], "in")); err != nil || d < 10*time.Minute {
 		t.Errorf("a start ends after %s, %v", d, err)

@@ -46,6 +46,7 @@ func (s *Reader) FinishedOrders(ctx context.Context, ended time.Time) (out []arc
 		LEFT JOIN acme_order_authz oa ON oa.order_id = o.id LEFT JOIN acme_authz a ON a.id = oa.authz
 		LEFT JOIN acme_challenge c ON c.authz = a.id AND c.status = 'valid'
 		ORDER BY o.created, o.id, a.name, a.id`, at, at, at, maxOrders)
+
 	return out, err
 }
 
@@ -62,5 +63,6 @@ func dropOrders(t *dbstore.Tx, p archive.DropOrders) error {
 			return err
 		}
 	}
+
 	return nil
 }

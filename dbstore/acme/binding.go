@@ -25,6 +25,7 @@ func (r bindingRow) binding() (acme.Binding, error) {
 	if err != nil {
 		return acme.Binding{}, err
 	}
+
 	return acme.Binding{
 		ID:          r.ID,
 		Provisioner: r.Provisioner,

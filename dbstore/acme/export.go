@@ -23,9 +23,11 @@ func (s *Reader) OrderOfSerial(ctx context.Context, serial string) (order string
 		csr, err = sha256.Sum256(der), nil
 		return nil
 	}, "SELECT id, csr FROM acme_order WHERE serial = ? AND status = 'valid' AND csr IS NOT NULL", serial)
+
 	if qerr != nil {
 		err = qerr
 	}
+
 	return order, csr, err
 }
 
@@ -42,6 +44,7 @@ func (s *Reader) ExportAccounts(ctx context.Context, fn func(acme.AccountExport)
 		if !json.Valid(jwk) || !json.Valid([]byte(contact)) {
 			return fmt.Errorf("%w: ACME account %s holds no JSON", audit.ErrTampered, a.ID)
 		}
+
 		a.JWK, a.Contact, a.Created = jwk, json.RawMessage(contact), fromMicros(created)
 		return fn(a)
 	}, "SELECT id, jwk, contact, status, created FROM acme_account ORDER BY created, id")

@@ -65,12 +65,14 @@ func (s *Reader) ACMEIncidents(ctx context.Context, account, order string, limit
 	if order != "" {
 		q = q.Where("order_id = ?", order)
 	}
+
 	var rows []incidentRow
 	err := q.Order("at DESC").Limit(limit).Find(&rows).Error
 	out := make([]acme.Incident, len(rows))
 	for i, r := range rows {
 		out[i] = r.incident()
 	}
+
 	return out, dbstore.MapError(err)
 }
 
@@ -89,6 +91,7 @@ func (s *Reader) ACMESearchOrders(ctx context.Context, f acme.OrderFilter, after
 	if f.Account != "" {
 		q = q.Where("account = ?", f.Account)
 	}
+
 	switch now := micros(f.Now); f.Status { // open orders expire with time, see acme.Order.At
 	case "":
 	case acme.Pending, acme.Ready:
@@ -98,6 +101,7 @@ func (s *Reader) ACMESearchOrders(ctx context.Context, f acme.OrderFilter, after
 	default:
 		q = q.Where("status = ?", string(f.Status))
 	}
+
 	if f.Name != "" {
 		var names []string
 		name := acme.WithoutKind(f.Name)
@@ -107,6 +111,7 @@ func (s *Reader) ACMESearchOrders(ctx context.Context, f acme.OrderFilter, after
 		names = append(names, san.Name{Kind: san.Device, Value: strings.ToUpper(name)}.String()) // the console lowers its case
 		q = q.Where("id IN (SELECT oa.order_id FROM acme_authz a JOIN acme_order_authz oa ON oa.authz = a.id WHERE a.name IN ?)", names)
 	}
+
 	var rows []orderRow
 	err := afterCursor(q, after, limit).Find(&rows).Error
 	return acmeOrders(rows), dbstore.MapError(err)
@@ -118,6 +123,7 @@ func (s *Reader) ACMEAccounts(ctx context.Context, after acme.Cursor, limit int)
 	if err := afterCursor(s.db.ORM(ctx), after, limit).Find(&rows).Error; err != nil {
 		return nil, dbstore.MapError(err)
 	}
+
 	out := make([]acme.Account, len(rows))
 	for i, r := range rows {
 		var err error
@@ -125,6 +131,7 @@ func (s *Reader) ACMEAccounts(ctx context.Context, after acme.Cursor, limit int)
 			return nil, err
 		}
 	}
+
 	return out, nil
 }
 

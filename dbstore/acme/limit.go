@@ -24,9 +24,11 @@ func (w writer) pay(t *dbstore.Tx, charges []acme.Charge) error {
 		if c.CheckOnly {
 			continue
 		}
+
 		// The row is updated from its current value: another node may have charged meanwhile.
 		now, one, empty := micros(c.Now), c.Per.Microseconds()/int64(c.Size), emptyUntil(c)
 		t.AfterCommit(func() { w.cache.buckets.Forget(c.Bucket) })
+
 		if err := t.Put(`INSERT INTO rate_bucket (bucket, full_at) VALUES (?, ?)
 			ON CONFLICT (bucket) DO UPDATE SET full_at = CASE
 				WHEN rate_bucket.full_at <= ? OR rate_bucket.full_at > ? THEN excluded.full_at
@@ -36,6 +38,7 @@ func (w writer) pay(t *dbstore.Tx, charges []acme.Charge) error {
 			return err
 		}
 	}
+
 	return nil
 }
 
@@ -75,6 +78,7 @@ func (s *Reader) ACMEAfford(ctx context.Context, charges []acme.Charge) error {
 			return err
 		}
 	}
+
 	return nil
 }
 

@@ -47,6 +47,7 @@ func newLiveOrders(names int) *liveOrders {
 			}
 		}
 	})
+
 	return l
 }
 
@@ -154,6 +155,7 @@ func (l *liveOrders) follow(p audit.Projection) {
 func (l *liveOrders) add(p acme.CreateOrder) {
 	o := &order{Order: p.Order}
 	asStored(&o.Created, &o.Expires, &o.NotBefore, &o.NotAfter)
+
 	for _, fresh := range p.New {
 		a := &authz{fresh, o}
 		asStored(&a.Created, &a.Expires)
@@ -164,6 +166,7 @@ func (l *liveOrders) add(p acme.CreateOrder) {
 			l.challenges[c.ID] = a
 		}
 	}
+
 	l.orders.Add(o.ID, o)
 	for l.names += len(o.Names); l.names > l.limit; {
 		l.orders.RemoveOldest()

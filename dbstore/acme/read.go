@@ -47,9 +47,11 @@ func (r accountRow) account() (acme.Account, error) {
 		TermsAgreed: r.TermsAgreed == 1,
 		Created:     fromMicros(r.Created),
 	}
+
 	if err := json.Unmarshal([]byte(r.Contact), &a.Contact); err != nil {
 		return a, fmt.Errorf("account %s: contact: %w", r.ID, err)
 	}
+
 	return a, nil
 }
 
@@ -179,6 +181,7 @@ func (s *Reader) ACMEOrder(ctx context.Context, id string) (acme.Order, error) {
 	if o, ok := s.cache.orders.ByID(id); ok {
 		return o, nil
 	}
+
 	r := orderRow{ID: id}
 	if err := s.db.One(ctx, []any{&r.Account, &r.Provisioner, &r.Status, &r.Names, &r.Authzs, &r.Created, &r.Expires, &r.Profile,
 		&r.NotBefore, &r.NotAfter, &r.Replaces, &r.CSR, &r.Serial, &r.Error},
@@ -186,6 +189,7 @@ func (s *Reader) ACMEOrder(ctx context.Context, id string) (acme.Order, error) {
 		FROM acme_order WHERE id = ?`, id); err != nil {
 		return acme.Order{}, err
 	}
+
 	return r.order(), nil
 }
 
@@ -235,11 +239,13 @@ func (s *Reader) ACMEProcessingOrders(ctx context.Context, limit int) ([]acme.Or
 		len(rows) == 0 {
 		return nil, dbstore.MapError(err)
 	}
+
 	// Read after the orders: an attempt of theirs that is not open now has ended.
 	open, err := s.openSerials(ctx)
 	if err != nil {
 		return nil, err
 	}
+
 	return acmeOrders(slices.DeleteFunc(rows, func(r orderRow) bool { return open[r.Serial] })), nil
 }
 
@@ -253,13 +259,16 @@ func (s *Reader) ACMEAuthzs(ctx context.Context, ids ...string) ([]acme.Authz, e
 			missing = append(missing, id)
 		}
 	}
+
 	if len(missing) == 0 {
 		return out, nil
 	}
+
 	read, err := s.authzs(ctx, "a.id IN "+placeholders(len(missing)), missing...)
 	if err != nil {
 		return nil, err
 	}
+
 	for i, id := range ids {
 		if a, ok := read[id]; ok {
 			out[i] = a
@@ -267,6 +276,7 @@ func (s *Reader) ACMEAuthzs(ctx context.Context, ids ...string) ([]acme.Authz, e
 			return nil, fmt.Errorf("authorization: %w", audit.ErrNotFound)
 		}
 	}
+
 	return out, nil
 }
 
@@ -288,17 +298,20 @@ func (s *Reader) authzs(ctx context.Context, where string, args ...any) (map[str
 		if err := rows.Scan(fields...); err != nil {
 			return err
 		}
+
 		a := r.authz()
 		c.Authz = a.ID
 		if c.ID != "" {
 			a.Challenges = append(out[a.ID].Challenges, c.challenge())
 			slices.SortFunc(a.Challenges, func(x, y acme.Challenge) int { return strings.Compare(x.Type, y.Type) })
 		}
+
 		out[a.ID] = a
 		return nil
 	}, authzColumns+`, coalesce(c.id, ''), coalesce(c.type, ''), coalesce(c.token, ''), coalesce(c.status, ''), coalesce(c.validated, 0),
 		coalesce(c.error, ''), coalesce(c.steps, ''), coalesce(c.attested, '')
 		FROM acme_authz a LEFT JOIN acme_challenge c ON c.authz = a.id WHERE `+where, args...)
+
 	return out, err
 }
 
@@ -307,13 +320,16 @@ func (s *Reader) ACMEAuthzByChallenge(ctx context.Context, challenge string) (ac
 	if a, ok := s.cache.orders.AuthzOf(challenge); ok {
 		return a, nil
 	}
+
 	read, err := s.authzs(ctx, "a.id = (SELECT authz FROM acme_challenge WHERE id = ?)", challenge)
 	if err != nil {
 		return acme.Authz{}, err
 	}
+
 	for _, a := range read {
 		return a, nil
 	}
+
 	return acme.Authz{}, audit.ErrNotFound
 }
 
@@ -324,6 +340,7 @@ func (s *Reader) ACMEValidAuthz(
 	if len(by) == 0 {
 		return acme.Authz{}, audit.ErrNotFound
 	}
+
 	args := []any{account, micros(until), name.String(), name.String()}
 	for _, d := range above {
 		args = append(args, san.Name{Kind: san.DNS, Value: d}.String())
@@ -332,6 +349,7 @@ func (s *Reader) ACMEValidAuthz(
 		args = append(args, string(m))
 	}
 	var r authzRow
+
 	// Asking for a challenge excludes pre-approved ones.
 	if err := s.db.One(ctx, r.fields(), authzColumns+` FROM acme_authz a WHERE account = ? AND expires > ? AND status = 'valid'
 		AND (subdomains OR name = ?) AND name IN `+placeholders(1+len(above))+`
@@ -339,6 +357,7 @@ func (s *Reader) ACMEValidAuthz(
 		ORDER BY expires DESC LIMIT 1`, args...); err != nil {
 		return acme.Authz{}, err
 	}
+
 	return r.authz(), nil
 }
 
@@ -356,6 +375,7 @@ func (s *Reader) ACMEProcessingChallenges(ctx context.Context, limit int) ([]acm
 		Joins("JOIN acme_authz ON acme_authz.id = acme_challenge.authz").
 		Joins("JOIN acme_account ON acme_account.id = acme_authz.account").
 		Where("acme_challenge.status = 'processing'").Order("acme_challenge.id").Limit(limit).Scan(&rows).Error
+
 	var out []acme.PendingValidation
 	for _, r := range rows {
 		kind, value, _ := strings.Cut(r.Name, ":")
@@ -367,6 +387,7 @@ func (s *Reader) ACMEProcessingChallenges(ctx context.Context, limit int) ([]acm
 			Name:        san.Name{Kind: san.Kind(kind), Value: value},
 		})
 	}
+
 	return out, dbstore.MapError(err)
 }
 
@@ -377,12 +398,14 @@ func (s *Reader) openSerials(ctx context.Context) (map[string]bool, error) {
 		return nil, dbstore.MapError(err)
 	}
 	defer rows.Close()
+
 	out := map[string]bool{}
 	for rows.Next() {
 		var b []byte
 		if err := rows.Scan(&b); err != nil {
 			return nil, dbstore.MapError(err)
 		}
+
 		leaf, err := audit.DecodeLeaf(b)
 		if err != nil {
 			return nil, fmt.Errorf("%w: an open intent: %v", audit.ErrTampered, err)
@@ -391,5 +414,6 @@ func (s *Reader) openSerials(ctx context.Context) (map[string]bool, error) {
 			out[hex.EncodeToString(serial)] = true
 		}
 	}
+
 	return out, dbstore.MapError(rows.Err())
 }

@@ -18,6 +18,7 @@ func setWindow(t *dbstore.Tx, p acme.SetWindow) error {
 			scopes = append(scopes, "serial:"+s)
 		}
 	}
+
 	for _, s := range scopes {
 		if _, err := t.Exec(`INSERT INTO renewal_window (scope, begins, ends, why, made, waves) VALUES (?, ?, ?, ?, ?, ?)
 			ON CONFLICT (scope) DO UPDATE SET begins = excluded.begins, ends = excluded.ends, why = excluded.why, made = excluded.made,
@@ -26,6 +27,7 @@ func setWindow(t *dbstore.Tx, p acme.SetWindow) error {
 			return err
 		}
 	}
+
 	return nil
 }
 

@@ -106,6 +106,7 @@ func (w writer) createOrder(t *dbstore.Tx, p acme.CreateOrder) error {
 			return err
 		}
 	}
+
 	if o.Replaces != "" {
 		if err := t.Require([]any{new(int)}, func(found bool) error {
 			if found {
@@ -116,9 +117,11 @@ func (w writer) createOrder(t *dbstore.Tx, p acme.CreateOrder) error {
 			return err
 		}
 	}
+
 	if err := w.pay(t, p.Cost); err != nil {
 		return err
 	}
+
 	err := t.Swap(`INSERT INTO acme_order (id, account, provisioner, status, names, authzs, created, expires, profile, not_before,
 		not_after, replaces, serial, error)
 		SELECT ?, id, provisioner, ?, ?, ?, ?, ?, ?, ?, ?, ?, '', '' FROM acme_account WHERE id = ? AND status = 'valid'`,
@@ -127,6 +130,7 @@ func (w writer) createOrder(t *dbstore.Tx, p acme.CreateOrder) error {
 	if err != nil {
 		return fmt.Errorf("an order of a valid account: %w", err)
 	}
+
 	fresh := make(map[string]bool, len(p.New))
 	for _, a := range p.New {
 		fresh[a.ID] = true
@@ -134,10 +138,12 @@ func (w writer) createOrder(t *dbstore.Tx, p acme.CreateOrder) error {
 			return err
 		}
 	}
+
 	for i, id := range o.Authzs {
 		if slices.Contains(o.Authzs[:i], id) {
 			continue
 		}
+
 		if !fresh[id] {
 			if err := t.Require([]any{new(int)}, func(found bool) error {
 				if !found {
@@ -149,10 +155,12 @@ func (w writer) createOrder(t *dbstore.Tx, p acme.CreateOrder) error {
 				return err
 			}
 		}
+
 		if err := t.Put("INSERT INTO acme_order_authz (order_id, authz) VALUES (?, ?)", o.ID, id); err != nil {
 			return err
 		}
 	}
+
 	return nil
 }
 
@@ -169,9 +177,11 @@ func createAloneAuthz(t *dbstore.Tx, p acme.CreateAuthz) error {
 	if p.Max > 0 && n >= p.Max {
 		return &acme.TooManyOrders{Until: fromMicros(first)}
 	}
+
 	if err := createAuthz(t, a); err != nil {
 		return err
 	}
+
 	return t.Swap(
 		"UPDATE acme_authz SET alone = TRUE WHERE id = ? AND EXISTS (SELECT 1 FROM acme_account c WHERE c.id = acme_authz.account "+
 			"AND c.status = 'valid')", a.ID)
@@ -183,6 +193,7 @@ func createAuthz(t *dbstore.Tx, a acme.Authz) error {
 		a.ID, a.Account, a.Name.String(), a.Subdomains, a.Granted, string(a.Status), micros(a.Created), micros(a.Expires)); err != nil {
 		return err
 	}
+
 	for _, c := range a.Challenges {
 		if err := t.Put(
 			"INSERT INTO acme_challenge (id, authz, type, token, status, validated, error) VALUES (?, ?, ?, ?, ?, 0, '')",
@@ -190,6 +201,7 @@ func createAuthz(t *dbstore.Tx, a acme.Authz) error {
 			return err
 		}
 	}
+
 	return nil
 }
 
@@ -203,6 +215,7 @@ func purgeOrders(t *dbstore.Tx, p acme.PurgeOrders) error {
 	if err := t.Put("DELETE FROM renewal_window WHERE ends < ?", micros(p.Before)); err != nil {
 		return err
 	}
+
 	for _, id := range p.Authzs {
 		n, err := t.Exec(
 			"DELETE FROM acme_authz WHERE id = ? AND alone AND expires < ? AND NOT EXISTS (SELECT 1 FROM acme_order_authz oa WHERE "+
@@ -214,18 +227,21 @@ func purgeOrders(t *dbstore.Tx, p acme.PurgeOrders) error {
 			return err
 		}
 	}
+
 	for _, id := range p.IDs {
 		n, err := t.Exec("DELETE FROM acme_order WHERE id = ? AND status IN ('pending', 'ready', 'invalid') AND expires < ?",
 			id, micros(p.Before))
 		if err != nil {
 			return err
 		}
+
 		if n == 1 {
 			if err := purgeAuthzs(t, id, micros(p.Now)); err != nil {
 				return err
 			}
 		}
 	}
+
 	return nil
 }
 
@@ -243,6 +259,7 @@ func purgeAuthzs(t *dbstore.Tx, order string, now int64) error {
 			return err
 		}
 	}
+
 	return nil
 }
 
@@ -254,6 +271,7 @@ func challengeValid(t *dbstore.Tx, p acme.ChallengeValid) error {
 	if p.Attested != nil {
 		attested = toJSON(p.Attested)
 	}
+
 	if err := t.Swap("UPDATE acme_challenge SET "+set(acme.Proved.Challenge)+
 		", validated = ?, steps = ?, attested = ? WHERE id = ? AND authz = ? AND "+
 		in(acme.Proved.Challenge), micros(p.Validated), toJSON(p.Steps), attested, p.ID, p.Authz); err != nil {
@@ -263,6 +281,7 @@ func challengeValid(t *dbstore.Tx, p acme.ChallengeValid) error {
 		micros(p.Expires), p.Authz); err != nil {
 		return err
 	}
+
 	// Only valid authorizations are reused, so at most one order waits for this one.
 	return t.Put("UPDATE acme_order SET "+set(acme.Proved.Order)+
 		" WHERE id = (SELECT order_id FROM acme_order_authz WHERE authz = ?) AND "+in(acme.Proved.Order)+`
@@ -287,6 +306,7 @@ func (w writer) challengeInvalid(t *dbstore.Tx, p acme.ChallengeInvalid) error {
 	if err := w.pay(t, p.Cost); err != nil {
 		return err
 	}
+
 	return failOrders(t, acme.Failed, p.Authz, p.Error)
 }
 

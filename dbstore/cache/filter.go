@@ -63,9 +63,11 @@ func (f *Filter) ready(load func(add func(string)) error) bool {
 		return false
 	}
 	defer f.loading.Unlock()
+
 	if load(f.Add) != nil {
 		return false
 	}
+
 	f.loaded.Store(needed)
 	return true
 }

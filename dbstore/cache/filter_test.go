@@ -22,10 +22,12 @@ func TestFilterNeverLacksAStoredKey(t *testing.T) {
 	if f.Lacks("loaded", tableOf("loaded")) {
 		t.Error("it lacks a key that the table had")
 	}
+
 	f.Add("added")
 	if f.Lacks("added", tableOf()) {
 		t.Error("it lacks a key that was added")
 	}
+
 	f.Clear()
 	overtaken := func(func(string)) error {
 		if f.Lacks("restored", tableOf()) {
@@ -34,6 +36,7 @@ func TestFilterNeverLacksAStoredKey(t *testing.T) {
 		f.Clear()
 		return nil
 	}
+
 	f.Lacks("other", overtaken)
 	if f.Lacks("restored", tableOf("restored")) {
 		t.Error("it lacks a key that an unknown change stored during a load")

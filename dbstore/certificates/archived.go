@@ -63,6 +63,7 @@ func (r archived) Certificate(ctx context.Context, issuer [32]byte, serial []byt
 	if err != nil {
 		return archive.Certificate{}, archive.Record{}, err
 	}
+
 	if len(traced) > 0 {
 		select {
 		case decoding <- struct{}{}:
@@ -71,12 +72,14 @@ func (r archived) Certificate(ctx context.Context, issuer [32]byte, serial []byt
 			return archive.Certificate{}, archive.Record{}, ctx.Err()
 		}
 	}
+
 	text := hex.EncodeToString(serial)
 	for _, s := range traced {
 		certs, err := r.db.Archive().Certificates(ctx, s.Record)
 		if err != nil {
 			return archive.Certificate{}, archive.Record{}, err
 		}
+
 		for _, c := range certs {
 			if c.Issuer == issuer && c.Serial == text {
 				c.DER = bytes.Clone(c.DER)
@@ -84,6 +87,7 @@ func (r archived) Certificate(ctx context.Context, issuer [32]byte, serial []byt
 			}
 		}
 	}
+
 	return archive.Certificate{}, archive.Record{}, audit.ErrNotFound
 }
 
@@ -97,6 +101,7 @@ func (r archived) CertificatesAfter(ctx context.Context, after uint64, limit int
 		if err != nil {
 			return nil, err
 		}
+
 		certs, err := r.db.Archive().Certificates(ctx, s.Record)
 		if err != nil {
 			return nil, err
@@ -104,6 +109,7 @@ func (r archived) CertificatesAfter(ctx context.Context, after uint64, limit int
 		out = append(out, slices.DeleteFunc(certs, func(c archive.Certificate) bool { return c.Done <= after })...)
 		next = s.To
 	}
+
 	return out[:min(limit, len(out))], nil
 }
 
@@ -117,10 +123,12 @@ func (r archived) Evidence(ctx context.Context, issuer [32]byte, serial []byte) 
 	if err != nil {
 		return nil, err
 	}
+
 	i := slices.IndexFunc(all, func(e archive.Indexed) bool { return e.Index == c.Intent })
 	if i < 0 {
 		return nil, audit.ErrNotFound
 	}
+
 	return bytes.Clone(all[i].Value), nil
 }
 

@@ -56,6 +56,7 @@ func (s *Reader) BlockedKeys(ctx context.Context, before uint64, limit int) (out
 	if before == 0 {
 		before = math.MaxInt64
 	}
+
 	err = s.db.Each(ctx, func(rows *sql.Rows) error {
 		k, err := blockedKey(rows.Scan)
 		if err == nil {
@@ -64,5 +65,6 @@ func (s *Reader) BlockedKeys(ctx context.Context, before uint64, limit int) (out
 		return err
 	}, "SELECT spki_hash, reason, at, leaf FROM blocked_key WHERE blocked = 1 AND leaf < ? ORDER BY leaf DESC LIMIT ?",
 		int64(min(before, math.MaxInt64)), limit)
+
 	return out, err
 }

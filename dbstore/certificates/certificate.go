@@ -45,10 +45,12 @@ func putCertificate(t *dbstore.Tx, p ca.PutCertificate, at *audit.StoredLeaf) er
 	if !errors.Is(err, audit.ErrConflict) {
 		return err
 	}
+
 	var blocked int
 	if err := t.Row([]any{&blocked}, "SELECT blocked FROM blocked_key WHERE spki_hash = ? AND blocked = 1", p.SPKI[:]); err != nil {
 		return fmt.Errorf("certificate %x has no reserved serial: %w", p.Serial, err)
 	}
+
 	return fmt.Errorf("%w: %w", audit.ErrConflict, ca.ErrKeyBlocked)
 }
 
@@ -101,11 +103,13 @@ func (r certificateRow) stored() ca.StoredCertificate {
 			DER:       r.Der,
 		},
 	}
+
 	copy(c.Issuer[:], r.Issuer)
 	copy(c.SPKI[:], r.SpkiHash)
 	if r.Reason != nil && r.RevokedAt != nil {
 		c.Revoked = &ca.Revocation{Reason: ca.Reason(*r.Reason), At: time.Unix(*r.RevokedAt, 0).UTC()}
 	}
+
 	return c
 }
 
@@ -127,10 +131,12 @@ func (s *Reader) Certificate(ctx context.Context, issuer [32]byte, serial []byte
 	if !errors.Is(err, audit.ErrNotFound) {
 		return nil, err
 	}
+
 	left, _, err := archived{s.db}.Certificate(ctx, issuer, serial)
 	if err != nil {
 		return nil, err
 	}
+
 	c, err := asStored(left)
 	return &c, err
 }
@@ -146,15 +152,18 @@ func (s *Reader) BySerials(
 	if found, err = s.stored(s.certificates(ctx).Where("certificate.issuer IN ? AND certificate.serial IN ?", of, serials)); err != nil {
 		return nil, nil, err
 	}
+
 	var known [][]byte
 	if err := s.db.ORM(ctx).Table("foreign_certificate").Where("issuer IN ? AND serial IN ?", of, serials).
 		Pluck("serial", &known).Error; err != nil {
 		return nil, nil, dbstore.MapError(err)
 	}
+
 	elsewhere = map[string]bool{}
 	for _, serial := range known {
 		elsewhere[string(serial)] = true
 	}
+
 	return found, elsewhere, nil
 }
 
@@ -164,6 +173,7 @@ func (s *Reader) KeysInUse(ctx context.Context, keys [][32]byte, at time.Time) (
 	for _, k := range keys {
 		all = append(all, bytes.Clone(k[:]))
 	}
+
 	const valid = `SELECT c.spki_hash FROM certificate c LEFT JOIN revocation r ON r.issuer = c.issuer AND r.serial = c.serial
 		WHERE c.spki_hash IN ? AND c.not_after >= ? AND (r.serial IS NULL OR r.reason = 6)
 		UNION SELECT i.spki_hash FROM inventory i LEFT JOIN revocation r ON r.issuer = i.issuer AND r.serial = i.serial WHERE i.done < 0
@@ -171,9 +181,11 @@ func (s *Reader) KeysInUse(ctx context.Context, keys [][32]byte, at time.Time) (
 	if err := s.db.ORM(ctx).Raw(valid, all, at.Unix(), all, at.Unix()).Scan(&found).Error; err != nil {
 		return nil, dbstore.MapError(err)
 	}
+
 	for _, k := range found {
 		used = append(used, column.Hash32(k))
 	}
+
 	return used, nil
 }
 
@@ -265,20 +277,24 @@ func (s *Reader) KeyCertificates(ctx context.Context, keys [][32]byte) (map[ca.K
 		for _, k := range some {
 			hashes = append(hashes, bytes.Clone(k[:]))
 		}
+
 		var rows []struct {
 			Spki, Issuer []byte
 			Profile      string
 			Ends         int64
 		}
+
 		const last = `SELECT c.spki_hash AS spki, c.issuer, c.profile, max(c.not_after) AS ends
 			FROM certificate c LEFT JOIN revocation r ON r.issuer = c.issuer AND r.serial = c.serial
 			WHERE c.spki_hash IN ? AND r.serial IS NULL GROUP BY c.spki_hash, c.issuer, c.profile`
 		if err := s.db.ORM(ctx).Raw(last, hashes).Scan(&rows).Error; err != nil {
 			return nil, dbstore.MapError(err)
 		}
+
 		for _, r := range rows {
 			out[ca.KeyCertificate{Key: column.Hash32(r.Spki), Issuer: column.Hash32(r.Issuer), Profile: r.Profile}] = time.Unix(r.Ends, 0)
 		}
 	}
+
 	return out, nil
 }

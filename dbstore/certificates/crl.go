@@ -31,6 +31,7 @@ func beginCRL(t *dbstore.Tx, p ca.BeginCRL, at *audit.StoredLeaf) error {
 	if err != nil {
 		return err
 	}
+
 	if s.Base != nil {
 		return t.CAS(`INSERT INTO crl (issuer, shard, delta, begun, number, this_update, next_update, cover, renew, until,
 			base_number, base_cover)
@@ -39,10 +40,12 @@ func beginCRL(t *dbstore.Tx, p ca.BeginCRL, at *audit.StoredLeaf) error {
 			ON CONFLICT (issuer, shard, delta) DO UPDATE SET begun = excluded.begun`,
 			p.Issuer[:], int64(s.Shard), int64(s.Number), s.ThisUpdate.Unix())
 	}
+
 	if err := t.CAS("UPDATE issuer SET crl_number = ? WHERE spki_hash = ? AND crl_number < ?",
 		int64(s.Number), p.Issuer[:], int64(s.Number)); err != nil {
 		return err
 	}
+
 	return t.CAS(`INSERT INTO crl (issuer, shard, delta, begun, number, this_update, next_update, cover, renew, until,
 		base_number, base_cover)
 		VALUES (?, ?, 0, ?, 0, 0, 0, 0, 0, 0, 0, 0) ON CONFLICT (issuer, shard, delta) DO UPDATE SET begun = excluded.begun
@@ -56,11 +59,13 @@ func putCRL(t *dbstore.Tx, p ca.PutCRL) error {
 	if p.Base != nil {
 		delta, base = 1, *p.Base
 	}
+
 	if p.Base == nil && !p.Delta {
 		if _, err := t.Exec("DELETE FROM crl WHERE issuer = ? AND shard = ? AND delta = 1", p.Issuer[:], int64(p.Shard)); err != nil {
 			return err
 		}
 	}
+
 	return t.CAS(`UPDATE crl SET number = ?, this_update = ?, next_update = ?, cover = ?, renew = ?, base_number = ?,
 		base_cover = ?, der = ?
 		WHERE issuer = ? AND shard = ? AND delta = ? AND number < ? AND begun = ?`,
@@ -174,6 +179,7 @@ func (s *Reader) LastCertificate(ctx context.Context, issuer [32]byte, shard uin
 	if err != nil && !errors.Is(err, sql.ErrNoRows) {
 		return t, dbstore.MapError(err)
 	}
+
 	err = s.db.QueryRow(ctx, `SELECT s.not_after FROM serial s JOIN certificate c ON c.issuer = s.issuer AND c.serial = s.serial
 WHERE s.issuer = ? AND s.shard = ? AND c.profile <> ? ORDER BY s.not_after DESC LIMIT 1`, issuer[:], int64(shard), but).Scan(&ends)
 	if err != nil && !errors.Is(err, sql.ErrNoRows) {
@@ -182,6 +188,7 @@ WHERE s.issuer = ? AND s.shard = ? AND c.profile <> ? ORDER BY s.not_after DESC 
 	if ends = max(ends, until); ends <= 0 {
 		return t, nil
 	}
+
 	return time.Unix(ends, 0).UTC(), nil
 }
 
@@ -219,6 +226,7 @@ func (s *Reader) revokedSerials(ctx context.Context, query string, args ...any) 
 		out = append(out, r)
 		return nil
 	}, query, args...)
+
 	return out, err
 }
 
@@ -233,6 +241,7 @@ func (s *Reader) CertificatesWithKey(
 			return out, err
 		}
 	}
+
 	here, err := s.stored(s.certificates(ctx).Where(
 		"certificate.spki_hash = ? AND certificate.not_after >= ? AND certificate.done > ? AND (revocation.serial IS NULL OR "+
 			"revocation.reason = ?)", spki[:], at.Unix(), max(0, after), int(ca.CertificateHold)).

@@ -47,10 +47,12 @@ func (s *Reader) CertificatesAfter(ctx context.Context, after uint64, limit int)
 	if err != nil {
 		return nil, err
 	}
+
 	left, err := archived{s.db}.CertificatesAfter(ctx, after, limit)
 	if err != nil {
 		return nil, err
 	}
+
 	for _, a := range left {
 		c, err := asStored(a)
 		if err != nil {
@@ -58,6 +60,7 @@ func (s *Reader) CertificatesAfter(ctx context.Context, after uint64, limit int)
 		}
 		page = append(page, c)
 	}
+
 	slices.SortStableFunc(page, func(a, b ca.StoredCertificate) int { return cmp.Compare(a.Done, b.Done) })
 	page = slices.CompactFunc(page, func(a, b ca.StoredCertificate) bool { return a.Done == b.Done }) // the row knows of a revocation
 	return page[:min(limit, len(page))], nil
@@ -75,10 +78,12 @@ func (s *Reader) SerialsWithoutCertificate(ctx context.Context, fn func(issuer [
 		if err := r.Scan(&issuer, &c.Serial, &end, &reason, &at, &c.DER); err != nil {
 			return err
 		}
+
 		c.NotAfter = time.Unix(end, 0).UTC()
 		if reason.Valid {
 			c.Revoked = &ca.Revocation{Reason: ca.Reason(reason.Int64), At: time.Unix(at.Int64, 0).UTC()}
 		}
+
 		return fn(column.Hash32(issuer), c)
 	}, `SELECT r.issuer, r.serial, r.not_after, r.reason, r.revoked_at, f.der FROM revocation r
 		LEFT JOIN foreign_certificate f ON f.issuer = r.issuer AND f.serial = r.serial

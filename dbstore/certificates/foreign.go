@@ -47,11 +47,13 @@ func putRestoredCross(t *dbstore.Tx, p ca.PutRestoredIssuer, at *audit.StoredLea
 			return err
 		}
 	}
+
 	for n, c := range p.Cross {
 		if err := putCross(t, p.SPKI, c, FirstForeign+int64(at.Index)<<16+int64(n)); err != nil {
 			return err
 		}
 	}
+
 	return nil
 }
 
@@ -87,6 +89,7 @@ func (w writer) carryRevocation(t *dbstore.Tx, p ca.CarryRevocation, at *audit.S
 			return fmt.Errorf("%w: serial %x was assigned here", audit.ErrConflict, p.Serial)
 		}
 	}
+
 	return w.putRevocation(t, ca.RevokeSerial{Issuer: p.Issuer, Serial: p.Serial, Reason: p.Reason, At: p.At}, p.NotAfter.Unix(),
 		int64(p.Shard), at)
 }
@@ -99,16 +102,19 @@ func (s *Reader) adoptions(ctx context.Context, issuers []ca.IssuerRecord) error
 		if err := r.Scan(&of, &above, &points); err != nil {
 			return err
 		}
+
 		ders, err := certificatesIn(above)
 		if err != nil {
 			return err
 		}
+
 		d := &ca.Adoption{Above: ders, Points: strings.Fields(points)}
 		for i := range issuers {
 			if bytes.Equal(issuers[i].SPKI[:], of) {
 				issuers[i].Adoption = d
 			}
 		}
+
 		return nil
 	}, "SELECT spki_hash, above, points FROM issuer_adopted")
 }
@@ -137,14 +143,17 @@ func (s *Reader) ForeignMatching(ctx context.Context, where string, args ...any)
 			return err
 		}
 		c.Issuer, c.NotAfter, c.Place = column.Hash32(issuer), time.Unix(end, 0).UTC(), place.Int64
+
 		if reason.Valid {
 			c.Revoked = &ca.Revocation{Reason: ca.Reason(reason.Int64), At: time.Unix(at.Int64, 0).UTC()}
 		}
+
 		out = append(out, c)
 		return nil
 	}, `SELECT f.issuer, f.serial, f.not_after, f.der, i.done, r.reason, r.revoked_at FROM foreign_certificate f
 		LEFT JOIN inventory i ON i.done < 0 AND i.serial = f.serial AND i.issuer = f.issuer
 		LEFT JOIN revocation r ON r.issuer = f.issuer AND r.serial = f.serial WHERE `+where, args...)
+
 	return out, err
 }
 

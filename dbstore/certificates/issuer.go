@@ -55,11 +55,13 @@ func (s *Reader) Issuers(ctx context.Context) ([]ca.IssuerRecord, error) {
 		if err != nil {
 			return err
 		}
+
 		for i := range out {
 			if string(out[i].SPKI[:]) == string(of) {
 				out[i].Cross = append(out[i].Cross, c)
 			}
 		}
+
 		return nil
 	}, "SELECT spki_hash, signed_by, der, above FROM issuer_cross ORDER BY leaf")
 
@@ -81,11 +83,13 @@ func (s *Reader) subordinates(ctx context.Context, issuers []ca.IssuerRecord) er
 			return err
 		}
 		copy(row.Issuer[:], by)
+
 		for i := range issuers {
 			if issuers[i].SPKI == row.Issuer {
 				issuers[i].Subordinates = append(issuers[i].Subordinates, row)
 			}
 		}
+
 		return nil
 	}, "SELECT issuer, name, der FROM subordinate ORDER BY leaf")
 }

@@ -20,6 +20,7 @@ func (s *Reader) SerialState(ctx context.Context, issuer [32]byte, serial []byte
 	if err != nil {
 		return out, dbstore.MapError(err)
 	}
+
 	if ends.Valid {
 		out.Issued, out.Ends = true, time.Unix(ends.Int64, 0).UTC()
 	}
@@ -27,6 +28,7 @@ func (s *Reader) SerialState(ctx context.Context, issuer [32]byte, serial []byte
 		out.Revoked = &ca.Revocation{Reason: ca.Reason(reason.Int64), At: time.Unix(at.Int64, 0).UTC()}
 		out.Shard = uint64(shard.Int64)
 	}
+
 	return out, nil
 }
 
@@ -54,6 +56,7 @@ func putOCSP(t *dbstore.Tx, p responder.PutBatch) error {
 			return err
 		}
 	}
+
 	_, err := t.Exec("UPDATE ocsp_batch SET until = 0, mark = CASE WHEN mark < ? THEN ? ELSE mark END WHERE issuer = ?",
 		int64(p.Mark), int64(p.Mark), p.Issuer[:])
 	return err
@@ -78,6 +81,7 @@ func (s *Reader) OCSPDue(ctx context.Context, issuer [32]byte, after uint64, now
 		return due, dbstore.MapError(err)
 	}
 	due.Mark = max(due.Mark, after)
+
 	// Those that are due, or else those made by a clock that had run far ahead.
 	for _, when := range []struct {
 		renew string
@@ -90,11 +94,13 @@ func (s *Reader) OCSPDue(ctx context.Context, issuer [32]byte, after uint64, now
 			if err := r.Scan(&serial, &ends, &revoked); err != nil {
 				return err
 			}
+
 			if ends > now.Unix() && !revoked {
 				due.Serials = append(due.Serials, serial)
 			} else {
 				due.Over = append(due.Over, serial)
 			}
+
 			return nil
 		}, `SELECT o.serial, c.not_after, EXISTS (SELECT 1 FROM revocation AS r WHERE r.issuer = o.issuer AND r.serial = o.serial)
 			FROM ocsp_answer AS o JOIN certificate AS c ON c.issuer = o.issuer AND c.serial = o.serial
@@ -103,6 +109,7 @@ func (s *Reader) OCSPDue(ctx context.Context, issuer [32]byte, after uint64, now
 			return due, err
 		}
 	}
+
 	// All issuers' certificates are scanned, so that the mark advances whichever issuer is active.
 	err = s.db.Each(ctx, func(r *sql.Rows) error {
 		var of, serial []byte
@@ -111,13 +118,16 @@ func (s *Reader) OCSPDue(ctx context.Context, issuer [32]byte, after uint64, now
 		if err := r.Scan(&due.Mark, &of, &serial, &ends, &revoked); err != nil {
 			return err
 		}
+
 		if column.Hash32(of) == issuer && ends > now.Unix() && !revoked {
 			due.Serials = append(due.Serials, serial)
 		}
+
 		return nil
 	}, `SELECT c.done, c.issuer, c.serial, c.not_after, EXISTS (SELECT 1 FROM revocation AS r WHERE r.issuer = c.issuer
 		AND r.serial = c.serial)
 		FROM certificate AS c WHERE c.done > ? ORDER BY c.done LIMIT ?`, int64(due.Mark), limit)
+
 	return due, err
 }
 

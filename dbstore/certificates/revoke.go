@@ -78,6 +78,7 @@ func (w writer) revokeOrphan(t *dbstore.Tx, p record.Orphaned, at *audit.StoredL
 	if _, err := t.Exec("DELETE FROM issuer_pending WHERE intent = ?", int64(p.Intent)); err != nil {
 		return err
 	}
+
 	var notAfter, shard int64
 	err := t.Row([]any{&notAfter, &shard}, "SELECT not_after, shard FROM serial WHERE issuer = ? AND serial = ? AND intent = ?",
 		p.Issuer[:], p.Serial, int64(p.Intent))
@@ -87,6 +88,7 @@ func (w writer) revokeOrphan(t *dbstore.Tx, p record.Orphaned, at *audit.StoredL
 	if err != nil {
 		return err
 	}
+
 	w.forgetUnrevoked(t, p.Issuer, p.Serial)
 	_, err = t.Exec(
 		"INSERT INTO revocation (issuer, serial, leaf, reason, revoked_at, not_after, shard) VALUES (?, ?, ?, ?, ?, ?, "+

@@ -46,13 +46,16 @@ func (r ValidReader) Walk(ctx context.Context, now time.Time, fn func(issuer, pr
 			if err := rows.Scan(first, second, &issuer, &revoked, &notAfter, &der); err != nil {
 				return err
 			}
+
 			read++
 			if issuer.Valid && !revoked.Valid { // records can be imported before their issuer
 				fn(issuer.String, profile, time.Unix(notAfter, 0).UTC(), der)
 			}
+
 			return nil
 		}
 	}
+
 	var done int64
 	for more := true; more; more = read == validBatch {
 		read = 0
@@ -60,6 +63,7 @@ func (r ValidReader) Walk(ctx context.Context, now time.Time, fn func(issuer, pr
 			return err
 		}
 	}
+
 	profile = ""
 	issuer, serial := []byte{}, []byte{}
 	for more := true; more; more = read == validBatch {
@@ -68,5 +72,6 @@ func (r ValidReader) Walk(ctx context.Context, now time.Time, fn func(issuer, pr
 			return err
 		}
 	}
+
 	return nil
 }

@@ -22,6 +22,7 @@ func (s *Reader) Artefacts(ctx context.Context, from, to uint64, fn func(verify.
 			&r.Der, &r.Shard); err != nil {
 			return err
 		}
+
 		a := verify.Artefact{
 			Done:      uint64(r.Done),
 			Intent:    uint64(r.Intent),
@@ -31,11 +32,13 @@ func (s *Reader) Artefacts(ctx context.Context, from, to uint64, fn func(verify.
 			Hash:      sha256.Sum256(r.Der),
 			Odd:       "der",
 		}
+
 		copy(a.Issuer[:], r.Issuer)
 		if c, err := certfile.Parse(r.Der); err == nil {
 			a.TBS, a.CA, a.Odd = sha256.Sum256(c.RawTBSCertificate), c.IsCA, oddColumn(r, c)
 			a.Brief, a.NotAfter = verify.IsBriefCA(c), c.NotAfter
 		}
+
 		return fn(a)
 	},
 		"SELECT done, intent, issuer, serial, requester, names, not_before, not_after, spki_hash, der, shard FROM certificate WHERE done "+
@@ -57,6 +60,7 @@ func oddColumn(r certificateRow, c *x509.Certificate) string {
 	case !column.NamesAgree(r.Names, c):
 		return "names"
 	}
+
 	return ""
 }
 
@@ -85,6 +89,7 @@ func (s *Reader) IssuerRows(ctx context.Context, fn func(verify.IssuerRow) error
 			return err
 		}
 	}
+
 	return err
 }
 

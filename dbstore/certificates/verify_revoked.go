@@ -25,11 +25,13 @@ func revocationRow(scan func(...any) error) (row verify.RevocationRow, err error
 	if err := scan(&issuer, &row.Serial, &leaf, &reason, &at, &notAfter, &expires, &row.Shard, &row.Place); err != nil {
 		return row, err
 	}
+
 	row.Issuer, row.Leaf, row.Reason, row.At, row.NotAfter = column.Hash32(issuer), uint64(leaf), reason.String(), time.Unix(at, 0),
 		time.Unix(notAfter, 0)
 	if expires.Valid {
 		row.Expires = time.Unix(expires.Int64, 0)
 	}
+
 	return row, nil
 }
 
@@ -126,6 +128,7 @@ func (s *Reader) CRLRows(ctx context.Context, fn func(verify.CRLRow) error) erro
 			return err
 		}
 	}
+
 	return err
 }
 

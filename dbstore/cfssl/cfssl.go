@@ -18,12 +18,14 @@ func Rows(ctx context.Context, path string, fn func(map[string]any) error) error
 		return err
 	}
 	defer db.Close()
+
 	rows, err := db.QueryContext(ctx,
 		"SELECT serial_number, status, reason, CAST(expiry AS TEXT), CAST(revoked_at AS TEXT), pem FROM certificates")
 	if err != nil {
 		return fmt.Errorf("%s is not a cfssl certdb: %w", path, err)
 	}
 	defer rows.Close()
+
 	for rows.Next() {
 		var serial, status, pem string
 		var reason sql.NullInt64
@@ -31,6 +33,7 @@ func Rows(ctx context.Context, path string, fn func(map[string]any) error) error
 		if err := rows.Scan(&serial, &status, &reason, &expiry, &revoked, &pem); err != nil {
 			return fmt.Errorf("reading %s: %w", path, err)
 		}
+
 		if err := fn(map[string]any{
 			"serial_number": serial,
 			"status":        status,
@@ -42,5 +45,6 @@ func Rows(ctx context.Context, path string, fn func(map[string]any) error) error
 			return err
 		}
 	}
+
 	return rows.Err()
 }

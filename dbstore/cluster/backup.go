@@ -54,6 +54,7 @@ func (s *Reader) Recipients(ctx context.Context) (out []hsmstore.RecipientRecord
 		out = append(out, r)
 		return nil
 	}, "SELECT name, serial, label, removed, leaf FROM hsm_recipient ORDER BY name")
+
 	return out, err
 }
 
@@ -69,10 +70,12 @@ func (s *Reader) Backups(ctx context.Context, recipient string) (out []record.Ba
 		if err := json.Unmarshal([]byte(kek), &b.KEK); err != nil {
 			return fmt.Errorf("a backup of recipient %s: its KEK: %w", recipient, err)
 		}
+
 		copy(b.Key[:], id)
 		out = append(out, b)
 		return nil
 	}, "SELECT key_id, way, kek, blob FROM hsm_backup WHERE recipient = ? ORDER BY leaf", recipient)
+
 	return out, err
 }
 

@@ -70,12 +70,14 @@ func putKey(t *dbstore.Tx, p record.PutKey, at *audit.StoredLeaf) error {
 		}
 		adopted = string(b)
 	}
+
 	hash := sha256.Sum256(p.SPKI)
 	_, err := t.Exec(
 		"INSERT INTO hsm_key (id, name, purpose, algorithm, spki, spki_hash, subject, origin, members, birth, state, adopted, "+
 			"description, confined) VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?)",
 		p.ID[:], p.Name, int(p.Purpose), p.Algorithm, p.SPKI, hash[:], p.Subject, p.Origin, strings.Join(p.Members, ","), int64(at.Index),
 		string(p.State), adopted, p.Description, column.Flag(p.Confined))
+
 	return err
 }
 
@@ -93,6 +95,7 @@ func seenNonce(t *dbstore.Tx, p record.SeenNonce) error {
 	if err != nil || n == 1 {
 		return err
 	}
+
 	var state string
 	var old []byte
 	err = t.Row([]any{&state, &old},
@@ -105,6 +108,7 @@ func seenNonce(t *dbstore.Tx, p record.SeenNonce) error {
 	if state == string(hsmstore.KeyQuarantined) || !bytes.Equal(old, p.Message[:nonceBytes]) {
 		return fmt.Errorf("%w: %w", audit.ErrConflict, hsmstore.ErrNonceReused)
 	}
+
 	return nil
 }
 
@@ -137,6 +141,7 @@ func (s *Reader) Keys(ctx context.Context) ([]hsmstore.KeyRecord, error) {
 		return nil, dbstore.MapError(err)
 	}
 	defer rows.Close()
+
 	var out []hsmstore.KeyRecord
 	for rows.Next() {
 		var k hsmstore.KeyRecord
@@ -147,16 +152,20 @@ func (s *Reader) Keys(ctx context.Context) ([]hsmstore.KeyRecord, error) {
 			&k.Description, &k.Confined); err != nil {
 			return nil, dbstore.MapError(err)
 		}
+
 		copy(k.ID[:], id)
 		k.Members = splitList(members)
+
 		if adopted != "" {
 			k.Adopted = &hsmstore.Adopted{}
 			if err := json.Unmarshal([]byte(adopted), k.Adopted); err != nil {
 				return nil, fmt.Errorf("row of key %s: %w", k.Name, err)
 			}
 		}
+
 		out = append(out, k)
 	}
+
 	return out, dbstore.MapError(rows.Err())
 }
 
@@ -167,6 +176,7 @@ func (s *Reader) Members(ctx context.Context) ([]hsmstore.MemberRecord, error) {
 		return nil, dbstore.MapError(err)
 	}
 	defer rows.Close()
+
 	var out []hsmstore.MemberRecord
 	for rows.Next() {
 		var m hsmstore.MemberRecord
@@ -175,6 +185,7 @@ func (s *Reader) Members(ctx context.Context) ([]hsmstore.MemberRecord, error) {
 		}
 		out = append(out, m)
 	}
+
 	return out, dbstore.MapError(rows.Err())
 }
 

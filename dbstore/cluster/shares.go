@@ -46,16 +46,20 @@ func (s *Reader) Shares(ctx context.Context, member string, of hsmstore.PINOf) (
 		if err := r.Scan(&now, &data); err != nil {
 			return err
 		}
+
 		var set hsmstore.ShareSet
 		if err := json.Unmarshal([]byte(data), &set); err != nil {
 			return fmt.Errorf("row of the shares of member %s: %w", member, err)
 		}
+
 		if now == 1 {
 			current = &set
 		} else {
 			next = &set
 		}
+
 		return nil
 	}, "SELECT current, data FROM "+shareTables[of]+" WHERE member = ?", member)
+
 	return current, next, err
 }

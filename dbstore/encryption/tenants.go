@@ -83,6 +83,7 @@ func (r *Reader) tenantKeys(ctx context.Context, clauses string, args ...any) (o
 		if err := rows.Scan(&id, &record); err != nil {
 			return err
 		}
+
 		var k tenant.Key
 		if json.Unmarshal(record, &k) != nil || !k.Sound() {
 			return fmt.Errorf("%w: tenant key %s cannot be read", audit.ErrTampered, id)
@@ -90,6 +91,7 @@ func (r *Reader) tenantKeys(ctx context.Context, clauses string, args ...any) (o
 		out = append(out, k)
 		return nil
 	}, "SELECT id, record FROM tenant_key "+clauses, args...)
+
 	return out, err
 }
 
@@ -106,5 +108,6 @@ func (r *Reader) TenantActivity(ctx context.Context, id blob.KeyID, p activity.P
 	}, `SELECT requester, action, CAST(sum(n) AS BIGINT), min(first_at), max(last_at) FROM tenant_use_day
 		WHERE tenant = ? AND day >= ? AND day <= ? GROUP BY requester, action ORDER BY requester, action`,
 		id.String(), int64(p.From), int64(p.To))
+
 	return out, err
 }

@@ -17,10 +17,12 @@ func putTenantKey(t *dbstore.Tx, p tenant.Put) error {
 	if err != nil {
 		return err
 	}
+
 	ends := int64(math.MaxInt64)
 	if !k.DestroyAt.IsZero() {
 		ends = k.DestroyAt.Unix()
 	}
+
 	if p.Limit > 0 {
 		var n int
 		if err := t.Row([]any{&n}, "SELECT count(*) FROM tenant_key WHERE family = ? AND ends > ?", k.Family, p.At.Unix()); err != nil {
@@ -30,6 +32,7 @@ func putTenantKey(t *dbstore.Tx, p tenant.Put) error {
 			return fmt.Errorf("%w: the family is full", audit.ErrConflict)
 		}
 	}
+
 	if k.Revision == 1 {
 		err = t.CAS("INSERT INTO tenant_key (id, family, revision, ends, record) VALUES (?, ?, 1, ?, ?) ON CONFLICT DO NOTHING",
 			id, k.Family, ends, string(record))
@@ -40,12 +43,14 @@ func putTenantKey(t *dbstore.Tx, p tenant.Put) error {
 	if err != nil {
 		return err
 	}
+
 	if _, err := t.Exec("DELETE FROM tenant_name WHERE tenant = ?", id); err != nil {
 		return err
 	}
 	if ends <= p.At.Unix() { // a destroyed key that is restored
 		return nil
 	}
+
 	for _, name := range k.Names {
 		const free = "DELETE FROM tenant_name WHERE name = ? AND (SELECT ends FROM tenant_key WHERE id = tenant_name.tenant) <= ?"
 		if _, err := t.Exec(free, name, p.At.Unix()); err != nil {
@@ -55,6 +60,7 @@ func putTenantKey(t *dbstore.Tx, p tenant.Put) error {
 			return err
 		}
 	}
+
 	return nil
 }
 
@@ -66,6 +72,7 @@ func countTenantUses(t *dbstore.Tx, p audit.IndexUses) error {
 			counts[[3]string{id, p.List[i].Action, p.List[i].Requester}]++
 		}
 	}
+
 	for who, n := range counts {
 		if _, err := t.Exec(`INSERT INTO tenant_use_day (tenant, day, action, requester, n, first_at, last_at) VALUES (?, ?, ?, ?, ?, ?, ?)
 			ON CONFLICT (tenant, day, action, requester) DO UPDATE SET n = tenant_use_day.n + excluded.n, last_at = excluded.last_at`,
@@ -73,5 +80,6 @@ func countTenantUses(t *dbstore.Tx, p audit.IndexUses) error {
 			return err
 		}
 	}
+
 	return nil
 }

@@ -25,6 +25,7 @@ func (r *Reader) Collect(ctx context.Context, c *archive.Contents, ended time.Ti
 		if err := rows.Scan(&cert.Done, &cert.Intent, &issuer, &serial, &cert.Profile, &cert.Requester, &names, &cert.DER); err != nil {
 			return err
 		}
+
 		parsed, err := certfile.Parse(cert.DER)
 		if err != nil {
 			return fmt.Errorf("%w: the certificate of entry %d: %w", audit.ErrTampered, cert.Done, err)
@@ -32,6 +33,7 @@ func (r *Reader) Collect(ctx context.Context, c *archive.Contents, ended time.Ti
 		if !column.NamesAgree(names, parsed) { // no entry records this column, and the copy is for good
 			return fmt.Errorf("%w: the certificate of entry %d is listed under other names", audit.ErrTampered, cert.Done)
 		}
+
 		copy(cert.Issuer[:], issuer)
 		cert.Serial = hex.EncodeToString(serial)
 		cert.Names = strings.FieldsFunc(names, func(r rune) bool { return r == ',' })
@@ -42,9 +44,11 @@ func (r *Reader) Collect(ctx context.Context, c *archive.Contents, ended time.Ti
 	if err != nil {
 		return err
 	}
+
 	if err := r.collectEvidence(ctx, c); err != nil {
 		return err
 	}
+
 	err = r.db.Each(ctx, func(rows *sql.Rows) error {
 		c.Checkpoints = append(c.Checkpoints, "")
 		return rows.Scan(&c.Checkpoints[len(c.Checkpoints)-1])
@@ -52,6 +56,7 @@ func (r *Reader) Collect(ctx context.Context, c *archive.Contents, ended time.Ti
 	if err != nil {
 		return err
 	}
+
 	c.Orders, err = r.orders.FinishedOrders(ctx, ended)
 	return err
 }
@@ -66,6 +71,7 @@ func (r *Reader) collectEvidence(ctx context.Context, c *archive.Contents) error
 		if l.Kind != audit.KindIntent || l.Op != audit.OpCertificate {
 			continue
 		}
+
 		issuer, _ := l.Get(audit.TagIssuer)
 		serial, _ := l.Get(audit.TagSerial)
 		e := archive.Indexed{Index: c.From + uint64(i)}
@@ -74,10 +80,12 @@ func (r *Reader) collectEvidence(ctx context.Context, c *archive.Contents) error
 		if err != nil {
 			return err
 		}
+
 		if e.Value != nil {
 			c.Evidence = append(c.Evidence, e)
 		}
 	}
+
 	return nil
 }
 
@@ -100,5 +108,6 @@ func (r *Reader) Expired(ctx context.Context, archived uint64, before time.Time,
 			AND i.revoked IS NULL AND NOT EXISTS (SELECT 1 FROM ledger_leaf l WHERE l.idx = i.done)
 			AND NOT EXISTS (SELECT 1 FROM hsm_key k WHERE k.spki_hash = c.spki_hash)
 		ORDER BY i.not_after, i.done LIMIT ?`, after.NotAfter, int64(after.Done), before.Unix(), before.Unix(), int64(archived), limit)
+
 	return out, err
 }

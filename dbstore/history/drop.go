@@ -57,5 +57,6 @@ func dropCertificates(t *dbstore.Tx, p archive.DropCertificates) error {
 			return err
 		}
 	}
+
 	return nil
 }

@@ -15,16 +15,19 @@ func (r *Reader) EachCertificate(ctx context.Context, from, size uint64, fn func
 		if err != nil {
 			return err
 		}
+
 		for _, c := range certs {
 			if err := fn(c.Done, c.DER); err != nil {
 				return err
 			}
 		}
+
 		return nil
 	})
 	if err != nil {
 		return err
 	}
+
 	return r.eachIndexed(ctx, fn, "SELECT done, der FROM certificate WHERE done >= ? AND done < ? ORDER BY done", archived, size)
 }
 
@@ -35,16 +38,19 @@ func (r *Reader) EachEvidence(ctx context.Context, from, size uint64, fn func(in
 		if err != nil {
 			return err
 		}
+
 		for _, e := range all {
 			if err := fn(e.Index, e.Value); err != nil {
 				return err
 			}
 		}
+
 		return nil
 	})
 	if err != nil {
 		return err
 	}
+
 	return r.eachIndexed(ctx, fn,
 		"SELECT intent, evidence FROM serial WHERE intent >= ? AND intent < ? AND evidence IS NOT NULL ORDER BY intent", archived, size)
 }

@@ -17,11 +17,13 @@ func putEndpoints(t *dbstore.Tx, p endpoint.Put) error {
 		}
 		statement = "INSERT INTO endpoint (checked, der, chain, problem, address, name) VALUES (?, ?, ?, ?, ?, ?)"
 	}
+
 	for _, r := range p.Results {
 		if _, err := t.Exec(statement, r.At.Unix(), r.DER, r.Chain, r.Problem, r.Address, r.Name); err != nil {
 			return err
 		}
 	}
+
 	return nil
 }
 

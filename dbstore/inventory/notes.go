@@ -56,12 +56,14 @@ func putNote(t *dbstore.Tx, p catalog.PutNote, issuer string) error {
 	if p.KeepText {
 		text = "lineage_note.notes"
 	}
+
 	inherit := p.KeepText && p.AnyIssuer
 	_, err := t.Exec(`INSERT INTO lineage_note (chain, issuer, owner, owner_key, author, at, notes)
 		VALUES (?, ?, ?, ?, ?, ?, coalesce((SELECT notes FROM lineage_note WHERE chain = ? AND issuer = '' AND ?), ?))
 		ON CONFLICT (chain, issuer) DO UPDATE SET owner = excluded.owner, owner_key = excluded.owner_key, author = excluded.author,
 		at = excluded.at, notes = `+text,
 		p.Lineage[:], issuer, p.Owner, strings.ToLower(p.Owner), p.By, p.At.Unix(), p.Lineage[:], inherit, p.Text)
+
 	return err
 }
 
@@ -83,6 +85,7 @@ func (s *Reader) Notes(ctx context.Context, lineages [][16]byte) (map[catalog.No
 	for i := range lineages {
 		keys[i] = lineages[i][:]
 	}
+
 	in, out := inList(keys), map[catalog.NoteKey]catalog.Note{}
 	return out, s.db.Each(ctx, func(r *sql.Rows) error {
 		var n catalog.Note

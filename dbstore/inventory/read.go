@@ -39,6 +39,7 @@ func (s *Reader) readResults(ctx context.Context, places []int64) (out []ca.Stor
 	for here > 0 && places[here-1] < 0 {
 		here--
 	}
+
 	if here > 0 {
 		in := inList(places[:here])
 		out, err = s.certs.Matching(ctx, "c.done IN "+in.sql+" ORDER BY c.done DESC", in.args...)
@@ -46,9 +47,11 @@ func (s *Reader) readResults(ctx context.Context, places []int64) (out []ca.Stor
 			return nil, err
 		}
 	}
+
 	if places = places[here:]; len(places) == 0 {
 		return out, nil
 	}
+
 	in := inList(places)
 	foreign, err := s.certs.ForeignMatching(ctx, "i.done IN "+in.sql+" ORDER BY i.done DESC", in.args...)
 	return append(out, foreign...), err
@@ -62,15 +65,18 @@ func (s *Reader) Renewal(ctx context.Context, done uint64) (out ca.Renewal, err 
 		if err := r.Scan(&at, &serial); err != nil {
 			return err
 		}
+
 		if uint64(at) < done {
 			out.Renews = hex.EncodeToString(serial)
 		} else {
 			out.RenewedBy = hex.EncodeToString(serial)
 		}
+
 		return nil
 	},
 		`SELECT b.done, b.serial FROM inventory i JOIN inventory b ON b.done = i.successor OR b.done = (SELECT max(x.done)
 			FROM inventory x WHERE x.chain = i.chain AND x.done < i.done) WHERE i.done = ?`, int64(done))
+
 	return out, err
 }
 
@@ -88,6 +94,7 @@ func (s *Reader) Expiry(ctx context.Context, from, until time.Time) (out []ca.Ex
 	}, `SELECT e.day, i.name, e.profile, e.number, e.renewed FROM expiry e JOIN issuer i ON i.spki_hash = e.issuer
 		WHERE e.day >= ? AND e.day < ? AND e.number > 0 ORDER BY e.day, i.name, e.profile`,
 		from.Unix()/secondsOfDay, until.Unix()/secondsOfDay)
+
 	return out, err
 }
 

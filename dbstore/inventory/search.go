@@ -73,15 +73,18 @@ func (s *Reader) Certificates(ctx context.Context, q ca.Query) (out []ca.StoredC
 		return nil, 0, err
 	}
 	defer leave()
+
 	over := time.Now().Add(searchTime)
 	p, err := s.plan(ctx, &q)
 	if err != nil || p.never {
 		return nil, 0, err
 	}
+
 	hits, before, err := s.places(ctx, p, q.Before, q.Limit, over)
 	if err != nil || len(hits) == 0 {
 		return nil, before, err
 	}
+
 	out, err = s.readResults(ctx, hits)
 	return out, before, err
 }
@@ -105,6 +108,7 @@ func (s *Reader) searchRare(
 	if hits, before, err = s.addTrigramLists(ctx, p, before, limit); err != nil || len(hits) == limit {
 		return hits, before, err
 	}
+
 	list, few, err := s.shortestList(ctx, p, before)
 	if err != nil || few && len(list) == 0 {
 		return hits, 0, err
@@ -113,6 +117,7 @@ func (s *Reader) searchRare(
 		found, below, err := s.scanList(ctx, p, list, limit-len(hits), over)
 		return append(hits, found...), below, err
 	}
+
 	for first := true; before != 0 && len(hits) < limit && (first || time.Now().Before(over)); first = false {
 		if before, err = s.upperBound(ctx, p, before); err != nil || before == 0 {
 			return hits, 0, err
@@ -123,6 +128,7 @@ func (s *Reader) searchRare(
 		}
 		hits = append(hits, found...)
 	}
+
 	return hits, before, nil
 }
 
@@ -170,10 +176,12 @@ func (s *Reader) shortestList(ctx context.Context, p *plan, before int64) (list 
 	if p.limited() {
 		lists = append(slices.Clone(lists), where(p.expiryIndex()+"not_after >= ? AND not_after < ?", p.from, p.until))
 	}
+
 	for _, l := range lists {
 		if l.more || least == 0 {
 			continue
 		}
+
 		var n int
 		var positions sql.NullString
 		if err := s.db.QueryRow(ctx,
@@ -181,10 +189,12 @@ func (s *Reader) shortestList(ctx context.Context, p *plan, before int64) (list 
 			slices.Concat(l.args, []any{before, least})...).Scan(&n, &positions); err != nil {
 			return nil, false, dbstore.MapError(err)
 		}
+
 		if n < least {
 			least, shortest, few = n, positions.String, true
 		}
 	}
+
 	for digits := range strings.FieldsSeq(shortest) {
 		n, err := strconv.ParseInt(digits, 10, 64)
 		if err != nil {
@@ -192,6 +202,7 @@ func (s *Reader) shortestList(ctx context.Context, p *plan, before int64) (list 
 		}
 		list = append(list, n)
 	}
+
 	slices.Sort(list)
 	slices.Reverse(list)
 	return slices.Compact(list), few, nil
@@ -206,12 +217,14 @@ func (s *Reader) scanList(
 		if below != 0 && time.Now().After(over) {
 			return found, below, nil
 		}
+
 		some := all[:min(size, len(all))]
 		all = all[len(some):]
 		in := make([]any, size) // always the same number, so that the statement is the same
 		for i := range in {
 			in[i] = some[min(i, len(some)-1)]
 		}
+
 		hits, err := s.numbers(ctx, "SELECT i.done FROM inventory i WHERE i.done IN (?"+strings.Repeat(", ?",
 			size-1)+") AND "+where+" ORDER BY i.done DESC LIMIT ?", slices.Concat(in, args, []any{limit - len(found)})...)
 		if err != nil {
@@ -222,6 +235,7 @@ func (s *Reader) scanList(
 		}
 		below = some[len(some)-1]
 	}
+
 	return found, 0, nil
 }
 
@@ -234,25 +248,30 @@ func (s *Reader) upperBound(ctx context.Context, p *plan, before int64) (int64, 
 		if err != nil && !errors.Is(err, sql.ErrNoRows) {
 			return dbstore.MapError(err)
 		}
+
 		if top.Valid {
 			before = min(before, top.Int64+1)
 		} else if !more {
 			before = 0
 		}
+
 		return nil
 	}
+
 	for _, l := range p.lists {
 		if err := newest(l.more, "SELECT l.done FROM ("+l.sql+") l WHERE l.done < ? ORDER BY l.done DESC LIMIT 1",
 			slices.Concat(l.args, []any{before})...); err != nil || before == 0 {
 			return 0, err
 		}
 	}
+
 	if p.limited() { // each day records its newest certificate; the index would have to be scanned
 		if err := newest(false, "SELECT max(newest) FROM expiry WHERE day >= ? AND day <= ?",
 			p.from/secondsOfDay, p.until/secondsOfDay); err != nil {
 			return 0, err
 		}
 	}
+
 	return before, nil
 }
 
@@ -269,6 +288,7 @@ func (s *Reader) plan(ctx context.Context, q *ca.Query) (*plan, error) {
 		if err != nil {
 			return nil, err
 		}
+
 		if forms := formsOf(&t); !t.Not && len(forms) > 0 {
 			p.words = append(p.words, forms)
 		}
@@ -276,13 +296,16 @@ func (s *Reader) plan(ctx context.Context, q *ca.Query) (*plan, error) {
 			p.never = p.never || !t.Not
 			continue
 		}
+
 		if t.Not {
 			c.sql = "NOT (" + c.sql + ")"
 		} else if l.sql != "" {
 			p.lists = append(p.lists, l)
 		}
+
 		p.where = append(p.where, c)
 	}
+
 	if q.Within != nil {
 		c := condition{sql: "1 = 0"}
 		for _, w := range q.Within {
@@ -295,9 +318,11 @@ func (s *Reader) plan(ctx context.Context, q *ca.Query) (*plan, error) {
 			}
 			c.sql += ")"
 		}
+
 		p.where = append(p.where, c)
 		p.lists = append(p.lists, where(c.sql, c.args...))
 	}
+
 	p.never = p.never || p.from >= p.until
 	return p, nil
 }
@@ -339,6 +364,7 @@ func expiryRange(t *certsearch.Term, now int64) (from, until int64, ok bool) {
 	case t.Text == string(certsearch.Expired), t.Text == string(certsearch.Lapsed):
 		until = now
 	}
+
 	return from, until, true
 }
 
@@ -353,6 +379,7 @@ func (s *Reader) term(ctx context.Context, t *certsearch.Term, now int64, within
 	switch t.Key {
 	case certsearch.ByName, certsearch.BySAN, certsearch.ByCN:
 		return s.substringCondition(t), list, nil
+
 	case certsearch.BySerial:
 		sql, args := "serial = ?", []any{t.Octets}
 		if end := prefixEnd(t.Octets); t.Prefix && end != nil {
@@ -365,26 +392,32 @@ func (s *Reader) term(ctx context.Context, t *certsearch.Term, now int64, within
 		} else if t.Decimal != nil {
 			sql, args = "serial IN (?, ?)", append(args, t.Decimal)
 		}
+
 		onRow := condition{sql: "i." + strings.ReplaceAll(sql, "AND ", "AND i."), args: args}
 		anyIssuer := "IN (SELECT spki_hash FROM issuer)" // the primary key begins with it
 		if s.db.Postgres() {                             // a join might scan the table
 			anyIssuer = "= ANY (ARRAY(SELECT spki_hash FROM issuer))"
 		}
+
 		return onRow, condition{
 			sql: "SELECT done FROM certificate WHERE issuer " + anyIssuer + " AND " + sql +
 				" UNION ALL SELECT done FROM inventory WHERE done < 0 AND " + sql,
 			args: slices.Concat(args, args),
 		}, nil
+
 	case certsearch.ByKey:
 		const sql = "SELECT done FROM certificate WHERE spki_hash = ? UNION ALL SELECT done FROM inventory WHERE done < 0 AND spki_hash = ?"
 		return condition{
 			sql:  "i.done IN (" + sql + ")",
 			args: []any{t.Octets, t.Octets},
 		}, condition{sql: sql, args: []any{t.Octets, t.Octets}}, nil
+
 	case certsearch.ByOwner:
 		c, list = ownedBy(t.Text, within)
+
 	case certsearch.ByProfile:
 		both("profile = ?", t.Text)
+
 	case certsearch.ByIssuer:
 		var spki []byte
 		err = s.db.QueryRow(ctx, "SELECT spki_hash FROM issuer WHERE name = ?", t.Text).Scan(&spki)
@@ -392,11 +425,13 @@ func (s *Reader) term(ctx context.Context, t *certsearch.Term, now int64, within
 			return c, list, nil
 		}
 		both("issuer = ?", spki)
+
 	case certsearch.ByAccount: // usually only one form of a requester is in use
 		if prefix, open := strings.CutSuffix(t.Text, "*"); open {
 			both("substr(requester, 1, ?) = ?", utf8.RuneCountInString(prefix), prefix)
 			break
 		}
+
 		var args []any
 		for _, r := range t.Requesters() {
 			var done int64
@@ -407,18 +442,22 @@ func (s *Reader) term(ctx context.Context, t *certsearch.Term, now int64, within
 				return c, list, dbstore.MapError(err)
 			}
 		}
+
 		if len(args) > 0 {
 			both("requester IN (?"+strings.Repeat(", ?", len(args)-1)+")", args...)
 		}
+
 	case certsearch.ByExpiry:
 		from, until, _ := expiryRange(t, now)
 		c = condition{sql: "+i.not_after >= ? AND +i.not_after < ?", args: []any{from, until}}
+
 	case certsearch.ByState:
 		c, list = state(certsearch.State(t.Text), now)
 		if t.Text == string(certsearch.Overdue) {
 			list, err = s.overdue(ctx, now)
 		}
 	}
+
 	return c, list, dbstore.MapError(err)
 }
 
@@ -448,6 +487,7 @@ func state(st certsearch.State, now int64) (c, list condition) {
 			args: []any{now, now},
 		}, list
 	}
+
 	return c, list
 }
 

@@ -32,15 +32,18 @@ func (s *Reader) Count(ctx context.Context, q ca.Query) (n catalog.Count, err er
 		return n, err
 	}
 	defer leave()
+
 	if len(q.Terms) == 0 && q.Within == nil { // the table expiry counts all that are not revoked
 		err = s.db.QueryRow(ctx, `SELECT (SELECT CAST(coalesce(sum(number), 0) AS BIGINT) FROM expiry)
 			+ (SELECT count(*) FROM inventory WHERE revoked IS NOT NULL)`).Scan(&n.Number)
 		return n, dbstore.MapError(err)
 	}
+
 	p, err := s.plan(ctx, &q)
 	if err != nil || p.never {
 		return n, err
 	}
+
 	over := time.Now().Add(searchTime)
 	if p.unrenewed && len(q.Terms) == 1 { // their index is shorter than any other list
 		found, next, err := s.walkExpiry(ctx, p, catalog.EndsFirst, 0, catalog.MaxSorted)
@@ -48,6 +51,7 @@ func (s *Reader) Count(ctx context.Context, q ca.Query) (n catalog.Count, err er
 			return catalog.Count{Number: len(found), More: next != 0}, err
 		}
 	}
+
 	found, below, err := s.places(ctx, p, 0, catalog.MaxSorted, over)
 	return catalog.Count{Number: len(found), More: below != 0}, err
 }
@@ -59,6 +63,7 @@ func (s *Reader) Sorted(ctx context.Context, q ca.Query, o catalog.Order) ([]ca.
 		return nil, 0, err
 	}
 	defer leave()
+
 	p, err := s.plan(ctx, &q)
 	if err != nil || p.never {
 		return nil, 0, err
@@ -67,6 +72,7 @@ func (s *Reader) Sorted(ctx context.Context, q ca.Query, o catalog.Order) ([]ca.
 	if err != nil || len(hits) == 0 {
 		return nil, next, err
 	}
+
 	out, err := s.readResults(ctx, slices.SortedFunc(slices.Values(hits), func(a, b int64) int { return cmp.Compare(b, a) }))
 	slices.SortFunc(out, func(a, b ca.StoredCertificate) int { return slices.Index(hits, a.Place) - slices.Index(hits, b.Place) })
 	return out, next, err
@@ -85,6 +91,7 @@ func (s *Reader) sortedPlaces(
 	} else {
 		over = over.Add(10 * searchTime) // it cannot continue on the next page, and must not fail because the server is busy
 	}
+
 	all, below, err := s.places(ctx, p, 0, catalog.MaxSorted+1, over)
 	switch {
 	case err != nil || below == 0 && len(all) == 0:
@@ -94,11 +101,13 @@ func (s *Reader) sortedPlaces(
 	case o == catalog.ByName:
 		return nil, 0, catalog.ErrTooMany
 	}
+
 	for err == nil && next != 0 && len(hits) < limit && time.Now().Before(over) {
 		var found []int64
 		found, next, err = s.walkExpiry(ctx, p, o, next, limit-len(hits))
 		hits = append(hits, found...)
 	}
+
 	return hits, next, err
 }
 
@@ -111,6 +120,7 @@ func ordering(o catalog.Order, after int64) (orderBy string, follows condition) 
 	case catalog.ByName:
 		key = "names || ' ' || cn"
 	}
+
 	follows.sql = "1 = 1"
 	if after != 0 {
 		follows = condition{
@@ -118,6 +128,7 @@ func ordering(o catalog.Order, after int64) (orderBy string, follows condition) 
 			args: []any{after},
 		}
 	}
+
 	return " ORDER BY " + key + direction + ", done" + direction, follows
 }
 
@@ -148,6 +159,7 @@ func (s *Reader) walkExpiry(
 			from = max(from, end[0])
 		}
 	}
+
 	orderBy, follows := ordering(o, after)
 	matches, args := p.clause()
 	seen, maxSeen, full := 0, 2*s.index.steps.First, errors.New("the page is full")
@@ -159,11 +171,13 @@ func (s *Reader) walkExpiry(
 		if hit == 1 && len(hits) == limit {
 			return full
 		}
+
 		seen++
 		next = place
 		if hit == 1 {
 			hits = append(hits, place)
 		}
+
 		return nil
 	}, "SELECT done, CASE WHEN "+matches+" THEN 1 ELSE 0 END FROM inventory i WHERE "+p.expiryIndex()+
 		"not_after >= ? AND not_after < ? AND "+follows.sql+orderBy+" LIMIT ?",
@@ -171,8 +185,10 @@ func (s *Reader) walkExpiry(
 	if errors.Is(err, full) {
 		return hits, next, nil
 	}
+
 	if seen < maxSeen {
 		next = 0
 	}
+
 	return hits, next, err
 }

@@ -21,6 +21,7 @@ func (s *Reader) substringCondition(t *certsearch.Term) condition {
 	if s.db.Postgres() {
 		has = "strpos"
 	}
+
 	cn, san := condition{sql: has + "(i.cn, ?) > 0", args: []any{t.Text}}, condition{sql: has + "(i.names, ?) > 0", args: []any{t.ASCII}}
 	switch t.Key {
 	case certsearch.ByCN:
@@ -28,6 +29,7 @@ func (s *Reader) substringCondition(t *certsearch.Term) condition {
 	case certsearch.BySAN:
 		return san
 	}
+
 	return condition{sql: cn.sql + " OR " + san.sql, args: []any{t.Text, t.ASCII}}
 }
 
@@ -42,9 +44,11 @@ func formsOf(t *certsearch.Term) (forms []string) {
 	case certsearch.ByName:
 		forms = slices.Compact([]string{t.Text, t.ASCII})
 	}
+
 	if slices.ContainsFunc(forms, func(f string) bool { return len([]rune(f)) < 3 }) {
 		return nil
 	}
+
 	return forms
 }
 
@@ -54,10 +58,12 @@ func (s *Reader) addTrigramLists(ctx context.Context, p *plan, before int64, lim
 	if !s.db.HasTextIndex() || len(p.words) == 0 {
 		return nil, before, nil
 	}
+
 	var done, text int64
 	if err := s.db.QueryRow(ctx, "SELECT done, text FROM inventory_mark WHERE id = 1").Scan(&done, &text); err != nil {
 		return nil, 0, dbstore.MapError(err)
 	}
+
 	if before > text+1 {
 		if done-text > 3<<s.index.steps.SegmentBits { // the index is still being built
 			return nil, before, nil
@@ -66,10 +72,12 @@ func (s *Reader) addTrigramLists(ctx context.Context, p *plan, before int64, lim
 			return hits, before, err
 		}
 	}
+
 	usual, err := s.usualParts(ctx)
 	if err != nil {
 		return nil, 0, err
 	}
+
 	for _, forms := range p.words {
 		list, err := s.trigramCandidates(ctx, forms, usual)
 		if err != nil {
@@ -79,6 +87,7 @@ func (s *Reader) addTrigramLists(ctx context.Context, p *plan, before int64, lim
 			p.lists = append(p.lists, list)
 		}
 	}
+
 	return hits, before, nil
 }
 
@@ -97,13 +106,16 @@ func (s *Reader) trigramCandidates(ctx context.Context, forms []string, usual ma
 			}
 			all, list.more = append(all, some...), list.more || more
 		}
+
 		list.sql, list.args = "SELECT unnest(?::bigint[]) AS done", []any{all}
 		return list, nil
 	}
+
 	var either []string
 	for _, f := range forms {
 		either = append(either, "("+strings.Join(rareParts(f, usual), " AND ")+")")
 	}
+
 	return condition{
 		sql:  "SELECT rowid AS done FROM inventory_text WHERE inventory_text MATCH ?",
 		args: []any{strings.Join(either, " OR ")},
@@ -118,12 +130,14 @@ func (s *Reader) usualParts(ctx context.Context) (map[string]int, error) {
 	if u := s.index.usual.Load(); u != nil && time.Since(u.at) < time.Minute {
 		return u.parts, nil
 	}
+
 	usual := map[string]int{}
 	err := s.db.Each(ctx, func(r *sql.Rows) error {
 		var text string
 		if err := r.Scan(&text); err != nil {
 			return err
 		}
+
 		seen := map[string]bool{}
 		for part := range trigrams(text) {
 			if !seen[part] {
@@ -131,11 +145,13 @@ func (s *Reader) usualParts(ctx context.Context) (map[string]int, error) {
 				usual[part]++
 			}
 		}
+
 		return nil
 	}, "SELECT cn || ' ' || names FROM inventory ORDER BY done DESC LIMIT 100")
 	if err == nil {
 		s.index.usual.Store(&counted{usual, time.Now()})
 	}
+
 	return usual, err
 }
 
@@ -187,6 +203,7 @@ func (s *Reader) placesOf(ctx context.Context, all []string) (found []int64, mor
 	for i := range all {
 		args[i] = all[i]
 	}
+
 	var segment int64
 	var lists [][]byte // of this segment, one for each part that appears in it
 	close := func() {
@@ -198,6 +215,7 @@ func (s *Reader) placesOf(ctx context.Context, all []string) (found []int64, mor
 		}
 		lists = lists[:0]
 	}
+
 	err = s.db.Each(ctx, func(r *sql.Rows) error {
 		var at int64
 		var places []byte
@@ -207,9 +225,11 @@ func (s *Reader) placesOf(ctx context.Context, all []string) (found []int64, mor
 		if at != segment {
 			close()
 		}
+
 		segment, lists = at, append(lists, places)
 		return nil
 	}, "SELECT segment, places FROM inventory_part WHERE part IN (?"+strings.Repeat(", ?", len(all)-1)+") ORDER BY segment DESC", args...)
+
 	close()
 	return found, more, err
 }
@@ -230,8 +250,10 @@ next:
 				continue next
 			}
 		}
+
 		out = append(out, n)
 	}
+
 	return out
 }
 
@@ -250,6 +272,7 @@ func (p postings) add(done int64, names string, segmentBits int) {
 		segment = map[string]*places{}
 		p[done>>segmentBits] = segment
 	}
+
 	for part := range trigrams(names) {
 		at := segment[part]
 		if at == nil {
@@ -274,6 +297,7 @@ func (p postings) put() (query string, args []any) {
 			low = append(low, all[name].low)
 		}
 	}
+
 	return `INSERT INTO inventory_part (part, segment, places) SELECT * FROM unnest(?::text[], ?::bigint[], ?::bytea[])
 		ON CONFLICT (part, segment) DO UPDATE SET places = inventory_part.places || excluded.places`, []any{part, segment, low}
 }
@@ -284,8 +308,10 @@ func (s *Reader) IndexNames(ctx context.Context) (more bool, err error) {
 	if !s.db.Postgres() {
 		return false, nil
 	}
+
 	segmentBits := s.index.steps.SegmentBits
 	var first, segment int64
+
 	// The oldest segment without an index, if all of its certificates are in the inventory.
 	switch err := s.db.QueryRow(ctx,
 		"SELECT (SELECT min(done) FROM inventory WHERE done > m.text), m.done FROM inventory_mark m WHERE id = 1 AND done > text + ?",
@@ -295,19 +321,23 @@ func (s *Reader) IndexNames(ctx context.Context) (more bool, err error) {
 	case err != nil:
 		return false, dbstore.MapError(err)
 	}
+
 	if segment >>= segmentBits; first>>segmentBits >= segment {
 		return false, nil
 	}
+
 	segment = first >> segmentBits
 	tx, err := s.db.BeginAside(ctx)
 	if err != nil {
 		return false, dbstore.MapError(err)
 	}
 	defer tx.Rollback()
+
 	var mine bool
 	if err := tx.QueryRowContext(ctx, "SELECT pg_try_advisory_xact_lock(hashtext('inventory_part'))").Scan(&mine); err != nil || !mine {
 		return false, dbstore.MapError(err)
 	}
+
 	end := (segment + 1) << segmentBits
 	all := postings{}
 	rows, err := tx.QueryContext(ctx,
@@ -317,6 +347,7 @@ func (s *Reader) IndexNames(ctx context.Context) (more bool, err error) {
 		return false, dbstore.MapError(err)
 	}
 	defer rows.Close()
+
 	for rows.Next() {
 		var done int64
 		var names string
@@ -328,13 +359,16 @@ func (s *Reader) IndexNames(ctx context.Context) (more bool, err error) {
 	if err := rows.Err(); err != nil {
 		return false, dbstore.MapError(err)
 	}
+
 	query, args := all.put()
 	if _, err := tx.ExecContext(ctx, s.db.Rebind(query), args...); err != nil {
 		return false, dbstore.MapError(err)
 	}
+
 	// Last, as the inventory's own writes wait for this row.
 	if _, err := tx.ExecContext(ctx, "UPDATE inventory_mark SET text = $1 WHERE id = 1 AND text < $1", end-1); err != nil {
 		return false, dbstore.MapError(err)
 	}
+
 	return true, dbstore.MapError(tx.Commit())
 }

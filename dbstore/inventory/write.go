@@ -18,6 +18,7 @@ func putInventory(t *dbstore.Tx, p ca.PutInventory) error {
 		if err := insertInventory(t, p.Rows); err != nil {
 			return err
 		}
+
 		if _, err := t.Exec(`UPDATE inventory SET successor = n.done FROM (SELECT n.done, (SELECT max(x.done) FROM inventory x
 			WHERE x.chain = n.chain AND x.done < n.done) AS before
 			FROM inventory n WHERE n.done > ? AND n.done <= ?) n WHERE inventory.done = n.before`, int64(p.After), last); err != nil {
@@ -58,6 +59,7 @@ func linkPastRevoked(t *dbstore.Tx, after, last int64) error {
 	if t.Postgres() { // a join might scan the table
 		among = "= ANY (ARRAY(" + affected + "))"
 	}
+
 	_, err := t.Exec(
 		"UPDATE inventory SET successor = (SELECT l.successor FROM inventory_link l WHERE l.done = inventory.done) WHERE done "+among,
 		after, last)
@@ -86,9 +88,11 @@ func insertInventory(t *dbstore.Tx, rows []ca.InventoryRow) error {
 		}
 		return nil
 	}
+
 	var done, notAfter, due []int64
 	var spans []int16
 	var issuer, serial, chain, spki [][]byte
+
 	var profile, requester, cn, names []string
 	for _, r := range rows {
 		done = append(done, int64(r.Done))
@@ -104,11 +108,13 @@ func insertInventory(t *dbstore.Tx, rows []ca.InventoryRow) error {
 		cn = append(cn, r.CN)
 		names = append(names, r.Names)
 	}
+
 	_, err := t.Exec(inventoryColumns+`SELECT x.*, r.reason FROM unnest(?::bigint[], ?::bytea[], ?::bytea[], ?::text[], ?::text[],
 		?::text[], ?::text[], ?::bigint[], ?::bigint[], ?::smallint[], ?::bytea[], ?::bytea[])
 		AS x (done, issuer, serial, profile, requester, cn, names, not_after, due, span, chain, spki_hash)
 		LEFT JOIN revocation r ON r.issuer = x.issuer AND r.serial = x.serial`,
 		done, issuer, serial, profile, requester, cn, names, notAfter, due, spans, chain, spki)
+
 	return err
 }
 

@@ -113,5 +113,6 @@ func (r *Reader) where(ctx context.Context, condition string, args ...any) (out 
 		out = append(out, i)
 		return nil
 	}, "SELECT "+columns+" FROM invitation WHERE "+condition, args...)
+
 	return out, err
 }

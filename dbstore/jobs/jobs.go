@@ -83,12 +83,14 @@ func putJob(t *dbstore.Tx, p jobs.Put) error {
 	if p.Payload == nil {
 		p.Payload = []byte{} // the column is NOT NULL
 	}
+
 	query := "INSERT INTO jobs (kind, job_key, payload, state, run_at, attempts, claims, puts, node, error) VALUES (?, ?, ?, 0, ?, 0, 0, " +
 		"1, '', '') ON CONFLICT (kind, job_key) DO "
 	if !p.Again {
 		_, err := t.Exec(query+"NOTHING", p.Kind, p.Key, p.Payload, p.RunAt.UnixMicro())
 		return err
 	}
+
 	// A waiting or running job keeps its time and attempts, so that an unavailable receiver is not retried more often just
 	// because more is queued for it. A time that is days away comes from a clock that had run ahead, and so does any later
 	// time if nothing has failed yet.
@@ -97,6 +99,7 @@ func putJob(t *dbstore.Tx, p jobs.Put) error {
 		ELSE excluded.run_at END,
 		attempts = CASE WHEN jobs.state = 0 THEN jobs.attempts ELSE 0 END`, p.Kind, p.Key, p.Payload, p.RunAt.UnixMicro(),
 		p.RunAt.Add(farAhead).UnixMicro())
+
 	return err
 }
 
@@ -114,6 +117,7 @@ func (s *Reader) DueJobs(ctx context.Context, kind string, at time.Time, limit i
 	},
 		"SELECT job_key, payload, run_at, attempts, claims, puts FROM jobs WHERE state = 0 AND kind = ? AND (run_at <= ? OR run_at > ?) "+
 			"ORDER BY run_at LIMIT ?", kind, at.UnixMicro(), at.Add(farAhead).UnixMicro(), limit)
+
 	return out, err
 }
 

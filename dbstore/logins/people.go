@@ -73,5 +73,6 @@ func (s *Reader) where(ctx context.Context, condition string, args ...any) (out 
 		return err
 	}, "SELECT id, op, token, coalesce(code, ''), device, address, created, expires, kind, subject, entry, roles FROM cli_login WHERE "+
 		condition, args...)
+
 	return out, err
 }

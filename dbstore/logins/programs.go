@@ -44,6 +44,7 @@ func (s *Reader) States(ctx context.Context, ids []string) (map[string]workload.
 	for i, id := range ids {
 		args[i] = id
 	}
+
 	out := map[string]workload.State{}
 	err := s.db.Each(ctx, func(rows *sql.Rows) error {
 		var one workload.State
@@ -51,6 +52,7 @@ func (s *Reader) States(ctx context.Context, ids []string) (map[string]workload.
 		out[one.ID] = one
 		return err
 	}, "SELECT id, mark, expires, keep FROM token_state WHERE id IN (?"+strings.Repeat(", ?", len(ids)-1)+")", args...)
+
 	return out, err
 }
 

@@ -85,6 +85,7 @@ func (s *Reader) StoredTroubles(ctx context.Context) (out []notices.StoredTroubl
 		out = append(out, n)
 		return nil
 	}, "SELECT event, subject, text, node, since, seen FROM notice_standing")
+
 	return out, err
 }
 
@@ -107,6 +108,7 @@ func (s *Reader) DueForReminder(ctx context.Context, q notices.ReminderQuery, fn
 	if q.ACME {
 		requester = "acme:%"
 	}
+
 	// A successor n is found by its chain in the inventory, or among the few certificates that the inventory does not have yet.
 	// The + 0 and the upper bound of done keep the planners from reading all later certificates for each one that is due.
 	const succeeds = `c.names <> '' AND n.names = c.names AND n.profile = c.profile AND n.not_after + 0 > c.not_after
@@ -119,6 +121,7 @@ func (s *Reader) DueForReminder(ctx context.Context, q notices.ReminderQuery, fn
 		if err := rows.Scan(&issuer, &serial, &c.Profile, &c.Requester, &names, &notBefore, &notAfter, &c.DER); err != nil {
 			return err
 		}
+
 		copy(c.Issuer[:], issuer)
 		c.Serial = serial
 		c.Names = column.SplitNames(names)

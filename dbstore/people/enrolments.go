@@ -59,6 +59,7 @@ func scanEnrolment(rows *sql.Rows) (e admin.Enrolment, err error) {
 	if err := json.Unmarshal([]byte(roles), &e.Roles); err != nil {
 		return e, fmt.Errorf("%w: the roles of enrolment %s cannot be read", audit.ErrTampered, e.ID)
 	}
+
 	return e, nil
 }
 
@@ -89,6 +90,7 @@ func (s *Reader) enrolments(ctx context.Context, query string, args ...any) (out
 	if err != nil {
 		return nil, err
 	}
+
 	for i := range out {
 		e := &out[i]
 		err := s.db.Each(ctx, func(rows *sql.Rows) error {
@@ -101,5 +103,6 @@ func (s *Reader) enrolments(ctx context.Context, query string, args ...any) (out
 			return nil, err
 		}
 	}
+
 	return out, nil
 }

@@ -49,6 +49,7 @@ func spend(t *dbstore.Tx, p admin.SpendProposal, at *audit.StoredLeaf) error {
 	if uint64(version) != p.Roster {
 		return fmt.Errorf("roster %d came into force: %w", version, audit.ErrConflict)
 	}
+
 	for _, leaf := range p.Votes {
 		var n int
 		if err := t.Row([]any{&n}, "SELECT count(*) FROM vote WHERE leaf = ? AND proposal = ? AND decision = ?",
@@ -59,6 +60,7 @@ func spend(t *dbstore.Tx, p admin.SpendProposal, at *audit.StoredLeaf) error {
 			return fmt.Errorf("vote %d approves nothing here: %w", leaf, audit.ErrConflict)
 		}
 	}
+
 	return t.CAS("UPDATE proposal SET state = ?, grant_hash = ?, grant_leaf = ?, node = ? WHERE hash = ? AND state = ? AND expires > ?",
 		string(admin.Approved), p.Grant[:], int64(at.Index), p.Node, p.Proposal[:], string(admin.Pending), p.At.Unix())
 }

@@ -21,17 +21,20 @@ func putRoster(t *dbstore.Tx, p admin.PutRoster) error {
 	if _, err := t.Exec("INSERT INTO roster (id, quorum) VALUES (1, ?)", p.Base.Quorum); err != nil {
 		return err
 	}
+
 	for _, o := range p.Base.Officers {
 		if _, err := t.Exec("INSERT INTO officer (name, spki) VALUES (?, ?)", o.Name, o.SPKI); err != nil {
 			return err
 		}
 	}
+
 	for _, c := range p.Changes {
 		c.Leaf = 0
 		if err := putRosterChange(t, c); err != nil {
 			return err
 		}
 	}
+
 	return nil
 }
 
@@ -40,10 +43,12 @@ func putRosterChange(t *dbstore.Tx, c admin.RosterChange) error {
 	if err != nil {
 		return err
 	}
+
 	warrant, err := json.Marshal(c.Warrant)
 	if err != nil {
 		return err
 	}
+
 	_, err = t.Exec("INSERT INTO roster_change (version, leaf, roster, warrant) VALUES (?, ?, ?, ?)",
 		int64(c.Roster.Version), int64(c.Leaf), roster, warrant)
 	return err
@@ -54,6 +59,7 @@ func (s *Reader) Rosters(ctx context.Context) (h admin.History, err error) {
 	if h.Base, err = s.firstRoster(ctx); err != nil {
 		return h, err
 	}
+
 	err = s.db.Each(ctx, func(rows *sql.Rows) error {
 		var c admin.RosterChange
 		var version, leaf int64
@@ -61,14 +67,17 @@ func (s *Reader) Rosters(ctx context.Context) (h admin.History, err error) {
 		if err := rows.Scan(&version, &leaf, &roster, &warrant); err != nil {
 			return err
 		}
+
 		c.Leaf = uint64(leaf)
 		if err := errors.Join(json.Unmarshal(roster, &c.Roster), json.Unmarshal(warrant, &c.Warrant)); err != nil ||
 			c.Roster.Version != uint64(version) {
 			return fmt.Errorf("%w: the row of roster %d cannot be read", audit.ErrTampered, version)
 		}
+
 		h.Changes = append(h.Changes, c)
 		return nil
 	}, "SELECT version, leaf, roster, warrant FROM roster_change ORDER BY version")
+
 	return h, err
 }
 
@@ -88,12 +97,14 @@ func (s *Reader) RosterRows(ctx context.Context) ([]audit.RosterRow, error) {
 	if err != nil || len(h.Base.Officers) == 0 && len(h.Changes) == 0 {
 		return nil, err
 	}
+
 	out := []audit.RosterRow{{Electorate: h.Base}}
 	for _, c := range h.Changes {
 		p, err := admin.DecodeProposal(c.Warrant.Proposal)
 		if err != nil {
 			return nil, fmt.Errorf("%w: the warrant of roster %d: %w", audit.ErrTampered, c.Roster.Version, err)
 		}
+
 		out = append(out, audit.RosterRow{
 			Electorate: c.Roster,
 			Version:    c.Roster.Version,
@@ -102,6 +113,7 @@ func (s *Reader) RosterRows(ctx context.Context) ([]audit.RosterRow, error) {
 			Follows:    c.Follows,
 		})
 	}
+
 	return out, nil
 }
 

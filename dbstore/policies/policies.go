@@ -78,6 +78,7 @@ func (s *Reader) policies(ctx context.Context, query string, args ...any) (out [
 		out = append(out, d)
 		return nil
 	}, query, args...)
+
 	return out, err
 }
 

@@ -62,6 +62,7 @@ func putMachine(t *dbstore.Tx, p admin.Machine, at time.Time) error {
 	if err != nil {
 		return err
 	}
+
 	var n int
 	if err := t.Row([]any{&n},
 		"SELECT count(*) FROM machine WHERE name = ? AND revoked = 0 AND expires > ? AND ? NOT IN (id, account)",
@@ -71,6 +72,7 @@ func putMachine(t *dbstore.Tx, p admin.Machine, at time.Time) error {
 	if n > 0 {
 		return fmt.Errorf("%w: the name of a machine", audit.ErrExists)
 	}
+
 	if p.Kind == admin.MachineCertificate {
 		if err := t.Row([]any{&n}, "SELECT count(*) FROM machine WHERE kind = ? AND issuer = ? AND secret = ? AND revoked = 0",
 			string(p.Kind), p.Issuer[:], p.Secret[:]); err != nil {
@@ -80,10 +82,12 @@ func putMachine(t *dbstore.Tx, p admin.Machine, at time.Time) error {
 			return fmt.Errorf("%w: the certificate of a machine", audit.ErrExists)
 		}
 	}
+
 	renewedItself := 0
 	if p.RenewedItself {
 		renewedItself = 1
 	}
+
 	_, err = t.Exec("INSERT INTO machine ("+machineFields+") VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, ?, 0, 0, ?, ?, ?, ?, ?, ?)",
 		p.ID, p.Name, string(p.Kind), p.Secret[:], p.Issuer[:], p.Verifier[:], string(roles), p.Owner, p.Created.Unix(), p.Expires.Unix(),
 		p.Account, secondsOrZero(p.AccountEnds), int64(p.TokenLife/time.Second), renewedItself, secondsOrZero(p.Replaced),
@@ -116,6 +120,7 @@ func renewMachine(t *dbstore.Tx, p admin.RenewMachine) error {
 	if err != nil {
 		return err
 	}
+
 	_, err = t.Exec(`UPDATE machine SET expires = CASE WHEN token_life > 0 AND token_life + ? < account_ends THEN token_life + ?
 		ELSE account_ends END WHERE ? IN (id, account) AND replaced = 0`, now, now, p.ID)
 	return err
@@ -127,11 +132,13 @@ func rotateMachine(t *dbstore.Tx, p admin.RotateMachine) error {
 	if p.Retire.Keep != p.From.ID {
 		unchanged += " AND last_used = 0"
 	}
+
 	err := t.CAS(unchanged, p.From.ID, p.From.Expires.Unix(), secondsOrZero(p.From.AccountEnds), secondsOrZero(p.From.Replaced),
 		secondsOrZero(p.From.Adopted))
 	if err != nil {
 		return err
 	}
+
 	return replaceCredentials(t, p.Retire, p.To)
 }
 
@@ -146,10 +153,12 @@ func replayRotation(t *dbstore.Tx, p admin.ReplayRotation) error {
 	if err != nil {
 		return err
 	}
+
 	p.To.Adopted = timeOrNever(adopted)
 	if p.To.TokenLife == 0 {
 		p.To.TokenLife = time.Duration(life) * time.Second
 	}
+
 	p.To.EndAccountAt(time.Unix(max(expires, ends), 0), p.Retire.At)
 	return replaceCredentials(t, p.Retire, p.To)
 }
@@ -170,10 +179,12 @@ func retireCredentials(t *dbstore.Tx, p admin.RetireCredentials) error {
 	if err != nil {
 		return err
 	}
+
 	const shorten = "UPDATE machine SET expires = ? WHERE ? IN (id, account) AND expires > ?"
 	if _, err := t.Exec(shorten, p.Ends.Unix(), p.Account, p.Ends.Unix()); err != nil {
 		return err
 	}
+
 	_, err = t.Exec(shorten+" AND id <> ?", p.At.Unix(), p.Account, p.At.Unix(), p.Keep)
 	return err
 }
@@ -210,6 +221,7 @@ func (s *Reader) machines(ctx context.Context, query string, args ...any) (out [
 		if err != nil {
 			return err
 		}
+
 		m.Kind, m.Secret, m.Issuer = admin.MachineKind(kind), column.Hash32(secret), column.Hash32(issuer)
 		copy(m.Verifier[:], verifier)
 		m.Created, m.Expires = time.Unix(created, 0).UTC(), time.Unix(expires, 0).UTC()
@@ -220,9 +232,11 @@ func (s *Reader) machines(ctx context.Context, query string, args ...any) (out [
 		if err := json.Unmarshal([]byte(roles), &m.Roles); err != nil {
 			return fmt.Errorf("%w: the roles of machine %s cannot be read", audit.ErrTampered, m.ID)
 		}
+
 		out = append(out, m)
 		return nil
 	}, query, args...)
+
 	return out, err
 }
 

@@ -73,6 +73,7 @@ func putView(t *dbstore.Tx, p sessions.PutView) error {
 	if others >= sessions.MaxViews {
 		return audit.ErrConflict
 	}
+
 	_, err := t.Exec(
 		"INSERT INTO console_view (kind, subject, name, query) VALUES (?, ?, ?, ?) ON CONFLICT (kind, subject, "+
 			"name) DO UPDATE SET query = excluded.query", p.Kind, p.Subject, p.Name, p.Query)
@@ -102,6 +103,7 @@ func putSession(t *dbstore.Tx, p sessions.Put) error {
 			return err
 		}
 	}
+
 	return nil
 }
 
@@ -134,6 +136,7 @@ func (s *Store) Session(ctx context.Context, id sessions.ID) (out sessions.Sessi
 		if copy(out.Op[:], op) != len(out.Op) {
 			return fmt.Errorf("%w: the row of a session cannot be read", audit.ErrTampered)
 		}
+
 		out.Entry = column.Hash32(entry)
 		out.Created, out.Seen, out.Authenticated = time.UnixMicro(created).UTC(), time.UnixMicro(seen).UTC(), time.UnixMicro(stepped).UTC()
 		return nil
@@ -141,6 +144,7 @@ func (s *Store) Session(ctx context.Context, id sessions.ID) (out sessions.Sessi
 	if err == nil {
 		err = found
 	}
+
 	return out, err
 }
 

@@ -44,12 +44,14 @@ func beginSignature(t *dbstore.Tx, p signing.Begin, at *audit.StoredLeaf) error 
 	if made > 0 {
 		return audit.ErrConflict
 	}
+
 	if err := t.CAS(`INSERT INTO signing_request (request, wanted, intent) VALUES (?, ?, ?)
 		ON CONFLICT (request) DO UPDATE SET wanted = excluded.wanted, intent = excluded.intent
 		WHERE NOT EXISTS (SELECT 1 FROM ledger_open AS o WHERE o.idx = signing_request.intent)`,
 		p.ID[:], p.Order[:], int64(at.Index)); err != nil {
 		return err
 	}
+
 	return uses.Spend(t, gather.Spend{Quota: gather.Quota{Counter: p.Key, PerHour: p.PerHour, Total: p.Total}, Uses: 1, At: p.At})
 }
 
@@ -74,6 +76,7 @@ func (s *Reader) Signature(ctx context.Context, id [32]byte) (*signing.Stored, e
 	var digest, wanted, chain []byte
 	var done, at int64
 	var stamped, open int
+
 	// A request loses its row when it gets its signature: read in this order, one of them is always seen.
 	err := dbstore.MapError(s.db.QueryRow(ctx,
 		"SELECT wanted, (SELECT count(*) FROM ledger_open WHERE idx = r.intent) FROM signing_request AS r WHERE request = ?", id[:]).
@@ -82,6 +85,7 @@ func (s *Reader) Signature(ctx context.Context, id [32]byte) (*signing.Stored, e
 		out.Order, out.Open = column.Hash32(wanted), open > 0
 		return &out, err
 	}
+
 	err = dbstore.MapError(s.db.QueryRow(ctx,
 		`SELECT d.done, d.key_name, d.digest, d.signed_at, d.cms, d.wanted, d.format, d.chain, d.stamped
 		FROM document_signature AS d WHERE d.request = ?`, id[:]).
@@ -89,19 +93,23 @@ func (s *Reader) Signature(ctx context.Context, id [32]byte) (*signing.Stored, e
 	if err != nil {
 		return nil, err
 	}
+
 	err = s.db.Ledger().Leaves(ctx, uint64(done), uint64(done)+1, func(_ uint64, leaf []byte) error { out.Leaf = leaf; return nil })
 	if err != nil {
 		return nil, err
 	}
+
 	out.Done, out.Digest, out.Order, out.At, out.Stamped = uint64(done), column.Hash32(digest), column.Hash32(wanted), time.Unix(at, 0).
 		UTC(), stamped != 0
 	certs, err := certfile.ParseAll(chain)
 	if err != nil {
 		return nil, fmt.Errorf("%w: the chain of signature %d cannot be read: %w", audit.ErrTampered, done, err)
 	}
+
 	for _, c := range certs {
 		out.Chain = append(out.Chain, c.Raw)
 	}
+
 	return &out, nil
 }
 
@@ -123,6 +131,7 @@ func (s *Reader) Signatures(ctx context.Context, before uint64, limit int) (out 
 	if before == 0 {
 		before = math.MaxInt64
 	}
+
 	err = s.db.Each(ctx, func(rows *sql.Rows) error {
 		var m signing.Made
 		var done, at int64
@@ -136,5 +145,6 @@ func (s *Reader) Signatures(ctx context.Context, before uint64, limit int) (out 
 		return nil
 	}, "SELECT done, key_name, format, digest, signed_at, stamped FROM document_signature WHERE done < ? ORDER BY done DESC LIMIT ?",
 		int64(before), limit)
+
 	return out, err
 }

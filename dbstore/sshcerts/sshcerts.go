@@ -47,12 +47,14 @@ func put(t *dbstore.Tx, p sshca.PutCertificate) error {
 			return err
 		}
 	}
+
 	principals := strings.Join(c.ValidPrincipals, ",")
 	_, err := t.Exec("INSERT INTO ssh_certificate (serial, type, principals, words, fingerprint, ends, overdue, "+columns+
 		") VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?)",
 		int64(c.Serial), string(sshca.TypeOf(c.Certificate)), principals, strings.ToLower(principals+" "+c.KeyId+" "+c.Requester),
 		ssh.FingerprintSHA256(c.Key), until.Unix(), c.OverdueAt().Unix(),
 		c.CA, c.Role, c.Issuer, c.Requester, c.Evidence, int64(c.Entry), c.Marshal())
+
 	return err
 }
 
@@ -93,6 +95,7 @@ func (r *Reader) Find(ctx context.Context, q sshca.Query) ([]sshca.Certificate, 
 		}
 		add(`(serial = ? OR substr(fingerprint, 1, ?) = ? OR words LIKE ? ESCAPE '\')`, int64(serial), begun, key, part)
 	}
+
 	if q.Within != nil {
 		var each []string
 		var values []any
@@ -102,6 +105,7 @@ func (r *Reader) Find(ctx context.Context, q sshca.Query) ([]sshca.Certificate, 
 		}
 		add("("+strings.Join(each, " OR ")+")", values...)
 	}
+
 	if q.Type != "" {
 		add("type = ?", string(q.Type))
 	}
@@ -114,6 +118,7 @@ func (r *Reader) Find(ctx context.Context, q sshca.Query) ([]sshca.Certificate, 
 	if !q.OverdueAt.IsZero() {
 		add("overdue <= ? AND "+notReplaced, q.OverdueAt.Unix())
 	}
+
 	return r.where(ctx, strings.Join(conditions, " AND ")+" ORDER BY entry DESC LIMIT ?", append(args, q.Limit)...)
 }
 
@@ -125,6 +130,7 @@ func (r *Reader) where(ctx context.Context, condition string, args ...any) (out 
 		if err := rows.Scan(&serial, &c.CA, &c.Role, &c.Issuer, &c.Requester, &c.Evidence, &c.Entry, &wire); err != nil {
 			return err
 		}
+
 		key, _ := ssh.ParsePublicKey(wire) // nil is not a certificate
 		cert, ok := key.(*ssh.Certificate)
 		if !ok || cert.Serial != serial { // or revoking it would hit another
@@ -134,5 +140,6 @@ func (r *Reader) where(ctx context.Context, condition string, args ...any) (out 
 		out = append(out, c)
 		return nil
 	}, "SELECT serial, "+columns+" FROM ssh_certificate c WHERE "+condition, args...)
+
 	return out, err
 }

@@ -14,6 +14,7 @@ func countUses(t *dbstore.Tx, p activity.Put) error {
 	if err := t.CAS("UPDATE key_use_mark SET counted = ? WHERE id = 1 AND counted = ?", int64(p.To), int64(p.From)); err != nil {
 		return err
 	}
+
 	for _, c := range p.Counts {
 		if _, err := t.Exec(`INSERT INTO key_use_day (key_spki, day, requester, action, n, first_at, last_at) VALUES (?, ?, ?, ?, ?, ?, ?)
 			ON CONFLICT (key_spki, day, requester, action) DO UPDATE SET n = key_use_day.n + excluded.n,
@@ -23,6 +24,7 @@ func countUses(t *dbstore.Tx, p activity.Put) error {
 			return err
 		}
 	}
+
 	return nil
 }
 
@@ -41,6 +43,7 @@ func (r *Reader) Activity(
 	for _, key := range keys {
 		args = append(args, key[:])
 	}
+
 	args = append(args, int64(p.From), int64(p.To))
 	selected := " FROM key_use_day WHERE key_spki IN (?" + strings.Repeat(", ?", len(keys)-1) + ") AND day >= ? AND day <= ? "
 	days = map[activity.Day]uint64{}
@@ -50,6 +53,7 @@ func (r *Reader) Activity(
 		if err := rows.Scan(&part, &u.Requester, &u.Action, &u.Count, &first, &last); err != nil {
 			return err
 		}
+
 		switch part {
 		case ofUses:
 			u.First = time.Unix(first, 0).UTC()
@@ -60,10 +64,12 @@ func (r *Reader) Activity(
 		default:
 			counted = u.Count
 		}
+
 		return nil
 	}, "SELECT 0, requester, action, CAST(sum(n) AS BIGINT), min(first_at), max(last_at)"+selected+"GROUP BY requester, action "+
 		"UNION ALL SELECT 1, '', '', CAST(sum(n) AS BIGINT), day, 0"+selected+"GROUP BY key_spki, day "+
 		"UNION ALL SELECT 2, '', '', counted, 0, 0 FROM key_use_mark", append(args, args...)...)
+
 	return uses, days, counted, err
 }
 

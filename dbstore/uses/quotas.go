@@ -20,19 +20,23 @@ func Spend(t *dbstore.Tx, p gather.Spend) error {
 	if p.PerHour > 0 && p.Uses > p.PerHour || p.Total > 0 && p.Uses > p.Total {
 		return audit.ErrConflict
 	}
+
 	bound := func(limit uint64) int64 {
 		if limit == 0 {
 			return math.MaxInt64
 		}
 		return int64(min(limit, math.MaxInt64))
 	}
+
 	hour, n := p.At.Unix()/3600, int64(p.Uses)
+
 	// Nearly always both rows exist and have room.
 	changed, err := t.Exec(`UPDATE signing_count SET n = n + ? WHERE key_spki = ? AND (hour = ? AND n <= ? OR hour = -1 AND n <= ?)`,
 		n, p.Counter[:], hour, bound(p.PerHour)-n, bound(p.Total)-n)
 	if err != nil || changed == 2 {
 		return err
 	}
+
 	added, err := t.Exec("INSERT INTO signing_count (key_spki, hour, n) VALUES (?, ?, ?), (?, ?, ?) ON CONFLICT DO NOTHING",
 		p.Counter[:], hour, n, p.Counter[:], forever, n)
 	if err != nil {
@@ -41,6 +45,7 @@ func Spend(t *dbstore.Tx, p gather.Spend) error {
 	if changed+added != 2 {
 		return audit.ErrConflict
 	}
+
 	// The previous hour is kept: a request that came at its end, or to a node whose clock is behind, still counts there.
 	_, err = t.Exec("DELETE FROM signing_count WHERE key_spki = ? AND hour >= 0 AND hour < ?", p.Counter[:], hour-1)
 	return err
@@ -54,6 +59,7 @@ func (r *Reader) QuotasUsed(ctx context.Context, counters [][32]byte, at time.Ti
 		for _, c := range some {
 			hashes = append(hashes, c[:])
 		}
+
 		var rows []struct {
 			Counter       []byte
 			InHour, InAll uint64
@@ -64,9 +70,11 @@ func (r *Reader) QuotasUsed(ctx context.Context, counters [][32]byte, at time.Ti
 		if err := r.db.ORM(ctx).Raw(used, at.Unix()/3600, hashes, forever).Scan(&rows).Error; err != nil {
 			return nil, dbstore.MapError(err)
 		}
+
 		for _, row := range rows {
 			out[column.Hash32(row.Counter)] = gather.Used{InHour: row.InHour, InAll: row.InAll}
 		}
 	}
+
 	return out, nil
 }

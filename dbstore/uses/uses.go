@@ -37,6 +37,7 @@ func numberTable(postgres bool, list []int64) (table string, arg any) {
 	if postgres {
 		return "unnest(?::bigint[]) AS x (value)", list
 	}
+
 	text := []byte{'['}
 	for i, n := range list {
 		if i > 0 {
@@ -44,6 +45,7 @@ func numberTable(postgres bool, list []int64) (table string, arg any) {
 		}
 		text = strconv.AppendInt(text, n, 10)
 	}
+
 	return "json_each(?)", string(append(text, ']'))
 }
 
@@ -53,10 +55,12 @@ func indexUses(t *dbstore.Tx, p audit.IndexUses, at *audit.StoredLeaf) error {
 	if _, err := t.Exec("INSERT INTO key_use (subject, intent) SELECT value, CAST(? AS BIGINT) FROM "+table, intent, subjects); err != nil {
 		return err
 	}
+
 	counts := map[[2]string]int64{}
 	for i := range p.List {
 		counts[[2]string{p.List[i].Action, p.List[i].Requester}]++
 	}
+
 	for who, n := range counts {
 		if _, err := t.Exec(`INSERT INTO key_use_hour (key_spki, hour, action, requester, n, first_intent, last_intent, last_at)
 			VALUES (?, ?, ?, ?, ?, ?, ?, ?) ON CONFLICT (key_spki, hour, action, requester) DO UPDATE
@@ -65,6 +69,7 @@ func indexUses(t *dbstore.Tx, p audit.IndexUses, at *audit.StoredLeaf) error {
 			return err
 		}
 	}
+
 	return nil
 }
 
@@ -83,10 +88,12 @@ func (r *Reader) IntentsOf(ctx context.Context, subject int64, below uint64, lim
 	if err != nil {
 		return nil, err
 	}
+
 	archived, err := r.db.Stretches().Size(ctx)
 	if err != nil {
 		return nil, err
 	}
+
 	out = slices.DeleteFunc(out, func(intent uint64) bool { return intent < archived })
 	for next := min(below, archived); next > 0 && len(out) < limit; {
 		s, err := r.db.Stretches().StretchAt(ctx, next-1)
@@ -97,13 +104,16 @@ func (r *Reader) IntentsOf(ctx context.Context, subject int64, below uint64, lim
 		if err != nil {
 			return nil, err
 		}
+
 		for _, intent := range slices.Backward(found) {
 			if intent < below && len(out) < limit {
 				out = append(out, intent)
 			}
 		}
+
 		next = s.From
 	}
+
 	return out, nil
 }
 
@@ -118,11 +128,13 @@ func dropUses(t *dbstore.Tx, p archive.DropUses) error {
 			subjects, intents)
 		return err
 	}
+
 	for _, r := range p.Rows {
 		if _, err := t.Exec("DELETE FROM key_use WHERE subject = ? AND intent = ?", r.Subject, int64(r.Intent)); err != nil {
 			return err
 		}
 	}
+
 	return nil
 }
 

@@ -39,6 +39,7 @@ func (s *Service) Enrol(ctx context.Context, r Request, e *Entitlement) (*ca.Cer
 	if err != nil {
 		return nil, err
 	}
+
 	var id Identity
 	if id.Names, id.Subject, err = prepared.Identity(); err != nil {
 		return nil, err
@@ -46,6 +47,7 @@ func (s *Service) Enrol(ctx context.Context, r Request, e *Entitlement) (*ca.Cer
 	if err := e.judge(r.Provisioner, id); err != nil {
 		return nil, err
 	}
+
 	switch {
 	case e.spends != "":
 		return s.issueAndSpend(ctx, prepared, e.spends)
@@ -59,6 +61,7 @@ func (s *Service) Enrol(ctx context.Context, r Request, e *Entitlement) (*ca.Cer
 		}
 		return cert, nil
 	}
+
 	return s.cfg.CA.Issue(ctx, prepared, ca.Projections{})
 }
 
@@ -98,10 +101,12 @@ func (s *Service) requestFor(ctx context.Context, r Request, e *Entitlement) (ca
 	if err != nil {
 		return ca.Request{}, err
 	}
+
 	asked, err := askedIn(r.CSR, profile)
 	if err != nil {
 		return ca.Request{}, err
 	}
+
 	request := ca.Request{
 		Profile: p.Profile, Issuer: p.Issuer, CSR: r.CSR,
 		Names: asked.Names, OverrideNames: true, Vouched: e.account == nil,
@@ -112,6 +117,7 @@ func (s *Service) requestFor(ctx context.Context, r Request, e *Entitlement) (ca
 			{Name: "proof", Value: e.proof},
 		},
 	}
+
 	if e.renews != nil {
 		request.Renews = e.renews.Certificate
 		request.Evidence = append(request.Evidence, e.renews.Origin.Facts()...)
@@ -119,18 +125,21 @@ func (s *Service) requestFor(ctx context.Context, r Request, e *Entitlement) (ca
 	if e.madeAs != "" {
 		request.Evidence = append(request.Evidence, audit.Fact{Name: madeAsFact, Value: e.madeAs})
 	}
+
 	if e.account != nil {
 		request.Through = p.Requester(r.Protocol, "account")
 	}
 	if e.account != nil && len(asked.Names) == 0 {
 		request.Names = e.hostIn(asked.Subject.CommonName(), p, profile)
 	}
+
 	if e.exactly == nil {
 		return request, nil
 	}
 	if err := e.judgeExactly(asked); err != nil {
 		return ca.Request{}, err
 	}
+
 	request.Names = e.exactly.Names
 	request.CommonName = e.exactly.Subject.CommonName()
 	return request, nil
@@ -143,10 +152,12 @@ func askedIn(der []byte, profile *certprofile.Profile) (Identity, error) {
 		_, why := certprofile.ParseCSR(der, profile) // which has the better words
 		return Identity{}, cmp.Or(why, err)
 	}
+
 	csr := &certprofile.CSR{CertificateRequest: parsed}
 	if err := csr.ReadNames(); err != nil {
 		return Identity{}, err
 	}
+
 	isCommonName := func(a dn.Attribute) bool { return a.Type == dn.CN && a.Value != "" }
 	return Identity{Names: csr.Names, Subject: csr.AskedSubject().Filter(isCommonName)}, nil
 }
@@ -171,6 +182,7 @@ func (e *Entitlement) judge(p *Provisioner, id Identity) error {
 			return err
 		}
 	}
+
 	if e.account != nil {
 		rules := p.ServiceAccounts.rules
 		values := map[string]string{"account": e.account.Name}
@@ -179,6 +191,7 @@ func (e *Entitlement) judge(p *Provisioner, id Identity) error {
 				e.account.Name, audit.Text(name, 300), p.Name, rules.For(values))
 		}
 	}
+
 	return p.judge(id)
 }
 
@@ -206,10 +219,12 @@ func (s *Service) issueAndSpend(ctx context.Context, prepared *ca.Prepared, invi
 		return nil, err
 	}
 	defer done()
+
 	spend := EndInvitation{ID: invitation, At: s.cfg.Now(), Serial: prepared.Serial()}
 	cert, err := s.cfg.CA.Issue(ctx, prepared, ca.Projections{Done: []audit.Projection{spend}})
 	if errors.Is(err, audit.ErrConflict) {
 		return nil, JustUsed(invitation)
 	}
+
 	return cert, err
 }

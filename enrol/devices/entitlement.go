@@ -55,6 +55,7 @@ func (s *Service) account(ctx context.Context, p *Provisioner, token, part strin
 	if err != nil {
 		return who, err
 	}
+
 	who = who.Following(s.cfg.CA.Registry)
 	if on := s.Resource(ctx, p); !who.May(admin.EnrolCertificates, on) {
 		return who, refusal.New(refusal.NotAllowed, "", "%s lacks the role %s for issuer %s and profile %s",
@@ -63,6 +64,7 @@ func (s *Service) account(ctx context.Context, p *Provisioner, token, part strin
 	if !workload.Matches(requesters, who.Requester()) {
 		return who, refusal.New(refusal.NotAllowed, "", "provisioner %s does not list %s in %s.requesters", p.Name, who.Requester(), part)
 	}
+
 	return who, nil
 }
 

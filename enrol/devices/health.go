@@ -93,6 +93,7 @@ func (h health) builtInSCEP(ctx context.Context, setup *checkup.Setup) (routes [
 			routes = append(routes, checkup.Route{Policy: routeName(p) + " by SCEP", Profile: p.Profile, Issuer: issuer, Err: err})
 		}
 	}
+
 	return routes
 }
 
@@ -161,6 +162,7 @@ func cureOf(err error) string {
 		return checkup.Say(
 			"Compare the secret in enrol.intune_secrets, and the policy's tenant and client_id, with the application in Entra ID")
 	}
+
 	return checkup.Say("In Entra ID, check the application's permissions, an administrator's consent to them, and the licence for Intune")
 }
 

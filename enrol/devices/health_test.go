@@ -21,6 +21,7 @@ func TestEachFailureOfIntuneHasItsCure(t *testing.T) {
 		t.Cleanup(server.Close)
 		return server.URL
 	}
+
 	for _, c := range []struct {
 		secret       string
 		unread       error

@@ -107,6 +107,7 @@ func (s *Service) Report(w http.ResponseWriter, r *http.Request, protocol Protoc
 	if about, ok := errors.AsType[requestError](err); ok && about.asked != "" {
 		kept.Told += fmt.Sprintf("; the request was for %q", about.asked)
 	}
+
 	if refused := refusal.As(err); refused != nil {
 		kind := string(protocol) + ":" + string(refused.Code)
 		s.cfg.Ledger.Refused(audit.Refusal{Kind: kind, Detail: refused.Field, Client: kept.Address})
@@ -115,9 +116,11 @@ func (s *Service) Report(w http.ResponseWriter, r *http.Request, protocol Protoc
 		kept.Cause = err.Error()
 		s.cfg.Log.Error("a device was not enrolled", "id", f.ID, "err", err)
 	}
+
 	if _, err := s.cfg.Record(r.Context(), kept); err != nil {
 		s.cfg.Log.Warn("a refusal was not recorded", "id", f.ID, "err", err)
 	}
+
 	return f
 }
 

@@ -55,6 +55,7 @@ func (id *Identity) add(text string) error {
 		}
 		return err
 	}
+
 	kind, value, _ := strings.Cut(attribute, "=")
 	kind, err := dn.TypeNamed(kind)
 	if err != nil || value == "" {
@@ -63,6 +64,7 @@ func (id *Identity) add(text string) error {
 	if nextAttribute.MatchString(value) {
 		return refusal.New(refusal.BadName, "names", "%q has several attributes; give each its own subject:", refusal.Clip(text))
 	}
+
 	a := dn.Attribute{Type: kind, Value: value}
 	if why := a.Problem(); why != "" {
 		return refusal.New(refusal.BadName, "names", "%q cannot be used in a certificate: %s", refusal.Clip(value), why)
@@ -101,11 +103,13 @@ func (id Identity) lacks(other Identity) string {
 			return n.String()
 		}
 	}
+
 	for _, a := range other.Subject {
 		if !slices.Contains(id.Subject.Values(a.Type), a.Value) && !id.repeatedBy(a) {
 			return subjectPrefix + a.String()
 		}
 	}
+
 	return ""
 }
 
@@ -127,6 +131,7 @@ func (t Templates) Fill(values map[string]string) (Identity, error) {
 		if strings.HasPrefix(text, "dns:") || strings.HasPrefix(text, "uri:") {
 			form = oneLabel
 		}
+
 		for _, sign := range variable.FindAllString(text, -1) {
 			value := values[strings.Trim(sign, "{}")]
 			if !form.MatchString(value) {
@@ -135,8 +140,10 @@ func (t Templates) Fill(values map[string]string) (Identity, error) {
 			}
 			text = strings.ReplaceAll(text, sign, value)
 		}
+
 		texts = append(texts, text)
 	}
+
 	return ReadIdentity(texts)
 }
 
@@ -149,6 +156,7 @@ func (t Templates) check(known []string) error {
 	if len(t) == 0 {
 		return errors.New("names is empty; say what each device is called, like dns:{serial}.net.example or subject:CN={serial}")
 	}
+
 	for _, text := range t {
 		kind, _, _ := strings.Cut(text, ":")
 		if !slices.Contains([]string{"dns", "email", "uri", "upn", "subject"}, kind) {
@@ -160,12 +168,14 @@ func (t Templates) check(known []string) error {
 			}
 		}
 	}
+
 	if !variable.MatchString(strings.Join(t, " ")) {
 		return errors.New("names: all devices would get the same; use {serial}")
 	}
 	if _, err := t.sample(); err != nil {
 		return fmt.Errorf("names: %s", refusal.As(err).Detail)
 	}
+
 	return nil
 }
 

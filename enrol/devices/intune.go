@@ -22,11 +22,13 @@ func (s *Service) EnrolByIntune(ctx context.Context, r Request, transaction stri
 	if err := checkSeenByIntune(r.CSR); err != nil {
 		return nil, err
 	}
+
 	p := r.Provisioner
 	call := intune.Call{Settings: *p.Intune, Transaction: transaction, CSR: r.CSR}
 	if err := s.cfg.Intune.Validate(ctx, call); err != nil {
 		return nil, err
 	}
+
 	proof := fmt.Sprintf("Intune's tenant %s validated transaction %s", p.Intune.Tenant, audit.Text(transaction, 100))
 	cert, err := s.Enrol(ctx, r, &Entitlement{way: ByIntune, proof: proof})
 	if err != nil {
@@ -35,10 +37,12 @@ func (s *Service) EnrolByIntune(ctx context.Context, r Request, transaction stri
 		}
 		return nil, err
 	}
+
 	if err := s.cfg.Intune.Succeeded(ctx, call, cert.DER); err != nil {
 		withdraw := revocation.Request{Issuer: cert.Issuer, Serial: cert.Serial, Reason: ca.CessationOfOperation, Requester: cert.Requester}
 		return nil, errors.Join(err, s.cfg.Revoker.Revoke(context.WithoutCancel(ctx), withdraw))
 	}
+
 	return cert, nil
 }
 
@@ -56,5 +60,6 @@ func checkSeenByIntune(der []byte) error {
 		return refusal.New(refusal.BadCSR, "csr.attributes",
 			"it has its extensions in Microsoft's old attribute, which Intune may not check")
 	}
+
 	return nil
 }

@@ -54,6 +54,7 @@ func (i Invitation) State(now time.Time) string {
 	case i.Orphaned:
 		return "orphaned"
 	}
+
 	return Open
 }
 
@@ -171,20 +172,24 @@ func (s *Service) Invite(ctx context.Context, by admin.Principal, w Wish) (Invit
 	if err := s.checkRole(ctx, by, p); err != nil {
 		return Invited{}, err
 	}
+
 	id, err := ReadIdentity(w.Names)
 	if err != nil {
 		return Invited{}, err
 	}
+
 	profile, err := s.cfg.CA.Registry.Profile(ctx, p.Profile)
 	if err != nil {
 		return Invited{}, err
 	}
+
 	entitled := by.Kind == admin.ByAdminToken || profile.Entitles(by.Requester())
 	if at := slices.IndexFunc(id.Names, san.Name.IsOtherName); at >= 0 && !entitled {
 		return Invited{}, refusal.New(refusal.NotAllowed, "names",
 			"%s may not choose %s; officers can add the requester to names.entitled of profile %s",
 			by.Requester(), id.Names[at], profile.Name)
 	}
+
 	return s.invite(ctx, p, id, by, w.Lifetime)
 }
 
@@ -201,6 +206,7 @@ func (s *Service) toInviteAt(ctx context.Context, name string) (*Provisioner, er
 	if err != nil {
 		return nil, err
 	}
+
 	var names []string
 	for _, p := range all {
 		if p.Broken != nil || p.Intune != nil {
@@ -211,9 +217,11 @@ func (s *Service) toInviteAt(ctx context.Context, name string) (*Provisioner, er
 		}
 		names = append(names, p.Name)
 	}
+
 	if names == nil {
 		return nil, refusal.New(refusal.Invalid, "provisioner", "no provisioner takes invitations; ask for one with chancery enrol setup")
 	}
+
 	return nil, refusal.New(refusal.Invalid, "provisioner", "name a provisioner that takes invitations: %s", strings.Join(names, ", "))
 }
 
@@ -222,14 +230,17 @@ func (s *Service) InviteForJamf(ctx context.Context, p *Provisioner, token strin
 	if p.Jamf == nil {
 		return Invited{}, refusal.New(refusal.NotFound, "", "provisioner %s has no setting jamf", p.Name)
 	}
+
 	who, err := s.account(ctx, p, token, "jamf", p.Jamf.Requesters)
 	if err != nil {
 		return Invited{}, err
 	}
+
 	id, err := p.Jamf.Names.Fill(values)
 	if err != nil {
 		return Invited{}, err
 	}
+
 	return s.invite(ctx, p, id, who, DefaultLifetime)
 }
 
@@ -240,6 +251,7 @@ func (s *Service) invite(ctx context.Context, p *Provisioner, id Identity, by ad
 	if err := s.PrepareSCEP(ctx, p); err != nil {
 		s.cfg.Log.Warn("SCEP has no key yet", "err", err)
 	}
+
 	invited, err := s.Create(ctx, p.Name, id.Texts(), by, lifetime)
 	if err != nil {
 		return Invited{}, err
@@ -259,6 +271,7 @@ func (s *Service) Create(
 	if err := s.CheckUpgraded(ctx); err != nil {
 		return Invited{}, err
 	}
+
 	password := rand.Text()
 	now := s.cfg.Now().UTC().Truncate(time.Second)
 	i := Invitation{
@@ -266,6 +279,7 @@ func (s *Service) Create(
 		Inviter: by.Requester(), Origin: by.Origin(),
 		Created: now, Expires: now.Add(cmp.Or(lifetime, DefaultLifetime)).Truncate(time.Second),
 	}
+
 	entry, err := s.cfg.Ledger.Append(ctx, i.event(created, i.Inviter), PutInvitation{i})
 	if err != nil {
 		return Invited{}, fmt.Errorf("recording the invitation: %w", err)
@@ -301,10 +315,12 @@ func (s *Service) tryNames(ctx context.Context, p *Provisioner, id Identity) err
 	if err := cmp.Or(p.judge(id), id.checkSubject(profile), profile.CheckNamesOf(id.Names)); err != nil {
 		return err
 	}
+
 	sample, err := csr.Sample(&x509.CertificateRequest{})
 	if err != nil {
 		return err
 	}
+
 	_, err = s.cfg.CA.Prepare(ctx, ca.Request{
 		Profile: p.Profile, Issuer: p.Issuer, CSR: sample, Requester: p.Requester(p.Protocols[0], ByInvitation),
 		Names: id.Names, CommonName: id.Subject.CommonName(), OverrideNames: true, Vouched: true,
@@ -312,6 +328,7 @@ func (s *Service) tryNames(ctx context.Context, p *Provisioner, id Identity) err
 	if refusal.Is(err, refusal.BadPublicKey, refusal.BadCSR) { // the device's own request may do better
 		return nil
 	}
+
 	return err
 }
 
@@ -388,6 +405,7 @@ func (s *Service) Revoke(ctx context.Context, by admin.Principal, id string) err
 	if !idForm.MatchString(id) {
 		return unknown
 	}
+
 	i, err := s.cfg.Storage.ByID(ctx, id)
 	if errors.Is(err, audit.ErrNotFound) {
 		return unknown
@@ -395,6 +413,7 @@ func (s *Service) Revoke(ctx context.Context, by admin.Principal, id string) err
 	if err != nil {
 		return err
 	}
+
 	all, err := s.Provisioners(ctx)
 	if err != nil {
 		return err
@@ -402,6 +421,7 @@ func (s *Service) Revoke(ctx context.Context, by admin.Principal, id string) err
 	if !by.May(admin.IssueCertificates, s.resourceOf(ctx, all, i)) {
 		return unknown
 	}
+
 	if i.Serial != "" && i.IsForSSH() {
 		return refusal.New(refusal.WrongState, "id", "invitation %s is used; revoke its host: chancery ssh revoke %s", id, i.Serial)
 	}
@@ -410,9 +430,11 @@ func (s *Service) Revoke(ctx context.Context, by admin.Principal, id string) err
 			"invitation %s is used; revoke its certificate and all renewals of it: chancery trace invitation:%s --revoke --reason TEXT",
 			id, id)
 	}
+
 	_, err = s.cfg.Ledger.Append(ctx, i.event(revoked, by.Requester()), EndInvitation{ID: id, At: s.cfg.Now()})
 	if errors.Is(err, audit.ErrConflict) {
 		return refusal.New(refusal.WrongState, "id", "invitation %s is already revoked or used", id)
 	}
+
 	return err
 }

@@ -50,10 +50,12 @@ func (m *Manufacturer) check() error {
 	if m == nil {
 		return errors.New("it is empty")
 	}
+
 	ders, err := certfile.Certificates([]byte(m.Roots))
 	if err != nil {
 		return fmt.Errorf("roots: %w", err)
 	}
+
 	for _, der := range ders {
 		c, err := certfile.Parse(der)
 		if err != nil || !c.IsCA {
@@ -65,11 +67,13 @@ func (m *Manufacturer) check() error {
 			m.rootsEnd = c.NotAfter
 		}
 	}
+
 	m.roots = certfile.PoolOf(ders)
 	starInside := func(s string) bool { return s == "" || strings.Contains(strings.TrimSuffix(s, "*"), "*") }
 	if len(m.Serials) == 0 || slices.ContainsFunc(m.Serials, starInside) {
 		return errors.New("serials must list the serial numbers of your devices, each of which may end in *")
 	}
+
 	return m.Names.check([]string{"serial"})
 }
 
@@ -119,6 +123,7 @@ func (s *Service) byManufacturer(p *Provisioner, sent []*x509.Certificate) (*Ent
 	serial := serialOf(&leaf)
 	between := intermediates(sent)
 	why := "the provisioner has no manufacturers"
+
 	known := false
 	for _, m := range p.Manufacturers {
 		options := x509.VerifyOptions{Roots: m.roots, CurrentTime: s.cfg.Now(), KeyUsages: []x509.ExtKeyUsage{x509.ExtKeyUsageAny}}
@@ -129,6 +134,7 @@ func (s *Service) byManufacturer(p *Provisioner, sent []*x509.Certificate) (*Ent
 			}
 			continue
 		}
+
 		known = true
 		if leaf.IsCA || serial == "" {
 			why = "it must be a device's, with one serialNumber in its subject"
@@ -138,8 +144,10 @@ func (s *Service) byManufacturer(p *Provisioner, sent []*x509.Certificate) (*Ent
 			why = fmt.Sprintf("the provisioner does not list the serial number %q of its subject", refusal.Clip(serial))
 			continue
 		}
+
 		return m.entitle(serial, chains[0])
 	}
+
 	return nil, entitlesToNothing(&leaf, why)
 }
 

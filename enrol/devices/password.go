@@ -90,9 +90,11 @@ func (s *Service) ByPassword(ctx context.Context, p *Provisioner, password strin
 	if err := s.CheckSameTenure(ctx, i, PolicyKind, p.Name); err != nil {
 		return nil, err
 	}
+
 	id, err := ReadIdentity(i.Names)
 	if err != nil {
 		return nil, err
 	}
+
 	return &Entitlement{way: ByInvitation, exactly: &id, spends: i.ID, proof: i.Proof()}, nil
 }

@@ -26,6 +26,7 @@ func checkPolicies(_ context.Context, r *feature.Review) error {
 		if !r.Changed(PolicyKind, p.Name) {
 			continue
 		}
+
 		err := r.CheckRoute(r.After, p.Profile, p.Issuer, p.CheckProfile)
 		if key, exists := r.Key(p.SCEP.Key); err == nil && exists {
 			err = feature.WithoutCode(p.CheckKeyPurpose(key.Purpose))
@@ -34,6 +35,7 @@ func checkPolicies(_ context.Context, r *feature.Review) error {
 			return fmt.Errorf("enrolment %s: %w", p.Name, err)
 		}
 	}
+
 	return nil
 }
 
@@ -55,12 +57,15 @@ func (s *Service) warnOfPolicies(_ context.Context, r *feature.Review, _ admin.P
 					"provisioner %s takes no certificates by EST, so no device renews, until the server has the setting listen.est",
 					p.Name))
 			}
+
 			if _, exists := r.Key(p.SCEP.Key); p.Serves(SCEP) && !exists {
 				warnings = append(warnings,
 					fmt.Sprintf("provisioner %s serves SCEP once there is a key %s of the purpose envelope", p.Name, p.SCEP.Key))
 			}
+
 			continue
 		}
+
 		err := r.CheckRoute(r.After, p.Profile, p.Issuer, p.CheckProfile)
 		if err != nil && r.CheckRoute(r.Before, p.Profile, p.Issuer, p.CheckProfile) == nil {
 			warnings = append(warnings, fmt.Sprintf("provisioner %s would refuse every device: %v", p.Name, err))

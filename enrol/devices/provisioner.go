@@ -103,11 +103,13 @@ func Read(name string, text []byte) (*Provisioner, error) {
 		return nil, err
 	}
 	p.Profile = cmp.Or(p.Profile, DefaultProfile)
+
 	for _, check := range []func() error{p.checkProtocols, p.checkNames, p.checkEST, p.checkSCEP, p.checkManagers} {
 		if err := check(); err != nil {
 			return nil, err
 		}
 	}
+
 	return p, nil
 }
 
@@ -146,6 +148,7 @@ func (p *Provisioner) checkNames() (err error) {
 		return errors.New(
 			"names holds for all devices, so it has nothing in braces; that belongs to service_accounts, manufacturers or jamf")
 	}
+
 	return nil
 }
 
@@ -153,17 +156,20 @@ func (p *Provisioner) checkEST() error {
 	if !p.Serves(EST) && (p.ServiceAccounts != nil || p.Manufacturers != nil) {
 		return errors.New("service_accounts and manufacturers are for EST; add est to protocols")
 	}
+
 	for i, m := range p.Manufacturers {
 		if err := m.check(); err != nil {
 			return fmt.Errorf("manufacturers[%d]: %w", i, err)
 		}
 	}
+
 	if p.ServiceAccounts == nil {
 		return nil
 	}
 	if err := p.ServiceAccounts.check(); err != nil {
 		return fmt.Errorf("service_accounts: %w", err)
 	}
+
 	return nil
 }
 
@@ -172,12 +178,14 @@ func (a *Accounts) check() (err error) {
 	if texts == nil {
 		texts = []string{"*"}
 	}
+
 	if a.rules, err = namerules.Read(texts); err != nil {
 		return err
 	}
 	if slices.ContainsFunc(a.rules.Variables(), func(name string) bool { return name != "account" }) {
 		return errors.New("names: a service account has only {account}")
 	}
+
 	return checkRequesters(a.Requesters)
 }
 
@@ -208,6 +216,7 @@ func (p *Provisioner) checkSCEP() error {
 		}
 		return nil
 	}
+
 	s.Key = cmp.Or(s.Key, DefaultKey)
 	s.Send = cmp.Or(s.Send, SendChain)
 	s.PerSecond = cmp.Or(s.PerSecond, defaultRate)
@@ -217,6 +226,7 @@ func (p *Provisioner) checkSCEP() error {
 	if s.PerSecond < 1 || s.PerSecond > 100_000 {
 		return errors.New("scep.per_second must be 1 to 100000")
 	}
+
 	return nil
 }
 
@@ -226,6 +236,7 @@ func (p *Provisioner) checkManagers() error {
 			return fmt.Errorf("jamf: %w", err)
 		}
 	}
+
 	if p.Intune == nil {
 		return nil
 	}
@@ -235,6 +246,7 @@ func (p *Provisioner) checkManagers() error {
 	if err := p.Intune.Check(); err != nil {
 		return fmt.Errorf("intune: %w", err)
 	}
+
 	return nil
 }
 
@@ -246,16 +258,19 @@ func (p *Provisioner) CheckProfile(profile *certprofile.Profile) error {
 	case profile.Approval:
 		return fmt.Errorf("profile %s needs the officers' approval, for which no device waits", profile.Name)
 	}
+
 	for _, requester := range p.Requesters() {
 		if !profile.MayAsk(requester) {
 			return fmt.Errorf("profile %s is not for %s; add that to its requesters", profile.Name, requester)
 		}
 	}
+
 	for _, t := range p.templates() {
 		if err := t.checkAgainst(profile); err != nil {
 			return err
 		}
 	}
+
 	return p.rules.CheckProfile(profile)
 }
 
@@ -343,6 +358,7 @@ func ProvisionersOf(set *policy.Set, dev bool) (all []*Provisioner) {
 	if _, defined := set.Find(PolicyKind, DefaultName); dev && !defined {
 		documents = append(documents, policy.Document{Name: DefaultName, JSON: []byte(devProvisioner)})
 	}
+
 	for _, d := range documents {
 		p, err := Read(d.Name, d.JSON)
 		if err != nil { // a newer version wrote it
@@ -351,6 +367,7 @@ func ProvisionersOf(set *policy.Set, dev bool) (all []*Provisioner) {
 		p.Entry = d.Leaf
 		all = append(all, p)
 	}
+
 	return all
 }
 
@@ -367,13 +384,16 @@ func (p *Provisioner) Warnings() (all []string) {
 	if p.Jamf != nil {
 		add("lets %s choose who gets %s", strings.Join(p.Jamf.Requesters, ", "), strings.Join(p.Jamf.Names, ", "))
 	}
+
 	for _, m := range p.Manufacturers {
 		if workload.Matches(m.Serials, "") {
 			add("enrols every device that its manufacturer ever made, no matter who owns it")
 		}
 	}
+
 	if p.SCEP.AllowDES {
 		add("accepts single DES, which hides a password from eavesdroppers for hours at most")
 	}
+
 	return all
 }

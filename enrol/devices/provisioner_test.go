@@ -56,6 +56,7 @@ func FuzzIdentity(f *testing.F) {
 	for _, text := range []string{"A.example", "::1", "upn:jane@corp.example", "subject:cn=Doe, Jane", "subject:CN=a\ndns:b", "urn:a:b"} {
 		f.Add(text)
 	}
+
 	f.Fuzz(func(t *testing.T, text string) {
 		id, err := devices.ReadIdentity([]string{text})
 		if err != nil {

@@ -47,11 +47,13 @@ func (s *Server) attributes(w http.ResponseWriter, r *http.Request, p *devices.P
 	if err != nil {
 		return err
 	}
+
 	hint := keyHints[profile.Keys[0]]
 	if hint == nil || slices.Contains(profile.Keys, "P-256") && slices.Contains(profile.Keys, "RSA-2048") {
 		w.WriteHeader(http.StatusNoContent)
 		return nil
 	}
+
 	der, err := asn1.Marshal(hint)
 	if err != nil {
 		return err

@@ -55,6 +55,7 @@ func (s *Server) serve(w http.ResponseWriter, r *http.Request) error {
 		return refusal.New(refusal.NotFound, "", "this server has %s[PROVISIONER/] with cacerts, csrattrs, simpleenroll and simplereenroll",
 			devices.ESTPrefix)
 	}
+
 	operation := parts[1]
 	p, err := s.Devices.Find(r.Context(), parts[0], devices.EST)
 	if err != nil {
@@ -64,6 +65,7 @@ func (s *Server) serve(w http.ResponseWriter, r *http.Request) error {
 		w.Header().Set("Allow", method)
 		return refusal.New(refusal.WrongUsage, "", "%s takes %s", operation, method)
 	}
+
 	switch operation {
 	case "cacerts":
 		return s.caCertificates(w, r, p)
@@ -72,6 +74,7 @@ func (s *Server) serve(w http.ResponseWriter, r *http.Request) error {
 	case "simpleenroll":
 		return s.enrol(w, r, p, s.newcomer)
 	}
+
 	return s.enrol(w, r, p, s.holder)
 }
 
@@ -96,19 +99,23 @@ func (s *Server) enrol(w http.ResponseWriter, r *http.Request, p *devices.Provis
 	if err != nil {
 		return err
 	}
+
 	entitlement, err := entitle(r, p)
 	if err != nil {
 		return err
 	}
+
 	csr, err := certfile.Request(body) // curl's users send PEM, and any Content-Type
 	if err != nil {
 		return refusal.New(refusal.BadCSR, "csr", "%v; send a PKCS #10 request in base64", err)
 	}
+
 	request := devices.Request{Provisioner: p, Protocol: devices.EST, CSR: csr, Address: devices.AddressOf(r)}
 	cert, err := s.Devices.Enrol(r.Context(), request, entitlement)
 	if err != nil {
 		return err
 	}
+
 	der, err := pkcs7.InOrder(cert.DER)
 	if err != nil {
 		return err
@@ -138,6 +145,7 @@ func (s *Server) newcomer(r *http.Request, p *devices.Provisioner) (*devices.Ent
 	case len(sent) == 0:
 		return nil, errNoCredential
 	}
+
 	entitlement, err := s.Devices.ByCertificate(r.Context(), p, sent[0].Raw) // some devices renew by simpleenroll
 	if !errors.Is(err, devices.ErrForeign) {
 		return entitlement, err
@@ -146,6 +154,7 @@ func (s *Server) newcomer(r *http.Request, p *devices.Provisioner) (*devices.Ent
 		return nil, refusal.New(refusal.Denied, "", "provisioner %s has no manufacturers, so the client certificate entitles to nothing; "+
 			"name another provisioner in the URL, or %s", p.Name, howToAuthenticate)
 	}
+
 	return s.Devices.ByManufacturer(r.Context(), p, sent)
 }
 
@@ -172,9 +181,11 @@ func write(w http.ResponseWriter, r *http.Request, contentType string, der []byt
 	if r.UserAgent() == "" && r.Header.Get("Accept") == "" {
 		text = base64.StdEncoding.AppendEncode(nil, der)
 	}
+
 	w.Header().Set("Content-Type", contentType)
 	w.Header().Set("Content-Transfer-Encoding", "base64")
 	w.Header().Set("Content-Length", strconv.Itoa(len(text))) // small clients cannot read chunks
+
 	// The header goes first, so that a body of more than 4 KiB is still one TLS record, as strongSwan needs.
 	_ = http.NewResponseController(w).Flush()
 	_, _ = w.Write(text) // the client has gone

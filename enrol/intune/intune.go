@@ -162,6 +162,7 @@ func (c *Client) post(ctx context.Context, s Settings, action string, b body) er
 		return refusal.New(refusal.NotAllowed, "", "Intune refused the request with %q: %s",
 			refusal.Clip(answer.Code), oneLine(answer.Description, 400))
 	}
+
 	return nil
 }
 

@@ -49,6 +49,7 @@ func (a *app) session(ctx context.Context) (*session, error) {
 	if s := a.current.Load(); s != nil && time.Now().Before(s.until) {
 		return s, s.err
 	}
+
 	opened := a.opening.DoChan("", func() (any, error) {
 		s, err := a.open(context.WithoutCancel(ctx))
 		if err != nil {
@@ -57,6 +58,7 @@ func (a *app) session(ctx context.Context) (*session, error) {
 		a.current.Store(s)
 		return s, err
 	})
+
 	select {
 	case r := <-opened:
 		return r.Val.(*session), r.Err
@@ -71,16 +73,19 @@ func (a *app) open(ctx context.Context) (*session, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	var list struct {
 		Value []struct {
 			Name string `json:"providerName"`
 			URI  string `json:"uri"`
 		} `json:"value"`
 	}
+
 	at := a.settings.graph() + "/v1.0/servicePrincipals/appId=" + intuneAppID + "/endpoints"
 	if err := a.exchange(ctx, http.MethodGet, at, headerFor(graph.token), nil, &list); err != nil {
 		return nil, fmt.Errorf("listing Intune's services, which needs the permission Application.Read.All: %w", err)
 	}
+
 	for _, one := range list.Value {
 		if !strings.EqualFold(one.Name, serviceName) || !isSecure(one.URI) {
 			continue
@@ -92,6 +97,7 @@ func (a *app) open(ctx context.Context) (*session, error) {
 		s.service = strings.TrimSuffix(one.URI, "/")
 		return s, nil
 	}
+
 	return nil, errors.New("the tenant has no service that validates SCEP requests; check that it has a licence for Intune")
 }
 
@@ -101,6 +107,7 @@ func (a *app) login(ctx context.Context, resource string) (*session, error) {
 	if err != nil {
 		return nil, fmt.Errorf("%w: %w", ErrSecret, err)
 	}
+
 	form := url.Values{
 		"grant_type": {"client_credentials"}, "client_id": {a.settings.ClientID}, "client_secret": {secret},
 		"scope": {resource + "/.default"},
@@ -109,11 +116,13 @@ func (a *app) login(ctx context.Context, resource string) (*session, error) {
 		Token   string `json:"access_token"`
 		Seconds int64  `json:"expires_in"`
 	}
+
 	header := http.Header{"Content-Type": {"application/x-www-form-urlencoded"}}
 	at := a.settings.Login() + "/" + a.settings.Tenant + "/oauth2/v2.0/token"
 	if err := a.exchange(ctx, http.MethodPost, at, header, []byte(form.Encode()), &answer); err != nil {
 		return nil, fmt.Errorf("%w: %w", ErrLogin, err)
 	}
+
 	lasts := time.Duration(min(answer.Seconds, 3600)) * time.Second
 	return &session{token: answer.Token, until: time.Now().Add(lasts / 2)}, nil
 }
@@ -127,10 +136,12 @@ func (a *app) call(ctx context.Context, path string, b body, into any) error {
 	if err != nil {
 		return err
 	}
+
 	text, err := json.Marshal(b)
 	if err != nil {
 		return err
 	}
+
 	header := headerFor(s.token)
 	header.Set("Content-Type", "application/json")
 	header.Set("Api-Version", apiVersion)
@@ -140,6 +151,7 @@ func (a *app) call(ctx context.Context, path string, b body, into any) error {
 		err = fmt.Errorf("the app needs Intune's permission scep_challenge_provider: %w", err)
 		a.current.Store(&session{err: err, until: time.Now().Add(retryAfter)})
 	}
+
 	return err
 }
 
@@ -153,11 +165,13 @@ func (a *app) exchange(ctx context.Context, method, at string, header http.Heade
 		return err
 	}
 	r.Header = header
+
 	res, err := a.client.HTTP.Do(r)
 	if err != nil {
 		return fmt.Errorf("%w: %w", ErrOutage, err)
 	}
 	defer res.Body.Close()
+
 	text, err := io.ReadAll(io.LimitReader(res.Body, maxAnswer))
 	if err != nil {
 		return fmt.Errorf("%w: %w", ErrOutage, err)
@@ -165,10 +179,12 @@ func (a *app) exchange(ctx context.Context, method, at string, header http.Heade
 	if res.StatusCode == http.StatusOK {
 		return json.Unmarshal(text, into)
 	}
+
 	var problem struct {
 		Description string `json:"error_description"`
 	}
 	_ = json.Unmarshal(text, &problem) // only the login has this form
+
 	err = fmt.Errorf("%s answers %d: %s", r.URL.Host, res.StatusCode, oneLine(cmp.Or(problem.Description, string(text)), 300))
 	if res.StatusCode == http.StatusUnauthorized || res.StatusCode == http.StatusForbidden {
 		return fmt.Errorf("%w: %w", errDenied, err)
@@ -176,6 +192,7 @@ func (a *app) exchange(ctx context.Context, method, at string, header http.Heade
 	if res.StatusCode == http.StatusTooManyRequests || res.StatusCode >= http.StatusInternalServerError {
 		return fmt.Errorf("%w: %w", ErrOutage, err)
 	}
+
 	return err
 }
 

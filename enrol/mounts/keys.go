@@ -24,6 +24,7 @@ func (s *Service) generate(ctx context.Context, kind string) (crypto.Signer, []b
 		return nil, nil, errGenerating
 	}
 	defer s.generating.Release(1)
+
 	key, err := csr.GenerateKey(kind)
 	if err != nil {
 		return nil, nil, fmt.Errorf("generating a key: %w", err)
@@ -32,5 +33,6 @@ func (s *Service) generate(ctx context.Context, kind string) (crypto.Signer, []b
 	if err != nil {
 		return nil, nil, fmt.Errorf("signing the request for a generated key: %w", err)
 	}
+
 	return key, request, nil
 }

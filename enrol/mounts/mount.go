@@ -90,12 +90,14 @@ func ReadMount(name string, text []byte) (*Mount, error) {
 	}
 	m.Type = cmp.Or(m.Type, PKI)
 	m.Path = cmp.Or(strings.Trim(m.Path, "/"), name)
+
 	if err := workload.CheckPath(m.Path); err != nil {
 		return nil, err
 	}
 	if first, _, _ := strings.Cut(m.Path, "/"); slices.Contains([]string{"sys", "auth", Transit}, first) {
 		return nil, fmt.Errorf("the path %s is taken; choose another", first)
 	}
+
 	check := m.checkPKI
 	if m.Type != PKI {
 		check = m.checkTransit
@@ -103,6 +105,7 @@ func ReadMount(name string, text []byte) (*Mount, error) {
 	if err := check(); err != nil {
 		return nil, err
 	}
+
 	return m, nil
 }
 
@@ -120,18 +123,22 @@ func (m *Mount) checkPKI() error {
 	if len(m.Roles) == 0 && m.Intermediate == nil {
 		return errors.New("a PKI mount needs roles, or intermediate")
 	}
+
 	for _, name := range m.RoleNames() {
 		if err := m.Roles[name].check(name); err != nil {
 			return fmt.Errorf("roles.%s: %w", refusal.Clip(name), err)
 		}
 	}
+
 	if m.Intermediate == nil {
 		return nil
 	}
+
 	m.Intermediate.Issuer = cmp.Or(m.Intermediate.Issuer, m.Issuer)
 	if err := m.Intermediate.check(); err != nil {
 		return fmt.Errorf("intermediate: %w", err)
 	}
+
 	return nil
 }
 
@@ -145,6 +152,7 @@ func (r *Role) check(name string) (err error) {
 	if r == nil {
 		return errors.New("it is empty")
 	}
+
 	r.Profile = cmp.Or(r.Profile, DefaultProfile)
 	if len(r.Requesters) == 0 {
 		return errNoRequesters
@@ -155,6 +163,7 @@ func (r *Role) check(name string) (err error) {
 	if r.GenerateKey != "" && !slices.Contains(GeneratedKeys(), r.GenerateKey) {
 		return fmt.Errorf("generate_key must be one of %s", strings.Join(GeneratedKeys(), ", "))
 	}
+
 	r.rules, err = namerules.Read(r.Names)
 	return err
 }
@@ -172,9 +181,11 @@ func (r *Role) CheckProfile(p *certprofile.Profile) error {
 	case r.GenerateKey != "" && !slices.Contains(p.Keys, certprofile.KeyAlgorithm(r.GenerateKey)):
 		return fmt.Errorf("profile %s does not allow the key %s", p.Name, r.GenerateKey)
 	}
+
 	if err := r.rules.CheckProfile(p); err != nil {
 		return err
 	}
+
 	overlaps := func(pattern string) bool {
 		return workload.Matches(p.Requesters, pattern) || slices.ContainsFunc(p.Requesters, func(own string) bool {
 			return workload.Matches([]string{pattern}, own) || own == adminRequester && pattern == admin.AdminToken
@@ -183,6 +194,7 @@ func (r *Role) CheckProfile(p *certprofile.Profile) error {
 	if len(p.Requesters) > 0 && !slices.ContainsFunc(r.Requesters, overlaps) && !slices.Contains(r.Requesters, "nobody") {
 		return fmt.Errorf("profile %s is for none of the role's requesters; it is for %s", p.Name, strings.Join(p.Requesters, ", "))
 	}
+
 	return nil
 }
 
@@ -200,14 +212,17 @@ func (i *Intermediate) check() error {
 	case len(i.Permit) == 0:
 		return errors.New("permit is empty; list the names that these CAs may certify, like uri:example.org")
 	}
+
 	limits, err := certprofile.ParseConstraints(i.Permit, i.Deny)
 	if err != nil {
 		return err
 	}
+
 	shipped, err := certprofile.Read(ca.BriefCAProfile, certprofile.ShippedProfiles()[ca.BriefCAProfile])
 	if err != nil {
 		return err
 	}
+
 	_, err = shipped.WithLimits(limits) // some rules cannot be written into a certificate
 	return err
 }
@@ -223,9 +238,11 @@ func (m *Mount) RequesterLists() (lists []requesters.List) {
 		member := "roles." + name + ".requesters"
 		lists = append(lists, requesters.List{Member: member, Patterns: m.Roles[name].Requesters, Callers: callers})
 	}
+
 	if m.Intermediate != nil {
 		lists = append(lists, requesters.List{Member: "intermediate.requesters", Patterns: m.Intermediate.Requesters, Callers: callers})
 	}
+
 	return lists
 }
 
@@ -242,12 +259,14 @@ func MountsOf(set *policy.Set, dev bool) (all []*Mount) {
 		m.Entry = entry
 		all = append(all, m)
 	}
+
 	for _, d := range set.Kind(PolicyKind) {
 		read(d.Name, d.JSON, d.Leaf)
 	}
 	if dev && !slices.ContainsFunc(all, func(m *Mount) bool { return m.Name == PKI || Overlap(m.Path, PKI) }) {
 		read(PKI, []byte(devMount), 0)
 	}
+
 	return all
 }
 

@@ -24,6 +24,7 @@ func policyKinds() []feature.PolicyKind {
 		Example: `{"method": "kubernetes", "issuer": "https://cluster.example", "roles": {"web": ` +
 			`{"namespaces": ["shop"], "service_accounts": ["*"], "grants": ["enroller"], "ttl": "1h"}}}`,
 	}
+
 	mount := feature.PolicyKind{
 		Name:       PolicyKind,
 		Folder:     "mounts",
@@ -32,6 +33,7 @@ func policyKinds() []feature.PolicyKind {
 		Example: `{"roles": {"web": {"profile": "workload", "requesters": ["login:k8s/web/*"], ` +
 			`"names": ["dns:*.{namespace}.svc"], "max_ttl": "30d"}}}`,
 	}
+
 	return []feature.PolicyKind{login, mount}
 }
 
@@ -111,6 +113,7 @@ func warnOfPolicies(_ context.Context, r *feature.Review, _ admin.Principal) (fe
 				warnings = append(warnings, fmt.Sprintf("role %s of mount %s: %s", name, m.Name, why))
 			}
 		}
+
 		if i := m.Intermediate; i != nil && changed {
 			warnings = append(warnings, fmt.Sprintf(
 				"mount %s gives CAs for %s to %s without a vote; what they sign is not in the audit log",
@@ -128,10 +131,12 @@ func unreachable(role *Role, logins []*workload.Login) string {
 		if !isLogin || len(parts) == 1 {
 			continue
 		}
+
 		at := slices.IndexFunc(logins, func(l *workload.Login) bool { return l.Name == name })
 		if at < 0 || !logins[at].Method.TakesJWT() {
 			return fmt.Sprintf("%s matches nobody, as there is no login %s with roles; a service account is machine:NAME/*", pattern, name)
 		}
+
 		enrols := func(roleName string) bool {
 			who := admin.Principal{Kind: admin.ByLogin, Assignments: logins[at].Roles[roleName].Assignments()}
 			return workload.Matches(parts[1:2], roleName) && who.MaySome(admin.EnrolCertificates)
@@ -139,11 +144,13 @@ func unreachable(role *Role, logins []*workload.Login) string {
 		if !slices.ContainsFunc(slices.Collect(maps.Keys(logins[at].Roles)), enrols) {
 			return fmt.Sprintf("%s matches nobody, as login %s has no such role that grants %s", pattern, name, admin.Enroller)
 		}
+
 		for _, variable := range role.Variables() {
 			if logins[at].Method == workload.Kubernetes && !slices.Contains(workload.PodClaims(), variable) {
 				return fmt.Sprintf("pods have no {%s}, only %s", variable, strings.Join(workload.PodClaims(), ", "))
 			}
 		}
 	}
+
 	return ""
 }

@@ -27,6 +27,7 @@ func (s *Service) Certificate(ctx context.Context, c Caller, m *Mount, serial st
 	if err := found.Unique(); err != nil {
 		return nil, err
 	}
+
 	return found, nil
 }
 
@@ -44,9 +45,11 @@ func (s *Service) covers(ctx context.Context, m *Mount, c *ca.Certificate) bool 
 			return true
 		}
 	}
+
 	if m.Intermediate == nil || c.Profile != ca.BriefCAProfile {
 		return false
 	}
+
 	issuer, _ := registry.ServingIssuer(ctx, m.Intermediate.Issuer) // it fails only without a name
 	return by(issuer)
 }
@@ -57,11 +60,13 @@ func (s *Service) Revoke(ctx context.Context, c Caller, m *Mount, serial string)
 	if err != nil {
 		return nil, err
 	}
+
 	own := found.Requester == c.requester() && c.May(admin.EnrolCertificates, resourceOf(found))
 	if !own && !c.May(admin.RevokeCertificates, resourceOf(found)) {
 		return nil, refusal.New(refusal.Denied, "", "permission denied: %s did not request this certificate, and lacks the role %s",
 			c.Requester(), admin.RegistrationOfficer)
 	}
+
 	ofCA, err := found.OfCA()
 	if err != nil {
 		return nil, err
@@ -69,15 +74,18 @@ func (s *Service) Revoke(ctx context.Context, c Caller, m *Mount, serial string)
 	if ofCA {
 		return nil, refusal.New(refusal.Denied, "", "permission denied: officers vote on the revocation of a CA (chancery ca revoke)")
 	}
+
 	if !c.May(admin.RevokeCertificates, resourceOf(found)) {
 		if err := s.checkEndsNoOtherAccount(ctx, c, found); err != nil {
 			return nil, err
 		}
 	}
+
 	ask := revocation.Request{Issuer: found.Issuer, Serial: found.Serial, Requester: c.requester(), Client: c.Address}
 	if found.Predecessor {
 		ask.Certificate = found.DER
 	}
+
 	if err := s.cfg.Revoker.Revoke(ctx, ask); err != nil && !refusal.Is(err, refusal.AlreadyRevoked) {
 		return nil, err
 	}
@@ -87,6 +95,7 @@ func (s *Service) Revoke(ctx context.Context, c Caller, m *Mount, serial string)
 	if found.Revoked == nil {
 		return nil, fmt.Errorf("certificate %s is not recorded as revoked after its revocation", found.Serial)
 	}
+
 	return found.Revoked, nil
 }
 

@@ -132,9 +132,11 @@ func (s *Service) Path(ctx context.Context, m *Mount) (issuer string, path [][]b
 	} else if m.Intermediate != nil {
 		issuer = m.Intermediate.Issuer
 	}
+
 	if issuer, err = s.cfg.CA.Registry.ServingIssuer(ctx, issuer); err != nil {
 		return "", nil, err
 	}
+
 	path, err = s.cfg.CA.Registry.PathToRoot(issuer)
 	return issuer, path, err
 }

@@ -52,6 +52,7 @@ func Read(texts []string) (all Rules, err error) {
 	if len(texts) == 0 {
 		return all, errors.New(`names is empty; list rules like dns:*.{namespace}.svc, or write ["*"] for whatever the profile allows`)
 	}
+
 	for _, text := range texts {
 		r, err := readRule(text)
 		if err != nil {
@@ -59,6 +60,7 @@ func Read(texts []string) (all Rules, err error) {
 		}
 		all.named = append(all.named, r)
 	}
+
 	return all, nil
 }
 
@@ -118,10 +120,12 @@ func (r rule) checkSigns() error {
 		case strings.ContainsAny(part, r.separators(at+1)):
 			values, others = 0, 0
 		}
+
 		if values > 0 && values+others > 1 {
 			return errors.New("a name in braces cannot share its label or segment with * or another one, as two requesters could match")
 		}
 	}
+
 	return nil
 }
 
@@ -150,6 +154,7 @@ func (r rule) checkSample() error {
 	if !r.isName() {
 		return nil
 	}
+
 	sample := ""
 	for _, part := range r.parts {
 		if strings.ContainsAny(part, "{*") {
@@ -160,6 +165,7 @@ func (r rule) checkSample() error {
 		}
 		sample += part
 	}
+
 	n, err := san.ParsePrivate(san.Kind(r.kind), sample)
 	if err != nil {
 		return fmt.Errorf("it matches no valid name: %s", refusal.As(err).Detail)
@@ -167,6 +173,7 @@ func (r rule) checkSample() error {
 	if n.Value != sample {
 		return fmt.Errorf("write it as certificates do, like %s", refusal.Clip(n.Value))
 	}
+
 	return nil
 }
 
@@ -240,6 +247,7 @@ func (r rule) expressionOf(at int, values map[string]string) (expression string,
 	case r.kind == string(san.Email) && strings.Contains(strings.Join(r.parts[at:], ""), "@"):
 		return `[\w.+-]*`, true
 	}
+
 	return `[\w*-]*`, true
 }
 
@@ -259,10 +267,12 @@ func (all Rules) allowAttribute(a dn.Attribute, values map[string]string) bool {
 			return true
 		}
 	}
+
 	asHost := a.Value // clients may read dots into it
 	if a.Type == dn.CN && strings.Count(san.AsHost(a.Value), ".") != strings.Count(a.Value, ".") {
 		asHost = san.AsHost(a.Value)
 	}
+
 	return slices.ContainsFunc(all.named, func(r rule) bool {
 		return r.kind == a.Type && r.matches(a.Value, values) && r.matches(asHost, values)
 	})
@@ -273,16 +283,19 @@ func (all Rules) Refused(names []san.Name, subject dn.Name, values map[string]st
 	if all.any {
 		return ""
 	}
+
 	for _, n := range names {
 		if !all.allowName(n, values) {
 			return n.String()
 		}
 	}
+
 	for _, a := range subject {
 		if !all.allowAttribute(a, values) {
 			return "subject:" + a.Type + "=" + a.Value
 		}
 	}
+
 	return ""
 }
 
@@ -292,6 +305,7 @@ func (all Rules) For(values map[string]string) string {
 		if !variable.MatchString(part) {
 			return part
 		}
+
 		value, there := values[strings.Trim(part, "{}")]
 		if !there {
 			return strings.TrimSuffix(part, "}") + ": you have none}"
@@ -299,6 +313,7 @@ func (all Rules) For(values map[string]string) string {
 		if !inHost.MatchString(value) {
 			return strings.TrimSuffix(part, "}") + ": " + refusal.Clip(value) + " is not one label in lower case}"
 		}
+
 		return value
 	})
 }

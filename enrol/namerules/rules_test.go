@@ -12,16 +12,19 @@ import (
 // allows reads a name as a rule is written.
 func allows(t *testing.T, rule, name, namespace string) bool {
 	t.Helper()
+
 	all, err := Read([]string{rule})
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	values := map[string]string{"namespace": namespace}
 	kind, value, _ := strings.Cut(name, ":")
 	if kind == "subject" {
 		typ, value, _ := strings.Cut(value, "=")
 		return all.Refused(nil, dn.Name{{Type: typ, Value: value}}, values) == ""
 	}
+
 	n, err := san.ParsePrivate(san.Kind(kind), value)
 	return err == nil && all.Refused([]san.Name{n}, nil, values) == ""
 }
@@ -94,10 +97,12 @@ func FuzzRules(f *testing.F) {
 	for rule := range strings.FieldsSeq(badRules) {
 		f.Add(rule, "a-b-c.svc")
 	}
+
 	f.Fuzz(func(t *testing.T, rule, host string) {
 		if _, err := Read([]string{rule}); err != nil || !strings.Contains(rule, "{namespace}") {
 			return
 		}
+
 		holders := map[string]bool{}
 		for from := range min(len(host), 20) {
 			for to := from; to <= min(len(host), 20); to++ {
@@ -106,6 +111,7 @@ func FuzzRules(f *testing.F) {
 				}
 			}
 		}
+
 		if len(holders) > 1 {
 			t.Errorf("%s gives %s to %v", rule, host, holders)
 		}

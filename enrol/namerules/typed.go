@@ -34,6 +34,7 @@ func typedRule(text string) string {
 	if _, err := netip.ParsePrefix(text); err == nil {
 		return "ip:" + text
 	}
+
 	switch {
 	case text == "*" || strings.Contains(text, ":"):
 		return text
@@ -44,5 +45,6 @@ func typedRule(text string) string {
 	case strings.Contains(text, "*"):
 		return "dns:" + strings.ToLower(text)
 	}
+
 	return "dns:**." + strings.Trim(strings.ToLower(text), ".")
 }

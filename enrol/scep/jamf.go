@@ -40,6 +40,7 @@ func readJamfEvent(body []byte) (map[string]string, error) {
 	if err := json.Unmarshal(body, &e); err != nil || e.Webhook.Event != "SCEPChallenge" {
 		return nil, refusal.New(refusal.Invalid, "", "set the webhook's event to SCEPChallenge, and its content type to JSON")
 	}
+
 	device := cmp.Or(e.Event.TargetDevice, e.Event.Device)
 	return map[string]string{
 		"serial":   device.Serial,
@@ -58,10 +59,12 @@ func (s *Server) challengeForJamf(w http.ResponseWriter, r *http.Request, p *dev
 		w.Header().Set("Allow", http.MethodPost)
 		return refusal.New(refusal.WrongUsage, "", "the webhook takes POST")
 	}
+
 	token, given := devices.Credential(r)
 	if !given {
 		return refusal.New(refusal.Denied, "", "send an API token as the password of Basic authentication, with any user name")
 	}
+
 	body, err := devices.ReadBody(r)
 	if err != nil {
 		return err
@@ -70,6 +73,7 @@ func (s *Server) challengeForJamf(w http.ResponseWriter, r *http.Request, p *dev
 	if err != nil {
 		return err
 	}
+
 	invited, err := s.Devices.InviteForJamf(r.Context(), p, token, values)
 	if err != nil {
 		return err

@@ -11,6 +11,7 @@ import (
 func FuzzJamfEvent(f *testing.F) {
 	f.Add(`{"webhook": {"webhookEvent": "SCEPChallenge"}, "event": {"targetDevice": {"serialNumber": "C02X", "username": "jane"}}}`)
 	f.Add(`{"webhook": {"webhookEvent": "SCEPChallenge"}, "event": {"device": {"serialNumber": "a.b", "username": "a@b.example"}}}`)
+
 	f.Fuzz(func(t *testing.T, text string) {
 		values, err := readJamfEvent([]byte(text))
 		if err != nil {
@@ -20,6 +21,7 @@ func FuzzJamfEvent(f *testing.F) {
 		if err != nil {
 			return
 		}
+
 		host, user := id.Names[0].Value, id.Names[1].Value
 		if len(id.Texts()) != 2 || strings.Count(host, ".") != 1 || strings.Count(user, "@") != 1 ||
 			!strings.HasSuffix(user, "@corp.example") {

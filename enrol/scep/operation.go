@@ -23,10 +23,12 @@ func (s *Server) operate(w http.ResponseWriter, r *http.Request, p *devices.Prov
 	if err := s.admit(r, p, "PKIOperation"); err != nil {
 		return err
 	}
+
 	request, err := readRequest(r)
 	if err != nil {
 		return err
 	}
+
 	ra, err := s.authority(r.Context(), p)
 	if err != nil {
 		return err
@@ -35,6 +37,7 @@ func (s *Server) operate(w http.ResponseWriter, r *http.Request, p *devices.Prov
 	if err != nil {
 		return err
 	}
+
 	reply, err := s.answer(r, p, ra, request, envelope)
 	if err != nil {
 		failure := s.Devices.Report(w, r, devices.SCEP, err)
@@ -44,10 +47,12 @@ func (s *Server) operate(w http.ResponseWriter, r *http.Request, p *devices.Prov
 		}
 		reply = request.Failure(message.BadRequest, "refused; an administrator sees why with: chancery enrol refusals "+failure.ID)
 	}
+
 	signature, err := ra.key.sign(r.Context(), p, reply.ToSign)
 	if err != nil {
 		return err
 	}
+
 	der, err := reply.Signed(ra.certificate, signature)
 	if err != nil {
 		return err
@@ -61,6 +66,7 @@ func readRequest(r *http.Request) (*message.Request, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	request, err := message.Parse(der)
 	if err != nil {
 		return nil, refusal.New(refusal.Invalid, "message", "the message is refused: %v", err)
@@ -70,6 +76,7 @@ func readRequest(r *http.Request) (*message.Request, error) {
 			"messageType %q is not served, only PKCSReq and RenewalReq; nothing is left pending, and certificates say where their CRL is",
 			refusal.Clip(request.Type))
 	}
+
 	return request, nil
 }
 
@@ -93,15 +100,18 @@ func (s *Server) answer(
 	if err != nil {
 		return message.Reply{}, err
 	}
+
 	asked := devices.Request{Provisioner: p, Protocol: devices.SCEP, CSR: csr.Raw, Address: devices.AddressOf(r), Signed: request.Signed}
 	cert, err := s.enrol(r.Context(), asked, request, message.Challenge(csr))
 	if err != nil {
 		return message.Reply{}, devices.AboutRequest(err, csr)
 	}
+
 	certsOnly, err := pkcs7.InOrder(cert.DER) // Junos refuses more
 	if err != nil {
 		return message.Reply{}, err
 	}
+
 	return request.Success(e.Cipher, certsOnly)
 }
 
@@ -117,18 +127,21 @@ func open(ctx context.Context, p *devices.Provisioner, ra authority, e *message.
 	if !rsapad.CouldBeCiphertext(number, ra.public) { // which anyone can tell
 		return nil, errUndecryptable
 	}
+
 	sealed := keyuse.Envelope{OAEP: e.OAEP, KeySize: e.Cipher.KeySize, Ciphertext: number.FillBytes(make([]byte, ra.public.Size()))}
 	key, err := ra.key.open(ctx, p, sealed)
 	if err != nil {
 		return nil, err
 	}
 	defer clear(key)
+
 	later := time.After(openingTime)
 	csr, ok := e.Open(key)
 	if !ok {
 		<-later
 		return nil, errUndecryptable
 	}
+
 	return csr, nil
 }
 
@@ -137,6 +150,7 @@ func (s *Server) enrol(ctx context.Context, r devices.Request, request *message.
 	if r.Provisioner.Intune != nil {
 		return s.Devices.EnrolByIntune(ctx, r, request.Transaction)
 	}
+
 	entitlement, refused := s.Devices.ByPassword(ctx, r.Provisioner, challenge)
 	if refused == nil {
 		return s.Devices.Enrol(ctx, r, entitlement)
@@ -144,6 +158,7 @@ func (s *Server) enrol(ctx context.Context, r devices.Request, request *message.
 	if !refusal.Is(refused, refusal.Denied) {
 		return nil, refused
 	}
+
 	entitlement, err := s.Devices.ByCertificate(ctx, r.Provisioner, request.Signer.DER)
 	switch {
 	case err == nil:
@@ -153,6 +168,7 @@ func (s *Server) enrol(ctx context.Context, r devices.Request, request *message.
 	case challenge != "":
 		return nil, refused
 	}
+
 	return nil, refusal.New(refusal.Denied, "", "the request has no challenge password, and is not signed by a certificate of this CA; "+
 		"give the device a password of chancery enrol invite")
 }

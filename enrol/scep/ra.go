@@ -37,20 +37,24 @@ func (s *Server) authority(ctx context.Context, p *devices.Provisioner) (ra auth
 	if err := s.Devices.PrepareSCEP(ctx, p); err != nil {
 		return ra, err
 	}
+
 	key, err := p.RAKey(s.Keys)
 	if err != nil {
 		return ra, err
 	}
 	ra.key = clusterKey{key, &s.uses}
+
 	if key.Purpose() == audit.PurposeSecret {
 		if ra.key, err = s.softwareKey(ctx, key); err != nil {
 			return ra, err
 		}
 	}
+
 	cert, err := s.CA.CertificateOfOwnKey(ctx, s.Devices.Issuer(ctx, p), ra.key, devices.RAProfile)
 	if err != nil {
 		return ra, uncertified(key.Name(), err)
 	}
+
 	ra.public = ra.key.Public().(*rsa.PublicKey) // the purpose has no other algorithms
 	ra.certificate, err = certfile.Parse(cert.DER)
 	return ra, err

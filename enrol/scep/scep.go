@@ -58,6 +58,7 @@ func (s *Server) serve(w http.ResponseWriter, r *http.Request) error {
 	if rest == JamfPath {
 		return s.challengeForJamf(w, r, p)
 	}
+
 	switch strings.ToLower(parameter(r, "operation")) {
 	case "getcacaps":
 		write(w, "text/plain", []byte(capabilities))
@@ -67,6 +68,7 @@ func (s *Server) serve(w http.ResponseWriter, r *http.Request) error {
 	case "pkioperation":
 		return s.operate(w, r, p)
 	}
+
 	return refusal.New(refusal.Invalid, "operation", "this is a SCEP server; operation must be GetCACaps, GetCACert or PKIOperation")
 }
 
@@ -95,20 +97,24 @@ func (s *Server) certificates(w http.ResponseWriter, r *http.Request, p *devices
 	if err := s.admit(r, p, "GetCACert"); err != nil {
 		return err
 	}
+
 	ra, err := s.authority(r.Context(), p)
 	if err != nil {
 		return err
 	}
+
 	path, err := s.Devices.Path(r.Context(), p)
 	if err != nil {
 		return err
 	}
+
 	switch p.SCEP.Send {
 	case devices.SendIssuer:
 		path = path[:1]
 	case devices.SendRA:
 		path = nil
 	}
+
 	der, err := pkcs7.InOrder(append([][]byte{ra.certificate.Raw}, path...)...)
 	if err != nil {
 		return err

@@ -47,6 +47,7 @@ func (s *Server) softwareKey(ctx context.Context, protector *hsmstore.Key) (*sof
 		s.software.keys.Store(id, k)
 		return k, nil
 	})
+
 	key, _ := k.(*softwareKey) // nil after an error
 	return key, err
 }
@@ -71,6 +72,7 @@ func (s *Server) loadSoftwareKey(ctx context.Context, protector *hsmstore.Key) (
 	if err != nil {
 		return nil, err
 	}
+
 	block, err := aes.NewCipher(secret[:])
 	if err != nil {
 		return nil, err
@@ -79,6 +81,7 @@ func (s *Server) loadSoftwareKey(ctx context.Context, protector *hsmstore.Key) (
 	if err != nil {
 		return nil, err
 	}
+
 	stored, err := s.Setting(ctx, settingOf(protector), func() ([]byte, error) {
 		private, err := rsa.GenerateKey(rand.Reader, 2048)
 		if err != nil {
@@ -89,15 +92,18 @@ func (s *Server) loadSoftwareKey(ctx context.Context, protector *hsmstore.Key) (
 	if err != nil {
 		return nil, err
 	}
+
 	der, err := gcm.Open(nil, nil, stored, nil)
 	if err != nil {
 		return nil, fmt.Errorf("%w: it does not decrypt", audit.ErrTampered)
 	}
 	defer clear(der)
+
 	k := &softwareKey{name: protector.Name() + " (software)"}
 	if k.private, err = x509.ParsePKCS1PrivateKey(der); err != nil {
 		return nil, err
 	}
+
 	k.spki, err = x509.MarshalPKIXPublicKey(k.Public())
 	return k, err
 }

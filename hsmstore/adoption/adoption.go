@@ -27,6 +27,7 @@ func (r *Report) Assess() {
 	if strings.HasPrefix(o.Label, "chancery:") {
 		r.Never = append(r.Never, fmt.Sprintf("the label %q is one of ours: a key that was generated here cannot be adopted", o.Label))
 	}
+
 	pub, err := keyalg.ParsePublic(o.SPKI)
 	switch {
 	case len(o.SPKI) == 0 && o.Class == "secret-key":
@@ -51,6 +52,7 @@ func (r *Report) Assess() {
 				o.KeyType, o.Bits, keyalg.Choices()))
 		}
 	}
+
 	for _, w := range protocol.Weaknesses(o.Attributes, nil) {
 		if slices.Contains(protocol.AcceptableWeaknesses, w) {
 			r.Weak = append(r.Weak, w)
@@ -58,6 +60,7 @@ func (r *Report) Assess() {
 			r.Never = append(r.Never, w)
 		}
 	}
+
 	if o.Wrap && slices.Contains(o.Attributes, "DECRYPT=true") {
 		r.Weak = append(r.Weak, wrapAndDecrypt)
 	}

@@ -53,6 +53,7 @@ func (r *Report) Check(spec Spec) error {
 		return fmt.Errorf("key %q: the key on member %s is not for %s; it fits %s",
 			spec.Name, spec.Member, spec.Algorithm, strings.Join(r.Algorithms, ", "))
 	}
+
 	accept := slices.Sorted(slices.Values(spec.AcceptWeak))
 	if !slices.Equal(slices.Compact(accept), r.Weak) {
 		return fmt.Errorf(
@@ -60,5 +61,6 @@ func (r *Report) Check(spec Spec) error {
 				"Or change the attributes with the vendor's tool", ErrWeak, spec.Name, spec.Member,
 			listOr(r.Weak, "no weak attribute"), listOr(accept, "nothing"))
 	}
+
 	return nil
 }

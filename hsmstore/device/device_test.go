@@ -41,6 +41,7 @@ func TestProfileLimits(t *testing.T) {
 	if err := p.CheckKey("root", "RSA-3072"); err != nil {
 		t.Errorf("a name of 4 characters with an algorithm that the device has is refused: %v", err)
 	}
+
 	noSealing := device.Profile{Lacks: []string{"HMAC-256"}}
 	if err := noSealing.CheckKey("orders", "HMAC-256"); err == nil || strings.Contains(err.Error(), "another algorithm") {
 		t.Errorf("sealing has one algorithm: %v", err)
@@ -62,6 +63,7 @@ func TestDocsModulesHaveVendors(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		if m := regexp.MustCompile(`module: (/\S+)`).FindSubmatch(text); m != nil {
 			kind := device.VendorOf(string(m[1]), "", "").Hints.Kind
 			if kind == "" {
@@ -72,6 +74,7 @@ func TestDocsModulesHaveVendors(t *testing.T) {
 			kinds[kind] = page
 		}
 	}
+
 	if len(kinds) < 13 {
 		t.Errorf("the pages name %d kinds, want at least 13: %v", len(kinds), kinds)
 	}
@@ -87,6 +90,7 @@ func FuzzParse(f *testing.F) {
 		if text, err = p.Text(); err != nil {
 			t.Fatal(err)
 		}
+
 		again, err := device.Parse(text)
 		if err != nil {
 			t.Fatalf("its own text %s is refused: %v", text, err)

@@ -78,6 +78,7 @@ func Parse(text []byte) (*Profile, error) {
 	if min(p.IDBytes, p.NameLength, p.Sessions, p.Objects) < 0 {
 		return nil, errors.New("id_bytes, name_length, sessions and objects must not be negative")
 	}
+
 	for _, member := range []struct {
 		name         string
 		got, allowed []string
@@ -92,11 +93,13 @@ func Parse(text []byte) (*Profile, error) {
 			}
 		}
 	}
+
 	for _, name := range p.Lacks {
 		if _, err := keyalg.ByName(name); err != nil {
 			return nil, fmt.Errorf("lacks: %w", err)
 		}
 	}
+
 	return &p, nil
 }
 
@@ -124,6 +127,7 @@ func (p Profile) CheckKey(name, algorithm string) error {
 	case p.IDBytes > 0:
 		return ShortIDError(p.IDBytes)
 	}
+
 	return nil
 }
 
@@ -152,6 +156,7 @@ func (p Profile) Lines() []Line {
 	if !p.Qualified.IsZero() {
 		qualified = p.Qualified.Format(time.DateOnly)
 	}
+
 	return slices.DeleteFunc([]Line{
 		{"kind", p.Kind}, {"qualified", qualified}, {"refuses_private", list(p.RefusesPrivate)}, {"refuses_public", list(p.RefusesPublic)},
 		{"ignores", list(p.Ignores)}, {"lacks", list(p.Lacks)}, {"no_copies", p.NoCopies}, {"new_keys", string(p.NewKeys)},

@@ -94,6 +94,7 @@ func examine(ctx context.Context, m hsmconfig.Member, o Options, qualify bool) (
 		Algorithms:     o.Algorithms,
 		DeviceSettings: m.DeviceSettings,
 	}
+
 	for _, k := range o.Keys {
 		if k.State != record.KeyDestroyed && slices.Contains(k.Members, m.Name) {
 			req.Keys = append(req.Keys, protocol.NamedKey{
@@ -111,6 +112,7 @@ func examine(ctx context.Context, m hsmconfig.Member, o Options, qualify bool) (
 			})
 		}
 	}
+
 	secret := ""
 	if req.Login {
 		var err error
@@ -120,6 +122,7 @@ func examine(ctx context.Context, m hsmconfig.Member, o Options, qualify bool) (
 			req.NoPIN = err.Error()
 		}
 	}
+
 	p, err := process.Start(protocol.DoctorCommand, process.Launcher{Member: m}, secret)
 	if err != nil {
 		d.Steps = []protocol.Step{
@@ -129,14 +132,17 @@ func examine(ctx context.Context, m hsmconfig.Member, o Options, qualify bool) (
 	}
 	defer p.Stop()
 	defer context.AfterFunc(ctx, p.Kill)()
+
 	e := examination{proc: p, timeout: o.Timeout, hints: hints(m), Diagnosis: d, progress: o.report}
 	if e.timeout == 0 {
 		e.timeout = doctorTimeout
 	}
+
 	trouble := e.follow(ctx, req)
 	if trouble != nil {
 		e.Steps = append(e.Steps, *trouble)
 	}
+
 	first := slices.IndexFunc(e.Steps, protocol.Step.Failed)
 	if e.OK = first < 0; !e.OK && trouble == nil { // the step of a crash quotes the output itself
 		p.Stop() // collects the rest of it
@@ -144,6 +150,7 @@ func examine(ctx context.Context, m hsmconfig.Member, o Options, qualify bool) (
 			e.Steps[first].Detail += fmt.Sprintf("; the module wrote %.500q", said)
 		}
 	}
+
 	return e.Diagnosis, e.facts
 }
 
@@ -171,6 +178,7 @@ func (e *examination) follow(ctx context.Context, req protocol.ExamineRequest) *
 		if f, err = protocol.ReadFrame(e.proc.Reader); err != nil {
 			break
 		}
+
 		switch f.Op {
 		case protocol.OpBegin:
 			e.now = protocol.Announcement{}
@@ -190,6 +198,7 @@ func (e *examination) follow(ctx context.Context, req protocol.ExamineRequest) *
 			err = protocol.FatalError(f.Payload)
 		}
 	}
+
 	if ctx.Err() != nil {
 		return &protocol.Step{
 			Name:   "child process",
@@ -200,6 +209,7 @@ func (e *examination) follow(ctx context.Context, req protocol.ExamineRequest) *
 			Next:   e.hints.Replace(protocol.NextDoctor),
 		}
 	}
+
 	return e.crashStep(err)
 }
 
@@ -212,6 +222,7 @@ func (e *examination) crashStep(err error) *protocol.Step {
 	if s.Name == "" {
 		s.Name = "child process"
 	}
+
 	e.proc.Kill()
 	code := e.proc.Wait()
 	var late interface{ Timeout() bool }
@@ -228,6 +239,7 @@ func (e *examination) crashStep(err error) *protocol.Step {
 		s.Cause = "the program could not start a copy of itself"
 		return s
 	}
+
 	s.Code = "CRASH"
 	how := fmt.Sprintf("exit code %d", code)
 	if sig := goSignal.FindString(e.proc.Stderr.Beginning()); sig != "" {
@@ -237,6 +249,7 @@ func (e *examination) crashStep(err error) *protocol.Step {
 	} else if first, _, _ := strings.Cut(e.proc.Stderr.Beginning(), "\n"); first != "" {
 		how += ": " + first
 	}
+
 	s.Detail = fmt.Sprintf("the module crashed in %s (%s)", e.now.Call, how)
 	s.Cause = "a fault in the module, or a version mismatch among its files or libraries"
 	return s

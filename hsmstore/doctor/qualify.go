@@ -89,6 +89,7 @@ func Qualify(ctx context.Context, m hsmconfig.Member, o Options) Qualification {
 	q := Qualification{At: time.Now().UTC().Truncate(time.Second), Module: m.Module}
 	m.Profile = nil // an earlier one must not answer for the device
 	q.Diagnosis, q.Facts = examine(ctx, m, o, true)
+
 	switch flags := q.Facts.Token.Flags; {
 	case !q.Diagnosis.OK || m.SOPIN == nil && !m.DeviceSO:
 	case strings.Contains(flags, "SO_PIN_FINAL_TRY"), strings.Contains(flags, "SO_PIN_LOCKED"):
@@ -101,6 +102,7 @@ func Qualify(ctx context.Context, m hsmconfig.Member, o Options) Qualification {
 		o.report(what)
 		q.Wrapping = testWrapping(ctx, m, q.Facts.Token.Serial)
 	}
+
 	q.setVerdict()
 	if o.Survey && q.Diagnosis.OK {
 		o.report("asking the device for its profile")
@@ -108,6 +110,7 @@ func Qualify(ctx context.Context, m hsmconfig.Member, o Options) Qualification {
 			q.NoProfile = err.Error()
 		}
 	}
+
 	return q
 }
 
@@ -120,20 +123,24 @@ func testWrapping(ctx context.Context, m hsmconfig.Member, serial string) (w Wra
 		w.Error = strings.ToValidUTF8(err.Error()[:min(len(err.Error()), 400)], "") // crash output is long
 		return w
 	}
+
 	src, err := process.StartCeremony(ctx, process.Launcher{Member: m}, serial, protocol.Mandate{}, true)
 	if err != nil {
 		return fail(err)
 	}
 	defer src.End()
+
 	var tr protocol.Transport
 	if err := src.Do(ctx, protocol.CmdTransport, struct{}{}, &tr); err != nil {
 		return fail(err)
 	}
+
 	dst, err := process.StartCeremony(ctx, process.Launcher{Member: m}, serial, protocol.Mandate{}, true)
 	if err != nil {
 		return fail(err)
 	}
 	defer dst.End()
+
 	profile := src.Token.Profile
 	types := []uint{keyalg.KeyTypeEC, keyalg.KeyTypeRSA, keyalg.KeyTypeAES}
 	if protocol.TestAlgorithm(keyalg.KeyTypeMLDSA, profile, profile) != "" {
@@ -142,6 +149,7 @@ func testWrapping(ctx context.Context, m hsmconfig.Member, serial string) (w Wra
 	if err := transfer.ExchangeWrappingKeys(ctx, src, dst, protocol.NewKEKs{Modulus: tr.Modulus, Types: types}); err != nil {
 		return fail(err)
 	}
+
 	between := protocol.WaysBetween(src.Token.Mechanisms, dst.Token.Mechanisms)
 	for _, typ := range types {
 		j := Journey{Algorithm: protocol.TestAlgorithm(typ, profile, profile)}
@@ -154,18 +162,22 @@ func testWrapping(ctx context.Context, m hsmconfig.Member, serial string) (w Wra
 			w.Keys = append(w.Keys, j)
 			break
 		}
+
 		var v protocol.TestVerdict
 		if err := dst.Do(ctx, protocol.CmdUnwrapTest, key, &v); err != nil {
 			return fail(err)
 		}
 		j.Weak, j.Why = v.Weak, v.Why
+
 		if v.Way >= 0 && v.Way < len(protocol.Ways) {
 			j.Way, j.Why = protocol.Ways[v.Way].Name, ""
 		} else if len(key.Blobs) == 0 {
 			j.Why = "the source cannot wrap it with any method"
 		}
+
 		w.Keys = append(w.Keys, j)
 	}
+
 	return w
 }
 
@@ -190,6 +202,7 @@ func (q *Qualification) setVerdict() {
 		q.Verdict, q.Why = v, append(q.Why, fmt.Sprintf(format, args...))
 	}
 	q.weaknesses()
+
 	probe := slices.ContainsFunc(q.Facts.Algorithms, func(a protocol.AlgorithmFacts) bool { return a.Name == keyalg.Probe && a.OK })
 	trouble, bad := q.Diagnosis.Trouble()
 	switch {
@@ -209,6 +222,7 @@ func (q *Qualification) setVerdict() {
 		because(VerdictNone, "private keys are not secret in it: anyone with the PIN can make a weaker copy of them")
 		return
 	}
+
 	if why := q.againstWrapping(); why == "" {
 		because(VerdictWrap, "a throwaway key of each kind was copied end to end, and unwrapping with weaker attributes was refused")
 		return
@@ -217,6 +231,7 @@ func (q *Qualification) setVerdict() {
 		q.Why = append(q.Why, "not by wrapping: "+why)
 		return
 	}
+
 	because(VerdictNone,
 		"neither the attributes of copies by wrapping nor those of non-extractable keys are honoured; weak_unwrap: "+
 			"true would accept it at the price of the weaknesses below")
@@ -229,12 +244,14 @@ func (q *Qualification) againstWrapping() string {
 			return fmt.Sprintf("the check %q failed", name)
 		}
 	}
+
 	if !q.Wrapping.Tried {
 		return "it was not tried; give --so-pin"
 	}
 	if q.Wrapping.Error != "" {
 		return q.Wrapping.Error
 	}
+
 	for _, j := range q.Wrapping.Keys {
 		switch {
 		case j.Way == "" && !keyalg.IsMLDSA(j.Algorithm): // see weaknesses
@@ -243,6 +260,7 @@ func (q *Qualification) againstWrapping() string {
 			return "CKA_UNWRAP_TEMPLATE is ignored"
 		}
 	}
+
 	return ""
 }
 
@@ -256,6 +274,7 @@ func (q *Qualification) weaknesses() {
 			add(s.Cause, "%s: %s", stepName(s), s.Detail)
 		}
 	}
+
 	for _, c := range q.Facts.Checks {
 		switch {
 		case !c.Known:
@@ -264,11 +283,13 @@ func (q *Qualification) weaknesses() {
 			add(meanings[c.Name], "%s: no (%s)", c.Name, c.Detail)
 		}
 	}
+
 	for _, a := range q.Facts.Algorithms {
 		if !a.OK && a.Call != "" { // without a call, the module does not claim to have it
 			add("no keys of this algorithm on this member, and no copies of such keys to it", "%s: %s %s", a.Name, a.Call, a.Detail)
 		}
 	}
+
 	for _, j := range q.Wrapping.Keys {
 		if j.Way == "" && keyalg.IsMLDSA(j.Algorithm) {
 			add("ML-DSA keys must be confined to this HSM, and get no backup", "no wrapping method works for %s: %s", j.Algorithm, j.Why)
@@ -278,6 +299,7 @@ func (q *Qualification) weaknesses() {
 				"CKA_UNWRAP_TEMPLATE is ignored for %s", j.Algorithm)
 		}
 	}
+
 	if q.Wrapping.Error != "" {
 		add("keys cannot be copied by wrapping", "wrapping: %s", q.Wrapping.Error)
 	}

@@ -15,9 +15,11 @@ func (q *Qualification) Markdown() string {
 	line := func(format string, args ...any) { fmt.Fprintf(&b, format+"\n", args...) }
 	t := q.Facts.Token
 	line("# Qualification of an HSM\n\n**%s**\n", q.Verdict)
+
 	for _, w := range q.Why {
 		line("- %s", cell(w))
 	}
+
 	line("\n| | |\n|---|---|")
 	for _, row := range [][2]string{
 		{"date", q.At.Format(time.RFC3339)}, {"module", q.Module}, {"token", t.Label}, {"serial number", t.Serial},
@@ -26,19 +28,23 @@ func (q *Qualification) Markdown() string {
 	} {
 		line("| %s | %s |", row[0], cell(row[1]))
 	}
+
 	line("\n## Weaknesses\n")
 	if len(q.Weaknesses) == 0 {
 		line("None was found.")
 	} else {
 		line("| what | what it means |\n|---|---|")
 	}
+
 	for _, w := range q.Weaknesses {
 		line("| %s | %s |", cell(w.What), cell(w.Means))
 	}
+
 	line("\n## From the module to a signature\n\n| step | call | result |\n|---|---|---|")
 	for _, s := range q.Diagnosis.Steps {
 		line("| %s | %s | %s |", cell(s.Name), cell(s.Call), cell(stepResult(s)))
 	}
+
 	if len(q.Facts.Algorithms) > 0 {
 		line("\n## Algorithms\n\n| algorithm | key generation | first signature | result |\n|---|---|---|---|")
 		for _, a := range q.Facts.Algorithms {
@@ -49,6 +55,7 @@ func (q *Qualification) Markdown() string {
 			line("| %s | – | – | no: %s |", a.Name, cell(a.Call+" "+a.Detail))
 		}
 	}
+
 	if len(q.Facts.Checks) > 0 {
 		line("\n## Protections\n\n| protection | holds | how it was tested |\n|---|---|---|")
 		for _, c := range q.Facts.Checks {
@@ -60,12 +67,14 @@ func (q *Qualification) Markdown() string {
 		}
 		line("\nEverything was tested with throwaway keys. The attributes of real keys are read back whenever a key is generated.")
 	}
+
 	if q.Profile != nil {
 		line("\n## Profile\n\n| | |\n|---|---|")
 		for _, l := range q.Profile.Lines() {
 			line("| %s | %s |", l.Name, cell(l.Value))
 		}
 	}
+
 	q.wrappingMarkdown(line)
 	if q.Facts.Sessions.Opened > 0 {
 		limit := "none reached"
@@ -75,10 +84,12 @@ func (q *Qualification) Markdown() string {
 		line("\n## Sessions and speed\n\n%d sessions were opened; limit: %s. One P-256 signature takes %s (median; longest %s).%s\n",
 			q.Facts.Sessions.Opened, limit, round(q.Facts.Latency), round(q.Facts.LatencyWorst), q.Facts.SpeedNote)
 		line("| sessions | P-256 signatures per second |\n|---|---|")
+
 		for _, r := range q.Facts.Rates {
 			line("| %d | %.0f |", r.Sessions, r.PerSecond)
 		}
 	}
+
 	return b.String()
 }
 
@@ -103,12 +114,14 @@ func (q *Qualification) wrappingMarkdown(line func(string, ...any)) {
 			line("- %s is missing: %s", m.Name, m.Missing)
 		}
 	}
+
 	switch {
 	case !q.Wrapping.Tried:
 		line("- a full copy was not tried: no SO PIN was given, or an earlier step failed")
 	case q.Wrapping.Error != "":
 		line("- a full copy fails: %s", cell(q.Wrapping.Error))
 	}
+
 	for _, j := range q.Wrapping.Keys {
 		switch {
 		case j.Way == "":

@@ -28,19 +28,23 @@ func (q *Qualification) survey(ctx context.Context, m hsmconfig.Member) error {
 		return err
 	}
 	defer writer.End()
+
 	var p device.Profile
 	if err := writer.Do(ctx, protocol.CmdSurvey, struct{}{}, &p); err != nil {
 		return err
 	}
+
 	reader, err := start()
 	if err != nil {
 		return err
 	}
 	defer reader.End()
+
 	seen, err := visibility(ctx, writer, reader)
 	if err != nil {
 		return err
 	}
+
 	if seen != device.AtOnce || p.NewKeys != device.Late { // one punctual key does not refute the vendor
 		p.NewKeys = seen
 	}
@@ -49,6 +53,7 @@ func (q *Qualification) survey(ctx context.Context, m hsmconfig.Member) error {
 	if p.IDBytes > 0 {
 		q.Verdict, q.Why = VerdictNone, []string{device.ShortIDError(p.IDBytes).Error()}
 	}
+
 	return nil
 }
 
@@ -60,6 +65,7 @@ func visibility(ctx context.Context, writer, reader *process.Ceremony) (v device
 	if err := reader.Do(ctx, protocol.CmdMarker, look, &seen); err != nil {
 		return "", err
 	}
+
 	if err := writer.Do(ctx, protocol.CmdMarker, protocol.Marker{Name: look.Name, Store: true}, &seen); err != nil {
 		return "", err
 	}
@@ -67,6 +73,7 @@ func visibility(ctx context.Context, writer, reader *process.Ceremony) (v device
 		remove := protocol.Marker{Name: look.Name, Remove: true}
 		err = errors.Join(err, writer.Do(context.WithoutCancel(ctx), protocol.CmdMarker, remove, &seen))
 	}()
+
 	v = device.AtOnce
 	for range markerLooks {
 		if err := reader.Do(ctx, protocol.CmdMarker, look, &seen); err != nil || seen {
@@ -75,6 +82,7 @@ func visibility(ctx context.Context, writer, reader *process.Ceremony) (v device
 		v = device.Late
 		time.Sleep(protocol.NativePause)
 	}
+
 	return device.AfterRestart, nil
 }
 
@@ -87,16 +95,19 @@ func (q *Qualification) completeProfile(p *device.Profile) {
 			p.Lacks = append(p.Lacks, a.Name)
 		}
 	}
+
 	if q.refuted(protocol.CheckModifiable) && !slices.Contains(slices.Concat(p.Ignores, p.RefusesPrivate), "MODIFIABLE") {
 		p.Ignores = append(p.Ignores, "MODIFIABLE")
 	}
 	if s := q.Facts.Sessions; s.Limit != "" {
 		p.Sessions = s.Opened
 	}
+
 	w := q.Wrapping
 	if w.Tried && w.Error == "" {
 		p.SO = cmp.Or(p.SO, "pin")
 	}
+
 	// Only what was seen to fail counts: a missing or wrong SO PIN says nothing about the device.
 	unprotected := !q.honoured(protocol.CheckWrapTemplate, protocol.CheckTrusted, protocol.CheckWrapTrusted)
 	switch {

@@ -23,6 +23,7 @@ func MissingOrigin(ctx context.Context, ledger *audit.Ledger, k record.KeyRecord
 	if err != nil {
 		return "", fmt.Errorf("reading the leaf of key %q: %w", k.Name, err)
 	}
+
 	switch l.Op {
 	case audit.OpGenesis:
 		list, _ := l.Get(audit.TagCheckpointKeys)
@@ -37,6 +38,7 @@ func MissingOrigin(ctx context.Context, ledger *audit.Ledger, k record.KeyRecord
 			return "", nil
 		}
 	}
+
 	return fmt.Sprintf("leaf %d (%s) is not the birth of this key with this purpose", k.CreationEntry, l.Op), nil
 }
 
@@ -50,16 +52,19 @@ func Unexplained(member string, objects []protocol.TokenObject, keys []record.Ke
 		}
 		byID[hex.EncodeToString(id)] = &k
 	}
+
 	private := map[string]int{}
 	for _, o := range objects { // private keys come first
 		if o.Class == "public-key" && private[o.CKAID] > 0 && !o.Trusted {
 			continue // goes with its private key
 		}
+
 		f := Finding{Member: member, Detail: fmt.Sprintf("%s with CKA_ID %s, label %q", o.Class, o.CKAID, audit.Text(o.Label, 100))}
 		k := byID[o.CKAID]
 		if k != nil && o.CKAID != "" {
 			f.Key = k.Name
 		}
+
 		ours := k != nil && k.Adopted == nil && o.Label == protocol.KeyLabel(k.Purpose, k.Name)
 		switch {
 		case o.Trusted, o.Class == "secret-key" && o.Wrap && o.Decrypt:
@@ -75,14 +80,17 @@ func Unexplained(member string, objects []protocol.TokenObject, keys []record.Ke
 		case !ours && strings.HasPrefix(o.Label, "chancery:"):
 			f.Kind = Unknown
 		}
+
 		if (o.Class == "private-key" || o.Class == "secret-key") && o.CKAID != "" {
 			if private[o.CKAID]++; private[o.CKAID] == 2 && f.Kind == "" && k != nil {
 				f.Kind = Duplicate
 			}
 		}
+
 		if f.Kind != "" {
 			out = append(out, f)
 		}
 	}
+
 	return out
 }

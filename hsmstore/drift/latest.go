@@ -34,16 +34,19 @@ func (l *Latest) Get() (Report, bool) {
 func (l *Latest) Record(ctx context.Context, ledger *audit.Ledger, log *slog.Logger, d Report) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
+
 	l.last = &d
 	var lines []string
 	for _, f := range d.Findings {
 		lines = append(lines, audit.Text(f.String(), 300))
 		log.Error("key drift", "kind", f.Kind, "key", f.Key, "member", f.Member, "detail", f.Detail, "cure", f.Cure)
 	}
+
 	told := strings.Join(lines, "\n")
 	if told == l.recorded {
 		return nil
 	}
+
 	var f audit.Fields
 	if len(lines) == 0 {
 		f.Text(audit.TagState, "clean")
@@ -56,9 +59,11 @@ func (l *Latest) Record(ctx context.Context, ledger *audit.Ledger, log *slog.Log
 		}
 		f.List(audit.TagFindings, items...)
 	}
+
 	if _, err := ledger.Append(ctx, audit.Event(audit.OpKeyDrift, f)); err != nil {
 		return fmt.Errorf("recording key drift: %w", err)
 	}
+
 	l.recorded = told
 	return nil
 }

@@ -91,10 +91,12 @@ func (g *Gatherer) Do(ctx context.Context, lane Lane, use Use) (Result, error) {
 	if err := lane.Key.Check(lane.Op, use.Message); err != nil { // one bad message must not fail the others
 		return Result{}, err
 	}
+
 	c := &call{Use: use, abandoned: ctx.Done(), finished: make(chan struct{})}
 	if err := g.enqueue(lane, c); err != nil {
 		return Result{}, err
 	}
+
 	select {
 	case <-c.finished:
 		return c.result, c.err

@@ -30,6 +30,7 @@ func newLane(t *testing.T) (gather.Lane, *storetest.Memory) {
 	t.Helper()
 	tier.Real(t)
 	t.Parallel()
+
 	c := storetest.Copy(t)
 	c.Start(t)
 	spec := hsmstore.KeySpec{Name: "orders", Purpose: audit.PurposeSealing, Algorithm: keyalg.HMAC256}
@@ -37,6 +38,7 @@ func newLane(t *testing.T) (gather.Lane, *storetest.Memory) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	return gather.Lane{Key: k, Op: audit.OpSeal, Quota: gather.Quota{Counter: k.SPKIHash()}}, c.DB
 }
 
@@ -58,6 +60,7 @@ func numbered(n int) []gather.Use {
 func limit(db *storetest.Memory, left uint64, afterwards error) {
 	db.Mu.Lock()
 	defer db.Mu.Unlock()
+
 	db.Refuse = func(p audit.Projection) error {
 		spend, ok := p.(gather.Spend)
 		switch {
@@ -68,6 +71,7 @@ func limit(db *storetest.Memory, left uint64, afterwards error) {
 		case spend.Uses > left:
 			return audit.ErrConflict
 		}
+
 		left -= spend.Uses
 		return nil
 	}
@@ -75,6 +79,7 @@ func limit(db *storetest.Memory, left uint64, afterwards error) {
 
 func TestEachCallerGetsItsOwnRecordedResult(t *testing.T) {
 	tier.Journey(t)
+
 	lane, db := newLane(t)
 	var g gather.Gatherer
 	var wg sync.WaitGroup
@@ -100,6 +105,7 @@ func TestUsesTogetherShareOneEntry(t *testing.T) {
 	if err != nil || len(got) != 4 {
 		t.Fatalf("%d results, %v", len(got), err)
 	}
+
 	for i, r := range got {
 		if r.Done != before+1 || r.Position != i {
 			t.Errorf("use %d is at position %d of entry %d, want entry %d", i, r.Position, r.Done, before+1)

@@ -66,17 +66,21 @@ func (q *queue) takeBatch() []*call {
 		if len(batch) >= audit.MaxUses || callerBytes >= maxCallerBytes {
 			break
 		}
+
 		noteBytes += len(c.Note)
 		if noteBytes > audit.MaxNotes && len(batch) > 0 {
 			break
 		}
+
 		taken++
 		if c.isAbandoned() {
 			continue
 		}
+
 		batch = append(batch, c)
 		callerBytes += len(c.Action) + len(c.Requester)
 	}
+
 	q.waiting = slices.Delete(q.waiting, 0, taken)
 	return batch
 }
@@ -85,18 +89,22 @@ func (q *queue) takeBatch() []*call {
 func (g *Gatherer) enqueue(lane Lane, c *call) error {
 	g.mu.Lock()
 	defer g.mu.Unlock()
+
 	if g.queues == nil {
 		g.queues = map[Lane]*queue{}
 	}
+
 	q := g.queues[lane]
 	if q == nil {
 		q = &queue{pacing: pacingOf(lane.Op), complete: make(chan struct{}, 1)}
 		g.queues[lane] = q
 		go g.dispatch(lane, q)
 	}
+
 	if len(q.waiting) >= maxWaiting {
 		return fmt.Errorf("%w: %d uses of key %s are waiting; try again later", hsmstore.ErrBusy, maxWaiting, lane.Key.Name())
 	}
+
 	q.add(c)
 	return nil
 }
@@ -106,12 +114,14 @@ func (g *Gatherer) dispatch(lane Lane, q *queue) {
 	running := make(chan struct{}, maxRunning)
 	timer := time.NewTimer(q.overtakeAfter)
 	defer timer.Stop()
+
 	for {
 		running <- struct{}{}
 		batch := g.nextBatch(lane, q)
 		if len(batch) == 0 {
 			return
 		}
+
 		inProgress := make(chan int, 1)
 		go func() {
 			runWithinQuota(lane, batch)
@@ -123,6 +133,7 @@ func (g *Gatherer) dispatch(lane Lane, q *queue) {
 				close(c.finished)
 			}
 		}()
+
 		timer.Reset(q.overtakeAfter)
 		select {
 		case n := <-inProgress:
@@ -139,9 +150,11 @@ func (g *Gatherer) linger(q *queue, expected int, timer *time.Timer) {
 		g.mu.Unlock()
 		return
 	}
+
 	q.expected = expected
 	g.mu.Unlock()
 	timer.Reset(min(q.maxLinger, time.Duration(expected-1)*lingerPerUse))
+
 	select {
 	case <-q.complete:
 	case <-timer.C:

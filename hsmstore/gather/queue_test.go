@@ -55,12 +55,14 @@ func TestAbandonedUseIsDropped(t *testing.T) {
 func TestExpectedUsesSignalOnce(t *testing.T) {
 	q := queueOf(0, Use{})
 	q.expected = 2
+
 	for i, want := range []int{0, 1, 1} {
 		q.add(&call{})
 		if got := len(q.complete); got != want {
 			t.Errorf("%d signals after %d uses, want %d", got, i+1, want)
 		}
 	}
+
 	q.stopExpecting()
 	if len(q.complete) != 0 {
 		t.Error("the signal is left for the next batch")

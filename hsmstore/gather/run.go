@@ -23,6 +23,7 @@ func runWithinQuota(lane Lane, batch []*call) {
 		fail(batch, err)
 		return
 	}
+
 	half := len(batch) / 2
 	runWithinQuota(lane, batch[:half])
 	if errors.Is(batch[half-1].err, ErrQuota) {
@@ -45,18 +46,22 @@ func fail(batch []*call, err error) {
 func run(lane Lane, batch []*call) error {
 	ctx, cancel := context.WithTimeout(context.Background(), batchTimeout)
 	defer cancel()
+
 	if len(batch) == 1 && batch[0].Alone != nil {
 		return runAlone(ctx, lane.Key, batch[0])
 	}
+
 	op, err := begin(ctx, lane, batch)
 	if err != nil {
 		return err
 	}
 	defer op.Close()
+
 	answers, err := op.SignAll()
 	if err != nil {
 		return err
 	}
+
 	var done audit.Done
 	for i, c := range batch {
 		c.result.Value, c.err = c.finish(answers[i])
@@ -68,14 +73,17 @@ func run(lane Lane, batch []*call) error {
 			done.Results = append(done.Results, sum[:]...)
 		}
 	}
+
 	entry, err := op.Commit(ctx, done)
 	if err != nil {
 		return err
 	}
+
 	for i, c := range batch {
 		c.result.Done = entry.Index
 		c.result.Position = i
 	}
+
 	return nil
 }
 
@@ -85,16 +93,19 @@ func begin(ctx context.Context, lane Lane, batch []*call) (*hsmstore.Operation, 
 	if lane.Quota.Counter != ([32]byte{}) {
 		req.Projections = []audit.Projection{Spend{Quota: lane.Quota, Uses: uint64(len(batch)), At: time.Now()}}
 	}
+
 	messages := make([][]byte, len(batch))
 	uses := make([]audit.Use, len(batch))
 	for i, c := range batch {
 		messages[i] = c.Message
 		uses[i] = audit.Use{Action: c.Action, Requester: c.Requester, Note: c.Note}
 	}
+
 	op, err := lane.Key.BeginUses(ctx, req, messages, uses)
 	if errors.Is(err, audit.ErrConflict) {
 		return nil, ErrQuota
 	}
+
 	return op, err
 }
 
@@ -107,6 +118,7 @@ func runAlone(ctx context.Context, key *hsmstore.Key, c *call) error {
 		return err
 	}
 	defer op.Close()
+
 	answer, err := op.SignMessage(nil, c.Message, nil)
 	if err != nil {
 		return err
@@ -115,6 +127,7 @@ func runAlone(ctx context.Context, key *hsmstore.Key, c *call) error {
 	if err != nil {
 		return err
 	}
+
 	entry, err := op.Commit(ctx, audit.Done{Artefact: sha256.Sum256(value)})
 	if err != nil {
 		return err
@@ -133,9 +146,11 @@ func (u Use) finish(answer []byte) (value []byte, err error) {
 			err = fmt.Errorf("finishing a use panicked: %v", r)
 		}
 	}()
+
 	value, err = u.Finish(answer)
 	if err != nil {
 		return nil, err
 	}
+
 	return value, nil
 }

@@ -16,6 +16,7 @@ func (g *Gatherer) DoTogether(ctx context.Context, lane Lane, uses []Use) ([]Res
 	if len(uses) == 0 || len(uses) > MaxTogether {
 		return nil, fmt.Errorf("%d uses at once; must be 1 to %d", len(uses), MaxTogether)
 	}
+
 	if len(uses) == 1 {
 		result, err := g.Do(ctx, lane, uses[0])
 		if err != nil {
@@ -23,6 +24,7 @@ func (g *Gatherer) DoTogether(ctx context.Context, lane Lane, uses []Use) ([]Res
 		}
 		return []Result{result}, nil
 	}
+
 	batch := make([]*call, len(uses))
 	for i, use := range uses {
 		if err := lane.Key.Check(lane.Op, use.Message); err != nil {
@@ -30,6 +32,7 @@ func (g *Gatherer) DoTogether(ctx context.Context, lane Lane, uses []Use) ([]Res
 		}
 		batch[i] = &call{Use: use}
 	}
+
 	runWithinQuota(lane, batch)
 	var results []Result
 	for _, c := range batch {
@@ -41,5 +44,6 @@ func (g *Gatherer) DoTogether(ctx context.Context, lane Lane, uses []Use) ([]Res
 		}
 		results = append(results, c.result)
 	}
+
 	return results, nil
 }

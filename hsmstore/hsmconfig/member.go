@@ -53,6 +53,7 @@ func (c Member) Validate() error {
 	if err := CheckName("member", c.Name); err != nil {
 		return err
 	}
+
 	switch {
 	case c.Module == "":
 		return fmt.Errorf("member %s: module is missing; give the path of the PKCS#11 library", c.Name)
@@ -80,6 +81,7 @@ func (c Member) Validate() error {
 	case c.Sessions < 0 || c.Sessions > 1024:
 		return fmt.Errorf("member %s: sessions must be 0 to 1,024", c.Name)
 	}
+
 	return nil
 }
 

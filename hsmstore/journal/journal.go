@@ -108,17 +108,21 @@ func Written(f io.ReaderAt, size int64) (int64, error) {
 			break
 		}
 	}
+
 	if n == 0 || last[RecordSize-1] != 0 {
 		return n, nil
 	}
+
 	if n > 1 {
 		if _, err := f.ReadAt(before, (n-2)*RecordSize); err != nil {
 			return 0, fmt.Errorf("reading worker journal: %w", err)
 		}
 	}
+
 	if Decode(last).Chain != chainHash(Decode(before).Chain, last[:88]) { // the zeros begin within it
 		n--
 	}
+
 	return n, nil
 }
 
@@ -129,6 +133,7 @@ func Unwritten(path string) int64 {
 		return 0
 	}
 	defer f.Close()
+
 	size, err := f.Seek(0, io.SeekEnd)
 	if err != nil {
 		return 0
@@ -137,6 +142,7 @@ func Unwritten(path string) int64 {
 	if err != nil {
 		return 0
 	}
+
 	return size - n*RecordSize
 }
 
@@ -152,6 +158,7 @@ func Check(path string) error {
 	if err := later.Read(nil); err != nil {
 		return err
 	}
+
 	parts, _ := Parts(path) // the journal itself says if its folder cannot be read
 	for _, file := range slices.Backward(parts) {
 		part := NewUses(file)
@@ -166,6 +173,7 @@ func Check(path string) error {
 		}
 		later = part
 	}
+
 	return nil
 }
 
@@ -180,10 +188,12 @@ func Read(path string) ([]Record, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	n := int(written)
 	if n == 0 || !strings.HasPrefix(string(b[16:48]), magic) {
 		return nil, fmt.Errorf("%w: %s has no header", ErrDamaged, path)
 	}
+
 	var prev [32]byte
 	out := make([]Record, 0, n-1)
 	for i := range n {
@@ -197,5 +207,6 @@ func Read(path string) ([]Record, error) {
 			out = append(out, r)
 		}
 	}
+
 	return out, nil
 }

@@ -27,6 +27,7 @@ func Parts(path string) ([]string, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	current, _ := os.Stat(path)
 	var parts []string
 	for _, f := range files {
@@ -38,6 +39,7 @@ func Parts(path string) ([]string, error) {
 			parts = append(parts, filepath.Join(filepath.Dir(path), f.Name()))
 		}
 	}
+
 	return parts, nil
 }
 
@@ -63,10 +65,12 @@ func Position(path string) (uint64, error) {
 		return 0, err
 	}
 	defer f.Close()
+
 	size, err := f.Seek(0, io.SeekEnd)
 	if err != nil {
 		return 0, err
 	}
+
 	n, err := Written(f, size)
 	return Before(f) + uint64(max(n-1, 0)), err
 }
@@ -84,6 +88,7 @@ func Carry(path string, givenUp, size uint64) ([]Record, error) {
 	const randoms = 64 // of the last starts
 	var random []Record
 	newest := map[Record]Record{} // by kind and key
+
 	u := NewUses(path)
 	u.visit = func(r Record) {
 		switch {
@@ -95,9 +100,11 @@ func Carry(path string, givenUp, size uint64) ([]Record, error) {
 			newest[Record{Kind: r.Kind, Key: r.Key}] = r
 		}
 	}
+
 	if err := u.Read(nil); err != nil {
 		return nil, err
 	}
+
 	out := []Record{{Kind: KindContinues, SHA256: u.chain, Number: u.before + u.next - 1}, {Kind: KindReached, Number: u.reach}}
 	for _, r := range newest {
 		out = append(out, r)
@@ -105,8 +112,10 @@ func Carry(path string, givenUp, size uint64) ([]Record, error) {
 			u.uses[r.Key]--
 		}
 	}
+
 	for key, n := range u.uses {
 		out = append(out, Record{Kind: KindCounted, Key: key, Number: n})
 	}
+
 	return append(out, random...), nil
 }

@@ -45,6 +45,7 @@ func (u *Uses) Read(lost map[uint64]bool) error {
 		return fmt.Errorf("reading worker journal: %w", err)
 	}
 	defer f.Close()
+
 	if end := Before(f); len(lost) > 0 && end > u.before {
 		parts, err := Parts(u.path)
 		if err != nil {
@@ -56,6 +57,7 @@ func (u *Uses) Read(lost map[uint64]bool) error {
 			}
 		}
 	}
+
 	return u.readFile(f, lost)
 }
 
@@ -69,9 +71,11 @@ func (u *Uses) readPart(part string, end uint64, lost map[uint64]bool) error {
 		return fmt.Errorf("reading worker journal: %w", err)
 	}
 	defer f.Close()
+
 	if before := Before(f); before < u.before || before >= end {
 		return nil
 	}
+
 	return u.readFile(f, lost)
 }
 
@@ -89,6 +93,7 @@ func (u *Uses) readFile(f *os.File, lost map[uint64]bool) error {
 	if err != nil {
 		return err
 	}
+
 	written, err := Written(f, st.Size())
 	if err != nil {
 		return err
@@ -96,10 +101,12 @@ func (u *Uses) readFile(f *os.File, lost map[uint64]bool) error {
 	if first := continuation(f); u.next > 0 && first.Number >= u.before+u.next-1 && first.Number > u.before {
 		u.beginPart(first)
 	}
+
 	size := written * RecordSize
 	if size < int64(u.next)*RecordSize {
 		return fmt.Errorf("%w: %s was truncated to %d records, there were %d", ErrDamaged, f.Name(), size/RecordSize, u.next)
 	}
+
 	in := io.NewSectionReader(f, int64(u.next)*RecordSize, size-int64(u.next)*RecordSize)
 	buf := make([]byte, 1024*RecordSize)
 	for {
@@ -109,6 +116,7 @@ func (u *Uses) readFile(f *os.File, lost map[uint64]bool) error {
 				return fmt.Errorf("%w: %s breaks at record %d", ErrDamaged, f.Name(), u.next)
 			}
 		}
+
 		switch {
 		case errors.Is(err, io.EOF), errors.Is(err, io.ErrUnexpectedEOF):
 			return nil
@@ -124,6 +132,7 @@ func (u *Uses) add(raw []byte, lost map[uint64]bool) bool {
 	if r.Seq != u.next || r.Chain != chainHash(u.chain, raw[:88]) {
 		return false
 	}
+
 	switch {
 	case u.next == 0:
 		u.token = r.SHA256
@@ -145,12 +154,14 @@ func (u *Uses) add(raw []byte, lost map[uint64]bool) bool {
 	case r.Kind == KindCounted:
 		u.uses[r.Key] += r.Number
 	}
+
 	if r.Kind == KindIntent {
 		u.reach = max(u.reach, r.Number+1)
 	}
 	if u.visit != nil {
 		u.visit(r)
 	}
+
 	u.next, u.chain = u.next+1, r.Chain
 	return true
 }

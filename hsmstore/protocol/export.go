@@ -73,10 +73,12 @@ func (e Export) Check() (modulus []byte, err error) {
 	case len(e.Hashes()) == 0:
 		return nil, fmt.Errorf("hash: %.40q is unknown; allowed: SHA-256, SHA-1", e.Hash)
 	}
+
 	pub, err := x509.ParsePKIXPublicKey(e.WrappingKey)
 	key, ok := pub.(*rsa.PublicKey)
 	if err != nil || !ok || key.N.BitLen() < 2048 || key.N.BitLen() > 4096 || key.E != 65537 {
 		return nil, errors.New("wrapping_key: it must be an RSA public key of 2048 to 4096 bits with the exponent 65537")
 	}
+
 	return key.N.Bytes(), nil
 }

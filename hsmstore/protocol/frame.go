@@ -84,10 +84,12 @@ func ReadFrame(r *bufio.Reader) (Frame, error) {
 	if _, err := io.ReadFull(r, h[:]); err != nil {
 		return Frame{}, err
 	}
+
 	n := binary.BigEndian.Uint32(h[:])
 	if n < frameHeader-4 || n > maxFrame {
 		return Frame{}, fmt.Errorf("frame of %d bytes", n)
 	}
+
 	f := Frame{ID: binary.BigEndian.Uint64(h[4:]), Op: h[12], Payload: make([]byte, n-(frameHeader-4))}
 	_, err := io.ReadFull(r, f.Payload)
 	return f, err

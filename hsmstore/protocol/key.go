@@ -83,11 +83,13 @@ func Weaknesses(snapshot, accepted []string) (out []string) {
 	if !has("SIGN=true") {
 		out = append(out, "SIGN=false")
 	}
+
 	for _, w := range AcceptableWeaknesses {
 		if has(w) && !slices.Contains(accepted, w) {
 			out = append(out, w)
 		}
 	}
+
 	return out
 }
 

@@ -17,6 +17,7 @@ func CheckModule(path string) error {
 	if !st.Mode().IsRegular() {
 		return fmt.Errorf("%w: %s is not a regular file", ErrModule, path)
 	}
+
 	sys, ok := st.Sys().(*syscall.Stat_t)
 	if !ok || sys.Uid != 0 && int(sys.Uid) != os.Getuid() {
 		return fmt.Errorf("%w: %s is not owned by root; chown it", ErrModule, path)
@@ -24,6 +25,7 @@ func CheckModule(path string) error {
 	if st.Mode().Perm()&0o022 != 0 && (st.Mode().Perm()&0o002 != 0 || sys.Gid != 0) {
 		return fmt.Errorf("%w: %s can be written by others (mode %04o); chmod it to 0644", ErrModule, path, st.Mode().Perm())
 	}
+
 	// Nor can others put another file, or a link to one, in its place.
 	real, err := filepath.EvalSymlinks(path)
 	if err != nil {
@@ -32,6 +34,7 @@ func CheckModule(path string) error {
 	if err := checkFolders(filepath.Dir(path)); err != nil {
 		return err
 	}
+
 	return checkFolders(filepath.Dir(real))
 }
 
@@ -42,6 +45,7 @@ func checkFolders(dir string) error {
 	if err != nil {
 		return fmt.Errorf("%w: %v", ErrModule, err)
 	}
+
 	for {
 		st, err := os.Stat(dir)
 		if err != nil {
@@ -51,6 +55,7 @@ func checkFolders(dir string) error {
 			return fmt.Errorf("%w: anyone can write to the folder %s of the module (mode %04o); chmod it to 0755",
 				ErrModule, dir, st.Mode().Perm())
 		}
+
 		up := filepath.Dir(dir)
 		if up == dir {
 			return nil

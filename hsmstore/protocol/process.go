@@ -60,6 +60,7 @@ func ExitError(code int) error {
 	case ExitDiskFull:
 		return fmt.Errorf("%w: %w", ErrDied, audit.ErrDiskFull)
 	}
+
 	return ErrDied
 }
 

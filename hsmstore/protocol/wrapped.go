@@ -20,10 +20,12 @@ func CheckWrapped(blob []byte) error {
 	if len(blob) < shortestWrapped || bytes.Contains(blob, []byte("-----BEGIN")) {
 		return ErrNotWrapped
 	}
+
 	var first asn1.RawValue
 	if _, err := asn1.Unmarshal(blob, &first); err != nil {
 		return nil
 	}
+
 	var info struct { // PKCS #8 (RFC 5958 §2) by its shape: crypto/x509 refuses most forms of ML-DSA keys
 		Version   int
 		Algorithm pkix.AlgorithmIdentifier
@@ -34,5 +36,6 @@ func CheckWrapped(blob []byte) error {
 	if pkcs8 == nil || pkcs1 == nil { // EC keys are shorter than any wrapped key
 		return ErrNotWrapped
 	}
+
 	return nil
 }

@@ -46,6 +46,7 @@ func NewPlan(ctx context.Context, ledger audit.LedgerID, rows Rows, configured [
 	if at < 0 {
 		return nil, exit.Errorf(exit.Config, "hsm.members has no %q; move the backup token there from hsm.backups", audit.Text(name, 64))
 	}
+
 	p := &Plan{member: configured[at]}
 	if p.member.Role != protocol.RoleAll || p.member.Replication == hsmconfig.ReplicateNative || p.member.WeakUnwrap {
 		return nil, exit.Errorf(exit.Config, "omit role, replication and weak_unwrap of member %s", name)
@@ -56,6 +57,7 @@ func NewPlan(ctx context.Context, ledger audit.LedgerID, rows Rows, configured [
 	if err := p.findRecipient(ctx, rows); err != nil {
 		return nil, err
 	}
+
 	return p, p.proveKeys(ctx, ledger, rows)
 }
 
@@ -73,6 +75,7 @@ func (p *Plan) findLost(ctx context.Context, rows Rows, configured []hsmconfig.M
 	if err != nil {
 		return err
 	}
+
 	for _, m := range members {
 		switch {
 		case m.Standing == record.StandingRetired:
@@ -88,6 +91,7 @@ func (p *Plan) findLost(ctx context.Context, rows Rows, configured []hsmconfig.M
 			p.lost = append(p.lost, m)
 		}
 	}
+
 	return nil
 }
 
@@ -95,16 +99,19 @@ func (p *Plan) findRecipient(ctx context.Context, rows Rows) error {
 	if err := p.member.Validate(); err != nil {
 		return err
 	}
+
 	c, err := process.StartCeremony(ctx, process.Launcher{Member: p.member}, p.member.TokenSerial, protocol.Mandate{}, false)
 	if err != nil {
 		return err
 	}
 	p.token = c.Token
 	c.End()
+
 	all, err := rows.Recipients(ctx)
 	if err != nil {
 		return err
 	}
+
 	at := slices.IndexFunc(all, func(r record.RecipientRecord) bool { return r.Serial == p.token.Serial })
 	if at < 0 {
 		return fmt.Errorf("%w: token %s of member %s is not a backup token of this CA", protocol.ErrToken, p.token.Serial, p.member.Name)
@@ -112,6 +119,7 @@ func (p *Plan) findRecipient(ctx context.Context, rows Rows) error {
 	if slices.ContainsFunc(p.lost, func(m record.MemberRecord) bool { return m.Serial == p.token.Serial }) {
 		return exit.Errorf(exit.Config, "token %s is a member already; list it under that name and start the server", p.token.Serial)
 	}
+
 	p.recipient = all[at]
 	p.member.TokenSerial = p.token.Serial
 	return nil
@@ -122,13 +130,16 @@ func (p *Plan) proveKeys(ctx context.Context, ledger audit.LedgerID, rows Rows) 
 	if p.keys, err = rows.Keys(ctx); err != nil {
 		return err
 	}
+
 	slices.SortFunc(p.keys, func(a, b record.KeyRecord) int {
 		return cmp.Or(cmp.Compare(a.CreationEntry, b.CreationEntry), cmp.Compare(a.Name, b.Name))
 	})
+
 	blobs, err := rows.Backups(ctx, p.recipient.Name)
 	if err != nil {
 		return err
 	}
+
 	var wrapped []keybackup.Key
 	for _, k := range p.keys {
 		switch at := slices.IndexFunc(blobs, func(b record.BackupRecord) bool { return b.Key == k.ID }); {
@@ -139,10 +150,12 @@ func (p *Plan) proveKeys(ctx context.Context, ledger audit.LedgerID, rows Rows) 
 			wrapped = append(wrapped, keybackup.Key{KeyRecord: k, Way: blobs[at].Way, KEK: blobs[at].KEK, Blob: blobs[at].Blob})
 		}
 	}
+
 	checks, err := keybackup.Rehearse(ctx, p.member, p.recipient, ledger, wrapped)
 	if err != nil {
 		return err
 	}
+
 	for i, c := range checks {
 		if c.OK {
 			p.backed = append(p.backed, wrapped[i])
@@ -150,9 +163,11 @@ func (p *Plan) proveKeys(ctx context.Context, ledger audit.LedgerID, rows Rows) 
 			p.notBack = append(p.notBack, audit.Text(fmt.Sprintf("key %s (%s): %s", c.Key, wrapped[i].Purpose, c.Why), 240))
 		}
 	}
+
 	if len(p.backed) == 0 {
 		return fmt.Errorf("%w: backup token %s can restore no key: %q", protocol.ErrToken, p.recipient.Name, p.notBack)
 	}
+
 	return nil
 }
 

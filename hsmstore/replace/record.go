@@ -30,12 +30,14 @@ func (u *Unwrapped) Record(ledger *audit.Ledger) error {
 	if err != nil {
 		return err
 	}
+
 	events := slices.Concat([]event{u.warrant()}, generated, u.joining(), u.endsOfKeys(), u.removals())
 	signed := u.decided.Parameters
 	return ledger.Replay(func(tx *audit.Replay) error {
 		if root := tx.Head().Root(); tx.Head().Size != signed.Size || hex.EncodeToString(root[:]) != signed.Root {
 			return fmt.Errorf("%w: the ledger has changed since the request; stop every node and make a new one", admin.ErrNotGranted)
 		}
+
 		for _, e := range events {
 			e.fields.Hash(audit.TagGrant, u.decided.Warrant.Grant())
 			leaf := audit.Leaf{
@@ -46,6 +48,7 @@ func (u *Unwrapped) Record(ledger *audit.Ledger) error {
 				return fmt.Errorf("recording the replacement (%s): %w", e.op, err)
 			}
 		}
+
 		return nil
 	})
 }
@@ -71,6 +74,7 @@ func (u *Unwrapped) generations() (out []event, err error) {
 		f.Bytes(audit.TagAlgorithm, alg.Identifier)
 		out = append(out, event{audit.OpKeyGenerate, f, []audit.Projection{record.PutKey{KeyRecord: k.KeyRecord}}})
 	}
+
 	return out, nil
 }
 
@@ -84,6 +88,7 @@ func (u *Unwrapped) joining() (out []event) {
 		f.Text(audit.TagState, "removed")
 		out = append(out, event{audit.OpBackup, f, []audit.Projection{record.RecipientRemoved{Name: p.recipient.Name}}})
 	}
+
 	member := record.MemberRecord{
 		Name: p.member.Name, Serial: p.token.Serial, Label: p.token.Label, Replication: hsmconfig.ReplicateWrap,
 		Standing: record.StandingActive,
@@ -95,6 +100,7 @@ func (u *Unwrapped) joining() (out []event) {
 		f.Text(audit.TagMechanism, protocol.WayName(k.Way))
 		out = append(out, event{audit.OpKeyReplicate, f, []audit.Projection{record.KeyCopied{ID: k.ID, Member: member.Name}}})
 	}
+
 	return out
 }
 
@@ -111,12 +117,14 @@ func (u *Unwrapped) endsOfKeys() (out []event) {
 		case k.State != record.KeyUsable, k.Purpose == audit.PurposeSealing: // a disabled version would stop the other versions
 			continue
 		}
+
 		f := keyFields(k)
 		f.Text(audit.TagState, string(to))
 		f.Text(audit.TagReason, "it was lost with its HSMs")
 		row := record.SetKeyState{ID: k.ID, From: []record.KeyState{k.State}, To: to}
 		out = append(out, event{audit.OpKeyState, f, []audit.Projection{row}})
 	}
+
 	return out
 }
 
@@ -132,6 +140,7 @@ func (u *Unwrapped) removals() (out []event) {
 		f.Text(audit.TagState, string(record.StandingRemoved))
 		out = append(out, event{audit.OpMemberState, f, rows})
 	}
+
 	return out
 }
 

@@ -23,6 +23,7 @@ func (p *Plan) Generate(ctx context.Context, officers protocol.RosterChain) (che
 	if keyalg.HasEdwards(p.token.Mechanisms, false) && p.token.Profile.Has(keyalg.Ed25519) {
 		algorithm = keyalg.Ed25519
 	}
+
 	objects := []protocol.KeyObject{p.newObject(audit.PurposeCheckpoint, algorithm), p.newObject(audit.PurposeProbe, keyalg.Probe)}
 	auth := protocol.Mandate{Acts: []string{objects[0].Act, objects[1].Act}, RosterChain: officers}
 	c, err := process.StartCeremony(ctx, process.Launcher{Member: p.member}, p.token.Serial, auth, false)
@@ -30,6 +31,7 @@ func (p *Plan) Generate(ctx context.Context, officers protocol.RosterChain) (che
 		return checkpoint, probe, err
 	}
 	defer c.End()
+
 	var created []protocol.CreatedKey
 	if err := c.Do(ctx, protocol.CmdGenerate, objects, &created); err != nil {
 		return checkpoint, probe, err
@@ -37,11 +39,13 @@ func (p *Plan) Generate(ctx context.Context, officers protocol.RosterChain) (che
 	if len(created) != len(objects) {
 		return checkpoint, probe, fmt.Errorf("%d keys were requested, %d were generated", len(objects), len(created))
 	}
+
 	own := func(o protocol.KeyObject, made protocol.CreatedKey) admin.OwnKey {
 		return admin.OwnKey{
 			Name: o.Name, Algorithm: o.Algorithm, ID: hex.EncodeToString(o.ID[:]), SPKI: made.SPKI, Attributes: made.Attributes,
 		}
 	}
+
 	return own(objects[0], created[0]), own(objects[1], created[1]), nil
 }
 
@@ -68,6 +72,7 @@ func (p *Plan) Parameters(size uint64, root string, checkpoint, probe admin.OwnK
 	for _, m := range p.lost {
 		out.Lost = append(out.Lost, admin.RemoveParameters{Name: m.Name, Serial: m.Serial})
 	}
+
 	return out, err
 }
 
@@ -101,24 +106,29 @@ func (p *Plan) Unwrap(ctx context.Context, d Decision) (*Unwrapped, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	probe, err := p.findOwn(ctx, d.Parameters.Probe, audit.PurposeProbe)
 	if err != nil {
 		return nil, err
 	}
+
 	digest, err := p.digest()
 	if err != nil {
 		return nil, err
 	}
+
 	grant := d.Warrant.Grant()
 	auth := protocol.Mandate{
 		Acts: []string{admin.RestoreAct(digest)}, Warrant: d.Warrant, Session: hex.EncodeToString(grant[:]), RosterChain: d.Officers,
 	}
 	token := process.Launcher{Member: p.member}
 	token.JournalPath = d.Journal
+
 	copies, err := keybackup.Unwrap(ctx, token, p.recipient, auth, digest, p.backed)
 	if err != nil {
 		return nil, err
 	}
+
 	return &Unwrapped{plan: p, decided: d, own: []ownKey{checkpoint, probe}, copies: copies}, nil
 }
 
@@ -128,11 +138,13 @@ func (p *Plan) findOwn(ctx context.Context, k admin.OwnKey, purpose audit.Purpos
 	if err != nil || len(id) != len(protocol.KeyID{}) {
 		return ownKey{}, fmt.Errorf("key %s: cka_id must be 32 hex digits", audit.Text(k.Name, 64))
 	}
+
 	rec := record.KeyRecord{
 		ID: protocol.KeyID(id), Name: k.Name, Purpose: purpose, Algorithm: k.Algorithm, SPKI: k.SPKI,
 		Origin: p.member.Name, Members: []string{p.member.Name}, Confined: true, State: record.KeyUsable,
 	}
 	found := rollback.FindKeys(ctx, []hsmconfig.Member{p.member}, []record.KeyRecord{rec})
+
 	if err := ctx.Err(); err != nil {
 		return ownKey{}, fmt.Errorf("nothing was changed, so run the same command again: %w", err)
 	}
@@ -140,5 +152,6 @@ func (p *Plan) findOwn(ctx context.Context, k admin.OwnKey, purpose audit.Purpos
 		return ownKey{}, fmt.Errorf("%w: member %s does not have key %s of the request; make a new request",
 			protocol.ErrToken, p.member.Name, audit.Text(k.Name, 64))
 	}
+
 	return ownKey{rec, k.Attributes}, nil
 }

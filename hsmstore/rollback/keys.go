@@ -31,11 +31,13 @@ func FindKeys(ctx context.Context, members []hsmconfig.Member, keys []record.Key
 		if len(o.Keys) == 0 {
 			continue
 		}
+
 		for _, other := range members {
 			if other.Name != m.Name {
 				o.Others = append(o.Others, other.TokenSerial)
 			}
 		}
+
 		steps := doctor.Diagnose(ctx, m, o).Steps
 		for _, k := range o.Keys {
 			i := slices.IndexFunc(steps, func(s protocol.Step) bool { return s.Name == "key "+k.Name })
@@ -52,5 +54,6 @@ func FindKeys(ctx context.Context, members []hsmconfig.Member, keys []record.Key
 			}
 		}
 	}
+
 	return found
 }

@@ -36,16 +36,19 @@ func Record(ctx context.Context, members []hsmconfig.Member, r Decision) error {
 	if err != nil {
 		return err
 	}
+
 	changes, err := r.Rosters.CheckChain(r.First)
 	if err != nil {
 		return err
 	}
+
 	// One warrant is one use, however often this is called.
 	auth := protocol.Mandate{
 		Warrant:     r.Warrant,
 		Session:     "recover-" + hex.EncodeToString(p.Nonce[:]),
 		RosterChain: protocol.NewRosterChain(r.Ledger, r.First, changes),
 	}
+
 	var errs []error
 	for _, m := range members {
 		c, err := process.StartCeremony(ctx, process.Launcher{Member: m}, m.TokenSerial, auth.For(r.Act), false)
@@ -57,6 +60,7 @@ func Record(ctx context.Context, members []hsmconfig.Member, r Decision) error {
 			errs = append(errs, fmt.Errorf("member %s: %w", m.Name, err))
 		}
 	}
+
 	return errors.Join(errs...)
 }
 
@@ -67,6 +71,7 @@ func CheckRosters(members []hsmconfig.Member, ledger audit.LedgerID, first [32]b
 	if err != nil {
 		return err
 	}
+
 	for _, m := range members {
 		a, err := account.Read(m.JournalPath + protocol.AccountSuffix)
 		if err == nil {
@@ -76,5 +81,6 @@ func CheckRosters(members []hsmconfig.Member, ledger audit.LedgerID, first [32]b
 			return fmt.Errorf("member %s: %w", m.Name, err)
 		}
 	}
+
 	return nil
 }

@@ -29,10 +29,12 @@ func WriteConfig(dir, member string) (hsmconfig.Member, error) {
 	if err := hsmconfig.CheckName("member", member); err != nil {
 		return hsmconfig.Member{}, err
 	}
+
 	home, err := filepath.Abs(filepath.Join(dir, "hsm", member))
 	if err != nil {
 		return hsmconfig.Member{}, err
 	}
+
 	c := hsmconfig.Member{
 		Name:        member,
 		TokenLabel:  "chancery-dev-" + member,
@@ -41,30 +43,36 @@ func WriteConfig(dir, member string) (hsmconfig.Member, error) {
 		Env:         []string{"SOFTHSM2_CONF=" + filepath.Join(home, "softhsm2.conf")},
 		JournalPath: filepath.Join(home, "worker.journal"),
 	}
+
 	for _, p := range modulePaths {
 		if _, err := os.Stat(p); err == nil {
 			c.Module = p
 			break
 		}
 	}
+
 	if c.Module == "" {
 		return hsmconfig.Member{}, fmt.Errorf("%w: SoftHSM is not installed (looked for %v); apt install softhsm2",
 			protocol.ErrModule, modulePaths)
 	}
+
 	tokens := filepath.Join(home, "tokens")
 	if err := os.MkdirAll(tokens, 0o700); err != nil {
 		return hsmconfig.Member{}, fmt.Errorf("creating the token directory: %w", err)
 	}
+
 	files := map[string]string{
 		"softhsm2.conf": "directories.tokendir = " + tokens + "\nobjectstore.backend = file\nlog.level = ERROR\nslots.removable = false\n",
 		"pin":           rand.Text() + "\n",
 		"so-pin":        rand.Text() + "\n",
 	}
+
 	for name, text := range files {
 		if err := writeNew(filepath.Join(home, name), text); err != nil {
 			return hsmconfig.Member{}, fmt.Errorf("setting up member %s: %w", member, err)
 		}
 	}
+
 	return c, nil
 }
 
@@ -82,17 +90,21 @@ func InitToken(ctx context.Context, cfg hsmconfig.Member, label string) error {
 	if cfg.PIN == nil || cfg.SOPIN == nil {
 		return fmt.Errorf("%w: member %s: creating a token needs both PINs", protocol.ErrPIN, cfg.Name)
 	}
+
 	soPIN, err := cfg.SOPIN()
 	if err != nil {
 		return fmt.Errorf("getting the SO PIN of member %s: %w", cfg.Name, err)
 	}
+
 	c, err := process.NewCeremony(process.Launcher{Member: cfg}, soPIN)
 	if err != nil {
 		return err
 	}
 	defer c.End()
+
 	if err := c.Do(ctx, protocol.CmdOpen, protocol.OpenCeremony{Module: cfg.Module, Reserved: cfg.Reserved}, &c.Token); err != nil {
 		return err
 	}
+
 	return c.Do(ctx, protocol.CmdInit, protocol.InitToken{Label: label}, &struct{}{})
 }

@@ -32,6 +32,7 @@ func Find(c Cluster, set *policy.Set, name string, now time.Time) (Signing, erro
 	if err != nil {
 		return Signing{}, err
 	}
+
 	var out Signing
 	current := name
 	for number := 1; number <= max(1, s.Versions); number++ {
@@ -39,6 +40,7 @@ func Find(c Cluster, set *policy.Set, name string, now time.Time) (Signing, erro
 		if err != nil { // its ceremony failed, or a restore left it out
 			continue
 		}
+
 		owner, _ := Owner(set, k.Name(), k.Purpose(), k.Algorithm())
 		if owner != name && number == 1 {
 			return Signing{}, fmt.Errorf("%w: %q is a version of key %s", hsmstore.ErrNoKey, name, owner)
@@ -46,9 +48,11 @@ func Find(c Cluster, set *policy.Set, name string, now time.Time) (Signing, erro
 		if owner != name || k.State() == hsmstore.KeyUnproved {
 			continue
 		}
+
 		if out.Counter == [32]byte{} {
 			out.Counter = k.SPKIHash()
 		}
+
 		switch {
 		case number < s.Oldest:
 		case k.ShownState() == hsmstore.KeyDisabled:
@@ -62,14 +66,17 @@ func Find(c Cluster, set *policy.Set, name string, now time.Time) (Signing, erro
 			out.Earlier = append(out.Earlier, k)
 		}
 	}
+
 	if last := len(out.Earlier) - 1; last >= 0 {
 		current = out.Earlier[last].Name()
 		out.Earlier = out.Earlier[:last]
 	} else if s.Oldest > 1 {
 		return Signing{}, fmt.Errorf("%w: every version of key %q is retired", hsmstore.ErrNoKey, name)
 	}
+
 	if out.Current, err = c.Key(current); err != nil {
 		return Signing{}, err
 	}
+
 	return out, nil
 }

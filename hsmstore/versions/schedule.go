@@ -65,6 +65,7 @@ func Read(text []byte) (Schedule, error) {
 	if err := jsondoc.Decode(text, &s); err != nil {
 		return Schedule{}, err
 	}
+
 	switch {
 	case s.Versions < 1 || s.Versions > MaxVersion:
 		return Schedule{}, fmt.Errorf("versions must be 1 to %d", MaxVersion)
@@ -73,6 +74,7 @@ func Read(text []byte) (Schedule, error) {
 	case s.EveryDays < 0 || s.EveryDays > MaxDays || (s.EveryDays == 0) != s.NextAt.IsZero():
 		return Schedule{}, fmt.Errorf("every_days must be 1 to %d, and goes with next_at", MaxDays)
 	}
+
 	return s, nil
 }
 

@@ -17,12 +17,14 @@ func TestPreparedVersionsStartInTurn(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	for days, want := range map[int][3]bool{-1: {false, true, true}, 0: {false, false, true}, 89: {false, false, true}, 90: {}} {
 		now := s.NextAt.Add(time.Duration(days) * 24 * time.Hour)
 		if got := [3]bool{s.Waits(1, now), s.Waits(2, now), s.Waits(3, now)}; got != want {
 			t.Errorf("day %d: waiting %v", days, got)
 		}
 	}
+
 	s.Oldest = 2
 	if s.Waits(2, s.NextAt.AddDate(-1, 0, 0)) {
 		t.Error("a clock that went back leaves no version in use")

@@ -28,6 +28,7 @@ func RunIfWorker() {
 	if len(os.Args) < 2 {
 		return
 	}
+
 	switch os.Args[1] {
 	case protocol.WorkerCommand:
 		os.Exit(child.Run(signer.Main))

@@ -25,6 +25,7 @@ func toDER(in []byte, depth int) (der, rest []byte, err error) {
 	if depth == 0 || len(in) < 2 || in[0]&0x1f == 0x1f { // tags above 30 do not occur in CMS
 		return nil, nil, errBER
 	}
+
 	t, constructed := tag.Tag(in[0]), in[0]&0x20 != 0
 	open := Indefinite(in)
 	var body []byte
@@ -33,6 +34,7 @@ func toDER(in []byte, depth int) (der, rest []byte, err error) {
 	} else if body, rest, err = definite(in); err != nil {
 		return nil, nil, err
 	}
+
 	if !constructed {
 		if open {
 			return nil, nil, errBER
@@ -40,6 +42,7 @@ func toDER(in []byte, depth int) (der, rest []byte, err error) {
 		der, err = Element(t, body)
 		return der, rest, err
 	}
+
 	var content []byte
 	for {
 		if open && len(body) >= 2 && body[0] == 0 && body[1] == 0 { // end-of-contents
@@ -49,21 +52,26 @@ func toDER(in []byte, depth int) (der, rest []byte, err error) {
 		if !open && len(body) == 0 {
 			break
 		}
+
 		var part []byte
 		if part, body, err = toDER(body, depth-1); err != nil {
 			return nil, nil, err
 		}
+
 		if t == tag.OCTET_STRING.Constructed() {
 			s := cryptobyte.String(part)
 			if !s.ReadASN1((*cryptobyte.String)(&part), tag.OCTET_STRING) {
 				return nil, nil, errBER
 			}
 		}
+
 		content = append(content, part...)
 	}
+
 	if t == tag.OCTET_STRING.Constructed() {
 		t = tag.OCTET_STRING
 	}
+
 	der, err = Element(t, content)
 	return der, rest, err
 }
@@ -81,9 +89,11 @@ func definite(in []byte) (body, rest []byte, err error) {
 			length = length<<8 | int(b)
 		}
 	}
+
 	if length < 0 || length > len(in)-head {
 		return nil, nil, errBER
 	}
+
 	return in[head : head+length], in[head+length:], nil
 }
 

@@ -24,10 +24,12 @@ import (
 // made returns a self-signed certificate.
 func made(t testing.TB, cn string) []byte {
 	t.Helper()
+
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	tmpl := &x509.Certificate{
 		SerialNumber: big.NewInt(0x1234), Subject: pkix.Name{CommonName: cn}, NotAfter: time.Now().Add(time.Hour), IsCA: true,
 		BasicConstraintsValid: true,
@@ -36,6 +38,7 @@ func made(t testing.TB, cn string) []byte {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	return der
 }
 
@@ -67,11 +70,13 @@ func TestCertificates(t *testing.T) {
 			t.Errorf("%s: %d certificates, %v", what, len(got), err)
 		}
 	}
+
 	for what, in := range map[string]string{"DER": string(one), "base64": base64.StdEncoding.EncodeToString(one) + "\r\n"} {
 		if got, err := certfile.Certificates([]byte(in)); err != nil || len(got) != 1 || !bytes.Equal(got[0], one) {
 			t.Errorf("%s: %d certificates, %v", what, len(got), err)
 		}
 	}
+
 	for what, c := range map[string]struct{ in, says string }{
 		"nothing":     {"", "neither PEM"},
 		"cut off":     {text(one) + text(two)[:200], "has no line"},
@@ -92,10 +97,12 @@ func TestParse(t *testing.T) {
 	if _, err := certfile.Parse(der); err != nil || der[at-2] != 19 {
 		t.Fatalf("%v; its name has tag %d", err, der[at-2])
 	}
+
 	der = bytes.ReplaceAll(der, []byte("h1xold"), []byte("h1_old"))
 	if _, err := x509.ParseCertificate(der); err == nil {
 		t.Fatal("Go reads it: this test has no object any more")
 	}
+
 	before := bytes.Clone(der)
 	c, err := certfile.Parse(der)
 	if err != nil || !bytes.Equal(der, before) {
@@ -105,9 +112,11 @@ func TestParse(t *testing.T) {
 		c.RawTBSCertificate) || !bytes.Contains(c.RawSubject, []byte("\x13\x06h1_old")) || !bytes.Equal(c.RawSubject, c.RawIssuer) {
 		t.Errorf("%+v", c)
 	}
+
 	if _, err := certfile.Parse([]byte("x")); err == nil {
 		t.Error("x is a certificate")
 	}
+
 	negative := bytes.Replace(der, []byte{2, 2, 0x12, 0x34}, []byte{2, 2, 0xff, 0x34}, 1)
 	if _, err := certfile.Parse(negative); err != nil || !certfile.HasNegativeSerial(negative) || certfile.HasNegativeSerial(der) ||
 		certfile.Identify(negative) != "serial -cc" {
@@ -144,11 +153,13 @@ func FuzzObjects(f *testing.F) {
 	f.Add(der)
 	f.Add([]byte(wide("-----BEGIN A-----\nx: y\n\nAAAA\n-----END A-----")))
 	f.Add(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: der}))
+
 	f.Fuzz(func(t *testing.T, b []byte) {
 		all, err := certfile.Objects(b)
 		if err == nil && len(all) == 0 {
 			t.Error("nothing came of it, and no error")
 		}
+
 		for _, one := range all {
 			if c, err := certfile.Parse(one.Bytes); err == nil && !bytes.HasPrefix(one.Bytes, c.Raw) {
 				t.Error("other bytes")

@@ -40,10 +40,12 @@ func Objects(b []byte) (out []DER, err error) {
 		}
 		return []DER{{Bytes: der}}, nil
 	}
+
 	blocks, err := Blocks(text)
 	if err != nil {
 		return nil, err
 	}
+
 	for _, block := range blocks {
 		where := fmt.Sprintf("line %d", block.Line)
 		if in, ok := pkcs7(block.Bytes); ok && len(in) > 0 && (block.Type == "PKCS7" || block.Type == "CMS" || isCertificate(block.Type)) {
@@ -53,12 +55,14 @@ func Objects(b []byte) (out []DER, err error) {
 			}
 			continue
 		}
+
 		kind, der := block.Type, block.Bytes
 		if isCertificate(kind) {
 			kind, der = Certificate, firstElement(der)
 		}
 		out = append(out, DER{Kind: kind, Where: where, Bytes: der})
 	}
+
 	return out, nil
 }
 
@@ -84,6 +88,7 @@ func Certificates(b []byte) (out [][]byte, err error) {
 	if err != nil {
 		return nil, err
 	}
+
 	kinds := ""
 	for _, one := range all {
 		switch {
@@ -98,12 +103,14 @@ func Certificates(b []byte) (out [][]byte, err error) {
 			kinds += ", " + plaintext.Clip(one.Kind, 60)
 		}
 	}
+
 	if len(out) == 0 && kinds == "" {
 		return nil, errors.New("it contains no certificate")
 	}
 	if len(out) == 0 {
 		return nil, fmt.Errorf("it contains no certificate, but %s", kinds[2:])
 	}
+
 	return out, nil
 }
 
@@ -127,6 +134,7 @@ func pkcs7(der []byte) (out []DER, ok bool) {
 	if in := cryptobyte.String(der); !in.ReadASN1(&in, cbasn1.SEQUENCE) || !in.PeekASN1Tag(cbasn1.OBJECT_IDENTIFIER) {
 		return nil, false // encoding/asn1 takes long to word its error
 	}
+
 	var info struct {
 		Type    asn1.ObjectIdentifier
 		Content asn1.RawValue `asn1:"explicit,tag:0"`
@@ -134,10 +142,12 @@ func pkcs7(der []byte) (out []DER, ok bool) {
 	if _, err := asn1.Unmarshal(der, &info); err != nil || !info.Type.Equal(signedData) {
 		return nil, false
 	}
+
 	var data asn1.RawValue
 	if _, err := asn1.Unmarshal(info.Content.Bytes, &data); err != nil {
 		return nil, false
 	}
+
 	for rest := data.Bytes; len(rest) > 0; {
 		var part asn1.RawValue
 		var err error
@@ -147,10 +157,12 @@ func pkcs7(der []byte) (out []DER, ok bool) {
 		if part.Class != asn1.ClassContextSpecific || part.Tag > 1 {
 			continue
 		}
+
 		kind, word := Certificate, "certificate"
 		if part.Tag == 1 {
 			kind, word = CRL, "CRL"
 		}
+
 		for n, in := 1, part.Bytes; len(in) > 0; n++ {
 			var one asn1.RawValue
 			if in, err = asn1.Unmarshal(in, &one); err != nil {
@@ -159,5 +171,6 @@ func pkcs7(der []byte) (out []DER, ok bool) {
 			out = append(out, DER{Kind: kind, Where: fmt.Sprintf("%s %d", word, n), Bytes: one.FullBytes})
 		}
 	}
+
 	return out, true
 }

@@ -14,17 +14,20 @@ func ParseCRL(der []byte) (*x509.RevocationList, error) {
 	if err == nil {
 		return l, nil
 	}
+
 	in := cryptobyte.String(der)
 	var signed, tbs, algorithm, issuer cryptobyte.String
 	if !in.ReadASN1(&signed, cbasn1.SEQUENCE) || !signed.ReadASN1Element(&tbs, cbasn1.SEQUENCE) {
 		return nil, err
 	}
+
 	fields := tbs
 	version := 1
 	if !fields.ReadASN1(&fields, cbasn1.SEQUENCE) || fields.PeekASN1Tag(cbasn1.INTEGER) && !fields.ReadASN1Integer(&version) ||
 		!fields.ReadASN1Element(&algorithm, cbasn1.SEQUENCE) || !fields.ReadASN1Element(&issuer, cbasn1.SEQUENCE) {
 		return nil, err
 	}
+
 	var b cryptobyte.Builder
 	b.AddASN1(cbasn1.SEQUENCE, func(b *cryptobyte.Builder) {
 		b.AddASN1(cbasn1.SEQUENCE, func(b *cryptobyte.Builder) {
@@ -35,6 +38,7 @@ func ParseCRL(der []byte) (*x509.RevocationList, error) {
 		})
 		b.AddBytes(signed)
 	})
+
 	l, err = x509.ParseRevocationList(b.BytesOrPanic())
 	if err != nil {
 		return nil, err

@@ -13,6 +13,7 @@ func LoadKeyPair(certFile, keyFile string) (tls.Certificate, error) {
 	if err != nil {
 		return tls.Certificate{}, err
 	}
+
 	chain, err := Certificates(b)
 	if err != nil {
 		return tls.Certificate{}, fmt.Errorf("%s: %w", certFile, err)
@@ -20,14 +21,17 @@ func LoadKeyPair(certFile, keyFile string) (tls.Certificate, error) {
 	if b, err = os.ReadFile(keyFile); err != nil {
 		return tls.Certificate{}, err
 	}
+
 	blocks, err := Blocks(b)
 	if err != nil {
 		return tls.Certificate{}, fmt.Errorf("%s: %w", keyFile, err)
 	}
+
 	var key []byte
 	for _, block := range blocks {
 		block.Bytes = SeedOnly(block.Bytes)
 		key = append(key, pem.EncodeToMemory(&block.Block)...)
 	}
+
 	return tls.X509KeyPair(PEM(chain...), key)
 }

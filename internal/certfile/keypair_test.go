@@ -19,10 +19,12 @@ func TestLoadKeyPair(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	pkcs8, err := x509.MarshalPKCS8PrivateKey(key)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	text := string(certfile.PEM(der, made(t, "issuer"))) + string(pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: pkcs8}))
 	path := filepath.Join(t.TempDir(), "client.pem")
 	for what, saved := range map[string]string{"plain": text, "byte order mark": "\ufeff" + text, "UTF-16": wide(text)} {

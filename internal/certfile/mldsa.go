@@ -24,6 +24,7 @@ func SeedOnly(der []byte) []byte {
 	if _, err := asn1.Unmarshal(der, &info); err != nil {
 		return der
 	}
+
 	var both struct{ Seed, Expanded []byte }
 	if _, err := asn1.Unmarshal(info.Key, &both); err != nil || len(both.Seed) != mldsa.PrivateKeySize {
 		return der
@@ -33,9 +34,11 @@ func SeedOnly(der []byte) []byte {
 	if err != nil {
 		return der
 	}
+
 	key, _ := x509.ParsePKCS8PrivateKey(short)
 	if _, ok := key.(*mldsa.PrivateKey); !ok {
 		return der
 	}
+
 	return short
 }

@@ -23,8 +23,10 @@ func FuzzSeedOnly(f *testing.F) {
 	if bytes.Equal(certfile.SeedOnly(both), both) {
 		f.Error("the form with seed and expanded key was not rewritten")
 	}
+
 	f.Add(both)
 	f.Add(both[:100])
+
 	f.Fuzz(func(t *testing.T, der []byte) {
 		short := certfile.SeedOnly(der)
 		if bytes.Equal(short, der) {

@@ -19,14 +19,17 @@ func Parse(der []byte) (*x509.Certificate, error) {
 	if err == nil {
 		return c, nil
 	}
+
 	mended, names := withLooseStrings(der)
 	if !names {
 		return nil, err
 	}
+
 	c, again := x509.ParseCertificate(mended)
 	if again != nil {
 		return nil, err
 	}
+
 	// The copy differs in the tags of strings only, so that each part is at the same offset.
 	at := func(part []byte) []byte {
 		start := cap(c.Raw) - cap(part)
@@ -101,6 +104,7 @@ func withLooseStrings(der []byte) (out []byte, changed bool) {
 	if err != nil {
 		return nil, false
 	}
+
 	out = append([]byte(nil), der...)
 	for _, name := range [][]byte{t.Issuer.FullBytes, t.Subject.FullBytes} {
 		at := offset(der, name)
@@ -109,6 +113,7 @@ func withLooseStrings(der []byte) (out []byte, changed bool) {
 		}
 		changed = loosenStrings(out[at:at+len(name)], 0) || changed
 	}
+
 	return out, changed
 }
 
@@ -129,6 +134,7 @@ func loosenStrings(b []byte, deep int) (changed bool) {
 		if err != nil {
 			return changed
 		}
+
 		switch {
 		case v.Class == asn1.ClassUniversal && v.IsCompound:
 			changed = loosenStrings(b[len(v.FullBytes)-len(v.Bytes):len(v.FullBytes)], deep+1) || changed
@@ -138,8 +144,10 @@ func loosenStrings(b []byte, deep int) (changed bool) {
 				b[0] = tagUTF8
 			}
 		}
+
 		b = rest
 	}
+
 	return changed
 }
 
@@ -159,6 +167,7 @@ func validString(tag int, text []byte) bool {
 			return !(c >= 'a' && c <= 'z' || c >= 'A' && c <= 'Z' || c >= '0' && c <= '9' || strings.IndexByte(" '()+,-./:=?*&", c) >= 0)
 		})
 	}
+
 	return true
 }
 
@@ -202,6 +211,7 @@ func CommonName(der []byte) string {
 	if err != nil {
 		return ""
 	}
+
 	var name pkix.Name
 	name.FillFromRDNSequence(&rdns)
 	return CommonNames(name)

@@ -44,11 +44,13 @@ func Blocks(b []byte) (out []Block, err error) {
 		if !named || strings.ContainsAny(kind, "\r\n") {
 			return nil, fmt.Errorf("line %d: the BEGIN line of a PEM block is not terminated", line)
 		}
+
 		end := ends + kind + dashes
 		body, after, closed := strings.Cut(rest, end)
 		if !closed || strings.Contains(body, begins) {
 			return nil, fmt.Errorf("line %d: the PEM block %s has no line %q", line, plaintext.Clip(kind, 60), plaintext.Clip(end, 60))
 		}
+
 		block, err := decode(kind, body)
 		if err != nil {
 			return nil, fmt.Errorf("line %d: the PEM block %s: %w", line, plaintext.Clip(kind, 60), err)
@@ -70,6 +72,7 @@ func decode(kind, body string) (*pem.Block, error) {
 		}
 		body = rest
 	}
+
 	packed := strings.Join(strings.Fields(body), "")
 	der, err := base64.StdEncoding.DecodeString(packed)
 	if err != nil || len(der) == 0 {
@@ -97,6 +100,7 @@ func OnlyBlock(b []byte, kind string) (der []byte, err error) {
 	if err != nil {
 		return nil, err
 	}
+
 	others := ""
 	for _, block := range all {
 		switch {
@@ -108,11 +112,13 @@ func OnlyBlock(b []byte, kind string) (der []byte, err error) {
 			der = block.Bytes
 		}
 	}
+
 	if der == nil && others != "" {
 		return nil, fmt.Errorf("it contains no PEM block %s, but %s", kind, others[2:])
 	}
 	if der == nil {
 		return nil, fmt.Errorf("it contains no PEM block %s", kind)
 	}
+
 	return der, nil
 }

@@ -31,10 +31,12 @@ func ParseRequest(der []byte) (*x509.CertificateRequest, error) {
 	if !in.ReadASN1(&request, cbasn1.SEQUENCE) || !in.Empty() {
 		return nil, errors.New("it is not a PKCS #10 request (RFC 2986)")
 	}
+
 	var whole cryptobyte.String
 	if !request.ReadASN1Element(&whole, cbasn1.SEQUENCE) {
 		return nil, errors.New("it is not a PKCS #10 request (RFC 2986)")
 	}
+
 	body := whole
 	if !body.ReadASN1(&info, cbasn1.SEQUENCE) || !info.ReadASN1Element(&version, cbasn1.INTEGER) ||
 		!info.ReadASN1Element(&subject, cbasn1.SEQUENCE) ||
@@ -42,6 +44,7 @@ func ParseRequest(der []byte) (*x509.CertificateRequest, error) {
 		!info.ReadOptionalASN1(&attributes, &there, cbasn1.Tag(0).ContextSpecific().Constructed()) {
 		return nil, errors.New("its fields are not those of a PKCS #10 request (RFC 2986 §4.1)")
 	}
+
 	loose := append([]byte(nil), subject...)
 	changed := loosenStrings(loose, 0)
 	if renamed, some := withStandardExtensionRequest(attributes); some {
@@ -50,6 +53,7 @@ func ParseRequest(der []byte) (*x509.CertificateRequest, error) {
 	if !changed && there {
 		return x509.ParseCertificateRequest(der)
 	}
+
 	var b cryptobyte.Builder
 	b.AddASN1(cbasn1.SEQUENCE, func(b *cryptobyte.Builder) {
 		b.AddASN1(cbasn1.SEQUENCE, func(b *cryptobyte.Builder) {
@@ -61,10 +65,12 @@ func ParseRequest(der []byte) (*x509.CertificateRequest, error) {
 		})
 		b.AddBytes(request)
 	})
+
 	copied, err := b.Bytes()
 	if err != nil {
 		return nil, err
 	}
+
 	r, err := x509.ParseCertificateRequest(copied)
 	if err != nil {
 		return nil, err
@@ -82,17 +88,20 @@ func withStandardExtensionRequest(attributes cryptobyte.String) (out []byte, cha
 		if !attributes.ReadASN1Element(&whole, cbasn1.SEQUENCE) {
 			return nil, false
 		}
+
 		one = whole
 		if !one.ReadASN1(&one, cbasn1.SEQUENCE) || !one.ReadASN1ObjectIdentifier(&id) || !id.Equal(OldExtensionRequest) {
 			b.AddBytes(whole)
 			continue
 		}
+
 		changed = true
 		b.AddASN1(cbasn1.SEQUENCE, func(b *cryptobyte.Builder) {
 			b.AddASN1ObjectIdentifier(ExtensionRequest)
 			b.AddBytes(one)
 		})
 	}
+
 	return b.BytesOrPanic(), changed
 }
 
@@ -107,10 +116,12 @@ func Request(b []byte) (der []byte, err error) {
 	if bytes.Contains(textOf(b), []byte("PRIVATE KEY-----")) {
 		return nil, ErrPrivateKey
 	}
+
 	all, err := Objects(b)
 	if err != nil {
 		return nil, err
 	}
+
 	other := ""
 	for _, one := range all {
 		switch {
@@ -126,9 +137,11 @@ func Request(b []byte) (der []byte, err error) {
 			der = one.Bytes
 		}
 	}
+
 	if der == nil {
 		return nil, fmt.Errorf("it contains no request, but a PEM block %q", plaintext.Clip(other, 60))
 	}
+
 	return der, nil
 }
 
@@ -140,6 +153,7 @@ func RequestAttribute(r *x509.CertificateRequest, want asn1.ObjectIdentifier) (v
 		!info.SkipASN1(cbasn1.SEQUENCE) || !info.ReadASN1(&attributes, cbasn1.Tag(0).ContextSpecific().Constructed()) {
 		return nil, false
 	}
+
 	for {
 		var attribute cryptobyte.String
 		var id asn1.ObjectIdentifier

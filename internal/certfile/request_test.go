@@ -20,6 +20,7 @@ import (
 // asked makes a request by hand, with what Go would not write.
 func asked(t testing.TB, subject func(*cryptobyte.Builder), attribute asn1.ObjectIdentifier) []byte {
 	t.Helper()
+
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {
 		t.Fatal(err)
@@ -28,6 +29,7 @@ func asked(t testing.TB, subject func(*cryptobyte.Builder), attribute asn1.Objec
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	san, err := asn1.Marshal([]asn1.RawValue{{Class: 2, Tag: 2, Bytes: []byte("www.lab")}})
 	if err != nil {
 		t.Fatal(err)
@@ -36,12 +38,14 @@ func asked(t testing.TB, subject func(*cryptobyte.Builder), attribute asn1.Objec
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	sequence := func(b *cryptobyte.Builder, f func(*cryptobyte.Builder)) { b.AddASN1(cbasn1.SEQUENCE, f) }
 	var info cryptobyte.Builder
 	sequence(&info, func(b *cryptobyte.Builder) {
 		b.AddASN1Int64(0)
 		sequence(b, subject)
 		b.AddBytes(spki)
+
 		if attribute != nil {
 			b.AddASN1(cbasn1.Tag(0).ContextSpecific().Constructed(), func(b *cryptobyte.Builder) {
 				sequence(b, func(b *cryptobyte.Builder) {
@@ -51,11 +55,13 @@ func asked(t testing.TB, subject func(*cryptobyte.Builder), attribute asn1.Objec
 			})
 		}
 	})
+
 	digest := sha256.Sum256(info.BytesOrPanic())
 	signature, err := ecdsa.SignASN1(rand.Reader, key, digest[:])
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	var out cryptobyte.Builder
 	sequence(&out, func(b *cryptobyte.Builder) {
 		b.AddBytes(info.BytesOrPanic())
@@ -64,6 +70,7 @@ func asked(t testing.TB, subject func(*cryptobyte.Builder), attribute asn1.Objec
 		})
 		b.AddASN1BitString(signature)
 	})
+
 	return out.BytesOrPanic()
 }
 
@@ -100,6 +107,7 @@ func TestRequestsOfOtherPrograms(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
+
 			if err := r.CheckSignature(); err != nil {
 				t.Error(err)
 			}
@@ -114,6 +122,7 @@ func TestRequestsOfOtherPrograms(t *testing.T) {
 func FuzzParseRequest(f *testing.F) {
 	f.Add(asked(f, unit(cbasn1.PrintableString, "a_b"), certfile.OldExtensionRequest))
 	f.Add(asked(f, unit(cbasn1.UTF8String, "a"), nil))
+
 	f.Fuzz(func(t *testing.T, der []byte) {
 		r, err := certfile.ParseRequest(der)
 		if err != nil {

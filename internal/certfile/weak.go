@@ -23,11 +23,13 @@ func Verify(c *x509.Certificate, others []*x509.Certificate, options x509.Verify
 	for _, other := range others {
 		options.Intermediates.AddCert(other)
 	}
+
 	chains, err := c.Verify(options)
 	unknown, failed := errors.AsType[x509.UnknownAuthorityError](err)
 	if !failed || unknown.Cert == nil {
 		return chains, err
 	}
+
 	switch stuck := unknown.Cert; {
 	case bytes.Equal(stuck.RawIssuer, stuck.RawSubject): // a root that is not trusted
 	case HasBrokenSignature(stuck):
@@ -36,5 +38,6 @@ func Verify(c *x509.Certificate, others []*x509.Certificate, options x509.Verify
 	case stuck.SignatureAlgorithm == x509.UnknownSignatureAlgorithm:
 		err = fmt.Errorf("%s is signed with an algorithm that cannot be checked here", stuck.Subject)
 	}
+
 	return nil, err
 }

@@ -33,6 +33,7 @@ func CheckSQLite(path string) error {
 	case err != nil || decoded != path: // SQLite would decode it
 		return fmt.Errorf("the path of the file has a %%, which SQLite treats as an escape; write sqlite:%s", decoded)
 	}
+
 	return nil
 }
 

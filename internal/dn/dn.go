@@ -42,10 +42,12 @@ func FromDER(der []byte) (Name, error) {
 	if len(der) == 0 {
 		return nil, nil
 	}
+
 	sequence, err := certfile.ParseName(der)
 	if err != nil {
 		return nil, fmt.Errorf("reading a distinguished name: %w", err)
 	}
+
 	var n Name
 	for _, set := range sequence {
 		for i, a := range set {
@@ -53,6 +55,7 @@ func FromDER(der []byte) (Name, error) {
 			n = append(n, Attribute{Type: typeWithID(a.Type), Value: value, Joined: i > 0})
 		}
 	}
+
 	return n, nil
 }
 
@@ -61,6 +64,7 @@ func (n Name) DER() ([]byte, error) {
 	if len(n) == 0 {
 		return nil, nil
 	}
+
 	var sequence pkix.RDNSequence
 	for i, a := range n {
 		t, err := lookup(a.Type)
@@ -70,6 +74,7 @@ func (n Name) DER() ([]byte, error) {
 		if why := a.Problem(); why != "" {
 			return nil, fmt.Errorf("subject.%s: %s", a.Type, why)
 		}
+
 		encoded := pkix.AttributeTypeAndValue{Type: t.id, Value: a.Value} // PrintableString if it can be, else UTF8String
 		if t.ia5 {
 			encoded.Value = asn1.RawValue{Tag: asn1.TagIA5String, Bytes: []byte(a.Value)}
@@ -77,9 +82,11 @@ func (n Name) DER() ([]byte, error) {
 		if i == 0 || !a.Joined {
 			sequence = append(sequence, nil)
 		}
+
 		last := len(sequence) - 1
 		sequence[last] = append(sequence[last], encoded)
 	}
+
 	return asn1.Marshal(sequence)
 }
 
@@ -177,6 +184,7 @@ func (n Name) String() string {
 			b.WriteByte(',')
 		}
 	}
+
 	return b.String()
 }
 

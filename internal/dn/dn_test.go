@@ -107,11 +107,13 @@ func FuzzParse(f *testing.F) {
 	for text := range spellings {
 		f.Add(text)
 	}
+
 	f.Fuzz(func(t *testing.T, text string) {
 		n, err := dn.Parse(text)
 		if err != nil {
 			return
 		}
+
 		der, err := n.DER()
 		if err != nil {
 			return

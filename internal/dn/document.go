@@ -12,6 +12,7 @@ func (n Name) MarshalJSON() ([]byte, error) {
 	if n == nil {
 		return []byte("null"), nil
 	}
+
 	values := map[string]string{}
 	for _, a := range n {
 		values[a.Type] = a.Value
@@ -19,6 +20,7 @@ func (n Name) MarshalJSON() ([]byte, error) {
 	if slices.Equal(FromMap(values), n) {
 		return json.Marshal(values, json.Deterministic(true))
 	}
+
 	return json.Marshal(n.Slashed())
 }
 
@@ -37,10 +39,12 @@ func (n *Name) UnmarshalYAML(decode func(any) error) (err error) {
 		*n = FromMap(values)
 		return nil
 	}
+
 	var text string
 	if decode(&text) != nil {
 		return errors.New(`a subject is a text like "/O=Lab/CN=Lab CA", or an object like {"O": "Lab", "CN": "Lab CA"}`)
 	}
+
 	*n, err = Parse(text)
 	return err
 }

@@ -35,9 +35,11 @@ func Parse(text string) (Name, error) {
 	if len(text) > maxText {
 		return nil, fmt.Errorf("it has more than %d bytes, which is the limit; leave out what is not needed", maxText)
 	}
+
 	text = label.ReplaceAllString(strings.TrimLeft(text, "\ufeff \t\r\n"), "")
 	s := scanner{classic: true}
 	s.rest, s.slashed = strings.CutPrefix(text, "/")
+
 	n := Name{}
 	for joined := false; strings.TrimSpace(s.rest) != ""; {
 		a, err := s.attribute()
@@ -46,12 +48,14 @@ func Parse(text string) (Name, error) {
 		}
 		a.Joined = joined
 		n = append(n, a)
+
 		if s.rest != "" {
 			joined = s.rest[0] == '+'
 			s.classic = s.classic && s.rest[0] == ','
 			s.rest = s.rest[1:]
 		}
 	}
+
 	switch {
 	case s.slashed || s.spaced:
 		return n, nil
@@ -60,6 +64,7 @@ func Parse(text string) (Name, error) {
 	case n.specificFirst():
 		return n.reversed(), nil
 	}
+
 	return n, nil
 }
 
@@ -79,6 +84,7 @@ func (s *scanner) attribute() (a Attribute, err error) {
 	if a.Type, err = TypeNamed(m[3]); err != nil {
 		return a, err
 	}
+
 	s.spaced = s.spaced || m[4] != ""
 	s.classic = s.classic && m[1] == "" && m[3] == a.Type && Classic(a.Type)
 	s.rest = strings.TrimLeft(s.rest[len(m[0]):], " ")
@@ -86,10 +92,12 @@ func (s *scanner) attribute() (a Attribute, err error) {
 	if !quoted && !s.slashed {
 		s.rest, quoted = strings.CutPrefix(s.rest, `"`)
 	}
+
 	if quoted {
 		a.Value, err = s.quotedValue()
 		return a, err
 	}
+
 	a.Value = s.plainValue()
 	return a, nil
 }
@@ -99,6 +107,7 @@ func (s *scanner) atEnd() bool {
 	if s.rest == "" || s.slashed && s.rest == "/" {
 		return true
 	}
+
 	separators, usual := ",+;/", byte(',')
 	if s.slashed {
 		separators, usual = "/+", '/'
@@ -106,10 +115,12 @@ func (s *scanner) atEnd() bool {
 	if strings.IndexByte(separators, s.rest[0]) < 0 {
 		return false
 	}
+
 	m := typeAhead.FindStringSubmatch(s.rest[1:])
 	if m == nil {
 		return false
 	}
+
 	_, err := TypeNamed(m[3])
 	return err == nil || s.rest[0] == usual // a misspelt type is refused, and not taken for text
 }
@@ -125,12 +136,14 @@ func (s *scanner) plainValue() string {
 			end = len(value)
 		}
 	}
+
 	value = value[:end]
 	if strings.HasPrefix(start, "#") {
 		if text, ok := stringInHex(value[1:]); ok {
 			return text
 		}
 	}
+
 	return value
 }
 
@@ -151,17 +164,21 @@ func (s *scanner) quotedValue() (value string, err error) {
 			value += s.next()
 			continue
 		}
+
 		var doubled bool
 		if s.rest, doubled = strings.CutPrefix(s.rest[1:], `"`); doubled {
 			value += `"`
 			continue
 		}
+
 		s.rest = strings.TrimLeft(s.rest, " \t\r\n")
 		if s.atEnd() {
 			return value, nil
 		}
+
 		break
 	}
+
 	return "", fmt.Errorf("the quotes around %q do not enclose one value", refusal.Clip(start))
 }
 
@@ -179,6 +196,7 @@ func (s *scanner) next() string {
 			from, to = 1, 2
 		}
 	}
+
 	text := s.rest[from:to]
 	s.rest = s.rest[to:]
 	return text

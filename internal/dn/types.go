@@ -95,10 +95,12 @@ func lookup(name string) (attributeType, error) {
 			return t, nil
 		}
 	}
+
 	if id == nil {
 		return attributeType{}, fmt.Errorf("%q is not a supported subject attribute; allowed: %s",
 			refusal.Clip(name), strings.Join(Types(), ", ")+", OID")
 	}
+
 	return attributeType{name: id.String(), id: id, max: maxOther}, nil
 }
 
@@ -111,9 +113,11 @@ func parseOID(text string) (id asn1.ObjectIdentifier) {
 		}
 		id = append(id, int(n))
 	}
+
 	if len(id) < 2 || len(id) > 32 || id[0] > 2 || id[0] < 2 && id[1] > 39 {
 		return nil
 	}
+
 	return id
 }
 
@@ -140,6 +144,7 @@ func (a Attribute) Problem() string {
 	if err != nil {
 		return err.Error()
 	}
+
 	s := a.Value
 	switch {
 	case t.name == "C" && (s == "" || len(s) > t.max || strings.ContainsFunc(s, func(r rune) bool { return r < 'A' || r > 'Z' })):
@@ -157,6 +162,7 @@ func (a Attribute) Problem() string {
 	case t.name == "dnQualifier" && strings.ContainsFunc(s, func(r rune) bool { return !printable(r) }):
 		return "it may have only letters, digits, spaces and the signs of a PrintableString"
 	}
+
 	return ""
 }
 

@@ -22,9 +22,11 @@ func Environment(direct ...string) ProxyFunc {
 			*text = "http://" + unreadable
 		}
 	}
+
 	if rules.HTTPProxy == "" && rules.HTTPSProxy == "" {
 		return nil
 	}
+
 	rules.NoProxy += "," + strings.Join(direct, ",")
 	choose := rules.ProxyFunc()
 	return func(target *url.URL) (*url.URL, error) {

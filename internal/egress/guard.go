@@ -46,10 +46,12 @@ func (g *Guard) DialContext(ctx context.Context, network, address string) (net.C
 	if err != nil {
 		return nil, fmt.Errorf("port %q is not a number from 1 to 65535", portText)
 	}
+
 	dial := g.Dial
 	if dial == nil {
 		dial = new(net.Dialer).DialContext
 	}
+
 	list, err := g.lookup(ctx, host)
 	if err != nil {
 		return nil, err
@@ -57,6 +59,7 @@ func (g *Guard) DialContext(ctx context.Context, network, address string) (net.C
 	if err := g.check(host, list, uint16(port)); err != nil {
 		return nil, err
 	}
+
 	list = list[:min(len(list), maxTargets)]
 	var conn net.Conn
 	for i, a := range list {
@@ -70,6 +73,7 @@ func (g *Guard) DialContext(ctx context.Context, network, address string) (net.C
 			return conn, nil
 		}
 	}
+
 	return nil, err
 }
 
@@ -106,6 +110,7 @@ func (g *Guard) Client(timeout time.Duration) *http.Client {
 		MaxIdleConnsPerHost:    2,
 		IdleConnTimeout:        30 * time.Second,
 	}
+
 	client := &http.Client{
 		Timeout:       timeout,
 		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
@@ -117,5 +122,6 @@ func (g *Guard) Client(timeout time.Duration) *http.Client {
 		const cure = "check the settings under proxy, or list the host in proxy.direct"
 		client.Transport = router{g, direct, withProxy(through, g.Proxy, cure)}
 	}
+
 	return client
 }

@@ -30,11 +30,13 @@ func watched(t *testing.T, p egress.Policy, server net.Addr) (*egress.Guard, *[]
 func TestGuard(t *testing.T) {
 	s := httptest.NewServer(http.RedirectHandler("http://169.254.169.254/latest/meta-data", http.StatusFound))
 	defer s.Close()
+
 	loopback := []netip.Prefix{netip.MustParsePrefix("127.0.0.0/8"), netip.MustParsePrefix("::1/128")}
 	own, err := egress.ParseListener(s.Listener.Addr().String())
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	byName := strings.Replace(s.URL, "127.0.0.1", "localhost", 1)
 	for name, c := range map[string]struct {
 		policy egress.Policy
@@ -59,10 +61,12 @@ func TestGuard(t *testing.T) {
 				t.Errorf("%s: status %d", name, resp.StatusCode)
 			}
 		}
+
 		if want := map[bool]int{true: 1}[c.want == nil]; len(*dialled) != want {
 			t.Errorf("%s: connections to %v", name, *dialled)
 		}
 	}
+
 	if _, err := new(egress.Guard).DialContext(t.Context(), "tcp", net.JoinHostPort("127.0.0.1", "http")); err == nil {
 		t.Error("a port that is no number is dialled")
 	}
@@ -79,6 +83,7 @@ func TestGuardMixedAddresses(t *testing.T) {
 			return nil, errors.New("not opened")
 		},
 	}
+
 	if _, err := g.DialContext(t.Context(), "tcp", "mixed.lab:80"); !errors.Is(err, egress.ErrForbidden) {
 		t.Errorf("%v", err)
 	}
@@ -90,6 +95,7 @@ func TestGuardMixedAddresses(t *testing.T) {
 func TestAttack_WEB_20(t *testing.T) {
 	s := httptest.NewServer(http.NotFoundHandler())
 	defer s.Close()
+
 	g, dialled := watched(t, egress.Policy{}, s.Listener.Addr())
 	client := g.Client(5 * time.Second)
 	for _, host := range []string{
@@ -104,6 +110,7 @@ func TestAttack_WEB_20(t *testing.T) {
 			t.Errorf("ATTACK WORKED: %s: %v", host, err)
 		}
 	}
+
 	if len(*dialled) > 0 {
 		t.Errorf("ATTACK WORKED: connections to %v", *dialled)
 	}
@@ -121,6 +128,7 @@ func TestMetadataServices(t *testing.T) {
 			t.Errorf("%s: %q", a, got)
 		}
 	}
+
 	if got := p.Forbidden(netip.MustParseAddrPort("[fd00:ec2::1]:80")); got != "" {
 		t.Errorf("a private network: %q", got)
 	}

@@ -80,6 +80,7 @@ func embeddedIPv4(a netip.Addr) (netip.Addr, bool) {
 	case b[8]&^2 == 0 && b[9] == 0 && b[10] == 0x5e && b[11] == 0xfe: // ISATAP, RFC 5214 §6.1
 		return netip.AddrFrom4([4]byte(b[12:])), true
 	}
+
 	return a, false
 }
 
@@ -89,6 +90,7 @@ func (p *Policy) Forbidden(ap netip.AddrPort) string {
 	if a.Zone() != "" {
 		return "addresses of one of its interfaces"
 	}
+
 	if inner, ok := embeddedIPv4(a); ok {
 		if why := p.Forbidden(netip.AddrPortFrom(inner, ap.Port())); why != "" {
 			return why
@@ -97,16 +99,19 @@ func (p *Policy) Forbidden(ap netip.AddrPort) string {
 			return ""
 		}
 	}
+
 	for _, m := range metadata {
 		if a == m {
 			return "metadata services"
 		}
 	}
+
 	for _, l := range p.Listen {
 		if l.Port() == ap.Port() && (l.Addr() == a || (l.Addr().IsUnspecified() || a.IsUnspecified()) && isOwnAddress(a)) {
 			return "its own listeners"
 		}
 	}
+
 	allowed, denied := narrowest(p.Allow, a), narrowest(p.Deny, a)
 	switch {
 	case denied >= 0 && denied >= allowed:
@@ -114,11 +119,13 @@ func (p *Policy) Forbidden(ap netip.AddrPort) string {
 	case allowed >= 0:
 		return ""
 	}
+
 	for _, s := range special {
 		if s.network.Contains(a) {
 			return s.what
 		}
 	}
+
 	return ""
 }
 
@@ -138,10 +145,12 @@ func isOwnAddress(a netip.Addr) bool {
 	if a.IsLoopback() || a.IsUnspecified() {
 		return true
 	}
+
 	list, err := net.InterfaceAddrs()
 	if err != nil {
 		return true // if in doubt, treat it as ours
 	}
+
 	for _, i := range list {
 		if n, ok := i.(*net.IPNet); ok {
 			if mine, ok := netip.AddrFromSlice(n.IP); ok && mine.Unmap() == a {
@@ -149,6 +158,7 @@ func isOwnAddress(a netip.Addr) bool {
 			}
 		}
 	}
+
 	return false
 }
 
@@ -162,15 +172,18 @@ func ParseListener(s string) (netip.AddrPort, error) {
 	if err != nil {
 		return netip.AddrPort{}, fmt.Errorf("%q has no port number", s)
 	}
+
 	switch host {
 	case "":
 		return netip.AddrPortFrom(netip.IPv4Unspecified(), uint16(n)), nil
 	case "localhost":
 		host = "127.0.0.1"
 	}
+
 	a, err := netip.ParseAddr(host)
 	if err != nil {
 		return netip.AddrPort{}, fmt.Errorf("%q has no IP address", s)
 	}
+
 	return netip.AddrPortFrom(a.Unmap(), uint16(n)), nil
 }

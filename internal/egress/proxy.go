@@ -49,6 +49,7 @@ func (t proxied) RoundTrip(r *http.Request) (*http.Response, error) {
 	if !unreachable && !challenged {
 		return answer, err
 	}
+
 	proxy, _ := t.Proxy(r)
 	switch {
 	case proxy == nil:
@@ -56,6 +57,7 @@ func (t proxied) RoundTrip(r *http.Request) (*http.Response, error) {
 	case unreachable:
 		return nil, &ProxyError{fmt.Sprintf("no connection through the proxy %s: %v; %s", proxy.Host, dial.Err, t.cure)}
 	}
+
 	_ = answer.Body.Close()
 	return nil, t.refusedBy(proxy, r.URL.Host, answer.StatusCode)
 }
@@ -86,9 +88,11 @@ func (t router) RoundTrip(r *http.Request) (*http.Response, error) {
 	if err == nil {
 		return t.through.RoundTrip(r)
 	}
+
 	if r.Body != nil {
 		_ = r.Body.Close()
 	}
+
 	return nil, err
 }
 
@@ -116,12 +120,14 @@ func (g *Guard) checkBehindProxy(ctx context.Context, u *url.URL) error {
 	if u.Scheme == "http" {
 		port = 80
 	}
+
 	if u.Port() != "" {
 		var err error
 		if port, err = strconv.ParseUint(u.Port(), 10, 16); err != nil {
 			return fmt.Errorf("port %q is not a number from 1 to 65535", u.Port())
 		}
 	}
+
 	var list []netip.Addr
 	switch literal, err := netip.ParseAddr(host); {
 	case err == nil:
@@ -139,5 +145,6 @@ func (g *Guard) checkBehindProxy(ctx context.Context, u *url.URL) error {
 		defer cancel()
 		list, _ = g.lookup(ctx, host)
 	}
+
 	return g.check(host, list, uint16(port))
 }

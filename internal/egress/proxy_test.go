@@ -30,6 +30,7 @@ func TestAttack_WEB_20_BehindProxy(t *testing.T) {
 		_, _ = io.WriteString(w, "from the proxy")
 	}))
 	defer proxy.Close()
+
 	at := proxy.Listener.Addr().String()
 	g, dialled := watched(t, egress.Policy{Listen: []netip.AddrPort{netip.MustParseAddrPort("10.0.0.1:443")}}, proxy.Listener.Addr())
 	g.Lookup = func(_ context.Context, _, host string) ([]netip.Addr, error) {
@@ -41,12 +42,14 @@ func TestAttack_WEB_20_BehindProxy(t *testing.T) {
 		}
 		return nil, &net.DNSError{Name: host, IsNotFound: true}
 	}
+
 	g.Proxy = func(u *url.URL) (*url.URL, error) {
 		if u.Host == at {
 			return nil, nil
 		}
 		return url.Parse("http://ca:secret@" + at)
 	}
+
 	get := func(address string) error {
 		resp, err := g.Client(time.Minute).Get(address)
 		if err == nil {
@@ -54,6 +57,7 @@ func TestAttack_WEB_20_BehindProxy(t *testing.T) {
 		}
 		return err
 	}
+
 	for _, host := range []string{
 		"trick.example", "ca.example", "169.254.169.254", "[fd00:ec2::254]", "[::ffff:127.0.0.1]", "2852039166", "0xA9FEA9FE", "127.1",
 		"0177.0.0.1", "127.0.0.1.", "LocalHost.", "a.localhost", "Metadata.Google.Internal.", "ｌｏｃａｌｈｏｓｔ", at,
@@ -62,6 +66,7 @@ func TestAttack_WEB_20_BehindProxy(t *testing.T) {
 			t.Fatalf("ATTACK WORKED: %s: %v, connections to %v", host, err, *dialled)
 		}
 	}
+
 	for address, want := range map[string]string{
 		"http://outside.example":  "",
 		"http://inside.example":   "",
@@ -76,6 +81,7 @@ func TestAttack_WEB_20_BehindProxy(t *testing.T) {
 			t.Errorf("%s: the proxy was asked for %s", address, host)
 		}
 	}
+
 	proxy.Close()
 	if err := get("https://outside.example"); err == nil || !strings.Contains(err.Error(), "no connection through the proxy "+at) {
 		t.Errorf("without the proxy: %v", err)
@@ -86,6 +92,7 @@ func TestEnvironment(t *testing.T) {
 	t.Setenv("NO_PROXY", "inside.example")
 	t.Setenv("https_proxy", "")
 	t.Setenv("no_proxy", "")
+
 	for value, want := range map[string]string{
 		"proxy:3128\r": "proxy:3128", "http://ca:a%40b@proxy:3128/": "proxy:3128",
 		"http://ca:50%x@proxy": "", "http://ca:p@ss/w#rd@proxy": "",
@@ -95,6 +102,7 @@ func TestEnvironment(t *testing.T) {
 		if (err != nil) != (want == "") || err == nil && proxy.Host != want {
 			t.Errorf("%q: %v, %v", value, proxy, err)
 		}
+
 		if want == "" { // refused before anything is resolved
 			resp, err := egress.PublicClient().Get("https://ci.localhost")
 			if err == nil {
@@ -104,6 +112,7 @@ func TestEnvironment(t *testing.T) {
 				t.Errorf("%q, for a request: %v", value, err)
 			}
 		}
+
 		if proxy, err := egress.Environment()(&url.URL{Scheme: "https", Host: "inside.example"}); proxy != nil || err != nil {
 			t.Errorf("%q, for a host in NO_PROXY: %v, %v", value, proxy, err)
 		}

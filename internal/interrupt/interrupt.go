@@ -26,12 +26,14 @@ func Call[T any](ctx context.Context, f func() (T, error)) (T, error) {
 	if err := Err(ctx); err != nil {
 		return none, err
 	}
+
 	var err error
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
 		value, err = f()
 	}()
+
 	select {
 	case <-done:
 		return value, err
@@ -58,6 +60,7 @@ func (r *reader) Read(p []byte) (int, error) {
 	if r.ended {
 		return 0, io.EOF
 	}
+
 	r.buffer = slices.Grow(r.buffer[:0], len(p))[:len(p)]
 	buffer := r.buffer
 	n, err := Call(r.ctx, func() (int, error) { return r.from.Read(buffer) })
@@ -67,9 +70,11 @@ func (r *reader) Read(p []byte) (int, error) {
 		case <-time.After(signalLag):
 		}
 	}
+
 	if err := Err(r.ctx); err != nil {
 		return 0, err
 	}
+
 	r.ended = errors.Is(err, io.EOF)
 	return copy(p, buffer[:n]), err
 }

@@ -38,8 +38,10 @@ func TestBlockedCallsEnd(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		silent, _ := io.Pipe()
 		defer silent.Close()
+
 		_, full := io.Pipe()
 		defer full.Close()
+
 		for name, call := range map[string]func(context.Context) (int, error){
 			"read":  func(ctx context.Context) (int, error) { return interrupt.Reader(ctx, silent).Read(make([]byte, 1)) },
 			"write": func(ctx context.Context) (int, error) { return interrupt.Writer(ctx, full).Write(make([]byte, 1)) },

@@ -42,6 +42,7 @@ func Explain(err error, into any) error {
 	if err == nil {
 		return nil
 	}
+
 	var semantic *json.SemanticError
 	var syntax *jsontext.SyntacticError
 	switch {
@@ -56,6 +57,7 @@ func Explain(err error, into any) error {
 	case errors.As(err, &semantic):
 		return fmt.Errorf("%s: %s", path(semantic.JSONPointer), describeExpected(semantic.GoType, semantic.JSONValue))
 	}
+
 	return err
 }
 
@@ -72,9 +74,11 @@ func path(p jsontext.Pointer) string {
 			out += "." + plaintext.Clip(token, 40)
 		}
 	}
+
 	if out == "" {
 		return "the document"
 	}
+
 	return out
 }
 
@@ -83,6 +87,7 @@ func unknownMemberError(p jsontext.Pointer, in reflect.Type) error {
 	for token := range p.Parent().Tokens() {
 		in = memberType(in, token)
 	}
+
 	names := memberNames(in)
 	name := p.LastToken()
 	if i := slices.IndexFunc(names, func(n string) bool { return isTypoOf(strings.ToLower(name), n) }); i >= 0 {
@@ -91,6 +96,7 @@ func unknownMemberError(p jsontext.Pointer, in reflect.Type) error {
 	if len(names) == 0 {
 		return fmt.Errorf("%s is not known", path(p))
 	}
+
 	return fmt.Errorf("%s is not known; there are %s", path(p), strings.Join(names, ", "))
 }
 
@@ -115,6 +121,7 @@ func memberType(t reflect.Type, token string) reflect.Type {
 			}
 		}
 	}
+
 	return nil
 }
 
@@ -153,14 +160,17 @@ func distance(a, b string) int {
 	if len(a) > 40 {
 		return len(a)
 	}
+
 	rows := make([][]int, len(a)+1)
 	for i := range rows {
 		rows[i] = make([]int, len(b)+1)
 		rows[i][0] = i
 	}
+
 	for j := range rows[0] {
 		rows[0][j] = j
 	}
+
 	for i := 1; i <= len(a); i++ {
 		for j := 1; j <= len(b); j++ {
 			cost := 1
@@ -173,6 +183,7 @@ func distance(a, b string) int {
 			}
 		}
 	}
+
 	return rows[len(a)][len(b)]
 }
 
@@ -199,9 +210,11 @@ func describeExpected(t reflect.Type, value jsontext.Value) string {
 			what = "an object with named members is expected"
 		}
 	}
+
 	if len(value) == 0 || len(value) > 40 {
 		return what
 	}
+
 	return fmt.Sprintf("%s, not %s", what, value)
 }
 
@@ -212,6 +225,7 @@ func MissingValue(v []byte) string {
 	if json.Unmarshal(v, &whole) != nil { // the caller reports invalid JSON
 		return ""
 	}
+
 	var look func(at string, v any) string
 	look = func(at string, v any) string {
 		switch v := v.(type) {
@@ -232,5 +246,6 @@ func MissingValue(v []byte) string {
 		}
 		return ""
 	}
+
 	return look("", whole)
 }

@@ -42,6 +42,7 @@ func TestMistakesNameTheCure(t *testing.T) {
 			t.Errorf("%s: %v, want %s", text, err, want)
 		}
 	}
+
 	var d document
 	if err := jsondoc.Decode([]byte(`{"approval": true, "groups": {"a": {"names": ["x"]}}}`), &d); err != nil || !d.Approval ||
 		d.Groups["a"].Names[0] != "x" {

@@ -85,6 +85,7 @@ func (a Attributes) Check() error {
 			return fmt.Errorf("an object of the kind %.20q has no flag %.20q", a.Kind, f)
 		}
 	}
+
 	switch {
 	case defaults[a.Kind] == nil:
 		return errors.New("the kind must be aes, hmac or data")
@@ -101,6 +102,7 @@ func (a Attributes) Check() error {
 	case a.Kind == Data && (a.Size < 0 || a.Size > MaxValue):
 		return fmt.Errorf("a data object has at most %d bytes", MaxValue)
 	}
+
 	return nil
 }
 

@@ -77,6 +77,7 @@ func (u Use) Check() error {
 	case u.Mode == GCM:
 		return u.checkGCM()
 	}
+
 	return nil
 }
 

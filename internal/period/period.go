@@ -34,6 +34,7 @@ func Parse(s string) (Duration, error) {
 		if i < 0 {
 			continue
 		}
+
 		n, err := strconv.ParseUint(rest[:i], 10, 32)
 		if err != nil || time.Duration(n) > maxDuration/u.unit {
 			return 0, bad
@@ -41,9 +42,11 @@ func Parse(s string) (Duration, error) {
 		sum += time.Duration(n) * u.unit
 		rest = rest[i+1:]
 	}
+
 	if rest != "" || s == "" || sum > maxDuration {
 		return 0, bad
 	}
+
 	return Duration(sum), nil
 }
 
@@ -54,6 +57,7 @@ func (d Duration) String() string {
 	if d == 0 {
 		return "0s"
 	}
+
 	var b strings.Builder
 	rest := time.Duration(d)
 	for _, u := range durationUnits {
@@ -62,6 +66,7 @@ func (d Duration) String() string {
 			rest -= n * u.unit
 		}
 	}
+
 	return b.String()
 }
 

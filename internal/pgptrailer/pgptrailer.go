@@ -92,8 +92,10 @@ func Parse(b []byte) (Trailer, error) {
 	if len(b) < shortest {
 		return Trailer{}, fmt.Errorf("OpenPGP trailer: %d bytes; at least %d are expected", len(b), shortest)
 	}
+
 	t := Trailer{Type: b[1], Algorithm: b[2], Hash: HashOf(b[3]), Time: binary.BigEndian.Uint32(b[timeAt:])}
 	copy(t.Fingerprint[:], b[fingerprintAt:])
+
 	switch {
 	case t.Type != Binary && t.Type != Text && t.Type != Certification:
 		return Trailer{}, fmt.Errorf("OpenPGP trailer: signature type 0x%02x is not allowed; files are signed with 0x00 or 0x01", t.Type)
@@ -105,5 +107,6 @@ func Parse(b []byte) (Trailer, error) {
 		return Trailer{}, errors.New(
 			"OpenPGP trailer: only the time, the key's fingerprint and, for its own name, its flags may be signed (RFC 9580 §5.2.3.7)")
 	}
+
 	return t, nil
 }

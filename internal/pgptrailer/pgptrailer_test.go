@@ -69,6 +69,7 @@ func FuzzDigest(f *testing.F) {
 	for _, h := range []crypto.Hash{crypto.SHA256, crypto.SHA384} {
 		f.Add(message(f, "data", pgptrailer.Trailer{Algorithm: pgptrailer.ECDSA, Hash: h}))
 	}
+
 	f.Fuzz(func(t *testing.T, b []byte) {
 		if _, _, err := pgptrailer.Digest(b); err != nil {
 			return

@@ -48,14 +48,17 @@ func CheckState(state []byte) (crypto.Hash, error) {
 	if len(state) != s.size {
 		return 0, fmt.Errorf("state of %v: %d bytes; expected %d", s.hash, len(state), s.size)
 	}
+
 	hashed := binary.BigEndian.Uint64(state[s.size-8:])
 	if hashed > maxData {
 		return 0, fmt.Errorf("state of %v: more than %d bytes were hashed", s.hash, uint64(maxData))
 	}
+
 	block := state[s.size-8-s.block : s.size-8]
 	if len(bytes.TrimLeft(block[hashed%uint64(s.block):], "\x00")) > 0 {
 		return 0, fmt.Errorf("state of %v: extra bytes after the data", s.hash)
 	}
+
 	return s.hash, nil
 }
 
@@ -105,6 +108,7 @@ func Split(message []byte) (state []byte, t Trailer, err error) {
 	if len(message) < s.size {
 		return nil, t, fmt.Errorf("state of %v: %d bytes; expected %d", s.hash, len(message), s.size)
 	}
+
 	state = message[:s.size]
 	if _, err := CheckState(state); err != nil {
 		return nil, t, err
@@ -115,5 +119,6 @@ func Split(message []byte) (state []byte, t Trailer, err error) {
 	if t.Hash != s.hash {
 		return nil, t, fmt.Errorf("OpenPGP trailer specifies %v but the hash state is %v", t.Hash, s.hash)
 	}
+
 	return state, t, nil
 }

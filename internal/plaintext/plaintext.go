@@ -59,8 +59,10 @@ func Quote(s string) string {
 		default:
 			out = append(out, one...)
 		}
+
 		s = s[n:]
 	}
+
 	return string(append(out, '"'))
 }
 

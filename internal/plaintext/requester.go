@@ -18,6 +18,7 @@ func Requester(notation string) string {
 	case kind != "machine":
 		return notation
 	}
+
 	name, owner, owned := strings.Cut(name, "/")
 	if name == "@cli" {
 		return Requester(owner) + " (command line)"
@@ -25,6 +26,7 @@ func Requester(notation string) string {
 	if !owned {
 		return name
 	}
+
 	return name + " (created by " + Requester(owner) + ")"
 }
 

@@ -41,20 +41,25 @@ func (o *Budget) Take(from netip.Addr, now time.Time, perSecond int) bool {
 	if from = from.Unmap(); from.Is6() {
 		bits = 64
 	}
+
 	p, _ := from.WithZone("").Prefix(bits)
 	all, one := float64(perSecond), max(1, float64(perSecond)/share)
+
 	o.mu.Lock()
 	defer o.mu.Unlock()
+
 	b := o.each[p]
 	if b == nil {
 		b = &bucket{}
 	}
+
 	if !o.all.has(now, all) || !b.has(now, one) {
 		return false
 	}
 	if o.each == nil || len(o.each) >= addresses {
 		o.forget(now)
 	}
+
 	o.all.use(now, all)
 	b.use(now, one)
 	o.each[p] = b

@@ -86,5 +86,6 @@ func (c Code) Source() Source {
 	case FeatureOff:
 		return Settings
 	}
+
 	return CA
 }

@@ -13,6 +13,7 @@ func TestContentKeyShowsNothingOfAnotherBlock(t *testing.T) {
 	if got := ContentKey(good, 0, len(key)); !bytes.Equal(got, key) {
 		t.Errorf("%x", got)
 	}
+
 	signature := slices.Concat([]byte{0, 1}, good[2:])
 	others := [][]byte{ContentKey(signature, 0, 16), ContentKey(good, 0, 8), ContentKey(good, 0, 32), ContentKey(good, crypto.SHA1, 16)}
 	for i, got := range others {
@@ -20,6 +21,7 @@ func TestContentKeyShowsNothingOfAnotherBlock(t *testing.T) {
 			t.Errorf("answer %d is %x", i, got)
 		}
 	}
+
 	if !bytes.Equal(ContentKey(signature, 0, 16), others[0]) {
 		t.Error("asking twice tells a wrong block from a right one")
 	}

@@ -32,12 +32,14 @@ func decodeOAEP(block []byte, hash, mgf crypto.Hash, label []byte) (data []byte,
 	unmask(seed, mgf, data)
 	unmask(data, mgf, seed)
 	valid = subtle.ConstantTimeByteEq(block[0], 0) & subtle.ConstantTimeCompare(data[:h.Size()], h.Sum(nil))
+
 	first := 0 // the first byte that is not zero
 	for i := len(data) - 1; i >= h.Size(); i-- {
 		zero := subtle.ConstantTimeByteEq(data[i], 0)
 		start = subtle.ConstantTimeSelect(zero, start, i+1)
 		first = subtle.ConstantTimeSelect(zero, first, int(data[i]))
 	}
+
 	return data, start, valid & subtle.ConstantTimeByteEq(byte(first), 1)
 }
 

@@ -18,6 +18,7 @@ func FuzzBlocks(f *testing.F) {
 	if err != nil {
 		f.Fatal(err)
 	}
+
 	power := func(b []byte, exponent *big.Int) []byte {
 		return new(big.Int).Exp(new(big.Int).SetBytes(b), exponent, key.N).FillBytes(make([]byte, 256))
 	}
@@ -30,9 +31,11 @@ func FuzzBlocks(f *testing.F) {
 		f.Add(block)
 		f.Add(append([]byte{1}, block[1:]...))
 	}
+
 	for _, padding := range []int{7, 8, 253, 254} {
 		f.Add(append([]byte{0, 2}, bytes.Repeat([]byte{9}, padding)...))
 	}
+
 	f.Fuzz(func(t *testing.T, start []byte) {
 		block := make([]byte, 256)
 		copy(block, start)
@@ -42,6 +45,7 @@ func FuzzBlocks(f *testing.F) {
 		if got, ok := rsapad.OAEP(block, crypto.SHA256, crypto.SHA256, []byte("label")); ok != (err == nil) || !bytes.Equal(got, want) {
 			t.Errorf("OAEP: %x, want %x, %v", got, want, err)
 		}
+
 		want, err = key.Decrypt(nil, ciphertext, nil)
 		got := rsapad.PKCS1(block)
 		if err == nil && !bytes.Equal(got, want) || err != nil && len(got) > 8 && bytes.HasSuffix(block, got) ||

@@ -13,6 +13,7 @@ func TestWriteFile(t *testing.T) {
 	if err := os.WriteFile(victim, []byte("precious"), 0o644); err != nil {
 		t.Fatal(err)
 	}
+
 	for what, prepare := range map[string]func() error{
 		"beside a link of a known name": func() error { return os.Symlink(victim, path+".new") },
 		"in place of a link":            func() error { return os.Symlink(victim, path) },
@@ -24,6 +25,7 @@ func TestWriteFile(t *testing.T) {
 		if err := Write(path, []byte("secret"), 0o600); err != nil {
 			t.Fatal(err)
 		}
+
 		st := must(os.Lstat(path))
 		if b := must(os.ReadFile(path)); string(b) != "secret" || st.Mode() != 0o600 {
 			t.Errorf("%s: %q with mode %s", what, b, st.Mode())
@@ -34,9 +36,11 @@ func TestWriteFile(t *testing.T) {
 		if left := must(os.ReadDir(dir)); len(left) > 2 {
 			t.Errorf("%s: %v", what, left)
 		}
+
 		os.Remove(path)
 		os.Remove(path + ".new")
 	}
+
 	if err := Write(filepath.Join(dir, "none", "f"), nil, 0o600); err == nil {
 		t.Error("wrote into a folder that does not exist")
 	}

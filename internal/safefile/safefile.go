@@ -37,6 +37,7 @@ func stream(path string, mode fs.FileMode, fill func(io.Writer) error, durable b
 	if err != nil {
 		return err
 	}
+
 	w := bufio.NewWriterSize(f, 1<<16)
 	if err = fill(w); err == nil {
 		err = w.Flush()
@@ -44,6 +45,7 @@ func stream(path string, mode fs.FileMode, fill func(io.Writer) error, durable b
 	if err != nil {
 		return errors.Join(err, f.Close(), os.Remove(f.Name()))
 	}
+
 	return commit(f, path, mode, durable)
 }
 
@@ -55,12 +57,14 @@ func WriteNew(path string, data []byte, mode fs.FileMode) error {
 	if err != nil {
 		return err
 	}
+
 	if err = f.Close(); err == nil {
 		err = Write(path, data, mode)
 	}
 	if err != nil {
 		return errors.Join(err, os.Remove(path))
 	}
+
 	return nil
 }
 
@@ -80,6 +84,7 @@ func commit(f *os.File, path string, mode fs.FileMode, durable bool) error {
 	if err == nil && durable {
 		err = f.Sync()
 	}
+
 	if err = errors.Join(err, f.Close()); err == nil {
 		err = os.Rename(f.Name(), path)
 	}
@@ -89,6 +94,7 @@ func commit(f *os.File, path string, mode fs.FileMode, durable bool) error {
 	if !durable {
 		return nil
 	}
+
 	return SyncFolder(filepath.Dir(path))
 }
 
@@ -98,6 +104,7 @@ func SyncFolder(path string) error {
 	if runtime.GOOS == "windows" {
 		return nil
 	}
+
 	dir, err := os.Open(path)
 	if err == nil {
 		err = errors.Join(dir.Sync(), dir.Close())
@@ -105,5 +112,6 @@ func SyncFolder(path string) error {
 	if errors.Is(err, fs.ErrPermission) || errors.Is(err, syscall.EINVAL) || errors.Is(err, errors.ErrUnsupported) {
 		return nil
 	}
+
 	return err
 }

@@ -19,12 +19,14 @@ func StreamSecret(path string, fill func(io.Writer) error) error {
 		return Stream(path, 0o600, fill)
 	}
 	defer f.Close()
+
 	if err := fill(f); err != nil {
 		return err
 	}
 	if err := f.Sync(); err != nil {
 		return err
 	}
+
 	err = unix.Linkat(unix.AT_FDCWD, fmt.Sprint("/proc/self/fd/", f.Fd()), unix.AT_FDCWD, path, unix.AT_SYMLINK_FOLLOW)
 	if errors.Is(err, fs.ErrExist) {
 		return &fs.PathError{Op: "create", Path: path, Err: err}
@@ -35,5 +37,6 @@ func StreamSecret(path string, fill func(io.Writer) error) error {
 			return err
 		})
 	}
+
 	return SyncFolder(filepath.Dir(path))
 }

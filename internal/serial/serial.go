@@ -74,6 +74,7 @@ func Clean(text string) string {
 		}
 		return unicode.ToLower(r)
 	}, text)
+
 	return strings.Join(strings.Fields(strings.Trim(text, " ,;\"'`“”„‘’«»=")), " ") // ="…" is how CSV keeps Excel from computing
 }
 
@@ -93,6 +94,7 @@ func Parse(text string) (Number, error) {
 	if len(text) > maxText {
 		return bad("it is too long; a serial has at most %d bytes, which are %d hexadecimal digits", MaxOctets, 2*MaxOctets)
 	}
+
 	s, _ := Unlabel(text)
 	if m := twice.FindStringSubmatch(s); m != nil {
 		decimal, ok := new(big.Int).SetString(m[1], 10)
@@ -102,6 +104,7 @@ func Parse(text string) (Number, error) {
 		}
 		s = m[2] + "0x" + m[3]
 	}
+
 	switch {
 	case s == "":
 		return bad("it is empty")
@@ -112,6 +115,7 @@ func Parse(text string) (Number, error) {
 	case strings.HasPrefix(s, "-"):
 		return bad("it is negative; RFC 5280 (§4.1.2.2) does not allow that")
 	}
+
 	grouped := groups.MatchString(s)
 	digits, marked := strings.CutPrefix(s, "0x")
 	digits = strings.NewReplacer(":", "", " ", "", "-", "", "0x", "").Replace(digits)
@@ -121,26 +125,31 @@ func Parse(text string) (Number, error) {
 			return bad("%q is not a hexadecimal digit; write it like 4f2a9c07d1e35b68 or 4F:2A:9C:07:D1:E3:5B:68", string(r))
 		}
 	}
+
 	short := strings.TrimLeft(digits, "0")
 	if short == "" {
 		return bad("a serial must be a number above 0")
 	}
+
 	var n Number
 	if !marked && !strings.ContainsAny(short, "abcdef") {
 		if d, ok := new(big.Int).SetString(short, 10); ok && d.BitLen() <= 8*MaxOctets {
 			n.Decimal = d.Bytes()
 		}
 	}
+
 	if len(short) > 2*MaxOctets {
 		if n.Decimal == nil {
 			return bad("it has %d hexadecimal digits, and a serial at most %d", len(short), 2*MaxOctets)
 		}
 		return Number{Octets: n.Decimal}, nil
 	}
+
 	n.Octets = unhex(short)
 	if bytes.Equal(n.Octets, n.Decimal) { // a single digit
 		n.Decimal = nil
 	}
+
 	return n, nil
 }
 

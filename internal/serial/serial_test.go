@@ -26,6 +26,7 @@ func TestParse(t *testing.T) {
 			t.Errorf("%q: %v %x, %v", in, n, n.Decimal, err)
 		}
 	}
+
 	for in, want := range map[string][2]string{ // hexadecimal and decimal reading
 		"12345": {"012345", "3039"}, "012345": {"012345", "3039"}, "0x12345": {"012345", ""}, "12:34:05": {"123405", ""},
 		"Serial Number: 12345 (0x3039)": {"3039", ""}, "7": {"07", ""},
@@ -41,6 +42,7 @@ func TestParse(t *testing.T) {
 			t.Errorf("%q: %v %x, %v", in, n, n.Decimal, err)
 		}
 	}
+
 	for in, what := range map[string]string{
 		"": "empty", " \ufeff": "empty", "0": "above 0", "00:00": "above 0", "-12": "negative", "Serial Number: -12 (-0xc)": "negative",
 		"5,69E+37": "spreadsheet", "12g4": `"g" is not`, "ä": `"ä" is not`, "569A2F00C1D2O1": `"o" is not`,
@@ -74,6 +76,7 @@ func TestColumn(t *testing.T) {
 			t.Errorf("%s: %v, want %v", in, got, want)
 		}
 	}
+
 	for base, want := range map[serial.Base]string{serial.Decimal: "3039", serial.Hexadecimal: "012345"} {
 		if b, err := serial.ParseAs(base, "12345"); err != nil || (serial.Number{Octets: b}).String() != want {
 			t.Errorf("%v: %x, %v", base, b, err)
@@ -88,6 +91,7 @@ func FuzzParse(f *testing.F) {
 	} {
 		f.Add(s)
 	}
+
 	f.Fuzz(func(t *testing.T, s string) {
 		n, err := serial.Parse(s)
 		if err != nil {
@@ -97,9 +101,11 @@ func FuzzParse(f *testing.F) {
 			}
 			return
 		}
+
 		if len(n.Octets) == 0 || len(n.Octets) > serial.MaxOctets || n.Octets[0] == 0 || len(n.Decimal) > serial.MaxOctets {
 			t.Fatalf("%q: %x %x", s, n.Octets, n.Decimal)
 		}
+
 		for _, spelled := range []string{"0x" + n.String(), n.Exact()} {
 			if again, err := serial.Parse(spelled); err != nil || again.String() != n.String() ||
 				spelled == n.Exact() && string(again.Decimal) != string(n.Decimal) {

@@ -73,12 +73,14 @@ func checkCOSE(message []byte) error {
 			return errors.New("it is not a Sig_structure of one signer")
 		}
 	}
+
 	if err := checkProtected(parts[0]); err != nil {
 		return err
 	}
 	if !bytes.Equal(COSE(parts[0], parts[2]), message) {
 		return errors.New("external_aad is not empty, or bytes follow")
 	}
+
 	return nil
 }
 
@@ -89,13 +91,16 @@ func checkProtected(b []byte) error {
 		if !ok {
 			continue
 		}
+
 		name, _, _ := cutValue(value, cborText)
 		again, err := COSEProtected(algorithm, string(name))
 		if err == nil && !bytes.Equal(again, b) {
 			break
 		}
+
 		return err
 	}
+
 	return errors.New("its header must have an allowed algorithm and a content type, and nothing else")
 }
 
@@ -104,6 +109,7 @@ func cutValue(b []byte, major byte) (value, rest []byte, ok bool) {
 	if len(b) == 0 || b[0]>>5 != major {
 		return nil, nil, false
 	}
+
 	n, head := uint64(b[0]&31), 1
 	if n >= 24 {
 		if head += 1 << (n - 24); n > 26 || len(b) < head {
@@ -114,8 +120,10 @@ func cutValue(b []byte, major byte) (value, rest []byte, ok bool) {
 			n = n<<8 | uint64(c)
 		}
 	}
+
 	if n > uint64(len(b)-head) {
 		return nil, nil, false
 	}
+
 	return b[head : head+int(n)], b[head+int(n):], true
 }

@@ -39,6 +39,7 @@ func (h Header) Check() error {
 	case h.Plain != nil && *h.Plain, h.Detached() != slices.Equal(h.Critical, []string{"b64"}), !h.Detached() && h.Critical != nil:
 		return errors.New("crit must be [\"b64\"] where b64 is false, and both be absent elsewhere (RFC 7797 §6)")
 	}
+
 	return nil
 }
 
@@ -47,14 +48,17 @@ func JWS(h Header, payload []byte) ([]byte, error) {
 	if err := h.Check(); err != nil {
 		return nil, err
 	}
+
 	text, err := json.Marshal(h)
 	if err != nil {
 		return nil, err
 	}
+
 	b := append(base64.RawURLEncoding.AppendEncode(nil, text), '.')
 	if h.Detached() {
 		return append(b, payload...), nil
 	}
+
 	return base64.RawURLEncoding.AppendEncode(b, payload), nil
 }
 
@@ -64,18 +68,22 @@ func checkJWS(message []byte) error {
 	if err != nil {
 		return fmt.Errorf("header: %w", err)
 	}
+
 	var h Header
 	if err := json.Unmarshal(text, &h, json.RejectUnknownMembers(true)); err != nil {
 		return fmt.Errorf("header: %w", err)
 	}
+
 	if !h.Detached() {
 		if payload, err = base64.RawURLEncoding.DecodeString(string(payload)); err != nil {
 			return fmt.Errorf("payload: %w", err)
 		}
 	}
+
 	again, err := JWS(h, payload)
 	if err == nil && !bytes.Equal(again, message) {
 		err = errors.New("its header is not encoded the way this program writes it")
 	}
+
 	return err
 }

@@ -32,6 +32,7 @@ func Check(kind string, message []byte) error {
 		KindCOSE: checkCOSE,
 		KindXML:  checkXML,
 	}
+
 	check, ok := checks[kind]
 	if !ok {
 		return fmt.Errorf("%.32q is not a kind of signed text", kind)
@@ -39,6 +40,7 @@ func Check(kind string, message []byte) error {
 	if err := check(message); err != nil {
 		return fmt.Errorf("not a signed text of kind %s: %w", kind, err)
 	}
+
 	return nil
 }
 

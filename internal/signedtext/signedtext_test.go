@@ -11,12 +11,14 @@ import (
 // texts has one good message of each kind.
 func texts(t testing.TB) map[string][]byte {
 	t.Helper()
+
 	must := func(b []byte, err error) []byte {
 		if err != nil {
 			t.Fatal(err)
 		}
 		return b
 	}
+
 	detached := false
 	return map[string][]byte{
 		"dsse":   must(signedtext.DSSE("application/vnd.in-toto+json", []byte("{} {}"))),
@@ -37,6 +39,7 @@ func TestAttack_SIG_13_TextOfAnotherKind(t *testing.T) {
 	others["signed attributes"] = []byte{0x31, 0x10, 0x30, 0x0e}
 	others["a digest"] = make([]byte, 32)
 	others["SSH login"] = []byte("\x00\x00\x00\x20 session id and a request\x32\x00\x00\x00\x04root")
+
 	for kind := range texts(t) {
 		for name, message := range others {
 			if err := signedtext.Check(kind, message); (err == nil) != (kind == name) {
@@ -44,6 +47,7 @@ func TestAttack_SIG_13_TextOfAnotherKind(t *testing.T) {
 			}
 		}
 	}
+
 	if signedtext.Check("pgp", []byte("x")) == nil {
 		t.Error("an unknown kind is taken")
 	}
@@ -58,11 +62,13 @@ func TestAttack_SIG_13_Token(t *testing.T) {
 			t.Errorf("typ %q is signed", typ)
 		}
 	}
+
 	for _, algorithm := range []string{"", "none", "HS256", "RS1"} {
 		if _, err := signedtext.JWS(signedtext.Header{Algorithm: algorithm, Type: "JOSE"}, []byte("{}")); err == nil {
 			t.Errorf("alg %q is signed", algorithm)
 		}
 	}
+
 	if _, err := signedtext.COSEProtected(signedtext.COSEES256, "application/cwt"); err == nil {
 		t.Error("a CWT is signed")
 	}
@@ -78,6 +84,7 @@ func TestCheckRefusesOtherWaysToWrite(t *testing.T) {
 			}
 		}
 	}
+
 	for kind, message := range map[string]string{
 		"dsse":   "DSSEv1 03 a/b 1 x",
 		"jws":    "eyJ0eXAiOiJKT1NFIiwiYWxnIjoiRVMyNTYifQ.e30", // typ before alg
@@ -94,6 +101,7 @@ func FuzzCheck(f *testing.F) {
 	for kind, message := range texts(f) {
 		f.Add(kind, message)
 	}
+
 	f.Fuzz(func(t *testing.T, kind string, message []byte) {
 		if signedtext.Check(kind, message) != nil {
 			return

@@ -21,10 +21,12 @@ func SSH(namespace, hash string, digest []byte) ([]byte, error) {
 	if n, ok := sshHashes[hash]; !ok || n != len(digest) {
 		return nil, fmt.Errorf("%.20q with %d bytes: SSH signatures are over SHA-256 or SHA-512", hash, len(digest))
 	}
+
 	b := []byte(sshMagic)
 	for _, s := range [][]byte{[]byte(namespace), nil, []byte(hash), digest} { // the second is reserved
 		b = append(binary.BigEndian.AppendUint32(b, uint32(len(s))), s...)
 	}
+
 	return b, nil
 }
 
@@ -33,6 +35,7 @@ func checkSSH(message []byte) error {
 	if !ok {
 		return errors.New("it does not begin with " + sshMagic)
 	}
+
 	var fields [4][]byte
 	for i := range fields {
 		if len(rest) < 4 || uint64(binary.BigEndian.Uint32(rest)) > uint64(len(rest)-4) {
@@ -41,9 +44,11 @@ func checkSSH(message []byte) error {
 		n := binary.BigEndian.Uint32(rest)
 		fields[i], rest = rest[4:4+n], rest[4+n:]
 	}
+
 	again, err := SSH(string(fields[0]), string(fields[2]), fields[3])
 	if err == nil && !bytes.Equal(again, message) {
 		err = errors.New("the reserved field is not empty, or bytes follow")
 	}
+
 	return err
 }

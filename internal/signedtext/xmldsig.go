@@ -60,6 +60,7 @@ func XML(s SignedInfo) ([]byte, error) {
 	case s.File != "" && !isSiblingURI(s.File):
 		return nil, fmt.Errorf("file %.40q: a name without folders is expected, with all but letters, digits and - . _ ~ as %%XX", s.File)
 	}
+
 	b := []byte(xmlBegin + method + xmlReference + s.File + `">`)
 	if s.File == "" {
 		b = append(b, xmlTransforms...)
@@ -93,15 +94,18 @@ func ReadXML(message []byte) (s SignedInfo, err error) {
 	if !ok || !ok1 || !ok2 || !ok3 || !ok4 || !ok5 {
 		return s, errors.New("it is not a SignedInfo as this program writes it: one reference, to the whole document or a file beside it")
 	}
+
 	s.File = string(file)
 	s.Algorithm, s.Hash = named(xmlMethods, method), named(xmlHashes, hash)
 	if s.Digest, err = base64.StdEncoding.Strict().DecodeString(string(digest)); err != nil {
 		return s, fmt.Errorf("DigestValue: %w", err)
 	}
+
 	again, err := XML(s)
 	if err == nil && !bytes.Equal(again, message) {
 		err = errors.New("its transforms do not match its reference")
 	}
+
 	return s, err
 }
 

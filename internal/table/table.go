@@ -42,10 +42,12 @@ func Read(r io.Reader, heading Heading, take func(line int, row map[string]strin
 	if !bytes.ContainsRune(peek(b), '\n') { // otherwise a CR may be data: mysql --batch does not escape it
 		b = bufio.NewReaderSize(textfile.Lines(b), b.Size())
 	}
+
 	sep := separator(peek(b), heading)
 	c := csv.NewReader(b)
 	c.ReuseRecord, c.FieldsPerRecord, c.Comma = true, -1, sep
 	c.LazyQuotes = sep == '\t' // mysql --batch does not quote
+
 	var columns []string
 	first := ""
 	for n := 0; ; {
@@ -59,26 +61,32 @@ func Read(r io.Reader, heading Heading, take func(line int, row map[string]strin
 		if err != nil {
 			return err
 		}
+
 		if columns == nil {
 			n++
 			if first == "" {
 				first = strings.Join(record, string(sep))
 			}
+
 			found, err := heading(record)
 			if err != nil {
 				line, _ := c.FieldPos(0)
 				return fmt.Errorf("line %d: %w", line, err)
 			}
+
 			if found {
 				for _, h := range record {
 					columns = append(columns, Column(h))
 				}
 			}
+
 			continue
 		}
+
 		if !slices.ContainsFunc(record, func(f string) bool { return strings.TrimSpace(f) != "" }) {
 			continue
 		}
+
 		line, _ := c.FieldPos(0)
 		if err := take(line, fieldsByColumn(columns, record)); err != nil {
 			return err
@@ -110,6 +118,7 @@ func separator(head []byte, heading Heading) rune {
 			}
 		}
 	}
+
 	return ','
 }
 
@@ -121,11 +130,13 @@ func fieldsByColumn(columns, record []string) map[string]string {
 	if len(record) != len(columns) {
 		return nil
 	}
+
 	one := map[string]string{}
 	for i, v := range record {
 		if columns[i] != "" && one[columns[i]] == "" {
 			one[columns[i]] = v
 		}
 	}
+
 	return one
 }

@@ -30,6 +30,7 @@ func TestForms(t *testing.T) {
 	for _, u := range utf16.Encode([]rune("Key id\tCount\r\na\t1\r\nb\t2\r\n")) {
 		wide = string(binary.LittleEndian.AppendUint16([]byte(wide), u))
 	}
+
 	for what, c := range map[string]struct {
 		text string
 		line int // of the first row
@@ -45,6 +46,7 @@ func TestForms(t *testing.T) {
 			t.Errorf("%s: %q %v", what, got, err)
 		}
 	}
+
 	if got, err := read("key_id,count\n,\n\na,1\n;\n"); err != nil || len(got) != 2 || got[1] != "5:=" {
 		t.Errorf("empty rows, and one with too few fields: %q %v", got, err)
 	}

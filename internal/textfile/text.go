@@ -30,6 +30,7 @@ func toUTF8(b *bufio.Reader) io.Reader {
 	case len(head) == 4 && head[0] == 0 && head[1] != 0 && head[2] == 0 && head[3] != 0:
 		return &utf16Reader{from: b, order: binary.BigEndian}
 	}
+
 	return b
 }
 
@@ -69,9 +70,11 @@ func (w *utf16Reader) Read(p []byte) (n int, err error) {
 			}
 			w.left = utf8.AppendRune(w.left[:0], r)
 		}
+
 		c := copy(p[n:], w.left)
 		n, w.left = n+c, w.left[c:]
 	}
+
 	return n, nil
 }
 
@@ -101,5 +104,6 @@ func (l *lineFeeds) Read(p []byte) (n int, err error) {
 			n++
 		}
 	}
+
 	return n, err
 }

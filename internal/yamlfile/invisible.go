@@ -49,6 +49,7 @@ func misplaced(scalar string) int {
 			return at
 		}
 	}
+
 	return -1
 }
 

@@ -175,10 +175,12 @@ func (m *valueCounter) values(n ast.Node, depth int) (sum int, err error) {
 	if n == nil {
 		return 0, nil
 	}
+
 	at := n.GetToken().Position.Line
 	if depth > maxDepth {
 		return 0, errTooDeep(at)
 	}
+
 	sum = 1 + len(n.GetToken().Value)/valueSize
 	add := func(some ...ast.Node) {
 		for _, one := range some {
@@ -190,6 +192,7 @@ func (m *valueCounter) values(n ast.Node, depth int) (sum int, err error) {
 			sum += more
 		}
 	}
+
 	switch n := n.(type) {
 	case *ast.AnchorNode:
 		add(n.Value)
@@ -211,8 +214,10 @@ func (m *valueCounter) values(n ast.Node, depth int) (sum int, err error) {
 	case *ast.TagNode:
 		add(n.Value)
 	}
+
 	if err == nil && sum > maxValues {
 		err = fmt.Errorf("line %d: its aliases expand to more than %d values", at, maxValues)
 	}
+
 	return sum, err
 }

@@ -95,6 +95,7 @@ func singleDocument(file *ast.File) error {
 		}
 		seen = true
 	}
+
 	return nil
 }
 
@@ -108,6 +109,7 @@ func withPosition(text []byte, err error) error {
 	if err == nil {
 		return nil
 	}
+
 	first, _, _ := strings.Cut(yaml.FormatError(err, false, false), "\n")
 	var line, column int
 	if n, _ := fmt.Sscanf(first, "[%d:%d]", &line, &column); n == 2 {
@@ -117,5 +119,6 @@ func withPosition(text []byte, err error) error {
 		}
 		return fmt.Errorf("line %d, column %d: %s", line, column, what)
 	}
+
 	return errors.New(first)
 }

@@ -36,6 +36,7 @@ func TestReadsWhatEditorsSave(t *testing.T) {
 			if err := yamlfile.Decode([]byte(file), &in); err != nil || in.Name != "Zürich" || len(in.Keys) != 2 || in.Keys[1] != "b" {
 				t.Errorf("%+v %v", in, err)
 			}
+
 			b, err := yamlfile.JSON([]byte(file))
 			var out map[string]any
 			if err != nil || json.Unmarshal(b, &out) != nil || out["name"] != "Zürich" {
@@ -82,6 +83,7 @@ func bomb(levels int) string {
 
 func TestSmallFilesTakeNoMemory(t *testing.T) {
 	tier.Alone(t)
+
 	for what, c := range map[string]struct{ file, want string }{
 		"aliases of aliases":   {bomb(9), "aliases expand to more than"},
 		"brackets":             {strings.Repeat("[", 500_000), "are nested more than"},
@@ -100,6 +102,7 @@ func TestSmallFilesTakeNoMemory(t *testing.T) {
 			await.Within(t, "refusing it", time.Since(at), 5*time.Second)
 		})
 	}
+
 	if _, err := yamlfile.JSON([]byte(bomb(2) + "quoted: '[[[['\nlist: [" + strings.Repeat("[a], ", 1000) + "b]\n")); err != nil {
 		t.Error(err)
 	}
@@ -183,6 +186,7 @@ func TestInvisibleSpacesAreNamed(t *testing.T) {
 		"a: \"x\"_\nb: 2\n": "line 1, column 7",
 		"a: x\n_ y\n":       "line 2, column 1",
 	}
+
 	for character, name := range map[string]string{
 		"\u00a0": "a no-break space (U+00A0)", "\u202f": "a no-break space (U+202F)", "\u3000": "an unusual space (U+3000)",
 		"\u2003": "an unusual space (U+2003)", "\u200b": "a zero-width space or mark (U+200B)",
@@ -219,9 +223,11 @@ func deep(n int) string {
 
 func FuzzJSON(f *testing.F) {
 	tier.Alone(f)
+
 	f.Add([]byte("a: [1, {b: *c}]\nc: &c x\n"))
 	f.Add([]byte(bomb(3)))
 	f.Add([]byte("? a\n: !!str 1\n--- \n- |\n  text\n"))
+
 	f.Fuzz(func(t *testing.T, b []byte) {
 		defer func(at time.Time) {
 			await.Within(t, fmt.Sprintf("reading %q", b), time.Since(at), 5*time.Second)

@@ -160,6 +160,7 @@ func Open(derived, blob []byte, b Binding) ([]byte, error) {
 	if len(blob) < HeaderSize {
 		return nil, ErrInvalid
 	}
+
 	gcm, err := GCM(derived)
 	if err != nil {
 		return nil, ErrInvalid
@@ -168,6 +169,7 @@ func Open(derived, blob []byte, b Binding) ([]byte, error) {
 	if err != nil {
 		return nil, ErrInvalid
 	}
+
 	return plaintext, nil
 }
 

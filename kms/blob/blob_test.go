@@ -24,16 +24,19 @@ func TestVectors(t *testing.T) {
 		Version                                   uint16
 		blob.Binding
 	}
+
 	text, err := os.ReadFile("testdata/vectors.json")
 	if err = cmp.Or(err, json.Unmarshal(text, &vectors)); err != nil || len(vectors) == 0 {
 		t.Fatal(err)
 	}
+
 	for _, v := range vectors {
 		derive := func(message []byte) []byte {
 			mac := hmac.New(sha256.New, v.Secret)
 			mac.Write(message)
 			return mac.Sum(nil)
 		}
+
 		h := blob.Header{Key: blob.IDOf(v.Name), Version: v.Version, Nonce: [20]byte(v.Nonce)}
 		key := derive(h.Message())
 		sealed, err := blob.Seal(key, h, v.Binding, v.Plaintext)
@@ -44,6 +47,7 @@ func TestVectors(t *testing.T) {
 		if got, err := blob.Open(key, v.Blob, v.Binding); err != nil || !bytes.Equal(got, v.Plaintext) {
 			t.Errorf("%q, %v", got, err)
 		}
+
 		for i := range sealed {
 			changed := bytes.Clone(sealed)
 			changed[i] ^= 1
@@ -51,6 +55,7 @@ func TestVectors(t *testing.T) {
 				t.Errorf("byte %d is not authenticated", i)
 			}
 		}
+
 		nested := `{"meta": "` + base64.StdEncoding.EncodeToString([]byte(blob.VaultText(sealed))) + `"}`
 		nested = base64.StdEncoding.EncodeToString([]byte(nested))
 		for _, container := range []string{"head" + string(sealed), blob.VaultText(sealed), nested, strings.ToUpper(v.ID) + "\n"} {
@@ -68,6 +73,7 @@ func TestVectorOfATenantKey(t *testing.T) {
 		message = "000000016368616e636572792f7365616c2f763100016ab13b80432800359dd3bf0c6c82b3176d96880e00000100"
 		macKey  = "000000016368616e636572792f7365616c2f76310001f7714576041e3214de1bc727ee87b2107346b39300000100"
 	)
+
 	raw, _ := hex.DecodeString(header)
 	h, _ := blob.Parse(raw)
 	if h.Version != 3 || h.HSMVersion() != 2 || hex.EncodeToString(h.Message()) != message {
@@ -81,6 +87,7 @@ func TestVectorOfATenantKey(t *testing.T) {
 func FuzzParse(f *testing.F) {
 	f.Add(blob.Header{Version: 1}.Bytes())
 	f.Add([]byte(blob.VaultText(blob.Header{}.Bytes())))
+
 	f.Fuzz(func(t *testing.T, b []byte) {
 		found := blob.Find(b)
 		if h, ok := blob.Parse(b); ok && (!bytes.HasPrefix(b, h.Bytes()) || found[0] != h.ID()) {

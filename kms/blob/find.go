@@ -28,14 +28,17 @@ func Find(data []byte) (ids []string) {
 	if id := strings.ToLower(string(bytes.TrimSpace(data))); IsID(id) {
 		return []string{id}
 	}
+
 	for _, h := range FindHeaders(data) {
 		if !slices.Contains(ids, h.ID()) {
 			ids = append(ids, h.ID())
 		}
 	}
+
 	if len(ids) == 0 && slices.Contains([]int{256, 384, 512}, len(data)) { // it may be a bare RSA ciphertext
 		return []string{hex.EncodeToString(keyuse.Subject(audit.OpDecrypt, keyuse.DecryptMessage(data)))}
 	}
+
 	return ids
 }
 
@@ -53,15 +56,18 @@ func FindHeaders(data []byte) (headers []Header) {
 				headers = append(headers, h)
 			}
 		}
+
 		if layers == 0 {
 			return
 		}
+
 		for _, run := range base64Run.FindAll(data, -1) {
 			if decoded, err := base64.StdEncoding.AppendDecode(nil, run[:len(run)&^3]); err == nil {
 				search(decoded, layers-1)
 			}
 		}
 	}
+
 	search(data, 3)
 	return headers
 }

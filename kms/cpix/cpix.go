@@ -57,16 +57,19 @@ func Read(document []byte, spekeVersion string) (*Request, error) {
 	if spekeVersion != "" && spekeVersion != "2.0" {
 		return nil, &SPEKEError{"Unsupported SPEKE version", "only 2.0 is supported"}
 	}
+
 	root, err := parse(document)
 	if err != nil {
 		return nil, err
 	}
+
 	r := &Request{Content: root.get("contentId"), speke: spekeVersion != "", root: root}
 	for _, step := range []func() error{r.checkRoot, r.readKeys, r.checkSPEKE, r.readPeriods, r.readRecipient, r.fillSignalling} {
 		if err := step(); err != nil {
 			return nil, err
 		}
 	}
+
 	return r, nil
 }
 
@@ -86,6 +89,7 @@ func (r *Request) checkRoot() error {
 	case v != "" && v != version:
 		return r.standardError("Unsupported CPIX@version", "it must be "+version)
 	}
+
 	return nil
 }
 
@@ -107,12 +111,14 @@ func (r *Request) readKeys() error {
 	if len(elements) == 0 || len(elements) > maxKeys {
 		return refuse("the document has %d elements ContentKey; it must have 1 to %d", len(elements), maxKeys)
 	}
+
 	seen := map[uuid.UUID]bool{}
 	for _, e := range elements {
 		id, err := readUUID(e, "kid")
 		if err != nil {
 			return err
 		}
+
 		iv, err := readBase64(e.get("explicitIV"))
 		scheme := e.get("commonEncryptionScheme")
 		switch {
@@ -123,9 +129,11 @@ func (r *Request) readKeys() error {
 		case seen[id]:
 			return refuse("key %s is listed twice", id)
 		}
+
 		seen[id] = true
 		r.Keys = append(r.Keys, &Key{ID: id, scheme: scheme, iv: iv, element: e})
 	}
+
 	return nil
 }
 
@@ -161,6 +169,7 @@ func (r *Request) periodIndexes() (map[string]uint32, error) {
 		}
 		indexes[e.get("id")] = uint32(index)
 	}
+
 	return indexes, nil
 }
 
@@ -170,6 +179,7 @@ func (r *Request) readPeriods() error {
 	if err != nil {
 		return err
 	}
+
 	rules := r.rules()
 	named := map[*Key]bool{}
 	for _, rule := range rules {
@@ -177,6 +187,7 @@ func (r *Request) readPeriods() error {
 		if err != nil {
 			return err
 		}
+
 		for _, filter := range rule.find("KeyPeriodFilter") {
 			index, ok := indexes[filter.get("periodId")]
 			if !ok {
@@ -189,6 +200,7 @@ func (r *Request) readPeriods() error {
 			k.Period = index
 		}
 	}
+
 	for _, k := range r.Keys {
 		if named[k] {
 			continue
@@ -200,5 +212,6 @@ func (r *Request) readPeriods() error {
 			k.Period = index
 		}
 	}
+
 	return nil
 }

@@ -344,6 +344,7 @@ func TestOpenSSLDecryptsKeysForACertificate(t *testing.T) {
 		program.Must(t, nil, "openssl", append([]string{command, "-in", file, "-out", file + ".out"}, args...)...)
 		return must(os.ReadFile(file + ".out"))
 	}
+
 	pem := program.Must(t, nil, "openssl", "req", "-x509", "-newkey", "rsa:2048", "-nodes", "-keyout", key, "-subj", "/CN=packager")
 	request := withCertificate(regexp.MustCompile(`(?s)BEGIN CERTIFICATE-----(.*)-----END`).FindStringSubmatch(pem)[1])
 	for _, speke := range []string{"", "2.0"} {
@@ -359,15 +360,18 @@ func TestOpenSSLDecryptsKeysForACertificate(t *testing.T) {
 				MAC   binaryValue `xml:"ValueMAC"`
 			} `xml:"ContentKeyList>ContentKey>Data>Secret"`
 		}
+
 		if err := xml.Unmarshal(out, &got); err != nil {
 			t.Fatal(err)
 		}
 		if bytes.Contains(out, []byte("PlainValue")) || bytes.Count(out, []byte("<cpix:DocumentKey")) != 1 {
 			t.Errorf("a key is in the clear, or the empty DocumentKey is left:\n%s", out)
 		}
+
 		if speke != "" {
 			got.Delivery.MAC = got.Delivery.SPEKEMAC
 		}
+
 		unwrap := func(wrapped []byte) string {
 			return hex.EncodeToString(openssl(wrapped, "pkeyutl", "-decrypt", "-inkey", key, "-pkeyopt", "rsa_padding_mode:oaep"))
 		}
@@ -387,6 +391,7 @@ func FuzzRead(f *testing.F) {
 	f.Add([]byte(sample), true)
 	f.Add([]byte(changed(systems, "", rules, "")), false)
 	f.Add([]byte(withCertificate("MAA=")), false)
+
 	f.Fuzz(func(t *testing.T, document []byte, speke bool) {
 		r, err := cpix.Read(document, map[bool]string{true: "2.0"}[speke])
 		if err != nil {

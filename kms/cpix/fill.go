@@ -26,10 +26,12 @@ func (r *Request) readRecipient() error {
 	if len(r.root.find("DeliveryDataList")) == 0 {
 		return nil
 	}
+
 	found := r.root.find("DeliveryDataList", "DeliveryData", "DeliveryKey", "ds:X509Data", "ds:X509Certificate")
 	if len(found) == 0 {
 		return refuse("the DeliveryDataList has no DeliveryData/DeliveryKey/X509Data/X509Certificate to encrypt the keys to")
 	}
+
 	der, err := readBase64(string(found[0].text))
 	if err != nil {
 		return refuse("X509Certificate must be DER in base64, without the lines BEGIN and END of PEM")
@@ -38,6 +40,7 @@ func (r *Request) readRecipient() error {
 	if err != nil {
 		return refuse("X509Certificate cannot be read: %s", printable(err))
 	}
+
 	public, ok := r.Recipient.PublicKey.(*rsa.PublicKey)
 	if !ok || public.N.BitLen() < 2048 || public.N.BitLen() > 8192 {
 		return refuse("X509Certificate must have an RSA key of 2048 to 8192 bits")
@@ -45,6 +48,7 @@ func (r *Request) readRecipient() error {
 	if _, err := r.wrap(nil); err != nil { // an even modulus, for instance
 		return refuse("the key of X509Certificate cannot encrypt: %s", printable(err))
 	}
+
 	return nil
 }
 
@@ -104,20 +108,24 @@ func (r *Request) addEnvelope() (envelope, error) {
 	if err != nil {
 		return envelope{}, err
 	}
+
 	v := envelope{document: block, macKey: random(64)}
 	wrappedKey, err := r.wrap(documentKey)
 	if err != nil {
 		return envelope{}, err
 	}
+
 	wrappedMACKey, err := r.wrap(v.macKey)
 	if err != nil {
 		return envelope{}, err
 	}
+
 	macKey := cipherData("pskc:MACKey", rsaOAEP, wrappedMACKey)
 	if r.speke { // its page "Content key encryption" departs from the schema of CPIX here
 		macKey = v.authenticated("Key", rsaOAEP, wrappedMACKey)
 	}
 	delivery := r.root.find("DeliveryDataList", "DeliveryData")[0]
+
 	// The schema demands a DocumentKey, so a request may have an empty one.
 	delivery.children = slices.DeleteFunc(delivery.children, func(e *element) bool { return e.name == "DocumentKey" })
 	after := 1 + slices.Index(delivery.children, delivery.find("DeliveryKey")[0])
@@ -132,6 +140,7 @@ func (r *Request) Fill(values [][]byte) ([]byte, error) {
 	if len(values) != len(r.Keys) {
 		return nil, fmt.Errorf("%d values for %d content keys", len(values), len(r.Keys))
 	}
+
 	secret := func(key []byte) *element { return parent("pskc:Secret", withValue("pskc:PlainValue", key)) }
 	if r.Recipient != nil {
 		v, err := r.addEnvelope()
@@ -140,9 +149,11 @@ func (r *Request) Fill(values [][]byte) ([]byte, error) {
 		}
 		secret = v.secret
 	}
+
 	for i, k := range r.Keys {
 		k.element.children = []*element{parent("Data", secret(values[i]))}
 	}
+
 	out := bytes.NewBufferString(xml.Header)
 	r.root.write(out, "")
 	return out.Bytes(), nil

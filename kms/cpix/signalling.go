@@ -85,6 +85,7 @@ func widevine(content string, k *Key) signalling {
 	if k.Period != 0 {
 		data = protowire.AppendVarint(protowire.AppendTag(data, periodIndex, protowire.VarintType), uint64(k.Period))
 	}
+
 	fourCC := binary.BigEndian.Uint32([]byte(k.scheme))
 	data = protowire.AppendVarint(protowire.AppendTag(data, scheme, protowire.VarintType), uint64(fourCC))
 	s := withBox(0, widevineID, withLength(data))
@@ -103,6 +104,7 @@ func playReady(content string, k *Key) signalling {
 	if k.scheme == "cbcs" {
 		format = `version="4.3.0.0"><DATA><PROTECTINFO><KIDS><KID ALGID="AESCBC" VALUE="%s"></KID></KIDS></PROTECTINFO>`
 	}
+
 	header := fmt.Sprintf(`<WRMHEADER xmlns="http://schemas.microsoft.com/DRM/2007/03/PlayReadyHeader" `+format+
 		`<CUSTOMATTRIBUTES><content xmlns="">%s</content><period xmlns="">%d</period></CUSTOMATTRIBUTES></DATA></WRMHEADER>`,
 		toBase64(guid[:]), escape(content), k.Period)
@@ -112,6 +114,7 @@ func playReady(content string, k *Key) signalling {
 	for _, word := range append([]uint16{records, headerType, uint16(2 * len(units))}, units...) {
 		object = binary.LittleEndian.AppendUint16(object, word)
 	}
+
 	s := withBox(0, playReadyID, withLength(object))
 	s.dash += `<mspr:pro xmlns:mspr="urn:microsoft:playready">` + toBase64(object) + `</mspr:pro>`
 	s.hls = `URI="data:text/plain;charset=UTF-16;base64,` + toBase64(object) + `",KEYFORMAT="com.microsoft.playready"`
@@ -149,10 +152,12 @@ func (r *Request) fillSignalling() error {
 		if err != nil {
 			return err
 		}
+
 		k, err := r.keyOf(e)
 		if err != nil {
 			return err
 		}
+
 		drm := systems[id]
 		switch {
 		case drm.signal == nil:
@@ -166,11 +171,13 @@ func (r *Request) fillSignalling() error {
 		case seen[[2]uuid.UUID{id, k.ID}]:
 			return refuse("%s is listed twice for key %s", drm.name, k.ID)
 		}
+
 		seen[[2]uuid.UUID{id, k.ID}] = true
 		if err := drm.fill(e, r.Content, k); err != nil {
 			return err
 		}
 	}
+
 	return nil
 }
 
@@ -195,10 +202,12 @@ func (drm system) fill(e *element, content string, k *Key) error {
 			playlists[playlist] = true
 			value = s.keyTag(playlist, k)
 		}
+
 		if len(value) == 0 {
 			return refuse("%s is not supported for %s with the scheme %s", child.name, drm.name, cmp.Or(k.scheme, "left open"))
 		}
 		child.text = []byte(toBase64(value))
 	}
+
 	return nil
 }

@@ -28,6 +28,7 @@ func (r *Request) checkSPEKE() error {
 	if !r.speke {
 		return nil
 	}
+
 	for _, k := range r.Keys {
 		if k.scheme == "" {
 			return &SPEKEError{"Missing ContentKey@commonEncryptionScheme for KID " + k.ID.String(), "it must be one of: " + allSchemes}
@@ -36,9 +37,11 @@ func (r *Request) checkSPEKE() error {
 			return &SPEKEError{"Non compliant ContentKey@commonEncryptionScheme combination", "all keys must have the same scheme"}
 		}
 	}
+
 	if len(r.root.find("DRMSystemList", "DRMSystem")) == 0 {
 		return refuse("SPEKE requires a DRMSystem; to fetch only keys, omit the header X-Speke-Version")
 	}
+
 	return r.checkContract()
 }
 
@@ -51,6 +54,7 @@ func (r *Request) checkContract() error {
 	malformed := func(format string, args ...any) error {
 		return &SPEKEError{"Malformed encryption contract", fmt.Sprintf(format, args...)}
 	}
+
 	filters := 0
 	for _, rule := range r.rules() {
 		filters += len(trackFilters(rule))
@@ -58,6 +62,7 @@ func (r *Request) checkContract() error {
 	if filters == 0 {
 		return &SPEKEError{"Missing CPIX encryption contract", "no ContentKeyUsageRule has a VideoFilter or an AudioFilter"}
 	}
+
 	type tracksInPeriod struct{ tracks, period string }
 	taken := map[tracksInPeriod]bool{}
 	ruled := map[*Key]bool{}
@@ -66,10 +71,12 @@ func (r *Request) checkContract() error {
 		if err != nil {
 			return malformed("the kid of a ContentKeyUsageRule is not in the ContentKeyList")
 		}
+
 		use := tracksInPeriod{tracks: rule.get("intendedTrackType")}
 		for _, filter := range rule.find("KeyPeriodFilter") {
 			use.period = filter.get("periodId")
 		}
+
 		switch {
 		case use.tracks == "", taken[use]:
 			return malformed("the rule of key %s needs an intendedTrackType of its own", k.ID)
@@ -80,16 +87,20 @@ func (r *Request) checkContract() error {
 		case use.tracks != "ALL" && len(trackFilters(rule)) != 1+strings.Count(use.tracks, "+"):
 			return malformed("the rule of key %s needs one filter for each part of its intendedTrackType", k.ID)
 		}
+
 		taken[use] = true
 		ruled[k] = true
 	}
+
 	for use := range taken {
 		if use.tracks != "ALL" && taken[tracksInPeriod{"ALL", use.period}] {
 			return malformed("a rule for ALL tracks must be the only one of its period")
 		}
 	}
+
 	if len(ruled) < len(r.Keys) {
 		return malformed("each key needs a ContentKeyUsageRule")
 	}
+
 	return nil
 }

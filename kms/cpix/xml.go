@@ -115,6 +115,7 @@ func parse(document []byte) (*element, error) {
 	if len(document) > MaxBytes {
 		return nil, refuse("the document is larger than %d bytes", MaxBytes)
 	}
+
 	d := xml.NewDecoder(textfile.Reader(bytes.NewReader(document)))
 	d.CharsetReader = func(label string, converted io.Reader) (io.Reader, error) {
 		if !listed("utf8 utf-16 utf-16le utf-16be us-ascii", strings.ToLower(label)) {
@@ -122,6 +123,7 @@ func parse(document []byte) (*element, error) {
 		}
 		return converted, nil
 	}
+
 	open := []*element{{}}
 	for {
 		token, err := d.Token()
@@ -131,6 +133,7 @@ func parse(document []byte) (*element, error) {
 		if err != nil {
 			return nil, refuse("the document is not well-formed XML: %s", printable(err))
 		}
+
 		current := open[len(open)-1]
 		switch t := token.(type) {
 		case xml.Directive:
@@ -149,9 +152,11 @@ func parse(document []byte) (*element, error) {
 			}
 		}
 	}
+
 	if len(open[0].children) == 0 {
 		return nil, refuse("the body is empty; send a CPIX document")
 	}
+
 	return open[0].children[0], nil
 }
 
@@ -167,6 +172,7 @@ func (e *element) addText(text []byte) error {
 	default:
 		return refuse("the element %s must have no text in a request", e.name)
 	}
+
 	return nil
 }
 
@@ -190,6 +196,7 @@ func (e *element) add(start xml.StartElement) (*element, error) {
 	case len(e.find(child.name)) > 0:
 		return nil, refuse("only one element %s is supported at this place", child.name)
 	}
+
 	for _, a := range start.Attr {
 		name := a.Name.Local
 		switch {
@@ -202,8 +209,10 @@ func (e *element) add(start xml.StartElement) (*element, error) {
 		case slices.ContainsFunc(child.attributes, func(b attribute) bool { return b.name == name }):
 			return nil, refuse("%s has the attribute %s twice", child.name, name)
 		}
+
 		child.attributes = append(child.attributes, attribute{name, a.Value})
 	}
+
 	e.children = append(e.children, child)
 	return child, nil
 }
@@ -221,12 +230,14 @@ func (e *element) write(b *bytes.Buffer, indent string) {
 		name = "cpix:" + name
 	}
 	b.WriteString(indent + "<" + name)
+
 	for _, a := range e.attributes {
 		b.WriteString(" " + a.name + `="` + escape(a.value) + `"`)
 	}
 	if indent == "" {
 		b.WriteString(declarations)
 	}
+
 	b.WriteString(">" + escape(string(e.text)))
 	if len(e.children) > 0 {
 		b.WriteString("\n")
@@ -235,5 +246,6 @@ func (e *element) write(b *bytes.Buffer, indent string) {
 		}
 		b.WriteString(indent)
 	}
+
 	b.WriteString("</" + name + ">\n")
 }

@@ -50,14 +50,17 @@ func readHeader(in *bufio.Reader) (Header, error) {
 	if string(line) != firstLine {
 		return Header{}, ErrFormat
 	}
+
 	line, err = readLine(in, ErrDamaged)
 	if err != nil {
 		return Header{}, err
 	}
+
 	var h Header
 	if err := json.Unmarshal(line, &h); err != nil {
 		return Header{}, ErrDamaged
 	}
+
 	return h, nil
 }
 
@@ -96,6 +99,7 @@ func Reseal(to io.Writer, from io.Reader, reseal func(Header) (key []byte, err e
 	if err := h.write(to); err != nil {
 		return err
 	}
+
 	_, err = io.Copy(to, in)
 	return err
 }
@@ -107,10 +111,12 @@ func Open(to io.Writer, from io.Reader, unseal func(Header) (dataKey []byte, err
 	if err != nil {
 		return err
 	}
+
 	dataKey, err := unseal(h)
 	if err != nil {
 		return err
 	}
+
 	return eachChunk(to, in, dataKey, chunkSize+blob.TagSize, func(gcm cipher.AEAD, iv, chunk []byte) ([]byte, error) {
 		return gcm.Open(chunk[:0], iv, chunk, nil)
 	})
@@ -122,6 +128,7 @@ func eachChunk(to io.Writer, from io.Reader, key []byte, size int, transform fun
 	if err != nil {
 		return ErrDamaged
 	}
+
 	buffer := make([]byte, size, size+blob.TagSize)
 	iv := make([]byte, 12) // three zeros, the number of the chunk, and 1 for the last chunk
 	for number := uint64(0); iv[11] == 0; number++ {
@@ -131,6 +138,7 @@ func eachChunk(to io.Writer, from io.Reader, key []byte, size int, transform fun
 		} else if err != nil {
 			return err
 		}
+
 		binary.BigEndian.PutUint64(iv[3:], number)
 		out, err := transform(gcm, iv, buffer[:n])
 		if err != nil {
@@ -140,5 +148,6 @@ func eachChunk(to io.Writer, from io.Reader, key []byte, size int, transform fun
 			return err
 		}
 	}
+
 	return nil
 }

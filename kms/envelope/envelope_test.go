@@ -44,6 +44,7 @@ func TestChunks(t *testing.T) {
 			t.Errorf("%d bytes: %v", size, err)
 		}
 	}
+
 	for name, changed := range map[string][]byte{
 		"cut after a chunk": sealed[:second],
 		"extended":          slices.Concat(sealed, []byte{0}),

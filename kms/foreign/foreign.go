@@ -52,6 +52,7 @@ func newEndpoint(address, roots string, credentials ...string) (endpoint, error)
 			return endpoint{}, fmt.Errorf("set the variable %s", name)
 		}
 	}
+
 	config := &tls.Config{}
 	if file := os.Getenv(roots); file != "" {
 		text, err := os.ReadFile(file)
@@ -63,6 +64,7 @@ func newEndpoint(address, roots string, credentials ...string) (endpoint, error)
 			return endpoint{}, fmt.Errorf("%s: the file holds no PEM certificate", roots)
 		}
 	}
+
 	return endpoint{strings.TrimSuffix(os.Getenv(address), "/"), &http.Client{
 		Timeout:       time.Minute,
 		Transport:     egress.ByEnvironment(&http.Transport{TLSClientConfig: config, MaxIdleConnsPerHost: 16}),
@@ -75,6 +77,7 @@ func (e endpoint) post(ctx context.Context, path string, in, out any, authorize 
 	if err != nil {
 		return err
 	}
+
 	r, err := http.NewRequestWithContext(ctx, http.MethodPost, e.base+path, bytes.NewReader(body))
 	if err != nil {
 		return err
@@ -82,17 +85,20 @@ func (e endpoint) post(ctx context.Context, path string, in, out any, authorize 
 	if err := authorize(r, body); err != nil {
 		return err
 	}
+
 	resp, err := e.client.Do(r)
 	if err != nil {
 		return err
 	}
 	defer resp.Body.Close()
+
 	if body, err = io.ReadAll(io.LimitReader(resp.Body, 1<<20)); err != nil {
 		return err
 	}
 	if resp.StatusCode != http.StatusOK {
 		return fmt.Errorf("%s answered %d: %.300s", e.base, resp.StatusCode, plaintext.Visible(string(body)))
 	}
+
 	return json.Unmarshal(body, out)
 }
 
@@ -121,8 +127,10 @@ func (k awsKey) call(ctx context.Context, operation string, in awsMessage, b blo
 	if len(b.AAD) > 0 {
 		return out, errors.New("AWS KMS cannot bind associated_data")
 	}
+
 	in.Key = k.key
 	in.Context = b.Context
+
 	err = k.post(ctx, "/", in, &out, func(r *http.Request, body []byte) error {
 		r.Header.Set("Content-Type", "application/x-amz-json-1.1")
 		r.Header.Set("X-Amz-Target", "TrentService."+operation)
@@ -131,6 +139,7 @@ func (k awsKey) call(ctx context.Context, operation string, in awsMessage, b blo
 		return v4.NewSigner().SignHTTP(ctx, credentials, r, fmt.Sprintf("%x", sha256.Sum256(body)),
 			"kms", os.Getenv("AWS_REGION"), time.Now())
 	})
+
 	return out, err
 }
 
@@ -175,11 +184,13 @@ func (k vaultKey) call(ctx context.Context, operation string, in vaultMessage, b
 	if len(b.Context) > 1 || len(b.Context) == 1 && in.Context == "" {
 		return out.Data, errors.New("a context for Vault must be one string in base64")
 	}
+
 	err := k.post(ctx, "/v1/"+k.mount+operation+"/"+k.key, in, &out, func(r *http.Request, _ []byte) error {
 		r.Header.Set("X-Vault-Token", os.Getenv("VAULT_TOKEN"))
 		r.Header.Set("X-Vault-Namespace", os.Getenv("VAULT_NAMESPACE"))
 		return nil
 	})
+
 	return out.Data, err
 }
 

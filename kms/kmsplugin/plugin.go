@@ -59,10 +59,12 @@ func (p *Plugin) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		w.Header().Set("Grpc-Message", url.PathEscape(err.Error()))
 		return
 	}
+
 	frame := make([]byte, 5) // not compressed; length
 	for i, f := range fields {
 		frame = protowire.AppendBytes(protowire.AppendTag(frame, protowire.Number(i+1), protowire.BytesType), f)
 	}
+
 	binary.BigEndian.PutUint32(frame[1:], uint32(len(frame)-5))
 	w.Header().Set(http.TrailerPrefix+"Grpc-Status", codeOK)
 	_, _ = w.Write(frame) // a caller that has left needs no answer
@@ -74,6 +76,7 @@ func (p *Plugin) call(r *http.Request) (fields [][]byte, code string, err error)
 	if err != nil {
 		return nil, codeInvalidArgument, err
 	}
+
 	switch strings.TrimPrefix(r.URL.Path, "/v2.KeyManagementService/") {
 	case "Status":
 		id, err := p.Keys.Status(r.Context())
@@ -111,11 +114,13 @@ func readRequest(body io.Reader) (data []byte, uid string, err error) {
 	if len(b) < 5 || b[0] != 0 || int(binary.BigEndian.Uint32(b[1:])) != len(b)-5 {
 		return nil, "", errFrame
 	}
+
 	for b = b[5:]; len(b) > 0; {
 		number, kind, size := protowire.ConsumeField(b)
 		if size < 0 {
 			return nil, "", protowire.ParseError(size)
 		}
+
 		_, _, tagSize := protowire.ConsumeTag(b)
 		value, _ := protowire.ConsumeBytes(b[tagSize:size])
 		if kind == protowire.BytesType && number == 1 {
@@ -123,7 +128,9 @@ func readRequest(body io.Reader) (data []byte, uid string, err error) {
 		} else if kind == protowire.BytesType && number == 2 {
 			uid = string(value)
 		}
+
 		b = b[size:]
 	}
+
 	return data, uid, nil
 }

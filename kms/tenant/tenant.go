@@ -175,13 +175,16 @@ func Entry(event Event, requester, reason string, puts ...Put) (audit.Entry, []a
 	f.Text(audit.TagRequester, requester)
 	f.Text(audit.TagReason, reason)
 	f.Hash(audit.TagSubject, Digest(puts))
+
 	if !k.DestroyAt.IsZero() {
 		f.Uint64(audit.TagExpires, uint64(k.DestroyAt.Unix()))
 	}
+
 	var rows []audit.Projection
 	for _, p := range puts {
 		rows = append(rows, p)
 	}
+
 	return audit.Event(audit.OpTenantKey, f), rows
 }
 

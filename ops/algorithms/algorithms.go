@@ -134,24 +134,29 @@ func (s *Service) Report(ctx context.Context, who admin.Principal) (*Report, err
 	if err != nil {
 		return nil, err
 	}
+
 	issuers, err := s.Issuers(ctx)
 	if err != nil {
 		return nil, err
 	}
+
 	keys, err := s.Keys(ctx)
 	if err != nil {
 		return nil, err
 	}
+
 	r := &Report{CountedAt: counted.at.UTC().Truncate(time.Second)}
 	for _, g := range counted.groups {
 		if who.May(admin.ReadCertificates, admin.Resource{Issuer: g.Issuer, Profile: g.Profile}) {
 			r.addGroup(g, issuers)
 		}
 	}
+
 	slices.SortFunc(r.Groups, func(a, b Group) int {
 		return cmp.Or(cmp.Compare(a.Issuer, b.Issuer), cmp.Compare(a.Profile, b.Profile),
 			cmp.Compare(a.Key, b.Key), cmp.Compare(a.Signature, b.Signature))
 	})
+
 	for _, i := range issuers {
 		if !who.May(admin.ReadCertificates, admin.Resource{Issuer: i.Name}) {
 			continue
@@ -160,6 +165,7 @@ func (s *Service) Report(ctx context.Context, who admin.Principal) (*Report, err
 			return nil, err
 		}
 	}
+
 	r.Keys = keyGroups(keys, who)
 	r.Algorithms = r.uses()
 	return r, nil
@@ -172,6 +178,7 @@ func signaturesAbove(name string, issuers []ca.IssuerInfo) (out []string) {
 		if at < 0 {
 			break
 		}
+
 		i := issuers[at]
 		for _, der := range slices.Concat([][]byte{i.DER}, i.Above) {
 			x, err := certfile.Parse(der)
@@ -180,11 +187,13 @@ func signaturesAbove(name string, issuers []ca.IssuerInfo) (out []string) {
 			}
 			out = append(out, signatureOf(x))
 		}
+
 		if i.Parent == i.Name {
 			return out
 		}
 		name = i.Parent
 	}
+
 	return append(out, Unknown) // a CA did not load
 }
 
@@ -196,6 +205,7 @@ func (r *Report) addGroup(g Group, issuers []ca.IssuerInfo) {
 		r.Resistant += g.Certificates
 		return
 	}
+
 	if g.Resistant == Partly {
 		r.Partly += g.Certificates
 	}
@@ -210,6 +220,7 @@ func (r *Report) addIssuer(i ca.IssuerInfo, issuers []ca.IssuerInfo) error {
 	if err != nil {
 		return fmt.Errorf("reading the certificate of %s: %w", i.Name, err)
 	}
+
 	add := func(c CA) {
 		c.Key = keyOf(c.cert)
 		c.Signature = signatureOf(c.cert)
@@ -219,6 +230,7 @@ func (r *Report) addIssuer(i ca.IssuerInfo, issuers []ca.IssuerInfo) error {
 			r.CAs = append(r.CAs, c)
 		}
 	}
+
 	own := CA{Name: i.Name, HSMKey: i.Key, cert: x}
 	if i.Parent != i.Name {
 		own.Parent = i.Parent
@@ -226,11 +238,13 @@ func (r *Report) addIssuer(i ca.IssuerInfo, issuers []ca.IssuerInfo) error {
 	if !i.Revoked {
 		add(own)
 	}
+
 	for _, s := range i.Subordinates {
 		if s.Revoked == nil {
 			add(CA{Name: s.Name, Parent: i.Name, cert: s.Cert})
 		}
 	}
+
 	return nil
 }
 
@@ -246,10 +260,12 @@ func keyGroups(keys []keys.Key, who admin.Principal) (out []KeyGroup) {
 			}
 		}
 	}
+
 	for kind, list := range names {
 		slices.Sort(list)
 		out = append(out, KeyGroup{Algorithm: kind[0], Purpose: kind[1], Resistant: resistance(kind[0]), Names: list})
 	}
+
 	slices.SortFunc(out, func(a, b KeyGroup) int {
 		return cmp.Or(cmp.Compare(a.Algorithm, b.Algorithm), cmp.Compare(a.Purpose, b.Purpose))
 	})
@@ -268,6 +284,7 @@ func (r *Report) uses() (out []Use) {
 	for _, g := range r.Groups {
 		use(g.Key).Certificates += g.Certificates
 	}
+
 	for _, c := range r.CAs {
 		use(c.Key).CAs++
 	}
@@ -277,5 +294,6 @@ func (r *Report) uses() (out []Use) {
 	for _, name := range slices.Sorted(maps.Keys(all)) {
 		out = append(out, *all[name])
 	}
+
 	return out
 }

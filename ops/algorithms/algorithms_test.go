@@ -80,6 +80,7 @@ func estate() *algorithms.Service {
 		{Name: "revoked", Parent: "root", Key: "r", DER: certify(ec, ec, true, 9), Revoked: true},
 		{Name: "root", Parent: "root", Key: "root", DER: certify(ec, ec, true, 9)},
 	}
+
 	listed := []keys.Key{
 		hsmKey("pq", "issuer", keyalg.MLDSA65, hsmstore.KeyUsable, "alpha"),
 		hsmKey("orders", "sealing", keyalg.HMAC256, hsmstore.KeyDisabled, "alpha"),
@@ -87,6 +88,7 @@ func estate() *algorithms.Service {
 		hsmKey("destroyed", "code", "P-256", hsmstore.KeyDestroyed),
 		hsmKey("lost", "code", "P-256", hsmstore.KeyUsable),
 	}
+
 	return &algorithms.Service{
 		Certificates: walker(func(fn func(string, string, time.Time, []byte)) error {
 			year := func(n int) time.Time { return now.AddDate(n, 0, 0) }
@@ -116,12 +118,14 @@ func lines(r *algorithms.Report) string {
 	for _, g := range r.Groups {
 		fmt.Fprintln(&b, g.Kind, g.Resistant, g.Certificates, g.LastExpiry.Year())
 	}
+
 	for _, c := range r.CAs {
 		fmt.Fprintln(&b, c.Name, c.Key, c.Signature, c.Resistant)
 	}
 	for _, k := range r.Keys {
 		fmt.Fprintln(&b, k)
 	}
+
 	return b.String()
 }
 
@@ -149,6 +153,7 @@ root P-256 ECDSA-SHA256 no
 {HMAC-256 sealing yes [orders]}
 {ML-DSA-65 issuer yes [pq]}
 `
+
 	if got := lines(must(estate().Report(t.Context(), everybody))); got != want {
 		t.Errorf("got\n%swant\n%s", got, want)
 	}
@@ -181,12 +186,14 @@ func TestOnlySlowCountsAreKept(t *testing.T) {
 			walks++
 			return fails
 		})
+
 		ask := func(want error, wantWalks int) {
 			t.Helper()
 			if _, err := s.Report(t.Context(), everybody); !errors.Is(err, want) || want == nil && walks != wantWalks {
 				t.Fatalf("%v, want %v after %d walks", err, want, wantWalks)
 			}
 		}
+
 		ask(nil, 1)
 		ask(nil, 2)
 		takes = 5 * time.Second
@@ -195,6 +202,7 @@ func TestOnlySlowCountsAreKept(t *testing.T) {
 		ask(nil, 3)
 		time.Sleep(4 * time.Minute)
 		ask(nil, 3)
+
 		time.Sleep(time.Minute)
 		takes = 3 * time.Second
 		fails = os.ErrClosed
@@ -209,9 +217,11 @@ func TestOnlySlowCountsAreKept(t *testing.T) {
 // checkBill validates a bill against CycloneDX's own schema, and checks that each reference names exactly one component.
 func checkBill(t *testing.T, file []byte) map[string]cdx.Component {
 	t.Helper()
+
 	module := must(exec.Command("go", "list", "-m", "-f", "{{.Dir}}", "github.com/CycloneDX/cyclonedx-go").Output())
 	compiler := jsonschema.NewCompiler()
 	compiler.AssertFormat()
+
 	const base = "http://cyclonedx.org/schema/" // only a name: the compiler loads nothing from the network
 	for name, stored := range map[string]string{
 		"bom-1.6.schema.json": "bom-1.6.schema.json", "spdx.schema.json": "spdx.schema.json",
@@ -222,14 +232,17 @@ func checkBill(t *testing.T, file []byte) map[string]cdx.Component {
 			t.Fatal(err)
 		}
 	}
+
 	schema := must(compiler.Compile(base + "bom-1.6.schema.json"))
 	if err := schema.Validate(must(jsonschema.UnmarshalJSON(bytes.NewReader(file)))); err != nil {
 		t.Fatal(err)
 	}
+
 	var bom cdx.BOM
 	if err := cdx.NewBOMDecoder(bytes.NewReader(file), cdx.BOMFileFormatJSON).Decode(&bom); err != nil {
 		t.Fatal(err)
 	}
+
 	components := map[string]cdx.Component{}
 	for _, c := range *bom.Components {
 		components[c.BOMRef] = c
@@ -237,11 +250,13 @@ func checkBill(t *testing.T, file []byte) map[string]cdx.Component {
 	if len(components) != len(*bom.Components) {
 		t.Error("a reference is listed twice")
 	}
+
 	for _, ref := range regexp.MustCompile(`"((?:algorithm|key|ca)/[^"]*)"`).FindAllSubmatch(file, -1) {
 		if _, ok := components[string(ref[1])]; !ok {
 			t.Errorf("%s is not a component", ref[1])
 		}
 	}
+
 	return components
 }
 
@@ -256,6 +271,7 @@ func TestCBOM(t *testing.T) {
 	if key := components["key/orders"].CryptoProperties.RelatedCryptoMaterialProperties; key.Type != "secret-key" || key.SecuredBy == nil {
 		t.Errorf("%+v", key)
 	}
+
 	compact := strings.Join(strings.Fields(string(file)), "")
 	for _, want := range []string{
 		`{"ref":"ca/pq/7","dependsOn":["ca/pq/7/public-key","algorithm/ML-DSA-65","key/pq","ca/pq-root/7"]}`,
@@ -272,11 +288,13 @@ func TestEveryAlgorithmHasAnOID(t *testing.T) {
 	for _, name := range keyalg.EveryName() {
 		r.Algorithms = append(r.Algorithms, algorithms.Use{Algorithm: name})
 	}
+
 	for a := x509.SHA1WithRSA; a <= x509.MLDSA87; a++ {
 		if !slices.Contains([]x509.SignatureAlgorithm{x509.DSAWithSHA1, x509.DSAWithSHA256}, a) {
 			r.Algorithms = append(r.Algorithms, algorithms.Use{Algorithm: a.String()})
 		}
 	}
+
 	for ref, c := range checkBill(t, must(r.CBOM())) {
 		if c.CryptoProperties.OID == "" {
 			t.Errorf("%s has no OID", ref)

@@ -63,12 +63,14 @@ func (r *Report) CBOM() ([]byte, error) {
 	for _, u := range r.Algorithms {
 		b.addAlgorithm(u.Algorithm, property("certificates", strconv.Itoa(u.Certificates)))
 	}
+
 	for _, k := range r.Keys {
 		b.addKeys(k)
 	}
 	for _, c := range r.CAs {
 		b.addCA(c, r.CAs)
 	}
+
 	properties := []cdx.Property{
 		property("certificates", strconv.Itoa(r.Certificates)),
 		property("certificates:resistant", strconv.Itoa(r.Resistant)),
@@ -77,12 +79,14 @@ func (r *Report) CBOM() ([]byte, error) {
 	if !r.LastClassical.IsZero() {
 		properties = append(properties, property("certificates:last-classical-expiry", timeText(r.LastClassical)))
 	}
+
 	for _, g := range r.Groups {
 		b.addAlgorithm(g.Signature)
 		properties = append(properties, property("certificates:group",
 			fmt.Sprintf("issuer=%s profile=%s key=%s signature=%s quantum-resistant=%s certificates=%d last-expiry=%s",
 				g.Issuer, g.Profile, g.Key, g.Signature, g.Resistant, g.Certificates, timeText(g.LastExpiry))))
 	}
+
 	bom := cdx.NewBOM()
 	bom.SerialNumber = "urn:uuid:" + uuid.NewV4().String()
 	bom.Metadata = &cdx.Metadata{
@@ -92,10 +96,12 @@ func (r *Report) CBOM() ([]byte, error) {
 	bom.Components = &b.components
 	bom.Dependencies = &b.dependencies
 	bom.Properties = &properties
+
 	var out bytes.Buffer
 	if err := cdx.NewBOMEncoder(&out, cdx.BOMFileFormatJSON).SetPretty(true).EncodeVersion(bom, cdx.SpecVersion1_6); err != nil {
 		return nil, fmt.Errorf("encoding the bill of materials: %w", err)
 	}
+
 	return out.Bytes(), nil
 }
 
@@ -110,6 +116,7 @@ func (b *bill) add(ref, name string, asset cdx.CryptoProperties, dependsOn []str
 	if b.listed[ref] {
 		return
 	}
+
 	b.listed[ref] = true
 	c := cdx.Component{BOMRef: ref, Type: cdx.ComponentTypeCryptographicAsset, Name: name, CryptoProperties: &asset}
 	if properties != nil {
@@ -132,15 +139,18 @@ func (b *bill) addAlgorithm(name string, properties ...cdx.Property) string {
 	case strings.HasPrefix(name, "RSA-OAEP-"):
 		a.Primitive = cdx.CryptoPrimitivePKE
 	}
+
 	if found := parameterSet.FindStringSubmatch(name); found != nil {
 		a.ParameterSetIdentifier = found[1]
 	}
+
 	asset := cdx.CryptoProperties{AssetType: cdx.CryptoAssetTypeAlgorithm, AlgorithmProperties: a}
 	for _, o := range oids {
 		if strings.HasPrefix(name, o.prefix) {
 			asset.OID = cmp.Or(asset.OID, o.oid)
 		}
 	}
+
 	ref := "algorithm/" + name
 	b.add(ref, name, asset, nil, properties...)
 	return ref
@@ -155,6 +165,7 @@ func (b *bill) addKeys(k KeyGroup) {
 	if k.Algorithm == keyalg.AES256 || k.Algorithm == keyalg.HMAC256 {
 		material.Type = cdx.RelatedCryptoMaterialTypeSecretKey
 	}
+
 	asset := cdx.CryptoProperties{AssetType: cdx.CryptoAssetTypeRelatedCryptoMaterial, RelatedCryptoMaterialProperties: material}
 	for _, name := range k.Names {
 		b.add("key/"+name, name, asset, []string{algorithm},

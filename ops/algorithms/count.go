@@ -45,8 +45,10 @@ func (s *Service) counted(ctx context.Context) (*count, error) {
 		s.last = &count{done: make(chan struct{}), at: s.Now(), groups: map[Kind]Group{}}
 		go s.last.run(context.WithoutCancel(ctx), s.Certificates) // it fails when the database closes
 	}
+
 	c := s.last
 	s.mu.Unlock()
+
 	select {
 	case <-c.done:
 		return c, c.err
@@ -59,9 +61,11 @@ func (s *Service) counted(ctx context.Context) (*count, error) {
 
 func (c *count) run(ctx context.Context, from Certificates) {
 	defer close(c.done)
+
 	begin := time.Now()
 	ctx, cancel := context.WithTimeout(ctx, time.Hour)
 	defer cancel()
+
 	if err := from.Walk(ctx, c.at, c.add); err != nil {
 		c.err = fmt.Errorf("counting certificates: %w", err)
 		return
@@ -80,6 +84,7 @@ func (c *count) add(issuer, profile string, notAfter time.Time, der []byte) {
 		kind.Key = keyOf(x)
 		kind.Signature = signatureOf(x)
 	}
+
 	g := c.groups[kind]
 	g.Kind = kind
 	g.Certificates++

@@ -89,16 +89,19 @@ func New(c Config) *Archiver {
 func (a *Archiver) State() State {
 	a.mu.Lock()
 	defer a.mu.Unlock()
+
 	s := a.state
 	for _, from := range slices.Sorted(maps.Keys(a.damaged)) {
 		s.Damaged = append(s.Damaged, a.damaged[from])
 	}
+
 	for _, from := range slices.Sorted(maps.Keys(a.unverified)) {
 		if f := a.unverified[from]; f.isAlarming(a.now()) {
 			s.Unverified = f.err
 			break
 		}
 	}
+
 	return s
 }
 
@@ -108,17 +111,20 @@ func (a *Archiver) Run(ctx context.Context) error {
 	if a.After > 0 {
 		every = min(every, a.After/4)
 	}
+
 	for {
 		err := a.Pass(ctx)
 		if ctx.Err() != nil {
 			return nil
 		}
+
 		pause := every
 		if err != nil {
 			a.Log.Error("archiving has stopped; it is tried again", "err", err)
 		} else if a.After > 0 && a.Swept() == 0 { // the server has just started
 			pause = min(every, time.Second)
 		}
+
 		select {
 		case <-ctx.Done():
 			return nil
@@ -132,12 +138,14 @@ func (a *Archiver) Pass(ctx context.Context) error {
 	if a.Ledger.Broken() != nil { // what is in the database is evidence now
 		return nil
 	}
+
 	if a.tried == 0 {
 		if err := a.loadChecked(ctx); err != nil {
 			a.report(ctx, err)
 			return err
 		}
 	}
+
 	unusable := a.watch(ctx)
 	err := cmp.Or(unusable, a.check(ctx))
 	for more := a.After > 0; err == nil && more; {
@@ -153,9 +161,11 @@ func (a *Archiver) Pass(ctx context.Context) error {
 		}
 		a.report(ctx, err)
 	}
+
 	if err == nil {
 		err = a.rereadOne(ctx)
 	}
+
 	a.report(ctx, err)
 	return err
 }
@@ -166,11 +176,13 @@ func (a *Archiver) advance(ctx context.Context) (more bool, err error) {
 	if err != nil {
 		return false, err
 	}
+
 	for _, s := range unfinished {
 		if err := a.finish(ctx, s); err != nil {
 			return false, fmt.Errorf("removing the archived %s from the database: %w", s, err)
 		}
 	}
+
 	newest, err := a.Storage.Newest(ctx)
 	if err != nil && !errors.Is(err, audit.ErrNotFound) {
 		return false, err
@@ -178,6 +190,7 @@ func (a *Archiver) advance(ctx context.Context) (more bool, err error) {
 	if err := a.prune(ctx, newest); err != nil {
 		return false, fmt.Errorf("removing expired certificates from the database: %w", err)
 	}
+
 	return a.addStretch(ctx, newest)
 }
 
@@ -213,10 +226,12 @@ func (a *Archiver) write(ctx context.Context, p ...audit.Projection) error {
 	if err := a.claim(ctx); err != nil {
 		return err
 	}
+
 	began := time.Now()
 	if err := a.Ledger.Write(ctx, p...); err != nil {
 		return err
 	}
+
 	audit.Failpoint("archive-deleted")
 	select {
 	case <-time.After(time.Since(began)):

@@ -32,12 +32,14 @@ func (a *Archiver) check(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
+
 		if s.To > a.tried {
 			if err := a.checkStretch(ctx, s); err != nil {
 				return err
 			}
 			a.tried = s.To
 		}
+
 		if a.isUnverified(s) || a.checked != s.From {
 			next = max(s.To, a.tried)
 			continue
@@ -61,6 +63,7 @@ func (a *Archiver) watch(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+
 	err = a.Files.Present(ctx, newest.Record)
 	if errors.Is(err, archive.ErrElsewhere) { // going on here would split the archive
 		return err
@@ -71,9 +74,11 @@ func (a *Archiver) watch(ctx context.Context) error {
 	if err := a.label(ctx); err != nil {
 		return err
 	}
+
 	for _, suspect := range a.Files.TakeSuspects() {
 		a.noteDamage(suspect.From, suspect)
 	}
+
 	return a.retryDamaged(ctx)
 }
 
@@ -85,11 +90,13 @@ func (a *Archiver) label(ctx context.Context) error {
 	if err := a.Files.Label(ctx, a.Ledger.ID(), a.Ledger.Origin()); err != nil {
 		return err
 	}
+
 	if a.checked == 0 {
 		if err := safefile.Write(a.Checked, a.labelledLine(), 0o600); err != nil {
 			return fmt.Errorf("noting where the archive is: %w", err)
 		}
 	}
+
 	a.labelled = true
 	return nil
 }
@@ -141,6 +148,7 @@ func (a *Archiver) checkStretch(ctx context.Context, s archive.Stretch) error {
 	if err == nil {
 		_, err = a.Files.Fresh().Personal(ctx, s)
 	}
+
 	var violation *audit.Violation
 	switch {
 	case err == nil || archive.IsDamage(err):
@@ -151,6 +159,7 @@ func (a *Archiver) checkStretch(ctx context.Context, s archive.Stretch) error {
 	case errors.As(err, &violation), errors.Is(err, audit.ErrTampered):
 		a.Ledger.Halt(fmt.Errorf("%w: %w", audit.ErrTampered, err))
 	}
+
 	return err
 }
 
@@ -210,6 +219,7 @@ func (a *Archiver) retryDamaged(ctx context.Context) error {
 	a.mu.Lock()
 	damaged := slices.Sorted(maps.Keys(a.damaged))
 	a.mu.Unlock()
+
 	for _, from := range damaged {
 		s, err := a.Storage.StretchAt(ctx, from)
 		if err != nil {
@@ -222,6 +232,7 @@ func (a *Archiver) retryDamaged(ctx context.Context) error {
 			break
 		}
 	}
+
 	return nil
 }
 
@@ -230,6 +241,7 @@ func (a *Archiver) rereadOne(ctx context.Context) error {
 	if a.checked == 0 || time.Since(a.reread) < rereadEvery {
 		return nil
 	}
+
 	s, err := a.Storage.StretchAt(ctx, rand.Uint64N(a.checked))
 	if err != nil {
 		return err
@@ -237,6 +249,7 @@ func (a *Archiver) rereadOne(ctx context.Context) error {
 	if err := a.checkStretch(ctx, s); err != nil {
 		return err
 	}
+
 	a.reread = time.Now()
 	return nil
 }
@@ -263,16 +276,19 @@ func (a *Archiver) loadChecked(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+
 	var to uint64
 	var digest []byte
 	if _, err := fmt.Sscanf(string(text), checkedLine, &to, &digest); err != nil {
 		return nil
 	}
+
 	labelled := bytes.HasSuffix(text, a.labelledLine())
 	if to == 0 {
 		a.labelled = labelled
 		return nil
 	}
+
 	s, err := a.Storage.StretchAt(ctx, to-1)
 	if errors.Is(err, audit.ErrNotFound) { // the database was put back, perhaps to before the first stretch
 		a.labelled = labelled
@@ -284,6 +300,7 @@ func (a *Archiver) loadChecked(ctx context.Context) error {
 	if want := audit.Digest("archive", s.Raw); string(digest) != string(want[:]) {
 		return nil
 	}
+
 	a.checked, a.tried = to, to
 	return nil
 }

@@ -17,6 +17,7 @@ func (a *Archiver) trimJournals(ctx context.Context) error {
 	if a.checked == 0 {
 		return nil
 	}
+
 	keeper := func(kind string) audit.PieceKeeper {
 		return func(piece []byte) error {
 			return a.store(ctx, func() error { return a.Files.WritePiece(ctx, a.Ledger.ID(), kind, piece) })
@@ -28,11 +29,13 @@ func (a *Archiver) trimJournals(ctx context.Context) error {
 	if err := a.Checkpoints.TrimAnchor(a.checked, keeper(archive.Anchor)); err != nil {
 		return fmt.Errorf("archiving the anchor: %w", err)
 	}
+
 	for _, path := range a.Workers {
 		if err := a.moveParts(path, keeper(archive.WorkerJournal)); err != nil {
 			return fmt.Errorf("archiving the worker journal %s: %w", path, err)
 		}
 	}
+
 	return nil
 }
 
@@ -42,6 +45,7 @@ func (a *Archiver) moveParts(path string, keep audit.PieceKeeper) error {
 	if err != nil {
 		return err
 	}
+
 	for _, part := range parts {
 		reach, err := journal.Reach(part)
 		if err != nil {
@@ -50,6 +54,7 @@ func (a *Archiver) moveParts(path string, keep audit.PieceKeeper) error {
 		if reach > a.checked {
 			return nil
 		}
+
 		if err := keepPart(part, keep); err != nil {
 			return err
 		}
@@ -57,6 +62,7 @@ func (a *Archiver) moveParts(path string, keep audit.PieceKeeper) error {
 			return err
 		}
 	}
+
 	return nil
 }
 
@@ -67,6 +73,7 @@ func keepPart(part string, keep audit.PieceKeeper) error {
 		return err
 	}
 	defer f.Close()
+
 	piece := make([]byte, 2*journal.PartRecords*journal.RecordSize)
 	for {
 		n, err := io.ReadFull(f, piece)

@@ -26,6 +26,7 @@ func (a *Archiver) finish(ctx context.Context, s archive.Stretch) error {
 	if err := a.claimStore(ctx); err != nil {
 		return err
 	}
+
 	if !s.Cleared {
 		c, err := a.readVerified(ctx, s.Record)
 		if err != nil {
@@ -35,6 +36,7 @@ func (a *Archiver) finish(ctx context.Context, s archive.Stretch) error {
 			return err
 		}
 	}
+
 	return a.movePersonal(ctx, s)
 }
 
@@ -46,9 +48,11 @@ func (a *Archiver) clear(ctx context.Context, s archive.Stretch, c *archive.Cont
 	if err != nil {
 		return err
 	}
+
 	for rows := range slices.Chunk(index, usesAtOnce) {
 		add(archive.DropUses{Rows: rows})
 	}
+
 	steps = slices.AppendSeq(steps, slices.Chunk(failedSerials(s, c), serialsAtOnce))
 	for orders := range slices.Chunk(c.Orders, ordersAtOnce) {
 		drop := archive.DropOrders{Before: a.notAfterRetention(s.Summary.Last)}
@@ -57,18 +61,21 @@ func (a *Archiver) clear(ctx context.Context, s archive.Stretch, c *archive.Cont
 		}
 		add(drop)
 	}
+
 	for from := s.From; from < s.To; from += entriesAtOnce {
 		to := min(from+entriesAtOnce, s.To)
 		first, _ := slices.BinarySearch(s.Summary.Kept, from)
 		end, _ := slices.BinarySearch(s.Summary.Kept, to)
 		add(archive.DropEntries{From: from, To: to, Except: s.Summary.Kept[first:end]})
 	}
+
 	add(archive.Cleared{From: s.From, To: s.To})
 	for _, step := range steps {
 		if err := a.write(ctx, step...); err != nil {
 			return err
 		}
 	}
+
 	return nil
 }
 
@@ -85,12 +92,14 @@ func failedSerials(s archive.Stretch, c *archive.Contents) (out []audit.Projecti
 		if s.Summary.Keeps(l.Closes) {
 			continue
 		}
+
 		in, _ := audit.DecodeLeaf(c.Leaves[l.Closes-c.From]) // the summary has read them all
 		drop := archive.DropSerial{Intent: l.Closes}
 		drop.Issuer, _ = in.Hash(audit.TagIssuer)
 		drop.Serial, _ = in.Get(audit.TagSerial)
 		out = append(out, drop)
 	}
+
 	return out
 }
 
@@ -99,10 +108,12 @@ func (a *Archiver) movePersonal(ctx context.Context, s archive.Stretch) (err err
 	switch s.Personal.Place {
 	case archive.InArchive:
 		return nil
+
 	case archive.InBoth: // the rows go only if the copy is still there
 		if _, err := a.Files.Fresh().Personal(ctx, s); err != nil {
 			return err
 		}
+
 	case archive.InDatabase:
 		var all []audit.StoredOpenings
 		err := a.Storage.Openings(ctx, audit.OpeningQuery{From: s.From, To: s.To}, func(o audit.StoredOpenings) error {
@@ -112,6 +123,7 @@ func (a *Archiver) movePersonal(ctx context.Context, s archive.Stretch) (err err
 		if err != nil {
 			return err
 		}
+
 		err = a.store(ctx, func() (err error) {
 			s.Personal, err = a.Files.WritePersonal(ctx, s, all)
 			return err
@@ -119,17 +131,20 @@ func (a *Archiver) movePersonal(ctx context.Context, s archive.Stretch) (err err
 		if err != nil {
 			return err
 		}
+
 		audit.Failpoint("archive-personal")
 		if err := a.write(ctx, archive.PutPersonal{Stretch: s.From, Personal: s.Personal}); err != nil {
 			return err
 		}
 	}
+
 	for from := s.From; from < s.To; from += entriesAtOnce {
 		drop := archive.DropPersonal{Stretch: s.From, Key: s.Personal.Key, From: from, To: min(from+entriesAtOnce, s.To)}
 		if err := a.write(ctx, drop); err != nil {
 			return err
 		}
 	}
+
 	return nil
 }
 
@@ -149,6 +164,7 @@ func (a *Archiver) prune(ctx context.Context, newest archive.Stretch) error {
 	if newest.To == 0 || done && time.Since(a.pruned.at) < time.Hour { // the inventory may have been behind
 		return nil
 	}
+
 	for after := (archive.Expired{}); ; {
 		expired, err := a.Storage.Expired(ctx, newest.To, before, after, page)
 		if err != nil {
@@ -158,8 +174,10 @@ func (a *Archiver) prune(ctx context.Context, newest archive.Stretch) error {
 			a.pruned = prunedTo{archive.Day(before), newest.To, time.Now()}
 			return nil
 		}
+
 		after = expired[len(expired)-1]
 		slices.SortFunc(expired, func(x, y archive.Expired) int { return cmp.Compare(x.Done, y.Done) })
+
 		for len(expired) > 0 {
 			if expired, err = a.pruneStretch(ctx, expired); err != nil {
 				return err
@@ -173,10 +191,12 @@ func (a *Archiver) pruneStretch(ctx context.Context, expired []archive.Expired) 
 	if err := a.claimStore(ctx); err != nil {
 		return nil, err
 	}
+
 	s, err := a.Storage.StretchAt(ctx, expired[0].Done)
 	if err != nil {
 		return nil, err
 	}
+
 	end, _ := slices.BinarySearchFunc(expired, s.To, func(e archive.Expired, to uint64) int { return cmp.Compare(e.Done, to) })
 	copies, err := a.certificateCopies(ctx, s)
 	if archive.IsDamage(err) { // they stay, and others can go
@@ -186,6 +206,7 @@ func (a *Archiver) pruneStretch(ctx context.Context, expired []archive.Expired) 
 	if err != nil {
 		return nil, err
 	}
+
 	for some := range slices.Chunk(expired[:end], certificatesAtOnce) {
 		drop := archive.DropCertificates{Stretch: s.From}
 		for _, e := range some {
@@ -194,10 +215,12 @@ func (a *Archiver) pruneStretch(ctx context.Context, expired []archive.Expired) 
 			}
 			drop.Done = append(drop.Done, e.Done)
 		}
+
 		if err := a.write(ctx, drop); err != nil {
 			return nil, err
 		}
 	}
+
 	return expired[end:], nil
 }
 
@@ -211,9 +234,11 @@ func (a *Archiver) certificateCopies(ctx context.Context, s archive.Stretch) (ma
 	if _, err := files.Evidence(ctx, s.Record); err != nil {
 		return nil, err
 	}
+
 	hashes := make(map[uint64]archive.Hash, len(certs))
 	for _, c := range certs {
 		hashes[c.Done] = sha256.Sum256(c.DER)
 	}
+
 	return hashes, nil
 }

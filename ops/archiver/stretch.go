@@ -30,19 +30,23 @@ func (a *Archiver) addStretch(ctx context.Context, newest archive.Stretch) (adde
 	if err := a.claimStore(ctx); err != nil {
 		return false, err
 	}
+
 	last, err := audit.DecodeLeaf(c.Leaves[len(c.Leaves)-1])
 	if err != nil {
 		return false, err
 	}
+
 	ended := a.notAfterRetention(last.Time).UTC()
 	if err := a.Storage.Collect(ctx, c, ended); err != nil {
 		return false, err
 	}
+
 	// 1. The copy. A crash leaves files that nothing refers to; the next attempt usually writes the same ones.
 	summary, err := verify.Summarize(c)
 	if err != nil {
 		return false, err
 	}
+
 	var r archive.Record
 	err = a.store(ctx, func() (err error) {
 		r, err = a.Files.Write(ctx, a.Ledger.ID(), c)
@@ -51,15 +55,18 @@ func (a *Archiver) addStretch(ctx context.Context, newest archive.Stretch) (adde
 	if err != nil {
 		return false, err
 	}
+
 	r.Summary, r.Horizon = summary, ended
 	if newest.Horizon.After(r.Horizon) {
 		r.Horizon = newest.Horizon
 	}
 	audit.Failpoint("archive-written")
+
 	// 2. It is read back, and checked against the tree.
 	if err := a.verifyCopy(ctx, r); err != nil {
 		return false, fmt.Errorf("reading back the copy of %s: %w", r, err)
 	}
+
 	// 3. The entry. From here on readers may go to the archive, and rows may be deleted.
 	entry, row, err := r.Announce()
 	if err != nil {
@@ -69,6 +76,7 @@ func (a *Archiver) addStretch(ctx context.Context, newest archive.Stretch) (adde
 	if err != nil {
 		return false, err
 	}
+
 	audit.Failpoint("archive-announced")
 	a.Log.Info("history is archived", "from", r.From, "to", r.To-1, "until", summary.Last, "folder", r.Folder)
 	s := archive.Stretch{Record: r, Raw: row.Raw, Entry: announced.Index}
@@ -77,6 +85,7 @@ func (a *Archiver) addStretch(ctx context.Context, newest archive.Stretch) (adde
 			return false, err
 		}
 	}
+
 	return true, a.clear(ctx, s, c)
 }
 
@@ -105,9 +114,11 @@ func (a *Archiver) oldEntries(ctx context.Context, from uint64) (*archive.Conten
 	if err != nil {
 		return nil, err
 	}
+
 	safe := min(signed, a.Swept())
 	full := min(from+maxEntries, (from/archive.Block+1)*archive.Block)
 	old := a.now().Add(-a.After)
+
 	to, overdue := from, false
 	for ; to < full && to+audit.TileWidth <= safe; to += audit.TileWidth {
 		date, err := a.dateOf(ctx, to+audit.TileWidth-1, safe)
@@ -119,9 +130,11 @@ func (a *Archiver) oldEntries(ctx context.Context, from uint64) (*archive.Conten
 		}
 		overdue = overdue || date.Before(old.Add(-a.After/4))
 	}
+
 	if to < full && !overdue {
 		return nil, nil
 	}
+
 	c := &archive.Contents{From: from}
 	for size := 0; c.To() < to && size < maxBytes; {
 		err := a.Tree.Leaves(ctx, c.To(), c.To()+audit.TileWidth, func(_ uint64, leaf []byte) error {
@@ -133,6 +146,7 @@ func (a *Archiver) oldEntries(ctx context.Context, from uint64) (*archive.Conten
 			return nil, err
 		}
 	}
+
 	return c, nil
 }
 

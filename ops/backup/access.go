@@ -73,12 +73,14 @@ func (a Access) write(ctx context.Context, into *Document) error {
 	if err != nil {
 		return err
 	}
+
 	for _, d := range set.All() {
 		into.Policies = append(into.Policies, manifestPolicy{d.Kind, d.Name, d.Version, string(d.JSON), d.Author, d.Made})
 	}
 	if into.Machines, err = a.machines(ctx, into.Made); err != nil {
 		return fmt.Errorf("service accounts for the manifest: %w", err)
 	}
+
 	return nil
 }
 
@@ -90,6 +92,7 @@ func (a Access) machines(ctx context.Context, at time.Time) (out []manifestMachi
 	if len(live) == 0 {
 		return nil, nil
 	}
+
 	seal, _ := a.Pepper.cipher(ctx) // a manifest without these hashes is better than none, and says what it lacks
 	for _, one := range live {
 		m := manifestMachine{
@@ -99,6 +102,7 @@ func (a Access) machines(ctx context.Context, at time.Time) (out []manifestMachi
 		if one.End().After(one.Expires) {
 			m.AccountEnds = one.End()
 		}
+
 		if one.Kind == admin.MachineCertificate {
 			m.SPKI, m.Issuer = one.Secret[:], one.Issuer[:]
 		} else {
@@ -108,8 +112,10 @@ func (a Access) machines(ctx context.Context, at time.Time) (out []manifestMachi
 				m.Sealed = seal.Seal(nil, nil, one.Secret[:], m.Digest)
 			}
 		}
+
 		out = append(out, m)
 	}
+
 	return out, nil
 }
 
@@ -118,12 +124,14 @@ func (p Pepper) cipher(ctx context.Context) (cipher.AEAD, error) {
 	if p == nil {
 		return nil, nil
 	}
+
 	pepper, err := p(ctx)
 	if _, none := errors.AsType[*refusal.Error](err); none {
 		return nil, nil
 	} else if err != nil {
 		return nil, err
 	}
+
 	key, err := hkdf.Key(sha256.New, pepper, nil, "chancery/manifest-tokens/v1", 32)
 	if err != nil {
 		return nil, err
@@ -132,6 +140,7 @@ func (p Pepper) cipher(ctx context.Context) (cipher.AEAD, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	return cipher.NewGCMWithRandomNonce(block)
 }
 
@@ -157,10 +166,12 @@ func (m *Manifest) RestorePolicies(ctx context.Context, ledger *audit.Ledger, fr
 		f.Text(audit.TagSource, from.Origin)
 		f.Hash(audit.TagManifest, from.Manifest)
 		f.Hash(audit.TagGrant, from.Grant)
+
 		if _, err := ledger.Append(ctx, audit.Event(audit.OpRestore, f), policy.Reinstate{Document: d}); err != nil {
 			return fmt.Errorf("restoring %s %s: %w", d.Kind, d.Name, err)
 		}
 	}
+
 	return nil
 }
 
@@ -172,12 +183,14 @@ func (m *Manifest) RestoreAccounts(ctx context.Context, ledger *audit.Ledger, pe
 			return fmt.Errorf("restoring service accounts: %w", err)
 		}
 	}
+
 	for _, one := range m.Machines {
 		row := one.restored(seal)
 		if _, err := ledger.Append(ctx, row.RestoredFrom(m.Origin), admin.PutMachine{Machine: row}); err != nil {
 			return fmt.Errorf("restoring service account %s: %w", one.Name, err)
 		}
 	}
+
 	return nil
 }
 
@@ -191,12 +204,14 @@ func (m manifestMachine) restored(seal cipher.AEAD) admin.Machine {
 		one.Secret, one.Issuer = [32]byte(m.SPKI), [32]byte(m.Issuer)
 		return one
 	}
+
 	if seal != nil {
 		if secret, err := seal.Open(nil, nil, m.Sealed, m.Digest); err == nil && len(secret) == sha256.Size {
 			one.Secret = [32]byte(secret)
 			return one
 		}
 	}
+
 	one.Verifier = [32]byte(m.Digest)
 	_, _ = rand.Read(one.Secret[:]) // never fails
 	return one
@@ -215,11 +230,13 @@ func (m *Manifest) Lacks() []string {
 			out = append(out, audit.Text("key "+name+": "+why, 200))
 		}
 	}
+
 	_, lost := m.RestorableIssuers()
 	for _, name := range lost {
 		out = append(out, audit.Text("CA "+name+", which is revoked or whose key is not in the backup. Its last CRL is served "+
 			"but never renewed; CAs below it that are not revoked continue, and must be replaced before that CRL ends", 300))
 	}
+
 	var certificates []string
 	unsealed := false
 	for _, one := range m.Machines {
@@ -228,6 +245,7 @@ func (m *Manifest) Lacks() []string {
 		}
 		unsealed = unsealed || one.Kind == admin.MachineToken && one.Sealed == nil
 	}
+
 	if n := len(certificates); n > 0 {
 		out = append(out, audit.Text(fmt.Sprintf("the client certificates of %d service accounts; issue new ones for the same keys: %s",
 			n, strings.Join(certificates, ", ")), 400))
@@ -235,5 +253,6 @@ func (m *Manifest) Lacks() []string {
 	if unsealed {
 		out = append(out, "AWS access keys and keys of cfssl clients, until their service account has presented its token once")
 	}
+
 	return out
 }

@@ -33,10 +33,12 @@ func TestHashOfTokenIsNeverReadable(t *testing.T) {
 		if text, err := json.Marshal(written); err != nil || bytes.Contains(text, base64.StdEncoding.AppendEncode(nil, app.Secret[:])) {
 			t.Errorf("%s: %s, %v", name, text, err)
 		}
+
 		seal, err := c.now.cipher(t.Context())
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		got := written[0].restored(seal)
 		if got.Subject() != app.Subject() || (got.Secret == app.Secret) != c.returns || got.Secret == [32]byte{} {
 			t.Errorf("%s: %+v", name, got)

@@ -60,9 +60,11 @@ func (c *Copies) send(ctx context.Context, features feature.List, dir string, re
 	if c == nil || len(c.sites) == 0 {
 		return nil
 	}
+
 	c.mu.Lock()
 	before := c.states // never changed, only replaced
 	c.mu.Unlock()
+
 	after := map[[2]string]CopyState{}
 	var errs []error
 	for _, r := range recipients {
@@ -70,6 +72,7 @@ func (c *Copies) send(ctx context.Context, features feature.List, dir string, re
 		if missing == nil && m == nil {
 			missing = errors.New("there is no manifest to copy")
 		}
+
 		for name, site := range c.sites {
 			st := before[[2]string{r.Name, name}]
 			st.Recipient, st.Site = r.Name, name
@@ -77,15 +80,18 @@ func (c *Copies) send(ctx context.Context, features feature.List, dir string, re
 			if missing == nil && st.hash != m.Hash {
 				st.Err = copyTo(ctx, features, site, path, m)
 			}
+
 			if st.Err == nil {
 				st.Made, st.hash, st.Failures = m.Made, m.Hash, 0
 			} else {
 				st.Failures++
 				errs = append(errs, fmt.Errorf("copy for %s at %s: %w", r.Name, name, st.Err))
 			}
+
 			after[[2]string{r.Name, name}] = st
 		}
 	}
+
 	c.mu.Lock()
 	c.states = after
 	c.mu.Unlock()
@@ -98,10 +104,12 @@ func copyTo(ctx context.Context, features feature.List, site publish.Target, pat
 	if err != nil {
 		return err
 	}
+
 	text, err := roundTrip(ctx, site, path)
 	if err != nil {
 		return err
 	}
+
 	back, err := Open(features, text, proof)
 	if err == nil && back.Hash != m.Hash {
 		err = errors.New("it is another manifest")
@@ -109,6 +117,7 @@ func copyTo(ctx context.Context, features feature.List, site publish.Target, pat
 	if err != nil {
 		return fmt.Errorf("what was read back could not be restored: %w", err)
 	}
+
 	return nil
 }
 
@@ -118,6 +127,7 @@ func roundTrip(ctx context.Context, site publish.Target, path string) ([]byte, e
 	if err != nil {
 		return nil, err
 	}
+
 	name := filepath.Base(path)
 	if theirs, err := site.Get(ctx, name); err == nil && bytes.Equal(theirs, ours) {
 		return theirs, nil
@@ -125,9 +135,11 @@ func roundTrip(ctx context.Context, site publish.Target, path string) ([]byte, e
 	if err := site.Put(ctx, publish.File{Name: name, Bytes: ours}); err != nil {
 		return nil, fmt.Errorf("sending %s: %w", name, err)
 	}
+
 	theirs, err := site.Get(ctx, name)
 	if err != nil {
 		return nil, fmt.Errorf("reading %s back: %w; the site must allow reading as well as writing", name, err)
 	}
+
 	return theirs, nil
 }

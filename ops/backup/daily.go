@@ -52,6 +52,7 @@ func (j *dailyJob) run(ctx context.Context, now time.Time) error {
 	if err != nil {
 		return err
 	}
+
 	all = slices.DeleteFunc(all, func(r hsmstore.RecipientRecord) bool { return r.Removed })
 	if len(all) == 0 {
 		return errors.New("hsm.backup_dir is set, but no backup recipient is designated: chancery hsm backup NAME --designate")
@@ -59,6 +60,7 @@ func (j *dailyJob) run(ctx context.Context, now time.Time) error {
 	if j.unwritten = os.MkdirAll(j.dir, 0o700); j.unwritten != nil {
 		return fmt.Errorf("hsm.backup_dir: %w", j.unwritten)
 	}
+
 	var errs []error
 	for _, r := range all {
 		fresh, err := j.write(ctx, r.Name, now)
@@ -75,6 +77,7 @@ func (j *dailyJob) run(ctx context.Context, now time.Time) error {
 			errs = append(errs, fmt.Errorf("recipient %s: %w", r.Name, err))
 		}
 	}
+
 	// Also while a token cannot be reached. The clock is read again, because a manifest may have been made since.
 	return errors.Join(append(errs, j.copies.send(ctx, j.features, j.dir, all, time.Now()))...)
 }
@@ -98,6 +101,7 @@ func (j *dailyJob) prune(name string) error {
 	if err != nil {
 		return err
 	}
+
 	for _, path := range old[:max(0, len(old)-backupsKept)] {
 		// The proof is deleted last, so that every existing manifest has one.
 		if err := errors.Join(os.Remove(path), os.Remove(strings.TrimSuffix(path, ManifestSuffix)+ProofSuffix)); err != nil &&
@@ -105,6 +109,7 @@ func (j *dailyJob) prune(name string) error {
 			return fmt.Errorf("removing old manifests: %w", err)
 		}
 	}
+
 	return nil
 }
 
@@ -117,6 +122,7 @@ func (j *dailyJob) verifyKeys(ctx context.Context, name string) error {
 	if len(missing) > 0 {
 		return fmt.Errorf("keys %s have no backup there; ask the officers: chancery hsm backup %s", strings.Join(missing, ", "), name)
 	}
+
 	checks, err := j.keys.VerifyBackup(ctx, name)
 	if err != nil {
 		return fmt.Errorf("the keys could not be verified: %w", err)
@@ -124,6 +130,7 @@ func (j *dailyJob) verifyKeys(ctx context.Context, name string) error {
 	if bad := FailedChecks(checks); len(bad) > 0 {
 		return fmt.Errorf("keys could not be restored: %s", strings.Join(bad, "; "))
 	}
+
 	j.log.Info("every key in the backup was verified", "recipient", name, "keys", len(checks))
 	return nil
 }
@@ -138,6 +145,7 @@ func (s *Service) RunDaily(
 	if dir == "" {
 		return nil
 	}
+
 	job := &dailyJob{
 		dir:      dir,
 		features: s.Features,
@@ -147,6 +155,7 @@ func (s *Service) RunDaily(
 		log:      log,
 		proved:   map[string]time.Time{},
 	}
+
 	for {
 		if err := job.run(ctx, time.Now()); err != nil && ctx.Err() == nil {
 			log.Error("ALARM: backup failed", "err", err)

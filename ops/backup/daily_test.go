@@ -52,20 +52,24 @@ func TestBackupJobIsNotSilent(t *testing.T) {
 	if err := j.run(t.Context(), time.Now()); err == nil || !strings.Contains(err.Error(), "--designate") {
 		t.Errorf("nobody is designated: %v", err)
 	}
+
 	f.recipients = []hsmstore.RecipientRecord{{Name: "far"}}
 	future := filepath.Join(j.dir, "far-20990101T000000Z-00000000"+ManifestSuffix)
 	if err := os.WriteFile(future, nil, 0o600); err != nil {
 		t.Fatal(err)
 	}
+
 	f.missing = []string{"late"}
 	for range backupsKept + 5 {
 		if err := j.run(t.Context(), time.Now()); err == nil || !strings.Contains(err.Error(), "late") {
 			t.Errorf("a key without a backup: %v", err)
 		}
 	}
+
 	if all, err := List(j.dir, "far"); err != nil || len(all) != backupsKept+6 {
 		t.Errorf("%d manifests: %v", len(all), err)
 	}
+
 	f.missing = nil
 	if err := j.run(t.Context(), time.Now()); err != nil {
 		t.Error(err)
@@ -85,6 +89,7 @@ func TestManifestsOf(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+
 	got, err := List(dir, "far")
 	if err != nil || len(got) != 2 || !strings.Contains(got[0], "20261124") {
 		t.Errorf("%v %v", got, err)

@@ -26,10 +26,12 @@ func Read(features feature.List, path string) (*Manifest, error) {
 		return nil, exit.Errorf(exit.Usage, "--manifest %s: a manifest's name ends in %s, its proof's in %s",
 			path, ManifestSuffix, ProofSuffix)
 	}
+
 	text, err := os.ReadFile(path)
 	if err != nil {
 		return nil, fmt.Errorf("manifest: %w", err)
 	}
+
 	proof, err := os.ReadFile(base + ProofSuffix)
 	if err != nil {
 		return nil, fmt.Errorf("proof of the manifest: %w; it must be in the same folder", err)
@@ -38,6 +40,7 @@ func Read(features feature.List, path string) (*Manifest, error) {
 	if err != nil {
 		return nil, exit.Errorf(exit.Verify, "manifest %s: %w", path, err)
 	}
+
 	return m, nil
 }
 
@@ -46,6 +49,7 @@ func Save(dir string, b api.BackupManifest) (path string, err error) {
 	if b.Name != filepath.Base(b.Name) || strings.HasPrefix(b.Name, ".") {
 		return "", exit.Errorf(exit.Verify, "the manifest has the name %q", b.Name)
 	}
+
 	path = filepath.Join(dir, b.Name+ManifestSuffix)
 	if err := safefile.Write(filepath.Join(dir, b.Name+ProofSuffix), b.Proof, 0o600); err != nil {
 		return "", fmt.Errorf("writing the proof of a manifest: %w", err)
@@ -53,6 +57,7 @@ func Save(dir string, b api.BackupManifest) (path string, err error) {
 	if err := safefile.Write(path, b.Manifest, 0o600); err != nil {
 		return "", fmt.Errorf("writing a manifest: %w", err)
 	}
+
 	return path, nil
 }
 
@@ -62,12 +67,14 @@ func List(dir, name string) ([]string, error) {
 	if err != nil {
 		return nil, fmt.Errorf("hsm.backup_dir: %w", err)
 	}
+
 	var out []string
 	for _, e := range entries { // sorted by name, which holds the time
 		if _, ok := madeAt(e.Name(), name); ok {
 			out = append(out, filepath.Join(dir, e.Name()))
 		}
 	}
+
 	return out, nil
 }
 

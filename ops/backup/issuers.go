@@ -39,18 +39,21 @@ func (m *Manifest) RestorableIssuers() (issuers []adopt.RestoredIssuer, lost []s
 			from.Above = chains[i.Parent]
 			revoked[i.Name] = revoked[i.Parent] || all[i.Parent].Revokes(i.DER)
 		}
+
 		chains[i.Name] = append([][]byte{i.DER}, from.Above...)
 		orphan := slices.Contains(lost, i.Parent)
 		if !m.holdsKey(i.KeyName) || orphan && revoked[i.Name] {
 			lost = append(lost, i.Name)
 			continue
 		}
+
 		if orphan {
 			i.Parent = i.Name
 			i.Adoption = &from
 		}
 		issuers = append(issuers, i)
 	}
+
 	for n := range issuers {
 		issuers[n].Cross = slices.Clone(issuers[n].Cross)
 		for k, c := range issuers[n].Cross {
@@ -59,6 +62,7 @@ func (m *Manifest) RestorableIssuers() (issuers []adopt.RestoredIssuer, lost []s
 			}
 		}
 	}
+
 	return issuers, lost
 }
 

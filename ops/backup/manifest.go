@@ -128,11 +128,13 @@ func (i manifestIssuer) revocations() ([]ca.CarryRevocation, error) {
 	if i.Revoked == nil {
 		return nil, nil
 	}
+
 	const aACompromise = 10 // the last reason of RFC 5280 §5.3.1; an adopted CA may have used any
 	reasons := map[string]ca.Reason{}
 	for r := range ca.Reason(aACompromise + 1) {
 		reasons[r.String()] = r
 	}
+
 	out := []ca.CarryRevocation{}
 	for _, r := range i.Revoked {
 		reason, ok := reasons[r.Reason]
@@ -141,6 +143,7 @@ func (i manifestIssuer) revocations() ([]ca.CarryRevocation, error) {
 		}
 		out = append(out, ca.CarryRevocation{Serial: r.Serial, Shard: r.Shard, Reason: reason, At: r.At})
 	}
+
 	return out, nil
 }
 
@@ -194,6 +197,7 @@ func Open(features feature.List, text, proof []byte) (*Manifest, error) {
 	if m.Version < keysOnlyVersion || m.Version > manifestVersion {
 		return nil, fmt.Errorf("its version is %d, this program reads up to %d; use the program that wrote it", m.Version, manifestVersion)
 	}
+
 	// 1. Entry 0 is self-verifying, and names checkpoint keys and officers.
 	leaf0, origin, spkis, err := audit.OpenGenesis(m.Genesis)
 	if err != nil {
@@ -203,13 +207,16 @@ func Open(features feature.List, text, proof []byte) (*Manifest, error) {
 	if m.Ledger != hex.EncodeToString(leaf0.Ledger[:]) || m.Origin != origin {
 		return nil, fmt.Errorf("it names ledger %s, but entry 0 belongs to %s", audit.Text(m.Origin, 100), origin)
 	}
+
 	if m.Roster != nil && len(m.Rosters.Base.Officers) == 0 {
 		m.Rosters.Base = *m.Roster
 	}
+
 	first, _ := leaf0.Hash(audit.TagRoster)
 	if _, err := m.Rosters.CheckChain(first); err != nil {
 		return nil, err
 	}
+
 	var lastOfFirstKeys string
 	if m.Replacement != nil {
 		named, err := (&admin.Replacement{Entry: m.Replacement, Officers: m.Rosters}).Open(leaf0)
@@ -221,11 +228,13 @@ func Open(features feature.List, text, proof []byte) (*Manifest, error) {
 		}
 		spkis, lastOfFirstKeys, m.Replaced = [][]byte{named.SPKI}, named.Checkpoint, named.String()
 	}
+
 	// 2. The ledger's key attests that the ledger holds the manifest's hash.
 	p, err := audit.OpenProof(proof, origin, spkis)
 	if err != nil {
 		return nil, err
 	}
+
 	recorded, _ := p.Leaf.Hash(audit.TagManifest)
 	recipient, _ := p.Leaf.Get(audit.TagRecipient)
 	switch {
@@ -237,9 +246,11 @@ func Open(features feature.List, text, proof []byte) (*Manifest, error) {
 	case string(recipient) != m.Recipient.Name:
 		return nil, errors.New("the proof is for another recipient")
 	}
+
 	if _, err := audit.OpenCheckpoint(m.Checkpoint, origin, spkis); err != nil {
 		return nil, err
 	}
+
 	m.LastCheckpoint, m.Size = cmp.Or(lastOfFirstKeys, p.Checkpoint.Note), p.Checkpoint.Size
 	return m, m.decodeContents()
 }
@@ -253,10 +264,12 @@ func (m *Manifest) decodeContents() error {
 		if err != nil {
 			return fmt.Errorf("key %s: %w", audit.Text(k.Name, 64), err)
 		}
+
 		id, err := hex.DecodeString(k.ID)
 		if err != nil || len(id) != len(hsmstore.KeyID{}) || seen[k.ID] || spkis[k.Name] != nil {
 			return fmt.Errorf("key %s: its id is not 32 hex digits, or its id or name appears twice", audit.Text(k.Name, 64))
 		}
+
 		seen[k.ID], spkis[k.Name] = true, k.SPKI
 		b := hsmstore.BackupKey{
 			KeyRecord: hsmstore.KeyRecord{
@@ -274,11 +287,13 @@ func (m *Manifest) decodeContents() error {
 			KEK:  k.KEK,
 			Blob: k.Blob,
 		}
+
 		if err := b.Check(); err != nil {
 			return err
 		}
 		m.WrappedKeys = append(m.WrappedKeys, b)
 	}
+
 	certs := map[string]*x509.Certificate{}
 	for _, i := range m.Document.Issuers {
 		cert, err := certfile.Parse(i.Certificate)
@@ -286,6 +301,7 @@ func (m *Manifest) decodeContents() error {
 			return fmt.Errorf("issuer %s: %w", audit.Text(i.Name, 64), err)
 		}
 		certs[i.Name] = cert
+
 		r := adopt.RestoredIssuer{
 			Name:      i.Name,
 			KeyName:   i.Key,
@@ -298,12 +314,14 @@ func (m *Manifest) decodeContents() error {
 		for _, c := range i.Cross {
 			r.Cross = append(r.Cross, ca.CrossCertificate{By: c.By, DER: c.Certificate, Above: c.Above})
 		}
+
 		for _, s := range i.Subordinates {
 			r.Subordinates = append(r.Subordinates, ca.PutSubordinate{Name: s.Name, DER: s.Certificate})
 		}
 		if i.Adopted {
 			r.Adoption = &ca.Adoption{Above: i.Above, Points: i.Points}
 		}
+
 		switch {
 		case certs[i.Parent] == nil:
 			return fmt.Errorf("issuer %s: its parent %q is not listed before it", audit.Text(i.Name, 64), audit.Text(i.Parent, 64))
@@ -314,6 +332,7 @@ func (m *Manifest) decodeContents() error {
 		}):
 			return fmt.Errorf("issuer %s: key %s is not an issuer key with that name", i.Name, audit.Text(i.Key, 64))
 		}
+
 		crls, err := r.Check(certs[i.Parent])
 		if err != nil {
 			return err
@@ -321,17 +340,21 @@ func (m *Manifest) decodeContents() error {
 		if r.Revoked, err = i.revocations(); err != nil {
 			return err
 		}
+
 		m.Revoked += len(r.Revoked)
 		for _, crl := range crls {
 			if r.Revoked == nil {
 				m.Revoked += len(crl.RevokedCertificateEntries)
 			}
 		}
+
 		m.RestoredIssuers = append(m.RestoredIssuers, r)
 	}
+
 	if _, err := keyless.Load(m.Keyless); err != nil {
 		return err
 	}
+
 	for _, b := range m.Document.Blocked {
 		key, err := hex.DecodeString(b.Key)
 		if err != nil || len(key) != 32 {
@@ -339,9 +362,11 @@ func (m *Manifest) decodeContents() error {
 		}
 		m.BlockedKeys = append(m.BlockedKeys, ca.BlockedKey{SPKI: [32]byte(key), Reason: audit.Text(b.Reason, 200), At: b.At})
 	}
+
 	if err := m.checkFeatures(); err != nil {
 		return err
 	}
+
 	return m.checkMachines()
 }
 

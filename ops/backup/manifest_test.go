@@ -29,11 +29,13 @@ func TestManifestFiles(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+
 	for _, other := range []string{"far-away-20261125T000000Z-00000000.manifest.json", "far-x.manifest.json", "notes"} {
 		if err := os.WriteFile(filepath.Join(dir, other), nil, 0o600); err != nil {
 			t.Fatal(err)
 		}
 	}
+
 	list, err := List(dir, "far")
 	if err != nil || len(list) != 2 || !strings.Contains(list[0], "20261124") {
 		t.Fatalf("%v %v", list, err)
@@ -44,12 +46,14 @@ func TestManifestFiles(t *testing.T) {
 	if _, err := os.Stat(strings.TrimSuffix(list[0], ManifestSuffix) + ProofSuffix); err != nil {
 		t.Error(err)
 	}
+
 	// The name comes from a server: it stays in the folder.
 	for _, name := range []string{"../far", "a/b", ".hidden", ""} {
 		if _, err := Save(dir, (api.BackupManifest{Name: name})); err == nil {
 			t.Errorf("wrote a manifest called %q", name)
 		}
 	}
+
 	for _, path := range []string{filepath.Join(dir, "notes"), list[0]} {
 		if _, err := Read(features.All(), path); err == nil {
 			t.Errorf("read %s", path)
@@ -89,6 +93,7 @@ func rootOf() (manifestKey, manifestIssuer) {
 		BasicConstraintsValid: true,
 		KeyUsage:              x509.KeyUsageCertSign | x509.KeyUsageCRLSign, SubjectKeyId: []byte{1},
 	}
+
 	cert := must(x509.ParseCertificate(must(x509.CreateCertificate(rand.Reader, tmpl, tmpl, key.Public(), key))))
 	list := &x509.RevocationList{
 		Number: big.NewInt(4), ThisUpdate: now, NextUpdate: now.Add(time.Hour),
@@ -114,10 +119,12 @@ func TestTypedManifest(t *testing.T) {
 		m.Document.Keys, m.Document.Issuers = []manifestKey{k}, []manifestIssuer{i}
 		return m, m.decodeContents()
 	}
+
 	m, err := open(key, issuer)
 	if err != nil || m.Revoked != 1 || len(m.MissingIssuerKeys()) != 0 {
 		t.Fatalf("%+v %v", m, err)
 	}
+
 	for what, change := range map[string]func(*manifestKey, *manifestIssuer){
 		"a key for documents":         func(k *manifestKey, _ *manifestIssuer) { k.Purpose = "document" },
 		"a key for another subject":   func(k *manifestKey, _ *manifestIssuer) { k.Subject = []byte{0x30, 0} },
@@ -142,6 +149,7 @@ func TestManifestIsOf(t *testing.T) {
 	if err := m.CheckLedger(hex.EncodeToString(m.LedgerID[:])); err != nil {
 		t.Error(err)
 	}
+
 	for ledger, want := range map[string]int{
 		"": exit.Usage, "010203": exit.Usage, "no hex": exit.Usage, strings.Repeat("01", 32): exit.Verify,
 	} {

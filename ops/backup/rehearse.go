@@ -45,6 +45,7 @@ func (r *rehearsal) Write(stdout io.Writer, out string) error {
 	} else {
 		text = r.text()
 	}
+
 	if out == "" {
 		_, err := stdout.Write(text)
 		return err
@@ -52,6 +53,7 @@ func (r *rehearsal) Write(stdout io.Writer, out string) error {
 	if err := safefile.Write(out, text, 0o600); err != nil {
 		return fmt.Errorf("writing the report: %w", err)
 	}
+
 	_, err := fmt.Fprintf(stdout, "report %s\n", out)
 	return err
 }
@@ -61,6 +63,7 @@ func (r *rehearsal) text() []byte {
 	if !r.OK {
 		verdict = "THE BACKUP CANNOT BE FULLY RESTORED"
 	}
+
 	b := fmt.Appendf(nil,
 		"# Restore rehearsal\n\n%s\n\n- at %s, in %d ms\n- manifest %s, made %s\n- SHA-256 %s, recorded by ledger %s\n"+
 			"- recipient %s, token %s\n\n| key | restored | ms | why not |\n|---|---|---|---|\n",
@@ -69,13 +72,16 @@ func (r *rehearsal) text() []byte {
 	for _, k := range r.Keys {
 		b = fmt.Appendf(b, "| %s | %t | %d | %s |\n", plaintext.Visible(k.Key), k.OK, k.Millis, plaintext.Visible(k.Why))
 	}
+
 	for _, k := range r.Lacking {
 		b = fmt.Appendf(b, "| %s | false | 0 | an issuer's key that the backup does not hold |\n", plaintext.Visible(k))
 	}
+
 	b = fmt.Appendf(b, "\nKeys that no backup holds: %d\n\n", len(r.LeftOut))
 	for k, why := range r.LeftOut {
 		b = fmt.Appendf(b, "- %s: %s\n", plaintext.Visible(k), plaintext.Visible(why))
 	}
+
 	return fmt.Appendf(b,
 		"\nA restore would need:\n\n- this token with its user PIN, manifest and proof\n- %d of the officers %s with their keys\n"+
 			"- an empty database, and the old cluster retired (chancery hsm retire) or lost\n"+
@@ -91,6 +97,7 @@ func Rehearse(ctx context.Context, token hsmstore.MemberConfig, m *Manifest, fil
 	if err != nil {
 		return nil, err
 	}
+
 	r := &rehearsal{
 		At:        begun.UTC(),
 		Manifest:  file,
@@ -105,12 +112,14 @@ func Rehearse(ctx context.Context, token hsmstore.MemberConfig, m *Manifest, fil
 		LeftOut:   m.LeftOut,
 		Quorum:    m.Rosters.Current().Quorum,
 	}
+
 	for _, i := range m.RestoredIssuers {
 		r.Issuers = append(r.Issuers, i.Name)
 	}
 	for _, o := range m.Rosters.Current().Officers {
 		r.Officers = append(r.Officers, o.Name)
 	}
+
 	r.OK = len(checks) > 0 && len(FailedChecks(checks)) == 0 && len(r.Lacking) == 0
 	return r, nil
 }

@@ -54,6 +54,7 @@ func (s *Service) Recipients(ctx context.Context) ([]api.BackupRecipient, error)
 	if err != nil {
 		return nil, err
 	}
+
 	out := []api.BackupRecipient{}
 	for _, r := range all {
 		out = append(out, api.BackupRecipient{
@@ -66,6 +67,7 @@ func (s *Service) Recipients(ctx context.Context) ([]api.BackupRecipient, error)
 			LeftOut: s.HSM.Backups.LeftOut(),
 		})
 	}
+
 	return out, nil
 }
 
@@ -75,6 +77,7 @@ func (s *Service) SaveAll(ctx context.Context, dir string) (paths []string, err 
 	if err != nil {
 		return nil, err
 	}
+
 	for _, r := range all {
 		if r.Removed {
 			continue
@@ -82,16 +85,19 @@ func (s *Service) SaveAll(ctx context.Context, dir string) (paths []string, err 
 		if err := os.MkdirAll(dir, 0o700); err != nil {
 			return paths, fmt.Errorf("hsm.backup_dir: %w", err)
 		}
+
 		m, err := s.Manifest(ctx, r.Name)
 		if err != nil {
 			return paths, fmt.Errorf("recipient %s: %w", r.Name, err)
 		}
+
 		path, err := Save(dir, m)
 		if err != nil {
 			return paths, fmt.Errorf("recipient %s: %w", r.Name, err)
 		}
 		paths = append(paths, path)
 	}
+
 	return paths, nil
 }
 
@@ -117,12 +123,14 @@ func (s *Service) Manifest(ctx context.Context, name string) (out api.BackupMani
 	if err != nil && !staleCRLs {
 		return out, fmt.Errorf("renewing CRLs for the manifest: %w", err)
 	}
+
 	m := Document{
 		Version: manifestVersion,
 		Made:    time.Now().UTC().Truncate(time.Second),
 		Origin:  s.Ledger.Origin(),
 		LeftOut: s.HSM.Backups.LeftOut(),
 	}
+
 	id := s.Ledger.ID()
 	m.Ledger = hex.EncodeToString(id[:])
 	if err := s.Checkpoints.Sign(ctx); err != nil {
@@ -131,19 +139,23 @@ func (s *Service) Manifest(ctx context.Context, name string) (out api.BackupMani
 	if m.Checkpoint, err = s.Checkpoints.Latest(ctx); err != nil {
 		return out, err
 	}
+
 	all, err := s.HSM.Backups.Recipients(ctx)
 	if err != nil {
 		return out, err
 	}
+
 	keys, err := s.HSM.Backups.BackupKeys(ctx, name)
 	if err != nil {
 		return out, err
 	}
+
 	for _, r := range all {
 		if r.Name == name {
 			m.Recipient = ManifestRecipient{r.Name, r.Serial, r.Label}
 		}
 	}
+
 	for _, k := range keys {
 		m.addKey(k)
 	}
@@ -153,23 +165,28 @@ func (s *Service) Manifest(ctx context.Context, name string) (out api.BackupMani
 	if m.Features, err = encodeFeatures(ctx, s.Features, s.Stored, m.Made); err != nil {
 		return out, err
 	}
+
 	if at := s.Ledger.Replaced(); at > 0 {
 		err := s.Rows.Leaves(ctx, at, at+1, func(_ uint64, b []byte) error { m.Replacement = bytes.Clone(b); return nil })
 		if err != nil {
 			return out, err
 		}
 	}
+
 	for _, k := range s.Keyless {
 		m.Keyless = append(m.Keyless, k.Record)
 	}
+
 	if staleCRLs {
 		if err := s.Rows.writeRevocations(ctx, &m, s.Ledger.Head().Size); err != nil {
 			return out, err
 		}
 	}
+
 	if out.Manifest, err = m.encode(); err != nil {
 		return out, err
 	}
+
 	sum := sha256.Sum256(out.Manifest)
 	var f audit.Fields
 	f.Hash(audit.TagManifest, sum)
@@ -178,6 +195,7 @@ func (s *Service) Manifest(ctx context.Context, name string) (out api.BackupMani
 	if err != nil {
 		return out, fmt.Errorf("recording the manifest: %w", err)
 	}
+
 	if err := s.Checkpoints.Sign(ctx); err != nil {
 		return out, err
 	}
@@ -185,6 +203,7 @@ func (s *Service) Manifest(ctx context.Context, name string) (out api.BackupMani
 		return out, fmt.Errorf("proving the manifest: %w", err)
 	}
 	out.Name = fmt.Sprintf("%s-%s-%x", name, m.Made.Format("20060102T150405Z"), sum[:4])
+
 	// What is written today must be readable on the day when it is needed.
 	var unsigned *note.UnverifiedNoteError
 	if _, err := Open(s.Features, out.Manifest, out.Proof); errors.As(err, &unsigned) {
@@ -195,6 +214,7 @@ func (s *Service) Manifest(ctx context.Context, name string) (out api.BackupMani
 	} else if err != nil {
 		return out, fmt.Errorf("reading the manifest back: %w", err)
 	}
+
 	return out, nil
 }
 
@@ -226,6 +246,7 @@ func (s Rows) write(ctx context.Context, m *Document) (err error) {
 	if m.Issuers, err = s.manifestIssuers(ctx); err != nil {
 		return err
 	}
+
 	for before, more := uint64(0), true; more; {
 		page, err := s.Storage.BlockedKeys(ctx, before, blockedPage)
 		if err != nil {
@@ -237,6 +258,7 @@ func (s Rows) write(ctx context.Context, m *Document) (err error) {
 		}
 		more = len(page) == blockedPage
 	}
+
 	return s.Access.write(ctx, m)
 }
 
@@ -245,6 +267,7 @@ func (s Rows) manifestIssuers(ctx context.Context) ([]manifestIssuer, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	var out []manifestIssuer
 	listed := map[string]bool{}
 	for len(out) < len(recs) {
@@ -259,6 +282,7 @@ func (s Rows) manifestIssuers(ctx context.Context) ([]manifestIssuer, error) {
 				for _, below := range r.Subordinates {
 					i.Subordinates = append(i.Subordinates, manifestSubordinate{Name: below.Name, Certificate: below.DER})
 				}
+
 				if d := r.Adoption; d != nil {
 					i.Adopted, i.Above, i.Points = true, d.Above, d.Points
 				}
@@ -268,10 +292,12 @@ func (s Rows) manifestIssuers(ctx context.Context) ([]manifestIssuer, error) {
 				out = append(out, i)
 			}
 		}
+
 		if len(out) == n {
 			return nil, fmt.Errorf("%w: an issuer's parent is missing", audit.ErrTampered)
 		}
 	}
+
 	return out, nil
 }
 
@@ -287,6 +313,7 @@ func (s Rows) writeRevocations(ctx context.Context, m *Document, size uint64) er
 	if err != nil {
 		return fmt.Errorf("revocations for the manifest: %w", err)
 	}
+
 	for i, issuer := range m.Issuers {
 		cert, err := certfile.Parse(issuer.Certificate)
 		if err != nil {
@@ -294,6 +321,7 @@ func (s Rows) writeRevocations(ctx context.Context, m *Document, size uint64) er
 		}
 		m.Issuers[i].Revoked = append([]manifestRevocation{}, byIssuer[sha256.Sum256(cert.RawSubjectPublicKeyInfo)]...)
 	}
+
 	return nil
 }
 
@@ -303,6 +331,7 @@ func (s Rows) manifestCRLs(ctx context.Context, issuer [32]byte, into *manifestI
 	if err != nil {
 		return err
 	}
+
 	for _, r := range list {
 		der, err := s.Storage.CRLBytes(ctx, issuer, r.Shard, false)
 		switch {
@@ -318,6 +347,7 @@ func (s Rows) manifestCRLs(ctx context.Context, issuer [32]byte, into *manifestI
 			into.Shards[r.Shard] = der
 		}
 	}
+
 	return nil
 }
 

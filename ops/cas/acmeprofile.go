@@ -35,12 +35,14 @@ func (s *Step) setACMEProfile(r *acmeProfileStep) error {
 	if r.Name == "" || r.Issuer == "" {
 		return errors.New("acme_profile: give the name of the new profile, and its issuer")
 	}
+
 	r.Provisioner = cmp.Or(r.Provisioner, feature.DefaultProvisioner)
 	r.Description = cmp.Or(r.Description, "Certificates from "+r.Issuer)
 	s.What = fmt.Sprintf("ACME profile %s from %s, offered by the provisioner %s", r.Name, r.Issuer, r.Provisioner)
 	s.Action = admin.ChangePolicy
 	s.Parameters = policy.Parameters{Changes: []policy.Change{{Kind: ca.ProfilePolicy, Name: r.Name}}} // until the policies are known
 	s.acmeProfile = r
+
 	s.Done = func(h *Snapshot) (string, bool, error) {
 		if _, exists := h.Issuer(r.Issuer); !exists && !r.issuerComes {
 			return "", false, fmt.Errorf("there is no issuer %s, and no earlier step creates it", r.Issuer)
@@ -51,6 +53,7 @@ func (s *Step) setACMEProfile(r *acmeProfileStep) error {
 		changes, err := r.changes(h.Policies)
 		return "", err == nil && len(changes) == 0, err
 	}
+
 	return nil
 }
 
@@ -63,6 +66,7 @@ func (r acmeProfileStep) changes(all api.PolicyList) (out []policy.Change, err e
 	if text == nil {
 		return nil, fmt.Errorf("provisioner %s does not exist; chancery policy list shows those that do", r.Provisioner)
 	}
+
 	p, err := r.provisioners.Issuance(r.Provisioner, text)
 	if err != nil {
 		return nil, err
@@ -71,21 +75,25 @@ func (r acmeProfileStep) changes(all api.PolicyList) (out []policy.Change, err e
 		return nil, fmt.Errorf("provisioner %s has all its orders signed by %s; first move that from its issuer to the issuers of "+
 			"its profiles, or name another provisioner", r.Provisioner, p.Issuer)
 	}
+
 	profile, err := r.profile(all, cmp.Or(r.Like, p.Default))
 	if err != nil {
 		return nil, err
 	}
+
 	if profile != nil {
 		out = append(out, policy.Change{Kind: ca.ProfilePolicy, Name: r.Name, Document: profile})
 	}
 	if _, offered := p.Profiles[r.Name]; offered {
 		return out, nil
 	}
+
 	profiles := map[string]string{r.Name: r.Description}
 	maps.Copy(profiles, p.Profiles)
 	if text, err = withMembers(text, map[string]any{"profiles": profiles}); err != nil {
 		return nil, err
 	}
+
 	return append(out, policy.Change{Kind: feature.ProvisionerPolicy, Name: r.Provisioner, Document: text}), nil
 }
 
@@ -95,6 +103,7 @@ func (r acmeProfileStep) profile(all api.PolicyList, like string) (jsontext.Valu
 	if r.Keys != nil {
 		members["keys"] = r.Keys
 	}
+
 	text := documentIn(all, ca.ProfilePolicy, r.Name)
 	if text != nil {
 		var spec struct {
@@ -114,10 +123,12 @@ func (r acmeProfileStep) profile(all api.PolicyList, like string) (jsontext.Valu
 		members["issuers"] = []string{r.Issuer}
 		members["description"] = r.Description
 	}
+
 	text, err := withMembers(text, members)
 	if err != nil {
 		return nil, err
 	}
+
 	profile, err := certprofile.Read(r.Name, text)
 	if err != nil {
 		return nil, err
@@ -125,6 +136,7 @@ func (r acmeProfileStep) profile(all api.PolicyList, like string) (jsontext.Valu
 	if !profile.For(certprofile.Requests) {
 		return nil, fmt.Errorf("like: profile %s does not certify requests; name one that does, such as tls-server", like)
 	}
+
 	return text, nil
 }
 
@@ -143,19 +155,23 @@ func withMembers(document jsontext.Value, members map[string]any) (jsontext.Valu
 	if err := json.Unmarshal(document, &old); err != nil {
 		return nil, err
 	}
+
 	for name, value := range old {
 		if _, replaced := members[name]; !replaced {
 			members[name] = value
 		}
 	}
+
 	text, err := json.Marshal(members)
 	if err != nil {
 		return nil, err
 	}
+
 	out := jsontext.Value(text)
 	if err := out.Canonicalize(); err != nil {
 		return nil, err
 	}
+
 	return out, nil
 }
 

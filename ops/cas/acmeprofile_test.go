@@ -27,6 +27,7 @@ func TestACMEProfileKeepsTheRulesInForce(t *testing.T) {
 		all := api.PolicyList{Policies: append(more, web), DefaultProvisioner: []byte(provisioner)}
 		return &Snapshot{Issuers: []api.Issuer{{Name: "pq-ca"}}, Policies: all}
 	}
+
 	h := with(`{"profile":"web","names":{"permit":["lab"]},"profiles":{"web":"Old"}}`)
 	changes := step.ParametersFor(h).(policy.Parameters).Changes
 	for i, want := range []string{
@@ -38,15 +39,18 @@ func TestACMEProfileKeepsTheRulesInForce(t *testing.T) {
 			t.Errorf("%s, want %s", got, want)
 		}
 	}
+
 	made := api.Policy{Kind: "profile", Name: "pq", Document: changes[0].Document}
 	if _, done, err := step.Done(with(string(changes[1].Document), made)); !done || err != nil {
 		t.Errorf("afterwards: done %t, %v", done, err)
 	}
+
 	edited := ceremonyOf(t, "- acme_profile: {name: pq, issuer: pq-ca, keys: [ML-DSA-44]}\n").Steps[0]
 	changes = edited.ParametersFor(with(string(changes[1].Document), made)).(policy.Parameters).Changes
 	if len(changes) != 1 || !strings.Contains(string(changes[0].Document), `"keys":["ML-DSA-44"]`) {
 		t.Errorf("other keys: %s", changes)
 	}
+
 	var plan strings.Builder
 	two := ceremonyOf(t, "- acme_profile: {name: pq, issuer: pq-ca}\n- acme_profile: {name: more, issuer: pq-ca, like: pq}\n")
 	for _, h := range []*Snapshot{h, with(`{"profile":"web","profiles":{"pq":""}}`, made)} {
@@ -54,6 +58,7 @@ func TestACMEProfileKeepsTheRulesInForce(t *testing.T) {
 			t.Errorf("%v\n%s", err, &plan)
 		}
 	}
+
 	for says, h := range map[string]*Snapshot{
 		"there is no issuer pq-ca":         {},
 		"has all its orders signed by old": with(`{"profile":"web","issuer":"old"}`),
@@ -73,6 +78,7 @@ func TestAnIntermediateFollowsAnMLDSAParent(t *testing.T) {
 - intermediate: {name: c, issuer: classical, subject: {CN: C}}
 - intermediate: {name: d, issuer: new, algorithm: P-384, subject: {CN: D}}
 `)
+
 	h := &Snapshot{Issuers: []api.Issuer{{Name: "earlier", Key: "k"}}, Keys: []api.Key{{Name: "k", Algorithm: "ML-DSA-44"}}}
 	for i, want := range []string{"ML-DSA-87", "ML-DSA-65", "ML-DSA-65", "P-256", "P-384"} {
 		if got := c.Steps[i].ParametersFor(h).(admin.IssuerParameters).Algorithm; got != want {

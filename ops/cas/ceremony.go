@@ -109,6 +109,7 @@ func parseCeremony(text []byte, kinds feature.PolicyKinds) (*Ceremony, error) {
 	if len(text) > 64<<10 {
 		return nil, errors.New("it is larger than 64 KiB; a ceremony must be short enough to review")
 	}
+
 	var file struct {
 		Ceremony string           `yaml:"ceremony"`
 		Steps    []map[string]any `yaml:"steps"`
@@ -117,12 +118,14 @@ func parseCeremony(text []byte, kinds feature.PolicyKinds) (*Ceremony, error) {
 		return nil, err
 	}
 	file.Ceremony = norm.NFC.String(file.Ceremony) // macOS decomposes accented letters
+
 	if file.Ceremony == "" || audit.Text(file.Ceremony, 200) != file.Ceremony {
 		return nil, errors.New("ceremony: give it a one-line title")
 	}
 	if len(file.Steps) == 0 || len(file.Steps) > maxSteps {
 		return nil, fmt.Errorf("steps: 1 to %d steps are allowed", maxSteps)
 	}
+
 	c := &Ceremony{Title: file.Ceremony, Text: text}
 	for i, one := range file.Steps {
 		step, err := parseStep(one)
@@ -133,13 +136,16 @@ func parseCeremony(text []byte, kinds feature.PolicyKinds) (*Ceremony, error) {
 			p.Algorithm = belowMLDSA
 			step.Parameters = p
 		}
+
 		if r := step.acmeProfile; r != nil {
 			r.provisioners, _ = kinds.Find(feature.ProvisionerPolicy) // a feature that is off is declared too
 			r.issuerComes = c.algorithmOf(r.Issuer) != ""
 			r.likeComes = slices.ContainsFunc(c.Steps, func(s Step) bool { return s.acmeProfile != nil && s.acmeProfile.Name == r.Like })
 		}
+
 		c.Steps = append(c.Steps, step)
 	}
+
 	document, err := yamlfile.JSON(text)
 	if err != nil {
 		return nil, err
@@ -147,6 +153,7 @@ func parseCeremony(text []byte, kinds feature.PolicyKinds) (*Ceremony, error) {
 	if name := jsondoc.MissingValue(document); name != "" { // "permit:" alone would create a CA without name constraints
 		return nil, fmt.Errorf("%s has no value; give it one, or remove the line", name)
 	}
+
 	return c, nil
 }
 
@@ -164,19 +171,23 @@ func parseStep(one map[string]any) (s Step, err error) {
 	if len(one) != 1 {
 		return s, fmt.Errorf("a step must have exactly one kind; allowed: %s", strings.Join(stepKinds, ", "))
 	}
+
 	var body any
 	for s.Kind, body = range one {
 	}
+
 	b, err := yaml.Marshal(body)
 	if err != nil {
 		return s, err
 	}
+
 	read := func(into any) error {
 		if err := yamlfile.Decode(b, into); err != nil {
 			return fmt.Errorf("%s: %w", s.Kind, err)
 		}
 		return nil
 	}
+
 	switch s.Kind {
 	case "root":
 		var r caStep
@@ -187,6 +198,7 @@ func parseStep(one map[string]any) (s Step, err error) {
 			return s, errors.New("root: it is self-signed; leave issuer out, or make it an intermediate")
 		}
 		s.setIssuer(r, r.Name, "root", "P-384")
+
 	case "intermediate":
 		var r caStep
 		if err := read(&r); err != nil {
@@ -194,6 +206,7 @@ func parseStep(one map[string]any) (s Step, err error) {
 		}
 		s.setIssuer(r, r.Issuer, "issuing", "P-256")
 		s.followsParent = r.Algorithm == ""
+
 	case "cross_certificate":
 		var r crossStep
 		if err := read(&r); err != nil {
@@ -205,21 +218,25 @@ func parseStep(one map[string]any) (s Step, err error) {
 		s.What, s.Action, s.Parameters = fmt.Sprintf("cross-certificate of %s by %s",
 			r.Of, r.By), admin.CrossSign, admin.CrossParameters{By: r.By, Of: r.Of, Profile: r.Profile}
 		s.Done = func(h *Snapshot) (string, bool, error) { return h.hasCrossCertificate(r.By, r.Of) }
+
 	case "default_issuer":
 		var r issuerStep
 		if err := read(&r); err != nil {
 			return s, err
 		}
+
 		doc, err := json.Marshal(ca.ServerSettings{Issuer: r.Issuer})
 		if err != nil {
 			return s, err
 		}
+
 		s.What, s.Action = "default issuer "+r.Issuer, admin.ChangePolicy
 		s.Parameters = policy.Parameters{Changes: []policy.Change{{Kind: ca.ServerPolicy, Name: ca.ServerPolicy, Document: doc}}}
 		s.Done = func(h *Snapshot) (string, bool, error) {
 			i, ok := h.Issuer(r.Issuer)
 			return "", ok && i.Default, nil
 		}
+
 	case "ocsp_key":
 		var r keyStep
 		if err := read(&r); err != nil {
@@ -231,21 +248,25 @@ func parseStep(one map[string]any) (s Step, err error) {
 		s.What, s.Action = "key of an OCSP responder "+r.Name, admin.GenerateKey
 		s.Parameters = admin.KeyParameters{Name: r.Name, Purpose: audit.PurposeOCSP.String(), Algorithm: r.Algorithm, Members: r.Members}
 		s.Done = func(h *Snapshot) (string, bool, error) { return "", h.hasUsableKey(r.Name, audit.PurposeOCSP), nil }
+
 	case "ocsp_responder":
 		var r responderStep
 		if err := read(&r); err != nil {
 			return s, err
 		}
+
 		doc, err := json.Marshal(ca.IssuerSettings{OCSP: ca.OCSPSettings{Enabled: true, Key: r.Key, Presign: r.Presign}})
 		if err != nil {
 			return s, err
 		}
+
 		s.What, s.Action = fmt.Sprintf("OCSP responder of %s with key %s", r.Issuer, r.Key), admin.ChangePolicy
 		s.Parameters = policy.Parameters{Changes: []policy.Change{{Kind: ca.IssuerPolicy, Name: r.Issuer, Document: doc}}}
 		s.Done = func(h *Snapshot) (string, bool, error) {
 			i, ok := h.Issuer(r.Issuer)
 			return "", ok && i.OCSPKey == r.Key, nil
 		}
+
 	case "acme_profile":
 		var r acmeProfileStep
 		if err := read(&r); err != nil {
@@ -254,9 +275,11 @@ func parseStep(one map[string]any) (s Step, err error) {
 		if err := s.setACMEProfile(&r); err != nil {
 			return s, err
 		}
+
 	default:
 		return s, fmt.Errorf("%q is not a kind of step; allowed: %s", audit.Text(s.Kind, 64), strings.Join(stepKinds, ", "))
 	}
+
 	j, err := json.Marshal(s.Parameters)
 	if err != nil {
 		return s, err
@@ -264,6 +287,7 @@ func parseStep(one map[string]any) (s Step, err error) {
 	if _, err := centralRequests.Derive(s.Action, j); err != nil {
 		return s, fmt.Errorf("%s: %w", s.Kind, err)
 	}
+
 	return s, nil
 }
 
@@ -275,6 +299,7 @@ func (s *Step) setIssuer(r caStep, parent, profile, algorithm string) {
 	if r.Algorithm != "" {
 		algorithm = r.Algorithm
 	}
+
 	s.What, s.Action = s.Kind+" "+r.Name, admin.MakeIssuer
 	p := admin.IssuerParameters{
 		Name:      r.Name,
@@ -286,6 +311,7 @@ func (s *Step) setIssuer(r caStep, parent, profile, algorithm string) {
 		Permit:    r.Permit,
 		Deny:      r.Deny,
 	}
+
 	s.Parameters = p
 	s.Done = func(h *Snapshot) (string, bool, error) { return h.hasIssuer(p) }
 }
@@ -314,10 +340,12 @@ func (c *Ceremony) WritePlan(w io.Writer, h *Snapshot) error {
 		if err != nil {
 			return exit.Errorf(exit.Failure, "step %d: %w", i+1, err)
 		}
+
 		parameters, err := json.Marshal(s.ParametersFor(h))
 		if err != nil {
 			return err
 		}
+
 		list, err := centralRequests.Derive(s.Action, parameters)
 		if err != nil {
 			return err
@@ -325,6 +353,7 @@ func (c *Ceremony) WritePlan(w io.Writer, h *Snapshot) error {
 		if r := s.acmeProfile; r != nil && (done || r.likeComes) { // its acts follow from other policies than those in force
 			list = nil
 		}
+
 		state := "to do"
 		if done {
 			state = "done"
@@ -334,8 +363,10 @@ func (c *Ceremony) WritePlan(w io.Writer, h *Snapshot) error {
 				list = append(list, "with the offline member "+m.Name+", which officers activate")
 			}
 		}
+
 		fmt.Fprintf(t, "%d\t%s\t%s\t%s\n", i+1, state, plaintext.Visible(s.What), plaintext.Visible(strings.Join(list, "; ")))
 	}
+
 	return t.Flush()
 }
 
@@ -348,11 +379,13 @@ func (s *Step) ParametersFor(h *Snapshot) any {
 		}
 		return p
 	}
+
 	if s.acmeProfile != nil {
 		if changes, _ := s.acmeProfile.changes(h.Policies); len(changes) > 0 { // Done has reported the error
 			return policy.Parameters{Changes: changes}
 		}
 	}
+
 	return s.Parameters
 }
 

@@ -18,6 +18,7 @@ func FuzzCeremony(f *testing.F) {
 		"ceremony: Lab\nsteps:\n- root: {name: r, subject: {CN: R}}\n- intermediate: {name: i, issuer: r, subject: {CN: I}, permit: " +
 			"[\"dns:lab\"]}\n- cross_certificate: {by: r, of: i}\n- default_issuer: {issuer: i}\n"))
 	f.Add([]byte("ceremony: &a [*a]\nsteps: {}"))
+
 	f.Fuzz(func(t *testing.T, text []byte) {
 		c, err := parseCeremony(text, kinds)
 		if err != nil {
@@ -26,6 +27,7 @@ func FuzzCeremony(f *testing.F) {
 			}
 			return
 		}
+
 		for i, s := range c.Steps {
 			b, err := json.Marshal(s.Parameters)
 			if err != nil {

@@ -68,6 +68,7 @@ func (d *Drills) Run(ctx context.Context) error {
 		select {
 		case <-ctx.Done():
 			return nil
+
 		case r := <-d.work:
 			_, err := d.Drill(ctx, r)
 			failed := ""
@@ -96,9 +97,11 @@ func (d *Drills) update(issuer string, change func(*drillState)) {
 func (d *Drills) BeginDrill(r DrillRequest) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
+
 	if u := d.begun[r.Issuer]; u != nil && !u.over {
 		return
 	}
+
 	select {
 	case d.work <- r:
 		d.begun[r.Issuer] = &drillState{}
@@ -126,23 +129,28 @@ func (d *Drills) plan(ctx context.Context, issuer string) (*Snapshot, *Rotation,
 	if _, err := d.planner.Authority.Registry.IssuerCertificate(issuer); err != nil {
 		return nil, nil, nil, err
 	}
+
 	h, err := d.planner.snapshot(ctx)
 	if err != nil {
 		return nil, nil, nil, err
 	}
+
 	policies, err := d.planner.policies(ctx)
 	if err != nil {
 		return nil, nil, nil, err
 	}
+
 	old, _ := h.Issuer(issuer)
 	to, _, err := successorName(h, old)
 	if err != nil {
 		return nil, nil, nil, err
 	}
+
 	now := &Compromise{}
 	if now.Left, now.Replaced, err = d.examiner.Share(ctx, issuer, to); err != nil {
 		return nil, nil, nil, err
 	}
+
 	if next, ok := h.Issuer(to); ok { // an earlier window is unrelated
 		cert, err := ParseCertificate(next.Certificate)
 		if err != nil {
@@ -154,6 +162,7 @@ func (d *Drills) plan(ctx context.Context, issuer string) (*Snapshot, *Rotation,
 		}
 		now.Window = w
 	}
+
 	r, err := PlanRotation(h, policies, issuer, "", "", now)
 	return h, r, now, asRefusal(err)
 }
@@ -164,15 +173,19 @@ func (d *Drills) Replacement(ctx context.Context, issuer string) (*Replacement, 
 	if err != nil {
 		return nil, err
 	}
+
 	out := &Replacement{Successor: r.New, Steps: r.publicSteps(h), Left: now.Left, Replaced: now.Replaced, Window: now.Window}
 	if out.Reports, err = d.planner.Authority.Archive.Reports(ctx, issuer, 10); err != nil {
 		return nil, err
 	}
+
 	d.mu.Lock()
 	defer d.mu.Unlock()
+
 	if u := d.begun[issuer]; u != nil {
 		out.Running, out.Looked, out.Failed = !u.over, u.looked, u.failed
 	}
+
 	return out, nil
 }
 
@@ -184,10 +197,12 @@ func (d *Drills) Drill(ctx context.Context, r DrillRequest) (*ca.ReportRecord, e
 	case <-ctx.Done():
 		return nil, ctx.Err()
 	}
+
 	h, plan, _, err := d.plan(ctx, r.Issuer)
 	if err != nil {
 		return nil, err
 	}
+
 	report := &drill.Report{
 		Issuer:    r.Issuer,
 		Successor: plan.New,
@@ -197,6 +212,7 @@ func (d *Drills) Drill(ctx context.Context, r DrillRequest) (*ca.ReportRecord, e
 		Rehearsal: true,
 		Steps:     []drill.Step{},
 	}
+
 	toll, err := d.examiner.Drill(ctx, r.Issuer, plan.New, func(n int) {
 		d.update(r.Issuer, func(u *drillState) { u.looked = n })
 	})
@@ -204,9 +220,11 @@ func (d *Drills) Drill(ctx context.Context, r DrillRequest) (*ca.ReportRecord, e
 		return nil, err
 	}
 	report.Toll = *toll
+
 	for _, s := range plan.Steps {
 		report.Steps = append(report.Steps, drill.Step{What: s.What, State: s.State})
 	}
+
 	old, _ := h.Issuer(r.Issuer)
 	if _, made := h.Issuer(plan.New); made || old.Revoked {
 		report.Rehearsal = false
@@ -215,6 +233,7 @@ func (d *Drills) Drill(ctx context.Context, r DrillRequest) (*ca.ReportRecord, e
 	if report.Entries, err = d.entries(ctx, h, old, plan.New); err != nil {
 		return nil, err
 	}
+
 	return d.examiner.KeepReport(ctx, report, r.Client)
 }
 
@@ -225,11 +244,13 @@ func (d *Drills) rate(key string) (perSecond float64) {
 	if at < 0 {
 		return 0
 	}
+
 	for _, m := range d.planner.HSM.Stats().Members {
 		if n := m.Count(); m.State == hsmstore.Up && slices.Contains(keys[at].Members, m.Name) && n > 0 && m.Sum > 0 {
 			perSecond += float64(n) / m.Sum.Seconds()
 		}
 	}
+
 	return perSecond
 }
 
@@ -246,14 +267,17 @@ func (d *Drills) entries(ctx context.Context, h *Snapshot, old api.Issuer, to st
 	if !ok {
 		return out, nil
 	}
+
 	cert, err := ParseCertificate(next.Certificate)
 	if err != nil {
 		return nil, err
 	}
+
 	about, err := aboutReplacement(old, to)
 	if err != nil {
 		return nil, err
 	}
+
 	add := func(f audit.Found) {
 		text := func(t audit.Tag) string { b, _ := f.Leaf.Get(t); return audit.Text(string(b), 200) }
 		e := drill.Entry{
@@ -263,6 +287,7 @@ func (d *Drills) entries(ctx context.Context, h *Snapshot, old api.Issuer, to st
 			By:    text(audit.TagRequester),
 			Why:   text(audit.TagReason),
 		}
+
 		if f.Leaf.Op == audit.OpPolicy {
 			e.What += " " + text(audit.TagPolicyKind) + " " + text(audit.TagPolicyName)
 		}
@@ -271,19 +296,23 @@ func (d *Drills) entries(ctx context.Context, h *Snapshot, old api.Issuer, to st
 		}
 		out = append(out, e)
 	}
+
 	f := audit.Filter{Events: true, Since: cert.NotBefore.Add(-time.Hour)}
 	for below, end := d.records.Head().Size, time.Now().Add(entriesTime); below > 0 && len(out) < maxEntries && time.Now().Before(end); {
 		page, err := audit.Find(ctx, d.records.Search, d.records.Head().Size, below, f, 200, time.Second)
 		if err != nil {
 			return nil, fmt.Errorf("reading the ledger: %w", err)
 		}
+
 		for _, found := range page.Found {
 			if about(&found.Leaf) && len(out) < maxEntries {
 				add(found)
 			}
 		}
+
 		below = page.Next
 	}
+
 	if next.Entry > 0 {
 		err = d.records.Leaves(ctx, next.Entry, next.Entry+1, func(index uint64, raw []byte) error {
 			leaf, err := audit.DecodeLeaf(raw)
@@ -293,6 +322,7 @@ func (d *Drills) entries(ctx context.Context, h *Snapshot, old api.Issuer, to st
 			return err
 		})
 	}
+
 	slices.SortFunc(out, func(a, b drill.Entry) int { return int(int64(a.Index) - int64(b.Index)) })
 	return out, err
 }
@@ -303,6 +333,7 @@ func aboutReplacement(old api.Issuer, to string) (func(*audit.Leaf) bool, error)
 	if err != nil {
 		return nil, err
 	}
+
 	serial := hex.EncodeToString(cert.SerialNumber.Bytes())
 	return func(l *audit.Leaf) bool {
 		is := func(t audit.Tag, names ...string) bool {

@@ -67,6 +67,7 @@ func (e *editor) inherit(old, to string, more document) {
 			delete(settings, own)
 		}
 	}
+
 	maps.Copy(settings, more)
 	if len(settings) > before {
 		e.put(ca.IssuerPolicy, to, settings)
@@ -83,12 +84,14 @@ func (e *editor) listInProfiles(old, to string, replace bool) {
 		if at < 0 || has && !replace {
 			continue
 		}
+
 		if replace {
 			list = slices.Delete(list, at, at+1)
 		}
 		if !has {
 			list = slices.Insert(list, at, any(to))
 		}
+
 		doc["issuers"] = list
 		e.put(ca.ProfilePolicy, name, doc)
 	}
@@ -124,6 +127,7 @@ func handOver(policies []api.Policy, old api.Issuer, to string, follow bool) ([]
 		e.inherit(old.Name, to, nil)
 	}
 	e.redirect(old, to)
+
 	if !old.Closed {
 		settings := e.read(ca.IssuerPolicy, old.Name)
 		settings["closed"] = true
@@ -133,6 +137,7 @@ func handOver(policies []api.Policy, old api.Issuer, to string, follow bool) ([]
 		}
 		e.put(ca.IssuerPolicy, old.Name, settings)
 	}
+
 	return e.changes, e.err
 }
 
@@ -141,6 +146,7 @@ func succession(policies []api.Policy, old api.Issuer, to string) ([]policy.Chan
 	if old.Parent != old.Name {
 		return handOver(policies, old, to, true)
 	}
+
 	e := editor{policies: policies}
 	e.inherit(old.Name, to, document{"chain_via": old.Name})
 	e.listInProfiles(old.Name, to, false)

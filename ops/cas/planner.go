@@ -54,10 +54,12 @@ func (c Planner) Due(ctx context.Context) (out []DueIssuer, err error) {
 	if len(near) == 0 {
 		return nil, nil
 	}
+
 	h, policies, err := c.state(ctx)
 	if err != nil {
 		return nil, err
 	}
+
 	for _, i := range near {
 		if old, ok := h.Issuer(i.Name); ok && h.NeedsSuccessor(old, policies, now) {
 			d := DueIssuer{Name: i.Name, Ends: i.Ends}
@@ -65,6 +67,7 @@ func (c Planner) Due(ctx context.Context) (out []DueIssuer, err error) {
 			out = append(out, d)
 		}
 	}
+
 	return out, nil
 }
 
@@ -75,6 +78,7 @@ func (c Planner) HandOver(ctx context.Context, p requests.RotationParameters) ([
 	if err != nil {
 		return nil, err
 	}
+
 	old, _, err := h.replaceable(p.Name)
 	if err != nil {
 		return nil, err
@@ -82,6 +86,7 @@ func (c Planner) HandOver(ctx context.Context, p requests.RotationParameters) ([
 	if err := h.checkSuccessor(old, p); err != nil {
 		return nil, err
 	}
+
 	return succession(policies, old, p.Successor)
 }
 
@@ -112,12 +117,14 @@ func (c Planner) snapshot(ctx context.Context) (*Snapshot, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	h := &Snapshot{}
 	for _, i := range issuers {
 		cert, err := certfile.Parse(i.DER)
 		if err != nil {
 			return nil, fmt.Errorf("reading the certificate of issuer %s: %w", i.Name, err)
 		}
+
 		one := api.Issuer{
 			NotBefore:   cert.NotBefore,
 			NotAfter:    cert.NotAfter,
@@ -138,19 +145,23 @@ func (c Planner) snapshot(ctx context.Context) (*Snapshot, error) {
 			OCSPKey:     i.OCSP,
 			Certificate: string(certfile.PEM(i.DER)),
 		}
+
 		one.ExternalParent = i.ExternalParent
 		for _, x := range i.Cross {
 			one.Cross = append(one.Cross, api.CrossCertificate{By: x.By, Certificate: string(certfile.PEM(x.DER))})
 		}
 		h.Issuers = append(h.Issuers, one)
 	}
+
 	for _, k := range c.HSM.Keys() {
 		h.Keys = append(h.Keys,
 			api.Key{Name: k.Name, Purpose: k.Purpose.String(), Algorithm: k.Algorithm, State: k.State, Members: k.Members})
 	}
+
 	for _, m := range c.HSM.Members() {
 		h.Members = append(h.Members, api.Member{Name: m.Name, State: m.State, Role: m.Role})
 	}
+
 	return h, nil
 }
 
@@ -169,6 +180,7 @@ func (r *Rotation) publicSteps(h *Snapshot) (out []RotationStep) {
 		}
 		out = append(out, one)
 	}
+
 	return out
 }
 

@@ -16,6 +16,7 @@ func (c *Ceremony) ForRehearsal(h *Snapshot) *Ceremony {
 	for _, i := range h.Issuers {
 		made[i.Name] = true
 	}
+
 	expect := func(name string) {
 		if made[name] {
 			return
@@ -26,6 +27,7 @@ func (c *Ceremony) ForRehearsal(h *Snapshot) *Ceremony {
 		s.setIssuer(caStep{Name: name, Subject: dn.Name{{Type: dn.CN, Value: "Stand-in for " + name}}}, name, "root", "P-384")
 		out.Steps = append(out.Steps, s)
 	}
+
 	for _, s := range c.Steps {
 		switch p := s.Parameters.(type) {
 		case admin.IssuerParameters:
@@ -42,6 +44,7 @@ func (c *Ceremony) ForRehearsal(h *Snapshot) *Ceremony {
 			expect(p.By)
 			expect(p.Of)
 		}
+
 		if s.acmeProfile != nil { // the scratch CA has only the built-in policies
 			r := *s.acmeProfile
 			r.Provisioner, r.Like = "", ""
@@ -49,8 +52,10 @@ func (c *Ceremony) ForRehearsal(h *Snapshot) *Ceremony {
 			expect(r.Issuer)
 			_ = s.setACMEProfile(&r) // it was accepted before
 		}
+
 		out.Steps = append(out.Steps, s)
 	}
+
 	return out
 }
 

@@ -126,6 +126,7 @@ func (r *Rotation) addCreation(h *Snapshot, policies []api.Policy, old api.Issue
 	if err != nil {
 		return err
 	}
+
 	next, made := h.Issuer(r.New)
 	if like, ok := create.Parameters.(admin.IssuerParameters); ok && old.ExternalParent != "" {
 		key := admin.KeyParameters{
@@ -138,6 +139,7 @@ func (r *Rotation) addCreation(h *Snapshot, policies []api.Policy, old api.Issue
 			"Then: chancery ca import %[1]s --cert FILE --chain FILE", r.New, old.ExternalParent)
 		return nil
 	}
+
 	parent := cmp.Or(next.Parent, h.parentFor(old))
 	if err := h.checkNotLost(parent); err != nil && !made {
 		return err
@@ -146,6 +148,7 @@ func (r *Rotation) addCreation(h *Snapshot, policies []api.Policy, old api.Issue
 	if compromised {
 		r.addCrossSteps(h, old, parent)
 	}
+
 	return nil
 }
 
@@ -160,11 +163,13 @@ func (r *Rotation) addRevocation(old, above api.Issuer, cause ca.Reason) {
 		r.Steps[len(r.Steps)-1].Advice = advice
 		return
 	}
+
 	if above.Lost {
 		r.Steps[len(r.Steps)-1].Advice = fmt.Sprintf("Renew the certificates of %s. It cannot be revoked, as the key of %s was lost.",
 			old.Name, above.Name)
 		return
 	}
+
 	r.add(fmt.Sprintf(StepRevoked, old.Name), old.Revoked,
 		Step{Action: admin.RevokeIssuer, Parameters: admin.RevokeIssuerParameters{Name: old.Name, Cause: cause.String()}}, nil)
 }
@@ -213,6 +218,7 @@ func successorStep(h *Snapshot, policies []api.Policy, old api.Issuer, to, commo
 	if err != nil {
 		return s, err
 	}
+
 	subject, err := dn.FromDER(cert.RawSubject)
 	if err != nil {
 		return s, err
@@ -220,6 +226,7 @@ func successorStep(h *Snapshot, policies []api.Policy, old api.Issuer, to, commo
 	if commonName == "" {
 		commonName = numbered(cert.Subject.CommonName, " ")
 	}
+
 	subject = subject.WithCommonName(commonName)
 	p := caStep{Name: to, Issuer: h.parentFor(old), Subject: subject, Permit: PermittedNames(cert), Deny: ExcludedNames(cert)}
 	switch {
@@ -229,6 +236,7 @@ func successorStep(h *Snapshot, policies []api.Policy, old api.Issuer, to, commo
 	case !cert.MaxPathLenZero:
 		p.Profile = "intermediate"
 	}
+
 	p.useProfile(policies, old.Profile)
 	for _, k := range h.Keys {
 		if k.Name != old.Key {
@@ -241,6 +249,7 @@ func successorStep(h *Snapshot, policies []api.Policy, old api.Issuer, to, commo
 			}
 		}
 	}
+
 	s.Kind = "intermediate"
 	s.setIssuer(p, p.Issuer, "issuing", "P-256")
 	return s, nil
@@ -253,6 +262,7 @@ func (p *caStep) useProfile(policies []api.Policy, name string) {
 	if prof == nil || !prof.IsCA() {
 		return
 	}
+
 	p.Profile = name
 	if prof.Constraints == nil {
 		return
@@ -260,6 +270,7 @@ func (p *caStep) useProfile(policies []api.Policy, name string) {
 	if len(prof.Constraints.Permit) > 0 {
 		p.Permit = nil
 	}
+
 	for _, rule := range prof.Constraints.Deny {
 		p.Deny = slices.DeleteFunc(p.Deny, func(text string) bool { return text == rule.String() })
 	}
@@ -296,11 +307,13 @@ func (r *Rotation) addCrossSteps(h *Snapshot, old api.Issuer, parent string) {
 		if !ok || by.Revoked || by.Lost || by.Name == old.Parent { // of an external CA, or its own previous certificate
 			continue
 		}
+
 		needed = true
 		done := false
 		for _, has := range next.Cross {
 			done = done || has.By == x.By
 		}
+
 		profile := "intermediate"
 		if cert, err := ParseCertificate(old.Certificate); err == nil && cert.MaxPathLenZero {
 			profile = "issuing"
@@ -308,6 +321,7 @@ func (r *Rotation) addCrossSteps(h *Snapshot, old api.Issuer, parent string) {
 		r.add(fmt.Sprintf(StepCross, r.New, x.By, old.Name), made && done,
 			Step{Action: admin.CrossSign, Parameters: admin.CrossParameters{By: x.By, Of: r.New, Profile: profile}}, nil)
 	}
+
 	if !needed {
 		r.add(fmt.Sprintf(StepNoCross, parent, r.New), made, Step{}, nil)
 	}

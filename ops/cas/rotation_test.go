@@ -36,21 +36,25 @@ func TestRotationSteps(t *testing.T) {
 		NotAfter: time.Now().Add(time.Hour), IsCA: true, BasicConstraintsValid: true, MaxPathLenZero: true,
 		PermittedDNSDomains: []string{".lab.internal"},
 	}
+
 	cert := string(pem.EncodeToMemory(&pem.Block{
 		Type: "CERTIFICATE", Bytes: must(x509.CreateCertificate(rand.Reader, template, template, key.Public(), key)),
 	}))
 	old := api.Issuer{Name: "issuing", Parent: "root", Key: "issuing", Certificate: cert, Default: true}
 	next := api.Issuer{Name: "issuing-2", Parent: "root", Certificate: cert}
+
 	policies := []api.Policy{
 		{Kind: "profile", Name: "web", Document: json.RawMessage(`{"issuers": ["issuing", "other"], "validity": "1d"}`)},
 		{Kind: "provisioner", Name: "default", Document: json.RawMessage(`{"issuer": "issuing"}`)},
 		{Kind: "issuer", Name: "issuing", Document: json.RawMessage(`{"crl": {"validity": "2d"}}`)},
 	}
+
 	steps := func(policies []api.Policy, issuers ...api.Issuer) *Rotation {
 		t.Helper()
 		return must(PlanRotation(&Snapshot{Issuers: issuers, Keys: []api.Key{{Name: "issuing", Algorithm: "P-384"}}}, policies,
 			"issuing", "", "", nil))
 	}
+
 	states := func(r *Rotation) (out string) {
 		must(json.Marshal(r))
 		for _, s := range r.Steps {
@@ -58,18 +62,21 @@ func TestRotationSteps(t *testing.T) {
 		}
 		return strings.TrimSpace(out)
 	}
+
 	first := steps(policies, old)
 	if p := first.Steps[0].Act.Parameters.(admin.IssuerParameters); states(first) != "next later later later" ||
 		p.Subject.CommonName() != "Lab Issuing 2" || p.Algorithm != "P-384" || p.Profile != "issuing" || len(p.Permit) != 1 ||
 		p.Permit[0] != "dns:.lab.internal" {
 		t.Errorf("at first: %s, %+v", states(first), p)
 	}
+
 	fallen := next
 	fallen.Revoked = true
 	if r := steps(policies, old, fallen); r.New != "issuing-3" ||
 		r.Steps[0].Act.Parameters.(admin.IssuerParameters).Subject.CommonName() != "Lab Issuing 3" {
 		t.Errorf("a revoked issuer is to take over: %+v", r)
 	}
+
 	second := steps(policies, old, next)
 	got := string(must(json.Marshal(second.Steps[1].Act.Parameters.(policy.Parameters).Changes)))
 	for _, want := range []string{
@@ -80,16 +87,19 @@ func TestRotationSteps(t *testing.T) {
 			t.Errorf("the second step lacks %s: %s", want, got)
 		}
 	}
+
 	old.Default, old.Closed, old.LastEnds = false, true, time.Now().Add(time.Hour)
 	for want, r := range map[string]*Rotation{"done next later later": second, "done done next later": steps(nil, old, next)} {
 		if states(r) != want {
 			t.Errorf("%s, want %s", states(r), want)
 		}
 	}
+
 	old.LastEnds = time.Now().Add(-time.Hour)
 	if r := steps(nil, old, next); states(r) != "done done done next" {
 		t.Errorf("after the last certificate: %s", states(r))
 	}
+
 	old.Revoked = true
 	if r := steps(nil, old, next); states(r) != "done done done done" {
 		t.Errorf("at the end: %s", states(r))

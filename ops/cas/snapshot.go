@@ -44,6 +44,7 @@ func (h *Snapshot) OfflineMembers(s *Step) (out []api.Member) {
 	case admin.SubordinateParameters:
 		signer = p.Issuer
 	}
+
 	if i, ok := h.Issuer(signer); ok {
 		for _, k := range h.Keys {
 			if k.Name == i.Key {
@@ -51,11 +52,13 @@ func (h *Snapshot) OfflineMembers(s *Step) (out []api.Member) {
 			}
 		}
 	}
+
 	for _, m := range h.Members {
 		if m.Role == hsmstore.RoleOffline && slices.Contains(names, m.Name) {
 			out = append(out, m)
 		}
 	}
+
 	return out
 }
 
@@ -81,10 +84,12 @@ func (h *Snapshot) hasIssuer(p admin.IssuerParameters) (string, bool, error) {
 	if !ok {
 		return "", false, nil
 	}
+
 	cert, err := ParseCertificate(i.Certificate)
 	if err != nil {
 		return "", false, err
 	}
+
 	want, err := certprofile.SubjectDER(p.Subject)
 	if err != nil {
 		return "", false, err
@@ -93,6 +98,7 @@ func (h *Snapshot) hasIssuer(p admin.IssuerParameters) (string, bool, error) {
 		return "", false, fmt.Errorf("issuer %s already exists: %s, signed by %s; give the new one another name",
 			p.Name, i.Subject, i.Parent)
 	}
+
 	return i.SHA256, true, nil
 }
 
@@ -101,6 +107,7 @@ func (h *Snapshot) hasCrossCertificate(by, of string) (string, bool, error) {
 	if !ok {
 		return "", false, nil
 	}
+
 	for _, c := range i.Cross {
 		if c.By != by {
 			continue
@@ -112,6 +119,7 @@ func (h *Snapshot) hasCrossCertificate(by, of string) (string, bool, error) {
 		sum := sha256.Sum256(cert.Raw)
 		return hex.EncodeToString(sum[:]), true, nil
 	}
+
 	return "", false, nil
 }
 

@@ -40,6 +40,7 @@ func (h *Snapshot) NeedsSuccessor(i api.Issuer, policies []api.Policy, now time.
 	if isNamed(i, policies) {
 		return true
 	}
+
 	cert, err := ParseCertificate(i.Certificate)
 	if err != nil {
 		return false
@@ -47,6 +48,7 @@ func (h *Snapshot) NeedsSuccessor(i api.Issuer, policies []api.Policy, now time.
 	if cert.MaxPathLenZero || !i.IsRoot() && len(h.children(i)) == 0 {
 		return !now.After(i.NotAfter) // requests may name it
 	}
+
 	return slices.ContainsFunc(h.children(i), func(child api.Issuer) bool { return h.NeedsSuccessor(child, policies, now) })
 }
 
@@ -70,15 +72,18 @@ func PlanSuccession(h *Snapshot, policies []api.Policy, name, to, commonName str
 		return p, exit.Errorf(exit.Usage, "%s is already replaced; chancery ca rotate %[1]s --plan shows what is left",
 			plaintext.Visible(name))
 	}
+
 	if to == "" {
 		next, cn := h.freeName(old, cert)
 		to = next
 		commonName = cmp.Or(commonName, cn)
 	}
+
 	step, err := successorStep(h, policies, old, to, commonName)
 	if err != nil {
 		return p, err
 	}
+
 	issuer, _ := step.ParametersFor(h).(admin.IssuerParameters)
 	p = requests.RotationParameters{Name: name, Successor: to, Issuer: &issuer}
 	if _, p.Exists, err = h.hasIssuer(issuer); err != nil {
@@ -87,16 +92,19 @@ func PlanSuccession(h *Snapshot, policies []api.Policy, name, to, commonName str
 	if p.Changes, err = succession(policies, old, to); err != nil {
 		return p, err
 	}
+
 	ends := "expires on " + old.NotAfter.UTC().Format(time.DateOnly)
 	if isAhead(old.NotBefore, time.Now()) {
 		ends = "is not valid before " + old.NotBefore.UTC().Format(time.DateOnly)
 	}
+
 	if old.Parent != old.Name {
 		p.Reason = fmt.Sprintf("Issuer %s %s. Its successor %s, under %s, takes over its profiles, provisioners, roles and "+
 			"clients. Certificates in use stay valid, and their CRLs continue.", name, ends, to, issuer.Parent)
 		p.Reason += widening(cert, issuer, policies)
 		return p, h.checkParent(old, issuer.Parent, policies)
 	}
+
 	p.Reason = fmt.Sprintf("Root %s %s. Its successor %s is created, which every client must come to trust. "+
 		"Issuers move to it as they are replaced.", name, ends, to)
 	if old.Lost {
@@ -105,6 +113,7 @@ func PlanSuccession(h *Snapshot, policies []api.Policy, name, to, commonName str
 	}
 	p.Reason += widening(cert, issuer, policies)
 	_, crossed, err := h.hasCrossCertificate(name, to)
+
 	// Below a root that limits the path length, one more certificate would make chains too long.
 	p.CrossSign = !crossed && !old.Lost && pathLen(cert) < 0 && time.Now().Before(old.NotAfter) && !isAhead(old.NotBefore, time.Now())
 	return p, err
@@ -119,12 +128,14 @@ func (h *Snapshot) checkSuccessor(old api.Issuer, p requests.RotationParameters)
 	if p.CrossSign && old.Lost {
 		return fmt.Errorf("the key of %s was lost, so it cannot cross-sign; ask again: chancery ca rotate %[1]s", old.Name)
 	}
+
 	if err := h.checkNotLost(p.Issuer.Parent); err != nil && !p.Exists {
 		return err
 	}
 	if next, there := h.Issuer(p.Successor); there && (next.Revoked || next.Lost || next.Closed || next.Unusable != "") {
 		return fmt.Errorf("%s signs no certificates, so it cannot be a successor", plaintext.Visible(p.Successor))
 	}
+
 	_, _, err := h.hasIssuer(*p.Issuer)
 	return err
 }
@@ -136,12 +147,14 @@ func widening(old *x509.Certificate, next admin.IssuerParameters, policies []api
 	if prof == nil {
 		return ""
 	}
+
 	var lost []string
 	usages := len(old.ExtKeyUsage) + len(old.UnknownExtKeyUsage)
 	moreUsages := slices.ContainsFunc(prof.EKU, func(u x509.ExtKeyUsage) bool { return !slices.Contains(old.ExtKeyUsage, u) })
 	if usages > 0 && (len(prof.ExtKeyUsage) == 0 || len(prof.ExtKeyUsage) > usages || moreUsages) {
 		lost = append(lost, "extended key usages")
 	}
+
 	if pathLen(old) >= 0 && (prof.MaxPathLen() < 0 || prof.MaxPathLen() > old.MaxPathLen) {
 		lost = append(lost, "path length")
 	}
@@ -149,9 +162,11 @@ func widening(old *x509.Certificate, next admin.IssuerParameters, policies []api
 		slices.ContainsFunc(prof.Constraints.Permit, func(r certprofile.NameRule) bool { return !slices.Contains(was, r.String()) }) {
 		lost = append(lost, "permitted names")
 	}
+
 	if lost == nil {
 		return ""
 	}
+
 	return " Note: the successor has wider " + strings.Join(lost, " and ") + "."
 }
 
@@ -190,6 +205,7 @@ func (h *Snapshot) freeName(old api.Issuer, cert *x509.Certificate) (name, commo
 		if !there && (!hasKey || h.hasUsableKey(name, audit.PurposeIssuer)) {
 			return name, commonName
 		}
+
 		made, err := ParseCertificate(next.Certificate)
 		if err == nil && !next.Revoked && !next.Closed && made.Subject.CommonName == commonName &&
 			slices.Equal(PermittedNames(made), PermittedNames(cert)) &&
@@ -212,6 +228,7 @@ func (h *Snapshot) parentFor(old api.Issuer) string {
 		}
 		parent = next
 	}
+
 	return cmp.Or(parent.Name, old.Parent)
 }
 
@@ -235,11 +252,13 @@ func (h *Snapshot) checkParent(old api.Issuer, parent string, policies []api.Pol
 	if err := h.checkNotLost(parent); err != nil {
 		return err
 	}
+
 	up, _, err := h.replaceable(parent)
 	local := err == nil
 	if up.Name == "" {
 		return nil // the request says that it does not exist
 	}
+
 	now := time.Now()
 	gainsNothing := now.After(up.NotAfter) || !up.NotAfter.After(old.NotAfter) && !isAhead(old.NotBefore, now)
 	shortens := up.NotAfter.Before(now.Add(old.NotAfter.Sub(old.NotBefore)))
@@ -248,6 +267,7 @@ func (h *Snapshot) checkParent(old api.Issuer, parent string, policies []api.Pol
 		return fmt.Errorf("%s cannot have a successor before %s has one: chancery ca rotate %[2]s",
 			plaintext.Visible(old.Name), plaintext.Visible(parent))
 	}
+
 	return nil
 }
 
@@ -263,6 +283,7 @@ func planRollover(h *Snapshot, policies []api.Policy, old api.Issuer, to, common
 		r.New = p.Successor
 		act = Step{Action: admin.RotateIssuer, Parameters: p}
 	}
+
 	r.add(fmt.Sprintf(StepRoot, r.New, old.Name), old.Successor != "", act, nil)
 	ends := old.NotAfter.UTC()
 	over := old.Successor != "" && time.Now().After(ends)
@@ -271,9 +292,11 @@ func planRollover(h *Snapshot, policies []api.Policy, old api.Issuer, to, common
 		distribute = fmt.Sprintf(StepTrustNow, r.New, old.Name)
 	}
 	r.add(distribute, over, Step{}, nil)
+
 	if next, made := h.Issuer(r.New); made {
 		r.Steps[1].Advice = "On each client: chancery bootstrap --server URL --fingerprint " + next.SHA256 + " --install"
 	}
+
 	return r, nil
 }
 

@@ -29,6 +29,7 @@ func aged(name, parent string, from, until int, change ...func(*api.Issuer, *x50
 	for _, f := range change {
 		f(&i, c)
 	}
+
 	key := must(ecdsa.GenerateKey(elliptic.P256(), rand.Reader))
 	i.Certificate = string(certfile.PEM(must(x509.CreateCertificate(rand.Reader, c, c, key.Public(), key))))
 	return i
@@ -42,6 +43,7 @@ func TestPlanSuccession(t *testing.T) {
 	shallow := func(_ *api.Issuer, c *x509.Certificate) { c.MaxPathLen = 1 }
 	policies := []api.Policy{{Kind: "profile", Name: "lab", Document: json.RawMessage(`{"certifies": ["issuers"], "keys": ["P-256"],
 		"validity": "5y", "key_usage": ["keyCertSign", "cRLSign"], "name_constraints": {"permit": ["dns:lab.internal"]}}`)}}
+
 	root, team := aged("root", "root", -4, 16), aged("team-1", "root", -4, 1)
 	for what, c := range map[string]struct {
 		issuers []api.Issuer // the first is replaced

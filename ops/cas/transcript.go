@@ -50,6 +50,7 @@ func (t *Transcript) Verify(w io.Writer, ledger string) error {
 	if err != nil {
 		return err
 	}
+
 	genesis, origin, keys, err := audit.OpenGenesis(zero)
 	if err != nil {
 		return err
@@ -57,6 +58,7 @@ func (t *Transcript) Verify(w io.Writer, ledger string) error {
 	if ledger != "" && ledger != hex.EncodeToString(genesis.Ledger[:]) {
 		return fmt.Errorf("it belongs to ledger %x, not to %s", genesis.Ledger, plaintext.Visible(ledger))
 	}
+
 	var replaced string
 	if t.Replacement != nil {
 		named, err := t.Replacement.Open(genesis)
@@ -65,10 +67,12 @@ func (t *Transcript) Verify(w io.Writer, ledger string) error {
 		}
 		keys, replaced = append(keys, named.SPKI), fmt.Sprintf("HSMs replaced %s\n", named)
 	}
+
 	open := func(proof string) (audit.Proven, error) { return audit.OpenProof([]byte(proof), origin, keys) }
 	if _, err := open(t.Genesis); err != nil {
 		return err
 	}
+
 	first, _ := genesis.Hash(audit.TagRoster)
 	if digest := t.Officers.Digest(); digest != first {
 		p, err := open(t.Since)
@@ -79,18 +83,22 @@ func (t *Transcript) Verify(w io.Writer, ledger string) error {
 			return errors.New("the officers do not match the entry that recorded their roster")
 		}
 	}
+
 	sum := sha256.Sum256([]byte(t.File))
 	if hex.EncodeToString(sum[:]) != t.SHA256 {
 		return errors.New("the file does not match its SHA-256")
 	}
+
 	fmt.Fprintf(w, "%s\n\nledger        %x\nfile SHA-256  %s\nquorum        %d officers\n%s",
 		plaintext.Visible(t.Title), genesis.Ledger, t.SHA256, t.Officers.Quorum, replaced)
+
 	for i, s := range t.Steps {
 		fmt.Fprintf(w, "\nstep %d        %s\n", i+1, plaintext.Visible(s.What))
 		if err := s.verify(w, genesis.Ledger, t, open); err != nil {
 			return fmt.Errorf("step %d: %w", i+1, err)
 		}
 	}
+
 	fmt.Fprintf(w, "\nOK: each step was signed by the officers and is recorded in the ledger.\n\nfile\n\n%s\n", VisibleLines(t.File))
 	return nil
 }
@@ -105,14 +113,17 @@ func (s *TranscriptStep) verify(w io.Writer, ledger audit.LedgerID, t *Transcrip
 		if err != nil {
 			return err
 		}
+
 		parameters, err := admin.CanonicalParameters(s.Parameters)
 		if err != nil || admin.ParametersDigest(parameters) != p.Parameters {
 			return errors.New("the parameters are not those that the officers signed")
 		}
+
 		var why admin.Why
 		if json.Unmarshal(s.Parameters, &why) != nil || !strings.Contains(why.Reason, t.SHA256) {
 			return errors.New("the officers signed a step of another file")
 		}
+
 		asked, err := open(s.Asked)
 		if err != nil {
 			return err
@@ -120,6 +131,7 @@ func (s *TranscriptStep) verify(w io.Writer, ledger audit.LedgerID, t *Transcrip
 		if raw, _ := asked.Leaf.Get(audit.TagProposal); !bytes.Equal(raw, s.Warrant.Proposal) {
 			return errors.New("the ledger entry records a different request")
 		}
+
 		fmt.Fprintf(w, "proposal      %s, entry %d\n", plaintext.Visible(s.ID), asked.Index)
 		for _, act := range acts {
 			fmt.Fprintf(w, "act           %s\n", plaintext.Visible(act))
@@ -128,13 +140,16 @@ func (s *TranscriptStep) verify(w io.Writer, ledger audit.LedgerID, t *Transcrip
 			fmt.Fprintf(w, "signed by     %s\n", plaintext.Visible(v.Officer))
 		}
 	}
+
 	if s.Certificate == "" {
 		return nil
 	}
+
 	cert, err := ParseCertificate(s.Certificate)
 	if err != nil {
 		return err
 	}
+
 	sum := sha256.Sum256(cert.Raw)
 	issued, err := open(s.Issued)
 	if err != nil {
@@ -143,6 +158,7 @@ func (s *TranscriptStep) verify(w io.Writer, ledger audit.LedgerID, t *Transcrip
 	if artefact, _ := issued.Leaf.Hash(audit.TagArtefact); issued.Leaf.Kind != audit.KindDone || artefact != sum {
 		return errors.New("the certificate is not the one that its entry records")
 	}
+
 	fmt.Fprintf(w, "certificate   %s\n              SHA-256 %x\n              until %s, entry %d\n",
 		plaintext.Visible(dn.Text(cert.RawSubject)), sum, cert.NotAfter.UTC().Format(time.RFC3339), issued.Index)
 	return nil

@@ -36,6 +36,7 @@ func (j *judge) https() {
 	if c == nil {
 		return
 	}
+
 	late := j.within(c.NotAfter.Sub(c.NotBefore)/4, c.NotAfter)
 	renewal := j.routeObstacle("tls-server", "")
 	if at := slices.IndexFunc(j.Issuers, func(i Issuer) bool { return i.Default && i.NotAfter.Equal(c.NotAfter) }); at >= 0 {
@@ -45,6 +46,7 @@ func (j *judge) https() {
 		cure := checkup.Say("The profile tls-server and an open issuer must permit the server's name: %s", "chancery apply -f DIR")
 		renewal = cmp.Or(renewal, &checkup.Obstacle{Why: j.NotRenewed, Cure: cure})
 	}
+
 	j.addEnd(checkup.End{Kind: EndOfHTTPS, Name: j.Node, At: c.NotAfter, Renews: !late && renewal == nil})
 	if renewal == nil {
 		if !late && !j.Now.Before(c.NotBefore) {
@@ -52,8 +54,10 @@ func (j *judge) https() {
 		}
 		renewal = &checkup.Obstacle{Why: checkup.Say("its successor is overdue, and the server's log says why"), Cure: "chancery doctor"}
 	}
+
 	f := checkup.Finding{Kind: HTTPSEnds, Severity: checkup.Warning, Subject: j.Node, Ends: c.NotAfter, Cure: renewal.Cure}
 	f.Public = "the certificate of this server is valid from " + checkup.Date(c.NotBefore) + " to " + checkup.Date(c.NotAfter)
+
 	switch {
 	case j.Stopgap || j.Now.After(c.NotAfter) || j.Now.Before(c.NotBefore):
 		f.Severity = checkup.Broken
@@ -65,6 +69,7 @@ func (j *judge) https() {
 	default:
 		return
 	}
+
 	j.add(f)
 }
 
@@ -77,16 +82,19 @@ func (j *judge) credentials() {
 			newest[m.Name] = m.Expires
 		}
 	}
+
 	valid := 0
 	for _, m := range j.Machines {
 		if m.IsCurrent(j.Now) && j.within(min(checkup.Horizon, m.End().Sub(m.Created)/3), m.End()) { // no new token helps with that
 			m.Expires, m.TokenLife = m.End(), 0
 		}
+
 		f := checkup.Finding{Kind: CredentialEnds, Severity: checkup.Warning, Subject: m.Name, Ends: m.Expires, Cure: j.credentialCure(m)}
 		if !m.Replaced.IsZero() {
 			j.superseded(m)
 			continue
 		}
+
 		if j.Ownerless[m.ID] {
 			j.ownerless(m)
 			continue
@@ -95,12 +103,14 @@ func (j *judge) credentials() {
 			j.add(keyFinding(m))
 			continue
 		}
+
 		life := cmp.Or(m.TokenLife, m.Expires.Sub(m.Created))
 		if j.Now.Before(m.Expires) {
 			valid++
 			j.addEnd(checkup.End{Kind: EndOfCredential, Name: m.Name, At: m.End()})
 			j.clientCertificate(m)
 		}
+
 		switch {
 		case m.Expires.Before(newest[m.Name]), m.End().Sub(m.Created) <= day: // replaced, or made for one task
 			continue
@@ -114,8 +124,10 @@ func (j *judge) credentials() {
 		default:
 			f.Text = checkup.Say("The program %s lost its access at %s", m.Name, checkup.Date(m.Expires))
 		}
+
 		j.add(f)
 	}
+
 	j.summarize(checkup.Access, "valid credentials of programs: %d", valid)
 }
 
@@ -157,6 +169,7 @@ func (j *judge) superseded(old admin.Machine) {
 	if !forgotten && !old.LastUsed.After(halfway) {
 		return
 	}
+
 	j.add(checkup.Finding{
 		Kind: Superseded, Severity: checkup.Warning, Subject: old.Name, Ends: old.Expires,
 		Text: checkup.Say("The program %s has not switched to its new credential, and its old one works only until %s",

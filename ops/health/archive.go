@@ -31,6 +31,7 @@ func (j *judge) archive() {
 				"Give this node the whole archive. If there is none with these entries, somebody has tampered with the database"),
 		})
 	}
+
 	if horizon := j.Archive.Horizon; horizon.After(j.Now) {
 		j.add(checkup.Finding{
 			Kind: ArchiveAhead, Severity: checkup.Warning, Subject: "archive",
@@ -39,6 +40,7 @@ func (j *judge) archive() {
 			Cure: checkup.Say("If no clock has run ahead that far, somebody has tampered with the database and the archive"),
 		})
 	}
+
 	if err := j.Archive.Stopped; err != nil {
 		j.add(checkup.Finding{
 			Kind: ArchiveStopped, Severity: checkup.Warning, Subject: "archive",
@@ -46,6 +48,7 @@ func (j *judge) archive() {
 			Cure: checkup.Say("Check the settings under archive; the server tries again every minute"),
 		})
 	}
+
 	if damaged := j.Archive.Damaged; len(damaged) > 0 {
 		j.add(checkup.Finding{
 			Kind: ArchiveDamaged, Severity: checkup.Warning, Subject: "archive",

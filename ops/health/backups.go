@@ -28,11 +28,13 @@ func (b *backupEntries) follow(ctx context.Context, entries audit.FindStorage, s
 	if b.manifest == nil || len(recipients) == 0 {
 		*b = backupEntries{low: size, top: size, manifest: map[string]Entry{}, wrapped: map[string]Entry{}, needsManifest: b.needsManifest}
 	}
+
 	for below := size; below > b.top; {
 		if below, err = b.readPage(ctx, entries, below); err != nil {
 			return err
 		}
 	}
+
 	b.top = size
 	for begun := time.Now(); slices.ContainsFunc(recipients, b.searching) && time.Since(begun) < searchTime; {
 		low, err := b.readPage(ctx, entries, b.low)
@@ -41,6 +43,7 @@ func (b *backupEntries) follow(ctx context.Context, entries audit.FindStorage, s
 		}
 		b.low = low
 	}
+
 	return nil
 }
 
@@ -54,6 +57,7 @@ func (b *backupEntries) readPage(ctx context.Context, entries audit.FindStorage,
 	if err != nil {
 		return 0, fmt.Errorf("looking for manifests: %w", err)
 	}
+
 	oldest := uint64(0)
 	for _, e := range page {
 		oldest = e.Index
@@ -61,12 +65,14 @@ func (b *backupEntries) readPage(ctx context.Context, entries audit.FindStorage,
 		if err != nil { // the sweeper reports entries that do not decode
 			continue
 		}
+
 		if e.Index > b.dataObject.Index && b.needsManifest(l) {
 			b.dataObject = Entry{e.Index, l.Time}
 		}
 		if l.Op != audit.OpBackup {
 			continue
 		}
+
 		name, _ := l.Get(audit.TagRecipient)
 		newest := b.manifest
 		if _, ok := l.Get(audit.TagManifest); !ok {
@@ -75,10 +81,12 @@ func (b *backupEntries) readPage(ctx context.Context, entries audit.FindStorage,
 			}
 			newest = b.wrapped
 		}
+
 		if e.Index > newest[string(name)].Index {
 			newest[string(name)] = Entry{e.Index, l.Time}
 		}
 	}
+
 	return oldest, nil
 }
 
@@ -88,15 +96,18 @@ func (p *Parts) readRecipients(ctx context.Context, s *Stored) error {
 	if err != nil {
 		return err
 	}
+
 	for _, r := range all {
 		if !r.Removed {
 			s.Recipients = append(s.Recipients, Recipient{RecipientStatus: r, Daily: p.BackupDir != ""})
 		}
 	}
+
 	p.backups.needsManifest = p.Features.needsManifest
 	if err := p.backups.follow(ctx, p.Entries, size, s.Recipients); err != nil {
 		return err
 	}
+
 	for i := range s.Recipients {
 		r := &s.Recipients[i]
 		r.Searching = p.backups.searching(*r)
@@ -109,6 +120,7 @@ func (p *Parts) readRecipients(ctx context.Context, s *Stored) error {
 			r.NewestFile = backup.NewestMade(p.BackupDir, r.Name, time.Now())
 		}
 	}
+
 	s.LeftOut = p.HSM.Backups.LeftOut()
 	return nil
 }

@@ -26,6 +26,7 @@ func (j *judge) deliveries() {
 			continue
 		}
 		seen[[2]string{job.Kind, target}] = true
+
 		f := checkup.Finding{
 			Kind: NoticesFail, Severity: checkup.Warning, Subject: target,
 			Text: checkup.Say("Notices do not reach %s", target),
@@ -36,6 +37,7 @@ func (j *judge) deliveries() {
 			f.Text = checkup.Say("New CRLs do not reach %s, so clients that fetch them there miss revocations", target)
 			f.Cure = checkup.Say("The server's log says why; check that entry of publish.targets")
 		}
+
 		j.add(f)
 	}
 }

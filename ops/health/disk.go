@@ -23,6 +23,7 @@ func (d Disk) measure() Disk {
 	if audit.IsDiskFull(d.Err) {
 		d.Err = audit.ErrDiskFull
 	}
+
 	return d
 }
 
@@ -43,6 +44,7 @@ func tryWrite(dir string) error {
 		return err
 	}
 	defer f.Close()
+
 	_, err = f.Write(make([]byte, room))
 	return err
 }

@@ -13,6 +13,7 @@ func (j *judge) endpoints() {
 	for _, e := range j.BrokenEndpoints {
 		f := checkup.Finding{Kind: EndpointBroken, Severity: checkup.Warning, Subject: e.String()}
 		f.Cure = checkup.Say("Install a new certificate there, with its chain")
+
 		switch e.Status {
 		case endpoint.Unreachable:
 			f.Text = checkup.Say("The endpoint %s cannot be reached: %s", f.Subject, e.Problem)
@@ -24,6 +25,7 @@ func (j *judge) endpoints() {
 		default:
 			f.Text = checkup.Say("Clients refuse the certificate of the endpoint %s: %s", f.Subject, string(e.Status))
 		}
+
 		j.add(f)
 	}
 }

@@ -67,6 +67,7 @@ func (fs *Features) Gather(ctx context.Context, setup *checkup.Setup) ([]checkup
 		}
 		all = append(all, facts)
 	}
+
 	return all, nil
 }
 
@@ -93,6 +94,7 @@ func (fs *Features) Use(ctx context.Context, setup *checkup.Setup) (Use, error) 
 			use.Unused = append(use.Unused, f.Name)
 		}
 	}
+
 	return use, nil
 }
 

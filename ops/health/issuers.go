@@ -45,6 +45,7 @@ func (j *judge) issuerObstacle(name string) *checkup.Obstacle {
 	if i == nil {
 		return &checkup.Obstacle{Why: checkup.Say("there is no issuer %s", name), Cure: "chancery ca list"}
 	}
+
 	for _, up := range j.chainOf(i) {
 		switch {
 		case up.Revoked:
@@ -61,6 +62,7 @@ func (j *judge) issuerObstacle(name string) *checkup.Obstacle {
 			}
 		}
 	}
+
 	switch {
 	case i.Closed:
 		return &checkup.Obstacle{
@@ -70,6 +72,7 @@ func (j *judge) issuerObstacle(name string) *checkup.Obstacle {
 	case i.Halted:
 		return &checkup.Obstacle{Why: checkup.Say("its CRL is incorrect and has not been reissued yet"), Cure: "chancery audit verify"}
 	}
+
 	return j.keyObstacle(i.Key)
 }
 
@@ -81,10 +84,12 @@ func (j *judge) issuance() {
 		if !setUp(r) {
 			continue
 		}
+
 		name := nameOf(r)
 		if _, seen := works[name]; !seen {
 			works[name] = true
 		}
+
 		if r.Err != nil {
 			works[name] = false
 			j.add(checkup.Finding{
@@ -95,6 +100,7 @@ func (j *judge) issuance() {
 			})
 			continue
 		}
+
 		if o := j.keyObstacle(r.Key); r.Key != "" && o != nil {
 			works[name] = false
 			j.add(checkup.Finding{
@@ -104,13 +110,16 @@ func (j *judge) issuance() {
 			})
 			continue
 		}
+
 		if r.KeyAlone {
 			continue
 		}
+
 		o := j.issuerObstacle(r.Issuer)
 		if o == nil || o.Offline && r.Policy == "" { // people can wait for officers, programs cannot
 			continue
 		}
+
 		works[name] = false
 		if !slices.Contains(stopped[r.Issuer], name) {
 			stopped[r.Issuer] = append(stopped[r.Issuer], name)
@@ -187,6 +196,7 @@ func (j *judge) reliance(i *Issuer) (all, shortened []string) {
 			shortened = append(shortened, name)
 		}
 	}
+
 	for _, r := range j.Routes {
 		validity := r.Validity
 		if r.Shipped && r.Purpose == audit.PurposeTimestamp { // it would warn for most of the issuer's life
@@ -195,10 +205,12 @@ func (j *judge) reliance(i *Issuer) (all, shortened []string) {
 			}
 			validity = min(validity, i.NotAfter.Sub(i.NotBefore)/3)
 		}
+
 		if r.Issuer == i.Name && setUp(r) && r.Err == nil {
 			note(nameOf(r), validity)
 		}
 	}
+
 	for _, below := range j.Issuers {
 		relies := below.Parent == i.Name && below.Name != i.Name && i.Successor == "" // else its own successor goes to that one
 		if relies && j.open(&below) && !j.within(-checkup.Horizon, below.NotAfter) {
@@ -206,6 +218,7 @@ func (j *judge) reliance(i *Issuer) (all, shortened []string) {
 			note("issuer "+below.Name, min(below.NotAfter.Sub(below.NotBefore), i.NotAfter.Sub(i.NotBefore)/3))
 		}
 	}
+
 	return all, shortened
 }
 
@@ -222,21 +235,25 @@ func (j *judge) issuerEnds() {
 		if !j.open(i) || len(all) == 0 && (j.isParent(i) || j.within(-checkup.Horizon, i.NotAfter)) {
 			continue
 		}
+
 		kind := EndOfIssuer
 		if i.Parent == i.Name && !i.External {
 			kind = EndOfRoot
 		}
 		j.addEnd(checkup.End{Kind: kind, Name: i.Name, At: i.NotAfter})
+
 		f := checkup.Finding{Severity: checkup.Warning, Subject: i.Name, Ends: i.NotAfter, Cure: j.successorCure(i)}
 		f.Public = "the certificate of the issuer " + i.Name + " ends at " + checkup.Date(i.NotAfter)
 		if j.Now.After(i.NotAfter) && len(all) > 0 { // what relies on it is reported as stopped
 			continue
 		}
+
 		if len(shortened) > 0 {
 			f.Kind, f.Affects = IssuerShortens, shortened
 			f.Text = checkup.Say("Certificates from %s are shortened to the end of its chain, %s", i.Name, checkup.Date(i.NotAfter))
 			j.add(f)
 		}
+
 		if j.within(checkup.Horizon, i.NotAfter) {
 			f.Kind, f.Affects = IssuerEnds, all
 			f.Text = checkup.Say("Clients reject all certificates of %s from %s, the end of its chain", i.Name, checkup.Date(i.NotAfter))
@@ -259,6 +276,7 @@ func (j *judge) subordinateEnds() {
 			if !j.within(min(3*checkup.Horizon, ends.Sub(s.Cert.NotBefore)/3), ends) {
 				continue
 			}
+
 			renew := "chancery ca sign " + s.Name + " --csr FILE"
 			j.add(checkup.Finding{
 				Kind: SubordinateEnds, Severity: checkup.Warning, Subject: s.Name, Ends: ends,
@@ -275,6 +293,7 @@ func (j *judge) routeObstacle(profile, issuer string) *checkup.Obstacle {
 	if at < 0 {
 		return nil // the database has not been read yet
 	}
+
 	r := j.Routes[at]
 	if r.Err != nil && issuer == "" {
 		return &checkup.Obstacle{Why: r.Err.Error(), Cure: checkup.Say("Correct the policy: %s", "chancery apply -f DIR")}
@@ -283,5 +302,6 @@ func (j *judge) routeObstacle(profile, issuer string) *checkup.Obstacle {
 	if i := j.issuerByName[issuer]; i != nil && i.Closed && !i.Revoked && j.Now.Before(i.NotAfter) {
 		return j.keyObstacle(i.Key) // it is closed only to requests
 	}
+
 	return j.issuerObstacle(issuer)
 }

@@ -55,9 +55,11 @@ func newJudge(f *Facts) *judge {
 		j.keyByName[k.Name] = k
 		j.stamps = j.stamps || k.Purpose == audit.PurposeTimestamp && k.State == hsmstore.KeyUsable
 	}
+
 	for i := range f.Issuers {
 		j.issuerByName[f.Issuers[i].Name] = &f.Issuers[i]
 	}
+
 	return j
 }
 
@@ -105,6 +107,7 @@ func (j *judge) keyObstacle(name string) *checkup.Obstacle {
 	case len(k.Ready) > 0:
 		return nil
 	}
+
 	for _, m := range j.Members {
 		if m.Role == hsmstore.RoleOffline && slices.Contains(k.Members, m.Name) {
 			return &checkup.Obstacle{
@@ -114,6 +117,7 @@ func (j *judge) keyObstacle(name string) *checkup.Obstacle {
 			}
 		}
 	}
+
 	return &checkup.Obstacle{Why: checkup.Say("no HSM that holds the key %s can use it", name), Cure: "chancery doctor"}
 }
 

@@ -74,6 +74,7 @@ func sound(age time.Duration) *facts {
 		func(p *checkup.Present) checkup.Verdict { return f.Encryption.Judge(p) },
 		func(p *checkup.Present) checkup.Verdict { return f.Judge(p) },
 	}
+
 	f.HSMsReady = true
 	f.Members = []hsmstore.MemberStatus{{Name: "alpha", State: hsmstore.Up}, {Name: "beta", State: hsmstore.Up}}
 	f.Keys = []hsmstore.KeyInfo{
@@ -84,6 +85,7 @@ func sound(age time.Duration) *facts {
 	f.Disks = []health.Disk{{Use: "journal", Dir: "/var/lib/chancery", Free: 50 << 30, Size: 100 << 30}}
 	f.Issuers = []health.Issuer{issuer("root", 20*year, now), issuer("issuing", 5*year, now)}
 	f.Issuers[issuing].OCSP = "responder"
+
 	f.Routes = []checkup.Route{
 		{Profile: "tls-server", Issuer: "issuing", Validity: 90 * day, Requests: true, Shipped: true},
 		{Profile: "code-signing", Issuer: "issuing", Validity: year, Requests: true, Shipped: true},
@@ -91,6 +93,7 @@ func sound(age time.Duration) *facts {
 		{Profile: "ocsp", Issuer: "issuing", Validity: 30 * day, Shipped: true},
 		{Profile: "tls-server", Policy: "provisioner default", Issuer: "issuing", Validity: 90 * day},
 	}
+
 	f.KeyCertificates = map[ca.KeyCertificate]time.Time{certificate("responder", "ocsp"): now.Add(20 * day)}
 	f.Encryption = kms.HealthFacts{{Name: "orders", Versions: []string{"orders", "orders.v2"}, Encrypts: true}}
 	f.LeftOut = map[string]string{}
@@ -154,6 +157,7 @@ func TestJudge(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	for _, c := range []struct {
 		name   string
 		change func(f *facts)
@@ -247,6 +251,7 @@ func TestJudge(t *testing.T) {
 					next.LastUsed = f.Now.Add(-newUsed)
 				}
 			}
+
 			rotated("switched", 3*day, 60*time.Hour, time.Hour)
 			rotated("switching", day, time.Hour, 0)
 			rotated("forgotten", 3*day, 9*day, 0)
@@ -300,6 +305,7 @@ func TestJudge(t *testing.T) {
 		if broken := strings.Contains(c.want, "!"); broken != (r.Status().State == "broken") {
 			t.Errorf("%s: the state is %s", c.name, r.Status().State)
 		}
+
 		for _, one := range r.Findings {
 			if one.Text == "" || one.Cure == "" || strings.Contains(one.Text+one.Cure, "%!") {
 				t.Errorf("%s: text %q, cure %q", c.name, one.Text, one.Cure)
@@ -310,6 +316,7 @@ func TestJudge(t *testing.T) {
 			if one.Kind.Event != "" && !slices.Contains(event.Subscribable, one.Kind.Event) {
 				t.Errorf("no target can ask for %s", one.Kind.Event)
 			}
+
 			private := []string{"alpha", "beta", "far", "release", "orders", "due", "lapsed", "backup", "/var"}
 			if slices.ContainsFunc(private, func(word string) bool { return strings.Contains(one.Public, word) }) {
 				t.Errorf("%s: strangers read %q", c.name, one.Public)
@@ -374,6 +381,7 @@ func TestEndsAreAnnounced(t *testing.T) {
 			t.Fatalf("on day %d strangers read %v", age/day, r.Public())
 		}
 	}
+
 	for check, left := range map[string]time.Duration{"issuer-shortens": year, "issuer-ends": 30 * day, "issuer-stopped": -day} {
 		if first[check] != left {
 			t.Errorf("%s comes %d days before the end, want %d", check, first[check]/day, left/day)
@@ -405,10 +413,12 @@ func TestTroubles(t *testing.T) {
 		k.Ready = nil
 		f.Keys = append(f.Keys, k)
 	}
+
 	var got []string
 	for _, trouble := range f.report().Troubles() {
 		got = append(got, string(trouble.Event)+" "+trouble.Subject)
 	}
+
 	for _, want := range []string{"hsm.member-down beta at n1", "hsm.member-down key k0 at n1", "crl.old clock of n1"} {
 		if !slices.Contains(got, want) || len(got) != 23 {
 			t.Errorf("%q is not in %q", want, got)

@@ -31,10 +31,12 @@ func (j *judge) keys() {
 			elsewhere[i.Key] = false
 		}
 	}
+
 	spent := map[string]bool{}
 	for _, f := range j.report.Findings {
 		spent[f.Subject] = spent[f.Subject] || f.Kind == QuotaSpent
 	}
+
 	resting := j.resting()
 	ready, total := 0, 0
 	for _, k := range j.Keys {
@@ -75,12 +77,14 @@ func (j *judge) keys() {
 		}
 		j.add(f)
 	}
+
 	for _, d := range j.Drift {
 		j.add(checkup.Finding{
 			Kind: KeyDrift, Severity: checkup.Warning, Subject: d.Key + " on " + d.Member, Cure: d.Cure,
 			Text: checkup.Say("An HSM differs from what the ledger records: %s", d),
 		})
 	}
+
 	j.summarize(checkup.Keys, "%d of %d keys can be used", ready, total)
 }
 
@@ -97,15 +101,18 @@ func unnoticedMLDSA(j *judge, i *Issuer) bool {
 func (r *Report) IfDisabled(key string) []checkup.Finding {
 	facts := *r.Facts
 	facts.Keys = slices.Clone(facts.Keys)
+
 	for i := range facts.Keys {
 		if facts.Keys[i].Name == key {
 			facts.Keys[i].State = hsmstore.KeyDisabled
 		}
 	}
+
 	known := map[string]bool{}
 	for _, f := range r.Findings {
 		known[f.Text] = true
 	}
+
 	return slices.DeleteFunc(Judge(&facts).Shown(), func(f checkup.Finding) bool { return f.Kind == checkup.KeyStopped || known[f.Text] })
 }
 

@@ -26,9 +26,11 @@ func (j *judge) lostIssuerCure(i *Issuer) string {
 			i = up
 		}
 	}
+
 	if below := j.openBelow(i); below != nil && i.Successor != "" {
 		i = below
 	}
+
 	rotate := "chancery ca rotate " + i.Name
 	parent := j.issuerByName[i.Parent]
 	switch {
@@ -42,6 +44,7 @@ func (j *judge) lostIssuerCure(i *Issuer) string {
 		return checkup.Say("Have every client trust the root %s. Then repeat this until it is done: %s",
 			parent.Successor, rotate+" --compromised")
 	}
+
 	return checkup.Say("Repeat this until it is done: %s", rotate+" --compromised")
 }
 

@@ -100,6 +100,7 @@ func younger(t time.Time, d time.Duration) bool {
 
 func (m *Monitor) report(ctx context.Context, recentEnough func(begun time.Time) bool) *Report {
 	hangs := m.await(ctx, recentEnough)
+
 	m.mu.Lock()
 	f := &Facts{Now: time.Now(), Node: m.node, Probed: m.probed, Stored: m.stored, Unread: m.unread}
 	m.mu.Unlock()
@@ -108,6 +109,7 @@ func (m *Monitor) report(ctx context.Context, recentEnough func(begun time.Time)
 	}
 	f.Live = m.sources.Live(true)
 	r := Judge(f)
+
 	m.mu.Lock()
 	m.recent, m.took = r, time.Since(f.Now)
 	m.mu.Unlock()
@@ -122,11 +124,13 @@ func (m *Monitor) await(ctx context.Context, recentEnough func(begun time.Time) 
 			m.reading = &reading{begun: time.Now(), done: make(chan struct{})}
 			go m.read(context.WithoutCancel(ctx), m.reading)
 		}
+
 		r, wait := m.reading, patience
 		if m.unread != nil {
 			wait = lostPatience
 		}
 		m.mu.Unlock()
+
 		select {
 		case <-r.done:
 		case <-ctx.Done():
@@ -136,6 +140,7 @@ func (m *Monitor) await(ctx context.Context, recentEnough func(begun time.Time) 
 				return true
 			}
 		}
+
 		if recentEnough(r.begun) {
 			return false
 		}
@@ -153,12 +158,16 @@ func (r *reading) finished() bool {
 
 func (m *Monitor) read(ctx context.Context, r *reading) {
 	defer close(r.done)
+
 	ctx, cancel := context.WithTimeout(ctx, readTime)
 	defer cancel()
+
 	probed := m.sources.Probe(ctx)
 	stored, err := m.sources.Stored(ctx)
+
 	m.mu.Lock()
 	defer m.mu.Unlock()
+
 	m.probed, m.unread = probed, err
 	if err == nil {
 		m.stored = stored

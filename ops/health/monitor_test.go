@@ -45,9 +45,11 @@ func TestOnlyReportReadsEveryTime(t *testing.T) {
 			m.Recent(t.Context())
 			time.Sleep(time.Second)
 		}
+
 		if d.reads != 2 {
 			t.Errorf("anonymous callers caused %d reads in 20 s", d.reads)
 		}
+
 		d.facts.Recipients = nil
 		if got := found(m.Report(t.Context())); got != "no-backup backup" {
 			t.Errorf("found %q", got)
@@ -101,11 +103,13 @@ func TestDatabaseHangs(t *testing.T) {
 				}
 			})
 		}
+
 		callers.Wait()
 		synctest.Wait()
 		if took := time.Since(began); took > 5*time.Second || d.reads != 1 {
 			t.Errorf("%d reads in %v", d.reads, took)
 		}
+
 		close(d.hang)
 		synctest.Wait()
 		if got := found(m.Report(t.Context())); got != "" {

@@ -84,11 +84,13 @@ func (p *Parts) Live(all bool) Live {
 	if !all {
 		return l
 	}
+
 	l.Uptime = time.Since(p.Started)
 	l.Members = p.HSM.Members()
 	l.Keys = p.HSM.Keys()
 	l.Off = p.Features.off()
 	l.Copies = p.Copies.States()
+
 	if err := p.UnwrittenBackup.Load(); err != nil {
 		l.UnwrittenBackup = *err
 	}
@@ -98,12 +100,14 @@ func (p *Parts) Live(all bool) Live {
 	l.Archive = p.Archive()
 	l.BrokenEndpoints = p.Endpoints.Broken()
 	l.ClockJump, l.ClockMismatch = p.Clock()
+
 	if drift, ok := p.HSM.Drift.LastDrift(); ok {
 		l.Drift = drift.Findings
 	}
 	if p.Synchronized != nil {
 		l.Unsynchronized = p.Synchronized()
 	}
+
 	return l
 }
 
@@ -122,6 +126,7 @@ func (p *Parts) Stored(ctx context.Context) (s Stored, err error) {
 	if s.Machines, err = p.Machines.Storage.LiveMachines(ctx, time.Now().Add(-checkup.Horizon)); err != nil {
 		return s, fmt.Errorf("reading machines: %w", err)
 	}
+
 	for _, read := range []func(context.Context, *Stored) error{
 		p.readIssuers, p.readRecipients, p.readSetup, p.readRetried, p.readSchedules, p.readPolicyMistakes,
 	} {
@@ -129,12 +134,14 @@ func (p *Parts) Stored(ctx context.Context) (s Stored, err error) {
 			return s, err
 		}
 	}
+
 	if s.Machines, err = p.Machines.WithKeyProblems(ctx, s.Machines); err != nil {
 		return s, fmt.Errorf("checking the keys of machines: %w", err)
 	}
 	if s.Ownerless, err = p.Machines.Ownerless(ctx, s.Machines); err != nil {
 		return s, fmt.Errorf("reading the owners of machines: %w", err)
 	}
+
 	return s, nil
 }
 
@@ -143,33 +150,40 @@ func (p *Parts) readIssuers(ctx context.Context, s *Stored) error {
 	if err != nil {
 		return fmt.Errorf("reading issuers: %w", err)
 	}
+
 	loaded := map[string]ca.LoadedIssuer{}
 	for _, l := range p.Authority.Registry.Loaded() {
 		loaded[l.Name] = l
 	}
+
 	var due []ca.CRLRecord
 	if slices.ContainsFunc(infos, func(i ca.IssuerInfo) bool { return p.Publisher.Waits(loaded[i.Name].SPKI) }) {
 		if due, err = p.Rows.DueCRLs(ctx, time.Now()); err != nil {
 			return fmt.Errorf("reading the CRLs that are due: %w", err)
 		}
 	}
+
 	for _, info := range infos {
 		l, ok := loaded[info.Name]
 		if !ok {
 			continue
 		}
+
 		i := Issuer{IssuerInfo: info, SPKI: l.SPKI, NotBefore: l.Certificate.NotBefore, NotAfter: l.Certificate.NotAfter}
 		if l.Adoption != nil {
 			i.External = info.ExternalParent != ""
 			i.NotAfter = earliestEnd(i.NotAfter, l.Adoption.Above)
 			i.Keyless = p.Keyless.In(l.Adoption.Above)
 		}
+
 		if i.CRLs, err = p.Rows.CRLs(ctx, l.SPKI); err != nil {
 			return fmt.Errorf("reading the CRLs of %s: %w", i.Name, err)
 		}
+
 		i.Due = slices.DeleteFunc(slices.Clone(due), func(c ca.CRLRecord) bool { return c.Issuer != l.SPKI })
 		s.Issuers = append(s.Issuers, i)
 	}
+
 	return nil
 }
 
@@ -264,14 +278,17 @@ func (p *Parts) readKeyCertificates(ctx context.Context, s *Stored, keys [][32]b
 			keys = append(keys, sha256.Sum256(k.SPKI()))
 		}
 	}
+
 	for _, m := range s.Machines {
 		if m.Kind == admin.MachineCertificate {
 			keys = append(keys, m.Secret)
 		}
 	}
+
 	if s.KeyCertificates, err = p.Rows.KeyCertificates(ctx, keys); err != nil {
 		return fmt.Errorf("reading the certificates of keys: %w", err)
 	}
+
 	return nil
 }
 

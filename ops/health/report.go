@@ -59,6 +59,7 @@ func (r *Report) Shown() (out []checkup.Finding) {
 	for _, f := range r.Findings {
 		total[f.Kind]++
 	}
+
 	for _, f := range r.Findings {
 		seen[f.Kind]++
 		switch n := seen[f.Kind]; {
@@ -72,6 +73,7 @@ func (r *Report) Shown() (out []checkup.Finding) {
 			})
 		}
 	}
+
 	return out
 }
 
@@ -79,15 +81,18 @@ func (r *Report) Shown() (out []checkup.Finding) {
 func (r *Report) Status() api.Status {
 	out := api.Status{State: r.Worst().String(), Node: r.Node, At: r.At.UTC().Truncate(time.Second), Notes: r.Notes}
 	out.Findings, out.Ends = []api.Finding{}, []api.End{}
+
 	for _, job := range checkup.Jobs {
 		out.Jobs = append(out.Jobs, api.Job{Name: string(job), State: r.State(job).String(), Summary: r.Summary[job]})
 	}
+
 	for _, f := range r.Shown() {
 		out.Findings = append(out.Findings, api.Finding{
 			Job: string(f.Kind.Job), Check: f.Kind.Name, Severity: f.Severity.String(), Subject: f.Subject, Text: f.Text, Cure: f.Cure,
 			Affects: f.Affects, Ends: f.Ends.UTC(),
 		})
 	}
+
 	seen := map[checkup.EndKind]int{}
 	for _, e := range r.Ends {
 		seen[e.Kind]++
@@ -95,6 +100,7 @@ func (r *Report) Status() api.Status {
 			out.Ends = append(out.Ends, api.End{Kind: string(e.Kind), Name: e.Name, At: e.At.UTC(), Renews: e.Renews})
 		}
 	}
+
 	return out
 }
 
@@ -123,6 +129,7 @@ func (r *Report) Troubles() (out []notices.Trouble) {
 		}
 		out = append(out, notices.Trouble{Event: f.Kind.Event, Subject: subject, Text: text, Cure: f.Cure, Fatal: f.Kind == LedgerClosed})
 	}
+
 	return out
 }
 

@@ -35,11 +35,13 @@ func (f *Facts) Unsaved() (names []string) {
 			lacking[name]++
 		}
 	}
+
 	for _, k := range f.Keys {
 		if live(k) && f.LeftOut[k.Name] == "" && lacking[k.Name] == len(f.Recipients) {
 			names = append(names, k.Name)
 		}
 	}
+
 	return names
 }
 
@@ -75,15 +77,18 @@ func (j *judge) restore() {
 	if j.LeftOut == nil { // the database has not been read yet
 		return
 	}
+
 	if unsaved := j.Unsaved(); len(j.Recipients) == 0 && len(unsaved) > 0 {
 		j.add(checkup.Finding{
 			Kind: NoBackup, Severity: checkup.Warning, Subject: "backup", Cure: j.backupCure(),
 			Text: checkup.Say("There is no backup, so these keys are lost with the HSMs: %s", someOf(unsaved)),
 		})
 	}
+
 	for _, r := range j.Recipients {
 		j.recipient(r)
 	}
+
 	for _, c := range j.Copies {
 		if time.Duration(c.Failures)*backup.CheckInterval > time.Hour {
 			j.add(checkup.Finding{
@@ -93,6 +98,7 @@ func (j *judge) restore() {
 			})
 		}
 	}
+
 	j.summarize(checkup.Restore, "the keys could not all be restored today")
 	if at := slices.IndexFunc(j.Recipients, Recipient.Restorable); at >= 0 {
 		r := j.Recipients[at]
@@ -112,6 +118,7 @@ func (j *judge) recipient(r Recipient) {
 		warn(KeysMissing, checkup.Say("Keys are missing from the backup %s (%d): %s", r.Name, len(r.Missing), someOf(r.Missing)),
 			command+" --out DIR")
 	}
+
 	switch {
 	case r.Searching:
 	case r.Manifest.Index == 0:
@@ -127,10 +134,12 @@ func (j *judge) recipient(r Recipient) {
 			r.Name, checkup.Date(r.Manifest.At)),
 			checkup.Say("Set hsm.backup_dir for daily manifests, or: %s", command+" --out DIR"))
 	}
+
 	if r.Failure != "" {
 		warn(BackupFails, checkup.Say("The last verification of the backup %s failed: %s",
 			r.Name, r.Failure), command+" --verify --out DIR")
 	}
+
 	cure := checkup.Say("The server's log says why; this tests the token: %s", command+" --verify --out DIR")
 	switch {
 	case !r.Daily:

@@ -30,11 +30,13 @@ func (j *judge) crls() {
 		if !j.relied(i) {
 			continue
 		}
+
 		end := checkup.End{Kind: EndOfCRL, Name: i.Name, Renews: j.keyObstacle(i.Key) == nil}
 		for _, c := range i.CRLs {
 			if c.Number == 0 {
 				continue
 			}
+
 			total++
 			if end.At.IsZero() || c.NextUpdate.Before(end.At) {
 				end.At = c.NextUpdate
@@ -44,16 +46,19 @@ func (j *judge) crls() {
 			}
 			j.crl(i, c)
 		}
+
 		if !end.At.IsZero() {
 			j.addEnd(end)
 		}
 	}
+
 	for _, ends := range j.keylessCRLs() {
 		total++
 		if j.Now.Before(ends) {
 			fresh++
 		}
 	}
+
 	if total == 0 {
 		j.summarize(checkup.Revocation, "no issuer in service has a CRL")
 		return
@@ -77,6 +82,7 @@ func (j *judge) keylessCRLs() (ends []time.Time) {
 			below[k] = append(below[k], i.Name)
 		}
 	}
+
 	for _, k := range above {
 		first := len(ends)
 		for _, shard := range k.Shards() {
@@ -88,6 +94,7 @@ func (j *judge) keylessCRLs() (ends []time.Time) {
 			j.addEnd(checkup.End{Kind: EndOfCRL, Name: k.Name, At: slices.MinFunc(own, time.Time.Compare)})
 		}
 	}
+
 	return ends
 }
 
@@ -96,6 +103,7 @@ func (j *judge) keylessCRL(name string, ends time.Time, below string) {
 	f.Cure = checkup.Say("Replace them with CAs under another root, and close them: %s", "chancery ceremony run FILE")
 	f.Text = checkup.Say("The key that signs the CRL %s was not restored. From %s, clients that check the whole chain reject these CAs: %s",
 		name, checkup.Date(ends), below)
+
 	switch {
 	case !j.Now.Before(ends):
 		f.Severity = checkup.Broken
@@ -103,6 +111,7 @@ func (j *judge) keylessCRL(name string, ends time.Time, below string) {
 	case j.within(checkup.Horizon, ends):
 		f.Public = "the CRL " + name + " is not being renewed, and ends at " + checkup.Date(ends)
 	}
+
 	j.add(f)
 }
 
@@ -114,11 +123,13 @@ func (j *judge) crl(i *Issuer, c ca.CRLRecord) {
 	if o == nil && (j.Unwritten != nil || j.Unread != nil) {
 		o = &checkup.Obstacle{Why: checkup.Say("nothing can be recorded"), Cure: "chancery doctor"}
 	}
+
 	// CRLs are renewed when half of their validity has passed.
 	late := j.within(c.NextUpdate.Sub(c.ThisUpdate)/4, c.NextUpdate)
 	if o == nil && late {
 		o = &checkup.Obstacle{Why: checkup.Say("its successor is overdue, and the server's log says why"), Cure: "chancery doctor"}
 	}
+
 	due := slices.ContainsFunc(i.Due, func(d ca.CRLRecord) bool { return d.Shard == c.Shard })
 	switch {
 	case o == nil, o.Offline && !due && !late:
@@ -133,6 +144,7 @@ func (j *judge) crl(i *Issuer, c ca.CRLRecord) {
 	default:
 		f.Text = checkup.Say("No new CRL %s is signed, and clients reject the certificates of %s from %s: %s", name, i.Name, ends, o.Why)
 	}
+
 	if o.Offline && f.Severity == checkup.Warning {
 		f.Public = "" // routine for an offline key
 	}
@@ -147,18 +159,22 @@ func (j *judge) responders() {
 		if i.OCSP == "" || !j.relied(i) {
 			continue
 		}
+
 		var ends time.Time
 		if k := j.keyByName[i.OCSP]; k != nil {
 			ends = j.KeyCertificates[ca.KeyCertificate{Key: sha256.Sum256(k.SPKI), Issuer: i.SPKI, Profile: ca.OCSPProfile}]
 		}
+
 		renewal := j.routeObstacle(ca.OCSPProfile, i.Name)
 		if j.Now.Before(ends) {
 			j.addEnd(checkup.End{Kind: EndOfResponder, Name: i.Name, At: ends, Renews: renewal == nil})
 		}
+
 		stop := j.keyObstacle(i.OCSP)
 		if stop == nil && !j.Now.Before(ends) {
 			stop = renewal
 		}
+
 		switch {
 		case stop != nil:
 			j.add(checkup.Finding{

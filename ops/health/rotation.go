@@ -23,6 +23,7 @@ func (p *Parts) readSchedules(ctx context.Context, s *Stored) error {
 	if err != nil {
 		return err
 	}
+
 	for _, d := range set.Kind(versions.PolicyKind) {
 		schedule, err := versions.InForce(set, d.Name)
 		if err != nil {
@@ -30,6 +31,7 @@ func (p *Parts) readSchedules(ctx context.Context, s *Stored) error {
 		}
 		s.Rotated = append(s.Rotated, Rotated{d.Name, schedule})
 	}
+
 	return nil
 }
 
@@ -72,6 +74,7 @@ func (j *judge) rotations() {
 		if j.Off.owns(k) {
 			continue
 		}
+
 		j.add(checkup.Finding{
 			Kind: RotationDue, Severity: checkup.Warning, Subject: r.Name, Ends: due, Cure: "chancery key rotate " + r.Name + " --ahead 4",
 			Text: checkup.Say("The key %s has no prepared version for its rotation at %s", r.Name, checkup.Date(due)),

@@ -58,9 +58,11 @@ func (j *judge) readiness() {
 		default:
 			continue
 		}
+
 		f.Severity = checkup.Broken
 		j.add(f)
 	}
+
 	if j.CRLAhead != nil {
 		j.add(checkup.Finding{
 			Kind: CRLAhead, Severity: checkup.Broken, Subject: "clock", Part: "ca",
@@ -70,6 +72,7 @@ func (j *judge) readiness() {
 				"the log has the cause",
 		})
 	}
+
 	for _, d := range j.Disks {
 		if d.Err != nil {
 			explained = true
@@ -81,9 +84,11 @@ func (j *judge) readiness() {
 			})
 		}
 	}
+
 	if err := cmp.Or(j.Unwritten, j.Unread); err != nil && !explained {
 		j.add(databaseFinding(err, j.Unwritten != nil))
 	}
+
 	if !j.HSMsReady && !slices.ContainsFunc(j.Disks, func(d Disk) bool { return d.Err != nil }) { // workers stop on a full disk
 		j.add(checkup.Finding{
 			Kind: NoHSM, Severity: checkup.Broken, Subject: "HSMs", Part: "hsm",
@@ -105,12 +110,14 @@ func databaseFinding(err error, unwritten bool) checkup.Finding {
 		f.Text = checkup.Say("Nothing is signed, revoked or decrypted, because nothing can be recorded: %s", err)
 		f.Part, f.Err, f.Public = "ledger", fmt.Errorf("ledger: %w", err), ""
 	}
+
 	switch {
 	case errors.Is(err, audit.ErrSchema):
 		f.Cure = checkup.Say("Upgrade this node")
 	case errors.Is(err, audit.ErrDiskFull):
 		f.Cure = checkup.Say("Make room on that disk, or enlarge it; never delete or shorten a journal")
 	}
+
 	return f
 }
 
@@ -145,6 +152,7 @@ func (j *judge) clock() {
 			Public: what,
 		})
 	}
+
 	for _, doubt := range []checkup.Finding{
 		{Kind: ClockJumped, Severity: checkup.Warning, Public: j.ClockJump}, // it may have been a correction
 		{Kind: ClockDiffers, Severity: checkup.Broken, Public: j.ClockMismatch},
@@ -156,6 +164,7 @@ func (j *judge) clock() {
 			j.add(doubt)
 		}
 	}
+
 	if j.Unsynchronized != nil {
 		j.add(checkup.Finding{
 			Kind: Unsynchronized, Severity: checkup.Warning, Subject: "clock",
@@ -202,10 +211,12 @@ func (j *judge) members() {
 		default:
 			f.Text = checkup.Say("HSM member %s is down", m.Name)
 		}
+
 		if m.Err != nil {
 			f.Text += ": " + m.Err.Error()
 		}
 		j.add(f)
 	}
+
 	j.summarize(checkup.Server, "%d of %d HSMs are up", up, len(j.Members))
 }

@@ -29,6 +29,7 @@ func (j *judge) successorCure(i *Issuer) string {
 	if i.External && !i.Closed {
 		return checkup.Say("Have the CA above it sign this request, then import the certificate: %s", "chancery ca csr "+i.Key)
 	}
+
 	for _, up := range j.chainOf(i) { // it may have to wait for the successor of a CA above it
 		if cure := j.waitingRequest(func(n successors.Need) bool { return n.Issuer == up.Name }); cure != "" {
 			return cure
@@ -37,9 +38,11 @@ func (j *judge) successorCure(i *Issuer) string {
 			break
 		}
 	}
+
 	if i.Parent == i.Name || i.Closed || i.Revoked {
 		return "chancery ca rotate " + i.Name
 	}
+
 	return "chancery ca rotate " + i.Name + " --one-vote"
 }
 
@@ -49,6 +52,7 @@ func (j *judge) waitingRequest(matches func(successors.Need) bool) string {
 	if at < 0 || j.Needs[at].Request == "" {
 		return ""
 	}
+
 	n := j.Needs[at]
 	vote := "chancery approve sign " + n.Request + " --officer NAME --officer-key FILE"
 	switch {
@@ -57,6 +61,7 @@ func (j *judge) waitingRequest(matches func(successors.Need) bool) string {
 	case n.Approved:
 		return checkup.Say("Request %s is approved, and waits for this: %s", n.Request, n.Obstacle)
 	}
+
 	return checkup.Say("Officers vote with %s and it also waits for this: %s", vote, n.Obstacle)
 }
 
@@ -67,6 +72,7 @@ func (j *judge) successors() {
 		if i == nil || i.Successor != "" {
 			continue
 		}
+
 		f := checkup.Finding{Kind: SuccessorDue, Severity: checkup.Warning, Subject: i.Name, Ends: i.NotAfter, Cure: j.successorCure(i)}
 		switch {
 		case n.Request != "":
@@ -78,12 +84,14 @@ func (j *judge) successors() {
 			f.Text = checkup.Say("%s needs a successor, as its end is %s, and none can be requested now: %s",
 				i.Name, checkup.Date(i.NotAfter), n.Obstacle)
 		}
+
 		if n.Failure != "" {
 			failure := checkup.Say("the previous request failed: %s", n.Failure)
 			f.Text += "; " + failure
 		}
 		j.add(f)
 	}
+
 	for _, i := range j.Issuers {
 		if i.Parent == i.Name && !i.External && i.Successor != "" && j.within(distributeHorizon, i.NotAfter) && j.Now.Before(i.NotAfter) {
 			j.add(checkup.Finding{
@@ -103,12 +111,14 @@ func (j *judge) unusableIssuers() {
 		f := checkup.Finding{Kind: IssuerUnusable, Severity: checkup.Broken, Subject: name, Cure: "chancery audit verify"}
 		f.Text = checkup.Say("The issuer %s signs no certificates: %s", name, j.Unusable[name])
 		f.Public = "the issuer " + name + " signs no certificates"
+
 		if i := j.issuerByName[name]; i != nil {
 			if !j.open(i) {
 				continue
 			}
 			f.Cure = j.successorCure(i)
 		}
+
 		j.add(f)
 	}
 }

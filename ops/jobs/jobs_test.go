@@ -32,6 +32,7 @@ type node struct {
 
 func nodes(t *testing.T) [2]node {
 	t.Helper()
+
 	url := database(t)
 	open := func() node {
 		store, err := tables.Open(t.Context(), url)
@@ -42,16 +43,20 @@ func nodes(t *testing.T) [2]node {
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		ctx, cancel := context.WithCancel(context.Background())
 		done := make(chan struct{})
 		go func() { defer close(done); _ = ledger.Run(ctx) }()
 		t.Cleanup(func() { cancel(); <-done; store.Close() })
+
 		return node{store, ledger}
 	}
+
 	a := open()
 	if !a.store.Shared() {
 		return [2]node{a, a}
 	}
+
 	return [2]node{a, open()}
 }
 
@@ -88,6 +93,7 @@ func TestOnce(t *testing.T) {
 	var mu sync.Mutex
 	did, by := map[string]int{}, map[string]int{}
 	all := make(chan struct{})
+
 	var runners []*jobs.Runner
 	for i, one := range both {
 		name := fmt.Sprint("node-", i)
@@ -95,11 +101,14 @@ func TestOnce(t *testing.T) {
 		r.Handle("count", jobs.Handler{Do: func(_ context.Context, j jobs.Job) error {
 			mu.Lock()
 			defer mu.Unlock()
+
 			if string(j.Payload) != "for "+j.Key {
 				t.Errorf("job %s has the payload %q", j.Key, j.Payload)
 			}
+
 			did[j.Key]++
 			by[name]++
+
 			if len(did) == n {
 				select {
 				case <-all:
@@ -107,26 +116,33 @@ func TestOnce(t *testing.T) {
 					close(all)
 				}
 			}
+
 			return nil
 		}})
+
 		runners = append(runners, r)
 		run(t, r)
 	}
+
 	for i := range n {
 		key := fmt.Sprint(i)
 		p := runners[i%2].Put("count", key, []byte("for "+key))
 		put(t, both[i%2], p)
 		put(t, both[(i+1)%2], p)
 	}
+
 	<-all
 	empty(t, runners[0])
+
 	mu.Lock()
 	defer mu.Unlock()
+
 	for key, times := range did {
 		if times != 1 {
 			t.Errorf("job %s ran %d times", key, times)
 		}
 	}
+
 	t.Log(by)
 }
 
@@ -153,6 +169,7 @@ func TestDeadNode(t *testing.T) {
 	if err != nil || len(due) != 1 {
 		t.Fatalf("%v %v", due, err)
 	}
+
 	taken, again := false, true
 	lease := now.Add(300 * time.Millisecond)
 	put(t, both[0], jobs.Claim{Job: due[0], Node: "dies", Until: lease, Taken: &taken})
@@ -160,6 +177,7 @@ func TestDeadNode(t *testing.T) {
 	if !taken || again {
 		t.Fatalf("one took it: %v, the other too: %v", taken, again)
 	}
+
 	began := make(chan time.Time, 2)
 	goOn := make(chan struct{})
 	r.Handle("work", jobs.Handler{Do: func(_ context.Context, j jobs.Job) error {
@@ -170,10 +188,12 @@ func TestDeadNode(t *testing.T) {
 		<-goOn
 		return nil
 	}})
+
 	run(t, r)
 	if at := <-began; at.Before(lease) {
 		t.Errorf("it ran %s before the lease ended", lease.Sub(at))
 	}
+
 	dead := due[0]
 	dead.Claims++
 	held := true
@@ -182,6 +202,7 @@ func TestDeadNode(t *testing.T) {
 	if counts, err := r.Counts(t.Context()); err != nil || len(counts) != 1 || !counts[0].Active || held {
 		t.Errorf("the dead node changed the job of the living one: %+v %v, held: %v", counts, err, held)
 	}
+
 	close(goOn)
 	empty(t, r)
 	if len(began) != 0 {
@@ -200,6 +221,7 @@ func TestGiveUp(t *testing.T) {
 			return []audit.Projection{r.Put("told", j.Key, nil)}
 		}
 	})
+
 	var attempts []int
 	r.Handle("fails", jobs.Handler{
 		MaxAttempts: 3, Wait: func(int) time.Duration { return time.Millisecond }, Do: func(_ context.Context, j jobs.Job) error {
@@ -210,6 +232,7 @@ func TestGiveUp(t *testing.T) {
 			return errors.New("no such\nhost")
 		},
 	})
+
 	told := make(chan string, 1)
 	r.Handle("told", jobs.Handler{Do: func(_ context.Context, j jobs.Job) error { told <- j.Key; return nil }})
 	put(t, n, r.Put("fails", "x", nil))
@@ -217,14 +240,17 @@ func TestGiveUp(t *testing.T) {
 	if key := <-told; key != "x" || why != "no such\uFFFDhost" {
 		t.Errorf("%q, %q", key, why)
 	}
+
 	stop()
 	if fmt.Sprint(attempts) != "[1 2 3]" {
 		t.Errorf("attempts %v", attempts)
 	}
+
 	counts, err := r.Counts(t.Context())
 	if err != nil || len(counts) != 1 || counts[0] != (jobs.Count{Kind: "fails", State: jobs.Failed, N: 1}) {
 		t.Errorf("%+v %v", counts, err)
 	}
+
 	put(t, n, jobs.Sweep{Done: time.Now(), Failed: time.Now().Add(time.Hour)})
 	if counts, err := r.Counts(t.Context()); err != nil || len(counts) != 0 {
 		t.Errorf("swept: %+v %v", counts, err)
@@ -246,6 +272,7 @@ func TestAgain(t *testing.T) {
 			return ctx.Err()
 		}
 	}
+
 	r.Handle("push", jobs.Handler{Do: do})
 	stop := run(t, r)
 	put(t, n, r.Again("push", "crl", []byte("1")))
@@ -256,6 +283,7 @@ func TestAgain(t *testing.T) {
 	if j := <-began; string(j.Payload) != "3" || j.Attempts != 1 {
 		t.Errorf("payload %s, attempt %d", j.Payload, j.Attempts)
 	}
+
 	stop()
 	next := n.runner("two", nil)
 	next.Handle("push", jobs.Handler{Do: do})
@@ -263,6 +291,7 @@ func TestAgain(t *testing.T) {
 	if j := <-began; j.Attempts != 1 || j.Claims != 3 {
 		t.Errorf("after the stop: attempt %d, claim %d", j.Attempts, j.Claims)
 	}
+
 	close(goOn)
 	empty(t, next)
 }

@@ -83,6 +83,7 @@ func (r *Runner) Handle(kind string, h Handler) {
 	if h.Lease == 0 {
 		h.Lease = time.Minute
 	}
+
 	if h.Wait == nil {
 		h.Wait = Backoff
 	}
@@ -125,6 +126,7 @@ func Jitter(d time.Duration) time.Duration {
 // Run claims jobs until ctx is done. Jobs still running then are released.
 func (r *Runner) Run(ctx context.Context) error {
 	defer r.work.Wait()
+
 	var swept time.Time
 	for {
 		for _, kind := range slices.Sorted(maps.Keys(r.handlers)) {
@@ -132,11 +134,13 @@ func (r *Runner) Run(ctx context.Context) error {
 				r.cfg.Log.Warn("jobs cannot be claimed; they remain queued", "kind", kind, "err", err)
 			}
 		}
+
 		if now := r.cfg.Now(); now.Sub(swept) >= sweepEvery && ctx.Err() == nil {
 			if err := r.cfg.Ledger.Write(ctx, Sweep{Done: now.Add(-keepDone), Failed: now.Add(-keepFailed)}); err == nil {
 				swept = now
 			}
 		}
+
 		select {
 		case <-ctx.Done():
 			return nil
@@ -155,10 +159,12 @@ func (r *Runner) claimDue(ctx context.Context, kind string) error {
 	if free == 0 {
 		return nil // the next job to finish wakes us
 	}
+
 	due, err := r.cfg.Storage.DueJobs(ctx, kind, r.cfg.Now(), free)
 	if err != nil {
 		return err
 	}
+
 	for _, j := range due {
 		taken, until := false, r.cfg.Now().Add(h.Lease)
 		if err := r.cfg.Ledger.Write(ctx, Claim{Job: j, Node: r.cfg.Node, Until: until, Taken: &taken}); err != nil {
@@ -168,9 +174,11 @@ func (r *Runner) claimDue(ctx context.Context, kind string) error {
 			continue
 		}
 		j.Claims, j.Attempts, j.RunAt = j.Claims+1, j.Attempts+1, until
+
 		r.mu.Lock()
 		r.running[kind]++
 		r.mu.Unlock()
+
 		r.work.Go(func() {
 			r.runJob(ctx, h, j)
 			r.mu.Lock()
@@ -179,6 +187,7 @@ func (r *Runner) claimDue(ctx context.Context, kind string) error {
 			r.wake()
 		})
 	}
+
 	return nil
 }
 
@@ -188,6 +197,7 @@ func (r *Runner) runJob(ctx context.Context, h Handler, j Job) {
 	if j.Attempts <= h.MaxAttempts {
 		err = r.attempt(ctx, h, j)
 	}
+
 	now := r.cfg.Now()
 	var result []audit.Projection
 	switch {
@@ -207,8 +217,10 @@ func (r *Runner) runJob(ctx context.Context, h Handler, j Job) {
 			"kind", j.Kind, "job", j.Key, "attempt", j.Attempts, "again_in", wait.Round(time.Second), "err", err)
 		result = []audit.Projection{Retry{Job: j, RunAt: now.Add(wait), Error: text(err)}}
 	}
+
 	write, cancel := context.WithTimeout(context.WithoutCancel(ctx), h.Lease/2)
 	defer cancel()
+
 	if err := r.cfg.Ledger.Write(write, result...); err != nil {
 		r.cfg.Log.Warn("a job's completion cannot be recorded; it will run again", "kind", j.Kind, "job", j.Key, "err", err)
 	}
@@ -221,12 +233,15 @@ func text(err error) string { return audit.Text(err.Error(), 500) }
 func (r *Runner) attempt(ctx context.Context, h Handler, j Job) (err error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
+
 	end := time.AfterFunc(h.Lease*2/3, cancel)
 	renewing := make(chan struct{})
 	go func() {
 		defer close(renewing)
+
 		tick := time.NewTicker(h.Lease / 3)
 		defer tick.Stop()
+
 		for {
 			select {
 			case <-ctx.Done():
@@ -243,6 +258,7 @@ func (r *Runner) attempt(ctx context.Context, h Handler, j Job) (err error) {
 			}
 		}
 	}()
+
 	defer func() {
 		cancel()
 		<-renewing
@@ -252,6 +268,7 @@ func (r *Runner) attempt(ctx context.Context, h Handler, j Job) (err error) {
 			err = fmt.Errorf("it panicked: %v", p)
 		}
 	}()
+
 	return h.Do(ctx, j)
 }
 

@@ -44,17 +44,20 @@ func (s Service) Impact(ctx context.Context, by admin.Principal, k Key, v Versio
 		}
 		out.Effects = append(out.Effects, others...)
 	}
+
 	var hashes [][32]byte
 	for _, other := range k.Versions {
 		if other.Number == v.Number || stop == Disable || stop == Retire && other.Number < v.Number {
 			hashes = append(hashes, other.Hash())
 		}
 	}
+
 	today := activity.DayOf(k.At)
 	report, err := s.Activity.Report(ctx, hashes, activity.Period{From: today - 29, To: today})
 	if err != nil {
 		return Impact{}, err
 	}
+
 	if report.Uncounted > 0 {
 		out.Effects = append(out.Effects, say("Uses are still being counted, so more programs may depend on it"))
 	}
@@ -81,6 +84,7 @@ func effects(purposes feature.Purposes, k Key, v Version, stop Stop) []string {
 		}
 		return out
 	}
+
 	return append([]string{say("Version %d of %s never signs again", v.Number, k.Name)}, purpose.IfDestroyed...)
 }
 

@@ -137,6 +137,7 @@ func (s Service) Find(ctx context.Context, name string) (Key, error) {
 	if len(found) == 0 {
 		return Key{}, errNoKey(name)
 	}
+
 	// An encryption key that lacks its first version can share its name with a key of another purpose.
 	at := slices.IndexFunc(found, func(k Key) bool { return k.Versions[0].ClusterKey == name })
 	return found[max(0, at)], nil
@@ -163,6 +164,7 @@ func (s Service) describe(ctx context.Context, wanted func(Key) bool) ([]Key, er
 	if err != nil {
 		return nil, err
 	}
+
 	keys := slices.DeleteFunc(group(set, s.Keys()), func(k Key) bool { return !wanted(k) })
 	var standings map[string]feature.Standing
 	if slices.ContainsFunc(keys, Key.Encrypts) {
@@ -170,6 +172,7 @@ func (s Service) describe(ctx context.Context, wanted func(Key) bool) ([]Key, er
 			return nil, err
 		}
 	}
+
 	for i := range keys {
 		k := &keys[i]
 		k.At = s.Now().UTC().Truncate(time.Second)
@@ -181,6 +184,7 @@ func (s Service) describe(ctx context.Context, wanted func(Key) bool) ([]Key, er
 		}
 		k.judge(standings)
 	}
+
 	return keys, nil
 }
 
@@ -194,6 +198,7 @@ func group(set *policy.Set, all []hsmstore.KeyInfo) (keys []Key) {
 			at[id] = len(keys)
 			keys = append(keys, Key{Name: name, Purpose: info.Purpose.String(), Algorithm: info.Algorithm})
 		}
+
 		v := Version{Number: number, ClusterKey: info.Name, State: State(info.ShownState()), Info: info}
 		hash := v.Hash()
 		v.SPKI = hex.EncodeToString(hash[:])
@@ -202,9 +207,11 @@ func group(set *policy.Set, all []hsmstore.KeyInfo) (keys []Key) {
 		}
 		keys[at[id]].Versions = append(keys[at[id]].Versions, v)
 	}
+
 	for _, k := range keys {
 		slices.SortFunc(k.Versions, func(a, b Version) int { return a.Number - b.Number })
 	}
+
 	slices.SortStableFunc(keys, func(a, b Key) int { return cmp.Compare(a.Name, b.Name) })
 	return keys
 }
@@ -218,6 +225,7 @@ func (k *Key) judge(standings map[string]feature.Standing) {
 		standing := standings[v.ClusterKey]
 		retired := v.Number < k.Schedule.Oldest || standing.Retired
 		stopped = stopped || v.State == Disabled && !retired
+
 		switch {
 		case v.State == Unproved:
 		case retired:
@@ -236,10 +244,12 @@ func (k *Key) judge(standings map[string]feature.Standing) {
 			k.Current = v.Number
 		}
 	}
+
 	k.State = k.InUse().State
 	if stopped && (k.State == Usable || unsaved) {
 		k.State = Disabled
 	}
+
 	for i := range k.Versions {
 		switch v := &k.Versions[i]; {
 		case v.State != Usable:
@@ -269,5 +279,6 @@ func (k Key) MayDestroy(v Version) error {
 			"version %d of key %s is in service beside others; retire it with chancery key retire, or disable the key first",
 			v.Number, k.Name)
 	}
+
 	return nil
 }

@@ -99,6 +99,7 @@ func (w Wish) check() error {
 	case w.Retire != 0 && (w.Now || w.EveryDays != nil || w.Ahead != nil || len(w.Members) > 0 || w.AllHSMs): // officers are told of one
 		return refuse("retire", "retiring versions and rotating a key are two requests")
 	}
+
 	return nil
 }
 
@@ -110,32 +111,38 @@ func (k Key) Plan(purposes feature.Purposes, w Wish) (Rotation, error) {
 	if err := w.check(); err != nil {
 		return Rotation{}, err
 	}
+
 	before := k.started(k.At)
 	p := Rotation{Name: k.Name, Wish: w, At: k.At, Purpose: k.Purpose, Algorithm: k.Algorithm, Members: w.Members, Current: before}
 	if v, _ := k.Version(before); len(p.Members) == 0 && !w.AllHSMs && !k.Is(audit.PurposeSealing) {
 		p.Members = v.Confined
 	}
+
 	s := k.Schedule
 	due, prepared := k.NextRotation()
 	if w.EveryDays != nil && *w.EveryDays != s.EveryDays {
 		s.EveryDays = *w.EveryDays
 		due = k.At.AddDate(0, 0, s.EveryDays)
 	}
+
 	ahead := 0
 	if w.Ahead != nil {
 		ahead = *w.Ahead
 	} else if w.EveryDays != nil && s.EveryDays > 0 && prepared == 0 {
 		ahead = DefaultAhead
 	}
+
 	if overdue := s.EveryDays > 0 && !due.After(k.At); w.Now || overdue && ahead > 0 {
 		p.Current++
 		due = k.At.AddDate(0, 0, s.EveryDays)
 	}
+
 	for number := before + 1; number <= p.Current+ahead; number++ {
 		if !k.has(number) {
 			p.Generate = append(p.Generate, number)
 		}
 	}
+
 	if w.Retire != 0 {
 		if err := k.mayRetire(w.Retire, before); err != nil {
 			return Rotation{}, err
@@ -145,10 +152,12 @@ func (k Key) Plan(purposes feature.Purposes, w Wish) (Rotation, error) {
 		}
 		s.Oldest = w.Retire + 1
 	}
+
 	last := max(p.Current+ahead, before+prepared)
 	if last > versions.MaxVersion {
 		return Rotation{}, refuse("name", "a key has at most %d versions", versions.MaxVersion)
 	}
+
 	s.Purpose = k.Purpose
 	s.Algorithm = k.Algorithm
 	s.Versions = max(s.Versions, last)
@@ -157,17 +166,20 @@ func (k Key) Plan(purposes feature.Purposes, w Wish) (Rotation, error) {
 	if s.EveryDays == 0 {
 		s.NextAt = time.Time{}
 	}
+
 	// Names alone make the versions of an encryption key, so most need no schedule.
 	needless := k.Schedule.Versions == 0 && s.EveryDays == 0 && last == p.Current && (k.Is(audit.PurposeSealing) || last == 1)
 	if !needless && s != k.Schedule {
 		p.Schedule = s
 	}
+
 	if len(p.Generate) == 0 && p.Schedule.Versions == 0 {
 		return Rotation{}, unchangedError{refuse("name", "key %s is as you ask already; nothing would change", k.Name)}
 	}
 	if w.AllHSMs && len(p.Generate) == 0 {
 		return Rotation{}, refuse("all_hsms", "this request generates no version, and prepared ones stay on their HSMs; add --ahead")
 	}
+
 	return p, nil
 }
 
@@ -190,6 +202,7 @@ func (k Key) BackupAdvice() string {
 				"Write one with chancery hsm backup TOKEN --out DIR, or under Backups in the console", v.Number, k.Name)
 		}
 	}
+
 	return ""
 }
 
@@ -213,6 +226,7 @@ func (k Key) mayRetire(number, current int) error {
 	case v.State == Retired || number < k.Schedule.Oldest:
 		return refuse("retire", "version %d of key %s is retired already", number, k.Name)
 	}
+
 	return nil
 }
 
@@ -226,10 +240,12 @@ func (k Key) Retire(purposes feature.Purposes, number int, encryption []byte) (a
 	if err := k.mayRetire(number, k.Current); err != nil {
 		return "", nil, err
 	}
+
 	change, err := byPolicy(k.Name, encryption, number+1)
 	if err != nil {
 		return "", nil, err
 	}
+
 	return admin.ChangePolicy, policy.Parameters{Changes: []policy.Change{change}}, nil
 }
 
@@ -277,16 +293,19 @@ func (k Key) Check(purposes feature.Purposes, p Rotation) error {
 	if p.At.Before(earliest) || p.At.After(k.At.Add(time.Hour)) || k.started(p.At) != k.started(k.At) {
 		return stale
 	}
+
 	k.At = p.At
 	want, err := k.Plan(purposes, p.Wish)
 	if err != nil {
 		return err
 	}
+
 	same := want.Name == p.Name && want.Purpose == p.Purpose && want.Algorithm == p.Algorithm && want.Current == p.Current &&
 		slices.Equal(want.Members, p.Members) && slices.Equal(want.Generate, p.Generate) && want.Schedule == p.Schedule
 	if !same {
 		return stale
 	}
+
 	return nil
 }
 
@@ -297,26 +316,31 @@ func (p Rotation) Describe(purposes feature.Purposes) (out []string) {
 		return []string{say("Version %d of %s and all earlier ones are retired: the server no longer publishes them or verifies with them",
 			p.Wish.Retire, p.Name)}
 	}
+
 	if p.Wish.Now || slices.Contains(p.Generate, p.Current) {
 		out = append(out, say("Version %d of %s takes over. Earlier versions still verify or decrypt", p.Current, p.Name))
 	}
 	if n := len(p.Generate); n > 0 && p.Generate[n-1] > p.Current {
 		out = append(out, say("Versions up to %d are generated now, so that they need no ceremony when their turn comes", p.Generate[n-1]))
 	}
+
 	if s.EveryDays > 0 {
 		out = append(out, DescribeSchedule(s.EveryDays, s.NextAt))
 	} else if p.Wish.EveryDays != nil {
 		out = append(out, say("The key does not rotate automatically"))
 	}
+
 	if len(p.Members) > 0 && len(p.Generate) > 0 {
 		out = append(out, say("New versions exist only on these HSMs: %s", strings.Join(p.Members, ", ")))
 		if p.Purpose != audit.PurposeSealing.String() {
 			out = append(out, say("They have no backup. Later rotations keep these HSMs, unless they are requested with --all-hsms"))
 		}
 	}
+
 	if p.Wish.AllHSMs {
 		out = append(out, say("New versions are copied to all HSMs and wrapped for the backup tokens"))
 	}
+
 	if p.Purpose == audit.PurposeSealing.String() {
 		if len(p.Members) > 0 {
 			return append(out, say("No backup manifest can have a version on named HSMs, so its policy needs vendor_backup: true"))
@@ -325,6 +349,7 @@ func (p Rotation) Describe(purposes feature.Purposes) (out []string) {
 			out = append(out, say("A new version encrypts only once a backup manifest has it"))
 		}
 	}
+
 	return append(out, purposes.Named(p.Purpose).IfRotated...)
 }
 

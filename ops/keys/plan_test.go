@@ -19,6 +19,7 @@ func TestOfficersAreToldAllThatARotationDoes(t *testing.T) {
 	if _, err := k.Plan(purposes, keys.Wish{Retire: 1}); err != nil {
 		t.Fatal(err)
 	}
+
 	one := 1
 	for _, w := range []keys.Wish{{Now: true}, {EveryDays: &one}, {Ahead: &one}, {Members: []string{"alpha"}}} {
 		w.Retire = 1
@@ -26,6 +27,7 @@ func TestOfficersAreToldAllThatARotationDoes(t *testing.T) {
 			t.Errorf("%+v is described as %q: %v", w, p.Describe(purposes), err)
 		}
 	}
+
 	p, err := k.Plan(purposes, keys.Wish{Now: true, Members: []string{"alpha"}})
 	if told := strings.Join(p.Describe(purposes), "\n"); err != nil || !strings.Contains(told, "only on these HSMs: alpha") {
 		t.Errorf("%s: %v", told, err)
@@ -39,6 +41,7 @@ func TestBackdatedPlanIsRefused(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	for days, refused := range map[int]bool{7: false, 8: true} {
 		later := k
 		later.At = k.At.AddDate(0, 0, days)
@@ -51,12 +54,14 @@ func TestBackdatedPlanIsRefused(t *testing.T) {
 func TestNamedHSMsCarryOverUntilAllAreAskedFor(t *testing.T) {
 	k := keys.Key{Name: "release", Purpose: "code", Algorithm: "P-256", Current: 1}
 	k.Versions = []keys.Version{{Number: 1, State: keys.Current, Confined: []string{"alpha"}}}
+
 	for all, want := range map[bool]string{false: "They have no backup", true: "copied to all HSMs"} {
 		p, err := k.Plan(purposes, keys.Wish{Now: true, AllHSMs: all})
 		if told := strings.Join(p.Describe(purposes), "\n"); err != nil || !strings.Contains(told, want) || (len(p.Members) == 0) != all {
 			t.Errorf("%v, %s: %v", p.Members, told, err)
 		}
 	}
+
 	if _, err := k.Plan(purposes, keys.Wish{EveryDays: new(0)}); !keys.IsUnchanged(err) || !refusal.Is(err, refusal.BadProposal) {
 		t.Errorf("ending a schedule that it does not have: %v", err)
 	}

@@ -38,6 +38,7 @@ func newKeyIn(action string, parameters []byte) (key newKey) {
 	if json.Unmarshal(parameters, &key) != nil {
 		return newKey{}
 	}
+
 	switch action {
 	case admin.GenerateKey, admin.ImportKey, admin.MakeIssuer:
 		return key
@@ -50,5 +51,6 @@ func newKeyIn(action string, parameters []byte) (key newKey) {
 			return rotation.Issuer
 		}
 	}
+
 	return newKey{}
 }

@@ -66,6 +66,7 @@ func (a Arrival) Describe(action string) (out []string) {
 	if action == admin.ImportKey {
 		out = append(out, say("Key %s has been outside the HSMs. Anyone who kept a copy can use it without the audit log", a.Name))
 	}
+
 	switch owner, number := versions.Split(a.Name); {
 	case number == 1:
 	case a.Purpose == audit.PurposeSealing.String():
@@ -73,11 +74,13 @@ func (a Arrival) Describe(action string) (out []string) {
 	default:
 		out = append(out, say("It is a key of its own, not a version of %s, and that key cannot be rotated to this name", owner))
 	}
+
 	if a.Subject != nil {
 		out = append(out, say("It signs as the CA %s", dn.Text(a.Subject)))
 	}
 	if action == admin.ImportKey {
 		out = append(out, say("Votes must come before the import session ends: 15 minutes after it began, or with a restart"))
 	}
+
 	return out
 }

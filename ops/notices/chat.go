@@ -54,6 +54,7 @@ func teamsCard(text string) any {
 	for line := range strings.Lines(text) {
 		body = append(body, object{"type": "RichTextBlock", "inlines": []object{{"type": "TextRun", "text": strings.TrimSpace(line)}}})
 	}
+
 	return object{"type": "message", "attachments": []object{{
 		"contentType": "application/vnd.microsoft.card.adaptive",
 		"content": object{
@@ -71,6 +72,7 @@ func (n Notice) short() string {
 	if n.Data.Over {
 		title = "Over: " + title
 	}
+
 	lines := []string{title, n.Data.Text}
 	if n.Data.Cure != "" {
 		lines = append(lines, "What to do: "+n.Data.Cure)
@@ -79,5 +81,6 @@ func (n Notice) short() string {
 		lines = append(lines, fmt.Sprintf("Serial %s, by %s, valid until %s",
 			c.Serial, c.Issuer, c.NotAfter.Format("2006-01-02 15:04 MST")))
 	}
+
 	return plaintext.ShowDirections(strings.Join(lines, "\n"))
 }

@@ -24,10 +24,12 @@ func TestChats(t *testing.T) {
 		w.WriteHeader(http.StatusAccepted)
 	}))
 	defer srv.Close()
+
 	g := &egress.Guard{Policy: egress.Policy{Allow: []netip.Prefix{netip.MustParsePrefix("127.0.0.0/8")}}}
 	const evil = "<!channel> [x](https://evil.example) & *b*"
 	send := func(f notices.Format, into any) {
 		t.Helper()
+
 		chat, err := notices.NewChat(srv.URL+"/hook/secret", f, g)
 		if err != nil {
 			t.Fatal(err)
@@ -37,11 +39,13 @@ func TestChats(t *testing.T) {
 		}); err != nil {
 			t.Fatal(err)
 		}
+
 		if err := json.Unmarshal(body, into); err != nil || header.Get("Content-Type") != "application/json" ||
 			header.Get("webhook-signature") != "" {
 			t.Errorf("%v, %v", err, header)
 		}
 	}
+
 	var slack struct {
 		Text   string
 		Mrkdwn *bool
@@ -51,6 +55,7 @@ func TestChats(t *testing.T) {
 		"What to do: Renew it."; slack.Text != want || slack.Mrkdwn == nil || *slack.Mrkdwn {
 		t.Errorf("%s", body)
 	}
+
 	var teams struct {
 		Type        string
 		Attachments []struct {
@@ -64,17 +69,20 @@ func TestChats(t *testing.T) {
 			}
 		}
 	}
+
 	send(notices.Teams, &teams)
 	card := teams.Attachments[0]
 	if teams.Type != "message" || card.ContentType != "application/vnd.microsoft.card.adaptive" || card.Content.Type != "AdaptiveCard" ||
 		len(card.Content.Body) != 3 {
 		t.Fatalf("%s", body)
 	}
+
 	for _, b := range card.Content.Body { // a TextBlock would read Markdown
 		if b.Type != "RichTextBlock" || b.Inlines[0].Type != "TextRun" {
 			t.Errorf("%+v", b)
 		}
 	}
+
 	if got := card.Content.Body[0].Inlines[0].Text; !strings.HasSuffix(got, evil) {
 		t.Errorf("%q", got)
 	}

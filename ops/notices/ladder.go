@@ -72,12 +72,14 @@ func (s *Service) remind(ctx context.Context, r *Reminder) error {
 	if last.After(now.Add(ScanSkew)) { // by a clock that had run ahead
 		last = time.Time{}
 	}
+
 	if now.Sub(last) < r.every() {
 		return nil
 	}
 	if last.IsZero() {
 		last = now.Add(-r.MaxLead) // include certificates already within the period
 	}
+
 	var found []ca.StoredCertificate
 	err = s.cfg.Storage.DueForReminder(ctx,
 		ReminderQuery{MaxLead: r.MaxLead, Share: r.Share, Shortest: shortest, ACME: r.ACME, From: last, To: now},
@@ -92,6 +94,7 @@ func (s *Service) remind(ctx context.Context, r *Reminder) error {
 	if err != nil {
 		return fmt.Errorf("looking for expiring certificates: %w", err)
 	}
+
 	const batch = 100
 	var write []audit.Projection
 	for _, c := range found {
@@ -103,6 +106,7 @@ func (s *Service) remind(ctx context.Context, r *Reminder) error {
 			write = nil
 		}
 	}
+
 	return s.cfg.Ledger.Write(ctx, append(write, PutReminderScan{Reminder: r.Name, At: now})...)
 }
 
@@ -119,12 +123,14 @@ func (s *Service) expiryNotice(c ca.StoredCertificate, r *Reminder, now time.Tim
 			serial, name, c.NotAfter.UTC().Format(time.RFC3339))
 		n.Data.Cure = "Clients now reject it. Renew it, or dismiss it in the console if it is no longer needed."
 	}
+
 	if r.Event == event.Overdue {
 		n.Data.Text = fmt.Sprintf("The ACME client of %s should have renewed the certificate %s by now: it expires at %s, in %s.",
 			name, serial, c.NotAfter.UTC().Format(time.RFC3339), roughDuration(c.NotAfter.Sub(now)))
 		n.Data.Cure = "Check the client's log on that host (certbot: certbot renew --dry-run); its timer may be off, " +
 			"or validation may be failing."
 	}
+
 	return s.toCertificate(s.targetsOf(r.Event, c.PutCertificate), n, c.PutCertificate, "ending/"+r.Name)
 }
 

@@ -19,6 +19,7 @@ func signIn(c *smtp.Client, username, password, host string) (smtp.Auth, error) 
 	case slices.Contains(recipientReplies, "LOGIN"):
 		return &loginAuth{username, password}, nil
 	}
+
 	return nil, fmt.Errorf(
 		"the server supports no usable password mechanism: it offers %s, and this CA speaks PLAIN and LOGIN; "+
 			"use a relay that accepts one of these, or that trusts this host by its address", strings.Join(recipientReplies, ", "))
@@ -46,10 +47,12 @@ func (a *loginAuth) Next(_ []byte, more bool) ([]byte, error) {
 		a.username = ""
 		return []byte(name), nil
 	}
+
 	if a.password != "" {
 		password := a.password
 		a.password = ""
 		return []byte(password), nil
 	}
+
 	return nil, errors.New("the server asks for more than a name and a password")
 }

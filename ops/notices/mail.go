@@ -60,6 +60,7 @@ func NewMail(cfg MailConfig, g *egress.Guard) (*Mail, error) {
 	if cfg.Security == "" {
 		cfg.Security = STARTTLS
 	}
+
 	switch {
 	case cfg.Security != STARTTLS && cfg.Security != TLS && cfg.Security != NoTLS:
 		return nil, fmt.Errorf("security: %q is unknown; allowed: starttls, tls, none", cfg.Security)
@@ -70,10 +71,12 @@ func NewMail(cfg MailConfig, g *egress.Guard) (*Mail, error) {
 	case len(cfg.To) == 0:
 		return nil, errors.New("to: name at least one recipient")
 	}
+
 	m := &Mail{cfg: cfg, host: host, guard: g}
 	if m.from, err = address(cfg.From); err != nil {
 		return nil, fmt.Errorf("from: %w", err)
 	}
+
 	for i, text := range cfg.To {
 		a, err := address(text)
 		if err != nil {
@@ -81,6 +84,7 @@ func NewMail(cfg MailConfig, g *egress.Guard) (*Mail, error) {
 		}
 		m.to = append(m.to, a)
 	}
+
 	return m, nil
 }
 
@@ -99,18 +103,21 @@ func address(text string) (*mail.Address, error) {
 func (m *Mail) Send(ctx context.Context, id string, n Notice) error {
 	ctx, cancel := context.WithTimeout(ctx, sendTime)
 	defer cancel()
+
 	conn, err := m.guard.DialContext(ctx, "tcp", m.cfg.Address)
 	if err != nil {
 		return fmt.Errorf("connecting to %s: %w", m.cfg.Address, err)
 	}
 	defer conn.Close()
 	defer context.AfterFunc(ctx, func() { _ = conn.SetDeadline(time.Unix(1, 0)) })()
+
 	if err := m.transact(conn, id, m.message(id, n)); err != nil {
 		if ctx.Err() != nil {
 			return fmt.Errorf("%s did not accept the mail within %s", m.cfg.Address, sendTime)
 		}
 		return err
 	}
+
 	return nil
 }
 
@@ -118,6 +125,7 @@ func (m *Mail) transact(conn net.Conn, id string, message []byte) error {
 	if m.cfg.Security == TLS {
 		conn = tls.Client(conn, m.guard.TLS(m.host))
 	}
+
 	c, err := smtp.NewClient(conn, m.host)
 	if err != nil {
 		return fmt.Errorf("%s does not speak SMTP: %w", m.cfg.Address, err)
@@ -125,6 +133,7 @@ func (m *Mail) transact(conn net.Conn, id string, message []byte) error {
 	if err := c.Hello(helloName(m.from.Address)); err != nil {
 		return fmt.Errorf("greeting: %w", err)
 	}
+
 	if m.cfg.Security == STARTTLS {
 		if ok, _ := c.Extension("STARTTLS"); !ok {
 			return fmt.Errorf("%s does not offer STARTTLS; write security: tls, or none for a relay on the same network", m.cfg.Address)
@@ -133,11 +142,13 @@ func (m *Mail) transact(conn net.Conn, id string, message []byte) error {
 			return fmt.Errorf("STARTTLS: %w", err)
 		}
 	}
+
 	if m.cfg.Username != "" {
 		password, err := m.cfg.Password()
 		if err != nil {
 			return fmt.Errorf("reading the password: %w", err)
 		}
+
 		auth, err := signIn(c, m.cfg.Username, password, m.host)
 		if err != nil {
 			return err
@@ -146,19 +157,23 @@ func (m *Mail) transact(conn net.Conn, id string, message []byte) error {
 			return fmt.Errorf("signing in as %s: %w", m.cfg.Username, err)
 		}
 	}
+
 	if err := c.Mail(m.from.Address); err != nil {
 		return fmt.Errorf("the sender %s was refused: %w", m.from.Address, err)
 	}
+
 	missing := m.got.missing(id, m.to)
 	answers, err := offerRecipients(c, missing)
 	if err != nil {
 		return err
 	}
+
 	if len(answers.accepted) > 0 {
 		if err := data(c, message); err != nil {
 			return err
 		}
 	}
+
 	_ = c.Quit() // the mail has already been accepted
 	m.got.sent(id, answers.accepted, len(answers.later) == 0)
 	return answers.result(len(missing) < len(m.to))
@@ -175,6 +190,7 @@ func data(c *smtp.Client, message []byte) error {
 	if err := w.Close(); err != nil {
 		return fmt.Errorf("the mail was refused: %w", err)
 	}
+
 	return nil
 }
 
@@ -235,6 +251,7 @@ func (n Notice) plain() string {
 	if n.Data.Cure != "" {
 		b.WriteString("\r\nWhat to do: " + n.Data.Cure + "\r\n")
 	}
+
 	if c := n.Data.Certificate; c != nil {
 		fmt.Fprintf(&b,
 			"\r\nSerial:    %s\r\nIssuer:    %s\r\nProfile:   %s\r\nNames:     %s\r\nRequester: %s\r\nValid:     %s to %s\r\n"+
@@ -243,5 +260,6 @@ func (n Notice) plain() string {
 			c.NotAfter.Format(time.RFC3339), c.Receipt.Index, c.Receipt.Origin, c.Receipt.ProofURL,
 			strings.ReplaceAll(c.PEM, "\n", "\r\n"))
 	}
+
 	return plaintext.ShowDirections(b.String())
 }

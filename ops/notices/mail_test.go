@@ -24,6 +24,7 @@ func TestMailHeader(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	m, err := mail.ReadMessage(strings.NewReader(string(raw)))
 	if err != nil {
 		t.Fatal(err)
@@ -31,11 +32,13 @@ func TestMailHeader(t *testing.T) {
 	if len(m.Header) != 9 || m.Header.Get("Bcc") != "" {
 		t.Errorf("%v", m.Header)
 	}
+
 	subject, err := new(mime.WordDecoder).DecodeHeader(m.Header.Get("Subject"))
 	if want := "[chancery] certificate.issued: " + strings.NewReplacer("\r", "\uFFFD", "\n", "\uFFFD").Replace(evil); err != nil ||
 		subject != want {
 		t.Errorf("%q %v, want %q", subject, err, want)
 	}
+
 	if to, err := m.Header.AddressList("To"); err != nil || len(to) != 2 || to[1].Name != "Bob" {
 		t.Errorf("%v %v", to, err)
 	}

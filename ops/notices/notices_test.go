@@ -74,13 +74,16 @@ func TestOwners(t *testing.T) {
 			case strings.Contains(text, ":") || strings.HasPrefix(text, "10."):
 				kind = san.IP
 			}
+
 			parsed = append(parsed, san.Name{Kind: kind, Value: text})
 		}
+
 		got, err := notices.OwnersOf(list, parsed)
 		if err != nil || fmt.Sprint(got) != want {
 			t.Errorf("%s: %v %v, want %s", names, got, err, want)
 		}
 	}
+
 	for _, bad := range []string{"", "*.example.com", "10.1.0.0/33", "exa mple.com", "a@b.c"} {
 		if _, err := notices.OwnersOf([]notices.Owner{{Names: []string{bad}}}, nil); err == nil {
 			t.Errorf("%q is taken as names", bad)
@@ -153,23 +156,28 @@ func (w writer) Write(ctx context.Context, p ...audit.Projection) error {
 
 func newRoom(t *testing.T) *fixture {
 	t.Helper()
+
 	r := &fixture{t: t, now: time.Date(2026, 12, 1, 12, 0, 0, 0, time.UTC), inbox: &inbox{ids: map[string]int{}}}
 	store, err := tables.Open(t.Context(), database(t))
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	quiet := slog.New(slog.DiscardHandler)
 	ledger, err := audit.Open(t.Context(), store, audit.Options{Log: quiet})
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	ctx, cancel := context.WithCancel(context.Background())
 	var done sync.WaitGroup
 	done.Go(func() { _ = ledger.Run(ctx) })
 	t.Cleanup(func() { cancel(); done.Wait(); store.Close() })
+
 	if err := ledger.Genesis(t.Context(), audit.Genesis{Domain: "ca.test"}); err != nil {
 		t.Fatal(err)
 	}
+
 	r.ledger = writer{ledger, new(bool)}
 	for i := range r.nodes {
 		runner := jobs.New(jobs.Config{
@@ -188,21 +196,25 @@ func newRoom(t *testing.T) *fixture {
 		}
 		r.jobs = runner
 	}
+
 	return r
 }
 
 // look lets both nodes check, delivers their notices, and compares them.
 func (r *fixture) look(after time.Duration, want ...string) {
 	r.t.Helper()
+
 	r.now = r.now.Add(after)
 	for _, n := range r.nodes {
 		if err := n.PutReminderScan(r.t.Context()); err != nil && !*r.ledger.away {
 			r.t.Fatal(err)
 		}
 	}
+
 	ctx, cancel := context.WithCancel(context.Background())
 	done := make(chan struct{})
 	go func() { defer close(done); _ = r.jobs.Run(ctx) }()
+
 	await.Until(r.t, "no job waits", func() bool {
 		counts, err := r.jobs.Counts(r.t.Context())
 		if err != nil {
@@ -210,6 +222,7 @@ func (r *fixture) look(after time.Duration, want ...string) {
 		}
 		return len(counts) == 0
 	})
+
 	cancel()
 	<-done
 	slices.Sort(want)
@@ -221,6 +234,7 @@ func (r *fixture) look(after time.Duration, want ...string) {
 // certificate records one that expires after some time.
 func (r *fixture) certificate(name, requester string, life, left time.Duration) []byte {
 	r.t.Helper()
+
 	r.serial++
 	serial, end := []byte{r.serial}, r.now.Add(left)
 	o, err := r.ledger.Begin(r.t.Context(), audit.Intent{Op: audit.OpCertificate}, ca.ReserveSerial{Serial: serial, NotAfter: end})
@@ -233,12 +247,14 @@ func (r *fixture) certificate(name, requester string, life, left time.Duration) 
 	if err != nil {
 		r.t.Fatal(err)
 	}
+
 	return serial
 }
 
 // person records a certificate that has only a common name, and expires after some time.
 func (r *fixture) person(name, requester string, left time.Duration) {
 	r.t.Helper()
+
 	r.serial++
 	key := ed25519.NewKeyFromSeed(make([]byte, ed25519.SeedSize))
 	x := &x509.Certificate{SerialNumber: big.NewInt(int64(r.serial)), Subject: pkix.Name{CommonName: name}}
@@ -248,6 +264,7 @@ func (r *fixture) person(name, requester string, left time.Duration) {
 	if err := errors.Join(err, berr); err != nil {
 		r.t.Fatal(err)
 	}
+
 	done, err := r.ledger.Done(r.t.Context(), o, audit.Done{}, ca.PutCertificate{
 		Serial: serial, Intent: o.Index, Profile: "vpn", Requester: requester, NotBefore: end.AddDate(-1, 0, 0), NotAfter: end, DER: der,
 	})
@@ -282,11 +299,13 @@ func TestLadder(t *testing.T) {
 	r.certificate("renewed.test", "api:x", year, 40*day)
 	r.certificate("auto.test", "acme:1", 88*day, 24*day)
 	r.certificate("short.test", "api:x", time.Hour, time.Hour)
+
 	gone := r.certificate("revoked.test", "api:x", year, 40*day)
 	if _, err := r.ledger.Append(t.Context(), audit.Entry{Kind: audit.KindEvent, Op: audit.OpRevoke, Closes: audit.NoIndex},
 		ca.RevokeSerial{Serial: gone, At: r.now}); err != nil {
 		t.Fatal(err)
 	}
+
 	r.look(0)
 	r.look(3*day, "certificate.renewal-overdue auto.test false") // 21 days of 88 are left
 	r.certificate("renewed.test", "api:x", year, year)
@@ -298,6 +317,7 @@ func TestLadder(t *testing.T) {
 	r.look(8*day+12*time.Hour, "certificate.expiring old.test false")
 	r.look(2*day, "certificate.expired old.test false")
 	r.look(day)
+
 	for id, n := range r.inbox.ids {
 		if n != 1 {
 			t.Errorf("notice %s came %d times", id, n)

@@ -46,6 +46,7 @@ func (o *owners) add(text, target string) error {
 		o.nets = append(o.nets, ownedNet{net.Masked(), target})
 		return nil
 	}
+
 	domain, mail := strings.CutPrefix(text, "@")
 	n, err := san.Parse(san.DNS, domain)
 	if err != nil || strings.HasPrefix(n.Value, "*") {
@@ -55,10 +56,12 @@ func (o *owners) add(text, target string) error {
 		o.mail[n.Value] = append(o.mail[n.Value], target)
 		return nil
 	}
+
 	o.domains[n.Value] = append(o.domains[n.Value], target)
 	if _, above, ok := strings.Cut(n.Value, "."); ok {
 		o.below[above] = append(o.below[above], target)
 	}
+
 	return nil
 }
 
@@ -85,14 +88,17 @@ func (o *owners) targetsFor(names []san.Name) (out []string) {
 			}
 			value = strings.ToLower(u.Hostname())
 		}
+
 		if above, wild := strings.CutPrefix(value, "*."); wild {
 			out = append(out, o.below[above]...)
 			value = above
 		}
+
 		for ok := true; ok; _, value, ok = strings.Cut(value, ".") {
 			out = append(out, o.domains[value]...)
 		}
 	}
+
 	slices.Sort(out)
 	return slices.Compact(out)
 }

@@ -71,6 +71,7 @@ func offerRecipients(c *smtp.Client, to []*mail.Address) (o recipientReplies, er
 			o.never = append(o.never, fmt.Sprintf("the recipient %s was refused: %s", a.Address, err))
 		}
 	}
+
 	return o, nil
 }
 

@@ -82,12 +82,14 @@ func New(cfg Config) (*Service, error) {
 	if cfg.Log == nil {
 		cfg.Log = slog.Default()
 	}
+
 	s := &Service{cfg: cfg, first: map[string]time.Time{}, direct: map[string]PutTrouble{}}
 	for i, o := range cfg.Owners {
 		if _, err := s.target(o.Target); err != nil {
 			return nil, fmt.Errorf("owners[%d].target: %w", i, err)
 		}
 	}
+
 	var err error
 	if s.owners, err = newOwners(cfg.Owners); err != nil {
 		return nil, err
@@ -95,6 +97,7 @@ func New(cfg Config) (*Service, error) {
 	if cfg.Jobs != nil {
 		cfg.Jobs.Handle(JobKind, jobs.Handler{Do: s.deliver, Lease: time.Minute})
 	}
+
 	return s, nil
 }
 
@@ -188,12 +191,14 @@ func (s *Service) GaveUp(j jobs.Job, why string) []audit.Projection {
 	if j.Kind == JobKind && json.Unmarshal(j.Payload, &p) == nil && p.Notice.Type == event.JobFailed {
 		return nil
 	}
+
 	n := Notice{Type: event.JobFailed, Time: s.cfg.Now(), Data: Data{Subject: j.Kind + " " + j.Key,
 		Text: fmt.Sprintf("A job of kind %s failed %d times and will not be retried: %s", j.Kind, j.Attempts, why),
 		Cure: "Correct the cause; for a notice try chancery notices test " + p.Target + "."}}
 	if p.Target == "" {
 		n.Data.Cure = "Correct the cause; the next CRL, or a restart of the server, triggers another attempt."
 	}
+
 	others := slices.DeleteFunc(s.subscribed(event.JobFailed), func(t string) bool { return t == p.Target })
 	return s.jobsFor(others, n, "", fmt.Sprintf("%s/%d", j.Key, j.Claims))
 }
@@ -204,10 +209,12 @@ func (s *Service) deliver(ctx context.Context, j jobs.Job) error {
 	if err := json.Unmarshal(j.Payload, &p); err != nil {
 		return fmt.Errorf("reading the notice: %w", err)
 	}
+
 	t, err := s.target(p.Target)
 	if err != nil {
 		return err
 	}
+
 	if p.Serial != "" {
 		c, err := s.cfg.Certificate(ctx, p.Serial)
 		if err != nil {
@@ -215,12 +222,14 @@ func (s *Service) deliver(ctx context.Context, j jobs.Job) error {
 		}
 		p.Notice.Data.Certificate = certificateOf(c)
 	}
+
 	err = t.Sender.Send(ctx, idOf(j.Key), p.Notice)
 	var some *LeftOut
 	if errors.As(err, &some) { // another attempt would not reach them either
 		s.cfg.Log.Warn("a notice did not reach all its recipients", "target", p.Target, "err", err)
 		return nil
 	}
+
 	return err
 }
 
@@ -239,9 +248,11 @@ func certificateOf(c *ca.Certificate) *Certificate {
 		PEM:       string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: c.DER})),
 		Receipt:   Receipt{Origin: c.Receipt.Origin, Index: c.Receipt.Index, ProofURL: c.Receipt.ProofURL},
 	}
+
 	for _, n := range c.Names {
 		out.Names = append(out.Names, n.String())
 	}
+
 	return out
 }
 
@@ -262,10 +273,12 @@ func (s *Service) Try(ctx context.Context, target string) (known bool, err error
 // Run checks periodically until ctx is done.
 func (s *Service) Run(ctx context.Context) error {
 	defer s.wait.Wait()
+
 	for len(s.cfg.Targets) > 0 {
 		if err := s.checkOnce(ctx); err != nil && ctx.Err() == nil {
 			s.cfg.Log.Warn("some checks for due notices failed", "err", err)
 		}
+
 		select {
 		case <-ctx.Done():
 			last, cancel := context.WithTimeout(context.WithoutCancel(ctx), farewell)
@@ -275,6 +288,7 @@ func (s *Service) Run(ctx context.Context) error {
 		case <-time.After(s.cfg.Every):
 		}
 	}
+
 	return nil
 }
 

@@ -40,6 +40,7 @@ func newRelay(t *testing.T, auth string) *relay {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	tmpl := &x509.Certificate{
 		SerialNumber: big.NewInt(1), DNSNames: []string{"localhost"}, IsCA: true, BasicConstraintsValid: true,
 		NotAfter: time.Now().Add(time.Hour),
@@ -48,14 +49,17 @@ func newRelay(t *testing.T, auth string) *relay {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	cert, err := x509.ParseCertificate(der)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	l, err := tls.Listen("tcp", "127.0.0.1:0", &tls.Config{Certificates: []tls.Certificate{{Certificate: [][]byte{der}, PrivateKey: key}}})
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	r := &relay{t: t, addr: l.Addr().String(), roots: x509.NewCertPool(), auth: auth, answers: map[string]string{}}
 	r.roots.AddCert(cert)
 	ended := make(chan struct{})
@@ -69,7 +73,9 @@ func newRelay(t *testing.T, auth string) *relay {
 			r.transact(conn)
 		}
 	}()
+
 	t.Cleanup(func() { l.Close(); <-ended })
+
 	return r
 }
 
@@ -78,11 +84,13 @@ func (r *relay) transact(conn net.Conn) {
 	r.talking.Lock()
 	defer r.talking.Unlock()
 	defer conn.Close()
+
 	in := bufio.NewScanner(conn)
 	say := func(s string) { _, _ = conn.Write([]byte(s + "\r\n")) }
 	read := func() string { in.Scan(); r.lines = append(r.lines, in.Text()); return in.Text() }
 	r.lines = nil
 	say("220 relay.test")
+
 	for {
 		line := read()
 		verb, rest, _ := strings.Cut(line, " ")
@@ -90,6 +98,7 @@ func (r *relay) transact(conn net.Conn) {
 		case "EHLO":
 			say("250-relay.test")
 			say("250 AUTH " + r.auth)
+
 		case "AUTH":
 			kind, first, _ := strings.Cut(rest, " ")
 			switch {
@@ -102,11 +111,13 @@ func (r *relay) transact(conn net.Conn) {
 				say("334 " + base64.StdEncoding.EncodeToString([]byte("Password:")))
 				first += " " + read()
 			}
+
 			if want := map[string]string{"LOGIN": "Y2E= c2VjcmV0", "PLAIN": "AGNhAHNlY3JldA=="}[kind]; first != want {
 				say("535 5.7.3 Authentication unsuccessful")
 				continue
 			}
 			say("235 2.7.0 Accepted")
+
 		case "RCPT":
 			_, to, _ := strings.Cut(line, "<")
 			if a := r.answers[strings.TrimSuffix(to, ">")]; a != "" {
@@ -114,15 +125,18 @@ func (r *relay) transact(conn net.Conn) {
 				continue
 			}
 			say("250 2.1.5 OK")
+
 		case "DATA":
 			say("354 go on")
 			for read() != "." {
 			}
 			r.mails++
 			say("250 2.0.0 taken")
+
 		case "QUIT", "":
 			say("221 bye")
 			return
+
 		default:
 			say("250 OK")
 		}
@@ -142,6 +156,7 @@ func (r *relay) mail(to ...string) *notices.Mail {
 	if err != nil {
 		r.t.Fatal(err)
 	}
+
 	return m
 }
 

@@ -33,22 +33,26 @@ func (s *Service) troubles(ctx context.Context) error {
 	for _, st := range list {
 		noted[string(st.Event)+"/"+st.Subject] = st
 	}
+
 	stands := map[string]bool{}
 	for _, t := range wrong {
 		stands[t.key()] = true
 		if _, known := s.first[t.key()]; !known {
 			s.first[t.key()] = now
 		}
+
 		if st, ok := noted[t.key()]; ok {
 			if now.Sub(st.Seen) >= touch {
 				err = errors.Join(err, s.cfg.Ledger.Write(ctx, TouchTrouble{Event: t.Event, Subject: t.Subject, Node: s.cfg.Node, At: now}))
 			}
 			continue
 		}
+
 		if t.Fatal || now.Sub(s.first[t.key()]) >= reportAfter {
 			err = errors.Join(err, s.reportTrouble(ctx, t, now))
 		}
 	}
+
 	for key := range s.first {
 		if !stands[key] {
 			delete(s.first, key)
@@ -57,6 +61,7 @@ func (s *Service) troubles(ctx context.Context) error {
 	if err != nil {
 		return err // a trouble that could not be checked is not resolved
 	}
+
 	for key, t := range s.direct {
 		if !stands[key] {
 			delete(s.direct, key)
@@ -65,6 +70,7 @@ func (s *Service) troubles(ctx context.Context) error {
 					"", fmt.Sprintf("%s/over/%d", t.Subject, now.Unix()))...))
 		}
 	}
+
 	for key, st := range noted {
 		if stands[key] || st.Node != s.cfg.Node && now.Sub(st.Seen) < forgotten {
 			continue
@@ -76,6 +82,7 @@ func (s *Service) troubles(ctx context.Context) error {
 			Then:    s.jobsFor(s.subscribed(st.Event), n, "", fmt.Sprintf("%s/over/%d", st.Subject, st.Since.UnixMicro())),
 		}))
 	}
+
 	return err
 }
 
@@ -97,12 +104,14 @@ func (s *Service) reportTrouble(ctx context.Context, t Trouble, now time.Time) e
 	if _, told := s.direct[t.key()]; told {
 		return nil
 	}
+
 	n := t.notice(now)
 	err := s.cfg.Ledger.Write(ctx, PutTrouble{Event: t.Event, Subject: t.Subject, Text: t.Text, Node: s.cfg.Node, At: now,
 		Then: s.jobsFor(s.subscribed(t.Event), n, "", fmt.Sprintf("%s/%d", t.Subject, now.UnixMicro()))})
 	if t.Event != event.LedgerAlarm && t.Event != event.ServerProblem || !errors.Is(err, audit.ErrUnavailable) {
 		return err
 	}
+
 	s.direct[t.key()] = PutTrouble{Event: t.Event, Subject: t.Subject, Text: t.Text, At: now}
 	s.sendDirect(ctx, n, t.key())
 	return nil
@@ -115,14 +124,17 @@ func (s *Service) sendDirect(ctx context.Context, n Notice, key string) {
 		if err != nil {
 			continue
 		}
+
 		s.wait.Go(func() {
 			for attempt := 1; attempt <= 8; attempt++ {
 				err := t.Sender.Send(ctx, idOf(name+"/"+key+n.Time.String()), n)
 				if err == nil {
 					return
 				}
+
 				s.cfg.Log.Warn("a notice that could not be queued was not sent",
 					"target", name, "event", n.Type, "attempt", attempt, "err", err)
+
 				select {
 				case <-ctx.Done():
 					return

@@ -36,6 +36,7 @@ func NewWebhook(to string, secret func() (string, error), g *egress.Guard) (*Web
 	if err != nil {
 		return nil, err
 	}
+
 	w.secret = func() ([]byte, error) {
 		text, err := secret()
 		if err != nil {
@@ -43,6 +44,7 @@ func NewWebhook(to string, secret func() (string, error), g *egress.Guard) (*Web
 		}
 		return parseSecret(text)
 	}
+
 	return w, nil
 }
 
@@ -78,6 +80,7 @@ func (w *Webhook) Send(ctx context.Context, id string, n Notice) error {
 	if err != nil {
 		return err
 	}
+
 	r, err := http.NewRequestWithContext(ctx, http.MethodPost, w.url, bytes.NewReader(body))
 	if err != nil {
 		return err
@@ -87,11 +90,13 @@ func (w *Webhook) Send(ctx context.Context, id string, n Notice) error {
 	if err := w.signed(r.Header, id, body); err != nil {
 		return err
 	}
+
 	resp, err := w.client.Do(r)
 	if err != nil {
 		return withoutURL(err)
 	}
 	defer resp.Body.Close()
+
 	_, _ = io.Copy(io.Discard, io.LimitReader(resp.Body, 64<<10)) // so that the connection can be reused
 	switch {
 	case resp.StatusCode/100 == 2:
@@ -100,6 +105,7 @@ func (w *Webhook) Send(ctx context.Context, id string, n Notice) error {
 		return fmt.Errorf("it answered with status %d, a redirect, which is not followed: configure the destination URL instead",
 			resp.StatusCode)
 	}
+
 	return fmt.Errorf("it answered with status %d (%s); expected 200 to 299", resp.StatusCode, http.StatusText(resp.StatusCode))
 }
 
@@ -108,10 +114,12 @@ func (w *Webhook) signed(h http.Header, id string, body []byte) error {
 	if w.secret == nil {
 		return nil
 	}
+
 	key, err := w.secret()
 	if err != nil {
 		return err
 	}
+
 	stamp := strconv.FormatInt(time.Now().Unix(), 10) // of this attempt: receivers refuse old ones
 	h.Set("webhook-id", id)
 	h.Set("webhook-timestamp", stamp)

@@ -46,10 +46,12 @@ type issuer struct {
 
 func newIssuer(t *testing.T) issuer {
 	t.Helper()
+
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	tmpl := &x509.Certificate{
 		SerialNumber: big.NewInt(1), Subject: pkix.Name{CommonName: "Issuer"}, IsCA: true, BasicConstraintsValid: true,
 		KeyUsage: x509.KeyUsageCRLSign, SubjectKeyId: []byte{1}, NotAfter: time.Now().Add(time.Hour),
@@ -58,10 +60,12 @@ func newIssuer(t *testing.T) issuer {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	cert, err := x509.ParseCertificate(der)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	return issuer{cert, key}
 }
 
@@ -90,10 +94,12 @@ func newHost(t *testing.T) *host {
 	h.Server = httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		h.mu.Lock()
 		defer h.mu.Unlock()
+
 		body, err := io.ReadAll(r.Body)
 		if err != nil {
 			t.Error(err)
 		}
+
 		if r.Method == http.MethodGet {
 			if b, ok := h.files[r.URL.Path]; ok {
 				w.Write(b)
@@ -102,14 +108,18 @@ func newHost(t *testing.T) *host {
 			}
 			return
 		}
+
 		if h.puts++; h.puts == 1 {
 			w.WriteHeader(http.StatusBadGateway)
 			return
 		}
+
 		h.files[r.URL.Path], h.last, h.body = body, r, body
 		w.WriteHeader(http.StatusNoContent)
 	}))
+
 	t.Cleanup(h.Close)
+
 	return h
 }
 
@@ -159,9 +169,11 @@ func TestPublish(t *testing.T) {
 			},
 			Groups: func(context.Context) ([]string, error) { return []string{id}, nil },
 		})
+
 		if err := p.Start(t.Context()); err != nil {
 			t.Fatal(err)
 		}
+
 		done := make(chan struct{})
 		all.Go(func() { defer close(done); _ = r.Run(ctx) })
 		return p, func() { cancel(); <-done }
@@ -222,6 +234,7 @@ func TestAttackNames(t *testing.T) {
 			t.Errorf("ATTACK WORKED: %q was written", name)
 		}
 	}
+
 	if left, err := os.ReadDir(outer); err != nil || len(left) > 0 {
 		t.Errorf("%v %v", left, err)
 	}
@@ -233,9 +246,11 @@ func TestAttackNames(t *testing.T) {
 // Requests for a bucket are signed as botocore, Amazon's own library for Python, signs them.
 func TestS3(t *testing.T) {
 	tier.Real(t)
+
 	if err := exec.Command("python3", "-c", "import botocore").Run(); err != nil {
 		t.Skip("python3-botocore is not installed")
 	}
+
 	h := newHost(t)
 	h.puts = 1
 	s3, err := publish.NewS3(publish.Bucket{
@@ -245,6 +260,7 @@ func TestS3(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	if err := s3.Put(t.Context(), publish.File{Name: "issuing.crl", Bytes: []byte("a crl")}); err != nil {
 		t.Fatal(err)
 	}
@@ -254,9 +270,11 @@ func TestS3(t *testing.T) {
 	if sum := h.last.Header.Get("Content-MD5"); sum != "vvRZm03LKhdqlKnQ/XSs0Q==" {
 		t.Errorf("Content-MD5 is %q; a bucket with Object Lock would refuse the file", sum)
 	}
+
 	got := h.last.Header.Get("Authorization")
 	_, after, _ := strings.Cut(got, "SignedHeaders=")
 	signed, _, _ := strings.Cut(after, ",")
+
 	headers := map[string]string{}
 	for _, name := range strings.Split(signed, ";") {
 		switch name {
@@ -268,12 +286,14 @@ func TestS3(t *testing.T) {
 			headers[name] = h.last.Header.Get(name)
 		}
 	}
+
 	in, err := json.Marshal(map[string]any{
 		"url": h.URL + h.last.URL.EscapedPath(), "headers": headers, "date": h.last.Header.Get("X-Amz-Date"),
 	})
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	cmd := exec.Command("python3", "-c", `
 import json, sys
 from botocore.auth import S3SigV4Auth
@@ -285,6 +305,7 @@ a = S3SigV4Auth(Credentials("AKIDEXAMPLE", "wJalrXUtnFEMI/K7MDENG"), "s3", "eu-c
 r.context["timestamp"] = i["date"]
 c = a.canonical_request(r)
 print(a.signature(a.string_to_sign(r, c), r), end="")`)
+
 	cmd.Stdin = bytes.NewReader(in)
 	cmd.Stderr = os.Stderr
 	want, err := cmd.Output()

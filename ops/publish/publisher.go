@@ -66,6 +66,7 @@ func New(cfg Config) *Publisher {
 	if cfg.Log == nil {
 		cfg.Log = slog.Default()
 	}
+
 	p := &Publisher{cfg: cfg, sent: map[string][32]byte{}}
 	cfg.Jobs.Handle(JobKind, jobs.Handler{
 		Do:          p.run,
@@ -73,6 +74,7 @@ func New(cfg Config) *Publisher {
 		Lease:       2 * time.Minute,
 		Wait:        func(n int) time.Duration { return min(jobs.Backoff(n), jobs.Jitter(maxWait)) },
 	})
+
 	return p
 }
 
@@ -89,14 +91,17 @@ func (p *Publisher) Start(ctx context.Context) error {
 	if len(p.cfg.Targets) == 0 {
 		return nil
 	}
+
 	all, err := p.cfg.Groups(ctx)
 	if err != nil {
 		return err
 	}
+
 	var write []audit.Projection
 	for _, group := range all {
 		write = append(write, p.Changed(group)...)
 	}
+
 	return p.cfg.Ledger.Write(ctx, write...)
 }
 
@@ -107,19 +112,23 @@ func (p *Publisher) run(ctx context.Context, j jobs.Job) error {
 	if !ok {
 		return fmt.Errorf("publish.targets names no %q", name)
 	}
+
 	group, ok := strings.CutPrefix(j.Key, name+"/")
 	if !ok {
 		return fmt.Errorf("the job %q names nothing that is published", j.Key)
 	}
+
 	files, err := p.cfg.Files(ctx, group)
 	if err != nil {
 		return err
 	}
+
 	for _, f := range files {
 		if err := p.send(ctx, name, target, f); err != nil {
 			return fmt.Errorf("%s to %s: %w", f.Name, name, err)
 		}
 	}
+
 	return nil
 }
 
@@ -131,6 +140,7 @@ func (p *Publisher) send(ctx context.Context, name string, target Target, f File
 	if known && last == sum {
 		return nil
 	}
+
 	if !known { // other nodes, or this one before a restart, may have sent more than is here
 		there, err := target.Get(ctx, f.Name)
 		if err != nil && !errors.Is(err, ErrNothing) {
@@ -142,9 +152,11 @@ func (p *Publisher) send(ctx context.Context, name string, target Target, f File
 			}
 		}
 	}
+
 	if err := target.Put(ctx, f); err != nil {
 		return err
 	}
+
 	p.mu.Lock()
 	p.sent[key] = sum
 	p.mu.Unlock()
@@ -159,6 +171,7 @@ func checkNotOlder(there, ours []byte) error {
 	if err != nil {
 		return nil // an error page, or something damaged
 	}
+
 	crl, err := certfile.ParseCRL(ours)
 	if err != nil {
 		return err
@@ -169,6 +182,7 @@ func checkNotOlder(there, ours []byte) error {
 				"is this an old copy of the database?",
 			number(old), number(crl))
 	}
+
 	return nil
 }
 

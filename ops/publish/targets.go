@@ -73,6 +73,7 @@ func NewHTTP(base string, authorize func() (string, error), g *egress.Guard) (*H
 	if err != nil {
 		return nil, err
 	}
+
 	return &HTTP{base: u, client: g.Client(sendTime), sign: func(r *http.Request, _ []byte) error {
 		if authorize == nil {
 			return nil
@@ -120,6 +121,7 @@ func NewS3(b Bucket, g *egress.Guard) (*HTTP, error) {
 	case b.Region == "" || b.AccessKey == "":
 		return nil, errors.New("region and access_key must be set; stores without regions accept us-east-1")
 	}
+
 	signer := v4.NewSigner(func(o *v4.SignerOptions) { o.DisableURIPathEscaping = true }) // as S3 requires
 	base := u.JoinPath(b.Name, b.Prefix)
 	return &HTTP{base: base, client: g.Client(sendTime), isBucket: true, sign: func(r *http.Request, body []byte) error {
@@ -127,6 +129,7 @@ func NewS3(b Bucket, g *egress.Guard) (*HTTP, error) {
 		if err != nil {
 			return fmt.Errorf("reading the secret: %w", err)
 		}
+
 		sum := sha256.Sum256(body)
 		hash := hex.EncodeToString(sum[:])
 		if r.Method == http.MethodPut && isCRL(r.URL) {
@@ -136,6 +139,7 @@ func NewS3(b Bucket, g *egress.Guard) (*HTTP, error) {
 			checksum := md5.Sum(body)
 			r.Header.Set("Content-MD5", base64.StdEncoding.EncodeToString(checksum[:]))
 		}
+
 		r.Header.Set("X-Amz-Content-Sha256", hash)
 		return signer.SignHTTP(r.Context(), aws.Credentials{AccessKeyID: b.AccessKey, SecretAccessKey: secret}, r, hash,
 			"s3", b.Region, time.Now())
@@ -150,20 +154,24 @@ func (h *HTTP) do(ctx context.Context, method string, at *url.URL, body []byte) 
 	if err != nil {
 		return nil, err
 	}
+
 	if method == http.MethodPut {
 		r.Header.Set("Content-Type", "application/octet-stream")
 		if isCRL(at) {
 			r.Header.Set("Content-Type", "application/pkix-crl") // RFC 2585 §4.2
 		}
 	}
+
 	if err := h.sign(r, body); err != nil {
 		return nil, err
 	}
+
 	resp, err := h.client.Do(r)
 	var u *url.Error
 	if errors.As(err, &u) && !u.Timeout() {
 		return nil, u.Err
 	}
+
 	return resp, err
 }
 
@@ -179,6 +187,7 @@ func (h *HTTP) Put(ctx context.Context, f File) error {
 			"%w; its folder does not exist and could not be created: %w; create it, or allow MKCOL (nginx: dav_methods PUT MKCOL)",
 			err, made)
 	}
+
 	return h.expectSuccess(ctx, http.MethodPut, at, f.Bytes)
 }
 
@@ -246,6 +255,7 @@ func (h *HTTP) makeFolder(ctx context.Context, at *url.URL) error {
 	if errors.As(err, &a) && a.status == http.StatusMethodNotAllowed { // it exists, or PUT will show that it does not
 		return nil
 	}
+
 	above := at.JoinPath("../")
 	if !missingFolder(err) || len(above.Path) >= len(at.Path) {
 		return err
@@ -253,6 +263,7 @@ func (h *HTTP) makeFolder(ctx context.Context, at *url.URL) error {
 	if err := h.makeFolder(ctx, above); err != nil {
 		return err
 	}
+
 	return h.expectSuccess(ctx, "MKCOL", at, nil)
 }
 

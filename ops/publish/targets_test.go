@@ -42,10 +42,12 @@ func TestFoldersOnWebDAV(t *testing.T) {
 		dav.ServeHTTP(w, r)
 	}))
 	defer srv.Close()
+
 	web, err := publish.NewHTTP(srv.URL+"/pki/crl", func() (string, error) { return "Bearer secret", nil }, loopback())
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	for _, name := range []string{"issuing/1.crl", "issuing/0-delta.crl", "issuing.crl"} {
 		if err := web.Put(t.Context(), publish.File{Name: name, Bytes: []byte(name)}); err != nil {
 			t.Errorf("%s: %v", name, err)
@@ -54,6 +56,7 @@ func TestFoldersOnWebDAV(t *testing.T) {
 			t.Errorf("%s: %q, %v", name, b, err)
 		}
 	}
+
 	if n := strings.Count(strings.Join(seen, "\n"), "PUT"); n != 4 {
 		t.Errorf("%q", seen)
 	}
@@ -65,6 +68,7 @@ func TestFoldersRefused(t *testing.T) {
 		w.WriteHeader(map[string]int{"PUT": 409, "MKCOL": 403}[r.Method])
 	}))
 	defer srv.Close()
+
 	web, err := publish.NewHTTP(srv.URL, nil, loopback())
 	if err != nil {
 		t.Fatal(err)
@@ -86,6 +90,7 @@ func TestObjects(t *testing.T) {
 		io.WriteString(w, body)
 	}))
 	defer srv.Close()
+
 	crl := publish.File{Name: "issuing.crl", Bytes: []byte("crl")}
 	inPath := bucket(t, publish.Bucket{Endpoint: srv.URL, Name: "crls", Prefix: "pki"})
 	if err := inPath.Put(t.Context(), crl); err != nil || last.URL.Path != "/crls/pki/issuing.crl" {
@@ -95,16 +100,19 @@ func TestObjects(t *testing.T) {
 		!strings.Contains(last.Header.Get("Authorization"), "cache-control;") {
 		t.Errorf("%q, signed: %s", got, last.Header.Get("Authorization"))
 	}
+
 	if err := bucket(t, publish.Bucket{Endpoint: srv.URL, Prefix: "pki"}).Put(t.Context(), crl); err != nil ||
 		last.URL.Path != "/pki/issuing.crl" {
 		t.Errorf("%v, %s", err, last.URL)
 	}
+
 	status, body = 403, `<?xml version="1.0" encoding="UTF-8"?><Error><Code>SecondLevelDomainForbidden</Code><Message>Please use virtual `+
 		`hosted style to access.</Message></Error>`
 	if err := inPath.Put(t.Context(), crl); err == nil ||
 		!strings.HasSuffix(err.Error(), "status 403 (Forbidden): SecondLevelDomainForbidden: Please use virtual hosted style to access.") {
 		t.Error(err)
 	}
+
 	body = "<html>" + strings.Repeat("x", 100) + "</html>"
 	if err := inPath.Put(t.Context(), crl); err == nil || !strings.HasSuffix(err.Error(), "status 403 (Forbidden)") {
 		t.Error(err)
@@ -116,6 +124,7 @@ func TestNothingThere(t *testing.T) {
 	status := 200
 	srv := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { w.WriteHeader(status) }))
 	defer srv.Close()
+
 	s3 := bucket(t, publish.Bucket{Endpoint: srv.URL, Name: "crls"})
 	for code, nothing := range map[int]bool{
 		404: true, 410: true, 401: true, 403: true, 405: true, 501: true, 429: false, 500: false, 503: false, 408: false,

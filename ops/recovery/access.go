@@ -74,6 +74,7 @@ func (r *run) unblock(e *entry) (fate.Change, error) {
 	if !errors.Is(err, audit.ErrNotFound) {
 		return fate.Change{}, errors.Join(audit.ErrUnavailable, err)
 	}
+
 	row := ca.UnblockKey{SPKI: spki, Reason: e.Text(audit.TagReason), At: e.Time}
 	return fate.Change{Rows: rows{row}, Says: fmt.Sprintf("public key %x… is unblocked again", spki[:8])}, nil
 }

@@ -34,10 +34,12 @@ func (r *run) certificate(q *request, intent, done *entry) (c fate.Change, reser
 	if cross, ok := fate.First[ca.PutCrossCertificate](done.Rows); ok && !isNew {
 		der = cross.DER
 	}
+
 	outside, isSubordinate := fate.First[ca.PutSubordinate](done.Rows)
 	if isSubordinate {
 		der = outside.DER
 	}
+
 	signer, err := r.keyOf(intent)
 	if err != nil {
 		return c, nil, err
@@ -46,10 +48,12 @@ func (r *run) certificate(q *request, intent, done *entry) (c fate.Change, reser
 	if err != nil {
 		return c, nil, err
 	}
+
 	serial, _ := fate.First[ca.ReserveSerial](intent.Rows)
 	if intent.index >= r.lost.Common && audit.EvidenceDigest(serial.Evidence) != intent.Digest(audit.TagEvidence) {
 		return c, nil, fate.ErrMismatch
 	}
+
 	stored, _ := fate.First[ca.PutCertificate](done.Rows)
 	row := ca.PutCertificate{
 		Issuer:    signer.hash,
@@ -62,9 +66,11 @@ func (r *run) certificate(q *request, intent, done *entry) (c fate.Change, reser
 		SPKI:      sha256.Sum256(cert.RawSubjectPublicKeyInfo),
 		DER:       der,
 	}
+
 	row.Shard, _ = intent.Uint(audit.TagShard)
 	reserved = rows{ca.ReserveSerial{Issuer: row.Issuer, Serial: row.Serial, Shard: row.Shard, NotAfter: row.NotAfter,
 		Evidence: serial.Evidence}}
+
 	switch {
 	case isSubordinate:
 		c, err = r.subordinate(q, row)
@@ -73,6 +79,7 @@ func (r *run) certificate(q *request, intent, done *entry) (c fate.Change, reser
 	default:
 		c, err = r.crossCertificate(q, row)
 	}
+
 	c.Rows = append(rows{row}, c.Rows...)
 	return c, reserved, err
 }
@@ -83,10 +90,12 @@ func signedUnder(intent, done *entry, signer *key, der []byte) (*x509.Certificat
 	if err != nil {
 		return nil, fate.ErrMismatch
 	}
+
 	public, err := x509.ParsePKIXPublicKey(signer.SPKI)
 	if err != nil {
 		return nil, fate.ErrMismatch
 	}
+
 	serial, _ := intent.Get(audit.TagSerial)
 	switch {
 	case !cert.IsCA, signer.Purpose != audit.PurposeIssuer, signer.hash != intent.Digest(audit.TagIssuer),
@@ -96,6 +105,7 @@ func signedUnder(intent, done *entry, signer *key, der []byte) (*x509.Certificat
 		(&x509.Certificate{PublicKey: public}).CheckSignature(cert.SignatureAlgorithm, cert.RawTBSCertificate, cert.Signature) != nil:
 		return nil, fate.ErrMismatch
 	}
+
 	return cert, nil
 }
 
@@ -104,6 +114,7 @@ func (r *run) newIssuer(q *request, name string, cert ca.PutCertificate) (fate.C
 	if own < 0 {
 		return fate.Change{}, fate.ErrNothing
 	}
+
 	put := ca.PutIssuer{Name: name, SPKI: cert.SPKI, KeyName: r.keys[own].Name, Parent: name, DER: cert.DER}
 	act := admin.SignRootAct(name)
 	if cert.Issuer != cert.SPKI {
@@ -113,9 +124,11 @@ func (r *run) newIssuer(q *request, name string, cert ca.PutCertificate) (fate.C
 		}
 		put.Parent, act = parent.Name, admin.SignCAAct(parent.Name, name)
 	}
+
 	if !q.allows(act) {
 		return fate.Change{}, fate.ErrMismatch
 	}
+
 	return fate.Change{Rows: rows{put}, Says: "CA " + name, Then: func(uint64) {
 		r.addIssuer(put, nil)
 		r.keepsSerial(cert)
@@ -156,10 +169,12 @@ func (r *run) subordinate(q *request, cert ca.PutCertificate) (fate.Change, erro
 	if err != nil {
 		return fate.Change{}, fate.ErrMismatch
 	}
+
 	by := r.issuer(cert.Issuer)
 	if by == nil || by.Name != p.Issuer || !q.allows(p.Act()) || sha256.Sum256(csr.RawSubjectPublicKeyInfo) != cert.SPKI {
 		return fate.Change{}, fate.ErrMismatch
 	}
+
 	return fate.Change{
 		Rows: rows{ca.PutSubordinate{Issuer: by.SPKI, Name: p.Name, DER: cert.DER}},
 		Says: fmt.Sprintf("the certificate of the subordinate CA %s by %s", p.Name, by.Name),
@@ -177,12 +192,14 @@ func (r *run) adoption(e *entry) (p admin.AdoptIssuerParameters, parent string, 
 	if p, err = admin.DecodeParameters[admin.AdoptIssuerParameters](q.Parameters); err != nil {
 		return p, "", nil, err
 	}
+
 	parent, above = p.Name, p.Chain
 	for _, i := range r.issuers {
 		if len(p.Chain) > 0 && bytes.Equal(i.DER, p.Chain[0]) {
 			parent, above = i.Name, nil
 		}
 	}
+
 	var chain [32]byte
 	if len(above) > 0 {
 		chain = sha256.Sum256(bytes.Join(above, nil))
@@ -190,6 +207,7 @@ func (r *run) adoption(e *entry) (p admin.AdoptIssuerParameters, parent string, 
 	if chain != e.Digest(audit.TagChain) { // the rules compare the entry's other fields with the act
 		return p, "", nil, fate.ErrMismatch
 	}
+
 	return p, parent, above, nil
 }
 
@@ -202,14 +220,17 @@ func (r *run) adoptedIssuer(e *entry) (fate.Change, error) {
 	if err != nil {
 		return fate.Change{}, err
 	}
+
 	spki := sha256.Sum256(cert.RawSubjectPublicKeyInfo)
 	if !slices.ContainsFunc(r.keys, func(k *key) bool { return k.Name == p.Key && k.hash == spki }) {
 		return fate.Change{}, fmt.Errorf("key %s of CA %s did not come back", p.Key, p.Name)
 	}
+
 	this, _ := e.Uint(audit.TagThisUpdate)
 	if int64(this) != max(p.CRLTime.Unix(), 0) {
 		return fate.Change{}, fate.ErrMismatch
 	}
+
 	row := ca.PutRestoredIssuer{
 		PutIssuer: ca.PutIssuer{Name: p.Name, SPKI: spki, KeyName: p.Key, Parent: parent, DER: p.Certificate},
 		CRLNumber: p.CRLNumber,
@@ -217,6 +238,7 @@ func (r *run) adoptedIssuer(e *entry) (fate.Change, error) {
 		Until:     cert.NotAfter,
 		Adoption:  &ca.Adoption{Above: above, Points: p.CRLURLs},
 	}
+
 	return fate.Change{Rows: rows{row}, Says: "the imported CA " + p.Name, Then: func(uint64) {
 		r.addIssuer(row.PutIssuer, row.Adoption)
 	}}, nil
@@ -227,15 +249,18 @@ func (r *run) renewedIssuer(e *entry) (fate.Change, error) {
 	if err != nil {
 		return fate.Change{}, err
 	}
+
 	is := r.issuer(e.Digest(audit.TagIssuer))
 	if is == nil || is.Adoption == nil {
 		return fate.Change{}, fate.ErrMismatch
 	}
+
 	row := ca.PutRenewedIssuer{Issuer: is.SPKI, Parent: parent, DER: p.Certificate, Above: above}
 	row.Was = ca.CrossCertificate{DER: is.DER, Above: is.Adoption.Above}
 	if is.Parent != is.Name {
 		row.Was.By = is.Parent
 	}
+
 	return fate.Change{Rows: rows{row}, Says: "the new certificate of CA " + is.Name, Then: func(uint64) {
 		is.DER, is.Parent, is.Adoption.Above = row.DER, row.Parent, row.Above
 	}}, nil

@@ -27,6 +27,7 @@ func (t *Table) Lasting(leaf *audit.Leaf, projections []audit.Projection) ([]byt
 	if !t.lasts(leaf, projections) {
 		return nil, nil
 	}
+
 	out := []namedRow{}
 	for _, p := range projections {
 		i := slices.IndexFunc(t.journaled, func(f fate.Format) bool { return f.Of == reflect.TypeOf(p) })
@@ -39,6 +40,7 @@ func (t *Table) Lasting(leaf *audit.Leaf, projections []audit.Projection) ([]byt
 		}
 		out = append(out, namedRow{t.journaled[i].Name, text})
 	}
+
 	return json.Marshal(out)
 }
 
@@ -59,6 +61,7 @@ func (t *Table) lasts(leaf *audit.Leaf, projections []audit.Projection) bool {
 			return false
 		})
 	}
+
 	return false
 }
 
@@ -87,10 +90,12 @@ func (t *Table) decodeEntry(l audit.Lasting) (*entry, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	var named []namedRow
 	if err := json.Unmarshal(l.Rows, &named); err != nil {
 		return nil, err
 	}
+
 	e := &entry{Leaf: leaf, index: l.Index, hash: audit.LeafHash(l.Leaf)}
 	for _, n := range named {
 		i := slices.IndexFunc(t.journaled, func(f fate.Format) bool { return f.Name == n.Name })
@@ -103,5 +108,6 @@ func (t *Table) decodeEntry(l audit.Lasting) (*entry, error) {
 		}
 		e.Rows = append(e.Rows, p)
 	}
+
 	return e, nil
 }

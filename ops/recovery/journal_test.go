@@ -135,9 +135,11 @@ func TestRequestCannotSilenceJournal(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	revoked := []audit.Lasting{{Index: 7, Leaf: encoded, Rows: []byte(`[{"name":"machine-revoked","row":{"ID":"1"}}]`)}}
 	passedOver := &Lost{Entries: revoked}
 	passedOver.skip(audit.LeafHash(encoded), "")
+
 	for name, c := range map[string]struct {
 		request *Lost
 		skipped int
@@ -159,8 +161,10 @@ func FuzzDecisionJournal(f *testing.F) {
 	if err != nil {
 		f.Fatal(err)
 	}
+
 	f.Add([]byte(`{"since":0}`+"\n"+`{"entry":{"index":1,"leaf":"","rows":[]}}`), leaf,
 		[]byte(`[{"name":"machine-revoked","row":{"ID":"1"}}]`))
+
 	f.Fuzz(func(t *testing.T, file, leaf, rows []byte) {
 		d, err := audit.ReadDecisions(bytes.NewReader(file))
 		if err != nil {

@@ -49,6 +49,7 @@ func (r *run) newKey(e *entry) (fate.Change, error) {
 	if err != nil {
 		return fate.Change{}, err
 	}
+
 	m := r.memberOf(e)
 	row, _ := fate.First[record.PutKey](e.Rows)
 	purpose, _ := e.Uint(audit.TagPurpose)
@@ -56,6 +57,7 @@ func (r *run) newKey(e *entry) (fate.Change, error) {
 	if m == nil || sha256.Sum256(spki) != e.Digest(audit.TagKey) {
 		return fate.Change{}, fate.ErrMismatch
 	}
+
 	k := &key{hash: sha256.Sum256(spki), from: e}
 	k.KeyRecord = record.KeyRecord{
 		ID:        row.ID,
@@ -68,13 +70,16 @@ func (r *run) newKey(e *entry) (fate.Change, error) {
 		Members:   []string{m.Name},
 		State:     record.KeyUnproved,
 	}
+
 	if _, _, err := keyalg.ParseSPKI(k.SPKI, k.Algorithm); err != nil || !k.completeFrom(q, row.KeyRecord) {
 		return fate.Change{}, fate.ErrMismatch
 	}
+
 	c := fate.Change{Rows: rows{record.PutKey{KeyRecord: k.KeyRecord}}, Then: func(uint64) { r.keys = append(r.keys, k) }}
 	if k.Purpose != audit.PurposeProbe {
 		c.Says = fmt.Sprintf("key %s (%s, %s)", k.Name, k.Purpose, k.Algorithm)
 	}
+
 	return c, nil
 }
 
@@ -90,10 +95,12 @@ func (k *key) completeFrom(q *request, row record.KeyRecord) bool {
 		k.Confined = len(p.Members) > 0
 		return err == nil && q.allows(admin.ImportKeyAct(k.Name, purpose, k.Algorithm, k.Subject, k.hash))
 	}
+
 	anywhere := admin.GenerateKeyAct(k.Name, purpose, k.Algorithm, k.Subject)
 	if q.allows(anywhere) {
 		return true
 	}
+
 	k.Confined = true
 	return slices.ContainsFunc(q.asked.Acts, func(act string) bool {
 		members, ok := strings.CutPrefix(act, anywhere+" on ")
@@ -114,23 +121,29 @@ func (r *run) checkKeys(check KeyCheck) error {
 		if k.from == nil || k.from.Op != audit.OpKeyGenerate || k.State == record.KeyDestroyed {
 			continue
 		}
+
 		rec := k.KeyRecord
 		rec.Members = []string{k.Origin}
+
 		if !k.Confined { // so that a false line cannot hide behind an HSM that is away
 			rec.Members = nil
 			for _, m := range r.Members {
 				rec.Members = append(rec.Members, m.Name)
 			}
 		}
+
 		keys, records = append(keys, k), append(records, rec)
 	}
+
 	if len(keys) == 0 {
 		return nil
 	}
+
 	found, err := check(r.ctx, records, r.Members)
 	if err != nil {
 		return err
 	}
+
 	for _, k := range keys {
 		switch found[k.Name] {
 		case rollback.Present:
@@ -141,6 +154,7 @@ func (r *run) checkKeys(check KeyCheck) error {
 			r.Back = slices.Insert(r.Back, 0, fmt.Sprintf("%s that the public key of %s has the SHA-256 %x", NotChecked, k.Name, k.hash))
 		}
 	}
+
 	return nil
 }
 
@@ -174,12 +188,14 @@ func (r *run) proof(intent, done *entry) (fate.Change, error) {
 	if purpose, _ := intent.Uint(audit.TagPurpose); audit.Purpose(purpose) != k.Purpose || intent.Has(audit.TagSerial) {
 		return fate.Change{}, fate.ErrMismatch
 	}
+
 	if row, ok := fate.First[record.KeyCopied](done.Rows); ok {
 		return r.copiedTo(k, row.Member, fate.Change{})
 	}
 	if k.State != record.KeyUnproved {
 		return fate.Change{}, fate.ErrNothing
 	}
+
 	return k.becomes(record.KeyUsable, ""), nil
 }
 
@@ -188,6 +204,7 @@ func (r *run) keyState(e *entry) (fate.Change, error) {
 	if err != nil {
 		return fate.Change{}, err
 	}
+
 	to := record.KeyState(e.Text(audit.TagState))
 	holdsData := k.Purpose == audit.PurposeSealing || k.Purpose == audit.PurposeDecrypt || k.Purpose == audit.PurposeSecret
 	switch {
@@ -207,6 +224,7 @@ func (r *run) keyState(e *entry) (fate.Change, error) {
 	case to == record.KeyDestroyed && k.State == record.KeyUnproved && k.from != nil && k.from.Op == audit.OpKeyImport:
 		return k.withoutCopies(e, k.becomes(to, fmt.Sprintf("the import of key %s failed", k.Name))), nil
 	}
+
 	return fate.Change{}, fate.ErrMismatch
 }
 
@@ -219,10 +237,12 @@ func (r *run) keyEnded(e *entry, k *key, to record.KeyState) (fate.Change, error
 	if to == k.State && q.allows(admin.DestroyKeyAct(k.Name, k.hash)) {
 		return k.withoutCopies(e, fate.Change{Says: fmt.Sprintf("some copies of key %s are destroyed", k.Name)}), nil
 	}
+
 	m := r.member(k.Origin)
 	if to == record.KeyDestroyed && k.Purpose == audit.PurposeCheckpoint && m != nil && q.allows(admin.RemoveMemberAct(m.Name, m.Serial)) {
 		return k.becomes(to, ""), nil
 	}
+
 	return fate.Change{}, fate.ErrMismatch
 }
 
@@ -262,15 +282,18 @@ func (r *run) backup(e *entry) (fate.Change, error) {
 	case !e.Has(audit.TagKey): // a manifest was written, so the keys in it may seal
 		return fate.Change{}, nil
 	}
+
 	k, err := r.keyOf(e)
 	if err != nil {
 		return fate.Change{}, err
 	}
+
 	row, _ := fate.First[record.PutBackup](e.Rows)
 	blob := sha256.Sum256(row.Blob)
 	if recorded, _ := e.Get(audit.TagSubject); !bytes.Equal(recorded, blob[:]) {
 		return fate.Change{}, fate.ErrMismatch
 	}
+
 	row.Key, row.Recipient = k.ID, name
 	return fate.Change{Rows: rows{row}}, nil
 }

@@ -39,6 +39,7 @@ func (t *Table) Gather(losses ...audit.Loss) *Lost {
 			}
 		}
 	}
+
 	slices.SortStableFunc(l.Entries, func(a, b audit.Lasting) int { return cmp.Compare(a.Index, b.Index) })
 	l.gatherSerials(t, losses)
 	return l
@@ -66,6 +67,7 @@ func DecodeLost(text []byte, digest string) (*Lost, error) {
 	if err := json.Unmarshal(text, l); err != nil {
 		return nil, fmt.Errorf("reading its lost entries: %w", err)
 	}
+
 	return l, nil
 }
 
@@ -77,6 +79,7 @@ func (l *Lost) Skip(done *Lost) {
 	for _, e := range done.Entries {
 		rowsOf[string(e.Leaf)] = e.Rows
 	}
+
 	for _, e := range l.Entries {
 		if had, ok := rowsOf[string(e.Leaf)]; !ok || !bytes.Equal(had, e.Rows) {
 			continue
@@ -116,16 +119,19 @@ func (l *Lost) gatherSerials(table *Table, losses []audit.Loss) {
 		}
 		return byName[name]
 	}
+
 	for _, loss := range losses {
 		for _, s := range loss.Serials {
 			find(s).unknown = true
 		}
 	}
+
 	for _, kept := range l.Entries {
 		e, err := table.decodeEntry(kept)
 		if err != nil || !e.Has(audit.TagSerial) {
 			continue
 		}
+
 		shard, _ := e.Uint(audit.TagShard)
 		s := find(audit.LostSerial{Issuer: e.Digest(audit.TagIssuer), Serial: []byte(e.Text(audit.TagSerial)), Shard: shard})
 		switch {
@@ -139,6 +145,7 @@ func (l *Lost) gatherSerials(table *Table, losses []audit.Loss) {
 			s.IfUnknown = true
 		}
 	}
+
 	for _, s := range all {
 		if s.Reason == hold && (s.unknown || s.IfUnknown) { // a lost certificate is revoked for good
 			s.Reason = ca.Unspecified.String()
@@ -175,6 +182,7 @@ func (r *run) reportSerials() {
 			issued = append(issued, hex.EncodeToString(s.Serial))
 		}
 	}
+
 	if len(revoked) > 0 {
 		r.Back = append(r.Back, "certificates stay revoked or on hold: "+firstOf(revoked))
 	}

@@ -21,6 +21,7 @@ func (r *run) machine(e *entry) (fate.Change, error) {
 	if row, ok := fate.First[admin.RotateMachine](e.Rows); ok {
 		return r.retiredCredentials(e, row.Retire)
 	}
+
 	row, ok := fate.First[admin.RevokeMachine](e.Rows)
 	if !ok {
 		return fate.Change{}, withoutRow(e)
@@ -28,11 +29,13 @@ func (r *run) machine(e *entry) (fate.Change, error) {
 	if row.Account {
 		r.ended(row.ID)
 	}
+
 	c := fate.Change{
 		Rows:     rows{admin.RevokeMachine{ID: audit.Text(row.ID, 64), At: e.RowTime(), Account: row.Account}},
 		Says:     fmt.Sprintf("credential %s is revoked", row.ID),
 		Optional: true,
 	}
+
 	all, err := r.account(row.ID)
 	if errors.Is(err, fate.ErrNothing) { // it may be one that came back in this recovery
 		return c, nil
@@ -40,10 +43,12 @@ func (r *run) machine(e *entry) (fate.Change, error) {
 	if err != nil {
 		return fate.Change{}, err
 	}
+
 	c.Says = fmt.Sprintf("credential %s of service account %s is revoked", row.ID, all[0].Name)
 	if row.Account {
 		c.Says = fmt.Sprintf("service account %s (%s) is revoked", all[0].Name, row.ID)
 	}
+
 	return c, nil
 }
 
@@ -71,6 +76,7 @@ func (r *run) retiredCredentials(e *entry, row admin.RetireCredentials) (fate.Ch
 	if err != nil {
 		return fate.Change{}, err
 	}
+
 	one := all[0]
 	r.ended(one.AccountID())
 	r.noteUnsigned(one.AccountID(), "the new credential of service account "+one.Name)
@@ -88,12 +94,14 @@ func (r *run) decidedMachine(e *entry) (fate.Change, error) {
 	if err != nil {
 		return fate.Change{}, err
 	}
+
 	switch q.asked.Action {
 	case admin.AdoptAccount:
 		return adoptedMachine(r, e, q)
 	case admin.RotateAccount:
 		return rotatedMachine(r, e, q)
 	}
+
 	return renewedMachine(r, e, q)
 }
 
@@ -106,6 +114,7 @@ func adoptedMachine(r *run, e *entry, q *request) (fate.Change, error) {
 	if err != nil {
 		return fate.Change{}, err
 	}
+
 	return fate.Change{
 		Rows:     rows{admin.AdoptMachine{Account: all[0].AccountID(), At: e.RowTime()}},
 		Says:     fmt.Sprintf("service account %s (%s) belongs to the organisation", p.Name, p.ID),
@@ -122,10 +131,12 @@ func rotatedMachine(r *run, e *entry, q *request) (fate.Change, error) {
 	if err != nil {
 		return fate.Change{}, fate.ErrMismatch
 	}
+
 	all, err := r.account(p.ID)
 	if err != nil {
 		return fate.Change{}, err
 	}
+
 	// The database does not know which credentials were used in the lost time, so the journal says which one stays.
 	journaled, _ := fate.First[admin.RotateMachine](e.Rows)
 	planned := all.Rotated(fresh, p.Rotation(), e.RowTime())
@@ -144,6 +155,7 @@ func renewedMachine(r *run, e *entry, q *request) (fate.Change, error) {
 	if until, _ := e.Uint(audit.TagExpires); int64(until) != p.Until.Unix() {
 		return fate.Change{}, fate.ErrMismatch
 	}
+
 	journaled, _ := fate.First[admin.RenewMachine](e.Rows) // earlier releases have only the digest of the credential
 	for _, asked := range p.Machines {
 		all, err := r.account(asked.ID)
@@ -153,6 +165,7 @@ func renewedMachine(r *run, e *entry, q *request) (fate.Change, error) {
 		if err != nil {
 			return fate.Change{}, err
 		}
+
 		m := all[0]
 		isMeant := m.AccountID() == journaled.ID || m.Subject() == e.Digest(audit.TagSubject)
 		if isMeant && q.allows(admin.RenewMachineAct(asked.ID, m.Name, p.Until)) {
@@ -163,5 +176,6 @@ func renewedMachine(r *run, e *entry, q *request) (fate.Change, error) {
 			}, nil
 		}
 	}
+
 	return fate.Change{}, fate.ErrNothing // it was created in the lost time too
 }

@@ -41,10 +41,12 @@ func (r *run) newMember(e *entry) (fate.Change, error) {
 	if err != nil {
 		return fate.Change{}, err
 	}
+
 	row, _ := fate.First[record.PutMember](e.Rows)
 	if (row.Replication == hsmconfig.ReplicateNative) != (p.Replication == string(hsmconfig.ReplicateNative)) {
 		return fate.Change{}, fate.ErrMismatch
 	}
+
 	m := record.MemberRecord{
 		Name:        p.Name,
 		Serial:      p.Serial,
@@ -53,6 +55,7 @@ func (r *run) newMember(e *entry) (fate.Change, error) {
 		Role:        protocol.Role(p.Role),
 		Standing:    record.StandingDrained,
 	}
+
 	return fate.Change{
 		Rows: rows{record.PutMember{MemberRecord: m}},
 		Says: fmt.Sprintf("HSM %s (token %s) joins", m.Name, m.Serial),
@@ -67,16 +70,19 @@ func (r *run) memberState(e *entry) (fate.Change, error) {
 	if !e.Has(audit.TagState) {
 		return r.shares(e)
 	}
+
 	m := r.member(e.Text(audit.TagMember))
 	if m == nil {
 		return fate.Change{}, fate.ErrNothing
 	}
+
 	to := record.Standing(e.Text(audit.TagState))
 	c := fate.Change{
 		Rows: rows{record.SetStanding{Member: m.Name, To: to}},
 		Says: fmt.Sprintf("HSM %s is %s", m.Name, to),
 		Then: func(uint64) { m.Standing = to },
 	}
+
 	switch was := r.withdrawn[m.Name]; {
 	case to == record.StandingRemoved: // the rules require its grant, as for a retirement
 		return r.memberRemoved(m, c), nil
@@ -88,6 +94,7 @@ func (r *run) memberState(e *entry) (fate.Change, error) {
 	case to == record.StandingActive, to == record.StandingDrained, to == record.StandingFenced, to == record.StandingRetired:
 		return c, nil
 	}
+
 	return fate.Change{}, fate.ErrMismatch
 }
 
@@ -102,6 +109,7 @@ func (r *run) memberRemoved(m *record.MemberRecord, c fate.Change) fate.Change {
 			c.Rows = append(c.Rows, record.SetKeyState{ID: k.ID, From: liveStates, To: record.KeyDestroyed})
 		}
 	}
+
 	c.Then = func(uint64) {
 		m.Standing = record.StandingRemoved
 		for _, k := range held {
@@ -111,6 +119,7 @@ func (r *run) memberRemoved(m *record.MemberRecord, c fate.Change) fate.Change {
 			}
 		}
 	}
+
 	return c
 }
 

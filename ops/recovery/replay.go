@@ -84,6 +84,7 @@ func (p *Replayer) read(ctx context.Context, size uint64) error {
 		if err != nil {
 			return fmt.Errorf("reading the ledger's events: %w", err)
 		}
+
 		below = 0
 		for _, s := range page {
 			leaf, err := audit.DecodeLeaf(s.Bytes)
@@ -97,6 +98,7 @@ func (p *Replayer) read(ctx context.Context, size uint64) error {
 			below = s.Index
 		}
 	}
+
 	slices.Reverse(found)
 	err := p.db.Ledger.LastingEntries(ctx, p.size, size, func(l audit.Lasting) error {
 		leaf, err := audit.DecodeLeaf(l.Leaf)
@@ -106,6 +108,7 @@ func (p *Replayer) read(ctx context.Context, size uint64) error {
 	if err != nil {
 		return fmt.Errorf("reading the ledger's decisions: %w", err)
 	}
+
 	p.events, p.size = append(p.events, found...), size
 	return nil
 }
@@ -137,10 +140,12 @@ func (p *Replayer) Plan(ctx context.Context, lost *Lost, check KeyCheck) (*Outco
 		if err != nil {
 			return nil, err
 		}
+
 		r.skipUngranted()
 		for _, hash := range r.unclosed {
 			lost.skip(hash, "")
 		}
+
 		if len(lost.Skipped) > skipped {
 			continue
 		}
@@ -194,12 +199,14 @@ func (p *Replayer) run(ctx context.Context, tx *audit.Replay, lost *Lost) (*run,
 	if err := p.read(ctx, before); err != nil {
 		return nil, err
 	}
+
 	r := &run{ctx: ctx, db: p.db, tx: tx, lost: lost, rules: verify.NewRules(p.genesis), id: p.genesis.Ledger}
 	r.ofFeatures = featureReplayers(p.db.Features)
 	r.Revoked = len(lost.Serials)
 	if err := r.load(p.events); err != nil {
 		return nil, err
 	}
+
 	for _, e := range r.decode(p.table) {
 		why, skipped := lost.Skipped[hex.EncodeToString(e.hash[:])]
 		switch {
@@ -214,6 +221,7 @@ func (p *Replayer) run(ctx context.Context, tx *audit.Replay, lost *Lost) (*run,
 			}
 		}
 	}
+
 	r.reportUnsigned()
 	r.reportSerials()
 	r.Head = tx.Head()
@@ -225,6 +233,7 @@ func (p *Replayer) run(ctx context.Context, tx *audit.Replay, lost *Lost) (*run,
 func (r *run) load(events []*entry) (err error) {
 	r.events = events
 	r.changed, r.requests, r.withdrawn = map[[2]string]bool{}, map[[32]byte]*request{}, map[string]record.Standing{}
+
 	for _, e := range events {
 		if err := r.rules.Admit(e.index, e.Leaf); err != nil {
 			return fmt.Errorf("the database that is left does not verify: %w", err)
@@ -233,6 +242,7 @@ func (r *run) load(events []*entry) (err error) {
 			r.changed[[2]string{e.Text(audit.TagPolicyKind), e.Text(audit.TagPolicyName)}] = true
 		}
 	}
+
 	if r.Rosters, err = r.db.Admin.Rosters(r.ctx); err != nil {
 		return fmt.Errorf("reading the officers: %w", err)
 	}
@@ -242,18 +252,22 @@ func (r *run) load(events []*entry) (err error) {
 	if r.Members, err = r.db.Cluster.Members(r.ctx); err != nil {
 		return fmt.Errorf("reading the HSMs: %w", err)
 	}
+
 	for _, m := range r.Members {
 		if m.Standing != record.StandingActive {
 			r.withdrawn[m.Name] = m.Standing
 		}
 	}
+
 	keys, err := r.db.Cluster.Keys(r.ctx)
 	if err != nil {
 		return fmt.Errorf("reading the keys: %w", err)
 	}
+
 	for _, k := range keys {
 		r.keys = append(r.keys, &key{KeyRecord: k, hash: sha256.Sum256(k.SPKI), wasDisabled: k.State == record.KeyDisabled})
 	}
+
 	return nil
 }
 
@@ -269,14 +283,17 @@ func (r *run) decode(table *Table) (out []*entry) {
 			r.notBack("entry %d, which cannot be read: %v", l.Index, err)
 			continue
 		}
+
 		switch {
 		case e.Kind == audit.KindIntent:
 			r.intents[e.hash] = e
 		case e.Op == audit.OpGrant:
 			r.grants[e.Digest(audit.TagGrant)] = e.Digest(audit.TagProposalHash)
 		}
+
 		out = append(out, e)
 	}
+
 	return out
 }
 
@@ -292,6 +309,7 @@ func (r *run) replay(e *entry) error {
 	case e.Kind == audit.KindEvent && r.ofFeatures[e.Op] != nil:
 		c, err = r.ofFeatures[e.Op](r.ctx, &e.Entry, fate.Report{NotBack: r.notBack, Unsigned: r.noteUnsigned, Ended: r.ended})
 	}
+
 	var back audit.Opened
 	if err == nil {
 		back, err = r.append(e, c.Rows...)
@@ -299,6 +317,7 @@ func (r *run) replay(e *entry) error {
 			r.unclosed = append(r.unclosed, e.hash)
 		}
 	}
+
 	switch {
 	case errors.Is(err, audit.ErrUnavailable), errors.Is(err, audit.ErrTampered), r.ctx.Err() != nil:
 		return errors.Join(err, r.ctx.Err())
@@ -313,6 +332,7 @@ func (r *run) replay(e *entry) error {
 			r.Back = append(r.Back, audit.Text(c.Says, maxLine))
 		}
 	}
+
 	return nil
 }
 
@@ -325,13 +345,16 @@ func (r *run) append(e *entry, rows ...audit.Projection) (audit.Opened, error) {
 		}
 		e.Set(audit.TagGrant, q.Grant[:])
 	}
+
 	// Personal values are not journaled, so their commitments could not be opened.
 	e.Fields = slices.DeleteFunc(slices.Clone(e.Fields), func(f audit.Field) bool { return f.Tag.Committed() })
+
 	// With a proof of this entry, a forged line would make a forged manifest pass. Its kind still says that there was one.
 	if manifest, ok := e.Get(audit.TagManifest); ok {
 		veiled := audit.Digest("lost-manifest", manifest)
 		e.Set(audit.TagManifest, veiled[:])
 	}
+
 	e.Set(audit.TagReplays, binary.BigEndian.AppendUint64(nil, e.index))
 	return r.tx.Append(e.Leaf, func(index uint64, leaf audit.Leaf) error {
 		var v *audit.Violation
@@ -360,6 +383,7 @@ func (r *run) done(e *entry) (fate.Change, error) {
 	if err != nil {
 		return fate.Change{}, err
 	}
+
 	var c fate.Change
 	var reserved []audit.Projection
 	switch e.Op {
@@ -373,6 +397,7 @@ func (r *run) done(e *entry) (fate.Change, error) {
 	if err != nil {
 		return fate.Change{}, err
 	}
+
 	if !inLedger {
 		again := *intent
 		opened, err := r.append(&again, reserved...)
@@ -382,12 +407,14 @@ func (r *run) done(e *entry) (fate.Change, error) {
 		e.Closes = opened.Index
 		e.Set(audit.TagIntentHash, opened.Hash[:])
 	}
+
 	for i, row := range c.Rows {
 		if cert, ok := row.(ca.PutCertificate); ok {
 			cert.Intent = e.Closes
 			c.Rows[i] = cert
 		}
 	}
+
 	return c, nil
 }
 
@@ -408,5 +435,6 @@ func (r *run) intentOf(e *entry) (intent *entry, inLedger bool, err error) {
 	if intent == nil || intent.hash != hash || intent.Kind != audit.KindIntent || intent.Op != e.Op || intent.ID != e.ID {
 		return nil, false, errors.New("the journal lacks its intent")
 	}
+
 	return intent, inLedger, nil
 }

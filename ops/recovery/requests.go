@@ -45,6 +45,7 @@ func (r *run) storedRequest(id string) (*request, error) {
 	if q := r.requests[rec.Hash]; q != nil {
 		return q, nil
 	}
+
 	q := &request{Record: rec}
 	if q.asked, err = admin.DecodeProposal(rec.Proposal); err != nil {
 		return nil, err
@@ -52,6 +53,7 @@ func (r *run) storedRequest(id string) (*request, error) {
 	if q.votes, err = r.db.Admin.Votes(r.ctx, rec.Hash); err != nil {
 		return nil, errors.Join(audit.ErrUnavailable, err)
 	}
+
 	r.requests[rec.Hash] = q
 	return q, nil
 }
@@ -73,6 +75,7 @@ func (r *run) granted(e *entry) (*request, error) {
 	if errors.Is(err, fate.ErrNothing) || err == nil && q.State != admin.Approved {
 		return nil, errUngranted
 	}
+
 	return q, err
 }
 
@@ -90,10 +93,12 @@ func (r *run) signer(e *entry, q *request, d admin.Decision) (string, error) {
 	for _, c := range r.Rosters.Changes {
 		rosters = append(rosters, c.Roster)
 	}
+
 	i := slices.IndexFunc(rosters, func(roster admin.Roster) bool { return roster.Digest() == q.asked.Roster })
 	if i < 0 {
 		return "", errUngranted
 	}
+
 	signature, _ := e.Get(audit.TagVote)
 	name, _, err := rosters[i].Signer(e.Digest(audit.TagOfficer), uint8(d), q.Proposal, signature)
 	if err != nil {
@@ -102,6 +107,7 @@ func (r *run) signer(e *entry, q *request, d admin.Decision) (string, error) {
 	if rosters[i].Asked(q.asked.Requester, name) != (d == admin.Request) {
 		return "", fate.ErrMismatch
 	}
+
 	return name, nil
 }
 
@@ -112,15 +118,18 @@ func (r *run) proposal(e *entry) (fate.Change, error) {
 	if err != nil || asked.Ledger != r.id || asked.Parameters != admin.ParametersDigest(row.Parameters) {
 		return fate.Change{}, fate.ErrMismatch
 	}
+
 	q := &request{asked: asked, from: e}
 	q.Record = admin.Record{Hash: admin.ProposalHash(raw), Proposal: raw, Parameters: row.Parameters, Expires: asked.Expires}
 	q.State = admin.Pending
+
 	if e.Has(audit.TagOfficer) {
 		if _, err := r.signer(e, q, admin.Request); err != nil {
 			return fate.Change{}, err
 		}
 		q.Signature, _ = e.Get(audit.TagVote)
 	}
+
 	return fate.Change{Rows: rows{admin.PutProposal{Record: q.Record}}, Then: func(uint64) { r.requests[q.Hash] = q }}, nil
 }
 
@@ -129,6 +138,7 @@ func (r *run) vote(e *entry) (fate.Change, error) {
 	if err != nil {
 		return fate.Change{}, err
 	}
+
 	row, _ := fate.First[admin.PutVote](e.Rows)
 	decision, _ := e.Uint(audit.TagDecision)
 	v := admin.VoteRecord{SPKI: row.SPKI, Decision: admin.Decision(decision)}
@@ -139,6 +149,7 @@ func (r *run) vote(e *entry) (fate.Change, error) {
 	if sha256.Sum256(v.SPKI) != e.Digest(audit.TagOfficer) {
 		return fate.Change{}, fate.ErrMismatch
 	}
+
 	put := admin.PutVote{Proposal: q.Hash, Officer: v.Officer, SPKI: v.SPKI, Decision: v.Decision, Signature: v.Signature, At: row.At}
 	return fate.Change{Rows: rows{put}, Then: func(index uint64) {
 		v.Leaf = index
@@ -152,6 +163,7 @@ func (r *run) grant(e *entry) (fate.Change, error) {
 	if err != nil {
 		return fate.Change{}, err
 	}
+
 	roster := r.Rosters.Current()
 	w := q.warrant(roster)
 	if _, _, err := w.Check(r.id, roster.Digest(), q.asked.NotBefore); err != nil { // the rules check the entry's time
@@ -160,6 +172,7 @@ func (r *run) grant(e *entry) (fate.Change, error) {
 	if admin.ParametersDigest(q.Parameters) != q.asked.Parameters {
 		return fate.Change{}, fate.ErrMismatch
 	}
+
 	row, _ := fate.First[admin.SpendProposal](e.Rows)
 	spend := admin.SpendProposal{Proposal: q.Hash, Grant: w.Grant(), Roster: roster.Version, Node: row.Node, At: row.At}
 	var indexes []byte
@@ -167,6 +180,7 @@ func (r *run) grant(e *entry) (fate.Change, error) {
 		spend.Votes = append(spend.Votes, v.Leaf)
 		indexes = binary.BigEndian.AppendUint64(indexes, v.Leaf)
 	}
+
 	e.Set(audit.TagGrant, spend.Grant[:])
 	e.Set(audit.TagVotes, indexes)
 	return fate.Change{Rows: rows{spend}, Then: func(uint64) { q.State, q.Grant = admin.Approved, spend.Grant }}, nil
@@ -177,10 +191,12 @@ func (r *run) end(e *entry) (fate.Change, error) {
 	if err != nil {
 		return fate.Change{}, err
 	}
+
 	row, _ := fate.First[admin.EndProposal](e.Rows)
 	if row.Result != nil && audit.Digest("result", row.Result) != e.Digest(audit.TagSubject) {
 		return fate.Change{}, fate.ErrMismatch
 	}
+
 	end := admin.EndProposal{Proposal: q.Hash, From: q.State, To: admin.State(e.Text(audit.TagOutcome)), Result: row.Result}
 	end.Reason = e.Text(audit.TagReason)
 	return fate.Change{Rows: rows{end}, Then: func(uint64) { q.State = end.To }}, nil
@@ -210,16 +226,19 @@ func (r *run) roster(e *entry) (fate.Change, error) {
 	if err != nil {
 		return fate.Change{}, err
 	}
+
 	before := r.Rosters.Current()
 	c := admin.RosterChange{Roster: p.Roster, Warrant: *q.warrant(before)}
 	if err := c.Follows(before.Digest()); err != nil {
 		return fate.Change{}, err
 	}
 	c.Warrant.Votes = r.countedVotes(q, c.Warrant.Votes)
+
 	var differences []string
 	for _, d := range before.Differences(c.Roster) {
 		differences = append(differences, d.What)
 	}
+
 	return fate.Change{
 		Rows: rows{admin.PutRosterChange{RosterChange: c}},
 		Says: fmt.Sprintf("version %d of the people and quorum, which changes: %s", c.Roster.Version, strings.Join(differences, ", ")),
@@ -235,15 +254,18 @@ func (r *run) countedVotes(q *request, approvals []admin.VoteRecord) []admin.Vot
 	if q.GrantLeaf == 0 {
 		return approvals
 	}
+
 	i := slices.IndexFunc(r.events, func(e *entry) bool { return e.index == q.GrantLeaf })
 	if i < 0 {
 		return approvals
 	}
+
 	list, _ := r.events[i].Get(audit.TagVotes)
 	counted := map[uint64]bool{}
 	for index := range slices.Chunk(list, 8) { // the rules have checked its length
 		counted[binary.BigEndian.Uint64(index)] = true
 	}
+
 	return slices.DeleteFunc(approvals, func(v admin.VoteRecord) bool { return !counted[v.Leaf] })
 }
 
@@ -252,12 +274,14 @@ func (r *run) policy(e *entry) (fate.Change, error) {
 	if err != nil {
 		return fate.Change{}, err
 	}
+
 	d := policy.Document{Kind: e.Text(audit.TagPolicyKind), Name: e.Text(audit.TagPolicyName), Author: q.asked.Requester, Made: e.Time}
 	if row, ok := fate.First[policy.Enforce](e.Rows); ok {
 		d.JSON, d.Version = row.JSON, row.Version
 	} else if row, ok := fate.First[policy.Reinstate](e.Rows); ok {
 		d.JSON, d.Version = row.JSON, row.Version
 	}
+
 	if d.Digest() != e.Digest(audit.TagSubject) || d.Version > 1<<31 { // the rules compare the entry with the acts
 		return fate.Change{}, fate.ErrMismatch
 	}
@@ -268,5 +292,6 @@ func (r *run) policy(e *entry) (fate.Change, error) {
 		end := policy.Enforce{Kind: d.Kind, Name: d.Name}
 		return fate.Change{Rows: rows{end}, Says: fmt.Sprintf("the end of %s %s", d.Kind, d.Name)}, nil
 	}
+
 	return fate.Change{Rows: rows{policy.Reinstate{Document: d}}, Says: fmt.Sprintf("%s %s, as approved", d.Kind, d.Name)}, nil
 }

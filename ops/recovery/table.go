@@ -33,6 +33,7 @@ func NewTable(features feature.List) *Table {
 		if k.Recovery != fate.Returns {
 			continue
 		}
+
 		for _, op := range k.Ops {
 			t.replayed[op] = true
 		}

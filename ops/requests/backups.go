@@ -49,14 +49,17 @@ func WithManifests(actions map[string]admin.Action, hsm *hsmstore.Store, save fu
 			}
 			return result, err
 		}
+
 		actions[name] = action
 	}
+
 	return actions
 }
 
 func (a Backups) checkDesignate(ctx context.Context, p admin.RecipientParameters) error {
 	ctx, cancel := context.WithTimeout(ctx, inspectTime)
 	defer cancel()
+
 	_, now, err := a.Tokens.RecipientCandidate(ctx, p.Name)
 	if err != nil {
 		return err
@@ -66,6 +69,7 @@ func (a Backups) checkDesignate(ctx context.Context, p admin.RecipientParameters
 		return fmt.Errorf("serial: the token of backup recipient %s is now %s, but the request says %s; ask for it again",
 			p.Name, now.Serial, audit.Text(p.Serial, 64))
 	}
+
 	return nil
 }
 
@@ -78,25 +82,30 @@ func (a Backups) designate(ctx context.Context, g *admin.Grant, p admin.Recipien
 	if now != p {
 		return nil, fmt.Errorf("%w: the officers approved token %s, but %s was found", hsmstore.ErrToken, p.Serial, now.Serial)
 	}
+
 	rec, err := a.HSM.Backups.Designate(ctx, g, cfg)
 	if err != nil {
 		return nil, err
 	}
+
 	return map[string]any{"recipient": rec.Name, "serial": rec.Serial, "next": "chancery hsm backup " + rec.Name}, nil
 }
 
 func (a Backups) checkRemoveRecipient(ctx context.Context, p admin.RecipientParameters) error {
 	ctx, cancel := context.WithTimeout(ctx, inspectTime)
 	defer cancel()
+
 	all, err := a.HSM.Backups.Recipients(ctx)
 	if err != nil {
 		return err
 	}
+
 	for _, r := range all {
 		if r.Name == p.Name && r.Serial == p.Serial && !r.Removed {
 			return nil
 		}
 	}
+
 	return fmt.Errorf("name: there is no backup recipient %q with token %q", audit.Text(p.Name, 64), audit.Text(p.Serial, 64))
 }
 
@@ -107,23 +116,28 @@ func (a Backups) removeRecipient(ctx context.Context, g *admin.Grant, p admin.Re
 func (a Backups) checkBackup(ctx context.Context, p admin.BackupParameters) error {
 	ctx, cancel := context.WithTimeout(ctx, inspectTime)
 	defer cancel()
+
 	missing, err := a.HSM.Backups.MissingBackups(ctx, p.Recipient)
 	if err != nil {
 		return err
 	}
+
 	all, err := a.HSM.Backups.Recipients(ctx)
 	if err != nil {
 		return err
 	}
+
 	for _, r := range all {
 		if r.Name == p.Recipient && r.Serial != p.Serial {
 			return fmt.Errorf("serial: backup recipient %s is token %s, but the request says %s",
 				r.Name, r.Serial, audit.Text(p.Serial, 64))
 		}
 	}
+
 	if len(missing) == 0 {
 		return fmt.Errorf("recipient: %s already has every key; its manifest needs no approval", p.Recipient)
 	}
+
 	return nil
 }
 

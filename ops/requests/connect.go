@@ -59,6 +59,7 @@ func KeysToConnect(purposes feature.Purposes, offer connect.Offer, p connect.Par
 	if err != nil {
 		return nil, err
 	}
+
 	for _, key := range wanted {
 		spec, err := keySpec(purposes, key)
 		if err != nil {
@@ -66,5 +67,6 @@ func KeysToConnect(purposes feature.Purposes, offer connect.Offer, p connect.Par
 		}
 		specs = append(specs, spec)
 	}
+
 	return specs, nil
 }

@@ -32,6 +32,7 @@ func Declared(features feature.List) request.List {
 	for _, d := range features {
 		all = append(all, d.Requests...)
 	}
+
 	return all
 }
 

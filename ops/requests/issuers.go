@@ -115,16 +115,19 @@ func (a Issuers) makeIssuer(ctx context.Context, g *admin.Grant, p admin.IssuerP
 	if err != nil {
 		return nil, err
 	}
+
 	if !p.KeyThere {
 		if _, err := a.HSM.Lifecycle.GenerateKeys(ctx, g, key); err != nil {
 			return nil, err
 		}
 		audit.Failpoint("issuer-key")
 	}
+
 	prepared, err := a.Authority.Hierarchy.PrepareIssuer(ctx, g, spec)
 	if err != nil {
 		return nil, err
 	}
+
 	return a.issueCA(ctx, prepared)
 }
 
@@ -202,10 +205,12 @@ func (a Issuers) requireActive(ctx context.Context, issuer string) error {
 	if err != nil {
 		return err
 	}
+
 	for _, i := range issuers {
 		if i.Name != issuer {
 			continue
 		}
+
 		k, err := a.HSM.Key(i.Key)
 		if err != nil {
 			return err
@@ -214,6 +219,7 @@ func (a Issuers) requireActive(ctx context.Context, issuer string) error {
 			return fmt.Errorf("issuer %s cannot sign: %w", issuer, err)
 		}
 	}
+
 	return nil
 }
 
@@ -225,10 +231,12 @@ func (a Issuers) issueCA(ctx context.Context, p *ca.Prepared) (map[string]any, e
 	if err := a.Publisher.FreshCRLs(ctx); err != nil {
 		a.Log.Warn("the first CRL of a new issuer is late", "err", err)
 	}
+
 	sum := sha256.Sum256(c.DER)
 	result := map[string]any{"serial": c.Serial, "certificate_sha256": hex.EncodeToString(sum[:]), "entry": c.Done}
 	if warnings := c.Warnings(); warnings != nil {
 		result["warnings"] = warnings
 	}
+
 	return result, nil
 }

@@ -31,11 +31,13 @@ func issuerPlan(p admin.IssuerParameters) (key hsmstore.KeySpec, spec ca.IssuerS
 		return key, spec, fmt.Errorf("algorithm %q cannot be used for issuers; allowed: %s",
 			audit.Text(p.Algorithm, 64), strings.Join(issuerAlgorithms, ", "))
 	}
+
 	for _, name := range append([]string{p.Name, p.Parent}, p.Members...) {
 		if err := hsmconfig.CheckName("issuer or member", name); err != nil {
 			return key, spec, err
 		}
 	}
+
 	key = hsmstore.KeySpec{Name: p.Name, Purpose: audit.PurposeIssuer, Algorithm: p.Algorithm, Subject: subject, Members: p.Members}
 	spec = ca.IssuerSpec{Name: p.Name, Profile: p.Profile, KeyName: p.Name, RawSubject: subject, Parent: p.Parent}
 	spec.Limits, err = certprofile.ParseConstraints(p.Permit, p.Deny)

@@ -52,12 +52,14 @@ func keyRotationActs(p keys.Rotation) (list []string, err error) {
 	if err != nil {
 		return nil, err
 	}
+
 	for _, spec := range r.specs {
 		list = append(list, spec.Act())
 	}
 	for _, c := range r.changes {
 		list = append(list, c.Act())
 	}
+
 	return list, nil
 }
 
@@ -80,6 +82,7 @@ func (a KeyRotations) recheck(ctx context.Context, p keys.Rotation) error {
 	if err != nil {
 		return err
 	}
+
 	k, err := a.Keys.Life.Find(ctx, r.Name)
 	if err != nil {
 		return err
@@ -87,15 +90,18 @@ func (a KeyRotations) recheck(ctx context.Context, p keys.Rotation) error {
 	if err := k.Check(a.Keys.Life.Purposes, r.Rotation); err != nil {
 		return err
 	}
+
 	set, err := a.Book.InForce(ctx)
 	if err != nil {
 		return err
 	}
+
 	if check := a.Keys.Life.Purposes.Named(k.Purpose).CheckNewVersion; check != nil && bringsVersion(p) {
 		if err := check(set, r.Name); err != nil {
 			return err
 		}
 	}
+
 	for _, spec := range r.specs {
 		if nameFree(a.Keys.HSM, spec.Name) != nil {
 			return fmt.Errorf("the next version of key %s would be named %s, but an unrelated key has that name", r.Name, spec.Name)
@@ -104,6 +110,7 @@ func (a KeyRotations) recheck(ctx context.Context, p keys.Rotation) error {
 			return err
 		}
 	}
+
 	return nil
 }
 
@@ -136,6 +143,7 @@ func (a KeyRotations) rotate(ctx context.Context, g *admin.Grant, p keys.Rotatio
 	if err := a.recheck(ctx, p); err != nil {
 		return nil, err
 	}
+
 	r, err := workOf(p)
 	if err != nil {
 		return nil, err
@@ -143,15 +151,18 @@ func (a KeyRotations) rotate(ctx context.Context, g *admin.Grant, p keys.Rotatio
 	if err := a.Book.Activate(ctx, g, r.changes, "officers"); err != nil {
 		return nil, err
 	}
+
 	result := RotatedKey{Name: r.Name, Version: r.Current, Key: versions.Name(r.Name, r.Current)}
 	if len(r.specs) > 0 {
 		if _, err := a.Keys.HSM.Lifecycle.GenerateKeys(ctx, g, r.specs...); err != nil {
 			return nil, err
 		}
 	}
+
 	for _, spec := range r.specs {
 		result.Generated = append(result.Generated, spec.Name)
 	}
+
 	k, err := a.Keys.Life.Find(ctx, r.Name)
 	if err != nil { // the rotation is done all the same
 		a.Log.Warn("a key could not be read after its rotation", "key", r.Name, "err", err)
@@ -160,6 +171,7 @@ func (a KeyRotations) rotate(ctx context.Context, g *admin.Grant, p keys.Rotatio
 		result.Version = k.Current
 		result.NeedsBackup = r.Current
 	}
+
 	current, err := a.Keys.HSM.KeyInAnyState(result.Key)
 	if err != nil {
 		return nil, err
@@ -168,5 +180,6 @@ func (a KeyRotations) rotate(ctx context.Context, g *admin.Grant, p keys.Rotatio
 	if err := a.Certify(ctx, r.Name); err != nil {
 		a.Log.Warn("the new version of a key has no certificate yet", "key", result.Key, "err", err)
 	}
+
 	return result, nil
 }

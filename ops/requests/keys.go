@@ -79,14 +79,17 @@ func (a Keys) mayCreate(ctx context.Context, spec hsmstore.KeySpec) error {
 	if err := mayGenerate(a.HSM, spec); err != nil {
 		return err
 	}
+
 	profile := a.Life.Purposes.Named(spec.Purpose.String()).Profile
 	if profile == "" {
 		return nil
 	}
+
 	err := a.Authority.MayCertify(ctx, profile, spec.Algorithm)
 	if declined := (&refusal.Error{}); errors.As(err, &declined) {
 		return &refusal.Error{Code: refusal.BadProposal, Field: "algorithm", Detail: declined.Detail}
 	}
+
 	return err
 }
 
@@ -195,6 +198,7 @@ func (a Keys) destroyKey(ctx context.Context, g *admin.Grant, p admin.DestroyPar
 	if err := a.sparesOtherVersions(ctx, p.Name); err != nil {
 		return nil, err
 	}
+
 	report, err := a.HSM.Lifecycle.Destroy(ctx, g, p.Name)
 	if err != nil {
 		return report, err
@@ -202,6 +206,7 @@ func (a Keys) destroyKey(ctx context.Context, g *admin.Grant, p admin.DestroyPar
 	if err := a.revokeCertificatesOf(ctx, p.SPKI); err != nil {
 		return report, fmt.Errorf("key %s is destroyed, but a certificate of it is still valid; revoke that: %w", p.Name, err)
 	}
+
 	return report, nil
 }
 
@@ -211,6 +216,7 @@ func (a Keys) revokeCertificatesOf(ctx context.Context, spki string) error {
 	if err != nil {
 		return err
 	}
+
 	for _, purpose := range a.Life.Purposes {
 		if !purpose.RevokedWithKey {
 			continue
@@ -219,6 +225,7 @@ func (a Keys) revokeCertificatesOf(ctx context.Context, spki string) error {
 			return err
 		}
 	}
+
 	return nil
 }
 

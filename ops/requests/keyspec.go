@@ -60,11 +60,13 @@ func issuerKey(p admin.KeyParameters) (spec hsmstore.KeySpec, err error) {
 		return spec, fmt.Errorf("algorithm %q cannot be used for issuers; allowed: %s",
 			audit.Text(p.Algorithm, 64), strings.Join(issuerAlgorithms, ", "))
 	}
+
 	for _, name := range append([]string{p.Name}, p.Members...) {
 		if err := hsmconfig.CheckName("key or member", name); err != nil {
 			return spec, err
 		}
 	}
+
 	subject, err := certprofile.SubjectDER(p.Subject)
 	return hsmstore.KeySpec{Name: p.Name, Purpose: audit.PurposeIssuer, Algorithm: p.Algorithm, Subject: subject, Members: p.Members}, err
 }
@@ -74,10 +76,12 @@ func adoptSpec(purposes feature.Purposes, p admin.AdoptParameters) (spec hsmstor
 	if err != nil {
 		return spec, fmt.Errorf("purpose: %w", err)
 	}
+
 	id, err := hex.DecodeString(p.CKAID)
 	if err != nil {
 		return spec, errors.New("cka_id must be hex digits")
 	}
+
 	spec = hsmstore.AdoptSpec{
 		Name:        p.Name,
 		Purpose:     purpose,
@@ -89,6 +93,7 @@ func adoptSpec(purposes feature.Purposes, p admin.AdoptParameters) (spec hsmstor
 		AcceptWeak:  p.AcceptWeak,
 		Attestation: p.Attestation,
 	}
+
 	return spec, purposes.CheckAlgorithm(purpose.String(), p.Algorithm)
 }
 
@@ -97,6 +102,7 @@ func importSpec(purposes feature.Purposes, p admin.ImportParameters) (spec hsmst
 	if err != nil {
 		return spec, fmt.Errorf("purpose: %w", err)
 	}
+
 	spec = hsmstore.ImportSpec{
 		Name:      p.Name,
 		Purpose:   purpose,
@@ -107,5 +113,6 @@ func importSpec(purposes feature.Purposes, p admin.ImportParameters) (spec hsmst
 		Blob:      p.Blob,
 		Members:   p.Members,
 	}
+
 	return spec, purposes.CheckAlgorithm(purpose.String(), p.Algorithm)
 }

@@ -39,6 +39,7 @@ func (a Members) Actions() map[string]admin.Action {
 func (a Members) checkAddMember(ctx context.Context, p admin.MemberParameters) error {
 	ctx, cancel := context.WithTimeout(ctx, inspectTime)
 	defer cancel()
+
 	now, err := a.Tokens.Candidate(ctx, p.Name)
 	if err != nil {
 		return err
@@ -48,6 +49,7 @@ func (a Members) checkAddMember(ctx context.Context, p admin.MemberParameters) e
 		return fmt.Errorf("name: the token of HSM %s is now %s by %s, but the request says %s by %s; ask for it again",
 			p.Name, now.Serial, now.Manufacturer, audit.Text(p.Serial, 64), audit.Text(p.Manufacturer, 64))
 	}
+
 	return nil
 }
 
@@ -57,16 +59,19 @@ func (a Members) addMember(ctx context.Context, g *admin.Grant, p admin.MemberPa
 		return nil, err
 	}
 	now.Why = p.Why // it is not a fact of the token
+
 	if now != p {
 		return nil, fmt.Errorf(
 			"%w: the officers approved token %s (%s, replication %q, weak_unwrap %t), now it is %s (%s, replication %q, weak_unwrap %t); "+
 				"ask them again", hsmstore.ErrToken, p.Serial, p.Module, p.Replication, p.WeakUnwrap, now.Serial, now.Module,
 			now.Replication, now.WeakUnwrap)
 	}
+
 	cfg, _, err := a.Tokens.Inspect(ctx, p.Name)
 	if err != nil {
 		return nil, err
 	}
+
 	steps := []string{}
 	err = a.HSM.Membership.AddMember(ctx, g, cfg, func(step string) {
 		a.Log.Info("adding HSM member", "member", p.Name, "step", step)
@@ -90,6 +95,7 @@ func (a Members) checkRemoveMember(_ context.Context, p admin.RemoveParameters) 
 			return nil
 		}
 	}
+
 	return fmt.Errorf("name: there is no HSM %q", audit.Text(p.Name, 64))
 }
 
@@ -102,11 +108,13 @@ func (a Members) checkSplit(ctx context.Context, p admin.SplitParameters) error 
 	if err != nil {
 		return err
 	}
+
 	holders := rosters.Current().ShareHolders()
 	if p.Threshold < admin.MinQuorum || p.Threshold > admin.MaxQuorum || p.Threshold > len(holders) {
 		return fmt.Errorf("threshold: %d of %d officers with a CLI key is not possible; M must be %d to %d",
 			p.Threshold, len(holders), admin.MinQuorum, admin.MaxQuorum)
 	}
+
 	if !slices.ContainsFunc(a.HSM.Members(), func(m hsmstore.MemberStatus) bool { return m.Name == p.Member }) {
 		return fmt.Errorf("member: there is no HSM %q", audit.Text(p.Member, 64))
 	}
@@ -115,6 +123,7 @@ func (a Members) checkSplit(ctx context.Context, p admin.SplitParameters) error 
 			"member: the SO of %s is opened by the vendor's quorum at the device (so_pin: device), so there is no SO PIN to split; "+
 				"change who belongs to the quorum with the vendor's tools", p.Member)
 	}
+
 	return nil
 }
 

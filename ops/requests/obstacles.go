@@ -95,6 +95,7 @@ func (a Issuers) readyToMake(ctx context.Context, effort admin.Effort, p admin.I
 	if p.KeyThere {
 		return nil
 	}
+
 	nodes := nodesUpgraded(ctx, a.OlderNodes, key.Purpose.String(), key.Algorithm)
 	return errors.Join(nodes, a.HSM.Lifecycle.ReadyToGenerate(ctx, effort, key))
 }

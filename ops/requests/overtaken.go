@@ -17,21 +17,25 @@ func (a Policies) overtaken(ctx context.Context, made uint64, p policy.Parameter
 	if err != nil {
 		return err
 	}
+
 	for _, c := range p.Changes {
 		now, active := set.Find(c.Kind, c.Name)
 		if bytes.Equal(now.JSON, c.Document) { // it changes nothing, as after its twin
 			continue
 		}
+
 		changed := now.Leaf > made
 		if !active {
 			if changed, err = a.retiredSince(ctx, made, c); err != nil {
 				return err
 			}
 		}
+
 		if changed {
 			return fmt.Errorf("the policy of %s was changed in the meantime: %w", c.Name, admin.ErrOvertaken)
 		}
 	}
+
 	return nil
 }
 
@@ -47,14 +51,17 @@ func (a Policies) retiredSince(ctx context.Context, entry uint64, c policy.Chang
 	if !slices.ContainsFunc(all, func(d policy.Document) bool { return d.State == policy.Retired }) {
 		return false, nil
 	}
+
 	done, err := a.Requests(ctx, admin.Done, requestsSearched)
 	if err != nil {
 		return false, err
 	}
+
 	failed, err := a.Requests(ctx, admin.Failed, requestsSearched) // it may have made some of its changes
 	if err != nil {
 		return false, err
 	}
+
 	retires := func(other policy.Change) bool {
 		return other.Kind == c.Kind && other.Name == c.Name && other.Document == nil
 	}

@@ -111,6 +111,7 @@ func (a Policies) warnings(ctx context.Context, r *feature.Review, by admin.Prin
 		all.Routes = append(all.Routes, w.Routes...)
 		all.Stopped = append(all.Stopped, w.Stopped...)
 	}
+
 	return slices.Concat(all.Data, all.Access, all.Routes, defaultsToMLDSA(r), all.Stopped), nil
 }
 

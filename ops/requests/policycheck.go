@@ -81,6 +81,7 @@ func (a Policies) checkOn(r *feature.Review) error {
 			}
 		}
 	}
+
 	return nil
 }
 
@@ -143,6 +144,7 @@ func (a Policies) checkRequesters(r *feature.Review) error {
 			}
 		}
 	}
+
 	return nil
 }
 
@@ -166,11 +168,13 @@ func (a Policies) checkExist(named feature.References, set *policy.Set) error {
 			return fmt.Errorf("there is no issuer %q; create it first", refusal.Clip(name))
 		}
 	}
+
 	for _, name := range named.Profiles {
 		if !feature.HasProfile(set, name) {
 			return fmt.Errorf("there is no profile %q; activate it first, or in the same request", refusal.Clip(name))
 		}
 	}
+
 	return nil
 }
 

@@ -48,6 +48,7 @@ func TestEveryListRefusesAPatternThatMatchesNobody(t *testing.T) {
 		"machine:shop/ada", "machine:shop/officer:ada ", "machine:shop/officer:ada\u200b", "machine:shop/**", "Machine:shop/*",
 		"login:ci/job", "login:ci/job/", "login:ci//*", "login: ci/*", "officer:", "officer:ada/*", "oidc:", "admin-token2",
 	}
+
 	for _, l := range listsOfRequesters {
 		for _, pattern := range mistakes {
 			changes := changeOf(l.kind, l.document, pattern)
@@ -85,11 +86,13 @@ func TestAListTakesOnlyTheCallersThatReachIt(t *testing.T) {
 			if l.kind+" "+l.member != c.list {
 				continue
 			}
+
 			for pattern := range strings.FieldsSeq(c.accepted) {
 				if err := requestersRefusal(policy.NewSet(), changeOf(l.kind, l.document, pattern)); err != nil {
 					t.Errorf("got %v, want the pattern accepted", err)
 				}
 			}
+
 			for pattern := range strings.FieldsSeq(c.refused) {
 				if err := requestersRefusal(policy.NewSet(), changeOf(l.kind, l.document, pattern)); err == nil {
 					t.Errorf("%s accepts %q, want it refused", c.list, pattern)

@@ -58,12 +58,15 @@ func rotationActs(p RotationParameters) (list []string, err error) {
 			return nil, err
 		}
 	}
+
 	if p.CrossSign {
 		list = append(list, admin.CrossSignAct(p.Name, p.Successor))
 	}
+
 	for _, c := range p.Changes {
 		list = append(list, c.Act())
 	}
+
 	return list, nil
 }
 
@@ -89,14 +92,17 @@ func (a Rotations) ready(ctx context.Context, effort admin.Effort, p RotationPar
 	if err := allUpgraded(ctx, a.OlderNodes); err != nil {
 		return err
 	}
+
 	if p.CrossSign {
 		if err := a.Issuers.readyToSign(ctx, p.Name); err != nil {
 			return err
 		}
 	}
+
 	if p.Exists {
 		return nil
 	}
+
 	return a.Issuers.readyToMake(ctx, effort, *p.Issuer)
 }
 
@@ -106,6 +112,7 @@ func (a Rotations) checkCurrent(ctx context.Context, p RotationParameters) error
 	if p.Exists != a.Policies.HasIssuer(p.Successor) {
 		return fmt.Errorf("the issuers have changed since the rotation was planned; ask again: chancery ca rotate %s", p.Name)
 	}
+
 	needed, err := a.HandOver(ctx, p)
 	if err != nil {
 		return err
@@ -113,6 +120,7 @@ func (a Rotations) checkCurrent(ctx context.Context, p RotationParameters) error
 	if !reflect.DeepEqual(needed, p.Changes) {
 		return fmt.Errorf("the policies have changed since the rotation was planned; ask again: chancery ca rotate %s", p.Name)
 	}
+
 	return nil
 }
 
@@ -122,20 +130,24 @@ func (a Rotations) rotate(ctx context.Context, g *admin.Grant, p RotationParamet
 	if err := a.checkCurrent(ctx, p); err != nil {
 		return nil, err
 	}
+
 	result := map[string]any{"successor": p.Successor}
 	if !p.Exists {
 		if result["certificate"], err = a.Issuers.makeIssuer(ctx, g, *p.Issuer); err != nil {
 			return nil, err
 		}
 	}
+
 	if p.CrossSign {
 		if result["cross_certificate"], err = a.crossSign(ctx, g, p.Name, *p.Issuer); err != nil {
 			return nil, err
 		}
 	}
+
 	if err := a.checkCurrent(ctx, withSuccessor(p)); err != nil { // a ceremony may have waited for shares
 		return nil, err
 	}
+
 	return result, a.Policies.Book.Activate(ctx, g, p.Changes, "officers")
 }
 

@@ -91,6 +91,7 @@ func (s *Service) Run(ctx context.Context) error {
 		} else if err != nil && ctx.Err() == nil {
 			s.log.Warn("requests for successors could not be prepared", "err", err)
 		}
+
 		select {
 		case <-ctx.Done():
 			return nil
@@ -107,10 +108,12 @@ func (s *Service) Check(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+
 	needs, err := s.find(ctx)
 	if err != nil {
 		return err
 	}
+
 	if len(pending)+len(needs) > 0 {
 		running, err := s.own(ctx, admin.Approved)
 		if err != nil {
@@ -120,10 +123,12 @@ func (s *Service) Check(ctx context.Context) error {
 			return errBusy
 		}
 	}
+
 	for _, a := range slices.Backward(pending) { // the oldest first: it may have votes
 		if time.Until(a.Asked.Expires) <= 0 { // the board ends it
 			continue
 		}
+
 		at := slices.IndexFunc(needs, func(n Need) bool { return n.Request == "" && n.isMetBy(a) })
 		if at >= 0 {
 			needs[at].Request = a.ID
@@ -133,6 +138,7 @@ func (s *Service) Check(ctx context.Context) error {
 			return err
 		}
 	}
+
 	for i := range needs {
 		if needs[i].Request == "" && needs[i].parameters != nil {
 			if err := s.ask(ctx, &needs[i]); err != nil {
@@ -140,9 +146,11 @@ func (s *Service) Check(ctx context.Context) error {
 			}
 		}
 	}
+
 	if err := s.noteFailures(ctx, needs); err != nil {
 		return err
 	}
+
 	s.needs.Store(&needs)
 	return nil
 }
@@ -196,6 +204,7 @@ func (s *Service) find(ctx context.Context) (needs []Need, err error) {
 	if err != nil {
 		return nil, err
 	}
+
 	for _, d := range due {
 		n := Need{Issuer: d.Name, Ends: d.Ends, action: admin.RotateIssuer}
 		if d.Obstacle != nil {
@@ -205,6 +214,7 @@ func (s *Service) find(ctx context.Context) (needs []Need, err error) {
 		}
 		needs = append(needs, n)
 	}
+
 	machines, err := s.machines.DueForRenewal(ctx)
 	if err != nil {
 		return needs, err
@@ -212,12 +222,14 @@ func (s *Service) find(ctx context.Context) (needs []Need, err error) {
 	if len(machines) == 0 {
 		return needs, nil
 	}
+
 	n := Need{Ends: machines[0].End(), action: admin.RenewMachines}
 	p := admin.RenewMachinesParameters{Until: time.Now().UTC().Truncate(time.Second).AddDate(0, 0, 365)}
 	for _, m := range machines[:min(len(machines), admin.MaxRenewed)] {
 		n.Machines = append(n.Machines, m.Name)
 		p.Machines = append(p.Machines, m.Renewed())
 	}
+
 	p.Reason = fmt.Sprintf("The access of these programs ends, the first on %s. They keep their credentials and roles for another year. "+
 		"Revoke any that should end: it is then left out.", n.Ends.Format(time.DateOnly))
 	n.parameters, err = canonical(p)
@@ -239,6 +251,7 @@ func (s *Service) ask(ctx context.Context, n *Need) error {
 		if err != nil {
 			return err
 		}
+
 		// The board gives a reason if it cancels a request itself, as when the officers change.
 		at := slices.IndexFunc(ended, func(a *admin.Approval) bool { return a.Reason == "" && n.wasDeclinedIn(a) })
 		if at >= 0 {
@@ -247,6 +260,7 @@ func (s *Service) ask(ctx context.Context, n *Need) error {
 			return nil
 		}
 	}
+
 	a, err := s.board.Propose(ctx, admin.Ask{Action: n.action, Parameters: n.parameters, Lifetime: admin.MaxLifetime, Requester: Requester})
 	if r := refusal.As(err); r != nil {
 		n.Obstacle = r.Detail
@@ -255,6 +269,7 @@ func (s *Service) ask(ctx context.Context, n *Need) error {
 	if err != nil {
 		return err
 	}
+
 	n.Request = a.ID
 	n.Obstacle = a.WaitsFor
 	s.log.Warn("something is near its end; a request for its successor waits for the officers",

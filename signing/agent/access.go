@@ -33,6 +33,7 @@ func ParseAccess(rules []string) (*Access, error) {
 		if who == "" || slices.Contains(r.keys, "") {
 			return nil, fmt.Errorf("%q is not a rule; write USER=KEY,KEY or %%GROUP=KEY", text)
 		}
+
 		var err error
 		if group, ok := strings.CutPrefix(who, "%"); ok {
 			r.who, err = groupNamed(group)
@@ -44,6 +45,7 @@ func ParseAccess(rules []string) (*Access, error) {
 		}
 		a.rules = append(a.rules, r)
 	}
+
 	return a, nil
 }
 
@@ -107,11 +109,13 @@ func userOf(uid int, groups ...int) unixIdentity {
 		return p
 	}
 	p.name = u.Username
+
 	ids, _ := u.GroupIds() // without them the user has fewer keys, not more
 	for _, id := range ids {
 		if gid, err := strconv.Atoi(id); err == nil {
 			p.groups = append(p.groups, gid)
 		}
 	}
+
 	return p
 }

@@ -34,8 +34,10 @@ type Agent struct {
 // Serve handles connections until the context is done, and closes the listener.
 func (a *Agent) Serve(ctx context.Context, l *net.UnixListener) error {
 	defer context.AfterFunc(ctx, func() { l.Close() })()
+
 	var all sync.WaitGroup
 	defer all.Wait()
+
 	for {
 		conn, err := l.AcceptUnix()
 		if ctx.Err() != nil {
@@ -49,6 +51,7 @@ func (a *Agent) Serve(ctx context.Context, l *net.UnixListener) error {
 			}
 			continue
 		}
+
 		all.Go(func() {
 			defer context.AfterFunc(ctx, func() { conn.Close() })()
 			defer conn.Close()
@@ -64,6 +67,7 @@ func (a *Agent) serve(ctx context.Context, conn *net.UnixConn) {
 		a.Log.Error("reading peer credentials", "err", err)
 		return
 	}
+
 	who := userOf(int(peer.Uid), int(peer.Gid))
 	log := a.Log.With("user", who.name, "pid", peer.Pid)
 	if !a.addClient(who.uid) {
@@ -71,6 +75,7 @@ func (a *Agent) serve(ctx context.Context, conn *net.UnixConn) {
 		return
 	}
 	defer a.removeClient(who.uid)
+
 	c, err := a.newClient(ctx, who, log, conn)
 	if err == nil {
 		err = c.serve()
@@ -138,14 +143,17 @@ func (a *Agent) newClient(ctx context.Context, who unixIdentity, log *slog.Logge
 			if err != nil {
 				return nil, fmt.Errorf("showing key %s: %w", k.Name, err)
 			}
+
 			for _, o := range shown {
 				if _, err := c.object(o.handle); err == nil {
 					return nil, fmt.Errorf("key %s has by chance the handle of another key; serve it from a second agent", k.Name)
 				}
 			}
+
 			c.objects = append(c.objects, shown...)
 		}
 	}
+
 	return c, nil
 }
 

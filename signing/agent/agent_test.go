@@ -44,11 +44,13 @@ var keys = sync.OnceValues(func() (crypto.Signer, crypto.Signer) {
 
 func newAgent(t testing.TB, rules ...string) (*agent.Agent, *software) {
 	t.Helper()
+
 	ec, rs := keys()
 	access, err := agent.ParseAccess(rules)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	s := &software{keys: map[string]crypto.Signer{"ec": ec, "rsa": rs, "pss": rs}}
 	return &agent.Agent{Access: access, Server: s, Log: slog.New(slog.DiscardHandler),
 		Keys: []agent.Key{
@@ -66,10 +68,12 @@ func FuzzClient(f *testing.F) {
 		f.Add(join(generate, frame(decryptInit, "uMu", u64(1), mechanism, key), frame(35, "uayfy", u64(1), array(iv), u32(16)),
 			frame(36, "ufy", u64(1), u32(16)), frame(21, "uuaA", u64(1), key, template(onToken))))
 	}
+
 	f.Add(join(hello, session, frame(20, "uaA", u64(1), template(dataClass, attribute(0x11, counted(iv))))))
 	f.Add([]byte{0})
 	f.Add(join(hello, session, signInit(1, mechanismECDSA), sign(make([]byte, 32), 64)))
 	f.Add(append(join(hello), 0, 0, 0, 1, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff))
+
 	f.Fuzz(func(t *testing.T, sent []byte) {
 		a := familyAgent(t, &keeper{values: map[string][]byte{}})
 		if _, err := a.Talk(t.Context(), 1000, sent); err != nil && strings.Contains(err.Error(), "runtime error") {
@@ -112,6 +116,7 @@ func TestSign(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
+
 			size, code := answer(got)
 			if x.code == 0x70 { // C_SignInit says so, and C_Sign that nothing was begun
 				code = x.code
@@ -142,6 +147,7 @@ func TestListen(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer os.RemoveAll(dir)
+
 	path := filepath.Join(dir, "s")
 	l, err := agent.Listen(path, 0o666, -1)
 	if err != nil {
@@ -150,6 +156,7 @@ func TestListen(t *testing.T) {
 	if _, err := agent.Listen(path, 0o666, -1); err == nil || !strings.Contains(err.Error(), "another agent") {
 		t.Errorf("two agents: %v", err)
 	}
+
 	a, err := agent.ParseAccess([]string{"4000=web"})
 	if err != nil {
 		t.Fatal(err)
@@ -157,12 +164,14 @@ func TestListen(t *testing.T) {
 	if _, err := a.Reach(path); err == nil || !strings.Contains(err.Error(), dir+" has mode 0700") {
 		t.Errorf("behind a closed folder: %v", err)
 	}
+
 	if err := os.Chmod(dir, 0o755); err != nil {
 		t.Fatal(err)
 	}
 	if who, err := a.Reach(path); err != nil || len(who) != 1 {
 		t.Errorf("%v %v", who, err)
 	}
+
 	l.SetUnlinkOnClose(false) // as if it was killed
 	l.Close()
 	if l, err = agent.Listen(path, 0o600, -1); err != nil {
@@ -171,10 +180,12 @@ func TestListen(t *testing.T) {
 	if _, err := a.Reach(path); err == nil || !strings.Contains(err.Error(), "mode 0600") {
 		t.Errorf("a closed socket: %v", err)
 	}
+
 	l.Close()
 	if err := os.WriteFile(path, nil, 0o600); err != nil {
 		t.Fatal(err)
 	}
+
 	if _, err := agent.Listen(path, 0o600, -1); err == nil {
 		t.Error("a file was taken away")
 	}

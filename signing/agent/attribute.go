@@ -87,6 +87,7 @@ func encodingOf(attribute uint32) encoding {
 	case ckaWrapTemplate, ckaUnwrapTemplate, ckaDeriveTemplate:
 		return attributes
 	}
+
 	return octets
 }
 
@@ -167,6 +168,7 @@ func (r *reader) value(f encoding, depth int) []byte {
 		}
 		return nil
 	}
+
 	return r.readBytes()
 }
 
@@ -185,9 +187,11 @@ func (o *object) matches(template []attributeValue) bool {
 func (o *object) writeAttributes(a *answer, list []attributeRequest) {
 	code := ckrOK
 	a.number32(uint32(len(list)))
+
 	for _, w := range list {
 		value, has := o.values[w.attribute]
 		a.number32(w.attribute)
+
 		switch {
 		case !has && slices.Contains(o.secret, w.attribute):
 			code = ckrAttributeSensitive
@@ -196,17 +200,21 @@ func (o *object) writeAttributes(a *answer, list []attributeRequest) {
 		case w.room > 0 && uint64(w.room) < uint64(len(value)):
 			code, has = ckrBufferTooSmall, false
 		}
+
 		if !has {
 			a.writeByte(0)
 			continue
 		}
+
 		a.writeByte(1)
 		a.number32(uint32(len(value)))
+
 		if encodingOf(w.attribute) == octets {
 			a.writeBytes(value)
 		} else {
 			a.fields = append(a.fields, value...)
 		}
 	}
+
 	a.number(uint64(code))
 }

@@ -19,21 +19,25 @@ type asked struct {
 // ask asks for an attribute of an object, with room for its value.
 func ask(t *testing.T, object uint64, attribute, room uint32) (a asked) {
 	t.Helper()
+
 	signer, _ := newAgent(t, "1000=ec,rsa")
 	got, err := signer.Talk(t.Context(), 1000,
 		join(hello, session, frame(24, "uufA", u64(1), handle(object), u32(1), u32(attribute), u32(room))))
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	at := bytes.LastIndex(got, join([]byte("aAu"), u32(1), u32(attribute)))
 	if at < 0 {
 		t.Fatalf("object %d, attribute %#x: %x", object, attribute, got)
 	}
+
 	rest := got[at+11:]
 	a.code = binary.BigEndian.Uint64(rest[len(rest)-8:])
 	if a.valid = rest[0] == 1; a.valid {
 		a.length, a.value = binary.BigEndian.Uint32(rest[1:]), rest[5:len(rest)-8]
 	}
+
 	return a
 }
 
@@ -46,6 +50,7 @@ func TestAttributes(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	point := append([]byte{4, 65}, raw...)
 	octets := func(b []byte) []byte { return join(u32(uint32(len(b))), b) }
 	for name, x := range map[string]struct {
@@ -74,6 +79,7 @@ func TestAttributes(t *testing.T) {
 			t.Errorf("%s, with too little room: %+v", name, got)
 		}
 	}
+
 	if got := ask(t, 3, 0x123, 4096); got.valid || got.code != 0x11 {
 		t.Errorf("a private exponent: %+v", got)
 	}

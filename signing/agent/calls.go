@@ -72,6 +72,7 @@ func (c *client) answer(q request) ([]byte, error) {
 	f, served := functions[q.call]
 	var a answer
 	var err error
+
 	switch {
 	case !served:
 		err = ckrFunctionNotSupported
@@ -83,6 +84,7 @@ func (c *client) answer(q request) ([]byte, error) {
 			return nil, short
 		}
 	}
+
 	if q.tooLong {
 		c.log.Warn("a call carries too much data; pass it in parts", "limit", p11object.MaxMessage)
 		err = ckrDataLenRange
@@ -90,10 +92,12 @@ func (c *client) answer(q request) ([]byte, error) {
 	if err == nil {
 		return a.frame(q.id, q.call, f.gives), nil
 	}
+
 	code, known := codeOf(err)
 	if !known {
 		return nil, err
 	}
+
 	return errorAnswer(q.id, code), nil
 }
 
@@ -114,11 +118,13 @@ func (c *client) serve() error {
 	if _, err := c.conn.Write(version[:]); err != nil {
 		return err
 	}
+
 	for calls := bufio.NewReader(c.conn); ; {
 		q, err := readRequest(calls)
 		if err != nil {
 			return ignoreEnd(err)
 		}
+
 		a, err := c.answer(q)
 		if err != nil || c.ctx.Err() != nil { // a call that the end of the agent cut short is left for a relay to repeat
 			return err
@@ -202,15 +208,18 @@ func (c *client) tokenInfo(in *reader, a *answer) error {
 	if c.agent.Family != nil {
 		flags = hasRandom | initialized
 	}
+
 	a.text("chancery", 32)
 	a.text(maker, 32)
 	a.text("agent", 16)
 	a.text("1", 16)
 	a.number(flags)
+
 	// sessions, length of PINs, memory
 	for _, n := range []uint64{infinite, unknown, infinite, unknown, 0, 0, unknown, unknown, unknown, unknown} {
 		a.number(n)
 	}
+
 	a.version(noVersion)
 	a.version(noVersion)
 	a.text("", 16) // there is no clock
@@ -223,12 +232,14 @@ func (c *client) mechanisms(in *reader, a *answer) error {
 	for i, m := range mechanisms {
 		list[i] = uint64(m.number)
 	}
+
 	list = append(list, ckmRSAOAEP)
 	if c.agent.Family != nil {
 		for _, number := range slices.Concat(slices.Sorted(maps.Keys(generates)), slices.Sorted(maps.Keys(modes))) {
 			list = append(list, uint64(number))
 		}
 	}
+
 	a.numbers(list, in.number32())
 	return err
 }
@@ -241,6 +252,7 @@ func (c *client) mechanismInfo(in *reader, a *answer) error {
 	if c.agent.Family != nil && number <= math.MaxUint32 && secretMechanismInfo(uint32(number), a) {
 		return err
 	}
+
 	switch m, known := mechanismOf(number); {
 	case number == ckmRSAOAEP, number == ckmRSAPKCS:
 		a.number(2048)
@@ -257,6 +269,7 @@ func (c *client) mechanismInfo(in *reader, a *answer) error {
 		a.number(8192)
 		a.number(hardware | signs)
 	}
+
 	return err
 }
 
@@ -301,6 +314,7 @@ func (c *client) openSession(in *reader, a *answer) error {
 	case len(c.sessions) == maxSessions:
 		return ckrSessionCount
 	}
+
 	c.last++
 	c.sessions[c.last] = &session{handle: c.last, flags: flags, symmetric: map[p11object.Flag]*symmetric{}}
 	a.number(c.last)
@@ -338,6 +352,7 @@ func (c *client) sessionInfo(in *reader, a *answer) error {
 	const reading, writing = 1, 3 // CKS_RO_USER_FUNCTIONS, CKS_RW_USER_FUNCTIONS
 	s, err := c.session(in)
 	a.number(slotID)
+
 	if c.agent.Family != nil && s.flags&ckfRWSession != 0 {
 		a.number(writing)
 		a.number(s.flags)
@@ -345,6 +360,7 @@ func (c *client) sessionInfo(in *reader, a *answer) error {
 		a.number(reading)
 		a.number(s.flags &^ ckfRWSession)
 	}
+
 	a.number(0)
 	return err
 }
@@ -370,6 +386,7 @@ func (c *client) object(handle uint64) (*object, error) {
 			return &c.objects[i], nil
 		}
 	}
+
 	o := c.temporary[handle]
 	if o == nil && c.reachesFamily() {
 		o = c.agent.Family.object(handle)
@@ -377,6 +394,7 @@ func (c *client) object(handle uint64) (*object, error) {
 	if o == nil {
 		return nil, ckrObjectInvalid
 	}
+
 	return o, nil
 }
 
@@ -388,10 +406,12 @@ func (c *client) attributeValues(in *reader, a *answer) error {
 	if _, err := c.session(in); err != nil {
 		return err
 	}
+
 	o, err := c.object(in.number())
 	if err != nil {
 		return err
 	}
+
 	list := in.attributeRequests(0)
 	if len(list) > maxRequested {
 		return ckrArgumentsBad
@@ -400,6 +420,7 @@ func (c *client) attributeValues(in *reader, a *answer) error {
 		c.log.Warn("not read", "err", err)
 		return serverFailure(err)
 	}
+
 	o.writeAttributes(a, list)
 	return nil
 }
@@ -409,17 +430,20 @@ func (c *client) findInit(in *reader, _ *answer) error {
 	if err != nil {
 		return err
 	}
+
 	template := in.attributes(0)
 	if s.found, err = findMembers(c, template); err != nil {
 		c.log.Warn("not searched", "err", err)
 		return serverFailure(err)
 	}
+
 	s.searching = true
 	for i := range c.objects {
 		if c.objects[i].matches(template) {
 			s.found = append(s.found, c.objects[i].handle)
 		}
 	}
+
 	return nil
 }
 

@@ -35,10 +35,12 @@ func (c *client) decryptInit(in *reader, _ *answer) error {
 	if err != nil {
 		return err
 	}
+
 	number := in.number32()
 	parameters := in.consume(uint64(max(0, len(in.rest)-8)))
 	o, err := c.object(in.number())
 	s.decrypting = nil
+
 	var oaep *rsa.OAEPOptions
 	switch {
 	case number == cancel:
@@ -52,6 +54,7 @@ func (c *client) decryptInit(in *reader, _ *answer) error {
 	case number != ckmRSAPKCS:
 		return ckrMechanismInvalid
 	}
+
 	s.decrypting = &decryption{key: o.key, oaep: oaep}
 	return nil
 }
@@ -69,9 +72,11 @@ func readOAEP(parameters []byte) *rsa.OAEPOptions {
 			oaep.MGFHash = h
 		}
 	}
+
 	if in.short || oaep.Hash == 0 || oaep.MGFHash == 0 {
 		return nil
 	}
+
 	return oaep
 }
 
@@ -89,6 +94,7 @@ func (c *client) decrypt(in *reader, a *answer) error {
 		a.length(op.key.size())
 		return nil
 	}
+
 	if op.ciphertext == nil || !bytes.Equal(op.ciphertext, ciphertext) {
 		if err = c.mayUse(op.key.Name); err == nil {
 			op.plaintext, err = c.agent.Decrypter.Decrypt(c.ctx, op.key.Name, ciphertext, op.oaep)
@@ -98,12 +104,15 @@ func (c *client) decrypt(in *reader, a *answer) error {
 			c.log.Warn("not decrypted", "key", op.key.Name, "err", err)
 			return serverFailure(err)
 		}
+
 		op.ciphertext = ciphertext
 		c.log.Info("decrypted", "key", op.key.Name)
 	}
+
 	a.array(op.plaintext, room)
 	if int(room) >= len(op.plaintext) {
 		s.decrypting = nil
 	}
+
 	return nil
 }

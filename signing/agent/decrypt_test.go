@@ -21,6 +21,7 @@ func TestDecrypt(t *testing.T) {
 	begin := func(key uint64, mechanism ...[]byte) []byte {
 		return frame(33, "uMu", u64(1), join(mechanism...), handle(key))
 	}
+
 	decrypt := func(room uint32) []byte {
 		return frame(34, "uayfy", u64(1), []byte{1}, u32(256), make([]byte, 256), u32(room))
 	}

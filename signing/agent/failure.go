@@ -74,5 +74,6 @@ func serverFailure(err error) error {
 		// The OpenSSL engine retries after CKR_KEY_FUNCTION_NOT_PERMITTED, and reports the error of the retry.
 		return &failure{ckrUserNotLoggedIn, err}
 	}
+
 	return &failure{ckrDeviceError, err}
 }

@@ -57,8 +57,10 @@ func (f *Family) find(ctx context.Context, label string) ([]*object, error) {
 	if known == nil {
 		return f.ask(ctx, label)
 	}
+
 	ctx, cancel := context.WithTimeout(ctx, briefWait)
 	defer cancel()
+
 	found, err := f.ask(ctx, label)
 	if err != nil && !errors.Is(err, ErrRefused) {
 		return []*object{known}, nil
@@ -66,6 +68,7 @@ func (f *Family) find(ctx context.Context, label string) ([]*object, error) {
 	if err == nil && len(found) == 0 {
 		f.forget(known)
 	}
+
 	return found, err
 }
 
@@ -87,8 +90,10 @@ func (f *Family) learn(kept p11object.Object) *object {
 	sum := sha256.Sum256([]byte(kept.Key))
 	long := binary.BigEndian.Uint64(sum[:])>>1 | 1<<62
 	handle := uint64(binary.BigEndian.Uint32(sum[:]) | 1<<31)
+
 	f.mu.Lock()
 	defer f.mu.Unlock()
+
 	if other := f.objects[handle]; other != nil && other.member.Key != kept.Key || f.objects[long] != nil {
 		handle = long
 	}
@@ -96,6 +101,7 @@ func (f *Family) learn(kept p11object.Object) *object {
 		f.objects = map[uint64]*object{}
 		f.byLabel = map[string]*object{}
 	}
+
 	o := newMember(handle, &member{Object: kept})
 	f.objects[handle] = o
 	f.byLabel[kept.Label] = o
@@ -122,6 +128,7 @@ func (f *Family) create(ctx context.Context, a p11object.Attributes, value []byt
 	if a.Label == "" {
 		return nil, &failure{ckrTemplateIncomplete, errors.New("an object on the token needs a label")}
 	}
+
 	holders, err := f.ask(ctx, a.Label)
 	if err != nil {
 		return nil, err
@@ -129,6 +136,7 @@ func (f *Family) create(ctx context.Context, a p11object.Attributes, value []byt
 	if len(holders) > 0 && (a.Kind != p11object.Data || holders[0].member.Kind != p11object.Data) {
 		return nil, &failure{ckrAttributeValueInvalid, errors.New("another object has this label")}
 	}
+
 	kept, err := f.Server.Create(ctx, p11object.New{Family: f.Name, Attributes: a, Value: value})
 	if errors.Is(err, ErrRefused) && a.Kind != p11object.Data {
 		holders, _ = f.ask(ctx, a.Label) // the first error says more
@@ -142,6 +150,7 @@ func (f *Family) create(ctx context.Context, a p11object.Attributes, value []byt
 	if err != nil {
 		return nil, err
 	}
+
 	return f.learn(kept), nil
 }
 
@@ -176,12 +185,14 @@ func (f *Family) use(ctx context.Context, key *member, in p11object.Use) ([]byte
 		in.Key = f.Name
 		in.Session = key.session
 	}
+
 	ask := f.Server.Use
 	if f.Heartbeats && couldBeHeartbeat(in) {
 		ask = func(ctx context.Context, in p11object.Use) (p11object.Result, error) {
 			return f.beats.answer(ctx, f.Server, f.Log, in)
 		}
 	}
+
 	r, err := ask(ctx, in)
 	if err != nil {
 		return nil, err
@@ -189,5 +200,6 @@ func (f *Family) use(ctx context.Context, key *member, in p11object.Use) ([]byte
 	if in.Session != nil { // a rotation of the family's key must not change it
 		in.Session.Version = r.Version
 	}
+
 	return r.Data, nil
 }

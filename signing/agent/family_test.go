@@ -67,11 +67,13 @@ func (k *keeper) Use(_ context.Context, in p11object.Use) (p11object.Result, err
 		k.dryRuns++
 		return p11object.Result{}, nil
 	}
+
 	k.uses++
 	key := keyOf(in.Key)
 	if in.Session != nil {
 		key = keyOf(string(in.Session.Seed))
 	}
+
 	data, err := reference(key, in)
 	return p11object.Result{Data: data, Version: 1}, err
 }
@@ -88,6 +90,7 @@ func reference(key []byte, in p11object.Use) ([]byte, error) {
 		}
 		return nil, nil
 	}
+
 	block, err := aes.NewCipher(key)
 	if err != nil {
 		return nil, err
@@ -96,6 +99,7 @@ func reference(key []byte, in p11object.Use) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	out := make([]byte, len(in.Data))
 	switch encrypts := in.Action == p11object.Encrypt; {
 	case in.Mode == p11object.CBC && encrypts:
@@ -109,6 +113,7 @@ func reference(key []byte, in p11object.Use) ([]byte, error) {
 			return nil, agent.ErrCiphertext
 		}
 	}
+
 	return out, nil
 }
 
@@ -142,15 +147,18 @@ func newProcess(t *testing.T) (process, *keeper) {
 
 func (p process) exchange(sent []byte, n uint32) []byte {
 	p.t.Helper()
+
 	if len(sent) > 0 {
 		if _, err := p.conn.Write(sent); err != nil {
 			p.t.Fatal(err)
 		}
 	}
+
 	got := make([]byte, n)
 	if _, err := io.ReadFull(p.conn, got); err != nil {
 		p.t.Fatal(err)
 	}
+
 	return got
 }
 
@@ -215,15 +223,18 @@ func (p process) find(attributes ...[]byte) (handles []byte) {
 // output asks for the size, tries a buffer that is too small, and then one that is just large enough, as programs do.
 func (p process) output(call uint32, signature string, fields ...[]byte) []byte {
 	p.t.Helper()
+
 	size := binary.BigEndian.Uint32(p.call(call, signature, join(fields...), u32(0))[1:])
 	if size > aes.BlockSize {
 		if short := p.call(call, signature, join(fields...), u32(0xffffffff)); short[0] != 0 {
 			p.t.Fatalf("%d bytes went into a buffer of none", len(short))
 		}
 	}
+
 	if size == 0 {
 		size = 0xffffffff
 	}
+
 	return p.call(call, signature, join(fields...), u32(size))[5:]
 }
 
@@ -264,12 +275,14 @@ func TestAESIsTheSameInAnyParts(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
+
 			k.uses = 0
 			whole := p.whole(encryptInit, x.mechanism, key, x.plaintext)
 			back := p.whole(decryptInit, x.mechanism, key, want)
 			if !bytes.Equal(whole, want) || !bytes.Equal(back, x.plaintext) || k.uses > 2 {
 				t.Fatalf("%x, %d bytes in one call: %x and %x, with %d uses", x.mechanism[:4], n, whole, back, k.uses)
 			}
+
 			parts := p.inParts(random, encryptInit, x.mechanism, key, x.plaintext)
 			back = p.inParts(random, decryptInit, x.mechanism, key, want)
 			if !bytes.Equal(parts, want) || !bytes.Equal(back, x.plaintext) {
@@ -329,10 +342,12 @@ func TestHMACBesideAKeyThatSigns(t *testing.T) {
 	if got := p.output(45, "ufy"); !bytes.Equal(got, want.Sum(nil)) || k.uses != 1 {
 		t.Errorf("%x with %d uses", got, k.uses)
 	}
+
 	for message, code := range map[string]uint64{"hello": 0, "hallo": 0xC0} {
 		p.call(48, "uMu", u32(0x251), key)
 		p.fails(code, 49, "uayay", array([]byte(message)), array(want.Sum(nil)))
 	}
+
 	p.call(42, "uMu", u32(0x251), key)
 	if got := p.whole(42, u32(mechanismECDSA), handle(1), make([]byte, 32)); len(got) != 64 {
 		t.Errorf("a signature of %d bytes", len(got))
@@ -393,6 +408,7 @@ func TestDataObjects(t *testing.T) {
 	if p.call(24, "uufA", o, u32(1), u32(0x11), u32(0)); k.uses != 0 {
 		t.Error("asking for the length is a use")
 	}
+
 	p.call(25, "uuaA", o, template(attribute(0x10, counted([]byte("application")))))
 	if got := p.call(24, "uufA", o, u32(1), u32(0x11), u32(6)); !bytes.Contains(got, []byte("second")) {
 		t.Errorf("read %q", got)
@@ -409,11 +425,13 @@ func TestSessionKeys(t *testing.T) {
 	fresh := p.call(58, "uMaA", u32(aesKeyGen), template(length32))
 	first := p.whole(encryptInit, cbcPad, used, nil)
 	p.fails(0x1B, 21, "uuaA", used, template(onToken, label("used")))
+
 	kept := p.call(21, "uuaA", fresh, template(onToken, label("fresh")))
 	second := p.whole(encryptInit, cbcPad, fresh, nil)
 	if bytes.Equal(first, second) || !bytes.Equal(second, p.whole(encryptInit, cbcPad, kept, nil)) || len(k.objects) != 1 {
 		t.Errorf("a copy must be the same key, and no other; the server has %v", k.objects)
 	}
+
 	p.call(10, "uu", u64(4))
 	p.call(11, "u")
 	if body := p.exchange(frame(encryptInit, "uMu", u64(2), cbc, used), 29); !bytes.HasSuffix(body, u64(0x60)) {
@@ -447,6 +465,7 @@ func TestObjectsWithOneShortHandleStayApart(t *testing.T) {
 		}
 		seen[string(short)] = id
 	}
+
 	p := connect(t, familyAgent(t, k).Pipe(t.Context(), 1000))
 	for _, o := range slices.Backward(k.objects) {
 		want, err := reference(keyOf(o.Key), p11object.Use{Action: p11object.Encrypt, Mode: p11object.CBC, IV: iv, Data: iv})

@@ -26,16 +26,19 @@ func findMembers(c *client, template []attributeValue) (handles []uint64, err er
 	if !c.reachesFamily() || named && class != ckoData && class != ckoSecretKey {
 		return nil, nil
 	}
+
 	var label string
 	for _, a := range template {
 		if a.attribute == ckaLabel {
 			label = string(a.value)
 		}
 	}
+
 	all, err := c.agent.Family.find(c.ctx, label)
 	if err != nil {
 		return nil, err
 	}
+
 	withoutValue := slices.DeleteFunc(slices.Clone(template), isValue)
 	for _, o := range slices.AppendSeq(all, maps.Values(c.temporary)) {
 		if o.member.Kind == p11object.Data && len(withoutValue) < len(template) && o.matches(withoutValue) {
@@ -47,6 +50,7 @@ func findMembers(c *client, template []attributeValue) (handles []uint64, err er
 			handles = append(handles, o.handle)
 		}
 	}
+
 	return handles, nil
 }
 

@@ -39,6 +39,7 @@ func (g *Groups) Sign(ctx context.Context, digest []byte) ([]byte, error) {
 		if position == 0 {
 			g.send(ctx, ours, before)
 		}
+
 		switch <-ours.answered; {
 		case ours.err != nil:
 			return nil, ours.err
@@ -63,12 +64,14 @@ func (g *Groups) join(digest []byte) (ours *group, position int, before *group) 
 
 func (g *Groups) send(ctx context.Context, ours, before *group) {
 	defer close(ours.answered)
+
 	if before != nil {
 		select {
 		case <-before.answered:
 		case <-time.After(overtakeAfter):
 		}
 	}
+
 	g.mu.Lock()
 	ours.sent = true
 	g.mu.Unlock()

@@ -28,6 +28,7 @@ func TestGroups(t *testing.T) {
 			}
 			return digests[:n], nil
 		}}
+
 		var callers sync.WaitGroup
 		for i := range byte(50) {
 			callers.Go(func() {
@@ -42,6 +43,7 @@ func TestGroups(t *testing.T) {
 			})
 			synctest.Wait()
 		}
+
 		callers.Wait()
 		if !slices.Equal(sizes[:3], []int{1, 32, 17}) || refused != 10 {
 			t.Errorf("requests of %v digests; %d callers were refused", sizes, refused)

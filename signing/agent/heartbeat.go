@@ -44,6 +44,7 @@ func (h *heartbeats) answer(ctx context.Context, server FamilyServer, log *slog.
 	if in.Session != nil {
 		seed = in.Session.Seed
 	}
+
 	id := sha256.Sum256(fmt.Appendf(nil, "%s %x %x %x", in.Key, seed, in.IV, in.Data))
 	beat, repeated := h.recall(id)
 	if !repeated {
@@ -53,12 +54,15 @@ func (h *heartbeats) answer(ctx context.Context, server FamilyServer, log *slog.
 		}
 		return r, err
 	}
+
 	in.DryRun = time.Since(beat.recorded) < recordEvery
 	if !in.DryRun { // also if it fails: a slow server must not get a real use with each beat
 		beat.recorded = time.Now()
 	}
+
 	ctx, cancel := context.WithTimeout(ctx, briefWait)
 	defer cancel()
+
 	_, err := server.Use(ctx, in)
 	if errors.Is(err, ErrRefused) {
 		h.forget(id)
@@ -67,6 +71,7 @@ func (h *heartbeats) answer(ctx context.Context, server FamilyServer, log *slog.
 	if err != nil {
 		log.Warn("heartbeat answered without the server", "err", err)
 	}
+
 	h.remember(id, beat)
 	return beat.result, nil
 }
@@ -82,9 +87,11 @@ func (h *heartbeats) recall(id [32]byte) (heartbeat, bool) {
 func (h *heartbeats) remember(id [32]byte, beat heartbeat) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
+
 	if h.known == nil {
 		h.known = map[[32]byte]heartbeat{}
 	}
+
 	beat.asked = time.Now()
 	h.known[id] = beat
 	if len(h.known) > maxHeartbeats {

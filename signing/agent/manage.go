@@ -27,6 +27,7 @@ func managing(what string, do func(*client, *session, *reader, *answer) error) h
 		if c.agent.Family == nil {
 			return ckrFunctionNotSupported
 		}
+
 		s, err := c.session(in)
 		if err == nil {
 			err = c.mayUse(c.agent.Family.Name)
@@ -38,6 +39,7 @@ func managing(what string, do func(*client, *session, *reader, *answer) error) h
 			c.log.Warn("not "+what, "family", c.agent.Family.Name, "err", err)
 			return serverFailure(err)
 		}
+
 		return nil
 	}
 }
@@ -75,6 +77,7 @@ func makeObject(c *client, s *session, d draft, in *reader, a *answer) error {
 	if err := d.apply(template); err != nil {
 		return err
 	}
+
 	var o *object
 	if d.onToken {
 		o, err = keep(c, s, d)
@@ -84,6 +87,7 @@ func makeObject(c *client, s *session, d draft, in *reader, a *answer) error {
 	if err != nil {
 		return err
 	}
+
 	a.number(o.handle)
 	return nil
 }
@@ -116,11 +120,13 @@ func addToSession(c *client, s *session, d draft) (*object, error) {
 	if err := c.checkMemory(len(d.value)); err != nil {
 		return nil, err
 	}
+
 	m := &member{Object: p11object.Object{Attributes: d.Attributes}, owner: s, value: d.value}
 	if d.Kind != p11object.Data {
 		m.session = &p11object.SessionKey{Seed: make([]byte, p11object.SeedSize), Kind: d.Kind, Size: d.Size}
 		rand.Read(m.session.Seed)
 	}
+
 	for {
 		var random [4]byte
 		rand.Read(random[:])
@@ -137,17 +143,21 @@ func (c *client) checkMemory(more int) error {
 	if more == 0 {
 		return nil
 	}
+
 	for _, o := range c.temporary {
 		more += len(o.member.value)
 	}
+
 	for _, s := range c.sessions {
 		for _, op := range s.symmetric {
 			more += len(op.next.Data) + len(op.next.AAD)
 		}
 	}
+
 	if more > maxHeld {
 		return &failure{ckrDeviceMemory, fmt.Errorf("the unfinished operations of this process would hold more than %d bytes", maxHeld)}
 	}
+
 	return nil
 }
 
@@ -175,19 +185,23 @@ func copyObject(c *client, s *session, in *reader, a *answer) error {
 	if err != nil {
 		return err
 	}
+
 	template, err := in.template()
 	if err != nil {
 		return err
 	}
+
 	m := o.member
 	d := draft{Attributes: m.Attributes}
 	if err := d.apply(template); err != nil {
 		return err
 	}
+
 	unused := m.session != nil && m.Key == "" && m.session.Version == 0
 	if !unused || !m.Allows(p11object.Copyable) || !d.onToken || d.Size != m.Size {
 		return &failure{ckrActionProhibited, errors.New("only a session's key can be copied: once, to the token, and before it is used")}
 	}
+
 	kept, err := keep(c, s, d)
 	if err != nil {
 		return err
@@ -206,12 +220,14 @@ func destroyObject(c *client, s *session, in *reader, _ *answer) error {
 		delete(c.temporary, o.handle)
 		return nil
 	}
+
 	if err := s.checkWrites(); err != nil {
 		return err
 	}
 	if err := c.agent.Family.destroy(c.ctx, o); err != nil {
 		return err
 	}
+
 	c.log.Info("destroyed", "family", c.agent.Family.Name, "label", o.member.Label, "id", o.member.Key)
 	return nil
 }
@@ -222,10 +238,12 @@ func setAttributes(c *client, s *session, in *reader, _ *answer) error {
 	if err != nil {
 		return err
 	}
+
 	template, err := in.template()
 	if err != nil || o.matches(template) {
 		return err
 	}
+
 	m := o.member
 	d := draft{Attributes: m.Attributes, onToken: true}
 	if err := d.apply(template); err != nil {
@@ -234,18 +252,21 @@ func setAttributes(c *client, s *session, in *reader, _ *answer) error {
 	if m.Kind != p11object.Data || m.owner != nil || !m.Allows(p11object.Modifiable) || d.Label != m.Label || !d.onToken {
 		return &failure{ckrAttributeReadOnly, errors.New("only a modifiable data object on the token can be changed, and not its label")}
 	}
+
 	if err := s.checkWrites(); err != nil {
 		return err
 	}
 	if exists, err := c.agent.Family.exists(c.ctx, o); !exists { // the change goes to whichever object has the label
 		return cmp.Or[error](err, ckrObjectInvalid)
 	}
+
 	if !slices.ContainsFunc(template, isValue) {
 		if d.value, err = c.agent.Family.Server.Read(c.ctx, m.Key); err != nil {
 			return err
 		}
 		d.Size = len(d.value)
 	}
+
 	_, err = keep(c, s, d)
 	return err
 }

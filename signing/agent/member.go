@@ -32,17 +32,20 @@ func newMember(handle uint64, m *member) *object {
 	o.flags(m.owner == nil, ckaToken)
 	o.flags(true, ckaDestroyable)
 	o.set(ckaLabel, []byte(m.Label))
+
 	for attribute, flag := range flagOf {
 		if on, exists := m.Flag(flag); exists {
 			o.flags(on, attribute)
 		}
 	}
+
 	if m.Kind == p11object.Data {
 		o.number(ckaClass, ckoData)
 		o.set(ckaApplication, []byte(m.Application))
 		o.set(ckaObjectID, m.ID)
 		return o
 	}
+
 	o.number(ckaClass, ckoSecretKey)
 	o.number(ckaKeyType, map[p11object.Kind]uint64{p11object.AES: ckkAES, p11object.HMAC: ckkGenericSecret}[m.Kind])
 	o.number(ckaValueLen, uint64(m.Size))
@@ -77,9 +80,11 @@ func (d *draft) apply(template []attributeValue) error {
 			fixed = append(fixed, a)
 		}
 	}
+
 	if err := d.Check(); err != nil {
 		return &failure{ckrAttributeValueInvalid, err}
 	}
+
 	result := newMember(0, &member{Object: p11object.Object{Attributes: d.Attributes}})
 	for _, a := range fixed {
 		value, has := result.values[a.attribute]
@@ -92,6 +97,7 @@ func (d *draft) apply(template []attributeValue) error {
 			return &failure{ckrTemplateInconsistent, fmt.Errorf("the attribute %#x can only be %x, not %.16x", a.attribute, value, a.value)}
 		}
 	}
+
 	return nil
 }
 
@@ -124,5 +130,6 @@ func (d *draft) choose(a attributeValue) bool {
 	default:
 		return false
 	}
+
 	return true
 }

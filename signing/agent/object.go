@@ -32,10 +32,12 @@ func (k *Key) objects(first uint64) ([]object, error) {
 	if len(k.Certificates) > 0 {
 		id, subject = k.Certificates[0].SerialNumber, k.Certificates[0].RawSubject
 	}
+
 	named, err := asn1.Marshal(id)
 	if err != nil {
 		return nil, err
 	}
+
 	out := make([]object, 2, 2+len(k.Certificates))
 	for i, class := range []uint64{ckoPrivateKey, ckoPublicKey} {
 		out[i] = newObject(first+uint64(i), class, k.Name, named)
@@ -45,6 +47,7 @@ func (k *Key) objects(first uint64) ([]object, error) {
 			return nil, err
 		}
 	}
+
 	private, public := &out[0], &out[1]
 	private.key = k
 	private.flags(true, ckaSensitive, ckaAlwaysSensitive, ckaNeverExtractable)
@@ -52,12 +55,15 @@ func (k *Key) objects(first uint64) ([]object, error) {
 	private.flags(k.Decrypts, ckaDecrypt)
 	private.flags(false, ckaExtractable, ckaSignRecover, ckaUnwrap, ckaAlwaysAuth, ckaWrapWithTrusted)
 	private.secret = []uint32{ckaValue}
+
 	for a := uint32(ckaPrivateExponent); a <= ckaCoefficient; a++ {
 		private.secret = append(private.secret, a)
 	}
+
 	public.flags(!k.Decrypts, ckaVerify)
 	public.flags(k.Decrypts, ckaEncrypt)
 	public.flags(false, ckaVerifyRecover, ckaWrap, ckaTrusted)
+
 	for i, c := range k.Certificates {
 		label := k.Name
 		if i > 0 { // CA certificates belong to no key
@@ -69,6 +75,7 @@ func (k *Key) objects(first uint64) ([]object, error) {
 		}
 		out = append(out, o)
 	}
+
 	return out, nil
 }
 
@@ -91,12 +98,14 @@ func (o *object) public(k *Key) error {
 		return err
 	}
 	o.set(ckaPublicKeyInfo, spki)
+
 	switch public := k.Public.(type) {
 	case *rsa.PublicKey:
 		o.number(ckaKeyType, ckkRSA)
 		o.set(ckaModulus, public.N.Bytes())
 		o.number(ckaModulusBits, uint64(public.N.BitLen()))
 		o.set(ckaPublicExponent, big.NewInt(int64(public.E)).Bytes())
+
 	case *ecdsa.PublicKey:
 		o.number(ckaKeyType, ckkEC)
 		point, err := public.Bytes()
@@ -106,15 +115,18 @@ func (o *object) public(k *Key) error {
 		if point, err = asn1.Marshal(point); err != nil { // an OCTET STRING (PKCS #11 v2.40 curr §2.3.3)
 			return err
 		}
+
 		o.set(ckaECPoint, point)
 		curve, err := curveOf(spki)
 		if err != nil {
 			return err
 		}
 		o.set(ckaECParams, curve)
+
 	default:
 		return fmt.Errorf("a key of type %T", k.Public)
 	}
+
 	return nil
 }
 
@@ -137,6 +149,7 @@ func certificate(handle uint64, label string, c *x509.Certificate) (object, erro
 	if err != nil {
 		return object{}, err
 	}
+
 	o := newObject(handle, ckoCertificate, label, serial)
 	o.number(ckaCertificateType, ckcX509)
 	o.flags(false, ckaTrusted)

@@ -72,12 +72,14 @@ type replay struct {
 // Run relays until the program disconnects.
 func (r *Relay) Run(from io.Reader, to io.Writer) error {
 	defer r.disconnect()
+
 	calls := bufio.NewReader(from)
 	version, err := calls.ReadByte()
 	if err != nil {
 		return ignoreEnd(err)
 	}
 	r.version, r.sessions = min(version, protocol), map[uint64]*relayedSession{}
+
 	for reply := []byte{r.version}; ; {
 		if _, err := to.Write(reply); err != nil {
 			return err
@@ -94,6 +96,7 @@ func (r *Relay) answer(q request) []byte {
 	if q.call == callInitialize { // the agent keeps nothing of it, and the client would not try a failed one again
 		return new(answer).frame(q.id, q.call, "")
 	}
+
 	var s *relayedSession
 	var handle uint64
 	if _, served := functions[q.call]; served && q.call >= callCloseSession && q.call != callCloseSessions {
@@ -103,6 +106,7 @@ func (r *Relay) answer(q request) []byte {
 			return errorAnswer(q.id, ckrSessionInvalid)
 		}
 	}
+
 	a, err := r.forward(q, s)
 	switch {
 	case q.tooLong:
@@ -121,12 +125,14 @@ func (r *Relay) answer(q request) []byte {
 	case s != nil:
 		s.remember(q)
 	}
+
 	if a.tooLong {
 		return errorAnswer(q.id, ckrDeviceMemory)
 	}
 	if err != nil {
 		return errorAnswer(q.id, ckrDeviceError)
 	}
+
 	return a.encode()
 }
 
@@ -156,6 +162,7 @@ func (r *Relay) forward(q request, s *relayedSession) (a request, err error) {
 			r.reported = false
 			return a, nil
 		}
+
 		r.disconnect()
 		if r.awaySince.IsZero() {
 			r.awaySince = time.Now()
@@ -174,6 +181,7 @@ func (r *Relay) connect() error {
 	if r.conn != nil {
 		return nil
 	}
+
 	conn, err := r.Dial()
 	if err != nil {
 		return err
@@ -182,15 +190,18 @@ func (r *Relay) connect() error {
 	if _, err := conn.Write([]byte{r.version}); err != nil {
 		return err
 	}
+
 	if _, err := r.answers.ReadByte(); err != nil {
 		return err
 	}
+
 	for _, s := range r.sessions {
 		a, err := r.exchange(s.opening, nil)
 		if err != nil || a.call != callOpenSession {
 			return errors.Join(errors.New("the agent did not reopen a session"), err)
 		}
 		s.handle = a.fields.number()
+
 		for _, op := range s.operations {
 			for _, q := range op.calls {
 				if _, err := r.exchange(q, s); err != nil {
@@ -199,6 +210,7 @@ func (r *Relay) connect() error {
 			}
 		}
 	}
+
 	return nil
 }
 

@@ -50,6 +50,7 @@ func TestRelay(t *testing.T) {
 		if err := relay.Run(bytes.NewReader(sent), &got); err != nil {
 			t.Fatal(err)
 		}
+
 		sig := got.Bytes()[got.Len()-64:]
 		public := a.Keys[0].Public.(*ecdsa.PublicKey)
 		if s.calls != 1 || !ecdsa.Verify(public, digest, new(big.Int).SetBytes(sig[:32]), new(big.Int).SetBytes(sig[32:])) {
@@ -96,6 +97,7 @@ func TestRelayNeverBreaksAChain(t *testing.T) {
 		if err := relay.Run(bytes.NewReader(sent), &got); err != nil {
 			t.Fatal(err)
 		}
+
 		_, code := answer(got.Bytes())
 		if between := life == 4; between != (code == 0x91) || !between && !bytes.HasSuffix(got.Bytes(), want) || k.uses > 2 {
 			t.Errorf("agent died after %d messages: code %#x, %d uses", life, code, k.uses)

@@ -101,9 +101,11 @@ func (r *reader) mechanism() (number uint32, parameters pssParameters, plain boo
 	case params:
 		return number, pssParameters{r.number(), r.number(), r.number()}, false
 	}
+
 	if n := len(r.rest) - handle; n > 0 {
 		r.consume(uint64(n))
 	}
+
 	return number, parameters, false
 }
 
@@ -112,16 +114,19 @@ func (c *client) signInit(in *reader, _ *answer) error {
 	if err != nil {
 		return err
 	}
+
 	number, parameters, plain := in.mechanism()
 	handle := in.number()
 	s.signing = nil
 	if number == cancel {
 		return nil
 	}
+
 	o, err := c.object(handle)
 	if err != nil || o.key == nil || o.key.Decrypts {
 		return ckrKeyInvalid
 	}
+
 	_, isRSA := o.key.Public.(*rsa.PublicKey)
 	m, known := mechanismOf(uint64(number))
 	switch {
@@ -130,10 +135,12 @@ func (c *client) signInit(in *reader, _ *answer) error {
 	case plain == (m.padding == pss):
 		return ckrMechanismParamInvalid
 	}
+
 	s.signing = &operation{key: o.key, mechanism: m, pss: parameters}
 	if m.hash != 0 {
 		s.signing.hashing = m.hash.New()
 	}
+
 	return nil
 }
 
@@ -150,10 +157,12 @@ func (c *client) sign(in *reader, a *answer) error {
 	if s.signing.tooSmall(room, a) {
 		return nil
 	}
+
 	if err := s.signing.write(data); err != nil {
 		s.signing = nil
 		return err
 	}
+
 	return c.finish(s, a)
 }
 
@@ -166,9 +175,11 @@ func (c *client) signUpdate(in *reader, _ *answer) error {
 	if err != nil {
 		return err
 	}
+
 	if err = s.signing.write(data); err != nil {
 		s.signing = nil
 	}
+
 	return err
 }
 
@@ -184,6 +195,7 @@ func (c *client) signFinal(in *reader, a *answer) error {
 	if s.signing.tooSmall(room, a) {
 		return nil
 	}
+
 	return c.finish(s, a)
 }
 
@@ -231,6 +243,7 @@ func (c *client) signOnServer(op *operation) ([]byte, error) {
 	if err := c.mayUse(k.Name); err != nil {
 		return nil, err
 	}
+
 	digest, err := op.digest()
 	if err != nil {
 		return nil, err
@@ -239,6 +252,7 @@ func (c *client) signOnServer(op *operation) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	return k.toPKCS11(value)
 }
 
@@ -249,6 +263,7 @@ func (op *operation) digest() ([]byte, error) {
 	if by != 0 {
 		digest = op.hashing.Sum(nil)
 	}
+
 	switch op.mechanism.padding {
 	case pkcs1:
 		if k.PSS {
@@ -260,11 +275,13 @@ func (op *operation) digest() ([]byte, error) {
 				return nil, err
 			}
 		}
+
 	case pss:
 		if !k.PSS {
 			return nil, &failure{ckrMechanismInvalid,
 				errors.New("the key signs with PKCS #1 v1.5 (CKM_RSA_PKCS) only; TLS 1.3 needs an RSA-PSS or an ECDSA key")}
 		}
+
 		named := hashes[pssParameters{hash: op.pss.hash, mgf: op.pss.mgf}]
 		if named == 0 || by != 0 && by != named {
 			return nil, &failure{ckrMechanismParamInvalid,
@@ -274,11 +291,13 @@ func (op *operation) digest() ([]byte, error) {
 			return nil, &failure{ckrMechanismParamInvalid,
 				fmt.Errorf("the salt has %d bytes; the key signs with %d, the size of its hash", op.pss.salt, by.Size())}
 		}
+
 	case ecdsaPlain:
 		if by == 0 {
 			by = k.Hash
 		}
 	}
+
 	if by != k.Hash {
 		return nil, &failure{ckrDataInvalid, fmt.Errorf("the digest uses %v; the key signs with %v", by, k.Hash)}
 	}
@@ -286,6 +305,7 @@ func (op *operation) digest() ([]byte, error) {
 		return nil, &failure{ckrDataLenRange,
 			fmt.Errorf("the digest has %d bytes; the key signs with %v, which gives %d", len(digest), by, by.Size())}
 	}
+
 	return digest, nil
 }
 
@@ -307,6 +327,7 @@ func digestInfo(data []byte) (crypto.Hash, []byte, error) {
 		}
 		Digest []byte
 	}
+
 	rest, err := asn1.Unmarshal(data, &info)
 	hash := digestAlgorithms[info.Algorithm.Algorithm.String()]
 	switch {
@@ -315,6 +336,7 @@ func digestInfo(data []byte) (crypto.Hash, []byte, error) {
 	case len(rest) > 0:
 		return 0, nil, &failure{ckrDataLenRange, fmt.Errorf("%d bytes follow the DigestInfo", len(rest))}
 	}
+
 	return hash, info.Digest, nil
 }
 

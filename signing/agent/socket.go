@@ -20,6 +20,7 @@ func Listen(path string, mode fs.FileMode, gid int) (*net.UnixListener, error) {
 	if len(path) > maxPath {
 		return nil, fmt.Errorf("socket %s: the path has %d bytes; at most %d are possible", path, len(path), maxPath)
 	}
+
 	if old, err := os.Lstat(path); err == nil {
 		if old.Mode().Type() != fs.ModeSocket {
 			return nil, fmt.Errorf("socket %s: the path exists and is not a socket; give another path", path)
@@ -32,6 +33,7 @@ func Listen(path string, mode fs.FileMode, gid int) (*net.UnixListener, error) {
 			return nil, fmt.Errorf("removing a stale socket: %w", err)
 		}
 	}
+
 	l, err := net.ListenUnix("unix", &net.UnixAddr{Name: path, Net: "unix"})
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, fmt.Errorf("socket %s: there is no such folder; install -d -m 0755 %s creates it", path, filepath.Dir(path))
@@ -39,6 +41,7 @@ func Listen(path string, mode fs.FileMode, gid int) (*net.UnixListener, error) {
 	if err != nil {
 		return nil, fmt.Errorf("socket %s: %w", path, err)
 	}
+
 	if err = os.Chown(path, -1, gid); err == nil {
 		err = os.Chmod(path, mode)
 	}
@@ -46,6 +49,7 @@ func Listen(path string, mode fs.FileMode, gid int) (*net.UnixListener, error) {
 		l.Close()
 		return nil, fmt.Errorf("setting socket permissions: %w", err)
 	}
+
 	return l, nil
 }
 
@@ -59,6 +63,7 @@ func (a *Access) Reach(path string) (who []string, err error) {
 	if err != nil {
 		return nil, err
 	}
+
 	for _, r := range a.rules {
 		if err := r.who.reaches(path); err != nil {
 			return nil, fmt.Errorf(
@@ -68,6 +73,7 @@ func (a *Access) Reach(path string) (who []string, err error) {
 		}
 		who = append(who, r.who.name+": "+strings.Join(r.keys, ", "))
 	}
+
 	return who, nil
 }
 
@@ -76,15 +82,18 @@ func (p unixIdentity) reaches(path string) error {
 	if p.uid == 0 {
 		return nil
 	}
+
 	for need, at := fs.FileMode(2), path; ; need, at = 1, filepath.Dir(at) {
 		info, err := os.Stat(at)
 		if err != nil {
 			return err
 		}
+
 		owner, ok := info.Sys().(*syscall.Stat_t)
 		if !ok {
 			return fmt.Errorf("%s has no owner", at)
 		}
+
 		bits := info.Mode().Perm()
 		switch {
 		case p.uid == int(owner.Uid):
@@ -92,6 +101,7 @@ func (p unixIdentity) reaches(path string) error {
 		case slices.Contains(p.groups, int(owner.Gid)):
 			bits >>= 3
 		}
+
 		if bits&need == 0 {
 			return fmt.Errorf("%s has mode %#o", at, info.Mode().Perm())
 		}

@@ -53,6 +53,7 @@ func beginning(action p11object.Flag, other handler) handler {
 		o, _ := c.object(fields.number())
 		_, active := s.symmetric[action]
 		delete(s.symmetric, action)
+
 		_, ofSecretKeys := modes[number]
 		switch {
 		case number == cancel && active:
@@ -60,6 +61,7 @@ func beginning(action p11object.Flag, other handler) handler {
 		case s.symmetric == nil || c.agent.Family == nil || !ofSecretKeys && (o == nil || o.member == nil):
 			return other(c, in, a)
 		}
+
 		s.cancel(action)
 		op, err := newSymmetric(o, action, number, parameters)
 		if err == nil {
@@ -69,6 +71,7 @@ func beginning(action p11object.Flag, other handler) handler {
 			c.log.Warn("not begun", "action", action, "err", err)
 			return err
 		}
+
 		s.symmetric[action] = op
 		return nil
 	}
@@ -88,12 +91,14 @@ func newSymmetric(o *object, action p11object.Flag, number uint32, parameters []
 	case !o.member.Allows(action):
 		return nil, &failure{ckrKeyFunctionNotPermitted, fmt.Errorf("%q was generated without this permission", o.member.Label)}
 	}
+
 	if ciphers {
 		readAESParameters(parameters, &use)
 	}
 	if err := use.Check(); err != nil {
 		return nil, &failure{ckrMechanismParamInvalid, err}
 	}
+
 	return &symmetric{key: o.member, next: use, padded: number == ckmAESCBCPad}, nil
 }
 
@@ -134,6 +139,7 @@ func continuing(action p11object.Flag, has fields, other handler) handler {
 			}
 			return err
 		}
+
 		*in = rest
 		goesOn, err := op.step(c, has, in, a)
 		if !goesOn {
@@ -142,10 +148,12 @@ func continuing(action p11object.Flag, has fields, other handler) handler {
 		if err == nil {
 			return nil
 		}
+
 		c.log.Warn("failed", "action", action, "label", op.key.Label, "err", err)
 		if action == p11object.Verify && errors.Is(err, ErrCiphertext) {
 			return ckrSignatureInvalid
 		}
+
 		return serverFailure(err)
 	}
 }
@@ -156,10 +164,12 @@ func (op *symmetric) step(c *client, has fields, in *reader, a *answer) (goesOn 
 	if has&input != 0 {
 		part = in.array()
 	}
+
 	use := op.next
 	if has&signature != 0 {
 		use.MAC = in.array()
 	}
+
 	room, asksSize := uint32(0), false
 	if has&output != 0 {
 		room, asksSize = in.buffer()
@@ -167,31 +177,37 @@ func (op *symmetric) step(c *client, has fields, in *reader, a *answer) (goesOn 
 	if err := in.err(); err != nil {
 		return false, err
 	}
+
 	final := has&last != 0
 	var held []byte
 	if use.Data, held, err = op.split(part, final); err != nil {
 		return false, err
 	}
+
 	if !final && use.Mode != p11object.CBC {
 		if err := c.checkMemory(len(part)); err != nil {
 			return false, err
 		}
 	}
+
 	least, most := op.sizes(len(use.Data), final)
 	if asksSize || int(room) < least {
 		a.length(most)
 		return true, nil
 	}
+
 	result, err := op.compute(c, use, final)
 	if err != nil {
 		return false, err
 	}
+
 	if has&output != 0 {
 		a.array(result, room)
 	}
 	if int(room) < len(result) {
 		return true, nil
 	}
+
 	op.advance(use.Data, result, held)
 	return !final, nil
 }
@@ -204,6 +220,7 @@ func (op *symmetric) split(part []byte, final bool) (now, held []byte, err error
 	if decrypts {
 		badLength = ckrEncryptedDataLenRange
 	}
+
 	n := len(all)
 	switch isCBC := op.next.Mode == p11object.CBC; {
 	case n > op.next.MaxData():
@@ -220,6 +237,7 @@ func (op *symmetric) split(part []byte, final bool) (now, held []byte, err error
 	case isCBC && n%aes.BlockSize != 0, op.padded && n == 0, decrypts && n < op.next.TagSize:
 		return nil, nil, &failure{badLength, errors.New("the data does not end with a whole block or tag")}
 	}
+
 	return all[:n:n], all[n:], nil
 }
 
@@ -238,6 +256,7 @@ func (op *symmetric) sizes(n int, final bool) (least, most int) {
 	default:
 		n -= op.next.TagSize
 	}
+
 	return n, n
 }
 
@@ -245,10 +264,12 @@ func (op *symmetric) compute(c *client, use p11object.Use, final bool) ([]byte, 
 	if len(use.Data) == 0 && (!final || use.Mode == p11object.CBC) {
 		return nil, nil
 	}
+
 	result, err := c.agent.Family.use(c.ctx, op.key, use)
 	if err != nil {
 		return nil, err
 	}
+
 	c.log.Debug("used", "action", use.Action, "label", op.key.Label)
 	if _, most := op.sizes(len(use.Data), final); len(result) != most {
 		return nil, fmt.Errorf("the server answered with %d bytes, not %d", len(result), most)
@@ -256,6 +277,7 @@ func (op *symmetric) compute(c *client, use p11object.Use, final bool) ([]byte, 
 	if final && op.padded && use.Action == p11object.Decrypt {
 		return unpad(result)
 	}
+
 	return result, nil
 }
 
@@ -278,6 +300,7 @@ func (op *symmetric) advance(sent, result, held []byte) {
 	if len(sent) > 0 { // or the few bytes would keep the whole part in memory
 		op.next.Data = bytes.Clone(held)
 	}
+
 	ciphertext := sent
 	if op.next.Action == p11object.Encrypt {
 		ciphertext = result
@@ -308,9 +331,11 @@ func cancelOperations(c *client, in *reader, _ *answer) error {
 			s.cancel(action)
 		}
 	}
+
 	if flags&ckfFindObjects != 0 {
 		s.searching = false
 	}
+
 	return err
 }
 
@@ -325,6 +350,7 @@ func secretMechanismInfo(number uint32, a *answer) bool {
 	if !uses && !makes {
 		return false
 	}
+
 	smallest, largest := uint64(16), uint64(32)
 	flags := ckfOf[p11object.Encrypt] | ckfOf[p11object.Decrypt]
 	if cmp.Or(kind, p11object.Use{Mode: mode}.Kind()) == p11object.HMAC {
@@ -337,6 +363,7 @@ func secretMechanismInfo(number uint32, a *answer) bool {
 	if kind == p11object.HMAC { // this one counts bits (PKCS #11 v2.40 curr §2.7.3)
 		smallest, largest = 8*smallest, 8*largest
 	}
+
 	a.number(smallest)
 	a.number(largest)
 	a.number(flags)

@@ -45,11 +45,13 @@ func readRequest(from io.Reader) (q request, err error) {
 	if _, err := io.ReadFull(from, header[:]); err != nil {
 		return q, err
 	}
+
 	options, body := uint64(binary.BigEndian.Uint32(header[4:])), uint64(binary.BigEndian.Uint32(header[8:]))
 	q.id = binary.BigEndian.Uint32(header[:])
 	if body < 8 || options > maxRequest {
 		return q, fmt.Errorf("a request of %d bytes with %d of options", body, options)
 	}
+
 	kept := min(options+body, maxRequest)
 	var b bytes.Buffer // grows as data arrives
 	if _, err := io.CopyN(&b, from, int64(kept)); err != nil {
@@ -58,6 +60,7 @@ func readRequest(from io.Reader) (q request, err error) {
 	if _, err := io.CopyN(io.Discard, from, int64(options+body-kept)); err != nil {
 		return q, errors.Join(errors.New("a truncated request"), err)
 	}
+
 	q.fields.rest = b.Bytes()[options:]
 	q.call, q.signature = q.fields.number32(), string(q.fields.readBytes())
 	if kept < options+body { // to end the connection would take all keys from the program
@@ -66,6 +69,7 @@ func readRequest(from io.Reader) (q request, err error) {
 		cancelAll.number(^uint64(0))
 		return request{id: q.id, call: callSessionCancel, signature: "uu", fields: reader{rest: cancelAll.fields}, tooLong: true}, nil
 	}
+
 	return q, q.fields.err()
 }
 
@@ -181,6 +185,7 @@ func (a *answer) numbers(list []uint64, room uint32) {
 	} else {
 		a.writeByte(0)
 	}
+
 	a.number32(uint32(len(list)))
 	for _, n := range list {
 		if fits {

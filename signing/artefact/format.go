@@ -122,6 +122,7 @@ func (s Statement) Check(format string, fields ...string) (crypto.Hash, error) {
 	case s.Size < 0:
 		return 0, fmt.Errorf("%w: size is negative", ErrStatement)
 	}
+
 	for name, value := range s.Fields {
 		if !contains(fields, name) {
 			return 0, fmt.Errorf("%w: %s has no field %.32q; allowed: %v", ErrStatement, format, name, fields)
@@ -130,6 +131,7 @@ func (s Statement) Check(format string, fields ...string) (crypto.Hash, error) {
 			return 0, fmt.Errorf("%w: field %s has %d bytes; at most %d are allowed", ErrStatement, name, len(value), maxField)
 		}
 	}
+
 	return h, nil
 }
 

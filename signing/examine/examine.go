@@ -71,6 +71,7 @@ func (e *Examiner) File(ctx context.Context, requester string, file *os.File, fo
 	if err != nil {
 		return nil, err
 	}
+
 	var missing error // matters only to signatures that those keys can have made
 	anchors.Keyring, missing = e.Signatures.Keyring(ctx, requester)
 	out := &Report{Signatures: []Judgment{}}
@@ -85,6 +86,7 @@ func (e *Examiner) File(ctx context.Context, requester string, file *os.File, fo
 	if missing != nil && !found.Valid && signing.ByOpenPGP(found.Format) {
 		return nil, missing
 	}
+
 	out.Format, out.Valid = found.Format, found.Valid
 	for _, v := range found.Signatures {
 		one := Judgment{Verdict: v}
@@ -96,6 +98,7 @@ func (e *Examiner) File(ctx context.Context, requester string, file *os.File, fo
 		}
 		out.Signatures = append(out.Signatures, one)
 	}
+
 	return out, nil
 }
 
@@ -109,10 +112,12 @@ func (e *Examiner) anchors(ctx context.Context) (a trust.Anchors, err error) {
 		}
 		a.Roots.AddCert(root)
 	}
+
 	issuers, err := e.CA.Issuers(ctx)
 	if err != nil {
 		return a, err
 	}
+
 	for _, i := range issuers {
 		c, err := certfile.Parse(i.DER)
 		if err != nil {
@@ -120,6 +125,7 @@ func (e *Examiner) anchors(ctx context.Context) (a trust.Anchors, err error) {
 		}
 		a.Between = append(a.Between, c)
 	}
+
 	a.Revoked = func(c, _ *x509.Certificate) (since time.Time, revoked bool, err error) {
 		found, err := e.CA.CertificateByDER(ctx, c.Raw)
 		var denial *refusal.Error
@@ -134,5 +140,6 @@ func (e *Examiner) anchors(ctx context.Context) (a trust.Anchors, err error) {
 		}
 		return since, false, nil
 	}
+
 	return a, nil
 }

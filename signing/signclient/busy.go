@@ -18,11 +18,14 @@ func showProgress(c *cobra.Command, what string) (end func()) {
 	if info, err := f.Stat(); err != nil || info.Mode()&os.ModeCharDevice == 0 || os.Getenv("TERM") == "dumb" {
 		return func() {}
 	}
+
 	stop, stopped := make(chan struct{}), make(chan struct{})
 	go func() {
 		defer close(stopped)
+
 		began, tick := time.Now(), time.NewTicker(500*time.Millisecond)
 		defer tick.Stop()
+
 		for shown := false; ; shown = true {
 			select {
 			case <-stop:
@@ -35,5 +38,6 @@ func showProgress(c *cobra.Command, what string) (end func()) {
 			}
 		}
 	}()
+
 	return func() { close(stop); <-stopped }
 }

@@ -54,6 +54,7 @@ func SignCommand(s Server, defaultKey string) *cobra.Command {
 			if w.out == stdout && w.asJSON {
 				return usage("--out - and --json both write to standard output; give --out a file")
 			}
+
 			w.path, w.at = args[0], time.Now().UTC().Truncate(time.Second)
 			var err error
 			if w.level, err = pdf.ParseLevel(level); err != nil {
@@ -62,6 +63,7 @@ func SignCommand(s Server, defaultKey string) *cobra.Command {
 			if w.level == pdf.LevelB && w.timestamp {
 				return usage("signatures at level B-B have no time-stamp; omit --timestamp")
 			}
+
 			w.timestamp = w.timestamp || w.level.Stamped()
 			if request != "" {
 				id, at, ok := strings.Cut(request, "@")
@@ -71,9 +73,11 @@ func SignCommand(s Server, defaultKey string) *cobra.Command {
 				}
 				w.request, w.at = id, t
 			}
+
 			return run(c, s, w)
 		},
 	}
+
 	f := c.Flags()
 	f.StringVar(&w.key, "key", defaultKey, "name of the signing key")
 	f.StringVar(&w.format, "format", "auto",
@@ -84,6 +88,7 @@ func SignCommand(s Server, defaultKey string) *cobra.Command {
 		"PAdES level of a PDF signature: B-B, B-T, B-LT (adds long-term validation data) or B-LTA (also time-stamps that data)")
 	f.BoolVar(&w.detached, "detached", false, "leave FILE unchanged and write a detached signature")
 	f.StringVar(&w.out, "out", "", "`FILE` to write, or - for standard output; the default depends on the format")
+
 	f.StringToStringVar(&w.fields, "field", nil,
 		"`name=value` option of the format, e.g. reason=Approved for pdf; may be given more than once")
 	f.BoolVar(&w.wait, "wait", false, "wait until the officers have decided")

@@ -27,10 +27,12 @@ func (l longTermSource) Validation(ctx context.Context, of []*x509.Certificate) 
 	for _, c := range of {
 		body.Certificates = append(body.Certificates, c.Raw)
 	}
+
 	var answer signapi.Validation
 	if _, err := callAPI(ctx, l.server, http.MethodPost, "/api/v1/sign/validation", rand.Text(), body, &answer); err != nil {
 		return nil, err
 	}
+
 	v := &pdf.Validation{}
 	for _, der := range answer.Certificates {
 		c, err := certfile.Parse(der)
@@ -39,6 +41,7 @@ func (l longTermSource) Validation(ctx context.Context, of []*x509.Certificate) 
 		}
 		v.Certificates = append(v.Certificates, c)
 	}
+
 	for _, der := range answer.CRLs {
 		list, err := certfile.ParseCRL(der)
 		if err != nil {
@@ -46,6 +49,7 @@ func (l longTermSource) Validation(ctx context.Context, of []*x509.Certificate) 
 		}
 		v.CRLs = append(v.CRLs, list)
 	}
+
 	others := crlCache{ctx: ctx}
 	for _, c := range v.Missing(of) { // of another CA
 		at := slices.IndexFunc(of, func(up *x509.Certificate) bool { return bytes.Equal(up.RawSubject, c.RawIssuer) })
@@ -56,6 +60,7 @@ func (l longTermSource) Validation(ctx context.Context, of []*x509.Certificate) 
 			v.CRLs = append(v.CRLs, list)
 		}
 	}
+
 	return v, nil
 }
 

@@ -25,6 +25,7 @@ func TestMLDSAKey(t *testing.T) {
 		if err := os.WriteFile(path, []byte("Write-Output 'hello'\r\n"), 0o600); err != nil {
 			t.Fatal(err)
 		}
+
 		code, said := command(t, signclient.SignCommand(&server{t: t, shown: own, signs: own, mldsa: true}, "release"), path, c.flag)
 		if c.refused != "" {
 			if code != exit.Usage || !strings.Contains(said, "cannot sign the format "+c.refused+"; use the format cms") {
@@ -32,6 +33,7 @@ func TestMLDSAKey(t *testing.T) {
 			}
 			continue
 		}
+
 		args := []string{path + c.ending, "--trust", own.RootFile(t), "--offline"}
 		if c.ending != "" {
 			args = append(args, c.flag)

@@ -19,6 +19,7 @@ func TestSignedFileOrNone(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	root := own.RootFile(t)
 	zip := "PK\x03\x04" + strings.Repeat("\x00", 40)
 	for name, c := range map[string]struct {
@@ -51,15 +52,18 @@ func TestSignedFileOrNone(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
+
 			dir := t.TempDir()
 			path := filepath.Join(dir, c.file)
 			if err := os.WriteFile(path, []byte(c.content), 0o600); err != nil {
 				t.Fatal(err)
 			}
+
 			args := []string{path}
 			for _, f := range c.flags {
 				args = append(args, strings.Replace(f, "OUT", dir, 1))
 			}
+
 			code, said := command(t, signclient.SignCommand(&server{t: t, shown: own, signs: own}, "release"), args...)
 			if code != c.code {
 				t.Errorf("exit code %d, want %d: %s", code, c.code, said)
@@ -68,19 +72,23 @@ func TestSignedFileOrNone(t *testing.T) {
 				"stays unsigned") != beside {
 				t.Errorf("it is told that the file stays unsigned: %v, want %v", !beside, beside)
 			}
+
 			left, err := os.ReadDir(dir)
 			if err != nil {
 				t.Fatal(err)
 			}
+
 			var more []string
 			for _, e := range left {
 				if e.Name() != c.file {
 					more = append(more, e.Name())
 				}
 			}
+
 			if got := strings.Join(more, " "); got != c.written {
 				t.Errorf("written: %q, want %q (%s)", got, c.written, said)
 			}
+
 			if c.code == 0 && !strings.Contains(strings.Join(c.flags, " "), "--out") { // in the file, or beside it by its usual name
 				if code, said := command(t, signclient.VerifyCommand(named(root)), path, "--offline"); code != 0 {
 					t.Errorf("verify: %d %s", code, said)

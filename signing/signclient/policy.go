@@ -48,6 +48,7 @@ func explainCommand(s Server) *cobra.Command {
 			if len(args) != 1 {
 				return usage("give one KEY; see %s --help", c.CommandPath())
 			}
+
 			if asJSON {
 				var answer json.RawMessage
 				if _, err := callAPI(c.Context(), s, http.MethodGet, "/api/v1/sign/keys/"+url.PathEscape(args[0]), "", nil,
@@ -56,10 +57,12 @@ func explainCommand(s Server) *cobra.Command {
 				}
 				return printJSON(c, answer)
 			}
+
 			k, err := findKey(c.Context(), s, args[0])
 			if err != nil {
 				return err
 			}
+
 			if public {
 				text := k.Chain + k.OpenPGP
 				if strings.ContainsFunc(text, func(r rune) bool { return r != '\n' && r != '\r' && (r < ' ' || r > '~') }) {
@@ -68,9 +71,11 @@ func explainCommand(s Server) *cobra.Command {
 				_, err = io.WriteString(c.OutOrStdout(), text)
 				return err
 			}
+
 			return k.explain(c.OutOrStdout())
 		},
 	}
+
 	c.Flags().BoolVar(&public, "public", false, "print only what verifiers need: the key's certificates, or its OpenPGP key")
 	c.Flags().BoolVar(&asJSON, "json", false, "print the server's response")
 	return c
@@ -84,14 +89,17 @@ func (k *key) explain(w io.Writer) error {
 			lines = append(lines, "  "+fmt.Sprintf(format, args...))
 		}
 	}
+
 	say(len(p.Hashes) > 0, "Hashes: %s.", strings.Join(p.Hashes, ", "))
 	say(len(p.Requesters) > 0, "Only for %s.", strings.Join(p.Requesters, ", "))
+
 	for _, name := range slices.Sorted(maps.Keys(p.Claims)) {
 		say(true, "Only for workloads whose token says %s: %s.", name, strings.Join(p.Claims[name], " or "))
 	}
 	if p.Hours != nil {
 		say(true, "From %s to %s UTC %s.", p.Hours.From, p.Hours.To, strings.Join(p.Hours.Days, ", "))
 	}
+
 	say(p.PerHour > 0, "At most %d signatures an hour.", p.PerHour)
 	say(p.Total > 0, "At most %d signatures in all.", p.Total)
 	say(p.MaxSize > 0, "Files of at most %d bytes.", p.MaxSize)
@@ -100,10 +108,12 @@ func (k *key) explain(w io.Writer) error {
 	say(p.StampURL != "", "Time-stamps are from %s.", p.StampURL)
 	say(p.Approval, "Officers must approve each file.")
 	say(len(lines) == 1, "Anyone with the permission may sign; there are no other conditions.")
+
 	for _, line := range lines {
 		if _, err := fmt.Fprintln(w, visible(line)); err != nil {
 			return err
 		}
 	}
+
 	return nil
 }

@@ -57,6 +57,7 @@ func (l *crlCache) crlFor(c, issuer *x509.Certificate) (list *x509.RevocationLis
 		}
 		err = fmt.Errorf("%s: the CRL is for other certificates, or only for unexpired ones", url)
 	}
+
 	return nil, err
 }
 
@@ -64,17 +65,21 @@ func (l *crlCache) fetch(url string, issuer *x509.Certificate) (*x509.Revocation
 	if known := l.seen[url]; known != nil {
 		return known, known.CheckSignatureFrom(issuer)
 	}
+
 	ctx, cancel := context.WithTimeout(l.ctx, listTime)
 	defer cancel()
+
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, url, nil)
 	if err != nil {
 		return nil, err
 	}
+
 	resp, err := egress.PublicClient().Do(req)
 	if err != nil {
 		return nil, err
 	}
 	defer resp.Body.Close()
+
 	der, err := io.ReadAll(io.LimitReader(resp.Body, maxList))
 	if err == nil && resp.StatusCode != http.StatusOK {
 		err = fmt.Errorf("%s: %s", url, resp.Status)
@@ -82,6 +87,7 @@ func (l *crlCache) fetch(url string, issuer *x509.Certificate) (*x509.Revocation
 	if err != nil {
 		return nil, err
 	}
+
 	list, err := certfile.ParseCRL(der)
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", url, err)
@@ -92,6 +98,7 @@ func (l *crlCache) fetch(url string, issuer *x509.Certificate) (*x509.Revocation
 	if time.Now().After(list.NextUpdate) {
 		return nil, fmt.Errorf("%s: the CRL has been out of date since %s", url, list.NextUpdate.Format(time.RFC3339))
 	}
+
 	if l.seen == nil {
 		l.seen = map[string]*x509.RevocationList{}
 	}

@@ -26,6 +26,7 @@ func TestAttack_OtherList(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		way := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { w.Write(der) }))
 		c := *s.Chain[0]
 		c.CRLDistributionPoints = []string{way.URL + "/issuing.crl"}

@@ -36,11 +36,13 @@ func callAPI(ctx context.Context, s Server, method, path, id string, v, out any)
 			return 0, err
 		}
 	}
+
 	resp, err := s.Send(ctx, method, path, id, body)
 	if err != nil {
 		return 0, err
 	}
 	defer resp.Body.Close()
+
 	text, err := io.ReadAll(io.LimitReader(resp.Body, maxAnswer+1))
 	if err == nil && len(text) > maxAnswer {
 		err = fmt.Errorf("it is longer than %d MiB", maxAnswer>>20)
@@ -51,6 +53,7 @@ func callAPI(ctx context.Context, s Server, method, path, id string, v, out any)
 	if err != nil {
 		return 0, fmt.Errorf("reading the server's response: %w", err)
 	}
+
 	return resp.StatusCode, nil
 }
 
@@ -69,6 +72,7 @@ func findKey(ctx context.Context, s Server, name string) (*key, error) {
 	if k.Chain == "" {
 		return k, nil
 	}
+
 	chain, err := certificatesIn([]byte(k.Chain))
 	if err == nil && len(chain) == 0 {
 		err = errors.New("the server sent none")
@@ -76,6 +80,7 @@ func findKey(ctx context.Context, s Server, name string) (*key, error) {
 	if err != nil {
 		return nil, fmt.Errorf("certificate of key %s: %w", name, err)
 	}
+
 	k.signer, k.above = chain[0], chain[1:]
 	return k, nil
 }
@@ -113,9 +118,11 @@ func (p *pending) outcome() (*signapi.Signature, error) {
 		}
 		return nil, errors.New("the server says that the signature exists, but did not send it")
 	}
+
 	err := fmt.Errorf("request %s is %s", p.ID, p.State)
 	if p.Reason != "" {
 		err = fmt.Errorf("%w: %s", err, p.Reason)
 	}
+
 	return nil, err
 }

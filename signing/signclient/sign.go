@@ -39,21 +39,25 @@ type result struct {
 // run signs one file.
 func run(c *cobra.Command, s Server, w options) error {
 	ctx := c.Context()
+
 	// 1. The key: its certificate, its hash, and what it signs.
 	k, err := findKey(ctx, s, w.key)
 	if err != nil {
 		return err
 	}
+
 	// 2. Determine what is to be signed.
 	f, err := open(w.path)
 	if err != nil {
 		return err
 	}
 	defer f.Close()
+
 	before, err := f.Stat()
 	if err != nil {
 		return err
 	}
+
 	format, err := chooseFormat(f, k, w)
 	if err != nil {
 		return err
@@ -61,6 +65,7 @@ func run(c *cobra.Command, s Server, w options) error {
 	if w.level != "" && format.Name() != "pdf" {
 		return usage("--level is for the format pdf; %s would be signed as %s", w.path, format.Name())
 	}
+
 	o := artefact.Options{
 		Hash:     k.hash(format.Name()),
 		Detached: w.detached && w.format != "auto",
@@ -70,6 +75,7 @@ func run(c *cobra.Command, s Server, w options) error {
 		Stamped:  w.timestamp || k.Policy.Stamp == "always",
 		Fields:   w.fields,
 	}
+
 	done := showProgress(c, "hashing "+filepath.Base(w.path))
 	prepared, err := interrupt.Call(ctx, func() (artefact.Prepared, error) { return format.Prepare(f, o) })
 	done()
@@ -79,16 +85,19 @@ func run(c *cobra.Command, s Server, w options) error {
 	if err != nil {
 		return fmt.Errorf("%s: %w", w.path, err)
 	}
+
 	if err := checkOutputName(prepared, format, w); err != nil {
 		return err
 	}
 	if _, alone := prepared.Detached(); alone && w.format == "auto" && !w.detached && formats.ImpliesEmbedded(w.path) {
 		fmt.Fprintf(c.ErrOrStderr(), "%s itself stays unsigned: key %s gives such files a detached signature\n", visible(w.path), w.key)
 	}
+
 	ask := signapi.Request{Key: w.key, Statement: prepared.Statement(), Timestamp: w.timestamp, Reason: w.reason}
 	if w.dry {
 		return dryRun(c, s, w, ask)
 	}
+
 	// 3. The signature, now or once officers have approved it.
 	sig, err := requestSignature(c, s, w, ask)
 	if err != nil {
@@ -98,6 +107,7 @@ func run(c *cobra.Command, s Server, w options) error {
 		!now.ModTime().Equal(before.ModTime()) {
 		return fmt.Errorf("%s was changed while waiting for its signature, and nothing was written; sign it again", w.path)
 	}
+
 	// 4. The signed file, once it is known to be good.
 	t := target{
 		format:    format,
@@ -108,23 +118,28 @@ func run(c *cobra.Command, s Server, w options) error {
 		lasting:   longTermSource{s, w.key},
 		stamped:   w.timestamp,
 	}
+
 	if err := t.check(); err != nil {
 		return err
 	}
+
 	done = showProgress(c, "writing "+filepath.Base(w.path))
 	out, err := t.write(ctx, w, c.OutOrStdout())
 	done()
 	if err != nil {
 		return err
 	}
+
 	r := result{out, format.Name(), w.key, sig.ID, sig.SignedAt, sig.Timestamped, sig.Receipt.Index, sig.Receipt.ProofURL}
 	if w.asJSON {
 		return printJSON(c, r)
 	}
+
 	report := c.OutOrStdout()
 	if w.out == stdout {
 		report = c.ErrOrStderr()
 	}
+
 	_, err = fmt.Fprintf(report, "%s (%s), ledger entry %d, proof: %s\n", out, r.Format, r.Entry, visible(r.ProofURL))
 	return err
 }
@@ -141,6 +156,7 @@ func open(path string) (*os.File, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	info, err := f.Stat()
 	if err == nil && !info.Mode().IsRegular() {
 		err = fmt.Errorf("%s is not a regular file", path)
@@ -148,6 +164,7 @@ func open(path string) (*os.File, error) {
 	if err != nil {
 		return nil, errors.Join(err, f.Close())
 	}
+
 	return f, nil
 }
 
@@ -162,6 +179,7 @@ func chooseFormat(f *os.File, k *key, w options) (artefact.Format, error) {
 		}
 		return nil, usage("--format %q is unknown; allowed: %v", w.format, formats.Names())
 	}
+
 	of, err := formats.ToSign(f)
 	if err != nil {
 		return nil, err
@@ -172,11 +190,13 @@ func chooseFormat(f *os.File, k *key, w options) (artefact.Format, error) {
 	if err := k.checkFormat(of); err != nil && !w.detached { // a change of algorithm must not leave a build's files unsigned
 		return nil, err
 	}
+
 	for _, name := range detachedFormats {
 		if slices.Contains(k.Formats, name) {
 			return formats.ByName(name), nil
 		}
 	}
+
 	return nil, fmt.Errorf("%s has the format %s; key %s signs %v", w.path, of.Name(), w.key, k.Formats)
 }
 
@@ -187,6 +207,7 @@ func checkOutputName(p artefact.Prepared, format artefact.Format, w options) err
 	if !alone || w.out == "" {
 		return nil
 	}
+
 	chosen := w.detached || w.format != "auto"
 	alike := strings.EqualFold(filepath.Ext(w.out), filepath.Ext(w.path))
 	if w.out == stdout { // its reader expects what the name of the file suggests
@@ -195,6 +216,7 @@ func checkOutputName(p artefact.Prepared, format artefact.Format, w options) err
 	if !formats.ImpliesEmbedded(w.out) && (chosen || !alike) {
 		return nil
 	}
+
 	return usage("--out %s names a signed file, but %s would get a detached signature (format %s): omit --out, or name it like %s",
 		w.out, w.path, format.Name(), filepath.Base(w.path)+usual)
 }
@@ -208,10 +230,12 @@ func dryRun(c *cobra.Command, s Server, w options, o signapi.Request) error {
 	if w.asJSON {
 		return printJSON(c, map[string]any{"file": w.path, "format": o.Statement.Format, "key": w.key, "approval": answer.Approval})
 	}
+
 	then := "without asking officers"
 	if answer.Approval {
 		then = "once officers have approved it"
 	}
+
 	_, err := fmt.Fprintf(c.OutOrStdout(), "Key %s would sign %s as %s, %s. Nothing was signed.\n", w.key, w.path, o.Statement.Format, then)
 	return err
 }
@@ -226,6 +250,7 @@ func requestSignature(c *cobra.Command, s Server, w options, o signapi.Request) 
 		if err != nil {
 			return nil, err
 		}
+
 		if status != http.StatusAccepted {
 			sig := &signapi.Signature{}
 			if err := json.Unmarshal(answer, sig); err != nil || len(sig.Signature) == 0 {
@@ -233,21 +258,25 @@ func requestSignature(c *cobra.Command, s Server, w options, o signapi.Request) 
 			}
 			return sig, nil
 		}
+
 		if err := json.Unmarshal(answer, p); err != nil {
 			return nil, fmt.Errorf("reading the server's response: %w", err)
 		}
 	} else if err := p.refresh(ctx, s); err != nil {
 		return nil, err
 	}
+
 	again := fmt.Sprintf("--request %s@%s", p.ID, w.at.Format(time.RFC3339))
 	if w.wait {
 		fmt.Fprintf(c.ErrOrStderr(), "%s waits for the officers, until %s at most\n", visible(p.ID), p.Expires.Format(time.RFC3339))
 	}
+
 	sig, err := p.await(ctx, s, w.wait)
 	if sig == nil && err == nil || ctx.Err() != nil {
 		return nil, exit.Errorf(exit.Pending, "%s waits for the officers; once they have approved it, run the same command with %s",
 			visible(p.ID), visible(again))
 	}
+
 	return sig, err
 }
 
@@ -269,11 +298,13 @@ func (p *pending) await(ctx context.Context, s Server, patient bool) (*signapi.S
 		if sig, err := p.outcome(); sig != nil || err != nil || !patient {
 			return sig, err
 		}
+
 		select {
 		case <-ctx.Done():
 			return nil, ctx.Err()
 		case <-time.After(pause):
 		}
+
 		if err := p.refresh(ctx, s); err != nil {
 			return nil, err
 		}

@@ -58,13 +58,16 @@ func (s *server) Send(_ context.Context, method, path, id string, body []byte) (
 		if s.change != nil {
 			s.change(&order.Statement)
 		}
+
 		frame, err := formats.ByName(order.Statement.Format).Frame(order.Statement)
 		if err != nil {
 			return nil, err
 		}
+
 		signature := s.signs.CMS(s.t, frame, artefact.Hashes[order.Statement.Hash], false)
 		status, answer = http.StatusCreated, map[string]any{"signature": signature, "timestamped": true}
 	}
+
 	text, err := json.Marshal(answer)
 	return &http.Response{StatusCode: status, Body: io.NopCloser(bytes.NewReader(text))}, err
 }
@@ -72,6 +75,7 @@ func (s *server) Send(_ context.Context, method, path, id string, body []byte) (
 // command runs sign and gives its exit code.
 func command(t *testing.T, c *cobra.Command, args ...string) (code int, said string) {
 	t.Helper()
+
 	var out bytes.Buffer
 	c.SetOut(&out)
 	c.SetErr(&out)
@@ -81,10 +85,12 @@ func command(t *testing.T, c *cobra.Command, args ...string) (code int, said str
 	if err == nil {
 		return 0, out.String()
 	}
+
 	var e *exit.Error
 	if code = 1; errors.As(err, &e) {
 		code = e.Code
 	}
+
 	return code, fmt.Sprint(out.String(), err)
 }
 
@@ -110,21 +116,25 @@ func TestServerIsChecked(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
+
 			dir := t.TempDir()
 			path := filepath.Join(dir, "hello.ps1")
 			if err := os.WriteFile(path, []byte(script), 0o750); err != nil {
 				t.Fatal(err)
 			}
+
 			s := c.server
 			s.t, s.shown = t, own
 			code, said := command(t, signclient.SignCommand(&s, "release"), append([]string{path}, c.flags...)...)
 			if code != c.code {
 				t.Errorf("exit code %d, want %d: %s", code, c.code, said)
 			}
+
 			left, err := os.ReadDir(dir)
 			if err != nil {
 				t.Fatal(err)
 			}
+
 			now, err := os.ReadFile(path)
 			if err != nil {
 				t.Fatal(err)
@@ -135,9 +145,11 @@ func TestServerIsChecked(t *testing.T) {
 				}
 				return
 			}
+
 			if info, err := os.Stat(path); err != nil || info.Mode().Perm() != 0o750 {
 				t.Errorf("mode %v, %v", info.Mode(), err)
 			}
+
 			root := own.RootFile(t)
 			verify := func() *cobra.Command { return signclient.VerifyCommand(named(root)) }
 			if code, said := command(t, verify(), path, "--offline"); code != 0 || !strings.Contains(said, "Test Signer") {
@@ -158,6 +170,7 @@ func TestAttack_SIG_20(t *testing.T) {
 		if err := os.WriteFile(path, []byte("Write-Output 1\r\n"), 0o600); err != nil {
 			t.Fatal(err)
 		}
+
 		s := &server{t: t, shown: own, signs: own, change: func(*artefact.Statement) {
 			if err := os.WriteFile(path, []byte("Remove-Item *\r\n"), 0o600); err != nil {
 				t.Error(err)
@@ -182,15 +195,18 @@ func TestInstallers(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		path := filepath.Join(t.TempDir(), name)
 		if err := os.WriteFile(path, data, 0o600); err != nil {
 			t.Fatal(err)
 		}
+
 		for range 2 { // the second signature takes the place of the first
 			if code, said := command(t, signclient.SignCommand(&server{t: t, shown: own, signs: own}, "release"), path); code != 0 {
 				t.Errorf("%s: %d %s", name, code, said)
 			}
 		}
+
 		if code, said := command(t, signclient.VerifyCommand(named(root)), path, "--offline"); code != 0 ||
 			strings.Count(said, "OK") != 1 {
 			t.Errorf("%s: verify: %d %s", name, code, said)
@@ -204,6 +220,7 @@ func TestSignToStandardOutput(t *testing.T) {
 	if err := os.WriteFile("notes", []byte("notes"), 0o600); err != nil {
 		t.Fatal(err)
 	}
+
 	c := signclient.SignCommand(&server{t: t, signs: own, shown: own}, "release")
 	var piped bytes.Buffer
 	c.SetOut(&piped)
@@ -212,12 +229,14 @@ func TestSignToStandardOutput(t *testing.T) {
 	if err := c.ExecuteContext(t.Context()); err != nil {
 		t.Fatal(err)
 	}
+
 	if left, err := os.ReadDir("."); err != nil || len(left) != 1 {
 		t.Errorf("the folder holds %v, %v", left, err)
 	}
 	if err := os.WriteFile("notes.p7s", piped.Bytes(), 0o600); err != nil {
 		t.Fatal(err)
 	}
+
 	root := own.RootFile(t)
 	if code, said := command(t, signclient.VerifyCommand(named(root)), "notes", "--offline"); code != 0 {
 		t.Errorf("what was piped is not the signature: %s", said)

@@ -39,6 +39,7 @@ func VerifyCommand(roots func() (string, error)) *cobra.Command {
 			if len(args) != 1 {
 				return usage("give one FILE; see %s --help", c.CommandPath())
 			}
+
 			v.path = args[0]
 			if v.trust == "" {
 				var err error
@@ -46,9 +47,11 @@ func VerifyCommand(roots func() (string, error)) *cobra.Command {
 					return err
 				}
 			}
+
 			return v.run(c)
 		},
 	}
+
 	f := c.Flags()
 	f.StringVar(&v.sig, "sig", "", "signature file, if the signature is not embedded in FILE")
 	f.StringVar(&v.format, "format", "", "format of the signature; default: detect from FILE or the signature")
@@ -67,11 +70,13 @@ func (v *verifyOptions) run(c *cobra.Command) error {
 	if err != nil {
 		return err
 	}
+
 	f, err := open(v.path)
 	if err != nil {
 		return err
 	}
 	defer f.Close()
+
 	done := showProgress(c, "reading "+v.path)
 	r, err := interrupt.Call(c.Context(), func() (*trust.Report, error) { return v.examine(f, anchors) })
 	done()
@@ -81,11 +86,13 @@ func (v *verifyOptions) run(c *cobra.Command) error {
 	if err != nil {
 		return exit.Errorf(exit.Verify, "%s: %w", v.path, err)
 	}
+
 	if v.asJSON {
 		if err := printJSON(c, r); err != nil {
 			return err
 		}
 	}
+
 	for _, s := range r.Signatures {
 		if !s.Valid {
 			return exit.Errorf(exit.Verify, "%s: %s", v.path, visible(s.Problem))
@@ -93,6 +100,7 @@ func (v *verifyOptions) run(c *cobra.Command) error {
 		if v.asJSON {
 			continue
 		}
+
 		at := " at " + s.Time.Format(time.RFC3339)
 		if s.Time.IsZero() {
 			at = ""
@@ -100,11 +108,13 @@ func (v *verifyOptions) run(c *cobra.Command) error {
 		if s.StampedBy != "" {
 			at += ", as " + visible(s.StampedBy) + " says"
 		}
+
 		fmt.Fprintf(c.OutOrStdout(), "OK: %s signed by %s%s\n", v.path, visible(s.Signer), at)
 		for _, note := range s.Notes {
 			fmt.Fprintf(c.OutOrStdout(), "    %s\n", visible(note))
 		}
 	}
+
 	return nil
 }
 
@@ -123,11 +133,13 @@ func (v *verifyOptions) examine(f *os.File, a trust.Anchors) (*trust.Report, err
 		}
 		return trust.File(f, v.format, signature, a)
 	}
+
 	r, err := trust.File(f, v.format, nil, a)
 	if err == nil || !errors.Is(err, artefact.ErrUnsigned) && !errors.Is(err, artefact.ErrMalformed) &&
 		!errors.Is(err, artefact.ErrUnsupported) {
 		return r, err
 	}
+
 	for _, e := range detachedExtensions {
 		signature, missing := readFile(v.path+e.ending, maxDetached)
 		if missing != nil {
@@ -139,6 +151,7 @@ func (v *verifyOptions) examine(f *os.File, a trust.Anchors) (*trust.Report, err
 		}
 		return trust.File(f, format, signature, a)
 	}
+
 	return nil, err
 }
 
@@ -151,19 +164,23 @@ func (v *verifyOptions) anchors(c *cobra.Command) (a trust.Anchors, err error) {
 	if err != nil {
 		return a, fmt.Errorf("trusted roots: %w", err)
 	}
+
 	if v.keyring != "" {
 		if a.Keyring, err = readFile(v.keyring, maxDetached); err != nil {
 			return a, fmt.Errorf("keyring: %w", err)
 		}
 	}
+
 	if v.signer != "" {
 		if a.Signer, err = certificates(v.signer); err != nil {
 			return a, fmt.Errorf("signer: %w", err)
 		}
 	}
+
 	if !v.offline {
 		a.Revoked = (&crlCache{ctx: c.Context()}).revoked
 	}
+
 	return a, nil
 }
 
@@ -191,6 +208,7 @@ func certificates(path string) (out []*x509.Certificate, err error) {
 	if len(out) == 0 {
 		return nil, fmt.Errorf("%s contains no PEM certificate", path)
 	}
+
 	return out, nil
 }
 
@@ -198,10 +216,12 @@ func certificatesIn(text []byte) (out []*x509.Certificate, err error) {
 	if len(bytes.TrimSpace(text)) == 0 {
 		return nil, nil
 	}
+
 	all, err := certfile.Certificates(text)
 	if err != nil {
 		return nil, err
 	}
+
 	var unread error
 	for _, der := range all { // system bundles have roots that Go cannot read; nobody needs all of them
 		c, err := certfile.Parse(der)
@@ -211,9 +231,11 @@ func certificatesIn(text []byte) (out []*x509.Certificate, err error) {
 		}
 		out = append(out, c)
 	}
+
 	if len(out) == 0 {
 		return nil, unread
 	}
+
 	return out, nil
 }
 

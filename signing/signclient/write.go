@@ -49,13 +49,16 @@ func (t *target) write(ctx context.Context, w options, standardOutput io.Writer)
 			return "", err
 		}
 	}
+
 	if info, err := t.source.Stat(); err == nil && !alone {
 		mode = info.Mode().Perm()
 	}
+
 	beside := out
 	if out == stdout { // it gets only what has been read back and verified
 		beside = filepath.Join(os.TempDir(), "chancery-sign")
 	}
+
 	open := []*os.File{t.source}
 	scratch := func() (*os.File, error) {
 		f, err := safefile.Temp(beside)
@@ -64,15 +67,18 @@ func (t *target) write(ctx context.Context, w options, standardOutput io.Writer)
 		}
 		return f, err
 	}
+
 	defer func() {
 		for _, f := range open[1:] {
 			_, _ = f.Close(), os.Remove(f.Name()) // both fail for the one that was committed
 		}
 	}()
+
 	f, err := scratch()
 	if err != nil {
 		return "", fmt.Errorf("writing the signature: %w", err)
 	}
+
 	b := bufio.NewWriterSize(interrupt.Writer(ctx, f), 1<<20)
 	err = t.prepared.Embed(b, t.signature)
 	if err == nil {
@@ -83,6 +89,7 @@ func (t *target) write(ctx context.Context, w options, standardOutput io.Writer)
 			err = t.verifyWritten(f, alone)
 		}
 	}
+
 	// Windows cannot replace a file that is open. Commit closes f itself.
 	for _, other := range open {
 		if other != f {
@@ -96,6 +103,7 @@ func (t *target) write(ctx context.Context, w options, standardOutput io.Writer)
 		_, err := io.Copy(interrupt.Writer(ctx, standardOutput), io.NewSectionReader(f, 0, 1<<62))
 		return out, err
 	}
+
 	return out, safefile.Commit(f, out, mode)
 }
 
@@ -111,6 +119,7 @@ func (t *target) check() error {
 	if err != nil {
 		return exit.Errorf(exit.Verify, "the server sent a signature that is not valid, and nothing was written: %w", err)
 	}
+
 	return nil
 }
 
@@ -120,10 +129,12 @@ func hasStamp(frame artefact.Frame, value []byte) error {
 	if !ok {
 		return errors.New("it has no place for a time-stamp")
 	}
+
 	signed, err := cms.Parse(value)
 	if err != nil {
 		return err
 	}
+
 	signer, err := signed.Verify(f)
 	if err != nil {
 		return err
@@ -131,6 +142,7 @@ func hasStamp(frame artefact.Frame, value []byte) error {
 	if len(signer.Stamps) == 0 {
 		return errors.New("it has no time-stamp")
 	}
+
 	for _, token := range signer.Stamps {
 		stamp, err := timestamp.Read(token)
 		if err == nil {
@@ -140,6 +152,7 @@ func hasStamp(frame artefact.Frame, value []byte) error {
 			return err
 		}
 	}
+
 	return nil
 }
 
@@ -148,15 +161,18 @@ func (t *target) verifyWritten(written *os.File, alone bool) error {
 	if alone {
 		return nil
 	}
+
 	found, err := t.format.Signatures(written, nil)
 	if err != nil {
 		return err
 	}
+
 	// A PDF has zeros after it, up to the end of its gap.
 	at := slices.IndexFunc(found, func(s artefact.Signature) bool { return bytes.HasPrefix(s.Value, t.signature) })
 	if at < 0 {
 		return fmt.Errorf("%w: the signature is not found in it", artefact.ErrUnsigned)
 	}
+
 	return found[at].Err
 }
 
@@ -169,6 +185,7 @@ func (k *key) checkSignature(frame artefact.Frame, value []byte) error {
 	if k.signer == nil {
 		return fmt.Errorf("key %s has no certificate", k.Name)
 	}
+
 	switch frame := frame.(type) {
 	case *artefact.Text:
 		return text.Verify(frame, value, k.signer.PublicKey)
@@ -188,5 +205,6 @@ func (k *key) checkSignature(frame artefact.Frame, value []byte) error {
 		}
 		return nil
 	}
+
 	return fmt.Errorf("%w: a signature of this kind", artefact.ErrUnsupported)
 }

@@ -63,6 +63,7 @@ func (l *List) Marshal(changed uint64) []byte {
 	b.AddUint64(0)     // flags
 	addString(&b, nil) // reserved
 	addString(&b, nil) // comment
+
 	for _, ca := range slices.Sorted(maps.Keys(l.byCA)) {
 		addSection(&b, sectionCertificates, func(b *cryptobyte.Builder) {
 			addString(b, []byte(ca))
@@ -70,6 +71,7 @@ func (l *List) Marshal(changed uint64) []byte {
 			l.byCA[ca].addTo(b)
 		})
 	}
+
 	if len(l.keys) > 0 {
 		slices.SortFunc(l.keys, func(a, b [32]byte) int { return bytes.Compare(a[:], b[:]) }) // as the format demands
 		addSection(&b, sectionSHA256, func(b *cryptobyte.Builder) {
@@ -78,6 +80,7 @@ func (l *List) Marshal(changed uint64) []byte {
 			}
 		})
 	}
+
 	return b.BytesOrPanic() // only 4 GiB are too long
 }
 
@@ -89,6 +92,7 @@ func (c *certificates) addTo(b *cryptobyte.Builder) {
 			}
 		})
 	}
+
 	if len(c.keyIDs) > 0 {
 		addSection(b, certKeyID, func(b *cryptobyte.Builder) {
 			for _, id := range c.keyIDs {

@@ -23,6 +23,7 @@ func Read(file []byte) (ssh.PublicKey, error) {
 	if len(file) > MaxKeyFile {
 		return nil, fmt.Errorf("it has more than %d bytes, so it is not a public key", MaxKeyFile)
 	}
+
 	file = textfile.PlainSpaces(textfile.Text(file))
 	text := strings.TrimSpace(strings.NewReplacer("\r\n", "\n", "\r", "\n").Replace(string(file)))
 	switch {
@@ -33,6 +34,7 @@ func Read(file []byte) (ssh.PublicKey, error) {
 	case strings.HasPrefix(text, "---- BEGIN SSH2 PUBLIC KEY"):
 		return readBase64(bodyOf(text))
 	}
+
 	key, _, options, rest, err := ssh.ParseAuthorizedKey([]byte(text))
 	switch {
 	case err != nil:
@@ -40,9 +42,11 @@ func Read(file []byte) (ssh.PublicKey, error) {
 	case len(options) > 0:
 		return nil, errors.New("it has options or hosts before the key, which a certificate would not keep; remove them")
 	}
+
 	if _, _, _, _, err := ssh.ParseAuthorizedKey(rest); err == nil {
 		return nil, errSeveral
 	}
+
 	return key, nil
 }
 
@@ -84,6 +88,7 @@ func readPEM(text string) (ssh.PublicKey, error) {
 	if bytes.Contains(rest, []byte("-----BEGIN")) {
 		return nil, errSeveral
 	}
+
 	parsed, err := x509.ParsePKIXPublicKey(block.Bytes)
 	if err != nil {
 		return nil, errNoKey
@@ -92,6 +97,7 @@ func readPEM(text string) (ssh.PublicKey, error) {
 	if err != nil {
 		return nil, errors.New("it is a kind of key that SSH does not have")
 	}
+
 	return key, nil
 }
 

@@ -54,6 +54,7 @@ func FuzzRead(f *testing.F) {
 	for _, file := range spellings {
 		f.Add([]byte(file))
 	}
+
 	f.Fuzz(func(t *testing.T, file []byte) {
 		key, err := sshapi.Read(file)
 		if err != nil {

@@ -86,17 +86,20 @@ func (a *arena) chancery(name string, pg *pgcluster.Cluster, nodes ...*site.Site
 	for _, s := range nodes {
 		c.pids = append(c.pids, s.Cmd.Process.Pid)
 	}
+
 	c.pids = withDatabase(pg, c.pids...)
 	a.enrol(c, "/acme/directory", nodes...)
 	file := filepath.Join(a.b.TempDir(), "token")
 	site.CommandLine{T: a.b, S: nodes[0]}.Run(0, "machine", "new-token", strings.ToLower(rand.Text()), "--role", "registration-officer",
 		"--out", file)
+
 	token := strings.TrimSpace(string(must1(os.ReadFile(file))))
 	c.certificate = func(caller int, name string) error {
 		_, err := nodes[caller%len(nodes)].API(c.accounts[caller].HTTPClient, token, "POST", "/api/v1/certificates",
 			map[string]string{"csr": must1(site.NewCSR(name)), "profile": "tls-server"}, nil)
 		return err
 	}
+
 	return c
 }
 
@@ -134,6 +137,7 @@ func (a *arena) compare(b *testing.B, way string, clients int, all ...*contender
 			if round == 0 {
 				before[i] = meter.Of(c.pids...)
 			}
+
 			disk[i] -= meter.Disk(os.TempDir())
 			if err := loads[i].Turn(clients, *benchTurn, func(caller int) error {
 				name := "h" + strings.ToLower(rand.Text()[:12]) + ".bench.example"
@@ -144,13 +148,16 @@ func (a *arena) compare(b *testing.B, way string, clients int, all ...*contender
 			}); err != nil {
 				b.Fatalf("%s: %v", c.name, err)
 			}
+
 			disk[i] += meter.Disk(os.TempDir())
 			memory[i] = max(memory[i], meter.Of(c.pids...).Memory)
 		}
 	}
+
 	time.Sleep(aftermath)
 	fmt.Printf("\n%-22s %16s %16s %16s %16s %16s %16s %16s\n", fmt.Sprintf("%s, clients: %d", way, clients),
 		"per second", "p50 ms", "p99 ms", "CPU ms", "dirtied kB", "disk kB", "memory MB")
+
 	out := make([]figures, len(all))
 	for i, c := range all {
 		l, used := &loads[i], meter.Of(c.pids...).Since(before[i])
@@ -163,5 +170,6 @@ func (a *arena) compare(b *testing.B, way string, clients int, all ...*contender
 		}
 		fmt.Println()
 	}
+
 	return out
 }

@@ -55,6 +55,7 @@ func bareCryptography(b *testing.B) func(algorithm string) time.Duration {
 		if alg.Curve != nil {
 			generate, template, public = pkcs11.CKM_EC_KEY_PAIR_GEN, attribute(pkcs11.CKA_EC_PARAMS, alg.ECParams()), pkcs11.CKA_EC_POINT
 		}
+
 		half, private, err := module.GenerateKeyPair(session, mechanism(generate), template, attribute(pkcs11.CKA_TOKEN, true))
 		check(err)
 		values, err := module.GetAttributeValue(session, half, attribute(uint(public), nil))
@@ -62,6 +63,7 @@ func bareCryptography(b *testing.B) func(algorithm string) time.Duration {
 		if alg.Curve == nil {
 			return private, &rsa.PublicKey{N: new(big.Int).SetBytes(values[0].Value), E: 65537}
 		}
+
 		key, err := ecdsa.ParseUncompressedPublicKey(alg.Curve, values[0].Value[2:])
 		check(err)
 		return private, key
@@ -77,6 +79,7 @@ func bareCryptography(b *testing.B) func(algorithm string) time.Duration {
 		private, public := newKey(alg)
 		runtime.LockOSThread()
 		defer runtime.UnlockOSThread()
+
 		digest, began, n := alg.Digest(nil), threadTime(), time.Duration(0)
 		for ; threadTime()-began < 200*time.Millisecond; n++ {
 			check(module.SignInit(session, mechanism(alg.MechanismID()), private))
@@ -86,6 +89,7 @@ func bareCryptography(b *testing.B) func(algorithm string) time.Duration {
 				b.Fatal("SoftHSM's signature does not verify")
 			}
 		}
+
 		return (threadTime() - began) / n
 	}
 }
@@ -111,6 +115,7 @@ func BenchmarkFreshOCSP(b *testing.B) {
 	if err != nil {
 		b.Fatal(err)
 	}
+
 	var plain struct {
 		TBS struct {
 			List       asn1.RawValue
@@ -120,11 +125,13 @@ func BenchmarkFreshOCSP(b *testing.B) {
 	if _, err := asn1.Unmarshal(requestFor(b, got), &plain); err != nil {
 		b.Fatal(err)
 	}
+
 	var clients []*http.Client
 	for i := range 32 { // each address has a budget of its own
 		dialer := net.Dialer{LocalAddr: &net.TCPAddr{IP: net.IPv4(127, 0, 0, byte(1+i))}}
 		clients = append(clients, &http.Client{Transport: &http.Transport{DialContext: dialer.DialContext}})
 	}
+
 	cryptography := bareCryptography(b)("P-256")
 	b.Run("P-256", func(b *testing.B) {
 		measureBeside(s, b, cryptography, func(caller int) error {

@@ -30,12 +30,15 @@ func BenchmarkDevices(b *testing.B) {
 		"enrolments/default": `{"protocols": ["est", "scep"], "names": ["dns:*.example.lab"], "scep": {"key": "ra", "per_second": 100000}}`,
 	})
 	s.Generate("ssh-user", "ssh-user", "P-256")
+
 	client, token := s.Client(), s.Token()
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	s.Check(err)
+
 	var scep device.SCEP
 	scep.Key, err = rsa.GenerateKey(rand.Reader, 2048)
 	s.Check(err)
+
 	scep.RA, err = device.RA(client, s.URL("/scep/default"))
 	s.Check(err)
 	name := device.Named("bench.example.lab", "bench.example.lab")
@@ -43,6 +46,7 @@ func BenchmarkDevices(b *testing.B) {
 	asked := map[string]string{"csr": string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE REQUEST", Bytes: csr})), "profile": "service"}
 	sshKey, err := ssh.NewPublicKey(key.Public())
 	s.Check(err)
+
 	ways := map[string]func(i api.Invitation) (*x509.Certificate, error){
 		"API": func(api.Invitation) (*x509.Certificate, error) {
 			_, err := s.API(client, token, "POST", "/api/v1/certificates", asked, nil)
@@ -60,6 +64,7 @@ func BenchmarkDevices(b *testing.B) {
 			return scep.Post(client, i.SCEPURL, scep.Message(device.CSR(key, name, i.Password)))
 		},
 	}
+
 	spent := map[string]time.Duration{}
 	for range turns {
 		for way, enrol := range ways {
@@ -69,10 +74,12 @@ func BenchmarkDevices(b *testing.B) {
 				_, err := site.Concurrently(callers, each, func() error { return do(&invitations[next.Add(1)-1]) })
 				s.Check(err)
 			}
+
 			inTurn(func(i *api.Invitation) error {
 				_, err := s.API(client, token, "POST", "/api/v1/enrol/invitations", api.InvitationRequest{Names: name.DNSNames}, i)
 				return err
 			})
+
 			before := meter.Of(s.Cmd.Process.Pid)
 			inTurn(func(i *api.Invitation) error {
 				_, err := enrol(*i)
@@ -81,6 +88,7 @@ func BenchmarkDevices(b *testing.B) {
 			spent[way] += meter.Of(s.Cmd.Process.Pid).Since(before).CPU
 		}
 	}
+
 	b.ReportMetric(0, "ns/op")
 	b.ReportMetric(spent["API"].Seconds()*1000/(turns*each), "API-cpu-ms")
 	for _, way := range []string{"EST", "SCEP", "SSH"} {

@@ -16,6 +16,7 @@ func BenchmarkDump(b *testing.B) {
 	c := pgcluster.New(b)
 	s := site.NewOn(b, c.Database())
 	s.Start()
+
 	client, token := s.Client(), s.Token()
 	measure(s, b, 32, func(i int) error {
 		csr, err := site.NewCSR(fmt.Sprintf("host%d.example.lab", i))
@@ -25,6 +26,7 @@ func BenchmarkDump(b *testing.B) {
 		_, err = s.API(client, token, "POST", "/api/v1/certificates", map[string]string{"csr": csr, "profile": "tls-server"}, nil)
 		return err
 	})
+
 	dump := filepath.Join(b.TempDir(), "chancery.dump")
 	at := time.Now()
 	c.Dump(s.DatabaseURL, dump)
@@ -33,6 +35,7 @@ func BenchmarkDump(b *testing.B) {
 	if err != nil {
 		b.Fatal(err)
 	}
+
 	b.ReportMetric(float64(st.Size())/float64(b.N), "dump-B/op")
 	s.Stop()
 	at = time.Now()

@@ -36,6 +36,7 @@ func BenchmarkLimits(b *testing.B) {
 			b.Fatal(err)
 		}
 		defer f.Close()
+
 		block := make([]byte, 4096)
 		for i := 0; b.Loop(); i++ {
 			if _, err := f.WriteAt(block, int64(i%256)*4096); err != nil {
@@ -45,17 +46,21 @@ func BenchmarkLimits(b *testing.B) {
 				b.Fatal(err)
 			}
 		}
+
 		b.ReportMetric(float64(b.N)/b.Elapsed().Seconds(), "fsync/s")
 	})
+
 	k, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {
 		b.Fatal(err)
 	}
+
 	digest := sha256.Sum256(nil)
 	sig, err := ecdsa.SignASN1(rand.Reader, k, digest[:])
 	if err != nil {
 		b.Fatal(err)
 	}
+
 	for name, do := range map[string]func(){
 		"P256-sign":   func() { _, _ = k.Sign(rand.Reader, digest[:], crypto.SHA256) },
 		"P256-verify": func() { ecdsa.VerifyASN1(&k.PublicKey, digest[:], sig) },
@@ -86,6 +91,7 @@ func BenchmarkAPI(b *testing.B) {
 		if err != nil {
 			b.Fatal(err)
 		}
+
 		for _, clients := range []int{1, 8, 32} {
 			b.Run(fmt.Sprintf("clients=%d", clients), func(b *testing.B) {
 				measure(s, b, clients, func(int) error {
@@ -105,6 +111,7 @@ func BenchmarkACME(b *testing.B) {
 		profile := filepath.Join(b.TempDir(), "cpu")
 		s.Args = append(s.Args, "--cpuprofile", profile)
 		s.Start()
+
 		r := site.NewResponder(b, s.Challenge)
 		var clients []*acme.Client
 		for range 128 {
@@ -112,6 +119,7 @@ func BenchmarkACME(b *testing.B) {
 			if err != nil {
 				b.Fatal(err)
 			}
+
 			c := &acme.Client{
 				Key: k, DirectoryURL: s.URL("/acme/directory"), HTTPClient: s.Client(),
 				RetryBackoff: func(int, *http.Request, *http.Response) time.Duration { return 5 * time.Millisecond },
@@ -121,6 +129,7 @@ func BenchmarkACME(b *testing.B) {
 			}
 			clients = append(clients, c)
 		}
+
 		var n atomic.Int64
 		for _, callers := range []int{1, 8, 32, 128} {
 			b.Run(fmt.Sprintf("clients=%d", callers), func(b *testing.B) {
@@ -129,6 +138,7 @@ func BenchmarkACME(b *testing.B) {
 				})
 			})
 		}
+
 		s.Stop()
 		fmt.Printf("%s, server CPU by part, parts within parts:\n%s", b.Name(), split(b, profile))
 	})
@@ -141,6 +151,7 @@ func measure(s *site.Site, b *testing.B, callers int, do func(caller int) error)
 	var wg sync.WaitGroup
 	times := make([]time.Duration, b.N)
 	b.ResetTimer()
+
 	start := time.Now()
 	for i := range callers {
 		wg.Go(func() {
@@ -154,9 +165,11 @@ func measure(s *site.Site, b *testing.B, callers int, do func(caller int) error)
 			}
 		})
 	}
+
 	wg.Wait()
 	took := time.Since(start)
 	b.StopTimer()
+
 	server2, workers2 := cpu(s)
 	slices.Sort(times)
 	b.ReportMetric(times[b.N/2].Seconds()*1000, "p50-ms")
@@ -178,9 +191,11 @@ func cpu(s *site.Site) (server, workers time.Duration) {
 		sys, _ := strconv.Atoi(f[12])
 		return time.Duration(user+sys) * 10 * time.Millisecond
 	}
+
 	for _, pid := range s.Workers() {
 		workers += used(pid)
 	}
+
 	return used(s.Cmd.Process.Pid), workers
 }
 
@@ -191,6 +206,7 @@ func split(b *testing.B, profile string) string {
 	if err != nil {
 		b.Fatalf("pprof: %v\n%s", err, out)
 	}
+
 	var text strings.Builder
 	for _, part := range []struct{ name, function string }{
 		{"TLS and HTTP", `net/http\.\(\*conn\)\.serve$`},
@@ -207,5 +223,6 @@ func split(b *testing.B, profile string) string {
 			fmt.Fprintf(&text, "%8s %7s  %s\n", m[1], m[2], part.name)
 		}
 	}
+
 	return text.String()
 }

@@ -20,6 +20,7 @@ func BenchmarkIssuers(b *testing.B) {
 		0o600); err != nil {
 		b.Fatal(err)
 	}
+
 	s.Approve(s.Waiting("ceremony", "run", file))
 	s.Command(0, "ceremony", "run", file, "--transcript", filepath.Join(b.TempDir(), "t.json"))
 	client, token := s.Client(), s.Token()
@@ -27,6 +28,7 @@ func BenchmarkIssuers(b *testing.B) {
 	if err != nil {
 		b.Fatal(err)
 	}
+
 	for name, issuer := range map[string]string{"P-256": "issuing", "RSA-3072": "rsa"} {
 		b.Run(name, func(b *testing.B) {
 			before := uses(s)
@@ -43,6 +45,7 @@ func BenchmarkIssuers(b *testing.B) {
 // uses counts what the HSMs have signed under intents, by the journals of their workers.
 func uses(s *site.Site) (n int) {
 	s.T.Helper()
+
 	for _, member := range []string{"alpha", "beta"} {
 		records, err := journal.Read(filepath.Join(s.Dir, "journal", "hsm-"+member+".journal"))
 		if err != nil {
@@ -54,5 +57,6 @@ func uses(s *site.Site) (n int) {
 			}
 		}
 	}
+
 	return n
 }

@@ -65,11 +65,14 @@ func newLedgerRig(b *testing.B) *ledgerRig {
 	s.OneOrder()
 	must1(s.Issue(s.Client(), s.Token(), firstHost+".eu.corp.example"))
 	s.Stop()
+
 	ctx := b.Context()
 	r.db = must1(tables.Open(ctx, r.url))
 	b.Cleanup(func() { r.db.Close() })
+
 	ledger, stop := r.node("pattern")
 	defer stop()
+
 	r.pattern = *newLike(b, ctx, r.db, ledger)
 	r.account = must1(r.db.ACME().ACMEAccounts(ctx, acme.Cursor{}, 1))[0]
 	order := must1(r.db.ACME().ACMEOrders(ctx, r.account.ID, acme.Cursor{}, 1))[0]
@@ -86,6 +89,7 @@ func (r *ledgerRig) node(name string) (ledger *audit.Ledger, stop func()) {
 	running, cancel := context.WithCancel(r.b.Context())
 	ended := make(chan error)
 	go func() { ended <- ledger.Run(running) }()
+
 	return ledger, func() {
 		cancel()
 		if err := <-ended; err != nil {
@@ -104,6 +108,7 @@ func (r *ledgerRig) measure(way string, nodes, writers int) {
 		defer stop()
 		ledgers = append(ledgers, ledger)
 	}
+
 	accounts := r.accounts(ctx, ledgers[0], writers)
 	size := r.size()
 	database := meter.Of(r.pg.Postmaster())
@@ -120,6 +125,7 @@ func (r *ledgerRig) measure(way string, nodes, writers int) {
 	}); err != nil {
 		r.b.Fatal(err)
 	}
+
 	r.list(ctx, ledgers[0])
 	n := float64(load.Calls())
 	rate := n / time.Since(began).Seconds()
@@ -142,9 +148,11 @@ func (r *ledgerRig) accounts(ctx context.Context, ledger *audit.Ledger, n int) (
 		ids = append(ids, account.ID)
 		rows = append(rows, acme.CreateAccount{Account: account})
 	}
+
 	if err := ledger.Write(ctx, rows...); err != nil {
 		r.b.Fatal(err)
 	}
+
 	return ids
 }
 
@@ -162,17 +170,20 @@ func (r *ledgerRig) order(ctx context.Context, ledger *audit.Ledger, account, ho
 		authz.Challenges = append(authz.Challenges,
 			acme.Challenge{ID: timedID(), Authz: authz.ID, Type: c.Type, Token: c.Token, Status: acme.Pending})
 	}
+
 	order := acme.Order{ID: timedID(), Account: account, Provisioner: r.account.Provisioner, Status: acme.Pending,
 		Names: []san.Name{authz.Name}, Authzs: []string{authz.ID}, Created: now, Expires: authz.Expires}
 	limit := []acme.Charge{{Bucket: account, Size: 1e6, Per: time.Hour, Now: now}}
 	if err := ledger.Write(ctx, acme.CreateOrder{Order: order, New: []acme.Authz{authz}, MaxOpen: 1000, Cost: limit}); err != nil {
 		return err
 	}
+
 	started := acme.ChallengeProcessing{ID: authz.Challenges[0].ID, Authz: authz.ID, Now: now}
 	valid := acme.ChallengeValid{ID: started.ID, Authz: authz.ID, Steps: steps, Validated: now, Expires: authz.Expires}
 	if err := ledger.Write(ctx, started, valid); err != nil {
 		return err
 	}
+
 	serial := newSerial()
 	text := hex.EncodeToString(serial)
 	const csrSize = 250
@@ -195,8 +206,10 @@ func (r *ledgerRig) certificate(ctx context.Context, ledger *audit.Ledger, seria
 	row.Names = []san.Name{{Kind: san.DNS, Value: host}}
 	with.Done = append(with.Done, record.SeenNonce{Key: l.Issuer, R: sha256.Sum256(row.SPKI[:]), Message: row.SPKI})
 	listed := l.commit(ctx, row, nil, with)
+
 	r.mu.Lock()
 	defer r.mu.Unlock()
+
 	r.unlisted = append(r.unlisted, listed)
 }
 

@@ -67,11 +67,13 @@ func fillMany(s *site.Site, b *testing.B) {
 				}
 			})
 		}
+
 		wg.Wait()
 		slices.SortFunc(rows, func(x, y ca.InventoryRow) int { return int(x.Done) - int(y.Done) })
 		if err := ledger.Write(ctx, ca.PutInventory{After: mark, Rows: rows}); err != nil {
 			b.Fatal(err)
 		}
+
 		mark = rows[batch-1].Done
 		for range batch / 500 { // the index of parts of names goes in steps
 			if err := ledger.Write(ctx, ca.PutInventory{After: mark}); err != nil {
@@ -100,6 +102,7 @@ func newLike(b *testing.B, ctx context.Context, db *tables.Store, ledger *audit.
 	l.tbs = bytes.Index(l.DER, c.RawTBSCertificate)
 	l.end = l.tbs + len(c.RawTBSCertificate)
 	l.evidence = must1(db.CA().Evidence(ctx, l.Issuer, l.Serial))
+
 	in, done := must1(ledger.Leaf(ctx, l.Intent)), must1(ledger.Leaf(ctx, l.Done))
 	algorithm, _ := in.Get(audit.TagAlgorithm)
 	profile, _ := in.Hash(audit.TagProfile)
@@ -108,6 +111,7 @@ func newLike(b *testing.B, ctx context.Context, db *tables.Store, ledger *audit.
 		Issuer: l.Issuer, Shard: l.Shard,
 		Profile: profile, Evidence: audit.EvidenceDigest(l.evidence), Requester: l.Requester, MaxAttempts: 3,
 	}
+
 	tries, _ := done.Get(audit.TagAttempts)
 	for _, member := range must1(audit.ParseList(tries))[:1] {
 		l.attempts = append(l.attempts, audit.Attempt{Member: string(member), Count: 1})
@@ -115,6 +119,7 @@ func newLike(b *testing.B, ctx context.Context, db *tables.Store, ledger *audit.
 	if !bytes.Contains(l.DER, []byte(firstHost)) || !bytes.Contains(l.DER, l.point) || len(l.Serial) != 16 {
 		b.Fatal("the certificate has another form")
 	}
+
 	return l
 }
 
@@ -130,6 +135,7 @@ func (l *like) another(ctx context.Context, host string, from, to time.Time) ca.
 	} {
 		der = bytes.ReplaceAll(der, change[0], change[1])
 	}
+
 	cert := must1(x509.ParseCertificate(der))
 	return l.commit(ctx, ca.PutCertificate{
 		Issuer: l.Issuer, Serial: serial, Shard: l.Shard, Profile: l.Profile, Requester: l.Requester,
@@ -154,6 +160,7 @@ func (l *like) commit(ctx context.Context, row ca.PutCertificate, signature []by
 	reserve := ca.ReserveSerial{Issuer: l.Issuer, Serial: row.Serial, Shard: l.Shard, NotAfter: row.NotAfter, Evidence: l.evidence}
 	opened := must1(l.ledger.Begin(ctx, in, append([]audit.Projection{reserve}, with.Intent...)...))
 	row.Intent = opened.Index
+
 	outcome := audit.Done{Signature: sha256.Sum256(signature), Artefact: sha256.Sum256(row.DER), Attempts: l.attempts}
 	done := must1(l.ledger.Done(ctx, opened, outcome, append([]audit.Projection{row}, with.Done...)...))
 	return ca.InventoryRow{

@@ -47,6 +47,7 @@ func BenchmarkOCSP(b *testing.B) {
 	s := site.New(b)
 	s.Start()
 	s.Decided("key", "generate", "ocsp-issuing", "--purpose", "ocsp", "--algorithm", "P-256")
+
 	dir := b.TempDir()
 	if err := os.MkdirAll(dir+"/issuers", 0o755); err != nil {
 		b.Fatal(err)
@@ -54,6 +55,7 @@ func BenchmarkOCSP(b *testing.B) {
 	if err := os.WriteFile(dir+"/issuers/issuing.json", []byte(`{"ocsp": {"enabled": true, "key": "ocsp-issuing"}}`), 0o600); err != nil {
 		b.Fatal(err)
 	}
+
 	s.Decided("apply", "-f", dir)
 	var requests [][]byte
 	c, token := s.Client(), s.Token()
@@ -64,15 +66,18 @@ func BenchmarkOCSP(b *testing.B) {
 		}
 		requests = append(requests, requestFor(b, got))
 	}
+
 	resp, err := await.Client.Post("http://"+s.HTTP+"/ocsp", "application/ocsp-request", bytes.NewReader(requests[0]))
 	if err != nil {
 		b.Fatal(err)
 	}
+
 	answer, err := io.ReadAll(resp.Body)
 	resp.Body.Close()
 	if _, bad := ocsp.ParseResponse(answer, nil); err != nil || bad != nil {
 		b.Fatal(err, bad)
 	}
+
 	bare := exec.Command(os.Args[0])
 	addr := ports.Addr(b)
 	bare.Env, bare.Stdin = append(os.Environ(), bareAddr+"="+addr), bytes.NewReader(answer)
@@ -80,6 +85,7 @@ func BenchmarkOCSP(b *testing.B) {
 		b.Fatal(err)
 	}
 	defer func() { _ = bare.Process.Kill(); _ = bare.Wait() }()
+
 	await.Until(b, "the bare responder takes connections", func() bool {
 		conn, err := net.Dial("tcp", addr)
 		if err == nil {
@@ -87,6 +93,7 @@ func BenchmarkOCSP(b *testing.B) {
 		}
 		return err == nil
 	})
+
 	for _, way := range []struct {
 		name string
 		make func(der []byte, host string) []byte
@@ -114,6 +121,7 @@ func BenchmarkOCSP(b *testing.B) {
 					took[i] += time.Since(start)
 				}
 			}
+
 			n := float64(max(1, b.N/10) * 10)
 			b.ReportMetric(n/took[0].Seconds(), "answer/s")
 			b.ReportMetric(n/took[1].Seconds(), "bare/s")
@@ -131,10 +139,12 @@ func requestFor(b *testing.B, i site.Issued) []byte {
 		}
 		return cert
 	}
+
 	der, err := ocsp.CreateRequest(parse(i.Certificate), parse(i.Chain), nil)
 	if err != nil {
 		b.Fatal(err)
 	}
+
 	return der
 }
 
@@ -150,6 +160,7 @@ func ask16(b *testing.B, host string, texts [][]byte, n int) {
 				return
 			}
 			defer conn.Close()
+
 			in := bufio.NewReader(conn)
 			for i := next.Add(1); i <= int64(n); i = next.Add(1) {
 				if _, err := conn.Write(texts[int(i)%len(texts)]); err != nil {
@@ -180,15 +191,18 @@ func skipAnswer(in *bufio.Reader) error {
 		if len(line) == 2 {
 			break
 		}
+
 		if name, value, _ := strings.Cut(string(line), ":"); strings.EqualFold(name, "Content-Length") {
 			if _, err := fmt.Sscan(value, &size); err != nil {
 				return err
 			}
 		}
 	}
+
 	if size <= 0 {
 		return fmt.Errorf("an answer of %d octets", size)
 	}
+
 	_, err := in.Discard(size)
 	return err
 }

@@ -29,12 +29,14 @@ func inTurns(b *testing.B, callers int, rivals ...func() error) []turnResult {
 			took[i], times[i] = took[i]+time.Since(began), append(times[i], each...)
 		}
 	}
+
 	var out []turnResult
 	for i, all := range times {
 		slices.Sort(all)
 		out = append(out, turnResult{float64(len(all)) / took[i].Seconds(), all[len(all)/2].Seconds() * 1e3,
 			all[len(all)*99/100].Seconds() * 1e3})
 	}
+
 	return out
 }
 
@@ -45,6 +47,7 @@ func BenchmarkOffload(b *testing.B) {
 	s.Start()
 	p := site.NewPKCS11Page(s)
 	p.Worker = "root" // so that workers can read the token; ignored for other users
+
 	kinds := []struct{ algorithm, keyType, options string }{
 		{"P-256", "EC:prime256v1", ""},
 		{"RSA-PSS-2048", "rsa:2048", "-sigopt rsa_padding_mode:pss -sigopt rsa_pss_saltlen:digest"},
@@ -52,9 +55,11 @@ func BenchmarkOffload(b *testing.B) {
 	for i, k := range kinds {
 		s.Decided("key", "generate", fmt.Sprint("web", i), "--purpose", "digest", "--algorithm", k.algorithm)
 	}
+
 	p.Do("chancery machine new-token agent --role signer --out agent.token --dir " + s.Dir)
 	p.Serve(fmt.Sprintf("chancery agent --dir %s --token-file agent.token --socket %s/agent.sock --allow %d=web0,web1 --batch web0,web1",
 		s.Dir, p.Dir, os.Getuid()), "Programs find it")
+
 	for i, k := range kinds {
 		start := func(name string, workers int, setup, key string) func() error {
 			name += strconv.Itoa(i)
@@ -62,6 +67,7 @@ func BenchmarkOffload(b *testing.B) {
 				fmt.Sprintf("%s\nopenssl req -x509 -engine pkcs11 -keyform engine -key '%s' %s -subj /CN=www -out %s.pem",
 					setup, key, k.options, name), fmt.Sprintf(`ssl_certificate %s.pem; ssl_certificate_key "engine:pkcs11:%s";`, name, key))
 		}
+
 		direct := start("direct", runtime.NumCPU(), fmt.Sprintf(`mkdir tokens%[1]d
 			export PKCS11_MODULE_PATH=%[2]s SOFTHSM2_CONF=$PWD/softhsm%[1]d.conf
 			echo directories.tokendir = $PWD/tokens%[1]d > $SOFTHSM2_CONF
@@ -69,6 +75,7 @@ func BenchmarkOffload(b *testing.B) {
 			pkcs11-tool --module %[2]s --login --pin 1234 --keypairgen --key-type %[3]s --label web --id 01`, i, site.SoftHSMModule,
 			k.keyType),
 			"pkcs11:token=direct;object=web;type=private;pin-value=1234")
+
 		key := fmt.Sprintf("pkcs11:token=chancery;object=web%d;type=private", i)
 		rivals := []func() error{direct, start("socket", 32, "", key), start("relay", 32, p.Relayed(), key)}
 		for _, connections := range []int{100, 1} {

@@ -25,6 +25,7 @@ func BenchmarkOldOrders(b *testing.B) {
 	if err != nil {
 		b.Fatal(err)
 	}
+
 	var n atomic.Int64
 	name := func() string { return fmt.Sprintf("n%d.localhost", n.Add(1)) }
 	account := func(key *ecdsa.PrivateKey) *acme.Client {
@@ -34,11 +35,13 @@ func BenchmarkOldOrders(b *testing.B) {
 		}
 		return c
 	}
+
 	both := func(b *testing.B, history string) {
 		c := account(key)
 		b.Run(history+"/order", func(b *testing.B) {
 			measure(s, b, 8, func(int) error { return r.Order(c, name()) })
 		})
+
 		b.Run(history+"/newOrder", func(b *testing.B) {
 			var accounts []*acme.Client // one may have a thousand orders that wait
 			for range b.N/900 + 1 {
@@ -48,6 +51,7 @@ func BenchmarkOldOrders(b *testing.B) {
 				}
 				accounts = append(accounts, account(key))
 			}
+
 			var i atomic.Int64
 			measure(s, b, 8, func(int) error {
 				_, err := accounts[(i.Add(1)-1)/900].AuthorizeOrder(context.Background(), acme.DomainIDs(name()))
@@ -55,6 +59,7 @@ func BenchmarkOldOrders(b *testing.B) {
 			})
 		})
 	}
+
 	both(b, "none")
 	s.Stop()
 	const copies = `WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n WHERE i < %d)
@@ -77,23 +82,28 @@ func BenchmarkFar(b *testing.B) {
 	if err != nil {
 		b.Fatal(err)
 	}
+
 	c := &acme.Client{Key: key, DirectoryURL: s.URL("/acme/directory"), HTTPClient: s.Client()}
 	if _, err := c.Register(context.Background(), &acme.Account{}, acme.AcceptTOS); err != nil {
 		b.Fatal(err)
 	}
+
 	client, token := s.Client(), s.Token()
 	csr, err := site.NewCSR("bench.example.lab")
 	if err != nil {
 		b.Fatal(err)
 	}
+
 	var n atomic.Int64
 	for _, away := range []time.Duration{0, 5 * time.Millisecond} {
 		for _, control := range s.Controls {
 			control.SetLatency(away)
 		}
+
 		b.Run(fmt.Sprintf("%v/order", away), func(b *testing.B) {
 			measure(s.Site, b, 32, func(int) error { return r.Order(c, fmt.Sprintf("n%d.localhost", n.Add(1))) })
 		})
+
 		b.Run(fmt.Sprintf("%v/certificate", away), func(b *testing.B) {
 			measure(s.Site, b, 32, func(int) error {
 				_, err := s.API(client, token, "POST", "/api/v1/certificates", map[string]string{"csr": csr, "profile": "tls-server"}, nil)

@@ -32,6 +32,7 @@ func BenchmarkPages(b *testing.B) {
 		if err != nil {
 			b.Fatal(err)
 		}
+
 		r.Header.Set("Cookie", cookie)
 		began := time.Now()
 		resp, err := c.Do(r)
@@ -39,12 +40,15 @@ func BenchmarkPages(b *testing.B) {
 			b.Fatal(err)
 		}
 		defer resp.Body.Close()
+
 		text, err := io.ReadAll(resp.Body)
 		if err != nil || resp.StatusCode != 200 {
 			b.Errorf("%s: %d %v", path, resp.StatusCode, err)
 		}
+
 		return string(text), time.Since(began)
 	}
+
 	serverCPU := func() time.Duration {
 		var ts unix.Timespec
 		if err := unix.ClockGettime(int32(^s.Cmd.Process.Pid<<3|2), &ts); err != nil { // as clock_getcpuclockid(3) does on Linux
@@ -52,6 +56,7 @@ func BenchmarkPages(b *testing.B) {
 		}
 		return time.Duration(ts.Nano())
 	}
+
 	todo := []string{
 		"/console/", "/console/live", "/console/hsm/live", "/console/keys/live", "/console/certificates?q=state%3Aoverdue",
 		"/console/certificates?q=w0424", "/console/certificates?q=corp.example+-profile%3Atls-server",
@@ -63,11 +68,13 @@ func BenchmarkPages(b *testing.B) {
 		"/console/certificates?q=state%3Alapsed", "/console/certificates?q=state%3Aexpired", "/console/certificates?sort=name",
 		"/console/certificates?q=w0424&sort=expires", "/console/certificates/dismiss?q=state%3Alapsed",
 	}
+
 	type page struct {
 		path       string
 		least, mid time.Duration
 		cpu        time.Duration // of the whole server; it says more than the others on a busy machine
 	}
+
 	var pages []page
 	for b.Loop() {
 		pages = nil
@@ -81,6 +88,7 @@ func BenchmarkPages(b *testing.B) {
 				_, times[i] = get(path)
 				cpu = min(cpu, serverCPU()-before)
 			}
+
 			slices.Sort(times)
 			pages = append(pages, page{path, times[0], times[2], cpu})
 			for _, link := range pageLink.FindAllStringSubmatch(text, -1) {
@@ -93,16 +101,19 @@ func BenchmarkPages(b *testing.B) {
 			}
 		}
 	}
+
 	slices.SortFunc(pages, func(x, y page) int { return int(y.mid - x.mid) })
 	for _, p := range pages[:12] {
 		b.Logf("%6.1f ms, at least %6.1f, CPU %5.1f  %s", p.mid.Seconds()*1000, p.least.Seconds()*1000, p.cpu.Seconds()*1000, p.path)
 	}
+
 	late := 0
 	for _, p := range pages {
 		if p.mid > pageTime {
 			late++
 		}
 	}
+
 	b.ReportMetric(float64(len(pages)), "pages")
 	b.ReportMetric(slices.MaxFunc(pages, func(x, y page) int { return int(x.cpu - y.cpu) }).cpu.Seconds()*1000, "most-cpu-ms")
 	b.ReportMetric(float64(late), "late")
@@ -120,24 +131,29 @@ var (
 // in the user's cache, as making it takes minutes.
 func manySite(b *testing.B) (*site.Site, string) {
 	b.Helper()
+
 	cache, err := os.UserCacheDir()
 	if err != nil {
 		b.Fatal(err)
 	}
+
 	s := site.New(b)
 	s.Dir = filepath.Join(cache, "chancery-bench", "site-2")
 	s.DatabaseURL = "sqlite:" + filepath.Join(s.Dir, "chancery.db")
+
 	cookie := filepath.Join(s.Dir, "cookie") // written last
 	if _, err := os.Stat(cookie); err != nil {
 		if err := os.RemoveAll(s.Dir); err != nil {
 			b.Fatal(err)
 		}
+
 		began := time.Now()
 		s.Start()
 		s.OneOrder()
 		if _, err := s.Issue(s.Client(), s.Token(), firstHost+".eu.corp.example"); err != nil {
 			b.Fatal(err)
 		}
+
 		value := s.SignedInCookie()
 		s.Stop()
 		fillMany(s, b)
@@ -147,9 +163,11 @@ func manySite(b *testing.B) (*site.Site, string) {
 		}
 		b.Logf("made in %s", time.Since(began).Round(time.Second))
 	}
+
 	for _, at := range listens.FindAllStringSubmatch(s.Read("chancery.yaml"), -1) { // it stays where it was first
 		*map[string]*string{"http": &s.HTTP, "https": &s.HTTPS}[at[1]] = at[2]
 	}
+
 	now := time.Now()
 	s.SQL("UPDATE console_session SET created = ?, seen = ?, stepped = ?", now.UnixMicro(), now.UnixMicro(), now.Add(time.Hour).UnixMicro())
 	return s, s.Read("cookie")

@@ -45,6 +45,7 @@ func printGoals(measured map[string][]figures) {
 		if both == nil { // -bench has left it out
 			continue
 		}
+
 		peer := both[0][goal.figure]
 		ours := both[1][goal.figure]
 		verdict := "met"
@@ -67,6 +68,7 @@ func (a *arena) comparePeers(peer, ours *contender) map[string][]figures {
 				if clients == goalClients {
 					measured[way] = both
 				}
+
 				cpu := both[1][figureCPU]
 				fmt.Printf("HSM workers: %.2f ms of ours\n", cpu*(workers()-hsm)/meter.Of(ours.pids...).Since(all).CPU.Seconds())
 				if way == "API" {
@@ -76,6 +78,7 @@ func (a *arena) comparePeers(peer, ours *contender) map[string][]figures {
 			})
 		}
 	}
+
 	return measured
 }
 
@@ -85,6 +88,7 @@ func certificateCryptography(b *testing.B) float64 {
 	const n = 2000
 	key, digest := newP256(), sha256.Sum256(nil)
 	before := meter.Alone(os.Getpid())
+
 	for range n {
 		sig := must1(ecdsa.SignASN1(rand.Reader, key, digest[:]))
 		for range 2 {
@@ -93,5 +97,6 @@ func certificateCryptography(b *testing.B) float64 {
 			}
 		}
 	}
+
 	return meter.Alone(os.Getpid()).Since(before).CPU.Seconds() * 1e3 / n
 }

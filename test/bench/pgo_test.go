@@ -25,6 +25,7 @@ func BenchmarkReleaseProfile(b *testing.B) {
 	if !*writeProfile {
 		b.Skip("make pgo runs this")
 	}
+
 	a := newArena(b)
 	recorded := filepath.Join(b.TempDir(), "cpu.pprof")
 	s := site.New(b)
@@ -33,6 +34,7 @@ func BenchmarkReleaseProfile(b *testing.B) {
 	a.compare(b, "ACME", 32, ours)
 	a.compare(b, "API", 32, ours)
 	s.Stop()
+
 	portable, _ := withoutPaths(b, recorded)
 	var out bytes.Buffer
 	packer := gzip.NewWriter(&out)
@@ -54,6 +56,7 @@ func withoutPaths(t testing.TB, file string) (profile []byte, paths []string) {
 		if length < 0 {
 			t.Fatal(protowire.ParseError(length))
 		}
+
 		field := rest[:length]
 		rest = rest[length:]
 		if number == stringTable {
@@ -63,8 +66,10 @@ func withoutPaths(t testing.TB, file string) (profile []byte, paths []string) {
 				field = protowire.AppendString(tag, "")
 			}
 		}
+
 		profile = append(profile, field...)
 	}
+
 	return profile, paths
 }
 

@@ -26,6 +26,7 @@ func BenchmarkPostQuantum(b *testing.B) {
 		ceremony += fmt.Sprintf("- intermediate: {name: %s, issuer: root, algorithm: %s, members: [alpha], subject: {CN: %[2]s}}\n",
 			strings.ToLower(name), name)
 	}
+
 	s.RunCeremony(s.TempFile("bench.yaml", ceremony))
 	client, token := s.Client(), s.Token()
 	took, cpu, size := map[string]time.Duration{}, map[string]time.Duration{}, map[string]int{}
@@ -35,11 +36,13 @@ func BenchmarkPostQuantum(b *testing.B) {
 			s.Check(err)
 			der, err := x509.CreateCertificateRequest(rand.Reader, &x509.CertificateRequest{DNSNames: []string{"bench.example.lab"}}, key)
 			s.Check(err)
+
 			request := pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE REQUEST", Bytes: der})
 			asked := map[string]string{"csr": string(request), "profile": "tls-server", "issuer": strings.ToLower(name)}
 			var first site.Issued
 			_, err = s.API(client, token, "POST", "/api/v1/certificates", asked, &first)
 			s.Check(err)
+
 			block, _ := pem.Decode([]byte(first.Certificate))
 			size[name] = len(block.Bytes)
 			before, began := meter.Of(s.Cmd.Process.Pid), time.Now()
@@ -48,10 +51,12 @@ func BenchmarkPostQuantum(b *testing.B) {
 				return err
 			})
 			s.Check(err)
+
 			took[name] += time.Since(began)
 			cpu[name] += meter.Of(s.Cmd.Process.Pid).Since(before).CPU
 		}
 	}
+
 	b.ReportMetric(0, "ns/op")
 	b.ReportMetric(turns*each/took["P-256"].Seconds(), "P-256-per-s")
 	for _, name := range algorithms {

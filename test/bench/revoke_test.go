@@ -26,6 +26,7 @@ func BenchmarkRevokeAPI(b *testing.B) {
 			}
 			return serials
 		}
+
 		for _, clients := range []int{1, 32} {
 			b.Run(fmt.Sprintf("clients=%d", clients), func(b *testing.B) {
 				serials := issue(b)
@@ -37,9 +38,11 @@ func BenchmarkRevokeAPI(b *testing.B) {
 				})
 			})
 		}
+
 		b.Run("list", func(b *testing.B) {
 			serials := issue(b)
 			b.ResetTimer()
+
 			for some := range slices.Chunk(serials, 1000) {
 				var result api.BulkResult
 				_, err := s.API(client, token, "POST", "/api/v1/revocations", api.BulkRequest{Serials: some, Reason: "superseded"}, &result)
@@ -50,6 +53,7 @@ func BenchmarkRevokeAPI(b *testing.B) {
 					b.Fatalf("%d of %d were revoked", result.Revoked, len(some))
 				}
 			}
+
 			b.ReportMetric(float64(b.N)/b.Elapsed().Seconds(), "op/s")
 		})
 	})

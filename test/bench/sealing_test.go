@@ -22,12 +22,14 @@ func BenchmarkSealing(b *testing.B) {
 	b.Run("seal", func(b *testing.B) {
 		measure(s.Site, b, 32, func(int) error { return caller(app, "Encrypt", site.ToEncrypt)() })
 	})
+
 	open := caller(app, "Decrypt", site.ToDecrypt(app.Seals(1)))
 	b.Run("open", func(b *testing.B) { measure(s.Site, b, 32, func(int) error { return open() }) })
 	if _, err := exec.LookPath("vault"); err != nil {
 		b.Log("there is no vault to compare with; make bench installs it")
 		return
 	}
+
 	vault, _ := auditedVault(b, memoryStorage, "vault secrets enable transit")
 	plain := members{"plaintext": site.Plaintext}
 	for _, operation := range []string{"encrypt", "decrypt"} {
@@ -39,6 +41,7 @@ func BenchmarkSealing(b *testing.B) {
 			}
 			rivals = append(rivals, caller(c, "transit/"+operation+"/orders", in))
 		}
+
 		b.Run(operation, func(b *testing.B) {
 			r := inTurns(b, 32, rivals...)
 			for unit, value := range map[string]float64{
@@ -64,6 +67,7 @@ func BenchmarkUseSize(b *testing.B) {
 		s.Stop() // which empties SQLite's log
 		app.HTTP.CloseIdleConnections()
 		defer s.Start()
+
 		sum := map[string]int64{}
 		s.Check(filepath.Walk(s.Dir, func(path string, f fs.FileInfo, err error) error {
 			if err == nil && strings.HasPrefix(f.Name(), "chancery.db") {
@@ -73,8 +77,10 @@ func BenchmarkUseSize(b *testing.B) {
 			}
 			return err
 		}))
+
 		return sum
 	}
+
 	const busy, seconds = 1800, 6
 	sealed, order := make([]any, seconds*busy), rand.Perm(seconds*busy)
 	own := func(int) members { return members{"plaintext": "", "context": fmt.Append(nil, rand.IntN(1e9))} }
@@ -98,6 +104,7 @@ func BenchmarkUseSize(b *testing.B) {
 				for i := range items {
 					items[i] = c.item(first + i)
 				}
+
 				time.Sleep(time.Until(began.Add(time.Duration(first) * time.Second / time.Duration(c.rate))))
 				got, err := app.Send("transit/"+c.operation+"/orders", members{"batch_input": items})
 				if err == nil && c.operation == "encrypt" {
@@ -105,9 +112,11 @@ func BenchmarkUseSize(b *testing.B) {
 						sealed[first+i] = r.(members)["ciphertext"]
 					}
 				}
+
 				return err
 			})
 			s.Check(err)
+
 			b.ReportMetric(float64(n)/time.Since(began).Seconds(), "op/s")
 			for name, size := range sizes() {
 				b.ReportMetric(float64(size-before[name])/float64(n), name+"-B/use")

@@ -31,6 +31,7 @@ func BenchmarkSigning(b *testing.B) {
 	s.Start()
 	cryptography := bareCryptography(b)
 	s.Decided("key", "generate", "tsa", "--purpose", "timestamp", "--algorithm", "P-256")
+
 	client, token := s.Client(), s.Token()
 	for _, algorithm := range []string{"RSA-3072", "P-256"} {
 		key := "bench-" + strings.ToLower(algorithm)
@@ -47,8 +48,10 @@ func BenchmarkSigning(b *testing.B) {
 			})
 		})
 	}
+
 	bare := cryptography("P-256")
 	s.Decided("key", "generate", "tls", "--purpose", "digest", "--algorithm", "P-256")
+
 	b.Run("batched/P-256", func(b *testing.B) {
 		measureBeside(s, b, bare, func(int) error {
 			_, err := s.API(client, token,
@@ -56,11 +59,13 @@ func BenchmarkSigning(b *testing.B) {
 			return err
 		})
 	})
+
 	asked := timestamp.Request{Imprint: timestamp.Imprint{Hash: crypto.SHA256, Digest: make([]byte, 32)}, Certificates: true}
 	query, err := asked.Encode()
 	if err != nil {
 		b.Fatal(err)
 	}
+
 	b.Run("stamp/P-256", func(b *testing.B) {
 		measureBeside(s, b, bare, func(int) error {
 			resp, err := client.Post(s.URL("/tsa"), "application/timestamp-query", bytes.NewReader(query))
@@ -68,10 +73,12 @@ func BenchmarkSigning(b *testing.B) {
 				return err
 			}
 			defer resp.Body.Close()
+
 			answer, err := io.ReadAll(resp.Body)
 			if err != nil {
 				return err
 			}
+
 			_, err = timestamp.ReadResponse(answer, asked)
 			return err
 		})
@@ -84,6 +91,7 @@ func BenchmarkSignFile(b *testing.B) {
 	const size = 300 << 20
 	s := site.New(b)
 	s.Start()
+
 	client, token := s.Client(), s.Token()
 	file := filepath.Join(b.TempDir(), "large.bin")
 	f, err := os.Create(file)
@@ -93,6 +101,7 @@ func BenchmarkSignFile(b *testing.B) {
 	if err != nil {
 		b.Fatal(err)
 	}
+
 	f.Close()
 	run := func(b *testing.B, args ...string) time.Duration {
 		start := time.Now()
@@ -101,6 +110,7 @@ func BenchmarkSignFile(b *testing.B) {
 		}
 		return time.Since(start)
 	}
+
 	run(b, "sha256sum", file) // in memory from now on
 	b.Run("local", func(b *testing.B) {
 		var ours, theirs time.Duration
@@ -110,12 +120,15 @@ func BenchmarkSignFile(b *testing.B) {
 		}
 		b.ReportMetric(ours.Seconds()/theirs.Seconds(), "×sha256sum")
 	})
+
 	b.Run("uploaded", func(b *testing.B) {
 		before := s.Memory(b, "VmRSS")
+
 		// VmHWM begins again (proc(5))
 		if err := os.WriteFile(fmt.Sprintf("/proc/%d/clear_refs", s.Cmd.Process.Pid), []byte("5"), 0); err != nil {
 			b.Fatal(err)
 		}
+
 		for b.Loop() {
 			f, err := os.Open(file)
 			if err != nil {
@@ -125,6 +138,7 @@ func BenchmarkSignFile(b *testing.B) {
 			if err != nil {
 				b.Fatal(err)
 			}
+
 			req.ContentLength = size
 			req.Header.Set("Authorization", "Bearer "+token)
 			req.Header.Set("Content-Type", "application/octet-stream")
@@ -132,12 +146,14 @@ func BenchmarkSignFile(b *testing.B) {
 			if err != nil {
 				b.Fatal(err)
 			}
+
 			answer, err := io.ReadAll(resp.Body)
 			resp.Body.Close()
 			if err != nil || resp.StatusCode != http.StatusCreated {
 				b.Fatalf("%s %.300s %v", resp.Status, answer, err)
 			}
 		}
+
 		b.ReportMetric(float64(s.Memory(b, "VmHWM")-before)/1e6, "added-MB")
 	})
 }

@@ -92,6 +92,7 @@ func stepIssuer(b *testing.B, dir string) (env []string) {
 		der := must1(x509.CreateCertificate(rand.Reader, template(name), template("root"), k.Public(), rootKey))
 		write(b, dir, name+".pem", pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: der}))
 	}
+
 	write(b, dir, "key.pem", pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: must1(x509.MarshalPKCS8PrivateKey(key))}))
 	write(b, dir, "softhsm.conf", []byte("directories.tokendir = "+b.TempDir()+"\n"))
 	env = []string{"SOFTHSM2_CONF=" + filepath.Join(dir, "softhsm.conf")}

@@ -22,16 +22,19 @@ func compareWithVault(b *testing.B) {
 	if _, err := exec.LookPath("vault"); err != nil {
 		b.Skip("there is no vault to compare with; make bench-peers installs it")
 	}
+
 	s := site.NewKMS(b, "", "")
 	s.PutInForce(map[string]string{
 		"mounts/pki": `{"roles": {"bench": {"requesters": ["machine:bench/*"], "names": ["dns:*.bench.example"], "ttl": "24h"}}}`,
 	})
+
 	ours := s.Machine("bench", "enroller")
 	all := []*contender{
 		vaultContender(b, "Vault, Raft", raftStorage),
 		vaultContender(b, "Vault, in memory", memoryStorage),
 		signingAt("Chancery, SQLite", s.Cmd.Process.Pid, ours, "bench", ours.Token),
 	}
+
 	a := &arena{b: b}
 	for _, clients := range []int{1, 32, mostClients} {
 		b.Run(fmt.Sprintf("clients=%d", clients), func(b *testing.B) { a.compare(b, "pki/sign", clients, all...) })
@@ -75,6 +78,7 @@ func auditedVault(b *testing.B, storage, commands string) (client site.KMSClient
 	if !roots.AppendCertsFromPEM(must1(os.ReadFile(dir + "/tls.pem"))) {
 		b.Fatal("Vault has no certificate")
 	}
+
 	transport := &http.Transport{
 		TLSClientConfig: &tls.Config{RootCAs: roots}, MaxIdleConnsPerHost: 64,
 		DialContext: func(_ context.Context, _, addr string) (net.Conn, error) { return box.Dial(addr) },

@@ -40,6 +40,7 @@ func run(ctx context.Context, kubeconfig string) error {
 	if err != nil {
 		return err
 	}
+
 	ended := make(chan error)
 	for name, construct := range controller.Known() {
 		c, err := construct(factory)
@@ -48,6 +49,7 @@ func run(ctx context.Context, kubeconfig string) error {
 		}
 		go func() { ended <- fmt.Errorf("%s ended: %w", name, c.Run(1, ctx)) }()
 	}
+
 	shared, err := factory.Build()
 	if err != nil {
 		return err

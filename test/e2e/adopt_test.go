@@ -69,15 +69,18 @@ authorityKeyIdentifier = keyid
 
 func newOldCA(t testing.TB, name string) *oldCA {
 	t.Helper()
+
 	o := &oldCA{t, t.TempDir()}
 	for file, text := range map[string]string{
 		"openssl.cnf": fmt.Sprintf(opensslConfig, o.dir), "index.txt": "", "serial": "1000\n", "crlnumber": "2A\n",
 	} {
 		write(t, o.dir, file, []byte(text))
 	}
+
 	if err := os.Mkdir(o.in("newcerts"), 0o700); err != nil {
 		t.Fatal(err)
 	}
+
 	program.Must(t, nil, "openssl", "genpkey", "-algorithm", "EC", "-pkeyopt", "ec_paramgen_curve:P-256", "-out", o.in("ca.key"))
 	program.Must(t, nil, "openssl", "req", "-x509", "-new", "-config", o.in("openssl.cnf"), "-extensions", "top", "-key", o.in("ca.key"),
 		"-subj", "/O=Corp/CN="+name, "-days", "3000", "-out", o.in("ca.pem"))
@@ -113,6 +116,7 @@ func (o *oldCA) adoptKey(s *site.Site) {
 	if out, err := bring.CombinedOutput(); err != nil {
 		t.Fatalf("%v\n%s", err, out)
 	}
+
 	key := []string{
 		"key", "adopt", "corp", "--member", "alpha", "--cka-id", "c0ffee", "--purpose", "issuer", "--algorithm", "P-256",
 		"--certificate", o.in("ca.pem"),
@@ -126,15 +130,18 @@ func (o *oldCA) adoptKey(s *site.Site) {
 
 func serialIn(t testing.TB, file string) string {
 	t.Helper()
+
 	b, err := os.ReadFile(file)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	block, _ := pem.Decode(b)
 	c, err := x509.ParseCertificate(block.Bytes)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	return fmt.Sprintf("%x", c.SerialNumber.Bytes())
 }
 
@@ -260,11 +267,13 @@ func TestAdoptCA(whole *testing.T) {
 			resp, err := await.Client.Get("http://" + s.HTTP + "/crl/corp.crl")
 			return err == nil && resp.StatusCode == 200
 		})
+
 		first = crl()
 		if first.Number.Uint64() != 0x2b || !site.Revokes(first, serialIn(t, gone)) || len(first.RevokedCertificateEntries) != 1 ||
 			first.RevokedCertificateEntries[0].ReasonCode != 4 {
 			t.Errorf("the first CRL is number %v with %+v", first.Number, first.RevokedCertificateEntries)
 		}
+
 		verifies(good, true)
 		verifies(gone, false)
 		verifies(late, true)
@@ -304,6 +313,7 @@ func TestAdoptCA(whole *testing.T) {
 			"POST", "/api/v1/certificates", map[string]string{"csr": csr, "profile": "tls-server", "issuer": "corp"}, &fresh); err != nil {
 			t.Fatal(err)
 		}
+
 		write(t, old.dir, "new.pem", []byte(fresh.Certificate))
 		verifies(old.in("new.pem"), true)
 	})
@@ -332,12 +342,14 @@ func TestAdoptCA(whole *testing.T) {
 		if out := cli.Run(1, "ca", "import", "inner", "--cert", root.in("inner.pem")); !strings.Contains(out, "does not end with a root") {
 			t.Errorf("without its chain: %s", out)
 		}
+
 		cli.Approve(nil, "ca", "import", "inner", "--reason", "ticket 4711",
 			"--cert", root.in("inner.pem"), "--chain", root.in("ca.pem"))
 		if _, err := s.API(s.Client(), s.Token(),
 			"POST", "/api/v1/certificates", map[string]string{"csr": csr, "profile": "tls-server", "issuer": "inner"}, &fresh); err != nil {
 			t.Fatal(err)
 		}
+
 		write(t, root.dir, "leaf.pem", []byte(fresh.Certificate))
 		write(t, root.dir, "between.pem", []byte(fresh.Chain))
 		write(t, root.dir, "roots.pem", s.Published("/roots.pem"))
@@ -357,6 +369,7 @@ func TestAdoptCA(whole *testing.T) {
 			"--chain", newRoot.in("ca.pem")); !strings.Contains(out, "already has it") {
 			t.Errorf("the same certificate again: %s", out)
 		}
+
 		program.Must(t, nil, "openssl", "verify", "-x509_strict", "-CAfile", newRoot.in("ca.pem"), "-untrusted", newRoot.in("inner.pem"),
 			root.in("leaf.pem"))
 	})
@@ -368,6 +381,7 @@ func TestAdoptCA(whole *testing.T) {
 			"POST", "/api/v1/certificates", map[string]string{"csr": csr, "profile": "tls-server", "issuer": "inner"}, &fresh); err != nil {
 			t.Fatal(err)
 		}
+
 		write(t, newRoot.dir, "leaf.pem", []byte(fresh.Certificate))
 		write(t, newRoot.dir, "between.pem", []byte(fresh.Chain))
 		program.Must(t, nil, "openssl", "verify", "-x509_strict", "-CAfile", newRoot.in("ca.pem"), "-untrusted", newRoot.in("between.pem"),
@@ -391,8 +405,10 @@ func TestAdoptCA(whole *testing.T) {
 		for range 2 {
 			program.Must(t, nil, program.Chancery, "export", "--all", "--dir", s.Dir, "--config", s.OverlayFile, "--out", out)
 		}
+
 		next := filepath.Join(out, "issuers", "corp")
 		site.CopyFile(t, old.in("ca.key"), filepath.Join(next, "ca.key"))
+
 		ca := func(args ...string) {
 			t.Helper()
 			cmd := exec.Command("openssl", append([]string{"ca", "-batch", "-config", "openssl.cnf"}, args...)...)
@@ -401,22 +417,26 @@ func TestAdoptCA(whole *testing.T) {
 				t.Fatalf("openssl ca %v: %v\n%s", args, err, out)
 			}
 		}
+
 		ca("-revoke", old.in("new.pem"), "-crl_reason", "superseded")
 		ca("-gencrl", "-out", old.in("now.pem"))
 		b, err := os.ReadFile(old.in("now.pem"))
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		block, _ := pem.Decode(b)
 		theirs, err := x509.ParseRevocationList(block.Bytes)
 		if err != nil || theirs.Number.Cmp(last.Number) <= 0 || len(theirs.RevokedCertificateEntries) != 5 {
 			t.Errorf("the CRL of the next CA: %v %+v", err, theirs)
 		}
+
 		for _, e := range last.RevokedCertificateEntries {
 			if reason := reasonOf(theirs, fmt.Sprintf("%x", e.SerialNumber)); reason != e.ReasonCode {
 				t.Errorf("%x has reason %d at the next CA, had %d", e.SerialNumber, reason, e.ReasonCode)
 			}
 		}
+
 		program.VerifyExport(t, 0, "--signatures", filepath.Join(out, "ledger"))
 		for _, name := range []string{
 			"README.txt", "acme-accounts.jsonl", "policies/profile/tls-server.json", "issuers/inner/chain.pem", "certificates/newest.jsonl",

@@ -18,11 +18,13 @@ func TestAlgorithms(t *testing.T) {
 	for _, name := range []string{"a.corp.internal", "b.corp.internal", "gone.corp.internal"} {
 		line.Run(0, "cert", "issue", name, "--profile", "mtls", "--out", filepath.Join(dir, name))
 	}
+
 	line.Run(0, "cert", "revoke", "--search", "gone.corp", "--reason", "superseded")
 	tables := line.Run(0, "algorithms")
 	if !regexp.MustCompile(`issuing +mtls +P-256 +ECDSA-SHA256 +no +2 `).MatchString(tables) {
 		t.Error(tables)
 	}
+
 	t.Log(tables)
 	file := filepath.Join(dir, "chancery.cdx.json")
 	line.Run(0, "algorithms", "--cbom", "--out", file)

@@ -41,11 +41,13 @@ func TestApprove(whole *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		for _, k := range keys {
 			if k.Name == name {
 				return len(k.Members) == 2
 			}
 		}
+
 		return false
 	}
 	propose := func(name string) (id string) {
@@ -66,6 +68,7 @@ func TestApprove(whole *testing.T) {
 			!strings.Contains(out, "asked by   admin-token") {
 			t.Errorf("show:\n%s", out)
 		}
+
 		cli(0, append([]string{"approve", "sign", id}, key("officer-1")...)...)
 		cli(4, append([]string{"approve", "sign", id}, key("officer-1")...)...) // the same person
 		second := filepath.Join(s.Dir, "officers", "officer-1.pem")
@@ -76,6 +79,7 @@ func TestApprove(whole *testing.T) {
 		if out := cli(0, append([]string{"approve", "sign", id, "--wait"}, key("officer-2")...)...); !strings.Contains(out, id+": done") {
 			t.Errorf("the last vote:\n%s", out)
 		}
+
 		var shown struct {
 			State, Reason string
 			Result        struct{ Key string }
@@ -107,6 +111,7 @@ func TestApprove(whole *testing.T) {
 			!strings.Contains(out, "because: use the old key") {
 			t.Errorf("after a rejection:\n%s", out)
 		}
+
 		third = propose("third")
 		cli(0, "approve", "cancel", third)
 		cli(1, append([]string{"approve", "sign", third}, key("officer-1")...)...)
@@ -129,11 +134,13 @@ func TestApprove(whole *testing.T) {
 		s.Start()
 		cli(0, append([]string{"approve", "sign", waits}, key("officer-2")...)...)
 		await.Until(t, "the key is usable", func() bool { return usable("later") })
+
 		list := struct{ Approvals []struct{ State string } }{}
 		if err := json.Unmarshal([]byte(cli(0, "approve", "list", "--state", "all", "--json")), &list); err != nil ||
 			len(list.Approvals) != 4 {
 			t.Errorf("list: %+v %v", list, err)
 		}
+
 		s.AuditVerify()
 		grants := 0
 		db := s.Database()
@@ -141,6 +148,7 @@ func TestApprove(whole *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		err = db.Leaves(t.Context(), 0, head.Size, func(_ uint64, b []byte) error {
 			l, err := audit.DecodeLeaf(b)
 			if err == nil && l.Op == audit.OpGrant {
@@ -159,6 +167,7 @@ func TestApprove(whole *testing.T) {
 			out, _ := exec.Command(program.Chancery, append([]string{"key", "generate", "awaited", "--wait"}, at...)...).Output()
 			waiting <- string(out)
 		}()
+
 		var awaited string
 		await.Until(t, "the request of the waiting command is there", func() bool {
 			var list struct{ Approvals []struct{ ID string } }
@@ -170,6 +179,7 @@ func TestApprove(whole *testing.T) {
 			}
 			return awaited != ""
 		})
+
 		cli(0, append([]string{"approve", "sign", awaited}, key("officer-2")...)...)
 		cli(0, append([]string{"approve", "sign", awaited}, key("officer-1")...)...)
 		if out := <-waiting; !strings.Contains(out, awaited+": done") {

@@ -44,10 +44,12 @@ type samples struct {
 // are ten times as many uses.
 func TestArchiveLevelsOff(t *testing.T) {
 	t.Parallel()
+
 	periods, orders := len(archiveFailpoints), 700
 	if text := os.Getenv("CHANCERY_ORDERS"); text != "" {
 		periods, orders = 2*periods, must1(strconv.Atoi(text))
 	}
+
 	a := newArchiving(t, "")
 	s := &samples{random: seed(t)}
 	var sizes []int64
@@ -60,20 +62,24 @@ func TestArchiveLevelsOff(t *testing.T) {
 			return a.count("certificate c WHERE not_after < ? AND NOT EXISTS (SELECT 1 FROM ledger_leaf WHERE idx = c.done) "+
 				"AND NOT EXISTS (SELECT 1 FROM hsm_key WHERE spki_hash = c.spki_hash)", a.Now().Add(-2*day).Unix()) == 0
 		})
+
 		database, journals := a.liveBytes(), bytesIn(filepath.Join(a.Dir, "journal"))
 		sizes = append(sizes, database)
 		t.Logf("period %2d: %7d entries archived; database %6d kB, journals %5d kB, archive %7d kB",
 			period+1, a.archived(), database>>10, journals>>10, bytesIn(a.folder)>>10)
 	}
+
 	// Without an archive, each period would add 6 kB for each order. The tiles of one block, 2 MB, come and go.
 	grown := sizes[len(sizes)-1] - sizes[2] - a.tileBytes()
 	if later := int64((periods - 3) * orders / periods); grown > later*600+int64(periods)*(32<<10) {
 		t.Errorf("the database has grown by %d bytes for %d orders", grown, later)
 	}
+
 	for _, der := range s.certificates {
 		serial := fmt.Sprintf("%x", must1(x509.ParseCertificate(der)).SerialNumber.Bytes())
 		a.proves("/api/v1/certificates/"+serial+"/proof.json", a.TempFile("cert.pem", string(certfile.PEM(der))))
 	}
+
 	for _, ciphertext := range s.ciphertexts {
 		var page kms.Page
 		must1(a.API(a.Client(), a.Token(), "GET", "/api/v1/sealing/ciphertexts/"+blob.Find([]byte(ciphertext))[0], nil, &page))
@@ -82,10 +88,12 @@ func TestArchiveLevelsOff(t *testing.T) {
 		}
 		a.proves(fmt.Sprintf("/ledger/bundle/%d/%d", page.Events[0].Done, page.Events[0].Position))
 	}
+
 	rep := a.Settled()
 	if rep.Certificates < uint64(orders) || rep.Uses < uint64(10*orders) {
 		t.Errorf("%d certificates and %d uses are recorded", rep.Certificates, rep.Uses)
 	}
+
 	t.Logf("%d certificates, %d uses, %d orphans; the proofs of %d certificates and %d uses verify",
 		rep.Certificates, rep.Uses, rep.Orphans, len(s.certificates), len(s.ciphertexts))
 }
@@ -95,6 +103,7 @@ func (a *archiving) crashDuringLoad(failpoint string, orders int, s *samples) {
 	a.Env = []string{"CHANCERY_FAILPOINT=" + failpoint}
 	a.Start()
 	a.Env = nil
+
 	app := a.app()
 	accounts := []*acme.Client{a.AcmeClient(), a.AcmeClient(), a.AcmeClient(), a.AcmeClient()}
 	var begun, done atomic.Int64
@@ -102,6 +111,7 @@ func (a *archiving) crashDuringLoad(failpoint string, orders int, s *samples) {
 	ctx, stop := context.WithCancel(a.T.Context())
 	defer clients.Wait()
 	defer stop()
+
 	for i := range 16 {
 		clients.Go(func() {
 			for n := begun.Add(1); n <= int64(orders); n = begun.Add(1) {
@@ -113,6 +123,7 @@ func (a *archiving) crashDuringLoad(failpoint string, orders int, s *samples) {
 			}
 		})
 	}
+
 	if failpoint == "" {
 		at := s.moment(orders)
 		a.progress(&done, func() bool { return done.Load() >= at })
@@ -125,6 +136,7 @@ func (a *archiving) crashDuringLoad(failpoint string, orders int, s *samples) {
 		})
 		a.Ended()
 	}
+
 	a.Start()
 	a.progress(&done, func() bool { return done.Load() == int64(orders) })
 }
@@ -150,6 +162,7 @@ func (a *archiving) orderAndEncrypt(ctx context.Context, account *acme.Client, a
 			time.Sleep(20 * time.Millisecond) // leaves the cores to the server's start
 		}
 	}
+
 	return chain, ciphertexts
 }
 

@@ -96,12 +96,14 @@ func (a *archiving) archived() uint64 {
 // archiveAll fills the last tile, and waits until all earlier entries have left the database.
 func (a *archiving) archiveAll(app site.KMSClient) {
 	a.T.Helper()
+
 	db := a.Database()
 	size := must1(db.Head(context.Background())).Size
 	db.Close()
 	for range (audit.TileWidth - size%audit.TileWidth + 1) / 2 {
 		must1(encrypt(app, 1, "filler"))
 	}
+
 	await.Until(a.T, "the entries have left the database", func() bool {
 		db := a.Database()
 		defer db.Close()
@@ -195,6 +197,7 @@ func archiveStory(whole *testing.T, database string) {
 		if n := a.count("opening WHERE idx < 256") + a.count("key_use WHERE intent < 256"); n > 0 {
 			t.Errorf("%d personal values and uses are still in the database", n)
 		}
+
 		must1(a.API(a.Client(), a.Token(), "POST", "/api/v1/certificates/"+revoked.Serial+"/revoke", members{"reason": "superseded"}, nil))
 		a.AwaitRevoked(revoked.Serial)
 		program.Must(t, nil, "sh", "-c", `cd "$0" && sha256sum --quiet -c SHA256SUMS`, filepath.Dir(a.file("SHA256SUMS")))
@@ -208,6 +211,7 @@ func archiveStory(whole *testing.T, database string) {
 		if n := a.count("acme_order") + a.count("acme_authz") + a.count("acme_challenge") + a.count("acme_order_authz"); n > 0 {
 			t.Errorf("%d rows of the order are left", n)
 		}
+
 		orders := program.Must(t, nil, "sh", "-c", `cat "$0"/*/*/chancery/orders.jsonl`, a.folder)
 		if !strings.Contains(orders, serial) || !strings.Contains(orders, `"challenge":"http-01"`) {
 			t.Errorf("the archived orders:\n%s", orders)
@@ -223,13 +227,16 @@ func archiveStory(whole *testing.T, database string) {
 				t.Errorf("audit why %s:\n%s\nbefore:\n%s", by, got, why)
 			}
 		}
+
 		if got := a.Command(0, "encryption", "trace", sealedFile); got != trace || !strings.Contains(got, "jane-canary") {
 			t.Errorf("the trace:\n%s\nbefore:\n%s", got, trace)
 		}
+
 		a.proves("/api/v1/certificates/"+serial+"/proof.json", ordered)
 		if out := a.Command(1, "cert", "revoke", serial, "--reason", "superseded"); !strings.Contains(out, "archive") {
 			t.Errorf("revoking it: %s", out)
 		}
+
 		out := a.Command(1, "cert", "revoke", ordered, a.TempFile("unreadable.pem", "no certificate"))
 		if !strings.Contains(out, "archive") || !strings.Contains(out, "unreadable.pem") || !strings.Contains(out, "2 could not be") {
 			t.Errorf("revoking it by its file: %s", out)
@@ -237,6 +244,7 @@ func archiveStory(whole *testing.T, database string) {
 		if rep := a.AuditVerify(); rep.Archived < 512 {
 			t.Errorf("%d entries were read from the archive", rep.Archived)
 		}
+
 		all := filepath.Join(t.TempDir(), "all")
 		a.local(0, "export", "--all", "--out", all)
 		if list := a.ReadFile(filepath.Join(all, "certificates", "newest.jsonl")); strings.Count(list, serial) != 1 {
@@ -267,6 +275,7 @@ func archiveStory(whole *testing.T, database string) {
 		if v := program.VerifyExport(t, 1, export); !strings.Contains(v.Error, "--archive") {
 			t.Errorf("without the archive: %s", v.Error)
 		}
+
 		state := filepath.Join(t.TempDir(), "state")
 		v := program.VerifyExport(t, 0, "--archive", a.folder, "--signatures", "--state", state, export, ordered)
 		if want := a.ExportVerify(); v.Certificates != want.Certificates || v.Evidence != want.Evidence || v.CRLs != want.CRLs {
@@ -282,6 +291,7 @@ func archiveStory(whole *testing.T, database string) {
 				t.Errorf("%s has personal data in clear", name)
 			}
 		}
+
 		db := a.Database()
 		first := must1(db.History().StretchAt(context.Background(), 0))
 		db.Close()
@@ -293,20 +303,24 @@ func archiveStory(whole *testing.T, database string) {
 		if got := a.local(0, "audit", "why", ordered); withoutProof(got) != withoutProof(why) {
 			t.Errorf("other personal data of the stretch:\n%s", got)
 		}
+
 		after := filesIn(t, a.folder)
 		for name, data := range before {
 			if !bytes.Equal(after[name], data) {
 				t.Errorf("%s was changed", name)
 			}
 		}
+
 		if a.count("archive_key WHERE secret = ?", first.Personal.Key[:]) > 0 {
 			t.Error("the key of the old copy is still there")
 		}
+
 		for name, data := range filesIn(t, a.Dir) {
 			if bytes.Contains(data, first.Personal.Key[:]) {
 				t.Errorf("%s still has the key of the old copy", name)
 			}
 		}
+
 		if rep := a.AuditVerify(); rep.Erased == 0 {
 			t.Error("nothing was erased")
 		}
@@ -340,11 +354,13 @@ func archiveStory(whole *testing.T, database string) {
 		path := a.file("chancery/certificates.bin")
 		a.Stop()
 		a.Check(os.Rename(path, path+".away"))
+
 		a.Start()
 		status, _ := a.API(a.Client(), "", "GET", "/api/v1/certificates/"+serial+"/proof.json", nil, nil)
 		if status != http.StatusServiceUnavailable {
 			t.Errorf("the proof from a damaged stretch: status %d", status)
 		}
+
 		await.Until(t, "health names the file", func() bool { return strings.Contains(a.finding("archive-damaged"), "certificates.bin") })
 		a.Check(os.Rename(path+".away", path))
 		await.Until(t, "health is well again", func() bool { return a.finding("archive-damaged") == "" })
@@ -360,16 +376,19 @@ func archiveStory(whole *testing.T, database string) {
 	t.Step("nothing is written to an outdated copy", func() {
 		db := a.Database()
 		defer db.Close()
+
 		a.Stop()
 		newest := filepath.Join(a.folder, must1(db.History().Newest(context.Background())).Folder)
 		away := filepath.Join(t.TempDir(), "newest")
 		a.Check(os.Rename(newest, away))
+
 		before := len(filesIn(t, a.folder))
 		a.Start()
 		out, _ := a.Try("audit", "erase", "--value", "customer-17", "--reason", "asked")
 		if !strings.Contains(out, "1 personal values were erased") || !strings.Contains(out, filepath.Base(newest)) {
 			t.Fatalf("an erasure that cannot read the newest stretch: %s", out)
 		}
+
 		await.Until(t, "archiving stops there", func() bool { return strings.Contains(a.finding("archive"), "removing the archived") })
 		if now := len(filesIn(t, a.folder)); now != before {
 			t.Errorf("it has %d files, and had %d", now, before)
@@ -383,14 +402,17 @@ func archiveStory(whole *testing.T, database string) {
 		a.Check(os.Rename(a.folder, a.folder+".away"))
 		a.Start()
 		a.Check(a.http01.Order(a.AcmeClient(), a.name()))
+
 		a.app().Opens(sealed)
 		await.Until(t, "health says so", func() bool { return strings.Contains(a.finding("archive"), "create or mount it") })
 		a.Check(os.Mkdir(a.folder, 0o700)) // a mount point
+
 		await.Until(t, "health names the cause", func() bool { return strings.Contains(a.finding("archive"), "archive is mounted") })
 		a.later(0)
 		await.Until(t, "so it does after a start", func() bool { return strings.Contains(a.finding("archive"), "archive is mounted") })
 		a.Check(os.Remove(a.folder)) // nothing was written to it
 		a.Check(os.Rename(a.folder+".away", a.folder))
+
 		await.Until(t, "health is well again", func() bool { return a.finding("archive")+a.finding("archive-damaged") == "" })
 		a.Settled()
 	})
@@ -399,22 +421,27 @@ func archiveStory(whole *testing.T, database string) {
 // Before the first stretch, only the label tells the archive from its mount point.
 func TestArchiveIsNotBegunInAnEmptyMountPoint(t *testing.T) {
 	t.Parallel()
+
 	a := newArchiving(t, "")
 	await.Until(t, "the archive has its label", func() bool { return strings.HasPrefix(a.noted(), "0 ") })
 	a.Check(os.Rename(a.folder, a.folder+".away"))
 	a.Check(os.Mkdir(a.folder, 0o700))
+
 	await.Until(t, "health says so at once", func() bool { return strings.Contains(a.finding("archive"), "archive is mounted") })
 	a.Stop()
+
 	// The note names a stretch that the database lacks, as after an old copy of it was put back.
 	a.Check(os.WriteFile(a.notes(), []byte("256 00\n"+a.noted()), 0o600))
 	a.Start()
 	await.Until(t, "health says so after a start", func() bool { return strings.Contains(a.finding("archive"), "archive is mounted") })
 	a.Check(os.WriteFile(a.notes(), []byte(strings.TrimPrefix(a.noted(), "256 00\n")), 0o600))
+
 	a.later(0)
 	app := a.app()
 	for range audit.TileWidth / 2 {
 		must1(encrypt(app, 1, "filler"))
 	}
+
 	await.Until(t, "health names the cause", func() bool { return strings.Contains(a.finding("archive"), "archive is mounted") })
 	a.Check(os.Remove(a.folder)) // nothing was written to it
 	a.Check(os.Rename(a.folder+".away", a.folder))
@@ -437,6 +464,7 @@ func TestAnUnusedArchiveMayBeGivenAnotherPlace(t *testing.T) {
 // config check says beforehand what a server would say about its archive.
 func TestArchiveSettingsAreChecked(t *testing.T) {
 	t.Parallel()
+
 	s := site.New(t)
 	const hsm = "public_url: https://ca.example\nhsm: {members: [{name: a, module: /m.so, token: %s, pin: 'env:PIN'}]}\n"
 	for _, c := range []struct {
@@ -469,5 +497,6 @@ func filesIn(t testing.TB, dir string) map[string][]byte {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	return files
 }

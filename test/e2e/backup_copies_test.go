@@ -25,6 +25,7 @@ import (
 // a server that damages what it is given. What arrives unattended is then rehearsed.
 func startWithCopies(t testing.TB, s *site.Site, rehearse []string) {
 	t.Helper()
+
 	folder, bucket, monitor := t.TempDir(), t.TempDir(), ports.Addr(t)
 	store := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		at := filepath.Join(bucket, r.URL.Path)
@@ -32,6 +33,7 @@ func startWithCopies(t testing.TB, s *site.Site, rehearse []string) {
 			http.ServeFile(w, r, at)
 			return
 		}
+
 		b, err := io.ReadAll(r.Body)
 		if strings.HasPrefix(r.URL.Path, "/rotten/") {
 			b = b[:len(b)/2]
@@ -42,16 +44,19 @@ func startWithCopies(t testing.TB, s *site.Site, rehearse []string) {
 		}
 	}))
 	t.Cleanup(store.Close)
+
 	text, err := os.ReadFile(s.OverlayFile) // it ends within hsm
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	text = fmt.Appendf(text, "  backup_copies:\n    - {name: disk, folder: %s}\n    - {name: rotten, url: '%s/rotten'}\n"+
 		"    - {name: cloud, s3: {endpoint: '%[2]s', region: eu-west-1, bucket: ca, access_key: a, secret_key: 'file:%s'}}\n"+
 		"listen: {metrics: '%s'}\n", folder, store.URL, site.SecretFile(t, t.TempDir(), "secret", "s"), monitor)
 	if err := os.WriteFile(s.OverlayFile, text, 0o600); err != nil {
 		t.Fatal(err)
 	}
+
 	s.Start()
 	await.Until(t, "the damaged copy raises an alarm", func() bool {
 		return strings.Contains(s.Log.String(), "at rotten: what was read back")
@@ -59,6 +64,7 @@ func startWithCopies(t testing.TB, s *site.Site, rehearse []string) {
 	if _, err := s.Issue(s.Client(), s.Token(), "counted.example"); err != nil {
 		t.Fatal(err)
 	}
+
 	var metrics string
 	for site, age := range map[string]string{"disk": `\d`, "cloud": `\d`, "rotten": "-1"} {
 		await.Until(t, "the age of the copy at "+site+" is "+age, func() bool {
@@ -66,6 +72,7 @@ func startWithCopies(t testing.TB, s *site.Site, rehearse []string) {
 			return regexp.MustCompile(`chancery_backup_copy_age_seconds\{recipient="far",site="` + site + `"\} ` + age).MatchString(metrics)
 		})
 	}
+
 	checkCloudWatchPage(t, metrics)
 	for _, tc := range []struct {
 		dir, maxAge string
@@ -81,10 +88,12 @@ func startWithCopies(t testing.TB, s *site.Site, rehearse []string) {
 // checkCloudWatchPage checks that each metric which the manual gives to CloudWatch's agent is served, with exactly those dimensions.
 func checkCloudWatchPage(t testing.TB, metrics string) {
 	t.Helper()
+
 	page, err := os.ReadFile("../../docs/operating/cloudwatch.md")
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	block := manual.Find("(?ms)^```json\n(.*?)^```$", string(page))[0]
 	_, list, _ := strings.Cut(block, `"metric_declaration":`)
 	var declarations []struct {
@@ -94,6 +103,7 @@ func checkCloudWatchPage(t testing.TB, metrics string) {
 	if err := json.NewDecoder(strings.NewReader(list)).Decode(&declarations); err != nil || !json.Valid([]byte(block)) {
 		t.Fatalf("the agent's configuration is not valid JSON: %v", err)
 	}
+
 	for _, d := range declarations {
 		labels := ""
 		for _, name := range slices.Sorted(slices.Values(d.Dimensions[0][1:])) { // the first is the agent's own

@@ -205,6 +205,7 @@ func TestBackupAndRestore(whole *testing.T) {
 			if err := os.WriteFile(bad, []byte(change), 0o600); err != nil {
 				t.Fatal(err)
 			}
+
 			for _, args := range [][]string{
 				append([]string{"rehearse", "--config", config}, id...),
 				append([]string{"restore", "--request", filepath.Join(out, "no")}, id...),
@@ -229,6 +230,7 @@ func TestBackupAndRestore(whole *testing.T) {
 			"hsm", "restore", "--manifest", manifest, "--config", config, "--warrant", request, "--admin-token", adminFile,
 		}, id...)
 		bare(4, restore...)
+
 		sign := func(want int, name string) {
 			t.Helper()
 			bare(want, "approve", "sign", "--file", request, "--officer", name, "--key", filepath.Join(officers, name+".pem"))
@@ -248,16 +250,19 @@ func TestBackupAndRestore(whole *testing.T) {
 		if text, err := killed.CombinedOutput(); err == nil || killed.ProcessState.Exited() {
 			t.Fatalf("the restore was not killed: %s", text)
 		}
+
 		fail(n, 3, "restore", "empty")
 		if out, code := program.Run(t, nil, program.Chancery, "audit", "verify", "--dir", n.Dir); code != 7 ||
 			!strings.Contains(out, "never finished") {
 			t.Errorf("audit verify accepts half a restore: %s", out)
 		}
+
 		for _, gone := range []string{"chancery.db", "chancery.db-wal", "chancery.db-shm", "journal", "officers"} {
 			if err := os.RemoveAll(filepath.Join(n.Dir, gone)); err != nil {
 				t.Fatal(err)
 			}
 		}
+
 		if text := bare(0, restore...); !strings.Contains(text, before.Origin) {
 			t.Errorf("restore: %s", text)
 		}
@@ -267,6 +272,7 @@ func TestBackupAndRestore(whole *testing.T) {
 		unused := filepath.Join(t.TempDir(), "unused.token")
 		restore = append(restore, "--admin-token", unused)
 		bare(3, restore...) // the database is not empty any more
+
 		// Nor does the warrant restore another ledger from this token.
 		elsewhere := filepath.Join(t.TempDir(), "chancery.yaml")
 		again := strings.ReplaceAll(n.Read("chancery.yaml"), n.Dir, filepath.Dir(elsewhere))
@@ -274,13 +280,16 @@ func TestBackupAndRestore(whole *testing.T) {
 		if err := os.WriteFile(elsewhere, []byte(again), 0o600); err != nil {
 			t.Fatal(err)
 		}
+
 		twice := slices.Clone(restore)
 		twice[slices.Index(twice, config)] = elsewhere
 		if text := bare(4, twice...); !strings.Contains(text, "has already restored ledger") {
 			t.Errorf("ATTACK WORKED: a warrant restored twice: %s", text)
 		}
+
 		write(t, filepath.Dir(elsewhere), "chancery.yaml", []byte(strings.Replace(again, token, site.NewBackupToken(t, "wrong"), 1)))
 		bare(6, twice...)
+
 		for _, dir := range []string{filepath.Dir(elsewhere), filepath.Dir(unused)} {
 			for _, left := range must1(os.ReadDir(dir)) {
 				if left.Name() != "chancery.yaml" {
@@ -295,11 +304,13 @@ func TestBackupAndRestore(whole *testing.T) {
 		if !strings.Contains(n.Read("root.pem"), string(must1(os.ReadFile(oldRoot)))) {
 			t.Error("another root")
 		}
+
 		client, adminToken = n.Client(), n.Token()
 		fresh, err := n.Issue(client, adminToken, "fresh.example")
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		for name, c := range map[string]site.Issued{"fresh": fresh, "kept": kept} {
 			cert, chain := filepath.Join(out, name+".pem"), filepath.Join(out, name+"-chain.pem")
 			if err := os.WriteFile(cert, []byte(c.Certificate), 0o600); err != nil {
@@ -310,6 +321,7 @@ func TestBackupAndRestore(whole *testing.T) {
 			}
 			program.Must(t, nil, "openssl", "verify", "-CAfile", oldRoot, "-untrusted", chain, cert)
 		}
+
 		l := n.CRL("issuing")
 		if !site.Revokes(l, revoked.Serial) || site.Revokes(l, kept.Serial) {
 			t.Error("the new CRL does not hold what the old one did")
@@ -326,14 +338,17 @@ func TestBackupAndRestore(whole *testing.T) {
 				t.Errorf("%s has changed", path)
 			}
 		}
+
 		last := pem.EncodeToMemory(&pem.Block{Type: "X509 CRL", Bytes: unsaved["/crl/unsaved.crl"]})
 		if !strings.HasSuffix(string(n.Published("/crl/below/all.pem")), string(last)) {
 			t.Error("the CRLs of the chain lack the root's")
 		}
+
 		ends := n.CRL("unsaved").NextUpdate.Format(time.DateOnly)
 		if text, _ := n.Try("status"); !strings.Contains(text, "unsaved.crl was not restored. From "+ends) {
 			t.Errorf("status: %s", text)
 		}
+
 		write(t, out, "again.yaml", []byte("ceremony: Again\nsteps:\n- root: {name: unsaved, subject: {CN: Another}}\n"))
 		text, code := n.Try("ceremony", "run", filepath.Join(out, "again.yaml"))
 		if code != 1 || !strings.Contains(text, "unsaved is the name of a CA that was not restored") {
@@ -360,6 +375,7 @@ func TestBackupAndRestore(whole *testing.T) {
 				map[string]any{"reason": reason, "certificate": certificate}, nil)
 			return code
 		}
+
 		for what, code := range map[string]int{
 			"by its serial alone": revoke(kept.Serial, "superseded", ""),
 			"an invented serial":  revoke("1234567890abcdef", "superseded", kept.Certificate),
@@ -371,11 +387,13 @@ func TestBackupAndRestore(whole *testing.T) {
 				t.Errorf("%s: status %d", what, code)
 			}
 		}
+
 		if _, err := n.API(client, adminToken, "POST", "/api/v1/certificates/"+kept.Serial+"/revoke",
 			map[string]any{"reason": "superseded"},
 			nil); err == nil || !strings.Contains(err.Error(), "sending the certificate itself") {
 			t.Errorf("by its serial alone: %v", err)
 		}
+
 		der, _ := pem.Decode([]byte(kept.Certificate))
 		for _, c := range []struct{ serial, reason, certificate string }{
 			{revoked.Serial, "keyCompromise", revoked.Certificate}, // the worse reason replaces the other, also of what was carried over
@@ -386,6 +404,7 @@ func TestBackupAndRestore(whole *testing.T) {
 				t.Fatalf("revoking what the old ledger issued: status %d", code)
 			}
 		}
+
 		await.Until(t, "both certificates of the old ledger are on the new CRL", func() bool {
 			c := n.CRL("issuing")
 			return reasonOf(c, kept.Serial) == 1 && reasonOf(c, revoked.Serial) == 1
@@ -403,11 +422,13 @@ func TestBackupAndRestore(whole *testing.T) {
 		if err := os.WriteFile(doc, []byte("a contract"), 0o600); err != nil {
 			t.Fatal(err)
 		}
+
 		// A key that was disabled never became usable here.
 		ncli.Run(1, "sign", doc, "--key", "late", "--out", doc+".no")
 		if changed := leavesOf(t, n, audit.OpKeyState); changed != 0 {
 			t.Errorf("%d leaves change the state of a key", changed)
 		}
+
 		ncli.Run(0, "key", "enable", "late", "--reason", "now")
 		for _, key := range []string{"document", "late"} {
 			ncli.Run(0, "sign", doc, "--key", key, "--out", doc+"."+key)
@@ -423,11 +444,13 @@ func TestBackupAndRestore(whole *testing.T) {
 		if err := os.Symlink(officers, filepath.Join(n.Dir, "officers")); err != nil {
 			t.Fatal(err)
 		}
+
 		ncli.Approve(nil, "hsm", "add", "near")
 		leftovers(t, ncli.Run(7, "hsm", "verify"))
 		if rep := n.AuditVerify(); rep.Origin == before.Origin || rep.Revocations != 2 || rep.Succeeds != before.Ledger {
 			t.Errorf("audit of the new ledger: %+v", rep)
 		}
+
 		var previous string
 		db, err := tables.OpenSnapshot(t.Context(), "sqlite:"+filepath.Join(n.Dir, "chancery.db"))
 		if err != nil {
@@ -437,6 +460,7 @@ func TestBackupAndRestore(whole *testing.T) {
 			!strings.Contains(previous, before.Origin+"\n") {
 			t.Errorf("leaf 0 does not name the predecessor: %v", err)
 		}
+
 		db.Close() // an open snapshot would keep the stop from completing the file
 		n.Stop()
 		n.Start() // and once more
@@ -462,11 +486,13 @@ func TestBackupAndRestore(whole *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
+
 			if res, err := db.Exec(change); err != nil {
 				t.Fatal(err)
 			} else if rows, _ := res.RowsAffected(); rows != 1 {
 				t.Fatalf("%s: %d rows changed", what, rows)
 			}
+
 			db.Close()
 			overlay := filepath.Join(t.TempDir(), "copied.yaml")
 			if err := os.WriteFile(overlay, []byte("database: sqlite:"+copied+"\n"), 0o600); err != nil {
@@ -482,16 +508,19 @@ func TestBackupAndRestore(whole *testing.T) {
 		if err := os.Rename(lost, s.Dir); err != nil {
 			t.Fatal(err)
 		}
+
 		startWithCopies(t, s, append([]string{"hsm", "rehearse", "--config", config}, id...))
 		client, adminToken = s.Client(), s.Token()
 		cli.Approve(nil, "hsm", "retire", "--reason", "restored elsewhere")
 		if _, err := s.Issue(client, adminToken, "late.example"); err == nil || !strings.Contains(err.Error(), "503") {
 			t.Errorf("a retired cluster signs: %v", err)
 		}
+
 		await.Until(t, "/readyz of a retired cluster is 503", func() bool {
 			code, _ := s.API(client, adminToken, "GET", "/readyz", nil, nil)
 			return code == 503
 		})
+
 		cli.Run(1, "hsm", "admit", "alpha", "--reason", "no")
 		s.Stop()
 		s.AuditVerify()
@@ -505,15 +534,18 @@ func TestBackupAndRestore(whole *testing.T) {
 // leavesOf counts the leaves of an operation.
 func leavesOf(t testing.TB, s *site.Site, op audit.Op) (count int) {
 	t.Helper()
+
 	db, err := tables.OpenSnapshot(t.Context(), "sqlite:"+filepath.Join(s.Dir, "chancery.db"))
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer db.Close()
+
 	head, err := db.Head(t.Context())
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	err = db.Leaves(t.Context(), 0, head.Size, func(_ uint64, b []byte) error {
 		l, err := audit.DecodeLeaf(b)
 		if l.Op == op {
@@ -524,6 +556,7 @@ func leavesOf(t testing.TB, s *site.Site, op audit.Op) (count int) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	return count
 }
 
@@ -540,10 +573,12 @@ func serialOf(t testing.TB, text string) string {
 // foreignCertificate has the issuing CA's name and one of its serials, and another's signature.
 func foreignCertificate(t testing.TB, serial string) string {
 	t.Helper()
+
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	n, _ := new(big.Int).SetString(serial, 16)
 	tmpl := &x509.Certificate{
 		SerialNumber: n, Subject: pkix.Name{Organization: []string{"Chancery at localhost"}, CommonName: "Chancery Issuing CA"},
@@ -568,6 +603,7 @@ func reasonOf(l *x509.RevocationList, serial string) int {
 // someone destroys them.
 func leftovers(t testing.TB, out string) {
 	t.Helper()
+
 	n := 0
 	for line := range strings.Lines(out) {
 		if strings.Contains(line, " on ") && strings.Contains(line, "label") {
@@ -578,6 +614,7 @@ func leftovers(t testing.TB, out string) {
 			}
 		}
 	}
+
 	if n != 4 {
 		t.Errorf("%d findings:\n%s", n, out)
 	}
@@ -597,8 +634,10 @@ func (k softKey) SignCheckpoint(_ context.Context, body []byte) ([]audit.Checkpo
 // of another. It is perfect but for the ledger's id. With older it has the form from before rosters could change.
 func forgedManifest(t testing.TB, manifest, config, ledgerID string, older bool) {
 	t.Helper()
+
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
+
 	dir := t.TempDir()
 	roster := admin.Roster{Quorum: 2}
 	for _, name := range []string{"mallory-1", "mallory-2"} {
@@ -612,23 +651,28 @@ func forgedManifest(t testing.TB, manifest, config, ledgerID string, older bool)
 		}
 		roster.Officers = append(roster.Officers, o)
 	}
+
 	db, err := tables.Open(ctx, "sqlite:"+filepath.Join(dir, "forged.db"))
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer db.Close()
+
 	ledger, err := audit.Open(ctx, db, audit.Options{Node: "forger", Build: "x"})
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	var running sync.WaitGroup
 	running.Go(func() { _ = ledger.Run(ctx) })
 	defer running.Wait()
 	defer cancel()
+
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	spki, err := x509.MarshalPKIXPublicKey(key.Public())
 	if err != nil {
 		t.Fatal(err)
@@ -638,14 +682,17 @@ func forgedManifest(t testing.TB, manifest, config, ledgerID string, older bool)
 	}); err != nil {
 		t.Fatal(err)
 	}
+
 	cp := audit.NewCheckpointer(ledger, db, softKey{key}, "")
 	if err := cp.Sign(ctx); err != nil {
 		t.Fatal(err)
 	}
+
 	var m map[string]json.RawMessage
 	if err := json.Unmarshal(must1(os.ReadFile(manifest)), &m); err != nil {
 		t.Fatal(err)
 	}
+
 	put := func(name string, v any) { m[name] = must1(json.Marshal(v)) }
 	id := ledger.ID()
 	put("ledger", hex.EncodeToString(id[:]))
@@ -655,17 +702,21 @@ func forgedManifest(t testing.TB, manifest, config, ledgerID string, older bool)
 		put("roster", roster)
 		delete(m, "rosters")
 	}
+
 	if err := db.Leaves(ctx, 0, 1, func(_ uint64, b []byte) error { put("genesis", b); return nil }); err != nil {
 		t.Fatal(err)
 	}
+
 	note, err := cp.Latest(ctx)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	put("checkpoint", note)
 	text := must1(json.Marshal(m))
 	var f audit.Fields
 	f.Hash(audit.TagManifest, sha256.Sum256(text))
+
 	f.Text(audit.TagRecipient, "far")
 	leaf, err := ledger.Append(ctx, audit.Event(audit.OpBackup, f))
 	if err != nil {
@@ -674,10 +725,12 @@ func forgedManifest(t testing.TB, manifest, config, ledgerID string, older bool)
 	if err := cp.Sign(ctx); err != nil {
 		t.Fatal(err)
 	}
+
 	proof, err := cp.ProofText(ctx, leaf.Index)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	forged := filepath.Join(dir, "forged.manifest.json")
 	if err := os.WriteFile(forged, text, 0o600); err != nil {
 		t.Fatal(err)
@@ -685,6 +738,7 @@ func forgedManifest(t testing.TB, manifest, config, ledgerID string, older bool)
 	if err := os.WriteFile(filepath.Join(dir, "forged.proof"), proof, 0o600); err != nil {
 		t.Fatal(err)
 	}
+
 	for _, args := range [][]string{{"rehearse", "--config", config}, {"restore", "--request", filepath.Join(dir, "request.json")}} {
 		out, code := program.Run(t, nil, program.Chancery,
 			append([]string{"hsm", args[0], "--manifest", forged, "--ledger", ledgerID}, args[1:]...)...)

@@ -16,6 +16,7 @@ import (
 // fail starts chancery dev, which must end with one line that says what is wrong and how to fix it.
 func fail(s *site.Site, code int, says ...string) {
 	s.T.Helper()
+
 	out, got := program.Run(s.T, nil, program.Chancery,
 		append([]string{"dev", "--dir", s.Dir, "--https", s.HTTPS, "--http", s.HTTP}, s.Args...)...)
 	var lines []string
@@ -26,14 +27,17 @@ func fail(s *site.Site, code int, says ...string) {
 			s.T.Errorf("besides the error it prints: %s", line)
 		}
 	}
+
 	if got != code || len(lines) != 1 {
 		s.T.Errorf("exit code %d, want %d; %d error lines, want 1:\n%s", got, code, len(lines), out)
 	}
+
 	for _, want := range says {
 		if !strings.Contains(strings.Join(lines, ""), want) {
 			s.T.Errorf("the error does not say %q: %s", want, lines)
 		}
 	}
+
 	if strings.Contains(out, "goroutine ") || strings.Contains(out, "panic") {
 		s.T.Errorf("stack trace:\n%s", out)
 	}
@@ -41,6 +45,7 @@ func fail(s *site.Site, code int, says ...string) {
 
 func TestBadConfig(t *testing.T) {
 	t.Parallel()
+
 	for name, c := range map[string]struct {
 		yaml string
 		says []string
@@ -77,6 +82,7 @@ func TestBadConfig(t *testing.T) {
 
 func TestBadSurroundings(t *testing.T) {
 	t.Parallel()
+
 	t.Run("usage", func(t *testing.T) {
 		for _, args := range [][]string{
 			{"dev", "--nonsense"}, {"dev", "word"}, {"nonsense"}, {"dev", "--log", "loud"},
@@ -87,6 +93,7 @@ func TestBadSurroundings(t *testing.T) {
 			}
 		}
 	})
+
 	t.Run("port in use", func(t *testing.T) {
 		s := site.New(t)
 		l, err := net.Listen("tcp", s.HTTPS)
@@ -96,6 +103,7 @@ func TestBadSurroundings(t *testing.T) {
 		defer l.Close()
 		fail(s, 1, "listen.https", s.HTTPS, "in use")
 	})
+
 	t.Run("folder is a file", func(t *testing.T) {
 		s := site.New(t)
 		if err := os.WriteFile(s.Dir, nil, 0o600); err != nil {
@@ -103,16 +111,19 @@ func TestBadSurroundings(t *testing.T) {
 		}
 		fail(s, 1, s.Dir, "--dir")
 	})
+
 	t.Run("unwritable folder", func(t *testing.T) {
 		s := site.New(t)
 		s.Dir = "/proc/chancery" // not even root can write there
 		fail(s, 1, s.Dir, "--dir")
 	})
+
 	t.Run("missing module", func(t *testing.T) {
 		s := site.New(t)
 		s.Overlay("hsm:\n  members:\n    - name: alpha\n      module: /usr/lib/nowhere.so\n      token: x\n      pin: file:/dev/null\n")
 		fail(s, 6, "/usr/lib/nowhere.so")
 	})
+
 	t.Run("second server on the same folder", func(t *testing.T) {
 		s := site.New(t)
 		s.Start()
@@ -120,6 +131,7 @@ func TestBadSurroundings(t *testing.T) {
 		o.Cmd, o.HTTPS, o.HTTP = nil, ports.Addr(t), ports.Addr(t)
 		fail(&o, 1, "another chancery")
 	})
+
 	t.Run("older database", func(t *testing.T) {
 		s := site.New(t)
 		s.Start()
@@ -129,6 +141,7 @@ func TestBadSurroundings(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
+
 		fail(s, 1, "intent journal", "--dir")
 		if _, err := os.Stat(filepath.Join(s.Dir, "hsm", "alpha", "pin")); err != nil {
 			t.Errorf("the tokens were touched: %v", err)
@@ -171,6 +184,7 @@ func TestHSMsAtTheStart(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
+
 		move(tokens, tokens+".away")
 		back = append(back, func() {
 			if err := os.RemoveAll(tokens); err != nil {

@@ -59,6 +59,7 @@ func TestCeremony(whole *testing.T) {
 			}
 			s.Approve(id)
 		}
+
 		s.Command(0, "ceremony", "run", file, "--transcript", out)
 	})
 
@@ -67,10 +68,12 @@ func TestCeremony(whole *testing.T) {
 		if strings.Count(text, "signed by     officer-2") != 6 || !strings.Contains(text, "Lab Root") {
 			t.Errorf("transcript:\n%s", text)
 		}
+
 		b, err := os.ReadFile(out)
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		for what, change := range map[string][2]string{
 			"the file": {"reviewed by two", "reviewed by ten"}, "a name": {`"O": "Lab"`, `"O": "Bal"`},
 			"an officer": {`"name": "officer-2"`, `"name": "officer-3"`},
@@ -112,6 +115,7 @@ func TestCeremony(whole *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		block, _ := pem.Decode([]byte(got.Certificate))
 		cert, err = x509.ParseCertificate(block.Bytes)
 		if err != nil || cert.Issuer.CommonName != "Lab Issuing" {
@@ -132,6 +136,7 @@ func TestCeremony(whole *testing.T) {
 		if _, err := s.API(c, token, "GET", "/api/v1/issuers", nil, &issuers); err != nil {
 			t.Fatal(err)
 		}
+
 		var old, cross, lab string
 		for _, i := range issuers.Issuers {
 			switch i.Name {
@@ -143,6 +148,7 @@ func TestCeremony(whole *testing.T) {
 				cross = i.Cross[0].Certificate
 			}
 		}
+
 		write := func(name, text string) string {
 			path := filepath.Join(dir, name)
 			if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
@@ -150,9 +156,11 @@ func TestCeremony(whole *testing.T) {
 			}
 			return path
 		}
+
 		program.Must(t, nil, "openssl", "verify", "-x509_strict", "-CAfile", write("old.pem", old), "-untrusted",
 			write("between.pem", lab+cross),
 			write("leaf.pem", got.Certificate))
+
 		if text := program.Must(t, nil, "openssl", "ocsp", "-CAfile", write("old.pem", old), "-verify_other",
 			write("between.pem", lab+cross),
 			"-issuer", write("lab.pem", lab), "-cert", write("leaf.pem", got.Certificate), "-url",
@@ -160,6 +168,7 @@ func TestCeremony(whole *testing.T) {
 			"leaf.pem: good") {
 			t.Errorf("the responder says:\n%s", text)
 		}
+
 		s.AuditVerify()
 	})
 }
@@ -168,6 +177,7 @@ func TestCeremony(whole *testing.T) {
 // same bytes are signed again under the same intent, or the key is used.
 func TestAttack_CFG_07(t *testing.T) {
 	t.Parallel()
+
 	s := site.New(t)
 	s.Start()
 	file := filepath.Join(t.TempDir(), "lab.yaml")
@@ -176,6 +186,7 @@ func TestAttack_CFG_07(t *testing.T) {
 		if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
 			t.Fatal(err)
 		}
+
 		s.Stop()
 		s.Env = []string{"CHANCERY_FAILPOINT=" + point + ":1"}
 		s.Start()
@@ -184,9 +195,11 @@ func TestAttack_CFG_07(t *testing.T) {
 			program.Run(t, nil, program.Chancery, "approve", "sign", id, "--officer", officer,
 				"--key", filepath.Join(s.Dir, "officers", officer+".pem"), "--dir", s.Dir)
 		}
+
 		s.Ended()
 		s.Env = nil
 		s.Start()
+
 		if point == "issuer-key" {
 			if out := s.Command(0, "ceremony", "plan", file); strings.Contains(out, "generate-key") ||
 				!strings.Contains(out, "sign-root first") {
@@ -194,11 +207,13 @@ func TestAttack_CFG_07(t *testing.T) {
 			}
 			s.Approve(s.Waiting("ceremony", "run", file))
 		}
+
 		if out := s.Command(0, "ceremony", "run", file,
 			"--transcript", filepath.Join(t.TempDir(), "t.json")); !strings.Contains(out, "already done") {
 			t.Errorf("%s:\n%s", point, out)
 		}
 	}
+
 	issuers, err := s.Database().CA().Issuers(t.Context())
 	if err != nil || len(issuers) != 4 {
 		t.Errorf("%d issuers, %v", len(issuers), err)

@@ -65,6 +65,7 @@ func TestCheckpointOfEveryMember(whole *testing.T) {
 			!strings.HasSuffix(out[1], "  checkpoint-beta, usable, entry 0") {
 			t.Errorf("audit keys:\n%s", strings.Join(out, "\n"))
 		}
+
 		folder, state = filepath.Join(t.TempDir(), "export"), filepath.Join(t.TempDir(), "state")
 		goOn()
 	})
@@ -77,6 +78,7 @@ func TestCheckpointOfEveryMember(whole *testing.T) {
 		if out := cli.Run(1, "hsm", "drain", "alpha"); !strings.Contains(out, "only one") {
 			t.Errorf("draining the last:\n%s", out)
 		}
+
 		cli.Run(0, "hsm", "admit", "beta")
 		issue()
 		w.checkpoint("checkpoint-alpha", "checkpoint-beta")
@@ -88,8 +90,10 @@ func TestCheckpointOfEveryMember(whole *testing.T) {
 		if out := cli.Approve(issue, "hsm", "add", "gamma"); !strings.Contains(out, "passed its key proof") {
 			t.Errorf("adding gamma: %s", out)
 		}
+
 		issue()
 		w.checkpoint("checkpoint-alpha", "checkpoint-beta", "checkpoint-gamma")
+
 		var keys struct {
 			Keys []struct {
 				Name    string
@@ -99,11 +103,13 @@ func TestCheckpointOfEveryMember(whole *testing.T) {
 		if _, err := s.API(client, token, "GET", "/api/v1/keys", nil, &keys); err != nil {
 			t.Fatal(err)
 		}
+
 		for _, k := range keys.Keys {
 			if own := strings.HasSuffix(k.Name, "-gamma"); slices.Contains(k.Members, "gamma") != own {
 				t.Errorf("key %s is on %v", k.Name, k.Members)
 			}
 		}
+
 		cli.Approve(nil, "key", "generate", "contracts", "--purpose", "document", "--algorithm", "P-256")
 		goOn()
 	})
@@ -119,35 +125,43 @@ func TestCheckpointOfEveryMember(whole *testing.T) {
 				}
 			}
 		}
+
 		up := func(want int) {
 			t.Helper()
+
 			await.Until(t, "as many members are up as there should be", func() bool {
 				var list struct{ Members []struct{ State string } }
 				if _, err := s.API(client, token, "GET", "/api/v1/hsm/members", nil, &list); err != nil {
 					t.Fatal(err)
 				}
+
 				n := 0
 				for _, m := range list.Members {
 					if m.State == "up" {
 						n++
 					}
 				}
+
 				return n == want
 			})
 		}
+
 		pocket("tokens", "pocket")
 		csr, err := site.NewCSR("away.example.org")
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		await.Until(t, "requests are refused with 503", func() bool { // the next signature finds out
 			resp := rawRequest(s, client, token, "/api/v1/certificates", map[string]string{"csr": csr, "profile": "tls-server"})
 			resp.Body.Close()
 			return resp.StatusCode == http.StatusServiceUnavailable
 		})
+
 		up(1)
 		cli.Run(0, "hsm", "fence", "beta", "--reason", "its token is gone") // an entry
 		w.checkpoint("checkpoint-gamma")
+
 		goOn()
 		s.ExportVerify()
 		pocket("pocket", "tokens")
@@ -158,6 +172,7 @@ func TestCheckpointOfEveryMember(whole *testing.T) {
 		client = s.Client()
 		issue()
 		w.checkpoint("checkpoint-alpha", "checkpoint-beta", "checkpoint-gamma")
+
 		s.AuditVerify()
 		s.ExportVerify()
 	})
@@ -177,9 +192,11 @@ func TestCheckpointOfEveryMember(whole *testing.T) {
 		if out := cli.Run(2, more...); !strings.Contains(out, "never leaves its member") {
 			t.Errorf("a checkpoint key for all members:\n%s", out)
 		}
+
 		cli.Approve(nil, append(more, "--members", "alpha")...)
 		issue()
 		w.checkpoint("checkpoint-alpha", "checkpoint-beta", "notary")
+
 		s.AuditVerify()
 		goOn()
 		s.ExportVerify()
@@ -189,10 +206,12 @@ func TestCheckpointOfEveryMember(whole *testing.T) {
 // configure makes a token and names it in the configuration as a member.
 func configure(s *site.Site, name, more string) {
 	s.T.Helper()
+
 	m, err := softhsm.WriteConfig(s.Dir, name)
 	if err != nil {
 		s.T.Fatal(err)
 	}
+
 	home := filepath.Join(s.Dir, "hsm", name)
 	pin, so := strings.TrimSpace(s.Read("hsm", name, "pin")), strings.TrimSpace(s.Read("hsm", name, "so-pin"))
 	init := exec.Command("softhsm2-util", "--init-token", "--free", "--label", m.TokenLabel, "--pin", pin, "--so-pin", so)
@@ -200,6 +219,7 @@ func configure(s *site.Site, name, more string) {
 	if out, err := init.CombinedOutput(); err != nil {
 		s.T.Fatalf("%v\n%s", err, out)
 	}
+
 	member := fmt.Sprintf(
 		"  - name: %s\n    module: %s\n    token: %s\n    pin: file:%s/pin\n%s    env:\n      SOFTHSM2_CONF: %s/softhsm2.conf\nacme:",
 		name, m.Module, m.TokenLabel, home, more, home)
@@ -240,15 +260,18 @@ func (w *outsider) fetch(path string) ([]byte, error) {
 	if path != "/ledger/checkpoint" {
 		req.Header.Set("Authorization", "Bearer "+w.s.Token())
 	}
+
 	resp, err := w.s.Client().Do(req)
 	if err != nil {
 		return nil, err
 	}
 	defer resp.Body.Close()
+
 	b, err := io.ReadAll(resp.Body)
 	if resp.StatusCode != 200 {
 		err = errors.Join(err, fmt.Errorf("%s: status %d %s", path, resp.StatusCode, b))
 	}
+
 	return b, err
 }
 
@@ -256,14 +279,17 @@ func (w *outsider) fetch(path string) ([]byte, error) {
 // verifies each line with the verifier key that audit keys prints.
 func (w *outsider) checkpoint(names ...string) (out seen) {
 	w.t.Helper()
+
 	var keys []struct{ Verifier, Name string }
 	if err := json.Unmarshal([]byte(w.cli.Run(0, "audit", "keys", "--json")), &keys); err != nil {
 		w.t.Fatal(err)
 	}
+
 	head, err := w.s.Database().Head(w.t.Context())
 	if err != nil {
 		w.t.Fatal(err)
 	}
+
 	var text []byte
 	var cp *formatslog.Checkpoint
 	await.Until(w.t, "a checkpoint of the whole ledger has all signatures", func() bool {
@@ -274,24 +300,29 @@ func (w *outsider) checkpoint(names ...string) (out seen) {
 		}
 		return cp.Size >= head.Size && strings.Count(string(text), "\n— ") == len(names)
 	})
+
 	for _, name := range names {
 		i := slices.IndexFunc(keys, func(k struct{ Verifier, Name string }) bool { return k.Name == name })
 		if i < 0 {
 			w.t.Fatalf("audit keys does not name %s: %+v", name, keys)
 		}
+
 		theirs, err := formatsnote.NewVerifier(keys[i].Verifier)
 		if err != nil {
 			w.t.Fatal(err)
 		}
+
 		xmod, err := note.NewVerifier(keys[i].Verifier) // Ed25519, which SoftHSM has
 		if err != nil {
 			w.t.Fatal(err)
 		}
+
 		for _, v := range []note.Verifier{theirs, xmod} {
 			if _, _, n, err := formatslog.ParseCheckpoint(text, cp.Origin, v); err != nil || len(n.Sigs) != 1 ||
 				len(n.UnverifiedSigs) != len(names)-1 {
 				w.t.Errorf("line of %s: %v\n%s", name, err, text)
 			}
+
 			bent := append(slices.Clone(text[:len(text)-4]), text[len(text)-3:]...)
 			forged := strings.Replace(string(text), fmt.Sprintf("\n%d\n", cp.Size), fmt.Sprintf("\n%d\n", cp.Size+1), 1)
 			for _, b := range [][]byte{bent, []byte(forged)} {
@@ -301,6 +332,7 @@ func (w *outsider) checkpoint(names ...string) (out seen) {
 			}
 		}
 	}
+
 	return seen{cp.Origin, cp.Size, cp.Hash}
 }
 
@@ -326,6 +358,7 @@ func (w *outsider) reader(c seen) tlog.HashReader {
 // package tlog checks, with a proof that transparency-dev's package verifies.
 func (w *outsider) entries(c seen) {
 	w.t.Helper()
+
 	r := w.reader(c)
 	for first := uint64(0); first < c.size; first += 256 {
 		width := min(256, c.size-first)
@@ -343,10 +376,12 @@ func (w *outsider) entries(c seen) {
 				w.t.Errorf("entry %d: %v", i, err)
 			}
 		}
+
 		if len(b) > 0 {
 			w.t.Errorf("%s has %d octets too many", path, len(b))
 		}
 	}
+
 	if _, err := w.fetch("/ledger/" + tilePath("entries", c.size/256+40, 256)); err == nil {
 		w.t.Error("a tile that the ledger does not have is served")
 	}

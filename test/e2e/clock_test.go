@@ -75,7 +75,9 @@ func TestClockSetRight(t *testing.T) {
 	if runtime.GOARCH != "amd64" {
 		t.Skip("the jump is written for amd64")
 	}
+
 	t.Parallel()
+
 	file := filepath.Join(t.TempDir(), "seconds")
 	set := func(off time.Duration) {
 		t.Helper()
@@ -88,12 +90,14 @@ func TestClockSetRight(t *testing.T) {
 		}
 		f.Close()
 	}
+
 	set(0)
 	s := site.New(t)
 	s.Alarms = true
 	s.Env = []string{"LD_PRELOAD=" + preloaded(t, wrongClock), "CLOCK_FILE=" + file}
 	s.Start()
 	token := s.Token()
+
 	// whatever the clock of the server makes of its certificate
 	whenever := &http.Client{Timeout: await.Patience, Transport: &http.Transport{TLSClientConfig: &tls.Config{InsecureSkipVerify: true}}}
 	const year = 365 * 24 * time.Hour
@@ -103,16 +107,19 @@ func TestClockSetRight(t *testing.T) {
 		if err != nil {
 			t.Fatalf("before %v: %v", off, err)
 		}
+
 		set(off)
 		if status, err := s.API(whenever, token, "POST", "/api/v1/certificates/"+c.Serial+"/revoke",
 			map[string]string{"reason": "superseded"}, nil); status/100 != 2 {
 			t.Fatalf("revoking with a clock that is %v off: %d %v", off, status, err)
 		}
+
 		revoked = append(revoked, c.Serial)
 		s.AwaitRevoked(c.Serial)
 		if l := s.CRL("issuing"); off > 0 && l.ThisUpdate.Before(time.Now()) {
 			t.Fatalf("the clock is %v ahead, and the CRL is of %v", off, l.ThisUpdate)
 		}
+
 		set(0)
 		await.Until(t, "the CRL is of now", func() bool {
 			l := s.CRL("issuing")
@@ -122,6 +129,7 @@ func TestClockSetRight(t *testing.T) {
 			s.Stop()
 			s.Start()
 		}
+
 		client := s.Client()
 		await.Until(t, "clients reach the server, and it is ready", func() bool { // its own certificate, too
 			resp, err := client.Get(s.URL("/readyz"))
@@ -131,6 +139,7 @@ func TestClockSetRight(t *testing.T) {
 			resp.Body.Close()
 			return resp.StatusCode == http.StatusOK
 		})
+
 		for _, serial := range revoked {
 			s.AwaitRevoked(serial)
 		}
@@ -138,5 +147,6 @@ func TestClockSetRight(t *testing.T) {
 			t.Errorf("after %v: %v", off, err)
 		}
 	}
+
 	s.Settled()
 }

@@ -46,6 +46,7 @@ func TestEverydayCommands(whole *testing.T) {
 		for _, one := range [][2]string{{"soon", "short-lived"}, {"late", "tls-server"}} {
 			s.Command(0, "cert", "issue", one[0]+".example.org", "--profile", one[1], "--out", filepath.Join(t.TempDir(), "www"))
 		}
+
 		list := func(args ...string) string {
 			return s.Command(0, append([]string{"cert", "list", "example.org"}, args...)...)
 		}
@@ -69,6 +70,7 @@ func TestEverydayCommands(whole *testing.T) {
 			proof = must1(io.ReadAll(resp.Body))
 			return resp.StatusCode == http.StatusOK
 		})
+
 		file := s.TempFile("proof.json", string(proof))
 		matches("OK", program.Must(t, nil, program.Verifier(t), file, s.TempFile("www.pem", cert.Certificate)))
 	})

@@ -32,21 +32,25 @@ func memberInBrowser(t *testing.T, s *site.Site, b *site.Browser) {
 		b.Do(browse.Click(`a[href$="/hsm/beta/`+name+`"]`), browse.Shown("#reason"), chromedp.SendKeys("#reason",
 			name+" in a test"), browse.Click("#do-act"), browse.Shown(`a[href$="/hsm/beta/`+next+`"]`))
 	}
+
 	b.Do(browse.Open(base+"hsm/beta"), browse.Shown(`#live[data-live="on"]`))
 	process := workerProcess.FindStringSubmatch(b.Text("#worker"))
 	if process == nil {
 		t.Fatalf("the page shows no worker: %q", b.Text("#worker"))
 	}
+
 	pid, _ := strconv.Atoi(process[1])
 	if err := syscall.Kill(pid, syscall.SIGKILL); err != nil {
 		t.Fatal(err)
 	}
+
 	becomes(b, `/PID \d/.test(document.querySelector('#worker').textContent) && `+
 		`!document.querySelector('#worker').textContent.includes('`+process[0]+` ')`)
 	act("drain", "admit")
 	if _, err := s.Issue(s.Client(), s.Token(), "drained.example.lab"); err != nil {
 		t.Errorf("with a member drained: %v", err)
 	}
+
 	act("admit", "drain")
 	becomes(b, `(window.before ??= document.querySelector('.chart .plot')?.innerHTML) !== undefined`)
 	for i := range 6 {
@@ -54,10 +58,12 @@ func memberInBrowser(t *testing.T, s *site.Site, b *site.Browser) {
 			t.Fatal(err)
 		}
 	}
+
 	becomes(b, `window.before !== document.querySelector('.chart .plot').innerHTML`)
 	if text := b.Text("#main"); !strings.Contains(text, "drain in a test") || !strings.Contains(text, "officer:") {
 		t.Errorf("the history does not say why and who:\n%s", text)
 	}
+
 	b.Do(browse.Click("#doctor"), browse.Shown("#steps"))
 	if text := b.Text("#main"); !strings.Contains(text, "All checks passed") {
 		t.Errorf("self-test:\n%s", text)
@@ -73,6 +79,7 @@ func provenInBrowser(t *testing.T, s *site.Site, b *site.Browser, cert site.Issu
 	if text := b.Text("#main"); !strings.Contains(text, "matches the signed root") {
 		t.Errorf("the proof:\n%s", text)
 	}
+
 	bundle := b.Script(`fetch(document.getElementById('bundle').href).then(r => r.text())`)
 	dir := t.TempDir()
 	proof, pem := dir+"/entry.proof.json", dir+"/cert.pem"
@@ -81,9 +88,11 @@ func provenInBrowser(t *testing.T, s *site.Site, b *site.Browser, cert site.Issu
 			t.Fatal(err)
 		}
 	}
+
 	if v := program.VerifyExport(t, 0, proof, pem); len(v.Files) != 1 || v.Files[0].Index != cert.Receipt.Index {
 		t.Errorf("%+v", v)
 	}
+
 	broken(t, cert.Receipt.Index, "does not record it", proof, s.Dir+"/root.pem")
 	changed := strings.Replace(bundle, `"proof":"c2sp.org/tlog-proof@v1\nextra Q0hMM`, `"proof":"c2sp.org/tlog-proof@v1\nextra Q0hMN`, 1)
 	if changed == bundle {

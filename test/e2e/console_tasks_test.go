@@ -29,6 +29,7 @@ func compromisedKey(t *testing.T, s *site.Site, b *site.Browser, base string) {
 			t.Fatal(err)
 		}
 	}
+
 	public := pem.EncodeToMemory(&pem.Block{Type: "PUBLIC KEY", Bytes: must1(x509.MarshalPKIXPublicKey(&key.PublicKey))})
 	b.Do(browse.Open(base), browse.Shown("#who"))
 	k := b.Task("find and revoke by compromised key")
@@ -67,14 +68,17 @@ func fleetByOfficers(t *testing.T, s *site.Site, b *site.Browser, base string) {
 	if out := line.Run(0, "cert", "revoke", "--search", "chrat"); !strings.Contains(out, `no certificate matches "chrat"`) {
 		t.Errorf("a mistyped search:\n%s", out)
 	}
+
 	waits, _, _ := strings.Cut(line.Run(5, "cert", "revoke", "--search", "chart", "--reason", "superseded"), "\n")
 	b.Do(browse.Open(base+"approvals/"+waits), browse.Shown(".words"))
 	if words := b.Text(".words"); !strings.Contains(words, "chart5.example.lab") {
 		t.Errorf("the request in words: %s", words)
 	}
+
 	line.Run(0, "approve", "cancel", waits)
 	b.Do(browse.Open(base+"certificates/revoke?q=chart"), browse.Shown("#officers"), site.Enter("#why", "superseded"),
 		browse.Click("#draft"), browse.Click("#ask"), browse.Shown("#vote-rows"))
+
 	id := b.Text("#proposal-id")
 	if _, err := s.Issue(s.Client(), s.Token(), "chart-later.example.lab"); err != nil {
 		t.Fatal(err)
@@ -82,6 +86,7 @@ func fleetByOfficers(t *testing.T, s *site.Site, b *site.Browser, base string) {
 	if result := s.Approve(id); fmt.Sprint(result["revoked"]) != "6" {
 		t.Errorf("officers revoked %v", result)
 	}
+
 	b.Do(browse.Open(base+"certificates?q=chart+state:good"), browse.Shown(`#results [data-rows="1"]`))
 	if text := b.Text("#results"); !strings.Contains(text, "chart-later") {
 		t.Errorf("what is left is not the one that came later: %s", text)

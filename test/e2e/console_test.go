@@ -27,6 +27,7 @@ import (
 func TestConsole(t *testing.T) {
 	tier.Journey(t)
 	t.Parallel()
+
 	s := site.New(t)
 	revokeAlone(t, s)
 	s.Start()
@@ -35,10 +36,12 @@ func TestConsole(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+
 	cert, err := s.Issue(s.Client(), s.Token(), "teapot.example.lab")
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	base := site.ConsoleURL(s)
 	b := site.NewBrowser(t)
 	b.Authenticator(webauthn.AuthenticatorTransportInternal)
@@ -50,16 +53,19 @@ func TestConsole(t *testing.T) {
 		!strings.Contains(text, "Traefik") {
 		t.Errorf("the first page does not say how clients begin:\n%s", text)
 	}
+
 	b.Do(browse.Open(base+"certificates?q=teapot"), browse.Shown("#results [data-rows=\"1\"]"),
 		browse.Click("#results tbody a"), browse.Shown("#revoke"))
 	b.Do(browse.Click("#revoke"), browse.Shown("#serial"))
 	if serial := b.Text("#serial"); serial != cert.Serial {
 		t.Errorf("the page asks about %s, not about %s", serial, cert.Serial)
 	}
+
 	b.Do(chromedp.Func(func(ctx context.Context, tg *chromedp.Target) error {
 		_, err := chromedp.Evaluate[any]("document.getElementById('why').value = 'cessationOfOperation'")(ctx, tg)
 		return err
 	}), browse.Click("#do-revoke"), browse.Shown("#reason"))
+
 	s.AwaitRevoked(cert.Serial)
 	explained(t, s, b)
 	failedOrder(b, base)
@@ -68,6 +74,7 @@ func TestConsole(t *testing.T) {
 	memberInBrowser(t, s, b)
 	fleetByOfficers(t, s, b, base)
 	provenInBrowser(t, s, b, cert)
+
 	for _, page := range []string{
 		"", "welcome", "profiles", "policies/profile/tls-server", "keys/document/access", "settings", "verify", "hsm", "keys", "ledger",
 		"approvals", "officers", "machines", "acme/orders", "acme/accounts", "acme/bindings", "hsm/add", "keys/root", "backups", "cas",
@@ -75,6 +82,7 @@ func TestConsole(t *testing.T) {
 	} {
 		b.Do(browse.Open(base+page), browse.Shown("#who"))
 	}
+
 	b.Clean()
 }
 
@@ -157,25 +165,30 @@ func TestQuorumInBrowsers(t *testing.T) {
 // one that exists answers 405.
 func checkConsoleMounted(t *testing.T, client *http.Client, origin string) {
 	t.Helper()
+
 	for _, release := range released.All(t) {
 		list, err := os.ReadFile(filepath.Join(released.Dir(t, release), "console.txt"))
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		for line := range strings.Lines(string(list)) {
 			pattern, _, _ := strings.Cut(line, ":")
 			if !strings.HasPrefix(pattern, "/console/") {
 				continue
 			}
+
 			path := strings.NewReplacer("{$}", "", "{", "", "}", "").Replace(pattern)
 			req, err := http.NewRequestWithContext(t.Context(), http.MethodPut, origin+path, nil)
 			if err != nil {
 				t.Fatal(err)
 			}
+
 			resp, err := client.Do(req)
 			if err != nil {
 				t.Fatal(err)
 			}
+
 			resp.Body.Close()
 			if resp.StatusCode != http.StatusMethodNotAllowed || resp.Header.Get("Content-Language") == "" {
 				t.Errorf("the console does not serve %s: status %d", pattern, resp.StatusCode)

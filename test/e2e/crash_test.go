@@ -55,6 +55,7 @@ func seed(t testing.TB) *rand.Rand {
 // against three witnesses outside it: what the clients were told, the journals of the HSM workers, and the CRL.
 func TestCrash(t *testing.T) {
 	t.Parallel()
+
 	t.Run("sqlite", func(t *testing.T) {
 		t.Parallel()
 		crash(t, site.New(t), kills(t, 12), nil)
@@ -63,6 +64,7 @@ func TestCrash(t *testing.T) {
 		t.Parallel()
 		crash(t, site.NewOn(t, pgcluster.New(t).Database()), kills(t, 12), nil)
 	})
+
 	// The postmaster and all its backends die as well, and come back at once.
 	t.Run("postmaster", func(t *testing.T) {
 		t.Parallel()
@@ -87,6 +89,7 @@ func crash(t *testing.T, s *site.Site, rounds int, instead func()) {
 		if instead != nil {
 			point = ""
 		}
+
 		if s.Cmd == nil || point != "" {
 			if s.Cmd != nil {
 				s.Stop()
@@ -95,8 +98,10 @@ func crash(t *testing.T, s *site.Site, rounds int, instead func()) {
 			s.Start()
 			s.Env = nil
 		}
+
 		l := s.Load(8)
 		l.Begun()
+
 		switch {
 		case instead != nil:
 			before := len(l.Snapshot())
@@ -114,9 +119,11 @@ func crash(t *testing.T, s *site.Site, rounds int, instead func()) {
 			l.End()
 			s.Start()
 		}
+
 		issued, revoked = append(issued, l.Issued...), append(revoked, l.Revoked...)
 		checkAfterCrash(s, round, l, instead != nil)
 	}
+
 	// without a restart the server closes them itself
 	s.Settled()
 	t.Logf("%d crashes, %d certificates and %d revocations were acknowledged", rounds, len(issued), len(revoked))
@@ -127,22 +134,26 @@ func crash(t *testing.T, s *site.Site, rounds int, instead func()) {
 			t.Errorf("acknowledged certificate %s is lost: %v", serial, err)
 		}
 	}
+
 	witness(s)
 }
 
 // checkAfterCrash inspects a server that has just started again.
 func checkAfterCrash(s *site.Site, round int, l *site.Load, running bool) {
 	s.T.Helper()
+
 	rep := s.AuditVerify() // every intent closed at most once, no row without done, tree and checkpoints
 	if !running {
 		s.CheckReconciled()
 	}
+
 	client, token := s.Client(), s.Token()
 	for _, serial := range l.Issued {
 		if status, err := s.API(client, token, "GET", "/api/v1/certificates/"+serial, nil, nil); status != http.StatusOK {
 			s.T.Errorf("round %d: acknowledged certificate %s is lost: %v", round, serial, err)
 		}
 	}
+
 	s.T.Logf("round %d: %d acknowledged, ledger of %d, %d orphans so far", round, len(l.Issued), rep.Size, rep.Orphans)
 }
 
@@ -150,12 +161,14 @@ func checkAfterCrash(s *site.Site, round int, l *site.Load, running bool) {
 // bytes; and with the CRL: the serial of every orphan is revoked.
 func witness(s *site.Site) {
 	s.T.Helper()
+
 	ctx := context.Background()
 	db := s.Database()
 	head, err := db.Head(ctx)
 	if err != nil {
 		s.T.Fatal(err)
 	}
+
 	intents := map[uint64]audit.Leaf{}
 	var orphans []uint64
 	err = db.Leaves(ctx, 0, head.Size, func(i uint64, b []byte) error {
@@ -171,21 +184,25 @@ func witness(s *site.Site) {
 	if err != nil {
 		s.T.Fatal(err)
 	}
+
 	signed := 0
 	for _, member := range []string{"alpha", "beta"} {
 		records, err := journal.Read(filepath.Join(s.Dir, "journal", "hsm-"+member+".journal"))
 		if err != nil {
 			s.T.Fatalf("journal of %s: %v", member, err)
 		}
+
 		for _, r := range records {
 			if r.Kind != journal.KindIntent {
 				continue // checkpoints and probes have no intent
 			}
+
 			signed++
 			in, ok := intents[r.Number]
 			if !ok && r.Number >= head.Size {
 				continue // made while the snapshot was taken
 			}
+
 			tbs, _ := in.Hash(audit.TagTBSHash)
 			key, _ := in.Hash(audit.TagKey)
 			if !ok || tbs != r.SHA256 || key != r.Key {
@@ -193,6 +210,7 @@ func witness(s *site.Site) {
 			}
 		}
 	}
+
 	for _, o := range orphans {
 		if serial, ok := intents[o].Get(audit.TagSerial); ok {
 			await.Until(s.T, "the serial of the orphan is on a CRL", func() bool { // a first start may be killed when the root signs
@@ -200,6 +218,7 @@ func witness(s *site.Site) {
 			})
 		}
 	}
+
 	s.T.Logf("%d signatures in the workers' journals, all with their intent; %d orphans", signed, len(orphans))
 }
 
@@ -207,9 +226,11 @@ func witness(s *site.Site) {
 // gets through: there is one root in the end, and the ledger verifies (CFG-07).
 func TestCrashDuringGenesis(t *testing.T) {
 	t.Parallel()
+
 	random := seed(t)
 	s := site.New(t)
 	s.OwnGenesis = true
+
 	for round := range 8 {
 		ready := s.Launch()
 		select {
@@ -220,8 +241,10 @@ func TestCrashDuringGenesis(t *testing.T) {
 			t.Fatalf("round %d: the server ended by itself: %v\n%s", round, err, s.Log)
 		case <-time.After(time.Duration(random.IntN(300*(round+1))) * time.Millisecond): // the moment of the crash
 		}
+
 		s.Kill()
 	}
+
 	s.Start()
 	rep := s.AuditVerify()
 	db := s.Database()
@@ -229,6 +252,7 @@ func TestCrashDuringGenesis(t *testing.T) {
 	if err != nil || len(issuers) != 2 {
 		t.Errorf("issuers: %d, %v; want root and issuing", len(issuers), err)
 	}
+
 	keys, err := db.Cluster().Keys(context.Background())
 	if err != nil || len(keys) != 7 {
 		t.Errorf("keys: %d, %v; want 7", len(keys), err)
@@ -236,6 +260,7 @@ func TestCrashDuringGenesis(t *testing.T) {
 	if _, err := s.Issue(s.Client(), s.Token(), "after.example.lab"); err != nil {
 		t.Error(err)
 	}
+
 	witness(s)
 	t.Logf("ledger: %+v", rep)
 }
@@ -243,10 +268,12 @@ func TestCrashDuringGenesis(t *testing.T) {
 // At SIGTERM what is in flight is finished, and within ten seconds.
 func TestAttack_CFG_10(t *testing.T) {
 	tier.Alone(t)
+
 	s := site.New(t)
 	s.Start()
 	l := s.Load(500)
 	l.Begun()
+
 	took := s.Stop()
 	l.End()
 	await.Within(t, "stopping under load", took, 10*time.Second)
@@ -254,6 +281,7 @@ func TestAttack_CFG_10(t *testing.T) {
 	if rep.Open != 0 || orphans(s) != 0 || rep.Signed != rep.Size {
 		t.Errorf("after SIGTERM: %+v; want nothing open, no orphan, and a checkpoint over everything", rep)
 	}
+
 	s.Start()
 	client, token := s.Client(), s.Token()
 	for _, serial := range l.Issued {
@@ -261,6 +289,7 @@ func TestAttack_CFG_10(t *testing.T) {
 			t.Errorf("acknowledged certificate %s is lost: %v", serial, err)
 		}
 	}
+
 	t.Logf("%d certificates acknowledged, stopped in %s", len(l.Issued), took)
 }
 
@@ -268,11 +297,13 @@ func TestAttack_CFG_10(t *testing.T) {
 // that nobody takes its place when it is killed.
 func orphans(s *site.Site) (n int) {
 	s.T.Helper()
+
 	db := s.Database()
 	head, err := db.Head(s.T.Context())
 	if err != nil {
 		s.T.Fatal(err)
 	}
+
 	err = db.Leaves(s.T.Context(), 0, head.Size, func(_ uint64, b []byte) error {
 		l, err := audit.DecodeLeaf(b)
 		if err == nil && l.Kind == audit.KindOrphan && l.Op != audit.OpKeyProof {
@@ -283,16 +314,19 @@ func orphans(s *site.Site) (n int) {
 	if err != nil {
 		s.T.Fatal(err)
 	}
+
 	return n
 }
 
 // TestWorkerKilledUnderLoad kills one HSM worker after the other: no request fails (P6).
 func TestWorkerKilledUnderLoad(t *testing.T) {
 	t.Parallel()
+
 	s := site.New(t)
 	s.Start()
 	l := s.Load(16)
 	l.Begun()
+
 	var killed atomic.Int64
 	for range 4 {
 		for _, pid := range s.Workers() {
@@ -307,14 +341,17 @@ func TestWorkerKilledUnderLoad(t *testing.T) {
 				func() bool { return len(l.Snapshot()) > before+20 && strings.Count(s.Log.String(), "to=up") > up })
 		}
 	}
+
 	l.End()
 	for _, err := range l.Errors {
 		t.Errorf("a request failed: %v", err)
 	}
+
 	rep := s.AuditVerify()
 	if n := orphans(s); n != 0 || rep.Failed != 0 {
 		t.Errorf("after %d kills of workers: %d orphans of requests, %+v", killed.Load(), n, rep)
 	}
+
 	witness(s)
 	t.Logf("%d workers killed, %d certificates, %d errors", killed.Load(), len(l.Issued), len(l.Errors))
 }

@@ -53,8 +53,10 @@ func TestDeviceSetupTakesOneVote(t *testing.T) {
 	const wish = "network --names net.example,10.0.0.0/8"
 	id := s.ask(wish)
 	s.says(0, "approve show "+id, "by EST and SCEP for dns:**.net.example, ip:10.0.0.0/8", "key scep-ra is generated")
+
 	s.Approve(id)
 	s.says(0, "key show scep-ra", "envelope", "RSA-OAEP-2048")
+
 	s.servesSCEP("network")
 	s.says(0, "enrol setup "+wish, "Nothing to do", "/.well-known/est/network", "/scep/network", "enrol invite NAME --provisioner network")
 	s.says(0, "enrol invite sw1.net.example 10.0.0.1 --provisioner network", "password")
@@ -110,6 +112,7 @@ func TestDeviceSetupRefusesBeforeTheVote(t *testing.T) {
 			t.Errorf("%s: exit code %d, want %q: %s", line, code, why, out)
 		}
 	}
+
 	var pending api.ApprovalList
 	_, err := s.API(s.Client(), s.Token(), "GET", "/api/v1/approvals?state=pending", nil, &pending)
 	s.Check(err)

@@ -98,10 +98,12 @@ func (f *fleet) enrol(protocol, provisioner, password string, old *x509.Certific
 		}
 		return device.EST(f.holding(f.key, old), f.estURL(provisioner)+operation, password, device.CSR(f.key, t, ""))
 	}
+
 	d := f.scep(provisioner)
 	if old != nil {
 		d.Cert, d.Type = old.Raw, "17"
 	}
+
 	return d.Post(f.web, f.scepURL(provisioner), d.Message(device.CSR(f.key, t, password)))
 }
 
@@ -122,12 +124,14 @@ func (f *fleet) refused(want string) func(*x509.Certificate, error) {
 			f.T.Errorf("not refused with %q: %v got %v", want, c.Subject, san.Of(c))
 			return
 		}
+
 		told := err.Error()
 		if id := requestID.FindString(told); id != "" {
 			logged := regexp.MustCompile(`"a device was .*` + id + `.*\n`)
 			await.Until(f.T, "the log has the cause", func() bool { return logged.MatchString(f.Log.String()) })
 			told += logged.FindString(f.Log.String())
 		}
+
 		if !strings.Contains(told, want) {
 			f.T.Errorf("refused with %s, not with %q", told, want)
 		}
@@ -173,6 +177,7 @@ func greedyRequests() map[string]x509.CertificateRequest {
 		t.ExtraExtensions = san.AccountExtensions(names, false)
 		return t
 	}
+
 	sidInURI, twoNames, asCA := device.Named(ownHost), device.Named(""), device.Named(ownHost)
 	sidInURI.URIs = []*url.URL{must1(url.Parse(san.SIDInURI + aSID))}
 	cn := []int{2, 5, 4, 3}
@@ -214,6 +219,7 @@ func TestDevices_NobodyGetsAnothersName(whole *testing.T) {
 				return f.enrol(protocol, "net", password, old, r)
 			}
 		}
+
 		ways := map[string]func(x509.CertificateRequest) (*x509.Certificate, error){
 			"EST invitation":  byPassword("est", f.invite("net", ownHost).Password, nil),
 			"EST account":     byPassword("est", account.Token, nil),
@@ -224,6 +230,7 @@ func TestDevices_NobodyGetsAnothersName(whole *testing.T) {
 				return device.EST(f.holding(f.key, build("PID:X1 SN:A")), f.estURL("net")+"/simpleenroll", "", device.CSR(f.key, r, ""))
 			},
 		}
+
 		for way, ask := range ways {
 			for place, r := range greedyRequests() {
 				if c, err := ask(r); err == nil {
@@ -244,6 +251,7 @@ func TestDevices_NobodyGetsAnothersName(whole *testing.T) {
 			f.refused("is revoked")(f.enrol(protocol, "net", i.Password, nil, device.Named(ownHost)))
 			f.refused("password")(f.enrol(protocol, "net", "", nil, device.Named(ownHost)))
 		}
+
 		password, won := f.invite("net", ownHost).Password, new(atomic.Int64)
 		var all sync.WaitGroup
 		for i := range 8 {
@@ -253,6 +261,7 @@ func TestDevices_NobodyGetsAnothersName(whole *testing.T) {
 				}
 			})
 		}
+
 		if all.Wait(); won.Load() != 1 {
 			t.Errorf("one password gave %d certificates", won.Load())
 		}
@@ -270,6 +279,7 @@ func TestDevices_NobodyGetsAnothersName(whole *testing.T) {
 			f.refused("is revoked")(f.enrol(protocol, "net", "", revoked, device.Named(ownHost)))
 			f.refused("this CA")(f.enrol(protocol, "net", "", forge(ownHost), device.Named(ownHost)))
 		}
+
 		f.refused("renewal off")(f.enrol("est", "once", "", f.enrolled("est", "once", ownHost), device.Named(ownHost)))
 		thief := device.SCEP{RA: f.ras["net"], Key: must1(rsa.GenerateKey(rand.Reader, 2048)), Cert: old.Raw, Type: "17"}
 		f.refused("is not signed")(thief.Post(f.web, f.scepURL("net"), thief.Message(device.CSR(f.key, device.Named(ownHost), ""))))
@@ -280,11 +290,13 @@ func TestDevices_NobodyGetsAnothersName(whole *testing.T) {
 		for want, c := range map[string]*x509.Certificate{"serial number": build("B"), "unknown authority": forge("A")} {
 			f.refused(want)(device.EST(f.holding(f.key, c), f.estURL("net")+"/simpleenroll", "", device.CSR(f.key, device.Named(""), "")))
 		}
+
 		for token, serial := range map[string]string{account.Token: "A", jamf.Token: "a.b", "": "A"} {
 			if password, err := webhook(token, serial); err == nil {
 				t.Errorf("the webhook gave %s for %s", password, serial)
 			}
 		}
+
 		_, err := device.Send(f.web, f.scepURL("net")+"/jamf", jamf.Token, []byte("{}"))
 		if !strings.Contains(fmt.Sprint(err), "HTTPS only") {
 			t.Errorf("the webhook over HTTP: %v", err)
@@ -302,10 +314,12 @@ func TestDevices_NobodyGetsAnothersName(whole *testing.T) {
 				t.Errorf("%s: %v", name, err)
 			}
 		}
+
 		var list api.RefusalList
 		if must1(f.API(f.web, officer.Token, "GET", "/api/v1/enrol/refusals", nil, &list)); len(list.Refusals) == 0 {
 			t.Error("who invites sees no refusals")
 		}
+
 		i := f.invite("net", "upn:jane.doe@net.example", "sid:"+aSID)
 		want := "CN=jane.doe@net.example [upn:jane.doe@net.example sid:" + aSID + "]"
 		c, err := f.enrol("scep", "net", i.Password, nil, device.Named(""))
@@ -346,6 +360,7 @@ func TestDevices_NobodyGetsAnothersName(whole *testing.T) {
 		csr := device.CSR(f.key, device.Named(ownHost), "")
 		ofAccount := must1(f.enrol("est", "net", account.Token, nil, device.Named(ownHost)))
 		f.named(own)(device.EST(f.holding(f.key, ofAccount), f.estURL("net")+"/simplereenroll", account.Token, csr))
+
 		made := must1(device.EST(f.holding(f.key, build("A")), f.estURL("net")+"/simpleenroll", "", csr))
 		renewed := must1(f.enrol("est", "net", "", made, device.Named(ownHost)))
 		f.PutInForce(map[string]string{"enrolments/net": strings.Replace(net, `["A"]`, `["B"]`, 1)})
@@ -353,6 +368,7 @@ func TestDevices_NobodyGetsAnothersName(whole *testing.T) {
 			f.refused("send its API token")(f.enrol(protocol, "net", "", ofAccount, device.Named(ownHost)))
 			f.refused("no longer lists")(f.enrol(protocol, "net", "", renewed, device.Named(ownHost)))
 		}
+
 		f.named(own)(f.enrol("est", "net", "", old, device.Named(ownHost)))
 		open := f.invite("net", ownHost)
 		f.Decided("enrol", "retire", "net")
@@ -386,6 +402,7 @@ func TestDevices_Protocols(whole *testing.T) {
 	t.Step("a new development CA serves both", func() {
 		var i api.Invitation
 		f.Check(json.Unmarshal([]byte(f.Command(0, "enrol", "invite", ownHost+",10.0.0.1", "--json")), &i))
+
 		csr := device.CSR(newECDSA(t), device.Named(ownHost), "a channel binding")
 		text := pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE REQUEST", Bytes: csr})
 		answer, err := device.Send(f.holding(nil, nil), i.ESTURL+"/simpleenroll", i.Password, text)
@@ -393,16 +410,19 @@ func TestDevices_Protocols(whole *testing.T) {
 		if first, _, _ := strings.Cut(string(answer), "\n"); len(first) != 64 {
 			t.Errorf("the answer is not in lines of 64: %s", answer)
 		}
+
 		issued := must1(device.Certificates(must1(base64.StdEncoding.DecodeString(string(answer)))))
 		f.named("CN="+ownHost+" [dns:"+ownHost+" ip:10.0.0.1]")(issued[0], nil)
 		caps := must1(device.Send(f.web, i.SCEPURL+"/cgi-bin/pkiclient.exe?operation=GetCACaps", "", nil))
 		if !strings.Contains(string(caps), "AES") {
 			t.Errorf("%s", caps)
 		}
+
 		_, err = f.enrol("scep", "default", i.Password, nil, device.Named(ownHost))
 		if why := f.Command(0, "enrol", "refusals", requestID.FindString(fmt.Sprint(err))); !strings.Contains(why, i.ID+" is used") {
 			t.Errorf("%v\n%s", err, why)
 		}
+
 		f.Generate("fips", "secret", "HMAC-256")
 		f.PutInForce(map[string]string{
 			"profiles/strong":   `{"keys": ["P-384"], "validity": "1d", "key_usage": ["digitalSignature"], "names": {"kinds": ["dns"]}}`,
@@ -423,6 +443,7 @@ func TestDevices_Protocols(whole *testing.T) {
 				t.Errorf("%s: %v", path, err)
 			}
 		}
+
 		f.refused("at most 65536")(device.EST(f.web, f.estURL("simpleenroll"), "x", make([]byte, 60_000)))
 		for at, hint := range map[string]string{
 			"/.well-known/est/simpleenroll":              "crossed the network in clear",
@@ -432,6 +453,7 @@ func TestDevices_Protocols(whole *testing.T) {
 				t.Errorf("%s: %v", at, err)
 			}
 		}
+
 		f.refused("serves only")(device.EST(f.web, strings.Replace(f.estURL("whoami"), ".well-known/est", "api/v1", 1), "", nil))
 	})
 	t.Step("SCEP takes odd clients, with a key in the HSMs or in software", func() {
@@ -467,6 +489,7 @@ func TestDevices_Protocols(whole *testing.T) {
 				answers = append(answers, requestID.ReplaceAllString(fmt.Sprint(err), ""))
 			}
 		}
+
 		_, wrongPassword := f.enrol("scep", "default", "WRONG", nil, device.Named(ownHost))
 		answers = append(answers, requestID.ReplaceAllString(fmt.Sprint(wrongPassword), ""))
 		if len(slices.Compact(answers)) != 1 {
@@ -487,6 +510,7 @@ func TestDevices_Protocols(whole *testing.T) {
 		for _, d.Type = range []string{"18", "20", "21", "22", "3"} {
 			f.refused("is not served")(d.Post(f.web, f.scepURL("default"), d.Message(csr)))
 		}
+
 		f.refused("not a SCEP message")(d.Post(f.web, f.scepURL("default"), []byte("hello")))
 		d.Type = ""
 		admitted, message := 0, d.Message(csr)
@@ -497,6 +521,7 @@ func TestDevices_Protocols(whole *testing.T) {
 			}
 			return strings.Contains(fmt.Sprint(err), "429")
 		})
+
 		if used := uses() - before; used != 2*admitted || used == 0 {
 			t.Errorf("%d uses of the key for %d admitted requests", used, admitted)
 		}
@@ -509,12 +534,14 @@ func TestDevices_Protocols(whole *testing.T) {
 			return strings.Contains(f.Command(0, "enrol", "refusals"), "CN=jane, sid:"+aSID)
 		})
 		intune.Expect("jane", true)
+
 		c, err := f.enrol("scep", "intune", "blob", nil, user)
 		f.named("CN=jane [sid:"+aSID+"]")(c, err)
 		thumbprint := fmt.Sprintf("%X", sha1.Sum(c.Raw)) //nolint:gosec // Intune's
 		if r := intune.Last("successNotification"); r.Thumbprint != thumbprint || !r.Expires.Equal(c.NotAfter) {
 			t.Errorf("%+v", r)
 		}
+
 		f.refused("SubjectNameMismatch")(f.enrol("scep", "intune", "", c, device.Named("john")))
 		unseen := device.Named("jane")
 		unseen.ExtraExtensions = san.AccountExtensions([]san.Name{{Kind: san.SID, Value: aSID}}, false)
@@ -524,12 +551,14 @@ func TestDevices_Protocols(whole *testing.T) {
 			t.Errorf("%+v", r)
 		}
 		intune.Expect("jane", false)
+
 		f.refused("try again")(f.enrol("scep", "intune", "blob", nil, user))
 		f.AwaitRevoked(strings.ToLower(intune.Last("successNotification").Serial))
 	})
 	t.Step("the software key outlasts a restart; status names what stops SCEP", func() {
 		f.Stop()
 		f.Check(os.WriteFile(secret, []byte("expired"), 0o600))
+
 		f.Start()
 		f.enrolled("scep", "fips", ownHost)
 		f.Command(0, "key", "disable", "fips", "--reason", "misused")
@@ -550,6 +579,7 @@ func (p *past) deviceThings() []thing {
 		text := `{"protocols": ["est", "scep"], "names": ["` + rule + `"], "scep": {"key": "ra"}}`
 		p.PutInForce(map[string]string{"enrolments/" + name: text})
 	}
+
 	invitations, ids := map[string]api.Invitation{}, map[string]string{}
 	p.Generate("ra", "envelope", "RSA-OAEP-2048")
 	return []thing{{
@@ -561,10 +591,12 @@ func (p *past) deviceThings() []thing {
 			if err != nil {
 				return err
 			}
+
 			d := device.SCEP{Key: key}
 			if d.RA, err = device.RA(await.Client, at); err != nil {
 				return err
 			}
+
 			_, err = d.Post(await.Client, at, d.Message(device.CSR(key, device.Named(ownHost), i.Password)))
 			return err
 		},
@@ -605,8 +637,10 @@ func deviceClients(s *site.KMS) func() error {
 		if err != nil {
 			return err
 		}
+
 		client := f.holding(f.key, c)
 		defer client.CloseIdleConnections()
+
 		_, err = device.EST(client, i.ESTURL+"/simplereenroll", "", device.CSR(f.key, device.Named(ownHost), ""))
 		return err
 	}

@@ -56,19 +56,23 @@ SYNC(fdatasync)
 // and its next start reads what is really there.
 func TestAttack_AUD_14(t *testing.T) {
 	t.Parallel()
+
 	gcc, err := exec.LookPath("gcc")
 	if err != nil {
 		t.Skip("gcc is missing, which compiles the failing fsync; apt install gcc libc6-dev")
 	}
+
 	dir := t.TempDir()
 	src, lib, flag := filepath.Join(dir, "sync.c"), filepath.Join(dir, "sync.so"), filepath.Join(dir, "fail")
 	if err := os.WriteFile(src, []byte(failingSync), 0o600); err != nil {
 		t.Fatal(err)
 	}
+
 	program.Must(t, nil, gcc, "-shared", "-fPIC", "-O1", "-Wall", "-Werror", "-o", lib, src, "-ldl")
 	s := site.New(t)
 	s.Env = []string{"LD_PRELOAD=" + lib, "SYNC_FAILS=" + flag, "SYNC_PATH=chancery.db"}
 	s.Start()
+
 	client, token := s.Client(), s.Token()
 	var given []string
 	for i := range 3 {
@@ -78,16 +82,19 @@ func TestAttack_AUD_14(t *testing.T) {
 		}
 		given = append(given, crt.Serial)
 	}
+
 	if err := os.WriteFile(flag, nil, 0o600); err != nil {
 		t.Fatal(err)
 	}
 	if crt, err := s.Issue(client, token, "lost.example.org"); err == nil {
 		t.Errorf("a certificate %s from a disk that does not keep it", crt.Serial)
 	}
+
 	s.Ended() // by itself
 	if err := os.Remove(flag); err != nil {
 		t.Fatal(err)
 	}
+
 	s.Env = nil
 	s.Start()
 	client = s.Client()
@@ -96,6 +103,7 @@ func TestAttack_AUD_14(t *testing.T) {
 			t.Errorf("certificate %s, given out before, is lost: %v", serial, err)
 		}
 	}
+
 	if _, err := s.Issue(client, token, "after.example.org"); err != nil {
 		t.Error(err)
 	}

@@ -37,18 +37,22 @@ func TestDoctor(whole *testing.T) {
 	const wrong = "4711-wrong"
 	runDoctor := func(want int, args ...string) string {
 		t.Helper()
+
 		out, code := program.Run(t, nil, program.Chancery, append([]string{"doctor", "--timeout", "2m"}, args...)...)
 		if code != want {
 			t.Errorf("chancery doctor %v: exit code %d, %d expected\n%s", args, code, want, out)
 		}
+
 		for p, pin := range pins {
 			if strings.Contains(out, pin) {
 				t.Errorf("the PIN of %s is in the output", p)
 			}
 		}
+
 		if strings.Contains(out, wrong) {
 			t.Error("the wrong PIN is in the output")
 		}
+
 		return out
 	}
 
@@ -79,6 +83,7 @@ func TestDoctor(whole *testing.T) {
 		if err := os.WriteFile(alpha, []byte(wrong+"\n"), 0o600); err != nil {
 			t.Fatal(err)
 		}
+
 		out := runDoctor(6, "--dir", s.Dir)
 		for _, want := range []string{
 			"✗ login", "C_Login: CKR_PIN_INCORRECT", "used one try", "cause:", "next:", "HSM beta", "✓ signature",
@@ -87,10 +92,12 @@ func TestDoctor(whole *testing.T) {
 				t.Errorf("%q is missing:\n%s", want, out)
 			}
 		}
+
 		t.Logf("%s", out)
 		if err := os.WriteFile(alpha, []byte(pins[alpha]+"\n"), 0o600); err != nil {
 			t.Fatal(err)
 		}
+
 		if err := os.Chmod(alpha, 0o644); err != nil {
 			t.Fatal(err)
 		}
@@ -144,6 +151,7 @@ func TestDoctor(whole *testing.T) {
 // TestQualify finds out about a token of a dev folder as if nobody knew it.
 func TestQualify(t *testing.T) {
 	t.Parallel()
+
 	s := site.New(t)
 	s.Start()
 	s.Stop()
@@ -152,6 +160,7 @@ func TestQualify(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	report := filepath.Join(t.TempDir(), "report.md")
 	args := []string{
 		"hsm", "qualify", "--module", m.Module, "--token", m.TokenLabel, "--pin", "file:" + filepath.Join(home, "pin"), "--env", m.Env[0],
@@ -164,10 +173,12 @@ func TestQualify(t *testing.T) {
 		len(q.Facts.Algorithms) != len(keyalg.Names())+1 { // and HMAC-256
 		t.Errorf("%v: %s", err, out)
 	}
+
 	b, err := os.ReadFile(report)
 	if err != nil || !strings.Contains(string(b), "**"+string(doctor.VerdictWrap)+"**") || !strings.Contains(string(b), "| RSA-4096 |") {
 		t.Errorf("%v: %s", err, b)
 	}
+
 	t.Logf("%s", b)
 	for _, name := range []string{"pin", "so-pin"} {
 		pin, err := m.PIN()
@@ -178,9 +189,11 @@ func TestQualify(t *testing.T) {
 			t.Errorf("%s is in the output (%v)", name, err)
 		}
 	}
+
 	if !strings.Contains(string(b), "| encryption keys | yes") {
 		t.Error("the report does not say that the token holds encryption keys")
 	}
+
 	profile := filepath.Join(home, "profile.json")
 	for _, tc := range []struct {
 		args []string

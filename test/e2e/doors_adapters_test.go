@@ -167,9 +167,11 @@ func getExternalKeys(v *visit) error {
 		if err := v.post(v.inviter, "/api/v1/acme/eab", request, &got); err != nil {
 			return err
 		}
+
 		key := must1(base64.RawURLEncoding.DecodeString(got.Key))
 		v.externalKeys = append(v.externalKeys, &acme.ExternalAccountBinding{KID: got.KID, Key: key})
 	}
+
 	return nil
 }
 
@@ -346,10 +348,12 @@ func signSSHByVault(v *visit) (err error) {
 			Certificate string `json:"signed_key"`
 		}
 	}
+
 	request := members{"public_key": sshLine(v.key), "valid_principals": v.principal}
 	if err := v.post(v.token, "/v1/ssh/sign/default", request, &got); err != nil {
 		return err
 	}
+
 	v.issuedSSH, err = sshapi.ReadCertificate([]byte(got.Data.Certificate))
 	return err
 }
@@ -409,6 +413,7 @@ func logInAsBuild(v *visit) error {
 		"subject_token_type": {"urn:ietf:params:oauth:token-type:jwt"},
 		"subject_token":      {v.ca.provider.Token()},
 	}
+
 	var got struct {
 		Token string `json:"access_token"`
 	}
@@ -416,6 +421,7 @@ func logInAsBuild(v *visit) error {
 	if err := send(v.ca.web, request, &got); err != nil {
 		return err
 	}
+
 	return v.signFileWith(got.Token)
 }
 
@@ -519,6 +525,7 @@ func sealByXKS(v *visit) error {
 		},
 		"plaintext": site.Plaintext, "encryptionAlgorithm": "AES_GCM",
 	}))
+
 	r := newPost(v.ca.front.URL("/xks/"+v.keyStore+"/kms/xks/v1/keys/data/encrypt"), "", "application/json", body)
 	hash := fmt.Sprintf("%x", sha256.Sum256(body))
 	v.ca.check(v4.NewSigner().SignHTTP(r.Context(), v.aws.Credentials, r, hash, "kms-xks-proxy", "eu-west-1", time.Now()))

@@ -296,6 +296,7 @@ func (c *fullCA) try(r row) {
 		if one.untried != "" {
 			continue
 		}
+
 		for _, d := range one.doors {
 			v, err := c.control(r.rule, d)
 			if err != nil {

@@ -35,6 +35,7 @@ func TestFireDrill(whole *testing.T) {
 	var accounts []*acme.Client
 	enrol := func(accounts []*acme.Client) {
 		t.Helper()
+
 		var g errgroup.Group
 		for i, c := range accounts {
 			g.Go(func() error {
@@ -46,6 +47,7 @@ func TestFireDrill(whole *testing.T) {
 				return nil
 			})
 		}
+
 		if err := g.Wait(); err != nil {
 			t.Fatal(err)
 		}
@@ -59,6 +61,7 @@ func TestFireDrill(whole *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		if i == 0 {
 			if code, err := s.API(client, token, "POST", "/api/v1/blocked-keys",
 				map[string]string{"key": c.Certificate, "reason": "found in a repository"}, nil); code != 200 {
@@ -74,6 +77,7 @@ func TestFireDrill(whole *testing.T) {
 	)
 	downloaded := func(id, pattern string) (file string) {
 		t.Helper()
+
 		b.Do(chromedp.Click(id)) // browse.Click would expect another page
 		await.Until(t, "the browser has saved the file", func() bool {
 			found, _ := filepath.Glob(filepath.Join(dir, pattern))
@@ -84,6 +88,7 @@ func TestFireDrill(whole *testing.T) {
 			info, err := os.Stat(file) // an empty file reserves the name
 			return err == nil && info.Size() > 0
 		})
+
 		return file
 	}
 	t.Step("a rehearsal in the console counts the damage", func() {
@@ -98,6 +103,7 @@ func TestFireDrill(whole *testing.T) {
 			browse.Shown("#begin"),
 			chromedp.SendKeys("#reason", "yearly exercise"), browse.Click("#begin"), browse.Shown("#kept a"),
 			browse.Click("#kept a"), browse.Shown("#file"))
+
 		own = 1 // the server's own certificate
 		for field, want := range map[string]int{
 			"certificates": clients*each + asked + own, "renewing": clients*each + own, "waiting": asked - 1, "refused": 1,
@@ -128,19 +134,23 @@ func TestFireDrill(whole *testing.T) {
 			code, _ := s.API(client, token, "GET", fmt.Sprint("/ledger/bundle/", entry), nil, &proof)
 			return code == 200
 		})
+
 		proof := downloaded("#proof", "*proof*.json")
 		if v := program.VerifyExport(t, 0, proof, file); len(v.Files) != 1 {
 			t.Errorf("%+v", v)
 		}
+
 		text, err = os.ReadFile(file)
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		d = report(string(text))
 		if !d.Rehearsal || d.Reason != "yearly exercise" || len(d.Toll.Cases) != asked || d.Pace.PerSecond <= 0 ||
 			d.Steps[0].State != "next" {
 			t.Errorf("%.2000s", text)
 		}
+
 		broken(t, entry, "does not record it", proof,
 			s.TempFile("other.json", strings.Replace(string(text), "found in a", "found in no", 1)))
 		b.Clean()
@@ -154,6 +164,7 @@ func TestFireDrill(whole *testing.T) {
 		if out := s.Command(0, append(rotate, "--waves", "4", "--every", "2h")...); !strings.Contains(out, "waves: 4, each of 2h") {
 			t.Errorf("%s", out)
 		}
+
 		enrol(accounts[:quick])
 		var now struct {
 			Left, Replaced int
@@ -165,6 +176,7 @@ func TestFireDrill(whole *testing.T) {
 			}
 			return now.Replaced == quick*each
 		})
+
 		all = clients*each + asked + own
 		if now.Left != all-quick*each || now.Window.Waves != 4 {
 			t.Errorf("%+v", now)
@@ -183,10 +195,12 @@ func TestFireDrill(whole *testing.T) {
 		if text, err = os.ReadFile(final); err != nil {
 			t.Fatal(err)
 		}
+
 		d = report(string(text))
 		if d.Rehearsal || d.Toll.Certificates != all-quick*each || d.Steps[len(d.Steps)-1].State != "done" || len(d.Entries) < 6 {
 			t.Errorf("%.3000s", text)
 		}
+
 		s.AuditVerify()
 		last := regexp.MustCompile(`ledger entry +(\d+)`).FindStringSubmatch(out)
 		await.Until(s.T, "the last entry has a proof", func() bool {
@@ -194,6 +208,7 @@ func TestFireDrill(whole *testing.T) {
 			code, _ := s.API(client, token, "GET", "/ledger/bundle/"+last[1], nil, &proof)
 			return code == 200
 		})
+
 		folder := filepath.Join(dir, "export")
 		s.Command(0, "audit", "export", "--config", s.OverlayFile, "--out", folder)
 		if v := program.VerifyExport(t, 0, folder, final); len(v.Files) != 1 || fmt.Sprint(v.Files[0].Index) != last[1] {

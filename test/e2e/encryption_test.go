@@ -41,10 +41,12 @@ func history(s *site.KMS, sealed []byte) []kms.Event {
 func TestEncryption(t *testing.T) {
 	tier.Journey(t)
 	t.Parallel()
+
 	s := site.NewKMS(t, "", "")
 	s.Generate("orders", "sealing", "HMAC-256")
 	s.Generate("other", "sealing", "HMAC-256")
 	s.Generate("wallet", "digest", "secp256k1")
+
 	app, backup := s.Machine("app", "sealer", "opener", "signer"), s.Machine("backup", "sealer,key=orders")
 	awsOperations(s, app)
 	awsErrors(s, app, backup)
@@ -53,14 +55,17 @@ func TestEncryption(t *testing.T) {
 	erasesSingleNotes(s, app)
 	losesMember(s, app)
 	rotatesAndRetires(s, app, backup)
+
 	t.Run("console", func(sub *testing.T) {
 		s.T, app.T = sub, sub
 		defer func() { s.T = t }()
 		tracesInConsole(s, app)
 	})
+
 	if rep := s.Settled(); rep.Uses < 400 {
 		t.Errorf("%+v", rep)
 	}
+
 	s.Stop()
 	for _, secret := range []string{string(site.Plaintext), base64.StdEncoding.EncodeToString(site.Plaintext)} {
 		if log := s.Log.String(); strings.Contains(log+s.Read("chancery.db"), secret) || strings.Contains(log, "jane-canary") {
@@ -179,6 +184,7 @@ func vaultOperations(s *site.KMS, app, backup site.KMSClient) {
 	if got := app.Do("transit/datakey/wrapped/orders", members{}); got.Data["plaintext"] != nil {
 		s.T.Error(got.Raw)
 	}
+
 	app.Fails("400", "transit/decrypt/orders", site.ButWith(item, "associated_data", "Yg=="))
 	app.Fails("400", "transit/decrypt/orders", site.ButWith(item, "context", nil))
 	app.Fails("400", "transit/decrypt/other", item)
@@ -194,6 +200,7 @@ func provesWhoOpened(s *site.KMS, app, backup site.KMSClient) {
 	sealed := backup.Seals(1)
 	_, err := site.Concurrently(8, 8, func() error { _, err := app.Send("Decrypt", site.ToDecrypt(sealed)); return err })
 	s.Check(err)
+
 	app.Fails("InvalidCiphertext", "Decrypt", members{"CiphertextBlob": sealed})
 	events, story := history(s, sealed), ""
 	for _, e := range events {
@@ -202,6 +209,7 @@ func provesWhoOpened(s *site.KMS, app, backup site.KMSClient) {
 	if story != "open refused machine:app\n"+strings.Repeat("open done machine:app\n", 8)+"seal done machine:backup\n" {
 		s.T.Fatal(story)
 	}
+
 	prove(s, events[0], 0, "released: false")
 	prove(s, events[3], 0, "context.customer=jane-canary")
 	prove(s, events[3], 7, "note is not that of the use", "jane-canary", "joan")
@@ -216,12 +224,14 @@ func provesWhoOpened(s *site.KMS, app, backup site.KMSClient) {
 // prove gives the proof of a use to the independent verifier, after replacing texts in it.
 func prove(s *site.KMS, e kms.Event, code int, says string, replace ...string) {
 	s.T.Helper()
+
 	bin := program.Verifier(s.T)
 	var proof json.RawMessage
 	await.Until(s.T, "a checkpoint covers the use", func() bool {
 		status, _ := s.API(s.Client(), s.Token(), "GET", fmt.Sprintf("/ledger/bundle/%d/%d", e.Done, e.Position), nil, &proof)
 		return status != http.StatusServiceUnavailable
 	})
+
 	file := filepath.Join(s.T.TempDir(), "proof.json")
 	s.Check(os.WriteFile(file, []byte(strings.NewReplacer(replace...).Replace(string(proof))), 0o600))
 	if out, got := program.Run(s.T, nil, bin, file); got != code || !strings.Contains(out, says) {
@@ -236,6 +246,7 @@ func sharesBatch(s *site.KMS, app site.KMSClient) (shared [][]byte) {
 		for range 24 {
 			items = append(items, members{"plaintext": "", "context": []byte(rand.Text())})
 		}
+
 		batches := map[uint64][][]byte{}
 		for _, r := range app.Do("transit/encrypt/orders", members{"batch_input": items}).Data["batch_results"].([]any) {
 			sealed := []byte(r.(members)["ciphertext"].(string))
@@ -245,8 +256,10 @@ func sharesBatch(s *site.KMS, app site.KMSClient) (shared [][]byte) {
 				break
 			}
 		}
+
 		return shared != nil
 	})
+
 	return shared
 }
 
@@ -264,10 +277,12 @@ func erasesSingleNotes(s *site.KMS, app site.KMSClient) {
 			s.T.Errorf("after erasing %s: %+v\n%s", gone, event(i), stored)
 		}
 	}
+
 	prove(s, history(s, app.Do("Encrypt", site.ToEncrypt).CiphertextBlob)[0], 0, "seal by") // so a checkpoint covers the erasures
 	prove(s, event(0), 0, "seal by machine:app")
 	prove(s, event(2), 0, "context.vault="+kept)
 	s.Command(0, "audit", "verify", "--config", s.OverlayFile)
+
 	export := filepath.Join(s.T.TempDir(), "export")
 	s.Command(0, "audit", "export", "--config", s.OverlayFile, "--with-openings", "--out", export)
 	program.VerifyExport(s.T, 0, export)
@@ -321,6 +336,7 @@ func rotatesAndRetires(s *site.KMS, app, backup site.KMSClient) {
 	if derived("1?version=1") != first || derived("1") == first || derived("2?version=1") == first {
 		s.T.Error("a derived key does not follow from name and version")
 	}
+
 	moved := backup.Do("ReEncrypt", members{"CiphertextBlob": old, "DestinationKeyId": "alias/orders",
 		"SourceEncryptionContext": site.EncryptionContext, "DestinationEncryptionContext": site.EncryptionContext}).CiphertextBlob
 	pending := s.Command(0, "sealing", "pending", "orders", "--version", "1")
@@ -332,12 +348,14 @@ func rotatesAndRetires(s *site.KMS, app, backup site.KMSClient) {
 		!strings.Contains(out, "machine:backup") {
 		s.T.Error(out)
 	}
+
 	s.Command(0, "key", "disable", "orders", "--reason", "test")
 	app.Fails("Disabled", "Encrypt", site.ToEncrypt)
 	app.Fails("Disabled", "Decrypt", site.ToDecrypt(moved))
 	if out := s.Command(1, "key", "destroy", "orders"); !strings.Contains(out, "waiting time ends") {
 		s.T.Error(out)
 	}
+
 	s.PutInForce(map[string]string{"sealing/other": `{"per_hour": 3}`, "xks/aws": `{"keys": ["orders"], "machines": ["aws-1"]}`,
 		"sealing/orders": `{"oldest_version": 2, "sealers": ["machine:app/*"], "context": {"customer": ["jane-*"]}}`})
 	app.Opens(moved)

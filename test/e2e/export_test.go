@@ -87,6 +87,7 @@ func TestExport(whole *testing.T) {
 		if rep := s.AuditVerify(); rep.Ledger != first.Ledger || rep.Origin != first.Origin || rep.Certificates != first.Certificates {
 			t.Errorf("audit verify says %+v, chancery-verify %+v", rep, first)
 		}
+
 		program.VerifyExport(t, 0, "--ledger", first.Ledger, out)
 		broken(t, 0, "not the expected one", "--ledger", strings.Repeat("0", 64), out)
 		foreignTiles(t, out)
@@ -118,6 +119,7 @@ func TestExport(whole *testing.T) {
 		program.VerifyExport(t, 0, "--state", state, out)
 		trusted := filepath.Join(t.TempDir(), "checkpoint")
 		site.CopyFile(t, filepath.Join(out, "checkpoint"), trusted)
+
 		old := filepath.Join(t.TempDir(), "old")
 		copyTree(t, out, old)
 		issue(150) // beyond a bundle of 256 entries
@@ -131,9 +133,11 @@ func TestExport(whole *testing.T) {
 		if v := program.VerifyExport(t, 0, "--state", state, "--trusted-checkpoint", trusted, out); v.From != second.Size { // nothing new
 			t.Errorf("%+v", v)
 		}
+
 		if _, err := os.Stat(filepath.Join(out, "tile", "entries", fmt.Sprintf("000.p/%d", first.Size))); err == nil {
 			t.Error("the partial bundle of the older export is still there")
 		}
+
 		newer := filepath.Join(t.TempDir(), "newer")
 		site.CopyFile(t, filepath.Join(out, "checkpoint"), newer)
 		broken(t, first.Size, "cut off", "--trusted-checkpoint", newer, old)
@@ -153,6 +157,7 @@ func TestExport(whole *testing.T) {
 			return bytes.Replace(b, []byte(`"complete": true`), []byte(`"complete": false`), 1)
 		})
 		edit(t, broke, "tile/entries/000", func(b []byte) []byte { b[100] ^= 1; return b })
+
 		program.VerifyExport(t, 1, broke)
 		out = broke
 		export()
@@ -183,6 +188,7 @@ func TestExport(whole *testing.T) {
 			kept := filepath.Join(t.TempDir(), "kept")
 			copyTree(t, broke, kept)
 			edit(t, kept, witness.file, witness.edit)
+
 			before := program.Must(t, nil, "sh", "-c", "cd "+kept+" && find . -type f -exec sha256sum {} + | sort")
 			if out, code := program.Run(t, nil, program.Chancery, "audit", "export", "--dir", s.Dir, "--out", kept); code != witness.code ||
 				!strings.Contains(out, witness.says) {
@@ -198,15 +204,18 @@ func TestExport(whole *testing.T) {
 // foreignTiles reads an export with package tlog alone, as any reader of tlog-tiles may.
 func foreignTiles(t testing.TB, dir string) {
 	t.Helper()
+
 	entry := c2spEntry(t, dir)
 	_, origin, keys, err := audit.OpenGenesis(entry(0))
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	key, err := audit.NoteVerifier(origin, keys[0])
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	text, err := os.ReadFile(filepath.Join(dir, "checkpoint"))
 	if err != nil {
 		t.Fatal(err)
@@ -215,15 +224,18 @@ func foreignTiles(t testing.TB, dir string) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	var size int64
 	var root string
 	if _, err := fmt.Sscanf(n.Text, origin+"\n%d\n%s\n", &size, &root); err != nil {
 		t.Fatal(err)
 	}
+
 	hash, err := tlog.ParseHash(root)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	r := tlog.TileHashReader(tlog.Tree{N: size, Hash: hash}, foreignReader(dir))
 	for _, i := range []int64{0, 1, size / 2, size - 1} {
 		proof, err := tlog.ProveRecord(size, i, r)
@@ -266,6 +278,7 @@ func c2spEntry(t testing.TB, dir string) func(uint64) []byte {
 // bundleOf returns the bundle of an entry and its name in the folder.
 func bundleOf(t testing.TB, dir string, i uint64) (b []byte, name string) {
 	t.Helper()
+
 	name = fmt.Sprintf("tile/entries/%03d", i/256)
 	b, err := os.ReadFile(filepath.Join(dir, name))
 	if err != nil {
@@ -278,6 +291,7 @@ func bundleOf(t testing.TB, dir string, i uint64) (b []byte, name string) {
 			t.Fatal(err)
 		}
 	}
+
 	return b, name
 }
 
@@ -288,6 +302,7 @@ func tamperExport(t *testing.T, dir string, size uint64, entry func(uint64) []by
 		copyTree(t, dir, d)
 		return d
 	}
+
 	split := func(b []byte) (out [][]byte) {
 		for len(b) > 0 {
 			n := 2 + int(binary.BigEndian.Uint16(b))
@@ -295,16 +310,19 @@ func tamperExport(t *testing.T, dir string, size uint64, entry func(uint64) []by
 		}
 		return out
 	}
+
 	bundle := func(t *testing.T, d string, i uint64, fn func([][]byte) [][]byte) {
 		b, name := bundleOf(t, dir, i)
 		write(t, d, name, bytes.Join(fn(split(b)), nil))
 	}
+
 	var cert, crl uint64 // done entries
 	for i := range size {
 		l, err := audit.DecodeLeaf(entry(i))
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		if l.Kind == audit.KindDone && l.Op == audit.OpCertificate {
 			cert = i
 		}
@@ -312,6 +330,7 @@ func tamperExport(t *testing.T, dir string, size uint64, entry func(uint64) []by
 			crl = i
 		}
 	}
+
 	records := func(t *testing.T, d string, fn func(index uint64, der []byte) [][]byte) {
 		edit(t, d, "chancery/certificates.bin", func(b []byte) (out []byte) {
 			for len(b) > 0 {
@@ -324,6 +343,7 @@ func tamperExport(t *testing.T, dir string, size uint64, entry func(uint64) []by
 			return out
 		})
 	}
+
 	const i = 77
 	for name, x := range map[string]struct {
 		index uint64
@@ -382,6 +402,7 @@ func tamperExport(t *testing.T, dir string, size uint64, entry func(uint64) []by
 				}
 				return [][]byte{r}
 			})
+
 			edit(t, d, "chancery/certificates.bin", func(b []byte) []byte {
 				extra := append(binary.BigEndian.AppendUint64(nil, 3), b[8:12+binary.BigEndian.Uint32(b[8:])]...)
 				return append(extra, b...)
@@ -432,6 +453,7 @@ func tamperExport(t *testing.T, dir string, size uint64, entry func(uint64) []by
 			}
 		})
 	}
+
 	// A certificate that nobody recorded, and files that are not certificates.
 	stray := filepath.Join(t.TempDir(), "stray.pem")
 	if err := os.WriteFile(stray, pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: []byte("0\x03abc")}), 0o600); err != nil {
@@ -440,6 +462,7 @@ func tamperExport(t *testing.T, dir string, size uint64, entry func(uint64) []by
 	if v := program.VerifyExport(t, 7, dir, stray); v.Violation != nil && v.Violation.File != stray {
 		t.Errorf("%+v", v.Violation)
 	}
+
 	program.VerifyExport(t, 1, dir, filepath.Join(dir, "checkpoint"))
 	program.VerifyExport(t, 1, filepath.Join(dir, "nothing"))
 }
@@ -456,6 +479,7 @@ func lastCRL(b []byte) []byte {
 // exportLines checks the exports for log systems.
 func exportLines(t testing.TB, s *site.Site, size uint64) {
 	t.Helper()
+
 	args := []string{"audit", "export", "--dir", s.Dir, "--config", s.OverlayFile, "--format"}
 	stdout := func(args ...string) []byte {
 		t.Helper()
@@ -465,9 +489,11 @@ func exportLines(t testing.TB, s *site.Site, size uint64) {
 		}
 		return out
 	}
+
 	sc := bufio.NewScanner(bytes.NewReader(stdout(append(args, "jsonl")...)))
 	entry := c2spEntryOf(s, t) // afterwards, as the ledger may grow
 	sc.Buffer(nil, 1<<20)
+
 	var n uint64
 	for ; sc.Scan(); n++ {
 		var l struct {
@@ -481,6 +507,7 @@ func exportLines(t testing.TB, s *site.Site, size uint64) {
 		if err := json.Unmarshal(sc.Bytes(), &l); err != nil {
 			t.Fatal(err)
 		}
+
 		h := sha256.Sum256(append([]byte{0}, entry(n)...))
 		if l.Index != n || l.TreeSize < size || l.Time.IsZero() || l.Kind == "" || l.Op == "" || l.LeafHash != hex.EncodeToString(h[:]) {
 			t.Fatalf("line %d: %s", n, sc.Text())
@@ -489,18 +516,22 @@ func exportLines(t testing.TB, s *site.Site, size uint64) {
 			t.Errorf("genesis: %s", sc.Text())
 		}
 	}
+
 	if n < size {
 		t.Errorf("%d lines of %d entries", n, size)
 	}
+
 	file := filepath.Join(t.TempDir(), "siem.log")
 	program.Must(t, nil, program.Chancery, append(args, "syslog", "--from", "7", "--out", file)...)
 	b, err := os.ReadFile(file)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	rfc5424 := regexp.MustCompile(
 		`^<(110|108)>1 \d{4}-\d\d-\d\dT\d\d:\d\d:\d\d\.\d{6}Z \S+ chancery - [a-z-]+ \[chancery@32473 index="\d+" tree_size="\d+"( ` +
 			`[a-z_0-9]+="([^"\\\]]|\\["\\\]])*")+\] entry `)
+
 	k := 7
 	for l := range strings.Lines(string(b)) {
 		if !rfc5424.MatchString(l) || !strings.Contains(l, fmt.Sprintf(`index="%d"`, k)) {
@@ -508,6 +539,7 @@ func exportLines(t testing.TB, s *site.Site, size uint64) {
 		}
 		k++
 	}
+
 	if uint64(k) < size {
 		t.Errorf("syslog ends at entry %d of %d", k, size)
 	}
@@ -519,11 +551,13 @@ func c2spEntryOf(s *site.Site, t testing.TB) func(uint64) []byte {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	var all [][]byte
 	err = db.Leaves(t.Context(), 0, head.Size, func(_ uint64, b []byte) error { all = append(all, bytes.Clone(b)); return nil })
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	return func(i uint64) []byte { return all[i] }
 }
 

@@ -19,16 +19,19 @@ import (
 // the server signs again on its own.
 func TestFailover(t *testing.T) {
 	tier.Alone(t)
+
 	primary := pgcluster.New(t)
 	url := primary.Database()
 	standby := primary.Standby(t, true)
 	s := site.NewOn(t, primary.On(url, standby))
 	s.Start()
+
 	l := s.Load(16)
 	l.Begun()
 	await.Until(s.T, "200 certificates are issued", func() bool { return len(l.Snapshot()) > 200 })
 	primary.Stop(syscall.SIGKILL)
 	standby.Promote()
+
 	answers := time.Now()
 	before := len(l.Snapshot())
 	await.Until(s.T, "a certificate is issued after the failover", func() bool { return len(l.Snapshot()) > before })
@@ -36,12 +39,14 @@ func TestFailover(t *testing.T) {
 	await.Within(t, "signing again after the new primary answered", again, 10*time.Second)
 	await.Until(s.T, "100 more certificates are issued", func() bool { return len(l.Snapshot()) > before+100 })
 	l.End()
+
 	client, token := s.Client(), s.Token()
 	for _, serial := range l.Issued {
 		if status, err := s.API(client, token, "GET", "/api/v1/certificates/"+serial, nil, nil); status != http.StatusOK {
 			t.Errorf("acknowledged certificate %s is lost: %v", serial, err)
 		}
 	}
+
 	s.AwaitRevoked(l.Revoked...)
 	s.Settled()
 	witness(s)

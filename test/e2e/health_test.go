@@ -24,27 +24,32 @@ import (
 // findings runs chancery status, which must end with that exit code, and returns its findings as "check subject".
 func findings(s *site.Site, code int) (out []string) {
 	s.T.Helper()
+
 	text := s.Command(code, "status", "--json")
 	var status api.Status
 	if err := json.Unmarshal([]byte(text[strings.Index(text, "{"):strings.LastIndex(text, "}")+1]), &status); err != nil {
 		s.T.Fatalf("%v: %s", err, text)
 	}
+
 	for _, f := range status.Findings {
 		if f.Check != "disk-low" { // which depends on the machine
 			out = append(out, f.Check+" "+f.Subject)
 		}
 	}
+
 	return out
 }
 
 // P11: what stops a job shows at once in chancery status, /readyz and the metrics, and goes away with its cure.
 func TestHealth(test *testing.T) {
 	test.Parallel()
+
 	t := story.Of(test)
 	s, monitor := site.New(t), ports.Addr(t)
 	s.Overlay(fmt.Sprintf("listen: {metrics: '%s'}\nacme: {validation: {http_port: %d}}\nhsm:\n  backups:\n%s", monitor, s.Challenge,
 		site.NewBackupToken(t, "far")))
 	s.Start()
+
 	client := s.Client()
 	expect := func(code int, want ...string) {
 		t.Helper()
@@ -52,12 +57,14 @@ func TestHealth(test *testing.T) {
 			t.Fatalf("findings %q, want %q", got, want)
 		}
 	}
+
 	t.Step("a new CA lacks only a backup, which strangers are not told", func() {
 		expect(0, "no-backup backup")
 		if _, text := s.Get(client, "/readyz"); text != "ready\n" {
 			t.Errorf("readyz: %s", text)
 		}
 	})
+
 	t.Step("a restore needs the keys and a manifest", func() {
 		s.Decided("hsm", "backup", "far", "--designate")
 		expect(0, "backup-keys-missing far", "backup-manifest far")
@@ -66,6 +73,7 @@ func TestHealth(test *testing.T) {
 		s.Command(0, "hsm", "backup", "far", "--out", t.TempDir())
 		expect(0)
 	})
+
 	t.Step("a new encryption key waits for the next manifest", func() {
 		s.Decided("key", "generate", "orders", "--purpose", "sealing", "--algorithm", "HMAC-256")
 		expect(0, "key-needs-backup orders", "backup-manifest far")
@@ -74,6 +82,7 @@ func TestHealth(test *testing.T) {
 		s.Start() // which must find the manifest in the ledger
 		expect(0)
 	})
+
 	t.Step("a disabled issuing key breaks issuance, and the node stays in service", func() {
 		s.Command(0, "key", "disable", "issuing", "--reason", "test")
 		expect(1, "issuer-stopped issuing", "crl-old issuing.crl", "key-certificate document")
@@ -81,6 +90,7 @@ func TestHealth(test *testing.T) {
 			!strings.Contains(text, "provisioner default") {
 			t.Errorf("status: %s", text)
 		}
+
 		await.Until(t, "/readyz is 200 and names the issuer", func() bool {
 			status, text := s.Get(client, "/readyz")
 			return status == http.StatusOK && strings.Contains(text, "alarm: the issuer issuing signs no certificates\n")
@@ -88,11 +98,13 @@ func TestHealth(test *testing.T) {
 		if _, err := s.Issue(client, s.Token(), "refused.example.org"); err == nil {
 			t.Error("a certificate was issued")
 		}
+
 		m := scrape(t, monitor)
 		if m.total("chancery_health_state", "area", "certificates") != 2 || m.total("chancery_http_requests_total", "code", "5xx") != 1 {
 			t.Errorf("metrics: %v\n%v", m["chancery_health_state"], m["chancery_http_requests_total"])
 		}
 	})
+
 	t.Step("its cure works", func() {
 		s.Command(0, "key", "enable", "issuing", "--reason", "test")
 		expect(0)
@@ -103,6 +115,7 @@ func TestHealth(test *testing.T) {
 			t.Errorf("%v certificates are counted since the restart", n)
 		}
 	})
+
 	t.Step("officers are not asked for a provisioner that could issue nothing", func() {
 		for text, why := range map[string]string{`{"profile": "root"}`: "does not certify requests", `{"issuer": "root"}`: "is a root"} {
 			dir := t.TempDir()
@@ -114,6 +127,7 @@ func TestHealth(test *testing.T) {
 			}
 		}
 	})
+
 	t.Step("a provisioner that a later change breaks is named before the vote, and found after it", func() {
 		const profile = `{"keys": ["P-256"], "validity": "9d", "key_usage": ["digitalSignature"], "ext_key_usage": ["serverAuth"], ` +
 			`"names": {"kinds": ["dns"], "permit": ["dns:%s"]}}`
@@ -121,6 +135,7 @@ func TestHealth(test *testing.T) {
 			"profiles/web": fmt.Sprintf(profile, "a.lab"), "provisioners/web": `{"profile": "web", "names": {"permit": ["a.lab"]}}`,
 		})
 		expect(0)
+
 		for name, want := range map[string]string{
 			"web":        "provisioner web would refuse every order with profile web: profile web is not for ACME accounts",
 			"tls-server": "provisioner default would refuse every order with profile tls-server",
@@ -134,12 +149,15 @@ func TestHealth(test *testing.T) {
 					t.Errorf("want the warning %q in:\n%s", want, out)
 				}
 			}
+
 			s.Command(0, "approve", "cancel", id)
 		}
+
 		s.PutInForce(map[string]string{"profiles/web": fmt.Sprintf(profile, "b.lab")})
 		expect(1, "policy-unusable provisioner web")
 		s.PutInForce(map[string]string{"provisioners/web": `{"profile": "web"}`})
 	})
+
 	t.Step("the built-in provisioner is broken if it has clients, and off if it has none", func() {
 		const profile = `{"keys": ["P-256"], "validity": "9d", "key_usage": ["digitalSignature"], "ext_key_usage": ["serverAuth"], ` +
 			`"names": {"kinds": ["dns", "ip"]}, "requesters": ["api:*", "server:*", "%s"]}`
@@ -147,12 +165,14 @@ func TestHealth(test *testing.T) {
 		if out := s.Command(0, "status"); !strings.Contains(out, "provisioner default is off: profile tls-server is not for ACME") {
 			t.Errorf("without clients:\n%s", out)
 		}
+
 		s.PutInForce(map[string]string{"profiles/tls-server": fmt.Sprintf(profile, "acme:*")})
 		s.OneOrder()
 		s.PutInForce(map[string]string{"profiles/tls-server": fmt.Sprintf(profile, "nobody")})
 		expect(1, "policy-unusable provisioner default")
 		s.PutInForce(map[string]string{"profiles/tls-server": fmt.Sprintf(profile, "acme:*")})
 	})
+
 	t.Step("a used-up quota is found, and raising it is the cure", func() {
 		s.PutInForce(map[string]string{"sealing/orders": `{"per_hour": 1}`})
 		dir := t.TempDir()
@@ -162,9 +182,11 @@ func TestHealth(test *testing.T) {
 			out, _ := s.Try("status")
 			return strings.Contains(out, "Requests that need orders are refused until")
 		})
+
 		s.PutInForce(map[string]string{"sealing/orders": `{"per_hour": 2}`})
 		expect(0)
 	})
+
 	t.Step("judging signs nothing, not even a certificate that a key lacks", func() {
 		before := scrape(t, monitor).total("chancery_certificates_issued_total", "", "")
 		s.Decided("key", "generate", "stamps", "--purpose", "timestamp", "--algorithm", "P-256")
@@ -178,10 +200,12 @@ func TestHealth(test *testing.T) {
 // With the disk of the journals full, workers end and the ledger refuses. Clients and operators are told about the disk.
 func TestFullJournalDisk(t *testing.T) {
 	t.Parallel()
+
 	program.NeedNamespaces(t)
 	s, disk := site.New(t), t.TempDir()
 	s.OwnGenesis, s.Alarms = true, true // no checkpoint can be stored
 	s.Overlay("ledger: {journal: " + disk + "/intents, anchors: ['file:" + disk + "/checkpoints']}\n")
+
 	// The server is not dumpable, so a process beside it gives the way into its mount namespace.
 	s.Program = s.TempFile("on-small-disk", fmt.Sprintf(`#!/bin/sh
 exec unshare --map-root-user --mount sh -c 'mount -t tmpfs -o size=2m none %[1]s &&
@@ -190,6 +214,7 @@ exec unshare --map-root-user --mount sh -c 'mount -t tmpfs -o size=2m none %[1]s
 	if err := os.Chmod(s.Program, 0o700); err != nil {
 		t.Fatal(err)
 	}
+
 	s.Start()
 	client, token := s.Client(), s.Token()
 	inside, err := os.OpenRoot("/proc/" + strings.TrimSpace(s.ReadFile(disk+".pid")) + "/root" + disk)
@@ -197,15 +222,18 @@ exec unshare --map-root-user --mount sh -c 'mount -t tmpfs -o size=2m none %[1]s
 		t.Fatal(err)
 	}
 	defer inside.Close()
+
 	if err := inside.WriteFile("ballast", make([]byte, 2<<20), 0o600); err == nil {
 		t.Fatal("the disk is not full")
 	}
+
 	told := func(what, text string) {
 		t.Helper()
 		if !strings.Contains(text, "disk") || !strings.Contains(text, "is full") {
 			t.Errorf("%s: %s", what, text)
 		}
 	}
+
 	refusals := 0
 	await.Until(t, "the last pages of the journals are used up", func() bool {
 		if _, err := s.Issue(client, token, "full.example.org"); err != nil {
@@ -214,18 +242,22 @@ exec unshare --map-root-user --mount sh -c 'mount -t tmpfs -o size=2m none %[1]s
 		}
 		return refusals == 3
 	})
+
 	// Idle workers take minutes to use up their last page. New ones without a journal need a page at once.
 	for _, member := range []string{"alpha", "beta"} {
 		if err := inside.Rename("hsm-"+member+".journal", member); err != nil {
 			t.Fatal(err)
 		}
 	}
+
 	for _, pid := range s.Workers() {
 		_ = syscall.Kill(pid, syscall.SIGKILL) // it may just have ended
 	}
+
 	await.Until(t, "no worker has room", func() bool {
 		return strings.Count(s.Command(1, "status"), "worker ended: the disk is full") == 2
 	})
+
 	_, err = s.Issue(client, token, "full.example.org")
 	told("without workers a client reads", fmt.Sprint(err))
 	_, text := s.Get(client, "/readyz")
@@ -236,6 +268,7 @@ exec unshare --map-root-user --mount sh -c 'mount -t tmpfs -o size=2m none %[1]s
 	if err := inside.Remove("ballast"); err != nil {
 		t.Fatal(err)
 	}
+
 	await.Until(t, "certificates are issued again", func() bool {
 		_, err := s.Issue(client, token, "after.example.org")
 		return err == nil

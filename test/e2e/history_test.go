@@ -47,6 +47,7 @@ func newPast(t testing.TB, database string, nodes int, more ...string) *past {
 	if err != nil {
 		t.Fatalf("CHANCERY_SEED: %v", err)
 	}
+
 	t.Logf("CHANCERY_SEED=%d", seed)
 	p := &past{random: rand.New(rand.NewPCG(seed, uint64(nodes))), token: site.NewBackupToken(t, "far"), version: 1}
 	settings := "hsm:\n  backups:\n" + p.token + strings.Join(more, "")
@@ -58,12 +59,14 @@ func newPast(t testing.TB, database string, nodes int, more ...string) *past {
 	p.manifest()
 	p.app = p.Machine("app", "sealer", "opener", "signer")
 	p.nodes = []*site.KMS{p.KMS}
+
 	for len(p.nodes) < nodes {
 		n := &site.KMS{Site: p.AnotherNode("second")}
 		p.Check(os.WriteFile(n.OverlayFile, []byte(n.ReadFile(n.OverlayFile)+"sealing:\n  timeout: 30s\n"+settings), 0o600))
 		n.Start()
 		p.nodes = append(p.nodes, n)
 	}
+
 	return p
 }
 
@@ -253,6 +256,7 @@ func (p *past) bindingRevoked() incident {
 		Key string `json:"hmac_key"`
 	}
 	p.Check(json.Unmarshal([]byte(p.Command(0, "acme", "eab", "create", "web-team", "--json")), &made))
+
 	key, err := base64.RawURLEncoding.DecodeString(made.Key)
 	p.Check(err)
 	return func(on *site.KMS) check {
@@ -270,6 +274,7 @@ func (p *past) bindingRevoked() incident {
 func (p *past) compromise() incident {
 	csr, err := site.NewCSR("stolen.localhost")
 	p.Check(err)
+
 	request := members{"csr": csr, "profile": "tls-server"}
 	var stolen site.Issued
 	_, err = p.API(p.Client(), p.Token(), "POST", "/api/v1/certificates", request, &stolen)
@@ -284,6 +289,7 @@ func (p *past) compromise() incident {
 					p.T.Errorf("it is revoked for %s", ca.Reason(e.ReasonCode))
 				}
 			}
+
 			if _, err := s.API(s.Client(), s.Token(), "POST", "/api/v1/certificates", request, nil); err == nil {
 				p.T.Error("a compromised key is certified again")
 			}
@@ -308,9 +314,11 @@ func (p *past) revokedWithoutCRL() incident {
 func (p *past) denial(on *site.KMS) check {
 	var profile members
 	p.Check(json.Unmarshal([]byte(on.Command(0, "profile", "show", "tls-server")), &profile))
+
 	profile["names"].(members)["deny"] = []string{"dns:bank.localhost"}
 	text, err := json.Marshal(profile)
 	p.Check(err)
+
 	on.PutInForce(map[string]string{"profiles/tls-server": string(text)})
 	return func(s *site.KMS) {
 		if _, err := s.Issue(s.Client(), s.Token(), "www.bank.localhost"); err == nil {
@@ -472,11 +480,13 @@ func (p *past) restore(source ...string) {
 	n.HTTPS, n.HTTP = p.HTTPS, p.HTTP
 	config, request := filepath.Join(n.Dir, "chancery.yaml"), filepath.Join(t.TempDir(), "request.json")
 	p.Check(os.MkdirAll(n.Dir, 0o700))
+
 	p.Check(os.WriteFile(config,
 		fmt.Appendf(nil, "listen: {https: '%s', http: '%s'}\npublic_url: %s\npublic_http_url: http://localhost%s\n"+
 			"node_id: second\ndatabase: %s\nsealing: {timeout: 30s}\nledger: {journal: %s/journal/intents}\n"+
 			"acme: {validation: {http_port: 80}}\n"+
 			"hsm:\n  members:\n%s", n.HTTPS, n.HTTP, n.URL(""), port(n.HTTP), n.DatabaseURL, n.Dir, p.token), 0o600))
+
 	restore := slices.Clip(append([]string{"hsm", "restore", "--ledger", ledger}, source...))
 	program.Must(t, nil, program.Chancery, append(restore, "--request", request)...)
 	p.signFile(request)

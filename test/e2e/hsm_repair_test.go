@@ -21,6 +21,7 @@ import (
 // again, and the other member signs all the while.
 func TestHSMRepair(t *testing.T) {
 	t.Parallel()
+
 	s := site.New(t)
 	s.Start()
 	cli := site.CommandLine{T: t, S: s}
@@ -29,6 +30,7 @@ func TestHSMRepair(t *testing.T) {
 	if err := json.Unmarshal([]byte(cli.Run(0, "key", "show", "document", "--json")), &k); err != nil || k.ID == "" {
 		t.Fatalf("key show: %+v %v", k, err)
 	}
+
 	home := filepath.Join(s.Dir, "hsm", "beta")
 	remove := exec.Command("pkcs11-tool", "--module", "/usr/lib/softhsm/libsofthsm2.so", "--token-label", "chancery-dev-beta", "--login",
 		"--pin", strings.TrimSpace(s.Read("hsm", "beta", "pin")),
@@ -37,6 +39,7 @@ func TestHSMRepair(t *testing.T) {
 	if out, err := remove.CombinedOutput(); err != nil {
 		t.Fatalf("%v\n%s", err, out)
 	}
+
 	// The server's own proof of the key may meet the stale handle first, and then the worker starts again.
 	var report string
 	var code int
@@ -47,10 +50,12 @@ func TestHSMRepair(t *testing.T) {
 	if code != 7 || !strings.Contains(report, "document on beta") || !strings.Contains(report, "repair") {
 		t.Fatalf("verify exits %d, want 7:\n%s", code, report)
 	}
+
 	doc := filepath.Join(t.TempDir(), "contract.txt")
 	if err := os.WriteFile(doc, []byte("a contract"), 0o600); err != nil {
 		t.Fatal(err)
 	}
+
 	sign := func() {
 		t.Helper()
 		cli.Run(0, "sign", doc, "--key", "document", "--out", doc+".p7s")
@@ -67,17 +72,20 @@ func TestHSMRepair(t *testing.T) {
 // completed returns what the shell offers for a command line.
 func completed(t *testing.T, args ...string) (offered []string) {
 	t.Helper()
+
 	c := exec.Command(program.Chancery, append([]string{"__complete"}, args...)...)
 	c.Dir = t.TempDir()
 	out, err := c.Output() // standard error is cobra's own remark
 	if err != nil {
 		t.Fatalf("__complete %v: %v", args, err)
 	}
+
 	for line := range strings.Lines(string(out)) {
 		if word, _, _ := strings.Cut(strings.TrimSuffix(line, "\n"), "\t"); !strings.HasPrefix(word, ":") {
 			offered = append(offered, word)
 		}
 	}
+
 	return offered
 }
 
@@ -142,12 +150,14 @@ func TestCompletionOfNames(t *testing.T) {
 		if strings.HasPrefix(words[at-1], "--") { // a flag and its value stay together
 			at--
 		}
+
 		got := completedInTime(t, slices.Insert(words, at, "--dir", s.Dir)...)
 		for _, w := range tc.want {
 			if !slices.Contains(got, w) {
 				t.Errorf("%q does not offer %s: %q", tc.typed, w, got)
 			}
 		}
+
 		if !tc.more && len(got) != len(tc.want) {
 			t.Errorf("%q offers %q", tc.typed, got)
 		}
@@ -161,6 +171,7 @@ func TestCompletionOfNames(t *testing.T) {
 		if err != nil || strings.Contains(string(out), "checking every key") {
 			t.Errorf("hsm verify with standard error in a file: %v\n%q", err, out)
 		}
+
 		c = exec.Command(script, "-qec", program.Chancery+" hsm verify --dir "+s.Dir, typescript)
 		c.Env = append(os.Environ(), "TERM=xterm")
 		out, err = c.CombinedOutput()
@@ -182,6 +193,7 @@ func TestCompletionOfNames(t *testing.T) {
 // When no server answers, nothing is offered, at once or after two seconds.
 func TestCompletionGivesUp(t *testing.T) {
 	tier.Alone(t)
+
 	s := site.New(t)
 	s.Start() // for its token and roots
 	stuck, err := net.Listen("tcp", "127.0.0.1:0")
@@ -189,6 +201,7 @@ func TestCompletionGivesUp(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer stuck.Close()
+
 	for _, server := range []string{"https://127.0.0.1:1", "https://" + stuck.Addr().String()} {
 		began := time.Now()
 		if got := completed(t, "hsm", "drain", "--server", server, "--token-file", filepath.Join(s.Dir, "admin.token"),
@@ -202,11 +215,13 @@ func TestCompletionGivesUp(t *testing.T) {
 // TestCompletion has cobra write its scripts; no server is needed.
 func TestCompletion(t *testing.T) {
 	t.Parallel()
+
 	for shell, says := range map[string]string{"bash": "__start_chancery", "zsh": "#compdef chancery", "fish": "complete -c chancery"} {
 		if out, code := program.Run(t, nil, program.Chancery, "completion", shell); code != 0 || !strings.Contains(out, says) {
 			t.Errorf("completion %s: exit code %d", shell, code)
 		}
 	}
+
 	out, code := program.Run(t, nil, program.Chancery, "__complete", "hsm", "")
 	for _, word := range []string{
 		"list", "show", "add", "drain", "remove", "fence", "admit", "verify", "split-so-pin", "share", "ceremonies",

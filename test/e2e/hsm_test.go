@@ -62,11 +62,13 @@ func TestHSMLife(whole *testing.T) {
 		if out := cli.Run(1, "hsm", "add", "gamma"); !strings.Contains(out, "hsm.members") {
 			t.Errorf("a member that is not configured:\n%s", out)
 		}
+
 		var err error
 		m, err = softhsm.WriteConfig(s.Dir, "gamma")
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		home := filepath.Join(s.Dir, "hsm", "gamma")
 		pin, so := strings.TrimSpace(s.Read("hsm", "gamma", "pin")), strings.TrimSpace(s.Read("hsm", "gamma", "so-pin"))
 		init := exec.Command("softhsm2-util", "--init-token", "--free", "--label", m.TokenLabel, "--pin", pin, "--so-pin", so)
@@ -74,6 +76,7 @@ func TestHSMLife(whole *testing.T) {
 		if out, err := init.CombinedOutput(); err != nil {
 			t.Fatalf("%v\n%s", err, out)
 		}
+
 		config = filepath.Join(s.Dir, "chancery.yaml")
 		text = s.Read("chancery.yaml")
 		member := fmt.Sprintf(
@@ -82,6 +85,7 @@ func TestHSMLife(whole *testing.T) {
 		if err := os.WriteFile(config, []byte(strings.Replace(text, "acme:", member, 1)), 0o600); err != nil {
 			t.Fatal(err)
 		}
+
 		if out := cli.Approve(issue, "hsm", "add", "gamma"); !strings.Contains(out, "passed its key proof") {
 			t.Errorf("result of adding: %s", out)
 		}
@@ -104,6 +108,7 @@ func TestHSMLife(whole *testing.T) {
 		if out := cli.Run(1, "hsm", "remove", "gamma"); !strings.Contains(out, "drain or fence it first") {
 			t.Errorf("removing a member that is up:\n%s", out)
 		}
+
 		cli.Run(0, "hsm", "drain", "gamma")
 		cli.Approve(issue, "hsm", "remove", "gamma")
 		if out := cli.Run(0, "hsm", "list"); strings.Contains(out, "gamma") {
@@ -122,24 +127,28 @@ func TestHSMLife(whole *testing.T) {
 		if out, err := gen.CombinedOutput(); err != nil {
 			t.Fatalf("%v\n%s", err, out)
 		}
+
 		adopt := []string{"key", "adopt", "old", "--member", "alpha", "--cka-id", "0badc0de", "--purpose", "document", "--algorithm",
 			"P-256"}
 		var report struct{ Weak []string }
 		if err := json.Unmarshal([]byte(cli.Run(0, append(adopt, "--dry-run")...)), &report); err != nil || len(report.Weak) == 0 {
 			t.Fatalf("dry run: %+v %v", report, err)
 		}
+
 		cli.Run(1, adopt...) // its weaknesses are not accepted
 		cli.Approve(nil, append(adopt, "--accept", strings.Join(report.Weak, ","), "--reason", "ticket 4711")...)
 		doc = filepath.Join(t.TempDir(), "contract.txt")
 		if err := os.WriteFile(doc, []byte("a contract"), 0o600); err != nil {
 			t.Fatal(err)
 		}
+
 		cli.Run(0, "sign", doc, "--key", "old", "--out", doc+".p7s")
 		cli.Run(0, "key", "disable", "old", "--reason", "to be replaced")
 		cli.Run(1, "sign", doc, "--key", "old", "--out", doc+".2")
 		if out := cli.Run(0, "key", "show", "old"); !strings.Contains(out, "disabled") || !strings.Contains(out, "MODIFIABLE=true") {
 			t.Errorf("key show:\n%s", out)
 		}
+
 		cli.Run(0, "key", "describe", "old", "--reason", "from the old CA")
 		cli.Run(1, "key", "destroy", "issuing")
 		cli.Approve(nil, "key", "destroy", "old")
@@ -159,6 +168,7 @@ func TestHSMLife(whole *testing.T) {
 		if out := importing("from-outside", "RSA-OAEP"); !strings.Contains(out, "bytes") {
 			t.Errorf("import by the wrong mechanism:\n%s", out)
 		}
+
 		cli.Approve(nil, append([]string{"key", "import", "from-outside", "--reason", "ticket 4711"}, wrapped...)...)
 		cli.Run(0, "sign", doc, "--key", "from-outside", "--out", doc+".4")
 	})
@@ -170,6 +180,7 @@ func TestHSMLife(whole *testing.T) {
 				t.Fatal(err)
 			}
 		}
+
 		text = s.Read("chancery.yaml")
 		for _, name := range []string{"alpha", "beta"} {
 			text = strings.Replace(text, "so_pin: file:"+filepath.Join(s.Dir, "hsm", name, "so-pin"), `so_pin: "shares:"`, 1)
@@ -177,8 +188,10 @@ func TestHSMLife(whole *testing.T) {
 		if err := os.WriteFile(config, []byte(text), 0o600); err != nil {
 			t.Fatal(err)
 		}
+
 		s.Stop()
 		s.Start()
+
 		cli.Approve(func() {
 			for _, name := range []string{"alpha", "beta"} {
 				await.Until(t, "the member waits for shares", func() bool {
@@ -186,18 +199,22 @@ func TestHSMLife(whole *testing.T) {
 					if _, err := s.API(client, token, "GET", "/api/v1/hsm/ceremonies", nil, &list); err != nil {
 						t.Fatal(err)
 					}
+
 					for _, one := range list.Ceremonies {
 						if one.Member == name {
 							return true
 						}
 					}
+
 					return false
 				})
+
 				for _, officer := range []string{"officer-1", "officer-2"} {
 					cli.Run(0, append([]string{"hsm", "share", name}, cli.Officer(officer)...)...)
 				}
 			}
 		}, "key", "generate", "shared")
+
 		cli.Run(0, "sign", doc, "--key", "shared", "--out", doc+".3")
 	})
 
@@ -262,6 +279,7 @@ func TestHSMLife(whole *testing.T) {
 		if m1.total("chancery_build_info", "version", "unknown") != 1 { // tests build without the Makefile and without git
 			t.Error("the metrics do not name the version")
 		}
+
 		before2, up := m1.total("chancery_hsm_signatures_total", "purpose", "issuer"), m1.total("chancery_hsm_member_state", "state", "up")
 		issue()
 		m2 := scrape(t, monitor)
@@ -280,16 +298,19 @@ type metrics map[string]*dto.MetricFamily
 
 func scrape(t testing.TB, addr string) metrics {
 	t.Helper()
+
 	resp, err := await.Client.Get("http://" + addr + "/metrics")
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer resp.Body.Close()
+
 	parser := expfmt.NewTextParser(model.LegacyValidation)
 	m, err := parser.TextToMetricFamilies(resp.Body)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	return m
 }
 
@@ -299,6 +320,7 @@ func (m metrics) total(name, label, value string) (sum float64) {
 	if f == nil {
 		return 0
 	}
+
 	for _, one := range f.Metric {
 		match := label == ""
 		for _, l := range one.Label {
@@ -308,6 +330,7 @@ func (m metrics) total(name, label, value string) (sum float64) {
 			sum += one.GetCounter().GetValue() + one.GetGauge().GetValue()
 		}
 	}
+
 	return sum
 }
 
@@ -323,6 +346,7 @@ func (m metrics) count(name string) (n uint64) {
 // rawRequest posts JSON and gives the answer as it is.
 func rawRequest(s *site.Site, c *http.Client, token, path string, body any) *http.Response {
 	s.T.Helper()
+
 	b, err := json.Marshal(body)
 	if err != nil {
 		s.T.Fatal(err)
@@ -331,12 +355,14 @@ func rawRequest(s *site.Site, c *http.Client, token, path string, body any) *htt
 	if err != nil {
 		s.T.Fatal(err)
 	}
+
 	req.Header.Set("Authorization", "Bearer "+token)
 	req.Header.Set("Content-Type", "application/json")
 	resp, err := c.Do(req)
 	if err != nil {
 		s.T.Fatal(err)
 	}
+
 	return resp
 }
 
@@ -347,12 +373,14 @@ func wrapForImport(s *site.Site) []string {
 	in := func(name string) string { return filepath.Join(dir, name) }
 	session := s.Command(0, "key", "import-session", "--member", "alpha", "--out", in("wrap.pem"))
 	id, _, _ := strings.Cut(strings.TrimPrefix(session, "session "), " ")
+
 	openssl := func(args ...string) {
 		t.Helper()
 		if out, code := program.Run(t, nil, "openssl", args...); code != 0 {
 			t.Fatalf("openssl %s:\n%s", strings.Join(args, " "), out)
 		}
 	}
+
 	openssl("genpkey", "-algorithm", "EC", "-pkeyopt", "ec_paramgen_curve:P-256", "-out", in("key.pem"))
 	openssl("pkey", "-in", in("key.pem"), "-pubout", "-out", in("public.pem"))
 	openssl("pkcs8", "-topk8", "-nocrypt", "-in", in("key.pem"), "-outform", "DER", "-out", in("key.der"))
@@ -361,6 +389,7 @@ func wrapForImport(s *site.Site) []string {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	openssl("pkeyutl", "-encrypt", "-pubin", "-inkey", in("wrap.pem"), "-in", in("aes"), "-out", in("first"),
 		"-pkeyopt", "rsa_padding_mode:oaep", "-pkeyopt", "rsa_oaep_md:sha1", "-pkeyopt", "rsa_mgf1_md:sha1")
 	openssl("enc", "-id-aes256-wrap-pad", "-K", fmt.Sprintf("%x", aes), "-iv", "A65959A6", "-in", in("key.der"), "-out", in("second"))
@@ -369,5 +398,6 @@ func wrapForImport(s *site.Site) []string {
 	if err := errors.Join(err1, err2, os.WriteFile(in("blob"), append(first, second...), 0o600)); err != nil {
 		t.Fatal(err)
 	}
+
 	return []string{"--session", id, "--blob", in("blob"), "--public-key", in("public.pem")}
 }

@@ -39,6 +39,7 @@ func TestKeysMoveToAnotherServer(whole *testing.T) {
 	// move returns what officers are shown before the two votes.
 	move := func(version, name string, flags ...string) (shown string) {
 		t.Helper()
+
 		session := strings.Fields(to.Command(0, "key", "import-session", "--hsm", "alpha", "--out", in("wrap.pem")))[1]
 		id := from.Asked("key", "export", version, "--to", in("wrap.pem"))
 		shown = from.Command(0, "approve", "show", id)
@@ -63,16 +64,19 @@ func TestKeysMoveToAnotherServer(whole *testing.T) {
 		from.Command(0, "encrypt", from.TempFile("a", "one"), "--key", "orders", "--out", in("one.sealed"))
 		from.Decided("key", "rotate", "orders")
 		from.Command(0, "encrypt", from.TempFile("b", "two"), "--key", "orders", "--out", in("two.sealed"))
+
 		for i, one := range []struct{ asked, name, text string }{{"orders.v1", "orders", "one"}, {"orders.v2", "orders.v2", "two"}} {
 			check := regexp.MustCompile(`check value +(\w+)`).FindStringSubmatch(from.Command(0, "key", "show", one.name))
 			if check == nil {
 				t.Fatal("key show has no check value")
 			}
+
 			shown := move(one.asked, one.name, "--purpose", "encryption", "--check-value", check[1])
 			if !strings.Contains(shown, fmt.Sprintf("can decrypt all that version %d of orders", i+1)) ||
 				strings.Contains(shown, "It becomes version 2 of orders") != (i == 1) {
 				t.Errorf("the officers see:\n%s", shown)
 			}
+
 			to.Command(0, "decrypt", in(one.text+".sealed"), "--out", in(one.text))
 			if got := string(must1(os.ReadFile(in(one.text)))); got != one.text {
 				t.Errorf("%q, want %q", got, one.text)
@@ -87,6 +91,7 @@ func TestKeysMoveToAnotherServer(whole *testing.T) {
 		says(2, "such as orders.v2", "key", "export", "orders", "--to", in("wrap.pem"))
 		says(2, "has a private key", append(export, in("key.pem"))...)
 		says(2, "no such file", append(export, in("no/folder"))...)
+
 		bring := []string{"key", "import", "--session", "none", "--blob"}
 		for _, file := range []string{"key.der", "key.pem"} {
 			says(2, "may be the key itself", append(bring, in(file), "old", "--public-key", publicKey("issuing"))...)
@@ -113,6 +118,7 @@ func TestKeysMoveToAnotherServer(whole *testing.T) {
 		from.Stop()
 		from.Overlay("hsm:\n  export_ca_keys: true\n")
 		from.Start()
+
 		cert := filepath.Join(from.Dir, "root.pem")
 		shown := move("root", "former", "--purpose", "issuer", "--public-key", publicKey("root"), "--cert", cert)
 		if !strings.Contains(shown, "can issue certificates as the CA") || !strings.Contains(shown, "It signs as the CA ") {

@@ -77,6 +77,7 @@ func TestKeyPage(whole *testing.T) {
 			k.Done(3)
 			text("approvals/"+approve(), "The versions of "+name+" have changed")
 		}
+
 		d.Open("keys/release/schedule")
 		ask("#draft")
 		text("keys/release/versions", "Every 90 days", "Prepared", "Current", "Previous")
@@ -106,6 +107,7 @@ func TestKeyPage(whole *testing.T) {
 	t.Step("keys of each form are imported", func() {
 		dir := t.TempDir()
 		write(t, dir, "key.bin", []byte("thirty-two bytes of the old KMS."))
+
 		for _, purpose := range []string{"code", "sealing", "issuer"} {
 			program.Must(t, nil, "openssl", "req", "-x509", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes",
 				"-subj", "/CN=Old CA", "-keyout", filepath.Join(dir, "key.pem"), "-out", filepath.Join(dir, "ca.pem"))
@@ -113,13 +115,16 @@ func TestKeyPage(whole *testing.T) {
 			d.Do(browse.Click("#import-key"), browse.Shown("#begin"))
 			d.Script(fmt.Sprintf("document.getElementById('purpose').value = %q", purpose))
 			d.Do(browse.Click("#begin"), browse.Shown("#wrapped"))
+
 			script := exec.CommandContext(t.Context(), "sh", "-c", d.Script("document.querySelector('form pre code').textContent"))
 			script.Dir = dir
 			d.Do(site.Enter("#wrapped", string(must1(script.Output()))), site.Enter("#name", "old-"+purpose))
 			text("approvals/"+ask("#draft"), "The key old-"+purpose+" was imported")
 		}
+
 		text("keys/old-code", "Usable")
 		d.Contains(s.Command(0, "key", "attributes", "old-issuer"), "CN=Old CA")
+
 		await.Until(t, "the imported key is backed up and encrypts", func() bool {
 			_, code := s.Try("encrypt", s.TempFile("c.txt", "three"), "--key", "old-sealing")
 			return code == 0
@@ -142,6 +147,7 @@ func TestKeyPage(whole *testing.T) {
 		await.Until(t, "the server answers at that time", func() bool { _, code := s.Try("whoami"); return code == 0 })
 		d.SignIn(d.Base)
 		d.Do(chromedp.EmulateViewport(390, 800))
+
 		k := d.Task("who used this key last month")
 		k.Step(browse.Click("#menu"))
 		k.Step(browse.Click(`a[data-go="k"]`), browse.Shown(`[data-key="orders"]`))

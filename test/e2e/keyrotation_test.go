@@ -80,6 +80,7 @@ func TestKeysRotate(whole *testing.T) {
 		decided("key generate release --purpose code")
 		s.PutInForce(map[string]string{"signing/release": `{"total": 3}`})
 		says(0, "sign "+first+" --key release")
+
 		before := signingKey("release")
 		decided("key rotate release")
 		after := signingKey("release")
@@ -89,8 +90,10 @@ func TestKeysRotate(whole *testing.T) {
 			now.URIs[0].String() != was.URIs[0].String() {
 			t.Errorf("%s %s became %s %s", before.SPKI, was.Subject, after.SPKI, now.Subject)
 		}
+
 		csr := filepath.Join(t.TempDir(), "release.csr")
 		says(0, "ca csr release --subject CN=Release --out "+csr)
+
 		block, _ := pem.Decode([]byte(s.ReadFile(csr)))
 		if !bytes.Equal(must1(x509.ParseCertificateRequest(block.Bytes)).RawSubjectPublicKeyInfo, now.RawSubjectPublicKeyInfo) {
 			t.Error("a CSR is for an earlier version")
@@ -99,6 +102,7 @@ func TestKeysRotate(whole *testing.T) {
 		if out, code := s.Try("sign", s.TempFile("third.txt", "three"), "--key", "release.v2"); code == 0 {
 			t.Errorf("a version signs past the policy of its key: %s", out)
 		}
+
 		says(0, "sign "+s.TempFile("third.txt", "three")+" --key release")
 		if out, code := s.Try("sign", s.TempFile("fourth.txt", "four"), "--key", "release"); code == 0 {
 			t.Errorf("the rotation has reset the limit: %s", out)
@@ -110,10 +114,12 @@ func TestKeysRotate(whole *testing.T) {
 		if out, _ := s.Try("key", "destroy", "release"); !strings.Contains(out, "retire it") {
 			t.Error(out)
 		}
+
 		old := "key:" + key("release").Versions[0].SPKI
 		decided("key retire release --version 1")
 		id := s.Asked("key", "destroy", "release")
 		says(0, "approve show "+id, "never signs again", "admin-token used it in the last 30 days (uses: 1)")
+
 		s.Approve(id)
 		says(0, "cert list "+old, "revoked")
 		says(0, "key list", "release code P-256 usable")
@@ -179,6 +185,7 @@ func TestKeysRotate(whole *testing.T) {
 		request := map[string]string{"csr": string(csr), "profile": "code-signing", "not_after": end}
 		must1(s.API(s.Client(), s.Token(), "POST", "/api/v1/certificates", request, &struct{}{}))
 		decided("key rotate modules")
+
 		chain := signingKey("modules").Chain
 		inherited := must1(certfile.Parse(must1(certfile.Certificates([]byte(chain)))[0]))
 		if inherited.Subject.CommonName != "Modules" || inherited.NotAfter.Format(time.RFC3339) != end {
@@ -196,11 +203,13 @@ func TestKeysRotate(whole *testing.T) {
 		says(0, "key show cards", "version 1; current is 2")
 		says(0, "key show cards.v2", "version 2; current is 2")
 		says(0, "key disable cards --reason unused")
+
 		destroyable := func() time.Time { // version 2, which version 1 stops
 			var k kms.Description
 			must1(s.API(s.Client(), s.Token(), "GET", "/api/v1/sealing/keys/cards", nil, &k))
 			return k.Versions[1].Destroyable
 		}
+
 		before := destroyable()
 		write(t, policies, "sealing/cards.json", []byte(`{"vendor_backup":true}`))
 		decided("apply -f " + policies)
@@ -212,8 +221,10 @@ func TestKeysRotate(whole *testing.T) {
 		decided("key generate orders --purpose encryption")
 		decided("key rotate orders --every 20d --ahead 2")
 		says(0, "key rotate orders --every 20d", "Nothing to do")
+
 		write(t, policies, "signing/release.json", []byte(`{"total":3}`))
 		says(0, "apply --prune -f "+policies, "Nothing to do")
+
 		turn := func(days, want int) {
 			s.SetClock(time.Now().Add(time.Duration(days) * day))
 			await.Until(t, "the server answers at that time", func() bool { _, code := s.Try("whoami"); return code == 0 })
@@ -221,12 +232,14 @@ func TestKeysRotate(whole *testing.T) {
 				t.Fatalf("day %d: %+v", days, got)
 			}
 		}
+
 		turn(19, 1)
 		turn(41, 3)
 		says(0, "seal "+first+" --key orders --out "+sealed)
 		if out, _ := s.Try("status"); !strings.Contains(out, "key rotate orders --ahead") {
 			t.Error(out)
 		}
+
 		turn(0, 1)
 		says(0, "open "+sealed+" --out -", "one")
 	})
@@ -246,17 +259,20 @@ func TestKeysRotate(whole *testing.T) {
 func TestUsesAreCountedOnce(t *testing.T) {
 	tier.Real(t)
 	t.Parallel()
+
 	cluster := pgcluster.New(t)
 	database := cluster.Database()
 	s := site.NewOn(t, database)
 	s.Start()
 	s.AnotherNode("second").Start()
 	s.Decided("key", "generate", "orders", "--purpose", "encryption")
+
 	const uses = 150
 	client, request := s.Client(), api.SealRequest{Key: "orders", Plaintext: []byte("text")}
 	for range uses {
 		must1(s.API(client, s.Token(), "POST", "/api/v1/sealing/seal", request, &struct{}{}))
 	}
+
 	sql := func(statement string) string {
 		return cluster.SQL(path.Base(must1(url.Parse(database)).Path), statement)
 	}

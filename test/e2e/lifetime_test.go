@@ -38,6 +38,7 @@ type life struct {
 
 func newLife(t *testing.T) *life {
 	tier.Slow(t)
+
 	l := &life{Site: site.New(t), born: time.Now(), dir: t.TempDir()}
 	l.UseMovableClock()
 	l.Start()
@@ -45,6 +46,7 @@ func newLife(t *testing.T) *life {
 	for name, purpose := range map[string]string{"responder": "ocsp", "stamps": "timestamp", "orders": "sealing"} {
 		l.Decided("key", "generate", name, "--purpose", purpose)
 	}
+
 	l.PutInForce(map[string]string{"issuers/issuing": `{"ocsp": {"enabled": true, "key": "responder"}}`})
 	l.token = filepath.Join(l.dir, "token")
 	l.Command(0, "machine", "new-token", "shop", "--lifetime", "8760h", "--out", l.token,
@@ -76,15 +78,18 @@ func (l *life) restartAt(at time.Time) {
 // waiting returns the requests that wait for the officers. Only the server makes any.
 func (l *life) waiting() []api.Approval {
 	l.T.Helper()
+
 	var list api.ApprovalList
 	if err := json.Unmarshal([]byte(l.Command(0, "approve", "list", "--json")), &list); err != nil {
 		l.T.Fatal(err)
 	}
+
 	for _, a := range list.Approvals {
 		if a.Requester != "server" {
 			l.T.Fatalf("a request of %s", a.Requester)
 		}
 	}
+
 	return list.Approvals
 }
 
@@ -102,10 +107,12 @@ func (l *life) approveAll() (successors []string) {
 // warns expects an exit code of chancery status, and findings ("check subject") whose cure is a request that waits.
 func (l *life) warns(code int, findings ...string) {
 	l.T.Helper()
+
 	var status api.Status
 	if err := json.Unmarshal([]byte(site.LastObject(l.Command(code, "status", "--json"))), &status); err != nil {
 		l.T.Fatal(err)
 	}
+
 	waiting := l.waiting()
 	for _, want := range findings {
 		if !slices.ContainsFunc(status.Findings, func(f api.Finding) bool {
@@ -122,23 +129,27 @@ func (l *life) roots() *x509.CertPool { return certfile.Pool(l.Published("/roots
 // verifies checks a chain for its whole life against the published roots, and against the first root alone while that is valid.
 func (l *life) verifies(ders [][]byte) (leaf, issuer *x509.Certificate) {
 	l.T.Helper()
+
 	leaf = must1(x509.ParseCertificate(ders[0]))
 	issuer = must1(x509.ParseCertificate(ders[1]))
 	between, first := x509.NewCertPool(), x509.NewCertPool()
 	for _, der := range ders[1:] {
 		between.AddCert(must1(x509.ParseCertificate(der)))
 	}
+
 	first.AddCert(l.firstRoot)
 	checks := []x509.VerifyOptions{{Roots: l.roots(), CurrentTime: l.Now()}, {Roots: l.roots(), CurrentTime: leaf.NotAfter}}
 	if l.Now().Before(l.firstRoot.NotAfter) {
 		checks = append(checks, x509.VerifyOptions{Roots: first, CurrentTime: l.Now()})
 	}
+
 	for i, o := range checks {
 		o.Intermediates = between
 		if _, err := leaf.Verify(o); err != nil {
 			l.T.Fatalf("%s: check %d of the chain of %s: %v", l.Now().Format(time.DateOnly), i, leaf.Issuer, err)
 		}
 	}
+
 	return leaf, issuer
 }
 
@@ -151,10 +162,12 @@ func (l *life) fetch(req *http.Request) []byte {
 // isGood asks the CRL and the responder that a certificate names.
 func (l *life) isGood(leaf, issuer *x509.Certificate) {
 	l.T.Helper()
+
 	await.Until(l.T, "the CRL is current", func() bool {
 		crl := must1(x509.ParseRevocationList(l.fetch(must1(http.NewRequest("GET", leaf.CRLDistributionPoints[0], nil)))))
 		return crl.CheckSignatureFrom(issuer) == nil && crl.NextUpdate.After(l.Now())
 	})
+
 	ask := must1(http.NewRequest("POST", leaf.OCSPServer[0], strings.NewReader(string(must1(ocsp.CreateRequest(leaf, issuer, nil))))))
 	ask.Header.Set("Content-Type", "application/ocsp-request")
 	answer, err := ocsp.ParseResponseForCert(l.fetch(ask), leaf, issuer)
@@ -176,11 +189,13 @@ func (l *life) byAPI() (leaf *x509.Certificate, out string) {
 // allClientsWork has every kind of client do its work.
 func (l *life) allClientsWork() {
 	l.T.Helper()
+
 	l.account.HTTPClient = l.Client()
 	chain, err := l.http01.Chain(l.account, "www.localhost", &x509.CertificateRequest{DNSNames: []string{"www.localhost"}})
 	if err != nil {
 		l.T.Fatalf("%s: ACME: %v", l.Now().Format(time.DateOnly), err)
 	}
+
 	byACME, _ := l.verifies(chain)
 	byAPI, out := l.byAPI()
 	for _, leaf := range []*x509.Certificate{byACME, byAPI} {
@@ -188,6 +203,7 @@ func (l *life) allClientsWork() {
 			l.T.Errorf("a certificate from %s to %s:\n%s", leaf.NotBefore, leaf.NotAfter, out)
 		}
 	}
+
 	notes := l.TempFile("notes.txt", l.Now().String())
 	l.asProgram("sign", notes, "--timestamp")
 	l.Command(0, "verify", notes, "--trust", l.TempFile("roots.pem", string(l.Published("/roots.pem"))))
@@ -199,6 +215,7 @@ func (l *life) allClientsWork() {
 // Officers do nothing but approve what the CA asks for, and clients never change their settings.
 func TestTwentyFiveYears(t *testing.T) {
 	t.Parallel()
+
 	l := newLife(t)
 	var successors []string
 	for at := l.born; at.Before(l.born.AddDate(26, 0, 0)); at = at.Add(350 * day) {
@@ -207,6 +224,7 @@ func TestTwentyFiveYears(t *testing.T) {
 		l.allClientsWork()
 		l.Command(0, "status")
 	}
+
 	if got, want := strings.Join(successors, " "), "issuing-2 issuing-3 issuing-4 root-2 issuing-5 issuing-6 issuing-7"; got != want {
 		t.Errorf("successors: %s\nwant        %s", got, want)
 	}
@@ -306,6 +324,7 @@ func TestASuccessorFromAClockThatRanAhead(t *testing.T) {
 // The default issuer may not name the server, and the program's certificate is not renewed.
 func TestCertificatesThatNoVoteRenews(t *testing.T) {
 	t.Parallel()
+
 	l := newLife(t)
 	client := filepath.Join(l.dir, "client")
 	l.Command(0, "cert", "issue", "app.lab.internal", "--profile", "tls-client", "--out", client)
@@ -322,6 +341,7 @@ func TestCertificatesThatNoVoteRenews(t *testing.T) {
 // Officers need a running server to enable a key again.
 func TestStartWithADisabledIssuerKey(t *testing.T) {
 	t.Parallel()
+
 	s := site.New(t)
 	s.Start()
 	s.Command(0, "key", "disable", "issuing", "--reason", "a suspicion")
@@ -329,10 +349,12 @@ func TestStartWithADisabledIssuerKey(t *testing.T) {
 	if err := os.Remove(filepath.Join(s.Dir, "journal", "tls", "cert.pem")); err != nil {
 		t.Fatal(err)
 	}
+
 	s.Start()
 	if out := s.Command(1, "status"); !strings.Contains(out, "chancery key enable issuing") {
 		t.Errorf("status:\n%s", out)
 	}
+
 	s.Command(0, "key", "enable", "issuing", "--reason", "unfounded")
 	await.Until(t, "the stopgap is replaced", func() bool {
 		_, code := s.Try("status")
@@ -344,6 +366,7 @@ func TestStartWithADisabledIssuerKey(t *testing.T) {
 // What a power cut leaves is dropped. Other damage needs an operator, and every tool says so.
 func TestDamagedWorkerJournals(t *testing.T) {
 	t.Parallel()
+
 	s := site.New(t)
 	s.Start()
 	s.Stop()
@@ -353,12 +376,14 @@ func TestDamagedWorkerJournals(t *testing.T) {
 			write(t, "", path, change(must1(os.ReadFile(path))))
 		}
 	}
+
 	edit(func(b []byte) []byte { return append(b, make([]byte, 400)...) })
 	s.Start()
 	s.Stop()
 	if !strings.Contains(s.Log.String(), "as after a power cut") {
 		t.Error("the zeros were dropped without a word")
 	}
+
 	edit(func(b []byte) []byte { b[200]++; return b })
 	s.Launch()
 	s.Wait(6)
@@ -367,11 +392,13 @@ func TestDamagedWorkerJournals(t *testing.T) {
 			t.Errorf("no cause and cure in:\n%s", out)
 		}
 	}
+
 	for _, path := range journals {
 		if err := os.Rename(path, path+".damaged"); err != nil {
 			t.Fatal(err)
 		}
 	}
+
 	s.Start()
 	s.OneOrder()
 	s.AuditVerify()

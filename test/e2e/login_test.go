@@ -136,6 +136,7 @@ func (p *past) signedIn(c *pgcluster.Cluster, on *site.KMS, name string) func(ur
 		`INSERT INTO console_session (id, kind, subject, credential, entry, created, seen, stepped, form, roles, op)
 		VALUES ('\x%x', 'officer', '%s', '', '\x%x', %d, %[4]d, %d, 'form', '', '\x%x')`,
 		id[:], name, entry[:], now.UnixMicro(), now.Add(time.Hour).UnixMicro(), id[:16]))
+
 	return func(form url.Values) string {
 		form.Set(kit.FormToken, "form")
 		r := must1(http.NewRequest("POST", on.URL("/console/cli"), strings.NewReader(form.Encode())))
@@ -143,10 +144,12 @@ func (p *past) signedIn(c *pgcluster.Cluster, on *site.KMS, name string) func(ur
 		r.AddCookie(&http.Cookie{Name: kit.CookieName, Value: cookie})
 		resp := must1(on.Client().Do(r))
 		defer resp.Body.Close()
+
 		page := string(must1(io.ReadAll(resp.Body)))
 		if resp.StatusCode != http.StatusOK {
 			p.T.Fatalf("%s\n%s", resp.Status, page)
 		}
+
 		return page
 	}
 }

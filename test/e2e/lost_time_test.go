@@ -74,6 +74,7 @@ func TestAttack_AUD_04_forgedJournal(t *testing.T) {
 		hashes := func(a, b [32]byte) { replace(a[:], b[:]) }
 		leaf, err := audit.DecodeLeaf(e.Leaf)
 		p.Check(err)
+
 		proposal, _ := leaf.Hash(audit.TagProposalHash)
 		switch signature, _ := leaf.Get(audit.TagVote); {
 		case leaf.Op == audit.OpPolicy:
@@ -87,6 +88,7 @@ func TestAttack_AUD_04_forgedJournal(t *testing.T) {
 			replace(ours, theirs)
 			hashes(sha256.Sum256(ours), sha256.Sum256(theirs))
 		}
+
 		line, err := json.Marshal(members{"entry": e})
 		p.Check(err)
 		forged = append(append(forged, line...), '\n')
@@ -115,13 +117,16 @@ func TestAttack_AUD_04_forgedJournal(t *testing.T) {
 func TestAttack_AUD_04_changedWords(t *testing.T) {
 	tier.Real(t)
 	t.Parallel()
+
 	p := newPast(t, "", 1)
 	p.withinLostTime(func() {
 		p.Machine("unsigned", "sealer")
 		p.PutInForce(map[string]string{"sealing/orders": `{"per_hour":3000}`})
 	})
+
 	honest := filepath.Join(t.TempDir(), "request.json")
 	p.Command(0, "audit", "recover", "--config", p.OverlayFile, "--request", honest, "--reason", "the disk died")
+
 	for want, change := range map[string]func(*admin.RecoverParameters){
 		`does not tell the officers "sealing orders`: func(d *admin.RecoverParameters) {
 			d.Back = slices.DeleteFunc(d.Back, func(line string) bool { return strings.HasPrefix(line, "sealing") })
@@ -135,23 +140,28 @@ func TestAttack_AUD_04_changedWords(t *testing.T) {
 		p.Check(err)
 		var decided admin.RecoverParameters
 		p.Check(json.Unmarshal(w.Parameters, &decided))
+
 		change(&decided)
 		text, err := json.Marshal(decided)
 		p.Check(err)
+
 		w.Parameters, err = admin.CanonicalParameters(text)
 		p.Check(err)
 		proposal, err := admin.DecodeProposal(w.Warrant.Proposal)
 		p.Check(err)
+
 		proposal.Parameters = admin.ParametersDigest(w.Parameters)
 		w.Warrant.Proposal, err = proposal.Encode()
 		p.Check(err)
 		changed := filepath.Join(t.TempDir(), "request.json")
 		p.Check(w.Save(changed))
+
 		p.signFile(changed)
 		if out := p.Command(4, "audit", "recover", "--config", p.OverlayFile, "--warrant", changed); !strings.Contains(out, want) {
 			t.Errorf("the refusal lacks %q:\n%s", want, out)
 		}
 	}
+
 	p.recover()
 }
 
@@ -159,6 +169,7 @@ func TestAttack_AUD_04_changedWords(t *testing.T) {
 func TestP12OldDecisionJournal(t *testing.T) {
 	tier.Real(t)
 	t.Parallel()
+
 	p := newPast(t, "", 1)
 	path := p.withinLostTime(func() { p.happen(p.disabling()) })
 	request := func() string {
@@ -168,6 +179,7 @@ func TestP12OldDecisionJournal(t *testing.T) {
 	if said := request(); strings.Contains(said, "WARNING") {
 		t.Errorf("with the whole journal:\n%s", said)
 	}
+
 	whole := p.ReadFile(path)
 	lastLine := strings.LastIndex(strings.TrimSuffix(whole, "\n"), "\n") + 1
 	p.Check(os.Truncate(path, int64(lastLine)))
@@ -175,9 +187,11 @@ func TestP12OldDecisionJournal(t *testing.T) {
 		t.Errorf("without its last line:\n%s", said)
 	}
 	p.Check(os.WriteFile(path, []byte(whole), 0o600))
+
 	p.recover()
 	p.Alarms = true
 	p.Check(os.Remove(path))
+
 	await.Until(t, "its removal raises an alarm", func() bool {
 		out, _ := p.Try("status")
 		return strings.Contains(out, "the decision journal was removed")
@@ -188,6 +202,7 @@ func TestP12OldDecisionJournal(t *testing.T) {
 func TestP12WithoutDecisionJournal(t *testing.T) {
 	tier.Real(t)
 	t.Parallel()
+
 	p := newPast(t, "", 1)
 	p.Check(os.Remove(p.withinLostTime(func() { p.rotation(p.KMS) })))
 	if said := p.recover(); !strings.Contains(said, "there is no decision journal") {
@@ -196,10 +211,12 @@ func TestP12WithoutDecisionJournal(t *testing.T) {
 	if out := p.Command(7, "hsm", "verify"); !strings.Contains(out, "orders.v2") || strings.Contains(out, "destroy") {
 		t.Errorf("hsm verify:\n%s", out)
 	}
+
 	id := p.Asked("sealing", "rotate", "orders")
 	for _, officer := range []string{"officer-1", "officer-2"} {
 		p.Command(0, append([]string{"approve", "sign", id}, site.CommandLine{T: t, S: p.Site}.Officer(officer)...)...)
 	}
+
 	await.Until(t, "the rotation is refused", func() bool { return strings.Contains(p.Command(0, "approve", "show", id), "may hold data") })
 	p.Generate("orders.v3", "sealing", "HMAC-256")
 	p.manifest()
@@ -213,11 +230,13 @@ func TestP12WithoutDecisionJournal(t *testing.T) {
 func TestP12AdoptedCAs(t *testing.T) {
 	tier.Real(t)
 	t.Parallel()
+
 	p := newPast(t, "", 1)
 	old, first, second := newOldCA(t, "Corp CA"), newOldCA(t, "Outer Root"), newOldCA(t, "Next Root")
 	gone := old.issue("gone.corp.example")
 	old.ca("-revoke", gone, "-crl_reason", "superseded")
 	old.ca("-gencrl", "-out", old.in("crl.pem"))
+
 	crl := func() (l *x509.RevocationList) {
 		await.Until(t, "the CRL lists what the old CA revoked", func() bool {
 			l = p.crlOrNil("corp")
@@ -225,6 +244,7 @@ func TestP12AdoptedCAs(t *testing.T) {
 		})
 		return l
 	}
+
 	var lost *x509.RevocationList
 	p.withinLostTime(func() {
 		old.adoptKey(p.Site)
@@ -237,14 +257,17 @@ func TestP12AdoptedCAs(t *testing.T) {
 			p.Decided("ca", "import", "inner", "--cert", root.in("inner.pem"), "--chain", root.in("ca.pem"))
 		}
 	})
+
 	t.Log(p.recover())
 	if now := crl(); now.Number.Cmp(lost.Number) <= 0 || reasonOf(now, serialIn(t, gone)) != 4 {
 		t.Errorf("CRL %v follows the lost %v, with %+v", now.Number, lost.Number, now.RevokedCertificateEntries)
 	}
+
 	for issuer, root := range map[string]*oldCA{"corp": old, "inner": second} {
 		p.Command(0, "cert", "issue", "new.corp.example", "--issuer", issuer, "--out", root.in("new"))
 		program.Must(t, nil, "openssl", "verify", "-CAfile", root.in("ca.pem"), "-untrusted", root.in("new.pem"), root.in("new.pem"))
 	}
+
 	p.holds(p.KMS)
 }
 
@@ -262,6 +285,7 @@ func (p *past) crlOrNil(issuer string) *x509.RevocationList {
 func TestP12MembersAndShares(t *testing.T) {
 	tier.Real(t)
 	t.Parallel()
+
 	p := newPast(t, "", 1)
 	gamma := strings.ReplaceAll("\n"+site.NewBackupToken(t, "gamma"), "\n  ", "\n")
 	p.withinLostTime(func() {
@@ -273,6 +297,7 @@ func TestP12MembersAndShares(t *testing.T) {
 		p.Decided("hsm", "remove", "alpha")
 		p.Decided("hsm", "split-so-pin", "beta")
 	})
+
 	said := p.recover()
 	t.Log(said)
 	p.Command(0, "hsm", "fence", "beta", "--reason", "only gamma is left")

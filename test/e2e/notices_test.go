@@ -40,8 +40,10 @@ func newMailServer(t testing.TB) *mailServer {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	m := &mailServer{t: t, l: l, got: make(chan *mail.Message, 100)}
 	t.Cleanup(func() { l.Close() })
+
 	go func() {
 		for {
 			conn, err := l.Accept()
@@ -51,19 +53,23 @@ func newMailServer(t testing.TB) *mailServer {
 			go m.serve(conn)
 		}
 	}()
+
 	return m
 }
 
 func (m *mailServer) serve(conn net.Conn) {
 	defer conn.Close()
+
 	in, secure, in0 := bufio.NewReader(conn), false, false
 	say := func(s string) { _, _ = io.WriteString(conn, s+"\r\n") }
 	say("220 mail.test")
+
 	for {
 		line, err := in.ReadString('\n')
 		if err != nil {
 			return
 		}
+
 		verb, rest, _ := strings.Cut(strings.TrimRight(line, "\r\n"), " ")
 		switch strings.ToUpper(verb) {
 		case "EHLO":
@@ -72,18 +78,22 @@ func (m *mailServer) serve(conn net.Conn) {
 			} else {
 				say("250-mail.test\r\n250 STARTTLS")
 			}
+
 		case "STARTTLS":
 			say("220 go on")
 			conn = tls.Server(conn, &tls.Config{Certificates: []tls.Certificate{*m.cert.Load()}})
 			in, secure = bufio.NewReader(conn), true
+
 		case "AUTH":
 			in0 = rest == "PLAIN "+base64.StdEncoding.EncodeToString([]byte("\x00ca\x00mail secret"))
 			say(map[bool]string{true: "235 welcome", false: "535 no"}[in0])
+
 		case "DATA":
 			if !secure || !in0 {
 				say("530 sign in first")
 				continue
 			}
+
 			say("354 go on")
 			var b strings.Builder
 			for line = ""; line != ".\r\n"; line, err = in.ReadString('\n') {
@@ -92,15 +102,19 @@ func (m *mailServer) serve(conn net.Conn) {
 				}
 				b.WriteString(line)
 			}
+
 			msg, err := mail.ReadMessage(strings.NewReader(b.String()))
 			if err != nil {
 				m.t.Errorf("%v in %s", err, b.String())
 			}
+
 			m.got <- msg
 			say("250 taken")
+
 		case "QUIT":
 			say("221 bye")
 			return
+
 		default:
 			say("250 ok")
 		}
@@ -175,6 +189,7 @@ publish:
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		letter := next(t, post.got)
 		text, err := io.ReadAll(quotedprintable.NewReader(letter.Body))
 		if err != nil || letter.Header.Get("Subject") != "[chancery] certificate.issued: till-1.pay.example.lab" ||
@@ -195,6 +210,7 @@ publish:
 		s.Kill()
 		pay.Down.Store(false)
 		s.Start()
+
 		n := next(t, pay.Got)
 		c := n.Data.Certificate
 		if n.Type != event.Issued || n.Data.Subject != "till-1.pay.example.lab" || c == nil || c.Serial != cert.Serial ||
@@ -218,6 +234,7 @@ publish:
 			}
 			return l.Number.Int64()
 		}
+
 		await.Until(s.T, "a CRL is published", func() bool { return number() > 0 })
 		before := number()
 		if _, err := s.API(client, token, "POST", "/api/v1/certificates/"+cert.Serial+"/revoke", map[string]string{"reason": "superseded"},
@@ -232,10 +249,12 @@ publish:
 		if n := next(t, ops.Got); n.Type != event.Test {
 			t.Errorf("%+v", n)
 		}
+
 		ops.Down.Store(true)
 		if out := cmd.Run(1, "notices", "test", "ops"); !strings.Contains(out, "status 503") {
 			t.Errorf("%s", out)
 		}
+
 		cmd.Run(1, "notices", "test", "nobody")
 		if len(pay.Got)+len(post.got) > 0 {
 			t.Error("something was told twice")

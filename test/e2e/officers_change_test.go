@@ -27,23 +27,28 @@ func newOfficer(s *site.Site, name string) (public string) {
 // rosters returns the lines "roster …" of the account of each HSM member.
 func rosters(s *site.Site) (out []string) {
 	s.T.Helper()
+
 	files, err := filepath.Glob(filepath.Join(s.Dir, "journal", "*.mandates"))
 	if err != nil || len(files) == 0 {
 		s.T.Fatalf("no accounts of ceremonies: %v", err)
 	}
+
 	for _, f := range files {
 		b, err := os.ReadFile(f)
 		if err != nil {
 			s.T.Fatal(err)
 		}
+
 		known := ""
 		for line := range strings.Lines(string(b)) {
 			if r, ok := strings.CutPrefix(line, "roster "); ok {
 				known += r
 			}
 		}
+
 		out = append(out, known)
 	}
+
 	return out
 }
 
@@ -69,6 +74,7 @@ func TestHSM11OfficersChange(whole *testing.T) {
 	}
 	becomes := func(id, want string) (reason string) {
 		t.Helper()
+
 		var shown struct{ State, Reason string }
 		await.Until(t, "the proposal is in the state that was asked for", func() bool {
 			if _, err := s.API(s.Client(), s.Token(), "GET", "/api/v1/approvals/"+id, nil, &shown); err != nil {
@@ -76,9 +82,11 @@ func TestHSM11OfficersChange(whole *testing.T) {
 			}
 			return shown.State == want || shown.State == "failed"
 		})
+
 		if shown.State != want {
 			t.Fatalf("%s: %s", shown.State, shown.Reason)
 		}
+
 		return shown.Reason
 	}
 	decided := func(id string, officers ...string) {
@@ -116,11 +124,13 @@ func TestHSM11OfficersChange(whole *testing.T) {
 		decided(ask("officer", "remove", "officer-2"), "officer-1", "officer-3")
 		count(3)
 		becomes(waits, "cancelled")
+
 		next := ask("key", "generate", "two", "--purpose", "document", "--algorithm", "P-256")
 		if out, code := program.Run(t, nil, program.Chancery,
 			append([]string{"approve", "sign", next, "--dir", s.Dir}, c.Officer("officer-2")...)...); code == 0 {
 			t.Errorf("ATTACK WORKED: who left approves: %s", out)
 		}
+
 		decided(next, "officer-3", "officer-1")
 		s.AuditVerify()
 		s.ExportVerify()
@@ -133,11 +143,13 @@ func TestHSM11OfficersChange(whole *testing.T) {
 		// The newest change is taken from the database: the tokens know better.
 		exec := func(statements ...string) {
 			t.Helper()
+
 			db, err := sql.Open("sqlite3", filepath.Join(s.Dir, "chancery.db"))
 			if err != nil {
 				t.Fatal(err)
 			}
 			defer db.Close()
+
 			db.SetMaxOpenConns(1)
 			for _, q := range statements {
 				if _, err := db.Exec(q); err != nil {
@@ -145,6 +157,7 @@ func TestHSM11OfficersChange(whole *testing.T) {
 				}
 			}
 		}
+
 		exec("CREATE TABLE kept AS SELECT * FROM roster_change WHERE version = 2", "DELETE FROM roster_change WHERE version = 2")
 		fail(s, 7, "older than those that this token knows")
 		c.Run(7, "audit", "verify")
@@ -161,6 +174,7 @@ func TestHSM11OfficersChange(whole *testing.T) {
 			append([]string{"approve", "sign", "--file", request}, c.Officer("officer-2")...)...); code != 4 {
 			t.Errorf("ATTACK WORKED: who left signs the recovery: %s", out)
 		}
+
 		// Nor when the change is taken from the journal.
 		if err := os.Remove(filepath.Join(s.Dir, "journal", "intents.decisions")); err != nil {
 			t.Fatal(err)

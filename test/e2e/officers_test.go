@@ -116,16 +116,19 @@ func TestOfficers(t *testing.T) {
 // without writes the roster in force without an officer to a file.
 func without(t *testing.T, line site.CommandLine, name string) string {
 	t.Helper()
+
 	var v struct{ Roster map[string]any }
 	if err := json.Unmarshal([]byte(line.Run(0, "officer", "list", "--json")), &v); err != nil {
 		t.Fatal(err)
 	}
+
 	var stay []any
 	for _, o := range v.Roster["officers"].([]any) {
 		if o.(map[string]any)["name"] != name {
 			stay = append(stay, o)
 		}
 	}
+
 	v.Roster["officers"] = stay
 	for _, g := range v.Roster["groups"].([]any) {
 		g := g.(map[string]any)
@@ -137,20 +140,24 @@ func without(t *testing.T, line site.CommandLine, name string) string {
 		}
 		g["members"] = members
 	}
+
 	b, err := json.Marshal(v.Roster)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	file := filepath.Join(t.TempDir(), "roster.json")
 	if err := os.WriteFile(file, b, 0o600); err != nil {
 		t.Fatal(err)
 	}
+
 	return file
 }
 
 // A token can do what it is for, until it is revoked.
 func TestMachineToken(t *testing.T) {
 	t.Parallel()
+
 	s := site.New(t)
 	s.Start()
 	line := site.CommandLine{T: t, S: s}
@@ -159,6 +166,7 @@ func TestMachineToken(t *testing.T) {
 	if err := os.WriteFile(doc, []byte("a document"), 0o600); err != nil {
 		t.Fatal(err)
 	}
+
 	line.Run(0, "machine", "new-token", "build", "--role", "signer,key=document", "--out", file)
 	with := []string{"--server", s.URL(""), "--roots", filepath.Join(s.Dir, "root.pem"), "--token-file", file}
 	as := func(want int, args ...string) string {
@@ -169,13 +177,16 @@ func TestMachineToken(t *testing.T) {
 		}
 		return out
 	}
+
 	if out := as(0, "whoami"); !strings.Contains(out, "machine:build/admin-token") || !strings.Contains(out, "signer,key=document") {
 		t.Errorf("%s", out)
 	}
+
 	as(0, "sign", doc)
 	as(4, "sign", doc, "--key", "other")
 	as(4, "key", "list")
 	as(4, "machine", "new-token", "more", "--role", "signer")
+
 	var list struct {
 		Machines []struct {
 			ID       string
@@ -186,6 +197,7 @@ func TestMachineToken(t *testing.T) {
 		list.Machines[0].LastUsed == nil {
 		t.Fatalf("%+v %v", list, err)
 	}
+
 	line.Run(0, "machine", "revoke", list.Machines[0].ID, "--reason", "test")
 	as(4, "sign", doc)
 	if out := line.Run(0, "machine", "list"); !strings.Contains(out, "revoked") {
@@ -221,6 +233,7 @@ func TestAttack_WEB_10_ClientCertificates(whole *testing.T) {
 	// certify has this CA certify a new key.
 	certify := func(name, profile string) (pair tls.Certificate, serial, certFile, keyFile string) {
 		t.Helper()
+
 		key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 		if err != nil {
 			t.Fatal(err)
@@ -229,20 +242,24 @@ func TestAttack_WEB_10_ClientCertificates(whole *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		var out site.Issued
 		csr := string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE REQUEST", Bytes: der}))
 		if _, err := s.API(client, token, "POST", "/api/v1/certificates", map[string]string{"csr": csr, "profile": profile},
 			&out); err != nil {
 			t.Fatal(err)
 		}
+
 		pkcs8, err := x509.MarshalPKCS8PrivateKey(key)
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		certPEM, keyPEM := []byte(out.Certificate+out.Chain), pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: pkcs8})
 		if pair, err = tls.X509KeyPair(certPEM, keyPEM); err != nil {
 			t.Fatal(err)
 		}
+
 		return pair, out.Serial, save(name+".pem", certPEM), save(name+".key", keyPEM)
 	}
 	pair, serial, certFile, keyFile := certify("robot.example.lab", "tls-client")
@@ -268,21 +285,26 @@ func TestAttack_WEB_10_ClientCertificates(whole *testing.T) {
 	// ask sends one request with a certificate; -1: the handshake failed.
 	ask := func(pair *tls.Certificate, header http.Header) int {
 		t.Helper()
+
 		cfg := &tls.Config{RootCAs: roots, ClientSessionCache: tls.NewLRUClientSessionCache(4)}
 		if pair != nil { // sent whatever the server says that it accepts
 			cfg.GetClientCertificate = func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { return pair, nil }
 		}
+
 		c := &http.Client{Timeout: await.Patience, Transport: &http.Transport{TLSClientConfig: cfg}}
 		defer c.CloseIdleConnections()
+
 		req, err := http.NewRequest("GET", url+"/api/v1/keys", nil)
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		req.Header = header
 		resp, err := c.Do(req)
 		if err != nil {
 			return -1
 		}
+
 		resp.Body.Close()
 		return resp.StatusCode
 	}
@@ -307,22 +329,27 @@ func TestAttack_WEB_10_ClientCertificates(whole *testing.T) {
 			if signer == nil {
 				parent, signer = template, key
 			}
+
 			template.SerialNumber, template.NotBefore, template.NotAfter = big.NewInt(time.Now().UnixNano()), time.Now().
 				Add(-time.Hour), time.Now().Add(time.Hour)
 			der, err := x509.CreateCertificate(rand.Reader, template, parent, key.Public(), signer)
 			if err != nil {
 				t.Fatal(err)
 			}
+
 			return tls.Certificate{Certificate: [][]byte{der}, PrivateKey: key}, key
 		}
+
 		good, err := x509.ParseCertificate(pair.Certificate[0])
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		chain, err := x509.ParseCertificate(pair.Certificate[1])
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		otherCA := &x509.Certificate{Subject: chain.Subject, IsCA: true, BasicConstraintsValid: true, KeyUsage: x509.KeyUsageCertSign}
 		caPair, caKey := self(otherCA, nil, nil)
 		leaf := func() *x509.Certificate {
@@ -331,6 +358,7 @@ func TestAttack_WEB_10_ClientCertificates(whole *testing.T) {
 				KeyUsage: x509.KeyUsageDigitalSignature,
 			}
 		}
+
 		foreign, _ := self(leaf(), otherCA, caKey)
 		foreign.Certificate = append(foreign.Certificate, caPair.Certificate[0])
 		selfSigned, _ := self(&x509.Certificate{
@@ -338,6 +366,7 @@ func TestAttack_WEB_10_ClientCertificates(whole *testing.T) {
 		}, nil, nil)
 		sameName, _, _, _ := certify("robot.example.lab", "tls-client")
 		server, _, _, _ := certify("server.example.lab", "tls-server")
+
 		wrongKey := tls.Certificate{Certificate: pair.Certificate, PrivateKey: sameName.PrivateKey}
 		for name, c := range map[string]struct {
 			pair   *tls.Certificate
@@ -361,6 +390,7 @@ func TestAttack_WEB_10_ClientCertificates(whole *testing.T) {
 				t.Errorf("ATTACK WORKED: %s: %d", name, got)
 			}
 		}
+
 		if out, code := program.Run(t, nil, program.Chancery,
 			"machine", "add-certificate", "web", "--cert",
 			save("server", pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: server.Certificate[0]})),
@@ -381,6 +411,7 @@ func TestAttack_WEB_10_ClientCertificates(whole *testing.T) {
 			_, _ = io.Copy(io.Discard, resp.Body)
 			return resp.StatusCode
 		}
+
 		if got := get(); got != 200 {
 			t.Fatalf("before: %d", got)
 		}
@@ -391,6 +422,7 @@ func TestAttack_WEB_10_ClientCertificates(whole *testing.T) {
 		if got := get(); got != 401 {
 			t.Errorf("ATTACK WORKED: revoked, on an open connection: %d", got)
 		}
+
 		open.CloseIdleConnections()
 		if got := get(); got != 401 && got != -1 {
 			t.Errorf("ATTACK WORKED: revoked, resumed: %d", got)

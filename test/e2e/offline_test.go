@@ -39,12 +39,14 @@ steps:
 // PIN is gone with that.
 func vault(c site.CommandLine) {
 	c.T.Helper()
+
 	configure(c.S, "vault", "    so_pin: file:"+filepath.Join(c.S.Dir, "hsm", "vault", "so-pin")+"\n    role: offline\n")
 	home := filepath.Join(c.S.Dir, "hsm", "vault")
 	text := strings.Replace(c.S.Read("chancery.yaml"), "pin: file:"+home+"/pin\n", "pin: \"shares:\"\n", 1)
 	if err := os.WriteFile(filepath.Join(c.S.Dir, "chancery.yaml"), []byte(text), 0o600); err != nil {
 		c.T.Fatal(err)
 	}
+
 	c.Approve(nil, "hsm", "add", "vault")
 	c.Approve(nil, "hsm", "split-so-pin", "vault", "--threshold", "2") // someone who has the SO PIN can set another user PIN
 	for _, name := range []string{"pin", "so-pin"} {
@@ -52,6 +54,7 @@ func vault(c site.CommandLine) {
 			c.T.Fatal(err)
 		}
 	}
+
 	if err := os.WriteFile(filepath.Join(c.S.Dir, "chancery.yaml"),
 		[]byte(strings.Replace(text, "so_pin: file:"+home+"/so-pin\n", "so_pin: \"shares:\"\n", 1)), 0o600); err != nil {
 		c.T.Fatal(err)
@@ -78,10 +81,12 @@ func member(c site.CommandLine, name string) (m struct{ State, Why, Until string
 // own, and shows that it opens the token.
 func pin(c site.CommandLine) string {
 	c.T.Helper()
+
 	set, _, err := c.S.Database().Cluster().Shares(c.T.Context(), "vault", hsmstore.PINOfUser)
 	if err != nil || set == nil {
 		c.T.Fatalf("shares: %v %v", set, err)
 	}
+
 	var shares []secretsharing.Share
 	for _, name := range []string{"officer-1", "officer-2"} {
 		k, err := admin.LoadOfficerKey(name, filepath.Join(c.S.Dir, "officers", name+".pem"))
@@ -92,12 +97,14 @@ func pin(c site.CommandLine) string {
 		if err != nil {
 			c.T.Fatal(err)
 		}
+
 		one := secretsharing.Share{ID: group.P256.NewScalar().SetUint64(uint64(b[0])), Value: group.P256.NewScalar()}
 		if err := one.Value.UnmarshalBinary(b[1:]); err != nil {
 			c.T.Fatal(err)
 		}
 		shares = append(shares, one)
 	}
+
 	secret, err := secretsharing.Recover(1, shares)
 	if err != nil {
 		c.T.Fatal(err)
@@ -106,18 +113,21 @@ func pin(c site.CommandLine) string {
 	if err != nil {
 		c.T.Fatal(err)
 	}
+
 	sum := sha256.Sum256(append([]byte("chancery/user-pin/v1\n"), b...))
 	pin := base64.RawURLEncoding.EncodeToString(sum[:24])
 	m, err := softhsm.WriteConfig(c.S.Dir, "alpha") // for the path of the module
 	if err != nil {
 		c.T.Fatal(err)
 	}
+
 	list := exec.Command("pkcs11-tool", "--module", m.Module, "--token-label", "chancery-dev-vault", "--login", "--pin", pin,
 		"--list-objects", "--type", "privkey")
 	list.Env = append(os.Environ(), "SOFTHSM2_CONF="+filepath.Join(c.S.Dir, "hsm", "vault", "softhsm2.conf"))
 	if out, err := list.CombinedOutput(); err != nil || !strings.Contains(string(out), "probe") {
 		c.T.Fatalf("the PIN does not open the token: %v\n%s", err, out)
 	}
+
 	return pin
 }
 
@@ -125,10 +135,12 @@ func pin(c site.CommandLine) string {
 // its processes.
 func nowhere(c site.CommandLine, pin string) {
 	c.T.Helper()
+
 	places := []string{c.S.Dir}
 	for _, pid := range append(c.S.Workers(), c.S.Cmd.Process.Pid) {
 		places = append(places, fmt.Sprintf("/proc/%d/cmdline", pid), fmt.Sprintf("/proc/%d/environ", pid))
 	}
+
 	// By a process of its own: anyone who opens and closes a database of SQLite loses its locks.
 	holding := func(text string) string {
 		out, _ := program.Run(c.T, nil, "grep", append([]string{"-raslF", "--", text}, places...)...)
@@ -174,27 +186,32 @@ func TestOfflineRoot(whole *testing.T) {
 		if text := cli.Run(0, "ceremony", "plan", file); strings.Count(text, "offline member vault") != 1 {
 			t.Errorf("plan:\n%s", text)
 		}
+
 		cli.Run(5, "ceremony", "run", file, "--transcript", out, "--no-wait")
 		var waits struct{ Ceremonies []hsmstore.Collection }
 		if err := json.Unmarshal([]byte(cli.Run(0, "hsm", "ceremonies", "--json")), &waits); err != nil || len(waits.Ceremonies) != 1 {
 			t.Fatalf("%+v %v", waits, err)
 		}
+
 		one := waits.Ceremonies[0]
 		forged, err := admin.SealTo(one.Key, "chancery/user-share/v1 ceremony vault "+one.Sets[0].ID,
 			append([]byte{2}, bytes.Repeat([]byte{7}, 32)...))
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		c, token = s.Client(), s.Token()
 		_, err = s.API(c, token, "POST", "/api/v1/hsm/ceremonies/"+one.ID+"/shares",
 			map[string]any{"officer": "officer-2", "set": one.Sets[0].ID, "box": forged}, nil)
 		if err == nil || !strings.Contains(err.Error(), "not a share of this user PIN") {
 			t.Errorf("a forged share: %v", err)
 		}
+
 		give(cli, "officer-1", "officer-1")
 		if text := cli.Run(0, "hsm", "ceremonies"); !strings.Contains(text, "1 of 2 received") || member(cli, "vault").State != "inactive" {
 			t.Errorf("ATTACK WORKED: one officer of two:\n%s", text)
 		}
+
 		give(cli, "officer-2")
 		await.Until(t, "the offline member is up", up)
 		if second := pin(cli); second == first {
@@ -209,6 +226,7 @@ func TestOfflineRoot(whole *testing.T) {
 		for range 4 {
 			s.Approve(s.Waiting("ceremony", "run", file, "--transcript", out))
 		}
+
 		cli.Run(0, "ceremony", "run", file, "--transcript", out)
 		if text := program.Must(t, nil, program.Chancery, "ceremony", "verify", out); strings.Count(text, "signed by     officer-2") != 4 {
 			t.Errorf("transcript:\n%s", text)
@@ -248,18 +266,21 @@ func TestOfflineRoot(whole *testing.T) {
 		// server that ends leaves the member inactive.
 		serial := issuerOf(t, s, "deep-spare").Serial
 		s.Decided("ca", "revoke", "deep-spare", "--cause", "superseded")
+
 		activate := func() {
 			t.Helper()
 			cli.Run(5, "hsm", "activate", "vault", "--no-wait", "--reason", "a CRL is due")
 			give(cli, "officer-2", "officer-1")
 			await.Until(t, "the offline member is up", up)
 		}
+
 		s.Kill()
 		s.Start()
 		refused()
 		if s.OnCRL("deep-root", serial) {
 			t.Error("ATTACK WORKED: an inactive root signed a CRL")
 		}
+
 		activate()
 		await.Until(t, "the revocation is on the CRL of the offline root", func() bool { return s.OnCRL("deep-root", serial) })
 		s.Kill()
@@ -277,6 +298,7 @@ func TestOfflineRoot(whole *testing.T) {
 		if leaf := issueLeaf(t, s, "a.lab.internal"); leaf.Issuer.CommonName != "Deep Issuing" {
 			t.Errorf("before the new issuer took over: %s", leaf.Issuer)
 		}
+
 		rotate()
 		if leaf := issueLeaf(t, s, "b.lab.internal"); leaf.Issuer.CommonName != "Deep Issuing 2" {
 			t.Errorf("after the new issuer took over: %s", leaf.Issuer)
@@ -285,6 +307,7 @@ func TestOfflineRoot(whole *testing.T) {
 			!strings.Contains(text, "not before") {
 			t.Errorf("while the old certificates are valid:\n%s", text)
 		}
+
 		csr, err := site.NewCSR("c.lab.internal")
 		if err != nil {
 			t.Fatal(err)
@@ -304,12 +327,14 @@ func TestOfflineRoot(whole *testing.T) {
 			"0 are revoked now") {
 			t.Errorf("a CRL of an inactive root is fed back: %s", text)
 		}
+
 		begun, ended := 0, 0
 		db := s.Database()
 		head, err := db.Head(t.Context())
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		err = db.Leaves(t.Context(), 0, head.Size, func(_ uint64, b []byte) error {
 			l, err := audit.DecodeLeaf(b)
 			switch l.Op {
@@ -323,6 +348,7 @@ func TestOfflineRoot(whole *testing.T) {
 		if err != nil || begun != 3 || ended != 3 {
 			t.Errorf("the ledger has %d activations and %d ends: %v", begun, ended, err)
 		}
+
 		s.AuditVerify()
 		s.ExportVerify()
 	})
@@ -331,17 +357,20 @@ func TestOfflineRoot(whole *testing.T) {
 // issuerOf returns an issuer as the API shows it.
 func issuerOf(t testing.TB, s *site.Site, name string) (out struct{ Name, Serial string }) {
 	t.Helper()
+
 	var list struct {
 		Issuers []struct{ Name, Serial string }
 	}
 	if _, err := s.API(s.Client(), s.Token(), "GET", "/api/v1/issuers", nil, &list); err != nil {
 		t.Fatal(err)
 	}
+
 	for _, i := range list.Issuers {
 		if i.Name == name {
 			return i
 		}
 	}
+
 	t.Fatalf("there is no issuer %s", name)
 	return out
 }

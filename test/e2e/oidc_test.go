@@ -21,16 +21,19 @@ import (
 // Someone signs in with an OpenID provider and may do what a group of theirs gives, and nothing that is the officers'.
 func TestOIDC(t *testing.T) {
 	t.Parallel()
+
 	provider := idp.New(t)
 	s := site.New(t)
 	secret := filepath.Join(t.TempDir(), "secret")
 	if err := os.WriteFile(secret, []byte(idp.Secret+"\n"), 0o600); err != nil {
 		t.Fatal(err)
 	}
+
 	f, err := os.OpenFile(s.OverlayFile, os.O_APPEND|os.O_WRONLY, 0)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	fmt.Fprintf(f, "oidc:\n  issuer: %s\n  client_id: %s\n  client_secret: file:%s\n  roles:\n    pki: [\"registration-officer\"]\n",
 		provider.URL, idp.ClientID, secret)
 	f.Close()
@@ -39,27 +42,33 @@ func TestOIDC(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	roots := x509.NewCertPool()
 	roots.AppendCertsFromPEM([]byte(s.Read("root.pem")))
 	jar, err := cookiejar.New(nil)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	browser := &http.Client{Jar: jar, Transport: &http.Transport{TLSClientConfig: &tls.Config{RootCAs: roots}}}
 	base := "https://localhost" + port(s.HTTPS) + "/console/"
 	get := func(path string) (int, string) {
 		t.Helper()
+
 		resp, err := browser.Get(base + path)
 		if err != nil {
 			t.Fatal(err)
 		}
 		defer resp.Body.Close()
+
 		b, err := io.ReadAll(resp.Body)
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		return resp.StatusCode, string(b)
 	}
+
 	checkConsoleMounted(t, browser, strings.TrimSuffix(base, "/console/"))
 	if _, page := get("sign-in"); !strings.Contains(page, `id="oidc"`) {
 		t.Fatalf("the page offers no provider:\n%s", page)
@@ -70,11 +79,13 @@ func TestOIDC(t *testing.T) {
 	if code, page := get("signed-in?to=certificates"); code != 200 || !strings.Contains(page, "oidc.example.lab") {
 		t.Fatalf("%d\n%s", code, page)
 	}
+
 	for _, path := range []string{"keys", "approvals", "officers", "officers/invite", "machines/new", "keys/new"} {
 		if code, _ := get(path); code != 403 {
 			t.Errorf("a registration officer by OIDC at %s: %d", path, code)
 		}
 	}
+
 	// They revoke, as they have just authenticated; the ledger knows who.
 	_, page := get("certificates/" + issued.Serial + "/revoke")
 	field := func(name string) string {
@@ -84,6 +95,7 @@ func TestOIDC(t *testing.T) {
 		}
 		return m[1]
 	}
+
 	form := map[string][]string{
 		"form_token": {field("form_token")}, "serial": {field("serial")}, "digest": {field("digest")}, "reason": {"superseded"},
 	}
@@ -91,6 +103,7 @@ func TestOIDC(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	resp.Body.Close()
 	s.AwaitRevoked(issued.Serial)
 	if out, code := program.Run(t, nil, program.Chancery, "audit", "export", "--dir", s.Dir, "--config", s.OverlayFile,

@@ -58,6 +58,7 @@ type tde struct {
 func TestOracleTDE(whole *testing.T) {
 	tier.Real(whole)
 	whole.Parallel()
+
 	t := story.Of(whole)
 	d := newTDE(t, "")
 	t.Step("the page's commands set it up", d.setUp)
@@ -65,6 +66,7 @@ func TestOracleTDE(whole *testing.T) {
 	t.Step("a rekey keeps the earlier key", d.rekey)
 	t.Step("table keys are encrypted as OpenSSL does", d.equalsOpenSSL)
 	t.Step("heartbeats are not recorded", d.heartbeatsAreNotRecorded)
+
 	t.Step("heartbeats outlast the HSMs", d.hsmsAreLost)
 	t.Step("heartbeats outlast the server, and a decryption waits for it", d.serverIsAway)
 	t.Step("heartbeats outlast the agent", d.agentRestarts)
@@ -142,6 +144,7 @@ func (d *tde) importFamilyKey() {
 			-pkeyopt rsa_padding_mode:oaep -pkeyopt rsa_oaep_md:sha1 -pkeyopt rsa_mgf1_md:sha1
 		tr a-f A-F < family.key | basenc -d --base16 | openssl enc -id-aes256-wrap-pad -iv A65959A6 -K $(cat aes.key) >> key.blob
 		printf 'chancery/key-check/v1\n' | openssl mac -digest SHA256 -macopt hexkey:$(cat family.key) HMAC`)
+
 	d.Decided("key", "import", "erp", "--purpose", "encryption", "--session", session, "--blob", d.page.Dir+"/key.blob",
 		"--check-value", check[:32])
 	d.manifest()
@@ -242,6 +245,7 @@ func (d *tde) firstKey() {
 	if value, err := oracle.Begin[[]byte](d.foreground, "Read", d.keys[0].handle)(); err == nil && len(value) > 0 {
 		d.T.Error("the master key can be read")
 	}
+
 	d.backup = filepath.Join(d.T.TempDir(), "backup")
 	d.Stop()
 	site.CopyDatabase(d.T, filepath.Join(d.Dir, "chancery.db"), d.backup)
@@ -253,6 +257,7 @@ func (d *tde) rekey() {
 	d.setKey()
 	d.supported = []byte("second, and longer " + rand.Text())
 	oracle.Call[oracle.Handle](d.foreground, "Create", oracle.Data{Label: supportedLabel, Value: d.supported})
+
 	first := &d.keys[0]
 	first.metadata = []byte("replaced " + rand.Text())
 	object := d.findOne(d.foreground, first.dataLabel(), oracle.DataObject)
@@ -319,12 +324,14 @@ func (d *tde) heartbeatsAreNotRecorded() {
 	if afterFirst == before {
 		d.T.Error("the first heartbeat is not recorded")
 	}
+
 	for range 500 {
 		d.expect("a heartbeat", d.beat(), first)
 	}
 	if added := d.entries() - afterFirst; added != 0 {
 		d.T.Errorf("500 heartbeats have added %d entries", added)
 	}
+
 	await.Until(d.T, "the first key shows its three encryptions", func() bool {
 		return regexp.MustCompile(`aes-encrypt +3 by erp`).MatchString(d.administer("uses"))
 	})
@@ -406,16 +413,19 @@ func (d *tde) isExported() {
 		labels = append(labels, k.label(), k.dataLabel())
 		values = append(values, k.metadata, k.tableKey)
 	}
+
 	records := d.ReadFile(filepath.Join(out, "tenant-keys.jsonl"))
 	for _, label := range labels {
 		if !strings.Contains(records, label) {
 			d.T.Errorf("the export lacks %s", label)
 		}
 	}
+
 	d.Check(filepath.WalkDir(out, func(path string, entry fs.DirEntry, err error) error {
 		if err != nil || entry.IsDir() {
 			return err
 		}
+
 		text := d.ReadFile(path)
 		for _, value := range values {
 			for _, form := range []string{string(value), hex.EncodeToString(value), base64.RawStdEncoding.EncodeToString(value)} {
@@ -424,6 +434,7 @@ func (d *tde) isExported() {
 				}
 			}
 		}
+
 		return nil
 	}))
 }
@@ -447,6 +458,7 @@ func (d *tde) isRestored() {
 		out, _ := d.Try("status")
 		return strings.Contains(out, "data objects cannot be restored")
 	})
+
 	late := d.keys[2]
 	var restored *site.KMS
 	d.checks = append(d.checks, func(on *site.KMS) { restored = on })

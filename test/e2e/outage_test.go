@@ -24,10 +24,12 @@ import (
 // answer returns the status of a request, and whether it says when to retry.
 func answer(s *site.Site, c *http.Client, method, url, body string) (status int, later bool, text string) {
 	s.T.Helper()
+
 	req, err := http.NewRequest(method, url, strings.NewReader(body))
 	if err != nil {
 		s.T.Fatal(err)
 	}
+
 	req.Header.Set("Authorization", "Bearer "+s.Token())
 	req.Header.Set("Content-Type", "application/json")
 	resp, err := c.Do(req)
@@ -35,10 +37,12 @@ func answer(s *site.Site, c *http.Client, method, url, body string) (status int,
 		s.T.Fatal(err)
 	}
 	defer resp.Body.Close()
+
 	b, err := io.ReadAll(resp.Body)
 	if err != nil {
 		s.T.Fatal(err)
 	}
+
 	return resp.StatusCode, resp.Header.Get("Retry-After") != "", string(b)
 }
 
@@ -46,6 +50,7 @@ func answer(s *site.Site, c *http.Client, method, url, body string) (status int,
 // CRLs that it knows, and continues on its own.
 func TestDatabaseComesBack(t *testing.T) {
 	tier.Alone(t)
+
 	c := pgcluster.New(t)
 	url := c.Database()
 	c.Stop(syscall.SIGINT)
@@ -55,6 +60,7 @@ func TestDatabaseComesBack(t *testing.T) {
 	ready := s.Launch()
 	await.Until(t, "the start waits for its database", func() bool { return strings.Contains(s.Log.String(), "startup is waiting for it") })
 	c.Start()
+
 	select {
 	case <-ready:
 	case err := <-s.Exited:
@@ -63,6 +69,7 @@ func TestDatabaseComesBack(t *testing.T) {
 	case <-await.Context(t).Done():
 		t.Fatal("it did not become ready")
 	}
+
 	client := s.Client()
 	up := func() bool { status, _ := s.Get(client, "/readyz"); return status == http.StatusOK }
 	await.Until(t, "/readyz is 200", up)
@@ -70,6 +77,7 @@ func TestDatabaseComesBack(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	request := `{"profile": "tls-server", "csr": ` + quoted(csr) + `}`
 	chain := func(what string) {
 		t.Helper()
@@ -78,12 +86,15 @@ func TestDatabaseComesBack(t *testing.T) {
 			t.Errorf("%s: the CRLs of the chain: %d %s", what, status, text)
 		}
 	}
+
 	chain("running")
 	watcher := filepath.Join(t.TempDir(), "token") // unlike the admin token, it is checked in the database
 	s.Command(0, "machine", "new-token", "watcher", "--role", "auditor", "--out", watcher)
 	s.Command(0, "status", "--token-file", watcher)
+
 	trouble := func(what string) {
 		t.Helper()
+
 		known := s.CRL("issuing")
 		began := time.Now()
 		status, later, text := answer(s, client, "POST", s.URL("/api/v1/certificates"), request)
@@ -95,6 +106,7 @@ func TestDatabaseComesBack(t *testing.T) {
 		if status, later, text := answer(s, client, "GET", s.URL("/readyz"), ""); status != http.StatusServiceUnavailable || !later {
 			t.Errorf("%s: readyz: %d %s", what, status, text)
 		}
+
 		began = time.Now()
 		m := scrape(t, monitor)
 		await.Within(t, what+": the metrics", time.Since(began), 10*time.Second)
@@ -102,18 +114,21 @@ func TestDatabaseComesBack(t *testing.T) {
 			m.total("chancery_hsm_member_state", "state", "up") != 2 || m.total("chancery_end_timestamp_seconds", "kind", "crl") == 0 {
 			t.Errorf("%s: metrics: %v", what, m)
 		}
+
 		if text := s.Command(1, "status", "--token-file", watcher); !strings.Contains(text, "the CRL issuing.crl is not being renewed") {
 			t.Errorf("%s: status: %s", what, text)
 		}
 		if l := s.CRL("issuing"); l.Number.Cmp(known.Number) != 0 {
 			t.Errorf("%s: CRL %v, was %v", what, l.Number, known.Number)
 		}
+
 		var clients sync.WaitGroup
 		for range 8 {
 			clients.Go(func() { chain(what) })
 		}
 		clients.Wait()
 	}
+
 	back := func(what string) {
 		t.Helper()
 		await.Until(t, "/readyz is 200 after it was "+what, up)
@@ -121,8 +136,10 @@ func TestDatabaseComesBack(t *testing.T) {
 			t.Errorf("after it was %s: %d %s", what, status, text)
 		}
 	}
+
 	thaw := c.Freeze()
 	t.Cleanup(thaw)
+
 	trouble("hanging")
 	thaw()
 	back("hanging")
@@ -193,15 +210,18 @@ ssize_t write(int fd, const void *b, size_t n)
 // preloaded compiles a library that is loaded before the C library.
 func preloaded(t *testing.T, source string) string {
 	t.Helper()
+
 	gcc, err := exec.LookPath("gcc")
 	if err != nil {
 		t.Skip("gcc is missing, which compiles the library; apt install gcc libc6-dev")
 	}
+
 	dir := t.TempDir()
 	src, lib := filepath.Join(dir, "lib.c"), filepath.Join(dir, "lib.so")
 	if err := os.WriteFile(src, []byte(source), 0o600); err != nil {
 		t.Fatal(err)
 	}
+
 	program.Must(t, nil, gcc, "-shared", "-fPIC", "-O1", "-Wall", "-Werror", "-o", lib, src, "-ldl")
 	return lib
 }
@@ -210,6 +230,7 @@ func preloaded(t *testing.T, source string) string {
 // whose port is taken is fixed by another address.
 func TestFullDiskComesBack(t *testing.T) {
 	t.Parallel()
+
 	flag := filepath.Join(t.TempDir(), "full")
 	s := site.New(t)
 	s.Env = []string{"LD_PRELOAD=" + preloaded(t, fullDisk), "DISK_FULL=" + flag, "DISK_PATH=chancery.db"}
@@ -217,6 +238,7 @@ func TestFullDiskComesBack(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	fail(s, 1, "listen.http", "name another address")
 	taken.Close()
 	s.HTTP = ports.Addr(t)
@@ -225,6 +247,7 @@ func TestFullDiskComesBack(t *testing.T) {
 	if _, err := s.Issue(client, token, "before.example.org"); err != nil {
 		t.Fatal(err)
 	}
+
 	for disk, content := range map[string]string{"full": "", "read-only": "ro"} {
 		if err := os.WriteFile(flag, []byte(content), 0o600); err != nil {
 			t.Fatal(err)
@@ -232,6 +255,7 @@ func TestFullDiskComesBack(t *testing.T) {
 		if _, err := s.Issue(client, token, "full.example.org"); err == nil || !strings.Contains(err.Error(), ": 503 ") {
 			t.Errorf("on a %s disk: %v", disk, err)
 		}
+
 		await.Until(t, "/readyz is 503", func() bool {
 			status, _ := s.Get(client, "/readyz")
 			return status == http.StatusServiceUnavailable
@@ -239,10 +263,12 @@ func TestFullDiskComesBack(t *testing.T) {
 		if err := os.Remove(flag); err != nil {
 			t.Fatal(err)
 		}
+
 		await.Until(t, "/readyz is 200", func() bool { status, _ := s.Get(client, "/readyz"); return status == http.StatusOK })
 		if _, err := s.Issue(client, token, "after.example.org"); err != nil {
 			t.Error(err)
 		}
 	}
+
 	s.Settled()
 }

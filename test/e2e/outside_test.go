@@ -71,13 +71,16 @@ func TestChainsOfOthers(whole *testing.T) {
 			write(t, root.dir, "both.pem", []byte(s.ReadFile(root.in("ca.pem"))+s.ReadFile(root.in("inner.pem"))))
 			s.Decided("ca", "import", name, "--cert", root.in("both.pem"))
 		}
+
 		s.Decided("key", "generate", "inner", "--purpose", "issuer", "--subject", "O=Corp,CN=Inner CA")
 		certify("inner")
 		says(s.Command(0, "ca", "show", "inner"), "CN=Outer Root,O=Corp (external)")
 		says(s.Command(1, "ca", "revoke", "inner", "--cause", "cACompromise"), "signed by an external CA")
+
 		rotate := []string{"ca", "rotate", "inner", "--compromised"}
 		s.Approve(s.Asked(rotate...))
 		says(s.Command(0, rotate...), "chancery ca csr inner-2 --out", "CN=Outer Root,O=Corp revokes the certificate of inner")
+
 		certify("inner-2")
 		s.Approve(s.Asked(rotate...))
 		says(s.Command(0, rotate...), "Have CN=Outer Root,O=Corp revoke the certificate of inner, serial 1000")
@@ -89,8 +92,10 @@ func TestChainsOfOthers(whole *testing.T) {
 			"--reason", "ticket 4711")
 		says(s.Command(0, "approve", "show", id), "CN=Mesh CA,O=Corp", "ticket 4711", "CAs below  0",
 			"only names dns:mesh.test, uri:cluster.local")
+
 		s.Approve(id)
 		s.Command(0, "ca", "show", "mesh", "--out", file)
+
 		for name, verdict := range map[string]string{"a.mesh.test": ": OK", "a.else.test": "permitted subtree violation"} {
 			leaf := s.TempFile("leaf.pem", program.Must(t, nil, "openssl", "req", "-x509", "-key", key, "-CA", file, "-CAkey", key,
 				"-config", os.DevNull, "-subj", "/O=Corp", "-addext", "subjectAltName=DNS:"+name))
@@ -117,6 +122,7 @@ func TestChainsOfOthers(whole *testing.T) {
 		renewed := s.Decided("ca", "sign", "mesh", "--csr", csr)["serial"].(string)
 		says(s.Command(0, "ca", "show", "mesh"), renewed, "dns:mesh.test, uri:cluster.local\n", "other certificate")
 		says(s.Command(0, "ca", "list"), "key elsewhere", "renewed")
+
 		s.Decided("ca", "revoke", "mesh", "--cause", "cessationOfOperation")
 		await.Until(t, "both are on the CRL", func() bool { return s.OnCRL("root", renewed) && s.OnCRL("root", serialIn(t, file)) })
 		await.Until(t, "OCSP says so", func() bool {

@@ -22,13 +22,16 @@ func TestOlderPolicyRequestUndoesNothing(t *testing.T) {
 	}
 	fails := func(id string) {
 		t.Helper()
+
 		const why = "the policy of web was changed in the meantime"
 		if shown := s.Command(0, "approve", "show", id); !strings.Contains(shown, "can no longer work: "+why) {
 			t.Errorf("before the vote:\n%s", shown)
 		}
+
 		for _, officer := range []string{"officer-1", "officer-2"} {
 			s.Try("approve", "sign", id, "--officer", officer, "--key", filepath.Join(s.Dir, "officers", officer+".pem"))
 		}
+
 		await.Until(t, "the request has failed", func() bool {
 			shown, _ := s.Try("approve", "show", id)
 			return strings.Contains(shown, id+", failed") && strings.Contains(shown, why)

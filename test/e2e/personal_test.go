@@ -49,6 +49,7 @@ func asking(name, mail string) *x509.CertificateRequest {
 // issueTo gets a certificate through the API for such a request, and writes it to a file.
 func issueTo(s *site.Site, name, mail string) (got site.Issued, file string) {
 	s.T.Helper()
+
 	k, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {
 		s.T.Fatal(err)
@@ -57,17 +58,20 @@ func issueTo(s *site.Site, name, mail string) (got site.Issued, file string) {
 	if err != nil {
 		s.T.Fatal(err)
 	}
+
 	csr := string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE REQUEST", Bytes: der}))
 	if _, err := s.API(s.Client(), s.Token(), "POST", "/api/v1/certificates", map[string]string{"csr": csr, "profile": "tls-server"},
 		&got); err != nil {
 		s.T.Fatal(err)
 	}
+
 	return got, s.TempFile(got.Serial+".pem", got.Certificate)
 }
 
 // holds reports whether a value is in the database: in its files, or in a dump.
 func holds(s *site.Site, value string) bool {
 	s.T.Helper()
+
 	if !strings.HasPrefix(s.DatabaseURL, "sqlite:") {
 		found, _ := filepath.Glob("/usr/lib/postgresql/*/bin/pg_dump")
 		if len(found) == 0 {
@@ -76,6 +80,7 @@ func holds(s *site.Site, value string) bool {
 		dump := program.Must(s.T, nil, found[len(found)-1], "--dbname="+s.DatabaseURL)
 		return strings.Contains(dump, value) || strings.Contains(dump, hex.EncodeToString([]byte(value)))
 	}
+
 	for _, end := range []string{"-wal", ""} { // the way that pages move
 		b, err := os.ReadFile(strings.TrimPrefix(s.DatabaseURL, "sqlite:") + end)
 		if err != nil {
@@ -85,6 +90,7 @@ func holds(s *site.Site, value string) bool {
 			return true
 		}
 	}
+
 	return false
 }
 
@@ -124,6 +130,7 @@ func erasing(t *testing.T, s *site.Site) {
 
 	proof := func(serial string) string {
 		t.Helper()
+
 		var out string
 		await.Until(s.T, "the certificate has a proof", func() bool {
 			resp, err := s.Client().Get(s.URL("/api/v1/certificates/" + serial + "/proof"))
@@ -136,6 +143,7 @@ func erasing(t *testing.T, s *site.Site) {
 			out = b.String()
 			return resp.StatusCode == http.StatusOK
 		})
+
 		return out
 	}
 
@@ -292,6 +300,7 @@ func erasing(t *testing.T, s *site.Site) {
 // inFolder reports whether a value appears in a file of a folder.
 func inFolder(t testing.TB, dir, value string) (found bool) {
 	t.Helper()
+
 	err := filepath.WalkDir(dir, func(path string, d fs.DirEntry, err error) error {
 		if err != nil || d.IsDir() {
 			return err
@@ -303,6 +312,7 @@ func inFolder(t testing.TB, dir, value string) (found bool) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	return found
 }
 
@@ -321,11 +331,13 @@ func tamperBeside(t *testing.T, dir string, intent uint64) {
 				} else {
 					out = append(out, rec...)
 				}
+
 				b = b[n:]
 			}
 			return out
 		}
 	}
+
 	flip := func(v []byte) []byte { v[len(v)-1] ^= 1; return v }
 	for name, x := range map[string]struct {
 		file, says string
@@ -396,6 +408,7 @@ func TestAttack_AUD_17(whole *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		resp.Body.Close()
 		b := site.NewBrowser(t)
 		b.Authenticator(webauthn.AuthenticatorTransportInternal)
@@ -403,15 +416,18 @@ func TestAttack_AUD_17(whole *testing.T) {
 		_, secrets["link"], _ = strings.Cut(link, "#")
 		b.Admitted(site.CommandLine{T: t, S: s}, link)
 		b.SignIn(base)
+
 		got, err := chromedp.Call(b.Ctx, network.GetCookies, network.GetCookiesParams{URLs: []string{base}})
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		for _, c := range got.Cookies {
 			if c.Name == "__Host-chancery" {
 				secrets["session cookie"] = c.Value
 			}
 		}
+
 		token2, err := chromedp.Run(b.Ctx, chromedp.Evaluate[string](`document.querySelector('input[name=form_token]').value`))
 		if secrets["form token"] = token2; err != nil || len(token2) != 64 || len(secrets["session cookie"]) != 64 {
 			t.Fatalf("no session: %v", err)
@@ -424,6 +440,7 @@ func TestAttack_AUD_17(whole *testing.T) {
 		_, _ = s.API(s.Client(), guess, "GET", "/api/v1/certificates", nil, nil)
 		const body = "canary-api-body"
 		secrets["body"] = body
+
 		for _, b := range []any{
 			map[string]string{"csr": body, "profile": body}, map[string]string{body: body},
 			map[string]string{"csr": "-----BEGIN PRIVATE KEY-----\n" + body + "\n-----END PRIVATE KEY-----", "profile": "tls-server"},
@@ -442,6 +459,7 @@ func TestAttack_AUD_17(whole *testing.T) {
 		if _, err := c.Register(t.Context(), &acme.Account{Contact: []string{"mailto:" + contact}}, acme.AcceptTOS); err != nil {
 			t.Fatal(err)
 		}
+
 		if _, err := site.NewResponder(t, s.Challenge).Certificate(c, "canary.localhost", asking("canary.localhost", contact)); err != nil {
 			t.Fatal(err)
 		}
@@ -451,9 +469,11 @@ func TestAttack_AUD_17(whole *testing.T) {
 		if len(sent.parts) < 8 {
 			t.Fatalf("%d parts of JWS", len(sent.parts))
 		}
+
 		for i, part := range sent.parts {
 			secrets[fmt.Sprintf("JWS part %d", i)] = part
 		}
+
 		s.AuditVerify()
 		s.Stop() // what was refused is in the ledger, too
 	})
@@ -464,6 +484,7 @@ func TestAttack_AUD_17(whole *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		places := map[string][]byte{"server log": []byte(s.Log.String() + strings.ReplaceAll(s.Banner, link, ""))}
 		kinds := map[string]uint64{}
 		err = db.Leaves(t.Context(), 0, head.Size, func(i uint64, b []byte) error {
@@ -481,14 +502,17 @@ func TestAttack_AUD_17(whole *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		for kind, n := range map[string]uint64{"signed in": 1, "console:sign-in": 1, "api:unauthorized": 1, "acme:rejectedIdentifier": 1} {
 			if kinds[kind] != n {
 				t.Errorf("%d entries of %s, want %d: %v", kinds[kind], kind, n, kinds)
 			}
 		}
+
 		out := filepath.Join(t.TempDir(), "export")
 		program.Must(t, nil, program.Chancery, "audit", "export", "--dir", s.Dir, "--config", s.OverlayFile, "--out", out,
 			"--with-openings")
+
 		for _, dir := range []string{filepath.Join(s.Dir, "journal"), out} {
 			err := filepath.WalkDir(dir, func(path string, d fs.DirEntry, err error) error {
 				if err == nil && !d.IsDir() {
@@ -500,15 +524,18 @@ func TestAttack_AUD_17(whole *testing.T) {
 				t.Fatal(err)
 			}
 		}
+
 		places["lines"] = []byte(program.Must(t, nil, program.Chancery, "audit", "export", "--dir", s.Dir, "--config", s.OverlayFile,
 			"--format", "jsonl"))
 		if len(places) < 8 || len(places["leaves"]) < 10_000 || len(places["server log"]) < 1000 {
 			t.Fatalf("%d places", len(places))
 		}
+
 		for what, secret := range secrets {
 			if len(secret) < 4 {
 				t.Fatalf("%s is %q", what, secret)
 			}
+
 			sum := sha256.Sum256([]byte(secret)) // nor an unsalted hash, which can be guessed
 			for where, b := range places {
 				openings := strings.HasSuffix(where, "openings.bin") && strings.HasPrefix(what, "contact") // as the subject of the CSR
@@ -534,13 +561,16 @@ func (w *wire) RoundTrip(r *http.Request) (*http.Response, error) {
 		if _, err := b.ReadFrom(r.Body); err != nil {
 			return nil, err
 		}
+
 		for _, m := range regexp.MustCompile(`"(payload|signature)":"([^"]{24,})"`).FindAllStringSubmatch(b.String(), -1) {
 			w.parts = append(w.parts, m[2])
 		}
+
 		r.Body = http.NoBody
 		r = r.Clone(r.Context())
 		r.Body = readCloser{&b}
 	}
+
 	return w.next.RoundTrip(r)
 }
 

@@ -14,6 +14,7 @@ import (
 // A PostgreSQL that may lose a commit, or a role that may change the ledger, ends the start.
 func TestPostgresRefused(t *testing.T) {
 	t.Parallel()
+
 	for setting, says := range map[string]string{
 		"fsync=off": "fsync", "full_page_writes=off": "full_page_writes", "synchronous_commit=off": "synchronous_commit",
 	} {
@@ -22,6 +23,7 @@ func TestPostgresRefused(t *testing.T) {
 			fail(s, 1, says, "reload")
 		})
 	}
+
 	c := pgcluster.New(t)
 	t.Run("superuser", func(t *testing.T) {
 		s, url := site.New(t), c.Database()
@@ -29,6 +31,7 @@ func TestPostgresRefused(t *testing.T) {
 		s.Overlay("database: postgres://postgres@" + rest + "\n")
 		fail(s, 1, "superuser", "CREATE ROLE")
 	})
+
 	t.Run("no server", func(t *testing.T) {
 		s := site.New(t)
 		s.Overlay("database: postgres://nobody:s3cret@/chancery?host=/nonexistent\n")
@@ -38,12 +41,14 @@ func TestPostgresRefused(t *testing.T) {
 			t.Errorf("the error shows the password: %s", out)
 		}
 	})
+
 	t.Run("the role can only add", func(t *testing.T) {
 		url := c.Database()
 		db, err := tables.Open(context.Background(), url)
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		db.Close()
 		name, _, _ := strings.Cut(strings.TrimPrefix(url, "postgres://"), "@")
 		for _, table := range []string{"ledger_leaf", "ledger_tile"} {
@@ -52,6 +57,7 @@ func TestPostgresRefused(t *testing.T) {
 				t.Errorf("rights on %s: %s, want INSERT alone", table, got)
 			}
 		}
+
 		// Taken back by the owner, the next start refuses.
 		c.SQL(name, "GRANT DELETE ON ledger_leaf TO "+name)
 		if _, err := tables.Open(context.Background(), url); err == nil || !strings.Contains(err.Error(), "REVOKE") {

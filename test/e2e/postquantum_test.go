@@ -32,6 +32,7 @@ func postQuantumCeremony(t testing.TB) string {
 // A new development CA certifies ML-DSA keys, though its HSMs have none, and says so when asked for such a key.
 func TestPostQuantum_WithoutAnHSM(t *testing.T) {
 	t.Parallel()
+
 	s := site.New(t)
 	s.Start()
 	out := filepath.Join(t.TempDir(), "www")
@@ -40,10 +41,12 @@ func TestPostQuantum_WithoutAnHSM(t *testing.T) {
 	if k, ok := pair.Leaf.PublicKey.(*mldsa.PublicKey); !ok || k.Parameters() != mldsa.MLDSA65() {
 		t.Errorf("the key is a %T", pair.Leaf.PublicKey)
 	}
+
 	s.Command(0, "cert", "issue", "jo@example.lab", "--profile", "smime", "--key", out+".key", "--out", out+"-mail")
 	if usage := site.Certificate(t, out+"-mail.pem").KeyUsage; usage != x509.KeyUsageDigitalSignature { // RFC 9881 §5
 		t.Errorf("key usage %b", usage)
 	}
+
 	file := s.TempFile("pq.yaml", postQuantumCeremony(t))
 	generate := func(more ...string) []string {
 		return append([]string{"key", "generate", "k", "--algorithm", "ML-DSA-44"}, more...)
@@ -60,9 +63,11 @@ func TestPostQuantum_WithoutAnHSM(t *testing.T) {
 			t.Errorf("%v: exit code %d, and it does not say %q:\n%s", args, code, says, out)
 		}
 	}
+
 	if out := program.Must(t, nil, program.Chancery, "ceremony", "rehearse", file); !strings.Contains(out, "P-384 keys stand in") {
 		t.Errorf("rehearsal:\n%s", out)
 	}
+
 	shown := s.RunCeremony(s.TempFile("wider.yaml", `ceremony: Wider
 steps:
 - intermediate: {name: bound, issuer: root, subject: {CN: Bound}, permit: ["dns:example.lab"]}
@@ -75,6 +80,7 @@ steps:
 			t.Errorf("the officers are not told that %s gives more names:\n%s", profile, shown)
 		}
 	}
+
 	for _, group := range []tls.CurveID{tls.X25519MLKEM768, tls.SecP256r1MLKEM768, tls.SecP384r1MLKEM1024} {
 		config := s.Client().Transport.(*http.Transport).TLSClientConfig.Clone()
 		config.CurvePreferences, config.ServerName = []tls.CurveID{group}, "localhost"
@@ -135,6 +141,7 @@ func TestPostQuantum(whole *testing.T) {
 		if !bytes.Equal(s.Published("/roots.pem"), classicalRoots) {
 			t.Error("/roots.pem has changed")
 		}
+
 		write(t, dir, "roots.pem", s.Published("/roots.pem?include=post-quantum"))
 		write(t, dir, "classical.pem", classicalRoots)
 		out, _ := s.Try("hsm", "backup", "old", "--designate")
@@ -156,6 +163,7 @@ func TestPostQuantum(whole *testing.T) {
 		for _, name := range []string{"alpha", "gamma"} {
 			s.Command(0, "hsm", "fence", name, "--reason", "away")
 		}
+
 		await.Until(t, "status names the issuer", func() bool {
 			out, _ := s.Try("status")
 			return strings.Contains(out, "The issuer pq-issuing signs no") && strings.Contains(out, "need pq-root are refused")
@@ -163,6 +171,7 @@ func TestPostQuantum(whole *testing.T) {
 		if status, body := s.Get(s.Client(), "/readyz"); status != http.StatusOK {
 			t.Errorf("/readyz: %d %s", status, body)
 		}
+
 		for _, name := range []string{"alpha", "gamma"} {
 			s.Command(0, "hsm", "admit", name, "--reason", "back")
 		}
@@ -193,6 +202,7 @@ func TestPostQuantum(whole *testing.T) {
 		await.Until(t, "it is on the CRL", func() bool { return s.OnCRL("pq-issuing", serial) })
 		write(t, dir, "crls.pem", s.Published("/crl/pq-issuing/all.pem"))
 		write(t, dir, "issuer.pem", certfile.PEM(s.Published("/ca/pq-issuing.cer")))
+
 		for name, want := range map[string][2]string{"www.pem": {": OK", ": good"}, "gone.pem": {"certificate revoked", ": revoked"}} {
 			out, _ := verify(name, "-crl_check_all", "-CRLfile", in("crls.pem"))
 			says(out, want[0])
@@ -206,12 +216,14 @@ func TestPostQuantum(whole *testing.T) {
 			must1(tls.LoadX509KeyPair(in("www.pem"), in("www.key"))),
 		}}))
 		defer l.Close()
+
 		go func() {
 			if conn, err := l.Accept(); err == nil {
 				_, _ = io.Copy(io.Discard, conn)
 				conn.Close()
 			}
 		}()
+
 		connect := []string{"s_client", "-brief", "-verify_return_error", "-verify_hostname", "localhost", "-connect"}
 		says(ssl(append(connect, l.Addr().String(), "-CAfile", in("roots.pem"))...), "Verification: OK", "mldsa44", "X25519MLKEM768")
 		says(ssl(append(connect, s.HTTPS, "-CAfile", in("classical.pem"))...), "Verification: OK", "X25519MLKEM768")
@@ -228,6 +240,7 @@ func TestPostQuantum(whole *testing.T) {
 		if c := lego("old"); c.SignatureAlgorithm != x509.ECDSAWithSHA256 {
 			t.Errorf("without a profile: %v", c.SignatureAlgorithm)
 		}
+
 		c := lego("new", "--profile", "tls-server-pq", "--key-type", "MLDSA65")
 		if c.SignatureAlgorithm != x509.MLDSA65 || c.PublicKeyAlgorithm != x509.MLDSA {
 			t.Errorf("with the profile: a key of %v, signed with %v", c.PublicKeyAlgorithm, c.SignatureAlgorithm)
@@ -250,19 +263,23 @@ func TestPostQuantum(whole *testing.T) {
 					"-in", s.TempFile("clear", text), "-out", in("body"))
 				return s.ReadFile(in("body"))
 			}
+
 			head, der := s.ReadFile(in("head")), s.ReadFile(in("key.der"))
 			ssl("pkey", "-in", in("code.key"), "-pubout", "-out", in("public.pem"))
 			args := []string{"key", "import", "release", "--session", session, "--public-key", in("public.pem"), "--purpose", "code"}
 			out, _ := s.Try(append(args, "--blob", in("key.der"))...)
 			says(out, "may be the key itself")
+
 			out, _ = s.Try(append(args, "--blob", s.TempFile("blob", head+wrap(der[:4096])+wrap(der[4096:])))...) // as OpenSSL 3 does
 			says(out, "in two pieces")
 			return s.Asked(append(args, "--blob", s.TempFile("blob", head+wrap(der)))...)
 		}
+
 		wrong := imported("theirs.key")
 		for _, officer := range []string{"officer-1", "officer-2"} {
 			s.Try("approve", "sign", wrong, "--officer", officer, "--key", filepath.Join(s.Dir, "officers", officer+".pem"))
 		}
+
 		await.Until(t, "another key is refused", func() bool {
 			out, _ := s.Try("approve", "show", wrong)
 			return strings.Contains(out, "failed")
@@ -279,6 +296,7 @@ func TestPostQuantum(whole *testing.T) {
 		if size := len(s.ReadFile(in("exported"))); size < 4896 {
 			t.Errorf("%d bytes", size)
 		}
+
 		for _, args := range [][]string{{"key", "rotate", "large"}, {"ca", "rotate", "pq-issuing", "--one-vote"}} {
 			id := s.Asked(args...)
 			says(s.Command(0, "approve", "show", id), "HSM delta has no ML-DSA")
@@ -298,11 +316,13 @@ func TestPostQuantum(whole *testing.T) {
 	t.Step("the server keeps a classical certificate when the default issuer is post-quantum", func() {
 		file := s.TempFile("default.yaml", "ceremony: Default\nsteps:\n- default_issuer: {issuer: pq-issuing}\n")
 		says(s.RunCeremony(file), "clients without ML-DSA cannot check the certificates of pq-issuing")
+
 		s.Command(0, "hsm", "backup", "far", "--out", in("backup"), "--verify")
 		s.Stop()
 		if err := os.Remove(filepath.Join(s.Dir, "journal", "tls", "cert.pem")); err != nil {
 			t.Fatal(err)
 		}
+
 		s.Start()
 		if c := site.Certificate(t, filepath.Join(s.Dir, "journal", "tls", "cert.pem")); c.SignatureAlgorithm != x509.ECDSAWithSHA256 {
 			t.Errorf("it is signed with %v", c.SignatureAlgorithm)
@@ -317,12 +337,14 @@ func TestPostQuantum(whole *testing.T) {
 			"listen: {https: '%s', http: '%s'}\npublic_url: https://localhost%s\npublic_http_url: http://localhost%s\nnode_id: second\n"+
 				"database: %s\nledger:\n  journal: %s\nhsm:\n  members:\n%s",
 			n.HTTPS, n.HTTP, port(n.HTTPS), port(n.HTTP), n.DatabaseURL, filepath.Join(n.Dir, "journal", "intents"), far))
+
 		restore := append([]string{"hsm", "restore"}, ledger...)
 		program.Must(t, nil, program.Chancery, append(restore, "--request", in("warrant.json"))...)
 		for _, officer := range []string{"officer-1", "officer-2"} {
 			program.Must(t, nil, program.Chancery, "approve", "sign", "--file", in("warrant.json"), "--officer", officer,
 				"--key", filepath.Join(s.Dir, "officers", officer+".pem"))
 		}
+
 		program.Must(t, nil, program.Chancery, append(restore, "--config", filepath.Join(n.Dir, "chancery.yaml"),
 			"--warrant", in("warrant.json"), "--admin-token", filepath.Join(n.Dir, "admin.token"))...)
 		n.Start()
@@ -332,6 +354,7 @@ func TestPostQuantum(whole *testing.T) {
 			out, _ := verify(name, "-crl_check_all", "-CRLfile", in("crls.pem"))
 			says(out, want)
 		}
+
 		n.Stop()
 		n.AuditVerify()
 	})

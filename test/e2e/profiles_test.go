@@ -49,6 +49,7 @@ func TestProfiles(whole *testing.T) {
 			"--csr", csr); !strings.Contains(out, "key_usages") {
 			t.Errorf("a misspelt member:\n%s", out)
 		}
+
 		write("policies/server/server.yaml", "issuer: issuing\n")
 		if out := s.Command(0, "apply", "-f", filepath.Join(dir, "policies"), "--plan"); !strings.Contains(out, "+ profile web") ||
 			!strings.Contains(out, "+ server server") {
@@ -62,11 +63,13 @@ func TestProfiles(whole *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		out := map[string]any{}
 		status, err := s.API(c, token, "POST", "/api/v1/certificates", map[string]string{"csr": csr, "profile": profile}, &out)
 		if err != nil {
 			out["problem"] = err.Error()
 		}
+
 		return status, out
 	}
 
@@ -74,6 +77,7 @@ func TestProfiles(whole *testing.T) {
 		if status, _ := ask("web", "a.lab.internal"); status != 400 {
 			t.Errorf("a profile that is not in force: %d", status)
 		}
+
 		s.Decided("apply", "-f", filepath.Join(dir, "policies"))
 		if out := s.Command(0, "apply", "-f", filepath.Join(dir, "policies"), "--plan"); !strings.Contains(out, "Nothing to do") {
 			t.Errorf("after it was put into force:\n%s", out)
@@ -93,12 +97,14 @@ func TestProfiles(whole *testing.T) {
 		if status != 202 || out["state"] != "pending" {
 			t.Fatalf("%d %v", status, out)
 		}
+
 		id := out["id"].(string)
 		result := s.Approve(id)
 		if _, err := s.API(c, token, "GET", "/api/v1/certificate-requests/"+id, nil, &out); err != nil || out["state"] != "done" ||
 			out["certificate"] != result["certificate"] {
 			t.Errorf("%v %v", out, err)
 		}
+
 		var issued struct{ Serial, Profile string }
 		if status, err := s.API(c, token, "GET", "/api/v1/certificates/"+result["serial"].(string), nil, &issued); err != nil ||
 			status != 200 || issued.Profile != "grave" {
@@ -112,6 +118,7 @@ func TestProfiles(whole *testing.T) {
 		if status, out := ask("web", "b.lab.internal"); status != 201 {
 			t.Errorf("%d %v", status, out)
 		}
+
 		s.Decided("profile", "retire", "web")
 		if status, _ := ask("web", "c.lab.internal"); status != 400 {
 			t.Errorf("a retired profile: %d", status)

@@ -100,6 +100,7 @@ func newPrograms(t testing.TB) *programs {
 	p.KMS = site.NewKMS(t, "", "listen:\n  programs: "+p.port+"\n  admin: "+p.admin+"\n")
 	p.http = p.Client()
 	p.Generate("orders", "sealing", "HMAC-256")
+
 	rules := `"requesters": ["login:k8s/web/*"], "max_ttl": "30d", "generate_key": "P-256", "names": ["dns:*.{namespace}.svc",
 		"ip:10.0.0.0/8", "email:*@{namespace}.example", "uri:spiffe://example.org/ns/{namespace}/sa/{account}"`
 	p.PutInForce(map[string]string{
@@ -114,6 +115,7 @@ func newPrograms(t testing.TB) *programs {
 			"permit": ["uri:example.org"]}}`,
 		"mounts/tenants": `{"type": "transit"}`,
 	})
+
 	return p
 }
 
@@ -147,6 +149,7 @@ func (p *programs) contains(text string, parts ...string) {
 
 func TestProgramsLogInAndEnrol(whole *testing.T) {
 	whole.Parallel()
+
 	t := story.Of(whole)
 	p := newPrograms(t)
 	t.Step("no caller gets the name of another namespace", p.namesStayInTheirNamespace)
@@ -193,6 +196,7 @@ func (p *programs) namesStayInTheirNamespace() {
 			"CSR, emailAddress": {"csr": csr(x509.CertificateRequest{DNSNames: own, Subject: pkix.Name{ExtraNames: email}})},
 		}
 	}
+
 	for _, role := range []string{"web", "wide"} {
 		for _, namespace := range []string{"shop", "blog"} {
 			for name, in := range asks(namespace) {
@@ -210,12 +214,14 @@ func (p *programs) namesStayInTheirNamespace() {
 			}
 		}
 	}
+
 	csr := csrOf(p.T, x509.CertificateRequest{DNSNames: []string{"db.blog.svc"}})
 	for _, path := range []string{"pki/k8s/sign/web/../csr", "pki/k8s/sign/web/%2e%2e/csr", "pki/k8s/./sign/csr"} {
 		if writeVault(p.http, p.URL(""), token, path, members{"csr": csr}).Status == 200 { // a proxy may allow only the role web
 			p.T.Errorf("ATTACK WORKED: %s reaches the role csr", path)
 		}
 	}
+
 	p.write(403, token, "pki/k8s/sign-verbatim", members{"csr": csr})
 	p.write(403, token, "pki/k8s/root/sign-intermediate", members{"csr": csr})
 	p.write(400, token, "pki/k8s/issue/web", members{"common_name": "a.shop.svc", "other_sans": "1.3.6.1.4.1.311.20.2.3;UTF8:a@blog"})
@@ -233,6 +239,7 @@ func (p *programs) lifeOfACertificate() {
 	if life := time.Until(cert.NotAfter); life > 30*day || life < 30*day-time.Minute || len(a.Warnings) != 1 {
 		p.T.Errorf("it lasts %s, with the warnings %q", life, a.Warnings)
 	}
+
 	serial := strings.ReplaceAll(a.Data.Serial, ":", "")
 	var evidence json.RawMessage
 	must1(p.API(p.http, p.Token(), "GET", "/api/v1/certificates/"+serial+"/evidence", nil, &evidence))
@@ -242,15 +249,18 @@ func (p *programs) lifeOfACertificate() {
 		p.T.Error("an address as the common name is not among the names")
 	}
 	p.contains(p.Command(0, "cert", "list", "acct:login:k8s/web/*", "--json"), serial)
+
 	await.Until(p.T, "the activity of the issuer's key lists the pod's account", func() bool {
 		return strings.Contains(p.Command(0, "key", "activity", "issuing", "--csv"), "login:k8s/web/shop/api,certificate,")
 	})
+
 	secret := strings.Split(a.Data.Key, "\n")[1]
 	for _, name := range must1(filepath.Glob(filepath.Join(p.Dir, "chancery.db*"))) {
 		if bytes.Contains(must1(os.ReadFile(name)), []byte(secret)) {
 			p.T.Errorf("the generated key is in %s", name)
 		}
 	}
+
 	p.cannotRenewItself(a)
 	p.write(403, p.logIn("blog", "api"), "pki/k8s/revoke", members{"serial_number": a.Data.Serial})
 	p.write(200, token, "pki/k8s/revoke/", members{"serial_number": a.Data.Serial})
@@ -273,6 +283,7 @@ func (p *programs) cannotRenewItself(a vaultAnswer) {
 		return fmt.Sprint(exchange(client, "POST", "https://"+p.admin+"/api/v1/renew", body, header))
 	}
 	p.contains(renew(), "ask there for the next one")
+
 	p.SQL("CREATE TABLE kept AS SELECT intent, evidence FROM serial; UPDATE serial SET evidence = NULL")
 	p.contains(renew(), "gone from the database")
 	p.SQL("UPDATE serial SET evidence = kept.evidence FROM kept WHERE kept.intent = serial.intent; DROP TABLE kept")
@@ -296,17 +307,20 @@ func (p *programs) meshGetsANarrowCA() {
 		return members{"csr": string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE REQUEST", Bytes: der})),
 			"common_name": "", "organization": "SPIFFE", "country": "US", "uri_sans": uri, "ttl": "8640000"}
 	}
+
 	const path = "mesh/root/sign-intermediate"
 	token := p.logIn("spire", "server")
 	p.write(403, p.logIn("shop", "server"), path, ask("spiffe://example.org"))
 	p.write(400, token, path, ask("spiffe://other.org"))
 	p.write(400, token, path, site.ButWith(ask("spiffe://example.org"), "max_path_length", 1))
 	p.write(200, token, path, ask("spiffe://example.org")) // a repeat with the same key works
+
 	a := p.write(200, token, path, ask("spiffe://example.org"))
 	mesh := a.certificate()
 	if !mesh.IsCA || !mesh.MaxPathLenZero || time.Until(mesh.NotAfter) > 2*day {
 		p.T.Errorf("%s", a.Data.Certificate)
 	}
+
 	for name, leaf := range map[string]x509.Certificate{
 		"within":       {URIs: []*url.URL{must1(url.Parse("spiffe://example.org/web"))}},
 		"another URI":  {URIs: []*url.URL{must1(url.Parse("spiffe://other.org/web"))}},
@@ -323,6 +337,7 @@ func (p *programs) meshGetsANarrowCA() {
 			p.T.Errorf("%s: %v", name, err)
 		}
 	}
+
 	serial := strings.ReplaceAll(a.Data.Serial, ":", "")
 	p.Command(0, "cert", "revoke", serial, "--reason", "keyCompromise")
 	p.contains(p.write(400, token, path, ask("spiffe://example.org")).Errors[0], "blocked")
@@ -334,12 +349,14 @@ func (p *programs) oneTokenForAllAPIs() {
 		"--server", p.URL(""), "--roots", filepath.Join(p.Dir, "root.pem")}
 	token := strings.TrimSpace(program.Must(p.T, nil, program.Chancery, logIn...))
 	p.contains(p.Command(0, "whoami", "--token-file", p.TempFile("token", token)), "login:k8s/web/shop/api")
+
 	p.write(200, token, "tenants/encrypt/orders", members{"plaintext": "aGk="})
 	var credentials aws.Credentials
 	p.Check(json.Unmarshal([]byte(program.Must(p.T, nil, program.Chancery, append(logIn, "--aws")...)), &struct {
 		AccessKeyID                   *string `json:"AccessKeyId"`
 		SecretAccessKey, SessionToken *string
 	}{&credentials.AccessKeyID, &credentials.SecretAccessKey, &credentials.SessionToken}))
+
 	client := site.KMSClient{T: p.T, HTTP: p.http, Base: p.URL(""), Credentials: credentials}
 	client.Seals(1)
 	p.Command(1, "auth", "revoke", "machine:nobody", "--reason", "leaked")
@@ -348,11 +365,13 @@ func (p *programs) oneTokenForAllAPIs() {
 	if _, err := client.Send("Encrypt", members{"KeyId": "orders", "Plaintext": "aGk="}); err == nil {
 		p.T.Error("a revoked token works at the AWS API")
 	}
+
 	token = p.logIn("shop", "api")
 	for _, namespaces := range []string{`"blog"`, `"*"`} { // it stays ended when the change is undone
 		p.PutInForce(map[string]string{"logins/k8s": loginOf(p.cluster, namespaces)})
 		p.write(403, token, "transit/encrypt/orders", members{"plaintext": "aGk="})
 	}
+
 	token = p.logIn("shop", "api")
 	p.Generate("aws-access", "secret", "HMAC-256")
 	p.write(403, token, "transit/encrypt/orders", members{"plaintext": "aGk="}) // the database's secret no longer suffices
@@ -369,15 +388,18 @@ func (p *programs) certificateLogsIn() {
 		config.Certificates = []tls.Certificate{must1(tls.LoadX509KeyPair(out+".pem", out+".key"))}
 		return &http.Client{Transport: &http.Transport{TLSClientConfig: config}}, out + ".pem"
 	}
+
 	own, file := holder("app")
 	other, _ := holder("second")
 	p.contains(fmt.Sprint(writeVault(own, p.URL(""), "", "auth/cert/login", nil).failure()), "400", "listen.programs")
 	p.contains(fmt.Sprint(writeVault(other, base, "", "auth/cert/login", members{"name": "app"}).failure()), "400")
+
 	a := writeVault(own, base, "", "auth/cert/login", members{"name": "app"})
 	p.Check(a.failure())
 	p.Check(writeVault(p.http, base, a.Auth.Token, "transit/encrypt/orders", members{"plaintext": "aGk="}).failure())
 	p.Check(writeVault(own, base, a.Auth.Token, "auth/token/renew-self", nil).failure())
 	p.contains(fmt.Sprint(writeVault(other, base, a.Auth.Token, "auth/token/renew-self", nil).failure()), "400")
+
 	p.Command(0, "cert", "revoke", file, "--reason", "superseded")
 	p.write(403, a.Auth.Token, "transit/encrypt/orders", members{"plaintext": "aGk="})
 	p.contains(fmt.Sprint(writeVault(own, base, "", "auth/cert/login", nil).failure()), "400")
@@ -390,9 +412,11 @@ func (p *programs) refusalsAreExplained() {
 		id = regexp.MustCompile(`chancery auth refusals ([\w-]+)`).FindStringSubmatch(a.Errors[0])
 		return id != nil
 	})
+
 	p.contains(p.Command(0, "auth", "refusals", id[1]), `invalid role name "wbe"`, `has the roles ["web"]`, "shop/api")
 	p.contains(p.Command(0, "auth", "refusals"), "not allowed by this role")
 	p.contains(p.Command(0, "auth", "list"), "auth/k8s", "pki/k8s", "(intermediate)", "auth/approle")
+
 	p.cluster.Close()
 	p.PutInForce(map[string]string{
 		"logins/away": `{"method": "jwt", "issuer": "` + p.cluster.URL + `", "roles": {"a": {"claims": {"sub": ["a"]}}}}`,
@@ -432,6 +456,7 @@ func (p *past) programThings() []thing {
 	cluster := idp.New(p.T)
 	cluster.Claims = idp.Pod(podAudience, "shop", "api")
 	cluster.Claims["exp"] = time.Now().AddDate(3, 0, 0).Unix()
+
 	logIn := func(on *site.KMS, name string) vaultAnswer {
 		return writeVault(on.Client(), on.URL(""), "", "auth/"+name+"/login", members{"role": "web", "jwt": cluster.Token()})
 	}
@@ -439,6 +464,7 @@ func (p *past) programThings() []thing {
 		p.PutInForce(map[string]string{"mounts/pki-" + name: `{"roles": {"web": {"requesters": ["` + requester + `"], "names": ["*"],
 			"generate_key": "P-256"}}}`})
 	}
+
 	tokens := map[string]string{}
 	return []thing{{
 		kind: "login of programs", covers: []string{"login"},

@@ -93,6 +93,7 @@ type mixed struct {
 func startMixed(t *testing.T, clients map[string]func() error) *mixed {
 	l := &mixed{t: t, served: map[string]*atomic.Int64{}}
 	t.Cleanup(l.end)
+
 	for name, call := range clients {
 		served := &atomic.Int64{}
 		l.served[name] = served
@@ -110,6 +111,7 @@ func startMixed(t *testing.T, clients map[string]func() error) *mixed {
 			})
 		}
 	}
+
 	return l
 }
 
@@ -141,6 +143,7 @@ func everyClient(s *site.KMS) map[string]func() error {
 	account, challenges := s.AcmeClient(), site.NewResponder(s.T, s.Challenge)
 	status := ocspRequest(must1(s.Issue(client, token, "status.example.lab")))
 	session := s.SignedInCookie()
+
 	digest := make([]byte, sha256.Size)
 	var orders atomic.Int64
 	plain := "http://" + s.HTTP
@@ -206,10 +209,12 @@ func exchange(c *http.Client, method, url string, body []byte, header http.Heade
 		return err
 	}
 	defer resp.Body.Close()
+
 	text, err := io.ReadAll(resp.Body)
 	if resp.StatusCode != http.StatusOK {
 		return fmt.Errorf("%s: %s %.300s", url, resp.Status, text)
 	}
+
 	return err
 }
 
@@ -242,10 +247,12 @@ func xksEncrypt(app site.KMSClient) error {
 		},
 		"plaintext": site.Plaintext, "encryptionAlgorithm": "AES_GCM",
 	}))
+
 	r := must1(http.NewRequest("POST", app.Base+"/xks/aws/kms/xks/v1/keys/orders/encrypt", bytes.NewReader(body)))
 	hash := fmt.Sprintf("%x", sha256.Sum256(body))
 	if err := v4.NewSigner().SignHTTP(r.Context(), app.Credentials, r, hash, "kms-xks-proxy", "eu-west-1", time.Now()); err != nil {
 		return err
 	}
+
 	return exchange(app.HTTP, r.Method, r.URL.String(), body, r.Header)
 }

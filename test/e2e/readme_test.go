@@ -102,6 +102,7 @@ func TestReadme(t *testing.T) {
 func TestReadmeFirstSteps(t *testing.T) {
 	tier.Journey(t)
 	t.Parallel()
+
 	s := site.New(t)
 	s.Start()
 	checkout := t.TempDir()
@@ -110,6 +111,7 @@ func TestReadmeFirstSteps(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+
 	step := manual.Steps(manual.Read(t, "README.md"))[0]
 	out := program.Must(t, nil, "env", "-C", checkout, "sh", "-ec", step.Commands)
 	if err := new(manual.Reader).Check(step.Output, out); err != nil {
@@ -181,8 +183,10 @@ func TestForeignVerifiersAgree(t *testing.T) {
 // TestPrivateKeysAreSensitive asks pkcs11-tool about every private key on both tokens.
 func TestPrivateKeysAreSensitive(t *testing.T) {
 	t.Parallel()
+
 	s := site.New(t)
 	s.Start()
+
 	for _, member := range []string{"alpha", "beta"} {
 		pin := strings.TrimSpace(s.Read("hsm", member, "pin"))
 		cmd := exec.Command("pkcs11-tool", "--module", "/usr/lib/softhsm/libsofthsm2.so", "--token-label", "chancery-dev-"+member,
@@ -192,6 +196,7 @@ func TestPrivateKeysAreSensitive(t *testing.T) {
 		if err != nil {
 			t.Fatalf("%s: %v\n%s", member, err, b)
 		}
+
 		out := string(b)
 		keys, sensitive := strings.Count(out, "Private Key Object"),
 			len(regexp.MustCompile(`(?m)^\s*Access:.*\bsensitive\b`).FindAllString(out, -1))

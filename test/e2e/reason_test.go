@@ -40,6 +40,7 @@ func TestEveryRequestTakesAReason(whole *testing.T) {
 	ran := map[string]bool{}
 	decide := func(words int, args ...string) {
 		t.Helper()
+
 		ran[strings.Join(args[:words], " ")] = true
 		var asked api.Approval
 		out := s.Command(5, append(args, "--reason", "ticket 4711", "--json")...)
@@ -92,6 +93,7 @@ func TestEveryRequestTakesAReason(whole *testing.T) {
 		if err := json.Unmarshal([]byte(s.Command(0, "officer", "list", "--json")), &list); err != nil {
 			t.Fatal(err)
 		}
+
 		write(t, dir, "roster.json", must1(json.Marshal(list.Roster)))
 		decide(2, "people", "roles", "dan", "--role", "auditor")
 		decide(2, "people", "change", "--file", in("roster.json"))

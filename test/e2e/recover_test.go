@@ -65,6 +65,7 @@ func TestAttack_AUD_04_recovery(whole *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		stolen = filepath.Join(t.TempDir(), "stolen.pem")
 		write(t, filepath.Dir(stolen), "stolen.pem", []byte(victim.Certificate))
 		revoke(compromised)
@@ -82,6 +83,7 @@ func TestAttack_AUD_04_recovery(whole *testing.T) {
 		c.Run(2, "audit", "recover")
 		c.Run(0, "audit", "recover", "--request", request, "--reason", "the disk died; the backup is of yesterday")
 		c.Run(4, "audit", "recover", "--warrant", request) // nobody has signed
+
 		officer := func(name string) {
 			t.Helper()
 			if out, code := program.Run(t, nil, program.Chancery,
@@ -89,6 +91,7 @@ func TestAttack_AUD_04_recovery(whole *testing.T) {
 				t.Fatalf("%d: %s", code, out)
 			}
 		}
+
 		officer("officer-1")
 		c.Run(4, "audit", "recover", "--warrant", request) // one is not enough
 		officer("officer-3")
@@ -97,8 +100,10 @@ func TestAttack_AUD_04_recovery(whole *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		write(t, filepath.Dir(forged), "forged.json", []byte(strings.Replace(string(b), "of yesterday", "of tomorrow", 1)))
 		c.Run(4, "audit", "recover", "--warrant", forged)
+
 		for _, point := range []string{"recovery-begun:1", "recovery-recorded:1"} { // killed in between, it is called again
 			if out, code := program.Run(t, []string{"CHANCERY_FAILPOINT=" + point}, program.Chancery, "audit", "recover", "--warrant",
 				request,
@@ -107,6 +112,7 @@ func TestAttack_AUD_04_recovery(whole *testing.T) {
 			}
 			fail(s, 7, "recovery was started and not finished")
 		}
+
 		t.Log(c.Run(0, "audit", "recover", "--warrant", request))
 	})
 
@@ -116,6 +122,7 @@ func TestAttack_AUD_04_recovery(whole *testing.T) {
 		for _, serial := range []string{lost, gone, compromised} {
 			s.AwaitRevoked(serial)
 		}
+
 		if s.OnCRL("issuing", kept) {
 			t.Error("a certificate that was not lost is revoked")
 		}
@@ -123,12 +130,14 @@ func TestAttack_AUD_04_recovery(whole *testing.T) {
 			t.Errorf("CRL number %v follows %v, which the lost entries had given", now, number)
 		}
 		issue("after.example.lab")
+
 		// Its key is known to be stolen later: the certificate itself says what the database has lost.
 		c.Run(0, "cert", "revoke", stolen, "--reason", "keyCompromise")
 		s.CheckReconciled()
 		if rep := s.Settled(); rep.Recovered != 1 {
 			t.Errorf("%+v", rep)
 		}
+
 		// the workers sign smaller trees again
 		await.Until(s.T, "the workers sign a new checkpoint", func() bool { return s.SignedHead() != note })
 	})
@@ -138,6 +147,7 @@ func TestAttack_AUD_04_recovery(whole *testing.T) {
 		s.Start()
 		out := filepath.Join(t.TempDir(), "export")
 		c.Run(0, "audit", "export", "--out", out)
+
 		kp := filepath.Join(t.TempDir(), "kept.txt")
 		write(t, filepath.Dir(kp), "kept.txt", []byte(note))
 		v := program.VerifyExport(t, 0, "--trusted-checkpoint", kp, out)

@@ -118,17 +118,20 @@ func (p *past) lostIssuer(one site.Issued, key *ecdsa.PrivateKey) {
 	if _, err := p.issueUnder("local", key); !strings.Contains(fmt.Sprint(err), "key local was lost") {
 		p.T.Errorf("a client of the lost issuer is told: %v", err)
 	}
+
 	const cure = "no CRL can show it.*chancery ca revoke local --cause cessationOfOperation"
 	p.says(1, "cert revoke "+one.Serial, "1 revoked", cure)
 	p.says(0, "cert show "+one.Serial, "revoked")
 	p.says(1, "cert revoke "+one.Serial, "1 were already", cure)
 	p.says(1, "cert revoke "+p.TempFile("under.pem", one.Certificate), "1 were already", cure)
 	p.says(1, "cert revoke --reason keyCompromise "+p.TempFile("under.pem", one.Certificate), "1 revoked", cure)
+
 	block, _ := pem.Decode([]byte(one.Certificate))
 	err := p.AcmeClient().RevokeCert(p.T.Context(), key, block.Bytes, acme.CRLReasonUnspecified)
 	if !regexp.MustCompile(cure).MatchString(fmt.Sprint(err)) {
 		p.T.Errorf("an ACME client that revokes is told: %v", err)
 	}
+
 	p.Decided("ca", "revoke", "local", "--cause", "cessationOfOperation", "--reason", "its key is lost")
 	p.says(0, "cert revoke "+one.Serial, "1 were already")
 	p.says(0, "cert revoke "+p.TempFile("under.pem", one.Certificate), "1 were already")
@@ -245,16 +248,19 @@ func TestP12ReplaceHSMs(t *testing.T) {
 func TestP12RestoreAfterReplacement(t *testing.T) {
 	tier.Real(t)
 	t.Parallel()
+
 	p := newPast(t, pgcluster.New(t).Database(), 1)
 	p.happen(p.rotation, p.signingKey)
 	ledger, request, said := p.loseHSMs("far")
 	p.replace(0, "far", ledger, "--warrant", request)
+
 	near := site.NewBackupToken(t, "near")
 	p.configureHSMs(p.token, near)
 	p.Start()
 	if out := p.replaceBesideServer(ledger); !strings.Contains(out, "1 nodes are still running") {
 		t.Errorf("beside a running node:\n%s", out)
 	}
+
 	p.happen(p.joining, p.denial)
 	p.Decided("hsm", "backup", "near", "--designate")
 	p.Decided("hsm", "backup", "near")
@@ -262,6 +268,7 @@ func TestP12RestoreAfterReplacement(t *testing.T) {
 	p.Command(0, "hsm", "backup", "near", "--out", out, "--verify")
 	files, err := filepath.Glob(out + "/*.manifest.json")
 	p.Check(err)
+
 	source := []string{"--manifest", files[0]}
 	p.withReplacementKey(said, program.Chancery, slices.Concat([]string{"hsm", "rehearse", "--ledger", ledger, "--out", out + "/report.md",
 		"--config", p.TempFile("site.yaml", "hsm:\n  backups:\n"+near)}, source)...)
@@ -273,6 +280,7 @@ func TestP12RestoreAfterReplacement(t *testing.T) {
 func TestP12RecoveryAfterReplacement(t *testing.T) {
 	tier.Real(t)
 	t.Parallel()
+
 	p := newPast(t, "", 1)
 	ledger, request, _ := p.loseHSMs("far")
 	database, older := filepath.Join(p.Dir, "chancery.db"), filepath.Join(t.TempDir(), "backup")
@@ -283,10 +291,12 @@ func TestP12RecoveryAfterReplacement(t *testing.T) {
 	p.happen(p.signingKey, p.denial)
 	p.Stop()
 	site.CopyDatabase(t, older+".before", database)
+
 	out := p.Command(1, "audit", "recover", "--config", p.OverlayFile, "--request", request+".2", "--reason", "the disk died")
 	if !strings.Contains(out, "older than a replacement") {
 		t.Errorf("a database from before the replacement:\n%s", out)
 	}
+
 	site.CopyDatabase(t, older, database)
 	p.recover()
 	p.holds(p.KMS)
@@ -296,20 +306,24 @@ func TestP12RecoveryAfterReplacement(t *testing.T) {
 func TestP12ReplacementLosesOneVersion(t *testing.T) {
 	tier.Real(t)
 	t.Parallel()
+
 	p := newPast(t, "", 1)
 	p.happen(p.rotation)
 	p.Decided("hsm", "backup", "far", "--remove")
 	p.Decided("sealing", "rotate", "orders")
 	p.Generate("unsaved", "sealing", "HMAC-256")
+
 	lost := fmt.Sprintf("orders.v%d", p.version+1)
 	ledger, request, said := p.loseHSMs("far")
 	if strings.Count(said, "- key orders") != 1 {
 		t.Errorf("the request does not name the lost version:\n%s", said)
 	}
+
 	out, _ := program.Run(t, nil, program.Chancery, "dev", "--dir", p.Dir, "--config", p.OverlayFile)
 	if strings.Contains(out, "hsm add") || !strings.Contains(out, "chancery hsm replace") {
 		t.Errorf("a start before the replacement:\n%s", out)
 	}
+
 	unused := request + ".unused"
 	p.replace(0, "far", ledger, "--request", unused)
 	shown := program.Must(t, nil, program.Chancery,
@@ -317,6 +331,7 @@ func TestP12ReplacementLosesOneVersion(t *testing.T) {
 	if !regexp.MustCompile(`(?s)come back .*removed +HSM alpha.*lost +key `+lost).MatchString(shown) || strings.Contains(shown, "{") {
 		t.Errorf("an officer reads:\n%s", shown)
 	}
+
 	p.replace(2, "far", ledger, "--request", p.OverlayFile)
 	p.replace(0, "far", ledger, "--warrant", request)
 	p.replace(3, "far", ledger, "--warrant", unused)
@@ -329,6 +344,7 @@ func TestP12ReplacementLosesOneVersion(t *testing.T) {
 		t.Errorf("status asks for a backup of lost keys:\n%s", out)
 	}
 	p.says(1, "key destroy "+lost, "must seal first")
+
 	p.Decided("sealing", "rotate", "unsaved")
 	p.statusComes(1, func(out string) bool {
 		return strings.Contains(out, "BROKEN (keys): Programs cannot encrypt with unsaved")
@@ -339,6 +355,7 @@ func TestP12ReplacementLosesOneVersion(t *testing.T) {
 	p.Decided("sealing", "rotate", "orders")
 	p.Command(0, "hsm", "backup", "near", "--out", t.TempDir())
 	p.version += 2
+
 	await.Until(t, "the version after the lost one seals", func() bool {
 		h, _ := blob.Parse(p.app.Do("Encrypt", site.ToEncrypt).CiphertextBlob)
 		return h.Version == p.version
@@ -346,6 +363,7 @@ func TestP12ReplacementLosesOneVersion(t *testing.T) {
 	p.Command(0, "key", "disable", lost, "--reason", "it stops the other versions")
 	p.Command(0, "key", "enable", lost, "--reason", "they work again")
 	p.says(0, "status", lost+" was lost", "chancery key destroy "+lost)
+
 	p.Decided("key", "destroy", lost)
 	p.statusComes(0, func(out string) bool { return !strings.Contains(out, lost) })
 	p.holds(p.KMS)
@@ -363,11 +381,13 @@ func (p *past) statusComes(want int, fits func(out string) bool) (out string) {
 			p.T.Log(out)
 		}
 	}()
+
 	await.Until(p.T, "status has changed", func() bool {
 		var code int
 		out, code = p.Try("status")
 		return code == want && fits(out)
 	})
+
 	return out
 }
 
@@ -384,20 +404,24 @@ func (p *past) follow(code int, command string) {
 func TestP12CuresOfALostRoot(t *testing.T) {
 	tier.Real(t)
 	t.Parallel()
+
 	p := &past{token: site.NewBackupToken(t, "far")}
 	p.KMS = site.NewKMS(t, "", "hsm:\n  backups:\n"+p.token)
 	p.Decided("hsm", "backup", "far", "--designate")
 	p.Generate("orders", "sealing", "HMAC-256")
 	id := p.Asked("sealing", "rotate", "orders", "--members", "alpha")
 	p.says(0, "approve show "+id, "note .*vendor_backup")
+
 	p.Approve(id)
 	p.statusComes(0, func(out string) bool { return strings.Contains(out, "vendor_backup: true") })
 	policies := t.TempDir()
 	p.Check(os.Mkdir(policies+"/sealing", 0o700))
 	p.Check(os.WriteFile(policies+"/sealing/orders.yaml", []byte("vendor_backup: true\n"), 0o600))
+
 	p.Decided("apply", "-f", policies)
 	_, err := p.issueUnder("issuing", newECDSA(t))
 	p.Check(err)
+
 	ledger, request, _ := p.loseHSMs("far")
 	p.replace(0, "far", ledger, "--warrant", request)
 	p.Start()
@@ -407,6 +431,7 @@ func TestP12CuresOfALostRoot(t *testing.T) {
 	p.says(2, "ca revoke issuing", "--cause")
 	p.says(1, "ca revoke issuing --cause cACompromise", "no CRL could show it")
 	p.says(0, "ca rotate root --compromised --plan", "trusts root-2 now")
+
 	p.follow(1, "ca rotate root")
 	p.follow(1, "ca rotate issuing --compromised")
 	p.follow(1, "ca rotate issuing --compromised")
@@ -414,10 +439,12 @@ func TestP12CuresOfALostRoot(t *testing.T) {
 	p.follow(0, "key destroy document")
 	p.follow(0, "key destroy orders.v2")
 	p.statusComes(0, func(out string) bool { return !strings.Contains(out, "was lost") })
+
 	_, err = p.issueUnder("", newECDSA(t))
 	p.Check(err)
 	p.says(0, "ca rotate issuing --compromised", "told to renew")
 	p.says(0, "ca rotate issuing --compromised", "cannot be revoked|is done")
+
 	p.Stop()
 	p.AuditVerify()
 }

@@ -19,27 +19,32 @@ import (
 // its own. Nothing is there twice.
 func TestPostgresRestart(t *testing.T) {
 	t.Parallel()
+
 	c := pgcluster.New(t)
 	s := site.NewOn(t, c.Database())
 	s.Start()
 	client, token := s.Client(), s.Token()
 	l := s.Load(8)
 	l.Begun()
+
 	for _, away := range []time.Duration{0, 7 * time.Second} {
 		signal := syscall.SIGINT
 		if away > 0 {
 			signal = syscall.SIGKILL // a commit is in progress, mostly
 		}
+
 		before := len(l.Snapshot())
 		await.Until(s.T, "100 more certificates are issued", func() bool { return len(l.Snapshot()) > before+100 })
 		if errs := l.Failed(); len(errs) > 0 {
 			t.Fatalf("%v failed while the database was up", errs[0])
 		}
+
 		c.Stop(signal)
 		down := time.Now()
 		if away > 0 {
 			refusedFor(s, client, token, away-time.Since(down))
 		}
+
 		c.Start()
 		l.AllServed()
 		for _, err := range l.Failed() {
@@ -47,24 +52,29 @@ func TestPostgresRestart(t *testing.T) {
 				t.Errorf("while the database was down: %v", err)
 			}
 		}
+
 		forget(l)
 		t.Logf("certificates again %s after the stop", time.Since(down).Round(100*time.Millisecond))
 	}
+
 	await.Until(s.T, "300 certificates are issued", func() bool { return len(l.Snapshot()) > 300 })
 	l.End()
 	for _, err := range l.Failed() {
 		t.Errorf("after the restart: %v", err)
 	}
+
 	issued := l.Snapshot()
 	slices.Sort(issued)
 	if len(slices.Compact(slices.Clone(issued))) != len(issued) {
 		t.Error("a serial was given twice")
 	}
+
 	for _, serial := range issued {
 		if status, err := s.API(client, token, "GET", "/api/v1/certificates/"+serial, nil, nil); status != http.StatusOK {
 			t.Errorf("acknowledged certificate %s is lost: %v", serial, err)
 		}
 	}
+
 	s.AwaitRevoked(l.Revoked...)
 	s.Settled()
 	witness(s)
@@ -75,6 +85,7 @@ func TestPostgresRestart(t *testing.T) {
 // that it must not; then it says why it refuses, and does not start again.
 func outdated(s *site.Site, c *pgcluster.Cluster, client *http.Client, token string) {
 	s.T.Helper()
+
 	name, _, _ := strings.Cut(strings.TrimPrefix(s.DatabaseURL, "postgres://"), "@")
 	c.SQL(name, "ALTER TABLE certificate ADD COLUMN later TEXT; INSERT INTO goose_db_version (version_id, is_applied) VALUES (9001, true)")
 	made, err := s.Issue(client, token, "beside.example.lab")
@@ -84,11 +95,13 @@ func outdated(s *site.Site, c *pgcluster.Cluster, client *http.Client, token str
 	if err != nil {
 		s.T.Errorf("beside a newer version: %v", err)
 	}
+
 	c.SQL(name, "UPDATE ledger_head SET needs = 9001")
 	_, err = s.Issue(client, token, "outdated.example.lab")
 	if err == nil || !strings.Contains(err.Error(), ": 503 ") || !strings.Contains(err.Error(), "a different version of Chancery") {
 		s.T.Errorf("under a schema that it must not write: %v", err)
 	}
+
 	await.Until(s.T, "/readyz names the newer version", func() bool {
 		status, err := s.API(client, token, "GET", "/readyz", nil, nil)
 		return status == http.StatusServiceUnavailable && strings.Contains(err.Error(), "run that one on this node too")
@@ -96,6 +109,7 @@ func outdated(s *site.Site, c *pgcluster.Cluster, client *http.Client, token str
 	if _, err := s.API(client, token, "GET", "/api/v1/certificates/"+made.Serial, nil, nil); err != nil {
 		s.T.Errorf("it does not even show what there is: %v", err)
 	}
+
 	s.Stop()
 	fail(s, 1, "schema 9001 is from a newer version", "start the newer one")
 }
@@ -103,6 +117,7 @@ func outdated(s *site.Site, c *pgcluster.Cluster, client *http.Client, token str
 // refusedFor asks for certificates for some time, which all must be refused with a retry time.
 func refusedFor(s *site.Site, client *http.Client, token string, d time.Duration) {
 	s.T.Helper()
+
 	csr, err := site.NewCSR("down.example.lab")
 	if err != nil {
 		s.T.Fatal(err)
@@ -111,11 +126,13 @@ func refusedFor(s *site.Site, client *http.Client, token string, d time.Duration
 	if err != nil {
 		s.T.Fatal(err)
 	}
+
 	for end := time.Now().Add(d); time.Now().Before(end); time.Sleep(200 * time.Millisecond) {
 		req, err := http.NewRequest("POST", s.URL("/api/v1/certificates"), strings.NewReader(string(body)))
 		if err != nil {
 			s.T.Fatal(err)
 		}
+
 		req.Header.Set("Authorization", "Bearer "+token)
 		req.Header.Set("Content-Type", "application/json")
 		resp, err := client.Do(req)
@@ -123,6 +140,7 @@ func refusedFor(s *site.Site, client *http.Client, token string, d time.Duration
 			s.T.Errorf("while the database is down: %v", err)
 			return
 		}
+
 		resp.Body.Close()
 		if resp.StatusCode != http.StatusServiceUnavailable || resp.Header.Get("Retry-After") == "" ||
 			resp.Header.Get("Content-Type") != "application/problem+json" {

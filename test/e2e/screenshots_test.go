@@ -23,6 +23,7 @@ func TestScreenshots(t *testing.T) {
 	if dir == "" {
 		t.Skip("CONSOLE_SHOTS names no folder")
 	}
+
 	s := site.New(t)
 	s.Start()
 	d := &site.Desk{Browser: site.NewBrowser(t), S: s, Base: site.ConsoleURL(s)}
@@ -31,6 +32,7 @@ func TestScreenshots(t *testing.T) {
 	request := furnish(s)
 	d.SignIn(d.Base)
 	d.StayConfirmed()
+
 	wanted := regexp.MustCompile(os.Getenv("CONSOLE_LOOKS"))
 	queue := []string{"", "approvals/" + request, "keys/release", "policies/sealing/orders/edit"}
 	seen := map[string]bool{}
@@ -40,14 +42,17 @@ func TestScreenshots(t *testing.T) {
 		if seen[name] {
 			continue
 		}
+
 		seen[name] = true
 		html := d.Fetch(page)
 		if !strings.HasPrefix(html, "<!DOCTYPE html>") {
 			continue
 		}
+
 		for _, link := range consoleLink.FindAllStringSubmatch(html, -1) {
 			queue = append(queue, link[1])
 		}
+
 		for _, look := range []look{{"light", 1280}, {"dark", 1280}, {"light", 390}} {
 			if file := fmt.Sprintf("%s-%s-%d.png", name, look.scheme, look.width); wanted.MatchString(file) {
 				look.picture(d, page, filepath.Join(dir, file))
@@ -66,10 +71,12 @@ func furnish(s *site.Site) (request string) {
 			"key_usage": ["digitalSignature"], "ext_key_usage": ["serverAuth"]}`,
 		"provisioners/lab": `{"names": {"permit": ["lab.corp.internal"]}, "external_account_required": true}`,
 	})
+
 	s.Decided("key", "generate", "release", "--purpose", "code", "--algorithm", "P-256")
 	s.Decided("key", "generate", "orders", "--purpose", "sealing", "--algorithm", "HMAC-256")
 	line.Run(0, "machine", "new-token", "shop", "--role", "sealer,key=orders")
 	s.OneOrder()
+
 	profiles := []string{"tls-server", "mtls", "edge", "tls-server", "short-lived"}
 	for i, host := range strings.Fields("api auth billing build cache chat db git grafana ldap mail metrics queue registry shop wiki") {
 		for k, zone := range []string{"staging", "prod"} {
@@ -77,6 +84,7 @@ func furnish(s *site.Site) (request string) {
 			line.Run(0, "cert", "issue", name, "--profile", profiles[(i+k)%len(profiles)], "--out", filepath.Join(out, name))
 		}
 	}
+
 	line.Run(0, "cert", "revoke", "--search", "registry.staging", "--reason", "superseded")
 	return s.Asked("key", "generate", "billing", "--purpose", "sealing", "--algorithm", "HMAC-256", "--reason", "Invoices in S3")
 }
@@ -101,6 +109,7 @@ type look struct {
 
 func (l look) picture(d *site.Desk, page, file string) {
 	d.T.Helper()
+
 	scheme := emulation.SetEmulatedMediaParams{Features: []*emulation.MediaFeature{{Name: "prefers-color-scheme", Value: l.scheme}}}
 	must1(chromedp.Call(d.Ctx, emulation.SetEmulatedMedia, scheme))
 	d.Do(chromedp.EmulateViewport(l.width, 800))
@@ -108,6 +117,7 @@ func (l look) picture(d *site.Desk, page, file string) {
 	if d.Script("String(document.documentElement.scrollWidth > innerWidth)") != "false" {
 		d.T.Errorf("%s is wider than %d px", page, l.width)
 	}
+
 	d.Do(chromedp.Func(func(ctx context.Context, tg *chromedp.Target) error {
 		png, err := chromedp.CaptureScreenshot()(ctx, tg)
 		if err != nil {

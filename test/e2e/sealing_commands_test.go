@@ -67,12 +67,14 @@ func TestSealingCommands(whole *testing.T) {
 	t.Step("a policy is judged before the vote", func() {
 		write(t, dir, "policies/sealing/orders.json", []byte(`{"oldest_version": 20}`))
 		says(1, "oldest_version 20 would stop key orders", "apply", "-f", in("policies"), "--plan")
+
 		write(t, dir, "policies/sealing/orders.json", []byte(`{"oldest_version": 2}`))
 		const warning = "ciphertexts that were not re-encrypted: 26"
 		out := s.Command(5, "apply", "-f", in("policies"))
 		if !strings.Contains(out, "oldest_version: 2 (new)") || !strings.Contains(out, warning) {
 			t.Errorf("the requester reads:\n%s", out)
 		}
+
 		id := regexp.MustCompile(`approve sign (\w+)`).FindStringSubmatch(out)[1]
 		says(0, warning, "approve", "show", id)
 		says(0, `"oldest_version": 2`, "approve", "show", id)
@@ -88,10 +90,12 @@ func TestSealingCommands(whole *testing.T) {
 		lacksContext := base64.StdEncoding.EncodeToString(bound)
 		write(t, dir, "list", []byte(lacksContext+"\r"+strings.Join(lines, "\r")))
 		says(7, "with 15 new ciphertexts", "reseal", in("list"), "--to", "orders", "--out", in("new"))
+
 		files := must1(filepath.Glob(in("new*")))
 		if len(files) != 1 || !strings.Contains(files[0], "new.partial") {
 			t.Fatalf("it leaves %v", files)
 		}
+
 		kept := strings.Fields(string(must1(os.ReadFile(files[0]))))[1:]
 		stillPending := s.Command(0, "sealing", "pending", "orders")
 		for i, old := range lines {
@@ -107,8 +111,10 @@ func TestSealingCommands(whole *testing.T) {
 		if pending(read("dump.sealed")) || pending(bound) {
 			t.Error("they are still pending")
 		}
+
 		s.PutInForce(map[string]string{"sealing/orders": `{"oldest_version": 2}`})
 		says(1, "retired", "open", in("dump.sealed"), "--out", in("old"))
+
 		s.Command(0, "open", in("new.sealed"))
 		if !bytes.Equal(read("new"), plain) {
 			t.Error("the resealed file has another content")
@@ -127,16 +133,19 @@ func TestSealingCommands(whole *testing.T) {
 // leavesNothing signals a command that has read most of its input, and waits for the rest.
 func leavesNothing(t testing.TB, s *site.Site, signal syscall.Signal, input []byte, args ...string) {
 	t.Helper()
+
 	dir := t.TempDir()
 	cmd := exec.CommandContext(t.Context(), program.Chancery, append(args, "--out", dir+"/out", "--dir", s.Dir)...)
 	pipe := must1(cmd.StdinPipe())
 	if err := cmd.Start(); err != nil {
 		t.Fatal(err)
 	}
+
 	must1(pipe.Write(input)) // far more than a pipe holds
 	if err := cmd.Process.Signal(signal); err != nil {
 		t.Fatal(err)
 	}
+
 	ended := make(chan error)
 	go func() { ended <- cmd.Wait() }()
 	err := next(t, ended)

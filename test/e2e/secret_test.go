@@ -13,6 +13,7 @@ import (
 // none in its configuration continues as before.
 func TestNonceSecret(t *testing.T) {
 	t.Parallel()
+
 	s := site.New(t)
 	s.Start()
 	cli := site.CommandLine{T: t, S: s}
@@ -20,8 +21,10 @@ func TestNonceSecret(t *testing.T) {
 	if out := cli.Run(0, "key", "show", "server-secrets"); !strings.Contains(out, "AES-256") || !strings.Contains(out, "secret") {
 		t.Errorf("key show:\n%s", out)
 	}
+
 	s.Stop()
 	s.Overlay("acme:\n  nonce_secret: server-secrets\n")
+
 	nonce := func() string {
 		resp, err := s.Client().Head(s.URL("/acme/new-nonce"))
 		if err != nil || resp.StatusCode != http.StatusOK {
@@ -30,6 +33,7 @@ func TestNonceSecret(t *testing.T) {
 		resp.Body.Close()
 		return resp.Header.Get("Replay-Nonce")
 	}
+
 	for range 2 {
 		s.Start()
 		if nonce() == "" {
@@ -37,11 +41,13 @@ func TestNonceSecret(t *testing.T) {
 		}
 		s.Stop()
 	}
+
 	db := s.Database()
 	head, err := db.Head(t.Context())
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	secrets := map[audit.Kind]int{}
 	err = db.Leaves(t.Context(), 0, head.Size, func(_ uint64, b []byte) error {
 		l, err := audit.DecodeLeaf(b)
@@ -53,11 +59,13 @@ func TestNonceSecret(t *testing.T) {
 	if err != nil || secrets[audit.KindIntent] != 4 || secrets[audit.KindDone] != 4 {
 		t.Errorf("leaves %v %v", secrets, err)
 	}
+
 	s.Start()
 	s.AuditVerify()
 	if out := cli.Run(1, "key", "destroy", "server-secrets"); !strings.Contains(out, "nonce_secret") {
 		t.Errorf("destroying a key that is in use:\n%s", out)
 	}
+
 	s.Stop()
 	s.Overlay("acme:\n  nonce_secret: nobody\n")
 	fail(s, 3, "acme.nonce_secret", "key generate")

@@ -48,6 +48,7 @@ func (bs *branches) issue(turn int) error {
 	if err != nil {
 		return err
 	}
+
 	for try := range bs.all {
 		b := bs.all[(turn+try)%len(bs.all)]
 		var got site.Issued
@@ -59,6 +60,7 @@ func (bs *branches) issue(turn int) error {
 			return nil
 		}
 	}
+
 	return err
 }
 
@@ -107,6 +109,7 @@ func TestCAsUnderOneRootShareTheWork(test *testing.T) {
 				_ = victim.Cmd.Process.Kill() // Ended waits for it
 			}
 		})
+
 		victim.Ended()
 		if len(victim.issued) >= 2*each {
 			t.Errorf("%s issued its whole share", victim.name)
@@ -130,6 +133,7 @@ func TestCAsUnderOneRootShareTheWork(test *testing.T) {
 					t.Errorf("%s lacks its certificate %s: %v", b.name, c.Serial, err)
 				}
 			}
+
 			other := bs.all[(i+1)%count].issued[0]
 			if code, _ := b.API(b.client, b.token, "GET", "/api/v1/certificates/"+other.Serial, nil, nil); code != http.StatusNotFound {
 				t.Errorf("%s answers %d for the certificate of another", b.name, code)
@@ -143,11 +147,13 @@ func TestCAsUnderOneRootShareTheWork(test *testing.T) {
 
 func checkBranchChain(t testing.TB, c site.Issued, issuer string, roots *x509.CertPool) {
 	t.Helper()
+
 	block, _ := pem.Decode([]byte(c.Certificate))
 	leaf, err := x509.ParseCertificate(block.Bytes)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	between := x509.NewCertPool()
 	between.AppendCertsFromPEM([]byte(c.Chain))
 	if _, err := leaf.Verify(x509.VerifyOptions{Roots: roots, Intermediates: between}); err != nil || leaf.Issuer.CommonName != issuer {

@@ -16,6 +16,7 @@ import (
 func TestSignDocument(t *testing.T) {
 	tier.Journey(t)
 	t.Parallel()
+
 	s := site.New(t)
 	s.Start()
 	dir := t.TempDir()
@@ -23,6 +24,7 @@ func TestSignDocument(t *testing.T) {
 	if err := os.WriteFile(doc, []byte("The first document.\r\n\x00\xff"), 0o600); err != nil {
 		t.Fatal(err)
 	}
+
 	program.Must(t, nil, program.Chancery, "sign", doc, "--dir", s.Dir)
 	root := filepath.Join(s.Dir, "root.pem")
 	verify := func(file string) (string, int) {
@@ -36,6 +38,7 @@ func TestSignDocument(t *testing.T) {
 		!strings.Contains(out, "Document signing") {
 		t.Errorf("verify: %s", out)
 	}
+
 	changed := filepath.Join(dir, "changed.txt")
 	if err := os.WriteFile(changed, []byte("The First document.\r\n\x00\xff"), 0o600); err != nil {
 		t.Fatal(err)
@@ -47,11 +50,13 @@ func TestSignDocument(t *testing.T) {
 		!strings.Contains(out, "changed") {
 		t.Errorf("verify of a changed file: %d %s", code, out)
 	}
+
 	// A flipped bit in the signature itself.
 	sig, err := os.ReadFile(doc + ".p7s")
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	sig[len(sig)-3] ^= 1
 	bad := filepath.Join(dir, "bad.p7s")
 	if err := os.WriteFile(bad, sig, 0o600); err != nil {
@@ -60,6 +65,7 @@ func TestSignDocument(t *testing.T) {
 	if out, code := program.Run(t, nil, program.Chancery, "verify", doc, "--sig", bad, "--dir", s.Dir); code != 7 {
 		t.Errorf("verify of a damaged signature: %d %s", code, out)
 	}
+
 	// Wrong key, wrong digest, no token.
 	c, token := s.Client(), s.Token()
 	digest := strings.Repeat("ab", 32)
@@ -80,10 +86,12 @@ func TestSignDocument(t *testing.T) {
 			t.Errorf("%s: %d %v, want %d", name, status, err, x.status)
 		}
 	}
+
 	before := s.AuditVerify()
 	if before.Orphans != 0 || before.Failed != 0 {
 		t.Errorf("audit: %+v", before)
 	}
+
 	// The certificate of the document key is one of this CA: revoked, the next signature has a new one.
 	program.Must(t, nil, program.Chancery, "sign", doc, "--dir", s.Dir)
 	if after := s.AuditVerify(); after.Certificates != before.Certificates {

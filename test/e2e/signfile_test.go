@@ -30,11 +30,13 @@ func smallPDF() []byte {
 		at = append(at, b.Len())
 		fmt.Fprintf(&b, "%d 0 obj\n%s\nendobj\n", i+1, o)
 	}
+
 	xref := b.Len()
 	b.WriteString("xref\n0 4\n0000000000 65535 f \n")
 	for _, o := range at {
 		fmt.Fprintf(&b, "%010d 00000 n \n", o)
 	}
+
 	fmt.Fprintf(&b, "trailer\n<</Size 4/Root 1 0 R>>\nstartxref\n%d\n%%%%EOF\n", xref)
 	return b.Bytes()
 }
@@ -72,24 +74,29 @@ func TestBuildSignsFiles(whole *testing.T) {
 	}
 	send := func(path, kind, again string, body []byte) (int, http.Header, []byte) {
 		t.Helper()
+
 		r, err := http.NewRequest("POST", s.URL(path), bytes.NewReader(body))
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		r.Header.Set("Authorization", "Bearer "+pass.Token)
 		r.Header.Set("Content-Type", kind)
 		if again != "" {
 			r.Header.Set("Idempotency-Key", again)
 		}
+
 		resp, err := c.Do(r)
 		if err != nil {
 			t.Fatal(err)
 		}
 		defer resp.Body.Close()
+
 		b, err := io.ReadAll(resp.Body)
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		return resp.StatusCode, resp.Header, b
 	}
 	const octets = "application/octet-stream"
@@ -117,6 +124,7 @@ func TestBuildSignsFiles(whole *testing.T) {
 		if err := os.WriteFile(text, []byte("what is new\n"), 0o600); err != nil {
 			t.Fatal(err)
 		}
+
 		var code int
 		var h http.Header
 		code, h, sig = send("/api/v1/sign/file?key=release&timestamp=false", octets, "", []byte("what is new\n"))
@@ -126,6 +134,7 @@ func TestBuildSignsFiles(whole *testing.T) {
 		if err := os.WriteFile(text+".p7s", sig, 0o600); err != nil {
 			t.Fatal(err)
 		}
+
 		program.Must(t, nil, "openssl", "cms", "-verify", "-binary", "-cades", "-inform", "DER", "-in", text+".p7s", "-content", text,
 			"-CAfile", root,
 			"-purpose", "any", "-out", "/dev/null")
@@ -162,10 +171,12 @@ func TestBuildSignsFiles(whole *testing.T) {
 		if !r.Valid || r.Format != "pdf" || r.Signatures[0].Revocation != "good" || r.Signatures[0].Ledger.Index == 0 {
 			t.Errorf("a PDF signed here: %+v", r)
 		}
+
 		changed := bytes.Replace(signed, []byte("200 200"), []byte("200 100"), 1)
 		if r := examine("", octets, changed); r.Valid || r.Signatures[0].Problem == "" {
 			t.Errorf("a PDF changed afterwards: %+v", r)
 		}
+
 		var form bytes.Buffer
 		w := multipart.NewWriter(&form)
 		for name, content := range map[string][]byte{"file": []byte("what is new\n"), "signature": sig} {
@@ -175,10 +186,12 @@ func TestBuildSignsFiles(whole *testing.T) {
 			}
 			_, _ = part.Write(content)
 		}
+
 		w.Close()
 		if r := examine("", w.FormDataContentType(), form.Bytes()); !r.Valid || r.Signatures[0].Ledger.Index == 0 {
 			t.Errorf("a file with its signature beside it: %+v", r)
 		}
+
 		_, _, attached := send("/api/v1/sign/file?format=cms-attached", octets, "", []byte("inside"))
 		if r := examine("?format=cms-attached", octets, attached); !r.Valid || r.Format != "cms-attached" ||
 			r.Signatures[0].Ledger.Index == 0 {

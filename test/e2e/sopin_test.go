@@ -45,6 +45,7 @@ func TestRequestsWaitForSOPINs(whole *testing.T) {
 		dir := t.TempDir()
 		wrapping := must1(x509.MarshalPKIXPublicKey(must1(rsa.GenerateKey(rand.Reader, 2048)).Public()))
 		write(t, dir, "wrap.pem", pem.EncodeToMemory(&pem.Block{Type: "PUBLIC KEY", Bytes: wrapping}))
+
 		for line, want := range map[string]string{
 			"key generate all --purpose sealing":                      "alpha beta far",
 			"key generate one --purpose sealing --members beta":       "",
@@ -75,6 +76,7 @@ func TestRequestsWaitForSOPINs(whole *testing.T) {
 		if !strings.Contains(last, "pending, 2 of 2 approvals\nIt cannot run yet: the SO PIN of alpha") {
 			t.Errorf("the last officer reads:\n%s", last)
 		}
+
 		move(".away", "")
 		await.Until(t, "the key is generated", func() bool { return strings.Contains(s.Command(0, "approve", "show", id), id+", done") })
 		vote := s.Command(0, append([]string{"approve", "sign", twin}, site.CommandLine{T: t, S: s}.Officer("officer-1")...)...)
@@ -86,15 +88,18 @@ func TestRequestsWaitForSOPINs(whole *testing.T) {
 		file := func(token, name string) string {
 			return filepath.Join(filepath.Dir(regexp.MustCompile(`so_pin: file:(\S+)`).FindStringSubmatch(token)[1]), name)
 		}
+
 		var cures []func()
 		spoil := func(path string, with []byte) {
 			was := must1(os.ReadFile(path))
 			write(t, filepath.Dir(path), filepath.Base(path), with)
 			cures = append(cures, func() { write(t, filepath.Dir(path), filepath.Base(path), was) })
 		}
+
 		spoil(file(far, "softhsm2.conf"), []byte("directories.tokendir = "+t.TempDir()+"\n"))
 		spoil(file(near, "so-pin"), []byte("so-4712"))
 		spoil(file(gamma, "pin"), []byte("user-4712"))
+
 		var ids, twins []string
 		for _, c := range [][2]string{
 			{"hsm backup far", "the token of far is needed, and was not reachable"},
@@ -107,6 +112,7 @@ func TestRequestsWaitForSOPINs(whole *testing.T) {
 			if !strings.Contains(c[0], "--designate") { // which may be repeated
 				twins = append(twins, regexp.MustCompile(`approve sign (\S+)`).FindStringSubmatch(s.Command(5, strings.Fields(c[0])...))[1])
 			}
+
 			var last string
 			for _, officer := range []string{"officer-1", "officer-2"} {
 				last = s.Command(0, append([]string{"approve", "sign", id}, site.CommandLine{T: t, S: s}.Officer(officer)...)...)
@@ -115,12 +121,14 @@ func TestRequestsWaitForSOPINs(whole *testing.T) {
 				t.Errorf("%s: the requester reads:\n%s\nThe last officer reads:\n%s", c[0], asked, last)
 			}
 		}
+
 		for _, cure := range cures {
 			cure()
 		}
 		for _, id := range ids {
 			await.Until(t, id+" is done", func() bool { return strings.Contains(s.Command(0, "approve", "show", id), id+", done") })
 		}
+
 		for _, id := range twins {
 			if shown := s.Command(0, "approve", "show", id); !strings.Contains(shown, "It can no longer work: ") {
 				t.Errorf("the twin of a request that has run:\n%s", shown)

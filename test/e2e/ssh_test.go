@@ -109,6 +109,7 @@ func (d sshDesk) signedOn() string {
 		defer resp.Body.Close()
 		return string(must1(io.ReadAll(resp.Body)))
 	}
+
 	field := func(page, name string) []string {
 		return regexp.MustCompile(`name="` + name + `" value="([^"]*)"`).FindStringSubmatch(page)[1:]
 	}
@@ -116,6 +117,7 @@ func (d sshDesk) signedOn() string {
 	var code api.LoginCode
 	must1(d.API(d.web, "", "POST", "/api/v1/logins", members{"token_sha256": fmt.Sprintf("%x", sha256.Sum256([]byte(token)))}, &code))
 	read(browser.Get(d.URL("/console/oidc/start")))
+
 	form := url.Values{"code": {code.Code}, "form_token": field(read(browser.Get(d.URL("/console/cli"))), "form_token")}
 	form["confirm"] = field(read(browser.PostForm(d.URL("/console/cli"), form)), "confirm")
 	read(browser.PostForm(d.URL("/console/cli"), form))
@@ -159,6 +161,7 @@ func TestSSH_NobodyGetsAnothersName(whole *testing.T) {
 				return d.sign(token, key.PublicKey(), sshapi.SignRequest{Principals: names})
 			}
 		}
+
 		for own, ask := range map[string]func(...string) (*ssh.Certificate, error){
 			"jane": asUser(jane), "ci-a": asUser(account),
 			ownHost: func(names ...string) (*ssh.Certificate, error) {
@@ -181,6 +184,7 @@ func TestSSH_NobodyGetsAnothersName(whole *testing.T) {
 			}
 			d.named(own)(ask(own))
 		}
+
 		d.named("jane")(d.sign(jane, key.PublicKey(), sshapi.SignRequest{Otherwise: "root"}))
 		d.refused("does not list")(d.sign(jane, key.PublicKey(), sshapi.SignRequest{Role: "admins"}))
 		d.refused("does not list")(d.sign(jane, key.PublicKey(), sshapi.SignRequest{Type: "host", Principals: []string{ownHost}}))
@@ -201,6 +205,7 @@ func TestSSH_NobodyGetsAnothersName(whole *testing.T) {
 		i := must1(d.invite("", ownHost))
 		weak := must1(ssh.NewSignerFromKey(must1(rsa.GenerateKey(rand.Reader, 1024)))) //nolint:gosec // it must be refused
 		d.refused("2048")(d.enrol(i.Password, weak))
+
 		f := newFleet(d.KMS)
 		f.refused("is for provisioner ssh:")(f.enrol("est", "default", i.Password, nil, device.Named(ownHost)))
 		d.refused("is for EST or SCEP")(d.enrol(f.invite("default", ownHost).Password, key))
@@ -220,15 +225,18 @@ func TestSSH_NobodyGetsAnothersName(whole *testing.T) {
 		forged.ValidPrincipals = []string{"c.net.example"}
 		d.refused("signed the certificate")(d.renew(&forged, key))
 		d.Check(forged.SignCert(rand.Reader, key))
+
 		d.refused("signed the certificate")(d.renew(&forged, key))
 		d.refused("not that of an SSH CA")(d.ask(d.Token(), sshapi.RevokePath, sshapi.RevokeRequest{Certificate: sshapi.Line(&forged)}))
 		for _, r := range []sshapi.SignRequest{{}, {Type: "host", Principals: []string{ownHost}}} {
 			d.refused("only the certificate of an invited host")(d.renew(must1(d.sign(account, key.PublicKey(), r)), key))
 		}
+
 		eager := must1(d.enrolled("", "eager.net.example", key))
 		for range 30 {
 			must1(d.renew(eager, key))
 		}
+
 		d.refused("30 times within an hour")(d.renew(eager, key))
 		if why := d.Command(0, "ssh", "refusals"); !strings.Contains(why, "the clock of "+ownHost) {
 			t.Errorf("%s", why)
@@ -242,6 +250,7 @@ func TestSSH_NobodyGetsAnothersName(whole *testing.T) {
 				t.Errorf("no %q in %s", says, out)
 			}
 		}
+
 		private := newECDSA(t)
 		timely := must1(d.enrolled("", "timely.net.example", must1(ssh.NewSignerFromKey(private))))
 		write(t, folder, "key", pem.EncodeToMemory(must1(ssh.MarshalPrivateKey(private, ""))))
@@ -253,16 +262,19 @@ func TestSSH_NobodyGetsAnothersName(whole *testing.T) {
 		if out := d.Command(1, "ssh", "revoke", "0x1", fmt.Sprintf("%#x", timely.Serial)); !strings.Contains(out, "1 of 2 are not") {
 			t.Error(out)
 		}
+
 		onHost(4, "has been revoked")
 		unknown := ssh.FingerprintSHA256(newSSHKey().PublicKey())
 		if out := d.Command(0, "ssh", "revoke", "--key", unknown); !strings.Contains(out, "Warning") {
 			t.Error(out)
 		}
+
 		first := must1(d.enrolled("", "lost.net.example", key))
 		second := must1(d.renew(first, key))
 		if moved := must1(d.renew(host, key)); sshapi.Line(moved.SignatureKey) == sshapi.Line(host.SignatureKey) {
 			t.Error("a renewal is signed by the earlier version")
 		}
+
 		limited := d.Machine("desk", "registration-officer,issuer=ssh-user").Token
 		for want, r := range map[string]sshapi.RevokeRequest{
 			"no SSH certificate": {Serial: fmt.Sprint(first.Serial)}, "without limits": {Certificate: sshapi.Line(first)},
@@ -270,6 +282,7 @@ func TestSSH_NobodyGetsAnothersName(whole *testing.T) {
 		} {
 			d.refused(want)(d.ask(limited, sshapi.RevokePath, r))
 		}
+
 		for text, want := range map[string]int{"lost": 0, "jane": 1} {
 			var list sshapi.CertificateList
 			must1(d.API(d.web, limited, "GET", sshapi.CertificatesPath+"?limit=1&q="+text, nil, &list))
@@ -277,6 +290,7 @@ func TestSSH_NobodyGetsAnothersName(whole *testing.T) {
 				t.Errorf("a role for users finds %+v", list)
 			}
 		}
+
 		ofCA := sshapi.RevokeRequest{Key: ssh.FingerprintSHA256(host.SignatureKey)}
 		d.refused("disable or retire it first")(d.ask(d.Token(), sshapi.RevokePath, ofCA))
 		d.Command(0, "ssh", "revoke", fmt.Sprint(first.Serial))
@@ -284,6 +298,7 @@ func TestSSH_NobodyGetsAnothersName(whole *testing.T) {
 		if list := d.Command(0, "ssh", "list", "LOST"); strings.Count(list, " revoked ") != 2 || strings.Contains(list, ownHost) {
 			t.Errorf("%s", list)
 		}
+
 		d.Decided("key", "retire", "ssh-host", "--version", "1")
 		d.refused("that is in use")(d.renew(host, key))
 		list := d.Command(0, "ssh", "list", ssh.FingerprintSHA256(host.Key)[:17], "--type", "host", "--limit", "99")
@@ -311,14 +326,17 @@ func TestSSH_NobodyGetsAnothersName(whole *testing.T) {
 			!strings.Contains(lines, "*.lab.example") {
 			t.Error(lines)
 		}
+
 		d.PutInForce(map[string]string{"ssh/lab": strings.Replace(sshPolicy, `{"users": {`, `{"users": {"key": "later", `, 1)})
 		if out := d.Command(1, "ssh", "setup", "--out", folder); !strings.Contains(d.ReadFile(folder+"/known_hosts"), "*.net.example") {
 			t.Errorf("a missing key for users keeps back the hosts' too: %s", out)
 		}
+
 		own := filepath.Dir(d.TempFile("known_hosts", "mine"))
 		if d.Command(2, "ssh", "setup", "--out", own); d.ReadFile(own+"/known_hosts") != "mine" {
 			t.Error("a user's known_hosts is replaced")
 		}
+
 		d.Decided("ssh", "retire", "lab")
 		before := d.ReadFile(folder + "/revoked.krl")
 		d.Command(0, "ssh", "revoke", "--key", ssh.FingerprintSHA256(newSSHKey().PublicKey()))
@@ -409,10 +427,12 @@ func sshClients(s *site.KMS) func() error {
 		if _, err := d.renew(c, key); err != nil {
 			return err
 		}
+
 		revocation := sshapi.RevokeRequest{Serial: fmt.Sprint(c.Serial)}
 		if _, err := d.API(d.web, d.Token(), "POST", sshapi.RevokePath, revocation, nil); err != nil {
 			return err
 		}
+
 		return exchange(d.web, "GET", d.URL(sshapi.KRLPath), nil, nil)
 	}
 }

@@ -23,20 +23,25 @@ import (
 // counts writes what the tokens say of all keys that the database knows.
 func counts(c *site.Counted, path string, from time.Time) string {
 	c.T.Helper()
+
 	db := c.Database()
 	defer db.Close()
+
 	members, err := db.Cluster().Members(context.Background())
 	if err != nil {
 		c.T.Fatal(err)
 	}
+
 	keys, err := db.Cluster().Keys(context.Background())
 	if err != nil {
 		c.T.Fatal(err)
 	}
+
 	since := ""
 	if !from.IsZero() {
 		since = from.UTC().Format(time.RFC3339Nano)
 	}
+
 	text := "token_serial,key_spki_sha256,count,from,to\n"
 	for _, m := range members {
 		for _, k := range keys {
@@ -44,28 +49,34 @@ func counts(c *site.Counted, path string, from time.Time) string {
 				time.Now().UTC().Format(time.RFC3339Nano))
 		}
 	}
+
 	if err := os.WriteFile(path+".new", []byte(text), 0o600); err != nil {
 		c.T.Fatal(err)
 	}
 	if err := os.Rename(path+".new", path); err != nil {
 		c.T.Fatal(err)
 	}
+
 	return path
 }
 
 func countedKey(c *site.Counted, name string) (k hsmstore.KeyRecord) {
 	c.T.Helper()
+
 	db := c.Database()
 	defer db.Close()
+
 	keys, err := db.Cluster().Keys(context.Background())
 	if err != nil {
 		c.T.Fatal(err)
 	}
+
 	for _, k := range keys {
 		if k.Name == name {
 			return k
 		}
 	}
+
 	c.T.Fatalf("no key %s", name)
 	return k
 }
@@ -73,11 +84,13 @@ func countedKey(c *site.Counted, name string) (k hsmstore.KeyRecord) {
 // behind makes a signature as an insider with PIN and module would, bypassing the server.
 func behind(c *site.Counted, member, key string) {
 	c.T.Helper()
+
 	id := countedKey(c, key).ID
 	data, sig := filepath.Join(c.T.TempDir(), "data"), filepath.Join(c.T.TempDir(), "sig")
 	if err := os.WriteFile(data, make([]byte, 32), 0o600); err != nil {
 		c.T.Fatal(err)
 	}
+
 	cmd := exec.Command("pkcs11-tool", "--module", hsmfault.Build(c.T), "--token-label", "chancery-dev-"+member,
 		"--login", "--pin", strings.TrimSpace(c.Read("hsm", member, "pin")),
 		"--sign", "--mechanism", "ECDSA", "--id", fmt.Sprintf("%x", id[:]), "--input-file", data, "--output-file", sig)
@@ -86,6 +99,7 @@ func behind(c *site.Counted, member, key string) {
 	if out, err := cmd.CombinedOutput(); err != nil {
 		c.T.Fatalf("pkcs11-tool: %v\n%s", err, out)
 	}
+
 	if b, err := os.ReadFile(sig); err != nil || len(b) != 64 {
 		c.T.Fatalf("no signature: %v", err)
 	}
@@ -109,6 +123,7 @@ func TestAttack_AUD_22(t *testing.T) {
 	issue(5)
 	surplus := func(want int, files ...string) string {
 		t.Helper()
+
 		args := []string{"audit", "surplus", "--dir", c.Dir, "--config", c.Args[1]}
 		for _, f := range files {
 			if !strings.HasPrefix(f, "--") {
@@ -116,10 +131,12 @@ func TestAttack_AUD_22(t *testing.T) {
 			}
 			args = append(args, f)
 		}
+
 		out, code := program.Run(t, nil, program.Chancery, args...)
 		if code != want {
 			t.Fatalf("audit surplus: exit code %d, want %d\n%s", code, want, out)
 		}
+
 		return out
 	}
 	birth := func(name string) string { return counts(c, filepath.Join(c.Dir, name), time.Time{}) }

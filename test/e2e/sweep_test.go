@@ -33,6 +33,7 @@ func TestSweeperFindsTampering(t *testing.T) {
 		for _, kind := range []string{"sqlite", "postgres"} {
 			t.Run(c.name+"/"+kind, func(t *testing.T) {
 				t.Parallel()
+
 				s := site.New(t)
 				tamper := func() {
 					db, err := sql.Open("sqlite3", strings.TrimPrefix(s.DatabaseURL, "sqlite:")+"?_busy_timeout=300000")
@@ -44,6 +45,7 @@ func TestSweeperFindsTampering(t *testing.T) {
 						t.Fatal(err)
 					}
 				}
+
 				if kind == "postgres" {
 					cluster := pgcluster.New(t)
 					s = site.NewOn(t, cluster.Database())
@@ -52,16 +54,19 @@ func TestSweeperFindsTampering(t *testing.T) {
 						cluster.SQL(name, c.postgres)
 					}
 				}
+
 				monitor := ports.Addr(t)
 				s.Overlay("database: " + s.DatabaseURL + "\nledger:\n  sweep: 200ms\nlisten:\n  metrics: " + monitor + "\n")
 				s.Alarms = true
 				s.Start()
+
 				client, token := s.Client(), s.Token()
 				for i := range 3 {
 					if _, err := s.Issue(client, token, fmt.Sprintf("n%d.example.org", i)); err != nil {
 						t.Fatal(err)
 					}
 				}
+
 				// Everything is in order, and has been read twice.
 				await.Until(s.T, "the sweeper has read all twice", func() bool {
 					m := scrape(t, monitor)
@@ -71,6 +76,7 @@ func TestSweeperFindsTampering(t *testing.T) {
 					t.Fatalf("readyz before: %d %s", status, text)
 				}
 				tamper()
+
 				// The checkpointer may close the ledger first, but only the sweeper names the entry.
 				s.Log.Await(t, `msg="ALARM: `+c.promise)
 				await.Until(s.T, "/readyz is 503 and names "+c.promise+" and "+c.says, func() bool {
@@ -82,6 +88,7 @@ func TestSweeperFindsTampering(t *testing.T) {
 					return m.total("chancery_ledger_violations", "promise", c.promise) >= 1 &&
 						m.total("chancery_ledger_closed", "", "") == 1
 				})
+
 				if _, err := s.Issue(client, token, "after.example.org"); err == nil || !strings.Contains(err.Error(), "503") {
 					t.Errorf("issuing: %v, want 503", err)
 				}
@@ -94,6 +101,7 @@ func TestSweeperFindsTampering(t *testing.T) {
 // than the issuer's certificates can still be signed.
 func TestSweeperMendsCRL(t *testing.T) {
 	t.Parallel()
+
 	s := site.New(t)
 	s.Overlay("ledger:\n  sweep: 100ms\n")
 	s.Alarms = true
@@ -103,11 +111,13 @@ func TestSweeperMendsCRL(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	db, err := sql.Open("sqlite3", strings.TrimPrefix(s.DatabaseURL, "sqlite:")+"?_busy_timeout=300000&_txlock=immediate")
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer db.Close()
+
 	for name, broken := range map[string][]byte{"old": nil, "garbage": []byte("garbage")} {
 		if name == "old" {
 			if err := db.QueryRow("SELECT der FROM crl WHERE issuer = (SELECT spki_hash FROM issuer WHERE name = 'issuing')").
@@ -120,6 +130,7 @@ func TestSweeperMendsCRL(t *testing.T) {
 			}
 			s.AwaitRevoked(crt.Serial)
 		}
+
 		before := strings.Count(s.Log.String(), "ALARM: P4")
 		await.Until(s.T, "there is an alarm", func() bool {
 			if strings.Count(s.Log.String(), "ALARM: P4") > before {
@@ -129,13 +140,16 @@ func TestSweeperMendsCRL(t *testing.T) {
 			must1(db.Exec("UPDATE crl SET der = ? WHERE issuer = (SELECT spki_hash FROM issuer WHERE name = 'issuing')", broken))
 			return false
 		})
+
 		await.Until(s.T, "there is another CRL", func() bool {
 			var now []byte
 			return db.QueryRow("SELECT der FROM crl WHERE issuer = (SELECT spki_hash FROM issuer WHERE name = 'issuing')").
 				Scan(&now) == nil && string(now) != string(broken)
 		})
+
 		await.Until(s.T, "/readyz has no alarm", func() bool { _, text := s.Get(client, "/readyz"); return text == "ready\n" })
 	}
+
 	s.AwaitRevoked(crt.Serial)
 	if _, err := s.Issue(client, token, "after.example.org"); err != nil {
 		t.Error(err)

@@ -43,9 +43,11 @@ func (l *lives) isComplete() {
 			kinds = append(kinds, k.What)
 		}
 	}
+
 	for kind := range requests.PolicyKinds(features.All()).Checks() {
 		kinds = append(kinds, kind)
 	}
+
 	for _, kind := range kinds {
 		if !slices.ContainsFunc(l.things, func(one thing) bool { return slices.Contains(one.covers, kind) }) {
 			l.T.Errorf("no thing covers %q: add one to things_test.go", kind)
@@ -56,12 +58,14 @@ func (l *lives) isComplete() {
 // expect waits until an instance works or does not, on a node.
 func (l *lives) expect(when string, on *site.KMS, one thing, name string, works bool) {
 	l.T.Helper()
+
 	err := errors.New("it was not asked")
 	defer func() {
 		if (err == nil) != works {
 			l.T.Logf("%s %s: %v", one.kind, name, err)
 		}
 	}()
+
 	await.Until(l.T, when+", "+one.kind+" "+name+map[bool]string{true: " works", false: " is stopped"}[works], func() bool {
 		err = one.works(on, name)
 		return (err == nil) == works
@@ -158,6 +162,7 @@ func (l *lives) endsAreAnnouncedAndCured() {
 		l.Start()
 		l.nodes = l.nodes[:1]
 	}
+
 	travel(340 * day)
 	for _, one := range l.things {
 		if one.ends != never && one.ends != byDesign {
@@ -169,6 +174,7 @@ func (l *lives) endsAreAnnouncedAndCured() {
 			l.Approve(cure[slices.Index(cure, "sign")+1])
 		}
 	}
+
 	travel(420 * day)
 	l.historyLeaves()
 	for _, one := range l.things {
@@ -233,6 +239,7 @@ func TestTheLifeOfEveryThing(t *testing.T) {
 			}
 			continue
 		}
+
 		l.checks = append(l.checks, func(on *site.KMS) {
 			l.expect("after a restore", on, one, "kept", true)
 			l.expect("after a restore", on, one, "gone", false)

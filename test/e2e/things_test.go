@@ -205,6 +205,7 @@ func (p *past) objectThing() thing {
 	use := func(on *site.KMS, name string, action p11object.Flag, data []byte) (p11object.Result, error) {
 		return post(on, "use", p11object.Use{Key: "objects/" + name, Action: action, Mode: p11object.CBC, IV: make([]byte, 16), Data: data})
 	}
+
 	create := func(a p11object.Attributes, value []byte) {
 		must1(post(p.KMS, "create", p11object.New{Family: "objects", Attributes: a, Value: value}))
 	}
@@ -213,6 +214,7 @@ func (p *past) objectThing() thing {
 		ciphertext := must1(use(p.KMS, name, p11object.Encrypt, plaintexts[name])).Data
 		create(p11object.Attributes{Kind: p11object.Data, Label: name + "-data", Size: 16}, ciphertext)
 	}
+
 	return thing{
 		kind: "PKCS #11 object", covers: []string{"tenant keys"},
 		create: func(name string) {
@@ -224,6 +226,7 @@ func (p *past) objectThing() thing {
 			if err != nil {
 				return err
 			}
+
 			decrypted, err := use(on, name, p11object.Decrypt, stored.Data)
 			if err != nil {
 				return err
@@ -231,6 +234,7 @@ func (p *past) objectThing() thing {
 			if !bytes.Equal(decrypted.Data, plaintexts[name]) {
 				return errors.New("the key or the value is another")
 			}
+
 			return nil
 		},
 		ends: never,
@@ -280,6 +284,7 @@ func (p *past) policyThings() []thing {
 	var aws struct{ Token string }
 	must1(p.API(p.Client(), p.Token(), "POST", "/api/v1/machines",
 		members{"name": "aws", "roles": []string{"sealer", "opener"}, "lifetime": 365 * 86400}, &aws))
+
 	proxy := p.ClientOf(aws.Token)
 	put := func(name, text string) { p.PutInForce(map[string]string{name: text}) }
 	return []thing{{

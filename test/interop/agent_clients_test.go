@@ -26,6 +26,7 @@ func clientModules(t testing.TB) map[string]string {
 // wants, and what they sign verifies.
 func TestAgentClients(t *testing.T) {
 	t.Parallel()
+
 	s := site.New(t)
 	s.Start()
 	cli := site.CommandLine{T: t, S: s}
@@ -33,8 +34,10 @@ func TestAgentClients(t *testing.T) {
 	for name, algorithm := range map[string]string{"ec": "P-256", "rsa": "RSA-3072", "pss": "RSA-PSS-2048"} {
 		cli.Approve(nil, "key", "generate", name, "--purpose", "digest", "--algorithm", algorithm)
 	}
+
 	p.Serve(program.Chancery+" agent --dir "+s.Dir+" --socket "+p.Dir+"/agent.sock --allow "+strconv.Itoa(os.Getuid())+"=ec,rsa,pss",
 		"Programs find it")
+
 	for name, module := range clientModules(t) {
 		t.Run(name, func(t *testing.T) {
 			c := *p
@@ -42,6 +45,7 @@ func TestAgentClients(t *testing.T) {
 			if err := os.Mkdir(c.Dir, 0o755); err != nil {
 				t.Fatal(err)
 			}
+
 			// GnuTLS asks all modules of the machine
 			c.Env = append(c.Env, "PKCS11_MODULE_PATH="+module, "M="+module, "PORT="+strconv.Itoa(ports.Free(t)),
 				"TPM2_PKCS11_TCTI=device:/dev/null")
@@ -90,6 +94,7 @@ func gnutls(t *testing.T, p *site.PKCS11Page) {
 			openssl req -in $k.csr -noout -verify
 		done
 		p11tool --provider $M --list-all pkcs11:token=chancery`)
+
 	if !strings.Contains(out, "(RSA-3072)") {
 		t.Errorf("GnuTLS takes the RSA-3072 key for another:\n%s", out)
 	}
@@ -104,6 +109,7 @@ func provider(t *testing.T, p *site.PKCS11Page) {
 	if err := os.WriteFile(filepath.Join(c.Dir, "provider.cnf"), []byte(config), 0o644); err != nil {
 		t.Fatal(err)
 	}
+
 	c.Do(`
 		export PKCS11_PROVIDER_MODULE=$M
 		for k in ec rsa; do
@@ -125,6 +131,7 @@ func ssh(t *testing.T, p *site.PKCS11Page) {
 	if strings.Count(out, "ssh-rsa ") != 2 || strings.Count(out, "ecdsa-sha2-nistp256 ") != 1 {
 		t.Errorf("ssh-keygen lists\n%s", out)
 	}
+
 	c.Do(`
 		ssh-keygen -D $M | grep ecdsa > ssh.pub
 		eval $(ssh-agent -P "$(dirname $(readlink -f $M))/*") ; trap 'kill $SSH_AGENT_PID' EXIT

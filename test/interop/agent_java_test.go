@@ -89,6 +89,7 @@ func javaProgram(f *knownFamily, orders, receipts []byte) {
 	if !regexp.MustCompile("^" + shown + "$").MatchString(out) {
 		f.T.Errorf("the program prints something else than the page:\n%s", out)
 	}
+
 	iv := printedHex(f, out, "iv")
 	ciphertext := printedHex(f, out, "ciphertext")
 	f.equal("the ciphertext", ciphertext, f.cbc(orders, iv, []byte(javaOrder)))
@@ -104,10 +105,12 @@ func javaProgramWithParts(f *knownFamily, orders []byte, withGCM bool) {
 	if withGCM {
 		source += f.block("java-gcm")
 	}
+
 	write(f.T, f.Dir, "Orders.java", []byte(source+end))
 	out := f.do(f.block("java-run"))
 	javaSigned(f, printedHex(f, out, "signature"))
 	f.checkUses("invoices", map[string]int{})
+
 	f.do(withTool + "--delete-object --type secrkey --label invoices")
 	if withGCM { // the openssl command has no GCM
 		got := printedHex(f, out, "gcm")

@@ -82,16 +82,19 @@ func (f *knownFamily) with(t *testing.T, module string) *knownFamily {
 	page := *f.PKCS11Page
 	page.Site = &server
 	page.Dir = t.TempDir()
+
 	sub := *f
 	sub.PKCS11Page = &page
 	sub.module = clientModules(t)[module]
 	if sub.module == "" {
 		t.Skip("a newer p11-kit is missing; make bin/foreign, and add it to PATH")
 	}
+
 	sub.passesAES = strings.Contains(sub.do(withTool+"--list-mechanisms"), "AES-CBC")
 	if module == "foreign" && !sub.passesAES {
 		t.Fatal("the newer p11-kit does not list AES-CBC")
 	}
+
 	return &sub
 }
 
@@ -129,6 +132,7 @@ func (f *knownFamily) file(name string) []byte {
 
 func (f *knownFamily) openssl(input []byte, args ...string) []byte {
 	f.T.Helper()
+
 	var complaints bytes.Buffer
 	cmd := exec.CommandContext(f.T.Context(), "openssl", args...)
 	cmd.Dir = f.Dir
@@ -138,6 +142,7 @@ func (f *knownFamily) openssl(input []byte, args ...string) []byte {
 	if err != nil {
 		f.T.Fatalf("openssl %s: %v\n%s%s", strings.Join(args, " "), err, out, &complaints)
 	}
+
 	return out
 }
 
@@ -182,6 +187,7 @@ func (f *knownFamily) equal(what string, got, want []byte) {
 // checkUses compares what the ledger counts for a key, by action.
 func (f *knownFamily) checkUses(label string, want map[string]int) {
 	f.T.Helper()
+
 	shown := f.Command(0, "encryption", "tenant", "show", "app-keys/"+label, "--csv")
 	rows := must1(csv.NewReader(strings.NewReader(shown)).ReadAll())
 	action := slices.Index(rows[0], "action")
@@ -190,6 +196,7 @@ func (f *knownFamily) checkUses(label string, want map[string]int) {
 	for _, row := range rows[1:] {
 		got[row[action]] += must1(strconv.Atoi(row[uses]))
 	}
+
 	if !maps.Equal(got, want) {
 		f.T.Errorf("the ledger counts %v for %s, want %v", got, label, want)
 	}

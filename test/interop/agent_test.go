@@ -21,10 +21,12 @@ import (
 // certify has the CA issue a certificate for a request that the key has signed.
 func certify(p *site.PKCS11Page, name, profile string) {
 	p.T.Helper()
+
 	csr, err := os.ReadFile(filepath.Join(p.Dir, name+".csr"))
 	if err != nil {
 		p.T.Fatal(err)
 	}
+
 	var out site.Issued
 	if _, err := p.API(p.Client(), p.Token(), "POST", "/api/v1/certificates", map[string]string{"csr": string(csr), "profile": profile},
 		&out); err != nil {
@@ -38,6 +40,7 @@ func certify(p *site.PKCS11Page, name, profile string) {
 // digests counts the signatures of bare digests in the ledger.
 func digests(s *site.Site) (n int) {
 	s.T.Helper()
+
 	db := s.Database()
 	head, err := db.Head(s.T.Context())
 	if err == nil {
@@ -52,6 +55,7 @@ func digests(s *site.Site) (n int) {
 	if err != nil {
 		s.T.Fatal(err)
 	}
+
 	return n
 }
 
@@ -75,6 +79,7 @@ func TestAgent(t *testing.T) {
 		if out := p.Do(p.Block("list")); strings.Count(out, "Private Key Object") != 3 {
 			t.Errorf("pkcs11-tool lists\n%s", out)
 		}
+
 		request := p.Block("request")
 		p.Do(request + "openssl req -verify -noout -in web.csr")
 		certify(p, "web", "tls-server")
@@ -84,6 +89,7 @@ func TestAgent(t *testing.T) {
 		p.Do(strings.NewReplacer("web", "program", "-subj / ", "-subj /O=Example/CN=Build ",
 			"-addext subjectAltName=DNS:www.example.internal ", "").Replace(request))
 		certify(p, "program", "code-signing")
+
 		// pkcs11-tool signs in parts.
 		p.Do(`echo hello | openssl dgst -sha256 -binary > digest
 			id=$(pkcs11-tool --module $PKCS11_MODULE_PATH --list-objects --type privkey | grep -A1 'label: *web' | sed -n 's/.*ID: *//p')
@@ -95,10 +101,12 @@ func TestAgent(t *testing.T) {
 
 	t.Run("refused", func(t *testing.T) {
 		end()
+
 		// A user without a rule reaches the socket and may use no key.
 		log, end := p.Serve(program.Chancery+" agent --dir "+s.Dir+" --socket "+p.Dir+"/agent.sock --mode 0666 --allow 65533=web,program",
 			"Programs find it")
 		defer end()
+
 		for _, key := range []string{"web", "program"} {
 			cmd := p.Shell("openssl req -new -engine pkcs11 -keyform engine -key 'pkcs11:object=" + key + ";type=private' -subj /")
 			if os.Getuid() == 0 {
@@ -121,15 +129,18 @@ func TestAgent(t *testing.T) {
 	t.Run("programs", func(t *testing.T) {
 		_, end := p.Serve(agent+" --cert program=program.pem --cert web=web.pem", "Programs find it")
 		defer end()
+
 		msi, err := filepath.Abs("../../signing/artefact/authenticode/testdata/hello.msi")
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		p.Do("cp " + msi + " app.msi; jar cf app.jar app.msi")
 		p.Do(p.Block("jarsigner") + `openssl x509 -in program.pem -out signer.pem
 			keytool -importcert -noprompt -alias program -file signer.pem -keystore trust.p12 -storepass changeit
 			keytool -importcert -noprompt -alias root -file ` + filepath.Join(s.Dir, "root.pem") + ` -keystore trust.p12 -storepass changeit
 			jarsigner -verify -strict -keystore trust.p12 -storepass changeit app.jar`)
+
 		// with an EC key
 		p.Do(strings.NewReplacer("withRSA", "withECDSA", "app.jar program", "app.jar web").
 			Replace(p.Block("jarsigner")) + "jarsigner -verify app.jar")
@@ -163,10 +174,12 @@ func nginx(p *site.PKCS11Page, t *testing.T) {
 	for i, key := range []string{"web", "shop"} {
 		servers += "server { listen " + addrs[i] + " ssl;\n" + strings.ReplaceAll(p.Block("server"), "web", key) + "return 200 ok; }\n"
 	}
+
 	paths := ""
 	for _, kind := range []string{"client_body", "proxy", "fastcgi", "uwsgi", "scgi"} {
 		paths += kind + "_temp_path " + p.Dir + "/temp;\n"
 	}
+
 	config := fmt.Sprintf("daemon off; worker_processes 2; error_log stderr; pid %s/pid;\n%s\nevents {}\nhttp { access_log off;\n%s%s}\n",
 		p.Dir, p.Block("main"), paths, servers)
 	if os.Getuid() == 0 {
@@ -175,12 +188,15 @@ func nginx(p *site.PKCS11Page, t *testing.T) {
 	if err := os.WriteFile(filepath.Join(p.Dir, "nginx.conf"), []byte(config), 0o644); err != nil {
 		t.Fatal(err)
 	}
+
 	engine := filepath.Join(p.Dir, "openssl.cnf")
 	if err := os.WriteFile(engine, []byte(p.Block("engine")), 0o644); err != nil {
 		t.Fatal(err)
 	}
+
 	log, end := p.Serve("env OPENSSL_CONF="+engine+" nginx -c "+p.Dir+"/nginx.conf -p "+p.Dir, "tcp="+addrs[1])
 	defer end()
+
 	roots := x509.NewCertPool()
 	roots.AppendCertsFromPEM([]byte(p.Read("root.pem")))
 	before := digests(p.Site)
@@ -194,6 +210,7 @@ func nginx(p *site.PKCS11Page, t *testing.T) {
 		_, _ = io.Copy(io.Discard, conn)
 		conn.Close()
 	}
+
 	if n := digests(p.Site) - before; n != handshakes {
 		t.Errorf("%d handshakes left %d entries on the ledger", handshakes, n)
 	}
@@ -210,6 +227,7 @@ func jsign(p *site.PKCS11Page, t *testing.T) {
 	if _, err := p.API(p.Client(), p.Token(), "POST", "/signserver/rest/v1/workers/program/process", request, &answer); err != nil {
 		t.Fatal(err)
 	}
+
 	c, err := x509.ParseCertificate(answer.SignerCertificate)
 	if err != nil {
 		t.Fatal(err)

@@ -197,6 +197,7 @@ func rsaAK() akKind {
 func (c softTPM) attest(key tpmKey, kind akKind, by *attester.Authority, id, keyAuthorization string) []byte {
 	ak := c.create(kind.template)
 	defer c.flush(ak)
+
 	nonce := sha256.Sum256([]byte(keyAuthorization))
 	certified := must1(tpm2.Certify{
 		ObjectHandle:   key.handle,
@@ -204,6 +205,7 @@ func (c softTPM) attest(key tpmKey, kind akKind, by *attester.Authority, id, key
 		QualifyingData: tpm2.TPM2BData{Buffer: nonce[:]},
 		InScheme:       tpm2.TPMTSigScheme{Scheme: tpm2.TPMAlgNull},
 	}.Execute(c))
+
 	return attester.Object("tpm", attester.TPMStatement{
 		Version:   "2.0",
 		Algorithm: kind.algorithm,

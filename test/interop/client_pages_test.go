@@ -44,11 +44,13 @@ func newEnrolment(t *testing.T) *enrolment {
 	if err := os.WriteFile(e.OverlayFile, []byte(config), 0o600); err != nil {
 		t.Fatal(err)
 	}
+
 	e.Start()
 	policies := filepath.Join(t.TempDir(), "provisioners")
 	if err := os.Mkdir(policies, 0o755); err != nil {
 		t.Fatal(err)
 	}
+
 	for name, text := range map[string]string{
 		"default": "profiles: {tls-server: usual, short-lived: a few days}\n",
 		"guests":  "external_account_required: true\n",
@@ -57,6 +59,7 @@ func newEnrolment(t *testing.T) *enrolment {
 			t.Fatal(err)
 		}
 	}
+
 	e.Decided("apply", "-f", filepath.Dir(policies))
 	return e
 }
@@ -77,6 +80,7 @@ type host struct {
 func (e *enrolment) host(t *testing.T, name string) *host {
 	e.mu.Lock()
 	defer e.mu.Unlock()
+
 	e.hosts++
 	own := *e.Site
 	own.T = t
@@ -84,6 +88,7 @@ func (e *enrolment) host(t *testing.T, name string) *host {
 	for _, label := range []string{"www", "old", "apps"} {
 		e.dns.Set(h.domain(label), h.address)
 	}
+
 	root := filepath.Join(e.Dir, "root.pem")
 	h.folder()
 	h.env = []string{
@@ -97,14 +102,17 @@ func (h *host) domain(label string) string { return label + "." + h.name + ".int
 // text returns a block of the client's page, as it is on this host.
 func (h *host) text(block string) string {
 	h.T.Helper()
+
 	page, err := os.ReadFile(filepath.Join(clientPages, h.name+".md"))
 	if err != nil {
 		h.T.Fatal(err)
 	}
+
 	for _, m := range tested.FindAllStringSubmatch(string(page), -1) {
 		if m[1] != block {
 			continue
 		}
+
 		h.mu.Lock()
 		h.used[h.name+" "+block] = true
 		h.mu.Unlock()
@@ -115,6 +123,7 @@ func (h *host) text(block string) string {
 			"example.internal", h.name+".internal", "/etc/", h.dir+"/", "/var/", h.dir+"/")...).Replace(m[2])
 		return regexp.MustCompile(`\b(KID|KEY)\b`).ReplaceAllStringFunc(text, func(word string) string { return h.binding[word] })
 	}
+
 	h.T.Fatalf("%s.md has no block %q", h.name, block)
 	return ""
 }
@@ -122,6 +131,7 @@ func (h *host) text(block string) string {
 // do runs blocks of the page in a shell and returns what they print.
 func (h *host) do(blocks ...string) (out string) {
 	h.T.Helper()
+
 	for _, b := range blocks {
 		cmd := exec.CommandContext(h.T.Context(), "sh", "-ec", h.text(b))
 		cmd.Dir, cmd.Env = h.dir, append(os.Environ(), h.env...)
@@ -131,6 +141,7 @@ func (h *host) do(blocks ...string) (out string) {
 		}
 		out += string(text)
 	}
+
 	return out
 }
 
@@ -165,6 +176,7 @@ func (h *host) folder() {
 	if err != nil {
 		h.T.Fatal(err)
 	}
+
 	h.write("ssl/chancery-root.pem", string(root))
 	h.write("www/html/index.html", "hello")
 	h.write("www/html/.well-known/acme-challenge/x", "")
@@ -181,8 +193,10 @@ func (h *host) at(port int) string { return fmt.Sprintf("%s:%d", h.address, port
 // serves awaits a server on the host's TLS port that shows a certificate of the CA for a name.
 func (h *host) serves(name string) (c *x509.Certificate) {
 	h.T.Helper()
+
 	roots := x509.NewCertPool()
 	roots.AppendCertsFromPEM([]byte(h.Read("root.pem")))
+
 	await.Until(h.T, "the server of the name shows a certificate", func() bool {
 		conn, err := tls.Dial("tcp", h.at(h.tls), &tls.Config{RootCAs: roots, ServerName: name})
 		if err != nil {
@@ -192,17 +206,20 @@ func (h *host) serves(name string) (c *x509.Certificate) {
 		c = conn.ConnectionState().PeerCertificates[0]
 		return true
 	})
+
 	return c
 }
 
 // background starts a server that ends with the test.
 func (h *host) background(name string, args ...string) *exec.Cmd {
 	h.T.Helper()
+
 	cmd, log := exec.Command(name, args...), &program.Output{}
 	cmd.Dir, cmd.Env, cmd.Stdout, cmd.Stderr = h.dir, append(os.Environ(), h.env...), log, log
 	if err := cmd.Start(); err != nil {
 		h.T.Fatal(err)
 	}
+
 	h.T.Cleanup(func() {
 		_ = cmd.Process.Signal(syscall.SIGTERM)
 		_ = cmd.Wait()
@@ -210,5 +227,6 @@ func (h *host) background(name string, args ...string) *exec.Cmd {
 			h.T.Logf("%s:\n%s", name, program.Tail(log.String(), 6000))
 		}
 	})
+
 	return cmd
 }

@@ -33,6 +33,7 @@ import (
 // TestClients has real clients do what docs/clients tells their users.
 func TestClients(t *testing.T) {
 	t.Parallel()
+
 	e := newEnrolment(t)
 	clients := map[string]func(h *host){
 		"certbot": certbot, "lego": lego, "dehydrated": dehydrated, "caddy": caddy, "apache": apache, "acme-tiny": tiny,
@@ -43,6 +44,7 @@ func TestClients(t *testing.T) {
 		clients["traefik"] = traefik
 		missing = nil
 	}
+
 	t.Run("clients", func(t *testing.T) {
 		for name, run := range clients {
 			t.Run(name, func(t *testing.T) {
@@ -51,21 +53,26 @@ func TestClients(t *testing.T) {
 			})
 		}
 	})
+
 	if e.hosts < len(clients) {
 		return // a part of the tests was chosen
 	}
+
 	pages, err := filepath.Glob(filepath.Join(clientPages, "*.md"))
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	for _, path := range pages {
 		if missing[filepath.Base(path)] {
 			continue
 		}
+
 		text, err := os.ReadFile(path)
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		for _, m := range tested.FindAllStringSubmatch(string(text), -1) {
 			name := strings.TrimSuffix(filepath.Base(path), ".md") + " " + m[1]
 			if !e.used[name] && !strings.HasPrefix(m[1], vaultBlocks) {
@@ -112,6 +119,7 @@ func lego(h *host) {
 	h.env = append(h.env, "PATH="+bin+":"+os.Getenv("PATH"), "LEGO_NO_RANDOM_SLEEP=true", "LEGO_HTTP_ADDRESS="+h.at(h.Challenge),
 		"LEGO_TLS_ADDRESS="+h.at(h.tls),
 		"LEGO_DNS_RESOLVERS="+h.enrolment.dns.Addr, "LEGO_DNS_PROPAGATION_DISABLE_ANS=true", "DNSUPDATE_POLLING_INTERVAL=1")
+
 	got := func(name string) *x509.Certificate {
 		return site.Certificate(h.T, filepath.Join(h.dir, ".lego/certificates", name+".crt"))
 	}
@@ -121,23 +129,28 @@ func lego(h *host) {
 	if !got(h.domain("www")).Equal(first) {
 		h.T.Error("lego renewed, though the CA said nothing")
 	}
+
 	h.do("revoke", "enrol") // renewalInfo of a revoked certificate: now
 	if got(h.domain("www")).Equal(first) {
 		h.T.Error("lego did not renew when the CA wanted it")
 	}
+
 	serial, err := asn1.Marshal(first.SerialNumber)
 	if err != nil {
 		h.T.Fatal(err)
 	}
+
 	// RFC 9773 §4.1
 	id := base64.RawURLEncoding.EncodeToString(first.AuthorityKeyId) + "." + base64.RawURLEncoding.EncodeToString(serial[2:])
 	if replaced, err := h.Database().ACME().ACMEReplaced(h.T.Context(), id, time.Now()); err != nil || !replaced {
 		h.T.Errorf("the order did not say which certificate it replaces (%v)", err)
 	}
+
 	h.do("tls", "dns", "profile")
 	if c := got(h.domain("apps")); c.NotAfter.Sub(c.NotBefore) > 8*24*time.Hour {
 		h.T.Errorf("profile short-lived: %s to %s", c.NotBefore, c.NotAfter)
 	}
+
 	h.binds()
 	h.do("eab")
 }
@@ -157,6 +170,7 @@ func dehydrated(h *host) {
 	h.serve()
 	h.write("dehydrated/x", "")
 	h.do("config", "enrol")
+
 	cert := filepath.Join(h.dir, "dehydrated/certs", h.domain("www"), "cert.pem")
 	first := site.Certificate(h.T, cert).SerialNumber.Text(16)
 	h.do("renew")
@@ -164,6 +178,7 @@ func dehydrated(h *host) {
 	if first == second {
 		h.T.Error("renewal gave the same certificate")
 	}
+
 	h.do("revoke")
 	h.AwaitRevoked(second)
 	h.binds()
@@ -202,6 +217,7 @@ func caddy(h *host) {
 func traefik(h *host) {
 	h.binds()
 	h.replace = append(h.replace, ":80", h.at(h.Challenge), ":443", h.at(h.tls))
+
 	for _, block := range []string{"static", "eab"} {
 		dynamic := h.write(block+"-dynamic.yaml", h.text("dynamic"))
 		static := h.text("static")
@@ -210,6 +226,7 @@ func traefik(h *host) {
 			static = strings.Replace(static, "/acme/directory", "/acme/guests/directory", 1)
 			static = strings.Replace(static, "acme.json", "bound.json", 1)
 		}
+
 		h.write("lib/traefik/x", "")
 		file := h.write(block+".yaml", static+fmt.Sprintf("providers: {file: {filename: %s}}\n", dynamic))
 		h.env = append(h.env, "LEGO_CA_CERTIFICATES="+filepath.Join(h.dir, "ssl/chancery-root.pem"))
@@ -233,10 +250,12 @@ Listen %[2]s:%[3]d
 Listen %[2]s:%[4]d
 MDPortMap 80:%[3]d 443:%[4]d
 `, h.dir, h.address, h.Challenge, h.tls)
+
 	var modules strings.Builder
 	for _, m := range []string{"mpm_event", "authz_core", "socache_shmcb", "ssl", "md"} {
 		fmt.Fprintf(&modules, "LoadModule %s_module /usr/lib/apache2/modules/mod_%s.so\n", m, m)
 	}
+
 	h.replace = append(h.replace, "*:443", h.at(h.tls))
 	site := h.text("site")
 	authority, others, _ := strings.Cut(site, "\n")
@@ -290,6 +309,7 @@ func auto(h *host) {
 	for _, u := range order.AuthzURLs {
 		z, err := c.GetAuthorization(ctx, u)
 		check("authorization", err)
+
 		for _, ch := range z.Challenges {
 			if ch.Type == "http-01" {
 				text, err := c.HTTP01ChallengeResponse(ch.Token)
@@ -299,6 +319,7 @@ func auto(h *host) {
 				check("accept", err)
 			}
 		}
+
 		_, err = c.WaitAuthorization(ctx, u)
 		check("authorization", err)
 	}

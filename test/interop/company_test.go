@@ -102,12 +102,14 @@ func TestCompanyNetwork(t *testing.T) {
 			return regexp.MustCompile(`(?m)^Policy OID: (.*)|\z`).FindStringSubmatch(
 				program.Must(t, nil, "openssl", "ts", "-reply", "-in", reply, "-text"))[1]
 		}
+
 		policy := policyOf()
 		program.Must(t, nil, "openssl", "asn1parse", "-genstr", "OID:"+policy, "-out", at("oid"))
 		var arcs asn1.ObjectIdentifier
 		if _, err := asn1.Unmarshal([]byte(s.ReadFile(at("oid"))), &arcs); err != nil || len(arcs) != 14 {
 			t.Fatalf("%s: %v", policy, err)
 		}
+
 		uuid := new(big.Int)
 		for i, octets := range []uint{2, 2, 2, 2, 2, 3, 3} {
 			uuid.Lsh(uuid, 8*octets).Add(uuid, big.NewInt(int64(arcs[7+i])))

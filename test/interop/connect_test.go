@@ -39,6 +39,7 @@ func newProduction(t *testing.T, settings string, env ...string) production {
 	ca.Init()
 	ca.Others = settings
 	ca.Start()
+
 	// A server that could read SO PINs does not start.
 	ca.Others = ca.Hsm.Ceremony + "  backups:\n" + site.NewBackupToken(t, "far") + settings
 	ca.Reconfigure()
@@ -46,6 +47,7 @@ func newProduction(t *testing.T, settings string, env ...string) production {
 	must1(chromedp.Call(d.Ctx, security.SetIgnoreCertificateErrors, security.SetIgnoreCertificateErrorsParams{Ignore: true}))
 	d.DownloadTo(d.Downloads)
 	d.Authenticator(webauthn.AuthenticatorTransportInternal)
+
 	p := production{ca, d, t}
 	link := site.LinkIn(t, ca.Run(0, "officer", "invite", "ada", "--role", "administrator", "--role", "crypto-officer"))
 	d.Do(browse.Open(link), browse.Click("#make"), browse.Click("#alone"), browse.Click("#finish"), browse.Shown("#waiting"))
@@ -74,6 +76,7 @@ func (p production) verifyWithoutTheToken() {
 	if err := errors.Join(os.Rename(tokens, tokens+".away"), os.Mkdir(tokens, 0o700)); err != nil {
 		p.t.Fatal(err)
 	}
+
 	p.Open("backups")
 	p.Do(browse.Click("[data-verify=far]"), browse.Shown("#today"), browse.Shown("#refused"))
 	p.Contains(p.Text("#refused"), "backup token far", "no token with label", "Connect the right backup token")

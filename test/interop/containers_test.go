@@ -34,17 +34,21 @@ func TestContainers(t *testing.T) {
 	tier.Real(t)
 	tier.WithoutRace(t)
 	t.Parallel()
+
 	if os.Geteuid() != 0 {
 		t.Skip("only root can boot a container")
 	}
+
 	needPrograms(t, "buildah", "ip")
 	base := repo.Path("bin/test-base.tar")
 	if _, err := os.Stat(base); err != nil {
 		t.Skip("the image has no base yet: make bin/test-base.tar")
 	}
+
 	packaged(t)
 	archive := filepath.Join(t.TempDir(), "image.tar")
 	program.Must(t, nil, "sh", repo.Path("deploy/image/build.sh"), base, repo.Path("bin/chancery.deb"), archive)
+
 	c := containers{image: container.Unpack(t, archive), blocks: map[string]string{}}
 	program.Must(t, nil, "install", "-m", "644", hsmfault.Build(t), c.image.Root+"/usr/local/lib/libvendor.so") // as a derived image would
 	for _, page := range []string{"containers", "kubernetes"} {
@@ -52,6 +56,7 @@ func TestContainers(t *testing.T) {
 			c.blocks[m[1]] = m[2]
 		}
 	}
+
 	t.Run("development", c.development)
 	t.Run("compose", c.compose)
 	t.Run("chart", c.chart)
@@ -72,10 +77,12 @@ func (c containers) development(t *testing.T) {
 	if spec.User != "65532:65532" {
 		t.Errorf("the image runs as %q", spec.User)
 	}
+
 	inner := container.NewNetwork(t)
 	host := container.NewNetwork(t)
 	publish(t, host, "8443", inner, "8443")
 	publish(t, host, "8080", inner, "8080")
+
 	dir := t.TempDir()
 	for range 2 { // the second start finds the CA of the first, or the root would not verify its certificate
 		ca := c.image.Start(t, inner, spec)
@@ -86,6 +93,7 @@ func (c containers) development(t *testing.T) {
 			openssl verify -CAfile first.pem -untrusted demo.pem demo.pem
 			curl -fsS -o page `+regexp.MustCompile(`http://\S+/console/enrol`).FindString(ca.Output.String())+`
 			docker exec ca rm www.pem www.key; rm demo.*`)
+
 		if code := ca.Stop(); code != 0 {
 			t.Fatalf("exit code %d", code)
 		}
@@ -139,12 +147,14 @@ func (p *composeProject) spec(t *testing.T, image *container.Image, name string)
 	for variable, value := range service.Environment {
 		s.Env = append(s.Env, variable+"="+value)
 	}
+
 	for _, target := range service.Tmpfs {
 		s.Mounts = append(s.Mounts, container.Mount{Source: image.Volume(t, "/var/tmp"), Target: target}) // empty, with mode 1777
 	}
 	for _, secret := range service.Secrets {
 		s.Mounts = append(s.Mounts, container.Mount{Source: p.Secrets[secret.Source].File, Target: secret.Target, ReadOnly: true})
 	}
+
 	for _, v := range service.Volumes {
 		if v.Type == "volume" {
 			if p.volumes[v.Source] == "" {
@@ -154,6 +164,7 @@ func (p *composeProject) spec(t *testing.T, image *container.Image, name string)
 		}
 		s.Mounts = append(s.Mounts, container.Mount{Source: v.Source, Target: v.Target, ReadOnly: v.ReadOnly})
 	}
+
 	return s
 }
 
@@ -212,12 +223,14 @@ extraVolumeMounts:
   - {name: tokens, mountPath: /var/lib/softhsm/tokens}
   - {name: vendor, mountPath: /run/vendor}
 `
+
 	for name, text := range map[string]string{
 		"values.yaml": values, "alpha-pin": "4711", "alpha-so-pin": "so-4711", "pgpass": "*:*:*:chancery:sesame\n", "db-ca.pem": "",
 		"doc.chart-install": c.blocks["chart-install"], "doc.chart-serve": c.blocks["chart-serve"],
 	} {
 		write(t, dir, name, []byte(text))
 	}
+
 	program.Must(t, nil, "cp", "-r", repo.Path("deploy"), dir)
 	scripts := repo.Path("test/interop/testdata/containers")
 	loopback.Run(t, loopback.Script{Text: `. "$SCRIPTS/cluster.sh"`, Dir: dir, Env: []string{"SCRIPTS=" + scripts}})
@@ -261,9 +274,11 @@ func kubectlExec(p *container.Pod) string {
 // createCA follows the manual in a waiting pod, with a new token.
 func (c cluster) createCA(state, set string) {
 	c.t.Helper()
+
 	delete(c.kubelet.Claims, "tokens")
 	p, _ := c.create(state, set, 0)
 	p.Until("the pod waits", func() bool { return strings.Contains(p.Output.String(), "waiting") })
+
 	out := p.Network.Shell(c.dir, "rm -f alice.* bob.*\n"+newOfficers+kubectlExec(p)+`
 		kubectl -- softhsm2-util --init-token --free --label ca-alpha --pin "$(cat alpha-pin)" --so-pin "$(cat alpha-so-pin)"
 		`+c.blocks["chart-init"])
@@ -293,9 +308,11 @@ const fetchCRL = "curl -fsS --retry 8 http://localhost/crl/issuing.crl | openssl
 // serves waits for a pod's probes, and gets a CRL, and a certificate under the public name and under that of the Service.
 func (c cluster) serves(p *container.Pod, set string) {
 	c.t.Helper()
+
 	p.Until("the pod has started", func() bool { return p.Passes(p.Startup) })
 	p.Until("the pod is ready", func() bool { return p.Passes(p.Readiness) })
 	c.client(p, set+"-crl", "80", fetchCRL)
+
 	c.client(p, set, "443", `
 		openssl req -new -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -keyout www.key -subj / \
 			-addext subjectAltName=DNS:www.example.internal | jq -Rs '{csr: ., profile: "tls-server"}' >request.json
@@ -324,6 +341,7 @@ func (c containers) chart(whole *testing.T) {
 		k.serves(only, "small")
 		only.Network.Shell(k.dir, kubectlExec(only)+c.blocks["chart-backup"])
 		only.Delete()
+
 		waiting, _ := k.create("sqlite-waiting", "small", 0)
 		waiting.Until("the pod waits", func() bool { return strings.Contains(waiting.Output.String(), "waiting") })
 		waiting.Network.Shell(k.dir, kubectlExec(waiting)+c.blocks["chart-restore"]+`
@@ -357,6 +375,7 @@ func (c containers) chart(whole *testing.T) {
 			}
 			logins += hsm.Count(hsmfault.Login)
 		}
+
 		if logins != 1 {
 			t.Errorf("%d logins in ten starts", logins)
 		}

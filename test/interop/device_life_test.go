@@ -37,23 +37,27 @@ func once(p *site.OnDevices, state hsmstore.State) (m api.Member) {
 func qualify(p *site.OnDevices, verdict string, lines []string) {
 	t := p.T
 	t.Helper()
+
 	report, path := filepath.Join(p.Dir, "report.md"), filepath.Join(p.Dir, "profile.json")
 	out, code := program.Run(t, nil, p.Bin, "hsm", "qualify", "--config", p.Config, "--member", "one", "--out", report, "--profile", path,
 		"--algorithms", "P-384,P-521,Ed25519,RSA-2048,AES-256,HMAC-256", "--timeout", "2m")
 	if b, err := os.ReadFile(report); err != nil || !strings.Contains(string(b), verdict) {
 		t.Errorf("hsm qualify: %d %v\n%s\n%s", code, err, out, b)
 	}
+
 	text, _ := os.ReadFile(path)
 	profile, err := hsmdevice.Parse(text)
 	if err != nil {
 		t.Fatalf("the profile: %v\n%s", err, out)
 	}
+
 	t.Log(profile.Lines())
 	for _, line := range lines {
 		if name, value, _ := strings.Cut(line, ": "); !slices.Contains(profile.Lines(), hsmdevice.Line{Name: name, Value: value}) {
 			t.Errorf("the profile lacks %q", line)
 		}
 	}
+
 	p.Hsm.More += "      profile: " + path + "\n"
 	p.Reconfigure()
 	if out := program.Must(t, nil, p.Bin, "doctor", "--config", p.Config, "--timeout", "2m"); !strings.Contains(out,
@@ -68,6 +72,7 @@ func encryption(p *site.OnDevices, possible bool) {
 		p.Says(1, "the device has no HMAC-256 keys", "key", "generate", "orders", "--purpose", "sealing")
 		return
 	}
+
 	p.Act("key", "generate", "orders", "--purpose", "sealing", "--members", "one")
 	p.Act("key", "generate", "aws-access", "--purpose", "secret", "--members", "one")
 	at := func(name string) string { return filepath.Join(p.Dir, name) }
@@ -75,8 +80,10 @@ func encryption(p *site.OnDevices, possible bool) {
 	if err := os.MkdirAll(at("policies/sealing"), 0o700); err != nil {
 		p.T.Fatal(err)
 	}
+
 	site.SecretFile(p.T, at("policies/sealing"), "orders.json", `{"vendor_backup": true, "openers": ["machine:app/admin-token"]}`)
 	p.Act("apply", "-f", at("policies"))
+
 	asApp := func(args ...string) string {
 		args = append(args, "--server", p.S.URL(""), "--roots", at("root.pem"), "--token-file", at("app.token"))
 		return program.Must(p.T, nil, p.Bin, args...)
@@ -102,22 +109,26 @@ func newAndLostKeys(p *site.OnDevices) {
 	if raw, _ := hex.DecodeString(id); hsmdevice.VendorOf(d.Module, "", "").Catalogue != nil {
 		which = []string{"--label", hsmdevice.PackLabel("document", "document", raw)}
 	}
+
 	p.S.Stop()
 	pin, err := os.ReadFile(d.Pin)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	if d.Reserved != "" { // pkcs11-tool cannot open NSS
 		program.Must(t, nil, "certutil", "-F", "-d", "sql:"+filepath.Dir(d.Pin), "-f", d.Pin, "-k", id)
 	} else {
 		program.Must(t, d.Env, d.Program(t, "pkcs11-tool"), append(which, "--module", d.Module, "--token-label", d.Token, "--login",
 			"--pin", strings.TrimSpace(string(pin)), "--delete-object", "--type", "privkey")...)
 	}
+
 	if d.Ctl == nil {
 		d.Ctl = hsmfault.New(t, filepath.Join(p.Dir, "control"))
 		d.Ctl.Delegate(d.Module)
 		d.Module, d.Env = lookalike.Named(t, d.Module), append(d.Env, d.Ctl.Env()...)
 	}
+
 	p.Start()
 	p.Says(7, "document on one", "hsm", "verify")
 	p.Act("key", "destroy", "document")
@@ -134,6 +145,7 @@ func badDays(p *site.OnDevices) {
 		ctl.SetInvisible(0)
 		ctl.FailSign(pkcs11.CKR_FUNCTION_FAILED, 5)
 		p.Certificate("throttled")
+
 		if once(p, hsmstore.Up).Profile.Kind == "Google Cloud KMS" { // its code for an exceeded quota
 			before := p.S.Workers()
 			ctl.FailSign(pkcs11.CKR_DEVICE_ERROR, 5)
@@ -143,11 +155,13 @@ func badDays(p *site.OnDevices) {
 			}
 		}
 	}
+
 	ctl.SetAbsent(true)
 	if m := once(p, hsmstore.Down); m.Why == "" || !strings.Contains(m.Cure, "chancery doctor --hsm one") {
 		p.T.Errorf("without its token: %+v", m)
 	}
 	p.Says(6, "not up", "hsm", "verify")
+
 	replacement := ""
 	if native {
 		replacement = "SPARE-1"
@@ -155,6 +169,7 @@ func badDays(p *site.OnDevices) {
 		p.Hsm.More += "      replacement_serial: " + replacement + "\n"
 		p.Reconfigure()
 	}
+
 	ctl.SetAbsent(false)
 	if m := once(p, hsmstore.Up); m.Replacement != replacement {
 		p.T.Errorf("replaced by %q, want %q", m.Replacement, replacement)
@@ -172,6 +187,7 @@ func secondKind(p *site.OnDevices) {
 	if p.Others = two.Member("two") + site.NativeYAML; once(p, hsmstore.Up).Replication == hsmstore.ReplicateNative {
 		p.Others = two.Member("two") + two.Ceremony
 	}
+
 	p.Reconfigure()
 	p.Act("hsm", "add", "two")
 	if k := p.Key("checkpoint-two"); !slices.Equal(k.Ready, []string{"two"}) {
@@ -183,6 +199,7 @@ func secondKind(p *site.OnDevices) {
 // Two devices with the same serial number and without P-384 begin a CA. They have no profile files.
 func TestInitOnSmallTwins(t *testing.T) {
 	t.Parallel()
+
 	p := site.NewOnDevices(t)
 	twin := func(label string) site.Device {
 		d := site.Played(lookalike.Small, "")(t, filepath.Join(p.Dir, label))
@@ -191,17 +208,20 @@ func TestInitOnSmallTwins(t *testing.T) {
 		d.Token, d.More = label, site.NativeYAML
 		return d
 	}
+
 	p.Hsm, p.Others = twin("left"), twin("right").Member("another")
 	p.Reconfigure()
 	if out := p.Init(); !regexp.MustCompile(`Key root +P-256 on one\n`).MatchString(out) {
 		t.Errorf("init:\n%s", out)
 	}
+
 	p.Start()
 	p.Says(0, "0000000000000000/right", "hsm", "info", "another")
 	if got := p.Key("root").Attributes[0].GivenUp; !slices.Equal(got, []string{"MODIFIABLE"}) {
 		t.Errorf("given up: %q", got)
 	}
 	p.Says(1, "the device has no P-384 keys", "key", "generate", "large", "--algorithm", "P-384", "--members", "one")
+
 	p.Others += twin("third").Member("third")
 	p.Reconfigure()
 	p.Act("hsm", "add", "third")

@@ -59,9 +59,11 @@ func yubiProfile(ignores string) []string {
 // TestDevices takes each of them from an initialized token through the life of a CA. Every stage ends with a certificate.
 func TestDevices(t *testing.T) {
 	tier.Real(t)
+
 	for _, d := range devices {
 		t.Run(d.name, func(t *testing.T) {
 			t.Parallel()
+
 			p := site.NewOnDevices(t)
 			p.Hsm = d.make(t, filepath.Join(p.Dir, "hsm"))
 			p.Bin = p.Hsm.Program(t, program.Chancery)
@@ -73,6 +75,7 @@ func TestDevices(t *testing.T) {
 			if got := p.Key("root").Attributes[0].GivenUp; strings.Join(got, ", ") != d.givenUp {
 				t.Errorf("the root's key gave up %q, want %q", got, d.givenUp)
 			}
+
 			encryption(p, !slices.Contains(cannotSeal, d.name))
 			newAndLostKeys(p)
 			badDays(p)
@@ -101,6 +104,7 @@ func openCryptoki(t testing.TB, _ string) site.Device {
 		Module: filepath.Join(dir, "libopencryptoki.so.0"), Token: "soft", More: site.NativeYAML,
 		Pin: site.SecretFile(t, dir, "pin", "user-pin"),
 	}
+
 	// A copy of our own: in the namespace, root's files seem to belong to a stranger.
 	program.Must(t, nil, "install", library(t, "/usr/lib/*/opencryptoki/libopencryptoki.so.0", "opencryptoki"), d.Module)
 	daemon(t, []string{"DIR=" + dir}, "", "unshare", "--map-root-user", "--mount", "--ipc", "sh", "-euc", `cd "$DIR"
@@ -118,11 +122,13 @@ func openCryptoki(t testing.TB, _ string) site.Device {
 		trap 'kill $! $(cat /run/opencryptoki/pkcsslotd.pid)' TERM
 		echo $$ >pid
 		wait`)
+
 	await.Until(t, "pkcsslotd has started", func() bool {
 		pid, _ := os.ReadFile(filepath.Join(dir, "pid"))
 		d.Enter = "nsenter --user --mount --ipc --preserve-credentials --target " + strings.TrimSpace(string(pid))
 		return len(pid) > 0
 	})
+
 	tool, at := d.Program(t, "pkcs11-tool"), []string{"--module", d.Module, "--slot", "3", "--so-pin", "87654321"}
 	program.Must(t, nil, tool, append(at, "--init-token", "--label", d.Token)...)
 	program.Must(t, nil, tool, append(at, "--login", "--login-type", "so", "--init-pin", "--new-pin", "user-pin")...)
@@ -137,12 +143,14 @@ func tpm(t testing.TB, dir string) site.Device {
 	} {
 		installed(t, name, from)
 	}
+
 	manager := installed(t, "tpm2-abrmd", "tpm2-abrmd")
 	for _, sub := range []string{"state", "store"} {
 		if err := os.MkdirAll(filepath.Join(dir, sub), 0o700); err != nil {
 			t.Fatal(err)
 		}
 	}
+
 	bus := "unix:path=" + filepath.Join(dir, "bus")
 	port := ports.Range(t, 2) // the library looks for the control port beside the other
 	control := port + 1
@@ -155,15 +163,18 @@ func tpm(t testing.TB, dir string) site.Device {
 		"swtpm", "socket", "--tpm2", "--server", fmt.Sprintf("type=tcp,port=%d,bindaddr=127.0.0.1", port),
 		"--ctrl", fmt.Sprintf("type=tcp,port=%d,bindaddr=127.0.0.1", control), "--tpmstate", "dir="+filepath.Join(dir, "state"),
 		"--flags", "not-need-init,startup-clear")
+
 	args := []string{"--session", fmt.Sprintf("--tcti=swtpm:host=127.0.0.1,port=%d", port)}
 	if os.Getuid() == 0 {
 		args = append(args, "--allow-root")
 	}
+
 	daemon(t, env, "", manager, args...)
 	await.Until(t, "the TPM's resource manager answers", func() bool {
 		_, code := program.Run(t, env, "tpm2_getrandom", "--hex", "4")
 		return code == 0
 	})
+
 	program.Must(t, env, "tpm2_ptool", "init", "--path", filepath.Join(dir, "store"))
 	program.Must(t, env, "tpm2_ptool", "addtoken", "--pid=1", "--label=chip", "--sopin=so-pin", "--userpin=user-pin", "--path",
 		filepath.Join(dir, "store"))
@@ -226,12 +237,14 @@ func nameless(t testing.TB, dir string) site.Device {
 // daemon runs a program until the end of the test, and waits until it answers at an address.
 func daemon(t testing.TB, env []string, ready, name string, args ...string) {
 	t.Helper()
+
 	log := &program.Output{}
 	cmd := exec.Command(name, args...)
 	cmd.Env, cmd.Stdout, cmd.Stderr = append(os.Environ(), env...), log, log
 	if err := cmd.Start(); err != nil {
 		t.Skipf("%s does not start: %v", name, err)
 	}
+
 	t.Cleanup(func() {
 		_ = cmd.Process.Signal(syscall.SIGTERM)
 		_ = cmd.Wait()
@@ -239,6 +252,7 @@ func daemon(t testing.TB, env []string, ready, name string, args ...string) {
 			t.Logf("%s said: %s", name, program.Tail(log.String(), 2000))
 		}
 	})
+
 	if network, addr, ok := strings.Cut(ready, "="); ok {
 		await.Until(t, name+" answers", func() bool {
 			c, err := net.Dial(network, addr)

@@ -105,20 +105,24 @@ func clearKeyLicence(w io.Writer, r *http.Request, account site.KMSClient) error
 	if err := json.UnmarshalRead(r.Body, &asked); err != nil {
 		return err
 	}
+
 	kid := uuid.UUID(must1(base64.RawURLEncoding.DecodeString(asked.KIDs[0])))
 	document := fmt.Sprintf(`<CPIX xmlns="urn:dashif:org:cpix" contentId="%s">`+
 		`<ContentKeyList><ContentKey kid="%s"/></ContentKeyList></CPIX>`, r.PathValue("content"), kid)
 	fetch := must1(http.NewRequestWithContext(r.Context(), "POST", account.Base+"/api/v1/cpix/videos", strings.NewReader(document)))
 	fetch.Header.Set("Authorization", "Bearer "+account.Token)
+
 	response, err := account.HTTP.Do(fetch)
 	if err != nil {
 		return err
 	}
 	defer response.Body.Close()
+
 	var answer cpixAnswer
 	if err := xml.NewDecoder(response.Body).Decode(&answer); err != nil {
 		return fmt.Errorf("status %d: %w", response.StatusCode, err)
 	}
+
 	key := base64.RawURLEncoding.EncodeToString(must1(base64.StdEncoding.DecodeString(answer.Key)))
 	return json.MarshalWrite(w, members{"keys": []members{{"kty": "oct", "kid": asked.KIDs[0], "k": key}}})
 }
@@ -153,6 +157,7 @@ func fragmented(header, encrypted []byte) []byte {
 		keyFrame                       = 0x02000000
 		otherFrame                     = 0x01010000
 	)
+
 	fragment := func(offset int) []byte {
 		return mp4Box("moof", mp4Box("mfhd", mp4Words(0, 1)), mp4Box("traf",
 			mp4Box("tfhd", mp4Words(baseIsMoofWithDurationAndFlags, 1, duration, otherFrame)),
@@ -160,6 +165,7 @@ func fragmented(header, encrypted []byte) []byte {
 			mp4Box("trun", mp4Words(withOffsetFirstFlagsAndSizes, uint32(len(sizes)/4), uint32(offset), keyFrame), sizes),
 			mp4Box("senc", boxAt(table, "senc"))))
 	}
+
 	return slices.Concat(mp4Box("ftyp", boxAt(header, "ftyp")), mp4Box("moov", boxAt(header, "moov")),
 		fragment(len(fragment(0))+8), mp4Box("mdat", boxAt(encrypted, "mdat")))
 }

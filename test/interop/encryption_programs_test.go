@@ -58,16 +58,20 @@ func TestEncryptionPrograms(t *testing.T) {
 					t.Skipf("there is no %s; make test-all installs what it can", need)
 				}
 			}
+
 			dir, err := os.MkdirTemp("", "kms-") // the path of a socket is short
 			s.Check(err)
 			t.Cleanup(func() { os.RemoveAll(dir) })
+
 			if c.script == "plugin" {
 				defer certify(time.Time{})
 				certify(time.Now().Add(4 * time.Minute).Truncate(time.Second))
 			}
+
 			for name, text := range files {
 				s.Check(os.WriteFile(filepath.Join(dir, name), []byte(text), 0o600))
 			}
+
 			loopback.Run(t, loopback.Script{Dir: dir, Env: env, Reach: []string{s.HTTPS, door},
 				Text: `. "$SCRIPTS/common.sh"; . "$SCRIPTS/` + strings.TrimPrefix(c.script, "foreign-") + `.sh"`})
 			if why, err := os.ReadFile(filepath.Join(dir, "skipped")); err == nil {
@@ -83,6 +87,7 @@ func pluginCertificates(s *site.KMS, files map[string]string) (certify func(notA
 	key := filepath.Join(s.T.TempDir(), "kms.key")
 	files["kms.key"] = program.Must(s.T, nil, "openssl", "ecparam", "-name", "prime256v1", "-genkey", "-noout")
 	s.Check(os.WriteFile(key, []byte(files["kms.key"]), 0o600))
+
 	csr := program.Must(s.T, nil, "openssl", "req", "-new", "-key", key, "-subj", "/", "-addext", "subjectAltName=DNS:cp1.example.lab")
 	var got site.Issued
 	certify = func(notAfter time.Time) {
@@ -91,6 +96,7 @@ func pluginCertificates(s *site.KMS, files map[string]string) (certify func(notA
 		s.Check(err)
 		files["kms.pem"] = got.Certificate + got.Chain
 	}
+
 	certify(time.Time{})
 	_, err := s.API(s.Client(), s.Token(), "POST", "/api/v1/machines",
 		members{

@@ -25,9 +25,11 @@ const wrongPassword = "AAAAAAAAAAAAAAAAAAAAAAAAAA"
 // TestESTAndSCEPClients has real clients do what docs/clients tells their users.
 func TestESTAndSCEPClients(t *testing.T) {
 	t.Parallel()
+
 	s := site.New(t)
 	s.OwnGenesis = true // strongSwan fetches the CRL, which in a copy's HTTPS certificate is at the template's port
 	s.Start()
+
 	clients := []struct {
 		name, page, host, program, from string
 		run                             func(*appliance)
@@ -38,6 +40,7 @@ func TestESTAndSCEPClients(t *testing.T) {
 		{"scepclient", "scep-est-tools", "kiosk", "scepclient", "scep", scepclient},
 		{"certmonger", "scep-est-tools", "kiosk", "getcert", "certmonger", certmonger},
 	}
+
 	var used sync.Map
 	var finished atomic.Int64
 	t.Run("clients", func(t *testing.T) {
@@ -50,9 +53,11 @@ func TestESTAndSCEPClients(t *testing.T) {
 			})
 		}
 	})
+
 	if int(finished.Load()) < len(clients) {
 		return
 	}
+
 	for _, path := range must1(filepath.Glob(filepath.Join(clientPages, "*.md"))) {
 		for _, m := range deviceBlock.FindAllStringSubmatch(s.ReadFile(path), -1) {
 			if _, ran := used.Load(path + " " + m[1]); !ran {
@@ -181,12 +186,14 @@ certmonger -n -L -c "sh -e $PWD/script $PWD $PASSWORD"
 test -e succeeded
 `
 	}
+
 	request := a.block("certmonger")
 	a.refused(served(a.block("certmonger-ca")+"trap 'getcert list; getcert stop-tracking -f \"$PWD/ssl/kiosk.pem\"' EXIT\n"+request),
 		"status: CA_REJECTED")
 	if list := a.Command(0, "enrol", "refusals"); strings.Contains(list, "no challenge password") {
 		a.T.Errorf("the password did not arrive:\n%s", list)
 	}
+
 	a.do(served(request))
 	a.holds("ssl/kiosk.pem", "scep:default/invitation")
 	a.do(served(a.block("certmonger-renew")))

@@ -15,10 +15,13 @@ import (
 // TestFromVault moves a PKI mount of a real Vault, as docs/certificates/from-vault.md describes.
 func TestFromVault(t *testing.T) {
 	tier.Real(t)
+
 	if _, err := exec.LookPath("vault"); err != nil {
 		t.Skip("there is no vault; make test-all installs what it can")
 	}
+
 	t.Parallel()
+
 	s := site.NewKMS(t, "", "")
 	loopback.Run(t, loopback.Script{
 		Text: string(must1(os.ReadFile("testdata/from-vault.sh"))), Dir: t.TempDir(), Reach: []string{s.HTTPS, s.HTTP},

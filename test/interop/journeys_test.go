@@ -36,11 +36,13 @@ import (
 // TestJourneys goes through an administrator's and an auditor's day. The journeys share one server and browser, in this order.
 func TestJourneys(t *testing.T) {
 	t.Parallel()
+
 	s := site.New(t)
 	write(t, filepath.Dir(s.OverlayFile), filepath.Base(s.OverlayFile),
 		fmt.Appendf(must1(os.ReadFile(s.OverlayFile)), "hsm:\n  backup_dir: %s\n  backups:\n%s", t.TempDir(),
 			site.NewBackupToken(t, "far")))
 	s.Start()
+
 	d := &site.Desk{Browser: site.NewBrowser(t), S: s, Base: site.ConsoleURL(s), Downloads: t.TempDir()}
 	d.DownloadTo(d.Downloads)
 	must1(chromedp.Call(d.Ctx, emulation.SetTimezoneOverride, emulation.SetTimezoneOverrideParams{TimezoneID: "Asia/Tokyo"}))
@@ -49,6 +51,7 @@ func TestJourneys(t *testing.T) {
 	d.Admitted(d.Line(), site.LinkIn(t, s.Banner))
 	d.Do(browse.Open(strings.TrimSuffix(d.Base, "console/")), browse.Click("#console"), browse.Shown("#sign-in"))
 	click(d, "#sign-in", "#live")
+
 	for _, j := range []struct {
 		name string
 		walk func(*site.Desk)
@@ -69,6 +72,7 @@ func TestJourneys(t *testing.T) {
 			j.walk(d)
 		})
 	}
+
 	d.Clean()
 }
 
@@ -91,6 +95,7 @@ func downloaded(d *site.Desk, name string) string {
 // checkPKCS12 opens a file with Go and OpenSSL, and checks that it has a certificate for a name with its key and chain.
 func checkPKCS12(d *site.Desk, file, password, name string) crypto.Signer {
 	d.T.Helper()
+
 	private, leaf, chain, err := pkcs12.DecodeChain(must1(os.ReadFile(file)), password)
 	key, ok := private.(crypto.Signer)
 	if err != nil || !ok || len(chain) != 1 {
@@ -197,6 +202,7 @@ func closedTab(d *site.Desk) {
 	d.Open("certificates/new")
 	d.Do(site.Enter("#names", "lost.example.lab"), site.Enter("#key-type", "RSA-2048"))
 	click(d, "#issue", "#save-p12")
+
 	lost := d.Text("#serial")
 	d.Open("keys")
 	click(d, "#who", "#sign-out")
@@ -207,6 +213,7 @@ func closedTab(d *site.Desk) {
 	click(d, "#unsaved-keys .danger", "#sign-in") // empties the tab's storage, as closing it does
 	click(d, "#sign-in", "#live")
 	d.StayConfirmed()
+
 	click(d, `.notices a[href$="/download"]`, "#key-gone")
 	click(d, "#replace", "#save-p12")
 	click(d, "#save-p12", "#key-saved")
@@ -279,22 +286,26 @@ func expiredInTheNight(d *site.Desk) {
 			}
 		}
 	}
+
 	worries := func(n int) {
 		await.Until(d.T, fmt.Sprint(n, " expired certificates need attention"), func() bool {
 			return strings.Count(d.Fetch("live"), "was not renewed") == n
 		})
 	}
+
 	follow := func(name string) {
 		d.Open("")
 		d.JS(`[...document.querySelectorAll('.notices li')].find(e => e.innerText.includes('` + name + `')).lastChild.click()`)
 		d.Do(browse.Shown("#lapsed"))
 	}
+
 	worries(2)
 	follow("night")
 	click(d, "#renew", "#issue")
 	click(d, "#issue", "#save-key")
 	click(d, "#save-key", "#key-saved")
 	worries(1)
+
 	follow("retired")
 	click(d, "#dismiss", "#dismissed")
 	worries(0)
@@ -374,6 +385,7 @@ func hopelessRequests(d *site.Desk) {
 			d.T.Errorf("%s: %d %v", c[0], status, err)
 		}
 	}
+
 	d.Contains(d.Line().Run(1, "key", "destroy", "probe-beta"), "removed with the member")
 	d.Contains(d.Line().Run(1, "key", "repair", "probe-beta", "--member", "beta"), "has no copy")
 	d.Line().Approve(nil, "key", "generate", "lonely", "--members", "beta") // see tokenGone
@@ -387,11 +399,13 @@ func stolenKeyByCommand(d *site.Desk) {
 			d.Line().Run(0, append([]string{"cert", "issue", "by" + by + n + ".example.lab", "--out", out + n}, key...)...)
 			key = []string{"--key", out + "0.key"}
 		}
+
 		revoke := func(n string, flags ...string) string {
 			which := map[string]string{"file": out + n + ".pem", "search": "--search=bysearch" + n}[by]
 			return d.Line().Run(0, append([]string{"cert", "revoke", which, "--reason", "keyCompromise"}, flags...)...)
 		}
 		d.Contains(revoke("0"), "2 other certificates have the same key", by+"1.example.lab", by+"2.example.lab", "Revoke them too")
+
 		revoke("1", "--same-key")
 		if n := strings.Count(d.Line().Run(0, "cert", "list", "by"+by), "keyCompromise"); n != 3 {
 			d.T.Errorf("by %s: %d of 3 are revoked", by, n)
@@ -454,6 +468,7 @@ func ownPasskeys(d *site.Desk) {
 	d.PlugIn(1)
 	click(d, "#finish", ".accept")
 	d.Contains(d.Fetch("live"), "is waiting for approval")
+
 	click(d, ".accept", "#ask")
 	click(d, "#ask", "#pending")
 	d.S.Approve(d.Text(".request"))
@@ -462,6 +477,7 @@ func ownPasskeys(d *site.Desk) {
 	d.StayConfirmed()
 	d.Open("account")
 	d.Contains(d.Text("tbody tr:nth-child(3)"), "Used for this session")
+
 	click(d, "tr:first-child button.danger", "#ask")
 	click(d, "#ask", "#pending")
 	d.S.Approve(d.Text(".request"))
@@ -476,12 +492,14 @@ func auditor(d *site.Desk) {
 	d.Admitted(d.Line(), site.LinkIn(d.T, d.Line().Run(0, "officer", "invite", "audrey", "--role", "auditor")))
 	d.SignIn(d.Base)
 	d.Do(chromedp.EmulateViewport(390, 800))
+
 	k := d.Task("export who approved what in a quarter")
 	k.Step(browse.Shown("#menu"), browse.Click("#menu"))
 	k.Step(browse.Click(`[data-go="a"]`), browse.Shown("#quarters"))
 	k.Step(browse.Click("#quarters li:first-child a"), browse.Shown("#quarters [aria-current]"))
 	k.Step(browse.Click(`[data-export="csv"]`))
 	k.Done(4)
+
 	report := string(must1(os.ReadFile(downloaded(d, "approvals.csv"))))
 	if quarter() != began { // the votes are in the quarter that has just ended
 		d.Do(browse.Click("#quarters li:nth-child(2) a"), browse.Click(`[data-export="csv"]`))
@@ -492,10 +510,12 @@ func auditor(d *site.Desk) {
 	if old := d.Fetch("approvals/export?format=csv&to=2020-03-31"); strings.Count(old, "\n") != 1 {
 		d.T.Errorf("a quarter without requests:\n%s", old)
 	}
+
 	votes := d.Fetch("ledger/export?format=csv&actor=officer-2")
 	if d.Contains(votes, "officer-2 approved Create a CA: devices"); strings.Contains(votes, "officer-1") {
 		d.T.Errorf("a search for one officer finds another:\n%s", votes)
 	}
+
 	d.Contains(d.Fetch("ledger/export?format=csv&op=events"), "invited audrey", "audrey registered passkeys",
 		"Version 1 of the list of people took effect",
 		"requested Change policies: guarded", "officer-1, officer-2 completed the quorum for", "Done: Create a CA",

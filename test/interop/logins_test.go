@@ -64,6 +64,7 @@ func (l login) expect(text string, parts ...string) {
 func TestLogins(t *testing.T) {
 	s := site.New(t)
 	s.Start()
+
 	for name, follow := range map[string]func(login){"vpn": openVPN, "wifi": freeRADIUS, "database": postgreSQL, "card": smartCard} {
 		t.Run(name, func(t *testing.T) {
 			l := login{t, s, t.TempDir()}
@@ -72,6 +73,7 @@ func TestLogins(t *testing.T) {
 			follow(l)
 		})
 	}
+
 	await.Until(t, "the card is found by its SID", func() bool {
 		return strings.Contains(s.Command(0, "cert", "list", "san:S-1-5-21-1-2-3-1104"), "jane@corp.example")
 	})
@@ -95,8 +97,10 @@ func openVPN(l login) {
 	} else {
 		tun.Close()
 	}
+
 	l.write("server.conf", server)
 	l.write("client.conf", client)
+
 	l.expect(loopback.Run(l.T, loopback.Script{Dir: l.dir, Text: `
 		trap 'cat server.log client.log' EXIT
 		: >server.log; : >client.log
@@ -136,8 +140,10 @@ func freeRADIUS(l login) {
 			}
 		}
 `)
+
 	l.write("own.conf", l.block("wifi-client"))
 	l.write("other.conf", strings.Replace(l.block("wifi-client"), `identity="laptop7"`, `identity="laptop8"`, 1))
+
 	l.expect(loopback.Run(l.T, loopback.Script{Dir: l.dir, Text: `
 		trap 'cat log' EXIT
 		: >log; freeradius -X -d "$PWD" >log &
@@ -151,12 +157,14 @@ func postgreSQL(l login) {
 	address := fmt.Sprintf("127.54.%d.%d", n>>8, n&0xff)
 	c := pgcluster.New(l.T, "listen_addresses="+address)
 	c.SQL("postgres", "CREATE ROLE jane LOGIN")
+
 	data := strings.TrimSpace(c.SQL("postgres", "SHOW data_directory"))
 	c.Stop(syscall.SIGINT)
 	l.write("postgresql.conf", l.block("database-server"))
 	l.write("pg_hba.conf", "local all all trust\n"+l.block("database-access"))
 	l.shell(0, fmt.Sprintf("cp db.pem db.key root.pem postgresql.conf pg_hba.conf %[1]q; chown -R --reference=%[1]q %[1]q", data))
 	c.Start()
+
 	psql := "PGHOSTADDR=" + address + " " + l.block("database-client")
 	if out := l.shell(0, psql); out != "jane\n" {
 		l.Errorf("logged in as %q", out)

@@ -77,10 +77,12 @@ func TestDashboardQueries(t *testing.T) {
 // dashboardQueries returns the queries as Grafana sends them.
 func dashboardQueries(t *testing.T) map[string]bool {
 	t.Helper()
+
 	text, err := os.ReadFile("../../deploy/monitoring/dashboard.json")
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	var dashboard struct {
 		Panels []struct {
 			Title   string `json:"title"`
@@ -92,6 +94,7 @@ func dashboardQueries(t *testing.T) map[string]bool {
 	if err := json.Unmarshal(text, &dashboard); err != nil || len(dashboard.Panels) == 0 {
 		t.Fatalf("the dashboard has %d panels: %v", len(dashboard.Panels), err)
 	}
+
 	queries := map[string]bool{}
 	for _, p := range dashboard.Panels {
 		if len(p.Targets) == 0 {
@@ -101,5 +104,6 @@ func dashboardQueries(t *testing.T) map[string]bool {
 			queries[strings.NewReplacer("$instance", ".*", "$__rate_interval", "5m").Replace(target.Expr)] = true
 		}
 	}
+
 	return queries
 }

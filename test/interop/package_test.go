@@ -25,10 +25,12 @@ func TestPackageNeedsItsCLibrary(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer f.Close()
+
 	symbols, err := f.ImportedSymbols()
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	newest := 0 // of glibc 2
 	for _, s := range symbols {
 		var minor int
@@ -36,6 +38,7 @@ func TestPackageNeedsItsCLibrary(t *testing.T) {
 			newest = max(newest, minor)
 		}
 	}
+
 	depends := program.Must(t, nil, "dpkg-deb", "-f", "../../bin/chancery.deb", "Depends")
 	if want := fmt.Sprintf("libc6 (>= 2.%d)", newest); newest == 0 || !strings.Contains(depends, want) {
 		t.Errorf("Depends: %s; the program needs %s", strings.TrimSpace(depends), want)
@@ -63,6 +66,7 @@ func TestInstallUnderPrefix(t *testing.T) {
 	for _, name := range []string{"chancery", "chancery-sign"} {
 		program.Must(t, nil, "env", "-C", "/", filepath.Join(prefix, "bin", name), "--help")
 	}
+
 	for _, file := range []string{
 		"bin/chancery-verify", "share/man/man1/chancery.1.gz", "share/bash-completion/completions/chancery",
 		"share/doc/chancery/docs/README.md", "share/doc/chancery/docs/operating/install.md",
@@ -72,6 +76,7 @@ func TestInstallUnderPrefix(t *testing.T) {
 	} {
 		program.Must(t, nil, "test", "-s", filepath.Join(prefix, file))
 	}
+
 	program.Must(t, nil, "grep", "-qF", "ExecStart="+prefix+"/bin/chancery ", filepath.Join(prefix, "lib/systemd/system/chancery.service"))
 }
 
@@ -80,6 +85,7 @@ func TestDist(t *testing.T) {
 	version := versionIn(t, repo.Path())
 	server := "chancery_" + version + "_" + platform
 	client := "chancery-sign_" + version + "_" + platform
+
 	t.Run("every file has its checksum", func(t *testing.T) {
 		checked := program.Must(t, nil, "env", "-C", repo.Path("dist"), "LC_ALL=C", "sha256sum", "--strict", "-c", "SHA256SUMS")
 		for _, file := range must1(os.ReadDir(repo.Path("dist"))) {
@@ -91,21 +97,25 @@ func TestDist(t *testing.T) {
 			t.Errorf("the package is missing:\n%s", checked)
 		}
 	})
+
 	t.Run("the archives hold this version", func(t *testing.T) {
 		dir := t.TempDir()
 		source := "chancery_" + version + "_source"
 		for _, name := range []string{server, client, source} {
 			program.Must(t, nil, "tar", "-C", dir, "-xzf", repo.Path("dist", name+".tar.gz"))
 		}
+
 		for _, file := range []string{server + "/bin/chancery", server + "/bin/chancery-verify", client + "/chancery-sign"} {
 			if out := program.Must(t, nil, filepath.Join(dir, file), "--version"); !strings.Contains(out, " "+version) {
 				t.Errorf("%s says %q", file, out)
 			}
 		}
+
 		if got := versionIn(t, filepath.Join(dir, source)); got != version {
 			t.Errorf("the sources are of version %s", got)
 		}
 	})
+
 	t.Run("every module has its licence", func(t *testing.T) {
 		for name, file := range map[string]string{"chancery": server + "/share/doc/chancery", "chancery-sign": client} {
 			archive, _, _ := strings.Cut(file, "/")
@@ -117,12 +127,14 @@ func TestDist(t *testing.T) {
 			}
 		}
 	})
+
 	t.Run("the SBOM lists every module", func(t *testing.T) {
 		type component struct{ Name, Version string }
 		var sbom struct{ Components []component }
 		if err := json.Unmarshal(must1(os.ReadFile(repo.Path("dist", server+".cdx.json"))), &sbom); err != nil {
 			t.Fatal(err)
 		}
+
 		built := must1(buildinfo.ReadFile(repo.Path("bin/chancery")))
 		for _, m := range append(built.Deps, &debug.Module{Path: "std", Version: built.GoVersion}) {
 			if !slices.Contains(sbom.Components, component{m.Path, m.Version}) {

@@ -63,12 +63,14 @@ func pastedLines(d *site.Desk) {
 		if strings.Contains(line, "chancery login ") && !strings.Contains(line, "--token-file") {
 			continue // it waits for a person; see TestLoginInTheBrowser
 		}
+
 		if strings.Contains(line, " --kid=") { // for lego 4, which distributions have; it cannot read the account that lego 5 has stored
 			line = strings.Replace(line, " lego ", " /usr/bin/lego --path lego4 ", 1)
 		}
 		if disruptive.MatchString(line) {
 			line += " --dry-run"
 		}
+
 		out, code := paste(line)
 		if ran++; strings.Contains(line, " hsm backup NAME ") { // no backup token has that name, and the server says so
 			d.Contains(out, "NAME")
@@ -138,8 +140,10 @@ func pastedWebServers(d *site.Desk) {
 		for name, text := range files {
 			write(d.T, cmd.Dir, name, []byte(text))
 		}
+
 		log := must1(os.Create(filepath.Join(cmd.Dir, "log")))
 		defer log.Close()
+
 		cmd.Env, cmd.Stdout, cmd.Stderr = []string{"HOME=" + cmd.Dir}, log, log
 		if err := cmd.Start(); err != nil {
 			d.T.Fatal(err)
@@ -149,6 +153,7 @@ func pastedWebServers(d *site.Desk) {
 				d.T.Logf("%s", must1(os.ReadFile(log.Name())))
 			}
 		}()
+
 		roots := x509.NewCertPool()
 		roots.AppendCertsFromPEM([]byte(d.S.Read("root.pem")))
 		await.Until(d.T, program+" shows a certificate of this CA", func() bool {
@@ -156,6 +161,7 @@ func pastedWebServers(d *site.Desk) {
 			return err == nil && conn.Close() == nil
 		})
 	}
+
 	address := ports.Addr(d.T)
 	confined := "https_port " + port(address)[1:] + "\ndefault_bind 127.0.0.1\nadmin off\nskip_install_trust"
 	serves(address, map[string]string{"Caddyfile": strings.Replace(snippet(d, page, "https_port 8444"), "https_port 8444", confined, 1)},
@@ -164,6 +170,7 @@ func pastedWebServers(d *site.Desk) {
 		d.T.Log("Traefik is left to make test-all")
 		return
 	}
+
 	static := strings.NewReplacer(`":8444`, `"`+address, `":`, `"127.0.0.1:`).Replace(snippet(d, page, "caServer"))
 	serves(address, map[string]string{
 		"traefik.yaml": static + "\nglobal: {checkNewVersion: false}", "routers.yaml": snippet(d, page, "certResolver"),
@@ -189,6 +196,7 @@ func pastedShares(d *site.Desk) {
 	d.S.Stop()
 	d.S.Start()
 	d.Open("account")
+
 	pasted := 0
 	d.Line().Approve(func() {
 		await.Until(d.T, "the key is generated", func() bool {
@@ -199,6 +207,7 @@ func pastedShares(d *site.Desk) {
 			return strings.Contains(d.Fetch("ledger/export?format=csv&op=grant-result"), "Generate a key: shared")
 		})
 	}, "key", "generate", "shared")
+
 	if pasted < 2 {
 		d.T.Errorf("%d lines were run", pasted)
 	}

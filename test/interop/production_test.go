@@ -56,6 +56,7 @@ func makeAsReleased(dir string, args ...string) *exec.Cmd {
 // unpack has the package built, has dpkg install it into a scratch root and makes two tokens.
 func unpack(t testing.TB, database func(dir string) string) *site.Production {
 	t.Helper()
+
 	packaged(t)
 	p := &site.Production{T: t, Root: t.TempDir(), Dir: t.TempDir(), HTTPS: ports.Addr(t), HTTP: ports.Addr(t), Challenge: ports.Free(t)}
 	for _, d := range []string{"var/lib/dpkg/info", "var/lib/dpkg/updates"} {
@@ -63,9 +64,11 @@ func unpack(t testing.TB, database func(dir string) string) *site.Production {
 			t.Fatal(err)
 		}
 	}
+
 	if err := os.WriteFile(filepath.Join(p.Root, "var/lib/dpkg/status"), nil, 0o644); err != nil {
 		t.Fatal(err)
 	}
+
 	program.Must(t, []string{"PATH=" + os.Getenv("PATH") + ":/usr/sbin:/sbin"}, "dpkg", "--root="+p.Root,
 		"--force-depends", "--force-script-chrootless", "--force-not-root", "-i", "../../bin/chancery.deb")
 	p.Bin = filepath.Join(p.Root, "usr/bin/chancery")
@@ -101,6 +104,7 @@ func configure(p *site.Production, ceremony bool) {
 			fmt.Fprintf(&b, "      so_pin: file:%s\n", filepath.Join(p.Dir, m, "so-pin"))
 		}
 	}
+
 	p.ConfigureMembers(b.String())
 }
 
@@ -132,11 +136,13 @@ func TestPackage(t *testing.T) {
 func testProduction(t *testing.T, p *site.Production) {
 	configure(p, false)
 	refused(p, 3, "chancery init")
+
 	configure(p, true)
 	if out := p.Init(); !strings.Contains(out, "BEGIN CERTIFICATE") {
 		t.Errorf("init: %s", out)
 	}
 	refused(p, 3, "SO PIN") // still readable
+
 	configure(p, false)
 	s := p.Serve()
 	root := program.Must(t, nil, "curl", "-s", "http://"+p.HTTP+"/roots.pem")
@@ -145,6 +151,7 @@ func testProduction(t *testing.T, p *site.Production) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	// Outside dev a name that resolves to this machine is reached only because
 	// allow_networks says so; localhost names are not special.
 	if err := s.Cmd.Process.Signal(syscall.SIGTERM); err != nil {
@@ -155,6 +162,7 @@ func testProduction(t *testing.T, p *site.Production) {
 	if _, err := s.API(s.Client(), s.Token(), "GET", "/api/v1/certificates/"+c.Serial, nil, nil); err != nil {
 		t.Errorf("after a restart: %v", err)
 	}
+
 	if out, code := program.Run(t, nil, p.Bin, "audit", "verify", "--config", p.Config); code != 0 {
 		t.Errorf("audit verify: %d %s", code, out)
 	}
@@ -179,21 +187,25 @@ func adminTokenEnds(p *site.Production, s *site.Site) {
 	if out, code := cli("early.token", "officer", "list"); code != 0 {
 		t.Fatalf("%d %s", code, out)
 	}
+
 	// alice gets a passkey.
 	out, code := cli("admin.token", "officer", "list", "--json")
 	var v struct{ Roster admin.Roster }
 	if err := json.Unmarshal([]byte(out), &v); code != 0 || err != nil {
 		t.Fatalf("%d %v %s", code, err, out)
 	}
+
 	next := v.Roster.Successor()
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	spki, err := x509.MarshalPKIXPublicKey(key.Public())
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	next.RPID, next.Origins = "localhost", []string{strings.TrimSuffix(s.URL(""), "/")}
 	next.Officers[0].Passkeys = []admin.Passkey{{ID: []byte{1}, SPKI: spki}}
 	next.Officers[0].Roles = append(next.Officers[0].Roles, admin.Assignment{Role: admin.Administrator})
@@ -201,10 +213,12 @@ func adminTokenEnds(p *site.Production, s *site.Site) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	out, code = cli("admin.token", "officer", "change", "--file", p.Write("roster.json", string(b)))
 	if code != 5 {
 		t.Fatalf("%d %s", code, out)
 	}
+
 	id, _, _ := strings.Cut(out, " ")
 	for _, name := range []string{"alice", "bob"} {
 		if out, code := cli("admin.token", "approve", "sign", id, "--officer", name,
@@ -212,10 +226,12 @@ func adminTokenEnds(p *site.Production, s *site.Site) {
 			t.Fatalf("%d %s", code, out)
 		}
 	}
+
 	await.Until(t, "the first token is refused since an officer is enrolled", func() bool {
 		out, code := cli("admin.token", "whoami")
 		return code == 4 && strings.Contains(out, "an officer who can grant access is enrolled")
 	})
+
 	// An officer comes with a CLI key alone, as when there is no token at all.
 	for _, args := range [][]string{{"officer", "list"}, {"whoami"}, {"approve", "show", id}} {
 		args = append(args, "--server", s.URL(""), "--roots", filepath.Join(p.Dir, "root.pem"),
@@ -224,6 +240,7 @@ func adminTokenEnds(p *site.Production, s *site.Site) {
 			t.Errorf("%v: %d %s", args, code, out)
 		}
 	}
+
 	if out, code := cli("early.token", "officer", "list"); code != 4 {
 		t.Errorf("what the token made continues: %d %s", code, out)
 	}
@@ -235,11 +252,13 @@ func adminTokenEnds(p *site.Production, s *site.Site) {
 // TestServeRefusesDev: what chancery dev made is not for production.
 func TestServeRefusesDev(t *testing.T) {
 	t.Parallel()
+
 	s := site.New(t)
 	s.Start()
 	s.Stop()
 	p := &site.Production{T: t, Dir: s.Dir, Bin: program.Chancery, Config: filepath.Join(s.Dir, "chancery.yaml")}
 	refused(p, 3, "SO PIN")
+
 	// Even with the SO PINs away and the labels hidden behind serial numbers, leaf 0 reveals it.
 	text := s.Read("chancery.yaml")
 	var kept []string
@@ -248,6 +267,7 @@ func TestServeRefusesDev(t *testing.T) {
 			kept = append(kept, line)
 		}
 	}
+
 	p.Config = p.Write("no-so.yaml", strings.Join(kept, ""))
 	refused(p, 3, "chancery dev")
 }

@@ -32,6 +32,7 @@ type ciphertexts struct {
 // encryptsInTwoVersions generates an encryption key, rotates it, and leaves what both versions encrypted in the folder.
 func encryptsInTwoVersions(s *site.KMS) {
 	s.T.Helper()
+
 	s.Generate("orders", "sealing", "HMAC-256")
 	app := s.Machine("app", "sealer", "opener")
 	var made ciphertexts
@@ -40,6 +41,7 @@ func encryptsInTwoVersions(s *site.KMS) {
 		answer := app.Do("transit/encrypt/orders", members{"plaintext": site.Plaintext})
 		made.Vault = append(made.Vault, answer.Data["ciphertext"].(string))
 	}
+
 	encrypt(1)
 	s.Command(0, "seal", s.TempFile("report.txt", reportText), "--key", "orders", "--context", "year=2026",
 		"--token-file", s.TempFile("app.token", app.Token), "--out", filepath.Join(s.Dir, oldReport))
@@ -69,20 +71,24 @@ func encryptsForTenants(s *site.KMS, app site.KMSClient, made *ciphertexts) {
 // decryptsOld decrypts what a release left in a folder, with a new credential: that of the release has expired.
 func decryptsOld(s *site.KMS, dir string) {
 	s.T.Helper()
+
 	text, err := os.ReadFile(filepath.Join(dir, oldCiphertexts))
 	if errors.Is(err, fs.ErrNotExist) {
 		return
 	}
 	s.Check(err)
+
 	var old ciphertexts
 	s.Check(json.Unmarshal(text, &old))
 	if len(old.AWS) != 2 || len(old.Vault) != 2 {
 		s.T.Fatalf("want a ciphertext of each version and API: %s", text)
 	}
+
 	reader := s.Machine("later-reader", "opener")
 	for _, ciphertext := range old.AWS {
 		reader.Opens(ciphertext)
 	}
+
 	for key, versions := range map[string][]string{"orders": old.Vault, "tenant-kept": old.Tenant} {
 		for _, ciphertext := range versions {
 			got := reader.Do("transit/decrypt/"+key, members{"ciphertext": ciphertext})
@@ -91,12 +97,14 @@ func decryptsOld(s *site.KMS, dir string) {
 			}
 		}
 	}
+
 	if old.DisabledTenant != "" {
 		got, err := reader.Send("transit/decrypt/tenant-stopped", members{"ciphertext": old.DisabledTenant})
 		if err == nil || !strings.Contains(got.Raw, "disabled") {
 			s.T.Errorf("the disabled tenant key answers %s, want a refusal with \"disabled\"", got.Raw)
 		}
 	}
+
 	report := filepath.Join(s.T.TempDir(), "report.txt")
 	s.Command(0, "open", filepath.Join(dir, oldReport), "--token-file", s.TempFile("reader.token", reader.Token), "--out", report)
 	if got := string(must1(os.ReadFile(report))); got != reportText {

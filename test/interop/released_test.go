@@ -31,6 +31,7 @@ func TestReleasedFolder(t *testing.T) {
 	if released.Recording() != "" {
 		t.Skip("there is nothing to compare yet")
 	}
+
 	for _, release := range released.All(t) {
 		t.Run(release, func(t *testing.T) {
 			t.Parallel()
@@ -58,9 +59,11 @@ func TestReleasedFolder(t *testing.T) {
 // come back from the backup that the release made.
 func TestReleasedDatabase(t *testing.T) {
 	t.Parallel()
+
 	if released.Recording() != "" {
 		t.Skip("there is nothing to compare yet")
 	}
+
 	for _, release := range released.All(t) {
 		t.Run(release, func(t *testing.T) {
 			c := pgcluster.New(t) // one each: a dump names its owner, who is the first role of a cluster
@@ -76,6 +79,7 @@ func TestReleasedDatabase(t *testing.T) {
 // goesOn starts a server on what another version left, and uses and checks it. It returns the ledger's id.
 func goesOn(s *site.Site) (ledger string) {
 	s.T.Helper()
+
 	verify := func() (size uint64, ledger string) {
 		var rep struct {
 			Size   uint64
@@ -88,6 +92,7 @@ func goesOn(s *site.Site) (ledger string) {
 		}
 		return rep.Size, rep.Ledger
 	}
+
 	if isOver(s) {
 		db, err := tables.Open(s.T.Context(), s.DatabaseURL) // migrates
 		if err == nil {
@@ -99,10 +104,12 @@ func goesOn(s *site.Site) (ledger string) {
 		_, ledger = verify()
 		return ledger
 	}
+
 	s.Args = append(s.Args, "--clock-is-right") // years may have passed
 	s.Start()
 	size, ledger := verify()
 	client, token := s.Client(), s.Token()
+
 	var old struct {
 		Certificates []struct {
 			Serial, Issuer string
@@ -113,11 +120,13 @@ func goesOn(s *site.Site) (ledger string) {
 	if _, err := s.API(client, token, "GET", "/api/v1/certificates", nil, &old); err != nil || len(old.Certificates) == 0 {
 		s.T.Fatalf("the previous certificates: %+v, %v", old, err)
 	}
+
 	for _, c := range old.Certificates {
 		if c.Revoked != nil && c.Issuer == "issuing" && time.Now().Before(c.NotAfter) && !s.OnCRL("issuing", c.Serial) {
 			s.T.Errorf("certificate %s was revoked and is not on the CRL", c.Serial)
 		}
 	}
+
 	fresh, err := s.Issue(client, token, "fresh.example")
 	if err != nil {
 		s.T.Fatal(err)
@@ -126,6 +135,7 @@ func goesOn(s *site.Site) (ledger string) {
 		nil); err != nil {
 		s.T.Fatal(err)
 	}
+
 	s.AwaitRevoked(fresh.Serial)
 	file := s.TempFile("contract.txt", "a contract")
 	s.Command(0, "sign", file, "--key", "document")
@@ -135,12 +145,14 @@ func goesOn(s *site.Site) (ledger string) {
 	if now, same := verify(); now <= size || same != ledger {
 		s.T.Errorf("ledger %s had %d entries, and ledger %s has %d", ledger, size, same, now)
 	}
+
 	return ledger
 }
 
 // isOver reports whether the issuing CA has no time left for a new certificate: then its ledger is verified, and nothing issued.
 func isOver(s *site.Site) bool {
 	s.T.Helper()
+
 	var last *pem.Block
 	for rest := []byte(s.Read("journal", "tls", "cert.pem")); ; {
 		block, more := pem.Decode(rest)
@@ -149,27 +161,33 @@ func isOver(s *site.Site) bool {
 		}
 		last, rest = block, more
 	}
+
 	if last == nil {
 		s.T.Fatal("the server had no certificate")
 	}
+
 	issuing, err := x509.ParseCertificate(last.Bytes)
 	if err != nil || !issuing.IsCA {
 		s.T.Fatalf("the server's chain has no CA: %v", err)
 	}
+
 	return time.Until(issuing.NotAfter) < 100*24*time.Hour
 }
 
 // comesBack rehearses the backup in the site's folder, and restores the CA from it into another one.
 func comesBack(s *site.Site, ledger string) {
 	s.T.Helper()
+
 	found, err := filepath.Glob(filepath.Join(s.Dir, "backups", "far-*.manifest.json"))
 	if err != nil || len(found) != 1 {
 		s.T.Fatalf("manifests: %v, %v", found, err)
 	}
+
 	n := site.New(s.T)
 	if err := os.MkdirAll(n.Dir, 0o700); err != nil {
 		s.T.Fatal(err)
 	}
+
 	config := filepath.Join(n.Dir, "chancery.yaml")
 	if err := os.WriteFile(config, fmt.Appendf(nil,
 		"listen: {https: '%s', http: '%s'}\npublic_url: %s\npublic_http_url: http://%s\nnode_id: second\n"+
@@ -177,24 +195,29 @@ func comesBack(s *site.Site, ledger string) {
 		n.HTTPS, n.HTTP, n.URL(""), n.HTTP, n.Dir, backupToken(filepath.Join(s.Dir, "far"))), 0o600); err != nil {
 		s.T.Fatal(err)
 	}
+
 	of := []string{"--manifest", found[0], "--ledger", ledger}
 	program.Must(s.T, nil, program.Chancery, append([]string{"hsm", "rehearse", "--config", config}, of...)...)
 	if isOver(s) {
 		return
 	}
+
 	of = append(of, "--old-manifest-ok") // it is as old as the release
 	request := filepath.Join(s.T.TempDir(), "request.json")
 	said := program.Must(s.T, nil, program.Chancery, append([]string{"hsm", "restore", "--request", request}, of...)...)
 	if strings.Contains(s.ReadFile(found[0]), "{\n  \"version\": 1,") != strings.Contains(said, "manifests of version 1 lack") {
 		s.T.Errorf("the request does not say what the manifest lacks:\n%s", said)
 	}
+
 	for _, officer := range []string{"officer-1", "officer-2"} {
 		program.Must(s.T, nil, program.Chancery, "approve", "sign", "--file", request, "--officer", officer,
 			"--key", filepath.Join(s.Dir, "officers", officer+".pem"))
 	}
+
 	program.Must(s.T, nil, program.Chancery, append([]string{
 		"hsm", "restore", "--config", config, "--warrant", request, "--admin-token", filepath.Join(n.Dir, "admin.token"),
 	}, of...)...)
+
 	n.Start()
 	if _, err := n.Issue(n.Client(), n.Token(), "restored.example"); err != nil {
 		s.T.Error(err)
@@ -232,12 +255,14 @@ func TestRecordRelease(t *testing.T) {
 	if err := os.MkdirAll(released.Dir(t, release), 0o755); err != nil {
 		t.Fatal(err)
 	}
+
 	pack := func(t *testing.T, archive, dir string) {
 		t.Helper()
 		site.ReplacePath(t, dir, dir, "@DIR@")
 		program.Must(t, nil, "tar", "--owner=0", "--group=0", "--exclude=lock", "-czf", filepath.Join(released.Dir(t, release), archive),
 			"-C", filepath.Dir(dir), filepath.Base(dir))
 	}
+
 	t.Run("folder", func(t *testing.T) {
 		s := site.New(t)
 		live(s)
@@ -247,6 +272,7 @@ func TestRecordRelease(t *testing.T) {
 		pack(t, oldExport, export)
 		pack(t, oldFolder, s.Dir)
 	})
+
 	t.Run("database", func(t *testing.T) {
 		c := pgcluster.New(t)
 		s := site.NewOn(t, c.Database())
@@ -258,10 +284,12 @@ func TestRecordRelease(t *testing.T) {
 			[]byte(strings.ReplaceAll(string(must1(os.ReadFile(filepath.Join(far, "softhsm2.conf")))), at, far)), 0o600); err != nil {
 			t.Fatal(err)
 		}
+
 		more := must1(os.ReadFile(s.OverlayFile))
 		if err := os.WriteFile(s.OverlayFile, append(more, "hsm:\n  backups:\n"+backupToken(far)...), 0o600); err != nil {
 			t.Fatal(err)
 		}
+
 		live(s)
 		cli := site.CommandLine{T: t, S: s}
 		cli.Approve(nil, "hsm", "backup", "far", "--designate")
@@ -276,6 +304,7 @@ func TestRecordRelease(t *testing.T) {
 // live starts a CA, and does a little of what it does all day.
 func live(s *site.Site) {
 	s.T.Helper()
+
 	c := newClients(s)
 	s.Start()
 	cli := site.CommandLine{T: s.T, S: s}
@@ -288,12 +317,14 @@ func live(s *site.Site) {
 		if reason == "" {
 			continue
 		}
+
 		if _, err := s.API(client, token, "POST", "/api/v1/certificates/"+one.Serial+"/revoke", map[string]any{"reason": reason},
 			nil); err != nil {
 			s.T.Fatal(err)
 		}
 		s.AwaitRevoked(one.Serial)
 	}
+
 	cli.Approve(nil, "key", "generate", "builds", "--purpose", "code", "--algorithm", "P-256")
 	cli.Run(0, "sign", s.TempFile("contract.txt", "a contract"), "--key", "document")
 	cli.Run(0, "machine", "new-token", "robot", "--role", "registration-officer", "--out", filepath.Join(s.Dir, "robot.token"))
@@ -326,6 +357,7 @@ var exits = map[bool][]string{
 // Scripts can rely on the exit codes of every release.
 func TestReleasedExitCodes(t *testing.T) {
 	t.Parallel()
+
 	s := site.New(t)
 	s.Start()
 	now := map[string][]string{}
@@ -340,5 +372,6 @@ func TestReleasedExitCodes(t *testing.T) {
 			now["chancery "+line+", "+when] = []string{fmt.Sprintf("code=%d", code)}
 		}
 	}
+
 	released.List{File: "exits.txt", Thing: "the test of `%s`", Part: "the exit %s of `%s`"}.Check(t, now)
 }

@@ -59,6 +59,7 @@ func TestRenewalAndCfsslClients(whole *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		ask := func(profile string) (int, string) {
 			body, err := json.Marshal(map[string]string{"csr": csr, "profile": profile})
 			if err != nil {
@@ -68,22 +69,27 @@ func TestRenewalAndCfsslClients(whole *testing.T) {
 			if err != nil {
 				t.Error(err)
 			}
+
 			req.Header = http.Header{
 				"Authorization": {"Bearer " + token}, "Content-Type": {"application/json"},
 				"Idempotency-Key": {"8e03978e-40d5-43e8-bc93-6894a57f9324"},
 			}
+
 			resp, err := c.Do(req)
 			if err != nil {
 				t.Error(err)
 				return 0, ""
 			}
 			defer resp.Body.Close()
+
 			var out struct{ Serial string }
 			if err := json.NewDecoder(resp.Body).Decode(&out); err != nil {
 				t.Error(err)
 			}
+
 			return resp.StatusCode, out.Serial
 		}
+
 		serials := make(chan string, 8)
 		for range 8 {
 			go func() {
@@ -96,12 +102,14 @@ func TestRenewalAndCfsslClients(whole *testing.T) {
 				}
 			}()
 		}
+
 		first := <-serials
 		for range 7 {
 			if again := <-serials; again != first || first == "" {
 				t.Errorf("one key, two certificates: %q and %q", first, again)
 			}
 		}
+
 		if status, _ := ask("tls-client"); status != http.StatusConflict {
 			t.Errorf("another request with the same key: %d", status)
 		}
@@ -131,15 +139,18 @@ func TestRenewalAndCfsslClients(whole *testing.T) {
 				"profile": "tls-client"}, &own); err != nil {
 			t.Fatal(err)
 		}
+
 		keyDER, err := x509.MarshalPKCS8PrivateKey(key)
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		keyPEM = pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: keyDER})
 		pair, err := tls.X509KeyPair([]byte(own.Certificate+own.Chain), keyPEM)
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		shown = &http.Client{
 			Transport: &http.Transport{
 				TLSClientConfig: &tls.Config{
@@ -147,6 +158,7 @@ func TestRenewalAndCfsslClients(whole *testing.T) {
 				},
 			},
 		}
+
 		renew := func(name string) (int, site.Issued) {
 			body, _ := json.Marshal(map[string]string{"csr": request(name)})
 			resp, err := shown.Post("https://"+door+"/api/v1/renew", "application/json", bytes.NewReader(body))
@@ -158,6 +170,7 @@ func TestRenewalAndCfsslClients(whole *testing.T) {
 			_ = json.NewDecoder(resp.Body).Decode(&out)
 			return resp.StatusCode, out
 		}
+
 		if status, next := renew("host.example.lab"); status != http.StatusCreated || next.Serial == own.Serial {
 			t.Errorf("renewal: %d %+v", status, next)
 		}
@@ -174,10 +187,12 @@ func TestRenewalAndCfsslClients(whole *testing.T) {
 	)
 	signed := func(out string) {
 		t.Helper()
+
 		var answer struct{ Cert string }
 		if err := json.Unmarshal([]byte(out[strings.Index(out, "{"):]), &answer); err != nil {
 			t.Fatalf("%v in %s", err, out)
 		}
+
 		block, _ := pem.Decode([]byte(answer.Cert))
 		got, err := x509.ParseCertificate(block.Bytes)
 		if err != nil || len(got.DNSNames) != 1 || got.DNSNames[0] != "cfssl.example.lab" ||
@@ -195,6 +210,7 @@ func TestRenewalAndCfsslClients(whole *testing.T) {
 		// Debian's client cannot show a certificate of its own: its request by hand.
 		byCertificate := func(body map[string]any) {
 			t.Helper()
+
 			b, _ := json.Marshal(body)
 			out := program.Must(t, nil, "curl", "-sS", "--cacert", roots, "--cert", cert, "--key", private, "-H",
 				"Content-Type: application/json",
@@ -206,6 +222,7 @@ func TestRenewalAndCfsslClients(whole *testing.T) {
 			if err := json.Unmarshal([]byte(out), &answer); err != nil || !answer.Success {
 				t.Fatalf("%v: %s", err, out)
 			}
+
 			cert, _ := json.Marshal(map[string]string{"cert": answer.Result.Certificate})
 			signed(string(cert))
 		}
@@ -239,6 +256,7 @@ func TestRenewalAndCfsslClients(whole *testing.T) {
 			"-profile", "tls-client"); !strings.Contains(out, "client auth") {
 			t.Errorf("info: %s", out)
 		}
+
 		order, err := json.Marshal(signer.SignRequest{
 			Request: request("asked.example.lab"), Hosts: []string{"cfssl.example.lab"}, Profile: "tls-server",
 			Metadata: map[string]any{"team": "a"},
@@ -246,10 +264,12 @@ func TestRenewalAndCfsslClients(whole *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		answer, err := client.NewServerTLS("https://"+door, shown.Transport.(*http.Transport).TLSClientConfig).Sign(order)
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		certText, _ := json.Marshal(map[string]string{"cert": string(answer)})
 		signed(string(certText))
 		s.AuditVerify()
@@ -260,6 +280,7 @@ func TestRenewalAndCfsslClients(whole *testing.T) {
 // stays out of our go.mod.
 func currentCfssl(t testing.TB) string {
 	t.Helper()
+
 	dir := t.TempDir()
 	for _, name := range []string{"go.mod", "go.sum"} {
 		b, err := os.ReadFile("../../" + name)
@@ -270,6 +291,7 @@ func currentCfssl(t testing.TB) string {
 			t.Fatal(err)
 		}
 	}
+
 	cfssl := filepath.Join(dir, "cfssl")
 	program.Must(t, nil, "go", "build", "-modfile="+filepath.Join(dir, "go.mod"), "-mod=mod", "-o", cfssl,
 		"github.com/cloudflare/cfssl/cmd/cfssl")

@@ -36,8 +36,10 @@ const signingPages = "../../docs/signing"
 func newSignStation(s *site.Site) *signStation {
 	t := s.T.(*testing.T)
 	t.Helper()
+
 	st := &signStation{t: t, dir: t.TempDir(), url: s.URL(""), used: map[string]bool{}}
 	st.program = program.Signer(t)
+
 	st.env = []string{
 		"CHANCERY_URL=" + s.URL(""), "CHANCERY_TOKEN_FILE=" + filepath.Join(s.Dir, "admin.token"),
 		"CHANCERY_ROOT=" + filepath.Join(s.Dir, "root.pem"),
@@ -45,6 +47,7 @@ func newSignStation(s *site.Site) *signStation {
 		"GIT_AUTHOR_NAME=Builds", "GIT_AUTHOR_EMAIL=builds@example.org", "GIT_COMMITTER_NAME=Builds",
 		"GIT_COMMITTER_EMAIL=builds@example.org",
 	}
+
 	st.file(".rpmmacros", []byte("%_dbpath "+filepath.Join(st.dir, "rpmdb")+"\n"))
 	st.file("root.pem", []byte(s.Read("root.pem")))
 	program.Must(t, nil, "install", filepath.Join(signingPages, "git-sign"), filepath.Dir(st.program))
@@ -90,11 +93,13 @@ func onePage() []byte {
 		at = append(at, b.Len())
 		fmt.Fprintf(&b, "%d 0 obj\n%s\nendobj\n", i+1, object)
 	}
+
 	start := b.Len()
 	b.WriteString("xref\n0 4\n0000000000 65535 f \n")
 	for _, offset := range at {
 		fmt.Fprintf(&b, "%010d 00000 n \n", offset)
 	}
+
 	fmt.Fprintf(&b, "trailer\n<</Size 4/Root 1 0 R>>\nstartxref\n%d\n%%%%EOF\n", start)
 	return b.Bytes()
 }
@@ -111,15 +116,18 @@ func oneJAR(t *testing.T) []byte {
 			t.Fatal(err)
 		}
 	}
+
 	if err := z.Close(); err != nil {
 		t.Fatal(err)
 	}
+
 	return b.Bytes()
 }
 
 // do runs a block of a page of docs/signing, as its reader would.
 func (st *signStation) do(page, block string) string {
 	st.t.Helper()
+
 	text := st.read(filepath.Join(signingPages, page+".md"))
 	for _, m := range tested.FindAllStringSubmatch(string(text), -1) {
 		if m[1] == block {
@@ -134,6 +142,7 @@ func (st *signStation) do(page, block string) string {
 			return string(out)
 		}
 	}
+
 	st.t.Fatalf("%s.md has no block %q", page, block)
 	return ""
 }
@@ -173,11 +182,13 @@ func TestSignFiles(t *testing.T) {
 				}
 			}
 		}
+
 		if out, code := program.Run(t, nil, program.Chancery, "key", "generate", "never", "--purpose", "ocsp", "--algorithm", "Ed25519",
 			"--dir",
 			s.Dir); code == 5 || !strings.Contains(out, "name the one member") {
 			t.Errorf("a key that its members cannot share: exit %d, %s", code, out)
 		}
+
 		s.Command(2, "key", "generate", "never", "--purpose", "issuer", "--subject", "CN=Never", "--algorithm", "Ed25519", "--dry-run")
 		s.Command(0, "key", "generate", "never", "--purpose", "code", "--algorithm", "RSA-3072", "--dry-run")
 	})
@@ -191,20 +202,24 @@ func TestSignFiles(t *testing.T) {
 		st.run(7, "verify", exe)
 		st.says("README", "program", "Timestamp Server Signature verification: ok")
 		st.says("README", "pdf", "Signature is Valid.", "Total document signed", "ETSI.CAdES.detached")
+
 		st.file("deed.pdf", onePage())
 		if out := st.says("README", "level", "OK: deed.pdf"); strings.Count(out, "OK:") != 2 { // the signature, and the time-stamp over all
 			t.Error(out)
 		}
+
 		order := st.file("order.xml", []byte("<?xml version=\"1.0\"?>\n<order>\n  <sum>100</sum>\n</order>\n"))
 		st.do("README", "xml")
 		st.run(0, "verify", order)
 		st.tampered(order, bytes.Index(st.read(order), []byte("100")))
 		st.do("README", "file")
 		st.says("README", "verify", "OK: setup.exe", "as CN=", "OK: notes.txt")
+
 		st.run(0, "verify", signed)
 		if !bytes.Equal(st.read(contract), onePage()) {
 			t.Error("with --out the original was changed")
 		}
+
 		st.tampered(exe, len(st.read(exe))/2)
 		st.tampered(signed, bytes.Index(st.read(signed), []byte("MediaBox"))+10)
 		st.tampered(notes, 3)
@@ -215,15 +230,18 @@ func TestSignFiles(t *testing.T) {
 		st.do("java", "jar")
 		const quick = "-J-XX:TieredStopAtLevel=1" // lets Java start in less time
 		signer := st.file("release.pem", []byte(st.run(0, "policy", "explain", "release", "--public")))
+
 		// -strict wants to know both
 		for alias, file := range map[string]string{"root": filepath.Join(st.dir, "root.pem"), "release": signer} {
 			program.Must(t, st.env, "keytool", quick, "-importcert", "-noprompt", "-alias", alias, "-file", file, "-keystore", store,
 				"-storepass", "changeit")
 		}
+
 		if out := program.Must(t, st.env, "jarsigner", quick, "-verify", "-strict", "-keystore", store,
 			"-storepass", "changeit", jar); !strings.Contains(out, "jar verified.") {
 			t.Error(out)
 		}
+
 		st.run(0, "verify", jar)
 		st.tampered(jar, bytes.Index(st.read(jar), []byte("hello.txt"))+len("hello.txt")+3)
 	})
@@ -236,6 +254,7 @@ func TestSignFiles(t *testing.T) {
 			st.used["cosign trust"], st.used["cosign verify"] = true, true
 			t.Skip("cosign isn't in PATH: make test-all gets it where micromamba is")
 		}
+
 		st.do("cosign", "trust")
 		st.says("cosign", "verify", "Verified OK")
 		st.tampered(tar, 3, "--signer", filepath.Join(st.dir, "release.pem"))
@@ -248,6 +267,7 @@ func TestSignFiles(t *testing.T) {
 		st.do("git", "allow")
 		st.says("git", "commit", `Good "git" signature for builds@example.org`)
 		st.says("git", "file", `Good "file" signature for builds@example.org`)
+
 		signer := st.file("release.pem", []byte(st.run(0, "policy", "explain", "release", "--public")))
 		st.run(0, "verify", notes, "--signer", signer)
 		st.run(7, "verify", notes) // whose key is it?
@@ -260,6 +280,7 @@ func TestSignFiles(t *testing.T) {
 		st.file("Release", []byte("Origin: Example\n"))
 		st.file("hello/DEBIAN/control",
 			[]byte("Package: hello\nVersion: 1\nArchitecture: all\nMaintainer: E <e@example.org>\nDescription: x\n"))
+
 		program.Must(t, st.env, "dpkg-deb", "--build", "--root-owner-group", filepath.Join(st.dir, "hello"))
 		st.do("packages", "key")
 		if out := st.says("packages", "rpm", "RSA/SHA256 Signature"); strings.Contains(out, "NOKEY") {
@@ -268,6 +289,7 @@ func TestSignFiles(t *testing.T) {
 		st.says("packages", "deb", "OK: hello.deb")
 		st.says("packages", "apt", "Good signature")
 		st.says("packages", "file", "Good signature")
+
 		keys := filepath.Join(st.dir, "packages.asc")
 		st.run(0, "verify", rpm, "--keyring", keys)
 		st.run(0, "verify", archive, "--keyring", keys)
@@ -330,6 +352,7 @@ func TestSignFiles(t *testing.T) {
 		st := st.with(t)
 		notes := st.file("notes.txt", []byte("Notes"))
 		st.run(0, "sign", notes, "--key", "release")
+
 		serial := site.Certificate(t,
 			st.file("release.pem", []byte(st.run(0, "policy", "explain", "release", "--public")))).SerialNumber.Text(16)
 		s.Command(0, "cert", "revoke", serial, "--reason", "superseded")
@@ -337,6 +360,7 @@ func TestSignFiles(t *testing.T) {
 		if out := st.run(7, "verify", notes); !strings.Contains(out, "revoked") { // no time-stamp shows that it was made before
 			t.Error(out)
 		}
+
 		st.run(0, "verify", notes, "--offline")
 		st.run(0, "sign", notes, "--key", "release") // with the key's next certificate
 		st.run(0, "verify", notes)

@@ -96,6 +96,7 @@ func TestOpenSSH(whole *testing.T) {
 		if _, keys := m.Get(m.Client(), "/v1/ssh/public_key"); strings.Count(keys, "\n") != 2 {
 			t.Errorf("Vault's API has these keys:\n%s", keys)
 		}
+
 		m.Decided("key", "retire", "ssh-user", "--version", "1")
 		m.update()
 		m.admits("rotated")
@@ -147,6 +148,7 @@ func newSSHMachine(t testing.TB) *sshMachine {
 	}
 	m.dir = must1(os.MkdirTemp("", "ssh")) // short enough for the agent's socket
 	t.Cleanup(func() { os.RemoveAll(m.dir) })
+
 	m.page = m.ReadFile(clientPages + "/openssh.md")
 	m.here = strings.NewReplacer("https://ca.example.internal", m.URL(""), "/etc/", m.dir+"/", "jane", m.account, "deploy", m.account)
 	m.token = m.Machine("jane", "enroller").Token
@@ -155,7 +157,9 @@ func newSSHMachine(t testing.TB) *sshMachine {
 		"PATH=" + m.dir + "/bin:" + filepath.Dir(program.Signer(t)) + ":" + os.Getenv("PATH"),
 		"CHANCERY_URL=" + m.URL(""), "CHANCERY_ROOT=" + m.Dir + "/root.pem", "CHANCERY_TOKEN=" + m.token,
 	}
+
 	write(t, m.dir, "ssl/chancery-root.pem", []byte(m.Read("root.pem")))
+
 	// ssh finds its usual files by the account's entry, not by HOME.
 	write(t, m.dir, "bin/ssh", []byte("#!/bin/sh\nexec "+must1(exec.LookPath("ssh"))+` -F "$HOME/ssh_config" "$@"`))
 	write(t, m.dir, "bin/systemctl", []byte("#!/bin/sh\nkill -HUP $(cat ~/sshd.pid)"))
@@ -255,6 +259,7 @@ const sshdListens = "Server listening"
 // update runs the script of the timer, which renews the host's certificate each time.
 func (m *sshMachine) update() {
 	m.T.Helper()
+
 	serial := func() uint64 {
 		return must1(sshapi.ReadCertificate([]byte(m.ReadFile(m.dir + "/ssh/ssh_host_ed25519_key-cert.pub")))).Serial
 	}
@@ -282,6 +287,7 @@ func (m *sshMachine) clientConfig() string {
 // configure writes the configurations of sshd and ssh, with the lines that ssh setup has printed.
 func (m *sshMachine) configure(printed string) {
 	m.T.Helper()
+
 	below := func(heading string) string {
 		_, lines, _ := strings.Cut(printed, heading)
 		lines, _, _ = strings.Cut(lines, "\n\n")
@@ -289,6 +295,7 @@ func (m *sshMachine) configure(printed string) {
 		m.says(m.here.Replace(m.page), heading+lines)
 		return lines
 	}
+
 	m.serverConfig = "ListenAddress " + m.address + "\nHostKey " + m.dir + "/ssh/ssh_host_ed25519_key\nPidFile " + m.dir + "/sshd.pid\n" +
 		"AuthenticationMethods publickey\nAuthorizedKeysFile none\nPermitUserRC no\nStrictModes no\nSetEnv HOME=" + m.dir + "\n" +
 		below("# On servers, in sshd_config, before any Match:\n")
@@ -298,6 +305,7 @@ func (m *sshMachine) configure(printed string) {
 
 func (m *sshMachine) startServer() {
 	m.T.Helper()
+
 	command := []string{sshd, "-D", "-e", "-f", m.dir + "/sshd_config"}
 	if os.Getuid() == 0 {
 		// sshd runs as an ordinary user here too, so it needs no /run/sshd and offers none of the machine's accounts.
@@ -308,6 +316,7 @@ func (m *sshMachine) startServer() {
 		const asUser = `mount --bind "$0" /etc/passwd; exec setpriv --reuid 65534 --regid 65534 --clear-groups "$@"`
 		command = append([]string{"unshare", "--mount", "sh", "-ec", asUser, m.dir + "/passwd"}, command...)
 	}
+
 	m.log = m.start(command[0], command[1:]...)
 	m.log.Await(m.T, sshdListens)
 }
@@ -315,11 +324,13 @@ func (m *sshMachine) startServer() {
 // start runs a program until the story ends.
 func (m *sshMachine) start(name string, args ...string) *program.Output {
 	m.T.Helper()
+
 	log := &program.Output{}
 	cmd := exec.Command(name, args...)
 	cmd.Stdout = log
 	cmd.Stderr = log
 	m.Check(cmd.Start())
+
 	m.T.Cleanup(func() {
 		_ = cmd.Process.Kill() // it may have ended
 		_ = cmd.Wait()
@@ -327,6 +338,7 @@ func (m *sshMachine) start(name string, args ...string) *program.Output {
 			m.T.Logf("%s:\n%s", name, program.Tail(log.String(), 6000))
 		}
 	})
+
 	return log
 }
 
@@ -337,6 +349,7 @@ func (m *sshMachine) vaultLogsIn(t *testing.T) {
 	needPrograms(t, "vault")
 	home := t.TempDir()
 	write(t, home, "ssh_config", []byte(m.clientConfig()+"GlobalKnownHostsFile "+home+"/known_hosts\n"))
+
 	out := loopback.Run(t, loopback.Script{
 		Text: "mkdir .ssh; " + sshKeygen + ".ssh/id_ed25519; cp " + m.dir + "/ssh/chancery/known_hosts .\n" +
 			without + "rm known_hosts\n" + with,
@@ -346,6 +359,7 @@ func (m *sshMachine) vaultLogsIn(t *testing.T) {
 			"VAULT_TOKEN=" + m.token,
 		},
 	})
+
 	if strings.Count(out, "hello\n") != 2 {
 		t.Errorf("not both logins ran their command:\n%s", out)
 	}

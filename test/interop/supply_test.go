@@ -52,6 +52,7 @@ func TestAttack_CFG_13(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		const echo = "github.com/labstack/echo/v4 v"
 		if i := bytes.Index(b, []byte(echo)); name == "go.sum" && i > 0 {
 			at := i + bytes.Index(b[i:], []byte("h1:")) + 3
@@ -74,6 +75,7 @@ func TestAttack_CFG_13(t *testing.T) {
 	for fixed, want := range map[string]int{"": 3, `, {"fixed": "1.0.0"}`: 0} {
 		put("db/index/db.json", []byte(`{"modified": "2026-01-01T00:00:00Z"}`))
 		put("db/index/modules.json", []byte(`[{"path": "stdlib", "vulns": [{"id": "GO-2026-9999", "modified": "2026-01-01T00:00:00Z"}]}]`))
+
 		put("db/ID/GO-2026-9999.json",
 			[]byte(
 				`{"schema_version": "1.3.1", "id": "GO-2026-9999", "modified": "2026-01-01T00:00:00Z",
@@ -81,6 +83,7 @@ func TestAttack_CFG_13(t *testing.T) {
 			"affected": [{"package": {"name": "stdlib", "ecosystem": "Go"}, "ranges": [{"type": "SEMVER", "events": [{"introduced": "0"}`+
 					fixed+`]}],
 			"ecosystem_specific": {"imports": [{"path": "crypto/sha256", "symbols": ["Sum256"]}]}}]}`))
+
 		out, err := inRepository(t, []string{"GOPROXY=off", "VULNDB=" + filepath.Join(dir, "db")}, "sh", "-c", line[0])
 		code := 0
 		if exited, ok := errors.AsType[*exec.ExitError](err); ok {
@@ -95,6 +98,7 @@ func TestAttack_CFG_13(t *testing.T) {
 // A govulncheck that crashes or cannot load the code fails make check. Only a database out of reach is forgiven, and not in CI.
 func TestFailureOfGovulncheckFailsTheCheck(t *testing.T) {
 	t.Parallel()
+
 	const offline = `echo 'govulncheck: Get "https://vuln.go.dev/index/db.json.gz": no such host' >&2; exit 1`
 	for _, c := range []struct {
 		name, tool, ci, database string
@@ -142,6 +146,7 @@ func TestAttack_CFG_14(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
+
 		cmd := makeAsReleased(dir, "build", "VERSION=test")
 		if i > 0 && os.Getenv("CHANCERY_ALL") != "" { // make soak also compiles everything a second time, which takes many minutes
 			cmd.Env = append(cmd.Env, "GOCACHE="+t.TempDir())
@@ -149,24 +154,29 @@ func TestAttack_CFG_14(t *testing.T) {
 		if out, err := cmd.CombinedOutput(); err != nil {
 			t.Fatalf("%v\n%s", err, out)
 		}
+
 		program := filepath.Join(dir, "bin", "chancery")
 		b, err := os.ReadFile(program)
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		sums[i] = sha256.Sum256(b)
 		if i > 0 {
 			continue
 		}
+
 		listed, err := inRepository(t, nil, "go", "version", "-m", program)
 		if err != nil {
 			t.Fatal(listed)
 		}
+
 		used, err := inRepository(t, nil, "go", "list", "-deps", "-f",
 			"{{with .Module}}{{if not .Main}}{{.Path}}\t{{.Version}}{{end}}{{end}}", "./cmd/chancery")
 		if err != nil {
 			t.Fatal(used)
 		}
+
 		n := 0
 		for _, m := range strings.Split(strings.TrimSpace(used), "\n") {
 			if m == "" {
@@ -176,6 +186,7 @@ func TestAttack_CFG_14(t *testing.T) {
 				t.Errorf("the program does not list %s", m)
 			}
 		}
+
 		if n < 20 {
 			t.Errorf("%d packages of other modules", n)
 		}

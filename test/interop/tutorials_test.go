@@ -19,11 +19,13 @@ import (
 func TestTutorials(t *testing.T) {
 	tier.Real(t)
 	t.Parallel()
+
 	deb := os.Getenv("CHANCERY_DEB")
 	if deb == "" {
 		packaged(t)
 		deb = repo.Path("bin", "chancery.deb")
 	}
+
 	// The pages of one journey share a machine. Each of the others has its own, so none can rest on a page that it does not name.
 	journeys := map[string][]string{
 		"two HSMs and their uses": {"two-hsms", "signing-in-ci", "encrypting-data", "yearly-audit"},
@@ -33,6 +35,7 @@ func TestTutorials(t *testing.T) {
 			journeys[name] = []string{name}
 		}
 	}
+
 	for name, pages := range journeys {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -61,10 +64,12 @@ func prepare(t *testing.T, m *machine.Machine, page string) {
 
 func follow(t *testing.T, m *machine.Machine, reader *manual.Reader, page string) {
 	t.Helper()
+
 	steps := manual.Steps(manual.Read(t, page))
 	if len(steps) == 0 {
 		t.Fatalf("%s has nothing to type", page)
 	}
+
 	for _, step := range steps {
 		commands := reader.Type(step.Commands)
 		out, code := m.Run(commands)

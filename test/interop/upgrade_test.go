@@ -24,19 +24,23 @@ func TestBesidePreviousVersion(t *testing.T) {
 	if previous == "" {
 		t.Skip("CHANCERY_PREVIOUS names the program of a released version")
 	}
+
 	old, monitor := site.NewOn(t, pgcluster.New(t).Database()), ports.Addr(t)
 	old.Overlay(string(must1(os.ReadFile(old.OverlayFile))) + "ledger:\n  sweep: 100ms\nlisten:\n  metrics: " + monitor + "\n")
+
 	func(current string) {
 		defer func() { program.Chancery = current }()
 		program.Chancery = previous
 		old.Start()
 		old.Decided("key", "generate", "tsa", "--purpose", "timestamp", "--algorithm", "P-256")
 	}(program.Chancery)
+
 	l := old.Load(2)
 	l.Begun()
 	s := old.AnotherNode("upgraded")
 	s.Start()
 	s.OneOrder()
+
 	asked := timestamp.Request{Imprint: timestamp.Imprint{Hash: crypto.SHA256, Digest: make([]byte, 32)}, Certificates: true}
 	body := func(resp *http.Response) []byte {
 		defer resp.Body.Close()
@@ -46,6 +50,7 @@ func TestBesidePreviousVersion(t *testing.T) {
 	if _, err := timestamp.ReadResponse(stamp, asked); err != nil {
 		t.Fatal(err)
 	}
+
 	l.End()
 	size := s.AuditVerify().Size
 	await.Until(t, "the old node has checked what the new one wrote", func() bool {
@@ -54,6 +59,7 @@ func TestBesidePreviousVersion(t *testing.T) {
 		_, err := fmt.Sscan(value, &swept)
 		return err == nil && swept >= size || strings.Contains(old.Log.String(), "ALARM")
 	})
+
 	old.OneOrder()
 	for _, err := range l.Failed() {
 		t.Errorf("during the upgrade: %v", err)

@@ -45,6 +45,7 @@ func TestEveryVaultBlockIsRun(t *testing.T) {
 	for _, file := range must1(filepath.Glob("testdata/vault/*.sh")) {
 		scripts = append(scripts, string(must1(os.ReadFile(file))))
 	}
+
 	policies := []string{"mount", "cluster-login", "cluster-mount"}
 	for name := range readVaultBlocks() {
 		runs := func(script string) bool { return strings.Contains(script, "doc."+name) }
@@ -105,6 +106,7 @@ func (c vaultClients) certManager(t *testing.T) {
 	script := c.script(t, "cert-manager", "CERT_MANAGER="+controllers, "CRDS="+strings.TrimSpace(module)+"/deploy/crds")
 	cluster := loopback.Start(t, script)
 	cluster.Until("the cluster has keys", func() bool { return strings.Contains(cluster.Output(), "\nthe cluster has keys") })
+
 	keys := strings.TrimSpace(string(must1(os.ReadFile(script.Dir + "/jwks.json"))))
 	c.apply(t, map[string]string{
 		"logins/k8s": strings.Replace(c.blocks["cluster-login"], "JWKS", keys, 1), "mounts/cluster": c.blocks["cluster-mount"],
@@ -132,6 +134,7 @@ func (c vaultClients) script(t *testing.T, name string, env ...string) loopback.
 	for name, text := range c.blocks {
 		write(t, dir, "doc."+name, []byte(here.Replace(text)))
 	}
+
 	write(t, dir, "etc/ssl/chancery-root.pem", []byte(c.Read("root.pem")))
 	write(t, dir, "deploy.token", []byte(c.token+"\n")) // as machine new-token writes it
 	return loopback.Script{

@@ -33,8 +33,10 @@ import (
 // TestVaultIssuesAsWeDo is TestVaultAnswersAsWeDo for logins, tokens, and the PKI and SSH engines.
 func TestVaultIssuesAsWeDo(t *testing.T) {
 	tier.Real(t)
+
 	needPrograms(t, "vault")
 	t.Parallel()
+
 	jobs := must1(rsa.GenerateKey(rand.Reader, 2048))
 	jobsPEM := pem.EncodeToMemory(&pem.Block{Type: "PUBLIC KEY", Bytes: must1(x509.MarshalPKIXPublicKey(jobs.Public()))})
 	shared := pkiValues(jobs)
@@ -61,11 +63,13 @@ func chanceryWithPKI(t *testing.T, jobsPEM []byte, values map[string]string) *pk
 			"roles": {"job": {"claims": {"sub": ["main"]}, "ttl": "1h", "max_ttl": "4h"}}}`, jobsPEM),
 		"logins/approle": `{"method": "approle", "ttl": "1h", "max_ttl": "4h"}`,
 	})
+
 	s.Decided("ssh", "create", "--file", s.TempFile("ssh.json", `{
 		"users": {"roles": {
 			"apps": {"requesters": ["machine:app/*"], "principals": ["deploy", "app-*"], "ttl": "2h", "max_ttl": "4h",
 				"extensions": ["permit-pty", "permit-user-rc"]}}},
 		"hosts": {"roles": {"web": {"requesters": ["machine:app/*"], "principals": ["dns:**.example.org"], "ttl": "72h"}}}}`))
+
 	values["SECRET"] = app.Token
 	return &pkiPeer{&vaultPeer{t: t, client: app.HTTP, base: app.Base, token: app.Token}, values}
 }
@@ -80,10 +84,12 @@ func vaultWithPKI(t *testing.T, jobsPEM []byte, values map[string]string) *pkiPe
 		data, _ := answer["data"].(members)
 		return data
 	}
+
 	for _, mount := range []string{"top", "pki"} {
 		post("sys/mounts/"+mount, `{"type": "pki", "config": {"max_lease_ttl": "3650d"}}`)
 		post(mount+"/config/urls", `{"issuing_certificates": "http://ca.example.org/ca"}`) // or each answer warns
 	}
+
 	const early = `"not_before_duration": "1h"`
 	post("top/root/generate/internal", `{"common_name": "Root", "key_type": "ec", "ttl": "3650d", `+early+`}`)
 	csr := post("pki/intermediate/generate/internal", `{"common_name": "Issuing CA", "key_type": "ec"}`)["csr"]
@@ -93,15 +99,18 @@ func vaultWithPKI(t *testing.T, jobsPEM []byte, values map[string]string) *pkiPe
 		post("pki/roles/"+role, `{"allowed_domains": "example.org", "allow_subdomains": true, "allowed_uri_sans": "spiffe://example.org/*",
 			"require_cn": false, "key_type": %q, "ttl": "72h", "max_ttl": "30d"}`, key)
 	}
+
 	for _, mount := range []string{"ssh", "ssh-host"} {
 		post("sys/mounts/"+mount, `{"type": "ssh"}`)
 		post(mount+"/config/ca", `{"key_type": "ec"}`)
 	}
+
 	post("ssh/roles/apps", `{"key_type": "ca", "allow_user_certificates": true, "allowed_users": "deploy,app-1", "default_user": "deploy",
 		"allowed_extensions": "permit-pty,permit-user-rc", "default_extensions": {"permit-pty": "", "permit-user-rc": ""},
 		"ttl": "2h", "max_ttl": "4h"}`)
 	post("ssh-host/roles/web", `{"key_type": "ca", "allow_host_certificates": true, "allowed_domains": "example.org",
 		"allow_subdomains": true, "ttl": "72h"}`)
+
 	const tokens = `"token_policies": "all", "token_ttl": "1h", "token_max_ttl": "4h"`
 	post("sys/auth/approle", `{"type": "approle"}`)
 	post("auth/approle/role/app", `{"role_id": "app", `+tokens+`}`)
@@ -119,6 +128,7 @@ func pkiValues(jobs *rsa.PrivateKey) map[string]string {
 		der := must1(x509.CreateCertificateRequest(rand.Reader, &r, must1(ecdsa.GenerateKey(elliptic.P256(), rand.Reader))))
 		return string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE REQUEST", Bytes: der}))
 	}
+
 	jwt := func(subject, audience string, left time.Duration) string {
 		encode := base64.RawURLEncoding.EncodeToString
 		end := time.Now().Add(left).Unix()
@@ -128,6 +138,7 @@ func pkiValues(jobs *rsa.PrivateKey) map[string]string {
 		digest := sha256.Sum256([]byte(signed))
 		return signed + "." + encode(must1(rsa.SignPKCS1v15(nil, jobs, crypto.SHA256, digest[:])))
 	}
+
 	web := pkix.Name{CommonName: "www.example.org"}
 	mesh := pkix.Name{CommonName: "Mesh", Organization: []string{"SPIFFE"}}
 	domain := []*url.URL{{Scheme: "spiffe", Host: "example.org"}}
@@ -158,9 +169,11 @@ var variable = regexp.MustCompile(`\$[A-Z_]+`)
 // send returns the answer with descriptions in place of what is each server's own.
 func (p *pkiPeer) send(in vaultRequest) (status int, answer any) {
 	p.t.Helper()
+
 	for _, part := range []*string{&in.line, &in.body, &in.header} {
 		*part = variable.ReplaceAllStringFunc(*part, func(name string) string { return strings.ReplaceAll(p.values[name[1:]], "\n", `\n`) })
 	}
+
 	resp, body := p.exchange(in)
 	if kind := resp.Header.Get("Content-Type"); json.Unmarshal(body, &answer) != nil {
 		if len(body) == 0 {
@@ -168,6 +181,7 @@ func (p *pkiPeer) send(in vaultRequest) (status int, answer any) {
 		}
 		return resp.StatusCode, members{"type": kind, "body": describeText(string(body))}
 	}
+
 	p.remember(in, answer)
 	return resp.StatusCode, describe("", answer)
 }
@@ -201,6 +215,7 @@ func describe(name string, value any) any {
 	case "metadata", "meta": // notes of each login method
 		return nil
 	}
+
 	switch v := value.(type) {
 	case members:
 		if signed, ok := v["signed_key"].(string); ok {
@@ -221,6 +236,7 @@ func describe(name string, value any) any {
 		}
 		return (time.Duration(v) * time.Second).Round(time.Hour / 2).String() // other numbers are periods, which run meanwhile
 	}
+
 	return value
 }
 
@@ -234,12 +250,14 @@ func describeText(text string) string {
 	if key, _, _, _, err := gossh.ParseAuthorizedKey([]byte(text)); err == nil {
 		return strings.Replace(text, sshapi.Line(key), describeSSH(key), 1)
 	}
+
 	if der, err := base64.StdEncoding.DecodeString(text); err == nil && len(der) > 100 {
 		return "Base64 of " + describeDER(der)
 	}
 	if strings.HasPrefix(text, "\x30\x82") || strings.HasPrefix(text, "\x30\x81") {
 		return describeDER([]byte(text))
 	}
+
 	return pemBlock.ReplaceAllStringFunc(pairsOfHex.ReplaceAllString(text, "a serial"), func(text string) string {
 		block, _ := pem.Decode([]byte(text))
 		if block.Type == "OPENSSH PRIVATE KEY" {
@@ -265,12 +283,14 @@ func describeDER(der []byte) string {
 	if key, err := x509.ParsePKCS8PrivateKey(der); err == nil {
 		return fmt.Sprintf("PKCS #8 of %T", key)
 	}
+
 	if _, err := x509.ParseECPrivateKey(der); err == nil {
 		return "SEC 1"
 	}
 	if _, err := x509.ParsePKCS1PrivateKey(der); err == nil {
 		return "PKCS #1"
 	}
+
 	c := must1(x509.ParseCertificate(der))
 	switch {
 	case bytes.Equal(c.RawSubject, c.RawIssuer):
@@ -278,6 +298,7 @@ func describeDER(der []byte) string {
 	case strings.Contains(c.Subject.CommonName, "Issuing CA"):
 		return "the issuer"
 	}
+
 	return fmt.Sprintf("%q %v %v %v, %v for %v, CA: %v %d %v, ends %s", c.Subject, slices.Sorted(slices.Values(c.DNSNames)), c.IPAddresses,
 		c.URIs, c.PublicKeyAlgorithm, c.ExtKeyUsage, c.IsCA, pathLength(c), c.PermittedURIDomains, fromNow(c.NotAfter))
 }

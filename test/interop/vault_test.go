@@ -76,6 +76,7 @@ func (c comparison) compare(requests []vaultRequest) {
 		if same {
 			continue
 		}
+
 		statuses := [2]int{theirStatus, ourStatus}
 		if earlier, ok := c.observed[r.differs]; ok && earlier != statuses {
 			c.t.Errorf("%s: the statuses are both %v and %v", r.differs, earlier, statuses)
@@ -94,6 +95,7 @@ func (c comparison) checkPage(name string) {
 		}
 		delete(listed, name)
 	}
+
 	for name := range listed {
 		t.Errorf("the manual lists a difference that no request shows: %s", name)
 	}
@@ -105,6 +107,7 @@ func listedDifferences(t *testing.T, name string) map[string][2]int {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	_, table, _ := strings.Cut(string(page), "| Request | Vault | Chancery |\n| --- | --- | --- |\n")
 	table, _, _ = strings.Cut(table, "\n\n")
 	listed := map[string][2]int{}
@@ -118,6 +121,7 @@ func listedDifferences(t *testing.T, name string) map[string][2]int {
 		}
 		listed[strings.TrimSpace(cells[1])] = statuses
 	}
+
 	return listed
 }
 
@@ -154,6 +158,7 @@ func differingMembers(path string, a, b any) (paths []string) {
 	case !reflect.DeepEqual(a, b):
 		paths = append(paths, cmp.Or(path, "body"))
 	}
+
 	return paths
 }
 
@@ -176,6 +181,7 @@ func startVault(t *testing.T) *vaultPeer {
 	}}}
 	p.must("POST sys/mounts/transit", `{"type": "transit"}`)
 	p.must("POST sys/mounts/sops", `{"type": "transit"}`)
+
 	const all = `{ capabilities = ["create", "read", "update", "delete", "list"] }`
 	p.must("PUT sys/policy/all", fmt.Sprintf(`{"policy": %q}`, `path "*" `+all+"\n"+`path "auth/token/lookup-self" `+all))
 	made := p.must("POST auth/token/create", `{"policies": ["all"], "ttl": "24h", "renewable": false}`)
@@ -197,27 +203,33 @@ var returned = regexp.MustCompile(`"(ciphertext|signature|hmac)":"([^"]+)"`)
 // exchange returns the answer to a request, and its body.
 func (p *vaultPeer) exchange(in vaultRequest) (*http.Response, []byte) {
 	p.t.Helper()
+
 	check := func(err error) {
 		p.t.Helper()
 		if err != nil {
 			p.t.Fatalf("%s: %v", in.line, err)
 		}
 	}
+
 	method, path, ok := strings.Cut(in.line, " ")
 	if !ok {
 		method, path = http.MethodPut, "transit/"+in.line
 	}
+
 	bare := p.ciphertext[strings.LastIndexByte(p.ciphertext, ':')+1:]
 	body := strings.NewReplacer("$CIPHERTEXT", p.ciphertext, "$BARE", bare, "$SIGNATURE", p.signature, "$HMAC", p.hmac).Replace(in.body)
 	r, err := http.NewRequestWithContext(p.t.Context(), method, p.base+"/v1/"+path, strings.NewReader(body))
 	check(err)
+
 	r.Header.Set("X-Vault-Token", p.token)
 	if name, value, ok := strings.Cut(in.header, ": "); ok {
 		r.Header.Set(name, value)
 	}
+
 	resp, err := p.client.Do(r)
 	check(err)
 	defer resp.Body.Close()
+
 	text, err := io.ReadAll(resp.Body)
 	check(err)
 	return resp, text
@@ -225,6 +237,7 @@ func (p *vaultPeer) exchange(in vaultRequest) (*http.Response, []byte) {
 
 func (p *vaultPeer) send(in vaultRequest) (status int, answer any) {
 	p.t.Helper()
+
 	resp, text := p.exchange(in)
 	if len(text) == 0 {
 		return resp.StatusCode, nil
@@ -232,6 +245,7 @@ func (p *vaultPeer) send(in vaultRequest) (status int, answer any) {
 	if err := json.Unmarshal(text, &answer); err != nil {
 		p.t.Fatalf("%s: %v", in.line, err)
 	}
+
 	if m := returned.FindStringSubmatch(string(text)); m != nil && m[1] == "ciphertext" {
 		p.ciphertext = m[2]
 	} else if m != nil && m[1] == "hmac" {
@@ -239,9 +253,11 @@ func (p *vaultPeer) send(in vaultRequest) (status int, answer any) {
 	} else if m != nil {
 		p.signature = m[2]
 	}
+
 	if strings.HasPrefix(resp.Request.URL.Path, "/v1/transit/datakey/plaintext/") && resp.StatusCode == http.StatusOK { // it is random
 		data := answer.(members)["data"].(members)
 		data["plaintext"] = len(data["plaintext"].(string))
 	}
+
 	return resp.StatusCode, answer
 }

@@ -25,6 +25,7 @@ func TestPackageVersionRises(t *testing.T) {
 	for _, earlier := range []string{"0.1.0~f5f3348", "0.1.0~git20261225235959.ce5275cc", "0.2.0", "0.3.0"} {
 		program.Must(t, nil, "dpkg", "--compare-versions", version, "gt", earlier)
 	}
+
 	own := versionIn(t, repo.Path())
 	for line, want := range map[string]string{
 		"chancery version": "chancery version", "chancery --version": "chancery version",
@@ -82,12 +83,14 @@ const someDate = "2027-01-01T00:00:00Z"
 // Packages sort by the commit's time, whatever its hash, and a tagged commit is the release.
 func TestVersionsOfCommits(t *testing.T) {
 	t.Parallel()
+
 	s := newSources(t, "0.9.0\n")
 	packages := []string{s.expect(`0\.9\.0-dev`)}
 	for _, date := range []string{"2027-01-01T09:00:00+09:00", "2027-01-01T00:00:01Z", "2027-01-01T00:00:02Z"} {
 		s.commit(date)
 		packages = append(packages, s.expect(`0\.9\.0-dev\+[0-9a-f]{8}`))
 	}
+
 	s.git(nil, "tag", "v0.9.0")
 	packages = append(packages, s.expect(`0\.9\.0`))
 	write(t, s.dir, "VERSION", []byte("0.10.0\n"))
@@ -109,8 +112,10 @@ func TestUntrackedFileIsNoRelease(t *testing.T) {
 // Hosts offer the output of git archive as the sources of a commit.
 func TestGitArchiveKeepsItsVersion(t *testing.T) {
 	t.Parallel()
+
 	s := newSources(t, "0.9.0\n")
 	s.commit(someDate)
+
 	for _, tag := range []string{"no-release", "v0.9.0"} {
 		s.git(nil, "tag", "-a", "-m", tag, tag)
 		unpacked := t.TempDir()
@@ -121,6 +126,7 @@ func TestGitArchiveKeepsItsVersion(t *testing.T) {
 				t.Errorf("the archive of %s has the version %s, want %s", tag, got, want)
 			}
 		}
+
 		s.git(nil, "tag", "-d", tag)
 	}
 }
@@ -134,6 +140,7 @@ func TestVersionFileAsEditorsWriteIt(t *testing.T) {
 
 func TestMakeStopsAtAWrongVersion(t *testing.T) {
 	t.Parallel()
+
 	for version, says := range map[string]string{
 		"": "three numbers", "0.9.1-rc1": "three numbers", "v0.9.1": "three numbers", "0.9.0": "has the tag v0.9.1",
 	} {

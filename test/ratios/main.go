@@ -132,10 +132,12 @@ func judge(figures map[string]float64) {
 			measured = measured && limit > 0
 			v /= limit
 		}
+
 		goal, met := fmt.Sprintf("≥ %g", g.atLeast), v >= g.atLeast
 		if g.atMost > 0 {
 			goal, met = fmt.Sprintf("≤ %g", g.atMost), v <= g.atMost
 		}
+
 		switch {
 		case !measured:
 			fmt.Printf("%-49s not measured\n", g.what)
@@ -152,12 +154,14 @@ func main() {
 		fmt.Fprintln(os.Stderr, "usage: ratios FILE")
 		os.Exit(2)
 	}
+
 	f, err := os.Open(os.Args[1])
 	if err != nil {
 		fmt.Fprintln(os.Stderr, "ratios:", err)
 		os.Exit(1)
 	}
 	defer f.Close()
+
 	figures := read(f)
 	for _, c := range compared {
 		v, limit := figures[c.name+" "+c.unit], figures[c.limitName+" "+c.limitUnit]
@@ -167,6 +171,7 @@ func main() {
 		}
 		fmt.Printf("%-49s %5.2f   (%.0f %s, %s %.0f %s)\n", c.what, v/limit, v, c.unit, c.limit, limit, c.limitUnit)
 	}
+
 	judge(figures)
 }
 
@@ -180,6 +185,7 @@ func read(f *os.File) map[string]float64 {
 		if len(fields) < 4 || !strings.HasPrefix(fields[0], "Benchmark") {
 			continue
 		}
+
 		name := cpus.ReplaceAllString(strings.TrimPrefix(fields[0], "Benchmark"), "")
 		for i := 2; i+1 < len(fields); i += 2 {
 			if v, err := strconv.ParseFloat(fields[i], 64); err == nil {
@@ -187,5 +193,6 @@ func read(f *os.File) map[string]float64 {
 			}
 		}
 	}
+
 	return out
 }

@@ -36,9 +36,11 @@ func walk(c *cobra.Command, path string, into map[string][]string) {
 			flags = append(flags, "-"+f.Shorthand)
 		}
 	}
+
 	c.Flags().VisitAll(add)
 	c.InheritedFlags().VisitAll(add)
 	into[path] = flags
+
 	for _, sub := range c.Commands() {
 		for _, name := range append([]string{sub.Name()}, sub.Aliases...) {
 			walk(sub, path+" "+name, into)

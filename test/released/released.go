@@ -30,18 +30,22 @@ func Dir(t testing.TB, release string) string {
 // All returns the releases.
 func All(t testing.TB) (names []string) {
 	t.Helper()
+
 	entries, err := os.ReadDir(repo.Path("test", "released"))
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	for _, e := range entries {
 		if e.IsDir() {
 			names = append(names, e.Name())
 		}
 	}
+
 	if len(names) == 0 {
 		t.Fatal("there is no release to compare with")
 	}
+
 	return names
 }
 
@@ -56,11 +60,13 @@ func Differs(t testing.TB, release, what string) {
 // reasons are those of changed.txt, by what differs: lines "WHAT | REASON".
 func reasons(t testing.TB, release string) map[string]string {
 	t.Helper()
+
 	out := map[string]string{}
 	file := filepath.Join(Dir(t, release), "changed.txt")
 	if _, err := os.Stat(file); errors.Is(err, fs.ErrNotExist) {
 		return out // nothing changed on purpose
 	}
+
 	for _, line := range lines(t, file) {
 		what, reason, _ := strings.Cut(line, " | ")
 		if strings.TrimSpace(reason) == "" {
@@ -68,17 +74,20 @@ func reasons(t testing.TB, release string) map[string]string {
 		}
 		out[what] = reason
 	}
+
 	return out
 }
 
 // lines are those of a file without empty ones and comments.
 func lines(t testing.TB, file string) (out []string) {
 	t.Helper()
+
 	f, err := os.Open(file)
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer f.Close()
+
 	sc := bufio.NewScanner(f)
 	for sc.Scan() {
 		if line := sc.Text(); line != "" && !strings.HasPrefix(line, "#") {
@@ -88,6 +97,7 @@ func lines(t testing.TB, file string) (out []string) {
 	if err := sc.Err(); err != nil {
 		t.Fatal(err)
 	}
+
 	return out
 }
 
@@ -102,6 +112,7 @@ type List struct {
 // Check compares what there is today with all releases: more is fine, less or another kind is not.
 func (l List) Check(t *testing.T, now map[string][]string) {
 	t.Helper()
+
 	if len(now) == 0 {
 		t.Fatal("the list of today is empty")
 	}
@@ -109,6 +120,7 @@ func (l List) Check(t *testing.T, now map[string][]string) {
 		l.write(t, release, now)
 		return
 	}
+
 	for _, release := range All(t) {
 		for _, what := range l.missing(l.read(t, release), now) {
 			Differs(t, release, what)
@@ -131,11 +143,13 @@ func (l List) read(t *testing.T, release string) map[string][]string {
 
 func (l List) write(t *testing.T, release string, now map[string][]string) {
 	t.Helper()
+
 	var b strings.Builder
 	for _, thing := range slices.Sorted(maps.Keys(now)) {
 		parts := slices.Compact(slices.Sorted(slices.Values(now[thing])))
 		b.WriteString(strings.TrimSpace(thing+": "+strings.Join(parts, " ")) + "\n")
 	}
+
 	if err := os.MkdirAll(Dir(t, release), 0o755); err != nil {
 		t.Fatal(err)
 	}
@@ -152,11 +166,13 @@ func (l List) missing(was, now map[string][]string) (out []string) {
 			out = append(out, fmt.Sprintf(l.Thing, thing)+" is gone")
 			continue
 		}
+
 		kinds := map[string]string{}
 		for _, part := range parts {
 			name, kind, _ := strings.Cut(part, "=")
 			kinds[name] = kind
 		}
+
 		for _, part := range was[thing] {
 			name, kind, _ := strings.Cut(part, "=")
 			switch is, there := kinds[name]; {
@@ -167,5 +183,6 @@ func (l List) missing(was, now map[string][]string) (out []string) {
 			}
 		}
 	}
+
 	return out
 }

@@ -47,6 +47,7 @@ var reasons = map[string]string{
 // eachGoFile calls fn with the path and text of every Go file of the repository.
 func eachGoFile(t *testing.T, fn func(name, text string)) {
 	t.Helper()
+
 	root, files := os.DirFS("../.."), 0
 	err := fs.WalkDir(root, ".", func(name string, d fs.DirEntry, err error) error {
 		switch {
@@ -57,6 +58,7 @@ func eachGoFile(t *testing.T, fn func(name, text string)) {
 		case path.Ext(name) != ".go":
 			return nil
 		}
+
 		text, err := fs.ReadFile(root, name)
 		fn(name, string(text))
 		files++
@@ -170,6 +172,7 @@ func linesOfCode(text string) int {
 		if kind == token.SEMICOLON { // the scanner inserts most of them, as line ends
 			continue
 		}
+
 		for more := range strings.Count(literal, "\n") + 1 { // a raw string can span lines
 			lines[file.Line(pos)+more] = true
 		}
@@ -204,6 +207,7 @@ func (x typeIndex) add(dir string, f *ast.File) {
 				typ.functions = append(typ.functions, n.Name.Name)
 			}
 			return false
+
 		case *ast.TypeSpec:
 			typ := x.get(dir + "." + n.Name.Name)
 			var fields []*ast.Field
@@ -213,6 +217,7 @@ func (x typeIndex) add(dir string, f *ast.File) {
 			case *ast.InterfaceType:
 				fields, typ.isInterface = def.Methods.List, true
 			}
+
 			for _, field := range fields {
 				if field.Names == nil {
 					typ.embeds = append(typ.embeds, typeName(dir, f, field.Type))
@@ -291,5 +296,6 @@ func typeName(dir string, f *ast.File, e ast.Expr) string {
 			}
 		}
 	}
+
 	return ""
 }

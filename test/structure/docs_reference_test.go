@@ -17,6 +17,7 @@ func TestDocsRoutes(t *testing.T) {
 	if err := yaml.Unmarshal([]byte(manual.Read(t, "web/openapi.yaml")), &description); err != nil {
 		t.Fatal(err)
 	}
+
 	parameter := regexp.MustCompile(`\\\{\w+\\\}`)
 	described := func(method, named string) bool {
 		for route, operations := range description.Paths {
@@ -30,6 +31,7 @@ func TestDocsRoutes(t *testing.T) {
 		}
 		return false
 	}
+
 	call := regexp.MustCompile(`(?:(GET|POST) )?(/api/v1/[\w/.{}$…-]*)`)
 	for page, text := range manual.Pages(t) {
 		for _, m := range call.FindAllStringSubmatch(text, -1) {

@@ -40,6 +40,7 @@ func TestDocsLinks(t *testing.T) {
 			links[page] = append(links[page], target)
 		}
 	}
+
 	for page := range pages {
 		leadsThere := func(via string) bool { return via == page || slices.Contains(links[via], page) }
 		if page != "README.md" && !slices.ContainsFunc(links["docs/README.md"], leadsThere) {
@@ -76,6 +77,7 @@ func TestDocsCitationsOutsideGo(t *testing.T) {
 		if err != nil || len(names) == 0 {
 			t.Fatalf("no file matches %s: %v", pattern, err)
 		}
+
 		for _, name := range names {
 			for _, cited := range manual.Find(`(docs/[\w/.-]+\.md)`, manual.Read(t, name)) {
 				if !exists(cited) {
@@ -114,6 +116,7 @@ func TestDocsPathsAndTargets(t *testing.T) {
 				t.Errorf("%s: %s does not exist", page, name)
 			}
 		}
+
 		for _, target := range manual.Find(`(?m)^make ([a-z0-9-]+)`, code) {
 			if !slices.Contains(targets, target) {
 				t.Errorf("%s: make has no target %s", page, target)
@@ -143,6 +146,7 @@ func TestDocsTestsAndThreats(t *testing.T) {
 	eachGoFile(t, func(_, text string) {
 		tests = append(tests, manual.Find(`\nfunc ((?:Test|Fuzz|Benchmark)\w+)`, text)...)
 	})
+
 	all := "\n" + strings.Join(tests, "\n") + "\n"
 	for page, text := range manual.Pages(t) {
 		for _, name := range manual.Find(`\b((?:Test|Fuzz|Benchmark)[A-Z]\w*\*?)`, text) {
@@ -151,12 +155,14 @@ func TestDocsTestsAndThreats(t *testing.T) {
 			}
 		}
 	}
+
 	for _, id := range manual.Find(`Test(?:Attack_)?((?:CA|ACME|HSM|SIG|WEB|AUD|CFG)(?:_?\d\d)+)`, all) {
 		parts := manual.Find(`([A-Z]+|\d\d)`, id)
 		for _, number := range parts[1:] {
 			threats = append(threats, parts[0]+"-"+number)
 		}
 	}
+
 	const page = "docs/security/threats.md"
 	manual.Compare(t, page, manual.Find(`(?m)^\| ([A-Z]+-\d\d) `, manual.Read(t, page)), threats)
 }
@@ -175,6 +181,7 @@ func TestDocsCitations(t *testing.T) {
 			missing = slices.DeleteFunc(missing, func(message string) bool { return strings.Contains(text, message) })
 		}
 	})
+
 	for _, message := range missing {
 		t.Errorf("%s quotes %q, which is not in the code", page, message)
 	}

@@ -22,6 +22,7 @@ func TestEveryRecordHasAFate(t *testing.T) {
 		if k.What == "" || k.Recovery == 0 || k.Restore == 0 {
 			t.Errorf("the kind %q lacks a name or a fate", k.What)
 		}
+
 		for _, op := range k.Ops {
 			ops[op]++
 			rows, err := fates.Lasting(&audit.Leaf{Kind: audit.KindEvent, Op: op}, nil)
@@ -29,17 +30,20 @@ func TestEveryRecordHasAFate(t *testing.T) {
 				t.Errorf("operation %s must be journaled if, and only if, %q return in a recovery (%v)", op, k.What, err)
 			}
 		}
+
 		for _, p := range k.Rows {
 			typ := reflect.TypeOf(p)
 			rows[strings.TrimPrefix(typ.PkgPath(), module)+"."+typ.Name()]++
 		}
 	}
+
 	const table = "ops/recovery/fates.go and the Records of the features"
 	for n := range math.MaxUint16 {
 		if op := audit.Op(n); !strings.HasPrefix(op.String(), "op(") && ops[op] != 1 {
 			t.Errorf("operation %s is %d times in %s; state its fate once", op, ops[op], table)
 		}
 	}
+
 	marked, found := regexp.MustCompile(`(?m)^func \((?:\w+ )?\*?(\w+)\) Projection\(\)`), 0
 	eachGoFile(t, func(name, text string) {
 		if strings.HasSuffix(name, "_test.go") || within(name, "test") || within(name, "hsmstore/internal/storetest") {
@@ -52,6 +56,7 @@ func TestEveryRecordHasAFate(t *testing.T) {
 			}
 		}
 	})
+
 	if found < len(rows) {
 		t.Errorf("%d projections were found in the sources, the table has %d", found, len(rows))
 	}

@@ -114,6 +114,7 @@ func TestFloors(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	for line := range strings.Lines(string(out)) {
 		f := strings.Split(strings.TrimPrefix(line, module), "|")
 		pkg, imports, deps := f[0], strings.Fields(f[1]), strings.Fields(f[2])
@@ -123,9 +124,11 @@ func TestFloors(t *testing.T) {
 		if _, floor := roomOf(pkg); floor == 0 {
 			t.Errorf("%s is on no floor", pkg)
 		}
+
 		for _, imp := range imports {
 			checkImport(t, pkg, imp)
 		}
+
 		for _, w := range walls {
 			if within(pkg, w.folder) && slices.Contains(deps, module+w.pkg) {
 				t.Errorf("%s depends on %s: %s", pkg, w.pkg, w.why)
@@ -138,10 +141,12 @@ func TestTopLevelFolders(t *testing.T) {
 	if len(folders) > maxFolders {
 		t.Errorf("there are %d top-level folders, at most %d are allowed", len(folders), maxFolders)
 	}
+
 	entries, err := fs.ReadDir(manual.Repository, ".")
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	for _, e := range entries {
 		generated := slices.Contains([]string{"bin", "data", "dist"}, e.Name())
 		if e.IsDir() && !generated && !strings.HasPrefix(e.Name(), ".") && folders[e.Name()] == "" {
@@ -152,19 +157,23 @@ func TestTopLevelFolders(t *testing.T) {
 
 func checkImport(t *testing.T, pkg, imp string) {
 	t.Helper()
+
 	for _, o := range only {
 		if within(imp, o.imported) && !slices.ContainsFunc(strings.Fields(o.by), func(by string) bool { return within(pkg, by) }) {
 			t.Errorf("%s imports %s: %s", pkg, imp, o.why)
 		}
 	}
+
 	target, ours := strings.CutPrefix(imp, module)
 	if !ours {
 		return
 	}
+
 	const verifier = "cmd/chancery-verify"
 	if within(pkg, verifier) && !within(target, verifier) {
 		t.Errorf("%s imports %s: a verifier that shares code with what it verifies shares its faults", pkg, imp)
 	}
+
 	from, here := roomOf(pkg)
 	if to, there := roomOf(target); to != from && there >= here {
 		t.Errorf("%s (floor %d) imports %s (floor %d): imports point down only", pkg, here, target, there)

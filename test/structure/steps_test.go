@@ -15,11 +15,13 @@ func TestIfTestsWhatItAssigns(t *testing.T) {
 		if strings.HasSuffix(name, "_test.go") || within(name, "test") {
 			return
 		}
+
 		files := token.NewFileSet()
 		f, err := parser.ParseFile(files, name, text, parser.SkipObjectResolution)
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		for n := range ast.Preorder(f) {
 			if s, ok := n.(*ast.IfStmt); ok && hidesAssignment(s) {
 				t.Errorf("%s: the condition does not test what the if assigns; make that a statement of its own", files.Position(s.Pos()))
@@ -33,14 +35,17 @@ func hidesAssignment(s *ast.IfStmt) bool {
 	if !ok || assignment.Tok == token.DEFINE { // a new variable ends with the if
 		return false
 	}
+
 	assigned := map[string]bool{}
 	for _, target := range assignment.Lhs {
 		assigned[types.ExprString(target)] = true
 	}
+
 	for n := range ast.Preorder(s.Cond) {
 		if e, ok := n.(ast.Expr); ok && assigned[types.ExprString(e)] {
 			return false
 		}
 	}
+
 	return true
 }

@@ -24,6 +24,7 @@ func changedFiles() ([]string, error) {
 		}
 		files = append(files, strings.FieldsFunc(string(out), func(r rune) bool { return r == 0 })...)
 	}
+
 	return files, nil
 }
 

@@ -81,12 +81,14 @@ func (r *report) read(events io.Reader) error {
 	output := map[source]string{}
 	lines := bufio.NewScanner(events)
 	lines.Buffer(nil, 16<<20)
+
 	for lines.Scan() {
 		var e event
 		if json.Unmarshal(lines.Bytes(), &e) != nil {
 			fmt.Fprintln(r.out, lines.Text())
 			continue
 		}
+
 		from := source{e.Package, e.Test}
 		switch e.Action {
 		case "build-output":
@@ -106,14 +108,17 @@ func (r *report) read(events io.Reader) error {
 				fmt.Fprintln(r.out, lastLine(text))
 				continue
 			}
+
 			for unfinished, text := range output { // after a panic or a timeout
 				if unfinished.pkg == e.Package {
 					fmt.Fprint(r.out, text)
 				}
 			}
+
 			fmt.Fprint(r.out, text)
 		}
 	}
+
 	return lines.Err()
 }
 

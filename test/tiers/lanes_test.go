@@ -44,6 +44,7 @@ func TestQuickTakesTheNearestTests(t *testing.T) {
 		{path: module + "web", imports: []string{module + "api"}},
 		{path: structure},
 	}
+
 	for file, want := range map[string]string{
 		"ca/issue.go":           "ca",
 		"ca/san/testdata/a.pem": "ca/san",

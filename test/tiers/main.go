@@ -89,6 +89,7 @@ func journeys(r *report, packages []pkg) error {
 	if err := r.goTest(tier.Journeys, paths(packages), "-count=1"); err != nil {
 		return err
 	}
+
 	text, err := json.Marshal(r.results)
 	if err != nil {
 		return err
@@ -96,5 +97,6 @@ func journeys(r *report, packages []pkg) error {
 	if err := os.MkdirAll(filepath.Dir(saved), 0o755); err != nil {
 		return err
 	}
+
 	return os.WriteFile(saved, text, 0o644)
 }

@@ -40,6 +40,7 @@ func listPackages(patterns []string) ([]pkg, error) {
 	if err != nil {
 		return nil, fmt.Errorf("listing the packages: %w", err)
 	}
+
 	var packages []pkg
 	for line := range strings.Lines(string(out)) {
 		words := strings.Fields(line)
@@ -59,6 +60,7 @@ func listPackages(patterns []string) ([]pkg, error) {
 		}
 		packages = append(packages, p)
 	}
+
 	rank := func(p pkg) uint { return uint(slices.Index(slowest, strings.TrimPrefix(p.path, module))) } // -1 is last
 	slices.SortStableFunc(packages, func(a, b pkg) int { return cmp.Compare(rank(a), rank(b)) })
 	return packages, nil
@@ -76,14 +78,17 @@ func sharesState(dir fs.FS) (found bool, err error) {
 		if err != nil {
 			return err
 		}
+
 		isTest := strings.HasSuffix(name, "_test.go")
 		if filepath.Ext(name) != ".go" || isTest && strings.Contains(name, "/") {
 			return nil
 		}
+
 		text, err := fs.ReadFile(dir, name)
 		if err != nil {
 			return err
 		}
+
 		pattern := concurrentCode
 		if isTest {
 			pattern = concurrentTest
@@ -91,6 +96,7 @@ func sharesState(dir fs.FS) (found bool, err error) {
 		found = found || pattern.Match(text)
 		return nil
 	})
+
 	return found, err
 }
 

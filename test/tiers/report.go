@@ -126,9 +126,11 @@ func (r *report) summarize(strict bool) (err error) {
 		default:
 			skipped++
 		}
+
 		for _, line := range slices.Compact(slices.Sorted(slices.Values(res.Warnings))) {
 			fmt.Fprintln(r.out, "==", line)
 		}
+
 		for _, output := range slices.Compact(slices.Sorted(slices.Values(res.Skips))) {
 			fmt.Fprintf(r.out, "== unexpected skip in %s\n%s", res.Package, output)
 			if strict {
@@ -136,9 +138,11 @@ func (r *report) summarize(strict bool) (err error) {
 			}
 		}
 	}
+
 	if later > 0 {
 		fmt.Fprintf(r.out, "%d more tests are left to make test-all\n", later)
 	}
+
 	fmt.Fprintf(r.out, "%d passed, %d failed, %d skipped\n", passed, failed, skipped)
 	return err
 }

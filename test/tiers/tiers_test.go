@@ -20,6 +20,7 @@ func outcome(test, action, output string) []event {
 
 func feed(t *testing.T, r *report, groups ...[]event) {
 	t.Helper()
+
 	var lines strings.Builder
 	for _, group := range groups {
 		for _, e := range group {
@@ -29,6 +30,7 @@ func feed(t *testing.T, r *report, groups ...[]event) {
 			lines.WriteString("\n")
 		}
 	}
+
 	if err := r.read(strings.NewReader(lines.String())); err != nil {
 		t.Fatal(err)
 	}
@@ -55,6 +57,7 @@ func TestDeferredSubtestBringsItsTestBack(t *testing.T) {
 	if got := r.results[0].Deferred; got != tier.Full {
 		t.Errorf("it waits for the tier %q, want full", got)
 	}
+
 	feed(t, r, parent)
 	if got := r.results[0].Deferred; got != "" {
 		t.Errorf("after its run it still waits for the tier %q", got)
@@ -67,10 +70,12 @@ func TestUnracedTestRunsOnceWithoutTheDetector(t *testing.T) {
 	if names, _ := r.deferred(tier.Full, []pkg{{path: "p", sharesState: true}}); strings.Join(names, " ") != "TestWalk" {
 		t.Errorf("without the detector run %v, want TestWalk", names)
 	}
+
 	feed(t, r, outcome("TestWalk", "pass", tier.Unraced), outcome("TestWalk", "skip", tier.Unraced+"\n--- SKIP: TestWalk"))
 	if err := r.summarize(true); err != nil {
 		t.Errorf("the skip under the detector gives %v", err)
 	}
+
 	feed(t, r, outcome("TestWalk", "skip", tier.Unraced+"\ngcc is missing\n--- SKIP: TestWalk"))
 	if r.summarize(true) == nil {
 		t.Error("a skip for another reason passes")

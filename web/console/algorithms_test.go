@@ -19,6 +19,7 @@ func TestAlgorithmsWaitForTheCount(t *testing.T) {
 	if code := poll(); code != 204 {
 		t.Errorf("while counting: %d", code)
 	}
+
 	f.Counting = false
 	if code := poll(); code != 303 {
 		t.Errorf("when it is done: %d", code)
@@ -32,6 +33,7 @@ func TestMLDSAIsOfferedWhereAnHSMHasIt(t *testing.T) {
 	v := f.SignedIn(t)
 	check := func(want bool, purposes ...string) {
 		t.Helper()
+
 		for _, purpose := range purposes {
 			page := v.Get("/console/keys/new?purpose=" + purpose)
 			if purpose == "issuer" {
@@ -42,10 +44,12 @@ func TestMLDSAIsOfferedWhereAnHSMHasIt(t *testing.T) {
 			}
 		}
 	}
+
 	check(true, "issuer", "ocsp", "code", "document", "timestamp")
 	check(false, "openpgp", "digest", "ssh-user", "sealing")
 	f.Members[0].Profile.Lacks = keyalg.MLDSA
 	check(true, "issuer", "code")
+
 	for i := range f.Members {
 		f.Members[i].Profile.Lacks = keyalg.MLDSA
 	}

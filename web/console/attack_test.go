@@ -39,6 +39,7 @@ func poisoned(t *testing.T, s string) *Fixture {
 	f.Board.Put("machine:ci", admin.RevokeMany,
 		string(Must(json.Marshal(admin.RevokeManyParameters{Search: some, List: 8, Number: 1, Digest: some, Cause: some}))),
 		admin.RevokeManyAct(1, [32]byte{}, "superseded"))
+
 	f.Members = []hsmstore.MemberStatus{
 		{Name: s, State: hsmstore.State(s), Since: Start, Serial: s, Label: s, Err: fmt.Errorf("%s", s)},
 		{Name: s, State: hsmstore.Down, Since: Start},
@@ -46,6 +47,7 @@ func poisoned(t *testing.T, s string) *Fixture {
 	f.Keys = []hsmstore.KeyInfo{
 		{KeyRecord: hsmstore.KeyRecord{Name: s, Purpose: 99, Algorithm: s, SPKI: []byte(s), Origin: s, Members: []string{s}}},
 	}
+
 	plain := audit.Text(s, 1000)
 	f.Ledger.Add(audit.Leaf{
 		Kind: audit.KindEvent, Op: 99, Time: Start, Closes: audit.NoIndex, Fields: []audit.Field{
@@ -56,6 +58,7 @@ func poisoned(t *testing.T, s string) *Fixture {
 			}, {Tag: audit.TagAttempts, Value: EncodeList([]byte(s), []byte{0, 0, 0, 1})}, {Tag: 0x9000, Value: []byte(s)},
 		},
 	})
+
 	f.Ledger.AddBytes([]byte(s))
 	f.Ledger.Signed = 1
 	c := f.Certificate(plain, []san.Name{{Kind: san.Kind(s), Value: s}, {Kind: san.DNS, Value: s}}, s, Start, Start.AddDate(0, 3, 0), false)
@@ -63,6 +66,7 @@ func poisoned(t *testing.T, s string) *Fixture {
 	c.Profile, c.Issuer, c.Receipt.Origin, c.Receipt.ProofURL = s, s, s, s
 	f.CA.Lint, f.Signer.Evil, f.Service.Evil = s, s, s
 	f.Findings = []checkup.Finding{{Kind: health.HSMDown, Subject: s, Text: s, Cure: s, Affects: []string{s}}}
+
 	text, _ := json.Marshal(map[string]string{"description": audit.Text(s, 250)})
 	f.Policies.Docs = append(f.Policies.Docs,
 		policy.Document{Kind: ca.ProfilePolicy, Name: "poisoned", Version: 1, State: policy.Draft, JSON: text, Author: s, Made: Start})
@@ -89,6 +93,7 @@ func poisonedPaths(f *Fixture, s string) []string {
 // Whatever appears in a name, label, reason or error text, it stays text.
 func TestAttack_WEB_01(t *testing.T) {
 	tier.WithoutRace(t)
+
 	clean := map[string][]string{}
 	for i, s := range append([]string{"harmless!"}, HostileTexts...) {
 		f := poisoned(t, s)
@@ -97,6 +102,7 @@ func TestAttack_WEB_01(t *testing.T) {
 			if strings.Contains(p, "sign-in") {
 				v = f.NewVisitor()
 			}
+
 			w := v.Get(p)
 			if w.Code != 200 {
 				t.Errorf("%q on %s: %d", s, p, w.Code)
@@ -104,6 +110,7 @@ func TestAttack_WEB_01(t *testing.T) {
 			if strings.Contains(w.Header().Get("Content-Security-Policy"), "unsafe") {
 				t.Fatal("the policy allows inline code")
 			}
+
 			// The elements and the names of their attributes are the same as with harmless text.
 			got := Skeleton(w.Body.String())
 			key := fmt.Sprint(n)
@@ -111,6 +118,7 @@ func TestAttack_WEB_01(t *testing.T) {
 				clean[key] = got
 				continue
 			}
+
 			// a search that finds something else has other rows
 			if strings.Contains(p, Form("q", s)) || strings.Contains(p, Form("index", s)) {
 				for _, tag := range got {
@@ -121,6 +129,7 @@ func TestAttack_WEB_01(t *testing.T) {
 				}
 				continue
 			}
+
 			if strings.Join(got, "\n") != strings.Join(clean[key], "\n") {
 				t.Errorf("%q on %s changes the page", s, p)
 			}
@@ -139,6 +148,7 @@ func TestAttack_WEB_02(t *testing.T) {
 	if mine["form_token"] == theirs["form_token"] || len(mine["form_token"]) != 64 {
 		t.Fatal("form tokens are not of the session")
 	}
+
 	for name, e := range map[string]Edit{
 		"cross-site": Header("Sec-Fetch-Site", "cross-site"), "same-site": Header("Sec-Fetch-Site", "same-site"),
 		"origin null":  func(r *http.Request) { r.Header.Del("Sec-Fetch-Site"); r.Header.Set("Origin", "null") },
@@ -155,25 +165,30 @@ func TestAttack_WEB_02(t *testing.T) {
 			}
 		}
 	}
+
 	for name, token := range map[string]string{"none": "", "another session's": theirs["form_token"], "cut": mine["form_token"][:63]} {
 		if w := v.Post(path, "form_token", token, "serial", c.Serial, "digest", Digest(c), "reason", "superseded"); w.Code != 403 {
 			t.Errorf("token %s: %d", name, w.Code)
 		}
 	}
+
 	for _, m := range []string{"GET", "HEAD", "PUT", "DELETE", "PATCH", "OPTIONS", "TRACE"} {
 		w := v.Do(m, path+"?"+good, good)
 		if want := map[bool]int{true: 200, false: 405}[m == "GET" || m == "HEAD"]; w.Code != want {
 			t.Errorf("%s: %d", m, w.Code)
 		}
 	}
+
 	if w := v.Get("/console/sign-out"); w.Code != 405 || w.Header().Get("Allow") != "POST" {
 		t.Errorf("GET sign-out: %d", w.Code)
 	}
+
 	for _, ct := range []string{"text/plain", "application/json", "multipart/form-data; boundary=x", ""} {
 		if w := v.Do("POST", path, good, Header("Content-Type", ct)); w.Code != 415 {
 			t.Errorf("%q: %d", ct, w.Code)
 		}
 	}
+
 	if w := v.Do("POST", path, good+"&x="+strings.Repeat("a", 17000)); w.Code != 413 {
 		t.Errorf("long body: %d", w.Code)
 	}
@@ -197,6 +212,7 @@ func TestAttack_WEB_03(t *testing.T) {
 	planted := strings.Repeat("ab", 32)
 	v.Cookies[kit.CookieName] = planted
 	v.SignIn(t, ada)
+
 	first := v.Cookies[kit.CookieName]
 	if first == planted || len(first) != 64 {
 		t.Fatalf("the planted id stays: %q", first)
@@ -207,11 +223,13 @@ func TestAttack_WEB_03(t *testing.T) {
 	if f.Sessions.Count() != 1 {
 		t.Errorf("%d sessions", f.Sessions.Count())
 	}
+
 	v.SignIn(t, ada)
 	second := v.Cookies[kit.CookieName]
 	if second == first || f.Sessions.Count() != 1 {
 		t.Error("signing in again keeps the old session")
 	}
+
 	stale := f.NewVisitor()
 	for _, id := range []string{first, planted, "", second[:63], second + "0", strings.ToUpper(second)} {
 		stale.Cookies[kit.CookieName] = id
@@ -219,12 +237,14 @@ func TestAttack_WEB_03(t *testing.T) {
 			t.Errorf("id %q is good: %d", id, w.Code)
 		}
 	}
+
 	// Two cookies of the name: one was planted, so neither counts.
 	if w := v.Get("/console/keys", func(r *http.Request) {
 		r.AddCookie(&http.Cookie{Name: kit.CookieName, Value: planted})
 	}); w.Code != 303 {
 		t.Errorf("two cookies: %d", w.Code)
 	}
+
 	// A step-up leaves nothing of the old id and form token, and does not extend the session.
 	old := HiddenFields(v.Get("/console/keys").Body.String())["form_token"]
 	f.Advance(time.Minute)
@@ -233,10 +253,12 @@ func TestAttack_WEB_03(t *testing.T) {
 	if w.Code != 303 || third == second || w.Header().Get("Location") != "/console/keys" {
 		t.Fatalf("step-up: %d %s", w.Code, w.Header().Get("Location"))
 	}
+
 	stale.Cookies[kit.CookieName] = second
 	if w := stale.Get("/console/keys"); w.Code != 303 {
 		t.Errorf("the id from before the step-up is good: %d", w.Code)
 	}
+
 	formToken := HiddenFields(v.Get("/console/keys").Body.String())["form_token"]
 	if w := v.Post("/console/sign-out", "form_token", old); w.Code != 403 || formToken == old {
 		t.Errorf("the form token from before the step-up is good: %d", w.Code)
@@ -244,16 +266,19 @@ func TestAttack_WEB_03(t *testing.T) {
 	if w := v.Post("/console/sign-out", "form_token", formToken); w.Code != 303 || v.Cookies[kit.CookieName] != "" {
 		t.Errorf("sign-out: %d", w.Code)
 	}
+
 	stale.Cookies[kit.CookieName] = third
 	if w := stale.Get("/console/keys"); w.Code != 303 || f.Sessions.Count() != 0 {
 		t.Errorf("after sign-out: %d, %d sessions", w.Code, f.Sessions.Count())
 	}
+
 	w = f.NewVisitor().SignIn(t, ada)
 	ck := w.Result().Cookies()[0]
 	if ck.Name != "__Host-chancery" || !ck.Secure || !ck.HttpOnly || ck.SameSite != http.SameSiteStrictMode ||
 		ck.Path != "/" || ck.Domain != "" {
 		t.Errorf("cookie %v", ck)
 	}
+
 	for name, edit := range map[string]func(r *admin.Roster){
 		"other roles":    func(r *admin.Roster) { r.Officers[0].Roles = r.Officers[0].Roles[:1] },
 		"a passkey less": func(r *admin.Roster) { r.Officers[0].Passkeys = r.Officers[0].Passkeys[:1] },
@@ -272,12 +297,14 @@ func TestAttack_WEB_03(t *testing.T) {
 			t.Errorf("%s signs bob out: %d", name, w.Code)
 		}
 	}
+
 	// A session of an unknown kind belongs to nobody.
 	v = f.As(t, "ada")
 	for id, one := range f.Sessions.Rows {
 		one.Kind = "root"
 		f.Sessions.Rows[id] = one
 	}
+
 	if w := v.Get("/console/keys"); w.Code != 303 {
 		t.Errorf("a session of an unknown kind: %d", w.Code)
 	}
@@ -295,14 +322,17 @@ func TestSessionTimes(t *testing.T) {
 			break
 		}
 	}
+
 	if w := v.Get("/console/keys"); w.Code != 303 {
 		t.Error("a session has no end")
 	}
+
 	v = f.SignedIn(t)
 	f.Advance(sessions.IdleTimeout)
 	if w := v.Get("/console/keys"); w.Code != 303 || w.Header().Get("Location") != "/console/sign-in?to=keys" {
 		t.Errorf("idle: %d %s", w.Code, w.Header().Get("Location"))
 	}
+
 	// What the page fetches on its own does not keep the session alive.
 	v = f.SignedIn(t)
 	for range 3 {
@@ -315,9 +345,11 @@ func TestSessionTimes(t *testing.T) {
 			break
 		}
 	}
+
 	if v != nil {
 		t.Error("an open page keeps the session alive")
 	}
+
 	// Use is written at most once a minute.
 	v = f.SignedIn(t)
 	before := f.Sessions.Writes
@@ -325,6 +357,7 @@ func TestSessionTimes(t *testing.T) {
 		f.Advance(2 * time.Second)
 		v.Get("/console/keys")
 	}
+
 	if n := f.Sessions.Writes - before; n != 1 {
 		t.Errorf("%d writes in 100 s", n)
 	}
@@ -346,6 +379,7 @@ func TestAttack_WEB_07(t *testing.T) {
 			t.Errorf("%s: %d", extra, w.Code)
 		}
 	}
+
 	if w := v.Do("POST", path+"?reason=superseded", strings.Replace(good, "reason=superseded", "reason=", 1)); w.Code != 422 {
 		t.Errorf("a field from the query: %d", w.Code)
 	}
@@ -381,6 +415,7 @@ func TestAttack_WEB_12(t *testing.T) {
 			}
 		}
 	}
+
 	for _, p := range []string{
 		"//evil.example", "/console//evil.example", "/console/..//evil.example", "/console/./hsm", "/console/hsm/",
 		"/console/%2f%2fevil.example", "/console/certificates/%2f%2fevil.example", "/consolex", "/", "/console/hsm/../keys",
@@ -392,6 +427,7 @@ func TestAttack_WEB_12(t *testing.T) {
 			}
 		}
 	}
+
 	w := f.NewVisitor().Get("/console/certificates/" + f.CA.Certs[0].Serial)
 	if w.Header().Get("Location") != "/console/sign-in?to=certificate%3A"+f.CA.Certs[0].Serial {
 		t.Errorf("sign-in does not lead back: %s", w.Header().Get("Location"))
@@ -417,15 +453,18 @@ func TestAttack_WEB_17(t *testing.T) {
 				h.Get("Content-Security-Policy") != console.Policy {
 				t.Errorf("%s %s: %v", m, path, h)
 			}
+
 			file := !strings.HasPrefix(want, "text/html")
 			if file != strings.HasPrefix(h.Get("Content-Disposition"), `attachment; filename="`) {
 				t.Errorf("%s: %s", path, h.Get("Content-Disposition"))
 			}
 		}
 	}
+
 	if body := v.Get(c + "/chain.pem").Body.String(); strings.Count(body, "BEGIN CERTIFICATE") != 2 {
 		t.Errorf("chain: %s", body)
 	}
+
 	// No route but the public ones answers without a session.
 	for _, r := range f.Routes() {
 		p := strings.NewReplacer("{$}", "", "{serial}", f.CA.Certs[0].Serial, "{index}", "1", "{file}", "x", "{id}", "00112233445566aa").
@@ -434,6 +473,7 @@ func TestAttack_WEB_17(t *testing.T) {
 		if !r.Get {
 			m = "POST"
 		}
+
 		w := f.NewVisitor().Do(m, p, "")
 		if !r.Public && !r.SignedIn && !r.Permission.Known() {
 			t.Errorf("%s does not say who may use it", r.Path)
@@ -447,6 +487,7 @@ func TestAttack_WEB_17(t *testing.T) {
 // No page can be framed, and the form revokes what its page showed or nothing.
 func TestAttack_WEB_18(t *testing.T) {
 	tier.WithoutRace(t)
+
 	f := Filled(t)
 	v := f.SignedIn(t)
 	a, b := f.CA.Certs[0], f.CA.Certs[1]
@@ -456,10 +497,12 @@ func TestAttack_WEB_18(t *testing.T) {
 			t.Errorf("%s can be framed", p)
 		}
 	}
+
 	h := HiddenFields(v.Get("/console/certificates/" + a.Serial + "/revoke").Body.String())
 	if h["serial"] != a.Serial || h["digest"] != Digest(a) {
 		t.Fatalf("the form does not say what it shows: %v", h)
 	}
+
 	for name, w := range map[string]*httptest.ResponseRecorder{
 		"shows A, posts B": v.Post("/console/certificates/"+b.Serial+"/revoke", "form_token", h["form_token"], "serial", a.Serial,
 			"digest", Digest(a), "reason", "superseded"),
@@ -474,6 +517,7 @@ func TestAttack_WEB_18(t *testing.T) {
 			t.Errorf("%s: %d", name, w.Code)
 		}
 	}
+
 	if len(f.CA.Revocations()) != 0 {
 		t.Errorf("revoked: %v", f.CA.Revocations())
 	}
@@ -482,6 +526,7 @@ func TestAttack_WEB_18(t *testing.T) {
 // Names that look like others, turn the line around or never end are shown for what they are.
 func TestAttack_WEB_19(t *testing.T) {
 	tier.WithoutRace(t)
+
 	for in, want := range map[string]string{
 		"a\u202egro.elpmaxe": `a\u{202e}gro.elpmaxe`, "\u2066x\u2069": `\u{2066}x\u{2069}`, "zero\u200bwidth": `zero\u{200b}width`,
 		"nul\x00": `nul\u{0}`, "tab\tline\n": `tab\u{9}line\u{a}`, "bad\xff": `bad\xff`,
@@ -492,10 +537,12 @@ func TestAttack_WEB_19(t *testing.T) {
 			t.Errorf("%q is shown as %s", in, got)
 		}
 	}
+
 	long := strings.Repeat("w", 10000)
 	if got := kit.Sanitize(long, 100); got != strings.Repeat("w", 100)+"…" {
 		t.Errorf("long: %d", len(got))
 	}
+
 	for _, s := range []string{"safe\u202egnp.exe", "x\u2066\u2069y", long, "\u200f\u061c"} {
 		f := poisoned(t, s)
 		v := f.SignedIn(t)
@@ -508,6 +555,7 @@ func TestAttack_WEB_19(t *testing.T) {
 				t.Errorf("%s shows %d characters of a name", p, len(body))
 			}
 		}
+
 		// The digest is shown beside the name.
 		c := f.CA.Certs[0]
 		if body := v.Get("/console/certificates/" + c.Serial + "/revoke").Body.String(); !strings.Contains(

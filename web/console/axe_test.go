@@ -30,20 +30,24 @@ var layout string
 // and dark at 390 px with the menu open. Language, colours and width are independent, so two runs show what eight would.
 func TestBrowserAxe(t *testing.T) {
 	tier.WithoutRace(t)
+
 	browser := browse.Chromium(t)
 	f, base := serveFilled(t)
 	paths := everyPage(t, f)
 	for lang, scheme := range map[string]string{"en": "light", "ja": "dark"} {
 		t.Run(lang+" "+scheme, func(t *testing.T) {
 			t.Parallel()
+
 			tb, widths := newTab(t, browser, lang), []int64{360, 390, 768, 1024, 1920, 1280}
 			if lang == "ja" {
 				widths = []int64{1920, 1280, 1024, 768, 360, 390}
 				call(t, tb.ctx, emulation.SetTimezoneOverride, emulation.SetTimezoneOverrideParams{TimezoneID: "Asia/Tokyo"})
 			}
+
 			tb.do(t, look(scheme, 1280, 800))
 			inspect := func(page string) {
 				t.Helper()
+
 				tb.do(t, eval(layout+";document.getElementById('menu')?.click();0"))
 				for _, width := range widths {
 					tb.do(t, chromedp.EmulateViewport(width, 800))
@@ -51,9 +55,11 @@ func TestBrowserAxe(t *testing.T) {
 						t.Errorf("%s at %d px: %s", page, width, faults)
 					}
 				}
+
 				tb.do(t, eval("dropRepeatedRows();0"), eval(axe+";0"))
 				tb.violations(t, scheme, page)
 			}
+
 			check := func(path string) {
 				t.Helper()
 				tb.open(t, base+path)
@@ -61,16 +67,19 @@ func TestBrowserAxe(t *testing.T) {
 			}
 			check("/console/sign-in")
 			check("/console/enrol")
+
 			tb.signIn(t, base)
 			for _, p := range paths {
 				check(p)
 			}
+
 			for _, a := range answers {
 				tb.do(t, look(scheme, 1280, 900))
 				tb.open(t, base+a.page)
 				tb.do(t, eval(a.fill+";0"), browse.Click(a.button), browse.Shown(a.shows))
 				inspect(a.page + " " + a.button)
 			}
+
 			tb.clean(t)
 		})
 	}
@@ -101,6 +110,7 @@ var answers = []struct{ page, fill, button, shows string }{
 // its tests name the ones that have something on them which no page before has.
 func everyPage(t *testing.T, f *Fixture) (out []string) {
 	t.Helper()
+
 	mux, all := http.NewServeMux(), pagePaths(f)
 	for _, r := range f.Routes() {
 		mux.HandleFunc(r.Path, func(http.ResponseWriter, *http.Request) {})
@@ -108,12 +118,14 @@ func everyPage(t *testing.T, f *Fixture) (out []string) {
 			all = append(all, f.FillPath(r.Path))
 		}
 	}
+
 	v, routes, parts := f.As(t, "ada"), map[string]bool{}, map[string]bool{}
 	for _, path := range all {
 		w := v.Get(path)
 		if w.Code != 200 || !strings.Contains(w.Body.String(), "<html") {
 			continue
 		}
+
 		_, route := mux.Handler(httptest.NewRequest("GET", path, nil))
 		fresh := !routes[route]
 		routes[route] = true
@@ -122,10 +134,12 @@ func everyPage(t *testing.T, f *Fixture) (out []string) {
 				parts[part], fresh = true, true
 			}
 		}
+
 		if fresh {
 			out = append(out, path)
 		}
 	}
+
 	return out
 }
 
@@ -145,6 +159,7 @@ func (tb *tab) axe(t *testing.T, page string) {
 
 func (tb *tab) violations(t *testing.T, scheme, page string) {
 	t.Helper()
+
 	out := get(t, tb, chromedp.Evaluate[string](
 		`axe.run({resultTypes: ['violations']}).then(r => JSON.stringify(r.violations.map(v => [v.id, v.impact, v.nodes.length, `+
 			`v.nodes[0].html.slice(0, 200), v.nodes[0].failureSummary])))`, chromedp.EvalAwaitPromise))
@@ -152,6 +167,7 @@ func (tb *tab) violations(t *testing.T, scheme, page string) {
 	if err := json.Unmarshal([]byte(out), &violations); err != nil {
 		t.Fatal(err)
 	}
+
 	for _, v := range violations {
 		t.Errorf("%s %s: %v", scheme, page, v)
 	}

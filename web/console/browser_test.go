@@ -45,17 +45,21 @@ func TestMain(m *testing.M) {
 
 func newTab(t *testing.T, browser context.Context, lang string) *tab {
 	t.Helper()
+
 	ctx, stop := chromedp.NewContext(browser, chromedp.WithNewBrowserContext())
 	t.Cleanup(stop)
+
 	tb := &tab{ctx: ctx}
 	if err := chromedp.Do(ctx, browse.Start()); err != nil { // the tab lives as long as the context of its first act
 		t.Fatal(err)
 	}
+
 	red := func(format string, args ...any) {
 		tb.mu.Lock()
 		defer tb.mu.Unlock()
 		tb.bad = append(tb.bad, fmt.Sprintf(format, args...))
 	}
+
 	err := chromedp.Listen(ctx, func(ev any) {
 		switch e := ev.(type) {
 		case *cdplog.EventEntryAdded: // violations of the content security policy, too
@@ -75,6 +79,7 @@ func newTab(t *testing.T, browser context.Context, lang string) *tab {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	call(t, ctx, cdplog.Enable, cdp.Empty{})
 	call(t, ctx, runtime.Enable, cdp.Empty{})
 	call(t, ctx, network.Enable, network.EnableParams{})
@@ -164,6 +169,7 @@ func (tb *tab) signIn(t *testing.T, base string) {
 func withSessions(t *testing.T, f *Fixture) http.Handler {
 	mux := http.NewServeMux()
 	mux.Handle("/", f.HTTP)
+
 	mux.HandleFunc("/test/session", func(w http.ResponseWriter, r *http.Request) {
 		http.SetCookie(w, &http.Cookie{
 			Name: kit.CookieName, Value: f.Session(t, f.Backend.Board, f.Backend.Sessions, r.URL.Query().Get("as")), Path: "/",
@@ -173,6 +179,7 @@ func withSessions(t *testing.T, f *Fixture) http.Handler {
 		keepFresh(f)
 		http.Redirect(w, r, "/console/"+r.URL.Query().Get("to"), http.StatusSeeOther)
 	})
+
 	return mux
 }
 
@@ -189,10 +196,12 @@ func serveFilled(t *testing.T) (*Fixture, string) {
 			return find(ctx, below, filter, limit)
 		}
 	})
+
 	srv := httptest.NewServer(withSessions(t, f))
 	ctx, stop := context.WithCancel(context.Background())
 	t.Cleanup(srv.Close)
 	t.Cleanup(stop) // before Close, which waits for streams
+
 	go func() { _ = f.Run(ctx) }()
 	return f, strings.Replace(srv.URL, "127.0.0.1", "localhost", 1)
 }
@@ -213,13 +222,16 @@ func TestBrowser(t *testing.T) {
 			browse.Until(`document.activeElement.id === 'q'`), paste("tea.co"),
 			browse.Until(`document.querySelector('#results table')?.dataset.rows === '1' && location.search === '?q=tea.co'`),
 			browse.Click(`#results tbody a`), browse.Shown("#revoke"))
+
 		if state := get(t, tb, browse.Text("#state")); !strings.Contains(state, "Valid") {
 			t.Errorf("state %q", state)
 		}
+
 		tb.do(t, browse.Click("#revoke"), browse.Shown("#serial"))
 		if serial := get(t, tb, browse.Text("#serial")); serial != c.Serial {
 			t.Errorf("the confirm page shows %q", serial)
 		}
+
 		tb.do(t, eval(`document.getElementById('why').value = 'keyCompromise'`), browse.Click("#do-revoke"),
 			browse.Shown("#reason"))
 		if state := get(t, tb, browse.Text("#state")); !strings.Contains(state, "Revoked") {
@@ -241,15 +253,18 @@ func TestBrowser(t *testing.T) {
 		tb.do(t, press("?", ""), browse.Shown("#help"), browse.Click("#help button"),
 			browse.Until(`!document.getElementById('help').open`),
 			press("g c", ""), browse.Shown("#results"), press("j j k", ""))
+
 		first := f.CA.Certs[len(f.CA.Certs)-1].Serial
 		if at := get(t, tb, chromedp.Evaluate[string](`document.activeElement.href`)); !strings.HasSuffix(at, first) {
 			t.Errorf("j, j, k lead to %s, not to %s", at, first)
 		}
+
 		tb.do(t, press("k", ", ctrlKey: true"), browse.Until(`document.activeElement.id === 'jump'`), paste("tls-ser"),
 			browse.Shown("#jump-hits .hits"), press("ArrowDown", ""),
 			browse.Until(`document.activeElement.pathname === '/console/policies/profile/tls-server'`),
 			press("Escape", ""),
 			browse.Until(`document.querySelector('#jump-hits .hits') === null && document.activeElement.id === 'main'`))
+
 		tb.clean(t)
 	})
 
@@ -265,12 +280,14 @@ func TestBrowser(t *testing.T) {
 		tb := newTab(t, browser, "en")
 		tb.signIn(t, base)
 		tb.open(t, base+"/console/policies/profile/tls-server/edit?view=text")
+
 		tb.do(t, browse.Shown("#until"), eval(
 			`{ const d = document.getElementById('document'); d.value = d.value.replace('90d', '2d'); d.dispatchEvent(new Event('input', `+
 				`{bubbles: true})); }`),
 			browse.Until(`document.querySelector('#until time').textContent.startsWith('2026-11-27')`), eval(
 				`{ const d = document.getElementById('document'); d.value = '{'; d.dispatchEvent(new Event('input', {bubbles: true})); }`),
 			browse.Shown("#refused"))
+
 		tb.clean(t)
 	})
 
@@ -295,6 +312,7 @@ func TestBrowser(t *testing.T) {
 		tb.do(t, browse.Until("window.before = "+chart))
 		f.Cluster.CountSignatures("hsm-a", 900) // the chart moves without the page being loaded again
 		tb.do(t, browse.Until("window.before && window.before !== "+chart))
+
 		other := newTab(t, browser, "en")
 		other.signIn(t, base)
 		other.open(t, base+"/console/hsm/hsm-b")
@@ -304,6 +322,7 @@ func TestBrowser(t *testing.T) {
 		if did := f.Cluster.Done(); !slices.Contains(did, "drain hsm-b officer:ada: new firmware") {
 			t.Errorf("%v", did)
 		}
+
 		other.do(t, browse.Click(`a[href$="/hsm-b/admit"]`), browse.Shown("#reason"), chromedp.SendKeys("#reason", "done"),
 			browse.Click("#do-act"), browse.Shown(`a[href$="/hsm-b/drain"]`))
 		tb.do(t, browse.Shown(`[data-member=hsm-b][data-state=ok]`))
@@ -319,11 +338,13 @@ func TestBrowser(t *testing.T) {
 		if h1 := get(t, tb, chromedp.Text("h1")); h1 != "概要" {
 			t.Errorf("heading %q", h1)
 		}
+
 		tb.do(t, chromedp.Navigate(base+"/console/certificates"), chromedp.SendKeys("#q", "registry"), chromedp.Click(".search button"),
 			chromedp.WaitVisible(`#results [data-rows="11"], #results [data-rows="12"]`),
 			chromedp.Click("#who"), chromedp.Click(`.lang [value=en]`), chromedp.WaitVisible(`html[lang=en]`),
 			chromedp.Click("#who"), chromedp.Click("#sign-out"),
 			chromedp.WaitVisible("#sign-in"))
+
 		tb.clean(t)
 	})
 }
@@ -331,6 +352,7 @@ func TestBrowser(t *testing.T) {
 // A laptop's screen has room for a useful part of the list, with all its columns, also beside a very long name.
 func TestBrowserListIsDense(t *testing.T) {
 	tier.WithoutRace(t)
+
 	browser := browse.Chromium(t)
 	_, base := serveFilled(t)
 	tb := newTab(t, browser, "en")
@@ -338,6 +360,7 @@ func TestBrowserListIsDense(t *testing.T) {
 	tb.signIn(t, base)
 	tb.open(t, base+"/console/certificates")
 	tb.do(t, eval(`document.querySelector('#results tbody a').append('-long'.repeat(40)); dispatchEvent(new Event('resize'))`))
+
 	rows := get(t, tb, chromedp.Evaluate[int](
 		`[...document.querySelectorAll('#results tbody tr')].filter(r => r.getBoundingClientRect().bottom <= innerHeight).length`))
 	t.Logf("%d certificates are visible", rows)
@@ -353,6 +376,7 @@ func TestBrowserListIsDense(t *testing.T) {
 // A person's name is not taken for two host names without a word.
 func TestBrowserShowsHowNamesAreRead(t *testing.T) {
 	tier.WithoutRace(t)
+
 	browser := browse.Chromium(t)
 	_, base := serveFilled(t)
 	tb := newTab(t, browser, "en")
@@ -362,6 +386,7 @@ func TestBrowserShowsHowNamesAreRead(t *testing.T) {
 	if read := get(t, tb, browse.Text("#read-names")); !strings.Contains(read, "Host: test") || !strings.Contains(read, "Host: user") {
 		t.Errorf("the names are shown as %q", read)
 	}
+
 	tb.do(t, browse.Click("#as-person"),
 		browse.Until(`document.getElementById('subject-CN').value === 'Test User' && document.querySelector('[value=person]').checked`))
 }
@@ -384,6 +409,7 @@ func TestBrowserLeavesALivePage(t *testing.T) {
 	polled := make(chan struct{})
 	mux := http.NewServeMux()
 	mux.Handle("/", withSessions(t, Busy(t, func(f *Fixture, c *Backend) { f.Now, c.Now = time.Now().UTC(), time.Now })))
+
 	mux.HandleFunc("/test/poll", func(w http.ResponseWriter, _ *http.Request) {
 		select {
 		case polled <- struct{}{}: // only while the link's page is awaited
@@ -392,6 +418,7 @@ func TestBrowserLeavesALivePage(t *testing.T) {
 		}
 		w.WriteHeader(http.StatusNoContent)
 	})
+
 	mux.HandleFunc("/test/slow", func(w http.ResponseWriter, r *http.Request) {
 		for range 3 {
 			select {
@@ -402,10 +429,13 @@ func TestBrowserLeavesALivePage(t *testing.T) {
 		}
 		http.Redirect(w, r, "/console/?followed", http.StatusSeeOther)
 	})
+
 	srv := httptest.NewServer(mux)
 	t.Cleanup(srv.Close)
+
 	tb := newTab(t, browser, "en")
 	tb.signIn(t, strings.Replace(srv.URL, "127.0.0.1", "localhost", 1))
+
 	tb.do(t, eval(`{
 		const link = Object.assign(document.createElement('a'), {id: 'slow', href: '/test/slow', textContent: 'slow'});
 		const part = document.createElement('div');
@@ -414,6 +444,7 @@ func TestBrowserLeavesALivePage(t *testing.T) {
 		document.getElementById('main').prepend(link, part);
 		htmx.process(part);
 	};0`), browse.Click("#slow"), browse.Until(`location.search !== ''`))
+
 	if at := get(t, tb, chromedp.Location()); !strings.HasSuffix(at, "?followed") {
 		t.Errorf("the link led to %s", at)
 	}

@@ -24,6 +24,7 @@ func TestMemberActs(t *testing.T) {
 	if w := post("/console/hsm/hsm-a/drain", "reason", "x"); w.Code != 409 || !strings.Contains(w.Body.String(), "only one that can sign") {
 		t.Errorf("the last member: %d %s", w.Code, w.Body)
 	}
+
 	for _, act := range [][]string{
 		{"/console/hsm/hsm-a/drain", "reason", "firmware", "force", "yes"}, {"/console/hsm/hsm-a/admit", "reason", "done"},
 		{"/console/hsm/hsm-b/fence", "reason", "odd"}, {"/console/keys/issuing/disable", "reason", "audit"},
@@ -33,6 +34,7 @@ func TestMemberActs(t *testing.T) {
 			t.Errorf("%s: %d %s", act[0], w.Code, w.Body)
 		}
 	}
+
 	want := []string{
 		"drain hsm-a officer:ada: firmware", "admit hsm-a officer:ada: done", "fence hsm-b officer:ada: odd",
 		"disable issuing officer:ada: audit", "enable issuing officer:ada: fine", "describe issuing the one",
@@ -40,6 +42,7 @@ func TestMemberActs(t *testing.T) {
 	if got := f.Cluster.Done(); !slices.Equal(got, want) {
 		t.Errorf("%q", got)
 	}
+
 	f.Keys[1].Description = strings.Repeat("long text ", 39) + "end"
 	if !strings.Contains(v.Get("/console/keys/issuing/copies").Body.String(), "Not enforced by this device: SIGN_RECOVER, SUBJECT") {
 		t.Error("the key's page does not say what was given up")
@@ -47,6 +50,7 @@ func TestMemberActs(t *testing.T) {
 	if !strings.Contains(v.Get("/console/keys/issuing").Body.String(), f.Keys[1].Description) {
 		t.Error("the form of a description has a part of it, which would take its place")
 	}
+
 	for path, status := range map[string]int{
 		"/console/hsm/none": 404, "/console/hsm/none/drain": 404, "/console/keys/none": 404, "/console/cas/none/rotate": 404,
 		"/console/hsm/hsm-a/admit": 303, "/console/keys/issuing/enable": 303,
@@ -55,6 +59,7 @@ func TestMemberActs(t *testing.T) {
 			t.Errorf("%s: %d, want %d", path, w.Code, status)
 		}
 	}
+
 	// What officers must approve is drafted with its acts.
 	for path, says := range map[string]string{
 		"/console/hsm/hsm-b/remove": "remove-member", "/console/hsm/hsm-d/join": "probe-hsm-d",
@@ -69,6 +74,7 @@ func TestMemberActs(t *testing.T) {
 			t.Errorf("%s: %d, %q is missing", path, w.Code, says)
 		}
 	}
+
 	if w := post("/console/hsm/hsm-c/doctor"); !strings.Contains(w.Body.String(), "CKR_DEVICE_ERROR") ||
 		!strings.Contains(w.Body.String(), "look at its own log") || strings.Contains(w.Body.String(), `id="join"`) {
 		t.Errorf("self-test: %s", w.Body)
@@ -76,6 +82,7 @@ func TestMemberActs(t *testing.T) {
 	if w := post("/console/hsm/hsm-d/doctor"); !strings.Contains(w.Body.String(), `id="join"`) {
 		t.Error("a candidate that is well is not led on")
 	}
+
 	if w := post("/console/backups/far/verify"); !strings.Contains(w.Body.String(), "the token refused the blob") ||
 		!strings.Contains(w.Body.String(), "2 of 3") {
 		t.Errorf("backup: %s", w.Body)
@@ -84,6 +91,7 @@ func TestMemberActs(t *testing.T) {
 		!strings.Contains(w.Body.String(), "DECRYPT=true") {
 		t.Errorf("looking at a key of others: %d", w.Code)
 	}
+
 	if w := post("/console/keys/adopt", "member", "hsm-a", "label", "old", "name", "old", "purpose", "code", "algorithm",
 		"RSA-3072"); strings.Contains(w.Body.String(), `id="ask"`) {
 		t.Error("a weak key is asked for without that being accepted")
@@ -100,16 +108,19 @@ func TestAttack_WEB_05_Keys(t *testing.T) {
 	f.Board.ChangeRoster(func(r *admin.Roster) {
 		r.Officers[4].Roles = []admin.Assignment{{Role: admin.CryptoOfficer, Key: "release-signing"}}
 	})
+
 	v := f.As(t, "eve")
 	token := f.FormTokenOf(v)
 	if w := v.Get("/console/keys/release-signing"); w.Code != 200 {
 		t.Errorf("one's own key: %d", w.Code)
 	}
+
 	for _, path := range []string{"/console/keys/issuing", "/console/keys/issuing/disable"} {
 		if w := v.Get(path); w.Code != 404 {
 			t.Errorf("ATTACK WORKED: %s: %d", path, w.Code)
 		}
 	}
+
 	if w := v.Post("/console/keys/issuing/disable", "form_token", token, "reason", "x"); w.Code != 404 || len(f.Cluster.Done()) != 0 {
 		t.Errorf("ATTACK WORKED: another key was disabled: %d", w.Code)
 	}

@@ -83,6 +83,7 @@ func New(cfg Config, faces ...Face) (*Console, error) {
 	if cfg.Now == nil {
 		cfg.Now = time.Now
 	}
+
 	c := &Console{
 		sessions: cfg.Sessions, bodies: cfg.Bodies, crossOrigin: http.NewCrossOriginProtection(), mux: http.NewServeMux(), feed: newFeed(),
 	}
@@ -91,9 +92,11 @@ func New(cfg Config, faces ...Face) (*Console, error) {
 	c.site.Shell = cfg.Shell
 	c.site.Shell.URL, c.site.Shell.HTTPURL = cmp.Or(cfg.Shell.URL, cfg.PublicURL), cmp.Or(cfg.Shell.HTTPURL, cfg.PublicURL)
 	c.mux.HandleFunc("/", func(w http.ResponseWriter, r *http.Request) { c.run(w, r, notFound) })
+
 	if err := c.add(c.table()); err != nil {
 		return nil, err
 	}
+
 	for _, face := range faces {
 		if err := checkDependencies(reflect.ValueOf(face)); err != nil {
 			return nil, err
@@ -102,6 +105,7 @@ func New(cfg Config, faces ...Face) (*Console, error) {
 			return nil, err
 		}
 	}
+
 	return c, nil
 }
 
@@ -131,10 +135,12 @@ func (c *Console) add(t kit.Table) error {
 		if rt.Permission != kit.Public && rt.Permission != kit.SignedIn && !rt.Permission.Known() {
 			return fmt.Errorf("console: route %s does not say who may use it", rt.Path)
 		}
+
 		off := c.site.Off(t, rt)
 		if off != nil && !rt.EvenIfOff {
 			rt = refusing(rt, off)
 		}
+
 		c.mux.HandleFunc(rt.Path, func(w http.ResponseWriter, r *http.Request) {
 			c.run(w, r, func(w http.ResponseWriter, r *kit.Request) error {
 				if rt.EvenIfOff {
@@ -169,18 +175,22 @@ func checkDependencies(v reflect.Value) error {
 		if !field.IsExported() || field.Tag.Get("optional") == "true" {
 			continue
 		}
+
 		required := []reflect.Kind{reflect.String, reflect.Pointer, reflect.Func, reflect.Interface}
 		if slices.Contains(required, value.Kind()) && value.IsZero() {
 			return fmt.Errorf("console: %s.%s must be set", s.Type(), field.Name)
 		}
+
 		if value.Kind() == reflect.Pointer && value.Elem().Kind() == reflect.Struct {
 			if err := checkDependencies(value); err != nil {
 				return err
 			}
 		}
 	}
+
 	if face, ok := v.Interface().(interface{ Validate() error }); ok {
 		return face.Validate()
 	}
+
 	return nil
 }

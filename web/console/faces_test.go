@@ -57,10 +57,12 @@ func TestTextsDefinedOnce(t *testing.T) {
 		if err != nil || !strings.HasPrefix(d.Name(), "texts.") {
 			return err
 		}
+
 		data, err := os.ReadFile(path)
 		if err != nil {
 			return err
 		}
+
 		var texts map[string]string
 		err = json.Unmarshal(data, &texts)
 		for key := range texts {
@@ -69,6 +71,7 @@ func TestTextsDefinedOnce(t *testing.T) {
 			}
 			definedIn[d.Name()+key] = path
 		}
+
 		return err
 	})
 	if err != nil || len(definedIn) == 0 {

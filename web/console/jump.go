@@ -25,6 +25,7 @@ func (c *Console) jump(w http.ResponseWriter, r *kit.Request) error {
 			return err
 		}
 	}
+
 	v.Data = d
 	switch {
 	case r.Partial:
@@ -32,6 +33,7 @@ func (c *Console) jump(w http.ResponseWriter, r *kit.Request) error {
 	case len(d.Hits) == 1:
 		return kit.Redirect(w, d.Hits[0].To)
 	}
+
 	return bundle.Show(w, http.StatusOK, "jump", v)
 }
 
@@ -45,6 +47,7 @@ func (c *Console) hits(ctx context.Context, v *kit.View, q string) ([]kit.Hit, e
 			return found, err
 		}
 	}
+
 	out := v.FindPages(q)
 	for _, t := range c.tables {
 		if t.FindByName == nil {
@@ -56,5 +59,6 @@ func (c *Console) hits(ctx context.Context, v *kit.View, q string) ([]kit.Hit, e
 		}
 		out = append(out, found...)
 	}
+
 	return out, nil
 }

@@ -51,15 +51,18 @@ func newFeed() *feed {
 func (f *feed) poll(topics []kit.Topic, now time.Time) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
+
 	if f.stopped {
 		return
 	}
+
 	next := f.sequence + 1
 	for _, t := range topics {
 		if s := t.State(now); f.changed[t.Name] == 0 || s != f.state[t.Name] {
 			f.state[t.Name], f.changed[t.Name], f.sequence = s, next, next
 		}
 	}
+
 	if f.sequence == next {
 		close(f.wake)
 		f.wake = make(chan struct{})
@@ -70,16 +73,19 @@ func (f *feed) poll(topics []kit.Topic, now time.Time) {
 func (f *feed) changedSince(id string, follows []string) (changed []string, now string, news <-chan struct{}, over bool) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
+
 	start, n, _ := strings.Cut(id, "-")
 	since, err := strconv.ParseUint(n, 10, 64)
 	if start != f.process || err != nil {
 		since = 0 // it may have missed anything
 	}
+
 	for _, name := range follows {
 		if f.changed[name] > since {
 			changed = append(changed, name)
 		}
 	}
+
 	return changed, f.process + "-" + strconv.FormatUint(f.sequence, 10), f.wake, f.stopped
 }
 
@@ -87,9 +93,11 @@ func (f *feed) changedSince(id string, follows []string) (changed []string, now 
 func (f *feed) addStream(id sessions.ID) (leave func()) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
+
 	if f.stopped || f.streams[id] >= streamsPerSession {
 		return nil
 	}
+
 	f.streams[id]++
 	return func() {
 		f.mu.Lock()
@@ -113,8 +121,10 @@ func (f *feed) stop() {
 // work without Run, but do not refresh.
 func (c *Console) Run(ctx context.Context) error {
 	defer c.feed.stop()
+
 	t := time.NewTicker(kit.PollInterval)
 	defer t.Stop()
+
 	for {
 		c.Refresh()
 		select {
@@ -134,15 +144,18 @@ func (c *Console) events(w http.ResponseWriter, r *kit.Request) error {
 			follows = append(follows, t.Name)
 		}
 	}
+
 	var leave func()
 	if len(follows) > 0 {
 		leave = c.feed.addStream(r.Session.ID)
 	}
+
 	if leave == nil {
 		w.WriteHeader(http.StatusNoContent)
 		return nil
 	}
 	defer leave()
+
 	h := w.Header()
 	h.Set("Content-Type", "text/event-stream")
 	h.Set("X-Accel-Buffering", "no") // a buffering proxy would delay events
@@ -161,15 +174,18 @@ func (c *Console) stream(w http.ResponseWriter, r *kit.Request, follows []string
 		}
 		return out.Flush() == nil && out.SetWriteDeadline(time.Now().Add(2*heartbeat)) == nil
 	}
+
 	_ = out.SetReadDeadline(time.Time{})
 	id, open := r.Header.Get("Last-Event-ID"), "retry: 2000\n\n"
 	beat := time.NewTicker(heartbeat)
 	defer beat.Stop()
+
 	for {
 		changed, now, news, over := c.feed.changedSince(id, follows)
 		if over {
 			return
 		}
+
 		if text := open; len(changed) > 0 || text != "" {
 			id = now
 			open = ""
@@ -180,6 +196,7 @@ func (c *Console) stream(w http.ResponseWriter, r *kit.Request, follows []string
 				return
 			}
 		}
+
 		select {
 		case <-r.Context().Done():
 			return

@@ -39,39 +39,47 @@ type liveConsole struct {
 // newLiveConsole begins as dev does: two officers with CLI keys, who decide 2 of 2.
 func newLiveConsole(t *testing.T) *liveConsole {
 	t.Helper()
+
 	h := &liveConsole{t: t, people: map[string]*admin.OfficerKey{}}
 	roster := admin.Roster{Quorum: 2}
 	for _, name := range []string{"officer-1", "officer-2"} {
 		h.people[name] = Must(admin.NewOfficerKey(name))
 		roster.Officers = append(roster.Officers, Must(h.people[name].Officer()))
 	}
+
 	ctx := t.Context()
 	h.file = filepath.Join(t.TempDir(), "console.db")
 	h.db = Must(tables.Open(ctx, readydb.SQLite(t, h.file)))
 	h.ledger = Must(audit.Open(ctx, h.db, audit.Options{Node: "n", Build: "test", Log: slog.New(slog.DiscardHandler)}))
+
 	run := func(loop func(context.Context) error) {
 		ctx, cancel := context.WithCancel(context.Background())
 		var wg sync.WaitGroup
 		wg.Go(func() { _ = loop(ctx) })
 		t.Cleanup(func() { cancel(); wg.Wait() })
 	}
+
 	t.Cleanup(func() { h.db.Close() })
+
 	run(h.ledger.Run)
 	if err := h.ledger.Genesis(ctx, audit.Genesis{
 		Random: [32]byte{1}, Dev: true, Domain: "d.example", CheckpointKeys: [][]byte{{1}}, Roster: roster.Digest(), Acts: []string{"x"},
 	}, admin.PutRoster{History: admin.History{Base: roster}}); err != nil {
 		t.Fatal(err)
 	}
+
 	h.board = Must(admin.NewBoard(admin.Config{
 		Ledger: h.ledger, Storage: h.db.People(), Rosters: admin.History{Base: roster}, Log: slog.New(slog.DiscardHandler),
 		Actions: map[string]admin.Action{admin.GenerateKey: {Acts: keyActs, Execute: makeKey}},
 	}))
 	run(h.board.Run)
+
 	srv := httptest.NewUnstartedServer(nil)
 	h.base = "http://" + strings.Replace(srv.Listener.Addr().String(), "127.0.0.1", "localhost", 1)
 	h.links = &admin.Enrolments{Ledger: h.ledger, Storage: h.db.People(), Board: h.board, RPID: "localhost", Origins: []string{h.base}}
 	secret := make([]byte, 32)
 	rand.Read(secret)
+
 	h.Fixture = Filled(t, func(f *Fixture, c *Backend) {
 		f.Now = time.Now().UTC()
 		c.Now, c.Dev, c.Secret, c.PublicURL = time.Now, true, secret, h.base
@@ -82,9 +90,11 @@ func newLiveConsole(t *testing.T) *liveConsole {
 		c.Ledger.Head, c.Ledger.Entries = h.ledger.Head, h.db.Leaves
 		c.Ledger.Checkpoint = func(context.Context) (string, error) { return "", audit.ErrNotFound }
 	})
+
 	srv.Config.Handler = withSessions(t, h.Fixture)
 	srv.Start()
 	t.Cleanup(srv.Close)
+
 	return h
 }
 

@@ -33,6 +33,7 @@ func TestJump(t *testing.T) {
 			t.Errorf("%.40q leads to %q, want %s", q, got, want)
 		}
 	}
+
 	Has(t, v.Get("/console/jump?q=hsm"), 200, "hsm-a", "probe-hsm-b", `href="/console/hsm"`)
 	if part := v.Get("/console/jump?q=vpn", Header("HX-Request", "true"),
 		Header("HX-Request-Type", "partial")).Body.String(); strings.Contains(part, "<html") || !strings.Contains(part, `class="hits"`) ||
@@ -62,6 +63,7 @@ func TestMenuKeys(t *testing.T) {
 		}
 		seen[k[1]] = true
 	}
+
 	if len(keys) < 12 || strings.Count(page, "<kbd>g</kbd>") != len(keys) {
 		t.Errorf("%d keys, %d of them in the help", len(keys), strings.Count(page, "<kbd>g</kbd>"))
 	}
@@ -70,12 +72,14 @@ func TestMenuKeys(t *testing.T) {
 // No page leads a user to one that their roles forbid.
 func TestLinksLeadWhereTheReaderMayGo(t *testing.T) {
 	tier.WithoutRace(t)
+
 	f := Busy(t)
 	mux, routes := http.NewServeMux(), map[string]console.RouteInfo{}
 	for _, r := range f.Routes() {
 		mux.Handle(r.Path, http.NotFoundHandler())
 		routes[r.Path] = r
 	}
+
 	link, roster := regexp.MustCompile(`(?:href|action)="(/console/[^"?#]*)`), Must(f.Board.Rosters(t.Context())).Current()
 	for _, o := range roster.Officers[1:] {
 		v, who, seen := f.As(t, o.Name), roster.Principal(o), map[string]bool{}
@@ -90,10 +94,12 @@ func TestLinksLeadWhereTheReaderMayGo(t *testing.T) {
 				case r.Get:
 					queue = append(queue, m[1])
 				}
+
 				seen[pattern] = true
 			}
 		}
 	}
+
 	Has(t, f.As(t, "cyd").Get("/console/officers"), 200,
 		"Approve or reject requests</th><td>–</td><td>Yes</td><td>–</td>")
 }
@@ -115,6 +121,7 @@ func TestDangerousActsLookAlike(t *testing.T) {
 			}
 		}
 	}
+
 	if red < 10 {
 		t.Errorf("%d dangerous acts were found", red)
 	}

@@ -22,6 +22,7 @@ func TestNodes(t *testing.T) {
 	if w := at(b, v).Post("/console/sign-in", "assertion", answer); w.Code != http.StatusSeeOther {
 		t.Fatalf("a challenge of the other node: %d", w.Code)
 	}
+
 	for _, f := range []*Fixture{a, b} {
 		if w := f.NewVisitor().Post("/console/sign-in", "assertion", answer); w.Code != http.StatusUnauthorized {
 			t.Errorf("a challenge that was spent at the other node: %d", w.Code)
@@ -30,17 +31,20 @@ func TestNodes(t *testing.T) {
 			t.Errorf("a session of the other node: %d", w.Code)
 		}
 	}
+
 	old := v.Cookies[kit.CookieName]
 	form := HiddenFields(at(a, v).Get("/console/step-up").Body.String())
 	if w := at(b, v).Post("/console/step-up", "form_token", form["form_token"],
 		"to", "", "assertion", ada.Answer(at(a, v).Challenge(t, "/console/step-up/options"))); w.Code != http.StatusSeeOther {
 		t.Fatalf("step-up: %d", w.Code)
 	}
+
 	stale := a.NewVisitor()
 	stale.Cookies[kit.CookieName] = old
 	if w := stale.Get("/console/keys"); w.Code != http.StatusSeeOther {
 		t.Errorf("the id from before the step-up at the other node: %d", w.Code)
 	}
+
 	last := v.Cookies[kit.CookieName]
 	at(a, v).Post("/console/sign-out", "form_token", HiddenFields(at(a, v).Get("/console/step-up").Body.String())["form_token"])
 	stale = b.NewVisitor()
@@ -48,6 +52,7 @@ func TestNodes(t *testing.T) {
 	if w := stale.Get("/console/keys"); w.Code != http.StatusSeeOther {
 		t.Errorf("signed out at the other node: %d", w.Code)
 	}
+
 	// A node with another secret accepts none of the challenges.
 	c := Filled(t, func(f *Fixture, c *Backend) { c.Secret = []byte("another secret of 32 octets, yes") })
 	if w := c.NewVisitor().Post("/console/sign-in", "assertion",

@@ -20,10 +20,12 @@ func TestAttack_WEB_09_Removed(t *testing.T) {
 	if strings.Contains(v.Get("/console/officers").Body.String(), accept) {
 		t.Error("ATTACK WORKED: the page offers to take passkeys up that the officers removed")
 	}
+
 	f.Enrolments.Items[0].Passkeys = append(f.Enrolments.Items[0].Passkeys, NewAuthenticator("cyd").Passkey)
 	if strings.Contains(v.Get("/console/officers").Body.String(), accept) {
 		t.Error("ATTACK WORKED: one that is new carries the removed one along")
 	}
+
 	f.Enrolments.Items[0].Passkeys = f.Enrolments.Items[0].Passkeys[1:]
 	if !strings.Contains(v.Get("/console/officers").Body.String(), accept) {
 		t.Error("a new one is not offered")

@@ -87,6 +87,7 @@ func pagePaths(f *Fixture) []string {
 // without a field, tags that are left open.
 func wellFormed(t *testing.T, what, page string) {
 	t.Helper()
+
 	ids := map[string]bool{}
 	var open []string
 	void := []string{"meta", "link", "input", "br", "path", "circle", "rect"}
@@ -97,6 +98,7 @@ func wellFormed(t *testing.T, what, page string) {
 				t.Errorf("%s: left open: %v", what, open)
 			}
 			return
+
 		case html.StartTagToken:
 			tok := z.Token()
 			for _, a := range tok.Attr {
@@ -109,6 +111,7 @@ func wellFormed(t *testing.T, what, page string) {
 			if !slices.Contains(void, tok.Data) {
 				open = append(open, tok.Data)
 			}
+
 		case html.EndTagToken:
 			tok := z.Token()
 			if len(open) == 0 || open[len(open)-1] != tok.Data {
@@ -121,10 +124,12 @@ func wellFormed(t *testing.T, what, page string) {
 
 func TestEveryPageInBothLanguages(t *testing.T) {
 	tier.WithoutRace(t)
+
 	for _, lang := range []string{"en", "ja"} {
 		full, empty := Filled(t, func(_ *Fixture, c *Backend) { c.Dev = true }), NewFixture(t)
 		check := func(v *Visitor, path string, want int) {
 			t.Helper()
+
 			w := v.Get(path)
 			body := w.Body.String()
 			if w.Code != want {
@@ -137,17 +142,20 @@ func TestEveryPageInBothLanguages(t *testing.T) {
 				!strings.Contains(path, "live") && !strings.Contains(body, `<html lang="`+lang+`">`) {
 				t.Errorf("%s %s: language %q", lang, path, w.Header().Get("Content-Language"))
 			}
+
 			wellFormed(t, lang+" "+path, body)
 			hasJapanese := regexp.MustCompile(`\p{Hiragana}|\p{Katakana}`).MatchString(strings.ReplaceAll(body, "日本語", ""))
 			if hasJapanese != (lang == "ja") {
 				t.Errorf("%s %s: wrong language in the page", lang, path)
 			}
 		}
+
 		v, e, out := full.SignedIn(t), empty.SignedIn(t), full.NewVisitor()
 		v.Lang, e.Lang, out.Lang = lang, lang, lang+"-XX, fr;q=0.3"
 		for _, p := range pagePaths(full) {
 			check(v, p, 200)
 		}
+
 		for _, p := range []string{
 			"/console/", "/console/hsm", "/console/keys", "/console/certificates", "/console/ledger", "/console/approvals",
 			"/console/officers", "/console/machines", "/console/profiles", "/console/signing", "/console/settings", "/console/welcome",
@@ -155,6 +163,7 @@ func TestEveryPageInBothLanguages(t *testing.T) {
 		} {
 			check(e, p, 200)
 		}
+
 		check(out, "/console/sign-in", 200)
 		check(out, "/console/enrol", 200)
 		check(out, "/console/signed-in", 400)
@@ -180,54 +189,65 @@ func TestCatalogues(t *testing.T) {
 				t.Errorf("%s: %q has the verbs %v, English has %v", lang, key, b, a)
 			}
 		}
+
 		for key := range cat {
 			if _, ok := en[key]; !ok {
 				t.Errorf("%s: %q is not in English", lang, key)
 			}
 		}
 	}
+
 	err := fs.WalkDir(os.DirFS("."), ".", func(p string, d fs.DirEntry, err error) error {
 		if err != nil || !strings.HasSuffix(d.Name(), ".html") {
 			return err
 		}
+
 		b, err := fs.ReadFile(os.DirFS("."), p)
 		for _, m := range usesText.FindAllStringSubmatch(string(b), -1) {
 			if _, ok := en[m[1]]; !ok {
 				t.Errorf("%s uses the text %q, which is not there", p, m[1])
 			}
 		}
+
 		return err
 	})
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	// Codes of lower-level packages that the console names by looking them up.
 	for _, r := range []ca.Reason{0, 1, 2, 3, 4, 5, 6, 9} {
 		wantKey(t, en, "reason."+r.String())
 	}
+
 	for _, change := range []string{"revoke", "hold", "release"} {
 		for _, text := range []string{"button", "title", "this", "means", "do", "done"} {
 			wantKey(t, en, change+"."+text)
 		}
 	}
+
 	for _, s := range []hsmstore.State{
 		hsmstore.Starting, hsmstore.Up, hsmstore.Suspect, hsmstore.Down, hsmstore.Fenced, hsmstore.Out, hsmstore.Joining, hsmstore.Absent,
 	} {
 		wantKey(t, en, "member."+string(s))
 	}
+
 	for k := range 6 {
 		wantKey(t, en, "kind."+audit.Kind(k).String())
 	}
+
 	for o := range 256 {
 		if name := audit.Op(o).String(); !strings.HasPrefix(name, "op(") {
 			wantKey(t, en, "op."+name)
 		}
 	}
+
 	for tag := range audit.Tag(math.MaxUint16) {
 		if tag.Known() {
 			wantKey(t, en, fmt.Sprint("tag.", int(tag)))
 		}
 	}
+
 	for _, p := range admin.Permissions() {
 		wantKey(t, en, "permission."+string(p))
 	}
@@ -237,6 +257,7 @@ func TestCatalogues(t *testing.T) {
 	for fault := range certsearch.Faults() {
 		wantKey(t, en, "search."+fault)
 	}
+
 	for key := range en {
 		if strings.HasPrefix(key, "error.") && !strings.HasSuffix(key, ".cure") &&
 			!slices.Contains([]string{"error.title", "error.status", "error.home", "error.id"}, key) {
@@ -261,6 +282,7 @@ func TestTemplateRules(t *testing.T) {
 		`\s(hx-(?:get|post|put|patch|delete|query|action|push-url|replace-url|boost)|href|src|action|formaction)="((?:\{\{(?:"[^"]*"|` +
 			`[^"}])*\}\}|[^"{])*)"`)
 	built := regexp.MustCompile(`^\{\{(asset|url(\.[A-Z][A-Za-z]*){2})( [.$][A-Za-z.]*| "[a-z.]*"| 0)*\}\}$`)
+
 	// Data of continue.html is a Path; html/template cares for href and action, but not for hx-*
 	fixed := map[string]bool{"href #main": true, "hx-replace-url true": true, "href {{.Data}}": true, "href {{.}}": true}
 	fixed["action {{.Data.To}}"], fixed["href {{.Here.Path}}"], fixed["href #without-order"] = true, true, true
@@ -270,12 +292,14 @@ func TestTemplateRules(t *testing.T) {
 	for _, path := range []string{"To", "Again", "Verify", "Ask", "Repair"} {
 		fixed["action {{."+path+"}}"] = true
 	}
+
 	seen := 0
 	var pages []string
 	err := fs.WalkDir(os.DirFS("."), ".", func(p string, d fs.DirEntry, err error) error {
 		if err != nil || !strings.HasSuffix(d.Name(), ".html") {
 			return err
 		}
+
 		b, err := fs.ReadFile(os.DirFS("."), p)
 		if d.Name() != "frame.html" && d.Name() != "parts.html" {
 			pages = append(pages, p)
@@ -283,16 +307,19 @@ func TestTemplateRules(t *testing.T) {
 		if m := banned.FindString(string(b)); m != "" {
 			t.Errorf("%s: %q", p, m)
 		}
+
 		for _, m := range urlAttr.FindAllStringSubmatch(string(b), -1) {
 			seen++
 			if !built.MatchString(m[2]) && !fixed[m[1]+" "+m[2]] {
 				t.Errorf("%s: %s=%q is not from the URL builder", p, m[1], m[2])
 			}
 		}
+
 		if n := strings.Count(string(b), "hx-get=") + strings.Count(string(b), "href=") +
 			strings.Count(string(b), "action="); n > len(urlAttr.FindAllString(string(b), -1)) {
 			t.Errorf("%s: some URL attributes were not understood", p)
 		}
+
 		return err
 	})
 	if err != nil || seen < 50 {
@@ -313,20 +340,24 @@ func TestFailures(t *testing.T) {
 		!strings.Contains(w.Body.String(), id) || !strings.Contains(f.Logged.String(), id) {
 		t.Errorf("%d %s", w.Code, w.Body)
 	}
+
 	f.CA.Err = fmt.Errorf("appending: %w", audit.ErrBusy)
 	if w := v.Get(path); w.Code != 503 || w.Header().Get("Retry-After") == "" {
 		t.Errorf("busy: %d", w.Code)
 	}
+
 	f.CA.Err = nil
 	f.CA.OnRead = func() { panic("pin=12345678") }
 	if w := v.Get(path); w.Code != 500 || strings.Contains(w.Body.String(), "12345678") || strings.Contains(w.Body.String(), ".go:") {
 		t.Errorf("panic: %d %s", w.Code, w.Body)
 	}
+
 	f.CA.OnRead = nil
 	last := f.Ledger.Head().Size - 1
 	if w := v.Get(fmt.Sprintf("/console/ledger/%d/proof", last)); w.Code != 503 || w.Header().Get("Retry-After") != "2" {
 		t.Errorf("proof before its checkpoint: %d", w.Code)
 	}
+
 	for _, bad := range []string{
 		"/console/ledger/01", "/console/ledger/-1", "/console/ledger/x", "/console/ledger/9999999999999999999999", "/console/static/x.js",
 		"/console/static/..%2fconsole.go",
@@ -335,12 +366,14 @@ func TestFailures(t *testing.T) {
 			t.Errorf("%s: %d", bad, w.Code)
 		}
 	}
+
 	f.Ledger.AddBytes([]byte("no leaf"))
 	for _, p := range []string{"/console/ledger", fmt.Sprintf("/console/ledger/%d", last+1)} {
 		if w := v.Get(p); w.Code != 200 || !strings.Contains(w.Body.String(), "Unreadable") {
 			t.Errorf("%s with a broken leaf: %d", p, w.Code)
 		}
 	}
+
 	// The edge's request id is kept.
 	r := httptestRequest("GET", "/console/nothing")
 	rec := newRecorder()
@@ -361,6 +394,7 @@ func TestStatic(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		w := f.NewVisitor().Get(p)
 		if w.Code != 200 || w.Header().Get("Content-Type") != kind || !strings.Contains(w.Header().Get("Cache-Control"), "immutable") {
 			t.Errorf("%s: %d %v", p, w.Code, w.Header())
@@ -369,6 +403,7 @@ func TestStatic(t *testing.T) {
 			t.Errorf("%s again: %d", p, w.Code)
 		}
 	}
+
 	if _, err := assetPath("nothing.js"); err == nil {
 		t.Error("a missing file has a URL")
 	}
@@ -381,6 +416,7 @@ func TestLanguage(t *testing.T) {
 	if w.Code != 303 || w.Header().Get("Location") != "/console/hsm" || v.Cookies["__Host-chancery-lang"] != "ja" {
 		t.Errorf("%d %v", w.Code, w.Header())
 	}
+
 	if set := w.Header().Get("Set-Cookie"); !strings.Contains(set, "; Secure") || !strings.Contains(set, "SameSite=Strict") {
 		t.Errorf("cookie %s", set)
 	}
@@ -390,6 +426,7 @@ func TestLanguage(t *testing.T) {
 	if w := v.Post("/console/language", "lang", "xx", "to", ""); w.Code != 400 {
 		t.Errorf("language xx: %d", w.Code)
 	}
+
 	for accept, want := range map[string]string{
 		"": "en", "ja": "ja", "ja-JP, en;q=0.8": "ja", "fr, en;q=0.5, ja;q=0.2": "en", "xx": "en", ";;;": "en",
 		strings.Repeat("ja,", 500): "en",

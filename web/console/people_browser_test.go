@@ -32,6 +32,7 @@ func (tb *tab) authenticator(t *testing.T, transport webauthn.AuthenticatorTrans
 // enrol makes two passkeys with a link, finishes, and returns the proposal's id.
 func (tb *tab) enrol(t *testing.T, link string) string {
 	t.Helper()
+
 	first := tb.authenticator(t, webauthn.AuthenticatorTransportInternal)
 	touchFirst := func(yes bool) {
 		call(t, tb.ctx, webauthn.SetAutomaticPresenceSimulation,
@@ -42,6 +43,7 @@ func (tb *tab) enrol(t *testing.T, link string) string {
 	tb.authenticator(t, webauthn.AuthenticatorTransportUsb)
 	touchFirst(false) // or it may answer first, that it has a passkey already
 	defer touchFirst(true)
+
 	tb.do(t, chromedp.SendKeys("#label", "security key"), browse.Click("#make"),
 		browse.Shown(`#passkeys[data-count="2"]`), browse.Click("#finish"), browse.Shown("#proposal-id"))
 	return get(t, tb, browse.Text("#proposal-id"))
@@ -59,6 +61,7 @@ func (tb *tab) enter(t *testing.T, base string) {
 func TestBrowserEnrolment(t *testing.T) {
 	tier.WithoutRace(t)
 	tier.Journey(t)
+
 	browser := browse.Chromium(t)
 	h := newLiveConsole(t)
 	tb := newTab(t, browser, "en")
@@ -66,15 +69,18 @@ func TestBrowserEnrolment(t *testing.T) {
 	if !get(t, tb, chromedp.Evaluate[bool](`!!document.getElementById('nobody')`)) {
 		t.Error("the sign-in page does not say that nobody can sign in")
 	}
+
 	id := tb.enrol(t, h.invite("ada", AllRoles(admin.Auditor)...))
 	page := get(t, tb, browse.Text("main"))
 	if !strings.Contains(page, "chancery approve sign "+id+" --officer officer-1 --officer-key ~/.config/chancery/officers/officer-1.pem") {
 		t.Errorf("the page does not say how to approve:\n%s", page)
 	}
+
 	a := Must(h.board.Show(t.Context(), id))
 	if got := get(t, tb, browse.Text("#proposal-fingerprint")); got != admin.Fingerprint(a.Proposal) {
 		t.Errorf("fingerprint %s", got)
 	}
+
 	// Before the officers have decided, the passkey signs nobody in.
 	tb.open(t, h.base+"/console/")
 	tb.do(t, browse.Click("#sign-in"), browse.Shown("#waiting"))
@@ -85,6 +91,7 @@ func TestBrowserEnrolment(t *testing.T) {
 	if who := get(t, tb, browse.Text("#who")); who != "ada" {
 		t.Errorf("signed in as %q", who)
 	}
+
 	tb.do(t, browse.Click("#who"), browse.Click("#sign-out"), browse.Shown("#sign-in"))
 	tb.open(t, h.base+"/console/officers")
 	tb.do(t, browse.Click("#sign-in"), browse.Shown("#roster"))
@@ -214,6 +221,7 @@ func TestAttack_WEB_18_Browser(t *testing.T) {
 func TestBrowserStepUp(t *testing.T) {
 	tier.WithoutRace(t)
 	tier.Journey(t)
+
 	browser := browse.Chromium(t)
 	h, tabs := officersEnrolled(t, func() *tab { return newTab(t, browser, "en") }, "ada")
 	ada := tabs["ada"]
@@ -222,9 +230,11 @@ func TestBrowserStepUp(t *testing.T) {
 	if at := get(t, ada, chromedp.Location()); at != h.base+path {
 		t.Errorf("right after the sign-in, revoking leads to %s", at)
 	}
+
 	h.exec("UPDATE console_session SET stepped = stepped - 121000000")
 	ada.open(t, h.base+path)
 	ada.do(t, browse.Shown("#step-up"))
+
 	before := ada.session(t, h.base)
 	ada.sign(t, "#step-up", "#do-revoke")
 	if after := ada.session(t, h.base); after == before || after == "" {
@@ -233,6 +243,7 @@ func TestBrowserStepUp(t *testing.T) {
 	if at := get(t, ada, chromedp.Location()); at != h.base+path {
 		t.Errorf("the step-up leads to %s", at)
 	}
+
 	ada.do(t, eval(`document.getElementById('why').value = 'superseded'`), browse.Click("#do-revoke"),
 		browse.Shown("#reason"))
 	if got := h.CA.Revocations(); len(got) != 1 || got[0].Requester != "officer:ada" {
@@ -244,15 +255,18 @@ func TestBrowserStepUp(t *testing.T) {
 // session returns the id of the tab's session.
 func (tb *tab) session(t *testing.T, base string) string {
 	t.Helper()
+
 	got, err := chromedp.Call(tb.ctx, network.GetCookies, network.GetCookiesParams{URLs: []string{base}})
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	for _, c := range got.Cookies {
 		if c.Name == kit.CookieName {
 			return c.Value
 		}
 	}
+
 	return ""
 }
 

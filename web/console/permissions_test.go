@@ -19,11 +19,13 @@ import (
 func TestAttack_WEB_06(t *testing.T) {
 	tier.WithoutRace(t)
 	tier.Slow(t)
+
 	f := Busy(t)
 	h, err := f.Board.Rosters(t.Context())
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	roster := h.Current()
 	seen := map[admin.Permission]bool{}
 	for _, name := range []string{"ada", "bob", "cyd", "dan", "eve"} {
@@ -33,11 +35,13 @@ func TestAttack_WEB_06(t *testing.T) {
 			if r.Public || strings.HasSuffix(r.Path, "sign-out") {
 				continue
 			}
+
 			v := f.As(t, name)
 			for _, method := range []string{"GET", "POST"} {
 				if method == "GET" && !r.Get || method == "POST" && !r.Post {
 					continue
 				}
+
 				token := f.FormTokenOf(v)
 				w := v.Do(method, f.FillPath(r.Path), Form("form_token", token))
 				refused := w.Code == 403 && strings.Contains(w.Body.String(), "Your roles do not allow this")
@@ -52,6 +56,7 @@ func TestAttack_WEB_06(t *testing.T) {
 			}
 		}
 	}
+
 	for _, p := range []admin.Permission{
 		admin.ReadCertificates, admin.RevokeCertificates, admin.ReadApprovals, admin.Propose, admin.Vote, admin.CancelApprovals,
 		admin.ReadOfficers, admin.ManageOfficers, admin.ReadMachines, admin.ManageMachines, admin.ReadLedger, admin.ReadHSM, admin.ReadKeys,
@@ -60,6 +65,7 @@ func TestAttack_WEB_06(t *testing.T) {
 			t.Errorf("no route needs %s", p)
 		}
 	}
+
 	// Nobody changed anything: the forms were empty.
 	if len(f.CA.Revocations()) != 0 || len(f.Machines.Items) != 1 {
 		t.Error("an empty form did something")
@@ -71,6 +77,7 @@ func TestAttack_WEB_05(t *testing.T) {
 	f := Busy(t)
 	mine, others := f.CA.Certs[1], f.CA.Certs[2]
 	others.Issuer = "external"
+
 	v := f.As(t, "dan")
 	path := func(serial, rest string) string { return "/console/certificates/" + serial + rest }
 	for _, rest := range []string{"", "/certificate.pem", "/chain.pem", "/certificate.cer", "/revoke"} {
@@ -81,23 +88,28 @@ func TestAttack_WEB_05(t *testing.T) {
 			t.Errorf("%s of another issuer: %d", rest, w.Code)
 		}
 	}
+
 	if w := v.Post(path(others.Serial, "/revoke"), "form_token", f.FormTokenOf(v), "serial", others.Serial, "digest", Digest(others),
 		"reason", "superseded"); w.Code != 403 || len(f.CA.Revocations()) != 0 {
 		t.Errorf("revoking of another issuer: %d", w.Code)
 	}
+
 	// The next certificate for the same names may be of another issuer, too.
 	if page := v.Get(path(mine.Serial, "")).Body.String(); !strings.Contains(page, f.CA.Certs[11].Serial) {
 		t.Error("the page of a certificate does not show the next one")
 	}
+
 	f.CA.Certs[11].Issuer = "external"
 	if page := v.Get(path(mine.Serial, "")).Body.String(); strings.Contains(page, f.CA.Certs[11].Serial) {
 		t.Error("ATTACK WORKED: the page of a certificate shows one of another issuer")
 	}
+
 	list := v.Get("/console/certificates?" + Form("q", others.Serial)).Body.String()
 	if strings.Contains(list, path(others.Serial, "")) ||
 		!strings.Contains(v.Get("/console/certificates?"+Form("q", mine.Serial)).Body.String(), path(mine.Serial, "")) {
 		t.Error("the list shows others, or not one's own")
 	}
+
 	// Pages and navigation show what one may do and no more.
 	home := v.Get("/console/").Body.String()
 	for _, not := range []string{
@@ -108,15 +120,18 @@ func TestAttack_WEB_05(t *testing.T) {
 			t.Errorf("dan is shown %s", not)
 		}
 	}
+
 	if !strings.Contains(home, `href="/console/certificates"`) {
 		t.Error("dan is not shown the certificates")
 	}
+
 	// One's own CA is shown without the root above it, and without HSM members and keys.
 	cas := v.Get("/console/cas").Body.String()
 	if !strings.Contains(cas, `data-ca="issuing"`) || strings.Contains(cas, `data-ca="root"`) || strings.Contains(cas, "hsm-a") ||
 		strings.Contains(cas, `href="/console/keys/`) {
 		t.Errorf("the CAs of who has a role for one: %s", cas)
 	}
+
 	auditor := f.As(t, "cyd")
 	for p, not := range map[string]string{
 		"/console/officers": `id="invite"`, "/console/machines": `id="new-machine"`, "/console/keys": `id="new-key"`,
@@ -138,9 +153,11 @@ func TestAttack_WEB_12_StepUp(t *testing.T) {
 		if !r.StepUp {
 			continue
 		}
+
 		n++
 		v := f.As(t, "ada")
 		f.Advance(kit.FreshTime)
+
 		for _, method := range []string{"GET", "POST"} {
 			body := Form("form_token", f.FormTokenOf(v))
 			w := v.Do(method, f.FillPath(r.Path), body)
@@ -148,9 +165,11 @@ func TestAttack_WEB_12_StepUp(t *testing.T) {
 			if w.Code != 303 || !strings.HasPrefix(to, "/console/step-up?to=") {
 				t.Fatalf("%s %s without a fresh passkey: %d %s", method, r.Path, w.Code, to)
 			}
+
 			page := HiddenFields(v.Get(to).Body.String())
 			v.Post("/console/step-up", "form_token", page["form_token"],
 				"assertion", Passkeys()["ada"].Answer(v.Challenge(t, "/console/step-up/options")), "to", to[strings.Index(to, "=")+1:])
+
 			if method == "GET" {
 				w = v.Post("/console/step-up", "form_token", f.FormTokenOf(v),
 					"assertion", Passkeys()["ada"].Answer(v.Challenge(t, "/console/step-up/options")), "to", unescaped(to))
@@ -161,6 +180,7 @@ func TestAttack_WEB_12_StepUp(t *testing.T) {
 			}
 		}
 	}
+
 	if n != 39 {
 		t.Errorf("%d routes are dangerous", n)
 	}
@@ -178,17 +198,20 @@ func unescaped(to string) string {
 // WEB-19: names of people, keys and groups are shown for what they are wherever they appear.
 func TestAttack_WEB_19_People(t *testing.T) {
 	tier.WithoutRace(t)
+
 	for _, s := range append([]string{"ada\u202egnp", "x\u2066\u2069", "a\u200b"}, HostileTexts...) {
 		f := Busy(t)
 		f.Board.ChangeRoster(func(r *admin.Roster) {
 			r.Officers[1].Name, r.Officers[1].Passkeys[0].Label, r.Groups[0].Name, r.Groups[0].Members[0] = s, s, s, s
 		})
+
 		name, _ := audit.Text(s, 60), 0
 		p := f.Board.Put("officer:"+name, admin.GenerateKey, fmt.Sprintf(`{"name":%q,"members":[%q]}`, "key", "m"), name)
 		p.Reason, p.Result = s, []byte(s)
 		p.Votes = []admin.VoteRecord{{Officer: s, Decision: admin.Approve, Leaf: 1}}
 		f.Enrolments.Items[0].Name, f.Enrolments.Items[0].By = s, s
 		f.Machines.Items[0].Name, f.Machines.Items[0].Owner = s, s
+
 		v := f.As(t, "ada")
 		for _, path := range []string{
 			"/console/approvals?tab=history", "/console/approvals/" + p.ID, "/console/officers", "/console/machines",
@@ -204,6 +227,7 @@ func TestAttack_WEB_19_People(t *testing.T) {
 			if strings.ContainsAny(HiddenField.ReplaceAllString(body, ""), "\u202e\u2066\u2069\u200b") {
 				t.Errorf("%q on %s: bidi controls as they are", s, path)
 			}
+
 			for _, tag := range Skeleton(body) {
 				if strings.Contains(tag, "onerror") || strings.Contains(tag, "onload") || strings.Contains(tag, "onfocus") ||
 					strings.HasPrefix(tag, "img") || strings.Contains(tag, "evil") {
@@ -219,6 +243,7 @@ func TestAttack_WEB_19_People(t *testing.T) {
 func TestAttack_WEB_02_EveryForm(t *testing.T) {
 	tier.WithoutRace(t)
 	tier.Slow(t)
+
 	f := Busy(t)
 	v := f.As(t, "ada")
 	token := f.FormTokenOf(v)
@@ -236,6 +261,7 @@ func TestAttack_WEB_02_EveryForm(t *testing.T) {
 		if r.Upload { // TestAttack_WEB_02_Upload
 			continue
 		}
+
 		for name, e := range map[string]Edit{
 			"cross-site":  Header("Sec-Fetch-Site", "cross-site"),
 			"same-site":   Header("Sec-Fetch-Site", "same-site"),
@@ -245,29 +271,35 @@ func TestAttack_WEB_02_EveryForm(t *testing.T) {
 				t.Errorf("%s %s: %d", name, r.Path, w.Code)
 			}
 		}
+
 		if w := v.Do("POST", path, Form("form_token", token),
 			Header("Content-Type", "text/plain")); w.Code != http.StatusUnsupportedMediaType {
 			t.Errorf("text/plain %s: %d", r.Path, w.Code)
 		}
+
 		for _, more := range []string{"&is_admin=1", "&officer=bob", "&requester=admin-token"} {
 			if w := v.Do("POST", path, strings.TrimPrefix(Form()+more, "&")); w.Code != http.StatusBadRequest {
 				t.Errorf("%s with %s: %d", r.Path, more, w.Code)
 			}
 		}
+
 		for _, field := range r.Fields {
 			if w := v.Do("POST", path, field+"=a&"+field+"=b"); w.Code != http.StatusBadRequest {
 				t.Errorf("%s twice in %s: %d", field, r.Path, w.Code)
 			}
 		}
+
 		if r.Public {
 			continue
 		}
+
 		for _, wrong := range []string{"", token[:63], SecretOf(99)} {
 			if w := v.Post(path, "form_token", wrong); w.Code != http.StatusForbidden {
 				t.Errorf("form token %q in %s: %d", wrong, r.Path, w.Code)
 			}
 		}
 	}
+
 	if len(f.CA.Revocations())+len(f.Board.Cancelled) != 0 || len(f.Machines.Items) != 1 || len(f.Enrolments.Items) != 1 {
 		t.Error("something happened")
 	}

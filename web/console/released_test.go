@@ -19,5 +19,6 @@ func TestReleasedAddresses(t *testing.T) {
 			now[r.Path] = append(now[r.Path], "POST")
 		}
 	}
+
 	released.List{File: "console.txt", Thing: "the console's address %s", Part: "%s of the console's address %s"}.Check(t, now)
 }

@@ -43,6 +43,7 @@ func (c *Console) run(w http.ResponseWriter, hr *http.Request, h kit.Handler) {
 	if r.ID == "" {
 		r.ID = uuid.NewV4().String()
 	}
+
 	setHeaders(w.Header(), r.ID)
 	defer func() {
 		v := recover()
@@ -55,6 +56,7 @@ func (c *Console) run(w http.ResponseWriter, hr *http.Request, h kit.Handler) {
 		c.site.Log.Error("panic in the console", "id", r.ID, "err", fmt.Sprint(v), "stack", string(debug.Stack()))
 		kit.Fail(w, r, kit.Failure{Status: http.StatusInternalServerError, Text: "error.internal"})
 	}()
+
 	if err := h(w, r); err != nil {
 		kit.Fail(w, r, err)
 	}
@@ -158,6 +160,7 @@ func handlerFor(rt kit.Route, w http.ResponseWriter, r *kit.Request) (kit.Handle
 	case rt.Post != nil && r.Method == http.MethodPost:
 		return rt.Post, nil
 	}
+
 	var allow []string
 	if rt.Get != nil {
 		allow = append(allow, "GET, HEAD")
@@ -165,6 +168,7 @@ func handlerFor(rt kit.Route, w http.ResponseWriter, r *kit.Request) (kit.Handle
 	if rt.Post != nil {
 		allow = append(allow, "POST")
 	}
+
 	w.Header().Set("Allow", strings.Join(allow, ", "))
 	return nil, kit.Failure{Status: http.StatusMethodNotAllowed, Text: "error.method"}
 }

@@ -17,6 +17,7 @@ func TestSettingsPage(t *testing.T) {
 	token := f.FormTokenOf(v)
 	Has(t, v.Get("/console/settings"), 200, "1.2.3", "chancery.yaml, line 7", "Issuing certificates", "default", "/api/v1/settings")
 	Has(t, v.Post("/console/settings/notices/ops/test", "form_token", token), 200, `id="taken"`)
+
 	Has(t, v.Post("/console/settings/notices/away/test", "form_token", token), 200, `id="refused"`, "connection refused")
 	if w := v.Post("/console/settings/notices/none/test", "form_token", token); w.Code != 404 ||
 		!slices.Equal(f.Service.Tried, []string{"ops", "away", "none"}) {
@@ -25,6 +26,7 @@ func TestSettingsPage(t *testing.T) {
 	if strings.Contains(v.Get("/console/settings").Body.String(), "Not working") {
 		t.Error("a job is broken without a cause")
 	}
+
 	f.Findings = []checkup.Finding{{Kind: health.IssuerStopped, Severity: checkup.Broken}}
 	Has(t, v.Get("/console/settings"), 200, "Not working")
 }

@@ -14,12 +14,14 @@ func TestVendor(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	n := 0
 	for line := range strings.Lines(string(table)) {
 		f := strings.Fields(line)
 		if len(f) < 3 || len(f[1]) != 64 {
 			continue
 		}
+
 		n++
 		data, err := os.ReadFile(f[0])
 		if err != nil {
@@ -28,6 +30,7 @@ func TestVendor(t *testing.T) {
 			t.Errorf("%s has the checksum %s", f[0], got)
 		}
 	}
+
 	if n != 2 {
 		t.Errorf("%d files in VENDOR", n)
 	}

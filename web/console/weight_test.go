@@ -24,6 +24,7 @@ func TestFirstLoad(t *testing.T) {
 		if len(files) < 4 {
 			t.Errorf("%s names %d files", what, len(files))
 		}
+
 		for _, file := range files {
 			w := v.Get(file[1], Header("Accept-Encoding", "gzip, deflate, br"))
 			if h := w.Header(); w.Code != 200 || h.Get("Content-Encoding") != "gzip" || h.Get("Vary") != "Accept-Encoding" ||
@@ -32,6 +33,7 @@ func TestFirstLoad(t *testing.T) {
 			}
 			sum += w.Body.Len()
 		}
+
 		t.Logf("%s: %d octets", what, sum)
 		if sum > firstLoad {
 			t.Errorf("%s: %d octets for the first load, %d are allowed", what, sum, firstLoad)
@@ -53,9 +55,11 @@ func TestCompressed(t *testing.T) {
 			t.Errorf("%q: coding %q", accept, w.Header().Get("Content-Encoding"))
 			continue
 		}
+
 		if coding != "" {
 			got = string(Must(io.ReadAll(Must(gzip.NewReader(w.Body)))))
 		}
+
 		if got != plain.Body.String() || (w.Header().Get("ETag") == plain.Header().Get("ETag")) != (coding == "") {
 			t.Errorf("%q: %d octets, %s", accept, len(got), w.Header().Get("ETag"))
 		}

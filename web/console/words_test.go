@@ -27,12 +27,15 @@ func TestMessagesInJapanese(t *testing.T) {
 	f.Members = []hsmstore.MemberStatus{
 		{Name: "hsm-c", State: hsmstore.Down, Err: protocol.ErrModule, Cure: protocol.Cure("hsm-c", protocol.ErrModule)},
 	}
+
 	v := f.SignedIn(t)
 	v.Lang = "ja"
 	Has(t, v.Get("/console/"), 200, "モジュールを使用できません")
+
 	for _, page := range []string{"/console/hsm", "/console/hsm/hsm-c"} {
 		Lacks(t, Has(t, v.Get(page), 200, "モジュールを使用できません", "修復してください。その後", "doctor --hsm hsm-c"), "repair the")
 	}
+
 	token := f.FormTokenOf(v)
 	Has(t, v.Post("/console/certificates/new", "form_token", token, "profile", "mtls", "names", "a..b"), 422, "は有効な名前ではありません")
 	Has(t, v.Post("/console/endpoints/edit", "form_token", token, "list", "<b>"), 422, "1 行目の &#34;&lt;b&gt;&#34;")
@@ -56,7 +59,9 @@ func TestEveryACMEProblemHasARemedy(t *testing.T) {
 // Every operation and every field of the ledger's tables has words in both languages.
 func TestWholeLedgerTableInWords(t *testing.T) {
 	tier.WithoutRace(t)
+
 	f := NewFixture(t)
+
 	// The ID is fixed: in the hex dump of the entry, random bytes can look like a missing text.
 	leaf := audit.Leaf{Kind: audit.KindEvent, Op: audit.OpConfig, ID: audit.OpID{1}, Time: Start, Closes: audit.NoIndex}
 	var all audit.Fields
@@ -71,8 +76,10 @@ func TestWholeLedgerTableInWords(t *testing.T) {
 		}) {
 			t.Fatalf("no value fits field %d", tag)
 		}
+
 		all = append(all, leaf.Fields[0])
 	}
+
 	v, unworded := f.SignedIn(t), regexp.MustCompile(`(Field|フィールド) \d+|\[[a-z]+\.|%!`)
 	for op := range audit.Op(256) {
 		if audit.ParseOp(op.String()) == 0 || op == audit.OpGenesis {
@@ -84,6 +91,7 @@ func TestWholeLedgerTableInWords(t *testing.T) {
 			t.Errorf("%s in %s: %q", op, v.Lang, bad)
 		}
 	}
+
 	for _, p := range certprofile.Shipped() {
 		wantKey(t, f.Catalogues()["ja"], "profile."+p.Name)
 	}
@@ -109,15 +117,18 @@ var namesInTexts = regexp.MustCompile(
 
 func TestTextsUseTheWordsOfTheTrade(t *testing.T) {
 	tier.WithoutRace(t)
+
 	files := append(Must(filepath.Glob("*/texts.*.json")), Must(filepath.Glob("texts.*.json"))...)
 	if len(files) < 40 {
 		t.Fatalf("%d files of texts were found", len(files))
 	}
+
 	for _, file := range files {
 		var texts map[string]string
 		if err := json.Unmarshal(Must(os.ReadFile(file)), &texts); err != nil {
 			t.Fatal(err)
 		}
+
 		for key, text := range texts {
 			for old, better := range oldWords {
 				if word := old.FindString(namesInTexts.ReplaceAllString(text, "")); word != "" {

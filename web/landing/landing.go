@@ -34,10 +34,12 @@ func (s *Face) landing(c web.Context) error {
 			l.Name = u.Hostname()
 		}
 	}
+
 	dir := s.site.Base + "/acme/directory"
 	if l.CertbotLine == "" {
 		l.CertbotLine = "certbot certonly --standalone --server " + dir + " -d NAME"
 	}
+
 	p := templates.Landing{
 		Name:            l.Name,
 		Dev:             s.site.Dev,
@@ -55,9 +57,11 @@ func (s *Face) landing(c web.Context) error {
 		OpenAPIURL:    s.site.Base + "/api/v1/openapi.yaml",
 		ProblemsURL:   s.site.Base + "/problems",
 	}
+
 	if !s.site.Features.Has(feature.ACME) {
 		p.DirectoryURL = ""
 	}
+
 	for _, name := range l.Issuers {
 		e := url.PathEscape(name)
 		p.Issuers = append(p.Issuers, templates.Issuer{
@@ -66,6 +70,7 @@ func (s *Face) landing(c web.Context) error {
 			CRLURL:         s.site.HTTPBase + "/crl/" + e + ".crl",
 		})
 	}
+
 	c.Response().Header().Add("Vary", "Accept-Language")
 	return web.ShowPage(c, p)
 }

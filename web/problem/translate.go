@@ -114,6 +114,7 @@ func refused(r *refusal.Error) *Problem {
 		}
 		return New(slug, "%s", r.Detail).At("", r.Field)
 	}
+
 	head, _, _ := strings.Cut(r.Field, ".")
 	return New(slug, "%s: %s", r.Field, r.Detail).At(caFields[head].pointer, caFields[head].parameter)
 }
@@ -157,8 +158,10 @@ func ForHSM(err error) error {
 			return New(t.slug, "%s", plaintext.Clip(err.Error(), 500))
 		}
 	}
+
 	if p := For(err); p.Slug != Internal && !errors.Is(err, hsmstore.ErrUnavailable) {
 		return err
 	}
+
 	return New(HSMConflict, "%s", plaintext.Clip(err.Error(), 500))
 }

@@ -51,6 +51,7 @@ func (c *cachedBundle) current(ctx context.Context, from Publisher, issuer strin
 		return bundle{}, err
 	}
 	defer c.turn.Release(1)
+
 	l := bundle{age: web.CRLAge}
 	var all []*revocation.Published
 	sum := sha256.New()
@@ -69,15 +70,18 @@ func (c *cachedBundle) current(ctx context.Context, from Publisher, issuer strin
 	if len(all) == 0 {
 		return l, problem.New(problem.NotFound, "the issuer has no CRL yet")
 	}
+
 	l.sum = [32]byte(sum.Sum(nil))
 	if c.last.sum == l.sum {
 		l.pem = c.last.pem
 		return l, nil
 	}
+
 	var body bytes.Buffer
 	for _, p := range all {
 		_ = pem.Encode(&body, &pem.Block{Type: "X509 CRL", Bytes: p.DER}) // writing to a bytes.Buffer cannot fail
 	}
+
 	l.pem = body.Bytes()
 	c.last = l
 	return l, nil

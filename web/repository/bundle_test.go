@@ -33,8 +33,10 @@ func TestBundleThatHangs(t *testing.T) {
 		if b, err := get(t.Context(), "other"); err != nil || !strings.Contains(string(b.pem), "BEGIN X509 CRL") {
 			t.Errorf("another issuer: %q, %v", b.pem, err)
 		}
+
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
+
 		if _, err := get(ctx, "hanging"); !errors.Is(err, context.DeadlineExceeded) {
 			t.Errorf("a request that waits for its turn: %v", err)
 		}

@@ -61,6 +61,7 @@ func (s *Face) ocsp(c web.Context, request []byte) error {
 	if err != nil {
 		from = netip.IPv6Unspecified() // all of these share one budget
 	}
+
 	a := s.Responder.OCSP(c.Request().Context(), request, from)
 	switch a.Status {
 	case ocsp.Success:
@@ -69,11 +70,13 @@ func (s *Face) ocsp(c web.Context, request []byte) error {
 	default:
 		web.CountAs(c, http.StatusBadRequest)
 	}
+
 	h := c.Response().Header()
 	if a.Own || a.ThisUpdate.IsZero() {
 		h.Set("Cache-Control", "no-store")
 		return c.Blob(http.StatusOK, "application/ocsp-response", a.DER)
 	}
+
 	now := time.Now()
 	age := max(0, min(ocspAge, a.NextUpdate.Sub(now)))
 	tag := `"` + hex.EncodeToString(a.Hash[:16]) + `"`
@@ -84,5 +87,6 @@ func (s *Face) ocsp(c web.Context, request []byte) error {
 	if c.Request().Method != http.MethodPost && strings.Contains(c.Request().Header.Get("If-None-Match"), tag) {
 		return c.NoContent(http.StatusNotModified)
 	}
+
 	return c.Blob(http.StatusOK, "application/ocsp-response", a.DER)
 }

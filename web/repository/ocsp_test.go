@@ -26,6 +26,7 @@ func TestOCSPOverHTTP(t *testing.T) {
 		if w.Code != 200 || w.Body.String() != request || h.Get("Content-Type") != "application/ocsp-response" {
 			t.Errorf("GET /ocsp/%s: %d %q %v", path, w.Code, w.Body, h)
 		}
+
 		expires, err := http.ParseTime(h.Get("Expires"))
 		if h.Get("Cache-Control") != "max-age=5, public, no-transform, must-revalidate" ||
 			h.Get("Last-Modified") != PKI().CRLThisUpdate.Format(http.TimeFormat) ||
@@ -37,6 +38,7 @@ func TestOCSPOverHTTP(t *testing.T) {
 			t.Errorf("unchanged: %d with %d bytes", w.Code, w.Body.Len())
 		}
 	}
+
 	post := func(body string) string {
 		w := f.Do(Call{
 			Method: "POST", Path: "/ocsp", Plain: true, Body: body, Header: map[string]string{"Content-Type": "application/ocsp-request"},
@@ -46,9 +48,11 @@ func TestOCSPOverHTTP(t *testing.T) {
 		}
 		return w.Body.String()
 	}
+
 	if post(request) != request {
 		t.Error("POST does not hand on what it got")
 	}
+
 	malformed := string(ocsp.MalformedRequestErrorResponse)
 	if post(strings.Repeat("x", responder.MaxRequest+1)) != malformed || post("") != malformed ||
 		f.Do(Call{Path: "/ocsp/!", Plain: true}).Body.String() != malformed {
@@ -66,6 +70,7 @@ func TestOCSPErrorsAreCounted(t *testing.T) {
 			t.Errorf("%s: %d", path, w.Code)
 		}
 	}
+
 	get("/ocsp/AAAA")
 	get("/ocsp/!")
 	f.CA.Fail = errors.New("no database")

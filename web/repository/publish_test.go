@@ -22,6 +22,7 @@ func TestCRLIsCachedForSecondsOnly(t *testing.T) {
 		h.Get("Last-Modified") != PKI().CRLThisUpdate.Format(http.TimeFormat) || !strings.HasPrefix(h.Get("Etag"), `"`) {
 		t.Errorf("%d %v", w.Code, h)
 	}
+
 	for name, cond := range map[string]map[string]string{
 		"etag": {"If-None-Match": h.Get("Etag")}, "date": {"If-Modified-Since": h.Get("Last-Modified")}, "any": {"If-None-Match": "*"},
 	} {
@@ -29,6 +30,7 @@ func TestCRLIsCachedForSecondsOnly(t *testing.T) {
 			t.Errorf("%s: %d", name, w.Code)
 		}
 	}
+
 	for _, cond := range []map[string]string{
 		{"If-None-Match": `"other"`}, {"Range": "bytes=0-1"}, {"Range": "bytes=9999999-"}, {"Range": "x"}, {"If-Match": `"other"`},
 		{"If-Unmodified-Since": "Mon, 02 Jan 2006 15:04:05 GMT"},
@@ -37,6 +39,7 @@ func TestCRLIsCachedForSecondsOnly(t *testing.T) {
 			t.Errorf("%v: %d", cond, w.Code)
 		}
 	}
+
 	if w := f.Do(Call{Method: "HEAD", Path: "/crl/issuing.crl", Plain: true}); w.Code != 200 || w.Body.Len() != 0 ||
 		w.Header().Get("Content-Length") == "" {
 		t.Errorf("HEAD: %d, %d bytes", w.Code, w.Body.Len())
@@ -59,11 +62,13 @@ func TestAttackAllCRLsInMemory(t *testing.T) {
 		f.HTTP().ServeHTTP(discard{http.Header{}}, r)
 	}
 	ask()
+
 	var before, after runtime.MemStats
 	runtime.ReadMemStats(&before)
 	for range 10 {
 		ask()
 	}
+
 	runtime.ReadMemStats(&after)
 	if n := after.TotalAlloc - before.TotalAlloc; n > 8<<20 {
 		t.Errorf("ATTACK WORKED: ten requests took %d bytes of memory", n)
@@ -91,6 +96,7 @@ func TestRootsAreSortedPEM(t *testing.T) {
 	if one.Body.String() != two.Body.String() || one.Header().Get("Etag") != two.Header().Get("Etag") {
 		t.Error("the order of roots shows")
 	}
+
 	rest, n := one.Body.Bytes(), 0
 	for block, r := pem.Decode(rest); block != nil; block, r = pem.Decode(r) {
 		if _, err := x509.ParseCertificate(block.Bytes); err != nil {
@@ -98,9 +104,11 @@ func TestRootsAreSortedPEM(t *testing.T) {
 		}
 		n++
 	}
+
 	if n != 2 {
 		t.Errorf("%d roots", n)
 	}
+
 	f.CA.RootsDER = nil
 	WantProblem(t, f.Do(Call{Path: "/roots.pem"}), 404, "not-found")
 }

@@ -82,12 +82,14 @@ func (s *Face) crlOf(c web.Context) error {
 	if file == "all.pem" {
 		return s.allCRLs(c, issuer)
 	}
+
 	name, ok := strings.CutSuffix(file, ".crl")
 	number, delta := strings.CutSuffix(name, "-delta")
 	shard, err := strconv.ParseUint(number, 10, 63)
 	if !ok || err != nil || strconv.FormatUint(shard, 10) != number || shard == 0 && !delta { // shard 0 has one URL
 		return web.ErrNoRoute
 	}
+
 	return s.serveCRL(c, issuer, shard, delta)
 }
 
@@ -118,6 +120,7 @@ func (s *Face) issuerCertificate(c web.Context) error {
 	if issuer == "" { // which the CA would take for its default
 		return web.ErrNoRoute
 	}
+
 	der, err := s.Registry.IssuerCertificate(issuer)
 	if k := s.Keyless.Named(issuer); k != nil && refusal.Is(err, refusal.NotFound) {
 		der, err = k.Certificate, nil
@@ -125,5 +128,6 @@ func (s *Face) issuerCertificate(c web.Context) error {
 	if err != nil {
 		return err
 	}
+
 	return web.ServeBytes(c, "application/pkix-cert", der, time.Time{}, web.IssuerAge)
 }

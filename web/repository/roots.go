@@ -29,9 +29,11 @@ func (s *Face) rootCertificates(c web.Context) ([][]byte, error) {
 	default:
 		return nil, problem.New(problem.BadParameter, "include: %s is unknown; allowed: post-quantum", problem.Quote(include))
 	}
+
 	if len(ders) == 0 {
 		return nil, problem.New(problem.NotFound, "this CA has no root yet; chancery init creates one")
 	}
+
 	return ders, nil
 }
 
@@ -64,6 +66,7 @@ func (s *Face) rootsProfile(c web.Context) error {
 	if err != nil {
 		return err
 	}
+
 	u, err := url.Parse(s.site.Base)
 	if err != nil {
 		return err
@@ -72,6 +75,7 @@ func (s *Face) rootsProfile(c web.Context) error {
 	if err != nil {
 		return err
 	}
+
 	return web.ServeBytes(c, "application/x-apple-aspen-config", text, time.Time{}, web.RootsAge)
 }
 
@@ -84,14 +88,17 @@ func mobileConfig(host string, roots [][]byte) ([]byte, error) {
 		_ = xml.EscapeText(&t, []byte(s)) // writing to a bytes.Buffer cannot fail
 		return t.String()
 	}
+
 	pair := func(key, value string) { fmt.Fprintf(&b, "<key>%s</key><string>%s</string>\n", key, text(value)) }
 	b.WriteString(xml.Header + `<!DOCTYPE plist PUBLIC "-//Apple//DTD PLIST 1.0//EN" "http://www.apple.com/DTDs/PropertyList-1.0.dtd">` +
 		"\n<plist version=\"1.0\"><dict>\n<key>PayloadContent</key><array>\n")
+
 	for _, der := range roots {
 		cert, err := certfile.Parse(der)
 		if err != nil {
 			return nil, fmt.Errorf("reading a root: %w", err)
 		}
+
 		b.WriteString("<dict>\n")
 		pair("PayloadType", "com.apple.security.root")
 		pair("PayloadIdentifier", host+".chancery.root."+uuidOf(der))
@@ -100,6 +107,7 @@ func mobileConfig(host string, roots [][]byte) ([]byte, error) {
 		fmt.Fprintf(&b, "<key>PayloadVersion</key><integer>1</integer>\n<key>PayloadContent</key><data>%s</data>\n</dict>\n",
 			base64.StdEncoding.EncodeToString(der))
 	}
+
 	b.WriteString("</array>\n")
 	pair("PayloadType", "Configuration")
 	pair("PayloadIdentifier", host+".chancery.roots")

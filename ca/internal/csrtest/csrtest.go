@@ -64,6 +64,7 @@ func (r Request) DER() []byte {
 	if r.Subject == nil {
 		r.Subject = []byte{0x30, 0}
 	}
+
 	var info Builder
 	Seq(&info, func(b *Builder) {
 		b.AddASN1Int64(0)
@@ -76,6 +77,7 @@ func (r Request) DER() []byte {
 		})
 		b.AddBytes(r.More)
 	})
+
 	return r.Sign(info.BytesOrPanic())
 }
 
@@ -84,14 +86,17 @@ func (r Request) Sign(info []byte) []byte {
 	if r.Signer == nil {
 		r.Signer = ECKey()
 	}
+
 	alg := asn1.ObjectIdentifier{1, 2, 840, 10045, 4, 3, 2}
 	if _, ok := r.Signer.(*rsa.PrivateKey); ok {
 		alg = asn1.ObjectIdentifier{1, 2, 840, 113549, 1, 1, 11}
 	}
+
 	hash := crypto.SHA256
 	if r.SHA1 {
 		hash, alg = crypto.SHA1, asn1.ObjectIdentifier{1, 2, 840, 10045, 4, 1}
 	}
+
 	sig := must(crypto.SignMessage(r.Signer, rand.Reader, info, hash))
 	var out Builder
 	Seq(&out, func(b *Builder) {
@@ -105,6 +110,7 @@ func (r Request) Sign(info []byte) []byte {
 		b.AddASN1BitString(sig)
 		b.AddBytes(r.Tail)
 	})
+
 	return out.BytesOrPanic()
 }
 
@@ -187,6 +193,7 @@ func Subject(cns ...string) []byte {
 			})
 		}
 	})
+
 	return out.BytesOrPanic()
 }
 
@@ -250,13 +257,16 @@ func Nested(n int) []byte {
 		default:
 			head = []byte{0x30, 0x82, byte(size >> 8), byte(size)}
 		}
+
 		heads = append(heads, head)
 		size += len(head)
 	}
+
 	var out []byte
 	for i := len(heads) - 1; i >= 0; i-- {
 		out = append(out, heads[i]...)
 	}
+
 	return out
 }
 

@@ -17,6 +17,7 @@ func NameConstraints(rules ...string) pkix.Extension {
 		n := strings.IndexByte("+-", rule[0])
 		lists[n] = append(lists[n], rule[1:])
 	}
+
 	var b Builder
 	Seq(&b, func(b *Builder) {
 		for n, list := range lists {
@@ -30,6 +31,7 @@ func NameConstraints(rules ...string) pkix.Extension {
 			})
 		}
 	})
+
 	return pkix.Extension{Id: asn1.ObjectIdentifier{2, 5, 29, 30}, Value: b.BytesOrPanic()}
 }
 

@@ -64,10 +64,12 @@ func Encode(t *x509.Certificate, issuer, spki []byte) ([]byte, error) {
 	if !known {
 		return nil, fmt.Errorf("no identifier for the signature algorithm %v", t.SignatureAlgorithm)
 	}
+
 	subject := t.RawSubject
 	if len(subject) == 0 {
 		subject = noName
 	}
+
 	b := cryptobyte.NewBuilder(make([]byte, 0, 1024))
 	b.AddASN1(cbasn1.SEQUENCE, func(b *builder) {
 		b.AddASN1(explicit(0), func(b *builder) { b.AddASN1Int64(2) }) // version 3
@@ -78,12 +80,14 @@ func Encode(t *x509.Certificate, issuer, spki []byte) ([]byte, error) {
 			addTime(b, t.NotBefore.UTC())
 			addTime(b, t.NotAfter.UTC())
 		})
+
 		b.AddBytes(subject)
 		b.AddBytes(spki)
 		b.AddASN1(explicit(3), func(b *builder) {
 			b.AddASN1(cbasn1.SEQUENCE, func(b *builder) { addExtensions(b, t, bytes.Equal(subject, noName)) })
 		})
 	})
+
 	return b.Bytes()
 }
 
@@ -105,12 +109,14 @@ func addExtensions(b *builder, t *x509.Certificate, noSubject bool) {
 			addExtension(b, id, critical, func(b *builder) { value(b, t) })
 		}
 	}
+
 	if t.KeyUsage != 0 {
 		add(oidKeyUsage, true, keyUsage)
 	}
 	if len(t.ExtKeyUsage)+len(t.UnknownExtKeyUsage) > 0 {
 		add(oidExtKeyUsage, false, extKeyUsage)
 	}
+
 	add(oidBasicConstraints, true, notCA)
 	if len(t.SubjectKeyId) > 0 {
 		add(oidSubjectKeyID, false, subjectKeyID)
@@ -118,6 +124,7 @@ func addExtensions(b *builder, t *x509.Certificate, noSubject bool) {
 	if len(t.AuthorityKeyId) > 0 {
 		add(oidAuthorityKeyID, false, authorityKeyID)
 	}
+
 	if len(t.OCSPServer)+len(t.IssuingCertificateURL) > 0 {
 		add(oidAuthorityAccess, false, authorityAccess)
 	}
@@ -127,6 +134,7 @@ func addExtensions(b *builder, t *x509.Certificate, noSubject bool) {
 	if len(t.CRLDistributionPoints) > 0 {
 		add(oidCRLPoints, false, crlPoints)
 	}
+
 	for _, e := range t.ExtraExtensions {
 		addExtension(b, e.Id, e.Critical, func(b *builder) { b.AddBytes(e.Value) })
 	}
@@ -163,6 +171,7 @@ func extKeyUsage(b *builder, t *x509.Certificate) {
 			}
 			addTagged(b, cbasn1.OBJECT_IDENTIFIER, id)
 		}
+
 		for _, id := range t.UnknownExtKeyUsage {
 			b.AddASN1ObjectIdentifier(id)
 		}
@@ -186,6 +195,7 @@ func authorityAccess(b *builder, t *x509.Certificate) {
 			})
 		}
 	}
+
 	b.AddASN1(cbasn1.SEQUENCE, func(b *builder) {
 		add(b, oidOCSP, t.OCSPServer)
 		add(b, oidCAIssuers, t.IssuingCertificateURL)
@@ -200,12 +210,14 @@ func alternativeNames(b *builder, t *x509.Certificate) {
 		for _, address := range t.EmailAddresses {
 			addIA5(b, tagEmail, address)
 		}
+
 		for _, ip := range t.IPAddresses {
 			if short := ip.To4(); short != nil {
 				ip = short
 			}
 			addTagged(b, tagIP, ip)
 		}
+
 		for _, uri := range t.URIs {
 			addIA5(b, tagURI, uri.String())
 		}

@@ -86,6 +86,7 @@ func FuzzEncodesAsCryptoX509(f *testing.F) {
 		f.Add(seed+80, "bücher.example", int64(-1e9))
 		f.Add(seed+120, "", int64(lastTime-1))
 	}
+
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {
 		f.Fatal(err)
@@ -94,6 +95,7 @@ func FuzzEncodesAsCryptoX509(f *testing.F) {
 	if err != nil {
 		f.Fatal(err)
 	}
+
 	issuer := &x509.Certificate{RawSubject: []byte("\x30\x0d\x31\x0b\x30\x09\x06\x03\x55\x04\x03\x13\x02CA")}
 	f.Fuzz(func(t *testing.T, seed uint64, name string, seconds int64) {
 		tmpl := template(mathrand.New(mathrand.NewPCG(seed, 0)), name, seconds)
@@ -101,6 +103,7 @@ func FuzzEncodesAsCryptoX509(f *testing.F) {
 		if strings.HasSuffix(tmpl.SignatureAlgorithm.String(), "RSA") {
 			want.pub = &rsa.PublicKey{}
 		}
+
 		_, refused := x509.CreateCertificate(rand.Reader, tmpl, issuer, key.Public(), want)
 		got, err := leaftbs.Encode(tmpl, issuer.RawSubject, spki)
 		if errors.Is(refused, errKept) != (err == nil) || !bytes.Equal(got, want.tbs) {

@@ -77,12 +77,14 @@ func Assemble(tbs, sig []byte) ([]byte, error) {
 	if err != nil {
 		return nil, fmt.Errorf("assembling: %w", err)
 	}
+
 	b := cryptobyte.NewBuilder(make([]byte, 0, len(tbs)+len(alg)+len(sig)+16))
 	b.AddASN1(cbasn1.SEQUENCE, func(b *cryptobyte.Builder) {
 		b.AddBytes(tbs)
 		b.AddBytes(alg)
 		b.AddASN1BitString(sig)
 	})
+
 	return b.Bytes()
 }
 
@@ -100,10 +102,12 @@ func ParseSigned(der []byte, linted *x509.Certificate) (*x509.Certificate, error
 	if linted == nil {
 		return certfile.Parse(der)
 	}
+
 	alg, err := algorithmIn(linted.RawTBSCertificate)
 	if err != nil {
 		return nil, err
 	}
+
 	signed := *linted
 	signed.Raw = der
 	in := cryptobyte.String(der)
@@ -115,6 +119,7 @@ func ParseSigned(der []byte, linted *x509.Certificate) (*x509.Certificate, error
 	if !bytes.Equal(tbs, linted.RawTBSCertificate) || !bytes.Equal(outer, alg) {
 		return nil, errors.New("it is not what was linted")
 	}
+
 	return &signed, nil
 }
 
@@ -135,6 +140,7 @@ func placeholderSignature(pub crypto.PublicKey) ([]byte, error) {
 	case *mldsa.PublicKey:
 		return make([]byte, k.Parameters().SignatureSize()), nil
 	}
+
 	return nil, fmt.Errorf("no placeholder signature for %T", pub)
 }
 
@@ -175,6 +181,7 @@ func CheckAssembled(cert, parent *x509.Certificate, key *hsmstore.Key, tbs, sig 
 		parent.KeyUsage != 0 && parent.KeyUsage&x509.KeyUsageCertSign == 0:
 		return x509.ConstraintViolationError{}
 	}
+
 	return CheckIssuerKey(parent, key)
 }
 

@@ -54,6 +54,7 @@ func AddCommands(root *cobra.Command) {
 	policyGroup.AddCommand(policies.PolicyCommands()...)
 	root.AddCommand(local.Commands()...)
 	root.AddCommand(client.LoginCommands()...)
+
 	root.AddCommand(
 		officer.Command(), logins.Command(), auth.Command(), serviceaccounts.Command(), approve.Command(), trace.Command(),
 		hsmGroup, key.Command(), cert.Command(), connect.Command(), acme.Command(), devices.Command(), ssh.Command(),

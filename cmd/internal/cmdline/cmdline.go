@@ -37,6 +37,7 @@ func execute(ctx context.Context, root *cobra.Command, args []string) error {
 	if err := refuseUnknownCommand(root, args); err != nil {
 		return err
 	}
+
 	root.SetArgs(args)
 	ran, err := root.ExecuteContextC(ctx)
 	// The errors of cobra have no types, so its checks are repeated to learn whether they failed.
@@ -49,6 +50,7 @@ func execute(ctx context.Context, root *cobra.Command, args []string) error {
 	if strings.Contains(err.Error(), "arg(s)") || strings.HasPrefix(err.Error(), "unknown command") {
 		return exit.Errorf(exit.Usage, "wrong number of arguments; usage: %s; see %s --help", ran.UseLine(), ran.CommandPath())
 	}
+
 	return exit.Errorf(exit.Usage, "%w; see %s --help", err, ran.CommandPath())
 }
 
@@ -57,19 +59,23 @@ func refuseUnknownCommand(root *cobra.Command, args []string) error {
 	if len(args) > 0 && strings.HasPrefix(args[0], cobra.ShellCompRequestCmd) { // cobra adds that command later
 		return nil
 	}
+
 	root.InitDefaultHelpCmd()
 	root.InitDefaultCompletionCmd(args...)
 	group, rest, _ := root.Find(args) // its error is for the same fault, at the top level only
 	if group.Name() == "help" {
 		group, rest, _ = root.Find(rest)
 	}
+
 	if !group.HasSubCommands() {
 		return nil
 	}
+
 	word, found := firstWord(group, rest)
 	if !found {
 		return nil
 	}
+
 	return exit.Errorf(exit.Usage, "unknown command %q%s; see %s --help", word, suggestCommand(group, word), group.CommandPath())
 }
 

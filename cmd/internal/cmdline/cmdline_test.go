@@ -44,12 +44,14 @@ func TestExitCodes(t *testing.T) {
 		root.PersistentFlags().String("server", "", "")
 		group := &cobra.Command{Use: "group"}
 		group.AddCommand(&cobra.Command{Use: "show", RunE: returns(nil)})
+
 		root.AddCommand(
 			group,
 			&cobra.Command{Use: "list", Args: cobra.NoArgs, RunE: returns(nil)},
 			&cobra.Command{Use: "relay", RunE: returns(errors.New("unknown command of a peer"))},
 			&cobra.Command{Use: "write", Args: cobra.ExactArgs(1), RunE: returns(exit.Errorf(exit.Pending, "it waits"))},
 		)
+
 		got := 0
 		if err := cmdline.Execute(t.Context(), root, strings.Fields(line)); err != nil {
 			got = exit.Code(err)

@@ -45,6 +45,7 @@ func writeUsage(w io.Writer, c *cobra.Command, groups []Group) {
 			fmt.Fprintf(w, "\n%s:\n%s\n", title, strings.TrimRight(text, "\n"))
 		}
 	}
+
 	if !c.HasAvailableSubCommands() {
 		own, connection := splitFlags(c)
 		section("Usage", "  "+c.UseLine())
@@ -53,6 +54,7 @@ func writeUsage(w io.Writer, c *cobra.Command, groups []Group) {
 		section("Connection flags (not needed after "+c.Root().Name()+" login)", connection.FlagUsagesWrapped(terminalWidth(w)))
 		return
 	}
+
 	section("Usage", "  "+c.CommandPath()+" COMMAND [flags]")
 	rest := slices.DeleteFunc(slices.Clone(c.Commands()), func(sub *cobra.Command) bool { return !sub.IsAvailableCommand() })
 	title := "Commands"
@@ -67,8 +69,10 @@ func writeUsage(w io.Writer, c *cobra.Command, groups []Group) {
 			}
 			section(g.Title, commandList(named))
 		}
+
 		title = "More"
 	}
+
 	section(title, commandList(rest))
 	section("Examples", c.Example)
 	fmt.Fprintf(w, "\nRun %s COMMAND --help for examples and flags.\n", c.CommandPath())
@@ -95,6 +99,7 @@ func splitFlags(c *cobra.Command) (own, connection *pflag.FlagSet) {
 			connection.AddFlag(f)
 		}
 	}
+
 	c.LocalFlags().VisitAll(add)
 	c.InheritedFlags().VisitAll(add)
 	return own, connection

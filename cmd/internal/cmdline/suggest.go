@@ -33,9 +33,11 @@ func suggestCommand(group *cobra.Command, word string) string {
 			names[alias] = c.Name()
 		}
 	}
+
 	if meant := names[habits[word]]; meant != "" {
 		names[word] = meant
 	}
+
 	if word == "remove" || habits[word] == "remove" {
 		if group.Name() == "context" {
 			return " (did you mean " + group.Root().Name() + " logout NAME?)"
@@ -43,6 +45,7 @@ func suggestCommand(group *cobra.Command, word string) string {
 		names[word] = cmp.Or(names["remove"], names["destroy"], names["revoke"])
 		maps.DeleteFunc(names, func(_, shown string) bool { return shown == "" })
 	}
+
 	return cmp.Or(suggest(word, names), suggestBelow(group, word))
 }
 
@@ -67,6 +70,7 @@ func inPlainWords(err error) error {
 	if !isValue || !isNumber {
 		return err
 	}
+
 	wanted := "a whole number"
 	switch {
 	case errors.Is(number, strconv.ErrRange):
@@ -78,6 +82,7 @@ func inPlainWords(err error) error {
 	case number.Func == "ParseUint":
 		wanted = "a whole number from 0"
 	}
+
 	return fmt.Errorf("--%s takes %s, not %q", invalid.GetFlag().Name, wanted, number.Num)
 }
 
@@ -90,12 +95,14 @@ func flagError(c *cobra.Command, err error) error {
 				names[f.Name] = "--" + f.Name
 			}
 		})
+
 		word := unknown.GetSpecifiedName()
 		if letters := unknown.GetSpecifiedShortnames(); letters != "" { // -json for --json
 			word, _, _ = strings.Cut(letters, "=")
 		}
 		hint = suggest(word, names)
 	}
+
 	return exit.Errorf(exit.Usage, "%w%s; see %s --help", inPlainWords(err), hint, c.CommandPath())
 }
 
@@ -117,9 +124,11 @@ func suggest(word string, names map[string]string) string {
 			nearest[shown] = true
 		}
 	}
+
 	if len(nearest) == 0 {
 		return ""
 	}
+
 	return fmt.Sprintf(" (did you mean %s?)", strings.Join(slices.Sorted(maps.Keys(nearest)), " or "))
 }
 
@@ -141,5 +150,6 @@ func distance(a, b string) int {
 			}
 		}
 	}
+
 	return d[len(a)][len(b)]
 }

@@ -30,15 +30,18 @@ const gap = 2
 func (t *Table) Flush() error {
 	text := t.String()
 	t.Reset()
+
 	if width := terminalWidth(t.out); width > 0 {
 		text = fit(text, width, time.Now())
 	} else {
 		text = inReleasedOrder(text)
 	}
+
 	w := tabwriter.NewWriter(t.out, 0, 8, gap, ' ', 0)
 	if _, err := io.WriteString(w, text); err != nil {
 		return err
 	}
+
 	return w.Flush()
 }
 
@@ -60,6 +63,7 @@ func fit(text string, width int, now time.Time) string {
 		if tabs == 0 || heading != strings.ToUpper(heading) {
 			continue
 		}
+
 		var rows grid
 		for _, line := range lines[first:] {
 			if strings.Count(line, "\t") != tabs {
@@ -67,15 +71,18 @@ func fit(text string, width int, now time.Time) string {
 			}
 			rows = append(rows, strings.Split(line, "\t"))
 		}
+
 		dropped := rows.shorten(width, now)
 		for i, row := range rows {
 			lines[first+i] = strings.Join(row, "\t")
 		}
+
 		first += len(rows) - 1
 		if len(dropped) > 0 {
 			lines[first] += "\n(no room for " + strings.ToLower(strings.Join(dropped, ", ")) + ")"
 		}
 	}
+
 	return strings.Join(lines, "\n")
 }
 
@@ -101,11 +108,13 @@ func (g grid) shorten(width int, now time.Time) (dropped []string) {
 	if _, total := g.widths(); total <= width {
 		return nil
 	}
+
 	for _, row := range g {
 		for i, cell := range row {
 			row[i] = shortTime(cell, now)
 		}
 	}
+
 	widths, fits := g.narrowed(width)
 	for column := len(widths) - 1; column > 0 && !fits; column-- {
 		if !slices.Contains(minor, g[0][column]) {
@@ -117,6 +126,7 @@ func (g grid) shorten(width int, now time.Time) (dropped []string) {
 		}
 		widths, fits = g.narrowed(width)
 	}
+
 	for _, row := range g {
 		for i, cell := range row {
 			if letters := []rune(cell); len(letters) > widths[i] {
@@ -124,6 +134,7 @@ func (g grid) shorten(width int, now time.Time) (dropped []string) {
 			}
 		}
 	}
+
 	return dropped
 }
 
@@ -138,11 +149,13 @@ func (g grid) narrowed(width int) (widths []int, fits bool) {
 				widest = i
 			}
 		}
+
 		if widest < 0 {
 			return widths, false
 		}
 		widths[widest]--
 	}
+
 	return widths, true
 }
 
@@ -196,5 +209,6 @@ func inReleasedOrder(text string) string {
 		}
 		lines[i] = strings.Join(moved, "\t")
 	}
+
 	return strings.Join(lines, "\n")
 }

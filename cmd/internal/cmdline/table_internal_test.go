@@ -12,6 +12,7 @@ func TestTablesFitTheTerminal(t *testing.T) {
 			"db\t2030-01-02T15:04:05Z\tweb\t01\nnote\n"
 		rest = "\t2030-05-06\tweb\t0123456789abcdef\ndb\t15:04 UTC\tweb\t01\nnote\n"
 	)
+
 	now := time.Date(2030, 1, 2, 0, 0, 0, 0, time.UTC)
 	for width, want := range map[int]string{
 		80: table,

@@ -13,6 +13,7 @@ func Version(linked string) string {
 	if linked != "" {
 		return linked
 	}
+
 	if info, ok := debug.ReadBuildInfo(); ok {
 		for _, s := range info.Settings {
 			if s.Key == "vcs.revision" {
@@ -20,6 +21,7 @@ func Version(linked string) string {
 			}
 		}
 	}
+
 	return "unknown"
 }
 

@@ -39,6 +39,7 @@ func (c *ArchiveConfig) Retention() (time.Duration, error) {
 	if c.After == "" {
 		return 0, nil
 	}
+
 	after, err := period.Parse(c.After)
 	if err != nil {
 		return 0, fmt.Errorf("archive.after: %w", err)
@@ -46,6 +47,7 @@ func (c *ArchiveConfig) Retention() (time.Duration, error) {
 	if after <= 0 {
 		return 0, errors.New("archive.after: it must be above zero; leave it out to archive nothing more")
 	}
+
 	return after.Std(), nil
 }
 
@@ -61,9 +63,11 @@ func (c *ArchiveConfig) check() error {
 	case c.Folder != "" && !filepath.IsAbs(c.Folder):
 		return fmt.Errorf("archive.folder: %q must begin with /", c.Folder)
 	}
+
 	if _, err := networksAt("archive.allow_networks", c.AllowNetworks); err != nil {
 		return err
 	}
+
 	_, err = c.Open(&egress.Guard{})
 	return err
 }
@@ -82,6 +86,7 @@ func (c *ArchiveConfig) Risk() string {
 	if c.Folder == "" {
 		return ""
 	}
+
 	var disk unix.Statfs_t
 	if err := unix.Statfs(c.Folder+"/", &disk); err != nil { // with the slash, a file fails too
 		return fmt.Sprintf("archive.folder %q cannot be used: %v", c.Folder, err)
@@ -90,6 +95,7 @@ func (c *ArchiveConfig) Risk() string {
 		return fmt.Sprintf("archive.folder %q is in memory or in a container's own layer; the only copy of old history would end with it",
 			c.Folder)
 	}
+
 	return ""
 }
 
@@ -101,10 +107,12 @@ func (c *ArchiveConfig) Open(g *egress.Guard) (*archive.Archive, error) {
 	case c.S3 == nil:
 		return archive.New(nil), nil
 	}
+
 	target, err := PublishTargetConfig{S3: c.S3}.target(g)
 	if err != nil {
 		return nil, fmt.Errorf("archive.%w", err)
 	}
+
 	return archive.New(bucket{target}), nil
 }
 

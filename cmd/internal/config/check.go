@@ -21,6 +21,7 @@ func (c *Config) Check() error {
 	if _, err := c.FeaturesOn(); err != nil {
 		return bad("%w", err)
 	}
+
 	for name, v := range map[string]string{
 		"listen.https":    c.Listen.HTTPS,
 		"listen.http":     c.Listen.HTTP,
@@ -36,6 +37,7 @@ func (c *Config) Check() error {
 			return bad("%s: %q is not an address; write host:port, e.g. 127.0.0.1:8443", name, v)
 		}
 	}
+
 	urls := map[string]string{"public_url": c.PublicURL, "public_http_url": c.PublicHTTPURL}
 	if c.Enrol.ESTURL != "" {
 		urls["enrol.est_url"] = c.Enrol.ESTURL
@@ -43,9 +45,11 @@ func (c *Config) Check() error {
 	if err := c.Enrol.check(); err != nil {
 		return bad("%w", err)
 	}
+
 	for i, v := range c.EarlierURLs {
 		urls[fmt.Sprintf("earlier_urls[%d]", i)] = v
 	}
+
 	for name, v := range urls {
 		u, err := url.Parse(v)
 		want := "https"
@@ -56,23 +60,27 @@ func (c *Config) Check() error {
 			return bad("%s: %q must be %s://host[:port] without a path", name, v, want)
 		}
 	}
+
 	for i, host := range c.ServerNames {
 		if _, err := HostName(host); err != nil {
 			return bad("server_names[%d]: %q is neither a DNS name nor an IP address; write it without scheme, port or wildcard", i, host)
 		}
 	}
+
 	switch kind, rest, _ := strings.Cut(c.Database, ":"); {
 	case kind != "sqlite" && kind != "postgres" && kind != "postgresql":
 		return bad("database: kind %q is unknown; allowed: sqlite:/path/to/file.db, postgres://user@host/database", kind)
 	case rest == "":
 		return bad("database: the location after %q is missing", kind+":")
 	}
+
 	if err := dburl.Check(c.Database, c.DatabaseWithout...); err != nil {
 		return bad("database: %w", err)
 	}
 	if c.NodeID == "" || len(c.NodeID) > 64 {
 		return bad("node_id is missing or longer than 64 characters; give each server a short, unique name")
 	}
+
 	if c.Ledger.Journal == "" {
 		return bad("ledger.journal is missing; name a file on a different disk from the database")
 	}
@@ -82,6 +90,7 @@ func (c *Config) Check() error {
 	if p := c.ACME.Validation.TLSPort; p < 0 || p > 65535 {
 		return bad("acme.validation.tls_port: %d is not a port; the RFC's is 443, which is the default", p)
 	}
+
 	for key, list := range map[string][]string{
 		"allow_networks": c.ACME.Validation.AllowNetworks,
 		"deny_networks":  c.ACME.Validation.DenyNetworks,
@@ -90,6 +99,7 @@ func (c *Config) Check() error {
 			return err
 		}
 	}
+
 	if _, err := c.Backups(); err != nil {
 		return err
 	}
@@ -99,6 +109,7 @@ func (c *Config) Check() error {
 	if _, _, err := c.Anchors(); err != nil {
 		return bad("%v", err)
 	}
+
 	if _, err := c.Ledger.Retention(); err != nil {
 		return bad("%v", err)
 	}
@@ -108,12 +119,14 @@ func (c *Config) Check() error {
 	if err := c.Sealing.check(); err != nil {
 		return err
 	}
+
 	if err := c.Signing.check(); err != nil {
 		return bad("%v", err)
 	}
 	if err := c.checkNotices(); err != nil {
 		return bad("%v", err)
 	}
+
 	return nil
 }
 
@@ -133,11 +146,13 @@ func (c *Config) CheckProduction() error {
 	if err := c.Archive.CheckProduction(); err != nil {
 		return err
 	}
+
 	for i, m := range slices.Concat(c.HSM.Members, c.HSM.Backups) {
 		at := fmt.Sprintf("config: hsm.members[%d] (%s)", i, m.Name)
 		if n := i - len(c.HSM.Members); n >= 0 {
 			at = fmt.Sprintf("config: hsm.backups[%d] (%s)", n, m.Name)
 		}
+
 		if readable(m.SOPIN) {
 			return exit.Errorf(exit.Config, "%s: the SO PIN %s can be read by the server; remove it: it is for ceremonies only",
 				at, m.SOPIN)
@@ -147,6 +162,7 @@ func (c *Config) CheckProduction() error {
 				"%s: the token was made by chancery dev, which stores the PINs next to it; create one for production", at)
 		}
 	}
+
 	return nil
 }
 

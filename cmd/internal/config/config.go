@@ -94,6 +94,7 @@ func (c *Config) OIDCProvider(dev bool) (*oidc.Provider, error) {
 	if o == nil {
 		return nil, nil
 	}
+
 	read, err := Secret(o.ClientSecret)
 	if err != nil {
 		return nil, fmt.Errorf("oidc.client_secret: %w", err)
@@ -102,6 +103,7 @@ func (c *Config) OIDCProvider(dev bool) (*oidc.Provider, error) {
 	if err != nil {
 		return nil, fmt.Errorf("oidc.client_secret: %w", err)
 	}
+
 	roles := map[string][]admin.Assignment{}
 	for group, texts := range o.Roles {
 		for _, t := range texts {
@@ -112,10 +114,12 @@ func (c *Config) OIDCProvider(dev bool) (*oidc.Provider, error) {
 			roles[group] = append(roles[group], a)
 		}
 	}
+
 	g, err := c.Guard("oidc.allow_networks", o.AllowNetworks, dev, nil)
 	if err != nil {
 		return nil, err
 	}
+
 	return oidc.New(oidc.Config{
 		Client:       g.Client(10 * time.Second),
 		Issuer:       o.Issuer,
@@ -157,6 +161,7 @@ func (c *LedgerConfig) Retention() (time.Duration, error) {
 	if text == "" {
 		return audit.DefaultRetain, nil
 	}
+
 	units := map[byte]time.Duration{'h': time.Hour, 'd': 24 * time.Hour, 'y': 365 * 24 * time.Hour}
 	unit, known := units[text[len(text)-1]]
 	n, err := strconv.ParseUint(text[:len(text)-1], 10, 32)
@@ -166,6 +171,7 @@ func (c *LedgerConfig) Retention() (time.Duration, error) {
 			"ledger.retain_personal: %q is not a duration from 1h to 100y; write a whole number with h, d or y, e.g. 7y or 90d",
 			text)
 	}
+
 	return time.Duration(n) * unit, nil
 }
 
@@ -226,6 +232,7 @@ func (c *Config) Anchors() (file string, logs []*audit.Syslog, err error) {
 				i, a)
 		}
 	}
+
 	return file, logs, nil
 }
 

@@ -23,20 +23,24 @@ func TestExampleConfig(t *testing.T) {
 	if err := c.CheckProduction(); err != nil {
 		t.Error(err)
 	}
+
 	m, err := c.Members()
 	if err != nil || len(m) != 1 || m[0].Name != "alpha" || m[0].TokenLabel != "ca-alpha" || m[0].Module == "" {
 		t.Errorf("members: %+v, %v", m, err)
 	}
+
 	// With what it shows in comments, too.
 	b, err := os.ReadFile("../../../deploy/chancery.yaml")
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	text := regexp.MustCompile(`(?m)^( *)# ( *(?:- )?[a-z_]+:(?: |$)| +- )`).ReplaceAllString(string(b), "$1$2")
 	path := filepath.Join(t.TempDir(), "whole.yaml")
 	if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
 		t.Fatal(err)
 	}
+
 	c, err = LoadChecked(path)
 	if err != nil {
 		t.Fatalf("%v in\n%s", err, text)
@@ -90,8 +94,10 @@ func TestServeRefusesAReadableSOPIN(t *testing.T) {
 	if err := os.WriteFile(filepath.Join(dir, "so"), []byte("so-pin-of-alpha\n"), 0o644); err != nil {
 		t.Fatal(err)
 	}
+
 	t.Setenv("CREDENTIALS_DIRECTORY", dir)
 	t.Setenv("CHANCERY_TEST_SO", "so-pin-of-alpha")
+
 	for source, refused := range map[string]bool{
 		"": false, "shares:": false, "device": false,
 		"file:" + dir + "/so": true, "file:" + dir + "/none": false,
@@ -119,6 +125,7 @@ func TestSOPINSources(t *testing.T) {
 		var c Config
 		c.HSM.Members = []MemberConfig{{Name: "alpha", Module: "/m.so", Token: "t", PIN: "file:/none", SOPIN: source}}
 		list, err := c.Members()
+
 		got := "refused"
 		switch {
 		case err != nil:
@@ -135,6 +142,7 @@ func TestSOPINSources(t *testing.T) {
 		default:
 			got = ""
 		}
+
 		if got != want {
 			t.Errorf("so_pin %q is %q", source, got)
 		}
@@ -172,6 +180,7 @@ func TestAttack_CFG_01(t *testing.T) {
 		}
 		return path
 	}
+
 	for what, x := range map[string]struct{ text, says string }{
 		"unknown key":        {"acme:\n  validaton: {}\n", "line 2, column 3"},
 		"duplicate key":      {"node_id: a\nnode_id: b\n", "line 2, column 1"},
@@ -191,14 +200,17 @@ func TestAttack_CFG_01(t *testing.T) {
 			}
 		}
 	}
+
 	if _, err := Load("/dev/zero", ""); err == nil {
 		t.Error("a file without an end is a configuration")
 	}
+
 	// A link is followed, as containers mount secrets by links; its target must be for its owner alone.
 	open, link := put("pin", []byte("sesame\n"), 0o644), filepath.Join(dir, "link")
 	if err := errors.Join(os.Chmod(open, 0o644), os.Symlink(open, link)); err != nil {
 		t.Fatal(err)
 	}
+
 	for _, path := range []string{open, link} {
 		s, err := Secret("file:" + path)
 		if err != nil {
@@ -231,6 +243,7 @@ func TestHandedSOPIN(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+
 	for source, want := range map[string]bool{
 		"credential:alpha-so-pin":                      true,
 		"file:" + credentialsFolder + "/alpha-so-pin":  true,

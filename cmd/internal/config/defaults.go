@@ -23,11 +23,13 @@ func (c *Config) fillDefaults() {
 			*v = def
 		}
 	}
+
 	text(&c.Listen.HTTPS, defaultHTTPS)
 	text(&c.Listen.HTTP, defaultHTTP)
 	text(&c.NodeID, defaultNode)
 	text(&c.Database, defaultDatabase)
 	text(&c.Ledger.Journal, defaultJournal)
+
 	if c.Ledger.Anchors == nil {
 		c.Ledger.Anchors = []string{"file:" + filepath.Join(filepath.Dir(c.Ledger.Journal), "checkpoints")}
 	}
@@ -44,6 +46,7 @@ func (c *Config) plainURL() string {
 	if err != nil || u.Hostname() == "" {
 		return ""
 	}
+
 	host := u.Hostname()
 	if _, port, err := net.SplitHostPort(c.Listen.HTTP); err == nil && port != "80" {
 		return "http://" + net.JoinHostPort(host, port)
@@ -51,5 +54,6 @@ func (c *Config) plainURL() string {
 	if u.Port() == "" {
 		return "http://" + u.Host // keeps the brackets of an IPv6 address
 	}
+
 	return "http://" + u.Host[:len(u.Host)-len(u.Port())-1]
 }

@@ -10,14 +10,17 @@ import (
 func TestConfigDefaults(t *testing.T) {
 	load := func(text string) *Config {
 		t.Helper()
+
 		path := filepath.Join(t.TempDir(), "chancery.yaml")
 		if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
 			t.Fatal(err)
 		}
+
 		c, err := LoadChecked(path)
 		if err != nil {
 			t.Fatalf("%s: %v", text, err)
 		}
+
 		return c
 	}
 	c := load("public_url: https://ca.lab\n")

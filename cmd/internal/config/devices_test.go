@@ -14,6 +14,7 @@ func TestDocsDeviceSettings(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	blocks := 0
 	for _, page := range pages {
 		text, err := os.ReadFile(page)
@@ -25,6 +26,7 @@ func TestDocsDeviceSettings(t *testing.T) {
 			t.Run(filepath.Base(page), func(t *testing.T) { checkDeviceSettings(t, block) })
 		}
 	}
+
 	if blocks == 0 {
 		t.Error("the device pages have no settings blocks")
 	}
@@ -32,10 +34,12 @@ func TestDocsDeviceSettings(t *testing.T) {
 
 func checkDeviceSettings(t *testing.T, block string) {
 	t.Helper()
+
 	path := filepath.Join(t.TempDir(), "chancery.yaml")
 	if err := os.WriteFile(path, []byte("public_url: https://ca.lab.internal\n"+block), 0o600); err != nil {
 		t.Fatal(err)
 	}
+
 	c, err := LoadChecked(path)
 	if err != nil {
 		t.Fatal(err)
@@ -44,6 +48,7 @@ func checkDeviceSettings(t *testing.T, block string) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	for _, m := range members {
 		if err := m.Validate(); err != nil {
 			t.Error(err)

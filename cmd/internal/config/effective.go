@@ -43,11 +43,13 @@ func Effective(cfg *Config, files ...string) ([]api.Setting, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	from := map[string]string{}
 	for _, file := range files {
 		if file == "" {
 			continue
 		}
+
 		raw, err := readConfig(file)
 		if err != nil {
 			return nil, err
@@ -56,10 +58,12 @@ func Effective(cfg *Config, files ...string) ([]api.Setting, error) {
 		if err != nil {
 			return nil, fmt.Errorf("%s: %w", file, err)
 		}
+
 		for key, v := range said {
 			from[key] = fmt.Sprintf("%s, line %d", filepath.Base(file), v.line)
 		}
 	}
+
 	var out []api.Setting
 	for key, v := range values {
 		source, said := from[key]
@@ -68,6 +72,7 @@ func Effective(cfg *Config, files ...string) ([]api.Setting, error) {
 		}
 		out = append(out, api.Setting{Key: key, Value: redact(key, v.text), Source: cmp.Or(source, "default")})
 	}
+
 	for key, text := range defaults {
 		setsKey := func(s api.Setting) bool {
 			return s.Key == key || strings.HasPrefix(s.Key, key+".") || strings.HasPrefix(s.Key, key+"[")
@@ -76,6 +81,7 @@ func Effective(cfg *Config, files ...string) ([]api.Setting, error) {
 			out = append(out, api.Setting{Key: key, Value: text, Source: "default"})
 		}
 	}
+
 	slices.SortFunc(out, func(a, b api.Setting) int { return strings.Compare(a.Key, b.Key) })
 	return out, nil
 }
@@ -127,6 +133,7 @@ func redact(key, value string) string {
 	case strings.HasSuffix(key, ".uri"):
 		return pinInURI.ReplaceAllString(value, "${1}xxxxx")
 	}
+
 	kind, _, _ := strings.Cut(value, ":")
 	if !secretKeys.MatchString(key) || slices.Contains([]string{"file", "env", "credential", "shares", "device"}, kind) {
 		return value
@@ -134,6 +141,7 @@ func redact(key, value string) string {
 	if _, err := os.Stat(value); err == nil && filepath.IsAbs(value) { // SOFTHSM2_CONF and similar
 		return value
 	}
+
 	return "(not shown)"
 }
 

@@ -17,6 +17,7 @@ func TestEffectiveConfig(t *testing.T) {
 		}
 		return path
 	}
+
 	base := write("chancery.yaml", `# a comment
 node_id: one
 database: postgres://ca:hunter2@db.example/ca
@@ -31,15 +32,18 @@ notices:
   targets:
     - {name: ops, url: "https://hooks.example/x", secret: "env:OPS"}
 `)
+
 	over := write("over.yaml", "node_id: two\n")
 	cfg, err := Load(base, over)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	values, err := Effective(cfg, base, over)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	got := map[string]string{}
 	for _, v := range values {
 		got[v.Key] = v.Value + " | " + v.Source
@@ -47,6 +51,7 @@ notices:
 			t.Errorf("%s shows a secret", v.Key)
 		}
 	}
+
 	for key, want := range map[string]string{
 		"node_id": "two | over.yaml, line 1", "database": "postgres://ca:xxxxx@db.example/ca | chancery.yaml, line 3",
 		"ledger.journal":                     "/srv/journal/intents | chancery.yaml, line 5",
@@ -60,6 +65,7 @@ notices:
 			t.Errorf("%s is %q, want %q", key, got[key], want)
 		}
 	}
+
 	for _, hidden := range [][2]string{
 		{"database", "postgres://ca@db/ca?password=hunter2"}, {"database", "postgres://ca:x@db/ca?sslmode=disable&sslpassword=hunter2;x"},
 		{"database", "postgres://ca:hunter2#@db/ca"},
@@ -72,6 +78,7 @@ notices:
 			t.Errorf("ATTACK WORKED: %s is shown as %s", hidden[0], got)
 		}
 	}
+
 	for value, want := range map[string]string{
 		"sqlite:/srv/ca.db": "sqlite:/srv/ca.db", "postgres://ca@db/ca?sslmode=require": "postgres://ca@db/ca?sslmode=require",
 		"postgres:///ca?host=/run/postgresql": "postgres:///ca?host=/run/postgresql",
@@ -80,6 +87,7 @@ notices:
 			t.Errorf("%s is shown as %s", value, got)
 		}
 	}
+
 	if _, err := Effective(cfg, base, "nothing.yaml"); err == nil {
 		t.Error("a file that is not there is no error")
 	}

@@ -24,6 +24,7 @@ func (e EnrolConfig) check() error {
 			return fmt.Errorf("enrol.intune_secrets.%s: %w", id, err)
 		}
 	}
+
 	_, err := networksAt("enrol.allow_networks", e.AllowNetworks)
 	return err
 }
@@ -41,5 +42,6 @@ func (e EnrolConfig) IntuneSecret(clientID string) (string, error) {
 		secret, err := read()
 		return strings.TrimSpace(secret), err // unlike a PIN, a secret of Entra has no spaces
 	}
+
 	return "", fmt.Errorf("the setting enrol.intune_secrets has no secret for client_id %s; add it, and restart the server", clientID)
 }

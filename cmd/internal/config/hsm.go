@@ -44,6 +44,7 @@ func (m MemberConfig) applyProfile(to *hsmstore.MemberConfig) error {
 	if m.Profile == "" {
 		return nil
 	}
+
 	text, err := os.ReadFile(m.Profile)
 	if err != nil {
 		return err
@@ -51,9 +52,11 @@ func (m MemberConfig) applyProfile(to *hsmstore.MemberConfig) error {
 	if to.Profile, err = device.Parse(text); err != nil {
 		return fmt.Errorf("%s: %w", m.Profile, err)
 	}
+
 	if to.Profile.NoCopies != "" && m.Replication == "" && !m.WeakUnwrap && to.Role != hsmstore.RoleOffline {
 		to.Replication = hsmstore.ReplicateNative
 	}
+
 	return nil
 }
 
@@ -89,6 +92,7 @@ func (c *Config) Backups() ([]hsmstore.MemberConfig, error) {
 			return nil, exit.Errorf(exit.Config, "%s: the name appears twice", at)
 		}
 	}
+
 	return c.tokens("backups", c.HSM.Backups, c.BackupJournal)
 }
 
@@ -113,11 +117,13 @@ func (c *Config) tokens(key string, list []MemberConfig, journal func(name strin
 			SplitSO:     m.SOPIN == sharesPIN,
 			DeviceSO:    m.SOPIN == DevicePIN,
 		}
+
 		h.Replacement = m.ReplacementSerial
 		h.JournalInParts = c.Archive.After != ""
 		if err := m.applyProfile(&h); err != nil {
 			return nil, exit.Errorf(exit.Config, "%s: profile: %w; chancery hsm qualify --profile writes this file", at, err)
 		}
+
 		if m.URI != "" {
 			u, err := uri.ParseWithScheme("pkcs11", m.URI)
 			if err != nil {
@@ -130,11 +136,13 @@ func (c *Config) tokens(key string, list []MemberConfig, journal func(name strin
 			}
 			h.Module, h.TokenLabel, h.TokenSerial = u.Get("module-path"), u.Get("token"), u.Get("serial")
 		}
+
 		if r := hsmstore.Role(m.Role); r != hsmstore.RoleAll && r != hsmstore.RoleCheckpoint && r != hsmstore.RoleOffline {
 			return nil, exit.Errorf(exit.Config,
 				"%s: role %q is unknown; write checkpoint for a token that holds only its checkpoint key, offline for one that officers "+
 					"activate, or leave it out", at, m.Role)
 		}
+
 		if offline := h.Role == hsmstore.RoleOffline; offline != (m.PIN == sharesPIN) {
 			return nil, exit.Errorf(exit.Config,
 				"%s: role offline and pin: \"shares:\" must be used together: the PIN of an offline member is not stored anywhere; "+
@@ -147,6 +155,7 @@ func (c *Config) tokens(key string, list []MemberConfig, journal func(name strin
 			h.PIN = pin
 			h.PINSource = func() protocol.PINSource { return protocol.PINSource{Name: m.PIN, Written: written(m.PIN)} }
 		}
+
 		if m.SOPIN != "" && !h.SplitSO && !h.DeviceSO {
 			var err error
 			if h.SOPIN, err = c.pin(m.SOPIN); err != nil {
@@ -154,11 +163,13 @@ func (c *Config) tokens(key string, list []MemberConfig, journal func(name strin
 					"%s: so_pin: %w; or \"shares:\", held by officers, or device, opened by the vendor's own quorum", at, err)
 			}
 		}
+
 		for _, k := range slices.Sorted(maps.Keys(m.Env)) {
 			h.Env = append(h.Env, k+"="+m.Env[k])
 		}
 		out = append(out, h)
 	}
+
 	return out, nil
 }
 

@@ -22,6 +22,7 @@ func Load(path, overlay string) (*Config, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	c, err := parseConfig(path, raw)
 	if err != nil {
 		return nil, err
@@ -29,6 +30,7 @@ func Load(path, overlay string) (*Config, error) {
 	if overlay == "" {
 		return c.complete()
 	}
+
 	over, err := readConfig(overlay)
 	if err != nil {
 		return nil, err
@@ -36,10 +38,12 @@ func Load(path, overlay string) (*Config, error) {
 	if _, err := parseConfig(overlay, over); err != nil {
 		return nil, err
 	}
+
 	var base, top map[string]any
 	if err := errors.Join(yamlfile.Decode(raw, &base), yamlfile.Decode(over, &top)); err != nil {
 		return nil, exit.Errorf(exit.Config, "config %s: %w", overlay, err)
 	}
+
 	merged, err := yaml.Marshal(merge(base, top))
 	if err != nil {
 		return nil, exit.Errorf(exit.Config, "config %s: %w", overlay, err)
@@ -47,6 +51,7 @@ func Load(path, overlay string) (*Config, error) {
 	if c, err = parseConfig(overlay, merged); err != nil {
 		return nil, err
 	}
+
 	return c.complete()
 }
 
@@ -83,6 +88,7 @@ func readConfig(path string) ([]byte, error) {
 		return nil, exit.Errorf(exit.Config, "config: %w", err)
 	}
 	defer f.Close()
+
 	raw, err := io.ReadAll(io.LimitReader(f, maxConfig+1))
 	if err == nil && len(raw) > maxConfig {
 		err = fmt.Errorf("%s has more than %d bytes: it is not a configuration file", path, maxConfig)
@@ -90,6 +96,7 @@ func readConfig(path string) ([]byte, error) {
 	if err != nil {
 		return nil, exit.Errorf(exit.Config, "config: %w", err)
 	}
+
 	return raw, nil
 }
 
@@ -98,6 +105,7 @@ func merge(base, top map[string]any) map[string]any {
 	if out == nil {
 		out = map[string]any{}
 	}
+
 	for k, v := range top {
 		b, bok := out[k].(map[string]any)
 		t, tok := v.(map[string]any)
@@ -106,6 +114,7 @@ func merge(base, top map[string]any) map[string]any {
 		}
 		out[k] = v
 	}
+
 	return out
 }
 
@@ -114,6 +123,7 @@ func parseConfig(path string, raw []byte) (*Config, error) {
 	if len(bytes.TrimSpace(raw)) == 0 {
 		return &c, nil
 	}
+
 	if err := checkFeaturesAreAList(raw); err != nil {
 		return nil, exit.Errorf(exit.Config, "config %s: %w", path, err)
 	}
@@ -123,6 +133,7 @@ func parseConfig(path string, raw []byte) (*Config, error) {
 	if err := checkValuesGiven(raw); err != nil {
 		return nil, exit.Errorf(exit.Config, "config %s: %w", path, err)
 	}
+
 	return &c, nil
 }
 
@@ -133,6 +144,7 @@ func checkValuesGiven(raw []byte) error {
 	if err := yamlfile.Decode(raw, &top); err != nil {
 		return err
 	}
+
 	needValues := []string{"features", "database", "node_id", "public_http_url", "listen.https", "listen.http", "ledger.journal"}
 	for _, name := range needValues {
 		section, key := top, name
@@ -144,5 +156,6 @@ func checkValuesGiven(raw []byte) error {
 			return fmt.Errorf("%s has no value; give it one, or remove the line", name)
 		}
 	}
+
 	return nil
 }

@@ -52,6 +52,7 @@ func (c *Config) Guard(key string, allow []string, dev bool, own []string) (*egr
 	if dev {
 		allow = append(slices.Clone(allow), devNetworks...)
 	}
+
 	g := &egress.Guard{Cure: "; if that is intended, list its network in " + key}
 	var err error
 	if g.Allow, err = networksAt(key, allow); err != nil {
@@ -60,6 +61,7 @@ func (c *Config) Guard(key string, allow []string, dev bool, own []string) (*egr
 	if g.Proxy, err = c.Proxy.choice(); err != nil {
 		return nil, err
 	}
+
 	for _, s := range own {
 		l, err := egress.ParseListener(s)
 		if err != nil {
@@ -67,6 +69,7 @@ func (c *Config) Guard(key string, allow []string, dev bool, own []string) (*egr
 		}
 		g.Listen = append(g.Listen, l)
 	}
+
 	return g, nil
 }
 
@@ -78,12 +81,14 @@ func (c *Config) NoticeTargets(g *egress.Guard) (targets []notices.Target, owner
 		}
 		owners = append(owners, notices.Owner{Names: o.Names, Target: o.Target})
 	}
+
 	seen := map[string]bool{}
 	for i, t := range c.Notices.Targets {
 		at := fmt.Sprintf("notices.targets[%d] (%s)", i, t.Name)
 		if !shortName(t.Name) || seen[t.Name] {
 			return nil, nil, fmt.Errorf("%s: name must be a short, unique word", at)
 		}
+
 		seen[t.Name] = true
 		n := notices.Target{Name: t.Name}
 		if n.Events, err = c.events(t); err != nil {
@@ -94,6 +99,7 @@ func (c *Config) NoticeTargets(g *egress.Guard) (targets []notices.Target, owner
 		}
 		targets = append(targets, n)
 	}
+
 	return targets, owners, nil
 }
 
@@ -129,10 +135,12 @@ func (t TargetConfig) sender(g *egress.Guard) (notices.Sender, error) {
 	if (t.URL == "") == (t.SMTP == nil) {
 		return nil, fmt.Errorf("give either url and secret, or smtp")
 	}
+
 	if s := t.SMTP; s != nil {
 		if t.Secret+t.Format != "" {
 			return nil, fmt.Errorf("secret and format are for webhooks; a mail server has username and password")
 		}
+
 		m := notices.MailConfig{Address: s.Address, Security: notices.Security(s.Security), Username: s.Username, From: s.From, To: s.To}
 		if s.Password != "" {
 			password, err := Secret(s.Password)
@@ -141,12 +149,15 @@ func (t TargetConfig) sender(g *egress.Guard) (notices.Sender, error) {
 			}
 			m.Password = password
 		}
+
 		out, err := notices.NewMail(m, g)
 		if err != nil {
 			return nil, fmt.Errorf("smtp.%w", err)
 		}
+
 		return out, nil
 	}
+
 	return t.webhook(g)
 }
 
@@ -165,6 +176,7 @@ func (t TargetConfig) webhook(g *egress.Guard) (notices.Sender, error) {
 	default:
 		return nil, fmt.Errorf("format: %q is unknown; allowed: %s, %s, %s", t.Format, notices.Standard, notices.Slack, notices.Teams)
 	}
+
 	key, err := Secret(t.Secret)
 	if err != nil {
 		return nil, fmt.Errorf("secret: %w", err)
@@ -173,6 +185,7 @@ func (t TargetConfig) webhook(g *egress.Guard) (notices.Sender, error) {
 	if err != nil {
 		return nil, fmt.Errorf("url: %w", err)
 	}
+
 	return out, nil
 }
 
@@ -182,6 +195,7 @@ func (c *Config) checkNotices() error {
 	if err != nil {
 		return err
 	}
+
 	targets, owners, err := c.NoticeTargets(g)
 	if err != nil {
 		return err
@@ -189,12 +203,14 @@ func (c *Config) checkNotices() error {
 	if _, err = notices.New(notices.Config{Targets: targets, Owners: owners}); err != nil {
 		return err
 	}
+
 	if g, err = c.Guard("publish.allow_networks", c.Publish.AllowNetworks, false, nil); err == nil {
 		_, err = c.PublishTargets(g)
 	}
 	if err == nil {
 		_, err = c.BackupSites(g)
 	}
+
 	return err
 }
 
@@ -203,17 +219,21 @@ func (c *Config) NoticeSummaries() (out []notices.TargetSummary) {
 	for _, t := range c.Notices.Targets {
 		s := notices.TargetSummary{Name: t.Name, Mail: t.SMTP != nil}
 		s.Events, _ = c.events(t) // checked when the server started
+
 		if s.Mail {
 			s.To = strings.Join(t.SMTP.To, ", ")
 		} else if u, err := url.Parse(t.URL); err == nil {
 			s.To = u.Host
 		}
+
 		for _, o := range c.Owners {
 			if o.Target == t.Name {
 				s.Names = append(s.Names, o.Names...)
 			}
 		}
+
 		out = append(out, s)
 	}
+
 	return out
 }

@@ -16,11 +16,13 @@ func TestExamplesOfNotices(t *testing.T) {
 		}
 		raw = append(raw, text...)
 	}
+
 	found := 0
 	for i, block := range strings.Split(string(raw), "\n```\n") {
 		if i%2 == 0 || !strings.HasPrefix(block, "notices:") && !strings.HasPrefix(block, "publish:") {
 			continue
 		}
+
 		found++
 		c, err := parseConfig("example.yaml", []byte(block))
 		if err == nil {
@@ -30,6 +32,7 @@ func TestExamplesOfNotices(t *testing.T) {
 			t.Errorf("%v in\n%s", err, block)
 		}
 	}
+
 	if found != 2 {
 		t.Errorf("%d examples", found)
 	}

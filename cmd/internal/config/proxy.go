@@ -34,10 +34,12 @@ func (p ProxyConfig) choice() (egress.ProxyFunc, error) {
 	if p.Username == "" {
 		return nil, errors.New("proxy.username: it is missing, although there is a password")
 	}
+
 	password, err := Secret(p.Password)
 	if err != nil {
 		return nil, fmt.Errorf("proxy.password: %w", err)
 	}
+
 	return func(target *url.URL) (*url.URL, error) {
 		proxy, err := choose(target)
 		if proxy == nil {
@@ -58,15 +60,18 @@ func (p ProxyConfig) hosts() (egress.ProxyFunc, error) {
 			return nil, fmt.Errorf("proxy.direct[%d]: %q is not one domain, address or network such as 10.0.0.0/8", i, entry)
 		}
 	}
+
 	switch p.URL {
 	case "none":
 		return nil, nil
 	case "":
 		return egress.Environment(p.Direct...), nil
 	}
+
 	if err := checkProxyURL(p.URL); err != nil {
 		return nil, fmt.Errorf("proxy.url: %w", err)
 	}
+
 	rules := httpproxy.Config{HTTPProxy: p.URL, HTTPSProxy: p.URL, NoProxy: strings.Join(p.Direct, ",")}
 	return rules.ProxyFunc(), nil
 }
@@ -82,8 +87,10 @@ func checkProxyURL(text string) error {
 	case strings.Trim(u.Path, "/") != "" || u.RawQuery != "":
 		return errors.New("it has a path; give the proxy itself, as automatic configuration (PAC) is not supported")
 	}
+
 	if _, err := strconv.ParseUint(cmp.Or(u.Port(), "80"), 10, 16); err != nil {
 		return errors.New("its port is above 65535")
 	}
+
 	return nil
 }

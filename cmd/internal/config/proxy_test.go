@@ -11,9 +11,11 @@ func TestProxy(t *testing.T) {
 	for _, name := range []string{"https_proxy", "HTTP_PROXY", "http_proxy", "no_proxy"} {
 		t.Setenv(name, "")
 	}
+
 	t.Setenv("HTTPS_PROXY", "env.example:3128")
 	t.Setenv("NO_PROXY", "wiki.corp")
 	t.Setenv("WORD", "a@b")
+
 	for _, c := range []struct{ settings, host, want string }{
 		{"{}", "chat.example", "http://env.example:3128"},
 		{"{}", "wiki.corp", "<nil>"},
@@ -35,11 +37,13 @@ func TestProxy(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		var proxy *url.URL
 		g, err := cfg.Guard("key", nil, false, nil)
 		if err == nil && g.Proxy != nil {
 			proxy, err = g.Proxy(&url.URL{Scheme: "https", Host: c.host})
 		}
+
 		got := fmt.Sprint(proxy)
 		if err != nil {
 			got = err.Error()

@@ -63,6 +63,7 @@ func publishTargets(key string, list []PublishTargetConfig, g *egress.Guard) (ma
 		}
 		out[t.Name] = target
 	}
+
 	return out, nil
 }
 
@@ -73,6 +74,7 @@ func (t PublishTargetConfig) target(g *egress.Guard) (publish.Target, error) {
 			ways++
 		}
 	}
+
 	switch {
 	case ways != 1:
 		return nil, errors.New("give one of url, s3 and folder")
@@ -87,6 +89,7 @@ func (t PublishTargetConfig) target(g *egress.Guard) (publish.Target, error) {
 		if err != nil {
 			return nil, fmt.Errorf("s3.secret_key: %w", err)
 		}
+
 		out, err := publish.NewS3(publish.Bucket{
 			Endpoint:  t.S3.Endpoint,
 			Region:    t.S3.Region,
@@ -98,8 +101,10 @@ func (t PublishTargetConfig) target(g *egress.Guard) (publish.Target, error) {
 		if err != nil {
 			return nil, fmt.Errorf("s3.%w", err)
 		}
+
 		return out, nil
 	}
+
 	authorize, err := t.authorization()
 	if err != nil {
 		return nil, err
@@ -108,6 +113,7 @@ func (t PublishTargetConfig) target(g *egress.Guard) (publish.Target, error) {
 	if err != nil {
 		return nil, fmt.Errorf("url: %w", err)
 	}
+
 	return out, nil
 }
 
@@ -132,5 +138,6 @@ func (t PublishTargetConfig) authorization() (func() (string, error), error) {
 			return "Basic " + base64.StdEncoding.EncodeToString([]byte(t.Username+":"+password)), err
 		}, nil
 	}
+
 	return nil, nil
 }

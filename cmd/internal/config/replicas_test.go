@@ -46,6 +46,7 @@ func TestOnlyTheOperatorsOwnFileHasATime(t *testing.T) {
 	if err := os.WriteFile(file, []byte("1234"), 0o600); err != nil {
 		t.Fatal(err)
 	}
+
 	for source, known := range map[string]bool{"file:" + file: true, "credential:only-a-copy": false, "env:" + file: false} {
 		if at := written(source); at.IsZero() == known {
 			t.Errorf("%s: %v", source, at)

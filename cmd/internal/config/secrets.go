@@ -20,6 +20,7 @@ func Secret(s string) (hsmconfig.Secret, error) {
 	if rest == "" {
 		return nil, errors.New("it is missing; allowed: file:PATH, env:NAME, credential:NAME")
 	}
+
 	switch kind {
 	case "file":
 		return hsmconfig.FileSecret(rest), nil
@@ -36,6 +37,7 @@ func Secret(s string) (hsmconfig.Secret, error) {
 			return "", fmt.Errorf("environment variable %s is empty", rest)
 		}, nil
 	}
+
 	return nil, fmt.Errorf("kind %q is unknown; allowed: file:PATH, env:NAME, credential:NAME", kind)
 }
 
@@ -71,10 +73,12 @@ func written(source string) time.Time {
 	case "env":
 		return time.Time{}
 	}
+
 	st, err := os.Stat(path)
 	if err != nil {
 		return time.Time{}
 	}
+
 	return st.ModTime().UTC()
 }
 
@@ -91,6 +95,7 @@ func readable(source string) bool {
 	default:
 		return false
 	}
+
 	f, err := os.Open(path)
 	if err != nil {
 		return false

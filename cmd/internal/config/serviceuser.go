@@ -21,6 +21,7 @@ func (c *Config) BecomeServiceUser(needs ...func(MemberConfig) string) error {
 	if os.Geteuid() != 0 {
 		return nil
 	}
+
 	folder := filepath.Dir(c.Ledger.Journal)
 	st, err := os.Stat(folder)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -29,14 +30,17 @@ func (c *Config) BecomeServiceUser(needs ...func(MemberConfig) string) error {
 	if err != nil {
 		return fmt.Errorf("folder of ledger.journal: %w", err)
 	}
+
 	owner, ok := st.Sys().(*syscall.Stat_t)
 	if !ok || owner.Uid == 0 {
 		return nil
 	}
+
 	c.preloadPINs(needs)
 	if err := switchUser(strconv.Itoa(int(owner.Uid))); err != nil {
 		return fmt.Errorf("%s belongs to another user, but the command cannot switch to that user: %w", folder, err)
 	}
+
 	return nil
 }
 
@@ -84,28 +88,34 @@ func switchUser(uid string) error {
 	if err != nil {
 		return err
 	}
+
 	groups := make([]int, len(ids))
 	for i, id := range ids {
 		if groups[i], err = strconv.Atoi(id); err != nil {
 			return err
 		}
 	}
+
 	id, err := strconv.Atoi(u.Uid)
 	if err != nil {
 		return err
 	}
+
 	group, err := strconv.Atoi(u.Gid)
 	if err != nil {
 		return err
 	}
+
 	// Groups first: afterwards the process may no longer change them. Go does each for all threads.
 	if err := errors.Join(syscall.Setgroups(groups), syscall.Setgid(group), syscall.Setuid(id)); err != nil {
 		return err
 	}
+
 	for name, value := range map[string]string{"HOME": u.HomeDir, "USER": u.Username, "LOGNAME": u.Username} { // SoftHSM looks below HOME
 		if err := os.Setenv(name, value); err != nil {
 			return err
 		}
 	}
+
 	return nil
 }

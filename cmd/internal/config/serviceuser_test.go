@@ -27,14 +27,17 @@ func TestBecomeServiceUser(t *testing.T) {
 		if len(c.held) != 1 {
 			t.Errorf("%d PINs are held; a command that is no ceremony needs one", len(c.held))
 		}
+
 		read, err := c.pin(pin)
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		got, err := read()
 		if _, direct := os.ReadFile(filepath.Join(dir, "pin")); direct == nil {
 			t.Error("the PIN's file can still be read")
 		}
+
 		fmt.Printf("pin %s %v, user %d, group %d, %s\n", got, err, os.Getuid(), os.Getgid(), os.Getenv("HOME"))
 		if err := os.WriteFile(c.Ledger.Journal, nil, 0o600); err != nil {
 			t.Error(err)
@@ -42,15 +45,19 @@ func TestBecomeServiceUser(t *testing.T) {
 		if syscall.Setuid(0) == nil {
 			t.Error("the process can become root again")
 		}
+
 		return
 	}
+
 	if os.Geteuid() != 0 {
 		t.Skip("only root can become another user; test/machine/run.sh shows it with the package")
 	}
+
 	u, err := user.Lookup("nobody")
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	uid, _ := strconv.Atoi(u.Uid)
 	gid, _ := strconv.Atoi(u.Gid)
 	dir, err := os.MkdirTemp("", "service") // t.TempDir is closed to others
@@ -58,6 +65,7 @@ func TestBecomeServiceUser(t *testing.T) {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { os.RemoveAll(dir) })
+
 	journal := filepath.Join(dir, "journal")
 	for _, err := range []error{
 		os.Chmod(dir, 0o755), os.Mkdir(journal, 0o700), os.Chown(journal, uid, gid),
@@ -68,6 +76,7 @@ func TestBecomeServiceUser(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+
 	c := exec.Command(os.Args[0], "-test.run=^TestBecomeServiceUser$", "-test.v")
 	c.Env = append(os.Environ(), marker+"="+dir)
 	out, err := c.CombinedOutput()

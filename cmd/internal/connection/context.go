@@ -58,6 +58,7 @@ func folder() (string, error) {
 	if dir := os.Getenv("CHANCERY_CONFIG_DIR"); dir != "" {
 		return filepath.Abs(filepath.Join(dir, "contexts"))
 	}
+
 	base, err := os.UserConfigDir()
 	if runtime.GOOS == "darwin" {
 		base, err = os.UserHomeDir()
@@ -66,6 +67,7 @@ func folder() (string, error) {
 	if err != nil {
 		return "", fmt.Errorf("there is no folder for logins: %w; set CHANCERY_CONFIG_DIR", err)
 	}
+
 	return filepath.Join(base, "chancery", "contexts"), nil
 }
 
@@ -93,10 +95,12 @@ func Load(name string) (*Context, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	dir, err := folder()
 	if err != nil {
 		return nil, err
 	}
+
 	path := filepath.Join(dir, name+".json")
 	text, err := ReadFile(path)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -105,15 +109,18 @@ func Load(name string) (*Context, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	c := &Context{Name: name, dir: dir}
 	if json.Unmarshal(textfile.Text(text), c) == nil { // its error could quote the token
 		c.Server, _ = ParseServer(c.Server)
 	} else {
 		c.Server = ""
 	}
+
 	if c.Server == "" {
 		return nil, exit.Errorf(exit.Config, "%s is damaged; remove it, and log in again", path)
 	}
+
 	return c, nil
 }
 
@@ -127,6 +134,7 @@ func List() ([]*Context, error) {
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return nil, err
 	}
+
 	var all []*Context
 	for _, f := range files {
 		name, ok := strings.CutSuffix(f.Name(), ".json")
@@ -139,6 +147,7 @@ func List() ([]*Context, error) {
 		}
 		all = append(all, c)
 	}
+
 	return all, nil
 }
 
@@ -169,19 +178,23 @@ func ForServer(url string) (*Context, error) {
 	if err != nil {
 		return nil, nil // no context can be for it
 	}
+
 	all, err := List()
 	all = slices.DeleteFunc(all, func(c *Context) bool { return c.Server != server })
 	if len(all) == 0 {
 		return nil, err
 	}
+
 	for _, name := range []string{strings.ToLower(os.Getenv(ContextVariable)), CurrentName()} {
 		if i := slices.IndexFunc(all, func(c *Context) bool { return c.Name == name }); i >= 0 {
 			return all[i], nil
 		}
 	}
+
 	if len(all) > 1 {
 		return nil, exit.Errorf(exit.Usage, "%d contexts are for %s; choose one with --context", len(all), server)
 	}
+
 	return all[0], nil
 }
 
@@ -201,22 +214,26 @@ func (c *Context) Save(roots []byte) (err error) {
 	if c.dir, err = Prepare(); err != nil {
 		return err
 	}
+
 	c.Pinned = roots != nil
 	text, err := json.Marshal(c, jsontext.WithIndent("  "))
 	if err != nil {
 		return err
 	}
+
 	path := filepath.Join(c.dir, c.Name+".json")
 	if old, err := Load(c.Name); err == nil && old.Server != c.Server { // its credential must never meet the new roots
 		if err := os.Remove(path); err != nil {
 			return err
 		}
 	}
+
 	if c.Pinned {
 		if err := safefile.Write(c.RootsFile(), roots, 0o644); err != nil {
 			return err
 		}
 	}
+
 	return safefile.Write(path, append(text, '\n'), 0o600)
 }
 

@@ -32,6 +32,7 @@ func ParseFingerprints(texts []string) (map[[32]byte]bool, error) {
 		}
 		wanted[[32]byte(sum)] = true
 	}
+
 	return wanted, nil
 }
 
@@ -61,6 +62,7 @@ func fetchRoots(ctx context.Context, base string) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	client := &http.Client{
 		Timeout:   30 * time.Second,
 		Transport: egress.ByEnvironment(&http.Transport{TLSClientConfig: &tls.Config{InsecureSkipVerify: true}}),
@@ -70,6 +72,7 @@ func fetchRoots(ctx context.Context, base string) ([]byte, error) {
 		return nil, fmt.Errorf("asking %s: %w", base, exit.RootCause(err))
 	}
 	defer resp.Body.Close()
+
 	text, err := io.ReadAll(io.LimitReader(resp.Body, maxRoots))
 	if err == nil && resp.StatusCode != http.StatusOK {
 		err = errors.New(resp.Status)
@@ -77,6 +80,7 @@ func fetchRoots(ctx context.Context, base string) ([]byte, error) {
 	if err != nil {
 		return nil, fmt.Errorf("asking %s: %w", req.URL, err)
 	}
+
 	return text, nil
 }
 
@@ -87,11 +91,13 @@ func pickRoots(text []byte, wanted map[[32]byte]bool) (out []*x509.Certificate, 
 	if err != nil {
 		return nil, fmt.Errorf("the server's answer: %w", err)
 	}
+
 	for _, der := range all {
 		h := sha256.Sum256(der)
 		if !wanted[h] || seen[h] {
 			continue
 		}
+
 		cert, err := certfile.Parse(der)
 		if err != nil {
 			return nil, fmt.Errorf("the certificate with that fingerprint cannot be read: %w", err)
@@ -99,13 +105,16 @@ func pickRoots(text []byte, wanted map[[32]byte]bool) (out []*x509.Certificate, 
 		if cert.Version >= 3 && !cert.IsCA || !bytes.Equal(cert.RawIssuer, cert.RawSubject) { // version 1 has no extensions
 			return nil, errors.New("the certificate with that fingerprint is not a root; ask for the root's")
 		}
+
 		seen[h] = true
 		out = append(out, cert)
 	}
+
 	if len(out) < len(wanted) {
 		return nil, fmt.Errorf(
 			"the server has no root for %d of the fingerprints; nothing was accepted. Is it the right server, and the right fingerprint?",
 			len(wanted)-len(out))
 	}
+
 	return out, nil
 }

@@ -112,6 +112,7 @@ func (t *Target) Resolve(h Habits) error {
 	if t.Server != "" && t.Context != "" {
 		return exit.Errorf(exit.Usage, "--context and --server both name a server; give one of them")
 	}
+
 	found := *t
 	if err := found.find(h); err != nil {
 		return err
@@ -119,6 +120,7 @@ func (t *Target) Resolve(h Habits) error {
 	if err := found.Check(); err != nil {
 		return err
 	}
+
 	*t = found
 	return nil
 }
@@ -132,15 +134,18 @@ func (t *Target) find(h Habits) error {
 		t.use(stored, false)
 		return nil
 	}
+
 	flagRoots := t.Roots
 	t.readVariables(h)
 	stored, err := t.findContext(t.Credential == Credential{} && !h.Vouched)
 	if err != nil || stored == nil {
 		return err
 	}
+
 	if t.Credential == (Credential{}) && !h.Vouched {
 		t.Roots = flagRoots
 	}
+
 	t.use(stored, h.Vouched)
 	return nil
 }
@@ -154,12 +159,14 @@ func (t *Target) findContext(needsCredential bool) (*Context, error) {
 		}
 		return current, err
 	}
+
 	if needsCredential {
 		return ForServer(t.Server)
 	}
 	if t.Roots != "" {
 		return nil, nil
 	}
+
 	found, _ := ForServer(t.Server) // without one, the system's roots apply
 	return found, nil
 }
@@ -172,10 +179,12 @@ func (t *Target) readVariables(h Habits) {
 		t.Server = os.Getenv(ServerVariable)
 		t.Source = ServerVariable
 	}
+
 	t.Roots = cmp.Or(t.Roots, os.Getenv(rootsVariable))
 	if !h.MixVariables && (h.Vouched || t.Credential != Credential{}) {
 		return
 	}
+
 	t.Token = cmp.Or(t.Token, os.Getenv(TokenVariable))
 	t.TokenFile = cmp.Or(t.TokenFile, os.Getenv(TokenFileVariable))
 	t.ClientCert = cmp.Or(t.ClientCert, os.Getenv("CHANCERY_CLIENT_CERT"))
@@ -225,6 +234,7 @@ func (t *Target) Unauthorized(err error) error {
 		return fmt.Errorf("%w; the credential came from %s; store a valid token: %s login --context %s --token-file FILE",
 			err, origin, cmdline.Name(), t.Context)
 	}
+
 	return fmt.Errorf("%w; the credential came from %s", err, origin)
 }
 
@@ -236,6 +246,7 @@ func (t *Target) origin() string {
 		}
 		return flag
 	}
+
 	switch {
 	case t.stored:
 		return "the context " + t.Context
@@ -250,6 +261,7 @@ func (t *Target) origin() string {
 	case t.TokenFile != "":
 		return either(t.TokenFile, TokenFileVariable, "the file "+t.TokenFile)
 	}
+
 	return ""
 }
 
@@ -275,6 +287,7 @@ func (t *Target) Bearer() (string, error) {
 	case t.TokenFile == "-":
 		return "", exit.Errorf(exit.Usage, "only login reads a token from standard input; log in, or set CHANCERY_TOKEN")
 	}
+
 	text, err := ReadFile(t.TokenFile)
 	if err != nil && cmdline.HasToken(t.TokenFile) {
 		return "", exit.Errorf(exit.Auth, "API token: --token-file and %s take the name of a file; put the token itself in %s",
@@ -283,6 +296,7 @@ func (t *Target) Bearer() (string, error) {
 	if err != nil {
 		return "", exit.Errorf(exit.Auth, "API token: %w", err)
 	}
+
 	return ParseToken(text)
 }
 
@@ -321,16 +335,19 @@ func (t *Target) Pool() (*x509.CertPool, error) {
 	if text == nil && t.Roots == "" {
 		return nil, nil
 	}
+
 	if text == nil {
 		var err error
 		if text, err = ReadFile(t.Roots); err != nil {
 			return nil, fmt.Errorf("trusted roots: %w", err)
 		}
 	}
+
 	pool := certfile.Pool(text)
 	if pool == nil {
 		return nil, fmt.Errorf("trusted roots: %s holds no PEM certificate", t.Roots)
 	}
+
 	return pool, nil
 }
 
@@ -340,10 +357,12 @@ func (t *Target) Transport() (http.RoundTripper, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	transport := &http.Transport{TLSClientConfig: &tls.Config{RootCAs: pool}, MaxIdleConnsPerHost: 64, IdleConnTimeout: time.Minute}
 	if t.ClientCert == "" {
 		return egress.ByEnvironment(transport), nil
 	}
+
 	load := func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { // reloaded for each connection, as it may be renewed
 		pair, err := certfile.LoadKeyPair(t.ClientCert, t.ClientKey)
 		return &pair, err
@@ -362,6 +381,7 @@ func ParseServer(text string) (string, error) {
 	if !strings.Contains(text, "://") {
 		full = "https://" + text
 	}
+
 	u, err := url.Parse(full)
 	if err != nil {
 		return "", exit.Errorf(exit.Usage, "%.200q is not the URL of a server, such as https://ca.example", text)
@@ -369,12 +389,14 @@ func ParseServer(text string) (string, error) {
 	if u.Scheme != "https" {
 		return "", exit.Errorf(exit.Usage, "%.200q must begin with https://, like the address of the console", text)
 	}
+
 	host := strings.TrimSuffix(strings.TrimSuffix(strings.ToLower(u.Host), ":443"), ":")
 	page := strings.HasPrefix(u.Path+"/", "/console/")
 	more := u.User != nil || !page && (strings.Trim(u.Path, "/") != "" || u.RawQuery != "")
 	if more || !hostPattern.MatchString(host) || strings.HasSuffix(host, ":443") {
 		return "", exit.Errorf(exit.Usage, "the URL of a server has a host and a port only, such as https://ca.example:8443")
 	}
+
 	return "https://" + host, nil
 }
 

@@ -12,11 +12,13 @@ import (
 // store makes the contexts prod and test, of which prod is the current one.
 func store(t *testing.T) {
 	t.Helper()
+
 	for _, variable := range os.Environ() {
 		if name, _, _ := strings.Cut(variable, "="); strings.HasPrefix(name, "CHANCERY_") {
 			t.Setenv(name, "")
 		}
 	}
+
 	t.Setenv("CHANCERY_CONFIG_DIR", t.TempDir())
 	for _, name := range []string{"test", "prod"} {
 		c := connection.Context{Name: name, Server: "https://" + name + ".example", Token: name + "-token"}
@@ -62,9 +64,11 @@ func TestPrecedence(t *testing.T) {
 				name, value, _ := strings.Cut(pair, "=")
 				t.Setenv("CHANCERY_"+name, value)
 			}
+
 			if err := c.flags.Resolve(c.habits); err != nil {
 				t.Fatal(err)
 			}
+
 			token, err := c.flags.Bearer()
 			if got := c.flags.Server + " " + token + " " + filepath.Base(c.flags.Roots); got != c.want || err != nil {
 				t.Errorf("got %q, %v; want %q", got, err, c.want)
@@ -79,6 +83,7 @@ func TestRunningProgramFollowsItsContext(t *testing.T) {
 	if err := running.Resolve(connection.Habits{}); err != nil {
 		t.Fatal(err)
 	}
+
 	for _, next := range []struct{ server, want string }{{"https://prod.example", "next"}, {"https://other.example", ""}} {
 		c := connection.Context{Name: "prod", Server: next.server, Token: "next"}
 		if err := c.Save(nil); err != nil {
@@ -94,6 +99,7 @@ func FuzzParseServer(f *testing.F) {
 	for _, seed := range []string{"ca.example", "HTTPS://CA.example:443/console/keys?q=1", "https://[::1]:8443/", "http://x", "a@b"} {
 		f.Add(seed)
 	}
+
 	f.Fuzz(func(t *testing.T, text string) {
 		server, err := connection.ParseServer(text)
 		if err != nil {

@@ -71,6 +71,7 @@ func (l *fullExport) keys(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+
 	err = writeLines(l.x, "keys.jsonl", keys, func(k hsmstore.KeyRecord) exportedKey {
 		id := k.ID[:]
 		if k.Adopted != nil {
@@ -84,10 +85,12 @@ func (l *fullExport) keys(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+
 	members, err := l.st.Cluster().Members(ctx)
 	if err != nil {
 		return err
 	}
+
 	return writeLines(l.x, "hsms.jsonl", members, func(m hsmstore.MemberRecord) exportedHSM {
 		return exportedHSM{Name: m.Name, Serial: m.Serial, Label: m.Label, Standing: string(m.Standing)}
 	})
@@ -98,6 +101,7 @@ func (l *fullExport) credentials(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+
 	err = writeLines(l.x, "service-accounts.jsonl", machines, func(m admin.Machine) exportedMachine {
 		return exportedMachine{
 			RenewedMachine: m.Renewed(), Kind: m.Kind, Created: m.Created, Expires: m.Expires, Revoked: m.Revoked,
@@ -107,10 +111,12 @@ func (l *fullExport) credentials(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+
 	people, err := l.st.Logins().Confirmed(ctx)
 	if err != nil {
 		return err
 	}
+
 	return writeLines(l.x, "logins.jsonl", people, func(one logins.Login) exportedLogin {
 		return exportedLogin{ID: one.ID, Kind: one.Kind, Person: one.Subject, Created: one.Created, Expires: one.Expires}
 	})

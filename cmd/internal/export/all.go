@@ -51,19 +51,23 @@ func (l *fullExport) run(ctx context.Context) (err error) {
 	if l.issuers, err = l.st.CA().Issuers(ctx); err != nil {
 		return err
 	}
+
 	for _, i := range l.issuers {
 		if err := l.issuer(ctx, i); err != nil {
 			return fmt.Errorf("issuer %s: %w", i.Name, err)
 		}
 	}
+
 	if err := l.indexes(l.issuers, func() error { return errors.Join(l.certificates(ctx), l.foreignCertificates(ctx)) }); err != nil {
 		return err
 	}
+
 	for _, write := range []func(context.Context) error{l.policies, l.keys, l.credentials, l.featureFiles} {
 		if err := write(ctx); err != nil {
 			return err
 		}
 	}
+
 	return errors.Join(l.x.put("README.txt", l.readme()), l.x.sync())
 }
 
@@ -112,6 +116,7 @@ func (l *fullExport) issuer(ctx context.Context, i ca.IssuerRecord) error {
 		up = *next
 		chain = append(chain, certfile.PEM(up.DER)...)
 	}
+
 	files := map[string][]byte{
 		"certificate.pem": certfile.PEM(i.DER),
 		"chain.pem":       chain,
@@ -122,14 +127,17 @@ func (l *fullExport) issuer(ctx context.Context, i ca.IssuerRecord) error {
 	for n, c := range i.Cross {
 		files[fmt.Sprintf("cross-%d.pem", n+1)] = certfile.PEM(append([][]byte{c.DER}, c.Above...)...)
 	}
+
 	for _, s := range i.Subordinates {
 		file := "subordinate-" + s.Name + ".pem"
 		files[file] = append(certfile.PEM(s.DER), files[file]...)
 	}
+
 	list, err := l.st.CA().CRLs(ctx, i.SPKI)
 	if err != nil {
 		return err
 	}
+
 	for _, r := range list {
 		der, err := l.st.CA().CRLBytes(ctx, i.SPKI, r.Shard, false)
 		if err != nil {
@@ -139,11 +147,13 @@ func (l *fullExport) issuer(ctx context.Context, i ca.IssuerRecord) error {
 			files[fmt.Sprintf("crl-%d.crl", r.Shard)] = der
 		}
 	}
+
 	for name, b := range files {
 		if err := l.x.put(dir+name, b); err != nil {
 			return err
 		}
 	}
+
 	return nil
 }
 
@@ -185,6 +195,7 @@ func (l *fullExport) certificates(ctx context.Context) error {
 	for _, i := range l.issuers {
 		names[i.SPKI] = i.Name
 	}
+
 	after := uint64(0)
 	for part := 1; ; part++ {
 		lines := make([]exportedCertificate, 0, exportPartSize)
@@ -193,12 +204,14 @@ func (l *fullExport) certificates(ctx context.Context) error {
 			if err != nil {
 				return err
 			}
+
 			for _, s := range page {
 				after = s.Done
 				if err := l.line(s.Issuer,
 					ca.ForeignCertificate{Serial: s.Serial, NotAfter: s.NotAfter, DER: s.DER, Revoked: s.Revoked}); err != nil {
 					return err
 				}
+
 				one := exportedCertificate{
 					Serial:      hex.EncodeToString(s.Serial),
 					Issuer:      names[s.Issuer],
@@ -213,16 +226,19 @@ func (l *fullExport) certificates(ctx context.Context) error {
 				}
 				lines = append(lines, one)
 			}
+
 			if len(page) == 0 {
 				break
 			}
 		}
+
 		l.count += len(lines)
 		l.progress("certificates: %d", l.count)
 		name := "certificates/newest.jsonl"
 		if len(lines) == exportPartSize {
 			name = fmt.Sprintf("certificates/%06d.jsonl", part)
 		}
+
 		err := l.x.stream(name, func(w io.Writer) error {
 			enc := plaintext.NewJSONEncoder(w)
 			for _, one := range lines {
@@ -246,6 +262,7 @@ func (l *fullExport) foreignCertificates(ctx context.Context) error {
 			if err := l.line(issuer, c); err != nil || c.DER == nil {
 				return err
 			}
+
 			l.foreign++
 			one := exportedCertificate{Serial: hex.EncodeToString(c.Serial), NotAfter: c.NotAfter, Certificate: string(certfile.PEM(c.DER))}
 			for _, i := range l.issuers {
@@ -253,6 +270,7 @@ func (l *fullExport) foreignCertificates(ctx context.Context) error {
 					one.Issuer = i.Name
 				}
 			}
+
 			return enc.Encode(one)
 		})
 	})
@@ -264,6 +282,7 @@ func (l *fullExport) line(issuer [32]byte, c ca.ForeignCertificate) error {
 	if w == nil { // of an issuer that was never adopted
 		return nil
 	}
+
 	status, revoked := "V", ""
 	switch {
 	case c.Revoked != nil:
@@ -276,11 +295,13 @@ func (l *fullExport) line(issuer [32]byte, c ca.ForeignCertificate) error {
 	case l.now.After(c.NotAfter):
 		status = "E"
 	}
+
 	serial := strings.ToUpper(hex.EncodeToString(c.Serial))
 	subject := serial // openssl writes that for an empty one, and compares
 	if cert, err := certfile.Parse(c.DER); err == nil && len(cert.Subject.Names) > 0 {
 		subject = oneLine(cert)
 	}
+
 	_, err := fmt.Fprintf(w, "%s\t%s\t%s\t%s\tunknown\t%s\n", status, indexTime(c.NotAfter), revoked, serial, subject)
 	return err
 }
@@ -314,6 +335,7 @@ func oneLine(c *x509.Certificate) string {
 			name = a.Type.String()
 		}
 		b.WriteString("/" + name + "=")
+
 		for _, o := range []byte(fmt.Sprint(a.Value)) {
 			if o < ' ' || o > '~' {
 				fmt.Fprintf(&b, "\\x%02X", o)
@@ -322,6 +344,7 @@ func oneLine(c *x509.Certificate) string {
 			}
 		}
 	}
+
 	return b.String()
 }
 
@@ -337,6 +360,7 @@ func (l *fullExport) policies(ctx context.Context) error {
 			return err
 		}
 	}
+
 	return nil
 }
 

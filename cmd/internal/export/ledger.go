@@ -69,10 +69,12 @@ func Open(
 		if err != nil {
 			return nil, err
 		}
+
 		e := &Snapshot{st: st, progress: progress}
 		if err := e.begin(ctx); err != nil {
 			return nil, errors.Join(err, st.Close())
 		}
+
 		over := time.Now().After(end)
 		if e.Size == 0 && over {
 			return nil, errors.Join(errors.New("the ledger has no signed checkpoint yet; start the server once"), st.Close())
@@ -80,10 +82,12 @@ func Open(
 		if e.Size == e.head || over {
 			return e, nil
 		}
+
 		progress("waiting for a checkpoint of all %d entries", e.head)
 		if err := st.Close(); err != nil {
 			return nil, err
 		}
+
 		select {
 		case <-ctx.Done():
 			return nil, ctx.Err()
@@ -104,14 +108,17 @@ func (e *Snapshot) begin(ctx context.Context) error {
 	if e.head = head.Size; e.head == 0 {
 		return errors.New("the ledger is empty")
 	}
+
 	var keys [][]byte
 	if e.id, e.Origin, keys, err = CheckpointKeys(ctx, e.st); err != nil {
 		return err
 	}
+
 	archived, err := e.st.History().Size(ctx)
 	if err != nil {
 		return err
 	}
+
 	err = e.st.CheckpointsBetween(ctx, archived, head.Size, func(size uint64, _, note string) error {
 		if note != "" {
 			e.note, e.Size = note, size
@@ -121,9 +128,11 @@ func (e *Snapshot) begin(ctx context.Context) error {
 	if err != nil || e.note == "" {
 		return err
 	}
+
 	if _, err := audit.OpenCheckpoint(e.note, e.Origin, keys); err != nil {
 		return fmt.Errorf("%w: the newest checkpoint: %w", audit.ErrTampered, err)
 	}
+
 	return nil
 }
 
@@ -149,6 +158,7 @@ func (e *Snapshot) WriteLedger(ctx context.Context, dir string) error {
 	if e.WithoutArchive {
 		state.Version = 2
 	}
+
 	x := tree{dir}
 	if err := x.json("chancery/export.json", state); err != nil {
 		return err
@@ -156,6 +166,7 @@ func (e *Snapshot) WriteLedger(ctx context.Context, dir string) error {
 	if err := x.sync(); err != nil {
 		return err
 	}
+
 	for _, step := range []func(context.Context, tree) error{
 		e.wantIssuers, e.skipArchive, e.bundles, e.tiles, e.writeCertificates, e.writeOrphans, e.writeEvidence, e.writeOpenings,
 		e.writeIssuers, e.writeRoster, e.writeCheckpoints,
@@ -164,13 +175,16 @@ func (e *Snapshot) WriteLedger(ctx context.Context, dir string) error {
 			return err
 		}
 	}
+
 	if err := x.sync(); err != nil { // all of it is on disk before it is called complete
 		return err
 	}
+
 	state.Complete, state.Made, state.LeftOut = true, time.Now().UTC().Format(time.RFC3339), append(state.LeftOut, e.LeftOut...)
 	if err := x.json("chancery/export.json", state); err != nil {
 		return err
 	}
+
 	x.dropPartial(e.Size)
 	return x.sync()
 }
@@ -188,6 +202,7 @@ func (e *Snapshot) checkFolder(ctx context.Context, dir, ledger string) error {
 		}
 		return nil
 	}
+
 	var was exportInfo
 	switch {
 	case err != nil:
@@ -200,6 +215,7 @@ func (e *Snapshot) checkFolder(ctx context.Context, dir, ledger string) error {
 		return fmt.Errorf("%w: the folder holds %d entries, the ledger's newest checkpoint %d: it was rolled back",
 			audit.ErrTampered, was.Size, e.Size)
 	}
+
 	note, err := os.ReadFile(filepath.Join(dir, "checkpoint"))
 	if errors.Is(err, os.ErrNotExist) { // the first export was interrupted
 		return nil
@@ -207,6 +223,7 @@ func (e *Snapshot) checkFolder(ctx context.Context, dir, ledger string) error {
 	if err != nil {
 		return err
 	}
+
 	same, err := audit.Continues(ctx, e.st, e.head, e.Origin, string(note))
 	if err != nil {
 		return fmt.Errorf("comparing with the existing export: %w", err)
@@ -216,6 +233,7 @@ func (e *Snapshot) checkFolder(ctx context.Context, dir, ledger string) error {
 			"%w: the folder holds an export of other entries under the same ledger id: keep it, find out which one is right, "+
 				"and name another folder", audit.ErrTampered)
 	}
+
 	return nil
 }
 
@@ -234,6 +252,7 @@ func (e *Snapshot) skipArchive(ctx context.Context, x tree) (err error) {
 	if !e.WithoutArchive {
 		return nil
 	}
+
 	var list []byte
 	e.skipped, err = e.st.History().EachStretch(ctx, func(s archive.Stretch) error {
 		list = fmt.Appendf(list, "%d %d %x %s\n", s.From, s.To, s.Sums[:], s.Folder)
@@ -242,9 +261,11 @@ func (e *Snapshot) skipArchive(ctx context.Context, x tree) (err error) {
 	if err != nil {
 		return err
 	}
+
 	if err := e.st.StoredLeaves(ctx, 0, e.skipped, func(l audit.StoredLeaf) error { return e.scanEntry(l.Bytes, l.Index) }); err != nil {
 		return err
 	}
+
 	return x.put("chancery/archived", list)
 }
 
@@ -257,6 +278,7 @@ func (e *Snapshot) bundles(ctx context.Context, x tree) error {
 		if err != nil {
 			return err
 		}
+
 		if err := e.scanBundle(b, n*exportWidth); err != nil {
 			return err
 		}
@@ -267,6 +289,7 @@ func (e *Snapshot) bundles(ctx context.Context, x tree) error {
 			return err
 		}
 	}
+
 	return nil
 }
 
@@ -282,6 +305,7 @@ func (e *Snapshot) bundle(ctx context.Context, x tree, n, w uint64) (b, hashes [
 			return old, tile, nil
 		}
 	}
+
 	first := n * exportWidth
 	err = e.st.Leaves(ctx, first, first+w, func(_ uint64, leaf []byte) error {
 		b = append(binary.BigEndian.AppendUint16(b, uint16(len(leaf))), leaf...)
@@ -290,11 +314,13 @@ func (e *Snapshot) bundle(ctx context.Context, x tree, n, w uint64) (b, hashes [
 	if err != nil {
 		return nil, nil, err
 	}
+
 	hashes = bundleHashes(b)
 	if tile != nil && !bytes.Equal(tile, hashes) {
 		return nil, nil, fmt.Errorf("%w: entries %d to %d do not hash to their tile; see chancery audit verify",
 			audit.ErrTampered, first, first+w-1)
 	}
+
 	return b, hashes, nil
 }
 
@@ -328,6 +354,7 @@ func (e *Snapshot) scanEntry(raw []byte, index uint64) error {
 	if err != nil {
 		return fmt.Errorf("%w: entry %d: %w", audit.ErrTampered, index, err)
 	}
+
 	artefact, recorded := l.Hash(audit.TagArtefact)
 	if _, issuer := e.issuers[artefact]; issuer && recorded {
 		e.issuers[artefact] = true
@@ -335,6 +362,7 @@ func (e *Snapshot) scanEntry(raw []byte, index uint64) error {
 	if l.Op != audit.OpCRL {
 		return nil
 	}
+
 	if l.Kind == audit.KindIntent {
 		issuer, _ := l.Hash(audit.TagIssuer)
 		shard, _ := l.Uint(audit.TagShard)
@@ -342,9 +370,11 @@ func (e *Snapshot) scanEntry(raw []byte, index uint64) error {
 		e.intents[index] = nameOfCRL(issuer, shard, delta)
 		return nil
 	}
+
 	if l.Kind == audit.KindDone {
 		e.crls[artefact], e.withCRL[e.intents[l.Closes]] = true, true
 	}
+
 	delete(e.intents, l.Closes)
 	return nil
 }
@@ -364,6 +394,7 @@ func (e *Snapshot) tiles(ctx context.Context, x tree) error {
 			}
 		}
 	}
+
 	return nil
 }
 
@@ -372,6 +403,7 @@ func (e *Snapshot) tile(ctx context.Context, level int, n, w uint64) (data []byt
 	if w == exportWidth {
 		return e.st.Tile(ctx, level, n)
 	}
+
 	for i := range w {
 		below, err := e.st.Tile(ctx, level-1, n*exportWidth+i)
 		if err != nil {
@@ -380,6 +412,7 @@ func (e *Snapshot) tile(ctx context.Context, level int, n, w uint64) (data []byt
 		h := rootOfTile(below)
 		data = append(data, h[:]...)
 	}
+
 	return data, nil
 }
 
@@ -389,12 +422,14 @@ func rootOfTile(b []byte) tlog.Hash {
 	for ; len(b) >= tlog.HashSize; b = b[tlog.HashSize:] {
 		hs = append(hs, tlog.Hash(b[:tlog.HashSize]))
 	}
+
 	for len(hs) > 1 {
 		for i := range len(hs) / 2 {
 			hs[i] = tlog.NodeHash(hs[2*i], hs[2*i+1])
 		}
 		hs = hs[:len(hs)/2]
 	}
+
 	return hs[0]
 }
 
@@ -438,6 +473,7 @@ func (e *Snapshot) writeOpenings(ctx context.Context, x tree) error {
 		}
 		return nil
 	}
+
 	return safefile.StreamUnsynced(x.path(name), 0o600, func(w io.Writer) error {
 		return e.st.Openings(ctx, audit.OpeningQuery{To: e.Size}, func(s audit.StoredOpenings) error {
 			return record(w, &s.Index, audit.EncodeOpenings(s.Openings))
@@ -463,6 +499,7 @@ func (e *Snapshot) writeIssuers(ctx context.Context, x tree) error {
 	if err != nil {
 		return err
 	}
+
 	var certs bytes.Buffer
 	for _, i := range issuers {
 		if e.issuers[sha256.Sum256(i.DER)] {
@@ -471,13 +508,16 @@ func (e *Snapshot) writeIssuers(ctx context.Context, x tree) error {
 			}
 		}
 	}
+
 	if err := x.put("chancery/issuers.bin", certs.Bytes()); err != nil {
 		return err
 	}
+
 	var all []verify.CRLRow
 	if err := e.st.CA().CRLRows(ctx, func(r verify.CRLRow) error { all = append(all, r); return nil }); err != nil {
 		return err
 	}
+
 	place := func(r verify.CRLRow) int { // the issuers' order, which does not depend on their keys
 		return slices.IndexFunc(issuers, func(i ca.IssuerRecord) bool { return i.SPKI == r.Issuer })
 	}
@@ -488,6 +528,7 @@ func (e *Snapshot) writeIssuers(ctx context.Context, x tree) error {
 			if err != nil {
 				return err
 			}
+
 			if der != nil && e.crls[sha256.Sum256(der)] {
 				if err := record(w, nil, der); err != nil {
 					return err
@@ -519,6 +560,7 @@ func (e *Snapshot) writeRoster(ctx context.Context, x tree) error {
 	if err != nil {
 		return err
 	}
+
 	type warrant struct {
 		Proposal []byte             `json:"proposal"`
 		Votes    []admin.VoteRecord `json:"votes"`
@@ -528,6 +570,7 @@ func (e *Snapshot) writeRoster(ctx context.Context, x tree) error {
 		Warrant warrant      `json:"warrant"`
 		Leaf    uint64       `json:"leaf"`
 	}
+
 	out := struct {
 		Quorum   int             `json:"quorum"`
 		Officers []admin.Officer `json:"officers"`
@@ -540,6 +583,7 @@ func (e *Snapshot) writeRoster(ctx context.Context, x tree) error {
 		}
 		out.Changes = append(out.Changes, change{c.Roster, warrant{c.Warrant.Proposal, c.Warrant.Votes}, c.Leaf})
 	}
+
 	return x.json("chancery/roster.json", out)
 }
 
@@ -552,14 +596,17 @@ func (e *Snapshot) writeCheckpoints(ctx context.Context, x tree) error {
 			_, err := io.WriteString(w, note+"--\n")
 			return err
 		}
+
 		if e.WithoutArchive {
 			return e.st.CheckpointsBetween(ctx, e.skipped+1, e.Size, older)
 		}
+
 		return e.st.Checkpoints(ctx, older)
 	})
 	if err != nil {
 		return err
 	}
+
 	return x.put("checkpoint", []byte(e.note))
 }
 

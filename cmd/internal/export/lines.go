@@ -35,15 +35,18 @@ func newLine(origin string, index, size uint64, raw []byte) (line, audit.Leaf, e
 	if err != nil {
 		return line{}, l, fmt.Errorf("%w: entry %d: %w", audit.ErrTampered, index, err)
 	}
+
 	h := audit.LeafHash(raw)
 	out := line{Index: index, TreeSize: size, Origin: origin, Time: l.Time.Format(TimeFormat), Kind: l.Kind.String(), Op: l.Op.String(),
 		OpID: fmt.Sprintf("%x", l.ID[:]), LeafHash: fmt.Sprintf("%x", h[:]), Fields: map[string]any{}, Stated: l.StatedFields()}
 	if l.Closes != audit.NoIndex {
 		out.Closes = &l.Closes
 	}
+
 	for _, f := range l.Fields {
 		out.Fields[f.Tag.String()] = f.Show()
 	}
+
 	return out, l, nil
 }
 
@@ -58,6 +61,7 @@ func (e *Snapshot) WriteLines(ctx context.Context, stdout io.Writer, format, out
 			if out != "" {
 				e.progress("entries: %d of %d (%d %%)", at, e.Size, at*100/e.Size)
 			}
+
 			err := e.st.Leaves(ctx, at, min(at+linesPage, e.Size), func(index uint64, raw []byte) error {
 				l, leaf, err := newLine(e.Origin, index, e.Size, raw)
 				if err != nil {
@@ -67,10 +71,12 @@ func (e *Snapshot) WriteLines(ctx context.Context, stdout io.Writer, format, out
 					_, err = io.WriteString(w, l.syslog(leaf)+"\n")
 					return err
 				}
+
 				b, err := json.Marshal(l)
 				if err != nil {
 					return err
 				}
+
 				_, err = w.Write(append(b, '\n'))
 				return err
 			})
@@ -80,9 +86,11 @@ func (e *Snapshot) WriteLines(ctx context.Context, stdout io.Writer, format, out
 		}
 		return w.Flush()
 	}
+
 	if out == "" {
 		return write(stdout)
 	}
+
 	return safefile.Stream(out, 0o644, write)
 }
 
@@ -99,6 +107,7 @@ func (l line) syslog(leaf audit.Leaf) string {
 	if leaf.Kind == audit.KindFailed || leaf.Kind == audit.KindOrphan {
 		pri = priWarning
 	}
+
 	var b strings.Builder
 	host, _, _ := strings.Cut(l.Origin, "/")
 	fmt.Fprintf(&b, "<%d>1 %s %s chancery - %s [chancery@32473 index=\"%d\" tree_size=\"%d\" origin=%s kind=%s op=%s op_id=%s", pri, l.Time,
@@ -108,6 +117,7 @@ func (l line) syslog(leaf audit.Leaf) string {
 		fmt.Fprintf(&b, " closes=\"%d\"", *l.Closes)
 	}
 	fmt.Fprintf(&b, " leaf_hash=%s", sdValue(l.LeafHash))
+
 	for _, f := range leaf.Fields {
 		value := f.Show()
 		text := fmt.Sprint(value)
@@ -116,6 +126,7 @@ func (l line) syslog(leaf audit.Leaf) string {
 		}
 		fmt.Fprintf(&b, " %s=%s", f.Tag, sdValue(text))
 	}
+
 	if len(l.Stated) > 0 {
 		fmt.Fprintf(&b, " stated=%s", sdValue(strings.Join(l.Stated, "; ")))
 	}

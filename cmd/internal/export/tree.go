@@ -69,16 +69,19 @@ func (x tree) dropPartial(size uint64) {
 			if err != nil || !d.IsDir() || !strings.HasSuffix(path, ".p") {
 				return nil
 			}
+
 			files, _ := os.ReadDir(path)
 			for _, f := range files {
 				if p := filepath.Join(path, f.Name()); p != keep {
 					_ = os.Remove(p)
 				}
 			}
+
 			_ = os.Remove(path) // if it is empty
 			return fs.SkipDir
 		})
 	}
+
 	drop("entries", size)
 	for level := 0; size>>(8*level) > 0; level++ {
 		drop(fmt.Sprint(level), size>>(8*level))

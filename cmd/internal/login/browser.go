@@ -63,12 +63,14 @@ func (a *attempt) inBrowser(c *cobra.Command) (string, error) {
 	if err := a.post(c.Context(), a.Target, loginsPath, ask, &shown); err != nil {
 		return "", err
 	}
+
 	fmt.Fprintf(c.ErrOrStderr(), "Open this page, on any device:  %s\nEnter this code:                %s\n\n"+
 		"Waiting up to %d minutes for you to confirm. A program logs in with --token-file instead.\n",
 		plaintext.Visible(shown.URL), plaintext.Visible(shown.Code), shown.ExpiresIn/60)
 	if !a.noBrowser {
 		openBrowser(shown.URL, a.Server)
 	}
+
 	return token, a.awaitConfirmation(c.Context(), token)
 }
 
@@ -79,6 +81,7 @@ func (a *attempt) awaitConfirmation(ctx context.Context, token string) error {
 			return interrupt.Err(ctx)
 		case <-time.After(pollEvery):
 		}
+
 		var answer struct {
 			State string `json:"state"`
 		}
@@ -114,10 +117,12 @@ func openBrowser(link, server string) {
 	if err != nil {
 		return
 	}
+
 	isPage := (u.Scheme == "https" || u.Scheme == "http") && u.Hostname() == own.Hostname()
 	if !isPage || !term.IsTerminal(int(os.Stderr.Fd())) || os.Getenv("SSH_CONNECTION") != "" {
 		return
 	}
+
 	page := u.Scheme + "://" + u.Host + "/console/cli" // nothing else that the server chose reaches another program
 	var opener *exec.Cmd
 	switch {
@@ -130,6 +135,7 @@ func openBrowser(link, server string) {
 	default:
 		return
 	}
+
 	_ = opener.Start()
 }
 
@@ -138,6 +144,7 @@ func (cs Commands) endAtServer(ctx context.Context, stored *connection.Context) 
 	if !stored.FromBrowser() {
 		return nil
 	}
+
 	to := connection.Target{Server: stored.Server, Roots: stored.RootsFile(), Credential: stored.Credential, Source: connection.LoggingIn}
 	who, err := cs.identify(ctx, to)
 	if err == nil {
@@ -146,5 +153,6 @@ func (cs Commands) endAtServer(ctx context.Context, stored *connection.Context) 
 	if exit.Code(err) == exit.Auth { // it has ended already
 		return nil
 	}
+
 	return err
 }

@@ -20,16 +20,19 @@ func (cs Commands) Contexts() *cobra.Command {
 		Use: "use NAME", Short: "Make a stored login the current one", Example: "  context use ca.example",
 		Args: cobra.ExactArgs(1), ValidArgsFunction: CompleteNames, RunE: cs.use,
 	}
+
 	token := &cobra.Command{
 		Use: "token [NAME|URL]", Short: "Print the API token of a context; default: the current one",
 		Example: "  context token https://ca.example", Args: cobra.MaximumNArgs(1),
 		RunE: printOf("API token", func(stored *connection.Context) string { return stored.Token }),
 	}
+
 	roots := &cobra.Command{
 		Use: "roots [NAME|URL]", Short: "Print the path of the roots of a context; default: the current one",
 		Example: "  context roots https://ca.example", Args: cobra.MaximumNArgs(1),
 		RunE: printOf("roots of its own", (*connection.Context).RootsFile),
 	}
+
 	c.AddCommand(listCommand(), use, token, roots)
 	return c
 }
@@ -66,10 +69,12 @@ func ofServer(args []string) (*connection.Context, error) {
 	if len(args) == 0 {
 		return named("")
 	}
+
 	byName, unknown := connection.Load(args[0])
 	if unknown == nil && !strings.Contains(args[0], ".") { // a word with a dot is a host, whatever a context is called
 		return byName, nil
 	}
+
 	server, err := connection.ParseServer(args[0])
 	if unknown == nil && err == nil && isAt(byName, server) {
 		return byName, nil
@@ -77,6 +82,7 @@ func ofServer(args []string) (*connection.Context, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	stored, err := connection.ForServer(server)
 	if err == nil && stored == nil {
 		if !strings.ContainsAny(args[0], ".:") {
@@ -84,6 +90,7 @@ func ofServer(args []string) (*connection.Context, error) {
 		}
 		err = exit.Errorf(exit.Usage, "you are not logged in to %s; run: %s login %[1]s --fingerprint SHA256", server, cmdline.Name())
 	}
+
 	return stored, err
 }
 
@@ -109,10 +116,12 @@ func listCommand() *cobra.Command {
 		if err != nil {
 			return err
 		}
+
 		var rows []listed
 		for _, one := range all {
 			rows = append(rows, listed{one.Name, one.Name == connection.CurrentName(), one.Server, one.Identity, one.Expires})
 		}
+
 		if asJSON {
 			return printJSON(c, map[string][]listed{"contexts": rows})
 		}
@@ -120,8 +129,10 @@ func listCommand() *cobra.Command {
 			fmt.Fprintf(c.ErrOrStderr(), "There are no contexts; see %s login --help\n", cmdline.Name())
 			return nil
 		}
+
 		w := cmdline.NewTable(c.OutOrStdout())
 		fmt.Fprintln(w, "NAME\tCURRENT\tSERVER\tLOGGED IN AS\tEXPIRES")
+
 		for _, row := range rows {
 			current := ""
 			if row.Current {
@@ -133,8 +144,10 @@ func listCommand() *cobra.Command {
 			}
 			fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\n", row.Name, current, row.Server, plaintext.Visible(row.Identity), expires)
 		}
+
 		return w.Flush()
 	}
+
 	c.Flags().BoolVar(&asJSON, "json", false, "print the list as JSON")
 	return c
 }

@@ -56,6 +56,7 @@ func (cs Commands) Login() *cobra.Command {
 			"  login https://test.example --roots root.pem --token-file - --context test",
 		Args: cobra.MaximumNArgs(1), PreRunE: refuseInherited, RunE: a.run,
 	}
+
 	f := c.Flags()
 	f.StringSliceVar(&a.fingerprints, "fingerprint", nil, "`SHA256` of the root certificate; repeat it while a root is being replaced")
 	f.StringVar(&a.Roots, "roots", "", "PEM `FILE` of the roots, instead of --fingerprint; default: those stored before, or the system's")
@@ -65,10 +66,12 @@ func (cs Commands) Login() *cobra.Command {
 	f.StringVar(&a.ClientCert, "client-cert", "", "log in to listen.admin with the client certificate in this PEM `FILE`")
 	f.StringVar(&a.ClientKey, "client-key", "", "PEM `FILE` of its private key")
 	f.BoolVar(&a.noBrowser, "no-browser", false, "only print the link; do not open it")
+
 	if cs.OfficerKeys {
 		f.StringVar(&a.As, "officer", "", "log in as the officer of this `NAME`, with a CLI key; it also signs your requests and votes")
 		f.StringVar(&a.AsKey, "officer-key", "", "`FILE` with that key (0600)")
 	}
+
 	c.MarkFlagsMutuallyExclusive("fingerprint", "roots")
 	return c
 }
@@ -87,12 +90,14 @@ func (a *attempt) run(c *cobra.Command, args []string) error {
 	if err := a.checkCredential(); err != nil {
 		return err
 	}
+
 	if a.Server != "" {
 		args = append(args, a.Server)
 	}
 	if len(args) > 1 {
 		return exit.Errorf(exit.Usage, "give the URL once: as the argument, or with --server")
 	}
+
 	previous, err := a.chooseContext(args)
 	if err != nil {
 		return err
@@ -100,20 +105,24 @@ func (a *attempt) run(c *cobra.Command, args []string) error {
 	if err := a.readTokenVariables(c, len(args) > 0); err != nil {
 		return err
 	}
+
 	if _, err := connection.Prepare(); err != nil {
 		return err
 	}
 	if a.RootsPEM, err = a.chooseRoots(c.Context(), previous); err != nil {
 		return err
 	}
+
 	a.Source = connection.LoggingIn
 	if err := a.getCredential(c); err != nil {
 		return err
 	}
+
 	who, err := a.identify(c.Context(), a.Target)
 	if err != nil {
 		return err
 	}
+
 	stored := connection.Context{Name: a.Context, Server: a.Server, Credential: a.Credential, Identity: who.String(), Expires: who.Expires}
 	if err := stored.Save(a.RootsPEM); err != nil {
 		return err
@@ -121,6 +130,7 @@ func (a *attempt) run(c *cobra.Command, args []string) error {
 	if err := a.announce(c, &stored, who); err != nil {
 		return err
 	}
+
 	if previous != nil && previous.Identity != stored.Identity {
 		fmt.Fprintf(c.ErrOrStderr(), "It replaces the login as %s. To keep several, give each a name with --context.\n",
 			plaintext.Visible(previous.Identity))
@@ -129,6 +139,7 @@ func (a *attempt) run(c *cobra.Command, args []string) error {
 		previous.Pinned = stored.Pinned
 		_ = a.endAtServer(c.Context(), previous) // nobody has its token any more, and it expires
 	}
+
 	return nil
 }
 
@@ -143,9 +154,11 @@ func (a *attempt) announce(c *cobra.Command, stored *connection.Context, who ide
 			done, current.Name, stored.Name, cmdline.Name())
 		return nil
 	}
+
 	if err := stored.Use(); err != nil {
 		return err
 	}
+
 	fmt.Fprintf(c.OutOrStdout(), "%s The current context is %s.\n", done, stored.Name)
 	a.noteOverrides(c, stored)
 	return nil
@@ -162,10 +175,12 @@ func (a *attempt) readTokenVariables(c *cobra.Command, urlGiven bool) error {
 	if a.Credential != (connection.Credential{}) || token+file == "" {
 		return nil
 	}
+
 	name := connection.TokenVariable
 	if token == "" {
 		name = connection.TokenFileVariable
 	}
+
 	variable := os.Getenv(connection.ServerVariable)
 	meant, _ := connection.ParseServer(variable)
 	current, _ := named("") // without the variable, other commands send the token there
@@ -179,10 +194,12 @@ func (a *attempt) readTokenVariables(c *cobra.Command, urlGiven bool) error {
 	case variable == "" && !urlGiven:
 		return exit.Errorf(exit.Usage, "%s is set; give the server's URL to log in with it, or unset it to log in with a browser", name)
 	}
+
 	a.Token = token
 	if token == "" {
 		a.TokenFile = file
 	}
+
 	fmt.Fprintf(c.ErrOrStderr(), "Using the token from %s.\n", name)
 	return nil
 }
@@ -215,8 +232,10 @@ func (a *attempt) chooseContext(args []string) (previous *connection.Context, er
 		case variable == "":
 			return nil, fmt.Errorf("give the URL of the server: %w", err)
 		}
+
 		args = []string{variable}
 	}
+
 	if a.Server, err = connection.ParseServer(args[0]); err != nil {
 		return nil, err
 	}
@@ -227,6 +246,7 @@ func (a *attempt) chooseContext(args []string) (previous *connection.Context, er
 		return nil, exit.Errorf(exit.Usage, "the context %s is for %s; choose another name with --context, or log out of it first",
 			a.Context, previous.Server)
 	}
+
 	return previous, nil
 }
 
@@ -237,22 +257,27 @@ func (a *attempt) chooseRoots(ctx context.Context, previous *connection.Context)
 		if err != nil {
 			return nil, err
 		}
+
 		roots, err := connection.FetchRoots(ctx, a.Server, wanted)
 		var text []byte
 		for _, root := range roots {
 			text = append(text, certfile.PEM(root.Raw)...)
 		}
+
 		return text, err
 	}
+
 	if previous == nil {
 		previous, _ = connection.ForServer(a.Server)
 	}
 	if previous != nil {
 		a.Roots = cmp.Or(a.Roots, previous.RootsFile())
 	}
+
 	if a.Roots == "" {
 		return nil, nil
 	}
+
 	text, err := connection.ReadFile(a.Roots)
 	if err != nil {
 		return nil, fmt.Errorf("trusted roots: %w", err)
@@ -261,6 +286,7 @@ func (a *attempt) chooseRoots(ctx context.Context, previous *connection.Context)
 	if err != nil {
 		return nil, fmt.Errorf("trusted roots: %s: %w", a.Roots, err)
 	}
+
 	return certfile.PEM(roots...), nil
 }
 
@@ -274,6 +300,7 @@ func (a *attempt) getCredential(c *cobra.Command) (err error) {
 			return err
 		}
 	}
+
 	switch {
 	case a.TokenFile == "-":
 		a.Token, err = readToken(c)
@@ -282,6 +309,7 @@ func (a *attempt) getCredential(c *cobra.Command) (err error) {
 	case a.Credential == connection.Credential{}:
 		a.Token, err = a.inBrowser(c)
 	}
+
 	a.TokenFile = ""
 	return err
 }
@@ -301,10 +329,12 @@ func readToken(c *cobra.Command) (string, error) {
 		fmt.Fprint(c.ErrOrStderr(), "Paste the API token: ")
 		read = func() ([]byte, error) { return term.ReadPassword(fd) }
 	}
+
 	text, err := interrupt.Call(c.Context(), read)
 	if err != nil {
 		return "", fmt.Errorf("reading the API token: %w", err)
 	}
+
 	return connection.ParseToken(text)
 }
 
@@ -325,6 +355,7 @@ func (cs Commands) noteOverrides(c *cobra.Command, current *connection.Context) 
 	default:
 		first = connection.CredentialVariable()
 	}
+
 	if first != "" {
 		fmt.Fprintf(c.ErrOrStderr(), "Note: here %s comes first. To use this context, set %s=%s or give --context.\n",
 			first, connection.ContextVariable, current.Name)
@@ -355,10 +386,12 @@ func (cs Commands) Logout() *cobra.Command {
 				}
 				name = args[0]
 			}
+
 			stored, err := named(name)
 			if err != nil {
 				return err
 			}
+
 			unrevoked := cs.endAtServer(c.Context(), stored)
 			if err := stored.Remove(); err != nil {
 				return err
@@ -366,13 +399,16 @@ func (cs Commands) Logout() *cobra.Command {
 			if unrevoked != nil {
 				return fmt.Errorf("the context is removed, but its login stays valid%s: %w", until(stored.Expires), unrevoked)
 			}
+
 			_, err = fmt.Fprintf(c.OutOrStdout(), "Logged out of %s. The context %s is removed.\n", stored.Server, stored.Name)
 			if variable := connection.CredentialVariable(); variable != "" {
 				fmt.Fprintf(c.ErrOrStderr(), "Note: %s is still set, and commands use it until you unset it.\n", variable)
 			}
+
 			return err
 		},
 	}
+
 	c.Flags().StringVar(&name, "context", "", "`NAME` of the login; default: the current one")
 	_ = c.RegisterFlagCompletionFunc("context", CompleteNames) // the flag exists
 	return c

@@ -67,6 +67,7 @@ func Whoami(get Getter) *cobra.Command {
 			if err != nil {
 				return err
 			}
+
 			var raw jsontext.Value
 			if err := decode(resp, &raw); err != nil {
 				return err
@@ -74,16 +75,19 @@ func Whoami(get Getter) *cobra.Command {
 			if asJSON {
 				return printJSON(c, raw)
 			}
+
 			var who identity
 			if err := json.Unmarshal(raw, &who); err != nil {
 				return fmt.Errorf("reading the server's response: %w", err)
 			}
+
 			_, err = fmt.Fprintf(c.OutOrStdout(), "%s\nroles        %s\npermissions  %s\nserver       %s (%s)%s\n",
 				plaintext.Visible(who.Requester), plaintext.Visible(plaintext.Roles(who.Roles)),
 				plaintext.Visible(strings.Join(who.Permissions, " ")), to.Server, to.Source, until(who.Expires))
 			return err
 		},
 	}
+
 	c.Flags().BoolVar(&asJSON, "json", false, "print the server's response")
 	return c
 }

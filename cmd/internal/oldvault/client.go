@@ -38,12 +38,15 @@ func FromEnvironment(getenv func(string) string) (*Client, error) {
 	if err != nil || base.Host == "" || base.Scheme != "https" && base.Scheme != "http" {
 		return nil, errors.New("set VAULT_ADDR to the address of Vault, such as https://vault.example:8200")
 	}
+
 	token := strings.TrimSpace(getenv("VAULT_TOKEN"))
 	if token == "" {
 		return nil, errors.New("set VAULT_TOKEN; after vault login: export VAULT_TOKEN=$(vault print token)")
 	}
+
 	transport := http.DefaultTransport.(*http.Transport).Clone()
 	transport.MaxIdleConnsPerHost = readers
+
 	if file := getenv("VAULT_CACERT"); file != "" {
 		text, err := os.ReadFile(file)
 		if err != nil {
@@ -54,6 +57,7 @@ func FromEnvironment(getenv func(string) string) (*Client, error) {
 			return nil, fmt.Errorf("VAULT_CACERT: %s holds no PEM certificate", file)
 		}
 	}
+
 	keepToken := func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }
 	client := &http.Client{Transport: transport, Timeout: 5 * time.Minute, CheckRedirect: keepToken}
 	return &Client{base: base, token: token, namespace: getenv("VAULT_NAMESPACE"), http: client}, nil
@@ -96,6 +100,7 @@ func get[T any](ctx context.Context, c *Client, path, capability string) (data T
 		return data, fmt.Errorf("reading from Vault: %w", err)
 	}
 	defer resp.Body.Close()
+
 	var answer struct {
 		Data   *T       `json:"data"`
 		Errors []string `json:"errors"`
@@ -120,6 +125,7 @@ func get[T any](ctx context.Context, c *Client, path, capability string) (data T
 	case answer.Data == nil:
 		return data, fmt.Errorf("reading %s: the answer has no data", path)
 	}
+
 	return *answer.Data, nil
 }
 
@@ -129,6 +135,7 @@ func (c *Client) send(ctx context.Context, path string, isList bool) (*http.Resp
 	if isList {
 		to.RawQuery = "list=true"
 	}
+
 	r, err := http.NewRequestWithContext(ctx, http.MethodGet, to.String(), nil)
 	if err != nil {
 		return nil, err
@@ -137,15 +144,18 @@ func (c *Client) send(ctx context.Context, path string, isList bool) (*http.Resp
 	if c.namespace != "" {
 		r.Header.Set("X-Vault-Namespace", c.namespace)
 	}
+
 	for attempt := 1; ; attempt++ {
 		resp, err := c.http.Do(r)
 		if err != nil {
 			return nil, err
 		}
+
 		isBusy := resp.StatusCode == http.StatusTooManyRequests || resp.StatusCode > http.StatusNotImplemented
 		if !isBusy || attempt == attempts {
 			return resp, nil
 		}
+
 		resp.Body.Close()
 		select {
 		case <-time.After(100 * time.Millisecond << attempt):

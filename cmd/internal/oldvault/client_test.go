@@ -24,6 +24,7 @@ func TestNamespaceBusyVaultAndRedirect(t *testing.T) {
 		}
 	}))
 	defer s.Close()
+
 	env := map[string]string{"VAULT_ADDR": s.URL + "/", "VAULT_TOKEN": "t", "VAULT_NAMESPACE": "team"}
 	c, err := FromEnvironment(func(name string) string { return env[name] })
 	if err != nil {

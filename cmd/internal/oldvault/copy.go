@@ -66,32 +66,39 @@ func (c *Client) Copy(ctx context.Context, m *Mount, dir string) (Copied, error)
 			return Copied{}, fmt.Errorf("issuer %s: %w", i.Name, err)
 		}
 	}
+
 	stored, err := list(ctx, c, m.Path+"/certs")
 	if err != nil {
 		return Copied{}, err
 	}
+
 	// A CRL that is rebuilt on a schedule, or switched off, lacks revocations that this list has.
 	revoked, err := list(ctx, c, m.Path+"/certs/revoked")
 	if err != nil {
 		return Copied{}, err
 	}
+
 	run.Listed = len(stored)
 	wanted, err := run.missing(stored, revoked)
 	if err != nil {
 		return Copied{}, err
 	}
+
 	group, running := errgroup.WithContext(ctx)
 	group.SetLimit(readers)
+
 	for _, serial := range wanted {
 		if running.Err() != nil {
 			break
 		}
 		group.Go(func() error { return run.fetch(running, serial) })
 	}
+
 	err = errors.Join(group.Wait(), ctx.Err())
 	for _, i := range m.Issuers {
 		err = errors.Join(err, run.writeRevocations(i))
 	}
+
 	return run.Copied, err
 }
 
@@ -103,9 +110,11 @@ func (run *copier) begin(i *Issuer) error {
 			return fmt.Errorf("%s holds another CA; give each mount a folder of its own", folder)
 		}
 	}
+
 	if err := os.MkdirAll(filepath.Join(folder, Certificates), 0o755); err != nil {
 		return err
 	}
+
 	files := map[string][]byte{CertificateFile: pem.EncodeToMemory(block(i.Certificate))}
 	for _, text := range i.Chain {
 		files[ChainFile] = append(files[ChainFile], strings.TrimSpace(text)+"\n"...)
@@ -113,11 +122,13 @@ func (run *copier) begin(i *Issuer) error {
 	if i.CRL != nil {
 		files[CRLFile] = i.CRL
 	}
+
 	for name, content := range files {
 		if err := safefile.Write(filepath.Join(folder, name), content, 0o644); err != nil {
 			return err
 		}
 	}
+
 	run.revoked[i] = map[string]time.Time{}
 	for name, kind := range map[string]string{Revocations: oldca.CSV, CRLFile: oldca.PEM} {
 		err := oldca.Read(kind, filepath.Join(folder, name), func(c *oldca.Certificate, m *oldca.Mistake) error {
@@ -131,6 +142,7 @@ func (run *copier) begin(i *Issuer) error {
 			return err
 		}
 	}
+
 	return nil
 }
 
@@ -140,13 +152,16 @@ func (run *copier) missing(stored, revoked []string) (out []string, err error) {
 	for _, serial := range revoked {
 		isRevoked[serial] = true
 	}
+
 	all := slices.Concat(stored, revoked)
 	slices.Sort(all)
+
 	for _, listed := range slices.Compact(all) {
 		n, ok := new(big.Int).SetString(strings.NewReplacer(":", "", "-", "").Replace(listed), 16)
 		if !ok {
 			return nil, fmt.Errorf("the list of certificates has %q, which is not a serial", plaintext.Visible(listed))
 		}
+
 		serial := n.Text(16)
 		has := func(i *Issuer) bool {
 			return isWritten(run.fileOf(i, serial)) && (!isRevoked[listed] || !run.revoked[i][serial].IsZero())
@@ -158,6 +173,7 @@ func (run *copier) missing(stored, revoked []string) (out []string, err error) {
 			out = append(out, listed)
 		}
 	}
+
 	return out, nil
 }
 
@@ -185,14 +201,17 @@ func (run *copier) fetch(ctx context.Context, listed string) error {
 	if err != nil {
 		return err
 	}
+
 	cert, err := parseCertificate(data.Certificate)
 	if err != nil {
 		return fmt.Errorf("certificate %s: %w", listed, err)
 	}
+
 	var issuer *Issuer
 	if at := slices.IndexFunc(run.mount.Issuers, func(i *Issuer) bool { return i.signed(cert) }); at >= 0 {
 		issuer = run.mount.Issuers[at]
 	}
+
 	serial := cert.SerialNumber.Text(16)
 	file := run.fileOf(issuer, serial)
 	if err := os.MkdirAll(filepath.Dir(file), 0o755); err != nil {
@@ -201,14 +220,17 @@ func (run *copier) fetch(ctx context.Context, listed string) error {
 	if err := safefile.StreamUnsynced(file, 0o644, func(w io.Writer) error { return pem.Encode(w, block(cert)) }); err != nil {
 		return err
 	}
+
 	run.mu.Lock()
 	defer run.mu.Unlock()
+
 	run.Fetched++
 	if issuer == nil {
 		run.Strays++
 	} else if data.Revoked > 0 {
 		run.revoked[issuer][serial] = time.Unix(data.Revoked, 0)
 	}
+
 	return nil
 }
 

@@ -51,6 +51,7 @@ func (i *Issuer) signed(c *x509.Certificate) bool {
 // ReadMount reads the settings, issuers and roles of the mount at a path.
 func (c *Client) ReadMount(ctx context.Context, path string) (*Mount, error) {
 	m := &Mount{Path: strings.Trim(path, "/"), Roles: map[string]jsontext.Value{}}
+
 	// Any token with a right below a mount may read this, unlike sys/mounts.
 	about, err := read[struct {
 		Type   string `json:"type"`
@@ -69,20 +70,24 @@ func (c *Client) ReadMount(ctx context.Context, path string) (*Mount, error) {
 	if about.Type != "pki" {
 		return nil, fmt.Errorf("the mount %s has the type %s, not pki", m.Path, plaintext.Visible(about.Type))
 	}
+
 	m.TTL = time.Duration(about.Config.TTL) * time.Second
 	m.MaxTTL = time.Duration(about.Config.MaxTTL) * time.Second
 	if err := c.readIssuers(ctx, m); err != nil {
 		return nil, err
 	}
+
 	names, err := list(ctx, c, m.Path+"/roles")
 	if err != nil {
 		return nil, err
 	}
+
 	for _, name := range names {
 		if m.Roles[name], err = read[jsontext.Value](ctx, c, m.Path+"/roles/"+name); err != nil {
 			return nil, err
 		}
 	}
+
 	return m, nil
 }
 
@@ -105,6 +110,7 @@ func (c *Client) readIssuers(ctx context.Context, m *Mount) error {
 	if err != nil && !errors.Is(err, errNotFound) {
 		return err
 	}
+
 	urls, err := read[issuerData](ctx, c, m.Path+"/config/urls")
 	if err != nil && !errors.Is(err, errNotFound) {
 		return err
@@ -112,6 +118,7 @@ func (c *Client) readIssuers(ctx context.Context, m *Mount) error {
 	if at := slices.IndexFunc(all.Keys, func(id string) bool { return all.Info[id].Default }); at > 0 {
 		all.Keys[0], all.Keys[at] = all.Keys[at], all.Keys[0]
 	}
+
 	for _, id := range all.Keys {
 		data, err := read[issuerData](ctx, c, m.Path+"/issuer/"+id)
 		if err != nil {
@@ -120,6 +127,7 @@ func (c *Client) readIssuers(ctx context.Context, m *Mount) error {
 		if data.KeyID == "" { // only a link of a chain
 			continue
 		}
+
 		if len(data.CRLURLs) == 0 {
 			data.CRLURLs = urls.CRLURLs
 		}
@@ -127,9 +135,11 @@ func (c *Client) readIssuers(ctx context.Context, m *Mount) error {
 			return err
 		}
 	}
+
 	if len(m.Issuers) == 0 {
 		return fmt.Errorf("the mount %s has no issuer with a key, or Vault is older than 1.11", m.Path)
 	}
+
 	m.Issuers[0].refs = append(m.Issuers[0].refs, "default", "")
 	return nil
 }
@@ -139,6 +149,7 @@ func (c *Client) addIssuer(ctx context.Context, m *Mount, data issuerData) error
 	if err != nil {
 		return fmt.Errorf("issuer %s: %w", plaintext.Visible(data.ID), err)
 	}
+
 	if data.Name == "" {
 		data.Name = data.ID
 	}
@@ -146,19 +157,23 @@ func (c *Client) addIssuer(ctx context.Context, m *Mount, data issuerData) error
 		m.Issuers[at].refs = append(m.Issuers[at].refs, data.ID, data.Name)
 		return nil
 	}
+
 	one := &Issuer{Name: fitName(data.Name), Certificate: cert, CRLURLs: data.CRLURLs, refs: []string{data.ID, data.Name}}
 	if len(data.Chain) > 1 {
 		one.Chain = data.Chain[1:]
 	}
+
 	crl, err := read[struct {
 		PEM string `json:"crl"`
 	}](ctx, c, m.Path+"/issuer/"+data.ID+"/crl")
 	if err != nil && !errors.Is(err, errNotFound) {
 		return err
 	}
+
 	if block, _ := pem.Decode([]byte(crl.PEM)); block != nil {
 		one.CRL = block.Bytes
 	}
+
 	m.Issuers = append(m.Issuers, one)
 	return nil
 }

@@ -19,16 +19,19 @@ func (r *Role) draftNames() error {
 	} else {
 		r.draftDomains()
 	}
+
 	if s.IPs {
 		r.allow(san.IP, "0.0.0.0/0")
 		r.allow(san.IP, "::/0")
 	}
+
 	for _, uri := range s.URIs {
 		r.draftURI(uri)
 	}
 	if len(r.names) == 0 {
 		return errors.New("no name that it allows has a counterpart")
 	}
+
 	r.spec.Names.Min = new(0)
 	r.spec.Names.Wildcards = s.Wildcards && slices.Contains(r.spec.Names.Kinds, san.DNS)
 	r.spec.Names.Permit = outline(r.names)
@@ -61,6 +64,7 @@ func (r *Role) draftDomains() {
 	if s.Localhost {
 		r.allow(san.DNS, "localhost")
 	}
+
 	for _, listed := range s.Domains {
 		domain, ok := withPlaceholders(listed, s.DomainTemplate)
 		domain = strings.ToLower(domain)
@@ -92,6 +96,7 @@ func (r *Role) draftURI(listed string) {
 		r.note("allowed_uri_sans: %q is left out; write a rule that begins with a scheme and a host", listed)
 		return
 	}
+
 	host, path, hasPath := strings.Cut(rest, "/")
 	paths := []string{""}
 	switch start, isOpen := strings.CutSuffix("/"+path, "/*"); {
@@ -104,6 +109,7 @@ func (r *Role) draftURI(listed string) {
 	case host == "*":
 		paths = append(paths, "/**")
 	}
+
 	for _, host := range r.hosts("allowed_uri_sans", host) {
 		for _, path := range paths {
 			r.allow(san.URI, scheme+"://"+host+path)
@@ -157,6 +163,7 @@ func outline(patterns []string) (out []certprofile.NameRule) {
 				value = "." + parent
 			}
 		}
+
 		rule, err := certprofile.ParseNameRule(kind + ":" + value)
 		if err != nil {
 			return nil
@@ -165,5 +172,6 @@ func outline(patterns []string) (out []certprofile.NameRule) {
 			out = append(out, rule)
 		}
 	}
+
 	return out
 }

@@ -29,11 +29,13 @@ func (m *Mount) Policies(roles []*Role, to Destination) (map[string][]byte, erro
 	if name != m.Path {
 		line("path: %q", m.Path)
 	}
+
 	// Otherwise each profile names its issuer. Without that, ca shadow can try it before the issuer is adopted.
 	hasOneIssuer := !slices.ContainsFunc(roles, func(r *Role) bool { return r.Profile != nil && to.Issuer(r.issuer) != issuer })
 	if hasOneIssuer {
 		line("issuer: %q", issuer)
 	}
+
 	line("roles:")
 	for _, r := range roles {
 		for _, note := range r.Notes {
@@ -42,10 +44,12 @@ func (m *Mount) Policies(roles []*Role, to Destination) (map[string][]byte, erro
 		if r.Profile == nil {
 			continue
 		}
+
 		spec := r.spec
 		if !hasOneIssuer {
 			spec.Issuers = []string{to.Issuer(r.issuer)}
 		}
+
 		profile, err := json.Marshal(spec, jsontext.WithIndent("  "), json.Deterministic(true))
 		if err != nil {
 			return nil, fmt.Errorf("writing the profile of role %s: %w", r.Name, err)
@@ -55,6 +59,7 @@ func (m *Mount) Policies(roles []*Role, to Destination) (map[string][]byte, erro
 		if len(requesters) == 0 {
 			requesters = []string{"machine:" + strings.ToLower(r.Name) + "/*"}
 		}
+
 		line("  %q:", r.Name)
 		line("    profile: %s", r.Profile.Name)
 		line("    requesters: %s", sequence(requesters))
@@ -65,9 +70,11 @@ func (m *Mount) Policies(roles []*Role, to Destination) (map[string][]byte, erro
 			line("    generate_key: %s", r.generateKey)
 		}
 	}
+
 	if len(files) > 0 {
 		files[filepath.Join("mounts", name+".yaml")] = []byte(b.String())
 	}
+
 	return files, nil
 }
 

@@ -101,6 +101,7 @@ func (r *Role) draft(m *Mount) (err error) {
 	if err := json.Unmarshal(text, &r.from); err != nil {
 		return err
 	}
+
 	at := slices.IndexFunc(m.Issuers, func(i *Issuer) bool { return slices.Contains(i.refs, r.from.Issuer) })
 	if at < 0 {
 		return fmt.Errorf("issuer_ref: the mount has no issuer %q with a key", r.from.Issuer)
@@ -112,6 +113,7 @@ func (r *Role) draft(m *Mount) (err error) {
 	r.draftUsages()
 	r.draftSubject()
 	r.draftPolicies()
+
 	if err := r.noteOthers(text); err != nil {
 		return err
 	}
@@ -121,6 +123,7 @@ func (r *Role) draft(m *Mount) (err error) {
 	if err := r.checkAsRole(); err != nil {
 		return err
 	}
+
 	r.Profile, err = certprofile.New("vault-"+fitName(m.Path+"-"+r.Name), r.spec) // the prefix spares the built-in profiles
 	return err
 }
@@ -145,11 +148,13 @@ func (r *Role) noteOthers(text jsontext.Value) error {
 	if err := cmp.Or(json.Unmarshal(text, &all), json.Unmarshal(own, &drafted)); err != nil {
 		return err
 	}
+
 	for _, name := range slices.Sorted(maps.Keys(all)) {
 		value := all[name]
 		if err := value.Compact(); err != nil {
 			return err
 		}
+
 		want, hasUsual := usual[name]
 		isEmpty := slices.Contains([]string{"null", "false", "0", `""`, "[]", "{}"}, string(value))
 		if name == "signature_bits" && string(value) == "256" { // Vault fills it in; here the issuer's key decides
@@ -159,9 +164,11 @@ func (r *Role) noteOthers(text jsontext.Value) error {
 			r.note("%s=%s has no counterpart", name, value)
 		}
 	}
+
 	if r.from.NoStore {
 		r.note("no_store=true: Vault kept none of its certificates unless they were revoked, so they are not imported; Chancery keeps all")
 	}
+
 	return nil
 }
 
@@ -175,6 +182,7 @@ func (r *Role) draftTimes(m *Mount) {
 		backdate = certprofile.MaxBackdate
 	}
 	r.spec.Backdate = certprofile.Duration(backdate)
+
 	// Vault counts from now, and a profile from notBefore to notAfter inclusive.
 	r.spec.Validity = certprofile.Duration(max(r.maxTTL+backdate+time.Second, time.Minute))
 }
@@ -188,6 +196,7 @@ func (r *Role) draftKeys() {
 			}
 		}
 	}
+
 	add("ec", "P-%d", 256, 384, 521)
 	add("rsa", "RSA-%d", 2048, 3072, 4096, 8192)
 	if r.from.KeyType == "any" || r.from.KeyType == "ed25519" {
@@ -196,6 +205,7 @@ func (r *Role) draftKeys() {
 	if r.from.KeyType == "ec" && r.from.KeyBits == 224 {
 		r.note("key_bits=224: the smallest curve is P-256")
 	}
+
 	if r.from.KeyType != "any" && len(r.spec.Keys) > 0 { // with any, Vault refuses issue too
 		r.generateKey = string(r.spec.Keys[0])
 	}
@@ -225,19 +235,23 @@ func (r *Role) draftUsages() {
 			r.note("key_usage: %q is left out", name)
 		}
 	}
+
 	if len(r.spec.KeyUsage) == 0 {
 		r.note("key_usage: a certificate needs one, and gets digitalSignature")
 		r.spec.KeyUsage = keyUsages[:1]
 	}
+
 	add := func(wanted bool, usage string) {
 		if wanted && !slices.Contains(r.spec.ExtKeyUsage, usage) {
 			r.spec.ExtKeyUsage = append(r.spec.ExtKeyUsage, usage)
 		}
 	}
+
 	add(r.from.Server, "serverAuth")
 	add(r.from.Client, "clientAuth")
 	add(r.from.Code, "codeSigning")
 	add(r.from.Email, "emailProtection")
+
 	for _, name := range r.from.ExtUsage {
 		ours, known := extUsages[strings.ToLower(name)]
 		add(known, ours)
@@ -245,6 +259,7 @@ func (r *Role) draftUsages() {
 			r.note("ext_key_usage: %q is left out; add it by its OID", name)
 		}
 	}
+
 	for _, oid := range r.from.UsageOIDs {
 		add(true, oid)
 	}
@@ -257,6 +272,7 @@ func (r *Role) draftSubject() {
 	if r.from.RequireCN {
 		s.Require = []string{dn.CN}
 	}
+
 	add := func(setting, attribute string, values []string) {
 		for _, value := range values {
 			s.Fixed = append(s.Fixed, dn.Attribute{Type: attribute, Value: value})
@@ -265,6 +281,7 @@ func (r *Role) draftSubject() {
 			r.note("%s: each value becomes a part of the subject of its own, where Vault joins them with +", setting)
 		}
 	}
+
 	add("country", "C", r.from.Country)
 	add("province", "ST", r.from.Province)
 	add("locality", "L", r.from.Locality)
@@ -286,6 +303,7 @@ func (r *Role) draftPolicies() {
 			r.note("policy_identifiers: %q is left out", text)
 			continue
 		}
+
 		if entry.Notice != "" {
 			r.note("policy_identifiers: the notice %q is left out", entry.Notice)
 		}

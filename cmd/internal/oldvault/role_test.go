@@ -88,12 +88,14 @@ func FuzzRole(f *testing.F) {
 	for _, c := range roles {
 		f.Add(fmt.Sprintf(plainRole, c.settings))
 	}
+
 	f.Fuzz(func(t *testing.T, role string) {
 		m := mountWith(role)
 		files, err := m.Policies(m.DraftRoles(), Destination{Issuer: func(i *Issuer) string { return i.Name }})
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		for name, text := range files {
 			if strings.HasSuffix(name, ".json") {
 				_, err = certprofile.Read("p", text)

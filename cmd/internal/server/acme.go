@@ -52,19 +52,23 @@ func (s *servingCA) newACME(ctx context.Context) (*acme.Server, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	v := s.cfg.ACME.Validation
 	allow, err := config.ValidationNetworks("allow_networks", v.AllowNetworks)
 	if err != nil {
 		return nil, err
 	}
+
 	deny, err := config.ValidationNetworks("deny_networks", v.DenyNetworks)
 	if err != nil {
 		return nil, err
 	}
+
 	earlier, err := s.earlierURLs(ctx)
 	if err != nil {
 		return nil, err
 	}
+
 	return acme.New(acme.Config{
 		PublicURL:   s.cfg.PublicURL,
 		EarlierURLs: earlier,
@@ -100,6 +104,7 @@ func (s *storage) nonceKey(ctx context.Context) ([]byte, error) {
 			return nil, exit.Errorf(exit.Config,
 				"acme.nonce_secret: %w; ask for it: chancery key generate %s --purpose secret --algorithm HMAC-256", err, name)
 		}
+
 		secret, err := k.Secret(ctx, "acme/nonces", "node:"+s.cfg.NodeID)
 		switch {
 		case err == nil:
@@ -107,8 +112,10 @@ func (s *storage) nonceKey(ctx context.Context) ([]byte, error) {
 		case errors.Is(err, hsmstore.ErrRefused):
 			return nil, exit.Errorf(exit.Config, "acme.nonce_secret: %w", err)
 		}
+
 		s.log.Warn("using the ACME nonce key from the database until the next start", "key", name, "err", err)
 	}
+
 	return s.setting(ctx, "nonce-key", func() ([]byte, error) { return random(32), nil })
 }
 
@@ -125,6 +132,7 @@ func (s *openCA) provisioners() func(context.Context, string) (*acme.Provisioner
 		if err != nil {
 			return nil, err
 		}
+
 		d, ok := set.Find(acme.PolicyKind, name)
 		if !ok {
 			return nil, nil
@@ -132,10 +140,12 @@ func (s *openCA) provisioners() func(context.Context, string) (*acme.Provisioner
 		if p, ok := known.Load(name); ok && p.(parsed).in == set {
 			return p.(parsed).Provisioner, nil
 		}
+
 		p, err := acme.ReadProvisioner(d.Name, d.JSON)
 		if err == nil {
 			known.Store(d.Name, parsed{set, p})
 		}
+
 		return p, err
 	}
 }

@@ -15,10 +15,12 @@ func (s *openCA) newArchiver() (*archiver.Archiver, error) {
 	if risk := s.cfg.Archive.Risk(); risk != "" {
 		s.log.Warn(risk)
 	}
+
 	var workers []string
 	for _, m := range s.cfg.HSM.Members {
 		workers = append(workers, s.cfg.WorkerJournal(m.Name))
 	}
+
 	history := s.db.History()
 	return archiver.New(archiver.Config{
 		After:       after,

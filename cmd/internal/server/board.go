@@ -122,6 +122,7 @@ func (s *storage) announceRosters(ctx context.Context, rosters admin.History) er
 		s.log.Error("some HSM members could not be sent the roster; they will refuse ceremonies, or receive it at the next one",
 			"err", err)
 	}
+
 	return nil
 }
 
@@ -172,10 +173,12 @@ func (s *servingCA) proposalEnded(rec admin.Record, to admin.State, reason strin
 	if err != nil || p.Action != admin.SignFile {
 		return nil
 	}
+
 	o, err := signing.SignFile.Decode(rec.Parameters)
 	if err != nil { // an older version may have accepted what this one does not; nobody waits for that any more
 		return nil
 	}
+
 	id := admin.ProposalID(rec.Hash)
 	return s.outbound.notices.SigningDecided(notices.Request{
 		ID:        id,

@@ -26,6 +26,7 @@ func checkClock(now, newest time.Time) error {
 	if newest.IsZero() {
 		return nil
 	}
+
 	const cure = "correct it. If it is right, and the server was down that long or the clock was wrong then, " +
 		"start once with --clock-is-right"
 	if back := newest.Sub(now); back > clockSlow {
@@ -36,6 +37,7 @@ func checkClock(now, newest time.Time) error {
 		return exit.Errorf(exit.Failure, "the clock says %s, and the newest entry of the ledger is dated %s, more than a year earlier; %s",
 			says, newest.UTC().Format(time.RFC3339), cure)
 	}
+
 	return nil
 }
 
@@ -45,19 +47,23 @@ func (s *storage) verifyClock(ctx context.Context, now time.Time) error {
 	if size == 0 {
 		return checkClock(now, time.Time{})
 	}
+
 	newest, err := s.ledger.Leaf(ctx, size-1)
 	if err != nil || s.clockRight {
 		return err
 	}
+
 	wrong := checkClock(now, newest.Time)
 	if wrong == nil || now.Year() < firstYear || !newest.Time.After(now) {
 		return wrong
 	}
+
 	ahead, err := s.ledger.RanAhead(ctx, size-1, now, newest.Time)
 	if err == nil && ahead { // its effects are corrected automatically
 		s.log.Error("ALARM: the clock had run ahead; the newest entries of the ledger are dated later than now",
 			"clock", now.UTC(), "newest", newest.Time)
 		return nil
 	}
+
 	return errors.Join(wrong, err)
 }

@@ -65,10 +65,12 @@ func (w *clockWatch) run(ctx context.Context) error {
 func (w *clockWatch) checkJump() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
+
 	up := w.uptime()
 	booted := w.wall().Add(-up)
 	stepped := !w.booted.IsZero() && booted.Sub(w.booted).Abs() > clockTolerance
 	w.booted = booted
+
 	off := booted.Sub(w.settled)
 	switch {
 	case stepped && off.Abs() > clockTolerance:
@@ -85,21 +87,26 @@ func (w *clockWatch) checkDatabase(ctx context.Context) {
 	if w.database == nil {
 		return
 	}
+
 	ctx, cancel := context.WithTimeout(ctx, clockWatchEvery)
 	defer cancel()
+
 	asked := w.uptime()
 	theirs, err := w.database(ctx)
 	ours := w.wall()
 	if err != nil || w.uptime()-asked > time.Minute { // the latter in a process that was frozen
 		return
 	}
+
 	w.mu.Lock()
 	defer w.mu.Unlock()
+
 	off := ours.Sub(theirs)
 	if off.Abs() <= clockTolerance {
 		w.mismatch = ""
 		return
 	}
+
 	told := w.mismatch != ""
 	w.mismatch = "the clock is " + aheadOrBehind(off) + ", compared with the database server's"
 	if !told {

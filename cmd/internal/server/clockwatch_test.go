@@ -17,6 +17,7 @@ func TestClockWatch(t *testing.T) {
 		database: func(context.Context) (time.Time, error) { return boot.Add(up + theirs), nil },
 		log:      slog.New(slog.DiscardHandler),
 	}
+
 	const ahead, differs = "the clock jumped 365 days ahead while the server was running",
 		"the clock is 365 days ahead, compared with the database server's"
 	for _, step := range []struct {

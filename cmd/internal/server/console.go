@@ -48,10 +48,12 @@ func (s *servingCA) newConsole(ctx context.Context, ofFeatures []console.Face) (
 	if err != nil {
 		return nil, err
 	}
+
 	provider, err := s.cfg.OIDCProvider(s.dev)
 	if err != nil {
 		return nil, exit.Errorf(exit.Config, "config: %w", err)
 	}
+
 	store := s.db.Sessions(s.ledger)
 	sessions := &kit.Sessions{Store: store, Rosters: s.board.Rosters, Lineage: s.authority.Registry}
 	entrance := &signin.Pages{
@@ -62,6 +64,7 @@ func (s *servingCA) newConsole(ctx context.Context, ofFeatures []console.Face) (
 		sessions.Provider, entrance.Provider = provider, provider
 		s.logins.Provider = provider
 	}
+
 	cfg := console.Config{
 		Sessions: sessions, Bodies: s.bodies, PublicURL: s.cfg.PublicURL, Shell: s.shell(s.landing), Dev: s.dev, Log: s.log,
 		Features: s.on,
@@ -71,6 +74,7 @@ func (s *servingCA) newConsole(ctx context.Context, ofFeatures []console.Face) (
 		entrance.Admit = s.shortcuts.admit
 		faces = append(faces, &devmode.Pages{Approve: s.shortcuts.Approve})
 	}
+
 	return console.New(cfg, faces...)
 }
 
@@ -86,6 +90,7 @@ func (s *storage) shell(page landing.Page) kit.Shell {
 			shell.BinDir = filepath.Dir(program)
 		}
 	}
+
 	return shell
 }
 
@@ -171,6 +176,7 @@ func (s *servingCA) firstUses() *overview.FirstUses {
 		found, _, err := s.files.Newest(ctx, 0, 1, func(string) bool { return true })
 		return len(found) > 0, err
 	}
+
 	encrypted := func(ctx context.Context) (bool, error) {
 		for _, k := range s.hsm.Keys() {
 			if k.Purpose != audit.PurposeSealing {
@@ -183,5 +189,6 @@ func (s *servingCA) firstUses() *overview.FirstUses {
 		}
 		return false, nil
 	}
+
 	return &overview.FirstUses{Signed: signed, Encrypted: encrypted}
 }

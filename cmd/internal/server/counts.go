@@ -33,6 +33,7 @@ func readCountsServing(path string) ([]verify.SignatureCount, error) {
 		return nil, fmt.Errorf("counts: %w", err)
 	}
 	defer f.Close()
+
 	st, err := f.Stat()
 	if err != nil {
 		return nil, fmt.Errorf("counts: %w", err)
@@ -40,6 +41,7 @@ func readCountsServing(path string) ([]verify.SignatureCount, error) {
 	if !st.Mode().IsRegular() || st.Size() > maxCountsSize {
 		return nil, fmt.Errorf("counts: %s is not a file, or has more than %d bytes", path, maxCountsSize)
 	}
+
 	return parseCounts(path, io.LimitReader(f, maxCountsSize))
 }
 
@@ -116,9 +118,11 @@ func (n *node) countsReader() func(lost map[uint64]bool) (verify.CountsReading, 
 			files = append(files, m.Counts)
 		}
 	}
+
 	if len(files) == 0 {
 		return nil
 	}
+
 	all := NewJournals(n.cfg)
 	var last verify.CountsReading
 	var lastErr error
@@ -127,6 +131,7 @@ func (n *node) countsReader() func(lost map[uint64]bool) (verify.CountsReading, 
 		if time.Since(at) < min(countsEvery, 6*n.cfg.SweepInterval()) {
 			return last, lastErr
 		}
+
 		at = time.Now()
 		last = verify.CountsReading{Witness: all}
 		for _, f := range files {
@@ -137,6 +142,7 @@ func (n *node) countsReader() func(lost map[uint64]bool) (verify.CountsReading, 
 			}
 			last.Counts = append(last.Counts, counts...)
 		}
+
 		lastErr = all.Read(lost) // after the counts: what was signed before is in the journals
 		return last, lastErr
 	}

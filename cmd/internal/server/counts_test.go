@@ -21,6 +21,7 @@ func TestCountsServing(t *testing.T) {
 	if err := os.WriteFile(path("large"), nil, 0o600); err != nil {
 		t.Fatal(err)
 	}
+
 	if err := os.Truncate(path("large"), 1<<40); err != nil {
 		t.Fatal(err)
 	}
@@ -29,6 +30,7 @@ func TestCountsServing(t *testing.T) {
 		0o600); err != nil {
 		t.Fatal(err)
 	}
+
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
@@ -38,5 +40,6 @@ func TestCountsServing(t *testing.T) {
 			}
 		}
 	}()
+
 	await.Receive(t, "all files to be read or refused", done)
 }

@@ -159,14 +159,17 @@ func (d *DevCA) writeConfig() (err error) {
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
+
 	for name, addr := range map[string]string{"--https": d.HTTPS, "--http": d.HTTP} {
 		if _, port, err := net.SplitHostPort(addr); err != nil || port == "0" {
 			return exit.Errorf(exit.Usage, "%s %q is not an address; write host:port, e.g. 127.0.0.1:8443", name, addr)
 		}
 	}
+
 	if d.before != nil {
 		return d.readdress()
 	}
+
 	var c config.Config
 	c.Listen.HTTPS, c.Listen.HTTP = d.HTTPS, d.HTTP
 	c.PublicURL = "https://" + devHost(d.HTTPS)
@@ -175,14 +178,17 @@ func (d *DevCA) writeConfig() (err error) {
 	c.Database = "sqlite:" + d.path("chancery.db")
 	c.Ledger.Journal = d.path("journal", "intents")
 	c.Ledger.Anchors = []string{"file:" + d.path("journal", "checkpoints")}
+
 	for _, name := range devMembers {
 		c.HSM.Members = append(c.HSM.Members, devMember(d.Dir, name))
 	}
+
 	c.ACME.Validation = config.ValidationConfig{HTTPPort: 5002, TLSPort: 5001, AllowNetworks: []string{"127.0.0.0/8", "::1/128"}}
 	b, err := yaml.Marshal(c)
 	if err != nil {
 		return err
 	}
+
 	head := "# Written once by chancery dev; edit as you like. Keys: docs/reference/chancery.yaml.\n"
 	return safefile.Write(d.path("chancery.yaml"), append([]byte(head), b...), 0o600)
 }
@@ -206,6 +212,7 @@ func (d *DevCA) readdress() error {
 	if err != nil || d.FlagGiven == nil {
 		return err
 	}
+
 	var pairs []string
 	for _, one := range []struct{ flag, scheme, was, now string }{
 		{"https", "https://", c.Listen.HTTPS, d.HTTPS}, {"http", "http://", c.Listen.HTTP, d.HTTP},
@@ -214,10 +221,12 @@ func (d *DevCA) readdress() error {
 			pairs = append(pairs, one.scheme+devHost(one.was), one.scheme+devHost(one.now), one.was, one.now)
 		}
 	}
+
 	text := strings.NewReplacer(pairs...).Replace(string(d.before)) // in one pass, as addresses can be swapped
 	if text == string(d.before) {
 		return nil
 	}
+
 	return safefile.Write(d.path("chancery.yaml"), []byte(text), 0o600)
 }
 
@@ -312,10 +321,12 @@ func (d *DevCA) tokens(ctx context.Context, cfg *config.Config) error {
 	if err != nil || !empty {
 		return err
 	}
+
 	j, err := audit.OpenJournal(cfg.Ledger.Journal)
 	if err != nil {
 		return err
 	}
+
 	if err := j.Close(); err != nil {
 		return err
 	}
@@ -324,10 +335,12 @@ func (d *DevCA) tokens(ctx context.Context, cfg *config.Config) error {
 			"the database %s is empty, but the intent journal records %d entries: the database was lost. Restore it; "+
 				"or, to begin a new CA, name another folder with --dir", cfg.Database, j.Base())
 	}
+
 	members, err := cfg.Members()
 	if err != nil {
 		return err
 	}
+
 	for i, m := range cfg.HSM.Members {
 		if m.Env["SOFTHSM2_CONF"] != d.path("hsm", m.Name, "softhsm2.conf") {
 			continue // a token of the user's own
@@ -335,6 +348,7 @@ func (d *DevCA) tokens(ctx context.Context, cfg *config.Config) error {
 		if err := removeAll(ctx, d.path("hsm", m.Name)); err != nil {
 			return fmt.Errorf("member %s: %w", m.Name, err)
 		}
+
 		if _, err := softhsm.WriteConfig(d.Dir, m.Name); err != nil {
 			return fmt.Errorf("member %s: %w", m.Name, err)
 		}
@@ -345,6 +359,7 @@ func (d *DevCA) tokens(ctx context.Context, cfg *config.Config) error {
 			return fmt.Errorf("member %s: %w", m.Name, err)
 		}
 	}
+
 	return nil
 }
 
@@ -379,12 +394,14 @@ func (d *DevCA) officers() (roster admin.Roster, err error) {
 		if err != nil {
 			return roster, err
 		}
+
 		o, err := k.Officer()
 		if err != nil {
 			return roster, err
 		}
 		roster.Officers = append(roster.Officers, o)
 	}
+
 	return roster, nil
 }
 
@@ -437,6 +454,7 @@ func (d *DevCA) banner(n *node, l landing.Page, link string) {
 		if _, err := exec.LookPath("certbot"); err != nil {
 			install = "   (certbot is not installed yet)"
 		}
+
 		fmt.Fprintf(d.Out, `
 The first certificate, as this user:%s
 
@@ -485,10 +503,12 @@ func (s *openCA) firstLink(ctx context.Context) (string, error) {
 	if err != nil || rosters.Current().Enrolled() {
 		return "", err
 	}
+
 	before, err := e.List(ctx)
 	if err != nil {
 		return "", err
 	}
+
 	for _, old := range before {
 		if old.Name == firstPerson && old.State == admin.EnrolmentOpen {
 			if err := e.Withdraw(ctx, old.ID, admin.AdminToken); err != nil {
@@ -496,16 +516,19 @@ func (s *openCA) firstLink(ctx context.Context) (string, error) {
 			}
 		}
 	}
+
 	var roles []admin.Assignment
 	for _, r := range admin.Roles {
 		if r != admin.Auditor { // auditors change nothing
 			roles = append(roles, admin.Assignment{Role: r})
 		}
 	}
+
 	secret, _, err := e.Open(ctx, firstPerson, roles, admin.AdminToken, 0)
 	if err != nil {
 		return "", err
 	}
+
 	return s.cfg.PublicHTTPURL + "/console/enrol#" + secret, nil
 }
 

@@ -72,6 +72,7 @@ func (d *DevCA) listenForEST(https string) (net.Listener, error) {
 	if port == "" && beside == "8443" {
 		port = "8444"
 	}
+
 	l, err := net.Listen("tcp", net.JoinHostPort(host, port))
 	if err != nil {
 		l, err = net.Listen("tcp", net.JoinHostPort(host, "0"))
@@ -79,10 +80,12 @@ func (d *DevCA) listenForEST(https string) (net.Listener, error) {
 	if err != nil {
 		return nil, fmt.Errorf("listening for EST: %w", err)
 	}
+
 	_, port, _ = net.SplitHostPort(l.Addr().String())
 	if err := safefile.Write(d.path("est.port"), []byte(port+"\n"), 0o600); err != nil {
 		l.Close()
 		return nil, err
 	}
+
 	return l, nil
 }

@@ -29,14 +29,17 @@ func (o devOfficers) Approve(ctx context.Context, id string) error {
 		if err != nil {
 			return err
 		}
+
 		voted := slices.ContainsFunc(a.Votes, func(v admin.VoteRecord) bool { return v.Officer == name })
 		if a.State != admin.Pending || voted || a.Asked.Requester == admin.OfficerRequester(name) {
 			continue
 		}
+
 		key, err := admin.LoadOfficerKey(name, filepath.Join(o.dir, "officers", name+".pem"))
 		if err != nil {
 			return refusal.New(refusal.VoteRefused, "", "%v", err)
 		}
+
 		signature, err := key.SignVote(admin.Approve, a.Proposal)
 		if err != nil {
 			return err
@@ -45,6 +48,7 @@ func (o devOfficers) Approve(ctx context.Context, id string) error {
 			return err
 		}
 	}
+
 	return nil
 }
 
@@ -53,6 +57,7 @@ func (o devOfficers) Decide(ctx context.Context, id string) error {
 	if err := o.Approve(ctx, id); err != nil {
 		return err
 	}
+
 	for {
 		a, err := o.board.Show(ctx, id)
 		if err != nil {
@@ -64,6 +69,7 @@ func (o devOfficers) Decide(ctx context.Context, id string) error {
 		if a.State != admin.Approved {
 			return fmt.Errorf("request %s is %s: %s", id, a.State, a.WaitsFor+a.Reason)
 		}
+
 		select {
 		case <-ctx.Done():
 			return ctx.Err()

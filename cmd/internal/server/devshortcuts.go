@@ -85,11 +85,13 @@ func (d *devShortcuts) backUp(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+
 	backups := d.ca.hsm.Backups
 	recipients, err := backups.Recipients(ctx)
 	if err != nil {
 		return err
 	}
+
 	ours := func(m config.MemberConfig) bool { return m.Name == devBackupToken }
 	if len(cfg.HSM.Backups) == 0 && len(recipients) == 0 {
 		if err := d.createToken(ctx, cfg); err != nil {
@@ -98,6 +100,7 @@ func (d *devShortcuts) backUp(ctx context.Context) error {
 	} else if !slices.ContainsFunc(cfg.HSM.Backups, ours) {
 		return nil
 	}
+
 	if !slices.ContainsFunc(recipients, func(r hsmstore.RecipientRecord) bool { return r.Name == devBackupToken }) {
 		token, err := d.ca.tokens().recipientParameters(ctx, devBackupToken)
 		if err != nil {
@@ -107,15 +110,18 @@ func (d *devShortcuts) backUp(ctx context.Context) error {
 			return err
 		}
 	}
+
 	statuses, err := backups.RecipientStatuses(ctx)
 	if err != nil {
 		return err
 	}
+
 	for _, r := range statuses {
 		if r.Name == devBackupToken && !r.Removed && len(r.Missing) > 0 {
 			return d.request(ctx, admin.Backup, admin.BackupParameters{Recipient: r.Name, Serial: r.Serial}, backupReason)
 		}
 	}
+
 	return nil
 }
 
@@ -139,6 +145,7 @@ func (d *devShortcuts) request(ctx context.Context, action string, parameters an
 	if err != nil {
 		return err
 	}
+
 	text, err = admin.WithReason(text, reason)
 	if err != nil {
 		return err
@@ -147,6 +154,7 @@ func (d *devShortcuts) request(ctx context.Context, action string, parameters an
 	if err != nil {
 		return err
 	}
+
 	return d.Decide(ctx, a.ID)
 }
 
@@ -162,6 +170,7 @@ func (d *devShortcuts) createToken(ctx context.Context, cfg *config.Config) erro
 	if err := softhsm.InitToken(ctx, token, token.TokenLabel); err != nil {
 		return err
 	}
+
 	var added struct {
 		Backups   []config.MemberConfig `yaml:"backups"`
 		BackupDir string                `yaml:"backup_dir,omitempty"`
@@ -170,19 +179,23 @@ func (d *devShortcuts) createToken(ctx context.Context, cfg *config.Config) erro
 	if cfg.HSM.BackupDir == "" {
 		added.BackupDir = filepath.Join(d.dir, "backups")
 	}
+
 	lines, err := yaml.Marshal(added)
 	if err != nil {
 		return err
 	}
+
 	file := filepath.Join(d.dir, "chancery.yaml")
 	before, err := os.ReadFile(file)
 	if err != nil {
 		return err
 	}
+
 	at := hsmSection.FindSubmatchIndex(before)
 	if at == nil {
 		return fmt.Errorf("%s has no section hsm to which the token could be added", file)
 	}
+
 	indented := regexp.MustCompile(`(?m)^.`).ReplaceAll(lines, slices.Concat(before[at[2]:at[3]], []byte("$0")))
 	if err := safefile.Write(file, slices.Concat(before[:at[2]], indented, before[at[2]:]), 0o600); err != nil {
 		return err
@@ -190,5 +203,6 @@ func (d *devShortcuts) createToken(ctx context.Context, cfg *config.Config) erro
 	if _, err := d.ca.reload(); err != nil { // as when the file has "backups: []"
 		return errors.Join(err, safefile.Write(file, before, 0o600))
 	}
+
 	return nil
 }

@@ -26,6 +26,7 @@ func (s *storage) earlierURLs(ctx context.Context) ([]string, error) {
 		if err != nil {
 			return nil, fmt.Errorf("reading the earlier values of public_url: %w", err)
 		}
+
 		if string(v) == s.cfg.PublicURL {
 			known = true
 		} else if !slices.Contains(all, string(v)) {

@@ -24,15 +24,18 @@ func TestEarlierURLs(t *testing.T) {
 			t.Errorf("at %s: %q, %v; want %q", step.url, got, err, step.want)
 		}
 	}
+
 	s.cfg.EarlierURLs = []string{"https://b.lab:8443", "https://before.lab"}
 	if got, err := s.earlierURLs(t.Context()); err != nil ||
 		!slices.Equal(got, []string{"https://b.lab:8443", "https://before.lab", "https://a.lab"}) {
 		t.Errorf("%q, %v", got, err)
 	}
+
 	own, err := s.ownCertificate(t.Context())
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	for host, named := range map[string]bool{"c.lab": true, "b.lab": true, "before.lab": true, "a.lab": false} {
 		if err := own.cur.Load().Leaf.VerifyHostname(host); (err == nil) != named {
 			t.Errorf("%s: %v", host, err)

@@ -14,6 +14,7 @@ import (
 // newServingDev builds a development CA with its edge. Nothing listens, and no background work runs.
 func newServingDev(t *testing.T, on feature.Set) *servingCA {
 	t.Helper()
+
 	s := startDev(t)
 	s.on = on
 	s.settings = []string{"chancery.yaml"} // the lines to paste name its folder
@@ -21,21 +22,25 @@ func newServingDev(t *testing.T, on feature.Set) *servingCA {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	ofFeatures, _ := serving.featureFaces()
 	if err := serving.buildEdge(t.Context(), http.NotFoundHandler(), ofFeatures); err != nil {
 		t.Fatal(err)
 	}
+
 	return serving
 }
 
 // The tests of package web wire their own list of faces. The server's list has the same routes: those of openapi.yaml.
 func TestEdgeHasEveryRoute(t *testing.T) {
 	tier.Journey(t)
+
 	edge := newServingDev(t, feature.Set{}).edge
 	spec, err := openapi3.NewLoader().LoadFromFile("../../../web/openapi.yaml")
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	served := map[string]bool{}
 	for _, r := range edge.Routes() {
 		served[r.Method+" "+r.Path] = true
@@ -43,6 +48,7 @@ func TestEdgeHasEveryRoute(t *testing.T) {
 			t.Errorf("openapi.yaml lacks %s", r.Path)
 		}
 	}
+
 	for path, item := range spec.Paths.Map() {
 		for method := range item.Operations() {
 			if !served[method+" "+path] && !served["* "+path] {

@@ -40,11 +40,13 @@ func (s *servingCA) buildEncryption(context.Context) (servedFeature, error) {
 			&gateway.Root{Handler: aws.Handler(backend)},
 			&web.Mount{Prefix: xks.Prefix, Handler: xks.Handler(backend, s.hsm.Members)},
 		}
+
 		pages := &encryptionpages.Pages{
 			Life: s.keyLife(), Service: s.sealer, Tenants: s.sealer.Tenants, Proof: s.ledgerView().freshUseBundle,
 			NewToken: s.machines.NewToken,
 		}
 		return api, []console.Face{pages}
 	}
+
 	return servedFeature{Running: s.sealer.Running(), faces: faces}, nil
 }

@@ -88,5 +88,6 @@ func (s *servingCA) featureFaces() (api []web.Face, pages []console.Face) {
 		}
 		pages = append(pages, ownPages...)
 	}
+
 	return api, pages
 }

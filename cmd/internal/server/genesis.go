@@ -57,11 +57,13 @@ func (s *storage) genesisPlan(algorithms Algorithms) (*genesisPlan, error) {
 			},
 		},
 	}
+
 	holders := s.genesisHolders()
 	root := "P-384"
 	if slices.ContainsFunc(holders, func(m hsmstore.MemberStatus) bool { return !m.Profile.Has(root) }) {
 		root = "P-256"
 	}
+
 	for i, alg := range []string{cmp.Or(algorithms.Root, root), cmp.Or(algorithms.Issuing, "P-256")} {
 		der, err := asn1.Marshal(p.issuers[i].Subject.ToRDNSequence())
 		if err != nil {
@@ -69,6 +71,7 @@ func (s *storage) genesisPlan(algorithms Algorithms) (*genesisPlan, error) {
 		}
 		p.keys = append(p.keys, hsmstore.KeySpec{Name: p.issuers[i].KeyName, Purpose: audit.PurposeIssuer, Algorithm: alg, Subject: der})
 	}
+
 	p.keys = append(p.keys, hsmstore.KeySpec{Name: config.DocumentName, Purpose: audit.PurposeDocument, Algorithm: "P-256"})
 	for i := range p.keys {
 		if holders[0].Replication != hsmstore.ReplicateNative {
@@ -77,6 +80,7 @@ func (s *storage) genesisPlan(algorithms Algorithms) (*genesisPlan, error) {
 			p.keys[i].Members = []string{holders[0].Name}
 		}
 	}
+
 	return p, nil
 }
 
@@ -115,6 +119,7 @@ func (p *genesisPlan) checkResumed(leaf0 audit.Leaf) error {
 			}
 		}
 	}
+
 	return err
 }
 
@@ -222,6 +227,7 @@ func (s *openCA) makeFirstIssuers(ctx context.Context, g *admin.Grant, specs []c
 		if s.authority.Registry.HasIssuer(i.Name) {
 			continue
 		}
+
 		prep, err := s.authority.Hierarchy.PrepareIssuer(ctx, g, i)
 		if err != nil {
 			return fmt.Errorf("genesis: issuer %s: %w", i.Name, err)
@@ -230,6 +236,7 @@ func (s *openCA) makeFirstIssuers(ctx context.Context, g *admin.Grant, specs []c
 			return fmt.Errorf("genesis: issuer %s: %w", i.Name, err)
 		}
 	}
+
 	return nil
 }
 
@@ -240,13 +247,16 @@ func (s *storage) actsDone(ctx context.Context, p *genesisPlan) (func(act string
 	if err != nil {
 		return nil, err
 	}
+
 	for _, m := range members {
 		done[admin.AddMemberAct(m.Name, m.Serial, string(m.Role))] = true
 	}
+
 	issuers, err := s.db.CA().Issuers(ctx)
 	if err != nil {
 		return nil, err
 	}
+
 	for _, i := range issuers {
 		for _, spec := range p.issuers {
 			if spec.Name == i.Name {
@@ -254,6 +264,7 @@ func (s *storage) actsDone(ctx context.Context, p *genesisPlan) (func(act string
 			}
 		}
 	}
+
 	return func(act string) bool { return done[act] || s.hsm.Bootstrap.ActDone(act) }, nil
 }
 
@@ -335,5 +346,6 @@ func LoadAdminToken(path string) (string, error) {
 	if err != nil {
 		return "", fmt.Errorf("admin token: %w", err)
 	}
+
 	return strings.TrimSpace(string(b)), nil
 }

@@ -46,6 +46,7 @@ func disksOf(cfg *config.Config, on feature.Set) []health.Disk {
 	if dir := cfg.Signing.Spool; dir != "" && on.Has(feature.Signing) {
 		out = append(out, health.Disk{Use: "spool", Dir: dir})
 	}
+
 	return out
 }
 

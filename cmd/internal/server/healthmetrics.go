@@ -74,9 +74,11 @@ func (m healthMetrics) Collect(ch chan<- prometheus.Metric) {
 		g.set(databaseUp, 0)
 		return
 	}
+
 	g.set(databaseUp, 1)
 	ctx, cancel := context.WithTimeout(context.Background(), countTime)
 	defer cancel()
+
 	if err := m.collectJobs(ctx, g); err != nil {
 		m.log.Warn("the metrics lack the jobs", "err", err)
 	}
@@ -89,6 +91,7 @@ func collectReport(g gauges, r *health.Report) {
 	for _, job := range checkup.Jobs {
 		g.set(healthState, float64(r.State(job)), string(job))
 	}
+
 	found := map[[3]string]int{}
 	for _, f := range r.Findings {
 		found[[3]string{string(f.Kind.Job), f.Kind.Name, f.Severity.String()}]++
@@ -96,6 +99,7 @@ func collectReport(g gauges, r *health.Report) {
 	for labels, n := range found {
 		g.set(healthFindings, float64(n), labels[:]...)
 	}
+
 	seen := map[[2]string]bool{}
 	for _, e := range r.Ends { // earliest first
 		labels := [2]string{string(e.Kind), ""}
@@ -108,11 +112,13 @@ func collectReport(g gauges, r *health.Report) {
 			g.set(endTime, float64(e.At.Unix()), labels[:]...)
 		}
 	}
+
 	for _, d := range r.Facts.Disks {
 		if d.Size > 0 {
 			g.set(diskFree, float64(d.Free), d.Use)
 		}
 	}
+
 	for _, token := range r.Facts.Recipients {
 		if !token.Searching {
 			g.set(manifestTime, float64(max(token.Manifest.At.Unix(), 0)), token.Name)
@@ -125,12 +131,14 @@ func (m healthMetrics) collectJobs(ctx context.Context, g gauges) error {
 	if err != nil {
 		return err
 	}
+
 	n := map[[2]string]int{}
 	for _, kind := range []string{notices.JobKind, publish.JobKind} { // a series exists before it is needed
 		for _, state := range []string{"waiting", "running", "failed"} {
 			n[[2]string{kind, state}] = 0
 		}
 	}
+
 	for _, c := range list {
 		state := "waiting"
 		switch {
@@ -141,9 +149,11 @@ func (m healthMetrics) collectJobs(ctx context.Context, g gauges) error {
 		}
 		n[[2]string{c.Kind, state}] += c.N
 	}
+
 	for labels, count := range n {
 		g.set(jobCount, float64(count), labels[:]...)
 	}
+
 	return nil
 }
 
@@ -152,6 +162,7 @@ func (m healthMetrics) collectCertificates(ctx context.Context, g gauges, now ti
 	if err != nil {
 		return err
 	}
+
 	all, soon := map[[2]string]int{}, map[[2]string]int{}
 	for _, d := range days {
 		labels := [2]string{d.Issuer, d.Profile}
@@ -160,9 +171,11 @@ func (m healthMetrics) collectCertificates(ctx context.Context, g gauges, now ti
 			soon[labels] += d.Certificates - d.Renewed
 		}
 	}
+
 	for labels, n := range all {
 		g.set(unexpired, float64(n), labels[:]...)
 		g.set(expiring, float64(soon[labels]), labels[:]...)
 	}
+
 	return nil
 }

@@ -47,6 +47,7 @@ func (v ledgerView) findFor(ctx context.Context, timeout time.Duration, below ui
 		}
 		f.ActedIn = h.ActedIn(f.Actor)
 	}
+
 	size := v.ledger.Head().Size
 	look := func(below uint64, f audit.Filter, limit int) (audit.FoundPage, error) {
 		return audit.Find(ctx, v.search, size, below, f, limit, timeout)
@@ -54,16 +55,19 @@ func (v ledgerView) findFor(ctx context.Context, timeout time.Duration, below ui
 	if f.Serial == nil || f.Events {
 		return look(below, f, limit)
 	}
+
 	c, err := v.inventory.Certificate(ctx, hex.EncodeToString(f.Serial))
 	if err != nil || c.Predecessor || c.Done == 0 || c.Done >= size {
 		return look(below, f, limit)
 	}
+
 	later := f
 	later.Events = true
 	page, err := look(below, later, limit)
 	if err != nil || page.Next > c.Done || below <= c.Done {
 		return page, err
 	}
+
 	issued, err := look(c.Done+1, f, 1)
 	page.Found, page.Looked, page.Next = append(page.Found, issued.Found...), page.Looked+issued.Looked, 0
 	return page, err
@@ -79,10 +83,12 @@ func (v ledgerView) useBundle(ctx context.Context, index uint64, position int) (
 	if index >= v.ledger.Head().Size {
 		return nil, audit.ErrNotFound
 	}
+
 	done, err := v.ledger.Leaf(ctx, index)
 	if err != nil || done.Kind != audit.KindDone || !done.Op.ListsUses() {
 		return nil, cmp.Or(err, audit.ErrNotFound)
 	}
+
 	intent, err := v.ledger.Leaf(ctx, done.Closes)
 	if err != nil {
 		return nil, err
@@ -91,6 +97,7 @@ func (v ledgerView) useBundle(ctx context.Context, index uint64, position int) (
 	if err != nil || position >= len(uses.List) {
 		return nil, cmp.Or(err, audit.ErrNotFound)
 	}
+
 	return v.bundleWith(ctx, index, new(uses.Prove(position)))
 }
 
@@ -110,14 +117,17 @@ func (v ledgerView) bundleWith(ctx context.Context, index uint64, use *audit.Use
 	if err != nil {
 		return nil, err
 	}
+
 	genesis, err := v.genesis(ctx)
 	if err != nil {
 		return nil, err
 	}
+
 	b := audit.Bundle{Genesis: genesis, Proof: string(proof), Use: use}
 	if b.Replacement, err = v.replacement(ctx); err != nil {
 		return nil, err
 	}
+
 	return b.Encode()
 }
 
@@ -150,10 +160,12 @@ func (v ledgerView) replacement(ctx context.Context) ([]byte, error) {
 	if at == 0 {
 		return nil, nil
 	}
+
 	leaf, err := v.ledger.Leaf(ctx, at)
 	if err != nil {
 		return nil, err
 	}
+
 	var r admin.Replacement
 	if r.Entry, err = leaf.Encode(); err != nil {
 		return nil, err
@@ -161,6 +173,7 @@ func (v ledgerView) replacement(ctx context.Context) ([]byte, error) {
 	if r.Officers, err = v.rosters(ctx); err != nil {
 		return nil, err
 	}
+
 	r.Officers.Changes = slices.DeleteFunc(slices.Clone(r.Officers.Changes), func(c admin.RosterChange) bool { return c.Leaf > at })
 	return json.Marshal(r)
 }
@@ -185,6 +198,7 @@ func (v ledgerView) proof(ctx context.Context, serial string) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	if c.Predecessor {
 		return nil, &refusal.Error{
 			Code:   refusal.NotFound,
@@ -192,6 +206,7 @@ func (v ledgerView) proof(ctx context.Context, serial string) ([]byte, error) {
 			Detail: fmt.Sprintf("certificate %s was issued before its issuer was adopted; no entry of this ledger records it", c.Serial),
 		}
 	}
+
 	return v.leafProof(ctx, c.Done)
 }
 

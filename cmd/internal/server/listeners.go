@@ -30,6 +30,7 @@ func (n *node) listen(httpsSocket, httpSocket *os.File) (l listeners, err error)
 		l.https.Close()
 		return l, err
 	}
+
 	for _, more := range []struct {
 		key, addr string
 		of        feature.Name
@@ -47,11 +48,13 @@ func (n *node) listen(httpsSocket, httpSocket *os.File) (l listeners, err error)
 			n.log.Warn("an address is not opened, because the setting features leaves its feature out", "key", more.key, "feature", more.of)
 			continue
 		}
+
 		if *more.into, err = listenOn(more.key, more.addr, nil); err != nil {
 			l.close()
 			return l, err
 		}
 	}
+
 	return l, nil
 }
 
@@ -64,11 +67,13 @@ func listenOn(key, addr string, socket *os.File) (net.Listener, error) {
 		}
 		return l, nil
 	}
+
 	l, err := net.Listen("tcp", addr)
 	if err != nil {
 		return nil, fmt.Errorf("%s: cannot listen on %s: %w; stop the program that uses the port or name another address",
 			key, addr, exit.RootCause(err))
 	}
+
 	return l, nil
 }
 

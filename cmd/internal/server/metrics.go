@@ -64,6 +64,7 @@ func (m hsmMetrics) Collect(ch chan<- prometheus.Metric) {
 	counter := func(d *prometheus.Desc, v uint64, labels ...string) {
 		ch <- prometheus.MustNewConstMetric(d, prometheus.CounterValue, float64(v), labels...)
 	}
+
 	s := m.stats()
 	for _, one := range s.Members {
 		for _, state := range memberStates {
@@ -73,27 +74,33 @@ func (m hsmMetrics) Collect(ch chan<- prometheus.Metric) {
 			}
 			gauge(memberState, v, one.Name, string(state))
 		}
+
 		gauge(inFlight, float64(one.Outstanding), one.Name)
 		gauge(sessions, float64(one.Sessions), one.Name)
 		counter(failures, one.Failures, one.Name)
 		counter(deadlines, one.Deadlines, one.Name)
 		counter(starts, one.Starts, one.Name)
+
 		for use, n := range one.Signatures {
 			counter(signatureCount, n, one.Name, use.Purpose.String(), use.Mechanism)
 		}
+
 		var n uint64
 		buckets := map[float64]uint64{}
 		for i, bound := range hsmstore.Buckets {
 			n += one.Latency[i]
 			buckets[bound.Seconds()] = n
 		}
+
 		n += one.Latency[len(hsmstore.Buckets)]
 		ch <- prometheus.MustNewConstHistogram(signSeconds, n, one.Sum.Seconds(), buckets, one.Name)
 	}
+
 	counter(failovers, s.Failovers)
 	for class, n := range s.Waiting {
 		gauge(waiting, float64(n), class.String())
 	}
+
 	gauge(running, float64(s.Running))
 	gauge(findings, float64(s.Findings))
 }
@@ -130,6 +137,7 @@ func (m ledgerMetrics) Collect(ch chan<- prometheus.Metric) {
 		ch <- prometheus.MustNewConstMetric(d, prometheus.GaugeValue, v, labels...)
 	}
 	s := m.sweep()
+
 	count, shut := map[string]int{}, 0.0
 	for _, a := range s.Alarms {
 		count[a.Promise]++
@@ -137,15 +145,18 @@ func (m ledgerMetrics) Collect(ch chan<- prometheus.Metric) {
 			shut = 1
 		}
 	}
+
 	for _, p := range promises {
 		gauge(violations, float64(count[p]), p)
 	}
+
 	age := func(t time.Time) float64 {
 		if t.IsZero() {
 			return -1
 		}
 		return time.Since(t).Seconds()
 	}
+
 	gauge(closed, shut)
 	gauge(swept, float64(s.Swept))
 	gauge(sweptAge, age(s.At))
@@ -178,6 +189,7 @@ func serveMetrics(ctx context.Context, l net.Listener, log *slog.Logger, ours ..
 		ErrorHandling:       promhttp.ContinueOnError, // one series that fails must not take the others with it
 		MaxRequestsInFlight: 4,
 	}))
+
 	srv := &http.Server{
 		Handler:        mux,
 		ReadTimeout:    10 * time.Second,
@@ -185,10 +197,13 @@ func serveMetrics(ctx context.Context, l net.Listener, log *slog.Logger, ours ..
 		MaxHeaderBytes: 8 << 10,
 		ErrorLog:       slog.NewLogLogger(log.Handler(), slog.LevelDebug),
 	}
+
 	stop := context.AfterFunc(ctx, func() { _ = srv.Close() })
 	defer stop()
+
 	if err := srv.Serve(l); !errors.Is(err, http.ErrServerClosed) {
 		return err
 	}
+
 	return nil
 }

@@ -66,20 +66,24 @@ func TestMetricsAreConsistent(t *testing.T) {
 	if err := r.Register(hsmMetrics{sampleStats}); err != nil {
 		t.Fatal(err)
 	}
+
 	families, err := r.Gather()
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	ledger := prometheus.NewPedanticRegistry()
 	ledger.MustRegister(ledgerMetrics{func() verify.Sweep {
 		return verify.Sweep{
 			Swept: 7, At: time.Now(), Alarms: []verify.Alarm{{Promise: "P4"}, {Promise: "P9", Closed: true}, {Promise: "P9"}},
 		}
 	}})
+
 	found, err := ledger.Gather()
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	got := map[string]float64{}
 	for _, f := range found {
 		for _, m := range f.Metric {
@@ -90,6 +94,7 @@ func TestMetricsAreConsistent(t *testing.T) {
 			got[f.GetName()+label] = m.GetGauge().GetValue()
 		}
 	}
+
 	for name, want := range map[string]float64{
 		"chancery_ledger_violationsP9": 2, "chancery_ledger_violationsP4": 1, "chancery_ledger_violationsP1": 0,
 		"chancery_ledger_closed": 1,
@@ -99,9 +104,11 @@ func TestMetricsAreConsistent(t *testing.T) {
 			t.Errorf("%s is %v, want %v", name, v, want)
 		}
 	}
+
 	if len(families) != len(allMetrics) {
 		t.Errorf("%d families of %d descriptions", len(families), len(allMetrics))
 	}
+
 	for _, f := range families {
 		if f.GetName() != "chancery_hsm_sign_seconds" {
 			continue
@@ -121,10 +128,12 @@ func TestAttack_WEB_22(t *testing.T) {
 	r.MustRegister(hsmMetrics{sampleStats}, ledgerMetrics{func() verify.Sweep {
 		return verify.Sweep{Alarms: []verify.Alarm{{Promise: "<img src=x>"}, {Promise: "/path/of/a/request"}}}
 	}}, sampleHealth(nil))
+
 	families, err := r.Gather()
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	known := []string{"member", "state", "purpose", "mechanism", "class", "promise", "kind", "area", "check", "severity", "name"}
 	series := 0
 	for _, f := range families {
@@ -137,13 +146,16 @@ func TestAttack_WEB_22(t *testing.T) {
 			}
 		}
 	}
+
 	if series < 20 || series > 200 {
 		t.Errorf("%d series", series)
 	}
+
 	files, err := filepath.Glob("*.go")
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	for _, f := range files {
 		b, err := os.ReadFile(f)
 		if err != nil {
@@ -162,11 +174,13 @@ func TestServeMetrics(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	ctx, cancel := context.WithCancel(t.Context())
 	ended := make(chan error, 1)
 	go func() {
 		ended <- serveMetrics(ctx, l, slog.New(slog.DiscardHandler), hsmMetrics{sampleStats}, sampleHealth(audit.ErrUnavailable))
 	}()
+
 	base := "http://" + l.Addr().String()
 	for path, want := range map[string]int{"/metrics": 200, "/": 404, "/debug/pprof/": 404} {
 		resp, err := await.Client.Get(base + path)
@@ -179,10 +193,12 @@ func TestServeMetrics(t *testing.T) {
 			t.Errorf("GET %s: %d\n%s", path, resp.StatusCode, b)
 		}
 	}
+
 	resp, err := await.Client.Post(base+"/metrics", "text/plain", http.NoBody)
 	if err != nil || resp.StatusCode != http.StatusMethodNotAllowed {
 		t.Errorf("POST /metrics: %v %v", resp, err)
 	}
+
 	cancel()
 	if err := <-ended; err != nil {
 		t.Error(err)
@@ -195,6 +211,7 @@ func TestReleasedMetrics(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	ctx, cancel := context.WithCancel(t.Context())
 	ended := make(chan error, 1)
 	go func() {
@@ -207,16 +224,19 @@ func TestReleasedMetrics(t *testing.T) {
 			t.Error(err)
 		}
 	}()
+
 	resp, err := await.Client.Get("http://" + l.Addr().String() + "/metrics")
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer resp.Body.Close()
+
 	parser := expfmt.NewTextParser(model.LegacyValidation)
 	families, err := parser.TextToMetricFamilies(resp.Body)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	now := map[string][]string{}
 	for name, f := range families {
 		if !strings.HasPrefix(name, "chancery_") { // those of Go and of the process are the library's
@@ -227,5 +247,6 @@ func TestReleasedMetrics(t *testing.T) {
 			now[name] = append(now[name], label.GetName())
 		}
 	}
+
 	released.List{File: "metrics.txt", Thing: "the metric %s", Part: "%s of the metric %s"}.Check(t, now)
 }

@@ -47,6 +47,7 @@ func (s *openCA) buildOutbound(context.Context) error {
 	if o.roots, err = x509.SystemCertPool(); err != nil {
 		o.roots = x509.NewCertPool()
 	}
+
 	guard := func(key string, allow []string) (*egress.Guard, error) {
 		g, err := s.cfg.Guard(key, allow, s.dev, nil)
 		if err == nil {
@@ -55,6 +56,7 @@ func (s *openCA) buildOutbound(context.Context) error {
 		}
 		return g, err
 	}
+
 	o.jobs = jobs.New(jobs.Config{Ledger: s.ledger, Storage: s.db.Jobs(), Node: s.cfg.NodeID, Log: s.log,
 		GaveUp: func(j jobs.Job, why string) []audit.Projection { return o.notices.GaveUp(j, why) }})
 	g, err := guard("notices.allow_networks", s.cfg.Notices.AllowNetworks)
@@ -62,10 +64,12 @@ func (s *openCA) buildOutbound(context.Context) error {
 		return err
 	}
 	o.endpoints = g
+
 	targets, owners, err := s.cfg.NoticeTargets(g)
 	if err != nil {
 		return err
 	}
+
 	o.notices, err = notices.New(notices.Config{
 		Targets:  targets,
 		Owners:   owners,
@@ -82,25 +86,30 @@ func (s *openCA) buildOutbound(context.Context) error {
 	if err != nil {
 		return err
 	}
+
 	if o.stamps, err = guard("signing.allow_networks", s.cfg.Signing.AllowNetworks); err != nil {
 		return err
 	}
 	if g, err = guard("enrol.allow_networks", s.cfg.Enrol.AllowNetworks); err != nil {
 		return err
 	}
+
 	o.intune = &intune.Client{HTTP: g.Client(10 * time.Second), Secret: s.cfg.Enrol.IntuneSecret, Caller: "Chancery " + s.build}
 	if g, err = guard("publish.allow_networks", s.cfg.Publish.AllowNetworks); err != nil {
 		return err
 	}
+
 	places, err := s.cfg.PublishTargets(g)
 	if err != nil {
 		return err
 	}
+
 	sites, err := s.cfg.BackupSites(g)
 	if err != nil {
 		return err
 	}
 	o.copies = backup.NewCopies(sites)
+
 	o.publish = publish.New(publish.Config{
 		Targets: places,
 		Jobs:    o.jobs,
@@ -109,6 +118,7 @@ func (s *openCA) buildOutbound(context.Context) error {
 		Groups:  s.crlGroups,
 		Log:     s.log,
 	})
+
 	s.outbound = o
 	return nil
 }
@@ -134,6 +144,7 @@ func (o *outbound) trust(roots [][]byte, l listeners) error {
 		}
 		o.roots.AddCert(c)
 	}
+
 	var listen []netip.AddrPort
 	for _, text := range ownAddresses(l) {
 		ap, err := egress.ParseListener(text)
@@ -142,9 +153,11 @@ func (o *outbound) trust(roots [][]byte, l listeners) error {
 		}
 		listen = append(listen, ap)
 	}
+
 	for _, g := range o.guards {
 		g.Listen = listen
 	}
+
 	return nil
 }
 
@@ -159,14 +172,17 @@ func (s *openCA) crlFiles(ctx context.Context, group string) (out []publish.File
 	if err != nil || nerr != nil || len(spki) != 32 {
 		return nil, fmt.Errorf("%q is not a shard of an issuer", group)
 	}
+
 	all, err := s.db.CA().Issuers(ctx)
 	if err != nil {
 		return nil, err
 	}
+
 	for _, i := range all {
 		if i.SPKI != [32]byte(spki) {
 			continue
 		}
+
 		for _, delta := range []bool{false, true} {
 			c, err := s.crls.CurrentCRL(ctx, i.Name, shard, delta) // no later job would replace an older one
 			if declined := (*refusal.Error)(nil); errors.As(err, &declined) && s.authority.Registry.HasIssuer(i.Name) {
@@ -178,6 +194,7 @@ func (s *openCA) crlFiles(ctx context.Context, group string) (out []publish.File
 			out = append(out, publish.File{Name: ca.CRLPath(i.Name, shard, delta), Bytes: c.DER})
 		}
 	}
+
 	return out, nil
 }
 
@@ -187,6 +204,7 @@ func (s *openCA) crlGroups(ctx context.Context) (out []string, err error) {
 	if err != nil {
 		return nil, err
 	}
+
 	for _, i := range issuers {
 		crls, err := s.db.CA().CRLs(ctx, i.SPKI)
 		if err != nil {
@@ -196,5 +214,6 @@ func (s *openCA) crlGroups(ctx context.Context) (out []string, err error) {
 			out = append(out, crlGroup(c.Issuer, c.Shard))
 		}
 	}
+
 	return out, nil
 }

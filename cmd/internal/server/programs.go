@@ -61,6 +61,7 @@ func (s *servingCA) newWorkloads(ctx context.Context) (*workload.Service, error)
 	if err != nil {
 		return nil, err
 	}
+
 	builds, err := buildRules(s.cfg)
 	if err != nil {
 		return nil, err
@@ -68,10 +69,12 @@ func (s *servingCA) newWorkloads(ctx context.Context) (*workload.Service, error)
 	if !s.on.Has(feature.Signing) { // builds only sign, so no issuer of their tokens is asked for its keys
 		builds = nil
 	}
+
 	adminToken, err := s.isAdminToken(ctx)
 	if err != nil {
 		return nil, err
 	}
+
 	out, err := workload.New(workload.Config{
 		Ledger: s.ledger, Storage: s.db.Logins(), Machines: s.machines, Lineage: s.authority.Registry,
 		Accounts: s.machines.List, LastingCreator: s.machines.Creator,
@@ -85,6 +88,7 @@ func (s *servingCA) newWorkloads(ctx context.Context) (*workload.Service, error)
 	if err != nil {
 		return nil, exit.Errorf(exit.Config, "config: signing.%w", err)
 	}
+
 	return out, nil
 }
 
@@ -142,6 +146,7 @@ func buildRules(cfg *config.Config) ([]workload.Build, error) {
 			}
 			one.Roles = append(one.Roles, a)
 		}
+
 		audiences := cfg.Audiences(w)
 		one.Audience = audiences[0]
 		rules = append(rules, one)
@@ -150,5 +155,6 @@ func buildRules(cfg *config.Config) ([]workload.Build, error) {
 			earlier = append(earlier, one)
 		}
 	}
+
 	return append(rules, earlier...), nil // after all others, so that errors name the position in the configuration
 }

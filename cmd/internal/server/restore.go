@@ -72,10 +72,12 @@ func absentFiles(cfg *config.Config) []string {
 	if path, ok := strings.CutPrefix(cfg.Database, "sqlite:"); ok {
 		paths = append(paths, path)
 	}
+
 	for _, m := range cfg.HSM.Members {
 		journal := cfg.WorkerJournal(m.Name)
 		paths = append(paths, journal, journal+protocol.AccountSuffix, pintries.Path(journal))
 	}
+
 	return slices.DeleteFunc(append(paths, filepath.Dir(cfg.Ledger.Journal)), func(path string) bool {
 		_, err := os.Lstat(path)
 		return !errors.Is(err, fs.ErrNotExist)
@@ -89,14 +91,18 @@ func removeUnused(ctx context.Context, cfg *config.Config, paths []string) error
 		return nil //nolint:nilerr // the restore has reported the same
 	}
 	defer journal.Close()
+
 	ctx, cancel := context.WithTimeout(ctx, closeTimeout)
 	defer cancel()
+
 	if empty, err := ledgerIsEmpty(ctx, cfg); err != nil || !empty {
 		return ErrHalfRestored
 	}
+
 	for _, path := range paths {
 		os.Remove(path) // one that stays does not hinder the next attempt
 	}
+
 	return nil
 }
 
@@ -197,6 +203,7 @@ func loadKeyless(ctx context.Context, db *tables.Store, log *slog.Logger) (all k
 	if err != nil {
 		return nil, fmt.Errorf("reading the CAs that were not restored: %w", err)
 	}
+
 	var records []keyless.Record
 	if err = json.Unmarshal(text, &records); err == nil {
 		all, err = keyless.Load(records)
@@ -204,5 +211,6 @@ func loadKeyless(ctx context.Context, db *tables.Store, log *slog.Logger) (all k
 	if err != nil {
 		log.Error("ALARM: the last CRLs of the CAs that were not restored cannot be served", "err", err)
 	}
+
 	return all, nil
 }

@@ -25,6 +25,7 @@ func (s service) Settings() api.Settings {
 	if err != nil {
 		s.log.Warn("the origin of the settings cannot be shown", "err", err) // the file may have changed by now
 	}
+
 	out := api.Settings{
 		Version: s.build,
 		Node:    s.cfg.NodeID,
@@ -35,6 +36,7 @@ func (s service) Settings() api.Settings {
 	for _, t := range s.cfg.Notices.Targets {
 		out.Notices = append(out.Notices, t.Name)
 	}
+
 	return out
 }
 

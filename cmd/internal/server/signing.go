@@ -40,6 +40,7 @@ func (s *servingCA) buildSigning(context.Context) (servedFeature, error) {
 				TSA: tsa, Earlier: earlierStampPolicies(s.cfg.Signing.TSAPolicy, s.ledger.ID()), TSARate: s.cfg.Signing.StampsPerSecond(),
 			},
 		}
+
 		pages := &signingpages.Pages{
 			Signer: s.files, Examine: s.examineUpload(), Life: s.keyLife(), Requests: s.board.List, Ledger: parts.entries,
 			FileName: s.uploadName,
@@ -58,11 +59,13 @@ func (s *openCA) stamping() (*signing.Authority, signing.Stamping, error) {
 	if new(certprofile.OID).UnmarshalText([]byte(policy.String())) != nil {
 		s.log.Warn("signing.tsa_policy has a number above 2147483647, so programs in Go cannot read the timestamps")
 	}
+
 	cfg := signing.AuthorityConfig{Keys: s.hsm, CA: s.authority, Ledger: s.ledger, Policy: policy, Synchronized: synchronized,
 		Schedules: s.policies.InForce}
 	if s.dev { // whose machine often has no time service
 		cfg.Synchronized = nil
 	}
+
 	own := signing.NewAuthority(cfg)
 	return own, signing.Stamping{Own: own, Client: s.outbound.stamps.Client(20 * time.Second)}, nil
 }
@@ -139,10 +142,12 @@ func (s *servingCA) examineUpload() signingpages.Examine {
 			return nil, err
 		}
 		defer file.Close()
+
 		signature, err := detached()
 		if err != nil {
 			return nil, err
 		}
+
 		return examiner.File(ctx, requester, file.File, "", signature)
 	}
 }

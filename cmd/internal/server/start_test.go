@@ -51,11 +51,13 @@ func TestNotRestored(t *testing.T) {
 func openDev(t *testing.T) *openCA {
 	t.Helper()
 	tier.Real(t)
+
 	log := slog.New(slog.NewTextHandler(os.Stderr, &slog.HandlerOptions{Level: slog.LevelError}))
 	d := &DevCA{Dir: t.TempDir(), HTTPS: "127.0.0.1:8443", HTTP: "127.0.0.1:8080"} // nothing listens in this test
 	if err := d.writeConfig(); err != nil {
 		t.Fatal(err)
 	}
+
 	cfg, err := config.Load(d.path("chancery.yaml"), "")
 	if err != nil {
 		t.Fatal(err)
@@ -64,11 +66,13 @@ func openDev(t *testing.T) *openCA {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	n.dev = true
 	s, err := d.open(t.Context(), n)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	return s
 }
 
@@ -87,6 +91,7 @@ func TestDamagedKeylessIssuers(t *testing.T) {
 	if err := s.ledger.Write(t.Context(), row); err != nil {
 		t.Fatal(err)
 	}
+
 	var log strings.Builder
 	all, err := loadKeyless(t.Context(), s.db, slog.New(slog.NewTextHandler(&log, nil)))
 	if err != nil {
@@ -106,6 +111,7 @@ func TestLostDatabase(t *testing.T) {
 	if err := os.Remove(strings.TrimPrefix(s.cfg.Database, "sqlite:")); err != nil {
 		t.Fatal(err)
 	}
+
 	_, err := s.openForProduction(t.Context())
 	if exit.Code(err) != exit.Config || !strings.Contains(err.Error(), "the database was lost") {
 		t.Error(err)
@@ -118,19 +124,23 @@ func TestKeyLostByTheDatabaseAlone(t *testing.T) {
 	if err := s.close(); err != nil {
 		t.Fatal(err)
 	}
+
 	db, err := sql.Open("sqlite3", strings.TrimPrefix(s.cfg.Database, "sqlite:"))
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	_, err = db.Exec("UPDATE hsm_key SET members = '', state = 'disabled' WHERE name = 'issuing'")
 	if err := errors.Join(err, db.Close()); err != nil {
 		t.Fatal(err)
 	}
+
 	s, err = s.open(t.Context(), func(s *storage) (*openCA, error) { return s.openCA(t.Context()) })
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer s.close()
+
 	key, err := s.hsm.KeyInAnyState("issuing")
 	if err != nil {
 		t.Fatal(err)

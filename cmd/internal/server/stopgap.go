@@ -52,6 +52,7 @@ func (o *ownCert) useStopgap() error {
 			return fmt.Errorf("HTTPS certificate: %w", err)
 		}
 	}
+
 	was := o.cur.Load()
 	o.stopgap.Store(c)
 	if err := o.use(c); err != nil {
@@ -60,6 +61,7 @@ func (o *ownCert) useStopgap() error {
 	if was != nil && was.Leaf.Equal(c.Leaf) {
 		return nil
 	}
+
 	o.log.Error("ALARM: the server has no valid HTTPS certificate and uses a self-signed one, which clients reject; "+
 		"to cure the CA, run commands with --roots FILE", "file", path, "sha256", Fingerprint(c.Leaf.Raw))
 	return nil
@@ -76,6 +78,7 @@ func (o *ownCert) newStopgap(path string) (*tls.Certificate, error) {
 		BasicConstraintsValid: true, // and no CA: trusting it trusts this server's names alone
 	}
 	tmpl.DNSNames, tmpl.IPAddresses = o.hosts()
+
 	der, err := x509.CreateCertificate(rand.Reader, tmpl, tmpl, o.key.Public(), o.key)
 	if err != nil {
 		return nil, err
@@ -83,6 +86,7 @@ func (o *ownCert) newStopgap(path string) (*tls.Certificate, error) {
 	if err := safefile.Write(path, certfile.PEM(der), 0o644); err != nil {
 		return nil, err
 	}
+
 	return o.read(path)
 }
 

@@ -185,10 +185,12 @@ func (s *storage) reconcile(ctx context.Context) error {
 	if err != nil {
 		return fmt.Errorf("reading what a crash left open: %w", err)
 	}
+
 	var keep []uint64
 	for _, p := range pending {
 		keep = append(keep, p.Intent)
 	}
+
 	n, err := s.hsm.Reconcile(ctx, keep...)
 	if err != nil {
 		return fmt.Errorf("closing what a crash left open: %w", err)
@@ -196,6 +198,7 @@ func (s *storage) reconcile(ctx context.Context) error {
 	if n > 0 {
 		s.log.Warn("a crash left operations open; they are closed and their serials revoked", "count", n)
 	}
+
 	return nil
 }
 
@@ -234,15 +237,18 @@ func (s *storage) membersMissing(ctx context.Context, enrolled []hsmstore.Member
 	if whole, err := s.genesisFinished(ctx); whole || err != nil {
 		return false, err // standings count from now on
 	}
+
 	leaf, err := s.ledger.Leaf(ctx, 0)
 	if err != nil {
 		return false, err
 	}
+
 	list, _ := leaf.Get(audit.TagActs)
 	acts, err := audit.ParseList(list)
 	if err != nil {
 		return false, err
 	}
+
 	// Rows of members stay when the members leave, so their number never decreases.
 	return countAddedMembers(acts) > len(enrolled), nil
 }
@@ -266,10 +272,12 @@ func (s *storage) setting(ctx context.Context, name string, fresh func() ([]byte
 	if v, err = fresh(); err != nil {
 		return nil, err
 	}
+
 	err = s.ledger.Write(ctx, ca.PutSetting{Name: name, Value: v})
 	if errors.Is(err, audit.ErrExists) { // another node was faster
 		return s.db.Setting(ctx, name)
 	}
+
 	return v, err
 }
 

@@ -56,6 +56,7 @@ func (s *openCA) ownCertificate(ctx context.Context) (*ownCert, error) {
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return nil, fmt.Errorf("HTTPS key: %w", err)
 	}
+
 	o := &ownCert{authority: s.authority, names: s.ownNames(), node: s.cfg.NodeID, log: s.log, path: filepath.Join(dir, "cert.pem")}
 	o.ledger = s.ledger
 	o.rootsFile = s.rootsFile
@@ -63,6 +64,7 @@ func (s *openCA) ownCertificate(ctx context.Context) (*ownCert, error) {
 	if o.key, err = softwareKey(filepath.Join(dir, "key.pem")); err != nil {
 		return nil, fmt.Errorf("HTTPS key: %w", err)
 	}
+
 	if c, err := o.read(o.path); err == nil {
 		if err := o.use(c); err != nil {
 			return nil, err
@@ -71,6 +73,7 @@ func (s *openCA) ownCertificate(ctx context.Context) (*ownCert, error) {
 			return o, nil
 		}
 	}
+
 	return o, o.replace(ctx)
 }
 
@@ -85,6 +88,7 @@ func (o *ownCert) use(c *tls.Certificate) error {
 			return err
 		}
 	}
+
 	o.cur.Store(c)
 	return nil
 }
@@ -96,6 +100,7 @@ func (o *ownCert) replace(ctx context.Context) error {
 		o.failure.Store(nil)
 		return nil
 	}
+
 	text := err.Error()
 	if was := o.failure.Swap(&text); was == nil || *was != text {
 		o.log.Error("HTTPS certificate not renewed", "err", err)
@@ -103,6 +108,7 @@ func (o *ownCert) replace(ctx context.Context) error {
 	if c := o.cur.Load(); c != nil && validNow(c.Leaf) {
 		return nil
 	}
+
 	return o.useStopgap()
 }
 
@@ -122,18 +128,22 @@ func softwareKey(path string) (*ecdsa.PrivateKey, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	block, _ := pem.Decode(b)
 	if block == nil {
 		return nil, fmt.Errorf("%s holds no PEM key; remove it to have a new one generated", path)
 	}
+
 	k, err := x509.ParsePKCS8PrivateKey(block.Bytes)
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", path, err)
 	}
+
 	ec, ok := k.(*ecdsa.PrivateKey)
 	if !ok {
 		return nil, fmt.Errorf("%s holds no ECDSA key", path)
 	}
+
 	return ec, nil
 }
 
@@ -143,24 +153,29 @@ func (o *ownCert) read(path string) (*tls.Certificate, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	c := &tls.Certificate{PrivateKey: o.key}
 	for block, rest := pem.Decode(b); block != nil; block, rest = pem.Decode(rest) {
 		c.Certificate = append(c.Certificate, block.Bytes)
 	}
+
 	if len(c.Certificate) == 0 {
 		return nil, errors.New("no certificate")
 	}
 	if c.Leaf, err = x509.ParseCertificate(c.Certificate[0]); err != nil {
 		return nil, err
 	}
+
 	for _, n := range o.names {
 		if err := c.Leaf.VerifyHostname(n.Value); err != nil {
 			return nil, err
 		}
 	}
+
 	if !o.key.PublicKey.Equal(c.Leaf.PublicKey) {
 		return nil, errors.New("it is for another key")
 	}
+
 	return c, nil
 }
 
@@ -173,11 +188,13 @@ func (o *ownCert) due(ctx context.Context, leaf *x509.Certificate) bool {
 	if !validNow(leaf) {
 		return true
 	}
+
 	present, err := o.authority.Inventory.CertificateByDER(ctx, leaf.Raw)
 	var unknown *refusal.Error
 	if err != nil {
 		return errors.As(err, &unknown)
 	}
+
 	_, next, _ := o.prepare(ctx) // a refusal shows when it is renewed
 	switch {
 	case present.Revoked != nil || present.Predecessor: // it should be recorded in this ledger
@@ -191,6 +208,7 @@ func (o *ownCert) due(ctx context.Context, leaf *x509.Certificate) bool {
 	case present.Cut:
 		return true
 	}
+
 	above := o.parentKey(next)
 	return len(above) > 0 && bytes.Equal(above, o.parentKey(present.Issuer))
 }
@@ -224,6 +242,7 @@ func (s *openCA) ownNames() []san.Name {
 	for _, u := range s.cfg.EarlierURLs {
 		hosts = append(hosts, config.HostOfURL(u))
 	}
+
 	hosts = append(hosts, s.cfg.ServerNames...)
 	if u := s.cfg.Enrol.ESTURL; u != "" {
 		hosts = append(hosts, config.HostOfURL(u))
@@ -234,6 +253,7 @@ func (s *openCA) ownNames() []san.Name {
 	if h, _, err := net.SplitHostPort(s.cfg.Listen.HTTPS); err == nil && s.dev {
 		hosts = append(hosts, h)
 	}
+
 	var out []san.Name
 	for _, h := range hosts {
 		n, err := config.HostName(h)
@@ -241,6 +261,7 @@ func (s *openCA) ownNames() []san.Name {
 			out = append(out, n)
 		}
 	}
+
 	return out
 }
 
@@ -249,6 +270,7 @@ func (o *ownCert) renew(ctx context.Context) error {
 	if !refusal.Is(err, refusal.BadPublicKey) {
 		return err
 	}
+
 	// The key is blocked, e.g. since its certificate was revoked for keyCompromise.
 	file := filepath.Join(filepath.Dir(o.path), "key.pem")
 	if err := os.Remove(file); err != nil {
@@ -257,6 +279,7 @@ func (o *ownCert) renew(ctx context.Context) error {
 	if o.key, err = softwareKey(file); err != nil {
 		return fmt.Errorf("HTTPS key: %w", err)
 	}
+
 	return o.request(ctx)
 }
 
@@ -282,6 +305,7 @@ func (o *ownCert) prepare(ctx context.Context) (p *ca.Prepared, issuer string, e
 	if r.CSR, err = x509.CreateCertificateRequest(rand.Reader, &tmpl, o.key); err != nil {
 		return nil, "", err
 	}
+
 	p, err = o.authority.Prepare(ctx, r)
 	issuer = o.authority.Registry.IssuerFor(ctx, ownProfile, "")
 	chain, _ := o.authority.Registry.PathToRoot(issuer) // without one, Prepare has said why
@@ -292,6 +316,7 @@ func (o *ownCert) prepare(ctx context.Context) (p *ca.Prepared, issuer string, e
 			return second, o.authority.Registry.IssuerFor(ctx, ownProfile, other.Issuer), nil
 		}
 	}
+
 	return p, issuer, err
 }
 
@@ -315,14 +340,17 @@ func (o *ownCert) request(ctx context.Context) error {
 	if err != nil {
 		return fmt.Errorf("HTTPS certificate: %w", err)
 	}
+
 	chain := append([][]byte{c.DER}, c.Chain...)
 	if err := safefile.Write(o.path, certfile.PEM(chain...), 0o644); err != nil {
 		return fmt.Errorf("HTTPS certificate: %w", err)
 	}
+
 	leaf, err := x509.ParseCertificate(c.DER)
 	if err != nil {
 		return err
 	}
+
 	o.log.Info("HTTPS certificate issued", "serial", c.Serial, "until", c.NotAfter)
 	return o.use(&tls.Certificate{Certificate: chain, PrivateKey: o.key, Leaf: leaf})
 }
@@ -343,6 +371,7 @@ func (o *ownCert) run(ctx context.Context) error {
 			return nil
 		case <-time.After(clockCheckInterval):
 		}
+
 		c, now := o.cur.Load(), time.Now()
 		useless := c == o.stopgap.Load() || !validNow(c.Leaf)
 		scheduled := !now.Before(renewAt(c.Leaf)) && o.failure.Load() == nil
@@ -352,6 +381,7 @@ func (o *ownCert) run(ctx context.Context) error {
 		if c == o.stopgap.Load() && retry.waits(o.ledger.Head().Size) {
 			continue
 		}
+
 		looked = now
 		if !o.due(ctx, c.Leaf) {
 			continue

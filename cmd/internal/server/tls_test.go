@@ -98,6 +98,7 @@ func TestStopgapIsAnnouncedOnce(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	var log strings.Builder
 	own.log = slog.New(slog.NewTextHandler(&log, nil))
 	for range 3 {
@@ -105,6 +106,7 @@ func TestStopgapIsAnnouncedOnce(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+
 	if strings.Count(log.String(), "ALARM") != 1 || !own.state().Stopgap {
 		t.Errorf("%+v, logged:\n%s", own.state(), &log)
 	}
@@ -121,6 +123,7 @@ func TestStopgapBacksOffUntilTheLedgerGrows(t *testing.T) {
 		}
 		return at
 	}
+
 	if got, want := attempts(100, 7), []int{0, 1, 3, 7, 15, 31, 62, 93}; !slices.Equal(got, want) {
 		t.Errorf("attempts at %v, want %v", got, want)
 	}

@@ -58,12 +58,14 @@ func (t hsmTokens) Candidates(context.Context) ([]string, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	out := []string{}
 	for _, m := range members {
 		if !slices.ContainsFunc(t.hsm.Members(), func(has hsmstore.MemberStatus) bool { return has.Name == m.Name }) {
 			out = append(out, m.Name)
 		}
 	}
+
 	return out, nil
 }
 
@@ -88,14 +90,17 @@ func (t hsmTokens) Doctor(ctx context.Context, name string) (d doctor.Diagnosis,
 		return d, err
 	}
 	defer done()
+
 	m, err := t.Member(name)
 	if err != nil {
 		return d, err
 	}
+
 	keys, enrolled, err := t.rows(ctx)
 	if err != nil {
 		return d, err
 	}
+
 	return Diagnose(ctx, m,
 		doctor.Options{Keys: append([]hsmstore.KeyRecord{}, keys...), Timeout: 10 * time.Second}, enrolled), nil
 }
@@ -121,12 +126,14 @@ func (t hsmTokens) Candidate(ctx context.Context, name string) (admin.MemberPara
 	if err != nil {
 		return admin.MemberParameters{}, err
 	}
+
 	for _, m := range t.hsm.Members() {
 		if m.Name == cfg.Name && m.State != hsmstore.Out {
 			return admin.MemberParameters{}, fmt.Errorf("%w: member %s is already in the cluster and is %s",
 				hsmstore.ErrStanding, name, m.State)
 		}
 	}
+
 	if err := t.hsm.Backups.NotRecipient(ctx, cand.Serial); err != nil {
 		return admin.MemberParameters{}, err
 	}
@@ -136,6 +143,7 @@ func (t hsmTokens) Candidate(ctx context.Context, name string) (admin.MemberPara
 			"%w: hsm.members of %s has no so_pin, which joining needs: give file:PATH, env:NAME, credential:NAME, or device, "+
 				"for the duration of the ceremony", hsmstore.ErrStanding, name)
 	}
+
 	p := admin.MemberParameters{
 		Name:         name,
 		Serial:       cand.Serial,
@@ -148,6 +156,7 @@ func (t hsmTokens) Candidate(ctx context.Context, name string) (admin.MemberPara
 		Role:         string(cand.Role),
 		WeakUnwrap:   cfg.WeakUnwrap,
 	}
+
 	for _, k := range cand.Own {
 		if k.Purpose == audit.PurposeProbe {
 			p.ProbeKey = k.Name
@@ -155,6 +164,7 @@ func (t hsmTokens) Candidate(ctx context.Context, name string) (admin.MemberPara
 			p.CheckpointKey, p.CheckpointAlgorithm = k.Name, k.Algorithm
 		}
 	}
+
 	return p, nil
 }
 
@@ -165,10 +175,12 @@ func (t hsmTokens) Inspect(ctx context.Context, name string) (hsmstore.MemberCon
 		return hsmstore.MemberConfig{}, hsmstore.Candidate{}, err
 	}
 	defer done()
+
 	members, err := t.configured()
 	if err != nil {
 		return hsmstore.MemberConfig{}, hsmstore.Candidate{}, err
 	}
+
 	for _, m := range members {
 		if m.Name == name {
 			cand, err := t.hsm.Membership.Inspect(ctx, m)
@@ -180,6 +192,7 @@ func (t hsmTokens) Inspect(ctx context.Context, name string) (hsmstore.MemberCon
 			return m, cand, err
 		}
 	}
+
 	return hsmstore.MemberConfig{}, hsmstore.Candidate{}, fmt.Errorf(
 		"%w: hsm.members of the server's configuration has no %q; add it there (name, module, token, pin, and so_pin for the duration of "+
 			"the ceremony), no restart is needed", hsmstore.ErrNoMember, audit.Text(name, 64))
@@ -208,11 +221,13 @@ func (t hsmTokens) backupToken(name string) (hsmstore.MemberConfig, error) {
 	if err != nil {
 		return hsmstore.MemberConfig{}, fmt.Errorf("%w: %w", hsmstore.ErrStanding, err)
 	}
+
 	for _, m := range list {
 		if m.Name == name {
 			return m, nil
 		}
 	}
+
 	return hsmstore.MemberConfig{}, fmt.Errorf(
 		"%w: hsm.backups of the server's configuration has no %q; add it there (name, module, token, pin, so_pin), no restart is needed",
 		hsmstore.ErrNoRecipient, audit.Text(name, 64))

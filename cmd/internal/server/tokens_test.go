@@ -19,6 +19,7 @@ func TestAttack_HSM_LooksAtOnce(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer done()
+
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
 	reload := func() (*config.Config, error) { return nil, errors.New("ATTACK WORKED: a second look began") }
@@ -40,17 +41,20 @@ func TestAttack_CFG_05(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+
 	write("node_id: before\n")
 	cfg, err := config.Load(path, "")
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	s := &storage{node: &node{cfg: cfg, reload: func() (*config.Config, error) { return config.Load(path, "") }}}
 	write("node_id: after\nhsm: {members: [{nme: gamma}]}\n")
 	if _, _, err := s.tokens().Inspect(t.Context(), "gamma"); !errors.Is(err, hsmstore.ErrStanding) ||
 		!strings.Contains(err.Error(), "line 2") {
 		t.Errorf("a member that joins: %v", err)
 	}
+
 	if _, err := s.tokens().backupToken("far"); !errors.Is(err, hsmstore.ErrStanding) || !strings.Contains(err.Error(), "line 2") {
 		t.Errorf("a backup token: %v", err)
 	}

@@ -36,15 +36,18 @@ func (m trafficMetrics) Collect(ch chan<- prometheus.Metric) {
 		for class, n := range t.ByClass {
 			ch <- prometheus.MustNewConstMetric(requestCount, prometheus.CounterValue, float64(n), t.Service, fmt.Sprintf("%dxx", class+2))
 		}
+
 		var n uint64
 		buckets := map[float64]uint64{}
 		for i, bound := range web.Buckets {
 			n += t.Latency[i]
 			buckets[bound.Seconds()] = n
 		}
+
 		n += t.Latency[len(web.Buckets)]
 		ch <- prometheus.MustNewConstHistogram(requestSeconds, n, t.Sum.Seconds(), buckets, t.Service)
 	}
+
 	for of, n := range m.issued() {
 		ch <- prometheus.MustNewConstMetric(issuedCount, prometheus.CounterValue, float64(n), of.Issuer, of.Profile)
 	}

@@ -43,6 +43,7 @@ func EnrolCommand(connect Connect) *cobra.Command {
 		Long:    "It needs no login, and writes KEY-cert.pub. KEY is " + usualHostKey + " unless you name another.",
 		Example: example("enrol --password-file password.txt --server https://ca.example --roots root.pem"),
 	}
+
 	send := connect(c, true)
 	c.RunE = func(c *cobra.Command, args []string) error {
 		file, err := hostKey(args)
@@ -53,13 +54,16 @@ func EnrolCommand(connect Connect) *cobra.Command {
 		if err != nil {
 			return err
 		}
+
 		password, err := readPassword(c, passwordFile)
 		if err != nil {
 			return err
 		}
+
 		request := sshapi.EnrolRequest{Password: password, PublicKey: sshapi.Line(key)}
 		return o.write(c, send, sshapi.EnrolPath, request, certificateFile(file))
 	}
+
 	o.flags(c)
 	c.Flags().StringVar(&passwordFile, "password-file", "-", "`FILE` with the one-time password, or - for standard input")
 	return c
@@ -78,11 +82,13 @@ func readPassword(c *cobra.Command, file string) (string, error) {
 	} else if term.IsTerminal(int(os.Stdin.Fd())) {
 		fmt.Fprint(c.ErrOrStderr(), "Password of the invitation: ")
 	}
+
 	lines := bufio.NewScanner(textfile.Lines(io.LimitReader(from, 1024)))
 	if !lines.Scan() || strings.TrimSpace(lines.Text()) == "" {
 		return "", exit.Errorf(exit.Usage,
 			"give the password that chancery ssh invite has printed, on standard input or in --password-file")
 	}
+
 	return lines.Text(), nil
 }
 
@@ -97,6 +103,7 @@ func RenewCommand(connect Connect) *cobra.Command {
 			"KEY is " + usualHostKey + " unless you name another.",
 		Example: example("renew --server https://ca.example --roots root.pem"),
 	}
+
 	send := connect(c, true)
 	c.RunE = func(c *cobra.Command, args []string) error {
 		file, err := hostKey(args)
@@ -107,6 +114,7 @@ func RenewCommand(connect Connect) *cobra.Command {
 		if err != nil {
 			return fmt.Errorf("%w; %s ssh enrol gets the first certificate", err, cmdline.Name())
 		}
+
 		request, err := proveKey(file, old)
 		if err != nil {
 			return err
@@ -114,6 +122,7 @@ func RenewCommand(connect Connect) *cobra.Command {
 		request.IfDue = !force
 		return o.write(c, send, sshapi.RenewPath, request, certificateFile(file))
 	}
+
 	o.flags(c)
 	c.Flags().BoolVar(&force, "force", false, "renew now")
 	return c
@@ -133,14 +142,17 @@ func proveKey(file string, old *ssh.Certificate) (none sshapi.RenewRequest, err 
 	if !bytes.Equal(signer.PublicKey().Marshal(), old.Key.Marshal()) {
 		return none, exit.Errorf(exit.Usage, "%s is for another key than %s; a new key needs a new invitation", certificateFile(file), file)
 	}
+
 	algorithm := ""
 	if old.Key.Type() == ssh.KeyAlgoRSA {
 		algorithm = ssh.KeyAlgoRSASHA256
 	}
+
 	now := time.Now()
 	proof, err := signer.(ssh.AlgorithmSigner).SignWithAlgorithm(rand.Reader, sshapi.RenewalMessage(old, now), algorithm)
 	if err != nil {
 		return none, fmt.Errorf("signing with %s: %w", file, err)
 	}
+
 	return sshapi.RenewRequest{Certificate: sshapi.Line(old), Time: now.Unix(), Signature: ssh.Marshal(proof)}, nil
 }

@@ -68,6 +68,7 @@ func SignCommand(connect Connect) *cobra.Command {
 		Example: example("sign id_ed25519.pub --principal deploy",
 			"sign ssh_host_ed25519_key.pub --host --principal web1.example.internal"),
 	}
+
 	c.RunE = func(c *cobra.Command, args []string) error {
 		if len(args) != 1 {
 			return exit.Errorf(exit.Usage, "give one public key, like: %s ssh sign id_ed25519.pub --principal NAME", cmdline.Name())
@@ -75,11 +76,14 @@ func SignCommand(connect Connect) *cobra.Command {
 		if err := o.complete(c); err != nil {
 			return err
 		}
+
 		if host {
 			o.request.Type = "host"
 		}
+
 		return o.signFile(c, args[0], out)
 	}
+
 	o.flags(c, connect)
 	c.Flags().BoolVar(&host, "host", false, "the key is a host's, not a user's")
 	c.Flags().StringVarP(&out, "out", "o", "", "`FILE` for the certificate, or - for standard output; default: KEY-cert.pub")
@@ -96,6 +100,7 @@ func LoginCommand(connect Connect) *cobra.Command {
 			"your key in ~/.ssh, and ssh finds the certificate beside it. Log in to Chancery first, with the command login.",
 		Example: example("login", "login --role admins --key ~/.ssh/id_ed25519_sk.pub"),
 	}
+
 	c.RunE = func(c *cobra.Command, args []string) error {
 		if len(args) > 0 {
 			return exit.Errorf(exit.Usage, "ssh login takes no arguments; name an account with --principal, and a key with --key")
@@ -103,23 +108,28 @@ func LoginCommand(connect Connect) *cobra.Command {
 		if err := o.complete(c); err != nil {
 			return err
 		}
+
 		if me, err := user.Current(); err == nil {
 			o.request.Otherwise = filepath.Base(me.Username) // Windows puts the domain before it
 		}
 		if file != "" {
 			return o.signFile(c, file, "")
 		}
+
 		var dialer net.Dialer
 		if conn, err := dialer.DialContext(c.Context(), "unix", os.Getenv("SSH_AUTH_SOCK")); err == nil {
 			defer conn.Close()
 			return o.signIntoAgent(c, agent.NewClient(conn))
 		}
+
 		own, err := ownKey()
 		if err != nil {
 			return err
 		}
+
 		return o.signFile(c, own, "")
 	}
+
 	o.flags(c, connect)
 	c.Flags().StringVar(&file, "key", "", "certify the public key in this `FILE`, also if there is an agent")
 	return c
@@ -131,12 +141,14 @@ func ownKey() (string, error) {
 	if err != nil {
 		return "", err
 	}
+
 	for _, kind := range []string{"ed25519_sk", "ecdsa_sk", "ed25519", "ecdsa", "rsa"} {
 		file := filepath.Join(home, ".ssh", "id_"+kind+".pub")
 		if _, err := os.Stat(file); err == nil {
 			return file, nil
 		}
 	}
+
 	return "", exit.Errorf(exit.Usage,
 		"no ssh-agent is running, and ~/.ssh has no key; start one with eval $(ssh-agent), or create a key with ssh-keygen -t ed25519")
 }
@@ -151,25 +163,30 @@ func (o *order) signIntoAgent(c *cobra.Command, keys agent.Agent) error {
 	if err != nil {
 		return err
 	}
+
 	earlier, err := keys.List()
 	if err != nil {
 		return fmt.Errorf("asking the ssh-agent: %w", err)
 	}
+
 	o.request.PublicKey = sshapi.Line(key)
 	got, err := o.send.askForCertificate(c.Context(), sshapi.CertificatesPath, o.request)
 	if err != nil {
 		return err
 	}
+
 	comment := fmt.Sprintf("chancery %s/%s %.15s", got.CA, got.Role, ssh.FingerprintSHA256(got.cert.SignatureKey))
 	left := max(time.Until(got.NotAfter), time.Minute) // this computer's clock may be ahead
 	added := agent.AddedKey{PrivateKey: private, Certificate: got.cert, Comment: comment, LifetimeSecs: uint32(left / time.Second)}
 	if err := keys.Add(added); err != nil {
 		return fmt.Errorf("the ssh-agent does not take the key (%w); certify one of your own with --key", err)
 	}
+
 	for _, one := range earlier {
 		if one.Comment == comment {
 			_ = keys.Remove(one) // it may just have expired
 		}
 	}
+
 	return o.print(c, got, "ssh-agent: "+got.describe())
 }

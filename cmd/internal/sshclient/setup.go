@@ -50,9 +50,11 @@ func SetupCommand(connect Connect) *cobra.Command {
 		Example: example("setup", "setup --out "+usualFolder+" --quiet --server https://ca.example --roots root.pem"),
 		RunE:    s.run,
 	}
+
 	s.send = connect(c, true)
 	s.flags(c)
 	CAFlag(c, &s.ca)
+
 	c.Flags().FuncP("out", "o", "`FOLDER` for the CA's keys and the list of revocations", func(folder string) error {
 		if folder == "-" || folder == "" {
 			return errors.New("name a folder; without --out the lines are printed")
@@ -60,6 +62,7 @@ func SetupCommand(connect Connect) *cobra.Command {
 		s.folder = folder
 		return nil
 	})
+
 	c.Flags().BoolVarP(&s.quiet, "quiet", "q", false, "with --out, print nothing")
 	return c
 }
@@ -71,15 +74,18 @@ func (s *setup) run(c *cobra.Command, args []string) error {
 	if s.quiet && s.folder == "" {
 		return exit.Errorf(exit.Usage, "--quiet goes with --out")
 	}
+
 	folder, err := filepath.Abs(cmp.Or(s.folder, usualFolder))
 	if err != nil {
 		return err
 	}
+
 	if printsLines := !s.quiet && !s.json; printsLines {
 		if err := checkNameable(folder); err != nil {
 			return err
 		}
 	}
+
 	if s.folder != "" {
 		earlier, err := caOf(folder)
 		if err != nil {
@@ -90,6 +96,7 @@ func (s *setup) run(c *cobra.Command, args []string) error {
 			return err
 		}
 	}
+
 	raw, err := s.send.read(c.Context(), http.MethodGet, sshapi.TrustPath+"?"+url.Values{"ca": {s.ca}}.Encode(), nil)
 	if err != nil && s.folder != "" {
 		return fmt.Errorf("%s is up to date, but the keys are not: %w", krlFile, err)
@@ -97,24 +104,29 @@ func (s *setup) run(c *cobra.Command, args []string) error {
 	if err != nil {
 		return err
 	}
+
 	var trust sshapi.Trust
 	if err := json.Unmarshal(raw, &trust); err != nil {
 		return fmt.Errorf("reading the response: %w", err)
 	}
+
 	if s.folder != "" {
 		if err := writeKeys(folder, trust); err != nil {
 			return err
 		}
 	}
+
 	switch {
 	case s.json:
 		err = printJSON(c, raw)
 	case !s.quiet:
 		s.printLines(c.OutOrStdout(), trust, folder)
 	}
+
 	if missing := strings.TrimSpace(trust.UsersProblem + " " + trust.HostsProblem); missing != "" {
 		return errors.New(plaintext.Visible(missing))
 	}
+
 	return err
 }
 
@@ -137,6 +149,7 @@ func writeKeys(folder string, trust sshapi.Trust) error {
 	if err := replace(filepath.Join(folder, nameFile), asFile([]string{trust.CA})); err != nil {
 		return err
 	}
+
 	var users, hosts error
 	if trust.UsersProblem == "" {
 		users = replace(filepath.Join(folder, userKeysFile), asFile(trust.UserKeys))
@@ -144,6 +157,7 @@ func writeKeys(folder string, trust sshapi.Trust) error {
 	if trust.HostsProblem == "" {
 		hosts = replace(filepath.Join(folder, knownHostsFile), asFile(trust.KnownHosts))
 	}
+
 	return errors.Join(users, hosts)
 }
 
@@ -158,6 +172,7 @@ func (s *setup) fetchKRL(c *cobra.Command, folder string) error {
 	if err := makeFolder(folder); err != nil {
 		return err
 	}
+
 	return replace(filepath.Join(folder, krlFile), list)
 }
 
@@ -173,6 +188,7 @@ func makeFolder(folder string) error {
 	if err := os.Mkdir(folder, forAll); err != nil {
 		return err
 	}
+
 	return os.Chmod(folder, forAll)
 }
 

@@ -37,6 +37,7 @@ func (send Send) read(ctx context.Context, method, path string, body []byte) ([]
 		return nil, err
 	}
 	defer resp.Body.Close()
+
 	answer, err := io.ReadAll(io.LimitReader(resp.Body, maxAnswer+1))
 	if err != nil {
 		return nil, fmt.Errorf("reading the response: %w", err)
@@ -44,6 +45,7 @@ func (send Send) read(ctx context.Context, method, path string, body []byte) ([]
 	if len(answer) > maxAnswer {
 		return nil, fmt.Errorf("the response is longer than %d MiB", maxAnswer>>20)
 	}
+
 	return answer, nil
 }
 
@@ -63,17 +65,20 @@ func (send Send) askForCertificate(ctx context.Context, path string, request any
 	if got.raw, err = send.read(ctx, http.MethodPost, path, body); err != nil {
 		return got, err
 	}
+
 	var young sshapi.NotDue
 	if path == sshapi.RenewPath && json.Unmarshal(got.raw, &young) == nil && !young.Due.IsZero() {
 		got.due = young.Due
 		return got, nil
 	}
+
 	if err := json.Unmarshal(got.raw, &got.Certificate); err != nil {
 		return got, fmt.Errorf("reading the response: %w", err)
 	}
 	if got.cert, err = sshapi.ReadCertificate([]byte(got.Certificate.Certificate)); err != nil {
 		return got, fmt.Errorf("the certificate in the response: %w", err)
 	}
+
 	return got, nil
 }
 
@@ -95,15 +100,18 @@ func (o output) write(c *cobra.Command, send Send, path string, request any, fil
 		}
 		return o.print(c, got, sshapi.Line(got.cert))
 	}
+
 	if err := checkReplaceable(file); err != nil {
 		return err
 	}
+
 	f, err := safefile.Temp(file)
 	if err != nil {
 		return fmt.Errorf("%s cannot be written: %w", file, exit.RootCause(err))
 	}
 	defer os.Remove(f.Name())
 	defer f.Close()
+
 	got, err := send.askForCertificate(c.Context(), path, request)
 	if err != nil {
 		return err
@@ -115,12 +123,14 @@ func (o output) write(c *cobra.Command, send Send, path string, request any, fil
 		fmt.Fprintf(c.ErrOrStderr(), "%s: not due before %s\n", file, got.due.UTC().Format(time.RFC3339))
 		return nil
 	}
+
 	if _, err := f.Write(ssh.MarshalAuthorizedKey(got.cert)); err != nil {
 		return err
 	}
 	if err := safefile.Commit(f, file, 0o644); err != nil {
 		return err
 	}
+
 	return o.print(c, got, file+": "+got.describe())
 }
 
@@ -162,11 +172,13 @@ func Read[T any](file string, parse func([]byte) (T, error)) (none T, err error)
 	if file == "-" {
 		return none, exit.Errorf(exit.Usage, "name a file; standard input is /dev/stdin")
 	}
+
 	f, err := os.Open(file)
 	if err != nil {
 		return none, exit.With(exit.Usage, err)
 	}
 	defer f.Close()
+
 	text, err := io.ReadAll(io.LimitReader(f, sshapi.MaxKeyFile+1))
 	if err != nil {
 		return none, exit.With(exit.Usage, err)
@@ -175,6 +187,7 @@ func Read[T any](file string, parse func([]byte) (T, error)) (none T, err error)
 	if err != nil {
 		return none, exit.Errorf(exit.Usage, "%s: %w", file, err)
 	}
+
 	return parsed, nil
 }
 

@@ -39,11 +39,13 @@ func NamesAgree(column string, c *x509.Certificate) bool {
 			have = append(have, san.Name{Kind: san.Kind(kind), Value: value}.String())
 		}
 	}
+
 	for _, n := range san.Of(c) {
 		if counts(n.Kind) {
 			want = append(want, n.String())
 		}
 	}
+
 	slices.Sort(have)
 	slices.Sort(want)
 	return slices.Equal(have, want)

@@ -61,6 +61,7 @@ func (r *Request) Envelope(serial *big.Int) (*Envelope, error) {
 		!body.ReadASN1(&info, tag.SEQUENCE) || !info.SkipASN1(tag.OBJECT_IDENTIFIER) {
 		return nil, errEnvelope
 	}
+
 	e := &Envelope{}
 	if err := e.readContent(info); err != nil {
 		return nil, err
@@ -68,6 +69,7 @@ func (r *Request) Envelope(serial *big.Int) (*Envelope, error) {
 	if err := e.readRecipient(chooseRecipient(recipients, serial)); err != nil {
 		return nil, err
 	}
+
 	return e, nil
 }
 
@@ -78,6 +80,7 @@ func (e *Envelope) readContent(info cryptobyte.String) error {
 		return ErrAlgorithm
 	}
 	e.Cipher = ciphers[at]
+
 	var content cryptobyte.String
 	var form tag.Tag
 	if !parameters.ReadASN1Bytes(&e.iv, tag.OCTET_STRING) || !info.ReadAnyASN1(&content, &form) || form.Constructed() != context0 {
@@ -86,6 +89,7 @@ func (e *Envelope) readContent(info cryptobyte.String) error {
 	if form != context0 {
 		e.content = content
 	}
+
 	for form == context0 && !content.Empty() { // BER has it in pieces
 		var piece []byte
 		if !content.ReadASN1Bytes(&piece, tag.OCTET_STRING) {
@@ -93,9 +97,11 @@ func (e *Envelope) readContent(info cryptobyte.String) error {
 		}
 		e.content = append(e.content, piece...)
 	}
+
 	if size := e.Cipher.blockSize; len(e.iv) != size || len(e.content) == 0 || len(e.content)%size != 0 {
 		return errEnvelope
 	}
+
 	return nil
 }
 
@@ -110,6 +116,7 @@ func chooseRecipient(recipients cryptobyte.String, serial *big.Int) (chosen cryp
 		if kind != tag.SEQUENCE || !info.SkipASN1(tag.INTEGER) {
 			continue
 		}
+
 		element, ok := readSerial(&info)
 		named := new(big.Int)
 		if (*cryptobyte.String)(&element).ReadASN1Integer(named) && named.Cmp(serial) == 0 {
@@ -119,6 +126,7 @@ func chooseRecipient(recipients cryptobyte.String, serial *big.Int) (chosen cryp
 			chosen = info
 		}
 	}
+
 	return chosen
 }
 
@@ -127,12 +135,14 @@ func (e *Envelope) readRecipient(info cryptobyte.String) error {
 	if !ok || !info.ReadASN1Bytes(&e.EncryptedKey, tag.OCTET_STRING) {
 		return errEnvelope
 	}
+
 	switch id {
 	case oidRSA.String():
 		return nil
 	case "1.2.840.113549.1.1.7":
 		return e.readOAEP(parameters)
 	}
+
 	return ErrAlgorithm
 }
 
@@ -157,18 +167,21 @@ func (e *Envelope) Open(key []byte) (csr *x509.CertificateRequest, ok bool) {
 	if err != nil {
 		return nil, false
 	}
+
 	plain := make(cryptobyte.String, len(e.content))
 	cipher.NewCBCDecrypter(block, e.iv).CryptBlocks(plain, e.content)
 	var der cryptobyte.String
 	if !plain.ReadASN1Element(&der, tag.SEQUENCE) {
 		return nil, false
 	}
+
 	if csr, err = certfile.ParseRequest(der); err != nil {
 		return nil, false
 	}
 	if public, isRSA := csr.PublicKey.(*rsa.PublicKey); isRSA && public.N.BitLen() > maxKeyBits {
 		return nil, false
 	}
+
 	return csr, csr.CheckSignature() == nil
 }
 

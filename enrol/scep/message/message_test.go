@@ -39,6 +39,7 @@ func TestNoByteOfARequestChangesUnnoticed(t *testing.T) {
 		if err != nil {
 			continue
 		}
+
 		csr, ok := must(r.Envelope(d.RA.SerialNumber)).Open(key)
 		if !ok || r.Type != message.PKCSReq || message.Challenge(csr) != "SECRET" || csr.Subject.CommonName != "a" {
 			t.Fatalf("byte %d changes the request", i)
@@ -71,6 +72,7 @@ func FuzzEnvelope(f *testing.F) {
 		d.OAEP = d.BER
 		f.Add(message.Content(must(message.Parse(d.Message(device.CSR(d.Key, device.Named("a"), "SECRET"))))))
 	}
+
 	f.Fuzz(func(t *testing.T, content []byte) {
 		e, err := message.WithContent(content).Envelope(d.RA.SerialNumber)
 		if err != nil {

@@ -74,10 +74,12 @@ func (r *Request) Success(c Cipher, certsOnly []byte) (Reply, error) {
 			key[i] ^= byte(^bits.OnesCount8(b) & 1)
 		}
 	}
+
 	block, err := c.newBlock(key)
 	if err != nil {
 		return Reply{}, err
 	}
+
 	pad := c.blockSize - len(certsOnly)%c.blockSize
 	content := slices.Concat(certsOnly, bytes.Repeat([]byte{byte(pad)}, pad))
 	iv := random(c.blockSize)
@@ -86,6 +88,7 @@ func (r *Request) Success(c Cipher, certsOnly []byte) (Reply, error) {
 	if err != nil {
 		return Reply{}, fmt.Errorf("encrypting to the device: %w", err)
 	}
+
 	recipient := element(tag.SEQUENCE, version(0), element(tag.SEQUENCE, r.Signer.issuer, r.Signer.serial),
 		algorithm(oidRSA), element(tag.OCTET_STRING, encryptedKey))
 	encrypted := element(tag.SEQUENCE, identifier(oidData), element(tag.SEQUENCE, identifier(c.id), element(tag.OCTET_STRING, iv)),
@@ -116,9 +119,11 @@ func (r Reply) Signed(ra *x509.Certificate, signature []byte) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	attributes := slices.Concat([]byte{byte(context0)}, r.ToSign[1:])
 	signer := element(tag.SEQUENCE, version(1), element(tag.SEQUENCE, ra.RawIssuer, serial), algorithm(oidSHA256), attributes,
 		algorithm(oidRSA), element(tag.OCTET_STRING, signature))
+
 	// A failure has empty content instead of none, which OpenSSL would take for a detached signature.
 	content := element(tag.SEQUENCE, identifier(oidData), element(context0, element(tag.OCTET_STRING, r.content)))
 	return contentInfo(oidSignedData, version(1), element(tag.SET, algorithm(oidSHA256)), content,

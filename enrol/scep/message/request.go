@@ -96,6 +96,7 @@ func Parse(in []byte) (*Request, error) {
 		!signers.ReadASN1(&signer, tag.SEQUENCE) || !signers.Empty() {
 		return nil, errMalformed
 	}
+
 	r := &Request{}
 	if !encapsulated.SkipASN1(tag.OBJECT_IDENTIFIER) || !encapsulated.ReadASN1(&wrapped, context0) ||
 		!wrapped.ReadASN1Bytes(&r.content, tag.OCTET_STRING) {
@@ -104,6 +105,7 @@ func Parse(in []byte) (*Request, error) {
 	if err := r.readSigner(signer, certificates); err != nil {
 		return nil, err
 	}
+
 	return r, nil
 }
 
@@ -139,6 +141,7 @@ func (r *Request) readSigner(info, certificates cryptobyte.String) (err error) {
 	if !info.SkipASN1(tag.INTEGER) {
 		return errMalformed
 	}
+
 	serial, hasID := readSerial(&info)
 	digest, _, hasDigest := readAlgorithm(&info)
 	var attributes cryptobyte.String
@@ -147,6 +150,7 @@ func (r *Request) readSigner(info, certificates cryptobyte.String) (err error) {
 		!info.ReadASN1Bytes(&signature, tag.OCTET_STRING) {
 		return errMalformed
 	}
+
 	hash, known := hashes[digest]
 	if !known {
 		return errors.New("it is signed with MD5, or another hash that is not accepted; set the device to SHA-256")
@@ -157,12 +161,14 @@ func (r *Request) readSigner(info, certificates cryptobyte.String) (err error) {
 	if err := r.readAttributes(attributes, sum(hash, r.content)); err != nil {
 		return err
 	}
+
 	for _, candidate := range signersIn(certificates, serial) {
 		if rsa.VerifyPKCS1v15(candidate.key, hash, sum(hash, r.Signed), signature) == nil {
 			r.Signer = candidate
 			return nil
 		}
 	}
+
 	return errors.New("it is not signed by a key whose certificate it carries, with RSA of 1,024 to 8,192 bits and PKCS #1 v1.5 padding; " +
 		"ECDSA and PSS are not served")
 }
@@ -184,15 +190,18 @@ func (r *Request) readAttributes(in cryptobyte.String, digest []byte) error {
 		}
 		values[id.String()] = value
 	}
+
 	if !bytes.Equal(values[oidMessageDigest.String()], digest) {
 		return errors.New("its signature is not for its content")
 	}
+
 	r.Type = string(values[oidMessageType.String()])
 	r.Transaction = string(values[oidTransactionID.String()])
 	r.nonce = values[oidSenderNonce.String()] // some are shorter than the 16 bytes of RFC 8894 §3.2.1.5
 	if r.Type == "" || r.Transaction == "" || len(r.nonce) == 0 || max(len(r.Transaction), len(r.nonce)) > maxValue {
 		return errors.New("it needs a messageType, and a transactionID and senderNonce of at most 256 bytes (RFC 8894 §3.2.1)")
 	}
+
 	return nil
 }
 
@@ -204,6 +213,7 @@ func signersIn(certificates cryptobyte.String, serial []byte) (all []Signer) {
 		if !certificates.ReadAnyASN1Element(&der, new(tag.Tag)) {
 			break
 		}
+
 		s, ok := readCertificate(der)
 		switch {
 		case ok && bytes.Equal(s.serial, serial):
@@ -212,6 +222,7 @@ func signersIn(certificates cryptobyte.String, serial []byte) (all []Signer) {
 			all = append(all, s)
 		}
 	}
+
 	return all
 }
 
@@ -225,6 +236,7 @@ func readCertificate(der cryptobyte.String) (s Signer, ok bool) {
 	}
 	s.serial = serial
 	s.issuer = issuer
+
 	key, _ := x509.ParsePKIXPublicKey(spki) // nil if it is none
 	s.key, ok = key.(*rsa.PublicKey)
 	return s, ok && s.key.N.BitLen() <= maxKeyBits

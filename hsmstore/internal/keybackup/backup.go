@@ -22,10 +22,12 @@ func (s *Service) MissingBackups(ctx context.Context, name string) ([]string, er
 	if _, err := s.recipient(ctx, name); err != nil {
 		return nil, err
 	}
+
 	blobs, err := s.cfg.Stored.Backups(ctx, name)
 	if err != nil {
 		return nil, fmt.Errorf("reading the backups of %s: %w", name, err)
 	}
+
 	has := blobsByKey(blobs)
 	var out []string
 	for _, k := range s.toBackUp() {
@@ -33,6 +35,7 @@ func (s *Service) MissingBackups(ctx context.Context, name string) ([]string, er
 			out = append(out, k.Name)
 		}
 	}
+
 	return out, nil
 }
 
@@ -45,20 +48,24 @@ func (s *Service) Backup(ctx context.Context, grant *admin.Grant, name string) (
 		return nil, err
 	}
 	defer unlock()
+
 	rec, err := s.recipient(ctx, name)
 	if err != nil {
 		return nil, err
 	}
+
 	act := admin.BackupAct(name, rec.Serial)
 	if err := grant.Spend(act); err != nil {
 		return nil, fmt.Errorf("backup to %s: %w", name, err)
 	}
+
 	auth := s.cfg.Mandates.ForGrant(ctx, grant)
 	r, err := s.openRecipient(ctx, rec, auth.For(act), true)
 	if err != nil {
 		return nil, fmt.Errorf("backup recipient %s: %w", name, err)
 	}
 	defer r.Proc.End()
+
 	sources := map[string]Member{}
 	keys := map[string][]protocol.KeyObject{} // by source
 	names := []string{}
@@ -66,6 +73,7 @@ func (s *Service) Backup(ctx context.Context, grant *admin.Grant, name string) (
 		if r.Has[k.ID] {
 			continue
 		}
+
 		from, ok := s.cfg.Cluster.WrappingSource(k.Name)
 		if !ok {
 			return nil, fmt.Errorf("%w: no member that can wrap key %s is up", protocol.ErrUnavailable, k.Name)
@@ -74,6 +82,7 @@ func (s *Service) Backup(ctx context.Context, grant *admin.Grant, name string) (
 		keys[from.Name] = append(keys[from.Name], k.Object())
 		names = append(names, k.Name)
 	}
+
 	for from, objects := range keys {
 		src, err := sources[from].openSource(ctx, auth.For(act))
 		if err != nil {
@@ -85,6 +94,7 @@ func (s *Service) Backup(ctx context.Context, grant *admin.Grant, name string) (
 			return nil, fmt.Errorf("backup of member %s to %s: %w", from, name, err)
 		}
 	}
+
 	return names, nil
 }
 
@@ -96,21 +106,25 @@ func (s *Service) wrapTo(
 	if err != nil {
 		return err
 	}
+
 	recorded := false
 	defer func() {
 		if err != nil && !recorded {
 			r.DestroyKEKs(s.cfg.Log)
 		}
 	}()
+
 	checks, err := s.proveBackups(ctx, r, wrap)
 	if err != nil {
 		return err
 	}
+
 	for _, c := range checks {
 		if !c.OK {
 			return fmt.Errorf("%w: key %s cannot be restored from its backup: %s", protocol.ErrModule, c.Key, c.Why)
 		}
 	}
+
 	for _, w := range wrap {
 		var f audit.Fields
 		f.Hash(audit.TagKey, sha256.Sum256(w.Key.SPKI))
@@ -120,14 +134,17 @@ func (s *Service) wrapTo(
 		f.Text(audit.TagMechanism, protocol.Ways[w.Way].Name)
 		f.Hash(audit.TagSubject, sha256.Sum256(w.Blob))
 		f.Hash(audit.TagGrant, grant.Hash())
+
 		if _, err := s.cfg.Ledger.Append(ctx, audit.Event(audit.OpBackup, f), record.PutBackup{
 			BackupRecord: record.BackupRecord{Key: w.Key.ID, Recipient: r.Name, Way: w.Way, KEK: *w.KEK, Blob: w.Blob},
 		}); err != nil {
 			return fmt.Errorf("recording the backup of key %s: %w", w.Key.Name, err)
 		}
+
 		recorded = true
 		r.Has[w.Key.ID] = true
 	}
+
 	return nil
 }
 
@@ -144,16 +161,19 @@ func (s *Service) BackupKeys(ctx context.Context, name string) (out []Key, err e
 	if _, err := s.recipient(ctx, name); err != nil {
 		return nil, err
 	}
+
 	blobs, err := s.cfg.Stored.Backups(ctx, name)
 	if err != nil {
 		return nil, fmt.Errorf("reading the backups of %s: %w", name, err)
 	}
+
 	has := blobsByKey(blobs)
 	for _, k := range s.toBackUp() {
 		if b, ok := has[k.ID]; ok {
 			out = append(out, Key{KeyRecord: k, Way: b.Way, KEK: b.KEK, Blob: b.Blob})
 		}
 	}
+
 	return out, nil
 }
 
@@ -171,6 +191,7 @@ func (s *Service) RecipientStatuses(ctx context.Context) ([]RecipientStatus, err
 	if err != nil {
 		return nil, err
 	}
+
 	out := []RecipientStatus{}
 	for _, r := range all {
 		one := RecipientStatus{RecipientRecord: r}
@@ -182,13 +203,16 @@ func (s *Service) RecipientStatuses(ctx context.Context) ([]RecipientStatus, err
 			if one.Missing, err = s.MissingBackups(ctx, r.Name); err != nil {
 				return nil, err
 			}
+
 			one.Keys = len(keys)
 			if why, failed := s.failures.Load(r.Leaf); failed {
 				one.Failure = why.(string)
 			}
 		}
+
 		out = append(out, one)
 	}
+
 	return out, nil
 }
 
@@ -217,6 +241,7 @@ func whyLeftOut(k record.KeyRecord, members []Member) string {
 	case !slices.ContainsFunc(members, func(m Member) bool { return m.Wraps && slices.Contains(k.Members, m.Name) }):
 		return "its members cannot give it wrapped: use their vendor's backup"
 	}
+
 	return ""
 }
 
@@ -252,12 +277,14 @@ func (k Key) Check() error {
 	if !keyuse.SignsAnything(k.Purpose) || k.Purpose == audit.PurposeProbe || k.Purpose == audit.PurposeCheckpoint {
 		return fmt.Errorf("key %s: keys of %s are not restored", k.Name, k.Purpose)
 	}
+
 	if _, _, err := keyalg.ParseSPKI(k.SPKI, k.Algorithm); err != nil {
 		return fmt.Errorf("key %s: %w", k.Name, err)
 	}
 	if k.Way < 0 || k.Way >= len(protocol.Ways) || protocol.Ways[k.Way].Hop != nil || len(k.Blob) == 0 || len(k.KEK.CKAID) == 0 {
 		return fmt.Errorf("key %s: its blob is wrapped with a method (%d) that no backup uses", k.Name, k.Way)
 	}
+
 	return nil
 }
 

@@ -45,12 +45,14 @@ func names(keys []hsmstore.BackupKey) (out []string) {
 
 func TestBackupNeedsRecipientAndGrant(t *testing.T) {
 	t.Parallel()
+
 	c, tokens := withBackups(t, "far")
 	far := tokens["far"]
 	if _, err := c.Store.Backups.Backup(t.Context(), storetest.Granting(admin.BackupAct("far", "x")), "far"); !errors.Is(err,
 		hsmstore.ErrNoRecipient) {
 		t.Errorf("a backup to nobody: %v", err)
 	}
+
 	if _, err := c.Store.Backups.Designate(t.Context(), storetest.Granting(admin.BackupAct("far", "x")), far); !errors.Is(err,
 		admin.ErrNotGranted) {
 		t.Errorf("designated without a grant: %v", err)
@@ -58,6 +60,7 @@ func TestBackupNeedsRecipientAndGrant(t *testing.T) {
 	if _, err := c.Store.Backups.InspectRecipient(t.Context(), c.Members[0]); !errors.Is(err, audit.ErrExists) {
 		t.Errorf("a member of the cluster as recipient: %v", err)
 	}
+
 	rec := c.Designate(t, far)
 	if _, err := c.Store.Backups.Backup(t.Context(), storetest.Granting(admin.BackupAct("other", rec.Serial)), "far"); !errors.Is(err,
 		admin.ErrNotGranted) {
@@ -69,17 +72,20 @@ func TestBackupNeedsRecipientAndGrant(t *testing.T) {
 func TestBackupWrapsExistingKeys(t *testing.T) {
 	tier.Journey(t)
 	t.Parallel()
+
 	c, tokens := withBackups(t, "far")
 	rec := c.Designate(t, tokens["far"])
 	missing, err := c.Store.Backups.MissingBackups(t.Context(), "far")
 	if err != nil || len(missing) != len(storetest.AllSpecs) {
 		t.Fatalf("missing: %v %v", missing, err)
 	}
+
 	before := c.DB.Size()
 	done, err := c.Store.Backups.Backup(t.Context(), storetest.Granting(admin.BackupAct("far", rec.Serial)), "far")
 	if err != nil || len(done) != len(storetest.AllSpecs) {
 		t.Fatalf("backed up %v: %v", done, err)
 	}
+
 	count := map[audit.Op]int{}
 	for i := before; i < c.DB.Size(); i++ {
 		l := c.DB.Leaf(i)
@@ -87,12 +93,14 @@ func TestBackupWrapsExistingKeys(t *testing.T) {
 		if l.Op != audit.OpBackup {
 			continue
 		}
+
 		recipient, _ := l.Get(audit.TagRecipient)
 		_, subject := l.Hash(audit.TagSubject)
 		if _, ok := l.Hash(audit.TagGrant); !ok || string(recipient) != "far" || !subject {
 			t.Errorf("leaf %d lacks what it should say", i)
 		}
 	}
+
 	if count[audit.OpBackup] != len(storetest.AllSpecs) || count[audit.OpKeyProof] != 2*len(storetest.AllSpecs) {
 		t.Errorf("leaves: %v", count)
 	}
@@ -101,10 +109,12 @@ func TestBackupWrapsExistingKeys(t *testing.T) {
 // backedUp returns a cluster whose recipient "far" has the keys of the template, and those generated since.
 func backedUp(t *testing.T) (*storetest.Cluster, map[string]hsmstore.MemberConfig, hsmstore.RecipientRecord) {
 	t.Helper()
+
 	c, tokens := withBackups(t, "far", "other")
 	rec := c.Designate(t, tokens["far"])
 	_, err := c.Store.Backups.Backup(t.Context(), storetest.Granting(admin.BackupAct("far", rec.Serial)), "far")
 	must(err)
+
 	for _, spec := range []hsmstore.KeySpec{
 		{Name: "new-ec", Purpose: audit.PurposeOCSP, Algorithm: "P-384"},
 		{Name: "new-rsa", Purpose: audit.PurposeDocument, Algorithm: "RSA-2048"},
@@ -114,6 +124,7 @@ func backedUp(t *testing.T) (*storetest.Cluster, map[string]hsmstore.MemberConfi
 			t.Fatal(err)
 		}
 	}
+
 	return c, tokens, rec
 }
 
@@ -125,6 +136,7 @@ func TestBackup(t *testing.T) {
 	if err != nil || !slices.Equal(names(keys), want) {
 		t.Fatalf("the backup has %v, not %v: %v", names(keys), want, err)
 	}
+
 	t.Run("holds new keys, but not those that are confined", func(t *testing.T) {
 		if missing, err := c.Store.Backups.MissingBackups(t.Context(), "far"); err != nil || len(missing) != 0 {
 			t.Errorf("missing: %v %v", missing, err)
@@ -133,26 +145,31 @@ func TestBackup(t *testing.T) {
 			t.Errorf("left out: %v", left)
 		}
 	})
+
 	t.Run("is proved on the recipient", func(t *testing.T) {
 		checks, err := c.Store.Backups.VerifyBackup(t.Context(), "far")
 		if err != nil || len(checks) != len(want) {
 			t.Fatalf("verify: %v %v", checks, err)
 		}
+
 		for _, k := range checks {
 			if !k.OK {
 				t.Errorf("key %s: %s", k.Key, k.Why)
 			}
 		}
+
 		if open, _ := c.DB.OpenIntents(t.Context(), "n1"); len(open) != 0 {
 			t.Errorf("%d intents stay open", len(open))
 		}
 	})
+
 	t.Run("is rehearsed without a server", func(t *testing.T) {
 		checks, err := hsmstore.Rehearse(t.Context(), far, rec, c.Ledger.ID(), keys)
 		if err != nil || slices.ContainsFunc(checks, func(k hsmstore.BackupCheck) bool { return !k.OK }) {
 			t.Errorf("rehearsal: %+v %v", checks, err)
 		}
 	})
+
 	t.Run("shows damage in a rehearsal", func(t *testing.T) {
 		keys := slices.Clone(keys)
 		keys[0].Blob = append([]byte(nil), keys[0].Blob...)
@@ -163,14 +180,17 @@ func TestBackup(t *testing.T) {
 			t.Errorf("rehearsal with damage: %+v %v", checks, err)
 		}
 	})
+
 	t.Run("is useless on another token, whatever that is called", func(t *testing.T) {
 		if _, err := hsmstore.Rehearse(t.Context(), tokens["other"], rec, c.Ledger.ID(), keys); !errors.Is(err, hsmstore.ErrToken) {
 			t.Errorf("another token: %v", err)
 		}
+
 		stranger, err := c.Store.Backups.InspectRecipient(t.Context(), tokens["other"])
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		forged := rec
 		forged.Serial = stranger.Serial
 		if checks, err := hsmstore.Rehearse(t.Context(), tokens["other"], forged, c.Ledger.ID(), keys); err != nil ||
@@ -178,6 +198,7 @@ func TestBackup(t *testing.T) {
 			t.Errorf("another token took a backup: %+v %v", checks, err)
 		}
 	})
+
 	t.Run("is named when a key is destroyed", func(t *testing.T) {
 		k := c.Key(t, "new-ec")
 		report, err := c.Store.Lifecycle.Destroy(t.Context(), storetest.Granting(admin.DestroyKeyAct("new-ec", k.SPKIHash())), "new-ec")
@@ -185,6 +206,7 @@ func TestBackup(t *testing.T) {
 			t.Errorf("destroyed: %+v %v", report, err)
 		}
 	})
+
 	t.Run("gives nothing to someone with the PIN of the recipient", func(t *testing.T) {
 		attacktest.AttackBackup(t, far, rec, keys)
 	})
@@ -193,10 +215,12 @@ func TestBackup(t *testing.T) {
 // A recipient that is down stops key generation before anything happens; without its designation keys are generated again.
 func TestBackupRecipientAway(t *testing.T) {
 	t.Parallel()
+
 	c, tokens := withBackups(t, "far")
 	rec := c.Designate(t, tokens["far"])
 	far := tokens["far"]
 	delete(tokens, "far")
+
 	spec := hsmstore.KeySpec{Name: "late", Purpose: audit.PurposeOCSP, Algorithm: "P-256"}
 	grant := storetest.Granting(spec.Act(), admin.RemoveRecipientAct("far", rec.Serial))
 	before := c.DB.Size()
@@ -205,12 +229,14 @@ func TestBackupRecipientAway(t *testing.T) {
 		c.DB.Size() != before {
 		t.Fatalf("generated without its backup, or not said well: %v", err)
 	}
+
 	noSO := far
 	noSO.SOPIN = nil
 	tokens["far"] = noSO
 	if _, err := c.Store.Lifecycle.GenerateKey(t.Context(), grant, spec); !errors.Is(err, hsmstore.ErrPIN) || c.DB.Size() != before {
 		t.Fatalf("generated without the SO PIN of the recipient: %v", err)
 	}
+
 	delete(tokens, "far")
 	if err := c.Store.Backups.RemoveRecipient(t.Context(), grant, "far"); err != nil {
 		t.Fatal(err)
@@ -218,6 +244,7 @@ func TestBackupRecipientAway(t *testing.T) {
 	if _, err := c.Store.Lifecycle.GenerateKey(t.Context(), grant, spec); err != nil {
 		t.Fatal(err)
 	}
+
 	// Designated again it gets everything again.
 	tokens["far"] = far
 	c.Designate(t, far)
@@ -235,21 +262,25 @@ func TestAttack_HSM_BackupKEKExchanged(t *testing.T) {
 	if _, err := c.Store.Backups.Backup(t.Context(), storetest.Granting(admin.BackupAct("far", rec.Serial)), "far"); err != nil {
 		t.Fatal(err)
 	}
+
 	seen := map[string]bool{}
 	before, err := c.Store.Backups.BackupKeys(t.Context(), "far")
 	must(err)
 	for _, k := range before {
 		seen[string(k.KEK.CKAID)] = true
 	}
+
 	attacktest.ExchangeKEK(t, tokens["far"], rec.Serial, before[0].KEK)
 	if checks, err := c.Store.Backups.VerifyBackup(t.Context(), "far"); err == nil || !strings.Contains(err.Error(), "check value") {
 		t.Errorf("nobody noticed: %+v %v", checks, err)
 	}
+
 	for _, name := range []string{"first", "second"} {
 		spec := hsmstore.KeySpec{Name: name, Purpose: audit.PurposeOCSP, Algorithm: "P-256"}
 		if _, err := c.Store.Lifecycle.GenerateKey(t.Context(), storetest.Granting(spec.Act()), spec); err != nil {
 			t.Fatal(err)
 		}
+
 		now, err := c.Store.Backups.BackupKeys(t.Context(), "far")
 		must(err)
 		if last := now[len(now)-1]; last.Name != name || seen[string(last.KEK.CKAID)] {
@@ -263,10 +294,12 @@ func TestAttack_HSM_BackupKEKExchanged(t *testing.T) {
 // A row of the database designates nobody.
 func TestAttack_HSM_RecipientWithoutDesignation(t *testing.T) {
 	t.Parallel()
+
 	c, tokens := withBackups(t, "far", "other")
 	rec := c.Designate(t, tokens["far"])
 	stranger, err := c.Store.Backups.InspectRecipient(t.Context(), tokens["other"])
 	must(err)
+
 	spec := hsmstore.KeySpec{Name: "late", Purpose: audit.PurposeOCSP, Algorithm: "P-256"}
 	for what, row := range map[string]hsmstore.RecipientRecord{
 		"another token": {
@@ -280,6 +313,7 @@ func TestAttack_HSM_RecipientWithoutDesignation(t *testing.T) {
 		if _, err := c.Store.Lifecycle.GenerateKey(t.Context(), storetest.Granting(spec.Act()), spec); !errors.Is(err, audit.ErrTampered) {
 			t.Errorf("ATTACK WORKED: %s: %v", what, err)
 		}
+
 		if _, err := c.Store.Backups.Backup(t.Context(), storetest.Granting(admin.BackupAct(row.Name, row.Serial)),
 			row.Name); !errors.Is(err,
 			audit.ErrTampered) {
@@ -291,14 +325,17 @@ func TestAttack_HSM_RecipientWithoutDesignation(t *testing.T) {
 // A wrong PIN is noticed before any intent is written.
 func TestBackupWrongPIN(t *testing.T) {
 	t.Parallel()
+
 	c, tokens := withBackups(t, "far")
 	rec := c.Designate(t, tokens["far"])
 	if _, err := c.Store.Backups.Backup(t.Context(), storetest.Granting(admin.BackupAct("far", rec.Serial)), "far"); err != nil {
 		t.Fatal(err)
 	}
+
 	far := tokens["far"]
 	far.PIN = func() (string, error) { return "99999999", nil }
 	tokens["far"] = far
+
 	before := c.DB.Size()
 	if _, err := c.Store.Backups.VerifyBackup(t.Context(), "far"); !errors.Is(err, hsmstore.ErrPIN) || c.DB.Size() != before {
 		t.Errorf("%d leaves: %v", c.DB.Size()-before, err)
@@ -311,10 +348,12 @@ func TestBackupWrongPIN(t *testing.T) {
 // A token that receives backups does not join the cluster.
 func TestRecipientIsNoMember(t *testing.T) {
 	t.Parallel()
+
 	c, tokens := withBackups(t, "far")
 	c.Designate(t, tokens["far"])
 	m := tokens["far"]
 	m.Name = "m3"
+
 	cand, err := c.Store.Membership.Inspect(t.Context(), m)
 	must(err)
 	if err := c.Store.Membership.AddMember(t.Context(), storetest.Granting(cand.Acts...), m, nil); !errors.Is(err, audit.ErrExists) ||

@@ -30,10 +30,12 @@ func (h Hooks) Open(ctx context.Context, auth protocol.Mandate, needed bool) (Op
 	if !needed {
 		return OpenRecipients{}, nil
 	}
+
 	all, err := h.service.Recipients(ctx)
 	if err != nil {
 		return OpenRecipients{}, fmt.Errorf("reading backup recipients: %w", err)
 	}
+
 	open := OpenRecipients{service: h.service}
 	for _, rec := range all {
 		if rec.Removed {
@@ -43,6 +45,7 @@ func (h Hooks) Open(ctx context.Context, auth protocol.Mandate, needed bool) (Op
 			open.End()
 			return OpenRecipients{}, err
 		}
+
 		r, err := h.service.openRecipient(ctx, rec, auth, true)
 		if err != nil {
 			open.End()
@@ -51,8 +54,10 @@ func (h Hooks) Open(ctx context.Context, auth protocol.Mandate, needed bool) (Op
 					"now; nothing was done. Bring it up, or end its designation with the officers (chancery hsm backup %s --remove): %w",
 				rec.Name, rec.Name, err)
 		}
+
 		open.list = append(open.list, r)
 	}
+
 	return open, nil
 }
 

@@ -37,6 +37,7 @@ func (s *Service) ReadyToHold(ctx context.Context, effort admin.Effort, key, alg
 	if !keyalg.IsMLDSA(algorithm) {
 		return nil
 	}
+
 	var lacking []error
 	for _, r := range recipients {
 		if effort == admin.Probe {
@@ -46,6 +47,7 @@ func (s *Service) ReadyToHold(ctx context.Context, effort admin.Effort, key, alg
 			lacking = append(lacking, checkHolds(r.Name, p.(device.Profile), key, algorithm))
 		}
 	}
+
 	return errors.Join(lacking...)
 }
 

@@ -41,6 +41,7 @@ func (s *Service) ReadyToBackUp(ctx context.Context, effort admin.Effort, name, 
 	if err != nil {
 		return nil // nothing that an operator supplies would help
 	}
+
 	var sources []Member
 	for _, key := range keys {
 		from, ok := s.cfg.Cluster.WrappingSource(key)
@@ -51,6 +52,7 @@ func (s *Service) ReadyToBackUp(ctx context.Context, effort admin.Effort, name, 
 			sources = append(sources, from)
 		}
 	}
+
 	return s.readyToWrap(ctx, effort, record.RecipientRecord{Name: name, Serial: serial}, sources...)
 }
 

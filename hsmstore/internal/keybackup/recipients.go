@@ -38,11 +38,13 @@ func (s *Service) recipient(ctx context.Context, name string) (record.RecipientR
 	if err != nil {
 		return record.RecipientRecord{}, fmt.Errorf("reading backup recipients: %w", err)
 	}
+
 	for _, r := range all {
 		if r.Name == name && !r.Removed {
 			return r, s.checkDesignation(ctx, r)
 		}
 	}
+
 	return record.RecipientRecord{}, fmt.Errorf("%w: %q; name one in hsm.backups and designate it: chancery hsm backup NAME --designate",
 		ErrNoRecipient, audit.Text(name, 64))
 }
@@ -53,6 +55,7 @@ func (s *Service) checkDesignation(ctx context.Context, rec record.RecipientReco
 	if err != nil && !errors.Is(err, audit.ErrNotFound) {
 		return fmt.Errorf("reading the designation of backup recipient %s: %w", rec.Name, err)
 	}
+
 	text := func(t audit.Tag) string { b, _ := l.Get(t); return string(b) }
 	if err != nil || l.Op != audit.OpBackup || text(audit.TagState) != stateDesignated || text(audit.TagRecipient) != rec.Name ||
 		text(audit.TagSerialNumber) != rec.Serial {
@@ -60,6 +63,7 @@ func (s *Service) checkDesignation(ctx context.Context, rec record.RecipientReco
 			"%w: the database has a backup recipient %s with token %s, whose designation is not entry %d of the ledger: "+
 				"someone wrote to the database; chancery audit verify", audit.ErrTampered, rec.Name, rec.Serial, rec.Leaf)
 	}
+
 	return nil
 }
 
@@ -74,24 +78,29 @@ func (s *Service) openRecipient(
 	if cfg.TokenSerial != "" && cfg.TokenSerial != rec.Serial {
 		return nil, fmt.Errorf("%w: token %s is designated, the configuration names %s", protocol.ErrToken, rec.Serial, cfg.TokenSerial)
 	}
+
 	if !so { // with the SO, it is a request, whose PINs were checked before it ran
 		if err := s.cfg.Logins.Admit(ctx, pincheck.Token{Launcher: process.Launcher{Member: cfg}, Serial: rec.Serial}); err != nil {
 			return nil, err
 		}
 	}
+
 	r := &transfer.Recipient{Name: rec.Name, Serial: rec.Serial, Has: map[protocol.KeyID]bool{}}
 	if r.Proc, err = process.StartCeremony(ctx, process.Launcher{Member: cfg, AtDevice: s.cfg.AtDevice}, rec.Serial,
 		auth, so); err != nil {
 		return nil, err
 	}
+
 	blobs, err := s.cfg.Stored.Backups(ctx, rec.Name)
 	if err != nil {
 		r.Proc.End()
 		return nil, fmt.Errorf("reading the backups of %s: %w", rec.Name, err)
 	}
+
 	for _, b := range blobs {
 		r.Has[b.Key] = true
 	}
+
 	return r, nil
 }
 
@@ -107,6 +116,7 @@ func (s *Service) Designate(ctx context.Context, grant *admin.Grant, cfg hsmconf
 		return record.RecipientRecord{}, err
 	}
 	defer unlock()
+
 	token, err := s.cfg.Cluster.Identify(ctx, cfg)
 	if err != nil {
 		return record.RecipientRecord{}, err
@@ -114,15 +124,18 @@ func (s *Service) Designate(ctx context.Context, grant *admin.Grant, cfg hsmconf
 	if err := cmp.Or(s.MayDesignate(ctx, cfg.Name, token.Serial), s.CheckDevice(cfg.Name, token.Profile)); err != nil {
 		return record.RecipientRecord{}, err
 	}
+
 	act := admin.BackupRecipientAct(cfg.Name, token.Serial)
 	if err := grant.Spend(act); err != nil {
 		return record.RecipientRecord{}, fmt.Errorf("backup recipient %s: %w", cfg.Name, err)
 	}
+
 	auth := s.cfg.Mandates.ForGrant(ctx, grant)
 	rec := record.RecipientRecord{Name: cfg.Name, Serial: token.Serial, Label: token.Label}
 	if err := s.tryRecipient(ctx, cfg, rec, auth.For(act)); err != nil {
 		return rec, err
 	}
+
 	a, err := s.cfg.Ledger.Append(ctx, audit.Event(audit.OpBackup, recipientFields(rec, grant, stateDesignated)),
 		record.PutRecipient{RecipientRecord: rec})
 	if err != nil {
@@ -148,16 +161,19 @@ func (s *Service) tryRecipient(ctx context.Context, cfg hsmconfig.Member, rec re
 	if !ok {
 		return fmt.Errorf("%w: no member that can wrap keys is up", protocol.ErrUnavailable)
 	}
+
 	proc, err := process.StartCeremony(ctx, process.Launcher{Member: cfg, AtDevice: s.cfg.AtDevice}, rec.Serial, auth, true)
 	if err != nil {
 		return fmt.Errorf("backup recipient %s: %w", rec.Name, err)
 	}
 	defer proc.End()
+
 	src, err := from.openSource(ctx, auth)
 	if err != nil {
 		return err
 	}
 	defer src.End()
+
 	r := &transfer.Recipient{Name: rec.Name, Serial: rec.Serial, Proc: proc}
 	return r.Test(ctx, src, s.cfg.Log)
 }
@@ -179,10 +195,12 @@ func (s *Service) MayDesignate(ctx context.Context, name, serial string) error {
 				audit.ErrExists, serial, m.Name)
 		}
 	}
+
 	all, err := s.Recipients(ctx)
 	if err != nil {
 		return fmt.Errorf("reading backup recipients: %w", err)
 	}
+
 	for _, r := range all {
 		if r.Serial == serial && r.Name != name {
 			return fmt.Errorf("%w: token %s is backup recipient %s", audit.ErrExists, serial, r.Name)
@@ -192,6 +210,7 @@ func (s *Service) MayDesignate(ctx context.Context, name, serial string) error {
 				audit.ErrExists, r.Name, r.Serial, serial)
 		}
 	}
+
 	return nil
 }
 
@@ -202,6 +221,7 @@ func (s *Service) NotRecipient(ctx context.Context, serial string) error {
 	if err != nil {
 		return fmt.Errorf("reading backup recipients: %w", err)
 	}
+
 	for _, r := range all {
 		if r.Serial == serial && !r.Removed {
 			return fmt.Errorf(
@@ -209,6 +229,7 @@ func (s *Service) NotRecipient(ctx context.Context, serial string) error {
 					"(chancery hsm backup %s --remove)", audit.ErrExists, serial, r.Name, r.Name)
 		}
 	}
+
 	return nil
 }
 
@@ -220,6 +241,7 @@ func (s *Service) RemoveRecipient(ctx context.Context, grant *admin.Grant, name 
 		return err
 	}
 	defer unlock()
+
 	rec, err := s.recipient(ctx, name)
 	if err != nil {
 		return err
@@ -231,5 +253,6 @@ func (s *Service) RemoveRecipient(ctx context.Context, grant *admin.Grant, name 
 		record.RecipientRemoved{Name: name}); err != nil {
 		return fmt.Errorf("removing backup recipient %s: %w", name, err)
 	}
+
 	return nil
 }

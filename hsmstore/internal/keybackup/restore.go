@@ -47,18 +47,22 @@ func NewRestore(ledger *audit.Ledger, log *slog.Logger, grant *admin.Grant, m Me
 			return nil, fmt.Errorf("key %q of the manifest is %q, which cannot be restored", k.Name, k.State)
 		}
 	}
+
 	rosters, err := rosterChain(r, roster)
 	if err != nil {
 		return nil, fmt.Errorf("restore: %w", err)
 	}
+
 	signed, _, err := r.Warrant.Check(r.Ledger, roster, time.Now())
 	if err != nil {
 		return nil, fmt.Errorf("restore: %w", err)
 	}
+
 	act := admin.RestoreAct(r.Manifest)
 	if !slices.Contains(signed, act) {
 		return nil, fmt.Errorf("restore: %w: the officers did not sign %q", admin.ErrNotGranted, act)
 	}
+
 	auth := protocol.Mandate{Acts: []string{act}, Warrant: r.Warrant, Session: rand.Text(), RosterChain: rosters}
 	return &Restore{ledger: ledger, log: log, grant: grant, member: m, from: r, auth: auth}, nil
 }
@@ -70,6 +74,7 @@ func rosterChain(r Restoration, now [32]byte) (protocol.RosterChain, error) {
 	if err != nil {
 		return protocol.RosterChain{}, fmt.Errorf("leaf 0 of the predecessor: %w", err)
 	}
+
 	first, _ := leaf.Hash(audit.TagRoster)
 	changes, err := r.Rosters.CheckChain(first)
 	if err != nil {
@@ -79,6 +84,7 @@ func rosterChain(r Restoration, now [32]byte) (protocol.RosterChain, error) {
 		return protocol.RosterChain{}, fmt.Errorf("%w: the new ledger begins with officers other than those the predecessor ended with",
 			admin.ErrNotGranted)
 	}
+
 	return protocol.NewRosterChain(r.Ledger, first, changes), nil
 }
 
@@ -102,6 +108,7 @@ func Unwrap(
 		return nil, err
 	}
 	defer c.End()
+
 	ask := protocol.RestoreKeys{Manifest: hex.EncodeToString(digest[:]), Keys: wrappedKeys(rec, keys)}
 	var created []protocol.CreatedKey
 	if err := c.Do(ctx, protocol.CmdRestore, ask, &created); err != nil {
@@ -110,11 +117,13 @@ func Unwrap(
 	if len(created) != len(keys) {
 		return nil, fmt.Errorf("%d keys should have been restored, but %d were", len(keys), len(created))
 	}
+
 	for i, k := range keys {
 		if created[i].ID != k.ID {
 			return nil, fmt.Errorf("a key other than %q was restored", k.Name)
 		}
 	}
+
 	return created, nil
 }
 
@@ -141,11 +150,13 @@ func (rs *Restore) Complete(ctx context.Context, carried uint64, done []audit.Pr
 		return err
 	}
 	defer c.End()
+
 	if err := c.Do(ctx, protocol.CmdRestoreMark,
 		protocol.RestoreMark{Manifest: hex.EncodeToString(rs.from.Manifest[:]), Ledger: hex.EncodeToString(id[:])},
 		&struct{}{}); err != nil {
 		rs.log.Warn("the token could not record that the warrant was used: make sure that nobody else uses it", "err", err)
 	}
+
 	var f audit.Fields
 	f.Hash(audit.TagManifest, rs.from.Manifest)
 	f.Text(audit.TagSource, rs.from.Origin)
@@ -155,5 +166,6 @@ func (rs *Restore) Complete(ctx context.Context, carried uint64, done []audit.Pr
 	if _, err := rs.ledger.Append(ctx, audit.Event(audit.OpRestore, f), done...); err != nil {
 		return fmt.Errorf("recording the end of the restore: %w", err)
 	}
+
 	return nil
 }

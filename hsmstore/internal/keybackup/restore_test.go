@@ -30,6 +30,7 @@ func newPredecessor(t *testing.T) *predecessor {
 	t.Helper()
 	tier.Real(t)
 	t.Parallel()
+
 	ctx := t.Context()
 	c := storetest.Empty(t.TempDir())
 	c.Members = []hsmstore.MemberConfig{c.NewToken(t, "m1")}
@@ -38,11 +39,13 @@ func newPredecessor(t *testing.T) *predecessor {
 		cfg.Backup = c.DB
 		cfg.BackupToken = func(string) (hsmstore.MemberConfig, error) { return p.far, nil }
 	})
+
 	acts := c.Store.Bootstrap.GenesisActs(storetest.IssuerSpec)
 	must(c.Store.Bootstrap.Genesis(ctx, storetest.Granting(acts...), p.genesis(1, acts), storetest.IssuerSpec))
 	rec := c.Designate(t, p.far)
 	_, err := c.Store.Backups.Backup(ctx, storetest.Granting(admin.BackupAct("far", rec.Serial)), "far")
 	must(err)
+
 	keys, err := c.Store.Backups.BackupKeys(ctx, "far")
 	must(err)
 	p.officers.Ledger, p.officers.Now = c.Ledger.ID(), time.Now().Truncate(time.Second)
@@ -73,11 +76,13 @@ func (p *predecessor) restore(t *testing.T, signed string) (*storetest.Cluster, 
 
 func TestRestore(t *testing.T) {
 	tier.Journey(t)
+
 	p := newPredecessor(t)
 	c, err := p.restore(t, admin.RestoreAct(manifest))
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	must(c.Store.Bootstrap.FinishRestore(t.Context(), 3))
 	t.Run("the key is usable on the recipient", func(t *testing.T) {
 		k := c.Key(t, "issuing")
@@ -91,6 +96,7 @@ func TestRestore(t *testing.T) {
 			t.Errorf("its origin is an entry of %s", op)
 		}
 	})
+
 	t.Run("the last entry says that it is complete", func(t *testing.T) {
 		last := c.DB.Leaf(c.DB.Size() - 1)
 		state, _ := last.Get(audit.TagState)
@@ -99,6 +105,7 @@ func TestRestore(t *testing.T) {
 			t.Errorf("%s with the state %q and %d revocations", last.Op, state, count)
 		}
 	})
+
 	t.Run("its warrant restores no second ledger", func(t *testing.T) {
 		must(c.Store.Close())
 		if _, err := p.restore(t, admin.RestoreAct(manifest)); !errors.Is(err, admin.ErrNotGranted) {

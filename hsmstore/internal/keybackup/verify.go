@@ -24,19 +24,23 @@ func (s *Service) VerifyBackup(ctx context.Context, name string) ([]transfer.Bac
 	if s.cfg.Cluster.Retired() {
 		return nil, protocol.ErrRetired
 	}
+
 	// Not under the ceremonies' lock: they must not wait for a proof of many keys.
 	if !s.verifying.TryLock() {
 		return nil, fmt.Errorf("%w: a backup is already being verified", queue.ErrBusy)
 	}
 	defer s.verifying.Unlock()
+
 	rec, err := s.recipient(ctx, name)
 	if err != nil {
 		return nil, err
 	}
+
 	keys, err := s.BackupKeys(ctx, name)
 	if err != nil {
 		return nil, err
 	}
+
 	checks, err := s.verifyKeys(ctx, rec, keys)
 	failed := slices.IndexFunc(checks, func(c transfer.BackupCheck) bool { return !c.OK })
 	switch {
@@ -48,6 +52,7 @@ func (s *Service) VerifyBackup(ctx context.Context, name string) ([]transfer.Bac
 	default:
 		s.failures.Delete(rec.Leaf)
 	}
+
 	return checks, err
 }
 
@@ -71,6 +76,7 @@ func (s *Service) proveBackups(ctx context.Context, r *transfer.Recipient, keys 
 	if err := r.Proc.Do(ctx, protocol.CmdBackupFind, keks, &struct{}{}); err != nil { // a wrong PIN is noticed before any intent is written
 		return nil, err
 	}
+
 	opened := make([]audit.Opened, 0, len(keys))
 	finished := map[uint64]bool{}
 	defer func() {
@@ -80,6 +86,7 @@ func (s *Service) proveBackups(ctx context.Context, r *transfer.Recipient, keys 
 			}
 		}
 	}()
+
 	algs := make([]*keyalg.Algorithm, len(keys))
 	for i, w := range keys {
 		alg, err := keyalg.ByName(w.Key.Algorithm)
@@ -87,6 +94,7 @@ func (s *Service) proveBackups(ctx context.Context, r *transfer.Recipient, keys 
 			return nil, err
 		}
 		algs[i] = alg
+
 		text := transfer.ProofText(ask, i, serial)
 		o, err := s.cfg.Ledger.Begin(ctx, audit.Intent{
 			Op:          audit.OpKeyProof,
@@ -105,22 +113,26 @@ func (s *Service) proveBackups(ctx context.Context, r *transfer.Recipient, keys 
 		s.cfg.Cluster.KeepIntent(o.Index)
 		opened = append(opened, o)
 	}
+
 	checks, sigs, err := transfer.RunProof(ctx, r.Proc, ask)
 	if err != nil {
 		return nil, err
 	}
+
 	for i, o := range opened {
 		finished[o.Index] = true
 		if sigs[i] == nil {
 			s.closeProof(ctx, o, "the backup did not prove itself: "+checks[i].Why)
 			continue
 		}
+
 		text := transfer.ProofText(ask, i, serial)
 		done := audit.Done{
 			Signature: sha256.Sum256(sigs[i]),
 			Artefact:  sha256.Sum256(append(text[:len(text):len(text)], sigs[i]...)),
 			Attempts:  []audit.Attempt{{Member: "backup:" + r.Name, Count: 1}},
 		}
+
 		var p []audit.Projection
 		if n, ok := nonce.Of(algs[i], keys[i].Key.Purpose, sha256.Sum256(keys[i].Key.SPKI), sigs[i], sha256.Sum256(text)); ok {
 			p = append(p, n)
@@ -130,6 +142,7 @@ func (s *Service) proveBackups(ctx context.Context, r *transfer.Recipient, keys 
 		}
 		s.cfg.Cluster.ReleaseIntent(o.Index)
 	}
+
 	return checks, nil
 }
 

@@ -33,10 +33,12 @@ func (s *Source) RosterChain(ctx context.Context) (protocol.RosterChain, error) 
 	if s.Ledger.Head().Size == 0 {
 		return protocol.RosterChain{}, nil
 	}
+
 	leaf, err := s.Ledger.Leaf(ctx, 0)
 	if err != nil {
 		return protocol.RosterChain{}, fmt.Errorf("reading leaf 0: %w", err)
 	}
+
 	first, _ := leaf.Hash(audit.TagRoster)
 	var changes []admin.RosterChange
 	if s.History != nil {
@@ -50,5 +52,6 @@ func (s *Source) RosterChain(ctx context.Context) (protocol.RosterChain, error) 
 			}
 		}
 	}
+
 	return protocol.NewRosterChain(s.Ledger.ID(), first, changes), nil
 }

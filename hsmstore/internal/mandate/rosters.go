@@ -25,12 +25,14 @@ func SendRosters(ctx context.Context, m hsmconfig.Member, l *process.Link, c pro
 	if a.Retired || a.Roster == c.Current() || a.Roster == "" && len(c.Changes) == 0 {
 		return nil
 	}
+
 	if _, err := a.NewRosters(c); err != nil {
 		return fmt.Errorf("%w: %w", audit.ErrTampered, err)
 	}
 	if l == nil {
 		return ErrNotTold
 	}
+
 	var ok json.RawMessage
 	return l.Control(ctx, protocol.OpRosters, c, &ok)
 }

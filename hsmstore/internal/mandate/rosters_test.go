@@ -40,16 +40,19 @@ func TestHSM11MemberThatIsAway(t *testing.T) {
 		journal := filepath.Join(t.TempDir(), "hsm-m1.journal")
 		acct, err := account.Read(journal + ".mandates")
 		check(t, err)
+
 		for _, d := range c.known {
 			check(t, acct.RecordRosters([]string{hex.EncodeToString(d[:])}))
 		}
 		if c.retired {
 			check(t, acct.Append("retired"))
 		}
+
 		m := hsmconfig.Member{Name: "m1", JournalPath: journal}
 		if err := mandate.SendRosters(t.Context(), m, nil, c.chain); !errors.Is(err, c.want) || c.want == nil && err != nil {
 			t.Errorf("%s: %v, want %v", what, err, c.want)
 		}
+
 		history := admin.History{Base: a.Roster, Changes: c.chain.Changes}
 		err = rollback.CheckRosters([]hsmconfig.Member{m}, a.Ledger, first, history)
 		if refused := errors.Is(err, admin.ErrNotGranted); refused != (c.want == audit.ErrTampered) {

@@ -33,15 +33,18 @@ type Recent struct {
 func (n *Recent) Check(r, message [32]byte) error {
 	n.mu.Lock()
 	defer n.mu.Unlock()
+
 	if old, ok := n.seen[r]; ok {
 		if old != message {
 			return ErrReused
 		}
 		return nil
 	}
+
 	if n.seen == nil {
 		n.seen = make(map[[32]byte][32]byte)
 	}
+
 	if len(n.ring) < maxRecent {
 		n.ring = append(n.ring, r)
 	} else {
@@ -49,6 +52,7 @@ func (n *Recent) Check(r, message [32]byte) error {
 		n.ring[n.next] = r
 		n.next = (n.next + 1) % maxRecent
 	}
+
 	n.seen[r] = message
 	return nil
 }

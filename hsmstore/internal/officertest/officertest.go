@@ -40,6 +40,7 @@ func (c *Officers) Warrant(t *testing.T, nonce byte, acts ...string) *admin.Warr
 
 func (c *Officers) warrantTo(t *testing.T, action string, nonce byte, acts ...string) *admin.Warrant {
 	t.Helper()
+
 	return c.Signed(t, admin.Proposal{
 		Ledger:     c.Ledger,
 		Action:     action,
@@ -57,6 +58,7 @@ func (c *Officers) warrantTo(t *testing.T, action string, nonce byte, acts ...st
 // Signed returns the warrant for a proposal, by the first two officers.
 func (c *Officers) Signed(t *testing.T, p admin.Proposal) *admin.Warrant {
 	t.Helper()
+
 	b, err := p.Encode()
 	check(t, err)
 	w := &admin.Warrant{Proposal: b, Roster: c.Roster}
@@ -67,6 +69,7 @@ func (c *Officers) Signed(t *testing.T, p admin.Proposal) *admin.Warrant {
 		check(t, err)
 		w.Votes = append(w.Votes, admin.VoteRecord{Officer: k.Name, SPKI: o.SPKI, Decision: admin.Approve, Signature: sig, Leaf: uint64(i)})
 	}
+
 	return w
 }
 
@@ -84,8 +87,10 @@ func (c *Officers) Successor(t *testing.T, nonce byte, edit func(*admin.Roster))
 // Succeed returns the officers' approval of a new roster, and the new officers.
 func (c *Officers) Succeed(t *testing.T, nonce byte, change func(*admin.Roster)) (admin.RosterChange, *Officers) {
 	t.Helper()
+
 	next := c.Roster.Successor()
 	change(&next)
+
 	p := admin.Proposal{
 		Ledger:     c.Ledger,
 		Action:     admin.ChangeRoster,
@@ -98,12 +103,14 @@ func (c *Officers) Succeed(t *testing.T, nonce byte, change func(*admin.Roster))
 		NotBefore:  c.Now.Add(-1e9),
 		Expires:    c.Now.Add(3600e9),
 	}
+
 	after := &Officers{Roster: next, Ledger: c.Ledger, Now: c.Now}
 	for _, k := range c.Keys {
 		if _, ok := next.Officer(k.Name); ok {
 			after.Keys = append(after.Keys, k)
 		}
 	}
+
 	return admin.RosterChange{Roster: next, Warrant: *c.Signed(t, p), Leaf: 9}, after
 }
 

@@ -86,11 +86,13 @@ func (c *Checker) Check(ctx context.Context, effort admin.Effort, tokens ...Toke
 			busy = c.probe(ctx, l)
 		}
 	}
+
 	var all []error
 	for _, t := range tokens {
 		t.Launcher = t.Current()
 		all = append(all, c.checkToken(t, ask))
 	}
+
 	return errors.Join(append(all, busy)...)
 }
 
@@ -101,13 +103,16 @@ func (c *Checker) Admit(ctx context.Context, t Token) error {
 	if l.missing != nil {
 		return l.missing
 	}
+
 	c.asking.Lock()
 	defer c.asking.Unlock()
+
 	before, failure := c.recall(l.attempt)
 	if failure != nil {
 		return failure
 	}
 	before.passed = time.Time{} // the PIN may have been changed on the token
+
 	after, failure := c.ask(ctx, l, before)
 	switch {
 	case failure != nil && !errors.Is(failure, protocol.ErrPIN):
@@ -117,6 +122,7 @@ func (c *Checker) Admit(ctx context.Context, t Token) error {
 		c.remember(l, after, nil)
 		return fmt.Errorf("%w: %w", protocol.ErrPIN, after.withheld)
 	}
+
 	c.remember(l, after, failure)
 	return errors.Join(after.away, failure)
 }
@@ -135,6 +141,7 @@ func (c *Checker) checkToken(t Token, ask func(login)) error {
 	if t.Outside && t.TokenSerial != "" && t.TokenSerial != t.Serial { // its PINs are those of another token
 		return fmt.Errorf("%s must be token %s, and the configuration names %s", t.Name, t.Serial, t.TokenSerial)
 	}
+
 	var logins []login
 	if t.Outside {
 		logins = append(logins, userLogin(t))
@@ -142,6 +149,7 @@ func (c *Checker) checkToken(t Token, ask func(login)) error {
 	if t.SO && !t.SplitSO && !t.DeviceSO {
 		logins = append(logins, soLogin(t))
 	}
+
 	var all []error
 	var away error
 	for _, l := range logins {
@@ -149,6 +157,7 @@ func (c *Checker) checkToken(t Token, ask func(login)) error {
 		if away != nil {
 			continue
 		}
+
 		ask(l)
 		s, failure := c.recall(l.attempt)
 		away = s.away
@@ -160,6 +169,7 @@ func (c *Checker) checkToken(t Token, ask func(login)) error {
 			all = append(all, fmt.Errorf("the %s of %s is needed: %w", l.name, t.Name, admin.ErrUnchecked))
 		}
 	}
+
 	return errors.Join(all...)
 }
 
@@ -178,6 +188,7 @@ func newLogin(t Token, so bool, name string, read func() (string, error)) login 
 	if read == nil {
 		return l
 	}
+
 	secret, err := read()
 	if err != nil {
 		l.missing = fmt.Errorf("the %s of %s is needed, and cannot be read: %w", name, t.Name, err)
@@ -222,16 +233,20 @@ func (c *Checker) probe(ctx context.Context, l login) error {
 	if err := ctx.Err(); err != nil {
 		return err
 	}
+
 	unlock, err := c.lock(ctx)
 	if err != nil {
 		return err
 	}
 	defer unlock()
+
 	c.asking.Lock()
 	defer c.asking.Unlock()
+
 	if !c.due(l) {
 		return nil
 	}
+
 	before, _ := c.recall(l.attempt)
 	after, failure := c.ask(ctx, l, before)
 	c.remember(l, after, failure)
@@ -269,12 +284,14 @@ func (l login) try(ctx context.Context, before state) (after state, failure erro
 		return after, nil
 	}
 	defer p.End()
+
 	switch {
 	case !count.Low:
 		after.suspect = attempt{}
 	case after.suspect == attempt{} && !l.followsMarked():
 		after.suspect = l.attempt
 	}
+
 	if l.secret == "" {
 		after.passed = time.Now()
 		return after, nil
@@ -285,6 +302,7 @@ func (l login) try(ctx context.Context, before state) (after state, failure erro
 	if after.withheld = l.risk(count, after.suspect); after.withheld != nil {
 		return after, nil
 	}
+
 	l.unmark()
 	if err := p.Do(ctx, protocol.CmdLogin, protocol.Account{SO: l.so}, &struct{}{}); err != nil {
 		after.suspect = l.attempt
@@ -293,6 +311,7 @@ func (l login) try(ctx context.Context, before state) (after state, failure erro
 		}
 		return after, fmt.Errorf("the %s of %s must be corrected: %w", l.name, l.token.Name, err)
 	}
+
 	return state{checked: l.attempt, passed: time.Now()}, nil
 }
 

@@ -43,6 +43,7 @@ type bench struct {
 func newBench(t *testing.T) *bench {
 	tier.Real(t)
 	t.Parallel()
+
 	dir := t.TempDir()
 	cfg, err := softhsm.WriteConfig(dir, "far")
 	if err != nil {
@@ -51,18 +52,22 @@ func newBench(t *testing.T) *bench {
 	if err := softhsm.InitToken(t.Context(), cfg, cfg.TokenLabel); err != nil {
 		t.Fatal(err)
 	}
+
 	b := &bench{T: t, control: hsmfault.New(t, filepath.Join(dir, "control"))}
 	if b.right, err = cfg.SOPIN(); err != nil {
 		t.Fatal(err)
 	}
+
 	cfg.Module = hsmfault.Build(t)
 	cfg.Env = append(cfg.Env, b.control.Env()...)
+
 	cfg.SOPIN = func() (string, error) {
 		if b.supplied == "" {
 			return "", os.ErrNotExist
 		}
 		return b.supplied, nil
 	}
+
 	b.token = Token{Launcher: process.Launcher{Member: cfg}, SO: true}
 	return b
 }
@@ -94,6 +99,7 @@ func TestWrongPINIsTriedOnce(t *testing.T) {
 	b := newBench(t)
 	node := b.newNode()
 	b.expect(node, admin.Recall, "wrong", admin.ErrUnchecked.Error(), 0)
+
 	var all sync.WaitGroup
 	for range 4 {
 		all.Go(func() { _ = node.Check(t.Context(), admin.Probe, b.token) })
@@ -104,6 +110,7 @@ func TestWrongPINIsTriedOnce(t *testing.T) {
 	b.expect(node, admin.Probe, b.right, "", 2)
 	b.expect(node, admin.Probe, b.right, "", 2)
 	b.expect(node, admin.Probe, "wrong", "must be corrected", 2)
+
 	node.Forget()
 	b.expect(node, admin.Probe, b.right, "", 3)
 }
@@ -151,14 +158,17 @@ func TestWorkWithoutApprovalTriesAWrongPINOnce(t *testing.T) {
 	if err := node.Admit(t.Context(), b.token); err != nil {
 		t.Errorf("after a passing failure: %v", err)
 	}
+
 	b.token.PIN = func() (string, error) { return "wrong", nil }
 	for _, c := range []*Checker{node, node, b.newNode()} {
 		if err := c.Admit(t.Context(), b.token); !errors.Is(err, protocol.ErrPIN) {
 			t.Error(err)
 		}
 	}
+
 	b.token.Outside, b.token.SO = true, false
 	b.expect(node, admin.Probe, "", "the user PIN of far must be corrected", 3)
+
 	b.token.PIN = right
 	if err := node.Admit(t.Context(), b.token); err != nil {
 		t.Error(err)
@@ -183,11 +193,14 @@ func TestTokenOutsideIsLookedForEachTime(t *testing.T) {
 	node := b.newNode()
 	b.expect(node, admin.Probe, b.right, "", 2)
 	b.expect(node, admin.Probe, b.right, "", 2)
+
 	b.control.SetAbsent(true)
 	b.expect(node, admin.Probe, b.right, "not reachable", 2)
+
 	b.control.SetAbsent(false)
 	b.expect(node, admin.Recall, b.right, "not reachable", 2)
 	b.expect(node, admin.Probe, b.right, "", 3)
+
 	b.token.TokenSerial = "another"
 	b.expect(node, admin.Probe, "of another token", "the configuration names another", 3)
 }
@@ -221,6 +234,7 @@ func TestLastAttemptIsLeftToPeople(t *testing.T) {
 	b := newBench(t)
 	b.control.AddTokenFlags(pkcs11.CKF_SO_PIN_FINAL_TRY | pkcs11.CKF_USER_PIN_FINAL_TRY)
 	b.expect(b.newNode(), admin.Probe, b.right, "one attempt left", 0)
+
 	// Commands without a server start ceremonies unchecked.
 	for _, so := range []bool{true, false} {
 		c, err := process.StartCeremony(t.Context(), b.token.Launcher, "", protocol.Mandate{}, so)

@@ -43,6 +43,7 @@ func StartCeremony(ctx context.Context, cfg Launcher, serial string, auth protoc
 	if auth.Err != nil {
 		return nil, fmt.Errorf("ceremony on member %s: %w", cfg.Name, auth.Err)
 	}
+
 	cfg = cfg.Current()
 	auth.Account = cfg.JournalPath + protocol.AccountSuffix
 	soPIN := ""
@@ -57,10 +58,12 @@ func StartCeremony(ctx context.Context, cfg Launcher, serial string, auth protoc
 			return nil, fmt.Errorf("getting the SO PIN of member %s: %w", cfg.Name, err)
 		}
 	}
+
 	c, err := NewCeremony(cfg, soPIN)
 	if err != nil {
 		return nil, err
 	}
+
 	if err := c.Do(ctx, protocol.CmdOpen, protocol.OpenCeremony{
 		Module:   cfg.Module,
 		Reserved: cfg.Reserved,
@@ -77,12 +80,14 @@ func StartCeremony(ctx context.Context, cfg Launcher, serial string, auth protoc
 		c.End()
 		return nil, err
 	}
+
 	if shared {
 		if err := cfg.CollectShares(ctx, cfg.Member, c); err != nil {
 			c.End()
 			return nil, err
 		}
 	}
+
 	return c, nil
 }
 
@@ -96,10 +101,12 @@ func NewCeremony(cfg Launcher, soPIN string) (*Ceremony, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	c := &Ceremony{Member: cfg.Name, Module: cfg.Module, proc: p}
 	if cfg.AtDevice != nil {
 		c.atDevice = func(token string) func() { return cfg.AtDevice(cfg.Name, token) }
 	}
+
 	return c, nil
 }
 
@@ -110,16 +117,19 @@ func (c *Ceremony) End() { c.proc.Stop() }
 func (c *Ceremony) Do(ctx context.Context, op byte, q, a any) error {
 	stop := context.AfterFunc(ctx, c.proc.Kill)
 	defer stop()
+
 	_ = c.proc.Conn.SetDeadline(time.Now().Add(ceremonyTimeout))
 	c.next++
 	err := protocol.WriteJSON(c.proc.Conn, c.next, op, q)
 	var f protocol.Frame
 	defer c.stopWaiting()
+
 	// Read even after a failed write: the final message says why the process exited.
 	r, rerr := protocol.ReadFrame(c.proc.Reader)
 	for ; rerr == nil && r.Op == protocol.StatusWaits; r, rerr = protocol.ReadFrame(c.proc.Reader) {
 		c.onDeviceWait(r.Payload)
 	}
+
 	if rerr == nil {
 		f, err = r, nil
 	} else if c.waiting && errors.Is(rerr, os.ErrDeadlineExceeded) {
@@ -127,6 +137,7 @@ func (c *Ceremony) Do(ctx context.Context, op byte, q, a any) error {
 	} else if err == nil {
 		err = fmt.Errorf("%w: %v; its output was %q", protocol.ErrDied, rerr, c.proc.Stderr.String())
 	}
+
 	switch {
 	case ctx.Err() != nil:
 		err = ctx.Err()
@@ -138,6 +149,7 @@ func (c *Ceremony) Do(ctx context.Context, op byte, q, a any) error {
 	if err != nil {
 		return fmt.Errorf("ceremony on member %s: %w", c.Member, err)
 	}
+
 	return json.Unmarshal(f.Payload, a)
 }
 
@@ -176,6 +188,7 @@ func (c *Ceremony) onDeviceWait(payload []byte) {
 		return
 	}
 	c.waiting = w.Waiting
+
 	limit := ceremonyTimeout
 	if w.Waiting {
 		limit = DeviceTimeout
@@ -184,6 +197,7 @@ func (c *Ceremony) onDeviceWait(payload []byte) {
 	if c.atDevice == nil {
 		return
 	}
+
 	if w.Waiting {
 		c.arrived = c.atDevice(w.Token)
 	} else {

@@ -41,6 +41,7 @@ func NewLink(p *Process, onSessions func(n int), onEnd func(*Link)) *Link {
 		dead:       make(chan struct{}),
 		pending:    make(map[uint64]chan protocol.Frame),
 	}
+
 	go l.write()
 	go l.read()
 	return l
@@ -68,6 +69,7 @@ func (l *Link) read() {
 			l.onSessions(int(binary.BigEndian.Uint16(f.Payload)))
 			continue
 		}
+
 		l.mu.Lock()
 		ch := l.pending[f.ID]
 		delete(l.pending, f.ID)
@@ -82,9 +84,11 @@ func (l *Link) read() {
 func (l *Link) FailWith(err error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
+
 	if l.err != nil {
 		return
 	}
+
 	l.err = err
 	l.onEnd(l)
 	l.ended.Store(true)
@@ -133,10 +137,12 @@ func (l *Link) Send(build func(id uint64) []byte, deadline <-chan time.Time) (<-
 		l.mu.Unlock()
 		return nil, err
 	}
+
 	l.next++
 	id := l.next
 	l.pending[id] = ch
 	l.mu.Unlock()
+
 	select {
 	case l.out <- build(id):
 		return ch, nil
@@ -166,14 +172,17 @@ func (l *Link) Control(ctx context.Context, op byte, req, reply any) error {
 	if err != nil {
 		return err
 	}
+
 	deadline := make(chan time.Time)
 	var once sync.Once
 	var late atomic.Bool
 	end := func() { once.Do(func() { close(deadline) }) }
 	stop := context.AfterFunc(ctx, end)
 	defer stop()
+
 	timer := time.AfterFunc(StartTimeout, func() { late.Store(true); end() })
 	defer timer.Stop()
+
 	f, err := l.call(func(id uint64) []byte { return protocol.FinishFrame(append(protocol.NewFrame(id, op, len(b)), b...)) }, deadline)
 	if errors.Is(err, ErrDeadline) {
 		if !late.Load() {
@@ -187,6 +196,7 @@ func (l *Link) Control(ctx context.Context, op byte, req, reply any) error {
 	if f.Op != protocol.StatusOK {
 		return fmt.Errorf("worker answered with status %d: %s", f.Op, f.Payload)
 	}
+
 	return json.Unmarshal(f.Payload, reply)
 }
 

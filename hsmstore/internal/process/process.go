@@ -39,10 +39,12 @@ func (c Launcher) Current() Launcher {
 	if c.Reread == nil {
 		return c
 	}
+
 	now, err := c.Reread(c.Name)
 	if err != nil {
 		return c
 	}
+
 	// The entry may describe another token by now, and a wrong SO PIN counts towards wiping this one.
 	same := now.Module == c.Module && now.TokenLabel == c.TokenLabel && (now.TokenSerial == "" || now.TokenSerial == c.TokenSerial)
 	if same && !c.SplitSO && !c.DeviceSO && (c.SOPIN == nil || now.SOPIN != nil) {
@@ -52,6 +54,7 @@ func (c Launcher) Current() Launcher {
 	if c.Replacement == protocol.AnySerial && c.TokenLabel == "" { // the label is not read again, and without one every token matches
 		c.Replacement = ""
 	}
+
 	return c
 }
 
@@ -64,10 +67,12 @@ func (c Launcher) Secrets(before ...string) ([]string, error) {
 	case c.PIN == nil:
 		return append(before, ""), nil
 	}
+
 	pin, err := c.PIN()
 	if err != nil {
 		return nil, fmt.Errorf("getting the PIN of member %s: %w", c.Name, err)
 	}
+
 	return append(before, pin), nil
 }
 
@@ -96,14 +101,17 @@ func Start(command string, m Launcher, secrets ...string) (*Process, error) {
 	if err != nil {
 		return nil, fmt.Errorf("creating a socket pair: %w", err)
 	}
+
 	ours, theirs := os.NewFile(uintptr(fds[0]), "parent"), os.NewFile(uintptr(fds[1]), "child")
 	defer ours.Close()
 	defer theirs.Close()
+
 	pr, pw, err := os.Pipe()
 	if err != nil {
 		return nil, fmt.Errorf("creating a pipe: %w", err)
 	}
 	defer pr.Close()
+
 	var b []byte
 	for _, s := range secrets {
 		if len(s) > maxSecret {
@@ -112,15 +120,18 @@ func Start(command string, m Launcher, secrets ...string) (*Process, error) {
 		b = binary.BigEndian.AppendUint16(b, uint16(len(s)))
 		b = append(b, s...)
 	}
+
 	_, err = pw.Write(b) // far below the capacity of a pipe
 	clear(b)
 	if err == nil && m.LendPIN != nil { // the last secret must not enter this process
 		err = m.LendPIN(pw)
 	}
+
 	pw.Close()
 	if err != nil {
 		return nil, fmt.Errorf("giving %s its secrets: %w", command, err)
 	}
+
 	p := &Process{Stderr: &Tail{}}
 	p.Cmd = exec.Command("/proc/self/exe")
 	p.Cmd.Args = []string{"chancery", command, m.Name}
@@ -128,6 +139,7 @@ func Start(command string, m Launcher, secrets ...string) (*Process, error) {
 	p.Cmd.ExtraFiles = []*os.File{theirs, pr}
 	p.Cmd.Stderr = p.Stderr
 	p.Cmd.WaitDelay = time.Second
+
 	if err := p.Cmd.Start(); err != nil {
 		return nil, fmt.Errorf("starting %s: %w", command, err)
 	}
@@ -136,6 +148,7 @@ func Start(command string, m Launcher, secrets ...string) (*Process, error) {
 		p.Wait()
 		return nil, err
 	}
+
 	p.Reader = bufio.NewReaderSize(p.Conn, 64<<10)
 	return p, nil
 }

@@ -53,23 +53,28 @@ func (q *Queue) Acquire(ctx context.Context, c Class) error {
 	if int(c) >= len(q.waiting) {
 		c = ClassBulk
 	}
+
 	q.mu.Lock()
 	if c != ClassBulk {
 		q.others = time.Now()
 	}
+
 	if q.mayRun(c) && !q.hasWaiters(c) {
 		q.occupy(c)
 		q.mu.Unlock()
 		return nil
 	}
+
 	ch := make(chan struct{})
 	q.waiting[c] = append(q.waiting[c], ch)
 	q.mu.Unlock()
+
 	select {
 	case <-ch:
 		return nil
 	case <-ctx.Done():
 	}
+
 	q.mu.Lock()
 	for i, w := range q.waiting[c] {
 		if w == ch {

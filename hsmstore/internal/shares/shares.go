@@ -99,16 +99,19 @@ func (sc *Collector) Collect(ctx context.Context, cfg hsmconfig.Member, p *proce
 	if w != nil {
 		of = protocol.PINOfUser
 	}
+
 	current, next, err := sc.stored.Shares(ctx, cfg.Name, of)
 	if err != nil {
 		return err
 	}
+
 	var sets []protocol.ShareSet
 	for _, set := range []*protocol.ShareSet{current, next} {
 		if set != nil {
 			sets = append(sets, *set)
 		}
 	}
+
 	if len(sets) == 0 && of == protocol.PINOfUser {
 		return fmt.Errorf("%w: member %s: its user PIN was never split; remove the member and add it again", protocol.ErrPIN, cfg.Name)
 	}
@@ -117,6 +120,7 @@ func (sc *Collector) Collect(ctx context.Context, cfg hsmconfig.Member, p *proce
 			"%w: member %s: so_pin says shares, but its SO PIN was never split; give it as a file once and split it: "+
 				"chancery hsm split-so-pin", protocol.ErrPIN, cfg.Name)
 	}
+
 	c := &collection{
 		Collection: Collection{ID: rand.Text(), Member: cfg.Name, Sets: sets, Have: []string{}, Expires: time.Now().Add(shareTimeout)},
 		proc:       p,
@@ -126,6 +130,7 @@ func (sc *Collector) Collect(ctx context.Context, cfg hsmconfig.Member, p *proce
 	if w != nil {
 		c.Minutes, c.Reason = w.Minutes(), audit.Text(w.Reason, 500)
 	}
+
 	var takes protocol.OpenedForShares
 	if err := p.Do(ctx, protocol.CmdShareKey, sets, &takes); err != nil {
 		return err
@@ -136,9 +141,11 @@ func (sc *Collector) Collect(ctx context.Context, cfg hsmconfig.Member, p *proce
 	sc.log.Warn("a ceremony is waiting for the officers' shares: chancery hsm share",
 		"member", cfg.Name, "pin", of.String(), "of", sets[0].Threshold)
 	defer sc.collections.remove(c)
+
 	if w != nil {
 		w.Waiting(c.Collection)
 	}
+
 	select {
 	case <-c.full:
 	case <-c.dead:
@@ -150,13 +157,16 @@ func (sc *Collector) Collect(ctx context.Context, cfg hsmconfig.Member, p *proce
 	case <-ctx.Done():
 		return ctx.Err()
 	}
+
 	sc.collections.remove(c)
 	c.mu.Lock() // wait for a share that is being checked
 	defer c.mu.Unlock()
+
 	var in protocol.Joined
 	if err := p.Do(ctx, protocol.CmdJoin, struct{}{}, &in); err != nil {
 		return err
 	}
+
 	if next != nil && in.Set == next.ID {
 		// A crash occurred after the PIN was changed. Before another one is generated and replaces the next set, record this
 		// one as the one in force.
@@ -164,6 +174,7 @@ func (sc *Collector) Collect(ctx context.Context, cfg hsmconfig.Member, p *proce
 			return err
 		}
 	}
+
 	c.over = true
 	threshold := 0 // of the set that opened the token
 	for _, set := range sets {
@@ -171,6 +182,7 @@ func (sc *Collector) Collect(ctx context.Context, cfg hsmconfig.Member, p *proce
 			threshold = set.Threshold
 		}
 	}
+
 	return sc.RotatePIN(context.WithoutCancel(ctx), cfg.Name, p, of, threshold)
 }
 
@@ -182,10 +194,12 @@ func (sc *Collector) RotatePIN(ctx context.Context, member string, p *process.Ce
 	if err != nil {
 		return fmt.Errorf("reading the officers who hold shares: %w", err)
 	}
+
 	roster := rosters.Current()
 	if of == protocol.PINOfUser { // the quorum may have risen since the last split
 		threshold = max(threshold, protocol.MinShares(roster))
 	}
+
 	var set protocol.ShareSet
 	if err := p.Do(ctx, protocol.CmdNewShares, protocol.NewShares{
 		Of:        of,
@@ -196,12 +210,14 @@ func (sc *Collector) RotatePIN(ctx context.Context, member string, p *process.Ce
 	}, &set); err != nil {
 		return err
 	}
+
 	if err := sc.ledger.Write(ctx, record.PutShares{Set: set}); err != nil {
 		return fmt.Errorf("storing the new shares of member %s: %w", member, err)
 	}
 	if err := p.Do(ctx, protocol.CmdRotate, struct{}{}, &struct{}{}); err != nil {
 		return err
 	}
+
 	return sc.recordShares(ctx, member, set)
 }
 
@@ -211,6 +227,7 @@ func (sc *Collector) recordShares(ctx context.Context, member string, set protoc
 	f.Text(audit.TagReason, set.Of.String()+" changed and split")
 	f.Text(audit.TagMember, member)
 	f.Text(audit.TagSerialNumber, set.Serial)
+
 	b, err := json.Marshal(set)
 	if err != nil {
 		return err
@@ -219,6 +236,7 @@ func (sc *Collector) recordShares(ctx context.Context, member string, set protoc
 	if _, err := sc.ledger.Append(ctx, audit.Event(audit.OpMemberState, f), record.PutShares{Set: set, Current: true}); err != nil {
 		return fmt.Errorf("recording the new shares of member %s: %w", member, err)
 	}
+
 	return nil
 }
 
@@ -247,6 +265,7 @@ func (c *collections) remove(one *collection) {
 func (sc *Collector) WaitAtDevice(member, token string) (done func()) {
 	sc.log.Warn("member "+member+" waits for the vendor's quorum at the device (token "+token+")", "member", member,
 		"at_most", process.DeviceTimeout)
+
 	one := &collection{
 		Collection: Collection{
 			ID:      rand.Text(),
@@ -259,6 +278,7 @@ func (sc *Collector) WaitAtDevice(member, token string) (done func()) {
 			Expires: time.Now().Add(process.DeviceTimeout),
 		},
 	}
+
 	sc.collections.add(one)
 	return func() { sc.collections.remove(one) }
 }
@@ -287,11 +307,14 @@ func (sc *Collector) Give(ctx context.Context, id, officer, set string, box []by
 	if c == nil || c.Device {
 		return fmt.Errorf("%w: no ceremony %q is waiting for shares; list them: chancery hsm share", record.ErrNoMember, audit.Text(id, 64))
 	}
+
 	c.mu.Lock()
 	defer c.mu.Unlock()
+
 	if c.over {
 		return fmt.Errorf("%w: ceremony %q already has its shares", record.ErrNoMember, audit.Text(id, 64))
 	}
+
 	var v protocol.ShareVerdict
 	if err := c.proc.Do(context.WithoutCancel(ctx), protocol.CmdShare, protocol.GivenShare{Set: set, Box: box}, &v); err != nil {
 		c.gone.Do(func() { close(c.dead) })
@@ -300,6 +323,7 @@ func (sc *Collector) Give(ctx context.Context, id, officer, set string, box []by
 	if v.Why != "" {
 		return fmt.Errorf("%w: officer %s: %s", protocol.ErrRefused, audit.Text(officer, 64), v.Why)
 	}
+
 	sc.collections.mu.Lock()
 	holds := slices.ContainsFunc(c.Sets, func(set protocol.ShareSet) bool { return set.Boxes[officer] != nil })
 	if holds && !slices.Contains(c.Have, officer) {
@@ -309,5 +333,6 @@ func (sc *Collector) Give(ctx context.Context, id, officer, set string, box []by
 	if v.Enough {
 		c.once.Do(func() { close(c.full) })
 	}
+
 	return nil
 }

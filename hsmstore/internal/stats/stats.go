@@ -57,6 +57,7 @@ func (s *Member) Quantile(share float64) time.Duration {
 	if want == 0 {
 		return 0
 	}
+
 	low := time.Duration(0)
 	for i, high := range Buckets {
 		in := float64(s.Latency[i])
@@ -65,6 +66,7 @@ func (s *Member) Quantile(share float64) time.Duration {
 		}
 		below, low = below+in, high
 	}
+
 	return low
 }
 
@@ -80,8 +82,10 @@ func (c *Counter) Signed(use Use, d time.Duration) {
 	for i < len(Buckets) && d > Buckets[i] {
 		i++
 	}
+
 	c.mu.Lock()
 	defer c.mu.Unlock()
+
 	if c.soFar.Signatures == nil {
 		c.soFar.Signatures = map[Use]uint64{}
 	}

@@ -13,11 +13,13 @@ import (
 // WithBackups returns a cluster whose configuration names backup tokens; a test may change the map.
 func WithBackups(t *testing.T, names ...string) (c *Cluster, tokens map[string]hsmstore.MemberConfig) {
 	t.Helper()
+
 	tokens = map[string]hsmstore.MemberConfig{}
 	c = Copy(t)
 	for _, n := range names {
 		tokens[n] = c.NewToken(t, n)
 	}
+
 	c.Start(t, func(cfg *hsmstore.Config) {
 		cfg.Backup = c.DB
 		cfg.BackupToken = func(name string) (hsmstore.MemberConfig, error) {
@@ -26,6 +28,7 @@ func WithBackups(t *testing.T, names ...string) (c *Cluster, tokens map[string]h
 			}
 			return hsmstore.MemberConfig{}, fmt.Errorf("%w: hsm.backups has no %s", hsmstore.ErrUnavailable, name)
 		}
+
 		cfg.Backups = func(id hsmstore.KeyID) (out []string) {
 			for _, n := range names {
 				all, _ := c.DB.Backups(context.Background(), n)
@@ -36,6 +39,7 @@ func WithBackups(t *testing.T, names ...string) (c *Cluster, tokens map[string]h
 			return out
 		}
 	})
+
 	return c, tokens
 }
 

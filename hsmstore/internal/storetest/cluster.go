@@ -66,6 +66,7 @@ var template = sync.OnceValues(func() (*Cluster, error) {
 	templateDir = dir
 	c := Empty(dir)
 	ctx := context.Background()
+
 	for _, n := range []string{"m1", "m2"} {
 		m, err := softhsm.WriteConfig(dir, n)
 		if err != nil {
@@ -76,11 +77,13 @@ var template = sync.OnceValues(func() (*Cluster, error) {
 		}
 		c.Members = append(c.Members, m)
 	}
+
 	stop, err := c.Open(ctx)
 	if err != nil {
 		return nil, err
 	}
 	defer stop()
+
 	acts := c.Store.Bootstrap.GenesisActs(AllSpecs...)
 	grant, err := admin.Genesis(c.Ledger.Head(), acts)
 	if err != nil {
@@ -90,6 +93,7 @@ var template = sync.OnceValues(func() (*Cluster, error) {
 		AllSpecs...); err != nil {
 		return nil, err
 	}
+
 	return c, nil
 })
 
@@ -100,6 +104,7 @@ func (c *Cluster) Open(ctx context.Context, change ...func(*hsmstore.Config)) (s
 	if err != nil {
 		return nil, err
 	}
+
 	run, cancel := context.WithCancel(ctx)
 	ended := make(chan struct{})
 	go func() { defer close(ended); _ = c.Ledger.Run(run) }()
@@ -107,18 +112,21 @@ func (c *Cluster) Open(ctx context.Context, change ...func(*hsmstore.Config)) (s
 	for _, f := range change {
 		f(&cfg)
 	}
+
 	c.Store, err = hsmstore.Open(ctx, cfg)
 	if err != nil {
 		cancel()
 		<-ended
 		return nil, err
 	}
+
 	return func() { c.Store.Close(); cancel(); <-ended }, nil
 }
 
 // Start opens the store until the end of the test.
 func (c *Cluster) Start(t testing.TB, change ...func(*hsmstore.Config)) {
 	t.Helper()
+
 	stop, err := c.Open(context.Background(), change...)
 	if err != nil {
 		t.Fatalf("opening the store: %v\n%s", err, c.Log)
@@ -134,16 +142,19 @@ func (c *Cluster) Start(t testing.TB, change ...func(*hsmstore.Config)) {
 // Copy gives a test its own copy of the template, which is not open yet.
 func Copy(t testing.TB) *Cluster {
 	t.Helper()
+
 	from, err := template()
 	if err != nil {
 		t.Fatalf("making the template cluster (is SoftHSM installed?): %v", err)
 	}
+
 	c := Empty(t.TempDir())
 	for _, m := range from.Members {
 		to := filepath.Join(c.Dir, "hsm", m.Name)
 		if err := os.CopyFS(to, os.DirFS(filepath.Join(from.Dir, "hsm", m.Name))); err != nil {
 			t.Fatal(err)
 		}
+
 		conf := filepath.Join(to, "softhsm2.conf")
 		b, err := os.ReadFile(conf)
 		if err != nil {
@@ -152,13 +163,16 @@ func Copy(t testing.TB) *Cluster {
 		if err := os.WriteFile(conf, []byte(strings.ReplaceAll(string(b), from.Dir, c.Dir)), 0o600); err != nil {
 			t.Fatal(err)
 		}
+
 		for _, p := range []string{"pin", "so-pin"} {
 			if err := os.Chmod(filepath.Join(to, p), 0o600); err != nil {
 				t.Fatal(err)
 			}
 		}
+
 		c.Members = append(c.Members, Layout(c.Dir, m.Name))
 	}
+
 	from.DB.Mu.Lock()
 	c.DB.StoredHead, c.DB.StoredLeaves, c.DB.Applied = from.DB.StoredHead, append([][]byte(nil), from.DB.StoredLeaves...),
 		append([]audit.Projection(nil),

@@ -106,13 +106,16 @@ func (m *Memory) OpenIntents(_ context.Context, node string) (out []audit.Stored
 func (m *Memory) Update(_ context.Context, fn func(audit.Tx) error) error {
 	m.Mu.Lock()
 	defer m.Mu.Unlock()
+
 	if m.fail != nil {
 		return m.fail
 	}
+
 	tx := &memoryTx{m: m, head: m.StoredHead}
 	if err := fn(tx); err != nil {
 		return err
 	}
+
 	for _, l := range tx.leaves {
 		m.StoredLeaves = append(m.StoredLeaves, l.Bytes)
 		if l.Kind == audit.KindIntent {
@@ -123,11 +126,13 @@ func (m *Memory) Update(_ context.Context, fn func(audit.Tx) error) error {
 			m.closed[l.Closes] = l.Kind
 		}
 	}
+
 	m.StoredHead, m.Applied = tx.head, append(m.Applied, tx.applied...)
 	if m.Lose {
 		m.Lose = false
 		return fmt.Errorf("%w: connection lost after commit", audit.ErrUncertain)
 	}
+
 	return nil
 }
 
@@ -155,6 +160,7 @@ func (t *memoryTx) Item(fn func() error) error {
 func (m *Memory) Members() (out []hsmstore.MemberRecord) {
 	m.Mu.Lock()
 	defer m.Mu.Unlock()
+
 	for _, p := range m.Applied {
 		switch p := p.(type) {
 		case record.PutMember:
@@ -168,6 +174,7 @@ func (m *Memory) Members() (out []hsmstore.MemberRecord) {
 			}
 		}
 	}
+
 	return out
 }
 
@@ -192,14 +199,17 @@ func (t *memoryTx) Apply(p audit.Projection, at *audit.StoredLeaf) error {
 		r.Leaf = at.Index
 		p = r
 	}
+
 	if t.m.Refuse != nil {
 		if err := t.m.Refuse(p); err != nil {
 			return err
 		}
 	}
+
 	if _, bad := p.(Conflict); bad {
 		return audit.ErrConflict
 	}
+
 	if n, ok := p.(record.SeenNonce); ok {
 		at := [2][32]byte{n.Key, n.R}
 		if old, ok := t.m.nonces[at]; ok && old != n.Message {
@@ -207,6 +217,7 @@ func (t *memoryTx) Apply(p audit.Projection, at *audit.StoredLeaf) error {
 		}
 		t.m.nonces[at] = n.Message // even if the transaction fails: it never does here
 	}
+
 	t.applied = append(t.applied, p)
 	return nil
 }
@@ -222,6 +233,7 @@ func (t *memoryTx) Append(l audit.StoredLeaf) error {
 			return audit.ErrConflict
 		}
 	}
+
 	t.leaves = append(t.leaves, l)
 	return nil
 }
@@ -262,6 +274,7 @@ func (m *Memory) Closing(intent uint64) audit.Kind {
 func (m *Memory) Keys() (out []hsmstore.KeyRecord) {
 	m.Mu.Lock()
 	defer m.Mu.Unlock()
+
 	for _, p := range m.Applied {
 		switch p := p.(type) {
 		case record.PutKey:
@@ -292,6 +305,7 @@ func (m *Memory) Keys() (out []hsmstore.KeyRecord) {
 			}
 		}
 	}
+
 	return out
 }
 
@@ -318,9 +332,11 @@ func (m *Memory) Orphans() (out []record.Orphaned) {
 func (m *Memory) Recipients(context.Context) (out []hsmstore.RecipientRecord, _ error) {
 	m.Mu.Lock()
 	defer m.Mu.Unlock()
+
 	if m.ForgedRecipients != nil {
 		return m.ForgedRecipients, nil
 	}
+
 	for _, p := range m.Applied {
 		switch p := p.(type) {
 		case record.PutRecipient:
@@ -332,6 +348,7 @@ func (m *Memory) Recipients(context.Context) (out []hsmstore.RecipientRecord, _ 
 			}
 		}
 	}
+
 	return out, nil
 }
 
@@ -339,6 +356,7 @@ func (m *Memory) Recipients(context.Context) (out []hsmstore.RecipientRecord, _ 
 func (m *Memory) Backups(_ context.Context, name string) (out []record.BackupRecord, _ error) {
 	m.Mu.Lock()
 	defer m.Mu.Unlock()
+
 	for _, p := range m.Applied {
 		switch p := p.(type) {
 		case record.PutBackup:
@@ -347,5 +365,6 @@ func (m *Memory) Backups(_ context.Context, name string) (out []record.BackupRec
 			}
 		}
 	}
+
 	return out, nil
 }

@@ -44,6 +44,7 @@ func (r *Recipient) Wrap(
 			distinct = append(distinct, types[i])
 		}
 	}
+
 	// 1. New KEKs, from the recipient to the source.
 	made, err := r.newKEKs(ctx, src, distinct)
 	if err != nil {
@@ -54,6 +55,7 @@ func (r *Recipient) Wrap(
 			r.DestroyKEKs(log)
 		}
 	}()
+
 	// 2. A throwaway key of each type is tested first, every time.
 	chosen := make([]int, len(distinct))
 	for i, typ := range distinct {
@@ -61,11 +63,13 @@ func (r *Recipient) Wrap(
 			return nil, err
 		}
 	}
+
 	wrap := make([]protocol.WrappedKey, len(keys))
 	for i, o := range keys {
 		at := slices.Index(distinct, types[i])
 		wrap[i] = protocol.WrappedKey{Key: o, Way: chosen[at], Target: r.Name, Serial: r.Serial, KEK: &made[at].BackupKEK}
 	}
+
 	// 3. The keys. Nothing but the blobs is taken from the source.
 	var wrapped []protocol.WrappedKey
 	if err := src.proc.Do(ctx, protocol.CmdWrap, wrap, &wrapped); err != nil {
@@ -74,9 +78,11 @@ func (r *Recipient) Wrap(
 	if len(wrapped) != len(wrap) {
 		return nil, fmt.Errorf("%d keys should have been wrapped, but %d were", len(wrap), len(wrapped))
 	}
+
 	for i := range wrap {
 		wrap[i].Blob = wrapped[i].Blob
 	}
+
 	return wrap, nil
 }
 
@@ -99,6 +105,7 @@ func (r *Recipient) newKEKs(ctx context.Context, src *Source, types []uint) ([]p
 	if err := src.Wait(); err != nil {
 		return nil, err
 	}
+
 	var made []protocol.NewBackupKEK
 	if err := r.Proc.Do(ctx, protocol.CmdBackupOpen, protocol.OpenBackup{Recipient: r.Name, Modulus: src.tr.Modulus, Types: types},
 		&made); err != nil {
@@ -107,10 +114,12 @@ func (r *Recipient) newKEKs(ctx context.Context, src *Source, types []uint) ([]p
 	if len(made) != len(types) {
 		return nil, fmt.Errorf("%d KEKs should have been generated, but %d were", len(types), len(made))
 	}
+
 	keks := make([]protocol.WrappedKEK, len(made))
 	for i, k := range made {
 		keks[i] = protocol.WrappedKEK{Type: types[i], Blob: k.Blob}
 	}
+
 	return made, src.proc.Do(ctx, protocol.CmdImportKEKs, keks, &struct{}{})
 }
 
@@ -130,6 +139,7 @@ func backupWay(ctx context.Context, src *process.Ceremony, r *Recipient, keyType
 	if alg == "" {
 		return 0, fmt.Errorf("keys of type %#x cannot be wrapped", keyType)
 	}
+
 	between := slices.DeleteFunc(protocol.WaysBetween(src.Token.Mechanisms, r.Proc.Token.Mechanisms),
 		func(i int) bool { return protocol.Ways[i].Hop != nil })
 	if len(between) == 0 {
@@ -137,14 +147,17 @@ func backupWay(ctx context.Context, src *process.Ceremony, r *Recipient, keyType
 			"%w: the modules have no wrapping mechanism in common (one of AES key wrap 0x2109, 0x210A, 0x210B is needed on both sides)",
 			protocol.ErrModule)
 	}
+
 	var key protocol.TestKey
 	if err := src.Do(ctx, protocol.CmdWrapTest, protocol.WrapTest{Algorithm: alg, Ways: between}, &key); err != nil {
 		return 0, err
 	}
+
 	var v protocol.BackupVerdict
 	if err := r.Proc.Do(ctx, protocol.CmdBackupTest, key, &v); err != nil {
 		return 0, err
 	}
+
 	switch {
 	case v.Way < 0 || v.Way >= len(protocol.Ways):
 		return 0, fmt.Errorf("%w: no wrapping method works between the modules; the last error was: %s", protocol.ErrModule, v.Why)
@@ -154,6 +167,7 @@ func backupWay(ctx context.Context, src *process.Ceremony, r *Recipient, keyType
 				"the keys; nothing was wrapped. Its module does not enforce unwrap templates: use another for backups", protocol.ErrModule,
 			r.Name, strings.Join(v.Weak, ", "))
 	}
+
 	return v.Way, nil
 }
 
@@ -194,6 +208,7 @@ func RunProof(ctx context.Context, proc *process.Ceremony, q *protocol.ProveBack
 	if len(made) != len(q.Keys) {
 		return nil, nil, fmt.Errorf("%d key proofs were requested, %d were returned", len(q.Keys), len(made))
 	}
+
 	checks, sigs := make([]BackupCheck, len(made)), make([][]byte, len(made))
 	for i, p := range made {
 		o := q.Keys[i].Key
@@ -211,8 +226,10 @@ func RunProof(ctx context.Context, proc *process.Ceremony, q *protocol.ProveBack
 				c.Why = "it also comes out with another " + strings.Join(p.Weak, ", ") + ": anyone with the recipient's PIN can read it"
 			}
 		}
+
 		c.OK = sigs[i] != nil && c.Why == ""
 		checks[i] = c
 	}
+
 	return checks, sigs, nil
 }

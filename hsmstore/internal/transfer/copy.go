@@ -94,6 +94,7 @@ func (p *Copier) Copy(ctx context.Context, src *Source, target process.Launcher,
 		return err
 	}
 	defer dst.End()
+
 	ask := protocol.NewKEKs{Modulus: src.tr.Modulus}
 	wrap := make([]protocol.WrappedKey, len(keys))
 	types := make([]uint, len(keys))
@@ -107,9 +108,11 @@ func (p *Copier) Copy(ctx context.Context, src *Source, target process.Launcher,
 			ask.Types = append(ask.Types, types[i])
 		}
 	}
+
 	if err := ExchangeWrappingKeys(ctx, src.proc, dst, ask); err != nil {
 		return err
 	}
+
 	for _, typ := range ask.Types {
 		way, err := p.chooseWay(ctx, src.proc, dst, target, typ)
 		if err != nil {
@@ -121,6 +124,7 @@ func (p *Copier) Copy(ctx context.Context, src *Source, target process.Launcher,
 			}
 		}
 	}
+
 	var wrapped []protocol.WrappedKey // a separate slice: decoding into wrap would overwrite the pinned bytes of the keys
 	if err := src.proc.Do(ctx, protocol.CmdWrap, wrap, &wrapped); err != nil {
 		return err
@@ -128,9 +132,11 @@ func (p *Copier) Copy(ctx context.Context, src *Source, target process.Launcher,
 	if len(wrapped) != len(wrap) {
 		return fmt.Errorf("%d keys should have been wrapped, but %d were", len(wrap), len(wrapped))
 	}
+
 	for i := range wrap { // nothing but the blobs is taken from the source
 		wrap[i].Blob = wrapped[i].Blob
 	}
+
 	var created []protocol.CreatedKey
 	if err := dst.Do(ctx, protocol.CmdUnwrap, wrap, &created); err != nil {
 		return err
@@ -138,6 +144,7 @@ func (p *Copier) Copy(ctx context.Context, src *Source, target process.Launcher,
 	if len(created) != len(keys) {
 		return fmt.Errorf("%d keys should have been copied, but %d were", len(keys), len(created))
 	}
+
 	for i, o := range keys {
 		if created[i].ID != o.ID || !bytes.Equal(created[i].SPKI, o.SPKI) {
 			return errors.New("another key was copied")
@@ -146,6 +153,7 @@ func (p *Copier) Copy(ctx context.Context, src *Source, target process.Launcher,
 			return err
 		}
 	}
+
 	return nil
 }
 
@@ -159,6 +167,7 @@ func ExchangeWrappingKeys(ctx context.Context, src, dst *process.Ceremony, ask p
 	if err := src.Do(ctx, protocol.CmdImportKEKs, keks, &struct{}{}); err != nil {
 		return err
 	}
+
 	if slices.ContainsFunc(protocol.WaysBetween(src.Token.Mechanisms, dst.Token.Mechanisms),
 		func(i int) bool { return protocol.Ways[i].Hop != nil }) {
 		var hops []protocol.Hop
@@ -169,6 +178,7 @@ func ExchangeWrappingKeys(ctx context.Context, src, dst *process.Ceremony, ask p
 			return err
 		}
 	}
+
 	return nil
 }
 
@@ -180,24 +190,29 @@ func (p *Copier) chooseWay(ctx context.Context, src, dst *process.Ceremony, targ
 	if w, ok := p.cachedWay(pair); ok {
 		return w, nil
 	}
+
 	alg := protocol.TestAlgorithm(keyType, src.Token.Profile, dst.Token.Profile)
 	if alg == "" {
 		return 0, fmt.Errorf("keys of type %#x cannot be copied wrapped", keyType)
 	}
+
 	between := protocol.WaysBetween(src.Token.Mechanisms, dst.Token.Mechanisms)
 	if len(between) == 0 {
 		return 0, fmt.Errorf(
 			"%w: the modules have no wrapping mechanism in common (one of AES key wrap 0x2109, 0x210A, 0x210B is needed on both sides); "+
 				"use the vendor's own replication (replication: native)", protocol.ErrModule)
 	}
+
 	var key protocol.TestKey
 	if err := src.Do(ctx, protocol.CmdWrapTest, protocol.WrapTest{Algorithm: alg, Ways: between}, &key); err != nil {
 		return 0, err
 	}
+
 	var v protocol.TestVerdict
 	if err := dst.Do(ctx, protocol.CmdUnwrapTest, key, &v); err != nil {
 		return 0, err
 	}
+
 	switch {
 	case v.Way < 0 || v.Way >= len(protocol.Ways):
 		return 0, fmt.Errorf("%w: no wrapping method works between the modules; the last error was: %s", protocol.ErrModule, v.Why)
@@ -207,9 +222,11 @@ func (p *Copier) chooseWay(ctx context.Context, src, dst *process.Ceremony, targ
 				"so anyone with its PIN could read the keys. Accept that with weak_unwrap: true, or do not copy keys there",
 			protocol.ErrModule, target.Name)
 	}
+
 	if !v.Weak { // otherwise a weakness accepted for one member would be accepted for the next
 		p.cacheWay(pair, v.Way)
 	}
+
 	p.log.Info("wrapping method selected using a throwaway key", "from", src.Member, "to", dst.Member, "way", protocol.Ways[v.Way].Name)
 	return v.Way, nil
 }

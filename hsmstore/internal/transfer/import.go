@@ -27,14 +27,17 @@ func NewImportPair(ctx context.Context, proc *process.Ceremony, member string) (
 	if err := proc.Do(ctx, protocol.CmdImportPair, struct{}{}, &pair); err != nil {
 		return ImportPair{}, err
 	}
+
 	pub, err := x509.ParsePKIXPublicKey(pair.SPKI)
 	if err != nil {
 		return ImportPair{}, fmt.Errorf("wrapping key of member %s: %w", member, err)
 	}
+
 	key, ok := pub.(*rsa.PublicKey)
 	if !ok || key.N.BitLen() < protocol.ImportBits {
 		return ImportPair{}, fmt.Errorf("wrapping key of member %s is not an RSA key of %d bits", member, protocol.ImportBits)
 	}
+
 	return ImportPair{ImportPair: pair, member: member, modulus: key.Size()}, nil
 }
 
@@ -44,6 +47,7 @@ func (p ImportPair) CheckBlob(key, algorithm string, pub crypto.PublicKey, mecha
 		return fmt.Errorf("key %q: mechanism %q cannot be unwrapped on member %s; allowed: %s",
 			key, mechanism, p.member, strings.Join(p.Mechanisms, ", "))
 	}
+
 	_, isRSA := pub.(*rsa.PublicKey)
 	isAES := algorithm == keyalg.AES256 || algorithm == keyalg.HMAC256 // both are 32 bare bytes
 	switch n := len(blob); {
@@ -68,6 +72,7 @@ func (p ImportPair) CheckBlob(key, algorithm string, pub crypto.PublicKey, mecha
 		return fmt.Errorf("key %q: an RSA-AES blob is %d bytes of RSA-OAEP, then RFC 5649 output, a multiple of 8 bytes; this has %d",
 			key, p.modulus, n)
 	}
+
 	return nil
 }
 

@@ -76,6 +76,7 @@ func Read(path string) (*Account, error) {
 		Bound:      map[string]string{},
 		Split:      map[protocol.PINOf]ShareSets{},
 	}
+
 	b, err := os.ReadFile(path)
 	if errors.Is(err, fs.ErrNotExist) {
 		return a, nil
@@ -83,14 +84,17 @@ func Read(path string) (*Account, error) {
 	if err != nil {
 		return nil, fmt.Errorf("reading the mandates file: %w", err)
 	}
+
 	if !bytes.HasSuffix(b, []byte("\n")) {
 		if b, err = truncateTornLine(path); err != nil {
 			return nil, err
 		}
 	}
+
 	if len(b) == 0 {
 		return a, nil
 	}
+
 	for n, line := range strings.Split(strings.TrimSuffix(string(b), "\n"), "\n") {
 		f := strings.Fields(line)
 		switch {
@@ -131,6 +135,7 @@ func Read(path string) (*Account, error) {
 			return nil, fmt.Errorf("mandates file %s: line %d is damaged; restore the file, never delete it", path, n+1)
 		}
 	}
+
 	return a, nil
 }
 
@@ -142,19 +147,23 @@ func truncateTornLine(path string) ([]byte, error) {
 		return nil, fmt.Errorf("reading the mandates file: %w", err)
 	}
 	defer f.Close() // and with it the lock
+
 	if err := syscall.Flock(int(f.Fd()), syscall.LOCK_EX); err != nil {
 		return nil, fmt.Errorf("locking the mandates file: %w", err)
 	}
+
 	b, err := io.ReadAll(f)
 	if err != nil {
 		return nil, fmt.Errorf("reading the mandates file: %w", err)
 	}
+
 	cut := bytes.LastIndexByte(b, '\n') + 1
 	if cut < len(b) {
 		if err := errors.Join(f.Truncate(int64(cut)), f.Sync()); err != nil {
 			return nil, fmt.Errorf("truncating the torn end of the mandates file: %w", err)
 		}
 	}
+
 	return b[:cut], nil
 }
 
@@ -164,6 +173,7 @@ func (a *Account) Append(format string, args ...any) error {
 	if err != nil {
 		return fmt.Errorf("writing the mandates file: %w", err)
 	}
+
 	if st, serr := f.Stat(); serr == nil && st.Size() == 0 { // new: its directory entry must be durable too
 		dir, derr := os.Open(filepath.Dir(a.path))
 		if derr == nil {
@@ -173,11 +183,13 @@ func (a *Account) Append(format string, args ...any) error {
 			return errors.Join(fmt.Errorf("writing the mandates file: %w", derr), f.Close())
 		}
 	}
+
 	if err = syscall.Flock(int(f.Fd()), syscall.LOCK_EX); err == nil {
 		_, err = fmt.Fprintf(f, format+"\n", args...)
 	}
 	if err := errors.Join(err, f.Sync(), f.Close()); err != nil {
 		return fmt.Errorf("writing the mandates file: %w", err)
 	}
+
 	return nil
 }

@@ -21,6 +21,7 @@ func Accept(m protocol.Mandate, now time.Time) error {
 	if len(m.Acts) == 0 {
 		return nil
 	}
+
 	a, err := Read(m.Account)
 	if err != nil {
 		return err
@@ -28,22 +29,26 @@ func Accept(m protocol.Mandate, now time.Time) error {
 	if a.Retired {
 		return protocol.ErrRetired
 	}
+
 	learn, err := a.NewRosters(m.RosterChain)
 	if err != nil {
 		return err
 	}
+
 	if a.Roster != "" { // even when the warrant is refused: that may be why
 		if err := a.RecordRosters(learn); err != nil {
 			return err
 		}
 		learn = nil
 	}
+
 	if m.Warrant == nil {
 		if a.Sealed {
 			return fmt.Errorf("%w: genesis is over; a ceremony needs the officers' warrant", admin.ErrNotGranted)
 		}
 		return a.RecordRosters(learn)
 	}
+
 	nonce, err := checkWarrant(m, a, now)
 	if err != nil {
 		return err
@@ -51,14 +56,17 @@ func Accept(m protocol.Mandate, now time.Time) error {
 	if err := a.RecordRosters(learn); err != nil {
 		return err
 	}
+
 	if !a.Sealed {
 		if err := a.Append("sealed"); err != nil {
 			return err
 		}
 	}
+
 	if _, used := a.spent[nonce]; used {
 		return nil
 	}
+
 	return a.Append("spent %s %s %d", nonce, m.Session, now.Unix())
 }
 
@@ -69,10 +77,12 @@ func checkWarrant(m protocol.Mandate, a *Account, now time.Time) (string, error)
 	if want == "" {
 		want = m.Current()
 	}
+
 	roster, err2 := hex.DecodeString(want)
 	if err != nil || err2 != nil || len(ledger) != 32 || len(roster) != 32 || m.Session == "" || strings.ContainsAny(m.Session, " \n") {
 		return "", protocol.Faultf(protocol.ExitProtocol, "mandate is malformed")
 	}
+
 	// Its time was checked when it was spent in the database; here the time counts from
 	// the first use on, as an act may take long.
 	begun := now
@@ -81,6 +91,7 @@ func checkWarrant(m protocol.Mandate, a *Account, now time.Time) (string, error)
 			begun = old.at
 		}
 	}
+
 	acts, n, err := m.Warrant.Check(audit.LedgerID(ledger), [32]byte(roster), begun)
 	nonce := hex.EncodeToString(n[:])
 	if old, used := a.spent[nonce]; err == nil && used {
@@ -95,10 +106,12 @@ func checkWarrant(m protocol.Mandate, a *Account, now time.Time) (string, error)
 	if err != nil {
 		return "", err
 	}
+
 	for _, act := range m.Acts {
 		if !slices.Contains(acts, act) {
 			return "", fmt.Errorf("%w: the officers did not sign %q", admin.ErrNotGranted, act)
 		}
 	}
+
 	return nonce, nil
 }

@@ -147,6 +147,7 @@ func TestAttack_HSM_11_RosterOfTheToken(t *testing.T) {
 func TestAccountWithATornLine(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "m1.mandates")
 	check(t, os.WriteFile(path, []byte("sealed\nspent aa one 5\nspent bb"), 0o600))
+
 	a, err := Read(path)
 	check(t, err)
 	if !a.Sealed || len(a.spent) != 1 {

@@ -19,6 +19,7 @@ func (a *Account) NewRosters(c protocol.RosterChain) (learn []string, err error)
 	if c.Roster == "" {
 		return nil, nil
 	}
+
 	known, at := a.Roster, -1
 	if known == "" {
 		known, learn = c.Roster, append(learn, c.Roster)
@@ -26,25 +27,30 @@ func (a *Account) NewRosters(c protocol.RosterChain) (learn []string, err error)
 	if known == c.Roster {
 		at = 0
 	}
+
 	for i, change := range c.Changes {
 		if d := change.Roster.Digest(); hex.EncodeToString(d[:]) == known {
 			at = i + 1
 		}
 	}
+
 	if at < 0 {
 		return nil, fmt.Errorf(
 			"%w: the officers in the database are older than those that this token knows (%.16s), or different: "+
 				"the database was rolled back, or someone wrote to it. Use a database that has the newest roster",
 			admin.ErrNotGranted, known)
 	}
+
 	before, err := parseDigest(known)
 	if err != nil {
 		return nil, err
 	}
+
 	ledger, err := parseDigest(c.Ledger)
 	if err != nil && at < len(c.Changes) {
 		return nil, err
 	}
+
 	for _, change := range c.Changes[at:] {
 		if err := change.Follows(before); err != nil {
 			return nil, fmt.Errorf("%w: %w", admin.ErrNotGranted, err)
@@ -55,6 +61,7 @@ func (a *Account) NewRosters(c protocol.RosterChain) (learn []string, err error)
 		before = change.Roster.Digest()
 		learn = append(learn, hex.EncodeToString(before[:]))
 	}
+
 	return learn, nil
 }
 

@@ -44,6 +44,7 @@ func TestAttack_HSM_11_RosterInTheCeremony(t *testing.T) {
 	hexOf := func(r admin.Roster) string { d := r.Digest(); return hex.EncodeToString(d[:]) }
 	foreign := *a
 	foreign.Ledger = audit.LedgerID{8}
+
 	elsewhere, _ := foreign.Succeed(t, 3, officertest.Without("ada"))
 	forged, _ := a.Succeed(t, 4, officertest.Without("ada"))
 	forged.Warrant.Votes[1].Signature[9] ^= 1
@@ -51,6 +52,7 @@ func TestAttack_HSM_11_RosterInTheCeremony(t *testing.T) {
 	alone.Warrant.Votes = alone.Warrant.Votes[:1]
 	swapped := ab
 	swapped.Roster = a.Roster.Successor()
+
 	back, _ := c.Succeed(t, 6, func(r *admin.Roster) { r.Version = 1 })
 	byRevoked := bc // the previous officers approve their successors
 	byRevoked.Warrant = *a.Signed(t, admin.Proposal{
@@ -59,6 +61,7 @@ func TestAttack_HSM_11_RosterInTheCeremony(t *testing.T) {
 		Policy: a.Roster.PolicyDigest(), Roster: a.Roster.Digest(), Requester: "admin-token", Nonce: [32]byte{7},
 		NotBefore: a.Now.Add(-1e9), Expires: a.Now.Add(3600e9),
 	})
+
 	none := [][32]byte(nil)
 	for _, x := range []struct {
 		what    string

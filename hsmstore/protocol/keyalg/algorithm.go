@@ -100,14 +100,17 @@ func ByName(name string) (*Algorithm, error) {
 			return a, nil
 		}
 	}
+
 	for _, a := range slices.Concat(Special, Variants) {
 		if a.Name == name {
 			return a, nil
 		}
 	}
+
 	if strings.HasSuffix(name, "-SHA1") || strings.HasSuffix(name, "-SHA224") {
 		return nil, fmt.Errorf("algorithm %.64q: SHA-1 and SHA-224 only verify (chancery key verify); sign with SHA-256 or longer", name)
 	}
+
 	return nil, fmt.Errorf("algorithm %.64q is unknown; allowed: %s", name, Choices())
 }
 
@@ -129,6 +132,7 @@ func UsualName(spki []byte, decrypts bool) string {
 		}
 		return fmt.Sprint("RSA-", k.N.BitLen())
 	}
+
 	return ""
 }
 
@@ -151,6 +155,7 @@ func (a *Algorithm) Matches(pub crypto.PublicKey) bool {
 	case KoblitzKey:
 		return a.Name == Secp256k1
 	}
+
 	return false
 }
 
@@ -168,6 +173,7 @@ func (a *Algorithm) Digest(message []byte) []byte {
 		d := sha512.Sum512(message)
 		return d[:]
 	}
+
 	return message
 }
 
@@ -195,6 +201,7 @@ func (a *Algorithm) Verify(pub crypto.PublicKey, digest, sig []byte) bool {
 	case KoblitzKey:
 		return k.verify(digest, sig)
 	}
+
 	return false
 }
 
@@ -273,16 +280,19 @@ func (a *Algorithm) EncodeSignature(raw []byte) ([]byte, error) {
 	if a.Scheme != SchemeECDSA {
 		return raw, nil
 	}
+
 	n := (a.Curve.Params().BitSize + 7) / 8
 	if len(raw) != 2*n {
 		return nil, fmt.Errorf("ECDSA signature of %d bytes, %d expected", len(raw), 2*n)
 	}
+
 	s := new(big.Int).SetBytes(raw[n:])
 	if a.Name == Secp256k1 { // blockchains accept only the lower of the two valid values (BIP 146, EIP-2)
 		if other := new(big.Int).Sub(a.Curve.Params().N, s); other.Cmp(s) < 0 {
 			s = other
 		}
 	}
+
 	var b cryptobyte.Builder
 	b.AddASN1(cbasn1.SEQUENCE, func(b *cryptobyte.Builder) {
 		b.AddASN1BigInt(new(big.Int).SetBytes(raw[:n]))
@@ -313,6 +323,7 @@ func ParseSPKI(spki []byte, name string) (crypto.PublicKey, *Algorithm, error) {
 		v, err := parseCheckValue(spki)
 		return v, alg, err
 	}
+
 	pub, err := ParsePublic(spki)
 	if err != nil {
 		return nil, nil, fmt.Errorf("public key is not a SubjectPublicKeyInfo: %w", err)
@@ -320,10 +331,12 @@ func ParseSPKI(spki []byte, name string) (crypto.PublicKey, *Algorithm, error) {
 	if !alg.Matches(pub) {
 		return nil, nil, fmt.Errorf("public key %T is not of algorithm %s", pub, name)
 	}
+
 	again, err := MarshalPublic(pub)
 	if err != nil || string(again) != string(spki) {
 		return nil, nil, fmt.Errorf("public key is not in its DER encoding")
 	}
+
 	return pub, alg, nil
 }
 
@@ -342,15 +355,18 @@ func (a *Algorithm) ECParams() []byte {
 	if a.Name == Secp256k1 {
 		return KoblitzParams
 	}
+
 	oid := map[string]asn1.ObjectIdentifier{
 		"P-256": {1, 2, 840, 10045, 3, 1, 7},
 		"P-384": {1, 3, 132, 0, 34},
 		"P-521": {1, 3, 132, 0, 35},
 	}[a.Common().Name]
+
 	b, err := asn1.Marshal(oid)
 	if err != nil {
 		panic("hsmstore: curve without an OID: " + a.Name)
 	}
+
 	return b
 }
 
@@ -368,6 +384,7 @@ func ECPoint(pub crypto.PublicKey) ([]byte, error) {
 	case KoblitzKey:
 		return asn1.Marshal(k[:])
 	}
+
 	return nil, fmt.Errorf("a %T has no point", pub)
 }
 
@@ -399,6 +416,7 @@ func KeyTypeOf(pub crypto.PublicKey) uint {
 	case HMACCheck:
 		return KeyTypeGeneric
 	}
+
 	return KeyTypeEC
 }
 

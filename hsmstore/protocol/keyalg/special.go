@@ -52,9 +52,11 @@ func CheckPurpose(name, purpose string) error {
 			fitting = append(fitting, a.Name)
 		}
 	}
+
 	if fitting != nil && !slices.Contains(fitting, name) {
 		return fmt.Errorf("algorithm %.64s cannot serve the purpose %s; allowed: %s", name, purpose, strings.Join(fitting, ", "))
 	}
+
 	return checkMLDSAPurpose(name, purpose)
 }
 
@@ -78,12 +80,14 @@ func CheckValueIn(spki []byte, algorithm string) []byte {
 	if err != nil {
 		return nil
 	}
+
 	switch v := public.(type) {
 	case HMACCheck:
 		return v[:]
 	case CheckValue:
 		return v[:]
 	}
+
 	return nil
 }
 

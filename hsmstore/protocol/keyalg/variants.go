@@ -26,6 +26,7 @@ func variants() (out []*Algorithm) {
 		case !strings.HasPrefix(common.Name, "P-"):
 			continue
 		}
+
 		for _, bits := range sizes {
 			for _, hash := range []crypto.Hash{crypto.SHA256, crypto.SHA384, crypto.SHA512} {
 				if bits != common.Bits || hash != common.Hash {
@@ -34,6 +35,7 @@ func variants() (out []*Algorithm) {
 			}
 		}
 	}
+
 	return out
 }
 

@@ -17,6 +17,7 @@ func TestVariants(t *testing.T) {
 		len(slices.Compact(slices.Sorted(slices.Values(names)))) != len(names) {
 		t.Errorf("names: %v", names)
 	}
+
 	for _, name := range []string{
 		"RSA-2048-SHA256", "RSA-1792", "RSA-2100", "RSA-4352", "P-256-SHA1", "RSA-2048-SHA224", "Ed25519-SHA512",
 	} {
@@ -24,10 +25,12 @@ func TestVariants(t *testing.T) {
 			t.Errorf("%s is accepted", name)
 		}
 	}
+
 	key, err := rsa.GenerateKey(rand.Reader, 2048)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	for name, as := range map[string]x509.SignatureAlgorithm{
 		"RSA-2048-SHA384": x509.SHA384WithRSA, "RSA-2048-SHA512": x509.SHA512WithRSA,
 		"RSA-PSS-2048-SHA384": x509.SHA384WithRSAPSS, "RSA-PSS-2048-SHA512": x509.SHA512WithRSAPSS,
@@ -36,10 +39,12 @@ func TestVariants(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		der, err := x509.CreateCertificateRequest(rand.Reader, &x509.CertificateRequest{SignatureAlgorithm: as}, key)
 		if err != nil || !bytes.Contains(der, alg.Identifier) {
 			t.Errorf("%s: identifier %x: %v", name, alg.Identifier, err)
 		}
+
 		digest := alg.Digest(der)
 		sig, err := rsa.SignPKCS1v15(nil, key, 0, alg.SignInput(digest))
 		if err != nil || alg.Verify(key.Public(), digest, sig) != (alg.Scheme == keyalg.SchemePKCS1) {

@@ -119,6 +119,7 @@ func (b *Binding) Parse(message []byte) (Parsed, error) {
 	if !ok {
 		return Parsed{}, fmt.Errorf("%w: keys of purpose %s sign nothing", protocol.ErrRefused, b.Purpose)
 	}
+
 	var p Parsed
 	var err error
 	if bytes.HasPrefix(message, []byte(proofMagic)) {
@@ -129,6 +130,7 @@ func (b *Binding) Parse(message []byte) (Parsed, error) {
 	if err != nil {
 		return Parsed{}, fmt.Errorf("%w: %s key: %v", protocol.ErrRefused, b.Purpose, err)
 	}
+
 	return p, nil
 }
 
@@ -153,5 +155,6 @@ func DigestToSign(a *keyalg.Algorithm, purpose audit.Purpose, message []byte, su
 	case a.Hash == crypto.SHA256:
 		return sum[:]
 	}
+
 	return a.Digest(message)
 }

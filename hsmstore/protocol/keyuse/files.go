@@ -20,11 +20,13 @@ func parseCode(b *Binding, message []byte) (Parsed, error) {
 	if bytes.HasPrefix(message, []byte{0x31}) {
 		return parseAttributes(b, message, oidData, oidIndirectData)
 	}
+
 	for _, kind := range []string{signedtext.KindDSSE, signedtext.KindSSH, signedtext.KindJWS, signedtext.KindCOSE, signedtext.KindXML} {
 		if signedtext.Check(kind, message) == nil {
 			return Parsed{Kind: KindText}, nil
 		}
 	}
+
 	return Parsed{}, fmt.Errorf("neither CMS signed attributes nor a text of DSSE, SSH, JWS, COSE or XML")
 }
 

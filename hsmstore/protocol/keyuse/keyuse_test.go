@@ -20,15 +20,18 @@ func TestFilePurposes(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	pgp := append(state, pgptrailer.Trailer{Type: pgptrailer.Binary, Algorithm: pgptrailer.ECDSA, Hash: crypto.SHA256, Time: 1}.Bytes()...)
 	statement, err := signedtext.DSSE("application/vnd.in-toto+json", []byte("{}"))
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	info, err := signedtext.XML(signedtext.SignedInfo{Algorithm: "ecdsa-sha256", Hash: "sha256", Digest: make([]byte, 32)})
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	for _, purpose := range []audit.Purpose{
 		audit.PurposeCode, audit.PurposeDocument, audit.PurposeOpenPGP, audit.PurposeDigest, audit.PurposeTimestamp, audit.PurposeIssuer,
 	} {
@@ -40,11 +43,13 @@ func TestFilePurposes(t *testing.T) {
 			t.Errorf("a key for %s signs DSSE", purpose)
 		}
 	}
+
 	digest := DigestMessage(make([]byte, 32))
 	alg, err := keyalg.ByName("P-256")
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	for purpose, own := range map[audit.Purpose][]byte{
 		audit.PurposeCode: statement, audit.PurposeOpenPGP: pgp, audit.PurposeDigest: digest,
 	} {
@@ -55,6 +60,7 @@ func TestFilePurposes(t *testing.T) {
 				t.Errorf("a key for %s and %.20q: %v", purpose, message, err)
 			}
 		}
+
 		if _, err := b.Parse(append(bytes.Clone(own), 0)); err == nil && purpose != audit.PurposeCode { // a payload may end with anything
 			t.Errorf("a key for %s signs with an octet behind", purpose)
 		}
@@ -62,6 +68,7 @@ func TestFilePurposes(t *testing.T) {
 			t.Errorf("a key for %s signs %x", purpose, got)
 		}
 	}
+
 	h.Write(pgp[len(state):])
 	if !bytes.Equal(DigestToSign(alg, audit.PurposeOpenPGP, pgp, [32]byte{}), h.Sum(nil)) {
 		t.Error("an OpenPGP key signs something else than data and trailer")

@@ -26,6 +26,7 @@ func TestMLDSAAttributes(t *testing.T) {
 		}
 		return d.Message()
 	}
+
 	binding := func(algorithm string, purpose audit.Purpose) *Binding {
 		a, err := keyalg.ByName(algorithm)
 		if err != nil {
@@ -33,6 +34,7 @@ func TestMLDSAAttributes(t *testing.T) {
 		}
 		return &Binding{Purpose: purpose, Identifier: a.Identifier}
 	}
+
 	for algorithm, hash := range map[string]crypto.Hash{
 		keyalg.MLDSA44: crypto.SHA256, keyalg.MLDSA65: crypto.SHA384, keyalg.MLDSA87: crypto.SHA512,
 	} {
@@ -44,10 +46,12 @@ func TestMLDSAAttributes(t *testing.T) {
 			}
 		}
 	}
+
 	info, err := signedtext.XML(signedtext.SignedInfo{Algorithm: "ecdsa-sha256", Hash: "sha256", Digest: make([]byte, 32)})
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	small, own := binding(keyalg.MLDSA44, 0).Identifier[1:], binding(keyalg.MLDSA65, 0).Identifier[1:]
 	for name, message := range map[string][]byte{
 		"a text":                info,

@@ -34,6 +34,7 @@ func parseIssuer(b *Binding, message []byte) (Parsed, error) {
 	if bytes.HasPrefix(body, requestVersion) {
 		return parseRequest(b, body)
 	}
+
 	return parseTBSCertList(b, body)
 }
 
@@ -50,9 +51,11 @@ func parseTBSCertificate(b *Binding, s cryptobyte.String) (Parsed, error) {
 		bytes.Equal(serial, []byte{0}) {
 		return Parsed{}, fmt.Errorf("TBSCertificate: serialNumber must be positive and of at most 20 bytes")
 	}
+
 	if err := readAlgIssuer(b, &s, &alg, &issuer, "TBSCertificate"); err != nil {
 		return Parsed{}, err
 	}
+
 	ext := cbasn1.Tag(3).Constructed().ContextSpecific()
 	whole := true
 	for range 3 { // validity, subject, subjectPublicKeyInfo
@@ -61,6 +64,7 @@ func parseTBSCertificate(b *Binding, s cryptobyte.String) (Parsed, error) {
 	if !whole || !s.SkipASN1(ext) || !s.Empty() {
 		return Parsed{}, fmt.Errorf("TBSCertificate: fields of RFC 5280 §4.1.2 expected, with extensions, without unique ids")
 	}
+
 	return Parsed{Kind: KindCertificate, Serial: serial}, nil
 }
 
@@ -82,6 +86,7 @@ func parseRequest(b *Binding, s cryptobyte.String) (Parsed, error) {
 	if !s.ReadASN1(&attributes, versionTag) || !attributes.Empty() || !s.Empty() {
 		return Parsed{}, fmt.Errorf("CertificationRequestInfo: nothing but empty attributes may follow the public key")
 	}
+
 	return Parsed{Kind: KindRequest}, nil
 }
 
@@ -94,6 +99,7 @@ func parseTBSCertList(b *Binding, s cryptobyte.String) (Parsed, error) {
 	if err := readAlgIssuer(b, &s, &alg, &issuer, "TBSCertList"); err != nil {
 		return Parsed{}, err
 	}
+
 	thisUpdate := skipTime(&s)
 	if nextUpdate := skipTime(&s); !thisUpdate || !nextUpdate {
 		return Parsed{}, fmt.Errorf("TBSCertList: thisUpdate and nextUpdate expected")
@@ -101,6 +107,7 @@ func parseTBSCertList(b *Binding, s cryptobyte.String) (Parsed, error) {
 	if !s.SkipOptionalASN1(cbasn1.SEQUENCE) || !s.SkipASN1(versionTag) || !s.Empty() {
 		return Parsed{}, fmt.Errorf("TBSCertList: revokedCertificates and crlExtensions of RFC 5280 §5.1.2 expected")
 	}
+
 	return Parsed{Kind: KindCRL}, nil
 }
 
@@ -129,10 +136,12 @@ func parseOCSP(_ *Binding, message []byte) (Parsed, error) {
 	if !ok {
 		return Parsed{}, fmt.Errorf("not one DER SEQUENCE (a ResponseData is expected)")
 	}
+
 	byName, byKey := cbasn1.Tag(1).Constructed().ContextSpecific(), cbasn1.Tag(2).Constructed().ContextSpecific()
 	if !s.SkipOptionalASN1(versionTag) || !(s.PeekASN1Tag(byName) && s.SkipASN1(byName) || s.PeekASN1Tag(byKey) && s.SkipASN1(byKey)) {
 		return Parsed{}, fmt.Errorf("ResponseData: responderID expected")
 	}
+
 	var responses cryptobyte.String
 	if !s.SkipASN1(cbasn1.GeneralizedTime) || !s.ReadASN1(&responses, cbasn1.SEQUENCE) || responses.Empty() {
 		return Parsed{}, fmt.Errorf("ResponseData: producedAt and at least one response expected")
@@ -140,11 +149,13 @@ func parseOCSP(_ *Binding, message []byte) (Parsed, error) {
 	if !s.SkipOptionalASN1(cbasn1.Tag(1).Constructed().ContextSpecific()) || !s.Empty() {
 		return Parsed{}, fmt.Errorf("ResponseData: nothing but responseExtensions may follow the responses")
 	}
+
 	for !responses.Empty() {
 		if err := parseSingleResponse(&responses); err != nil {
 			return Parsed{}, err
 		}
 	}
+
 	return Parsed{Kind: KindOCSP}, nil
 }
 
@@ -162,6 +173,7 @@ func parseSingleResponse(in *cryptobyte.String) error {
 	if !single.SkipOptionalASN1(versionTag) || !single.SkipOptionalASN1(cbasn1.Tag(1).Constructed().ContextSpecific()) || !single.Empty() {
 		return fmt.Errorf("SingleResponse: nothing but nextUpdate and singleExtensions may follow thisUpdate")
 	}
+
 	return nil
 }
 
@@ -183,6 +195,7 @@ func parseAttributes(b *Binding, message []byte, contents ...[]byte) (Parsed, er
 	if !ok {
 		return Parsed{}, fmt.Errorf("not one DER SET (CMS signed attributes are expected)")
 	}
+
 	var content, digest, before []byte
 	for !set.Empty() {
 		var element, attr, oid, values cryptobyte.String
@@ -192,12 +205,14 @@ func parseAttributes(b *Binding, message []byte, contents ...[]byte) (Parsed, er
 		if bytes.Compare(before, element) >= 0 {
 			return Parsed{}, fmt.Errorf("signed attributes: not in DER order, or one twice")
 		}
+
 		before = element
 		body := element
 		if !body.ReadASN1(&attr, cbasn1.SEQUENCE) || !attr.ReadASN1(&oid, cbasn1.OBJECT_IDENTIFIER) ||
 			!attr.ReadASN1(&values, cbasn1.SET) || values.Empty() || !attr.Empty() {
 			return Parsed{}, fmt.Errorf("signed attributes: an Attribute is an OID and a SET of values")
 		}
+
 		switch {
 		case bytes.Equal(oid, oidContentType):
 			if content != nil || !values.ReadASN1((*cryptobyte.String)(&content), cbasn1.OBJECT_IDENTIFIER) || !values.Empty() {
@@ -209,20 +224,24 @@ func parseAttributes(b *Binding, message []byte, contents ...[]byte) (Parsed, er
 			}
 		}
 	}
+
 	if n := len(digest); content == nil || n != 32 && n != 48 && n != 64 {
 		return Parsed{}, fmt.Errorf("signed attributes: contentType and a messageDigest of 32, 48 or 64 bytes expected")
 	}
 	if !slices.ContainsFunc(contents, func(own []byte) bool { return bytes.Equal(own, content) }) {
 		return Parsed{}, fmt.Errorf("signed attributes: contentType is not one that keys of this purpose sign")
 	}
+
 	if b.isMLDSA() {
 		if err := b.checkMLDSA(message, len(digest)); err != nil {
 			return Parsed{}, err
 		}
 	}
+
 	if bytes.Equal(content, oidTSTInfo) {
 		return Parsed{Kind: KindTimestamp}, nil
 	}
+
 	return Parsed{Kind: KindAttributes}, nil
 }
 

@@ -28,6 +28,7 @@ func parseSSH(certType uint32) func(*Binding, []byte) (Parsed, error) {
 		if !ok || !bytes.Equal(cert.Marshal(), whole) {
 			return Parsed{}, errors.New("an SSH certificate without its signature is expected")
 		}
+
 		switch {
 		case cert.CertType != certType:
 			return Parsed{}, fmt.Errorf("the certificate has the type %d, not %d", cert.CertType, certType)
@@ -44,6 +45,7 @@ func parseSSH(certType uint32) func(*Binding, []byte) (Parsed, error) {
 		case slices.ContainsFunc(cert.ValidPrincipals, standsForSeveral):
 			return Parsed{}, errors.New("a principal must be one name, without commas, spaces or wildcards")
 		}
+
 		return Parsed{Kind: KindSSH, SSHSerial: cert.Serial}, nil
 	}
 }

@@ -43,6 +43,7 @@ func TestSSHKeysSignCertificatesOfTheirType(t *testing.T) {
 			}
 		}
 	}
+
 	principals := func(names ...string) []byte {
 		return sshMessage(func(c *ssh.Certificate) { c.ValidPrincipals = names })
 	}

@@ -22,14 +22,17 @@ func parseCheckpoint(b *Binding, message []byte) (Parsed, error) {
 	if b.Origin == "" || lines[0] != b.Origin {
 		return Parsed{}, fmt.Errorf("checkpoint: origin is not that of this ledger")
 	}
+
 	size, err := strconv.ParseUint(lines[1], 10, 63)
 	if err != nil || strconv.FormatUint(size, 10) != lines[1] {
 		return Parsed{}, fmt.Errorf("checkpoint: size is not a plain decimal number")
 	}
+
 	root, err := base64.StdEncoding.Strict().DecodeString(lines[2])
 	if err != nil || len(root) != 32 {
 		return Parsed{}, fmt.Errorf("checkpoint: root hash is not the base64 of 32 bytes")
 	}
+
 	return Parsed{Kind: KindCheckpoint, Size: size}, nil
 }
 
@@ -58,10 +61,12 @@ func parseProof(b *Binding, message []byte) (Parsed, error) {
 	if len(lines) != 6 || lines[5] != "" {
 		return Parsed{}, fmt.Errorf("key proof: five lines expected")
 	}
+
 	nonce, err := hex.DecodeString(lines[4])
 	if err != nil || len(nonce) != 32 {
 		return Parsed{}, fmt.Errorf("key proof: nonce is not the hex of 32 bytes")
 	}
+
 	serial := b.Serial
 	if serial == "" {
 		serial = lines[3]
@@ -69,6 +74,7 @@ func parseProof(b *Binding, message []byte) (Parsed, error) {
 	if b.Ledger == (audit.LedgerID{}) || string(message) != string(ProofText(b.Ledger, b.SPKIHash, serial, [32]byte(nonce))) {
 		return Parsed{}, fmt.Errorf("key proof: ledger, key and token must be this ledger, this key and this token")
 	}
+
 	return Parsed{Kind: KindProof}, nil
 }
 

@@ -50,6 +50,7 @@ func Read(journal, serial string, pin protocol.PINSource) (Record, error) {
 	if err != nil {
 		return Record{}, fmt.Errorf("reading the record of logins: %w", err)
 	}
+
 	r, ok := parse(b)
 	if !ok { // it may have held a rejection
 		r = fresh
@@ -58,6 +59,7 @@ func Read(journal, serial string, pin protocol.PINSource) (Record, error) {
 	if r.Serial != serial || r.Source != pin.Name {
 		return fresh, nil
 	}
+
 	return r, nil
 }
 
@@ -92,6 +94,7 @@ func (r Record) Withheld(member string, pin protocol.PINSource, count protocol.P
 	default:
 		return nil
 	}
+
 	return protocol.Faultf(protocol.ExitPIN, "%w: %w; once the PIN is right, store it under a new name, or run chancery hsm retry-pin %s",
 		protocol.ErrPIN, why, member)
 }
@@ -102,6 +105,7 @@ func (r Record) Write(journal string) error {
 	if err != nil {
 		return err
 	}
+
 	b = append(b, bytes.Repeat([]byte("\n"), max(1, size-len(b)))...)
 	f, err := os.OpenFile(Path(journal), os.O_WRONLY, 0)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -110,6 +114,7 @@ func (r Record) Write(journal string) error {
 	if err != nil {
 		return err
 	}
+
 	_, err = f.Write(b)
 	return errors.Join(err, f.Sync(), f.Close())
 }

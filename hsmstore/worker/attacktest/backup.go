@@ -76,6 +76,7 @@ func AttackBackup(t *testing.T, cfg hsmconfig.Member, rec record.RecipientRecord
 				_ = tok.Module.DestroyObject(tok.Session, h)
 			}
 		}
+
 		// A copy that is allowed keeps the template.
 		if h, err := tok.Module.CopyObject(tok.Session, kek, []*pkcs11.Attribute{token.Attr(pkcs11.CKA_TOKEN, false)}); err == nil {
 			for _, key := range keys {
@@ -87,12 +88,14 @@ func AttackBackup(t *testing.T, cfg hsmconfig.Member, rec record.RecipientRecord
 			}
 			check(t, tok.Module.DestroyObject(tok.Session, h))
 		}
+
 		for _, m := range []uint{pkcs11.CKM_AES_ECB, protocol.MechAESKeyWrap} {
 			if err := tok.Module.DecryptInit(tok.Session, token.Mechanism(m, nil), kek); err == nil {
 				_, err = tok.Module.Decrypt(tok.Session, make([]byte, 16))
 				refused(t, "decryption with the KEK", err)
 			}
 		}
+
 		_, err = tok.Module.GetAttributeValue(tok.Session, kek, []*pkcs11.Attribute{token.Attr(pkcs11.CKA_VALUE, nil)})
 		refused(t, "reading the KEK", err, pkcs11.CKR_ATTRIBUTE_SENSITIVE)
 		_, err = tok.Module.WrapKey(tok.Session, keyops.OAEP(), untrusted, kek)
@@ -116,12 +119,14 @@ func AttackBackup(t *testing.T, cfg hsmconfig.Member, rec record.RecipientRecord
 			_, err := tok.UnwrapBy(kek, protocol.Ways[key.Way], key.Blob, weakPrivate(typ, bad))
 			refused(t, "unwrapping "+key.Name+" with "+what, err, pkcs11.CKR_TEMPLATE_INCONSISTENT)
 		}
+
 		for id, other := range keks {
 			if id != string(key.KEK.CKAID) {
 				_, err := tok.UnwrapBy(other.handle, protocol.Ways[key.Way], key.Blob, weakPrivate(typ))
 				refused(t, "unwrapping "+key.Name+" with the KEK of other keys", err)
 			}
 		}
+
 		// With the correct template it unwraps, and exposes nothing.
 		h, err := tok.UnwrapBy(kek, protocol.Ways[key.Way], key.Blob, weakPrivate(typ))
 		check(t, err)
@@ -129,16 +134,19 @@ func AttackBackup(t *testing.T, cfg hsmconfig.Member, rec record.RecipientRecord
 		if typ == pkcs11.CKK_RSA {
 			secret = pkcs11.CKA_PRIVATE_EXPONENT
 		}
+
 		_, err = tok.Module.GetAttributeValue(tok.Session, h, []*pkcs11.Attribute{token.Attr(secret, nil)})
 		refused(t, "reading "+key.Name, err, pkcs11.CKR_ATTRIBUTE_SENSITIVE)
 		_, err = tok.Module.WrapKey(tok.Session, keyops.OAEP(), untrusted, h)
 		refused(t, "wrapping "+key.Name+" to the attacker", err)
+
 		known, err := tok.Module.CreateObject(tok.Session, []*pkcs11.Attribute{
 			token.Attr(pkcs11.CKA_CLASS, pkcs11.CKO_SECRET_KEY), token.Attr(pkcs11.CKA_KEY_TYPE, pkcs11.CKK_AES),
 			token.Attr(pkcs11.CKA_TOKEN, false),
 			token.Attr(pkcs11.CKA_VALUE, bytes.Repeat([]byte{0x41}, 32)), token.Attr(pkcs11.CKA_WRAP, true),
 		})
 		check(t, err)
+
 		_, err = tok.Module.WrapKey(tok.Session, token.Mechanism(protocol.MechAESKeyWrapPad, nil), known, h)
 		refused(t, "wrapping "+key.Name+" with a known key", err, pkcs11.CKR_KEY_NOT_WRAPPABLE)
 		check(t, tok.Module.DestroyObject(tok.Session, known))
@@ -149,6 +157,7 @@ func AttackBackup(t *testing.T, cfg hsmconfig.Member, rec record.RecipientRecord
 // ExchangeKEK replaces a KEK, with the user PIN alone: same label and CKA_ID, and a twin that decrypts.
 func ExchangeKEK(t *testing.T, cfg hsmconfig.Member, serial string, kek protocol.BackupKEK) {
 	t.Helper()
+
 	k, v, _ := strings.Cut(cfg.Env[0], "=")
 	t.Setenv(k, v)
 	pin, err := cfg.PIN()
@@ -158,6 +167,7 @@ func ExchangeKEK(t *testing.T, cfg hsmconfig.Member, serial string, kek protocol
 	tok := &keyops.Token{Token: opened}
 	defer tok.Module.Destroy()
 	defer tok.Module.Finalize()
+
 	check(t, tok.Login(pkcs11.CKU_USER, pin))
 	h, err := tok.FindOne([]*pkcs11.Attribute{token.Attr(pkcs11.CKA_CLASS, pkcs11.CKO_SECRET_KEY), token.Attr(pkcs11.CKA_ID, kek.CKAID)},
 		"the KEK")
@@ -165,6 +175,7 @@ func ExchangeKEK(t *testing.T, cfg hsmconfig.Member, serial string, kek protocol
 	check(t, tok.Module.DestroyObject(tok.Session, h))
 	base, free := keyops.KEKTemplate(kek.KeyType)
 	defer free()
+
 	var template []*pkcs11.Attribute
 	for _, a := range base {
 		switch a.Type {
@@ -173,8 +184,10 @@ func ExchangeKEK(t *testing.T, cfg hsmconfig.Member, serial string, kek protocol
 		}
 		template = append(template, a)
 	}
+
 	twin, err := tok.Module.GenerateKey(tok.Session, token.Mechanism(pkcs11.CKM_AES_KEY_GEN, nil), template)
 	check(t, err)
+
 	_, err = tok.Module.CopyObject(tok.Session, twin, []*pkcs11.Attribute{
 		token.Attr(pkcs11.CKA_TOKEN, true), token.Attr(pkcs11.CKA_LABEL, keyops.BackupKEKLabel(kek.KeyType)),
 		token.Attr(pkcs11.CKA_ID, kek.CKAID),
@@ -197,11 +210,13 @@ func refused(t *testing.T, what string, err error, want ...pkcs11.Error) {
 		t.Errorf("ATTACK WORKED: %s", what)
 		return
 	}
+
 	for _, w := range want {
 		if err == w {
 			return
 		}
 	}
+
 	if len(want) > 0 {
 		t.Errorf("%s: refused with %v, expected %v", what, err, want)
 	}
@@ -214,6 +229,7 @@ func weakPrivate(typ uint, change ...*pkcs11.Attribute) []*pkcs11.Attribute {
 		token.Attr(pkcs11.CKA_EXTRACTABLE, true),
 		token.Attr(pkcs11.CKA_DECRYPT, false), token.Attr(pkcs11.CKA_UNWRAP, false), token.Attr(pkcs11.CKA_DERIVE, false),
 	}
+
 	for _, c := range change {
 		for i := range base {
 			if base[i].Type == c.Type {
@@ -225,5 +241,6 @@ func weakPrivate(typ uint, change ...*pkcs11.Attribute) []*pkcs11.Attribute {
 			}
 		}
 	}
+
 	return base
 }

@@ -33,6 +33,7 @@ func TestAttack_SIG_06(t *testing.T) {
 			t.Errorf("%s: %v", name, err)
 		}
 	}
+
 	// Oddities that are not attacks: both are signed in full.
 	for name, p := range map[string]program{"gap behind the headers": {gap: 0x200}, "last section not padded": {last: 0x33}} {
 		path := signed(t, s, sample{"a.exe", authenticode.PE, p.build()}, artefact.Options{}, false)
@@ -45,6 +46,7 @@ func TestAttack_SIG_06(t *testing.T) {
 			t.Errorf("%s, changed there: %v", name, err)
 		}
 	}
+
 	good := read(t, signed(t, s, sample{"a.exe", authenticode.PE, plain}, artefact.Options{}, false))
 	table := int(le.Uint32(good[entry:]))
 	for i := range good[:table] { // no byte that is hashed may change
@@ -58,6 +60,7 @@ func TestAttack_SIG_06(t *testing.T) {
 			t.Errorf("octet %#x changed: %v", i, err)
 		}
 	}
+
 	for name, change := range map[string]func(b []byte) []byte{
 		"appended": func(b []byte) []byte { return append(b, "payload!"...) },
 		"appended, in size": func(b []byte) []byte {
@@ -103,6 +106,7 @@ func TestAttack_SIG_08(t *testing.T) {
 			t.Errorf("MSI, %s: %v", name, err)
 		}
 	}
+
 	for name, change := range map[string]func(b []byte) []byte{
 		"appended":               func(b []byte) []byte { return append(b, 0) },
 		"cut off":                func(b []byte) []byte { return b[:len(b)-1] },

@@ -31,6 +31,7 @@ func attributes(description, address string) ([]artefact.Attribute, error) {
 		strings.ContainsFunc(description, func(r rune) bool { return !unicode.IsPrint(r) }) {
 		return nil, fmt.Errorf("%w: description must be one line of printable text of at most %d bytes", artefact.ErrStatement, maxText)
 	}
+
 	if address != "" {
 		u, err := url.Parse(address)
 		if err != nil || u.Scheme != "https" && u.Scheme != "http" || u.Host == "" || len(address) > maxText ||
@@ -38,6 +39,7 @@ func attributes(description, address string) ([]artefact.Attribute, error) {
 			return nil, fmt.Errorf("%w: url must be an http(s) URL in ASCII of at most %d bytes", artefact.ErrStatement, maxText)
 		}
 	}
+
 	opus := build(func(b *cryptobyte.Builder) {
 		b.AddASN1(tag.SEQUENCE, func(b *cryptobyte.Builder) {
 			if description != "" { // SpcString in Unicode
@@ -45,6 +47,7 @@ func attributes(description, address string) ([]artefact.Attribute, error) {
 					b.AddASN1(tag.Tag(0).ContextSpecific(), func(b *cryptobyte.Builder) { b.AddBytes(bmp(description)) })
 				})
 			}
+
 			if address != "" { // SpcLink with a URL
 				b.AddASN1(context(1), func(b *cryptobyte.Builder) {
 					b.AddASN1(tag.Tag(0).ContextSpecific(), func(b *cryptobyte.Builder) { b.AddBytes([]byte(address)) })
@@ -52,6 +55,7 @@ func attributes(description, address string) ([]artefact.Attribute, error) {
 			}
 		})
 	})
+
 	statement := build(func(b *cryptobyte.Builder) {
 		b.AddASN1(tag.SEQUENCE, func(b *cryptobyte.Builder) { b.AddASN1ObjectIdentifier(oidIndividualPurpose) })
 	})

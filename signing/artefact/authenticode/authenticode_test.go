@@ -29,6 +29,7 @@ type sample struct {
 // gcab.
 func samples(t testing.TB) []sample {
 	t.Helper()
+
 	root := filepath.Join(strings.TrimSpace(softsigner.Must(t, "", "go", "env", "GOROOT")), "src/debug/pe/testdata")
 	script := "Write-Output 'hello'\r\n"
 	return []sample{
@@ -85,11 +86,13 @@ func signed(t testing.TB, s *softsigner.Signer, f sample, o artefact.Options, st
 // signatures returns what our own reader finds, verified completely.
 func signatures(t testing.TB, format artefact.Format, path string) ([]*cms.Signer, error) {
 	t.Helper()
+
 	f, err := os.Open(path)
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer f.Close()
+
 	found, err := format.Signatures(f, nil)
 	var signers []*cms.Signer
 	for _, s := range found {
@@ -102,6 +105,7 @@ func signatures(t testing.TB, format artefact.Format, path string) ([]*cms.Signe
 		err = errors.Join(err, bad)
 		signers = append(signers, signer)
 	}
+
 	return signers, err
 }
 
@@ -113,6 +117,7 @@ func osslsigncode(t testing.TB, s *softsigner.Signer, path string) (string, erro
 
 func TestOsslsigncodeVerifies(t *testing.T) {
 	tier.Real(t)
+
 	fields := map[string]string{"description": "Grüße 🖋", "url": "https://example.org/"}
 	for _, algorithm := range softsigner.Algorithms {
 		s := softsigner.New(t, algorithm)
@@ -123,6 +128,7 @@ func TestOsslsigncodeVerifies(t *testing.T) {
 				!strings.Contains(out, "https://example.org/") || strings.Contains(out, "invalid PE checksum") {
 				t.Errorf("%s, %s: %v\n%s", algorithm, f.name, err, out)
 			}
+
 			signers, err := signatures(t, f.format, path)
 			if err != nil || len(signers) != 1 || !signers[0].Certificate.Equal(s.Chain[0]) || len(signers[0].Stamps) != 1 {
 				t.Errorf("%s, %s: own reader: %+v, %v", algorithm, f.name, signers, err)
@@ -134,6 +140,7 @@ func TestOsslsigncodeVerifies(t *testing.T) {
 // A file can be signed again, by another key and hash, and then has the new signature alone.
 func TestSignedAgain(t *testing.T) {
 	tier.Real(t)
+
 	first, second := softsigner.New(t, "RSA-2048"), softsigner.New(t, "P-256")
 	for _, f := range samples(t) {
 		f.data = read(t, signed(t, first, f, artefact.Options{}, false))
@@ -158,6 +165,7 @@ func TestTampered(t *testing.T) {
 		if at < 0 {
 			at = len(f.data) / 2
 		}
+
 		data[at] ^= 2
 		if err := os.WriteFile(path, data, 0o600); err != nil {
 			t.Fatal(err)
@@ -205,12 +213,14 @@ func TestDetect(t *testing.T) {
 // different kind of file.
 func TestEarlySbsign(t *testing.T) {
 	tier.Real(t)
+
 	s := softsigner.New(t, "RSA-2048")
 	f, err := os.Open(write(t, "a.efi", samples(t)[0].data))
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer f.Close()
+
 	p, err := authenticode.PE.Prepare(f, artefact.Options{})
 	if err != nil {
 		t.Fatal(err)
@@ -219,6 +229,7 @@ func TestEarlySbsign(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	frame := framed.(*artefact.CMS)
 	frame.Content = bytes.Replace(frame.Content, []byte("\x2b\x06\x01\x04\x01\x82\x37\x02\x01\x0f"),
 		[]byte("\x2b\x06\x01\x04\x01\x82\x37\x02\x01\x15"), 1)
@@ -226,12 +237,14 @@ func TestEarlySbsign(t *testing.T) {
 	if _, err := asn1.Unmarshal(frame.Content, &content); err != nil {
 		t.Fatal(err)
 	}
+
 	sum := sha256.Sum256(content.Bytes)
 	frame.Digest = sum[:]
 	var out bytes.Buffer
 	if err := p.Embed(&out, s.CMS(t, frame, crypto.SHA256, false)); err != nil {
 		t.Fatal(err)
 	}
+
 	path := write(t, "signed.efi", out.Bytes())
 	softsigner.Must(t, "", "sbverify", "--cert", s.CertificateFile(t), path)
 	if signers, err := signatures(t, authenticode.PE, path); err != nil || len(signers) != 1 {
@@ -247,6 +260,7 @@ func TestFrameRefuses(t *testing.T) {
 	if _, err := authenticode.PE.Frame(good); err != nil {
 		t.Fatal(err)
 	}
+
 	for name, change := range map[string]func(*artefact.Statement){
 		"other format":  func(s *artefact.Statement) { s.Format = "msi" },
 		"other hash":    func(s *artefact.Statement) { s.Hash = "sha512" },

@@ -46,6 +46,7 @@ func openCAB(f *os.File, size int64) (subject, error) {
 	if n, _ := f.ReadAt(h[:], 0); n < cabHeader || !isCAB(h[:], "") {
 		return nil, malformed("CAB: it does not begin with a header ([MS-CAB] §2.1)")
 	}
+
 	c := &cabinet{f: f, size: size, end: int64(le.Uint32(h[atCabSize:]))}
 	header := int64(cabHeader) // its length in this file
 	switch flags := le.Uint16(h[atCabFlags:]); {
@@ -59,10 +60,12 @@ func openCAB(f *os.File, size int64) (subject, error) {
 		if !c.given && !c.zero(cabHeader+4, header) {
 			return nil, fmt.Errorf("%w: CAB: the header has reserved bytes that are in use", artefact.ErrUnsupported)
 		}
+
 	case flags != 0:
 		return nil, fmt.Errorf("%w: CAB: it is part of a multi-cabinet set (flags %#x); use a single cabinet",
 			artefact.ErrUnsupported, flags)
 	}
+
 	folders := int64(le.Uint16(h[atCabFolders:])) * cabFolder
 	c.rest = header + folders
 	if files := int64(le.Uint32(h[atCabFiles:])); files < c.rest || files > c.end || c.end > size {
@@ -71,6 +74,7 @@ func openCAB(f *os.File, size int64) (subject, error) {
 	if err := c.checkEnd(h[:]); err != nil {
 		return nil, err
 	}
+
 	return c, c.signedHead(h, header, folders)
 }
 
@@ -89,9 +93,11 @@ func (c *cabinet) checkEnd(h []byte) error {
 		}
 		end += int64(le.Uint32(h[atSignature:]))
 	}
+
 	if end != c.size {
 		return malformed("CAB: it ends at byte %d, and the file has %d: something was appended or cut off", end, c.size)
 	}
+
 	return nil
 }
 
@@ -105,16 +111,20 @@ func (c *cabinet) signedHead(h [cabSigned]byte, header, folders int64) error {
 	if _, err := c.f.ReadAt(c.head[cabSigned:], header); err != nil {
 		return malformed("CAB: folders cannot be read: %w", err)
 	}
+
 	move := uint32(cabSigned - header) // may be below zero, and wraps around as it should
 	if c.end+cabSigned-header > maxImage {
 		return fmt.Errorf("%w: CAB: the signed file would be larger than 4 GiB", artefact.ErrUnsupported)
 	}
+
 	shift := func(at int) { le.PutUint32(c.head[at:], le.Uint32(c.head[at:])+move) }
 	shift(atCabSize)
 	shift(atCabFiles)
+
 	for at := cabSigned; at < len(c.head); at += cabFolder {
 		shift(at)
 	}
+
 	le.PutUint16(c.head[atCabFlags:], cabReserve)
 	le.PutUint32(c.head[atReserved:], cabSigned-cabHeader-4)
 	le.PutUint32(c.head[atReserved+4:], 0x100000) // always so

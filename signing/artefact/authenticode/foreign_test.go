@@ -17,6 +17,7 @@ import (
 // Signatures of another program are read here, also two in one file.
 func TestReadsOsslsigncode(t *testing.T) {
 	tier.Real(t)
+
 	s, second := softsigner.New(t, "RSA-2048"), softsigner.New(t, "P-256")
 	sign := func(s *softsigner.Signer, in string, more ...string) string {
 		out := filepath.Join(t.TempDir(), filepath.Base(in))
@@ -25,6 +26,7 @@ func TestReadsOsslsigncode(t *testing.T) {
 		}, more...)...)
 		return out
 	}
+
 	for _, f := range samples(t) {
 		path := sign(s, write(t, f.name, f.data))
 		if signers, err := signatures(t, f.format, path); err != nil || len(signers) != 1 || signers[0].Bound {
@@ -33,12 +35,14 @@ func TestReadsOsslsigncode(t *testing.T) {
 		if f.format == authenticode.PowerShell {
 			continue // osslsigncode nests no signatures there
 		}
+
 		path = sign(second, path, "-nest")
 		if signers, err := signatures(t, f.format, path); err != nil || len(signers) != 2 ||
 			!signers[1].Certificate.Equal(second.Chain[0]) {
 			t.Errorf("%s, nested: %+v, %v", f.name, signers, err)
 		}
 	}
+
 	path := sign(s, write(t, "hello.msi", read(t, "testdata/hello.msi")), "-add-msi-dse")
 	if signers, err := signatures(t, authenticode.MSI, path); err != nil || len(signers) != 1 {
 		t.Errorf("MSI with signed directory: %+v, %v", signers, err)
@@ -48,6 +52,7 @@ func TestReadsOsslsigncode(t *testing.T) {
 // UEFI firmware requires that no byte lies between sections, and takes several signatures.
 func TestSbverify(t *testing.T) {
 	tier.Real(t)
+
 	f := sample{"boot.efi", authenticode.PE, program{subsystem: 10}.build()}
 	for _, algorithm := range softsigner.Algorithms {
 		s, second := softsigner.New(t, algorithm), softsigner.New(t, "RSA-2048")
@@ -56,21 +61,25 @@ func TestSbverify(t *testing.T) {
 		if strings.Contains(out, "warning") {
 			t.Errorf("%s: %s", algorithm, out)
 		}
+
 		twice := path + ".twice"
 		softsigner.Must(t, "", "sbsign", "--cert", second.CertificateFile(t), "--key", second.KeyFile(t), "--output", twice, path)
 		if signers, err := signatures(t, authenticode.PE, twice); err != nil || len(signers) != 2 {
 			t.Errorf("%s, two signatures: %+v, %v", algorithm, signers, err)
 		}
 		data := read(t, path)
+
 		// EDK2 finds the hash by its place in the signature: an OID at byte 32 of the CMS.
 		if hash := data[le.Uint32(data[entry:])+8+32:]; !bytes.HasPrefix(hash, []byte("\x60\x86\x48\x01\x65\x03\x04\x02\x01")) {
 			t.Errorf("%s: firmware would not find SHA-256: %x", algorithm, hash[:9])
 		}
+
 		data[headers] ^= 1
 		if out, err := softsigner.Run(t, "", "sbverify", "--cert", s.CertificateFile(t), write(t, "bad.efi", data)); err == nil {
 			t.Errorf("%s: tampered: %s", algorithm, out)
 		}
 	}
+
 	if err := prepare(t, authenticode.PE, "gap.efi", program{subsystem: 10, gap: 8}.build()); !errors.Is(err, artefact.ErrUnsupported) {
 		t.Errorf("gap before a section: %v", err)
 	}

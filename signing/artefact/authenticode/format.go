@@ -56,6 +56,7 @@ func (a *Format) Prepare(f *os.File, o artefact.Options) (artefact.Prepared, err
 	if o.Hash == 0 {
 		o.Hash = crypto.SHA256
 	}
+
 	name := artefact.HashName(o.Hash)
 	if name == "" {
 		return nil, fmt.Errorf("%w: hash %v; use SHA-256, SHA-384 or SHA-512", artefact.ErrUnsupported, o.Hash)
@@ -63,6 +64,7 @@ func (a *Format) Prepare(f *os.File, o artefact.Options) (artefact.Prepared, err
 	if _, err := attributes(o.Fields["description"], o.Fields["url"]); err != nil {
 		return nil, err
 	}
+
 	info, err := f.Stat()
 	if err != nil {
 		return nil, err
@@ -71,6 +73,7 @@ func (a *Format) Prepare(f *os.File, o artefact.Options) (artefact.Prepared, err
 	if err != nil {
 		return nil, err
 	}
+
 	// Compute both hashes concurrently, so a large file takes only as long as one.
 	p := prepared{s, artefact.Statement{Format: a.name, Hash: name, Fields: o.Fields}}
 	identified := make(chan error, 1)
@@ -79,6 +82,7 @@ func (a *Format) Prepare(f *os.File, o artefact.Options) (artefact.Prepared, err
 		p.statement.Artefact, p.statement.Size, err = artefact.Identify(f)
 		identified <- err
 	}()
+
 	digest, err := s.digest(o.Hash)
 	if err := errors.Join(err, <-identified); err != nil {
 		return nil, err

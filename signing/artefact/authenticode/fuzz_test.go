@@ -21,23 +21,27 @@ func FuzzFormats(f *testing.F) {
 			f.Add(read(f, signed(f, s, sample, artefact.Options{}, false)))
 		}
 	}
+
 	signature := []byte{0x30, 0}
 	path := filepath.Join(f.TempDir(), "file")
 	f.Fuzz(func(t *testing.T, b []byte) {
 		if err := os.WriteFile(path, b, 0o600); err != nil {
 			t.Fatal(err)
 		}
+
 		in, err := os.Open(path)
 		if err != nil {
 			t.Fatal(err)
 		}
 		defer in.Close()
+
 		for _, format := range formats {
 			_, _ = format.Signatures(in, nil)
 			prepared, err := format.Prepare(in, artefact.Options{})
 			if err != nil {
 				continue
 			}
+
 			out, err := os.Create(path + ".signed")
 			if err != nil {
 				t.Fatal(err)
@@ -45,6 +49,7 @@ func FuzzFormats(f *testing.F) {
 			if err := prepared.Embed(out, signature); err != nil {
 				t.Fatalf("%s: %v", format.Name(), err)
 			}
+
 			again, err := format.Prepare(out, artefact.Options{})
 			if err != nil || string(again.Statement().Digest) != string(prepared.Statement().Digest) {
 				t.Errorf("%s: signed file has another digest: %v", format.Name(), err)

@@ -63,11 +63,13 @@ func parseIndirect(der []byte) (i indirect, kind asn1.ObjectIdentifier, h crypto
 		!info.ReadASN1Element(&algorithm, tag.SEQUENCE) || !info.ReadASN1(&digest, tag.OCTET_STRING) || !info.Empty() {
 		return i, nil, 0, malformed("signature: its content is not a SpcIndirectDataContent")
 	}
+
 	i = indirect{data, algorithm, digest}
 	if !data.ReadASN1(&data, tag.SEQUENCE) || !data.ReadASN1ObjectIdentifier(&kind) ||
 		!algorithm.ReadASN1(&algorithm, tag.SEQUENCE) || !algorithm.ReadASN1ObjectIdentifier(&oid) {
 		return i, nil, 0, malformed("signature: its content names no hash")
 	}
+
 	h, err = cms.HashOf(oid)
 	return i, kind, h, err
 }

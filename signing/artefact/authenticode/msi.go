@@ -54,12 +54,14 @@ func openMSI(f *os.File, size int64) (subject, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	// {000C1082…86-0000-0000-C000-000000000046}: transform, package, patch.
 	class := file.Root.Class()
 	if !bytes.Equal(class[1:], []byte("\x10\x0c\x00\x00\x00\x00\x00\xc0\x00\x00\x00\x00\x00\x00\x46")) ||
 		class[0] < 0x82 || class[0] > 0x86 {
 		return nil, fmt.Errorf("%w: it is a compound file, but not a Windows Installer package", artefact.ErrUnsupported)
 	}
+
 	return &installer{file: file}, nil
 }
 
@@ -84,12 +86,14 @@ func (m *installer) digest(hash crypto.Hash) ([]byte, error) {
 		m.names = names.Sum(nil)
 		h.Write(m.names)
 	}
+
 	if err := hashContent(h, m.file.Root); err != nil {
 		return nil, err
 	}
 	if m.stated != nil && !bytes.Equal(m.stated, m.names) {
 		return h.Sum(nil), fmt.Errorf("%w: names or times in its directory differ", artefact.ErrTampered)
 	}
+
 	return h.Sum(nil), nil
 }
 
@@ -106,6 +110,7 @@ func hashContent(h hash.Hash, storage *compound.Entry) error {
 			return fmt.Errorf("reading %q: %w", e.Name(), err)
 		}
 	}
+
 	h.Write(storage.Class())
 	return nil
 }
@@ -116,15 +121,18 @@ func hashNames(h hash.Hash, e *compound.Entry, root bool) {
 		name := e.RawName()
 		h.Write(name[:len(name)-2])
 	}
+
 	if e.IsStream() {
 		h.Write(le.AppendUint32(nil, uint32(e.Size())))
 	} else {
 		h.Write(e.Class())
 	}
+
 	h.Write(e.State())
 	if !root {
 		h.Write(e.Times())
 	}
+
 	for _, child := range signedEntries(e) {
 		hashNames(h, child, false)
 	}
@@ -133,6 +141,7 @@ func hashNames(h hash.Hash, e *compound.Entry, root bool) {
 func (m *installer) signatures() ([][]byte, error) {
 	var found [][]byte
 	m.plain = true
+
 	for _, e := range m.file.Root.Children {
 		if !isSignatureStream(e) {
 			continue
@@ -140,16 +149,19 @@ func (m *installer) signatures() ([][]byte, error) {
 		if !e.IsStream() || e.Size() > maxSignature {
 			return nil, malformed("MSI: %q is not a stream of at most %d bytes", e.Name(), maxSignature)
 		}
+
 		content, err := io.ReadAll(e.Open())
 		if err != nil {
 			return nil, err
 		}
+
 		if e.Name() == namesStream {
 			m.plain, m.stated = false, content
 		} else {
 			found = append(found, content)
 		}
 	}
+
 	return found, nil
 }
 

@@ -45,6 +45,7 @@ func openPE(f *os.File, size int64) (subject, error) {
 	if _, err := f.ReadAt(dos[:], 0); err != nil || !bytes.HasPrefix(dos[:], []byte("MZ")) {
 		return nil, malformed("PE: it does not begin with a DOS header")
 	}
+
 	at := int64(le.Uint32(dos[0x3c:]))
 	var coff [coffHeader]byte
 	if _, err := f.ReadAt(coff[:], at); err != nil || !bytes.HasPrefix(coff[:], []byte("PE\x00\x00")) {
@@ -53,10 +54,12 @@ func openPE(f *os.File, size int64) (subject, error) {
 	if at < dosHeader || size > maxImage {
 		return nil, malformed("PE: the header must follow the DOS header, and the file be at most 4 GiB")
 	}
+
 	tables := make([]byte, int(le.Uint16(coff[20:]))+int(le.Uint16(coff[6:]))*sectionSize)
 	if _, err := f.ReadAt(tables, at+coffHeader); err != nil {
 		return nil, malformed("PE: headers extend past the end of the file")
 	}
+
 	optional, sections := tables[:le.Uint16(coff[20:])], tables[le.Uint16(coff[20:]):]
 	p := &image{f: f, end: size, size: size, checksumAt: at + coffHeader + 64}
 	directory, err := certificateEntry(optional)
@@ -64,6 +67,7 @@ func openPE(f *os.File, size int64) (subject, error) {
 		return nil, err
 	}
 	p.certificateAt = at + coffHeader + int64(directory)
+
 	start, length := int64(le.Uint32(optional[directory:])), int64(le.Uint32(optional[directory+4:]))
 	if start != 0 || length != 0 {
 		if start%8 != 0 || length < 8 || start+length != size {
@@ -73,9 +77,11 @@ func openPE(f *os.File, size int64) (subject, error) {
 		}
 		p.end = start
 	}
+
 	if headers := at + coffHeader + int64(len(tables)); headers > p.end {
 		return nil, malformed("PE: the certificate table overlaps the headers")
 	}
+
 	return p, checkSections(sections, p.end, le.Uint32(optional[60:]), le.Uint16(optional[68:]))
 }
 
@@ -85,6 +91,7 @@ func certificateEntry(optional []byte) (int, error) {
 	if len(optional) >= 2 {
 		place = map[uint16]int{0x10b: 128, 0x20b: 144}[le.Uint16(optional)] // PE32, PE32+
 	}
+
 	if place == 0 || len(optional) < place+8 {
 		return 0, malformed("PE: the optional header is neither PE32 nor PE32+, or too short")
 	}
@@ -92,6 +99,7 @@ func certificateEntry(optional []byte) (int, error) {
 		return 0, fmt.Errorf("%w: PE: there are %d data directories, and the signature needs the fifth; link with the usual 16",
 			artefact.ErrUnsupported, n)
 	}
+
 	return place, nil
 }
 
@@ -109,9 +117,11 @@ func checkSections(headers []byte, end int64, sizeOfHeaders uint32, subsystem ui
 		}
 		all = append(all, s)
 	}
+
 	if subsystem < 10 || subsystem > 13 { // not for UEFI
 		return nil
 	}
+
 	// UEFI firmware hashes the headers and each section, but no gap (UEFI §32.5.1, step 9 ff.).
 	slices.SortFunc(all, func(a, b section) int { return int(a.start - b.start) })
 	last := int64(sizeOfHeaders)
@@ -123,6 +133,7 @@ func checkSections(headers []byte, end int64, sizeOfHeaders uint32, subsystem ui
 		}
 		last = s.end
 	}
+
 	return nil
 }
 
@@ -144,15 +155,18 @@ func (p *image) signatures() ([][]byte, error) {
 	if p.size-p.end > maxSignature*maxSignatures {
 		return nil, malformed("PE: the certificate table has %d bytes", p.size-p.end)
 	}
+
 	table := make([]byte, p.size-p.end)
 	if _, err := io.ReadFull(p.section(p.end, p.size), table); err != nil {
 		return nil, err
 	}
+
 	var all [][]byte
 	for len(table) > 0 {
 		if len(table) < 8 {
 			return nil, malformed("PE: the certificate table ends within an entry")
 		}
+
 		length, revision, kind := int64(le.Uint32(table)), le.Uint16(table[4:]), le.Uint16(table[6:])
 		padded := (length + 7) &^ 7
 		if length < 8 || padded > int64(len(table)) || revision != certificateRevision || kind != certificatePKCS7 {
@@ -163,6 +177,7 @@ func (p *image) signatures() ([][]byte, error) {
 		all = append(all, table[8:padded])
 		table = table[padded:]
 	}
+
 	return all, nil
 }
 
@@ -183,16 +198,19 @@ func (p *image) embed(w io.Writer, signature []byte) error {
 	if start+int64(len(table)) > maxImage {
 		return fmt.Errorf("%w: PE: the signed file would be larger than 4 GiB", artefact.ErrUnsupported)
 	}
+
 	entry := le.AppendUint32(le.AppendUint32(nil, uint32(start)), uint32(len(table)))
 	file := func(checksum uint32) io.Reader {
 		return io.MultiReader(p.section(0, p.checksumAt), bytes.NewReader(le.AppendUint32(nil, checksum)),
 			p.section(p.checksumAt+4, p.certificateAt), bytes.NewReader(entry),
 			p.section(p.certificateAt+8, p.end), p.padding(), bytes.NewReader(table))
 	}
+
 	checksum, err := checksumPE(file(0))
 	if err != nil {
 		return err
 	}
+
 	_, err = io.Copy(w, file(checksum))
 	return err
 }
@@ -207,6 +225,7 @@ func checksumPE(r io.Reader) (uint32, error) {
 		for i := 0; i < n; i += 2 { // signed files have an even length
 			sum += uint64(le.Uint16(buffer[i:]))
 		}
+
 		size += uint64(n)
 		if err == io.EOF || err == io.ErrUnexpectedEOF {
 			break
@@ -215,8 +234,10 @@ func checksumPE(r io.Reader) (uint32, error) {
 			return 0, err
 		}
 	}
+
 	for sum > 0xffff {
 		sum = sum&0xffff + sum>>16
 	}
+
 	return uint32(sum + size), nil
 }

@@ -28,6 +28,7 @@ func (p program) build() []byte {
 	le.PutUint16(b[peAt+6:], 2)      // sections
 	le.PutUint16(b[peAt+20:], 240)   // size of the optional header
 	le.PutUint16(b[peAt+22:], 0x22)
+
 	le.PutUint16(b[optional:], 0x20b)
 	le.PutUint32(b[optional+16:], 0x1000) // entry point
 	le.PutUint32(b[optional+32:], 0x1000) // alignment in memory
@@ -36,12 +37,14 @@ func (p program) build() []byte {
 	le.PutUint32(b[optional+60:], headers)
 	le.PutUint16(b[optional+68:], max(p.subsystem, 3))
 	le.PutUint32(b[optional+108:], 16) // directories
+
 	at := headers + p.gap
 	for i, name := range []string{".text", ".data"} {
 		size := alignment
 		if i == 1 {
 			size -= p.last
 		}
+
 		h := b[optional+240+40*i:]
 		copy(h, name)
 		le.PutUint32(h[8:], uint32(size))
@@ -52,8 +55,10 @@ func (p program) build() []byte {
 		copy(b[at:], "hello from "+name)
 		at += size
 	}
+
 	if p.gap > 0 {
 		copy(b[headers:], "gap")
 	}
+
 	return b
 }

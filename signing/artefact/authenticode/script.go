@@ -46,14 +46,17 @@ func commentOf(name, text string) comment {
 	if c, ok := comments[strings.ToLower(filepath.Ext(name))]; ok {
 		return c
 	}
+
 	for _, c := range comments { // a signed file is read back under a temporary name
 		if strings.HasSuffix(text, "\r\n"+c.line(blockEnd)) {
 			return c
 		}
 	}
+
 	if text = strings.TrimLeft(text, "\ufeff \t\r\n"); strings.HasPrefix(text, "<") && !strings.HasPrefix(text, "<#") {
 		return markup
 	}
+
 	return shell
 }
 
@@ -91,15 +94,18 @@ func openScript(f *os.File, size int64) (subject, error) {
 	if size > maxScript {
 		return nil, fmt.Errorf("%w: script of %d bytes; at most 16 MiB are allowed", artefact.ErrUnsupported, size)
 	}
+
 	raw := make([]byte, size)
 	if _, err := io.ReadFull(io.NewSectionReader(f, 0, size), raw); err != nil {
 		return nil, err
 	}
+
 	s := &script{wide: bytes.HasPrefix(raw, []byte{0xff, 0xfe})}
 	var err error
 	if s.text, err = decode(raw, s.wide); err != nil {
 		return nil, err
 	}
+
 	s.comment = commentOf(f.Name(), s.text)
 	return s, s.split()
 }
@@ -111,6 +117,7 @@ func decode(raw []byte, wide bool) (string, error) {
 		return "", malformed(
 			"script: it is big-endian UTF-16, which programs hash differently; save it as UTF-8 with byte order mark")
 	}
+
 	if wide {
 		var units []uint16
 		for u := range slices.Chunk(raw[:len(raw)&^1], 2) {
@@ -121,6 +128,7 @@ func decode(raw []byte, wide bool) (string, error) {
 			return "", malformed("script: it is not valid UTF-16LE, despite its byte order mark; save it as UTF-8 with byte order mark")
 		}
 	}
+
 	marked := wide || strings.HasPrefix(text, "\ufeff")
 	ascii := !strings.ContainsFunc(text, func(r rune) bool { return r >= utf8.RuneSelf })
 	if strings.Contains(text, "\x00") || !utf8.ValidString(text) || !marked && !ascii {
@@ -128,6 +136,7 @@ func decode(raw []byte, wide bool) (string, error) {
 			"script: without a byte order mark its non-ASCII characters mean one thing to Windows PowerShell and another to PowerShell " +
 				"7; save it as UTF-8 with byte order mark")
 	}
+
 	return text, nil
 }
 
@@ -148,6 +157,7 @@ func (s *script) split() error {
 	if !strings.Contains(strings.ToLower(s.text), strings.ToLower(blockBegin)) {
 		return nil
 	}
+
 	text, block, ok := strings.Cut(s.text, "\r\n"+s.comment.line(blockBegin))
 	block, closed := strings.CutSuffix(block, s.comment.line(blockEnd))
 	var encoded strings.Builder
@@ -157,6 +167,7 @@ func (s *script) split() error {
 		closed = closed && isComment && isLine
 		encoded.WriteString(content)
 	}
+
 	found, err := base64.StdEncoding.Strict().DecodeString(encoded.String())
 	if !ok || !closed || err != nil || len(found) == 0 || strings.Contains(strings.ToLower(text), strings.ToLower(blockBegin)) {
 		return malformed(

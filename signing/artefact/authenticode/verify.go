@@ -24,6 +24,7 @@ func (a *Format) Signatures(f *os.File, _ []byte) ([]artefact.Signature, error) 
 	if err != nil {
 		return nil, err
 	}
+
 	found, err := s.signatures()
 	if err != nil {
 		return nil, err
@@ -31,6 +32,7 @@ func (a *Format) Signatures(f *os.File, _ []byte) ([]artefact.Signature, error) 
 	if len(found) == 0 {
 		return nil, artefact.ErrUnsigned
 	}
+
 	var all []artefact.Signature
 	for i := 0; i < len(found); i++ {
 		if i == maxSignatures {
@@ -43,6 +45,7 @@ func (a *Format) Signatures(f *os.File, _ []byte) ([]artefact.Signature, error) 
 		all = append(all, signature)
 		found = append(found, nested...)
 	}
+
 	return all, nil
 }
 
@@ -55,6 +58,7 @@ func (a *Format) checkSignature(s subject, der []byte) (found artefact.Signature
 	if err != nil {
 		return found, nil, err
 	}
+
 	content, kind, h, err := parseIndirect(signed.Content)
 	if err != nil {
 		return found, nil, err
@@ -62,14 +66,17 @@ func (a *Format) checkSignature(s subject, der []byte) (found artefact.Signature
 	if !signed.ContentType.Equal(oidIndirectData) || !sameKind(content.data, a.data(), kind) {
 		return found, nil, malformed("it is for a file type other than %s", a.name)
 	}
+
 	digest, err := s.digest(h)
 	if err != nil && !errors.Is(err, artefact.ErrTampered) {
 		return found, nil, err
 	}
+
 	found.Value, found.Err = signed.Raw, err
 	if !bytes.Equal(digest, content.digest) {
 		found.Err = fmt.Errorf("%w: its digest is %x, the signature is over %x", artefact.ErrTampered, digest, content.digest)
 	}
+
 	content.digest = digest
 	found.Frame = frame(signed.Hash, content, nil)
 	return found, signed.Unsigned(oidNested), nil

@@ -130,6 +130,7 @@ func (s scheme) verify(pub crypto.PublicKey, h crypto.Hash, digest, signature []
 	if !ok {
 		return errSignature
 	}
+
 	return nil
 }
 

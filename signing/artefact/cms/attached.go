@@ -54,10 +54,12 @@ func (a *attached) Embed(w io.Writer, signature []byte) error {
 	if sum := sha256.Sum256(content); string(sum[:]) != string(a.statement.Artefact) {
 		return fmt.Errorf("%w: %s", artefact.ErrTampered, a.file.Name())
 	}
+
 	der, err := Attach(signature, content)
 	if err != nil {
 		return err
 	}
+
 	_, err = w.Write(der)
 	return err
 }
@@ -73,6 +75,7 @@ func (Attached) Signatures(f *os.File, _ []byte) ([]artefact.Signature, error) {
 	if err != nil {
 		return nil, fmt.Errorf("reading %s: %w", f.Name(), err)
 	}
+
 	signed, err := Parse(der)
 	if err != nil {
 		return nil, err
@@ -80,10 +83,12 @@ func (Attached) Signatures(f *os.File, _ []byte) ([]artefact.Signature, error) {
 	if signed.Content == nil {
 		return nil, fmt.Errorf("%w: it is a detached signature; give the signed file too", artefact.ErrUnsigned)
 	}
+
 	digest, ok := contentDigest(signed.Content, signed.Hash)
 	if !ok {
 		return nil, malformed("its content cannot be read")
 	}
+
 	frame := &artefact.CMS{ContentType: OIDData, Content: signed.Content, Digest: digest}
 	_, err = signed.Verify(frame)
 	return []artefact.Signature{{Frame: frame, Value: der, Err: err}}, nil
@@ -112,6 +117,7 @@ func swapContent(der, value []byte) ([]byte, error) {
 		!encap.ReadASN1Element(&oid, tag.OBJECT_IDENTIFIER) || encap.Empty() != (value != nil) {
 		return nil, malformed("not a SignedData of the expected kind, attached or detached (RFC 5652 §5.1)")
 	}
+
 	var b cryptobyte.Builder
 	b.AddASN1(tag.SEQUENCE, func(b *cryptobyte.Builder) {
 		b.AddBytes(kind)
@@ -129,5 +135,6 @@ func swapContent(der, value []byte) ([]byte, error) {
 			})
 		})
 	})
+
 	return b.Bytes()
 }

@@ -20,6 +20,7 @@ var content = []byte("a document\n")
 
 func frame(t testing.TB, hash crypto.Hash, attached bool) *artefact.CMS {
 	t.Helper()
+
 	h := hash.New()
 	h.Write(content)
 	f := &artefact.CMS{ContentType: cms.OIDData, Digest: h.Sum(nil)}
@@ -29,6 +30,7 @@ func frame(t testing.TB, hash crypto.Hash, attached bool) *artefact.CMS {
 			t.Fatal(err)
 		}
 	}
+
 	return f
 }
 
@@ -44,6 +46,7 @@ func write(t testing.TB, name string, b []byte) string {
 // OpenSSL reads what is written here, CAdES included, and what it does not accept is not accepted here.
 func TestOpenSSLVerifies(t *testing.T) {
 	tier.Journey(t)
+
 	doc := write(t, "doc", content)
 	other := write(t, "other", []byte("another document\n"))
 	for _, algorithm := range softsigner.Algorithms {
@@ -59,21 +62,25 @@ func TestOpenSSLVerifies(t *testing.T) {
 				if !attached {
 					args = append(args, "-content", doc)
 				}
+
 				softsigner.Must(t, "", "openssl", args...)
 				if !attached {
 					if out, err := softsigner.Run(t, "", "openssl", append(args, "-content", other)...); err == nil {
 						t.Errorf("openssl accepts another document: %s", out)
 					}
 				}
+
 				signed, err := cms.Parse(der)
 				if err != nil {
 					t.Fatal(err)
 				}
+
 				signer, err := signed.Verify(f)
 				if err != nil || !signer.Bound || time.Since(signer.Time) > time.Minute || !signer.Certificate.Equal(s.Chain[0]) ||
 					len(signed.Chain) != 2 || (len(signer.Stamps) == 1) != (name == "sha256") {
 					t.Errorf("%s, %s: %+v, %v", algorithm, name, signer, err)
 				}
+
 				f.Digest = make([]byte, hash.Size())
 				if _, err := signed.Verify(f); !errors.Is(err, artefact.ErrTampered) {
 					t.Errorf("another digest: %v", err)
@@ -86,6 +93,7 @@ func TestOpenSSLVerifies(t *testing.T) {
 // Signatures of others come in BER, without certificate hash, without attributes, or with PSS.
 func TestReadsOpenSSL(t *testing.T) {
 	tier.Journey(t)
+
 	s, second := softsigner.New(t, "RSA-2048"), softsigner.New(t, "P-256")
 	doc := write(t, "doc", content)
 	for name, args := range map[string][]string{
@@ -106,6 +114,7 @@ func TestReadsOpenSSL(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		signed, err := cms.Parse(append(der, 0, 0, 0)) // padded as in a PDF
 		if want := map[string]error{
 			"SHA-1": artefact.ErrUnsupported, "no signer": artefact.ErrMalformed, "two signer": artefact.ErrUnsupported,
@@ -119,10 +128,12 @@ func TestReadsOpenSSL(t *testing.T) {
 			t.Errorf("%s: %v", name, err)
 			continue
 		}
+
 		f := frame(t, signed.Hash, false)
 		if _, err := signed.Verify(f); (err != nil) != (name == "bare") {
 			t.Errorf("%s: %v", name, err)
 		}
+
 		f.Bare = true
 		if signer, err := signed.Verify(f); err != nil || signer.Bound {
 			t.Errorf("%s: %+v, %v", name, signer, err)
@@ -146,6 +157,7 @@ func TestTamperedSignature(t *testing.T) {
 			t.Errorf("octet %d may change, and the signer is another one", i)
 		}
 	}
+
 	if _, err := cms.Parse(append(der, 1)); !errors.Is(err, artefact.ErrMalformed) {
 		t.Errorf("data behind the signature: %v", err)
 	}
@@ -157,6 +169,7 @@ func TestDraftRefuses(t *testing.T) {
 	if _, err := cms.New(f, crypto.SHA384, s.Chain, time.Time{}); !errors.Is(err, artefact.ErrStatement) {
 		t.Errorf("digest of another hash: %v", err)
 	}
+
 	d, err := cms.New(f, crypto.SHA256, s.Chain, time.Time{})
 	if err != nil {
 		t.Fatal(err)
@@ -164,6 +177,7 @@ func TestDraftRefuses(t *testing.T) {
 	if _, err := d.Finish([]byte("no signature")); !errors.Is(err, artefact.ErrTampered) {
 		t.Errorf("wrong signature: %v", err)
 	}
+
 	f.Attributes = []artefact.Attribute{{Type: asn1.ObjectIdentifier{1, 2, 840, 113549, 1, 9, 4}, Value: asn1.NullRawValue}}
 	if _, err := cms.New(f, crypto.SHA256, s.Chain, time.Time{}); !errors.Is(err, artefact.ErrStatement) {
 		t.Errorf("a second digest: %v", err)
@@ -177,6 +191,7 @@ func FuzzParse(f *testing.F) {
 	f.Add(s.CMS(f, fr, crypto.SHA256, true))
 	f.Add(softsigner.New(f, "ML-DSA-44").CMS(f, fr, crypto.SHA256, false))
 	f.Add([]byte{0x30, 0x80, 0x24, 0x80, 0x04, 0x01, 0x00, 0x00, 0x00, 0x00, 0x00})
+
 	f.Fuzz(func(t *testing.T, b []byte) {
 		signed, err := cms.Parse(b)
 		if err != nil {

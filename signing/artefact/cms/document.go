@@ -34,20 +34,24 @@ func Hash(f *os.File, format string, o artefact.Options) (artefact.Statement, er
 	if o.Hash == 0 {
 		o.Hash = crypto.SHA256
 	}
+
 	name := artefact.HashName(o.Hash)
 	if name == "" {
 		return artefact.Statement{}, fmt.Errorf("%w: hash function %v; use SHA-256, SHA-384 or SHA-512", artefact.ErrUnsupported, o.Hash)
 	}
+
 	whole := sha256.New()
 	digest, into := whole, io.Writer(whole)
 	if o.Hash != crypto.SHA256 {
 		digest = o.Hash.New()
 		into = io.MultiWriter(digest, whole)
 	}
+
 	size, err := io.Copy(into, io.NewSectionReader(f, 0, 1<<62))
 	if err != nil {
 		return artefact.Statement{}, fmt.Errorf("reading %s: %w", f.Name(), err)
 	}
+
 	return artefact.Statement{Format: format, Hash: name, Digest: digest.Sum(nil), Artefact: whole.Sum(nil), Size: size}, nil
 }
 
@@ -83,6 +87,7 @@ func (Document) Signatures(f *os.File, detached []byte) ([]artefact.Signature, e
 	if detached == nil {
 		return nil, fmt.Errorf("%w: if its signature is a separate file, such as %s.p7s, give that too", artefact.ErrUnsigned, f.Name())
 	}
+
 	signed, err := Parse(detached)
 	if err != nil {
 		return nil, err
@@ -91,6 +96,7 @@ func (Document) Signatures(f *os.File, detached []byte) ([]artefact.Signature, e
 	if err != nil {
 		return nil, err
 	}
+
 	frame := &artefact.CMS{ContentType: OIDData, Digest: s.Digest}
 	_, err = signed.Verify(frame)
 	return []artefact.Signature{{Frame: frame, Value: detached, Err: err}}, nil

@@ -34,10 +34,12 @@ func New(frame *artefact.CMS, hash crypto.Hash, chain []*x509.Certificate, at ti
 	if len(chain) == 0 {
 		return nil, fmt.Errorf("%w: a signature needs its signer's certificate", artefact.ErrUnsupported)
 	}
+
 	scheme, err := attributesScheme(chain[0].PublicKey, hash)
 	if err != nil {
 		return nil, err
 	}
+
 	attributes, err := signedAttributes(frame, chain[0], scheme, hash, at)
 	if err != nil {
 		return nil, err
@@ -46,6 +48,7 @@ func New(frame *artefact.CMS, hash crypto.Hash, chain []*x509.Certificate, at ti
 	if err != nil {
 		return nil, fmt.Errorf("encoding signed attributes: %w", err)
 	}
+
 	return &Draft{frame: frame, signed: SignedData{
 		ContentType: frame.ContentType, Content: frame.Content, Hash: hash, Chain: slices.Clone(chain),
 		attributes: attributes, set: set, scheme: scheme,
@@ -68,6 +71,7 @@ func signedAttributes(frame *artefact.CMS, signer *x509.Certificate, s scheme, h
 		if _, ok := find(all, oid); ok {
 			return fmt.Errorf("%w: signed attribute %v is listed twice", artefact.ErrStatement, oid)
 		}
+
 		var b cryptobyte.Builder
 		value(&b)
 		der, err := b.Bytes()
@@ -77,6 +81,7 @@ func signedAttributes(frame *artefact.CMS, signer *x509.Certificate, s scheme, h
 		all = append(all, attribute{oid, [][]byte{der}})
 		return nil
 	}
+
 	err := add(oidContentType, func(b *cryptobyte.Builder) { b.AddASN1ObjectIdentifier(frame.ContentType) })
 	if err == nil {
 		err = add(oidMessageDigest, func(b *cryptobyte.Builder) { b.AddASN1OctetString(frame.Digest) })
@@ -90,11 +95,13 @@ func signedAttributes(frame *artefact.CMS, signer *x509.Certificate, s scheme, h
 	if err == nil && s.isMLDSA() {
 		err = add(oidProtection, func(b *cryptobyte.Builder) { addProtection(b, s, hash) })
 	}
+
 	for _, a := range frame.Attributes {
 		if err == nil {
 			err = add(a.Type, func(b *cryptobyte.Builder) { addRaw(b, a.Value) })
 		}
 	}
+
 	return all, err
 }
 
@@ -148,6 +155,7 @@ func (d *Draft) Finish(value []byte) (*Signature, error) { return d.FinishVerifi
 func (d *Draft) FinishVerified(value []byte, by crypto.PublicKey) (*Signature, error) {
 	s := &Signature{SignedData: d.signed, stamp: stampOf(d.frame)}
 	s.Value = slices.Clone(value)
+
 	verify := func(key crypto.PublicKey, hash crypto.Hash, digest, value []byte) error {
 		if ec, ok := key.(*ecdsa.PublicKey); ok && ec.Equal(by) {
 			return nil
@@ -157,6 +165,7 @@ func (d *Draft) FinishVerified(value []byte, by crypto.PublicKey) (*Signature, e
 	if _, err := s.verifyWith(d.frame, verify); err != nil {
 		return nil, fmt.Errorf("reading back the signature: %w", err)
 	}
+
 	return s, nil
 }
 
@@ -181,12 +190,14 @@ func encodeAttributes(t tag.Tag, all []attribute) ([]byte, error) {
 			b.AddASN1ObjectIdentifier(a.oid)
 			addSet(b, tag.SET, a.values)
 		})
+
 		der, err := b.Bytes()
 		if err != nil {
 			return nil, err
 		}
 		encoded = append(encoded, der)
 	}
+
 	var b cryptobyte.Builder
 	addSet(&b, t, encoded)
 	return b.Bytes()

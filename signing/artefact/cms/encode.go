@@ -18,17 +18,20 @@ func (s *Signature) DER() ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	// Attributes that were signed appear in SignerInfo with another tag (§5.4).
 	var signed []byte
 	if s.set != nil {
 		signed = append([]byte{byte(explicit0)}, s.set[1:]...)
 	}
+
 	var certificates [][]byte
 	for _, c := range s.Chain {
 		if !s.silent {
 			certificates = append(certificates, c.Raw)
 		}
 	}
+
 	var b cryptobyte.Builder
 	b.AddASN1(tag.SEQUENCE, func(b *cryptobyte.Builder) {
 		b.AddASN1ObjectIdentifier(oidSignedData)
@@ -36,15 +39,18 @@ func (s *Signature) DER() ([]byte, error) {
 			b.AddASN1(tag.SEQUENCE, func(b *cryptobyte.Builder) { // SignedData, §5.1
 				b.AddASN1Int64(s.version())
 				b.AddASN1(tag.SET, s.addHash)
+
 				b.AddASN1(tag.SEQUENCE, func(b *cryptobyte.Builder) { // EncapsulatedContentInfo, §5.2
 					b.AddASN1ObjectIdentifier(s.ContentType)
 					if s.Content != nil {
 						b.AddASN1(explicit0, func(b *cryptobyte.Builder) { b.AddBytes(s.Content) })
 					}
 				})
+
 				if len(certificates) > 0 {
 					addSet(b, explicit0, certificates)
 				}
+
 				b.AddASN1(tag.SET, func(b *cryptobyte.Builder) {
 					b.AddASN1(tag.SEQUENCE, func(b *cryptobyte.Builder) { // SignerInfo, §5.3
 						b.AddASN1Int64(1)
@@ -52,6 +58,7 @@ func (s *Signature) DER() ([]byte, error) {
 							b.AddBytes(s.Chain[0].RawIssuer)
 							b.AddASN1BigInt(s.Chain[0].SerialNumber)
 						})
+
 						s.addHash(b)
 						b.AddBytes(signed)
 						addAlgorithm(b, s.scheme.oid(s.Hash), s.scheme == pkcs1)
@@ -64,6 +71,7 @@ func (s *Signature) DER() ([]byte, error) {
 			})
 		})
 	})
+
 	return b.Bytes()
 }
 

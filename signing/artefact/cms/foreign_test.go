@@ -28,6 +28,7 @@ func TestOrderOfAttributes(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	sign := func(message []byte) []byte {
 		value, err := crypto.SignMessage(s.Key, rand.Reader, message, crypto.SHA256)
 		if err != nil {
@@ -35,21 +36,25 @@ func TestOrderOfAttributes(t *testing.T) {
 		}
 		return value
 	}
+
 	ordered := draft.Message()
 	var set, first, second cryptobyte.String
 	if in := cryptobyte.String(ordered); !in.ReadASN1(&set, tag.SET) || !set.ReadASN1Element(&first, tag.SEQUENCE) ||
 		!set.ReadASN1Element(&second, tag.SEQUENCE) {
 		t.Fatal("no attributes")
 	}
+
 	swapped := bytes.Replace(ordered, append(bytes.Clone(first), second...), append(bytes.Clone(second), first...), 1)
 	signed, err := draft.Finish(sign(ordered))
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	der, err := signed.DER()
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	der = bytes.Replace(der, ordered[1:], swapped[1:], 1) // in the signature they have another tag
 	der = bytes.Replace(der, signed.Value, sign(swapped), 1)
 	if _, err := cms.Parse(der); !errors.Is(err, artefact.ErrMalformed) || !strings.Contains(err.Error(), "order") {
@@ -64,6 +69,7 @@ func TestLargeExponent(t *testing.T) {
 	softsigner.Must(t, "", "openssl", "genpkey", "-algorithm", "RSA", "-pkeyopt", "rsa_keygen_bits:2048", "-pkeyopt",
 		"rsa_keygen_pubexp:1099511627777", "-out", key)
 	softsigner.Must(t, "", "openssl", "req", "-x509", "-key", key, "-subj", "/CN=Card", "-out", cert)
+
 	for md, hash := range artefact.Hashes {
 		for _, pss := range []bool{false, true} {
 			args := []string{
@@ -72,11 +78,13 @@ func TestLargeExponent(t *testing.T) {
 			if pss {
 				args = append(args, "-keyopt", "rsa_padding_mode:pss")
 			}
+
 			softsigner.Must(t, "", "openssl", args...)
 			der, err := os.ReadFile(sig)
 			if err != nil {
 				t.Fatal(err)
 			}
+
 			signed, err := cms.Parse(der)
 			if err != nil {
 				t.Fatal(err)
@@ -85,6 +93,7 @@ func TestLargeExponent(t *testing.T) {
 			if pss && !errors.Is(err, artefact.ErrUnsupported) || !pss && err != nil {
 				t.Errorf("%s, PSS %v: %v", md, pss, err)
 			}
+
 			for _, at := range []int{0, 100, len(signed.Value) - 1} {
 				signed.Value[at] ^= 1
 				if _, err := signed.Verify(frame(t, hash, false)); err == nil {
@@ -110,10 +119,12 @@ func TestStrangeAttributes(t *testing.T) {
 			}
 			f.Stamp = append(f.Stamp, n)
 		}
+
 		draft, err := cms.New(f, crypto.SHA256, s.Chain, time.Now())
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		value, err := crypto.SignMessage(s.Key, rand.Reader, draft.Message(), crypto.SHA256)
 		if err != nil {
 			t.Fatal(err)
@@ -122,15 +133,18 @@ func TestStrangeAttributes(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		hidden, err := asn1.Marshal(make([]byte, 800))
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		signed.Stamp(hidden)
 		der, err := signed.DER()
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		found, err := cms.Parse(der)
 		if err != nil {
 			t.Fatal(err)

@@ -50,6 +50,7 @@ func (s *SignedData) checkProtection() error {
 	if !ok || err != nil {
 		return err
 	}
+
 	var body, digest, signature cryptobyte.String
 	var digestOID, schemeOID asn1.ObjectIdentifier
 	if !value.ReadASN1(&body, tag.SEQUENCE) || !body.ReadASN1(&digest, tag.SEQUENCE) || !digest.ReadASN1ObjectIdentifier(&digestOID) ||
@@ -59,5 +60,6 @@ func (s *SignedData) checkProtection() error {
 	if !digestOID.Equal(HashOID(s.Hash)) || !schemeOID.Equal(s.scheme.oid(s.Hash)) {
 		return tampered("signed attributes name other algorithms than the signature")
 	}
+
 	return nil
 }

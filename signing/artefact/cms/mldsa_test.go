@@ -39,6 +39,7 @@ func TestMLDSAHashes(t *testing.T) {
 				}
 				continue
 			}
+
 			_, err := cms.New(f, hash, s.Chain, time.Time{})
 			if !errors.Is(err, artefact.ErrStatement) || !strings.Contains(err.Error(), "with sha512") {
 				t.Errorf("%s, %s: %v", algorithm, name, err)
@@ -62,6 +63,7 @@ func TestMLDSAChanged(t *testing.T) {
 			t.Errorf("%s: %v", says, err)
 		}
 	}
+
 	// A signature over a digest is not one over the content.
 	value, err := s.Key.Sign(nil, f.Digest, crypto.Hash(0))
 	if err != nil {

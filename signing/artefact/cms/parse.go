@@ -33,9 +33,11 @@ func Parse(der []byte) (*SignedData, error) {
 	} else if !rest.ReadAnyASN1Element((*cryptobyte.String)(&der), new(tag.Tag)) {
 		return nil, malformed("not DER; a signature is a ContentInfo in DER or BER (RFC 5652 §3)")
 	}
+
 	if len(bytes.TrimLeft(rest, "\x00")) > 0 {
 		return nil, malformed("unsigned data follows it; only zero padding is allowed")
 	}
+
 	var info, signed, encap, signers cryptobyte.String
 	var kind asn1.ObjectIdentifier
 	outer := cryptobyte.String(der)
@@ -43,15 +45,18 @@ func Parse(der []byte) (*SignedData, error) {
 		!info.ReadASN1(&info, explicit0) || !info.ReadASN1(&signed, tag.SEQUENCE) {
 		return nil, malformed("not a SignedData (RFC 5652 §5.1)")
 	}
+
 	s := &SignedData{Raw: raw[:len(raw)-len(rest)]}
 	if !signed.SkipASN1(tag.INTEGER) || !signed.SkipASN1(tag.SET) || !signed.ReadASN1(&encap, tag.SEQUENCE) || !s.readContent(encap) {
 		return nil, malformed("content cannot be read (RFC 5652 §5.2)")
 	}
+
 	var certificates cryptobyte.String
 	if !signed.ReadOptionalASN1(&certificates, nil, explicit0) || !signed.SkipOptionalASN1(explicit1) ||
 		!signed.ReadASN1(&signers, tag.SET) || !signed.Empty() {
 		return nil, malformed("certificates or signers cannot be read (RFC 5652 §5.1)")
 	}
+
 	var signer cryptobyte.String
 	if !signers.ReadASN1(&signer, tag.SEQUENCE) {
 		return nil, malformed("there is no signer")
@@ -59,6 +64,7 @@ func Parse(der []byte) (*SignedData, error) {
 	if !signers.Empty() {
 		return nil, fmt.Errorf("%w: signature has several signers; one is allowed", artefact.ErrUnsupported)
 	}
+
 	return s, s.readSigner(signer, readCertificates(certificates))
 }
 
@@ -69,6 +75,7 @@ func (s *SignedData) readContent(encap cryptobyte.String) bool {
 	if encap.Empty() {
 		return true
 	}
+
 	var content, value cryptobyte.String
 	if !encap.ReadASN1(&content, explicit0) || !content.ReadAnyASN1Element(&value, new(tag.Tag)) {
 		return false
@@ -89,6 +96,7 @@ func readCertificates(set cryptobyte.String) []*x509.Certificate {
 			all = append(all, c)
 		}
 	}
+
 	return all
 }
 
@@ -97,6 +105,7 @@ func (s *SignedData) readSigner(info cryptobyte.String, certificates []*x509.Cer
 	var sid, digest, algorithm, set, value cryptobyte.String
 	var sidTag tag.Tag
 	var digestOID, schemeOID asn1.ObjectIdentifier
+
 	var signed bool
 	if !info.SkipASN1(tag.INTEGER) || !info.ReadAnyASN1(&sid, &sidTag) ||
 		!info.ReadASN1(&digest, tag.SEQUENCE) || !digest.ReadASN1ObjectIdentifier(&digestOID) ||
@@ -105,6 +114,7 @@ func (s *SignedData) readSigner(info cryptobyte.String, certificates []*x509.Cer
 		!info.ReadASN1(&value, tag.OCTET_STRING) {
 		return malformed("SignerInfo cannot be read (RFC 5652 §5.3)")
 	}
+
 	var err error
 	if s.Hash, err = HashOf(digestOID); err != nil {
 		return err
@@ -115,6 +125,7 @@ func (s *SignedData) readSigner(info cryptobyte.String, certificates []*x509.Cer
 	if s.scheme.isMLDSA() && !algorithm.Empty() {
 		return malformed("its algorithm has parameters, which ML-DSA must not have (RFC 9882 §3.3)")
 	}
+
 	s.Value = value
 	if signed {
 		// What was signed has the tag of SET OF, whatever its order (§5.4).
@@ -129,6 +140,7 @@ func (s *SignedData) readSigner(info cryptobyte.String, certificates []*x509.Cer
 				"its signed attributes are not in DER order, which makes verifiers see different bytes (RFC 5652 §5.3)")
 		}
 	}
+
 	var unsigned cryptobyte.String
 	if !info.ReadOptionalASN1(&unsigned, nil, explicit1) || !info.Empty() {
 		return malformed("unsigned attributes cannot be read (RFC 5652 §5.3)")
@@ -136,6 +148,7 @@ func (s *SignedData) readSigner(info cryptobyte.String, certificates []*x509.Cer
 	if s.unsigned, err = readAttributes(unsigned); err != nil {
 		return err
 	}
+
 	at := slices.IndexFunc(certificates, func(c *x509.Certificate) bool { return identifies(sid, sidTag, c) })
 	if at < 0 {
 		return fmt.Errorf("%w: signature: %w", artefact.ErrMalformed, ErrNoSigner)
@@ -163,6 +176,7 @@ func readAttributes(set cryptobyte.String) ([]attribute, error) {
 		if !set.ReadASN1(&one, tag.SEQUENCE) || !one.ReadASN1ObjectIdentifier(&a.oid) || !one.ReadASN1(&values, tag.SET) || !one.Empty() {
 			return nil, malformed("an attribute cannot be read (RFC 5652 §5.3)")
 		}
+
 		for !values.Empty() {
 			var v cryptobyte.String
 			if !values.ReadAnyASN1Element(&v, new(tag.Tag)) {
@@ -170,8 +184,10 @@ func readAttributes(set cryptobyte.String) ([]attribute, error) {
 			}
 			a.values = append(a.values, v)
 		}
+
 		all = append(all, a)
 	}
+
 	return all, nil
 }
 

@@ -25,6 +25,7 @@ func Plain(signer *x509.Certificate, hash crypto.Hash, digest, value []byte) (*S
 	if err := scheme.verify(signer.PublicKey, hash, digest, value); err != nil {
 		return nil, tampered("%w", err)
 	}
+
 	return &Signature{
 		silent: true,
 		SignedData: SignedData{

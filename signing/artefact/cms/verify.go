@@ -35,16 +35,19 @@ func (s *SignedData) verifyWith(frame *artefact.CMS, verify func(crypto.PublicKe
 	if frame.Content != nil && !bytes.Equal(frame.Content, s.Content) {
 		return nil, tampered("signature content does not match the file")
 	}
+
 	if s.Content != nil {
 		if sum, ok := contentDigest(s.Content, s.Hash); !ok || !bytes.Equal(sum, frame.Digest) {
 			return nil, tampered("the digest of the signature's content differs")
 		}
 	}
+
 	// 2. The signed attributes are about this content, or the signature covers it directly.
 	covered, err := s.covered(frame)
 	if err != nil {
 		return nil, err
 	}
+
 	// 3. The signature is by the key of its certificate.
 	signer := &Signer{Certificate: s.Chain[0]}
 	if err := verify(signer.Certificate.PublicKey, s.Hash, covered, s.Value); errors.Is(err, errExponent) {
@@ -52,12 +55,14 @@ func (s *SignedData) verifyWith(frame *artefact.CMS, verify func(crypto.PublicKe
 	} else if err != nil {
 		return nil, tampered("%w", err)
 	}
+
 	if signer.Bound, err = s.checkBinding(); err != nil {
 		return nil, err
 	}
 	if signer.Time, err = s.signingTime(); err != nil {
 		return nil, err
 	}
+
 	signer.Stamps = s.Unsigned(stampOf(frame))
 	return signer, nil
 }
@@ -71,12 +76,14 @@ func (s *SignedData) covered(frame *artefact.CMS) ([]byte, error) {
 		}
 		return frame.Digest, nil
 	}
+
 	if err := s.checkAttributes(frame); err != nil {
 		return nil, err
 	}
 	if s.scheme.isMLDSA() {
 		return s.set, s.checkProtection()
 	}
+
 	return sum(s.Hash, s.set), nil
 }
 
@@ -102,6 +109,7 @@ func (s *SignedData) checkAttributes(frame *artefact.CMS) error {
 	if !ok || !value.ReadASN1ObjectIdentifier(&kind) || !kind.Equal(frame.ContentType) {
 		return tampered("signed attributes are for another content type")
 	}
+
 	var digest cryptobyte.String
 	value, ok, err = s.singleValue(oidMessageDigest)
 	if err != nil {
@@ -110,6 +118,7 @@ func (s *SignedData) checkAttributes(frame *artefact.CMS) error {
 	if !ok || !value.ReadASN1(&digest, tag.OCTET_STRING) || !bytes.Equal(digest, frame.Digest) {
 		return tampered("the signed digest differs from that of the file")
 	}
+
 	return nil
 }
 
@@ -123,12 +132,14 @@ func (s *SignedData) checkBinding() (bool, error) {
 	if err != nil {
 		return false, err
 	}
+
 	var list, first, algorithm, digest cryptobyte.String
 	var named bool
 	if !value.ReadASN1(&list, tag.SEQUENCE) || !list.ReadASN1(&list, tag.SEQUENCE) || !list.ReadASN1(&first, tag.SEQUENCE) ||
 		!first.ReadOptionalASN1(&algorithm, &named, tag.SEQUENCE) || !first.ReadASN1(&digest, tag.OCTET_STRING) {
 		return false, malformed("SigningCertificateV2 cannot be read (RFC 5035 §3)")
 	}
+
 	h := crypto.SHA256
 	if named {
 		var oid asn1.ObjectIdentifier
@@ -139,9 +150,11 @@ func (s *SignedData) checkBinding() (bool, error) {
 			return false, err
 		}
 	}
+
 	if !bytes.Equal(digest, sum(h, s.Chain[0].Raw)) {
 		return false, tampered("signature is bound to another certificate")
 	}
+
 	return true, nil
 }
 
@@ -152,6 +165,7 @@ func (s *SignedData) checkBindingV1() (bool, error) {
 	if !ok || err != nil {
 		return false, err
 	}
+
 	var list, first, digest cryptobyte.String
 	if !value.ReadASN1(&list, tag.SEQUENCE) || !list.ReadASN1(&list, tag.SEQUENCE) || !list.ReadASN1(&first, tag.SEQUENCE) ||
 		!first.ReadASN1(&digest, tag.OCTET_STRING) {
@@ -160,6 +174,7 @@ func (s *SignedData) checkBindingV1() (bool, error) {
 	if own := sha1.Sum(s.Chain[0].Raw); !bytes.Equal(digest, own[:]) {
 		return false, tampered("signature is bound to another certificate")
 	}
+
 	return true, nil
 }
 
@@ -169,6 +184,7 @@ func (s *SignedData) signingTime() (t time.Time, err error) {
 	if !ok || err != nil {
 		return t, err
 	}
+
 	read := value.ReadASN1GeneralizedTime // from 2050 on
 	if value.PeekASN1Tag(tag.UTCTime) {
 		read = value.ReadASN1UTCTime
@@ -176,6 +192,7 @@ func (s *SignedData) signingTime() (t time.Time, err error) {
 	if !read(&t) {
 		return t, malformed("signing-time is not a valid time (RFC 5652 §11.3)")
 	}
+
 	return t, nil
 }
 

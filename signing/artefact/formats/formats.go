@@ -54,14 +54,17 @@ func Detect(f *os.File) (artefact.Format, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	for _, one := range all {
 		if one.Detect(head, filepath.Base(f.Name())) {
 			return one, nil
 		}
 	}
+
 	if kmod.IsSigned(f) {
 		return kmod.Format{}, nil
 	}
+
 	return cms.Document{}, nil
 }
 

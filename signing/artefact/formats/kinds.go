@@ -94,9 +94,11 @@ func ToSign(f *os.File) (artefact.Format, error) {
 	if said := ByName(Implied(f.Name())); said != nil {
 		return said, nil
 	}
+
 	if of.Name() == (text.XML{}).Name() {
 		of = cms.Document{}
 	}
+
 	return of, nil
 }
 
@@ -109,15 +111,18 @@ func Nameless(f *os.File, signs []string) (artefact.Format, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	of, err := Detect(f)
 	if err != nil {
 		return nil, err
 	}
+
 	can := func(format string) bool { return slices.Contains(signs, format) }
 	isXML := of.Name() == (text.XML{}).Name()
 	if of.Name() != (cms.Document{}).Name() && !isXML {
 		return of, nil
 	}
+
 	switch {
 	case bytes.HasPrefix(head, []byte("PK\x03\x04")) && jar.HasManifest(f):
 		return jar.JAR, nil
@@ -130,6 +135,7 @@ func Nameless(f *os.File, signs []string) (artefact.Format, error) {
 	case can("powershell") && authenticode.LooksLikeScript(head):
 		return nil, fmt.Errorf("%w: it looks like a PowerShell script", ErrNameless)
 	}
+
 	return cms.Document{}, nil
 }
 

@@ -13,20 +13,24 @@ import (
 
 func open(t *testing.T, name, content string) *os.File {
 	t.Helper()
+
 	path := filepath.Join(t.TempDir(), name)
 	if err := os.WriteFile(path, []byte(content), 0o600); err != nil {
 		t.Fatal(err)
 	}
+
 	f, err := os.Open(path)
 	if err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { f.Close() })
+
 	return f
 }
 
 func archive(t *testing.T, names ...string) string {
 	t.Helper()
+
 	var b bytes.Buffer
 	z := zip.NewWriter(&b)
 	for _, name := range names {
@@ -34,9 +38,11 @@ func archive(t *testing.T, names ...string) string {
 			t.Fatal(err)
 		}
 	}
+
 	if err := z.Close(); err != nil {
 		t.Fatal(err)
 	}
+
 	return b.String()
 }
 
@@ -71,6 +77,7 @@ func TestNameless(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	for what, c := range map[string]struct {
 		content string
 		signs   []string

@@ -65,12 +65,14 @@ func openArchive(f *os.File, size int64) (*archive, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	a := &archive{f: f, comment: end[endRecord:]}
 	rest := directory.bytes
 	for range count {
 		if len(rest) < directoryRecord || !bytes.HasPrefix(rest, []byte("PK\x01\x02")) {
 			return nil, malformed("the directory has fewer than its %d entries", count)
 		}
+
 		name := int(le.Uint16(rest[atNameLength:]))
 		length := directoryRecord + name + int(le.Uint16(rest[atNameLength+2:])) + int(le.Uint16(rest[atNameLength+4:]))
 		if length > len(rest) {
@@ -80,9 +82,11 @@ func openArchive(f *os.File, size int64) (*archive, error) {
 			&entry{name: string(rest[directoryRecord:][:name]), record: rest[:length], start: int64(le.Uint32(rest[atOffset:]))})
 		rest = rest[length:]
 	}
+
 	if len(rest) > 0 {
 		return nil, malformed("the directory has more than its %d entries", count)
 	}
+
 	return a, a.check(directory.start)
 }
 
@@ -97,6 +101,7 @@ func findDirectory(f *os.File, size int64) (d directory, count int, end []byte, 
 	if _, err := f.ReadAt(tail, size-int64(len(tail))); err != nil || size > maxArchive {
 		return d, 0, nil, malformed("it cannot be read, or is larger than 4 GiB")
 	}
+
 	signature := []byte("PK\x05\x06")
 	at := bytes.LastIndex(tail, signature)
 	if at < 0 || len(tail)-at < endRecord || len(tail)-at != endRecord+int(le.Uint16(tail[at+20:])) {
@@ -107,6 +112,7 @@ func findDirectory(f *os.File, size int64) (d directory, count int, end []byte, 
 	count = int(le.Uint16(end[10:]))
 	length := int64(le.Uint32(end[12:]))
 	d.start = int64(le.Uint32(end[16:]))
+
 	if hasRivalEnd(tail, signature, at) {
 		return d, 0, nil, malformed("it has two end of central directory records, so readers would find different files")
 	}
@@ -117,11 +123,13 @@ func findDirectory(f *os.File, size int64) (d directory, count int, end []byte, 
 	if n := size - int64(len(end)) - length - d.start; n > 0 && startsAt(f, n) {
 		return d, 0, nil, launcherError(n)
 	}
+
 	if d.start+length != size-int64(len(end)) {
 		return d, 0, nil, malformed(
 			"the directory has %d bytes at %d, which is not right before its end: there is extra data before the archive or within it",
 			length, d.start)
 	}
+
 	d.bytes = make([]byte, length)
 	_, err = f.ReadAt(d.bytes, d.start)
 	return d, count, end, err
@@ -162,10 +170,12 @@ func (a *archive) check(end int64) error {
 		if err := checkName(e.name, names); err != nil {
 			return err
 		}
+
 		e.end = end
 		if i+1 < len(a.entries) {
 			e.end = a.entries[i+1].start
 		}
+
 		if e.start != next && i == 0 {
 			return launcherError(e.start)
 		}
@@ -175,15 +185,18 @@ func (a *archive) check(end int64) error {
 		if err := a.checkLocal(e); err != nil {
 			return fmt.Errorf("%w (file %q)", err, e.name)
 		}
+
 		next = e.end
 		total += e.size()
 	}
+
 	if next != end {
 		return malformed("it has no files, but has %d bytes", end)
 	}
 	if limit := maxRatio*end + freeSize; total > limit {
 		return malformed("its files have %d bytes, unpacked from %d: this looks like a zip bomb", total, end)
 	}
+
 	return nil
 }
 
@@ -203,18 +216,22 @@ func checkName(name string, seen map[string]bool) error {
 		}
 		key = upper
 	}
+
 	if seen[key] {
 		return malformed("two files have the name %q", name)
 	}
+
 	seen[key] = true
 	for part := range strings.SplitSeq(strings.TrimSuffix(name, "/"), "/") {
 		if part == "" || part == "." || part == ".." {
 			return malformed("file name %q points outside the archive; use names relative to the archive, without . and ..", name)
 		}
 	}
+
 	if !utf8.ValidString(name) || strings.ContainsFunc(name, func(r rune) bool { return r < ' ' || r == '\\' || r == 0x7f }) {
 		return malformed("file name %q has control characters or backslashes, or is not UTF-8", name)
 	}
+
 	return nil
 }
 
@@ -227,6 +244,7 @@ func (a *archive) checkLocal(e *entry) error {
 	if method == store && e.size() != e.compressed() || strings.HasSuffix(e.name, "/") && e.size() != 0 {
 		return malformed("sizes do not agree")
 	}
+
 	h := make([]byte, localRecord+len(e.name))
 	if _, err := a.f.ReadAt(h, e.start); err != nil || !bytes.HasPrefix(h, []byte("PK\x03\x04")) {
 		return malformed("there is no header at byte %d", e.start)
@@ -235,6 +253,7 @@ func (a *archive) checkLocal(e *entry) error {
 	if int(le.Uint16(h[26:])) != len(e.name) || string(h[localRecord:]) != e.name || !bytes.Equal(h[6:10], e.record[atFlags:atFlags+4]) {
 		return malformed("its header and the directory do not agree")
 	}
+
 	sizes := e.record[atCRC : atCRC+12] // checksum, size packed and unpacked
 	behind := e.end - e.data - e.compressed()
 	if flags&flagDescriptor == 0 {
@@ -246,6 +265,7 @@ func (a *archive) checkLocal(e *entry) error {
 	if behind != 12 && behind != 16 {
 		return malformed("%d bytes follow it that belong to no file", behind)
 	}
+
 	descriptor := make([]byte, behind)
 	if _, err := a.f.ReadAt(descriptor, e.end-behind); err != nil {
 		return err
@@ -256,6 +276,7 @@ func (a *archive) checkLocal(e *entry) error {
 	if local := h[14:26]; !bytes.Equal(local, sizes) && len(bytes.Trim(local, "\x00")) > 0 {
 		return malformed("its header and the directory do not agree on its size")
 	}
+
 	return nil
 }
 

@@ -20,6 +20,7 @@ var le = binary.LittleEndian
 // pack makes an archive of files by their names, in order; contents follow names.
 func pack(t testing.TB, files ...string) []byte {
 	t.Helper()
+
 	var b bytes.Buffer
 	w := zip.NewWriter(&b)
 	for i := 0; i < len(files); i += 2 {
@@ -31,9 +32,11 @@ func pack(t testing.TB, files ...string) []byte {
 			t.Fatal(err)
 		}
 	}
+
 	if err := w.Close(); err != nil {
 		t.Fatal(err)
 	}
+
 	return b.Bytes()
 }
 
@@ -102,16 +105,20 @@ func FuzzArchive(f *testing.F) {
 	if err != nil {
 		f.Fatal(err)
 	}
+
 	f.Add(plain)
 	f.Add(signed)
+
 	f.Fuzz(func(t *testing.T, b []byte) {
 		if err := os.WriteFile(path, b, 0o600); err != nil {
 			t.Fatal(err)
 		}
+
 		_, _ = signatures(t, path)
 		if prepare(t, path, artefact.Options{}) != nil {
 			return
 		}
+
 		s.Sign(t, jar.JAR, path, path+".signed", artefact.Options{}, false)
 		if _, err := signatures(t, path+".signed"); err != nil {
 			t.Errorf("signed archive: %v", err)

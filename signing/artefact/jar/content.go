@@ -67,6 +67,7 @@ func readContent(a *archive) (*content, error) {
 			blocks[stem] = e
 		}
 	}
+
 	for _, e := range a.entries { // in their order
 		if stem, _, _ := signatureFile(e.name); files[stem] == e {
 			if blocks[stem] == nil {
@@ -75,10 +76,12 @@ func readContent(a *archive) (*content, error) {
 			c.signers = append(c.signers, &signer{e, blocks[stem]})
 		}
 	}
+
 	if len(c.signers) != len(blocks) || len(c.signers) > maxSigners || len(blocks) > 0 && c.manifest == nil {
 		return nil, malformed("%d signatures cover %d signature files, with at most %d and a manifest allowed",
 			len(blocks), len(c.signers), maxSigners)
 	}
+
 	return c, nil
 }
 
@@ -94,6 +97,7 @@ func (c *content) checkDigests(e *entry, s *section, h crypto.Hash) error {
 		return fmt.Errorf("%w: manifest: %q has the attribute Magic, which requires a different hashing method",
 			artefact.ErrUnsupported, e.name)
 	}
+
 	running := map[crypto.Hash]hash.Hash{}
 	var all []io.Writer
 	for known, name := range hashNames {
@@ -102,12 +106,14 @@ func (c *content) checkDigests(e *entry, s *section, h crypto.Hash) error {
 			all = append(all, running[known])
 		}
 	}
+
 	if len(all) == 0 {
 		return fmt.Errorf("%w: %q has no digest in the manifest using SHA-256 or better", artefact.ErrTampered, e.name)
 	}
 	if err := c.unpack(e, io.MultiWriter(all...)); err != nil {
 		return err
 	}
+
 	for known, sum := range running {
 		value := base64.StdEncoding.EncodeToString(sum.Sum(nil))
 		switch stated := s.attributes[attributeOf(hashNames[known])]; {
@@ -117,6 +123,7 @@ func (c *content) checkDigests(e *entry, s *section, h crypto.Hash) error {
 			return fmt.Errorf("%w: %q does not match its digest in the manifest", artefact.ErrTampered, e.name)
 		}
 	}
+
 	return nil
 }
 

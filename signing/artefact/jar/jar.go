@@ -46,6 +46,7 @@ func (format) Prepare(f *os.File, o artefact.Options) (artefact.Prepared, error)
 	if o.Hash == 0 {
 		o.Hash = crypto.SHA256
 	}
+
 	signer := "SIGNER"
 	for field, value := range o.Fields {
 		signer = value
@@ -54,14 +55,17 @@ func (format) Prepare(f *os.File, o artefact.Options) (artefact.Prepared, error)
 				artefact.ErrUnsupported, field, value)
 		}
 	}
+
 	if hashNames[o.Hash] == "" || o.Detached || o.Reserve != 0 {
 		return nil, fmt.Errorf("%w: jar is signed with SHA-256, SHA-384 or SHA-512, within the file and without reserved space",
 			artefact.ErrUnsupported)
 	}
+
 	c, err := contentOf(f)
 	if err != nil {
 		return nil, err
 	}
+
 	// Compute both hashes concurrently, so a large file takes only as long as one.
 	p := &prepared{content: c, signer: signer, statement: artefact.Statement{Format: name, Hash: artefact.HashName(o.Hash)}}
 	identified := make(chan error, 1)
@@ -70,10 +74,12 @@ func (format) Prepare(f *os.File, o artefact.Options) (artefact.Prepared, error)
 		p.statement.Artefact, p.statement.Size, err = artefact.Identify(f)
 		identified <- err
 	}()
+
 	err = c.complete(signer, o.Hash)
 	if err := errors.Join(err, <-identified); err != nil {
 		return nil, err
 	}
+
 	p.file = c.manifest.signatureFile(o.Hash)
 	h := o.Hash.New()
 	h.Write(p.file)
@@ -88,6 +94,7 @@ func (c *content) complete(signer string, h crypto.Hash) error {
 		first.set("Manifest-Version", "1.0")
 		c.manifest = &manifest{sections: []*section{first}, byName: map[string]*section{"": first}}
 	}
+
 	before := c.manifest.text()
 	for _, e := range c.entries {
 		if signed(e) {
@@ -96,12 +103,14 @@ func (c *content) complete(signer string, h crypto.Hash) error {
 			}
 		}
 	}
+
 	for _, s := range c.manifest.sections {
 		s.surplus = ""
 		if s.end == "" {
 			s.end = "\r\n"
 		}
 	}
+
 	for _, s := range c.signers {
 		if stem, _, _ := signatureFile(s.file.name); stem != signer && !bytes.Equal(before, c.manifest.text()) {
 			return fmt.Errorf(
@@ -109,6 +118,7 @@ func (c *content) complete(signer string, h crypto.Hash) error {
 					"use that signature's hash, or remove it first", artefact.ErrUnsupported, s.file.name, hashNames[h])
 		}
 	}
+
 	return nil
 }
 
@@ -155,5 +165,6 @@ func (m *manifest) signatureFile(h crypto.Hash) []byte {
 		b = appendAttribute(b, by, digest(h, s.text()))
 		b = append(b, "\r\n"...)
 	}
+
 	return b
 }

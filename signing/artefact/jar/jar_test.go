@@ -40,22 +40,26 @@ func archive(t testing.TB) string {
 // take longer than all the rest.
 func trust(t testing.TB, s *softsigner.Signer) string {
 	t.Helper()
+
 	b := []byte("\xfe\xed\xfe\xed\x00\x00\x00\x02\x00\x00\x00\x02")
 	for i, c := range []*x509.Certificate{s.Root, s.Chain[0]} {
 		b = append(b, 0, 0, 0, 2, 0, 1, 'a'+byte(i)) // trusted certificate, its alias
 		b = append(binary.BigEndian.AppendUint64(b, 0), "\x00\x05X.509"...)
 		b = append(binary.BigEndian.AppendUint32(b, uint32(len(c.Raw))), c.Raw...)
 	}
+
 	h := sha1.New()
 	for _, c := range "changeit" {
 		h.Write([]byte{0, byte(c)})
 	}
+
 	h.Write([]byte("Mighty Aphrodite"))
 	h.Write(b)
 	store := filepath.Join(t.TempDir(), "trust.jks")
 	if err := os.WriteFile(store, h.Sum(b), 0o600); err != nil {
 		t.Fatal(err)
 	}
+
 	return store
 }
 
@@ -69,11 +73,13 @@ func jarsigner(t testing.TB, store, path string) (string, error) {
 
 func signatures(t testing.TB, path string) ([]*cms.Signer, error) {
 	t.Helper()
+
 	f, err := os.Open(path)
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer f.Close()
+
 	found, err := jar.JAR.Signatures(f, nil)
 	var signers []*cms.Signer
 	for _, s := range found {
@@ -86,6 +92,7 @@ func signatures(t testing.TB, path string) ([]*cms.Signer, error) {
 		err = errors.Join(err, bad)
 		signers = append(signers, signer)
 	}
+
 	return signers, err
 }
 
@@ -121,12 +128,14 @@ func TestJarsignerVerifies(t *testing.T) {
 // keepsFiles ensures that entries are the same bytes, packed data included.
 func keepsFiles(t *testing.T, before, after string) {
 	t.Helper()
+
 	read := func(path string) map[string]string {
 		z, err := zip.OpenReader(path)
 		if err != nil {
 			t.Fatal(err)
 		}
 		defer z.Close()
+
 		all := map[string]string{}
 		for _, f := range z.File {
 			r, err := f.OpenRaw()
@@ -139,14 +148,17 @@ func keepsFiles(t *testing.T, before, after string) {
 			}
 			all[f.Name] = f.Modified.String() + string(b)
 		}
+
 		return all
 	}
+
 	old, now := read(before), read(after)
 	for name, content := range old {
 		if now[name] != content && name != "META-INF/MANIFEST.MF" {
 			t.Errorf("%s changed", name)
 		}
 	}
+
 	if len(now) != len(old)+2 {
 		t.Errorf("%d files, before %d", len(now), len(old))
 	}
@@ -155,11 +167,13 @@ func keepsFiles(t *testing.T, before, after string) {
 // files returns names and contents of an archive, for [pack].
 func files(t testing.TB, path string) []string {
 	t.Helper()
+
 	z, err := zip.OpenReader(path)
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer z.Close()
+
 	var all []string
 	for _, f := range z.File {
 		r, err := f.Open()
@@ -172,6 +186,7 @@ func files(t testing.TB, path string) []string {
 		}
 		all = append(all, f.Name, string(content))
 	}
+
 	return all
 }
 
@@ -185,6 +200,7 @@ func TestSeveralSigners(t *testing.T) {
 	if signers, err := signatures(t, two); err != nil || len(signers) != 2 {
 		t.Errorf("two signers: %+v, %v", signers, err)
 	}
+
 	first.Sign(t, jar.JAR, two, three, artefact.Options{Fields: map[string]string{"name": "SECOND"}}, false)
 	if signers, err := signatures(t, three); err != nil || len(signers) != 2 || !signers[0].Certificate.Equal(signers[1].Certificate) {
 		t.Errorf("one of them replaced: %+v, %v", signers, err)
@@ -235,6 +251,7 @@ func TestReadsJarsigner(t *testing.T) {
 		if signers, err := signatures(t, path); err != nil || len(signers) != 1 {
 			t.Errorf("%s: %+v, %v", algorithm, signers, err)
 		}
+
 		later := write(t, pack(t, append(files(t, path), "later", "")...))
 		if _, err := signatures(t, later); !errors.Is(err, artefact.ErrTampered) {
 			t.Errorf("%s, a file more: %v", algorithm, err)

@@ -40,6 +40,7 @@ func parseManifest(text []byte) (*manifest, error) {
 		if strings.ContainsAny(line, "\r\x00") || !bytes.HasSuffix(raw, []byte("\n")) {
 			return nil, malformed("manifest: lines must end in CR LF or LF, the last one too")
 		}
+
 		if line == "" {
 			switch {
 			case s != nil:
@@ -51,6 +52,7 @@ func parseManifest(text []byte) (*manifest, error) {
 			}
 			continue
 		}
+
 		if s == nil {
 			s, last = &section{attributes: map[string]string{}}, ""
 			m.sections = append(m.sections, s)
@@ -60,6 +62,7 @@ func parseManifest(text []byte) (*manifest, error) {
 			s.attributes[last] += rest
 			continue
 		}
+
 		key, value, ok := strings.Cut(line, ": ")
 		last = strings.ToLower(key)
 		if _, twice := s.attributes[last]; !ok || twice || strings.ContainsFunc(key, notInKey) {
@@ -71,9 +74,11 @@ func parseManifest(text []byte) (*manifest, error) {
 		}
 		s.attributes[last] = value
 	}
+
 	if len(m.sections) == 0 {
 		return nil, malformed("manifest: it is empty")
 	}
+
 	for _, s := range m.sections {
 		s.name = s.attributes["name"]
 		if m.byName[s.name] != nil {
@@ -81,6 +86,7 @@ func parseManifest(text []byte) (*manifest, error) {
 		}
 		m.byName[s.name] = s
 	}
+
 	return m, nil
 }
 

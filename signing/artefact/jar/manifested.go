@@ -16,6 +16,7 @@ func HasManifest(f *os.File) bool {
 	if err != nil {
 		return false
 	}
+
 	found := false
 	for _, file := range z.File {
 		if file.Name == "AndroidManifest.xml" {
@@ -23,5 +24,6 @@ func HasManifest(f *os.File) bool {
 		}
 		found = found || file.Name == manifestName
 	}
+
 	return found
 }

@@ -23,10 +23,12 @@ func init() { os.Setenv("LC_ALL", "C.UTF-8") } // Java reads names of files by i
 // within packs files as they are: Spring Boot's loader reads libraries in place, application servers those of a WAR in an EAR.
 func within(t testing.TB, comment string, files ...string) string {
 	t.Helper()
+
 	var b bytes.Buffer
 	w := zip.NewWriter(&b)
 	for i := 0; i < len(files); i += 2 {
 		content := []byte(files[i+1])
+
 		// As the programs that build such archives do, without a data descriptor: Java 21 reads none after a file that is not
 		// compressed.
 		part, err := w.CreateRaw(&zip.FileHeader{
@@ -40,9 +42,11 @@ func within(t testing.TB, comment string, files ...string) string {
 			t.Fatal(err)
 		}
 	}
+
 	if err := errors.Join(w.SetComment(comment), w.Close()); err != nil {
 		t.Fatal(err)
 	}
+
 	return b.String()
 }
 
@@ -52,6 +56,7 @@ func TestArchivesWithin(t *testing.T) {
 	store, keys := trust(t, s), filepath.Join(t.TempDir(), "key.p12")
 	softsigner.Must(t, "", "openssl", "pkcs12", "-export", "-in", s.CertificateFile(t), "-inkey", s.KeyFile(t),
 		"-name", "key", "-passout", "pass:changeit", "-out", keys)
+
 	const manifest = "Manifest-Version: 1.0\r\n\r\n"
 	lib := within(t, "a library", "META-INF/MANIFEST.MF", manifest, "a.txt", "a")
 	war := within(t, "", "META-INF/MANIFEST.MF", manifest, "WEB-INF/lib/a.jar", lib, "WEB-INF/lib/b.jar", lib)
@@ -66,17 +71,20 @@ func TestArchivesWithin(t *testing.T) {
 		if err := os.WriteFile(plain, []byte(b), 0o600); err != nil {
 			t.Fatal(err)
 		}
+
 		ours, theirs := plain+".ours", plain+".theirs"
 		s.Sign(t, jar.JAR, plain, ours, artefact.Options{}, true)
 		if out, err := jarsigner(t, store, ours); err != nil || !strings.Contains(out, "jar verified.") {
 			t.Errorf("%s: %v\n%s", name, err, out)
 		}
+
 		softsigner.Must(t, "", "jarsigner", quick, "-keystore", keys, "-storepass", "changeit", "-signedjar", theirs, plain, "key")
 		for _, signed := range []string{ours, theirs} {
 			if signers, err := signatures(t, signed); err != nil || len(signers) != 1 {
 				t.Errorf("%s: %+v, %v", signed, signers, err)
 			}
 		}
+
 		changed := bytes.Replace(must(os.ReadFile(ours)), []byte("a.txta"), []byte("a.txtb"), 1)
 		if _, err := signatures(t, write(t, changed)); err == nil {
 			t.Errorf("%s: a change in an archive within is not noticed", name)
@@ -93,6 +101,7 @@ func TestProgramBefore(t *testing.T) {
 	at := len(script) + int(le.Uint32([]byte(archive[end+16:])))
 	le.PutUint32(shifted[len(script)+end+16:], uint32(at))
 	le.PutUint32(shifted[at+42:], uint32(len(script)))
+
 	for _, b := range [][]byte{[]byte(script + archive), shifted} {
 		err := prepare(t, write(t, b), artefact.Options{})
 		if !errors.Is(err, artefact.ErrMalformed) ||
@@ -105,25 +114,31 @@ func TestProgramBefore(t *testing.T) {
 // A file that was signed and is missing is reported, as by jarsigner: the signature stays valid, and Java runs what is left.
 func TestRemovedFile(t *testing.T) {
 	tier.Real(t)
+
 	s := softsigner.New(t, "P-256")
 	path := filepath.Join(t.TempDir(), "signed.jar")
 	s.Sign(t, jar.JAR, write(t, pack(t, "META-INF/MANIFEST.MF", "Manifest-Version: 1.0\r\n\r\nName: org/example/\r\nSealed: true\r\n\r\n",
 		"a.txt", "a", "b.txt", "b")), path, artefact.Options{}, false)
+
 	notes := func(b []byte) []string {
 		f, err := os.Open(write(t, b))
 		if err != nil {
 			t.Fatal(err)
 		}
 		defer f.Close()
+
 		found, err := jar.JAR.Signatures(f, nil)
 		if err != nil || len(found) != 1 || found[0].Err != nil {
 			t.Fatalf("%+v, %v", found, err)
 		}
+
 		return found[0].Notes
 	}
+
 	if n := notes(must(os.ReadFile(path))); len(n) > 0 {
 		t.Errorf("a whole archive: %q", n)
 	}
+
 	rest := files(t, path)
 	for i := 0; i < len(rest); i += 2 {
 		if rest[i] == "b.txt" {
@@ -131,6 +146,7 @@ func TestRemovedFile(t *testing.T) {
 			break
 		}
 	}
+
 	less := write(t, pack(t, rest...))
 	if n := notes(must(os.ReadFile(less))); len(n) != 1 || !strings.Contains(n[0], `"b.txt"`) {
 		t.Errorf("without b.txt: %q", n)

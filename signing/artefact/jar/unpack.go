@@ -17,6 +17,7 @@ func (a *archive) unpack(e *entry, w io.Writer) error {
 	if le.Uint16(e.record[atMethod:]) == deflate {
 		r = flate.NewReader(packed)
 	}
+
 	crc := crc32.NewIEEE()
 	n, err := io.Copy(io.MultiWriter(w, crc), io.LimitReader(r, e.size()+1))
 	if err != nil {
@@ -25,6 +26,7 @@ func (a *archive) unpack(e *entry, w io.Writer) error {
 	if n != e.size() || crc.Sum32() != le.Uint32(e.record[atCRC:]) {
 		return malformed("file %q does not match the %d bytes described in the directory", e.name, e.size())
 	}
+
 	return nil
 }
 

@@ -36,11 +36,13 @@ func (format) Signatures(f *os.File, _ []byte) ([]artefact.Signature, error) {
 	if len(c.signers) == 0 {
 		return nil, artefact.ErrUnsigned
 	}
+
 	var changed error
 	for _, e := range c.entries {
 		if !signed(e) {
 			continue
 		}
+
 		s := c.manifest.byName[e.name]
 		if s == nil {
 			changed = fmt.Errorf("%w: %q is not in the manifest", artefact.ErrTampered, e.name)
@@ -50,6 +52,7 @@ func (format) Signatures(f *os.File, _ []byte) ([]artefact.Signature, error) {
 			return nil, err
 		}
 	}
+
 	var all []artefact.Signature
 	for _, s := range c.signers {
 		found, err := c.read(s)
@@ -61,6 +64,7 @@ func (format) Signatures(f *os.File, _ []byte) ([]artefact.Signature, error) {
 		}
 		all = append(all, found)
 	}
+
 	return all, nil
 }
 
@@ -70,6 +74,7 @@ func (c *content) read(s *signer) (found artefact.Signature, err error) {
 	if err != nil {
 		return found, err
 	}
+
 	block, err := c.unpackInMemory(s.block, maxBlock)
 	if err != nil {
 		return found, err
@@ -78,10 +83,12 @@ func (c *content) read(s *signer) (found artefact.Signature, err error) {
 	if err != nil {
 		return found, err
 	}
+
 	stated, err := parseManifest(text)
 	if err != nil {
 		return found, err
 	}
+
 	h := parsed.Hash.New()
 	h.Write(text)
 	return artefact.Signature{
@@ -102,6 +109,7 @@ func (c *content) removed(stated *manifest) (notes []string) {
 	for _, e := range c.entries {
 		there[e.name] = true
 	}
+
 	n := 0
 	for _, s := range c.manifest.sections[1:] {
 		if there[s.name] || stated.byName[s.name] == nil || !s.hasDigest() {
@@ -111,9 +119,11 @@ func (c *content) removed(stated *manifest) (notes []string) {
 			notes = append(notes, fmt.Sprintf("warning: %q was signed and is missing from the archive", s.name))
 		}
 	}
+
 	if n > maxNotes {
 		notes = append(notes, fmt.Sprintf("warning: %d more files were signed and are missing", n-maxNotes))
 	}
+
 	return notes
 }
 
@@ -136,9 +146,11 @@ func (m *manifest) checkSignatureFile(stated *manifest, entries []*entry) error 
 		whole = whole || head[attributeOf(name)+"-manifest"] == digest(h, m.text())
 		main = main || head[attributeOf(name)+"-manifest-main-attributes"] == digest(h, m.sections[0].text())
 	}
+
 	if !whole && !main {
 		return fmt.Errorf("%w: the manifest is not the one that was signed", artefact.ErrTampered)
 	}
+
 	for _, e := range entries {
 		if !signed(e) {
 			continue
@@ -150,5 +162,6 @@ func (m *manifest) checkSignatureFile(stated *manifest, entries []*entry) error 
 			return fmt.Errorf("%w: %q is not covered by the signature", artefact.ErrTampered, e.name)
 		}
 	}
+
 	return nil
 }

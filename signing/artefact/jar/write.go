@@ -32,6 +32,7 @@ func (c *content) write(w io.Writer, signer string, files []file) error {
 		at += n
 		return err
 	}
+
 	for i, f := range files {
 		local, record, err := pack(f, i == 0)
 		if err != nil {
@@ -41,6 +42,7 @@ func (c *content) write(w io.Writer, signer string, files []file) error {
 			return err
 		}
 	}
+
 	for _, e := range c.entries {
 		stem, _, ok := signatureFile(e.name)
 		if ok && stem == signer || strings.EqualFold(e.name, manifestName) {
@@ -50,9 +52,11 @@ func (c *content) write(w io.Writer, signer string, files []file) error {
 			return err
 		}
 	}
+
 	if at+int64(len(directory)) > maxArchive || count >= 0xffff {
 		return fmt.Errorf("%w: the signed archive would have more than 65534 files or 4 GiB", artefact.ErrUnsupported)
 	}
+
 	end := slices.Concat([]byte("PK\x05\x06\x00\x00\x00\x00"), le.AppendUint16(nil, uint16(count)), le.AppendUint16(nil, uint16(count)),
 		le.AppendUint32(nil, uint32(len(directory))), le.AppendUint32(nil, uint32(at)),
 		le.AppendUint16(nil, uint16(len(c.comment))), c.comment)
@@ -77,10 +81,12 @@ func pack(f file, first bool) (local, record []byte, err error) {
 	if err := z.Close(); err != nil {
 		return nil, nil, err
 	}
+
 	extra := ""
 	if first {
 		extra = javaMagic
 	}
+
 	// From "version needed" to the length of the extra field both records are alike.
 	common := le.AppendUint16(nil, 20)
 	common = le.AppendUint16(common, 0) // flags
@@ -92,6 +98,7 @@ func pack(f file, first bool) (local, record []byte, err error) {
 	common = le.AppendUint16(common, uint16(len(f.name)))
 	common = le.AppendUint16(common, uint16(len(extra)))
 	local = slices.Concat([]byte("PK\x03\x04"), common, []byte(f.name+extra), packed.Bytes())
+
 	// Made by version 2.0; no comment, disk, attributes; the offset comes later.
 	record = slices.Concat([]byte("PK\x01\x02\x14\x00"), common, make([]byte, 14), []byte(f.name+extra))
 	return local, record, nil

@@ -61,6 +61,7 @@ func split(f *os.File) (size int64, der []byte, err error) {
 		return 0, nil, err
 	}
 	size = info.Size()
+
 	// Code-signing keys otherwise sign texts and attributes, which never begin like this.
 	head := make([]byte, len(elf))
 	if _, err := f.ReadAt(head, 0); err != nil && !errors.Is(err, io.EOF) {
@@ -69,6 +70,7 @@ func split(f *os.File) (size int64, der []byte, err error) {
 	if string(head) != elf {
 		return 0, nil, fmt.Errorf("%w: a kernel module is an ELF file; decompress it first if it is compressed", artefact.ErrMalformed)
 	}
+
 	end := make([]byte, trailerSize+len(magic))
 	if size < int64(len(end)) {
 		return size, nil, nil
@@ -76,10 +78,12 @@ func split(f *os.File) (size int64, der []byte, err error) {
 	if _, err := f.ReadAt(end, size-int64(len(end))); err != nil {
 		return 0, nil, fmt.Errorf("reading the end of the module: %w", err)
 	}
+
 	trailer, isSigned := bytes.CutSuffix(end, []byte(magic))
 	if !isSigned {
 		return size, nil, nil
 	}
+
 	n := int64(binary.BigEndian.Uint32(trailer[8:]))
 	if !bytes.Equal(trailer[:8], []byte{0, 0, pkcs7, 0, 0, 0, 0, 0}) || n == 0 || n > maxSigned || n > size-int64(len(end)) {
 		return 0, nil, fmt.Errorf("%w: the trailer of the module's signature is not what the kernel expects (PKCS #7 of at most %d bytes)",
@@ -90,6 +94,7 @@ func split(f *os.File) (size int64, der []byte, err error) {
 	if _, err := f.ReadAt(der, size); err != nil {
 		return 0, nil, fmt.Errorf("reading the signature of the module: %w", err)
 	}
+
 	return size, der, nil
 }
 
@@ -98,6 +103,7 @@ func (m Format) Prepare(f *os.File, o artefact.Options) (artefact.Prepared, erro
 	for name := range o.Fields {
 		return nil, fmt.Errorf("%w: kmod has no field %q", artefact.ErrUnsupported, name)
 	}
+
 	switch {
 	case o.Detached:
 		return nil, fmt.Errorf("%w: the kernel requires the signature in the module; omit detached", artefact.ErrUnsupported)
@@ -106,13 +112,16 @@ func (m Format) Prepare(f *os.File, o artefact.Options) (artefact.Prepared, erro
 			"%w: the signature names the certificate of its key, which has none; docs/signing/pkcs11.md says how to get one",
 			artefact.ErrUnsupported)
 	}
+
 	if o.Hash == 0 {
 		o.Hash = crypto.SHA256
 	}
+
 	size, _, err := split(f)
 	if err != nil {
 		return nil, err
 	}
+
 	p := &prepared{
 		file:      f,
 		signer:    o.Signer,
@@ -122,6 +131,7 @@ func (m Format) Prepare(f *os.File, o artefact.Options) (artefact.Prepared, erro
 	if p.statement.Hash == "" {
 		return nil, fmt.Errorf("%w: hash function %v; use SHA-256, SHA-384 or SHA-512", artefact.ErrUnsupported, o.Hash)
 	}
+
 	whole, signed := sha256.New(), o.Hash.New()
 	if _, err := io.Copy(io.MultiWriter(whole, signed), io.NewSectionReader(f, 0, size)); err != nil {
 		return nil, fmt.Errorf("reading the module: %w", err)
@@ -149,6 +159,7 @@ func (p *prepared) Embed(w io.Writer, signature []byte) error {
 	if err != nil {
 		return fmt.Errorf("encoding the signature: %w", err)
 	}
+
 	whole := sha256.New()
 	if _, err := io.Copy(io.MultiWriter(w, whole), io.NewSectionReader(p.file, 0, p.statement.Size)); err != nil {
 		return fmt.Errorf("writing the signed module: %w", err)
@@ -156,10 +167,12 @@ func (p *prepared) Embed(w io.Writer, signature []byte) error {
 	if !bytes.Equal(whole.Sum(nil), p.statement.Artefact) {
 		return errors.New("the module was changed while waiting for its signature; sign it again")
 	}
+
 	end := binary.BigEndian.AppendUint32(append(der, 0, 0, pkcs7, 0, 0, 0, 0, 0), uint32(len(der)))
 	if _, err := w.Write(append(end, magic...)); err != nil {
 		return fmt.Errorf("writing the signed module: %w", err)
 	}
+
 	return nil
 }
 
@@ -184,22 +197,27 @@ func (m Format) Signatures(f *os.File, _ []byte) ([]artefact.Signature, error) {
 	if der == nil {
 		return nil, fmt.Errorf("%w: no signature is appended to the module", artefact.ErrUnsigned)
 	}
+
 	signed, err := cms.Parse(der)
 	if err != nil && !errors.Is(err, cms.ErrNoSigner) {
 		return nil, err
 	}
+
 	h := signed.Hash.New()
 	if _, err := io.Copy(h, io.NewSectionReader(f, 0, size)); err != nil {
 		return nil, fmt.Errorf("reading the module: %w", err)
 	}
+
 	value, err := signed.PlainValue()
 	if err != nil {
 		return nil, err
 	}
+
 	one := artefact.Signature{Frame: &artefact.Bare{Digest: h.Sum(nil)}, Value: value, Chain: signed.Chain}
 	if len(one.Chain) > 0 {
 		one.Key = one.Chain[0].PublicKey
 		one.Err = cms.VerifyPlain(one.Key, h.Sum(nil), value)
 	}
+
 	return []artefact.Signature{one}, nil
 }

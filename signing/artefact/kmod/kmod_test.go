@@ -45,6 +45,7 @@ func write(t *testing.T, name string, b []byte) string {
 // sign signs as client and server do: the key gets the digest and nothing else.
 func sign(t *testing.T, s *softsigner.Signer, path string) []byte {
 	t.Helper()
+
 	p, err := kmod.Format{}.Prepare(open(t, path), artefact.Options{Signer: s.Chain[0]})
 	if err != nil {
 		t.Fatal(err)
@@ -53,10 +54,12 @@ func sign(t *testing.T, s *softsigner.Signer, path string) []byte {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	var statement artefact.Statement
 	if err := json.Unmarshal(text, &statement); err != nil {
 		t.Fatal(err)
 	}
+
 	frame, err := kmod.Format{}.Frame(statement)
 	if err != nil {
 		t.Fatal(err)
@@ -65,10 +68,12 @@ func sign(t *testing.T, s *softsigner.Signer, path string) []byte {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	var out bytes.Buffer
 	if err := p.Embed(&out, value); err != nil {
 		t.Fatal(err)
 	}
+
 	return out.Bytes()
 }
 
@@ -76,6 +81,7 @@ func sign(t *testing.T, s *softsigner.Signer, path string) []byte {
 // verifies it.
 func TestModule(t *testing.T) {
 	tier.Real(t)
+
 	module := append([]byte("\x7fELF"), bytes.Repeat([]byte("code"), 5000)...)
 	for _, algorithm := range softsigner.Algorithms {
 		t.Run(algorithm, func(t *testing.T) {
@@ -135,11 +141,13 @@ func TestModule(t *testing.T) {
 // signFile compares with the kernel's own program, where it is installed (Debian: linux-kbuild-*).
 func signFile(t *testing.T, s *softsigner.Signer, path string, signed []byte) {
 	t.Helper()
+
 	found, err := filepath.Glob("/usr/lib/linux-kbuild-*/scripts/sign-file")
 	if err != nil || len(found) == 0 {
 		t.Log("sign-file is not installed; openssl was asked instead")
 		return
 	}
+
 	own := filepath.Join(t.TempDir(), "own.ko")
 	softsigner.Must(t, "", found[0], "sha256", s.KeyFile(t), s.CertificateFile(t), path, own)
 	b, err := os.ReadFile(own)
@@ -149,6 +157,7 @@ func signFile(t *testing.T, s *softsigner.Signer, path string, signed []byte) {
 	if _, isRSA := s.Key.Public().(interface{ Size() int }); isRSA && !bytes.Equal(b, signed) {
 		t.Error("sign-file writes another module")
 	}
+
 	if all, err := (kmod.Format{}).Signatures(open(t, own), nil); err != nil || len(all) != 1 {
 		t.Errorf("what sign-file writes: %+v, %v", all, err)
 	}
@@ -163,6 +172,7 @@ func TestRefused(t *testing.T) {
 	}); !errors.Is(err, artefact.ErrStatement) {
 		t.Errorf("what is signed is not what is approved: %v", err)
 	}
+
 	// A text that a key signed for something else does not become a module by adding a trailer.
 	s := softsigner.New(t, "P-256")
 	text := []byte("DSSEv1 3 a/b 2 {}")
@@ -171,6 +181,7 @@ func TestRefused(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	signed, err := cms.Plain(s.Chain[0], crypto.SHA256, digest[:], value)
 	if err != nil {
 		t.Fatal(err)
@@ -179,6 +190,7 @@ func TestRefused(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	b := append(append(text, der...), 0, 0, 2, 0, 0, 0, 0, 0)
 	b = append(binary.BigEndian.AppendUint32(b, uint32(len(der))), magic...)
 	if _, err := (kmod.Format{}).Signatures(open(t, write(t, "x.ko", b)), nil); !errors.Is(err, artefact.ErrMalformed) {
@@ -188,6 +200,7 @@ func TestRefused(t *testing.T) {
 		artefact.ErrMalformed) {
 		t.Errorf("a text is signed as a module: %v", err)
 	}
+
 	for _, length := range []uint32{0, 5, 1 << 20, 1<<32 - 1} {
 		b := append([]byte("\x7fELF"), 0, 0, 2, 0, 0, 0, 0, 0)
 		b = append(binary.BigEndian.AppendUint32(b, length), magic...)

@@ -64,6 +64,7 @@ func readDeb(f *os.File, size int64) ([]member, error) {
 	if _, err := f.ReadAt(magic, 0); err != nil || string(magic) != arMagic {
 		return nil, fmt.Errorf("%w: not a Debian package: it does not begin with \"!<arch>\"", artefact.ErrMalformed)
 	}
+
 	var all []member
 	seen := map[string]bool{}
 	for at := int64(len(arMagic)); at < size; {
@@ -71,6 +72,7 @@ func readDeb(f *os.File, size int64) ([]member, error) {
 		if err != nil {
 			return nil, err
 		}
+
 		switch n := len(all); {
 		case n == maxMembers:
 			return nil, fmt.Errorf("%w: the package has more than %d members", artefact.ErrMalformed, maxMembers)
@@ -82,14 +84,17 @@ func readDeb(f *os.File, size int64) ([]member, error) {
 			return nil, fmt.Errorf("%w: member %q after data.tar; only signatures may follow, each name once",
 				artefact.ErrMalformed, m.name)
 		}
+
 		seen[m.name] = true
 		all = append(all, m)
 		at = m.to + (m.to-m.from)%2
 	}
+
 	if len(all) < len(debMembers) {
 		return nil, fmt.Errorf("%w: the package ends after %d members; debian-binary, control.tar and data.tar are needed",
 			artefact.ErrMalformed, len(all))
 	}
+
 	return all, nil
 }
 
@@ -98,6 +103,7 @@ func readMember(f *os.File, at, size int64) (member, error) {
 	if _, err := f.ReadAt(h, at); err != nil || !bytes.HasSuffix(h, []byte("`\n")) {
 		return member{}, fmt.Errorf("%w: no member of an ar archive at byte %d", artefact.ErrMalformed, at)
 	}
+
 	n, err := strconv.ParseUint(strings.TrimRight(string(h[48:58]), " "), 10, 63)
 	m := member{
 		name:   strings.TrimSuffix(strings.TrimRight(string(h[:16]), " "), "/"),
@@ -108,5 +114,6 @@ func readMember(f *os.File, at, size int64) (member, error) {
 	if err != nil || m.to > size {
 		return member{}, fmt.Errorf("%w: member %q of the package is longer than the file", artefact.ErrMalformed, m.name)
 	}
+
 	return m, nil
 }

@@ -27,6 +27,7 @@ func armored(block string, data []byte) []byte {
 		b.WriteString(text[:64] + "\n")
 		text = text[64:]
 	}
+
 	sum := crc24(data)
 	check := base64.StdEncoding.EncodeToString([]byte{byte(sum >> 16), byte(sum >> 8), byte(sum)})
 	fmt.Fprintf(&b, "%s\n=%s\n%s%s-----\n", text, check, armorEnd, block)
@@ -58,16 +59,20 @@ func unarmored(block string, text []byte) ([]byte, error) {
 	for len(lines) > 0 && strings.Contains(lines[0], ": ") { // "Comment: …" and such
 		lines = lines[1:]
 	}
+
 	if len(lines) == 0 || strings.TrimSpace(lines[0]) != "" {
 		return nil, fmt.Errorf("%w: PGP %s: an empty line must precede the data", artefact.ErrMalformed, block)
 	}
+
 	lines = lines[1:]
 	if n := len(lines); n > 0 && len(lines[n-1]) == 5 && lines[n-1][0] == '=' { // checksum, which is ignored
 		lines = lines[:n-1]
 	}
+
 	data, err := base64.StdEncoding.Strict().DecodeString(strings.Join(lines, ""))
 	if err != nil {
 		return nil, fmt.Errorf("%w: PGP %s: %v", artefact.ErrMalformed, block, err)
 	}
+
 	return data, nil
 }

@@ -27,6 +27,7 @@ func TestAttack_SIG_13_DigestOfAnotherKind(t *testing.T) {
 		if _, err := format.Frame(p.Statement()); err != nil {
 			t.Fatal(err)
 		}
+
 		weak := sha1.Sum([]byte("data"))
 		for name, change := range map[string]func(*artefact.Statement){
 			"shorter digest":       func(s *artefact.Statement) { s.Digest = s.Digest[:31] },
@@ -56,6 +57,7 @@ func TestAttack_SIG_13_FileAsCertification(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	for _, kind := range []byte{0x02, 0x10, 0x13, 0x18, 0x1f, 0x20, 0x40} {
 		if _, err := signers()["RSA"].key.Message(&artefact.OpenPGP{Type: kind, State: state}, time.Now()); !errors.Is(err,
 			artefact.ErrStatement) {
@@ -73,6 +75,7 @@ func TestAttack_SIG_13_SignatureOfAnotherFile(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	var out bytes.Buffer
 	if err := p.Embed(&out, other); !errors.Is(err, artefact.ErrTampered) || out.Len() > 0 {
 		t.Errorf("wrote %d bytes, %v", out.Len(), err)
@@ -100,6 +103,7 @@ func TestInReleaseIsReadInOneWay(t *testing.T) {
 			t.Errorf("%s: %v", name, err)
 		}
 	}
+
 	if _, err := (openpgp.InRelease{}).Prepare(open(t, write(t, "InRelease", []byte(signed))), artefact.Options{}); !errors.Is(err,
 		artefact.ErrUnsupported) {
 		t.Errorf("signing a signed text: %v", err)
@@ -116,6 +120,7 @@ func TestDebIsReadInOneWay(t *testing.T) {
 	if _, err := (openpgp.Deb{}).Prepare(open(t, write(t, "a.deb", []byte(whole))), artefact.Options{}); err != nil {
 		t.Fatal(err)
 	}
+
 	for name, text := range map[string]string{
 		"empty":          "",
 		"no data":        magic + binary + control,
@@ -142,10 +147,12 @@ func TestVerifyNeedsATrustedKey(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	f := all[0].Frame.(*artefact.OpenPGP)
 	if _, err := openpgp.Verify(f, all[0].Value, signers()["P-256"].certificate); !errors.Is(err, openpgp.ErrUnknownKey) {
 		t.Errorf("another key: %v", err)
 	}
+
 	forged := bytes.Clone(all[0].Value)
 	forged[len(forged)-1]++
 	if _, err := openpgp.Verify(f, forged, signers()["RSA"].certificate); err == nil {
@@ -160,6 +167,7 @@ func TestFingerprintIsStable(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	later, err := openpgp.NewKey(s.private.Public(), born.Add(time.Second))
 	if err != nil {
 		t.Fatal(err)
@@ -175,6 +183,7 @@ func TestHashFitsCurve(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	f := &artefact.OpenPGP{Type: pgptrailer.Binary, State: state}
 	for name, s := range signers() {
 		_, err := s.key.Message(f, time.Now())
@@ -182,6 +191,7 @@ func TestHashFitsCurve(t *testing.T) {
 			t.Errorf("%s with SHA-256: %v", name, err)
 		}
 	}
+
 	if _, err := signers()["RSA"].key.Message(f, born.Add(-time.Second)); err == nil {
 		t.Error("a key signs before it was made")
 	}

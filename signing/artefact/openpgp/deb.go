@@ -47,6 +47,7 @@ func (d Deb) Prepare(f *os.File, o artefact.Options) (artefact.Prepared, error) 
 		return nil, fmt.Errorf("%w: deb embeds the signature in the package; for a detached one use the format openpgp",
 			artefact.ErrUnsupported)
 	}
+
 	role := o.Fields["role"]
 	if role == "" {
 		role = roles[0]
@@ -54,6 +55,7 @@ func (d Deb) Prepare(f *os.File, o artefact.Options) (artefact.Prepared, error) 
 	if !slices.Contains(roles, role) {
 		return nil, fmt.Errorf("%w: role is %q; use one of %q", artefact.ErrUnsupported, role, roles)
 	}
+
 	size, err := sizeOf(f)
 	if err != nil {
 		return nil, err
@@ -62,6 +64,7 @@ func (d Deb) Prepare(f *os.File, o artefact.Options) (artefact.Prepared, error) 
 	if err != nil {
 		return nil, err
 	}
+
 	h := newHashing(of)
 	if err := writeMembers(h.signed, f, parts[:3]); err != nil {
 		return nil, err
@@ -69,6 +72,7 @@ func (d Deb) Prepare(f *os.File, o artefact.Options) (artefact.Prepared, error) 
 	if _, err := io.Copy(h.whole, section(f, 0, size)); err != nil {
 		return nil, err
 	}
+
 	s, err := h.statement(d.Name(), size)
 	return &preparedDeb{prepared{f, s, pgptrailer.Binary}, parts, role, o.Now}, err
 }
@@ -86,6 +90,7 @@ func (p *preparedDeb) Embed(w io.Writer, signature []byte) error {
 	if _, err := io.WriteString(w, arMagic); err != nil {
 		return err
 	}
+
 	for _, m := range p.parts {
 		if m.name == signerMember(p.role) {
 			continue
@@ -94,10 +99,12 @@ func (p *preparedDeb) Embed(w io.Writer, signature []byte) error {
 			return err
 		}
 	}
+
 	seconds := int64(0)
 	if !p.now.IsZero() {
 		seconds = p.now.Unix()
 	}
+
 	header := arHeader(signerMember(p.role), seconds, len(signature))
 	return writeMember(w, header, io.NewSectionReader(bytes.NewReader(signature), 0, int64(len(signature))))
 }
@@ -110,6 +117,7 @@ func (Deb) Signatures(f *os.File, detached []byte) ([]artefact.Signature, error)
 		return nil, fmt.Errorf("%w: deb embeds the signature in the package; for a detached one use the format openpgp",
 			artefact.ErrUnsupported)
 	}
+
 	size, err := sizeOf(f)
 	if err != nil {
 		return nil, err
@@ -118,6 +126,7 @@ func (Deb) Signatures(f *os.File, detached []byte) ([]artefact.Signature, error)
 	if err != nil {
 		return nil, err
 	}
+
 	var found []signature
 	var notes []string
 	for _, m := range parts[3:] {
@@ -128,24 +137,30 @@ func (Deb) Signatures(f *os.File, detached []byte) ([]artefact.Signature, error)
 		if m.to-m.from > maxSigned {
 			return nil, fmt.Errorf("%w: member %s has more than %d bytes", artefact.ErrMalformed, m.name, maxSigned)
 		}
+
 		b := make([]byte, m.to-m.from)
 		if _, err := f.ReadAt(b, m.from); err != nil {
 			return nil, err
 		}
+
 		these, err := readSignatures(b)
 		if err != nil {
 			return nil, fmt.Errorf("member %s: %w", m.name, err)
 		}
+
 		for _, s := range these {
 			found, notes = append(found, s), append(notes, "signed as "+role)
 		}
 	}
+
 	if len(found) == 0 {
 		return nil, fmt.Errorf("%w: the package has no member _gpgorigin, _gpgmaint or _gpgarchive", artefact.ErrUnsigned)
 	}
+
 	all, err := checkSignatures(found, pgptrailer.Binary, func(w io.Writer) error { return writeMembers(w, f, parts[:3]) })
 	for i := range all {
 		all[i].Notes = []string{notes[i]}
 	}
+
 	return all, err
 }

@@ -31,18 +31,22 @@ func (d Detached) Prepare(f *os.File, o artefact.Options) (artefact.Prepared, er
 	if err != nil {
 		return nil, err
 	}
+
 	armor := o.Fields["armor"]
 	if armor != "" && armor != "yes" && armor != "no" {
 		return nil, fmt.Errorf("%w: armor is %q; use yes or no", artefact.ErrUnsupported, armor)
 	}
+
 	size, err := sizeOf(f)
 	if err != nil {
 		return nil, err
 	}
+
 	h := newHashing(of)
 	if _, err := io.Copy(io.MultiWriter(h.signed, h.whole), section(f, 0, size)); err != nil {
 		return nil, err
 	}
+
 	s, err := h.statement(d.Name(), size)
 	return &preparedDetached{prepared{f, s, pgptrailer.Binary}, armor != "no"}, err
 }
@@ -82,14 +86,17 @@ func (Detached) Signatures(f *os.File, detached []byte) ([]artefact.Signature, e
 	if len(detached) == 0 {
 		return nil, fmt.Errorf("%w: give the .asc or .sig file that accompanies it", artefact.ErrUnsigned)
 	}
+
 	found, err := readSignatures(detached)
 	if err != nil {
 		return nil, err
 	}
+
 	size, err := sizeOf(f)
 	if err != nil {
 		return nil, err
 	}
+
 	return checkSignatures(found, pgptrailer.Binary, func(w io.Writer) error {
 		_, err := io.Copy(w, section(f, 0, size))
 		return err

@@ -16,16 +16,19 @@ func fuzzFile(f *testing.F, format artefact.Format) {
 		if err := os.WriteFile(path, data, 0o600); err != nil {
 			t.Fatal(err)
 		}
+
 		file, err := os.Open(path)
 		if err != nil {
 			t.Fatal(err)
 		}
 		defer file.Close()
+
 		if p, err := format.Prepare(file, artefact.Options{}); err == nil {
 			if _, err := format.Frame(p.Statement()); err != nil {
 				t.Errorf("the statement of a file that was taken has no frame: %v", err)
 			}
 		}
+
 		if all, err := format.Signatures(file, nil); err == nil && len(all) == 0 {
 			t.Error("neither a signature nor an error")
 		}
@@ -62,11 +65,13 @@ func FuzzSignature(f *testing.F) {
 	if err := os.WriteFile(path, []byte("data"), 0o600); err != nil {
 		f.Fatal(err)
 	}
+
 	file, err := os.Open(path)
 	if err != nil {
 		f.Fatal(err)
 	}
 	defer file.Close()
+
 	f.Fuzz(func(t *testing.T, signature, keyring []byte) {
 		all, err := openpgp.Detached{}.Signatures(file, signature)
 		if err != nil {

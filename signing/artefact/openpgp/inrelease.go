@@ -57,6 +57,7 @@ func eachLine(r io.Reader, do func(line []byte) error) error {
 		if err != nil && err != io.EOF {
 			return err
 		}
+
 		line = bytes.TrimSuffix(bytes.TrimSuffix(line, []byte("\n")), []byte("\r"))
 		for _, c := range line {
 			if c < ' ' && c != '\t' || c == 0x7f {
@@ -66,6 +67,7 @@ func eachLine(r io.Reader, do func(line []byte) error) error {
 					artefact.ErrMalformed, n, c)
 			}
 		}
+
 		if err := do(line); err != nil {
 			return err
 		}
@@ -102,10 +104,12 @@ func (i InRelease) Prepare(f *os.File, o artefact.Options) (artefact.Prepared, e
 		return nil, fmt.Errorf("%w: inrelease embeds the signature in the text; for Release.gpg use the format openpgp",
 			artefact.ErrUnsupported)
 	}
+
 	size, err := sizeOf(f)
 	if err != nil {
 		return nil, err
 	}
+
 	h := newHashing(of)
 	text := canonical{w: h.signed}
 	err = eachLine(io.TeeReader(section(f, 0, size), h.whole), func(line []byte) error {
@@ -118,6 +122,7 @@ func (i InRelease) Prepare(f *os.File, o artefact.Options) (artefact.Prepared, e
 	if err != nil {
 		return nil, err
 	}
+
 	s, err := h.statement(i.Name(), size)
 	return &preparedInRelease{prepared{f, s, pgptrailer.Text}}, err
 }
@@ -131,8 +136,10 @@ func (p *preparedInRelease) Embed(w io.Writer, signature []byte) error {
 	if err := p.check(signature); err != nil {
 		return err
 	}
+
 	out := bufio.NewWriter(w)
 	fmt.Fprintf(out, "%s\nHash: %s\n\n", cleartextBegin, strings.ToUpper(p.statement.Hash))
+
 	err := eachLine(section(p.file, 0, p.statement.Size), func(line []byte) error {
 		if bytes.HasPrefix(line, []byte("-")) { // §7.1: so that no line looks like the end
 			out.WriteString("- ")
@@ -143,6 +150,7 @@ func (p *preparedInRelease) Embed(w io.Writer, signature []byte) error {
 	if err != nil {
 		return err
 	}
+
 	out.Write(armored(signatureBlock, signature))
 	return out.Flush()
 }
@@ -160,14 +168,17 @@ func (InRelease) Signatures(f *os.File, detached []byte) ([]artefact.Signature, 
 		return nil, fmt.Errorf("%w: inrelease embeds the signature in the text; for Release.gpg use the format openpgp",
 			artefact.ErrUnsupported)
 	}
+
 	var block bytes.Buffer
 	if err := readCleartext(section(f, 0, size), io.Discard, &block); err != nil {
 		return nil, err
 	}
+
 	found, err := readSignatures(block.Bytes())
 	if err != nil {
 		return nil, err
 	}
+
 	return checkSignatures(found, pgptrailer.Text, func(w io.Writer) error {
 		return readCleartext(section(f, 0, size), w, io.Discard)
 	})
@@ -181,6 +192,7 @@ func readCleartext(r io.Reader, text, signature io.Writer) error {
 		lines
 		end
 	)
+
 	at, size := begin, 0
 	signed := canonical{w: text}
 	err := eachLine(r, func(line []byte) error {
@@ -201,17 +213,20 @@ func readCleartext(r io.Reader, text, signature io.Writer) error {
 		case at == lines:
 			return signed.line(bytes.TrimPrefix(line, []byte("- ")))
 		}
+
 		if at != end {
 			return nil
 		}
 		if size += len(line) + 1; size > maxSigned {
 			return fmt.Errorf("%w: the signature below the text has more than %d bytes", artefact.ErrMalformed, maxSigned)
 		}
+
 		_, err := fmt.Fprintf(signature, "%s\n", line)
 		return err
 	})
 	if err == nil && at != end {
 		return fmt.Errorf("%w: no %q below the text", artefact.ErrMalformed, blockBegin)
 	}
+
 	return err
 }

@@ -41,6 +41,7 @@ func NewKey(public crypto.PublicKey, created time.Time) (*Key, error) {
 	if seconds <= 0 || seconds > 1<<32-1 {
 		return nil, fmt.Errorf("OpenPGP key: created %v, which its packet cannot encode", created)
 	}
+
 	k := &Key{public: public, created: uint32(seconds)}
 	var material []byte
 	switch p := public.(type) {
@@ -61,6 +62,7 @@ func NewKey(public crypto.PublicKey, created time.Time) (*Key, error) {
 	default:
 		return nil, fmt.Errorf("OpenPGP key: %T is neither RSA nor ECDSA", public)
 	}
+
 	k.body = append(binary.BigEndian.AppendUint32([]byte{4}, k.created), k.algorithm)
 	k.body = append(k.body, material...)
 	k.fingerprint = sha1.Sum(k.hashed()) // §5.5.4.2
@@ -93,10 +95,12 @@ func (k *Key) message(kind byte, state []byte, at time.Time) ([]byte, error) {
 		return nil, fmt.Errorf("%w: %v is too short for this key; hash the file with %s",
 			artefact.ErrStatement, h, artefact.HashName(least))
 	}
+
 	seconds := at.Unix()
 	if seconds < int64(k.created) || seconds > 1<<32-1 {
 		return nil, fmt.Errorf("OpenPGP signature at %v: its key was created at %v", at, time.Unix(int64(k.created), 0))
 	}
+
 	t := pgptrailer.Trailer{Type: kind, Algorithm: k.algorithm, Hash: h, Time: uint32(seconds), Fingerprint: k.fingerprint}
 	return append(append([]byte(nil), state...), t.Bytes()...), nil
 }
@@ -117,10 +121,12 @@ func (k *Key) Packet(message, signature []byte) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	digest, h, err := pgptrailer.Digest(message)
 	if err != nil {
 		return nil, err
 	}
+
 	var numbers []byte
 	good := false
 	switch p := k.public.(type) {
@@ -134,9 +140,11 @@ func (k *Key) Packet(message, signature []byte) ([]byte, error) {
 			numbers = appendMPI(appendMPI(nil, rs.R), rs.S)
 		}
 	}
+
 	if !good || t.Fingerprint != k.fingerprint {
 		return nil, errors.New("OpenPGP signature: it does not match this key and message")
 	}
+
 	body := t.Bytes()
 	body = body[:len(body)-len(pgptrailer.End(0))]
 	body = append(body, 0, 10, 9, issuerKeyID) // unhashed: how programs before 2017 find the key
@@ -152,6 +160,7 @@ func (k *Key) Certificate(userID string, sign func(message []byte) ([]byte, erro
 	if userID == "" || len(userID) > 1000 || !utf8.ValidString(userID) || !printable(userID) {
 		return nil, errors.New("OpenPGP user id: use 1 to 1000 bytes of printable UTF-8, such as \"Releases <releases@example.org>\"")
 	}
+
 	h := HashFor(k.public).New()
 	h.Write(k.hashed())
 	h.Write(binary.BigEndian.AppendUint32([]byte{0xb4}, uint32(len(userID))))
@@ -160,10 +169,12 @@ func (k *Key) Certificate(userID string, sign func(message []byte) ([]byte, erro
 	if err != nil {
 		return nil, err
 	}
+
 	message, err := k.message(pgptrailer.Certification, state, time.Unix(int64(k.created), 0))
 	if err != nil {
 		return nil, err
 	}
+
 	signature, err := sign(message)
 	if err != nil {
 		return nil, fmt.Errorf("signing the user id: %w", err)
@@ -172,6 +183,7 @@ func (k *Key) Certificate(userID string, sign func(message []byte) ([]byte, erro
 	if err != nil {
 		return nil, err
 	}
+
 	all := append(packetOf(tagPublicKey, k.body), packetOf(tagUserID, []byte(userID))...)
 	return armored(publicKeyBlock, append(all, joined...)), nil
 }

@@ -51,6 +51,7 @@ var signers = sync.OnceValue(func() map[string]*signer {
 		if err != nil {
 			panic(err)
 		}
+
 		s := &signer{private: private}
 		if s.key, err = openpgp.NewKey(private.Public(), born); err != nil {
 			panic(err)
@@ -60,6 +61,7 @@ var signers = sync.OnceValue(func() map[string]*signer {
 		}
 		all[name] = s
 	}
+
 	return all
 })
 
@@ -73,10 +75,12 @@ func each(t *testing.T, do func(t *testing.T, s *signer)) {
 // signFile signs a file the whole way, with the statement through JSON as over the API.
 func signFile(t *testing.T, s *signer, format artefact.Format, path string, o artefact.Options) []byte {
 	t.Helper()
+
 	f := open(t, path)
 	if o.Hash == 0 {
 		o.Hash = openpgp.HashFor(s.private.Public())
 	}
+
 	p, err := format.Prepare(f, o)
 	if err != nil {
 		t.Fatal(err)
@@ -85,10 +89,12 @@ func signFile(t *testing.T, s *signer, format artefact.Format, path string, o ar
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	var statement artefact.Statement
 	if err := json.Unmarshal(text, &statement); err != nil {
 		t.Fatal(err)
 	}
+
 	frame, err := format.Frame(statement)
 	if err != nil {
 		t.Fatal(err)
@@ -97,6 +103,7 @@ func signFile(t *testing.T, s *signer, format artefact.Format, path string, o ar
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	signature, err := s.sign(message)
 	if err != nil {
 		t.Fatal(err)
@@ -105,16 +112,19 @@ func signFile(t *testing.T, s *signer, format artefact.Format, path string, o ar
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	var out bytes.Buffer
 	if err := p.Embed(&out, packet); err != nil {
 		t.Fatal(err)
 	}
+
 	return out.Bytes()
 }
 
 // verified checks a file's only signature against the file and the key.
 func verified(t *testing.T, s *signer, format artefact.Format, path string, detached []byte) {
 	t.Helper()
+
 	all, err := format.Signatures(open(t, path), detached)
 	if err != nil {
 		t.Fatal(err)
@@ -122,6 +132,7 @@ func verified(t *testing.T, s *signer, format artefact.Format, path string, deta
 	if len(all) != 1 || all[0].Err != nil {
 		t.Fatalf("signatures: %+v", all)
 	}
+
 	who, err := openpgp.Verify(all[0].Frame.(*artefact.OpenPGP), all[0].Value, s.certificate)
 	if err != nil {
 		t.Fatal(err)
@@ -214,6 +225,7 @@ func gpg(t *testing.T, args ...string) (string, error) {
 
 func TestDetached(t *testing.T) {
 	tier.Real(t)
+
 	each(t, func(t *testing.T, s *signer) {
 		for _, armor := range []string{"yes", "no"} {
 			path := write(t, "release.tar", bytes.Repeat([]byte("data\r\n\x00"), 99999))
@@ -236,6 +248,7 @@ func TestDetached(t *testing.T) {
 
 func TestInRelease(t *testing.T) {
 	tier.Real(t)
+
 	each(t, func(t *testing.T, s *signer) {
 		for _, text := range []string{
 			"Origin: Example\nSHA256:\n 00 12 main/Packages\n",

@@ -25,16 +25,19 @@ func TestApt(t *testing.T) {
 		time.Now().UTC().Format(time.RFC1123), sha256.Sum256(nil))
 	signed := signFile(t, s, openpgp.InRelease{}, write(t, "Release", []byte(release)), artefact.Options{})
 	source := fmt.Sprintf("deb [signed-by=%s] file:%s ./\n", write(t, "key.asc", s.certificate), repository)
+
 	for name, text := range map[string]string{"Packages": "", "InRelease": string(signed)} {
 		if err := os.WriteFile(filepath.Join(repository, name), []byte(text), 0o644); err != nil {
 			t.Fatal(err)
 		}
 	}
+
 	// Nothing of the machine's own apt: neither its sources nor what it runs after an update.
 	t.Setenv("APT_CONFIG", write(t,
 		"apt.conf", fmt.Appendf(nil, `Dir::State %q; Dir::Cache %q; Dir::Etc::Parts "/dev/null"; Dir::Etc::Main "/dev/null";
 Dir::Etc::SourceList %q; Dir::Etc::SourceParts "/dev/null"; APT::Sandbox::User "root"; APT::Update::Error-Mode "any";`,
 			dir, dir, write(t, "sources.list", []byte(source)))))
+
 	update := func() (string, error) { return foreign(t, "apt", "apt-get", "update") }
 	out, err := update()
 	must(t, out, err)
@@ -42,6 +45,7 @@ Dir::Etc::SourceList %q; Dir::Etc::SourceParts "/dev/null"; APT::Sandbox::User "
 		0o644); err != nil {
 		t.Fatal(err)
 	}
+
 	// gpgv; sqv of Debian 13
 	if out, err := update(); err == nil || !strings.Contains(out, "BADSIG") && !strings.Contains(out, "manipulated") {
 		t.Errorf("apt takes a changed list: %v %s", err, out)
@@ -51,6 +55,7 @@ Dir::Etc::SourceList %q; Dir::Etc::SourceParts "/dev/null"; APT::Sandbox::User "
 // buildDeb makes a package of one file.
 func buildDeb(t *testing.T) string {
 	t.Helper()
+
 	dir := t.TempDir()
 	for name, text := range map[string]string{
 		"DEBIAN/control":        "Package: hello\nVersion: 1\nArchitecture: all\nMaintainer: E <e@example.org>\nDescription: x\n",
@@ -64,6 +69,7 @@ func buildDeb(t *testing.T) string {
 			t.Fatal(err)
 		}
 	}
+
 	path := filepath.Join(t.TempDir(), "hello.deb")
 	out, err := foreign(t, "dpkg", "dpkg-deb", "--build", "--root-owner-group", dir, path)
 	must(t, out, err)
@@ -73,6 +79,7 @@ func buildDeb(t *testing.T) string {
 // debsig runs debsig-verify with a policy that trusts the signer for a role.
 func debsig(t *testing.T, s *signer, role, path string) (string, error) {
 	t.Helper()
+
 	f := s.key.Fingerprint()
 	id, root := fmt.Sprintf("%X", f[12:]), t.TempDir()
 	policies, keys := filepath.Join(root, "policies", id), filepath.Join(root, "keyrings", id)
@@ -81,9 +88,11 @@ func debsig(t *testing.T, s *signer, role, path string) (string, error) {
 			t.Fatal(err)
 		}
 	}
+
 	out, err := foreign(t, "gnupg", "gpg", "--homedir", t.TempDir(), "--batch", "-o", filepath.Join(keys, "key.pgp"),
 		"--dearmor", write(t, "key.asc", s.certificate))
 	must(t, out, err)
+
 	policy := fmt.Sprintf(`<?xml version="1.0"?>
 <!DOCTYPE Policy SYSTEM "https://www.debian.org/debsig/1.0/policy.dtd">
 <Policy xmlns="https://www.debian.org/debsig/1.0/">
@@ -94,6 +103,7 @@ func debsig(t *testing.T, s *signer, role, path string) (string, error) {
 	if err := os.WriteFile(filepath.Join(policies, "e.pol"), []byte(policy), 0o644); err != nil {
 		t.Fatal(err)
 	}
+
 	return foreign(t, "debsig-verify", "debsig-verify", "-v", "--policies-dir", filepath.Dir(policies),
 		"--keyrings-dir", filepath.Dir(keys), path)
 }
@@ -131,6 +141,7 @@ func TestDeb(t *testing.T) {
 // buildRPM makes a package of one file.
 func buildRPM(t *testing.T) string {
 	t.Helper()
+
 	top := t.TempDir()
 	spec := write(t, "hello.spec", []byte(`Name: hello
 Version: 1
@@ -146,6 +157,7 @@ echo hello > %{buildroot}/usr/share/hello/hello
 %files
 /usr/share/hello/hello
 `))
+
 	out, err := foreign(t, "rpm", "rpmbuild", "-bb", "--define", "_topdir "+top, "--define", "_dbpath "+top+"/db", spec)
 	must(t, out, err)
 	return filepath.Join(top, "RPMS/noarch/hello-1-1.noarch.rpm")
@@ -155,6 +167,7 @@ echo hello > %{buildroot}/usr/share/hello/hello
 // Debian 12 knows no ECDSA: it checks the digests then, and gpg the signature over the header.
 func rpmkeys(t *testing.T, s *signer, path string) (string, error) {
 	t.Helper()
+
 	db := t.TempDir()
 	if _, ok := s.private.Public().(*ecdsa.PublicKey); !ok {
 		out, err := foreign(t, "rpm", "rpmkeys", "--dbpath", db, "--import", write(t, "key.asc", s.certificate))
@@ -164,16 +177,19 @@ func rpmkeys(t *testing.T, s *signer, path string) (string, error) {
 	if out, err := foreign(t, "rpm", "rpmkeys", "--dbpath", db, "-Kv", "--nosignature", path); err != nil {
 		return out, err
 	}
+
 	text, err := foreign(t, "rpm", "rpm", "--dbpath", db, "-qp", "--nosignature", "--qf", "%{DSAHEADER:base64}", path)
 	must(t, text, err)
 	signature, err := base64.StdEncoding.DecodeString(strings.TrimSpace(text)) // it skips line breaks
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	file, err := os.ReadFile(path)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	magic := []byte("\x8e\xad\xe8\x01")
 	header := file[100+bytes.Index(file[100:], magic):]
 	header = header[:16+16*binary.BigEndian.Uint32(header[8:])+binary.BigEndian.Uint32(header[12:])]

@@ -60,12 +60,14 @@ func readSignatures(b []byte) ([]signature, error) {
 	if len(b) > maxSigned {
 		return nil, fmt.Errorf("%w: OpenPGP signature of %d bytes; at most %d are read", artefact.ErrMalformed, len(b), maxSigned)
 	}
+
 	if bytes.HasPrefix(b, []byte(armorBegin)) {
 		var err error
 		if b, err = unarmored(signatureBlock, b); err != nil {
 			return nil, err
 		}
 	}
+
 	var all []signature
 	for len(b) > 0 {
 		tag, head, body, err := readPacket(b)
@@ -75,6 +77,7 @@ func readSignatures(b []byte) ([]signature, error) {
 		if tag != tagSignature {
 			return nil, fmt.Errorf("%w: OpenPGP packet %d among signatures; give the detached signature alone", artefact.ErrMalformed, tag)
 		}
+
 		s, err := readSignature(body)
 		if err != nil {
 			return nil, err
@@ -84,9 +87,11 @@ func readSignatures(b []byte) ([]signature, error) {
 			return nil, fmt.Errorf("%w: more than %d OpenPGP signatures", artefact.ErrMalformed, maxSignatures)
 		}
 	}
+
 	if len(all) == 0 {
 		return nil, fmt.Errorf("%w: the OpenPGP signature is empty", artefact.ErrUnsigned)
 	}
+
 	return all, nil
 }
 
@@ -96,6 +101,7 @@ func readPacket(b []byte) (tag byte, head int, body []byte, err error) {
 	if len(b) < 2 || b[0]&0x80 == 0 {
 		return 0, 0, nil, fmt.Errorf("%w: not an OpenPGP packet", artefact.ErrMalformed)
 	}
+
 	var octets int // size of the length field
 	first := int(b[1])
 	length := func(octets, at int) int {
@@ -105,6 +111,7 @@ func readPacket(b []byte) (tag byte, head int, body []byte, err error) {
 		}
 		return n
 	}
+
 	size := 0
 	if b[0]&0x40 != 0 {
 		tag = b[0] & 0x3f
@@ -126,10 +133,12 @@ func readPacket(b []byte) (tag byte, head int, body []byte, err error) {
 		}
 		size = length(octets, 1)
 	}
+
 	head = 1 + octets
 	if size < 0 || size > len(b)-head { // below 0: where int has 32 bits
 		return 0, 0, nil, bad
 	}
+
 	return tag, head, b[head : head+size], nil
 }
 
@@ -138,18 +147,22 @@ func readSignature(b []byte) (signature, error) {
 	if len(b) > 0 && b[0] != 4 {
 		return signature{}, fmt.Errorf("%w: OpenPGP signature of version %d; only version 4 is supported", artefact.ErrUnsupported, b[0])
 	}
+
 	cut := errors.New("OpenPGP signature is truncated")
 	if len(b) < 6 {
 		return signature{}, fmt.Errorf("%w: %v", artefact.ErrMalformed, cut)
 	}
+
 	end := 6 + int(binary.BigEndian.Uint16(b[4:]))
 	if len(b) < end+2 {
 		return signature{}, fmt.Errorf("%w: %v", artefact.ErrMalformed, cut)
 	}
+
 	left := end + 2 + int(binary.BigEndian.Uint16(b[end:]))
 	if len(b) < left+4 {
 		return signature{}, fmt.Errorf("%w: %v", artefact.ErrMalformed, cut)
 	}
+
 	return signature{
 		kind:   b[1],
 		hash:   pgptrailer.HashOf(b[3]),

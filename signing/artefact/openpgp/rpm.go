@@ -63,6 +63,7 @@ func readRPM(f *os.File, size int64) (*rpmFile, error) {
 	if _, err := f.ReadAt(lead, 0); err != nil || string(lead) != leadMagic {
 		return nil, fmt.Errorf("%w: not an RPM package: its magic is missing", artefact.ErrMalformed)
 	}
+
 	var r rpmFile
 	var err error
 	if r.signatures, err = readRPMHeader(f, leadSize, size); err != nil {
@@ -71,14 +72,17 @@ func readRPM(f *os.File, size int64) (*rpmFile, error) {
 	if r.main, err = readRPMHeader(f, r.signatures.to+padding(r.signatures.to, 8), size); err != nil {
 		return nil, fmt.Errorf("main header: %w", err)
 	}
+
 	algorithm, err := r.main.value(f, tagPayloadDigestAlgo)
 	if err != nil {
 		return nil, err
 	}
+
 	digest, err := r.main.value(f, tagPayloadDigest)
 	if err != nil {
 		return nil, err
 	}
+
 	format, err := r.main.value(f, tagFormat)
 	if err != nil {
 		return nil, err
@@ -86,6 +90,7 @@ func readRPM(f *os.File, size int64) (*rpmFile, error) {
 	if len(format) == 4 {
 		r.format = format[3]
 	}
+
 	text, _, _ := bytes.Cut(digest, []byte{0}) // the first of the strings
 	switch {
 	case len(algorithm) == 4:
@@ -93,12 +98,14 @@ func readRPM(f *os.File, size int64) (*rpmFile, error) {
 	case algorithm == nil && r.format >= 6:
 		r.payloadHash = crypto.SHA256
 	}
+
 	r.payloadDigest, err = hex.DecodeString(string(text))
 	if err != nil || r.payloadHash == 0 || len(r.payloadDigest) != r.payloadHash.Size() {
 		return nil, fmt.Errorf(
 			"%w: the header has no SHA-2 digest of the payload, so that its signature would leave the files open to change; "+
 				"build the package with rpm 4.14 or newer", artefact.ErrUnsupported)
 	}
+
 	return &r, nil
 }
 
@@ -131,6 +138,7 @@ func (r RPM) Prepare(f *os.File, o artefact.Options) (artefact.Prepared, error) 
 		return nil, fmt.Errorf("%w: rpm embeds the signature in the package; for a detached one use the format openpgp",
 			artefact.ErrUnsupported)
 	}
+
 	size, err := sizeOf(f)
 	if err != nil {
 		return nil, err
@@ -139,6 +147,7 @@ func (r RPM) Prepare(f *os.File, o artefact.Options) (artefact.Prepared, error) 
 	if err != nil {
 		return nil, err
 	}
+
 	h := newHashing(of)
 	if _, err := io.Copy(h.whole, section(f, 0, file.main.from)); err != nil {
 		return nil, err
@@ -146,12 +155,14 @@ func (r RPM) Prepare(f *os.File, o artefact.Options) (artefact.Prepared, error) 
 	if _, err := io.Copy(io.MultiWriter(h.signed, h.whole), section(f, file.main.from, file.main.to)); err != nil {
 		return nil, err
 	}
+
 	switch err := file.payload(f, size, h.whole); {
 	case errors.Is(err, errPayload):
 		return nil, fmt.Errorf("%w: %v; the package is damaged: build or fetch it again", artefact.ErrMalformed, err)
 	case err != nil:
 		return nil, err
 	}
+
 	s, err := h.statement(r.Name(), size)
 	return &preparedRPM{prepared{f, s, pgptrailer.Binary}, file}, err
 }
@@ -165,6 +176,7 @@ func (p *preparedRPM) Embed(w io.Writer, signature []byte) error {
 	if err := p.check(signature); err != nil {
 		return err
 	}
+
 	header, err := p.rpm.signatures.withSignature(p.file, signature, p.rpm.format >= 6)
 	if err != nil {
 		return err
@@ -175,6 +187,7 @@ func (p *preparedRPM) Embed(w io.Writer, signature []byte) error {
 	if _, err := w.Write(header); err != nil {
 		return err
 	}
+
 	_, err = io.Copy(w, section(p.file, p.rpm.main.from, p.statement.Size))
 	return err
 }
@@ -190,24 +203,29 @@ func (r *rpmFile) headerSignatures(f *os.File) (all []signature, err error) {
 	if err != nil {
 		return nil, err
 	}
+
 	for one := range bytes.SplitSeq(bytes.TrimSuffix(texts, []byte{0}), []byte{0}) {
 		if texts == nil {
 			break
 		}
+
 		b, err := base64.StdEncoding.DecodeString(string(one))
 		if err != nil || len(all) == maxRPMSignatures {
 			return nil, fmt.Errorf("%w: tag %d of the signature header is not base64, or has more than %d signatures",
 				artefact.ErrMalformed, tagOpenPGP, maxRPMSignatures)
 		}
+
 		these, err := readSignatures(b)
 		if err != nil {
 			return nil, fmt.Errorf("tag %d of the signature header: %w", tagOpenPGP, err)
 		}
 		all = append(all, these...)
 	}
+
 	if len(all) > 0 {
 		return all, nil
 	}
+
 	for _, tag := range []uint32{tagRSAHeader, tagDSAHeader} {
 		b, err := r.signatures.value(f, tag)
 		if err != nil {
@@ -216,12 +234,14 @@ func (r *rpmFile) headerSignatures(f *os.File) (all []signature, err error) {
 		if b == nil {
 			continue
 		}
+
 		these, err := readSignatures(b)
 		if err != nil {
 			return nil, fmt.Errorf("tag %d of the signature header: %w", tag, err)
 		}
 		all = append(all, these...)
 	}
+
 	return all, nil
 }
 
@@ -231,6 +251,7 @@ func (RPM) Signatures(f *os.File, detached []byte) ([]artefact.Signature, error)
 		return nil, fmt.Errorf("%w: rpm embeds the signature in the package; for a detached one use the format openpgp",
 			artefact.ErrUnsupported)
 	}
+
 	size, err := sizeOf(f)
 	if err != nil {
 		return nil, err
@@ -239,6 +260,7 @@ func (RPM) Signatures(f *os.File, detached []byte) ([]artefact.Signature, error)
 	if err != nil {
 		return nil, err
 	}
+
 	found, err := file.headerSignatures(f)
 	if err != nil {
 		return nil, err
@@ -246,6 +268,7 @@ func (RPM) Signatures(f *os.File, detached []byte) ([]artefact.Signature, error)
 	if len(found) == 0 {
 		return nil, fmt.Errorf("%w: the package has no signature over its header", artefact.ErrUnsigned)
 	}
+
 	all, err := checkSignatures(found, pgptrailer.Binary, func(w io.Writer) error {
 		_, err := io.Copy(w, section(f, file.main.from, file.main.to))
 		return err
@@ -253,6 +276,7 @@ func (RPM) Signatures(f *os.File, detached []byte) ([]artefact.Signature, error)
 	if err != nil {
 		return nil, err
 	}
+
 	switch err := file.payload(f, size, io.Discard); {
 	case errors.Is(err, errPayload):
 		for i := range all {
@@ -261,5 +285,6 @@ func (RPM) Signatures(f *os.File, detached []byte) ([]artefact.Signature, error)
 	case err != nil:
 		return nil, err
 	}
+
 	return all, nil
 }

@@ -35,6 +35,7 @@ func header(region uint32, entries []headerEntry) []byte {
 		}
 		return b
 	}
+
 	for _, e := range entries {
 		for e.kind <= 5 && len(data)%sizes[e.kind] != 0 {
 			data = append(data, 0)
@@ -42,6 +43,7 @@ func header(region uint32, entries []headerEntry) []byte {
 		index = entry(index, e.tag, e.kind, uint32(len(data)), e.count)
 		data = append(data, e.value...)
 	}
+
 	first := entry(nil, region, 7, uint32(len(data)), 16)
 	data = entry(data, region, 7, -uint32(16*(len(entries)+1)), 16)
 	b := entry([]byte("\x8e\xad\xe8\x01\x00\x00\x00\x00"), uint32(len(entries)+1), uint32(len(data)))
@@ -62,9 +64,11 @@ func values(b []byte, from int) (all []headerEntry, end int) {
 				length += bytes.IndexByte(value[length:], 0) + 1
 			}
 		}
+
 		e.value = value[:length]
 		all = append(all, e)
 	}
+
 	return all, from + 16 + 16*n + int(be.Uint32(b[from+12:]))
 }
 
@@ -89,6 +93,7 @@ func TestRPM6(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	unsigned := write(t, "hello.rpm", latest(old))
 	for name, s := range signers() {
 		once := write(t, "hello.rpm", signFile(t, s, openpgp.RPM{}, unsigned, artefact.Options{}))
@@ -101,6 +106,7 @@ func TestRPM6(t *testing.T) {
 		if tags := signatureTags(signed); !strings.HasPrefix(tags, "62 26") || !strings.HasSuffix(tags, " 273 278 999") {
 			t.Errorf("%s: the signature header has the tags %s", name, tags)
 		}
+
 		at := bytes.LastIndex(signed, []byte("noarch"))
 		changed := bytes.Clone(signed)
 		changed[at] ^= 1

@@ -54,6 +54,7 @@ func readRPMHeader(f *os.File, from, size int64) (rpmHeader, error) {
 	if _, err := f.ReadAt(start, from); err != nil || string(start[:8]) != headerMagic {
 		return rpmHeader{}, fmt.Errorf("%w: no RPM header at byte %d", artefact.ErrMalformed, from)
 	}
+
 	n, octets := binary.BigEndian.Uint32(start[8:]), binary.BigEndian.Uint32(start[12:])
 	h := rpmHeader{from: from, data: from + 16 + int64(n)*entrySize}
 	h.to = h.data + int64(octets)
@@ -61,10 +62,12 @@ func readRPMHeader(f *os.File, from, size int64) (rpmHeader, error) {
 		return rpmHeader{}, fmt.Errorf("%w: RPM header of %d entries and %d bytes, which exceeds the file",
 			artefact.ErrMalformed, n, octets)
 	}
+
 	index := make([]byte, n*entrySize)
 	if _, err := f.ReadAt(index, from+16); err != nil {
 		return rpmHeader{}, err
 	}
+
 	seen := map[uint32]bool{}
 	for ; len(index) > 0; index = index[entrySize:] {
 		e := rpmEntry{binary.BigEndian.Uint32(index), binary.BigEndian.Uint32(index[4:]), binary.BigEndian.Uint32(index[8:]),
@@ -75,6 +78,7 @@ func readRPMHeader(f *os.File, from, size int64) (rpmHeader, error) {
 		seen[e.tag] = true
 		h.entries = append(h.entries, e)
 	}
+
 	return h, nil
 }
 
@@ -100,6 +104,7 @@ func (h rpmHeader) read(f *os.File, e rpmEntry) ([]byte, error) {
 		_, err := f.ReadAt(b, at)
 		return b, err
 	}
+
 	strings := bufio.NewReader(io.NewSectionReader(f, at, min(room, maxSignatureData)))
 	var b []byte
 	for range e.count {
@@ -109,6 +114,7 @@ func (h rpmHeader) read(f *os.File, e rpmEntry) ([]byte, error) {
 		}
 		b = append(b, one...)
 	}
+
 	return b, nil
 }
 

@@ -29,6 +29,7 @@ func checkOptions(o artefact.Options, format string, fields ...string) (crypto.H
 			return 0, fmt.Errorf("%w: %s has no option %q; it has %q", artefact.ErrUnsupported, format, name, fields)
 		}
 	}
+
 	if o.Reserve != 0 {
 		return 0, fmt.Errorf("%w: %s reserves no space", artefact.ErrUnsupported, format)
 	}
@@ -41,6 +42,7 @@ func checkOptions(o artefact.Options, format string, fields ...string) (crypto.H
 	if artefact.HashName(o.Hash) == "" {
 		return 0, fmt.Errorf("%w: %s is signed with SHA-256, SHA-384 or SHA-512", artefact.ErrUnsupported, format)
 	}
+
 	return o.Hash, nil
 }
 
@@ -68,10 +70,12 @@ func frame(s artefact.Statement, format string, kind byte) (*artefact.OpenPGP, e
 	if err != nil {
 		return nil, err
 	}
+
 	state, err := base64.StdEncoding.Strict().DecodeString(s.Fields[fieldState])
 	if err != nil {
 		return nil, fmt.Errorf("%w: field state: %v", artefact.ErrStatement, err)
 	}
+
 	h, err := pgptrailer.Resume(state)
 	if err != nil {
 		return nil, fmt.Errorf("%w: field state: %v", artefact.ErrStatement, err)
@@ -79,6 +83,7 @@ func frame(s artefact.Statement, format string, kind byte) (*artefact.OpenPGP, e
 	if saved, _ := pgptrailer.CheckState(state); saved != of || !bytes.Equal(h.Sum(nil), s.Digest) {
 		return nil, fmt.Errorf("%w: field state does not match the digest", artefact.ErrStatement)
 	}
+
 	return &artefact.OpenPGP{Type: kind, State: state}, nil
 }
 
@@ -97,6 +102,7 @@ func (p *prepared) check(packet []byte) error {
 	if err != nil {
 		return err
 	}
+
 	f, err := frame(p.statement, p.statement.Format, p.kind)
 	if err != nil {
 		return err
@@ -104,6 +110,7 @@ func (p *prepared) check(packet []byte) error {
 	if s := found[0]; len(found) != 1 || !bytes.Equal(s.packet, packet) {
 		return fmt.Errorf("%w: the response must be one OpenPGP signature packet", artefact.ErrMalformed)
 	}
+
 	return found[0].fits(f)
 }
 
@@ -112,6 +119,7 @@ func (s signature) fits(f *artefact.OpenPGP) error {
 	if s.kind != f.Type {
 		return fmt.Errorf("%w: OpenPGP signature type 0x%02x; type 0x%02x is expected here", artefact.ErrUnsupported, s.kind, f.Type)
 	}
+
 	h, err := pgptrailer.Resume(f.State)
 	if err != nil {
 		return err
@@ -120,6 +128,7 @@ func (s signature) fits(f *artefact.OpenPGP) error {
 	if !bytes.Equal(h.Sum(nil)[:2], s.left) {
 		return fmt.Errorf("%w: its digest does not match the OpenPGP signature", artefact.ErrTampered)
 	}
+
 	return nil
 }
 
@@ -133,9 +142,11 @@ func checkSignatures(found []signature, kind byte, data func(io.Writer) error) (
 			writers = append(writers, hashes[s.hash])
 		}
 	}
+
 	if err := data(io.MultiWriter(writers...)); err != nil {
 		return nil, err
 	}
+
 	var all []artefact.Signature
 	for _, s := range found {
 		f := &artefact.OpenPGP{Type: kind}
@@ -151,8 +162,10 @@ func checkSignatures(found []signature, kind byte, data func(io.Writer) error) (
 			}
 			one.Err = s.fits(f)
 		}
+
 		all = append(all, one)
 	}
+
 	return all, nil
 }
 

@@ -41,18 +41,22 @@ func Verify(f *artefact.OpenPGP, value, keyring []byte) (*Signer, error) {
 	if err := found[0].fits(f); err != nil {
 		return nil, err
 	}
+
 	p, err := packet.Read(bytes.NewReader(found[0].packet))
 	if err != nil {
 		return nil, fmt.Errorf("%w: OpenPGP signature: %v", artefact.ErrMalformed, err)
 	}
+
 	s, ok := p.(*packet.Signature)
 	if !ok || s.IssuerKeyId == nil {
 		return nil, fmt.Errorf("%w: the OpenPGP signature does not name its key", artefact.ErrMalformed)
 	}
+
 	keys, err := readKeyring(keyring)
 	if err != nil {
 		return nil, err
 	}
+
 	for _, k := range keys.KeysByIdUsage(*s.IssuerKeyId, packet.KeyFlagSign) {
 		h, err := pgptrailer.Resume(f.State)
 		if err != nil {
@@ -64,13 +68,16 @@ func Verify(f *artefact.OpenPGP, value, keyring []byte) (*Signer, error) {
 		if err := usable(k, s); err != nil {
 			return nil, err
 		}
+
 		who := &Signer{Fingerprint: k.PublicKey.Fingerprint, Time: s.CreationTime}
 		for name := range k.Entity.Identities {
 			who.UserIDs = append(who.UserIDs, name)
 		}
+
 		slices.Sort(who.UserIDs)
 		return who, nil
 	}
+
 	return nil, fmt.Errorf("%w: it has the id %016X", ErrUnknownKey, *s.IssuerKeyId)
 }
 
@@ -78,16 +85,19 @@ func readKeyring(b []byte) (openpgp.EntityList, error) {
 	if len(b) > maxKeyring {
 		return nil, fmt.Errorf("%w: OpenPGP keyring of %d bytes; at most %d are read", artefact.ErrMalformed, len(b), maxKeyring)
 	}
+
 	if bytes.HasPrefix(b, []byte(armorBegin)) {
 		var err error
 		if b, err = unarmored(publicKeyBlock, b); err != nil {
 			return nil, err
 		}
 	}
+
 	keys, err := openpgp.ReadKeyRing(bytes.NewReader(b))
 	if err != nil {
 		return nil, fmt.Errorf("%w: OpenPGP keyring: %v", artefact.ErrMalformed, err)
 	}
+
 	return keys, nil
 }
 
@@ -105,5 +115,6 @@ func usable(k openpgp.Key, s *packet.Signature) error {
 	case primary == nil || k.Entity.PrimaryKey.KeyExpired(primary, at) || k.PublicKey.KeyExpired(k.SelfSignature, at):
 		return errors.New("OpenPGP signature: its key had already expired")
 	}
+
 	return nil
 }

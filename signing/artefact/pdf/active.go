@@ -23,10 +23,12 @@ func (f *file) inspect() (active []string, err error) {
 			active = append(active, what)
 		}
 	}
+
 	root, err := f.dictOf(f.root)
 	if err != nil {
 		return nil, err
 	}
+
 	first, err := f.resolve(root["OpenAction"]) // going to a page is what most documents do
 	if d, ok := first.(dict); ok && d["S"] != name("GoTo") {
 		note(f.root.num, "OpenAction")
@@ -34,14 +36,17 @@ func (f *file) inspect() (active []string, err error) {
 	if err != nil {
 		return nil, err
 	}
+
 	return active, f.each(func(num int, o object) {
 		if s, ok := o.(*stream); ok && (s.dict["F"] != nil || s.dict["Ref"] != nil) {
 			note(num, "data from another file")
 		}
+
 		visit(o, "", "", func(_, key name, o object) {
 			if r, ok := o.(ref); ok {
 				f.referred = max(f.referred, r.num)
 			}
+
 			d, ok := o.(dict)
 			s, _ := d["S"].(name)
 			switch {

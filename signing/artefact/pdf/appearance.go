@@ -47,8 +47,10 @@ func encodeLine(s string) (string, float64, error) {
 		default:
 			return "", 0, unsupported("text of a visible signature is in Helvetica, which has no %q; leave it out, or give another text", r)
 		}
+
 		b = append(b, c)
 	}
+
 	return string(b), float64(width) / 1000, nil
 }
 
@@ -65,9 +67,11 @@ func appearance(b box, lines []string, rotate int64) (blob, error) {
 	case 270:
 		matrix = array{int64(0), int64(-1), int64(1), int64(0), int64(0), int64(0)}
 	}
+
 	if rotate%180 != 0 {
 		w, h = h, w
 	}
+
 	size := min(maxSize, (h-2*margin)/(leading*float64(len(lines))))
 	encoded := make([]string, len(lines))
 	for i, line := range lines {
@@ -80,14 +84,18 @@ func appearance(b box, lines []string, rotate int64) (blob, error) {
 			size = min(size, (w-2*margin)/width)
 		}
 	}
+
 	if size < 1 {
 		return blob{}, unsupported("the text of the signature does not fit into %g × %g points", w, h)
 	}
+
 	var s strings.Builder
 	fmt.Fprintf(&s, "q BT /F %.2f Tf %.2f TL %.2f %.2f Td", size, leading*size, margin, h-margin+0.2*size)
+
 	for _, line := range encoded {
 		fmt.Fprintf(&s, " T* (%s) Tj", appendEscaped(nil, line))
 	}
+
 	s.WriteString(" ET Q")
 	font := dict{"Type": name("Font"), "Subtype": name("Type1"), "BaseFont": name("Helvetica"), "Encoding": name("WinAnsiEncoding")}
 	return blob{dict: dict{

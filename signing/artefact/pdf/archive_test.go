@@ -22,16 +22,19 @@ import (
 // list returns a CRL that revokes nothing.
 func list(t testing.TB, s *softsigner.Signer) *x509.RevocationList {
 	t.Helper()
+
 	issuer := &x509.Certificate{RawSubject: s.Chain[0].RawSubject, SubjectKeyId: []byte{1}, KeyUsage: x509.KeyUsageCRLSign}
 	der, err := x509.CreateRevocationList(rand.Reader,
 		&x509.RevocationList{Number: big.NewInt(1), ThisUpdate: now, NextUpdate: now.Add(time.Hour)}, issuer, s.Key)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	l, err := x509.ParseRevocationList(der)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	return l
 }
 
@@ -45,6 +48,7 @@ func TestAttack_ListOfOthers(t *testing.T) {
 			value := append([]byte{0x30, byte(len(url) + 4), 0xa0, byte(len(url) + 2), 0xa0, byte(len(url))}, url...)
 			l.ExtraExtensions = append(more, pkix.Extension{Id: []int{2, 5, 29, 28}, Critical: true, Value: value})
 		}
+
 		der, err := x509.CreateRevocationList(rand.Reader, l, s.Issuer(), s.IssuerKey)
 		if err != nil {
 			t.Fatal(err)
@@ -52,12 +56,15 @@ func TestAttack_ListOfOthers(t *testing.T) {
 		if l, err = x509.ParseRevocationList(der); err != nil {
 			t.Fatal(err)
 		}
+
 		return l
 	}
+
 	leaf := *up.Chain[0]
 	leaf.CRLDistributionPoints = []string{"http://ca.example/crl/issuing/7.crl"}
 	ended := leaf
 	ended.NotAfter = now.Add(-time.Minute)
+
 	scope := func(flag ...byte) pkix.Extension {
 		return pkix.Extension{Id: []int{2, 5, 29, 28}, Critical: true, Value: append([]byte{0x30, byte(len(flag))}, flag...)}
 	}
@@ -93,10 +100,12 @@ func TestMissing(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	l, err := x509.ParseRevocationList(der)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	if missing := (&pdf.Validation{}).Missing(s.Chain); len(missing) != 1 || !missing[0].Equal(s.Chain[0]) {
 		t.Errorf("without a list %d are missing", len(missing))
 	}
@@ -111,6 +120,7 @@ func TestMissing(t *testing.T) {
 
 func stamp(t testing.TB, s *softsigner.Signer, b []byte) []byte {
 	t.Helper()
+
 	p, err := pdf.PrepareDocumentStamp(open(t, b), artefact.Options{})
 	if err != nil {
 		t.Fatal(err)
@@ -118,10 +128,12 @@ func stamp(t testing.TB, s *softsigner.Signer, b []byte) []byte {
 	if _, err := (pdf.Format{}).Frame(p.Statement()); !errors.Is(err, artefact.ErrStatement) {
 		t.Errorf("a document stamp's digest is taken for a document's: %v", err)
 	}
+
 	var out bytes.Buffer
 	if err := p.Embed(&out, s.Token(t, p.Statement().Digest)); err != nil {
 		t.Fatal(err)
 	}
+
 	return out.Bytes()
 }
 
@@ -163,10 +175,12 @@ func TestAttack_StampOfSomethingElse(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	l, err := x509.ParseRevocationList(der)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	signed := sign(t, s, document(base()))
 	scratch := func() (*os.File, error) { return os.CreateTemp(t.TempDir(), "") }
 	for _, lies := range []bool{false, true} {
@@ -196,18 +210,21 @@ func TestArchive(t *testing.T) {
 				if n := out.Len() - len(signed); round == 1 && n > 0 {
 					t.Errorf("the same data again are added, in %d bytes", n)
 				}
+
 				signed = stamp(t, s, out.Bytes())
 				if notes := valid(t, signed, 2+round); strings.Contains(notes, "modifiedAfterSigning") ||
 					!strings.Contains(notes, "validation data") {
 					t.Error(notes)
 				}
 			}
+
 			if out := softsigner.Must(t, "", "qpdf", "--check", write(t, signed)); strings.Contains(out, "WARNING") {
 				t.Error(out)
 			}
 			if out := pdfsig(t, signed, s); !strings.Contains(out, "Signature is Valid.") {
 				t.Error(out)
 			}
+
 			signed[bytes.Index(signed, []byte("/DSS"))+1] ^= 1
 			all, err := signatures(t, signed)
 			if err != nil || !errors.Is(all[1].Err, artefact.ErrTampered) {

@@ -39,11 +39,13 @@ func TestAttack_SIG_01(t *testing.T) {
 		22: "<</Subtype /Text /Rect [0 0 9 9] /Contents (note)>>",
 		23: stream("", "BT /F 24 Tf 72 700 Td (The price is 999) Tj ET"), // present but invisible
 	})))
+
 	valid(t, signed, 1)
 	page := "<</Type /Page /Parent 2 0 R /Contents [%s 30 0 R] /Resources <</Font <</F 5 0 R>>>> /Annots [20 0 R 22 0 R 33 0 R %s]>>"
 	if !bytes.Contains(signed, []byte("/Annots [20 0 R 22 0 R 33 0 R]")) {
 		t.Fatal("the signature field has another number than this test thinks")
 	}
+
 	other := stream("", "BT /F 24 Tf 72 700 Td (The price is 999) Tj ET")
 	for name, attack := range map[string]struct {
 		objects map[int]string
@@ -69,6 +71,7 @@ func TestAttack_SIG_01(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
+
 			want := fmt.Sprintf("(object %d)", attack.object)
 			if err := all[0].Err; !errors.Is(err, artefact.ErrTampered) || !strings.Contains(err.Error(), "modifiedAfterSigning") ||
 				!strings.Contains(err.Error(), want) {
@@ -76,6 +79,7 @@ func TestAttack_SIG_01(t *testing.T) {
 			}
 		})
 	}
+
 	for name, allowed := range map[string]struct {
 		objects map[int]string
 		note    string
@@ -108,6 +112,7 @@ func TestAttack_SIG_02(t *testing.T) {
 	if _, err := fmt.Sscanf(string(signed[at:at+60]), "[%d %d %d %d]", &a, &b, &c, &d); err != nil {
 		t.Fatal(err)
 	}
+
 	for name, r := range map[string]string{
 		"gap wider than Contents": fmt.Sprintf("[0 %d %d %d]", b-1, c, d),
 		"gap wider behind":        fmt.Sprintf("[0 %d %d %d]", b, c+1, d-1),
@@ -128,6 +133,7 @@ func TestAttack_SIG_02(t *testing.T) {
 			t.Errorf("%s: %v, %+v", name, err, all)
 		}
 	}
+
 	for name, change := range map[string]func(b []byte){
 		"data behind the signature": func(b []byte) { b[c-2] = '1' },
 		"space in the signature":    func(b []byte) { b[c-2], b[c-3] = ' ', ' ' },
@@ -144,10 +150,12 @@ func TestAttack_SIG_02(t *testing.T) {
 // Files built to exhaust or confuse readers are refused at once.
 func TestAttack_SIG_03(t *testing.T) {
 	tier.Real(t)
+
 	var bomb bytes.Buffer
 	z := zlib.NewWriter(&bomb)
 	_, _ = z.Write(make([]byte, 65<<20))
 	z.Close()
+
 	file := document(base())
 	loop := func(objects map[int]string) []byte { return document(with(objects)) }
 	at := len(file)
@@ -156,6 +164,7 @@ func TestAttack_SIG_03(t *testing.T) {
 			stream("/Type /XRef /Filter /FlateDecode "+dict, bomb.String()), at)
 	}
 	signed := sign(t, softsigner.New(t, "P-256"), file)
+
 	for name, test := range map[string]struct {
 		file []byte
 		err  error
@@ -187,6 +196,7 @@ func TestAttack_SIG_03(t *testing.T) {
 			t.Errorf("%s: signing says %v, want %v", name, err, test.err)
 		}
 	}
+
 	// Programs that fix files would find this object, which no cross-reference leads to.
 	more := fmt.Appendf(bytes.Clone(signed), "4 0 obj\n%s\nendobj\nstartxref\n%d\n%%%%EOF\n",
 		stream("", "BT ET"), number(signed, "startxref"))
@@ -211,12 +221,14 @@ func TestAttack_SIG_04(t *testing.T) {
 		if err := prepare(t, certified); (err == nil) != test.sign || err != nil && !errors.Is(err, artefact.ErrUnsupported) {
 			t.Errorf("P%s, signing again: %v", p, err)
 		}
+
 		if err := prepare(t, certified, "rect", "0,0,100,100"); (err == nil) != test.draw {
 			t.Errorf("P%s, drawing a signature: %v", p, err)
 		}
 		if err := prepare(t, certified, "certify", "3"); !errors.Is(err, artefact.ErrUnsupported) {
 			t.Errorf("P%s, certified twice: %v", p, err)
 		}
+
 		all, err := signatures(t, resave(certified,
 			map[int]string{3: annotated(certified, "40 0 R"), 40: "<</Subtype /FreeText /Rect [0 0 99 99] /Contents (999)>>"}))
 		if err != nil || (all[0].Err == nil) != test.annotate || !strings.Contains(strings.Join(all[0].Notes, ""), "object 40") {
@@ -225,6 +237,7 @@ func TestAttack_SIG_04(t *testing.T) {
 		if test.sign {
 			valid(t, sign(t, s, certified), 2)
 		}
+
 		// A program that does not care signs with a drawing over the page.
 		sneaky := resave(certified, map[int]string{3: annotated(certified, "40 0 R"),
 			number(certified, "/AcroForm "): fmt.Sprintf("<</Fields [%d 0 R 40 0 R] /SigFlags 3>>", number(certified, "/Annots [")),
@@ -257,10 +270,12 @@ func TestAttack_SIG_05(t *testing.T) {
 			}
 		}
 	}
+
 	calm := with(map[int]string{1: "<</Pages 2 0 R /OpenAction [3 0 R /Fit]>>", 20: "<</Type /StructElem /S /Sound>>"})
 	if err := prepare(t, document(calm), "active", "refuse"); err != nil {
 		t.Error(err)
 	}
+
 	packed := qpdf(t, document(with(map[int]string{
 		1: "<</Type /Catalog /Pages 2 0 R /OpenAction 20 0 R>>", 20: "<</S /JavaScript /JS (1)>>",
 	})), "--object-streams=generate")

@@ -53,6 +53,7 @@ func touched(old, now *file) map[int]bool {
 	for _, x := range now.sections {
 		sections[x]--
 	}
+
 	nums := map[int]bool{}
 	for x, n := range sections {
 		if n == 0 {
@@ -64,6 +65,7 @@ func touched(old, now *file) map[int]bool {
 			}
 		}
 	}
+
 	return nums
 }
 
@@ -73,16 +75,19 @@ func changes(old, now *file, uses map[int][]use) ([]change, error) {
 	if old.root != now.root {
 		h.add(now.root.num, rewriting, "another catalog")
 	}
+
 	fields, err := now.fields()
 	if err != nil {
 		return nil, err
 	}
+
 	for _, one := range fields {
 		h.fields[one.ref.num] = one
 		if one.widget != (ref{}) {
 			h.fields[one.widget.num] = one
 		}
 	}
+
 	for _, x := range old.sections {
 		for _, e := range x.entries {
 			if e.kind == packed {
@@ -90,11 +95,13 @@ func changes(old, now *file, uses map[int][]use) ([]change, error) {
 			}
 		}
 	}
+
 	for _, num := range slices.Sorted(maps.Keys(touched(old, now))) {
 		if err := h.judge(num); err != nil {
 			return nil, err
 		}
 	}
+
 	return h.found, nil
 }
 
@@ -105,10 +112,12 @@ func (h *history) judge(num int) error {
 	if err != nil {
 		return err
 	}
+
 	b, err := h.now.current(num)
 	if err != nil {
 		return err
 	}
+
 	same, err := h.same(a, b)
 	if err != nil || same {
 		return err
@@ -117,6 +126,7 @@ func (h *history) judge(num int) error {
 		h.add(num, rewriting, "an object stream with signed objects was changed")
 		return nil
 	}
+
 	if a == nil {
 		return h.appeared(num)
 	}
@@ -127,6 +137,7 @@ func (h *history) judge(num int) error {
 		h.add(num, rewriting, "an object that is in use was deleted")
 		return nil
 	}
+
 	return h.changed(num, a, b)
 }
 
@@ -137,10 +148,12 @@ func (h *history) appeared(num int) error {
 		if u.from == 0 {
 			continue
 		}
+
 		o, err := h.old.current(u.from)
 		if err != nil {
 			return err
 		}
+
 		awaited := u.key == unclear
 		visit(o, "", "", func(_, _ name, o object) {
 			r, ok := o.(ref)
@@ -151,6 +164,7 @@ func (h *history) appeared(num int) error {
 			return nil
 		}
 	}
+
 	return nil
 }
 
@@ -166,6 +180,7 @@ func (h *history) changed(num int, a, b object) error {
 	dicts := old != nil && now != nil
 	_, isField := h.fields[num]
 	_, list := a.(array)
+
 	if part, ok := h.defaultResource(num); ok && dicts {
 		if part == "" {
 			return h.resources(num, old, now)
@@ -173,6 +188,7 @@ func (h *history) changed(num int, a, b object) error {
 		h.resource(num, part, old, now)
 		return nil
 	}
+
 	switch {
 	case dicts && num == h.now.root.num:
 		return h.catalog(num, old, now)
@@ -197,6 +213,7 @@ func (h *history) changed(num int, a, b object) error {
 	default:
 		h.add(num, rewriting, "the content was changed")
 	}
+
 	return nil
 }
 
@@ -213,6 +230,7 @@ func (h *history) same(a, b object) (bool, error) {
 	if s.length != t.length || !equal(s.dict, t.dict) {
 		return false, nil
 	}
+
 	return sameData(io.NewSectionReader(h.now.src, s.at, s.length), io.NewSectionReader(h.now.src, t.at, t.length))
 }
 
@@ -250,6 +268,7 @@ func equal(a, b object) bool {
 		n, also := numeric(b)
 		return ok && also && m == n
 	}
+
 	return a == b
 }
 

@@ -29,17 +29,21 @@ func (f *file) unlock() (*crypt, error) {
 			return nil, fmt.Errorf("%w: PDF: its revisions are encrypted in different ways", artefact.ErrMalformed)
 		}
 	}
+
 	if said == nil {
 		return nil, nil
 	}
+
 	c := &crypt{}
 	if r, ok := said.(ref); ok {
 		c.num = r.num
 	}
+
 	d, err := f.dictOf(said)
 	if err != nil {
 		return nil, err
 	}
+
 	how, err := c.methods(d)
 	if err != nil {
 		return nil, err
@@ -48,6 +52,7 @@ func (f *file) unlock() (*crypt, error) {
 		first, _ := id[0].(text)
 		how.ID = []byte(first)
 	}
+
 	c.key, err = lock.Open(how)
 	if errors.Is(err, lock.ErrPassword) {
 		return nil, fmt.Errorf("%w: the PDF is %w, and %w", artefact.ErrUnsupported, errLocked, err)
@@ -55,6 +60,7 @@ func (f *file) unlock() (*crypt, error) {
 	if err != nil {
 		return nil, fmt.Errorf("%w: PDF: the document is encrypted, and %w", artefact.ErrMalformed, err)
 	}
+
 	return c, nil
 }
 
@@ -66,6 +72,7 @@ func (c *crypt) methods(d dict) (how lock.Dictionary, err error) {
 		}
 		return missing
 	}
+
 	octets := func(key name) []byte { t, _ := d[key].(text); return []byte(t) }
 	how = lock.Dictionary{
 		Revision: int(number("R", 0)),
@@ -76,6 +83,7 @@ func (c *crypt) methods(d dict) (how lock.Dictionary, err error) {
 		Allowed:  int32(number("P", 0)),
 		Metadata: d["EncryptMetadata"] != false,
 	}
+
 	version := number("V", 0)
 	switch {
 	case d["Filter"] != name("Standard") || version < 1 || version > 5 || version == 3 || how.Revision < 2 || how.Revision > 6:
@@ -90,9 +98,11 @@ func (c *crypt) methods(d dict) (how lock.Dictionary, err error) {
 	case version == 4:
 		how.Bytes = 16
 	}
+
 	if c.strings, err = filterOf(d, d["StrF"]); err == nil {
 		c.blocks, err = filterOf(d, d["StmF"])
 	}
+
 	return how, err
 }
 
@@ -102,6 +112,7 @@ func filterOf(d dict, filter object) (lock.Method, error) {
 	if filter == nil || filter == name("Identity") {
 		return lock.Plain, nil
 	}
+
 	called, _ := filter.(name)
 	one, _ := all[called].(dict)
 	switch one["CFM"] {
@@ -114,6 +125,7 @@ func filterOf(d dict, filter object) (lock.Method, error) {
 	case name("AESV3"):
 		return lock.AES256, nil
 	}
+
 	return 0, fmt.Errorf("%w: the PDF is %w with an unsupported filter: %.40v", artefact.ErrUnsupported, errLocked, filter)
 }
 
@@ -160,6 +172,7 @@ func (c *crypt) data(s *stream, r io.Reader) ([]byte, error) {
 	if b, err = c.key.Open(c.blocks, s.ref.num, s.ref.gen, b); err != nil {
 		return nil, fmt.Errorf("%w: PDF, byte %d: the stream: %w", artefact.ErrMalformed, s.at, err)
 	}
+
 	return b, nil
 }
 
@@ -168,6 +181,7 @@ func replaced(o object, by func(text) (text, error)) (_ object, err error) {
 	switch o := o.(type) {
 	case text:
 		return by(o)
+
 	case array:
 		out := make(array, len(o))
 		for i, v := range o {
@@ -176,6 +190,7 @@ func replaced(o object, by func(text) (text, error)) (_ object, err error) {
 			}
 		}
 		return out, nil
+
 	case dict:
 		out := make(dict, len(o))
 		for key, v := range o {
@@ -188,6 +203,7 @@ func replaced(o object, by func(text) (text, error)) (_ object, err error) {
 			}
 		}
 		return out, nil
+
 	case *stream:
 		out := *o
 		d, err := replaced(o.dict, by)
@@ -197,5 +213,6 @@ func replaced(o object, by func(text) (text, error)) (_ object, err error) {
 		out.dict = d.(dict)
 		return &out, nil
 	}
+
 	return o, nil
 }

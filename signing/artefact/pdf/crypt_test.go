@@ -17,6 +17,7 @@ import (
 // and all texts.
 func TestEncrypted(t *testing.T) {
 	tier.Real(t)
+
 	s := softsigner.New(t, "P-256")
 	for name, how := range map[string][]string{
 		"RC4, 40 bits":        {"--allow-weak-crypto", "--encrypt", "", "owner", "40", "--"},
@@ -35,6 +36,7 @@ func TestEncrypted(t *testing.T) {
 				if notes := valid(t, two, 2); !strings.Contains(notes, "further signature") {
 					t.Error(notes)
 				}
+
 				if !bytes.HasPrefix(two, locked) || bytes.Contains(two, []byte("seen by the seller")) {
 					t.Error("the old bytes changed, or new ones are not encrypted")
 				}
@@ -44,11 +46,13 @@ func TestEncrypted(t *testing.T) {
 				if out := softsigner.Must(t, "", "qpdf", "--check", write(t, two)); strings.Contains(out, "WARNING") {
 					t.Error(out)
 				}
+
 				opened := qpdf(t, two, "--decrypt", "--stream-data=uncompress", "--object-streams=disable")
 				if !bytes.Contains(opened, []byte("seen by the seller")) || !bytes.Contains(opened,
 					[]byte("\xfe\xff\x00G\x00e\x00p\x00r\x00\xfc\x00f\x00t")) && !bytes.Contains(opened, []byte("Gepr\xfcft")) {
 					t.Error("what the signatures say cannot be read")
 				}
+
 				bad := bytes.Clone(two)
 				bad[len(locked)/2] ^= 1
 				if all, err := signatures(t, bad); err == nil && all[0].Err == nil {
@@ -72,6 +76,7 @@ func TestNeedsPassword(t *testing.T) {
 		!strings.Contains(err.Error(), "readers that ask for the password") {
 		t.Errorf("who only wants to check reads: %v", err)
 	}
+
 	s := softsigner.New(t, "P-256")
 	valid(t, sign(t, s, qpdf(t, locked, "--decrypt", "--password=secret"), "field", "party.seller"), 1)
 }
@@ -87,12 +92,14 @@ func TestEncryptedLasting(t *testing.T) {
 	if notes := valid(t, out.Bytes(), 1); strings.Contains(notes, "modifiedAfterSigning") {
 		t.Error(notes)
 	}
+
 	again := out.Len()
 	f, err := os.Open(write(t, out.Bytes()))
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer f.Close()
+
 	out.Reset()
 	if err := pdf.AddDSS(&out, f, pdf.Validation{Certificates: s.Chain}); err != nil || out.Len() != again {
 		t.Errorf("what is there already was added again: %d bytes, before %d, %v", out.Len(), again, err)

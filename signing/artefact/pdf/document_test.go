@@ -51,14 +51,17 @@ func save(file []byte, objects map[int]string, trailer string) []byte {
 		if !ok {
 			continue
 		}
+
 		top = num
 		if o == "" {
 			table += fmt.Sprintf("%d 1\n0000000000 00001 f \n", num)
 			continue
 		}
+
 		table += fmt.Sprintf("%d 1\n%010d 00000 n \n", num, b.Len())
 		fmt.Fprintf(b, "%d 0 obj\n%s\nendobj\n", num, o)
 	}
+
 	at := b.Len()
 	fmt.Fprintf(b, "xref\n%strailer\n<<%s /Size %d>>\nstartxref\n%d\n%%%%EOF\n", table, trailer, max(number(file, "/Size"), top+1), at)
 	return b.Bytes()
@@ -135,6 +138,7 @@ func signatures(t testing.TB, b []byte) ([]artefact.Signature, error) {
 // valid fails unless a file has n valid signatures; it gives all notes.
 func valid(t testing.TB, b []byte, n int) string {
 	t.Helper()
+
 	all, err := signatures(t, b)
 	if err != nil {
 		t.Fatal(err)
@@ -142,6 +146,7 @@ func valid(t testing.TB, b []byte, n int) string {
 	if len(all) != n {
 		t.Errorf("%d signatures are found, not %d", len(all), n)
 	}
+
 	var notes []string
 	for i, s := range all {
 		if s.Err != nil {
@@ -149,6 +154,7 @@ func valid(t testing.TB, b []byte, n int) string {
 		}
 		notes = append(notes, s.Notes...)
 	}
+
 	return strings.Join(notes, "\n")
 }
 

@@ -34,6 +34,7 @@ func AddDSS(w io.Writer, f *os.File, v Validation) error {
 	if _, err := doc.inspect(); err != nil {
 		return withRepairHint(err)
 	}
+
 	u, err := doc.update()
 	if err != nil {
 		return err
@@ -42,6 +43,7 @@ func AddDSS(w io.Writer, f *os.File, v Validation) error {
 	if err != nil {
 		return withRepairHint(err)
 	}
+
 	var certificates, lists [][]byte
 	for _, c := range v.Certificates {
 		certificates = append(certificates, c.Raw)
@@ -49,6 +51,7 @@ func AddDSS(w io.Writer, f *os.File, v Validation) error {
 	for _, l := range v.CRLs {
 		lists = append(lists, l.Raw)
 	}
+
 	for _, part := range []struct {
 		key  name
 		data [][]byte
@@ -57,12 +60,14 @@ func AddDSS(w io.Writer, f *os.File, v Validation) error {
 			return withRepairHint(err)
 		}
 	}
+
 	if _, err := io.Copy(w, io.NewSectionReader(f, 0, doc.size)); err != nil {
 		return fmt.Errorf("writing the PDF: %w", err)
 	}
 	if len(u.changed) == 0 {
 		return nil
 	}
+
 	b, _, err := u.increment()
 	if err != nil {
 		return err
@@ -70,6 +75,7 @@ func AddDSS(w io.Writer, f *os.File, v Validation) error {
 	if _, err := w.Write(b); err != nil {
 		return fmt.Errorf("writing the PDF: %w", err)
 	}
+
 	return nil
 }
 
@@ -89,15 +95,18 @@ func (f *file) stored(dss dict, key name, most int) (all [][]byte, err error) {
 	if len(list) > maxStored {
 		return nil, fmt.Errorf("%w: PDF: /%s of the validation data has more than %d entries", artefact.ErrUnsupported, key, maxStored)
 	}
+
 	for _, o := range list {
 		o, err := f.resolve(o)
 		if err != nil {
 			return nil, err
 		}
+
 		s, ok := o.(*stream)
 		if !ok {
 			return nil, fmt.Errorf("%w: PDF: /%s of the validation data must have streams", artefact.ErrMalformed, key)
 		}
+
 		b, err := f.data(s)
 		if err != nil {
 			return nil, err
@@ -107,6 +116,7 @@ func (f *file) stored(dss dict, key name, most int) (all [][]byte, err error) {
 		}
 		all = append(all, b)
 	}
+
 	return all, nil
 }
 
@@ -120,6 +130,7 @@ func Lists(f *os.File) ([]*x509.RevocationList, error) {
 	if err != nil || root["DSS"] == nil {
 		return nil, err
 	}
+
 	dss, err := doc.dictOf(root["DSS"])
 	if err != nil {
 		return nil, err
@@ -128,12 +139,14 @@ func Lists(f *os.File) ([]*x509.RevocationList, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	var lists []*x509.RevocationList
 	for _, der := range ders {
 		if l, err := certfile.ParseCRL(der); err == nil { // another program may know what the others are
 			lists = append(lists, l)
 		}
 	}
+
 	return lists, nil
 }
 
@@ -150,6 +163,7 @@ func Covers(l *x509.RevocationList, c, issuer *x509.Certificate) bool {
 	if !bytes.Equal(l.RawIssuer, c.RawIssuer) || l.ThisUpdate.After(c.NotAfter) {
 		return false
 	}
+
 	for _, e := range l.Extensions {
 		switch {
 		case e.Id.Equal(oidPoint):
@@ -160,6 +174,7 @@ func Covers(l *x509.RevocationList, c, issuer *x509.Certificate) bool {
 			return false
 		}
 	}
+
 	return l.CheckSignatureFrom(issuer) == nil
 }
 
@@ -170,12 +185,14 @@ func inPart(der []byte, c *x509.Certificate) bool {
 		ofAuthorities = tag.Tag(2 | 0x80) // onlyContainsCACerts
 		uri           = tag.Tag(6 | 0x80) // of GeneralName
 	)
+
 	point := tag.Tag(0).Constructed().ContextSpecific()
 	in, body, names := cryptobyte.String(der), cryptobyte.String(nil), cryptobyte.String(nil)
 	var isNamed bool
 	if !in.ReadASN1(&body, tag.SEQUENCE) || !body.ReadOptionalASN1(&names, &isNamed, point) || isNamed && !names.ReadASN1(&names, point) {
 		return false
 	}
+
 	isFound := !isNamed
 	for !names.Empty() {
 		var name cryptobyte.String
@@ -185,12 +202,14 @@ func inPart(der []byte, c *x509.Certificate) bool {
 		}
 		isFound = isFound || kind == uri && slices.Contains(c.CRLDistributionPoints, string(name))
 	}
+
 	for !body.Empty() {
 		var kind tag.Tag
 		if !body.ReadAnyASN1(new(cryptobyte.String), &kind) || !(kind == ofUsers && !c.IsCA || kind == ofAuthorities && c.IsCA) {
 			return false // for some reasons only, for other CAs, or for attributes
 		}
 	}
+
 	return isFound
 }
 
@@ -204,6 +223,7 @@ func (u *update) store(dss ref, key name, data [][]byte) error {
 	if err != nil {
 		return err
 	}
+
 	var more []object
 	for _, b := range data {
 		if !slices.ContainsFunc(known, func(k []byte) bool { return bytes.Equal(k, b) }) {
@@ -211,8 +231,10 @@ func (u *update) store(dss ref, key name, data [][]byte) error {
 			more = append(more, u.add(blob{dict{}, b}))
 		}
 	}
+
 	if more == nil {
 		return nil
 	}
+
 	return u.extend(dss, key, more...)
 }

@@ -77,10 +77,12 @@ func (f *file) read(end int64) error {
 	if f.crypt, err = f.unlock(); err != nil {
 		return err
 	}
+
 	var ok bool
 	if f.root, ok = f.sections[0].trailer["Root"].(ref); !ok {
 		return fmt.Errorf("%w: PDF: the newest trailer has no /Root", artefact.ErrMalformed)
 	}
+
 	return nil
 }
 
@@ -91,15 +93,18 @@ func (f *file) lastEnd() (int64, error) {
 	if err != nil {
 		return 0, err
 	}
+
 	from := max(0, size-tail)
 	b := make([]byte, size-from)
 	if _, err := f.src.ReadAt(b, from); err != nil && !errors.Is(err, io.EOF) {
 		return 0, err
 	}
+
 	i := bytes.LastIndex(b, []byte(endOfFile))
 	if i < 0 || misleads(b[i+len(endOfFile):]) {
 		return 0, fmt.Errorf("%w: PDF, byte %d: the file must end with startxref, a number and %%%%EOF", artefact.ErrMalformed, f.size)
 	}
+
 	return from + int64(i+len(endOfFile)), nil
 }
 
@@ -123,6 +128,7 @@ func (f *file) paddingStart() (int64, error) {
 			return end - int64(len(b)-len(rest)), nil
 		}
 	}
+
 	return 0, nil
 }
 
@@ -141,6 +147,7 @@ func (f *file) start(end int64) (int64, error) {
 	if string(head) != "%PDF-" {
 		return 0, fmt.Errorf("%w: a PDF must begin with %%PDF- at its first byte", artefact.ErrMalformed)
 	}
+
 	from := max(0, end-tail)
 	b := make([]byte, end-from)
 	if _, err := f.src.ReadAt(b, from); err != nil && !errors.Is(err, io.EOF) {
@@ -151,16 +158,19 @@ func (f *file) start(end int64) (int64, error) {
 	if i < 0 || !bytes.HasSuffix(b, []byte(endOfFile)) {
 		return 0, fmt.Errorf("%w: PDF, byte %d: the file must end with startxref, a number and %%%%EOF", artefact.ErrMalformed, end)
 	}
+
 	s := scanBytes(b[:len(b)-len(endOfFile)], int64(i+len("startxref")))
 	at, err := s.number(f.size)
 	if err != nil {
 		return 0, err
 	}
+
 	s.space()
 	if s.peek() != eof {
 		return 0, fmt.Errorf("%w: PDF, byte %d: only a number may appear between startxref and %%%%EOF",
 			artefact.ErrMalformed, from+s.pos())
 	}
+
 	return at, nil
 }
 
@@ -223,6 +233,7 @@ func (f *file) used() []int {
 		place
 	}
 	var all []placed
+
 	seen := make([]bool, f.numbers())
 	for _, x := range f.sections {
 		for _, e := range x.entries {
@@ -232,13 +243,16 @@ func (f *file) used() []int {
 			seen[e.num] = true
 		}
 	}
+
 	slices.SortFunc(all, func(a, b placed) int {
 		return cmp.Or(cmp.Compare(a.at, b.at), cmp.Compare(a.index, b.index))
 	})
+
 	nums := make([]int, len(all))
 	for i, p := range all {
 		nums[i] = p.num
 	}
+
 	return nums
 }
 
@@ -248,12 +262,14 @@ func (f *file) get(r ref) (object, error) {
 		return nil, fmt.Errorf("%w: PDF: object %d depends on itself", artefact.ErrMalformed, r.num)
 	}
 	defer func() { f.nesting-- }()
+
 	switch e := f.entry(r.num); {
 	case e.kind == plain && e.gen == r.gen:
 		return f.readAt(r, e.at)
 	case e.kind == packed && r.gen == 0:
 		return f.unpack(e)
 	}
+
 	return nil, nil
 }
 
@@ -290,10 +306,12 @@ func (f *file) dictOf(o object) (dict, error) {
 	if s, ok := o.(*stream); ok {
 		return s.dict, nil
 	}
+
 	d, ok := o.(dict)
 	if !ok {
 		return nil, fmt.Errorf("%w: PDF: %.80s must be a dictionary", artefact.ErrMalformed, appendObject(nil, o))
 	}
+
 	return d, nil
 }
 
@@ -316,12 +334,14 @@ func (f *file) numberOf(o object) (float64, error) {
 	if err != nil {
 		return 0, err
 	}
+
 	switch n := o.(type) {
 	case int64:
 		return float64(n), nil
 	case real:
 		return strconv.ParseFloat(string(n), 64)
 	}
+
 	return 0, fmt.Errorf("%w: PDF: expected a number, found a %T", artefact.ErrMalformed, o)
 }
 
@@ -331,14 +351,17 @@ func (f *file) readObject(s *scanner) (ref, object, error) {
 	if err != nil {
 		return ref{}, nil, err
 	}
+
 	gen, err := s.number(65535)
 	if err != nil {
 		return ref{}, nil, err
 	}
+
 	r := ref{int(num), int(gen)}
 	if err := s.expect("obj"); err != nil {
 		return r, nil, err
 	}
+
 	from := s.pos()
 	o, err := s.object()
 	if err != nil {
@@ -347,6 +370,7 @@ func (f *file) readObject(s *scanner) (ref, object, error) {
 	if err := f.spend(s.pos() - from); err != nil {
 		return r, nil, err
 	}
+
 	if d, ok := o.(dict); ok {
 		s.space()
 		if s.peek() == 's' {
@@ -357,6 +381,7 @@ func (f *file) readObject(s *scanner) (ref, object, error) {
 			str.ref, o = r, str
 		}
 	}
+
 	return r, o, s.expect("endobj")
 }
 
@@ -365,20 +390,24 @@ func (f *file) readData(s *scanner, d dict) (*stream, error) {
 	if err := s.expect("stream"); err != nil {
 		return nil, err
 	}
+
 	if s.peek() == '\r' {
 		s.i++
 	}
 	if s.next() != '\n' {
 		return nil, s.fail("a line break must follow the keyword stream")
 	}
+
 	length, err := f.resolve(d["Length"])
 	if err != nil {
 		return nil, err
 	}
+
 	n, ok := length.(int64)
 	if !ok || n < 0 || n > f.size-s.pos() {
 		return nil, s.fail("the stream has no valid /Length")
 	}
+
 	str := &stream{dict: d, at: s.pos(), length: n}
 	s.seek(str.at + n)
 	return str, s.expect("endstream")

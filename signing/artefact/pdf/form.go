@@ -40,12 +40,14 @@ func (t *tree) node(o object, depth int) (ref, dict, error) {
 		return r, nil, fmt.Errorf("%w: PDF, object %d: the tree of fields or pages has a cycle, %d nodes or a depth of %d",
 			artefact.ErrMalformed, r.num, maxFields, maxTreeDepth)
 	}
+
 	t.seen[r] = true
 	v, err := t.get(r)
 	d, ok := v.(dict)
 	if err == nil && !ok && v != nil {
 		err = fmt.Errorf("%w: PDF, object %d: fields and pages must be dictionaries", artefact.ErrMalformed, r.num)
 	}
+
 	return r, d, err
 }
 
@@ -68,6 +70,7 @@ func (f *file) fields() ([]field, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	var all []field
 	t := &tree{f, map[ref]bool{}}
 	for _, o := range top {
@@ -75,6 +78,7 @@ func (f *file) fields() ([]field, error) {
 			return nil, err
 		}
 	}
+
 	return all, nil
 }
 
@@ -83,6 +87,7 @@ func (t *tree) fields(all []field, o object, above field, depth int) ([]field, e
 	if err != nil || d == nil {
 		return all, err
 	}
+
 	one := field{ref: r, dict: d, name: above.name, kind: above.kind, widget: r}
 	if part, ok := d["T"].(text); ok {
 		one.name = strings.TrimPrefix(above.name+"."+decodeText(part), ".")
@@ -90,16 +95,19 @@ func (t *tree) fields(all []field, o object, above field, depth int) ([]field, e
 	if kind, ok := d["FT"].(name); ok {
 		one.kind = kind
 	}
+
 	kids, err := t.arrayOf(d["Kids"])
 	if err != nil {
 		return all, err
 	}
+
 	terminal := true
 	for _, kid := range kids {
 		k, err := t.dictOf(kid)
 		if err != nil {
 			return all, err
 		}
+
 		if _, ok := k["T"]; ok { // children without a name are widgets (§12.7.3.1)
 			terminal = false
 			if all, err = t.fields(all, kid, one, depth+1); err != nil {
@@ -107,15 +115,18 @@ func (t *tree) fields(all []field, o object, above field, depth int) ([]field, e
 			}
 		}
 	}
+
 	if !terminal {
 		return all, nil
 	}
+
 	if len(kids) > 0 {
 		one.widget = ref{}
 		if only, ok := kids[0].(ref); ok && len(kids) == 1 {
 			one.widget = only
 		}
 	}
+
 	return append(all, one), nil
 }
 
@@ -145,15 +156,18 @@ func (t *tree) page(o object, left *int, depth int) (ref, error) {
 		*left--
 		return r, nil
 	}
+
 	kids, err := t.arrayOf(d["Kids"])
 	if err != nil {
 		return r, err
 	}
+
 	for _, kid := range kids {
 		if r, err := t.page(kid, left, depth+1); err != nil || *left == 0 {
 			return r, err
 		}
 	}
+
 	return r, nil
 }
 
@@ -163,6 +177,7 @@ func decodeText(t text) string {
 	if rest, ok := strings.CutPrefix(string(t), "\xef\xbb\xbf"); ok {
 		return strings.ToValidUTF8(rest, "\uFFFD")
 	}
+
 	if rest, ok := strings.CutPrefix(string(t), "\xfe\xff"); ok {
 		units := make([]uint16, len(rest)/2)
 		for i := range units {
@@ -170,10 +185,12 @@ func decodeText(t text) string {
 		}
 		return string(utf16.Decode(units))
 	}
+
 	runes := make([]rune, len(t))
 	for i, c := range []byte(t) {
 		runes[i] = rune(c)
 	}
+
 	return string(runes)
 }
 
@@ -186,9 +203,11 @@ func encodeText(s string) text {
 	if ascii {
 		return text(s)
 	}
+
 	b := []byte("\xfe\xff")
 	for _, unit := range utf16.Encode([]rune(s)) {
 		b = binary.BigEndian.AppendUint16(b, unit)
 	}
+
 	return text(b)
 }

@@ -12,6 +12,7 @@ func hybrid(classic []byte) []byte {
 	first := "<</Type /Annot /Subtype /Text /Rect [10 10 20 20] /Contents (hidden from old readers)>>"
 	pack := b.Len()
 	fmt.Fprintf(b, "31 0 obj\n%s\nendobj\n", stream("/Type /ObjStm /N 1 /First 5", "30 0 "+first))
+
 	at := b.Len()
 	entries := string([]byte{2, 0, 0, 0, 31, 0, 1, 0, 0, byte(pack >> 8), byte(pack), 0})
 	fmt.Fprintf(b, "32 0 obj\n%s\nendobj\n", stream("/Type /XRef /W [1 4 1] /Index [30 2] /Size 33", entries))

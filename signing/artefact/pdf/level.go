@@ -60,10 +60,12 @@ func Extend(ctx context.Context, f *os.File, l Level, scratch func() (*os.File, 
 	if !l.Lasting() {
 		return f, nil
 	}
+
 	certificates, err := signers(f)
 	if err != nil {
 		return nil, err
 	}
+
 	v, err := from.Validation(ctx, certificates)
 	if err != nil {
 		return nil, fmt.Errorf("collecting validation data: %w", err)
@@ -71,6 +73,7 @@ func Extend(ctx context.Context, f *os.File, l Level, scratch func() (*os.File, 
 	if err := v.checkComplete(certificates); err != nil {
 		return nil, err
 	}
+
 	with, err := scratch()
 	if err == nil {
 		err = AddDSS(with, f, *v)
@@ -78,15 +81,18 @@ func Extend(ctx context.Context, f *os.File, l Level, scratch func() (*os.File, 
 	if err != nil || l == LevelLT {
 		return with, err
 	}
+
 	p, err := PrepareDocumentStamp(with, artefact.Options{Hash: crypto.SHA256})
 	if err != nil {
 		return nil, err
 	}
+
 	digest := p.Statement().Digest
 	token, err := from.Stamp(ctx, digest)
 	if err != nil {
 		return nil, fmt.Errorf("time-stamping the document: %w", err)
 	}
+
 	stamp, err := timestamp.Read(token)
 	if err == nil && (stamp.Imprint.Hash != crypto.SHA256 || !bytes.Equal(stamp.Imprint.Digest, digest)) {
 		err = tampered("it covers different data")
@@ -94,10 +100,12 @@ func Extend(ctx context.Context, f *os.File, l Level, scratch func() (*os.File, 
 	if err != nil {
 		return nil, fmt.Errorf("the document time-stamp received is not valid: %w", err)
 	}
+
 	last, err := scratch()
 	if err != nil {
 		return nil, err
 	}
+
 	return last, p.Embed(last, token)
 }
 
@@ -111,14 +119,17 @@ func signers(f *os.File) (all []*x509.Certificate, err error) {
 	if err != nil {
 		return nil, err
 	}
+
 	s := found[len(found)-1]
 	if s.Err != nil {
 		return nil, s.Err
 	}
+
 	signed, err := cms.Parse(s.Value)
 	if err != nil {
 		return nil, err
 	}
+
 	all = append(all, signed.Chain...)
 	for _, token := range signed.Unsigned(oidToken) {
 		t, err := timestamp.Read(token)
@@ -127,6 +138,7 @@ func signers(f *os.File) (all []*x509.Certificate, err error) {
 		}
 		all = append(all, t.Chain...)
 	}
+
 	slices.SortFunc(all, func(a, b *x509.Certificate) int { return bytes.Compare(a.Raw, b.Raw) })
 	return slices.CompactFunc(all, (*x509.Certificate).Equal), nil
 }
@@ -148,6 +160,7 @@ func (v *Validation) Missing(of []*x509.Certificate) (out []*x509.Certificate) {
 			out = append(out, c)
 		}
 	}
+
 	return out
 }
 
@@ -158,6 +171,7 @@ func (v *Validation) checkComplete(of []*x509.Certificate) error {
 			"%w: cannot determine whether the certificate of %s is revoked: its CA publishes no CRL that can be fetched; use the level B-T",
 			artefact.ErrUnsupported, missing[0].Subject)
 	}
+
 	for _, l := range v.CRLs {
 		for _, c := range slices.Concat(of, v.Certificates) {
 			if bytes.Equal(l.RawIssuer, c.RawIssuer) &&
@@ -169,6 +183,7 @@ func (v *Validation) checkComplete(of []*x509.Certificate) error {
 			}
 		}
 	}
+
 	return nil
 }
 

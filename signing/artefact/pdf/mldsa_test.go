@@ -41,6 +41,7 @@ func (h honest) Validation(context.Context, []*x509.Certificate) (*pdf.Validatio
 		}
 		v.CRLs = append(v.CRLs, l)
 	}
+
 	return v, nil
 }
 
@@ -54,10 +55,12 @@ func TestUnderMLDSA(t *testing.T) {
 		t.Cleanup(func() { f.Close() })
 		return f, err
 	}
+
 	f, err := pdf.Extend(t.Context(), open(t, read(t, out)), pdf.LevelLTA, scratch, honest{s, t})
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	roots := x509.NewCertPool()
 	roots.AddCert(s.Root)
 	r, err := trust.File(f, "pdf", nil, trust.Anchors{Roots: roots})

@@ -61,6 +61,7 @@ func appendObject(b []byte, o object) []byte {
 		b = appendEntries(b, o)
 		return append(b, ">>"...)
 	}
+
 	panic(fmt.Sprintf("pdf: %T is not a value that can be written", o)) // a bug in this package
 }
 

@@ -26,14 +26,17 @@ func defaultReserve(o artefact.Options) int {
 	if o.Signer != nil {
 		size += len(o.Signer.Raw)
 	}
+
 	for _, c := range o.Chain {
 		size += len(c.Raw)
 	}
+
 	// The authority's chain is taken to be like the signer's, if there is one.
 	underMLDSA := slices.ContainsFunc(o.Chain, func(c *x509.Certificate) bool { return c.PublicKeyAlgorithm == x509.MLDSA })
 	if o.Stamped && (underMLDSA || o.Signer == nil) {
 		size += stampRoom
 	}
+
 	return (size + roomStep - 1) / roomStep * roomStep
 }
 
@@ -82,24 +85,29 @@ func readOptions(o artefact.Options) (w options, err error) {
 	if o.Detached {
 		return w, unsupported("a PDF embeds its signature; for a detached one use format cms")
 	}
+
 	w.reserve, w.dict = o.Reserve, dict{}
 	if w.reserve == 0 {
 		w.reserve = defaultReserve(o)
 	}
+
 	if w.reserve < 0 || w.reserve > maxReserve {
 		return w, unsupported("the space for a signature must be from 1 to %d bytes, not %d", maxReserve, o.Reserve)
 	}
 	if !o.Now.IsZero() {
 		w.dict["M"] = date(o.Now)
 	}
+
 	for _, key := range slices.Sorted(maps.Keys(o.Fields)) {
 		if err := w.set(key, o.Fields[key]); err != nil {
 			return w, err
 		}
 	}
+
 	if _, ok := o.Fields["text"]; !ok {
 		w.lines = describe(o)
 	}
+
 	return w, nil
 }
 
@@ -135,6 +143,7 @@ func (w *options) set(key, v string) (err error) {
 		}
 		w.dict[as] = encodeText(v)
 	}
+
 	return nil
 }
 
@@ -149,9 +158,11 @@ func readBox(s string) (b box, err error) {
 			return b, unsupported("rect must be four numbers, in points, up to 14400, not %.40q", s)
 		}
 	}
+
 	if !b.visible() {
 		return b, unsupported("rect must be x1,y1,x2,y2 with x1 < x2 and y1 < y2, not %.40q", s)
 	}
+
 	return b, nil
 }
 
@@ -161,6 +172,7 @@ func describe(o artefact.Options) []string {
 	if who == "" && o.Signer != nil {
 		who = o.Signer.Subject.CommonName
 	}
+
 	lines := []string{"Digitally signed"}
 	if who != "" {
 		lines[0] += " by " + who
@@ -168,10 +180,12 @@ func describe(o artefact.Options) []string {
 	if !o.Now.IsZero() {
 		lines = append(lines, o.Now.UTC().Format(time.RFC3339))
 	}
+
 	for _, key := range []string{"reason", "location"} {
 		if v := o.Fields[key]; v != "" {
 			lines = append(lines, v)
 		}
 	}
+
 	return lines
 }

@@ -11,6 +11,7 @@ func (f *file) permission(one field) (int64, error) {
 			lowest = p
 		}
 	}
+
 	lock, err := f.dictOf(one.dict["Lock"])
 	if err != nil {
 		return 0, err
@@ -18,6 +19,7 @@ func (f *file) permission(one field) (int64, error) {
 	if p, ok := lock["P"].(int64); ok {
 		restrict(p)
 	}
+
 	err = f.transforms(one, func(method name, params dict) {
 		if method == "DocMDP" {
 			p, ok := params["P"].(int64)
@@ -27,6 +29,7 @@ func (f *file) permission(one field) (int64, error) {
 			restrict(p)
 		}
 	})
+
 	return lowest, err
 }
 
@@ -40,6 +43,7 @@ func (f *file) transforms(one field, do func(method name, params dict)) error {
 	if err != nil {
 		return err
 	}
+
 	for _, o := range rules {
 		rule, err := f.dictOf(o)
 		if err != nil {
@@ -49,9 +53,11 @@ func (f *file) transforms(one field, do func(method name, params dict)) error {
 		if err != nil {
 			return err
 		}
+
 		method, _ := rule["TransformMethod"].(name)
 		do(method, params)
 	}
+
 	return nil
 }
 
@@ -66,10 +72,12 @@ func (u *update) transform(d dict, w options) error {
 	if w.certify != 0 {
 		add("DocMDP", dict{"P": int64(w.certify)})
 	}
+
 	lock, err := u.file.dictOf(d["Lock"])
 	if err != nil {
 		return err
 	}
+
 	if lock != nil {
 		params := dict{"Action": lock["Action"]}
 		if fields, ok := lock["Fields"]; ok {
@@ -77,9 +85,11 @@ func (u *update) transform(d dict, w options) error {
 		}
 		add("FieldMDP", params)
 	}
+
 	if rules != nil {
 		w.dict["Reference"] = rules
 	}
+
 	return nil
 }
 
@@ -90,27 +100,32 @@ func (f *file) locks(one field) (func(field string) bool, error) {
 		fields []string
 	}
 	var rules []rule
+
 	var inner error
 	err := f.transforms(one, func(method name, params dict) {
 		if method != "FieldMDP" {
 			return
 		}
+
 		r := rule{}
 		r.action, _ = params["Action"].(name)
 		names, err := f.arrayOf(params["Fields"])
 		if err != nil {
 			inner = err
 		}
+
 		for _, o := range names {
 			if t, ok := o.(text); ok {
 				r.fields = append(r.fields, decodeText(t))
 			}
 		}
+
 		rules = append(rules, r)
 	})
 	if err == nil {
 		err = inner
 	}
+
 	return func(field string) bool {
 		return slices.ContainsFunc(rules, func(r rule) bool {
 			named := slices.Contains(r.fields, field)

@@ -16,12 +16,14 @@ func (f *file) inherited(page ref, key name) (object, error) {
 		if o, err := f.resolve(d[key]); o != nil || err != nil {
 			return o, err
 		}
+
 		parent, ok := d["Parent"].(ref)
 		if !ok {
 			break
 		}
 		page = parent
 	}
+
 	return nil, nil
 }
 
@@ -38,6 +40,7 @@ func (f *file) visible(page ref) (box, error) {
 	if err != nil {
 		return box{}, err
 	}
+
 	media, err := f.box(o)
 	if err != nil {
 		return box{}, err
@@ -48,6 +51,7 @@ func (f *file) visible(page ref) (box, error) {
 	if o, err = f.inherited(page, "CropBox"); err != nil || o == nil {
 		return media, err
 	}
+
 	crop, err := f.box(o)
 	if err != nil {
 		return box{}, err
@@ -56,6 +60,7 @@ func (f *file) visible(page ref) (box, error) {
 	if !crop.visible() {
 		crop = media
 	}
+
 	return crop, nil
 }
 
@@ -66,10 +71,12 @@ func (f *file) toPageSpace(page ref, seen box) (box, error) {
 	if err != nil {
 		return seen, err
 	}
+
 	turned, err := f.rotation(page)
 	if err != nil {
 		return seen, err
 	}
+
 	width, height := p.width(), p.height()
 	if turned%180 != 0 {
 		width, height = height, width
@@ -77,6 +84,7 @@ func (f *file) toPageSpace(page ref, seen box) (box, error) {
 	if seen[0] >= width || seen[1] >= height || seen[2] <= 0 || seen[3] <= 0 {
 		return seen, unsupported("rect is outside the page, which is %g points wide and %g high", width, height)
 	}
+
 	switch turned {
 	case 90:
 		return box{p[2] - seen[3], p[1] + seen[0], p[2] - seen[1], p[1] + seen[2]}, nil
@@ -85,5 +93,6 @@ func (f *file) toPageSpace(page ref, seen box) (box, error) {
 	case 270:
 		return box{p[0] + seen[1], p[3] - seen[2], p[0] + seen[3], p[3] - seen[0]}, nil
 	}
+
 	return box{p[0] + seen[0], p[1] + seen[1], p[0] + seen[2], p[1] + seen[3]}, nil
 }

@@ -25,10 +25,12 @@ func TestPlaceOnPage(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
+
 			var width, height, depth int
 			if _, err := fmt.Fscanf(bytes.NewReader(picture), "P6\n%d %d\n%d\n", &width, &height, &depth); err != nil {
 				t.Fatal(err)
 			}
+
 			left, bottom, right, top := width, height, 0, 0 // of what is drawn, from the lower left corner
 			for i, ink := range picture[len(picture)-3*width*height:] {
 				if ink > 128 {
@@ -37,12 +39,14 @@ func TestPlaceOnPage(t *testing.T) {
 				x, y := i/3%width, height-1-i/3/width
 				left, bottom, right, top = min(left, x), min(bottom, y), max(right, x), max(top, y)
 			}
+
 			// The text begins at the upper left, and has some 100 points of 250 in a size of 12.
 			if left < 50 || left > 55 || top > 100 || top < 90 || right > 300 || right-left < 90 || bottom < 40 || top-bottom < 18 {
 				t.Errorf("turned by %d %s: the text is drawn from %d,%d to %d,%d", turned, crop, left, bottom, right, top)
 			}
 		}
 	}
+
 	if err := prepare(t, document(base()), "rect", "600,10,700,50"); err == nil {
 		t.Error("a signature beside the page is made")
 	}

@@ -62,6 +62,7 @@ func copyOld(src io.ReaderAt, size int64, whole, second hash.Hash) error {
 	if second != whole {
 		to = io.MultiWriter(whole, second)
 	}
+
 	n, err := io.CopyBuffer(to, io.NewSectionReader(src, 0, size), make([]byte, 256<<10))
 	if err == nil && n != size {
 		err = io.ErrUnexpectedEOF
@@ -69,6 +70,7 @@ func copyOld(src io.ReaderAt, size int64, whole, second hash.Hash) error {
 	if err != nil {
 		return fmt.Errorf("reading the PDF: %w", err)
 	}
+
 	return nil
 }
 
@@ -88,6 +90,7 @@ func (p *prepared) Embed(w io.Writer, signature []byte) error {
 		return unsupported("the signature has %d bytes, and there is room for %d; prepare the file again with a Reserve of %d",
 			len(signature), room, len(signature))
 	}
+
 	whole := crypto.SHA256.New()
 	n, err := io.Copy(io.MultiWriter(w, whole), io.NewSectionReader(p.old, 0, p.statement.Size))
 	if err != nil {
@@ -96,6 +99,7 @@ func (p *prepared) Embed(w io.Writer, signature []byte) error {
 	if n != p.statement.Size || !bytes.Equal(whole.Sum(nil), p.statement.Artefact) {
 		return errChanged
 	}
+
 	at := p.gap.from - p.statement.Size + 1
 	digits := hex.AppendEncode(nil, signature)
 	for _, part := range [][]byte{p.increment[:at], digits, p.increment[at+int64(len(digits)):]} {
@@ -103,5 +107,6 @@ func (p *prepared) Embed(w io.Writer, signature []byte) error {
 			return fmt.Errorf("writing the signed PDF: %w", err)
 		}
 	}
+
 	return nil
 }

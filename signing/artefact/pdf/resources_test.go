@@ -17,6 +17,7 @@ func TestOthersSignToo(t *testing.T) {
 		valid(t, b, n)
 		valid(t, sign(t, softsigner.New(t, "P-256"), b, "rect", "100,100,200,150"), n+1)
 	}
+
 	s := softsigner.New(t, "P-256")
 	form := func(dr string) string { return "<</Fields [] /DR " + dr + ">>" }
 	signed := sign(t, s, document(with(map[int]string{
@@ -30,6 +31,7 @@ func TestOthersSignToo(t *testing.T) {
 		25: "<</Type /Font /Subtype /Type1 /BaseFont /Symbol>>",
 		26: "<</FRM 24 0 R>>",
 	})))
+
 	fields := signed[strings.LastIndex(string(signed), "/Fields ["):]
 	form = func(dr string) string {
 		return "<<" + string(fields[:strings.IndexByte(string(fields), ']')+1]) + " /SigFlags 3 /DR " + dr + ">>"
@@ -65,6 +67,7 @@ func TestOthersSignToo(t *testing.T) {
 			t.Errorf("%s: %v", name, all[0].Err)
 		}
 	}
+
 	// Validation data may be updated under arbitrary keys.
 	proved := sign(t, s, document(with(map[int]string{
 		1: "<</Type /Catalog /Pages 2 0 R /DSS 40 0 R>>", 40: "<</VRI 41 0 R>>", 41: "<</0A1B 42 0 R /2C3D 43 0 R>>", 42: "<</Cert []>>",
@@ -75,10 +78,12 @@ func TestOthersSignToo(t *testing.T) {
 		"modifiedAfterSigning") {
 		t.Error(notes)
 	}
+
 	if all, err := signatures(t, resave(proved, map[int]string{43: "<</Cert [1]>>"})); err != nil ||
 		!errors.Is(all[0].Err, artefact.ErrTampered) {
 		t.Errorf("an object of a page among the proofs: %+v, %v", all, err)
 	}
+
 	// Where pages share their resources with the form, a drawing there is seen.
 	shared := sign(t, s, document(with(map[int]string{
 		1:  "<</Type /Catalog /Pages 2 0 R /AcroForm 20 0 R>>",
@@ -87,6 +92,7 @@ func TestOthersSignToo(t *testing.T) {
 		21: "<</XObject <</A 24 0 R>> /Font <</F 5 0 R>>>>",
 		24: stream("/Subtype /Form /BBox [0 0 9 9]", "0 0 9 9 re f"), 30: stream("/Subtype /Form /BBox [0 0 99 99]", "0 0 99 99 re f"),
 	})))
+
 	all, err := signatures(t, resave(shared, map[int]string{21: "<</XObject <</A 30 0 R>> /Font <</F 5 0 R>>>>"}))
 	if err != nil || !errors.Is(all[0].Err, artefact.ErrTampered) {
 		t.Errorf("a drawing on a page: %+v, %v", all, err)

@@ -28,6 +28,7 @@ func (h *history) catalog(num int, old, now dict) error {
 			h.add(num, rewriting, "the catalog has a different /%s", key)
 		}
 	}
+
 	return nil
 }
 
@@ -57,6 +58,7 @@ func (h *history) form(num int, old, now dict) error {
 			h.add(num, rewriting, "the form has a different /%s", key)
 		}
 	}
+
 	return nil
 }
 
@@ -66,16 +68,19 @@ func (h *history) resources(num int, old, now dict) error {
 		if key == "ProcSet" { // obsolete, and an array (§14.2)
 			continue
 		}
+
 		a, err := h.old.dictOf(old[key])
 		if err != nil {
 			return err
 		}
+
 		b, err := h.now.dictOf(now[key])
 		if err != nil {
 			return err
 		}
 		h.resource(num, key, a, b)
 	}
+
 	return nil
 }
 
@@ -101,6 +106,7 @@ func (h *history) defaultResource(num int) (kind name, ok bool) {
 	if err != nil || len(h.uses[num]) == 0 {
 		return "", false
 	}
+
 	home, _ := form["DR"].(ref)
 	if slices.ContainsFunc(h.uses[num], func(u use) bool { return u.key != "DR" && (home == ref{} || u.from != home.num) }) {
 		return "", false
@@ -108,15 +114,18 @@ func (h *history) defaultResource(num int) (kind name, ok bool) {
 	if home.num == num {
 		return "", true
 	}
+
 	all, err := h.now.dictOf(form["DR"])
 	if err != nil {
 		return "", false
 	}
+
 	for key, o := range all {
 		if r, isRef := o.(ref); isRef && r.num == num {
 			return key, true
 		}
 	}
+
 	return "", false
 }
 
@@ -129,6 +138,7 @@ func (h *history) formFields(num int, old, now object) error {
 	if removed {
 		h.add(num, rewriting, "fields were removed from the form")
 	}
+
 	for _, o := range added {
 		r, _ := o.(ref)
 		if one, ok := h.fields[r.num]; ok && one.kind == "Sig" && one.ref == r {
@@ -139,6 +149,7 @@ func (h *history) formFields(num int, old, now object) error {
 		}
 		h.add(r.num, rewriting, "a new field was added to the form")
 	}
+
 	return nil
 }
 
@@ -148,6 +159,7 @@ func (h *history) signature(num int, one field, over bool) error {
 	if err != nil {
 		return err
 	}
+
 	switch {
 	case over:
 		h.add(num, annotating, "signature field %q draws over a page", one.name)
@@ -158,6 +170,7 @@ func (h *history) signature(num int, one field, over bool) error {
 	default:
 		h.add(num, signing, "further signature %q", one.name)
 	}
+
 	return nil
 }
 
@@ -181,12 +194,14 @@ func (h *history) annotations(num int, old, now object) error {
 	if removed {
 		h.add(num, annotating, "annotations were removed from a page")
 	}
+
 	for _, o := range added {
 		r, _ := o.(ref)
 		d, err := h.now.dictOf(o)
 		if err != nil {
 			return err
 		}
+
 		one, ok := h.fields[r.num]
 		switch {
 		case d["Subtype"] != name("Widget"):
@@ -203,6 +218,7 @@ func (h *history) annotations(num int, old, now object) error {
 			}
 		}
 	}
+
 	return nil
 }
 
@@ -212,10 +228,12 @@ func (h *history) elements(old, now object) (added array, removed bool, err erro
 	if err != nil {
 		return nil, false, err
 	}
+
 	b, err := h.now.arrayOf(now)
 	if err != nil {
 		return nil, false, err
 	}
+
 	for _, o := range b {
 		if len(a) > 0 && equal(a[0], o) {
 			a = a[1:]
@@ -223,6 +241,7 @@ func (h *history) elements(old, now object) (added array, removed bool, err erro
 			added = append(added, o)
 		}
 	}
+
 	return added, len(a) > 0, nil
 }
 
@@ -233,21 +252,25 @@ func (h *history) field(num int, old, now dict) error {
 		parent, _ := old["Parent"].(ref)
 		one = h.fields[parent.num]
 	}
+
 	may := []name{"V", "AP", "AS", "M", "MK", "F"}
 	if signed, err := h.signed(one); err != nil {
 		return err
 	} else if _, flags := now["F"].(int64); signed || now["F"] != nil && !flags {
 		may = nil
 	}
+
 	for _, key := range differing(old, now) {
 		if !slices.Contains(may, key) {
 			h.add(num, rewriting, "field %q has a different /%s", one.name, key)
 			return nil
 		}
 	}
+
 	if one.kind == "Sig" {
 		return h.signature(num, one, false)
 	}
+
 	h.add(num, filling, "field %q was filled in", one.name)
 	h.found[len(h.found)-1].field = one.name
 	return nil
@@ -268,6 +291,7 @@ func (h *history) appearance(num int) error {
 			l = max(l, annotating)
 			continue
 		}
+
 		signed, err := h.signed(one)
 		if err != nil {
 			return err
@@ -276,6 +300,7 @@ func (h *history) appearance(num int) error {
 			l = rewriting
 		}
 	}
+
 	h.add(num, l, "an annotation or field looks different")
 	return nil
 }

@@ -87,11 +87,13 @@ func (s *scanner) fill() bool {
 	if at >= s.end || s.err != nil {
 		return false
 	}
+
 	size := min(max(512, 2*int64(cap(s.buf))), 32<<10)
 	if int64(cap(s.buf)) < size {
 		s.buf = make([]byte, size)
 	}
 	s.base, s.buf, s.i = at, s.buf[:min(s.end-at, size)], 0
+
 	n, err := s.src.ReadAt(s.buf, at)
 	if err != nil && !errors.Is(err, io.EOF) {
 		s.err = err
@@ -140,6 +142,7 @@ func (s *scanner) word() string {
 	if s.peek() == eof {
 		return ""
 	}
+
 	from := s.i
 	for s.i < len(s.buf) && classes[s.buf[s.i]] == 0 && s.i-from <= maxWord {
 		s.i++
@@ -147,6 +150,7 @@ func (s *scanner) word() string {
 	if s.i-from > maxWord {
 		return ""
 	}
+
 	w := string(s.buf[from:s.i])
 	if s.i == len(s.buf) && isRegular(s.peek()) { // it continues in the next window, which is longer than any word
 		rest := s.word()
@@ -155,6 +159,7 @@ func (s *scanner) word() string {
 		}
 		w += rest
 	}
+
 	return w
 }
 
@@ -197,6 +202,7 @@ func (s *scanner) value(depth int) (object, error) {
 	if s.left -= valueCost; s.left < 0 || depth > maxDepth {
 		return nil, s.fail("an object is limited to %d MiB and a depth of %d", maxObject>>20, maxDepth)
 	}
+
 	s.space()
 	switch c := s.peek(); {
 	case c == '/':
@@ -216,6 +222,7 @@ func (s *scanner) value(depth int) (object, error) {
 	case isDigit(c) || c == '+' || c == '-' || c == '.':
 		return s.numeric()
 	}
+
 	at := s.pos()
 	switch s.word() {
 	case "true":
@@ -225,6 +232,7 @@ func (s *scanner) value(depth int) (object, error) {
 	case "null":
 		return nil, nil
 	}
+
 	s.seek(at)
 	return nil, s.fail("a value is expected here")
 }
@@ -237,6 +245,7 @@ func (s *scanner) array(depth int) (object, error) {
 			s.i++
 			return a, nil
 		}
+
 		v, err := s.value(depth + 1)
 		if err != nil {
 			return nil, err
@@ -257,16 +266,19 @@ func (s *scanner) dict(depth int) (object, error) {
 			maps.DeleteFunc(d, func(_ name, v object) bool { return v == nil }) // the same as no entry (§7.3.7)
 			return d, nil
 		}
+
 		key, err := s.name()
 		if err != nil {
 			return nil, err
 		}
+
 		s.space()
 		from := s.pos()
 		v, err := s.value(depth + 1)
 		if err != nil {
 			return nil, err
 		}
+
 		if depth == 0 && s.spans != nil {
 			s.spans[key] = span{from, s.pos()}
 		}
@@ -289,9 +301,11 @@ func (s *scanner) numeric() (object, error) {
 		s.seek(behind)
 		return n, nil
 	}
+
 	if n, err := strconv.ParseInt(w, 10, 64); err == nil {
 		return n, nil
 	}
+
 	digits, points := 0, 0
 	for i, c := range []byte(w) {
 		switch {
@@ -303,10 +317,12 @@ func (s *scanner) numeric() (object, error) {
 			points = math.MinInt
 		}
 	}
+
 	if digits == 0 || points != 1 {
 		s.seek(at)
 		return nil, s.fail("%.20q is not a number", w)
 	}
+
 	return real(w), nil
 }
 
@@ -316,14 +332,17 @@ func (s *scanner) reference(num int64) (ref, bool) {
 	if !isDigit(s.peek()) || num > maxNumber {
 		return ref{}, false
 	}
+
 	gen, ok := decimal(s.word())
 	if !ok || gen > math.MaxUint16 {
 		return ref{}, false
 	}
+
 	s.space()
 	if s.peek() != 'R' {
 		return ref{}, false
 	}
+
 	s.i++
 	return ref{int(num), int(gen)}, !isRegular(s.peek())
 }

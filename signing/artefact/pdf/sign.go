@@ -15,19 +15,23 @@ func (Format) Prepare(f *os.File, o artefact.Options) (artefact.Prepared, error)
 	if err != nil {
 		return nil, err
 	}
+
 	doc, err := openFile(f)
 	if err != nil {
 		return nil, withRepairHint(err)
 	}
+
 	w.dict["Type"], w.dict["Filter"], w.dict["SubFilter"] = name("Sig"), name("Adobe.PPKLite"), name("ETSI.CAdES.detached")
 	u, err := doc.sign(w)
 	if err != nil {
 		return nil, withRepairHint(err)
 	}
+
 	p, err := seal(u, "pdf", o.Hash)
 	if err != nil {
 		return nil, err
 	}
+
 	return p, nil
 }
 
@@ -41,6 +45,7 @@ func (f *file) sign(w options) (*update, error) {
 	if err := f.allows(fields, w); err != nil {
 		return nil, err
 	}
+
 	active, err := f.inspect()
 	if err != nil {
 		return nil, err
@@ -50,11 +55,13 @@ func (f *file) sign(w options) (*update, error) {
 			"the PDF has active content, which this signature refuses: %s; remove it, or print the document to a new PDF",
 			strings.Join(active, ", "))
 	}
+
 	// 2. The field, an old or a new one, gets the signature as its value.
 	u, err := f.update()
 	if err != nil {
 		return nil, err
 	}
+
 	at := slices.IndexFunc(fields, func(one field) bool { return w.field != "" && one.name == w.field })
 	if at < 0 {
 		err = u.newField(fields, w)
@@ -64,11 +71,13 @@ func (f *file) sign(w options) (*update, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	// 3. The form says that there are signatures, which forbids rewriting the file (Table 219).
 	form, err := u.child(u.file.root, "AcroForm")
 	if err != nil {
 		return nil, err
 	}
+
 	d, err := u.edit(form)
 	if err != nil {
 		return nil, err
@@ -86,10 +95,12 @@ func (f *file) allows(fields []field, w options) error {
 		if w.certify != 0 {
 			return unsupported("only the first signature can certify a PDF, and %q already exists", one.name)
 		}
+
 		p, err := f.permission(one)
 		if err != nil {
 			return err
 		}
+
 		exists := slices.ContainsFunc(fields, func(f field) bool { return w.field != "" && f.name == w.field })
 		switch {
 		case p == 1 && !w.stamp:
@@ -102,6 +113,7 @@ func (f *file) allows(fields []field, w options) error {
 				one.name)
 		}
 	}
+
 	return nil
 }
 
@@ -110,29 +122,35 @@ func (u *update) newField(fields []field, w options) error {
 	if strings.Contains(w.field, ".") {
 		return unsupported("there is no field %q, and the name of a new one must not contain a dot", w.field)
 	}
+
 	taken := func(n string) bool {
 		return slices.ContainsFunc(fields, func(f field) bool { return f.name == n || strings.HasPrefix(f.name, n+".") })
 	}
 	if w.field != "" && taken(w.field) {
 		return unsupported("%q is a group of fields; name one of them", w.field)
 	}
+
 	for i := len(fields) + 1; w.field == ""; i++ {
 		if n := fmt.Sprintf("Signature%d", i); !taken(n) {
 			w.field = n
 		}
 	}
+
 	if w.looks && !w.box.visible() {
 		return unsupported("page and text are for a visible signature: give its position with rect=x1,y1,x2,y2, in points")
 	}
+
 	page, err := u.file.page(max(1, w.page))
 	if err != nil {
 		return err
 	}
+
 	if w.box.visible() {
 		if w.box, err = u.file.toPageSpace(page, w.box); err != nil {
 			return err
 		}
 	}
+
 	widget := dict{
 		"Type": name("Annot"), "Subtype": name("Widget"), "FT": name("Sig"), "T": encodeText(w.field),
 		"F": int64(132), "P": page, "Rect": w.box.array(), // printed and locked (Table 165)
@@ -140,14 +158,17 @@ func (u *update) newField(fields []field, w options) error {
 	if err := u.fill(widget, widget, w, page); err != nil {
 		return err
 	}
+
 	r := u.add(widget)
 	if err := u.extend(page, "Annots", r); err != nil {
 		return err
 	}
+
 	form, err := u.child(u.file.root, "AcroForm")
 	if err != nil {
 		return err
 	}
+
 	return u.extend(form, "Fields", r)
 }
 
@@ -163,15 +184,18 @@ func (u *update) useField(one field, w options) error {
 	case one.widget == ref{}:
 		return unsupported("field %q appears in several places; a signature may have only one", one.name)
 	}
+
 	if seed, err := u.file.dictOf(one.dict["SV"]); err != nil {
 		return err
 	} else if flags, _ := seed["Ff"].(int64); flags != 0 {
 		return unsupported("field %q has signature constraints (/SV) that are not supported", one.name)
 	}
+
 	d, err := u.edit(one.ref)
 	if err != nil {
 		return err
 	}
+
 	widget, err := u.edit(one.widget)
 	if err != nil {
 		return err
@@ -179,10 +203,12 @@ func (u *update) useField(one field, w options) error {
 	if w.box, err = u.file.box(widget["Rect"]); err != nil {
 		return err
 	}
+
 	page, _ := widget["P"].(ref)
 	if err := u.fill(d, widget, w, page); err != nil {
 		return err
 	}
+
 	widget["V"] = d["V"] // Poppler does not look above a widget for it
 	return nil
 }
@@ -192,8 +218,10 @@ func (u *update) fill(d, widget dict, w options, page ref) error {
 	if err := u.transform(d, w); err != nil {
 		return err
 	}
+
 	r := u.add(&value{w.dict, w.reserve})
 	d["V"] = r
+
 	if w.certify != 0 {
 		perms, err := u.child(u.file.root, "Perms")
 		if err != nil {
@@ -205,6 +233,7 @@ func (u *update) fill(d, widget dict, w options, page ref) error {
 		}
 		p["DocMDP"] = r
 	}
+
 	look := blob{dict: dict{"Type": name("XObject"), "Subtype": name("Form"), "BBox": box{}.array()}}
 	if w.box.visible() {
 		rotate, err := u.file.rotation(page)
@@ -215,6 +244,7 @@ func (u *update) fill(d, widget dict, w options, page ref) error {
 			return err
 		}
 	}
+
 	widget["AP"] = dict{"N": u.add(look)}
 	return nil
 }

@@ -42,6 +42,7 @@ func TestExistingFields(t *testing.T) {
 			if !strings.Contains(notes, `further signature "Käufer"`) || strings.Contains(notes, "modifiedAfterSigning") {
 				t.Error(notes)
 			}
+
 			out := pdfsig(t, two, s)
 			if strings.Count(out, "Signature is Valid.") != 2 || !strings.Contains(out, "Signature Field Name: party.seller") {
 				t.Error(out)
@@ -64,6 +65,7 @@ func TestLockedFields(t *testing.T) {
 		}
 		return all[0].Err
 	}
+
 	if err := fill(25, "amount"); !errors.Is(err, artefact.ErrTampered) {
 		t.Errorf("a locked field was filled in: %v", err)
 	}
@@ -112,6 +114,7 @@ func TestEmbedRefuses(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer f.Close()
+
 	p, err := pdf.Format{}.Prepare(f, artefact.Options{Reserve: 100})
 	if err != nil {
 		t.Fatal(err)
@@ -120,6 +123,7 @@ func TestEmbedRefuses(t *testing.T) {
 		!strings.Contains(err.Error(), "Reserve of 101") {
 		t.Errorf("signature without room: %v", err)
 	}
+
 	if err := p.Embed(io.Discard, make([]byte, 100)); err != nil {
 		t.Error(err)
 	}
@@ -136,6 +140,7 @@ func TestFrameRefuses(t *testing.T) {
 	if _, err := (pdf.Format{}).Frame(good); err != nil {
 		t.Error(err)
 	}
+
 	for _, bad := range []artefact.Statement{
 		{Format: "cms", Hash: "sha256", Digest: good.Digest, Artefact: good.Artefact},
 		{Format: "pdf", Hash: "sha512", Digest: good.Digest, Artefact: good.Artefact},
@@ -172,21 +177,25 @@ func TestCommonFiles(t *testing.T) {
 		if !bytes.HasPrefix(signed, b) {
 			t.Errorf("%s: the old bytes changed", name)
 		}
+
 		valid(t, signed, 1)
 		if out := pdfsig(t, signed, s); !strings.Contains(out, "Signature is Valid.") || !strings.Contains(out, "Total document signed") {
 			t.Errorf("%s: %s", name, out)
 		}
+
 		before, _ := softsigner.Run(t, "", "qpdf", "--check", write(t, b))
 		if out, _ := softsigner.Run(t, "", "qpdf", "--check", write(t, signed)); strings.Count(out,
 			"WARNING") > strings.Count(before, "WARNING") {
 			t.Errorf("%s: %s", name, out)
 		}
 	}
+
 	// Data after a signature is not covered by it.
 	if all, err := signatures(t, append(sign(t, s, plain), "<!-- served by proxy 3 -->"...)); err != nil ||
 		!errors.Is(all[0].Err, artefact.ErrTampered) {
 		t.Errorf("data behind a signature: %+v, %v", all, err)
 	}
+
 	cut := sign(t, s, plain)
 	if all, err := signatures(t, cut[:len(cut)-1]); err != nil || all[0].Err == nil || !strings.Contains(all[0].Err.Error(), "cut off") {
 		t.Errorf("without its last octet: %+v, %v", all, err)

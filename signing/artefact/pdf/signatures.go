@@ -37,6 +37,7 @@ func (Format) Signatures(f *os.File, _ []byte) ([]artefact.Signature, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	found, err := doc.signatures()
 	if err != nil {
 		return nil, err
@@ -44,6 +45,7 @@ func (Format) Signatures(f *os.File, _ []byte) ([]artefact.Signature, error) {
 	if len(found) == 0 {
 		return nil, fmt.Errorf("%w: the PDF has no field with a signature", artefact.ErrUnsigned)
 	}
+
 	// One pass through the file is enough to know what all changed objects are for.
 	nums := map[int]bool{}
 	revisions := make([]*file, len(found))
@@ -58,12 +60,14 @@ func (Format) Signatures(f *os.File, _ []byte) ([]artefact.Signature, error) {
 			}
 		}
 	}
+
 	uses := map[int][]use{}
 	if len(nums) > 0 {
 		if uses, err = doc.uses(nums); err != nil {
 			return nil, err
 		}
 	}
+
 	all := make([]artefact.Signature, len(found))
 	for i, s := range found {
 		all[i], err = doc.check(s, revisions[i], uses)
@@ -71,6 +75,7 @@ func (Format) Signatures(f *os.File, _ []byte) ([]artefact.Signature, error) {
 			return nil, err
 		}
 	}
+
 	return all, nil
 }
 
@@ -80,11 +85,13 @@ func (f *file) signatures() ([]signature, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	var all []signature
 	for _, one := range fields {
 		if one.kind != "Sig" || one.dict["V"] == nil {
 			continue
 		}
+
 		s := signature{field: one}
 		var ok bool
 		if s.ref, ok = one.dict["V"].(ref); !ok || f.entry(s.ref.num).kind != plain {
@@ -93,6 +100,7 @@ func (f *file) signatures() ([]signature, error) {
 		if len(all) == maxSignatures {
 			return nil, fmt.Errorf("%w: the PDF has more than %d signatures", artefact.ErrUnsupported, maxSignatures)
 		}
+
 		scanner := scan(f.src, f.entry(s.ref.num).at, f.size)
 		scanner.spans = map[name]span{}
 		_, o, err := f.readObject(scanner)
@@ -102,14 +110,17 @@ func (f *file) signatures() ([]signature, error) {
 		if s.dict, ok = o.(dict); !ok {
 			return nil, fmt.Errorf("%w: PDF, object %d: a signature must be a dictionary", artefact.ErrMalformed, s.ref.num)
 		}
+
 		s.contents = scanner.spans["Contents"]
 		if r, ok := s.dict["ByteRange"].(array); ok && len(r) == 4 {
 			from, _ := r[2].(int64)
 			length, _ := r[3].(int64)
 			s.end = from + length
 		}
+
 		all = append(all, s)
 	}
+
 	slices.SortStableFunc(all, func(a, b signature) int { return cmp.Compare(a.end, b.end) })
 	return all, nil
 }
@@ -125,14 +136,17 @@ func (f *file) check(s signature, signed *file, uses map[int][]use) (artefact.Si
 	if out.Err = f.covers(s, signed); out.Err != nil {
 		return out, nil
 	}
+
 	var err error
 	if out.Frame, out.Err, err = f.frame(s, out.Value); err != nil || out.Err != nil {
 		return out, err
 	}
+
 	found, err := changes(signed, f, uses)
 	if err != nil {
 		return out, err
 	}
+
 	from := f.end
 	if signed.sections[0] == f.sections[0] {
 		from = s.end
@@ -140,6 +154,7 @@ func (f *file) check(s signature, signed *file, uses map[int][]use) (artefact.Si
 	if found, err = f.checkTrailingData(from, found); err != nil {
 		return out, err
 	}
+
 	out.Notes, out.Err, err = f.verdict(s.field, found)
 	return out, err
 }
@@ -155,6 +170,7 @@ func (f *file) covers(s signature, signed *file) error {
 			return err
 		}
 	}
+
 	r, _ := s.dict["ByteRange"].(array)
 	switch {
 	case first[0] != '<' || s.contents.to-s.contents.from != int64(2*len(value)+2):
@@ -169,10 +185,12 @@ func (f *file) covers(s signature, signed *file) error {
 	case signed.place(s.ref.num) != f.place(s.ref.num):
 		return tampered("signature %q is not in the revision that it signs", s.field.name)
 	}
+
 	old, err := signed.dictOf(s.field.ref)
 	if err == nil && old["V"] != s.ref {
 		err = tampered("signature %q was put into its field later", s.field.name)
 	}
+
 	return err
 }
 
@@ -185,6 +203,7 @@ func (f *file) frame(s signature, value []byte) (frame *artefact.CMS, wrong, err
 	if wrong != nil {
 		return nil, wrong, nil
 	}
+
 	digest := func(h crypto.Hash) ([]byte, error) {
 		d := h.New()
 		for _, part := range []span{{0, s.contents.from}, {s.contents.to, s.end}} {
@@ -194,6 +213,7 @@ func (f *file) frame(s signature, value []byte) (frame *artefact.CMS, wrong, err
 		}
 		return d.Sum(nil), nil
 	}
+
 	switch s.dict["SubFilter"] {
 	case name("ETSI.CAdES.detached"), name("adbe.pkcs7.detached"):
 		frame = &artefact.CMS{ContentType: cms.OIDData, NoSigningTime: s.dict["SubFilter"] == name("ETSI.CAdES.detached")}
@@ -209,6 +229,7 @@ func (f *file) frame(s signature, value []byte) (frame *artefact.CMS, wrong, err
 		return nil, unsupported("signature %q is of kind %.40v; ETSI.CAdES.detached, adbe.pkcs7.detached and ETSI.RFC3161 are supported",
 			s.field.name, s.dict["SubFilter"]), nil
 	}
+
 	_, wrong = signed.Verify(frame)
 	return frame, wrong, nil
 }
@@ -235,10 +256,12 @@ func (f *file) verdict(one field, found []change) (notes []string, wrong, err er
 	if err != nil {
 		return nil, nil, err
 	}
+
 	locked, err := f.locks(one)
 	if err != nil {
 		return nil, nil, err
 	}
+
 	for _, c := range found {
 		note := fmt.Sprintf("after signature %q: %s (object %d)", one.name, c.what, c.num)
 		if c.level > signing {
@@ -251,5 +274,6 @@ func (f *file) verdict(one field, found []change) (notes []string, wrong, err er
 			wrong = tampered("modifiedAfterSigning: %s (object %d), which signature %q does not allow", c.what, c.num, one.name)
 		}
 	}
+
 	return notes, wrong, nil
 }

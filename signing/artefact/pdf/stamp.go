@@ -27,6 +27,7 @@ func PrepareDocumentStamp(f *os.File, o artefact.Options) (artefact.Prepared, er
 			return nil, unsupported("a document time-stamp has no field %.32q, only field", key)
 		}
 	}
+
 	o.Stamped = true
 	w, err := readOptions(o)
 	if err != nil {
@@ -34,10 +35,12 @@ func PrepareDocumentStamp(f *os.File, o artefact.Options) (artefact.Prepared, er
 	}
 	w.stamp = true
 	w.dict = dict{"Type": name("DocTimeStamp"), "Filter": name("Adobe.PPKLite"), "SubFilter": name("ETSI.RFC3161")}
+
 	doc, err := openFile(f)
 	if err != nil {
 		return nil, withRepairHint(err)
 	}
+
 	u, err := doc.sign(w)
 	if err != nil {
 		return nil, withRepairHint(err)
@@ -46,6 +49,7 @@ func PrepareDocumentStamp(f *os.File, o artefact.Options) (artefact.Prepared, er
 	if err != nil {
 		return nil, err
 	}
+
 	return p, nil
 }
 
@@ -57,6 +61,7 @@ func checkStamp(token *cms.SignedData, digest func(crypto.Hash) ([]byte, error))
 	if !content.ReadASN1(&info, tag.OCTET_STRING) {
 		return nil, tampered("the document time-stamp has no content"), nil
 	}
+
 	d := token.Hash.New()
 	d.Write(info)
 	if !info.ReadASN1(&tst, tag.SEQUENCE) || !tst.SkipASN1(tag.INTEGER) || !tst.SkipASN1(tag.OBJECT_IDENTIFIER) ||
@@ -64,10 +69,12 @@ func checkStamp(token *cms.SignedData, digest func(crypto.Hash) ([]byte, error))
 		!algorithm.ReadASN1ObjectIdentifier(&oid) || !imprint.ReadASN1(&hashed, tag.OCTET_STRING) {
 		return nil, tampered("the document time-stamp cannot be read (RFC 3161 §2.4.2)"), nil
 	}
+
 	h, wrong := cms.HashOf(oid)
 	if wrong != nil {
 		return nil, wrong, nil
 	}
+
 	want, err := digest(h)
 	if err != nil {
 		return nil, nil, err
@@ -75,5 +82,6 @@ func checkStamp(token *cms.SignedData, digest func(crypto.Hash) ([]byte, error))
 	if !bytes.Equal(want, hashed) {
 		return nil, tampered("the document time-stamp covers different content"), nil
 	}
+
 	return d.Sum(nil), nil, nil
 }

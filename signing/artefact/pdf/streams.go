@@ -25,6 +25,7 @@ func (f *file) data(s *stream) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	if f.crypt != nil && !isReferences(s) {
 		b, err := f.crypt.data(s, r)
 		if err != nil {
@@ -32,6 +33,7 @@ func (f *file) data(s *stream) ([]byte, error) {
 		}
 		r = bytes.NewReader(b)
 	}
+
 	switch filter {
 	case "":
 	case "FlateDecode":
@@ -42,6 +44,7 @@ func (f *file) data(s *stream) ([]byte, error) {
 		return nil, fmt.Errorf("%w: PDF, byte %d: filter %s for objects; rewrite the file (qpdf OLD NEW)",
 			artefact.ErrUnsupported, s.at, filter)
 	}
+
 	b, err := io.ReadAll(io.LimitReader(r, maxData+1))
 	if err != nil {
 		return nil, fmt.Errorf("%w: PDF, byte %d: the stream cannot be read to its end: %w", artefact.ErrMalformed, s.at, err)
@@ -50,6 +53,7 @@ func (f *file) data(s *stream) ([]byte, error) {
 		return nil, fmt.Errorf("%w: PDF, byte %d: an object stream is limited to %d MiB, and all together to %d MiB",
 			artefact.ErrMalformed, s.at, maxData>>20, maxInflated>>20)
 	}
+
 	return unpredict(b, params)
 }
 
@@ -60,6 +64,7 @@ func (f *file) filter(d dict) (name, dict, error) {
 		if err != nil {
 			return nil, err
 		}
+
 		a, ok := o.(array)
 		if !ok {
 			return o, nil
@@ -71,16 +76,20 @@ func (f *file) filter(d dict) (name, dict, error) {
 		if len(a) == 0 {
 			return nil, nil
 		}
+
 		return f.resolve(a[0])
 	}
+
 	filter, err := one("Filter")
 	if err != nil {
 		return "", nil, err
 	}
+
 	params, err := one("DecodeParms")
 	if err != nil {
 		return "", nil, err
 	}
+
 	n, _ := filter.(name)
 	p, _ := params.(dict)
 	return n, p, nil
@@ -92,10 +101,12 @@ func unpredict(b []byte, params dict) ([]byte, error) {
 	if !ok || predictor == 1 {
 		return b, nil
 	}
+
 	columns, ok := params["Columns"].(int64)
 	if !ok {
 		columns = 1
 	}
+
 	_, colours := params["Colors"]
 	_, bits := params["BitsPerComponent"]
 	if predictor < 10 || predictor > 15 || colours && params["Colors"] != int64(1) || bits && params["BitsPerComponent"] != int64(8) {
@@ -105,6 +116,7 @@ func unpredict(b []byte, params dict) ([]byte, error) {
 	if columns < 1 || columns > maxData || int64(len(b))%(columns+1) != 0 {
 		return nil, fmt.Errorf("%w: PDF: a predictor with rows of %d bytes does not fit %d bytes", artefact.ErrMalformed, columns, len(b))
 	}
+
 	n := int(columns)
 	out := make([]byte, 0, len(b))
 	above := make([]byte, n)
@@ -113,14 +125,17 @@ func unpredict(b []byte, params dict) ([]byte, error) {
 		if b[0] > 4 {
 			return nil, fmt.Errorf("%w: PDF: PNG has no filter %d", artefact.ErrMalformed, b[0])
 		}
+
 		var left, corner byte
 		for i := range row {
 			row[i] += predict(b[0], left, above[i], corner)
 			left, corner = row[i], above[i]
 		}
+
 		out = append(out, row...)
 		above = row
 	}
+
 	return out, nil
 }
 
@@ -141,6 +156,7 @@ func predict(filter, left, up, corner byte) byte {
 		}
 		return corner
 	}
+
 	return 0
 }
 
@@ -159,6 +175,7 @@ func (f *file) unpack(e entry) (object, error) {
 	if home.kind != plain {
 		return nil, fmt.Errorf("%w: PDF: object %d should be in object stream %d, which does not exist", artefact.ErrMalformed, e.num, e.at)
 	}
+
 	p := f.packs[home.at]
 	if p == nil {
 		var err error
@@ -171,14 +188,17 @@ func (f *file) unpack(e entry) (object, error) {
 		}
 		f.packs[home.at] = p
 	}
+
 	if e.gen >= len(p.nums) || p.nums[e.gen] != e.num {
 		return nil, fmt.Errorf("%w: PDF: object stream %d has no object %d at index %d", artefact.ErrMalformed, e.at, e.num, e.gen)
 	}
+
 	s := scanBytes(p.data, p.begin[e.gen])
 	o, err := s.object()
 	if err != nil {
 		return nil, fmt.Errorf("object stream %d: %w", e.at, err)
 	}
+
 	return o, f.spend(s.pos() - p.begin[e.gen])
 }
 
@@ -187,19 +207,23 @@ func (f *file) readPack(r ref) (*pack, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	s, ok := o.(*stream)
 	if !ok || s.dict["Type"] != name("ObjStm") {
 		return nil, fmt.Errorf("%w: PDF: object %d is not an object stream", artefact.ErrMalformed, r.num)
 	}
+
 	data, err := f.data(s)
 	if err != nil {
 		return nil, err
 	}
+
 	n, _ := s.dict["N"].(int64)
 	first, _ := s.dict["First"].(int64)
 	if n < 0 || n > maxPacked || first < 0 || first > int64(len(data)) {
 		return nil, fmt.Errorf("%w: PDF: object stream %d has a bad /N or /First", artefact.ErrMalformed, r.num)
 	}
+
 	p := &pack{data: data}
 	head := scanBytes(data[:first], 0)
 	for range n {
@@ -211,5 +235,6 @@ func (f *file) readPack(r ref) (*pack, error) {
 		p.nums = append(p.nums, int(num))
 		p.begin = append(p.begin, first+at)
 	}
+
 	return p, nil
 }

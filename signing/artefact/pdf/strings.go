@@ -4,11 +4,13 @@ func (s *scanner) name() (name, error) {
 	if s.peek() != '/' {
 		return "", s.fail("a name is expected here")
 	}
+
 	s.i++
 	w := s.word()
 	if w == "" && isRegular(s.peek()) {
 		return "", s.fail("a name is limited to 127 characters")
 	}
+
 	b := make([]byte, 0, len(w))
 	for i := 0; i < len(w); i++ {
 		if w[i] != '#' {
@@ -21,6 +23,7 @@ func (s *scanner) name() (name, error) {
 		b = append(b, byte(hexDigit(int(w[i+1]))<<4|hexDigit(int(w[i+2]))))
 		i += 2
 	}
+
 	return name(b), nil
 }
 
@@ -45,6 +48,7 @@ func (s *scanner) hex() (object, error) {
 		if isSpace(c) {
 			continue
 		}
+
 		digit := hexDigit(c)
 		switch {
 		case c == '>':
@@ -58,6 +62,7 @@ func (s *scanner) hex() (object, error) {
 			high = digit
 			continue
 		}
+
 		b = append(b, byte(high<<4|digit))
 		high = -1
 		if s.left--; s.left < 0 {
@@ -74,6 +79,7 @@ func (s *scanner) literal() (object, error) {
 		if s.left--; s.left < 0 {
 			return nil, s.fail("the string is too long")
 		}
+
 		c := s.next()
 		switch c {
 		case eof:
@@ -94,6 +100,7 @@ func (s *scanner) literal() (object, error) {
 				continue
 			}
 		}
+
 		b = append(b, byte(c))
 	}
 }
@@ -120,9 +127,11 @@ func (s *scanner) escape() int {
 	case '\n':
 		return eof
 	}
+
 	if c < '0' || c > '7' {
 		return c
 	}
+
 	n := c - '0'
 	for range 2 {
 		if d := s.peek(); d >= '0' && d <= '7' {
@@ -130,5 +139,6 @@ func (s *scanner) escape() int {
 			s.i++
 		}
 	}
+
 	return n & 0xff
 }

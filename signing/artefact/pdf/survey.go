@@ -60,6 +60,7 @@ func (f *file) uses(of map[int]bool) (map[int][]use, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	arrays := map[int]bool{}
 	for _, all := range direct {
 		for _, u := range all {
@@ -68,13 +69,16 @@ func (f *file) uses(of map[int]bool) (map[int][]use, error) {
 			}
 		}
 	}
+
 	if len(arrays) == 0 {
 		return direct, nil
 	}
+
 	above, err := f.references(arrays)
 	if err != nil {
 		return nil, err
 	}
+
 	for num, all := range direct {
 		var flat []use
 		for _, u := range all {
@@ -82,6 +86,7 @@ func (f *file) uses(of map[int]bool) (map[int][]use, error) {
 				flat = append(flat, u)
 				continue
 			}
+
 			for _, v := range above[u.from] {
 				if v.key == "" || len(flat) > maxUses {
 					v.key = unclear
@@ -92,8 +97,10 @@ func (f *file) uses(of map[int]bool) (map[int][]use, error) {
 				}
 			}
 		}
+
 		direct[num] = flat
 	}
+
 	return direct, nil
 }
 
@@ -105,6 +112,7 @@ func (f *file) references(of map[int]bool) (map[int][]use, error) {
 			if !ok || !of[r.num] {
 				return
 			}
+
 			if total++; total > maxUses {
 				top = unclear
 			}
@@ -113,6 +121,7 @@ func (f *file) references(of map[int]bool) (map[int][]use, error) {
 			}
 		})
 	}
+
 	look(0, f.sections[0].trailer)
 	return found, f.each(look)
 }

@@ -64,10 +64,12 @@ func (u *update) edit(r ref) (dict, error) {
 	if d == nil {
 		return nil, fmt.Errorf("%w: PDF: object %d is missing", artefact.ErrMalformed, r.num)
 	}
+
 	if _, ok := u.changed[r]; !ok {
 		d = maps.Clone(d)
 		u.changed[r] = d
 	}
+
 	return d, nil
 }
 
@@ -78,6 +80,7 @@ func (u *update) extend(home ref, key name, more ...object) error {
 	if err != nil {
 		return err
 	}
+
 	a, err := u.file.arrayOf(d[key])
 	if err != nil {
 		return err
@@ -87,9 +90,11 @@ func (u *update) extend(home ref, key name, more ...object) error {
 		u.changed[r] = a
 		return nil
 	}
+
 	if d, err = u.edit(home); err == nil {
 		d[key] = a
 	}
+
 	return err
 }
 
@@ -102,6 +107,7 @@ func (u *update) child(home ref, key name) (ref, error) {
 	if r, ok := d[key].(ref); ok {
 		return r, nil
 	}
+
 	inner, err := u.file.dictOf(d[key])
 	if err != nil {
 		return ref{}, err
@@ -109,6 +115,7 @@ func (u *update) child(home ref, key name) (ref, error) {
 	if d, err = u.edit(home); err != nil {
 		return ref{}, err
 	}
+
 	r := u.add(maps.Clone(inner))
 	if inner == nil {
 		u.changed[r] = dict{}
@@ -138,11 +145,13 @@ func (u *update) increment() (b []byte, room span, err error) {
 				b = appendObject(b, o)
 			}
 		}
+
 		if err != nil {
 			return nil, room, fmt.Errorf("encrypting object %d: %w", r.num, err)
 		}
 		b = append(b, "\nendobj\n"...)
 	}
+
 	return u.appendSection(b, entries), room, nil
 }
 
@@ -155,6 +164,7 @@ func (u *update) appendBlob(b []byte, r ref, o blob) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	head := maps.Clone(d.(dict))
 	head["Length"] = int64(len(data))
 	b = append(appendObject(b, head), "\nstream\n"...)
@@ -178,11 +188,13 @@ func (u *update) appendSection(b []byte, entries []entry) []byte {
 	for _, key := range []name{"Prev", "XRefStm", "Type", "W", "Index", "Length", "Filter", "DecodeParms"} {
 		delete(trailer, key)
 	}
+
 	trailer["Prev"] = u.file.sections[0].extent.from
 	if id, ok := trailer["ID"].(array); ok && len(id) == 2 { // the second half changes with the content (§14.4)
 		sum := sha256.Sum256(b)
 		trailer["ID"] = array{id[0], text(sum[:16])}
 	}
+
 	if u.file.sections[0].table {
 		trailer["Size"] = int64(u.next)
 		b = append(appendTable(b, entries), "trailer\n"...)
@@ -194,6 +206,7 @@ func (u *update) appendSection(b []byte, entries []entry) []byte {
 		b = fmt.Appendf(b, "%d 0 obj\n", self.num)
 		b = append(appendStream(b, trailer, entries), "\nendobj"...)
 	}
+
 	return fmt.Appendf(b, "\nstartxref\n%d\n%%%%EOF\n", at)
 }
 
@@ -231,6 +244,7 @@ func appendStream(b []byte, trailer dict, entries []entry) []byte {
 			_ = binary.Write(&data, binary.BigEndian, uint16(e.gen))
 		}
 	})
+
 	trailer["Type"], trailer["W"], trailer["Index"] = name("XRef"), array{int64(1), int64(8), int64(2)}, index
 	trailer["Length"] = int64(data.Len())
 	b = append(appendObject(b, trailer), "\nstream\n"...)

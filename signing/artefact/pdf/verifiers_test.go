@@ -79,6 +79,7 @@ func TestVerifiersAccept(t *testing.T) {
 // A second signature leaves the first one valid, for every verifier.
 func TestTwoSigners(t *testing.T) {
 	tier.Real(t)
+
 	a, b := softsigner.New(t, "RSA-2048"), softsigner.New(t, "P-256")
 	for name, file := range forms(t) {
 		t.Run(name, func(t *testing.T) {

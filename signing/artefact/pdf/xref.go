@@ -71,17 +71,20 @@ func (f *file) readSections(at int64) error {
 			return fmt.Errorf("%w: PDF, byte %d: cross-reference sections form a cycle, or there are more than %d",
 				artefact.ErrMalformed, at, maxSections)
 		}
+
 		seen[at] = true
 		x, err := f.section(at)
 		if err != nil {
 			return err
 		}
 		f.sections = append(f.sections, x)
+
 		if stm, ok := x.trailer["XRefStm"].(int64); ok && x.table {
 			if err := f.readHybridStream(x, stm); err != nil {
 				return err
 			}
 		}
+
 		prev, ok := x.trailer["Prev"]
 		if !ok {
 			return nil
@@ -102,12 +105,14 @@ func (f *file) readHybridStream(x *section, at int64) error {
 	if h.table {
 		return fmt.Errorf("%w: PDF, byte %d: /XRefStm must point to a stream", artefact.ErrMalformed, at)
 	}
+
 	for _, e := range h.entries {
 		if old, ok := x.find(e.num); ok && old.kind != e.kind {
 			return fmt.Errorf("%w: PDF, byte %d: object %d is in the table and, with another meaning, in its /XRefStm",
 				artefact.ErrMalformed, at, e.num)
 		}
 	}
+
 	f.sections = append(f.sections, h)
 	return nil
 }
@@ -119,6 +124,7 @@ func (f *file) section(at int64) (*section, error) {
 	if at < 0 || at >= f.size {
 		return nil, fmt.Errorf("%w: PDF: a cross-reference section should be at byte %d, outside the file", artefact.ErrMalformed, at)
 	}
+
 	s := scan(f.src, at, f.size)
 	s.space()
 	x := &section{table: s.peek() == 'x'}
@@ -126,13 +132,16 @@ func (f *file) section(at int64) (*section, error) {
 	if x.table {
 		read = f.readTable
 	}
+
 	if err := read(x, s); err != nil {
 		return nil, fmt.Errorf("cross-references at byte %d: %w", at, err)
 	}
+
 	x.extent = span{at, s.pos()}
 	if err := x.sort(); err != nil {
 		return nil, err
 	}
+
 	f.known[at] = x
 	return x, nil
 }
@@ -142,11 +151,13 @@ func (f *file) readTable(x *section, s *scanner) error {
 	if err := s.expect("xref"); err != nil {
 		return err
 	}
+
 	for again := false; ; again = true { // there is one subsection at least, which may be empty
 		s.space()
 		if again && !isDigit(s.peek()) {
 			break
 		}
+
 		first, err := s.number(maxNumber)
 		if err != nil {
 			return err
@@ -155,6 +166,7 @@ func (f *file) readTable(x *section, s *scanner) error {
 		if err != nil {
 			return err
 		}
+
 		for num := first; num < first+count; num++ {
 			e, err := s.tableEntry(int(num))
 			if err != nil {
@@ -162,22 +174,27 @@ func (f *file) readTable(x *section, s *scanner) error {
 			}
 			x.entries = append(x.entries, e)
 		}
+
 		if err := f.count(count); err != nil {
 			return err
 		}
 	}
+
 	if err := s.expect("trailer"); err != nil {
 		return err
 	}
+
 	s.left = maxObject
 	o, err := s.object()
 	if err != nil {
 		return err
 	}
+
 	var ok bool
 	if x.trailer, ok = o.(dict); !ok {
 		return s.fail("the trailer must be a dictionary")
 	}
+
 	return nil
 }
 
@@ -186,12 +203,14 @@ func (s *scanner) tableEntry(num int) (e entry, err error) {
 	if e.at, err = s.number(9999999999); err != nil {
 		return e, err
 	}
+
 	gen, err := s.number(99999)
 	if err != nil {
 		return e, err
 	}
 	e.gen = int(gen)
 	s.space()
+
 	switch s.word() {
 	case "n":
 		// MuPDF and old versions of iText write 65536 for objects that do not exist. No reference can have that generation
@@ -205,6 +224,7 @@ func (s *scanner) tableEntry(num int) (e entry, err error) {
 	default:
 		return e, s.fail("an entry must end with n or f")
 	}
+
 	return e, nil
 }
 
@@ -214,6 +234,7 @@ func (f *file) readStream(x *section, s *scanner) error {
 	if err != nil {
 		return err
 	}
+
 	str, ok := o.(*stream)
 	if !ok || str.dict["Type"] != name("XRef") {
 		return s.fail("expected a cross-reference table or stream")
@@ -223,10 +244,12 @@ func (f *file) readStream(x *section, s *scanner) error {
 	if err != nil {
 		return err
 	}
+
 	data, err := f.data(str)
 	if err != nil {
 		return err
 	}
+
 	width := w[0] + w[1] + w[2]
 	for ; len(index) > 0; index = index[2:] {
 		first, count := index[0], index[1]
@@ -236,6 +259,7 @@ func (f *file) readStream(x *section, s *scanner) error {
 		if err := f.count(count); err != nil {
 			return err
 		}
+
 		for num := first; num < first+count; num++ {
 			e, err := streamEntry(int(num), data[:width], w)
 			if err != nil {
@@ -245,6 +269,7 @@ func (f *file) readStream(x *section, s *scanner) error {
 			data = data[width:]
 		}
 	}
+
 	return nil
 }
 
@@ -256,6 +281,7 @@ func layout(d dict) (w [3]int, index []int64, err error) {
 	if len(widths) != 3 {
 		return w, nil, bad
 	}
+
 	for i, o := range widths {
 		n, ok := o.(int64)
 		if !ok || n < 0 || n > 8 {
@@ -263,14 +289,17 @@ func layout(d dict) (w [3]int, index []int64, err error) {
 		}
 		w[i] = int(n)
 	}
+
 	size, ok := d["Size"].(int64)
 	if !ok || size < 0 || size > maxNumber+1 || w[1] == 0 {
 		return w, nil, bad
 	}
+
 	pairs, ok := d["Index"].(array)
 	if !ok {
 		pairs = array{int64(0), size}
 	}
+
 	for _, o := range pairs {
 		n, ok := o.(int64)
 		if !ok || n < 0 || n > maxNumber+1 {
@@ -278,14 +307,17 @@ func layout(d dict) (w [3]int, index []int64, err error) {
 		}
 		index = append(index, n)
 	}
+
 	if len(index)%2 != 0 {
 		return w, nil, bad
 	}
+
 	for i := 0; i < len(index); i += 2 {
 		if index[i]+index[i+1] > maxNumber+1 {
 			return w, nil, bad
 		}
 	}
+
 	return w, index, nil
 }
 
@@ -299,10 +331,12 @@ func streamEntry(num int, b []byte, w [3]int) (entry, error) {
 		b = b[width:]
 		return binary.BigEndian.Uint64(n[:])
 	}
+
 	typ, at, gen := field(w[0], uint64(plain)), field(w[1], 0), field(w[2], 0)
 	if typ > uint64(packed) || at > 1<<62 || gen > maxNumber || typ == uint64(packed) && at > maxNumber {
 		return entry{}, fmt.Errorf("%w: PDF: a cross-reference stream has an invalid entry for object %d",
 			artefact.ErrMalformed, num)
 	}
+
 	return entry{num: num, kind: kind(typ), at: int64(at), gen: int(gen)}, nil
 }

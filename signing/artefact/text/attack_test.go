@@ -25,6 +25,7 @@ func TestAttack_SIG_13_DigestOfAnotherKind(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		for name, change := range map[string]func(*artefact.Statement){
 			"shorter digest":       func(s *artefact.Statement) { s.Digest = s.Digest[:31] },
 			"SHA-1":                func(s *artefact.Statement) { s.Hash, s.Digest = "sha1", s.Digest[:20] },
@@ -62,6 +63,7 @@ func TestAttack_SIG_13_SignatureOfAnotherFile(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	for _, format := range formats {
 		p, err := format.Prepare(open(t, write(t, "file", []byte(statement))), artefact.Options{Signer: s.certificate})
 		if err != nil {
@@ -95,16 +97,19 @@ func FuzzSignatures(f *testing.F) {
 	f.Add([]byte("-----BEGIN SSH SIGNATURE-----\nU1NIU0lH\n-----END SSH SIGNATURE-----\n"))
 	f.Add([]byte(
 		`<?xml version="1.0"?><a x='1'>b<![CDATA[c]]>&#13;<?d e?><ds:Signature xmlns:ds="http://www.w3.org/2000/09/xmldsig#"/></a>`))
+
 	path := filepath.Join(f.TempDir(), "file")
 	f.Fuzz(func(t *testing.T, data []byte) {
 		if err := os.WriteFile(path, data, 0o600); err != nil {
 			t.Fatal(err)
 		}
+
 		file, err := os.Open(path)
 		if err != nil {
 			t.Fatal(err)
 		}
 		defer file.Close()
+
 		for _, format := range append([]artefact.Format{text.XML{}}, formats...) {
 			for _, detached := range [][]byte{nil, data} {
 				all, err := format.Signatures(file, detached)

@@ -63,18 +63,22 @@ func (c COSE) Prepare(f *os.File, o artefact.Options) (artefact.Prepared, error)
 	if err != nil {
 		return nil, err
 	}
+
 	payload, err := readAll(f, MaxPayload)
 	if err != nil {
 		return nil, err
 	}
+
 	contentType := o.Fields[fieldContentType]
 	if contentType == "" {
 		contentType = "application/octet-stream"
 	}
+
 	protected, err := signedtext.COSEProtected(a.cose, contentType)
 	if err != nil {
 		return nil, fmt.Errorf("%w: %v", artefact.ErrUnsupported, err)
 	}
+
 	statement, err := payloadStatement(c.Name(), o, payload, map[string]string{fieldAlgorithm: a.jws, fieldContentType: contentType})
 	if err != nil {
 		return nil, err
@@ -83,19 +87,23 @@ func (c COSE) Prepare(f *os.File, o artefact.Options) (artefact.Prepared, error)
 	if err != nil {
 		return nil, err
 	}
+
 	return &prepared{statement, text, o.Signer.PublicKey, ".cose", func(signature []byte) ([]byte, error) {
 		value, err := toFixedSize(signature, o.Signer.PublicKey)
 		if err != nil {
 			return nil, err
 		}
+
 		chain, err := cbor.Marshal(o.Signer.Raw)
 		if err != nil {
 			return nil, err
 		}
+
 		s := sign1{Protected: protected, Unprotected: map[int]cbor.RawMessage{labelChain: chain}, Signature: value}
 		if !o.Detached {
 			s.Payload = append([]byte{}, payload...) // empty, and not nil
 		}
+
 		return cbor.Marshal(cbor.Tag{Number: tagSign1, Content: s})
 	}}, nil
 }
@@ -124,6 +132,7 @@ func (c COSE) Signatures(f *os.File, detached []byte) ([]artefact.Signature, err
 	if err != nil {
 		return nil, err
 	}
+
 	var s sign1
 	body, ok := bytes.CutPrefix(text, []byte{6<<5 | tagSign1})
 	if !ok {
@@ -132,14 +141,17 @@ func (c COSE) Signatures(f *os.File, detached []byte) ([]artefact.Signature, err
 	if err := reader.Unmarshal(body, &s); err != nil {
 		return nil, fmt.Errorf("%w: COSE_Sign1: %v", artefact.ErrMalformed, err)
 	}
+
 	algorithm, err := s.algorithm()
 	if err != nil {
 		return nil, err
 	}
+
 	ders, err := s.chain()
 	if err != nil {
 		return nil, err
 	}
+
 	chain, key, err := chainOf(ders...)
 	if err != nil {
 		return nil, err
@@ -147,10 +159,12 @@ func (c COSE) Signatures(f *os.File, detached []byte) ([]artefact.Signature, err
 	if a, err := algorithmOf(key); key != nil && (err != nil || a.cose != algorithm) {
 		return nil, fmt.Errorf("%w: COSE algorithm %d is not that of the signer's key", artefact.ErrMalformed, algorithm)
 	}
+
 	value, err := fromFixedSize(s.Signature, algorithm != signedtext.COSERS256)
 	if err != nil {
 		return nil, err
 	}
+
 	over := s.Payload
 	if over == nil {
 		if payload == nil {
@@ -158,10 +172,12 @@ func (c COSE) Signatures(f *os.File, detached []byte) ([]artefact.Signature, err
 		}
 		over = payload
 	}
+
 	one := checkedSignature(&artefact.Text{Kind: artefact.COSE, Message: signedtext.COSE(s.Protected, over)}, value, key, chain...)
 	if one.Err == nil {
 		one.Err = checkSameContent(payload, over)
 	}
+
 	return []artefact.Signature{one}, nil
 }
 
@@ -171,15 +187,18 @@ func (s sign1) algorithm() (int, error) {
 	if err := reader.Unmarshal(s.Protected, &header); err != nil {
 		return 0, fmt.Errorf("%w: protected header: %v", artefact.ErrMalformed, err)
 	}
+
 	var a int
 	if err := reader.Unmarshal(header[labelAlgorithm], &a); err != nil || header[labelCritical] != nil {
 		return 0, fmt.Errorf("%w: the protected header needs an algorithm, and no critical headers are supported", artefact.ErrUnsupported)
 	}
+
 	for _, known := range coseAlgorithms {
 		if a == known {
 			return a, nil
 		}
 	}
+
 	return 0, fmt.Errorf("%w: COSE algorithm %d; ES256, ES384 and RS256 are supported", artefact.ErrUnsupported, a)
 }
 
@@ -189,13 +208,16 @@ func (s sign1) chain() ([][]byte, error) {
 	if raw == nil {
 		return nil, nil
 	}
+
 	var one []byte
 	if reader.Unmarshal(raw, &one) == nil {
 		return [][]byte{one}, nil
 	}
+
 	var all [][]byte
 	if err := reader.Unmarshal(raw, &all); err != nil {
 		return nil, fmt.Errorf("%w: COSE x5chain: %v", artefact.ErrMalformed, err)
 	}
+
 	return all, nil
 }

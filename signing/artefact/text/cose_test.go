@@ -16,11 +16,13 @@ import (
 
 func TestCOSE(t *testing.T) {
 	tier.Real(t)
+
 	each(t, func(t *testing.T, s *signer) {
 		for _, detached := range []bool{false, true} {
 			data := []byte("data of more than a few octets")
 			path := write(t, "file", data)
 			signed := sign(t, s, text.COSE{}, path, artefact.Options{Detached: detached})
+
 			var tag struct {
 				_           struct{} `cbor:",toarray"`
 				Protected   []byte
@@ -31,6 +33,7 @@ func TestCOSE(t *testing.T) {
 			if err := cbor.Unmarshal(signed[1:], &tag); err != nil || signed[0] != 0xd2 {
 				t.Fatalf("%x: %v", signed, err)
 			}
+
 			// The Sig_structure, written again: RFC 9052 §4.4.
 			structure := slices.Concat([]byte("\x84\x6aSignature1\x58"), []byte{byte(len(tag.Protected))}, tag.Protected,
 				[]byte{0x40, 0x58, byte(len(data))}, data)
@@ -39,9 +42,11 @@ func TestCOSE(t *testing.T) {
 				half := len(value) / 2
 				value, _ = asn1.Marshal([]*big.Int{new(big.Int).SetBytes(value[:half]), new(big.Int).SetBytes(value[half:])})
 			}
+
 			if err := openssl(t, s, structure, value); err != nil {
 				t.Errorf("openssl: %v", err)
 			}
+
 			held(t, s, text.COSE{}, path, signed)
 			tampered(t, text.COSE{}, write(t, "file", append(data, 'x')), signed)
 		}

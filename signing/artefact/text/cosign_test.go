@@ -13,10 +13,12 @@ import (
 // cosign verifies the bundles that say something of a file.
 func TestCosign(t *testing.T) {
 	tier.Real(t)
+
 	cosign, err := exec.LookPath("cosign")
 	if err != nil {
 		t.Skip("cosign isn't in PATH: make test-all gets it where micromamba is")
 	}
+
 	const kind = "https://example.org/release/v1"
 	each(t, func(t *testing.T, s *signer) {
 		path, other := write(t, "release.tar", []byte("data")), write(t, "release.tar", []byte("Data"))
@@ -28,6 +30,7 @@ func TestCosign(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		verify := func(file, who string) (string, error) {
 			out, err := exec.Command(cosign, "verify-blob-attestation", "--bundle", bundle,
 				"--trusted-root", write(t, "trusted.json", trusted), "--type", kind, "--certificate-identity", who,
@@ -37,6 +40,7 @@ func TestCosign(t *testing.T) {
 		if out, err := verify(path, "releases@example.org"); err != nil {
 			t.Errorf("cosign: %v\n%s", err, out)
 		}
+
 		if out, err := verify(path, "guests@example.org"); err == nil {
 			t.Errorf("cosign takes the signature for somebody else's: %s", out)
 		}

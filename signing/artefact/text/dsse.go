@@ -91,10 +91,12 @@ func prepareDSSE(format string, f *os.File, o artefact.Options, ending string, w
 	if _, err := checkOptions(o, format, fieldPayloadType, fieldPredicateType, fieldPredicate); err != nil {
 		return nil, err
 	}
+
 	statement, err := describe(format, f, o)
 	if err != nil {
 		return nil, err
 	}
+
 	payloadType, payload, err := content(statement, format)
 	if err != nil {
 		return nil, err
@@ -103,6 +105,7 @@ func prepareDSSE(format string, f *os.File, o artefact.Options, ending string, w
 	if err != nil {
 		return nil, err
 	}
+
 	return &prepared{statement, text, o.Signer.PublicKey, ending, func(signature []byte) ([]byte, error) {
 		return json.Marshal(wrap(envelope{payload, payloadType, []envelopeSignature{{signature}}}))
 	}}, nil
@@ -151,6 +154,7 @@ func (Sigstore) Signatures(f *os.File, detached []byte) ([]artefact.Signature, e
 	if err != nil {
 		return nil, err
 	}
+
 	var b bundle
 	if err := json.Unmarshal(text, &b); err != nil {
 		return nil, fmt.Errorf("%w: sigstore bundle: %v", artefact.ErrMalformed, err)
@@ -159,6 +163,7 @@ func (Sigstore) Signatures(f *os.File, detached []byte) ([]artefact.Signature, e
 		return nil, fmt.Errorf("%w: a sigstore bundle of version 0.3 with a certificate and one DSSE signature is expected",
 			artefact.ErrUnsupported)
 	}
+
 	return b.Envelope.signatures(f, len(detached) > 0, b.Material.Certificate.Raw)
 }
 
@@ -174,14 +179,17 @@ func (e envelope) signatures(f *os.File, beside bool, certificates ...[]byte) ([
 		return nil, fmt.Errorf("%w: the envelope has %d signatures; at most %d are read",
 			artefact.ErrMalformed, len(e.Signatures), maxSignatures)
 	}
+
 	message, err := signedtext.DSSE(e.PayloadType, e.Payload)
 	if err != nil {
 		return nil, fmt.Errorf("%w: %v", artefact.ErrMalformed, err)
 	}
+
 	chain, key, err := chainOf(certificates...)
 	if err != nil {
 		return nil, err
 	}
+
 	notes, other := []string{"payload type " + e.PayloadType}, error(nil)
 	if beside {
 		var about string
@@ -189,6 +197,7 @@ func (e envelope) signatures(f *os.File, beside bool, certificates ...[]byte) ([
 			notes = append(notes, about)
 		}
 	}
+
 	var all []artefact.Signature
 	for _, s := range e.Signatures {
 		one := checkedSignature(&artefact.Text{Kind: artefact.DSSE, Message: message}, s.Sig, key, chain...)
@@ -198,5 +207,6 @@ func (e envelope) signatures(f *os.File, beside bool, certificates ...[]byte) ([
 		one.Notes = notes
 		all = append(all, one)
 	}
+
 	return all, nil
 }

@@ -47,6 +47,7 @@ func describe(format string, f *os.File, o artefact.Options) (artefact.Statement
 		return artefact.Statement{}, fmt.Errorf(
 			"%w: predicateType and predicate make a statement about the file, payloadType signs the file itself; give one of the two",
 			artefact.ErrUnsupported)
+
 	case !about:
 		payload, err := readAll(f, MaxPayload)
 		if err != nil {
@@ -60,17 +61,21 @@ func describe(format string, f *os.File, o artefact.Options) (artefact.Statement
 				"%w: the file is %v; give its payloadType, or make a statement about it with predicateType", artefact.ErrUnsupported, err)
 		}
 		return payloadStatement(format, o, payload, map[string]string{fieldPayloadType: payloadType})
+
 	case o.Hash != 0 && o.Hash != crypto.SHA256:
 		return artefact.Statement{}, fmt.Errorf("%w: statements name files by their SHA-256", artefact.ErrUnsupported)
 	}
+
 	digest, size, err := digestOf(f)
 	if err != nil {
 		return artefact.Statement{}, err
 	}
+
 	fields := map[string]string{fieldPredicateType: predicateType, fieldSubject: filepath.Base(f.Name())}
 	if p := o.Fields[fieldPredicate]; p != "" {
 		fields[fieldPredicate] = p
 	}
+
 	return artefact.Statement{Format: format, Hash: "sha256", Digest: digest, Fields: fields, Artefact: digest, Size: size}, nil
 }
 
@@ -89,10 +94,12 @@ func content(s artefact.Statement, format string) (payloadType string, payload [
 	if payload, err = payloadOf(s, format, fieldPayloadType); err != nil {
 		return "", nil, err
 	}
+
 	payloadType = s.Fields[fieldPayloadType]
 	if _, err := readInToto(payload); payloadType == inToto && err != nil {
 		return "", nil, fmt.Errorf("%w: payload is %v", artefact.ErrStatement, err)
 	}
+
 	return payloadType, payload, nil
 }
 
@@ -101,16 +108,19 @@ func contentAbout(s artefact.Statement, format string) ([]byte, error) {
 	if _, err := s.Check(format, fieldPredicateType, fieldPredicate, fieldSubject); err != nil {
 		return nil, err
 	}
+
 	predicate := jsontext.Value(s.Fields[fieldPredicate])
 	if len(predicate) == 0 {
 		predicate = jsontext.Value("{}")
 	}
+
 	if !predicate.IsValid() || predicate.Kind() != '{' || s.Fields[fieldPredicateType] == "" || s.Fields[fieldSubject] == "" {
 		return nil, fmt.Errorf("%w: predicateType and subject must be given, and predicate must be a JSON object", artefact.ErrStatement)
 	}
 	if s.Hash != "sha256" || !bytes.Equal(s.Digest, s.Artefact) {
 		return nil, fmt.Errorf("%w: digest and artefact must both be the SHA-256 of the whole file", artefact.ErrStatement)
 	}
+
 	return json.Marshal(inTotoStatement{
 		inTotoV1, []inTotoSubject{{s.Fields[fieldSubject], map[string]string{"sha256": hex.EncodeToString(s.Digest)}}},
 		s.Fields[fieldPredicateType], predicate,
@@ -138,6 +148,7 @@ func (e envelope) describes(f *os.File) (note string, err error) {
 	if sum := sha256.Sum256(e.Payload); bytes.Equal(sum[:], digest) {
 		return "", nil
 	}
+
 	if e.PayloadType == inToto {
 		s, err := readInToto(e.Payload)
 		if err != nil {
@@ -149,5 +160,6 @@ func (e envelope) describes(f *os.File) (note string, err error) {
 			}
 		}
 	}
+
 	return "", fmt.Errorf("%w: the signature is about another file", artefact.ErrTampered)
 }

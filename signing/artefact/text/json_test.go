@@ -54,6 +54,7 @@ func TestJWS(t *testing.T) {
 
 func TestDSSE(t *testing.T) {
 	tier.Real(t)
+
 	each(t, func(t *testing.T, s *signer) {
 		path := write(t, "statement.json", []byte(statement))
 		signed := sign(t, s, text.DSSE{}, path, artefact.Options{})
@@ -127,6 +128,7 @@ func TestStatementAboutFile(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
+
 			message := string(all[0].Frame.(*artefact.Text).Message)
 			if want := fmt.Sprintf(`"name":"release.tar","digest":{"sha256":"%x"}`, sha256.Sum256(data)); !strings.Contains(message, want) {
 				t.Errorf("the statement is %s", message)
@@ -134,6 +136,7 @@ func TestStatementAboutFile(t *testing.T) {
 			tampered(t, format, write(t, "release.tar", data[1:]), signed)
 		}
 	})
+
 	for name, fields := range map[string]map[string]string{
 		"two wishes":      {"predicateType": "x", "payloadType": "a/b"},
 		"predicate alone": {"predicate": "{}"},

@@ -30,10 +30,12 @@ func (j JWS) Prepare(f *os.File, o artefact.Options) (artefact.Prepared, error) 
 	if err != nil {
 		return nil, err
 	}
+
 	payload, err := readAll(f, MaxPayload)
 	if err != nil {
 		return nil, err
 	}
+
 	h := signedtext.Header{Algorithm: a.jws, Type: o.Fields["typ"], KeyID: o.Fields["kid"]}
 	if h.Type == "" {
 		h.Type = "JOSE"
@@ -44,13 +46,16 @@ func (j JWS) Prepare(f *os.File, o artefact.Options) (artefact.Prepared, error) 
 	if o.Detached {
 		h.Plain, h.Critical = new(bool), []string{"b64"}
 	}
+
 	if err := h.Check(); err != nil {
 		return nil, fmt.Errorf("%w: %v", artefact.ErrUnsupported, err)
 	}
+
 	header, err := json.Marshal(h)
 	if err != nil {
 		return nil, err
 	}
+
 	statement, err := payloadStatement(j.Name(), o, payload, map[string]string{fieldHeader: string(header)})
 	if err != nil {
 		return nil, err
@@ -59,6 +64,7 @@ func (j JWS) Prepare(f *os.File, o artefact.Options) (artefact.Prepared, error) 
 	if err != nil {
 		return nil, err
 	}
+
 	return &prepared{statement, text, o.Signer.PublicKey, ".jws", func(signature []byte) ([]byte, error) {
 		value, err := toFixedSize(signature, o.Signer.PublicKey)
 		first := string(text.Message)
@@ -77,14 +83,17 @@ func (j JWS) text(s artefact.Statement) (*artefact.Text, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	var h signedtext.Header
 	if err := json.Unmarshal([]byte(s.Fields[fieldHeader]), &h, json.RejectUnknownMembers(true)); err != nil {
 		return nil, fmt.Errorf("%w: field header: %v", artefact.ErrStatement, err)
 	}
+
 	message, err := signedtext.JWS(h, payload)
 	if err != nil {
 		return nil, fmt.Errorf("%w: field header: %v", artefact.ErrStatement, err)
 	}
+
 	return &artefact.Text{Kind: artefact.JWS, Message: message}, nil
 }
 
@@ -94,14 +103,17 @@ func (j JWS) Signatures(f *os.File, detached []byte) ([]artefact.Signature, erro
 	if err != nil {
 		return nil, err
 	}
+
 	parts := strings.Split(strings.TrimRight(string(envelope), "\r\n"), ".")
 	if len(parts) != 3 {
 		return nil, fmt.Errorf("%w: not a compact JWS, which has three parts with dots between them", artefact.ErrUnsigned)
 	}
+
 	text, err := base64.RawURLEncoding.Strict().DecodeString(parts[0])
 	if err != nil {
 		return nil, fmt.Errorf("%w: JWS header: %v", artefact.ErrMalformed, err)
 	}
+
 	var h signedtext.Header // other headers are ignored (RFC 7515 §4)
 	if err := json.Unmarshal(text, &h); err != nil {
 		return nil, fmt.Errorf("%w: JWS header: %v", artefact.ErrMalformed, err)
@@ -109,6 +121,7 @@ func (j JWS) Signatures(f *os.File, detached []byte) ([]artefact.Signature, erro
 	if err := h.Check(); err != nil {
 		return nil, fmt.Errorf("%w: JWS header: %v", artefact.ErrUnsupported, err)
 	}
+
 	value, err := base64.RawURLEncoding.Strict().DecodeString(parts[2])
 	if err != nil {
 		return nil, fmt.Errorf("%w: JWS signature: %v", artefact.ErrMalformed, err)
@@ -116,6 +129,7 @@ func (j JWS) Signatures(f *os.File, detached []byte) ([]artefact.Signature, erro
 	if value, err = fromFixedSize(value, strings.HasPrefix(h.Algorithm, "ES")); err != nil {
 		return nil, err
 	}
+
 	message := parts[0] + "." + parts[1]
 	switch {
 	case parts[1] == "" && payload == nil:
@@ -127,6 +141,7 @@ func (j JWS) Signatures(f *os.File, detached []byte) ([]artefact.Signature, erro
 	case h.Detached():
 		return nil, fmt.Errorf("%w: a JWS with b64 false must be detached", artefact.ErrUnsupported)
 	}
+
 	var ders [][]byte
 	for _, c := range h.Certificates {
 		der, err := base64.StdEncoding.Strict().DecodeString(c)
@@ -135,6 +150,7 @@ func (j JWS) Signatures(f *os.File, detached []byte) ([]artefact.Signature, erro
 		}
 		ders = append(ders, der)
 	}
+
 	chain, key, err := chainOf(ders...)
 	if err != nil {
 		return nil, err
@@ -142,12 +158,14 @@ func (j JWS) Signatures(f *os.File, detached []byte) ([]artefact.Signature, erro
 	if a, err := algorithmOf(key); key != nil && (err != nil || a.jws != h.Algorithm) {
 		return nil, fmt.Errorf("%w: alg %s is not that of the signer's key", artefact.ErrMalformed, h.Algorithm)
 	}
+
 	one := checkedSignature(&artefact.Text{Kind: artefact.JWS, Message: []byte(message)}, value, key, chain...)
 	if inside, err := base64.RawURLEncoding.Strict().DecodeString(parts[1]); err != nil {
 		return nil, fmt.Errorf("%w: JWS payload: %v", artefact.ErrMalformed, err)
 	} else if parts[1] != "" && one.Err == nil {
 		one.Err = checkSameContent(payload, inside)
 	}
+
 	one.Notes = []string{"typ " + h.Type}
 	return []artefact.Signature{one}, nil
 }

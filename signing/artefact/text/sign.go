@@ -46,6 +46,7 @@ func algorithmOf(public crypto.PublicKey) (algorithm, error) {
 			return algorithm{crypto.SHA384, "ES384", -35, "ecdsa-sha384"}, nil
 		}
 	}
+
 	return algorithm{}, fmt.Errorf("%w: texts are signed with RSA, or ECDSA on P-256 or P-384", artefact.ErrUnsupported)
 }
 
@@ -55,6 +56,7 @@ func Verify(t *artefact.Text, value []byte, public crypto.PublicKey) error {
 	if err != nil {
 		return err
 	}
+
 	h := a.hash.New()
 	h.Write(t.Message)
 	good := false
@@ -64,9 +66,11 @@ func Verify(t *artefact.Text, value []byte, public crypto.PublicKey) error {
 	case *ecdsa.PublicKey:
 		good = ecdsa.VerifyASN1(p, h.Sum(nil), value)
 	}
+
 	if !good {
 		return fmt.Errorf("%w, or with another key", artefact.ErrTampered)
 	}
+
 	return nil
 }
 
@@ -86,10 +90,12 @@ func toFixedSize(signature []byte, public crypto.PublicKey) ([]byte, error) {
 	if !ok {
 		return signature, nil
 	}
+
 	var n struct{ R, S *big.Int }
 	if _, err := asn1.Unmarshal(signature, &n); err != nil {
 		return nil, err
 	}
+
 	size := (p.Curve.Params().BitSize + 7) / 8
 	b := make([]byte, 2*size)
 	n.R.FillBytes(b[:size])
@@ -142,12 +148,14 @@ func checkOptions(o artefact.Options, format string, fields ...string) (algorith
 			return algorithm{}, fmt.Errorf("%w: %s has no option %q; it has %q", artefact.ErrUnsupported, format, name, fields)
 		}
 	}
+
 	if o.Reserve != 0 {
 		return algorithm{}, fmt.Errorf("%w: %s reserves no space", artefact.ErrUnsupported, format)
 	}
 	if o.Signer == nil {
 		return algorithm{}, fmt.Errorf("%w: %s names its signer: give the certificate of the key", artefact.ErrUnsupported, format)
 	}
+
 	return algorithmOf(o.Signer.PublicKey)
 }
 
@@ -170,6 +178,7 @@ func payloadStatement(format string, o artefact.Options, payload []byte, fields 
 		return artefact.Statement{}, fmt.Errorf("%w: the key determines the hash function of %s; omit it",
 			artefact.ErrUnsupported, format)
 	}
+
 	sum := sha256.Sum256(payload)
 	fields[fieldPayload] = base64.StdEncoding.EncodeToString(payload)
 	return artefact.Statement{
@@ -187,14 +196,17 @@ func payloadOf(s artefact.Statement, format string, fields ...string) ([]byte, e
 	if _, err := s.Check(format, append(fields, fieldPayload)...); err != nil {
 		return nil, err
 	}
+
 	payload, err := base64.StdEncoding.Strict().DecodeString(s.Fields[fieldPayload])
 	if err != nil || len(payload) > MaxPayload {
 		return nil, fmt.Errorf("%w: field payload must be the file in base64, of at most %d bytes", artefact.ErrStatement, MaxPayload)
 	}
+
 	sum := sha256.Sum256(payload)
 	if s.Hash != "sha256" || !bytes.Equal(s.Digest, sum[:]) || !bytes.Equal(s.Artefact, sum[:]) || s.Size != int64(len(payload)) {
 		return nil, fmt.Errorf("%w: digest, artefact and size are not those of the payload", artefact.ErrStatement)
 	}
+
 	return payload, nil
 }
 
@@ -228,9 +240,11 @@ func chainOf(all ...[]byte) ([]*x509.Certificate, crypto.PublicKey, error) {
 		}
 		chain = append(chain, c)
 	}
+
 	if len(chain) == 0 {
 		return nil, nil, nil
 	}
+
 	return chain, chain[0].PublicKey, nil
 }
 

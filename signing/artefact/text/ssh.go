@@ -36,10 +36,12 @@ func (s SSH) Prepare(f *os.File, o artefact.Options) (artefact.Prepared, error) 
 	if _, err := checkOptions(o, s.Name(), fieldNamespace); err != nil {
 		return nil, err
 	}
+
 	key, err := ssh.NewPublicKey(o.Signer.PublicKey)
 	if err != nil {
 		return nil, fmt.Errorf("%w: %v", artefact.ErrUnsupported, err)
 	}
+
 	namespace := o.Fields[fieldNamespace]
 	if namespace == "" {
 		namespace = "file"
@@ -47,14 +49,17 @@ func (s SSH) Prepare(f *os.File, o artefact.Options) (artefact.Prepared, error) 
 	if o.Hash == 0 {
 		o.Hash = crypto.SHA256
 	}
+
 	if o.Hash != crypto.SHA256 && o.Hash != crypto.SHA512 {
 		return nil, fmt.Errorf("%w: SSH signatures are over SHA-256 or SHA-512", artefact.ErrUnsupported)
 	}
+
 	signed, whole := o.Hash.New(), sha256.New()
 	size, err := io.Copy(io.MultiWriter(signed, whole), io.NewSectionReader(f, 0, 1<<62))
 	if err != nil {
 		return nil, err
 	}
+
 	statement := artefact.Statement{
 		Format: s.Name(), Hash: artefact.HashName(o.Hash), Digest: signed.Sum(nil),
 		Fields: map[string]string{fieldNamespace: namespace}, Artefact: whole.Sum(nil), Size: size,
@@ -63,6 +68,7 @@ func (s SSH) Prepare(f *os.File, o artefact.Options) (artefact.Prepared, error) 
 	if err != nil {
 		return nil, err
 	}
+
 	return &prepared{statement, text, o.Signer.PublicKey, ".sig", func(signature []byte) ([]byte, error) {
 		return encodeSSH(key, namespace, statement.Hash, signature)
 	}}, nil
@@ -78,10 +84,12 @@ func (s SSH) text(statement artefact.Statement) (*artefact.Text, error) {
 	if statement.Hash == "sha256" && !bytes.Equal(statement.Digest, statement.Artefact) {
 		return nil, fmt.Errorf("%w: digest and artefact must both be the SHA-256 of the whole file, but they differ", artefact.ErrStatement)
 	}
+
 	message, err := signedtext.SSH(statement.Fields[fieldNamespace], statement.Hash, statement.Digest)
 	if err != nil {
 		return nil, fmt.Errorf("%w: %v", artefact.ErrStatement, err)
 	}
+
 	return &artefact.Text{Kind: artefact.SSH, Message: message}, nil
 }
 
@@ -111,6 +119,7 @@ func encodeSSH(key ssh.PublicKey, namespace, hash string, signature []byte) ([]b
 		}
 		s.Blob = ssh.Marshal(n)
 	}
+
 	blob := ssh.Marshal(sshBlob{1, string(key.Marshal()), namespace, "", hash, string(ssh.Marshal(s))})
 	text := pem.EncodeToMemory(&pem.Block{Type: sshBlock, Bytes: append([]byte(sshMagic), blob...)})
 	return text, nil
@@ -121,22 +130,27 @@ func (s SSH) Signatures(f *os.File, detached []byte) ([]artefact.Signature, erro
 	if len(detached) == 0 {
 		return nil, fmt.Errorf("%w: give the .sig file that accompanies it", artefact.ErrUnsigned)
 	}
+
 	blob, key, value, err := decodeSSH(detached)
 	if err != nil {
 		return nil, err
 	}
+
 	of, ok := artefact.Hashes[blob.Hash]
 	if !ok {
 		return nil, fmt.Errorf("%w: SSH signature over hash function %.20q", artefact.ErrMalformed, blob.Hash)
 	}
+
 	h := of.New()
 	if _, err := io.Copy(h, io.NewSectionReader(f, 0, 1<<62)); err != nil {
 		return nil, err
 	}
+
 	message, err := signedtext.SSH(blob.Namespace, blob.Hash, h.Sum(nil))
 	if err != nil {
 		return nil, fmt.Errorf("%w: %v", artefact.ErrMalformed, err)
 	}
+
 	one := checkedSignature(&artefact.Text{Kind: artefact.SSH, Message: message}, value, key)
 	one.Notes = []string{"namespace " + blob.Namespace}
 	return []artefact.Signature{one}, nil
@@ -150,14 +164,17 @@ func decodeSSH(text []byte) (blob sshBlob, public crypto.PublicKey, value []byte
 	if len(text) > maxEnvelope {
 		return blob, nil, nil, bad("too long")
 	}
+
 	block, rest := pem.Decode(text)
 	if block == nil || block.Type != sshBlock || len(bytes.TrimSpace(rest)) > 0 || !bytes.HasPrefix(text, []byte("-----BEGIN")) {
 		return blob, nil, nil, bad("not exactly one block \"" + sshBlock + "\"")
 	}
+
 	b, ok := bytes.CutPrefix(block.Bytes, []byte(sshMagic))
 	if !ok || ssh.Unmarshal(b, &blob) != nil || blob.Version != 1 || blob.Reserved != "" {
 		return blob, nil, nil, bad("its fields are not those of PROTOCOL.sshsig, version 1")
 	}
+
 	key, err := ssh.ParsePublicKey([]byte(blob.PublicKey))
 	if err != nil {
 		return blob, nil, nil, bad(err.Error())
@@ -165,10 +182,12 @@ func decodeSSH(text []byte) (blob sshBlob, public crypto.PublicKey, value []byte
 	if k, ok := key.(ssh.CryptoPublicKey); ok {
 		public = k.CryptoPublicKey()
 	}
+
 	var s ssh.Signature
 	if ssh.Unmarshal([]byte(blob.Signature), &s) != nil || len(s.Rest) > 0 {
 		return blob, nil, nil, bad("the signature is truncated")
 	}
+
 	if _, ok := public.(*ecdsa.PublicKey); !ok {
 		if s.Format != ssh.KeyAlgoRSASHA256 {
 			return blob, nil, nil, fmt.Errorf("%w: SSH signature by %.40q; rsa-sha2-256 and ECDSA are supported",
@@ -176,10 +195,12 @@ func decodeSSH(text []byte) (blob sshBlob, public crypto.PublicKey, value []byte
 		}
 		return blob, public, s.Blob, nil
 	}
+
 	var n struct{ R, S *big.Int }
 	if s.Format != key.Type() || ssh.Unmarshal(s.Blob, &n) != nil {
 		return blob, nil, nil, bad("the signature does not match its key")
 	}
+
 	value, err = asn1.Marshal(n)
 	return blob, public, value, err
 }

@@ -27,6 +27,7 @@ func allowed(t *testing.T, s *signer) string {
 
 func TestSSH(t *testing.T) {
 	tier.Real(t)
+
 	each(t, func(t *testing.T, s *signer) {
 		for _, hash := range []crypto.Hash{0, crypto.SHA512} {
 			data := string(bytes.Repeat([]byte("data\n"), 99999))
@@ -51,6 +52,7 @@ func TestSSH(t *testing.T) {
 // A commit is signed as git does it: the signature over the commit appears in its own header.
 func TestSSHForGit(t *testing.T) {
 	tier.Real(t)
+
 	each(t, func(t *testing.T, s *signer) {
 		dir := t.TempDir()
 		config := filepath.Join(dir, "config")

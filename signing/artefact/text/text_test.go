@@ -40,12 +40,14 @@ var signers = sync.OnceValue(func() map[string]*signer {
 			panic(err)
 		}
 	}
+
 	one, err := rsa.GenerateKey(rand.Reader, 2048)
 	check(err)
 	two, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	check(err)
 	three, err := ecdsa.GenerateKey(elliptic.P384(), rand.Reader)
 	check(err)
+
 	all := map[string]*signer{
 		"RSA": {key: one, hash: crypto.SHA256}, "P-256": {key: two, hash: crypto.SHA256}, "P-384": {key: three, hash: crypto.SHA384},
 	}
@@ -60,6 +62,7 @@ var signers = sync.OnceValue(func() map[string]*signer {
 		s.certificate, err = x509.ParseCertificate(der)
 		check(err)
 	}
+
 	return all
 })
 
@@ -73,43 +76,52 @@ func each(t *testing.T, do func(t *testing.T, s *signer)) {
 // sign signs a file the whole way, with the statement through JSON as over the API.
 func sign(t *testing.T, s *signer, format artefact.Format, path string, o artefact.Options) []byte {
 	t.Helper()
+
 	o.Signer = s.certificate
 	p, err := format.Prepare(open(t, path), o)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	b, err := json.Marshal(p.Statement())
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	var statement artefact.Statement
 	if err := json.Unmarshal(b, &statement); err != nil {
 		t.Fatal(err)
 	}
+
 	f, err := format.Frame(statement)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	signed := f.(*artefact.Text)
 	if err := signedtext.Check(string(signed.Kind), signed.Message); err != nil {
 		t.Fatalf("the process that has the keys would refuse: %v", err)
 	}
+
 	h := s.hash.New()
 	h.Write(signed.Message)
 	value, err := s.key.Sign(rand.Reader, h.Sum(nil), s.hash)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	var out bytes.Buffer
 	if err := p.Embed(&out, value); err != nil {
 		t.Fatal(err)
 	}
+
 	return out.Bytes()
 }
 
 // held gives the only signature of a file, which must be good and the signer's.
 func held(t *testing.T, s *signer, format artefact.Format, path string, detached []byte) {
 	t.Helper()
+
 	all, err := format.Signatures(open(t, path), detached)
 	if err != nil {
 		t.Fatal(err)

@@ -47,10 +47,12 @@ func (x XML) Prepare(f *os.File, o artefact.Options) (artefact.Prepared, error) 
 	if o.Hash == 0 {
 		o.Hash = crypto.SHA256
 	}
+
 	s := artefact.Statement{Format: x.Name(), Hash: artefact.HashName(o.Hash), Fields: map[string]string{fieldAlgorithm: a.xml}}
 	if s.Hash == "" {
 		return nil, fmt.Errorf("%w: XML signatures are over SHA-256, SHA-384 or SHA-512", artefact.ErrUnsupported)
 	}
+
 	signed, whole := o.Hash.New(), sha256.New()
 	var parts *c14n.Parts
 	octets := io.TeeReader(io.NewSectionReader(f, 0, 1<<62), whole)
@@ -65,16 +67,19 @@ func (x XML) Prepare(f *os.File, o artefact.Options) (artefact.Prepared, error) 
 	if err != nil {
 		return nil, fmt.Errorf("reading %s: %w", filepath.Base(f.Name()), err)
 	}
+
 	s.Digest, s.Artefact = signed.Sum(nil), whole.Sum(nil)
 	info, err := f.Stat()
 	if err != nil {
 		return nil, err
 	}
 	s.Size = info.Size()
+
 	text, err := x.text(s)
 	if err != nil {
 		return nil, err
 	}
+
 	p := &xmlPrepared{file: f, parts: parts}
 	p.prepared = prepared{s, text, o.Signer.PublicKey, ".xmlsig", func(signature []byte) ([]byte, error) {
 		value, err := toFixedSize(signature, o.Signer.PublicKey)
@@ -84,6 +89,7 @@ func (x XML) Prepare(f *os.File, o artefact.Options) (artefact.Prepared, error) 
 		}
 		return xmlSignature(text.Message, value, certificates), err
 	}}
+
 	return p, nil
 }
 
@@ -112,6 +118,7 @@ func (x XML) text(s artefact.Statement) (*artefact.Text, error) {
 			"%w: a detached signature needs the name of the file, and its digest, which is also that of the artefact "+
 				"where both are SHA-256", artefact.ErrStatement)
 	}
+
 	message, err := signedtext.XML(signedtext.SignedInfo{
 		Algorithm: s.Fields[fieldAlgorithm],
 		Hash:      s.Hash,
@@ -121,6 +128,7 @@ func (x XML) text(s artefact.Statement) (*artefact.Text, error) {
 	if err != nil {
 		return nil, fmt.Errorf("%w: %v", artefact.ErrStatement, err)
 	}
+
 	return &artefact.Text{Kind: artefact.XML, Message: message}, nil
 }
 
@@ -137,14 +145,17 @@ func (p *xmlPrepared) Embed(w io.Writer, signature []byte) error {
 	if p.parts == nil {
 		return p.prepared.Embed(w, signature)
 	}
+
 	var b bytes.Buffer
 	if err := p.prepared.Embed(&b, signature); err != nil {
 		return err
 	}
+
 	element, rest := b.String(), p.parts.Place
 	if p.parts.Empty {
 		element, rest = ">"+element+"</"+p.parts.Root+">", rest+2
 	}
+
 	whole := sha256.New()
 	octets := io.TeeReader(io.NewSectionReader(p.file, 0, 1<<62), whole)
 	_, err := io.CopyN(w, octets, p.parts.Place)
@@ -163,6 +174,7 @@ func (p *xmlPrepared) Embed(w io.Writer, signature []byte) error {
 	if err != nil {
 		return fmt.Errorf("writing the signed document: %w", err)
 	}
+
 	return nil
 }
 
@@ -199,12 +211,14 @@ func readXMLSignature(b []byte) (message, value []byte, certificates [][]byte, e
 	if !ok || !ok1 || !ok2 || !ok3 {
 		return nil, nil, nil, other
 	}
+
 	if inner, short := bytes.CutPrefix(info, []byte(xmlInfo)); short {
 		info = append([]byte(strings.TrimSuffix(xmlInfo, ">")+` xmlns:ds="`+signedtext.XMLNamespace+`">`), inner...)
 	}
 	if value, err = base64.StdEncoding.Strict().DecodeString(string(text)); err != nil {
 		return nil, nil, nil, other
 	}
+
 	for len(body) > 0 {
 		one, rest, whole := bytes.Cut(body, []byte(xmlCertEnd))
 		one, begins := bytes.CutPrefix(one, []byte(xmlCertificate))
@@ -214,9 +228,11 @@ func readXMLSignature(b []byte) (message, value []byte, certificates [][]byte, e
 		}
 		certificates, body = append(certificates, der), rest
 	}
+
 	if len(certificates) == 0 {
 		return nil, nil, nil, other
 	}
+
 	return info, value, certificates, nil
 }
 
@@ -236,14 +252,17 @@ func (x XML) Signatures(f *os.File, detached []byte) ([]artefact.Signature, erro
 		if signature = parts.Left; signature == nil {
 			return nil, fmt.Errorf("%w: there is no signature in the document", artefact.ErrUnsigned)
 		}
+
 		if parts.Comments {
 			notes = append(notes, "comments in the document are not covered by the signature")
 		}
 	}
+
 	message, value, ders, err := readXMLSignature(bytes.TrimRight(signature, "\r\n"))
 	if err != nil {
 		return nil, err
 	}
+
 	info, err := signedtext.ReadXML(message)
 	if err != nil {
 		return nil, fmt.Errorf("%w: XML signature: %v", artefact.ErrUnsupported, err)
@@ -252,6 +271,7 @@ func (x XML) Signatures(f *os.File, detached []byte) ([]artefact.Signature, erro
 		return nil, fmt.Errorf("%w: the XML signature is enveloped but used as detached, or the reverse",
 			artefact.ErrMalformed)
 	}
+
 	chain, key, err := chainOf(ders...)
 	if err != nil {
 		return nil, err
@@ -260,10 +280,12 @@ func (x XML) Signatures(f *os.File, detached []byte) ([]artefact.Signature, erro
 	if err != nil || a.xml != info.Algorithm {
 		return nil, fmt.Errorf("%w: algorithm %s is not that of the signer's key", artefact.ErrMalformed, info.Algorithm)
 	}
+
 	_, isECDSA := key.(*ecdsa.PublicKey)
 	if value, err = fromFixedSize(value, isECDSA); err != nil {
 		return nil, err
 	}
+
 	h := artefact.Hashes[info.Hash].New()
 	if len(detached) > 0 {
 		notes = append(notes, "for the file "+info.File)
@@ -277,6 +299,7 @@ func (x XML) Signatures(f *os.File, detached []byte) ([]artefact.Signature, erro
 	if err != nil {
 		return nil, err
 	}
+
 	one := checkedSignature(&artefact.Text{Kind: artefact.XML, Message: message}, value, key, chain...)
 	if one.Err == nil && !bytes.Equal(h.Sum(nil), info.Digest) {
 		one.Err = fmt.Errorf("%w: the digest of the XML document differs", artefact.ErrTampered)

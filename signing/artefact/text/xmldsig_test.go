@@ -36,6 +36,7 @@ func xmlsec(t *testing.T, s *signer, path string) (string, error) {
 
 func TestXML(t *testing.T) {
 	tier.Real(t)
+
 	each(t, func(t *testing.T, s *signer) {
 		for name, document := range documents {
 			signed := write(t, "signed.xml", sign(t, s, text.XML{}, write(t, "plain.xml", []byte(document)), artefact.Options{}))
@@ -46,6 +47,7 @@ func TestXML(t *testing.T) {
 			}
 			held(t, s, text.XML{}, signed, nil)
 		}
+
 		b := sign(t, s, text.XML{}, write(t, "plain.xml", []byte(documents["type"])), artefact.Options{})
 		for _, change := range [][2]string{
 			{">100<", ">900<"}, {`"urn:price"`, `"urn:other"`}, {"</order>", " </order>"}, {`lang="en"`, `lang="de"`},
@@ -61,6 +63,7 @@ func TestXML(t *testing.T) {
 
 func TestXMLBesideFile(t *testing.T) {
 	tier.Real(t)
+
 	each(t, func(t *testing.T, s *signer) {
 		path := write(t, "any file +ü.bin", []byte("octets\x00\xff"))
 		signature := sign(t, s, text.XML{}, path, artefact.Options{Detached: true, Hash: 6})
@@ -68,10 +71,12 @@ func TestXMLBesideFile(t *testing.T) {
 		if err := os.WriteFile(beside, signature, 0o600); err != nil {
 			t.Fatal(err)
 		}
+
 		t.Chdir(filepath.Dir(path)) // where xmlsec1 looks for the file
 		if out, err := xmlsec(t, s, beside); err != nil {
 			t.Errorf("%v: %s\n%s", err, out, signature)
 		}
+
 		held(t, s, text.XML{}, path, signature)
 		if err := os.WriteFile(path, []byte("octets\x00\xfe"), 0o600); err != nil {
 			t.Fatal(err)

@@ -26,6 +26,7 @@ func ReadRequest(der []byte, policies ...x509.OID) (Request, error) {
 	if len(der) > maxRequest {
 		return bad(BadDataFormat, "a request has at most %d bytes; send the digest of the data, not the data", maxRequest)
 	}
+
 	in, body := cryptobyte.String(der), cryptobyte.String(nil)
 	var version int
 	if !in.ReadASN1(&body, tag.SEQUENCE) || !in.Empty() || !body.ReadASN1Integer(&version) {
@@ -34,6 +35,7 @@ func ReadRequest(der []byte, policies ...x509.OID) (Request, error) {
 	if version != 1 {
 		return bad(BadRequest, "version is %d; 1 is allowed", version)
 	}
+
 	var imprint, algorithm, digest cryptobyte.String
 	var hash asn1.ObjectIdentifier
 	if !body.ReadASN1(&imprint, tag.SEQUENCE) || !imprint.ReadASN1(&algorithm, tag.SEQUENCE) ||
@@ -41,6 +43,7 @@ func ReadRequest(der []byte, policies ...x509.OID) (Request, error) {
 		!imprint.ReadASN1(&digest, tag.OCTET_STRING) || !imprint.Empty() {
 		return bad(BadDataFormat, "messageImprint cannot be read")
 	}
+
 	r := Request{Imprint: Imprint{Digest: digest}}
 	var err error
 	if r.Imprint.Hash, err = cms.HashOf(hash); err != nil {
@@ -49,6 +52,7 @@ func ReadRequest(der []byte, policies ...x509.OID) (Request, error) {
 	if len(digest) != r.Imprint.Hash.Size() {
 		return bad(BadDataFormat, "the digest has %d bytes, that of %v has %d", len(digest), r.Imprint.Hash, r.Imprint.Hash.Size())
 	}
+
 	if body.PeekASN1Tag(tag.OBJECT_IDENTIFIER) {
 		var asked cryptobyte.String
 		r.Policy = new(x509.OID)
@@ -57,12 +61,14 @@ func ReadRequest(der []byte, policies ...x509.OID) (Request, error) {
 			return bad(OtherPolicy, "policy %s is the only one supported; omit reqPolicy", policies[0])
 		}
 	}
+
 	if body.PeekASN1Tag(tag.INTEGER) {
 		r.Nonce = new(big.Int)
 		if !body.ReadASN1Integer(r.Nonce) {
 			return bad(BadDataFormat, "nonce cannot be read")
 		}
 	}
+
 	if body.PeekASN1Tag(tag.BOOLEAN) && !body.ReadASN1Boolean(&r.Certificates) {
 		return bad(BadDataFormat, "certReq cannot be read")
 	}
@@ -72,6 +78,7 @@ func ReadRequest(der []byte, policies ...x509.OID) (Request, error) {
 	if !body.Empty() {
 		return bad(BadDataFormat, "trailing data after the TimeStampReq")
 	}
+
 	return r, nil
 }
 
@@ -88,6 +95,7 @@ func (r Request) Encode() ([]byte, error) {
 			b.AddASN1Boolean(true)
 		}
 	})
+
 	return b.Bytes()
 }
 

@@ -43,13 +43,16 @@ func Info(policy x509.OID, r Request, at time.Time) ([]byte, error) {
 	if r.Policy != nil {
 		policy = *r.Policy
 	}
+
 	oid, err := policy.MarshalBinary()
 	if err != nil {
 		return nil, fmt.Errorf("encoding the policy: %w", err)
 	}
+
 	serial := make([]byte, 16) // unique without coordination
 	rand.Read(serial)
 	serial[0] = serial[0]&0x7f | 0x40
+
 	var b cryptobyte.Builder
 	b.AddASN1(tag.SEQUENCE, func(b *cryptobyte.Builder) {
 		b.AddASN1Int64(1)
@@ -62,6 +65,7 @@ func Info(policy x509.OID, r Request, at time.Time) ([]byte, error) {
 			b.AddASN1BigInt(r.Nonce)
 		}
 	})
+
 	return b.Bytes()
 }
 
@@ -86,6 +90,7 @@ func (r *Refusal) Response() ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	var b cryptobyte.Builder
 	b.AddASN1(tag.SEQUENCE, func(b *cryptobyte.Builder) {
 		b.AddASN1(tag.SEQUENCE, func(b *cryptobyte.Builder) {
@@ -96,6 +101,7 @@ func (r *Refusal) Response() ([]byte, error) {
 			b.AddBytes(failure)
 		})
 	})
+
 	return b.Bytes()
 }
 
@@ -111,6 +117,7 @@ func ReadResponse(der []byte, asked Request) ([]byte, error) {
 	if granted > 1 || !body.ReadASN1Element(&token, tag.SEQUENCE) {
 		return nil, fmt.Errorf("the request is refused, with status %d", granted)
 	}
+
 	t, err := Read(token)
 	if err != nil {
 		return nil, err
@@ -119,5 +126,6 @@ func ReadResponse(der []byte, asked Request) ([]byte, error) {
 		asked.Nonce != nil && (t.Nonce == nil || t.Nonce.Cmp(asked.Nonce) != 0) {
 		return nil, fmt.Errorf("%w: the time-stamp is for another request", artefact.ErrTampered)
 	}
+
 	return token, nil
 }

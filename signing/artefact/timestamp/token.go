@@ -33,11 +33,13 @@ func Read(token []byte) (*Token, error) {
 	if err != nil {
 		return nil, fmt.Errorf("time-stamp: %w", err)
 	}
+
 	content := cryptobyte.String(signed.Content)
 	var info cryptobyte.String
 	if !signed.ContentType.Equal(ContentType) || !content.ReadASN1(&info, tag.OCTET_STRING) {
 		return nil, fmt.Errorf("%w: time-stamp: it contains no TSTInfo (RFC 3161 §2.4.2)", artefact.ErrMalformed)
 	}
+
 	h := signed.Hash.New()
 	h.Write(info)
 	signer, err := signed.Verify(&artefact.CMS{ContentType: ContentType, Content: signed.Content, Digest: h.Sum(nil)})
@@ -49,10 +51,12 @@ func Read(token []byte) (*Token, error) {
 			"%w: time-stamp: it does not name its authority's certificate by ESSCertID or ESSCertIDv2 (RFC 3161 §2.4.2, RFC 5816)",
 			artefact.ErrMalformed)
 	}
+
 	t := &Token{Chain: signed.Chain}
 	if err := t.read(info); err != nil {
 		return nil, fmt.Errorf("%w: time-stamp: %w", artefact.ErrMalformed, err)
 	}
+
 	return t, nil
 }
 
@@ -67,20 +71,24 @@ func (t *Token) read(info cryptobyte.String) error {
 		!body.SkipASN1(tag.INTEGER) || !body.ReadASN1(&clock, tag.GeneralizedTime) {
 		return fmt.Errorf("its TSTInfo cannot be read")
 	}
+
 	var err error
 	if t.Imprint.Hash, err = cms.HashOf(hash); err != nil {
 		return err
 	}
+
 	t.Imprint.Digest = digest
 	if t.Time, err = time.Parse("20060102150405.999999999Z", string(clock)); err != nil {
 		return fmt.Errorf("its time %q is not valid", clock)
 	}
+
 	body.SkipOptionalASN1(tag.SEQUENCE) // accuracy
 	body.SkipOptionalASN1(tag.BOOLEAN)  // ordering
 	if body.PeekASN1Tag(tag.INTEGER) {
 		t.Nonce = new(big.Int)
 		body.ReadASN1Integer(t.Nonce)
 	}
+
 	return nil
 }
 
@@ -106,6 +114,7 @@ func (t *Token) Trust(roots *x509.CertPool) ([]*x509.Certificate, error) {
 		!slices.ContainsFunc(own.Extensions, func(e pkix.Extension) bool { return e.Id.Equal(extKeyUsage) && e.Critical }) {
 		return nil, fmt.Errorf("%w: %s is not a time-stamping authority", ErrUntrusted, own.Subject)
 	}
+
 	chains, err := certfile.Verify(own, t.Chain[1:], x509.VerifyOptions{
 		Roots:       roots,
 		CurrentTime: t.Time,
@@ -114,5 +123,6 @@ func (t *Token) Trust(roots *x509.CertPool) ([]*x509.Certificate, error) {
 	if err != nil {
 		return nil, fmt.Errorf("%w: the time-stamping authority: %w", ErrUntrusted, err)
 	}
+
 	return chains[0], nil
 }

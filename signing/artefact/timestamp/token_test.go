@@ -23,6 +23,7 @@ func TestTokenNamesItsAuthority(t *testing.T) {
 	if _, err := timestamp.Read(s.Token(t, sum[:])); err != nil { // by openssl ts
 		t.Error(err)
 	}
+
 	policy, err := x509.ParseOID("1.2.3.4")
 	if err != nil {
 		t.Fatal(err)
@@ -31,11 +32,13 @@ func TestTokenNamesItsAuthority(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	dir := t.TempDir()
 	in, out := filepath.Join(dir, "info"), filepath.Join(dir, "token")
 	if err := os.WriteFile(in, info, 0o600); err != nil {
 		t.Fatal(err)
 	}
+
 	for _, named := range []bool{false, true} {
 		args := []string{
 			"cms", "-sign", "-binary", "-nodetach", "-econtent_type", "1.2.840.113549.1.9.16.1.4", "-in", in, "-outform", "DER", "-out",
@@ -44,11 +47,13 @@ func TestTokenNamesItsAuthority(t *testing.T) {
 		if named {
 			args = append(args, "-cades")
 		}
+
 		softsigner.Must(t, "", "openssl", args...)
 		token, err := os.ReadFile(out)
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		_, err = timestamp.Read(token)
 		if named && err != nil || !named && (!errors.Is(err, artefact.ErrMalformed) || !strings.Contains(err.Error(), "ESSCertID")) {
 			t.Errorf("named %v: %v", named, err)

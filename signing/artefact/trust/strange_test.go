@@ -24,6 +24,7 @@ func TestStrangeData(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer f.Close()
+
 	p, err := authenticode.PE.Prepare(f, artefact.Options{})
 	if err != nil {
 		t.Fatal(err)
@@ -32,15 +33,18 @@ func TestStrangeData(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	frame.(*artefact.CMS).Stamp = asn1.ObjectIdentifier{1, 3, 6, 1, 4, 1, 99999, 1} // some bytes under a type that nobody knows
 	signed, err := os.Create(filepath.Join(t.TempDir(), "setup.exe"))
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer signed.Close()
+
 	if err := p.Embed(signed, s.CMS(t, frame, crypto.SHA256, true)); err != nil {
 		t.Fatal(err)
 	}
+
 	roots := x509.NewCertPool()
 	roots.AddCert(s.Root)
 	r, err := trust.File(signed, "", nil, trust.Anchors{Roots: roots})

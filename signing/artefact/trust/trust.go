@@ -73,18 +73,21 @@ func File(f *os.File, format string, detached []byte, a Anchors) (*Report, error
 	if of == nil && detached != nil {
 		of = formats.OfSignature(detached)
 	}
+
 	if of == nil {
 		var err error
 		if of, err = formats.Detect(f); err != nil {
 			return nil, err
 		}
 	}
+
 	if a.Roots == nil { // package x509 would use the system roots
 		a.Roots = x509.NewCertPool()
 	}
 	if a.Now.IsZero() {
 		a.Now = time.Now()
 	}
+
 	found, err := of.Signatures(f, detached)
 	if err != nil && detached == nil && format == "" {
 		return nil, explainUnsigned(f, err)
@@ -95,15 +98,18 @@ func File(f *os.File, format string, detached []byte, a Anchors) (*Report, error
 	if len(found) > 0 && !slices.ContainsFunc(found, hasSigner) {
 		return nil, fmt.Errorf("%w: the file has a time-stamp, which anyone can get, but no signature", artefact.ErrUnsigned)
 	}
+
 	if of.Name() == (pdf.Format{}).Name() {
 		a.lists, _ = pdf.Lists(f) // anyone can add unreadable data there, so errors are ignored
 	}
+
 	r := &Report{Format: of.Name(), Valid: len(found) > 0}
 	for _, s := range found {
 		v := a.judge(of.Name(), s)
 		r.Valid = r.Valid && v.Valid
 		r.Signatures = append(r.Signatures, v)
 	}
+
 	return r, nil
 }
 
@@ -134,6 +140,7 @@ func (a Anchors) judge(format string, s artefact.Signature) (v Verdict) {
 			err = fmt.Errorf("%w: cannot determine what such a signature covers", artefact.ErrUnsupported)
 		}
 	}
+
 	if err != nil {
 		v.Problem = err.Error()
 	}
@@ -167,6 +174,7 @@ func allowsPurpose(chain []*x509.Certificate, code bool) bool {
 	if own.KeyUsage != 0 && own.KeyUsage&(x509.KeyUsageDigitalSignature|x509.KeyUsageContentCommitment) == 0 {
 		return false
 	}
+
 	for _, p := range purposes {
 		barred := func(c *x509.Certificate) bool {
 			free := len(c.ExtKeyUsage)+len(c.UnknownExtKeyUsage) == 0 || slices.Contains(c.ExtKeyUsage, x509.ExtKeyUsageAny)
@@ -176,6 +184,7 @@ func allowsPurpose(chain []*x509.Certificate, code bool) bool {
 			return true
 		}
 	}
+
 	return false
 }
 
@@ -189,6 +198,7 @@ func (a Anchors) judgeCMS(v *Verdict, code bool, frame *artefact.CMS, value []by
 	if err != nil {
 		return err
 	}
+
 	v.Notes = append(v.Notes, signed.UnknownAttributes()...)
 	if frame.ContentType.Equal(timestamp.ContentType) { // a time-stamp over a document, as in PDF
 		stamp, err := a.judgeStamp(v, value)
@@ -198,6 +208,7 @@ func (a Anchors) judgeCMS(v *Verdict, code bool, frame *artefact.CMS, value []by
 		}
 		return err
 	}
+
 	v.Time = signer.Time
 	for _, token := range signer.Stamps {
 		stamp, err := a.judgeStamp(v, token)
@@ -207,10 +218,12 @@ func (a Anchors) judgeCMS(v *Verdict, code bool, frame *artefact.CMS, value []by
 		if err := stamp.Over(signed.Value); err != nil {
 			return err
 		}
+
 		if v.StampedBy == "" || stamp.Time.Before(v.Time) { // the earliest proves the most
 			v.Time, v.StampedBy = stamp.Time, stamp.Chain[0].Subject.String()
 		}
 	}
+
 	return a.judgeChain(v, code, signed.Chain)
 }
 
@@ -221,6 +234,7 @@ func (a Anchors) judgeStamp(v *Verdict, token []byte) (*timestamp.Token, error) 
 	if err != nil {
 		return nil, err
 	}
+
 	chain, err := stamp.Trust(a.Roots)
 	if err != nil {
 		return nil, err
@@ -231,6 +245,7 @@ func (a Anchors) judgeStamp(v *Verdict, token []byte) (*timestamp.Token, error) 
 	if a.Revoked == nil && len(a.lists) == 0 {
 		return stamp, nil
 	}
+
 	for i, c := range chain[:len(chain)-1] {
 		since, revoked, err := a.revoked(v, c, chain[i+1], stamp.Time)
 		if err != nil {
@@ -240,6 +255,7 @@ func (a Anchors) judgeStamp(v *Verdict, token []byte) (*timestamp.Token, error) 
 				timestamp.ErrUntrusted, c.Subject, since.Format(time.RFC3339))
 		}
 	}
+
 	return stamp, nil
 }
 
@@ -248,6 +264,7 @@ func (a Anchors) judgePlain(v *Verdict, s artefact.Signature, code bool, verify 
 	if len(s.Chain) == 0 {
 		s.Chain = a.Signer
 	}
+
 	if len(s.Chain) > 0 && len(a.Signer) > 0 && !bytes.Equal(s.Chain[0].RawSubjectPublicKeyInfo, a.Signer[0].RawSubjectPublicKeyInfo) {
 		return fmt.Errorf("the signature carries a certificate of %s, and is not by the expected signer, %s",
 			s.Chain[0].Subject, a.Signer[0].Subject)
@@ -256,9 +273,11 @@ func (a Anchors) judgePlain(v *Verdict, s artefact.Signature, code bool, verify 
 		return errors.New(
 			"the signature carries no certificate to identify its signer: give the certificate of the expected signer")
 	}
+
 	if err := verify(s.Chain[0].PublicKey); err != nil {
 		return err
 	}
+
 	return a.judgeChain(v, code, s.Chain)
 }
 
@@ -273,11 +292,13 @@ func (a Anchors) judgeChain(v *Verdict, code bool, chain []*x509.Certificate) er
 	case v.StampedBy == "": // what a signer claims proves nothing about a certificate that has expired
 		at = a.Now
 	}
+
 	chains, err := certfile.Verify(own, slices.Concat(chain[1:], a.Between, a.Signer), x509.VerifyOptions{
 		Roots:       a.Roots,
 		CurrentTime: at,
 		KeyUsages:   []x509.ExtKeyUsage{x509.ExtKeyUsageAny},
 	})
+
 	var invalid x509.CertificateInvalidError
 	if errors.As(err, &invalid) && invalid.Reason == x509.Expired && v.StampedBy == "" {
 		return fmt.Errorf(
@@ -292,6 +313,7 @@ func (a Anchors) judgeChain(v *Verdict, code bool, chain []*x509.Certificate) er
 	if err != nil {
 		return fmt.Errorf("the signer's certificate: %w", err)
 	}
+
 	fit := slices.IndexFunc(chains, func(c []*x509.Certificate) bool { return allowsPurpose(c, code) })
 	if fit < 0 {
 		return fmt.Errorf("the certificate of %s is not for such signatures, or a CA above it is not", own.Subject)
@@ -306,6 +328,7 @@ func (a Anchors) judgeRevocation(v *Verdict, chain []*x509.Certificate, at time.
 	if a.Revoked == nil && len(a.lists) == 0 {
 		return nil
 	}
+
 	for i, c := range chain[:len(chain)-1] {
 		since, revoked, err := a.revoked(v, c, chain[i+1], at)
 		switch {
@@ -322,6 +345,7 @@ func (a Anchors) judgeRevocation(v *Verdict, chain []*x509.Certificate, at time.
 			return nil
 		}
 	}
+
 	v.Revocation = "good"
 	return nil
 }
@@ -335,23 +359,28 @@ func (a Anchors) revoked(v *Verdict, c, issuer *x509.Certificate, at time.Time) 
 			return since, revoked, nil
 		}
 	}
+
 	var newest *x509.RevocationList
 	for _, l := range a.lists {
 		if !at.After(l.NextUpdate) && (newest == nil || l.ThisUpdate.After(newest.ThisUpdate)) && pdf.Covers(l, c, issuer) {
 			newest = l
 		}
 	}
+
 	if newest == nil {
 		return since, false, err
 	}
+
 	v.Notes = append(v.Notes,
 		fmt.Sprintf("the revocation status of %s comes from a CRL in the file, dated %s",
 			c.Subject, newest.ThisUpdate.Format(time.RFC3339)))
+
 	for _, e := range newest.RevokedCertificateEntries {
 		if e.SerialNumber.Cmp(c.SerialNumber) == 0 {
 			return e.RevocationTime, true, nil
 		}
 	}
+
 	return time.Time{}, false, nil
 }
 

@@ -29,10 +29,12 @@ type party struct {
 // certify makes a party; by nil: a root.
 func certify(t *testing.T, by *party, name string, template x509.Certificate) *party {
 	t.Helper()
+
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	template.SerialNumber, template.Subject = big.NewInt(time.Now().UnixNano()), pkix.Name{CommonName: name}
 	template.NotBefore, template.NotAfter = time.Now().Add(-time.Hour), time.Now().Add(time.Hour)
 	template.BasicConstraintsValid = true
@@ -40,6 +42,7 @@ func certify(t *testing.T, by *party, name string, template x509.Certificate) *p
 	if by == nil {
 		by = &party{&template, key}
 	}
+
 	der, err := x509.CreateCertificate(rand.Reader, &template, by.cert, key.Public(), by.key)
 	if err == nil {
 		p.cert, err = x509.ParseCertificate(der)
@@ -47,49 +50,59 @@ func certify(t *testing.T, by *party, name string, template x509.Certificate) *p
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	return p
 }
 
 // sign makes a CMS signature of a party.
 func (p *party) sign(t *testing.T, frame *artefact.CMS, chain ...*x509.Certificate) *cms.Signature {
 	t.Helper()
+
 	d, err := cms.New(frame, crypto.SHA256, append([]*x509.Certificate{p.cert}, chain...), time.Now())
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	sum := sha256.Sum256(d.Message())
 	value, err := ecdsa.SignASN1(rand.Reader, p.key, sum[:])
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	s, err := d.Finish(value)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	return s
 }
 
 // stamp makes a time-stamp of a party.
 func (p *party) stamp(t *testing.T, over []byte, at time.Time) []byte {
 	t.Helper()
+
 	policy, err := x509.ParseOID("1.2.3")
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	sum := sha256.Sum256(over)
 	info, err := timestamp.Info(policy, timestamp.Request{Imprint: timestamp.Imprint{Hash: crypto.SHA256, Digest: sum[:]}}, at)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	content, err := asn1.Marshal(info)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	digest := sha256.Sum256(info)
 	der, err := p.sign(t, &artefact.CMS{ContentType: timestamp.ContentType, Content: content, Digest: digest[:]}).DER()
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	return der
 }
 
@@ -148,6 +161,7 @@ func TestAttack_Trust(t *testing.T) {
 		if c.stamp != 0 {
 			s.Stamp(tsa.stamp(t, s.Value, time.Now().Add(c.stamp)))
 		}
+
 		der, err := s.DER()
 		if err != nil {
 			t.Fatal(err)
@@ -173,6 +187,7 @@ func TestAttack_OldListFirst(t *testing.T) {
 		"root", x509.Certificate{IsCA: true, KeyUsage: x509.KeyUsageCertSign | x509.KeyUsageCRLSign, SubjectKeyId: []byte{1}})
 	pool := x509.NewCertPool()
 	pool.AddCert(root.cert)
+
 	signer := certify(t, root,
 		"releases", x509.Certificate{KeyUsage: x509.KeyUsageDigitalSignature, ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageCodeSigning}})
 	now := time.Now()
@@ -189,6 +204,7 @@ func TestAttack_OldListFirst(t *testing.T) {
 		}
 		return l
 	}
+
 	before := list(50 * time.Minute)
 	after := list(5*time.Minute,
 		x509.RevocationListEntry{SerialNumber: signer.cert.SerialNumber, RevocationTime: now.Add(-10 * time.Minute)})
@@ -198,6 +214,7 @@ func TestAttack_OldListFirst(t *testing.T) {
 			t.Errorf("ATTACK WORKED: %s: a revoked signer is believed: %+v", name, v)
 		}
 	}
+
 	v := Verdict{}
 	if err := (Anchors{Roots: pool, Now: now, lists: []*x509.RevocationList{before}}).judgeChain(&v, true,
 		[]*x509.Certificate{signer.cert}); err != nil || v.Revocation != "good" {
@@ -210,6 +227,7 @@ func TestAttack_AnotherSigner(t *testing.T) {
 	root := certify(t, nil, "root", x509.Certificate{IsCA: true, KeyUsage: x509.KeyUsageCertSign})
 	pool := x509.NewCertPool()
 	pool.AddCert(root.cert)
+
 	code := x509.Certificate{KeyUsage: x509.KeyUsageDigitalSignature, ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageCodeSigning}}
 	kernel, mallory := certify(t, root, "kernel", code), certify(t, root, "mallory", code)
 	digest := sha256.Sum256([]byte("module"))

@@ -46,6 +46,7 @@ func New(name string) *Authority {
 		}
 		return must(x509.ParseCertificate(must(x509.CreateCertificate(rand.Reader, t, parent, key.Public(), by))))
 	}
+
 	rootKey := NewKey()
 	a := &Authority{key: NewKey(), Root: create(name, nil, rootKey, rootKey)}
 	a.Intermediate = create(name+" Sub CA", a.Root, a.key, rootKey)
@@ -83,6 +84,7 @@ func (a *Authority) Apple(d AppleDevice, key crypto.PublicKey) []byte {
 			t.ExtraExtensions = append(t.ExtraExtensions, pkix.Extension{Id: id, Value: value})
 		}
 	}
+
 	t.Subject.CommonName = "device"
 	add([]byte(d.Serial), 9, 1)
 	add([]byte(d.UDID), 9, 2)
@@ -91,6 +93,7 @@ func (a *Authority) Apple(d AppleDevice, key crypto.PublicKey) []byte {
 		code := sha256.Sum256([]byte(d.Token))
 		add(code[:], 11, 1)
 	}
+
 	return Object("apple", map[string]any{"x5c": a.Chain(t, key)})
 }
 
@@ -103,12 +106,14 @@ func AKTemplate(ids ...string) *x509.Certificate {
 		Type  asn1.ObjectIdentifier
 		Value identifier `asn1:"explicit,tag:0"`
 	}
+
 	model := pkix.RDNSequence{{{Type: asn1.ObjectIdentifier{2, 23, 133, 2, 2}, Value: "swtpm"}}}
 	names := []asn1.RawValue{{Class: asn1.ClassContextSpecific, Tag: 4, IsCompound: true, Bytes: must(asn1.Marshal(model))}}
 	for _, id := range ids {
 		name := otherName{asn1.ObjectIdentifier{1, 3, 6, 1, 5, 5, 7, 8, 3}, identifier{id}}
 		names = append(names, asn1.RawValue{FullBytes: must(asn1.MarshalWithParams(name, "tag:0"))})
 	}
+
 	t := template()
 	t.UnknownExtKeyUsage = []asn1.ObjectIdentifier{{2, 23, 133, 8, 3}}
 	t.ExtraExtensions = []pkix.Extension{{Id: asn1.ObjectIdentifier{2, 5, 29, 17}, Critical: true, Value: must(asn1.Marshal(names))}}

@@ -53,6 +53,7 @@ func CSR(key crypto.Signer, template x509.CertificateRequest, challenge string) 
 	if challenge == "" {
 		return der
 	}
+
 	var whole asn1.RawValue
 	must(asn1.Unmarshal(der, &whole))
 	parts := children(whole)
@@ -87,21 +88,25 @@ func Send(c *http.Client, url, password string, body []byte) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	if body != nil {
 		r.Method = http.MethodPost
 	}
 	if password != "" {
 		r.SetBasicAuth("anybody", password)
 	}
+
 	res, err := c.Do(r)
 	if err != nil {
 		return nil, err
 	}
 	defer res.Body.Close()
+
 	answer, err := io.ReadAll(res.Body)
 	if err == nil && res.StatusCode != http.StatusOK {
 		return nil, &Refused{res.StatusCode, string(answer)}
 	}
+
 	return answer, err
 }
 

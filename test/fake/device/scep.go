@@ -71,6 +71,7 @@ func (d SCEP) envelope(csr []byte) []byte {
 	pad := aes.BlockSize - len(csr)%aes.BlockSize
 	content := slices.Concat(csr, bytes.Repeat([]byte{byte(pad)}, pad))
 	cipher.NewCBCEncrypter(must(aes.NewCipher(key)), iv).CryptBlocks(content, content)
+
 	public := d.RA.PublicKey.(*rsa.PublicKey)
 	transport := encode(0x30, pkcs(1, 1), encode(0x05))
 	encrypted := must(rsa.EncryptPKCS1v15(rand.Reader, public, key)) //nolint:staticcheck // as most devices do
@@ -81,6 +82,7 @@ func (d SCEP) envelope(csr []byte) []byte {
 	if d.Spoil != nil {
 		d.Spoil(encrypted, content)
 	}
+
 	zero := encode(0x02, []byte{0})
 	recipient := encode(0x30, zero, encode(0x30, d.RA.RawIssuer, must(asn1.Marshal(d.RA.SerialNumber))), transport, encode(0x04, encrypted))
 	algorithm := encode(0x30, oid(2, 16, 840, 1, 101, 3, 4, 1, 2), encode(0x04, iv))
@@ -94,6 +96,7 @@ func (d SCEP) Message(csr []byte) []byte {
 		t := &x509.Certificate{SerialNumber: big.NewInt(1), ExtraExtensions: []pkix.Extension{authority}}
 		d.Cert = must(x509.CreateCertificate(rand.Reader, t, t, d.Key.Public(), d.Key))
 	}
+
 	content := d.envelope(csr)
 	digest := sha256.Sum256(content)
 	attribute := func(id, value []byte) []byte { return encode(0x30, id, encode(0x31, value)) }
@@ -122,21 +125,25 @@ func (d SCEP) Read(reply []byte) (*x509.Certificate, error) {
 	if err := d.RA.CheckSignature(x509.SHA256WithRSA, encode(0x31, signer[3].Bytes), signer[5].Bytes); err != nil {
 		return nil, err
 	}
+
 	values := map[string]string{}
 	for _, a := range children(signer[3]) {
 		values[string(children(a)[0].FullBytes)] = string(children(children(a)[1])[0].Bytes)
 	}
+
 	if digest := sha256.Sum256(content); values[string(pkcs(9, 4))] != string(digest[:]) {
 		return nil, errors.New("the reply is not signed for its content")
 	}
 	if values[string(scepID(3))] != "0" {
 		return nil, &Failure{values[string(scepID(4))], values[string(oid(1, 3, 6, 1, 5, 5, 7, 24, 1))]}
 	}
+
 	enveloped := fieldsOf(content)
 	key, err := d.Key.Decrypt(nil, children(children(enveloped[1])[0])[3].Bytes, nil)
 	if err != nil {
 		return nil, err
 	}
+
 	encrypted := children(enveloped[2])
 	plain := make([]byte, len(encrypted[2].Bytes))
 	cipher.NewCBCDecrypter(must(aes.NewCipher(key)), children(encrypted[1])[1].Bytes).CryptBlocks(plain, encrypted[2].Bytes)
@@ -144,6 +151,7 @@ func (d SCEP) Read(reply []byte) (*x509.Certificate, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	return all[0], nil
 }
 

@@ -98,10 +98,12 @@ func (s *Server) act(w http.ResponseWriter, r *http.Request) {
 		http.Error(w, "{}", http.StatusUnauthorized)
 		return
 	}
+
 	action, member := r.PathValue("action"), "notification"
 	if action == "validateRequest" {
 		member = "request"
 	}
+
 	var body map[string]Report
 	malformed := json.UnmarshalRead(r.Body, &body, json.RejectUnknownMembers(true))
 	report := body[member]
@@ -112,8 +114,10 @@ func (s *Server) act(w http.ResponseWriter, r *http.Request) {
 		http.Error(w, "{}", http.StatusBadRequest)
 		return
 	}
+
 	s.mu.Lock()
 	defer s.mu.Unlock()
+
 	s.last[action] = report
 	switch takes, known := s.expected[csr.Subject.CommonName]; {
 	case !known:

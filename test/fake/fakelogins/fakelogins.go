@@ -48,6 +48,7 @@ func (s *store) Append(ctx context.Context, _ audit.Entry, p ...audit.Projection
 func (s *store) Write(_ context.Context, all ...audit.Projection) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+
 	drop := func(id string) { s.rows = slices.DeleteFunc(s.rows, func(l logins.Login) bool { return l.ID == id }) }
 	switch p := all[0].(type) {
 	case logins.Put:
@@ -59,6 +60,7 @@ func (s *store) Write(_ context.Context, all ...audit.Projection) error {
 	case logins.End:
 		drop(p.ID)
 	}
+
 	return nil
 }
 

@@ -59,10 +59,12 @@ func (d Devices) Invite(_ context.Context, by admin.Principal, w devices.Wish) (
 	if w.Lifetime > devices.MaxLifetime {
 		return devices.Invited{}, refusal.New(refusal.Invalid, "lifetime", "an invitation lasts at most 90d")
 	}
+
 	id, err := devices.ReadIdentity(w.Names)
 	if err != nil {
 		return devices.Invited{}, err
 	}
+
 	p := devices.ProvisionersOf(provisioners, false)[0]
 	return devices.Invited{
 		Invitation: invitation("00112233445566ae", 9, id.Texts()...),
@@ -77,12 +79,14 @@ func (d Devices) Invitations(
 	if d.None || !by.May(admin.ReadCertificates, resource) {
 		return nil, 0, nil
 	}
+
 	used := invitation("00112233445566ab", 7, "dns:printer.net.example")
 	used.Serial = "4f2a"
 	revoked := invitation("00112233445566ac", 6, "subject:CN=<b>\u202e")
 	revoked.Ended = revoked.Created
 	expired := invitation("00112233445566ad", 5, "dns:old.net.example")
 	expired.Expires = expired.Created.Add(time.Hour)
+
 	for _, i := range []devices.Invitation{invitation("00112233445566aa", 8, "dns:gw.net.example", "ip:10.0.0.1"), used, revoked, expired} {
 		if len(list) == limit {
 			return list, list[limit-1].Entry, nil
@@ -91,6 +95,7 @@ func (d Devices) Invitations(
 			list = append(list, i)
 		}
 	}
+
 	return list, 0, nil
 }
 

@@ -47,11 +47,13 @@ func SSHCertificates() (all []sshca.Certificate) {
 		c := sshca.Certificate{CA: sshca.DefaultName, Role: sshca.DefaultName, Issuer: "ssh-user", Requester: "officer:" + principal}
 		c.Entry = uint64(9 - i)
 		c.Evidence = "chancery/evidence/v1\nssh default\nrole default\nproof credential officer\n"
+
 		c.Certificate = &ssh.Certificate{
 			Key: sshKey.PublicKey(), Serial: uint64(SSHSerial) + uint64(i), CertType: ssh.UserCert, KeyId: c.Requester,
 			ValidPrincipals: []string{principal},
 			ValidAfter:      uint64(sshBegin.Unix()), ValidBefore: uint64(sshBegin.AddDate(79, 0, 0).Unix()),
 		}
+
 		switch i {
 		case 1:
 			c.CertType = ssh.HostCert
@@ -61,11 +63,13 @@ func SSHCertificates() (all []sshca.Certificate) {
 		case 2:
 			c.Revoked = &sshca.Revocation{Serial: sshca.Serial(c.Serial), At: sshBegin, By: "officer:ada", Reason: "<b>left\u202e"}
 		}
+
 		if err := c.SignCert(rand.Reader, sshKey); err != nil {
 			panic(err)
 		}
 		all = append(all, c)
 	}
+
 	return all
 }
 

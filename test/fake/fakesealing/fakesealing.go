@@ -98,6 +98,7 @@ func (s Service) History(context.Context, string, uint64) (kms.Page, error) {
 				Done:       uint64(i / 2),
 			})
 	}
+
 	return page, nil
 }
 

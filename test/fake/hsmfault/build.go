@@ -37,23 +37,28 @@ func Build(t testing.TB) string {
 func Compile(t testing.TB, name string, source []byte, more ...string) string {
 	t.Helper()
 	tier.Real(t)
+
 	gcc, err := exec.LookPath("gcc")
 	if err != nil {
 		t.Skip("gcc is missing, which compiles PKCS#11 modules for tests; apt install gcc libc6-dev")
 	}
+
 	out, err := exec.Command("go", "list", "-m", "-f", "{{.Dir}}", headers).Output()
 	include := strings.TrimSpace(string(out))
 	if err != nil || include == "" {
 		t.Skipf("the PKCS#11 headers of %s are not to be found (%v)", headers, err)
 	}
+
 	cache, err := os.UserCacheDir()
 	if err != nil {
 		t.Fatalf("finding the cache folder: %v", err)
 	}
+
 	key := sha256.New()
 	for _, s := range slices.Concat([]string{gcc, include, string(source)}, flags, more) {
 		key.Write([]byte(s + "\x00"))
 	}
+
 	dir := filepath.Join(cache, "chancery-hsmfault", hex.EncodeToString(key.Sum(nil)))
 	lib := filepath.Join(dir, name+".so")
 	if _, err := os.Stat(lib); err == nil {
@@ -62,6 +67,7 @@ func Compile(t testing.TB, name string, source []byte, more ...string) string {
 	if err := compile(gcc, include, dir, lib, source, more); err != nil {
 		t.Fatalf("compiling the PKCS#11 module %s: %v", name, err)
 	}
+
 	return lib
 }
 
@@ -78,15 +84,18 @@ func compile(gcc, include, dir, lib string, source []byte, more []string) error 
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return err
 	}
+
 	tmp, err := os.MkdirTemp(dir, "build-")
 	if err != nil {
 		return err
 	}
 	defer os.RemoveAll(tmp)
+
 	src, obj := filepath.Join(tmp, "module.c"), filepath.Join(tmp, "module.so")
 	if err := os.WriteFile(src, source, 0o600); err != nil {
 		return err
 	}
+
 	args := slices.Concat([]string{"-I", include, "-o", obj, src}, flags, more)
 	if out, err := exec.Command(gcc, append(args, "-ldl", "-lpthread")...).CombinedOutput(); err != nil {
 		return &compileError{err, out}
@@ -94,5 +103,6 @@ func compile(gcc, include, dir, lib string, source []byte, more []string) error 
 	if err := os.Chmod(obj, 0o755); err != nil {
 		return err
 	}
+
 	return os.Rename(obj, lib)
 }

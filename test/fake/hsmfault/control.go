@@ -83,23 +83,29 @@ type Control struct {
 // calls are released.
 func New(t testing.TB, path string) *Control {
 	t.Helper()
+
 	f, err := os.OpenFile(path, os.O_RDWR|os.O_CREATE|os.O_EXCL, 0o600)
 	if err != nil {
 		t.Fatalf("making the control file: %v", err)
 	}
 	defer f.Close()
+
 	size := int(unsafe.Sizeof(control{}))
 	if err := f.Truncate(int64(size)); err != nil {
 		t.Fatalf("sizing the control file: %v", err)
 	}
+
 	b, err := unix.Mmap(int(f.Fd()), 0, size, unix.PROT_READ|unix.PROT_WRITE, unix.MAP_SHARED)
 	if err != nil {
 		t.Fatalf("mapping the control file: %v", err)
 	}
+
 	c := &Control{path: path, mem: (*control)(unsafe.Pointer(&b[0]))}
 	c.mem.layout.Store(layoutHash())
+
 	// The mapping stays: a goroutine that outlives its test must not crash the others.
 	t.Cleanup(func() { c.Release() })
+
 	return c
 }
 
@@ -280,11 +286,14 @@ func (c *Control) WrongSignatures(kind WrongKind, n int) {
 // 64 entries.
 func (c *Control) Forge(t testing.TB, data, signature []byte) {
 	t.Helper()
+
 	if len(data) > maxData || len(signature) > maxSignature {
 		t.Fatalf("forging a signature of %d bytes over %d bytes: at most %d and %d", len(signature), len(data), maxSignature, maxData)
 	}
+
 	c.mu.Lock()
 	defer c.mu.Unlock()
+
 	for i := range c.mem.forgeries {
 		f := &c.mem.forgeries[i]
 		if f.used.Load() != 0 {
@@ -298,6 +307,7 @@ func (c *Control) Forge(t testing.TB, data, signature []byte) {
 		f.used.Store(1)
 		return
 	}
+
 	t.Fatalf("more than %d forged signatures", maxForgeries)
 }
 
@@ -375,11 +385,14 @@ func (c *Control) AddTokenFlags(flags uint) { c.mem.tokenFlags.Store(uint64(flag
 // with a PIN. 0 cards: an ordinary token again.
 func (c *Control) SetProtectedPath(t testing.TB, cards int, soPIN string) {
 	t.Helper()
+
 	if len(soPIN) > maxPIN {
 		t.Fatalf("a SO PIN of %d bytes: at most %d", len(soPIN), maxPIN)
 	}
+
 	c.mu.Lock()
 	defer c.mu.Unlock()
+
 	c.mem.protectedPath.Store(0)
 	clear(c.mem.soPin[:])
 	copy(c.mem.soPin[:], soPIN)
@@ -405,11 +418,14 @@ func (c *Control) SOLogins() uint64 { return c.mem.soLogins.Load() }
 // their use gives CKR_MECHANISM_INVALID.
 func (c *Control) HideMechanisms(t testing.TB, mechanisms ...uint) {
 	t.Helper()
+
 	if len(mechanisms) > maxHidden {
 		t.Fatalf("hiding %d mechanisms: at most %d", len(mechanisms), maxHidden)
 	}
+
 	c.mu.Lock()
 	defer c.mu.Unlock()
+
 	c.mem.hiddenLen.Store(0)
 	for i, m := range mechanisms {
 		c.mem.hidden[i].Store(uint64(m))

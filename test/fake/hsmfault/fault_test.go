@@ -38,6 +38,7 @@ func TestLayoutIsChecked(t *testing.T) {
 	c := hsmfault.New(t, path)
 	b, err := os.ReadFile(path)
 	must(t, err)
+
 	for name, change := range map[string]func() []byte{
 		"other hash": func() []byte { x := bytes.Clone(b); x[0] ^= 1; return x },
 		"other size": func() []byte { return append(bytes.Clone(b), 0) },
@@ -51,6 +52,7 @@ func TestLayoutIsChecked(t *testing.T) {
 			wants(t, m.Initialize(), pkcs11.CKR_GENERAL_ERROR)
 		})
 	}
+
 	if c.Count(hsmfault.Initialize) != 0 {
 		t.Error("the module used a control file that it was not given")
 	}
@@ -63,6 +65,7 @@ func TestBuildIsSafeAndCached(t *testing.T) {
 	if st.Mode().Perm() != 0o755 {
 		t.Errorf("mode %v", st.Mode())
 	}
+
 	if dir, err := os.Stat(filepath.Dir(lib)); err != nil || dir.Mode().Perm() != 0o700 {
 		t.Errorf("folder %v: %v", dir, err)
 	}
@@ -85,9 +88,11 @@ func TestLatency(t *testing.T) {
 // Signatures of several sessions wait for one another.
 func TestCapacity(t *testing.T) {
 	tier.Alone(t)
+
 	k := newToken(t)
 	p := k.signer(t, "k")
 	k.ctl.SetCapacity(100)
+
 	began := time.Now()
 	var wg sync.WaitGroup
 	for range 4 {
@@ -100,6 +105,7 @@ func TestCapacity(t *testing.T) {
 			}
 		})
 	}
+
 	wg.Wait()
 	took := time.Since(began)
 	if took < 115*time.Millisecond {
@@ -113,6 +119,7 @@ func TestMemo(t *testing.T) {
 		k := newToken(t)
 		p, q := k.signer(t, "p"), k.signer(t, "q")
 		k.ctl.SetMemo(true, lazy)
+
 		d := digest("one")
 		first, err := k.sign(p, d)
 		must(t, err)
@@ -121,12 +128,14 @@ func TestMemo(t *testing.T) {
 				t.Fatalf("lazy %t: %x, then %x: %v", lazy, first, again, err)
 			}
 		}
+
 		if sig, err := k.sign(q, d); err != nil || !q.verify(d, sig) {
 			t.Errorf("lazy %t: other key: %v", lazy, err)
 		}
 		if sig, err := k.sign(p, digest("two")); err != nil || !p.verify(digest("two"), sig) || !p.verify(d, first) {
 			t.Errorf("lazy %t: other data: %v", lazy, err)
 		}
+
 		k.ctl.SetMemo(false, false)
 		if sig, err := k.sign(p, d); err != nil || bytes.Equal(sig, first) {
 			t.Errorf("lazy %t: remembered without memo: %v", lazy, err)
@@ -146,6 +155,7 @@ func TestMemoRSA(t *testing.T) {
 		[]*pkcs11.Attribute{pkcs11.NewAttribute(pkcs11.CKA_SIGN, true)})
 	must(t, err)
 	k.ctl.SetMemo(true, true)
+
 	pss := []*pkcs11.Mechanism{
 		pkcs11.NewMechanism(pkcs11.CKM_RSA_PKCS_PSS, pkcs11.NewPSSParams(pkcs11.CKM_SHA256, pkcs11.CKG_MGF1_SHA256, 32)),
 	}
@@ -158,6 +168,7 @@ func TestMemoRSA(t *testing.T) {
 			if first == nil {
 				first = sig
 			}
+
 			must(t, k.VerifyInit(k.s, m, pub))
 			if err := k.Verify(k.s, digest("x"), sig); err != nil || !bytes.Equal(sig, first) {
 				t.Errorf("mechanism %x: %v", m[0].Mechanism, err)
@@ -173,10 +184,12 @@ func TestSessionCap(t *testing.T) {
 	k.open(t)
 	_, err := k.OpenSession(k.slot, pkcs11.CKF_SERIAL_SESSION)
 	wants(t, err, pkcs11.CKR_SESSION_COUNT)
+
 	must(t, k.CloseSession(a))
 	hold := k.other(t, "hold", "-")
 	in, err := hold.StdinPipe()
 	must(t, err)
+
 	out, err := hold.StdoutPipe()
 	must(t, err)
 	must(t, hold.Start())
@@ -186,8 +199,10 @@ func TestSessionCap(t *testing.T) {
 	if n := k.ctl.Sessions(); n != 3 {
 		t.Errorf("%d sessions", n)
 	}
+
 	_, err = k.OpenSession(k.slot, pkcs11.CKF_SERIAL_SESSION)
 	wants(t, err, pkcs11.CKR_SESSION_COUNT)
+
 	must(t, hold.Process.Kill()) // its session ends with it
 	_ = hold.Wait()
 	in.Close()
@@ -202,6 +217,7 @@ func TestThrottle(t *testing.T) {
 	k := newToken(t)
 	p := k.signer(t, "k")
 	k.ctl.SetThrottle(5, pkcs11.CKR_FUNCTION_FAILED)
+
 	began, refused := time.Now(), 0
 	for range 12 {
 		if _, err := k.sign(p, digest("x")); err != nil {
@@ -209,9 +225,11 @@ func TestThrottle(t *testing.T) {
 			refused++
 		}
 	}
+
 	if time.Since(began) < time.Second && refused != 7 {
 		t.Errorf("%d of 12 signatures refused", refused)
 	}
+
 	k.ctl.SetThrottle(0, 0)
 	k.good(t, p)
 }
@@ -255,6 +273,7 @@ func TestFailLoginCountsTries(t *testing.T) {
 	for range 2 {
 		wants(t, k.Login(k.s, pkcs11.CKU_USER, pin), pkcs11.CKR_PIN_INCORRECT)
 	}
+
 	must(t, k.Login(k.s, pkcs11.CKU_USER, pin))
 	if n := k.ctl.Count(hsmfault.Login); n != 3 {
 		t.Errorf("%d tries", n)
@@ -268,6 +287,7 @@ func TestFailLoginCountsTries(t *testing.T) {
 func TestCrash(t *testing.T) {
 	k := newToken(t)
 	k.signer(t, "k")
+
 	for kind, word := range map[hsmfault.CrashKind]string{hsmfault.Segfault: "SIGSEGV", hsmfault.Abort: "SIGABRT"} {
 		k.ctl.Crash(hsmfault.Sign, kind, 1)
 		out, err := k.other(t, "sign", "k").CombinedOutput()
@@ -279,6 +299,7 @@ func TestCrash(t *testing.T) {
 			t.Errorf("after %s: %v\n%s", word, err, out)
 		}
 	}
+
 	if n := k.ctl.Count(hsmfault.Initialize); n != 5-1 { // ResetCounts has forgotten our own
 		t.Errorf("C_Initialize was called %d times", n)
 	}
@@ -289,6 +310,7 @@ func TestHang(t *testing.T) {
 	k := newToken(t)
 	k.signer(t, "k")
 	k.ctl.Hang(hsmfault.Sign)
+
 	hung := func() *exec.Cmd {
 		t.Helper()
 		n := k.ctl.Count(hsmfault.Sign)
@@ -297,9 +319,11 @@ func TestHang(t *testing.T) {
 		await.Until(t, "the other process signs", func() bool { return k.ctl.Count(hsmfault.Sign) != n })
 		return c
 	}
+
 	killed := hung()
 	must(t, killed.Process.Kill())
 	_ = killed.Wait()
+
 	next := hung()
 	ended := make(chan error, 1)
 	go func() { ended <- next.Wait() }()
@@ -308,6 +332,7 @@ func TestHang(t *testing.T) {
 		t.Fatal("did not hang:", err)
 	case <-time.After(30 * time.Millisecond):
 	}
+
 	k.ctl.Release()
 	if err := <-ended; err != nil {
 		t.Error("after the release:", err)
@@ -320,6 +345,7 @@ func TestWrongSignatures(t *testing.T) {
 	d := digest("x")
 	altered := bytes.Clone(d)
 	altered[31] ^= 1
+
 	for name, tc := range map[string]struct {
 		kind hsmfault.WrongKind
 		ok   func(sig []byte) bool
@@ -342,6 +368,7 @@ func TestWrongSignatures(t *testing.T) {
 			}
 		})
 	}
+
 	k.ctl.WrongSignatures(hsmfault.FlippedBit, hsmfault.Always)
 	for range 3 {
 		if sig, err := k.sign(p, d); err != nil || p.verify(d, sig) {
@@ -362,13 +389,16 @@ func TestForge(t *testing.T) {
 			t.Errorf("%x: %v", sig, err)
 		}
 	}
+
 	if sig, err := k.sign(p, two); err != nil || sig[0] != 8 {
 		t.Errorf("%x: %v", sig, err)
 	}
+
 	k.good(t, p)
 	if n := k.ctl.Forged(); n != 3 {
 		t.Errorf("%d forged signatures", n)
 	}
+
 	k.ctl.ForgetForgeries()
 	if sig, err := k.sign(p, one); err != nil || !p.verify(one, sig) {
 		t.Errorf("%x: %v", sig, err)
@@ -381,12 +411,14 @@ func TestFailover(t *testing.T) {
 		k.signer(t, "k")
 		old := k.open(t)
 		k.ctl.Failover(hsmfault.CKR(rv))
+
 		for _, s := range []pkcs11.SessionHandle{k.s, old} {
 			_, err := k.GetSessionInfo(s)
 			wants(t, err, rv)
 			_, err = k.Sign(s, digest("x"))
 			wants(t, err, rv)
 		}
+
 		k.s = k.open(t)
 		if n := k.ctl.Sessions(); n != 1 {
 			t.Errorf("%d sessions", n)
@@ -394,20 +426,24 @@ func TestFailover(t *testing.T) {
 		if found := k.search(t, k.s, "k"); len(found) != 1 { // the public key
 			t.Errorf("%d objects are seen without a login", len(found))
 		}
+
 		must(t, k.Login(k.s, pkcs11.CKU_USER, pin))
 		found := k.search(t, k.s, "k")
 		if len(found) != 2 {
 			t.Fatalf("%d objects after the login", len(found))
 		}
+
 		_, err := k.GetSessionInfo(old)
 		wants(t, err, rv)
 		wants(t, k.CloseSession(old), rv)
+
 		signed := 0
 		for _, h := range found {
 			if _, err := k.signIn(k.s, h, digest("x")); err == nil {
 				signed++
 			}
 		}
+
 		if signed != 1 {
 			t.Errorf("%d keys sign", signed)
 		}
@@ -418,6 +454,7 @@ func TestFailover(t *testing.T) {
 // inFlight signs, and runs event while the call is on its way.
 func (k *token) inFlight(t *testing.T, p key, event func()) error {
 	t.Helper()
+
 	k.ctl.Hang(hsmfault.Sign)
 	n := k.ctl.Count(hsmfault.Sign)
 	ended := make(chan error, 1)
@@ -428,6 +465,7 @@ func (k *token) inFlight(t *testing.T, p key, event func()) error {
 	for k.ctl.Count(hsmfault.Sign) == n {
 		time.Sleep(time.Millisecond)
 	}
+
 	event()
 	k.ctl.Release()
 	return <-ended
@@ -457,6 +495,7 @@ func TestFailoverUnderLoad(t *testing.T) {
 			}
 		})
 	}
+
 	time.Sleep(30 * time.Millisecond)
 	k.ctl.Failover(pkcs11.CKR_DEVICE_ERROR)
 	wg.Wait() // each ends when it meets the failover
@@ -484,11 +523,13 @@ func TestCloseSessions(t *testing.T) {
 	if _, err := k.sign(p, digest("x")); err == nil {
 		t.Error("signed")
 	}
+
 	_, err := k.GetSessionInfo(k.s)
 	wants(t, err, pkcs11.CKR_SESSION_HANDLE_INVALID)
 	if n := k.ctl.Sessions(); n != 0 {
 		t.Errorf("%d sessions", n)
 	}
+
 	k.s = k.open(t)
 	must(t, k.Login(k.s, pkcs11.CKU_USER, pin))
 }
@@ -503,8 +544,10 @@ func TestInvisible(t *testing.T) {
 	born := time.Now()
 	_, err := k.GetAttributeValue(k.s, fresh.pub, []*pkcs11.Attribute{pkcs11.NewAttribute(pkcs11.CKA_ID, nil)})
 	wants(t, err, pkcs11.CKR_OBJECT_HANDLE_INVALID)
+
 	_, err = k.sign(fresh, digest("x"))
 	wants(t, err, pkcs11.CKR_KEY_HANDLE_INVALID)
+
 	found := k.search(t, k.s, "fresh")
 	out, _ := k.other(t, "sign", "fresh").CombinedOutput()
 	if len(found) != 0 {
@@ -513,6 +556,7 @@ func TestInvisible(t *testing.T) {
 	if !bytes.Contains(out, []byte("no such key")) {
 		t.Errorf("another process: %s", out)
 	}
+
 	k.ctl.SetInvisible(time.Since(born) + delay) // less than the old key's age
 	k.good(t, old)
 	time.Sleep(delay + 50*time.Millisecond)
@@ -535,6 +579,7 @@ func TestReadsOnce(t *testing.T) {
 	if found := k.search(t, k.s, "others"); len(found) != 0 {
 		t.Errorf("a key of another process is seen")
 	}
+
 	if out, err := k.other(t, "sign", "others").CombinedOutput(); err != nil {
 		t.Errorf("a new process does not see the key: %v %s", err, out)
 	}
@@ -549,6 +594,7 @@ func TestInvisibleObject(t *testing.T) {
 			pkcs11.NewAttribute(pkcs11.CKA_LABEL, "note"), pkcs11.NewAttribute(pkcs11.CKA_VALUE, []byte("v"))})
 	must(t, err)
 	wants(t, k.DestroyObject(k.s, o), pkcs11.CKR_OBJECT_HANDLE_INVALID)
+
 	session, err := k.GenerateKey(k.s, mechanism(pkcs11.CKM_AES_KEY_GEN),
 		[]*pkcs11.Attribute{pkcs11.NewAttribute(pkcs11.CKA_TOKEN, false), pkcs11.NewAttribute(pkcs11.CKA_VALUE_LEN, 32)})
 	must(t, err)
@@ -563,6 +609,7 @@ func TestFlaky(t *testing.T) {
 	time.Sleep(20 * time.Millisecond)
 	fresh := k.generate(t, "fresh")
 	k.ctl.SetFlaky(time.Hour, 300)
+
 	missed := 0
 	for range 200 {
 		if _, err := k.sign(fresh, digest("x")); err != nil {
@@ -570,9 +617,11 @@ func TestFlaky(t *testing.T) {
 			missed++
 		}
 	}
+
 	if missed < 30 || missed > 90 {
 		t.Errorf("%d of 200 calls missed the key, 60 expected", missed)
 	}
+
 	k.ctl.SetFlaky(10*time.Millisecond, 1000)
 	time.Sleep(10 * time.Millisecond)
 	k.good(t, old)
@@ -587,6 +636,7 @@ func TestIdentity(t *testing.T) {
 	if info, err := k.GetTokenInfo(k.slot); err != nil || info.SerialNumber != "foreign" || info.Label != "another label" {
 		t.Errorf("%+v: %v", info, err)
 	}
+
 	k.ctl.SetSerial("")
 	k.ctl.SetLabel("")
 	if info, err := k.GetTokenInfo(k.slot); err != nil || info.SerialNumber != own.SerialNumber || info.Label != own.Label {
@@ -601,10 +651,12 @@ func TestAbsent(t *testing.T) {
 	if slots, err := k.GetSlotList(true); err != nil || len(slots) != 0 {
 		t.Errorf("slots %v: %v", slots, err)
 	}
+
 	_, err := k.GetTokenInfo(k.slot)
 	wants(t, err, pkcs11.CKR_TOKEN_NOT_PRESENT)
 	_, err = k.OpenSession(k.slot, pkcs11.CKF_SERIAL_SESSION)
 	wants(t, err, pkcs11.CKR_TOKEN_NOT_PRESENT)
+
 	_, err = k.sign(p, digest("x"))
 	wants(t, err, pkcs11.CKR_DEVICE_REMOVED)
 	k.ctl.SetAbsent(false)
@@ -619,14 +671,17 @@ func TestRandom(t *testing.T) {
 		must(t, err)
 		return b
 	}
+
 	k.ctl.ConstantRandom(0)
 	if b := draw(); !bytes.Equal(b, make([]byte, 32)) {
 		t.Errorf("%x", b)
 	}
+
 	k.ctl.RepeatRandom(5)
 	if a, b := draw(), draw(); !bytes.Equal(a, b) || bytes.Count(a, a[:1]) > 8 {
 		t.Errorf("%x, then %x", a, b)
 	}
+
 	k.ctl.TrueRandom()
 	if a, b := draw(), draw(); bytes.Equal(a, b) {
 		t.Errorf("%x twice", a)
@@ -649,18 +704,22 @@ func TestHideMechanisms(t *testing.T) {
 		}
 		return have
 	}
+
 	all := len(list())
 	k.ctl.HideMechanisms(t, pkcs11.CKM_ECDSA, pkcs11.CKM_EC_KEY_PAIR_GEN)
 	if have := list(); len(have) != all-2 || slices.Contains(have, pkcs11.CKM_ECDSA) {
 		t.Errorf("%d of %d mechanisms: %x", len(have), all, have)
 	}
+
 	_, err := k.GetMechanismInfo(k.slot, mechanism(pkcs11.CKM_ECDSA))
 	wants(t, err, pkcs11.CKR_MECHANISM_INVALID)
 	_, err = k.sign(p, digest("x"))
 	wants(t, err, pkcs11.CKR_MECHANISM_INVALID)
+
 	public, private := pair("other", false)
 	_, _, err = k.GenerateKeyPair(k.s, mechanism(pkcs11.CKM_EC_KEY_PAIR_GEN), public, private)
 	wants(t, err, pkcs11.CKR_MECHANISM_INVALID)
+
 	k.ctl.HideMechanisms(t)
 	k.good(t, p)
 }
@@ -675,12 +734,15 @@ func TestNoExport(t *testing.T) {
 	if _, err := k.WrapKey(k.s, mechanism(aesKeyWrapPad), kek, p.priv); err != nil {
 		t.Fatal(err)
 	}
+
 	k.ctl.SetNoExport(true)
 	_, err = k.WrapKey(k.s, mechanism(aesKeyWrapPad), kek, p.priv)
 	wants(t, err, pkcs11.CKR_KEY_UNEXTRACTABLE)
+
 	public, private := pair("new", true)
 	_, _, err = k.GenerateKeyPair(k.s, mechanism(pkcs11.CKM_EC_KEY_PAIR_GEN), public, private)
 	wants(t, err, pkcs11.CKR_TEMPLATE_INCONSISTENT)
+
 	public, private = pair("new", false)
 	if _, _, err := k.GenerateKeyPair(k.s, mechanism(pkcs11.CKM_EC_KEY_PAIR_GEN), public, private); err != nil {
 		t.Error(err)
@@ -697,16 +759,19 @@ func TestInitializeAgain(t *testing.T) {
 	if n := k.ctl.Sessions(); n != 0 {
 		t.Errorf("%d sessions after C_Finalize", n)
 	}
+
 	must(t, k.Initialize())
 	k.slot = k.find(t) // SoftHSM numbers it by its serial number now
 	k.s = k.open(t)
 	must(t, k.Login(k.s, pkcs11.CKU_USER, pin))
+
 	for _, h := range k.search(t, k.s, "k") {
 		p.priv = h
 		if sig, err := k.sign(p, digest("x")); err == nil && !p.verify(digest("x"), sig) {
 			t.Errorf("%x", sig)
 		}
 	}
+
 	if n, s := k.ctl.Count(hsmfault.Initialize), k.ctl.Sessions(); n != 1 || s != 1 {
 		t.Errorf("C_Initialize was called %d times since the start, %d sessions", n, s)
 	}

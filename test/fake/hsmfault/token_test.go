@@ -46,23 +46,27 @@ type token struct {
 
 func newToken(t testing.TB) *token {
 	t.Helper()
+
 	lib := hsmfault.Build(t)
 	dir := t.TempDir()
 	conf := filepath.Join(dir, "softhsm2.conf")
 	must(t, os.Mkdir(filepath.Join(dir, "tokens"), 0o700))
 	must(t, os.WriteFile(conf,
 		[]byte("directories.tokendir = "+filepath.Join(dir, "tokens")+"\nobjectstore.backend = file\nlog.level = ERROR\n"), 0o600))
+
 	k := &token{lib: lib, ctl: hsmfault.New(t, filepath.Join(dir, "control"))}
 	k.env = append(k.ctl.Env(), "SOFTHSM2_CONF="+conf)
 	for _, e := range k.env {
 		name, value, _ := strings.Cut(e, "=")
 		t.Setenv(name, value)
 	}
+
 	k.Ctx = load(t, lib)
 	slots, err := k.GetSlotList(true)
 	if err != nil || len(slots) == 0 {
 		t.Fatal(slots, err)
 	}
+
 	must(t, k.InitToken(slots[0], pin, "fault"))
 	k.slot = k.find(t)
 	k.s = k.open(t)
@@ -120,12 +124,14 @@ func pair(id string, extractable bool) (public, private []*pkcs11.Attribute) {
 		pkcs11.NewAttribute(pkcs11.CKA_ID, []byte(id)),
 		pkcs11.NewAttribute(pkcs11.CKA_EC_PARAMS, []byte{6, 8, 0x2a, 0x86, 0x48, 0xce, 0x3d, 3, 1, 7}),
 	}
+
 	private = []*pkcs11.Attribute{
 		pkcs11.NewAttribute(pkcs11.CKA_TOKEN, true), pkcs11.NewAttribute(pkcs11.CKA_SIGN, true),
 		pkcs11.NewAttribute(pkcs11.CKA_PRIVATE, true),
 		pkcs11.NewAttribute(pkcs11.CKA_SENSITIVE, true), pkcs11.NewAttribute(pkcs11.CKA_EXTRACTABLE, extractable),
 		pkcs11.NewAttribute(pkcs11.CKA_ID, []byte(id)),
 	}
+
 	return
 }
 
@@ -142,9 +148,11 @@ func (k *token) generate(t testing.TB, id string) key {
 // signer returns a key whose public half is known, made before any fault is set.
 func (k *token) signer(t testing.TB, id string) key {
 	t.Helper()
+
 	p := k.generate(t, id)
 	as, err := k.GetAttributeValue(k.s, p.pub, []*pkcs11.Attribute{pkcs11.NewAttribute(pkcs11.CKA_EC_POINT, nil)})
 	must(t, err)
+
 	var point []byte
 	if _, err := asn1.Unmarshal(as[0].Value, &point); err != nil {
 		t.Fatal(err)
@@ -152,6 +160,7 @@ func (k *token) signer(t testing.TB, id string) key {
 	if p.public, err = ecdsa.ParseUncompressedPublicKey(elliptic.P256(), point); err != nil {
 		t.Fatal(err)
 	}
+
 	return p
 }
 
@@ -213,10 +222,12 @@ func otherProcess(job, id string) error {
 	if err := m.Initialize(); err != nil {
 		return err
 	}
+
 	slots, err := m.GetSlotList(true)
 	if err != nil {
 		return err
 	}
+
 	s, err := m.OpenSession(slots[0], pkcs11.CKF_SERIAL_SESSION|pkcs11.CKF_RW_SESSION)
 	if err != nil {
 		return err
@@ -226,6 +237,7 @@ func otherProcess(job, id string) error {
 		_, err := os.Stdin.Read(make([]byte, 1))
 		return err
 	}
+
 	if err := m.Login(s, pkcs11.CKU_USER, pin); err != nil {
 		return err
 	}
@@ -234,15 +246,18 @@ func otherProcess(job, id string) error {
 		_, _, err := m.GenerateKeyPair(s, mechanism(pkcs11.CKM_EC_KEY_PAIR_GEN), public, private)
 		return err
 	}
+
 	if err := m.FindObjectsInit(s, []*pkcs11.Attribute{
 		pkcs11.NewAttribute(pkcs11.CKA_ID, []byte(id)), pkcs11.NewAttribute(pkcs11.CKA_CLASS, pkcs11.CKO_PRIVATE_KEY),
 	}); err != nil {
 		return err
 	}
+
 	found, _, err := m.FindObjects(s, 1)
 	if err != nil {
 		return err
 	}
+
 	if err := m.FindObjectsFinal(s); err != nil {
 		return err
 	}
@@ -252,6 +267,7 @@ func otherProcess(job, id string) error {
 	if err := m.SignInit(s, mechanism(pkcs11.CKM_ECDSA), found[0]); err != nil {
 		return err
 	}
+
 	_, err = m.Sign(s, bytes.Repeat([]byte{1}, 32))
 	return err
 }

@@ -63,6 +63,7 @@ func start(t testing.TB, serve func(http.Handler) *httptest.Server) *Issuer {
 		Other: must(ecdsa.GenerateKey(elliptic.P256(), rand.Reader)),
 		Now:   time.Now().Truncate(time.Second),
 	}
+
 	mux := http.NewServeMux()
 	answer := func(w http.ResponseWriter, v any) {
 		w.Header().Set("Content-Type", "application/json")
@@ -81,6 +82,7 @@ func start(t testing.TB, serve func(http.Handler) *httptest.Server) *Issuer {
 		}
 		answer(w, doc)
 	})
+
 	mux.HandleFunc("/userinfo", func(w http.ResponseWriter, r *http.Request) {
 		if r.Header.Get("Authorization") != "Bearer x" {
 			w.WriteHeader(http.StatusUnauthorized)
@@ -88,6 +90,7 @@ func start(t testing.TB, serve func(http.Handler) *httptest.Server) *Issuer {
 		}
 		answer(w, i.Info)
 	})
+
 	mux.HandleFunc("/keys", func(w http.ResponseWriter, _ *http.Request) {
 		point := must(i.Key.PublicKey.Bytes())
 		answer(w, map[string]any{
@@ -104,18 +107,22 @@ func start(t testing.TB, serve func(http.Handler) *httptest.Server) *Issuer {
 			},
 		})
 	})
+
 	mux.HandleFunc("/authorize", func(w http.ResponseWriter, r *http.Request) {
 		q := r.URL.Query()
 		i.Authorize(q)
 		back := q.Get("redirect_uri") + "?" + url.Values{"state": {q.Get("state")}, "code": {"good"}, "iss": {i.URL}}.Encode()
 		http.Redirect(w, r, back, http.StatusFound)
 	})
+
 	mux.HandleFunc("/token", func(w http.ResponseWriter, r *http.Request) {
 		_ = r.ParseForm()
 		sum := sha256.Sum256([]byte(r.Form.Get("code_verifier")))
 		user, pass, _ := r.BasicAuth()
+
 		i.mu.Lock()
 		defer i.mu.Unlock()
+
 		if r.Form.Get("code") != "good" || B64(sum[:]) != i.challenge || user != ClientID || pass != url.QueryEscape(Secret) {
 			w.WriteHeader(http.StatusBadRequest)
 			answer(w, map[string]any{"error": "invalid_grant"})
@@ -123,13 +130,16 @@ func start(t testing.TB, serve func(http.Handler) *httptest.Server) *Issuer {
 		}
 		answer(w, map[string]any{"access_token": "x", "token_type": "Bearer", "id_token": i.token()})
 	})
+
 	i.Server = serve(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		i.mu.Lock()
 		i.asked = append(i.asked, r.URL.Path)
 		i.mu.Unlock()
 		mux.ServeHTTP(w, r)
 	}))
+
 	t.Cleanup(i.Close)
+
 	return i
 }
 
@@ -158,6 +168,7 @@ func (i *Issuer) token() string {
 	now := cmp.Or(i.Now, time.Now())
 	header := map[string]any{"alg": "ES256", "kid": "k1"}
 	maps.Copy(header, i.Header)
+
 	claims := map[string]any{
 		"iss":       i.URL,
 		"aud":       ClientID,
@@ -168,16 +179,19 @@ func (i *Issuer) token() string {
 		"auth_time": now.Unix(),
 		"groups":    []string{"pki", "staff"},
 	}
+
 	maps.Copy(claims, i.Claims)
 	for k, v := range claims {
 		if v == nil {
 			delete(claims, k)
 		}
 	}
+
 	input := B64(must(json.Marshal(header))) + "." + B64(must(json.Marshal(claims)))
 	if i.Sign != nil {
 		return input + "." + i.Sign(input)
 	}
+
 	return input + "." + Signature(i.Key, input)
 }
 

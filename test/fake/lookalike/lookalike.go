@@ -38,6 +38,7 @@ var fileNames = map[Device]string{
 // Play makes the module under ctl behave as the device. It returns its path and environment, to which SOFTHSM2_CONF must be added.
 func (d Device) Play(t testing.TB, ctl *hsmfault.Control) (module string, env []string) {
 	t.Helper()
+
 	ctl.Delegate(hsmfault.Compile(t, "lookalike", source))
 	switch d {
 	case CloudHSM:
@@ -54,6 +55,7 @@ func (d Device) Play(t testing.TB, ctl *hsmfault.Control) (module string, env []
 		ctl.SetSerial("0000000000000000")
 	case Kryoptic, Small:
 	}
+
 	return Named(t, fileNames[d]), append(ctl.Env(), "LOOKALIKE="+string(d))
 }
 

@@ -49,6 +49,7 @@ func New(t testing.TB) *Server {
 			pc.Close()
 		}
 	}
+
 	s.Addr, s.ended = pc.LocalAddr().String(), t.Context().Done()
 	accept := func(h dns.Header) dns.MsgAcceptAction {
 		if h.Bits>>11&0xf == dns.OpcodeUpdate {
@@ -56,6 +57,7 @@ func New(t testing.TB) *Server {
 		}
 		return dns.DefaultMsgAcceptFunc(h)
 	}
+
 	for _, srv := range []*dns.Server{
 		{PacketConn: pc, Handler: s, MsgAcceptFunc: accept}, {Listener: l, Handler: s, MsgAcceptFunc: accept},
 	} {
@@ -66,6 +68,7 @@ func New(t testing.TB) *Server {
 		<-ready
 		t.Cleanup(func() { _ = srv.Shutdown() })
 	}
+
 	return s
 }
 
@@ -74,9 +77,11 @@ func New(t testing.TB) *Server {
 func (s *Server) Set(name string, addrs ...string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+
 	name = dns.CanonicalName(name)
 	delete(s.fault, name)
 	s.records[name] = []dns.RR{}
+
 	for _, a := range addrs {
 		if code, ok := dns.StringToRcode[a]; ok {
 			s.fault[name] = code
@@ -154,6 +159,7 @@ func address(name, a string) dns.RR {
 func (s *Server) ServeDNS(w dns.ResponseWriter, q *dns.Msg) {
 	m := new(dns.Msg)
 	m.SetReply(q)
+
 	s.mu.Lock()
 	switch {
 	case q.IsTsig() != nil && w.TsigStatus() != nil:
@@ -167,8 +173,10 @@ func (s *Server) ServeDNS(w dns.ResponseWriter, q *dns.Msg) {
 			s.late = nil
 		}
 	}
+
 	delay := s.delay[q.Question[0].Qtype]
 	s.mu.Unlock()
+
 	if delay > 0 {
 		select {
 		case <-time.After(delay):
@@ -176,6 +184,7 @@ func (s *Server) ServeDNS(w dns.ResponseWriter, q *dns.Msg) {
 			return
 		}
 	}
+
 	if _, udp := w.RemoteAddr().(*net.UDPAddr); udp {
 		size := dns.MinMsgSize
 		if o := q.IsEdns0(); o != nil {
@@ -183,6 +192,7 @@ func (s *Server) ServeDNS(w dns.ResponseWriter, q *dns.Msg) {
 		}
 		m.Truncate(size)
 	}
+
 	if t := q.IsTsig(); t != nil && m.Rcode != dns.RcodeNotAuth {
 		m.SetTsig(t.Hdr.Name, t.Algorithm, 300, time.Now().Unix())
 	}
@@ -198,16 +208,19 @@ func (s *Server) answer(m *dns.Msg, q dns.Question) {
 			&dns.SOA{Hdr: dns.RR_Header{Name: q.Name, Class: dns.ClassINET, Rrtype: dns.TypeSOA}, Ns: "ns.", Mbox: "admin.", Serial: 1})
 		return
 	}
+
 	records, known := s.records[name]
 	if !known {
 		records = []dns.RR{address(name, "127.0.0.1")}
 	}
+
 	if turns := s.turns[name]; len(turns) > 0 && q.Qtype == dns.TypeA {
 		records = []dns.RR{address(name, turns[0])}
 		if len(turns) > 1 {
 			s.turns[name] = turns[1:]
 		}
 	}
+
 	for _, rr := range records {
 		if t := rr.Header().Rrtype; m.Rcode == dns.RcodeSuccess && (t == q.Qtype || t == dns.TypeCNAME) {
 			m.Answer = append(m.Answer, rr)
@@ -226,6 +239,7 @@ func (s *Server) update(list []dns.RR) {
 			s.add(rr)
 			continue
 		}
+
 		name := dns.CanonicalName(h.Name)
 		s.records[name] = slices.DeleteFunc(s.records[name], func(old dns.RR) bool {
 			if h.Class == dns.ClassNONE { // this one record

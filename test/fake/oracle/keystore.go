@@ -26,6 +26,7 @@ func (k *Keystore) Open(pin string, _ *struct{}) error {
 	if err := k.module.Initialize(); err != nil {
 		return err
 	}
+
 	slots, err := k.module.GetSlotList(true)
 	if err != nil {
 		return err
@@ -36,10 +37,12 @@ func (k *Keystore) Open(pin string, _ *struct{}) error {
 	if err := k.checkToken(slots[0]); err != nil {
 		return err
 	}
+
 	k.session, err = k.module.OpenSession(slots[0], pkcs11.CKF_SERIAL_SESSION|pkcs11.CKF_RW_SESSION)
 	if err != nil {
 		return err
 	}
+
 	return k.module.Login(k.session, pkcs11.CKU_USER, pin)
 }
 
@@ -51,15 +54,18 @@ func (k *Keystore) checkToken(slot uint) error {
 	if token.Flags&pkcs11.CKF_WRITE_PROTECTED != 0 {
 		return errors.New("the token is write-protected")
 	}
+
 	offered, err := k.module.GetMechanismList(slot)
 	if err != nil {
 		return err
 	}
+
 	for _, needed := range []uint{pkcs11.CKM_AES_KEY_GEN, pkcs11.CKM_AES_CBC, pkcs11.CKM_AES_CBC_PAD} {
 		if !slices.ContainsFunc(offered, func(m *pkcs11.Mechanism) bool { return m.Mechanism == needed }) {
 			return fmt.Errorf("the token lacks the mechanism %#x", needed)
 		}
 	}
+
 	return nil
 }
 
@@ -80,19 +86,23 @@ func (k *Keystore) GenerateKey(label string, key *Handle) (err error) {
 		pkcs11.NewAttribute(pkcs11.CKA_WRAP, true),
 		pkcs11.NewAttribute(pkcs11.CKA_UNWRAP, true),
 	}
+
 	*key, err = k.module.GenerateKey(k.session, []*pkcs11.Mechanism{pkcs11.NewMechanism(pkcs11.CKM_AES_KEY_GEN, nil)}, template)
 	if err != nil {
 		return err
 	}
+
 	read, err := k.module.GetAttributeValue(k.session, *key, template)
 	if err != nil {
 		return err
 	}
+
 	for i, asked := range template {
 		if !bytes.Equal(read[i].Value, asked.Value) {
 			return fmt.Errorf("the attribute %#x reads as %x, not %x", asked.Type, read[i].Value, asked.Value)
 		}
 	}
+
 	return nil
 }
 

@@ -27,6 +27,7 @@ func RunIfProcess() {
 	if path == "" {
 		return
 	}
+
 	module := pkcs11.New(path)
 	if module == nil {
 		log.Fatalf("%s cannot be loaded", path)
@@ -34,6 +35,7 @@ func RunIfProcess() {
 	if err := rpc.Register(&Keystore{module: module}); err != nil {
 		log.Fatal(err)
 	}
+
 	rpc.ServeConn(pipes{os.Stdin, os.Stdout})
 	os.Exit(0)
 }
@@ -47,10 +49,12 @@ type Process struct {
 // Start starts a process that loads a module, after some shell lines. It ends with the test.
 func Start(t testing.TB, module, setup string) *Process {
 	t.Helper()
+
 	self, err := os.Executable()
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	cmd := exec.CommandContext(t.Context(), "sh", "-ec", setup+"\nexec \"$0\"", self)
 	cmd.Env = append(os.Environ(), moduleVariable+"="+module)
 	cmd.Stderr = os.Stderr
@@ -58,6 +62,7 @@ func Start(t testing.TB, module, setup string) *Process {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	answers, err := cmd.StdoutPipe()
 	if err != nil {
 		t.Fatal(err)
@@ -66,6 +71,7 @@ func Start(t testing.TB, module, setup string) *Process {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _ = cmd.Wait() }) // the context has killed it
+
 	return &Process{t: t, client: rpc.NewClient(pipes{answers, calls})}
 }
 

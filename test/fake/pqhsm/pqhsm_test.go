@@ -82,8 +82,10 @@ func newModule(t *testing.T) *p11.Ctx {
 		t.Fatal("the module does not load; is SoftHSM installed?")
 	}
 	t.Cleanup(m.Destroy)
+
 	must(t, m.Initialize())
 	t.Cleanup(func() { _ = m.Finalize() })
+
 	return m
 }
 
@@ -247,6 +249,7 @@ func TestCopiesToAnotherToken(t *testing.T) {
 		if target.read(copied, p11.CKA_SENSITIVE)[0] != 1 || target.read(copied, p11.CKA_LOCAL)[0] != 0 {
 			t.Error("the copy is local, or lacks what the unwrap template adds")
 		}
+
 		for what, weaker := range map[string]template{
 			"not sensitive": append(strong()[:2], attr(p11.CKA_SENSITIVE, false)),
 			"another set":   strong(attr(ckaParameterSet, 1)),
@@ -255,6 +258,7 @@ func TestCopiesToAnotherToken(t *testing.T) {
 			_, err = m.UnwrapKey(target.s, way, kek, blob, weaker)
 			refused(t, what, err, p11.CKR_TEMPLATE_INCONSISTENT)
 		}
+
 		forSecrets := target.kek(unwrapTemplate(t, template{attr(p11.CKA_CLASS, p11.CKO_SECRET_KEY)}))
 		_, err = m.UnwrapKey(target.s, way, forSecrets, blob, strong())
 		refused(t, "a KEK for other keys", err, p11.CKR_TEMPLATE_INCONSISTENT)
@@ -276,12 +280,14 @@ func TestExchangesKeysWithOpenSSL(t *testing.T) {
 		must(t, err)
 		return out
 	}
+
 	kek := k.kek()
 	unwrap := func(der []byte) (p11.ObjectHandle, error) {
 		blob, err := k.WrapKey(k.s, kwp, kek, k.secret(p11.CKK_GENERIC_SECRET, der, attr(p11.CKA_EXTRACTABLE, true)))
 		must(t, err)
 		return k.UnwrapKey(k.s, kwp, kek, blob, append(strong()[:3], attr(p11.CKA_EXTRACTABLE, true)))
 	}
+
 	generate := func(form string) []byte {
 		return openssl(nil, "genpkey", "-outform", "DER", "-algorithm", "ML-DSA-87", "-provparam", "ml-dsa.output_formats="+form)
 	}
@@ -291,6 +297,7 @@ func TestExchangesKeysWithOpenSSL(t *testing.T) {
 		must(t, err)
 		h, err := unwrap(der)
 		must(t, err)
+
 		blob, err := k.WrapKey(k.s, kwp, kek, h)
 		must(t, err)
 		file := filepath.Join(t.TempDir(), "blob") // openssl unwraps only files
@@ -299,10 +306,12 @@ func TestExchangesKeysWithOpenSSL(t *testing.T) {
 		if !bytes.HasPrefix(back, der) {
 			t.Errorf("%s: the wrapped key is not the PKCS #8 that was imported", form)
 		}
+
 		must(t, k.signs(k.s, h, key.(*mldsa.PublicKey), []byte(form)))
 		_, err = unwrap(append(der, 1))
 		refused(t, form+" with trailing data", err, p11.CKR_WRAPPED_KEY_INVALID)
 	}
+
 	_, err := unwrap(generate("bare-seed"))
 	refused(t, "a form that RFC 9881 lacks", err, p11.CKR_WRAPPED_KEY_INVALID)
 }

@@ -50,6 +50,7 @@ func New(t testing.TB, algorithm string) *Signer {
 // NewUnder is [New] with the algorithm of the CAs and of the time-stamping authority.
 func NewUnder(t testing.TB, algorithm, above string) *Signer {
 	t.Helper()
+
 	rootKey, caKey := key(t, above), key(t, above)
 	leafKey := key(t, algorithm)
 	ca := x509.Certificate{IsCA: true, BasicConstraintsValid: true, KeyUsage: x509.KeyUsageCertSign | x509.KeyUsageCRLSign}
@@ -65,6 +66,7 @@ func NewUnder(t testing.TB, algorithm, above string) *Signer {
 
 func key(t testing.TB, algorithm string) crypto.Signer {
 	t.Helper()
+
 	var k crypto.Signer
 	var err error
 	if set, ok := MLDSA[algorithm]; ok {
@@ -77,6 +79,7 @@ func key(t testing.TB, algorithm string) crypto.Signer {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	return k
 }
 
@@ -84,6 +87,7 @@ func issue(
 	t testing.TB, c x509.Certificate, name string, pub crypto.PublicKey, parent *x509.Certificate, key crypto.Signer,
 ) *x509.Certificate {
 	t.Helper()
+
 	c.Subject = pkix.Name{CommonName: name, Organization: []string{"Test"}}
 	c.NotBefore, c.NotAfter = time.Now().Add(-time.Hour), time.Now().Add(24*time.Hour)
 	c.SerialNumber, _ = rand.Int(rand.Reader, new(big.Int).Lsh(big.NewInt(1), 120))
@@ -91,6 +95,7 @@ func issue(
 	if parent == nil {
 		parent = &c
 	}
+
 	der, err := x509.CreateCertificate(rand.Reader, &c, parent, pub, key)
 	if err != nil {
 		t.Fatal(err)
@@ -99,6 +104,7 @@ func issue(
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	return cert
 }
 
@@ -165,6 +171,7 @@ func (s *Signer) CMS(t testing.TB, frame artefact.Frame, hash crypto.Hash, stamp
 
 func sign(t testing.TB, key crypto.Signer, chain []*x509.Certificate, frame *artefact.CMS, hash crypto.Hash) *cms.Signature {
 	t.Helper()
+
 	draft, err := cms.New(frame, hash, chain, time.Now())
 	if err != nil {
 		t.Fatal(err)
@@ -172,6 +179,7 @@ func sign(t testing.TB, key crypto.Signer, chain []*x509.Certificate, frame *art
 	if _, whole := key.(*mldsa.PrivateKey); whole {
 		hash = 0
 	}
+
 	value, err := crypto.SignMessage(key, rand.Reader, draft.Message(), hash)
 	if err != nil {
 		t.Fatal(err)
@@ -180,6 +188,7 @@ func sign(t testing.TB, key crypto.Signer, chain []*x509.Certificate, frame *art
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	return signed
 }
 
@@ -195,21 +204,25 @@ func encode(t testing.TB, signed *cms.Signature) []byte {
 // Sign lets a file go the whole way of a format: hashed, framed, signed, written to path.
 func (s *Signer) Sign(t testing.TB, format artefact.Format, in, out string, o artefact.Options, stamped bool) {
 	t.Helper()
+
 	f, err := os.Open(in)
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer f.Close()
+
 	o.Signer, o.Chain = s.Chain[0], s.Chain[1:]
 	o.Stamped = stamped
 	prepared, err := format.Prepare(f, o)
 	if err != nil {
 		t.Fatalf("preparing %s: %v", in, err)
 	}
+
 	frame, err := format.Frame(prepared.Statement())
 	if err != nil {
 		t.Fatalf("framing %s: %v", in, err)
 	}
+
 	w, err := os.Create(out)
 	if err != nil {
 		t.Fatal(err)

@@ -37,19 +37,23 @@ ess_cert_id_alg = sha256
 
 func newAuthority(t testing.TB, own crypto.Signer, root *x509.Certificate, rootKey crypto.Signer, dir string) *authority {
 	t.Helper()
+
 	timeStamping := asn1.ObjectIdentifier{1, 3, 6, 1, 5, 5, 7, 3, 8}
 	cert := issue(t, x509.Certificate{
 		KeyUsage:        x509.KeyUsageDigitalSignature,
 		ExtraExtensions: []pkix.Extension{criticalUsage(t, timeStamping)},
 	},
 		"Test Time", own.Public(), root, rootKey)
+
 	writePEM(t, filepath.Join(dir, "tsa.pem"), "CERTIFICATE", cert.Raw)
 	writeKey(t, filepath.Join(dir, "tsa.key"), own)
+
 	for name, content := range map[string]string{"tsa.cnf": authorityConfig, "serial": "01\n"} {
 		if err := os.WriteFile(filepath.Join(dir, name), []byte(content), 0o600); err != nil {
 			t.Fatal(err)
 		}
 	}
+
 	return &authority{dir, own, []*x509.Certificate{cert, root}}
 }
 
@@ -63,9 +67,11 @@ func (a *authority) token(t testing.TB, value []byte) []byte {
 // over stamps a SHA-256 digest.
 func (a *authority) over(t testing.TB, digest []byte) []byte {
 	t.Helper()
+
 	if _, ok := a.key.(*mldsa.PrivateKey); ok {
 		return a.ownToken(t, digest)
 	}
+
 	Must(t, a.dir, "openssl", "ts", "-query", "-digest", hex.EncodeToString(digest), "-sha256", "-cert", "-out", "query")
 	Must(t, a.dir, "openssl", "ts", "-reply", "-config", "tsa.cnf", "-section", "tsa", "-queryfile", "query", "-signer", "tsa.pem",
 		"-inkey", "tsa.key", "-token_out", "-out", "token")
@@ -73,15 +79,18 @@ func (a *authority) over(t testing.TB, digest []byte) []byte {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	return token
 }
 
 func (a *authority) ownToken(t testing.TB, digest []byte) []byte {
 	t.Helper()
+
 	policy, err := x509.ParseOID("1.2.3.4")
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	info, err := timestamp.Info(policy, timestamp.Request{Imprint: timestamp.Imprint{Hash: crypto.SHA256, Digest: digest}}, time.Now())
 	if err != nil {
 		t.Fatal(err)
@@ -90,6 +99,7 @@ func (a *authority) ownToken(t testing.TB, digest []byte) []byte {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	sum := sha512.Sum512(info)
 	frame := &artefact.CMS{ContentType: timestamp.ContentType, Content: content, Digest: sum[:]}
 	return encode(t, sign(t, a.key, a.chain, frame, crypto.SHA512))

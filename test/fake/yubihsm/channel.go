@@ -60,16 +60,19 @@ func pad(b []byte) []byte {
 func cmac(key, message []byte) []byte {
 	block, subkey := must(aes.NewCipher(key)), make([]byte, aes.BlockSize)
 	block.Encrypt(subkey, subkey)
+
 	double := func() {
 		high, low := binary.BigEndian.Uint64(subkey), binary.BigEndian.Uint64(subkey[8:])
 		binary.BigEndian.PutUint64(subkey, high<<1|low>>63)
 		binary.BigEndian.PutUint64(subkey[8:], low<<1^high>>63*0x87)
 	}
+
 	double()
 	if message = bytes.Clone(message); len(message)%aes.BlockSize != 0 {
 		message = pad(message)
 		double()
 	}
+
 	last := message[len(message)-aes.BlockSize:]
 	subtle.XORBytes(last, last, subkey)
 	cipher.NewCBCEncrypter(block, make([]byte, aes.BlockSize)).CryptBlocks(message, message)

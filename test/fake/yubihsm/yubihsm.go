@@ -121,10 +121,12 @@ func refuse(code byte) []byte { return []byte{0x7f, 0, 1, code} }
 func (d *device) receive(message []byte) []byte {
 	d.mu.Lock()
 	defer d.mu.Unlock()
+
 	switch command, data := message[0], message[3:]; command {
 	case deviceInfo: // version, serial number, size and use of the log, algorithms
 		return reply(command, []byte{2, 2, 0}, []byte{0, 0x73, 0x21, 0x05}, []byte{62, 0},
 			[]byte{12, 13, 14, hmacSHA256, 23, 30, 38, 43, 44, 45, edwards})
+
 	case createSession:
 		id := slices.IndexFunc(d.sessions[:], func(c *channel) bool { return c == nil || time.Since(c.used) > 30*time.Second })
 		if id < 0 {
@@ -134,12 +136,14 @@ func (d *device) receive(message []byte) []byte {
 		c, cryptogram := newChannel(d.static, slices.Concat(data[2:], challenge))
 		d.sessions[id] = c
 		return reply(command, []byte{byte(id)}, challenge, cryptogram)
+
 	case authenticateSession, sessionMessage:
 		id := data[0]
 		c := d.sessions[id]
 		if c == nil {
 			return refuse(invalidSession)
 		}
+
 		switch body, ok := c.accept(message); {
 		case ok && command == authenticateSession && bytes.Equal(body, c.host):
 			c.host = nil
@@ -147,8 +151,10 @@ func (d *device) receive(message []byte) []byte {
 		case ok && command == sessionMessage && c.host == nil:
 			return c.exchange(id, body, func(command byte, data []byte) []byte { return d.execute(id, command, data) })
 		}
+
 		return refuse(authenticationFailed)
 	}
+
 	return refuse(invalidCommand)
 }
 
@@ -179,6 +185,7 @@ func (d *device) execute(session, command byte, data []byte) []byte {
 	case getPublicKey, signECDSA, signEdDSA:
 		return d.use(command, name{data[0], data[1], asymmetricKey}, data[2:])
 	}
+
 	return refuse(invalidCommand)
 }
 
@@ -195,6 +202,7 @@ func (o *object) passes(n name, filter []byte) bool {
 		}
 		filter = filter[1+len(have):]
 	}
+
 	return true
 }
 
@@ -204,6 +212,7 @@ func (d *device) create(command byte, data []byte) []byte {
 		d.lastID++
 		binary.BigEndian.PutUint16(n[:], d.lastID)
 	}
+
 	o := &object{label: data[2:42], domains: data[42:44], capabilities: data[44:52], algorithm: data[52], value: data[53:]}
 	switch {
 	case command == putOpaque:
@@ -219,9 +228,11 @@ func (d *device) create(command byte, data []byte) []byte {
 	default:
 		return refuse(invalidData)
 	}
+
 	if d.objects[n] != nil {
 		return refuse(objectExists)
 	}
+
 	d.objects[n] = o
 	return reply(command, n[:2])
 }
@@ -231,6 +242,7 @@ func (d *device) use(command byte, n name, data []byte) []byte {
 	if o == nil {
 		return refuse(objectNotFound)
 	}
+
 	switch command {
 	case objectInfo: // sequence 0, origin "generated"; it delegates what it may do
 		size := binary.BigEndian.AppendUint16(nil, uint16(len(o.value)))
@@ -247,9 +259,11 @@ func (d *device) use(command byte, n name, data []byte) []byte {
 	case getPublicKey:
 		return reply(command, []byte{o.algorithm}, o.value)
 	}
+
 	if key, ok := o.key.(*ecdsa.PrivateKey); ok { // a SHA-512 digest may come with zeros before it
 		return reply(command, must(ecdsa.SignASN1(rand.Reader, key, data[max(0, len(data)-64):])))
 	}
+
 	return reply(command, must(o.key.Sign(nil, data, crypto.Hash(0))))
 }
 

@@ -71,12 +71,14 @@ func Receive[T any](t testing.TB, what string, from <-chan T) T {
 // else to do. So the test must have called [tier.Alone]. One that is late is forgiven as far as the machine is slow.
 func Within(t testing.TB, what string, took, promised time.Duration) {
 	t.Helper()
+
 	if !tier.IsAlone(t) {
 		t.Error("a test that asserts a duration must begin with tier.Alone")
 	}
 	if took <= promised {
 		return
 	}
+
 	slow := slowness()
 	allowed := promised
 	if slow > 1.5 { // several processes wait for each other, and each for a core

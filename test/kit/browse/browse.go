@@ -31,6 +31,7 @@ func retry[T any](what string, script chromedp.Action[T]) chromedp.Action[T] {
 			if err == nil {
 				return v, nil
 			}
+
 			select {
 			case <-ctx.Done():
 				return v, fmt.Errorf("%s: %w", what, errors.Join(last, err))

@@ -40,10 +40,12 @@ func launch() (context.Context, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	profile, err := os.MkdirTemp("", "chancery-chromium-")
 	if err != nil {
 		return nil, err
 	}
+
 	options := append(chromedp.DefaultExecAllocatorOptions[:],
 		chromedp.ExecPath(path), chromedp.Headless, chromedp.DisableGPU, chromedp.UserDataDir(profile),
 		chromedp.WSURLReadTimeout(await.Patience), chromedp.Flag("no-sandbox", os.Geteuid() == 0))
@@ -52,6 +54,7 @@ func launch() (context.Context, error) {
 	} {
 		options = append(options, chromedp.Flag(flag, true))
 	}
+
 	allocator, stopAllocator := chromedp.NewExecAllocator(context.Background(), options...)
 	browser, stopBrowser := chromedp.NewContext(allocator)
 	stop = func() {
@@ -59,9 +62,11 @@ func launch() (context.Context, error) {
 		stopAllocator()
 		removeProfile(profile)
 	}
+
 	if err := chromedp.Do(browser, chromedp.Navigate("about:blank")); err != nil {
 		return nil, err
 	}
+
 	return browser, nil
 }
 

@@ -28,6 +28,7 @@ func Open(url string) chromedp.Action[chromedp.Void] {
 		window.beingEmptied = true;
 		throw Error('it is still shown');
 	})()`))
+
 	return chromedp.Func(func(ctx context.Context, tg *chromedp.Target) error {
 		if _, err := leave(ctx, tg); err != nil {
 			return err

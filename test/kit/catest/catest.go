@@ -153,14 +153,17 @@ func build(ctx context.Context) (h *CA, err error) {
 			undo[i]()
 		}
 	}
+
 	defer func() {
 		if err != nil {
 			h.close()
 		}
 	}()
+
 	if h.Dir, err = os.MkdirTemp("", "chancery-ca-test-"); err != nil {
 		return nil, err
 	}
+
 	undo = append(undo, func() { os.RemoveAll(h.Dir) })
 	log := slog.New(slog.DiscardHandler)
 	for _, name := range []string{"m1", "m2"} {
@@ -173,25 +176,30 @@ func build(ctx context.Context) (h *CA, err error) {
 		}
 		h.Members = append(h.Members, m)
 	}
+
 	db, err := tables.Open(ctx, "sqlite:"+filepath.Join(h.Dir, "chancery.db"))
 	if err != nil {
 		return nil, err
 	}
+
 	undo = append(undo, func() { db.Close() })
 	h.DB = &Faulty{Store: db}
 	journal, err := audit.OpenJournal(h.journalPath())
 	if err != nil {
 		return nil, err
 	}
+
 	undo = append(undo, func() { journal.Close() })
 	h.Ledger, err = audit.Open(ctx, h.DB, audit.Options{Node: "n1", Build: "test", Journal: journal, Log: log, Now: h.Now})
 	if err != nil {
 		return nil, err
 	}
+
 	undo = append(undo, Background(h.Ledger.Run))
 	if h.HSM, err = hsmstore.Open(ctx, hsmstore.Config{Members: h.Members, Ledger: h.Ledger, Log: log}); err != nil {
 		return nil, err
 	}
+
 	undo = append(undo, func() { h.HSM.Close() }) // without its Run, whose key proofs would be among the entries that tests count
 	return h, h.genesis(ctx)
 }
@@ -211,6 +219,7 @@ func (h *CA) genesis(ctx context.Context) (err error) {
 		{Name: "ocsp", Purpose: audit.PurposeOCSP, Algorithm: "P-256"},
 		{Name: "ocsp-later", Purpose: audit.PurposeOCSP, Algorithm: "RSA-2048"},
 	}
+
 	acts := append(h.HSM.Bootstrap.GenesisActs(keys...), admin.SignRootAct("root"), admin.SignCAAct("root", "issuing"),
 		admin.SignCAAct("root", "odd"), admin.SignCAAct("root", "parted"), admin.SignCAAct("root", "limited"))
 	if h.Grant, err = admin.Genesis(h.Ledger.Head(), acts); err != nil {
@@ -220,9 +229,11 @@ func (h *CA) genesis(ctx context.Context) (err error) {
 		keys...); err != nil {
 		return err
 	}
+
 	if h.Authority, err = NewNode(ctx, h.Config("issuing", h.Now, h.DB.CA())); err != nil {
 		return err
 	}
+
 	h.Adoptions = adopt.New(h.Authority.Registry, h.Config("issuing", h.Now, h.DB.CA()))
 	return errors.Join(h.MakeIssuer(ctx, rootSpec), h.MakeIssuer(ctx, issuingSpec), h.MakeIssuer(ctx, limitedSpec))
 }
@@ -278,6 +289,7 @@ func (h *CA) Advance(d time.Duration) { h.offset.Add(int64(d)) }
 // and checkpoints aside.
 func (h *CA) Signatures(t testing.TB) (n int) {
 	t.Helper()
+
 	for _, m := range h.Members {
 		recs, err := journal.Read(m.JournalPath)
 		if err != nil {
@@ -289,6 +301,7 @@ func (h *CA) Signatures(t testing.TB) (n int) {
 			}
 		}
 	}
+
 	return n
 }
 
@@ -308,12 +321,14 @@ func (h *CA) Untouched(t testing.TB, f func()) {
 // Refuses runs f, which must be refused with one of the codes, and nothing signed.
 func (h *CA) Refuses(t testing.TB, what string, f func() error, codes ...refusal.Code) (r *refusal.Error) {
 	t.Helper()
+
 	h.Untouched(t, func() {
 		err := f()
 		if !errors.As(err, &r) {
 			t.Errorf("%s: not refused: %v", what, err)
 			return
 		}
+
 		for _, c := range codes {
 			if r.Code == c {
 				if r.Field == "" || len(r.Detail) < 10 || len(r.Detail) > 600 {
@@ -322,11 +337,14 @@ func (h *CA) Refuses(t testing.TB, what string, f func() error, codes ...refusal
 				return
 			}
 		}
+
 		t.Errorf("%s: refused with %v, want code %v", what, r, codes)
 	})
+
 	if r == nil {
 		r = &refusal.Error{}
 	}
+
 	return r
 }
 
@@ -361,26 +379,31 @@ func (h *CA) Revoke(t testing.TB, serial string, reason ca.Reason) {
 // Verify runs the auditor's check over the whole ledger.
 func (h *CA) Verify(t testing.TB) verify.Report {
 	t.Helper()
+
 	j, err := os.Open(h.journalPath())
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer j.Close()
+
 	r, err := verify.Ledger(t.Context(), h.DB.VerifySource(), j)
 	if err != nil {
 		t.Fatalf("the ledger does not verify: %v", err)
 	}
+
 	return r
 }
 
 // Leaves counts entries from index on by kind and operation.
 func (h *CA) Leaves(t testing.TB, from uint64) map[string]int {
 	t.Helper()
+
 	out := map[string]int{}
 	head, err := h.DB.Head(t.Context()) // the ledger's own head can lag behind rows that a test has awaited
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	err = h.DB.Leaves(t.Context(), from, head.Size, func(_ uint64, b []byte) error {
 		l, err := audit.DecodeLeaf(b)
 		out[l.Op.String()+" "+l.Kind.String()]++
@@ -389,6 +412,7 @@ func (h *CA) Leaves(t testing.TB, from uint64) map[string]int {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	return out
 }
 
@@ -401,6 +425,7 @@ func (h *CA) Storage(r Rows) ca.Storage {
 	if adopted, ok := r.(Adopted); ok {
 		reader = adopted.Rows
 	}
+
 	return ca.Storage{
 		Issuers:      r,
 		Certificates: reader.(ca.CertificateRows),

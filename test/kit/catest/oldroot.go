@@ -36,6 +36,7 @@ func Version1Root(key crypto.Signer, algorithm x509.SignatureAlgorithm, serial i
 		big.NewInt(serial), old.id, name, []time.Time{now.AddDate(-15, 0, 0), now.AddDate(10, 0, 0)}, name,
 		asn1.RawValue{FullBytes: must(x509.MarshalPKIXPublicKey(key.Public()))},
 	}))
+
 	digest := old.hash.New()
 	digest.Write(tbs)
 	signature := must(key.Sign(rand.Reader, digest.Sum(nil), old.hash))

@@ -64,6 +64,7 @@ func (c *fakeCluster) LastDrift() (hsmstore.Drift, bool) {
 func (c *fakeCluster) Verify(context.Context) (hsmstore.Drift, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
+
 	c.drift = &hsmstore.Drift{
 		At: c.f.Clock(), Asked: []string{"hsm-a", "hsm-b"}, Unasked: []string{"hsm-c"}, Findings: []hsmstore.Finding{
 			{
@@ -72,12 +73,14 @@ func (c *fakeCluster) Verify(context.Context) (hsmstore.Drift, error) {
 			},
 		},
 	}
+
 	return *c.drift, nil
 }
 
 func (c *fakeCluster) act(what, name, reason string, to hsmstore.State) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
+
 	for i, m := range c.f.Members {
 		if m.Name == name {
 			c.did = append(c.did, what+" "+name+" "+reason)
@@ -87,6 +90,7 @@ func (c *fakeCluster) act(what, name, reason string, to hsmstore.State) error {
 			return nil
 		}
 	}
+
 	return fmt.Errorf("%w: %s", hsmstore.ErrNoMember, name)
 }
 
@@ -134,6 +138,7 @@ func (c *fakeCluster) Attributes(_ context.Context, key string) (out []hsmstore.
 			}
 		}
 	}
+
 	return out, nil
 }
 
@@ -150,6 +155,7 @@ func (c *fakeCluster) InspectKey(_ context.Context, member string, _ []byte, lab
 func (c *fakeCluster) change(what, key, reason string, to hsmstore.KeyState) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
+
 	c.did = append(c.did, what+" "+key+" "+reason)
 	keys := append([]hsmstore.KeyInfo{}, c.f.Keys...)
 	for i := range keys {
@@ -157,6 +163,7 @@ func (c *fakeCluster) change(what, key, reason string, to hsmstore.KeyState) err
 			keys[i].State = to
 		}
 	}
+
 	c.f.Keys = keys
 	return nil
 }
@@ -211,6 +218,7 @@ func (fakeTokens) Doctor(_ context.Context, name string) (doctor.Diagnosis, erro
 			Next: "look at its own log",
 		})
 	}
+
 	return d, nil
 }
 
@@ -306,12 +314,14 @@ func (l *fakeLedger) find(ctx context.Context, below uint64, f audit.Filter, lim
 func (l *fakeLedger) tree(size uint64) (stored []tlog.Hash, root tlog.Hash) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
+
 	read := tlog.HashReaderFunc(func(at []int64) (out []tlog.Hash, _ error) {
 		for _, i := range at {
 			out = append(out, stored[i])
 		}
 		return out, nil
 	})
+
 	for i, leaf := range l.Raw[:size] {
 		more, err := tlog.StoredHashesForRecordHash(int64(i), audit.LeafHash(leaf), read)
 		if err != nil {
@@ -319,9 +329,11 @@ func (l *fakeLedger) tree(size uint64) (stored []tlog.Hash, root tlog.Hash) {
 		}
 		stored = append(stored, more...)
 	}
+
 	root, err := tlog.TreeHash(int64(size), read)
 	if err != nil {
 		panic(err)
 	}
+
 	return stored, root
 }

@@ -40,18 +40,21 @@ func (f *FakeDrills) KeepChosen(_ context.Context, c *revocation.Chosen, p *admi
 func (f *FakeDrills) Replacement(_ context.Context, issuer string) (*cas.Replacement, error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
+
 	if issuer == "root" {
 		return nil, &refusal.Error{Code: refusal.BadProfile, Field: "issuer", Detail: "root is a root"}
 	}
 	if f.Fail != nil {
 		return nil, f.Fail
 	}
+
 	next := f.Next
 	if f.Evil != "" {
 		return &cas.Replacement{
 			Successor: f.Evil, Steps: []cas.RotationStep{{What: f.Evil, State: "next"}}, Reports: []uint64{7}, Failed: f.Evil,
 		}, nil
 	}
+
 	if next.What == "" {
 		next = cas.RotationStep{
 			What: "new issuer issuing-2 under root", State: "next", Action: admin.MakeIssuer, Parameters: admin.IssuerParameters{
@@ -59,6 +62,7 @@ func (f *FakeDrills) Replacement(_ context.Context, issuer string) (*cas.Replace
 			},
 		}
 	}
+
 	return &cas.Replacement{
 		Successor: "issuing-2", Steps: []cas.RotationStep{next}, Left: 1200, Replaced: 400,
 		Window: renewal.Window{Start: Start, End: Start.Add(time.Hour), Waves: 4}, Reports: []uint64{7},
@@ -81,12 +85,14 @@ func (f *FakeDrills) Progress() string { return "" }
 func (f *FakeDrills) Report(_ context.Context, entry uint64) (*ca.ReportRecord, error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
+
 	if entry == 8 && f.Serials != nil {
 		return &ca.ReportRecord{Entry: entry, Body: f.Serials}, nil
 	}
 	if entry != 7 {
 		return nil, &refusal.Error{Code: refusal.NotFound}
 	}
+
 	d := drill.Report{
 		Version: 1, Issuer: "issuing", Successor: "issuing-2", Rehearsal: true, By: "officer:ada", Reason: "exercise", Begun: Start,
 		Ended: Start, Steps: []drill.Step{{What: "new issuer issuing-2 under root", State: "next"}}, Pace: drill.PaceOf(100_000, 10),
@@ -99,12 +105,14 @@ func (f *FakeDrills) Report(_ context.Context, entry uint64) (*ca.ReportRecord, 
 			}, More: 5,
 		},
 	}
+
 	if s := f.Evil; s != "" {
 		d.Successor, d.By, d.Reason, d.Steps[0] = s, s, s, drill.Step{What: s, State: "next"}
 		d.Entries[0].What, d.Entries[0].By, d.Toll.Rules[0], d.Toll.People[0] = s, s, drill.TollCount{What: s, Example: s},
 			drill.TollCount{What: s}
 		d.Toll.Cases[0] = drill.TollOfCase{Serial: "4f2a", Names: []string{s, s}, Requester: s, Why: s}
 	}
+
 	return &ca.ReportRecord{Entry: entry, Issuer: "issuing", Body: Must(json.Marshal(d))}, nil
 }
 

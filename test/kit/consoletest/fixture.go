@@ -96,28 +96,33 @@ func (f *FakeCA) Certificate(_ context.Context, serial string) (*ca.Certificate,
 	serial = strings.TrimPrefix(serial, "0x")
 	f.mu.Lock()
 	defer f.mu.Unlock()
+
 	if f.OnRead != nil {
 		f.OnRead()
 	}
 	if f.Err != nil {
 		return nil, f.Err
 	}
+
 	for _, c := range f.Certs {
 		if c.Serial == serial {
 			found := *c
 			return &found, nil
 		}
 	}
+
 	return nil, &refusal.Error{Code: refusal.NotFound, Field: "serial", Detail: "no certificate has the serial"}
 }
 
 func (f *FakeCA) Certificates(_ context.Context, q ca.Query) (p ca.Page, err error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
+
 	f.Queries = append(f.Queries, q)
 	if f.Err != nil {
 		return p, f.Err
 	}
+
 	for _, c := range slices.Backward(f.Certs) {
 		if q.Before > 0 && int64(c.Done) >= q.Before || !q.Matches(c) {
 			continue
@@ -129,12 +134,14 @@ func (f *FakeCA) Certificates(_ context.Context, q ca.Query) (p ca.Page, err err
 		found := *c
 		p.Certificates = append(p.Certificates, &found)
 	}
+
 	return p, nil
 }
 
 func (f *FakeCA) Renewal(_ context.Context, c *ca.Certificate) (r ca.Renewal, err error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
+
 	for _, o := range f.Certs {
 		if o != c && o.Serial != c.Serial && o.Profile == c.Profile && len(c.Names) > 0 && slices.Equal(o.Names, c.Names) {
 			if o.Done < c.Done {
@@ -144,6 +151,7 @@ func (f *FakeCA) Renewal(_ context.Context, c *ca.Certificate) (r ca.Renewal, er
 			}
 		}
 	}
+
 	return r, nil
 }
 
@@ -163,10 +171,12 @@ func (f *FakeCA) Expiry(_ context.Context, from, until time.Time, _ []ca.Scope) 
 func (f *FakeCA) Revoke(_ context.Context, r revocation.Request) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
+
 	f.asked = append(f.asked, r)
 	if f.Err != nil {
 		return f.Err
 	}
+
 	for _, c := range f.Certs {
 		if c.Serial == r.Serial {
 			if c.Revoked != nil && c.Revoked.Reason != ca.CertificateHold {
@@ -176,6 +186,7 @@ func (f *FakeCA) Revoke(_ context.Context, r revocation.Request) error {
 			return nil
 		}
 	}
+
 	return &refusal.Error{Code: refusal.NotFound, Field: "serial"}
 }
 
@@ -246,12 +257,14 @@ func (l *fakeLedger) entries(_ context.Context, from, to uint64, fn func(uint64,
 			l.mu.Unlock()
 			return audit.ErrTampered
 		}
+
 		b := l.Raw[i]
 		l.mu.Unlock()
 		if err := fn(i, b); err != nil {
 			return err
 		}
 	}
+
 	return nil
 }
 
@@ -268,6 +281,7 @@ func (l *fakeLedger) proof(ctx context.Context, index uint64) ([]byte, error) {
 	if index >= l.Signed {
 		return nil, fmt.Errorf("%w: no checkpoint covers entry %d yet", audit.ErrNotFound, index)
 	}
+
 	stored, _ := l.tree(l.Signed)
 	hashes, err := tlog.ProveRecord(int64(l.Signed), int64(index), tlog.HashReaderFunc(func(at []int64) (out []tlog.Hash, _ error) {
 		for _, i := range at {
@@ -278,10 +292,12 @@ func (l *fakeLedger) proof(ctx context.Context, index uint64) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	out := fmt.Appendf(nil, "c2sp.org/tlog-proof@v1\nextra %s\nindex %d\n", base64.StdEncoding.EncodeToString(l.Raw[index]), index)
 	for _, h := range hashes {
 		out = append(out, base64.StdEncoding.EncodeToString(h[:])+"\n"...)
 	}
+
 	note, err := l.checkpoint(ctx)
 	return append(append(out, '\n'), note...), err
 }
@@ -356,6 +372,7 @@ func (f *Fixture) recordSession(_ context.Context, s audit.Session) error {
 // NewFixture makes a console on an empty backend.
 func NewFixture(t testing.TB, edit ...func(*Fixture, *Backend)) *Fixture {
 	t.Helper()
+
 	f := &Fixture{
 		CA: &FakeCA{}, Ledger: &fakeLedger{}, Logged: &syncBuffer{}, Now: Start, Board: newFakeBoard(), Sessions: &FakeSessions{
 			Rows: map[sessions.ID]sessions.Session{}, spent: map[[32]byte]bool{},
@@ -363,6 +380,7 @@ func NewFixture(t testing.TB, edit ...func(*Fixture, *Backend)) *Fixture {
 	}
 	f.Logins = fakelogins.New(f.Board.Rosters, f.Clock)
 	f.Cluster = &fakeCluster{f: f, stats: map[string]hsmstore.MemberStats{}}
+
 	cfg := Backend{
 		Drills:       &FakeDrills{},
 		Certificates: f.CA,
@@ -384,10 +402,12 @@ func NewFixture(t testing.TB, edit ...func(*Fixture, *Backend)) *Fixture {
 		PublicURL:     "https://ca.example:8443",
 		Now:           f.Clock,
 	}
+
 	f.daily(&cfg)
 	for _, e := range edit {
 		e(f, &cfg)
 	}
+
 	open := &kit.Sessions{Store: cfg.Sessions, Rosters: cfg.Board.Rosters, Provider: cfg.Provider}
 	log := slog.New(slog.NewTextHandler(f.Logged, nil))
 	shell := kit.Shell{HTTPURL: cfg.PublicHTTPURL, RootSHA256: cfg.RootSHA256, CertbotLine: cfg.CertbotLine, HTTP01Port: cfg.HTTP01Port}
@@ -398,6 +418,7 @@ func NewFixture(t testing.TB, edit ...func(*Fixture, *Backend)) *Fixture {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	f.Console, f.HTTP, f.Backend = c, c.Handler(), cfg
 	return f
 }
@@ -416,6 +437,7 @@ var SigningCA = sync.OnceValues(func() (*ecdsa.PrivateKey, *x509.Certificate) {
 	if err != nil {
 		panic(err)
 	}
+
 	tmpl := &x509.Certificate{
 		SerialNumber: big.NewInt(1), Subject: pkix.Name{CommonName: "Issuing CA G1", Organization: []string{"Example"}},
 		NotBefore: Start.AddDate(-1, 0, 0), NotAfter: Start.AddDate(9, 0, 0), IsCA: true, BasicConstraintsValid: true,
@@ -424,10 +446,12 @@ var SigningCA = sync.OnceValues(func() (*ecdsa.PrivateKey, *x509.Certificate) {
 	if err != nil {
 		panic(err)
 	}
+
 	c, err := x509.ParseCertificate(der)
 	if err != nil {
 		panic(err)
 	}
+
 	return key, c
 })
 
@@ -436,6 +460,7 @@ func (f *Fixture) Certificate(subject string, names []san.Name, requester string
 	key, issuer := SigningCA()
 	serial := sha256.Sum256(fmt.Appendf(nil, "serial %d %s", len(f.CA.Certs), subject))
 	serial[0] = serial[0]&0x7f | 0x40
+
 	tmpl := &x509.Certificate{
 		SerialNumber: new(big.Int).SetBytes(serial[:16]), Subject: pkix.Name{CommonName: subject}, NotBefore: from, NotAfter: to,
 		IsCA: isCA, BasicConstraintsValid: true,
@@ -445,10 +470,12 @@ func (f *Fixture) Certificate(subject string, names []san.Name, requester string
 			tmpl.DNSNames = append(tmpl.DNSNames, n.Value)
 		}
 	}
+
 	der, err := x509.CreateCertificate(rand.Reader, tmpl, issuer, key.Public(), key)
 	if err != nil {
 		panic(err)
 	}
+
 	id := audit.NewOpID()
 	in := f.Ledger.Add(audit.Leaf{
 		Kind: audit.KindIntent, Op: audit.OpCertificate, ID: id, Time: from, Closes: audit.NoIndex, Fields: []audit.Field{
@@ -459,11 +486,13 @@ func (f *Fixture) Certificate(subject string, names []san.Name, requester string
 			{Tag: audit.TagRequester, Value: []byte(audit.Text(requester, 1024))}, {Tag: audit.TagMaxAttempts, Value: []byte{3}},
 			{Tag: audit.TagNode, Value: []byte("node-1")}},
 	})
+
 	done := f.Ledger.Add(audit.Leaf{
 		Kind: audit.KindDone, Op: audit.OpCertificate, ID: id, Time: from.Add(3 * time.Millisecond), Closes: in, Fields: []audit.Field{
 			{Tag: audit.TagIntentHash, Value: Hash(der)}, {Tag: audit.TagArtefact, Value: Hash(der)},
 			{Tag: audit.TagAttempts, Value: EncodeList([]byte("hsm-a"), []byte{0, 0, 0, 1})}},
 	})
+
 	c := &ca.Certificate{
 		Serial: hex.EncodeToString(serial[:16]), Issuer: "issuing", Profile: "tls-server", DER: der, Chain: [][]byte{issuer.Raw},
 		NotBefore: from, NotAfter: to, Names: names, Requester: requester,
@@ -472,6 +501,7 @@ func (f *Fixture) Certificate(subject string, names []san.Name, requester string
 			ProofURL: "https://ca.example:8443/api/v1/certificates/" + hex.EncodeToString(serial[:16]) + "/proof",
 		},
 	}
+
 	f.CA.Certs = append(f.CA.Certs, c)
 	return c
 }
@@ -525,6 +555,7 @@ func (f *Fixture) fill() {
 			Err: errors.New("foreign token: 0b5d8846a1f3720e is enrolled, 99aa0000deadbeef is there"),
 		},
 	}
+
 	all, ab := []string{"hsm-a", "hsm-b", "hsm-c"}, []string{"hsm-a", "hsm-b"}
 	at := now.Add(-40 * 24 * time.Hour)
 	f.Ledger.Add(audit.Leaf{
@@ -536,6 +567,7 @@ func (f *Fixture) fill() {
 				[]byte("member-add hsm-a"))},
 		},
 	})
+
 	for i, k := range []struct {
 		name    string
 		purpose audit.Purpose
@@ -557,6 +589,7 @@ func (f *Fixture) fill() {
 				}, {Tag: audit.TagKeyName, Value: []byte(k.name)}, {Tag: audit.TagMember, Value: []byte("hsm-a")}, {Tag: audit.TagSPKI,
 					Value: spki}, {Tag: audit.TagAttributes, Value: EncodeList([]byte("SENSITIVE"), []byte("PRIVATE"), []byte("TOKEN"))}},
 		})
+
 		f.Keys = append(f.Keys, hsmstore.KeyInfo{
 			KeyRecord: hsmstore.KeyRecord{
 				ID: hsmstore.KeyID{byte(i)}, Name: k.name, Purpose: k.purpose, Algorithm: k.alg, SPKI: spki, Origin: k.members[0],
@@ -564,6 +597,7 @@ func (f *Fixture) fill() {
 			}, Ready: k.ready,
 		})
 	}
+
 	f.addPlainKeys()
 	hosts := []string{"api", "vpn", "build-7", "ldap", "mail", "edge-03", "db-primary", "registry", "grafana", "xn--8pvr4u"}
 	for i := range 118 {
@@ -573,10 +607,12 @@ func (f *Fixture) fill() {
 		if i%4 == 0 {
 			names = append(names, san.Name{Kind: san.DNS, Value: "alt." + host}, san.Name{Kind: san.IP, Value: "192.0.2.17"})
 		}
+
 		to := from.Add(90 * 24 * time.Hour)
 		if i%9 == 3 {
 			to = from.Add(time.Duration(35+i%5) * 24 * time.Hour / 4)
 		}
+
 		c := f.Certificate(host, names, []string{"acme:4821", "api:admin-token", "acme:17"}[i%3], from, to, false)
 		if i%13 == 7 {
 			c.Revoked = &ca.Revocation{Reason: ca.Superseded, At: from.Add(48 * time.Hour)}
@@ -589,6 +625,7 @@ func (f *Fixture) fill() {
 			})
 		}
 	}
+
 	id := audit.NewOpID()
 	in := f.Ledger.Add(audit.Leaf{
 		Kind: audit.KindIntent, Op: audit.OpCRL, ID: id, Time: now.Add(-9 * time.Minute), Closes: audit.NoIndex, Fields: []audit.Field{
@@ -596,11 +633,13 @@ func (f *Fixture) fill() {
 			{Tag: audit.TagThisUpdate, Value: Uint64(uint64(now.Unix()))}, {Tag: audit.TagCovers, Value: Uint64(240)},
 		},
 	})
+
 	f.Ledger.Add(audit.Leaf{
 		Kind: audit.KindOrphan, Op: audit.OpCRL, ID: id, Time: now.Add(-8 * time.Minute), Closes: in, Fields: []audit.Field{
 			{Tag: audit.TagIntentHash, Value: Hash(nil)}, {Tag: audit.TagReason, Value: []byte("the server was killed while hsm-b signed")},
 		},
 	})
+
 	f.Ledger.Add(audit.Leaf{
 		Kind: audit.KindEvent, Op: audit.OpCounts, ID: audit.NewOpID(), Time: now.Add(-5 * time.Minute), Closes: audit.NoIndex,
 		Fields: []audit.Field{
@@ -611,10 +650,12 @@ func (f *Fixture) fill() {
 			},
 		},
 	})
+
 	f.Ledger.Signed = f.Ledger.Head().Size - 1
 	f.Certificate("tea.corp.example", []san.Name{{Kind: san.DNS, Value: "tea.corp.example"}}, "acme:4821", now.Add(-time.Minute),
 		now.Add(90*24*time.Hour), false)
 	_, _ = f.Cluster.Verify(context.Background())
+
 	for i := range 40 { // what the members did in the last minutes
 		f.Cluster.CountSignatures("hsm-a", uint64(60+i%7*5))
 		f.Cluster.CountSignatures("hsm-b", uint64(50+i%5*9))
@@ -658,15 +699,18 @@ func (f *Fixture) As(t testing.TB, officer string) *Visitor {
 // Session opens a session and returns what the browser has of it.
 func (f *Fixture) Session(t testing.TB, board signin.Board, into kit.SessionStore, officer string) string {
 	t.Helper()
+
 	h, err := board.Rosters(t.Context())
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	o, ok := h.Current().Officer(officer)
 	entry, err := sessions.EntryDigest(h.Current(), o)
 	if err != nil || !ok {
 		t.Fatalf("officer %s: %v", officer, err)
 	}
+
 	now := f.Backend.Now()
 	err = into.Write(t.Context(), sessions.Put{
 		ID: sessions.IDOf(SecretOf(f.drawn.Add(1))),
@@ -676,6 +720,7 @@ func (f *Fixture) Session(t testing.TB, board signin.Board, into kit.SessionStor
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	return SecretOf(f.drawn.Load() - 1)
 }
 
@@ -698,24 +743,30 @@ func (v *Visitor) Do(method, path string, body string, edits ...Edit) *httptest.
 	if err != nil {
 		panic(err)
 	}
+
 	r.URL.Path, r.URL.RawPath, r.URL.RawQuery, r.RequestURI = u.Path, u.RawPath, u.RawQuery, path
 	r.RemoteAddr = v.Addr
 	if v.Lang != "" {
 		r.Header.Set("Accept-Language", v.Lang)
 	}
+
 	for name, value := range v.Cookies {
 		r.AddCookie(&http.Cookie{Name: name, Value: value})
 	}
+
 	if method == "POST" {
 		r.Header.Set("Content-Type", "application/x-www-form-urlencoded")
 		r.Header.Set("Sec-Fetch-Site", "same-origin")
 		r.Header.Set("Origin", "https://ca.example:8443")
 	}
+
 	for _, e := range edits {
 		e(r)
 	}
+
 	w := httptest.NewRecorder()
 	v.Fixture.HTTP.ServeHTTP(w, r)
+
 	for _, ck := range w.Result().Cookies() {
 		if ck.MaxAge < 0 {
 			delete(v.Cookies, ck.Name)
@@ -723,6 +774,7 @@ func (v *Visitor) Do(method, path string, body string, edits ...Edit) *httptest.
 			v.Cookies[ck.Name] = ck.Value
 		}
 	}
+
 	return w
 }
 
@@ -772,10 +824,12 @@ func (f *Fixture) FillPath(path string) string {
 	case strings.Contains(path, "/machines/"):
 		id = f.Machines.Items[0].ID
 	}
+
 	name := "hsm-b"
 	if strings.Contains(path, "/admit") || strings.Contains(path, "/remove") {
 		name = "hsm-c"
 	}
+
 	for prefix, other := range map[string]string{
 		"/console/keys/": "release-signing", "/console/cas/": "issuing", "/console/backups/": "far", "/console/signing/": "release-signing",
 		"/console/policies/": "tls-server", "/console/key-stores/": "aws",
@@ -784,10 +838,12 @@ func (f *Fixture) FillPath(path string) string {
 			name = other
 		}
 	}
+
 	serial := f.CA.Certs[0].Serial
 	if strings.HasPrefix(path, "/console/ssh/") {
 		serial = fakeprograms.SSHSerial.String()
 	}
+
 	return strings.NewReplacer("{name}", name, "{$}", "", "{serial}", serial,
 		"{index}", "1", "{entry}", "7", "{file}", "x", "{id}", id, "{kind}", "profile", "{target}", "ops").Replace(path)
 }

@@ -22,15 +22,18 @@ func Lacks(t *testing.T, page string, texts ...string) {
 // Has expects texts on a page.
 func Has(t *testing.T, w *httptest.ResponseRecorder, status int, texts ...string) string {
 	t.Helper()
+
 	body := strings.ReplaceAll(w.Body.String(), "&#43;", "+")
 	if w.Code != status {
 		t.Fatalf("status %d, want %d: %.1500s", w.Code, status, body[max(0, strings.Index(body, "<main")):])
 	}
+
 	for _, text := range texts {
 		if !strings.Contains(body, text) {
 			t.Errorf("the page lacks %s", text)
 		}
 	}
+
 	return body
 }
 
@@ -46,6 +49,7 @@ func (v *Visitor) Upload(path string, parts [][3]string, edits ...Edit) *httptes
 		w, _ := make(p[0])
 		_, _ = w.Write([]byte(p[2]))
 	}
+
 	m.Close()
 	return v.Do("POST", path, b.String(), append([]Edit{Header("Content-Type", m.FormDataContentType())}, edits...)...)
 }

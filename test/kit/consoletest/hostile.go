@@ -19,6 +19,7 @@ func Skeleton(page string) []string {
 		switch z.Next() {
 		case html.ErrorToken:
 			return out
+
 		case html.StartTagToken, html.SelfClosingTagToken:
 			tok := z.Token()
 			line := tok.Data

@@ -63,6 +63,7 @@ func (c fakeCatalog) Sorted(_ context.Context, q ca.Query, o catalog.Order) (out
 	if o == catalog.ByName {
 		return nil, 0, catalog.ErrTooMany
 	}
+
 	all := c.matching(q)
 	slices.SortFunc(all, func(a, b *ca.Certificate) int { return a.NotAfter.Compare(b.NotAfter) })
 	if o == catalog.EndsLast {
@@ -71,9 +72,11 @@ func (c fakeCatalog) Sorted(_ context.Context, q ca.Query, o catalog.Order) (out
 	if len(all) > q.Limit {
 		all, next = all[:q.Limit], int64(all[q.Limit-1].Done)
 	}
+
 	for _, one := range all {
 		out = append(out, ca.StoredCertificate{PutCertificate: ca.PutCertificate{Serial: unhex(one.Serial)}})
 	}
+
 	return out, next, nil
 }
 

@@ -48,6 +48,7 @@ func NewAuthenticator(officer string) *Authenticator {
 	if err != nil {
 		panic(err)
 	}
+
 	id := make([]byte, 16)
 	rand.Read(id)
 	handle := audit.Digest("user", append(fakeLedgerID[:], officer...))
@@ -70,11 +71,13 @@ func (a *Authenticator) Answer(challenge []byte, edits ...func(*Assertion)) stri
 	for _, e := range edits {
 		e(&s)
 	}
+
 	client, _ := json.Marshal(map[string]any{"type": s.Type, "challenge": s.challenge, "origin": s.Origin, "crossOrigin": s.CrossOrigin})
 	rp := sha256.Sum256([]byte(s.RP))
 	data := append(rp[:], s.Flags, 0, 0, 0, 1)
 	sum := sha256.Sum256(client)
 	digest := sha256.Sum256(append(slices.Clone(data), sum[:]...))
+
 	sig := s.Signature
 	if sig == nil {
 		var err error
@@ -82,6 +85,7 @@ func (a *Authenticator) Answer(challenge []byte, edits ...func(*Assertion)) stri
 			panic(err)
 		}
 	}
+
 	out, _ := json.Marshal(map[string]any{
 		"id": b64.EncodeToString(a.ID), "rawId": b64.EncodeToString(a.ID), "type": "public-key", "clientExtensionResults": map[string]any{},
 		"response": map[string]any{
@@ -89,12 +93,14 @@ func (a *Authenticator) Answer(challenge []byte, edits ...func(*Assertion)) stri
 			"signature": b64.EncodeToString(sig), "userHandle": b64.EncodeToString(a.Handle),
 		},
 	})
+
 	return string(out)
 }
 
 // Challenge asks the console for one.
 func (v *Visitor) Challenge(t testing.TB, path string) []byte {
 	t.Helper()
+
 	w := v.Get(path)
 	var o struct {
 		Challenge        string `json:"challenge"`
@@ -104,10 +110,12 @@ func (v *Visitor) Challenge(t testing.TB, path string) []byte {
 	if err := json.Unmarshal(w.Body.Bytes(), &o); err != nil || o.UserVerification != "required" {
 		t.Fatalf("%s: %d %s", path, w.Code, w.Body)
 	}
+
 	c, err := b64.DecodeString(o.Challenge)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	return c
 }
 
@@ -153,6 +161,7 @@ func newFakeBoard() *fakeBoard {
 	}
 	ada := officer("ada", AllRoles(admin.Auditor)...)
 	ada.Passkeys = append(ada.Passkeys, admin.Passkey{ID: []byte("second"), SPKI: Passkeys()["ada"].SPKI, Label: "vault"})
+
 	bob := officer("bob", admin.Assignment{Role: admin.CryptoOfficer})
 	bob.SPKI = Passkeys()["eve"].SPKI
 	return &fakeBoard{
@@ -231,11 +240,13 @@ func (b *fakeBoard) Put(requester, action, parameters string, acts ...string) *a
 	if err != nil {
 		panic(err)
 	}
+
 	p := terms.Draft(action, acts, canonical, requester, Start, 0)
 	raw, err := p.Encode()
 	if err != nil {
 		panic(err)
 	}
+
 	hash := admin.ProposalHash(raw)
 	a := &admin.Approval{
 		Record: admin.Record{Hash: hash, Proposal: raw, Parameters: canonical, Leaf: 0, Expires: p.Expires, State: admin.Pending},
@@ -256,9 +267,11 @@ func (e *fakeEnrolments) Open(
 ) (string, admin.Enrolment, error) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
+
 	if name == "" {
 		return "", admin.Enrolment{}, &refusal.Error{Code: refusal.BadProposal, Detail: "no name"}
 	}
+
 	en := admin.Enrolment{
 		ID: "00112233445566aa", Name: name, Roles: roles, By: by, Created: Start, Expires: Start.Add(24 * time.Hour),
 		State: admin.EnrolmentOpen,
@@ -393,9 +406,11 @@ func (s *FakeSessions) Session(_ context.Context, id sessions.ID) (sessions.Sess
 func (s *FakeSessions) Write(_ context.Context, ps ...audit.Projection) error {
 	s.Mu.Lock()
 	defer s.Mu.Unlock()
+
 	if s.Err != nil {
 		return s.Err
 	}
+
 	for _, p := range ps {
 		s.Writes++
 		switch p := p.(type) {
@@ -426,6 +441,7 @@ func (s *FakeSessions) Write(_ context.Context, ps ...audit.Projection) error {
 			s.view(p)
 		}
 	}
+
 	return nil
 }
 

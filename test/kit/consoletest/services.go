@@ -44,6 +44,7 @@ func (f *FakeCA) RevokeFound(ctx context.Context, r revocation.BulkRequest, q ca
 	if f.StopsWith != nil {
 		return *f.StopsWith, audit.ErrUnavailable
 	}
+
 	q.Limit = 100_000
 	found, err := f.Certificates(ctx, q)
 	for _, c := range found.Certificates {
@@ -51,6 +52,7 @@ func (f *FakeCA) RevokeFound(ctx context.Context, r revocation.BulkRequest, q ca
 			res.Failed = append(res.Failed, revocation.BulkFailure{Serial: c.Serial, Err: err})
 			continue
 		}
+
 		var already *refusal.Error
 		err := f.Revoke(ctx, revocation.Request{
 			Issuer: c.Issuer, Serial: c.Serial, Reason: r.Reason, Requester: r.Requester, Client: r.Client,
@@ -64,6 +66,7 @@ func (f *FakeCA) RevokeFound(ctx context.Context, r revocation.BulkRequest, q ca
 			res.Revoked++
 		}
 	}
+
 	return res, err
 }
 
@@ -73,10 +76,12 @@ func (f *FakeCA) Preview(_ context.Context, name string, text []byte, r ca.Reque
 	if err != nil {
 		return nil, err
 	}
+
 	csr, err := x509.ParseCertificateRequest(r.CSR)
 	if err != nil || len(csr.DNSNames) == 0 {
 		return nil, &refusal.Error{Code: refusal.BadCSR, Field: "csr", Detail: "it has no name"}
 	}
+
 	key, issuer := SigningCA()
 	t := &x509.Certificate{
 		SerialNumber: big.NewInt(7), DNSNames: csr.DNSNames, NotBefore: Start, NotAfter: Start.Add(time.Duration(p.Validity)),
@@ -97,6 +102,7 @@ func (s *FakeSessions) view(p audit.Projection) {
 	if s.SavedViews == nil {
 		s.SavedViews = map[string][]sessions.View{}
 	}
+
 	drop := func(who, name string) {
 		s.SavedViews[who] = slices.DeleteFunc(slices.Clone(s.SavedViews[who]), func(v sessions.View) bool { return v.Name == name })
 	}
@@ -138,6 +144,7 @@ func (p *fakePolicies) Canonical(kind, name string, text []byte) ([]byte, error)
 	if err := v.Canonicalize(); err != nil {
 		return nil, &refusal.Error{Field: "document", Detail: "it is no proper JSON"}
 	}
+
 	check := map[string]policy.Check{
 		ca.ProfilePolicy: ca.CheckProfile, ca.IssuerPolicy: ca.CheckSettings, signing.PolicyKind: func(_ string, b []byte) error {
 			_, err := signing.ReadPolicy(b)
@@ -149,6 +156,7 @@ func (p *fakePolicies) Canonical(kind, name string, text []byte) ([]byte, error)
 			return nil, &refusal.Error{Field: "document", Detail: audit.Text(err.Error(), 1000)}
 		}
 	}
+
 	return v, nil
 }
 
@@ -225,6 +233,7 @@ func examined(ctx context.Context, requester string, u signing.Upload, signature
 	if len(b) > 1000 {
 		return nil, &refusal.Error{Code: refusal.TooLarge, Detail: "the file is longer than 1000 octets"}
 	}
+
 	detached, err := signature()
 	if err != nil {
 		return nil, err
@@ -232,6 +241,7 @@ func examined(ctx context.Context, requester string, u signing.Upload, signature
 	if bytes.Equal(b, []byte("unsigned")) {
 		return &examine.Report{Problem: "there is no signature in it"}, nil
 	}
+
 	good := bytes.HasPrefix(b, []byte("good"))
 	return &examine.Report{
 		Format: "cms", Valid: good, Signatures: []examine.Judgment{
@@ -254,6 +264,7 @@ func (f *Fixture) daily(c *Backend) {
 			Author: "officer:bob", Made: Start.Add(-time.Hour), Leaf: 3,
 		},
 	}
+
 	f.Backup.RecipientStatus = hsmstore.RecipientStatus{
 		RecipientRecord: hsmstore.RecipientRecord{Name: "far", Serial: "ab12", Label: "far-1"}, Keys: 6,
 		Missing: []string{"release-signing"},
@@ -283,6 +294,7 @@ func (h fakeHealth) Report(context.Context) *health.Report {
 	facts.Routes = []checkup.Route{{Profile: "tls-server", Issuer: "issuing", Requests: true}}
 	facts.Recipients = []health.Recipient{h.f.Backup}
 	facts.LeftOut = map[string]string{"probe-hsm-a": "it lives and goes with its member"}
+
 	r := health.Judge(facts)
 	r.Findings = append(r.Findings, h.f.Findings...)
 	return r

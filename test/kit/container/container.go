@@ -34,6 +34,7 @@ type Image struct {
 // Unpack reads an archive that docker load takes. No layer may delete a file.
 func Unpack(t testing.TB, archive string) *Image {
 	t.Helper()
+
 	parts := t.TempDir()
 	program.Must(t, nil, "tar", "-C", parts, "-xf", archive)
 	read := func(name string, into any) {
@@ -41,20 +42,24 @@ func Unpack(t testing.TB, archive string) *Image {
 		check(t, err)
 		check(t, json.Unmarshal(b, into))
 	}
+
 	var manifest [1]struct {
 		Config string
 		Layers []string
 	}
 	read("manifest.json", &manifest)
+
 	var file struct {
 		Image Image `json:"config"`
 	}
 	read(manifest[0].Config, &file)
 	file.Image.Root = t.TempDir()
 	check(t, os.Chmod(file.Image.Root, 0o755))
+
 	for _, layer := range manifest[0].Layers {
 		program.Must(t, nil, "tar", "-C", file.Image.Root, "--numeric-owner", "-xf", filepath.Join(parts, layer))
 	}
+
 	return &file.Image
 }
 
@@ -103,12 +108,14 @@ type Container struct {
 // Start starts a container, which is killed at the end of the test.
 func (i *Image) Start(t testing.TB, n *Network, s Spec) *Container {
 	t.Helper()
+
 	hosts := filepath.Join(t.TempDir(), "hosts")
 	check(t, os.WriteFile(hosts, []byte("127.0.0.1 localhost "+strings.Join(s.Hosts, " ")+"\n"), 0o644))
 	mounts := append([]Mount{{Source: hosts, Target: "/etc/hosts", ReadOnly: true}}, s.Mounts...)
 	for _, device := range []string{"/dev/null", "/dev/urandom"} {
 		mounts = append(mounts, Mount{Source: device, Target: device})
 	}
+
 	root := plaintext.ShellQuote(i.Root)
 	script := fmt.Sprintf("mount --make-rprivate /\nmount -o bind,ro %s %[1]s\nmount -t proc proc %[1]s/proc\n", root)
 	for _, m := range mounts {
@@ -118,6 +125,7 @@ func (i *Image) Start(t testing.TB, n *Network, s Spec) *Container {
 		}
 		script += "mount -o " + options + " " + quote(m.Source, i.mountPoint(t, m)) + "\n"
 	}
+
 	uid, gid, _ := strings.Cut(s.User, ":")
 	c := &Container{Output: &program.Output{}, t: t, ended: make(chan struct{})}
 	c.as = slices.Concat(
@@ -128,10 +136,12 @@ func (i *Image) Start(t testing.TB, n *Network, s Spec) *Container {
 	c.cmd.Stdout = c.Output.File()
 	c.cmd.Stderr = c.Output.File()
 	check(t, n.inside(c.cmd.Start))
+
 	go func() {
 		_ = c.cmd.Wait() // Wait returns the exit code
 		close(c.ended)
 	}()
+
 	t.Cleanup(func() {
 		_ = c.cmd.Process.Kill() // it may have ended
 		<-c.ended
@@ -139,6 +149,7 @@ func (i *Image) Start(t testing.TB, n *Network, s Spec) *Container {
 			t.Logf("output of %q:\n%s", s.Command, program.Tail(c.Output.String(), 2000))
 		}
 	})
+
 	c.Until("the container has its mounts", c.mounted)
 	return c
 }
@@ -152,6 +163,7 @@ func (c *Container) mounted() bool {
 // mountPoint makes the target of a mount, where the image lacks it.
 func (i *Image) mountPoint(t testing.TB, m Mount) string {
 	t.Helper()
+
 	target := filepath.Join(i.Root, m.Target)
 	source, err := os.Stat(m.Source)
 	check(t, err)
@@ -160,15 +172,18 @@ func (i *Image) mountPoint(t testing.TB, m Mount) string {
 		return target
 	}
 	check(t, os.MkdirAll(filepath.Dir(target), 0o755))
+
 	if _, err := os.Lstat(target); errors.Is(err, os.ErrNotExist) {
 		check(t, os.WriteFile(target, nil, 0o644))
 	}
+
 	return target
 }
 
 // Until waits for something that needs the container to be running.
 func (c *Container) Until(what string, holds func() bool) {
 	c.t.Helper()
+
 	await.Until(c.t, what, func() bool {
 		select {
 		case <-c.ended:
@@ -205,6 +220,7 @@ func (c *Container) Exec() string {
 // Shell runs a script that must succeed in the namespace, on this machine's files. Its folder is its home.
 func (n *Network) Shell(dir, script string) string {
 	n.t.Helper()
+
 	var out program.Output
 	cmd := exec.CommandContext(await.Context(n.t), "sh", "-ec", script)
 	cmd.Dir = dir
@@ -215,6 +231,7 @@ func (n *Network) Shell(dir, script string) string {
 	if err := cmd.Wait(); err != nil {
 		n.t.Fatalf("%v:\n%s\n%s", err, script, out.String())
 	}
+
 	return out.String()
 }
 

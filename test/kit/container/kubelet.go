@@ -122,6 +122,7 @@ type Pod struct {
 // Create makes the network and the volumes of a pod, which has no container yet.
 func (k *Kubelet) Create(set string, ordinal int) *Pod {
 	k.T.Helper()
+
 	name := set + "-" + strconv.Itoa(ordinal)
 	o := k.Object("StatefulSet", set)
 	pod := o.Spec.Template.Spec
@@ -132,25 +133,30 @@ func (k *Kubelet) Create(set string, ordinal int) *Pod {
 	}
 	user := fmt.Sprintf("%d:%d", pod.SecurityContext.RunAsUser, pod.SecurityContext.RunAsGroup)
 	p.spec = Spec{Command: c.Command, Dir: c.WorkingDir, User: user, Hosts: k.Hosts}
+
 	for _, e := range c.Env {
 		if e.ValueFrom.FieldRef.FieldPath == "metadata.name" {
 			e.Value = name
 		}
 		p.spec.Env = append(p.spec.Env, e.Name+"="+e.Value)
 	}
+
 	for _, port := range c.Ports {
 		p.ports[port.Name] = strconv.Itoa(port.ContainerPort)
 	}
+
 	volumes := k.volumes(pod)
 	for _, claim := range o.Spec.VolumeClaimTemplates {
 		volumes[claim.Metadata.Name] = k.claim(claim.Metadata.Name+"-"+name, pod.SecurityContext.FSGroup)
 	}
+
 	for _, m := range c.VolumeMounts {
 		if volumes[m.Name] == "" {
 			k.T.Fatalf("the volume %s is missing, or of a kind that this kubelet lacks", m.Name)
 		}
 		p.spec.Mounts = append(p.spec.Mounts, Mount{filepath.Join(volumes[m.Name], m.SubPath), m.MountPath, m.ReadOnly})
 	}
+
 	return p
 }
 
@@ -171,6 +177,7 @@ func (k *Kubelet) volumes(pod podSpec) map[string]string {
 			folders[v.Name] = k.folder(0o777, group)
 		}
 	}
+
 	return folders
 }
 
@@ -192,6 +199,7 @@ func (k *Kubelet) folder(mode os.FileMode, group int) string {
 func (k *Kubelet) project(o Object, mode os.FileMode, group int) string {
 	dir := k.folder(0o755, group)
 	check(k.T, os.Mkdir(filepath.Join(dir, "..data"), 0o755))
+
 	for key, value := range o.Data {
 		content := []byte(value)
 		if o.Kind == "Secret" {
@@ -202,6 +210,7 @@ func (k *Kubelet) project(o Object, mode os.FileMode, group int) string {
 		check(k.T, os.WriteFile(filepath.Join(dir, "..data", key), content, mode))
 		check(k.T, os.Symlink("..data/"+key, filepath.Join(dir, key)))
 	}
+
 	return dir
 }
 
@@ -229,13 +238,16 @@ func (p *Pod) Passes(probe Get) bool {
 		TLSClientConfig:   &tls.Config{InsecureSkipVerify: true},
 		DisableKeepAlives: true,
 	}}
+
 	url := strings.ToLower(get.Scheme) + "://" + net.JoinHostPort(Address, port) + get.Path
 	request, err := http.NewRequestWithContext(await.Context(p.t), http.MethodGet, url, nil)
 	check(p.t, err)
+
 	answer, err := client.Do(request)
 	if err != nil {
 		return false
 	}
+
 	answer.Body.Close()
 	return answer.StatusCode < http.StatusBadRequest
 }

@@ -24,12 +24,14 @@ type Network struct {
 // NewNetwork makes a namespace that ends with the test.
 func NewNetwork(t testing.TB) *Network {
 	t.Helper()
+
 	n := &Network{t: t, work: make(chan func()), over: make(chan struct{})}
 	made := make(chan error)
 	go func() {
 		runtime.LockOSThread() // never unlocked, so the thread ends with the goroutine
 		err := unix.Unshare(unix.CLONE_NEWNET)
 		made <- err
+
 		for err == nil {
 			select {
 			case f := <-n.work:
@@ -39,8 +41,10 @@ func NewNetwork(t testing.TB) *Network {
 			}
 		}
 	}()
+
 	check(t, <-made)
 	t.Cleanup(func() { close(n.over) })
+
 	setup := exec.Command("sh", "-ec", "ip link set lo up; ip address add "+Address+"/32 dev lo")
 	check(t, n.inside(setup.Run))
 	return n
@@ -69,12 +73,14 @@ func (n *Network) Dial(ctx context.Context, port string) (c net.Conn, err error)
 // Forward passes connections to a port of the namespace's 127.0.0.1 on to what dial reaches.
 func (n *Network) Forward(port string, dial func() (net.Conn, error)) {
 	n.t.Helper()
+
 	var l net.Listener
 	check(n.t, n.inside(func() (err error) {
 		l, err = net.Listen("tcp4", "127.0.0.1:"+port)
 		return err
 	}))
 	n.t.Cleanup(func() { l.Close() })
+
 	go func() {
 		for {
 			from, err := l.Accept()

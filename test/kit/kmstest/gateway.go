@@ -46,12 +46,14 @@ const OpenPolicy = `{"vendor_backup": true, "openers": ["machine:*"]}`
 // NewGateway starts a service with these keys, each under [OpenPolicy].
 func NewGateway(t testing.TB, keys ...hsmstore.KeySpec) *Gateway {
 	t.Helper()
+
 	pepper := hsmstore.KeySpec{Name: "aws-access", Purpose: audit.PurposeSecret, Algorithm: "AES-256"}
 	g := &Gateway{Fixture: New(t, append(keys, pepper)...)}
 	var policies []policy.Document
 	for _, k := range keys {
 		policies = append(policies, Policy(k.Name, OpenPolicy))
 	}
+
 	g.SetPolicies(policies...)
 	tokens, err := workload.New(workload.Config{
 		Ledger: g.ledger, Storage: g.db.Logins(), Machines: machines{}, Policies: g.inForce, Now: time.Now,
@@ -59,6 +61,7 @@ func NewGateway(t testing.TB, keys ...hsmstore.KeySpec) *Gateway {
 		AdminToken: func(string) bool { return false },
 	})
 	check(t, err)
+
 	g.Backend = &gateway.Backend{
 		Tokens:  tokens,
 		Bodies:  bodies.New(bodies.DefaultLimits(1 << 30)),
@@ -73,6 +76,7 @@ func NewGateway(t testing.TB, keys ...hsmstore.KeySpec) *Gateway {
 		Timeout:  await.Patience,
 		Log:      discard,
 	}
+
 	return g
 }
 
@@ -92,6 +96,7 @@ func (machines) ByToken(_ context.Context, name string) (admin.Principal, error)
 	p.Credential = name
 	p.Created = time.Now()
 	p.Expires = p.Created.Add(time.Hour)
+
 	switch name {
 	case "writer":
 		return p, nil
@@ -99,6 +104,7 @@ func (machines) ByToken(_ context.Context, name string) (admin.Principal, error)
 		p.Assignments = append(p.Assignments, admin.Assignment{Role: admin.Opener}, admin.Assignment{Role: admin.Signer})
 		return p, nil
 	}
+
 	return admin.Principal{}, admin.ErrUnknownMachine
 }
 
@@ -171,9 +177,11 @@ func matches(got, want any) bool {
 		list, ok := got.([]any)
 		return ok && slices.EqualFunc(list, want, matches)
 	}
+
 	if want == "*" {
 		return got != nil && got != ""
 	}
+
 	return got == want
 }
 
@@ -190,6 +198,7 @@ func (a Answer) At(path string) any {
 		object, _ := value.(map[string]any)
 		value = object[member]
 	}
+
 	return value
 }
 

@@ -58,16 +58,19 @@ func check(t testing.TB, err error) {
 // New starts a service without policies.
 func New(t testing.TB, builds ...workload.Build) *Fixture {
 	t.Helper()
+
 	db, err := tables.Open(t.Context(), "sqlite:"+t.TempDir()+"/db")
 	check(t, err)
 	ledger, err := audit.Open(t.Context(), db, audit.Options{Node: "n1", Log: slog.New(slog.DiscardHandler)})
 	check(t, err)
+
 	var running sync.WaitGroup
 	running.Go(func() { _ = ledger.Run(t.Context()) }) // writes report its failure
 	t.Cleanup(func() {
 		running.Wait()
 		check(t, db.Close())
 	})
+
 	check(t, ledger.Genesis(t.Context(), audit.Genesis{Random: [32]byte{1}, Dev: true, Domain: "ca.example", Acts: []string{"x"}}))
 	f := &Fixture{Accounts: Accounts{}, Secret: workload.Secret{Key: make([]byte, 32), InDatabase: true}, policies: policy.NewSet()}
 	start := time.Now()
@@ -78,6 +81,7 @@ func New(t testing.TB, builds ...workload.Build) *Fixture {
 		Now:      func() time.Time { return start.Add(f.Ahead) },
 		Loopback: true, AdminToken: func(string) bool { return false },
 	}
+
 	f.Service, err = workload.New(f.Config)
 	check(t, err)
 	return f

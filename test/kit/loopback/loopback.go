@@ -166,19 +166,24 @@ func (b *Box) socket(addr string, use func(int, unix.Sockaddr) error) (*os.File,
 	if err != nil || !at.Addr().Is4() || !at.Addr().IsLoopback() {
 		return nil, fmt.Errorf("%s is not an IPv4 loopback address", addr)
 	}
+
 	b.mu.Lock()
 	defer b.mu.Unlock()
+
 	if _, err := b.control.Write([]byte{wantSocket}); err != nil {
 		return nil, err
 	}
+
 	rights := make([]byte, unix.CmsgSpace(4))
 	if _, n, _, _, err := b.control.ReadMsgUnix(make([]byte, 1), rights); err != nil || n == 0 {
 		return nil, errors.Join(errors.New("the namespace gave no socket"), err)
 	}
+
 	fd := int(binary.NativeEndian.Uint32(rights[unix.CmsgLen(0):]))
 	if err := use(fd, &unix.SockaddrInet4{Addr: at.Addr().As4(), Port: int(at.Port())}); err != nil {
 		return nil, errors.Join(err, unix.Close(fd))
 	}
+
 	return os.NewFile(uintptr(fd), addr), nil
 }
 
@@ -198,16 +203,19 @@ func (b *Box) letIn(addr string) error {
 		return err
 	}
 	defer f.Close()
+
 	l, err := net.FileListener(f)
 	if err != nil {
 		return err
 	}
 	b.t.Cleanup(func() { l.Close() })
+
 	go func() {
 		for inside, err := l.Accept(); err == nil; inside, err = l.Accept() {
 			go forward(inside, addr)
 		}
 	}()
+
 	return nil
 }
 
@@ -235,10 +243,12 @@ func serve(script string) error {
 	if err := bringUp(); err != nil {
 		return err
 	}
+
 	control, request := os.NewFile(fd, "control"), make([]byte, 1)
 	if _, err := control.Write(request); err != nil {
 		return err
 	}
+
 	for {
 		if _, err := control.Read(request); err != nil {
 			return err
@@ -247,6 +257,7 @@ func serve(script string) error {
 			go runAndExit(script)
 			continue
 		}
+
 		socket, err := unix.Socket(unix.AF_INET, unix.SOCK_STREAM|unix.SOCK_CLOEXEC, 0)
 		if err == nil {
 			err = errors.Join(unix.Sendmsg(fd, request, unix.UnixRights(socket), nil, 0), unix.Close(socket))
@@ -273,14 +284,17 @@ func bringUp() error {
 	if err != nil || slices.ContainsFunc(all, func(i net.Interface) bool { return i.Flags&net.FlagUp != 0 }) {
 		return errors.Join(errors.New("this is not an empty network namespace"), err)
 	}
+
 	lo, err := unix.NewIfreq("lo")
 	if err != nil {
 		return err
 	}
+
 	socket, err := unix.Socket(unix.AF_INET, unix.SOCK_DGRAM|unix.SOCK_CLOEXEC, 0)
 	if err != nil {
 		return err
 	}
+
 	lo.SetUint16(unix.IFF_UP)
 	return errors.Join(unix.IoctlIfreq(socket, unix.SIOCSIFFLAGS, lo), unix.Close(socket))
 }

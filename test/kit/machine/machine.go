@@ -32,9 +32,11 @@ type Machine struct {
 func Boot(t testing.TB, hosts []string, files ...string) *Machine {
 	t.Helper()
 	tier.Real(t)
+
 	if os.Geteuid() != 0 {
 		t.Skip("only root can boot a container")
 	}
+
 	console := &program.Output{}
 	name := "chancery-" + rand.Text()
 	args := []string{"--mount", "sh", "-ec", boot, "boot", t.TempDir(), name, strings.Join(hosts, " ")}
@@ -45,11 +47,13 @@ func Boot(t testing.TB, hosts []string, files ...string) *Machine {
 	if err := cmd.Start(); err != nil {
 		t.Fatal(err)
 	}
+
 	ended := make(chan struct{})
 	go func() {
 		_ = cmd.Wait() // the console says why
 		close(ended)
 	}()
+
 	m := &Machine{t: t}
 	t.Cleanup(func() {
 		if t.Failed() && m.init != "" {
@@ -61,6 +65,7 @@ func Boot(t testing.TB, hosts []string, files ...string) *Machine {
 		// Its control groups are empty now. Others may vanish during the search, which find reports as an error.
 		_ = exec.Command("find", "/sys/fs/cgroup", "-depth", "-type", "d", "-path", "*/"+name+"*", "-delete").Run()
 	})
+
 	await.Until(t, "the machine has booted", func() bool {
 		select {
 		case <-ended:
@@ -71,6 +76,7 @@ func Boot(t testing.TB, hosts []string, files ...string) *Machine {
 		m.init = childNamed(cmd.Process.Pid, "systemd")
 		return m.init != "" && m.command(await.Context(t), "systemctl", "is-active", "--quiet", "basic.target").Run() == nil
 	})
+
 	return m
 }
 
@@ -96,6 +102,7 @@ func (m *Machine) command(ctx context.Context, args ...string) *exec.Cmd {
 // and its exit code.
 func (m *Machine) Run(script string) (string, int) {
 	m.t.Helper()
+
 	out := &program.Output{}
 	cmd := m.command(await.Context(m.t), "setpriv", "--reuid=admin", "--regid=users", "--init-groups",
 		"env", "-C", "/home/admin", "HOME=/home/admin", "USER=admin", "bash", "-e", "-o", "pipefail", "-c", script)
@@ -105,5 +112,6 @@ func (m *Machine) Run(script string) (string, int) {
 	if _, exited := errors.AsType[*exec.ExitError](err); err != nil && !exited {
 		m.t.Fatal(err)
 	}
+
 	return out.String(), cmd.ProcessState.ExitCode()
 }

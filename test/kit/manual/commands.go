@@ -13,6 +13,7 @@ const flagPattern = "(?:^|[ `[])--([a-z][a-z0-9-]*)"
 // CheckCommands checks every command line on any page against a program. Only names are compared.
 func CheckCommands(t *testing.T, root *cobra.Command) {
 	t.Helper()
+
 	root.InitDefaultCompletionCmd()
 	call := regexp.MustCompile(`(?:^|bin/|sudo |run: |- |[(|] ?)` + root.Name() + ` ([^|#;&)]*)`)
 	for page, text := range Pages(t) {
@@ -36,6 +37,7 @@ func Flags(text string) []string { return Find(flagPattern, text) }
 // checkCall checks the names in a command line. With current, released names that the help no longer shows are errors too.
 func checkCall(t *testing.T, page string, c *cobra.Command, args string, current bool) {
 	t.Helper()
+
 	for word := range strings.FieldsSeq(args) {
 		if !c.HasSubCommands() || word[0] < 'a' || word[0] > 'z' {
 			break
@@ -47,6 +49,7 @@ func checkCall(t *testing.T, page string, c *cobra.Command, args string, current
 		}
 		c = sub
 	}
+
 	for _, name := range Flags(args) {
 		if name != "help" && (c.Flag(name) == nil || current && c.Flag(name).Hidden) {
 			t.Errorf("%s: %s has no flag --%s", page, c.CommandPath(), name)

@@ -20,6 +20,7 @@ func calls(program, text string) (found [][]string) {
 			if word == "#" {
 				break
 			}
+
 			switch {
 			case strings.Contains("|&;<>", word):
 				inCall = false
@@ -31,6 +32,7 @@ func calls(program, text string) (found [][]string) {
 			}
 		}
 	}
+
 	return found
 }
 
@@ -38,6 +40,7 @@ func calls(program, text string) (found [][]string) {
 // command, its flags or the number of its arguments, or that has a name which the help does not show.
 func CheckExamples(t *testing.T, newRoot func() *cobra.Command) {
 	t.Helper()
+
 	var walk func(c *cobra.Command)
 	walk = func(c *cobra.Command) {
 		shown := c.HasSubCommands() || c.Hidden
@@ -59,12 +62,15 @@ func CheckExamples(t *testing.T, newRoot func() *cobra.Command) {
 			checkCall(t, "an example of "+c.CommandPath(), c.Root(), strings.Join(args, " "), true)
 			shown = shown || called.CommandPath() == c.CommandPath()
 		}
+
 		if !shown {
 			t.Errorf("%s has no example", c.CommandPath())
 		}
+
 		for _, sub := range c.Commands() {
 			walk(sub)
 		}
 	}
+
 	walk(newRoot())
 }

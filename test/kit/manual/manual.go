@@ -28,6 +28,7 @@ func Read(t *testing.T, name string) string {
 // Pages returns the text of every page by its path.
 func Pages(t *testing.T) map[string]string {
 	t.Helper()
+
 	pages := map[string]string{}
 	for _, pattern := range []string{"*.md", "docs/*.md", "docs/*/*.md", "test/*/README.md"} {
 		names, err := fs.Glob(Repository, pattern)
@@ -38,6 +39,7 @@ func Pages(t *testing.T) map[string]string {
 			pages[name] = Read(t, name)
 		}
 	}
+
 	return pages
 }
 
@@ -68,11 +70,13 @@ func Code(text string) []string {
 // Compare reports what only the page has, and what only the code has.
 func Compare(t *testing.T, page string, documented, actual []string) {
 	t.Helper()
+
 	for _, item := range documented {
 		if !slices.Contains(actual, item) {
 			t.Errorf("%s: %q does not exist", page, item)
 		}
 	}
+
 	for _, item := range actual {
 		if !slices.Contains(documented, item) {
 			t.Errorf("%s: %q is not documented", page, item)

@@ -23,6 +23,7 @@ func Inline(text string) string {
 		}
 		done = at[1]
 	}
+
 	return b.String() + escape.Replace(text[done:])
 }
 
@@ -51,15 +52,18 @@ func paragraphs(text string) string {
 			for n < len(lines) && strings.HasPrefix(lines[n], "  ") == indented {
 				n++
 			}
+
 			part := strings.Join(lines[:n], "\n")
 			if indented {
 				b.WriteString(codeBlockOf("text", part))
 			} else {
 				b.WriteString(wrap(Inline(part)) + "\n\n")
 			}
+
 			lines = lines[n:]
 		}
 	}
+
 	return b.String()
 }
 
@@ -81,5 +85,6 @@ func wrap(text string) string {
 			lines[last] += " " + word
 		}
 	}
+
 	return strings.Join(lines, "\n")
 }

@@ -24,6 +24,7 @@ type Chapter struct {
 // GenerateReference generates a program's pages of the command reference, and its part of the index.
 func GenerateReference(t *testing.T, root *cobra.Command, chapters ...Chapter) {
 	t.Helper()
+
 	source := "the help of " + root.Name()
 	missing := leaves(root)
 	var list strings.Builder
@@ -31,15 +32,18 @@ func GenerateReference(t *testing.T, root *cobra.Command, chapters ...Chapter) {
 		page := fmt.Sprintf("# Commands: %s\n\nThe [command reference](commands.md) lists all commands, "+
 			"and explains the exit codes and the shared flags.\n\n", chapter.Title)
 		fmt.Fprintf(&list, "## %s\n\n%s", chapter.Title, Heading("Command", "Purpose"))
+
 		for _, c := range chapter.commands(t, root) {
 			page += section(t, c)
 			link := fmt.Sprintf("[`%s`](%s#%s)", c.CommandPath(), chapter.File, strings.ReplaceAll(c.CommandPath(), " ", "-"))
 			list.WriteString(Row(link, Inline(c.Short)))
 			missing = slices.DeleteFunc(missing, func(other *cobra.Command) bool { return other == c })
 		}
+
 		list.WriteString("\n")
 		Generate(t, "docs/reference/"+chapter.File, source, strings.TrimSpace(page)+"\n")
 	}
+
 	for _, c := range missing {
 		t.Errorf("%s is in no chapter of the reference", c.CommandPath())
 	}
@@ -48,9 +52,11 @@ func GenerateReference(t *testing.T, root *cobra.Command, chapters ...Chapter) {
 
 func (ch Chapter) commands(t *testing.T, root *cobra.Command) (all []*cobra.Command) {
 	t.Helper()
+
 	if ch.Names == "" {
 		return leaves(root)
 	}
+
 	for name := range strings.FieldsSeq(ch.Names) {
 		c := subcommand(root, name)
 		if c == nil {
@@ -58,6 +64,7 @@ func (ch Chapter) commands(t *testing.T, root *cobra.Command) (all []*cobra.Comm
 		}
 		all = append(all, leaves(c)...)
 	}
+
 	return all
 }
 
@@ -78,15 +85,18 @@ func leaves(c *cobra.Command) (all []*cobra.Command) {
 // section describes one command.
 func section(t *testing.T, c *cobra.Command) string {
 	t.Helper()
+
 	about, permissions, _ := strings.Cut(c.Long, "\n\nRequired permissions: ")
 	if !strings.HasPrefix(about, c.Short[:min(len(c.Short), 20)]) { // as the help does
 		about = c.Short + ".\n\n" + about
 	}
+
 	own, shared := flagsOf(t, c)
 	text := "## " + c.CommandPath() + "\n\n" + codeBlockOf("text", c.UseLine()) + paragraphs(about)
 	if own != "" {
 		text += Heading("Flag", "Meaning", "Default") + own + "\n"
 	}
+
 	var facts []string
 	if len(shared) > 0 {
 		facts = append(facts, "[Shared flags](commands.md#shared-flags): "+strings.Join(shared, ", ")+".")
@@ -98,6 +108,7 @@ func section(t *testing.T, c *cobra.Command) string {
 	if len(facts) > 0 {
 		text += strings.Join(facts, "\n") + "\n\n"
 	}
+
 	return text + codeBlockOf("sh", c.Example)
 }
 
@@ -125,6 +136,7 @@ var sharedFlags = map[string]string{
 // flagsOf returns the rows of the flags that are particular to a command, and the names of the shared ones.
 func flagsOf(t *testing.T, c *cobra.Command) (rows string, shared []string) {
 	t.Helper()
+
 	add := func(f *pflag.Flag) {
 		name, isShared := sharedFlags[f.Name+": "+f.Usage]
 		switch {
@@ -137,6 +149,7 @@ func flagsOf(t *testing.T, c *cobra.Command) (rows string, shared []string) {
 			t.Errorf("%s lacks the connection flag --%s", guide, f.Name)
 		}
 	}
+
 	c.LocalFlags().VisitAll(add)
 	c.InheritedFlags().VisitAll(add)
 	var help strings.Builder
@@ -145,6 +158,7 @@ func flagsOf(t *testing.T, c *cobra.Command) (rows string, shared []string) {
 	if strings.Contains(help.String(), "\nConnection flags") { // some commands inherit them without a use for them
 		shared = append(shared, connectionFlags)
 	}
+
 	slices.Sort(shared)
 	return rows, slices.Compact(shared)
 }
@@ -171,6 +185,7 @@ func flagsInTables(text string) []string {
 // Requests returns the commands of chancery with which an officer can submit a request, such as "key generate".
 func Requests(t *testing.T) (commands []string) {
 	t.Helper()
+
 	for page, text := range Pages(t) {
 		if !strings.HasPrefix(page, strings.TrimSuffix(index, ".md")) {
 			continue
@@ -182,6 +197,7 @@ func Requests(t *testing.T) (commands []string) {
 			}
 		}
 	}
+
 	return commands
 }
 
@@ -195,13 +211,16 @@ func flagRow(f *pflag.Flag) string {
 	if name, known := valueNames[value]; known {
 		value = name
 	}
+
 	flag := "`" + strings.TrimSpace("--"+f.Name+" "+value) + "`"
 	if f.Shorthand != "" {
 		flag += ", `-" + f.Shorthand + "`"
 	}
+
 	preset := ""
 	if !slices.Contains([]string{"", "false", "0", "0s", "[]"}, f.DefValue) {
 		preset = "`" + strings.Replace(strings.Trim(f.DefValue, "[]"), "h0m0s", "h", 1) + "`" // 24h, not 24h0m0s
 	}
+
 	return Row(flag, Inline(usage), preset)
 }

@@ -52,6 +52,7 @@ func (r *Reader) Check(shown, printed string) error {
 	shown = strings.TrimSpace(shown)
 	var pattern strings.Builder
 	var examples []string
+
 	end := 0
 	for _, at := range varying.FindAllStringSubmatchIndex(shown, -1) {
 		pattern.WriteString(regexp.QuoteMeta(shown[end:at[0]]))
@@ -71,6 +72,7 @@ func (r *Reader) Check(shown, printed string) error {
 			examples = append(examples, part)
 		}
 	}
+
 	pattern.WriteString(regexp.QuoteMeta(shown[end:]))
 	found := regexp.MustCompile(`(?s)^` + pattern.String() + `$`).FindStringSubmatch(strings.TrimSpace(printed))
 	if found == nil {
@@ -79,8 +81,10 @@ func (r *Reader) Check(shown, printed string) error {
 	if r.real == nil {
 		r.real = map[string]string{}
 	}
+
 	for i, example := range examples {
 		r.real[example] = found[i+1]
 	}
+
 	return nil
 }

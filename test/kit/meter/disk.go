@@ -17,9 +17,11 @@ func Disk(dir string) int64 {
 	if unix.Stat(dir, &st) != nil {
 		return 0
 	}
+
 	text, _ := os.ReadFile(fmt.Sprintf("/sys/dev/block/%d:%d/stat", unix.Major(st.Dev), unix.Minor(st.Dev)))
 	if f := strings.Fields(string(text)); len(f) > writeSectors {
 		return number(f[writeSectors]) * sector
 	}
+
 	return 0
 }

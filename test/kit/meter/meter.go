@@ -100,6 +100,7 @@ func (l *Load) Turn(callers int, length time.Duration, do func(caller int) error
 			return nil
 		})
 	}
+
 	err := g.Wait()
 	l.took += time.Since(start)
 	l.times = append(l.times, slices.Concat(times...)...)

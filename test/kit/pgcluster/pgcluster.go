@@ -81,11 +81,14 @@ func New(t testing.TB, opts ...string) *Cluster {
 // standby has it on disk.
 func (c *Cluster) Standby(t testing.TB, synchronous bool) *Cluster {
 	t.Helper()
+
 	s := prepare(t)
 	t.Cleanup(s.remove)
+
 	s.run("pg_basebackup", "-d", "host="+c.dir+" user=postgres application_name=standby", "-D", s.data(),
 		"-R", "-X", "stream", "-c", "fast", "--no-sync")
 	s.Start()
+
 	if synchronous {
 		c.SQL("postgres", "ALTER SYSTEM SET synchronous_standby_names = 'standby'")
 		c.SQL("postgres", "SELECT pg_reload_conf()")
@@ -93,6 +96,7 @@ func (c *Cluster) Standby(t testing.TB, synchronous bool) *Cluster {
 			time.Sleep(20 * time.Millisecond)
 		}
 	}
+
 	return s
 }
 
@@ -130,8 +134,10 @@ var fresh struct {
 
 func (c *Cluster) initialize() {
 	c.t.Helper()
+
 	fresh.Lock()
 	defer fresh.Unlock()
+
 	if fresh.archive != nil {
 		unpack := exec.Command("tar", "-xf", "-", "-C", c.dir)
 		unpack.Stdin = bytes.NewReader(fresh.archive)
@@ -140,6 +146,7 @@ func (c *Cluster) initialize() {
 		}
 		return
 	}
+
 	c.run("initdb", "-D", c.data(), "-A", "trust", "-U", "postgres", "-E", "UTF8", "--locale=C", "--no-sync")
 	archive, err := exec.Command("tar", "-cf", "-", "-C", c.dir, "data").Output()
 	if err != nil {
@@ -151,16 +158,20 @@ func (c *Cluster) initialize() {
 // prepare makes the folder of a cluster.
 func prepare(t tb, opts ...string) *Cluster {
 	t.Helper()
+
 	bins, err := filepath.Glob("/usr/lib/postgresql/*/bin/postgres")
 	if err != nil || len(bins) == 0 {
 		t.Fatal("PostgreSQL is not installed: make deps-test installs it")
 	}
+
 	dir, err := os.MkdirTemp("/tmp", "chancery-pg-") // short: a socket's path has 107 characters at most
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	c := &Cluster{t: t, dir: dir, bin: filepath.Dir(bins[len(bins)-1]), opts: opts}
 	c.first = sync.OnceValue(c.migrated)
+
 	if os.Getuid() == 0 { // initdb refuses root
 		u, err := user.Lookup("postgres")
 		if err != nil {
@@ -172,6 +183,7 @@ func prepare(t tb, opts ...string) *Cluster {
 			t.Fatal(err)
 		}
 	}
+
 	return c
 }
 
@@ -200,22 +212,27 @@ func (c *Cluster) run(name string, args ...string) string {
 // Start starts the postmaster and waits until it accepts connections.
 func (c *Cluster) Start() {
 	c.t.Helper()
+
 	args := []string{"-D", c.data(), "-k", c.dir, "-c", "listen_addresses=", "-c", "max_connections=50", "-c", "shared_buffers=32MB"}
 	for _, o := range c.opts {
 		args = append(args, "-c", o)
 	}
+
 	var err error
 	if c.log, err = os.OpenFile(filepath.Join(c.dir, "log"), os.O_CREATE|os.O_WRONLY|os.O_APPEND, 0o600); err != nil {
 		c.t.Fatal(err)
 	}
+
 	c.cmd = c.command("postgres", args...)
 	c.cmd.Dir, c.cmd.Stdout, c.cmd.Stderr = c.dir, c.log, c.log
 	if err := c.cmd.Start(); err != nil {
 		c.t.Fatal(err)
 	}
+
 	ended := make(chan struct{})
 	go func(cmd *exec.Cmd) { _ = cmd.Wait(); close(ended) }(c.cmd)
 	c.ended = ended
+
 	for end := time.Now().Add(await.Patience); ; time.Sleep(50 * time.Millisecond) {
 		select {
 		case <-ended: // shared memory of killed backends is not free yet
@@ -227,6 +244,7 @@ func (c *Cluster) Start() {
 			}
 		default:
 		}
+
 		if c.command("pg_isready", "-q", "-h", c.dir).Run() == nil {
 			return
 		}
@@ -242,6 +260,7 @@ func (c *Cluster) Start() {
 // power cut would.
 func (c *Cluster) Stop(sig syscall.Signal) {
 	c.t.Helper()
+
 	pid := c.Postmaster()
 	if sig == syscall.SIGKILL {
 		_ = syscall.Kill(pid, syscall.SIGSTOP) // no new backend comes while the list is read
@@ -251,6 +270,7 @@ func (c *Cluster) Stop(sig syscall.Signal) {
 	} else if err := syscall.Kill(pid, sig); err != nil {
 		c.t.Errorf("stopping PostgreSQL: %v", err)
 	}
+
 	for { // runuser stops itself when its child is stopped
 		_ = c.cmd.Process.Signal(syscall.SIGCONT)
 		select {
@@ -260,6 +280,7 @@ func (c *Cluster) Stop(sig syscall.Signal) {
 		}
 		break
 	}
+
 	c.cmd = nil
 	c.log.Close()
 }
@@ -268,12 +289,14 @@ func (c *Cluster) Stop(sig syscall.Signal) {
 // nothing answers.
 func (c *Cluster) Freeze() (thaw func()) {
 	c.t.Helper()
+
 	pid := c.Postmaster()
 	_ = syscall.Kill(pid, syscall.SIGSTOP) // no new backend comes while the list is read
 	all := append(c.backends(pid), pid)
 	for _, p := range all {
 		_ = syscall.Kill(p, syscall.SIGSTOP)
 	}
+
 	return func() {
 		for _, p := range all {
 			_ = syscall.Kill(p, syscall.SIGCONT)
@@ -287,15 +310,18 @@ func (c *Cluster) Freeze() (thaw func()) {
 // Postmaster returns the pid of the main process.
 func (c *Cluster) Postmaster() int {
 	c.t.Helper()
+
 	b, err := os.ReadFile(filepath.Join(c.data(), "postmaster.pid"))
 	if err != nil {
 		c.t.Fatal(err)
 	}
+
 	first, _, _ := bytes.Cut(b, []byte("\n"))
 	pid, err := strconv.Atoi(string(first))
 	if err != nil {
 		c.t.Fatal(err)
 	}
+
 	return pid
 }
 
@@ -341,6 +367,7 @@ func (c *Cluster) ready() string {
 // migrated makes a database with the schema and returns its name, which is its role's, too.
 func (c *Cluster) migrated() string {
 	c.t.Helper()
+
 	url := c.Database()
 	s, err := tables.Open(context.Background(), url)
 	if err == nil {
@@ -349,6 +376,7 @@ func (c *Cluster) migrated() string {
 	if err != nil {
 		c.t.Fatal(err)
 	}
+
 	name, _, _ := strings.Cut(strings.TrimPrefix(url, "postgres://"), "@")
 	return name
 }
@@ -381,6 +409,7 @@ func databaseOf(url string) string {
 // pipe runs a program of PostgreSQL as the superuser with files of the test's own user.
 func (c *Cluster) pipe(name string, in *os.File, out string, args ...string) {
 	c.t.Helper()
+
 	cmd := c.command(name, append([]string{"-h", c.dir, "-U", "postgres"}, args...)...)
 	cmd.Dir = c.dir
 	var said strings.Builder
@@ -388,6 +417,7 @@ func (c *Cluster) pipe(name string, in *os.File, out string, args ...string) {
 	if in != nil {
 		cmd.Stdin = in
 	}
+
 	if out != "" {
 		f, err := os.Create(out)
 		if err != nil {
@@ -396,6 +426,7 @@ func (c *Cluster) pipe(name string, in *os.File, out string, args ...string) {
 		defer f.Close()
 		cmd.Stdout = f
 	}
+
 	if err := cmd.Run(); err != nil {
 		c.t.Fatalf("%s: %v\n%s", name, err, said.String())
 	}

@@ -33,6 +33,7 @@ func Addr(t testing.TB) string {
 // Range returns the first of n consecutive ports that belong to the test until it ends.
 func Range(t testing.TB, n int) (port int) {
 	t.Helper()
+
 	await.Until(t, "a port is free", func() bool {
 		port = first + rand.IntN(end-first-n)
 		for i := range n {
@@ -42,6 +43,7 @@ func Range(t testing.TB, n int) (port int) {
 		}
 		return true
 	})
+
 	return port
 }
 

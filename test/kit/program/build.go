@@ -94,14 +94,17 @@ func build(name string, env []string, args ...string) error {
 	if err := os.MkdirAll(filepath.Dir(path(name)), 0o755); err != nil {
 		return err
 	}
+
 	lock, err := os.Create(path(name) + ".lock")
 	if err != nil {
 		return err
 	}
 	defer lock.Close()
+
 	if err := unix.Flock(int(lock.Fd()), unix.LOCK_EX); err != nil {
 		return fmt.Errorf("locking %s: %w", lock.Name(), err)
 	}
+
 	if !slices.ContainsFunc(args, func(arg string) bool { return strings.HasPrefix(arg, "-ldflags=") }) {
 		args = slices.Insert(slices.Clone(args), len(args)-1, "-ldflags=-w")
 	}
@@ -112,5 +115,6 @@ func build(name string, env []string, args ...string) error {
 	if out, err := cmd.CombinedOutput(); err != nil {
 		return fmt.Errorf("building %s: %w\n%s", name, err, out)
 	}
+
 	return nil
 }

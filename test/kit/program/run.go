@@ -33,17 +33,21 @@ func NeedNamespaces(t testing.TB, options ...string) {
 // Run runs a program to its end and returns what it printed and its exit code.
 func Run(t testing.TB, env []string, name string, args ...string) (out string, code int) {
 	t.Helper()
+
 	if name != path("chancery-verify") {
 		tier.Real(t)
 	}
+
 	ctx, cancel := context.WithDeadline(context.Background(), await.Deadline(t))
 	defer cancel()
+
 	cmd := exec.CommandContext(ctx, name, args...)
 	cmd.Env = append(os.Environ(), env...)
 	b, err := cmd.CombinedOutput()
 	if cmd.ProcessState == nil {
 		t.Fatalf("%s: %v", name, err)
 	}
+
 	return string(b), cmd.ProcessState.ExitCode()
 }
 

@@ -20,6 +20,7 @@ var template = sync.OnceValues(func() ([]byte, error) {
 		return nil, err
 	}
 	defer os.RemoveAll(dir)
+
 	file := filepath.Join(dir, "x.db")
 	s, err := tables.Open(context.Background(), "sqlite:"+file)
 	if err == nil {
@@ -28,6 +29,7 @@ var template = sync.OnceValues(func() ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	return os.ReadFile(file)
 })
 

@@ -39,18 +39,22 @@ type Responder struct {
 
 func NewResponder(t testing.TB, port int) *Responder {
 	t.Helper()
+
 	r := &Responder{keys: map[string]string{}}
 	l, err := net.Listen("tcp", fmt.Sprintf("127.0.0.1:%d", port))
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	srv := &http.Server{Handler: http.HandlerFunc(func(w http.ResponseWriter, req *http.Request) {
 		r.mu.RLock()
 		defer r.mu.RUnlock()
 		fmt.Fprint(w, r.keys[req.URL.Path])
 	})}
+
 	go func() { _ = srv.Serve(l) }()
 	t.Cleanup(func() { srv.Close() })
+
 	return r
 }
 
@@ -73,23 +77,28 @@ func (r *Responder) Certificate(c *acme.Client, name string, request *x509.Certi
 func (r *Responder) Chain(c *acme.Client, name string, request *x509.CertificateRequest) ([][]byte, error) {
 	ctx, cancel := context.WithTimeout(context.Background(), await.Patience)
 	defer cancel()
+
 	o, err := c.AuthorizeOrder(ctx, acme.DomainIDs(name))
 	if err != nil {
 		return nil, err
 	}
+
 	for _, u := range o.AuthzURLs {
 		a, err := c.GetAuthorization(ctx, u)
 		if err != nil {
 			return nil, err
 		}
+
 		for _, ch := range a.Challenges {
 			if ch.Type != "http-01" {
 				continue
 			}
+
 			text, err := c.HTTP01ChallengeResponse(ch.Token)
 			if err != nil {
 				return nil, err
 			}
+
 			r.mu.Lock()
 			r.keys[c.HTTP01ChallengePath(ch.Token)] = text
 			r.mu.Unlock()
@@ -97,10 +106,12 @@ func (r *Responder) Chain(c *acme.Client, name string, request *x509.Certificate
 				return nil, err
 			}
 		}
+
 		if _, err := c.WaitAuthorization(ctx, u); err != nil {
 			return nil, err
 		}
 	}
+
 	k, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {
 		return nil, err
@@ -109,6 +120,7 @@ func (r *Responder) Chain(c *acme.Client, name string, request *x509.Certificate
 	if err != nil {
 		return nil, err
 	}
+
 	chain, _, err := c.CreateOrderCert(ctx, o.FinalizeURL, csr, true)
 	return chain, err
 }

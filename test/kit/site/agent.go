@@ -40,10 +40,12 @@ func NewPKCS11Page(s *Site) *PKCS11Page {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { os.RemoveAll(dir) })
+
 	page, err := os.ReadFile(repo.Path("docs/signing/pkcs11.md"))
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	for pattern, from := range map[string]string{
 		"/usr/lib/*/pkcs11/p11-kit-client.so": "p11-kit-modules", "/usr/lib/*/engines-3/pkcs11.so": "libengine-pkcs11-openssl",
 		"/usr/bin/pkcs11-tool": "opensc",
@@ -53,26 +55,31 @@ func NewPKCS11Page(s *Site) *PKCS11Page {
 			t.Fatalf("there is no %s; apt-get install %s", pattern, from)
 		}
 	}
+
 	modules, err := filepath.Glob("/usr/lib/*/pkcs11/p11-kit-client.so")
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	me := strconv.Itoa(os.Getuid())
 	p := &PKCS11Page{Site: s, Dir: dir, Worker: "www-data", Text: string(page), Used: map[string]bool{}}
 	if me != "0" {
 		p.Worker = me
 	}
+
 	p.Env = []string{
 		"PATH=" + filepath.Dir(program.Chancery) + ":/usr/sbin:" + os.Getenv("PATH"),
 		"P11_KIT_SERVER_ADDRESS=unix:path=" + dir + "/agent.sock",
 		"PKCS11_MODULE_PATH=" + modules[0],
 		"CHANCERY_CONFIG_DIR=" + t.TempDir(),
 	}
+
 	p.replace = strings.NewReplacer("/run/chancery", dir, "/etc/chancery/root.pem", filepath.Join(s.Dir, "root.pem"), "/etc/chancery", dir,
 		"/etc/nginx", dir, "https://ca.example.internal", s.URL(""),
 		"/usr/lib/x86_64-linux-gnu/pkcs11/p11-kit-client.so", modules[0], "--group www-data",
 		"--group "+map[bool]string{true: "www-data", false: strconv.Itoa(os.Getgid())}[me == "0"],
 		"www-data=", p.Worker+"=", "build=", me+"=")
+
 	return p
 }
 
@@ -107,12 +114,14 @@ func (p *PKCS11Page) Do(text string) string {
 // Serve runs a program until the test, or the returned function, ends it.
 func (p *PKCS11Page) Serve(text, ready string) (log *program.Output, end func()) {
 	p.T.Helper()
+
 	cmd := p.Shell("exec " + text)
 	log = &program.Output{}
 	cmd.Stdout, cmd.Stderr = log.File(), log.File()
 	if err := cmd.Start(); err != nil {
 		p.T.Fatal(err)
 	}
+
 	ended := make(chan struct{})
 	go func() { _ = cmd.Wait(); close(ended) }()
 	end = func() {
@@ -120,15 +129,18 @@ func (p *PKCS11Page) Serve(text, ready string) (log *program.Output, end func())
 		<-ended
 	}
 	p.T.Cleanup(end)
+
 	await.Until(p.T, "the program is ready", func() bool {
 		select {
 		case <-ended:
 			p.T.Fatalf("%s has ended\n%s", text, log)
 		default:
 		}
+
 		if ready == "" {
 			return true
 		}
+
 		if network, addr, ok := strings.Cut(ready, "="); ok {
 			conn, err := net.Dial(network, addr)
 			if err == nil {
@@ -136,8 +148,10 @@ func (p *PKCS11Page) Serve(text, ready string) (log *program.Output, end func())
 			}
 			return err == nil
 		}
+
 		return strings.Contains(log.String(), ready)
 	})
+
 	return log, end
 }
 
@@ -156,17 +170,21 @@ func (p *PKCS11Page) Offload(t testing.TB, name string, workers int, setup, serv
 	for _, kind := range []string{"client_body", "proxy", "fastcgi", "uwsgi", "scgi"} {
 		config += kind + "_temp_path temp;\n"
 	}
+
 	config += "access_log off; ssl_protocols TLSv1.3; server { listen unix:" + socket + " ssl;\n" + server + "return 200 ok; } }\n"
 	if os.Getuid() == 0 {
 		config = "user " + p.Worker + ";\n" + config
 	}
+
 	for file, text := range map[string]string{name + ".conf": config, "openssl.cnf": p.Block("engine")} {
 		if err := os.WriteFile(filepath.Join(p.Dir, file), []byte(text), 0o644); err != nil {
 			t.Fatal(err)
 		}
 	}
+
 	box := loopback.Start(t, loopback.Script{Dir: p.Dir, Env: p.Env,
 		Text: setup + "\nOPENSSL_CONF=$PWD/openssl.cnf exec nginx -c " + name + ".conf -p $PWD"})
+
 	// The handshake's signature is verified all the same. Checking the chain too would only add the same cost to all setups.
 	client := &tls.Config{InsecureSkipVerify: true, CurvePreferences: []tls.CurveID{tls.X25519}}
 	handshake = func() error {
@@ -179,6 +197,7 @@ func (p *PKCS11Page) Offload(t testing.TB, name string, workers int, setup, serv
 		_, err = io.Copy(io.Discard, conn)
 		return err
 	}
+
 	box.Until("nginx listens", func() bool {
 		conn, err := net.Dial("unix", socket)
 		return err == nil && conn.Close() == nil

@@ -50,19 +50,23 @@ func (s *Site) API(c *http.Client, token, method, path string, body any, into an
 		}
 		r = bytes.NewReader(b)
 	}
+
 	req, err := http.NewRequest(method, s.URL(path), r)
 	if err != nil {
 		return 0, err
 	}
+
 	req.Header.Set("Authorization", "Bearer "+token)
 	if body != nil {
 		req.Header.Set("Content-Type", "application/json")
 	}
+
 	resp, err := c.Do(req)
 	if err != nil {
 		return 0, err
 	}
 	defer resp.Body.Close()
+
 	b, err := io.ReadAll(resp.Body)
 	if err != nil {
 		return resp.StatusCode, err
@@ -73,6 +77,7 @@ func (s *Site) API(c *http.Client, token, method, path string, body any, into an
 	if resp.StatusCode/100 != 2 {
 		return resp.StatusCode, fmt.Errorf("%s %s: %d %s", method, path, resp.StatusCode, b)
 	}
+
 	return resp.StatusCode, nil
 }
 
@@ -106,15 +111,18 @@ func (s *Site) Issue(c *http.Client, token, name string) (Issued, error) {
 // Published returns what the plain HTTP listener serves.
 func (s *Site) Published(path string) []byte {
 	s.T.Helper()
+
 	resp, err := await.Client.Get("http://" + s.HTTP + path)
 	if err != nil {
 		s.T.Fatal(err)
 	}
 	defer resp.Body.Close()
+
 	b, err := io.ReadAll(resp.Body)
 	if err != nil || resp.StatusCode != 200 {
 		s.T.Fatalf("%s: %d %v %s", path, resp.StatusCode, err, b)
 	}
+
 	return b
 }
 
@@ -130,29 +138,35 @@ func Revokes(l *x509.RevocationList, serial string) bool {
 
 func Certificate(t testing.TB, path string) *x509.Certificate {
 	t.Helper()
+
 	b, err := os.ReadFile(path)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	block, _ := pem.Decode(b)
 	if block == nil {
 		t.Fatalf("%s holds no PEM", path)
 	}
+
 	c, err := x509.ParseCertificate(block.Bytes)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	return c
 }
 
 // CRL fetches the CRL of an issuer over plain HTTP and has openssl verify it.
 func (s *Site) CRL(issuer string) *x509.RevocationList {
 	s.T.Helper()
+
 	resp, err := await.Client.Get("http://" + s.HTTP + "/crl/" + issuer + ".crl")
 	if err != nil {
 		s.T.Fatal(err)
 	}
 	defer resp.Body.Close()
+
 	der, err := io.ReadAll(resp.Body)
 	if err != nil || resp.StatusCode != http.StatusOK || resp.Header.Get("Content-Type") != "application/pkix-crl" {
 		s.T.Fatalf("CRL of %s: %s, %v", issuer, resp.Status, err)
@@ -161,6 +175,7 @@ func (s *Site) CRL(issuer string) *x509.RevocationList {
 	if err != nil {
 		s.T.Fatal(err)
 	}
+
 	return l
 }
 
@@ -183,14 +198,17 @@ func (s *Site) AwaitRevoked(serials ...string) {
 // Get returns the status and the text of a page.
 func (s *Site) Get(c *http.Client, path string) (int, string) {
 	s.T.Helper()
+
 	resp, err := c.Get(s.URL(path))
 	if err != nil {
 		s.T.Fatal(err)
 	}
 	defer resp.Body.Close()
+
 	b, err := io.ReadAll(resp.Body)
 	if err != nil {
 		s.T.Fatal(err)
 	}
+
 	return resp.StatusCode, string(b)
 }

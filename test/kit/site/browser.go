@@ -34,15 +34,19 @@ type Browser struct {
 // NewBrowser opens a tab with cookies and passkeys of its own.
 func NewBrowser(t testing.TB) *Browser {
 	t.Helper()
+
 	ctx, stop := chromedp.NewContext(browse.Chromium(t), chromedp.WithNewBrowserContext())
 	t.Cleanup(stop)
+
 	b := &Browser{T: t, Ctx: ctx}
 	if err := chromedp.Do(ctx, browse.Start()); err != nil {
 		t.Fatal(err)
 	}
+
 	err := chromedp.Listen(ctx, func(ev any) {
 		b.mu.Lock()
 		defer b.mu.Unlock()
+
 		switch e := ev.(type) {
 		case *cdplog.EventEntryAdded:
 			if e.Entry.Level == "error" || e.Entry.Level == "warning" {
@@ -55,12 +59,14 @@ func NewBrowser(t testing.TB) *Browser {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	if _, err := chromedp.Call(ctx, cdplog.Enable, cdp.Empty{}); err != nil {
 		t.Fatal(err)
 	}
 	if _, err := chromedp.Call(ctx, runtime.Enable, cdp.Empty{}); err != nil {
 		t.Fatal(err)
 	}
+
 	return b
 }
 
@@ -142,11 +148,13 @@ func (b *Browser) PlugIn(n int) {
 			k.id = ""
 		}
 	}
+
 	k := b.authenticators[n]
 	k.id = must1(chromedp.Call(b.Ctx, webauthn.AddVirtualAuthenticator,
 		webauthn.AddVirtualAuthenticatorParams{Options: &webauthn.VirtualAuthenticatorOptions{
 			Protocol: webauthn.AuthenticatorProtocolCtap2, Transport: k.transport, HasResidentKey: true, HasUserVerification: true,
 			IsUserVerified: true, AutomaticPresenceSimulation: true}})).AuthenticatorID
+
 	// The library's own parameters always carry members of an extension that these authenticators refuse.
 	add := cdp.Command[map[string]any, cdp.Empty]{Method: webauthn.AddCredential.Method}
 	for _, c := range k.passkeys {
@@ -211,6 +219,7 @@ func (b *Browser) DownloadTo(dir string) {
 // SignedInCookie lets someone in by a browser, and returns what the browser has then.
 func (s *Site) SignedInCookie() string {
 	s.T.Helper()
+
 	b := NewBrowser(s.T)
 	b.Authenticator(webauthn.AuthenticatorTransportInternal)
 	b.Admitted(CommandLine{T: s.T, S: s}, LinkIn(s.T, s.Banner))
@@ -219,9 +228,11 @@ func (s *Site) SignedInCookie() string {
 	if err != nil {
 		s.T.Fatal(err)
 	}
+
 	var cookies []string // the session's is one of several
 	for _, c := range got.Cookies {
 		cookies = append(cookies, c.Name+"="+c.Value)
 	}
+
 	return strings.Join(cookies, "; ")
 }

@@ -49,16 +49,19 @@ func (c CommandLine) Officer(name string) []string {
 // Approve has both officers sign the proposal that a command makes, does meanwhile, and expects it carried out.
 func (c CommandLine) Approve(meanwhile func(), args ...string) (result string) {
 	c.T.Helper()
+
 	var asked struct{ ID string }
 	if err := json.Unmarshal([]byte(LastObject(c.Run(5, append(args, "--json")...))), &asked); err != nil || asked.ID == "" {
 		c.T.Fatalf("%s: no proposal: %v", strings.Join(args, " "), err)
 	}
+
 	for _, name := range []string{"officer-1", "officer-2"} {
 		c.Run(0, append([]string{"approve", "sign", asked.ID}, c.Officer(name)...)...)
 	}
 	if meanwhile != nil {
 		meanwhile()
 	}
+
 	var shown struct {
 		State, Reason string
 		Result        json.RawMessage
@@ -70,9 +73,11 @@ func (c CommandLine) Approve(meanwhile func(), args ...string) (result string) {
 		}
 		return shown.State == "done" || shown.State == "failed"
 	})
+
 	if shown.State != "done" {
 		c.T.Fatalf("%s: %s: %s", strings.Join(args, " "), shown.State, shown.Reason)
 	}
+
 	return string(shown.Result)
 }
 
@@ -131,9 +136,11 @@ func (s *Site) Decided(args ...string) (result map[string]any) {
 
 func (s *Site) Approve(id string) map[string]any {
 	s.T.Helper()
+
 	for _, officer := range []string{"officer-1", "officer-2"} {
 		s.Command(0, "approve", "sign", id, "--officer", officer, "--key", filepath.Join(s.Dir, "officers", officer+".pem"))
 	}
+
 	var shown struct {
 		State, Reason string
 		Result        map[string]any
@@ -145,8 +152,10 @@ func (s *Site) Approve(id string) map[string]any {
 		}
 		return shown.State == "done" || shown.State == "failed"
 	})
+
 	if shown.State != "done" {
 		s.T.Fatalf("proposal %s: %+v", id, shown)
 	}
+
 	return shown.Result
 }

@@ -53,10 +53,12 @@ func (d Device) Member(name string) string {
 	if len(d.Env) > 0 {
 		b.WriteString("      env:\n")
 	}
+
 	for _, kv := range d.Env {
 		k, v, _ := strings.Cut(kv, "=")
 		fmt.Fprintf(&b, "        %s: %q\n", k, v)
 	}
+
 	return b.String()
 }
 
@@ -65,10 +67,12 @@ const SoftHSMModule = "/usr/lib/softhsm/libsofthsm2.so"
 // NewBackupToken makes a SoftHSM token outside any site and returns its lines of a configuration.
 func NewBackupToken(t testing.TB, name string) (yaml string) {
 	t.Helper()
+
 	dir := t.TempDir()
 	if err := os.Mkdir(filepath.Join(dir, "tokens"), 0o700); err != nil {
 		t.Fatal(err)
 	}
+
 	for file, text := range map[string]string{
 		"softhsm2.conf": "directories.tokendir = " + filepath.Join(dir, "tokens") + "\nobjectstore.backend = file\nlog.level = ERROR\n",
 		"pin":           "user-4711\n", "so-pin": "so-4711\n",
@@ -77,11 +81,13 @@ func NewBackupToken(t testing.TB, name string) (yaml string) {
 			t.Fatal(err)
 		}
 	}
+
 	cmd := exec.Command("softhsm2-util", "--init-token", "--free", "--label", name, "--pin", "user-4711", "--so-pin", "so-4711")
 	cmd.Env = append(os.Environ(), "SOFTHSM2_CONF="+filepath.Join(dir, "softhsm2.conf"))
 	if out, err := cmd.CombinedOutput(); err != nil {
 		t.Fatalf("softhsm2-util: %v\n%s", err, out)
 	}
+
 	return fmt.Sprintf(
 		"    - name: %s\n      module: %s\n      token: %s\n      pin: file:%s/pin\n      so_pin: file:%s/so-pin\n"+
 			"      env: {SOFTHSM2_CONF: %s/softhsm2.conf}\n", name, SoftHSMModule, name, dir, dir, dir)
@@ -277,6 +283,7 @@ type Counted struct {
 // NewCounted makes one with that text in its configuration besides.
 func NewCounted(t testing.TB, more string, perMember func(member string) string) *Counted {
 	t.Helper()
+
 	c := &Counted{Site: New(t), members: []string{"alpha", "beta"}, Controls: map[string]*hsmfault.Control{}}
 	module, dir := hsmfault.Build(t), t.TempDir()
 	text := more + "hsm:\n  members:\n"
@@ -292,6 +299,7 @@ func NewCounted(t testing.TB, more string, perMember func(member string) string)
 			text += "        " + k + ": " + v + "\n"
 		}
 	}
+
 	c.Overlay(text)
 	return c
 }

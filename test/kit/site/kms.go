@@ -96,6 +96,7 @@ func (c KMSClient) Send(operation string, in members) (out KMSAnswer, err error)
 	if err != nil {
 		return out, err
 	}
+
 	if strings.Contains(operation, "/") {
 		r.URL.Path, r.URL.RawQuery, _ = strings.Cut("/v1/"+operation, "?")
 		r.Header.Set("X-Vault-Token", c.Token)
@@ -109,16 +110,19 @@ func (c KMSClient) Send(operation string, in members) (out KMSAnswer, err error)
 			return out, err
 		}
 	}
+
 	resp, err := c.HTTP.Do(r)
 	if err != nil {
 		return out, err
 	}
 	defer resp.Body.Close()
+
 	body, err = io.ReadAll(resp.Body)
 	out.status, out.Raw = resp.StatusCode, string(body)
 	if err = cmp.Or(err, json.Unmarshal(body, &out)); out.status/100 != 2 {
 		err = fmt.Errorf("%s: %d %s", operation, out.status, body)
 	}
+
 	return out, err
 }
 

@@ -50,15 +50,18 @@ func MustUint(t testing.TB, text string) (n uint64) {
 // SignedHead returns the newest checkpoint as the server publishes it.
 func (s *Site) SignedHead() string {
 	s.T.Helper()
+
 	r, err := s.Client().Get(s.URL("/ledger/checkpoint"))
 	if err != nil {
 		s.T.Fatal(err)
 	}
 	defer r.Body.Close()
+
 	b, err := io.ReadAll(r.Body)
 	if err != nil || r.StatusCode != http.StatusOK {
 		s.T.Fatalf("%d, %v", r.StatusCode, err)
 	}
+
 	return string(b)
 }
 
@@ -66,6 +69,7 @@ func (s *Site) SignedHead() string {
 // the report of the first.
 func (s *Site) AuditVerify() verify.Report {
 	s.T.Helper()
+
 	out, code := program.Run(s.T, nil, program.Chancery, "audit", "verify", "--json", "--dir", s.Dir, "--config", s.OverlayFile)
 	var rep verify.Report
 	if code != 0 {
@@ -74,6 +78,7 @@ func (s *Site) AuditVerify() verify.Report {
 	if err := json.Unmarshal([]byte(out), &rep); err != nil {
 		s.T.Fatalf("audit verify: %v\n%s", err, out)
 	}
+
 	s.ExportVerify()
 	return rep
 }

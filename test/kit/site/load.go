@@ -33,9 +33,11 @@ type Load struct {
 
 func (s *Site) Load(clients int) *Load {
 	s.T.Helper()
+
 	ctx, stop := context.WithCancel(context.Background())
 	l := &Load{s: s, stop: stop, served: make([]atomic.Int64, clients), started: make(chan struct{})}
 	s.T.Cleanup(l.End) // after a failure it would starve all later tests
+
 	client, token := s.Client(), s.Token()
 	for i := range clients {
 		l.wg.Go(func() {
@@ -49,12 +51,14 @@ func (s *Site) Load(clients int) *Load {
 				if l.served[i].Add(1); n%5 != 0 {
 					continue
 				}
+
 				_, err = s.API(client, token, "POST", "/api/v1/certificates/"+c.Serial+"/revoke",
 					map[string]string{"reason": "superseded"}, nil)
 				l.note(&l.Revoked, c.Serial, err)
 			}
 		})
 	}
+
 	return l
 }
 
@@ -74,16 +78,19 @@ func (l *Load) note(list *[]string, serial string, err error) {
 // Begun waits for the first acknowledged certificate.
 func (l *Load) Begun() {
 	l.s.T.Helper()
+
 	await.Until(l.s.T, "a certificate is issued", func() bool {
 		select {
 		case <-l.started:
 			return true
 		default:
 		}
+
 		// On a loaded machine, hundreds of clients do not all finish their first handshake in time. They try again.
 		if errs := slices.DeleteFunc(l.Failed(), func(err error) bool { return errors.As(err, new(*url.Error)) }); len(errs) >= 100 {
 			l.s.T.Fatalf("each request fails: %v", errs[0])
 		}
+
 		return false
 	})
 }
@@ -125,6 +132,7 @@ func Concurrently(callers, n int, call func() error) ([]time.Duration, error) {
 			return nil
 		})
 	}
+
 	err := g.Wait()
 	slices.Sort(times)
 	return times, err

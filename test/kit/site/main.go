@@ -18,12 +18,14 @@ import (
 func Main(m *testing.M) {
 	loopback.RunIfFirstProcess()
 	flag.Parse()
+
 	if tier.Includes(tier.Journeys) {
 		if err := program.BuildChancery(); err != nil {
 			fmt.Println(err)
 			os.Exit(1)
 		}
 	}
+
 	m.Run()
 	browse.Close()
 	os.RemoveAll(template.dir)

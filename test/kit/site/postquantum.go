@@ -33,6 +33,7 @@ func (s *Site) GainMLDSA() {
 // RunCeremony runs a file, with both officers approving each step that is left, and returns what they were shown.
 func (s *Site) RunCeremony(file string) (shown string) {
 	s.T.Helper()
+
 	for {
 		out, code := s.Try("ceremony", "run", file, "--no-wait")
 		id := regexp.MustCompile(`(?m)^(\S+) waits for `).FindStringSubmatch(out)
@@ -42,6 +43,7 @@ func (s *Site) RunCeremony(file string) (shown string) {
 		if id == nil {
 			s.T.Fatalf("ceremony run: exit code %d\n%s", code, out)
 		}
+
 		shown += s.Command(0, "approve", "show", id[1])
 		s.Approve(id[1])
 	}

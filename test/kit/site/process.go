@@ -21,15 +21,18 @@ import (
 // Launch starts the server without waiting for it to be ready.
 func (s *Site) Launch() (ready <-chan struct{}) {
 	s.T.Helper()
+
 	if s.likeTemplate() {
 		s.copyTemplate()
 	}
+
 	s.Cmd = exec.Command(cmp.Or(s.Program, program.Chancery),
 		append([]string{"dev", "--dir", s.Dir, "--https", s.HTTPS, "--http", s.HTTP, "--log", "info"}, s.Args...)...)
 	out, err := s.Cmd.StdoutPipe()
 	if err != nil {
 		s.T.Fatal(err)
 	}
+
 	if s.Log == nil {
 		s.Log = &program.Output{}
 	}
@@ -39,8 +42,10 @@ func (s *Site) Launch() (ready <-chan struct{}) {
 		s.Cmd = nil // there is nothing to stop
 		s.T.Fatal(err)
 	}
+
 	is := make(chan struct{})
 	s.Exited = make(chan error, 1)
+
 	go func(cmd *exec.Cmd, exited chan<- error) {
 		sc := bufio.NewScanner(out)
 		var text strings.Builder
@@ -51,14 +56,17 @@ func (s *Site) Launch() (ready <-chan struct{}) {
 				close(is)
 			}
 		}
+
 		exited <- cmd.Wait()
 	}(s.Cmd, s.Exited)
+
 	return is
 }
 
 // Start starts the server and waits until it is ready.
 func (s *Site) Start() {
 	s.T.Helper()
+
 	ready := s.Launch()
 	await.Until(s.T, "the server is ready", func() bool {
 		select {
@@ -128,20 +136,24 @@ func (s *Site) Memory(b testing.TB, figure string) int {
 // (proc(5)).
 func (s *Site) Workers() (pids []int) {
 	s.T.Helper()
+
 	tasks, err := filepath.Glob(fmt.Sprintf("/proc/%d/task/*/children", s.Cmd.Process.Pid))
 	if err != nil {
 		s.T.Fatal(err)
 	}
+
 	all := ""
 	for _, task := range tasks {
 		if c, err := os.ReadFile(task); err == nil {
 			all += " " + string(c)
 		}
 	}
+
 	for _, f := range strings.Fields(all) {
 		if pid, err := strconv.Atoi(f); err == nil {
 			pids = append(pids, pid)
 		}
 	}
+
 	return pids
 }

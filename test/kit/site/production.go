@@ -71,6 +71,7 @@ func (p *Production) Init(more ...string) string {
 // gives it the shape of a site.
 func (p *Production) Serve() *Site {
 	p.T.Helper()
+
 	s := &Site{T: p.T, Dir: p.Dir, HTTPS: p.HTTPS, HTTP: p.HTTP, Challenge: p.Challenge, Log: &program.Output{}}
 	socket := filepath.Join(p.T.TempDir(), "notify")
 	l, err := net.ListenUnixgram("unixgram", &net.UnixAddr{Name: socket, Net: "unixgram"})
@@ -78,17 +79,20 @@ func (p *Production) Serve() *Site {
 		p.T.Fatal(err)
 	}
 	defer l.Close()
+
 	s.Cmd = exec.Command(p.Bin, "serve", "--config", p.Config)
 	s.Cmd.Env = slices.Concat(os.Environ(), p.Env, []string{"NOTIFY_SOCKET=" + socket})
 	s.Cmd.Stderr = s.Log.File()
 	if err := s.Cmd.Start(); err != nil {
 		p.T.Fatal(err)
 	}
+
 	s.Exited = make(chan error, 1)
 	go func(cmd *exec.Cmd, exited chan error) {
 		exited <- cmd.Wait()
 		l.Close() // a server that refuses to start never says that it is ready
 	}(s.Cmd, s.Exited)
+
 	p.T.Cleanup(func() {
 		if s.Cmd != nil {
 			s.Stop()
@@ -97,11 +101,13 @@ func (p *Production) Serve() *Site {
 			p.T.Logf("server log:\n%s", program.Tail(s.Log.String(), 6000))
 		}
 	})
+
 	_ = l.SetReadDeadline(await.Deadline(p.T))
 	buf := make([]byte, 64)
 	n, err := l.Read(buf)
 	if err != nil || !strings.HasPrefix(string(buf[:n]), "READY=1\n") {
 		p.T.Fatalf("the server did not say that it is ready: %v\n%s", err, s.Log)
 	}
+
 	return s
 }

@@ -53,6 +53,7 @@ func New(t testing.TB) *Site {
 func NewOn(t testing.TB, database string) *Site {
 	t.Helper()
 	tier.Real(t)
+
 	s := &Site{T: t, Dir: filepath.Join(t.TempDir(), "data"), HTTPS: ports.Addr(t), HTTP: ports.Addr(t)}
 	s.Challenge = ports.Free(t)
 	overlay := filepath.Join(t.TempDir(), "overlay.yaml")
@@ -62,14 +63,17 @@ func NewOn(t testing.TB, database string) *Site {
 		s.DatabaseURL = database
 		text += "database: " + database + "\n"
 	}
+
 	if err := os.WriteFile(overlay, []byte(text), 0o600); err != nil {
 		t.Fatal(err)
 	}
+
 	s.Args, s.OverlayFile = []string{"--config", overlay}, overlay
 	t.Cleanup(func() {
 		if s.Cmd != nil {
 			s.Stop()
 		}
+
 		if s.Log != nil && !s.Alarms {
 			for _, alarm := range regexp.MustCompile(`"ALARM: (P\d|surplus|sweep): .*`).FindAllString(s.Log.String(), -1) {
 				if s.MayAlarm == "" || !strings.Contains(alarm, s.MayAlarm) {
@@ -78,10 +82,12 @@ func NewOn(t testing.TB, database string) *Site {
 				}
 			}
 		}
+
 		if t.Failed() && s.Log != nil {
 			t.Logf("server log:\n%s", program.Tail(s.Log.String(), 6000))
 		}
 	})
+
 	return s
 }
 
@@ -128,18 +134,21 @@ func CopyDatabase(t testing.TB, from, to string) {
 // a configuration and journals of its own.
 func (s *Site) AnotherNode(name string) *Site {
 	s.T.Helper()
+
 	n := NewOn(s.T, s.DatabaseURL)
 	config := s.Read("chancery.yaml")
 	for _, r := range [][2]string{{"node_id: dev", "node_id: " + name}, {s.HTTPS, n.HTTPS}, {s.HTTP, n.HTTP},
 		{port(s.HTTPS), port(n.HTTPS)}, {port(s.HTTP), port(n.HTTP)}, {filepath.Join(s.Dir, "journal"), filepath.Join(n.Dir, "journal")}} {
 		config = strings.ReplaceAll(config, r[0], r[1])
 	}
+
 	write(s.T, n.Dir, "chancery.yaml", []byte(config))
 	write(s.T, n.Dir, "admin.token", []byte(s.Read("admin.token")))
 	if err := errors.Join(os.Symlink(filepath.Join(s.Dir, "officers"), filepath.Join(n.Dir, "officers")),
 		os.Chmod(filepath.Join(n.Dir, "admin.token"), 0o600)); err != nil {
 		s.T.Fatal(err)
 	}
+
 	return n
 }
 

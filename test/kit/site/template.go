@@ -36,19 +36,23 @@ func (s *Site) likeTemplate() bool {
 	if !slices.Equal(s.Args, []string{"--config", s.OverlayFile}) {
 		return false
 	}
+
 	for _, setting := range topLevelSetting.FindAllStringSubmatch(s.ReadFile(s.OverlayFile), -1) {
 		if !slices.Contains(afterGenesis, setting[1]) {
 			return false
 		}
 	}
+
 	return true
 }
 
 // copyTemplate fills the site's folder. A test gets one copy only: its other sites must be other CAs.
 func (s *Site) copyTemplate() {
 	s.T.Helper()
+
 	template.Lock()
 	defer template.Unlock()
+
 	test, _, _ := strings.Cut(s.T.Name(), "/")
 	if template.takers[test] {
 		return
@@ -56,6 +60,7 @@ func (s *Site) copyTemplate() {
 	if template.dir == "" {
 		makeTemplate(s.T)
 	}
+
 	template.takers[test] = true
 	program.Must(s.T, nil, "cp", "-a", template.dir, s.Dir)
 	ReplacePath(s.T, s.Dir, template.origin, s.Dir)

@@ -30,21 +30,26 @@ func NewWebhook(t testing.TB) *Webhook {
 			w.WriteHeader(http.StatusServiceUnavailable)
 			return
 		}
+
 		body, err := io.ReadAll(r.Body)
 		if err != nil {
 			t.Error(err)
 		}
+
 		mac := hmac.New(sha256.New, h.Key)
 		mac.Write([]byte(r.Header.Get("webhook-id") + "." + r.Header.Get("webhook-timestamp") + "." + string(body)))
 		if want := "v1," + base64.StdEncoding.EncodeToString(mac.Sum(nil)); r.Header.Get("webhook-signature") != want {
 			t.Errorf("signature %q, want %q", r.Header.Get("webhook-signature"), want)
 		}
+
 		var n notices.Notice
 		if err := json.Unmarshal(body, &n); err != nil {
 			t.Errorf("%v in %s", err, body)
 		}
 		h.Got <- n
 	}))
+
 	t.Cleanup(h.Close)
+
 	return h
 }

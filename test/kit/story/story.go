@@ -21,6 +21,7 @@ func Of(t *testing.T) *T { return &T{TB: t, whole: t} }
 // -run leaves out runs all the same, as later ones need it.
 func (t *T) Step(name string, step func()) {
 	t.whole.Helper()
+
 	var began, finished bool
 	passed := t.whole.Run(name, func(sub *testing.T) {
 		t.TB = sub
@@ -29,6 +30,7 @@ func (t *T) Step(name string, step func()) {
 		step()
 		finished = true
 	})
+
 	switch {
 	case !began:
 		step()

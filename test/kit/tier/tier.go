@@ -43,12 +43,14 @@ func Includes(tier Name) bool {
 	if testing.Short() {
 		last = Quick
 	}
+
 	if last == "" {
 		return true
 	}
 	if !slices.Contains(order, last) {
 		panic(Variable + " names no tier: " + last)
 	}
+
 	return slices.Index(order, tier) <= slices.Index(order, last)
 }
 

@@ -114,10 +114,12 @@ func (f *FakeOffice) RenewEarly(
 	if err := acme.CheckWindow(w, time.Now()); err != nil {
 		return 0, err
 	}
+
 	f.Early = []string{issuer}
 	if issuer != "" {
 		return 0, *f.fail
 	}
+
 	f.Early = nil
 	for {
 		s, err := next(ctx)

@@ -96,8 +96,10 @@ func (f *FakeCA) Prepare(_ context.Context, r ca.Request) (*ca.Prepared, error) 
 	if f.OnPrepay != nil {
 		f.OnPrepay()
 	}
+
 	f.Mu.Lock()
 	defer f.Mu.Unlock()
+
 	f.Asked = r
 	if f.PrepareErr != nil {
 		return nil, f.PrepareErr
@@ -108,6 +110,7 @@ func (f *FakeCA) Prepare(_ context.Context, r ca.Request) (*ca.Prepared, error) 
 	if _, err := x509.ParseCertificateRequest(r.CSR); err != nil {
 		return nil, &refusal.Error{Code: refusal.BadCSR, Field: "csr.signature", Detail: "it is none"}
 	}
+
 	return &ca.Prepared{}, nil
 }
 
@@ -124,11 +127,14 @@ func (f *FakeCA) Issue(ctx context.Context, _ *ca.Prepared, _ ca.Projections) (*
 	if f.OnIssue != nil {
 		f.OnIssue(ctx)
 	}
+
 	f.Mu.Lock()
 	defer f.Mu.Unlock()
+
 	if f.Fail != nil {
 		return nil, f.Fail
 	}
+
 	c := *f.Newest[0]
 	c.Receipt.Leaf = []byte("the leaf")
 	return &c, nil
@@ -146,9 +152,11 @@ func (f *FakeCA) IssueOnce(ctx context.Context, r ca.Request, o ca.Once) (*ca.Ce
 func (f *FakeCA) Revoke(_ context.Context, r revocation.Request) error {
 	f.Mu.Lock()
 	defer f.Mu.Unlock()
+
 	if f.Fail != nil {
 		return f.Fail
 	}
+
 	c := f.certs[r.Serial]
 	if r.Serial == "78" || bytes.Equal(r.Certificate, PKI().Old) {
 		f.Revoked = append(f.Revoked, r)
@@ -157,10 +165,12 @@ func (f *FakeCA) Revoke(_ context.Context, r revocation.Request) error {
 	if c == nil {
 		return &refusal.Error{Code: refusal.NotFound, Field: "serial", Detail: "there is no such certificate"}
 	}
+
 	f.Revoked = append(f.Revoked, r)
 	if c.Revoked != nil {
 		return &refusal.Error{Code: refusal.AlreadyRevoked, Field: "serial", Detail: "it is revoked already"}
 	}
+
 	c.Revoked = &ca.Revocation{Reason: r.Reason, At: time.Date(2026, 11, 25, 1, 2, 3, 0, time.UTC)}
 	return nil
 }
@@ -169,6 +179,7 @@ func (f *FakeCA) Certificate(_ context.Context, serial string) (*ca.Certificate,
 	serial = strings.TrimPrefix(serial, "0x")
 	f.Mu.Lock()
 	defer f.Mu.Unlock()
+
 	c, ok := f.certs[serial]
 	if serial == "78" { // another CA issued it
 		return &ca.Certificate{Serial: serial, Issuer: "issuing", DER: PKI().Old, Predecessor: true}, nil
@@ -176,6 +187,7 @@ func (f *FakeCA) Certificate(_ context.Context, serial string) (*ca.Certificate,
 	if !ok {
 		return nil, f.Missing(serial)
 	}
+
 	copied := *c
 	return &copied, nil
 }
@@ -196,10 +208,12 @@ func (f *FakeCA) CertificateByDER(_ context.Context, der []byte) (*ca.Certificat
 func (f *FakeCA) Certificates(_ context.Context, q ca.Query) (p ca.Page, err error) {
 	f.Mu.Lock()
 	defer f.Mu.Unlock()
+
 	f.Query = q
 	if f.FailAfter--; f.FailAfter == 0 {
 		return p, errors.New("disk I/O error")
 	}
+
 	for _, c := range f.Newest {
 		if q.Before > 0 && int64(c.Done) >= q.Before || !q.Matches(c) {
 			continue
@@ -210,6 +224,7 @@ func (f *FakeCA) Certificates(_ context.Context, q ca.Query) (p ca.Page, err err
 		}
 		p.Certificates = append(p.Certificates, c)
 	}
+
 	return p, f.Fail
 }
 
@@ -295,6 +310,7 @@ func (f *FakeCA) RevokeMany(
 		if err != nil {
 			return res, err
 		}
+
 		c, err := f.Certificate(ctx, s)
 		if err == nil {
 			err = r.May(c)
@@ -308,6 +324,7 @@ func (f *FakeCA) RevokeMany(
 			res.Revoked++
 		}
 	}
+
 	return res, f.Fail
 }
 
@@ -356,6 +373,7 @@ func (f *FakeCA) ImportCertificates(_ context.Context, r adopt.ImportRequest) (r
 	if r.Issuer != "issuing" {
 		return res, &refusal.Error{Code: refusal.NotFound, Field: "issuer", Detail: "there is no such issuer"}
 	}
+
 	for i, c := range r.Certificates {
 		if c.DER == nil && c.NotAfter.IsZero() {
 			res.Refused = append(res.Refused,
@@ -367,6 +385,7 @@ func (f *FakeCA) ImportCertificates(_ context.Context, r adopt.ImportRequest) (r
 			res.Revoked++
 		}
 	}
+
 	return res, f.Fail
 }
 
@@ -440,6 +459,7 @@ func makePKI() testPKI {
 	key := func() *ecdsa.PrivateKey { return Must(ecdsa.GenerateKey(elliptic.P256(), rand.Reader)) }
 	now := time.Now().UTC().Truncate(time.Second)
 	rootKey, subKey, leafKey := key(), key(), key()
+
 	tmpl := func(cn string, serial int64, isCA bool) *x509.Certificate {
 		return &x509.Certificate{
 			SerialNumber: big.NewInt(serial), Subject: pkix.Name{CommonName: cn}, NotBefore: now, NotAfter: now.Add(24 * time.Hour),
@@ -447,10 +467,12 @@ func makePKI() testPKI {
 			DNSNames: []string{"www.example.org"},
 		}
 	}
+
 	var p testPKI
 	rootTmpl, subTmpl := tmpl("root", 1, true), tmpl("issuing", 0x51, true)
 	p.Root = Must(x509.CreateCertificate(rand.Reader, rootTmpl, rootTmpl, rootKey.Public(), rootKey))
 	p.Issuing = Must(x509.CreateCertificate(rand.Reader, subTmpl, Must(x509.ParseCertificate(p.Root)), subKey.Public(), rootKey))
+
 	sub := Must(x509.ParseCertificate(p.Issuing))
 	p.Leaf = Must(x509.CreateCertificate(rand.Reader, tmpl("www.example.org", 0x4f2a, false), sub, leafKey.Public(), subKey))
 	p.Old = Must(x509.CreateCertificate(rand.Reader, tmpl("www.example.org", 0x77, false), sub, leafKey.Public(), subKey))
@@ -469,6 +491,7 @@ func PEMOf(kind string, der []byte) string {
 // NewFixture builds a server, after the edits have changed its parts.
 func NewFixture(t testing.TB, edit ...func(*Parts)) *Fixture {
 	t.Helper()
+
 	p := PKI()
 	cert := func(serial string, der []byte, done uint64) *ca.Certificate {
 		return &ca.Certificate{Serial: serial, Issuer: "issuing", Profile: "tls-server", DER: der, Chain: [][]byte{p.Issuing},
@@ -478,6 +501,7 @@ func NewFixture(t testing.TB, edit ...func(*Parts)) *Fixture {
 				Origin: "ca.example/ledger/00", Index: done, ProofURL: PublicURL + "/api/v1/certificates/" + serial + "/proof",
 			}}
 	}
+
 	leaf, second, sub := cert("4f2a", p.Leaf, 30), cert("4f2b", p.Leaf, 20), cert("51", p.Issuing, 10)
 	f := &Fixture{
 		CA: &FakeCA{
@@ -486,6 +510,7 @@ func NewFixture(t testing.TB, edit ...func(*Parts)) *Fixture {
 		},
 		CSR: PEMOf("CERTIFICATE REQUEST", p.CSR), Leaf: "4f2a", sub: "51", Logged: &lockedBuffer{},
 	}
+
 	f.Parts = Parts{
 		CA: f.CA, RevokeAlone: 1,
 		ACME: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -597,13 +622,16 @@ func NewFixture(t testing.TB, edit ...func(*Parts)) *Fixture {
 		},
 		Log: slog.New(slog.NewTextHandler(f.Logged, &slog.HandlerOptions{Level: slog.LevelDebug})),
 	}
+
 	for _, e := range edit {
 		e(&f.Parts)
 	}
+
 	var err error
 	if f.Server, err = f.Parts.NewServer(); err != nil {
 		t.Fatal(err)
 	}
+
 	return f
 }
 
@@ -635,6 +663,7 @@ func (f *Fixture) RoundTrip(c Call) (*httptest.ResponseRecorder, *http.Request) 
 	if c.Method == "" {
 		c.Method = "GET"
 	}
+
 	r := httptest.NewRequest(c.Method, base+c.Path, strings.NewReader(c.Body))
 	r.RequestURI = c.Path
 	if !c.NoToken && !c.Plain {
@@ -643,6 +672,7 @@ func (f *Fixture) RoundTrip(c Call) (*httptest.ResponseRecorder, *http.Request) 
 	if c.Body != "" {
 		r.Header.Set("Content-Type", "application/json")
 	}
+
 	for k, v := range c.Header {
 		if v == "" {
 			r.Header.Del(k)
@@ -650,6 +680,7 @@ func (f *Fixture) RoundTrip(c Call) (*httptest.ResponseRecorder, *http.Request) 
 			r.Header.Set(k, v)
 		}
 	}
+
 	w := httptest.NewRecorder()
 	h.ServeHTTP(w, r)
 	return w, r
@@ -675,11 +706,13 @@ type ProblemDocument struct {
 // WantProblem checks that a response is a problem document of a type, complete and true to its status line.
 func WantProblem(t *testing.T, w *httptest.ResponseRecorder, status int, slug string) ProblemDocument {
 	t.Helper()
+
 	var p ProblemDocument
 	if ct := w.Header().Get("Content-Type"); ct != "application/problem+json" {
 		t.Errorf("Content-Type %q, status %d: %s", ct, w.Code, w.Body)
 		return p
 	}
+
 	if err := json.Unmarshal(w.Body.Bytes(), &p, json.MatchCaseInsensitiveNames(true)); err != nil {
 		t.Errorf("%v in %s", err, w.Body)
 	}
@@ -689,12 +722,14 @@ func WantProblem(t *testing.T, w *httptest.ResponseRecorder, status int, slug st
 	if p.Title == "" || p.Detail == "" || p.Instance != "urn:uuid:"+w.Header().Get("X-Request-Id") {
 		t.Errorf("incomplete problem: %s", w.Body)
 	}
+
 	if status == 503 && w.Header().Get("Retry-After") == "" {
 		t.Errorf("503 without Retry-After")
 	}
 	if w.Header().Get("Cache-Control") != "no-store" {
 		t.Errorf("a problem may be cached")
 	}
+
 	return p
 }
 
@@ -738,6 +773,7 @@ func (f FakeFiles) File(ctx context.Context, o signing.FileOrder, u signing.Uplo
 	if o.Format == "jar" {
 		return nil, &refusal.Error{Code: refusal.NeedsVotes, Field: "key", Detail: "use chancery-sign"}
 	}
+
 	spooled, err := Spool.Keep(u)
 	if err != nil {
 		return nil, err
@@ -746,10 +782,12 @@ func (f FakeFiles) File(ctx context.Context, o signing.FileOrder, u signing.Uplo
 	if err != nil {
 		return nil, err
 	}
+
 	sig, err := f.Sign(ctx, o.Order)
 	if err != nil {
 		return nil, errors.Join(err, spooled.Close())
 	}
+
 	return &signing.SignedFile{Signature: sig, Format: "cms", Ending: ".p7s", Close: spooled.Close, Write: func(w io.Writer) error {
 		if string(text) == "never" {
 			return errors.New("disk I/O error")

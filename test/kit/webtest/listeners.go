@@ -27,6 +27,7 @@ type Running struct {
 // RunWith is run with an admin listener, or without one.
 func RunWith(t *testing.T, admin net.Listener, edit ...func(*Parts)) *Running {
 	t.Helper()
+
 	key := Must(ecdsa.GenerateKey(elliptic.P256(), rand.Reader))
 	tmpl := &x509.Certificate{
 		SerialNumber: big.NewInt(1), NotAfter: time.Now().Add(time.Hour), DNSNames: []string{"ca.example"}, IsCA: true,
@@ -39,11 +40,13 @@ func RunWith(t *testing.T, admin net.Listener, edit ...func(*Parts)) *Running {
 	r.Fixture = NewFixture(t, append(edit, func(c *Parts) {
 		c.GetCertificate = func(*tls.ClientHelloInfo) (*tls.Certificate, error) { return own, nil }
 	})...)
+
 	a, b := Must(net.Listen("tcp", "127.0.0.1:0")), Must(net.Listen("tcp", "127.0.0.1:0"))
 	r.HTTPSAddr, r.HTTPAddr = a.Addr().String(), b.Addr().String()
 	ctx, cancel := context.WithCancel(context.Background())
 	ended := make(chan error, 1)
 	go func() { ended <- r.Run(ctx, web.Listeners{HTTPS: a, HTTP: b, Admin: admin}) }()
+
 	stopped := false
 	r.Stop = func() error {
 		if stopped {
@@ -53,11 +56,13 @@ func RunWith(t *testing.T, admin net.Listener, edit ...func(*Parts)) *Running {
 		cancel()
 		return <-ended
 	}
+
 	t.Cleanup(func() {
 		if err := r.Stop(); err != nil {
 			t.Error(err)
 		}
 	})
+
 	return r
 }
 

@@ -148,6 +148,7 @@ func (p Parts) NewServer() (*web.Server, error) {
 		AdminToken: p.AdminToken, TokenOver: p.TokenOver, Ready: p.Ready, Findings: p.Findings, Refused: p.Refused,
 		PublicURL: p.PublicURL, PublicHTTPURL: p.PublicHTTPURL, Dev: p.Dev, Log: p.Log, GetCertificate: p.GetCertificate,
 	}
+
 	return web.New(cfg,
 		&web.Mount{Prefix: "/acme/", Handler: p.ACME},
 		&web.Mount{Prefix: "/console/", Handler: p.Console, Pages: true},

@@ -101,6 +101,7 @@ func typed[Request request, Answer any](do func(*call, context.Context, Request)
 		if err := in.commonMembers().check(); err != nil {
 			return nil, err
 		}
+
 		c.caller.DryRun = in.commonMembers().DryRun
 		for _, modifier := range in.commonMembers().DryRunModifiers {
 			if modifier != "IGNORE_CIPHERTEXT" {
@@ -108,6 +109,7 @@ func typed[Request request, Answer any](do func(*call, context.Context, Request)
 			}
 			c.ignoresCiphertext = c.caller.DryRun // AWS applies modifiers only to dry runs
 		}
+
 		return do(c, ctx, in)
 	}
 }
@@ -168,6 +170,7 @@ func answer(b *gateway.Backend, r *http.Request, body []byte) (any, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	name := strings.TrimPrefix(r.Header.Get("X-Amz-Target"), "TrentService.")
 	do, ok := operations[name]
 	if !ok && administrative.MatchString(name) {
@@ -176,6 +179,7 @@ func answer(b *gateway.Backend, r *http.Request, body []byte) (any, error) {
 	if !ok {
 		return nil, kms.Refuse(gateway.Unsupported, "X-Amz-Target must name one of %v", slices.Sorted(maps.Keys(operations)))
 	}
+
 	return do(r.Context(), &call{Backend: b, caller: caller, region: region}, body)
 }
 

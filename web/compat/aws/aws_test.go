@@ -115,6 +115,7 @@ func TestRSA(t *testing.T) {
 	c.call("Encrypt", `{`+oaep+`, "Plaintext": "aGk=", "EncryptionContext": {"a": "b"}}`).Is(400, failure, "Validation")
 	c.call("Encrypt", `{`+oaep+`, "Plaintext": "aGk=", "DryRun": true}`).Is(400, failure, "DryRunOperation")
 	c.call("Decrypt", `{`+oaep+`, "CiphertextBlob": %q, "DryRun": true}`, sealed).Is(400, failure, "DryRunOperation")
+
 	for _, operation := range []string{"Encrypt", "Decrypt"} {
 		refused := c.call(operation, `{"KeyId": "inbox", "Plaintext": "aGk=", "CiphertextBlob": %q}`, sealed).
 			Is(400, failure, "InvalidKeyUsage")
@@ -122,6 +123,7 @@ func TestRSA(t *testing.T) {
 			t.Errorf("%s does not name the cure: %s", operation, message)
 		}
 	}
+
 	c.call("GetPublicKey", `{"KeyId": "inbox"}`).Is(200, `{"KeyId": %q, "PublicKey": "*", "KeySpec": "RSA_2048",
 		"CustomerMasterKeySpec": "RSA_2048", "KeyUsage": "ENCRYPT_DECRYPT",
 		"EncryptionAlgorithms": ["RSAES_OAEP_SHA_1", "RSAES_OAEP_SHA_256"]}`, arn("inbox"))
@@ -136,11 +138,13 @@ func TestSignAndVerify(t *testing.T) {
 	c.call("Verify", `{`+toSign+`, "Signature": %q}`, signature).
 		Is(200, `{"KeyId": %q, "SigningAlgorithm": "ECDSA_SHA_256", "SignatureValid": true}`, arn("tokens"))
 	c.call("Verify", `{`+toSign+`, "Signature": "aGk="}`).Is(400, failure, "KMSInvalidSignature")
+
 	for _, operation := range []string{"Sign", "Verify"} {
 		c.call(operation, `{`+toSign+`, "DryRun": true, "Signature": "aGk="}`).Is(400, failure, "DryRunOperation")
 		c.call(operation, `{`+toSign+`, "MessageType": "OTHER"}`).Is(400, failure, "Validation")
 		c.call(operation, `{"KeyId": "tokens", "Message": "aGk=", "SigningAlgorithm": "ECDSA_SHA_384"}`).Is(400, failure, "InvalidKeyUsage")
 	}
+
 	c.call("GetPublicKey", `{"KeyId": "tokens"}`).Is(200, `{"KeyId": "*", "PublicKey": "*", "KeySpec": "ECC_NIST_P256",
 		"CustomerMasterKeySpec": "ECC_NIST_P256", "KeyUsage": "SIGN_VERIFY", "SigningAlgorithms": ["ECDSA_SHA_256"]}`)
 	c.call("Verify", `{`+toSign+`}`).Is(400, failure, "Validation")
@@ -223,6 +227,7 @@ func TestADryRunCanIgnoreTheCiphertext(t *testing.T) {
 		c.machine = "writer"
 		c.call(operation, `{"DryRun": true, %s, %s}`, ignore, members).Is(400, failure, "AccessDenied")
 	}
+
 	c.machine = "app"
 	c.call("Decrypt", `{"DryRun": true, %s}`, ignore).Is(400, failure, "Validation")
 	c.call("Decrypt", `{"KeyId": "orders", %s}`, ignore).Is(400, failure, "Validation")

@@ -57,6 +57,7 @@ func (c *call) generateKey(ctx context.Context, in dataKeyRequest, reveal bool) 
 	if err != nil {
 		return nil, err
 	}
+
 	k, err := c.symmetricKey(ctx, in.Key)
 	if err != nil {
 		return nil, err
@@ -65,6 +66,7 @@ func (c *call) generateKey(ctx context.Context, in dataKeyRequest, reveal bool) 
 	if err != nil {
 		return nil, err
 	}
+
 	return &dataKeyAnswer{Key: c.arn(in.Key, k.ID), Material: materialID(r.Material), Ciphertext: r.Ciphertext, Plaintext: r.Plaintext}, nil
 }
 
@@ -96,10 +98,12 @@ func (c *call) dataKeyPairWithoutPlaintext(ctx context.Context, in keyPairReques
 func (c *call) generatePair(ctx context.Context, in keyPairRequest, reveal bool) (*keyPairAnswer, error) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 30*time.Second) // finding primes can take seconds
 	defer cancel()
+
 	k, err := c.symmetricKey(ctx, in.Key)
 	if err != nil {
 		return nil, err
 	}
+
 	var public []byte
 	generate := func() ([]byte, error) { // called only for a caller who may seal
 		pair, err := newPair(in.Spec)
@@ -112,10 +116,12 @@ func (c *call) generatePair(ctx context.Context, in keyPairRequest, reveal bool)
 		}
 		return x509.MarshalPKCS8PrivateKey(pair)
 	}
+
 	r, err := c.Sealing.DataKey(ctx, c.caller, k.Reference(), generate, reveal, blob.Binding{Context: in.Context})
 	if err != nil {
 		return nil, err
 	}
+
 	return &keyPairAnswer{
 		Key: c.arn(in.Key, k.ID), Material: materialID(r.Material), Spec: in.Spec,
 		Public: public, Ciphertext: r.Ciphertext, Plaintext: r.Plaintext,
@@ -140,6 +146,7 @@ func newPair(spec string) (crypto.Signer, error) {
 		_, private, err := ed25519.GenerateKey(rand.Reader)
 		return private, err
 	}
+
 	return nil, kms.Refuse(refusal.Invalid, "KeyPairSpec must be ECC_NIST_P256, _P384, _P521 or _EDWARDS25519, or RSA_2048, _3072 or _4096")
 }
 

@@ -45,6 +45,7 @@ func (c *call) encrypt(ctx context.Context, in encryptRequest) (*encryptAnswer, 
 	if hash, ok := oaepHashes[in.Algorithm]; ok {
 		return c.encryptRSA(ctx, in, hash)
 	}
+
 	k, err := c.symmetricKey(ctx, in.Key)
 	if err != nil {
 		return nil, err
@@ -55,10 +56,12 @@ func (c *call) encrypt(ctx context.Context, in encryptRequest) (*encryptAnswer, 
 	if err := checkSymmetric(in.Algorithm); err != nil {
 		return nil, err
 	}
+
 	r, err := c.Sealing.Seal(ctx, c.caller, k.Reference(), in.Plaintext, blob.Binding{Context: in.Context})
 	if err != nil {
 		return nil, err
 	}
+
 	return &encryptAnswer{Key: c.arn(in.Key, k.ID), Ciphertext: r.Ciphertext, Algorithm: symmetric}, nil
 }
 
@@ -71,16 +74,19 @@ func (c *call) encryptRSA(ctx context.Context, in encryptRequest, hash crypto.Ha
 	if !k.Enabled() {
 		return nil, kms.Refuse(refusal.KeyDisabled, "key %s is disabled", k.Name)
 	}
+
 	if err := checkLength("Plaintext", in.Plaintext, public.Size()-2*hash.Size()-2); err != nil {
 		return nil, err
 	}
 	if in.DryRun {
 		return nil, kms.ErrDryRun
 	}
+
 	ciphertext, err := rsa.EncryptOAEP(hash.New(), rand.Reader, public, in.Plaintext, nil)
 	if err != nil {
 		return nil, err
 	}
+
 	return &encryptAnswer{Key: c.arn(in.Key, k.ID), Ciphertext: ciphertext, Algorithm: in.Algorithm}, nil
 }
 
@@ -90,6 +96,7 @@ func (c *call) rsaKey(ctx context.Context, reference string, context map[string]
 	if err != nil {
 		return nil, nil, err
 	}
+
 	public, isRSA := k.Newest().Public().(*rsa.PublicKey)
 	if !isRSA || k.Purpose != audit.PurposeDecrypt {
 		return nil, nil, kms.Refuse(refusal.WrongUsage, "key %s is not an RSA decryption key", k.Name)
@@ -97,6 +104,7 @@ func (c *call) rsaKey(ctx context.Context, reference string, context map[string]
 	if len(context) > 0 {
 		return nil, nil, kms.Refuse(refusal.Invalid, "RSA cannot bind an EncryptionContext")
 	}
+
 	return k, public, nil
 }
 
@@ -119,6 +127,7 @@ func (c *call) decrypt(ctx context.Context, in decryptRequest) (*decryptAnswer, 
 	if hash, ok := oaepHashes[in.Algorithm]; ok {
 		return c.decryptRSA(ctx, in, hash)
 	}
+
 	sealed, err := c.toOpen(ctx, in)
 	if err != nil {
 		return nil, err
@@ -127,6 +136,7 @@ func (c *call) decrypt(ctx context.Context, in decryptRequest) (*decryptAnswer, 
 	if err != nil {
 		return nil, err
 	}
+
 	return &decryptAnswer{
 		Key: c.arn(in.Key, r.KeyID), Material: materialID(r.Material), Plaintext: r.Plaintext, Algorithm: symmetric,
 	}, nil
@@ -140,10 +150,12 @@ func (c *call) decryptRSA(ctx context.Context, in decryptRequest, hash crypto.Ha
 	if c.ignoresCiphertext { // a dry run checks only the form, which half the modulus has
 		in.Ciphertext = new(big.Int).Rsh(public.N, 1).Bytes()
 	}
+
 	r, err := c.Sealing.Decrypt(ctx, c.caller, k.Name, in.Ciphertext, &rsa.OAEPOptions{Hash: hash})
 	if err != nil {
 		return nil, err
 	}
+
 	return &decryptAnswer{Key: c.arn(in.Key, k.ID), Plaintext: r.Plaintext, Algorithm: in.Algorithm}, nil
 }
 
@@ -156,6 +168,7 @@ func (c *call) toOpen(ctx context.Context, in decryptRequest) (kms.Sealed, error
 			return kms.Sealed{}, err
 		}
 		sealed.Key = k.Reference()
+
 		resource := in.Key[strings.LastIndexByte(in.Key, ':')+1:]
 		if name, ok := strings.CutPrefix(resource, "alias/"); ok && k.Tenant != nil {
 			sealed.Key = name // a recovered key decrypts under its former name
@@ -164,12 +177,14 @@ func (c *call) toOpen(ctx context.Context, in decryptRequest) (kms.Sealed, error
 			sealed.Blob = append(k.NewHeader(k.Newest()).Bytes(), make([]byte, blob.TagSize)...)
 		}
 	}
+
 	if err := checkLength("CiphertextBlob", sealed.Blob, maxCiphertext); err != nil {
 		return kms.Sealed{}, err
 	}
 	if err := checkSymmetric(in.Algorithm); err != nil {
 		return kms.Sealed{}, err
 	}
+
 	return sealed, nil
 }
 
@@ -200,6 +215,7 @@ func (c *call) reEncrypt(ctx context.Context, in reEncryptRequest) (*reEncryptAn
 	if err != nil {
 		return nil, err
 	}
+
 	to, err := c.symmetricKey(ctx, in.DestinationKey)
 	if err != nil {
 		return nil, err
@@ -207,10 +223,12 @@ func (c *call) reEncrypt(ctx context.Context, in reEncryptRequest) (*reEncryptAn
 	if err := checkSymmetric(in.DestinationAlgorithm); err != nil {
 		return nil, err
 	}
+
 	r, err := c.Sealing.Reseal(ctx, c.caller, sealed, to.Reference(), blob.Binding{Context: in.DestinationContext})
 	if err != nil {
 		return nil, err
 	}
+
 	from, _ := blob.Parse(in.Ciphertext) // it has just been opened
 	return &reEncryptAnswer{
 		Ciphertext:           r.Ciphertext,

@@ -32,13 +32,16 @@ func (c *call) listTags(ctx context.Context, in listRequest) (*tagsAnswer, error
 	if err != nil {
 		return nil, err
 	}
+
 	out := &tagsAnswer{}
 	if k.Tenant == nil {
 		return out, nil
 	}
+
 	for _, name := range slices.Sorted(maps.Keys(k.Tenant.Tags)) {
 		out.Tags = append(out.Tags, tag{Name: name, Value: k.Tenant.Tags[name]})
 	}
+
 	return out, nil
 }
 

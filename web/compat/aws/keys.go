@@ -32,10 +32,12 @@ func (c *call) key(ctx context.Context, reference string) (*kms.Key, error) {
 	if strings.Contains(reference, ":") && !arnPattern.MatchString(reference) {
 		return nil, kms.Refuse(refusal.NoSuchItem, "the ARN is not that of a key; write arn:aws:kms:REGION:ACCOUNT:key/ID, or alias/NAME")
 	}
+
 	resource := reference[strings.LastIndexByte(reference, ':')+1:]
 	if id, err := uuid.Parse(strings.TrimPrefix(resource, "key/")); err == nil {
 		return c.keyByID(ctx, blob.KeyID(id))
 	}
+
 	return c.Sealing.Key(ctx, c.caller.Principal, strings.TrimPrefix(resource, "alias/"))
 }
 
@@ -97,6 +99,7 @@ func keySpec(a *keyalg.Algorithm) string {
 	case a.Bits > 0:
 		return "RSA_" + strconv.Itoa(a.Bits)
 	}
+
 	return symmetric
 }
 
@@ -105,6 +108,7 @@ func capabilitiesOf(k *kms.Key) (capabilities, error) {
 	if err != nil {
 		return capabilities{}, err
 	}
+
 	out := capabilities{Spec: keySpec(a), DeprecatedSpec: keySpec(a), Usage: "ENCRYPT_DECRYPT"}
 	switch {
 	case k.Tenant != nil && k.Tenant.MACOnly:
@@ -117,6 +121,7 @@ func capabilitiesOf(k *kms.Key) (capabilities, error) {
 	default:
 		out.EncryptionAlgorithms = []string{symmetric}
 	}
+
 	return out, nil
 }
 
@@ -161,11 +166,13 @@ func (c *call) describe(ctx context.Context, reference string, k *kms.Key) (*des
 	if err != nil {
 		return nil, err
 	}
+
 	first := k.Versions()[0]
 	created, err := c.Sealing.Created(ctx, first)
 	if err != nil {
 		return nil, err
 	}
+
 	metadata := keyMetadata{
 		capabilities: can, ID: k.ID.String(), ARN: c.arn(reference, k.ID), Account: account, Created: created.Unix(),
 		Enabled: k.Enabled(), State: "Disabled", Description: first.Description(), Origin: "AWS_KMS", Manager: "CUSTOMER",
@@ -173,6 +180,7 @@ func (c *call) describe(ctx context.Context, reference string, k *kms.Key) (*des
 	if metadata.Enabled {
 		metadata.State = "Enabled"
 	}
+
 	if t := k.Tenant; t != nil {
 		metadata.Created = t.Created(1).Unix()
 		metadata.Description = t.Description
@@ -188,6 +196,7 @@ func (c *call) describe(ctx context.Context, reference string, k *kms.Key) (*des
 		}
 		metadata.Material = materialID(latest.SPKIHash())
 	}
+
 	return &describeKeyAnswer{Metadata: metadata}, nil
 }
 
@@ -208,10 +217,12 @@ func (c *call) publicKey(ctx context.Context, in keyRequest) (*publicKeyAnswer, 
 	if !k.Enabled() {
 		return nil, kms.Refuse(refusal.KeyDisabled, "key %s is %s", k.Name, k.Newest().ShownState())
 	}
+
 	can, err := capabilitiesOf(k)
 	if err != nil {
 		return nil, err
 	}
+
 	return &publicKeyAnswer{capabilities: can, Key: c.arn(in.Key, k.ID), Public: k.Newest().SPKI()}, nil
 }
 
@@ -276,6 +287,7 @@ func page[T any](in listRequest, items []T, marker func(T) string) ([]T, continu
 	if err != nil {
 		return nil, continuation{}, err
 	}
+
 	if in.Marker != "" {
 		first := slices.IndexFunc(items, func(item T) bool { return marker(item) == in.Marker })
 		if first < 0 {
@@ -283,9 +295,11 @@ func page[T any](in listRequest, items []T, marker func(T) string) ([]T, continu
 		}
 		items = items[first:]
 	}
+
 	if len(items) > limit {
 		return items[:limit], continuation{Truncated: true, NextMarker: marker(items[limit])}, nil
 	}
+
 	return items, continuation{}, nil
 }
 
@@ -308,10 +322,12 @@ func (c *call) listKeys(ctx context.Context, in listRequest) (*listKeysAnswer, e
 	if err != nil {
 		return nil, err
 	}
+
 	out := &listKeysAnswer{continuation: next}
 	for _, k := range keys {
 		out.Keys = append(out.Keys, listedKey{ID: k.ID.String(), ARN: c.arn("", k.ID)})
 	}
+
 	return out, nil
 }
 
@@ -331,15 +347,18 @@ func (c *call) listAliases(ctx context.Context, in listRequest) (*listAliasesAns
 	if err != nil {
 		return nil, err
 	}
+
 	var all []listedAlias
 	for _, k := range keys {
 		for _, name := range k.Names() {
 			all = append(all, listedAlias{Name: "alias/" + name, ARN: c.ownARN("alias/" + name), Target: k.ID.String()})
 		}
 	}
+
 	aliases, next, err := page(in, all, func(a listedAlias) string { return strings.TrimPrefix(a.Name, "alias/") })
 	if err != nil {
 		return nil, err
 	}
+
 	return &listAliasesAnswer{continuation: next, Aliases: aliases}, nil
 }

@@ -35,9 +35,11 @@ func (c *call) mac(ctx context.Context, in macRequest) (kms.MAC, *macAnswer, err
 		return kms.MAC{}, nil, kms.Refuse(refusal.WrongUsage,
 			"this needs a key of the KeySpec %s, and the MacAlgorithm %s", macSpec, macAlgorithm)
 	}
+
 	if err := checkLength("Message", in.Message, maxMessage); err != nil {
 		return kms.MAC{}, nil, err
 	}
+
 	request := kms.MAC{Key: k.Reference(), Version: 1, Hash: sha256.New, Message: in.Message}
 	return request, &macAnswer{Key: c.arn(in.Key, k.ID), Algorithm: macAlgorithm}, nil
 }
@@ -64,5 +66,6 @@ func (c *call) verifyMAC(ctx context.Context, in macRequest) (*macAnswer, error)
 	if !out.Valid {
 		return nil, kms.Refuse(badMAC, "the HMAC is not valid for this message and key")
 	}
+
 	return out, nil
 }

@@ -41,6 +41,7 @@ func (in signRequest) digest(k *kms.Key) (*keyalg.Algorithm, []byte, error) {
 	if err := checkLength("Message", in.Message, maxMessage); err != nil {
 		return nil, nil, err
 	}
+
 	alg, digest, err := gateway.Digest(k, in.Message, in.MessageType == "DIGEST")
 	if err != nil {
 		return nil, nil, err
@@ -51,6 +52,7 @@ func (in signRequest) digest(k *kms.Key) (*keyalg.Algorithm, []byte, error) {
 	if in.Algorithm != signingAlgorithm(alg) {
 		return nil, nil, kms.Refuse(refusal.WrongUsage, "the SigningAlgorithm of key %s is %s", k.Name, signingAlgorithm(alg))
 	}
+
 	return alg, digest, nil
 }
 
@@ -59,6 +61,7 @@ func (c *call) sign(ctx context.Context, in signRequest) (*signAnswer, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	_, digest, err := in.digest(k)
 	if err != nil {
 		return nil, err
@@ -67,6 +70,7 @@ func (c *call) sign(ctx context.Context, in signRequest) (*signAnswer, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	return &signAnswer{Key: c.arn(in.Key, k.ID), Algorithm: in.Algorithm, Signature: signature}, nil
 }
 
@@ -90,6 +94,7 @@ func (c *call) verify(ctx context.Context, in verifyRequest) (*verifyAnswer, err
 	if err != nil {
 		return nil, err
 	}
+
 	if err := checkLength("Signature", in.Signature, maxCiphertext); err != nil {
 		return nil, err
 	}
@@ -99,5 +104,6 @@ func (c *call) verify(ctx context.Context, in verifyRequest) (*verifyAnswer, err
 	if !slices.ContainsFunc(k.InService(), func(v kms.Version) bool { return alg.Verify(v.Public(), digest, in.Signature) }) {
 		return nil, kms.Refuse(badSignature, "the signature is not valid for this message and key")
 	}
+
 	return &verifyAnswer{Key: c.arn(in.Key, k.ID), Algorithm: in.Algorithm, Valid: true}, nil
 }

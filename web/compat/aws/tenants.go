@@ -69,6 +69,7 @@ func (c *call) createKey(ctx context.Context, in createKeyRequest) (*describeKey
 	case cmp.Or(in.Origin, "AWS_KMS") != "AWS_KMS", in.MultiRegion, in.Store != "", in.ExternalKey != "":
 		return nil, kms.Refuse(refusal.Invalid, "Origin, MultiRegion, CustomKeyStoreId and XksKeyId are not supported")
 	}
+
 	key.Description = in.Description
 	setTags(&key.Settings, in.Tags)
 	key.Family = key.Tags[familyTag]
@@ -76,6 +77,7 @@ func (c *call) createKey(ctx context.Context, in createKeyRequest) (*describeKey
 	if err != nil {
 		return nil, err
 	}
+
 	return c.describe(ctx, "", k)
 }
 
@@ -167,6 +169,7 @@ func (c *call) scheduleDeletion(ctx context.Context, in changeRequest) (*deletio
 	if days < 7 || days > 30 {
 		return nil, kms.Refuse(refusal.Invalid, "PendingWindowInDays must be 7 to 30")
 	}
+
 	k, err := c.key(ctx, in.Key)
 	if err != nil {
 		return nil, err
@@ -175,6 +178,7 @@ func (c *call) scheduleDeletion(ctx context.Context, in changeRequest) (*deletio
 	if err != nil {
 		return nil, err
 	}
+
 	return &deletionAnswer{
 		keyIDAnswer: keyIDAnswer{Key: c.arn(in.Key, k.ID)}, Date: k.Tenant.DestroyAt.Unix(), State: pendingDeletion,
 		Window: max(days, k.Policy.Wait()),
@@ -211,6 +215,7 @@ func (c *call) aliasAndTarget(ctx context.Context, in aliasRequest) (name, targe
 	if name, err = in.name(); err != nil {
 		return "", "", err
 	}
+
 	k, err := c.key(ctx, in.Target)
 	if err != nil {
 		return "", "", err
@@ -218,6 +223,7 @@ func (c *call) aliasAndTarget(ctx context.Context, in aliasRequest) (name, targe
 	if k.Tenant == nil {
 		return "", "", kms.Refuse(refusal.Denied, "the officers name key %s: list the name under aliases in its policy", k.Name)
 	}
+
 	return name, k.Reference(), nil
 }
 

@@ -77,6 +77,7 @@ func TestARecoveredKeyDecryptsUnderItsAlias(t *testing.T) {
 		c.call("CreateAlias", `{"AliasName": "alias/prod/Orders", "TargetKeyId": %q}`, id).Is(200, `{}`)
 		return id
 	}
+
 	create()
 	sealed := c.call("Encrypt", `{"KeyId": "alias/prod/Orders", "Plaintext": "aGk="}`)
 	kmstest.Exec(t, c.Fixture, "DELETE FROM tenant_name", "DELETE FROM tenant_key")
@@ -86,6 +87,7 @@ func TestARecoveredKeyDecryptsUnderItsAlias(t *testing.T) {
 	if _, err := c.Tenants.Recover(t.Context(), kms.Caller{Principal: officer}, lost); err != nil {
 		t.Fatal(err)
 	}
+
 	const request = `{"KeyId": %q, "CiphertextBlob": %q}`
 	c.call("Decrypt", request, "alias/prod/Orders", sealed.Text("CiphertextBlob")).Has(200, "Plaintext", "aGk=")
 	c.call("Decrypt", request, meanwhile, sealed.Text("CiphertextBlob")).Is(400, failure, "IncorrectKey")

@@ -112,9 +112,11 @@ func (b *Backend) Handler(p Protocol) http.Handler {
 			status = failure.Status
 			body = p.ErrorBody(failure.Name, problem.PrintableText(message))
 		}
+
 		if p.IDHeader != "" {
 			h.Set(p.IDHeader, RequestID(w))
 		}
+
 		h.Set("Content-Type", p.ContentType)
 		h.Set("Cache-Control", "no-store")
 		if raw, ok := body.(Raw); ok {
@@ -123,6 +125,7 @@ func (b *Backend) Handler(p Protocol) http.Handler {
 			_, _ = w.Write(raw.Body) // the client has gone
 			return
 		}
+
 		w.WriteHeader(status)
 		if err := json.MarshalWrite(w, body); err != nil {
 			b.Log.Debug("response not sent", "err", err)
@@ -204,10 +207,12 @@ func (b *Backend) BySignature(
 		c, err = b.bySessionToken(r, token, sig.MadeWith(token))
 		return c, sig.Region, err
 	}
+
 	pepper, err := b.Sealing.Pepper(r.Context())
 	if err != nil {
 		return c, "", err
 	}
+
 	p, err := b.Machines.ByAccessKey(r.Context(), sig.KeyID, pepper, sig.MadeWith)
 	if errors.Is(err, admin.ErrUnknownMachine) {
 		return c, "", ErrCredentials
@@ -215,6 +220,7 @@ func (b *Backend) BySignature(
 	if err != nil {
 		return c, "", err
 	}
+
 	return Caller(r, p), sig.Region, nil
 }
 
@@ -223,6 +229,7 @@ func (b *Backend) bySessionToken(r *http.Request, token string, signed bool) (km
 	if !signed {
 		return kms.Caller{}, kms.Refuse(Unauthenticated, "with a short token as the session token, the secret access key is that token too")
 	}
+
 	p, err := b.Tokens.Principal(r.Context(), token)
 	if denied, ok := errors.AsType[*workload.Denial](err); ok {
 		return kms.Caller{}, kms.Refuse(Unauthenticated, "%s", denied.Told)
@@ -230,6 +237,7 @@ func (b *Backend) bySessionToken(r *http.Request, token string, signed bool) (km
 	if err != nil {
 		return kms.Caller{}, err
 	}
+
 	return Caller(r, p), nil
 }
 
@@ -239,6 +247,7 @@ func Decode(body []byte, into any) error {
 	if len(body) == 0 {
 		return nil
 	}
+
 	err := json.Unmarshal(body, into)
 	if semantic, ok := errors.AsType[*json.SemanticError](err); ok {
 		for member := range semantic.JSONPointer.Tokens() {
@@ -251,6 +260,7 @@ func Decode(body []byte, into any) error {
 	if err != nil {
 		return kms.Refuse(refusal.Invalid, "the body is not a JSON object in UTF-8, or repeats a member")
 	}
+
 	return nil
 }
 
@@ -284,6 +294,7 @@ func Digest(k *kms.Key, input []byte, hashed bool) (*keyalg.Algorithm, []byte, e
 	case len(input) != alg.Hash.Size():
 		return nil, nil, kms.Refuse(refusal.Invalid, "the digest has %d bytes; key %s signs with %v", len(input), k.Name, alg.Hash)
 	}
+
 	return alg, input, nil
 }
 
@@ -295,21 +306,25 @@ func (b *Backend) Sign(ctx context.Context, c kms.Caller, k *kms.Key, current km
 	if !k.Allows(c.Principal, admin.SignDocuments) {
 		return nil, kms.Refuse(refusal.Denied, "%s needs the role signer,key=%s", c.Requester(), k.Name)
 	}
+
 	order := signing.Order{Key: k.Name, Statement: signing.DigestStatement(artefact.HashName(k.Newest().Hash()), digest),
 		Requester: c.Requester(), Claims: c.Claims, Client: c.Note.Get("address"), Expect: fmt.Sprintf("%x", current.SPKIHash())}
 	if current.Algorithm() == keyalg.Ed25519 {
 		order = order.OfMessage(digest)
 	}
+
 	if c.DryRun {
 		if _, err := b.Signer.Check(ctx, order); err != nil {
 			return nil, signingError(k, err)
 		}
 		return nil, kms.ErrDryRun
 	}
+
 	result, err := b.Signer.SignBatched(ctx, order)
 	if err != nil {
 		return nil, signingError(k, err)
 	}
+
 	return result.Value, nil
 }
 

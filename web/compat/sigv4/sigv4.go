@@ -42,6 +42,7 @@ func Parse(r *http.Request, body []byte, service string, now time.Time, skew tim
 		name, value, _ := strings.Cut(strings.TrimSpace(field), "=")
 		fields[name] = value
 	}
+
 	credential := strings.Split(fields["Credential"], "/")
 	signed := strings.Split(fields["SignedHeaders"], ";")
 	date := r.Header.Get("X-Amz-Date")
@@ -59,10 +60,12 @@ func Parse(r *http.Request, body []byte, service string, now time.Time, skew tim
 		return nil, fmt.Errorf("%w: %s is more than %v from the server's time %s; check the clock",
 			ErrSkew, at.Format(timeLayout), skew, now.UTC().Format(timeLayout))
 	}
+
 	canonical := append(make([]byte, 0, 512), r.Method+"\n"+r.URL.EscapedPath()+"\n\n"...)
 	for _, name := range signed {
 		canonical = append(canonical, name+":"+headerValue(r, name)+"\n"...)
 	}
+
 	canonical = append(canonical, "\n"+fields["SignedHeaders"]+"\n"...)
 	bodySum := sha256.Sum256(body)
 	sum := sha256.Sum256(hex.AppendEncode(canonical, bodySum[:]))

@@ -43,6 +43,7 @@ func TestVerify(t *testing.T) {
 		valid(r, "{}", "kms", now.Add(-time.Hour)) {
 		t.Error("it holds for another body, service or time")
 	}
+
 	for name, change := range map[string]func(){
 		"host":      func() { r.Host = "ca.example" },
 		"path":      func() { r.URL.Path = "/other" },

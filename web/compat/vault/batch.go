@@ -67,9 +67,11 @@ func checkBeside[Request any](c *call, l layout, all Request, items []readItem[R
 			return kms.Refuse(refusal.Invalid, "%s beside batch_input does not apply to the items; give it in each of them", name)
 		}
 	}
+
 	if len(ignored) > 0 {
 		c.warnings = append(c.warnings, "Endpoint ignored these parameters beside batch_input: ["+strings.Join(ignored, " ")+"]")
 	}
+
 	return nil
 }
 
@@ -104,6 +106,7 @@ func (do operation[Request, Answer]) batch(c *call, l layout, in batchRequest[Re
 	if in.PartialCode != 0 && (in.PartialCode < 200 || in.PartialCode > 599) {
 		return nil, kms.Refuse(refusal.Invalid, "partial_failure_response_code must be an HTTP status from 200 to 599")
 	}
+
 	items, err := readItems[Request](c, in.Batch)
 	if err != nil {
 		return nil, err
@@ -111,29 +114,35 @@ func (do operation[Request, Answer]) batch(c *call, l layout, in batchRequest[Re
 	if err := checkBeside(c, l, in.Members, items); err != nil {
 		return nil, err
 	}
+
 	out := &batchAnswer{Results: make([]any, len(items))}
 	refusals := make([]*refusal.Error, len(items))
 	g, running := errgroup.WithContext(c.untimed)
 	g.SetLimit(audit.MaxUses)
+
 	for i, item := range items {
 		g.Go(func() error {
 			if err := running.Err(); err != nil { // no answer will be sent, so the key is not used further
 				return err
 			}
+
 			answer, err := do.item(c, in.Members, item)
 			out.Results[i] = batchItem[*Answer]{Members: answer, Reference: item.Reference}
 			refusals[i] = refusal.As(err)
 			if refusals[i] == nil {
 				return err
 			}
+
 			failure := itemFailure{Error: problem.PrintableText(refusals[i].Detail)}
 			out.Results[i] = batchItem[itemFailure]{Members: failure, Reference: item.Reference}
 			return nil
 		})
 	}
+
 	if err := g.Wait(); err != nil {
 		return nil, err
 	}
+
 	return conclude(c, l, int(in.PartialCode), out, refusals)
 }
 
@@ -153,24 +162,29 @@ func conclude(c *call, l layout, partialStatus int, out *batchAnswer, refusals [
 	if first == nil {
 		return out, nil
 	}
+
 	someDone := slices.Contains(refusals, nil)
 	for i, r := range refusals {
 		if !someDone && !(l.failsLoudly && refusal.Is(r, refusal.Invalid, refusal.BadCiphertext, refusal.WrongKey)) {
 			return nil, kms.Refuse(r.Code, "batch_input[%d]: %s", i, r.Detail)
 		}
 	}
+
 	c.Refused(audit.Refusal{Kind: "kms:" + string(first.Code), Detail: "vault", Client: c.caller.Note.Get("address")})
 	if !l.failsLoudly {
 		return out, nil
 	}
+
 	status := http.StatusBadRequest
 	if someDone {
 		status = cmp.Or(partialStatus, status)
 	}
+
 	body, err := json.Marshal(c.wrap("", "", out)) // Vault names no mount here
 	if err != nil {
 		return nil, err
 	}
+
 	return gateway.Raw{Status: status, Body: body}, nil
 }
 
@@ -185,20 +199,24 @@ func readItems[Request any](c *call, list jsontext.Value) ([]readItem[Request], 
 	if list.Kind() != '[' {
 		return nil, kms.Refuse(refusal.Invalid, "batch_input must be a list of objects")
 	}
+
 	d := jsontext.NewDecoder(bytes.NewBuffer(list))
 	if _, err := d.ReadToken(); err != nil {
 		return nil, err
 	}
+
 	var items []readItem[Request]
 	var unknown []string
 	for d.PeekKind() != ']' {
 		if len(items) == maxItems {
 			return nil, kms.Refuse(refusal.Invalid, "batch_input has more than %d items", maxItems)
 		}
+
 		object, err := d.ReadValue()
 		if err != nil {
 			return nil, err
 		}
+
 		var item struct {
 			batchItem[Request]
 			Unknown jsontext.Value `json:",embed"`
@@ -209,9 +227,11 @@ func readItems[Request any](c *call, list jsontext.Value) ([]readItem[Request], 
 			_ = gateway.Decode(object, &rest)
 			item.Reference = rest.Reference
 		}
+
 		items = append(items, readItem[Request]{batchItem: item.batchItem, err: unreadable})
 		unknown = addNames(unknown, item.Unknown)
 	}
+
 	c.warnOfUnknown(" in batch_input", unknown)
 	return items, nil
 }

@@ -63,6 +63,7 @@ func formAsJSON(body []byte) ([]byte, error) {
 	if err != nil {
 		return nil, errForm
 	}
+
 	members := map[string]string{}
 	for name, values := range form {
 		if len(values) > 1 {
@@ -70,9 +71,11 @@ func formAsJSON(body []byte) ([]byte, error) {
 		}
 		members[name] = values[0]
 	}
+
 	object, err := json.Marshal(members)
 	if err != nil {
 		return nil, errForm
 	}
+
 	return object, nil
 }

@@ -48,6 +48,7 @@ func (c *call) derivedKey(ctx context.Context) (any, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	var out secretAnswer
 	out.Data.Key = hex.EncodeToString(r.Plaintext)
 	out.Metadata.Version = r.Version

@@ -22,6 +22,7 @@ func (c *call) explain(id, path string, err error) error {
 	if c.token != nil {
 		r.Requester = c.token.Requester()
 	}
+
 	denied, isDenial := errors.AsType[*workload.Denial](err)
 	refused := refusal.As(err)
 	code := refusal.Invalid
@@ -43,18 +44,22 @@ func (c *call) explain(id, path string, err error) error {
 	default:
 		return err
 	}
+
 	ctx, cancel := context.WithTimeout(c.untimed, time.Second)
 	defer cancel()
+
 	kept, failure := c.Tokens.Record(ctx, r)
 	if failure != nil {
 		c.Log.Warn("a refusal was not kept", "id", id, "err", failure)
 	}
+
 	switch {
 	case isDenial && !c.logsIn:
 		return errInvalidToken
 	case !kept:
 		return kms.Refuse(code, "%s", r.Told)
 	}
+
 	return kms.Refuse(code, "%s (chancery auth refusals %s)", r.Told, id)
 }
 

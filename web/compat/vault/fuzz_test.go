@@ -18,6 +18,7 @@ func FuzzBody(f *testing.F) {
 	f.Add([]byte(`{"batch_input": [{"plaintext": 1234, "reference": 7}, null], "partial_failure_response_code": 207}`))
 	f.Add([]byte(`{"batch_input": [[]]}`))
 	f.Add([]byte(`plaintext=aGk%3D&nonce=`))
+
 	answer := each(func(*call, context.Context, encryptRequest, encryptRequest) (*ciphertextAnswer, error) {
 		return &ciphertextAnswer{}, nil
 	}, sealingLayout)
@@ -37,6 +38,7 @@ func FuzzSSHOrder(f *testing.F) {
 	f.Add([]byte(`{` + key + `, "valid_principals": "a, b", "ttl": 60, "cert_type": "user", "extensions": {"permit-pty": null}}`))
 	f.Add([]byte(`{` + key + `, "extensions": {}, "critical_options": {}, "key_id": ""}`))
 	f.Add([]byte(`{"public_key": 1, "extensions": {"a": []}, "critical_options": "force-command"}`))
+
 	f.Fuzz(func(t *testing.T, body []byte) {
 		c := sshCall{call: &call{body: body}, signer: &sshca.Signer{Type: sshca.User}}
 		o, err := c.readOrder()
@@ -50,6 +52,7 @@ func FuzzPeriodAndHMAC(f *testing.F) {
 	for _, seed := range []string{`"30d"`, `"-1h"`, `3600`, `vault:v1:aGk=`, `vault:v01:`} {
 		f.Add(seed)
 	}
+
 	f.Fuzz(func(t *testing.T, text string) {
 		var p interval
 		if err := json.Unmarshal([]byte(text), &p); err == nil && p < 0 {

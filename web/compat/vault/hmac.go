@@ -52,6 +52,7 @@ func (c *call) hmac(ctx context.Context, all, in hmacRequest) (*hmacAnswer, erro
 	if in.Algorithm != "" && in.Algorithm != all.Algorithm || in.Version != 0 && in.Version != all.Version {
 		return nil, kms.Refuse(refusal.Invalid, "algorithm and key_version hold for the whole batch; give them beside batch_input")
 	}
+
 	request, err := macRequest(c, all.Algorithm, int(all.Version), in.Input)
 	if err != nil {
 		return nil, err
@@ -60,6 +61,7 @@ func (c *call) hmac(ctx context.Context, all, in hmacRequest) (*hmacAnswer, erro
 	if err != nil {
 		return nil, err
 	}
+
 	return &hmacAnswer{HMAC: signaturePrefix(version) + base64.StdEncoding.EncodeToString(mac)}, nil
 }
 
@@ -79,10 +81,12 @@ func verifyHMAC(ctx context.Context, c *call, all, in verifyRequest) (*verifyAns
 	if err := all.checkItem(in.signingMembers, cmp.Or(text(c.detail), algorithm, "sha2-256")); err != nil {
 		return nil, err
 	}
+
 	version, mac, ok := readMAC(string(in.HMAC))
 	if !ok {
 		return nil, kms.Refuse(refusal.Invalid, "hmac must be as transit/hmac returns it: vault:v1: and base64")
 	}
+
 	request, err := macRequest(c, algorithm, version, in.Input)
 	if err != nil {
 		return nil, err
@@ -91,5 +95,6 @@ func verifyHMAC(ctx context.Context, c *call, all, in verifyRequest) (*verifyAns
 	if err != nil {
 		return nil, err
 	}
+
 	return &verifyAnswer{Valid: valid}, nil
 }

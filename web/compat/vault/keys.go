@@ -77,6 +77,7 @@ func typeNames(k *kms.Key) (keyType, algorithm string) {
 	if k.Tenant != nil && k.Tenant.MACOnly {
 		return typeHMAC, k.Newest().Algorithm()
 	}
+
 	switch public := k.Newest().Public().(type) {
 	case ed25519.PublicKey:
 		return "ed25519", "ed25519"
@@ -88,6 +89,7 @@ func typeNames(k *kms.Key) (keyType, algorithm string) {
 	case keyalg.KoblitzKey:
 		return "ecdsa-secp256k1", k.Newest().Algorithm()
 	}
+
 	return typeAES, k.Newest().Algorithm()
 }
 
@@ -102,10 +104,12 @@ func (c *call) describe(ctx context.Context) (any, error) {
 		out.Name = c.key
 		return out, nil
 	}
+
 	latest, err := c.Latest(ctx, k)
 	if err != nil {
 		return nil, err
 	}
+
 	keyType, algorithm := typeNames(k)
 	seals := k.Purpose == audit.PurposeSealing
 	versions := map[int]any{}
@@ -113,6 +117,7 @@ func (c *call) describe(ctx context.Context) (any, error) {
 		if v.Number > latest.Number {
 			break
 		}
+
 		created, err := c.Sealing.Created(ctx, v)
 		if err != nil {
 			return nil, err
@@ -123,6 +128,7 @@ func (c *call) describe(ctx context.Context) (any, error) {
 		}
 		versions[v.Number] = publicVersion{Algorithm: algorithm, Created: created, PublicKey: publicText(v)}
 	}
+
 	return &keyAnswer{
 		Name: c.key, Type: keyType, Versions: versions,
 		LatestVersion: latest.Number, MinDecryptionVersion: k.Oldest(), AutoRotatePeriod: int(k.RotationPeriod() / time.Second),
@@ -168,12 +174,14 @@ func (c *call) ensure(ctx context.Context) (any, error) {
 		return nil, err
 	}
 	c.warnOfUnknown("", addNames(nil, in.Unknown))
+
 	switch {
 	case bool(in.Convergent):
 		return nil, errConvergent
 	case bool(in.Exportable), bool(in.PlaintextBackup):
 		return nil, errExportable
 	}
+
 	k, err := c.Sealing.Key(ctx, c.caller.Principal, c.key)
 	if refusal.Is(err, refusal.NoSuchItem) {
 		if err := createTenant(ctx, c, in); err != nil {
@@ -184,11 +192,13 @@ func (c *call) ensure(ctx context.Context) (any, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	keyType, _ := typeNames(k)
 	rotation := interval(k.RotationPeriod() / time.Second)
 	if k.Tenant != nil {
 		rotation = interval(k.Tenant.RotateAfter)
 	}
+
 	switch {
 	case in.Type != "" && string(in.Type) != keyType:
 		return nil, kms.Refuse(refusal.Invalid, "key %s exists, with the type %s", k.Name, keyType)
@@ -197,5 +207,6 @@ func (c *call) ensure(ctx context.Context) (any, error) {
 	case in.AutoRotate != 0 && in.AutoRotate != rotation:
 		return nil, kms.Refuse(refusal.Invalid, "key %s exists, with another auto_rotate_period", k.Name)
 	}
+
 	return c.describe(ctx)
 }

@@ -115,6 +115,7 @@ func givenMembers(request any) (names []string) {
 			names = append(names, field.Tag.Get("json"))
 		}
 	}
+
 	return names
 }
 
@@ -123,6 +124,7 @@ func addNames(names []string, object jsontext.Value) []string {
 	const maxNames = 20
 	d := jsontext.NewDecoder(bytes.NewReader(object))
 	_, err := d.ReadToken()
+
 	for err == nil && d.PeekKind() == '"' && len(names) < maxNames {
 		token, _ := d.ReadToken() // the object has been decoded before
 		if name := refusal.Clip(token.String()); !slices.Contains(names, name) {
@@ -130,6 +132,7 @@ func addNames(names []string, object jsontext.Value) []string {
 		}
 		err = d.SkipValue()
 	}
+
 	return names
 }
 
@@ -149,10 +152,12 @@ func (d *duration) UnmarshalJSON(b []byte) error {
 	if err := t.UnmarshalJSON(b); err != nil {
 		return err
 	}
+
 	written := cmp.Or(strings.TrimSpace(string(t)), "0")
 	if _, err := strconv.ParseFloat(written, 64); err == nil {
 		written += "s"
 	}
+
 	value, err := time.ParseDuration(written)
 	if err != nil {
 		var withDays period.Duration
@@ -162,6 +167,7 @@ func (d *duration) UnmarshalJSON(b []byte) error {
 	if err != nil || value < 0 || 0 < value && value < time.Second {
 		return kms.Refuse(refusal.Invalid, "must be a number of seconds, or a duration like 72h or 30d")
 	}
+
 	*d = duration(value.Truncate(time.Second))
 	return nil
 }
@@ -178,11 +184,13 @@ func (l *list) UnmarshalJSON(b []byte) error {
 	if err := json.Unmarshal(b, into); err != nil {
 		return kms.Refuse(refusal.Invalid, "must be a string or a list of strings")
 	}
+
 	for _, item := range items {
 		if item != "" {
 			*l = append(*l, string(item))
 		}
 	}
+
 	return nil
 }
 

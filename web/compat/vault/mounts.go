@@ -65,12 +65,14 @@ func (c *call) readMount(ctx context.Context) (any, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	switch {
 	case m != nil && rest == "":
 		return describeMount(m), nil
 	case m != nil && rest == "tune":
 		return describeMount(m).Config, nil
 	}
+
 	return nil, kms.Refuse(refusal.Invalid, "No secret engine mount at %s/", refusal.Clip(c.key)) // Terraform looks for these words
 }
 

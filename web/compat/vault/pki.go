@@ -89,12 +89,14 @@ func (c *call) order(in orderRequest) (o mounts.Order, err error) {
 	if len(in.OtherNames)+len(in.UserIDs)+len(in.Serial) > 0 {
 		return o, kms.Refuse(refusal.Invalid, "other_sans, user_ids and serial_number are not supported; put them into a CSR")
 	}
+
 	o = mounts.Order{
 		Role: c.key, Issuer: cmp.Or(c.issuer, string(in.Issuer)), TTL: time.Duration(in.TTL), OnlyInSubject: bool(in.ExcludeCN),
 	}
 	if o.Issuer == "default" {
 		o.Issuer = ""
 	}
+
 	if in.NotAfter == "" {
 		return o, nil
 	}
@@ -104,6 +106,7 @@ func (c *call) order(in orderRequest) (o mounts.Order, err error) {
 	if o.NotAfter, err = time.Parse(time.RFC3339, string(in.NotAfter)); err != nil {
 		return o, kms.Refuse(refusal.Invalid, "not_after must be a time like 2030-01-31T23:59:59Z")
 	}
+
 	return o, nil
 }
 
@@ -111,6 +114,7 @@ func readCSR(in orderRequest) (*certprofile.CSR, error) {
 	if in.CSR == "" {
 		return nil, kms.Refuse(refusal.Invalid, "csr is missing; send a certificate signing request in PEM")
 	}
+
 	der, err := certfile.Request([]byte(in.CSR))
 	if err != nil {
 		return nil, kms.Refuse(refusal.Invalid, "csr: %v", err)
@@ -119,10 +123,12 @@ func readCSR(in orderRequest) (*certprofile.CSR, error) {
 	if err != nil {
 		return nil, kms.Refuse(refusal.Invalid, "csr cannot be read as a PKCS #10 request")
 	}
+
 	csr := &certprofile.CSR{CertificateRequest: parsed}
 	if err := csr.ReadNames(); err != nil {
 		return nil, err
 	}
+
 	return csr, nil
 }
 
@@ -136,10 +142,12 @@ func (c *call) signCSR(context.Context) (any, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	csr, err := readCSR(in)
 	if err != nil {
 		return nil, err
 	}
+
 	beside, err := in.names()
 	if err != nil {
 		return nil, err
@@ -147,11 +155,13 @@ func (c *call) signCSR(context.Context) (any, error) {
 	if slices.ContainsFunc(beside, func(n san.Name) bool { return !slices.Contains(csr.Names, n) }) {
 		c.warnings = append(c.warnings, "alt_names, ip_sans and uri_sans were ignored: the names of the CSR are used")
 	}
+
 	o.CSR = csr.Raw
 	o.CommonName = cmp.Or(csr.Subject.CommonName, strings.TrimSpace(string(in.CommonName)))
 	if in.CommonName != "" && o.CommonName != string(in.CommonName) {
 		c.warnings = append(c.warnings, "common_name was ignored: the one of the CSR is used")
 	}
+
 	o.Names = csr.Names
 	return c.enrol(c.Mounts.Issue, o, in.layoutRequest)
 }
@@ -164,18 +174,22 @@ func (c *call) issue(context.Context) (any, error) {
 	if in.CSR != "" {
 		return nil, kms.Refuse(refusal.Invalid, "issue generates a key; send a CSR to sign/%s", refusal.Clip(c.key))
 	}
+
 	o, err := c.order(in)
 	if err != nil {
 		return nil, err
 	}
+
 	names, err := in.names()
 	if err != nil {
 		return nil, err
 	}
+
 	o.CommonName = strings.TrimSpace(string(in.CommonName))
 	if o.CommonName == "" && names == nil {
 		return nil, kms.Refuse(refusal.Invalid, "common_name is missing; give it, or alt_names, ip_sans or uri_sans")
 	}
+
 	o.Names = names
 	return c.enrol(c.Mounts.Issue, o, in.layoutRequest)
 }
@@ -195,6 +209,7 @@ func (in orderRequest) names() (names []san.Name, err error) {
 			if kind == san.DNS && strings.Contains(value, "@") {
 				kind = san.Email
 			}
+
 			n, err := san.ParsePrivate(kind, value)
 			if err != nil {
 				return nil, kms.Refuse(refusal.Invalid, "%s: %s", member.name, refusal.As(err).Detail)
@@ -204,6 +219,7 @@ func (in orderRequest) names() (names []san.Name, err error) {
 			}
 		}
 	}
+
 	return names, nil
 }
 
@@ -225,22 +241,27 @@ func (c *call) signIntermediate(context.Context) (any, error) {
 	if in.PathLen != nil && *in.PathLen > 0 || len(in.Permitted) > 0 {
 		return nil, kms.Refuse(refusal.Invalid, "the CA gets the path length 0 and the name constraints of the mount; leave both out")
 	}
+
 	o, err := c.order(in.orderRequest)
 	if err != nil {
 		return nil, err
 	}
+
 	csr, err := readCSR(in.orderRequest)
 	if err != nil {
 		return nil, err
 	}
+
 	beside, err := in.names()
 	if err != nil {
 		return nil, err
 	}
+
 	otherName := slices.ContainsFunc(beside, func(n san.Name) bool { return !slices.Contains(csr.Names, n) })
 	if otherName || in.CommonName != "" && string(in.CommonName) != csr.Subject.CommonName {
 		c.warnings = append(c.warnings, "the subject and the names of the CSR are used, not those beside it")
 	}
+
 	o.CSR = csr.Raw
 	return c.enrol(c.Mounts.SignIntermediate, o, in.layoutRequest)
 }
@@ -251,6 +272,7 @@ type enrolment func(context.Context, mounts.Caller, *mounts.Mount, mounts.Order)
 func (c *call) enrol(do enrolment, o mounts.Order, l layoutRequest) (any, error) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(c.untimed), patience)
 	defer cancel()
+
 	issued, err := do(ctx, c.enroller(), c.mount, o)
 	if err != nil {
 		return nil, err
@@ -259,6 +281,7 @@ func (c *call) enrol(do enrolment, o mounts.Order, l layoutRequest) (any, error)
 	if o.CSR != nil {
 		c.warnings = append(c.warnings, issued.LeftOut(o.CSR).Warnings(issued.Profile)...)
 	}
+
 	return l.answer(issued)
 }
 
@@ -285,18 +308,22 @@ func (c *call) revoke(context.Context) (any, error) {
 	if (in.Serial == "") == (in.Certificate == "") {
 		return nil, kms.Refuse(refusal.Invalid, "give either serial_number or certificate")
 	}
+
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(c.untimed), patience)
 	defer cancel()
+
 	serial := plainSerial(string(in.Serial))
 	if in.Certificate != "" {
 		if serial, err = c.serialOf(ctx, []byte(in.Certificate)); err != nil {
 			return nil, err
 		}
 	}
+
 	revoked, err := c.Mounts.Revoke(ctx, c.enroller(), c.mount, serial)
 	if err != nil {
 		return nil, err
 	}
+
 	return revokedAnswer{Time: revoked.At.Unix(), TimeText: revoked.At.UTC().Format(time.RFC3339), State: "revoked"}, nil
 }
 
@@ -310,6 +337,7 @@ func (c *call) serialOf(ctx context.Context, file []byte) (string, error) {
 	if err != nil {
 		return "", kms.Refuse(refusal.Invalid, "certificate cannot be read")
 	}
+
 	found, err := c.Mounts.Certificate(ctx, c.enroller(), c.mount, cert.SerialNumber.Text(16))
 	if err != nil {
 		return "", err
@@ -317,5 +345,6 @@ func (c *call) serialOf(ctx context.Context, file []byte) (string, error) {
 	if !slices.Equal(found.DER, cert.Raw) {
 		return "", kms.Refuse(refusal.Invalid, "this CA did not issue that certificate")
 	}
+
 	return found.Serial, nil
 }

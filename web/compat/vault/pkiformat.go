@@ -52,6 +52,7 @@ func (l layoutRequest) answer(issued *mounts.Issued) (any, error) {
 	if err != nil {
 		return nil, fmt.Errorf("reading an issued certificate: %w", err)
 	}
+
 	out := issuedAnswer{
 		Certificate: l.encode(certfile.Certificate, issued.DER), Issuer: l.encode(certfile.Certificate, issued.Path[0]),
 		Serial: vaultSerial(issued.Serial), Expiration: issued.NotAfter.Unix(),
@@ -61,12 +62,14 @@ func (l layoutRequest) answer(issued *mounts.Issued) (any, error) {
 			out.Chain = append(out.Chain, l.encode(certfile.Certificate, der))
 		}
 	}
+
 	bundle := append([]string{out.Certificate}, out.Chain...)
 	if cert.IsCA { // Vault begins the chain of a CA with that CA
 		out.Chain = bundle
 	} else {
 		out.IssuerKey = vaultSerial(fmt.Sprintf("%x", cert.AuthorityKeyId))
 	}
+
 	if issued.Key != nil {
 		block, kind, err := l.keyBlock(issued.Key)
 		if err != nil {
@@ -76,9 +79,11 @@ func (l layoutRequest) answer(issued *mounts.Issued) (any, error) {
 		out.KeyType = kind
 		bundle = slices.Insert(bundle, 0, out.Key)
 	}
+
 	if l.Format == "pem_bundle" {
 		out.Certificate = strings.Join(bundle, "\n")
 	}
+
 	return out, nil
 }
 
@@ -95,10 +100,12 @@ func (l layoutRequest) keyBlock(key crypto.Signer) (block pem.Block, kind string
 		block.Type = "EC PRIVATE KEY"
 		block.Bytes, err = x509.MarshalECPrivateKey(key)
 	}
+
 	if l.KeyFormat == "pkcs8" || block.Type == "" {
 		block.Type = "PRIVATE KEY"
 		block.Bytes, err = x509.MarshalPKCS8PrivateKey(key)
 	}
+
 	return block, kind, err
 }
 

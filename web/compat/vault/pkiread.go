@@ -47,6 +47,7 @@ func (c *call) published(ctx context.Context, what string) (string, error) {
 		crls, err := c.Mounts.CRLs(ctx, c.mount)
 		return barePEM(pemCRL, crls...), err
 	}
+
 	_, path, err := c.Mounts.Path(ctx, c.mount)
 	if err != nil {
 		return "", err
@@ -54,6 +55,7 @@ func (c *call) published(ctx context.Context, what string) (string, error) {
 	if what == "ca" {
 		path = path[:1]
 	}
+
 	return barePEM(certfile.Certificate, path...), nil
 }
 
@@ -86,6 +88,7 @@ func (c *call) readCertificate(ctx context.Context) (any, error) {
 		}
 		return certificateAnswer{Certificate: text}, nil
 	}
+
 	found, err := c.Mounts.Certificate(ctx, c.enroller(), c.mount, plainSerial(c.key))
 	if refusal.Is(err, refusal.NotFound, refusal.BadSerial) {
 		return nothing, nil
@@ -93,11 +96,13 @@ func (c *call) readCertificate(ctx context.Context) (any, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	out := certificateAnswer{Certificate: barePEM(certfile.Certificate, found.DER)}
 	if found.Revoked != nil {
 		out.Revoked = found.Revoked.At.Unix()
 		out.RevokedText = found.Revoked.At.UTC().Format(time.RFC3339)
 	}
+
 	return out, nil
 }
 

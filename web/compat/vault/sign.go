@@ -60,6 +60,7 @@ func (m signingMembers) checkItem(item signingMembers, hash text) error {
 	default:
 		return nil
 	}
+
 	return kms.Refuse(refusal.Invalid, "%s holds for the whole batch; give it beside batch_input", name)
 }
 
@@ -78,6 +79,7 @@ func (c *call) prepare(ctx context.Context, in, item signingMembers) (*signing, 
 	if err != nil {
 		return nil, err
 	}
+
 	hash := cmp.Or(text(c.detail), in.Hash, in.OldHash, "sha2-256")
 	if err := in.checkItem(item, hash); err != nil {
 		return nil, err
@@ -85,14 +87,17 @@ func (c *call) prepare(ctx context.Context, in, item signingMembers) (*signing, 
 	if err := checkHash(k, hash); err != nil {
 		return nil, err
 	}
+
 	alg, digest, err := gateway.Digest(k, item.Input, in.prehashed())
 	if err != nil {
 		return nil, err
 	}
+
 	salt, err := saltLength(in.SaltLength)
 	if err != nil {
 		return nil, err
 	}
+
 	padding := paddings[alg.Scheme]
 	switch {
 	case item.Input == nil:
@@ -106,6 +111,7 @@ func (c *call) prepare(ctx context.Context, in, item signingMembers) (*signing, 
 	case padding != "" && cmp.Or(in.Padding, "pss") != padding:
 		return nil, kms.Refuse(refusal.Invalid, "the signature_algorithm of key %s is %s", k.Name, padding)
 	}
+
 	return &signing{key: k, alg: alg, digest: digest, salt: salt, jws: in.Marshaling == "jws"}, nil
 }
 
@@ -122,6 +128,7 @@ func checkHash(k *kms.Key, asked text) error {
 		return kms.Refuse(refusal.Invalid,
 			"the hash_algorithm of key %s is %s; it is chosen when a key is generated, as by --algorithm P-384-SHA256", k.Name, name)
 	}
+
 	return nil
 }
 
@@ -132,6 +139,7 @@ func saltLength(t text) (int, error) {
 	case "hash":
 		return rsa.PSSSaltLengthEqualsHash, nil
 	}
+
 	n, err := strconv.ParseInt(string(t), 10, 16)
 	if err != nil {
 		return 0, errSalt
@@ -139,6 +147,7 @@ func saltLength(t text) (int, error) {
 	if n < rsa.PSSSaltLengthEqualsHash {
 		return 0, errSalt
 	}
+
 	return int(n), nil
 }
 
@@ -154,6 +163,7 @@ func (s *signing) encode(signature []byte) (string, error) {
 	if !s.jws {
 		return base64.StdEncoding.EncodeToString(signature), nil
 	}
+
 	if s.alg.Scheme == keyalg.SchemeECDSA {
 		var p pair
 		if _, err := asn1.Unmarshal(signature, &p); err != nil {
@@ -163,6 +173,7 @@ func (s *signing) encode(signature []byte) (string, error) {
 		p.R.FillBytes(signature[:s.halfSize()])
 		p.S.FillBytes(signature[s.halfSize():])
 	}
+
 	return base64.RawURLEncoding.EncodeToString(signature), nil
 }
 
@@ -172,6 +183,7 @@ func (s *signing) decode(encoded string) (signature []byte, ok bool) {
 	if s.jws {
 		encoding = base64.RawURLEncoding
 	}
+
 	signature, err := encoding.DecodeString(encoded)
 	if err != nil {
 		return nil, false
@@ -179,10 +191,12 @@ func (s *signing) decode(encoded string) (signature []byte, ok bool) {
 	if !s.jws || s.alg.Scheme != keyalg.SchemeECDSA {
 		return signature, true
 	}
+
 	half := s.halfSize()
 	if len(signature) != 2*half {
 		return nil, false
 	}
+
 	signature, err = asn1.Marshal(pair{R: new(big.Int).SetBytes(signature[:half]), S: new(big.Int).SetBytes(signature[half:])})
 	return signature, err == nil
 }
@@ -210,15 +224,18 @@ func (c *call) sign(ctx context.Context, all, in signRequest) (*signAnswer, erro
 	if err != nil {
 		return nil, err
 	}
+
 	current := s.key.Newest()
 	for _, asked := range []number{all.Version, in.Version} {
 		if asked != 0 && int(asked) != current.Number {
 			return nil, kms.Refuse(refusal.Invalid, "key_version: key %s signs only with version %d", s.key.Name, current.Number)
 		}
 	}
+
 	if s.alg.Scheme == keyalg.SchemePSS && s.salt > 0 && s.salt != s.alg.Hash.Size() {
 		return nil, kms.Refuse(refusal.Invalid, "the salt_length of key %s is that of its hash, %d", s.key.Name, s.alg.Hash.Size())
 	}
+
 	signature, err := c.Sign(ctx, c.caller, s.key, current, s.digest)
 	if err != nil {
 		return nil, err
@@ -227,6 +244,7 @@ func (c *call) sign(ctx context.Context, all, in signRequest) (*signAnswer, erro
 	if err != nil {
 		return nil, err
 	}
+
 	return &signAnswer{Signature: signaturePrefix(current.Number) + written, Version: current.Number}, nil
 }
 
@@ -252,15 +270,18 @@ func (c *call) verify(ctx context.Context, all, in verifyRequest) (*verifyAnswer
 	if in.Signature == "" {
 		return nil, kms.Refuse(refusal.Invalid, "give a signature or an hmac; cmac is not supported")
 	}
+
 	s, err := c.prepare(ctx, all.signingMembers, in.signingMembers)
 	if err != nil {
 		return nil, err
 	}
+
 	for _, v := range s.key.InService() {
 		signature, wellFormed := s.decode(strings.TrimPrefix(string(in.Signature), signaturePrefix(v.Number)))
 		if wellFormed && s.verifies(v, signature) {
 			return &verifyAnswer{Valid: true}, nil
 		}
 	}
+
 	return &verifyAnswer{}, nil
 }

@@ -77,6 +77,7 @@ func (c sshCall) readOrder() (none sshca.Order, err error) {
 	if err != nil {
 		return none, err
 	}
+
 	switch {
 	case sshca.Type(cmp.Or(in.Type, "user")) != c.signer.Type:
 		return none, kms.Refuse(refusal.Invalid, "cert_type must be %s here; users and hosts have a mount each", c.signer.Type)
@@ -87,10 +88,12 @@ func (c sshCall) readOrder() (none sshca.Order, err error) {
 	case in.PublicKey == "":
 		return none, kms.Refuse(refusal.Invalid, "public_key is missing; send the content of a file like id_ed25519.pub")
 	}
+
 	key, err := sshapi.ReadKey([]byte(in.PublicKey))
 	if err != nil {
 		return none, kms.Refuse(refusal.Invalid, "public_key: %v", err)
 	}
+
 	o := sshca.Order{Role: c.call.key, Key: key, Principals: in.Principals.split(), Lifetime: time.Duration(in.TTL)}
 	for _, name := range slices.Sorted(maps.Keys(in.Extensions)) {
 		if in.Extensions[name] != "" { // "permit-pty": "no" would permit it
@@ -98,6 +101,7 @@ func (c sshCall) readOrder() (none sshca.Order, err error) {
 		}
 		o.Extensions = append(o.Extensions, name)
 	}
+
 	return o, nil
 }
 
@@ -112,8 +116,10 @@ func (c sshCall) signKey(context.Context) (any, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(c.call.untimed), patience)
 	defer cancel()
+
 	cert, err := c.call.SSH.Sign(ctx, c.requester(), c.signer, o)
 	if refused := refusal.As(err); refused != nil && refused.Code == refusal.NotAllowed && refused.Field == "" { // not a principal's fault
 		return nil, kms.Refuse(refusal.Denied, "permission denied: %s", refused.Detail)
@@ -121,6 +127,7 @@ func (c sshCall) signKey(context.Context) (any, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	// This cannot be an error: vault ssh always asks for five extensions.
 	leftOut := slices.DeleteFunc(o.Extensions, func(name string) bool {
 		_, given := cert.Extensions[name]
@@ -130,6 +137,7 @@ func (c sshCall) signKey(context.Context) (any, error) {
 		c.call.warnings = append(c.call.warnings,
 			"role "+o.Role+" lacks these extensions, so they were left out: "+strings.Join(leftOut, ", "))
 	}
+
 	return signedKeyAnswer{Serial: strconv.FormatUint(cert.Serial, 16), Key: string(ssh.MarshalAuthorizedKey(cert.Certificate))}, nil
 }
 
@@ -183,9 +191,11 @@ func (c sshCall) listRoles(context.Context) (any, error) {
 			out.Info[r.Name] = signsKeys
 		}
 	}
+
 	if out.Keys == nil {
 		return nothing, nil
 	}
+
 	return out, nil
 }
 

@@ -29,6 +29,7 @@ func (p *interval) UnmarshalJSON(b []byte) error {
 	if err := t.UnmarshalJSON(b); err != nil {
 		return err
 	}
+
 	count, inDays := strings.CutSuffix(string(t), "d")
 	n, err := strconv.ParseUint(count, 10, 32)
 	d, notDuration := time.ParseDuration(string(t))
@@ -43,6 +44,7 @@ func (p *interval) UnmarshalJSON(b []byte) error {
 	default:
 		return kms.Refuse(refusal.Invalid, "must be a duration, such as 720h")
 	}
+
 	return nil
 }
 
@@ -53,6 +55,7 @@ func createTenant(ctx context.Context, c *call, in createRequest) error {
 	key := kms.NewTenant{Name: c.key, MACOnly: in.Type == typeHMAC}
 	key.NeedsContext = bool(in.Derived)
 	key.RotateAfter = int64(in.AutoRotate)
+
 	switch {
 	case in.Type != "" && in.Type != typeAES && in.Type != typeHMAC:
 		return kms.Refuse(refusal.Invalid, "programs create keys of the types %s and %s; the officers generate others: "+
@@ -60,12 +63,14 @@ func createTenant(ctx context.Context, c *call, in createRequest) error {
 	case in.Size != 0 && (!key.MACOnly || in.Size != 32):
 		return kms.Refuse(refusal.Invalid, "key_size is for keys of the type hmac, and must be 32")
 	}
+
 	_, err := c.Sealing.Tenants.Create(ctx, c.caller, key)
 	if refusal.Is(err, refusal.NameTaken) {
 		if _, hidden := c.Sealing.Key(ctx, c.caller.Principal, c.key); hidden == nil {
 			return nil
 		}
 	}
+
 	return err
 }
 
@@ -76,6 +81,7 @@ func creating(do func(*call, context.Context) (any, error)) func(*call, context.
 		if !refusal.Is(missing, refusal.NoSuchItem) {
 			return out, missing
 		}
+
 		var in struct {
 			Type text `json:"type"`
 		}
@@ -85,6 +91,7 @@ func creating(do func(*call, context.Context) (any, error)) func(*call, context.
 		if in.Type == typeHMAC {
 			return nil, kms.Refuse(refusal.Invalid, "a key of the type hmac does not encrypt")
 		}
+
 		err := createTenant(ctx, c, createRequest{Type: in.Type})
 		if errors.Is(err, kms.ErrNoCreator) {
 			return nil, missing
@@ -92,6 +99,7 @@ func creating(do func(*call, context.Context) (any, error)) func(*call, context.
 		if err != nil {
 			return nil, err
 		}
+
 		c.warnings = nil // the second attempt gives them again
 		return do(c, ctx)
 	}
@@ -108,14 +116,17 @@ func describeTenant(k *kms.Key) *keyAnswer {
 	if t.NeedsContext {
 		out.Convergent = new(false)
 	}
+
 	if t.MACOnly {
 		out.Size = 32
 		return out
 	}
+
 	out.Versions = map[int]any{}
 	for number := out.MinDecryptionVersion; number <= t.Latest(); number++ {
 		out.Versions[number] = t.Created(number).Unix()
 	}
+
 	return out
 }
 
@@ -158,12 +169,14 @@ func (c *call) configure(ctx context.Context) (any, error) {
 		return nil, err
 	}
 	c.warnOfUnknown("", addNames(nil, in.Unknown))
+
 	if in.Exportable || in.PlaintextBackup {
 		return nil, errExportable
 	}
 	if _, err := c.Sealing.Tenants.Configure(ctx, c.caller, c.key, in.apply); err != nil {
 		return nil, err
 	}
+
 	return c.describe(ctx)
 }
 

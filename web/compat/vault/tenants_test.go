@@ -47,6 +47,7 @@ func TestABatchFailsInPart(t *testing.T) {
 		results = `{"data": {"batch_results": [{"error": "*", "reference": "bad"},
 			{"ciphertext": "*", "key_version": 1, "reference": ""}]}}`
 	)
+
 	c.write("encrypt/orders", `{`+items+`}`).Is(400, results)
 	c.write("encrypt/orders", `{"partial_failure_response_code": 207, `+items+`}`).Is(207, results)
 	c.write("encrypt/orders", `{"partial_failure_response_code": 99, `+items+`}`).Is(400, failure)
@@ -54,6 +55,7 @@ func TestABatchFailsInPart(t *testing.T) {
 		Is(400, `{"data": {"batch_results": [{"error": "*", "reference": ""}]}}`)
 	c.write("hmac/orders", `{"batch_input": [{}, {"input": ""}]}`).
 		Is(200, `{"data": {"batch_results": [{"error": "*", "reference": ""}, {"hmac": "*", "reference": ""}]}}`)
+
 	c.token = "writer"
 	sealed := c.write("encrypt/orders", `{"plaintext": "aGk="}`).Text("data.ciphertext")
 	c.write("decrypt/orders", `{"partial_failure_response_code": 207, "batch_input": [{"ciphertext": %q}]}`, sealed).Is(403, failure)
@@ -70,6 +72,7 @@ func TestEd25519(t *testing.T) {
 	if err != nil || !ed25519.Verify(c.read("transit/keys/tokens").Bytes("data.keys.1.public_key"), []byte(message), signature) {
 		t.Errorf("%s does not verify: %v", written, err)
 	}
+
 	c.write("verify/tokens", `{"input": %q, "signature": %q}`, input, written).Is(200, `{"data": {"valid": true}}`)
 	c.write("sign/tokens", `{"input": "AAAA%s"}`, input).Is(400, failure)
 	c.write("sign/tokens", `{"input": "aGk=", "signature_context": "aGk="}`).Is(400, failure)

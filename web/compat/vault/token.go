@@ -64,6 +64,7 @@ func (c *call) logIn(ctx context.Context, r *http.Request, path string) (any, er
 	if err != nil {
 		return nil, err
 	}
+
 	t, err := c.Tokens.LogIn(ctx, path, workload.Proof{
 		Role: string(cmp.Or(in.Role, in.Name)), JWT: string(in.JWT), RoleID: string(in.RoleID), SecretID: string(in.SecretID),
 		Client: func() (admin.Principal, *x509.Certificate, error) { return c.ByCertificate(r) },
@@ -71,6 +72,7 @@ func (c *call) logIn(ctx context.Context, r *http.Request, path string) (any, er
 	if err != nil {
 		return nil, err
 	}
+
 	return authOf(t), nil
 }
 
@@ -104,12 +106,14 @@ func (c *call) lookUpToken(context.Context) (any, error) {
 	if t.Orphan && t.Path != "" {
 		out.Path = "auth/" + t.Path + "/login"
 	}
+
 	if !t.Expires.IsZero() {
 		out.Expires = new(t.Expires.UTC())
 		out.Issued = t.Created.UTC()
 		out.Created = t.Created.Unix()
 		out.CreationTTL = int64(cmp.Or(t.TTL, t.Expires.Sub(t.Created)) / time.Second)
 	}
+
 	return out, nil
 }
 
@@ -165,6 +169,7 @@ func (c *call) createToken(ctx context.Context) (any, error) {
 		return nil, kms.Refuse(refusal.Invalid,
 			"id, no_parent, period, num_uses and entity_alias are not supported: a child token is limited by its time and its parent")
 	}
+
 	asked := workload.Child{
 		TTL: time.Duration(cmp.Or(in.TTL, in.Lease)), MaxTTL: time.Duration(in.MaxTTL),
 		Renewable: in.Renewable == nil || bool(*in.Renewable),
@@ -172,9 +177,11 @@ func (c *call) createToken(ctx context.Context) (any, error) {
 	if len(in.Policies) > 0 { // Vault's policy "default" allows what every token may do here
 		asked.Roles = slices.DeleteFunc(in.Policies, func(name string) bool { return name == "default" })
 	}
+
 	t, err := c.Tokens.Child(ctx, c.token, asked)
 	if err != nil {
 		return nil, err
 	}
+
 	return authOf(t), nil
 }

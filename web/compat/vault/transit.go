@@ -31,6 +31,7 @@ func (c *call) sealer(in sealingMembers, padding text) (kms.Caller, error) {
 	if padding != "" {
 		return kms.Caller{}, errPadding
 	}
+
 	caller := c.caller
 	caller.CheckVersion = func(current int) error {
 		if in.Version != 0 && int(in.Version) != current {
@@ -38,6 +39,7 @@ func (c *call) sealer(in sealingMembers, padding text) (kms.Caller, error) {
 		}
 		return nil
 	}
+
 	return caller, nil
 }
 
@@ -73,6 +75,7 @@ func (c *call) encrypt(ctx context.Context, all, in encryptRequest) (*ciphertext
 	if in.Plaintext == nil {
 		return nil, kms.Refuse(refusal.Invalid, "give plaintext in base64")
 	}
+
 	caller, err := c.sealer(in.sealingMembers, in.Padding)
 	if err != nil {
 		return nil, err
@@ -81,6 +84,7 @@ func (c *call) encrypt(ctx context.Context, all, in encryptRequest) (*ciphertext
 	if err != nil {
 		return nil, err
 	}
+
 	return newCiphertextAnswer(r), nil
 }
 
@@ -158,10 +162,12 @@ func (c *call) dataKey(ctx context.Context, in dataKeyRequest, reveal bool) (kms
 	if bits != 128 && bits != 256 && bits != 512 {
 		return kms.Result{}, kms.Refuse(refusal.Invalid, "bits must be 128, 256 or 512")
 	}
+
 	caller, err := c.sealer(in.sealingMembers, in.Padding)
 	if err != nil {
 		return kms.Result{}, err
 	}
+
 	return c.Sealing.DataKey(ctx, caller, c.key, kms.RandomKey(bits/8), reveal, in.binding())
 }
 

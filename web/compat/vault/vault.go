@@ -111,10 +111,12 @@ func (s *server) answer(w http.ResponseWriter, r *http.Request) (any, error) {
 		}
 		return status(s, r)
 	}
+
 	c := &call{Backend: s.Backend, caller: gateway.Caller(r, admin.Principal{}), query: r.URL.Query(), untimed: r.Context()}
 	if r.TLS != nil && len(r.TLS.PeerCertificates) > 0 {
 		c.certificate = r.TLS.PeerCertificates[0].Raw
 	}
+
 	data, mountType, err := s.serve(c, w, r, path)
 	if err != nil {
 		return nil, c.explain(gateway.RequestID(w), path, err)
@@ -122,6 +124,7 @@ func (s *server) answer(w http.ResponseWriter, r *http.Request) (any, error) {
 	if raw, ok := data.(gateway.Raw); ok {
 		return raw, nil
 	}
+
 	return c.wrap(gateway.RequestID(w), mountType, data), nil
 }
 
@@ -157,6 +160,7 @@ func (s *server) serve(c *call, w http.ResponseWriter, r *http.Request, path str
 func (c *call) admit(r *http.Request, path string) (route, error) {
 	ctx, cancel := context.WithTimeout(r.Context(), c.Timeout)
 	defer cancel()
+
 	if at, ok := loginPath(path); ok {
 		if !slices.Contains(write, r.Method) {
 			return route{}, kms.Refuse(badMethod, "unsupported operation; this path takes POST, PUT")
@@ -164,10 +168,12 @@ func (c *call) admit(r *http.Request, path string) (route, error) {
 		c.logsIn = true
 		return route{do: func(c *call, ctx context.Context) (any, error) { return c.logIn(ctx, r, at) }}, nil
 	}
+
 	found, unrouted := c.routeByMount(ctx, r.Method, path)
 	if unrouted != nil && refusal.As(unrouted) == nil {
 		return route{}, unrouted
 	}
+
 	text := cmp.Or(r.Header.Get("X-Vault-Token"), strings.TrimPrefix(r.Header.Get("Authorization"), "Bearer "))
 	if text == "" && found.public {
 		return found, nil
@@ -176,6 +182,7 @@ func (c *call) admit(r *http.Request, path string) (route, error) {
 		c.mount = nil // there is nothing to explain
 		return route{}, kms.Refuse(refusal.Denied, "permission denied")
 	}
+
 	token, err := c.Tokens.Authenticate(ctx, text)
 	if _, denied := errors.AsType[*workload.Denial](err); denied && found.public {
 		return found, nil
@@ -183,6 +190,7 @@ func (c *call) admit(r *http.Request, path string) (route, error) {
 	if err != nil {
 		return route{}, err
 	}
+
 	c.token = token
 	c.caller.Principal = token.Principal
 	return found, unrouted
@@ -207,6 +215,7 @@ func (c *call) routeByMount(ctx context.Context, method, path string) (route, er
 	case m.Type == mounts.Transit:
 		return c.route(routes, method, mounts.Transit+"/"+rest)
 	}
+
 	c.mount = m
 	if signer != nil {
 		if err := c.Features.Require(feature.SSH); err != nil {
@@ -215,6 +224,7 @@ func (c *call) routeByMount(ctx context.Context, method, path string) (route, er
 		c.signer = signer
 		return c.route(sshRoutes, method, rest)
 	}
+
 	return c.route(pkiRoutes, method, rest)
 }
 
@@ -242,6 +252,7 @@ func (c *call) wrap(id, mountType string, data any) envelope {
 	if settings, ok := data.(mountSettings); ok {
 		out.Options = &settings.Options
 	}
+
 	return out
 }
 
@@ -332,8 +343,10 @@ func (r route) match(path []string) (variables []string, ok bool) {
 		case want != rest[0]:
 			return nil, false
 		}
+
 		rest = rest[1:]
 	}
+
 	return variables, len(rest) == 0
 }
 
@@ -342,6 +355,7 @@ func (c *call) route(table []route, method, path string) (route, error) {
 	if c.query.Get("help") != "" { // Vault then does nothing
 		return route{}, kms.Refuse(gateway.Unsupported, "paths have no help here; docs/encryption/vault.md describes them")
 	}
+
 	if list := c.query.Get("list"); list != "" && method == http.MethodGet {
 		lists, err := strconv.ParseBool(list)
 		if err != nil {
@@ -351,6 +365,7 @@ func (c *call) route(table []route, method, path string) (route, error) {
 			method = MethodList
 		}
 	}
+
 	var allowed []string
 	segments := strings.Split(path, "/")
 	for _, r := range table {
@@ -358,6 +373,7 @@ func (c *call) route(table []route, method, path string) (route, error) {
 		if !ok {
 			continue
 		}
+
 		if slices.Contains(r.methods, method) {
 			if err := c.checkFeature(r); err != nil {
 				return route{}, err
@@ -366,11 +382,14 @@ func (c *call) route(table []route, method, path string) (route, error) {
 			c.key, c.detail = variables[0], variables[1]
 			return r, nil
 		}
+
 		allowed = append(allowed, r.methods...)
 	}
+
 	if allowed != nil && method != MethodList { // to Vault, a list is another path
 		return route{}, kms.Refuse(badMethod, "unsupported operation; this path takes %s", strings.Join(allowed, ", "))
 	}
+
 	return route{}, kms.Refuse(gateway.Unsupported,
 		"unsupported path; vault secrets list shows the mounts, and the manual's pages on Vault's API what is served below them")
 }

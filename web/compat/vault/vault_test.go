@@ -112,17 +112,20 @@ func TestABatchRefusesMisplacedMembersThatChangeTheResult(t *testing.T) {
 				Is(400, `{"errors": ["batch_input[0]: %s holds for the whole batch; give it beside batch_input"]}`, name)
 		}
 	}
+
 	digest := base64.StdEncoding.EncodeToString(make([]byte, 32))
 	c.write("sign/tokens", `{"prehashed": true, "batch_input": [{"input": %q, "prehashed": false}]}`, digest).Is(400, failure)
 	c.write("sign/tokens", `{"batch_input": [{"input": "aGk=", "key_version": 4}]}`).Is(400, failure)
 	c.write("sign/tokens", `{"batch_input": [{"input": "aGk=", "key_version": 1, "hash_algorithm": "sha2-256", "prehashed": false}]}`).
 		Has(200, "data.batch_results.0.key_version", 1.0)
+
 	for _, path := range []string{"encrypt", "datakey/plaintext", "datakey/wrapped"} {
 		for _, name := range []string{"context", "associated_data"} {
 			c.write(path+"/orders", `{%q: "YQ==", "batch_input": [{"plaintext": "", %[1]q: "YQ=="}, {"plaintext": ""}]}`, name).
 				Is(400, `{"errors": ["%s beside batch_input does not apply to the items; give it in each of them"]}`, name)
 		}
 	}
+
 	c.write("datakey/wrapped/orders", `{"bits": 512, "batch_input": [{}]}`).Is(400, failure)
 	if n := c.SealIntents(t); n != 0 {
 		t.Errorf("the ledger has %d intents", n)
@@ -156,6 +159,7 @@ func TestAWrongKeyVersionUsesNeitherKeyNorQuota(t *testing.T) {
 				Is(400, `{"errors": ["key_version: only the current version, 1, encrypts"]}`)
 		}
 	}
+
 	if n := c.SealIntents(t); n != 1 {
 		t.Errorf("the ledger has %d intents, want 1", n)
 	}
@@ -260,11 +264,13 @@ func TestAJWSSignatureIsTwoHalves(t *testing.T) {
 		if err != nil || len(halves) != 64 {
 			t.Fatalf("the signature is %s", written)
 		}
+
 		r, s := new(big.Int).SetBytes(halves[:32]), new(big.Int).SetBytes(halves[32:])
 		if !ecdsa.Verify(key.Public().(*ecdsa.PublicKey), digest[:], r, s) {
 			t.Errorf("with prehashed %s, something else is signed", prehashed)
 		}
 	}
+
 	c.write("sign/tokens", `{"input": "aGk=", "prehashed": "yes"}`).Is(400, `{"errors": ["\"prehashed\" must be true or false"]}`)
 }
 
@@ -274,10 +280,12 @@ func TestWhatIsNotDoneIsRefusedBeforeTheKeyIsUsed(t *testing.T) {
 	c.write("encrypt/orders", `{"batch_input": [{"plaintext": "aGk="}], "convergent_encryption": true}`).
 		Has(400, "data.batch_results.0.ciphertext", nil)
 	c.write("datakey/plaintext/orders", `{"nonce": "aGk="}`).Is(400, failure)
+
 	for _, ttl := range []string{"60", "5m", "1d", "soon"} {
 		c.headers = map[string]string{"X-Vault-Wrap-TTL": ttl}
 		c.write("datakey/plaintext/orders", "").Is(400, failure)
 	}
+
 	if n := c.SealIntents(t); n != 0 {
 		t.Errorf("the ledger has %d intents", n)
 	}
@@ -291,6 +299,7 @@ func TestTheLargestBatchThatEncryptsAlsoDecrypts(t *testing.T) {
 	body := batch(`{"plaintext":"` + plaintext + `"}`)
 	body += strings.Repeat(" ", limit-len(body))
 	c.write("encrypt/orders", "%s ", body).Is(400, `{"errors": ["the body is incomplete, or longer than 8388608 bytes"]}`)
+
 	sealed := c.write("encrypt/orders", "%s", body).Text("data.batch_results.255.ciphertext")
 	opened := c.write("decrypt/orders", "%s", batch(`{"ciphertext":"`+sealed+`"}`)).Text("data.batch_results.255.plaintext")
 	if opened != plaintext {
@@ -306,6 +315,7 @@ func TestTheServerIsSealedWhileItIsNotReady(t *testing.T) {
 	}
 	c.read("sys/health?activecode=99").Is(400, failure)
 	c.read("sys/seal-status").Has(200, "sealed", false)
+
 	c.NotReady = errors.New("the ledger is closed")
 	c.read("sys/health").Has(503, "sealed", true)
 	c.read("sys/health?sealedcode=299").Has(299, "sealed", true)

@@ -100,10 +100,12 @@ func (p proxy) authenticate(r *http.Request, body []byte, name string) (kms.Call
 	if err != nil {
 		return caller, nil, err
 	}
+
 	stores, err := p.Sealing.Stores(r.Context())
 	if err != nil {
 		return caller, nil, err
 	}
+
 	err = gateway.ErrCredentials
 	for _, s := range stores {
 		if !slices.Contains(s.Machines, caller.Name) {
@@ -114,6 +116,7 @@ func (p proxy) authenticate(r *http.Request, body []byte, name string) (kms.Call
 		}
 		err = kms.Refuse(badPath, "the path of this credential's key store is %s", kms.StorePath(s.Name))
 	}
+
 	return caller, nil, err
 }
 
@@ -125,21 +128,25 @@ func (p proxy) answer(r *http.Request, body []byte) (any, error) {
 	if r.Method != http.MethodPost {
 		return nil, kms.Refuse(badMethod, "use POST; load balancers can GET /readyz")
 	}
+
 	storeName, key, operation := path[1], path[2], path[3]
 	caller, store, err := p.authenticate(r, body, storeName)
 	if err != nil {
 		return nil, err
 	}
+
 	var in request
 	if err := gateway.Decode(body, &in); err != nil {
 		return nil, err
 	}
+
 	answer, err := p.serve(r.Context(), caller, store, key, operation, &in)
 	if refusal.Is(err, refusal.Denied, refusal.WrongUsage) { // the specification's section Logging asks for this
 		m := in.Request
 		p.Log.Warn("xks denied", "kmsRequestId", refusal.Clip(m.ID), "store", store.Name, "key", key, "why", err,
 			"awsPrincipalArn", m.Principal, "kmsKeyArn", m.Key, "kmsViaService", m.Service) // check has bounded them
 	}
+
 	return answer, err
 }
 
@@ -151,15 +158,18 @@ func (p proxy) serve(ctx context.Context, caller kms.Caller, store *kms.Store, k
 	if operation == "" {
 		return p.health(ctx)
 	}
+
 	k, err := p.storeKey(ctx, caller, store, key)
 	if err != nil {
 		return nil, err
 	}
+
 	caller.InStore = true
 	caller.Note = caller.Note.With("aws.principal", in.Request.Principal).With("aws.key", in.Request.Key)
 	if in.Request.Service != "" {
 		caller.Note = caller.Note.With("aws.service", in.Request.Service)
 	}
+
 	usage := usageOf(k, caller)
 	switch {
 	case operation == "metadata":
@@ -169,6 +179,7 @@ func (p proxy) serve(ctx context.Context, caller kms.Caller, store *kms.Store, k
 	case operation == "encrypt":
 		return p.encrypt(ctx, caller, k, in)
 	}
+
 	return p.decrypt(ctx, caller, k, in)
 }
 
@@ -186,6 +197,7 @@ func (p proxy) storeKey(ctx context.Context, c kms.Caller, store *kms.Store, nam
 	if !slices.Contains(store.Keys, name) || k.Purpose != audit.PurposeSealing || k.Tenant != nil {
 		return nil, errNoKey
 	}
+
 	return k, nil
 }
 
@@ -233,6 +245,7 @@ func (in *request) check(store *kms.Store, operation string) error {
 	case usesKey && !store.Services.Match(m.Service):
 		return notListed("via_services", m.Service)
 	}
+
 	return nil
 }
 
@@ -258,12 +271,15 @@ func (p proxy) encrypt(ctx context.Context, c kms.Caller, k *kms.Key, in *reques
 	if in.Plaintext == nil || cmp.Or(in.Integrity, "SHA_256") != "SHA_256" {
 		return nil, kms.Refuse(refusal.Invalid, "plaintext is required, and the only ciphertextDataIntegrityValueAlgorithm is SHA_256")
 	}
+
 	r, err := p.Sealing.Seal(ctx, c, k.Name, in.Plaintext, blob.Binding{AAD: in.AAD}) // which also opens it once
 	if err != nil {
 		return nil, err
 	}
+
 	h, _ := blob.Parse(r.Ciphertext)
 	p.logUse(in, h)
+
 	sealed := r.Ciphertext[blob.HeaderSize:]
 	out := &encryptAnswer{
 		Ciphertext: sealed[:len(in.Plaintext)],
@@ -275,6 +291,7 @@ func (p proxy) encrypt(ctx context.Context, c kms.Caller, k *kms.Key, in *reques
 		sum := sha256.Sum256(slices.Concat(in.AAD, out.Metadata, out.IV, sealed))
 		out.Integrity = sum[:]
 	}
+
 	return out, nil
 }
 
@@ -289,6 +306,7 @@ func (p proxy) decrypt(ctx context.Context, c kms.Caller, k *kms.Key, in *reques
 	if len(in.Metadata) != metadataSize || in.Metadata[0] != format || len(in.IV) != ivSize || len(in.Tag) != blob.TagSize {
 		return nil, kms.Refuse(refusal.BadCiphertext, "ciphertextMetadata, initializationVector or authenticationTag is not from here")
 	}
+
 	h := blob.Header{Key: k.ID, Version: binary.BigEndian.Uint16(in.Metadata[1:]), Nonce: [20]byte(slices.Concat(in.Metadata[3:], in.IV))}
 	p.logUse(in, h)
 	r, err := p.Sealing.Open(ctx, c,
@@ -296,6 +314,7 @@ func (p proxy) decrypt(ctx context.Context, c kms.Caller, k *kms.Key, in *reques
 	if err != nil {
 		return nil, err
 	}
+
 	return &decryptAnswer{Plaintext: r.Plaintext}, nil
 }
 
@@ -318,6 +337,7 @@ func (p proxy) health(ctx context.Context) (*healthAnswer, error) {
 	if err := p.Ready(ctx); err != nil {
 		return nil, fmt.Errorf("%w: the server is not ready: %w", hsmstore.ErrUnavailable, err)
 	}
+
 	var members []memberHealth
 	for _, m := range p.members() {
 		if m.Role != hsmstore.RoleAll || len(members) == 10 {
@@ -329,5 +349,6 @@ func (p proxy) health(ctx context.Context) (*healthAnswer, error) {
 		}
 		members = append(members, memberHealth{ID: m.Name, Model: cmp.Or(m.Model, "PKCS #11"), Status: status})
 	}
+
 	return &healthAnswer{FleetSize: 1, Vendor: "Chancery", Model: "Chancery XKS 1.0.3", EKMVendor: "Chancery", Members: members}, nil
 }

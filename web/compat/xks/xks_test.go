@@ -102,6 +102,7 @@ func TestHealthAndMetadata(t *testing.T) {
 	if err := c.HSM.Lifecycle.Disable(t.Context(), "orders", "test"); err != nil {
 		t.Fatal(err)
 	}
+
 	c.machine = "writer"
 	c.post("/keys/orders/metadata", "").Is(200, `{"keySpec": "AES_256", "keyUsage": ["ENCRYPT"], "keyStatus": "DISABLED"}`)
 	c.post("/keys/orders/encrypt", `, "plaintext": "aGk="`).Is(400, failure, "InvalidState")
@@ -120,6 +121,7 @@ func TestADenialSaysWhoWasRefusedAndWhy(t *testing.T) {
 	c.principal = "s3.amazonaws.com"
 	c.post("/keys/orders/encrypt", `, "plaintext": "aGk="`).
 		Has(403, "errorMessage", "the list principals in the policy of the key store does not allow s3.amazonaws.com")
+
 	for _, want := range []string{"kmsRequestId=1", "key=orders", "awsPrincipalArn=s3.amazonaws.com", "kmsKeyArn=arn:key", "principals"} {
 		if !strings.Contains(log.String(), want) {
 			t.Errorf("the log lacks %s: %s", want, &log)

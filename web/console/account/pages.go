@@ -94,30 +94,36 @@ func (pg *Pages) page(w http.ResponseWriter, r *kit.Request) error {
 	if ck, err := r.Cookie(kit.ZoneCookie); err == nil && kit.LoadZone(ck.Value) != nil {
 		d.Zone = ck.Value
 	}
+
 	for _, a := range r.Session.Principal.Assignments {
 		d.Roles = append(d.Roles, v.RoleText(a))
 	}
 	for i, row := range officers.PasskeyRows(me.Passkeys) {
 		d.Passkeys = append(d.Passkeys, passkeyRow{PasskeyRow: row, InUse: bytes.Equal(me.Passkeys[i].ID, r.Session.Credential)})
 	}
+
 	own, err := pg.ownEnrolments(r, admin.EnrolmentDone)
 	if err != nil {
 		return err
 	}
+
 	for _, e := range own {
 		for _, row := range officers.PasskeyRows(e.Passkeys) {
 			d.Passkeys = append(d.Passkeys, passkeyRow{PasskeyRow: row, Enrolment: e.ID})
 		}
 	}
+
 	pending, err := pg.Board.List(r.Context(), admin.Pending)
 	if err != nil {
 		return err
 	}
+
 	for _, a := range pending {
 		if a.Asked.Requester == r.Session.Principal.Requester() {
 			d.Requests = append(d.Requests, approvals.NewRow(v, a))
 		}
 	}
+
 	return bundle.Show(w, http.StatusOK, "account", v.With(d))
 }
 

@@ -21,6 +21,7 @@ func (pg *Pages) ownEnrolments(r *kit.Request, state string) (out []admin.Enrolm
 	if err != nil {
 		return nil, err
 	}
+
 	all, err := pg.Enrolments.List(r.Context())
 	for _, e := range all {
 		if e.State == state && e.Name == r.Session.Officer.Name && e.By == r.Session.Principal.Requester() &&
@@ -28,6 +29,7 @@ func (pg *Pages) ownEnrolments(r *kit.Request, state string) (out []admin.Enrolm
 			out = append(out, e)
 		}
 	}
+
 	return out, err
 }
 
@@ -42,21 +44,26 @@ func (pg *Pages) add(w http.ResponseWriter, r *kit.Request) error {
 	if !r.Fields.Has("begin") {
 		return kit.ErrBadForm
 	}
+
 	ctx, cancel := r.Detach()
 	defer cancel()
+
 	open, err := pg.ownEnrolments(r, admin.EnrolmentOpen)
 	if err != nil {
 		return err
 	}
+
 	for _, e := range slices.DeleteFunc(open, func(e admin.Enrolment) bool { return !e.Expires.After(r.Site.Now()) }) {
 		if err := pg.Enrolments.Withdraw(ctx, e.ID, e.By); err != nil {
 			return err
 		}
 	}
+
 	secret, _, err := pg.Enrolments.Open(ctx, r.Session.Officer.Name, nil, r.Session.Principal.Requester(), linkLife)
 	if err != nil {
 		return err
 	}
+
 	return kit.Redirect(w, urls.SignIn.Enrol()+urls.Path("#"+secret))
 }
 
@@ -67,15 +74,18 @@ func (pg *Pages) allowedChanges(r *kit.Request) (map[string][]byte, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	out, me := map[string][]byte{}, r.Session.Officer
 	for _, e := range own {
 		if out[e.ID], err = pg.Enrolments.Parameters(r.Context(), e); err != nil {
 			return nil, err
 		}
 	}
+
 	if len(me.Passkeys) < 2 {
 		return out, nil
 	}
+
 	for i, row := range officers.PasskeyRows(me.Passkeys) {
 		next := r.Session.Roster.Successor()
 		at := slices.IndexFunc(next.Officers, func(o admin.Officer) bool { return o.Name == me.Name })
@@ -84,6 +94,7 @@ func (pg *Pages) allowedChanges(r *kit.Request) (map[string][]byte, error) {
 			return nil, err
 		}
 	}
+
 	return out, nil
 }
 
@@ -95,14 +106,17 @@ func (pg *Pages) draft(w http.ResponseWriter, r *kit.Request) error {
 	if err != nil {
 		return err
 	}
+
 	parameters, ok := allowed[r.Fields.Get("change")]
 	if !ok {
 		return errNotOwn
 	}
+
 	acts, err := admin.RosterActs(parameters)
 	if err != nil {
 		return kit.InvalidRequest(err)
 	}
+
 	return pg.Drafts.SubmittedTo(urls.Account.Submit()).ShowEncoded(w, r, "account", admin.ChangeRoster, acts, parameters)
 }
 
@@ -112,6 +126,7 @@ func (pg *Pages) submit(w http.ResponseWriter, r *kit.Request) error {
 	if err != nil {
 		return err
 	}
+
 	for _, parameters := range allowed {
 		if r.Fields.Get("action") == admin.ChangeRoster && r.Fields.Get("parameters") == hex.EncodeToString(parameters) {
 			if _, err := pg.Drafts.SubmittedTo(urls.Account.Submit()).Submit(r); err != nil {
@@ -120,5 +135,6 @@ func (pg *Pages) submit(w http.ResponseWriter, r *kit.Request) error {
 			return kit.Redirect(w, urls.Account.Page())
 		}
 	}
+
 	return errNotOwn
 }

@@ -32,9 +32,11 @@ func newAccountRow(v *kit.View, a acme.Account) accountRow {
 		Created:     v.Timestamp(a.Created),
 		Thumbprint:  a.Thumbprint,
 	}
+
 	for _, to := range a.Contact {
 		row.Contact = append(row.Contact, kit.Untrusted(strings.TrimPrefix(to, "mailto:")))
 	}
+
 	return row
 }
 
@@ -55,6 +57,7 @@ func (pg *Pages) account(w http.ResponseWriter, r *kit.Request) error {
 	if err != nil {
 		return err
 	}
+
 	v := r.View("acme", "account.title", nil)
 	v.SetEquivalent("acme account show", "/api/v1/acme/accounts/"+a.ID, a.ID)
 	v.Data = struct {

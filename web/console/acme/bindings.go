@@ -61,6 +61,7 @@ func newBindingRow(v *kit.View, b listedBinding) bindingRow {
 		Creator:     v.Requester(b.Creator),
 		Expires:     v.Timestamp(b.Expires),
 	}
+
 	switch {
 	case !b.Revoked.IsZero():
 		row.State = v.Badge("bad", "state.revoked")
@@ -73,6 +74,7 @@ func newBindingRow(v *kit.View, b listedBinding) bindingRow {
 	default:
 		row.State, row.Active = v.Badge("ok", "state.valid"), true
 	}
+
 	return row
 }
 
@@ -107,12 +109,14 @@ func (pg *Pages) provisioners(r *kit.Request, chosen string) ([]kit.Choice, erro
 	if err != nil {
 		return nil, err
 	}
+
 	names := []string{acme.DefaultProvisioner}
 	for _, d := range set.Kind("provisioner") {
 		if d.Name != acme.DefaultProvisioner {
 			names = append(names, d.Name)
 		}
 	}
+
 	return kit.Choices(names, chosen), nil
 }
 
@@ -120,6 +124,7 @@ func (pg *Pages) provisioners(r *kit.Request, chosen string) ([]kit.Choice, erro
 func (pg *Pages) newBinding(w http.ResponseWriter, r *kit.Request) error {
 	ctx, cancel := r.Detach()
 	defer cancel()
+
 	v := r.View("acme", "newbinding.title", nil)
 	field := func(name string) string { return strings.TrimSpace(r.Fields.Get(name)) }
 	d := newBindingData{
@@ -129,10 +134,12 @@ func (pg *Pages) newBinding(w http.ResponseWriter, r *kit.Request) error {
 		Days:        field("days"),
 		Reusable:    r.Fields.Get("reusable") != "",
 	}
+
 	var err error
 	if d.Provisioners, err = pg.provisioners(r, d.Provisioner); err != nil {
 		return err
 	}
+
 	status, most := http.StatusOK, int(acme.MaxBindingLife/(24*time.Hour))
 	if days, err := strconv.Atoi(d.Days); err != nil || days < 1 || days > most {
 		status, d.Problem = http.StatusUnprocessableEntity, kit.Untrusted(v.Lang.Text("newmachine.days.wrong", most))
@@ -146,6 +153,7 @@ func (pg *Pages) newBinding(w http.ResponseWriter, r *kit.Request) error {
 			Origin:      r.Session.Principal.Origin(),
 			Expires:     v.Now.Add(time.Duration(days) * 24 * time.Hour),
 		})
+
 		var refused *acme.Problem
 		switch {
 		case errors.As(err, &refused):
@@ -161,6 +169,7 @@ func (pg *Pages) newBinding(w http.ResponseWriter, r *kit.Request) error {
 			d.Panes = v.Panes(acme.BindingLines(r.Site.Shell.Site(), b, domains))
 		}
 	}
+
 	v.SetEquivalent("acme eab list", "/api/v1/acme/eab")
 	v.Data = d
 	return Bundle.Show(w, status, "newbinding", v)

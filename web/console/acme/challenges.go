@@ -48,6 +48,7 @@ func (pg *Pages) testChallenge(w http.ResponseWriter, r *kit.Request) error {
 	if err != nil {
 		return err
 	}
+
 	v := r.View("acme", "test.title", nil)
 	d := testData{Steps: stepRows(v, report.Steps)}
 	if order := r.Fields.Get("order"); acme.IsID(order) {
@@ -56,6 +57,7 @@ func (pg *Pages) testChallenge(w http.ResponseWriter, r *kit.Request) error {
 	if report.Failure != nil {
 		d.Fault, d.Remedy = kit.Sanitize(report.Failure.Detail, detailRunes), remedyText(v, acme.RemedyFor(report.Failure))
 	}
+
 	v.Data = d
 	return Bundle.Show(w, http.StatusOK, "test", v)
 }

@@ -16,6 +16,7 @@ func (pg *Pages) findByID(ctx context.Context, v *kit.View, q string) ([]kit.Hit
 	if !acme.IsID(q) || !v.MayOn(admin.ReadCertificates, admin.Resource{}) {
 		return nil, nil
 	}
+
 	for _, x := range []struct {
 		kind string
 		to   urls.Path
@@ -31,5 +32,6 @@ func (pg *Pages) findByID(ctx context.Context, v *kit.View, q string) ([]kit.Hit
 			return nil, err
 		}
 	}
+
 	return nil, nil
 }

@@ -28,6 +28,7 @@ func showList[T, R any](
 	if err != nil {
 		return err
 	}
+
 	v, d := r.View("acme", name+".title", nil), listData[R]{List: name}
 	for _, one := range found {
 		d.Rows = append(d.Rows, row(v, one))
@@ -35,11 +36,13 @@ func showList[T, R any](
 	if len(found) == kit.PerPage {
 		d.Next = at(found[kit.PerPage-1]).String()
 	}
+
 	if name == "bindings" {
 		v.SetEquivalent("acme eab list", "/api/v1/acme/eab")
 	} else {
 		v.SetEquivalent("acme account list", "/api/v1/acme/accounts")
 	}
+
 	v.Data = d
 	return Bundle.Show(w, http.StatusOK, name, v)
 }

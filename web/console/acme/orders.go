@@ -38,9 +38,11 @@ func newOrderRow(v *kit.View, o acme.Order) orderRow {
 	for _, n := range o.Names {
 		row.Names = append(row.Names, kit.Untrusted(n.Value))
 	}
+
 	if o.Status == acme.Valid {
 		row.Serial = o.Serial
 	}
+
 	return row
 }
 
@@ -85,20 +87,25 @@ func (pg *Pages) orders(w http.ResponseWriter, r *kit.Request) error {
 		Name:    kit.Sanitize(strings.ToLower(strings.TrimSpace(q.Get("name"))), 253),
 		Account: kit.Sanitize(q.Get("account"), 22),
 	}
+
 	at := max(0, slices.IndexFunc(orderTabs, func(t orderTab) bool { return t.name == d.Tab }))
 	d.Tab = orderTabs[at].name
+
 	for _, t := range orderTabs {
 		d.Tabs = append(d.Tabs, kit.Tab{Name: t.name, Text: v.Lang.Text("orders.tab." + t.name), Current: t.name == d.Tab})
 	}
+
 	after, err := acme.ParseCursor(q.Get("before"))
 	if err != nil {
 		return kit.ErrBadCursor
 	}
+
 	found, err := pg.Records.ACMESearchOrders(r.Context(),
 		acme.OrderFilter{Account: d.Account, Name: d.Name, Status: orderTabs[at].status, Now: v.Now}, after, kit.PerPage)
 	if err != nil {
 		return err
 	}
+
 	for _, o := range found {
 		row := newOrderRow(v, o)
 		if len(row.Names) > namesShown {
@@ -106,9 +113,11 @@ func (pg *Pages) orders(w http.ResponseWriter, r *kit.Request) error {
 		}
 		d.Rows = append(d.Rows, row)
 	}
+
 	if len(found) == kit.PerPage {
 		d.Next = found[kit.PerPage-1].Cursor().String()
 	}
+
 	if orderTabs[at].status == acme.Invalid && q.Get("before") == "" {
 		refused, err := pg.Records.ACMERefusals(r.Context(), d.Account, d.Name, kit.PerPage)
 		if err != nil {
@@ -116,6 +125,7 @@ func (pg *Pages) orders(w http.ResponseWriter, r *kit.Request) error {
 		}
 		d.Refused = refusedRows(v, refused)
 	}
+
 	v.SetEquivalent("acme order list", "/api/v1/acme/orders")
 	v.Data = d
 	return Bundle.Show(w, http.StatusOK, "orders", v)
@@ -143,6 +153,7 @@ func (pg *Pages) order(w http.ResponseWriter, r *kit.Request) error {
 	if err != nil {
 		return err
 	}
+
 	v := r.View("acme", "order.title", nil)
 	d := orderData{orderRow: newOrderRow(v, t.Order), Who: newAccountRow(v, t.Account), Refused: refusedRows(v, t.Incidents)}
 	if t.Remedy != (acme.Remedy{}) {
@@ -152,6 +163,7 @@ func (pg *Pages) order(w http.ResponseWriter, r *kit.Request) error {
 		}
 		d.Remedy = remedyText(v, t.Remedy, problems...)
 	}
+
 	may := v.MayOn(admin.IssueCertificates, admin.Resource{})
 	for _, a := range t.Authzs {
 		row := authzRow{
@@ -160,6 +172,7 @@ func (pg *Pages) order(w http.ResponseWriter, r *kit.Request) error {
 			Approved:   a.Granted,
 			Subdomains: a.Subdomains,
 		}
+
 		for _, ch := range a.Challenges {
 			row.Challenges = append(row.Challenges, challengeRow{
 				ID:      ch.ID,
@@ -170,8 +183,10 @@ func (pg *Pages) order(w http.ResponseWriter, r *kit.Request) error {
 				CanTest: may && a.Name.Kind != san.Device, // only the device can attest
 			})
 		}
+
 		d.Authzs = append(d.Authzs, row)
 	}
+
 	v.SetEquivalent("acme order show", "/api/v1/acme/orders/"+t.Order.ID, t.Order.ID)
 	v.Data = d
 	return Bundle.Show(w, http.StatusOK, "order", v)

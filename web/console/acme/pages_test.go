@@ -21,6 +21,7 @@ func TestOrderPages(t *testing.T) {
 		f.Office.Filter.Name != "a.lab" || f.Office.Filter.Account != ACMEID {
 		t.Errorf("%+v", f.Office.Filter)
 	}
+
 	page := v.Get("/console/acme/orders/" + ACMEID).Body.String()
 	for _, want := range []string{
 		"nobody answers", acme.Remedies["connection"][:40], "DNS lookup for", "a.lab A @192.0.2.53:53", "192.0.2.9", "1.5ms", "192.0.2.7",
@@ -30,6 +31,7 @@ func TestOrderPages(t *testing.T) {
 			t.Errorf("no %q in\n%s", want, page)
 		}
 	}
+
 	test := v.Post("/console/acme/challenges/"+ACMEID+"/test", "form_token", HiddenFields(page)["form_token"], "order", ACMEID)
 	if body := test.Body.String(); test.Code != 200 || !strings.Contains(body, "no such name") ||
 		!strings.Contains(body, "/console/acme/orders/"+ACMEID) {
@@ -39,6 +41,7 @@ func TestOrderPages(t *testing.T) {
 		!strings.Contains(body, "192.0.2.9") {
 		t.Errorf("an auditor may test, or does not see the steps\n%s", body)
 	}
+
 	// The problem's own URL, and what is said when nothing was kept.
 	problem := "/console/acme/problems/"
 	if body := v.Get(problem + ACMEID).Body.String(); !strings.Contains(body, "/console/acme/orders/"+ACMEID) ||
@@ -70,6 +73,7 @@ func TestBindingPages(t *testing.T) {
 	if body := v.Get(path).Body.String(); strings.Contains(body, "c2VjcmV0") || !strings.Contains(body, path+"/"+ACMEID+"/revoke") {
 		t.Errorf("%s", body)
 	}
+
 	f.Office.Refuses = &acme.Problem{Detail: "there is no such group"}
 	if code, body := make("7"); code != 422 || !strings.Contains(body, "there is no such group") {
 		t.Errorf("%d %s", code, body)
@@ -77,6 +81,7 @@ func TestBindingPages(t *testing.T) {
 	if code, _ := make("0"); code != 422 {
 		t.Errorf("no days: %d", code)
 	}
+
 	for from, to := range map[string]string{
 		path + "/" + ACMEID + "/revoke": path, "/console/acme/accounts/" + ACMEID + "/deactivate": "/console/acme/accounts/" + ACMEID,
 	} {
@@ -87,6 +92,7 @@ func TestBindingPages(t *testing.T) {
 			t.Errorf("%s: %d %s", from, w.Code, w.Header().Get("Location"))
 		}
 	}
+
 	if len(f.Office.Ended) != 2 || !strings.HasSuffix(f.Office.Ended[0], " officer:ada") {
 		t.Errorf("%q", f.Office.Ended)
 	}
@@ -106,6 +112,7 @@ func TestAttack_WEB_19_ACME(t *testing.T) {
 			if strings.ContainsAny(body, "\u202e\u200b") {
 				t.Errorf("%q on %s: bidi controls as they are", s, path)
 			}
+
 			for _, tag := range Skeleton(body) {
 				if strings.Contains(tag, "onerror") || strings.Contains(tag, "onload") || strings.Contains(tag, "onfocus") ||
 					strings.HasPrefix(tag, "img") || strings.Contains(tag, "evil") {

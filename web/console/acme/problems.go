@@ -24,8 +24,10 @@ func newProblemRow(v *kit.View, p *acme.Problem) *problemRow {
 	if p == nil {
 		return nil
 	}
+
 	out := &problemRow{Type: kit.Untrusted(shortType(p))}
 	out.Detail = kit.Sanitize(v.Lang.Message(p.Detail), detailRunes)
+
 	for _, s := range p.Subproblems {
 		one := struct{ Name, Detail kit.Untrusted }{Detail: kit.Untrusted(v.Lang.Message(s.Detail))}
 		if s.Identifier != nil {
@@ -33,6 +35,7 @@ func newProblemRow(v *kit.View, p *acme.Problem) *problemRow {
 		}
 		out.Subproblems = append(out.Subproblems, one)
 	}
+
 	return out
 }
 
@@ -99,5 +102,6 @@ func (pg *Pages) problem(w http.ResponseWriter, r *kit.Request) error {
 	default:
 		v.Data = newRefusedRow(v, i)
 	}
+
 	return Bundle.Show(w, status, "problem", v)
 }

@@ -50,6 +50,7 @@ func (pg *Pages) show(w http.ResponseWriter, r *kit.Request) error {
 	if err != nil && !errors.Is(err, algorithms.ErrCounting) {
 		return err
 	}
+
 	v := r.View("cas", "nav.algorithms", nil)
 	if r.Partial && report != nil { // the count that the page waited for is done
 		return kit.RedirectPage(w, r, urls.Algorithms.Page())
@@ -58,6 +59,7 @@ func (pg *Pages) show(w http.ResponseWriter, r *kit.Request) error {
 		w.WriteHeader(http.StatusNoContent)
 		return nil
 	}
+
 	v.SetEquivalent("algorithms", "/api/v1/algorithms")
 	return bundle.Show(w, http.StatusOK, "algorithms", v.With(pageData{report, map[algorithms.Resistance]kit.Badge{
 		algorithms.Yes:    v.Badge("ok", "yes"),
@@ -75,9 +77,11 @@ func (pg *Pages) cbom(w http.ResponseWriter, r *kit.Request) error {
 	if err != nil {
 		return err
 	}
+
 	file, err := report.CBOM()
 	if err != nil {
 		return err
 	}
+
 	return kit.Download(w, algorithms.CBOMType, "chancery.cdx.json", file)
 }

@@ -60,6 +60,7 @@ func (dr *Drafts) ShowEncoded(w http.ResponseWriter, r *kit.Request, page, actio
 	if err != nil {
 		return err
 	}
+
 	h, err := dr.Board.Rosters(ctx)
 	if err != nil {
 		return err
@@ -67,16 +68,19 @@ func (dr *Drafts) ShowEncoded(w http.ResponseWriter, r *kit.Request, page, actio
 	if parameters, err = admin.WithReason(parameters, strings.TrimSpace(r.Fields.Get("reason"))); err != nil {
 		return kit.InvalidRequest(err)
 	}
+
 	err = dr.Board.Check(ctx,
 		admin.Ask{Action: action, Parameters: parameters, Requester: r.Session.Principal.Requester(), Vouched: dr.vouched})
 	if err != nil {
 		return err
 	}
+
 	p := terms.Draft(action, acts, parameters, r.Session.Principal.Requester(), r.Site.Now(), 0)
 	raw, err := p.Encode()
 	if err != nil {
 		return kit.InvalidRequest(err)
 	}
+
 	v := r.View(page, "ask.title", nil)
 	d := describeProposal(v, h, p, raw, parameters)
 	if err := d.explain(ctx, v, action, parameters); err != nil {
@@ -99,6 +103,7 @@ func (pg *Pages) submit(w http.ResponseWriter, r *kit.Request) error {
 func (dr *Drafts) Submit(r *kit.Request) (*admin.Approval, error) {
 	ctx, cancel := r.Detach()
 	defer cancel()
+
 	parameters, err := hex.DecodeString(r.Fields.Get("parameters"))
 	raw, err2 := hex.DecodeString(r.Fields.Get("proposal"))
 	if errors.Join(err, err2) != nil {
@@ -107,15 +112,18 @@ func (dr *Drafts) Submit(r *kit.Request) (*admin.Approval, error) {
 	if !sameDigest(r, admin.Request, raw) {
 		return nil, kit.Failure{Status: http.StatusConflict, Text: "error.notShownProposal"}
 	}
+
 	credential, assertion, err := passkey.ParseVote([]byte(r.Fields.Get("assertion")))
 	if err != nil {
 		return nil, kit.Failure{Status: http.StatusUnprocessableEntity, Text: "error.passkey"}
 	}
+
 	if dr.vouched {
 		if err := dr.Board.Room(ctx, r.Session.Principal.Requester()); err != nil {
 			return nil, err
 		}
 	}
+
 	a, err := dr.Board.Propose(ctx, admin.Ask{
 		Vouched:    dr.vouched,
 		Action:     r.Fields.Get("action"),
@@ -128,6 +136,7 @@ func (dr *Drafts) Submit(r *kit.Request) (*admin.Approval, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	r.Site.Log.Info("asked for at the console",
 		"id", r.ID, "proposal", a.ID, "action", a.Asked.Action, "officer", r.Session.Officer.Name, "remote", r.Addr())
 	return a, nil
@@ -139,6 +148,7 @@ func (dr *Drafts) Show(w http.ResponseWriter, r *kit.Request, page, action strin
 	if err != nil {
 		return err
 	}
+
 	canonical, err := admin.CanonicalParameters(j)
 	if err != nil {
 		return kit.InvalidRequest(err)
@@ -147,5 +157,6 @@ func (dr *Drafts) Show(w http.ResponseWriter, r *kit.Request, page, action strin
 	if err != nil {
 		return kit.InvalidRequest(err)
 	}
+
 	return dr.ShowEncoded(w, r, page, action, acts, canonical)
 }

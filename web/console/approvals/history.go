@@ -82,6 +82,7 @@ func (pg *Pages) eachRequest(ctx context.Context, p period, below uint64, visit 
 		if err != nil {
 			return err
 		}
+
 		for _, id := range ids {
 			a, err := pg.Board.Show(ctx, id)
 			if err != nil {
@@ -91,11 +92,13 @@ func (pg *Pages) eachRequest(ctx context.Context, p period, below uint64, visit 
 			if err != nil {
 				return err
 			}
+
 			below = a.Leaf
 			if within := !a.Asked.NotBefore.After(p.until) && (decided.IsZero() || !decided.Before(p.since)); within && !visit(a, decided) {
 				return nil
 			}
 		}
+
 		if len(ids) < batch {
 			return nil
 		}
@@ -107,10 +110,12 @@ func (pg *Pages) fillHistory(r *kit.Request, v *kit.View, d *approvalsData) (err
 	if d.Period, err = readPeriod(r, v); err != nil {
 		return err
 	}
+
 	last, err := strconv.ParseUint(cmp.Or(r.URL.Query().Get("before"), "0"), 10, 63)
 	if err != nil {
 		return kit.ErrBadCursor
 	}
+
 	d.Quarters = recentQuarters(v, d.Period)
 	return pg.eachRequest(r.Context(), d.Period, last, func(a *admin.Approval, decided time.Time) bool {
 		if len(d.Rows) == kit.PerPage {
@@ -131,6 +136,7 @@ func (pg *Pages) export(w http.ResponseWriter, r *kit.Request) error {
 	if err != nil {
 		return err
 	}
+
 	return kit.Export(w, r, v, kit.Sheet{
 		URL:    urls.Approvals.Export(p.From, p.To),
 		File:   "approvals",
@@ -154,6 +160,7 @@ func (pg *Pages) exportVotes(ctx context.Context, v *kit.View, a *admin.Approval
 	if err := json.Unmarshal(a.Parameters, &why); err != nil {
 		return false, fmt.Errorf("reading the parameters of request %s: %w", a.ID, err)
 	}
+
 	row := func(officer, vote string, at time.Time, entry uint64) bool {
 		return add(a.ID, v.ListedTitle(a), why.Reason, kit.Person(a.Asked.Requester), proposalState(v, a).Text,
 			officer, vote, kit.SheetTime(at), fmt.Sprint(entry))
@@ -161,11 +168,13 @@ func (pg *Pages) exportVotes(ctx context.Context, v *kit.View, a *admin.Approval
 	if len(a.Votes) == 0 {
 		return row("", "", a.Asked.NotBefore, a.Leaf), nil
 	}
+
 	for _, vote := range a.Votes {
 		at, err := pg.Ledger.Time(ctx, vote.Leaf)
 		if err != nil || !row(vote.Officer, v.Label("vote.", vote.Decision.String()), at, vote.Leaf) {
 			return false, err
 		}
 	}
+
 	return true, nil
 }

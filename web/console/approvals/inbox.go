@@ -59,10 +59,12 @@ func (pg *Pages) inbox(w http.ResponseWriter, r *kit.Request) error {
 			d.Tab = tabHistory
 		}
 	}
+
 	all, err := pg.Board.List(r.Context(), admin.Pending)
 	if err != nil {
 		return err
 	}
+
 	if d.Tab == tabMine { // pending requests stay in the list, however many closed ones are newer
 		newest, err := pg.Board.List(r.Context(), "")
 		if err != nil {
@@ -73,6 +75,7 @@ func (pg *Pages) inbox(w http.ResponseWriter, r *kit.Request) error {
 		})
 		all = append(newest, pending...)
 	}
+
 	v := r.View("approvals", "approvals.title", nil)
 	waiting := 0
 	for _, a := range all {
@@ -84,11 +87,13 @@ func (pg *Pages) inbox(w http.ResponseWriter, r *kit.Request) error {
 			d.Rows = append(d.Rows, NewRow(v, a))
 		}
 	}
+
 	if d.Tab == tabHistory {
 		if err := pg.fillHistory(r, v, &d); err != nil {
 			return err
 		}
 	}
+
 	for _, name := range tabs {
 		t := kit.Tab{Name: name, To: urls.Approvals.Tab(name), Text: v.Lang.Text("approvals." + name), Current: name == d.Tab}
 		if name == tabWaiting {
@@ -96,6 +101,7 @@ func (pg *Pages) inbox(w http.ResponseWriter, r *kit.Request) error {
 		}
 		d.Tabs = append(d.Tabs, t)
 	}
+
 	v.SetEquivalent("approve list", "/api/v1/approvals")
 	v.Data = d
 	return bundle.Show(w, http.StatusOK, "approvals", v)
@@ -165,6 +171,7 @@ func NewRow(v *kit.View, a *admin.Approval) Row {
 			approved++
 		}
 	}
+
 	return Row{
 		ID:        a.ID,
 		Title:     v.ListedTitle(a),
@@ -183,11 +190,13 @@ func (pg *Pages) findByID(ctx context.Context, v *kit.View, q string) ([]kit.Hit
 	if !urls.IsID(id) || !v.MayOn(admin.ReadApprovals, admin.Resource{}) {
 		return nil, nil
 	}
+
 	var none *refusal.Error
 	if _, err := pg.Board.Show(ctx, id); errors.As(err, &none) {
 		return nil, nil
 	} else if err != nil {
 		return nil, err
 	}
+
 	return []kit.Hit{v.Hit("proposal.title", q, urls.Approvals.Show(id))}, nil
 }

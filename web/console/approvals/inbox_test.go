@@ -17,6 +17,7 @@ func TestAttack_WEB_18_Hidden(t *testing.T) {
 	for i := range 200 {
 		f.Board.Put("machine:x/officer:mallory", admin.GenerateKey, fmt.Sprintf(`{"name":"n%d"}`, i), acts...).State = admin.Cancelled
 	}
+
 	for officer, tab := range map[string]string{"bob": "waiting", "ada": "mine"} {
 		if body := f.As(t, officer).Get("/console/approvals?tab=" + tab).Body.String(); !strings.Contains(body, hidden.ID) {
 			t.Errorf("ATTACK WORKED: %s does not see what is pending in %q", officer, tab)

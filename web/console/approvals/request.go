@@ -110,20 +110,24 @@ func describeProposal(v *kit.View, h admin.History, p admin.Proposal, raw, param
 		Octets:      len(raw),
 		Fingerprint: admin.Fingerprint(raw),
 	}
+
 	for _, a := range p.Acts {
 		d.Acts = append(d.Acts, kit.Verbatim(a))
 	}
+
 	if p.Action == admin.ChangeRoster {
 		d.Changes = rosterChanges(v, h, parameters)
 	} else {
 		d.Parameters = parameterRows(v, p.Action, parameters)
 	}
+
 	s := v.Session
 	d.RP = s.Roster.RPID
 	var ids []string
 	for _, k := range s.Officer.Passkeys {
 		ids = append(ids, hex.EncodeToString(k.ID))
 	}
+
 	d.Credentials = strings.Join(ids, " ")
 	return d
 }
@@ -150,6 +154,7 @@ func parameterRows(v *kit.View, action string, parameters []byte) (out []changeR
 	if json.Unmarshal(parameters, &p) != nil {
 		return nil
 	}
+
 	stated := admin.StatedParameters(action, parameters)
 	for _, name := range slices.Sorted(maps.Keys(p)) {
 		label := v.Label("parameter.", name)
@@ -174,6 +179,7 @@ func parameterRows(v *kit.View, action string, parameters []byte) (out []changeR
 			What: kit.Untrusted(label), Name: kit.Verbatim(name), After: kit.Verbatim(text), Nested: nested,
 		})
 	}
+
 	return out
 }
 
@@ -189,12 +195,14 @@ func rosterChanges(v *kit.View, h admin.History, parameters []byte) (out []chang
 	if p.Reason != "" {
 		out = append(out, changeRow{What: kit.Untrusted(v.Stated(v.Lang.Text("parameter.reason"))), After: kit.Verbatim(p.Reason)})
 	}
+
 	before := h.Base
 	for _, r := range append([]admin.RosterChange{{Roster: h.Base}}, h.Changes...) {
 		if digest := r.Roster.Digest(); hex.EncodeToString(digest[:]) == p.Before {
 			before = r.Roster
 		}
 	}
+
 	for _, d := range before.Differences(p.Roster) {
 		what := v.Label("difference.", strings.ReplaceAll(d.What, " ", "-"))
 		for _, word := range differenceWords {
@@ -205,6 +213,7 @@ func rosterChanges(v *kit.View, h admin.History, parameters []byte) (out []chang
 		}
 		out = append(out, changeRow{What: kit.Untrusted(what), Before: kit.Verbatim(d.Before), After: kit.Verbatim(d.After)})
 	}
+
 	return out
 }
 
@@ -223,10 +232,12 @@ func (pg *Pages) proposalLive(w http.ResponseWriter, r *kit.Request) error {
 	if shown := r.URL.Query().Get("state"); shown != "" && shown != string(a.State) {
 		return kit.RedirectPage(w, r, urls.Approvals.Show(a.ID))
 	}
+
 	v := r.View("approvals", "proposal.title", nil)
 	if v.Data, err = pg.describeProgress(r.Context(), v, a); err != nil {
 		return err
 	}
+
 	return bundle.ShowBlock(w, http.StatusOK, "proposal", "progress", v)
 }
 
@@ -236,21 +247,25 @@ func (pg *Pages) showProposal(w http.ResponseWriter, r *kit.Request, status int,
 	if err != nil {
 		return err
 	}
+
 	v := r.View("approvals", "proposal.title", nil)
 	v.DecidedAt = decisionEntry(a)
 	d, err := pg.describeProgress(ctx, v, a)
 	if err != nil {
 		return err
 	}
+
 	decided, err := pg.decisionTime(ctx, a)
 	if err != nil {
 		return err
 	}
+
 	d.Problem = problem
 	d.Decided = v.Timestamp(decided)
 	if err := d.explain(ctx, v, a.Asked.Action, a.Parameters); err != nil {
 		return err
 	}
+
 	if d.Applied {
 		made, err := outcome(ctx, v, a)
 		if err != nil {
@@ -258,6 +273,7 @@ func (pg *Pages) showProposal(w http.ResponseWriter, r *kit.Request, status int,
 		}
 		d.Outcome = &made
 	}
+
 	who := r.Session.Principal
 	if res := new(requests.Revoked); a.Asked.Action == admin.RevokeMany && json.Unmarshal(a.Result, res) == nil {
 		d.Exposed = res.SameKey
@@ -265,10 +281,12 @@ func (pg *Pages) showProposal(w http.ResponseWriter, r *kit.Request, status int,
 			d.RevokeExposed = urls.Certificates.RevokeSearch(res.Search)
 		}
 	}
+
 	if d.Own && d.Pending && who.MaySome(admin.CancelApprovals) {
 		cancel := kit.ActionLink{ID: "cancel", Text: v.Lang.Text("cancelProposal.link"), To: urls.Approvals.Cancel(a.ID), Danger: true}
 		d.Buttons = append(d.Buttons, cancel)
 	}
+
 	v.SetEquivalent("approve show "+a.ID, "/api/v1/approvals/"+a.ID)
 	v.Data = d
 	return bundle.Show(w, status, "proposal", v)
@@ -280,6 +298,7 @@ func (pg *Pages) describeProgress(ctx context.Context, v *kit.View, a *admin.App
 	if err != nil {
 		return proposalData{}, err
 	}
+
 	s, now := v.Session, h.Current()
 	d := describeProposal(v, h, a.Asked, a.Proposal, a.Parameters)
 	d.ID = a.ID
@@ -293,10 +312,12 @@ func (pg *Pages) describeProgress(ctx context.Context, v *kit.View, a *admin.App
 	d.Own, d.MayVote = isRequester(s, a), AwaitsVote(s, a, v.Now)
 	d.Voted = slices.ContainsFunc(a.Votes, func(v admin.VoteRecord) bool { return v.Officer == s.Officer.Name })
 	d.Outdated = d.Pending && a.Asked.Roster != now.Digest()
+
 	roster, known := rosterByDigest(h, a.Asked.Roster)
 	if known {
 		d.Needs = requirementRows(v, roster, a.Votes)
 	}
+
 	if d.Pending && !d.Outdated {
 		for _, o := range now.ShareHolders() {
 			if !now.Asked(a.Asked.Requester, o.Name) {
@@ -304,6 +325,7 @@ func (pg *Pages) describeProgress(ctx context.Context, v *kit.View, a *admin.App
 			}
 		}
 	}
+
 	d.Votes, err = pg.voteRows(ctx, v, roster, a)
 	return d, err
 }
@@ -336,18 +358,21 @@ func (pg *Pages) voteRows(ctx context.Context, v *kit.View, roster admin.Roster,
 			Leaf:     vote.Leaf,
 			Reason:   kit.Verbatim(a.Objections[vote.Officer]),
 		}
+
 		if vote.Decision != admin.Approve {
 			row.Decision = v.Badge("bad", "vote.reject")
 		}
 		if byCLI(roster, vote) {
 			row.Key = v.Lang.Text("key.cli")
 		}
+
 		o, _ := roster.Officer(vote.Officer)
 		for _, k := range o.Passkeys {
 			if bytes.Equal(k.SPKI, vote.SPKI) {
 				row.Label = kit.Untrusted(k.Label)
 			}
 		}
+
 		at, err := pg.Ledger.Time(ctx, vote.Leaf)
 		if err != nil {
 			return nil, err
@@ -355,6 +380,7 @@ func (pg *Pages) voteRows(ctx context.Context, v *kit.View, roster admin.Roster,
 		row.At = v.Timestamp(at)
 		out = append(out, row)
 	}
+
 	return out, nil
 }
 
@@ -370,6 +396,7 @@ func requirementRows(v *kit.View, r admin.Roster, votes []admin.VoteRecord) (out
 			}
 		}
 	}
+
 	add := func(text string, have, want int) {
 		state := v.Badge("warn", "need.open", max(0, want-have))
 		if have >= want {
@@ -377,10 +404,12 @@ func requirementRows(v *kit.View, r admin.Roster, votes []admin.VoteRecord) (out
 		}
 		out = append(out, requirementRow{text, have, want, state})
 	}
+
 	add(v.Lang.Text("col.votes"), len(names), r.Quorum)
 	if r.CLI > 0 {
 		add(v.Lang.Text("need.cli"), cli, r.CLI)
 	}
+
 	for _, g := range r.Groups {
 		n := 0
 		for _, name := range names {
@@ -390,6 +419,7 @@ func requirementRows(v *kit.View, r admin.Roster, votes []admin.VoteRecord) (out
 		}
 		add(v.Lang.Text("need.group", kit.Sanitize(g.Name, 64)), n, g.Quorum)
 	}
+
 	return out
 }
 

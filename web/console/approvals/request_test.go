@@ -42,12 +42,14 @@ func TestParametersInWords(t *testing.T) {
 func TestDecidedRequestShowsWhatChangedThen(t *testing.T) {
 	f := Filled(t)
 	f.Policies.Docs = nil
+
 	for i, state := range []policy.State{policy.Replaced, policy.Replaced, policy.Active} {
 		f.Policies.Docs = append(f.Policies.Docs, policy.Document{
 			Kind: "signing", Name: "k", Version: uint64(i + 1), State: state, JSON: fmt.Appendf(nil, `{"total":%d11}`, i+1),
 			Leaf: uint64(10*i + 10),
 		})
 	}
+
 	for version := 2; version <= 3; version++ {
 		a := f.Board.Put("officer:ada", admin.ChangePolicy,
 			fmt.Sprintf(`{"changes":[{"document":{"total":%d11},"kind":"signing","name":"k"}]}`, version), "x")
@@ -83,8 +85,10 @@ func TestHeadlinesSayWhatIsAsked(t *testing.T) {
 		a := f.Board.Put("officer:ada", admin.RotateKey, `{"current_version":2,"name":"k","wish":`+wish+`}`, "x")
 		Lacks(t, Has(t, v.Get("/console/approvals/"+a.ID), 200, says), "<dt>current_version", "<dt>wish")
 	}
+
 	a := f.Board.Put("officer:ada", admin.ChangePolicy, `{"changes":[{"document":{"oldest_version":3},"kind":"sealing","name":"k"}]}`, "x")
 	Has(t, v.Get("/console/approvals/"+a.ID), 200, "Retire versions of a key: k", "the key k up to version 2.")
+
 	f.Board.Put("officer:ada", admin.ChangePolicy,
 		`{"changes":[{"document":{"oldest_version":3,"openers":["*"]},"kind":"sealing","name":"more"}]}`, "y")
 	Has(t, v.Get("/console/approvals?tab=pending"), 200, "Retire versions of a key: k", "Change policies: more")
@@ -108,9 +112,11 @@ func TestRequestFromWishToOutcome(t *testing.T) {
 	if strings.Index(page, `id="reject"`) > strings.Index(page, `id="what"`) {
 		t.Error("the buttons are below the details")
 	}
+
 	a.Votes = []admin.VoteRecord{{Officer: "cyd", Decision: admin.Reject, Leaf: 5}, {Officer: "eve", Decision: admin.Approve, Leaf: 6}}
 	a.Objections = map[string]string{"cyd": "<b>wrong name"}
 	Lacks(t, Has(t, v.Get(path+"/live?state=pending"), 200, "Approvals: 1 of 2", "<q>&lt;b&gt;wrong name</q>"), "<form")
+
 	a.State = admin.Done
 	if to := v.Get(path+"/live?state=pending", Header("HX-Request", "true")).Header().Get("HX-Redirect"); to != path {
 		t.Errorf("an open page is sent to %q", to)
@@ -121,6 +127,7 @@ func TestRequestFromWishToOutcome(t *testing.T) {
 func TestRequestNamesHSMsWithoutMLDSA(t *testing.T) {
 	f := Busy(t)
 	f.Members[0].Profile.Lacks = []string{"ML-DSA-87"}
+
 	for algorithm, warned := range map[string]bool{"ML-DSA-87": true, "ML-DSA-65": false} {
 		a := f.Board.Put("admin-token", admin.MakeIssuer,
 			`{"algorithm":"`+algorithm+`","name":"pq","parent":"pq","profile":"root","subject":{"CN":"PQ Root"}}`, "sign-root pq")

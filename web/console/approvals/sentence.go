@@ -71,20 +71,24 @@ func outcome(ctx context.Context, v *kit.View, a *admin.Approval) (kit.Outcome, 
 	if report := v.Site.Reporter(a.Asked.Action); report != nil {
 		return report(ctx, v, a)
 	}
+
 	t, result := readTopic(a.Parameters), readTopic(a.Result)
 	if a.Asked.Action == admin.RevokeMany {
 		t.Number = result.Revoked
 	}
+
 	out := kit.Outcome{Text: v.Lang.Text("outcome.other")}
 	if key := "outcome." + a.Asked.Action; v.Lang.Has(key) && t.thing() != "" {
 		out.Text = v.Lang.Text(key, t.thing())
 	}
+
 	link := func(p admin.Permission, name string, to urls.Path) {
 		if v.MayOn(p, admin.Resource{}) {
 			text := v.Lang.Text("outcome.open", kit.Sanitize(name, 64))
 			out.Links = append(out.Links, kit.ActionLink{Text: text, To: to, Main: len(out.Links) == 0})
 		}
 	}
+
 	switch a.Asked.Action {
 	case admin.GenerateKey, admin.ImportKey, admin.AdoptKey, admin.RepairKey, admin.DestroyKey, admin.SignFile:
 		link(admin.ReadKeys, t.thing(), urls.Keys.Show(t.thing()))
@@ -109,5 +113,6 @@ func outcome(ctx context.Context, v *kit.View, a *admin.Approval) (kit.Outcome, 
 			link(admin.ReadPolicies, c.Name, urls.Policies.Governed(c.Kind, c.Name))
 		}
 	}
+
 	return out, nil
 }

@@ -17,6 +17,7 @@ import (
 func (pg *Pages) vote(w http.ResponseWriter, r *kit.Request) error {
 	ctx, cancel := r.Detach()
 	defer cancel()
+
 	a, err := pg.Board.Show(ctx, r.PathValue("id"))
 	if err != nil {
 		return err
@@ -24,6 +25,7 @@ func (pg *Pages) vote(w http.ResponseWriter, r *kit.Request) error {
 	if isRequester(r.Session, a) {
 		return kit.Failure{Status: http.StatusForbidden, Text: "error.ownRequest"}
 	}
+
 	decision, err := admin.ParseVote(r.Fields.Get("decision"))
 	if err != nil {
 		return kit.ErrBadForm
@@ -31,11 +33,13 @@ func (pg *Pages) vote(w http.ResponseWriter, r *kit.Request) error {
 	if !sameDigest(r, decision, a.Proposal) {
 		return kit.Failure{Status: http.StatusConflict, Text: "error.notShownProposal"}
 	}
+
 	credential, assertion, err := passkey.ParseVote([]byte(r.Fields.Get("assertion")))
 	if err != nil {
 		r.Site.Log.Warn("a vote could not be read", "id", r.ID, "officer", r.Session.Officer.Name, "err", err)
 		return pg.showProposal(w, r, http.StatusUnprocessableEntity, "signin.wrong")
 	}
+
 	ballot := admin.Ballot{
 		Officer: r.Session.Officer.Name, Passkey: credential, Decision: decision, Signature: assertion.Encode(),
 		Reason: strings.TrimSpace(r.Fields.Get("reason")),
@@ -43,6 +47,7 @@ func (pg *Pages) vote(w http.ResponseWriter, r *kit.Request) error {
 	if _, err := pg.Board.Vote(ctx, a.ID, ballot); err != nil {
 		return err
 	}
+
 	r.Site.Log.Info("vote", "id", r.ID, "officer", r.Session.Officer.Name, "proposal", a.ID, "decision", decision, "remote", r.Addr())
 	return kit.Redirect(w, urls.Approvals.Show(a.ID))
 }
@@ -77,6 +82,7 @@ func (pg *Pages) cancelPage(w http.ResponseWriter, r *kit.Request) error {
 func (pg *Pages) cancel(w http.ResponseWriter, r *kit.Request) error {
 	ctx, cancel := r.Detach()
 	defer cancel()
+
 	a, err := pg.ownRequest(ctx, r)
 	if err != nil {
 		return err
@@ -84,6 +90,7 @@ func (pg *Pages) cancel(w http.ResponseWriter, r *kit.Request) error {
 	if _, err := pg.Board.Cancel(ctx, a.ID); err != nil {
 		return err
 	}
+
 	r.Site.Log.Info("proposal cancelled at the console",
 		"id", r.ID, "proposal", a.ID, "officer", r.Session.Officer.Name, "remote", r.Addr())
 	return kit.Redirect(w, urls.Approvals.Show(a.ID))

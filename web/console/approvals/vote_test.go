@@ -22,6 +22,7 @@ func TestAttack_WEB_18_Votes(t *testing.T) {
 		sum := admin.ApprovalDigest(decision, a.Proposal)
 		return fmt.Sprintf("%x", sum)
 	}
+
 	answer := Passkeys()["ada"].Answer(make([]byte, 32))
 	post := func(on *admin.Approval, pairs ...string) int {
 		return v.Post("/console/approvals/"+on.ID+"/vote", append([]string{"form_token", token, "assertion", answer}, pairs...)...).Code
@@ -34,6 +35,7 @@ func TestAttack_WEB_18_Votes(t *testing.T) {
 		!strings.Contains(body, `id="own"`) {
 		t.Error("an own request has a button")
 	}
+
 	for name, pairs := range map[string][]string{
 		"bytes of another": {"decision", "approve", "digest", d(admin.Approve, own), "fingerprint",
 			admin.Fingerprint(theirs.Proposal)},
@@ -48,12 +50,14 @@ func TestAttack_WEB_18_Votes(t *testing.T) {
 			t.Errorf("%s: %d", name, code)
 		}
 	}
+
 	for _, word := range []string{"", "request", "Approve", "1"} {
 		if code := post(theirs, "decision", word, "digest", d(admin.Request, theirs),
 			"fingerprint", admin.Fingerprint(theirs.Proposal)); code != 400 {
 			t.Errorf("decision %q: %d", word, code)
 		}
 	}
+
 	// the board of this fixture takes none
 	if code := post(theirs, "decision", "approve", "digest", d(admin.Approve, theirs),
 		"fingerprint", admin.Fingerprint(theirs.Proposal)); code != 422 {
@@ -64,6 +68,7 @@ func TestAttack_WEB_18_Votes(t *testing.T) {
 		"fingerprint", admin.Fingerprint(theirs.Proposal), "assertion", answer); w.Code != 409 {
 		t.Errorf("asking with the digest of an approval: %d", w.Code)
 	}
+
 	// Only the requester can cancel.
 	if w := v.Post("/console/approvals/"+theirs.ID+"/cancel", "form_token", token); w.Code != 403 || len(f.Board.Cancelled) != 0 {
 		t.Errorf("somebody else's request was cancelled: %d", w.Code)

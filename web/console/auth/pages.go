@@ -97,6 +97,7 @@ func loginRows(v *kit.View, l *workload.Login) (rows []row) {
 		whole.Lasts = lasts(nil)
 		return []row{whole}
 	}
+
 	for _, name := range slices.Sorted(maps.Keys(l.Roles)) {
 		r, one := l.Roles[name], whole
 		one.Role = name
@@ -105,6 +106,7 @@ func loginRows(v *kit.View, l *workload.Login) (rows []row) {
 		if l.Method == workload.Kubernetes {
 			one.Who = untrusted(v.Lang.Text("auth.pods", strings.Join(r.Accounts, ", "), strings.Join(r.Namespaces, ", ")))
 		}
+
 		for _, claim := range slices.Sorted(maps.Keys(r.Claims)) {
 			one.Who = append(one.Who, kit.Untrusted(claim+" = "+strings.Join(r.Claims[claim], ", ")))
 		}
@@ -113,6 +115,7 @@ func loginRows(v *kit.View, l *workload.Login) (rows []row) {
 		}
 		rows = append(rows, one)
 	}
+
 	return rows
 }
 
@@ -123,6 +126,7 @@ func mountRows(v *kit.View, m *mounts.Mount) (rows []row) {
 		one.Role = name
 		one.Who = untrusted(r.Requesters...)
 		one.Gets = untrusted(append([]string{v.Lang.Text("auth.profile", r.Profile)}, r.Names...)...)
+
 		if r.GenerateKey != "" {
 			one.Gets = append(one.Gets, kit.Untrusted(v.Lang.Text("auth.generates", r.GenerateKey)))
 		}
@@ -132,15 +136,18 @@ func mountRows(v *kit.View, m *mounts.Mount) (rows []row) {
 		}
 		rows = append(rows, one)
 	}
+
 	if i := m.Intermediate; i != nil {
 		whole.Role = "sign-intermediate"
 		whole.Who = untrusted(i.Requesters...)
 		whole.Gets = untrusted(append([]string{v.Lang.Text("auth.ca")}, i.Permit...)...)
 		whole.Lasts = i.MaxTTL.String()
 	}
+
 	if rows == nil || m.Intermediate != nil {
 		rows = append(rows, whole)
 	}
+
 	return rows
 }
 
@@ -150,10 +157,12 @@ func (pg *Pages) list(w http.ResponseWriter, r *kit.Request) error {
 	if err != nil {
 		return err
 	}
+
 	mounts, err := pg.Mounts(r.Context())
 	if err != nil {
 		return err
 	}
+
 	v := r.View("auth", "nav.auth", nil)
 	v.SetEquivalent("auth list", "/api/v1/auth")
 	var d struct{ Logins, Mounts []row }
@@ -163,6 +172,7 @@ func (pg *Pages) list(w http.ResponseWriter, r *kit.Request) error {
 	for _, m := range mounts {
 		d.Mounts = append(d.Mounts, mountRows(v, m)...)
 	}
+
 	return bundle.Show(w, http.StatusOK, "auth", v.With(d))
 }
 
@@ -198,6 +208,7 @@ func (pg *Pages) showRefusals(w http.ResponseWriter, r *kit.Request, ofDevices b
 	if err != nil {
 		return err
 	}
+
 	d := refusalsData{Query: kit.Sanitize(strings.TrimSpace(r.URL.Query().Get("q")), 200), OfDevices: ofDevices}
 	var v *kit.View
 	if d.OfDevices {
@@ -208,6 +219,7 @@ func (pg *Pages) showRefusals(w http.ResponseWriter, r *kit.Request, ofDevices b
 		v = r.View("auth", "refusals.title", nil)
 		v.SetEquivalent("auth refusals", "/api/v1/auth/refusals")
 	}
+
 	for _, one := range all {
 		text := strings.ToLower(strings.Join([]string{one.ID, one.Path, one.Requester, one.Address, one.Told}, "\n"))
 		if len(d.Rows) < shownRefusals && strings.Contains(text, strings.ToLower(d.Query)) {
@@ -217,6 +229,7 @@ func (pg *Pages) showRefusals(w http.ResponseWriter, r *kit.Request, ofDevices b
 			})
 		}
 	}
+
 	return bundle.Show(w, http.StatusOK, "refusals", v.With(d))
 }
 
@@ -235,6 +248,7 @@ func revokePage(w http.ResponseWriter, r *kit.Request) error {
 func (pg *Pages) revoke(w http.ResponseWriter, r *kit.Request) error {
 	ctx, cancel := r.Detach()
 	defer cancel()
+
 	scope := strings.TrimSpace(r.Fields.Get("scope"))
 	err := pg.Workloads.RevokeScope(ctx, r.Session.Principal, scope, strings.TrimSpace(r.Fields.Get("reason")))
 	v := r.View("auth", "revoketokens.title", revokeData{Scope: kit.Sanitize(scope, 500), Done: err == nil})
@@ -245,5 +259,6 @@ func (pg *Pages) revoke(w http.ResponseWriter, r *kit.Request) error {
 	if err != nil {
 		return err
 	}
+
 	return bundle.Show(w, http.StatusOK, "revoketokens", v)
 }

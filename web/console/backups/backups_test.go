@@ -50,5 +50,6 @@ func TestButtonsSayOnThePageWhatIsMissing(t *testing.T) {
 				"Could we restore today?", `id="refused"`, fault.Error(), cure)
 		}
 	}
+
 	Lacks(t, Has(t, v.Get("/console/backups"), 200), `id="refused"`)
 }

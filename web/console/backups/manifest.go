@@ -14,10 +14,12 @@ import (
 func (pg *Pages) downloadManifest(w http.ResponseWriter, r *kit.Request) error {
 	ctx, cancel := r.DetachSlow(w)
 	defer cancel()
+
 	m, err := pg.Manifest(ctx, r.PathValue("name"))
 	if err != nil {
 		return pg.tokenFailed(w, r, err)
 	}
+
 	var file bytes.Buffer
 	archive := zip.NewWriter(&file)
 	for suffix, data := range map[string][]byte{backup.ManifestSuffix: m.Manifest, backup.ProofSuffix: m.Proof} {
@@ -29,8 +31,10 @@ func (pg *Pages) downloadManifest(w http.ResponseWriter, r *kit.Request) error {
 			return err
 		}
 	}
+
 	if err := archive.Close(); err != nil {
 		return err
 	}
+
 	return kit.Download(w, "application/zip", m.Name+".zip", file.Bytes())
 }

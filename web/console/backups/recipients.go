@@ -58,10 +58,12 @@ func (pg *Pages) list(w http.ResponseWriter, r *kit.Request) error {
 func (pg *Pages) show(w http.ResponseWriter, r *kit.Request, status int, refused *refusal) error {
 	ctx, cancel := r.Detach() // a token that does not answer may have used up the request's time
 	defer cancel()
+
 	all, err := pg.Backups.RecipientStatuses(ctx)
 	if err != nil {
 		return kit.ClusterFailure(err)
 	}
+
 	report := pg.Health(ctx)
 	facts := report.Facts
 	v := r.View("backups", "backups.title", nil)
@@ -71,6 +73,7 @@ func (pg *Pages) show(w http.ResponseWriter, r *kit.Request, status int, refused
 			d.Findings = append(d.Findings, findingRow{kit.Untrusted(f.Text), kit.Untrusted(v.Advice(admin.ManageBackups, f.Cure))})
 		}
 	}
+
 	for _, one := range all {
 		rec := health.Recipient{RecipientStatus: one}
 		if at := slices.IndexFunc(facts.Recipients, func(o health.Recipient) bool { return o.Name == rec.Name }); at >= 0 {
@@ -82,6 +85,7 @@ func (pg *Pages) show(w http.ResponseWriter, r *kit.Request, status int, refused
 		}
 		d.Recipients = append(d.Recipients, row)
 	}
+
 	configured, err := pg.Configured()
 	if err != nil { // the rest of the page is still true
 		d.Unreadable = kit.Untrusted(err.Error())
@@ -89,26 +93,31 @@ func (pg *Pages) show(w http.ResponseWriter, r *kit.Request, status int, refused
 	d.Candidates = slices.DeleteFunc(configured, func(name string) bool {
 		return slices.ContainsFunc(all, func(r hsmstore.RecipientStatus) bool { return r.Name == name && !r.Removed })
 	})
+
 	if len(facts.Recipients) == 0 && len(d.Candidates) > 0 { // the cure is to configure one; the button does the rest
 		for i := range d.Findings {
 			d.Findings[i].Cure = ""
 		}
 	}
+
 	id, err := pg.Ledger.ID(ctx)
 	if err != nil {
 		return err
 	}
 	d.LedgerID = hex.EncodeToString(id[:])
+
 	for _, name := range facts.Unsaved() {
 		d.LeftOut = append(d.LeftOut, kit.Fact{Label: kit.Sanitize(name, 64), Text: kit.Untrusted(v.Lang.Text("backups.unsaved"))})
 	}
 	for _, name := range facts.Unsavable() {
 		d.LeftOut = append(d.LeftOut, kit.Fact{Label: kit.Sanitize(name, 64), Text: kit.Untrusted(facts.LeftOut[name])})
 	}
+
 	v.Data = d
 	if r.Partial { // a download of the manifest does not reload the page
 		return bundle.ShowBlock(w, http.StatusOK, "backups", "today", v)
 	}
+
 	return bundle.Show(w, status, "backups", v)
 }
 
@@ -130,6 +139,7 @@ func (pg *Pages) recipientRow(ctx context.Context, v *kit.View, rec health.Recip
 	if err != nil {
 		return recipientRow{}, err
 	}
+
 	row := recipientRow{
 		Name:       kit.Untrusted(rec.Name),
 		Token:      kit.Untrusted(rec.Label),
@@ -145,9 +155,11 @@ func (pg *Pages) recipientRow(ctx context.Context, v *kit.View, rec health.Recip
 		To:         urls.Backups.Manifest(rec.Name),
 		Rehearse:   v.Site.Shell.Local(fmt.Sprintf("hsm rehearse --manifest . --ledger %x --config site.yaml --out report.md", id[:])),
 	}
+
 	for _, name := range rec.Missing {
 		row.Missing = append(row.Missing, kit.Untrusted(name))
 	}
+
 	proofs, err := pg.Ledger.Find(ctx, audit.NoIndex,
 		audit.Filter{Op: audit.OpKeyProof, Actor: "backup:" + rec.Name, Outcome: audit.KindDone}, 1)
 	if err != nil {
@@ -156,6 +168,7 @@ func (pg *Pages) recipientRow(ctx context.Context, v *kit.View, rec health.Recip
 	if len(proofs.Found) > 0 {
 		row.Proved = v.Timestamp(proofs.Found[0].Leaf.Time)
 	}
+
 	switch {
 	case rec.Removed:
 		row.State = v.Badge("idle", "backup.removed")
@@ -168,6 +181,7 @@ func (pg *Pages) recipientRow(ctx context.Context, v *kit.View, rec health.Recip
 	default:
 		row.State = v.Badge("warn", "backup.noManifest")
 	}
+
 	return row, nil
 }
 
@@ -189,14 +203,17 @@ type checksData struct {
 func (pg *Pages) verifyBackup(w http.ResponseWriter, r *kit.Request) error {
 	ctx, cancel := r.DetachSlow(w)
 	defer cancel()
+
 	checks, err := pg.Backups.VerifyBackup(ctx, r.PathValue("name"))
 	if err != nil {
 		return pg.tokenFailed(w, r, err)
 	}
+
 	all, err := pg.Backups.RecipientStatuses(ctx)
 	if err != nil {
 		return kit.ClusterFailure(err)
 	}
+
 	v := r.View("backups", "checks.title", nil)
 	for _, rec := range all {
 		if rec.Name == r.PathValue("name") {
@@ -205,6 +222,7 @@ func (pg *Pages) verifyBackup(w http.ResponseWriter, r *kit.Request) error {
 			}
 		}
 	}
+
 	d := checksData{Name: kit.Untrusted(r.PathValue("name"))}
 	bad := 0
 	for _, k := range checks {
@@ -220,6 +238,7 @@ func (pg *Pages) verifyBackup(w http.ResponseWriter, r *kit.Request) error {
 		}
 		d.Rows = append(d.Rows, row)
 	}
+
 	switch {
 	case bad > 0:
 		d.State = v.Badge("bad", "checks.bad", bad, len(checks))
@@ -228,6 +247,7 @@ func (pg *Pages) verifyBackup(w http.ResponseWriter, r *kit.Request) error {
 	default:
 		d.State = v.Badge("ok", "checks.all", len(checks))
 	}
+
 	v.Data = d
 	return bundle.Show(w, http.StatusOK, "checks", v)
 }

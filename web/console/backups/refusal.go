@@ -21,6 +21,7 @@ func (pg *Pages) refuse(w http.ResponseWriter, r *kit.Request, shown, cause erro
 	if f.Detail == "" || f.Status != http.StatusConflict && f.Status != http.StatusUnprocessableEntity {
 		return shown
 	}
+
 	why := refusal{Name: kit.Untrusted(r.PathValue("name")), Detail: f.Detail}
 	switch {
 	case errors.Is(cause, hsmstore.ErrToken):
@@ -30,6 +31,7 @@ func (pg *Pages) refuse(w http.ResponseWriter, r *kit.Request, shown, cause erro
 	case errors.Is(cause, hsmstore.ErrModule):
 		why.Cure = "backup.cure.module"
 	}
+
 	r.Partial = false
 	return pg.show(w, r, f.Status, &why)
 }

@@ -54,6 +54,7 @@ func (pg *Pages) loadDrill(r *kit.Request, v *kit.View) (d drillData, err error)
 	if err != nil {
 		return d, err
 	}
+
 	d = drillData{
 		Name:      kit.Untrusted(i.Name),
 		ID:        i.Name,
@@ -65,6 +66,7 @@ func (pg *Pages) loadDrill(r *kit.Request, v *kit.View) (d drillData, err error)
 		Looked:    kit.Thousands(uint64(now.Looked)),
 		Failed:    translate(v, now.Failed),
 	}
+
 	if all := now.Left + now.Replaced; all > 0 {
 		d.Share = 100 * now.Replaced / all
 	}
@@ -74,12 +76,14 @@ func (pg *Pages) loadDrill(r *kit.Request, v *kit.View) (d drillData, err error)
 	d.Begin = v.MayOn(admin.RevokeCertificates, admin.Resource{Issuer: i.Name})
 	asks := v.MayOn(admin.Propose, admin.Resource{})
 	d.Revoke = asks && !i.Revoked
+
 	for _, s := range now.Steps {
 		d.Steps = append(d.Steps, newRotationRow(v, s))
 		if s.State == "next" {
 			d.Ask, d.Waves = asks && s.Action != "", d.Begin && s.Waves
 		}
 	}
+
 	return d, nil
 }
 
@@ -110,12 +114,14 @@ func (pg *Pages) beginDrill(w http.ResponseWriter, r *kit.Request) error {
 	if err != nil {
 		return err
 	}
+
 	pg.Drills.BeginDrill(cas.DrillRequest{
 		Issuer: i.Name,
 		By:     r.Session.Principal.Requester(),
 		Reason: strings.TrimSpace(r.Fields.Get("reason")),
 		Client: r.ClientAddr(),
 	})
+
 	return kit.Redirect(w, urls.CAs.Act("drill", i.Name))
 }
 
@@ -129,11 +135,13 @@ func (pg *Pages) askReplacement(w http.ResponseWriter, r *kit.Request) error {
 	if err != nil {
 		return err
 	}
+
 	for _, s := range now.Steps {
 		if s.State == "next" && s.Action != "" {
 			r.Fields.Set("reason", "The key of issuer "+i.Name+" is compromised: "+s.What)
 			return pg.Drafts.Show(w, r, "cas", s.Action, s.Parameters)
 		}
 	}
+
 	return kit.Redirect(w, urls.CAs.Act("drill", i.Name))
 }

@@ -22,6 +22,7 @@ func TestDrillPages(t *testing.T) {
 		len(drills.Begun) != 1 || drills.Begun[0].Reason != "exercise" || drills.Begun[0].By != "officer:ada" {
 		t.Errorf("%d %+v", w.Code, drills.Begun)
 	}
+
 	page := v.Get("/console/cas/issuing/drill").Body.String()
 	for _, want := range []string{
 		"200 certificates checked", "it could not be finished", `href="/console/reports/7"`, "1,200 still issued by this CA", `value="25"`,
@@ -31,6 +32,7 @@ func TestDrillPages(t *testing.T) {
 			t.Errorf("the page lacks %q", want)
 		}
 	}
+
 	drills.Next = cas.RotationStep{What: "clients", State: "next", Waves: true}
 	if page := v.Get("/console/cas/issuing/drill/live").Body.String(); !strings.Contains(page, `id="waves"`) ||
 		strings.Contains(page, `id="draft"`) {
@@ -39,6 +41,7 @@ func TestDrillPages(t *testing.T) {
 	if page := v.Get("/console/cas/issuing/waves").Body.String(); !strings.Contains(page, `name="waves" inputmode="numeric" value="6"`) {
 		t.Error("the form does not begin with as many waves as the newest report advises")
 	}
+
 	for _, c := range []struct {
 		waves, hours, page string
 		status             int
@@ -48,9 +51,11 @@ func TestDrillPages(t *testing.T) {
 			t.Errorf("%+v: %d", c, w.Code)
 		}
 	}
+
 	if want := []string{"issuing 4 8h0m0s officer:ada"}; !slices.Equal(f.Office.Early, want) {
 		t.Errorf("%q", f.Office.Early)
 	}
+
 	report := v.Get("/console/reports/7").Body.String()
 	for _, want := range []string{
 		"&lt;b&gt;blocked", "machine:build", "5 more are listed in the report file", "at 10.0 signatures per second; waves: 6",
@@ -60,10 +65,12 @@ func TestDrillPages(t *testing.T) {
 			t.Errorf("the report lacks %q", want)
 		}
 	}
+
 	if w := v.Get("/console/reports/7/report.json"); w.Code != 200 ||
 		!strings.Contains(w.Header().Get("Content-Disposition"), "report-7.json") {
 		t.Errorf("file: %d", w.Code)
 	}
+
 	for _, none := range []string{"/console/reports/8", "/console/reports/x", "/console/cas/none/drill"} {
 		if w := v.Get(none); w.Code != 404 {
 			t.Errorf("%s: %d", none, w.Code)

@@ -62,6 +62,7 @@ func (pg *Pages) findReport(r *kit.Request) (*ca.ReportRecord, error) {
 	if err != nil {
 		return nil, kit.ErrNotFound
 	}
+
 	kept, err := pg.Report(r.Context(), entry)
 	if denial := (*refusal.Error)(nil); errors.As(err, &denial) {
 		return nil, kit.ErrNotFound
@@ -69,6 +70,7 @@ func (pg *Pages) findReport(r *kit.Request) (*ca.ReportRecord, error) {
 	if err == nil && !r.Session.Principal.May(admin.ReadCertificates, admin.Resource{Issuer: kept.Issuer}) {
 		err = r.Forbidden(admin.ReadCertificates)
 	}
+
 	return kept, err
 }
 
@@ -96,10 +98,12 @@ func (pg *Pages) reportPage(w http.ResponseWriter, r *kit.Request) error {
 	if kept.Issuer == "" { // a list of certificates, which is only a file
 		return kit.Redirect(w, urls.CAs.ReportFile(kept.Entry))
 	}
+
 	report, err := drill.ReadReport(kept)
 	if err != nil {
 		return err
 	}
+
 	v := r.View("cas", "report.title", nil)
 	d := reportData{
 		Report:  report,
@@ -111,18 +115,22 @@ func (pg *Pages) reportPage(w http.ResponseWriter, r *kit.Request) error {
 		From:    v.Timestamp(report.Begun),
 		Until:   v.Timestamp(report.Ended),
 	}
+
 	for _, s := range report.Steps {
 		d.Done = append(d.Done, newRotationRow(v, cas.RotationStep{What: s.What, State: s.State}))
 	}
+
 	toll := func(list []drill.TollCount) (out []impactRow) {
 		for _, x := range list {
 			out = append(out, impactRow{kit.Untrusted(x.What), kit.Untrusted(x.Example), kit.Thousands(uint64(x.Certificates))})
 		}
 		return out
 	}
+
 	d.Rules, d.People = toll(report.Toll.Rules), toll(report.Toll.People)
 	list := report.Toll.Cases[:min(len(report.Toll.Cases), casesShown)]
 	d.Hidden = len(report.Toll.Cases) - len(list) + report.Toll.More
+
 	for _, x := range list {
 		row := caseRow{Serial: x.Serial, Who: v.Requester(x.Requester), Why: translate(v, x.Why)}
 		for _, name := range x.Names {
@@ -130,12 +138,14 @@ func (pg *Pages) reportPage(w http.ResponseWriter, r *kit.Request) error {
 		}
 		d.Cases = append(d.Cases, row)
 	}
+
 	for _, e := range report.Entries {
 		d.Says = append(d.Says, entryRow{e.Index, v.Timestamp(e.Time), operationText(v, e.What), kit.Untrusted(e.By)})
 	}
 	if p := report.Pace; p.PerSecond > 0 {
 		d.Rate, d.Signing = kit.ShortNumber(p.PerSecond), (time.Duration(p.Signing) * time.Second).String()
 	}
+
 	v.SetEquivalent("ca drill "+report.Issuer+" --out report.json", "/api/v1/reports/"+strconv.FormatUint(kept.Entry, 10))
 	v.Data = d
 	return bundle.Show(w, http.StatusOK, "report", v)

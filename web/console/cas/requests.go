@@ -55,14 +55,17 @@ func (pg *Pages) revocationOf(r *kit.Request) (admin.RevokeIssuerParameters, err
 	if err != nil {
 		return p, err
 	}
+
 	for _, s := range all {
 		if s.Revoked == nil && r.Site.Now().Before(s.Cert.NotAfter) {
 			p.Serials = append(p.Serials, s.Serial())
 		}
 	}
+
 	if len(p.Serials) == 0 {
 		_, _, err = pg.findIssuer(r)
 	}
+
 	return p, err
 }
 
@@ -72,6 +75,7 @@ func (pg *Pages) revokeCAPage(w http.ResponseWriter, r *kit.Request) error {
 	if err != nil {
 		return err
 	}
+
 	v := r.View("cas", "revoke-ca.title", nil)
 	d := caActData{Name: kit.Untrusted(i.Name), To: urls.CAs.Act("revoke", i.Name)}
 	for _, cause := range []ca.Reason{
@@ -79,6 +83,7 @@ func (pg *Pages) revokeCAPage(w http.ResponseWriter, r *kit.Request) error {
 	} {
 		d.Causes = append(d.Causes, kit.Choice{Value: cause.String(), Text: v.Label("reason.", cause.String())})
 	}
+
 	v.Data = d
 	return bundle.Show(w, http.StatusOK, "revokeca", v)
 }
@@ -99,6 +104,7 @@ func (pg *Pages) crossSignPage(w http.ResponseWriter, r *kit.Request) error {
 	if err != nil {
 		return err
 	}
+
 	v := r.View("cas", "cross.title", nil)
 	d := caActData{Name: kit.Untrusted(i.Name), To: urls.CAs.Act("cross-sign", i.Name)}
 	for _, o := range all {
@@ -106,6 +112,7 @@ func (pg *Pages) crossSignPage(w http.ResponseWriter, r *kit.Request) error {
 			d.By = append(d.By, kit.Choice{Value: o.Name, Text: kit.Sanitize(o.Name, 64)})
 		}
 	}
+
 	v.Data = d
 	return bundle.Show(w, http.StatusOK, "cross", v)
 }
@@ -133,16 +140,19 @@ func (pg *Pages) rotatePage(w http.ResponseWriter, r *kit.Request) error {
 	if err != nil {
 		return err
 	}
+
 	v := r.View("cas", "rotate.title", nil)
 	d := caActData{
 		Name: kit.Untrusted(i.Name),
 		To:   urls.CAs.Act("rotate", i.Name),
 	}
 	v.SetEquivalent("ca rotate "+kit.ShellQuote(i.Name)+" --plan", "")
+
 	for _, s := range steps {
 		d.Steps = append(d.Steps, newRotationRow(v, s))
 		d.Ask = d.Ask || s.State == "next" && s.Action != ""
 	}
+
 	v.Data = d
 	return bundle.Show(w, http.StatusOK, "rotate", v)
 }
@@ -157,6 +167,7 @@ func (pg *Pages) rotateCA(w http.ResponseWriter, r *kit.Request) error {
 	if err != nil {
 		return err
 	}
+
 	for n, s := range steps {
 		if s.State == "next" && s.Action != "" {
 			if strings.TrimSpace(r.Fields.Get("reason")) == "" {
@@ -165,5 +176,6 @@ func (pg *Pages) rotateCA(w http.ResponseWriter, r *kit.Request) error {
 			return pg.Drafts.Show(w, r, "cas", s.Action, s.Parameters)
 		}
 	}
+
 	return kit.Redirect(w, urls.CAs.Act("rotate", i.Name))
 }

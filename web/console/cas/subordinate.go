@@ -37,6 +37,7 @@ func subordinateRows(v *kit.View, all []ca.Subordinate) (rows []subordinateRow) 
 		if expired && s.Renewed {
 			continue
 		}
+
 		row := subordinateRow{
 			Name:     kit.Untrusted(s.Name),
 			Subject:  kit.Untrusted(dn.Text(s.Cert.RawSubject)),
@@ -45,6 +46,7 @@ func subordinateRows(v *kit.View, all []ca.Subordinate) (rows []subordinateRow) 
 			To:       urls.Certificates.Search("serial:0x"+s.Serial(), 0),
 			caLimits: limitsOf(v, s.Cert),
 		}
+
 		switch {
 		case s.Revoked != nil:
 			row.State = v.Badge("bad", "state.revoked")
@@ -53,6 +55,7 @@ func subordinateRows(v *kit.View, all []ca.Subordinate) (rows []subordinateRow) 
 		case s.Renewed:
 			row.State = v.Badge("idle", "subordinate.renewed")
 		}
+
 		if v.MayOn(admin.Propose, admin.Resource{}) && !s.Renewed {
 			row.Acts = append(row.Acts, kit.ActionLink{Text: v.Lang.Text("subordinate.renew"), To: urls.CAs.Act("renew", s.Name)})
 			if s.Revoked == nil && !expired {
@@ -60,8 +63,10 @@ func subordinateRows(v *kit.View, all []ca.Subordinate) (rows []subordinateRow) 
 					kit.ActionLink{Text: v.Lang.Text("revoke-ca.button"), To: urls.CAs.Act("revoke", s.Name), Danger: true})
 			}
 		}
+
 		rows = append(rows, row)
 	}
+
 	return rows
 }
 
@@ -108,6 +113,7 @@ func (pg *Pages) renewPage(w http.ResponseWriter, r *kit.Request) error {
 	if len(all) == 0 {
 		return kit.Failure{Status: http.StatusNotFound, Text: "error.noCA"}
 	}
+
 	was := lastSigned(all)
 	permit, deny := certprofile.WithoutImplied(certpath.Rules(was.Cert))
 	return pg.showSign(w, r, map[string]string{
@@ -122,15 +128,18 @@ func (pg *Pages) sign(w http.ResponseWriter, r *kit.Request) error {
 	for _, name := range signFields {
 		values[name] = strings.TrimSpace(r.Fields.Get(name))
 	}
+
 	csr, err := certfile.Request([]byte(values["csr"]))
 	if err != nil {
 		delete(values, "csr") // it may be a private key
 		return pg.showSign(w, r, values, errors.New("csr: "+err.Error()))
 	}
+
 	pathLen, err := strconv.Atoi(values["path_len"])
 	if err != nil {
 		return pg.showSign(w, r, values, errors.New(r.Lang.Text("subordinate.pathLen")))
 	}
+
 	err = pg.Drafts.Show(w, r, "cas", admin.SignSubordinate, admin.SubordinateParameters{
 		Name: values["name"], Issuer: values["parent"], Profile: values["profile"], CSR: csr, PathLen: pathLen,
 		Validity: values["validity"], Permit: certprofile.SplitRules(values["permit"]), Deny: certprofile.SplitRules(values["deny"]),
@@ -138,6 +147,7 @@ func (pg *Pages) sign(w http.ResponseWriter, r *kit.Request) error {
 	if f := kit.AsFailure(err); f.Status == http.StatusUnprocessableEntity {
 		return pg.showSign(w, r, values, errors.New(string(f.Detail)))
 	}
+
 	return err
 }
 
@@ -146,21 +156,25 @@ func (pg *Pages) showSign(w http.ResponseWriter, r *kit.Request, values map[stri
 	if err != nil {
 		return err
 	}
+
 	profiles, err := pg.Profiles(r.Context())
 	if err != nil {
 		return err
 	}
+
 	v := r.View("cas", "subordinate.title", nil)
 	d := wizardData{
 		Values:   values,
 		Parents:  parentChoices(issuers, values["parent"]),
 		Profiles: profileChoices(v, profiles, cmp.Or(values["profile"], ca.SubordinateProfile)),
 	}
+
 	status := http.StatusOK
 	if problem != nil {
 		d.Problem = kit.Verbatim(problem.Error())
 		status = http.StatusUnprocessableEntity
 	}
+
 	return bundle.Show(w, status, "sign", v.With(d))
 }
 
@@ -169,6 +183,7 @@ func (pg *Pages) explainSubordinate(ctx context.Context, v *kit.View, parameters
 	if json.Unmarshal(parameters, &p) != nil {
 		return nil, nil
 	}
+
 	asked, _ := certprofile.RequestedNames(p.CSR) // the server has refused a request that cannot be read
 	e := kit.Explanation{Title: v.Lang.Text("subordinate.outside")}
 	v.AddRows(&e, "col.name", p.Name, "certificate.subject", strings.Join(asked, "; "), "certificate.issuer", p.Issuer,
@@ -178,6 +193,7 @@ func (pg *Pages) explainSubordinate(ctx context.Context, v *kit.View, parameters
 		sum := sha256.Sum256(r.RawSubjectPublicKeyInfo)
 		v.AddRows(&e, "certificate.key", kit.KeyType(r.PublicKey)+", SHA-256 "+kit.Fingerprint(sum[:]))
 	}
+
 	all, err := pg.subordinatesNamed(ctx, p.Name)
 	if err != nil {
 		return nil, err
@@ -185,6 +201,7 @@ func (pg *Pages) explainSubordinate(ctx context.Context, v *kit.View, parameters
 	if len(all) == 0 {
 		return []kit.Explanation{e}, nil
 	}
+
 	return append(explainWidening(v, p, lastSigned(all)), e), nil
 }
 
@@ -203,8 +220,10 @@ func explainWidening(v *kit.View, p admin.SubordinateParameters, was ca.Subordin
 	if wider.Levels {
 		v.AddRows(&e, "ca.pathLen", strconv.Itoa(was.Cert.MaxPathLen)+" → "+strconv.Itoa(p.PathLen))
 	}
+
 	if len(e.Rows) == 0 {
 		return nil
 	}
+
 	return []kit.Explanation{e}
 }

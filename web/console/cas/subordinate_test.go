@@ -19,20 +19,24 @@ func TestSigningAnotherCA(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	post := func(csr string) (int, string) {
 		w := v.Do("POST", "/console/cas/sign", Form("form_token", f.FormTokenOf(v), "name", "mesh", "parent", "root",
 			"profile", "subordinate", "path_len", "1", "permit", "mesh.test 10.0.0.0/8", "csr", csr))
 		return w.Code, w.Body.String()
 	}
+
 	status, page := post(string(pem.EncodeToMemory(&pem.Block{Type: "NEW CERTIFICATE REQUEST", Bytes: der})))
 	for _, want := range []string{`id="ask"`, "CA\\&gt;", "dns:mesh.test, ip:10.0.0.0/8", "is not in the ledger"} {
 		if status != 200 || !strings.Contains(page, want) {
 			t.Errorf("%d: the draft lacks %q", status, want)
 		}
 	}
+
 	if !strings.Contains(page, "wider limits than") {
 		t.Error("the draft does not warn of the greater path length")
 	}
+
 	status, page = post("-----BEGIN PRIVATE KEY-----\nc2VjcmV0\n-----END PRIVATE KEY-----")
 	if status != 422 || strings.Contains(page, "c2VjcmV0") || !strings.Contains(page, "mesh.test 10.0.0.0/8") {
 		t.Errorf("a private key: %d\n%s", status, page)

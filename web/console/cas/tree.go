@@ -60,11 +60,13 @@ func (pg *Pages) tree(w http.ResponseWriter, r *kit.Request) error {
 		return err
 	}
 	v := r.View("cas", "cas.title", nil)
+
 	// one may see a CA and not the root above it
 	all = slices.DeleteFunc(slices.Clone(all), func(i ca.IssuerInfo) bool {
 		return !v.MayOn(admin.ReadCertificates, admin.Resource{Issuer: i.Name})
 	})
 	hsmKeys := pg.Keys()
+
 	var children func(parent string, depth int) ([]caRow, error)
 	children = func(parent string, depth int) (out []caRow, err error) {
 		for _, i := range all {
@@ -72,6 +74,7 @@ func (pg *Pages) tree(w http.ResponseWriter, r *kit.Request) error {
 			if root != (depth == 0) || depth > 0 && i.Parent != parent {
 				continue
 			}
+
 			row, err := pg.caRow(r.Context(), v, i, hsmKeys)
 			if err != nil {
 				return nil, err
@@ -84,6 +87,7 @@ func (pg *Pages) tree(w http.ResponseWriter, r *kit.Request) error {
 		}
 		return out, nil
 	}
+
 	tree, err := children("", 0)
 	if err != nil {
 		return err
@@ -97,6 +101,7 @@ func (pg *Pages) caRow(ctx context.Context, v *kit.View, i ca.IssuerInfo, hsmKey
 	if err != nil {
 		return row, fmt.Errorf("reading the certificate of issuer %s: %w", i.Name, err)
 	}
+
 	row = caRow{
 		Name:     kit.Untrusted(i.Name),
 		Subject:  kit.Untrusted(dn.Text(cert.RawSubject)),
@@ -107,6 +112,7 @@ func (pg *Pages) caRow(ctx context.Context, v *kit.View, i ca.IssuerInfo, hsmKey
 		Entry:    i.Entry,
 		Issued:   urls.Certificates.Search("issuer:"+i.Name, 0),
 	}
+
 	row.Download = urls.CAs.Certificate(i.Name)
 	row.CRLURL = v.Site.Shell.HTTPURL + "/crl/" + ca.CRLPath(i.Name, 0, false)
 	if v.MayOn(admin.ReadPolicies, admin.Resource{}) {
@@ -118,6 +124,7 @@ func (pg *Pages) caRow(ctx context.Context, v *kit.View, i ca.IssuerInfo, hsmKey
 	if i.ExternalParent != "" {
 		row.External = kit.Untrusted(dn.Text(cert.RawIssuer))
 	}
+
 	if !i.Ends.IsZero() && i.Ends.Before(cert.NotAfter) {
 		row.ChainEnds = new(v.Timestamp(i.Ends))
 	}
@@ -127,6 +134,7 @@ func (pg *Pages) caRow(ctx context.Context, v *kit.View, i ca.IssuerInfo, hsmKey
 	if v.MayOn(admin.ReadKeys, admin.Resource{Key: i.Key}) {
 		row.KeyTo = urls.Keys.Show(i.Key)
 	}
+
 	for _, k := range hsmKeys {
 		if k.Name != i.Key {
 			continue
@@ -138,8 +146,10 @@ func (pg *Pages) caRow(ctx context.Context, v *kit.View, i ca.IssuerInfo, hsmKey
 			}
 		}
 	}
+
 	row.caLimits = limitsOf(v, cert)
 	row.Subordinates = subordinateRows(v, i.Subordinates)
+
 	crl, err := pg.CRL(ctx, i.Name, 0, false)
 	switch {
 	case err != nil:
@@ -153,12 +163,14 @@ func (pg *Pages) caRow(ctx context.Context, v *kit.View, i ca.IssuerInfo, hsmKey
 		row.CRLNext, row.CRLNumber = v.Timestamp(crl.NextUpdate), kit.Thousands(crl.Number)
 	}
 	row.OCSP = v.Badge("idle", "ocsp.off")
+
 	if at := slices.IndexFunc(hsmKeys, func(k hsmstore.KeyInfo) bool { return k.Name == i.OCSP }); at >= 0 {
 		row.OCSP = v.Badge("ok", "ocsp.on")
 		if len(hsmKeys[at].Ready) == 0 {
 			row.OCSP = v.Badge("bad", "ocsp.away")
 		}
 	}
+
 	for _, x := range i.Cross {
 		by := kit.Untrusted(x.By)
 		if by == "" {
@@ -166,9 +178,11 @@ func (pg *Pages) caRow(ctx context.Context, v *kit.View, i ca.IssuerInfo, hsmKey
 		}
 		row.Cross = append(row.Cross, by)
 	}
+
 	if !i.IsRoot() {
 		row.Acts = append(row.Acts, kit.ActionLink{Text: v.Lang.Text("drill.button"), To: urls.CAs.Act("drill", i.Name), Danger: false})
 	}
+
 	if v.MayOn(admin.Propose, admin.Resource{}) && !i.Revoked {
 		row.Acts = append(row.Acts, kit.ActionLink{Text: v.Lang.Text("rotate.button"), To: urls.CAs.Act("rotate", i.Name), Danger: false})
 		row.Acts = append(row.Acts, kit.ActionLink{
@@ -176,11 +190,13 @@ func (pg *Pages) caRow(ctx context.Context, v *kit.View, i ca.IssuerInfo, hsmKey
 			To:     urls.CAs.Act("cross-sign", i.Name),
 			Danger: false,
 		})
+
 		if i.Parent != i.Name { // only the CA above can revoke it
 			row.Acts = append(row.Acts,
 				kit.ActionLink{Text: v.Lang.Text("revoke-ca.button"), To: urls.CAs.Act("revoke", i.Name), Danger: true})
 		}
 	}
+
 	return row, nil
 }
 
@@ -213,6 +229,7 @@ func caState(v *kit.View, i ca.IssuerInfo, cert *x509.Certificate) kit.Badge {
 	case i.Default:
 		return v.Badge("ok", "ca.default")
 	}
+
 	return v.Badge("ok", "state.valid")
 }
 
@@ -232,10 +249,12 @@ func limitsOf(v *kit.View, cert *x509.Certificate) caLimits {
 		}
 		return out
 	}
+
 	permitted, excluded := certpath.Rules(cert)
 	l := caLimits{PathLen: v.Lang.Text("ca.anyLength"), Permitted: show(permitted), Excluded: show(excluded)}
 	if cert.MaxPathLen > 0 || cert.MaxPathLenZero {
 		l.PathLen = fmt.Sprint(cert.MaxPathLen)
 	}
+
 	return l
 }

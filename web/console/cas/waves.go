@@ -41,10 +41,12 @@ func (pg *Pages) loadWaves(r *kit.Request) (d wavesData, i ca.IssuerInfo, err er
 	if i, err = pg.permittedIssuer(r, admin.RevokeCertificates); err != nil {
 		return d, i, err
 	}
+
 	now, err := pg.Drills.Replacement(r.Context(), i.Name)
 	if err != nil {
 		return d, i, err
 	}
+
 	d = wavesData{Name: kit.Untrusted(i.Name), ID: i.Name, Left: kit.Thousands(uint64(now.Left)), Number: "1", Hours: "1"}
 	if len(now.Reports) > 0 {
 		if kept, err := pg.Report(r.Context(), now.Reports[0]); err == nil {
@@ -53,6 +55,7 @@ func (pg *Pages) loadWaves(r *kit.Request) (d wavesData, i ca.IssuerInfo, err er
 			}
 		}
 	}
+
 	return d, i, nil
 }
 
@@ -62,6 +65,7 @@ func (pg *Pages) scheduleWaves(w http.ResponseWriter, r *kit.Request) error {
 	if err != nil {
 		return err
 	}
+
 	field := func(name string) string { return strings.TrimSpace(r.Fields.Get(name)) }
 	d.Number, d.Hours, d.Why = field("waves"), field("hours"), field("page")
 	v := r.View("cas", "waves.title", nil)
@@ -70,13 +74,16 @@ func (pg *Pages) scheduleWaves(w http.ResponseWriter, r *kit.Request) error {
 		v.Data = d
 		return bundle.Show(w, http.StatusUnprocessableEntity, "waves", v)
 	}
+
 	number, nerr := strconv.Atoi(d.Number)
 	hours, herr := strconv.Atoi(d.Hours)
 	if nerr != nil || herr != nil || number < 1 || number > 1000 || hours < 1 || hours > 24*30 {
 		return again(v.Lang.Text("waves.wrong"))
 	}
+
 	ctx, cancel := r.Detach()
 	defer cancel()
+
 	start := v.Now.UTC().Truncate(time.Second)
 	_, err = pg.Renewals.RenewEarly(ctx, renewal.Window{
 		Start: start,
@@ -84,6 +91,7 @@ func (pg *Pages) scheduleWaves(w http.ResponseWriter, r *kit.Request) error {
 		Waves: number,
 		Why:   d.Why,
 	}, r.Session.Principal.Requester(), i.Name, nil)
+
 	var refused feature.Objection
 	switch {
 	case errors.As(err, &refused):
@@ -92,6 +100,7 @@ func (pg *Pages) scheduleWaves(w http.ResponseWriter, r *kit.Request) error {
 	case err != nil:
 		return err
 	}
+
 	r.Site.Log.Info("clients are told to renew", "id", r.ID, "issuer", i.Name, "waves", number, "remote", r.Addr())
 	return kit.Redirect(w, urls.CAs.Act("drill", i.Name))
 }

@@ -43,10 +43,12 @@ func (pg *Pages) wizardStep(w http.ResponseWriter, r *kit.Request) error {
 		Permit:  certprofile.SplitRules(field("permit")), Deny: certprofile.SplitRules(field("deny")),
 	}
 	p.Subject = p.Subject.Filter(func(a dn.Attribute) bool { return a.Value != "" })
+
 	all, err := pg.Issuers(r.Context())
 	if err != nil {
 		return err
 	}
+
 	more, unread := dn.Parse(field("subject"))
 	p.Subject = more.Merge(p.Subject)
 	_, problem := certprofile.SubjectDER(p.Subject)
@@ -54,16 +56,19 @@ func (pg *Pages) wizardStep(w http.ResponseWriter, r *kit.Request) error {
 	if slices.ContainsFunc(all, func(i ca.IssuerInfo) bool { return i.Name == p.Name }) {
 		problem = errors.New(r.Lang.Text("newca.taken", p.Name))
 	}
+
 	switch step := field("step"); {
 	case problem != nil:
 		return pg.showWizard(w, r, "identity", problem)
 	case step == "identity" || step == "key" || step == "limits":
 		return pg.showWizard(w, r, step, nil)
 	}
+
 	err = pg.Drafts.Show(w, r, "cas", admin.MakeIssuer, p)
 	if f := kit.AsFailure(err); f.Status == http.StatusUnprocessableEntity {
 		return pg.showWizard(w, r, "limits", errors.New(string(f.Detail)))
 	}
+
 	return err
 }
 
@@ -72,15 +77,18 @@ func (pg *Pages) showWizard(w http.ResponseWriter, r *kit.Request, step string, 
 	if err != nil {
 		return err
 	}
+
 	profiles, err := pg.Profiles(r.Context())
 	if err != nil {
 		return err
 	}
+
 	v, status := r.View("cas", "newca.title", nil), http.StatusOK
 	d := wizardData{Step: step, Values: map[string]string{}}
 	for _, name := range wizardFields {
 		d.Values[name] = r.Fields.Get(name)
 	}
+
 	d.Parents = parentChoices(issuers, d.Values["parent"])
 	profiles = slices.DeleteFunc(slices.Clone(profiles), func(p *certprofile.Profile) bool { return p.Name == ca.SubordinateProfile })
 	d.Profiles = profileChoices(v, profiles, cmp.Or(d.Values["profile"], "issuing"))
@@ -89,6 +97,7 @@ func (pg *Pages) showWizard(w http.ResponseWriter, r *kit.Request, step string, 
 	if problem != nil {
 		d.Problem, status = kit.Verbatim(problem.Error()), http.StatusUnprocessableEntity
 	}
+
 	return bundle.Show(w, status, "newca", v.With(d))
 }
 

@@ -77,10 +77,12 @@ func (pg *Pages) revocableCheck(r *kit.Request) func(*ca.Certificate) error {
 		if len(f.DER) == 0 { // of another CA: the serial is all that is known
 			return kit.Failure{Status: http.StatusConflict, Text: "error.refused"}
 		}
+
 		of, err := f.OfCA()
 		if of {
 			return kit.Failure{Status: http.StatusForbidden, Text: "error.needsOfficers"}
 		}
+
 		return err
 	}
 }
@@ -99,13 +101,16 @@ func (pg *Pages) countRevocable(ctx context.Context, v *kit.View, r *kit.Request
 	d.Uncounted = d.chosen.More && !d.TooMany
 	d.Officers = pg.RevokeAlone > 0 && d.Number > pg.RevokeAlone
 	d.CannotRequest = d.Officers && r.Session.Officer.Name == ""
+
 	var bad *certsearch.Error
 	if errors.As(err, &bad) {
 		d.Bad, err = searchError(v, bad), nil
 	}
+
 	for _, why := range allowedReasons {
 		d.Reasons = append(d.Reasons, kit.Choice{Value: why.String(), Text: reasonText(v, why)})
 	}
+
 	d.Line = v.Site.Shell.Command("cert revoke --search " + kit.ShellQuote(q) + " --cause superseded")
 	return d, err
 }
@@ -129,6 +134,7 @@ func (pg *Pages) revokeFound(w http.ResponseWriter, r *kit.Request) error {
 	if err != nil {
 		return err
 	}
+
 	again := func(status int) error {
 		v.Data = d
 		return Bundle.Show(w, status, "bulk", v)
@@ -146,9 +152,11 @@ func (pg *Pages) revokeFound(w http.ResponseWriter, r *kit.Request) error {
 		d.Changed = true
 		return again(http.StatusConflict)
 	}
+
 	if d.CannotRequest { // an OIDC user could be one of the officers who then vote
 		return r.Forbidden(admin.Propose)
 	}
+
 	if d.Officers {
 		p := admin.RevokeManyParameters{Search: d.Query, Cause: allowedReasons[reason].String()}
 		if err := pg.Revoker.KeepChosen(r.Context(), &d.chosen, &p, r.Session.Principal.Requester(), r.ClientAddr()); err != nil {
@@ -157,8 +165,10 @@ func (pg *Pages) revokeFound(w http.ResponseWriter, r *kit.Request) error {
 		r.Fields.Set("reason", r.Fields.Get("why")) // the justification, under its usual field name
 		return pg.Drafts.Show(w, r, "certificates", admin.RevokeMany, p)
 	}
+
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(r.Context()), bulkTime)
 	defer cancel()
+
 	_ = http.NewResponseController(w).SetWriteDeadline(time.Now().Add(bulkTime)) // on failure the server's deadline applies
 	may := pg.revocableCheck(r)
 	only := func(f *ca.Certificate) error {
@@ -167,6 +177,7 @@ func (pg *Pages) revokeFound(w http.ResponseWriter, r *kit.Request) error {
 		}
 		return kit.Failure{Status: http.StatusConflict, Text: "error.later"} // issued just now
 	}
+
 	res, err := pg.Revoker.RevokeFound(ctx, revocation.BulkRequest{
 		Reason:    allowedReasons[reason],
 		Requester: r.Session.Principal.Requester(),
@@ -176,6 +187,7 @@ func (pg *Pages) revokeFound(w http.ResponseWriter, r *kit.Request) error {
 	r.Site.Log.Info("certificates revoked at the console",
 		"id", r.ID, "search", d.Query, "revoked", res.Revoked, "failed", len(res.Failed), "remote", r.Addr(), "err", err)
 	d.Done = &bulkDone{Revoked: res.Revoked, Already: res.Already}
+
 	status := http.StatusOK
 	if err != nil {
 		if res.Revoked == 0 && len(res.SameKey) == 0 {
@@ -185,21 +197,25 @@ func (pg *Pages) revokeFound(w http.ResponseWriter, r *kit.Request) error {
 		r.Site.Log.Error("revocation at the console stopped", "id", r.ID, "status", why.Status, "err", err)
 		d.Done.Stopped, d.Done.RequestID, status = &why, r.ID, why.Status
 	}
+
 	for _, shown := range d.First {
 		if now, err := pg.Inventory.Certificate(ctx, shown.Serial); err == nil && now.Revoked != nil { // the result counts without the list
 			d.Done.Replace = append(d.Done.Replace, newRow(v, now))
 		}
 	}
+
 	var serials []string
 	for _, other := range res.SameKey {
 		if may(other) == nil && len(serials) < kit.PerPage {
 			d.Done.SameKey, serials = append(d.Done.SameKey, newRow(v, other)), append(serials, other.Serial)
 		}
 	}
+
 	d.Done.Exposed, d.Done.Search = len(res.SameKey), serialSearch(serials...)
 	for _, why := range res.Unpublished {
 		d.Done.Unpublished = append(d.Done.Unpublished, kit.Untrusted(why))
 	}
+
 	for _, f := range res.Failed {
 		why := kit.AsFailure(f.Err)
 		text := kit.Untrusted(v.Lang.Text(why.Text))
@@ -208,6 +224,7 @@ func (pg *Pages) revokeFound(w http.ResponseWriter, r *kit.Request) error {
 		}
 		d.Done.Failed = append(d.Done.Failed, bulkFailure{kit.Sanitize(f.Serial, 64), text})
 	}
+
 	return again(status)
 }
 
@@ -220,10 +237,12 @@ func (pg *Pages) askRevocation(w http.ResponseWriter, r *kit.Request) error {
 	if err := pg.checkListOwner(r); err != nil {
 		return err
 	}
+
 	a, err := pg.Drafts.Submit(r)
 	if err != nil {
 		return err
 	}
+
 	return pg.showRequested(w, r, a)
 }
 
@@ -234,6 +253,7 @@ func (pg *Pages) checkListOwner(r *kit.Request) error {
 	if err != nil || json.Unmarshal(parameters, &p) != nil {
 		return kit.ErrBadForm
 	}
+
 	kept, err := pg.Report(r.Context(), p.List)
 	if err != nil {
 		return err
@@ -242,6 +262,7 @@ func (pg *Pages) checkListOwner(r *kit.Request) error {
 	if err == nil && list.By != r.Session.Principal.Requester() {
 		err = r.Forbidden(admin.RevokeCertificates)
 	}
+
 	return err
 }
 

@@ -28,6 +28,7 @@ func TestBulkRevocation(t *testing.T) {
 		[]san.Name{{Kind: san.DNS, Value: "ldap.corp.example"}}, "ceremony", Start.AddDate(-1, 0, 0), Start.AddDate(4, 0, 0), true)
 	const path = "/console/certificates/revoke"
 	Has(t, v.Get("/console/certificates?q=ldap"), 200, `href="/console/certificates/revoke?q=ldap"`)
+
 	page := Has(t, v.Get(path+"?q=ldap"), 200, "chancery", "These ")
 	h := HiddenFields(page)
 	post := func(shown, reason string) *httptest.ResponseRecorder {
@@ -35,6 +36,7 @@ func TestBulkRevocation(t *testing.T) {
 	}
 	Has(t, post(h["shown"], ""), 422, `id="why-error"`)
 	Has(t, post("", "superseded"), 409, `id="changed"`)
+
 	// One goes, one comes: as many as were shown, but others.
 	gone := slices.IndexFunc(f.CA.Certs, func(c *ca.Certificate) bool {
 		return strings.HasPrefix(c.Names[0].Value, "ldap") && c.Revoked == nil && c.NotAfter.After(f.Now)
@@ -46,6 +48,7 @@ func TestBulkRevocation(t *testing.T) {
 	if len(f.CA.Revocations()) != 0 {
 		t.Fatal("ATTACK WORKED: something was revoked that was not shown")
 	}
+
 	done := Has(t, post(h["shown"], "keyCompromise"), 200, "This is a CA certificate")
 	if got := f.CA.Revocations(); !strings.Contains(done, fmt.Sprintf(`data-revoked="%d"`, len(got))) || len(got) < 10 ||
 		got[0].Reason != ca.KeyCompromise || got[0].Requester != "officer:ada" || got[0].Client != "192.0.2.7" {
@@ -54,6 +57,7 @@ func TestBulkRevocation(t *testing.T) {
 	Has(t, v.Get(path+"?q=ldap"), 200, "no certificates that you can revoke")
 	Has(t, v.Get(path+"?q=state:blue"), 200, "not a state")
 	Has(t, v.Get(path), 200, "no certificates that you can revoke")
+
 	// A role for one issuer reaches no others.
 	for _, c := range f.CA.Certs {
 		if strings.HasPrefix(c.Names[0].Value, "mail") {
@@ -88,6 +92,7 @@ func TestBulkRevocationOfMany(t *testing.T) {
 	if len(f.CA.Revocations()) != 0 || strings.Contains(page, "does not match the request") {
 		t.Errorf("revoked %d\n%s", len(f.CA.Revocations()), page)
 	}
+
 	one := f.CA.Certs[len(f.CA.Certs)-1] // alone
 	h = HiddenFields(Has(t, v.Get(path+"?q="+one.Serial), 200, `id="do-bulk"`))
 	Has(t, v.Post(path, "form_token", h["form_token"], "q", one.Serial, "shown", h["shown"], "reason", "superseded"), 200,
@@ -100,6 +105,7 @@ func TestCertificatesCSV(t *testing.T) {
 	f.CA.Certs[5].Requester = "=HYPERLINK(1)"
 	v := f.As(t, "ada")
 	Has(t, v.Get("/console/certificates?q=vpn"), 200, `href="/console/certificates/certificates.csv?q=vpn"`)
+
 	w := v.Get("/console/certificates/certificates.csv")
 	rows, err := csv.NewReader(w.Body).ReadAll()
 	if err != nil || len(rows) != len(f.CA.Certs)+1 || w.Header().Get("Content-Disposition") != `attachment; filename="certificates.csv"` ||
@@ -136,6 +142,7 @@ func TestRegistrationOfficerAsks(t *testing.T) {
 	h = HiddenFields(page)
 	raw := Must(hex.DecodeString(h["proposal"]))
 	sum := admin.ApprovalDigest(admin.Request, raw)
+
 	to := regexp.MustCompile(`<form method="post" action="([^"]+)" data-passkey="vote"`).FindStringSubmatch(page)[1]
 	ask := func(action string) *httptest.ResponseRecorder {
 		return v.Post(to, "form_token", h["form_token"], "action", action, "parameters", h["parameters"], "proposal", h["proposal"],
@@ -144,6 +151,7 @@ func TestRegistrationOfficerAsks(t *testing.T) {
 	if w := ask(admin.GenerateKey); w.Code == 200 || len(f.Board.Proposals) != 0 {
 		t.Errorf("ATTACK WORKED: dan asks for a key: %d", w.Code)
 	}
+
 	all := f.As(t, "ada") // whose list has certificates that dan may not revoke
 	g := HiddenFields(all.Get(path + "?q=vpn").Body.String())
 	Has(t, all.Post(path, "form_token", g["form_token"], "q", "vpn", "shown", g["shown"], "reason", "keyCompromise"), 200, `id="ask"`)
@@ -186,6 +194,7 @@ func TestAttack_ExportWithoutReader(t *testing.T) {
 			hangUp()
 		}
 	}
+
 	func() {
 		defer func() { _ = recover() }() // that is how the connection is cut
 		v.Get("/console/certificates/certificates.csv?q=nothing", func(r *http.Request) { *r = *r.WithContext(ctx) })
@@ -193,6 +202,7 @@ func TestAttack_ExportWithoutReader(t *testing.T) {
 	if e.looked > 5 {
 		t.Errorf("ATTACK WORKED: %d looks after the browser hung up", e.looked)
 	}
+
 	// HEAD asks for no certificate.
 	e.looked, e.onLook = 0, func(int) {}
 	func() {
@@ -216,6 +226,7 @@ func TestRevokerWithoutPasskey(t *testing.T) {
 	if strings.Contains(page, `id="draft"`) || strings.Contains(page, `id="do-bulk"`) {
 		t.Error("there is a button all the same")
 	}
+
 	shown := HiddenFields(f.As(t, "ada").Get(path + "?q=ldap").Body.String())["shown"]
 	Has(t, v.Post(path, "form_token", HiddenFields(page)["form_token"], "q", "ldap", "shown", shown, "reason", "superseded"), 403,
 		"With single sign-on you cannot", "invite you")

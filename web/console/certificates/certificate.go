@@ -92,6 +92,7 @@ func (pg *Pages) loadByPEM(ctx context.Context, r *kit.Request, text string) (*c
 	if !strings.Contains(text, "-----BEGIN ") {
 		return nil, none
 	}
+
 	all, err := certfile.Certificates([]byte(text))
 	if err != nil {
 		return nil, none
@@ -100,6 +101,7 @@ func (pg *Pages) loadByPEM(ctx context.Context, r *kit.Request, text string) (*c
 	if err == nil && !r.Session.Principal.May(admin.RevokeCertificates, admin.Resource{Issuer: found.Issuer, Profile: found.Profile}) {
 		return nil, r.Forbidden(admin.RevokeCertificates)
 	}
+
 	return found, err
 }
 
@@ -111,6 +113,7 @@ func newCertificateData(v *kit.View, c *ca.Certificate) (certificateData, error)
 			return certificateData{}, fmt.Errorf("reading stored certificate %s: %w", c.Serial, err)
 		}
 	}
+
 	sum, spki := sha256.Sum256(c.DER), sha256.Sum256(x.RawSubjectPublicKeyInfo)
 	d := certificateData{
 		Row:       newRow(v, c),
@@ -130,20 +133,24 @@ func newCertificateData(v *kit.View, c *ca.Certificate) (certificateData, error)
 		Parts:     Extensions(x),
 		Above:     chainRows(v, c),
 	}
+
 	if len(c.DER) > 0 {
 		d.Text = string(certfile.PEM(c.DER))
 	}
 	if whole := c.NotAfter.Sub(c.NotBefore); whole > 0 {
 		d.Lived = int(min(100, max(0, 100*v.Now.Sub(c.NotBefore).Seconds()/whole.Seconds())))
 	}
+
 	for _, n := range c.Names {
 		d.Names = append(d.Names, name{kit.Untrusted(strings.ToUpper(string(n.Kind))), kit.Untrusted(n.Value)})
 	}
+
 	for _, x := range []change{release, hold, revoke} {
 		if len(c.DER) > 0 && x.appliesTo(c) && v.MayOn(admin.RevokeCertificates, admin.Resource{Issuer: c.Issuer, Profile: c.Profile}) {
 			d.May = append(d.May, x)
 		}
 	}
+
 	d.Revoked, d.Held = c.Revoked != nil, isHeld(c)
 	return d, nil
 }
@@ -161,6 +168,7 @@ func (pg *Pages) certificate(w http.ResponseWriter, r *kit.Request) error {
 	if err != nil {
 		return err
 	}
+
 	v := r.View("certificates", "certificate.title", nil)
 	d, err := newCertificateData(v, found)
 	if err != nil {
@@ -169,29 +177,35 @@ func (pg *Pages) certificate(w http.ResponseWriter, r *kit.Request) error {
 	if d.Grounds, d.Lints, d.Known, err = pg.evidenceRows(r.Context(), v, found); err != nil {
 		return err
 	}
+
 	d.SignedBy = pg.signedBy(r.Context(), v, found.Done)
 	history, err := pg.renewals(r.Context(), v, found)
 	if err != nil {
 		return err
 	}
+
 	if at := slices.IndexFunc(history, func(row Row) bool { return row.Serial == found.Serial }); at+1 < len(history) {
 		d.RenewedBy = history[at+1].Serial
 	}
 	if len(history) > 1 {
 		d.History = history
 	}
+
 	if err := pg.addCare(r.Context(), v, &d, found); err != nil {
 		return err
 	}
+
 	v.SetEquivalent("cert show "+found.Serial, "/api/v1/certificates/"+found.Serial)
 	if x := change(r.URL.Query().Get("done")); x.isApplied(found) {
 		d.Just = x
 	}
+
 	if d.Just == revoke && found.Revoked.Reason == ca.KeyCompromise {
 		if d.Together, err = pg.revokedWithKey(r.Context(), v, d.SPKI); err != nil {
 			return err
 		}
 	}
+
 	v.Data = d
 	return Bundle.Show(w, http.StatusOK, "certificate", v)
 }

@@ -18,12 +18,15 @@ func (pg *Pages) certificatesCSV(w http.ResponseWriter, r *kit.Request) error {
 	if err != nil {
 		return kit.Failure{Status: http.StatusBadRequest, Text: "error.form", Detail: kit.Untrusted(err.Error())}
 	}
+
 	w.Header().Set("Content-Type", "text/csv; charset=utf-8; header=present")
 	if r.Method == http.MethodHead {
 		return nil
 	}
+
 	ctx, cancel := r.UntilDisconnect(w)
 	defer cancel()
+
 	var t *catalog.CSV
 	for q := (ca.Query{Limit: 500, Terms: terms, At: now, Within: ca.Readable(r.Session.Principal)}); t == nil || q.Before != 0; {
 		page, err := pg.Inventory.Certificates(ctx, q)
@@ -34,6 +37,7 @@ func (pg *Pages) certificatesCSV(w http.ResponseWriter, r *kit.Request) error {
 			w.Header().Set("Content-Disposition", `attachment; filename="certificates.csv"`)
 			t = catalog.NewCSV(w)
 		}
+
 		for _, f := range page.Certificates {
 			if err == nil {
 				err = t.Add(f)
@@ -45,6 +49,7 @@ func (pg *Pages) certificatesCSV(w http.ResponseWriter, r *kit.Request) error {
 		}
 		q.Before = page.Next
 	}
+
 	_ = t.End() // an error means that the browser went away
 	return nil
 }

@@ -22,16 +22,19 @@ func (pg *Pages) explainRevocation(ctx context.Context, v *kit.View, parameters 
 	if json.Unmarshal(parameters, &p) != nil {
 		return nil, nil
 	}
+
 	e := kit.Explanation{Title: v.Lang.Text("bulk.these", p.Number)}
 	if p.Search != "" {
 		e.Rows = append(e.Rows, kit.Row{Name: v.Stated(v.Lang.Text("search")), Value: kit.Verbatim(p.Search)})
 	}
 	v.AddRows(&e, "revoke.reason", p.Cause)
+
 	kept, err := pg.Report(ctx, p.List)
 	var list revocation.ChosenList
 	if err == nil {
 		list, err = revocation.ReadChosen(kept)
 	}
+
 	var denial *refusal.Error
 	if errors.As(err, &denial) {
 		v.AddRows(&e, "bulk.now", v.Lang.Text("bulk.others"))
@@ -40,9 +43,11 @@ func (pg *Pages) explainRevocation(ctx context.Context, v *kit.View, parameters 
 	if err != nil {
 		return nil, err
 	}
+
 	if digest := list.Digest(); hex.EncodeToString(digest[:]) != p.Digest {
 		v.AddRows(&e, "bulk.now", v.Lang.Text("bulk.others"))
 	}
+
 	first := list.Certificates[:min(len(list.Certificates), 10)]
 	for _, place := range first {
 		serial, name := place[strings.LastIndexByte(place, '/')+1:], ""
@@ -51,6 +56,7 @@ func (pg *Pages) explainRevocation(ctx context.Context, v *kit.View, parameters 
 		}
 		v.AddRows(&e, "certificate.title", strings.TrimSpace(name+serial))
 	}
+
 	if more := len(list.Certificates) - len(first); more > 0 {
 		v.AddRows(&e, "bulk.further", fmt.Sprint(more))
 	}
@@ -63,11 +69,13 @@ func explainIssuance(_ context.Context, v *kit.View, parameters []byte) ([]kit.E
 	if json.Unmarshal(parameters, &p) != nil {
 		return nil, nil
 	}
+
 	e := kit.Explanation{Title: v.Lang.Text("certificate.title")}
 	v.AddRows(&e, "issue.asked", strings.Join(p.Asked, ", "), "col.profile", p.Profile, "certificate.issuer", p.Issuer,
 		"col.requester", p.Requester)
 	if r, err := certfile.ParseRequest(p.CSR); err == nil {
 		v.AddRows(&e, "certificate.key", kit.KeyType(r.PublicKey))
 	}
+
 	return []kit.Explanation{e}, nil
 }

@@ -66,11 +66,13 @@ func Extensions(x *x509.Certificate) (out []Extension) {
 		if p.Name == "" {
 			p.Name = id
 		}
+
 		add := func(list ...string) {
 			for _, s := range list {
 				p.Values = append(p.Values, kit.Untrusted(s))
 			}
 		}
+
 		switch p.Name {
 		case "keyUsage":
 			for bit, name := range keyUsages {
@@ -112,11 +114,13 @@ func Extensions(x *x509.Certificate) (out []Extension) {
 		case "nameConstraints":
 			add(nameConstraints(x)...)
 		}
+
 		if len(p.Values) == 0 && !slices.Equal(e.Value, asn1.NullBytes) {
 			add(hex.EncodeToString(e.Value))
 		}
 		out = append(out, p)
 	}
+
 	return out
 }
 
@@ -127,17 +131,20 @@ func altNames(x *x509.Certificate) (out []string) {
 	for _, n := range x.IPAddresses {
 		out = append(out, "iPAddress: "+n.String())
 	}
+
 	for _, n := range x.EmailAddresses {
 		out = append(out, "rfc822Name: "+n)
 	}
 	for _, n := range x.URIs {
 		out = append(out, "uniformResourceIdentifier: "+n.String())
 	}
+
 	for _, n := range san.Of(x) {
 		if n.IsOtherName() {
 			out = append(out, strings.ToUpper(string(n.Kind))+": "+n.Value)
 		}
 	}
+
 	return out
 }
 
@@ -157,5 +164,6 @@ func nameConstraints(x *x509.Certificate) (out []string) {
 			out = append(out, side.word+": "+n.String())
 		}
 	}
+
 	return out
 }

@@ -16,12 +16,14 @@ func (pg *Pages) findByName(ctx context.Context, v *kit.View, q string) (out []k
 	if err != nil || !v.Session.Principal.MaySome(admin.ReadCertificates) {
 		return nil, nil // not a valid certificate search
 	}
+
 	found, err := pg.Inventory.Certificates(ctx,
 		ca.Query{Limit: kit.MaxHits + 1, Terms: terms, At: v.Now, Within: ca.Readable(v.Session.Principal)})
 	var bad *certsearch.Error
 	if errors.As(err, &bad) {
 		return nil, nil
 	}
+
 	for i, row := range Rows(v, found.Certificates) {
 		if i == kit.MaxHits {
 			return append(out, kit.Hit{
@@ -30,15 +32,18 @@ func (pg *Pages) findByName(ctx context.Context, v *kit.View, q string) (out []k
 				To:   urls.Certificates.Search(q, 0),
 			}), nil
 		}
+
 		name := row.Name
 		if name == "" {
 			name = kit.Untrusted(row.Serial)
 		}
+
 		out = append(out, kit.Hit{
 			Kind: v.Lang.Text("certificate.title"),
 			Name: name + kit.Untrusted(" – "+row.State.Text+", "+row.NotAfter.Text),
 			To:   urls.Certificates.Show(row.Serial),
 		})
 	}
+
 	return out, err
 }

@@ -50,19 +50,23 @@ func newRow(v *kit.View, c *ca.Certificate) Row {
 		NotAfter:  v.Timestamp(c.NotAfter),
 	}
 	row.Issuer, row.Renewed = kit.Untrusted(c.Issuer), c.Renewed
+
 	if c.Revoked != nil {
 		row.Reason, row.RevokedAt = reasonText(v, c.Revoked.Reason), v.Timestamp(c.Revoked.At)
 		row.NotAfter.Ago = "" // its end no longer matters
 		row.Replaceable = len(c.DER) > 0 && v.MayOn(admin.IssueCertificates, admin.Resource{Issuer: c.Issuer, Profile: c.Profile})
 	}
+
 	if len(row.Short) > 16 {
 		row.Short = row.Short[:16] + "…"
 	}
+
 	if len(c.Names) > 0 && !isOfOurKey(c) {
 		row.Name, row.More = kit.Untrusted(c.Names[0].Value), len(c.Names)-1
 	} else {
 		row.Name = kit.Untrusted(certfile.CommonName(c.DER))
 	}
+
 	return row
 }
 
@@ -92,6 +96,7 @@ func stateBadge(v *kit.View, c *ca.Certificate) kit.Badge {
 	case c.Is(certsearch.Overdue, v.Now):
 		return v.Badge("warn", "state.overdue")
 	}
+
 	return v.Badge("ok", "state.valid")
 }
 
@@ -136,6 +141,7 @@ func (pg *Pages) list(w http.ResponseWriter, r *kit.Request) error {
 			return kit.ErrBadCursor
 		}
 	}
+
 	v := r.View("certificates", "certificates.title", nil)
 	d.Examples = searchExamples(v)
 	var found ca.Page
@@ -144,16 +150,19 @@ func (pg *Pages) list(w http.ResponseWriter, r *kit.Request) error {
 		found, err = pg.findSorted(r, v, &d,
 			ca.Query{Before: d.Before, Limit: kit.PerPage, Terms: terms, At: v.Now, Within: ca.Readable(r.Session.Principal)})
 	}
+
 	var bad *certsearch.Error
 	if errors.As(err, &bad) {
 		d.Bad = searchError(v, bad)
 	} else if err != nil {
 		return err
 	}
+
 	d.Rows, d.Next = Rows(v, found.Certificates), found.Next
 	if err := pg.chooseColumns(r.Context(), v, &d, terms, found.Certificates); err != nil {
 		return err
 	}
+
 	block := ""
 	if r.Partial {
 		block = "results"
@@ -164,11 +173,13 @@ func (pg *Pages) list(w http.ResponseWriter, r *kit.Request) error {
 			return err
 		}
 	}
+
 	if len(d.Rows) == 0 && d.Bad == "" {
 		if lost, err := pg.loadByPEM(r.Context(), r, q); err == nil && lost.Revoked == nil {
 			d.Lost = lost.Serial
 		}
 	}
+
 	d.Revoke = q != "" && len(d.Rows) > 0 && r.Session.Principal.MaySome(admin.RevokeCertificates)
 	v.SetEquivalent("cert list", "/api/v1/certificates?q="+neturl.QueryEscape(q), q)
 	v.Data = d
@@ -196,6 +207,7 @@ func (pg *Pages) expiryRows(ctx context.Context, v *kit.View) (out []expiryRow, 
 	if err != nil {
 		return nil, err
 	}
+
 	for _, n := range counts {
 		from := today.Add(n.Day.Sub(today) / week * week)
 		row := expiryRow{
@@ -204,6 +216,7 @@ func (pg *Pages) expiryRows(ctx context.Context, v *kit.View) (out []expiryRow, 
 			Issuer:  kit.Untrusted(n.Issuer),
 			Profile: kit.Untrusted(n.Profile),
 		}
+
 		i := slices.IndexFunc(out, func(e expiryRow) bool {
 			return e.From == row.From && e.Issuer == row.Issuer && e.Profile == row.Profile
 		})
@@ -214,5 +227,6 @@ func (pg *Pages) expiryRows(ctx context.Context, v *kit.View) (out []expiryRow, 
 		out[i].Number += n.Certificates
 		out[i].Renewed += n.Renewed
 	}
+
 	return out, nil
 }

@@ -73,6 +73,7 @@ func (pg *Pages) markPage(m mark) kit.Handler {
 			return err
 		}
 		q.Limit = kit.PerPage
+
 		page, err := pg.Inventory.Certificates(r.Context(), q)
 		if err != nil {
 			return searchFailure(v, err)
@@ -89,20 +90,24 @@ func (pg *Pages) applyMark(m mark) kit.Handler {
 	return func(w http.ResponseWriter, r *kit.Request) error {
 		ctx, cancel := r.DetachSlow(w)
 		defer cancel()
+
 		v := r.View("certificates", m.name+".title", nil)
 		at, err := strconv.ParseInt(r.Fields.Get("at"), 10, 64)
 		if err != nil {
 			return kit.ErrBadForm
 		}
 		v.Now = time.UnixMilli(min(at, v.Now.UnixMilli()))
+
 		note := catalog.Note{Owner: strings.TrimSpace(r.Fields.Get("owner")), Author: author(r)}
 		if !note.Valid() {
 			return errBadNote
 		}
+
 		q, err := m.query(v, r.Fields.Get("q"))
 		if err != nil {
 			return err
 		}
+
 		var batch []audit.Projection
 		err = pg.eachResult(ctx, v, q, func(c *ca.Certificate) (_ bool, err error) {
 			switch {
@@ -114,9 +119,11 @@ func (pg *Pages) applyMark(m mark) kit.Handler {
 				put.KeepText = true
 				batch = append(batch, put)
 			}
+
 			if len(batch) == 200 {
 				err, batch = pg.Catalog.Write(ctx, batch...), nil
 			}
+
 			return true, err
 		})
 		if err == nil && len(batch) > 0 {
@@ -125,9 +132,11 @@ func (pg *Pages) applyMark(m mark) kit.Handler {
 		if err != nil {
 			return err
 		}
+
 		if m == dismissal {
 			return kit.Redirect(w, urls.Certificates.Search("state:lapsed", 0))
 		}
+
 		return kit.Redirect(w, urls.Certificates.Search(r.Fields.Get("q"), 0))
 	}
 }
@@ -138,6 +147,7 @@ func (pg *Pages) saveNote(w http.ResponseWriter, r *kit.Request) error {
 	if err != nil {
 		return err
 	}
+
 	text := strings.TrimSpace(strings.ReplaceAll(r.Fields.Get("notes"), "\r\n", "\n"))
 	note := catalog.Note{Owner: strings.TrimSpace(r.Fields.Get("owner")), Text: text, Author: author(r)}
 	if !note.Valid() {
@@ -146,6 +156,7 @@ func (pg *Pages) saveNote(w http.ResponseWriter, r *kit.Request) error {
 	if err := pg.Catalog.Write(r.Context(), putNote(r, c, note)); err != nil {
 		return err
 	}
+
 	return kit.Redirect(w, urls.Certificates.Show(c.Serial))
 }
 
@@ -155,6 +166,7 @@ func (pg *Pages) dismissOne(w http.ResponseWriter, r *kit.Request) error {
 	if err != nil {
 		return err
 	}
+
 	change := catalog.Dismiss{Done: c.Done}
 	if r.Fields.Get("undo") == "" {
 		change.Author = author(r)
@@ -162,6 +174,7 @@ func (pg *Pages) dismissOne(w http.ResponseWriter, r *kit.Request) error {
 	if err := pg.Catalog.Write(r.Context(), change); err != nil {
 		return err
 	}
+
 	return kit.Redirect(w, urls.Certificates.Show(c.Serial))
 }
 
@@ -183,14 +196,17 @@ func (pg *Pages) addCare(ctx context.Context, v *kit.View, d *certificateData, c
 	if err != nil {
 		return err
 	}
+
 	dismissed, err := pg.Catalog.Storage.Dismissal(ctx, c.Done)
 	if err != nil {
 		return err
 	}
+
 	unsaved, err := pg.Catalog.UnsavedKeys(ctx, v.Session.Principal.Requester(), v.Now)
 	if err != nil {
 		return err
 	}
+
 	n := notes[0]
 	d.Owner, d.careData = kit.Untrusted(n.Owner), careData{
 		Note: n, Notes: kit.Snippet(n.Text), NotedBy: kit.Untrusted(kit.Person(n.By)), NotedAt: v.Timestamp(n.At),
@@ -201,9 +217,11 @@ func (pg *Pages) addCare(ctx context.Context, v *kit.View, d *certificateData, c
 		MayRevoke:  v.MayOn(admin.RevokeCertificates, admin.Resource{Issuer: c.Issuer, Profile: c.Profile}),
 		Itself:     serialSearch(c.Serial), OfKey: "key:" + d.SPKI,
 	}
+
 	if c.Revoked == nil || c.Revoked.Reason != ca.KeyCompromise || len(c.DER) == 0 {
 		return nil
 	}
+
 	others, err := pg.Inventory.SameKey(ctx, c)
 	d.Exposed = len(others)
 	return err

@@ -85,16 +85,19 @@ func TestSavedViews(t *testing.T) {
 	if code := keep("name", "night shift", "q", "san:vpn state:good"); code != 303 {
 		t.Fatal(code)
 	}
+
 	page := Has(t, v.Get("/console/certificates?"+Form("q", "san:vpn state:good")), 200, "night shift",
 		`id="forget-view"`, `aria-current="page"`)
 	if strings.Contains(page, `id="keep-view"`) || strings.Contains(bob.Get("/console/certificates").Body.String(), "night shift") {
 		t.Error("it can be kept again, or somebody else has it")
 	}
+
 	_, issuer := SigningCA()
 	key := string(pem.EncodeToMemory(&pem.Block{Type: "PUBLIC KEY", Bytes: issuer.RawSubjectPublicKeyInfo}))
 	if code := keep("name", "stolen", "q", key); code != 303 {
 		t.Errorf("a pasted key: %d", code)
 	}
+
 	// PostgreSQL accepts neither of the last
 	for _, bad := range [][]string{
 		{"name", "", "q", "x"}, {"name", "x", "q", ""}, {"name", "x", "q", "state:blue"}, {"name", "x", "q", key + "\x00"},
@@ -104,6 +107,7 @@ func TestSavedViews(t *testing.T) {
 			t.Errorf("%q: %d", bad, code)
 		}
 	}
+
 	keep("name", "night shift", "q", "san:vpn state:good", "forget", "yes")
 	if strings.Contains(v.Get("/console/certificates").Body.String(), "night shift") {
 		t.Error("it is not forgotten")
@@ -121,12 +125,14 @@ func TestSearch(t *testing.T) {
 			t.Errorf("%q does not find the serial", q)
 		}
 	}
+
 	for q, want := range map[string]string{"VPN": "vpn", "vpn.corp": "vpn.corp", "日本.corp.example": "xn--wgv71a.corp.example"} {
 		v.Get("/console/certificates?" + Form("q", q))
 		if got := f.CA.Queries[len(f.CA.Queries)-1]; len(got.Terms) != 1 || got.Terms[0].ASCII != want || got.Limit != kit.PerPage {
 			t.Errorf("%q asked for %+v", q, got)
 		}
 	}
+
 	// Keyset pages reach every certificate once.
 	seen, path := map[string]bool{}, "/console/certificates"
 	next := regexp.MustCompile(`<a rel="next" href="([^"]+)"`)
@@ -139,11 +145,13 @@ func TestSearch(t *testing.T) {
 			}
 			seen[m[1]] = true
 		}
+
 		path = ""
 		if m := next.FindStringSubmatch(body); m != nil {
 			path = m[1]
 		}
 	}
+
 	if len(seen) != len(f.CA.Certs) {
 		t.Errorf("%d of %d certificates are reached", len(seen), len(f.CA.Certs))
 	}
@@ -164,11 +172,13 @@ func TestRevocationOfSameKey(t *testing.T) {
 	twin := *c
 	twin.Serial, twin.Issuer = "7777777777777777", "issuing"
 	f.CA.Certs = append(f.CA.Certs, &twin)
+
 	path := "/console/certificates/" + c.Serial
 	page := v.Get(path + "/revoke").Body.String()
 	if !strings.Contains(page, `id="same-key"`) || !strings.Contains(page, "/console/certificates/"+twin.Serial) {
 		t.Fatalf("the other certificate of the key is not named:\n%s", page)
 	}
+
 	h := HiddenFields(page)
 	if w := v.Post(path+"/revoke", "form_token", h["form_token"], "serial", h["serial"], "digest", h["digest"],
 		"reason", "keyCompromise", "same_key", "yes"); w.Code != 303 {
@@ -190,11 +200,13 @@ func TestRevocationOfLost(t *testing.T) {
 	f.CA.Certs = f.CA.Certs[:4]
 	lost.Predecessor, lost.Done = true, 0
 	f.CA.Lost = &lost
+
 	text := string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: lost.DER}))
 	q := "?q=" + neturl.QueryEscape(text)
 	if page := v.Get("/console/certificates" + q).Body.String(); !strings.Contains(page, `id="revoke-lost"`) {
 		t.Fatalf("it cannot be revoked from the search:\n%s", page)
 	}
+
 	path := "/console/certificates/" + lost.Serial + "/revoke"
 	h := HiddenFields(v.Get(path + q).Body.String())
 	v.Post(path, "form_token", h["form_token"], "serial", h["serial"], "digest", h["digest"], "certificate", text, "reason", "superseded")
@@ -214,28 +226,34 @@ func TestRevocation(t *testing.T) {
 			t.Errorf("the confirm page does not name %s", want)
 		}
 	}
+
 	h := HiddenFields(page)
 	if w := v.Post(path+"/revoke", "form_token", h["form_token"], "serial", h["serial"], "digest", h["digest"],
 		"reason", ""); w.Code != 422 || !strings.Contains(w.Body.String(), `role="alert"`) {
 		t.Errorf("without a reason: %d", w.Code)
 	}
+
 	for _, reason := range []string{"cACompromise", "certificateHold", "removeFromCRL", "Superseded"} {
 		if w := v.Post(path+"/revoke", "form_token", h["form_token"], "serial", h["serial"], "digest", h["digest"],
 			"reason", reason); w.Code != 422 {
 			t.Errorf("reason %s: %d", reason, w.Code)
 		}
 	}
+
 	if len(f.CA.Revocations()) != 0 {
 		t.Fatal("revoked without a reason")
 	}
+
 	w := v.Post(path+"/revoke", "form_token", h["form_token"], "serial", h["serial"], "digest", h["digest"], "reason", "keyCompromise")
 	if w.Code != 303 || w.Header().Get("Location") != path+"?done=revoke" {
 		t.Fatalf("%d %s %s", w.Code, w.Header().Get("Location"), w.Body)
 	}
+
 	want := revocation.Request{Issuer: "issuing", Serial: c.Serial, Reason: ca.KeyCompromise, Requester: "officer:ada", Client: "192.0.2.7"}
 	if got := f.CA.Revocations(); len(got) != 1 || !reflect.DeepEqual(got[0], want) {
 		t.Errorf("asked for %+v", got)
 	}
+
 	after := v.Get(path + "?done=revoke").Body.String()
 	if !strings.Contains(after, "Key compromise") || !strings.Contains(after, `role="status"`) || strings.Contains(after, `id="revoke"`) {
 		t.Errorf("the page does not show it:\n%s", after)
@@ -247,11 +265,13 @@ func TestRevocation(t *testing.T) {
 		"reason", "superseded"); w.Code != 303 || w.Header().Get("Location") != path {
 		t.Errorf("a second time: %d %s", w.Code, w.Header().Get("Location"))
 	}
+
 	// A lie in the URL is not trusted.
 	if body := v.Get("/console/certificates/" + f.CA.Certs[9].Serial + "?done=revoke").Body.String(); strings.Contains(body,
 		`role="status"`) {
 		t.Error("a good certificate is said to be revoked")
 	}
+
 	issuer := f.Certificate("Issuing CA G2", nil, "ceremony", Start.AddDate(-1, 0, 0), Start.AddDate(4, 0, 0), true)
 	path = "/console/certificates/" + issuer.Serial + "/revoke"
 	if body := v.Get(path).Body.String(); strings.Contains(body, `id="do-revoke"`) {
@@ -271,15 +291,18 @@ func TestHold(t *testing.T) {
 	path := "/console/certificates/" + c.Serial
 	change := func(what, shows string, more ...string) {
 		t.Helper()
+
 		if body := v.Get(path).Body.String(); !strings.Contains(body, `id="`+what+`"`) {
 			t.Errorf("the page does not offer to %s", what)
 		}
+
 		h := HiddenFields(v.Get(path + "/" + what).Body.String())
 		if w := v.Post(path+"/"+what, append([]string{
 			"form_token", h["form_token"], "serial", h["serial"], "digest", Digest(f.CA.Certs[5]),
 		}, more...)...); w.Code != 409 {
 			t.Errorf("%s of another than shown: %d", what, w.Code)
 		}
+
 		w := v.Post(path+"/"+what,
 			append([]string{"form_token", h["form_token"], "serial", h["serial"], "digest", h["digest"]}, more...)...)
 		if w.Code != 303 || w.Header().Get("Location") != path+"?done="+what {
@@ -290,6 +313,7 @@ func TestHold(t *testing.T) {
 			t.Errorf("after %s:\n%s", what, body)
 		}
 	}
+
 	change("hold", "On hold since")
 	if got := f.CA.Revocations(); len(got) != 1 || got[0].Reason != ca.CertificateHold || got[0].Requester != "officer:ada" ||
 		got[0].Client != "192.0.2.7" {
@@ -298,6 +322,7 @@ func TestHold(t *testing.T) {
 	if w := v.Get(path + "/hold"); w.Code != 303 {
 		t.Errorf("a held certificate can be held: %d", w.Code)
 	}
+
 	change("release", `id="hold"`)
 	if want := (revocation.ReleaseRequest{
 		Issuer: "issuing", Serial: c.Serial, Requester: "officer:ada", Client: "192.0.2.7",
@@ -308,6 +333,7 @@ func TestHold(t *testing.T) {
 		w.Header().Get("Location") != path {
 		t.Errorf("released twice: %d", w.Code)
 	}
+
 	change("hold", `id="revoke"`)
 	change("revoke", "Revoked at", "reason", "superseded")
 	issuer := f.Certificate("Issuing CA G2", nil, "ceremony", Start.AddDate(-1, 0, 0), Start.AddDate(4, 0, 0), true)

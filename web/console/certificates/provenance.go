@@ -53,11 +53,13 @@ func (pg *Pages) evidenceRows(
 	if errors.Is(err, audit.ErrNotFound) {
 		return nil, nil, false, nil
 	}
+
 	for _, f := range facts {
 		if f.Name == "lint-notice" {
 			lints = append(lints, kit.Untrusted(f.Value))
 			continue
 		}
+
 		g := evidenceRow{Name: v.Label("evidence.", f.Name), Value: kit.Untrusted(f.Value)}
 		switch everything := v.MayOn(admin.ReadCertificates, admin.Resource{}); {
 		case f.Name == "order" && acme.IsID(f.Value) && everything:
@@ -69,12 +71,14 @@ func (pg *Pages) evidenceRows(
 				g.To = urls.Policies.Show(ca.ProfilePolicy, name)
 			}
 		}
+
 		g.Technical = f.Name == "linter" || f.Name == "lint" || f.Name == "csr-sha256"
 		if n, _, found := strings.Cut(f.Value, " passed,"); found && f.Name == "lint" {
 			g.Passed = n
 		}
 		why = append(why, g)
 	}
+
 	return why, lints, true, err
 }
 
@@ -83,6 +87,7 @@ func (pg *Pages) signedBy(ctx context.Context, v *kit.View, done uint64) (out ki
 	if !v.MayOn(admin.ReadLedger, admin.Resource{}) {
 		return ""
 	}
+
 	err := pg.Ledger.Entries(ctx, done, done+1, func(_ uint64, leaf []byte) error {
 		if l, err := audit.DecodeLeaf(leaf); err == nil {
 			if tries, ok := l.Get(audit.TagAttempts); ok {
@@ -94,6 +99,7 @@ func (pg *Pages) signedBy(ctx context.Context, v *kit.View, done uint64) (out ki
 	if err != nil {
 		v.Site.Log.Warn("the entry of a certificate cannot be read", "index", done, "err", err)
 	}
+
 	return out
 }
 
@@ -110,20 +116,24 @@ func (pg *Pages) renewals(ctx context.Context, v *kit.View, found *ca.Certificat
 			if err != nil {
 				return nil, err
 			}
+
 			serial := near.RenewedBy
 			if back {
 				serial = near.Renews
 			}
+
 			if serial == "" {
 				break
 			}
 			if at, err = pg.Inventory.Certificate(ctx, serial); err != nil {
 				return nil, err
 			}
+
 			// the same names may be another issuer's
 			if !v.MayOn(admin.ReadCertificates, admin.Resource{Issuer: at.Issuer, Profile: at.Profile}) {
 				break
 			}
+
 			if back {
 				out = append([]Row{newRow(v, at)}, out...)
 			} else {
@@ -131,5 +141,6 @@ func (pg *Pages) renewals(ctx context.Context, v *kit.View, found *ca.Certificat
 			}
 		}
 	}
+
 	return out, nil
 }

@@ -34,10 +34,12 @@ func (pg *Pages) findSorted(r *kit.Request, v *kit.View, d *certificatesData, q 
 		d.Sort = ""
 		page, err = pg.Inventory.Certificates(r.Context(), q)
 	}
+
 	for _, o := range append([]catalog.Order{newestFirst}, catalog.Orders...) {
 		name := string(o)
 		d.Orders = append(d.Orders, kit.Choice{Value: name, Text: v.Lang.Text("sort." + name), Chosen: name == cmp.Or(d.Sort, newestFirst)})
 	}
+
 	return page, err
 }
 
@@ -52,11 +54,13 @@ func (pg *Pages) chooseColumns(
 	if err != nil {
 		return err
 	}
+
 	asks := func(key certsearch.Key, states ...certsearch.State) bool {
 		return slices.ContainsFunc(terms, func(t certsearch.Term) bool {
 			return !t.Not && t.Key == key && (states == nil || slices.Contains(states, certsearch.State(t.Text)))
 		})
 	}
+
 	c := columns{
 		Revocation: asks(certsearch.ByState, certsearch.Revoked, certsearch.Held), Renewed: asks(certsearch.ByExpiry) ||
 			asks(certsearch.ByState, certsearch.Expiring, certsearch.Expired),
@@ -67,6 +71,7 @@ func (pg *Pages) chooseColumns(
 		c.Owner, c.Issuer = c.Owner || notes[i].Owner != "", c.Issuer || one.Issuer != found[0].Issuer
 		d.Lapsed = d.Lapsed || dismissal.allows(v, one)
 	}
+
 	d.Columns = c
 	return nil
 }
@@ -92,11 +97,13 @@ func (pg *Pages) eachResult(ctx context.Context, v *kit.View, q ca.Query, visit 
 		if err != nil {
 			return searchFailure(v, err)
 		}
+
 		for _, c := range page.Certificates {
 			if more, err := visit(c); err != nil || !more {
 				return err
 			}
 		}
+
 		if q.Before = page.Next; q.Before == 0 {
 			return nil
 		}
@@ -138,6 +145,7 @@ func (pg *Pages) selected(w http.ResponseWriter, r *kit.Request) error {
 	if len(serials) > 0 {
 		q = serialSearch(serials...)
 	}
+
 	to := map[string]urls.Path{
 		"revoke": urls.Certificates.RevokeSearch(q), "csv": urls.Certificates.CSV(q), "evidence": urls.Certificates.Evidence(q),
 		dismissal.name: urls.Certificates.Mark(dismissal.name, q), ownership.name: urls.Certificates.Mark(ownership.name, q),
@@ -152,6 +160,7 @@ func (pg *Pages) exportEvidence(w http.ResponseWriter, r *kit.Request) error {
 	if err != nil {
 		return err
 	}
+
 	return kit.Export(w, r, v, kit.Sheet{
 		URL:  urls.Certificates.Evidence(text),
 		File: "evidence", Filter: []string{"search", text}, Columns: []string{"col.serial", "col.name", "evidence.fact", "col.what"},
@@ -178,6 +187,7 @@ func (pg *Pages) evidenceFacts(ctx context.Context, v *kit.View, c *ca.Certifica
 	}
 	v.AddRows(&e, "col.requester", c.Requester, "certificate.issuer", c.Issuer, "certificate.notBefore", kit.UTC(c.NotBefore),
 		"certificate.notAfter", kit.UTC(c.NotAfter), "certificate.entry", fmt.Sprint(c.Done))
+
 	grounds, lints, _, err := pg.evidenceRows(ctx, v, c)
 	for _, g := range grounds {
 		e.Rows = append(e.Rows, kit.Row{Name: g.Name, Value: kit.Verbatim(g.Value)})
@@ -185,5 +195,6 @@ func (pg *Pages) evidenceFacts(ctx context.Context, v *kit.View, c *ca.Certifica
 	for _, l := range lints {
 		v.AddRows(&e, "evidence.lint", string(l))
 	}
+
 	return e.Rows, err
 }

@@ -113,10 +113,12 @@ func (pg *Pages) revokedWithKey(ctx context.Context, v *kit.View, spki string) (
 	if err != nil {
 		return nil, err
 	}
+
 	found := slices.DeleteFunc(page.Certificates, func(c *ca.Certificate) bool { return c.NotAfter.Before(v.Now) })
 	if len(found) < 2 {
 		return nil, nil
 	}
+
 	return Rows(v, found), nil
 }
 
@@ -124,16 +126,19 @@ func (pg *Pages) showChange(w http.ResponseWriter, r *kit.Request, status int, x
 	if !x.appliesTo(found) {
 		return kit.Redirect(w, urls.Certificates.Show(found.Serial))
 	}
+
 	v := r.View("certificates", string(x)+".title", nil)
 	d, err := newCertificateData(v, found)
 	if err != nil {
 		return err
 	}
 	d.Change, d.ChosenNothing = x, chosenNothing
+
 	if x == revoke {
 		for _, why := range allowedReasons {
 			d.Reasons = append(d.Reasons, kit.Choice{Value: why.String(), Text: reasonText(v, why)})
 		}
+
 		others, err := pg.sameKey(r.Context(), r, found)
 		if err != nil {
 			return err
@@ -143,6 +148,7 @@ func (pg *Pages) showChange(w http.ResponseWriter, r *kit.Request, status int, x
 			d.Shown = string(certfile.PEM(found.DER))
 		}
 	}
+
 	v.Data = d
 	return Bundle.Show(w, status, "revoke", v)
 }
@@ -154,6 +160,7 @@ func (pg *Pages) applyChange(x change) kit.Handler {
 	return func(w http.ResponseWriter, r *kit.Request) error {
 		ctx, cancel := r.Detach()
 		defer cancel()
+
 		found, err := pg.loadForChange(ctx, r, x, r.Fields.Get("certificate"))
 		if err != nil {
 			return err
@@ -161,6 +168,7 @@ func (pg *Pages) applyChange(x change) kit.Handler {
 		if sum := sha256.Sum256(found.DER); r.Fields.Get("serial") != found.Serial || r.Fields.Get("digest") != hex.EncodeToString(sum[:]) {
 			return kit.Failure{Status: http.StatusConflict, Text: "error.notShown"}
 		}
+
 		if len(found.DER) == 0 {
 			if !x.appliesTo(found) {
 				return kit.Redirect(w, urls.Certificates.Show(found.Serial))
@@ -170,6 +178,7 @@ func (pg *Pages) applyChange(x change) kit.Handler {
 		} else if cert.IsCA {
 			return kit.Failure{Status: http.StatusForbidden, Text: "error.needsOfficers"}
 		}
+
 		reason := ca.CertificateHold
 		if x == revoke {
 			i := slices.IndexFunc(allowedReasons, func(a ca.Reason) bool { return a.String() == r.Fields.Get("reason") })
@@ -178,6 +187,7 @@ func (pg *Pages) applyChange(x change) kit.Handler {
 			}
 			reason = allowedReasons[i]
 		}
+
 		if x == release {
 			err = pg.Revoker.Release(ctx, revocation.ReleaseRequest{
 				Issuer:    found.Issuer,
@@ -188,6 +198,7 @@ func (pg *Pages) applyChange(x change) kit.Handler {
 		} else {
 			err = pg.revokeWithSameKey(ctx, r, found, reason)
 		}
+
 		var denial *refusal.Error
 		if errors.As(err, &denial) && (denial.Code == refusal.AlreadyRevoked || denial.Code == refusal.NotHeld) { // somebody was faster
 			return kit.Redirect(w, urls.Certificates.Show(found.Serial))
@@ -195,6 +206,7 @@ func (pg *Pages) applyChange(x change) kit.Handler {
 		if err != nil {
 			return err
 		}
+
 		r.Site.Log.Info("certificate changed at the console",
 			"id", r.ID, "serial", found.Serial, "change", x, "reason", reason, "remote", r.Addr())
 		return kit.Redirect(w, urls.Certificates.Show(found.Serial).With("done", string(x)))
@@ -211,6 +223,7 @@ func (pg *Pages) revokeWithSameKey(ctx context.Context, r *kit.Request, found *c
 		}
 		all = append(others, found) // the one that is asked about comes last: until then the form can be sent again
 	}
+
 	var unpublished error
 	for _, one := range all {
 		ask := revocation.Request{
@@ -223,6 +236,7 @@ func (pg *Pages) revokeWithSameKey(ctx context.Context, r *kit.Request, found *c
 		if one.Predecessor {
 			ask.Certificate = one.DER
 		}
+
 		err := pg.Revoker.Revoke(ctx, ask)
 		if refusal.Is(err, refusal.Unpublished) {
 			unpublished = err
@@ -230,5 +244,6 @@ func (pg *Pages) revokeWithSameKey(ctx context.Context, r *kit.Request, found *c
 			return err
 		}
 	}
+
 	return unpublished
 }

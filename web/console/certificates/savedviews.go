@@ -36,6 +36,7 @@ func searchExamples(v *kit.View) (out []example) {
 		}
 		out = append(out, example{q, v.Lang.Text("grammar." + key)})
 	}
+
 	return out
 }
 
@@ -58,6 +59,7 @@ func (pg *Pages) savedViews(ctx context.Context, v *kit.View, q string) (out []v
 	for _, s := range shippedViews {
 		out = append(out, viewLink{kit.Untrusted(v.Lang.Text(s.text)), s.query, s.query == q})
 	}
+
 	own, err := pg.SavedViews.Views(ctx, v.Session.Kind, v.Session.Subject)
 	for _, s := range own {
 		if s.Query == q {
@@ -65,6 +67,7 @@ func (pg *Pages) savedViews(ctx context.Context, v *kit.View, q string) (out []v
 		}
 		out = append(out, viewLink{kit.Untrusted(s.Name), s.Query, s.Query == q})
 	}
+
 	return out, name, err
 }
 
@@ -78,12 +81,14 @@ const (
 func (pg *Pages) saveView(w http.ResponseWriter, r *kit.Request) error {
 	ctx, cancel := r.Detach()
 	defer cancel()
+
 	name, q := audit.Text(strings.TrimSpace(r.Fields.Get("name")), maxViewName), strings.TrimSpace(r.Fields.Get("q"))
 	_, err := certsearch.Parse(q, r.Site.Now())
 	// what follows a PEM is not searched for
 	if err != nil || q == "" || len(q) > maxViewQuery || !utf8.ValidString(q) || strings.ContainsRune(q, 0) || name == "" {
 		return kit.Failure{Status: http.StatusUnprocessableEntity, Text: "error.view"}
 	}
+
 	var change audit.Projection = sessions.PutView{
 		Kind:    r.Session.Kind,
 		Subject: r.Session.Subject,
@@ -92,6 +97,7 @@ func (pg *Pages) saveView(w http.ResponseWriter, r *kit.Request) error {
 	if r.Fields.Get("forget") == "yes" {
 		change = sessions.DropView{Kind: r.Session.Kind, Subject: r.Session.Subject, Name: name}
 	}
+
 	err = pg.SavedViews.Write(ctx, change)
 	if errors.Is(err, audit.ErrConflict) {
 		return kit.Failure{Status: http.StatusConflict, Text: "error.views"}
@@ -99,5 +105,6 @@ func (pg *Pages) saveView(w http.ResponseWriter, r *kit.Request) error {
 	if err != nil {
 		return err
 	}
+
 	return kit.Redirect(w, urls.Certificates.Search(q, 0))
 }

@@ -117,6 +117,7 @@ func (pg *Pages) review(w http.ResponseWriter, r *kit.Request) error {
 	if offer.Gives == connect.NoCredential { // these are not programs, and have forms of their own
 		return kit.ErrBadForm
 	}
+
 	if days := field("days"); days != "" {
 		n, err := strconv.Atoi(days)
 		if err != nil || n == 0 {
@@ -124,11 +125,13 @@ func (pg *Pages) review(w http.ResponseWriter, r *kit.Request) error {
 		}
 		wish.Days = n
 	}
+
 	token := admin.PlanToken()
 	if offer.Gives == connect.Token {
 		wish.TokenDigest = admin.TokenDigest(token)
 		wish.AWS = wish.AWS || slices.ContainsFunc(pg.Keys(), func(k hsmstore.KeyInfo) bool { return k.Name == connect.AWSKey })
 	}
+
 	p, err := pg.Planner.Plan(r.Context(), r.Session.Principal.Requester(), wish)
 	if refused := refusal.As(err); refused != nil && slices.Contains(formFields, refused.Field) && refused.Field != "use" {
 		v := r.View("machines", "connect.title", nil)
@@ -138,9 +141,11 @@ func (pg *Pages) review(w http.ResponseWriter, r *kit.Request) error {
 	if err != nil {
 		return err
 	}
+
 	if offer.Gives == connect.Token {
 		kit.KeepToken(w, token)
 	}
+
 	return pg.Drafts.SubmittedTo(urls.Connect.Submit()).Show(w, r, "machines", admin.ConnectProgram, p)
 }
 
@@ -154,10 +159,12 @@ func (pg *Pages) submit(w http.ResponseWriter, r *kit.Request) error {
 	if err != nil {
 		return kit.ErrBadForm
 	}
+
 	offer := pg.offer(p.Use)
 	if r.Fields.Get("action") != admin.ConnectProgram || offer.Gives == connect.NoCredential { // this route vouches for what it submits
 		return kit.ErrBadForm
 	}
+
 	if offer.Gives == connect.Token {
 		token := r.KeptToken(p.TokenDigest)
 		if token == "" {
@@ -165,10 +172,12 @@ func (pg *Pages) submit(w http.ResponseWriter, r *kit.Request) error {
 		}
 		kit.KeepToken(w, token) // for the full time
 	}
+
 	a, err := pg.Drafts.Submit(r)
 	if err != nil {
 		return err
 	}
+
 	return kit.Redirect(w, urls.Connect.Show(a.ID))
 }
 
@@ -202,6 +211,7 @@ func (pg *Pages) explain(ctx context.Context, v *kit.View, parameters []byte) ([
 func explainProgram(v *kit.View, offer connect.Offer, p connect.Parameters) kit.Explanation {
 	e := kit.Explanation{Title: v.Lang.Text("connect.gets", kit.Sanitize(p.Name, 64))}
 	v.AddRows(&e, "connect.may", v.Label("connect.use.", string(p.Use)), "connect.domains", strings.Join(p.Domains, ", "))
+
 	if offer.Gives == connect.Token {
 		text := "connect.existingKey"
 		if slices.Contains(p.Generate, p.Key) {
@@ -209,12 +219,14 @@ func explainProgram(v *kit.View, offer connect.Offer, p connect.Parameters) kit.
 		}
 		v.AddRows(&e, "connect.key", v.Lang.Text(text, p.Key, p.Algorithm))
 	}
+
 	if len(p.Generate) > 0 && p.Generate[len(p.Generate)-1] != p.Key {
 		v.AddRows(&e, "connect.alsoKey", v.Lang.Text("connect.awsKey"))
 	}
 	if p.VendorBackup {
 		v.AddRows(&e, "nav.backups", v.Lang.Text("connect.vendorBackup"))
 	}
+
 	credential := "connect.token"
 	if offer.Gives == connect.Secret {
 		credential = "connect.accountKey"

@@ -38,6 +38,7 @@ func (pg *Pages) setup(w http.ResponseWriter, r *kit.Request) error {
 	if err != nil {
 		return err
 	}
+
 	p, err := setup.Read(pg.Features.Offers(), a, r.Session.Principal.Requester())
 	if refusal.Is(err, refusal.NoSuchItem) {
 		return kit.RedirectPage(w, r, urls.Approvals.Show(a.ID))
@@ -45,16 +46,19 @@ func (pg *Pages) setup(w http.ResponseWriter, r *kit.Request) error {
 	if err != nil {
 		return err
 	}
+
 	d := setupData{Connection: p, ID: a.ID, State: a.State, Want: a.Quorum, Manifests: kit.Untrusted(p.Result.Manifests)}
 	d.Problem = kit.Untrusted(a.Reason + a.Obsolete)
 	if d.Problem == "" {
 		d.Problem = kit.Untrusted(a.WaitsFor)
 	}
+
 	for _, vote := range a.Votes {
 		if vote.Decision == admin.Approve {
 			d.Have++
 		}
 	}
+
 	v := r.View("machines", "connect.title", &d)
 	if r.Partial && d.Open() {
 		return bundle.ShowBlock(w, http.StatusOK, "setup", "state", v)
@@ -62,11 +66,13 @@ func (pg *Pages) setup(w http.ResponseWriter, r *kit.Request) error {
 	if r.Partial {
 		return kit.RedirectPage(w, r, urls.Connect.Show(a.ID))
 	}
+
 	d.Buttons = []kit.ActionLink{{ID: "request", Text: v.Lang.Text("connect.request"), To: urls.Approvals.Show(a.ID)}}
 	site := r.Site.Shell.Site()
 	if d.Token = r.KeptToken(p.TokenDigest); d.Token != "" && (d.Open() || d.State == admin.Done) {
 		d.Panes = v.Panes(pg.Features.Offers().Lines(site, p.Wish, connect.Credential{Token: d.Token}))
 	}
+
 	withSecret, err := pg.Planner.Collect(r.Context(), site, p.Parameters, p.Result)
 	if err != nil {
 		return err
@@ -75,6 +81,7 @@ func (pg *Pages) setup(w http.ResponseWriter, r *kit.Request) error {
 	if withSecret != nil && !d.Confirm {
 		d.Panes = v.Panes(withSecret)
 	}
+
 	return bundle.Show(w, http.StatusOK, "setup", v)
 }
 

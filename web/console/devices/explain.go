@@ -20,32 +20,38 @@ func explainSetup(v *kit.View, p connect.Parameters) kit.Explanation {
 		warn(v.Lang.Message(err.Error()))
 		return e
 	}
+
 	names := strings.Join(d.Names, ", ")
 	if slices.Equal(d.Names, []string{"*"}) {
 		names = v.Lang.Text("connect.devices.anyName")
 	}
 	v.AddRows(&e, "devices.protocols", d.ProtocolNames(", "), "devices.names", names, "col.profile", d.Profile,
 		"devices.issuer", d.Issuer)
+
 	if d.ServiceAccounts != nil {
 		v.AddRows(&e, "connect.devices.uninvited", strings.Join(d.ServiceAccounts.Requesters, ", "))
 	}
 	if len(d.Manufacturers) > 0 {
 		v.AddRows(&e, "connect.devices.uninvited", v.Lang.Text("connect.devices.manufacturers"))
 	}
+
 	if len(p.Generate) > 0 {
 		v.AddRows(&e, "connect.key", v.Lang.Text("connect.newKey", p.Key, p.Algorithm))
 	} else if p.Key != "" {
 		v.AddRows(&e, "connect.key", v.Lang.Text("connect.existingKey", p.Key, p.Algorithm))
 	}
+
 	if p.Purpose == audit.PurposeSecret.String() {
 		warn(v.Lang.Text("connect.devices.softwareKey", p.Key))
 	}
 	if p.ReplacesProvisioner() {
 		warn(v.Lang.Text("connect.devices.replaces", p.Name))
 	}
+
 	for _, warning := range d.Warnings() {
 		warn(v.Lang.Message(warning))
 	}
+
 	return e
 }
 

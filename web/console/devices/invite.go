@@ -56,8 +56,10 @@ func (pg *Pages) invite(w http.ResponseWriter, r *kit.Request) error {
 		v.Reject("days", v.Lang.Text("devices.invite.badDays", maxDays))
 		return pg.showInvite(w, r, http.StatusUnprocessableEntity, v)
 	}
+
 	ctx, cancel := r.Detach()
 	defer cancel()
+
 	wish := devices.Wish{Provisioner: v.Sent("provisioner"), Names: namerules.Split(v.Sent("names")), Lifetime: time.Duration(days) * day}
 	i, err := pg.Devices.Invite(ctx, r.Session.Principal, wish)
 	if refused := refusal.As(err); refused != nil {
@@ -71,6 +73,7 @@ func (pg *Pages) invite(w http.ResponseWriter, r *kit.Request) error {
 	if err != nil {
 		return err
 	}
+
 	v.Data = invitedData{invitationRow: newInvitationRow(v, i.Invitation), Password: i.Secret, ESTURL: i.ESTURL, SCEPURL: i.SCEPURL}
 	return bundle.Show(w, http.StatusOK, "inviteddevice", v)
 }

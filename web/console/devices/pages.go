@@ -125,11 +125,13 @@ func (pg *Pages) provisionerRow(v *kit.View, p *devices.Provisioner) provisioner
 		protocol, _, _ := strings.Cut(requester, ":")
 		add(requester, path.Base(requester), strings.ToUpper(protocol))
 	}
+
 	if p.ServiceAccounts != nil {
 		for _, pattern := range p.ServiceAccounts.Requesters {
 			add(pattern, "account", pattern)
 		}
 	}
+
 	return row
 }
 
@@ -141,6 +143,7 @@ func newInvitationRow(v *kit.View, i devices.Invitation) invitationRow {
 	if i.IsForSSH() {
 		row.To = urls.SSH.Show(i.Serial)
 	}
+
 	switch state := i.State(v.Now); state {
 	case devices.Open:
 		row.Open = true
@@ -150,6 +153,7 @@ func newInvitationRow(v *kit.View, i devices.Invitation) invitationRow {
 	default:
 		row.State = v.Badge("idle", "state."+state)
 	}
+
 	return row
 }
 
@@ -162,14 +166,17 @@ func (pg *Pages) list(w http.ResponseWriter, r *kit.Request) error {
 	if err != nil && query.Has("before") {
 		return kit.ErrBadCursor
 	}
+
 	provisioners, err := pg.Devices.Provisioners(r.Context())
 	if err != nil {
 		return err
 	}
+
 	invitations, next, err := pg.Devices.Invitations(r.Context(), r.Session.Principal, before, invitationsOnPage)
 	if err != nil {
 		return err
 	}
+
 	v := r.View("devices", "nav.devices", nil)
 	v.SetEquivalent("enrol invitations", "/api/v1/enrol/invitations")
 	d := listData{Invites: len(inviting(provisioners)) > 0, Next: next}
@@ -179,5 +186,6 @@ func (pg *Pages) list(w http.ResponseWriter, r *kit.Request) error {
 	for _, i := range invitations {
 		d.Invitations = append(d.Invitations, newInvitationRow(v, i))
 	}
+
 	return bundle.Show(w, http.StatusOK, "devices", v.With(d))
 }

@@ -37,6 +37,7 @@ func (pg *Pages) setup(w http.ResponseWriter, r *kit.Request) error {
 		v.Reject(field, v.Lang.Message(english))
 		return showSetup(w, http.StatusUnprocessableEntity, v)
 	}
+
 	document, err := devices.Outline{
 		Names: []string{field("names")}, Protocols: strings.Split(field("protocols"), ","),
 		Profile: field("profile"), Issuer: field("issuer"), Key: field("key"),
@@ -44,10 +45,12 @@ func (pg *Pages) setup(w http.ResponseWriter, r *kit.Request) error {
 	if err != nil { // the text is not UTF-8
 		return kit.ErrBadForm
 	}
+
 	wish := connect.Wish{Name: field("name"), Use: devices.Use, Provisioner: document}
 	if field("software_key") != "" {
 		wish.Purpose = audit.PurposeSecret.String()
 	}
+
 	p, err := pg.Planner.Plan(r.Context(), r.Session.Principal.Requester(), wish)
 	if refused := refusal.As(err); refused != nil {
 		return reject(setupFieldOf(refused), refused.Detail)
@@ -58,6 +61,7 @@ func (pg *Pages) setup(w http.ResponseWriter, r *kit.Request) error {
 	if p.IsFulfilled() {
 		return reject("name", setup.ErrFulfilled.Error())
 	}
+
 	return pg.Drafts.Show(w, r, "devices", admin.ConnectProgram, p)
 }
 

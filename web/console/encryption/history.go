@@ -44,9 +44,11 @@ func (d *eventsData) fill(v *kit.View, page kms.Page, next urls.Path) {
 				row.From = append(row.From, kit.Untrusted(strings.TrimPrefix(line, "address=")))
 			}
 		}
+
 		d.DataKey = d.DataKey || e.Action == kms.ActionDataKey || e.Action == kms.ActionWrappedKey
 		d.Rows = append(d.Rows, row)
 	}
+
 	if page.Before > 0 {
 		d.Next = next
 	}
@@ -91,6 +93,7 @@ func (pg *Pages) proof(w http.ResponseWriter, r *kit.Request) error {
 	if err != nil {
 		return kit.ErrNotFound
 	}
+
 	proof, err := pg.Proof(r.Context(), done, int(number(r, "use")))
 	if errors.Is(err, audit.ErrNotFound) {
 		return kit.ErrNotFound
@@ -98,6 +101,7 @@ func (pg *Pages) proof(w http.ResponseWriter, r *kit.Request) error {
 	if err != nil {
 		return err
 	}
+
 	return kit.Download(w, "application/json", fmt.Sprintf("use-%d-%d.proof.json", done, number(r, "use")), proof)
 }
 
@@ -121,12 +125,14 @@ func (pg *Pages) trace(w http.ResponseWriter, r *kit.Request) error {
 	if err != nil {
 		return kit.Failure{Status: http.StatusUnsupportedMediaType, Text: "error.form"}
 	}
+
 	d := traceData{Searched: true}
 	for _, name := range []string{kit.FormToken, "text", "file"} {
 		part, err := form.NextPart()
 		if err != nil || part.FormName() != name {
 			return kit.UnreadableForm(err)
 		}
+
 		head, err := io.ReadAll(io.LimitReader(part, blob.SearchLimit))
 		switch {
 		case err != nil:
@@ -137,9 +143,11 @@ func (pg *Pages) trace(w http.ResponseWriter, r *kit.Request) error {
 			return kit.Failure{Status: http.StatusForbidden, Text: "error.formToken"}
 		}
 	}
+
 	r.Content.Discard(maxUpload)
 	if len(d.IDs) == 1 {
 		return kit.Redirect(w, urls.Sealing.History(d.IDs[0], 0))
 	}
+
 	return show(w, "trace", r.View("sealing", "trace.title", d), nil)
 }

@@ -32,6 +32,7 @@ func (pg *Pages) list(w http.ResponseWriter, r *kit.Request) error {
 	if err == nil && v.MayOn(admin.ReadPolicies, admin.Resource{}) {
 		d.Stores, err = pg.Service.Stores(r.Context())
 	}
+
 	v.SetEquivalent("sealing list", "/api/v1/sealing/keys")
 	return show(w, "sealing", v, err)
 }
@@ -71,17 +72,21 @@ func (pg *Pages) credential(w http.ResponseWriter, r *kit.Request) error {
 	if !slices.Contains(store.Machines, r.Fields.Get("machine")) {
 		return kit.ErrBadForm
 	}
+
 	if _, err := pg.Service.Pepper(r.Context()); refusal.As(err) != nil { // before there is a machine whose secret nobody has
 		return bundle.Show(w, http.StatusConflict, "keystore", r.View("sealing", "keystore.title", storeData{store, true}))
 	} else if err != nil {
 		return err
 	}
+
 	var roles []admin.Assignment
 	for _, key := range store.Keys {
 		roles = append(roles, admin.Assignment{Role: admin.Sealer, Key: key}, admin.Assignment{Role: admin.Opener, Key: key})
 	}
+
 	ctx, cancel := r.Detach()
 	defer cancel()
+
 	token, _, err := pg.NewToken(ctx, r.Session.Principal, r.Fields.Get("machine"), roles, admin.MaxMachineLife)
 	if err != nil {
 		return err
@@ -90,5 +95,6 @@ func (pg *Pages) credential(w http.ResponseWriter, r *kit.Request) error {
 	if err != nil {
 		return err
 	}
+
 	return kit.Download(w, "application/json", "xks-proxy.json", key.StoreFile(store.Name))
 }

@@ -41,6 +41,7 @@ func newTenantRow(v *kit.View, k kms.TenantDescription) tenantRow {
 	if k.Stopped && k.State == tenant.Enabled {
 		row.Badge = v.Badge("warn", "tenant.state.stopped")
 	}
+
 	return row
 }
 
@@ -53,6 +54,7 @@ func (pg *Pages) tenantList(w http.ResponseWriter, r *kit.Request) error {
 	}
 	v := r.View("sealing", "tenant.list", &d)
 	d.Text = kit.Sanitize(r.URL.Query().Get("q"), 250)
+
 	q := kms.TenantQuery{Text: d.Text, After: r.URL.Query().Get("after"), Limit: 100}
 	keys, more, err := pg.Tenants.List(r.Context(), r.Session.Principal, q)
 	for _, k := range keys {
@@ -61,6 +63,7 @@ func (pg *Pages) tenantList(w http.ResponseWriter, r *kit.Request) error {
 	if more {
 		d.Next = urls.Sealing.TenantsAfter(d.Text, keys[len(keys)-1].ID)
 	}
+
 	v.SetEquivalent("encryption tenant list", "/api/v1/sealing/tenant-keys")
 	return show(w, "tenants", v, err)
 }
@@ -93,14 +96,17 @@ func (pg *Pages) tenantPage(w http.ResponseWriter, r *kit.Request) error {
 	if err != nil {
 		return kit.ErrNotFound
 	}
+
 	k, err := pg.Tenants.Show(r.Context(), r.Session.Principal, r.PathValue("id"), period)
 	d.tenantRow = newTenantRow(v, k)
+
 	for i, created := range k.Versions {
 		d.History = append(d.History, tenantVersion{Number: i + 1, Created: v.Timestamp(created), Retired: i+1 < k.Oldest})
 	}
 	for _, u := range k.Uses {
 		d.Rows = append(d.Rows, tenantUse{Use: u, Who: kit.Untrusted(u.Requester)})
 	}
+
 	switch {
 	case k.State == tenant.Destroyed || !v.MayOn(admin.ManageKeys, admin.Resource{Key: k.Family}):
 	case k.State == tenant.Enabled:
@@ -108,6 +114,7 @@ func (pg *Pages) tenantPage(w http.ResponseWriter, r *kit.Request) error {
 	default:
 		d.Act = kms.EnableAct
 	}
+
 	v.SetEquivalent("encryption tenant show "+k.ID, "/api/v1/sealing/tenant-keys/show?key="+k.ID)
 	return show(w, "tenant", v, err)
 }
@@ -118,8 +125,10 @@ func (pg *Pages) switchTenant(w http.ResponseWriter, r *kit.Request) error {
 	if act != kms.DisableAct && act != kms.EnableAct {
 		return kit.ErrBadForm
 	}
+
 	ctx, cancel := r.Detach()
 	defer cancel()
+
 	in := kms.TenantRequest{Key: r.PathValue("id"), Reason: r.Fields.Get("reason")}
 	k, err := pg.Tenants.Do(ctx, kms.Caller{Principal: r.Session.Principal}, act, in)
 	if refusal.As(err) != nil { // the page offers the form only where it works
@@ -128,5 +137,6 @@ func (pg *Pages) switchTenant(w http.ResponseWriter, r *kit.Request) error {
 	if err != nil {
 		return err
 	}
+
 	return kit.Redirect(w, urls.Sealing.Tenant(k.ID))
 }

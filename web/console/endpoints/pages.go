@@ -67,10 +67,12 @@ func (pg *Pages) list(w http.ResponseWriter, r *kit.Request) error {
 	if err != nil {
 		return err
 	}
+
 	var d listData
 	for _, f := range found {
 		d.Rows, d.Checked = append(d.Rows, newRow(v, f)), v.Timestamp(f.At)
 	}
+
 	v.SetEquivalent("cert look FILE", "")
 	return bundle.Show(w, http.StatusOK, "endpoints", v.With(d))
 }
@@ -82,6 +84,7 @@ func newRow(v *kit.View, f endpoint.Finding) row {
 	} else if f.Status == endpoint.Good {
 		tone = "ok"
 	}
+
 	out := row{
 		Endpoint: kit.Untrusted(f.String()), Names: kit.Untrusted(strings.Join(f.Names(), ", ")), Problem: kit.Untrusted(f.Problem),
 		Issuer: kit.Untrusted(f.Certificate.Issuer.String()), NotAfter: v.Timestamp(f.Certificate.NotAfter),
@@ -93,6 +96,7 @@ func newRow(v *kit.View, f endpoint.Finding) row {
 	if f.Ours {
 		out.Serial = hex.EncodeToString(f.Certificate.SerialNumber.Bytes())
 	}
+
 	return out
 }
 
@@ -114,16 +118,19 @@ func (pg *Pages) edit(w http.ResponseWriter, r *kit.Request) error {
 	if !r.Fields.Has("list") {
 		return kit.ErrBadForm
 	}
+
 	list, err := endpoint.Parse([]byte(r.Fields.Get("list")))
 	if err != nil {
 		v := r.View("endpoints", "endpoints.edit", r.Fields.Get("list"))
 		v.Reject("list", v.Lang.Message(err.Error()))
 		return bundle.Show(w, http.StatusUnprocessableEntity, "edit", v)
 	}
+
 	entry, put := endpoint.Replace(list, r.Session.Principal.Requester(), r.Site.Now())
 	if _, err := pg.Append(r.Context(), entry, put); err != nil { // recorded before the first connection
 		return err
 	}
+
 	return pg.check(w, r)
 }
 

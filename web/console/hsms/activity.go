@@ -36,6 +36,7 @@ const (
 func (p *Activity) record(now time.Time, s hsmstore.Stats) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
+
 	next := map[string][]sample{}
 	for _, m := range s.Members {
 		had := p.members[m.Name]
@@ -46,9 +47,11 @@ func (p *Activity) record(now time.Time, s hsmstore.Stats) {
 			next[m.Name] = had
 			continue
 		}
+
 		m.Signatures = nil
 		next[m.Name] = append(had[max(0, len(had)-chartSamples+1):len(had):len(had)], sample{now, m.MemberStats})
 	}
+
 	p.members = next
 }
 
@@ -90,6 +93,7 @@ func newFigures(v *kit.View, all []sample) figures {
 	if len(all) == 0 {
 		return f
 	}
+
 	last := all[len(all)-1]
 	f.Failures, f.Missed = kit.Thousands(last.Failures), kit.Thousands(last.Deadlines)
 	from := windowStart(all)
@@ -100,6 +104,7 @@ func newFigures(v *kit.View, all []sample) figures {
 			f.P50, f.P99 = milliseconds(did.Quantile(.5)), milliseconds(did.Quantile(.99))
 		}
 	}
+
 	rates, slow := make([]kit.Bar, chartSamples/barSamples), make([]kit.Bar, chartSamples/barSamples)
 	for i := range rates {
 		back := (len(rates) - 1 - i) * barSamples
@@ -111,6 +116,7 @@ func newFigures(v *kit.View, all []sample) figures {
 			slow[i].Value = float64(did.Quantile(.99)) / float64(time.Millisecond)
 		}
 	}
+
 	f.Charts = []chart{
 		{kit.NewChart(v.Lang.Text("chart.rate"), rates), f.Rate + " /s"},
 		{kit.NewChart(v.Lang.Text("chart.slow"), slow), f.P99},

@@ -63,6 +63,7 @@ func (pg *Pages) memberActPage(act memberAct) kit.Handler {
 		if !slices.Contains(availableActs(m), act) {
 			return kit.Redirect(w, urls.Members.Show(m.Name))
 		}
+
 		v := r.View("hsm", string(act)+"-member.title", nil)
 		d := kit.Confirmation{
 			Act:     string(act) + "-member",
@@ -73,6 +74,7 @@ func (pg *Pages) memberActPage(act memberAct) kit.Handler {
 			Danger:  act.dangerous(),
 			Command: "hsm " + string(act) + " " + kit.ShellQuote(m.Name) + " --reason maintenance",
 		}
+
 		if act == "activate" {
 			d.Minutes = int(hsmstore.DefaultActivation / time.Minute)
 		}
@@ -88,12 +90,15 @@ func (pg *Pages) memberAct(act memberAct) kit.Handler {
 		if err != nil {
 			return err
 		}
+
 		reason, err := kit.RequiredReason(r)
 		if err != nil {
 			return err
 		}
+
 		ctx, cancel := r.DetachSlow(w)
 		defer cancel()
+
 		switch act {
 		case "drain":
 			err = pg.Membership.Drain(ctx, m.Name, reason, r.Fields.Get("force") == "yes")
@@ -110,9 +115,11 @@ func (pg *Pages) memberAct(act memberAct) kit.Handler {
 			}
 			_, err = pg.Custody.Activate(ctx, m.Name, reason, time.Duration(minutes)*time.Minute)
 		}
+
 		if err != nil {
 			return kit.ClusterFailure(err)
 		}
+
 		r.Site.Refresh() // open pages need not wait for the next poll
 		r.Site.Log.Info("HSM member changed at the console",
 			"id", r.ID, "member", m.Name, "act", act, "by", r.Session.Principal.Requester(), "remote", r.Addr())

@@ -45,6 +45,7 @@ func (pg *Pages) diagnosis(v *kit.View, name string, d doctor.Diagnosis) diagnos
 		out.State = v.Badge("bad", "doctor.trouble")
 	}
 	out.Candidate = !slices.ContainsFunc(pg.Cluster.Members(), func(m hsmstore.MemberStatus) bool { return m.Name == name })
+
 	for _, s := range d.Steps {
 		row := stepRow{
 			Name:   kit.Untrusted(stepName(v, s.Name)),
@@ -53,6 +54,7 @@ func (pg *Pages) diagnosis(v *kit.View, name string, d doctor.Diagnosis) diagnos
 			Cause:  kit.Untrusted(s.Cause),
 			Next:   kit.Untrusted(s.Next),
 		}
+
 		switch {
 		case s.Skipped:
 			row.State = v.Badge("idle", "step.skipped")
@@ -60,11 +62,13 @@ func (pg *Pages) diagnosis(v *kit.View, name string, d doctor.Diagnosis) diagnos
 			row.State = v.Badge("bad", "step.failed")
 			row.Detail = kit.Untrusted(strings.Join(strings.Fields(s.Call+" "+s.Code+" "+v.Lang.Message(s.Detail)), " "))
 		}
+
 		if s.OK && s.Detail == "" {
 			row.Detail = kit.Untrusted(s.Call)
 		}
 		out.Steps = append(out.Steps, row)
 	}
+
 	return out
 }
 
@@ -102,6 +106,7 @@ func (pg *Pages) joinPage(w http.ResponseWriter, r *kit.Request) error {
 	if err != nil {
 		return kit.ClusterFailure(err)
 	}
+
 	v := r.View("hsm", "join.title", nil)
 	d := joinData{Name: kit.Untrusted(p.Name), To: urls.Members.Join(p.Name)}
 	for _, f := range []struct{ label, text string }{
@@ -113,6 +118,7 @@ func (pg *Pages) joinPage(w http.ResponseWriter, r *kit.Request) error {
 			d.Facts = append(d.Facts, kit.Fact{Label: v.Lang.Text(f.label), Text: kit.Untrusted(f.text)})
 		}
 	}
+
 	v.Data = d
 	return Bundle.Show(w, http.StatusOK, "join", v)
 }

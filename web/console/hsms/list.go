@@ -42,6 +42,7 @@ func (pg *Pages) memberCards(v *kit.View) []memberCard {
 			usual = sets[m.Name]
 		}
 	}
+
 	var out []memberCard
 	for i, row := range Rows(v, members, keys) {
 		m := members[i]
@@ -57,15 +58,18 @@ func (pg *Pages) memberCards(v *kit.View) []memberCard {
 			SetState: v.Badge("ok", "set.same"),
 			figures:  newFigures(v, pg.Activity.samples(m.Name)),
 		}
+
 		if m.Role != "" {
 			card.Role = v.Label("role-of-member.", string(m.Role))
 		}
+
 		findings := 0
 		for _, f := range drift.Findings {
 			if f.Member == m.Name {
 				findings++
 			}
 		}
+
 		switch {
 		case findings > 0:
 			card.SetState = v.Badge("bad", "set.findings", findings)
@@ -78,8 +82,10 @@ func (pg *Pages) memberCards(v *kit.View) []memberCard {
 		case set != usual:
 			card.SetState = v.Badge("idle", "set.other")
 		}
+
 		out = append(out, card)
 	}
+
 	return out
 }
 
@@ -98,10 +104,12 @@ func (pg *Pages) driftData(v *kit.View) driftData {
 	if !ok {
 		return driftData{State: v.Badge("idle", "set.unchecked")}
 	}
+
 	out := driftData{At: v.Timestamp(d.At), State: v.Badge("ok", "drift.none")}
 	if len(d.Findings) > 0 {
 		out.State = v.Badge("bad", "set.findings", len(d.Findings))
 	}
+
 	for _, name := range d.Unasked {
 		out.Unasked = append(out.Unasked, kit.Untrusted(name))
 	}
@@ -109,6 +117,7 @@ func (pg *Pages) driftData(v *kit.View) driftData {
 		out.Findings = append(out.Findings, findingRow{kit.Untrusted(v.Label("drift.", string(f.Kind))), kit.Untrusted(f.Key),
 			kit.Untrusted(f.Member), kit.Untrusted(f.Detail), kit.Untrusted(v.Advice(admin.ManageHSM, f.Cure))})
 	}
+
 	return out
 }
 
@@ -129,11 +138,13 @@ func (pg *Pages) waitingCeremonies(v *kit.View) (out []waitingRow) {
 			Expires: v.Timestamp(one.Expires),
 			Text:    v.Lang.Text("ceremony.device"),
 		}
+
 		if !one.Device {
 			needed := 0
 			for _, set := range one.Sets {
 				needed = max(needed, set.Threshold)
 			}
+
 			row.Text = v.Lang.Text("ceremony.shares", len(one.Have), needed)
 			for _, o := range v.Session.Roster.ShareHolders() {
 				if !slices.Contains(one.Have, o.Name) {
@@ -141,8 +152,10 @@ func (pg *Pages) waitingCeremonies(v *kit.View) (out []waitingRow) {
 				}
 			}
 		}
+
 		out = append(out, row)
 	}
+
 	return out
 }
 
@@ -217,9 +230,11 @@ func Rows(v *kit.View, members []hsmstore.MemberStatus, keys []hsmstore.KeyInfo)
 			JournalSeq:  kit.Thousands(m.JournalSeq),
 			JournalHead: hex.EncodeToString(m.JournalHead[:]),
 		}
+
 		if m.Err != nil {
 			row.Err = kit.Untrusted(m.Err.Error())
 		}
+
 		for _, k := range keys {
 			if slices.Contains(k.Members, m.Name) {
 				row.Held++
@@ -228,8 +243,10 @@ func Rows(v *kit.View, members []hsmstore.MemberStatus, keys []hsmstore.KeyInfo)
 				row.Keys++
 			}
 		}
+
 		out = append(out, row)
 	}
+
 	return out
 }
 
@@ -253,9 +270,11 @@ func (pg *Pages) pollCluster(now time.Time) string {
 			fmt.Fprintln(&b, now.UnixNano())
 		}
 	}
+
 	for _, one := range pg.Custody.Collecting() {
 		fmt.Fprintln(&b, one.ID, one.Have)
 	}
+
 	return kit.StateDigest(b.String())
 }
 

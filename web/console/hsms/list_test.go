@@ -18,6 +18,7 @@ func TestKeySets(t *testing.T) {
 	if m, other := b.KeySet(f.Keys); m != n || other != same {
 		t.Error("two members with the same keys differ")
 	}
+
 	b.Bad = map[hsmstore.KeyID]string{f.Keys[1].ID: "not there"}
 	if _, other := b.KeySet(f.Keys); other == same {
 		t.Error("a member that lacks a key looks the same")

@@ -46,6 +46,7 @@ func (pg *Pages) showMember(w http.ResponseWriter, r *kit.Request, block string)
 	if err != nil {
 		return err
 	}
+
 	v := r.View("hsm", "member.title", nil)
 	v.Title = kit.Sanitize(m.Name, 64)
 	d := memberData{ID: m.Name, More: urls.Ledger.Find(urls.LedgerFilter{Member: m.Name})}
@@ -54,17 +55,20 @@ func (pg *Pages) showMember(w http.ResponseWriter, r *kit.Request, block string)
 			d.memberCard = card
 		}
 	}
+
 	for _, l := range m.Profile.Lines() {
 		d.Device = append(d.Device, kit.Untrusted(l.Name+": "+l.Value))
 	}
 	if m.Replacement != "" {
 		d.Device = append(d.Device, kit.Untrusted("replacement_serial: "+m.Replacement))
 	}
+
 	for _, a := range availableActs(m) {
 		may := admin.ManageHSM
 		if a == "remove" {
 			may = admin.Propose
 		}
+
 		if v.MayOn(may, admin.Resource{}) {
 			d.Acts = append(d.Acts, kit.ActionLink{
 				Text:   v.Lang.Text(string(a) + "-member.button"),
@@ -73,6 +77,7 @@ func (pg *Pages) showMember(w http.ResponseWriter, r *kit.Request, block string)
 			})
 		}
 	}
+
 	for _, k := range pg.Cluster.Keys() {
 		if slices.Contains(k.Members, m.Name) && v.MayOn(admin.ReadKeys, admin.Resource{Key: k.Name}) {
 			row := memberKey{
@@ -87,14 +92,17 @@ func (pg *Pages) showMember(w http.ResponseWriter, r *kit.Request, block string)
 			} else if row.Why != "" {
 				row.State = v.Badge("bad", "copy.bad")
 			}
+
 			d.Holds = append(d.Holds, row)
 		}
 	}
+
 	if v.MayOn(admin.ReadLedger, admin.Resource{}) {
 		if d.History, err = pg.Ledger.History(r.Context(), v, audit.Filter{Member: m.Name}); err != nil {
 			return err
 		}
 	}
+
 	v.SetEquivalent("hsm info", "", m.Name)
 	v.Data = d
 	return Bundle.ShowBlock(w, http.StatusOK, "member", block, v)

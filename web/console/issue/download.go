@@ -52,6 +52,7 @@ func (pg *Pages) downloadPage(w http.ResponseWriter, r *kit.Request) error {
 	if err != nil {
 		return err
 	}
+
 	v := r.View("certificates", "download.title", nil)
 	d := downloadData{
 		Row:   certificates.Rows(v, []*ca.Certificate{c})[0],
@@ -60,6 +61,7 @@ func (pg *Pages) downloadPage(w http.ResponseWriter, r *kit.Request) error {
 	if d.Again, err = pg.newForm(r, v, modeReissue, valuesOf(c, x), c); err != nil {
 		return err
 	}
+
 	d.keyData = newKeyData(kit.SPKIHash(x.RawSubjectPublicKeyInfo), string(d.Name))
 	d.KeyType = d.Again.KeyType
 	d.Unsaved = slices.ContainsFunc(d.Again.Unsaved, func(row certificates.Row) bool { return row.Serial == c.Serial })
@@ -69,6 +71,7 @@ func (pg *Pages) downloadPage(w http.ResponseWriter, r *kit.Request) error {
 	if parts := r.URL.Query().Get("left-out"); listOfParts.MatchString(parts) {
 		d.LeftOut = strings.ReplaceAll(parts, ",", ", ")
 	}
+
 	return bundle.Show(w, http.StatusOK, "download", v.With(d))
 }
 
@@ -81,11 +84,14 @@ func (pg *Pages) keySaved(w http.ResponseWriter, r *kit.Request) error {
 	if len(key) != sha256.Size {
 		return kit.ErrBadForm
 	}
+
 	ctx, cancel := r.Detach()
 	defer cancel()
+
 	if err := pg.noteKey(ctx, r, [32]byte(key), true); err != nil {
 		return err
 	}
+
 	w.WriteHeader(http.StatusNoContent)
 	return nil
 }
@@ -103,6 +109,7 @@ func (pg *Pages) requestPage(w http.ResponseWriter, r *kit.Request) error {
 	if !urls.IsID(r.PathValue("id")) {
 		return kit.ErrNotFound
 	}
+
 	a, err := pg.Request(r.Context(), r.PathValue("id"))
 	if err != nil {
 		return err
@@ -110,21 +117,25 @@ func (pg *Pages) requestPage(w http.ResponseWriter, r *kit.Request) error {
 	if a.Asked.Action != admin.IssueCertificate || a.Asked.Requester != r.Session.Principal.Requester() {
 		return kit.ErrNotFound
 	}
+
 	var p admin.IssueParameters
 	if err := json.Unmarshal(a.Parameters, &p); err != nil {
 		return kit.ErrNotFound
 	}
+
 	if a.State == admin.Done {
 		var result map[string]string
 		if err := json.Unmarshal(a.Result, &result); err == nil {
 			return kit.RedirectPage(w, r, urls.Issue.Download(result["serial"]))
 		}
 	}
+
 	v := r.View("certificates", "issue.waiting", nil)
 	block := ""
 	if r.Partial {
 		block = "state"
 	}
+
 	return bundle.ShowBlock(w, http.StatusOK, "request", block, v.With(requestData{
 		Row: approvals.NewRow(v, a), keyData: newKeyData(keyOfRequest(p.CSR), "request-"+a.ID),
 		Open: a.State == admin.Pending || a.State == admin.Approved, Reason: kit.Untrusted(a.Reason),

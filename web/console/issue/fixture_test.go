@@ -65,6 +65,7 @@ type fixture struct {
 
 func newFixture(t *testing.T) *fixture {
 	t.Parallel()
+
 	roles := []admin.Assignment{{Role: admin.RegistrationOfficer, Issuer: "issuing"}}
 	f := &fixture{t: t, roster: admin.Roster{Version: 1, Officers: []admin.Officer{{Name: "dan", Roles: roles}}}}
 	rosters := func(context.Context) (admin.History, error) { return admin.History{Base: f.roster}, nil }
@@ -74,6 +75,7 @@ func newFixture(t *testing.T) *fixture {
 		Catalog: &catalog.Catalog{Storage: f, Describe: func([]ca.StoredCertificate) []*ca.Certificate { return nil }, Write: f.Write},
 		Drafts:  &approvals.Drafts{Board: f, Acts: func(string, []byte) ([]string, error) { return nil, errors.ErrUnsupported }},
 	}
+
 	config := console.Config{
 		Sessions: &kit.Sessions{Store: f, Rosters: rosters}, PublicURL: "https://ca.example", Log: slog.New(slog.DiscardHandler),
 		Bodies: bodies.New(bodies.DefaultLimits(1 << 30)),

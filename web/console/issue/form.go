@@ -55,6 +55,7 @@ func readValues(r *kit.Request) formValues {
 			values.Subject[name] = value
 		}
 	}
+
 	return values
 }
 
@@ -73,6 +74,7 @@ func valuesOf(c *ca.Certificate, x *x509.Certificate) formValues {
 	for _, n := range c.Names {
 		names = append(names, n.Typed())
 	}
+
 	values := formValues{
 		Profile: cmp.Or(c.Profile, "tls-server"), // an imported certificate has none
 		Issuer:  c.Issuer,
@@ -81,18 +83,21 @@ func valuesOf(c *ca.Certificate, x *x509.Certificate) formValues {
 		Revoke:  true,
 		KeyType: strings.NewReplacer("ECDSA ", "", "RSA ", "RSA-").Replace(kit.KeyType(x.PublicKey)),
 	}
+
 	subject, _ := dn.FromDER(x.RawSubject) // crypto/x509 has read it
 	for _, a := range subject {
 		if slices.Contains(ownFields, a.Type) {
 			values.Subject[a.Type] = a.Value
 		}
 	}
+
 	if !slices.Equal(dn.FromMap(values.Subject), subject) {
 		values.Subject, values.Whole = nil, subject.Slashed()
 	}
 	if len(subject) == 1 && len(names) > 0 && subject.CommonName() == names[0] && len(x.DNSNames) > 0 {
 		values.Subject = nil // the default, which follows the names if they are changed
 	}
+
 	return values
 }
 
@@ -128,6 +133,7 @@ func (pg *Pages) usableIssuers(r *kit.Request, p *certprofile.Profile, all []ca.
 	if !p.For(certprofile.Requests) || !p.MayAsk(who.Requester()) {
 		return nil
 	}
+
 	defaultIssuer := pg.Registry.IssuerFor(r.Context(), p.Name, "")
 	for _, i := range all {
 		if i.Revoked || i.Closed || !who.May(admin.IssueCertificates, admin.Resource{Issuer: i.Name, Profile: p.Name}) {
@@ -140,6 +146,7 @@ func (pg *Pages) usableIssuers(r *kit.Request, p *certprofile.Profile, all []ca.
 			out = append(out, i.Name)
 		}
 	}
+
 	return out
 }
 
@@ -150,14 +157,17 @@ func (pg *Pages) newForm(r *kit.Request, v *kit.View, m mode, values formValues,
 		d.To = urls.Certificates.Change(string(m), earlier.Serial)
 		d.MayRevoke = m == modeReissue && mayRevoke(r, earlier)
 	}
+
 	profiles, err := pg.Registry.Profiles(r.Context())
 	if err != nil {
 		return formData{}, err
 	}
+
 	issuers, err := pg.Registry.Issuers(r.Context())
 	if err != nil {
 		return formData{}, err
 	}
+
 	var offered, attributes, withheld []string
 	for _, p := range profiles {
 		usable := pg.usableIssuers(r, p, issuers)
@@ -168,12 +178,14 @@ func (pg *Pages) newForm(r *kit.Request, v *kit.View, m mode, values formValues,
 			withheld = append(withheld, p.Name)
 			continue
 		}
+
 		offered = append(offered, usable...)
 		typed := p.Taken()
 		if p.Subject.CommonName == certprofile.MatchingName { // it is the first name
 			typed = slices.DeleteFunc(slices.Clone(typed), func(typ string) bool { return typ == dn.CN })
 		}
 		attributes = append(attributes, typed...)
+
 		choice := profileChoice{
 			Name: p.Name, About: v.ProfileDescription(p.Description), Validity: v.Duration(p.Validity.Std()), Approval: p.Approval,
 			Chosen: p.Name == values.Profile, Named: len(p.Names.Kinds) > 0, Keys: strings.Trim(fmt.Sprint(p.Keys), "[]"),
@@ -186,15 +198,18 @@ func (pg *Pages) newForm(r *kit.Request, v *kit.View, m mode, values formValues,
 			d.Profiles = append(d.Profiles, choice)
 		}
 	}
+
 	d.Withheld = strings.Join(withheld, ", ")
 	slices.Sort(offered)
 	d.Issuers = kit.Choices(slices.Compact(offered), d.Issuer)
 	d.KeyTypes = kit.Choices(csr.KeyTypes, values.KeyType)
+
 	for _, name := range ownFields {
 		if slices.Contains(attributes, name) {
 			d.Attributes = append(d.Attributes, attributeField{name, v.Label("attribute.", name), values.Subject[name]})
 		}
 	}
+
 	unsaved, err := pg.Catalog.UnsavedKeys(r.Context(), r.Session.Principal.Requester(), v.Now)
 	if err != nil {
 		return formData{}, err
@@ -228,11 +243,13 @@ func (pg *Pages) showForm(
 	if strings.Contains(values.CSR, "PRIVATE KEY") { // pasted by mistake, and not to be sent back
 		values.CSR = ""
 	}
+
 	v := r.View("certificates", "issue.title."+string(m), nil)
 	d, err := pg.newForm(r, v, m, values, earlier)
 	if err != nil {
 		return err
 	}
+
 	status := http.StatusOK
 	if problem != "" {
 		d.Problem = kit.Verbatim(problem)
@@ -241,5 +258,6 @@ func (pg *Pages) showForm(
 	if m == modeNew {
 		v.SetEquivalent("cert issue www.example.internal --profile tls-server --out www", "")
 	}
+
 	return bundle.Show(w, status, "issue", v.With(d))
 }

@@ -33,6 +33,7 @@ func (pg *Pages) requestInfo(w http.ResponseWriter, r *kit.Request) error {
 	if err != nil {
 		return kit.ErrBadForm
 	}
+
 	var answer struct {
 		Info []byte `json:"info"`
 	}
@@ -42,10 +43,12 @@ func (pg *Pages) requestInfo(w http.ResponseWriter, r *kit.Request) error {
 			return err
 		}
 	}
+
 	b, err := json.Marshal(answer)
 	if err != nil {
 		return err
 	}
+
 	return kit.SendJSON(w, b)
 }
 
@@ -61,10 +64,12 @@ func readRequest(r *kit.Request, values formValues) ([]byte, error) {
 	case values.CSR != "" && values.Names != "":
 		return nil, refusal.New(refusal.BadCSR, "", "%s", r.Lang.Text("issue.both"))
 	}
+
 	der, err := certfile.Request([]byte(text))
 	if err != nil {
 		return nil, refusal.New(refusal.BadCSR, "csr", "%v", err)
 	}
+
 	return der, nil
 }
 
@@ -77,14 +82,17 @@ func (pg *Pages) issue(m mode) kit.Handler {
 				return err
 			}
 		}
+
 		values := readValues(r)
 		if values.Revoke && m != modeReissue {
 			return kit.ErrBadForm
 		}
+
 		err = pg.issueOrAsk(w, r, values, earlier)
 		if refused := refusal.As(err); refused != nil {
 			return pg.showForm(w, r, m, values, earlier, refused.Error())
 		}
+
 		return err
 	}
 }
@@ -93,6 +101,7 @@ func (pg *Pages) issue(m mode) kit.Handler {
 func (pg *Pages) issueOrAsk(w http.ResponseWriter, r *kit.Request, values formValues, earlier *ca.Certificate) error {
 	ctx, cancel := r.Detach()
 	defer cancel()
+
 	der, err := readRequest(r, values)
 	if err != nil {
 		return err
@@ -101,11 +110,13 @@ func (pg *Pages) issueOrAsk(w http.ResponseWriter, r *kit.Request, values formVa
 	if err != nil {
 		return err
 	}
+
 	if values.CSR == "" { // before the certificate exists, so that no crash leaves a lost key unnoticed
 		if err := pg.noteKey(ctx, r, keyOfRequest(der), false); err != nil {
 			return err
 		}
 	}
+
 	if needsApproval {
 		p := admin.IssueParameters{Profile: req.Profile, Issuer: req.Issuer, CSR: der, Requester: req.Requester}
 		if p.Asked, err = certprofile.RequestedNames(der); err != nil {
@@ -113,17 +124,20 @@ func (pg *Pages) issueOrAsk(w http.ResponseWriter, r *kit.Request, values formVa
 		}
 		return pg.drafts().Show(w, r, "certificates", admin.IssueCertificate, p)
 	}
+
 	requestID := sha256.Sum256(
 		fmt.Appendf(nil, "console %q %q %q %q %x", req.Requester, r.Fields.Get("once"), req.Profile, req.Issuer, der))
 	c, err := pg.Authority.IssueOnce(ctx, req, ca.Once{Key: requestID, Body: requestID})
 	if err != nil {
 		return err
 	}
+
 	var unrevoked string
 	var parts []string
 	for _, o := range certprofile.LeftOut(der, c.DER) {
 		parts = append(parts, o.Part)
 	}
+
 	if values.Revoke && mayRevoke(r, earlier) {
 		err := pg.Revoke(ctx, revocation.Request{
 			Issuer: earlier.Issuer, Serial: earlier.Serial, Reason: ca.Superseded, Requester: req.Requester, Client: req.Client,
@@ -133,6 +147,7 @@ func (pg *Pages) issueOrAsk(w http.ResponseWriter, r *kit.Request, values formVa
 			unrevoked = earlier.Serial
 		}
 	}
+
 	leftOut := strings.Join(slices.Compact(parts), ",")
 	return kit.Redirect(w, urls.Issue.Download(c.Serial).With("left-out", leftOut, "unrevoked", unrevoked))
 }
@@ -149,10 +164,12 @@ func (pg *Pages) checkRequest(
 	if !who.May(admin.IssueCertificates, admin.Resource{Issuer: req.Issuer, Profile: profile}) {
 		return ca.Request{}, false, r.Forbidden(admin.IssueCertificates)
 	}
+
 	all, err := pg.Registry.Profiles(ctx)
 	if err != nil {
 		return ca.Request{}, false, err
 	}
+
 	at := slices.IndexFunc(all, func(p *certprofile.Profile) bool { return p.Name == profile && p.MayAsk(req.Requester) })
 	if at < 0 || all[at].Approval && who.Kind != admin.ByOfficer {
 		return ca.Request{}, false, refusal.New(refusal.BadProfile, "", "%s", r.Lang.Text("issue.badProfile"))
@@ -163,6 +180,7 @@ func (pg *Pages) checkRequest(
 	if _, err := pg.Authority.Preview(ctx, profile, nil, req); err != nil {
 		return ca.Request{}, false, err
 	}
+
 	return req, true, nil
 }
 
@@ -190,14 +208,17 @@ func (pg *Pages) submit(w http.ResponseWriter, r *kit.Request) error {
 	if r.Fields.Get("action") != admin.IssueCertificate {
 		return kit.ErrBadForm
 	}
+
 	parameters, err := hex.DecodeString(r.Fields.Get("parameters"))
 	if err != nil {
 		return kit.ErrBadForm
 	}
+
 	var p admin.IssueParameters
 	if err := json.Unmarshal(parameters, &p, json.RejectUnknownMembers(true)); err != nil {
 		return kit.ErrBadForm
 	}
+
 	req, needsApproval, err := pg.checkRequest(r.Context(), r, p.Profile, p.Issuer, p.CSR)
 	if err != nil {
 		return err
@@ -205,9 +226,11 @@ func (pg *Pages) submit(w http.ResponseWriter, r *kit.Request) error {
 	if !needsApproval || p.Requester != req.Requester || p.Issuer != req.Issuer {
 		return kit.ErrBadForm
 	}
+
 	a, err := pg.drafts().Submit(r)
 	if err != nil {
 		return err
 	}
+
 	return kit.Redirect(w, urls.Issue.Request(a.ID))
 }

@@ -62,6 +62,7 @@ func (pg *Pages) Table() kit.Table {
 	for _, name := range ownFields {
 		fields = append(fields, subjectField+name)
 	}
+
 	form := func(path string, m mode) kit.Route {
 		return kit.Route{
 			Path:       path,
@@ -73,6 +74,7 @@ func (pg *Pages) Table() kit.Table {
 			MaxForm:    kit.LongForm,
 		}
 	}
+
 	return kit.Table{
 		Bundle: bundle,
 		Routes: []kit.Route{
@@ -101,6 +103,7 @@ func (pg *Pages) pathCertificate(r *kit.Request) (*ca.Certificate, *x509.Certifi
 	if !urls.IsSerial(r.PathValue("serial")) {
 		return nil, nil, none
 	}
+
 	c, err := pg.Certificate(r.Context(), (&ca.Certificate{Serial: r.PathValue("serial")}).HexSerial())
 	if err != nil {
 		return nil, nil, err
@@ -108,6 +111,7 @@ func (pg *Pages) pathCertificate(r *kit.Request) (*ca.Certificate, *x509.Certifi
 	if !r.Session.Principal.May(admin.IssueCertificates, admin.Resource{Issuer: c.Issuer, Profile: c.Profile}) {
 		return nil, nil, r.Forbidden(admin.IssueCertificates)
 	}
+
 	x, err := certfile.Parse(c.DER)
 	if err != nil {
 		return nil, nil, none
@@ -115,5 +119,6 @@ func (pg *Pages) pathCertificate(r *kit.Request) (*ca.Certificate, *x509.Certifi
 	if x.IsCA {
 		return nil, nil, none
 	}
+
 	return c, x, nil
 }

@@ -48,10 +48,12 @@ func (pg *Pages) rulesOf(ctx context.Context, k keys.Key) (r rules, err error) {
 	if err != nil {
 		return r, err
 	}
+
 	r = rules{kind: signing.PolicyKind, signing: &signing.Policy{}}
 	if k.Encrypts() {
 		r.kind = kms.PolicyKind
 	}
+
 	d, ok := set.Find(r.kind, k.Name)
 	switch r.governed = ok; {
 	case ok && k.Encrypts():
@@ -59,6 +61,7 @@ func (pg *Pages) rulesOf(ctx context.Context, k keys.Key) (r rules, err error) {
 	case ok:
 		r.signing, err = signing.ReadPolicy(d.JSON)
 	}
+
 	return r, err
 }
 
@@ -67,10 +70,12 @@ func (pg *Pages) signLines(ctx context.Context, v *kit.View, k keys.Key) ([]kit.
 	if !signsFiles(k) || k.Is(audit.PurposeDigest) || k.State != keys.Usable {
 		return nil, nil
 	}
+
 	r, err := pg.rulesOf(ctx, k)
 	if err != nil {
 		return nil, err
 	}
+
 	line := "sign FILE --key " + kit.ShellQuote(k.Name)
 	if k.Is(audit.PurposeOpenPGP) {
 		line += " --format openpgp"
@@ -78,6 +83,7 @@ func (pg *Pages) signLines(ctx context.Context, v *kit.View, k keys.Key) ([]kit.
 	if r.signing.Approval {
 		line += " --wait-approval"
 	}
+
 	return []kit.Snippet{v.Site.Shell.SignClient(line)}, nil
 }
 
@@ -90,6 +96,7 @@ func (pg *Pages) access(r *kit.Request, v *kit.View, k keys.Key, h head) (any, e
 		}
 		return d, nil
 	}
+
 	policy, err := pg.rulesOf(r.Context(), k)
 	if err != nil {
 		return nil, err
@@ -98,6 +105,7 @@ func (pg *Pages) access(r *kit.Request, v *kit.View, k keys.Key, h head) (any, e
 	if len(d.Rules) == 0 {
 		d.NoPolicy = v.Lang.Text("access.open." + policy.kind)
 	}
+
 	isOn := v.Site.Features.Has(pg.Life.Purposes.Named(k.Purpose).Feature)
 	if isOn && v.MayOn(admin.WritePolicies, admin.Resource{}) {
 		text := "access.write"
@@ -106,14 +114,17 @@ func (pg *Pages) access(r *kit.Request, v *kit.View, k keys.Key, h head) (any, e
 		}
 		d.Edit = append(d.Edit, kit.ActionLink{ID: "edit-policy", Text: v.Lang.Text(text), To: urls.Policies.Edit(policy.kind, k.Name)})
 	}
+
 	if policy.governed && v.MayOn(admin.ReadPolicies, admin.Resource{}) {
 		d.Edit = append(d.Edit, kit.ActionLink{Text: v.Lang.Text("access.history"), To: urls.Policies.Show(policy.kind, k.Name)})
 	}
+
 	principals, partial, err := pg.principals(r.Context(), v)
 	if err != nil {
 		return nil, err
 	}
 	d.Partial = partial
+
 	for _, p := range principals {
 		row := holderRow{Name: v.Requester(p.Requester()), Kind: v.Lang.Text("access.person"), Ends: v.Timestamp(p.Expires)}
 		if p.Kind == admin.ByMachine {
@@ -123,6 +134,7 @@ func (pg *Pages) access(r *kit.Request, v *kit.View, k keys.Key, h head) (any, e
 			d.Holders = append(d.Holders, row)
 		}
 	}
+
 	return d, nil
 }
 
@@ -138,11 +150,13 @@ func (pg *Pages) principals(ctx context.Context, v *kit.View) (all []admin.Princ
 			all = append(all, history.Current().Principal(o))
 		}
 	}
+
 	if accounts {
 		machines, err := pg.Machines(ctx)
 		if err != nil {
 			return nil, false, err
 		}
+
 		for _, m := range machines {
 			if m.IsCurrent(v.Now) {
 				all = append(all, admin.Principal{
@@ -151,6 +165,7 @@ func (pg *Pages) principals(ctx context.Context, v *kit.View) (all []admin.Princ
 			}
 		}
 	}
+
 	return all, !people || !accounts, nil
 }
 
@@ -165,6 +180,7 @@ func (r rules) uses(v *kit.View, k keys.Key, p admin.Principal) (out []kit.Badge
 			out = append(out, v.Badge("bad", "access.refused", v.Lang.Text("use."+action)))
 		}
 	}
+
 	add(signsFiles(k), admin.SignDocuments, "sign", r.signing.Admits(p.Requester()))
 	add(k.Is(audit.PurposeSealing), admin.SealData, "encrypt", r.encryption.Lists(p.Requester(), kms.ActionSeal, v.Site.Dev))
 	add(k.Encrypts(), admin.OpenData, "decrypt", r.encryption.Lists(p.Requester(), kms.ActionOpen, v.Site.Dev))
@@ -180,14 +196,17 @@ func (r rules) inWords(v *kit.View) []kit.Row {
 		}
 		return kit.Thousands(n)
 	}
+
 	list := func(items []string) string { return strings.Join(items, ", ") }
 	p, q := r.signing, r.encryption
 	v.AddRows(&e, "rule.formats", list(p.Formats), "rule.hashes", list(p.Hashes), "rule.requesters", list(p.Requesters),
 		"rule.sealers", list(q.Sealers), "rule.openers", list(q.Openers), "rule.perHour", number(p.PerHour+q.PerHour),
 		"rule.total", number(p.Total), "rule.userID", p.UserID)
+
 	for _, name := range slices.Sorted(maps.Keys(p.Claims)) {
 		e.Rows = append(e.Rows, kit.Row{Name: v.Lang.Text("rule.claim", kit.Sanitize(name, 64)), Value: kit.Verbatim(list(p.Claims[name]))})
 	}
+
 	for _, name := range slices.Sorted(maps.Keys(q.Context)) {
 		values := list(q.Context[name])
 		if values == "" {
@@ -195,6 +214,7 @@ func (r rules) inWords(v *kit.View) []kit.Row {
 		}
 		e.Rows = append(e.Rows, kit.Row{Name: v.Lang.Text("rule.context", kit.Sanitize(name, 64)), Value: kit.Verbatim(values)})
 	}
+
 	if h := p.Hours; h != nil {
 		v.AddRows(&e, "rule.hours", strings.TrimSpace(h.From+"–"+h.To+" UTC "+list(h.Days)))
 	}
@@ -204,6 +224,7 @@ func (r rules) inWords(v *kit.View) []kit.Row {
 	if p.Stamp != "" {
 		v.AddRows(&e, "rule.stamp", v.Lang.Text("rule.stamp."+p.Stamp))
 	}
+
 	if q.OldestVersion > 1 {
 		v.AddRows(&e, "rule.oldest", strconv.Itoa(q.OldestVersion))
 	}
@@ -214,6 +235,7 @@ func (r rules) inWords(v *kit.View) []kit.Row {
 	if q.WaitDays > 0 {
 		v.AddRows(&e, "rule.wait", v.Lang.Text("time.day", q.WaitDays))
 	}
+
 	for _, flag := range []struct {
 		text string
 		set  bool
@@ -222,8 +244,10 @@ func (r rules) inWords(v *kit.View) []kit.Row {
 			v.AddRows(&e, flag.text, v.Lang.Text(flag.text+".yes"))
 		}
 	}
+
 	for i := range e.Rows {
 		e.Rows[i].Value = kit.Verbatim(kit.Sanitize(string(e.Rows[i].Value), kit.MaxRunes))
 	}
+
 	return e.Rows
 }

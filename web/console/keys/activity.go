@@ -87,20 +87,24 @@ func (pg *Pages) activity(r *kit.Request, v *kit.View, k keys.Key, h head) (any,
 		v.Reject("from", v.Lang.Text("activity.badPeriod"))
 		return d, nil
 	}
+
 	if q := r.URL.Query(); q.Get("from") == "" && q.Get("to") == "" {
 		for i, preset := range presets {
 			d.Periods[i].Main = preset == q.Get("period") || preset == activity.Presets[0] && q.Get("period") == ""
 		}
 	}
+
 	report, err := pg.Life.Activity.Report(r.Context(), k.Hashes(), period)
 	if err != nil {
 		return nil, err
 	}
+
 	if period.From > 0 {
 		d.From = period.From.String()
 	}
 	d.To = period.To.String()
 	d.Total = totalText(v, report)
+
 	if report.Uncounted > 0 {
 		d.Uncounted = kit.Thousands(report.Uncounted)
 	}
@@ -110,6 +114,7 @@ func (pg *Pages) activity(r *kit.Request, v *kit.View, k keys.Key, h head) (any,
 	d.Rows = useRows(v, report.Uses[:min(len(report.Uses), shownRows)])
 	d.Cut = len(report.Uses) > shownRows
 	d.Export = exportURL(k, period)
+
 	from := period.From.String()
 	v.SetEquivalent("key activity --from "+from+" --to "+d.To, "/api/v1/keys/"+k.Name+"/activity?from="+from+"&to="+d.To, k.Name)
 	return d, nil
@@ -123,20 +128,24 @@ func bars(v *kit.View, r activity.Report) (out []kit.Bar) {
 		from = r.Days[0].Day
 		to = r.Days[len(r.Days)-1].Day
 	}
+
 	label := func(d activity.Day) string { return v.ShortDate(d.Time()) }
 	if to-from > quarter {
 		label = func(d activity.Day) string { return d.Time().Format(v.Lang.Text("layout.month")) }
 	}
+
 	counts := map[activity.Day]uint64{}
 	for _, d := range r.Days {
 		counts[d.Day] = d.Count
 	}
+
 	for day := from; day <= to; day++ {
 		if text := label(day); len(out) == 0 || out[len(out)-1].Label != text {
 			out = append(out, kit.Bar{Label: text})
 		}
 		out[len(out)-1].Value += float64(counts[day])
 	}
+
 	return out
 }
 
@@ -150,6 +159,7 @@ func (pg *Pages) activityReport(w http.ResponseWriter, r *kit.Request) error {
 	if err != nil {
 		return kit.Failure{Status: http.StatusBadRequest, Text: "activity.badPeriod"}
 	}
+
 	report, err := pg.Life.Activity.Report(r.Context(), k.Hashes(), period)
 	if err != nil {
 		return err
@@ -157,6 +167,7 @@ func (pg *Pages) activityReport(w http.ResponseWriter, r *kit.Request) error {
 	if report.Uncounted > 0 { // a partial file must not look complete
 		return kit.Failure{Status: http.StatusConflict, Text: "activity.counting"}
 	}
+
 	v := r.View("keys", "activity.report", nil)
 	return kit.Export(w, r, v, kit.Sheet{
 		URL:     exportURL(k, period),

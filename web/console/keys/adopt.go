@@ -51,10 +51,12 @@ func (pg *Pages) adopt(w http.ResponseWriter, r *kit.Request) error {
 	if err != nil || len(id) == 0 && label == "" {
 		return kit.Failure{Status: http.StatusUnprocessableEntity, Text: "error.whichKey"}
 	}
+
 	report, err := pg.Lifecycle.InspectKey(r.Context(), member, id, label)
 	if err != nil {
 		return kit.ClusterFailure(err)
 	}
+
 	hash := kit.SPKIHash(report.Object.SPKI)
 	if name != "" && len(report.Never) == 0 && (len(report.Weak) == 0 || r.Fields.Get("accept") == "yes") {
 		return pg.Drafts.Show(w, r, "keys", admin.AdoptKey, admin.AdoptParameters{
@@ -68,6 +70,7 @@ func (pg *Pages) adopt(w http.ResponseWriter, r *kit.Request) error {
 			AcceptWeak: report.Weak,
 		})
 	}
+
 	d := adoptData{
 		Looked:     true,
 		Member:     kit.Untrusted(member),
@@ -78,11 +81,13 @@ func (pg *Pages) adopt(w http.ResponseWriter, r *kit.Request) error {
 		Algorithms: report.Algorithms,
 		Name:       kit.Untrusted(name),
 	}
+
 	for _, s := range report.Weak {
 		d.Weak = append(d.Weak, kit.Untrusted(s))
 	}
 	for _, s := range report.Never {
 		d.Never = append(d.Never, kit.Untrusted(s))
 	}
+
 	return pg.showAdopt(w, r, d)
 }

@@ -50,6 +50,7 @@ func (pg *Pages) copies(r *kit.Request, v *kit.View, k keys.Key, h head) (any, e
 	if !ok {
 		shown = k.InUse()
 	}
+
 	info := shown.Info
 	d := copiesData{head: h, ID: hex.EncodeToString(info.ID[:]), Origin: kit.Untrusted(info.Origin), Entry: info.CreationEntry}
 	for _, one := range k.Versions {
@@ -57,6 +58,7 @@ func (pg *Pages) copies(r *kit.Request, v *kit.View, k keys.Key, h head) (any, e
 		d.Versions = append(d.Versions,
 			kit.ActionLink{Text: v.Lang.Text("key.version", one.Number), To: to, Main: one.Number == shown.Number})
 	}
+
 	var err error
 	if d.Held, err = pg.copyRows(r.Context(), v, info); err != nil {
 		return nil, err
@@ -67,6 +69,7 @@ func (pg *Pages) copies(r *kit.Request, v *kit.View, k keys.Key, h head) (any, e
 	if d.Exports, err = pg.exportsOf(r.Context(), v, shown.Hash()); err != nil {
 		return nil, err
 	}
+
 	tone, state := "warn", "backup.none"
 	switch {
 	case shown.State == keys.Destroyed && len(d.Backups) > 0:
@@ -80,6 +83,7 @@ func (pg *Pages) copies(r *kit.Request, v *kit.View, k keys.Key, h head) (any, e
 	case len(d.Backups) > 0:
 		tone, state = "ok", "backup.kept"
 	}
+
 	d.Backup = v.Badge(tone, "copy."+state)
 	d.BackupWhy = v.Lang.Text("copy." + state + ".why")
 	v.SetEquivalent("key attributes", "", shown.ClusterKey)
@@ -103,21 +107,26 @@ func (pg *Pages) copyRows(ctx context.Context, v *kit.View, k hsmstore.KeyInfo) 
 	if k.State == hsmstore.KeyDestroyed {
 		return nil, nil
 	}
+
 	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
 	defer cancel()
+
 	shows, err := pg.Lifecycle.Attributes(ctx, k.Name)
 	if err != nil {
 		return nil, kit.ClusterFailure(err)
 	}
+
 	bad := map[string]string{}
 	for _, m := range pg.Cluster.Members() {
 		bad[m.Name] = m.Bad[k.ID]
 	}
+
 	for _, m := range k.Members {
 		row := copyRow{Member: kit.Untrusted(m), To: urls.Members.Show(m), State: v.Badge("warn", "copy.away"), Why: kit.Untrusted(bad[m])}
 		if at := slices.IndexFunc(shows, func(s hsmstore.MemberAttributes) bool { return s.Member == m }); at >= 0 {
 			row.show(v, shows[at])
 		}
+
 		switch {
 		case slices.Contains(k.Ready, m):
 			row.State = v.Badge("ok", "copy.ready")
@@ -127,8 +136,10 @@ func (pg *Pages) copyRows(ctx context.Context, v *kit.View, k hsmstore.KeyInfo) 
 				row.Repair = urls.Keys.Repair(k.Name)
 			}
 		}
+
 		out = append(out, row)
 	}
+
 	return out, nil
 }
 
@@ -137,12 +148,14 @@ func (row *copyRow) show(v *kit.View, s hsmstore.MemberAttributes) {
 		row.Why = kit.Untrusted(s.Err)
 	}
 	row.GivenUp = kit.Untrusted(strings.Join(s.GivenUp, ", "))
+
 	for _, o := range s.Objects {
 		row.Label = kit.Untrusted(o.Label)
 		for _, a := range o.Attributes {
 			row.Attributes = append(row.Attributes, kit.Untrusted(a))
 		}
 	}
+
 	has := func(attribute kit.Untrusted) bool { return slices.Contains(row.Attributes, attribute) }
 	switch {
 	case has("SENSITIVE=false"):

@@ -34,6 +34,7 @@ func (pg *Pages) exportObstacle(v *kit.View, k keys.Key, version keys.Version) s
 	case k.MayExport(version) != nil, version.Info.ShownState() != hsmstore.KeyUsable:
 		return v.Lang.Text("export-key.stopped")
 	}
+
 	return ""
 }
 
@@ -71,6 +72,7 @@ func (pg *Pages) exportKey(w http.ResponseWriter, r *kit.Request) error {
 	if err != nil {
 		return err
 	}
+
 	v := r.View("keys", "export-key.title", nil)
 	p := admin.ExportParameters{Name: version.ClusterKey, SPKI: version.SPKI, Mechanism: hsmstore.ImportRSAAES}
 	if p.WrappingKey = publicKeyIn(r.Fields.Get("recipient")); p.WrappingKey == nil {
@@ -78,6 +80,7 @@ func (pg *Pages) exportKey(w http.ResponseWriter, r *kit.Request) error {
 	} else if err := pg.Drafts.Show(w, r, "keys", admin.ExportKey, p); err == nil || !v.RejectFor("recipient", err) {
 		return err
 	}
+
 	return pg.showExport(w, v, http.StatusUnprocessableEntity, k, version)
 }
 
@@ -101,6 +104,7 @@ func (pg *Pages) explainExport(ctx context.Context, v *kit.View, parameters []by
 	if err := json.Unmarshal(parameters, &p); err != nil {
 		return nil, nil
 	}
+
 	k, err := pg.Life.FindFor(ctx, v.Session.Principal, p.Name)
 	if refusal.Is(err, refusal.NoSuchItem) {
 		return nil, nil
@@ -108,13 +112,16 @@ func (pg *Pages) explainExport(ctx context.Context, v *kit.View, parameters []by
 	if err != nil {
 		return nil, err
 	}
+
 	version, _ := k.Named(p.Name)
 	e := kit.Explanation{Title: v.Lang.Text("export-key.title")}
 	v.AddRows(&e, "col.key", k.Name, "col.version", kit.Thousands(uint64(version.Number)), "col.purpose", v.Label("purpose.", k.Purpose),
 		"export-key.recipientHash", fmt.Sprintf("%x", sha256.Sum256(p.WrappingKey)))
+
 	for _, effect := range k.IfExported(pg.Life.Purposes, version) {
 		e.Affects = append(e.Affects, kit.Verbatim(v.Lang.Message(effect)))
 	}
+
 	return []kit.Explanation{e}, nil
 }
 

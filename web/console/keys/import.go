@@ -59,6 +59,7 @@ func (pg *Pages) showImport(w http.ResponseWriter, v *kit.View, status int, term
 			d.Members = append(d.Members, kit.Choices([]string{m.Name}, v.Sent("member"))...)
 		}
 	}
+
 	purpose := pg.sentPurpose(v)
 	for _, p := range pg.importPurposes(v) {
 		choice := kit.Choice{Value: p.String(), Text: v.Label("purpose.", p.String()), Chosen: p == purpose}
@@ -67,6 +68,7 @@ func (pg *Pages) showImport(w http.ResponseWriter, v *kit.View, status int, term
 			d.Purpose = choice
 		}
 	}
+
 	d.Resend = !strings.Contains(v.Sent("wrapped"), "PRIVATE KEY") // one that was pasted by mistake goes no further
 	d.Wrapping = kit.Verbatim(base64.StdEncoding.EncodeToString(terms.WrappingKey))
 	d.Run = v.Lang.Text(sourceOf(purpose).text)
@@ -81,21 +83,25 @@ func (pg *Pages) importKey(w http.ResponseWriter, r *kit.Request) error {
 	if v.Sent("session") == "" {
 		return pg.beginImport(w, r, v)
 	}
+
 	wrapping, err := base64.StdEncoding.DecodeString(v.Sent("wrapping"))
 	if err != nil {
 		return kit.ErrBadForm
 	}
+
 	terms := hsmstore.ImportTerms{Session: v.Sent("session"), Hash: v.Sent("hash"), WrappingKey: wrapping}
 	p := admin.ImportParameters{Session: terms.Session, Purpose: v.Sent("purpose"), Mechanism: hsmstore.ImportRSAAES}
 	p.Name = pg.newName(v)
 	if problem := readWrapped(v.Sent("wrapped"), pg.sentPurpose(v), &p); problem != "" {
 		v.Reject("wrapped", v.Lang.Text(problem))
 	}
+
 	if v.FieldError("name") == nil && v.FieldError("wrapped") == nil {
 		if err := pg.Drafts.Show(w, r, "keys", admin.ImportKey, p); err == nil || !v.RejectFor("wrapped", err) {
 			return err
 		}
 	}
+
 	return pg.showImport(w, v, http.StatusUnprocessableEntity, terms)
 }
 
@@ -103,11 +109,13 @@ func (pg *Pages) beginImport(w http.ResponseWriter, r *kit.Request, v *kit.View)
 	if !slices.ContainsFunc(pg.Cluster.Members(), func(m hsmstore.MemberStatus) bool { return m.Name == v.Sent("member") }) {
 		return kit.ErrBadForm
 	}
+
 	if v.Sent("restart") == "yes" {
 		if err := pg.Imports.CloseImport(); err != nil {
 			return kit.ClusterFailure(err)
 		}
 	}
+
 	terms, err := pg.Imports.OpenImport(r.Context(), v.Sent("member"))
 	if err == nil {
 		return pg.showImport(w, v, http.StatusOK, terms)
@@ -115,6 +123,7 @@ func (pg *Pages) beginImport(w http.ResponseWriter, r *kit.Request, v *kit.View)
 	if err = kit.ClusterFailure(err); !v.RejectFor("member", err) {
 		return err
 	}
+
 	return pg.showImport(w, v, http.StatusUnprocessableEntity, hsmstore.ImportTerms{})
 }
 
@@ -125,11 +134,14 @@ func explainArrival(action, title string) kit.Explainer {
 		if err := json.Unmarshal(parameters, &key); err != nil {
 			return nil, nil
 		}
+
 		e := kit.Explanation{Title: v.Lang.Text(title)}
 		v.AddRows(&e, "col.key", key.Name, "col.purpose", v.Label("purpose.", key.Purpose))
+
 		for _, line := range key.Describe(action) {
 			e.Affects = append(e.Affects, kit.Verbatim(v.Lang.Message(line)))
 		}
+
 		return []kit.Explanation{e}, nil
 	}
 }
@@ -140,11 +152,13 @@ func reportImport(_ context.Context, v *kit.View, a *admin.Approval) (kit.Outcom
 	if err := json.Unmarshal(a.Parameters, &p); err != nil {
 		return kit.Outcome{}, err
 	}
+
 	link := kit.ActionLink{ID: "open-key", Text: v.Lang.Text("import.toKey"), To: urls.Keys.Show(p.Name), Main: true}
 	out := kit.Outcome{Text: v.Lang.Text("import.done", kit.Sanitize(p.Name, 64)), Links: []kit.ActionLink{link}}
 	if p.Purpose == audit.PurposeIssuer.String() {
 		out.Text = v.Lang.Text("import.doneCA", kit.Sanitize(p.Name, 64))
 		out.Lines = []kit.Snippet{v.Site.Shell.Command("ca adopt --cert ca.pem --crl last.crl", p.Name)}
 	}
+
 	return out, nil
 }

@@ -34,10 +34,12 @@ func (pg *Pages) findKey(r *kit.Request, anyOf ...admin.Permission) (keys.Key, k
 	if !slices.ContainsFunc(anyOf, func(p admin.Permission) bool { return r.Session.Principal.May(p, admin.Resource{Key: k.Name}) }) {
 		return keys.Key{}, keys.Version{}, errNoKey
 	}
+
 	version, ok := k.Named(name)
 	if !ok {
 		version = k.InUse()
 	}
+
 	return k, version, nil
 }
 
@@ -71,10 +73,12 @@ func (pg *Pages) tab(name string, content tabContent) kit.Handler {
 		if r.PathValue("name") != k.Name {
 			return kit.Redirect(w, urls.Keys.Tab("versions", k.Name))
 		}
+
 		v := r.View("keys", "keys.title", nil)
 		v.Title = kit.Sanitize(k.Name, 64)
 		h := head{Name: kit.Untrusted(k.Name), Slug: k.Name, State: Badge(v, k), Reads: may(v, admin.ReadKeys, k)}
 		h.Unsaved = slices.ContainsFunc(k.Versions, func(one keys.Version) bool { return one.State == keys.NeedsBackup })
+
 		for _, t := range tabs {
 			if h.Reads || t.signers && signsFiles(k) {
 				h.Tabs = append(h.Tabs, kit.Tab{
@@ -82,6 +86,7 @@ func (pg *Pages) tab(name string, content tabContent) kit.Handler {
 				})
 			}
 		}
+
 		if !slices.ContainsFunc(h.Tabs, func(t kit.Tab) bool { return t.Current }) {
 			return errNoKey
 		}
@@ -91,6 +96,7 @@ func (pg *Pages) tab(name string, content tabContent) kit.Handler {
 		if v.Data, err = content(r, v, k, h); err != nil {
 			return err
 		}
+
 		return Bundle.Show(w, http.StatusOK, name, v)
 	}
 }
@@ -110,9 +116,11 @@ func (pg *Pages) headActs(ctx context.Context, v *kit.View, k keys.Key) (acts []
 			acts = append(acts, kit.ActionLink{ID: id, Text: v.Lang.Text(text), To: to, Main: len(acts) == 0})
 		}
 	}
+
 	if k.State == keys.Disabled && may(v, admin.ManageKeys, k) {
 		add("enable-key", "enable-key.button", urls.Keys.Act("enable", k.Name))
 	}
+
 	usable := k.State == keys.Usable
 	if usable && k.Is(audit.PurposeDocument, audit.PurposeCode, audit.PurposeOpenPGP) && may(v, admin.SignDocuments, k) {
 		add("sign-file", "sign.title", urls.Use.Sign(k.Name))
@@ -120,12 +128,14 @@ func (pg *Pages) headActs(ctx context.Context, v *kit.View, k keys.Key) (acts []
 	if usable && k.Is(audit.PurposeSealing) && may(v, admin.SealData, k) {
 		add("try-key", "encrypt.title", urls.Use.Encrypt(k.Name))
 	}
+
 	if !may(v, admin.Propose, k) || k.State == keys.Destroyed {
 		return acts, nil
 	}
 	if !v.Site.Features.Has(pg.Life.Purposes.Named(k.Purpose).Feature) { // nothing new is set up for it
 		return acts, nil
 	}
+
 	if usable && k.Is(audit.PurposeSealing) {
 		add("connect", "connect.title", urls.Connect.New("", k.Name))
 	}
@@ -135,10 +145,12 @@ func (pg *Pages) headActs(ctx context.Context, v *kit.View, k keys.Key) (acts []
 	if k.MayRotate(pg.Life.Purposes) == nil {
 		add("rotate-key", "rotate-key.button", urls.Keys.Act("rotate", k.Name))
 	}
+
 	issuers, err := pg.issuersOf(ctx, k)
 	if len(issuers) > 0 && k.Is(audit.PurposeIssuer) {
 		add("rotate-key", "rotate-key.ca", urls.CAs.Act("rotate", issuers[0].Name))
 	}
+
 	return acts, err
 }
 
@@ -191,33 +203,39 @@ func (pg *Pages) overview(r *kit.Request, v *kit.View, k keys.Key, h head) (any,
 		d.Version = k.Current
 		d.Rotation = scheduleText(v, k)
 	}
+
 	if hasPublicKey(k) {
 		d.SPKI = current.SPKI
 		to := urls.Keys.Act("public.pem", current.ClusterKey)
 		d.Downloads = []kit.ActionLink{{ID: "public-key", Text: v.Lang.Text("key.public"), To: to}}
 	}
+
 	if k.Is(audit.PurposeOpenPGP) && k.State == keys.Usable {
 		d.Downloads = append(d.Downloads, kit.ActionLink{Text: v.Lang.Text("key.openpgp"), To: urls.Keys.Act("openpgp.asc", k.Name)})
 	}
 	if k.Encrypts() || k.Is(audit.PurposeDigest) {
 		d.AWSID = blob.IDOf(k.Name).String()
 	}
+
 	created, err := pg.Ledger.Time(ctx, k.Versions[0].Info.CreationEntry)
 	if err != nil {
 		return nil, err
 	}
 	d.Created = v.Timestamp(created)
+
 	if d.Lines, err = pg.signLines(ctx, v, k); err != nil {
 		return nil, err
 	}
 	if !h.Reads {
 		return d, nil
 	}
+
 	for _, add := range []func(context.Context, *kit.View, keys.Key, *overviewData) error{pg.addUses, pg.addRelations, pg.addEnds} {
 		if err := add(ctx, v, k, d); err != nil {
 			return nil, err
 		}
 	}
+
 	v.SetEquivalent("key show", "", current.ClusterKey)
 	return d, nil
 }
@@ -231,6 +249,7 @@ func (pg *Pages) addUses(ctx context.Context, v *kit.View, k keys.Key, d *overvi
 	if err != nil {
 		return err
 	}
+
 	users := report.ByRequester()
 	d.Total = totalText(v, report)
 	d.Users = useRows(v, users[:min(len(users), shownUsers)])
@@ -245,6 +264,7 @@ func (pg *Pages) addRelations(ctx context.Context, v *kit.View, k keys.Key, d *o
 	if err != nil {
 		return err
 	}
+
 	for _, i := range issuers {
 		fact := kit.Fact{Text: kit.Untrusted(v.Lang.Text("key.answers", i.Name))}
 		if i.Key == k.Name {
@@ -252,17 +272,20 @@ func (pg *Pages) addRelations(ctx context.Context, v *kit.View, k keys.Key, d *o
 		}
 		d.Issuers = append(d.Issuers, fact)
 	}
+
 	if k.State == keys.Destroyed {
 		if d.Backups, err = pg.backupsOf(ctx, v, k.InUse()); err != nil {
 			return err
 		}
 	}
+
 	if d.Exports, err = pg.exportsOf(ctx, v, k.Hashes()...); err != nil {
 		return err
 	}
 	if v.MayOn(admin.ReadLedger, admin.Resource{}) {
 		d.History, err = pg.Ledger.History(ctx, v, audit.Filter{Keys: k.Hashes(), Events: true})
 	}
+
 	return err
 }
 
@@ -288,10 +311,12 @@ func (pg *Pages) openPGPKey(w http.ResponseWriter, r *kit.Request) error {
 	if !k.Is(audit.PurposeOpenPGP) || k.State != keys.Usable {
 		return errNoKey
 	}
+
 	armored, err := pg.OpenPGPKey(r.Context(), k.Name, r.Session.Principal.Requester())
 	if err != nil {
 		return err
 	}
+
 	return kit.Download(w, "application/pgp-keys", k.Name+".asc", armored)
 }
 

@@ -22,6 +22,7 @@ func TestOneKeyHasOnePage(t *testing.T) {
 			t.Errorf("%s leads to %q", from, got)
 		}
 	}
+
 	Has(t, v.Get("/console/keys/orders"), 200, "Usable", "/keys/orders/disable", "/keys/orders/rotate", "/keys/orders.v2/export")
 	Has(t, v.Get("/console/keys/orders/versions"), 200, "Retired", "Current", "/orders/pending?version=1")
 	Has(t, v.Get("/console/keys/issuing"), 200, "/console/cas/issuing/rotate", "A CA needs this key", "hsm.export_ca_keys")
@@ -61,10 +62,12 @@ func TestImportNamesWhatTheOutputLacks(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	spki, err := x509.MarshalPKIXPublicKey(key.Public())
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	public := string(pem.EncodeToMemory(&pem.Block{Type: "PUBLIC KEY", Bytes: spki}))
 	for purpose, says := range map[string]string{"sealing": "and the check value", "issuer": "no certificate of this key"} {
 		answer := v.Post("/console/keys/import", "form_token", f.FormTokenOf(v), "session", "s", "name", "old", "purpose", purpose,
@@ -77,9 +80,11 @@ func TestRotationCanLeaveTheNamedHSMs(t *testing.T) {
 	f := Filled(t)
 	v := f.As(t, "ada")
 	Lacks(t, Has(t, v.Get("/console/keys/contracts/rotate"), 200), `name="all_hsms"`)
+
 	for i := range f.Keys {
 		f.Keys[i].Confined = f.Keys[i].Name == "contracts"
 	}
+
 	for page, fields := range map[string][]string{"rotate": nil, "schedule": {"every", "90", "ahead", "1"}} {
 		path := "/console/keys/contracts/" + page
 		fields = append(fields, "form_token", f.FormTokenOf(v))

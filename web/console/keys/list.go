@@ -37,10 +37,12 @@ func Rows(ctx context.Context, v *kit.View, life keys.Service, wanted func(keys.
 	for _, k := range all {
 		hashes = append(hashes, k.Hashes()...)
 	}
+
 	last, err := life.Activity.LastUses(ctx, hashes)
 	if err != nil {
 		return nil, err
 	}
+
 	for _, k := range all {
 		due, _ := k.NextRotation()
 		rows = append(rows, Row{
@@ -49,6 +51,7 @@ func Rows(ctx context.Context, v *kit.View, life keys.Service, wanted func(keys.
 			LastUse: lastUse(v, k, last),
 		})
 	}
+
 	return rows, nil
 }
 
@@ -88,6 +91,7 @@ func (pg *Pages) showKeys(w http.ResponseWriter, r *kit.Request, block string) (
 	if err != nil {
 		return err
 	}
+
 	v.SetEquivalent("key list", "")
 	v.Data = d
 	return Bundle.ShowBlock(w, http.StatusOK, "keys", block, v)
@@ -107,6 +111,7 @@ func matches(v *kit.View, k keys.Key, query string) bool {
 			return false
 		}
 	}
+
 	return true
 }
 

@@ -19,13 +19,16 @@ func (pg *Pages) withPassedOver(action string, explain kit.Explainer) kit.Explai
 				return nil, err
 			}
 		}
+
 		if !keys.MakesMLDSA(action, parameters) || !v.Session.Principal.MaySome(admin.ReadHSM) {
 			return all, nil
 		}
+
 		var cluster api.MemberList
 		for _, m := range pg.Cluster.Members() {
 			cluster.Members = append(cluster.Members, api.Member{Name: m.Name, Role: m.Role, Profile: m.Profile})
 		}
+
 		e := kit.Explanation{Title: v.Lang.Text("keys.passedOver")}
 		for _, line := range keys.PassedOver(action, parameters, cluster) {
 			e.Affects = append(e.Affects, kit.Verbatim(v.Lang.Message(line)))
@@ -33,12 +36,14 @@ func (pg *Pages) withPassedOver(action string, explain kit.Explainer) kit.Explai
 		if e.Affects == nil {
 			return all, nil
 		}
+
 		var ofCA struct {
 			Subject dn.Name `json:"subject"`
 		}
 		if explain == nil && json.Unmarshal(parameters, &ofCA) == nil { // any explanation replaces the nested parameters
 			v.AddRows(&e, "parameter.subject", ofCA.Subject.String())
 		}
+
 		return append(all, e), nil
 	}
 }

@@ -29,6 +29,7 @@ func offers(act keys.Stop, k keys.Key, version keys.Version) bool {
 				(one.State != keys.Lost || k.Is(audit.PurposeSealing))
 		})
 	}
+
 	switch act {
 	case keys.Disable:
 		return !k.Internal() && inState(hsmstore.KeyUsable)
@@ -37,6 +38,7 @@ func offers(act keys.Stop, k keys.Key, version keys.Version) bool {
 	case keys.Retire:
 		return version.Number < k.Current && version.State != keys.Retired && version.State != keys.Destroyed
 	}
+
 	return version.State != keys.Destroyed
 }
 
@@ -50,6 +52,7 @@ func (pg *Pages) addEnds(ctx context.Context, v *kit.View, k keys.Key, d *overvi
 	if k.Internal() || k.State == keys.Destroyed {
 		return nil
 	}
+
 	add := func(act, name, obstacle string) {
 		e := ending{Title: v.Lang.Text(act + "-key.name"), Text: obstacle}
 		if obstacle == "" {
@@ -60,12 +63,14 @@ func (pg *Pages) addEnds(ctx context.Context, v *kit.View, k keys.Key, d *overvi
 		}
 		d.Ends = append(d.Ends, e)
 	}
+
 	if may(v, admin.ManageKeys, k) && k.State != keys.Disabled && offers(keys.Disable, k, k.Versions[0]) {
 		add("disable", k.Name, "")
 	}
 	if !may(v, admin.Propose, k) {
 		return nil
 	}
+
 	add("export", k.InUse().ClusterKey, pg.exportObstacle(v, k, k.InUse()))
 	obstacle, err := pg.destroyObstacle(ctx, v, k, k.InUse())
 	add("destroy", k.InUse().ClusterKey, obstacle)
@@ -80,6 +85,7 @@ func (pg *Pages) destroyObstacle(ctx context.Context, v *kit.View, k keys.Key, v
 	if k.MayDestroy(version) != nil {
 		return v.Lang.Text("destroy-key.versions"), nil
 	}
+
 	why := pg.InUse(version.ClusterKey)
 	switch {
 	case why == "":
@@ -89,10 +95,12 @@ func (pg *Pages) destroyObstacle(ctx context.Context, v *kit.View, k keys.Key, v
 	case !k.Encrypts():
 		return v.Lang.Message(why), nil
 	}
+
 	described, err := pg.Encryption(ctx, admin.Principal{Kind: admin.ByAdminToken}, k.Name)
 	if err != nil {
 		return "", err
 	}
+
 	_, one, _ := kms.Descriptions{described}.Find(version.ClusterKey)
 	switch {
 	case one.Destroyable.IsZero():
@@ -100,6 +108,7 @@ func (pg *Pages) destroyObstacle(ctx context.Context, v *kit.View, k keys.Key, v
 	case one.Destroyable.After(v.Now):
 		return v.Lang.Text("destroy-key.waits", v.Timestamp(one.Destroyable).Day), nil
 	}
+
 	return v.Lang.Message(why), nil
 }
 
@@ -142,11 +151,13 @@ func (pg *Pages) showStop(w http.ResponseWriter, r *kit.Request, v *kit.View, ac
 	if d.Asks && len(k.Versions) > 1 {
 		d.Version = one.Number
 	}
+
 	if act != enable {
 		impact, err := pg.Life.Impact(r.Context(), r.Session.Principal, k, one, act)
 		if err != nil {
 			return err
 		}
+
 		for _, effect := range impact.Effects {
 			d.Effects = append(d.Effects, kit.Untrusted(v.Lang.Message(effect)))
 		}
@@ -155,6 +166,7 @@ func (pg *Pages) showStop(w http.ResponseWriter, r *kit.Request, v *kit.View, ac
 			d.More = len(impact.Users) - len(d.Users)
 		}
 	}
+
 	switch act {
 	case keys.Destroy:
 		obstacle, err := pg.destroyObstacle(r.Context(), v, k, one)
@@ -166,18 +178,22 @@ func (pg *Pages) showStop(w http.ResponseWriter, r *kit.Request, v *kit.View, ac
 			!k.Is(audit.PurposeSealing) && may(v, admin.ManageKeys, k) {
 			d.Instead = []kit.ActionLink{{Text: v.Lang.Text("destroy-key.start"), To: urls.Keys.Act("disable", one.ClusterKey)}}
 		}
+
 	case keys.Disable:
 		if offers(keys.Retire, k, one) && may(v, admin.Propose, k) {
 			d.Instead = []kit.ActionLink{{Text: v.Lang.Text("disable-key.retire", one.Number), To: urls.Keys.Act("retire", one.ClusterKey)}}
 		}
 	}
+
 	if !d.Asks {
 		v.SetEquivalent("key "+string(act)+" "+kit.ShellQuote(r.PathValue("name"))+" --reason maintenance", "")
 	}
+
 	v.Data = d
 	if v.Posted {
 		return Bundle.Show(w, http.StatusUnprocessableEntity, "stop", v)
 	}
+
 	return Bundle.Show(w, http.StatusOK, "stop", v)
 }
 
@@ -188,15 +204,19 @@ func (pg *Pages) switchKey(act keys.Stop, do func(ctx context.Context, name, rea
 		if err != nil {
 			return err
 		}
+
 		reason, err := kit.RequiredReason(r)
 		if v := r.View("keys", string(act)+"-key.title", nil); err != nil && v.RejectFor("reason", err) {
 			return pg.showStop(w, r, v, act, k, version)
 		}
+
 		ctx, cancel := r.Detach()
 		defer cancel()
+
 		if err := do(ctx, r.PathValue("name"), reason); err != nil {
 			return kit.ClusterFailure(err)
 		}
+
 		r.Site.Refresh()
 		return kit.Redirect(w, urls.Keys.Show(k.Name))
 	}
@@ -209,14 +229,17 @@ func (pg *Pages) askToStop(act keys.Stop) kit.Handler {
 		if err != nil {
 			return err
 		}
+
 		if act == keys.Destroy {
 			err = pg.Drafts.Show(w, r, "keys", admin.DestroyKey, admin.DestroyParameters{Name: version.ClusterKey, SPKI: version.SPKI})
 		} else {
 			err = pg.draftRetirement(w, r, k, version)
 		}
+
 		if v := r.View("keys", string(act)+"-key.title", nil); err != nil && v.RejectFor("reason", err) {
 			return pg.showStop(w, r, v, act, k, version)
 		}
+
 		return err
 	}
 }
@@ -263,12 +286,14 @@ func (pg *Pages) explainStop(ctx context.Context, v *kit.View, clusterKey string
 	if err != nil {
 		return nil, err
 	}
+
 	version, _ := k.Named(clusterKey)
 	e := kit.Explanation{Title: v.Lang.Text(string(act) + "-key.title")}
 	v.AddRows(&e, "col.key", k.Name, "col.version", kit.Thousands(uint64(version.Number)), "col.purpose", v.Label("purpose.", k.Purpose))
 	if v.DecidedAt != 0 { // today's users are not those of that time
 		return []kit.Explanation{e}, nil
 	}
+
 	last, err := pg.Life.Activity.LastUses(ctx, [][32]byte{version.Hash()})
 	if err != nil {
 		return nil, err
@@ -278,6 +303,7 @@ func (pg *Pages) explainStop(ctx context.Context, v *kit.View, clusterKey string
 	if err != nil {
 		return nil, err
 	}
+
 	for _, effect := range impact.Effects {
 		e.Affects = append(e.Affects, kit.Verbatim(v.Lang.Message(effect)))
 	}
@@ -287,5 +313,6 @@ func (pg *Pages) explainStop(ctx context.Context, v *kit.View, clusterKey string
 	if len(impact.Users) == 0 {
 		e.Affects = append(e.Affects, kit.Verbatim(v.Lang.Text("stop.nobody")))
 	}
+
 	return []kit.Explanation{e}, nil
 }

@@ -49,6 +49,7 @@ func scheduleText(v *kit.View, k keys.Key) string {
 	case prepared == 0:
 		return v.Lang.Text("rotation.unprepared", k.Schedule.EveryDays, v.Timestamp(due).Day)
 	}
+
 	return v.Lang.Text("rotation.every", k.Schedule.EveryDays, v.Timestamp(due).Day, prepared)
 }
 
@@ -59,10 +60,12 @@ func (pg *Pages) versions(r *kit.Request, v *kit.View, k keys.Key, h head) (any,
 	} else if may(v, admin.Propose, k) && k.State != keys.Destroyed {
 		d.Schedule = []kit.ActionLink{{ID: "schedule", Text: v.Lang.Text("schedule.button"), To: urls.Keys.Act("schedule", k.Name)}}
 	}
+
 	last, err := pg.Life.Activity.LastUses(r.Context(), k.Hashes())
 	if err != nil {
 		return nil, err
 	}
+
 	for _, one := range slices.Backward(k.Versions) {
 		created, err := pg.Ledger.Time(r.Context(), one.Info.CreationEntry)
 		if err != nil {
@@ -73,6 +76,7 @@ func (pg *Pages) versions(r *kit.Request, v *kit.View, k keys.Key, h head) (any,
 			LastUse: v.Timestamp(last[one.Hash()]), Starts: v.Timestamp(one.Starts), Links: pg.versionLinks(v, k, one),
 		})
 	}
+
 	v.SetEquivalent("key versions", "/api/v1/keys/"+k.Name+"/versions", k.Name)
 	return d, nil
 }
@@ -83,12 +87,14 @@ func (pg *Pages) versionLinks(v *kit.View, k keys.Key, one keys.Version) (links 
 			links = append(links, kit.ActionLink{Text: v.Lang.Text(text), To: to})
 		}
 	}
+
 	asks, several := may(v, admin.Propose, k), len(k.Versions) > 1
 	add(hasPublicKey(k), "version.public", urls.Keys.Act("public.pem", one.ClusterKey))
 	add(k.Is(audit.PurposeSealing) && one.Number < k.Current && v.MayOn(admin.ReadLedger, admin.Resource{}),
 		"version.pending", urls.Sealing.Pending(k.Name, one.Number, 0))
 	add(asks && several && pg.exportObstacle(v, k, one) == "", "export-key.button", urls.Keys.Act("export", one.ClusterKey))
 	add(asks && offers(keys.Retire, k, one), "retire-key.button", urls.Keys.Act("retire", one.ClusterKey))
+
 	stopped := k.State != keys.Usable || one.State == keys.Retired
 	add(asks && several && stopped && one.State != keys.Destroyed && k.MayDestroy(one) == nil,
 		"destroy-key.button", urls.Keys.Act("destroy", one.ClusterKey))
@@ -123,11 +129,13 @@ func (pg *Pages) showRotate(w http.ResponseWriter, v *kit.View, page string, k k
 	if err != nil { // that tab says how the key is replaced
 		return kit.Redirect(w, urls.Keys.Tab("versions", k.Name))
 	}
+
 	_, prepared := k.NextRotation()
 	d := rotateData{Name: kit.Untrusted(k.Name), Slug: k.Name, Rotation: scheduleText(v, k), MaxAhead: keys.MaxAhead}
 	for _, line := range plan.Describe(pg.Life.Purposes) {
 		d.Means = append(d.Means, kit.Untrusted(v.Lang.Message(line)))
 	}
+
 	d.Confined = kit.Untrusted(strings.Join(plan.Members, ", "))
 	d.Ahead = strconv.Itoa(max(prepared, keys.DefaultAhead))
 	d.Every = "90"
@@ -138,6 +146,7 @@ func (pg *Pages) showRotate(w http.ResponseWriter, v *kit.View, page string, k k
 		d.Every = v.Sent("every")
 		d.Ahead = v.Sent("ahead")
 	}
+
 	v.Equivalent = []kit.Snippet{v.Site.Shell.Command("key versions", k.Name)}
 	v.Data = d
 	return Bundle.Show(w, status, page, v)
@@ -150,6 +159,7 @@ func (pg *Pages) rotate(page string) kit.Handler {
 		if err != nil {
 			return err
 		}
+
 		v := r.View("keys", page+"-key.title", nil)
 		wish, field := keys.Wish{Now: true}, "reason"
 		if page == "schedule" {
@@ -159,6 +169,7 @@ func (pg *Pages) rotate(page string) kit.Handler {
 				return pg.showRotate(w, v, page, k, http.StatusUnprocessableEntity)
 			}
 		}
+
 		wish.AllHSMs = v.Sent("all_hsms") == "yes"
 		plan, err := k.Plan(pg.Life.Purposes, wish)
 		if err == nil {
@@ -167,6 +178,7 @@ func (pg *Pages) rotate(page string) kit.Handler {
 		if err != nil && v.RejectFor(field, err) {
 			return pg.showRotate(w, v, page, k, http.StatusUnprocessableEntity)
 		}
+
 		return err
 	}
 }
@@ -181,10 +193,12 @@ func readSchedule(v *kit.View) keys.Wish {
 		}
 		return &n
 	}
+
 	wish := keys.Wish{EveryDays: number("every", versions.MaxDays), Now: v.Sent("now") == "yes"}
 	if ahead := number("ahead", keys.MaxAhead); *wish.EveryDays > 0 {
 		wish.Ahead = ahead
 	}
+
 	return wish
 }
 
@@ -197,11 +211,14 @@ func (pg *Pages) explainRotation(ctx context.Context, v *kit.View, parameters []
 	if p.Wish.Retire > 0 {
 		return pg.explainStop(ctx, v, versions.Name(p.Name, p.Wish.Retire), keys.Retire)
 	}
+
 	e := kit.Explanation{Title: v.Lang.Text("rotate-key.title")}
 	v.AddRows(&e, "col.key", p.Name, "col.purpose", v.Label("purpose.", p.Purpose), "tag.18", p.Algorithm)
+
 	for _, line := range p.Describe(pg.Life.Purposes) {
 		e.Affects = append(e.Affects, kit.Verbatim(v.Lang.Message(line)))
 	}
+
 	return []kit.Explanation{e}, nil
 }
 
@@ -211,6 +228,7 @@ func reportRotation(_ context.Context, v *kit.View, a *admin.Approval) (kit.Outc
 	if err := json.Unmarshal(a.Parameters, &p); err != nil {
 		return kit.Outcome{}, err
 	}
+
 	link := kit.ActionLink{ID: "open-key", Text: v.Lang.Text("rotate-key.toVersions"), To: urls.Keys.Tab("versions", p.Name), Main: true}
 	out := kit.Outcome{Text: v.Lang.Text("rotate-key.done", kit.Sanitize(p.Name, 64)), Links: []kit.ActionLink{link}}
 	var result struct {
@@ -219,6 +237,7 @@ func reportRotation(_ context.Context, v *kit.View, a *admin.Approval) (kit.Outc
 	if json.Unmarshal(a.Result, &result) == nil && result.NeedsBackup > 0 {
 		out.Text = v.Lang.Text("rotate-key.needsBackup", kit.Sanitize(p.Name, 64), result.NeedsBackup)
 	}
+
 	return out, nil
 }
 

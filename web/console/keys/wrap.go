@@ -62,10 +62,12 @@ openssl pkeyutl -encrypt -pubin -inkey "$d/wrap.pem" -in "$d/aes" -out "$d/blob"
 openssl enc -id-aes256-wrap-pad -iv A65959A6 -K "$(hex "$d/aes")" -in "$d/key" >> "$d/blob"
 echo '-----BEGIN ` + wrappedBlock + `-----'; openssl base64 -in "$d/blob"; echo '-----END ` + wrappedBlock + `-----'
 %[4]s )`
+
 	hash := "sha256"
 	if terms.Hash == "SHA-1" {
 		hash = "sha1"
 	}
+
 	wrapping := bytes.TrimSpace(pem.EncodeToMemory(&pem.Block{Type: "PUBLIC KEY", Bytes: terms.WrappingKey}))
 	from := sourceOf(purpose)
 	return fmt.Sprintf(script, wrapping, from.read, hash, from.identify)
@@ -78,6 +80,7 @@ func readWrapped(output string, purpose audit.Purpose, p *admin.ImportParameters
 	for _, b := range blocks {
 		found[b.Type] = b.Bytes
 	}
+
 	p.Blob = found[wrappedBlock]
 	if isSymmetric(purpose) {
 		if p.Blob == nil || len(found[checkBlock]) != keyalg.MACSize {
@@ -87,6 +90,7 @@ func readWrapped(output string, purpose audit.Purpose, p *admin.ImportParameters
 		p.SPKI, _ = keyalg.MarshalPublic(keyalg.HMACCheck(found[checkBlock])) // it knows this type
 		return ""
 	}
+
 	p.SPKI = found["PUBLIC KEY"]
 	p.Algorithm = keyalg.UsualName(p.SPKI, purpose == audit.PurposeDecrypt || purpose == audit.PurposeEnvelope)
 	if p.Blob == nil || p.Algorithm == "" {
@@ -95,6 +99,7 @@ func readWrapped(output string, purpose audit.Purpose, p *admin.ImportParameters
 	if purpose != audit.PurposeIssuer {
 		return ""
 	}
+
 	cert, err := certfile.Parse(found["CERTIFICATE"])
 	if err != nil || !bytes.Equal(cert.RawSubjectPublicKeyInfo, p.SPKI) {
 		return "import.badCertificate"

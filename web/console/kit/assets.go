@@ -44,10 +44,12 @@ func loadAssets() assetTable {
 		if err != nil || d.IsDir() {
 			return err
 		}
+
 		data, err := staticFiles.ReadFile(p)
 		if err != nil {
 			return err
 		}
+
 		sum := sha256.Sum256(data)
 		base, ext := path.Base(p), path.Ext(p)
 		served := strings.TrimSuffix(base, ext) + "." + hex.EncodeToString(sum[:8]) + ext
@@ -59,6 +61,7 @@ func loadAssets() assetTable {
 	if err != nil {
 		panic("console: embedded files: " + err.Error())
 	}
+
 	return t
 }
 
@@ -99,10 +102,12 @@ func ServeAsset(w http.ResponseWriter, r *Request) error {
 	if !ok {
 		return ErrNotFound
 	}
+
 	h := w.Header()
 	h.Set("Content-Type", a.kind)
 	h.Set("Cache-Control", "public, max-age=31536000, immutable")
 	h.Set("Vary", "Accept-Encoding")
+
 	data, tag := a.data, a.etag
 	if acceptsGzip(r.Request) {
 		data, tag = a.gzip(), tag+"-gzip"

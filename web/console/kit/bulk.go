@@ -42,8 +42,10 @@ func (b BulkAct) Serve(w http.ResponseWriter, r *Request) error {
 	if len(ids) > urls.MaxTicked {
 		return Failure{Status: http.StatusUnprocessableEntity, Text: "error.ticked"}
 	}
+
 	d := bulkData{BulkAct: b, Done: r.Method == http.MethodPost}
 	d.To = b.To.Ticked(ids)
+
 	for _, id := range ids {
 		if !urls.IsName(id) {
 			return ErrNotFound
@@ -54,6 +56,7 @@ func (b BulkAct) Serve(w http.ResponseWriter, r *Request) error {
 		}
 		d.Rows = append(d.Rows, bulkRow{ID: id, Label: Untrusted(label)})
 	}
+
 	status := http.StatusOK
 	if d.Done {
 		if b.doAll(w, r, d.Rows) {
@@ -61,12 +64,14 @@ func (b BulkAct) Serve(w http.ResponseWriter, r *Request) error {
 		}
 		status = http.StatusConflict
 	}
+
 	return shared.Show(w, status, "bulk", r.View(b.Page, b.Act+".title", d))
 }
 
 func (b BulkAct) doAll(w http.ResponseWriter, r *Request, rows []bulkRow) (ok bool) {
 	ctx, cancel := r.DetachSlow(w)
 	defer cancel()
+
 	ok = true
 	for i, row := range rows {
 		if err := b.Do(ctx, r, row.ID); err != nil {
@@ -75,5 +80,6 @@ func (b BulkAct) doAll(w http.ResponseWriter, r *Request, rows []bulkRow) (ok bo
 			rows[i].Problem, ok = Untrusted(cmp.Or(r.Lang.Message(string(f.Detail)), r.Lang.Text(f.Text))), false
 		}
 	}
+
 	return ok
 }

@@ -65,10 +65,12 @@ func (b *Bundle) parse() (*parsedBundle, error) {
 		}
 		out.texts[lang] = texts
 	}
+
 	names, err := fs.Glob(b.files, "*.html")
 	if err != nil {
 		return nil, err
 	}
+
 	for _, name := range names {
 		if _, err := template.New(name).Funcs(templateFuncs).ParseFS(b.files, name); err != nil {
 			return nil, err
@@ -77,6 +79,7 @@ func (b *Bundle) parse() (*parsedBundle, error) {
 			out.pages[strings.TrimSuffix(name, ".html")] = sync.OnceValues(func() (*template.Template, error) { return b.parsePage(name) })
 		}
 	}
+
 	return out, nil
 }
 
@@ -89,6 +92,7 @@ func (b *Bundle) parsePage(name string) (*template.Template, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	for _, from := range append([]*Bundle{b}, b.uses...) {
 		if _, err := fs.Stat(from.files, partsFile); errors.Is(err, fs.ErrNotExist) {
 			continue
@@ -97,6 +101,7 @@ func (b *Bundle) parsePage(name string) (*template.Template, error) {
 			return nil, err
 		}
 	}
+
 	return frame.ParseFS(b.files, name)
 }
 
@@ -111,18 +116,22 @@ func (b *Bundle) ShowBlock(w http.ResponseWriter, status int, page, block string
 	if err != nil {
 		return err
 	}
+
 	parse, ok := loaded.pages[page]
 	if !ok {
 		return fmt.Errorf("there is no page %q", page)
 	}
+
 	t, err := parse()
 	if err != nil {
 		return err
 	}
+
 	var body bytes.Buffer
 	if err := t.ExecuteTemplate(&body, cmp.Or(block, frameFile), v); err != nil {
 		return fmt.Errorf("rendering %s: %w", page, err)
 	}
+
 	h := w.Header()
 	h.Set("Content-Type", "text/html; charset=utf-8")
 	h.Set("Content-Language", v.Lang.Tag)

@@ -45,16 +45,19 @@ func NewChart(title string, bars []Bar) Chart {
 	for _, b := range bars {
 		most = max(most, b.Value)
 	}
+
 	top := axisTop(most)
 	for _, value := range []float64{0, top / 2, top} {
 		c.Values = append(c.Values, chartTick{percent(1 - value/top), axisNumber(value)})
 	}
+
 	height := func(value float64) float64 {
 		if value == 0 {
 			return 0
 		}
 		return max(value/top, 0.02) // one stays visible beside a thousand
 	}
+
 	slot := 1 / float64(len(bars))
 	every := (len(bars) + timeTicks - 1) / timeTicks
 	for i, b := range bars {
@@ -66,6 +69,7 @@ func NewChart(title string, bars []Bar) Chart {
 		if b.Alert > 0 {
 			column.AlertTop, column.AlertHeight = percent(1-height(b.Alert)), percent(height(b.Alert))
 		}
+
 		if b.Value > 0 {
 			c.Columns = append(c.Columns, column)
 		}
@@ -73,6 +77,7 @@ func NewChart(title string, bars []Bar) Chart {
 			c.Times = append(c.Times, chartTick{percent(left + slot/2), b.Label})
 		}
 	}
+
 	return c
 }
 

@@ -38,6 +38,7 @@ func AsFailure(err error) Failure {
 	switch {
 	case errors.As(err, &f):
 		return f
+
 	case errors.As(err, &denial):
 		switch denial.Code {
 		case refusal.NotFound:
@@ -88,10 +89,12 @@ func (r *Request) Forbidden(p admin.Permission) error {
 	if r.Session != nil && r.Session.Principal.NeedsPasskey(p) {
 		return Failure{Status: http.StatusForbidden, Text: "error.needsPasskey"}
 	}
+
 	var roles []string
 	for _, role := range RolesWith(p) {
 		roles = append(roles, r.Lang.Text("role."+string(role)))
 	}
+
 	return Failure{
 		Status: http.StatusForbidden,
 		Text:   "error.forbidden",
@@ -117,6 +120,7 @@ func Fail(w http.ResponseWriter, r *Request, err error) {
 	if f.RetryAfter > 0 {
 		w.Header().Set("Retry-After", strconv.Itoa(f.RetryAfter))
 	}
+
 	r.Partial = false
 	v := r.View("", "error.title", errorData{Status: f.Status, Text: f.Text, Detail: f.Detail, RequestID: r.ID})
 	if e := shared.Show(w, f.Status, "error", v); e != nil {

@@ -45,6 +45,7 @@ func (v *View) Timestamp(t time.Time) Timestamp {
 	if t.IsZero() {
 		return Timestamp{}
 	}
+
 	t = t.UTC()
 	out := Timestamp{ISO: t.Format(time.RFC3339), Text: UTC(t), Ago: v.relativeTime(t)}
 	local := t.In(v.Zone)
@@ -52,12 +53,14 @@ func (v *View) Timestamp(t time.Time) Timestamp {
 	if t.Sub(v.Now).Abs() < 48*time.Hour {
 		out.Day = v.ShortDate(local) + local.Format(" 15:04")
 	}
+
 	if _, offset := local.Zone(); offset != 0 {
 		out.Local, out.Beside = local.Format("2006-01-02 15:04:05 MST"), t.Format("15:04 MST")
 		if local.Day() != t.Day() {
 			out.Beside = t.Format("2006-01-02 15:04 MST")
 		}
 	}
+
 	return out
 }
 
@@ -98,6 +101,7 @@ func (v *View) Duration(d time.Duration) string {
 	case d.Round(time.Second) >= 2*time.Minute:
 		name, unit = "minute", time.Minute
 	}
+
 	return v.Lang.Text("time."+name, int(math.Round(float64(d)/float64(unit))))
 }
 
@@ -139,6 +143,7 @@ func KeyType(pub any) string {
 	case *mldsa.PublicKey:
 		return k.Parameters().String()
 	}
+
 	return fmt.Sprintf("%T", pub)
 }
 

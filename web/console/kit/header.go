@@ -25,6 +25,7 @@ func (v *View) Header(title any, lead string, parts ...any) (Header, error) {
 	if lead != "" {
 		h.Lead = v.Lang.Text(lead)
 	}
+
 	first := true
 	for _, part := range parts {
 		switch part := part.(type) {
@@ -43,6 +44,7 @@ func (v *View) Header(title any, lead string, parts ...any) (Header, error) {
 			return h, fmt.Errorf("a %T is not a part of a header", part)
 		}
 	}
+
 	return h, nil
 }
 

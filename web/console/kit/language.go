@@ -43,10 +43,12 @@ func (s *Site) languageTag(r *http.Request) string {
 			return ck.Value
 		}
 	}
+
 	header := r.Header.Get("Accept-Language")
 	if len(header) > 256 {
 		return English
 	}
+
 	tags, _, err := language.ParseAcceptLanguage(header)
 	if err != nil || len(tags) == 0 {
 		return English
@@ -54,6 +56,7 @@ func (s *Site) languageTag(r *http.Request) string {
 	if _, i, _ := matcher.Match(tags...); i == 1 {
 		return Japanese
 	}
+
 	return English
 }
 

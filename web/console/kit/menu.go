@@ -63,16 +63,19 @@ func (v *View) Menu() (out []MenuGroup) {
 		if layout.heading != "" {
 			group.Heading = v.Lang.Text(layout.heading)
 		}
+
 		for _, page := range layout.pages {
 			i := slices.IndexFunc(v.Site.menu, func(e MenuItem) bool { return e.Page == page })
 			if i >= 0 && v.canSee(v.Site.menu[i]) {
 				group.Links = append(group.Links, v.menuLink(v.Site.menu[i]))
 			}
 		}
+
 		if len(group.Links) > 0 {
 			out = append(out, group)
 		}
 	}
+
 	return out
 }
 
@@ -81,6 +84,7 @@ func (v *View) menuLink(e MenuItem) MenuLink {
 	if e.Count == nil {
 		return link
 	}
+
 	n, err := e.Count(v.request.Context(), v)
 	if err != nil { // the error page has a menu too
 		v.Site.Log.Warn("a count of the menu is missing", "page", e.Page, "err", err)

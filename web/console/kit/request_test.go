@@ -28,28 +28,35 @@ func TestListening(t *testing.T) {
 func outlastsReadTimeout(t *testing.T, http2 bool, timeout time.Duration) bool {
 	client, hangUp := context.WithCancel(t.Context())
 	defer hangUp()
+
 	ended, began := make(chan error, 1), time.Now()
 	s := httptest.NewUnstartedServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		short := &kit.Request{Request: r}
 		cancel := short.LimitTime(10 * time.Millisecond)
 		defer cancel()
+
 		ctx, cancel := short.UntilDisconnect(w)
 		defer cancel()
+
 		if time.Since(began) > timeout {
 			return
 		}
+
 		select {
 		case <-ctx.Done():
 		case <-time.After(3 * timeout):
 		}
+
 		first := ctx.Err()
 		hangUp()
 		<-ctx.Done()
 		ended <- errors.Join(first, context.Cause(ctx))
 	}))
+
 	s.EnableHTTP2, s.Config.ReadTimeout = http2, timeout
 	s.StartTLS()
 	defer s.Close()
+
 	r, err := http.NewRequestWithContext(client, "GET", s.URL, nil)
 	if err != nil {
 		t.Fatal(err)
@@ -57,11 +64,13 @@ func outlastsReadTimeout(t *testing.T, http2 bool, timeout time.Duration) bool {
 	if resp, err := s.Client().Do(r); err == nil {
 		resp.Body.Close()
 	}
+
 	if client.Err() == nil {
 		return false
 	}
 	if err := await.Receive(t, "the end of the handler", ended); err.Error() != context.Canceled.Error() {
 		t.Errorf("HTTP/2 %v: %v", http2, err)
 	}
+
 	return true
 }

@@ -67,6 +67,7 @@ func (m *Sessions) Find(r *Request, touch bool) (*Session, error) {
 	if id == "" {
 		return nil, nil
 	}
+
 	ctx, now := r.Context(), r.Site.Now()
 	s := &Session{ID: sessions.IDOf(id)}
 	var err error
@@ -79,10 +80,12 @@ func (m *Sessions) Find(r *Request, touch bool) (*Session, error) {
 	if s.Ended(now) {
 		return nil, nil
 	}
+
 	known, err := m.identify(ctx, s)
 	if err != nil {
 		return nil, err
 	}
+
 	if !known {
 		r.Site.Log.Info("signed out: the roster changed", "id", r.ID, "officer", s.Subject)
 		if err := m.Store.Write(ctx, sessions.Close{ID: s.ID}); err != nil {
@@ -90,11 +93,13 @@ func (m *Sessions) Find(r *Request, touch bool) (*Session, error) {
 		}
 		return nil, nil
 	}
+
 	if touch && now.Sub(s.Seen) >= touchTime {
 		if err := m.Store.Write(ctx, sessions.Touch{ID: s.ID, At: now}); err != nil {
 			r.Site.Log.Warn("the use of a session could not be noted; it may end earlier", "id", r.ID, "err", err)
 		}
 	}
+
 	return s, nil
 }
 
@@ -106,6 +111,7 @@ func (m *Sessions) identify(ctx context.Context, s *Session) (bool, error) {
 	if s.Kind != sessions.Officer {
 		return false, nil
 	}
+
 	h, err := m.Rosters(ctx)
 	if err != nil {
 		return false, err
@@ -115,6 +121,7 @@ func (m *Sessions) identify(ctx context.Context, s *Session) (bool, error) {
 	if s.Officer, ok = s.Roster.Officer(s.Subject); !ok {
 		return false, nil
 	}
+
 	digest, err := sessions.EntryDigest(s.Roster, s.Officer)
 	s.Principal = s.Roster.Principal(s.Officer).Following(m.Lineage)
 	return digest == s.Entry, err
@@ -132,10 +139,12 @@ func (m *Sessions) OpenForOfficer(
 	if err != nil {
 		return err
 	}
+
 	var had sessions.ID
 	if old := sessionID(r.Request); old != "" {
 		had = sessions.IDOf(old)
 	}
+
 	return m.Open(ctx, w, r, had,
 		sessions.Session{Kind: sessions.Officer, Subject: o.Name, Credential: credential, Entry: entry, Authenticated: r.Site.Now(),
 			Op: op})

@@ -47,14 +47,17 @@ func Export(w http.ResponseWriter, r *Request, v *View, s Sheet) error {
 	if r.Method == http.MethodHead {
 		return nil
 	}
+
 	ctx, cancel := r.UntilDisconnect(w)
 	defer cancel()
+
 	var filter Explanation
 	v.AddRows(&filter, s.Filter...)
 	d := reportData{Filter: filter.Rows, Made: v.Timestamp(v.Now), To: s.URL.CSV()}
 	for _, key := range s.Columns {
 		d.Columns = append(d.Columns, v.Lang.Text(key))
 	}
+
 	if r.URL.Query().Get("format") == "csv" {
 		if err := s.writeCSV(ctx, w, d.Columns); err != nil {
 			r.Site.Log.Warn("export ends early", "id", r.ID, "err", err)
@@ -62,6 +65,7 @@ func Export(w http.ResponseWriter, r *Request, v *View, s Sheet) error {
 		}
 		return nil
 	}
+
 	err := s.Rows(ctx, func(cells ...string) bool {
 		if d.Cut = len(d.Rows) == reportRows; d.Cut {
 			return false
@@ -76,6 +80,7 @@ func Export(w http.ResponseWriter, r *Request, v *View, s Sheet) error {
 	if err != nil {
 		return err
 	}
+
 	v.Data = d
 	return shared.Show(w, http.StatusOK, "sheet", v)
 }
@@ -87,8 +92,10 @@ func (s Sheet) writeCSV(ctx context.Context, w http.ResponseWriter, header []str
 	if _, err := io.WriteString(w, "\ufeff"); err != nil {
 		return err
 	}
+
 	out := csv.NewWriter(w)
 	out.UseCRLF = true
+
 	add := func(cells ...string) bool {
 		row := make([]string, len(cells))
 		for i, c := range cells {
@@ -96,6 +103,7 @@ func (s Sheet) writeCSV(ctx context.Context, w http.ResponseWriter, header []str
 		}
 		return out.Write(row) == nil
 	}
+
 	add(header...)
 	err := s.Rows(ctx, add)
 	out.Flush()

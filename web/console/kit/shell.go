@@ -75,9 +75,11 @@ func (s Shell) Command(args string, operands ...string) Snippet {
 			words, dashed = words+" "+ShellQuote(o), dashed || o[0] == '-'
 		}
 	}
+
 	if dashed {
 		return s.Local(args + flags + " --" + words)
 	}
+
 	return s.Local(args + words + flags)
 }
 

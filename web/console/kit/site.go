@@ -45,6 +45,7 @@ func (s *Site) Add(t Table) error {
 		s.homes = map[string]PolicyHome{}
 		s.places = map[*checkup.Kind]Place{}
 	}
+
 	s.addPages(t)
 	maps.Copy(s.explainers, t.Explainers)
 	maps.Copy(s.reporters, t.Reporters)
@@ -55,6 +56,7 @@ func (s *Site) Add(t Table) error {
 	if t.Bundle == nil { // the face has no page of its own
 		return nil
 	}
+
 	for _, b := range append([]*Bundle{t.Bundle}, t.Bundle.uses...) {
 		loaded, err := b.load()
 		if err != nil {
@@ -64,6 +66,7 @@ func (s *Site) Add(t Table) error {
 			maps.Copy(s.texts[lang], texts)
 		}
 	}
+
 	return nil
 }
 

@@ -25,6 +25,7 @@ func (v *View) ListedTitle(a *admin.Approval) string {
 			return v.IntentTitle(words[0].Intent)
 		}
 	}
+
 	return v.RequestTitle(a.Asked.Action, a.Parameters)
 }
 
@@ -33,6 +34,7 @@ func (v *View) RequestTitle(action string, parameters []byte) string {
 	if intent := v.Site.IntentOf(action, parameters); intent.Kind != "" {
 		return v.IntentTitle(intent)
 	}
+
 	title := v.Label("action.", action)
 	var p struct {
 		Name    string   `json:"name"`
@@ -46,9 +48,11 @@ func (v *View) RequestTitle(action string, parameters []byte) string {
 			Version uint64 `json:"version"`
 		} `json:"roster"`
 	}
+
 	if json.Unmarshal(parameters, &p) != nil {
 		return title
 	}
+
 	switch {
 	case action == admin.ChangeRoster:
 		return v.Lang.Text("action.rosterVersion", title, p.Roster.Version)
@@ -63,6 +67,7 @@ func (v *View) RequestTitle(action string, parameters []byte) string {
 	case action == admin.ChangePolicy && len(p.Changes) == 1:
 		return title + ": " + Sanitize(p.Changes[0].Name, 60)
 	}
+
 	return title
 }
 
@@ -93,6 +98,7 @@ func (v *View) Requester(requester string) Untrusted {
 	case requester == "ceremony", requester == admin.AdminToken:
 		return Untrusted(v.Lang.Text("requester." + requester))
 	}
+
 	return Untrusted(requester)
 }
 

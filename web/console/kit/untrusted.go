@@ -48,6 +48,7 @@ func Sanitize(s string, max int) string {
 			b.WriteRune('…')
 			break
 		}
+
 		r, size := utf8.DecodeRuneInString(s[i:])
 		switch {
 		case r == utf8.RuneError && size == 1:
@@ -58,8 +59,10 @@ func Sanitize(s string, max int) string {
 		default: // marks, too: hundreds of them on one letter cover the lines around it; and letters for which nothing is drawn
 			fmt.Fprintf(&b, `\u{%x}`, r)
 		}
+
 		i += size
 	}
+
 	return b.String()
 }
 

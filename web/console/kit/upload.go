@@ -37,6 +37,7 @@ func ReadUpload(w http.ResponseWriter, r *Request, most int64, names ...string) 
 	conn := http.NewResponseController(w)
 	_ = conn.SetReadDeadline(time.Now().Add(UploadTime)) // on failure the server's deadline for short forms applies
 	_ = conn.SetWriteDeadline(time.Now().Add(UploadTime))
+
 	body := &limitedBody{r.Content, most + partSlack}
 	r.Body = body
 	u := Upload{Parts: map[string][]byte{}}
@@ -44,11 +45,13 @@ func ReadUpload(w http.ResponseWriter, r *Request, most int64, names ...string) 
 	if err != nil {
 		return u, Failure{Status: http.StatusUnsupportedMediaType, Text: "error.form"}
 	}
+
 	for u.File.Body == nil {
 		part, err := form.NextPart()
 		if err != nil {
 			return u, UnreadableForm(err)
 		}
+
 		name := part.FormName()
 		_, twice := u.Parts[name]
 		switch {
@@ -62,12 +65,14 @@ func ReadUpload(w http.ResponseWriter, r *Request, most int64, names ...string) 
 			}
 		}
 	}
+
 	if token, sent := u.Parts[FormToken]; !sent || len(token) > 256 {
 		return u, ErrBadForm
 	}
 	if !r.Session.HasFormToken(string(u.Parts[FormToken])) {
 		return u, Failure{Status: http.StatusForbidden, Text: "error.formToken"}
 	}
+
 	body.left = math.MaxInt64
 	u.form = form
 	u.body = body
@@ -90,17 +95,20 @@ func (u Upload) Optional(name string, most int64) ([]byte, error) {
 		if seen || part.FormName() != name {
 			return nil, ErrBadForm
 		}
+
 		seen = true
 		if content, err = io.ReadAll(part); err != nil {
 			return nil, UnreadableForm(err)
 		}
 	}
+
 	switch {
 	case int64(len(content)) > most:
 		return nil, ErrBadForm
 	case len(content) == 0:
 		return nil, nil
 	}
+
 	return content, nil
 }
 

@@ -56,6 +56,7 @@ func TestChartAxes(t *testing.T) {
 	if len(c.Times) != 3 || c.Times[1] != (chartTick{"50.00%", "Tue"}) {
 		t.Errorf("times %v", c.Times)
 	}
+
 	low, high := c.Columns[0], c.Columns[1]
 	if low.Height != "2.00%" || high.Height != "75.00%" || high.AlertHeight != "25.00%" || high.Text != "Wed: 3,000" {
 		t.Errorf("columns %v", c.Columns)

@@ -29,6 +29,7 @@ func LoadZone(name string) *time.Location {
 	if name == "Local" || !zoneName.MatchString(name) {
 		return nil
 	}
+
 	zone, err := time.LoadLocation(name)
 	if err != nil {
 		return nil

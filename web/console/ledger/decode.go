@@ -24,6 +24,7 @@ func decodeField(v *kit.View, n names, l audit.Leaf, t audit.Tag, value []byte) 
 	if l.Stated(t) {
 		f.Label = v.Stated(v.Lang.Text("entry.file"))
 	}
+
 	mono := func(s string) kit.Fact { f.Text, f.Mono = kit.Untrusted(s), true; return f }
 	plain := func(s string) kit.Fact { f.Text = kit.Untrusted(s); return f }
 	switch t {
@@ -108,6 +109,7 @@ func decodeField(v *kit.View, n names, l audit.Leaf, t audit.Tag, value []byte) 
 			return v.Lang.Text("counts", g[0], kit.Thousands(bigEndian(g[1])), kit.Thousands(bigEndian(g[2])))
 		}))
 	}
+
 	switch shown := (audit.Field{Tag: t, Value: value}).Show().(type) {
 	case uint64:
 		return plain(kit.Thousands(shown))
@@ -118,6 +120,7 @@ func decodeField(v *kit.View, n names, l audit.Leaf, t audit.Tag, value []byte) 
 			return plain(shown)
 		}
 	}
+
 	return mono(hex.EncodeToString(value))
 }
 
@@ -148,6 +151,7 @@ func groupsText(value []byte, n int, group func([][]byte) string) string {
 	if err != nil || len(items)%n != 0 {
 		return hex.EncodeToString(value)
 	}
+
 	var out []string
 	for i := 0; i < len(items); i += n {
 		if !utf8.Valid(items[i]) {
@@ -155,6 +159,7 @@ func groupsText(value []byte, n int, group func([][]byte) string) string {
 		}
 		out = append(out, group(items[i:i+n]))
 	}
+
 	return strings.Join(out, ", ")
 }
 

@@ -30,6 +30,7 @@ func (pg *Pages) list(w http.ResponseWriter, r *kit.Request) error {
 	q := r.URL.Query()
 	size := pg.Ledger.Head().Size
 	d := ledgerData{Newest: true}
+
 	before := size
 	if b := q.Get("before"); b != "" {
 		n, err := strconv.ParseUint(b, 10, 63)
@@ -38,6 +39,7 @@ func (pg *Pages) list(w http.ResponseWriter, r *kit.Request) error {
 		}
 		before, d.Newest = min(n, size), false
 	}
+
 	if typed := strings.TrimSpace(q.Get("index")); typed != "" {
 		n, err := strconv.ParseUint(strings.TrimPrefix(strings.ReplaceAll(typed, ",", ""), "#"), 10, 63)
 		if err == nil && n < size {
@@ -46,6 +48,7 @@ func (pg *Pages) list(w http.ResponseWriter, r *kit.Request) error {
 		d.Index = kit.Sanitize(typed, 40)
 		v.Reject("index", v.Lang.Text("ledger.noIndex"))
 	}
+
 	var err error
 	if d.Head, err = pg.Ledger.Summary(r.Context(), v); err != nil {
 		return err
@@ -53,9 +56,11 @@ func (pg *Pages) list(w http.ResponseWriter, r *kit.Request) error {
 	if d.Rows, err = pg.entryRows(r.Context(), v, before); err != nil {
 		return err
 	}
+
 	if before > kit.PerPage {
 		d.Next = before - kit.PerPage
 	}
+
 	v.Data = d
 	return Bundle.Show(w, http.StatusOK, "ledger", v)
 }
@@ -73,6 +78,7 @@ func (pg *Pages) entryRows(ctx context.Context, v *kit.View, before uint64) ([]R
 			return nil, err
 		}
 	}
+
 	n := pg.Ledger.names(ctx, v)
 	var rows []Row
 	for i, leaf := range slices.Backward(leaves) {
@@ -82,6 +88,7 @@ func (pg *Pages) entryRows(ctx context.Context, v *kit.View, before uint64) ([]R
 		}
 		rows = append(rows, newRow(v, n, from+uint64(i), leaf, intent))
 	}
+
 	return rows, nil
 }
 
@@ -120,6 +127,7 @@ func (pg *Pages) entry(w http.ResponseWriter, r *kit.Request) error {
 	if err != nil {
 		return err
 	}
+
 	v := r.View("ledger", "entry.title", nil)
 	n := pg.Ledger.names(r.Context(), v)
 	hash := audit.LeafHash(leaf)
@@ -132,6 +140,7 @@ func (pg *Pages) entry(w http.ResponseWriter, r *kit.Request) error {
 		After:  index + 1,
 		Last:   index+1 >= pg.Ledger.Head().Size,
 	}
+
 	if l, err := audit.DecodeLeaf(leaf); err == nil {
 		d.OpID, d.Ledger = hex.EncodeToString(l.ID[:]), hex.EncodeToString(l.Ledger[:])
 		if l.Closes != audit.NoIndex { // the key and the requester are in the intent
@@ -143,21 +152,25 @@ func (pg *Pages) entry(w http.ResponseWriter, r *kit.Request) error {
 				d.Fields = summaryFields(v, n, in)
 			}
 		}
+
 		for _, f := range l.Fields {
 			d.Fields = append(d.Fields, decodeField(v, n, l, f.Tag, f.Value))
 		}
 	}
+
 	if text, err := pg.Ledger.Checkpoint(r.Context()); err == nil {
 		_, size, err := checkpointHead(text)
 		d.Covered = err == nil && index < size
 	} else if !errors.Is(err, audit.ErrNotFound) {
 		return err
 	}
+
 	if d.Covered {
 		if d.Way, err = pg.drawInclusion(r.Context(), v, index); err != nil {
 			return err
 		}
 	}
+
 	d.Bundle = bundleName(index)
 	v.Data = d
 	return Bundle.Show(w, http.StatusOK, "entry", v)
@@ -169,6 +182,7 @@ func (pg *Pages) proof(w http.ResponseWriter, r *kit.Request) error {
 	if err != nil {
 		return err
 	}
+
 	text, err := pg.Ledger.Proof(r.Context(), index)
 	if errors.Is(err, audit.ErrNotFound) {
 		return kit.Failure{Status: http.StatusServiceUnavailable, Text: "error.noProof", RetryAfter: 2}
@@ -176,6 +190,7 @@ func (pg *Pages) proof(w http.ResponseWriter, r *kit.Request) error {
 	if err != nil {
 		return err
 	}
+
 	return kit.Download(w, "text/plain; charset=utf-8", "entry-"+strconv.FormatUint(index, 10)+".tlog-proof", text)
 }
 

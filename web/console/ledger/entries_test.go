@@ -18,6 +18,7 @@ func TestInclusion(t *testing.T) {
 	if !strings.Contains(page, "matches the signed root") || strings.Count(page, "<g class=") < 12 {
 		t.Errorf("the proof is not drawn:\n%s", page)
 	}
+
 	w := v.Get("/console/ledger/3/proof.json")
 	var b struct {
 		Genesis []byte
@@ -26,6 +27,7 @@ func TestInclusion(t *testing.T) {
 	if err := json.Unmarshal(w.Body.Bytes(), &b); err != nil || string(b.Genesis) != string(f.Ledger.Raw[0]) {
 		t.Fatalf("%v %s", err, w.Body)
 	}
+
 	if p, err := audit.ParseProof([]byte(b.Proof)); err != nil || p.Index != 3 || string(p.Raw) != string(f.Ledger.Raw[3]) {
 		t.Errorf("%+v %v", p, err)
 	}
@@ -45,6 +47,7 @@ func TestPrivateEntriesAreShown(t *testing.T) {
 			Fields: fields})
 		return fmt.Sprintf("/console/ledger/%d", i)
 	}
+
 	v := f.SignedIn(t)
 	for path, want := range map[string][]string{
 		event(audit.OpRefusals, field(audit.TagReason, []byte("new-order")), field(audit.TagCount, Uint64(4711)), field(audit.TagAddress,

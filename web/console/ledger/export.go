@@ -19,10 +19,12 @@ func (pg *Pages) export(w http.ResponseWriter, r *kit.Request) error {
 	if err != nil {
 		return err
 	}
+
 	filter, problem := parseFilter(v, &f, keys)
 	if problem != "" {
 		return kit.Redirect(w, urls.Ledger.Find(f))
 	}
+
 	return kit.Export(w, r, v, kit.Sheet{
 		URL:  urls.Ledger.Export(f),
 		File: "ledger",
@@ -38,6 +40,7 @@ func (pg *Pages) export(w http.ResponseWriter, r *kit.Request) error {
 				if err != nil {
 					return err
 				}
+
 				for _, one := range page.Found {
 					row, hash := newFoundRow(v, n, one), audit.LeafHash(one.Raw)
 					if !add(fmt.Sprint(one.Index), kit.SheetTime(one.Leaf.Time), row.Op, row.Kind.Text, row.details(),
@@ -45,6 +48,7 @@ func (pg *Pages) export(w http.ResponseWriter, r *kit.Request) error {
 						return nil
 					}
 				}
+
 				below = page.Next
 			}
 			return nil

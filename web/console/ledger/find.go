@@ -56,6 +56,7 @@ func (pg *Pages) search(w http.ResponseWriter, r *kit.Request) error {
 	q := r.URL.Query()
 	v := r.View("ledger", "find.title", nil)
 	d := findData{LedgerFilter: readFilter(r)}
+
 	below := uint64(audit.NoIndex)
 	if b := q.Get("before"); b != "" {
 		var err error
@@ -64,16 +65,19 @@ func (pg *Pages) search(w http.ResponseWriter, r *kit.Request) error {
 		}
 		d.Newest = urls.Ledger.Find(d.LedgerFilter)
 	}
+
 	keys, err := pg.Keys(r.Context())
 	if err != nil {
 		return err
 	}
 	pg.fillChoices(v, &d, keys)
+
 	filter, problem := parseFilter(v, &d.LedgerFilter, keys)
 	d.Problem = problem
 	if problem == "" && r.Partial && q.Has("counted") {
 		return pg.count(w, r, v, d, filter, below)
 	}
+
 	if problem == "" {
 		begin := time.Now()
 		page, err := pg.Ledger.Find(r.Context(), below, filter, findRows)
@@ -85,10 +89,12 @@ func (pg *Pages) search(w http.ResponseWriter, r *kit.Request) error {
 		if err != nil {
 			return fmt.Errorf("looking for entries: %w", err)
 		}
+
 		n := pg.Ledger.names(r.Context(), v)
 		for _, one := range page.Found {
 			d.Rows = append(d.Rows, newFoundRow(v, n, one))
 		}
+
 		d.Looked, d.Next = kit.Thousands(page.Looked), page.Next
 		switch found := uint64(len(d.Rows)); {
 		case found == 0 || d.LedgerFilter == urls.LedgerFilter{}:
@@ -100,10 +106,12 @@ func (pg *Pages) search(w http.ResponseWriter, r *kit.Request) error {
 			d.Matches = kit.Thousands(found)
 		}
 	}
+
 	block := ""
 	if r.Partial {
 		block = "found"
 	}
+
 	v.Data = d
 	return Bundle.ShowBlock(w, http.StatusOK, "find", block, v)
 }
@@ -114,6 +122,7 @@ func (pg *Pages) count(w http.ResponseWriter, r *kit.Request, v *kit.View, d fin
 	if err != nil {
 		return kit.ErrBadCursor
 	}
+
 	for begin := time.Now(); below > 0 && time.Since(begin) < partTime; {
 		page, err := pg.Ledger.Find(r.Context(), below, filter, 2000)
 		if err != nil {
@@ -122,10 +131,12 @@ func (pg *Pages) count(w http.ResponseWriter, r *kit.Request, v *kit.View, d fin
 		counted += uint64(len(page.Found))
 		below = page.Next
 	}
+
 	d.Matches = kit.Thousands(counted)
 	if below > 0 {
 		d.Counting = &counting{Below: below, Counted: counted}
 	}
+
 	v.Data = d
 	return Bundle.ShowBlock(w, http.StatusOK, "find", "count", v)
 }
@@ -152,8 +163,10 @@ func (pg *Pages) fillChoices(v *kit.View, d *findData, keys []keys.Key) {
 			d.Ops = append(d.Ops, kit.Choice{Value: name, Text: v.Label("op.", name), Chosen: name == d.Op})
 		}
 	}
+
 	slices.SortFunc(d.Ops, func(a, b kit.Choice) int { return strings.Compare(a.Text, b.Text) })
 	d.Ops = slices.Insert(d.Ops, 0, kit.Choice{Value: allEvents, Text: v.Lang.Text("find.events"), Chosen: d.Op == allEvents})
+
 	for _, k := range outcomes {
 		d.Outcomes = append(d.Outcomes, kit.Choice{Value: k.String(), Text: v.Label("kind.", k.String()), Chosen: k.String() == d.Outcome})
 	}
@@ -161,6 +174,7 @@ func (pg *Pages) fillChoices(v *kit.View, d *findData, keys []keys.Key) {
 		name := kit.Sanitize(k.Name, 64)
 		d.Keys = append(d.Keys, kit.Choice{Value: name, Text: name, Chosen: name == d.Key})
 	}
+
 	for _, m := range pg.Members() {
 		name := kit.Sanitize(m.Name, 64)
 		d.Members = append(d.Members, kit.Choice{Value: name, Text: name, Chosen: name == d.Member})
@@ -180,11 +194,13 @@ func parseFilter(v *kit.View, f *urls.LedgerFilter, keys []keys.Key) (out audit.
 			return out, "find.badOp"
 		}
 	}
+
 	for _, k := range outcomes {
 		if f.Outcome == k.String() {
 			out.Outcome = k
 		}
 	}
+
 	if f.Key != "" {
 		b, err := hex.DecodeString(f.Key)
 		for _, k := range keys {
@@ -197,10 +213,12 @@ func parseFilter(v *kit.View, f *urls.LedgerFilter, keys []keys.Key) (out audit.
 		if err == nil && len(b) == sha256.Size {
 			out.Keys = [][32]byte{[32]byte(b)}
 		}
+
 		if out.Keys == nil {
 			return out, "find.badKey"
 		}
 	}
+
 	if f.Certificate != "" {
 		n, err := serial.Parse(f.Certificate)
 		if err != nil {
@@ -208,9 +226,11 @@ func parseFilter(v *kit.View, f *urls.LedgerFilter, keys []keys.Key) (out audit.
 		}
 		out.Serial = n.Octets
 	}
+
 	var ok bool
 	if out.Since, out.Until, ok = v.Period(f.From, f.To); !ok {
 		return out, "find.badDay"
 	}
+
 	return out, ""
 }

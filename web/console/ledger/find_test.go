@@ -29,11 +29,13 @@ func TestExplorer(t *testing.T) {
 			t.Errorf("%s: %d entries, want %d", query, got, want)
 		}
 	}
+
 	for _, query := range []string{Form("op", "luck"), Form("key", "none"), Form("certificate", "x"), Form("from", "today")} {
 		if w := v.Get("/console/ledger/find?" + query); w.Code != 200 || !strings.Contains(w.Body.String(), `role="alert"`) {
 			t.Errorf("%s: %d", query, w.Code)
 		}
 	}
+
 	seen := map[string]bool{}
 	pages := 0
 	for path := "/console/ledger/find?outcome=done"; path != "" && pages < 20; pages++ {
@@ -45,12 +47,14 @@ func TestExplorer(t *testing.T) {
 			}
 			seen[at] = true
 		}
+
 		path = ""
 		if _, next, ok := strings.Cut(body, `rel="next" href="`); ok {
 			path, _, _ = strings.Cut(next, `"`)
 			path = strings.ReplaceAll(path, "&amp;", "&")
 		}
 	}
+
 	if len(seen) != len(f.CA.Certs) {
 		t.Errorf("%d of %d issuances in %d pages", len(seen), len(f.CA.Certs), pages)
 	}
@@ -64,6 +68,7 @@ func TestSearchGoesOnCalmly(t *testing.T) {
 			return audit.FoundPage{Looked: 10, Next: below - 10}, nil
 		}
 	})
+
 	v := f.As(t, "ada")
 	Has(t, v.Get("/console/ledger/find?before=90&actor=nobody"), 200, "before=80") // a page is there at once
 	part := v.Get("/console/ledger/find?before=90&actor=nobody", Header("HX-Request", "true"), Header("HX-Request-Type", "partial"))

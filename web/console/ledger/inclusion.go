@@ -56,10 +56,12 @@ func (pg *Pages) drawInclusion(ctx context.Context, v *kit.View, index uint64) (
 	if err != nil {
 		return nil, err
 	}
+
 	p, err := audit.ParseProof(text)
 	if err != nil {
 		return nil, err
 	}
+
 	_, size, err := checkpointHead(p.Note)
 	if err != nil {
 		return nil, err
@@ -68,6 +70,7 @@ func (pg *Pages) drawInclusion(ctx context.Context, v *kit.View, index uint64) (
 	if err != nil {
 		return nil, err
 	}
+
 	out := &inclusion{Height: rowHeight*len(steps) + boxHeight + 10, Size: kit.Thousands(size)}
 	box := func(x, row int, kind, text string, hash [32]byte) {
 		full := hex.EncodeToString(hash[:])
@@ -75,12 +78,14 @@ func (pg *Pages) drawInclusion(ctx context.Context, v *kit.View, index uint64) (
 	}
 	node := audit.LeafHash(p.Raw)
 	box(middle, len(steps), "way", v.Lang.Text("entry.heading", index), node)
+
 	for i, s := range steps {
 		row := len(steps) - i // of the two sibling hashes
 		x := right
 		if s.Left {
 			x = left
 		}
+
 		what := v.Lang.Text("inclusion.one", s.From)
 		if s.To-s.From > 1 {
 			what = v.Lang.Text("inclusion.some", s.From, s.To-1)
@@ -92,10 +97,12 @@ func (pg *Pages) drawInclusion(ctx context.Context, v *kit.View, index uint64) (
 			kind, text = "root", v.Lang.Text("ledger.root")
 		}
 		box(middle, row-1, kind, text, node)
+
 		top, bottom := 5+(row-1)*rowHeight+boxHeight, 5+row*rowHeight
 		out.Lines = append(out.Lines, hashLine{middle + boxWidth/2, top, middle + boxWidth/2, bottom},
 			hashLine{middle + boxWidth/2, top, x + boxWidth/2, bottom})
 	}
+
 	out.Root = hex.EncodeToString(node[:])
 	lines := strings.SplitN(p.Note, "\n", 4)
 	out.Right = len(lines) == 4 && lines[2] == base64.StdEncoding.EncodeToString(node[:])
@@ -108,6 +115,7 @@ func (pg *Pages) bundle(w http.ResponseWriter, r *kit.Request) error {
 	if err != nil {
 		return err
 	}
+
 	proof, err := pg.Ledger.Proof(r.Context(), index)
 	if errors.Is(err, audit.ErrNotFound) {
 		return kit.Failure{Status: http.StatusServiceUnavailable, Text: "error.noProof", RetryAfter: 2}
@@ -115,18 +123,22 @@ func (pg *Pages) bundle(w http.ResponseWriter, r *kit.Request) error {
 	if err != nil {
 		return err
 	}
+
 	genesis, err := pg.Ledger.Leaf(r.Context(), 0)
 	if err != nil {
 		return err
 	}
+
 	bundle := audit.Bundle{Genesis: genesis, Proof: string(proof)}
 	if bundle.Replacement, err = pg.Replacement(r.Context()); err != nil {
 		return err
 	}
+
 	b, err := bundle.Encode()
 	if err != nil {
 		return fmt.Errorf("making a proof bundle: %w", err)
 	}
+
 	return kit.Download(w, "application/json", bundleName(index), b)
 }
 

@@ -32,15 +32,18 @@ func (rd *Reader) names(ctx context.Context, v *kit.View) names {
 			v.Site.Log.Warn("a hash in the ledger could not be resolved to a name", "err", err)
 		}
 	}
+
 	n := names{keys: map[[32]byte]string{}}
 	for _, k := range rd.Keys() {
 		n.keys[kit.SPKIHash(k.SPKI)] = k.Name
 	}
+
 	n.officers = sync.OnceValue(func() map[[32]byte]string {
 		h, err := rd.Rosters(ctx)
 		warn(err)
 		return h.KeyOwners()
 	})
+
 	n.enrolments = sync.OnceValue(func() map[[32]byte]string {
 		all, err := rd.Enrolments(ctx)
 		warn(err)
@@ -50,6 +53,7 @@ func (rd *Reader) names(ctx context.Context, v *kit.View) names {
 		}
 		return out
 	})
+
 	requests := map[[32]byte]*admin.Approval{}
 	n.request = func(l audit.Leaf) *admin.Approval {
 		hash, direct := l.Hash(audit.TagProposalHash)
@@ -59,6 +63,7 @@ func (rd *Reader) names(ctx context.Context, v *kit.View) names {
 		if a, seen := requests[hash]; seen || hash == [32]byte{} || !v.MayOn(admin.ReadApprovals, admin.Resource{}) {
 			return a
 		}
+
 		var a *admin.Approval
 		id, err := admin.ProposalID(hash), error(nil)
 		if !direct {
@@ -67,10 +72,12 @@ func (rd *Reader) names(ctx context.Context, v *kit.View) names {
 		if err == nil {
 			a, err = rd.Request(ctx, id)
 		}
+
 		warn(err)
 		requests[hash] = a
 		return a
 	}
+
 	return n
 }
 
@@ -95,6 +102,7 @@ func (n names) approvers(l audit.Leaf) string {
 	for i, index := range indexes {
 		out[i] = fmt.Sprint("#", index)
 	}
+
 	if a := n.request(l); a != nil {
 		for _, vote := range a.Votes {
 			if i := slices.Index(indexes, vote.Leaf); i >= 0 {
@@ -102,6 +110,7 @@ func (n names) approvers(l audit.Leaf) string {
 			}
 		}
 	}
+
 	return strings.Join(out, ", ")
 }
 

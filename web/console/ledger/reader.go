@@ -42,9 +42,11 @@ func (rd *Reader) Summary(ctx context.Context, v *kit.View) (Summary, error) {
 	if err != nil {
 		return d, err
 	}
+
 	for line := range strings.Lines(text) {
 		d.Note = append(d.Note, kit.Untrusted(strings.TrimSuffix(line, "\n")))
 	}
+
 	origin, size, err := checkpointHead(text)
 	if err != nil {
 		return d, err
@@ -54,6 +56,7 @@ func (rd *Reader) Summary(ctx context.Context, v *kit.View) (Summary, error) {
 	if size < head.Size {
 		d.Signed = v.Badge("idle", "checkpoint.behind", head.Size-size)
 	}
+
 	if size > 0 && size <= head.Size {
 		err = rd.Entries(ctx, size-1, size, func(_ uint64, leaf []byte) error {
 			if l, err := audit.DecodeLeaf(leaf); err == nil {
@@ -62,6 +65,7 @@ func (rd *Reader) Summary(ctx context.Context, v *kit.View) (Summary, error) {
 			return nil
 		})
 	}
+
 	return d, err
 }
 
@@ -102,6 +106,7 @@ func (rd *Reader) Requester(ctx context.Context, v *kit.View, index uint64) (kit
 	if index >= rd.Head().Size { // another node wrote it just now
 		return "", nil
 	}
+
 	var l audit.Leaf
 	read := func(_ uint64, raw []byte) error {
 		l, _ = audit.DecodeLeaf(slices.Clone(raw)) // an unreadable one names nobody
@@ -111,9 +116,11 @@ func (rd *Reader) Requester(ctx context.Context, v *kit.View, index uint64) (kit
 	if err == nil && l.Kind == audit.KindDone {
 		err = rd.Entries(ctx, l.Closes, l.Closes+1, read)
 	}
+
 	if uses := activity.UsesOf(l, audit.Leaf{}); err == nil && len(uses) == 1 && uses[0].Requester != "" {
 		return v.Requester(uses[0].Requester), nil
 	}
+
 	return "", err
 }
 

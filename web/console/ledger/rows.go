@@ -37,11 +37,13 @@ func newRow(v *kit.View, n names, index uint64, leaf, intent []byte) Row {
 	if err != nil {
 		return Row{Index: index, Kind: v.Badge("bad", "entry.unreadable")}
 	}
+
 	row := Row{Index: index, Time: v.Timestamp(l.Time), Op: v.Label("op.", l.Op.String())}
 	row.Kind = kit.Badge{Tone: kindTones[l.Kind], Icon: kindTones[l.Kind], Text: v.Label("kind.", l.Kind.String())}
 	if l.Closes != audit.NoIndex {
 		row.Closes, row.Closed = l.Closes, true
 	}
+
 	said, about := sentence(v, n, index, l)
 	if said != "" {
 		row.Said, row.About = kit.Untrusted(said), about
@@ -50,6 +52,7 @@ func newRow(v *kit.View, n names, index uint64, leaf, intent []byte) Row {
 		}
 		return row
 	}
+
 	row.Facts = summaryFields(v, n, l)
 	if about.To != "" {
 		row.Facts = append(row.Facts, about)
@@ -57,6 +60,7 @@ func newRow(v *kit.View, n names, index uint64, leaf, intent []byte) Row {
 	if in, err := audit.DecodeLeaf(intent); err == nil && in.ID == l.ID {
 		row.Facts = append(summaryFields(v, n, in), row.Facts...)
 	}
+
 	return row
 }
 
@@ -81,6 +85,7 @@ func summaryFields(v *kit.View, n names, l audit.Leaf) []kit.Fact {
 		}
 		out = append(out, f)
 	}
+
 	if l.Kind == audit.KindIntent && l.Op.ListsUses() {
 		for _, u := range activity.UsesOf(l, audit.Leaf{}) {
 			text := v.Requester(u.Requester)
@@ -90,5 +95,6 @@ func summaryFields(v *kit.View, n names, l audit.Leaf) []kit.Fact {
 			out = append(out, kit.Fact{Label: v.Label("use.", u.Action), Text: text})
 		}
 	}
+
 	return out
 }

@@ -52,5 +52,6 @@ func sentence(v *kit.View, n names, index uint64, l audit.Leaf) (text string, ab
 			text = v.Lang.Text("said.invited", who, whom)
 		}
 	}
+
 	return text, about
 }

@@ -65,10 +65,13 @@ func (pg *Pages) decide(w http.ResponseWriter, r *kit.Request) error {
 	if !pg.guesses.Take(r.Addr(), time.Now(), guessRate) {
 		return kit.Failure{Status: http.StatusTooManyRequests, Text: "error.busy", RetryAfter: 1}
 	}
+
 	ctx, cancel := r.Detach()
 	defer cancel()
+
 	v := r.View("account", "login.title", nil)
 	one, err := pg.Logins.Waiting(ctx, r.Fields.Get("code"))
+
 	outcome := ""
 	switch {
 	case err != nil:
@@ -89,6 +92,7 @@ func (pg *Pages) decide(w http.ResponseWriter, r *kit.Request) error {
 	if err != nil {
 		return err
 	}
+
 	return bundle.Show(w, http.StatusOK, "decided", v.With(outcome))
 }
 
@@ -116,6 +120,7 @@ func (pg *Pages) list(w http.ResponseWriter, r *kit.Request) error {
 	if err != nil {
 		return err
 	}
+
 	v := r.View("account", "logins.title", nil)
 	v.SetEquivalent("logins list", "/api/v1/logins")
 	var rows []row
@@ -125,6 +130,7 @@ func (pg *Pages) list(w http.ResponseWriter, r *kit.Request) error {
 			Expires: v.Timestamp(one.Expires), MayRevoke: one.RevocableBy(r.Session.Principal),
 		})
 	}
+
 	return bundle.Show(w, http.StatusOK, "logins", v.With(rows))
 }
 

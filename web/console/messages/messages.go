@@ -56,6 +56,7 @@ var catalogue = sync.OnceValue(func() (all []*entry) {
 			e.pattern, all = sync.OnceValue(e.compile), append(all, e)
 		}
 	}
+
 	slices.SortFunc(all, func(a, b *entry) int { return cmp.Or(len(b.english)-len(a.english), cmp.Compare(a.english, b.english)) })
 	return all
 })
@@ -72,8 +73,10 @@ func (e *entry) compile() *regexp.Regexp {
 		case introduces.MatchString(e.literals[i]):
 			value = `.*`
 		}
+
 		expr += "(" + value + ")" + regexp.QuoteMeta(e.literals[i+1])
 	}
+
 	return regexp.MustCompile(expr + "$")
 }
 
@@ -86,6 +89,7 @@ func translate(message string, depth int) string {
 	if depth == 0 || len(message) > maxBytes || len(ends) > maxClauses {
 		return message
 	}
+
 	var out strings.Builder
 	for start := 0; len(ends) > 0; {
 		last, text := len(ends), ""
@@ -96,6 +100,7 @@ func translate(message string, depth int) string {
 		out.WriteString(text + message[ends[last][0]:ends[last][1]])
 		start, ends = ends[last][1], ends[last+1:]
 	}
+
 	return out.String()
 }
 
@@ -104,10 +109,12 @@ func lookup(text string, depth int) (translated string, known bool) {
 		if !strings.HasPrefix(text, e.literals[0]) || !strings.HasSuffix(text, e.literals[len(e.literals)-1]) {
 			continue
 		}
+
 		found := e.pattern().FindStringSubmatch(text)
 		if found == nil {
 			continue
 		}
+
 		var values []string
 		for i, value := range found[1:] {
 			if !strings.HasPrefix(value, `"`) || !strings.HasSuffix(value, `"`) { // quoted input stays as it was typed
@@ -115,7 +122,9 @@ func lookup(text string, depth int) (translated string, known bool) {
 			}
 			values = append(values, "{"+strconv.Itoa(i+1)+"}", value)
 		}
+
 		return strings.NewReplacer(values...).Replace(e.japanese), true
 	}
+
 	return text, false
 }

@@ -44,9 +44,11 @@ func TestEveryEntry(t *testing.T) {
 			if !strings.Contains(want, place) {
 				t.Errorf("%q lacks %s", e.japanese, place)
 			}
+
 			want = strings.ReplaceAll(want, place, value)
 			return value
 		})
+
 		if got := Japanese("field: " + message); got != "field: "+want || strings.Contains(want, "{") {
 			t.Errorf("%s\ngot  %s\nwant %s", message, got, want)
 		}
@@ -72,6 +74,7 @@ func wording(n ast.Node) (text string, ok bool) {
 			return left + right, true
 		}
 	}
+
 	return "%s", false
 }
 
@@ -80,10 +83,12 @@ func needsEntry(file string, parent ast.Node, text string) bool {
 	if !prose.MatchString(text) || command.MatchString(text) {
 		return false
 	}
+
 	toDevicesAndHosts := strings.Contains(file, "/enrol/") || strings.Contains(file, "/sshca/") // most of their texts go only to these
 	if toDevicesAndHosts && !strings.HasSuffix(file, "/health.go") {
 		return false
 	}
+
 	switch p := parent.(type) {
 	case *ast.CallExpr:
 		called := types.ExprString(p.Fun)
@@ -94,6 +99,7 @@ func needsEntry(file string, parent ast.Node, text string) bool {
 	case *ast.KeyValueExpr:
 		return types.ExprString(p.Key) == "Cure" || strings.HasSuffix(file, "drift/drift.go")
 	}
+
 	return strings.HasSuffix(file, "returncodes.go")
 }
 
@@ -102,29 +108,36 @@ func TestCatalogueFollowsTheSource(t *testing.T) {
 	for _, e := range catalogue() {
 		used[e.english] = false
 	}
+
 	read := func(file string, _ fs.DirEntry, err error) error {
 		if err != nil || !strings.HasSuffix(file, ".go") || strings.HasSuffix(file, "_test.go") {
 			return err
 		}
+
 		tree, err := parser.ParseFile(token.NewFileSet(), file, nil, parser.SkipObjectResolution)
 		if err != nil {
 			return err
 		}
+
 		ast.PreorderStack(tree, nil, func(n ast.Node, above []ast.Node) bool {
 			text, ok := wording(n)
 			if !ok {
 				return true
 			}
+
 			text = wrapping.ReplaceAllString(text, "")
 			if _, known := used[text]; known {
 				used[text] = true
 			} else if needsEntry(file, above[len(above)-1], text) {
 				t.Errorf("%s: add a translation of %q", file, text)
 			}
+
 			return false
 		})
+
 		return nil
 	}
+
 	const sources = "acme admin ca cmd/internal/server hsmstore internal/dn internal/jsondoc ops/requests internal/period " +
 		"ops/setup ops/cas ops/health ops/keys internal/yamlfile kms signing web/console " +
 		"enrol/devices enrol/mounts sshca internal/textfile web/bodies feature"
@@ -133,6 +146,7 @@ func TestCatalogueFollowsTheSource(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+
 	for text, found := range used {
 		if !found {
 			t.Errorf("the source no longer says %q; change or remove its entry", text)

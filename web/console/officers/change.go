@@ -31,10 +31,12 @@ func (pg *Pages) draftChange(w http.ResponseWriter, r *kit.Request, edit func(ne
 	if err != nil {
 		return kit.InvalidRequest(err)
 	}
+
 	parameters, err := admin.ChangeParameters(now, next)
 	if err != nil {
 		return err
 	}
+
 	return pg.draftRoster(w, r, parameters)
 }
 
@@ -101,10 +103,12 @@ func (pg *Pages) quorumPage(w http.ResponseWriter, r *kit.Request) error {
 			d.Voters++
 		}
 	}
+
 	var lines []string
 	for _, g := range roster.Groups {
 		lines = append(lines, fmt.Sprintf("%s %d: %s", g.Name, g.Quorum, strings.Join(g.Members, ", ")))
 	}
+
 	d.Groups = strings.Join(lines, "\n")
 	return Bundle.Show(w, http.StatusOK, "quorum", r.View("officers", "quorum.title", d))
 }
@@ -129,19 +133,23 @@ func parseGroups(text string) (out []admin.Group, err error) {
 		if line = strings.TrimSpace(line); line == "" {
 			continue
 		}
+
 		head, members, ok := strings.Cut(line, ":")
 		words := strings.Fields(head)
 		if !ok || len(words) != 2 {
 			return nil, fmt.Errorf("%q is not a group; write one per line as NAME M: member, member", kit.Sanitize(line, 100))
 		}
+
 		g := admin.Group{Name: words[0]}
 		if g.Quorum, err = strconv.Atoi(words[1]); err != nil {
 			return nil, fmt.Errorf("group %s: %q is not a number", kit.Sanitize(words[0], 64), kit.Sanitize(words[1], 20))
 		}
+
 		for m := range strings.SplitSeq(members, ",") {
 			g.Members = append(g.Members, strings.TrimSpace(m))
 		}
 		out = append(out, g)
 	}
+
 	return out, nil
 }

@@ -18,6 +18,7 @@ func (pg *Pages) export(w http.ResponseWriter, r *kit.Request) error {
 	if err != nil {
 		return err
 	}
+
 	v := r.View("officers", "officers.report", nil)
 	return kit.Export(w, r, v, kit.Sheet{
 		URL:  urls.Officers.Export(),
@@ -31,10 +32,12 @@ func (pg *Pages) export(w http.ResponseWriter, r *kit.Request) error {
 				if err != nil {
 					return err
 				}
+
 				var approvers []string
 				for _, vote := range c.Warrant.Votes {
 					approvers = append(approvers, vote.Officer)
 				}
+
 				version := []string{
 					fmt.Sprint(c.Roster.Version), kit.SheetTime(since), strings.Join(approvers, ", "), fmt.Sprint(c.Roster.Quorum),
 				}
@@ -54,6 +57,7 @@ func officerCells(v *kit.View, roster admin.Roster, o admin.Officer) []string {
 	for _, a := range roster.Principal(o).Assignments {
 		roles = append(roles, string(v.RoleText(a)))
 	}
+
 	votes, keys := "no", v.Lang.Text("officer.passkeys", len(o.Passkeys))
 	if roster.Votes(o) {
 		votes = "yes"
@@ -61,5 +65,6 @@ func officerCells(v *kit.View, roster admin.Roster, o admin.Officer) []string {
 	if o.SPKI != nil {
 		keys += ", " + v.Lang.Text("key.cli")
 	}
+
 	return []string{o.Name, strings.Join(roles, " / "), v.Lang.Text(votes), keys}
 }

@@ -32,12 +32,14 @@ func (pg *Pages) invitePage(w http.ResponseWriter, r *kit.Request) error {
 func (pg *Pages) invite(w http.ResponseWriter, r *kit.Request) error {
 	ctx, cancel := r.Detach()
 	defer cancel()
+
 	v := r.View("officers", "invite.title", nil)
 	name := strings.TrimSpace(r.Fields.Get("name"))
 	d := inviteData{Name: name}
 	roles, err := ParseRoles(r)
 	d.Roles = NewRolesForm(v, roles)
 	var secret string
+
 	var e admin.Enrolment
 	if err == nil {
 		secret, e, err = pg.Enrolments.Open(ctx, name, roles, r.Session.Principal.Requester(), 0)
@@ -54,16 +56,19 @@ func (pg *Pages) invite(w http.ResponseWriter, r *kit.Request) error {
 		v.Data = d
 		return Bundle.Show(w, http.StatusUnprocessableEntity, "invite", v)
 	}
+
 	_, origins, err := pg.Enrolments.RP(ctx)
 	if err != nil {
 		return err
 	}
+
 	base := r.Site.PublicURL
 	for _, o := range origins {
 		if strings.HasSuffix(o, "://"+r.Host) {
 			base = o
 		}
 	}
+
 	r.Site.Log.Info("enrolment link made at the console",
 		"id", r.ID, "enrolment", e.ID, "officer", r.Session.Officer.Name, "remote", r.Addr())
 	d.Link, d.Person, d.Expires = base+string(urls.SignIn.Enrol())+"#"+secret, kit.Untrusted(e.Name), v.Timestamp(e.Expires)
@@ -77,10 +82,12 @@ func (pg *Pages) withdrawPage(w http.ResponseWriter, r *kit.Request) error {
 	if err != nil {
 		return err
 	}
+
 	h, err := pg.Rosters(r.Context())
 	if err != nil {
 		return err
 	}
+
 	v := r.View("officers", "withdraw.title", nil)
 	v.Data, _ = newEnrolmentRow(v, h, e)
 	return Bundle.Show(w, http.StatusOK, "withdraw", v)
@@ -106,9 +113,11 @@ func (pg *Pages) acceptEnrolment(w http.ResponseWriter, r *kit.Request) error {
 	if e.State != admin.EnrolmentDone {
 		return kit.Failure{Status: http.StatusConflict, Text: "error.board"}
 	}
+
 	parameters, err := pg.Enrolments.Parameters(r.Context(), e)
 	if err != nil {
 		return err
 	}
+
 	return pg.draftRoster(w, r, parameters)
 }

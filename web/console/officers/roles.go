@@ -35,12 +35,14 @@ func NewRolesForm(v *kit.View, have []admin.Assignment) (d RolesForm) {
 		d.Choices = append(d.Choices,
 			roleChoice{"role-" + string(r), v.Lang.Text("role." + string(r)), slices.Contains(have, admin.Assignment{Role: r})})
 	}
+
 	var limited []string
 	for _, a := range have {
 		if a != (admin.Assignment{Role: a.Role}) {
 			limited = append(limited, a.String())
 		}
 	}
+
 	d.Limited = strings.Join(limited, "\n")
 	return d
 }
@@ -52,6 +54,7 @@ func ParseRoles(r *kit.Request) (out []admin.Assignment, err error) {
 			out = append(out, admin.Assignment{Role: role})
 		}
 	}
+
 	for line := range strings.Lines(r.Fields.Get("limited")) {
 		if line = strings.TrimSpace(line); line == "" {
 			continue
@@ -62,5 +65,6 @@ func ParseRoles(r *kit.Request) (out []admin.Assignment, err error) {
 		}
 		out = append(out, a)
 	}
+
 	return out, admin.CheckAssignments(out)
 }

@@ -70,10 +70,12 @@ func (pg *Pages) rosterPage(w http.ResponseWriter, r *kit.Request) error {
 	if err != nil {
 		return err
 	}
+
 	all, err := pg.Enrolments.List(r.Context())
 	if err != nil {
 		return err
 	}
+
 	v := r.View("officers", "officers.title", nil)
 	roster := h.Current()
 	d := officersData{
@@ -87,6 +89,7 @@ func (pg *Pages) rosterPage(w http.ResponseWriter, r *kit.Request) error {
 	if n := len(h.Changes); n > 0 {
 		d.Entry = h.Changes[n-1].Leaf
 	}
+
 	for _, o := range roster.Officers {
 		row := officerRow{
 			Raw:      o.Name,
@@ -100,11 +103,13 @@ func (pg *Pages) rosterPage(w http.ResponseWriter, r *kit.Request) error {
 		for _, a := range roster.Principal(o).Assignments {
 			row.Roles = append(row.Roles, v.RoleText(a))
 		}
+
 		if row.Votes {
 			d.Voters++
 		}
 		d.Officers = append(d.Officers, row)
 	}
+
 	for _, g := range roster.Groups {
 		row := groupRow{Name: kit.Untrusted(g.Name), Quorum: g.Quorum}
 		for _, m := range g.Members {
@@ -112,17 +117,20 @@ func (pg *Pages) rosterPage(w http.ResponseWriter, r *kit.Request) error {
 		}
 		d.Groups = append(d.Groups, row)
 	}
+
 	for _, e := range all {
 		if row, ok := newEnrolmentRow(v, h, e); ok {
 			d.Enrolments = append(d.Enrolments, row)
 		}
 	}
+
 	// Whose vote counts is decided by the roster, not by a permission.
 	votes := matrixRow{Text: v.Lang.Text("officers.decide")}
 	for _, role := range admin.Roles {
 		d.Roles = append(d.Roles, v.Lang.Text("role."+string(role)))
 		votes.Allowed = append(votes.Allowed, admin.Roster{Version: 1}.Votes(admin.Officer{Roles: []admin.Assignment{{Role: role}}}))
 	}
+
 	d.Matrix = append(d.Matrix, votes)
 	for _, p := range admin.Permissions() {
 		row := matrixRow{Permission: string(p), Text: v.Lang.Text("permission." + string(p))}
@@ -132,6 +140,7 @@ func (pg *Pages) rosterPage(w http.ResponseWriter, r *kit.Request) error {
 		}
 		d.Matrix = append(d.Matrix, row)
 	}
+
 	v.SetEquivalent("officer list", "/api/v1/officers")
 	v.Data = d
 	return Bundle.Show(w, http.StatusOK, "officers", v)
@@ -151,6 +160,7 @@ func newEnrolmentRow(v *kit.View, h admin.History, e admin.Enrolment) (enrolment
 	for _, a := range e.Roles {
 		row.Roles = append(row.Roles, v.RoleText(a))
 	}
+
 	switch {
 	case e.State == admin.EnrolmentOpen && e.Expires.After(v.Now):
 		row.Open, row.State = true, v.Badge("warn", "enrolment.open")
@@ -159,6 +169,7 @@ func newEnrolmentRow(v *kit.View, h admin.History, e admin.Enrolment) (enrolment
 		row.Done, row.State = true, v.Badge("event", "enrolment.done")
 		return row, true
 	}
+
 	return row, false
 }
 
@@ -187,14 +198,17 @@ func (pg *Pages) findByName(ctx context.Context, v *kit.View, q string) (out []k
 	if !v.MayOn(admin.ReadOfficers, admin.Resource{}) {
 		return nil, nil
 	}
+
 	h, err := pg.Rosters(ctx)
 	if err != nil {
 		return nil, err
 	}
+
 	for _, o := range h.Current().Officers {
 		if len(out) < kit.MaxHits && kit.Matches(o.Name, q) {
 			out = append(out, v.Hit("col.officer", o.Name, urls.Officers.List()))
 		}
 	}
+
 	return out, nil
 }

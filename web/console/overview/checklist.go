@@ -35,6 +35,7 @@ func (pg *Pages) checklist(r *kit.Request) (steps []firstStep, err error) {
 	if len(r.CookiesNamed(checklistCookie)) > 0 {
 		return nil, nil
 	}
+
 	for _, step := range []struct {
 		name  string
 		of    feature.Name
@@ -49,12 +50,14 @@ func (pg *Pages) checklist(r *kit.Request) (steps []firstStep, err error) {
 		if !r.Site.Features.Has(step.of) || !r.Session.Principal.May(step.needs, admin.Resource{}) {
 			continue
 		}
+
 		_, done := pg.taken.Load(step.name)
 		if !done {
 			if done, err = step.done(r.Context()); err != nil {
 				return nil, err
 			}
 		}
+
 		if done {
 			pg.taken.Store(step.name, true)
 		}
@@ -63,9 +66,11 @@ func (pg *Pages) checklist(r *kit.Request) (steps []firstStep, err error) {
 		}
 		steps = append(steps, firstStep{step.name, done, step.to})
 	}
+
 	if !slices.ContainsFunc(steps, func(s firstStep) bool { return !s.Done }) {
 		return nil, nil
 	}
+
 	return steps, nil
 }
 
@@ -82,12 +87,14 @@ func (pg *Pages) hasIssued(ctx context.Context) (bool, error) {
 	if err != nil {
 		return false, err
 	}
+
 	for _, c := range found.Certificates {
 		kind, _, _ := strings.Cut(c.Requester, ":")
 		if slices.Contains([]string{"acme", "api", "officer", "machine", "oidc"}, kind) {
 			return true, nil
 		}
 	}
+
 	return found.Next != 0, nil
 }
 

@@ -31,11 +31,13 @@ func (pg *Pages) dashboard(w http.ResponseWriter, r *kit.Request) error {
 	if err != nil {
 		return err
 	}
+
 	if d.Status.Tone != "bad" { // else the answer to "is all well?" comes first
 		if d.Steps, err = pg.checklist(r); err != nil {
 			return err
 		}
 	}
+
 	if r.Session.Principal.MaySome(admin.ReadCertificates) {
 		found, err := pg.Certificates.Certificates(r.Context(), ca.Query{Limit: newestShown, Within: ca.Readable(r.Session.Principal)})
 		if err != nil {
@@ -46,6 +48,7 @@ func (pg *Pages) dashboard(w http.ResponseWriter, r *kit.Request) error {
 			return err
 		}
 	}
+
 	v.Data = d
 	return bundle.Show(w, http.StatusOK, "dashboard", v)
 }
@@ -68,9 +71,11 @@ func (pg *Pages) dashboardData(ctx context.Context, v *kit.View, report *health.
 			return d, err
 		}
 	}
+
 	if d.Notices, err = pg.notices(ctx, v, report, pending); err != nil {
 		return d, err
 	}
+
 	d.Status = status(v, d.Notices)
 	d.Figures, err = pg.figures(ctx, v, report, len(pending))
 	return d, err

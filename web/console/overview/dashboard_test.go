@@ -21,6 +21,7 @@ func TestOverview(t *testing.T) {
 	}
 	f.Board.Put("officer:bob", admin.GenerateKey,
 		`{"name":"x","purpose":"code","algorithm":"P-256"}`, admin.GenerateKeyAct("x", "code", "P-256", nil))
+
 	v := f.As(t, "ada")
 	page := Has(t, v.Get("/console/"), 200, "HSM member hsm-c is fenced", "CRL issuing.crl is stale", "look at the log", "profile smime",
 		`href="/console/certificates?q=state%3Aoverdue"`, `href="/console/approvals"`, `<div class="plot">`,
@@ -32,6 +33,7 @@ func TestOverview(t *testing.T) {
 	if strings.Count(page, "hsm-c is") != 1 {
 		t.Error("a member that is away is told twice")
 	}
+
 	if dan := f.As(t, "dan").Get("/console/").Body.String(); strings.Contains(dan, "hsm-c") || strings.Contains(dan, "issuing.crl") ||
 		strings.Contains(dan, `href="/console/acme`) || !strings.Contains(dan, "overdue for renewal") ||
 		!strings.Contains(dan, "Requests for certificates may fail") {
@@ -52,10 +54,12 @@ func TestOverviewLeadsToWhatIsStuck(t *testing.T) {
 			Cure: "chancery key enable k1 --reason TEXT",
 		},
 	}
+
 	a := f.Board.Put("officer:ada", admin.GenerateKey, `{"name":"k2"}`, "x")
 	a.WaitsFor = "its SO PIN is missing"
 	v := f.As(t, "ada")
 	Lacks(t, Has(t, v.Get("/console/"), 200, `href="/console/keys/k1"`), "Approved, and waiting")
+
 	a.Votes = []admin.VoteRecord{{Officer: "bob", Decision: admin.Approve, Leaf: 5}, {Officer: "eve", Decision: admin.Approve, Leaf: 6}}
 	Has(t, v.Get("/console/"), 200, "Approved, and waiting: Generate a key: k2", a.WaitsFor, `href="/console/approvals/`+a.ID)
 	Has(t, v.Get("/console/approvals/"+a.ID), 200, "Approved, waiting")
@@ -70,6 +74,7 @@ func TestAttack_WEB_06_Count(t *testing.T) {
 	f.Board.ChangeRoster(func(r *admin.Roster) {
 		r.Officers[4].Roles = []admin.Assignment{{Role: admin.CryptoOfficer, Key: "release"}}
 	})
+
 	v := f.As(t, "eve")
 	for _, path := range []string{"/console/", "/console/live"} {
 		Lacks(t, Has(t, v.Get(path), 200), `id="figure-valid"`, `id="figure-backup"`, "issuing")

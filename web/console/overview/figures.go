@@ -36,12 +36,14 @@ func (pg *Pages) figures(ctx context.Context, v *kit.View, report *health.Report
 		}
 		out = append(out, valid, expiring)
 	}
+
 	if who.MaySome(admin.ReadBackups) {
 		out = append(out, figure{"backup", lastBackup(v, report.Facts), urls.Backups.List()})
 	}
 	if who.MaySome(admin.ReadApprovals) {
 		out = append(out, figure{"approvals", strconv.Itoa(pending), urls.Approvals.Tab("pending")})
 	}
+
 	return out, nil
 }
 
@@ -52,19 +54,23 @@ func (pg *Pages) certificateFigure(ctx context.Context, v *kit.View, name, searc
 	if err != nil {
 		return figure{}, err
 	}
+
 	within := ca.Readable(v.Session.Principal)
 	days, err := pg.Certificates.Expiry(ctx, v.Now, until, within)
 	if err != nil {
 		return figure{}, err
 	}
+
 	total := 0
 	for _, day := range days {
 		total += day.Certificates
 	}
+
 	f := figure{name, kit.Thousands(uint64(total)), urls.Certificates.Search(search, 0)}
 	if total > exactUpTo {
 		return f, nil
 	}
+
 	n, err := pg.Catalog.Storage.Count(ctx, ca.Query{Terms: terms, At: v.Now, Within: within})
 	if err != nil {
 		return figure{}, err
@@ -72,6 +78,7 @@ func (pg *Pages) certificateFigure(ctx context.Context, v *kit.View, name, searc
 	if !n.More {
 		f.Value = certificates.CountText(n)
 	}
+
 	return f, nil
 }
 
@@ -85,11 +92,13 @@ func lastBackup(v *kit.View, facts *health.Facts) string {
 			newest = r.Manifest.At
 		}
 	}
+
 	if newest.IsZero() {
 		return v.Lang.Text("tile.never")
 	}
 	if !slices.ContainsFunc(facts.Recipients, health.Recipient.Restorable) {
 		return v.Lang.Text("tile.incomplete")
 	}
+
 	return v.Timestamp(newest).Ago
 }

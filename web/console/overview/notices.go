@@ -34,9 +34,11 @@ func (pg *Pages) notices(ctx context.Context, v *kit.View, report *health.Report
 		}
 		all = append(all, found...)
 	}
+
 	if len(v.Session.Officer.Passkeys) == 1 && !v.Site.Dev {
 		all = append(all, notice{State: v.Badge("warn", "notice.onePasskey"), To: urls.Account.Page(), Button: "notice.addPasskey"})
 	}
+
 	slices.SortStableFunc(all, func(a, b notice) int { return strings.Compare(a.State.Tone, b.State.Tone) }) // bad, then warn
 	return all, nil
 }
@@ -55,9 +57,11 @@ func requestNotices(v *kit.View, pending []*admin.Approval) (out []notice) {
 			waiting++
 		}
 	}
+
 	if waiting > 0 {
 		out = append(out, notice{State: v.Badge("warn", "notice.approvals", waiting), To: urls.Approvals.Inbox(), Button: "notice.vote"})
 	}
+
 	return out
 }
 
@@ -69,15 +73,18 @@ func healthNotices(v *kit.View, report *health.Report) (out []notice) {
 		}
 		return out
 	}
+
 	for _, f := range report.Shown() {
 		tone := "warn"
 		if f.Severity == checkup.Broken || f.Kind == health.HSMDown || f.Kind == health.LedgerAlarm { // these need someone now
 			tone = "bad"
 		}
+
 		button := ""
 		if f.Kind.Job == checkup.Restore {
 			button = "notice.backUp"
 		}
+
 		out = append(out, notice{
 			Button:  button,
 			State:   kit.Badge{Tone: tone, Icon: tone, Text: kit.Sanitize(v.Lang.Message(f.Text), kit.MaxRunes)},
@@ -86,6 +93,7 @@ func healthNotices(v *kit.View, report *health.Report) (out []notice) {
 			Cure:    kit.Untrusted(v.Advice(admin.Propose, f.Cure)),
 		})
 	}
+
 	return out
 }
 

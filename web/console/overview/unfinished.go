@@ -24,12 +24,14 @@ func (pg *Pages) lapsedNotices(ctx context.Context, v *kit.View) (out []notice, 
 	if !v.Session.Principal.MaySome(admin.ReadCertificates) {
 		return nil, nil
 	}
+
 	q := ca.Query{
 		Limit:  lapsedShown,
 		Terms:  []certsearch.Term{{Key: certsearch.ByState, Text: string(certsearch.Lapsed)}},
 		At:     v.Now,
 		Within: ca.Readable(v.Session.Principal),
 	}
+
 	page, err := pg.Catalog.Sorted(ctx, q, catalog.EndsLast)
 	for _, row := range certificates.Rows(v, page.Certificates) {
 		name := cmp.Or(row.Name, kit.Untrusted(row.Short))
@@ -38,6 +40,7 @@ func (pg *Pages) lapsedNotices(ctx context.Context, v *kit.View) (out []notice, 
 	if err != nil || page.Next == 0 {
 		return out, err
 	}
+
 	n, err := pg.Catalog.Storage.Count(ctx, q)
 	if n.Number > len(out) {
 		out = append(out, notice{
@@ -45,6 +48,7 @@ func (pg *Pages) lapsedNotices(ctx context.Context, v *kit.View) (out []notice, 
 			To:    urls.Certificates.Search("state:lapsed", 0),
 		})
 	}
+
 	return out, err
 }
 
@@ -67,16 +71,19 @@ func (pg *Pages) enrolmentNotices(ctx context.Context, v *kit.View) (out []notic
 	if !v.MayOn(admin.ReadOfficers, admin.Resource{}) {
 		return nil, nil
 	}
+
 	h, err := pg.Board.Rosters(ctx)
 	if err != nil {
 		return nil, err
 	}
+
 	all, err := pg.Enrolments(ctx)
 	for _, e := range all {
 		if officers.AwaitsRoster(e, h, v.Now) {
 			out = append(out, notice{State: v.Badge("warn", "notice.enrolled", kit.Untrusted(e.Name)), To: urls.Officers.List()})
 		}
 	}
+
 	return out, err
 }
 
@@ -102,6 +109,7 @@ func (pg *Pages) overdueNotices(ctx context.Context, v *kit.View) ([]notice, err
 	if !v.Session.Principal.MaySome(admin.ReadCertificates) {
 		return nil, nil
 	}
+
 	found, err := pg.overdue(ctx, v)
 	if err != nil {
 		return nil, err
@@ -109,6 +117,7 @@ func (pg *Pages) overdueNotices(ctx context.Context, v *kit.View) ([]notice, err
 	if len(found.Certificates) == 0 {
 		return nil, nil
 	}
+
 	return []notice{
 		{
 			State: v.Badge("warn", "notice.overdue", cappedCount(len(found.Certificates), found.Next != 0)),

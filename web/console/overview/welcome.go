@@ -67,22 +67,26 @@ func (pg *Pages) clients(v *kit.View) []kit.Pane {
 		traefik = strings.NewReplacer(":443", ":8444", "/var/lib/traefik/", "", traefikDir, "").Replace(traefik)
 		host, caddy, caddyDir, traefikDir = "demo.localhost", caddyDevFile, "./", "./"
 	}
+
 	root := shell.ClientRoot()
 	if strings.Contains(root, " ") {
 		root = strconv.Quote(root)
 	}
+
 	fill := strings.NewReplacer("DIRECTORY", pg.ACMEDirectory, "ROOT", root, "www.example.internal", host)
 	if p := shell.HTTP01Port; p != 0 && p != 80 {
 		port := strconv.Itoa(p)
 		caddy = strings.Replace(caddy, "{\n", "{\n\thttp_port "+port+"\n", 1)
 		traefik = strings.Replace(traefik, `":80"`, `":`+port+`"`, 1)
 	}
+
 	file := func(path, text string) kit.PanePart {
 		return kit.PanePart{Text: v.Lang.Text("welcome.file", path), Code: kit.Snippet(fill.Replace(text))}
 	}
 	line := func(code kit.Snippet) kit.PanePart {
 		return kit.PanePart{Text: v.Lang.Text("welcome.shell"), Code: code}
 	}
+
 	pane := func(title string, parts ...kit.PanePart) kit.Pane {
 		return kit.Pane{Client: title, Title: title, Parts: parts}
 	}
@@ -116,6 +120,7 @@ func (pg *Pages) welcome(w http.ResponseWriter, r *kit.Request) error {
 	if shell := r.Site.Shell; shell.DevDir == "" {
 		d.Trust = shell.Bootstrap(shell.ClientRoot())
 	}
+
 	step := func(done bool, text string, to urls.Path) {
 		state := v.Badge("warn", "welcome.open")
 		if done {
@@ -123,23 +128,28 @@ func (pg *Pages) welcome(w http.ResponseWriter, r *kit.Request) error {
 		}
 		d.Steps = append(d.Steps, welcomeStep{state, v.Lang.Text(text), to})
 	}
+
 	if v.MayOn(admin.ManageOfficers, admin.Resource{}) {
 		h, err := pg.Board.Rosters(r.Context())
 		if err != nil {
 			return err
 		}
+
 		withTwo := 0
 		for _, o := range h.Current().Officers {
 			if len(o.Passkeys) >= 2 {
 				withTwo++
 			}
 		}
+
 		step(withTwo >= 1, "welcome.step.passkeys", urls.Account.Page())
 		step(withTwo >= 2, "welcome.step.second", urls.Officers.List())
 	}
+
 	if v.MayOn(admin.ManageHSM, admin.Resource{}) {
 		step(len(pg.Cluster.Members()) >= 2, "welcome.step.members", urls.Members.List())
 	}
+
 	v.Data = d
 	return bundle.Show(w, http.StatusOK, "welcome", v)
 }

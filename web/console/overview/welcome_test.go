@@ -30,6 +30,7 @@ func TestClientLines(t *testing.T) {
 			t.Errorf("the page lacks the block %q of %s", block, file)
 		}
 	}
+
 	other := NewFixture(t, func(_ *Fixture, c *Backend) { c.HTTP01Port = 5002 })
 	Has(t, other.As(t, "ada").Get("/console/welcome"), 200, "--http.address :5002", "http_port 5002", "&#34;:5002&#34;")
 }

@@ -73,6 +73,7 @@ func (rp RP) ceremony() (*webauthn.WebAuthn, error) {
 	if err != nil {
 		return nil, fmt.Errorf("passkeys for %q from %q: %w", rp.ID, rp.Origins, err)
 	}
+
 	return w, nil
 }
 
@@ -104,16 +105,19 @@ func (rp RP) VerifyCreation(u User, challenge, response []byte) (admin.Passkey, 
 	if err != nil {
 		return admin.Passkey{}, err
 	}
+
 	parsed, err := protocol.ParseCredentialCreationResponseBytes(response)
 	if err != nil {
 		return admin.Passkey{}, err
 	}
+
 	made, err := w.CreateCredential(u,
 		webauthn.SessionData{Challenge: base64.RawURLEncoding.EncodeToString(challenge), RelyingPartyID: rp.ID, UserID: u.Handle,
 			UserVerification: protocol.VerificationRequired, CredParams: parameters}, parsed)
 	if err != nil {
 		return admin.Passkey{}, err
 	}
+
 	spki, err := fromCOSE(made.PublicKey)
 	return admin.Passkey{ID: made.ID, SPKI: spki}, err
 }
@@ -142,10 +146,12 @@ func (rp RP) VerifyAssertion(challenge, response []byte, find func(credential []
 	if err != nil {
 		return nil, err
 	}
+
 	parsed, err := protocol.ParseCredentialRequestResponseBytes(response)
 	if err != nil {
 		return nil, err
 	}
+
 	known := false
 	_, err = w.ValidateDiscoverableLogin(func(raw, handle []byte) (webauthn.User, error) {
 		u, k, ok := find(raw)
@@ -157,10 +163,12 @@ func (rp RP) VerifyAssertion(challenge, response []byte, find func(credential []
 			}
 			u, k = User{Handle: bytes.Clone(handle), Name: "nobody"}, admin.Passkey{ID: bytes.Clone(raw), SPKI: spki}
 		}
+
 		cose, err := toCOSE(k.SPKI)
 		if err != nil {
 			return nil, err
 		}
+
 		flags := parsed.Response.AuthenticatorData.Flags // whether it can be synced is not on the roster
 		u.keys = []webauthn.Credential{
 			{ID: k.ID, PublicKey: cose, Flags: webauthn.CredentialFlags{BackupEligible: flags.HasBackupEligible()}},
@@ -174,6 +182,7 @@ func (rp RP) VerifyAssertion(challenge, response []byte, find func(credential []
 	if err == nil && !known {
 		err = errUnknown
 	}
+
 	return parsed.RawID, err
 }
 
@@ -184,16 +193,19 @@ func Challenge(response []byte) ([]byte, error) {
 			Client string `json:"clientDataJSON"`
 		} `json:"response"`
 	}
+
 	var client struct {
 		Challenge string `json:"challenge"`
 	}
 	if err := json.Unmarshal(response, &r); err != nil {
 		return nil, errors.New("not a WebAuthn response")
 	}
+
 	data, err := base64.RawURLEncoding.DecodeString(r.Response.Client)
 	if err != nil || json.Unmarshal(data, &client) != nil {
 		return nil, errors.New("the client data cannot be read")
 	}
+
 	return base64.RawURLEncoding.DecodeString(client.Challenge)
 }
 
@@ -227,6 +239,7 @@ func fromCOSE(b []byte) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	var pub any
 	switch k := parsed.(type) {
 	case webauthncose.EC2PublicKeyData:
@@ -250,6 +263,7 @@ func fromCOSE(b []byte) ([]byte, error) {
 	default:
 		return nil, fmt.Errorf("a key of type %T", parsed)
 	}
+
 	return x509.MarshalPKIXPublicKey(pub)
 }
 
@@ -259,6 +273,7 @@ func toCOSE(spki []byte) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	kind := func(t webauthncose.COSEKeyType, a webauthncose.COSEAlgorithmIdentifier) webauthncose.PublicKeyData {
 		return webauthncose.PublicKeyData{KeyType: int64(t), Algorithm: int64(a)}
 	}
@@ -274,12 +289,14 @@ func toCOSE(spki []byte) ([]byte, error) {
 			XCoord:        point[1:33],
 			YCoord:        point[33:],
 		})
+
 	case ed25519.PublicKey:
 		return webauthncbor.Marshal(webauthncose.OKPPublicKeyData{
 			PublicKeyData: kind(webauthncose.OctetKey, webauthncose.AlgEdDSA),
 			Curve:         int64(webauthncose.Ed25519),
 			XCoord:        k,
 		})
+
 	case *rsa.PublicKey:
 		return webauthncbor.Marshal(webauthncose.RSAPublicKeyData{
 			PublicKeyData: kind(webauthncose.RSAKey, webauthncose.AlgRS256),
@@ -287,5 +304,6 @@ func toCOSE(spki []byte) ([]byte, error) {
 			Exponent:      bytes.TrimLeft(binary.BigEndian.AppendUint32(nil, uint32(k.E)), "\x00"),
 		})
 	}
+
 	return nil, fmt.Errorf("a key of type %T", pub)
 }

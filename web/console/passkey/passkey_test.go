@@ -46,6 +46,7 @@ func attest(m made) (response []byte, key *ecdsa.PrivateKey) {
 	client := must(json.Marshal(map[string]any{
 		"type": m.typ, "challenge": b64.EncodeToString(m.challenge), "origin": m.origin, "crossOrigin": m.cross,
 	}))
+
 	sum := sha256.Sum256([]byte(m.rp))
 	id := []byte("credential-of-16")
 	data := slices.Concat(sum[:], []byte{m.flags, 0, 0, 0, 0}, make([]byte, 16), []byte{0, byte(len(id))}, id, cose)
@@ -70,6 +71,7 @@ func TestCreated(t *testing.T) {
 	if got, err := passkey.Challenge(response); err != nil || string(got) != string(challenge) {
 		t.Errorf("challenge %x %v", got, err)
 	}
+
 	for name, edit := range map[string]func(*made){
 		"another challenge": func(m *made) { m.challenge = make([]byte, 56) },
 		"another origin":    func(m *made) { m.origin = "https://evil.example" },
@@ -98,6 +100,7 @@ func TestCreationOptions(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	var o struct {
 		Attestation            string
 		AuthenticatorSelection struct{ ResidentKey, UserVerification string }
@@ -124,11 +127,13 @@ func FuzzResponse(f *testing.F) {
 			`"signature":"AA","userHandle":"AA"}}`))
 	f.Add([]byte(`{"response":{"clientDataJSON":"e30"}}`))
 	f.Add([]byte(`[]`))
+
 	f.Fuzz(func(t *testing.T, response []byte) {
 		_, _ = passkey.Challenge(response)
 		if id, a, err := passkey.ParseVote(response); err == nil && (len(id) == 0 || len(a.Encode()) == 0) {
 			t.Error("a vote without a credential")
 		}
+
 		_, _ = rp.VerifyCreation(user, make([]byte, 56), response)
 		_, err := rp.VerifyAssertion(make([]byte, 56), response, func([]byte) (passkey.User, admin.Passkey, bool) {
 			return passkey.User{}, admin.Passkey{}, false

@@ -103,6 +103,7 @@ func nearChanges(all []kit.DiffLine) (out []kit.DiffLine) {
 			}
 		}
 	}
+
 	for i, l := range all {
 		if near[i] {
 			out = append(out, l)
@@ -110,5 +111,6 @@ func nearChanges(all []kit.DiffLine) (out []kit.DiffLine) {
 			out = append(out, kit.DiffLine{Class: "", Mark: " ", Text: "…"})
 		}
 	}
+
 	return out
 }

@@ -85,12 +85,14 @@ func (pg *Pages) newPolicyPage(w http.ResponseWriter, r *kit.Request) error {
 	if !r.Lang.Has("newpolicy." + kind) { // the others begin on the page of their key or CA
 		return kit.Redirect(w, urls.Policies.Governed(kind, ""))
 	}
+
 	v := r.View("", "newpolicy."+kind, nil)
 	d := newPolicyData{Kind: kind, Name: kit.Sanitize(name, 64), Home: pg.homeOf(v, kind, "")}
 	v.Page = d.Home.Page
 	if q.Has("name") {
 		v.Reject("name", v.Lang.Text("newpolicy.badName"))
 	}
+
 	return bundle.Show(w, http.StatusOK, "newpolicy", v.With(d))
 }
 
@@ -102,10 +104,12 @@ func (pg *Pages) editPolicyPage(w http.ResponseWriter, r *kit.Request) error {
 	if err != nil {
 		return err
 	}
+
 	found, err := pg.versions(r.Context(), kind, name)
 	if err != nil {
 		return err
 	}
+
 	d := editData{Test: testNames, AsForm: r.URL.Query().Get("view") != "text"}
 	if len(found) > 0 {
 		at, err := findVersion(found, r.URL.Query().Get("version"))
@@ -114,14 +118,17 @@ func (pg *Pages) editPolicyPage(w http.ResponseWriter, r *kit.Request) error {
 		}
 		d.Text = indentJSON(found[at].JSON)
 	}
+
 	if d.Text == "" {
 		d.Text = indentJSON([]byte(declared.Example))
 	}
+
 	if oldest, err := strconv.Atoi(r.URL.Query().Get("oldest_version")); err == nil && pg.kind(kind).RetiresVersions {
 		if d.Text, err = pg.retiring(r.Context(), kind, name, oldest); err != nil {
 			return err
 		}
 	}
+
 	if kind == ca.IssuerPolicy && r.URL.Query().Get("ocsp") == "on" {
 		object := parseObject(d.Text)
 		if object == nil {
@@ -130,6 +137,7 @@ func (pg *Pages) editPolicyPage(w http.ResponseWriter, r *kit.Request) error {
 		setMember(object, "ocsp.enabled", true)
 		d.Text = objectText(object)
 	}
+
 	return pg.showEditor(w, r, http.StatusOK, d)
 }
 
@@ -153,28 +161,34 @@ func (pg *Pages) showEditor(w http.ResponseWriter, r *kit.Request, status int, d
 	if own := d.Hint + "." + d.Kind; v.Lang.Has(own) {
 		d.Hint = own
 	}
+
 	existing, err := pg.existing(r.Context(), v)
 	if err != nil {
 		return err
 	}
+
 	found, err := pg.versions(r.Context(), d.Kind, d.Name)
 	if err != nil {
 		return err
 	}
+
 	object := parseObject(d.Text)
 	d.Known, d.Fields, d.AsForm = len(found) > 0, newFields(v, pg.kind(d.Kind), object, existing), d.AsForm && object != nil
 	d.AsForm = d.AsForm && len(d.Fields) > 0
 	if slices.Contains(existing[feature.EncryptionKeys], d.Name) { // padding is for RSA keys
 		d.Fields = slices.DeleteFunc(d.Fields, func(f field) bool { return f.Path == "pkcs1" && f.Value == "" })
 	}
+
 	if d.Preview == nil {
 		if d.Preview, err = pg.preview(r.Context(), v, d); err != nil {
 			return err
 		}
 	}
+
 	if d.Known {
 		v.SetEquivalent("", "/api/v1/policies/"+d.Kind+"/"+d.Name)
 	}
+
 	v.Data = d
 	return bundle.Show(w, status, "editpolicy", v)
 }
@@ -211,16 +225,19 @@ func (pg *Pages) previewPolicy(w http.ResponseWriter, r *kit.Request) error {
 	if _, err := pg.versions(r.Context(), r.PathValue("kind"), r.PathValue("name")); err != nil {
 		return err
 	}
+
 	d := pg.readEditor(r)
 	if !r.Partial {
 		return pg.showEditor(w, r, http.StatusOK, d)
 	}
+
 	v := r.View("policies", "policy.title", nil)
 	d.Kind, d.Name = r.PathValue("kind"), r.PathValue("name")
 	var err error
 	if d.Preview, err = pg.preview(r.Context(), v, d); err != nil {
 		return err
 	}
+
 	v.Data = d
 	return bundle.ShowBlock(w, http.StatusOK, "editpolicy", "preview", v)
 }
@@ -234,6 +251,7 @@ func (pg *Pages) editPolicy(w http.ResponseWriter, r *kit.Request) error {
 	if _, err := pg.versions(r.Context(), kind, name); err != nil {
 		return err
 	}
+
 	d := pg.readEditor(r)
 	text, err := pg.canonical(kind, name, d.Text)
 	if d.Problem = refusalText(err); d.Problem != "" {
@@ -242,6 +260,7 @@ func (pg *Pages) editPolicy(w http.ResponseWriter, r *kit.Request) error {
 	if err != nil {
 		return err
 	}
+
 	switch r.Fields.Get("act") {
 	case "draft":
 		ctx, cancel := r.Detach()
@@ -251,6 +270,7 @@ func (pg *Pages) editPolicy(w http.ResponseWriter, r *kit.Request) error {
 			return err
 		}
 		return kit.Redirect(w, urls.Policies.Version(kind, name, kept.Version))
+
 	case "ask":
 		if !r.Session.Principal.MaySome(admin.Propose) {
 			return r.Forbidden(admin.Propose)
@@ -262,6 +282,7 @@ func (pg *Pages) editPolicy(w http.ResponseWriter, r *kit.Request) error {
 		}
 		return err
 	}
+
 	return kit.ErrBadForm
 }
 
@@ -274,6 +295,7 @@ func (pg *Pages) preview(ctx context.Context, v *kit.View, d editData) (*preview
 	if err != nil {
 		return nil, err
 	}
+
 	plan, err := pg.previewPlan(ctx, v, policy.Change{Kind: d.Kind, Name: d.Name, Document: text})
 	if err != nil {
 		return nil, err
@@ -281,6 +303,7 @@ func (pg *Pages) preview(ctx context.Context, v *kit.View, d editData) (*preview
 	if d.Kind != ca.ProfilePolicy {
 		return plan, nil
 	}
+
 	out, err := pg.previewProfile(ctx, v, d, text)
 	if err != nil {
 		return nil, err
@@ -293,10 +316,12 @@ func (pg *Pages) previewProfile(ctx context.Context, v *kit.View, d editData, te
 	if spec, err := certprofile.Read(d.Name, text); err != nil || !spec.For(certprofile.Requests) {
 		return &previewData{Fine: true}, nil // its certificates are for keys of the cluster
 	}
+
 	request, err := testRequest(d.Test)
 	if err != nil {
 		return &previewData{Problem: kit.Untrusted(v.Lang.Text("editpolicy.badTest"))}, nil
 	}
+
 	p, err := pg.Preview(ctx, d.Name, text, ca.Request{CSR: request, Requester: v.Session.Principal.Requester()})
 	var denial *refusal.Error
 	if errors.As(err, &denial) {
@@ -305,10 +330,12 @@ func (pg *Pages) previewProfile(ctx context.Context, v *kit.View, d editData, te
 	if err != nil {
 		return nil, err
 	}
+
 	x, err := certfile.Parse(p.DER)
 	if err != nil {
 		return nil, fmt.Errorf("reading a preview: %w", err)
 	}
+
 	out := &previewData{
 		Fine:    true,
 		Subject: kit.Untrusted(cmp.Or(dn.Text(x.RawSubject), "–")),
@@ -319,10 +346,12 @@ func (pg *Pages) previewProfile(ctx context.Context, v *kit.View, d editData, te
 		Parts:   certificates.Extensions(x),
 		Text:    string(certfile.PEM(p.DER)),
 	}
+
 	out.LeftOut = kit.Untrusted(strings.Join(certprofile.LeftOut(request, p.DER).Texts(), ", "))
 	for _, n := range p.Notices {
 		out.Lints = append(out.Lints, kit.Untrusted(n))
 	}
+
 	return out, nil
 }
 
@@ -339,10 +368,12 @@ func (pg *Pages) previewPlan(ctx context.Context, v *kit.View, changes ...policy
 	if err != nil {
 		return nil, err
 	}
+
 	out := &previewData{Fine: true}
 	for _, w := range warnings {
 		out.Warnings = append(out.Warnings, kit.Untrusted(w))
 	}
+
 	for _, c := range changes {
 		refused, err := pg.refusedSigners(ctx, v, c)
 		if err != nil {
@@ -350,6 +381,7 @@ func (pg *Pages) previewPlan(ctx context.Context, v *kit.View, changes ...policy
 		}
 		out.Warnings = append(out.Warnings, refused...)
 	}
+
 	return out, nil
 }
 

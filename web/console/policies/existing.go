@@ -24,24 +24,29 @@ func (pg *Pages) existing(ctx context.Context, v *kit.View) (map[feature.Source]
 			out[s] = append(out[s], name)
 		}
 	}
+
 	all, err := pg.inForce(ctx)
 	if err != nil {
 		return nil, err
 	}
+
 	for _, d := range all {
 		if d.Kind == ca.ProfilePolicy && forRequests(d) {
 			add(feature.ProfileNames, d.Name)
 		}
 	}
+
 	issuers, err := pg.Issuers(ctx)
 	if err != nil {
 		return nil, err
 	}
+
 	for _, i := range issuers {
 		if !i.Revoked && v.MayOn(admin.ReadCertificates, admin.Resource{Issuer: i.Name}) {
 			add(feature.IssuerNames, i.Name)
 		}
 	}
+
 	for _, k := range pg.Keys() {
 		if k.State == hsmstore.KeyDestroyed || !v.MayOn(admin.ReadKeys, admin.Resource{Key: k.Name}) {
 			continue
@@ -53,19 +58,23 @@ func (pg *Pages) existing(ctx context.Context, v *kit.View) (map[feature.Source]
 			add(feature.EncryptionKeys, laterVersion.ReplaceAllString(k.Name, ""))
 		}
 	}
+
 	if !v.MayOn(admin.ReadMachines, admin.Resource{}) {
 		return out, nil
 	}
+
 	machines, err := pg.Machines(ctx)
 	if err != nil {
 		return nil, err
 	}
+
 	for _, m := range machines {
 		if m.IsCurrent(v.Now) {
 			add(feature.AccountNames, m.Name)
 			add(feature.RequesterNames, admin.Principal{Kind: admin.ByMachine, Name: m.Name, Owner: m.Owner}.Requester())
 		}
 	}
+
 	return out, nil
 }
 
@@ -74,18 +83,21 @@ func (f *field) offer(v *kit.View, names, current []string) {
 	if f.Offers == feature.Typed {
 		return
 	}
+
 	f.Closed = f.Offers != feature.RequesterNames
 	for _, name := range current {
 		if f.Closed && !slices.Contains(names, name) {
 			names = append(slices.Clip(names), name)
 		}
 	}
+
 	f.Existing = kit.Choices(names, current...)
 	if f.Offers == feature.RequesterNames {
 		for i, c := range f.Existing {
 			f.Existing[i].Text = v.Requester(c.Value).String()
 		}
 	}
+
 	if f.Control == feature.OneLine {
 		f.Control, f.Options = feature.Menu, f.Existing
 	}

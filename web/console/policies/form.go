@@ -60,6 +60,7 @@ func asJSON(document string) ([]byte, error) {
 	if strings.HasPrefix(strings.TrimSpace(document), "{") {
 		return []byte(document), nil
 	}
+
 	b, err := yamlfile.JSON([]byte(document))
 	if err != nil {
 		return nil, refusal.New(refusal.BadDocument, "document", "%v", err)
@@ -67,6 +68,7 @@ func asJSON(document string) ([]byte, error) {
 	if name := jsondoc.MissingValue(b); name != "" {
 		return nil, refusal.New(refusal.BadDocument, "document", "%s has no value; give it one, or leave it out", name)
 	}
+
 	return b, nil
 }
 
@@ -85,13 +87,16 @@ func (m member) current(object map[string]any) (out []string) {
 		parent, _ := value.(map[string]any)
 		value = parent[name]
 	}
+
 	if byName, ok := value.(map[string]any); ok && m.Control == feature.Pairs {
 		value = pairLines(byName)
 	}
+
 	list, isList := value.([]any)
 	if !isList {
 		list = []any{value}
 	}
+
 	for _, item := range list {
 		if n, ok := item.(float64); ok {
 			item = strconv.FormatFloat(n, 'f', -1, 64)
@@ -100,6 +105,7 @@ func (m member) current(object map[string]any) (out []string) {
 			out = append(out, text)
 		}
 	}
+
 	return out
 }
 
@@ -127,6 +133,7 @@ func readPairs(lines []string) map[string][]string {
 		}
 		byName[name] = values
 	}
+
 	return byName
 }
 
@@ -140,12 +147,14 @@ func (m member) entered(fields url.Values, current []string) (out []string) {
 		}
 		return out
 	}
+
 	options := strings.Fields(m.Values)
 	for i, value := range slices.Concat(current, options) {
 		if (fields.Has(m.Name()+"."+value) || !slices.Contains(options, value)) && (i < len(current) || !slices.Contains(current, value)) {
 			out = append(out, value)
 		}
 	}
+
 	return out
 }
 
@@ -164,6 +173,7 @@ func (m member) encode(values []string) any {
 	case m.Control == feature.Flag:
 		return true
 	}
+
 	digits := values[0]
 	if grouped.MatchString(digits) {
 		digits = strings.ReplaceAll(digits, ",", "")
@@ -171,6 +181,7 @@ func (m member) encode(values []string) any {
 	if n, err := strconv.ParseInt(digits, 10, 64); err == nil && m.Control == feature.Number {
 		return n
 	}
+
 	return values[0]
 }
 
@@ -187,6 +198,7 @@ func setMember(object map[string]any, path string, value any) {
 			value = child
 		}
 	}
+
 	object[name] = value
 	if value == nil {
 		delete(object, name)
@@ -199,12 +211,14 @@ func applyForm(kind feature.PolicyKind, document string, fields url.Values) stri
 	if object == nil {
 		return document
 	}
+
 	for _, m := range membersOf(kind) {
 		current := m.current(object)
 		if entered := m.entered(fields, current); !slices.Equal(entered, current) && !slices.Equal(entered, m.shown(object)) {
 			setMember(object, m.Path, m.encode(entered))
 		}
 	}
+
 	return objectText(object)
 }
 
@@ -248,6 +262,7 @@ func newFields(v *kit.View, kind feature.PolicyKind, object map[string]any, exis
 		f.Others = kit.Untrusted(strings.Join(slices.DeleteFunc(current, func(s string) bool { return slices.Contains(options, s) }), ", "))
 		out = append(out, f)
 	}
+
 	return out
 }
 
@@ -264,5 +279,6 @@ func settings(v *kit.View, kind feature.PolicyKind, document []byte) (out []kit.
 		}
 		out = append(out, kit.Row{Name: v.Lang.Text("field." + kind.Name + "." + m.Path), Value: kit.Verbatim(value)})
 	}
+
 	return out
 }

@@ -35,6 +35,7 @@ func FuzzUntouchedFormChangesNothing(f *testing.F) {
 	for _, p := range certprofile.Shipped() {
 		f.Add(string(p.JSON))
 	}
+
 	f.Add("description: \"two\\nlines \"\napproval: false\nissuers: []\nkeys: [Ed25519, P-256]\n")
 	profile := kindNamed(ca.ProfilePolicy)
 	f.Fuzz(func(t *testing.T, document string) {
@@ -52,6 +53,7 @@ func TestFormsMatchTheirPolicies(t *testing.T) {
 		if len(members) == 0 {
 			continue
 		}
+
 		fields := url.Values{}
 		for _, m := range members {
 			fields.Set(m.Name(), strings.Fields(m.Values + " 5")[0])
@@ -59,6 +61,7 @@ func TestFormsMatchTheirPolicies(t *testing.T) {
 				fields.Set(m.Name()+"."+option, "true")
 			}
 		}
+
 		document := applyForm(kind, "{}", fields)
 		if err := kind.Read("server", []byte(document)); err != nil {
 			t.Errorf("%s: %v\n%s", kind.Name, err, document)
@@ -66,6 +69,7 @@ func TestFormsMatchTheirPolicies(t *testing.T) {
 		if cleared := applyForm(kind, document, nil); cleared != "{}" {
 			t.Errorf("%s: an empty form leaves %s", kind.Name, cleared)
 		}
+
 		if err := kind.Read("server", []byte(`{"isuer": 1}`)); err == nil ||
 			!strings.Contains(err.Error(), "isuer is not known") {
 			t.Errorf("%s: a misspelt member: %v", kind.Name, err)

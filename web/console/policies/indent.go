@@ -22,6 +22,7 @@ func indentJSON(b []byte) string {
 	if err := v.Indent(jsontext.WithIndent("  ")); err != nil {
 		return string(b)
 	}
+
 	text := shortList.ReplaceAllStringFunc(string(v), func(list string) string {
 		var items []string
 		for line := range strings.Lines(strings.Trim(list, "[]\n ")) {
@@ -32,6 +33,7 @@ func indentJSON(b []byte) string {
 		}
 		return list
 	})
+
 	var out strings.Builder
 	for _, r := range text {
 		if s := string(r); r == '\n' || kit.Sanitize(s, 1) == s {
@@ -42,5 +44,6 @@ func indentJSON(b []byte) string {
 			fmt.Fprintf(&out, `\u%04x`, unit)
 		}
 	}
+
 	return out.String()
 }

@@ -35,15 +35,18 @@ func (pg *Pages) listOf(ctx context.Context, v *kit.View, kind string) (rows []l
 	if err != nil {
 		return nil, err
 	}
+
 	for _, d := range all {
 		if d.Kind == kind {
 			rows = append(rows, listed{policyRow: newPolicyRow(v, d), json: d.JSON})
 		}
 	}
+
 	newest, err := pg.Policies.Versions(ctx, kind, "")
 	if err != nil {
 		return nil, err
 	}
+
 	for _, d := range newest {
 		if d.State != policy.Draft {
 			continue
@@ -54,6 +57,7 @@ func (pg *Pages) listOf(ctx context.Context, v *kit.View, kind string) (rows []l
 			rows = append(rows, listed{policyRow: newPolicyRow(v, d), json: d.JSON})
 		}
 	}
+
 	return rows, nil
 }
 
@@ -64,10 +68,12 @@ func (pg *Pages) profiles(w http.ResponseWriter, r *kit.Request) error {
 	if err != nil {
 		return err
 	}
+
 	for i, row := range rows {
 		validity, _ := parseObject(string(row.json))["validity"].(string)
 		rows[i].Validity = kit.Untrusted(validity)
 	}
+
 	v.SetEquivalent("profile list", "/api/v1/policies")
 	return bundle.Show(w, http.StatusOK, "profiles", v.With(rows))
 }
@@ -79,14 +85,17 @@ func (pg *Pages) provisioners(w http.ResponseWriter, r *kit.Request) error {
 	if err != nil {
 		return err
 	}
+
 	hasDefault := slices.ContainsFunc(rows, func(row listed) bool { return row.Name == feature.DefaultProvisioner })
 	if !hasDefault && r.Site.Features.Has(feature.ACME) {
 		d := implied(feature.ProvisionerPolicy, feature.DefaultProvisioner)
 		rows = slices.Insert(rows, 0, listed{policyRow: newPolicyRow(v, d), json: d.JSON})
 	}
+
 	for i, row := range rows {
 		rows[i].Provisioner = acmepages.DescribeProvisioner(r.Site, row.Name, row.json)
 	}
+
 	v.SetEquivalent("", "/api/v1/policies")
 	return bundle.Show(w, http.StatusOK, "provisioners", v.With(rows))
 }

@@ -25,6 +25,7 @@ func TestPolicyPages(t *testing.T) {
 	text = strings.NewReplacer("&#34;", `"`, "&#43;", "+").Replace(text)
 	shorter := strings.Replace(text, `"90d"`, `"30d"`, 1)
 	part := []Edit{Header("HX-Request", "true"), Header("HX-Request-Type", "partial")}
+
 	preview := func(document, test string) string {
 		w := v.Do("POST", path+"/preview", Form("form_token", token, "document", document, "test", test, "reason", ""), part...)
 		if strings.Contains(w.Body.String(), "<html") {
@@ -35,6 +36,7 @@ func TestPolicyPages(t *testing.T) {
 	if got := preview(shorter, "a.lab b.lab"); !strings.Contains(got, "2026-12-25") || !strings.Contains(got, "dNSName: b.lab") {
 		t.Errorf("preview: %s", got)
 	}
+
 	for document, want := range map[string]string{
 		"{": "no proper JSON", `{"keys":["P-256"],"validity":"1d","key_usage":["digitalSignature"],"x":1}`: "x is not known; there are",
 	} {
@@ -42,12 +44,14 @@ func TestPolicyPages(t *testing.T) {
 			t.Errorf("preview of %s: %s", document, got)
 		}
 	}
+
 	if got := preview(shorter, "-----BEGIN CERTIFICATE REQUEST-----"); !strings.Contains(got, `id="refused"`) {
 		t.Errorf("preview of half a request: %s", got)
 	}
 	if len(f.Policies.Docs) != 1 {
 		t.Fatal("a preview was kept")
 	}
+
 	write := func(act, document string) *httptest.ResponseRecorder {
 		return v.Post(path+"/edit", "form_token", token, "document", document, "test", "", "act", act, "reason", "shorter lives")
 	}
@@ -58,12 +62,14 @@ func TestPolicyPages(t *testing.T) {
 		t.Errorf("preview of a profile for nobody: %s", got)
 	}
 	Has(t, write("draft", `{"validity":"x"}`), 422, `id="problem"`, "x")
+
 	w := write("draft", shorter)
 	if w.Code != 303 || w.Header().Get("Location") != path+"?version=1" || f.Policies.Docs[1].Author != "officer:ada" {
 		t.Fatalf("draft: %d %s %+v", w.Code, w.Header().Get("Location"), f.Policies.Docs)
 	}
 	Has(t, v.Get(path+"?version=1"), 200, `<span class="gone">`, `<span class="new">`, `30d`, `id="activate"`)
 	Has(t, v.Get("/console/profiles"), 200, "version 1 in draft", "Web servers and other TLS services")
+
 	for _, w := range []*httptest.ResponseRecorder{
 		write("ask", shorter), v.Post(path+"/ask", "form_token", token, "version", "1", "act", "activate", "reason", "shorter lives"),
 	} {
@@ -71,6 +77,7 @@ func TestPolicyPages(t *testing.T) {
 	}
 	Has(t, v.Post("/console/policies/signing/release-signing/ask", "form_token", token, "version", "1", "act", "retire", "reason", ""), 200,
 		"Retire the policy", `id="ask"`)
+
 	for _, missing := range []string{
 		"/console/policies/colour/x", "/console/policies/profile/none", "/console/policies/profile/tls-server?version=9",
 		"/console/policies/colour/x/edit",
@@ -79,9 +86,11 @@ func TestPolicyPages(t *testing.T) {
 			t.Errorf("%s: %d", missing, w.Code)
 		}
 	}
+
 	if w := v.Get("/console/policies/new?kind=profile&name=web"); w.Header().Get("Location") != "/console/policies/profile/web/edit" {
 		t.Errorf("a new one: %d", w.Code)
 	}
+
 	// Someone who reads policies writes none.
 	cyd := f.As(t, "cyd")
 	Has(t, cyd.Get(path), 200)
@@ -101,6 +110,7 @@ func TestDifference(t *testing.T) {
 			Kind: ca.ProfilePolicy, Name: "x", Version: 2, State: policy.Draft,
 			JSON: []byte(`{"a":1,"b":2,"c":3,"d":4,"e":5,"f":6,"g":7,"h":8,"i":10}`), Made: Start,
 		})
+
 	page := Has(t, f.As(t, "ada").Get("/console/policies/profile/x?version=2"), 200, `<span class="gone">−   &#34;i&#34;: 9</span>`,
 		`<span class="new">+   &#34;i&#34;: 10</span>`)
 	diff := page[strings.Index(page, `class="diff"`):]

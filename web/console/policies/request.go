@@ -28,6 +28,7 @@ func (pg *Pages) askPolicy(w http.ResponseWriter, r *kit.Request) error {
 	if err != nil {
 		return err
 	}
+
 	change := policy.Change{Kind: kind, Name: name}
 	switch r.Fields.Get("act") {
 	case "activate":
@@ -43,6 +44,7 @@ func (pg *Pages) askPolicy(w http.ResponseWriter, r *kit.Request) error {
 	default:
 		return kit.ErrBadForm
 	}
+
 	return pg.draftPolicy(w, r, change)
 }
 
@@ -75,12 +77,14 @@ func (pg *Pages) explainChange(ctx context.Context, v *kit.View, parameters []by
 	if json.Unmarshal(parameters, &p) != nil {
 		return nil, nil
 	}
+
 	for _, change := range p.Changes {
 		e := kit.Explanation{Title: heading(v, change.Kind, change.Name)}
 		before, err := pg.textBefore(ctx, change, v.DecidedAt)
 		if err != nil {
 			return nil, err
 		}
+
 		if change.Document == nil {
 			v.AddRows(&e, "policy.change", v.Lang.Text("policy.leaves"))
 			e.Diff = diffLines(indentJSON(before), "")
@@ -93,8 +97,10 @@ func (pg *Pages) explainChange(ctx context.Context, v *kit.View, parameters []by
 			e.Same = e.Diff == nil
 			e.Intent = pg.retirement(change, before)
 		}
+
 		out = append(out, e)
 	}
+
 	return out, nil
 }
 
@@ -103,6 +109,7 @@ func (pg *Pages) retirement(change policy.Change, before []byte) kit.Intent {
 	if !pg.kind(change.Kind).RetiresVersions {
 		return kit.Intent{}
 	}
+
 	now, then := parseObject(cmp.Or(string(before), "{}")), parseObject(string(change.Document))
 	was, _ := now["oldest_version"].(float64)
 	oldest, _ := then["oldest_version"].(float64)
@@ -111,6 +118,7 @@ func (pg *Pages) retirement(change policy.Change, before []byte) kit.Intent {
 	if oldest <= max(was, 1) || !reflect.DeepEqual(now, then) {
 		return kit.Intent{}
 	}
+
 	return kit.Intent{Kind: kit.RetireVersions, Key: change.Name, Number: int(oldest) - 1}
 }
 
@@ -120,19 +128,23 @@ func (pg *Pages) explainRequest(ctx context.Context, v *kit.View, parameters []b
 	if err != nil {
 		return nil, err
 	}
+
 	var p policy.Parameters
 	if v.DecidedAt != 0 || len(out) == 0 || json.Unmarshal(parameters, &p) != nil {
 		return out, nil
 	}
+
 	plan, err := pg.previewPlan(ctx, v, p.Changes...)
 	if err != nil {
 		return nil, err
 	}
+
 	for _, w := range append(plan.Warnings, plan.Problem) {
 		if w != "" {
 			out[0].Affects = append(out[0].Affects, kit.Verbatim(v.Lang.Message(string(w))))
 		}
 	}
+
 	return out, nil
 }
 
@@ -141,10 +153,12 @@ func (pg *Pages) textBefore(ctx context.Context, change policy.Change, entry uin
 	if entry == 0 {
 		return pg.activeText(ctx, change.Kind, change.Name)
 	}
+
 	all, err := pg.Policies.Versions(ctx, change.Kind, change.Name)
 	if err != nil {
 		return nil, err
 	}
+
 	var last, next policy.Document // activated just before and just after the entry
 	for _, d := range all {
 		if d.Leaf < entry && d.Leaf > last.Leaf {
@@ -154,15 +168,18 @@ func (pg *Pages) textBefore(ctx context.Context, change policy.Change, entry uin
 			next = d
 		}
 	}
+
 	// Had it still been active when this change took effect, it would be marked as replaced.
 	retiredEarlier := last.State == policy.Retired && change.Document != nil && bytes.Equal(next.JSON, change.Document)
 	if last.Leaf != 0 && !retiredEarlier {
 		return last.JSON, nil
 	}
+
 	for _, p := range certprofile.Shipped() {
 		if change.Kind == ca.ProfilePolicy && p.Name == change.Name {
 			return p.JSON, nil
 		}
 	}
+
 	return nil, nil
 }

@@ -14,10 +14,12 @@ func (pg *Pages) refusedSigners(ctx context.Context, v *kit.View, c policy.Chang
 	if signersOf == nil || c.Document == nil || !v.MayOn(admin.ReadMachines, admin.Resource{}) {
 		return nil, nil
 	}
+
 	admitsNext, err := signersOf(c.Document)
 	if err != nil {
 		return nil, err
 	}
+
 	active, err := pg.activeText(ctx, c.Kind, c.Name)
 	if err != nil {
 		return nil, err
@@ -26,10 +28,12 @@ func (pg *Pages) refusedSigners(ctx context.Context, v *kit.View, c policy.Chang
 	if err != nil { // there is none, or one that this change mends
 		admitsNow = func(string) bool { return true }
 	}
+
 	machines, err := pg.Machines(ctx)
 	if err != nil {
 		return nil, err
 	}
+
 	for _, m := range machines {
 		who := admin.Principal{Kind: admin.ByMachine, Name: m.Name, Owner: m.Owner, Assignments: m.Roles}
 		signs := m.IsCurrent(v.Now) && who.May(admin.SignDocuments, admin.Resource{Key: c.Name})
@@ -37,5 +41,6 @@ func (pg *Pages) refusedSigners(ctx context.Context, v *kit.View, c policy.Chang
 			out = append(out, kit.Untrusted(v.Lang.Text("policy.refusesSigner", v.Requester(who.Requester()), kit.Sanitize(c.Name, 64))))
 		}
 	}
+
 	return out, nil
 }

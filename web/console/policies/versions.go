@@ -72,6 +72,7 @@ func newPolicyRow(v *kit.View, d policy.Document) policyRow {
 		Made:    v.Timestamp(d.Made),
 		Leaf:    d.Leaf,
 	}
+
 	var said struct {
 		Description string `json:"description"`
 		Profile     string `json:"profile"`
@@ -80,6 +81,7 @@ func newPolicyRow(v *kit.View, d policy.Document) policyRow {
 	if json.Unmarshal(d.JSON, &said) == nil {
 		row.About = v.ProfileDescription(cmp.Or(said.Description, said.Profile, said.Issuer))
 	}
+
 	return row
 }
 
@@ -88,14 +90,17 @@ func (pg *Pages) versions(ctx context.Context, kind, name string) ([]policy.Docu
 	if pg.kind(kind).Example == "" || !urls.IsName(name) {
 		return nil, kit.ErrNotFound
 	}
+
 	found, err := pg.Policies.Versions(ctx, kind, name)
 	if err != nil {
 		return nil, err
 	}
+
 	set, err := pg.Policies.InForce(ctx)
 	if err != nil {
 		return nil, err
 	}
+
 	for _, d := range ca.BuiltinProfiles(set.All()) {
 		if kind == d.Kind && name == d.Name && !feature.IsWithheld(pg.Withheld, d) {
 			if slices.ContainsFunc(found, func(d policy.Document) bool { return d.State == policy.Active }) {
@@ -104,6 +109,7 @@ func (pg *Pages) versions(ctx context.Context, kind, name string) ([]policy.Docu
 			found = append(found, d)
 		}
 	}
+
 	return found, nil
 }
 
@@ -134,6 +140,7 @@ func (pg *Pages) policyPage(w http.ResponseWriter, r *kit.Request) error {
 	if err != nil {
 		return err
 	}
+
 	declared := pg.kind(kind)
 	isOff := !r.Site.Features.Has(declared.Feature)
 	if len(found) == 0 {
@@ -142,11 +149,13 @@ func (pg *Pages) policyPage(w http.ResponseWriter, r *kit.Request) error {
 		}
 		found = []policy.Document{implied(kind, name)}
 	}
+
 	v := pg.policyView(r, kind, name)
 	at, err := findVersion(found, r.URL.Query().Get("version"))
 	if err != nil {
 		return err
 	}
+
 	d := policyData{
 		Kind:     kind,
 		Name:     name,
@@ -155,12 +164,14 @@ func (pg *Pages) policyPage(w http.ResponseWriter, r *kit.Request) error {
 		Text:     kit.Snippet(indentJSON(found[at].JSON)),
 		Active:   found[at].State == policy.Active,
 	}
+
 	for i, one := range found {
 		row := newPolicyRow(v, one)
 		row.Current = i == at
 		d.Versions = append(d.Versions, row)
 		d.Retire = d.Retire || one.State == policy.Active && one.Version > 0
 	}
+
 	d.Shown = d.Versions[at]
 	d.Empty = len(parseObject(string(d.Text))) == 0
 	d.More = kind != ca.ProfilePolicy && applyForm(declared, string(d.Text), nil) != "{}"
@@ -168,10 +179,12 @@ func (pg *Pages) policyPage(w http.ResponseWriter, r *kit.Request) error {
 		d.Edit = urls.Policies.EditVersion(kind, name, d.Shown.Version)
 		d.Activate = !d.Active
 	}
+
 	before, err := pg.activeText(ctx, kind, name)
 	if err != nil {
 		return err
 	}
+
 	d.Against = v.Lang.Text("policy.againstActive")
 	if d.Active {
 		before, d.Against = nil, v.Lang.Text("policy.againstBefore")
@@ -179,6 +192,7 @@ func (pg *Pages) policyPage(w http.ResponseWriter, r *kit.Request) error {
 			before = found[at+1].JSON
 		}
 	}
+
 	if before != nil {
 		d.Diff = diffLines(indentJSON(before), indentJSON(found[at].JSON))
 	}
@@ -188,6 +202,7 @@ func (pg *Pages) policyPage(w http.ResponseWriter, r *kit.Request) error {
 	if kind == feature.ProvisionerPolicy && !isOff && d.Active && v.MayOn(admin.IssueCertificates, admin.Resource{}) {
 		d.NewKey = urls.ACME.NewBinding().With("provisioner", name)
 	}
+
 	command := ""
 	if kind == ca.ProfilePolicy {
 		command = "profile show " + name
@@ -195,6 +210,7 @@ func (pg *Pages) policyPage(w http.ResponseWriter, r *kit.Request) error {
 	if found[at].Version > 0 || kind == ca.ProfilePolicy {
 		v.SetEquivalent(command, "/api/v1/policies/"+kind+"/"+name)
 	}
+
 	v.Data = d
 	return bundle.Show(w, http.StatusOK, "policy", v)
 }

@@ -36,10 +36,12 @@ func (pg *Pages) rotatePage(w http.ResponseWriter, r *kit.Request) error {
 func (pg *Pages) rotate(w http.ResponseWriter, r *kit.Request) error {
 	ctx, cancel := r.Detach()
 	defer cancel()
+
 	m, err := pg.findMachine(ctx, r)
 	if err != nil {
 		return err
 	}
+
 	v := r.View("machines", "rotatemachine.title", nil)
 	d := rotateData{Machine: newMachineRow(v, m), Overlap: r.Fields.Get("overlap"), TokenDays: r.Fields.Get("token_days")}
 	how := admin.Rotation{Overlap: duration(d.Overlap, time.Hour), TokenLife: duration(d.TokenDays, 24*time.Hour)}
@@ -57,12 +59,14 @@ func (pg *Pages) rotate(w http.ResponseWriter, r *kit.Request) error {
 	default:
 		d.Token, _, err = pg.Machines.RotateToken(ctx, r.Session.Principal, m.AccountID(), how)
 	}
+
 	status := http.StatusOK
 	if denial := refusal.As(err); denial != nil {
 		status, d.Problem = http.StatusUnprocessableEntity, kit.Untrusted(denial.Detail)
 	} else if err != nil {
 		return err
 	}
+
 	v.Data = d
 	return bundle.Show(w, status, "rotatemachine", v)
 }

@@ -52,12 +52,15 @@ func newMachineRow(v *kit.View, m admin.Machine) machineRow {
 		Ends:     v.Timestamp(m.End()),
 		Replaced: !m.Replaced.IsZero(),
 	}
+
 	if m.OfOrganisation() {
 		row.Owner = kit.Untrusted(v.Lang.Text("machine.organisation", row.Owner))
 	}
+
 	for _, a := range m.Roles {
 		row.Roles = append(row.Roles, v.RoleText(a))
 	}
+
 	switch {
 	case !m.Revoked.IsZero():
 		row.State = v.Badge("bad", "state.revoked")
@@ -70,8 +73,10 @@ func newMachineRow(v *kit.View, m admin.Machine) machineRow {
 	default:
 		row.State = v.Badge("ok", "state.valid")
 	}
+
 	who := v.Session.Principal
 	row.MayRevoke = m.HasAccess(v.Now) && m.RevocableBy(who)
+
 	if !row.Replaced && m.Revoked.IsZero() && m.End().After(v.Now) {
 		mayAsk := who.May(admin.Propose, admin.Resource{})
 		row.Renews = m.TokenLife > 0
@@ -79,6 +84,7 @@ func newMachineRow(v *kit.View, m admin.Machine) machineRow {
 		row.MayRotate = m.RotatableBy(who) || m.OfOrganisation() && mayAsk
 		row.MayAdopt = !m.OfOrganisation() && mayAsk
 	}
+
 	return row
 }
 
@@ -88,11 +94,13 @@ func (pg *Pages) list(w http.ResponseWriter, r *kit.Request) error {
 	if err != nil {
 		return err
 	}
+
 	v := r.View("machines", "machines.title", nil)
 	var rows []machineRow
 	for _, m := range all {
 		rows = append(rows, newMachineRow(v, m))
 	}
+
 	v.SetEquivalent("service-account list", "/api/v1/machines")
 	v.Data = rows
 	return bundle.Show(w, http.StatusOK, "machines", v)
@@ -121,6 +129,7 @@ func (pg *Pages) newMachinePage(w http.ResponseWriter, r *kit.Request) error {
 func (pg *Pages) newMachine(w http.ResponseWriter, r *kit.Request) error {
 	ctx, cancel := r.Detach()
 	defer cancel()
+
 	v := r.View("machines", "newmachine.title", nil)
 	d := newMachineData{Name: strings.TrimSpace(r.Fields.Get("name")), Days: strings.TrimSpace(r.Fields.Get("days"))}
 	d.TokenDays = r.Fields.Get("token_days")
@@ -130,6 +139,7 @@ func (pg *Pages) newMachine(w http.ResponseWriter, r *kit.Request) error {
 	if err2 != nil || days < 1 || days > int(admin.MaxMachineLife/(24*time.Hour)) {
 		err = errors.Join(err, errors.New(v.Lang.Text("newmachine.days.wrong", int(admin.MaxMachineLife/(24*time.Hour)))))
 	}
+
 	for _, role := range roles {
 		if _, exists := pg.key(role.Key); role.Key != "" && !exists {
 			err = errors.Join(err, errors.New(v.Lang.Text("newmachine.noKey", kit.Untrusted(role.Key))))
@@ -144,16 +154,20 @@ func (pg *Pages) newMachine(w http.ResponseWriter, r *kit.Request) error {
 		if err != nil && !errors.As(err, &denial) {
 			return err
 		}
+
 		if denial != nil {
 			err = errors.New(denial.Detail)
 		}
+
 		d.Machine = newMachineRow(v, m)
 		d.Panes = v.Panes(pg.lines(v, m, d.Token))
 	}
+
 	status := http.StatusOK
 	if err != nil {
 		status, d.Problem, d.Token = http.StatusUnprocessableEntity, kit.Untrusted(err.Error()), ""
 	}
+
 	v.Data = d
 	return bundle.Show(w, status, "newmachine", v)
 }
@@ -178,6 +192,7 @@ func (pg *Pages) lines(v *kit.View, m admin.Machine, token string) []connect.Rec
 		if !ok {
 			continue
 		}
+
 		lacks := func(a admin.Assignment) bool { return !slices.Contains(m.Roles, a) }
 		at := slices.IndexFunc(pg.Offers, func(o connect.Offer) bool {
 			return slices.Contains(o.Purposes, key.Purpose.String()) && !slices.ContainsFunc(o.Assignments(role.Key), lacks)
@@ -209,11 +224,13 @@ func (pg *Pages) revokeMachinePage(w http.ResponseWriter, r *kit.Request) error 
 	if err != nil {
 		return err
 	}
+
 	v := r.View("machines", "revokemachine.title", nil)
 	all, err := pg.Machines.List(r.Context())
 	if err != nil {
 		return err
 	}
+
 	overlaps := slices.ContainsFunc(all, func(o admin.Machine) bool {
 		return o.AccountID() == m.AccountID() && o.ID != m.ID && o.Revoked.IsZero()
 	})
@@ -244,6 +261,7 @@ func (pg *Pages) revokeMany(w http.ResponseWriter, r *kit.Request) error {
 	if err != nil {
 		return err
 	}
+
 	return kit.BulkAct{
 		Page: "machines", Act: "revokemachines", To: urls.Machines.RevokeMany(), Back: urls.Machines.List(), Reason: true,
 		Label: func(_ context.Context, id string) (string, error) {

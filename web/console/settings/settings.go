@@ -43,15 +43,18 @@ func (pg *Pages) showSettings(w http.ResponseWriter, r *kit.Request, d settingsD
 	d.Version, d.Node = kit.Untrusted(s.Version), kit.Untrusted(s.Node)
 	d.Started = v.Timestamp(s.Started)
 	d.Notices = pg.Targets
+
 	report := pg.Health(r.Context())
 	for _, job := range checkup.Jobs {
 		state := report.State(job)
 		d.Jobs = append(d.Jobs, jobRow{v.Lang.Text("job." + string(job)), v.Badge(tones[state], "health."+state.String())})
 	}
+
 	for _, one := range s.Values {
 		d.Values = append(d.Values,
 			settingRow{kit.Untrusted(one.Key), kit.Untrusted(one.Value), kit.Untrusted(one.Source), one.Source == "default"})
 	}
+
 	v.SetEquivalent("", "/api/v1/settings")
 	v.Data = d
 	return bundle.Show(w, http.StatusOK, "settings", v)
@@ -62,16 +65,20 @@ func (pg *Pages) testNotice(w http.ResponseWriter, r *kit.Request) error {
 	if !r.Session.Principal.May(admin.ReadSettings, admin.Resource{}) {
 		return r.Forbidden(admin.ReadSettings)
 	}
+
 	ctx, cancel := r.Detach()
 	defer cancel()
+
 	target := r.PathValue("target")
 	known, err := pg.Service.TestNotice(ctx, target)
 	if !known {
 		return kit.ErrNotFound
 	}
+
 	d := settingsData{Tested: kit.Untrusted(target)}
 	if err != nil {
 		d.Refused = kit.Untrusted(err.Error())
 	}
+
 	return pg.showSettings(w, r, d)
 }

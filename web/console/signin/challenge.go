@@ -81,10 +81,12 @@ func (pg *Pages) verifyAssertion(ctx context.Context, purpose, response string, 
 	if err != nil {
 		return admin.Officer{}, nil, &refusedPasskey{err}
 	}
+
 	user, err := pg.userMaker(ctx)
 	if err != nil {
 		return admin.Officer{}, nil, err
 	}
+
 	rp := passkey.RP{ID: roster.RPID, Origins: roster.Origins}
 	id, err := rp.VerifyAssertion(challenge, []byte(response), func(credential []byte) (passkey.User, admin.Passkey, bool) {
 		o, k, ok := roster.ByPasskey(credential)
@@ -93,15 +95,18 @@ func (pg *Pages) verifyAssertion(ctx context.Context, purpose, response string, 
 	if err != nil {
 		return admin.Officer{}, nil, &refusedPasskey{err}
 	}
+
 	o, _, ok := roster.ByPasskey(id)
 	if !ok {
 		return o, nil, &refusedPasskey{errors.New("the passkey is nobody's")}
 	}
+
 	if err := pg.spendChallenge(ctx, challenge); errors.Is(err, errChallenge) {
 		return o, nil, &refusedPasskey{err}
 	} else if err != nil {
 		return o, nil, err
 	}
+
 	return o, bytes.Clone(id), nil
 }
 

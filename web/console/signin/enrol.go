@@ -46,6 +46,7 @@ func (pg *Pages) findEnrolment(ctx context.Context, w http.ResponseWriter, r *ki
 	if wait, ok := pg.allowAttempt(w, r, "enrol"); !ok {
 		return admin.Enrolment{}, enrolData{Problem: "signin.wait", Minutes: int(wait/time.Minute) + 1}, nil
 	}
+
 	secret := strings.TrimSpace(r.Fields.Get("secret"))
 	e, err := pg.Enrolments.Find(ctx, secret)
 	var denial *refusal.Error
@@ -53,10 +54,12 @@ func (pg *Pages) findEnrolment(ctx context.Context, w http.ResponseWriter, r *ki
 		pg.Refused(audit.Refusal{Kind: "console:enrol", Detail: "unknown link", Client: r.ClientAddr()})
 		return e, enrolData{Problem: "enrol.unknown"}, nil
 	}
+
 	pg.attempts.refund("enrol", r.Addr())
 	if err != nil {
 		return e, enrolData{}, err
 	}
+
 	d := pg.newEnrolData(r, secret, e)
 	d.AtOnce, err = pg.admitsAtOnce(ctx, e)
 	return e, d, err
@@ -107,14 +110,17 @@ func (pg *Pages) enrolOptions(w http.ResponseWriter, r *kit.Request) error {
 	if d.Problem != "" {
 		return kit.Failure{Status: d.status(), Text: "error.enrol"}
 	}
+
 	rp, err := pg.relyingParty(ctx)
 	if err != nil {
 		return err
 	}
+
 	user, err := pg.userMaker(ctx)
 	if err != nil {
 		return err
 	}
+
 	have, err := pg.existingCredentials(ctx, e)
 	if err != nil {
 		return err
@@ -123,6 +129,7 @@ func (pg *Pages) enrolOptions(w http.ResponseWriter, r *kit.Request) error {
 	if err != nil {
 		return err
 	}
+
 	return kit.SendJSON(w, b)
 }
 
@@ -140,6 +147,7 @@ func (pg *Pages) existingCredentials(ctx context.Context, e admin.Enrolment) (ha
 func (pg *Pages) enrolPasskey(w http.ResponseWriter, r *kit.Request) error {
 	ctx, cancel := r.Detach()
 	defer cancel()
+
 	e, d, err := pg.findEnrolment(ctx, w, r)
 	if err != nil {
 		return err
@@ -150,6 +158,7 @@ func (pg *Pages) enrolPasskey(w http.ResponseWriter, r *kit.Request) error {
 	if d, err = pg.addPasskey(ctx, r, e, d); err != nil {
 		return err
 	}
+
 	return pg.showEnrol(w, r, d.status(), d)
 }
 
@@ -162,6 +171,7 @@ func (pg *Pages) addPasskey(ctx context.Context, r *kit.Request, e admin.Enrolme
 		k.Label = audit.Text(strings.TrimSpace(r.Fields.Get("label")), 64)
 		e, err = pg.Enrolments.AddPasskey(ctx, d.Secret, k)
 	}
+
 	switch {
 	case errors.As(err, &refused):
 		r.Site.Log.Warn("a passkey was not taken", "id", r.ID, "enrolment", e.ID, "remote", r.Addr(), "err", refused.error)
@@ -173,6 +183,7 @@ func (pg *Pages) addPasskey(ctx context.Context, r *kit.Request, e admin.Enrolme
 	default:
 		d = pg.newEnrolData(r, d.Secret, e)
 	}
+
 	return d, nil
 }
 
@@ -182,10 +193,12 @@ func (pg *Pages) verifyCreation(ctx context.Context, e admin.Enrolment, response
 	if err != nil {
 		return admin.Passkey{}, &refusedPasskey{err}
 	}
+
 	user, err := pg.userMaker(ctx)
 	if err != nil {
 		return admin.Passkey{}, err
 	}
+
 	rp, err := pg.relyingParty(ctx)
 	if err != nil {
 		return admin.Passkey{}, err
@@ -194,11 +207,13 @@ func (pg *Pages) verifyCreation(ctx context.Context, e admin.Enrolment, response
 	if err != nil {
 		return k, &refusedPasskey{err}
 	}
+
 	if err := pg.spendChallenge(ctx, challenge); errors.Is(err, errChallenge) {
 		return k, &refusedPasskey{err}
 	} else if err != nil {
 		return k, err
 	}
+
 	return k, nil
 }
 
@@ -207,6 +222,7 @@ func (pg *Pages) verifyCreation(ctx context.Context, e admin.Enrolment, response
 func (pg *Pages) enrolFinish(w http.ResponseWriter, r *kit.Request) error {
 	ctx, cancel := r.Detach()
 	defer cancel()
+
 	e, d, err := pg.findEnrolment(ctx, w, r)
 	if err != nil {
 		return err
@@ -214,6 +230,7 @@ func (pg *Pages) enrolFinish(w http.ResponseWriter, r *kit.Request) error {
 	if d.Problem != "" {
 		return pg.showEnrol(w, r, d.status(), d)
 	}
+
 	seen, err := strconv.Atoi(r.Fields.Get("passkeys"))
 	if err != nil || seen != len(e.Passkeys) {
 		d.Problem = "enrol.meanwhile"
@@ -223,6 +240,7 @@ func (pg *Pages) enrolFinish(w http.ResponseWriter, r *kit.Request) error {
 		d.Problem = "enrol.oneOnly"
 		return pg.showEnrol(w, r, d.status(), d)
 	}
+
 	_, _, err = pg.Enrolments.Finish(ctx, d.Secret, seen)
 	var denial *refusal.Error
 	if errors.As(err, &denial) {
@@ -232,10 +250,12 @@ func (pg *Pages) enrolFinish(w http.ResponseWriter, r *kit.Request) error {
 	if err != nil {
 		return err
 	}
+
 	r.Site.Log.Info("enrolment finished", "id", r.ID, "enrolment", e.ID, "officer", e.Name, "remote", r.Addr())
 	if d.Own {
 		return kit.Redirect(w, urls.Account.Page())
 	}
+
 	return pg.showWaiting(w, r, e)
 }
 
@@ -256,6 +276,7 @@ func (pg *Pages) admitsAtOnce(ctx context.Context, e admin.Enrolment) (bool, err
 func (pg *Pages) enrolAndEnter(w http.ResponseWriter, r *kit.Request) error {
 	ctx, cancel := r.Detach()
 	defer cancel()
+
 	e, d, err := pg.findEnrolment(ctx, w, r)
 	if err != nil {
 		return err
@@ -266,12 +287,14 @@ func (pg *Pages) enrolAndEnter(w http.ResponseWriter, r *kit.Request) error {
 	if !d.AtOnce {
 		return kit.ErrNotFound
 	}
+
 	if d, err = pg.addPasskey(ctx, r, e, d); err != nil {
 		return err
 	}
 	if d.Problem != "" {
 		return pg.showEnrol(w, r, d.status(), d)
 	}
+
 	e, request, err := pg.Enrolments.Finish(ctx, d.Secret, 1)
 	if err != nil {
 		return err
@@ -280,13 +303,16 @@ func (pg *Pages) enrolAndEnter(w http.ResponseWriter, r *kit.Request) error {
 		r.Site.Log.Warn("the first person waits for the officers", "id", r.ID, "err", err)
 		return kit.Redirect(w, urls.SignIn.Waiting(pg.ticket(e.ID)))
 	}
+
 	h, err := pg.Board.Rosters(ctx)
 	if err != nil {
 		return err
 	}
+
 	o, _, ok := h.Current().ByPasskey(e.Passkeys[0].ID)
 	if !ok {
 		return kit.Redirect(w, urls.SignIn.Waiting(pg.ticket(e.ID)))
 	}
+
 	return pg.enter(ctx, w, r, h.Current(), o, e.Passkeys[0].ID, urls.Return{})
 }

@@ -21,6 +21,7 @@ func TestEnrolmentPage(t *testing.T) {
 		strings.Contains(w.Body.String(), LinkOfEve) {
 		t.Errorf("a secret in the address is taken: %d", w.Code)
 	}
+
 	w := v.Post("/console/enrol", "secret", LinkOfEve)
 	for _, want := range []string{
 		"fay", "officer:ada", "Crypto officer", "Signer, key release", "Add two passkeys", `data-passkey="create"`,
@@ -29,6 +30,7 @@ func TestEnrolmentPage(t *testing.T) {
 			t.Errorf("the invitation lacks %q", want)
 		}
 	}
+
 	if strings.Contains(w.Body.String(), `id="finish"`) {
 		t.Error("it can be finished without a passkey")
 	}
@@ -36,6 +38,7 @@ func TestEnrolmentPage(t *testing.T) {
 		f.Enrolments.Items[0].State != admin.EnrolmentOpen {
 		t.Errorf("finishing without a passkey: %d", w.Code)
 	}
+
 	challenge := f.Challenge("enrol " + f.Enrolments.Items[0].ID)
 	for name, answer := range map[string]string{
 		"nothing": "", "no JSON": "x", "an assertion": Passkeys()["ada"].Answer(challenge),
@@ -47,6 +50,7 @@ func TestEnrolmentPage(t *testing.T) {
 			t.Errorf("%s: %d", name, w.Code)
 		}
 	}
+
 	// One passkey is enough only if that is confirmed. This one is on the roster already.
 	f.Enrolments.Items[0].Passkeys = []admin.Passkey{Passkeys()["eve"].Passkey}
 	if w := v.Post("/console/enrol/finish", "secret", LinkOfEve, "passkeys", "1"); w.Code != http.StatusUnprocessableEntity ||
@@ -57,6 +61,7 @@ func TestEnrolmentPage(t *testing.T) {
 		!strings.Contains(w.Body.String(), "Your passkey is approved") {
 		t.Errorf("finishing: %d", w.Code)
 	}
+
 	// A link that was used and one that never was get one answer.
 	used := v.Post("/console/enrol", "secret", LinkOfEve)
 	for range signin.AttemptLimit - 1 {
@@ -66,11 +71,13 @@ func TestEnrolmentPage(t *testing.T) {
 			t.Errorf("%d", w.Code)
 		}
 	}
+
 	for _, path := range []string{"/console/enrol", "/console/enrol/options", "/console/enrol/passkey", "/console/enrol/finish"} {
 		if w := v.Post(path, "secret", LinkOfEve); w.Code != http.StatusTooManyRequests {
 			t.Errorf("%s after %d guesses: %d", path, signin.AttemptLimit, w.Code)
 		}
 	}
+
 	if strings.Contains(f.Logged.String(), LinkOfEve) {
 		t.Error("the log has the secret")
 	}
@@ -87,14 +94,17 @@ func TestAttack_WEB_18_Enrolment(t *testing.T) {
 	if !strings.Contains(page, `name="passkeys" value="1"`) {
 		t.Error("the form does not say how many passkeys the page shows")
 	}
+
 	other := NewAuthenticator("mallory").Passkey
 	f.Enrolments.Items[0].Passkeys = append(f.Enrolments.Items[0].Passkeys, other)
+
 	for _, seen := range []string{"1", "", "x", "3"} {
 		w := v.Post("/console/enrol/finish", "secret", LinkOfEve, "passkeys", seen, "alone", "yes")
 		if w.Code != 422 || f.Enrolments.Items[0].State != admin.EnrolmentOpen || !strings.Contains(w.Body.String(), other.Label) {
 			t.Errorf("ATTACK WORKED: %q: %d, the link is %s", seen, w.Code, f.Enrolments.Items[0].State)
 		}
 	}
+
 	if w := v.Post("/console/enrol/finish", "secret", LinkOfEve, "passkeys", "2"); w.Code != 200 ||
 		f.Enrolments.Items[0].State != admin.EnrolmentDone {
 		t.Errorf("%d", w.Code)

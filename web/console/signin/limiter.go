@@ -45,18 +45,22 @@ func (l *limiter) allow(kind string, a netip.Addr, now time.Time) (wait time.Dur
 	p := attemptKey{kind, network(a)}
 	l.mu.Lock()
 	defer l.mu.Unlock()
+
 	if l.count == nil {
 		l.count = map[attemptKey]*attempts{}
 	}
+
 	e := l.count[p]
 	if e == nil || !now.Before(e.until) {
 		l.makeRoom(now)
 		e = &attempts{until: now.Add(AttemptWindow)}
 		l.count[p] = e
 	}
+
 	if e.n >= AttemptLimit {
 		return e.until.Sub(now), false
 	}
+
 	e.n++
 	return 0, true
 }
@@ -66,11 +70,13 @@ func (l *limiter) makeRoom(now time.Time) {
 	if len(l.count) < maxAddresses {
 		return
 	}
+
 	for p, e := range l.count {
 		if !now.Before(e.until) {
 			delete(l.count, p)
 		}
 	}
+
 	for p := range l.count {
 		if len(l.count) < maxAddresses {
 			return

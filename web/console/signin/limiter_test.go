@@ -16,11 +16,13 @@ func TestLimiterIsBounded(t *testing.T) {
 			t.Fatalf("%s: allowed %t, %d addresses are kept", addr, ok, len(l.count))
 		}
 	}
+
 	for n := 2; n <= AttemptLimit+1; n++ {
 		if _, ok := l.allow("sign-in", addr, now); ok != (n <= AttemptLimit) {
 			t.Errorf("attempt %d: allowed %t", n, ok)
 		}
 	}
+
 	if l.allow("sign-in", addr.Next(), now.Add(AttemptWindow)); len(l.count) != 1 {
 		t.Errorf("%d addresses are kept after their window", len(l.count))
 	}

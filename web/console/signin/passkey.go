@@ -82,12 +82,15 @@ func (pg *Pages) signIn(w http.ResponseWriter, r *kit.Request) error {
 		return pg.showSignIn(w, r, http.StatusTooManyRequests,
 			signInData{To: to, Problem: "signin.wait", Minutes: int(wait/time.Minute) + 1})
 	}
+
 	ctx, cancel := r.Detach()
 	defer cancel()
+
 	h, err := pg.Board.Rosters(ctx)
 	if err != nil {
 		return err
 	}
+
 	roster := h.Current()
 	o, credential, err := pg.verifyAssertion(ctx, toSignIn, r.Fields.Get("assertion"), roster)
 	var refused *refusedPasskey
@@ -100,14 +103,17 @@ func (pg *Pages) signIn(w http.ResponseWriter, r *kit.Request) error {
 			pg.attempts.refund("sign-in", r.Addr())
 			return kit.Redirect(w, urls.SignIn.Waiting(pg.ticket(waiting)))
 		}
+
 		r.Site.Log.Warn("failed sign-in", "id", r.ID, "remote", r.Addr(), "err", refused.error)
 		pg.Refused(audit.Refusal{Kind: "console:sign-in", Detail: "passkey refused", Client: r.ClientAddr()})
 		return pg.showSignIn(w, r, http.StatusUnauthorized, signInData{To: to, Problem: "signin.wrong"})
 	}
+
 	pg.attempts.refund("sign-in", r.Addr())
 	if err != nil {
 		return err
 	}
+
 	return pg.enter(ctx, w, r, roster, o, credential, to)
 }
 

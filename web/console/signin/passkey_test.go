@@ -25,6 +25,7 @@ func TestAttack_WEB_09(t *testing.T) {
 	changed := func(octet int) []byte { c := fresh(); c[octet]++; return c }
 	stepUp := func() []byte { return f.As(t, "ada").Challenge(t, "/console/step-up/options") }
 	var first string
+
 	n := 0
 	for name, answer := range map[string]func() string{
 		"unknown passkey": func() string { return unknown.Answer(fresh()) },
@@ -63,10 +64,12 @@ func TestAttack_WEB_09(t *testing.T) {
 		if first == "" {
 			first = body
 		}
+
 		if w.Code != 401 || body != first || len(v.Cookies) != 0 {
 			t.Errorf("%s: %d", name, w.Code)
 		}
 	}
+
 	// Replay: the challenge is spent, also with another signature over it.
 	v.Addr = "192.0.2.99:1"
 	c := fresh()
@@ -74,18 +77,21 @@ func TestAttack_WEB_09(t *testing.T) {
 	if w := v.Post("/console/sign-in", "assertion", answer, "to", ""); w.Code != 303 {
 		t.Fatalf("the good one: %d %s", w.Code, w.Body)
 	}
+
 	for _, again := range []string{answer, ada.Answer(c)} {
 		thief := f.NewVisitor()
 		if w := thief.Post("/console/sign-in", "assertion", again, "to", ""); w.Code != 401 || len(thief.Cookies) != 0 {
 			t.Errorf("a challenge was taken twice: %d", w.Code)
 		}
 	}
+
 	// The options say the same to everyone, and name no credential.
 	w := f.NewVisitor().Get("/console/sign-in/options")
 	if strings.Contains(w.Body.String(), "allowCredentials") || w.Header().Get("Content-Type") != "application/json" ||
 		w.Header().Get("Cache-Control") != "no-store" {
 		t.Errorf("options: %s %v", w.Body, w.Header())
 	}
+
 	// Another officer's passkey does not step up.
 	s := f.As(t, "bob")
 	form := HiddenFields(s.Get("/console/step-up").Body.String())
@@ -93,6 +99,7 @@ func TestAttack_WEB_09(t *testing.T) {
 		"to", "", "assertion", ada.Answer(s.Challenge(t, "/console/step-up/options"))); w.Code != 401 {
 		t.Errorf("ada's passkey steps bob's session up: %d", w.Code)
 	}
+
 	// Neither does a challenge of another session.
 	other := f.As(t, "bob")
 	if w := s.Post("/console/step-up", "form_token", form["form_token"],
@@ -111,26 +118,31 @@ func TestSignInIsLimited(t *testing.T) {
 			t.Errorf("%d", w.Code)
 		}
 	}
+
 	for _, a := range []*Authenticator{ada, unknown} {
 		if w := v.SignIn(t, a); w.Code != 429 || w.Header().Get("Retry-After") == "" {
 			t.Errorf("after %d failures: %d", signin.AttemptLimit, w.Code)
 		}
 	}
+
 	for _, addr := range []string{"[2001:db8::1]:1", "[2001:db8::ffff]:2", "[2001:db8:0:0:1::]:3"} { // one /64
 		v.Addr = addr
 		for range 3 {
 			v.SignIn(t, unknown)
 		}
 	}
+
 	if w := v.SignIn(t, ada); w.Code != 429 {
 		t.Errorf("a /64 has %d attempts and more: %d", signin.AttemptLimit, w.Code)
 	}
+
 	v.Addr = "192.0.2.8:1"
 	for range 12 { // success does not count
 		if w := v.SignIn(t, ada); w.Code != 303 {
 			t.Fatalf("another address: %d", w.Code)
 		}
 	}
+
 	v.Addr = "192.0.2.7:1"
 	f.Advance(signin.AttemptWindow)
 	if w := v.SignIn(t, ada); w.Code != 303 {

@@ -50,17 +50,20 @@ func (pg *Pages) providerStart(w http.ResponseWriter, r *kit.Request) error {
 	if pg.Provider == nil {
 		return kit.ErrNotFound
 	}
+
 	to := urls.ParseReturn(r.URL.Query().Get("to"))
 	address, f, err := pg.Provider.Start(r.Context(), pg.Now(), r.Session != nil)
 	if err != nil {
 		r.Site.Log.Error("the OpenID provider cannot be asked", "id", r.ID, "err", err)
 		return pg.showSignIn(w, r, http.StatusBadGateway, signInData{To: to, Problem: "oidc.away"})
 	}
+
 	instead := ""
 	if r.Session != nil {
 		instead = hex.EncodeToString(r.Session.ID[:])
 	}
 	http.SetCookie(w, newFlowCookie(f.Encode()+"~"+to.String()+"~"+instead, 600))
+
 	// The one redirect to another site: its address comes from the provider's own document.
 	w.Header().Set("Location", address)
 	w.WriteHeader(http.StatusSeeOther)
@@ -76,35 +79,43 @@ func (pg *Pages) providerCallback(w http.ResponseWriter, r *kit.Request) error {
 	if len(r.CookiesNamed(flowCookie)) == 0 { // there is nothing to guess at: other sites can make a browser ask this
 		return pg.showSignIn(w, r, http.StatusUnauthorized, signInData{Problem: "oidc.refused"})
 	}
+
 	http.SetCookie(w, newFlowCookie("", -1))
 	if wait, ok := pg.allowAttempt(w, r, "oidc"); !ok {
 		return pg.showSignIn(w, r, http.StatusTooManyRequests, signInData{Problem: "signin.wait", Minutes: int(wait/time.Minute) + 1})
 	}
+
 	ctx, cancel := r.Detach()
 	defer cancel()
+
 	who, to, instead, err := pg.finishFlow(ctx, r)
 	if errors.Is(err, oidc.ErrRefused) {
 		r.Site.Log.Warn("failed sign-in with the OpenID provider", "id", r.ID, "remote", r.Addr(), "err", err)
 		pg.Refused(audit.Refusal{Kind: "console:oidc", Detail: "refused", Client: r.ClientAddr()})
 		return pg.showSignIn(w, r, http.StatusUnauthorized, signInData{To: to, Problem: "oidc.refused"})
 	}
+
 	pg.attempts.refund("oidc", r.Addr())
 	if err != nil {
 		r.Site.Log.Error("the OpenID provider cannot be asked", "id", r.ID, "err", err)
 		return pg.showSignIn(w, r, http.StatusBadGateway, signInData{To: to, Problem: "oidc.away"})
 	}
+
 	op := audit.NewOpID()
 	if err := pg.Record(ctx, audit.Session{ID: op, Requester: who.Principal().Requester(), Client: r.ClientAddr()}); err != nil {
 		return fmt.Errorf("recording a sign-in: %w", err)
 	}
+
 	roles, err := sessions.EncodeRoles(who.Principal())
 	if err != nil {
 		return err
 	}
+
 	now := pg.Now()
 	if who.At.After(now) {
 		who.At = now
 	}
+
 	err = pg.Sessions.Open(ctx, w, r, instead, sessions.Session{
 		Kind:          sessions.OIDC,
 		Subject:       who.Subject,
@@ -117,6 +128,7 @@ func (pg *Pages) providerCallback(w http.ResponseWriter, r *kit.Request) error {
 	if err != nil {
 		return err
 	}
+
 	r.Site.Log.Info("signed in with the OpenID provider", "id", r.ID, "subject", who.Subject, "remote", r.Addr())
 	return bundle.Show(w, http.StatusOK, "continue", r.View("", "signin.title", to))
 }
@@ -127,20 +139,24 @@ func (pg *Pages) finishFlow(ctx context.Context, r *kit.Request) (who oidc.Perso
 	if len(cookies) != 1 {
 		return who, to, had, fmt.Errorf("%w: there is no sign-in in progress in this browser", oidc.ErrRefused)
 	}
+
 	text, rest, _ := strings.Cut(cookies[0].Value, "~")
 	place, instead, _ := strings.Cut(rest, "~")
 	to = urls.ParseReturn(place)
 	if b, err := hex.DecodeString(instead); err == nil && len(b) == len(had) {
 		had = sessions.ID(b)
 	}
+
 	f, err := oidc.DecodeFlow(text)
 	if err != nil {
 		return who, to, had, err
 	}
+
 	query, err := neturl.ParseQuery(r.URL.RawQuery)
 	if err != nil {
 		return who, to, had, fmt.Errorf("%w: the answer cannot be read", oidc.ErrRefused)
 	}
+
 	who, err = pg.Provider.Finish(ctx, pg.Now(), f, query)
 	return who, to, had, err
 }

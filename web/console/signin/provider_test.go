@@ -19,9 +19,11 @@ func TestAttack_WEB_09_CallbackFromElsewhere(t *testing.T) {
 			t.Fatalf("%d", w.Code)
 		}
 	}
+
 	if w := v.SignIn(t, Passkeys()["ada"]); w.Code != http.StatusSeeOther {
 		t.Errorf("ATTACK WORKED: an officer cannot sign in: %d", w.Code)
 	}
+
 	// With one in progress, guesses are counted.
 	v = f.NewVisitor()
 	v.Addr = "192.0.2.77:1"
@@ -29,6 +31,7 @@ func TestAttack_WEB_09_CallbackFromElsewhere(t *testing.T) {
 		v.Get("/console/oidc/start")
 		v.Get("/console/oidc/callback?state=guess&code=y")
 	}
+
 	v.Get("/console/oidc/start")
 	if w := v.Get("/console/oidc/callback?state=guess&code=y"); w.Code != http.StatusTooManyRequests {
 		t.Errorf("guesses are not limited: %d", w.Code)
@@ -51,6 +54,7 @@ func TestAttack_WEB_03_Provider(t *testing.T) {
 			t.Fatal("no new session")
 		}
 	}
+
 	if n := f.Sessions.Count(); n != 1 {
 		t.Errorf("ATTACK WORKED: after the step-up %d sessions are open; the old id still works", n)
 	}
@@ -65,6 +69,7 @@ func TestAttack_WEB_09_LockedOut(t *testing.T) {
 	for range 3 * signin.AttemptLimit {
 		v.SignIn(t, NewAuthenticator("ada"))
 	}
+
 	if w := v.SignIn(t, Passkeys()["ada"]); w.Code != http.StatusTooManyRequests {
 		t.Errorf("sign-in is not limited: %d", w.Code)
 	}
@@ -75,6 +80,7 @@ func TestAttack_WEB_09_LockedOut(t *testing.T) {
 	if w := v.Post("/console/enrol", "secret", LinkOfEve); w.Code != http.StatusOK {
 		t.Errorf("ATTACK WORKED: no enrolment: %d", w.Code)
 	}
+
 	v.Get("/console/oidc/start")
 	if w := v.Get("/console/oidc/callback?state=state&code=good"); w.Code != http.StatusOK {
 		t.Errorf("ATTACK WORKED: no sign-in with the provider: %d", w.Code)

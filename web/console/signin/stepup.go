@@ -62,23 +62,28 @@ func (pg *Pages) stepUp(w http.ResponseWriter, r *kit.Request) error {
 	if r.Session.Kind != sessions.Officer {
 		return kit.ErrNotFound
 	}
+
 	to := urls.ParseReturn(r.Fields.Get("to"))
 	if wait, ok := pg.allowAttempt(w, r, "step-up"); !ok {
 		return pg.showStepUp(w, r, http.StatusTooManyRequests,
 			stepUpData{To: to, Problem: "signin.wait", Minutes: int(wait/time.Minute) + 1})
 	}
+
 	ctx, cancel := r.Detach()
 	defer cancel()
+
 	o, _, err := pg.verifyAssertion(ctx, stepUpPurpose(r.Session), r.Fields.Get("assertion"), r.Session.Roster)
 	if err == nil && o.Name != r.Session.Officer.Name {
 		err = &refusedPasskey{errors.New("the passkey is another officer's")}
 	}
+
 	var refused *refusedPasskey
 	if errors.As(err, &refused) {
 		r.Site.Log.Warn("failed step-up", "id", r.ID, "officer", r.Session.Officer.Name, "remote", r.Addr(), "err", refused.error)
 		pg.Refused(audit.Refusal{Kind: "console:step-up", Detail: "passkey refused", Client: r.ClientAddr()})
 		return pg.showStepUp(w, r, http.StatusUnauthorized, stepUpData{To: to, Problem: "signin.wrong"})
 	}
+
 	pg.attempts.refund("step-up", r.Addr())
 	if err != nil {
 		return err
@@ -86,5 +91,6 @@ func (pg *Pages) stepUp(w http.ResponseWriter, r *kit.Request) error {
 	if err := pg.Sessions.Rotate(ctx, w, r); err != nil {
 		return err
 	}
+
 	return kit.Redirect(w, to.Path())
 }

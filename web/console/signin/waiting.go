@@ -43,14 +43,17 @@ func (pg *Pages) waitingPage(w http.ResponseWriter, r *kit.Request) error {
 	if !hmac.Equal([]byte(ticket), []byte(pg.ticket(id))) {
 		return kit.ErrNotFound
 	}
+
 	all, err := pg.Enrolments.List(r.Context())
 	if err != nil {
 		return err
 	}
+
 	at := slices.IndexFunc(all, func(e admin.Enrolment) bool { return e.ID == id && len(e.Passkeys) > 0 })
 	if at < 0 {
 		return kit.ErrNotFound
 	}
+
 	return pg.showWaiting(w, r, all[at])
 }
 
@@ -59,6 +62,7 @@ func (pg *Pages) showWaiting(w http.ResponseWriter, r *kit.Request, e admin.Enro
 	if err != nil {
 		return err
 	}
+
 	d := waitingData{Ticket: pg.ticket(e.ID), Approved: e.Used(h)}
 	if d.Approved && r.Partial {
 		return kit.RedirectPage(w, r, urls.SignIn.Waiting(d.Ticket))
@@ -66,10 +70,12 @@ func (pg *Pages) showWaiting(w http.ResponseWriter, r *kit.Request, e admin.Enro
 	if d.Request, err = pg.requestFor(r.Context(), r.Site.Shell, h.Current(), e); err != nil {
 		return err
 	}
+
 	v := r.View("", "waiting.title", d)
 	if r.Partial {
 		return bundle.ShowBlock(w, http.StatusOK, "waiting", "part", v)
 	}
+
 	return bundle.Show(w, http.StatusOK, "waiting", v)
 }
 
@@ -79,6 +85,7 @@ func (pg *Pages) requestFor(ctx context.Context, shell kit.Shell, roster admin.R
 	if err != nil {
 		return nil, err
 	}
+
 	for _, a := range pending {
 		var p admin.RosterParameters
 		if a.Asked.Action != admin.ChangeRoster || json.Unmarshal(a.Parameters, &p) != nil {
@@ -87,20 +94,24 @@ func (pg *Pages) requestFor(ctx context.Context, shell kit.Shell, roster admin.R
 		if _, _, ok := p.Roster.ByPasskey(e.Passkeys[0].ID); !ok {
 			continue
 		}
+
 		out := &pendingRequest{ID: a.ID, Fingerprint: admin.Fingerprint(a.Proposal), Want: a.Quorum}
 		for _, v := range a.Votes {
 			if v.Decision == admin.Approve {
 				out.Have++
 			}
 		}
+
 		for _, o := range roster.ShareHolders() {
 			voted := slices.ContainsFunc(a.Votes, func(v admin.VoteRecord) bool { return v.Officer == o.Name })
 			if !voted && !roster.Asked(a.Asked.Requester, o.Name) {
 				out.Lines = append(out.Lines, shell.AsOfficer("approve sign "+a.ID, o.Name))
 			}
 		}
+
 		return out, nil
 	}
+
 	return nil, nil
 }
 
@@ -115,9 +126,11 @@ func (pg *Pages) waitingEnrolment(ctx context.Context, h admin.History, response
 	if waiting.RPID, waiting.Origins, err = pg.Enrolments.RP(ctx); err != nil {
 		return "", err
 	}
+
 	for _, e := range all {
 		waiting.Officers = append(waiting.Officers, admin.Officer{Name: e.Name, Passkeys: e.Passkeys})
 	}
+
 	_, credential, err := pg.verifyAssertion(ctx, toSignIn, response, waiting)
 	if _, refused := errors.AsType[*refusedPasskey](err); refused {
 		return "", nil
@@ -125,10 +138,12 @@ func (pg *Pages) waitingEnrolment(ctx context.Context, h admin.History, response
 	if err != nil {
 		return "", err
 	}
+
 	for _, e := range all {
 		if slices.ContainsFunc(e.Passkeys, func(k admin.Passkey) bool { return hmac.Equal(k.ID, credential) }) {
 			return e.ID, nil
 		}
 	}
+
 	return "", nil
 }

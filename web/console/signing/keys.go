@@ -38,18 +38,22 @@ func (pg *Pages) signingKeyRows(ctx context.Context, v *kit.View) (out []signing
 	if err != nil {
 		return nil, err
 	}
+
 	set, err := pg.Life.Policies(ctx)
 	if err != nil {
 		return nil, err
 	}
+
 	lives, err := pg.Life.List(ctx)
 	if err != nil {
 		return nil, err
 	}
+
 	for _, k := range all {
 		if !canSeeKey(v, k.Name) {
 			continue
 		}
+
 		row := signingKeyRow{
 			Name:      k.Name,
 			Purpose:   v.Label("purpose.", k.Purpose.String()),
@@ -58,13 +62,16 @@ func (pg *Pages) signingKeyRows(ctx context.Context, v *kit.View) (out []signing
 		if at := slices.IndexFunc(lives, func(life opskeys.Key) bool { return life.Name == k.Name }); at >= 0 {
 			row.State = keys.Badge(v, lives[at])
 		}
+
 		for _, f := range k.Formats {
 			row.Formats = append(row.Formats, kit.Untrusted(f))
 		}
+
 		row.Approval = k.Policy != nil && k.Policy.Approval
 		_, row.Governed = set.Find(signing.PolicyKind, k.Name)
 		out = append(out, row)
 	}
+
 	return out, nil
 }
 
@@ -99,23 +106,27 @@ func (pg *Pages) list(w http.ResponseWriter, r *kit.Request) error {
 			return kit.ErrBadCursor
 		}
 	}
+
 	if d.Keys, err = pg.signingKeyRows(ctx, v); err != nil {
 		return err
 	}
 	if d.Waiting, err = pg.signingRequests(ctx, v); err != nil {
 		return err
 	}
+
 	made, next, err := pg.Signer.Newest(ctx, d.Before, kit.PerPage, func(key string) bool { return canSeeKey(v, key) })
 	if err != nil {
 		return err
 	}
 	d.Next = next
+
 	for _, m := range made {
 		row := signatureRow{Done: m.Done, Key: m.Key, Format: kit.Untrusted(m.Format), Digest: hex.EncodeToString(m.Digest[:])}
 		row.At = v.Timestamp(m.At)
 		if row.By, err = pg.requester(ctx, v, m.Done); err != nil {
 			return err
 		}
+
 		if v.MayOn(admin.ReadLedger, admin.Resource{}) {
 			name, err := pg.FileName(ctx, m.Done)
 			if err != nil {
@@ -123,8 +134,10 @@ func (pg *Pages) list(w http.ResponseWriter, r *kit.Request) error {
 			}
 			row.File = kit.Untrusted(name)
 		}
+
 		d.Made = append(d.Made, row)
 	}
+
 	v.SetEquivalent("", "/api/v1/sign/requests")
 	v.Data = d
 	return bundle.Show(w, http.StatusOK, "signing", v)

@@ -17,6 +17,7 @@ func TestSigningPages(t *testing.T) {
 	a := f.AskToSign("machine:ci")
 	f.Policies.Docs[0].JSON = []byte(`{"approval": true, "requesters": ["machine:ci"], "per_hour": 1200,
 		"hours": {"from": "08:00", "to": "18:00", "days": ["mon"]}, "claims": {"ref": ["main"]}}`)
+
 	v := f.As(t, "ada")
 	Has(t, v.Get("/console/signing"), 200, "release-signing", "Officers, for each file", "Sign a file: release-signing",
 		`href="/console/approvals/`+a.ID, `href="/console/ledger/11"`)
@@ -29,6 +30,7 @@ func TestSigningPages(t *testing.T) {
 	if w := v.Get("/console/keys/none"); w.Code != 404 {
 		t.Errorf("no key: %d", w.Code)
 	}
+
 	// Someone who signs with one key sees that one; someone who does neither sees none.
 	f.Board.ChangeRoster(func(r *admin.Roster) {
 		r.Officers[4].Roles = []admin.Assignment{{Role: admin.Signer, Key: "contracts"}}
@@ -36,12 +38,14 @@ func TestSigningPages(t *testing.T) {
 	if page := Has(t, f.As(t, "eve").Get("/console/signing"), 200, "contracts"); strings.Contains(page, "release-signing") {
 		t.Error("eve sees the other key")
 	}
+
 	for path, status := range map[string]int{
 		"contracts": 200, "contracts/access": 200, "contracts/public.pem": 200, "contracts/activity": 403,
 		"release-signing": 404, "release-signing/access": 404, "release-signing/public.pem": 404,
 	} {
 		Has(t, f.As(t, "eve").Get("/console/keys/"+path), status)
 	}
+
 	if page := f.As(t, "dan").Get("/console/signing").Body.String(); strings.Contains(page, "contracts") ||
 		strings.Contains(page, "release-signing") {
 		t.Error("dan sees keys")
@@ -58,11 +62,14 @@ func TestVerifyPage(t *testing.T) {
 			{"form_token", "", token}, {"file", name, text}, {"signature", map[bool]string{true: "x.sig"}[signature != ""], signature},
 		}), status, want...)
 	}
+
 	if page := Has(t, v.Get("/console/verify"), 200); strings.Index(page, `id="file"`) > strings.Index(page, `id="signature"`) {
 		t.Error("the optional field comes first")
 	}
+
 	earlierOrder := [][3]string{{"form_token", "", token}, {"signature", "x.sig", "by the TSA"}, {"file", "a.pdf", "good"}}
 	Has(t, v.Upload("/console/verify", earlierOrder), 200, "by the TSA")
+
 	verify(200, "a.pdf", "good", strings.Repeat("a", 4<<20))
 	verify(400, "a.pdf", "good", strings.Repeat("a", 4<<20+1))
 	verify(200, "a.pdf", "good CN=ada", `CN=Stamps\, key k`, `data-valid="true"`, "a.pdf", "All signatures are valid",
@@ -70,6 +77,7 @@ func TestVerifyPage(t *testing.T) {
 	verify(200, "a.pdf", "bad", "by the TSA", `data-valid="false"`, "Do not trust", "by the TSA")
 	verify(200, "a.pdf", "unsigned", "", "there is no signature in it")
 	verify(422, "a.pdf", strings.Repeat("x", 2000), "", "longer than 1000 octets")
+
 	// A long file takes longer than other requests may.
 	late, over := context.WithCancel(t.Context())
 	over()

@@ -64,24 +64,29 @@ func (pg *Pages) showVerify(w http.ResponseWriter, r *kit.Request, status int, d
 				StampedBy:  plainName(s.StampedBy),
 				Revocation: v.Label("verify.revocation.", s.Revocation),
 			}
+
 			if !s.Valid {
 				row.State = v.Badge("bad", "verify.broken")
 			}
 			if urls.IsSerial(s.Serial) {
 				row.Serial = s.Serial
 			}
+
 			for _, n := range s.Notes {
 				row.Notes = append(row.Notes, kit.Untrusted(n))
 			}
+
 			if s.Ledger != nil {
 				row.Ours, row.Entry = true, s.Ledger.Index
 				if err := pg.addRecord(context.WithoutCancel(r.Context()), v, &row); err != nil {
 					return err
 				}
 			}
+
 			d.Rows = append(d.Rows, row)
 		}
 	}
+
 	v.Equivalent = []kit.Snippet{v.Site.Shell.Local("verify FILE --roots " + v.Site.Shell.Roots())}
 	v.Data = d
 	return bundle.Show(w, status, "verify", v)
@@ -118,15 +123,18 @@ func (pg *Pages) verify(w http.ResponseWriter, r *kit.Request) error {
 	if err != nil {
 		return err
 	}
+
 	file := signing.Upload{Body: form.File.Body, Size: -1, Name: form.File.Name}
 	detached := func() ([]byte, error) { return form.Optional("signature", maxDetached) }
 	if file.Name == "" {
 		return pg.showVerify(w, r, http.StatusUnprocessableEntity, verifyData{Problem: kit.Untrusted(r.Lang.Text("verify.none"))})
 	}
 	d := verifyData{File: kit.Untrusted(file.Name)}
+
 	// the request's own time may be over when the file is there
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(r.Context()), kit.UploadTime)
 	defer cancel()
+
 	d.Report, err = pg.Examine(ctx, r.Session.Principal.Requester(), file, detached)
 	var denial *refusal.Error
 	switch {
@@ -139,9 +147,11 @@ func (pg *Pages) verify(w http.ResponseWriter, r *kit.Request) error {
 	case d.Report.Problem == trust.OnlyASignature:
 		d.Problem, d.Separate = kit.Untrusted(r.Lang.Text("verify.onlySignature")), true
 	}
+
 	status := http.StatusOK
 	if d.Problem != "" {
 		status = http.StatusUnprocessableEntity
 	}
+
 	return pg.showVerify(w, r, status, d)
 }

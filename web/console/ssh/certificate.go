@@ -55,6 +55,7 @@ func (pg *Pages) certificate(w http.ResponseWriter, r *kit.Request) error {
 	if err != nil {
 		return fmt.Errorf("reading the evidence of SSH certificate %d: %w", c.Serial, err)
 	}
+
 	v := r.View("ssh", "ssh.certificate", nil)
 	d := certificateData{
 		row: newRow(v, c), Acts: actsOn(v, c), Principals: untrusted(c.ValidPrincipals), Proofs: untrusted(evidence.All("proof")),
@@ -64,6 +65,7 @@ func (pg *Pages) certificate(w http.ResponseWriter, r *kit.Request) error {
 	for _, name := range slices.Sorted(maps.Keys(c.CriticalOptions)) {
 		d.Options = append(d.Options, kit.Untrusted(name+" "+c.CriticalOptions[name]))
 	}
+
 	d.Options = append(d.Options, untrusted(slices.Sorted(maps.Keys(c.Extensions)))...)
 	if gone := c.Revoked; gone != nil {
 		d.Revoked = &revocation{
@@ -71,6 +73,7 @@ func (pg *Pages) certificate(w http.ResponseWriter, r *kit.Request) error {
 			By: v.Requester(gone.By), Reason: kit.Untrusted(gone.Reason),
 		}
 	}
+
 	setEquivalent(v, urls.SSHFilter{Text: d.Serial, Expired: true})
 	return bundle.Show(w, http.StatusOK, "sshcertificate", v.With(d))
 }
@@ -87,6 +90,7 @@ func revokedPart(c sshca.Certificate) string {
 	case c.Revoked.Key == ssh.FingerprintSHA256(c.Key):
 		return "key"
 	}
+
 	return "ca"
 }
 
@@ -113,16 +117,19 @@ func (pg *Pages) revokePage(w http.ResponseWriter, r *kit.Request) error {
 	if err != nil {
 		return err
 	}
+
 	serial := serialOf(c)
 	if c.Revoked != nil {
 		return kit.Redirect(w, urls.SSH.Show(serial))
 	}
+
 	ask := confirmation(r, c, "ssh.revoke")
 	ask.To = urls.SSH.Revoke(serial)
 	ask.Command = "ssh revoke " + serial
 	if isOfInvitedHost(c) {
 		ask.Warnings = []string{r.Lang.Text("ssh.revoke.renewals")}
 	}
+
 	return kit.ShowConfirmation(w, r.View("ssh", ask.Act, ask))
 }
 
@@ -135,6 +142,7 @@ func (pg *Pages) revokeKeyPage(w http.ResponseWriter, r *kit.Request) error {
 	if revokedPart(c) == "key" {
 		return kit.Redirect(w, urls.SSH.Show(serialOf(c)))
 	}
+
 	key := ssh.FingerprintSHA256(c.Key)
 	ask := confirmation(r, c, "ssh.revokeKey")
 	ask.To = urls.SSH.RevokeKey(serialOf(c))
@@ -160,8 +168,10 @@ func (pg *Pages) revoking(revoke func(context.Context, admin.Principal, sshca.Ce
 		if reason == "" {
 			return kit.Failure{Status: http.StatusUnprocessableEntity, Text: "error.reason"}
 		}
+
 		ctx, cancel := r.Detach()
 		defer cancel()
+
 		c, err := pg.load(ctx, r, admin.RevokeCertificates)
 		if err != nil {
 			return err
@@ -169,6 +179,7 @@ func (pg *Pages) revoking(revoke func(context.Context, admin.Principal, sshca.Ce
 		if err := revoke(ctx, r.Session.Principal, c, reason); err != nil {
 			return err
 		}
+
 		return kit.Redirect(w, urls.SSH.Show(serialOf(c)))
 	}
 }

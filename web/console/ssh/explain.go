@@ -20,6 +20,7 @@ func explainSetup(v *kit.View, p connect.Parameters) kit.Explanation {
 		warn(v.Lang.Message(err.Error()))
 		return e
 	}
+
 	for _, s := range c.Signers() {
 		for _, r := range s.SortedRoles() {
 			parts := append([]string{v.Lang.Message(r.Describe())}, r.Limits()...)
@@ -31,15 +32,18 @@ func explainSetup(v *kit.View, p connect.Parameters) kit.Explanation {
 		}
 		v.AddRows(&e, "connect.key", key)
 	}
+
 	if p.ReplacesProvisioner() {
 		warn(v.Lang.Text("connect.ssh.replaces", p.Name))
 		for _, lack := range c.Lacks() {
 			warn(v.Lang.Message(lack))
 		}
 	}
+
 	for _, warning := range c.Warnings() {
 		warn(v.Lang.Message(warning))
 	}
+
 	return e
 }
 

@@ -35,6 +35,7 @@ func hostRoles(v *kit.View, all []*sshca.CA) (choices []kit.Choice) {
 			}
 		}
 	}
+
 	return choices
 }
 
@@ -66,8 +67,10 @@ func (pg *Pages) invite(w http.ResponseWriter, r *kit.Request) error {
 		v.Reject("days", v.Lang.Text("devices.invite.badDays", maxDays))
 		return pg.showInvite(w, r, http.StatusUnprocessableEntity, v)
 	}
+
 	ctx, cancel := r.Detach()
 	defer cancel()
+
 	i, err := pg.createInvitation(ctx, r, time.Duration(days)*day)
 	if refused := refusal.As(err); refused != nil {
 		field := "role"
@@ -80,6 +83,7 @@ func (pg *Pages) invite(w http.ResponseWriter, r *kit.Request) error {
 	if err != nil {
 		return err
 	}
+
 	shell := v.Site.Shell
 	d := invitedData{Password: i.Secret, Roots: shell.ClientRoot(), Names: untrusted(i.Names), Expires: v.Timestamp(i.Expires)}
 	d.Line = kit.Snippet("echo " + kit.ShellQuote(i.Secret) + " | " + shell.Program("chancery-sign") +

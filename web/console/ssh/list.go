@@ -43,6 +43,7 @@ type roleRow struct {
 func newCARow(v *kit.View, c *sshca.CA) caRow {
 	out := caRow{Name: c.Name, BuiltIn: c.Entry == 0, Broken: c.Broken != nil}
 	out.Setup = v.Site.Shell.Command("ssh setup --ca " + kit.ShellQuote(c.Name))
+
 	for _, s := range c.Signers() {
 		for _, r := range s.SortedRoles() {
 			role := roleRow{
@@ -58,6 +59,7 @@ func newCARow(v *kit.View, c *sshca.CA) caRow {
 			out.Roles = append(out.Roles, role)
 		}
 	}
+
 	return out
 }
 
@@ -77,6 +79,7 @@ func newRow(v *kit.View, c sshca.Certificate) row {
 		Name: kit.Untrusted(strings.Join(c.ValidPrincipals, ", ")), CA: kit.Untrusted(c.CA), Role: kit.Untrusted(c.Role),
 		Requester: v.Requester(c.Requester), From: v.Timestamp(from), Until: v.Timestamp(until),
 	}
+
 	switch c.State(v.Now) {
 	case sshca.Revoked:
 		out.State = v.Badge("bad", "state.revoked")
@@ -88,6 +91,7 @@ func newRow(v *kit.View, c sshca.Certificate) row {
 	default:
 		out.State = v.Badge("ok", "state.valid")
 	}
+
 	return out
 }
 
@@ -127,6 +131,7 @@ func chips(v *kit.View, f urls.SSHFilter) (out []kit.Tab) {
 		other.Type = t
 		out = append(out, kit.Tab{Text: v.Lang.Text("ssh.only." + cmp.Or(t, "all")), To: urls.SSH.Find(other, 0), Current: t == f.Type})
 	}
+
 	soon, expired := f, f
 	soon.Soon = !f.Soon
 	expired.Expired = !f.Expired
@@ -142,19 +147,23 @@ func (pg *Pages) list(w http.ResponseWriter, r *kit.Request) error {
 	if err != nil {
 		return err
 	}
+
 	before, err := strconv.ParseUint(query.Get("before"), 10, 63)
 	if err != nil && query.Has("before") {
 		return kit.ErrBadCursor
 	}
+
 	cas, err := pg.SSH.CAs(r.Context())
 	if err != nil {
 		return err
 	}
+
 	v := r.View("ssh", "nav.ssh", nil)
 	found, next, err := pg.SSH.List(r.Context(), r.Session.Principal, queryOf(f, before, v.Now))
 	if err != nil {
 		return err
 	}
+
 	d := listData{
 		Invites: len(hostRoles(v, cas)) > 0, Filter: f, Filtered: f != urls.SSHFilter{} || before != 0, Chips: chips(v, f),
 		Before: before, Next: next,
@@ -162,9 +171,11 @@ func (pg *Pages) list(w http.ResponseWriter, r *kit.Request) error {
 	for _, c := range cas {
 		d.CAs = append(d.CAs, newCARow(v, c))
 	}
+
 	for _, c := range found {
 		d.Rows = append(d.Rows, newRow(v, c))
 	}
+
 	setEquivalent(v, f)
 	return bundle.Show(w, http.StatusOK, "ssh", v.With(d))
 }
@@ -178,6 +189,7 @@ func setEquivalent(v *kit.View, f urls.SSHFilter) {
 		command += " --type " + f.Type
 		query.Set("type", f.Type)
 	}
+
 	if f.Soon {
 		command += " --ends-within " + strconv.Itoa(soonDays) + "d"
 		query.Set("ends_within", strconv.Itoa(soonDays*int(day/time.Second)))
@@ -186,6 +198,7 @@ func setEquivalent(v *kit.View, f urls.SSHFilter) {
 		command += " --expired"
 		query.Set("expired", "true")
 	}
+
 	path := url.URL{Path: sshapi.CertificatesPath, RawQuery: query.Encode()}
 	v.SetEquivalent(command, path.String(), f.Text)
 }
@@ -195,10 +208,12 @@ func (pg *Pages) find(ctx context.Context, v *kit.View, q string) (out []kit.Hit
 	if !v.Session.Principal.MaySome(admin.ReadCertificates) {
 		return nil, nil
 	}
+
 	found, _, err := pg.SSH.List(ctx, v.Session.Principal, sshca.Query{Text: q, Limit: kit.PerPage})
 	if err != nil {
 		return nil, err
 	}
+
 	for i, c := range found {
 		if i == kit.MaxHits {
 			return append(out, v.Hit("ssh.certificates", v.Lang.Text("jump.all"), urls.SSH.Search(q))), nil
@@ -206,5 +221,6 @@ func (pg *Pages) find(ctx context.Context, v *kit.View, q string) (out []kit.Hit
 		one := newRow(v, c)
 		out = append(out, v.Hit("ssh.certificate", string(one.Name)+" – "+one.State.Text+", "+one.Until.Text, urls.SSH.Show(one.Serial)))
 	}
+
 	return out, nil
 }

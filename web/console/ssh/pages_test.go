@@ -72,10 +72,12 @@ func TestRevocationNeedsAConfirmationWithAReason(t *testing.T) {
 	Has(t, ada.Post(user+"/revoke", "form_token", form, "reason", " "), 422)
 	Has(t, ada.Post(user+"/revoke", "form_token", form, "reason", "left"), 303)
 	Has(t, ada.Post(user+"/revoke-key", "form_token", form, "reason", "stolen"), 303)
+
 	var said []string
 	for _, r := range got {
 		said = append(said, r.What()+": "+r.Reason)
 	}
+
 	want := []string{"SSH certificate " + fakeprograms.SSHSerial.String() + ": left", "SSH key " + fingerprint + ": stolen"}
 	if !slices.Equal(said, want) {
 		t.Errorf("revoked: %q", said)
@@ -87,6 +89,7 @@ func TestALimitedRoleReachesOnlyItsOwn(t *testing.T) {
 	f.Board.ChangeRoster(func(r *admin.Roster) {
 		r.Officers[3].Roles = []admin.Assignment{{Role: admin.RegistrationOfficer, Issuer: "ssh-host"}}
 	})
+
 	dan := f.As(t, "dan")
 	Lacks(t, Has(t, dan.Get(list), 200, host, `id="invite-host"`), user, `id="refusals"`)
 	Lacks(t, Has(t, dan.Get(host), 200, `id="revoke"`), `id="revoke-key"`)

@@ -33,13 +33,16 @@ func (pg *Pages) setup(w http.ResponseWriter, r *kit.Request) error {
 		v.Reject(field, message)
 		return showSetup(w, http.StatusUnprocessableEntity, v)
 	}
+
 	if field("users")+field("hosts") == "" {
 		return reject("users", r.Lang.Text("ssh.setup.nobody"))
 	}
+
 	document, err := sshca.Outline{Users: []string{field("users")}, Domain: field("domain"), Hosts: []string{field("hosts")}}.Document()
 	if err != nil { // the text is not UTF-8
 		return kit.ErrBadForm
 	}
+
 	wish := connect.Wish{Name: field("name"), Use: sshca.Use, Provisioner: document, Algorithm: field("algorithm")}
 	p, err := pg.Planner.Plan(r.Context(), r.Session.Principal.Requester(), wish)
 	if refused := refusal.As(err); refused != nil {
@@ -51,6 +54,7 @@ func (pg *Pages) setup(w http.ResponseWriter, r *kit.Request) error {
 	if p.IsFulfilled() {
 		return reject("name", r.Lang.Text("ssh.setup.fulfilled"))
 	}
+
 	return pg.Drafts.Show(w, r, "ssh", admin.ConnectProgram, p)
 }
 

@@ -131,6 +131,7 @@ func ParseReturn(address string) Return {
 	if q, ok := strings.CutPrefix(address, revokeFound+":"); ok && len(q) <= maxSearch {
 		return Return{address, Certificates.RevokeSearch(q)}
 	}
+
 	if name, list, ok := strings.Cut(address, ":"); ok && strings.HasPrefix(name, ticked) {
 		to, ids := ParseReturn(name), strings.Split(list, ",")
 		if to.path == "" || len(ids) > MaxTicked || slices.ContainsFunc(ids, func(id string) bool { return !IsName(id) }) {
@@ -138,11 +139,13 @@ func ParseReturn(address string) Return {
 		}
 		return Return{address, to.path.Ticked(ids)}
 	}
+
 	for _, p := range returnPages {
 		if to, ok := p.match(p.address, address); ok {
 			return to
 		}
 	}
+
 	return Return{}
 }
 
@@ -167,6 +170,7 @@ func ReturnTo(u *neturl.URL) Return {
 			return to
 		}
 	}
+
 	return Return{}
 }
 
@@ -188,6 +192,7 @@ func (p returnPage) match(pattern, s string) (Return, bool) {
 		if !ok {
 			return Return{}, false
 		}
+
 		arg := rest[:strings.IndexAny(rest+"/", "/ ")]
 		if !valid(arg) {
 			return Return{}, false
@@ -196,8 +201,10 @@ func (p returnPage) match(pattern, s string) (Return, bool) {
 		p.path = strings.Replace(p.path, "*", neturl.PathEscape(arg), 1)
 		pattern, s = after, rest[len(arg):]
 	}
+
 	if s != pattern {
 		return Return{}, false
 	}
+
 	return Return{p.address, Path(root + p.path)}, true
 }

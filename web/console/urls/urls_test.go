@@ -12,6 +12,7 @@ func TestURLBuilder(t *testing.T) {
 	if got := urls.Certificates.Search(`x&role=admin#"'<>`, 7); got != `/console/certificates?before=7&q=x%26role%3Dadmin%23%22%27%3C%3E` {
 		t.Error(got)
 	}
+
 	for in, want := range map[string]string{
 		"": "/console/", "hsm": "/console/hsm", "certificate:4f2a": "/console/certificates/4f2a",
 		"revoke:4f2a": "/console/certificates/4f2a/revoke", "entry:12": "/console/ledger/12",

@@ -34,17 +34,20 @@ func readContext(v *kit.View) (b blob.Binding, ok bool) {
 		if strings.TrimSpace(pair) == "" {
 			continue
 		}
+
 		name, value, isPair := strings.Cut(pair, "=")
 		name = strings.TrimSpace(name)
 		if _, twice := b.Context[name]; twice || !isPair || name == "" {
 			v.Reject("context", v.Lang.Text("encrypt.badContext"))
 			return b, false
 		}
+
 		if b.Context == nil {
 			b.Context = map[string]string{}
 		}
 		b.Context[name] = strings.TrimSpace(value)
 	}
+
 	return b, true
 }
 
@@ -58,12 +61,14 @@ func (pg *Pages) showEncrypt(w http.ResponseWriter, r *kit.Request, v *kit.View,
 	if err != nil {
 		return err
 	}
+
 	var names []string
 	for _, k := range all {
 		if k.Purpose == audit.PurposeSealing.String() && v.MayOn(admin.SealData, admin.Resource{Key: k.Name}) {
 			names = append(names, k.Name)
 		}
 	}
+
 	d.Keys = kit.Choices(names, chosen)
 	v.Data = d
 	return bundle.Show(w, statusOf(r, d), "encrypt", v)
@@ -80,11 +85,13 @@ func statusOf(r *kit.Request, d cipherData) int {
 func (pg *Pages) encrypt(w http.ResponseWriter, r *kit.Request) error {
 	ctx, cancel := r.Detach()
 	defer cancel()
+
 	v, key := r.View("sealing", "encrypt.title", nil), r.Fields.Get("key")
 	binding, ok := readContext(v)
 	if !ok {
 		return pg.showEncrypt(w, r, v, key, cipherData{})
 	}
+
 	text := strings.ReplaceAll(r.Fields.Get("text"), "\r\n", "\n") // browsers send every line break as CRLF
 	result, err := pg.Cipher.Seal(ctx, caller(r), key, []byte(text), binding)
 	if refused := refusal.As(err); refused != nil {
@@ -94,6 +101,7 @@ func (pg *Pages) encrypt(w http.ResponseWriter, r *kit.Request) error {
 	if err != nil {
 		return err
 	}
+
 	header, _ := blob.Parse(result.Ciphertext)
 	return pg.showEncrypt(w, r, v, key, cipherData{Result: &result, Ciphertext: blob.VaultText(result.Ciphertext), Trace: header.ID()})
 }
@@ -107,6 +115,7 @@ func (pg *Pages) decryptPage(w http.ResponseWriter, r *kit.Request) error {
 func (pg *Pages) decrypt(w http.ResponseWriter, r *kit.Request) error {
 	ctx, cancel := r.Detach()
 	defer cancel()
+
 	d := &cipherData{Ciphertext: r.Fields.Get("ciphertext")}
 	v := r.View("sealing", "decrypt.title", d)
 	show := func() error { return bundle.Show(w, statusOf(r, *d), "decrypt", v) }
@@ -115,10 +124,12 @@ func (pg *Pages) decrypt(w http.ResponseWriter, r *kit.Request) error {
 		v.Reject("ciphertext", v.Lang.Text("decrypt.notOurs"))
 		return show()
 	}
+
 	binding, ok := readContext(v)
 	if !ok {
 		return show()
 	}
+
 	result, err := pg.Cipher.Open(ctx, caller(r), kms.Sealed{Blob: sealed, Binding: binding})
 	if refusal.Is(err, refusal.BadCiphertext) {
 		v.Reject("context", v.Lang.Text("decrypt.mismatch"))
@@ -131,10 +142,12 @@ func (pg *Pages) decrypt(w http.ResponseWriter, r *kit.Request) error {
 	if err != nil {
 		return err
 	}
+
 	header, _ := blob.Parse(sealed)
 	d.Result, d.Trace, d.Plaintext = &result, header.ID(), kit.Snippet(result.Plaintext)
 	if d.Binary = !utf8.Valid(result.Plaintext) || d.Plaintext.String() != string(result.Plaintext); d.Binary {
 		d.Plaintext = kit.Snippet(base64.StdEncoding.EncodeToString(result.Plaintext))
 	}
+
 	return show()
 }

@@ -37,6 +37,7 @@ func (pg *Pages) showSign(w http.ResponseWriter, r *kit.Request, status int, v *
 	if err != nil {
 		return err
 	}
+
 	var names []string
 	for _, k := range all {
 		signsFiles := len(k.Formats) > 1 || len(k.Formats) == 1 && k.Formats[0] != signing.Digest
@@ -44,6 +45,7 @@ func (pg *Pages) showSign(w http.ResponseWriter, r *kit.Request, status int, v *
 			names = append(names, k.Name)
 		}
 	}
+
 	stamps := func(k hsmstore.KeyInfo) bool {
 		return k.Purpose == audit.PurposeTimestamp && k.State == hsmstore.KeyUsable
 	}
@@ -56,6 +58,7 @@ func (pg *Pages) showSign(w http.ResponseWriter, r *kit.Request, status int, v *
 			d.Stopped = kit.Untrusted(stopped)
 		}
 	}
+
 	return bundle.Show(w, status, "sign", v.With(d))
 }
 
@@ -65,10 +68,12 @@ func (pg *Pages) sign(w http.ResponseWriter, r *kit.Request) error {
 	if err != nil {
 		return err
 	}
+
 	key, name := string(form.Parts["key"]), form.File.Name
 	if !r.Session.Principal.May(admin.SignDocuments, admin.Resource{Key: key}) {
 		return r.Forbidden(admin.SignDocuments)
 	}
+
 	refuse := func(why string) error {
 		r.Content.Discard(drained)
 		if r.Partial { // for sign.js
@@ -79,17 +84,21 @@ func (pg *Pages) sign(w http.ResponseWriter, r *kit.Request) error {
 		v.Reject("file", why)
 		return pg.showSign(w, r, http.StatusUnprocessableEntity, v, key)
 	}
+
 	if name == "" {
 		return refuse(r.Lang.Text("sign.noFile"))
 	}
+
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(r.Context()), kit.UploadTime)
 	defer cancel()
+
 	_, stamp := form.Parts["timestamp"]
 	order := signing.Order{Key: key, Stamp: stamp, Requester: r.Session.Principal.Requester(), Client: r.ClientAddr()}
 	upload := signing.FileOrder{Order: order}
 	if _, detached := form.Parts["detached"]; detached {
 		upload.Format = "cms"
 	}
+
 	file, err := pg.Signer.File(ctx, upload, signing.Upload{Body: form.File.Body, Size: -1, Name: form.File.Name})
 	if refused := refusal.As(err); refused != nil {
 		if cause, _, malformed := strings.Cut(refused.Detail, "; format=cms"); malformed { // the cure of the API
@@ -100,6 +109,7 @@ func (pg *Pages) sign(w http.ResponseWriter, r *kit.Request) error {
 	if stopped, ok := errors.AsType[signing.StoppedError](err); ok {
 		return refuse(r.Lang.Message(stopped.Error()))
 	}
+
 	switch {
 	case errors.Is(err, signing.ErrNoStamps), errors.Is(err, signing.ErrStamping), errors.Is(err, signing.ErrClock):
 		r.Site.Log.Warn("no timestamp for a signature", "id", r.ID, "err", err)
@@ -109,7 +119,9 @@ func (pg *Pages) sign(w http.ResponseWriter, r *kit.Request) error {
 	case err != nil:
 		return err
 	}
+
 	defer func() { _ = file.Close() }()
+
 	h := w.Header()
 	h.Set("Content-Type", "application/octet-stream")
 	h.Set("Content-Disposition", mime.FormatMediaType("attachment", map[string]string{"filename": name + file.Ending}))
@@ -119,6 +131,7 @@ func (pg *Pages) sign(w http.ResponseWriter, r *kit.Request) error {
 		r.Site.Log.Warn("a signed file was not delivered", "id", r.ID, "err", err)
 		panic(http.ErrAbortHandler) // so that the browser does not keep half a file
 	}
+
 	return nil
 }
 

@@ -82,9 +82,11 @@ func acmeOrderOf(o acme.Order) api.ACMEOrder {
 		Expires:     o.Expires.UTC(),
 		Problem:     o.Error,
 	}
+
 	if o.Status == acme.Valid {
 		out.Serial = o.Serial
 	}
+
 	return out
 }
 
@@ -133,6 +135,7 @@ func acmeAuthzOf(a acme.Authz) api.ACMEAuthorization {
 		Expires:    a.Expires.UTC(),
 		Challenges: []api.ACMEChallenge{},
 	}
+
 	for _, c := range a.Challenges {
 		one := api.ACMEChallenge{ID: c.ID, Type: c.Type, Status: c.Status, Problem: c.Error, Steps: append([]validation.Step{}, c.Steps...)}
 		if !c.Validated.IsZero() {
@@ -141,6 +144,7 @@ func acmeAuthzOf(a acme.Authz) api.ACMEAuthorization {
 		}
 		out.Challenges = append(out.Challenges, one)
 	}
+
 	return out
 }
 
@@ -179,27 +183,32 @@ func (s *Face) acmeOrders(c web.Context) error {
 	if err != nil {
 		return err
 	}
+
 	f := acme.OrderFilter{
 		Account: l.asked.Get("account"),
 		Status:  acme.Status(l.asked.Get("status")),
 		Name:    l.asked.Get("name"),
 		Now:     time.Now(),
 	}
+
 	switch f.Status {
 	case "", acme.Pending, acme.Ready, acme.Processing, acme.Valid, acme.Invalid:
 	default:
 		return problem.New(problem.BadParameter, "status must be pending, ready, processing, valid or invalid").At("", "status")
 	}
+
 	found, err := s.Records.ACMESearchOrders(c.Request().Context(), f, l.after, l.limit)
 	if err != nil {
 		return err
 	}
+
 	out := api.ACMEOrderList{Orders: []api.ACMEOrder{}}
 	var last acme.Cursor
 	for _, o := range found {
 		out.Orders = append(out.Orders, acmeOrderOf(o))
 		last = o.Cursor()
 	}
+
 	out.Next = s.nextLink(c, l, len(found), last)
 	return web.WriteJSON(c, http.StatusOK, out)
 }
@@ -210,6 +219,7 @@ func (s *Face) acmeOrder(c web.Context) error {
 	if err != nil {
 		return err
 	}
+
 	out := api.ACMETimeline{
 		Order:   acmeOrderOf(t.Order),
 		Account: acmeAccountOf(t.Account),
@@ -220,6 +230,7 @@ func (s *Face) acmeOrder(c web.Context) error {
 	for _, a := range t.Authzs {
 		out.Authzs = append(out.Authzs, acmeAuthzOf(a))
 	}
+
 	return web.WriteJSON(c, http.StatusOK, out)
 }
 
@@ -229,12 +240,15 @@ func (s *Face) testChallenge(c web.Context) error {
 	if err := web.ReadJSON(c, &body); err != nil {
 		return err
 	}
+
 	ctx, cancel := web.DetachSlow(c)
 	defer cancel()
+
 	r, err := s.Office.Try(ctx, web.Param(c, "id", ""))
 	if err != nil {
 		return err
 	}
+
 	out := api.ChallengeTest{
 		Proved: r.Failure == nil,
 		Remedy: acme.RemedyFor(r.Failure).Text,
@@ -243,6 +257,7 @@ func (s *Face) testChallenge(c web.Context) error {
 	if r.Failure != nil {
 		out.Problem = r.Failure.Detail
 	}
+
 	return web.WriteJSON(c, http.StatusOK, out)
 }
 
@@ -256,12 +271,14 @@ func (s *Face) acmeAccounts(c web.Context) error {
 	if err != nil {
 		return err
 	}
+
 	out := api.ACMEAccountList{Accounts: []api.ACMEAccount{}}
 	var last acme.Cursor
 	for _, a := range found {
 		out.Accounts = append(out.Accounts, acmeAccountOf(a))
 		last = acme.Cursor{Created: a.Created, ID: a.ID}
 	}
+
 	out.Next = s.nextLink(c, l, len(found), last)
 	return web.WriteJSON(c, http.StatusOK, out)
 }
@@ -287,11 +304,14 @@ func changeHandler(o Office, change func(o Office, ctx context.Context, id, by s
 		if err := web.ReadJSON(c, &body); err != nil {
 			return err
 		}
+
 		ctx, cancel := web.Detach(c)
 		defer cancel()
+
 		if err := change(o, ctx, web.Param(c, "id", ""), web.Requester(c)); err != nil {
 			return err
 		}
+
 		return web.WriteJSON(c, http.StatusOK, struct{}{})
 	}
 }
@@ -318,10 +338,12 @@ func (s *Face) bindingOf(b acme.Binding) api.Binding {
 		Accounts:    b.Accounts,
 		Directory:   acme.DirectoryURL(s.site.Base, b.Provisioner),
 	}
+
 	if !b.Revoked.IsZero() {
 		at := b.Revoked.UTC()
 		out.Revoked = &at
 	}
+
 	return out
 }
 
@@ -335,6 +357,7 @@ func (s *Face) bindings(c web.Context) error {
 	if err != nil {
 		return err
 	}
+
 	out := api.BindingList{Bindings: []api.Binding{}}
 	var last acme.Cursor
 	for _, b := range found {
@@ -345,6 +368,7 @@ func (s *Face) bindings(c web.Context) error {
 		out.Bindings = append(out.Bindings, one)
 		last = acme.Cursor{Created: b.Created, ID: b.ID}
 	}
+
 	out.Next = s.nextLink(c, l, len(found), last)
 	return web.WriteJSON(c, http.StatusOK, out)
 }
@@ -359,8 +383,10 @@ func (s *Face) makeBinding(c web.Context) error {
 		return problem.New(problem.BadParameter, "lifetime is in seconds, 60 to %d", int64(acme.MaxBindingLife/time.Second)).
 			At("/lifetime", "")
 	}
+
 	ctx, cancel := web.Detach(c)
 	defer cancel()
+
 	b, err := s.Office.NewBinding(ctx, acme.Binding{
 		Provisioner: body.Provisioner,
 		Label:       body.Label,
@@ -373,6 +399,7 @@ func (s *Face) makeBinding(c web.Context) error {
 	if err != nil {
 		return err
 	}
+
 	out := s.bindingOf(b)
 	out.Key = base64.RawURLEncoding.EncodeToString(b.Key)
 	return web.WriteJSON(c, http.StatusCreated, out)

@@ -19,6 +19,7 @@ func TestACMEOffice(t *testing.T) {
 		!office.After.Created.Equal(last.Created) {
 		t.Errorf("the next page begins at %+v", office.After)
 	}
+
 	if w := f.Do(Call{Method: "POST", Path: "/api/v1/acme/eab", Body: `{"lifetime": 60}`}); !strings.Contains(w.Body.String(),
 		`"hmac_key":"c2VjcmV0"`) {
 		t.Errorf("%s", w.Body)

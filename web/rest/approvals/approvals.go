@@ -72,10 +72,12 @@ func (s *Face) proposeRotation(c web.Context) error {
 	if err := web.ReadJSON(c, &body); err != nil {
 		return err
 	}
+
 	k, err := s.Key(c.Request().Context(), web.Param(c, "name", ""))
 	if err != nil {
 		return err
 	}
+
 	now := body.Now || body.EveryDays == nil && body.Ahead == nil
 	wish := keys.Wish{Now: now, EveryDays: body.EveryDays, Ahead: body.Ahead, Members: body.Members, AllHSMs: body.AllHSMs}
 	plan, err := k.Plan(s.Purposes, wish)
@@ -92,12 +94,15 @@ func (s *Face) propose(c web.Context, action string, parameters any, by api.Aske
 	if limit := int64(admin.MaxLifetime / time.Second); by.Lifetime < 0 || by.Lifetime > limit {
 		return problem.New(problem.BadProposal, "lifetime must be a number of seconds from 1 to %d", limit).At("/lifetime", "")
 	}
+
 	j, err := json.Marshal(parameters)
 	if err != nil {
 		return fmt.Errorf("encoding the parameters of %s: %w", action, err)
 	}
+
 	ctx, cancel := web.Detach(c)
 	defer cancel()
+
 	a, err := s.Board.Propose(ctx, admin.Ask{Action: action, Parameters: j, Lifetime: time.Duration(by.Lifetime) * time.Second,
 		Officer: by.Officer, Proposal: by.Proposal, Signature: by.Signature, Requester: web.Principal(c).Proposer()})
 	if err != nil {
@@ -127,14 +132,17 @@ func approvalOf(a *admin.Approval) api.Approval {
 		Obsolete:   a.Obsolete,
 		Approve:    "chancery approve sign " + a.ID + " --officer NAME --officer-key FILE",
 	}
+
 	for _, v := range a.Votes {
 		out.Votes = append(out.Votes, api.Vote{
 			Officer: v.Officer, Decision: v.Decision.String(), Signature: v.Signature, Leaf: v.Leaf, Reason: a.Objections[v.Officer],
 		})
 	}
+
 	if a.Grant != ([32]byte{}) {
 		out.Grant = hex.EncodeToString(a.Grant[:])
 	}
+
 	return out
 }
 
@@ -144,6 +152,7 @@ func (s *Face) approvals(c web.Context) error {
 	if err != nil {
 		return problem.New(problem.BadParameter, "the query cannot be read; write ?state=pending")
 	}
+
 	for key, vs := range values {
 		if key != "state" || len(vs) != 1 {
 			return problem.New(problem.BadParameter, "%s is unknown or appears twice; allowed: state, once",
@@ -151,19 +160,23 @@ func (s *Face) approvals(c web.Context) error {
 				At("", refusal.Clip(key))
 		}
 	}
+
 	found, err := s.Board.List(c.Request().Context(), admin.State(values.Get("state")))
 	if err != nil {
 		return err
 	}
+
 	t, err := s.Board.Terms(c.Request().Context())
 	if err != nil {
 		return err
 	}
+
 	out := api.ApprovalList{Approvals: []api.Approval{}, Terms: api.Terms{Ledger: hex.EncodeToString(t.Ledger[:]), Roster: t.Roster,
 		RosterDigest: hex.EncodeToString(t.RosterDigest[:]), PolicyDigest: hex.EncodeToString(t.PolicyDigest[:])}}
 	for _, a := range found {
 		out.Approvals = append(out.Approvals, approvalOf(a))
 	}
+
 	return web.WriteJSON(c, http.StatusOK, out)
 }
 
@@ -182,17 +195,21 @@ func (s *Face) vote(c web.Context) error {
 	if err := web.ReadJSON(c, &body); err != nil {
 		return err
 	}
+
 	d, err := admin.ParseVote(body.Decision)
 	if err != nil {
 		return problem.New(problem.BadProposal, "%v", err).At("/decision", "")
 	}
+
 	ctx, cancel := web.Detach(c)
 	defer cancel()
+
 	ballot := admin.Ballot{Officer: body.Officer, Decision: d, Signature: body.Signature, Reason: body.Reason}
 	a, err := s.Board.Vote(ctx, web.Param(c, "id", ""), ballot)
 	if err != nil {
 		return err
 	}
+
 	return web.WriteJSON(c, http.StatusOK, approvalOf(a))
 }
 

@@ -26,11 +26,13 @@ func TestApprovalRoutes(t *testing.T) {
 		a.Officer != "ada" || string(a.Proposal) != "\x01\x02" || string(a.Signature) != "\x03" {
 		t.Errorf("asked %+v", a)
 	}
+
 	w = f.Do(Call{Path: "/api/v1/approvals/" + ApprovalID})
 	m = Decode(t, w)
 	if raw, err := base64.StdEncoding.DecodeString(m["proposal"].(string)); err != nil || string(raw) != string(FakeProposal().Proposal) {
 		t.Errorf("proposal: %v", err)
 	}
+
 	f.Do(Call{
 		Method: "POST", Path: "/api/v1/approvals/" + ApprovalID + "/votes",
 		Body: `{"officer": "ada", "decision": "approve", "signature": "MAA="}`,
@@ -38,6 +40,7 @@ func TestApprovalRoutes(t *testing.T) {
 	if string(b.Voted) != "\x30\x00" {
 		t.Errorf("signature %x", b.Voted)
 	}
+
 	for _, c := range []struct {
 		path, body, field, parameter, says string
 	}{

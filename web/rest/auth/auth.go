@@ -46,22 +46,26 @@ func (s *Face) list(c web.Context) error {
 	if err != nil {
 		return err
 	}
+
 	mounts, err := s.Mounts(c.Request().Context())
 	if err != nil {
 		return err
 	}
+
 	var out api.Auth
 	for _, l := range logins {
 		out.Logins = append(out.Logins, api.ProgramLogin{
 			Name: l.Name, Path: l.Path, Method: l.Method, Issuer: l.Issuer, Roles: slices.Sorted(maps.Keys(l.Roles)), BuiltIn: l.Entry == 0,
 		})
 	}
+
 	for _, m := range mounts {
 		out.Mounts = append(out.Mounts, api.Mount{
 			Name: m.Name, Path: m.Path, Type: m.Type, Issuer: m.Issuer, Roles: m.RoleNames(), Intermediate: m.Intermediate != nil,
 			BuiltIn: m.Entry == 0,
 		})
 	}
+
 	return web.WriteJSON(c, http.StatusOK, out)
 }
 

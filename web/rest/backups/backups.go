@@ -64,12 +64,15 @@ func (s *Face) makeManifest(c web.Context) error {
 	if err := web.ReadJSON(c, &body); err != nil {
 		return err
 	}
+
 	ctx, cancel := web.DetachSlow(c)
 	defer cancel()
+
 	m, err := s.Backups.Manifest(ctx, web.Param(c, "name", ""))
 	if err != nil {
 		return problem.ForHSM(err)
 	}
+
 	return web.WriteJSON(c, http.StatusOK, m)
 }
 
@@ -79,11 +82,14 @@ func (s *Face) verifyBackup(c web.Context) error {
 	if err := web.ReadJSON(c, &body); err != nil {
 		return err
 	}
+
 	ctx, cancel := web.DetachSlow(c)
 	defer cancel()
+
 	checks, err := s.Backups.Verify(ctx, web.Param(c, "name", ""))
 	if err != nil {
 		return problem.ForHSM(err)
 	}
+
 	return web.WriteJSON(c, http.StatusOK, api.BackupChecks{Keys: checks})
 }

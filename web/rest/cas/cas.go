@@ -82,16 +82,19 @@ func (s *Face) issuers(c web.Context) error {
 	if err != nil {
 		return err
 	}
+
 	out := api.IssuerList{Issuers: []api.Issuer{}}
 	who := web.Principal(c)
 	for _, i := range found {
 		if !who.May(admin.ReadCertificates, admin.Resource{Issuer: i.Name}) {
 			continue
 		}
+
 		cert, err := certfile.Parse(i.DER)
 		if err != nil {
 			return fmt.Errorf("reading the certificate of issuer %s: %w", i.Name, err)
 		}
+
 		sum := sha256.Sum256(i.DER)
 		one := api.Issuer{
 			Name:        i.Name,
@@ -118,11 +121,14 @@ func (s *Face) issuers(c web.Context) error {
 			Certificate: web.PEMText(i.DER),
 			Cross:       []api.CrossCertificate{},
 		}
+
 		one.ExternalParent = i.ExternalParent
 		one.ExternalChain = string(certfile.PEM(i.Above...))
+
 		for _, below := range i.Subordinates {
 			one.Subordinates = append(one.Subordinates, subordinateOf(below))
 		}
+
 		for _, x := range i.Cross {
 			by := x.By
 			if by == "" { // an external CA
@@ -134,8 +140,10 @@ func (s *Face) issuers(c web.Context) error {
 			}
 			one.Cross = append(one.Cross, api.CrossCertificate{By: by, Certificate: web.PEMText(x.DER)})
 		}
+
 		out.Issuers = append(out.Issuers, one)
 	}
+
 	return web.WriteJSON(c, http.StatusOK, out)
 }
 
@@ -162,10 +170,12 @@ func (s *Face) importCertificates(c web.Context) error {
 	if err := web.Require(c, admin.RevokeCertificates, admin.Resource{Issuer: name}); err != nil {
 		return err
 	}
+
 	var body api.ForeignRequest
 	if err := web.ReadJSON(c, &body); err != nil {
 		return err
 	}
+
 	source, err := hex.DecodeString(body.Source)
 	if err != nil || len(source) != 32 {
 		return problem.New(problem.BadParameter,
@@ -175,6 +185,7 @@ func (s *Face) importCertificates(c web.Context) error {
 	if n := len(body.Certificates); n == 0 || n > web.MaxSerials {
 		return problem.New(problem.BadParameter, "give 1 to %d certificates", web.MaxSerials).At("/certificates", "")
 	}
+
 	r := adopt.ImportRequest{
 		Issuer:    name,
 		Evidence:  [32]byte(source),
@@ -182,6 +193,7 @@ func (s *Face) importCertificates(c web.Context) error {
 		Requester: web.Requester(c),
 		Client:    web.ClientAddress(c),
 	}
+
 	for i, f := range body.Certificates {
 		one := ca.ForeignCertificate{DER: f.Certificate}
 		if n, err := serial.Parse(f.Serial); err == nil {
@@ -189,6 +201,7 @@ func (s *Face) importCertificates(c web.Context) error {
 		} else if f.Serial != "" || len(f.Certificate) == 0 {
 			return problem.New(problem.BadParameter, "%s", err).At(fmt.Sprintf("/certificates/%d/serial", i), "")
 		}
+
 		if f.NotAfter != nil {
 			one.NotAfter = f.NotAfter.UTC().Truncate(time.Second)
 		}
@@ -197,16 +210,20 @@ func (s *Face) importCertificates(c web.Context) error {
 		}
 		r.Certificates = append(r.Certificates, one)
 	}
+
 	ctx, cancel := web.DetachSlow(c)
 	defer cancel()
+
 	res, err := s.Importer.ImportCertificates(ctx, r)
 	if err != nil {
 		return err
 	}
+
 	out := api.ForeignResult{Kept: res.Kept, Revoked: res.Revoked, Already: res.Already, Refused: []api.ForeignRefusal{}}
 	for _, f := range res.Refused {
 		out.Refused = append(out.Refused, api.ForeignRefusal{Place: f.Place, Detail: problem.For(f.Why).Detail})
 	}
+
 	return web.WriteJSON(c, http.StatusOK, out)
 }
 
@@ -216,17 +233,21 @@ func (s *Face) importCRL(c web.Context) error {
 	if err := web.Require(c, admin.RevokeCertificates, admin.Resource{Issuer: name}); err != nil {
 		return err
 	}
+
 	var body api.CRLRequest
 	if err := web.ReadLongJSON(c, &body, crlBytes); err != nil {
 		return err
 	}
+
 	ctx, cancel := web.DetachSlow(c)
 	defer cancel()
+
 	res, err := s.Importer.ImportCRL(ctx,
 		revocation.CRLRequest{Issuer: name, DER: body.CRL, DryRun: body.DryRun, Requester: web.Requester(c), Client: web.ClientAddress(c)})
 	if err != nil {
 		return err
 	}
+
 	return web.WriteJSON(c, http.StatusOK, api.ImportedCRL(res))
 }
 

@@ -34,6 +34,7 @@ func (s *Face) replacement(c web.Context) error {
 	if err != nil {
 		return err
 	}
+
 	out := api.Replacement{
 		Issuer:    name,
 		Successor: r.Successor,
@@ -45,9 +46,11 @@ func (s *Face) replacement(c web.Context) error {
 	if w := r.Window; !w.End.IsZero() {
 		out.Window = &api.RenewalWindow{Start: w.Start.UTC(), End: w.End.UTC(), Waves: max(1, w.Waves), Explanation: w.Why}
 	}
+
 	for _, step := range r.Steps {
 		out.Steps = append(out.Steps, api.ReplacementStep{What: step.What, State: step.State})
 	}
+
 	return web.WriteJSON(c, http.StatusOK, out)
 }
 
@@ -57,17 +60,21 @@ func (s *Face) drill(c web.Context) error {
 	if err != nil {
 		return err
 	}
+
 	var body api.DrillRequest
 	if err := web.ReadJSON(c, &body); err != nil {
 		return err
 	}
+
 	ctx, cancel := web.UntilHangUp(c)
 	defer cancel()
+
 	r, err := s.Drills.Drill(ctx,
 		cas.DrillRequest{Issuer: name, By: web.Requester(c), Reason: body.Reason, Client: web.ClientAddress(c)})
 	if err != nil {
 		return err
 	}
+
 	sum := sha256.Sum256(r.Body)
 	url := fmt.Sprintf("%s/api/v1/reports/%d", s.site.Base, r.Entry)
 	c.Response().Header().Set("Location", url)
@@ -85,6 +92,7 @@ func (s *Face) report(c web.Context) error {
 	if err != nil {
 		return problem.New(problem.BadParameter, "the path must give the number of a report's ledger entry").At("", "entry")
 	}
+
 	r, err := s.Archive.Report(c.Request().Context(), entry)
 	if err != nil {
 		return err
@@ -92,6 +100,7 @@ func (s *Face) report(c web.Context) error {
 	if err := web.Require(c, admin.ReadCertificates, admin.Resource{Issuer: r.Issuer}); err != nil {
 		return err
 	}
+
 	c.Response().Header().Set("Content-Disposition", fmt.Sprintf(`attachment; filename="report-%d.json"`, entry))
 	c.Response().Header().Set("Cache-Control", "no-store")
 	return c.Blob(http.StatusOK, "application/json", r.Body)

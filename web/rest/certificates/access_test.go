@@ -23,6 +23,7 @@ func TestListOfFewAmongMany(t *testing.T) {
 		}
 		all = append(all, one)
 	}
+
 	f.CA.Newest = all
 	path, pages, got := CertsPath+"?limit=2", 0, map[string]bool{}
 	for path != "" {
@@ -34,20 +35,24 @@ func TestListOfFewAmongMany(t *testing.T) {
 		if err := json.Unmarshal(w.Body.Bytes(), &p); err != nil || w.Code != 200 {
 			t.Fatalf("%d %s", w.Code, w.Body)
 		}
+
 		for _, c := range p.Certificates {
 			if got[c.Serial] || c.Profile != "tls-client" {
 				t.Errorf("%v, twice or of others", c)
 			}
 			got[c.Serial] = true
 		}
+
 		if len(p.Certificates) != 2 && p.Next != "" {
 			t.Errorf("a short page of %d that is not the last", len(p.Certificates))
 		}
+
 		path = strings.TrimPrefix(p.Next, PublicURL)
 		if pages++; pages > 10 {
 			t.Fatal("it does not end")
 		}
 	}
+
 	if len(got) != mine {
 		t.Errorf("%d certificates of %d", len(got), mine)
 	}

@@ -43,6 +43,7 @@ func (s *BlockedKeys) blockedKeys(c web.Context) error {
 	if err := web.Require(c, admin.ReadCertificates, admin.Resource{}); err != nil {
 		return err
 	}
+
 	var before uint64
 	values, err := url.ParseQuery(c.Request().URL.RawQuery)
 	for name := range values {
@@ -60,19 +61,23 @@ func (s *BlockedKeys) blockedKeys(c web.Context) error {
 		return problem.New(problem.BadParameter, "the query may contain only the parameter before, as in the link to the next page").
 			At("", "before")
 	}
+
 	list, err := s.Blocklist.BlockedKeys(c.Request().Context(), before, web.MaxLimit)
 	if err != nil {
 		return err
 	}
+
 	p := api.BlockedPage{Keys: []api.BlockedKey{}}
 	for _, k := range list {
 		p.Keys = append(p.Keys, api.BlockedKey{Key: hex.EncodeToString(k.SPKI[:]), Reason: k.Reason, At: k.At.UTC()})
 	}
+
 	if len(list) == web.MaxLimit {
 		p.Next = fmt.Sprintf("%s/api/v1/blocked-keys?before=%d", s.site.Base, list[len(list)-1].Leaf)
 	} else if p.OfOtherKinds, err = s.OfOtherKinds(c.Request().Context()); err != nil {
 		return err
 	}
+
 	return web.WriteJSON(c, http.StatusOK, p)
 }
 
@@ -82,14 +87,17 @@ func (s *BlockedKeys) blockKey(c web.Context) error {
 	if err := web.Require(c, admin.RevokeCertificates, admin.Resource{}); err != nil {
 		return err
 	}
+
 	var body api.BlockRequest
 	if err := web.ReadJSON(c, &body); err != nil {
 		return err
 	}
+
 	key, err := certsearch.KeyOf(body.Key)
 	if err != nil {
 		return err
 	}
+
 	return s.changeKey(c, key, body.Reason, s.Blocklist.BlockKey)
 }
 
@@ -98,14 +106,17 @@ func (s *BlockedKeys) unblockKey(c web.Context) error {
 	if err := web.Require(c, admin.RevokeCertificates, admin.Resource{}); err != nil {
 		return err
 	}
+
 	var body api.ReasonRequest
 	if err := web.ReadJSON(c, &body); err != nil {
 		return err
 	}
+
 	key, err := hex.DecodeString(web.Param(c, "key", ""))
 	if err != nil || len(key) != 32 {
 		return problem.New(problem.NotFound, "a key is identified by the SHA-256 of its SubjectPublicKeyInfo, 64 hex digits").At("", "key")
 	}
+
 	return s.changeKey(c, [32]byte(key), body.Reason, s.Blocklist.UnblockKey)
 }
 
@@ -117,11 +128,14 @@ func (s *BlockedKeys) changeKey(
 		return problem.New(problem.BadParameter, "reason is recorded in the ledger and must be 1 to %d bytes", ca.MaxKeyReason).
 			At("/reason", "")
 	}
+
 	ctx, cancel := web.Detach(c)
 	defer cancel()
+
 	ask := revocation.KeyChange{Key: key, Reason: reason, Requester: web.Requester(c), Client: web.ClientAddress(c)}
 	if err := change(ctx, ask); err != nil {
 		return err
 	}
+
 	return web.WriteJSON(c, http.StatusOK, api.ChangedKey{Key: hex.EncodeToString(key[:])})
 }

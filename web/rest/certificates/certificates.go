@@ -147,9 +147,11 @@ func summaryOf(c *ca.Certificate) api.Summary {
 		Renewed:    c.Renewed,
 		Foreign:    c.Predecessor,
 	}
+
 	if c.Revoked != nil {
 		s.Revoked = &api.Revocation{Reason: c.Revoked.Reason.String(), At: c.Revoked.At.UTC()}
 	}
+
 	return s
 }
 

@@ -38,6 +38,7 @@ func TestIssueOutlivesItsClient(t *testing.T) {
 			t.Error("the act has no time limit")
 		}
 	}
+
 	_, r := f.RoundTrip(Call{Path: "/healthz"})
 	req := r.Clone(ctx)
 	req.Method, req.URL.Path, req.RequestURI = "POST", CertsPath, CertsPath
@@ -61,6 +62,7 @@ func TestListPages(t *testing.T) {
 		for _, c := range m["certificates"].([]any) {
 			serials = append(serials, c.(map[string]any)["serial"].(string))
 		}
+
 		next, _ = m["next"].(string)
 		if link := w.Header().Get("Link"); next != "" && link != "<"+next+`>; rel="next"` || next == "" && link != "" {
 			t.Errorf("Link %q, next %q", link, next)
@@ -69,6 +71,7 @@ func TestListPages(t *testing.T) {
 			t.Errorf("query %+v", f.CA.Query)
 		}
 	}
+
 	if got := fmt.Sprint(serials); got != "[4f2a 4f2b 51]" {
 		t.Errorf("serials %s", got)
 	}
@@ -114,6 +117,7 @@ func TestCSRForms(t *testing.T) {
 		}
 		return w.Code
 	}
+
 	for name, csr := range map[string]string{
 		"plain": f.CSR, "CRLF": strings.ReplaceAll(f.CSR, "\n", "\r\n"), "blank around": "\n\n" + f.CSR + "\n\n",
 		"no end of line": strings.TrimSpace(f.CSR),
@@ -126,6 +130,7 @@ func TestCSRForms(t *testing.T) {
 			t.Errorf("%s: refused", name)
 		}
 	}
+
 	for name, csr := range map[string]string{
 		"empty": "", "text": "hello", "certificate": PEMOf("CERTIFICATE", PKI().Leaf), "two": f.CSR + f.CSR,
 		"key": PEMOf("PRIVATE KEY", []byte("k")), "key behind": f.CSR + PEMOf("EC PRIVATE KEY", []byte("k")),
@@ -136,6 +141,7 @@ func TestCSRForms(t *testing.T) {
 			t.Errorf("%s: accepted", name)
 		}
 	}
+
 	if strings.Contains(f.Logged.String(), "PRIVATE KEY") {
 		t.Error("a private key was logged")
 	}

@@ -40,14 +40,17 @@ func (s *Issuance) cfsslInfo(c web.Context) error {
 	if err := web.ReadJSON(c, &body); err != nil {
 		return err
 	}
+
 	der, err := s.Registry.IssuerCertificate(body.Label)
 	if err != nil {
 		return err
 	}
+
 	answer := info.Resp{Certificate: web.PEMText(der)}
 	if p, err := s.Registry.Profile(c.Request().Context(), cmp.Or(body.Profile, cfsslProfile)); err == nil {
 		answer.Usage, answer.ExpiryString = p.CFSSL()
 	}
+
 	return cfsslOK(c, answer)
 }
 
@@ -76,6 +79,7 @@ func (r *cfsslSignRequest) memberOfProfile() string {
 	case !r.NotBefore.IsZero(), !r.NotAfter.IsZero(): // newer clients send their zero times
 		return "NotAfter"
 	}
+
 	return ""
 }
 
@@ -100,18 +104,22 @@ func (s *Issuance) cfsslIssue(c web.Context, who admin.Principal, requester stri
 	if on := (admin.Resource{Issuer: r.Issuer, Profile: r.Profile}); !who.May(admin.IssueCertificates, on) {
 		return web.Forbidden(who, admin.IssueCertificates)
 	}
+
 	if m := body.memberOfProfile(); m != "" {
 		return problem.New(problem.BadProfile, "%s is set by the profile here; leave it out, or have the profile changed", m).
 			At("/"+m, "")
 	}
+
 	var err error
 	if r.CSR, err = web.ReadCSR(body.Request); err != nil {
 		return err
 	}
+
 	hosts := body.Hosts
 	if body.Host != "" {
 		hosts = append(hosts, signer.SplitHosts(body.Host)...)
 	}
+
 	for _, h := range hosts {
 		n, err := san.Typed(h)
 		if err != nil {
@@ -119,12 +127,15 @@ func (s *Issuance) cfsslIssue(c web.Context, who admin.Principal, requester stri
 		}
 		r.Names, r.OverrideNames = append(r.Names, n), true
 	}
+
 	ctx, cancel := web.Detach(c)
 	defer cancel()
+
 	issued, err := s.issueFor(ctx, c, r)
 	if err != nil {
 		return err
 	}
+
 	return cfsslOK(c, struct { // cfssl's own server makes a map here
 		Certificate string   `json:"certificate"`
 		LeftOut     []string `json:"left_out,omitempty"`
@@ -148,6 +159,7 @@ func (s *Issuance) cfsslAuthSign(c web.Context) error {
 			"this server does not accept cfssl auth keys: its administrator can set cfssl_auth; "+
 				"programs that can present a client certificate use the admin listener")
 	}
+
 	who, err := s.Machines.ByMACKey(c.Request().Context(), func(key []byte) bool { return cfsslVerifies(key, &body) })
 	if errors.Is(err, admin.ErrUnknownMachine) {
 		return problem.New(problem.Unauthorized, "the auth key gives no access here; chancery service-account cfssl-key shows the "+
@@ -157,9 +169,11 @@ func (s *Issuance) cfsslAuthSign(c web.Context) error {
 	if err != nil {
 		return err
 	}
+
 	var in cfsslSignRequest
 	if err := json.Unmarshal(body.Request, &in, json.RejectUnknownMembers(true)); err != nil {
 		return web.ExplainJSON(err, &in)
 	}
+
 	return s.cfsslIssue(c, who, who.Requester(), in)
 }

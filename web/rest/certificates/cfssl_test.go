@@ -25,6 +25,7 @@ func TestCfsslRequests(t *testing.T) {
 		w := f.Do(Call{Method: "POST", Path: "/api/v1/cfssl/sign", Body: string(body)})
 		return w.Code, w.Body.String()
 	}
+
 	for name, r := range map[string]signer.SignRequest{
 		"nothing more": {}, "metadata": {Metadata: map[string]any{"team": "a"}}, "no extensions": {Extensions: []signer.Extension{}},
 	} {
@@ -32,6 +33,7 @@ func TestCfsslRequests(t *testing.T) {
 			t.Errorf("%s: %d %s", name, code, text)
 		}
 	}
+
 	for name, r := range map[string]signer.SignRequest{
 		"subject": {Subject: &signer.Subject{CN: "x"}}, "serial": {Serial: big.NewInt(7)}, "crl_override": {CRLOverride: "http://x"},
 		"extensions": {Extensions: []signer.Extension{{ID: config.OID{1, 2, 3}, Value: "0500"}}},

@@ -37,17 +37,21 @@ func (s *EarlyRenewal) renewEarly(c web.Context) error {
 		return err
 	}
 	body.Query = strings.TrimSpace(body.Query) // otherwise a blank query next to serials would match everything
+
 	given := 0
 	for _, there := range []bool{len(body.Serials) > 0, body.Query != "", body.Issuer != ""} {
 		if there {
 			given++
 		}
 	}
+
 	if given != 1 || len(body.Serials) > web.MaxSerials {
 		return problem.New(problem.BadParameter, "give one of serials, 1 to %d, query and issuer", web.MaxSerials).At("/serials", "")
 	}
+
 	ctx, cancel := web.DetachSlow(c)
 	defer cancel()
+
 	var next func(context.Context) ([]string, error)
 	var err error
 	switch {
@@ -63,19 +67,23 @@ func (s *EarlyRenewal) renewEarly(c web.Context) error {
 	if err != nil {
 		return err
 	}
+
 	if body.Waves != 0 && body.Issuer == "" {
 		return problem.New(problem.BadParameter, "waves apply to all certificates of an issuer; leave it out, or name the issuer").
 			At("/waves", "")
 	}
+
 	n, err := s.Office.RenewEarly(ctx, renewal.Window{Start: body.Start, End: body.End, Why: body.Explanation, Waves: body.Waves},
 		web.Requester(c), body.Issuer, next)
 	if err != nil {
 		return err
 	}
+
 	out := api.RenewalsResult{}
 	if next != nil {
 		out.Certificates = &n
 	}
+
 	return web.WriteJSON(c, http.StatusOK, out)
 }
 
@@ -92,6 +100,7 @@ func (s *EarlyRenewal) renewNamed(ctx context.Context, c web.Context, serials []
 		}
 		found = append(found, f.Serial)
 	}
+
 	return func(context.Context) ([]string, error) {
 		out := found
 		found = nil
@@ -107,6 +116,7 @@ func (s *EarlyRenewal) renewFound(c web.Context, query string) (func(context.Con
 	if q.Terms, err = certsearch.Parse(query, q.At); err != nil {
 		return nil, err
 	}
+
 	over := false
 	return func(ctx context.Context) (out []string, err error) {
 		for len(out) == 0 && !over {
@@ -114,11 +124,13 @@ func (s *EarlyRenewal) renewFound(c web.Context, query string) (func(context.Con
 			if err != nil {
 				return nil, err
 			}
+
 			for _, f := range page.Certificates {
 				if f.Revoked == nil && f.NotAfter.After(q.At) && web.Principal(c).May(admin.RevokeCertificates, resourceOf(f)) {
 					out = append(out, f.Serial)
 				}
 			}
+
 			q.Before, over = page.Next, page.Next == 0
 		}
 		return out, nil

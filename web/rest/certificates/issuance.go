@@ -58,16 +58,20 @@ func (s *Issuance) issue(c web.Context) error {
 	if body.Profile == "" {
 		return problem.New(problem.BadProfile, "profile is missing; e.g. tls-server; chancery profile list shows all").At("/profile", "")
 	}
+
 	body.Issuer = s.Registry.IssuerFor(c.Request().Context(), body.Profile, body.Issuer) // the profile may have its own
 	if err := web.Require(c, admin.IssueCertificates, admin.Resource{Issuer: body.Issuer, Profile: body.Profile}); err != nil {
 		return err
 	}
+
 	csr, err := web.ReadCSR(body.CSR)
 	if err != nil {
 		return err
 	}
+
 	ctx, cancel := web.Detach(c)
 	defer cancel()
+
 	req := ca.Request{
 		Profile:   body.Profile,
 		Issuer:    body.Issuer,
@@ -78,6 +82,7 @@ func (s *Issuance) issue(c web.Context) error {
 		NotAfter:  body.NotAfter,
 		Evidence:  audit.Evidence{{Name: "request", Value: "POST /api/v1/certificates by " + web.Requester(c)}},
 	}
+
 	req.Evidence = append(req.Evidence, web.Principal(c).Evidence()...)
 	issued, err := s.issueFor(ctx, c, req)
 	if refusal.Is(err, refusal.BadProfile) {
@@ -91,6 +96,7 @@ func (s *Issuance) issue(c web.Context) error {
 	if err != nil {
 		return err
 	}
+
 	c.Response().Header().Set("Location", s.certificateURL(issued.Serial))
 	return web.WriteJSON(c, http.StatusCreated, answerTo(csr, issued))
 }
@@ -110,6 +116,7 @@ func (s *Issuance) issueFor(ctx context.Context, c web.Context, r ca.Request) (*
 	if err != nil {
 		return nil, err
 	}
+
 	if key == "" {
 		prepared, err := s.Authority.Prepare(ctx, r)
 		if err != nil {
@@ -117,6 +124,7 @@ func (s *Issuance) issueFor(ctx context.Context, c web.Context, r ca.Request) (*
 		}
 		return s.Authority.Issue(ctx, prepared, ca.Projections{})
 	}
+
 	body := fmt.Sprintf("%s\n%s\n%d\n%d\n%v\n%s", r.Profile, r.Issuer, r.NotBefore.Unix(), r.NotAfter.Unix(), r.Names, r.CSR)
 	return s.Authority.IssueOnce(ctx, r, ca.Once{Key: sha256.Sum256([]byte(r.Requester + "\n" + key)), Body: sha256.Sum256([]byte(body))})
 }
@@ -127,18 +135,22 @@ func (s *Issuance) askOfficers(ctx context.Context, c web.Context, r ca.Request,
 	if err := requireNoTimes(r); err != nil {
 		return err
 	}
+
 	p, err := s.Authority.Preview(ctx, r.Profile, nil, r)
 	if err != nil {
 		return err
 	}
+
 	ask := admin.IssueParameters{Why: admin.Why{Reason: reason}, Profile: r.Profile, Issuer: p.Issuer, CSR: r.CSR, Requester: r.Requester}
 	if ask.Asked, err = certprofile.RequestedNames(r.CSR); err != nil {
 		return err
 	}
+
 	out, err := s.propose(ctx, c, admin.IssueCertificate, ask)
 	if err != nil {
 		return err
 	}
+
 	left := certprofile.LeftOut(r.CSR, p.DER)
 	out.LeftOut = left.Texts()
 	out.Warnings = left.Warnings(r.Profile)
@@ -153,6 +165,7 @@ func (s *Issuance) askForCA(ctx context.Context, c web.Context, r ca.Request, pr
 	if err := requireNoTimes(r); err != nil {
 		return err
 	}
+
 	out, err := s.propose(ctx, c, admin.SignSubordinate, admin.SubordinateParameters{
 		Why: admin.Why{Reason: reason}, Name: certprofile.NameForCA(r.CSR), Issuer: r.Issuer, Profile: r.Profile, CSR: r.CSR,
 		PathLen: max(0, profile.MaxPathLen()),
@@ -160,6 +173,7 @@ func (s *Issuance) askForCA(ctx context.Context, c web.Context, r ca.Request, pr
 	if err != nil {
 		return err
 	}
+
 	return web.WriteJSON(c, http.StatusAccepted, out)
 }
 
@@ -177,10 +191,12 @@ func (s *Issuance) propose(ctx context.Context, c web.Context, action string, as
 	if err := web.RequireRequester(c); err != nil {
 		return out, err
 	}
+
 	j, err := json.Marshal(ask)
 	if err != nil {
 		return out, fmt.Errorf("encoding the request for the officers: %w", err)
 	}
+
 	a, err := s.Board.Propose(ctx, admin.Ask{Action: action, Parameters: j, Requester: web.Principal(c).Proposer(), Vouched: true})
 	if err != nil {
 		return out, err

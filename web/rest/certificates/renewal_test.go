@@ -25,6 +25,7 @@ func TestRenewEarly(t *testing.T) {
 	f := NewFixture(t)
 	times := `"start": "2026-01-02T03:04:05Z", "end": "` + time.Now().Add(time.Hour).UTC().Format(time.RFC3339) + `"`
 	f.CA.Newest[1].Revoked = &ca.Revocation{}
+
 	for _, c := range []struct {
 		token, body string
 		status      int
@@ -74,6 +75,7 @@ func TestNoRenewalByRevokedIssuer(t *testing.T) {
 		}
 		return Must(x509.ParseCertificate(Must(x509.CreateCertificate(rand.Reader, one, up, key.Public(), by)))), key
 	}
+
 	root, rootKey := sign("root", nil, nil)
 	issuing, issuingKey := sign("issuing", root, rootKey)
 	leaf, key := sign("", issuing, issuingKey)
@@ -84,6 +86,7 @@ func TestNoRenewalByRevokedIssuer(t *testing.T) {
 		f.RootsDER = [][]byte{root.Raw}
 		c.CA = afterTheFall{WithIssuers{FakeCA: f, List: []ca.IssuerInfo{{Name: "issuing", DER: issuing.Raw, Revoked: true}}}, leaf.Raw}
 	})
+
 	body := Must(json.Marshal(map[string]string{"csr": PEMOf("CERTIFICATE REQUEST", PKI().CSR)}))
 	resp, err := r.Client(func(cfg *tls.Config) {
 		cfg.GetClientCertificate = func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { return &shown, nil }
@@ -92,6 +95,7 @@ func TestNoRenewalByRevokedIssuer(t *testing.T) {
 		return // as good
 	}
 	defer resp.Body.Close()
+
 	if resp.StatusCode != 401 {
 		t.Errorf("ATTACK WORKED: %s", resp.Status)
 	}

@@ -53,10 +53,12 @@ func (s *Revocation) revoke(c web.Context) error {
 	if err := s.refuseBySerial(c); err != nil {
 		return err
 	}
+
 	var body api.RevokeRequest
 	if err := web.ReadJSON(c, &body); err != nil {
 		return err
 	}
+
 	reason, err := readReason(body.Reason)
 	if err != nil {
 		return err
@@ -64,8 +66,10 @@ func (s *Revocation) revoke(c web.Context) error {
 	if body.SameKey && reason != ca.KeyCompromise {
 		return problem.New(problem.BadParameter, "same_key requires the reason keyCompromise").At("/same_key", "")
 	}
+
 	ctx, cancel := web.Detach(c)
 	defer cancel()
+
 	found, shown, err := s.revocable(ctx, c, web.Param(c, "serial", ""), body.Certificate)
 	if err == nil {
 		err = web.Require(c, admin.RevokeCertificates, resourceOf(found))
@@ -76,6 +80,7 @@ func (s *Revocation) revoke(c web.Context) error {
 	if err := requireEndEntity(found); err != nil {
 		return err
 	}
+
 	ask := revocation.Request{
 		Issuer:    found.Issuer,
 		Serial:    found.Serial,
@@ -86,10 +91,12 @@ func (s *Revocation) revoke(c web.Context) error {
 	if found.Predecessor {
 		ask.Certificate = found.DER
 	}
+
 	outcome := s.Revoker.Revoke(ctx, ask)
 	if outcome != nil && !refusal.Is(outcome, refusal.AlreadyRevoked, refusal.Unpublished) {
 		return outcome
 	}
+
 	others, err := s.sameKey(ctx, c, found, reason, body.SameKey)
 	if err != nil {
 		return withSameKey(err, others)
@@ -99,6 +106,7 @@ func (s *Revocation) revoke(c web.Context) error {
 		p.SameKey, p.Already = others, revocation.WasRevoked(outcome)
 		return fmt.Errorf("%w: %w", &p, outcome)
 	}
+
 	// A certificate from before a restore gets the same response when the request is repeated, although its serial is known
 	// by then.
 	if found.Predecessor && (shown || body.Certificate != "" && !found.Adopted) {
@@ -109,6 +117,7 @@ func (s *Revocation) revoke(c web.Context) error {
 	if found, err = s.Inventory.Certificate(ctx, found.HexSerial()); err != nil {
 		return withSameKey(fmt.Errorf("reading certificate after its revocation: %w", err), others)
 	}
+
 	result := api.RevokeResult{CertificateDetail: certificateOf(found), SameKey: others, Already: revocation.WasRevoked(outcome)}
 	return web.WriteJSON(c, http.StatusOK, result)
 }
@@ -135,11 +144,13 @@ func (s *Revocation) revocable(
 	if err == nil {
 		err = found.Unique()
 	}
+
 	var declined *refusal.Error
 	unclear := errors.As(err, &declined) && (declined.Code == refusal.NotFound || declined.Code == refusal.BadSerial)
 	if alone := err == nil && len(found.DER) == 0; certificate == "" || !unclear && !alone { // alone: only its serial is known
 		return found, false, err
 	}
+
 	der, err := web.ReadCertificate(certificate)
 	if err != nil {
 		return nil, true, err
@@ -147,12 +158,14 @@ func (s *Revocation) revocable(
 	if found, err = s.Inventory.CertificateByDER(ctx, der); err != nil {
 		return nil, true, err
 	}
+
 	n, err := serial.Parse(text)
 	if own, _ := serial.Parse("0x" + found.Serial); err != nil ||
 		!bytes.Equal(own.Octets, n.Octets) && !bytes.Equal(own.Octets, n.Decimal) {
 		return nil, true, problem.New(problem.BadParameter, "the certificate has the serial %s, but the URL has %s",
 			found.Serial, problem.Quote(text)).At("/certificate", "")
 	}
+
 	return found, true, nil
 }
 
@@ -164,16 +177,19 @@ func (s *Revocation) sameKey(
 	if reason != ca.KeyCompromise {
 		return nil, nil
 	}
+
 	others, err := s.Inventory.SameKey(ctx, of)
 	if err != nil {
 		return nil, err
 	}
+
 	var declined *refusal.Error
 	var unpublished error
 	for _, o := range others {
 		if !web.Principal(c).May(admin.ReadCertificates, resourceOf(o)) {
 			continue
 		}
+
 		if all && stop == nil && web.Principal(c).May(admin.RevokeCertificates, resourceOf(o)) && requireEndEntity(o) == nil {
 			err := s.Revoker.Revoke(ctx, revocation.Request{
 				Issuer:      o.Issuer,
@@ -194,8 +210,10 @@ func (s *Revocation) sameKey(
 				stop = err
 			}
 		}
+
 		out = append(out, summaryOf(o))
 	}
+
 	return out, cmp.Or(stop, unpublished)
 }
 
@@ -204,12 +222,15 @@ func (s *Revocation) release(c web.Context) error {
 	if err := s.refuseBySerial(c); err != nil {
 		return err
 	}
+
 	var body struct{}
 	if err := web.ReadJSON(c, &body); err != nil {
 		return err
 	}
+
 	ctx, cancel := web.Detach(c)
 	defer cancel()
+
 	found, err := findReadable(ctx, c, s.Inventory, web.Param(c, "serial", ""))
 	if err == nil {
 		err = web.Require(c, admin.RevokeCertificates, resourceOf(found))
@@ -220,6 +241,7 @@ func (s *Revocation) release(c web.Context) error {
 	if err != nil {
 		return err
 	}
+
 	if err := s.Revoker.Release(ctx, revocation.ReleaseRequest{
 		Issuer:    found.Issuer,
 		Serial:    found.Serial,
@@ -228,9 +250,11 @@ func (s *Revocation) release(c web.Context) error {
 	}); err != nil {
 		return err
 	}
+
 	if found, err = s.Inventory.Certificate(ctx, found.HexSerial()); err != nil {
 		return fmt.Errorf("reading certificate after its release: %w", err)
 	}
+
 	return web.WriteJSON(c, http.StatusOK, certificateOf(found))
 }
 
@@ -240,15 +264,18 @@ func (s *Revocation) revokeMany(c web.Context) error {
 	if err := web.ReadJSON(c, &body); err != nil {
 		return err
 	}
+
 	if body.Key != "" { // it blocks the key for everything
 		if err := web.Require(c, admin.RevokeCertificates, admin.Resource{}); err != nil {
 			return err
 		}
 	}
+
 	reason, err := readReason(body.Reason)
 	if err != nil {
 		return err
 	}
+
 	body.Query = strings.TrimSpace(body.Query)
 	given := 0
 	for _, there := range []bool{len(body.Serials) > 0, body.Key != "", body.Query != ""} {
@@ -256,14 +283,17 @@ func (s *Revocation) revokeMany(c web.Context) error {
 			given++
 		}
 	}
+
 	if given != 1 || len(body.Serials) > web.MaxSerials {
 		return problem.New(problem.BadParameter, "give one of serials, 1 to %d, key and query", web.MaxSerials).At("/serials", "")
 	}
 	if body.SameKey && reason != ca.KeyCompromise {
 		return problem.New(problem.BadParameter, "same_key requires the reason keyCompromise").At("/same_key", "")
 	}
+
 	ctx, cancel := web.DetachSlow(c) // a key may have many certificates
 	defer cancel()
+
 	ask := revocation.BulkRequest{
 		Reason:    reason,
 		Requester: web.Requester(c),
@@ -279,10 +309,12 @@ func (s *Revocation) revokeMany(c web.Context) error {
 			return requireEndEntity(f)
 		},
 	}
+
 	var res revocation.BulkResult
 	if body.Query != "" {
 		counting, stop := web.UntilHangUp(c)
 		defer stop()
+
 		var found revocation.Chosen
 		q := ca.Query{At: time.Now(), Within: ca.Revocable(web.Principal(c))}
 		p := admin.RevokeManyParameters{Search: body.Query, Cause: reason.String()}
@@ -297,6 +329,7 @@ func (s *Revocation) revokeMany(c web.Context) error {
 			p.Reason = "includes all other certificates with the same keys"
 			found, err = revocation.Choose(counting, s.findWithSameKey(ask.May), body.Query, q, maxChosen, ask.May)
 		}
+
 		switch {
 		case err != nil:
 			return err
@@ -306,6 +339,7 @@ func (s *Revocation) revokeMany(c web.Context) error {
 		case needsOfficers:
 			return s.askToRevoke(ctx, c, p, found)
 		}
+
 		ask.May = restrictToCounted(ask, &found)
 		res, err = s.Revoker.RevokeFound(ctx, ask, found.Query)
 	} else if body.Key == "" {
@@ -322,6 +356,7 @@ func (s *Revocation) revokeMany(c web.Context) error {
 			res, err = s.Revoker.RevokeKey(ctx, ask, key)
 		}
 	}
+
 	out := api.BulkResult{
 		Revoked: res.Revoked, OtherKinds: res.OtherKinds, Already: res.Already, Failed: []api.BulkFailure{}, Unpublished: res.Unpublished,
 	}
@@ -330,6 +365,7 @@ func (s *Revocation) revokeMany(c web.Context) error {
 		out.Failed = append(out.Failed,
 			api.BulkFailure{Serial: refusal.Clip(f.Serial), Type: problem.URL(s.site.Base, p.Slug), Detail: p.Detail})
 	}
+
 	for _, f := range res.SameKey {
 		if web.Principal(c).May(admin.ReadCertificates, resourceOf(f)) {
 			out.SameKey = append(out.SameKey, summaryOf(f))
@@ -338,6 +374,7 @@ func (s *Revocation) revokeMany(c web.Context) error {
 	if err != nil {
 		return withSameKey(err, out.SameKey)
 	}
+
 	return web.WriteJSON(c, http.StatusOK, out)
 }
 
@@ -349,12 +386,14 @@ func restrictToCounted(ask revocation.BulkRequest, found *revocation.Chosen) fun
 		if err := ask.May(f); err != nil {
 			return err
 		}
+
 		allowed := found.Has(f)
 		if ask.SameKey {
 			x, err := certfile.Parse(f.DER)
 			if err != nil {
 				return err
 			}
+
 			key := sha256.Sum256(x.RawSubjectPublicKeyInfo)
 			if allowed {
 				keys.Store(key, true)
@@ -362,9 +401,11 @@ func restrictToCounted(ask revocation.BulkRequest, found *revocation.Chosen) fun
 				_, allowed = keys.Load(key)
 			}
 		}
+
 		if allowed {
 			return nil
 		}
+
 		return problem.New(problem.Conflict,
 			"%s was issued after the certificates were counted; send the request again to revoke it, too", f.Serial).At("", "serial")
 	}
@@ -378,6 +419,7 @@ func (s *Revocation) askToRevoke(ctx context.Context, c web.Context, p admin.Rev
 				"so submit it at %s/console/certificates/revoke?q=%s", found.Number, s.site.Base, url.QueryEscape(p.Search)).
 			At("/query", "")
 	}
+
 	if err := web.RequireRequester(c); err != nil {
 		return err
 	}
@@ -387,10 +429,12 @@ func (s *Revocation) askToRevoke(ctx context.Context, c web.Context, p admin.Rev
 	if err := s.Selections.KeepChosen(ctx, &found, &p, web.Requester(c), web.ClientAddress(c)); err != nil {
 		return err
 	}
+
 	j, err := json.Marshal(p)
 	if err != nil {
 		return fmt.Errorf("encoding the request for the officers: %w", err)
 	}
+
 	a, err := s.Board.Propose(ctx, admin.Ask{Action: admin.RevokeMany, Parameters: j, Requester: web.Principal(c).Proposer()})
 	if err != nil {
 		return err
@@ -426,6 +470,7 @@ func requireEndEntity(c *ca.Certificate) error {
 			"certificate %s was issued by another CA and only the serial is known; revoke it by sending the certificate itself", c.Serial).
 			At("", "serial")
 	}
+
 	of, err := c.OfCA()
 	if err != nil {
 		return err
@@ -434,5 +479,6 @@ func requireEndEntity(c *ca.Certificate) error {
 		return problem.New(problem.NeedsOfficers, "%s is the certificate of a CA; officers must approve its revocation", c.Serial).
 			At("", "serial")
 	}
+
 	return nil
 }

@@ -45,6 +45,7 @@ func TestAttack_SearchWithoutReader(t *testing.T) {
 		f := NewFixture(t, func(cfg *Parts) { e.FakeCA, cfg.CA = cfg.CA.(*FakeCA), e })
 		ctx, hangUp := context.WithCancel(t.Context())
 		e.hangUp = hangUp
+
 		_, r := f.RoundTrip(Call{Path: "/healthz"})
 		req := r.Clone(ctx)
 		req.Method, req.URL.Path, req.RequestURI = c.method, c.path, c.path
@@ -52,6 +53,7 @@ func TestAttack_SearchWithoutReader(t *testing.T) {
 			req.Header.Set("Content-Type", "application/json")
 			req.Body, req.ContentLength = io.NopCloser(strings.NewReader(c.body)), -1
 		}
+
 		func() {
 			defer func() { _ = recover() }() // that is how the connection is cut
 			f.HTTPS().ServeHTTP(httptest.NewRecorder(), req)
@@ -127,6 +129,7 @@ func TestStoppedRevocationNamesSameKey(t *testing.T) {
 		one.Serial, one.Issuer = twin.Serial, twin.Issuer
 		f.CA.WithSameKey = append(f.CA.WithSameKey, &one)
 	}
+
 	for path, body := range map[string]string{
 		"/api/v1/revocations":      `{"query": "serial:4f2a", "reason": "keyCompromise"}`,
 		CertsPath + "/4f2a/revoke": `{"reason": "keyCompromise", "same_key": true}`,
@@ -153,6 +156,7 @@ func TestSameKeyForOfficers(t *testing.T) {
 			t.Fatalf("%d %s", w.Code, w.Body)
 		}
 	}
+
 	twin := *Must(f.CA.Certificate(t.Context(), "4f2a"))
 	twin.Serial, twin.Revoked = "7777", nil
 	f.CA.WithSameKey = []*ca.Certificate{&twin}
@@ -161,6 +165,7 @@ func TestSameKeyForOfficers(t *testing.T) {
 	if ask("true", 202, ""); !slices.Equal(k.Last, want) {
 		t.Errorf("%v, want %v", k.Last, want)
 	}
+
 	twin.DER = nil
 	ask("true", 400, "leave out same_key")
 	f.CA.WithSameKey = slices.Repeat(f.CA.WithSameKey, ca.MaxSameKey)

@@ -18,11 +18,13 @@ func (s *Revocation) findWithSameKey(may func(*ca.Certificate) error) func(conte
 		if err != nil {
 			return page, err
 		}
+
 		out := ca.Page{Next: page.Next}
 		for _, c := range page.Certificates {
 			if listed[[2]string{c.Issuer, c.Serial}] || may(c) != nil || len(listed) > maxChosen {
 				continue
 			}
+
 			others, err := s.Inventory.SameKey(ctx, c)
 			if err != nil {
 				return out, err
@@ -32,6 +34,7 @@ func (s *Revocation) findWithSameKey(may func(*ca.Certificate) error) func(conte
 					"the key of %s has %d or more certificates; revoke by that key first (--of-key), then repeat this request",
 					c.Serial, ca.MaxSameKey).At("/same_key", "")
 			}
+
 			for _, o := range append([]*ca.Certificate{c}, others...) {
 				if may(o) != nil {
 					return out, problem.New(problem.BadParameter,
@@ -43,6 +46,7 @@ func (s *Revocation) findWithSameKey(may func(*ca.Certificate) error) func(conte
 				}
 			}
 		}
+
 		return out, nil
 	}
 }

@@ -71,14 +71,17 @@ func (s *Search) evidence(c web.Context) error {
 	if err != nil {
 		return err
 	}
+
 	facts, err := s.Inventory.Evidence(ctx, found)
 	if err != nil {
 		return err
 	}
+
 	out := api.Evidence{Facts: []api.Fact{}}
 	for _, f := range facts {
 		out.Facts = append(out.Facts, api.Fact{Name: f.Name, Value: f.Value})
 	}
+
 	return web.WriteJSON(c, http.StatusOK, out)
 }
 
@@ -92,16 +95,19 @@ func (s *Search) list(c web.Context) error {
 	if err != nil {
 		return err
 	}
+
 	p := api.CertificatePage{Certificates: []api.Summary{}}
 	for _, f := range found.Certificates {
 		p.Certificates = append(p.Certificates, summaryOf(f))
 	}
+
 	if found.Next != 0 {
 		search.Set("limit", strconv.Itoa(q.Limit))
 		search.Set("before", strconv.FormatInt(found.Next, 10))
 		p.Next = s.site.Base + "/api/v1/certificates?" + search.Encode()
 		c.Response().Header().Set("Link", "<"+p.Next+`>; rel="next"`)
 	}
+
 	return web.WriteJSON(c, http.StatusOK, p)
 }
 
@@ -125,6 +131,7 @@ func readQuery(c web.Context, allowed ...string) (q ca.Query, search url.Values,
 	if err != nil {
 		return q, nil, err
 	}
+
 	for key, vs := range values {
 		v := vs[0]
 		switch key {
@@ -158,6 +165,7 @@ func readQuery(c web.Context, allowed ...string) (q ca.Query, search url.Values,
 			q.Terms = append(q.Terms, terms...)
 		}
 	}
+
 	return q, search, nil
 }
 
@@ -166,6 +174,7 @@ func readQuery(c web.Context, allowed ...string) (q ca.Query, search url.Values,
 func (s *Search) forEach(c web.Context, q ca.Query, fn func(*ca.Certificate) error) error {
 	ctx, cancel := web.UntilHangUp(c)
 	defer cancel()
+
 	q.Limit = web.MaxLimit
 	for {
 		found, err := s.Inventory.Certificates(ctx, q)
@@ -203,6 +212,7 @@ func (s *Search) exportJSONL(c web.Context) error {
 	if err != nil || c.Request().Method == http.MethodHead {
 		return err
 	}
+
 	return s.forEach(c, q, func(f *ca.Certificate) error {
 		b, err := json.Marshal(summaryOf(f))
 		if err == nil {
@@ -245,17 +255,20 @@ func (s *Search) expiry(c web.Context) error {
 				problem.Quote(key), maxDays).At("", refusal.Clip(key))
 		}
 	}
+
 	from := time.Now().UTC().Truncate(24 * time.Hour)
 	counts, err := s.Inventory.Expiry(c.Request().Context(), from, from.AddDate(0, 0, days), ca.Readable(web.Principal(c)))
 	if err != nil {
 		return err
 	}
+
 	out := api.Expiry{By: by, Expiry: []api.ExpiryRow{}}
 	at := map[api.ExpiryRow]int{}
 	for _, n := range counts {
 		if by == "week" { // seven-day periods starting today
 			n.Day = from.AddDate(0, 0, int(n.Day.Sub(from)/(24*time.Hour))/7*7)
 		}
+
 		key := api.ExpiryRow{From: n.Day.Format(time.DateOnly), Issuer: n.Issuer, Profile: n.Profile}
 		i, ok := at[key]
 		if !ok {
@@ -265,6 +278,7 @@ func (s *Search) expiry(c web.Context) error {
 		out.Expiry[i].Certificates += n.Certificates
 		out.Expiry[i].Renewed += n.Renewed
 	}
+
 	return web.WriteJSON(c, http.StatusOK, out)
 }
 
@@ -279,10 +293,12 @@ func (s *Search) download(kind, suffix string, make func(*ca.Certificate) ([]byt
 			return problem.New(problem.NotFound, "certificate %s was issued by another CA and only the serial is known", found.Serial).
 				At("", "serial")
 		}
+
 		b, err := make(found)
 		if err != nil {
 			return fmt.Errorf("certificate %s: %w", found.Serial, err)
 		}
+
 		h := c.Response().Header()
 		h.Set("Content-Disposition", `attachment; filename="`+found.Serial+suffix+`"`)
 		h.Set("Cache-Control", "no-store")
@@ -304,6 +320,7 @@ func (s *Search) renewal(ctx context.Context, c web.Context, f *ca.Certificate) 
 	if err != nil {
 		return out, err
 	}
+
 	for _, n := range []struct {
 		serial string
 		into   **string
@@ -311,6 +328,7 @@ func (s *Search) renewal(ctx context.Context, c web.Context, f *ca.Certificate) 
 		if n.serial == "" {
 			continue
 		}
+
 		var declined *refusal.Error
 		switch _, err := findReadable(ctx, c, s.Inventory, n.serial); {
 		case err == nil:
@@ -319,5 +337,6 @@ func (s *Search) renewal(ctx context.Context, c web.Context, f *ca.Certificate) 
 			return out, err
 		}
 	}
+
 	return out, nil
 }

@@ -31,11 +31,13 @@ func TestAttack_CSVFormulas(t *testing.T) {
 	for i, r := range odd {
 		f.CA.Newest = append(f.CA.Newest, &ca.Certificate{Serial: "4f2a", Issuer: r, Profile: r, Requester: r, Done: uint64(100 - i)})
 	}
+
 	w := f.Do(Call{Path: "/api/v1/certificates.csv"})
 	rows, err := csv.NewReader(w.Body).ReadAll()
 	if err != nil || len(rows) != len(odd)+1 || !strings.HasPrefix(w.Header().Get("Content-Type"), "text/csv") {
 		t.Fatalf("%d rows, %v", len(rows), err)
 	}
+
 	for _, row := range rows {
 		// as spreadsheets in many languages split it
 		for _, cell := range strings.FieldsFunc(strings.Join(row, ";"), func(r rune) bool { return r == ';' }) {
@@ -53,6 +55,7 @@ func TestExportBreaksOff(t *testing.T) {
 	for i := range 1200 {
 		f.CA.Newest = append(f.CA.Newest, &ca.Certificate{Serial: "4f2a", Done: uint64(5000 - i)})
 	}
+
 	if n := strings.Count(f.Do(Call{Path: "/api/v1/certificates.jsonl"}).Body.String(), "\n"); n != 1200 {
 		t.Errorf("%d lines", n)
 	}
@@ -61,6 +64,7 @@ func TestExportBreaksOff(t *testing.T) {
 			t.Errorf("the answer ends as if it were whole: %v", err)
 		}
 	}()
+
 	f.CA.FailAfter = 2
 	f.Do(Call{Path: "/api/v1/certificates.jsonl"})
 }
@@ -103,12 +107,14 @@ func (c counting) RevokeFound(ctx context.Context, r revocation.BulkRequest, q c
 		{Serial: "99", Issuer: "issuing", Profile: "tls-server", DER: PKI().Leaf, NotAfter: time.Now().Add(time.Hour), Done: 99},
 	}, c.Newest...)
 	q.Limit = 100
+
 	page, err := c.Certificates(ctx, q)
 	for _, f := range page.Certificates {
 		if r.May(f) == nil {
 			*c.revoked = append(*c.revoked, f.Serial)
 		}
 	}
+
 	return res, err
 }
 
@@ -118,12 +124,14 @@ func TestRevokesWhatWasCounted(t *testing.T) {
 	var revoked []string
 	f := NewFixture(t, func(c *Parts) { c.CA = counting{c.CA.(*FakeCA), &revoked} })
 	f.CA.Newest = nil
+
 	for i, end := range []time.Duration{time.Hour, -time.Hour, -2 * time.Hour} {
 		f.CA.Newest = append(f.CA.Newest, &ca.Certificate{
 			Serial: fmt.Sprint(50 - i), Issuer: "issuing", Profile: "tls-server", DER: PKI().Leaf, NotAfter: time.Now().Add(end),
 			Done: uint64(50 - i),
 		})
 	}
+
 	if w := f.Do(Call{
 		Method: "POST", Path: "/api/v1/revocations", Body: `{"query": "profile:tls-server", "reason": "keyCompromise"}`,
 	}); w.Code != 200 || !slices.Equal(revoked, []string{"50"}) {

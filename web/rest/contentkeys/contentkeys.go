@@ -39,13 +39,16 @@ func (f *Face) deliver(c web.Context) error {
 		h.Set(spekeHeader, speke)
 		h.Set("X-Speke-User-Agent", "Chancery")
 	}
+
 	if c.QueryString() != "" { // ?version=2 must not give the keys of version 1
 		return problem.New(problem.BadParameter, "this URL takes no query; version 2 of a key is at /api/v1/cpix/NAME.v2")
 	}
+
 	body, err := web.ReadBody(c, cpix.MaxBytes)
 	if err != nil {
 		return err
 	}
+
 	request, err := cpix.Read(body, speke)
 	if standard, ok := errors.AsType[*cpix.SPEKEError](err); ok {
 		h.Set("X-Chancery-Cause", standard.Cause)
@@ -54,14 +57,17 @@ func (f *Face) deliver(c web.Context) error {
 	if err != nil {
 		return err
 	}
+
 	caller := kms.Caller{Principal: web.Principal(c), Note: audit.AddressNote(web.ClientAddress(c))}
 	if request.Recipient != nil {
 		caller.Note = caller.Note.With("recipient", fmt.Sprintf("%x", sha256.Sum256(request.Recipient.RawSubjectPublicKeyInfo)))
 	}
+
 	var asked []kms.ContentKey
 	for _, k := range request.Keys {
 		asked = append(asked, kms.ContentKey{Content: request.Content, ID: k.ID, Period: k.Period})
 	}
+
 	values, err := f.Service.ContentKeys(c.Request().Context(), caller, web.Param(c, "name", ""), asked)
 	if err != nil {
 		return err
@@ -70,5 +76,6 @@ func (f *Face) deliver(c web.Context) error {
 	if err != nil {
 		return err
 	}
+
 	return c.Blob(http.StatusOK, "application/xml", response)
 }

@@ -28,6 +28,7 @@ func TestATokenIsAPasswordOnThisRouteOnly(t *testing.T) {
 	}
 	WantProblem(t, f.Do(Call{Method: "POST", Path: path, Body: minimal, Header: basic("expired")}), 401, "unauthorized")
 	WantProblem(t, f.Do(Call{Path: "/api/v1/whoami", Header: basic(Token)}), 401, "unauthorized")
+
 	challenges := f.Do(Call{Method: "POST", Path: path, Body: minimal, NoToken: true}).Header().Values("WWW-Authenticate")
 	if !slices.Contains(challenges, `Basic realm="chancery"`) {
 		t.Errorf("the challenges are %q", challenges)
@@ -39,6 +40,7 @@ func TestAnErrorOfSPEKEIsItsTextAlone(t *testing.T) {
 	if w.Code != 422 || w.Body.String() != "Missing CPIX@version" {
 		t.Errorf("%d %s", w.Code, w.Body)
 	}
+
 	for name, want := range map[string]string{
 		"X-Speke-Version": "2.0", "X-Speke-User-Agent": "Chancery", "X-Chancery-Cause": "it must be 2.3",
 	} {

@@ -51,6 +51,7 @@ func (s *Face) provisioners(c web.Context) error {
 	if err != nil {
 		return err
 	}
+
 	var out api.DeviceProvisionerList
 	for _, p := range all {
 		out.Provisioners = append(out.Provisioners, api.DeviceProvisioner{
@@ -58,6 +59,7 @@ func (s *Face) provisioners(c web.Context) error {
 			ESTURL: s.Devices.URL(p, devices.EST), SCEPURL: s.Devices.URL(p, devices.SCEP), BuiltIn: p.Entry == 0,
 		})
 	}
+
 	return web.WriteJSON(c, http.StatusOK, out)
 }
 
@@ -78,6 +80,7 @@ func (s *Face) list(c web.Context) error {
 	if err != nil {
 		return err
 	}
+
 	before, err := strconv.ParseUint(query.Get("before"), 10, 63)
 	if err != nil && query.Has("before") {
 		return problem.New(problem.BadParameter, "before must be as the member next has it").At("", "before")
@@ -86,6 +89,7 @@ func (s *Face) list(c web.Context) error {
 	if err != nil {
 		return err
 	}
+
 	var out api.InvitationList
 	for _, i := range list {
 		out.Invitations = append(out.Invitations, shown(i))
@@ -94,6 +98,7 @@ func (s *Face) list(c web.Context) error {
 		query.Set("before", strconv.FormatUint(next, 10))
 		out.Next = s.base + invitationsPath + "?" + query.Encode()
 	}
+
 	return web.WriteJSON(c, http.StatusOK, out)
 }
 
@@ -103,14 +108,17 @@ func (s *Face) invite(c web.Context) error {
 	if err := web.ReadJSON(c, &body); err != nil {
 		return err
 	}
+
 	ctx, cancel := web.Detach(c)
 	defer cancel()
+
 	seconds := min(max(body.Lifetime, -1), int64(devices.MaxLifetime/time.Second)+1) // it must not overflow into what is allowed
 	wish := devices.Wish{Provisioner: body.Provisioner, Names: body.Names, Lifetime: time.Duration(seconds) * time.Second}
 	invited, err := s.Devices.Invite(ctx, web.Principal(c), wish)
 	if err != nil {
 		return err
 	}
+
 	out := shown(invited.Invitation)
 	out.Password = invited.Secret
 	out.ESTURL = invited.ESTURL

@@ -69,6 +69,7 @@ func keyHandler[Body keyRequest](needs admin.Permission, do func(context.Context
 		if err := web.ReadJSON(c, &body); err != nil {
 			return err
 		}
+
 		r, err := do(c.Request().Context(),
 			kms.Caller{Principal: web.Principal(c), Note: audit.AddressNote(web.ClientAddress(c))}, body)
 		if err != nil {
@@ -78,6 +79,7 @@ func keyHandler[Body keyRequest](needs admin.Permission, do func(context.Context
 			}
 			return cmp.Or(web.Require(c, needs, admin.Resource{Key: body.KeyName()}), err)
 		}
+
 		return web.WriteJSON(c, http.StatusOK, api.Sealed{
 			Plaintext: r.Plaintext, Ciphertext: r.Ciphertext, Key: r.Key, Version: r.Version, VersionEntry: r.Generated,
 			Entry: r.Done, Use: r.Position,
@@ -157,12 +159,14 @@ func readNumbers(c web.Context, names ...string) ([]uint64, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	out := make([]uint64, len(names))
 	for i, name := range names {
 		if out[i], err = strconv.ParseUint(cmp.Or(query.Get(name), "0"), 10, 63); err != nil {
 			return nil, problem.New(problem.BadParameter, "%s must be a number", name).At("", name)
 		}
 	}
+
 	return out, nil
 }
 

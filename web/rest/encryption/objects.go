@@ -49,11 +49,13 @@ func objectHandler[In, Out any](s *Face, do func(Objects, context.Context, kms.C
 		if err := web.ReadLongJSON(c, &in, limit); err != nil {
 			return err
 		}
+
 		caller := kms.Caller{Principal: web.Principal(c), Note: audit.AddressNote(web.ClientAddress(c))}
 		out, err := do(s.Objects, c.Request().Context(), caller, in)
 		if err != nil {
 			return err
 		}
+
 		return web.WriteJSON(c, http.StatusOK, out)
 	}
 }

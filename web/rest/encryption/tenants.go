@@ -45,19 +45,23 @@ func (s *Face) listTenants(c web.Context) error {
 	if err != nil {
 		return err
 	}
+
 	q := kms.TenantQuery{Family: query.Get("family"), Text: query.Get("q"), After: query.Get("before")}
 	if q.Limit, err = web.ReadLimit(query); err != nil {
 		return err
 	}
+
 	keys, more, err := s.Tenants.List(c.Request().Context(), web.Principal(c), q)
 	if err != nil {
 		return err
 	}
+
 	page := api.TenantKeys{Keys: append([]kms.TenantDescription{}, keys...)}
 	if more {
 		query.Set("before", keys[len(keys)-1].ID)
 		page.Next = tenantsPath + "?" + query.Encode()
 	}
+
 	return web.WriteJSON(c, http.StatusOK, page)
 }
 
@@ -70,6 +74,7 @@ func (s *Face) showTenant(c web.Context) error {
 	if err != nil {
 		return problem.New(problem.BadParameter, "%v", err).At("", "period")
 	}
+
 	key, err := s.Tenants.Show(c.Request().Context(), web.Principal(c), query.Get("key"), period)
 	if err != nil {
 		return err
@@ -77,6 +82,7 @@ func (s *Face) showTenant(c web.Context) error {
 	if err := web.Require(c, admin.ReadKeys, admin.Resource{Key: key.Family}); err != nil {
 		return err
 	}
+
 	return web.WriteJSON(c, http.StatusOK, key)
 }
 
@@ -89,11 +95,13 @@ func (s *Face) actOnTenant(act kms.TenantAct) web.Handler {
 		if err := s.requireOfficer(c, act, in); err != nil {
 			return err
 		}
+
 		caller := kms.Caller{Principal: web.Principal(c), Note: audit.AddressNote(web.ClientAddress(c))}
 		key, err := s.Tenants.Do(c.Request().Context(), caller, act, in)
 		if err != nil {
 			return err
 		}
+
 		return web.WriteJSON(c, http.StatusOK, key)
 	}
 }
@@ -103,6 +111,7 @@ func (s *Face) requireOfficer(c web.Context, act kms.TenantAct, in kms.TenantReq
 	if act.Permission() != admin.ManageKeys {
 		return nil
 	}
+
 	family := in.Family
 	if act != kms.RecoverAct {
 		key, err := s.Tenants.Show(c.Request().Context(), web.Principal(c), in.Key, activity.Period{})
@@ -111,5 +120,6 @@ func (s *Face) requireOfficer(c web.Context, act kms.TenantAct, in kms.TenantReq
 		}
 		family = key.Family
 	}
+
 	return web.Require(c, admin.ManageKeys, admin.Resource{Key: family})
 }

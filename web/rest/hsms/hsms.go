@@ -92,10 +92,12 @@ func (s *Face) members(name string) (out []api.Member) {
 	for _, m := range s.Cluster.Stats().Members {
 		counted[m.Name] = m.MemberStats
 	}
+
 	for _, m := range s.Cluster.Members() {
 		if name != "" && m.Name != name {
 			continue
 		}
+
 		v := api.Member{
 			Name:        m.Name,
 			State:       m.State,
@@ -116,6 +118,7 @@ func (s *Face) members(name string) (out []api.Member) {
 			Replacement: m.Replacement,
 			Profile:     m.Profile,
 		}
+
 		_, set := m.KeySet(keys)
 		did := counted[m.Name]
 		v.KeySet, v.Failures, v.Deadlines = hex.EncodeToString(set[:]), did.Failures, did.Deadlines
@@ -123,6 +126,7 @@ func (s *Face) members(name string) (out []api.Member) {
 		if m.Err != nil && m.State != hsmstore.Up {
 			v.Why = m.Err.Error()
 		}
+
 		for _, k := range keys {
 			if slices.Contains(k.Members, m.Name) && k.State != hsmstore.KeyDestroyed {
 				v.Keys++
@@ -134,8 +138,10 @@ func (s *Face) members(name string) (out []api.Member) {
 				v.Bad = append(v.Bad, k.Name+": "+why)
 			}
 		}
+
 		out = append(out, v)
 	}
+
 	return out
 }
 
@@ -176,11 +182,13 @@ func (s *Face) activateMember(c web.Context) error {
 		return problem.New(problem.MalformedRequest, "minutes is %d; allowed: 1 to %d, or 0 for %d",
 			body.Minutes, limit, int(hsmstore.DefaultActivation/time.Minute)).At("/minutes", "")
 	}
+
 	waits, err := s.Custody.Activate(c.Request().Context(), web.Param(c, "name", ""), web.ReasonOf(c, body.Reason),
 		time.Duration(body.Minutes)*time.Minute)
 	if err != nil {
 		return problem.ForHSM(err)
 	}
+
 	return web.WriteJSON(c, http.StatusAccepted, waits)
 }
 
@@ -209,12 +217,15 @@ func (s *Face) doctor(c web.Context) error {
 	if err := web.ReadJSON(c, &body); err != nil {
 		return err
 	}
+
 	ctx, cancel := web.DetachSlow(c)
 	defer cancel()
+
 	d, err := s.Tokens.Doctor(ctx, web.Param(c, "name", ""))
 	if err != nil {
 		return problem.ForHSM(err)
 	}
+
 	return web.WriteJSON(c, http.StatusOK, d)
 }
 

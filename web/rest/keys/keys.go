@@ -93,6 +93,7 @@ func (s *Face) listKeys(c web.Context) error {
 	if err != nil {
 		return err
 	}
+
 	for _, k := range all {
 		for _, v := range k.Versions {
 			if who.May(admin.ReadKeys, admin.Resource{Key: k.Name}) || who.May(admin.ReadKeys, admin.Resource{Key: v.ClusterKey}) {
@@ -104,6 +105,7 @@ func (s *Face) listKeys(c web.Context) error {
 			}
 		}
 	}
+
 	slices.SortFunc(out.Keys, func(a, b api.Key) int { return cmp.Compare(a.Name, b.Name) })
 	return web.WriteJSON(c, http.StatusOK, out)
 }
@@ -153,6 +155,7 @@ func (s *Face) inspectKey(c web.Context) error {
 	if err := web.ReadJSON(c, &body); err != nil {
 		return err
 	}
+
 	id, err := hex.DecodeString(body.CKAID)
 	if err != nil {
 		return problem.New(problem.BadProposal, "cka_id must be hex digits").At("/cka_id", "")
@@ -163,6 +166,7 @@ func (s *Face) inspectKey(c web.Context) error {
 	if err := s.requireMember(body.Member); err != nil {
 		return err
 	}
+
 	r, err := s.Lifecycle.InspectKey(c.Request().Context(), body.Member, id, body.Label)
 	if errors.Is(err, hsmstore.ErrNoKey) {
 		return problem.New(problem.NotFound, "%s", plaintext.Clip(err.Error(), 500))
@@ -170,6 +174,7 @@ func (s *Face) inspectKey(c web.Context) error {
 	if err != nil {
 		return problem.ForHSM(err)
 	}
+
 	return web.WriteJSON(c, http.StatusOK, r)
 }
 
@@ -183,10 +188,12 @@ func (s *Face) openImport(c web.Context) error {
 	if err := s.requireMember(body.Member); err != nil {
 		return err
 	}
+
 	terms, err := s.Imports.OpenImport(c.Request().Context(), body.Member)
 	if err != nil {
 		return problem.ForHSM(err)
 	}
+
 	return web.WriteJSON(c, http.StatusOK, terms)
 }
 
@@ -207,12 +214,15 @@ func (s *Face) certificateRequest(c web.Context) error {
 	if err := web.Require(c, admin.ManageKeys, admin.Resource{Key: name}); err != nil {
 		return err
 	}
+
 	var body api.CSRRequest
 	if err := web.ReadJSON(c, &body); err != nil {
 		return err
 	}
+
 	ctx, cancel := web.Detach(c)
 	defer cancel()
+
 	k, err := s.Life.Find(ctx, name)
 	if err != nil {
 		return err
@@ -220,13 +230,16 @@ func (s *Face) certificateRequest(c web.Context) error {
 	if err := s.on.Require(s.Purposes.Named(k.Purpose).Feature); err != nil { // the key signs the request
 		return err
 	}
+
 	if k.Name == name { // the certificate must fit the version that signs
 		name = k.InUse().ClusterKey
 	}
+
 	der, err := s.Authority.CreateCSR(ctx, name, body.Subject, web.Requester(c))
 	if err != nil {
 		return err
 	}
+
 	return web.WriteJSON(c, http.StatusOK, api.CSR{CSR: der})
 }
 

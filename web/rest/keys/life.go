@@ -32,10 +32,12 @@ func (s *Face) activity(c web.Context) error {
 	if err != nil {
 		return err
 	}
+
 	query, err := web.ReadQuery(c, "period", "from", "to")
 	if err != nil {
 		return err
 	}
+
 	period, err := activity.ParsePeriod(query.Get("period"), query.Get("from"), query.Get("to"), k.At)
 	if err != nil {
 		return problem.New(problem.BadParameter, "%v", err).At("", "period")
@@ -44,6 +46,7 @@ func (s *Face) activity(c web.Context) error {
 	if err != nil {
 		return err
 	}
+
 	return web.WriteJSON(c, http.StatusOK, report)
 }
 
@@ -53,14 +56,17 @@ func (s *Face) impact(c web.Context) error {
 	if err != nil {
 		return err
 	}
+
 	query, err := web.ReadQuery(c, "of", "version")
 	if err != nil {
 		return err
 	}
+
 	stop := cmp.Or(keys.Stop(query.Get("of")), keys.Disable)
 	if !slices.Contains([]keys.Stop{keys.Disable, keys.Retire, keys.Destroy}, stop) {
 		return problem.New(problem.BadParameter, "of must be disable, retire or destroy").At("", "of")
 	}
+
 	v, found := k.Named(web.Param(c, "name", ""))
 	if text := query.Get("version"); text != "" {
 		number, _ := strconv.Atoi(text) // no version has the number 0
@@ -69,9 +75,11 @@ func (s *Face) impact(c web.Context) error {
 	if !found {
 		return problem.New(problem.BadParameter, "key %s has no such version", k.Name).At("", "version")
 	}
+
 	impact, err := s.Life.Impact(c.Request().Context(), web.Principal(c), k, v, stop)
 	if err != nil {
 		return err
 	}
+
 	return web.WriteJSON(c, http.StatusOK, impact)
 }

@@ -21,6 +21,7 @@ func (s *Face) erase(c web.Context) error {
 	if err := web.ReadJSON(c, &body); err != nil {
 		return err
 	}
+
 	switch {
 	case (body.Entry != nil) == (body.Value != ""):
 		return problem.New(problem.BadParameter,
@@ -37,12 +38,15 @@ func (s *Face) erase(c web.Context) error {
 		return problem.New(problem.BadParameter, "reason repeats what is to be erased, and it is recorded in the ledger permanently").
 			At("/reason", "")
 	}
+
 	which := audit.OpeningsOf(body.Value)
 	if body.Entry != nil {
 		which = audit.EntryOpenings(*body.Entry)
 	}
+
 	ctx, cancel := web.DetachSlow(c)
 	defer cancel()
+
 	n, err := s.Erase(ctx, which, body.Reason, web.Requester(c), web.ClientAddress(c))
 	if errors.Is(err, archive.ErrUnreadable) { // the general answer would hide that much was erased, and what is left
 		return problem.New(problem.Unavailable, "%v; erase again when it can be read", err)
@@ -53,5 +57,6 @@ func (s *Face) erase(c web.Context) error {
 	if n == 0 {
 		return problem.New(problem.NotFound, "no entry holds such a personal value, or it was already erased")
 	}
+
 	return web.WriteJSON(c, http.StatusOK, api.Erased{Erased: n})
 }

@@ -75,6 +75,7 @@ func (s *Face) findEntries(c web.Context) error {
 	if err != nil {
 		return err
 	}
+
 	f := audit.Filter{Member: asked.Get("member"), Actor: asked.Get("requester")}
 	bad := func(name, format string, args ...any) error {
 		return problem.New(problem.BadParameter, name+" "+format, args...).At("", name)
@@ -84,6 +85,7 @@ func (s *Face) findEntries(c web.Context) error {
 			return bad("op", "%s is not a ledger operation; each entry names its operation", problem.Quote(op))
 		}
 	}
+
 	switch asked.Get("outcome") {
 	case "":
 	case audit.KindDone.String():
@@ -95,6 +97,7 @@ func (s *Face) findEntries(c web.Context) error {
 	default:
 		return bad("outcome", "must be done, failed or orphan")
 	}
+
 	if key := asked.Get("key"); key != "" {
 		b, err := hex.DecodeString(key)
 		if err != nil || len(b) != sha256.Size {
@@ -102,6 +105,7 @@ func (s *Face) findEntries(c web.Context) error {
 		}
 		f.Keys = [][32]byte{[32]byte(b)}
 	}
+
 	if text := asked.Get("serial"); text != "" {
 		n, err := serial.Parse(text)
 		if err != nil {
@@ -109,6 +113,7 @@ func (s *Face) findEntries(c web.Context) error {
 		}
 		f.Serial = n.Octets
 	}
+
 	for name, into := range map[string]*time.Time{"since": &f.Since, "until": &f.Until} {
 		if text := asked.Get(name); text != "" {
 			if *into, err = time.Parse(time.RFC3339, text); err != nil {
@@ -116,25 +121,30 @@ func (s *Face) findEntries(c web.Context) error {
 			}
 		}
 	}
+
 	below := uint64(math.MaxUint64)
 	if text := asked.Get("before"); text != "" {
 		if below, err = strconv.ParseUint(text, 10, 63); err != nil {
 			return bad("before", "must be the index of an entry")
 		}
 	}
+
 	page, err := s.Find(c.Request().Context(), below, f, limit)
 	if err != nil {
 		return err
 	}
+
 	out := api.EntryList{Entries: []api.Entry{}, Looked: page.Looked}
 	for _, one := range page.Found {
 		out.Entries = append(out.Entries, entryOf(one))
 	}
+
 	if page.Next > 0 {
 		asked.Set("before", strconv.FormatUint(page.Next, 10))
 		out.Next = s.site.Base + c.Request().URL.Path + "?" + asked.Encode()
 		c.Response().Header().Set("Link", "<"+out.Next+`>; rel="next"`)
 	}
+
 	return web.WriteJSON(c, http.StatusOK, out)
 }
 
@@ -152,12 +162,14 @@ func entryOf(f audit.Found) api.Entry {
 	if f.Leaf.Op == 0 {
 		e.Kind = "unreadable"
 	}
+
 	for _, field := range f.Leaf.Fields {
 		e.Fields[field.Tag.String()] = field.Show()
 	}
 	if f.End != audit.NoIndex {
 		e.End = &api.EntryEnd{Index: f.End, Kind: f.Ended.String()}
 	}
+
 	return e
 }
 
@@ -235,6 +247,7 @@ func (s *Face) useBundle(c web.Context) error {
 	if badIndex != nil || badPosition != nil {
 		return missing
 	}
+
 	bundle, err := s.UseBundle(c.Request().Context(), index, int(position))
 	if errors.Is(err, audit.ErrNotFound) {
 		return missing
@@ -242,6 +255,7 @@ func (s *Face) useBundle(c web.Context) error {
 	if err != nil {
 		return err
 	}
+
 	c.Response().Header().Set("Cache-Control", "no-store")
 	return c.Blob(http.StatusOK, "application/json", bundle)
 }

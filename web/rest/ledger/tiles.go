@@ -23,6 +23,7 @@ func (s *Face) tile(c web.Context) error {
 			"%s is not a tile; write LEVEL/N or entries/N, N in groups of three digits as x001/234, and .p/W after it for the first W of "+
 				"a tile that is not full", problem.Quote(c.Param("*"))).At("", "path")
 	}
+
 	var body []byte
 	var err error
 	if kind == "entries" {
@@ -34,12 +35,14 @@ func (s *Face) tile(c web.Context) error {
 	if err != nil {
 		return err
 	}
+
 	c.Response().Header().Set("Content-Type", "application/octet-stream")
 	c.Response().Header().Set("Cache-Control", "private, max-age=31536000, immutable")
 	if c.Request().Method == http.MethodHead {
 		c.Response().Header().Set("Content-Length", strconv.Itoa(len(body)))
 		return c.NoContent(http.StatusOK)
 	}
+
 	_, err = c.Response().Write(body)
 	return err
 }
@@ -50,6 +53,7 @@ func parseTile(path string) (kind string, n, w uint64, ok bool) {
 	if kind != "entries" && (len(kind) != 1 || kind[0] < '0' || kind[0] > '7') {
 		return "", 0, 0, false
 	}
+
 	number, width, partial := strings.Cut(rest, ".p/")
 	w = fullTile
 	if partial {
@@ -58,22 +62,26 @@ func parseTile(path string) (kind string, n, w uint64, ok bool) {
 			return "", 0, 0, false
 		}
 	}
+
 	groups := strings.Split(number, "/")
 	if len(groups) > 6 { // 2^63 entries have fewer tiles than 10^18
 		return "", 0, 0, false
 	}
+
 	for i, g := range groups {
 		if i < len(groups)-1 {
 			if g, ok = strings.CutPrefix(g, "x"); !ok {
 				return "", 0, 0, false
 			}
 		}
+
 		digits, err := strconv.ParseUint(g, 10, 16)
 		if err != nil || len(g) != 3 {
 			return "", 0, 0, false
 		}
 		n = n*1000 + digits
 	}
+
 	return kind, n, w, tileNumber(n) == number
 }
 

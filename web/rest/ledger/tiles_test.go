@@ -13,11 +13,13 @@ func FuzzParseTile(f *testing.F) {
 	} {
 		f.Add(s)
 	}
+
 	f.Fuzz(func(t *testing.T, path string) {
 		kind, n, w, ok := parseTile(path)
 		if !ok {
 			return
 		}
+
 		want := kind + "/" + tileNumber(n)
 		if w != fullTile {
 			want += fmt.Sprintf(".p/%d", w)

@@ -43,24 +43,30 @@ func (s *Face) start(c web.Context) error {
 	if err := web.ReadJSON(c, &body); err != nil {
 		return err
 	}
+
 	digest, _ := hex.DecodeString(body.TokenSHA256)
 	if len(digest) != len(logins.Digest{}) || len(body.TokenSHA256) != 2*len(digest) {
 		return problem.New(problem.BadParameter, "token_sha256 must be 64 hex digits").At("/token_sha256", "")
 	}
+
 	from, _ := netip.ParseAddr(web.ClientAddress(c))
 	if !s.starts.Take(from, time.Now(), startRate) {
 		return problem.New(problem.Busy, "too many logins are being started; try again later")
 	}
+
 	ctx, cancel := web.Detach(c)
 	defer cancel()
+
 	one, err := s.Logins.Ask(ctx, logins.Digest(digest), body.Device, web.ClientAddress(c))
 	if err != nil {
 		return err
 	}
+
 	base := s.site.Base
 	if s.site.Dev { // no browser trusts the root yet
 		base = s.site.HTTPBase
 	}
+
 	code := api.LoginCode{URL: base + "/console/cli", Code: one.Code, ExpiresIn: int64(logins.CodeLife / time.Second)}
 	return web.WriteJSON(c, http.StatusCreated, code)
 }
@@ -71,6 +77,7 @@ func (s *Face) poll(c web.Context) error {
 	if err := web.ReadJSON(c, &body); err != nil {
 		return err
 	}
+
 	one, err := s.Logins.Find(c.Request().Context(), body.Token)
 	state := "confirmed"
 	switch {
@@ -81,6 +88,7 @@ func (s *Face) poll(c web.Context) error {
 	case one.Waits():
 		state = "waiting"
 	}
+
 	return web.WriteJSON(c, http.StatusOK, api.LoginState{State: state})
 }
 
@@ -90,6 +98,7 @@ func (s *Face) list(c web.Context) error {
 	if err != nil {
 		return err
 	}
+
 	out := api.LoginList{Logins: []api.Login{}}
 	for _, one := range all {
 		out.Logins = append(out.Logins, api.Login{
@@ -97,6 +106,7 @@ func (s *Face) list(c web.Context) error {
 			Current: one.ID == web.Principal(c).Login,
 		})
 	}
+
 	return web.WriteJSON(c, http.StatusOK, out)
 }
 

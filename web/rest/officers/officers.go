@@ -73,19 +73,23 @@ func (s *Face) officers(c web.Context) error {
 	if err != nil {
 		return err
 	}
+
 	r := h.Current()
 	digest := r.Digest()
 	out := api.OfficerList{Version: r.Version, RosterDigest: hex.EncodeToString(digest[:]), Roster: r, Enrolments: []api.Enrolment{}}
 	if n := len(h.Changes); n > 0 {
 		out.Entry = h.Changes[n-1].Leaf
 	}
+
 	all, err := s.Enrolments.List(ctx)
 	if err != nil {
 		return err
 	}
+
 	for _, e := range all {
 		out.Enrolments = append(out.Enrolments, enrolmentOf(e))
 	}
+
 	return web.WriteJSON(c, http.StatusOK, out)
 }
 
@@ -99,16 +103,20 @@ func (s *Face) invite(c web.Context) error {
 		return problem.New(problem.BadProposal, "lifetime is in seconds, at most %d", int64(admin.MaxEnrolment/time.Second)).
 			At("/lifetime", "")
 	}
+
 	roles, err := web.ReadRoles(body.Roles)
 	if err != nil {
 		return err
 	}
+
 	ctx, cancel := web.Detach(c)
 	defer cancel()
+
 	secret, e, err := s.Enrolments.Open(ctx, body.Name, roles, web.Principal(c).Requester(), time.Duration(body.Lifetime)*time.Second)
 	if err != nil {
 		return err
 	}
+
 	out := enrolmentOf(e)
 	out.Link = s.enrolmentLink(secret)
 	return web.WriteJSON(c, http.StatusCreated, out)
@@ -129,12 +137,14 @@ func (s *Face) enrolmentByID(c web.Context) error {
 	if err != nil {
 		return err
 	}
+
 	out := enrolmentOf(e)
 	if e.State == admin.EnrolmentDone {
 		if out.Parameters, err = s.Enrolments.Parameters(c.Request().Context(), e); err != nil && !refusal.Is(err, refusal.Closed) {
 			return err
 		}
 	}
+
 	return web.WriteJSON(c, http.StatusOK, out)
 }
 
@@ -142,13 +152,16 @@ func (s *Face) enrolmentByID(c web.Context) error {
 func (s *Face) withdrawEnrolment(c web.Context) error {
 	ctx, cancel := web.Detach(c)
 	defer cancel()
+
 	id := web.Param(c, "id", "")
 	if err := s.Enrolments.Withdraw(ctx, id, web.Principal(c).Requester()); err != nil {
 		return err
 	}
+
 	e, err := s.Enrolments.Named(ctx, id)
 	if err != nil {
 		return err
 	}
+
 	return web.WriteJSON(c, http.StatusOK, enrolmentOf(e))
 }

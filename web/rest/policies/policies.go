@@ -73,15 +73,18 @@ func (s *Face) policies(c web.Context) error {
 	if err != nil {
 		return err
 	}
+
 	out := api.PolicyList{Policies: []api.Policy{}}
 	for _, d := range ca.WithBuiltinProfiles(set.All()) {
 		if !feature.IsWithheld(s.Withheld, d) {
 			out.Policies = append(out.Policies, documentOf(d))
 		}
 	}
+
 	if out.DefaultProvisioner, err = s.DefaultProvisioner(set); err != nil {
 		return err
 	}
+
 	return web.WriteJSON(c, http.StatusOK, out)
 }
 
@@ -92,14 +95,17 @@ func (s *Face) policyVersions(c web.Context) error {
 	if err != nil {
 		return policyProblem(err)
 	}
+
 	out := api.PolicyList{Policies: []api.Policy{}}
 	for _, d := range found {
 		out.Policies = append(out.Policies, documentOf(d))
 	}
+
 	set, err := s.Book.InForce(c.Request().Context())
 	if err != nil {
 		return err
 	}
+
 	for _, d := range ca.BuiltinProfiles(set.All()) {
 		if kind == d.Kind && name == d.Name && !feature.IsWithheld(s.Withheld, d) {
 			out.Policies = append(out.Policies, documentOf(d))
@@ -108,12 +114,14 @@ func (s *Face) policyVersions(c web.Context) error {
 			}
 		}
 	}
+
 	if off := s.Withheld[name]; len(out.Policies) == 0 && kind == ca.ProfilePolicy && off != nil {
 		return off
 	}
 	if len(out.Policies) == 0 {
 		return problem.New(problem.NotFound, "there is no %s %s; chancery policy list shows them", problem.Quote(kind), problem.Quote(name))
 	}
+
 	return web.WriteJSON(c, http.StatusOK, out)
 }
 
@@ -123,12 +131,15 @@ func (s *Face) draftPolicy(c web.Context) error {
 	if err := web.ReadPolicyJSON(c, &body); err != nil {
 		return err
 	}
+
 	ctx, cancel := web.Detach(c)
 	defer cancel()
+
 	d, err := s.Book.Write(ctx, web.Param(c, "kind", ""), web.Param(c, "name", ""), body.Document, web.Principal(c).Requester())
 	if err != nil {
 		return policyProblem(err)
 	}
+
 	return web.WriteJSON(c, http.StatusCreated, documentOf(d))
 }
 
@@ -154,20 +165,24 @@ func (s *Face) previewProfile(c web.Context) error {
 	if err := checkMayPreview(c, body.Document); err != nil {
 		return err
 	}
+
 	csr, err := web.ReadCSR(body.CSR)
 	if err != nil {
 		return err
 	}
+
 	p, err := s.Authority.Preview(c.Request().Context(), web.Param(c, "name", ""), body.Document,
 		ca.Request{CSR: csr, Issuer: body.Issuer, Requester: web.Principal(c).Requester()})
 	if err != nil {
 		return err
 	}
+
 	out := api.Preview{Certificate: web.PEMText(p.DER), Issuer: p.Issuer, Notices: p.Notices}
 	out.LeftOut = certprofile.LeftOut(csr, p.DER).Texts()
 	if out.Notices == nil {
 		out.Notices = []string{}
 	}
+
 	return web.WriteJSON(c, http.StatusOK, out)
 }
 
@@ -205,6 +220,7 @@ func (s *Face) shadow(c web.Context) error {
 	if n := len(body.Certificates); n == 0 || n > maxShadows {
 		return problem.New(problem.BadParameter, "give 1 to %d certificates", maxShadows).At("/certificates", "")
 	}
+
 	out := api.ShadowResults{Results: []api.ShadowResult{}}
 	for _, der := range body.Certificates {
 		one, err := s.shadowOf(c.Request().Context(), web.Param(c, "name", ""), body, der)
@@ -213,6 +229,7 @@ func (s *Face) shadow(c web.Context) error {
 		}
 		out.Results = append(out.Results, one)
 	}
+
 	return web.WriteJSON(c, http.StatusOK, out)
 }
 
@@ -221,13 +238,16 @@ func (s *Face) shadowOf(ctx context.Context, profile string, body api.ShadowRequ
 	if err != nil {
 		return api.ShadowResult{}, err
 	}
+
 	out := api.ShadowResult{Differs: []api.ShadowDifference{}}
 	if found.Refused != nil {
 		out.Refused = problem.For(found.Refused).Detail
 	}
+
 	for _, d := range found.Differs {
 		out.Differs = append(out.Differs, api.ShadowDifference{Member: d.Member, Was: d.Was, Would: d.Would})
 	}
+
 	return out, nil
 }
 

@@ -14,6 +14,7 @@ func TestPolicies(t *testing.T) {
 	var list struct {
 		Policies []struct{ Kind, Name, State string }
 	}
+
 	w := f.Do(Call{Path: "/api/v1/policies"})
 	if err := json.Unmarshal(w.Body.Bytes(), &list, json.MatchCaseInsensitiveNames(true)); err != nil ||
 		len(list.Policies) != len(certprofile.Shipped())+1 {
@@ -25,6 +26,7 @@ func TestPolicies(t *testing.T) {
 	}
 	WantProblem(t, f.Do(Call{Path: "/api/v1/policies/profile/nothing"}), 404, "not-found")
 	WantProblem(t, f.Do(Call{Path: "/api/v1/policies/person/web"}), 400, "bad-policy")
+
 	good := `{"document":{"keys":["P-256"],"validity":"1d","key_usage":["digitalSignature"]}}`
 	if w := f.Do(Call{Method: "POST", Path: "/api/v1/policies/profile/x", Body: good}); w.Code != 201 {
 		t.Errorf("%d %s", w.Code, w.Body)
@@ -34,6 +36,7 @@ func TestPolicies(t *testing.T) {
 	}), 400, "bad-policy"); p.Field != "/document" || !strings.Contains(p.Detail, "valdity") {
 		t.Errorf("%+v", p)
 	}
+
 	body := string(Must(json.Marshal(map[string]string{"csr": f.CSR})))
 	if w := f.Do(Call{Method: "POST", Path: "/api/v1/profiles/web/preview", Body: body}); w.Code != 200 ||
 		!strings.Contains(w.Body.String(), "BEGIN CERTIFICATE") {

@@ -102,12 +102,15 @@ func (s *Face) makeMachine(c web.Context) error {
 		return problem.New(problem.BadProposal, "a service account's access must last 1m to %dh; in the API, lifetime is 60 to %d seconds",
 			admin.MaxMachineLife/time.Hour, admin.MaxMachineLife/time.Second).At("/lifetime", "")
 	}
+
 	roles, err := web.ReadRoles(body.Roles)
 	if err != nil {
 		return err
 	}
+
 	ctx, cancel := web.Detach(c)
 	defer cancel()
+
 	lifetime := time.Duration(body.Lifetime) * time.Second
 	if body.Certificate == "" {
 		token, m, err := s.Machines.NewRenewableToken(ctx, web.Principal(c), body.Name, roles, lifetime, seconds(body.TokenLifetime))
@@ -116,9 +119,11 @@ func (s *Face) makeMachine(c web.Context) error {
 		}
 		return writeToken(c, m, token)
 	}
+
 	if body.TokenLifetime != 0 {
 		return admin.ErrTokenLifeOfCertificate
 	}
+
 	issuer, spki, err := s.clientKey(ctx, body.Certificate)
 	if err != nil {
 		return err
@@ -127,6 +132,7 @@ func (s *Face) makeMachine(c web.Context) error {
 	if err != nil {
 		return err
 	}
+
 	return web.WriteJSON(c, http.StatusCreated, machineOf(m))
 }
 
@@ -140,6 +146,7 @@ func (s *Face) clientKey(ctx context.Context, text string) (issuer, spki [32]byt
 	if err != nil {
 		return issuer, spki, err
 	}
+
 	cert, err := certfile.Parse(found.DER)
 	if err != nil {
 		return issuer, spki, fmt.Errorf("reading stored certificate %s: %w", found.Serial, err)
@@ -148,10 +155,12 @@ func (s *Face) clientKey(ctx context.Context, text string) (issuer, spki [32]byt
 		return issuer, spki, problem.New(problem.BadParameter,
 			"the certificate is not for TLS clients, or is revoked; the profile tls-client issues one").At("/certificate", "")
 	}
+
 	over, err := certfile.Parse(found.Chain[0])
 	if err != nil {
 		return issuer, spki, fmt.Errorf("reading the issuer of certificate %s: %w", found.Serial, err)
 	}
+
 	return sha256.Sum256(over.RawSubjectPublicKeyInfo), sha256.Sum256(cert.RawSubjectPublicKeyInfo), nil
 }
 
@@ -161,8 +170,10 @@ func (s *Face) revokeMachine(c web.Context) error {
 	if err := web.ReadJSON(c, &body); err != nil {
 		return err
 	}
+
 	ctx, cancel := web.Detach(c)
 	defer cancel()
+
 	revoke := s.Machines.Revoke
 	if body.Replaced {
 		revoke = s.Rotations.EndOverlap
@@ -170,6 +181,7 @@ func (s *Face) revokeMachine(c web.Context) error {
 	if err := revoke(ctx, web.Principal(c), web.Param(c, "id", ""), body.Reason); err != nil {
 		return err
 	}
+
 	return web.WriteJSON(c, http.StatusOK, struct{}{})
 }
 
@@ -189,6 +201,7 @@ func machineOf(m admin.Machine) api.Machine {
 		Organisation:  m.OfOrganisation(),
 		KeyProblem:    m.KeyProblem,
 	}
+
 	if !m.Replaced.IsZero() {
 		out.Replaced = &m.Replaced
 	}
@@ -198,5 +211,6 @@ func machineOf(m admin.Machine) api.Machine {
 	if !m.Revoked.IsZero() {
 		out.Revoked = &m.Revoked
 	}
+
 	return out
 }

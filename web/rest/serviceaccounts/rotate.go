@@ -18,8 +18,10 @@ func (s *Face) rotate(c web.Context) error {
 	if err := web.ReadJSON(c, &body); err != nil {
 		return err
 	}
+
 	ctx, cancel := web.Detach(c)
 	defer cancel()
+
 	id := web.Param(c, "id", "")
 	how := admin.Rotation{Overlap: overlapOf(body.OwnTokenRequest), TokenLife: seconds(body.TokenLifetime)}
 	if body.Certificate == "" {
@@ -29,6 +31,7 @@ func (s *Face) rotate(c web.Context) error {
 		}
 		return writeToken(c, m, token)
 	}
+
 	issuer, spki, err := s.clientKey(ctx, body.Certificate)
 	if err != nil {
 		return err
@@ -37,6 +40,7 @@ func (s *Face) rotate(c web.Context) error {
 	if err != nil {
 		return err
 	}
+
 	return web.WriteJSON(c, http.StatusCreated, machineOf(m))
 }
 
@@ -46,8 +50,10 @@ func (s *Face) renewOwnToken(c web.Context) error {
 	if err := web.ReadJSON(c, &body); err != nil {
 		return err
 	}
+
 	ctx, cancel := web.Detach(c)
 	defer cancel()
+
 	_, presented, _ := strings.Cut(c.Request().Header.Get("Authorization"), " ")
 	token, m, err := s.Rotations.RenewOwnToken(ctx, presented, overlapOf(body))
 	if errors.Is(err, admin.ErrUnknownMachine) {
@@ -56,6 +62,7 @@ func (s *Face) renewOwnToken(c web.Context) error {
 	if err != nil {
 		return err
 	}
+
 	return writeToken(c, m, token)
 }
 

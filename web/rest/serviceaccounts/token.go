@@ -32,6 +32,7 @@ func (s *Face) token(c web.Context) error {
 	if err := readTokenRequest(c, &body); err != nil {
 		return err
 	}
+
 	switch {
 	case body.GrantType != tokenExchange:
 		return problem.New(problem.BadParameter, "grant_type must be %s", tokenExchange).At("/grant_type", "")
@@ -41,9 +42,11 @@ func (s *Face) token(c web.Context) error {
 		return problem.New(problem.BadParameter, "subject_token is missing: the ID token that the CI system gives your job").
 			At("/subject_token", "")
 	}
+
 	if from, err := netip.ParseAddr(web.ClientAddress(c)); err == nil && !s.exchanges.Take(from, time.Now(), exchangeRate) {
 		return problem.New(problem.Busy, "too many tokens are waiting to be checked; try again later")
 	}
+
 	token, err := s.Workloads.Exchange(c.Request().Context(), body.SubjectToken)
 	var spoiled *oidc.TokenError
 	switch {
@@ -52,6 +55,7 @@ func (s *Face) token(c web.Context) error {
 	case err != nil:
 		return err
 	}
+
 	return web.WriteJSON(c, http.StatusOK,
 		api.Token{AccessToken: token, IssuedType: tokenAccess, Type: "Bearer", ExpiresIn: int64(workload.BuildLife / time.Second)})
 }
@@ -62,6 +66,7 @@ func readTokenRequest(c web.Context, into *api.TokenRequest) error {
 	if r.Header.Get("Content-Type") != "application/x-www-form-urlencoded" {
 		return web.ReadJSON(c, into)
 	}
+
 	text, err := bodies.ReadSmall(c.Response().Writer, r)
 	var long *http.MaxBytesError
 	if errors.As(err, &long) {
@@ -70,10 +75,12 @@ func readTokenRequest(c web.Context, into *api.TokenRequest) error {
 	if err != nil {
 		return problem.New(problem.MalformedRequest, "the body could not be read completely; send it again, with the right Content-Length")
 	}
+
 	form, err := url.ParseQuery(string(text))
 	if err != nil {
 		return problem.New(problem.MalformedRequest, "the body is not a form: application/x-www-form-urlencoded")
 	}
+
 	for name, field := range map[string]*string{
 		"grant_type":         &into.GrantType,
 		"subject_token":      &into.SubjectToken,
@@ -84,5 +91,6 @@ func readTokenRequest(c web.Context, into *api.TokenRequest) error {
 		}
 		*field = form.Get(name)
 	}
+
 	return nil // others are ignored, as RFC 6749 §3.2 demands
 }

@@ -29,12 +29,14 @@ func (h heard) Sign(ctx context.Context, o signing.Order) (*signing.Signature, e
 func TestWorkloadSigns(t *testing.T) {
 	i := idp.New(t)
 	i.Claims = map[string]any{"aud": PublicURL, "sub": "repo:example/app", "repository": "example/app"}
+
 	rules := []workload.Build{
 		{
 			Issuer: i.URL, Audience: PublicURL, Claims: map[string][]string{"repository": {"example/*"}},
 			Roles: []admin.Assignment{{Role: admin.Signer, Key: "document"}},
 		},
 	}
+
 	w := logintest.New(t, rules...).Service
 	var order signing.Order
 	f := NewFixture(t, func(c *Parts) {
@@ -44,6 +46,7 @@ func TestWorkloadSigns(t *testing.T) {
 		"grant_type": {ExchangeGrant}, "subject_token": {i.Token()},
 		"subject_token_type": {"urn:ietf:params:oauth:token-type:id_token"}, "scope": {"x"},
 	}
+
 	formed := map[string]string{"Content-Type": "application/x-www-form-urlencoded"}
 	const path = "/api/v1/token"
 	for name, c := range map[string]Call{"form": {Body: form.Encode(), Header: formed}, "JSON": {Body: ExchangeBody(i.Token())}} {
@@ -53,6 +56,7 @@ func TestWorkloadSigns(t *testing.T) {
 		if pass == "" || got["token_type"] != "Bearer" || got["expires_in"] != 600.0 {
 			t.Fatalf("%s: %v", name, got)
 		}
+
 		auth := map[string]string{"Authorization": "Bearer " + pass}
 		if a := f.Do(Call{Method: "POST", Path: "/api/v1/sign/cms", Body: ValidBodies["/api/v1/sign/cms"], Header: auth}); a.Code != 201 {
 			t.Errorf("%s: signing: %d %s", name, a.Code, a.Body)
@@ -60,6 +64,7 @@ func TestWorkloadSigns(t *testing.T) {
 		if !strings.HasSuffix(order.Requester, "/repo:example/app") || order.Claims["repository"] != "example/app" {
 			t.Errorf("%s: the signer hears %+v", name, order)
 		}
+
 		WantProblem(t, f.Do(Call{
 			Method: "POST", Path: "/api/v1/sign/cms", Body: `{"sha256": "` + strings.Repeat("00", 32) + `", "key": "other"}`, Header: auth,
 		}), 403, "forbidden")
@@ -67,6 +72,7 @@ func TestWorkloadSigns(t *testing.T) {
 		WantProblem(t, f.Do(Call{Path: "/api/v1/whoami", Header: map[string]string{"Authorization": "Bearer " + pass + "A"}}),
 			401, "unauthorized")
 	}
+
 	twice := form.Encode() + "&subject_token=x"
 	for name, c := range map[string]struct{ body, slug string }{
 		"twice": {twice, "bad-parameter"}, "no form": {"%zz", "malformed-request"},
@@ -78,6 +84,7 @@ func TestWorkloadSigns(t *testing.T) {
 			WantProblem(t, f.Do(Call{Method: "POST", Path: path, Body: c.body, Header: formed, NoToken: true}), 400, c.slug)
 		})
 	}
+
 	if log := f.Logged.String(); strings.Contains(log, "eyJ") {
 		t.Errorf("a token appears in the log:\n%s", log)
 	}

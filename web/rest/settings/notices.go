@@ -14,8 +14,10 @@ func (s *Face) testNotice(c web.Context) error {
 	if err := web.ReadJSON(c, &body); err != nil {
 		return err
 	}
+
 	ctx, cancel := web.DetachSlow(c)
 	defer cancel()
+
 	known, err := s.TestNotice(ctx, web.Param(c, "target", ""))
 	switch {
 	case !known:
@@ -23,5 +25,6 @@ func (s *Face) testNotice(c web.Context) error {
 	case err != nil:
 		return web.WriteJSON(c, http.StatusOK, api.Delivery{Problem: err.Error()})
 	}
+
 	return web.WriteJSON(c, http.StatusOK, api.Delivery{Delivered: true})
 }

@@ -28,6 +28,7 @@ func (s *Signing) validation(c web.Context) error {
 	if body.Key == "" {
 		body.Key = defaultKey
 	}
+
 	if err := web.Require(c, admin.SignDocuments, admin.Resource{Key: body.Key}); err != nil {
 		return err
 	}
@@ -35,6 +36,7 @@ func (s *Signing) validation(c web.Context) error {
 		return problem.New(problem.BadStatement, "1 to %d certificates are expected, those of the signers and time-stamping authorities",
 			maxProved).At("/certificates", "")
 	}
+
 	var of []*x509.Certificate
 	for _, der := range body.Certificates {
 		one, err := certfile.Parse(der)
@@ -43,10 +45,12 @@ func (s *Signing) validation(c web.Context) error {
 		}
 		of = append(of, one)
 	}
+
 	v, err := s.Signer.Validation(c.Request().Context(), of)
 	if err != nil {
 		return err
 	}
+
 	out := signapi.Validation{Certificates: [][]byte{}, CRLs: [][]byte{}}
 	for _, one := range v.Certificates {
 		out.Certificates = append(out.Certificates, one.Raw)
@@ -54,6 +58,7 @@ func (s *Signing) validation(c web.Context) error {
 	for _, l := range v.CRLs {
 		out.CRLs = append(out.CRLs, l.Raw)
 	}
+
 	return web.WriteJSON(c, http.StatusOK, out)
 }
 
@@ -63,15 +68,19 @@ func (s *Signing) stampDocument(c web.Context) error {
 	if err := web.ReadJSON(c, &body); err != nil {
 		return err
 	}
+
 	o, err := s.order(c, signing.Order{Key: body.Key})
 	if err != nil {
 		return err
 	}
+
 	ctx, cancel := web.Detach(c)
 	defer cancel()
+
 	token, err := s.Signer.StampDocument(ctx, o, timestamp.Imprint{Hash: artefact.Hashes[body.Hash], Digest: body.Digest})
 	if err != nil {
 		return s.refusedToSign(c, o, err)
 	}
+
 	return web.WriteJSON(c, http.StatusCreated, signapi.Timestamp{Token: token})
 }

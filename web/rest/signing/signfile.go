@@ -28,6 +28,7 @@ func (s *Signing) signFile(c web.Context) error {
 	if err := requireBareFile(c.Request().Header); err != nil {
 		return err
 	}
+
 	o, name, err := readFileOrder(c)
 	if err != nil {
 		return err
@@ -35,18 +36,22 @@ func (s *Signing) signFile(c web.Context) error {
 	if o.Order, err = s.order(c, o.Order); err != nil {
 		return err
 	}
+
 	ctx, cancel := web.DetachSlow(c)
 	defer cancel()
+
 	file, err := s.Signer.File(ctx, o, uploadOf(c, name))
 	if err != nil {
 		return withQueryParameter(s.refusedToSign(c, o.Order, err))
 	}
 	defer func() { _ = file.Close() }()
+
 	out := signatureOf(file.Signature)
 	text, err := json.Marshal(out.Receipt)
 	if err != nil {
 		return fmt.Errorf("encoding the receipt: %w", err)
 	}
+
 	h := c.Response().Header()
 	h.Set("Chancery-Format", file.Format)
 	h.Set("Chancery-Receipt", string(text))
@@ -98,10 +103,12 @@ func readFileOrder(c web.Context) (o signing.FileOrder, name string, err error) 
 				"%s cannot be read; allowed: key, format, timestamp, level, name (at most 255 bytes) and field.NAME",
 				problem.Quote(key))
 		}
+
 		if err != nil {
 			return o, "", err
 		}
 	}
+
 	return o, name, nil
 }
 

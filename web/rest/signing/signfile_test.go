@@ -19,14 +19,17 @@ func TestSignFile(t *testing.T) {
 		!strings.Contains(h.Get("Chancery-Receipt"), `"index":7`) {
 		t.Errorf("%d %s %v", w.Code, w.Body, h)
 	}
+
 	// What fails before the first byte is a problem; what fails later cuts the connection.
 	WantProblem(t, f.Do(Call{Method: "POST", Path: "/api/v1/sign/file", Body: "never", Header: Octets}), 500, "internal")
 	srv := httptest.NewServer(f.HTTPS())
 	defer srv.Close()
+
 	r, err := http.NewRequest("POST", srv.URL+"/api/v1/sign/file", strings.NewReader("half"))
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	r.Header.Set("Authorization", "Bearer "+Token)
 	resp, err := srv.Client().Do(r)
 	if err == nil {
@@ -36,6 +39,7 @@ func TestSignFile(t *testing.T) {
 	if err == nil {
 		t.Error("half a file is given out as a whole one")
 	}
+
 	for _, query := range []string{"?timestamp=maybe", "?name=" + strings.Repeat("x", 256), "?level=B-X", "?other=1"} {
 		WantProblem(t, f.Do(Call{Method: "POST", Path: "/api/v1/sign/file" + query, Body: "text", Header: Octets}), 400, "bad-parameter")
 	}

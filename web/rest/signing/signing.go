@@ -58,10 +58,12 @@ func (s *Signing) signAttributes(c web.Context) error {
 	if err := web.ReadLongJSON(c, &body, signBody); err != nil {
 		return err
 	}
+
 	o := signing.Order{Key: body.Key, Statement: body.Statement, Stamp: body.Timestamp}
 	if !body.DryRun {
 		return s.sign(c, o, body.Reason)
 	}
+
 	o, err := s.order(c, o)
 	if err != nil {
 		return err
@@ -70,6 +72,7 @@ func (s *Signing) signAttributes(c web.Context) error {
 	if err != nil {
 		return s.refusedToSign(c, o, err)
 	}
+
 	return web.WriteJSON(c, http.StatusOK, signapi.Verdict{Approval: approval})
 }
 
@@ -88,6 +91,7 @@ func (s *Signing) signBatched(c web.Context) error {
 	if err := web.ReadJSON(c, &body); err != nil {
 		return err
 	}
+
 	o, err := s.order(c, signing.Order{Key: body.Key, Expect: body.SPKI})
 	if err != nil {
 		return err
@@ -95,15 +99,18 @@ func (s *Signing) signBatched(c web.Context) error {
 	if len(body.Digests) == 0 {
 		return problem.New(problem.BadDigest, "digests is empty; list at least one, in base64").At("/digests", "")
 	}
+
 	o.Statement = signing.DigestStatement(body.Hash, body.Digests[0])
 	results, err := s.Signer.SignTogether(c.Request().Context(), o, body.Digests[1:])
 	if err != nil {
 		return s.refusedToSign(c, o, err)
 	}
+
 	var out signapi.Batch
 	for _, r := range results {
 		out.Signatures = append(out.Signatures, signapi.Batched{Signature: r.Value, Entry: r.Done, Use: r.Position})
 	}
+
 	return web.WriteJSON(c, http.StatusOK, out)
 }
 
@@ -113,10 +120,12 @@ func (s *Signing) signCMS(c web.Context) error {
 	if err := web.ReadJSON(c, &body); err != nil {
 		return err
 	}
+
 	o, err := s.order(c, signing.Order{Key: body.Key})
 	if err != nil {
 		return err
 	}
+
 	digest, err := hex.DecodeString(body.SHA256)
 	if err != nil || len(digest) != 32 {
 		return problem.New(problem.BadDigest, "sha256 must be the SHA-256 of the document: 64 hex digits, as sha256sum prints them").
@@ -125,10 +134,12 @@ func (s *Signing) signCMS(c web.Context) error {
 	o.Statement = artefact.Statement{Format: "cms", Hash: "sha256", Digest: digest, Artefact: digest}
 	ctx, cancel := web.Detach(c)
 	defer cancel()
+
 	sig, err := s.Signer.Sign(ctx, o)
 	if err != nil {
 		return s.refusedToSign(c, o, err)
 	}
+
 	out := signatureOf(sig)
 	return web.WriteJSON(c, http.StatusCreated, signapi.CMS{CMS: out.Signature, SignedAt: out.SignedAt, Receipt: out.Receipt})
 }
@@ -141,11 +152,13 @@ func (s *Signing) order(c web.Context, o signing.Order) (signing.Order, error) {
 	if err := web.Require(c, admin.SignDocuments, admin.Resource{Key: o.Key}); err != nil {
 		return o, err
 	}
+
 	o.Requester, o.Client, o.Claims = web.Requester(c), web.ClientAddress(c), web.Principal(c).Claims
 	key, err := web.IdempotencyKey(c)
 	if key != "" {
 		o.ID = sha256.Sum256([]byte("sign\n" + o.Requester + "\n" + key))
 	}
+
 	return o, err
 }
 
@@ -155,8 +168,10 @@ func (s *Signing) sign(c web.Context, o signing.Order, reason string) error {
 	if err != nil {
 		return err
 	}
+
 	ctx, cancel := web.Detach(c)
 	defer cancel()
+
 	sig, err := s.Signer.Sign(ctx, o)
 	if refusal.Is(err, refusal.NeedsVotes) {
 		return s.askToSign(ctx, c, o, reason)
@@ -164,6 +179,7 @@ func (s *Signing) sign(c web.Context, o signing.Order, reason string) error {
 	if err != nil {
 		return s.refusedToSign(c, o, err)
 	}
+
 	out := signatureOf(sig)
 	c.Response().Header().Set("Location", s.site.Base+"/api/v1/sign/requests/"+out.ID)
 	return web.WriteJSON(c, http.StatusCreated, out)
@@ -186,14 +202,17 @@ func (s *Signing) askToSign(ctx context.Context, c web.Context, o signing.Order,
 	if err := web.RequireRequester(c); err != nil {
 		return err
 	}
+
 	statement, err := json.Marshal(o.Statement)
 	if err != nil {
 		return fmt.Errorf("encoding the request for the officers: %w", err)
 	}
+
 	var named []byte // two proposals for one request then lead to one signature
 	if o.ID != ([32]byte{}) {
 		named = o.ID[:]
 	}
+
 	j, err := json.Marshal(admin.SignParameters{
 		Why:       admin.Why{Reason: reason},
 		Key:       o.Key,
@@ -206,6 +225,7 @@ func (s *Signing) askToSign(ctx context.Context, c web.Context, o signing.Order,
 	if err != nil {
 		return fmt.Errorf("encoding the request for the officers: %w", err)
 	}
+
 	a, err := s.Board.Propose(ctx, admin.Ask{Action: admin.SignFile, Parameters: j, Requester: web.Principal(c).Proposer(), Vouched: true})
 	if err != nil {
 		return err
@@ -226,13 +246,16 @@ func (s *Signing) signingRequest(c web.Context) error {
 		if err != nil {
 			return err
 		}
+
 		// Anyone who knows the Idempotency-Key of someone else knows the id too.
 		if sig.Requester != audit.Text(web.Requester(c), 1024) || !web.Principal(c).May(admin.SignDocuments, admin.Resource{Key: sig.Key}) {
 			return missing
 		}
+
 		out := signatureOf(sig)
 		return web.WriteJSON(c, http.StatusOK, signapi.Pending{ID: id, State: string(admin.Done), Signature: &out})
 	}
+
 	a, err := s.Board.Show(ctx, id)
 	if err != nil {
 		return err
@@ -240,12 +263,14 @@ func (s *Signing) signingRequest(c web.Context) error {
 	if a.Asked.Action != admin.SignFile || a.Asked.Requester != web.Principal(c).Proposer() {
 		return missing
 	}
+
 	out := signapi.Pending{ID: a.ID, State: string(a.State), Expires: a.Asked.Expires, Reason: a.Reason}
 	if a.State == admin.Done {
 		var result struct{ ID []byte }
 		if err := json.Unmarshal(a.Result, &result, json.MatchCaseInsensitiveNames(true)); err != nil || len(result.ID) != 32 {
 			return fmt.Errorf("reading the outcome of request %s: %w", a.ID, err)
 		}
+
 		sig, err := s.Signer.Find(ctx, [32]byte(result.ID))
 		if err != nil {
 			return err
@@ -253,9 +278,11 @@ func (s *Signing) signingRequest(c web.Context) error {
 		if !web.Principal(c).May(admin.SignDocuments, admin.Resource{Key: sig.Key}) { // any more
 			return missing
 		}
+
 		made := signatureOf(sig)
 		out.Signature = &made
 	}
+
 	return web.WriteJSON(c, http.StatusOK, out)
 }
 
@@ -265,12 +292,14 @@ func (s *Signing) signingKeys(c web.Context) error {
 	if err != nil {
 		return err
 	}
+
 	out := []signapi.Key[*signing.Policy]{}
 	for _, v := range all {
 		if web.Principal(c).May(admin.SignDocuments, admin.Resource{Key: v.Name}) {
 			out = append(out, signingKeyOf(v))
 		}
 	}
+
 	return web.WriteJSON(c, http.StatusOK, signapi.KeyList[*signing.Policy]{Keys: out})
 }
 
@@ -280,12 +309,15 @@ func (s *Signing) signingKey(c web.Context) error {
 	if err := web.Require(c, admin.SignDocuments, admin.Resource{Key: name}); err != nil {
 		return err
 	}
+
 	ctx, cancel := web.Detach(c)
 	defer cancel()
+
 	v, err := s.Keys.Show(ctx, name)
 	if err != nil {
 		return s.refusedToSign(c, signing.Order{Key: name}, err)
 	}
+
 	out := signingKeyOf(*v)
 	if v.Purpose == audit.PurposeOpenPGP {
 		key, err := s.Keys.OpenPGPKey(ctx, name, web.Requester(c))
@@ -294,6 +326,7 @@ func (s *Signing) signingKey(c web.Context) error {
 		}
 		out.OpenPGP = string(key)
 	}
+
 	return web.WriteJSON(c, http.StatusOK, out)
 }
 
@@ -307,18 +340,21 @@ func (s *Signing) signatures(c web.Context) error {
 	if err != nil {
 		return err
 	}
+
 	var before uint64
 	if text := values.Get("before"); text != "" {
 		if before, err = strconv.ParseUint(text, 10, 63); err != nil {
 			return problem.New(problem.BadParameter, "before must be taken from the link to the next page").At("", "before")
 		}
 	}
+
 	found, next, err := s.Signer.Newest(c.Request().Context(), before, limit, func(key string) bool {
 		return web.Principal(c).May(admin.SignDocuments, admin.Resource{Key: key})
 	})
 	if err != nil {
 		return err
 	}
+
 	out := signapi.Page{Signatures: []signapi.Summary{}}
 	for _, m := range found {
 		out.Signatures = append(out.Signatures, signapi.Summary{
@@ -330,10 +366,12 @@ func (s *Signing) signatures(c web.Context) error {
 			Timestamped: m.Stamped,
 		})
 	}
+
 	if next != 0 {
 		out.Next = fmt.Sprintf("%s/api/v1/sign/requests?limit=%d&before=%d", s.site.Base, limit, next)
 		c.Response().Header().Set("Link", "<"+out.Next+`>; rel="next"`)
 	}
+
 	return web.WriteJSON(c, http.StatusOK, out)
 }
 

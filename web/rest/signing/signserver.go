@@ -41,6 +41,7 @@ func (s *Signing) signAsWorker(c web.Context) error {
 	if err := web.Require(c, admin.SignDocuments, admin.Resource{Key: name}); err != nil {
 		return err
 	}
+
 	var body workerRequest
 	if err := web.ReadJSON(c, &body); err != nil {
 		return err
@@ -50,6 +51,7 @@ func (s *Signing) signAsWorker(c web.Context) error {
 			"send a digest: encoding BASE64, and in metaData %s true and %s, e.g. SHA-256; the file itself is not signed here",
 			clientHash, clientHashName).At("/metaData", "")
 	}
+
 	hash := strings.ToLower(strings.ReplaceAll(body.MetaData[clientHashName], "-", ""))
 	sum := sha256.Sum256(body.Data) // as in signDigest
 	o, err := s.order(c, signing.Order{
@@ -59,8 +61,10 @@ func (s *Signing) signAsWorker(c web.Context) error {
 	if err != nil {
 		return err
 	}
+
 	ctx, cancel := web.Detach(c)
 	defer cancel()
+
 	key, err := s.Keys.Show(ctx, o.Key)
 	if err != nil {
 		return s.refusedToSign(c, o, err)
@@ -69,6 +73,7 @@ func (s *Signing) signAsWorker(c web.Context) error {
 		return problem.New(problem.SigningRefused,
 			"key %s has no certificate to sign programs with; docs/signing/pkcs11.md says how it gets one", problem.Quote(o.Key))
 	}
+
 	sig, err := s.Signer.Sign(ctx, o)
 	if refusal.Is(err, refusal.NeedsVotes) {
 		return problem.New(problem.SigningRefused,
@@ -78,6 +83,7 @@ func (s *Signing) signAsWorker(c web.Context) error {
 	if err != nil {
 		return s.refusedToSign(c, o, err)
 	}
+
 	id := hex.EncodeToString(sig.ID[:])
 	return web.WriteJSON(c, http.StatusOK,
 		workerAnswer{ArchiveID: id, RequestID: id, MetaData: map[string]string{}, Data: sig.Value, Certificate: key.Chain[0]})

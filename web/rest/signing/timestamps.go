@@ -43,10 +43,12 @@ func (s *Timestamps) stamp(c web.Context) error {
 			"the body must be a TimeStampReq, with Content-Type: application/timestamp-query; "+
 				"openssl ts -query -data FILE -sha256 -cert makes one").At("", "Content-Type")
 	}
+
 	body, err := io.ReadAll(io.LimitReader(r.Body, maxQuery))
 	if err != nil {
 		return problem.New(problem.MalformedRequest, "the body could not be read completely; send it again, with the right Content-Length")
 	}
+
 	ask, err := timestamp.ReadRequest(body, append([]x509.OID{s.TSA.Policy()}, s.Earlier...)...)
 	var refusal *timestamp.Refusal
 	if errors.As(err, &refusal) {
@@ -59,18 +61,22 @@ func (s *Timestamps) stamp(c web.Context) error {
 	if err != nil {
 		return err
 	}
+
 	switch algorithm := r.URL.Query().Get("algorithm"); {
 	case strings.EqualFold(algorithm, "ML-DSA"):
 		ask.Signer = timestamp.PreferMLDSA
 	case algorithm != "":
 		return problem.New(problem.BadParameter, "algorithm: %s is unknown; allowed: ML-DSA", problem.Quote(algorithm))
 	}
+
 	from, _ := netip.ParseAddr(web.ClientAddress(c)) // those without an address share one budget
 	if !s.stamps.Take(from, time.Now(), s.TSARate) {
 		return problem.New(problem.Busy, "too many anonymous time-stamp requests; try again later")
 	}
+
 	ctx, cancel := web.Detach(c)
 	defer cancel()
+
 	token, err := s.TSA.Stamp(ctx, ask, "tsa", web.ClientAddress(c))
 	if err != nil {
 		return err
@@ -79,6 +85,7 @@ func (s *Timestamps) stamp(c web.Context) error {
 	if err != nil {
 		return err
 	}
+
 	c.Response().Header().Set("Cache-Control", "no-store")
 	return c.Blob(http.StatusOK, "application/timestamp-reply", answer)
 }

@@ -73,11 +73,13 @@ func (s *Verification) receiveSigned(c web.Context, name string) (file *signing.
 		file, err = s.Spool.Keep(uploadOf(c, name))
 		return file, nil, err
 	}
+
 	defer func() {
 		if err != nil && file != nil {
 			err, file = errors.Join(err, file.Close()), nil
 		}
 	}()
+
 	body := web.OpenLongBody(c, maxSignature)
 	form := multipart.NewReader(body, params["boundary"])
 	var seen []string
@@ -89,6 +91,7 @@ func (s *Verification) receiveSigned(c web.Context, name string) (file *signing.
 		if bodies.Refused(err) {
 			return file, nil, err
 		}
+
 		if _, long := errors.AsType[*http.MaxBytesError](err); long {
 			return file, nil, problem.New(problem.TooLarge, "the form has more than %d bytes besides its file", maxSignature)
 		}
@@ -96,6 +99,7 @@ func (s *Verification) receiveSigned(c web.Context, name string) (file *signing.
 			return file, nil, problem.New(problem.MalformedRequest,
 				"the body is not a complete form: multipart/form-data (RFC 7578)")
 		}
+
 		field := part.FormName()
 		if slices.Contains(seen, field) || field != "file" && field != "signature" {
 			return file, nil, problem.New(problem.MalformedRequest,
@@ -103,6 +107,7 @@ func (s *Verification) receiveSigned(c web.Context, name string) (file *signing.
 				At("", refusal.Clip(field))
 		}
 		seen = append(seen, field)
+
 		if field == "signature" {
 			detached, err = io.ReadAll(io.LimitReader(part, maxSignature+1))
 			if bodies.Refused(err) {
@@ -116,6 +121,7 @@ func (s *Verification) receiveSigned(c web.Context, name string) (file *signing.
 			}
 			continue
 		}
+
 		if name == "" {
 			name = part.FileName()
 		}
@@ -123,8 +129,10 @@ func (s *Verification) receiveSigned(c web.Context, name string) (file *signing.
 			return nil, nil, err
 		}
 	}
+
 	if file == nil {
 		return nil, nil, problem.New(problem.MalformedRequest, "the form has no part named file").At("", "file")
 	}
+
 	return file, detached, nil
 }

@@ -32,6 +32,7 @@ func TestVerifyForms(t *testing.T) {
 			}
 		}
 	}
+
 	body, kind := MultipartForm("file", "text")
 	WantProblem(t, f.Do(Call{
 		Method: "POST", Path: "/api/v1/verify", Body: body[:len(body)-20], Header: map[string]string{"Content-Type": kind},
@@ -57,6 +58,7 @@ func FuzzVerifyForm(f *testing.F) {
 	body, kind := MultipartForm("signature", "x", "file", "text")
 	f.Add(kind, []byte(body))
 	f.Add("multipart/form-data; boundary=a", []byte("--a\r\nContent-Disposition: form-data; name=file\r\n\r\n%PDF-1.7\r\n--a--"))
+
 	fix := NewFixture(f)
 	f.Fuzz(func(t *testing.T, kind string, body []byte) {
 		r := httptest.NewRequest("POST", PublicURL+"/api/v1/verify", bytes.NewReader(body))

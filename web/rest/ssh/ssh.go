@@ -81,6 +81,7 @@ func (s *Face) issuing(issue func(context.Context, web.Context) (sshca.Certifica
 	return func(c web.Context) error {
 		ctx, cancel := web.Detach(c)
 		defer cancel()
+
 		cert, err := issue(ctx, c)
 		if young, ok := errors.AsType[sshca.NotDueError](err); ok {
 			return web.WriteJSON(c, http.StatusOK, sshapi.NotDue{Due: young.Until})
@@ -92,6 +93,7 @@ func (s *Face) issuing(issue func(context.Context, web.Context) (sshca.Certifica
 			}
 			return s.Issuer.Report(ctx, kept, err)
 		}
+
 		return web.WriteJSON(c, http.StatusCreated, cert.Shown(time.Now()))
 	}
 }
@@ -125,18 +127,22 @@ func (s *Face) sign(ctx context.Context, c web.Context) (none sshca.Certificate,
 	if err := web.ReadJSON(c, &body); err != nil {
 		return none, err
 	}
+
 	t, err := readType(body.Type)
 	if err != nil {
 		return none, err
 	}
+
 	o := sshca.Order{Role: body.Role, Principals: body.Principals, Otherwise: body.Otherwise, Lifetime: sshca.Seconds(body.Lifetime)}
 	if o.Key, err = readKey(body.PublicKey); err != nil {
 		return none, err
 	}
+
 	signer, err := s.Issuer.Signer(ctx, body.CA, cmp.Or(t, sshca.User))
 	if err != nil {
 		return none, err
 	}
+
 	return s.Issuer.Sign(ctx, sshca.Caller{Principal: web.Principal(c), Address: web.ClientAddress(c)}, signer, o)
 }
 
@@ -159,14 +165,17 @@ func (s *Face) renew(ctx context.Context, c web.Context) (none sshca.Certificate
 	if err := web.ReadJSON(c, &body); err != nil {
 		return none, err
 	}
+
 	old, err := readCertificate(body.Certificate)
 	if err != nil {
 		return none, err
 	}
+
 	var proof ssh.Signature
 	if ssh.Unmarshal(body.Signature, &proof) != nil {
 		return none, refusal.New(refusal.Invalid, "/signature", "signature is not in the format of SSH (RFC 4253 §6.6)")
 	}
+
 	asked := sshca.Renewal{Old: old, At: time.Unix(body.Time, 0), Proof: &proof, IfDue: body.IfDue}
 	return s.Issuer.Renew(ctx, web.ClientAddress(c), asked)
 }
@@ -177,8 +186,10 @@ func (s *Face) invite(c web.Context) error {
 	if err := web.ReadJSON(c, &body); err != nil {
 		return err
 	}
+
 	ctx, cancel := web.Detach(c)
 	defer cancel()
+
 	signer, err := s.Issuer.Signer(ctx, body.CA, sshca.Host)
 	if err != nil {
 		return err
@@ -187,6 +198,7 @@ func (s *Face) invite(c web.Context) error {
 	if err != nil {
 		return err
 	}
+
 	return web.WriteJSON(c, http.StatusCreated, api.Invitation{
 		ID: i.ID, Provisioner: i.Provisioner, Names: i.Names, State: devices.Open, Inviter: i.Inviter,
 		Created: i.Created, Expires: i.Expires, Password: i.Secret,
@@ -199,6 +211,7 @@ func (s *Face) list(c web.Context) error {
 	if err != nil {
 		return err
 	}
+
 	q := sshca.Query{Text: query.Get("q"), EndsAfter: time.Now()}
 	if q.Type, err = readType(query.Get("type")); err != nil {
 		return err
@@ -209,6 +222,7 @@ func (s *Face) list(c web.Context) error {
 	if q.Before, err = strconv.ParseUint(cmp.Or(query.Get("before"), "0"), 10, 63); err != nil {
 		return problem.New(problem.BadParameter, "before must be as the member next has it").At("", "before")
 	}
+
 	if query.Has("ends_within") {
 		seconds, err := strconv.ParseUint(query.Get("ends_within"), 10, 63)
 		if err != nil {
@@ -216,6 +230,7 @@ func (s *Face) list(c web.Context) error {
 		}
 		q.EndsBefore = q.EndsAfter.Add(sshca.Seconds(int64(seconds)))
 	}
+
 	expired, err := strconv.ParseBool(cmp.Or(query.Get("expired"), "false"))
 	if err != nil {
 		return problem.New(problem.BadParameter, "expired must be true or false").At("", "expired")
@@ -223,10 +238,12 @@ func (s *Face) list(c web.Context) error {
 	if expired {
 		q.EndsAfter = time.Time{}
 	}
+
 	list, next, err := s.Inventory.List(c.Request().Context(), web.Principal(c), q)
 	if err != nil {
 		return err
 	}
+
 	var out sshapi.CertificateList
 	for _, one := range list {
 		out.Certificates = append(out.Certificates, one.Shown(time.Now()))
@@ -235,6 +252,7 @@ func (s *Face) list(c web.Context) error {
 		query.Set("before", strconv.FormatUint(next, 10))
 		out.Next = s.base + sshapi.CertificatesPath + "?" + query.Encode()
 	}
+
 	return web.WriteJSON(c, http.StatusOK, out)
 }
 
@@ -244,17 +262,21 @@ func (s *Face) revoke(c web.Context) error {
 	if err := web.ReadJSON(c, &body); err != nil {
 		return err
 	}
+
 	ctx, cancel := web.Detach(c)
 	defer cancel()
+
 	r, err := s.revokeOne(ctx, web.Principal(c), body)
 	if err != nil {
 		return err
 	}
+
 	out := r.Shown()
 	if r.Key != "" { // a mistyped fingerprint is as good as any
 		found, _, err := s.Inventory.List(ctx, web.Principal(c), sshca.Query{Text: r.Key, Limit: 1})
 		out.Unknown = err == nil && len(found) == 0
 	}
+
 	return web.WriteJSON(c, http.StatusOK, out)
 }
 
@@ -277,5 +299,6 @@ func (s *Face) revokeOne(ctx context.Context, by admin.Principal, body sshapi.Re
 		}
 		return s.Inventory.RevokeCertificate(ctx, by, cert, body.Reason)
 	}
+
 	return none, refusal.New(refusal.Invalid, "/serial", "give exactly one of serial, certificate and key")
 }

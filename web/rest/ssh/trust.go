@@ -27,6 +27,7 @@ func (s *Face) roles(c web.Context) error {
 	if err != nil {
 		return err
 	}
+
 	caller := sshca.Caller{Principal: web.Principal(c)}
 	var out sshapi.RoleList
 	for _, ca := range all {
@@ -41,10 +42,12 @@ func (s *Face) roles(c web.Context) error {
 				} else if !r.Lists(caller) && (signer.Type != sshca.Host || !caller.May(admin.IssueCertificates, r.Resource())) {
 					continue
 				}
+
 				out.Roles = append(out.Roles, one)
 			}
 		}
 	}
+
 	return web.WriteJSON(c, http.StatusOK, out)
 }
 
@@ -54,12 +57,15 @@ func (s *Face) trust(c web.Context) error {
 	if err != nil {
 		return err
 	}
+
 	ctx, cancel := web.Detach(c) // development may generate keys
 	defer cancel()
+
 	ca, err := s.CAs.Find(ctx, query.Get("ca"))
 	if err != nil {
 		return err
 	}
+
 	out := sshapi.Trust{CA: ca.Name, KRLURL: s.base + sshapi.KRLPath}
 	if ca.Users != nil {
 		out.UserKeysURL = s.base + "/ssh/" + ca.Name + "/user_ca.pub"
@@ -67,12 +73,14 @@ func (s *Face) trust(c web.Context) error {
 			return err
 		}
 	}
+
 	if ca.Hosts != nil {
 		out.HostsURL = s.base + "/ssh/" + ca.Name + "/known_hosts"
 		if out.KnownHosts, out.HostsProblem, err = s.half(ctx, ca.Hosts); err != nil {
 			return err
 		}
 	}
+
 	return web.WriteJSON(c, http.StatusOK, out)
 }
 
@@ -90,6 +98,7 @@ func (s *Face) lines(t sshca.Type) web.Handler {
 	return func(c web.Context) error {
 		ctx, cancel := web.Detach(c)
 		defer cancel()
+
 		signer, err := s.Issuer.Signer(ctx, web.Param(c, "name", ""), t)
 		if err != nil {
 			return err
@@ -98,6 +107,7 @@ func (s *Face) lines(t sshca.Type) web.Handler {
 		if err != nil {
 			return err
 		}
+
 		return web.ServeBytes(c, "text/plain; charset=utf-8", []byte(strings.Join(lines, "\n")+"\n"), time.Time{}, web.CRLAge)
 	}
 }

@@ -28,14 +28,17 @@ func readRequest(b []byte) (q request, err error) {
 		n := 6 + int(binary.BigEndian.Uint32(b[2:]))
 		values[tag], b = b[6:n], b[n:]
 	}
+
 	for _, tag := range []int{1, 3, 5, 6, 8} {
 		if len(values[tag]) != 32 {
 			return q, errors.New("the proposal is not correctly encoded")
 		}
 	}
+
 	if len(b) > 0 || len(values[9]) != 8 || len(values[10]) != 8 {
 		return q, errors.New("the proposal is not correctly encoded")
 	}
+
 	q = request{ledger: leaf.Hash(values[1]), roster: leaf.Hash(values[6]), action: string(values[2]), requester: string(values[7]),
 		notBefore: int64(binary.BigEndian.Uint64(values[9])), expires: int64(binary.BigEndian.Uint64(values[10]))}
 	q.targets, err = leaf.List(values[4])
@@ -75,6 +78,7 @@ func (v *verifier) approval(index uint64, l *leaf.Leaf) error {
 	case !named || (p == nil) != (l.Op == leaf.OpProposal):
 		return bad(index, "its proposal is unknown or a duplicate")
 	}
+
 	switch l.Op {
 	case leaf.OpProposal:
 		return v.propose(index, l, hash)
@@ -83,10 +87,12 @@ func (v *verifier) approval(index uint64, l *leaf.Leaf) error {
 	case leaf.OpGrant:
 		return v.grant(index, l, p, hash)
 	}
+
 	from, allowed := "pending", []string{"rejected", "expired", "cancelled"}
 	if l.Op == leaf.OpGrantResult {
 		from, allowed = "approved", []string{"done", "failed"}
 	}
+
 	outcome := l.Text(leaf.TagOutcome)
 	if g, _ := l.Hash(leaf.TagGrant); p.State != from || !slices.Contains(allowed, outcome) || g != p.Grant {
 		return bad(index, "a proposal that is %s ends as %.20q", p.State, outcome)
@@ -94,6 +100,7 @@ func (v *verifier) approval(index uint64, l *leaf.Leaf) error {
 	if m := v.s.Grants[p.Grant]; m != nil && l.Op == leaf.OpGrantResult {
 		m.Ended = true
 	}
+
 	p.State, p.Raw, p.Votes = outcome, nil, nil // it is not needed any more
 	return nil
 }
@@ -109,6 +116,7 @@ func (v *verifier) propose(index uint64, l *leaf.Leaf, hash leaf.Hash) error {
 	case q.ledger != v.s.Ledger || v.rosters.by[q.roster] == nil:
 		return bad(index, "the proposal is for another ledger or other officers")
 	}
+
 	r := v.rosters.by[q.roster]
 	by, personal := l.Hash(leaf.TagOfficer)
 	switch {
@@ -119,6 +127,7 @@ func (v *verifier) propose(index uint64, l *leaf.Leaf, hash leaf.Hash) error {
 	case !personal && strings.HasPrefix(q.requester, "officer:"):
 		return bad(index, "an officer's request has no signature")
 	}
+
 	v.s.Proposals[hash] = &proposal{Raw: raw, State: "pending", Votes: map[uint64]vote{}}
 	return nil
 }
@@ -129,6 +138,7 @@ func (v *verifier) vote(index uint64, l *leaf.Leaf, p *proposal) error {
 	if p.State != "pending" || decision != approves && decision != rejects {
 		return bad(index, "a vote on a proposal that is %s, or of no known kind", p.State)
 	}
+
 	q, err := readRequest(p.Raw)
 	r := v.rosters.by[q.roster]
 	switch {
@@ -141,11 +151,13 @@ func (v *verifier) vote(index uint64, l *leaf.Leaf, p *proposal) error {
 	case !q.inForce(l.Time, slack):
 		return bad(index, "a vote on a proposal that is not in force")
 	}
+
 	for other, b := range p.Votes {
 		if r.keys[b.Officer].officer == r.keys[by].officer {
 			return bad(index, "the officer of entry %d votes again", other)
 		}
 	}
+
 	p.Votes[index] = vote{by, decision}
 	return nil
 }
@@ -156,6 +168,7 @@ func (v *verifier) grant(index uint64, l *leaf.Leaf, p *proposal, hash leaf.Hash
 	if p.State != "pending" || len(list)%8 != 0 || leaf.Digest("grant", hash[:], list) != grant {
 		return bad(index, "a grant of a proposal that is %s, or with another hash", p.State)
 	}
+
 	var keys []leaf.Hash
 	last := uint64(0)
 	for ; len(list) > 0; list = list[8:] {
@@ -165,10 +178,12 @@ func (v *verifier) grant(index uint64, l *leaf.Leaf, p *proposal, hash leaf.Hash
 		}
 		keys, last = append(keys, p.Votes[at].Officer), at
 	}
+
 	q, err := readRequest(p.Raw)
 	if err != nil || !q.inForce(l.Time, slack) || q.roster != v.s.Roster {
 		return bad(index, "a grant of a proposal that is not in force")
 	}
+
 	r := v.rosters.by[q.roster]
 	if r == nil { // an earlier run knew them, this export does not
 		return bad(index, "the export does not contain the officers of the grant")
@@ -176,6 +191,7 @@ func (v *verifier) grant(index uint64, l *leaf.Leaf, p *proposal, hash leaf.Hash
 	if why := r.shortfall(keys); why != "" {
 		return bad(index, "the grant has only %s", why)
 	}
+
 	p.State, p.Grant = "approved", grant
 	v.s.Grants[grant] = newMandate(q.targets)
 	v.s.Counts.Grants++

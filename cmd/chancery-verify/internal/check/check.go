@@ -135,10 +135,12 @@ func Run(f *folder.Folder, opt Options) (Report, *State, error) {
 		file := &v.opt.Files[i]
 		v.files[file.Hash] = append(v.files[file.Hash], file)
 	}
+
 	err := v.run()
 	if d := f.Damage(); d != nil {
 		err = &Violation{Index: v.newest.size, File: d.File, What: d.What}
 	}
+
 	v.report.Files = v.opt.Files
 	return v.report, v.s, err
 }
@@ -150,6 +152,7 @@ func (v *verifier) run() (err error) {
 	if err := v.begin(); err != nil {
 		return err
 	}
+
 	v.f.SkipBelow(v.s.Edge.Size)
 	if err := v.readWitnesses(); err != nil {
 		return err
@@ -157,6 +160,7 @@ func (v *verifier) run() (err error) {
 	if err := v.readIssuers(); err != nil {
 		return err
 	}
+
 	v.s.wanted = map[leaf.Hash]bool{}
 	for hash := range v.byHash {
 		v.s.wanted[hash] = true
@@ -165,22 +169,27 @@ func (v *verifier) run() (err error) {
 		return err
 	}
 	defer v.certs.Close()
+
 	if err := v.nextCertificate(0); err != nil {
 		return err
 	}
 	defer v.evidence.close()
 	defer v.openings.close()
+
 	if err := v.openSideFiles(); err != nil {
 		return err
 	}
+
 	for n := v.s.Edge.Size / folder.Width; n*folder.Width < v.newest.size; n++ {
 		if err := v.bundle(n, min(folder.Width, v.newest.size-n*folder.Width)); err != nil {
 			return err
 		}
 	}
+
 	if err := v.f.CheckIndexes(); err != nil {
 		return err
 	}
+
 	return v.finish()
 }
 
@@ -190,20 +199,24 @@ func (v *verifier) begin() error {
 	if err != nil {
 		return err
 	}
+
 	claims := sizeOf(text)
 	if claims == 0 {
 		return errors.New("checkpoint: it is not for a ledger with entries")
 	}
+
 	first, err := v.f.Bundle(0, min(claims, folder.Width))
 	if errors.Is(err, folder.ErrMissing) {
 		return bad(0, "it is missing")
 	} else if err != nil {
 		return err
 	}
+
 	zero, _, ok := folder.Next(first)
 	if !ok {
 		return bad(0, "it is missing or cut short")
 	}
+
 	g, origin, keys, err := leaf.GenesisOf(zero)
 	if err != nil {
 		return bad(0, "%v", err)
@@ -212,6 +225,7 @@ func (v *verifier) begin() error {
 	if v.opt.Ledger != "" && v.opt.Ledger != g.Ledger.String() {
 		return bad(0, "it begins ledger %s, not the expected one", g.Ledger)
 	}
+
 	v.genesisGrant = genesisGrant(&g)
 	if v.notary, err = newNotary(origin, keys); err != nil {
 		return bad(0, "%v", err)
@@ -219,14 +233,17 @@ func (v *verifier) begin() error {
 	if v.newest, err = v.notary.open(text, "the checkpoint"); err != nil {
 		return bad(claims, "its checkpoint is not signed by the ledger's key: %v", err)
 	}
+
 	v.notes = append(v.notes, v.newest)
 	if v.rosters, err = readRosters(v.f, g); err != nil {
 		return err
 	}
+
 	whole, err := v.mustReadAll()
 	if err != nil {
 		return err
 	}
+
 	v.s = v.opt.State
 	switch {
 	case v.s == nil:
@@ -242,11 +259,13 @@ func (v *verifier) begin() error {
 		}
 		v.s = newState(origin, g.Ledger)
 	}
+
 	for _, k := range keys {
 		if !slices.ContainsFunc(v.s.Signers, func(s signer) bool { return bytes.Equal(s.SPKI, k) }) {
 			v.s.Signers = append(v.s.Signers, signer{SPKI: k})
 		}
 	}
+
 	v.report.From, v.proved = v.s.Edge.Size, v.s.Edge.Size
 	return nil
 }
@@ -275,6 +294,7 @@ func (v *verifier) readWitnesses() error {
 			return err
 		}
 	}
+
 	var older []string // those below an earlier run were checked against the tree by it
 	err := v.f.Notes(func(text string) error {
 		if sizeOf(text) > v.s.Edge.Size {
@@ -285,20 +305,24 @@ func (v *verifier) readWitnesses() error {
 	if err != nil {
 		return err
 	}
+
 	opened := v.notary.openAll(older, "an older checkpoint")
 	for i, text := range older {
 		if err := v.addCheckpoint(text, opened[i].checkpoint, opened[i].err); err != nil {
 			return err
 		}
 	}
+
 	slices.SortStableFunc(v.marks, func(a, b checkpoint) int { return cmp.Compare(a.size, b.size) })
 	v.marks = append(v.marks, v.newest)
+
 	for len(v.marks) > 0 && v.marks[0].size <= v.s.Edge.Size {
 		if err := v.checkEarlier(v.marks[0]); err != nil {
 			return err
 		}
 		v.marks = v.marks[1:]
 	}
+
 	return nil
 }
 
@@ -314,16 +338,19 @@ func (v *verifier) addCheckpoint(text string, c checkpoint, err error) error {
 	if err != nil {
 		return bad(min(sizeOf(text), v.newest.size), "%s is not signed by the ledger's key: %v", c.from, err)
 	}
+
 	v.report.Checkpoints++
 	v.notes = append(v.notes, c)
 	if c.size > v.newest.size && !c.kept {
 		return bad(v.newest.size, "%s has %d entries, but the ledger ends here: entries were cut off", c.from, c.size)
 	}
+
 	if c.size > v.newest.size {
 		v.beyond = append(v.beyond, c)
 	} else if c.size > 0 {
 		v.marks = append(v.marks, c)
 	}
+
 	return nil
 }
 
@@ -344,6 +371,7 @@ func (v *verifier) checkEarlier(c checkpoint) error {
 	if !c.kept || !v.s.gaveUp(c.size) {
 		return bad(0, "the first %d entries are not those of %s", c.size, c.from)
 	}
+
 	v.dropLostNote(c)
 	return nil
 }
@@ -357,10 +385,12 @@ func (v *verifier) bundle(n, w uint64) error {
 	} else if err != nil {
 		return err
 	}
+
 	hashes, err := v.f.Tile(0, n, w)
 	if err != nil {
 		return bad(first, "its hash tile: %v", err)
 	}
+
 	for i := range w {
 		index := n*folder.Width + i
 		entry, rest, ok := folder.Next(b)
@@ -371,6 +401,7 @@ func (v *verifier) bundle(n, w uint64) error {
 		if !ok {
 			return bad(index, "it is missing or cut short")
 		}
+
 		h := leaf.Hash(tlog.RecordHash(entry))
 		if h != leaf.Hash(hashes[32*i:32*i+32]) {
 			return bad(index, "it does not have the hash that tile 0/%d gives it", n)
@@ -378,11 +409,13 @@ func (v *verifier) bundle(n, w uint64) error {
 		if signsRoot(entry) {
 			v.before = v.s.Edge.root()
 		}
+
 		for _, t := range v.s.Edge.add(h) {
 			if err := v.tile(t.level, t.n, t.hashes); err != nil {
 				return err
 			}
 		}
+
 		if err := v.entry(index, h, entry); err != nil {
 			return err
 		}
@@ -391,9 +424,11 @@ func (v *verifier) bundle(n, w uint64) error {
 		}
 		b = rest
 	}
+
 	if len(b) > 0 {
 		return bad(n*folder.Width+w, "%d bytes follow the entry before it, which is the last of its bundle", len(b))
 	}
+
 	return nil
 }
 
@@ -416,12 +451,14 @@ func (v *verifier) tile(level int, n uint64, hashes []leaf.Hash) error {
 	if err != nil {
 		return bad(v.proved, "the hash tile above it: %v", err)
 	}
+
 	for i, h := range hashes {
 		if leaf.Hash(stored[32*i:32*i+32]) != h {
 			return bad((n*folder.Width+uint64(i))<<(8*level), "the entries from here on do not have the hash that tile %d/%d gives them",
 				level, n)
 		}
 	}
+
 	return nil
 }
 
@@ -434,53 +471,63 @@ func (v *verifier) finish() error {
 			}
 		}
 	}
+
 	for _, c := range v.beyond {
 		if v.s.gaveUp(c.size) {
 			v.dropLostNote(c)
 		}
 	}
+
 	if err := v.checkNotes(); err != nil {
 		return err
 	}
 	if v.cert.any {
 		return bad(v.cert.index, "a certificate of the export names it as its done entry, which it is not")
 	}
+
 	if _, _, err := v.certs.Next(); err != io.EOF {
 		return err
 	}
 	if err := v.finishSideRecords(); err != nil {
 		return err
 	}
+
 	var first *Violation
 	for index, in := range v.s.Open {
 		if time.Duration(v.s.Last-in.Time)*time.Microsecond > closeWithin && (first == nil || index < first.Index) {
 			first = &Violation{Index: index, What: "the intent was never closed"}
 		}
 	}
+
 	if first != nil {
 		return first
 	}
+
 	for _, c := range v.beyond {
 		if !v.s.gaveUp(c.size) {
 			return bad(v.newest.size, "%s has %d entries, but the ledger ends here: entries were cut off", c.from, c.size)
 		}
 	}
+
 	for _, r := range v.s.Replaced {
 		if err := r.confirmed(v.opt.ReplacementKeys); err != nil {
 			return err
 		}
 	}
+
 	if err := v.s.Restore.finish(); err != nil {
 		return err
 	}
 	if err := v.serialsAndCRLs(); err != nil {
 		return err
 	}
+
 	for i := range v.opt.Files {
 		if f := &v.opt.Files[i]; !f.found {
 			return &Violation{Index: v.newest.size, File: f.Name, What: "no done entry of this ledger records it"}
 		}
 	}
+
 	r, s := &v.report, v.s
 	r.Size, r.Root, r.Open, r.Last = v.newest.size, v.newest.root, len(s.Open), time.UnixMicro(s.Last).UTC()
 	r.Uses = s.Counts.Uses
@@ -488,9 +535,11 @@ func (v *verifier) finish() error {
 		s.Counts.Orphans, s.Counts.Certificates, s.Counts.Grants, s.Counts.Backward
 	r.Succeeds, r.Recoveries, r.Replaced = s.Restore.Succeeds, s.Recoveries, s.Replaced
 	r.Exported = s.Exported
+
 	if v.about.Size != v.newest.size || v.about.Origin != v.notary.origin || v.about.Ledger != r.Ledger {
 		return bad(v.newest.size, "export.json is for %.100q with %d entries, the checkpoint is from another export",
 			v.about.Origin, v.about.Size)
 	}
+
 	return nil
 }

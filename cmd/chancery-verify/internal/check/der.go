@@ -31,6 +31,7 @@ func element(b []byte) (tag byte, inner, whole, rest []byte, err error) {
 	if len(b) < 2 || b[0]&0x1f == 0x1f {
 		return 0, nil, nil, nil, errDER
 	}
+
 	head, n := 2, int(b[1])
 	if n >= 0x80 { // long form
 		octets := n & 0x7f
@@ -43,9 +44,11 @@ func element(b []byte) (tag byte, inner, whole, rest []byte, err error) {
 		}
 		head += octets
 	}
+
 	if n > len(b)-head {
 		return 0, nil, nil, nil, errDER
 	}
+
 	return b[0], b[head : head+n], b[:head+n], b[head+n:], nil
 }
 
@@ -78,11 +81,13 @@ func (r *reader) time() int64 {
 	if r.nextIs(tagGeneralized) {
 		tag, layout = tagGeneralized, "20060102150405Z"
 	}
+
 	inner, _ := r.next(tag)
 	if r.err != nil || len(inner) != len(layout) || inner[len(inner)-1] != 'Z' {
 		r.err = errDER
 		return 0
 	}
+
 	var v [7]int // century and year, or year; then the rest
 	digits := inner[:len(inner)-1]
 	for i := 0; i < len(digits); i += 2 {
@@ -93,6 +98,7 @@ func (r *reader) time() int64 {
 		}
 		v[i/2] = int(a)*10 + int(b)
 	}
+
 	year, f := v[0]*100+v[1], v[2:]
 	if tag == tagUTCTime {
 		year, f = v[0]+1900, v[1:]
@@ -100,6 +106,7 @@ func (r *reader) time() int64 {
 			year += 100
 		}
 	}
+
 	return time.Date(year, time.Month(f[0]), f[1], f[2], f[3], f[4], 0, time.UTC).Unix()
 }
 
@@ -120,6 +127,7 @@ func readSigned(der []byte) (s signed, err error) {
 	if outer.err != nil || len(outer.b) > 0 {
 		return s, errDER
 	}
+
 	r := reader{b: body}
 	s.inner, s.tbs = r.next(tagSequence)
 	_, s.algorithm = r.next(tagSequence)
@@ -127,6 +135,7 @@ func readSigned(der []byte) (s signed, err error) {
 	if r.err != nil || len(r.b) > 0 || len(s.signature) < 1 || s.signature[0] != 0 {
 		return s, errDER
 	}
+
 	s.signature = s.signature[1:]
 	return s, nil
 }
@@ -152,10 +161,12 @@ func readCertificate(der []byte) (c certificate, err error) {
 	if c.signed, err = readSigned(der); err != nil {
 		return c, err
 	}
+
 	r := reader{b: c.inner}
 	if r.nextIs(0xa0) { // version
 		r.next(0xa0)
 	}
+
 	serial, _ := r.next(tagInteger)
 	r.next(tagSequence) // signature
 	_, c.issuer = r.next(tagSequence)
@@ -165,11 +176,13 @@ func readCertificate(der []byte) (c certificate, err error) {
 	v := reader{b: validity, err: r.err}
 	c.starts = v.time()
 	c.ends, c.serial = v.time(), serialOf(serial)
+
 	for _, unique := range []byte{0x81, 0x82} { // issuerUniqueID, subjectUniqueID
 		if r.nextIs(unique) {
 			r.next(unique)
 		}
 	}
+
 	if r.nextIs(0xa3) {
 		inner, _ := r.next(0xa3)
 		r.err = extensions(inner, func(id, value []byte) {
@@ -198,9 +211,11 @@ func readCertificate(der []byte) (c certificate, err error) {
 			}
 		})
 	}
+
 	if r.err != nil || len(r.b) > 0 || v.err != nil || len(v.b) > 0 {
 		return c, errDER
 	}
+
 	return c, nil
 }
 
@@ -216,6 +231,7 @@ func shardOf(point []byte) (shard uint64, ok bool) {
 			_, _, _, names.b, names.err = element(names.b)
 			continue
 		}
+
 		url, _ := names.next(0x86)
 		_, path, found := strings.Cut(string(url), "/crl/")
 		path, crl := strings.CutSuffix(path, ".crl")
@@ -227,6 +243,7 @@ func shardOf(point []byte) (shard uint64, ok bool) {
 			return n, true
 		}
 	}
+
 	return 0, false
 }
 
@@ -241,12 +258,14 @@ func extensions(b []byte, fn func(id, value []byte)) error {
 		if e.nextIs(tagBoolean) {
 			e.next(tagBoolean)
 		}
+
 		value, _ := e.next(tagOctets)
 		if e.err != nil {
 			return errDER
 		}
 		fn(id, value)
 	}
+
 	return outer.err
 }
 
@@ -266,17 +285,20 @@ func readCRL(der []byte) (c crl, err error) {
 	if c.signed, err = readSigned(der); err != nil {
 		return c, err
 	}
+
 	r := reader{b: c.inner}
 	r.next(tagInteger) // version
 	r.next(tagSequence)
 	_, c.issuer = r.next(tagSequence)
 	c.this = r.time()
+
 	if r.nextIs(tagUTCTime) || r.nextIs(tagGeneralized) {
 		r.time()
 	}
 	if r.nextIs(tagSequence) {
 		c.list, _ = r.next(tagSequence)
 	}
+
 	if r.nextIs(0xa0) {
 		inner, _ := r.next(0xa0)
 		r.err = extensions(inner, func(id, value []byte) {
@@ -294,9 +316,11 @@ func readCRL(der []byte) (c crl, err error) {
 			}
 		})
 	}
+
 	if r.err != nil || len(r.b) > 0 {
 		return c, errDER
 	}
+
 	return c, nil
 }
 
@@ -308,6 +332,7 @@ func (c crl) serials(fn func(serial []byte, free bool)) error {
 		e := reader{b: entry, err: list.err}
 		serial, _ := e.next(tagInteger)
 		e.time()
+
 		free := false
 		if e.nextIs(tagSequence) {
 			_, all := e.next(tagSequence)
@@ -315,11 +340,13 @@ func (c crl) serials(fn func(serial []byte, free bool)) error {
 				free = free || string(id) == "\x55\x1d\x15" && string(value) == "\x0a\x01\x08" // id-ce-cRLReasons
 			})
 		}
+
 		if e.err != nil {
 			return errDER
 		}
 		fn(serialOf(serial), free)
 	}
+
 	return nil
 }
 
@@ -359,6 +386,7 @@ func (s signed) verifiedBy(c *x509.Certificate) bool {
 			alg = a.alg
 		}
 	}
+
 	if bytes.HasPrefix(inner, []byte("\x06\x09\x2a\x86\x48\x86\xf7\x0d\x01\x01\x0a")) {
 		for _, a := range pss {
 			if bytes.Contains(inner, []byte(a.oid)) {
@@ -366,5 +394,6 @@ func (s signed) verifiedBy(c *x509.Certificate) bool {
 			}
 		}
 	}
+
 	return c.CheckSignature(alg, s.tbs, s.signature) == nil
 }

@@ -11,16 +11,19 @@ import (
 // ders returns the certificates and CRLs of the committed export.
 func ders(t testing.TB) (out [][]byte) {
 	t.Helper()
+
 	f, err := folder.Open("testdata/small")
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer f.Close()
+
 	for _, open := range []func() (*folder.Records, error){f.Certificates, f.CRLs, f.Issuers} {
 		r, err := open()
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		for {
 			_, b, err := r.Next()
 			if err != nil {
@@ -29,9 +32,11 @@ func ders(t testing.TB) (out [][]byte) {
 			out = append(out, bytes.Clone(b))
 		}
 	}
+
 	if len(out) < 5 {
 		t.Fatal("testdata/small lacks certificates")
 	}
+
 	return out
 }
 
@@ -41,6 +46,7 @@ func FuzzDER(f *testing.F) {
 	for _, b := range ders(f) {
 		f.Add(b)
 	}
+
 	f.Add([]byte("\x00\x01\x00\x00\x00\x20"))
 	f.Fuzz(func(t *testing.T, b []byte) {
 		_, _ = readRequest(b)
@@ -55,11 +61,13 @@ func FuzzDER(f *testing.F) {
 				t.Errorf("read as %+v", c)
 			}
 		}
+
 		l, err := readCRL(b)
 		y, yerr := x509.ParseRevocationList(b)
 		if err != nil {
 			return
 		}
+
 		n := 0
 		serr := l.serials(func([]byte, bool) { n++ })
 		if yerr == nil && (serr != nil || !bytes.Equal(l.tbs, y.RawTBSRevocationList) || l.this != y.ThisUpdate.Unix() ||
@@ -86,6 +94,7 @@ func TestDER(t *testing.T) {
 			}
 		}
 	}
+
 	if certs == 0 || crls == 0 {
 		t.Error("nothing was read")
 	}

@@ -25,6 +25,7 @@ func (v *verifier) readIssuers() error {
 		return err
 	}
 	defer r.Close()
+
 	for {
 		_, der, err := r.Next()
 		if err == io.EOF {
@@ -33,10 +34,12 @@ func (v *verifier) readIssuers() error {
 		if err != nil {
 			return err
 		}
+
 		c, err := readIssuer(bytes.Clone(der))
 		if err != nil {
 			return errors.New("issuers.bin: " + err.Error())
 		}
+
 		i := issuer{spki: leaf.Sum(c.RawSubjectPublicKeyInfo), hash: leaf.Sum(der), subject: c.RawSubject, cert: c}
 		v.issuers[i.spki], v.byHash[i.hash] = i, &i
 	}
@@ -47,6 +50,7 @@ func readIssuer(der []byte) (*x509.Certificate, error) {
 	if c, err := x509.ParseCertificate(der); err == nil {
 		return c, nil
 	}
+
 	c, err := readCertificate(der)
 	if err != nil {
 		return nil, err
@@ -55,6 +59,7 @@ func readIssuer(der []byte) (*x509.Certificate, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	return &x509.Certificate{RawSubjectPublicKeyInfo: c.spki, RawSubject: c.subject, PublicKey: key, NotAfter: time.Unix(c.ends, 0)}, nil
 }
 
@@ -70,6 +75,7 @@ func (v *verifier) nextCertificate(behind uint64) (err error) {
 		if err != nil {
 			return bad(behind, "the certificate after its own: %v", err)
 		}
+
 		if v.cert.index < behind || v.cert.index == behind && behind > 0 {
 			return bad(v.cert.index, "two certificates of the export name it as their done entry, or they are not in order")
 		}
@@ -87,6 +93,7 @@ func (v *verifier) entry(index uint64, h leaf.Hash, raw []byte) error {
 	if err := leaf.Decode(raw, l); err != nil {
 		return bad(index, "%v", err)
 	}
+
 	s := v.s
 	signs := l.Kind != leaf.Genesis && l.Kind != leaf.Event
 	switch {
@@ -99,6 +106,7 @@ func (v *verifier) entry(index uint64, h leaf.Hash, raw []byte) error {
 	case l.Op.Signs() != signs:
 		return bad(index, "%s is not of kind %s", l.Op, l.Kind)
 	}
+
 	if time.Duration(s.Last-l.Time)*time.Microsecond > backward {
 		s.Counts.Backward++
 	}
@@ -106,6 +114,7 @@ func (v *verifier) entry(index uint64, h leaf.Hash, raw []byte) error {
 	if err := v.checkSideRecords(index, l); err != nil {
 		return err
 	}
+
 	switch l.Kind {
 	case leaf.Genesis:
 		s.genesis(l)
@@ -115,6 +124,7 @@ func (v *verifier) entry(index uint64, h leaf.Hash, raw []byte) error {
 	case leaf.Event:
 		return v.event(index, l)
 	}
+
 	return v.closing(index, l)
 }
 
@@ -131,6 +141,7 @@ func (v *verifier) intent(index uint64, h leaf.Hash, l *leaf.Leaf) error {
 	in.Grant, _ = l.Hash(leaf.TagGrant)
 	in.Serial = bytes.Clone(l.Get(leaf.TagSerial))
 	in.Shard, _ = l.Uint(leaf.TagShard)
+
 	purpose, _ := l.Uint(leaf.TagPurpose)
 	switch {
 	case s.Retired:
@@ -140,12 +151,14 @@ func (v *verifier) intent(index uint64, h leaf.Hash, l *leaf.Leaf) error {
 	case !l.Op.Allows(purpose):
 		return bad(index, "a key of purpose %d is not for %s", purpose, l.Op)
 	}
+
 	if err := s.bindPurpose(index, in.Key, purpose); err != nil {
 		return err
 	}
 	if err := s.checkGrant(index, l, false); err != nil {
 		return err
 	}
+
 	switch l.Op {
 	case leaf.OpCertificate:
 		if in.Serial == nil || in.Issuer == (leaf.Hash{}) {
@@ -156,11 +169,13 @@ func (v *verifier) intent(index uint64, h leaf.Hash, l *leaf.Leaf) error {
 		}
 		in.at = len(s.serials)
 		s.serials = append(s.serials, serialRecord{of: serialDigest(in.Issuer, in.Serial), intent: index, shard: uint32(in.Shard)})
+
 	case leaf.OpCRL:
 		if err := s.crlIntent(index, &in, l); err != nil {
 			return err
 		}
 	}
+
 	if l.Get(leaf.TagBatch) != nil { // several messages under one intent: OCSP responses alone
 		in.Batch, _ = l.Uint(leaf.TagBatch)
 		in.Tries, _ = l.Uint(leaf.TagMaxAttempts)
@@ -168,9 +183,11 @@ func (v *verifier) intent(index uint64, h leaf.Hash, l *leaf.Leaf) error {
 			return bad(index, "the intent is for a batch of %d messages of %s", in.Batch, l.Op)
 		}
 	}
+
 	if err := v.usesIntent(index, &in, l); err != nil {
 		return err
 	}
+
 	s.Open[index] = in
 	return nil
 }
@@ -200,11 +217,13 @@ func (v *verifier) closing(index uint64, l *leaf.Leaf) error {
 	if h, _ := l.Hash(leaf.TagIntentHash); h != in.Hash || in.Op != l.Op || in.ID != l.ID {
 		return bad(l.Closes, "entry %d, which closes it, names another intent", index)
 	}
+
 	delete(s.Open, l.Closes)
 	switch l.Kind {
 	case leaf.Failed:
 		s.Counts.Failed++
 		return nil
+
 	case leaf.Orphan: // whatever may exist is revoked (P3)
 		s.Counts.Orphans++
 		if in.Op == leaf.OpCertificate {
@@ -218,6 +237,7 @@ func (v *verifier) closing(index uint64, l *leaf.Leaf) error {
 		}
 		return nil
 	}
+
 	s.Counts.Done++
 	artefact, ok := l.Hash(leaf.TagArtefact)
 	if _, signed := l.Hash(leaf.TagSignature); !ok || !signed {
@@ -226,17 +246,20 @@ func (v *verifier) closing(index uint64, l *leaf.Leaf) error {
 	if err := v.usesDone(index, in, l); err != nil {
 		return err
 	}
+
 	if in.Batch > 0 {
 		if n, err := sumAttempts(l); err != nil || n < in.Batch || n > in.Batch*in.Tries {
 			return bad(index, "it records %d attempts for a batch of %d messages", n, in.Batch)
 		}
 	}
+
 	if at, ended := s.Destroyed[in.Key]; ended && at < l.Closes {
 		return bad(l.Closes, "it signs with a key that entry %d ended", at)
 	}
 	if err := v.matchFiles(index, artefact); err != nil {
 		return err
 	}
+
 	switch {
 	case l.Op == leaf.OpCRL && in.Numbered:
 		s.CRLs[crlName(in.Issuer, in.Shard, in.Delta)] = recordedCRL{
@@ -252,9 +275,11 @@ func (v *verifier) closing(index uint64, l *leaf.Leaf) error {
 			Base:   in.Base,
 			Since:  in.Since,
 		}
+
 	case l.Op == leaf.OpCertificate:
 		return v.certificate(index, artefact, in, l)
 	}
+
 	return nil
 }
 
@@ -266,11 +291,13 @@ func (v *verifier) certificate(index uint64, artefact leaf.Hash, in openIntent, 
 	case !v.cert.any || v.cert.index > index:
 		return bad(index, "it records a certificate that is not in the export")
 	}
+
 	der := v.cert.der
 	c, err := readCertificate(der)
 	if err != nil {
 		return bad(index, "its certificate: %v", err)
 	}
+
 	signature, _ := l.Hash(leaf.TagSignature)
 	switch {
 	case leaf.Sum(der) != artefact:
@@ -286,6 +313,7 @@ func (v *verifier) certificate(index uint64, artefact leaf.Hash, in openIntent, 
 	case leaf.Sum(c.signature) != signature:
 		return bad(index, "its certificate has a signature other than the one recorded")
 	}
+
 	name, known := c.issuer, false
 	i, ok := v.issuers[in.Issuer]
 	if ok {
@@ -293,6 +321,7 @@ func (v *verifier) certificate(index uint64, artefact leaf.Hash, in openIntent, 
 	} else if leaf.Sum(c.spki) == in.Issuer { // a root that is no longer an issuer
 		name, known = c.subject, true
 	}
+
 	if !known || !bytes.Equal(c.issuer, name) {
 		return bad(index, "its certificate is by an issuer that the intent does not name, or whose certificate is not in the export")
 	}
@@ -302,6 +331,7 @@ func (v *verifier) certificate(index uint64, artefact leaf.Hash, in openIntent, 
 	if standing := v.s.Mounted && c.isBriefCA(); c.ca && !standing && !v.s.Grants[in.Grant].signsCA() {
 		return bad(index, "it is the certificate of a CA, which the officers did not grant")
 	}
+
 	v.s.serials[in.at].ends = c.ends
 	v.s.issuer(artefact)
 	v.s.Counts.Certificates++
@@ -328,9 +358,11 @@ func (v *verifier) event(index uint64, l *leaf.Leaf) error {
 	if err := s.checkRole(index, l); err != nil {
 		return err
 	}
+
 	if (l.Op == leaf.OpPolicy || l.Op == leaf.OpRestore) && l.Text(leaf.TagPolicyKind) == "mount" && state != "retired" {
 		s.Mounted = true // both need a grant. It stays so, as a request may be under way when the mount is retired
 	}
+
 	switch l.Op {
 	case leaf.OpProposal, leaf.OpVote, leaf.OpGrant, leaf.OpGrantResult, leaf.OpProposalEnd:
 		return v.approval(index, l)
@@ -419,8 +451,10 @@ func (v *verifier) event(index uint64, l *leaf.Leaf) error {
 			return err
 		}
 	}
+
 	if err := s.checkGrant(index, l, needs); err != nil {
 		return err
 	}
+
 	return v.signerEvent(index, l)
 }

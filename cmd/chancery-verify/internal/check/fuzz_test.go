@@ -26,10 +26,12 @@ import (
 // laterRoster adds a roster with passkeys and groups to a file of rosters.
 func laterRoster(f *testing.F, first []byte) []byte {
 	f.Helper()
+
 	b, err := os.ReadFile("../../../../admin/testdata/vectors.json")
 	if err != nil {
 		f.Fatal(err)
 	}
+
 	var vectors struct {
 		Rosters   []struct{ Roster json.RawMessage }
 		Proposals []struct{ Proposal string }
@@ -37,10 +39,12 @@ func laterRoster(f *testing.F, first []byte) []byte {
 	if err := json.Unmarshal(b, &vectors); err != nil {
 		f.Fatal(err)
 	}
+
 	proposal, err := hex.DecodeString(vectors.Proposals[0].Proposal)
 	if err != nil {
 		f.Fatal(err)
 	}
+
 	change := fmt.Sprintf(`,"changes":[{"roster":%s,"leaf":3,"warrant":{"proposal":"%s","votes":[{"spki":"AA==","signature":"AA=="}]}}]}`,
 		vectors.Rosters[2].Roster, base64.StdEncoding.EncodeToString(proposal))
 	return append(bytes.TrimSuffix(bytes.TrimSpace(first), []byte("}")), change...)
@@ -58,6 +62,7 @@ func FuzzRun(f *testing.F) {
 		}
 		return b
 	}
+
 	bundles, err := filepath.Glob("testdata/small/tile/entries/000.p/*")
 	if err != nil || len(bundles) != 1 {
 		f.Fatal("testdata/small has no bundle")
@@ -66,6 +71,7 @@ func FuzzRun(f *testing.F) {
 	if err != nil {
 		f.Fatal(err)
 	}
+
 	f.Add(entries, seed("chancery/certificates.bin"), seed("chancery/crls.bin"), seed("chancery/issuers.bin"), seed("chancery/orphans.bin"),
 		seed("chancery/roster.json"), seed("chancery/checkpoints"), []byte(`{}`), []byte{}, []byte{})
 	record := func(index byte, value string) []byte {
@@ -76,6 +82,7 @@ func FuzzRun(f *testing.F) {
 		record(3, "chancery/evidence/v1\n"), record(3, "\x00\x78"+strings.Repeat("\x00", 35)+"\x01x"))
 	f.Add(entries, seed("chancery/certificates.bin"), seed("chancery/crls.bin"), seed("chancery/issuers.bin"), seed("chancery/orphans.bin"),
 		laterRoster(f, seed("chancery/roster.json")), seed("chancery/checkpoints"), []byte(`{}`), []byte{}, []byte{})
+
 	key := ed25519.NewKeyFromSeed(make([]byte, ed25519.SeedSize)) // the same content has the same seal, as fuzzing wants
 	f.Fuzz(func(t *testing.T, entries, certs, crls, issuers, orphans, roster, notes, state, evidence, openings []byte) {
 		dir := t.TempDir()
@@ -85,6 +92,7 @@ func FuzzRun(f *testing.F) {
 				t.Fatal(err)
 			}
 		}
+
 		origin, size := seal(t, key, entries, put)
 		for name, b := range map[string][]byte{
 			"certificates.bin": certs, "crls.bin": crls, "issuers.bin": issuers, "orphans.bin": orphans, "roster.json": roster,
@@ -92,21 +100,25 @@ func FuzzRun(f *testing.F) {
 		} {
 			put("chancery/"+name, b)
 		}
+
 		for name, b := range map[string][]byte{"evidence.bin": evidence, "openings.bin": openings} { // which need not be there
 			if len(b) > 0 {
 				put("chancery/"+name, b)
 			}
 		}
+
 		put("chancery/export.json", fmt.Appendf(nil, `{"version":1,"complete":true,"origin":%q,"size":%d}`, origin, size))
 		fo, err := folder.Open(dir)
 		if err != nil {
 			t.Fatal(err)
 		}
 		defer fo.Close()
+
 		opt := check.Options{Signatures: true}
 		if s, err := check.DecodeState(state); err == nil {
 			opt.State = s
 		}
+
 		_, s, err := check.Run(fo, opt)
 		var broken *check.Violation
 		if errors.As(err, &broken) && broken.What == "" {
@@ -115,10 +127,12 @@ func FuzzRun(f *testing.F) {
 		if err != nil {
 			return
 		}
+
 		b, err := s.Encode()
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		again, err := check.DecodeState(b)
 		if err != nil {
 			t.Fatalf("its own state is refused: %v", err)
@@ -135,6 +149,7 @@ func seal(t *testing.T, key ed25519.PrivateKey, entries []byte, put func(string,
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	var leaves [][]byte
 	for len(leaves) < 256 {
 		entry, rest, ok := folder.Next(entries)
@@ -143,6 +158,7 @@ func seal(t *testing.T, key ed25519.PrivateKey, entries []byte, put func(string,
 		}
 		leaves, entries = append(leaves, bytes.Clone(entry)), rest
 	}
+
 	if len(leaves) == 0 {
 		leaves = append(leaves, []byte{})
 	}
@@ -150,11 +166,13 @@ func seal(t *testing.T, key ed25519.PrivateKey, entries []byte, put func(string,
 	id := leaf.Digest("ledger", leaves[0])
 	var rng []tlog.Hash
 	var hashes, bundle []byte
+
 	of := map[uint64]tlog.Hash{}
 	for i, b := range leaves {
 		if len(b) >= 71 {
 			copy(b[7:], id[:])
 		}
+
 		var l leaf.Leaf
 		if leaf.Decode(b, &l) == nil {
 			if v := l.Get(leaf.TagIntentHash); v != nil { // points into b
@@ -162,6 +180,7 @@ func seal(t *testing.T, key ed25519.PrivateKey, entries []byte, put func(string,
 				copy(v, h[:])
 			}
 		}
+
 		h := tlog.RecordHash(b)
 		of[uint64(i)] = h
 		hashes = append(hashes, h[:]...)
@@ -171,18 +190,22 @@ func seal(t *testing.T, key ed25519.PrivateKey, entries []byte, put func(string,
 			h = tlog.NodeHash(rng[len(rng)-1], h)
 			rng = rng[:len(rng)-1]
 		}
+
 		rng = append(rng, h)
 	}
+
 	root := rng[len(rng)-1]
 	for i := len(rng) - 2; i >= 0; i-- {
 		root = tlog.NodeHash(rng[i], root)
 	}
+
 	name := "000"
 	if len(leaves) < 256 {
 		name = fmt.Sprintf("000.p/%d", len(leaves))
 	} else {
 		put("tile/1/000.p/1", root[:])
 	}
+
 	put("tile/entries/"+name, bundle)
 	put("tile/0/"+name, hashes)
 	origin = fmt.Sprintf("ca.example/ledger/%x", id[:8])
@@ -198,6 +221,7 @@ func genesis(b, spki []byte) []byte {
 	var l leaf.Leaf
 	out := append([]byte("CHL1\x00\x00\x01"), make([]byte, 32+16)...)
 	out = append(out, 0, 0, 0, 0, 0, 0, 0, 1, 255, 255, 255, 255, 255, 255, 255, 255)
+
 	fields := []leaf.Field{
 		{Tag: leaf.TagDomain, Value: []byte("ca.example")},
 		{Tag: leaf.TagCheckpointKeys, Value: append([]byte{0, byte(len(spki))}, spki...)},
@@ -209,10 +233,12 @@ func genesis(b, spki []byte) []byte {
 			}
 		}
 	}
+
 	for _, f := range fields {
 		out = binary.BigEndian.AppendUint16(out, uint16(f.Tag))
 		out = append(binary.BigEndian.AppendUint32(out, uint32(len(f.Value))), f.Value...)
 	}
+
 	return out
 }
 
@@ -223,6 +249,7 @@ func TestSmall(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer f.Close()
+
 	r, s, err := check.Run(f, check.Options{Signatures: true})
 	if err != nil || r.Certificates != 4 || r.Revocations != 2 || r.CRLs != 1 || r.Grants != 1 {
 		t.Fatalf("%+v, %v", r, err)
@@ -231,11 +258,13 @@ func TestSmall(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	for n := range len(b) { // a state file cut anywhere
 		if _, err := check.DecodeState(b[:n]); err == nil {
 			t.Fatalf("a state of %d bytes is accepted", n)
 		}
 	}
+
 	again, err := check.DecodeState(b)
 	if err != nil {
 		t.Fatal(err)
@@ -243,6 +272,7 @@ func TestSmall(t *testing.T) {
 	if next, _, err := check.Run(f, check.Options{State: again}); err != nil || next.From != r.Size || next.Root != r.Root {
 		t.Errorf("%+v, %v", next, err)
 	}
+
 	again.HasExports = false
 	if next, _, err := check.Run(f, check.Options{State: again}); err != nil || next.From != 0 {
 		t.Errorf("with a state that lists no exported keys it read from %d: %v", next.From, err)

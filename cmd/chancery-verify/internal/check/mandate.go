@@ -37,6 +37,7 @@ func (s *State) checkGrant(index uint64, l *leaf.Leaf, needs bool) error {
 	case l.Kind == leaf.Event && !m.allow(l):
 		return bad(index, "the grant %x that it names is for something else, or is used up", g[:8])
 	}
+
 	return nil
 }
 
@@ -56,15 +57,18 @@ func actsOf(l *leaf.Leaf) []act {
 	if n, _ := l.Uint(leaf.TagPurpose); n < uint64(len(purposes)) {
 		purpose = purposes[n]
 	}
+
 	key, named := l.Hash(leaf.TagKey)
 	manifest, _ := l.Hash(leaf.TagManifest)
 	once := func(words ...string) act { return act{words: words, once: true} }
 	any := func(words ...string) act { return act{words: words} }
+
 	// with a role it is a different act
 	joins := act{words: []string{"add-member", member, serial}, once: l.Op == leaf.OpMemberAdd, whole: true}
 	if role := l.Text(leaf.TagRole); role != "" && joins.once {
 		joins.words = append(joins.words, role)
 	}
+
 	switch l.Op {
 	case leaf.OpKeyGenerate:
 		return []act{once("generate-key", name, purpose)}
@@ -132,6 +136,7 @@ func actsOf(l *leaf.Leaf) []act {
 			return []act{any("backup", recipient, serial), any("generate-key", name), any("import-key", name)}
 		}
 	}
+
 	return nil
 }
 
@@ -159,6 +164,7 @@ func (m *mandate) use(a act) bool {
 	for i, w := range a.words {
 		a.words[i] = word(w)
 	}
+
 	want := strings.Join(a.words, " ")
 	for i, have := range m.Acts {
 		if (have == want || !a.whole && strings.HasPrefix(have, want+" ")) && !(a.once && m.Used[i]) {
@@ -168,6 +174,7 @@ func (m *mandate) use(a act) bool {
 			return true
 		}
 	}
+
 	return false
 }
 

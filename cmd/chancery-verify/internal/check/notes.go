@@ -81,6 +81,7 @@ func newNoteKey(origin string, spki []byte) (noteKey, error) {
 	if err != nil {
 		return noteKey{}, fmt.Errorf("its checkpoint key: %w", err)
 	}
+
 	sum := sha256.Sum256(spki)
 	switch k := pub.(type) {
 	case ed25519.PublicKey:
@@ -92,6 +93,7 @@ func newNoteKey(origin string, spki []byte) (noteKey, error) {
 	default:
 		return noteKey{}, errors.New("its checkpoint key is neither ECDSA nor Ed25519")
 	}
+
 	return noteKey{origin, binary.BigEndian.Uint32(sum[:]), pub}, nil
 }
 
@@ -107,13 +109,16 @@ func (n notary) open(text, from string) (c checkpoint, err error) {
 	if err != nil {
 		return checkpoint{from: from}, err
 	}
+
 	if c, err = readCheckpoint(opened.Text); err == nil && c.origin != n.origin {
 		err = fmt.Errorf("its origin is %.100q, not %.100q", c.origin, n.origin)
 	}
 	c.from = from
+
 	for _, sig := range opened.Sigs {
 		c.by = append(c.by, sig.Hash)
 	}
+
 	switch {
 	case err != nil:
 	case slices.ContainsFunc(opened.UnverifiedSigs, func(sig note.Signature) bool { return sig.Name == n.origin }):
@@ -121,6 +126,7 @@ func (n notary) open(text, from string) (c checkpoint, err error) {
 	case unsigned != nil:
 		err = unsigned
 	}
+
 	return c, err
 }
 
@@ -155,14 +161,17 @@ func readCheckpoint(text string) (c checkpoint, err error) {
 	if len(lines) != 4 || lines[3] != "" {
 		return c, errors.New("it does not have the three lines of a checkpoint")
 	}
+
 	size, err := strconv.ParseUint(lines[1], 10, 64)
 	if err != nil || strconv.FormatUint(size, 10) != lines[1] || size > math.MaxInt64/2 {
 		return c, errors.New("its size is not a decimal number")
 	}
+
 	root, err := base64.StdEncoding.Strict().DecodeString(lines[2])
 	if err != nil || len(root) != len(c.root) {
 		return c, errors.New("its root is not the base64 of 32 bytes")
 	}
+
 	return checkpoint{origin: lines[0], size: size, root: leaf.Hash(root)}, nil
 }
 

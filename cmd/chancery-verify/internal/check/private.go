@@ -38,6 +38,7 @@ func (b *sideFile) next(from uint64, first bool) (err error) {
 		behind := b.index
 		b.index, b.value, err = b.r.Next()
 		b.any = err == nil
+
 		switch {
 		case err == io.EOF:
 			return nil
@@ -48,6 +49,7 @@ func (b *sideFile) next(from uint64, first bool) (err error) {
 		case b.index >= from:
 			return nil
 		}
+
 		first = false
 	}
 }
@@ -105,6 +107,7 @@ func (v *verifier) checkSideRecords(index uint64, l *leaf.Leaf) error {
 		if !ok || l.Kind != leaf.Intent || leaf.Digest("evidence", b.value) != want {
 			return bad(index, "the evidence that the export has for it is not what it relies on")
 		}
+
 		v.report.Evidence++
 		var err error
 		if v.entitled, err = countAuthorizations(string(b.value)); err != nil {
@@ -113,6 +116,7 @@ func (v *verifier) checkSideRecords(index uint64, l *leaf.Leaf) error {
 		if v.entitled == 0 && strings.HasPrefix(l.Text(leaf.TagRequester), "acme:") {
 			return bad(index, "an ACME account requested it, and its evidence has no authorization")
 		}
+
 		if err := b.next(0, false); err != nil {
 			return err
 		}
@@ -120,11 +124,13 @@ func (v *verifier) checkSideRecords(index uint64, l *leaf.Leaf) error {
 		// An entry that commits to the requested names must have its evidence kept.
 		return bad(index, "evidence.bin does not have the evidence it relies on")
 	}
+
 	if b := &v.openings; b.any && b.index == index {
 		list, err := readOpenings(b.value)
 		if err != nil {
 			return bad(index, "its record in openings.bin: %v", err)
 		}
+
 		for _, o := range list {
 			if !o.opens(l) {
 				return bad(index, "the export's opening does not match its commitment %d", o.tag)
@@ -134,10 +140,12 @@ func (v *verifier) checkSideRecords(index uint64, l *leaf.Leaf) error {
 			}
 			v.report.Openings++
 		}
+
 		if err := b.next(0, false); err != nil {
 			return err
 		}
 	}
+
 	return nil
 }
 
@@ -167,6 +175,7 @@ func (v *verifier) erasure(index uint64, l *leaf.Leaf) error {
 	if len(list) == 0 || len(list)%10 != 0 || count != uint64(len(list)/10) {
 		return bad(index, "its list of erased openings is truncated, or not one of %d", count)
 	}
+
 	for ; len(list) > 0; list = list[10:] {
 		e := erased{binary.BigEndian.Uint64(list), leaf.Tag(binary.BigEndian.Uint16(list[8:]))}
 		if e.index >= index || !e.tag.Committed() {
@@ -176,6 +185,7 @@ func (v *verifier) erasure(index uint64, l *leaf.Leaf) error {
 			v.erased[e] = index
 		}
 	}
+
 	return nil
 }
 
@@ -186,14 +196,17 @@ func (v *verifier) finishSideRecords() error {
 			return bad(b.index, "%s has a record for it, but the ledger ends before it", b.name)
 		}
 	}
+
 	if len(v.erased) == 0 {
 		return nil
 	}
+
 	r, err := v.f.Openings()
 	if err != nil {
 		return err
 	}
 	defer r.Close()
+
 	for {
 		index, value, err := r.Next()
 		if err == io.EOF {
@@ -202,6 +215,7 @@ func (v *verifier) finishSideRecords() error {
 		if err != nil {
 			return err
 		}
+
 		list, _ := readOpenings(value) // was read before
 		for _, o := range list {
 			if at, ok := v.erased[erased{index, o.tag}]; ok {

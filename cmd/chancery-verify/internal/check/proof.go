@@ -47,6 +47,7 @@ func Proof(b []byte, opt Options) (p Proven, err error) {
 	if err := json.Unmarshal(b, &bundle); err != nil || bundle.Version != 1 || len(bundle.Genesis) == 0 {
 		return p, errors.New("it is neither the folder of an export nor a proof bundle of version 1")
 	}
+
 	g, origin, keys, err := leaf.GenesisOf(bundle.Genesis)
 	if err != nil {
 		return p, bad(0, "%v", err)
@@ -55,6 +56,7 @@ func Proof(b []byte, opt Options) (p Proven, err error) {
 	if opt.Ledger != "" && opt.Ledger != p.Ledger {
 		return p, bad(0, "it begins ledger %s, not the expected one", g.Ledger)
 	}
+
 	if bundle.Replacement != nil {
 		key, by, err := bundle.Replacement.key(&g)
 		if err != nil {
@@ -65,14 +67,17 @@ func Proof(b []byte, opt Options) (p Proven, err error) {
 		}
 		keys, p.Replaced = append(keys, key), &by
 	}
+
 	n, err := newNotary(origin, keys)
 	if err != nil {
 		return p, bad(0, "%v", err)
 	}
+
 	entry, index, hashes, text, err := readProof(bundle.Proof)
 	if err != nil {
 		return p, fmt.Errorf("tlog-proof: %w", err)
 	}
+
 	c, err := n.open(text, "the checkpoint")
 	if err == nil && len(c.by) == 0 {
 		err = errors.New(
@@ -81,10 +86,12 @@ func Proof(b []byte, opt Options) (p Proven, err error) {
 	if err != nil {
 		return p, bad(index, "its checkpoint is not signed by a key that leaf 0 names: %v", err)
 	}
+
 	p.Index, p.Size, p.Root = index, c.size, c.root
 	if index >= c.size || tlog.CheckRecord(hashes, int64(c.size), tlog.Hash(c.root), int64(index), tlog.RecordHash(entry)) != nil {
 		return p, bad(index, "the checkpoint of %d entries does not contain it", c.size)
 	}
+
 	var l leaf.Leaf
 	if err := leaf.Decode(entry, &l); err != nil {
 		return p, bad(index, "%v", err)
@@ -92,12 +99,14 @@ func Proof(b []byte, opt Options) (p Proven, err error) {
 	if l.Ledger != g.Ledger {
 		return p, bad(index, "it claims to belong to ledger %s", l.Ledger)
 	}
+
 	p.Kind, p.Op, p.Time = l.Kind.String(), l.Op.String(), time.UnixMicro(l.Time).UTC()
 	if bundle.Use != nil {
 		if p.Use, err = bundle.Use.verify(&l); err != nil {
 			return p, bad(index, "%v", err)
 		}
 	}
+
 	for _, f := range opt.Files {
 		if !records(&l, p.Use, f.Hash) {
 			return p, &Violation{Index: index, File: f.Name, What: fmt.Sprintf("entry %d does not record it", index)}
@@ -105,6 +114,7 @@ func Proof(b []byte, opt Options) (p Proven, err error) {
 		f.Index = index
 		p.Files = append(p.Files, f)
 	}
+
 	return p, nil
 }
 
@@ -116,12 +126,14 @@ func readProof(text string) (entry []byte, index uint64, hashes tlog.RecordProof
 		!strings.HasPrefix(lines[2], "index ") {
 		return nil, 0, nil, "", errors.New("it is not a version 1 proof with extra data")
 	}
+
 	if entry, err = base64.StdEncoding.Strict().DecodeString(lines[1][len("extra "):]); err != nil {
 		return nil, 0, nil, "", errors.New("extra is not base64")
 	}
 	if index, err = strconv.ParseUint(lines[2][len("index "):], 10, 62); err != nil {
 		return nil, 0, nil, "", errors.New("index is not a number")
 	}
+
 	for _, line := range lines[3:] {
 		h, err := base64.StdEncoding.Strict().DecodeString(line)
 		if err != nil || len(h) != tlog.HashSize {
@@ -129,5 +141,6 @@ func readProof(text string) (entry []byte, index uint64, hashes tlog.RecordProof
 		}
 		hashes = append(hashes, tlog.Hash(h))
 	}
+
 	return entry, index, hashes, note, nil
 }

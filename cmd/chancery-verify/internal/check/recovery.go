@@ -33,6 +33,7 @@ func (v *verifier) recovery(index uint64, l *leaf.Leaf) error {
 	if kept > index {
 		return bad(index, "it gives up nothing")
 	}
+
 	act := fmt.Sprintf("recover-ledger %d %s %d %d", index, v.before, kept, known)
 	err := v.fileWarrant(index, l, func(q request) bool {
 		return q.action == "recover-ledger" && len(q.targets) == 1 && string(q.targets[0]) == act
@@ -40,6 +41,7 @@ func (v *verifier) recovery(index uint64, l *leaf.Leaf) error {
 	if err != nil {
 		return err
 	}
+
 	v.s.Recoveries = append(v.s.Recoveries, Recovery{Entry: index, Kept: kept, Known: known, Why: l.Text(leaf.TagReason)})
 	return nil
 }
@@ -50,10 +52,12 @@ func (v *verifier) fileWarrant(index uint64, l *leaf.Leaf, fits func(request) bo
 	if err != nil {
 		return err
 	}
+
 	places := []byte{}
 	for i := range items[1:] {
 		places = binary.BigEndian.AppendUint64(places, uint64(i))
 	}
+
 	hash := leaf.Digest("proposal", items[0])
 	grant, _ := l.Hash(leaf.TagGrant)
 	switch {
@@ -68,9 +72,11 @@ func (v *verifier) fileWarrant(index uint64, l *leaf.Leaf, fits func(request) bo
 	case leaf.Digest("grant", hash[:], places) != grant:
 		return bad(index, "its grant is not that of its warrant")
 	}
+
 	if err := v.warrantVotes(index, items, q); err != nil {
 		return err
 	}
+
 	v.s.Grants[grant] = newMandate(q.targets)
 	return nil
 }
@@ -92,12 +98,14 @@ func (s *State) raiseCRLNumber(index uint64, l *leaf.Leaf) error {
 	if !ok {
 		return nil
 	}
+
 	issuer, _ := l.Hash(leaf.TagIssuer)
 	this, _ := l.Uint(leaf.TagThisUpdate)
 	last := s.Numbers[issuer]
 	if number <= last.Number || this < last.This {
 		return bad(index, "CRL numbers go back below %d", last.Number)
 	}
+
 	s.Numbers[issuer] = scope{Number: number, This: this}
 	for name, c := range s.Scopes {
 		if c.Issuer == issuer {
@@ -108,6 +116,7 @@ func (s *State) raiseCRLNumber(index uint64, l *leaf.Leaf) error {
 			s.Scopes[name] = c
 		}
 	}
+
 	return nil
 }
 

@@ -43,6 +43,7 @@ func (v *verifier) replacement(index uint64, l *leaf.Leaf) error {
 	if _, err := newNoteKey(v.report.Origin, spki); err != nil {
 		return bad(index, "its checkpoint key is invalid")
 	}
+
 	v.s.Signers = append(v.s.Signers, signer{SPKI: bytes.Clone(spki), Birth: index, Vouched: index + 1})
 	v.s.Replaced = append(v.s.Replaced, Replacement{Entry: index, Key: leaf.Sum(spki)})
 	return nil
@@ -63,33 +64,40 @@ func (r *replaced) key(genesis *leaf.Leaf) (spki []byte, by Replacement, err err
 	if err := leaf.Decode(r.Entry, &l); err != nil {
 		return nil, by, err
 	}
+
 	items, q, err := warrantIn(0, &l)
 	if err != nil {
 		return nil, by, err
 	}
+
 	spki = l.Get(leaf.TagSPKI)
 	by.Key = leaf.Sum(spki)
 	var words []string
 	if len(q.targets) > 0 {
 		words = strings.Split(string(q.targets[0]), " ")
 	}
+
 	if q.action != replaceHSMs || q.ledger != genesis.Ledger || len(words) != 4 || words[0] != replaceHSMs || words[3] != by.Key.String() {
 		return nil, by, errors.New("its warrant is for something else")
 	}
 	if by.Entry, err = strconv.ParseUint(words[1], 10, 63); err != nil {
 		return nil, by, errors.New("its warrant names no entry")
 	}
+
 	v := verifier{rosters: rosters{by: map[leaf.Hash]*roster{}}}
 	v.rosters.add(&roster{Roster: r.Officers.Base})
+
 	for _, c := range r.Officers.Changes {
 		v.rosters.add(&roster{Roster: c.Roster, warrant: c.Warrant})
 	}
 	if v.rosters.why != "" {
 		return nil, by, errors.New(v.rosters.why)
 	}
+
 	first, _ := genesis.Hash(leaf.TagRoster)
 	if err := v.rosters.checkSuccession(first, q.roster, genesis.Ledger); err != nil {
 		return nil, by, errors.New("its warrant is not from officers of this ledger")
 	}
+
 	return spki, by, v.warrantVotes(by.Entry, items, q)
 }

@@ -43,6 +43,7 @@ func (v *verifier) restored(index uint64, l *leaf.Leaf) error {
 	case manifest != r.Manifest:
 		return bad(index, "it restores from a manifest other than the one the officers approved")
 	}
+
 	key, named := l.Hash(leaf.TagKey)
 	if named {
 		purpose, _ := l.Uint(leaf.TagPurpose)
@@ -52,6 +53,7 @@ func (v *verifier) restored(index uint64, l *leaf.Leaf) error {
 		}
 		return v.s.bindPurpose(index, key, purpose)
 	}
+
 	if artefact, ok := l.Hash(leaf.TagArtefact); ok { // an issuer
 		issuer, _ := l.Hash(leaf.TagIssuer)
 		number, _ := l.Uint(leaf.TagCRLNumber)
@@ -60,12 +62,14 @@ func (v *verifier) restored(index uint64, l *leaf.Leaf) error {
 		v.s.issuer(artefact)
 		return nil
 	}
+
 	if l.Text(leaf.TagState) == "complete" {
 		if count, _ := l.Uint(leaf.TagCount); count != r.Carried {
 			return bad(index, "it says that %d revocations were carried over, %d were", count, r.Carried)
 		}
 		r.Ended = true
 	}
+
 	return nil
 }
 
@@ -80,6 +84,7 @@ func (v *verifier) warrant(index uint64, l *leaf.Leaf) error {
 	if err != nil {
 		return bad(index, "leaf 0 of the predecessor: %v", err)
 	}
+
 	n, err := newNotary(origin, keys)
 	if err == nil {
 		var c checkpoint
@@ -90,10 +95,12 @@ func (v *verifier) warrant(index uint64, l *leaf.Leaf) error {
 	if err != nil {
 		return bad(0, "the checkpoint of the predecessor that it names is not signed by that ledger's keys: %v", err)
 	}
+
 	items, err := leaf.List(l.Get(leaf.TagWarrant))
 	if err != nil || len(items) == 0 {
 		return bad(index, "its warrant cannot be read")
 	}
+
 	q, err := readRequest(items[0])
 	rosterOfZero, _ := zero.Hash(leaf.TagRoster)
 	act := "restore " + hex.EncodeToString(r.Manifest[:])
@@ -110,9 +117,11 @@ func (v *verifier) warrant(index uint64, l *leaf.Leaf) error {
 	case l.Time/1_000_000 < q.notBefore || l.Time/1_000_000 > q.expires+int64(warrantSlack/time.Second):
 		return bad(index, "its warrant was not in force")
 	}
+
 	if err := v.warrantVotes(index, items, q); err != nil {
 		return err
 	}
+
 	r.Succeeds = zero.Ledger.String()
 	return nil
 }
@@ -124,12 +133,14 @@ func (v *verifier) warrantVotes(index uint64, items [][]byte, q request) error {
 	if r == nil { // an earlier run knew them, this export does not
 		return bad(index, "the export does not contain the officers of its warrant")
 	}
+
 	seen := map[string]bool{}
 	var keys []leaf.Hash
 	for _, vote := range items[1:] {
 		if len(vote) <= 32 {
 			return bad(index, "a vote of its warrant cannot be read")
 		}
+
 		by := leaf.Hash(vote[:32])
 		name := r.keys[by].officer
 		if seen[name] || isRequester(q.requester, name) || !r.signed(by, approves, items[0], vote[32:]) {
@@ -138,9 +149,11 @@ func (v *verifier) warrantVotes(index uint64, items [][]byte, q request) error {
 		seen[name] = true
 		keys = append(keys, by)
 	}
+
 	if why := r.shortfall(keys); why != "" {
 		return bad(index, "its warrant has only %s", why)
 	}
+
 	return nil
 }
 

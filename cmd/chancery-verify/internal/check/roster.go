@@ -63,14 +63,17 @@ func readRosters(f *folder.Folder, g leaf.Leaf) (r rosters, err error) {
 	} else if err != nil {
 		return r, err
 	}
+
 	r.by = map[leaf.Hash]*roster{}
 	r.add(&roster{Roster: file.Roster})
+
 	for _, c := range file.Changes {
 		r.add(&roster{Roster: c.Roster, warrant: c.Warrant, entry: c.Leaf})
 	}
 	if want, _ := g.Hash(leaf.TagRoster); r.by[want] == nil {
 		r.why = "the officers or the quorum in the export are not those that it names"
 	}
+
 	return r, nil
 }
 
@@ -84,20 +87,24 @@ func (r *rosters) add(one *roster) {
 		}
 		one.keys[h] = k
 	}
+
 	for _, o := range one.Officers {
 		if names[o.Name] {
 			r.why = fmt.Sprintf("roster %d has officer %.64q twice", one.Version, o.Name)
 		}
 		names[o.Name] = true
+
 		// Crypto officers vote; all officers of the first roster are crypto officers.
 		votes := one.Version == 0 || slices.Contains(o.Roles, folder.Role{Role: "crypto-officer"})
 		if o.SPKI != nil {
 			put(key{o.Name, votes, true, o.SPKI})
 		}
+
 		for _, k := range o.Passkeys {
 			put(key{o.Name, votes, false, k.SPKI})
 		}
 	}
+
 	if why := flaw(one.Roster); why != "" {
 		r.why = fmt.Sprintf("roster %d %s", one.Version, why)
 	}
@@ -115,6 +122,7 @@ func flaw(r folder.Roster) string {
 	for _, o := range r.Officers {
 		more = more || len(o.Passkeys) > 0 || len(o.Roles) > 0
 	}
+
 	switch {
 	case r.Version == 0 && more:
 		return "has more than its digest covers"
@@ -123,12 +131,14 @@ func flaw(r folder.Roster) string {
 	case r.CLI < 0 || r.CLI > maxQuorum:
 		return fmt.Sprintf("requires %d approvals by CLI keys", r.CLI)
 	}
+
 	for _, g := range r.Groups {
 		members := slices.Compact(slices.Sorted(slices.Values(g.Members)))
 		if g.Quorum < 1 || g.Quorum > maxQuorum || len(members) != len(g.Members) {
 			return fmt.Sprintf("has a group %.64q of %d, or with a member twice", g.Name, g.Quorum)
 		}
 	}
+
 	return ""
 }
 
@@ -143,6 +153,7 @@ func digestOf(r folder.Roster) leaf.Hash {
 			b = append(binary.BigEndian.AppendUint32(b, uint32(len(t))), t...)
 		}
 	}
+
 	officers, groups := slices.Clone(r.Officers), slices.Clone(r.Groups)
 	if r.Version == 0 {
 		slices.SortFunc(officers, func(a, b folder.Officer) int { return bytes.Compare(a.SPKI, b.SPKI) })
@@ -152,6 +163,7 @@ func digestOf(r folder.Roster) leaf.Hash {
 		}
 		return leaf.Digest("roster", b)
 	}
+
 	slices.SortFunc(officers, func(a, b folder.Officer) int { return strings.Compare(a.Name, b.Name) })
 	slices.SortFunc(groups, func(a, b folder.Group) int { return strings.Compare(a.Name, b.Name) })
 	b = binary.BigEndian.AppendUint64(b, r.Version)
@@ -159,9 +171,11 @@ func digestOf(r folder.Roster) leaf.Hash {
 	n(r.CLI)
 	put([]byte(r.RPID))
 	n(len(r.Origins))
+
 	for _, o := range r.Origins {
 		put([]byte(o))
 	}
+
 	n(len(officers))
 	for _, o := range officers {
 		put([]byte(o.Name), o.SPKI)
@@ -174,6 +188,7 @@ func digestOf(r folder.Roster) leaf.Hash {
 			put([]byte(a.Role), []byte(a.Issuer), []byte(a.Profile), []byte(a.Key))
 		}
 	}
+
 	n(len(groups))
 	for _, g := range groups {
 		put([]byte(g.Name))
@@ -183,6 +198,7 @@ func digestOf(r folder.Roster) leaf.Hash {
 			put([]byte(m))
 		}
 	}
+
 	return leaf.Digest("people", b)
 }
 
@@ -193,10 +209,12 @@ func (r *roster) signed(by leaf.Hash, decision byte, proposal, signature []byte)
 	if !ok || decision != asks && !k.votes {
 		return false
 	}
+
 	d := leaf.Digest("approval", []byte{decision}, proposal)
 	if !k.cli {
 		return r.verifyAssertion(k.spki, d, signature) == nil
 	}
+
 	pub, err := x509.ParsePKIXPublicKey(k.spki)
 	ec, ok := pub.(*ecdsa.PublicKey)
 	sum := sha256.Sum256([]byte("chancery/approval/v1\n" + hex.EncodeToString(d[:]) + "\n"))
@@ -213,6 +231,7 @@ func (r *roster) verifyAssertion(spki []byte, challenge leaf.Hash, signature []b
 	if err != nil || len(parts) != 3 || len(signature) > maxAssertion {
 		return errors.New("it is not an assertion")
 	}
+
 	data, client, sig := parts[0], parts[1], parts[2]
 	var says struct {
 		Type        string `json:"type"`
@@ -223,6 +242,7 @@ func (r *roster) verifyAssertion(spki []byte, challenge leaf.Hash, signature []b
 	if err := json.Unmarshal(client, &says); err != nil { // a member that is listed twice is refused
 		return err
 	}
+
 	rp := sha256.Sum256([]byte(r.RPID))
 	const present, verified = 0x01, 0x04
 	switch {
@@ -233,13 +253,16 @@ func (r *roster) verifyAssertion(spki []byte, challenge leaf.Hash, signature []b
 	case data[32]&present == 0, data[32]&verified == 0:
 		return errors.New("the user was not verified")
 	}
+
 	pub, err := x509.ParsePKIXPublicKey(spki)
 	if err != nil {
 		return err
 	}
+
 	inner := sha256.Sum256(client)
 	message := slices.Concat(data, inner[:])
 	sum := sha256.Sum256(message)
+
 	good := false
 	switch k := pub.(type) {
 	case *ecdsa.PublicKey:
@@ -249,9 +272,11 @@ func (r *roster) verifyAssertion(spki []byte, challenge leaf.Hash, signature []b
 	case *rsa.PublicKey:
 		good = k.N.BitLen() >= 2048 && k.N.BitLen() <= 4096 && rsa.VerifyPKCS1v15(k, crypto.SHA256, sum[:], sig) == nil
 	}
+
 	if !good {
 		return errors.New("the signature is wrong")
 	}
+
 	return nil
 }
 
@@ -273,12 +298,14 @@ func (r *roster) shortfall(keys []leaf.Hash) string {
 			cli[k.officer] = true
 		}
 	}
+
 	if len(names) < r.Quorum || len(names) == 0 {
 		return fmt.Sprintf("%d approvals of %d", len(names), r.Quorum)
 	}
 	if len(cli) < r.CLI {
 		return fmt.Sprintf("%d approvals by CLI keys of %d", len(cli), r.CLI)
 	}
+
 	for _, g := range r.Groups {
 		n := 0
 		for _, m := range g.Members {
@@ -290,6 +317,7 @@ func (r *roster) shortfall(keys []leaf.Hash) string {
 			return fmt.Sprintf("%d approvals of %d in group %.64q", n, g.Quorum, g.Name)
 		}
 	}
+
 	return ""
 }
 
@@ -300,10 +328,12 @@ func (r rosters) checkSuccession(from, to, ledger leaf.Hash) error {
 	if at < 0 {
 		return errors.New("the export does not contain the officers of the predecessor")
 	}
+
 	for ; r.all[at].digest != to; at++ {
 		if at+1 == len(r.all) {
 			return errors.New("the officers of the predecessor did not approve these officers")
 		}
+
 		next := r.all[at+1]
 		if err := next.follows(r.all[at], ledger); err != nil {
 			return err
@@ -312,6 +342,7 @@ func (r rosters) checkSuccession(from, to, ledger leaf.Hash) error {
 			return fmt.Errorf("roster %d came into force in this ledger, not before it", next.Version)
 		}
 	}
+
 	return nil
 }
 
@@ -323,6 +354,7 @@ func (r *roster) follows(before *roster, ledger leaf.Hash) error {
 		string(q.targets[0]) != act || r.Version != before.Version+1 {
 		return fmt.Errorf("roster %d was not approved after roster %d", r.Version, before.Version)
 	}
+
 	var keys []leaf.Hash
 	seen := map[string]bool{}
 	for _, v := range r.warrant.Votes {
@@ -334,9 +366,11 @@ func (r *roster) follows(before *roster, ledger leaf.Hash) error {
 		seen[name] = true
 		keys = append(keys, by)
 	}
+
 	if why := before.shortfall(keys); why != "" {
 		return fmt.Errorf("roster %d has only %s", r.Version, why)
 	}
+
 	return nil
 }
 
@@ -356,6 +390,7 @@ func (v *verifier) rosterChange(index uint64, l *leaf.Leaf) error {
 	case m == nil || m.Ended || !m.use(act{words: strings.Fields(changeRoster(version, v.s.Roster, digest)), once: true, whole: true}):
 		return bad(index, "no officers approved this roster as the successor of the one in force")
 	}
+
 	if v.rosters.why == "" {
 		r := v.rosters.by[digest]
 		if r == nil || r.entry != index || r.Version != version {
@@ -365,6 +400,7 @@ func (v *verifier) rosterChange(index uint64, l *leaf.Leaf) error {
 			return bad(index, "roster %d does not follow a roster of version %d", version, version-1)
 		}
 	}
+
 	v.s.Roster = digest
 	return nil
 }

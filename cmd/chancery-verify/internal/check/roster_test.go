@@ -17,6 +17,7 @@ func TestRosterVectors(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	var all struct {
 		Rosters []struct {
 			Name, Digest string
@@ -29,14 +30,17 @@ func TestRosterVectors(t *testing.T) {
 			Origins                     []string
 		}
 	}
+
 	if err := json.Unmarshal(b, &all); err != nil || len(all.Rosters) == 0 || len(all.Assertions) == 0 {
 		t.Fatalf("%d rosters, %d assertions: %v", len(all.Rosters), len(all.Assertions), err)
 	}
+
 	for _, v := range all.Rosters {
 		if got := digestOf(v.Roster); got.String() != v.Digest {
 			t.Errorf("%s: digest %s", v.Name, got)
 		}
 	}
+
 	unhex := func(s string) []byte {
 		b, err := hex.DecodeString(s)
 		if err != nil {
@@ -44,6 +48,7 @@ func TestRosterVectors(t *testing.T) {
 		}
 		return b
 	}
+
 	for _, v := range all.Assertions {
 		r := roster{Roster: folder.Roster{RPID: v.RPID, Origins: v.Origins}}
 		if err := r.verifyAssertion(unhex(v.SPKI), leaf.Hash(unhex(v.Challenge)), unhex(v.Vote)); (err == nil) != v.Good {

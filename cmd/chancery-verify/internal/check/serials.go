@@ -98,6 +98,7 @@ func (s *State) crlIntent(index uint64, in *openIntent, l *leaf.Leaf) error {
 	in.Covers, _ = l.Uint(leaf.TagCovers)
 	in.Base, in.Delta = l.Uint(leaf.TagBaseNumber)
 	in.Since, _ = l.Uint(leaf.TagBaseCovers)
+
 	name := crlName(in.Issuer, in.Shard, in.Delta)
 	last, again := s.Scopes[name]
 	now := scope{Issuer: in.Issuer, Number: number, This: in.This, Covers: in.Covers, Base: in.Base, Since: in.Since}
@@ -110,15 +111,18 @@ func (s *State) crlIntent(index uint64, in *openIntent, l *leaf.Leaf) error {
 		s.Scopes[name] = now
 		return nil
 	}
+
 	of, known := s.Numbers[in.Issuer]
 	if !again {
 		last.This = of.This
 	}
+
 	early := last.This > uint64(l.Time/1e6) // it was dated ahead of this entry: the clock had run ahead
 	if known && number <= of.Number || (again || last.This > 0) && in.This <= last.This && !early || in.Covers < last.Covers ||
 		in.Covers > index {
 		return bad(index, "CRL %d goes back before CRL %d, or covers what does not exist yet", number, of.Number)
 	}
+
 	of.Number = number
 	s.Numbers[in.Issuer], s.Scopes[name] = of, now
 	return nil
@@ -135,6 +139,7 @@ func (s *State) revoke(index uint64, l *leaf.Leaf) error {
 	if !ok || serial == nil {
 		return bad(index, "it revokes nothing")
 	}
+
 	reason := l.Text(leaf.TagReason)
 	r := revocation{
 		of:         serialDigest(issuer, serial),
@@ -146,6 +151,7 @@ func (s *State) revoke(index uint64, l *leaf.Leaf) error {
 	if r.shard, ok = shardIn(l); !ok {
 		return bad(index, "it names an impossible shard")
 	}
+
 	if l.Text(leaf.TagState) == stateLost {
 		r.by = true
 	} else if _, foreign := l.Hash(leaf.TagForeign); foreign { // issued by an adopted issuer before its adoption
@@ -159,6 +165,7 @@ func (s *State) revoke(index uint64, l *leaf.Leaf) error {
 		ends, asked := l.Uint(leaf.TagNotAfter)
 		manifest, _ := l.Hash(leaf.TagManifest)
 		r.by, r.ends = true, int64(ends)
+
 		switch {
 		case !s.Restore.Warranted || s.Restore.Ended != asked:
 			return bad(index, "it revokes what a predecessor issued, but no restore is in progress, or it has not ended yet")
@@ -170,6 +177,7 @@ func (s *State) revoke(index uint64, l *leaf.Leaf) error {
 			s.Restore.Carried++
 		}
 	}
+
 	s.revoked = append(s.revoked, r)
 	return nil
 }
@@ -227,19 +235,23 @@ func (v *verifier) serialsAndCRLs() error {
 		}
 		return a.intent < b.intent
 	})
+
 	var twice *Violation
 	for i := 1; i < len(s.serials); i++ {
 		if a, b := s.serials[i-1], s.serials[i]; a.of == b.of && (twice == nil || b.intent < twice.Index) {
 			twice = &Violation{Index: b.intent, What: "its issuer had already used its serial"}
 		}
 	}
+
 	if twice != nil {
 		return twice
 	}
+
 	ends, err := v.orphansEnds()
 	if err != nil {
 		return err
 	}
+
 	sort.SliceStable(s.revoked, func(i, j int) bool { return bytes.Compare(s.revoked[i].of[:], s.revoked[j].of[:]) < 0 })
 	for all := s.revoked; len(all) > 0; {
 		n := 1
@@ -251,6 +263,7 @@ func (v *verifier) serialsAndCRLs() error {
 		}
 		all = all[n:]
 	}
+
 	return v.crls()
 }
 
@@ -264,6 +277,7 @@ func (v *verifier) replaySerial(all []revocation, ends map[uint64]int64) error {
 		r := &all[i]
 		r.until = ^uint64(0)
 		r.by, r.ends = first.by, first.ends // a later revocation need not repeat these
+
 		switch before := all[max(i-1, 0)]; {
 		case r.release && (!revoked || !before.hold):
 			return bad(r.leaf, "it ends a hold that does not exist")
@@ -278,6 +292,7 @@ func (v *verifier) replaySerial(all []revocation, ends map[uint64]int64) error {
 		case revoked && !before.hold && (before.compromise || !r.compromise):
 			return bad(r.leaf, "it revokes what entry %d already revoked", before.leaf)
 		}
+
 		revoked = true
 		switch {
 		case r.by && r.ends == 0:
@@ -298,9 +313,11 @@ func (v *verifier) replaySerial(all []revocation, ends map[uint64]int64) error {
 			r.ends = ends[r.orphan-1]
 		}
 	}
+
 	if revoked {
 		v.report.Revocations++
 	}
+
 	return nil
 }
 
@@ -322,6 +339,7 @@ func (v *verifier) orphansEnds() (map[uint64]int64, error) {
 		return nil, err
 	}
 	defer r.Close()
+
 	for {
 		intent, value, err := r.Next()
 		if err == io.EOF {
@@ -330,6 +348,7 @@ func (v *verifier) orphansEnds() (map[uint64]int64, error) {
 		if err != nil {
 			return nil, err
 		}
+
 		if len(value) == 8 {
 			out[intent] = int64(binary.BigEndian.Uint64(value))
 		}
@@ -344,21 +363,25 @@ func (v *verifier) crls() error {
 			delete(v.byHash, hash)
 		}
 	}
+
 	for _, i := range v.byHash {
 		return bad(v.newest.size, "the certificate of issuer %.100q is in the export, but no entry records it", i.cert.Subject)
 	}
+
 	missing := map[leaf.Hash]recordedCRL{} // by their hashes
 	sharded := map[leaf.Hash]bool{}        // issuers that have more than one CRL: each says what it is for
 	for _, c := range s.CRLs {
 		missing[c.Hash] = c
 		sharded[c.Issuer] = sharded[c.Issuer] || c.Shard > 0
 	}
+
 	places := s.revocationsByShard()
 	r, err := v.f.CRLs()
 	if err != nil {
 		return err
 	}
 	defer r.Close()
+
 	for {
 		_, der, err := r.Next()
 		if err == io.EOF {
@@ -367,6 +390,7 @@ func (v *verifier) crls() error {
 		if err != nil {
 			return err
 		}
+
 		recorded, ok := missing[leaf.Sum(der)]
 		if !ok {
 			return v.strangeCRL(der)
@@ -377,6 +401,7 @@ func (v *verifier) crls() error {
 		}
 		v.report.CRLs++
 	}
+
 	var first *Violation
 	for _, c := range missing {
 		if slices.Contains(v.about.LeftOut, c.leftOut()) {
@@ -386,9 +411,11 @@ func (v *verifier) crls() error {
 			first = &Violation{Index: c.Leaf, What: "it records the newest CRL of its issuer, which is not in the export"}
 		}
 	}
+
 	if first != nil {
 		return first
 	}
+
 	return nil
 }
 
@@ -438,6 +465,7 @@ func (v *verifier) crl(der []byte, recorded recordedCRL, sharded bool, places []
 	if err != nil {
 		return bad(recorded.Leaf, "its CRL: %v", err)
 	}
+
 	is, ok := v.issuers[recorded.Issuer]
 	switch {
 	case leaf.Sum(c.tbs) != recorded.TBS:
@@ -452,6 +480,7 @@ func (v *verifier) crl(der []byte, recorded recordedCRL, sharded bool, places []
 	case !bytes.Equal(c.issuer, is.subject) || !c.verifiedBy(is.cert):
 		return bad(recorded.Leaf, "its CRL is not signed by its issuer")
 	}
+
 	return v.checkCRLEntries(c, recorded, places)
 }
 
@@ -478,9 +507,11 @@ func (v *verifier) checkCRLEntries(c crl, recorded recordedCRL, places []int) er
 	}); err != nil {
 		return bad(recorded.Leaf, "its CRL: %v", err)
 	}
+
 	slices.SortFunc(on, func(a, b listed) int { return bytes.Compare(a.of[:], b.of[:]) })
 	issuer, shard := s.issuerNumber(recorded.Issuer), uint32(recorded.Shard)
 	first, _ := slices.BinarySearchFunc(places, 0, func(i, _ int) int { return comparePlace(&s.revoked[i], issuer, shard) })
+
 	lacks := ^uint64(0)
 	for _, i := range places[first:] {
 		r := &s.revoked[i]
@@ -491,19 +522,23 @@ func (v *verifier) checkCRLEntries(c crl, recorded recordedCRL, places []int) er
 			r.ends != 0 && r.ends < c.this {
 			continue
 		}
+
 		if at, found := slices.BinarySearchFunc(on, r.of,
 			func(l listed, of digest16) int { return bytes.Compare(l.of[:], of[:]) }); !found || on[at].free {
 			lacks = r.leaf
 		}
 	}
+
 	if lacks != ^uint64(0) {
 		return bad(recorded.Leaf, "its CRL covers the revocation of entry %d and does not list it", lacks)
 	}
+
 	for _, l := range on {
 		if !s.backsCRLEntry(l, recorded) {
 			return bad(recorded.Leaf, "its CRL lists a serial that no entry revokes")
 		}
 	}
+
 	return nil
 }
 

@@ -35,6 +35,7 @@ func (v *verifier) signerEvent(index uint64, l *leaf.Leaf) error {
 				k.End = index
 			}
 		}
+
 	case l.Op == leaf.OpKeyGenerate && purpose == purposeCheckpoint:
 		spki := l.Get(leaf.TagSPKI)
 		if slices.ContainsFunc(v.s.Signers, func(k signer) bool { return bytes.Equal(k.SPKI, spki) }) {
@@ -48,6 +49,7 @@ func (v *verifier) signerEvent(index uint64, l *leaf.Leaf) error {
 		}
 		v.s.Signers = append(v.s.Signers, signer{SPKI: bytes.Clone(spki), Birth: index})
 	}
+
 	return nil
 }
 
@@ -58,12 +60,14 @@ func (v *verifier) notaryAt() (at func(size uint64) notary, err error) {
 	for _, k := range v.s.Signers {
 		births, spkis = append(births, k.Birth), append(spkis, k.SPKI)
 	}
+
 	notaries := make([]notary, len(births)+1)
 	for n := range notaries {
 		if notaries[n], err = newNotary(v.report.Origin, spkis[:n]); err != nil {
 			return nil, err
 		}
 	}
+
 	return func(size uint64) notary {
 		n := 0
 		for n < len(births) && (births[n] == 0 || births[n] < size) {
@@ -84,6 +88,7 @@ func (v *verifier) checkNotes() error {
 		}
 		byID[k.id] = &v.s.Signers[i]
 	}
+
 	slices.SortStableFunc(v.notes, func(a, b checkpoint) int { return cmp.Compare(a.size, b.size) })
 	counts := func(c checkpoint) bool {
 		return slices.ContainsFunc(c.by, func(id uint32) bool { return byID[id] != nil && byID[id].counts(c.size) })
@@ -92,6 +97,7 @@ func (v *verifier) checkNotes() error {
 	if err != nil {
 		return bad(0, "%v", err)
 	}
+
 	errs := make([]error, len(v.notes))
 	inParallel(len(v.notes), func(i int) {
 		c := &v.notes[i]
@@ -104,17 +110,20 @@ func (v *verifier) checkNotes() error {
 		}
 		c.size = size
 	})
+
 	for i, err := range errs {
 		if err != nil {
 			c := v.notes[i]
 			return bad(min(c.size, v.newest.size), "%s is not signed by the ledger's key: %v", c.from, err)
 		}
 	}
+
 	for rest := v.notes; len(rest) > 0; {
 		size, n := rest[0].size, 1
 		for n < len(rest) && rest[n].size == size {
 			n++
 		}
+
 		if slices.ContainsFunc(rest[:n], counts) { // there is only one tree of that size
 			for _, k := range byID {
 				if k.Birth > 0 && k.Birth < size && k.Vouched == 0 {
@@ -122,14 +131,17 @@ func (v *verifier) checkNotes() error {
 				}
 			}
 		}
+
 		for _, c := range rest[:n] {
 			if !counts(c) {
 				return bad(size, "%s is signed only by keys that had been retired, or whose generation no earlier checkpoint covers",
 					c.from)
 			}
 		}
+
 		rest = rest[n:]
 	}
+
 	return nil
 }
 
@@ -150,6 +162,7 @@ func (s *State) checkRole(index uint64, l *leaf.Leaf) error {
 			return bad(index, "a member joins with role %.20q, which is not known or not for a token that has other keys", role)
 		}
 		s.Roles[token] = role
+
 	case leaf.OpKeyGenerate, leaf.OpKeyAdopt, leaf.OpKeyImport, leaf.OpRestore, leaf.OpKeyReplicate:
 		key, named := l.Hash(leaf.TagKey)
 		purpose, told := l.Uint(leaf.TagPurpose)
@@ -159,6 +172,7 @@ func (s *State) checkRole(index uint64, l *leaf.Leaf) error {
 		if !named || purpose == purposeCheckpoint || purpose == purposeProbe {
 			return nil
 		}
+
 		s.Others[token] = true
 		generated := l.Op == leaf.OpKeyGenerate || l.Op == leaf.OpKeyAdopt
 		switch role := s.Roles[token]; {
@@ -170,6 +184,7 @@ func (s *State) checkRole(index uint64, l *leaf.Leaf) error {
 			return bad(index, "a key of an offline member is copied to token %.50q", token)
 		}
 	}
+
 	return nil
 }
 

@@ -110,6 +110,7 @@ func (s *State) make() {
 	def(&s.Certified)
 	def(&s.Keys)
 	def(&s.Destroyed)
+
 	def(&s.KeyStates)
 	def(&s.Members)
 	def(&s.Roles)
@@ -190,15 +191,18 @@ func bits(r revocation) (b byte) {
 func (s *State) Encode() ([]byte, error) {
 	be := binary.BigEndian
 	s.Serials = make([]byte, 0, len(s.serials)*packedSerial)
+
 	for _, r := range s.serials {
 		s.Serials = be.AppendUint32(be.AppendUint64(be.AppendUint64(append(s.Serials, r.of[:]...), r.intent), uint64(r.ends)), r.shard)
 	}
+
 	s.Revoked = make([]byte, 0, len(s.revoked)*packedRevoked)
 	for _, r := range s.revoked {
 		b := be.AppendUint32(be.AppendUint16(append(s.Revoked, r.of[:]...), r.issuer), r.shard)
 		b = be.AppendUint64(be.AppendUint64(be.AppendUint64(b, r.leaf), r.orphan), uint64(r.ends))
 		s.Revoked = append(b, bits(r))
 	}
+
 	return json.Marshal(s)
 }
 
@@ -216,6 +220,7 @@ func DecodeState(b []byte) (*State, error) {
 	if s.Version != stateVersion || !s.Edge.wellFormed() || len(s.Serials)%packedSerial != 0 || len(s.Revoked)%packedRevoked != 0 {
 		return nil, errors.New("the state file is not from this version, or is truncated")
 	}
+
 	s.make()
 	be := binary.BigEndian
 	for b := s.Serials; len(b) > 0; b = b[packedSerial:] {
@@ -226,6 +231,7 @@ func DecodeState(b []byte) (*State, error) {
 		}
 		s.serials = append(s.serials, r)
 	}
+
 	for b := s.Revoked; len(b) > 0; b = b[packedRevoked:] {
 		r := revocation{
 			of:         digest16(b),
@@ -239,31 +245,37 @@ func DecodeState(b []byte) (*State, error) {
 			compromise: b[46]&bitCompromise != 0,
 			release:    b[46]&bitRelease != 0,
 		}
+
 		if int(r.issuer) >= len(s.Issuers) {
 			return nil, errors.New("the state file names an issuer that it does not have")
 		}
 		s.revoked = append(s.revoked, r)
 	}
+
 	s.Serials, s.Revoked = nil, nil
 	for n, spki := range s.Issuers {
 		s.numbers[spki] = uint16(n)
 	}
+
 	for _, p := range s.Proposals {
 		if p == nil {
 			return nil, errors.New("the state file has an invalid proposal")
 		}
 		def(&p.Votes)
 	}
+
 	for _, m := range s.Grants {
 		if m == nil {
 			return nil, errors.New("the state file has an invalid grant")
 		}
 		def(&m.Used)
 	}
+
 	for _, in := range s.Open { // an intent of a certificate has its serial
 		if in.Op == leaf.OpCertificate && (in.at < 0 || in.at >= len(s.serials)) {
 			return nil, errors.New("the state file has an intent without its serial")
 		}
 	}
+
 	return s, nil
 }

@@ -28,6 +28,7 @@ func (e *edge) add(h leaf.Hash) (filled []full) {
 	e.Range = join(e.Range, e.Size, h)
 	n := e.Size
 	e.Size++
+
 	for level := 0; ; level++ {
 		if level == len(e.Tiles) {
 			e.Tiles = append(e.Tiles, nil)
@@ -36,6 +37,7 @@ func (e *edge) add(h leaf.Hash) (filled []full) {
 		if len(e.Tiles[level]) < folder.Width {
 			return filled
 		}
+
 		n /= folder.Width
 		filled = append(filled, full{level, n, e.Tiles[level]})
 		var rng []leaf.Hash
@@ -77,6 +79,7 @@ func (e *edge) wellFormed() bool {
 	if ones != len(e.Range) || len(e.Tiles) > 8 {
 		return false
 	}
+
 	n := e.Size
 	for _, t := range e.Tiles {
 		if uint64(len(t)) != n%folder.Width {
@@ -84,6 +87,7 @@ func (e *edge) wellFormed() bool {
 		}
 		n /= folder.Width
 	}
+
 	return n == 0
 }
 

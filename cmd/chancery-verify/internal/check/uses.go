@@ -31,11 +31,13 @@ func usesRoot(l *leaf.Leaf) (n uint64, root leaf.Hash, err error) {
 	if err != nil || l.Op.SubjectSize() == 0 || list.Len() == 0 {
 		return 0, root, malformed
 	}
+
 	for _, c := range callers {
 		if !leaf.IsText(c) || !bytes.Contains(c, []byte(" ")) {
 			return 0, root, errors.New("a caller is not an action and a requester")
 		}
 	}
+
 	var tree edge
 	var caller, prefix []byte // each holds until a use replaces it
 	for ; list.Len() > 0; n++ {
@@ -46,6 +48,7 @@ func usesRoot(l *leaf.Leaf) (n uint64, root leaf.Hash, err error) {
 		if flags&2 != 0 {
 			prefix = list.Next(4)
 		}
+
 		rest := list.Next(l.Op.SubjectSize() - 4)
 		if flags > 3 || n == maxUses || len(caller) == 0 || len(prefix)+len(rest) != l.Op.SubjectSize() {
 			return 0, root, malformed
@@ -53,9 +56,11 @@ func usesRoot(l *leaf.Leaf) (n uint64, root leaf.Hash, err error) {
 		if int(caller[0]) >= len(callers) || notes == nil {
 			return 0, root, fmt.Errorf("use %d has a caller or note that is not listed", n)
 		}
+
 		h := useHash(l.Get(leaf.TagKey), []byte{byte(n)}, notes, prefix, rest, callers[caller[0]])
 		tree.Range = join(tree.Range, n, leaf.Hash(h))
 	}
+
 	return n, tree.root(), nil
 }
 
@@ -64,6 +69,7 @@ func (v *verifier) usesIntent(index uint64, in *openIntent, l *leaf.Leaf) error 
 	if l.Op.SubjectSize() == 0 && l.Get(leaf.TagUses) == nil {
 		return nil
 	}
+
 	n, root, err := usesRoot(l)
 	if err != nil {
 		return bad(index, "%v", err)
@@ -71,6 +77,7 @@ func (v *verifier) usesIntent(index uint64, in *openIntent, l *leaf.Leaf) error 
 	if root != in.TBS {
 		return bad(index, "its uses do not hash to its root")
 	}
+
 	in.Batch = n
 	in.Tries, _ = l.Uint(leaf.TagMaxAttempts)
 	v.s.Counts.Uses += n
@@ -85,6 +92,7 @@ func (v *verifier) usesDone(index uint64, in openIntent, l *leaf.Leaf) error {
 	if root, _ := l.Hash(leaf.TagArtefact); root != in.TBS {
 		return bad(index, "it does not repeat the root of its intent's uses")
 	}
+
 	results, want := l.Get(leaf.TagResults), 32*in.Batch
 	if l.Op == leaf.OpSeal || l.Op == leaf.OpDecrypt || l.Op == leaf.OpEnvelope { // their results are secret
 		want = 0
@@ -92,6 +100,7 @@ func (v *verifier) usesDone(index uint64, in openIntent, l *leaf.Leaf) error {
 	if uint64(len(results)) != want {
 		return bad(index, "it records %d results for %d uses of operation %s", len(results)/32, in.Batch, l.Op)
 	}
+
 	previous := -1
 	for _, position := range l.Get(leaf.TagWithheld) {
 		if uint64(position) >= in.Batch || int(position) <= previous {
@@ -99,11 +108,13 @@ func (v *verifier) usesDone(index uint64, in openIntent, l *leaf.Leaf) error {
 		}
 		previous = int(position)
 	}
+
 	for result := range slices.Chunk(results, 32) {
 		if err := v.matchFiles(index, leaf.Hash(result)); err != nil {
 			return err
 		}
 	}
+
 	return nil
 }
 
@@ -115,6 +126,7 @@ func notesMatch(l *leaf.Leaf, opening []byte) bool {
 	if err != nil || len(text) > most || len(parts) < 2 || len(parts) > 1+maxUses {
 		return false
 	}
+
 	var tree edge
 	for i, part := range parts[1:] {
 		h, ok := noteHash(parts[0], byte(i), part)
@@ -123,6 +135,7 @@ func notesMatch(l *leaf.Leaf, opening []byte) bool {
 		}
 		tree.Range = join(tree.Range, uint64(i), leaf.Hash(useHash(h[:])))
 	}
+
 	root, _ := l.Hash(leaf.TagNotesRoot)
 	return tree.root() == root
 }
@@ -136,10 +149,12 @@ func noteHash(seed []byte, position byte, part []byte) (h leaf.Hash, ok bool) {
 	if len(part) < 65 {
 		return h, false
 	}
+
 	_, err := hex.Decode(h[:], part[1:65])
 	if part[0] == '+' {
 		return leaf.Digest("note", h[:], part[65:]), err == nil
 	}
+
 	return h, err == nil && part[0] == '-' && len(part) == 65
 }
 
@@ -182,11 +197,13 @@ func (p *useProof) verify(l *leaf.Leaf) (*Use, error) {
 	if l.Kind != leaf.Done || l.Op.SubjectSize() == 0 || len(p.Record) < callerAt || p.Count > maxUses {
 		return nil, errors.New("it does not close a batch with such a use")
 	}
+
 	root, _ := l.Hash(leaf.TagArtefact)
 	position := p.Record[32]
 	if !p.leads(p.Record, p.Path, root) {
 		return nil, errors.New("its batch does not contain the use")
 	}
+
 	u := &Use{Position: int(position), Key: leaf.Hash(p.Record), Subject: hex.EncodeToString(p.Record[subjectAt:callerAt]),
 		Released: !slices.Contains(l.Get(leaf.TagWithheld), position)}
 	u.Action, u.Requester, _ = strings.Cut(string(p.Record[callerAt:]), " ")
@@ -196,6 +213,7 @@ func (p *useProof) verify(l *leaf.Leaf) (*Use, error) {
 	if h := leaf.Digest("note", p.Salt, []byte(p.Note)); len(p.Salt) != 32 || !p.leads(h[:], p.NotePath, leaf.Hash(p.Record[33:])) {
 		return nil, errors.New("the note is not that of the use")
 	}
+
 	u.Note = strings.FieldsFunc(p.Note, func(r rune) bool { return r == '\n' })
 	return u, nil
 }

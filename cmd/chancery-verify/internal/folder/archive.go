@@ -49,10 +49,12 @@ func (f *Folder) readStretches() error {
 	if f.archive == nil {
 		return errors.New("this export leaves out what is archived; name a copy of the archive with --archive")
 	}
+
 	text, err := f.read("chancery/archived", maxStretches)
 	if err != nil {
 		return err
 	}
+
 	f.stretches, err = parseStretches(string(text))
 	if err != nil {
 		return err
@@ -60,10 +62,12 @@ func (f *Folder) readStretches() error {
 	if len(f.stretches) == 0 {
 		return nil
 	}
+
 	ledger, _, _ := strings.Cut(f.stretches[0].folder, "/")
 	if _, err := f.archive.root.Stat(ledger); err != nil {
 		return fmt.Errorf("--archive must be the folder that contains %s: %w", ledger, err)
 	}
+
 	return nil
 }
 
@@ -80,6 +84,7 @@ func parseStretches(text string) (all []stretch, err error) {
 		all = append(all, s)
 		end = s.to
 	}
+
 	return all, nil
 }
 
@@ -108,11 +113,13 @@ func (f *Folder) archived(s stretch, name string) ([]byte, error) {
 		}
 		f.sumsOf, f.sums = s, sums
 	}
+
 	for line := range bytes.Lines(f.sums) {
 		if digest, ok := strings.CutSuffix(string(line), "  "+name+"\n"); ok {
 			return f.withDigest(s, name, digest)
 		}
 	}
+
 	return nil, f.damaged(s, "SHA256SUMS", "does not list "+name)
 }
 
@@ -139,6 +146,7 @@ func (f *Folder) withDigest(s stretch, name, digest string) ([]byte, error) {
 	if sum := sha256.Sum256(b); hex.EncodeToString(sum[:]) != digest {
 		return nil, f.damaged(s, name, "was altered")
 	}
+
 	return b, nil
 }
 

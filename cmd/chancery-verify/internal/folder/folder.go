@@ -112,6 +112,7 @@ func (f *Folder) About() (a About, err error) {
 	if a.Version != 1 && a.Version != 2 {
 		return a, fmt.Errorf("export.json: version %d is not known, only 1 and 2", a.Version)
 	}
+
 	if !a.Complete {
 		return a, errors.New("the export was not finished: run chancery audit export again on this folder")
 	}
@@ -121,6 +122,7 @@ func (f *Folder) About() (a About, err error) {
 	if f.archive != nil {
 		return a, errors.New("this export is complete, so the archive would not be checked; export with --without-archive")
 	}
+
 	return a, nil
 }
 
@@ -224,11 +226,13 @@ func (f *Folder) Notes(fn func(note string) error) error {
 			return err
 		}
 	}
+
 	r, err := f.open(name, maxNotes)
 	if err != nil {
 		return err
 	}
 	defer r.Close()
+
 	return eachNote(r, fn)
 }
 
@@ -244,14 +248,17 @@ func eachNote(r io.Reader, fn func(note string) error) error {
 			note.WriteByte('\n')
 			continue
 		}
+
 		if err := fn(note.String()); err != nil {
 			return err
 		}
 		note.Reset()
 	}
+
 	if sc.Err() == nil && note.Len() > 0 {
 		return errors.New("chancery/checkpoints is truncated")
 	}
+
 	return sc.Err()
 }
 
@@ -362,10 +369,12 @@ func (r *Records) nextFile() error {
 		r.r.Reset(bytes.NewReader(b))
 		r.left, r.earlier = int64(len(b)), r.earlier[1:]
 	}
+
 	if r.left == 0 {
 		r.r.Reset(r.f)
 		r.left, r.size = r.size, 0
 	}
+
 	return nil
 }
 
@@ -377,6 +386,7 @@ func (r *Records) Next() (index uint64, value []byte, err error) {
 	if r.left == 0 {
 		return 0, nil, io.EOF
 	}
+
 	var head [12]byte
 	h := head[:]
 	if !r.indexed {
@@ -385,16 +395,19 @@ func (r *Records) Next() (index uint64, value []byte, err error) {
 	if _, err := io.ReadFull(r.r, h); err != nil {
 		return 0, nil, fmt.Errorf("%s is truncated", r.name)
 	}
+
 	n := int64(binary.BigEndian.Uint32(head[8:]))
 	if r.left -= int64(len(h)) + n; r.left < 0 || n > maxRecord {
 		return 0, nil, fmt.Errorf("%s is truncated, or a record of %d bytes is too long", r.name, n)
 	}
+
 	if int64(cap(r.buf)) < n {
 		r.buf = make([]byte, n)
 	}
 	if _, err := io.ReadFull(r.r, r.buf[:n]); err != nil {
 		return 0, nil, fmt.Errorf("%s is truncated", r.name)
 	}
+
 	return binary.BigEndian.Uint64(head[:8]), r.buf[:n], nil
 }
 

@@ -84,10 +84,12 @@ func Decode(b []byte, l *Leaf) error {
 	case len(b) < head || string(b[:4]) != "CHL1":
 		return errors.New("it does not begin with a leaf header")
 	}
+
 	l.Kind, l.Op = Kind(b[4]), Op(binary.BigEndian.Uint16(b[5:]))
 	l.Ledger, l.ID = Hash(b[7:39]), [16]byte(b[39:55])
 	us := binary.BigEndian.Uint64(b[55:])
 	l.Closes = binary.BigEndian.Uint64(b[63:])
+
 	closing := l.Kind == Done || l.Kind == Failed || l.Kind == Orphan
 	switch {
 	case us > math.MaxInt64:
@@ -101,6 +103,7 @@ func Decode(b []byte, l *Leaf) error {
 	case (l.Kind == Genesis) != (l.Op == OpGenesis):
 		return fmt.Errorf("kind %s is not valid with op %s", l.Kind, l.Op)
 	}
+
 	l.Time = int64(us)
 	return l.fields(b[head:])
 }
@@ -112,6 +115,7 @@ func (l *Leaf) fields(b []byte) error {
 		if len(b) < 6 {
 			return fmt.Errorf("%d bytes are left over", len(b))
 		}
+
 		tag, n := Tag(binary.BigEndian.Uint16(b)), uint64(binary.BigEndian.Uint32(b[2:]))
 		b = b[6:]
 		switch {
@@ -120,6 +124,7 @@ func (l *Leaf) fields(b []byte) error {
 		case int(tag) <= last:
 			return fmt.Errorf("tag %d follows tag %d", tag, last)
 		}
+
 		value := b[:n:n]
 		s, known := shapes[tag]
 		switch {
@@ -130,9 +135,11 @@ func (l *Leaf) fields(b []byte) error {
 		case tag < optional:
 			return fmt.Errorf("tag %d is unknown", tag)
 		}
+
 		l.Fields = append(l.Fields, Field{tag, value})
 		last, b = int(tag), b[n:]
 	}
+
 	return nil
 }
 
@@ -140,6 +147,7 @@ func (s shape) check(v []byte) error {
 	if want := s.fixedSize(); want > 0 && len(v) != want {
 		return fmt.Errorf("%d bytes, expected %d", len(v), want)
 	}
+
 	switch {
 	case len(v) == 0:
 		return errors.New("it is empty")
@@ -148,6 +156,7 @@ func (s shape) check(v []byte) error {
 	case s == text:
 		return checkText(v)
 	}
+
 	return nil
 }
 
@@ -169,17 +178,20 @@ func checkText(v []byte) error {
 	for _, c := range v {
 		ascii = ascii && c >= 0x20 && c < 0x7f
 	}
+
 	if ascii {
 		return nil
 	}
 	if !utf8.Valid(v) || !norm.NFC.IsNormal(v) {
 		return errors.New("it is not UTF-8 in normal form C")
 	}
+
 	for _, r := range string(v) {
 		if unicode.Is(unicode.Cc, r) || r == '\u2028' || r == '\u2029' {
 			return fmt.Errorf("it has the control character %U", r)
 		}
 	}
+
 	return nil
 }
 
@@ -235,6 +247,7 @@ func GenesisOf(b []byte) (l Leaf, origin string, keys [][]byte, err error) {
 	if err = Decode(b, &l); err != nil {
 		return l, "", nil, err
 	}
+
 	var zero Hash
 	if id := Digest("ledger", b[:7], zero[:], b[39:]); l.Kind != Genesis || id != l.Ledger {
 		return l, "", nil, errors.New("it is not a genesis: the ledger id is not its digest")
@@ -242,6 +255,7 @@ func GenesisOf(b []byte) (l Leaf, origin string, keys [][]byte, err error) {
 	if keys, err = List(l.Get(TagCheckpointKeys)); err == nil && len(keys) == 0 {
 		err = errors.New("it names no checkpoint key")
 	}
+
 	return l, fmt.Sprintf("%s/ledger/%x", l.Text(TagDomain), l.Ledger[:8]), keys, err
 }
 

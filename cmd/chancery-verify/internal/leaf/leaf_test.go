@@ -69,6 +69,7 @@ func TestVectors(t *testing.T) {
 			t.Errorf("digest %s: %s, want %s", d.Name, got, d.Digest)
 		}
 	}
+
 	for _, c := range v.Commitments {
 		tag := []byte{byte(c.Tag >> 8), byte(c.Tag)}
 		got := leaf.Digest("commit", unhex(t, c.Ledger), unhex(t, c.ID), tag, unhex(t, c.Salt), unhex(t, c.Value))
@@ -76,11 +77,13 @@ func TestVectors(t *testing.T) {
 			t.Errorf("commitment %s, want %s", got, c.Commitment)
 		}
 	}
+
 	for _, c := range v.Evidence {
 		if got := leaf.Digest("evidence", unhex(t, c.Record)); got.String() != c.Digest {
 			t.Errorf("digest of evidence %s, want %s", got, c.Digest)
 		}
 	}
+
 	for _, c := range v.Leaves {
 		b := unhex(t, c.Leaf)
 		var l leaf.Leaf
@@ -88,6 +91,7 @@ func TestVectors(t *testing.T) {
 			t.Errorf("%s: %v", c.Name, err)
 			continue
 		}
+
 		closes := strconv.FormatUint(l.Closes, 10)
 		h := tlog.RecordHash(b)
 		if int(l.Kind) != c.Kind || int(l.Op) != c.Op || l.Ledger.String() != c.Ledger || hex.EncodeToString(l.ID[:]) != c.ID ||
@@ -95,6 +99,7 @@ func TestVectors(t *testing.T) {
 			t.Errorf("%s: %+v", c.Name, l)
 			continue
 		}
+
 		for i, f := range c.Fields {
 			if int(l.Fields[i].Tag) != f.Tag || hex.EncodeToString(l.Fields[i].Value) != f.Value {
 				t.Errorf("%s: field %d: %v", c.Name, i, l.Fields[i])
@@ -104,15 +109,18 @@ func TestVectors(t *testing.T) {
 			}
 		}
 	}
+
 	g, origin, keys, err := leaf.GenesisOf(unhex(t, v.Genesis.Leaf))
 	if err != nil || g.Ledger.String() != v.Genesis.Ledger || origin != v.Genesis.Origin || len(keys) != len(v.Genesis.Keys) {
 		t.Fatalf("genesis: %+v, %s, %d keys, %v", g, origin, len(keys), err)
 	}
+
 	for i, k := range keys {
 		if hex.EncodeToString(k) != v.Genesis.Keys[i] {
 			t.Errorf("genesis: key %d is %x", i, k)
 		}
 	}
+
 	forged := unhex(t, v.Genesis.Leaf)
 	forged[len(forged)-1] ^= 1
 	if _, _, _, err := leaf.GenesisOf(forged); err == nil {
@@ -130,6 +138,7 @@ func TestRefused(t *testing.T) {
 		b := append(append([]byte(nil), good[:head]...), byte(tag>>8), byte(tag), byte(n>>24), byte(n>>16), byte(n>>8), byte(n))
 		return append(b, v...)
 	}
+
 	for name, b := range map[string][]byte{
 		"empty":                  nil,
 		"short header":           good[:head-1],
@@ -160,6 +169,7 @@ func TestRefused(t *testing.T) {
 			t.Errorf("%s is accepted", name)
 		}
 	}
+
 	for name, b := range map[string][]byte{
 		"as it is":             good,
 		"unknown optional tag": field(0x8001, "anything"),
@@ -176,6 +186,7 @@ func FuzzDecode(f *testing.F) {
 	for _, c := range readVectors(f).Leaves {
 		f.Add(unhex(f, c.Leaf))
 	}
+
 	f.Add(unhex(f, readVectors(f).Genesis.Leaf))
 	f.Fuzz(func(t *testing.T, b []byte) {
 		var l leaf.Leaf
@@ -188,6 +199,7 @@ func FuzzDecode(f *testing.F) {
 				t.Fatalf("%d bytes are read as %d", len(b), n)
 			}
 		}
+
 		_, _, _, _ = leaf.GenesisOf(b)
 		_, _ = leaf.List(b)
 	})

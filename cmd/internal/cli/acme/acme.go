@@ -67,6 +67,7 @@ func orderList() *cobra.Command {
 					q.Set(name, *value)
 				}
 			}
+
 			var list api.ACMEOrderList
 			return v.List(c, "/api/v1/acme/orders", q, "orders", limit, &list, func(w io.Writer) {
 				fmt.Fprintln(w, "NAMES\tSTATE\tCREATED\tORDER\tPROBLEM")
@@ -81,6 +82,7 @@ func orderList() *cobra.Command {
 			})
 		},
 	}
+
 	v.Flags(c)
 	c.Flags().StringVar(ask["status"], "state", "", "pending, ready, processing, valid, or invalid (failed or expired)")
 	cmdline.Alias(c.Flags(), "status", "state")
@@ -109,6 +111,7 @@ func orderShow() *cobra.Command {
 			return showOrder(c, &v, id[strings.LastIndex(id, "/")+1:])
 		},
 	}
+
 	v.Flags(c)
 	return command.Needs(c, admin.ReadCertificates)
 }
@@ -124,6 +127,7 @@ func showRefused(c *cobra.Command, v *client.View, id string) error {
 	if err := v.API.Get(c.Context(), "/api/v1/acme/problems/"+url.PathEscape(id), &raw); err != nil {
 		return fmt.Errorf("%w; problems that clients recover from automatically, like badNonce, are not kept", err)
 	}
+
 	var r api.ACMEIncident
 	if err := json.Unmarshal(raw, &r); err != nil {
 		return fmt.Errorf("reading the server's response: %w", err)
@@ -131,6 +135,7 @@ func showRefused(c *cobra.Command, v *client.View, id string) error {
 	if r.Order != "" {
 		return showOrder(c, v, r.Order)
 	}
+
 	return v.Print(c, raw, &r, func(w io.Writer) {
 		printIncident(w, &r)
 		fmt.Fprintf(w, "what to do\t%s\n", plaintext.Visible(r.Remedy))
@@ -153,18 +158,21 @@ func printTimeline(w io.Writer, t *api.ACMETimeline) {
 	if t.Order.Problem != nil {
 		lines = append(lines, [2]string{"problem", problemText(t.Order.Problem)})
 	}
+
 	lines = append(lines, [2]string{"what to do", t.Remedy})
 	for _, l := range lines {
 		if l[1] != "" {
 			fmt.Fprintf(w, "%s\t%s\n", l[0], plaintext.Visible(l[1]))
 		}
 	}
+
 	for _, a := range t.Authzs {
 		how := ""
 		if a.Approved {
 			how = ", pre-approved"
 		}
 		fmt.Fprintf(w, "\n%s\t%s%s\n", plaintext.Visible(a.Name.Value), a.Status, how)
+
 		for _, ch := range a.Challenges {
 			fmt.Fprintf(w, "  %s\t%s  (%s)\n", plaintext.Visible(ch.Type), ch.Status, plaintext.Visible(ch.ID))
 			if ch.Problem != nil {
@@ -173,9 +181,11 @@ func printTimeline(w io.Writer, t *api.ACMETimeline) {
 			printTrace(w, ch.Steps)
 		}
 	}
+
 	if len(t.Refused) > 0 {
 		fmt.Fprintln(w)
 	}
+
 	for _, r := range t.Refused {
 		printIncident(w, &r)
 	}
@@ -207,6 +217,7 @@ func orderTest() *cobra.Command {
 			return testOrder(c, &v, id[strings.LastIndex(id, "/")+1:])
 		},
 	}
+
 	v.Flags(c)
 	return command.Needs(c, admin.ReadCertificates, admin.IssueCertificates)
 }
@@ -226,6 +237,7 @@ func testOrder(c *cobra.Command, v *client.View, id string) error {
 	if err := v.API.Get(c.Context(), "/api/v1/acme/orders/"+url.PathEscape(id), &t); err != nil {
 		return err
 	}
+
 	all := []attempt{}
 	for _, a := range t.Authzs {
 		for _, ch := range toTest(a.Challenges) {
@@ -236,10 +248,12 @@ func testOrder(c *cobra.Command, v *client.View, id string) error {
 			all = append(all, one)
 		}
 	}
+
 	raw, err := json.Marshal(all)
 	if err != nil {
 		return err
 	}
+
 	bad := 0
 	err = v.Print(c, raw, &all, func(w io.Writer) {
 		for _, one := range all {
@@ -258,6 +272,7 @@ func testOrder(c *cobra.Command, v *client.View, id string) error {
 	if err == nil && bad > 0 {
 		return fmt.Errorf("%d of %d challenges would fail now", bad, len(all))
 	}
+
 	return err
 }
 
@@ -292,6 +307,7 @@ func accountList() *cobra.Command {
 			})
 		},
 	}
+
 	v.Flags(c)
 	c.Flags().IntVar(&limit, "limit", limit, "maximum number of results")
 	return command.Needs(c, admin.ReadCertificates)
@@ -308,6 +324,7 @@ func accountShow() *cobra.Command {
 			if err != nil {
 				return err
 			}
+
 			var a api.ACMEAccountDetail
 			return v.Show(c, "/api/v1/acme/accounts/"+url.PathEscape(id), &a, func(w io.Writer) {
 				for _, l := range [][2]string{
@@ -320,12 +337,14 @@ func accountShow() *cobra.Command {
 						fmt.Fprintf(w, "%s\t%s\n", l[0], plaintext.Visible(l[1]))
 					}
 				}
+
 				for _, r := range a.Refused {
 					printIncident(w, &r)
 				}
 			})
 		},
 	}
+
 	v.Flags(c)
 	return command.Needs(c, admin.ReadCertificates)
 }
@@ -357,6 +376,7 @@ func acmeEnd(use, short, long, path, act, done string) *cobra.Command {
 			return err
 		},
 	}
+
 	r.Flags(c)
 	return c
 }
@@ -372,6 +392,7 @@ func bindingState(b *api.Binding) string {
 	case b.Orphaned:
 		return "orphaned"
 	}
+
 	return "valid"
 }
 
@@ -391,6 +412,7 @@ func eabCreate() *cobra.Command {
 			if err != nil {
 				return err
 			}
+
 			var raw json.RawMessage
 			if err := v.API.Post(c.Context(), "/api/v1/acme/eab", map[string]any{
 				"label":       label,
@@ -401,6 +423,7 @@ func eabCreate() *cobra.Command {
 			}, &raw); err != nil {
 				return err
 			}
+
 			var b api.Binding
 			return v.Print(c, raw, &b, func(w io.Writer) {
 				fmt.Fprintf(w, "kid\t%s\nkey\t%s\nuntil\t%s\n",
@@ -411,6 +434,7 @@ func eabCreate() *cobra.Command {
 			})
 		},
 	}
+
 	v.Flags(c)
 	c.Flags().StringVar(&provisioner, "provisioner", "", "provisioner that it is for; default: the one at /acme/directory")
 	c.Flags().StringVar(&group, "group", "", "group of the provisioner that the accounts belong to")
@@ -437,6 +461,7 @@ func eabList() *cobra.Command {
 			})
 		},
 	}
+
 	v.Flags(c)
 	c.Flags().IntVar(&limit, "limit", limit, "maximum number of results")
 	return command.Needs(c, admin.ReadCertificates)
@@ -469,9 +494,11 @@ func renewEarly() *cobra.Command {
 					given++
 				}
 			}
+
 			if given != 1 {
 				return exit.Errorf(exit.Usage, "give serials, or --search SEARCH, or --issuer NAME; see chancery acme renew-early --help")
 			}
+
 			v.API.Slow = true
 			now := time.Now().UTC().Truncate(time.Second)
 			body := map[string]any{"start": now.Add(after), "end": now.Add(within), "explanation": why}
@@ -494,10 +521,12 @@ func renewEarly() *cobra.Command {
 				}
 				body["serials"] = serials
 			}
+
 			var raw json.RawMessage
 			if err := v.API.Post(c.Context(), "/api/v1/renewals", body, &raw); err != nil {
 				return err
 			}
+
 			var out api.RenewalsResult
 			return v.Print(c, raw, &out, func(w io.Writer) {
 				which := "all certificates of " + issuer
@@ -509,6 +538,7 @@ func renewEarly() *cobra.Command {
 			})
 		},
 	}
+
 	v.Flags(c)
 	c.Flags().StringVar(&search, "search", "", "all certificates that match a search; preview it with chancery cert list")
 	c.Flags().StringVar(&issuer, "issuer", "", "all certificates of a CA")

@@ -38,14 +38,17 @@ func Command() *cobra.Command {
 			if out == "" {
 				return show(c, &v, path)
 			}
+
 			var file bytes.Buffer
 			c.SetOut(&file)
 			if err := show(c, &v, path); err != nil {
 				return err
 			}
+
 			return safefile.Write(out, file.Bytes(), 0o644)
 		},
 	}
+
 	v.Flags(c)
 	c.Flags().BoolVar(&cbom, "cbom", false, "print a cryptographic bill of materials (CycloneDX 1.6, JSON)")
 	command.OutOrStdoutFlag(c, &out, "file to write; default standard output")
@@ -76,15 +79,18 @@ func tables(w io.Writer, r *algorithms.Report) {
 	if !r.LastClassical.IsZero() {
 		fmt.Fprintf(w, "the last one that depends on a classical algorithm expires on %s\n", r.LastClassical.Format(time.DateOnly))
 	}
+
 	fmt.Fprintln(w, "\nKEY ALGORITHM\tRESISTANT\tCERTIFICATES\tCAS\tHSM KEYS")
 	for _, u := range r.Algorithms {
 		client.Row(w, u.Algorithm, string(u.Resistant), strconv.Itoa(u.Certificates), strconv.Itoa(u.CAs), strconv.Itoa(u.Keys))
 	}
+
 	fmt.Fprintln(w, "\nISSUER\tPROFILE\tKEY\tSIGNATURE\tRESISTANT\tCERTIFICATES\tLAST EXPIRES")
 	for _, g := range r.Groups {
 		client.Row(w, g.Issuer, g.Profile, g.Key, g.Signature, string(g.Resistant), strconv.Itoa(g.Certificates),
 			g.LastExpiry.Format(time.DateOnly))
 	}
+
 	fmt.Fprintln(w, "\nCA\tKEY\tSIGNATURE\tRESISTANT\tEXPIRES")
 	for _, c := range r.CAs {
 		client.Row(w, c.Name, c.Key, c.Signature, string(c.Resistant), c.NotAfter.Format(time.DateOnly))

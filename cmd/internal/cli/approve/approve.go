@@ -71,6 +71,7 @@ func approveList() *cobra.Command {
 			if state != "all" {
 				path += "?state=" + url.QueryEscape(state)
 			}
+
 			var answer json.RawMessage
 			if err := r.Get(c.Context(), path, &answer); err != nil {
 				return err
@@ -78,28 +79,35 @@ func approveList() *cobra.Command {
 			if asJSON {
 				return command.PrintJSON(c.OutOrStdout(), answer)
 			}
+
 			var list api.ApprovalList
 			if err := json.Unmarshal(answer, &list); err != nil {
 				return fmt.Errorf("reading the server's response: %w", err)
 			}
+
 			w := cmdline.NewTable(c.OutOrStdout())
 			fmt.Fprintln(w, "REQUEST\tSTATE\tAPPROVALS\tEXPIRES\tREQUESTED BY\tID")
+
 			for _, a := range list.Approvals {
 				fmt.Fprintf(w, "%s\t%s\t%d of %d\t%s\t%s\t%s\n",
 					plaintext.Visible(summary(a)), plaintext.Visible(string(a.State)), approvalCount(a.Votes), a.Quorum,
 					a.Expires.UTC().Format(time.RFC3339), plaintext.Visible(plaintext.Requester(a.Requester)), plaintext.Visible(a.ID))
 			}
+
 			if err := w.Flush(); err != nil {
 				return err
 			}
+
 			for _, a := range list.Approvals {
 				if a.WaitsFor != "" {
 					fmt.Fprintf(c.OutOrStdout(), "%s cannot run yet: %s\n", plaintext.Visible(a.ID), plaintext.Visible(a.WaitsFor))
 				}
 			}
+
 			return nil
 		},
 	}
+
 	r.Flags(c)
 	c.Flags().StringVar(&state, "state", string(admin.Pending), "pending, approved, done, failed, rejected, expired, cancelled or all")
 	c.Flags().BoolVar(&asJSON, "json", false, "print the server's response")
@@ -132,6 +140,7 @@ func approveShow() *cobra.Command {
 			if err != nil {
 				return err
 			}
+
 			p, err := a.check(id)
 			if err != nil {
 				return err
@@ -142,10 +151,12 @@ func approveShow() *cobra.Command {
 			if err := a.print(c.OutOrStdout(), p); err != nil {
 				return err
 			}
+
 			a.warn(c.Context(), c.OutOrStdout(), &r)
 			return nil
 		},
 	}
+
 	r.Flags(c)
 	c.Flags().BoolVar(&asJSON, "json", false, "print the server's response")
 	command.CompleteArg(c, requestIDs("all"))
@@ -167,23 +178,28 @@ func approveVote(use string, d admin.Decision) *cobra.Command {
 			if file != "" && d == admin.Approve {
 				return signWarrantFile(c, args, file, officer, key, yes)
 			}
+
 			id, err := oneID(c, args)
 			if err != nil {
 				return err
 			}
+
 			FindKey(&r, &officer, &key)
 			if officer == "" || key == "" {
 				return exit.Errorf(exit.Usage,
 					"vote in the console, or give --officer NAME and --officer-key FILE, here or to chancery login")
 			}
+
 			k, err := admin.LoadOfficerKey(officer, key)
 			if err != nil {
 				return exit.With(exit.Auth, err)
 			}
+
 			a, _, err := fetchApproval(c.Context(), &r, id)
 			if err != nil {
 				return err
 			}
+
 			p, err := a.check(id)
 			if err != nil {
 				return err
@@ -191,19 +207,23 @@ func approveVote(use string, d admin.Decision) *cobra.Command {
 			if err := a.print(c.ErrOrStderr(), p); err != nil {
 				return err
 			}
+
 			a.warn(c.Context(), c.ErrOrStderr(), &r)
 			if !yes && !confirmed(c, d, p.Action) {
 				return errors.New("nothing was signed")
 			}
+
 			sig, err := k.SignVote(d, a.Proposal)
 			if err != nil {
 				return err
 			}
+
 			var answer json.RawMessage
 			body := api.VoteRequest{Officer: officer, Decision: d.String(), Signature: sig, Reason: reason}
 			if err := r.Post(c.Context(), "/api/v1/approvals/"+url.PathEscape(id)+"/votes", body, &answer); err != nil {
 				return err
 			}
+
 			var after Proposal
 			if err := json.Unmarshal(answer, &after); err != nil {
 				return fmt.Errorf("reading the server's response: %w", err)
@@ -216,15 +236,18 @@ func approveVote(use string, d admin.Decision) *cobra.Command {
 			if asJSON {
 				return command.PrintJSON(c.OutOrStdout(), answer)
 			}
+
 			_, err = fmt.Fprintf(c.OutOrStdout(), "%s: %s, %d of %d approvals\n%s",
 				id, plaintext.Visible(string(after.State)), approvalCount(after.Votes), after.Quorum, after.waitNote())
 			return err
 		},
 	}
+
 	r.Flags(c)
 	OfficerFlags(c, &officer, &key)
 	r.Officer, r.OfficerKey = &officer, &key
 	c.Flags().BoolVar(&yes, "yes", false, "do not ask for confirmation")
+
 	if d == admin.Approve {
 		c.Flags().StringVar(&file, "file", "",
 			"instead of ID: a request of hsm restore, hsm replace or audit recover, which is signed without a server")
@@ -233,6 +256,7 @@ func approveVote(use string, d admin.Decision) *cobra.Command {
 	} else {
 		c.Flags().StringVar(&reason, "reason", "", "why you reject it, for the requester and the audit log")
 	}
+
 	c.Flags().BoolVar(&asJSON, "json", false, "print the server's response")
 	command.CompleteArg(c, requestIDs(string(admin.Pending)))
 	return command.Needs(c, admin.ReadApprovals, admin.ReadOfficers, admin.Vote)
@@ -248,14 +272,17 @@ func approveCancel() *cobra.Command {
 			if err != nil {
 				return err
 			}
+
 			var after Proposal
 			if err := r.Post(c.Context(), "/api/v1/approvals/"+url.PathEscape(id)+"/cancel", struct{}{}, &after); err != nil {
 				return err
 			}
+
 			_, err = fmt.Fprintf(c.OutOrStdout(), "%s: %s\n", id, plaintext.Visible(string(after.State)))
 			return err
 		},
 	}
+
 	r.Flags(c)
 	command.CompleteArg(c, requestIDs(string(admin.Pending)))
 	return command.Needs(c, admin.CancelApprovals)
@@ -277,10 +304,12 @@ func fetchApproval(ctx context.Context, r *client.Remote, id string) (a *Proposa
 	if err := r.Get(ctx, "/api/v1/approvals/"+url.PathEscape(id), &raw); err != nil {
 		return nil, nil, err
 	}
+
 	a = new(Proposal)
 	if err := json.Unmarshal(raw, a); err != nil {
 		return nil, nil, fmt.Errorf("reading the server's response: %w", err)
 	}
+
 	if a.Action == admin.ChangeRoster {
 		var v api.OfficerList
 		if err := r.Get(ctx, "/api/v1/officers", &v); err != nil {
@@ -288,6 +317,7 @@ func fetchApproval(ctx context.Context, r *client.Remote, id string) (a *Proposa
 		}
 		a.inForce = &v.Roster // its digest is compared with what the proposal says
 	}
+
 	return a, raw, nil
 }
 
@@ -298,10 +328,12 @@ func (a *Proposal) check(id string) (admin.Proposal, error) {
 	if err != nil {
 		return p, exit.With(exit.Verify, err)
 	}
+
 	parameters, err := admin.CanonicalParameters(a.Parameters)
 	if err != nil {
 		return p, exit.With(exit.Verify, err)
 	}
+
 	list, err := requests.Declared(features.All()).Derive(p.Action, parameters)
 	switch {
 	case admin.ProposalID(admin.ProposalHash(a.Proposal)) != id:
@@ -317,6 +349,7 @@ func (a *Proposal) check(id string) (admin.Proposal, error) {
 	if err != nil {
 		return p, exit.Errorf(exit.Verify, "request %s: %w; do not sign it, and tell the other officers", id, err)
 	}
+
 	return p, nil
 }
 
@@ -328,9 +361,11 @@ func (a *Proposal) print(w io.Writer, p admin.Proposal) error {
 		fmt.Fprintf(&b, "asked by   %s\n", plaintext.Visible(p.Requester))
 	}
 	fmt.Fprintf(&b, "valid      %s to %s\nledger     %x\n", p.NotBefore.Format(time.RFC3339), p.Expires.Format(time.RFC3339), p.Ledger)
+
 	for _, act := range p.Acts {
 		fmt.Fprintf(&b, "would      %s\n", plaintext.Visible(act))
 	}
+
 	var parameters map[string]json.RawMessage
 	if p.Action == admin.ChangeRoster {
 		if err := a.printRoster(&b); err != nil {
@@ -353,31 +388,37 @@ func (a *Proposal) print(w io.Writer, p admin.Proposal) error {
 			fmt.Fprintf(&b, "  %-10s %s\n", plaintext.Visible(k), parameterText(parameters[k]))
 		}
 	}
+
 	if err := printStated(&b, p.Action, a.Parameters); err != nil {
 		return err
 	}
+
 	if p.Action == admin.AdoptIssuer {
 		if err := a.printIssuer(&b); err != nil {
 			return err
 		}
 	}
+
 	if p.Action == admin.SignSubordinate {
 		if err := a.printSubordinate(&b); err != nil {
 			return err
 		}
 	}
+
 	for _, v := range a.Votes {
 		fmt.Fprintf(&b, "vote       %s by %s, ledger entry %d\n", plaintext.Visible(v.Decision), plaintext.Visible(v.Officer), v.Leaf)
 		if v.Reason != "" {
 			fmt.Fprintf(&b, "           because: %s\n", plaintext.Visible(v.Reason))
 		}
 	}
+
 	fmt.Fprintf(&b, "approvals  %d of %d\n", approvalCount(a.Votes), a.Quorum)
 	if a.Obsolete != "" {
 		fmt.Fprintf(&b, "warning    %s", a.waitNote())
 	} else if a.WaitsFor != "" {
 		fmt.Fprintf(&b, "lacks      %s\n", plaintext.Visible(a.WaitsFor))
 	}
+
 	if a.Grant != "" {
 		fmt.Fprintf(&b, "grant      %s\n", plaintext.Visible(a.Grant))
 	}
@@ -388,6 +429,7 @@ func (a *Proposal) print(w io.Writer, p admin.Proposal) error {
 		fmt.Fprintf(&b, "reason     %s\n", plaintext.Visible(a.Reason))
 	}
 	fmt.Fprintf(&b, "fingerprint %s\n", admin.Fingerprint(a.Proposal))
+
 	_, err := w.Write(b.Bytes())
 	return err
 }
@@ -398,14 +440,17 @@ func parameterText(value json.RawMessage) string {
 	if json.Unmarshal(value, &text) == nil {
 		return plaintext.Visible(text)
 	}
+
 	var indented bytes.Buffer
 	if !bytes.ContainsRune(value, '{') || json.Indent(&indented, value, "    ", "  ") != nil {
 		return plaintext.Visible(string(value))
 	}
+
 	lines := strings.Split(indented.String(), "\n")
 	for i, line := range lines {
 		lines[i] = plaintext.Visible(line)
 	}
+
 	return strings.Join(lines, "\n")
 }
 
@@ -419,16 +464,19 @@ func (a *Proposal) printIssuer(b *bytes.Buffer) error {
 	if err != nil {
 		return exit.Errorf(exit.Verify, "its certificate cannot be read: %w; do not sign, and tell the other officers", err)
 	}
+
 	below := "any number"
 	if cert.MaxPathLen > 0 || cert.MaxPathLenZero {
 		below = strconv.Itoa(cert.MaxPathLen)
 	}
+
 	list := func(rules []string) string { return orNone(strings.Join(rules, ", ")) }
 	fmt.Fprintf(b,
 		"the certificate of the issuer\n  subject    %s\n  signed by  %s\n  valid      %s to %s\n  CAs below  %s\n"+
 			"  only names %s\n  no names   %s\n", plaintext.Visible(dn.Text(cert.RawSubject)), plaintext.Visible(dn.Text(cert.RawIssuer)),
 		cert.NotBefore.Format(time.RFC3339), cert.NotAfter.Format(time.RFC3339), below, list(cas.PermittedNames(cert)),
 		list(cas.ExcludedNames(cert)))
+
 	return nil
 }
 
@@ -442,10 +490,12 @@ func (a *Proposal) printSubordinate(b *bytes.Buffer) error {
 	if err != nil {
 		return exit.Errorf(exit.Verify, "its request cannot be read: %w; do not sign, and tell the other officers", err)
 	}
+
 	r, err := certfile.ParseRequest(p.CSR)
 	if err != nil {
 		return exit.With(exit.Verify, err)
 	}
+
 	line := func(format string, args ...any) { fmt.Fprintln(b, plaintext.Visible(fmt.Sprintf(format, args...))) }
 	line("a CA whose key is elsewhere; what it signs will not be in the ledger")
 	line("  subject    %s", strings.Join(asked, "; "))
@@ -462,10 +512,12 @@ func (a *Proposal) printReplacement(b *bytes.Buffer) error {
 	if err != nil {
 		return exit.With(exit.Verify, err)
 	}
+
 	line := func(format string, args ...any) { fmt.Fprintln(b, plaintext.Visible(fmt.Sprintf(format, args...))) }
 	line("continues  the same ledger, after its %d entries, with the new checkpoint key %x", p.Size, sha256.Sum256(p.Checkpoint.SPKI))
 	line("joins      the backup token %s (token %s), as HSM %s; it takes no more backups", p.Recipient, p.Serial, p.Member)
 	line("come back  the keys on that token (%d)", p.Keys)
+
 	for _, m := range p.Lost {
 		line("removed    HSM %s (token %s), for good", m.Name, m.Serial)
 	}
@@ -475,6 +527,7 @@ func (a *Proposal) printReplacement(b *bytes.Buffer) error {
 	if len(p.NotBack) == 0 {
 		line("lost       no key")
 	}
+
 	return nil
 }
 
@@ -487,6 +540,7 @@ func (a *Proposal) printRoster(b *bytes.Buffer) error {
 	if next.Reason != "" {
 		fmt.Fprintf(b, "  reason     %s\n", plaintext.Visible(next.Reason))
 	}
+
 	if a.inForce == nil {
 		fmt.Fprintf(b, "  the whole roster: %s\n", plaintext.Visible(string(a.Parameters)))
 		return nil
@@ -494,6 +548,7 @@ func (a *Proposal) printRoster(b *bytes.Buffer) error {
 	if err := a.inForce.Check(); err != nil { // its digest does not cover everything that the server could add
 		return exit.Errorf(exit.Verify, "the roster in force, as the server says: %w; do not sign, and tell the other officers", err)
 	}
+
 	digest := a.inForce.Digest()
 	if hex.EncodeToString(digest[:]) != next.Before {
 		// the server may lie about the one in force
@@ -502,9 +557,11 @@ func (a *Proposal) printRoster(b *bytes.Buffer) error {
 			plaintext.Visible(string(a.Parameters)))
 		return nil
 	}
+
 	for _, d := range a.inForce.Differences(next.Roster) {
 		fmt.Fprintf(b, "  %s: %s → %s\n", plaintext.Visible(d.What), orNone(d.Before), orNone(d.After))
 	}
+
 	return nil
 }
 
@@ -524,6 +581,7 @@ func confirmed(c *cobra.Command, d admin.Decision, action string) bool {
 	if _, err := unix.IoctlGetTermios(int(in.Fd()), unix.TCGETS); err != nil {
 		return true
 	}
+
 	prompt := "Sign to %s this? [y/N] "
 	if needsWholeYes(d, action) {
 		prompt = "Sign to %s this? It cannot be undone. Type yes: "
@@ -550,14 +608,17 @@ func signWarrantFile(c *cobra.Command, args []string, file, officer, key string,
 	if len(args) > 0 || officer == "" || key == "" {
 		return exit.Errorf(exit.Usage, "with --file give --officer NAME and --officer-key FILE, and no ID")
 	}
+
 	k, err := admin.LoadOfficerKey(officer, key)
 	if err != nil {
 		return exit.With(exit.Auth, err)
 	}
+
 	w, err := requests.ReadWarrantFile(file)
 	if err != nil {
 		return err
 	}
+
 	p, err := admin.DecodeProposal(w.Warrant.Proposal)
 	if err != nil {
 		return exit.With(exit.Verify, err)
@@ -566,6 +627,7 @@ func signWarrantFile(c *cobra.Command, args []string, file, officer, key string,
 		return exit.Errorf(exit.Verify, "%s asks for %q; only a restore, a recovery or a replacement of HSMs is signed from a file",
 			file, audit.Text(p.Action, 64))
 	}
+
 	a := Proposal{
 		ID:         admin.ProposalID(admin.ProposalHash(w.Warrant.Proposal)),
 		State:      admin.Pending,
@@ -577,14 +639,17 @@ func signWarrantFile(c *cobra.Command, args []string, file, officer, key string,
 		Expires:    p.Expires,
 		Quorum:     w.Warrant.Roster.Quorum,
 	}
+
 	if _, err := a.check(a.ID); err != nil {
 		return err
 	}
+
 	roster := w.Warrant.Roster
 	o, err := k.Officer()
 	if err != nil {
 		return err
 	}
+
 	on, known := roster.Officer(officer)
 	switch {
 	case !known || !bytes.Equal(on.SPKI, o.SPKI) || roster.Digest() != p.Roster:
@@ -592,12 +657,14 @@ func signWarrantFile(c *cobra.Command, args []string, file, officer, key string,
 	case slices.ContainsFunc(w.Warrant.Votes, func(v admin.VoteRecord) bool { return v.Officer == officer }):
 		return exit.Errorf(exit.Auth, "officer %s has already signed", plaintext.Visible(officer))
 	}
+
 	if err := a.print(c.ErrOrStderr(), p); err != nil {
 		return err
 	}
 	if !yes && !confirmed(c, admin.Approve, p.Action) {
 		return errors.New("nothing was signed")
 	}
+
 	sig, err := k.SignVote(admin.Approve, w.Warrant.Proposal)
 	if err != nil {
 		return err
@@ -607,6 +674,7 @@ func signWarrantFile(c *cobra.Command, args []string, file, officer, key string,
 	if err := w.Save(file); err != nil {
 		return err
 	}
+
 	_, err = fmt.Fprintf(c.OutOrStdout(), "%s: %d of %d approvals\n", file, len(w.Warrant.Votes), w.Warrant.Roster.Quorum)
 	return err
 }

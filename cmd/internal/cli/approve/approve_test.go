@@ -31,16 +31,19 @@ func TestApprovalCheckDoesNotBelieveTheServer(t *testing.T) {
 			Parameters: parameters, Proposal: raw, Quorum: 2,
 		}
 	}
+
 	honest := []string{"generate-key k1 document P-256"}
 	a := make1(honest, params)
 	p, err := a.check(a.ID)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	var out strings.Builder
 	if err := a.print(&out, p); err != nil || !strings.Contains(out.String(), "would      generate-key k1 document P-256\n") {
 		t.Errorf("%s %v", out.String(), err)
 	}
+
 	for name, c := range map[string]struct {
 		view *Proposal
 		edit func(*Proposal)
@@ -71,6 +74,7 @@ func TestApprovalCheckDoesNotBelieveTheServer(t *testing.T) {
 func TestAttack_HSM_11_HiddenChange(t *testing.T) {
 	var now admin.Roster
 	now.Quorum = 2
+
 	for _, name := range []string{"ada", "bob"} {
 		k, err := admin.NewOfficerKey(name)
 		if err != nil {
@@ -82,26 +86,31 @@ func TestAttack_HSM_11_HiddenChange(t *testing.T) {
 		}
 		now.Officers = append(now.Officers, o)
 	}
+
 	next := now.Successor()
 	next.RPID, next.Origins = "ca.example", []string{"https://ca.example"}
 	evil, err := admin.NewOfficerKey("evil")
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	o, err := evil.Officer()
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	next.Officers[0].Passkeys = []admin.Passkey{{ID: []byte{1}, SPKI: o.SPKI}}
 	parameters, err := admin.ChangeParameters(now, next)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	lie := next
 	lie.Version = 0
 	if lie.Digest() != now.Digest() {
 		t.Fatal("the digests differ")
 	}
+
 	for name, said := range map[string]admin.Roster{"the truth": now, "a lie": lie, "another one": next} {
 		a := Proposal{Action: admin.ChangeRoster, Parameters: parameters, inForce: &said}
 		var out bytes.Buffer

@@ -18,13 +18,16 @@ func requestIDs(state string) command.Words {
 		if state != "all" {
 			path += "?state=" + state
 		}
+
 		var list api.ApprovalList
 		if !client.FetchForCompletion(ctx, c, path, &list) {
 			return nil
 		}
+
 		for _, a := range list.Approvals {
 			out = append(out, command.Described(a.ID, string(a.State), strings.Join(a.Acts, "; ")))
 		}
+
 		return out
 	}
 }

@@ -35,10 +35,12 @@ func votingHint(r *client.Remote, a *Proposal) string {
 		return fmt.Sprintf("Each of them approves in the console, or with a CLI key:\n\n  %s/console/approvals/%s\n%s --officer NAME "+
 			"--officer-key FILE\n\n", strings.TrimSuffix(r.Server, "/"), url.PathEscape(a.ID), line)
 	}
+
 	folder := ""
 	if r.Dir != command.DevDir {
 		folder = " --dir " + plaintext.ShellQuote(r.Dir)
 	}
+
 	keys, _ := filepath.Glob(filepath.Join(r.Dir, "officers", "*.pem"))
 	lines := ""
 	for _, key := range keys {
@@ -46,6 +48,7 @@ func votingHint(r *client.Remote, a *Proposal) string {
 			lines += line + " --officer " + plaintext.ShellQuote(name) + folder + "\n"
 		}
 	}
+
 	return "To approve it:\n\n" + cmp.Or(lines, line+" --officer NAME --officer-key FILE"+folder+"\n") + "\n"
 }
 

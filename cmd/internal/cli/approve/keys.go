@@ -23,15 +23,18 @@ func PrintImpact(ctx context.Context, w io.Writer, r *client.Remote, name string
 	const shownUsers = 10
 	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
 	defer cancel()
+
 	path := fmt.Sprintf("/api/v1/keys/%s/impact?of=%s", url.PathEscape(name), stop)
 	if version > 0 {
 		path += fmt.Sprint("&version=", version)
 	}
+
 	var impact keys.Impact
 	if err := r.Get(ctx, path, &impact); err != nil {
 		fmt.Fprintln(w, "warning    the server did not say whom this affects")
 		return
 	}
+
 	for _, effect := range impact.Effects {
 		fmt.Fprintf(w, "warning    %s\n", plaintext.Visible(effect))
 	}
@@ -39,6 +42,7 @@ func PrintImpact(ctx context.Context, w io.Writer, r *client.Remote, name string
 		fmt.Fprintf(w, "warning    %s used it in the last 30 days (uses: %d), last at %s\n",
 			plaintext.Visible(u.Requester), u.Count, u.Last.Format(time.RFC3339))
 	}
+
 	if more := len(impact.Users) - shownUsers; more > 0 {
 		fmt.Fprintf(w, "warning    more requesters: %d; chancery key activity %s lists all\n", more, plaintext.Visible(name))
 	}
@@ -50,6 +54,7 @@ func (a *Proposal) warnOfKey(ctx context.Context, w io.Writer, r *client.Remote)
 	if a.State != admin.Pending || json.Unmarshal(a.Parameters, &p) != nil {
 		return
 	}
+
 	a.warnOfFewerHSMs(ctx, w, r)
 	switch {
 	case a.Action == admin.DestroyKey:
@@ -82,6 +87,7 @@ func warnOfExport(ctx context.Context, w io.Writer, r *client.Remote, parameters
 	if err := r.Get(ctx, "/api/v1/keys/"+url.PathEscape(p.Name)+"/versions", &k); err != nil {
 		fmt.Fprintln(w, "warning    the server did not say what this key is for")
 	}
+
 	version, _ := k.Named(p.Name) // without it, only what holds for every key is printed
 	for _, effect := range k.IfExported(keys.Purposes(features.All()), version) {
 		fmt.Fprintf(w, "warning    %s\n", plaintext.Visible(effect))

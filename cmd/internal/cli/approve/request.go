@@ -62,14 +62,17 @@ func (g *Request) Run(c *cobra.Command, action string, parameters any) error {
 	if err != nil {
 		return err
 	}
+
 	reason := g.Reason
 	if g.Remark != "" {
 		reason += remarkSeparator + g.Remark
 	}
+
 	canonical, err := admin.WithReason(j, reason)
 	if err != nil {
 		return exit.With(exit.Usage, err)
 	}
+
 	list, err := requests.Declared(features.All()).Derive(action, canonical)
 	if err != nil {
 		return exit.With(exit.Usage, err)
@@ -77,10 +80,12 @@ func (g *Request) Run(c *cobra.Command, action string, parameters any) error {
 	if g.Lifetime < time.Second || g.Lifetime > admin.MaxLifetime {
 		return exit.Errorf(exit.Usage, "--lifetime %s must be 1s to %s", g.Lifetime, admin.MaxLifetime)
 	}
+
 	body := map[string]any{"action": action, "parameters": json.RawMessage(canonical)}
 	if err := g.API.Resolve(); err != nil {
 		return err
 	}
+
 	FindKey(&g.API, &g.officer, &g.key) // an officer who authenticates with a key also asks with it
 	if g.officer != "" || g.key != "" {
 		proposal, sig, err := g.sign(c.Context(), action, list, canonical)
@@ -91,14 +96,17 @@ func (g *Request) Run(c *cobra.Command, action string, parameters any) error {
 	} else {
 		body["lifetime"] = int64(g.Lifetime / time.Second)
 	}
+
 	var raw json.RawMessage
 	if err := g.API.Post(c.Context(), "/api/v1/approvals", body, &raw); err != nil {
 		return err
 	}
+
 	var a Proposal
 	if err := json.Unmarshal(raw, &a); err != nil {
 		return fmt.Errorf("reading the server's response: %w", err)
 	}
+
 	p, err := a.check(a.ID)
 	if err != nil {
 		return err
@@ -106,10 +114,12 @@ func (g *Request) Run(c *cobra.Command, action string, parameters any) error {
 	if !slices.Equal(p.Acts, list) || p.Parameters != admin.ParametersDigest(canonical) {
 		return exit.Errorf(exit.Verify, "the server created request %s for something else; cancel it", plaintext.Visible(a.ID))
 	}
+
 	g.Ledger, g.ID = p.Ledger, a.ID
 	if !g.Warned {
 		a.warn(c.Context(), c.ErrOrStderr(), &g.API)
 	}
+
 	hint := fmt.Sprintf("%s waits for %d officers, until %s. ", a.ID, a.Quorum, a.Expires.UTC().Format(time.RFC3339)) +
 		votingHint(&g.API, &a) + a.waitNote()
 	switch {
@@ -125,6 +135,7 @@ func (g *Request) Run(c *cobra.Command, action string, parameters any) error {
 	default:
 		fmt.Fprint(c.OutOrStdout(), hint)
 	}
+
 	return exit.Errorf(exit.Pending, "%s waits for approval", a.ID)
 }
 
@@ -133,23 +144,28 @@ func (g *Request) sign(ctx context.Context, action string, acts []string, canoni
 	if g.officer == "" || g.key == "" {
 		return nil, nil, exit.Errorf(exit.Usage, "--officer NAME and --officer-key FILE must be used together")
 	}
+
 	k, err := admin.LoadOfficerKey(g.officer, g.key)
 	if err != nil {
 		return nil, nil, exit.With(exit.Auth, err)
 	}
+
 	var list api.ApprovalList
 	if err := g.API.Get(ctx, "/api/v1/approvals?state=pending", &list); err != nil {
 		return nil, nil, err
 	}
+
 	ledger, err := hex.DecodeString(list.Terms.Ledger)
 	roster := list.Terms.Roster
 	if err != nil || len(ledger) != len(audit.LedgerID{}) {
 		return nil, nil, exit.Errorf(exit.Verify, "the server sent no ledger id")
 	}
+
 	t := admin.Terms{Ledger: audit.LedgerID(ledger), Roster: roster, RosterDigest: roster.Digest(), PolicyDigest: roster.PolicyDigest()}
 	if proposal, err = t.Draft(action, acts, canonical, admin.OfficerRequester(g.officer), time.Now(), g.Lifetime).Encode(); err != nil {
 		return nil, nil, err
 	}
+
 	sig, err = k.SignVote(admin.Request, proposal)
 	return proposal, sig, err
 }
@@ -176,39 +192,47 @@ func (g *Request) Await(c *cobra.Command, a *Proposal) error {
 	var err error
 	p := command.ProgressOf(c)
 	defer p.End()
+
 	for a.open() {
 		if p.Live {
 			p.Show("%s %s", id, g.stage(c.Context(), a))
 		}
+
 		select {
 		case <-c.Context().Done():
 			return exit.Errorf(exit.Pending, "%s waits for approval", id)
 		case <-time.After(PollEvery):
 		}
+
 		if a, raw, err = fetchApproval(c.Context(), &g.API, id); err != nil {
 			return err
 		}
 	}
+
 	p.End()
 	if raw == nil && g.JSON { // it had ended already
 		if a, raw, err = fetchApproval(c.Context(), &g.API, id); err != nil {
 			return err
 		}
 	}
+
 	if g.JSON {
 		if err := command.PrintJSON(c.OutOrStdout(), raw); err != nil {
 			return err
 		}
 	}
+
 	if a.State != admin.Done {
 		return fmt.Errorf("%s is %s: %s", id, plaintext.Visible(string(a.State)), plaintext.Visible(a.Reason))
 	}
 	if g.Done != nil {
 		return g.Done(a)
 	}
+
 	if !g.JSON {
 		fmt.Fprintf(c.OutOrStdout(), "%s: done, %s\n", id, plaintext.Visible(string(a.Result)))
 	}
+
 	return nil
 }
 
@@ -223,10 +247,12 @@ func (g *Request) stage(ctx context.Context, a *Proposal) string {
 	if a.State == admin.Pending {
 		return fmt.Sprintf("waits for %d more approvals", max(0, a.Quorum-approvalCount(a.Votes)))
 	}
+
 	var list api.Ceremonies
 	if err := g.API.Get(ctx, "/api/v1/hsm/ceremonies", &list); err == nil && len(list.Ceremonies) > 0 {
 		return "HSM " + list.Ceremonies[0].Member + " waits for " + client.WaitsFor(list.Ceremonies[0])
 	}
+
 	return "runs"
 }
 
@@ -240,20 +266,24 @@ func (g *Request) Resume(cmd *cobra.Command, action string, parameters any) (ask
 	if err != nil {
 		return false, err
 	}
+
 	var list api.ApprovalList
 	if err := g.API.Get(cmd.Context(), "/api/v1/approvals?state=pending", &list); err != nil {
 		return false, err
 	}
+
 	for _, pending := range list.Approvals {
 		a := Proposal{Approval: pending}
 		var why admin.Why
 		if json.Unmarshal(a.Parameters, &why) != nil || !strings.HasPrefix(why.Reason+remarkSeparator, g.Reason+remarkSeparator) {
 			continue
 		}
+
 		ours, err := admin.WithReason(j, why.Reason)
 		if err != nil {
 			return false, exit.With(exit.Usage, err)
 		}
+
 		p, err := a.check(a.ID)
 		if err != nil {
 			return true, err
@@ -263,11 +293,14 @@ func (g *Request) Resume(cmd *cobra.Command, action string, parameters any) (ask
 				plaintext.Visible(a.ID))
 			continue
 		}
+
 		fmt.Fprintf(cmd.ErrOrStderr(), "%s is already waiting for the officers\n", plaintext.Visible(a.ID))
 		if !g.Wait {
 			return true, exit.Errorf(exit.Pending, "%s waits for approval", plaintext.Visible(a.ID))
 		}
+
 		return true, g.Await(cmd, &a)
 	}
+
 	return false, nil
 }

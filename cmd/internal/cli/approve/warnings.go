@@ -35,9 +35,11 @@ func PlanPolicies(ctx context.Context, w io.Writer, r *client.Remote, changes []
 	if err != nil {
 		return err
 	}
+
 	for _, warning := range plan.Warnings {
 		fmt.Fprintf(w, "warning    %s\n", plaintext.Visible(warning))
 	}
+
 	return nil
 }
 
@@ -50,10 +52,12 @@ func (a *Proposal) warn(ctx context.Context, w io.Writer, r *client.Remote) {
 		fmt.Fprintln(w, "warning    no backup manifest can have a key with named HSMs, so it encrypts only if its policy has "+
 			"vendor_backup: true")
 	}
+
 	var below admin.SubordinateParameters
 	if a.Action == admin.SignSubordinate && a.State == admin.Pending && json.Unmarshal(a.Parameters, &below) == nil {
 		warnOfWiderLimits(ctx, w, r, below)
 	}
+
 	var p policy.Parameters
 	if a.Action != admin.ChangePolicy || a.State != admin.Pending || a.Obsolete != "" || json.Unmarshal(a.Parameters, &p) != nil {
 		return
@@ -73,10 +77,12 @@ func warnOfWiderLimits(ctx context.Context, w io.Writer, r *client.Remote, p adm
 		say("its limits were not compared with those of an earlier certificate: %v", err)
 		return
 	}
+
 	was, parent := h.LastSigned(p.Name)
 	if parent == "" {
 		return
 	}
+
 	asked := certprofile.Limits{PathLen: p.PathLen, Permit: p.Permit, Deny: p.Deny}
 	wider := asked.Beyond(certprofile.Limits{PathLen: was.PathLen, Permit: was.Permit, Deny: was.Deny})
 	if wider.AnyName {

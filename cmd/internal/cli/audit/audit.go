@@ -38,6 +38,7 @@ func auditEraseCommand() *cobra.Command {
 			if c.Flags().Changed("entry") == (value != "") || reason == "" {
 				return exit.Errorf(exit.Usage, "give either --entry N or --value TEXT, and --reason; see chancery audit erase --help")
 			}
+
 			if value == "-" {
 				b, err := io.ReadAll(io.LimitReader(interrupt.Reader(c.Context(), c.InOrStdin()), 4096))
 				if err != nil {
@@ -45,19 +46,23 @@ func auditEraseCommand() *cobra.Command {
 				}
 				value = strings.TrimRight(string(b), "\r\n")
 			}
+
 			body := map[string]any{"reason": reason, "value": value}
 			if c.Flags().Changed("entry") {
 				body = map[string]any{"reason": reason, "entry": entry}
 			}
+
 			r.Slow = true
 			var out api.Erased
 			if err := r.Post(c.Context(), "/api/v1/ledger/erase", body, &out); err != nil {
 				return err
 			}
+
 			_, err := fmt.Fprintf(c.OutOrStdout(), "%d personal values erased\n", out.Erased)
 			return err
 		},
 	}
+
 	r.Flags(c)
 	c.Flags().Uint64Var(&entry, "entry", 0, "index of the entry")
 	c.Flags().StringVar(&value, "value", "", "value to erase wherever it occurs; - reads it from standard input")

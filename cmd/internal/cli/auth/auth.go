@@ -48,6 +48,7 @@ func listCommand() *cobra.Command {
 			for _, l := range all.Logins {
 				client.Row(w, "auth/"+l.Path, string(l.Method), policyOf("login", l.Name, l.BuiltIn), strings.Join(l.Roles, ", "), l.Issuer)
 			}
+
 			for _, m := range all.Mounts {
 				if m.Intermediate {
 					m.Roles = append(m.Roles, "(intermediate)")
@@ -56,6 +57,7 @@ func listCommand() *cobra.Command {
 			}
 		})
 	}
+
 	v.Flags(c)
 	return command.Needs(c, admin.ReadPolicies)
 }
@@ -73,10 +75,12 @@ func RefusalsCommand(group, short string, needs admin.Permission) *cobra.Command
 		Long:    "Lists the newest refusals. With an ID, which is also in the error that the client got, it shows one with its cause.",
 		Example: fmt.Sprintf("  chancery %s refusals\n  chancery %[1]s refusals a5ff3ebc-793d-4e93-aa3d-58f3b4c9509f", group),
 	}
+
 	c.RunE = func(c *cobra.Command, args []string) error {
 		if len(args) == 1 {
 			return showRefusal(c, &v, path, args[0])
 		}
+
 		var list api.RefusalList
 		return v.Show(c, path, &list, func(w io.Writer) {
 			client.Row(w, "TIME", "ID", "PATH", "REQUESTER", "ANSWER")
@@ -85,6 +89,7 @@ func RefusalsCommand(group, short string, needs admin.Permission) *cobra.Command
 			}
 		})
 	}
+
 	v.Flags(c)
 	return command.Needs(c, needs)
 }
@@ -94,16 +99,19 @@ func showRefusal(c *cobra.Command, v *client.View, path, id string) error {
 	if err := v.API.Get(c.Context(), path, &list); err != nil {
 		return err
 	}
+
 	start := strings.ToLower(strings.Trim(id, " ()")) // a printer's display may cut the rest off
 	at := slices.IndexFunc(list.Refusals, func(r workload.Refusal) bool { return len(start) >= 8 && strings.HasPrefix(r.ID, start) })
 	if at < 0 {
 		return fmt.Errorf("there is no refusal %s among the newest %d", plaintext.Visible(id), workload.KeptRefusals)
 	}
+
 	r := list.Refusals[at]
 	raw, err := json.Marshal(r)
 	if err != nil {
 		return err
 	}
+
 	return v.Print(c, raw, &r, func(w io.Writer) {
 		client.Row(w, "time", r.At.Format(time.RFC3339))
 		client.Row(w, "path", r.Path)
@@ -125,6 +133,7 @@ func revokeCommand() *cobra.Command {
 			"Their holders can log in again. To prevent that, change the login's policy or revoke the service account.",
 		Example: "  chancery auth revoke login:k8s/web/shop/api --reason 'token in a log file'",
 	}
+
 	c.RunE = func(c *cobra.Command, args []string) error {
 		if reason == "" {
 			return exit.Errorf(exit.Usage, "give --reason; it is recorded in the audit log")
@@ -135,6 +144,7 @@ func revokeCommand() *cobra.Command {
 		_, err := fmt.Fprintf(c.OutOrStdout(), "Any tokens of exactly %s are revoked. It can log in again.\n", plaintext.Visible(args[0]))
 		return err
 	}
+
 	r.Flags(c)
 	c.Flags().StringVar(&reason, "reason", "", "why; it is recorded in the audit log")
 	return command.Needs(c, admin.ManageMachines)

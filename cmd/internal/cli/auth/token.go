@@ -55,6 +55,7 @@ func tokenCommand() *cobra.Command {
 			"--role with --token-file at the login approle, or --client-cert and --client-key at the login cert.",
 		Example: "  chancery auth token k8s --role web --jwt-file /var/run/secrets/chancery/token",
 	}
+
 	c.RunE = func(c *cobra.Command, args []string) error {
 		path := strings.TrimPrefix(strings.Trim(args[0], "/"), "auth/")
 		if workload.CheckPath(path) != nil {
@@ -63,6 +64,7 @@ func tokenCommand() *cobra.Command {
 		if err := to.Resolve(connection.Habits{Vouched: jwtFile != ""}); err != nil {
 			return err
 		}
+
 		p, err := proofOf(&to, role, jwtFile, c.InOrStdin())
 		if err != nil {
 			return err
@@ -71,14 +73,17 @@ func tokenCommand() *cobra.Command {
 		if err != nil {
 			return err
 		}
+
 		token := answer.Auth.Token
 		if !aws {
 			_, err = fmt.Fprintln(c.OutOrStdout(), token)
 			return err
 		}
+
 		ends := time.Now().Add(time.Duration(answer.Auth.Seconds) * time.Second).UTC().Truncate(time.Second)
 		return json.MarshalWrite(c.OutOrStdout(), processCredentials{1, "CHANCERYSHORTTOKEN00", token, token, ends})
 	}
+
 	to.Flags(c.Flags())
 	c.Flags().StringVar(&role, "role", "", "`NAME` of the login's role, or of the service account")
 	c.Flags().StringVar(&jwtFile, "jwt-file", "", "`FILE` with the token of the pod or job; - is standard input")
@@ -105,9 +110,11 @@ func proofOf(to *connection.Target, role, jwtFile string, stdin io.Reader) (p pr
 		p.SecretID, err = to.Bearer()
 		return p, err
 	}
+
 	if err != nil {
 		return p, err
 	}
+
 	return proof{Role: role, JWT: strings.TrimSpace(string(textfile.Text(jwt)))}, nil
 }
 
@@ -116,15 +123,18 @@ func logIn(ctx context.Context, to *connection.Target, path string, p proof) (an
 	if err != nil {
 		return answer, err
 	}
+
 	transport, err := to.Transport()
 	if err != nil {
 		return answer, err
 	}
+
 	url := strings.TrimSuffix(to.Server, "/") + "/v1/auth/" + path + "/login"
 	r, err := http.NewRequestWithContext(ctx, http.MethodPost, url, bytes.NewReader(body))
 	if err != nil || r.URL.Scheme != "https" {
 		return answer, exit.Errorf(exit.Usage, "--server %q is not an https URL", to.Server)
 	}
+
 	client := &http.Client{Timeout: time.Minute, Transport: transport,
 		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }} // it could leak the proof
 	response, err := client.Do(r)
@@ -132,15 +142,18 @@ func logIn(ctx context.Context, to *connection.Target, path string, p proof) (an
 		return answer, fmt.Errorf("contacting %s: %w; check the address, and give the root with --roots", to.Server, exit.RootCause(err))
 	}
 	defer response.Body.Close()
+
 	if json.UnmarshalRead(io.LimitReader(response.Body, maxText), &answer) != nil || answer.Auth.Token == "" && answer.Errors == nil {
 		return answer, fmt.Errorf("%s did not answer the login, but sent the status %d", to.Server, response.StatusCode)
 	}
 	if answer.Auth.Token != "" {
 		return answer, nil
 	}
+
 	code := exit.Auth
 	if response.StatusCode >= http.StatusInternalServerError {
 		code = exit.Failure
 	}
+
 	return answer, exit.Errorf(code, "%s", plaintext.Visible(strings.Join(answer.Errors, "; ")))
 }

@@ -46,6 +46,7 @@ func Command() *cobra.Command {
 		Args: command.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error { return b.run(c) },
 	}
+
 	f := c.Flags()
 	f.StringVar(&b.url, "server", "", "`URL` of the server, http or https")
 	cmdline.Alias(f, "url", "server")
@@ -68,6 +69,7 @@ func (b *bootstrap) run(c *cobra.Command) error {
 	if err != nil {
 		return err
 	}
+
 	switch {
 	case len(wanted) == 0:
 		return exit.Errorf(exit.Usage, "--fingerprint is needed: the SHA-256 of the root certificate, from somebody you trust")
@@ -78,10 +80,12 @@ func (b *bootstrap) run(c *cobra.Command) error {
 	case b.url == "":
 		return exit.Errorf(exit.Usage, "--server is needed, e.g. http://ca.example:8080")
 	}
+
 	roots, err := connection.FetchRoots(c.Context(), b.url, wanted)
 	if err != nil {
 		return err
 	}
+
 	if b.out != "" {
 		var all bytes.Buffer
 		for _, r := range roots {
@@ -91,6 +95,7 @@ func (b *bootstrap) run(c *cobra.Command) error {
 			return err
 		}
 	}
+
 	for _, r := range roots {
 		fmt.Fprintf(c.ErrOrStderr(), "%s, valid until %s: the fingerprint matches\n",
 			plaintext.Visible(dn.Text(r.RawSubject)), r.NotAfter.Format(time.DateOnly))
@@ -100,9 +105,11 @@ func (b *bootstrap) run(c *cobra.Command) error {
 			}
 		}
 	}
+
 	if !b.install {
 		return nil
 	}
+
 	return b.change(c, wanted, roots)
 }
 
@@ -114,12 +121,14 @@ func (b *bootstrap) change(c *cobra.Command, wanted map[[32]byte]bool, roots []*
 			dir, command = s.dir, s.command
 		}
 	}
+
 	if dir == "" {
 		return errors.New(
 			"no known trust store was found on this system. Write the root to a file with --out, then: on macOS\n" +
 				"sudo security add-trusted-cert -d -r trustRoot -k /Library/Keychains/System.keychain FILE\n" +
 				"on Windows, as administrator\ncertutil -addstore Root FILE")
 	}
+
 	changed := false
 	for h := range wanted {
 		path := filepath.Join(dir, fmt.Sprintf("chancery-%x.crt", h[:8]))
@@ -131,6 +140,7 @@ func (b *bootstrap) change(c *cobra.Command, wanted map[[32]byte]bool, roots []*
 			changed = changed || err == nil
 			continue
 		}
+
 		for _, r := range roots {
 			if sha256.Sum256(r.Raw) != h {
 				continue
@@ -141,9 +151,11 @@ func (b *bootstrap) change(c *cobra.Command, wanted map[[32]byte]bool, roots []*
 			changed = true
 		}
 	}
+
 	if !changed {
 		return errors.New("the store holds no root with that fingerprint that chancery bootstrap installed")
 	}
+
 	if command != "" {
 		run := exec.CommandContext(c.Context(), adminProgram(command))
 		run.Stdout, run.Stderr = c.ErrOrStderr(), c.ErrOrStderr()
@@ -151,6 +163,7 @@ func (b *bootstrap) change(c *cobra.Command, wanted map[[32]byte]bool, roots []*
 			return fmt.Errorf("%s: %w", command, err)
 		}
 	}
+
 	_, err := fmt.Fprintf(c.ErrOrStderr(), "updated the trust store %s\n", dir)
 	return err
 }

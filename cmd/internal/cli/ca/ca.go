@@ -46,6 +46,7 @@ func Command() *cobra.Command {
 		Example: "  chancery ca shadow --profile tls-server --from openssl /etc/pki/CA\n" +
 			"  chancery ca adopt corp --cert ca.pem --crl crl.pem\n  chancery ca import-certificates corp --from openssl /etc/pki/CA",
 	}
+
 	c.AddCommand(caListCommand(), caShowCommand(), caRequestCommand(), caAdoptCommand(), caImportCommand(), caCertificatesCommand(),
 		caImportCRLCommand(), caFromVaultCommand(), caShadowCommand(),
 		caRotateCommand(), caDrillCommand(), caRevokeCommand(), caSignCommand())
@@ -66,19 +67,23 @@ func caRequestCommand() *cobra.Command {
 			if err != nil {
 				return err
 			}
+
 			var answer api.CSR
 			if err := r.Post(c.Context(), "/api/v1/keys/"+url.PathEscape(name)+"/certificate-request", map[string]any{"subject": subject},
 				&answer); err != nil {
 				return err
 			}
+
 			text := pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE REQUEST", Bytes: answer.CSR})
 			if out == "" {
 				_, err = c.OutOrStdout().Write(text)
 				return err
 			}
+
 			return safefile.Write(out, text, 0o644)
 		},
 	}
+
 	r.Flags(c)
 	command.OutOrStdoutFlag(c, &out, "file for the request, PEM; default standard output")
 	c.Flags().Var(dn.Flag{Name: &subject}, "subject",
@@ -118,6 +123,7 @@ func caAdoptCommand() *cobra.Command {
 			return a.run(c, args)
 		},
 	}
+
 	a.flags(c)
 	c.Flags().StringVar(&a.crl, "crl", "", "`FILE` of its last CRL, PEM or DER")
 	c.Flags().Uint64Var(&a.p.CRLNumber, "crl-number", 0, "the last CRL number that it used, if higher than that of --crl")
@@ -141,6 +147,7 @@ func caImportCommand() *cobra.Command {
 				if err := a.g.API.Get(c.Context(), "/api/v1/issuers", &h); err != nil {
 					return err
 				}
+
 				if i, there := h.Issuer(args[0]); there {
 					a.p.Renews = true
 					if a.p.Key == "" {
@@ -151,6 +158,7 @@ func caImportCommand() *cobra.Command {
 			return a.run(c, args)
 		},
 	}
+
 	a.flags(c)
 	return command.Needs(c, admin.ReadCertificates, admin.ReadApprovals, admin.Propose)
 }
@@ -164,10 +172,12 @@ func (a *adoption) run(c *cobra.Command, args []string) error {
 	if a.p.Key == "" {
 		a.p.Key = name
 	}
+
 	certs, err := readCertificates("--cert", a.cert)
 	if err != nil {
 		return err
 	}
+
 	own := certpath.Lowest(certs)
 	if a.chain != "" {
 		above, err := readCertificates("--chain", a.chain)
@@ -176,15 +186,18 @@ func (a *adoption) run(c *cobra.Command, args []string) error {
 		}
 		certs = append(certs, above...)
 	}
+
 	a.p.Certificate = own.Raw
 	for _, up := range certpath.Above(own, certs) {
 		a.p.Chain = append(a.p.Chain, up.Raw)
 	}
+
 	if a.crl != "" {
 		if err := a.bringCRL(c, own); err != nil {
 			return err
 		}
 	}
+
 	return a.g.Run(c, admin.AdoptIssuer, a.p)
 }
 
@@ -194,6 +207,7 @@ func (a *adoption) bringCRL(c *cobra.Command, issuer *x509.Certificate) error {
 	if err != nil {
 		return fmt.Errorf("--crl: %w", err)
 	}
+
 	b := crls[0]
 	l, err := certfile.ParseCRL(b)
 	if err == nil {
@@ -202,12 +216,14 @@ func (a *adoption) bringCRL(c *cobra.Command, issuer *x509.Certificate) error {
 	if err != nil {
 		return exit.Errorf(exit.Verify, "--crl %s: %w", a.crl, err)
 	}
+
 	if l.Number != nil { // openssl ca without crlnumber writes none
 		if !l.Number.IsUint64() {
 			return exit.Errorf(exit.Usage, "--crl %s: its number %v is too high to continue from", a.crl, l.Number)
 		}
 		a.p.CRLNumber = max(a.p.CRLNumber, l.Number.Uint64())
 	}
+
 	sum := sha256.Sum256(b)
 	a.p.CRLTime, a.p.CRL, a.p.Revoked = l.ThisUpdate.UTC(), hex.EncodeToString(sum[:]), len(l.RevokedCertificateEntries)
 	im := importer{r: &a.g.API, issuer: a.p.Key, kind: oldca.PEM, path: a.crl, of: issuer}
@@ -229,6 +245,7 @@ func readCertificates(flag, path string) (out []*x509.Certificate, err error) {
 	if err != nil {
 		return nil, exit.Errorf(exit.Usage, "%s %s: %w", flag, path, err)
 	}
+
 	for _, der := range all {
 		cert, err := certfile.Parse(der)
 		if err != nil {
@@ -236,6 +253,7 @@ func readCertificates(flag, path string) (out []*x509.Certificate, err error) {
 		}
 		out = append(out, cert)
 	}
+
 	return out, nil
 }
 
@@ -268,6 +286,7 @@ func issuerState(i *api.Issuer) string {
 	case i.Default:
 		return "default"
 	}
+
 	return "good"
 }
 
@@ -296,6 +315,7 @@ func caListCommand() *cobra.Command {
 			})
 		},
 	}
+
 	v.Flags(c)
 	return command.Needs(c, admin.ReadCertificates)
 }
@@ -312,10 +332,12 @@ func caShowCommand() *cobra.Command {
 			if err != nil {
 				return err
 			}
+
 			var answer json.RawMessage
 			if err := v.API.Get(c.Context(), "/api/v1/issuers", &answer); err != nil {
 				return err
 			}
+
 			var h cas.Snapshot
 			var raw struct{ Issuers []json.RawMessage }
 			if err := errors.Join(json.Unmarshal(answer, &h), json.Unmarshal(answer, &raw)); err != nil {
@@ -327,6 +349,7 @@ func caShowCommand() *cobra.Command {
 				}
 				return v.Print(c, raw.Issuers[at], &h.Issuers[at], func(w io.Writer) { printIssuer(w, &h.Issuers[at]) })
 			}
+
 			all := subordinatesNamed(&h, name)
 			if len(all) == 0 {
 				return exit.Errorf(exit.Failure, "there is no CA %s; chancery ca list shows all", plaintext.Visible(name))
@@ -334,13 +357,16 @@ func caShowCommand() *cobra.Command {
 			if err := writeChain(out, &h, all[0].Certificate, all[0].Parent); err != nil {
 				return err
 			}
+
 			current, err := json.Marshal(all[0])
 			if err != nil {
 				return err
 			}
+
 			return v.Print(c, current, &all[0], func(w io.Writer) { printSubordinate(w, all) })
 		},
 	}
+
 	v.Flags(c)
 	command.OutFlag(c, &out, "also write its certificate and all above it, with the root, to this file")
 	return command.Needs(c, admin.ReadCertificates)
@@ -351,6 +377,7 @@ func writeChain(file string, h *cas.Snapshot, text, issuer string) error {
 	if file == "" {
 		return nil
 	}
+
 	for range h.Issuers {
 		i, ok := h.Issuer(issuer)
 		if !ok {
@@ -362,6 +389,7 @@ func writeChain(file string, h *cas.Snapshot, text, issuer string) error {
 		}
 		issuer = i.Parent
 	}
+
 	return exit.Errorf(exit.Failure, "your role does not show CA %s, which is in its chain", plaintext.Visible(issuer))
 }
 
@@ -371,10 +399,12 @@ func printIssuer(w io.Writer, i *api.Issuer) {
 	if !i.ChainEnds.IsZero() && i.ChainEnds.Before(i.NotAfter) {
 		chainEnds = i.ChainEnds.Format(time.RFC3339) + ", when a CA above it expires"
 	}
+
 	var permit, deny []string
 	if cert, err := cas.ParseCertificate(i.Certificate); err == nil {
 		permit, deny = certprofile.WithoutImplied(certpath.Rules(cert))
 	}
+
 	for _, line := range [][2]string{
 		{"name", i.Name}, {"state", issuerState(i)}, {"signed by", signedBy}, {"subject", subject}, {"serial", i.Serial},
 		{"SHA-256", i.SHA256}, {"key", i.Key}, {"valid until", i.NotAfter.Format(time.RFC3339)}, {"chain ends", chainEnds},
@@ -384,14 +414,17 @@ func printIssuer(w io.Writer, i *api.Issuer) {
 			fmt.Fprintf(w, "%s\t%s\n", line[0], plaintext.Visible(line[1]))
 		}
 	}
+
 	for _, x := range i.Cross {
 		fmt.Fprintf(w, "cross-certificate by\t%s\n", plaintext.Visible(x.By))
 	}
+
 	for _, s := range i.Subordinates {
 		if !s.Renewed {
 			fmt.Fprintf(w, "subordinate CA\t%s, %s\n", plaintext.Visible(s.Name), subordinateState(s))
 		}
 	}
+
 	printPEM(w, i.Certificate)
 }
 
@@ -420,6 +453,7 @@ func caRevokeCommand() *cobra.Command {
 				return exit.Errorf(exit.Usage, "--cause is needed, such as cACompromise or cessationOfOperation; see %s --help",
 					c.CommandPath())
 			}
+
 			p := admin.RevokeIssuerParameters{Name: name, Cause: cause}
 			for _, text := range serials {
 				n, err := serial.Parse(text)
@@ -428,15 +462,18 @@ func caRevokeCommand() *cobra.Command {
 				}
 				p.Serials = append(p.Serials, hex.EncodeToString(n.Octets))
 			}
+
 			var h cas.Snapshot
 			if len(serials) == 0 && g.API.Get(c.Context(), "/api/v1/issuers", &h) == nil { // else the server says what is missing
 				if p.Serials, err = serialsToRevoke(&h, name); err != nil {
 					return err
 				}
 			}
+
 			return g.Run(c, admin.RevokeIssuer, p)
 		},
 	}
+
 	g.Flags(c)
 	c.Flags().StringSliceVar(&serials, "serial", nil, "for a CA whose key is elsewhere: revoke only these of its certificates")
 	c.Flags().StringVar(&cause, "cause", "",

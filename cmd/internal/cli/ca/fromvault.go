@@ -53,6 +53,7 @@ func caFromVaultCommand() *cobra.Command {
 			return v.run(args[0])
 		},
 	}
+
 	v.r.Flags(c)
 	command.OutFlag(c, &v.out, "`FOLDER` for the copy and the drafts, one for each mount")
 	c.Flags().StringVar(&v.issuer, "issuer", "", "the issuer here that the drafts use in place of those that are not adopted")
@@ -75,6 +76,7 @@ func (v *vaultMove) run(path string) error {
 	if _, exists := here.Issuer(v.issuer); v.issuer != "" && !exists {
 		return exit.Errorf(exit.Usage, "--issuer: there is no issuer %s; chancery ca list shows all", plaintext.Visible(v.issuer))
 	}
+
 	source, err := oldvault.FromEnvironment(os.Getenv)
 	if err != nil {
 		return exit.With(exit.Usage, err)
@@ -85,6 +87,7 @@ func (v *vaultMove) run(path string) error {
 	if err := v.findAdopted(here); err != nil {
 		return err
 	}
+
 	copied, err := source.Copy(ctx, v.mount, v.out)
 	if err != nil {
 		return err
@@ -93,9 +96,11 @@ func (v *vaultMove) run(path string) error {
 	if copied.Strays > 0 {
 		v.say("%d are not signed by any issuer of the mount; they are in %s", copied.Strays, filepath.Join(v.out, oldvault.Strays))
 	}
+
 	if err := v.draft(); err != nil {
 		return err
 	}
+
 	for _, i := range v.mount.Issuers {
 		if v.adopted[i] == "" {
 			v.explainAdoption(i)
@@ -103,6 +108,7 @@ func (v *vaultMove) run(path string) error {
 			return fmt.Errorf("issuer %s: %w", i.Name, err)
 		}
 	}
+
 	return nil
 }
 
@@ -120,6 +126,7 @@ func (v *vaultMove) findAdopted(here cas.Snapshot) error {
 			}
 		}
 	}
+
 	return nil
 }
 
@@ -135,6 +142,7 @@ func (v *vaultMove) draft() error {
 			v.say("  %s", note)
 		}
 	}
+
 	files, err := v.mount.Policies(roles, oldvault.Destination{
 		Issuer:     func(i *oldvault.Issuer) string { return cmp.Or(v.adopted[i], v.issuer, i.Name) },
 		Requesters: v.requesters,
@@ -142,15 +150,18 @@ func (v *vaultMove) draft() error {
 	if err != nil {
 		return err
 	}
+
 	folder := filepath.Join(v.out, "policies")
 	for _, name := range slices.Sorted(maps.Keys(files)) {
 		if err := v.writeDraft(filepath.Join(folder, name), files[name]); err != nil {
 			return err
 		}
 	}
+
 	if len(files) > 0 {
 		v.say("Review the drafts, above all their requesters, then: chancery apply -f %s", plaintext.ShellQuote(folder))
 	}
+
 	return nil
 }
 
@@ -166,6 +177,7 @@ func (v *vaultMove) writeDraft(file string, draft []byte) error {
 	if err := os.MkdirAll(filepath.Dir(file), 0o755); err != nil {
 		return err
 	}
+
 	return safefile.Write(file, draft, 0o644)
 }
 
@@ -199,14 +211,17 @@ func (v *vaultMove) importRecords(i *oldvault.Issuer) error {
 	if err != nil {
 		return err
 	}
+
 	var revocations imported
 	im.kind = oldca.CSV
 	im.path = filepath.Join(i.Folder(v.out), oldvault.Revocations)
+
 	if _, err := os.Stat(im.path); !errors.Is(err, fs.ErrNotExist) {
 		if revocations, err = im.run(v.c, v.dry, v.lenient); err != nil {
 			return err
 		}
 	}
+
 	done := "issuer %s: %d certificates are imported into %s; %d revocations are new, %d were known; %d skipped"
 	if v.dry {
 		done = "issuer %s: %d certificates can be imported into %s; %d revocations are new, %d are known; %d cannot; nothing was done"

@@ -56,6 +56,7 @@ func (o oldRecords) read(ctx context.Context, yield oldca.Yield) error {
 	if o.kind != oldca.CFSSL || !isSQLite(o.path) {
 		return oldca.Read(o.kind, o.path, yield)
 	}
+
 	n := 0
 	return cfssl.Rows(ctx, o.path, func(row map[string]any) error {
 		n++
@@ -88,6 +89,7 @@ func (o oldRecords) digest(ctx context.Context) (string, error) {
 		_, err = io.Copy(h, f)
 		return hex.EncodeToString(h.Sum(nil)), err
 	}
+
 	err := o.read(ctx, func(c *oldca.Certificate, _ *oldca.Mistake) error {
 		if c != nil {
 			h.Write(c.DER)
@@ -95,6 +97,7 @@ func (o oldRecords) digest(ctx context.Context) (string, error) {
 		}
 		return nil
 	})
+
 	return hex.EncodeToString(h.Sum(nil)), err
 }
 
@@ -125,6 +128,7 @@ func (im *importer) run(c *cobra.Command, dry, lenient bool) (imported, error) {
 	if err != nil {
 		return imported{}, exit.With(exit.Usage, err)
 	}
+
 	found, err := im.pass(c, o, source, true)
 	if err != nil || dry {
 		return found, err
@@ -133,6 +137,7 @@ func (im *importer) run(c *cobra.Command, dry, lenient bool) (imported, error) {
 		return found, exit.Errorf(exit.Verify,
 			"%d records cannot be imported; nothing was done. Fix them, or skip them with --skip-mistakes", found.mistakes)
 	}
+
 	return im.pass(c, o, source, false)
 }
 
@@ -143,6 +148,7 @@ func (im *importer) pass(c *cobra.Command, o oldRecords, source string, dry bool
 			fmt.Fprintf(c.ErrOrStderr(), "%s: %s\n", plaintext.Visible(where), plaintext.Visible(what))
 		}
 	}
+
 	var batch []api.ForeignCertificate
 	var where []string
 	size := 0
@@ -150,20 +156,24 @@ func (im *importer) pass(c *cobra.Command, o oldRecords, source string, dry bool
 		if len(batch) == 0 {
 			return nil
 		}
+
 		var res api.ForeignResult
 		body := map[string]any{"certificates": batch, "source_sha256": source, "dry_run": dry}
 		if err := im.r.Post(c.Context(), "/api/v1/issuers/"+url.PathEscape(im.issuer)+"/foreign-certificates", body, &res); err != nil {
 			return err
 		}
+
 		n.kept, n.revoked, n.already = n.kept+res.Kept, n.revoked+res.Revoked, n.already+res.Already
 		for _, r := range res.Refused {
 			if r.Place >= 0 && r.Place < len(where) {
 				mistake(where[r.Place], r.Detail)
 			}
 		}
+
 		batch, where, size = batch[:0], where[:0], 0
 		return nil
 	}
+
 	for _, whole := range []bool{true, false} {
 		err := o.read(c.Context(), func(f *oldca.Certificate, m *oldca.Mistake) error {
 			if m != nil && whole {
@@ -172,6 +182,7 @@ func (im *importer) pass(c *cobra.Command, o oldRecords, source string, dry bool
 			if f == nil || (f.DER != nil) != whole {
 				return nil
 			}
+
 			item := im.item(f)
 			n.read++
 			if f.Undated {
@@ -183,12 +194,14 @@ func (im *importer) pass(c *cobra.Command, o oldRecords, source string, dry bool
 			if f.DER == nil {
 				n.bare++
 			}
+
 			if size += len(f.DER)*4/3 + 200; size > batchOctets || len(batch) == batchItems {
 				if err := flush(); err != nil {
 					return err
 				}
 				size = len(f.DER)*4/3 + 200
 			}
+
 			batch, where = append(batch, item), append(where, f.Where)
 			return nil
 		})
@@ -199,11 +212,13 @@ func (im *importer) pass(c *cobra.Command, o oldRecords, source string, dry bool
 			return n, err
 		}
 	}
+
 	return n, nil
 }
 
 func (im *importer) item(f *oldca.Certificate) api.ForeignCertificate {
 	item := api.ForeignCertificate{Certificate: f.DER, Serial: hex.EncodeToString(f.Serial), Reason: f.Reason}
+
 	// An expiry date in a list may be misread, and the revocation would leave the CRL at that date. The issuer's expiry is
 	// later.
 	doubtful := f.DER == nil && !f.RevokedAt.IsZero() && im.of != nil && f.NotAfter.Before(im.of.NotAfter)
@@ -212,9 +227,11 @@ func (im *importer) item(f *oldca.Certificate) api.ForeignCertificate {
 	} else if im.of != nil {
 		item.NotAfter = &im.of.NotAfter
 	}
+
 	if at := f.RevokedAt; !at.IsZero() {
 		item.RevokedAt = &at
 	}
+
 	return item
 }
 
@@ -232,11 +249,13 @@ func caCertificatesCommand() *cobra.Command {
 			if len(args) != 2 || from.kind == "" {
 				return exit.Errorf(exit.Usage, "give ISSUER, --from KIND and PATH; see chancery ca import-certificates --help")
 			}
+
 			im := importer{r: &r, issuer: args[0], kind: from.kind, path: args[1]}
 			var h cas.Snapshot
 			if err := r.Get(c.Context(), "/api/v1/issuers", &h); err != nil {
 				return err
 			}
+
 			for _, i := range h.Issuers {
 				if i.Name != args[0] {
 					continue
@@ -247,6 +266,7 @@ func caCertificatesCommand() *cobra.Command {
 				}
 				im.of = cert
 			}
+
 			n, err := im.run(c, dry, lenient)
 			if err != nil {
 				return err
@@ -254,6 +274,7 @@ func caCertificatesCommand() *cobra.Command {
 			if n.read+n.mistakes == 0 {
 				return exit.Errorf(exit.Usage, "%s holds no certificate and no revocation of %s", args[1], plaintext.Visible(args[0]))
 			}
+
 			if n.undated > 0 {
 				fmt.Fprintf(c.ErrOrStderr(), "%d are revoked without a date: they count as revoked from now on\n", n.undated)
 			}
@@ -261,22 +282,26 @@ func caCertificatesCommand() *cobra.Command {
 				fmt.Fprintf(c.ErrOrStderr(), "%d serials have only digits and are read as hexadecimal, as openssl counts; "+
 					"if they are decimal, import them with the column named serial_decimal\n", n.mayBeDecimal)
 			}
+
 			if n.bare > 0 {
 				fmt.Fprintf(c.ErrOrStderr(),
 					"%d have only a serial number, without the certificate: they are shown without names, "+
 						"and cert revoke does not find them\n", n.bare)
 			}
+
 			if dry {
 				_, err = fmt.Fprintf(c.OutOrStdout(),
 					"%d records can be imported, %d cannot; %d revocations are new, %d are known; nothing was done\n",
 					n.kept, n.mistakes, n.revoked, n.already)
 				return err
 			}
+
 			_, err = fmt.Fprintf(c.OutOrStdout(), "%d records imported: %d revocations are new, %d were known; %d skipped\n",
 				n.kept, n.revoked, n.already, n.mistakes)
 			return err
 		},
 	}
+
 	r.Flags(c)
 	from.flags(c)
 	c.Flags().BoolVar(&dry, "dry-run", false, "check the records, and import nothing")
@@ -305,6 +330,7 @@ func caShadowCommand() *cobra.Command {
 			if len(args) != 1 || from.kind == "" || profileName == "" {
 				return exit.Errorf(exit.Usage, "give --profile P, --from KIND and PATH; see chancery ca shadow --help")
 			}
+
 			from.path = args[0]
 			body := map[string]any{"issuer": issuer}
 			if file != "" {
@@ -314,11 +340,13 @@ func caShadowCommand() *cobra.Command {
 				}
 				body["document"] = doc
 			}
+
 			s := shadowRun{c: c, r: &r, path: "/api/v1/profiles/" + url.PathEscape(profileName) + "/shadow",
 				body: body, json: asJSON, all: all}
 			return s.run(from)
 		},
 	}
+
 	r.Flags(c)
 	from.flags(c)
 	c.Flags().StringVar(&profileName, "profile", "", "the profile")
@@ -358,11 +386,13 @@ func (s *shadowRun) run(from oldRecords) error {
 		if f.DER == nil { // an entry of a CRL
 			return nil
 		}
+
 		if s.size+len(f.DER)*4/3 > batchOctets || len(s.batch) == shadowItems {
 			if err := s.flush(); err != nil {
 				return err
 			}
 		}
+
 		s.size += len(f.DER) * 4 / 3
 		s.batch, s.about = append(s.batch, bytes.Clone(f.DER)), append(s.about,
 			shadowResult{Where: f.Where, Serial: hex.EncodeToString(f.Serial)})
@@ -377,6 +407,7 @@ func (s *shadowRun) run(from oldRecords) error {
 	if err != nil {
 		return err
 	}
+
 	_, err = fmt.Fprintf(s.c.ErrOrStderr(), "%d would be the same, %d would differ, %d would be refused; %d records hold no certificate\n",
 		s.same, s.other, s.refused, s.mistakes)
 	return err
@@ -386,6 +417,7 @@ func (s *shadowRun) flush() error {
 	if len(s.batch) == 0 {
 		return nil
 	}
+
 	s.body["certificates"] = s.batch
 	var res struct{ Results []shadowResult }
 	if err := s.r.Post(s.c.Context(), s.path, s.body, &res); err != nil {
@@ -394,12 +426,14 @@ func (s *shadowRun) flush() error {
 	if len(res.Results) != len(s.about) {
 		return errors.New("the server returned the wrong number of results")
 	}
+
 	for i, one := range res.Results {
 		one.Where, one.Serial = s.about[i].Where, s.about[i].Serial
 		if err := s.show(one); err != nil {
 			return err
 		}
 	}
+
 	s.batch, s.about, s.size = nil, nil, 0
 	return nil
 }
@@ -423,9 +457,11 @@ func (s *shadowRun) show(one shadowResult) error {
 			return nil
 		}
 	}
+
 	if s.json {
 		return plaintext.NewJSONEncoder(s.c.OutOrStdout()).Encode(one)
 	}
+
 	_, err := fmt.Fprintf(s.c.OutOrStdout(), "%s  %s  %s\n",
 		plaintext.Visible(one.Serial), plaintext.Visible(one.Where), plaintext.Visible(verdict))
 	return err
@@ -452,6 +488,7 @@ func caImportCRLCommand() *cobra.Command {
 			return nil
 		},
 	}
+
 	r.Flags(c)
 	c.Flags().BoolVar(&dry, "dry-run", false, "check the CRLs and count their entries, and import nothing")
 	return command.Needs(c, admin.RevokeCertificates)
@@ -463,6 +500,7 @@ func importCRLs(c *cobra.Command, r *client.Remote, issuer, path string, dry boo
 	if err != nil {
 		return err
 	}
+
 	var own []byte
 	for _, der := range crls {
 		if l, err := certfile.ParseCRL(der); err == nil { // otherwise the server says what is wrong
@@ -474,11 +512,13 @@ func importCRLs(c *cobra.Command, r *client.Remote, issuer, path string, dry boo
 				continue
 			}
 		}
+
 		var res api.ImportedCRL
 		body := map[string]any{"crl": der, "dry_run": dry}
 		if err := r.Post(c.Context(), "/api/v1/issuers/"+url.PathEscape(issuer)+"/crl", body, &res); err != nil {
 			return fmt.Errorf("%s: %w", path, err)
 		}
+
 		done := "%s: CRL %d has %d entries: %d are revoked now, %d were already\n"
 		if dry {
 			done = "%s: CRL %d has %d entries: %d are not revoked here, %d are; nothing was done\n"
@@ -488,6 +528,7 @@ func importCRLs(c *cobra.Command, r *client.Remote, issuer, path string, dry boo
 			return err
 		}
 	}
+
 	return nil
 }
 
@@ -501,13 +542,16 @@ func readCRLs(path string) (out [][]byte, err error) {
 	if err != nil {
 		return nil, exit.Errorf(exit.Usage, "%s: %w", path, err)
 	}
+
 	for _, one := range all {
 		if one.Kind == "" || one.Kind == certfile.CRL {
 			out = append(out, one.Bytes)
 		}
 	}
+
 	if len(out) == 0 {
 		return nil, exit.Errorf(exit.Usage, "%s holds no CRL", path)
 	}
+
 	return out, nil
 }

@@ -27,6 +27,7 @@ func TestImportCRLsOfChain(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	var text []byte
 	for _, name := range []string{"Issuing", "Issuing", "Root"} {
 		issuer := &x509.Certificate{Subject: pkix.Name{CommonName: name}, KeyUsage: x509.KeyUsageCRLSign, SubjectKeyId: []byte{1}}
@@ -36,6 +37,7 @@ func TestImportCRLsOfChain(t *testing.T) {
 		}
 		text = append(text, pem.EncodeToMemory(&pem.Block{Type: certfile.CRL, Bytes: der})...)
 	}
+
 	flags := clitest.ServeAPI(t, func(w http.ResponseWriter, r *http.Request) {
 		var body struct{ CRL []byte }
 		if err := json.NewDecoder(r.Body).Decode(&body); err != nil || !bytes.Contains(body.CRL, []byte("Issuing")) {
@@ -43,12 +45,14 @@ func TestImportCRLsOfChain(t *testing.T) {
 		}
 		fmt.Fprint(w, "{}")
 	})
+
 	dir := t.TempDir()
 	var out strings.Builder
 	c := caImportCRLCommand()
 	c.SetOut(&out)
 	c.SetErr(&out)
 	c.SetArgs(append(flags, "issuing", dir+"/all.pem"))
+
 	err = errors.Join(os.WriteFile(dir+"/all.pem", text, 0o600), c.ExecuteContext(t.Context()))
 	if err != nil || strings.Count(out.String(), "revoked now") != 2 || !strings.Contains(out.String(), "skipped a CRL of CN=Root") {
 		t.Errorf("%v: %s", err, &out)

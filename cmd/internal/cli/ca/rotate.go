@@ -48,19 +48,23 @@ func caRotateCommand() *cobra.Command {
 			if err != nil {
 				return err
 			}
+
 			h, err := ceremony.FetchHierarchy(c.Context(), &g.API)
 			if err != nil {
 				return err
 			}
+
 			var now api.PolicyList
 			if err := g.API.Get(c.Context(), "/api/v1/policies", &now); err != nil {
 				return err
 			}
+
 			old, _ := h.Issuer(name)
 			due := cas.IsDue(old.NotBefore, old.NotAfter, time.Now()) && !old.Closed && to == "" && old.ExternalParent == ""
 			if (oneVote || due) && !plan && !compromised && old.Successor == "" {
 				return requestSuccession(c, &g, h, now.Policies, name, to, commonName)
 			}
+
 			var followed *cas.Compromise
 			if compromised {
 				var state api.Replacement
@@ -72,10 +76,12 @@ func caRotateCommand() *cobra.Command {
 					followed.Window = renewal.Window{Start: w.Start, End: w.End, Why: w.Explanation, Waves: w.Waves}
 				}
 			}
+
 			r, err := cas.PlanRotation(h, now.Policies, name, to, commonName, followed)
 			if err != nil {
 				return err
 			}
+
 			if plan && g.JSON {
 				b, err := json.Marshal(r)
 				if err != nil {
@@ -83,6 +89,7 @@ func caRotateCommand() *cobra.Command {
 				}
 				return command.PrintJSON(c.OutOrStdout(), b)
 			}
+
 			out := c.OutOrStdout()
 			if g.JSON {
 				out = c.ErrOrStderr()
@@ -90,9 +97,11 @@ func caRotateCommand() *cobra.Command {
 			if err := r.Print(out); err != nil || plan {
 				return err
 			}
+
 			return requestNextStep(c, &g, h, w, r)
 		},
 	}
+
 	g.Flags(c)
 	c.Flags().StringVar(&to, "to", "", "name of the new issuer; default: the old one's with the next number")
 	c.Flags().StringVar(&commonName, "common-name", "", "CN of the new issuer; default: the old one's with the next number")
@@ -141,6 +150,7 @@ func requestNextStep(c *cobra.Command, g *approve.Request, h *cas.Snapshot, w wa
 			_, err := fmt.Fprintln(c.ErrOrStderr(), plaintext.Visible(s.Advice))
 			return err
 		}
+
 		if s.Act.Action == "" && s.When == nil {
 			_, err := fmt.Fprintf(c.ErrOrStderr(),
 				"Clients are renewing. Certificates that are not renewed become invalid when the issuer is revoked: "+
@@ -148,14 +158,17 @@ func requestNextStep(c *cobra.Command, g *approve.Request, h *cas.Snapshot, w wa
 				plaintext.Visible(r.Old), ca.CACompromise)
 			return err
 		}
+
 		if s.Act.Action == "" {
 			_, err := fmt.Fprintln(c.ErrOrStderr(), "Nothing to do until then.")
 			return err
 		}
+
 		g.Remark = g.Reason
 		g.Reason = fmt.Sprintf("Rotation of issuer %s, step %d of %d: %s", r.Old, i+1, len(r.Steps), s.What)
 		return request(c, g, h, &s.Act)
 	}
+
 	_, err := fmt.Fprintf(c.ErrOrStderr(), "The rotation of %s is done.\n", plaintext.Visible(r.Old))
 	return err
 }
@@ -197,25 +210,30 @@ func caDrillCommand() *cobra.Command {
 			if err != nil {
 				return err
 			}
+
 			v.API.Slow = true
 			var made api.DrillResult
 			if err := v.API.Post(c.Context(), "/api/v1/issuers/"+url.PathEscape(name)+"/reports", map[string]string{"reason": reason},
 				&made); err != nil {
 				return err
 			}
+
 			body, err := v.API.GetText(c.Context(), fmt.Sprintf("/api/v1/reports/%d", made.Entry))
 			if err != nil {
 				return err
 			}
+
 			if out != "" {
 				if err := safefile.Write(out, []byte(body), 0o644); err != nil {
 					return err
 				}
 			}
+
 			var d drill.Report
 			return v.Print(c, json.RawMessage(body), &d, func(w io.Writer) { printDrill(w, &d, made.Entry) })
 		},
 	}
+
 	v.Flags(c)
 	command.OutFlag(c, &out, "file for the report, JSON")
 	c.Flags().StringVar(&reason, "reason", "", "the reason, recorded in the audit log and in the report")
@@ -228,9 +246,11 @@ func printDrill(w io.Writer, d *drill.Report, entry uint64) {
 	fmt.Fprintf(w, "certificates in use\t%d\n", t.Certificates)
 	fmt.Fprintf(w, "renew automatically\t%d\n", t.Renewing)
 	fmt.Fprintf(w, "need somebody\t%d\n", t.Waiting)
+
 	for _, p := range t.People[:min(len(t.People), 10)] {
 		fmt.Fprintf(w, "\t%d\t%s\n", p.Certificates, plaintext.Visible(p.What))
 	}
+
 	fmt.Fprintf(w, "would be refused\t%d\n", t.Refused)
 	for _, r := range t.Rules[:min(len(t.Rules), 10)] {
 		fmt.Fprintf(w, "\t%d\t%s: %s\n", r.Certificates, plaintext.Visible(r.What), plaintext.Visible(r.Example))

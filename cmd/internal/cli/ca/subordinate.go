@@ -37,11 +37,13 @@ func subordinatesNamed(h *cas.Snapshot, name string) (all []subordinate) {
 			}
 		}
 	}
+
 	slices.Reverse(all)
 	slices.SortStableFunc(all, func(a, b subordinate) int { return b.NotAfter.Compare(a.NotAfter) })
 	if at := slices.IndexFunc(all, func(s subordinate) bool { return !s.Revoked }); at > 0 {
 		all[0], all[at] = all[at], all[0]
 	}
+
 	return all
 }
 
@@ -69,10 +71,12 @@ func printSubordinate(w io.Writer, all []subordinate) {
 			fmt.Fprintf(w, "%s\t%s\n", line[0], plaintext.Visible(line[1]))
 		}
 	}
+
 	for _, other := range all[1:] {
 		fmt.Fprintf(w, "other certificate\t%s, %s, until %s\n",
 			plaintext.Visible(other.Serial), subordinateState(other.Subordinate), other.NotAfter.Format(time.RFC3339))
 	}
+
 	printPEM(w, s.Certificate)
 }
 
@@ -108,6 +112,7 @@ func caSignCommand() *cobra.Command {
 		Example: "  chancery ca sign mesh --csr mesh.csr --issuer root --permit uri:cluster.local --validity 1y\n" +
 			"  chancery ca show mesh --out mesh.pem",
 	}
+
 	s.g.Flags(c)
 	f := c.Flags()
 	f.StringVar(&s.csr, "csr", "", "`FILE` of the CA's request, PEM or DER")
@@ -127,6 +132,7 @@ func (s *signing) run(c *cobra.Command, args []string) (err error) {
 	if s.csr == "" {
 		return exit.Errorf(exit.Usage, "--csr FILE is needed: the request of the CA")
 	}
+
 	b, err := command.ReadFile(s.csr)
 	if err != nil {
 		return err
@@ -134,25 +140,30 @@ func (s *signing) run(c *cobra.Command, args []string) (err error) {
 	if s.p.CSR, err = certfile.Request(b); err != nil {
 		return exit.Errorf(exit.Usage, "--csr %s: %w", s.csr, err)
 	}
+
 	s.p.Permit = certprofile.SplitRules(strings.Join(s.permit, " "))
 	s.p.Deny = certprofile.SplitRules(strings.Join(s.deny, " "))
 	if err := cmp.Or(checkRules("permit", s.permit), checkRules("deny", s.deny), checkNotEmpty(c)); err != nil {
 		return err
 	}
+
 	var h cas.Snapshot
 	if err := s.g.API.Get(c.Context(), "/api/v1/issuers", &h); err != nil {
 		return err
 	}
+
 	if was, parent := h.LastSigned(s.p.Name); parent != "" {
 		s.keepLimits(c, subordinate{was, parent})
 	}
 	if s.p.Issuer == "" {
 		return exit.Errorf(exit.Usage, "--issuer is needed: the CA that signs it; chancery ca list shows all")
 	}
+
 	err = s.g.Run(c, admin.SignSubordinate, s.p)
 	if !s.g.JSON && (err == nil || exit.Code(err) == exit.Pending) {
 		fmt.Fprintf(c.OutOrStdout(), "Once it is signed: %s ca show %s --out %[2]s.pem\n", command.Program(), plaintext.Visible(s.p.Name))
 	}
+
 	return err
 }
 

@@ -70,6 +70,7 @@ func ceremonyPlanCommand() *cobra.Command {
 			if err != nil {
 				return err
 			}
+
 			cer, err := cas.ReadCeremony(file, features.All().PolicyKinds())
 			if err != nil {
 				return err
@@ -78,9 +79,11 @@ func ceremonyPlanCommand() *cobra.Command {
 			if err != nil {
 				return err
 			}
+
 			return cer.WritePlan(c.OutOrStdout(), h)
 		},
 	}
+
 	r.Flags(c)
 	return command.Needs(c, admin.ReadCertificates, admin.ReadKeys, admin.ReadHSM)
 }
@@ -101,6 +104,7 @@ func ceremonyRunCommand() *cobra.Command {
 			if err != nil {
 				return err
 			}
+
 			cer, err := cas.ReadCeremony(file, features.All().PolicyKinds())
 			if err != nil {
 				return err
@@ -108,13 +112,16 @@ func ceremonyRunCommand() *cobra.Command {
 			if g.Reason != "" {
 				return exit.Errorf(exit.Usage, "--reason does not apply to ceremonies: the reason of each step is the file")
 			}
+
 			if out == "" {
 				out = strings.TrimSuffix(strings.TrimSuffix(file, ".yaml"), ".yml") + ".transcript.json"
 			}
+
 			g.Wait = !leave
 			if err := runCeremony(c, &g, cer); err != nil {
 				return err
 			}
+
 			t, err := fetchTranscript(c.Context(), &g.API, cer)
 			if err != nil {
 				return fmt.Errorf("the ceremony is done; its transcript: %w; run the command again to get it", err)
@@ -123,15 +130,18 @@ func ceremonyRunCommand() *cobra.Command {
 			if err != nil {
 				return err
 			}
+
 			// Not safefile: out may be a pipe or /dev/stdout, and running the command again rewrites it.
 			if err := os.WriteFile(out, append(b, '\n'), 0o644); err != nil {
 				return err
 			}
+
 			fmt.Fprintf(c.ErrOrStderr(), "transcript: %s; check and print it with %s ceremony verify %s\n",
 				out, command.Program(), plaintext.ShellQuote(out))
 			return nil
 		},
 	}
+
 	g.Flags(c)
 	c.Flags().Lookup("reason").Usage = "not allowed: the officers get the ceremony's file as the reason"
 	c.Flags().BoolVar(&leave, "no-wait", false, "exit with code 5 at each step that waits for the officers; the next run resumes")
@@ -147,11 +157,13 @@ func runCeremony(cmd *cobra.Command, g *approve.Request, c *cas.Ceremony) error 
 		if err != nil {
 			return err
 		}
+
 		if i == 0 { // nobody should vote on the first steps of a file whose last cannot work
 			if err := c.WritePlan(io.Discard, h); err != nil {
 				return err
 			}
 		}
+
 		result, done, err := s.Done(h)
 		if err != nil {
 			return fmt.Errorf("step %d: %w", i+1, err)
@@ -161,11 +173,13 @@ func runCeremony(cmd *cobra.Command, g *approve.Request, c *cas.Ceremony) error 
 				i+1, len(c.Steps), plaintext.Visible(s.What), plaintext.Visible(result))
 			continue
 		}
+
 		fmt.Fprintf(cmd.ErrOrStderr(), "step %d of %d, %s\n", i+1, len(c.Steps), plaintext.Visible(s.What))
 		g.Reason = c.Reason(i)
 		if err := ActivateMembers(cmd, g, h, &s); err != nil {
 			return err
 		}
+
 		if asked, err := g.Resume(cmd, s.Action, s.ParametersFor(h)); asked || err != nil {
 			if err != nil {
 				return fmt.Errorf("step %d, %s: %w", i+1, s.What, err)
@@ -176,6 +190,7 @@ func runCeremony(cmd *cobra.Command, g *approve.Request, c *cas.Ceremony) error 
 			return fmt.Errorf("step %d, %s: %w", i+1, s.What, err)
 		}
 	}
+
 	return deactivateMembers(cmd, g, c)
 }
 
@@ -198,6 +213,7 @@ func deactivateMembers(cmd *cobra.Command, g *approve.Request, c *cas.Ceremony) 
 	if err != nil {
 		return err
 	}
+
 	over := map[string]bool{}
 	for _, s := range c.Steps {
 		for _, m := range h.OfflineMembers(&s) {
@@ -212,6 +228,7 @@ func deactivateMembers(cmd *cobra.Command, g *approve.Request, c *cas.Ceremony) 
 			fmt.Fprintf(cmd.ErrOrStderr(), "offline HSM %s is inactive again\n", plaintext.Visible(m.Name))
 		}
 	}
+
 	return nil
 }
 
@@ -233,23 +250,28 @@ func ceremonyVerifyCommand() *cobra.Command {
 			if err != nil {
 				return err
 			}
+
 			var t cas.Transcript
 			if err := json.Unmarshal(b, &t); err != nil {
 				return exit.Errorf(exit.Verify, "%s is not a transcript: %w", file, err)
 			}
+
 			var text bytes.Buffer
 			if err := t.Verify(&text, ledger); err != nil {
 				return exit.Errorf(exit.Verify, "%s: %w", file, err)
 			}
+
 			if t.Replacement != nil {
 				if err := replacements.Check(t.Replacement.Entry); err != nil {
 					return err
 				}
 			}
+
 			_, err = text.WriteTo(c.OutOrStdout())
 			return err
 		},
 	}
+
 	c.Flags().StringVar(&ledger, "ledger", "", "id of the ledger, 64 hex digits, from a source other than the transcript")
 	replacements.Flag(c)
 	return command.NeedsNone(c, "verifies a file")

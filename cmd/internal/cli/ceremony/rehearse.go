@@ -41,6 +41,7 @@ func ceremonyRehearseCommand() *cobra.Command {
 			if err != nil {
 				return err
 			}
+
 			dir := keep
 			if dir == "" {
 				if dir, err = os.MkdirTemp("", "chancery-rehearsal-"); err != nil {
@@ -50,9 +51,11 @@ func ceremonyRehearseCommand() *cobra.Command {
 			} else if err := makeKeptFolder(dir); err != nil {
 				return err
 			}
+
 			return rehearseCeremony(c, dir, cer)
 		},
 	}
+
 	c.Flags().StringVar(&keep, "keep", "", "new `FOLDER` for the scratch CA, which is kept; default: a temporary one")
 	return command.NeedsNone(c, "tries the ceremony on a CA of its own")
 }
@@ -72,28 +75,34 @@ func makeKeptFolder(dir string) error {
 func rehearseCeremony(cmd *cobra.Command, dir string, c *cas.Ceremony) error {
 	ctx, cancel := context.WithCancel(cmd.Context())
 	defer cancel()
+
 	stop, err := scratchCA(ctx, dir)
 	if err != nil {
 		return err
 	}
 	defer stop()
+
 	r := client.Remote{Dir: dir}
 	h, err := FetchHierarchy(ctx, &r)
 	if err != nil {
 		return err
 	}
+
 	stage := c.ForRehearsal(h)
 	if c.HasMLDSA() {
 		fmt.Fprintln(cmd.ErrOrStderr(), "note: SoftHSM has no ML-DSA, so P-384 keys stand in; ceremony plan checks your own HSMs")
 	}
+
 	g := approve.Request{API: r, Lifetime: admin.DefaultLifetime, Wait: true}
 	officers, ended := context.WithCancel(ctx)
 	defer ended()
+
 	failed := make(chan error, 1)
 	go func() { failed <- signAll(officers, r, dir) }()
 	if err := runCeremony(cmd, &g, stage); err != nil {
 		return errors.Join(err, drained(failed))
 	}
+
 	t, err := fetchTranscript(ctx, &r, stage)
 	if err != nil {
 		return err
@@ -101,6 +110,7 @@ func rehearseCeremony(cmd *cobra.Command, dir string, c *cas.Ceremony) error {
 	if err := t.Verify(io.Discard, ""); err != nil {
 		return fmt.Errorf("the transcript: %w", err)
 	}
+
 	_, err = fmt.Fprintf(cmd.OutOrStdout(), "OK: %d steps rehearsed, their transcript verifies\n", len(c.Steps))
 	return err
 }
@@ -131,16 +141,19 @@ func startDev(dir string, log *os.File) (*exec.Cmd, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	secure, secureAddr, err := openPort()
 	if err != nil {
 		return nil, err
 	}
 	defer secure.Close()
+
 	plain, plainAddr, err := openPort()
 	if err != nil {
 		return nil, err
 	}
 	defer plain.Close()
+
 	ca := exec.Command(self, "dev", "--dir", dir, "--https", secureAddr, "--http", plainAddr)
 	ca.Env, ca.ExtraFiles = append(os.Environ(), command.InheritedSockets+"=1"), []*os.File{secure, plain}
 	ca.Stdout, ca.Stderr = log, log
@@ -155,12 +168,15 @@ func scratchCA(ctx context.Context, dir string) (stop func(), err error) {
 		return nil, err
 	}
 	defer log.Close()
+
 	ca, err := startDev(dir, log)
 	if err != nil {
 		return nil, err
 	}
+
 	ended := make(chan error, 1)
 	go func() { ended <- ca.Wait() }()
+
 	stop = func() {
 		_ = ca.Process.Signal(syscall.SIGTERM)
 		select {
@@ -170,11 +186,13 @@ func scratchCA(ctx context.Context, dir string) (stop func(), err error) {
 			<-ended
 		}
 	}
+
 	r := client.Remote{Dir: dir}
 	for {
 		if _, err := FetchHierarchy(ctx, &r); err == nil {
 			return stop, nil
 		}
+
 		select {
 		case err := <-ended:
 			text, _ := os.ReadFile(log.Name())
@@ -197,17 +215,20 @@ func signAll(ctx context.Context, r client.Remote, dir string) error {
 		}
 		keys[name] = k
 	}
+
 	for {
 		var list api.ApprovalList
 		if err := r.Get(ctx, "/api/v1/approvals?state=pending", &list); err != nil && ctx.Err() == nil {
 			return err
 		}
+
 		for _, a := range list.Approvals {
 			for name, k := range keys {
 				sig, err := k.SignVote(admin.Approve, a.Proposal)
 				if err != nil {
 					return err
 				}
+
 				var after approve.Proposal
 				if err := r.Post(ctx, "/api/v1/approvals/"+a.ID+"/votes", map[string]any{
 					"officer":   name,
@@ -218,6 +239,7 @@ func signAll(ctx context.Context, r client.Remote, dir string) error {
 				}
 			}
 		}
+
 		select {
 		case <-ctx.Done():
 			return nil

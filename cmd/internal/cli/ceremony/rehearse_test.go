@@ -34,6 +34,7 @@ func TestRehearsalFolder(t *testing.T) {
 	if err := os.WriteFile(file, []byte("ceremony: Lab\nsteps:\n- ocsp_key: {name: lab-ocsp}\n"), 0o600); err != nil {
 		t.Fatal(err)
 	}
+
 	rehearse := func(keep, want string) {
 		t.Helper()
 		c := ceremonyRehearseCommand()
@@ -43,6 +44,7 @@ func TestRehearsalFolder(t *testing.T) {
 			t.Errorf("%v, want %q", err, want)
 		}
 	}
+
 	const started = "the scratch CA exited"
 	keep := filepath.Join(t.TempDir(), "new", "rehearsal")
 	rehearse(keep, started)

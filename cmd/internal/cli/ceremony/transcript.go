@@ -25,6 +25,7 @@ func fetchTranscript(ctx context.Context, r *client.Remote, c *cas.Ceremony) (*c
 	if t.Genesis, err = fetchProof(ctx, r, 0); err != nil {
 		return nil, err
 	}
+
 	var bundle struct {
 		Replacement *admin.Replacement `json:"replacement"`
 	}
@@ -32,24 +33,29 @@ func fetchTranscript(ctx context.Context, r *client.Remote, c *cas.Ceremony) (*c
 		return nil, err
 	}
 	t.Replacement = bundle.Replacement
+
 	var officers api.OfficerList
 	if err := r.Get(ctx, "/api/v1/officers", &officers); err != nil {
 		return nil, err
 	}
 	t.Officers = officers.Roster
+
 	if officers.Entry > 0 {
 		if t.Since, err = fetchProof(ctx, r, officers.Entry); err != nil {
 			return nil, err
 		}
 	}
+
 	var list api.ApprovalList
 	if err := r.Get(ctx, "/api/v1/approvals?state=done", &list); err != nil {
 		return nil, err
 	}
+
 	h, err := fetchFor(ctx, r, c)
 	if err != nil {
 		return nil, err
 	}
+
 	for i, s := range c.Steps {
 		step := cas.TranscriptStep{What: s.What}
 		for _, a := range list.Approvals {
@@ -63,6 +69,7 @@ func fetchTranscript(ctx context.Context, r *client.Remote, c *cas.Ceremony) (*c
 			}
 			break
 		}
+
 		if step.Warrant == nil {
 			step.What += " (existed before this ceremony)"
 		}
@@ -71,10 +78,12 @@ func fetchTranscript(ctx context.Context, r *client.Remote, c *cas.Ceremony) (*c
 		}
 		t.Steps = append(t.Steps, step)
 	}
+
 	if _, unsigned := errors.AsType[*note.UnverifiedNoteError](t.Verify(io.Discard, "")); unsigned {
 		return nil, errors.New("it needs a checkpoint signed by a key from entry 0 or a replacement, and no HSM with one is up " +
 			"(chancery audit keys)")
 	}
+
 	return t, nil
 }
 
@@ -87,6 +96,7 @@ func addCertificate(
 	case admin.IssuerParameters:
 		i, _ := h.Issuer(p.Name)
 		t.Certificate, entry = i.Certificate, i.Entry
+
 	case admin.CrossParameters:
 		i, _ := h.Issuer(p.Of)
 		for _, x := range i.Cross {
@@ -94,19 +104,23 @@ func addCertificate(
 				t.Certificate = x.Certificate
 			}
 		}
+
 		cert, err := cas.ParseCertificate(t.Certificate)
 		if err != nil {
 			return err
 		}
+
 		var c struct{ Receipt struct{ Index uint64 } }
 		if err := r.Get(ctx, "/api/v1/certificates/"+hex.EncodeToString(cert.SerialNumber.Bytes()), &c); err != nil {
 			return err
 		}
 		entry = c.Receipt.Index
 	}
+
 	if entry > 0 {
 		t.Issued, err = fetchProof(ctx, r, entry)
 	}
+
 	return err
 }
 
@@ -118,6 +132,7 @@ func warrantOf(a *api.Approval, roster admin.Roster) *admin.Warrant {
 		if v.Decision != admin.Approve.String() || !ok {
 			continue
 		}
+
 		for _, spki := range o.Keys() { // the vote does not say which key signed it
 			if roster.VerifyVote(o, spki, admin.Approve, a.Proposal, v.Signature) == nil {
 				w.Votes = append(w.Votes,
@@ -126,6 +141,7 @@ func warrantOf(a *api.Approval, roster admin.Roster) *admin.Warrant {
 			}
 		}
 	}
+
 	return w
 }
 
@@ -136,6 +152,7 @@ const proofTime = 10 * time.Second
 func fetchProof(ctx context.Context, r *client.Remote, index uint64) (string, error) {
 	ctx, cancel := context.WithTimeout(ctx, proofTime)
 	defer cancel()
+
 	for {
 		text, err := r.GetText(ctx, fmt.Sprintf("/ledger/proof/%d", index))
 		if err == nil || ctx.Err() != nil {

@@ -72,6 +72,7 @@ func certListCommand() *cobra.Command {
 			if err != nil {
 				return err
 			}
+
 			var list api.CertificatePage
 			if err := v.Print(c, raw, &list, func(w io.Writer) {
 				fmt.Fprintln(w, "NAMES\tSTATE\tEXPIRES\tPROFILE\tSERIAL")
@@ -83,10 +84,12 @@ func certListCommand() *cobra.Command {
 			}); err != nil || !more || v.JSON {
 				return err
 			}
+
 			_, err = fmt.Fprintf(c.ErrOrStderr(), "there are more: --limit, or %s cert export for all\n", command.Program())
 			return err
 		},
 	}
+
 	v.Flags(c)
 	c.Flags().IntVar(&limit, "limit", limit, "maximum number of results")
 	c.Flags().StringVar(&order, "sort", "",
@@ -111,10 +114,12 @@ func searchQuery(search, order string, asJSON bool) (url.Values, error) {
 		terms, _ := certsearch.Parse(search, time.Now()) // the server explains mistakes
 		order = string(catalog.NaturalOrder(terms))
 	}
+
 	query := url.Values{"q": {search}}
 	if order != "" && order != newest {
 		query.Set("sort", order)
 	}
+
 	return query, nil
 }
 
@@ -133,6 +138,7 @@ func certShowCommand() *cobra.Command {
 			if err != nil {
 				return err
 			}
+
 			var raw json.RawMessage
 			if err := v.API.Get(c.Context(), "/api/v1/certificates/"+url.PathEscape(which), &raw); err != nil {
 				return err
@@ -140,6 +146,7 @@ func certShowCommand() *cobra.Command {
 			if v.JSON {
 				raw = withCertinfo(raw)
 			}
+
 			var f api.CertificateDetail
 			return v.Print(c, raw, &f, func(w io.Writer) {
 				receipt, none := cmp.Or(f.Receipt, &signapi.Receipt{}), new(string)
@@ -147,10 +154,12 @@ func certShowCommand() *cobra.Command {
 				if f.Foreign {
 					ledger = "no entry: another CA issued it before its issuer was adopted"
 				}
+
 				from := ""
 				if !f.NotBefore.IsZero() {
 					from = f.NotBefore.UTC().Format(time.RFC3339)
 				}
+
 				for _, line := range [][2]string{
 					{"serial", f.Serial}, {"state", certificateState(&f)}, {"subject", subjectIn(f.Certificate)},
 					{"names", client.Whose(f.Summary)}, {"issuer", f.Issuer}, {"profile", f.Profile},
@@ -163,12 +172,14 @@ func certShowCommand() *cobra.Command {
 						fmt.Fprintf(w, "%s\t%s\n", line[0], plaintext.Visible(line[1]))
 					}
 				}
+
 				for line := range strings.Lines(f.Certificate) {
 					fmt.Fprintln(w, plaintext.Visible(strings.TrimSpace(line)))
 				}
 			})
 		},
 	}
+
 	v.Flags(c)
 	command.CompleteArg(c, newestSerials)
 	return command.Needs(c, admin.ReadCertificates)
@@ -217,11 +228,13 @@ func certExportCommand() *cobra.Command {
 				return exit.Errorf(exit.Usage, "--format %q is unknown; allowed: %s for a list, %s for one certificate",
 					format, strings.Join(manyFormats, ", "), strings.Join(oneFormats, ", "))
 			}
+
 			resp, err := r.Send(c.Context(), http.MethodGet, path, nil)
 			if err != nil {
 				return err
 			}
 			defer resp.Body.Close()
+
 			if out == "" {
 				_, err = io.Copy(c.OutOrStdout(), resp.Body)
 			} else {
@@ -233,9 +246,11 @@ func certExportCommand() *cobra.Command {
 			if err != nil {
 				return fmt.Errorf("the export is incomplete: %w", err)
 			}
+
 			return nil
 		},
 	}
+
 	r.Flags(c)
 	c.Flags().StringVar(&format, "format", "csv", strings.Join(slices.Concat(manyFormats, oneFormats), ", "))
 	command.OutOrStdoutFlag(c, &out, "file; default: standard output")
@@ -251,14 +266,17 @@ func withCertinfo(answer json.RawMessage) json.RawMessage {
 	if json.Unmarshal(answer, &f) != nil || f.Certificate == "" {
 		return answer
 	}
+
 	info, err := certinfo.ParseCertificatePEM([]byte(f.Certificate))
 	if err != nil {
 		return answer
 	}
+
 	text, err := json.Marshal(info)
 	object, ok := bytes.CutSuffix(bytes.TrimSpace(answer), []byte("}"))
 	if err != nil || !ok {
 		return answer
 	}
+
 	return append(append(append(bytes.Clone(object), `,"certinfo":`...), text...), '}')
 }

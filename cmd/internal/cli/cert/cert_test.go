@@ -23,6 +23,7 @@ func TestCertinfo(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	tmpl := &x509.Certificate{
 		SerialNumber: big.NewInt(4097), Subject: pkix.Name{CommonName: "a.lab"}, DNSNames: []string{"a.lab"}, SubjectKeyId: []byte{1, 0xab},
 		NotAfter: time.Now().Add(time.Hour),
@@ -31,10 +32,12 @@ func TestCertinfo(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	text, err := json.Marshal(string(certfile.PEM(der)))
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	before := `{"serial":"1001","issuer":"issuing","certificate":` + string(text)
 	got := withCertinfo(json.RawMessage(before + "}\n"))
 	var answer struct {
@@ -48,6 +51,7 @@ func TestCertinfo(t *testing.T) {
 			}
 		}
 	}
+
 	if err := json.Unmarshal(got, &answer); err != nil || string(got[:len(before)]) != before {
 		t.Fatalf("%v in %s", err, got)
 	}
@@ -55,6 +59,7 @@ func TestCertinfo(t *testing.T) {
 		answer.Issuer != "issuing" {
 		t.Errorf("%+v", answer)
 	}
+
 	for _, same := range []string{`{"serial":"1001"}`, `{"serial":"1001","certificate":"x"}`, `{"certificate":""}`} {
 		if got := withCertinfo(json.RawMessage(same)); string(got) != same {
 			t.Errorf("%s became %s", same, got)
@@ -68,6 +73,7 @@ func TestListOfSerials(t *testing.T) {
 	for _, u := range utf16.Encode([]rune("\ufeff569A\r\n569B\r\n")) {
 		wide = append(wide, byte(u), byte(u>>8))
 	}
+
 	for what, c := range map[string]struct {
 		text string
 		want []string

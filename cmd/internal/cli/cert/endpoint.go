@@ -56,6 +56,7 @@ func certLook() *cobra.Command {
 			if err != nil {
 				return err
 			}
+
 			list, err := endpoint.Parse(text)
 			if err != nil {
 				return exit.Errorf(exit.Usage, "%s: %w", file, err)
@@ -66,18 +67,22 @@ func certLook() *cobra.Command {
 			if err := v.API.KeepConnections(); err != nil {
 				return err
 			}
+
 			roots, err := v.API.Pool()
 			if err != nil {
 				return err
 			}
+
 			found, err := endpoint.Assess(endpoint.Check(c.Context(), new(net.Dialer).DialContext, list), time.Now(), roots,
 				func(x *x509.Certificate) (endpoint.Record, error) { return findRecord(c, &v, x) })
 			if err := cmp.Or(interrupt.Err(c.Context()), err); err != nil {
 				return err
 			}
+
 			return printFindings(c, &v, found)
 		},
 	}
+
 	v.Flags(c)
 	return command.Needs(c, admin.ReadCertificates)
 }
@@ -87,25 +92,30 @@ func findRecord(c *cobra.Command, v *client.View, x *x509.Certificate) (r endpoi
 	if x.SerialNumber.Sign() <= 0 || len(x.SerialNumber.Bytes()) > serial.MaxOctets {
 		return r, nil
 	}
+
 	number := fmt.Sprintf("0x%x", x.SerialNumber.Bytes())
 	raw, _, err := v.Pages(c, "/api/v1/certificates", url.Values{"q": {"serial:" + number}}, "certificates", 1)
 	if err != nil {
 		return r, err
 	}
+
 	var page api.CertificatePage
 	if err := json.Unmarshal(raw, &page); err != nil || len(page.Certificates) == 0 {
 		return r, err
 	}
+
 	var known api.CertificateDetail
 	if err := v.API.Get(c.Context(), "/api/v1/certificates/"+number, &known); err != nil {
 		return r, err
 	}
+
 	if known.Certificate == string(certfile.PEM(x.Raw)) {
 		r = endpoint.Record{Ours: true, Revoked: known.Revoked != nil, Renewed: known.RenewedBy != nil, Requester: known.Requester}
 		for block, rest := pem.Decode([]byte(known.Chain)); block != nil; block, rest = pem.Decode(rest) {
 			r.Issuers = append(r.Issuers, block.Bytes)
 		}
 	}
+
 	return r, nil
 }
 
@@ -120,18 +130,22 @@ func printFindings(c *cobra.Command, v *client.View, found []endpoint.Finding) e
 				r.Serial = "-" + r.Serial
 			}
 		}
+
 		if f.Status == endpoint.Incomplete {
 			r.Problem = "it sends no valid certificate of " + f.Missing.Subject.String() + "; install the certificate with its chain"
 		}
+
 		reports = append(reports, r)
 		if f.Status.Broken() {
 			broken++
 		}
 	}
+
 	raw, err := json.Marshal(map[string]any{"endpoints": reports})
 	if err != nil {
 		return err
 	}
+
 	err = v.Print(c, raw, &struct{}{}, func(w io.Writer) {
 		fmt.Fprintln(w, "ENDPOINT\tSTATUS\tOURS\tEXPIRES\tPRESENTS")
 		for _, r := range reports {
@@ -139,16 +153,19 @@ func printFindings(c *cobra.Command, v *client.View, found []endpoint.Finding) e
 			if r.Ours {
 				ours = "yes"
 			}
+
 			if r.Status == endpoint.Unreachable {
 				ours, ends, what = "-", "-", r.Problem
 			} else if r.Problem != "" {
 				what = strings.Join(r.Names, " ") + ": " + r.Problem
 			}
+
 			fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\n", r.Endpoint, r.Status, ours, ends, plaintext.Visible(what))
 		}
 	})
 	if err == nil && broken > 0 {
 		err = fmt.Errorf("clients of %d of %d endpoints would fail", broken, len(found))
 	}
+
 	return err
 }

@@ -65,6 +65,7 @@ func certIssue() *cobra.Command {
 			"  chancery cert issue upn:jane@corp.example sid:S-1-5-21-1-2-3-1104 --profile smartcard-logon --out jane\n" +
 			"  chancery cert issue --csr printer.csr --out printer",
 	}
+
 	is.Flags(c)
 	f := c.Flags()
 	f.StringVar(&is.ask.Profile, "profile", "tls-server", "certificate profile")
@@ -75,6 +76,7 @@ func certIssue() *cobra.Command {
 	f.StringVar(&is.keyType, "key-type", "P-256", "type of the new key: "+strings.Join(csr.EveryKeyType, ", "))
 	f.StringVar(&is.keyFile, "key", "", "use this private key (PEM) instead of a new one")
 	f.StringVar(&is.csrFile, "csr", "", "use this certificate request instead of names and a key")
+
 	command.OutFlag(c, &is.out, "path of the files to write, without extension")
 	f.StringVar(&is.request, "request", "", "collect the certificate of this approved request")
 	f.StringVar(&is.passwordFile, "p12-password-file", "", "also write PKCS#12, with the password in the first line of this file")
@@ -92,14 +94,17 @@ func (is *issuance) run(c *cobra.Command, names []string) error {
 		return exit.Errorf(exit.Usage, "%q would become several host names; for a person or device write --subject %q, "+
 			"and give each host as an argument of its own", names[at], "CN="+names[at])
 	}
+
 	password, err := is.password()
 	if err != nil {
 		return err
 	}
+
 	key, fresh, err := is.privateKey()
 	if err != nil {
 		return err
 	}
+
 	var raw json.RawMessage
 	if is.request != "" {
 		err = is.API.Get(c.Context(), "/api/v1/certificate-requests/"+url.PathEscape(is.request), &raw)
@@ -110,6 +115,7 @@ func (is *issuance) run(c *cobra.Command, names []string) error {
 		return err
 	}
 	defer is.printWarnings(c) // last, for scripts that read the first line of both streams
+
 	serial, err := is.issuedSerial(c, raw)
 	if err != nil {
 		return err
@@ -117,14 +123,17 @@ func (is *issuance) run(c *cobra.Command, names []string) error {
 	if err := is.save(c.Context(), serial, key, password); err != nil {
 		return fmt.Errorf("certificate %s was issued but not saved: %w", plaintext.Visible(serial), err)
 	}
+
 	if password == "" {
 		is.warnOfNoPKCS12(c.Flags().Changed("p12-encryption"))
 	}
+
 	var issued api.CertificateDetail
 	return is.Show(c, "/api/v1/certificates/"+url.PathEscape(serial), &issued, func(w io.Writer) {
 		fmt.Fprintf(w, "serial\t%s\nnames\t%s\nvalid until\t%s\ncertificate\t%s.pem\n",
 			plaintext.Visible(issued.Serial), plaintext.Visible(client.JoinNames(issued.Names)),
 			issued.NotAfter.UTC().Format(time.RFC3339), is.out)
+
 		if fresh {
 			fmt.Fprintf(w, "private key\t%s.key\n", is.out)
 		}
@@ -185,11 +194,13 @@ func (is *issuance) checkFlags(names []string) error {
 	case is.csrFile == "" && is.request == "" && !named:
 		return errors.New("give names, --subject or --csr")
 	}
+
 	if key, err := os.Stat(is.keyFile); err == nil {
 		if out, err := os.Stat(is.out + ".pem"); err == nil && os.SameFile(key, out) {
 			return errors.New("the certificate would overwrite --key; choose another --out")
 		}
 	}
+
 	return nil
 }
 
@@ -197,21 +208,25 @@ func (is *issuance) password() (string, error) {
 	if is.passwordFile == "" {
 		return "", nil
 	}
+
 	b, err := command.ReadFile(is.passwordFile)
 	if err != nil {
 		return "", err
 	}
+
 	password, rest, _ := strings.Cut(string(textfile.Text(b)), "\n")
 	password = strings.TrimRight(password, "\r")
 	if password == "" {
 		return "", exit.Errorf(exit.Usage, "the first line of --p12-password-file %s is empty", is.passwordFile)
 	}
+
 	if strings.Trim(rest, "\r\n") != "" {
 		is.warnf("%s has several lines; the password is the first", is.passwordFile)
 	}
 	if strings.ContainsFunc(password, func(r rune) bool { return r < ' ' || r > '~' }) {
 		is.warnf("the password has characters other than printable ASCII, so Java and keytool cannot open %s.p12", is.out)
 	}
+
 	return password, nil
 }
 
@@ -226,11 +241,13 @@ func (is *issuance) privateKey() (key crypto.Signer, fresh bool, err error) {
 		}
 		return key, true, nil
 	}
+
 	file := cmp.Or(is.keyFile, is.out+".key")
 	b, err := command.ReadFile(file)
 	if err != nil {
 		return nil, false, err
 	}
+
 	blocks, _ := certfile.Blocks(b) // the message below covers a file that is not PEM
 	for _, block := range blocks {
 		parsed, _ := pemutil.ParseDER(certfile.SeedOnly(block.Bytes)) // other blocks may come first
@@ -238,6 +255,7 @@ func (is *issuance) privateKey() (key crypto.Signer, fresh bool, err error) {
 			return key, false, nil
 		}
 	}
+
 	return nil, false, fmt.Errorf("%s holds no unencrypted private key in PEM of a supported type; openssl pkey converts most other "+
 		"forms, but an ML-DSA key without its seed needs --csr", file)
 }
@@ -250,10 +268,12 @@ func (is *issuance) certificateRequest(names []string, key crypto.Signer) ([]byt
 		}
 		return certfile.Request(b)
 	}
+
 	t, err := csr.Template(strings.Join(names, " "), is.subject)
 	if err != nil {
 		return nil, exit.With(exit.Usage, err)
 	}
+
 	return x509.CreateCertificateRequest(rand.Reader, t, key)
 }
 
@@ -265,11 +285,13 @@ func (is *issuance) submit(ctx context.Context, names []string, key crypto.Signe
 		return nil, err
 	}
 	is.ask.CSR = string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE REQUEST", Bytes: der}))
+
 	file := is.out + ".key"
 	if fresh {
 		if der, err = x509.MarshalPKCS8PrivateKey(key); err != nil {
 			return nil, err
 		}
+
 		err := safefile.WriteNew(file, pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: der}), 0o600)
 		if errors.Is(err, fs.ErrExist) {
 			return nil, exit.Errorf(exit.Usage, "%s exists; reuse it with --key %s, or choose another --out", file, file)
@@ -278,6 +300,7 @@ func (is *issuance) submit(ctx context.Context, names []string, key crypto.Signe
 			return nil, err
 		}
 	}
+
 	var connected atomic.Bool
 	ctx = httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{GotConn: func(httptrace.GotConnInfo) { connected.Store(true) }})
 	err = is.API.Post(ctx, "/api/v1/certificates", is.ask, &raw)
@@ -290,6 +313,7 @@ func (is *issuance) submit(ctx context.Context, names []string, key crypto.Signe
 	if answer, _ := errors.AsType[client.StatusError](err); connected.Load() && answer.Status/100 != 4 {
 		return nil, fmt.Errorf("%w (the certificate may exist, so its key stays in %s)", err, file)
 	}
+
 	return nil, errors.Join(err, os.Remove(file))
 }
 
@@ -303,9 +327,11 @@ func (is *issuance) issuedSerial(c *cobra.Command, raw json.RawMessage) (string,
 		return "", err
 	}
 	is.warnings = answer.Warnings
+
 	if answer.Serial != "" {
 		return answer.Serial, nil
 	}
+
 	id := plaintext.Visible(answer.ID)
 	switch answer.State {
 	case admin.Done:
@@ -316,6 +342,7 @@ func (is *issuance) issuedSerial(c *cobra.Command, raw json.RawMessage) (string,
 		}
 		return "", exit.Errorf(exit.Pending, "the officers must approve it; then repeat this command with --request %s", id)
 	}
+
 	return "", fmt.Errorf("request %s is %s, so nothing was issued. %s",
 		id, plaintext.Visible(string(answer.State)), plaintext.Visible(answer.Reason))
 }
@@ -325,6 +352,7 @@ func (is *issuance) save(ctx context.Context, serial string, key crypto.Signer, 
 	if err != nil {
 		return err
 	}
+
 	ders, err := certfile.Certificates([]byte(text))
 	if err != nil {
 		return err
@@ -333,20 +361,24 @@ func (is *issuance) save(ctx context.Context, serial string, key crypto.Signer, 
 	if err != nil {
 		return err
 	}
+
 	if key != nil {
 		if spki, err := x509.MarshalPKIXPublicKey(key.Public()); err != nil || !bytes.Equal(spki, chain[0].RawSubjectPublicKeyInfo) {
 			return errors.New("it is for a different key; name the right one with --key")
 		}
 	}
+
 	if err := safefile.Write(is.out+".pem", []byte(text), 0o644); err != nil {
 		return err
 	}
 	if password == "" {
 		return nil
 	}
+
 	archive, err := pkcs12Schemes[is.encryption].encode(key, chain, password)
 	if err != nil {
 		return err
 	}
+
 	return safefile.Write(is.out+".p12", archive, 0o600)
 }

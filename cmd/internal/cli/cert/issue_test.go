@@ -33,17 +33,20 @@ func TestIssueKeepsKeyOfLostAnswer(t *testing.T) {
 				c.answer(w)
 			}))
 			defer s.Close()
+
 			dir := t.TempDir()
 			is := issuance{out: dir + "/www"}
 			is.API = client.Remote{Server: s.URL, TokenFile: dir + "/token", Roots: dir + "/roots.pem"}
 			if c.answer == nil {
 				is.API.Server = strings.Replace(s.URL, "127.0.0.1", "localhost", 1) // not a name in its certificate
 			}
+
 			key, err := csr.GenerateKey("P-256")
 			if err := errors.Join(err, os.WriteFile(is.API.TokenFile, []byte("t"), 0o600),
 				os.WriteFile(is.API.Roots, certfile.PEM(s.Certificate().Raw), 0o600)); err != nil {
 				t.Fatal(err)
 			}
+
 			_, err = is.submit(t.Context(), []string{"www.example.lab"}, key, true)
 			_, missing := os.Stat(is.out + ".key")
 			if err == nil || (missing == nil) != c.kept || strings.Contains(err.Error(), "its key stays in") != c.kept {
@@ -64,6 +67,7 @@ func TestThePasswordIsTheFirstLine(t *testing.T) {
 		if err := os.WriteFile(is.passwordFile, []byte(c.file), 0o600); err != nil {
 			t.Fatal(err)
 		}
+
 		password, err := is.password()
 		if password != c.password || (err != nil) != (c.password == "") {
 			t.Errorf("%q gives %q, %v", c.file, password, err)
@@ -83,6 +87,7 @@ func TestWarningsWhenNoPKCS12IsWritten(t *testing.T) {
 	if err := os.WriteFile(is.out+".p12", nil, 0o600); err != nil {
 		t.Fatal(err)
 	}
+
 	is.warnOfNoPKCS12(true)
 	if said := strings.Join(is.fileWarnings, "\n"); !strings.Contains(said, "no effect") || !strings.Contains(said, "was not updated") {
 		t.Errorf("it warns %q", said)

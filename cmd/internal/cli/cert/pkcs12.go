@@ -70,6 +70,7 @@ func (s *pkcs12Scheme) encode(key crypto.Signer, chain []*x509.Certificate, pass
 	if err != nil {
 		return nil, err
 	}
+
 	var file pfx
 	var safe authenticatedSafe
 	var bags []safeBag
@@ -79,16 +80,19 @@ func (s *pkcs12Scheme) encode(key crypto.Signer, chain []*x509.Certificate, pass
 	if err := errors.Join(errFile, errSafe, errBags); err != nil {
 		return nil, err
 	}
+
 	name := asn1.RawValue{Tag: asn1.TagBMPString, Bytes: bmp(friendlyName(chain[0]))}
 	for i := range bags {
 		bags[i].Attributes = append(bags[i].Attributes, bagAttribute{oidFriendlyName, []asn1.RawValue{name}})
 	}
+
 	if safe.Keys.Data, err = asn1.Marshal(bags); err != nil {
 		return nil, err
 	}
 	if file.AuthSafe.Data, err = asn1.Marshal(safe); err != nil {
 		return nil, err
 	}
+
 	mac := hmac.New(s.mac.New, macKey(s.mac, password, file.MAC.Salt, file.MAC.Iterations))
 	mac.Write(file.AuthSafe.Data)
 	file.MAC.Digest.Value = mac.Sum(nil)
@@ -127,5 +131,6 @@ func macKey(hash crypto.Hash, password string, salt []byte, iterations int) []by
 		h.Write(key)
 		key = h.Sum(nil)
 	}
+
 	return key
 }

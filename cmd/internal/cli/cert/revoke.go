@@ -87,6 +87,7 @@ func (v *revoker) serials(in io.Reader, args []string, fn func([]string) error) 
 		}
 		return fn(args)
 	}
+
 	if v.list != "-" {
 		f, err := os.Open(v.list)
 		if err != nil {
@@ -95,6 +96,7 @@ func (v *revoker) serials(in io.Reader, args []string, fn func([]string) error) 
 		defer f.Close()
 		in = f
 	}
+
 	var batch []string
 	given := false
 	sc := bufio.NewScanner(textfile.Lines(in))
@@ -103,6 +105,7 @@ func (v *revoker) serials(in io.Reader, args []string, fn func([]string) error) 
 		if serial.Clean(one) == "" {
 			continue
 		}
+
 		given = true
 		if batch = append(batch, one); len(batch) == certBatch {
 			if err := fn(batch); err != nil {
@@ -111,6 +114,7 @@ func (v *revoker) serials(in io.Reader, args []string, fn func([]string) error) 
 			batch = batch[:0]
 		}
 	}
+
 	switch {
 	case sc.Err() != nil:
 		return fmt.Errorf("--list: %w", sc.Err())
@@ -119,6 +123,7 @@ func (v *revoker) serials(in io.Reader, args []string, fn func([]string) error) 
 	case len(batch) == 0:
 		return nil
 	}
+
 	return fn(batch)
 }
 
@@ -140,20 +145,24 @@ func (v *revoker) run(c *cobra.Command, args []string) error {
 	if err := refuseSplitSerial(args); err != nil {
 		return err
 	}
+
 	given := 0
 	for _, b := range []bool{len(args) > 0, v.list != "", v.key != "", v.found != ""} {
 		if b {
 			given++
 		}
 	}
+
 	if given != 1 {
 		return exit.Errorf(exit.Usage, "give serials, or --list FILE, or --search SEARCH, or --of-key KEY; see %s --help", c.CommandPath())
 	}
+
 	v.r.Slow = true
 	var sum revocationView
 	if v.same && v.reason != ca.KeyCompromise.String() {
 		return exit.Errorf(exit.Usage, "--same-key requires --cause keyCompromise")
 	}
+
 	args, paths := files(args)
 	skipped, err := v.revokeFiles(c, paths, &sum)
 	onlyFiles := len(paths) > 0 && len(args) == 0
@@ -171,12 +180,14 @@ func (v *revoker) run(c *cobra.Command, args []string) error {
 		}
 		return errors.Join(err, exit.Errorf(exit.Pending, "%s waits for approval", plaintext.Visible(sum.ID)))
 	}
+
 	for _, f := range sum.Failed {
 		fmt.Fprintf(c.ErrOrStderr(), "%s: %s\n", plaintext.Visible(f.Serial), plaintext.Visible(f.Detail))
 	}
 	for _, why := range sum.Unpublished {
 		fmt.Fprintln(c.ErrOrStderr(), plaintext.Visible(why))
 	}
+
 	if _, perr := fmt.Fprintf(c.OutOrStdout(), "%d revoked, %d were already, %d could not be\n",
 		sum.Revoked, sum.Already, len(sum.Failed)+sum.refused); perr != nil {
 		return perr
@@ -187,6 +198,7 @@ func (v *revoker) run(c *cobra.Command, args []string) error {
 	if sum.OtherKinds > 0 {
 		fmt.Fprintf(c.ErrOrStderr(), "SSH certificates with the same key, revoked too: %d\n", sum.OtherKinds)
 	}
+
 	if err = errors.Join(err, skipped); err != nil {
 		if stopped, ok := errors.AsType[client.StatusError](err); ok {
 			sum.add(revocationView{SameKey: stopped.SameKey})
@@ -194,9 +206,11 @@ func (v *revoker) run(c *cobra.Command, args []string) error {
 		printSameKey(c.ErrOrStderr(), sum.SameKey)
 		return fmt.Errorf("%w; completed revocations remain in effect, and the command may be repeated", err)
 	}
+
 	if v.found != "" && sum.Revoked+sum.Already+len(sum.Failed) == 0 {
 		fmt.Fprintf(c.ErrOrStderr(), "warning: no certificate matches %q; try the search with %s cert list\n", v.found, command.Program())
 	}
+
 	if err := v.offerSameKey(c, sum.SameKey); err != nil {
 		return err
 	}
@@ -206,6 +220,7 @@ func (v *revoker) run(c *cobra.Command, args []string) error {
 	if len(sum.Unpublished) > 0 {
 		return errors.New("not every revocation can be published, so clients still accept those certificates")
 	}
+
 	return nil
 }
 
@@ -221,6 +236,7 @@ func (v *revoker) revokeSelected(c *cobra.Command, serials []string, sum *revoca
 	case v.found != "":
 		return v.post(c, map[string]any{"query": v.found}, sum)
 	}
+
 	stdin := interrupt.Reader(c.Context(), c.InOrStdin())
 	return v.serials(stdin, serials, func(batch []string) error { return v.post(c, map[string]any{"serials": batch}, sum) })
 }
@@ -235,12 +251,14 @@ func (v *revoker) post(c *cobra.Command, body map[string]any, sum *revocationVie
 	if err := v.r.Post(c.Context(), "/api/v1/revocations", body, &one); err != nil {
 		return err
 	}
+
 	serials, _ := body["serials"].([]string)
 	sum.noteRevoked(serials, one.Failed)
 	sum.add(one)
 	if len(sum.Failed) >= maxFailures {
 		return errors.New("too many certificates cannot be revoked; stopping")
 	}
+
 	return nil
 }
 
@@ -253,14 +271,17 @@ func keyText(s string) (string, error) {
 		return "", exit.Errorf(exit.Usage, "an SSH fingerprint does not identify the key for X.509; give the file of the public key, "+
 			"or use chancery ssh revoke --key, which blocks it for both and for good")
 	}
+
 	b, err := command.ReadFile(s)
 	if hash, ok := sshKeyHash(b); ok {
 		return hash, nil
 	}
+
 	var all []certfile.DER
 	if err == nil {
 		all, err = certfile.Objects(b)
 	}
+
 	for _, one := range all {
 		if strings.HasSuffix(one.Kind, "PRIVATE KEY") {
 			err = errors.New(
@@ -270,10 +291,12 @@ func keyText(s string) (string, error) {
 	if err != nil {
 		return "", fmt.Errorf("key %s: %w", s, err)
 	}
+
 	first := all[0] // fullchain.pem has the issuers after it
 	if first.Kind == "" {
 		return base64.StdEncoding.EncodeToString(first.Bytes), nil
 	}
+
 	return string(pem.EncodeToMemory(&pem.Block{Type: first.Kind, Bytes: first.Bytes})), nil
 }
 
@@ -302,6 +325,7 @@ func certRevoke() *cobra.Command {
 			"  chancery cert revoke server.pem --cause keyCompromise --same-key",
 		RunE: v.run,
 	}
+
 	v.flags(c)
 	c.Flags().BoolVar(&v.same, "same-key", false, "with keyCompromise: also revoke all other certificates that have the same keys")
 	c.Flags().StringVar(&v.reason, "cause", "unspecified",
@@ -338,15 +362,18 @@ func certRelease() *cobra.Command {
 			if err := refuseSplitSerial(args); err != nil {
 				return err
 			}
+
 			serials, err := serialsOf(args)
 			if err != nil {
 				return err
 			}
+
 			for _, text := range serials {
 				which, err := client.PlainSerial(text)
 				if err != nil {
 					return err
 				}
+
 				var one api.Summary
 				if err := r.Post(c.Context(), "/api/v1/certificates/"+url.PathEscape(which)+"/release", struct{}{}, &one); err != nil {
 					return fmt.Errorf("%s: %w", plaintext.Visible(text), err)
@@ -355,9 +382,11 @@ func certRelease() *cobra.Command {
 					return err
 				}
 			}
+
 			return nil
 		},
 	}
+
 	r.Flags(c)
 	return command.Needs(c, admin.RevokeCertificates)
 }
@@ -376,6 +405,7 @@ func keyChanger(c *cobra.Command, ask func(r *client.Remote, c *cobra.Command, k
 		}
 		return ask(&r, c, key, reason)
 	}
+
 	r.Flags(c)
 	c.Flags().StringVar(&reason, "reason", "", "the reason, recorded in the audit log")
 	return c
@@ -396,6 +426,7 @@ func certBlockKey() *cobra.Command {
 		_, err := fmt.Fprintf(c.OutOrStdout(), "%s is blocked\n", plaintext.Visible(out.Key))
 		return err
 	})
+
 	return command.Needs(c, admin.RevokeCertificates)
 }
 
@@ -409,14 +440,17 @@ func certUnblockKey() *cobra.Command {
 		if err != nil {
 			return err
 		}
+
 		var out api.ChangedKey
 		if err := r.Post(c.Context(), "/api/v1/blocked-keys/"+hex.EncodeToString(hash[:])+"/unblock", map[string]string{"reason": reason},
 			&out); err != nil {
 			return err
 		}
+
 		_, err = fmt.Fprintf(c.OutOrStdout(), "%s may have certificates again\n", plaintext.Visible(out.Key))
 		return err
 	})
+
 	return command.Needs(c, admin.RevokeCertificates)
 }
 
@@ -431,12 +465,14 @@ func certBlockedKeys() *cobra.Command {
 				if err := r.Get(c.Context(), path, &page); err != nil {
 					return err
 				}
+
 				for _, k := range slices.Concat(page.Keys, page.OfOtherKinds) {
 					if _, err := fmt.Fprintf(c.OutOrStdout(), "%s  %s  %s\n",
 						plaintext.Visible(k.Key), k.At.UTC().Format(time.RFC3339), plaintext.Visible(k.Reason)); err != nil {
 						return err
 					}
 				}
+
 				if _, query, more := strings.Cut(page.Next, "?"); more {
 					path = "/api/v1/blocked-keys?" + query
 				} else {
@@ -446,6 +482,7 @@ func certBlockedKeys() *cobra.Command {
 			return nil
 		},
 	}
+
 	r.Flags(c)
 	return command.Needs(c, admin.ReadCertificates)
 }

@@ -21,6 +21,7 @@ func TestStoppedRevocationNamesSameKey(t *testing.T) {
 		w.WriteHeader(http.StatusServiceUnavailable)
 		fmt.Fprint(w, `{"title": "Unavailable", "detail": "no ledger", "same_key": [{"serial": "8a88"}]}`)
 	})
+
 	var out bytes.Buffer
 	c := certRevoke()
 	c.SetOut(&out)
@@ -30,6 +31,7 @@ func TestStoppedRevocationNamesSameKey(t *testing.T) {
 	if err := c.ExecuteContext(t.Context()); err == nil || !strings.Contains(err.Error(), "no ledger") {
 		t.Errorf("%v", err)
 	}
+
 	for _, want := range []string{"2 other certificates have the same key", "7a77", "8a88"} {
 		if !strings.Contains(out.String(), want) {
 			t.Errorf("%q is missing:\n%s", want, &out)
@@ -47,6 +49,7 @@ func TestLaterBatchRevokesSameKey(t *testing.T) {
 		fmt.Fprint(w, responses[0])
 		responses = responses[1:]
 	})
+
 	var out bytes.Buffer
 	c := certRevoke()
 	c.SetOut(&out)

@@ -45,6 +45,7 @@ func serialsOf(args []string) ([]string, error) {
 			serials = append(serials, serial.Number{Octets: cert.SerialNumber.Bytes()}.Exact())
 		}
 	}
+
 	return serials, nil
 }
 
@@ -60,6 +61,7 @@ func certificatesToRevoke(path string) (leaves []*x509.Certificate, unreadable [
 	if err != nil {
 		return nil, []error{fmt.Errorf("%s: %w", path, err)}
 	}
+
 	var authorities []*x509.Certificate
 	for i, der := range all {
 		cert, err := certfile.Parse(der)
@@ -74,9 +76,11 @@ func certificatesToRevoke(path string) (leaves []*x509.Certificate, unreadable [
 			leaves = append(leaves, cert)
 		}
 	}
+
 	if len(leaves) == 0 && unreadable == nil {
 		return authorities[:1], nil
 	}
+
 	return leaves, unreadable
 }
 
@@ -87,19 +91,23 @@ func (v *revoker) revokeFiles(c *cobra.Command, paths []string, sum *revocationV
 		certs, unreadable := certificatesToRevoke(path)
 		skipped = errors.Join(skipped, errors.Join(unreadable...))
 		sum.refused += len(unreadable)
+
 		for _, cert := range certs {
 			err := v.revokeCertificate(c, cert, sum)
 			if err == nil {
 				continue
 			}
+
 			err = fmt.Errorf("%s: serial %x: %w", path, cert.SerialNumber, err)
 			if answer, ok := errors.AsType[client.StatusError](err); !ok || !slices.Contains(refusalsOfOne, answer.Status) {
 				return skipped, err
 			}
+
 			skipped = errors.Join(skipped, err)
 			sum.refused++
 		}
 	}
+
 	return skipped, nil
 }
 
@@ -116,6 +124,7 @@ func (v *revoker) revokeCertificate(c *cobra.Command, cert *x509.Certificate, su
 	if v.same {
 		body["same_key"] = true
 	}
+
 	err := v.r.Post(c.Context(), "/api/v1/certificates/"+which+"/revoke", body, &out)
 	if answer, ok := errors.AsType[client.StatusError](err); ok && answer.Kind == problem.Unpublished {
 		sum.add(oneRevoked(answer.Already, answer.SameKey, answer.Error()))
@@ -124,6 +133,7 @@ func (v *revoker) revokeCertificate(c *cobra.Command, cert *x509.Certificate, su
 	if err != nil {
 		return err
 	}
+
 	sum.SameKey = slices.DeleteFunc(sum.SameKey, func(o api.Summary) bool { return o.Serial == out.Serial && o.Issuer == out.Issuer })
 	sum.add(oneRevoked(out.Already, out.SameKey))
 	return nil

@@ -25,6 +25,7 @@ func TestRevokeFileOfSeveral(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	const leaf, other, foreign, issuer, root = 0xa1, 0xa2, 0xa3, 0xc1, 0xc2
 	for name, c := range map[string]struct {
 		file []int64
@@ -46,6 +47,7 @@ func TestRevokeFileOfSeveral(t *testing.T) {
 				}
 				text = append(text, certfile.PEM(der)...)
 			}
+
 			var got []string
 			flags := clitest.ServeAPI(t, func(w http.ResponseWriter, r *http.Request) {
 				got = append(got, path.Base(path.Dir(r.URL.Path)))
@@ -54,6 +56,7 @@ func TestRevokeFileOfSeveral(t *testing.T) {
 				}
 				fmt.Fprint(w, "{}")
 			})
+
 			file := t.TempDir() + "/all.pem"
 			cmd := certRevoke()
 			cmd.SetOut(io.Discard)

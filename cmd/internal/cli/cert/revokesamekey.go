@@ -23,12 +23,14 @@ func (v *revocationView) noteRevoked(serials []string, failed []api.BulkFailure)
 	if len(v.SameKey) == 0 {
 		return
 	}
+
 	revoked := map[string]bool{}
 	set := func(text string, to bool) {
 		if n, err := serial.Parse(text); err == nil {
 			revoked[hex.EncodeToString(n.Octets)], revoked[hex.EncodeToString(n.Decimal)] = to, to
 		}
 	}
+
 	for _, text := range serials {
 		set(text, true)
 	}
@@ -57,6 +59,7 @@ func (v *revoker) offerSameKey(c *cobra.Command, list []api.Summary) error {
 	if len(list) == 0 {
 		return nil
 	}
+
 	w := c.ErrOrStderr()
 	printSameKey(w, list)
 	var serials []string
@@ -67,10 +70,12 @@ func (v *revoker) offerSameKey(c *cobra.Command, list []api.Summary) error {
 		}
 		serials = append(serials, which)
 	}
+
 	again := fmt.Sprintf("%s cert revoke --cause keyCompromise %s", command.Program(), strings.Join(serials[:min(len(serials), 5)], " "))
 	if len(serials) > 5 {
 		again = command.Program() + " cert revoke --cause keyCompromise --of-key CERTIFICATE.pem"
 	}
+
 	if v.same {
 		return fmt.Errorf("%d certificates with the same key were not revoked: you may not revoke them, or officers must", len(list))
 	}
@@ -82,6 +87,7 @@ func (v *revoker) offerSameKey(c *cobra.Command, list []api.Summary) error {
 		_, err := fmt.Fprintf(w, "They stay valid. Later: %s\n", again)
 		return err
 	}
+
 	next := *v
 	next.list, next.found, next.key = "", "", ""
 	return next.run(c, serials)

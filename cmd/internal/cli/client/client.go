@@ -85,6 +85,7 @@ func (r *Remote) Resolve() error {
 	if r.Dir != "" && r.Context != "" {
 		return exit.Errorf(exit.Usage, "--context and --dir both name a server; give one of them")
 	}
+
 	if r.Dir == "" && !r.Named() && command.HasDevDir() {
 		r.Dir = command.DevDir
 		noteIgnoredVariable()
@@ -92,6 +93,7 @@ func (r *Remote) Resolve() error {
 	if r.Server == "" && r.Dir != "" {
 		return r.useDevDir()
 	}
+
 	r.Dir = ""
 	officer, _ := r.Signer()
 	target := r.Target
@@ -101,6 +103,7 @@ func (r *Remote) Resolve() error {
 	if officer == "" && !r.Anonymous && target.Credential == (connection.Credential{}) {
 		return target.NoCredential()
 	}
+
 	r.Target = target
 	return nil
 }
@@ -128,6 +131,7 @@ func (r *Remote) useDevDir() error {
 	if err := r.Check(); err != nil {
 		return err
 	}
+
 	r.Server = cfg.PublicURL
 	r.TokenFile = cmp.Or(r.TokenFile, filepath.Join(r.Dir, "admin.token"))
 	r.Roots = cmp.Or(r.Roots, filepath.Join(r.Dir, "root.pem"))
@@ -171,6 +175,7 @@ func (r *Remote) call(ctx context.Context, method, path string, body []byte, int
 		return err
 	}
 	defer resp.Body.Close()
+
 	limit := r.longestAnswer()
 	answer, err := io.ReadAll(io.LimitReader(resp.Body, limit+1))
 	if err == nil && int64(len(answer)) > limit {
@@ -183,6 +188,7 @@ func (r *Remote) call(ctx context.Context, method, path string, body []byte, int
 		*text = plain(answer)
 		return nil
 	}
+
 	return json.Unmarshal(answer, into)
 }
 
@@ -215,30 +221,36 @@ func (r *Remote) Send(ctx context.Context, method, path string, body []byte) (*h
 	if err := command.Intercept(ctx, method, path, body); err != nil {
 		return nil, err
 	}
+
 	transport, err := r.transport()
 	if err != nil {
 		return nil, err
 	}
+
 	req, err := http.NewRequestWithContext(ctx, method, strings.TrimSuffix(r.Server, "/")+path, bytes.NewReader(body))
 	if err != nil {
 		return nil, exit.Errorf(exit.Usage, "--server %q is not a URL", r.Server)
 	}
+
 	if method == http.MethodPost {
 		req.Header.Set("Content-Type", "application/json")
 		if r.keptTransport != nil { // the connection may have closed: the request is resent, and still executed only once
 			req.Header.Set("Idempotency-Key", rand.Text())
 		}
 	}
+
 	if r.IdempotencyKey != "" {
 		req.Header.Set("Idempotency-Key", r.IdempotencyKey)
 	}
 	if err := r.authenticate(req, body); err != nil {
 		return nil, err
 	}
+
 	timeout := time.Minute
 	if r.Slow {
 		timeout = 15 * time.Minute
 	}
+
 	c := &http.Client{Timeout: timeout, Transport: transport,
 		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }} // a redirect could leak the token
 	resp, err := c.Do(req)
@@ -250,6 +262,7 @@ func (r *Remote) Send(ctx context.Context, method, path string, body []byte) (*h
 			"a server that no issuer can certify logs which file to give as --roots",
 			r.Server, unverified.Err)
 	}
+
 	if proxy, ok := errors.AsType[*egress.ProxyError](err); ok {
 		return nil, fmt.Errorf("contacting %s: %w", r.Server, proxy)
 	}
@@ -260,6 +273,7 @@ func (r *Remote) Send(ctx context.Context, method, path string, body []byte) (*h
 		return resp, nil
 	}
 	defer resp.Body.Close()
+
 	answer, err := io.ReadAll(io.LimitReader(resp.Body, r.longestAnswer()))
 	if err != nil {
 		return nil, fmt.Errorf("asking %s: %w", r.Server, err)
@@ -267,6 +281,7 @@ func (r *Remote) Send(ctx context.Context, method, path string, body []byte) (*h
 	if resp.StatusCode == http.StatusUnauthorized {
 		return nil, r.Unauthorized(errorOf(resp, answer))
 	}
+
 	return nil, errorOf(resp, answer)
 }
 
@@ -274,6 +289,7 @@ func (r *Remote) authenticate(req *http.Request, body []byte) error {
 	if r.Anonymous {
 		return nil
 	}
+
 	token, err := r.Bearer()
 	if err != nil {
 		return err
@@ -281,9 +297,11 @@ func (r *Remote) authenticate(req *http.Request, body []byte) error {
 	if name, file := r.Signer(); name != "" {
 		return r.sign(req, body, name, file)
 	}
+
 	if token != "" {
 		req.Header.Set("Authorization", "Bearer "+token)
 	}
+
 	return nil
 }
 
@@ -302,6 +320,7 @@ func errorOf(resp *http.Response, body []byte) error {
 		p.Title = resp.Status
 		p.Detail = "the response is not a problem document"
 	}
+
 	code := exit.Failure
 	kind := problem.Slug(path.Base(p.Type))
 	switch {
@@ -314,6 +333,7 @@ func errorOf(resp *http.Response, body []byte) error {
 	case resp.StatusCode == http.StatusUnauthorized, resp.StatusCode == http.StatusForbidden:
 		code = exit.Auth
 	}
+
 	return exit.With(code, StatusError{resp.StatusCode, kind, p.Title + ": " + p.Detail, p.SameKey, p.Already, p.Findings})
 }
 
@@ -358,6 +378,7 @@ func (r *Remote) sign(req *http.Request, body []byte, name, file string) error {
 	if err != nil {
 		return exit.With(exit.Auth, err)
 	}
+
 	var nonce [16]byte
 	rand.Read(nonce[:])
 	now := time.Now()
@@ -365,6 +386,7 @@ func (r *Remote) sign(req *http.Request, body []byte, name, file string) error {
 	if err != nil {
 		return err
 	}
+
 	text, err := json.Marshal(map[string]any{"officer": name, "time": now.Unix(), "nonce": nonce[:], "signature": sig})
 	if err != nil {
 		return err

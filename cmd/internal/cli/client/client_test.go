@@ -18,6 +18,7 @@ func TestLongAnswers(t *testing.T) {
 	long := append(append([]byte(`"`), bytes.Repeat([]byte("x"), maxAnswer)...), '"')
 	s := httptest.NewTLSServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { w.Write(long) }))
 	defer s.Close()
+
 	dir := t.TempDir()
 	r := &Remote{Server: s.URL, TokenFile: filepath.Join(dir, "token"), Roots: filepath.Join(dir, "roots.pem")}
 	for file, text := range map[string][]byte{
@@ -27,10 +28,12 @@ func TestLongAnswers(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+
 	var answer string
 	if err := r.Get(t.Context(), "/", &answer); err == nil || !strings.Contains(err.Error(), "longer than 64 MiB") {
 		t.Errorf("%v", err)
 	}
+
 	r.Slow = true
 	if err := r.Post(t.Context(), "/", nil, &answer); err != nil || len(answer) != maxAnswer {
 		t.Errorf("%d octets: %v", len(answer), err)

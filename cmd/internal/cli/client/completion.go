@@ -31,11 +31,13 @@ func MemberNames(states ...hsmstore.State) command.Words {
 		if !FetchForCompletion(ctx, c, "/api/v1/hsm/members", &list) {
 			return nil
 		}
+
 		for _, m := range list.Members {
 			if len(states) == 0 || slices.Contains(states, m.State) {
 				out = append(out, command.Described(m.Name, string(m.State), m.Label))
 			}
 		}
+
 		return out
 	}
 }
@@ -47,11 +49,13 @@ func KeyNames(which func(api.Key) bool) command.Words {
 		if !FetchForCompletion(ctx, c, "/api/v1/keys", &list) {
 			return nil
 		}
+
 		for _, k := range list.Keys {
 			if which == nil || which(k) {
 				out = append(out, command.Described(k.Name, k.Purpose, k.Algorithm, string(k.State)))
 			}
 		}
+
 		return out
 	}
 }
@@ -62,11 +66,13 @@ func ProfileNames(ctx context.Context, c *cobra.Command) []string {
 	if !FetchForCompletion(ctx, c, "/api/v1/policies", &list) {
 		return nil
 	}
+
 	var out []string
 	for _, p := range list.Policies {
 		if p.Kind == ca.ProfilePolicy {
 			out = append(out, command.Described(p.Name, string(p.State)))
 		}
 	}
+
 	return out
 }

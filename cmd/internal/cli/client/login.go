@@ -18,12 +18,14 @@ func LoginCommands() []*cobra.Command {
 	for _, sub := range contexts.Commands() {
 		command.NeedsNone(sub, "it reads the stored logins")
 	}
+
 	var r Remote
 	whoami := login.Whoami(func(ctx context.Context, path string) (connection.Target, *http.Response, error) {
 		resp, err := r.Send(ctx, http.MethodGet, path, nil)
 		return r.Target, resp, err
 	})
 	r.Flags(whoami)
+
 	const anyone = "open to any authenticated caller"
 	return []*cobra.Command{
 		command.NeedsNone(logins.Login(), anyone), command.NeedsNone(logins.Logout(), anyone), contexts, command.NeedsNone(whoami, anyone),

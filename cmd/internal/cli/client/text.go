@@ -43,13 +43,16 @@ func WaitsFor(one hsmstore.Collection) string {
 	if one.Device {
 		return "the vendor's quorum at the device, token " + one.Token
 	}
+
 	needed, of := 0, hsmstore.PINOfSO
 	for _, set := range one.Sets {
 		needed, of = max(needed, set.Threshold), set.Of
 	}
+
 	what := fmt.Sprintf("shares of the %s, %d of %d received: chancery hsm share %s", of, len(one.Have), needed, one.Member)
 	if one.Lasts() > 0 {
 		what += fmt.Sprintf("; they activate it for %v, reason: %q", one.Lasts(), one.Reason)
 	}
+
 	return what
 }

@@ -54,6 +54,7 @@ func (v *View) Pages(c *cobra.Command, path string, q url.Values, member string,
 	if limit < 1 {
 		return nil, false, exit.Errorf(exit.Usage, "--limit must be at least 1")
 	}
+
 	found := []json.RawMessage{}
 	for {
 		q.Set("limit", strconv.Itoa(min(limit-len(found), 500)))
@@ -61,6 +62,7 @@ func (v *View) Pages(c *cobra.Command, path string, q url.Values, member string,
 		if err := v.API.Get(c.Context(), path+"?"+q.Encode(), &page); err != nil {
 			return nil, false, err
 		}
+
 		var items []json.RawMessage
 		var link string
 		for name, into := range map[string]any{member: &items, "next": &link} {
@@ -68,16 +70,19 @@ func (v *View) Pages(c *cobra.Command, path string, q url.Values, member string,
 				err = errors.Join(err, json.Unmarshal(text, into))
 			}
 		}
+
 		next, err2 := url.Parse(link)
 		if err = errors.Join(err, err2); err != nil {
 			return nil, false, fmt.Errorf("reading the server's response: %w", err)
 		}
+
 		found = append(found, items...)
 		if more = link != ""; !more || len(found) >= limit {
 			break
 		}
 		q.Set("before", next.Query().Get("before"))
 	}
+
 	raw, err = json.Marshal(map[string]any{member: found, "more": more})
 	return raw, more, err
 }
@@ -104,17 +109,21 @@ func (r *Remote) ActCommand(act, arguments, short, what, base string, names comm
 		if err != nil {
 			return err
 		}
+
 		body := map[string]any{"reason": reason}
 		if force, err := c.Flags().GetBool("force"); err == nil && force {
 			body["force"] = true
 		}
+
 		var none struct{}
 		if err := r.Post(c.Context(), base+url.PathEscape(name)+"/"+act, body, &none); err != nil {
 			return err
 		}
+
 		_, err = fmt.Fprintf(c.OutOrStdout(), "%s %s: %s done\n", what, name, act)
 		return err
 	}}
+
 	r.Flags(c)
 	c.Flags().StringVar(&reason, "reason", "", "the reason, recorded in the audit log")
 	command.CompleteArg(c, names)

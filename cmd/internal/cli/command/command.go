@@ -75,6 +75,7 @@ func ReadCertificate(path string) (*x509.Certificate, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	all, err := certfile.Certificates(b)
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", path, err)
@@ -83,6 +84,7 @@ func ReadCertificate(path string) (*x509.Certificate, error) {
 	if err != nil {
 		return nil, fmt.Errorf("%s is not a certificate: %w", path, err)
 	}
+
 	return cert, nil
 }
 

@@ -38,6 +38,7 @@ func CompleteFlag(c *cobra.Command, flag string, list Words) {
 	for _, released := range cmdline.AliasesOf(c.Flags(), flag) {
 		CompleteFlag(c, released, list)
 	}
+
 	err := c.RegisterFlagCompletionFunc(flag, func(c *cobra.Command, _ []string, typed string) ([]string, cobra.ShellCompDirective) {
 		if strings.HasSuffix(c.Flags().Lookup(flag).Value.Type(), "Slice") {
 			return offerMore(c, list, typed)
@@ -55,8 +56,10 @@ func offer(c *cobra.Command, list Words, typed string) ([]string, cobra.ShellCom
 	if parent == nil { // cobra calls without one when the command line is incomplete
 		parent = context.Background()
 	}
+
 	ctx, cancel := context.WithTimeout(parent, completionTime)
 	defer cancel()
+
 	found := slices.DeleteFunc(list(ctx, c), func(s string) bool {
 		word, _, _ := strings.Cut(s, "\t")
 		return word == "" || !strings.HasPrefix(word, typed)
@@ -65,6 +68,7 @@ func offer(c *cobra.Command, list Words, typed string) ([]string, cobra.ShellCom
 	if slices.ContainsFunc(found, func(s string) bool { return strings.HasSuffix(s, ":") }) {
 		directive |= cobra.ShellCompDirectiveNoSpace
 	}
+
 	return found, directive
 }
 
@@ -101,6 +105,7 @@ func LocalConfig(c *cobra.Command) *config.Config {
 		if f == nil || f.Value.String() == "" {
 			continue
 		}
+
 		path := f.Value.String()
 		if flag == "dir" {
 			path = filepath.Join(path, "chancery.yaml")
@@ -109,10 +114,12 @@ func LocalConfig(c *cobra.Command) *config.Config {
 			return cfg
 		}
 	}
+
 	for _, path := range []string{filepath.Join(DevDir, "chancery.yaml"), config.InstalledFile} {
 		if cfg, err := config.Load(path, ""); err == nil {
 			return cfg
 		}
 	}
+
 	return &config.Config{}
 }

@@ -16,11 +16,13 @@ func ReadDocument(path string) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	if !strings.EqualFold(filepath.Ext(path), ".json") {
 		if text, err = yamlfile.JSON(text); err != nil {
 			return nil, fmt.Errorf("%s: %w", path, err)
 		}
 	}
+
 	document := textfile.Text(text)
 	if err := jsondoc.CheckSpaces(document); err != nil {
 		return nil, fmt.Errorf("%s: %w", path, err)
@@ -28,5 +30,6 @@ func ReadDocument(path string) ([]byte, error) {
 	if name := jsondoc.MissingValue(document); name != "" {
 		return nil, fmt.Errorf("%s: %s has no value; give it one, or remove the line", path, name)
 	}
+
 	return document, nil
 }

@@ -28,10 +28,12 @@ func readAtMost(path string, limit int64) ([]byte, error) {
 		return nil, err
 	}
 	defer f.Close()
+
 	tooLarge := fmt.Errorf("%s is larger than %d MiB, the limit for this kind of file", path, limit>>20)
 	if info, err := f.Stat(); err == nil && info.Size() > limit {
 		return nil, tooLarge
 	}
+
 	b, err := io.ReadAll(io.LimitReader(f, limit+1)) // a pipe has no size
 	if err != nil {
 		return nil, err
@@ -39,6 +41,7 @@ func readAtMost(path string, limit int64) ([]byte, error) {
 	if int64(len(b)) > limit {
 		return nil, tooLarge
 	}
+
 	return b, nil
 }
 

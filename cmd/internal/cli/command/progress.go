@@ -52,6 +52,7 @@ const redrawEvery = 500 * time.Millisecond
 func (p *Progress) Show(format string, args ...any) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
+
 	step := plaintext.Visible(fmt.Sprintf(format, args...))
 	if !p.Live || p.quit != nil && step == p.step {
 		return
@@ -78,12 +79,14 @@ func (p *Progress) End() {
 func (p *Progress) run(quit chan struct{}) {
 	t := time.NewTicker(redrawEvery)
 	defer t.Stop()
+
 	for {
 		select {
 		case <-quit:
 			return
 		case <-t.C:
 		}
+
 		p.mu.Lock()
 		if p.quit == quit {
 			p.draw()

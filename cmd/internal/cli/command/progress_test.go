@@ -16,6 +16,7 @@ func TestProgressOnATerminal(t *testing.T) {
 	if n := strings.Count(b.String(), "waits for 2 more approvals … 0s"); n != 1 {
 		t.Errorf("the same step is drawn %d times", n)
 	}
+
 	_, _ = p.Write([]byte("a line of the log\n"))
 	p.Show("runs, and that takes a very long line of text that no terminal has")
 	p.End()
@@ -25,6 +26,7 @@ func TestProgressOnATerminal(t *testing.T) {
 	if s := b.String(); !strings.Contains(s, clear+"a line of the log\n"+clear+"waits") || !strings.HasSuffix(s, clear+"result\n") {
 		t.Errorf("%q", s)
 	}
+
 	for _, line := range strings.Split(b.String(), clear) {
 		if len(strings.TrimSuffix(line, "\n")) > 40+len("…")-1 {
 			t.Errorf("too long for the terminal: %q", line)

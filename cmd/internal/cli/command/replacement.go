@@ -27,15 +27,18 @@ func (k *ReplacementKeys) Check(entry []byte) error {
 	if entry == nil {
 		return nil
 	}
+
 	l, err := audit.DecodeLeaf(entry)
 	if err != nil {
 		return exit.With(exit.Verify, err)
 	}
+
 	spki, _ := l.Get(audit.TagSPKI)
 	key := fmt.Sprintf("%x", sha256.Sum256(spki))
 	if slices.ContainsFunc(*k, func(named string) bool { return strings.EqualFold(named, key) }) {
 		return nil
 	}
+
 	return exit.Errorf(exit.Verify, "the file says that lost HSMs were replaced, with checkpoint key %s. Former officers could forge "+
 		"that: if your records or the current officers confirm the key, name it with --replacement-key", key)
 }

@@ -61,6 +61,7 @@ func Command() *cobra.Command {
 			return o.ask(c)
 		},
 	}
+
 	o.CallerFlags(c)
 	f := c.Flags()
 	f.StringVar(&o.use, "for", encryption,
@@ -69,6 +70,7 @@ func Command() *cobra.Command {
 	f.StringVar(&o.wish.Purpose, "purpose", "", "purpose of a new signing key: code (the default), document, digest or openpgp")
 	f.StringVar(&o.wish.Algorithm, "algorithm", "", "algorithm of a new signing key; default P-256")
 	f.IntVar(&o.wish.Days, "days", 0, "how long the credential is valid; default 365, and 7 for an external account key")
+
 	f.BoolVar(&o.wish.AWS, "aws", false, "the program uses the AWS KMS API; generates the key aws-access if there is none")
 	f.BoolVar(&o.wish.VendorBackup, "vendor-backup", false, "the HSM's vendor backs the key up, so it needs no backup token")
 	f.StringSliceVar(&o.wish.Domains, "domains", nil, "for ACME: the domains, with their subdomains, and networks that clients may get")
@@ -161,11 +163,13 @@ func (o *connection) printLines(c *cobra.Command, id string) error {
 	if o.JSON {
 		return nil // the request has been printed
 	}
+
 	var setup api.Connection
 	path := "/api/v1/connections/" + url.PathEscape(id)
 	if o.out != "" {
 		path += "?token_file=" + url.QueryEscape(o.out)
 	}
+
 	if err := o.API.Get(c.Context(), path, &setup); err != nil {
 		return err
 	}
@@ -173,6 +177,7 @@ func (o *connection) printLines(c *cobra.Command, id string) error {
 		return fmt.Errorf("the external account key of this request is used, revoked or has expired; %s acme eab create makes another",
 			command.Program())
 	}
+
 	var text strings.Builder
 	for _, r := range setup.Recipes {
 		fmt.Fprintf(&text, "# %s\n", plaintext.Visible(r.Title))
@@ -181,6 +186,7 @@ func (o *connection) printLines(c *cobra.Command, id string) error {
 		}
 		text.WriteString("\n")
 	}
+
 	_, err := fmt.Fprint(c.OutOrStdout(), text.String())
 	return err
 }

@@ -42,6 +42,7 @@ func inviteCommand() *cobra.Command {
 	var v client.View
 	var provisioner string
 	lifetime := devices.DefaultLifetime
+
 	c := &cobra.Command{
 		Use: "invite NAME…", Short: "Create a one-time password with which a device gets a certificate for these names",
 		Long: "The password is shown once. It is EST's password, with any user name, and SCEP's challenge. A NAME is a host, address,\n" +
@@ -49,6 +50,7 @@ func inviteCommand() *cobra.Command {
 		Example: "  chancery enrol invite printer-7.print.example.internal\n" +
 			"  chancery enrol invite gw.example.internal 10.0.0.1 --provisioner network --lifetime 7d --json",
 	}
+
 	c.RunE = func(c *cobra.Command, args []string) error {
 		if len(args) == 0 {
 			return exit.Errorf(exit.Usage, "give the names of the device, like: %s enrol invite printer.example.internal",
@@ -60,11 +62,13 @@ func inviteCommand() *cobra.Command {
 		if at := slices.IndexFunc(args, isSpacedWords); at >= 0 {
 			return exit.Errorf(exit.Usage, "a name has no spaces; for a common name write %s", plaintext.ShellQuote("subject:CN="+args[at]))
 		}
+
 		var raw json.RawMessage
 		body := api.InvitationRequest{Names: namerules.Split(args...), Provisioner: provisioner, Lifetime: int64(lifetime / time.Second)}
 		if err := v.API.Post(c.Context(), invitationsPath, body, &raw); err != nil {
 			return err
 		}
+
 		var i api.Invitation
 		return v.Print(c, raw, &i, func(w io.Writer) {
 			client.Row(w, "password", i.Password)
@@ -75,6 +79,7 @@ func inviteCommand() *cobra.Command {
 			client.Row(w, "ID", i.ID)
 		})
 	}
+
 	v.Flags(c)
 	c.Flags().StringVar(&provisioner, "provisioner", "", "`NAME` of the provisioner; default: the one named default, or the only one")
 	cmdline.Duration(c.Flags(), &lifetime, "lifetime", lifetime, "how long the password can be used, at most 90d")
@@ -103,6 +108,7 @@ func invitationsCommand() *cobra.Command {
 			}
 		})
 	}
+
 	v.Flags(c)
 	c.Flags().IntVar(&limit, "limit", limit, "maximum number of results")
 	return command.Needs(c, admin.ReadCertificates)
@@ -124,9 +130,11 @@ func revokeCommand() *cobra.Command {
 		if err := r.Post(c.Context(), invitationsPath+"/"+url.PathEscape(id)+"/revoke", struct{}{}, &struct{}{}); err != nil {
 			return err
 		}
+
 		_, err = fmt.Fprintf(c.OutOrStdout(), "%s: revoked\n", plaintext.Visible(id))
 		return err
 	}
+
 	r.Flags(c)
 	return command.Needs(c, admin.IssueCertificates)
 }
@@ -139,6 +147,7 @@ func retireCommand() *cobra.Command {
 			"A later provisioner of the same name takes neither its invitations nor its certificates.",
 		Example: "  chancery enrol retire printers --reason \"all replaced\"",
 	}
+
 	c.RunE = func(c *cobra.Command, args []string) error {
 		name, err := command.OneName(c, args)
 		if err != nil {
@@ -146,6 +155,7 @@ func retireCommand() *cobra.Command {
 		}
 		return g.Run(c, admin.ChangePolicy, policy.Parameters{Changes: []policy.Change{{Kind: devices.PolicyKind, Name: name}}})
 	}
+
 	g.Flags(c)
 	return command.Needs(c, admin.ReadApprovals, admin.Propose)
 }
@@ -164,6 +174,7 @@ func listCommand() *cobra.Command {
 			}
 		})
 	}
+
 	v.Flags(c)
 	return command.Needs(c, admin.ReadPolicies)
 }

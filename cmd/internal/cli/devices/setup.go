@@ -36,6 +36,7 @@ func setupCommand() *cobra.Command {
 			"  chancery enrol setup laptops --file intune.yaml",
 		RunE: o.run,
 	}
+
 	o.CallerFlags(c)
 	f := c.Flags()
 	f.StringArrayVar(&o.wish.Names, "names", nil, "`RULES` for the devices' names, with commas; '*' for whatever the profile allows")
@@ -54,6 +55,7 @@ func (o *setupOptions) run(c *cobra.Command, args []string) error {
 	if err != nil {
 		return err
 	}
+
 	document, err := o.document(c)
 	if err != nil {
 		return err
@@ -62,10 +64,12 @@ func (o *setupOptions) run(c *cobra.Command, args []string) error {
 	if err != nil {
 		return exit.Errorf(exit.Usage, "provisioner %s: %w", name, err)
 	}
+
 	wish := connect.Wish{Name: name, Use: devices.Use, Provisioner: document}
 	if o.softwareKey {
 		wish.Purpose = audit.PurposeSecret.String()
 	}
+
 	var p connect.Parameters
 	if err := o.API.Post(command.ChangesNothing(c.Context()), "/api/v1/connections/plan", wish, &p); err != nil {
 		return err
@@ -74,11 +78,13 @@ func (o *setupOptions) run(c *cobra.Command, args []string) error {
 		fmt.Fprintf(c.ErrOrStderr(), "Nothing to do: provisioner %s is in force like this.\n", plaintext.Visible(name))
 		return o.printURLs(c, provisioner)
 	}
+
 	o.Done = func(*approve.Proposal) error { return o.printURLs(c, provisioner) }
 	err = o.Run(c, admin.ConnectProgram, p)
 	if exit.Code(err) == exit.Pending && !o.JSON {
 		fmt.Fprintf(c.OutOrStdout(), "Once they have approved, this shows the URLs:\n\n  %s enrol list\n\n", command.Program())
 	}
+
 	return err
 }
 
@@ -90,15 +96,18 @@ func (o *setupOptions) document(c *cobra.Command) ([]byte, error) {
 	if o.file == "" {
 		return o.wish.Document()
 	}
+
 	for _, flag := range []string{"names", "protocols", "profile", "issuer", "key"} {
 		if c.Flags().Changed(flag) {
 			return nil, exit.Errorf(exit.Usage, "--file has the whole provisioner; leave --%s out, and write it into the file", flag)
 		}
 	}
+
 	document, err := command.ReadDocument(o.file)
 	if err != nil {
 		return nil, exit.With(exit.Usage, err)
 	}
+
 	return document, nil
 }
 
@@ -106,10 +115,12 @@ func (o *setupOptions) printURLs(c *cobra.Command, p *devices.Provisioner) error
 	if o.JSON {
 		return nil
 	}
+
 	var list api.DeviceProvisionerList
 	if err := o.API.Get(c.Context(), "/api/v1/enrol", &list); err != nil {
 		return err
 	}
+
 	at := slices.IndexFunc(list.Provisioners, func(one api.DeviceProvisioner) bool { return one.Name == p.Name })
 	if at < 0 {
 		return fmt.Errorf("provisioner %s is no longer in force", p.Name)
@@ -125,11 +136,13 @@ func printNextSteps(w io.Writer, p api.DeviceProvisioner, intune bool) {
 	if p.SCEPURL != "" {
 		fmt.Fprintf(w, "SCEP URL  %s\n", plaintext.Visible(p.SCEPURL))
 	}
+
 	if intune {
 		fmt.Fprintln(w, "\nEnter this URL in Intune's SCEP certificate profile.")
 		fmt.Fprintln(w, "Android needs HTTPS: there, enter the same path below the server's public_url.")
 		return
 	}
+
 	fmt.Fprintf(w, "\nThis gives a device its one-time password:\n\n  %s enrol invite NAME --provisioner %s\n",
 		command.Program(), plaintext.ShellQuote(p.Name))
 }

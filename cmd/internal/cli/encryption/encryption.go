@@ -64,6 +64,7 @@ func sealingListCommand() *cobra.Command {
 					} else if k.Lost() {
 						version += ", lost"
 					}
+
 					state := "disabled"
 					if k.Enabled {
 						state = "enabled"
@@ -74,6 +75,7 @@ func sealingListCommand() *cobra.Command {
 			})
 		},
 	}
+
 	v.Flags(c)
 	return command.NeedsNone(c, "lists the caller's own keys; open to any authenticated caller")
 }
@@ -87,6 +89,7 @@ func sealingShowCommand() *cobra.Command {
 		if err != nil {
 			return err
 		}
+
 		var k kms.Description
 		return v.Show(c, "/api/v1/sealing/keys/"+url.PathEscape(name), &k, func(w io.Writer) {
 			for _, one := range slices.Backward(k.Versions) {
@@ -96,16 +99,19 @@ func sealingShowCommand() *cobra.Command {
 				if !one.Destroyable.IsZero() {
 					fmt.Fprintf(w, "  can be destroyed from %s\n", one.Destroyable.Format(time.RFC3339))
 				}
+
 				for _, u := range one.Usage {
 					fmt.Fprintf(w, "  %s\t%d\t%s\tlast at %s\n",
 						actionWord(u.Action), u.Count, plaintext.Visible(plaintext.Requester(u.Requester)), u.Last.Format(time.RFC3339))
 				}
 			}
+
 			if k.PublicKey != nil {
 				fmt.Fprintf(w, "%s", pem.EncodeToMemory(&pem.Block{Type: "PUBLIC KEY", Bytes: k.PublicKey}))
 			}
 		})
 	}
+
 	v.Flags(c)
 	command.CompleteArg(c, sealingNames)
 	return command.Needs(c, admin.ReadKeys)
@@ -124,6 +130,7 @@ func printEvents(c *cobra.Command, v *client.View, path string) (n int, err erro
 		if err := v.API.Get(c.Context(), fmt.Sprint(path, "before=", before), &page); err != nil {
 			return n, err
 		}
+
 		w := cmdline.NewTable(c.OutOrStdout())
 		for _, e := range page.Events {
 			n++
@@ -131,15 +138,18 @@ func printEvents(c *cobra.Command, v *client.View, path string) (n int, err erro
 				err = cmp.Or(err, plaintext.NewJSONEncoder(w).Encode(e))
 				continue
 			}
+
 			fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\tproof %d/%d\t%s\t%s\n",
 				e.Time.Format(time.RFC3339), actionWord(e.Action), plaintext.Visible(e.Outcome),
 				plaintext.Visible(plaintext.Requester(e.Requester)),
 				plaintext.Visible(e.ClusterKey), e.Done, e.Position, plaintext.Visible(e.Ciphertext),
 				plaintext.Visible(strings.Join(e.Note, " ")))
 		}
+
 		if err := cmp.Or(err, w.Flush()); err != nil {
 			return n, err
 		}
+
 		before = page.Before
 		switch {
 		case before > 0:
@@ -163,6 +173,7 @@ func sealingTraceCommand() *cobra.Command {
 		if err != nil {
 			return err
 		}
+
 		ids := blob.Find([]byte(file))
 		if len(ids) == 0 {
 			err = convertFile(c, file, stdio, func(_ io.Writer, in io.Reader) error {
@@ -174,6 +185,7 @@ func sealingTraceCommand() *cobra.Command {
 		if err != nil || len(ids) == 0 {
 			return cmp.Or(err, fmt.Errorf("%s has no ciphertext of Chancery in its first MiB", file))
 		}
+
 		for _, id := range ids {
 			if n, err := printEvents(c, &v, "/api/v1/sealing/ciphertexts/"+id+"?"); err != nil {
 				return err
@@ -181,8 +193,10 @@ func sealingTraceCommand() *cobra.Command {
 				fmt.Fprintf(c.ErrOrStderr(), "this ledger has no use of ciphertext %s\n", id)
 			}
 		}
+
 		return nil
 	}
+
 	v.Flags(c)
 	return command.Needs(c, admin.ReadLedger)
 }
@@ -201,6 +215,7 @@ func sealingPendingCommand() *cobra.Command {
 		}
 		return err
 	}
+
 	v.Flags(c)
 	c.Flags().IntVar(&version, "version", 1, "the version of the key")
 	command.CompleteArg(c, sealingNames)

@@ -44,6 +44,7 @@ func KMSPluginCommand() *cobra.Command {
 			if err = cmp.Or(err, requireKey(k.key), k.server.KeepConnections()); err != nil {
 				return err
 			}
+
 			if dry {
 				id, err := k.Status(c.Context())
 				if err == nil {
@@ -51,11 +52,13 @@ func KMSPluginCommand() *cobra.Command {
 				}
 				return err
 			}
+
 			return cmdline.Service{Log: logger}.Run(c.Context(), func(ctx context.Context) error {
 				return k.serve(ctx, c.OutOrStdout(), socket, logger)
 			})
 		},
 	}
+
 	k.server.Flags(c)
 	c.Flags().StringVar(&k.key, "key", "", "the encryption key")
 	c.Flags().StringVar(&socket, "socket", "/run/chancery-kms/kms.sock", "path of the socket; only this user and root can connect")
@@ -106,11 +109,13 @@ func (k *clusterSealer) Status(ctx context.Context) (string, error) {
 	if key.OpenRefused != "" {
 		return "", errors.New(plaintext.Visible(key.OpenRefused))
 	}
+
 	for _, v := range key.Versions {
 		if key.Enabled && v.Number == key.Current && v.State == "usable" {
 			return kubernetesKeyID(key.Name, v.Number, v.Entry), k.checkOpens(ctx)
 		}
 	}
+
 	return "", fmt.Errorf("key %s is disabled or not backed up; see chancery encryption show %[1]s", k.key)
 }
 
@@ -121,10 +126,12 @@ func (k *clusterSealer) checkOpens(ctx context.Context) error {
 	if time.Since(time.Unix(last, 0)).Abs() < time.Hour {
 		return nil
 	}
+
 	sealed, _, err := k.Encrypt(ctx, []byte("test"))
 	if err == nil {
 		_, err = k.Decrypt(ctx, sealed)
 	}
+
 	switch {
 	case err == nil:
 		k.opened.Store(time.Now().Unix())
@@ -133,6 +140,7 @@ func (k *clusterSealer) checkOpens(ctx context.Context) error {
 	case last != 0:
 		return nil
 	}
+
 	return err
 }
 
@@ -157,6 +165,7 @@ func keepCertificate(ctx context.Context, r *client.Remote, log *slog.Logger) {
 		} else if renewed {
 			log.Info("client certificate renewed")
 		}
+
 		r.CloseIdleConnections() // a connection keeps the certificate that it began with
 		select {
 		case <-ctx.Done():
@@ -172,6 +181,7 @@ func renewIfDue(ctx context.Context, r *client.Remote) (bool, error) {
 	if err != nil {
 		return false, err
 	}
+
 	old, err := x509.ParseCertificate(pair.Certificate[0])
 	if err != nil {
 		return false, err
@@ -179,6 +189,7 @@ func renewIfDue(ctx context.Context, r *client.Remote) (bool, error) {
 	if time.Until(old.NotAfter) > time.Since(old.NotBefore) {
 		return false, nil
 	}
+
 	text, err := command.ReadFile(r.ClientCert)
 	if err != nil {
 		return false, err
@@ -186,11 +197,13 @@ func renewIfDue(ctx context.Context, r *client.Remote) (bool, error) {
 	if bytes.Contains(text, []byte("PRIVATE KEY")) {
 		return false, errors.New("--client-cert also holds the key, which a renewal would overwrite; use two files")
 	}
+
 	csr, err := x509.CreateCertificateRequest(rand.Reader, &x509.CertificateRequest{RawSubject: old.RawSubject, DNSNames: old.DNSNames,
 		EmailAddresses: old.EmailAddresses, IPAddresses: old.IPAddresses, URIs: old.URIs}, pair.PrivateKey)
 	if err != nil {
 		return false, err
 	}
+
 	var issued struct{ Certificate, Chain string }
 	request := api.RenewRequest{CSR: string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE REQUEST", Bytes: csr}))}
 	if err := r.Post(ctx, "/api/v1/renew", request, &issued); err != nil {
@@ -199,5 +212,6 @@ func renewIfDue(ctx context.Context, r *client.Remote) (bool, error) {
 	if issued.Certificate == "" {
 		return false, errors.New("the server sent no certificate")
 	}
+
 	return true, safefile.Write(r.ClientCert, []byte(issued.Certificate+issued.Chain), 0o644)
 }

@@ -29,11 +29,13 @@ func TestStatusFollowsTheRightToOpen(t *testing.T) {
 		fmt.Fprintf(w, `{"keys": [{"name": "cluster", "purpose": "sealing", "enabled": true, "current_version": 1, "open_refused": %q,
 			"versions": [{"version": 1, "state": "usable"}]}]}`, server.refusal)
 	})
+
 	k, c := clusterSealer{key: "cluster"}, &cobra.Command{}
 	k.server.Flags(c)
 	if err := c.ParseFlags(flags); err != nil {
 		t.Fatal(err)
 	}
+
 	for _, step := range []struct {
 		what      string
 		server    serverState

@@ -64,12 +64,15 @@ func ResealCommand() *cobra.Command {
 			if err := m.connect(); err != nil {
 				return exit.With(exit.Usage, err)
 			}
+
 			if m.dry {
 				m.out = stdio
 			}
+
 			return withInput(c, file, func(in io.Reader) error { return m.run(c, in) })
 		},
 	}
+
 	m.server.Flags(c)
 	c.Flags().StringVar(&m.fromName, "from", "", "where the ciphertexts are from: aws: or vault:MOUNT/NAME; default here")
 	c.Flags().StringVar(&m.toName, "to", "", "the key to encrypt with")
@@ -91,14 +94,17 @@ func (m *resealer) connect() (err error) {
 	if m.toName == "" {
 		return errors.New("give --to NAME, aws:KEY-ID or vault:MOUNT/NAME")
 	}
+
 	if !isForeign(m.fromName) || !isForeign(m.toName) {
 		if err := m.server.KeepConnections(); err != nil {
 			return err
 		}
 	}
+
 	if m.from, err = m.service(m.fromName); err != nil {
 		return err
 	}
+
 	m.to, err = m.service(m.toName)
 	return err
 }
@@ -111,9 +117,11 @@ func (m *resealer) service(name string) (foreign.Service, error) {
 	case strings.HasPrefix(name, atVault):
 		open, variable = foreign.Vault, foreign.VaultAddress
 	}
+
 	if sameHost(os.Getenv(variable), m.server.Server) { // the shell is still set up for programs that use this server
 		return nil, errors.New(variable + " names this Chancery server; set it, with the credentials and roots, for the other service")
 	}
+
 	_, key, _ := strings.Cut(name, ":")
 	return open(key)
 }
@@ -137,16 +145,19 @@ func (m *resealer) run(c *cobra.Command, file io.Reader) error {
 	if err != nil && !errors.Is(err, io.EOF) {
 		return err
 	}
+
 	_, binary := blob.Parse(head)
 	if strings.HasPrefix(m.fromName, atAWS) && len(head) > 0 && head[0] == 1 { // AWS's own begin with this byte, and no text does
 		binary = true
 	}
+
 	switch {
 	case envelope.Begins(head):
 		return writeOutput(c, m.out, func(w io.Writer) error { return m.resealFile(ctx, w, in) })
 	case binary:
 		return writeOutput(c, m.out, func(w io.Writer) error { return m.resealBinary(ctx, w, in) })
 	}
+
 	return m.resealList(c, in)
 }
 
@@ -159,6 +170,7 @@ func (m *resealer) resealFile(ctx context.Context, w io.Writer, in io.Reader) er
 	if m.dry {
 		w = io.Discard
 	}
+
 	err := envelope.Reseal(w, in, func(h envelope.Header) ([]byte, error) {
 		text, err := m.convert(ctx, base64.StdEncoding.EncodeToString(h.Key), blob.Binding{Context: h.Context})
 		if err != nil {
@@ -169,6 +181,7 @@ func (m *resealer) resealFile(ctx context.Context, w io.Writer, in io.Reader) er
 	if errors.Is(err, envelope.ErrDamaged) {
 		return exit.With(exit.Verify, err)
 	}
+
 	return err
 }
 
@@ -184,14 +197,17 @@ func (m *resealer) resealBinary(ctx context.Context, w io.Writer, in io.Reader) 
 	if m.dry {
 		return nil
 	}
+
 	text, err := m.convert(ctx, base64.StdEncoding.EncodeToString(sealed), blob.Binding{Context: m.context})
 	if err != nil {
 		return err
 	}
+
 	var result io.Reader = strings.NewReader(text)
 	if !strings.HasPrefix(text, atVault) {
 		result = base64.NewDecoder(base64.StdEncoding, result)
 	}
+
 	_, err = io.Copy(w, result)
 	return err
 }
@@ -201,6 +217,7 @@ func (m *resealer) convert(ctx context.Context, ciphertext string, b blob.Bindin
 	if m.dry {
 		return ciphertext, nil
 	}
+
 	out, err := m.move(ctx, ciphertext, b)
 	if err != nil {
 		return "", err
@@ -208,10 +225,12 @@ func (m *resealer) convert(ctx context.Context, ciphertext string, b blob.Bindin
 	if out == "" {
 		return "", errNoResult
 	}
+
 	sealed, ours := blob.FromText(out)
 	if ours && !isForeign(m.toName) && strings.HasPrefix(ciphertext, atVault) { // its reader speaks Vault's API
 		return blob.VaultText(sealed), nil
 	}
+
 	return out, nil
 }
 
@@ -221,6 +240,7 @@ func (m *resealer) move(ctx context.Context, ciphertext string, b blob.Binding) 
 	if m.staysHere() {
 		return ownKey{&m.server, m.toName}.reseal(ctx, ciphertext, b)
 	}
+
 	plaintext, err := m.from.Decrypt(ctx, ciphertext, b)
 	if err != nil {
 		return "", err
@@ -228,6 +248,7 @@ func (m *resealer) move(ctx context.Context, ciphertext string, b blob.Binding) 
 	if plaintext == nil {
 		return "", errNoResult
 	}
+
 	return m.to.Encrypt(ctx, plaintext, b)
 }
 

@@ -43,14 +43,17 @@ func (m *resealer) parseLine(text string) (listLine, error) {
 	if text == "" {
 		return l, nil
 	}
+
 	if strings.HasPrefix(text, "{") {
 		if err := l.readMembers(); err != nil {
 			return l, err
 		}
 	}
+
 	if l.members["context"] == nil {
 		l.binding.Context = m.context
 	}
+
 	return l, m.checkCiphertext(l.ciphertext)
 }
 
@@ -58,6 +61,7 @@ func (l *listLine) readMembers() error {
 	if err := json.Unmarshal([]byte(l.text), &l.members); err != nil {
 		return fmt.Errorf("each JSON object must be valid and fill one line: %w", err)
 	}
+
 	read := func(name string, into any) bool {
 		return l.members[name] == nil || json.Unmarshal(l.members[name], into) == nil
 	}
@@ -65,15 +69,18 @@ func (l *listLine) readMembers() error {
 	if !read("ciphertext", &l.ciphertext) || l.ciphertext == "" {
 		return errors.New(`the object has no text under "ciphertext"`)
 	}
+
 	var vaultContext, aad []byte
 	if !read("associated_data", &aad) {
 		return errors.New("associated_data is not a string in base64")
 	}
+
 	asForVault := read("context", &vaultContext)
 	l.binding = blob.VaultBinding(vaultContext, aad)
 	if !asForVault && !read("context", &l.binding.Context) {
 		return errors.New(`context is neither {"name": "value"} nor, as for Vault, a string in base64`)
 	}
+
 	return nil
 }
 
@@ -93,6 +100,7 @@ func (m *resealer) checkCiphertext(text string) error {
 				"this is not a ciphertext of Chancery; a list has no heading or other columns, and those of AWS KMS and Vault need --from")
 		}
 	}
+
 	return nil
 }
 
@@ -102,6 +110,7 @@ func (l *listLine) replace(ciphertext string) error {
 		l.text = ciphertext
 		return nil
 	}
+
 	l.members["ciphertext"] = json.RawMessage(strconv.Quote(ciphertext))
 	text, err := json.Marshal(l.members)
 	if err != nil {
@@ -116,6 +125,7 @@ func (m *resealer) eachGroup(in io.Reader, use func(first int, group []listLine)
 	lines := bufio.NewScanner(textfile.Lines(in))
 	lines.Buffer(nil, maxLine)
 	first := 1
+
 	var group []listLine
 	for lines.Scan() && lines.Err() == nil { // after an error it returns a part of a line
 		l, err := m.parseLine(lines.Text())
@@ -129,15 +139,18 @@ func (m *resealer) eachGroup(in io.Reader, use func(first int, group []listLine)
 		if err := use(first, group); err != nil {
 			return err
 		}
+
 		first += groupSize
 		group = nil
 	}
+
 	if errors.Is(lines.Err(), bufio.ErrTooLong) {
 		return fmt.Errorf("line %d is longer than %d MiB, the limit for a ciphertext", first+len(group), maxLine>>20)
 	}
 	if lines.Err() != nil {
 		return lines.Err()
 	}
+
 	return use(first, group)
 }
 
@@ -148,6 +161,7 @@ func (m *resealer) resealList(c *cobra.Command, in io.Reader) error {
 		return fmt.Errorf("%w; TMPDIR must name a folder with room for the list", err)
 	}
 	defer list.Close()
+
 	if err := os.Remove(list.Name()); err != nil {
 		return err
 	}
@@ -158,12 +172,14 @@ func (m *resealer) resealList(c *cobra.Command, in io.Reader) error {
 		_, err := fmt.Fprintln(c.ErrOrStderr(), "every line has the form of a ciphertext; nothing was sent, and the key was not looked up")
 		return err
 	}
+
 	if _, err := list.Seek(0, io.SeekStart); err != nil {
 		return err
 	}
 	if m.out != stdio && m.staysHere() {
 		return m.convertKeepingPart(c, list)
 	}
+
 	fill := func(w io.Writer) error {
 		_, err := m.convertList(c.Context(), w, list)
 		return err
@@ -171,6 +187,7 @@ func (m *resealer) resealList(c *cobra.Command, in io.Reader) error {
 	if m.out == stdio {
 		return fill(c.OutOrStdout()) // even after a signal, so that no new ciphertext is lost
 	}
+
 	return writeOutput(c, m.out, fill)
 }
 
@@ -185,6 +202,7 @@ func (m *resealer) checkList(in io.Reader) error {
 	if err == nil && empty {
 		return exit.Errorf(exit.Usage, "the list is empty, so nothing was re-encrypted; give one ciphertext per line")
 	}
+
 	return err
 }
 
@@ -194,10 +212,12 @@ func (m *resealer) convertKeepingPart(c *cobra.Command, list io.Reader) error {
 	if err := refuseExisting(m.out); err != nil {
 		return err
 	}
+
 	part, err := os.CreateTemp(filepath.Dir(m.out), filepath.Base(m.out)+".partial-")
 	if err != nil {
 		return err
 	}
+
 	converted, err := m.convertList(c.Context(), part, list)
 	if err != nil && converted == 0 {
 		return errors.Join(err, part.Close(), os.Remove(part.Name()))
@@ -207,9 +227,11 @@ func (m *resealer) convertKeepingPart(c *cobra.Command, list io.Reader) error {
 			part.Name(), converted)
 		return errors.Join(err, part.Sync(), part.Close(), kept)
 	}
+
 	if err := safefile.Commit(part, m.out, 0o600); err != nil {
 		return err
 	}
+
 	_, err = fmt.Fprintln(c.OutOrStdout(), "wrote", m.out)
 	return err
 }
@@ -222,24 +244,29 @@ func (m *resealer) convertList(ctx context.Context, w io.Writer, list io.Reader)
 		if failure == nil {
 			failure = interrupt.Err(ctx)
 		}
+
 		if failure == nil {
 			var n int
 			n, failure = m.convertGroup(ctx, first, group)
 			converted += n
 		}
+
 		if failure != nil && (converted == 0 || !m.staysHere()) {
 			return failure
 		}
+
 		var text strings.Builder
 		for _, l := range group {
 			text.WriteString(l.text + "\n")
 		}
+
 		_, err := io.WriteString(w, text.String())
 		return err
 	})
 	if err != nil {
 		return converted, err
 	}
+
 	return converted, failure
 }
 
@@ -248,12 +275,14 @@ func (m *resealer) convertGroup(ctx context.Context, first int, group []listLine
 	if m.staysHere() {
 		ctx = context.WithoutCancel(ctx) // the server may have resealed already: wait for its answers
 	}
+
 	errs := make([]error, len(group))
 	var wg sync.WaitGroup
 	for i, l := range group {
 		if l.ciphertext == "" {
 			continue
 		}
+
 		wg.Go(func() {
 			ciphertext, err := m.convert(ctx, l.ciphertext, l.binding)
 			if err == nil {
@@ -263,6 +292,7 @@ func (m *resealer) convertGroup(ctx context.Context, first int, group []listLine
 		})
 	}
 	wg.Wait()
+
 	for i, err := range errs {
 		switch {
 		case err == nil && group[i].ciphertext != "":
@@ -271,5 +301,6 @@ func (m *resealer) convertGroup(ctx context.Context, first int, group []listLine
 			failure = fmt.Errorf("line %d: %w", first+i, err)
 		}
 	}
+
 	return converted, failure
 }

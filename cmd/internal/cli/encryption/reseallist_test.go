@@ -15,6 +15,7 @@ func FuzzList(f *testing.F) {
 	f.Add("\ufeff" + one + "\r\n\r" + one)
 	f.Add(`{"row": 7, "ciphertext": "` + one + `", "context": {"a": "b"}}` + strings.Repeat("\n"+one, groupSize))
 	f.Add(`{"ciphertext": "` + one + `", "context": "YQ==", "associated_data": 1}`)
+
 	m := &resealer{dry: true}
 	ciphertexts := func(list string) (all []string, err error) {
 		err = m.eachGroup(strings.NewReader(list), func(_ int, group []listLine) error {
@@ -25,11 +26,13 @@ func FuzzList(f *testing.F) {
 		})
 		return all, err
 	}
+
 	f.Fuzz(func(t *testing.T, list string) {
 		before, err := ciphertexts(list)
 		if err != nil {
 			return
 		}
+
 		var out bytes.Buffer
 		if _, err := m.convertList(t.Context(), &out, strings.NewReader(list)); err != nil {
 			t.Fatal(err)

@@ -68,6 +68,7 @@ func writeOutput(c *cobra.Command, out string, fill func(io.Writer) error) error
 	if err := safefile.StreamSecret(out, fill); err != nil {
 		return err
 	}
+
 	_, err := fmt.Fprintln(c.OutOrStdout(), "wrote", out)
 	return err
 }
@@ -100,10 +101,12 @@ func (d distinctPairs) Set(text string) error {
 	if err := d.Value.Set(text); err != nil {
 		return err
 	}
+
 	pairs := []string{strings.Trim(text, `"`)}
 	if strings.Count(text, "=") > 1 { // as pflag splits it
 		pairs, _ = csv.NewReader(strings.NewReader(text)).Read() // pflag has read it
 	}
+
 	for _, pair := range pairs {
 		name, value, _ := strings.Cut(pair, "=")
 		if earlier, ok := d.seen[name]; ok && earlier != value {
@@ -111,6 +114,7 @@ func (d distinctPairs) Set(text string) error {
 		}
 		d.seen[name] = value
 	}
+
 	return nil
 }
 
@@ -159,6 +163,7 @@ func SealCommand() *cobra.Command {
 			if err = cmp.Or(err, requireKey(q.Key)); err != nil {
 				return err
 			}
+
 			if out == "" && file != stdio {
 				out = file + sealedEnding
 			}
@@ -166,6 +171,7 @@ func SealCommand() *cobra.Command {
 			if out == stdio && isTerminal(c.OutOrStdout()) {
 				return exit.Errorf(exit.Usage, "the output is binary, and would go to the terminal; redirect it, or give --out FILE")
 			}
+
 			return convertFile(c, file, out, func(to io.Writer, from io.Reader) error {
 				var key api.Sealed
 				if err := r.Post(c.Context(), "/api/v1/sealing/data-key", q, &key); err != nil {
@@ -175,6 +181,7 @@ func SealCommand() *cobra.Command {
 			})
 		},
 	}
+
 	r.Flags(c)
 	c.Flags().StringVar(&q.Key, "key", "", "the encryption key")
 	encryptionContextFlag(c, &q.Context, "`NAME=VALUE` pairs that are recorded with each use, and readable in the encrypted file")
@@ -197,6 +204,7 @@ func OpenCommand() *cobra.Command {
 			if err != nil {
 				return err
 			}
+
 			err = convertFile(c, file, cmp.Or(out, strings.TrimSuffix(file, sealedEnding)), func(to io.Writer, from io.Reader) error {
 				return envelope.Open(to, from, func(h envelope.Header) ([]byte, error) {
 					if err := requireContext(h.Context, expected); err != nil {
@@ -210,9 +218,11 @@ func OpenCommand() *cobra.Command {
 			if errors.Is(err, envelope.ErrDamaged) {
 				return exit.With(exit.Verify, err)
 			}
+
 			return err
 		},
 	}
+
 	r.Flags(c)
 	encryptionContextFlag(c, &expected, "`NAME=VALUE` pairs that the file's context must have; exit code 7 if it lacks one")
 	c.Flags().StringVar(&out, "out", "", "new file, or - for standard output; default FILE without "+sealedEnding)

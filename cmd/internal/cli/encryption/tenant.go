@@ -39,6 +39,7 @@ func tenantCommand() *cobra.Command {
 		withReason(kms.DestroyAct, "Stop a tenant key now, and for good after its family's waiting time"),
 		tenantRecoverCommand(),
 	)
+
 	return c
 }
 
@@ -54,6 +55,7 @@ func tenantState(k kms.TenantDescription) string {
 	case k.State == tenant.Disabled && k.Held:
 		return "disabled by a crypto officer"
 	}
+
 	return state
 }
 
@@ -75,6 +77,7 @@ func tenantListCommand() *cobra.Command {
 			})
 		},
 	}
+
 	v.Flags(c)
 	familyFlag(c, &family, "only the keys below this encryption key")
 	c.Flags().StringVar(&text, "search", "", "only keys with this text in a name or in the ID")
@@ -92,6 +95,7 @@ func tenantShowCommand() *cobra.Command {
 	var v client.View
 	var period string
 	var asCSV bool
+
 	c := &cobra.Command{Use: "show NAME|ID", Short: "Show a tenant key, its versions and who used it",
 		Example: "  chancery encryption tenant show tenant-42 --period last-month"}
 	c.RunE = func(c *cobra.Command, args []string) error {
@@ -102,6 +106,7 @@ func tenantShowCommand() *cobra.Command {
 		if asCSV && v.JSON {
 			return exit.Errorf(exit.Usage, "give --csv or --json, not both")
 		}
+
 		var k kms.TenantDescription
 		path := tenantsPath + "/show?" + url.Values{"key": {name}, "period": {period}}.Encode()
 		if !asCSV {
@@ -110,8 +115,10 @@ func tenantShowCommand() *cobra.Command {
 		if err := v.API.Get(c.Context(), path, &k); err != nil {
 			return err
 		}
+
 		return key.WriteUses(c.OutOrStdout(), k.Uses)
 	}
+
 	v.Flags(c)
 	c.Flags().StringVar(&period, "period", "", "the days of the uses: today, 90d, last-month, 2026-Q4 or all; default 30d")
 	c.Flags().BoolVar(&asCSV, "csv", false, "print only the uses, as CSV")
@@ -128,6 +135,7 @@ func printTenant(w io.Writer, k kms.TenantDescription) {
 		fmt.Fprintf(w, "PKCS #11\t%s, %d bytes, label %s, under version %d of the family's key\n",
 			plaintext.Visible(string(o.Kind)), o.Size, plaintext.Visible(o.Label), k.FamilyVersion)
 	}
+
 	for i, created := range k.Versions {
 		retired := ""
 		if i+1 < k.Oldest {
@@ -135,6 +143,7 @@ func printTenant(w io.Writer, k kms.TenantDescription) {
 		}
 		fmt.Fprintf(w, "version %d\tsince %s%s\n", i+1, created.Format(time.DateOnly), retired)
 	}
+
 	for _, u := range k.Uses {
 		fmt.Fprintf(w, "%s\t%d by %s, last at %s\n",
 			plaintext.Visible(u.Action), u.Count, plaintext.Visible(plaintext.Requester(u.Requester)), u.Last.Format(time.RFC3339))
@@ -149,16 +158,19 @@ func tenantActCommand(act kms.TenantAct, short string, request *kms.TenantReques
 		if request.Key, err = command.OneName(c, args); err != nil {
 			return err
 		}
+
 		var raw json.RawMessage
 		if err := v.API.Post(c.Context(), tenantsPath+"/"+string(act), request, &raw); err != nil {
 			return withWhoMay(act, err)
 		}
+
 		var k kms.TenantDescription
 		return v.Print(c, raw, &k, func(w io.Writer) {
 			fmt.Fprintf(w, "tenant key %s (%s): version %d, %s\n",
 				plaintext.Visible(k.Name), plaintext.Visible(k.ID), len(k.Versions), tenantState(k))
 		})
 	}
+
 	v.Flags(c)
 	command.CompleteArg(c, command.NoWords)
 	return command.Needs(c, act.Permission())
@@ -199,6 +211,7 @@ func tenantRecoverCommand() *cobra.Command {
 	c.Long = "Only the header of the ciphertext is sent. If another key has the name by now, the recovered one still decrypts under it.\n" +
 		"The server cannot know whether the key had been disabled or deleted: check that first.\n\n" + c.Long
 	c.Example += " --family customers --from invoice.sealed"
+
 	post := c.RunE
 	c.RunE = func(c *cobra.Command, args []string) error {
 		if _, err := command.OneName(c, args); err != nil {
@@ -207,6 +220,7 @@ func tenantRecoverCommand() *cobra.Command {
 		if request.Family == "" || from == "" {
 			return exit.Errorf(exit.Usage, "give --family KEY and --from FILE")
 		}
+
 		err := convertFile(c, from, stdio, func(_ io.Writer, in io.Reader) error {
 			head, err := io.ReadAll(io.LimitReader(in, blob.SearchLimit))
 			if headers := blob.FindHeaders(head); len(headers) > 0 {
@@ -220,8 +234,10 @@ func tenantRecoverCommand() *cobra.Command {
 		if request.Ciphertext == nil {
 			return fmt.Errorf("%s has no ciphertext of Chancery in its first MiB", from)
 		}
+
 		return post(c, args)
 	}
+
 	familyFlag(c, &request.Family, "the encryption key below which the key was created")
 	c.Flags().StringVar(&from, "from", "", "a file with a ciphertext of the key, best one of its newest version; - for standard input")
 	c.Flags().StringVar(&request.Reason, "reason", "", "the reason, recorded in the audit log")

@@ -43,6 +43,7 @@ func hsmBackupCommand() *cobra.Command {
 			return b.run(c, &g, name)
 		},
 	}
+
 	g.Flags(c)
 	c.Flags().BoolVar(&b.designate, "designate", false, "ask the officers to make it a recipient")
 	c.Flags().BoolVar(&b.remove, "remove", false, "ask the officers to stop wrapping keys to it; existing backups are kept")
@@ -65,23 +66,28 @@ func (b *backupRequest) run(c *cobra.Command, g *approve.Request, name string) e
 		if err := g.API.Get(ctx, "/api/v1/hsm/backup-candidates/"+url.PathEscape(name), &p); err != nil {
 			return err
 		}
+
 		err := g.Run(c, admin.BackupRecipient, p)
 		if g.Ledger != (audit.LedgerID{}) {
 			fmt.Fprintf(c.ErrOrStderr(), "ledger   %x\n\nKeep the ledger's id with the officers: a restore from this token asks for it.\n",
 				g.Ledger)
 		}
+
 		return err
 	}
+
 	var list api.BackupRecipients
 	if err := g.API.Get(ctx, base, &list); err != nil {
 		return err
 	}
+
 	var rec *api.BackupRecipient
 	for i := range list.Recipients {
 		if r := &list.Recipients[i]; r.Name == name && !r.Removed {
 			rec = r
 		}
 	}
+
 	if rec == nil {
 		return fmt.Errorf("there is no backup recipient %s; designate it first: %s hsm backup %s --designate",
 			plaintext.Visible(name), command.Program(), plaintext.ShellQuote(name))
@@ -89,21 +95,25 @@ func (b *backupRequest) run(c *cobra.Command, g *approve.Request, name string) e
 	if b.remove {
 		return g.Run(c, admin.RemoveRecipient, admin.RecipientParameters{Name: rec.Name, Serial: rec.Serial})
 	}
+
 	if dry, _ := c.Flags().GetBool("dry-run"); !dry {
 		if err := os.MkdirAll(b.out, 0o700); err != nil {
 			return fmt.Errorf("--out: %w", err)
 		}
 	}
+
 	if len(rec.Missing) > 0 {
 		fmt.Fprintf(c.ErrOrStderr(), "%s lacks %s\n", plaintext.Visible(name), plaintext.Visible(strings.Join(rec.Missing, ", ")))
 		if err := g.Run(c, admin.Backup, admin.BackupParameters{Recipient: name, Serial: rec.Serial}); err != nil {
 			return err
 		}
 	}
+
 	path := base + "/" + url.PathEscape(name)
 	g.API.Slow = true // many keys, big CRLs
 	p := command.ProgressOf(c)
 	defer p.End()
+
 	if b.verify {
 		var checks api.BackupChecks
 		p.Show("verifying every key on %s", name)
@@ -114,25 +124,30 @@ func (b *backupRequest) run(c *cobra.Command, g *approve.Request, name string) e
 			return exit.Errorf(exit.Verify, "keys could not be restored: %s", plaintext.Visible(strings.Join(bad, "; ")))
 		}
 	}
+
 	var m api.BackupManifest
 	p.Show("writing the manifest")
 	if err := g.API.Post(ctx, path+"/manifest", struct{}{}, &m); err != nil {
 		return err
 	}
+
 	p.End()
 	opened, err := backup.Open(features.All(), m.Manifest, m.Proof)
 	if err != nil {
 		return exit.Errorf(exit.Verify, "the server's manifest: %w", err)
 	}
+
 	file, err := backup.Save(b.out, m)
 	if err != nil {
 		return err
 	}
+
 	_, err = fmt.Fprintf(c.OutOrStdout(),
 		"manifest %s\nproof    %s\nkeys     %d, for token %s only\nsha256   %x\nledger   %x\n\n"+
 			"Keep the ledger's id separate from these files: a restore asks for it.\n", file,
 		strings.TrimSuffix(file, backup.ManifestSuffix)+
 			backup.ProofSuffix, len(opened.WrappedKeys), plaintext.Visible(opened.Recipient.Serial), opened.Hash, opened.LedgerID)
+
 	return err
 }
 
@@ -151,6 +166,7 @@ func hsmRetireCommand() *cobra.Command {
 			return g.Run(c, admin.RetireCluster, admin.RetireParameters{Reason: g.Reason})
 		},
 	}
+
 	g.Flags(c)
 	return command.Needs(c, admin.ReadApprovals, admin.Propose)
 }

@@ -22,6 +22,7 @@ func TestBackupCreatesItsFolder(t *testing.T) {
 		}
 		fmt.Fprint(w, `{"recipients": [{"name": "vault"}]}`)
 	})
+
 	c := hsmBackupCommand()
 	c.SetOut(io.Discard)
 	c.SetErr(io.Discard)

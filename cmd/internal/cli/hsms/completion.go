@@ -32,6 +32,7 @@ func recipientNames(ctx context.Context, c *cobra.Command) (out []string) {
 	if !client.FetchForCompletion(ctx, c, "/api/v1/hsm/backups", &list) {
 		return nil
 	}
+
 	var known []string
 	for _, r := range list.Recipients {
 		if !r.Removed {
@@ -39,6 +40,7 @@ func recipientNames(ctx context.Context, c *cobra.Command) (out []string) {
 			out = append(out, command.Described(r.Name, "token "+r.Serial))
 		}
 	}
+
 	if designate, err := c.Flags().GetBool("designate"); err == nil && designate {
 		out = nil
 		for _, m := range command.LocalConfig(c).HSM.Backups {
@@ -47,6 +49,7 @@ func recipientNames(ctx context.Context, c *cobra.Command) (out []string) {
 			}
 		}
 	}
+
 	return out
 }
 

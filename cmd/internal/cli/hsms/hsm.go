@@ -30,6 +30,7 @@ func Command() *cobra.Command {
 	drain := memberAction("drain", "Take an HSM out of service for maintenance; operations in progress finish first",
 		client.MemberNames(hsmstore.Starting, hsmstore.Up, hsmstore.Suspect, hsmstore.Down, hsmstore.Inactive))
 	drain.Flags().Bool("force", false, "even if it is the last HSM that can sign with some key")
+
 	c.AddCommand(hsmListCommand(), hsmInfoCommand(), hsmAddCommand(), drain, hsmRemoveCommand(), hsmActivateCommand(),
 		memberAction("deactivate", "Deactivate an offline HSM now", client.MemberNames(hsmstore.Up)),
 		memberAction("fence", "Stop using an HSM that you no longer trust, immediately",
@@ -37,6 +38,7 @@ func Command() *cobra.Command {
 		memberAction("admit", "Return a drained or fenced HSM to service after verifying each of its keys",
 			client.MemberNames(hsmstore.Out, hsmstore.Fenced)),
 		hsmVerifyCommand(), hsmSplitCommand(), hsmShareCommand(), hsmCeremoniesCommand())
+
 	c.AddCommand(hsmBackupCommand(), hsmRetireCommand())
 	return c
 }
@@ -86,6 +88,7 @@ func hsmListCommand() *cobra.Command {
 			})
 		},
 	}
+
 	v.Flags(c)
 	return command.Needs(c, admin.ReadHSM)
 }
@@ -102,6 +105,7 @@ func hsmInfoCommand() *cobra.Command {
 			if err != nil {
 				return err
 			}
+
 			var m api.Member
 			return v.Show(c, MemberPath(name), &m, func(w io.Writer) {
 				for _, line := range [][2]string{
@@ -113,15 +117,18 @@ func hsmInfoCommand() *cobra.Command {
 				} {
 					fmt.Fprintf(w, "%s\t%s\n", line[0], plaintext.Visible(line[1]))
 				}
+
 				if m.Replacement != "" {
 					fmt.Fprintf(w, "replaced by\t%s\n", plaintext.Visible(m.Replacement))
 				}
+
 				for _, l := range m.Profile.Lines() {
 					fmt.Fprintf(w, "profile: %s\t%s\n", l.Name, plaintext.Visible(l.Value))
 				}
 			})
 		},
 	}
+
 	v.Flags(c)
 	command.CompleteArg(c, client.MemberNames())
 	return command.Needs(c, admin.ReadHSM)
@@ -140,6 +147,7 @@ func hsmAddCommand() *cobra.Command {
 			if err != nil {
 				return err
 			}
+
 			var p admin.MemberParameters
 			if err := g.API.Get(c.Context(), "/api/v1/hsm/candidates/"+url.PathEscape(name), &p); err != nil {
 				return err
@@ -150,6 +158,7 @@ func hsmAddCommand() *cobra.Command {
 			return g.Run(c, admin.AddMember, p)
 		},
 	}
+
 	g.Flags(c)
 	command.CompleteArg(c, candidateMembers)
 	return command.Needs(c, admin.ManageHSM, admin.ReadApprovals, admin.Propose)
@@ -173,6 +182,7 @@ func hsmRemoveCommand() *cobra.Command {
 			return g.Run(c, admin.RemoveMember, admin.RemoveParameters{Name: name, Serial: m.Serial})
 		},
 	}
+
 	g.Flags(c)
 	command.CompleteArg(c, client.MemberNames(hsmstore.Out, hsmstore.Fenced, hsmstore.Absent))
 	return command.Needs(c, admin.ReadHSM, admin.ReadApprovals, admin.Propose)
@@ -194,10 +204,12 @@ func hsmVerifyCommand() *cobra.Command {
 			if err != nil {
 				return err
 			}
+
 			var d hsmstore.Drift
 			if err := json.Unmarshal(raw, &d); err != nil {
 				return fmt.Errorf("reading the server's response: %w", err)
 			}
+
 			err = v.Print(c, raw, &d, func(w io.Writer) {
 				fmt.Fprintf(w, "looked at\t%s\n", plaintext.Visible(strings.Join(d.Asked, ", ")))
 				if len(d.Unasked) > 0 {
@@ -216,9 +228,11 @@ func hsmVerifyCommand() *cobra.Command {
 				err = exit.Errorf(exit.HSM, "the keys on %s could not be checked; chancery hsm list says why",
 					plaintext.Visible(strings.Join(d.Unreachable, ", ")))
 			}
+
 			return err
 		},
 	}
+
 	v.Flags(c)
 	return command.Needs(c, admin.ManageHSM)
 }
@@ -239,6 +253,7 @@ func hsmSplitCommand() *cobra.Command {
 			return g.Run(c, admin.SplitSOPIN, admin.SplitParameters{Member: name, Threshold: threshold})
 		},
 	}
+
 	g.Flags(c)
 	c.Flags().IntVar(&threshold, "threshold", 2, "how many officers a ceremony needs, 2 to 20")
 	command.CompleteArg(c, client.MemberNames())
@@ -264,6 +279,7 @@ func hsmCeremoniesCommand() *cobra.Command {
 			})
 		},
 	}
+
 	v.Flags(c)
 	return command.Needs(c, admin.ReadHSM)
 }
@@ -283,22 +299,27 @@ func hsmShareCommand() *cobra.Command {
 			if err != nil {
 				return err
 			}
+
 			approve.FindKey(&r, &officer, &key)
 			if officer == "" || key == "" {
 				return exit.Errorf(exit.Usage, "give --officer NAME and --officer-key FILE")
 			}
+
 			k, err := admin.LoadOfficerKey(officer, key)
 			if err != nil {
 				return exit.With(exit.Auth, err)
 			}
+
 			var list api.Ceremonies
 			if err := r.Get(c.Context(), "/api/v1/hsm/ceremonies", &list); err != nil {
 				return err
 			}
+
 			waiting, err := wantsShare(list.Ceremonies, name, longest, c.Flags().Changed("for"))
 			if err != nil {
 				return err
 			}
+
 			given := 0
 			for _, one := range waiting {
 				fmt.Fprintln(c.ErrOrStderr(), plaintext.Visible(client.WaitsFor(one)))
@@ -313,15 +334,19 @@ func hsmShareCommand() *cobra.Command {
 						return err
 					}
 				}
+
 				given++
 			}
+
 			if given == 0 {
 				return fmt.Errorf("no ceremony of HSM %q waits for shares", name)
 			}
+
 			_, err = fmt.Fprintf(c.OutOrStdout(), "share of officer %s given to %d ceremonies of HSM %s\n", officer, given, name)
 			return err
 		},
 	}
+
 	r.Flags(c)
 	approve.OfficerFlags(c, &officer, &key)
 	r.Officer, r.OfficerKey = &officer, &key
@@ -344,14 +369,17 @@ func wantsShare(all []hsmstore.Collection, member string, longest time.Duration,
 			return nil, exit.Errorf(exit.Usage, "member %s is to be active for %v, reason: %q; if you agree, pass --for %v",
 				plaintext.Visible(member), one.Lasts(), one.Reason, one.Lasts())
 		}
+
 		kinds[activates] = true
 		out = append(out, one)
 	}
+
 	if len(kinds) > 1 {
 		return nil, exit.Errorf(exit.Usage,
 			"an activation of HSM %s waits for shares, as does another ceremony (chancery hsm ceremonies): "+
 				"pass --for DURATION for the activation, --for 0 for the other", plaintext.Visible(member))
 	}
+
 	return out, nil
 }
 
@@ -374,10 +402,12 @@ func hsmActivateCommand() *cobra.Command {
 			if lasts < time.Minute || lasts > hsmstore.MaxActivation {
 				return exit.Errorf(exit.Usage, "--for %v: must be 1m to %v", lasts, hsmstore.MaxActivation)
 			}
+
 			m, err := Activate(c, &r, name, reason, lasts, !leave)
 			if err != nil {
 				return err
 			}
+
 			if asJSON {
 				b, err := json.Marshal(map[string]any{"member": m.Name, "until": m.Until})
 				if err != nil {
@@ -385,10 +415,12 @@ func hsmActivateCommand() *cobra.Command {
 				}
 				return command.PrintJSON(c.OutOrStdout(), b)
 			}
+
 			_, err = fmt.Fprintf(c.OutOrStdout(), "member %s is active until %s\n", plaintext.Visible(m.Name), m.Until.Format(time.RFC3339))
 			return err
 		},
 	}
+
 	r.Flags(c)
 	c.Flags().StringVar(&reason, "reason", "", "the reason, recorded in the audit log")
 	cmdline.Duration(c.Flags(), &lasts, "for", hsmstore.DefaultActivation, "how long the HSM can be used")
@@ -409,16 +441,19 @@ func Activate(c *cobra.Command, r *client.Remote, name, reason string, lasts tim
 	if !wait {
 		return m, exit.Errorf(exit.Pending, "member %s waits for the officers' shares", name)
 	}
+
 	for {
 		if err := r.Get(c.Context(), MemberPath(name), &m); err != nil {
 			return m, err
 		}
+
 		switch {
 		case m.State == hsmstore.Up:
 			return m, nil
 		case m.State == hsmstore.Inactive && m.Why != "":
 			return m, errors.New(m.Why)
 		}
+
 		select {
 		case <-time.After(approve.PollEvery):
 		case <-c.Context().Done():

@@ -29,6 +29,7 @@ func keyActivityCommand() *cobra.Command {
 		Example: "  chancery key activity orders --period last-month\n" +
 			"  chancery key activity issuing --from 2026-01-01 --to 2026-03-31 --csv > q1.csv",
 	}
+
 	c.RunE = func(c *cobra.Command, args []string) error {
 		name, err := command.OneName(c, args)
 		if err != nil {
@@ -40,12 +41,14 @@ func keyActivityCommand() *cobra.Command {
 		if _, err := activity.ParsePeriod(preset, from, to, time.Now()); err != nil {
 			return exit.With(exit.Usage, err)
 		}
+
 		query := url.Values{}
 		for parameter, value := range map[string]string{"period": preset, "from": from, "to": to} {
 			if value != "" {
 				query.Set(parameter, value)
 			}
 		}
+
 		var r activity.Report
 		path := keyPath(name) + "/activity?" + query.Encode()
 		if asCSV {
@@ -56,11 +59,14 @@ func keyActivityCommand() *cobra.Command {
 		} else {
 			err = v.Show(c, path, &r, func(w io.Writer) { printUses(w, r) })
 		}
+
 		if r.Uncounted > 0 {
 			return cmp.Or(err, fmt.Errorf("this is incomplete: the server has %d entries of the ledger left to count", r.Uncounted))
 		}
+
 		return withTenantHint(err)
 	}
+
 	v.Flags(c)
 	f := c.Flags()
 	f.StringVar(&preset, "period", "",

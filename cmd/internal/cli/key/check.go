@@ -25,6 +25,7 @@ func checkKeyCanWork(ctx context.Context, r *client.Remote, purpose, algorithm s
 	if !slices.Contains(requests.KeyAlgorithms, algorithm) {
 		return nil
 	}
+
 	var policies api.PolicyList
 	if name := purposes().Named(purpose).Profile; name != "" && r.Get(ctx, "/api/v1/policies", &policies) == nil {
 		for _, p := range policies.Policies {
@@ -37,20 +38,24 @@ func checkKeyCanWork(ctx context.Context, r *client.Remote, purpose, algorithm s
 			}
 		}
 	}
+
 	var cluster api.MemberList
 	if algorithm != keyalg.Ed25519 || len(members) == 1 || r.Get(ctx, "/api/v1/hsm/members", &cluster) != nil {
 		return nil
 	}
+
 	var holders []string
 	for _, m := range cluster.Members {
 		if m.Role == "" && m.State == hsmstore.Up {
 			holders = append(holders, plaintext.Visible(m.Name))
 		}
 	}
+
 	if len(holders) > 1 {
 		return fmt.Errorf(
 			"an Ed25519 key cannot be copied between HSMs; with --hsm name the one that is to hold the key, "+
 				"one of %s, or use P-256", strings.Join(holders, ", "))
 	}
+
 	return nil
 }

@@ -48,9 +48,11 @@ func keyExportCommand() *cobra.Command {
 			if err := checkExportFile(out); err != nil {
 				return err
 			}
+
 			p.Mechanism = strings.ToUpper(p.Mechanism)
 			p.Hash = strings.NewReplacer("SHA-", "SHA-", "SHA", "SHA-").Replace(strings.ToUpper(p.Hash))
 			g.Done = func(a *approve.Proposal) error { return saveExport(c, a, p.Name, out) }
+
 			if id != "" {
 				a := new(approve.Proposal)
 				if err := g.API.Get(c.Context(), "/api/v1/approvals/"+url.PathEscape(id), a); err != nil {
@@ -62,9 +64,11 @@ func keyExportCommand() *cobra.Command {
 				g.JSON = false // the result is the file
 				return g.Await(c, a)
 			}
+
 			if p.WrappingKey, err = publicKeyIn("--to", to); err != nil {
 				return err
 			}
+
 			t, err := findTarget(c, &g.API, args)
 			if err != nil {
 				return err
@@ -73,19 +77,23 @@ func keyExportCommand() *cobra.Command {
 				return exit.Errorf(exit.Usage, "the versions of key %s are exported one by one: name one, such as %[1]s.v%d",
 					plaintext.Visible(t.key.Name), t.key.Current)
 			}
+
 			p.Name = t.version.ClusterKey
 			var k api.Key
 			if err := g.API.Get(c.Context(), keyPath(p.Name), &k); err != nil {
 				return err
 			}
+
 			if t.several() {
 				fmt.Fprintf(c.ErrOrStderr(), "note       This request is for version %d of %s (%s)\n",
 					t.version.Number, plaintext.Visible(t.key.Name), plaintext.Visible(string(t.version.State)))
 			}
+
 			p.SPKI = k.SPKI
 			return g.Run(c, admin.ExportKey, p)
 		},
 	}
+
 	g.Flags(c)
 	f := c.Flags()
 	f.StringVar(&to, "to", "", "`FILE` with the RSA public key or certificate to wrap to")
@@ -106,6 +114,7 @@ func checkExportFile(path string) error {
 	if _, err := os.Stat(filepath.Dir(path)); err != nil {
 		return exit.Errorf(exit.Usage, "--out: %w", err)
 	}
+
 	var old []byte
 	if info, err := os.Stat(path); err == nil && info.Mode().IsRegular() {
 		old, _ = command.ReadFile(path) // what cannot be read is not known to be a key
@@ -113,6 +122,7 @@ func checkExportFile(path string) error {
 	if bytes.Contains(old, []byte("PRIVATE KEY-----")) {
 		return exit.Errorf(exit.Usage, "--out: %s has a private key, which would be lost; name another file", path)
 	}
+
 	return nil
 }
 
@@ -126,12 +136,14 @@ func saveExport(c *cobra.Command, a *approve.Proposal, name, path string) error 
 	if err != nil || a.Action != admin.ExportKey || !meant || len(got.Blob) == 0 {
 		return exit.Errorf(exit.Usage, "request %s holds no export of key %s", plaintext.Visible(a.ID), plaintext.Visible(name))
 	}
+
 	if err := safefile.Write(path, got.Blob, 0o600); err != nil {
 		return fmt.Errorf("%w; fetch it again with --request %s", err, plaintext.Visible(a.ID))
 	}
 	if number > 1 && name == owner {
 		fmt.Fprintf(c.ErrOrStderr(), "%s has version %d of %s\n", path, number, plaintext.Visible(owner))
 	}
+
 	_, err = fmt.Fprintf(c.ErrOrStderr(), "%s: %s, OAEP and MGF1 with %s, empty label\n",
 		path, plaintext.Visible(asked.Mechanism), plaintext.Visible(got.Hash))
 	return err

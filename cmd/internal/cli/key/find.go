@@ -65,11 +65,13 @@ func keyFindCommand() *cobra.Command {
 				}
 				f.spki = fmt.Sprintf("%x", sha256.Sum256(spki))
 			}
+
 			var list api.KeyList
 			if err := v.API.Get(c.Context(), "/api/v1/keys", &list); err != nil {
 				return err
 			}
 			list.Keys = slices.DeleteFunc(list.Keys, func(k api.Key) bool { return !f.matches(k) })
+
 			raw, err := json.Marshal(list)
 			if err == nil {
 				err = v.Print(c, raw, &list, func(w io.Writer) { printKeys(w, list.Keys) })
@@ -77,9 +79,11 @@ func keyFindCommand() *cobra.Command {
 			if err == nil && len(list.Keys) == 0 {
 				err = errors.New("no key matches; chancery key list shows them all")
 			}
+
 			return err
 		},
 	}
+
 	v.Flags(c)
 	addPurposeFlag(c, &f.purpose, "", "keys with this purpose")
 	c.Flags().StringVar(&f.algorithm, "algorithm", "", "keys whose algorithm begins like this, such as RSA or P-256")
@@ -101,21 +105,25 @@ func publicKeyIn(flag, path string) ([]byte, error) {
 	if err != nil {
 		return nil, exit.Errorf(exit.Usage, "%s: %w", flag, err)
 	}
+
 	if all, err := certfile.Certificates(b); err == nil {
 		if cert, err := certfile.Parse(all[0]); err == nil {
 			return cert.RawSubjectPublicKeyInfo, nil
 		}
 	}
+
 	bare, _ := base64.StdEncoding.DecodeString(strings.TrimSpace(string(b))) // as key show prints it
 	for _, der := range [][]byte{b, bare} {
 		if _, err := keyalg.ParsePublic(der); err == nil {
 			return der, nil
 		}
 	}
+
 	der, err := certfile.OnlyBlock(b, "PUBLIC KEY")
 	if err != nil {
 		return nil, exit.Errorf(exit.Usage, "%s: %s: %w", flag, path, err)
 	}
+
 	return der, nil
 }
 
@@ -129,6 +137,7 @@ func keyAttributesCommand() *cobra.Command {
 			if err != nil {
 				return err
 			}
+
 			var k api.Key
 			return v.Show(c, keyPath(t.version.ClusterKey), &k, func(w io.Writer) {
 				fmt.Fprintln(w, "HSM\tATTRIBUTE\tVALUE")
@@ -140,6 +149,7 @@ func keyAttributesCommand() *cobra.Command {
 			})
 		},
 	}
+
 	v.Flags(c)
 	command.CompleteArg(c, client.KeyNames(nil))
 	return command.Needs(c, admin.ReadKeys)
@@ -149,6 +159,7 @@ func attributeRows(on hsmstore.MemberAttributes) (rows [][2]string) {
 	if len(on.Objects) == 0 {
 		return [][2]string{{"-", cmp.Or(on.Err, "the token does not hold the key")}}
 	}
+
 	for _, o := range on.Objects {
 		rows = append(rows, [][2]string{
 			{"CKA_CLASS", o.Class}, {"CKA_KEY_TYPE", o.KeyType}, {"CKA_LABEL", o.Label}, {"CKA_ID", o.CKAID},
@@ -157,16 +168,20 @@ func attributeRows(on hsmstore.MemberAttributes) (rows [][2]string) {
 			name, value, _ := strings.Cut(a, "=")
 			rows = append(rows, [2]string{"CKA_" + name, value})
 		}
+
 		if len(o.Mechanisms) > 0 {
 			rows = append(rows, [2]string{"CKA_ALLOWED_MECHANISMS", strings.Trim(fmt.Sprintf("%#x", o.Mechanisms), "[]")})
 		}
+
 		var subject pkix.RDNSequence
 		if _, err := asn1.Unmarshal(o.Subject, &subject); err == nil {
 			rows = append(rows, [2]string{"CKA_SUBJECT", subject.String()})
 		}
 	}
+
 	if len(on.GivenUp) > 0 {
 		rows = append(rows, [2]string{"given up", strings.Join(on.GivenUp, ", ")})
 	}
+
 	return rows
 }

@@ -48,6 +48,7 @@ func keyImportSessionCommand() *cobra.Command {
 			if out == "" {
 				return exit.Errorf(exit.Usage, "give --out FILE.pem for the wrapping key")
 			}
+
 			var t hsmstore.ImportTerms
 			if err := r.Post(c.Context(), "/api/v1/keys/import-sessions", map[string]string{"member": member}, &t); err != nil {
 				return err
@@ -55,15 +56,18 @@ func keyImportSessionCommand() *cobra.Command {
 			if err := safefile.Write(out, pem.EncodeToMemory(&pem.Block{Type: "PUBLIC KEY", Bytes: t.WrappingKey}), 0o644); err != nil {
 				return err
 			}
+
 			_, err := fmt.Fprintf(c.OutOrStdout(),
 				"session %s until %s\nwrap to %s with %s, OAEP and MGF1 with %s, empty label; then:\n\n"+
 					"  %s key import NAME --session %s --blob FILE --public-key FILE.pem …\n\nSHA-256 of the wrapping key: %x\n",
 				plaintext.Visible(t.Session), t.Expires.Format(time.RFC3339), out, plaintext.Visible(strings.Join(t.Mechanisms, " or ")),
 				plaintext.Visible(t.Hash),
 				command.Program(), plaintext.Visible(t.Session), sha256.Sum256(t.WrappingKey))
+
 			return err
 		},
 	}
+
 	r.Flags(c)
 	c.Flags().StringVar(&member, "hsm", "", "HSM whose token unwraps the key")
 	cmdline.Alias(c.Flags(), "member", "hsm")
@@ -85,9 +89,11 @@ func publicHalf(algorithm, path, check string) ([]byte, error) {
 		}
 		return keyalg.CheckInfo([16]byte(v)), nil
 	}
+
 	if path == "" {
 		return nil, exit.Errorf(exit.Usage, "give --public-key FILE, or --check-value for a secret or encryption key")
 	}
+
 	return publicKeyIn("--public-key", path)
 }
 
@@ -102,6 +108,7 @@ func (f importFiles) read(warnings io.Writer, p *admin.ImportParameters) (err er
 	if err := protocol.CheckWrapped(p.Blob); err != nil {
 		return exit.Errorf(exit.Usage, "--blob: %s: %w", f.blob, err)
 	}
+
 	p.Mechanism = strings.ToUpper(p.Mechanism)
 	if f.check != "" {
 		if p.Purpose != audit.PurposeSealing.String() && p.Purpose != audit.PurposeSecret.String() {
@@ -109,9 +116,11 @@ func (f importFiles) read(warnings io.Writer, p *admin.ImportParameters) (err er
 		}
 		p.Algorithm = cmp.Or(p.Algorithm, keyalg.HMAC256)
 	}
+
 	if p.SPKI, err = publicHalf(p.Algorithm, f.public, f.check); err != nil {
 		return err
 	}
+
 	decrypts := p.Purpose == audit.PurposeDecrypt.String() || p.Purpose == audit.PurposeEnvelope.String()
 	p.Algorithm = cmp.Or(p.Algorithm, keyalg.UsualName(p.SPKI, decrypts))
 	if p.Algorithm == "" {
@@ -121,12 +130,14 @@ func (f importFiles) read(warnings io.Writer, p *admin.ImportParameters) (err er
 	if p.Purpose == audit.PurposeIssuer.String() && f.certificate == "" {
 		return exit.Errorf(exit.Usage, "--purpose issuer needs --cert with the CA's certificate")
 	}
+
 	if p.Subject, err = subjectOf(f.certificate); err != nil {
 		return err
 	}
 	if f.certificate == "" {
 		return nil
 	}
+
 	certified, err := publicKeyIn("--cert", f.certificate)
 	if err != nil {
 		return err
@@ -135,6 +146,7 @@ func (f importFiles) read(warnings io.Writer, p *admin.ImportParameters) (err er
 		fmt.Fprintf(warnings, "warning    %s certifies another key, and this one will be bound to its subject for good. "+
 			"If that is the wrong file, cancel the request\n", f.certificate)
 	}
+
 	return nil
 }
 
@@ -158,6 +170,7 @@ func keyImportCommand() *cobra.Command {
 			return g.Run(c, admin.ImportKey, p)
 		},
 	}
+
 	g.Flags(c)
 	f := c.Flags()
 	f.StringVar(&p.Session, "session", "", "`ID` that chancery key import-session printed")
@@ -169,6 +182,7 @@ func keyImportCommand() *cobra.Command {
 	addPurposeFlag(c, &p.Purpose, "document", "permanent purpose: "+strings.Join(importPurposes(), ", "))
 	f.StringVar(&p.Algorithm, "algorithm", "", keyalg.Choices()+"; default that of the public key, or HMAC-256")
 	f.StringSliceVar(&p.Members, "hsm", nil, "HSMs that should hold it; default all")
+
 	cmdline.Alias(f, "members", "hsm")
 	f.StringVar(&files.certificate, "cert", "", "PEM `FILE` of the CA's certificate, whose subject an issuer key is bound to")
 	cmdline.Alias(f, "certificate", "cert")

@@ -63,6 +63,7 @@ func switchCommand(act, short string, names command.Words) *cobra.Command {
 		c.Long = "It first lists what uses the key and would stop working. With --dry-run it does nothing else."
 		c.Example = "  chancery key disable orders --dry-run\n" + c.Example
 	}
+
 	run := c.RunE
 	c.RunE = func(c *cobra.Command, args []string) error {
 		if before, err := wholeKey(c, &r, args); err == nil && act == "disable" { // otherwise the act says what is wrong
@@ -70,9 +71,11 @@ func switchCommand(act, short string, names command.Words) *cobra.Command {
 				approve.PrintImpact(c.Context(), c.ErrOrStderr(), &r, before.Name, keys.Disable, before.Current)
 			}
 		}
+
 		if err := run(c, args); err != nil {
 			return err
 		}
+
 		k, err := wholeKey(c, &r, args)
 		name := plaintext.Visible(k.Name)
 		switch {
@@ -84,8 +87,10 @@ func switchCommand(act, short string, names command.Words) *cobra.Command {
 		case k.State == keys.Usable && act == "disable":
 			fmt.Fprintf(c.OutOrStdout(), "That version was retired, so %s still works. To stop it: chancery key disable %[1]s\n", name)
 		}
+
 		return nil
 	}
+
 	return command.Needs(c, admin.ManageKeys, admin.ReadKeys)
 }
 
@@ -111,22 +116,27 @@ func keyGenerateCommand() *cobra.Command {
 			if len(args) != 1 {
 				return exit.Errorf(exit.Usage, "give one NAME; see chancery key generate --help")
 			}
+
 			p.Name = args[0]
 			if !c.Flags().Changed("algorithm") {
 				p.Algorithm = cmp.Or(defaultAlgorithms[p.Purpose], p.Algorithm)
 			}
+
 			if dry, _ := c.Flags().GetBool("dry-run"); dry {
 				if err := checkKeyCanWork(c.Context(), &g.API, p.Purpose, p.Algorithm, p.Members); err != nil {
 					return exit.With(exit.Usage, err)
 				}
 			}
+
 			return g.Run(c, admin.GenerateKey, p)
 		},
 	}
+
 	g.Flags(c)
 	addPurposeFlag(c, &p.Purpose, "document",
 		"permanent purpose: "+purposeHelp()+"; "+
 			"issuer with --subject")
+
 	c.Flags().Var(dn.Flag{Name: &p.Subject}, "subject",
 		"subject of an issuer whose certificate another CA signs (chancery ca csr): O=Lab,CN=Lab CA")
 	c.Flags().StringVar(&p.Algorithm, "algorithm", "P-256", keyalg.Choices())
@@ -161,6 +171,7 @@ func keyListCommand() *cobra.Command {
 			})
 		},
 	}
+
 	v.Flags(c)
 	return command.Needs(c, admin.ReadKeys)
 }
@@ -220,6 +231,7 @@ func keyShowCommand() *cobra.Command {
 			if err != nil {
 				return err
 			}
+
 			var k api.Key
 			return v.Show(c, keyPath(t.version.ClusterKey), &k, func(w io.Writer) {
 				printIdentity(w, t, k)
@@ -230,11 +242,13 @@ func keyShowCommand() *cobra.Command {
 				} {
 					fmt.Fprintf(w, "%s\t%s\n", line[0], plaintext.Visible(line[1]))
 				}
+
 				for _, a := range k.Attributes {
 					for _, o := range a.Objects {
 						fmt.Fprintf(w, "on %s\t%s: %s\n",
 							plaintext.Visible(a.Member), plaintext.Visible(o.Label), plaintext.Visible(strings.Join(o.Attributes, " ")))
 					}
+
 					if len(a.GivenUp) > 0 {
 						fmt.Fprintf(w, "given up\t%s\n", plaintext.Visible(strings.Join(a.GivenUp, ", ")))
 					}
@@ -242,6 +256,7 @@ func keyShowCommand() *cobra.Command {
 						fmt.Fprintf(w, "on %s\t%s\n", plaintext.Visible(a.Member), plaintext.Visible(a.Err))
 					}
 				}
+
 				fmt.Fprintf(w, "public key\t%s\n", base64.StdEncoding.EncodeToString(k.PublicKey))
 				if check := keyalg.CheckValueIn(k.PublicKey, k.Algorithm); check != nil {
 					fmt.Fprintf(w, "check value\t%x\n", check)
@@ -249,6 +264,7 @@ func keyShowCommand() *cobra.Command {
 			})
 		},
 	}
+
 	v.Flags(c)
 	command.CompleteArg(c, client.KeyNames(nil))
 	return command.Needs(c, admin.ReadKeys)
@@ -265,10 +281,12 @@ func printIdentity(w io.Writer, t target, k api.Key) {
 	if t.several() && t.bare {
 		state = string(t.key.State)
 	}
+
 	line("name", name)
 	if t.several() {
 		line("version", fmt.Sprintf("%d; current is %d, and chancery key versions %s lists all", t.version.Number, t.key.Current, name))
 	}
+
 	line("purpose", k.Purpose)
 	line("algorithm", k.Algorithm)
 	if k.Purpose == audit.PurposeSealing.String() {
@@ -290,6 +308,7 @@ func keyDestroyCommand() *cobra.Command {
 			if c.Flags().Changed("version") && number < 1 {
 				return exit.Errorf(exit.Usage, "--version must be 1 or more")
 			}
+
 			t, err := findTarget(c, &g.API, args)
 			if err != nil {
 				return err
@@ -298,14 +317,17 @@ func keyDestroyCommand() *cobra.Command {
 			if err != nil {
 				return err
 			}
+
 			var k api.Key
 			if err := g.API.Get(c.Context(), keyPath(v.ClusterKey), &k); err != nil {
 				return err
 			}
+
 			name := plaintext.Visible(t.key.Name)
 			if t.several() {
 				fmt.Fprintf(c.ErrOrStderr(), "note       This request is for version %d of %s only\n", v.Number, name)
 			}
+
 			approve.PrintImpact(c.Context(), c.ErrOrStderr(), &g.API, v.ClusterKey, keys.Destroy, 0)
 			g.Warned = true
 			if err := g.Run(c, admin.DestroyKey, admin.DestroyParameters{Name: v.ClusterKey, SPKI: k.SPKI}); err != nil {
@@ -314,9 +336,11 @@ func keyDestroyCommand() *cobra.Command {
 			if t.several() && !g.JSON {
 				fmt.Fprintf(c.OutOrStdout(), "Version %d of %s is destroyed. Others: chancery key versions %[2]s\n", v.Number, name)
 			}
+
 			return nil
 		},
 	}
+
 	g.Flags(c)
 	c.Flags().IntVar(&number, "version", 0, "the version to destroy")
 	command.CompleteArg(c, client.KeyNames(func(k api.Key) bool { return k.State != hsmstore.KeyDestroyed }))
@@ -338,6 +362,7 @@ func keyRepairCommand() *cobra.Command {
 			return g.Run(c, admin.RepairKey, admin.RepairParameters{Name: name, Member: member})
 		},
 	}
+
 	g.Flags(c)
 	c.Flags().StringVar(&member, "hsm", "", "HSM whose copy should be replaced")
 	cmdline.Alias(c.Flags(), "member", "hsm")
@@ -363,6 +388,7 @@ func keyAdoptCommand() *cobra.Command {
 			if err != nil {
 				return err
 			}
+
 			var raw json.RawMessage
 			if err := g.API.Post(c.Context(),
 				"/api/v1/keys/inspect", map[string]string{"member": p.Member, "cka_id": p.CKAID, "label": p.Label}, &raw); err != nil {
@@ -371,6 +397,7 @@ func keyAdoptCommand() *cobra.Command {
 			if dry {
 				return command.PrintJSON(c.OutOrStdout(), raw)
 			}
+
 			var report struct {
 				Object struct{ SPKI []byte }
 				Weak   []string
@@ -381,16 +408,19 @@ func keyAdoptCommand() *cobra.Command {
 			if p.Subject, err = subjectOf(subject); err != nil {
 				return err
 			}
+
 			if attestation != "" {
 				if p.Attestation, err = command.ReadFile(attestation); err != nil {
 					return exit.Errorf(exit.Usage, "--attestation: %w", err)
 				}
 			}
+
 			hash := sha256.Sum256(report.Object.SPKI)
 			p.Name, p.SPKI = name, hex.EncodeToString(hash[:])
 			return g.Run(c, admin.AdoptKey, p)
 		},
 	}
+
 	g.Flags(c)
 	f := c.Flags()
 	f.StringVar(&p.Member, "hsm", "", "HSM whose token holds the key")
@@ -401,6 +431,7 @@ func keyAdoptCommand() *cobra.Command {
 	f.StringVar(&p.Algorithm, "algorithm", "P-256", keyalg.Choices())
 	f.StringSliceVar(&p.AcceptWeak, "accept", nil, "weak attributes that are accepted, e.g. MODIFIABLE=true")
 	f.StringVar(&subject, "cert", "", "PEM `FILE` of the CA's certificate, whose subject an issuer key is bound to")
+
 	cmdline.Alias(f, "certificate", "cert")
 	f.StringVar(&attestation, "attestation", "", "`FILE` with the vendor's evidence for the key; it is kept in the audit log")
 	f.BoolVar(&dry, "dry-run", false, "show the key and its weak attributes, and ask nothing of the officers")
@@ -417,10 +448,12 @@ func subjectOf(path string) ([]byte, error) {
 	if path == "" {
 		return nil, nil
 	}
+
 	b, err := command.ReadFile(path)
 	if err != nil {
 		return nil, exit.Errorf(exit.Usage, "--certificate: %w", err)
 	}
+
 	all, err := certfile.Certificates(b)
 	if err != nil {
 		return nil, exit.Errorf(exit.Usage, "--certificate: %s: %w", path, err)
@@ -429,6 +462,7 @@ func subjectOf(path string) ([]byte, error) {
 	if err != nil {
 		return nil, exit.Errorf(exit.Usage, "--certificate: %s: %w", path, err)
 	}
+
 	return cert.RawSubject, nil
 }
 

@@ -67,6 +67,7 @@ func RotateCommand() *cobra.Command {
 	var wish keys.Wish
 	var every string
 	var ahead int
+
 	c := &cobra.Command{
 		Use: "rotate NAME [--every 90d] [--ahead N]", Short: "Ask the officers for the next version of a key, now or on a schedule",
 		Long: "Programs, roles and policies go on using NAME. The new version signs or encrypts; earlier ones still verify or decrypt.\n" +
@@ -76,6 +77,7 @@ func RotateCommand() *cobra.Command {
 		Example: "  chancery key rotate release --reason \"yearly change\" --wait\n" +
 			"  chancery key rotate orders --every 90d --ahead 8\n  chancery key rotate orders --every never",
 	}
+
 	c.RunE = func(c *cobra.Command, args []string) error {
 		if c.Flags().Changed("every") {
 			days, err := parseEvery(every)
@@ -84,6 +86,7 @@ func RotateCommand() *cobra.Command {
 			}
 			wish.EveryDays = &days
 		}
+
 		if c.Flags().Changed("ahead") {
 			wish.Ahead = &ahead
 		}
@@ -92,6 +95,7 @@ func RotateCommand() *cobra.Command {
 		if err != nil {
 			return err
 		}
+
 		plan, err := k.Plan(purposes(), wish)
 		if keys.IsUnchanged(err) {
 			return reportUnchanged(c.OutOrStdout(), k, g.JSON)
@@ -99,13 +103,16 @@ func RotateCommand() *cobra.Command {
 		if err != nil {
 			return asUsage(err)
 		}
+
 		for _, line := range plan.Describe(purposes()) {
 			fmt.Fprintf(c.ErrOrStderr(), "note       %s\n", plaintext.Visible(line))
 		}
+
 		g.Warned = true
 		reportRotation(c, &g, k.Name)
 		return g.Run(c, admin.RotateKey, plan)
 	}
+
 	g.Flags(c)
 	f := c.Flags()
 	f.StringVar(&every, "every", "", "rotate automatically with this period, such as 90d or 1y; the word never ends a schedule")
@@ -138,6 +145,7 @@ func reportRotation(c *cobra.Command, g *approve.Request, name string) {
 	if g.JSON {
 		return
 	}
+
 	g.Done = func(a *approve.Proposal) error {
 		w := c.OutOrStdout()
 		fmt.Fprintf(w, "%s: done.\n", plaintext.Visible(a.ID))
@@ -170,14 +178,17 @@ func keyRetireCommand() *cobra.Command {
 		Long:    "The version and all earlier ones no longer decrypt or verify, and can then be destroyed. The key goes on working.",
 		Example: "  chancery key retire orders --version 1 --reason \"everything is re-encrypted\"",
 	}
+
 	c.RunE = func(c *cobra.Command, args []string) error {
 		if version < 1 {
 			return exit.Errorf(exit.Usage, "give --version N; chancery key versions NAME lists them")
 		}
+
 		k, err := wholeKey(c, &g.API, args)
 		if err != nil {
 			return err
 		}
+
 		document, err := encryptionPolicy(c.Context(), &g.API, k)
 		if err != nil {
 			return err
@@ -186,8 +197,10 @@ func keyRetireCommand() *cobra.Command {
 		if err != nil {
 			return asUsage(err)
 		}
+
 		approve.PrintImpact(c.Context(), c.ErrOrStderr(), &g.API, k.Name, keys.Retire, version)
 		g.Warned = !k.Encrypts() // a change of its policy has warnings of its own
+
 		if !g.JSON {
 			g.Done = func(a *approve.Proposal) error {
 				_, err := fmt.Fprintf(c.OutOrStdout(), "%s: done. Version %d of %s and all earlier ones are retired.\n",
@@ -195,8 +208,10 @@ func keyRetireCommand() *cobra.Command {
 				return err
 			}
 		}
+
 		return g.Run(c, action, parameters)
 	}
+
 	g.Flags(c)
 	c.Flags().IntVar(&version, "version", 0, "the newest version to retire")
 	command.CompleteArg(c, client.KeyNames(nil))
@@ -208,15 +223,18 @@ func encryptionPolicy(ctx context.Context, r *client.Remote, k keys.Key) ([]byte
 	if !k.Encrypts() {
 		return nil, nil
 	}
+
 	var list api.PolicyList
 	if err := r.Get(ctx, "/api/v1/policies", &list); err != nil {
 		return nil, err
 	}
+
 	for _, p := range list.Policies {
 		if p.Kind == kms.PolicyKind && p.Name == k.Name {
 			return p.Document, nil
 		}
 	}
+
 	return nil, nil
 }
 
@@ -230,6 +248,7 @@ func keyVersionsCommand() *cobra.Command {
 		if err != nil {
 			return err
 		}
+
 		var k keys.Key
 		return v.Show(c, keyPath(name)+"/versions", &k, func(w io.Writer) {
 			fmt.Fprintln(w, "NAME\tVERSION\tSTATE\tSTARTS\tSPKI SHA-256")
@@ -241,9 +260,11 @@ func keyVersionsCommand() *cobra.Command {
 				fmt.Fprintf(w, "%s\t%d\t%s\t%s\t%.16s\n", plaintext.Visible(one.ClusterKey), one.Number,
 					plaintext.Visible(string(one.State)), starts, plaintext.Visible(one.SPKI))
 			}
+
 			printOutlook(w, k)
 		})
 	}
+
 	v.Flags(c)
 	command.CompleteArg(c, client.KeyNames(nil))
 	return command.Needs(c, admin.ReadKeys)

@@ -37,23 +37,28 @@ func keyVerifyCommand() *cobra.Command {
 			if len(args) != 2 || signature == "" {
 				return exit.Errorf(exit.Usage, "give NAME, FILE and --signature FILE; see chancery key verify --help")
 			}
+
 			sig, err := command.ReadFile(signature)
 			if err != nil {
 				return exit.Errorf(exit.Usage, "--signature: %w", err)
 			}
+
 			signed, err := os.Open(args[1])
 			if err != nil {
 				return exit.With(exit.Usage, err)
 			}
 			defer signed.Close()
+
 			var whole keys.Key
 			if err := r.Get(c.Context(), keyPath(args[0])+"/versions", &whole); err != nil {
 				return err
 			}
+
 			for _, v := range slices.Backward(whole.Versions) {
 				if args[0] != whole.Name && args[0] != v.ClusterKey {
 					continue
 				}
+
 				var used crypto.Hash
 				if used, err = verifyWith(c, &r, v, hash, signed, sig); err == nil {
 					return reportSigner(c.OutOrStdout(), whole, v, used)
@@ -62,9 +67,11 @@ func keyVerifyCommand() *cobra.Command {
 					break
 				}
 			}
+
 			return err
 		},
 	}
+
 	r.Flags(c)
 	c.Flags().StringVar(&signature, "signature", "", "`FILE` with the signature, as openssl dgst or PKCS#11 writes it")
 	c.Flags().StringVar(&hash, "hash", "", "SHA-1, SHA-224, SHA-256, SHA-384 or SHA-512; default the key's own")
@@ -79,11 +86,13 @@ func reportSigner(w io.Writer, k keys.Key, v keys.Version, used crypto.Hash) err
 	if v.State == keys.Retired || v.Number < k.Schedule.Oldest {
 		return exit.Errorf(exit.Verify, "version %d of key %s made this signature, but that version is retired", v.Number, name)
 	}
+
 	state := k.State
 	if len(k.Versions) > 1 {
 		name += fmt.Sprint(", version ", v.Number)
 		state = v.State
 	}
+
 	_, err := fmt.Fprintf(w, "valid: key %s (%s), %v\n", name, plaintext.Visible(string(state)), used)
 	return err
 }
@@ -94,12 +103,14 @@ func verifyWith(c *cobra.Command, r *client.Remote, v keys.Version, hash string,
 	if err := r.Get(c.Context(), keyPath(v.ClusterKey), &k); err != nil {
 		return 0, err
 	}
+
 	used, err := verifyBare(k, hash, interrupt.Reader(c.Context(), signed), sig)
 	if err != nil {
 		if _, pipe := signed.Seek(0, io.SeekStart); pipe != nil && v.Number > 1 { // the next version would see an empty file
 			return 0, exit.Errorf(exit.Usage, "version %d did not sign it; to try earlier ones, give a file instead of a pipe", v.Number)
 		}
 	}
+
 	return used, err
 }
 
@@ -109,10 +120,12 @@ func verifyBare(k api.Key, hash string, signed io.Reader, sig []byte) (crypto.Ha
 	if err != nil {
 		return 0, fmt.Errorf("reading the server's response: %w", err)
 	}
+
 	alg := *own
 	if alg.Scheme != keyalg.SchemeECDSA && alg.Scheme != keyalg.SchemePKCS1 && alg.Scheme != keyalg.SchemePSS {
 		return 0, exit.Errorf(exit.Usage, "key %s is %s; only RSA and ECDSA signatures are checked", plaintext.Visible(k.Name), alg.Name)
 	}
+
 	if hash != "" {
 		plain := strings.NewReplacer("-", "").Replace
 		i := slices.IndexFunc(verifyHashes, func(h crypto.Hash) bool { return strings.EqualFold(plain(h.String()), plain(hash)) })
@@ -121,13 +134,16 @@ func verifyBare(k api.Key, hash string, signed io.Reader, sig []byte) (crypto.Ha
 		}
 		alg.Hash = verifyHashes[i]
 	}
+
 	h := alg.Hash.New()
 	if _, err := io.Copy(h, signed); err != nil {
 		return 0, exit.With(exit.Usage, err)
 	}
+
 	digest := h.Sum(nil)
 	if der, err := alg.EncodeSignature(sig); alg.Verify(pub, digest, sig) || err == nil && alg.Verify(pub, digest, der) {
 		return alg.Hash, nil
 	}
+
 	return 0, exit.Errorf(exit.Verify, "this is not a signature of key %s over that file with %v", plaintext.Visible(k.Name), alg.Hash)
 }

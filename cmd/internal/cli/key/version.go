@@ -37,6 +37,7 @@ func findTarget(c *cobra.Command, r *client.Remote, args []string) (target, erro
 	if err != nil {
 		return target{}, err
 	}
+
 	var k keys.Key
 	err = r.Get(c.Context(), keyPath(name)+"/versions", &k)
 	if err == nil && name == k.Name {
@@ -45,6 +46,7 @@ func findTarget(c *cobra.Command, r *client.Remote, args []string) (target, erro
 		}
 		return target{key: k, version: k.InUse(), bare: true}, nil
 	}
+
 	clusterKey := name
 	if first, ok := strings.CutSuffix(name, ".v1"); ok && isNotFound(err) { // version 1 has the name of its key in the HSMs
 		clusterKey = first
@@ -56,6 +58,7 @@ func findTarget(c *cobra.Command, r *client.Remote, args []string) (target, erro
 	if v, ok := k.Named(clusterKey); ok && (clusterKey == name || v.Number == 1) {
 		return target{key: k, version: v}, nil
 	}
+
 	return target{version: keys.Version{ClusterKey: name}}, nil
 }
 
@@ -85,6 +88,7 @@ func (t target) toDestroy(number int) (keys.Version, error) {
 	case t.key.Is(audit.PurposeSealing) && first.State != keys.Destroyed:
 		return first, nil
 	}
+
 	return first, exit.Errorf(exit.Usage, "the versions of key %s are destroyed one by one: give --version N; chancery key versions %[1]s "+
 		"lists them. If the version is in service, first retire it or disable the key", name)
 }

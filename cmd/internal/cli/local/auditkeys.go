@@ -38,11 +38,13 @@ func auditKeysCommand() *cobra.Command {
 			if err != nil {
 				return err
 			}
+
 			st, err := database.OpenSnapshot(c.Context(), cfg)
 			if err != nil {
 				return err
 			}
 			defer st.Close()
+
 			list, err := checkpointKeyList(c.Context(), st)
 			if err != nil {
 				return fmt.Errorf("ledger of %s: %w", at.name(c), err)
@@ -50,15 +52,18 @@ func auditKeysCommand() *cobra.Command {
 			if asJSON {
 				return plaintext.NewJSONEncoder(c.OutOrStdout()).Encode(list)
 			}
+
 			for _, k := range list {
 				if _, err := fmt.Fprintf(c.OutOrStdout(), "%s  %s, %s, entry %d\n",
 					visible(k.Verifier), visible(k.Name), visible(k.State), k.Entry); err != nil {
 					return err
 				}
 			}
+
 			return nil
 		},
 	}
+
 	at.flags(c)
 	c.Flags().BoolVar(&asJSON, "json", false, "print them as JSON")
 	return command.NeedsNone(c, "reads an export or the database")
@@ -70,23 +75,28 @@ func checkpointKeyList(ctx context.Context, st *tables.Store) ([]checkpointKey, 
 	if err != nil {
 		return nil, err
 	}
+
 	records, err := st.Cluster().Keys(ctx)
 	if err != nil {
 		return nil, err
 	}
+
 	out := []checkpointKey{}
 	for _, spki := range spkis {
 		v, err := audit.VerifierKey(origin, spki)
 		if err != nil {
 			return nil, err
 		}
+
 		k := checkpointKey{Verifier: v, State: "not in the database"}
 		for _, r := range records {
 			if string(r.SPKI) == string(spki) {
 				k.Name, k.State, k.Entry = r.Name, string(r.State), r.CreationEntry
 			}
 		}
+
 		out = append(out, k)
 	}
+
 	return out, nil
 }

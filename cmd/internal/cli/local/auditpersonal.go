@@ -28,6 +28,7 @@ func (p personal) text() string {
 	if p.Value == nil {
 		return "erased; the commitment stays"
 	}
+
 	shown := make([]string, len(p.Value))
 	for i, v := range p.Value {
 		shown[i] = v
@@ -35,6 +36,7 @@ func (p personal) text() string {
 			shown[i] = plaintext.Quote(v)
 		}
 	}
+
 	return fmt.Sprintf("%s (kept until %s)", strings.Join(shown, ", "), p.RetainUntil)
 }
 
@@ -55,6 +57,7 @@ func openedAt(ctx context.Context, st *tables.Store, index uint64, l audit.Leaf)
 		}
 		return nil
 	})
+
 	for _, f := range l.Fields {
 		if f.Tag.Committed() {
 			p := stored[f.Tag]
@@ -62,6 +65,7 @@ func openedAt(ctx context.Context, st *tables.Store, index uint64, l audit.Leaf)
 			out = append(out, p)
 		}
 	}
+
 	return out, err
 }
 
@@ -79,15 +83,18 @@ func auditOpenCommand() *cobra.Command {
 			if !c.Flags().Changed("entry") {
 				return exit.Errorf(exit.Usage, "--entry N is needed; see chancery audit open --help")
 			}
+
 			cfg, err := at.config(c)
 			if err != nil {
 				return err
 			}
+
 			st, err := database.OpenSnapshot(c.Context(), cfg)
 			if err != nil {
 				return err
 			}
 			defer st.Close()
+
 			head, err := st.Head(c.Context())
 			if err != nil {
 				return err
@@ -95,10 +102,12 @@ func auditOpenCommand() *cobra.Command {
 			if entry >= head.Size {
 				return fmt.Errorf("the ledger has %d entries, the last is %d", head.Size, head.Size-1)
 			}
+
 			l, _, err := leafAt(c.Context(), st, entry)
 			if err != nil {
 				return err
 			}
+
 			values, err := openedAt(c.Context(), st, entry, l)
 			if err != nil {
 				return err
@@ -106,9 +115,11 @@ func auditOpenCommand() *cobra.Command {
 			if asJSON {
 				return plaintext.NewJSONEncoder(c.OutOrStdout()).Encode(values)
 			}
+
 			return printPersonal(c.OutOrStdout(), entry, l, values)
 		},
 	}
+
 	at.flags(c)
 	c.Flags().Uint64Var(&entry, "entry", 0, "index of the entry")
 	c.Flags().BoolVar(&asJSON, "json", false, "print the values as JSON")

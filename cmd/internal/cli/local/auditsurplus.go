@@ -40,10 +40,12 @@ counted between the two is compared. Signatures in flight when a counter was rea
 			if len(files) == 0 || len(files) > 2 {
 				return exit.Errorf(exit.Usage, "name one file of counts with --counts, or two: an earlier and a later one")
 			}
+
 			cfg, err := at.config(c)
 			if err != nil {
 				return err
 			}
+
 			var read [][]verify.SignatureCount
 			for _, f := range files {
 				counts, err := server.ReadCounts(f)
@@ -52,6 +54,7 @@ counted between the two is compared. Signatures in flight when a counter was rea
 				}
 				read = append(read, counts)
 			}
+
 			counts := read[len(read)-1]
 			if len(read) == 2 {
 				var reset []verify.SignatureCount
@@ -61,11 +64,13 @@ counted between the two is compared. Signatures in flight when a counter was rea
 						files[1], r.Line, files[0])
 				}
 			}
+
 			st, err := database.OpenSnapshot(c.Context(), cfg)
 			if err != nil {
 				return err
 			}
 			defer st.Close()
+
 			head, err := st.Head(c.Context())
 			if err != nil {
 				return err
@@ -74,13 +79,16 @@ counted between the two is compared. Signatures in flight when a counter was rea
 			if err != nil {
 				return err
 			}
+
 			witness := server.NewJournals(cfg, others...)
 			if err := witness.Read(tally.Lost()); err != nil {
 				return err
 			}
+
 			return showSurplus(c.OutOrStdout(), tally, counts, witness, skew)
 		},
 	}
+
 	at.flags(c)
 	c.Flags().StringArrayVar(&files, "counts", nil, "`FILE` of counts; give it twice for an earlier and a later one")
 	c.Flags().StringArrayVar(&others, "journal", nil, "journal of a worker of another node (hsm-MEMBER.journal); repeatable")
@@ -100,14 +108,18 @@ func showSurplus(out io.Writer, tally *verify.Tally, counts []verify.SignatureCo
 		case found.Note != "":
 			word = "note"
 		}
+
 		fmt.Fprintf(out, "%s: %s\n", word, found)
 	}
+
 	for _, missing := range tally.Uncounted(counts) {
 		fmt.Fprintf(out, "note: key %s (%x) on token %s has no count; the ledger shows that it was used\n",
 			missing.Name, missing.Key, missing.Token)
 	}
+
 	if surplus > 0 {
 		return exit.Errorf(exit.Verify, "%d of %d counts show signatures that bypassed the ledger", surplus, len(counts))
 	}
+
 	return nil
 }

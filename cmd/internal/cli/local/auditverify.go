@@ -39,17 +39,20 @@ func auditVerifyCommand() *cobra.Command {
 			if err := cfg.BecomeServiceUser(); err != nil {
 				return err
 			}
+
 			st, rep, err := verifiedSnapshot(c.Context(), cfg, at.name(c))
 			if err != nil {
 				return err
 			}
 			defer st.Close()
+
 			if err := checkWorkerJournals(cfg); err != nil {
 				return err
 			}
 			if asJSON {
 				return plaintext.NewJSONEncoder(c.OutOrStdout()).Encode(rep)
 			}
+
 			fmt.Fprintf(c.OutOrStdout(), `ledger       %s
 id           %s
 entries      %d, root %s
@@ -62,6 +65,7 @@ witnesses    %d entries of the intent journal and %d anchored checkpoints agree
 OK
 `, rep.Origin, rep.Ledger, rep.Size, rep.Root, rep.Intents, rep.Done, rep.Failed, rep.Orphans, rep.Open, rep.Certificates, rep.Revocations,
 				rep.Grants, rep.Opened, rep.Erased, rep.Checkpoints, rep.Signed, rep.Journaled, rep.Anchored)
+
 			if rep.Uses > 0 {
 				fmt.Fprintf(c.OutOrStdout(), "batched      %d uses of keys, each under the root of its intent\n", rep.Uses)
 			}
@@ -71,6 +75,7 @@ OK
 			if rep.Succeeds != "" {
 				fmt.Fprintf(c.OutOrStdout(), "succeeds     ledger %s: compare with what you know of it\n", rep.Succeeds)
 			}
+
 			if rep.Recovered > 0 {
 				fmt.Fprintf(c.OutOrStdout(), "recovered    %d times the officers let the ledger continue from an older database\n",
 					rep.Recovered)
@@ -79,16 +84,20 @@ OK
 				fmt.Fprintf(c.OutOrStdout(), "replaced     %d times the officers replaced lost HSMs and named a new checkpoint key\n",
 					rep.Replaced)
 			}
+
 			for _, x := range rep.Exported {
 				fmt.Fprintf(c.OutOrStdout(), "exported     key %s at entry %d: the ledger does not see what that copy does\n",
 					visible(x.Key), x.Entry)
 			}
+
 			if rep.Backward > 0 {
 				fmt.Fprintf(c.OutOrStdout(), "note: the clock went back %d times; the order of entries is their index\n", rep.Backward)
 			}
+
 			return nil
 		},
 	}
+
 	at.flags(c)
 	c.Flags().BoolVar(&asJSON, "json", false, "print the report as JSON")
 	return command.NeedsNone(c, "reads the database beside the server")
@@ -119,23 +128,27 @@ func verifiedSnapshot(ctx context.Context, cfg *config.Config, name string) (st 
 		defer f.Close()
 		intents = f
 	}
+
 	var anchors []io.Reader
 	anchor, _, err := cfg.Anchors() // a log system's checkpoints are for chancery-verify --trusted-checkpoint
 	if err != nil {
 		return nil, rep, err
 	}
+
 	if f, err := openWitness(anchor); err != nil {
 		return nil, rep, err
 	} else if f != nil {
 		defer f.Close()
 		anchors = append(anchors, f)
 	}
+
 	if st, err = database.OpenSnapshot(ctx, cfg); err != nil {
 		return nil, rep, err
 	}
 	if rep, err = verify.Ledger(ctx, st.VerifySource(), intents, anchors...); err != nil {
 		return nil, rep, errors.Join(fmt.Errorf("ledger of %s: %w", name, err), st.Close())
 	}
+
 	return st, rep, nil
 }
 
@@ -150,6 +163,7 @@ func openWitness(path string) (*file, error) {
 	if path == "" {
 		return nil, nil
 	}
+
 	f, err := os.Open(path)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, nil
@@ -157,9 +171,11 @@ func openWitness(path string) (*file, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	st, err := f.Stat()
 	if err != nil {
 		return nil, errors.Join(err, f.Close())
 	}
+
 	return &file{io.NewSectionReader(f, 0, st.Size()), f}, nil
 }

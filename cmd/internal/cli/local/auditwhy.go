@@ -46,6 +46,7 @@ func auditWhyCommand() *cobra.Command {
 			if len(args) != 1 {
 				return exit.Errorf(exit.Usage, "give one certificate or serial; see chancery audit why --help")
 			}
+
 			cert, err := command.ReadCertificate(args[0])
 			n, serr := serial.Parse(args[0])
 			if errors.Is(err, fs.ErrNotExist) && serr == nil {
@@ -54,20 +55,24 @@ func auditWhyCommand() *cobra.Command {
 			if err != nil {
 				return err
 			}
+
 			cfg, err := at.config(c)
 			if err != nil {
 				return err
 			}
+
 			st, err := database.OpenSnapshot(c.Context(), cfg)
 			if err != nil {
 				return err
 			}
 			defer st.Close()
+
 			if cert == nil {
 				if cert, err = storedCertificate(c.Context(), st, n); err != nil {
 					return err
 				}
 			}
+
 			a, err := whyOf(c.Context(), st, cert)
 			if err != nil {
 				return fmt.Errorf("%s: %w", args[0], err)
@@ -75,9 +80,11 @@ func auditWhyCommand() *cobra.Command {
 			if asJSON {
 				return plaintext.NewJSONEncoder(c.OutOrStdout()).Encode(a)
 			}
+
 			return a.print(c.OutOrStdout())
 		},
 	}
+
 	at.flags(c)
 	c.Flags().BoolVar(&asJSON, "json", false, "print the result as JSON")
 	return command.NeedsNone(c, "reads the database beside the server")
@@ -89,6 +96,7 @@ func storedCertificate(ctx context.Context, st *tables.Store, n serial.Number) (
 	if err != nil {
 		return nil, err
 	}
+
 	for _, octets := range [][]byte{n.Octets, n.Decimal} {
 		for _, i := range issuers {
 			found, err := st.CA().Certificate(ctx, i.SPKI, octets)
@@ -101,6 +109,7 @@ func storedCertificate(ctx context.Context, st *tables.Store, n serial.Number) (
 			return certfile.Parse(found.DER)
 		}
 	}
+
 	return nil, fmt.Errorf("no certificate here has the serial %s; give its file, so that its signature shows who issued it", n)
 }
 
@@ -150,6 +159,7 @@ func whyOf(ctx context.Context, st *tables.Store, cert *x509.Certificate) (*why,
 	if err != nil {
 		return nil, err
 	}
+
 	serial := cert.SerialNumber.Bytes()
 	row, err := st.CA().Certificate(ctx, is.SPKI, serial)
 	switch {
@@ -162,14 +172,17 @@ func whyOf(ctx context.Context, st *tables.Store, cert *x509.Certificate) (*why,
 	case !bytes.Equal(row.DER, cert.Raw):
 		return nil, unrecorded("issuer %s signed it, but the ledger records a different certificate with serial %x", is.Name, serial)
 	}
+
 	intent, ihash, err := leafAt(ctx, st, row.Intent)
 	if err != nil {
 		return nil, err
 	}
+
 	done, dhash, err := leafAt(ctx, st, row.Done)
 	if err != nil {
 		return nil, err
 	}
+
 	artefact, _ := done.Hash(audit.TagArtefact)
 	tbs, _ := intent.Hash(audit.TagTBSHash)
 	of, _ := done.Hash(audit.TagIntentHash)
@@ -177,6 +190,7 @@ func whyOf(ctx context.Context, st *tables.Store, cert *x509.Certificate) (*why,
 		return nil, fmt.Errorf("%w: entries %d and %d do not record the certificate that is stored for them",
 			audit.ErrTampered, row.Intent, row.Done)
 	}
+
 	a := &why{
 		Serial:   hex.EncodeToString(serial),
 		SHA256:   hex.EncodeToString(artefact[:]),
@@ -190,12 +204,14 @@ func whyOf(ctx context.Context, st *tables.Store, cert *x509.Certificate) (*why,
 		Recorded: done.Time.Format(export.TimeFormat),
 		Leaf:     hex.EncodeToString(dhash[:]),
 	}
+
 	for _, n := range row.Names {
 		a.Names = append(a.Names, n.String())
 	}
 	if row.Revoked != nil {
 		a.Revoked = fmt.Sprintf("%s, %s", row.Revoked.At.Format(export.TimeFormat), row.Revoked.Reason)
 	}
+
 	a.fromLeaves(intent, done)
 	if err := a.evidence(ctx, st, row.Intent, intent.KeepsEvidence(), is.SPKI, serial); err != nil {
 		return nil, err
@@ -206,6 +222,7 @@ func whyOf(ctx context.Context, st *tables.Store, cert *x509.Certificate) (*why,
 	if err := a.approvals(ctx, st, intent); err != nil {
 		return nil, err
 	}
+
 	return a, a.prove(ctx, st, dhash)
 }
 
@@ -235,6 +252,7 @@ func (a *why) evidence(ctx context.Context, st *tables.Store, intent uint64, kep
 	if err != nil {
 		return err
 	}
+
 	facts, err := audit.ParseEvidence(record)
 	if err != nil {
 		return fmt.Errorf("%w: the evidence of entry %d: %w", audit.ErrTampered, intent, err)
@@ -242,14 +260,17 @@ func (a *why) evidence(ctx context.Context, st *tables.Store, intent uint64, kep
 	if d := audit.EvidenceDigest(record); a.Evidence != hex.EncodeToString(d[:]) {
 		return fmt.Errorf("%w: the evidence that is stored for entry %d is not what it commits to", audit.ErrTampered, intent)
 	}
+
 	one := func(name string) string { return strings.Join(facts.All(name), "; ") }
 	a.Order, a.CSR, a.Linter, a.Lint, a.Notices = one("order"), one("csr-sha256"), one("linter"), one("lint"), facts.All("lint-notice")
+
 	for _, f := range facts {
 		switch f.Name {
 		case "request", "account", "authorization", "proof", "workload", "key", credential.MountFact, "first-requester", "invited-by":
 			a.Rests = append(a.Rests, f.Name+" "+f.Value)
 		}
 	}
+
 	return nil
 }
 
@@ -269,6 +290,7 @@ func issuerOf(ctx context.Context, st *tables.Store, cert *x509.Certificate) (fo
 	if err != nil {
 		return found, err
 	}
+
 	for _, i := range issuers {
 		parent, err := certfile.Parse(i.DER)
 		if err == nil && bytes.Equal(parent.RawSubject, cert.RawIssuer) &&
@@ -276,6 +298,7 @@ func issuerOf(ctx context.Context, st *tables.Store, cert *x509.Certificate) (fo
 			return i, nil
 		}
 	}
+
 	return found, errors.New("no issuer of this ledger signed it")
 }
 
@@ -294,6 +317,7 @@ func (a *why) approvals(ctx context.Context, st *tables.Store, intent audit.Leaf
 	if !ok {
 		return nil
 	}
+
 	a.Approvals = []string{"genesis, entry 0"}
 	var found *verify.ProposalRow
 	err := st.People().ProposalRows(ctx, func(p verify.ProposalRow) error {
@@ -305,6 +329,7 @@ func (a *why) approvals(ctx context.Context, st *tables.Store, intent audit.Leaf
 	if err != nil || found == nil {
 		return err
 	}
+
 	a.Approvals = []string{fmt.Sprintf("request of entry %d, granted by entry %d", found.Leaf, found.GrantLeaf)}
 	votes, err := st.People().Votes(ctx, found.Hash)
 	for _, v := range votes {
@@ -312,6 +337,7 @@ func (a *why) approvals(ctx context.Context, st *tables.Store, intent audit.Leaf
 			a.Approvals = append(a.Approvals, fmt.Sprintf("%s by entry %d", v.Officer, v.Leaf))
 		}
 	}
+
 	return err
 }
 
@@ -323,6 +349,7 @@ func (a *why) prove(ctx context.Context, st *tables.Store, h tlog.Hash) error {
 		return err
 	}
 	a.Origin = origin
+
 	note, err := st.LastCheckpoint(ctx)
 	if errors.Is(err, audit.ErrNotFound) {
 		return nil
@@ -330,6 +357,7 @@ func (a *why) prove(ctx context.Context, st *tables.Store, h tlog.Hash) error {
 	if err != nil {
 		return err
 	}
+
 	c, err := audit.OpenCheckpoint(note, a.Origin, keys)
 	if err != nil {
 		return fmt.Errorf("%w: the newest checkpoint: %w", audit.ErrTampered, err)
@@ -337,6 +365,7 @@ func (a *why) prove(ctx context.Context, st *tables.Store, h tlog.Hash) error {
 	if a.Done >= c.Size {
 		return nil // it follows within two seconds
 	}
+
 	proof, err := audit.Proof(ctx, st, a.Done, c.Size)
 	if err != nil {
 		return err
@@ -344,10 +373,12 @@ func (a *why) prove(ctx context.Context, st *tables.Store, h tlog.Hash) error {
 	if err := tlog.CheckRecord(proof, int64(c.Size), c.Root, int64(a.Done), h); err != nil {
 		return fmt.Errorf("%w: the newest checkpoint does not contain entry %d", audit.ErrTampered, a.Done)
 	}
+
 	a.TreeSize = c.Size
 	for _, h := range proof {
 		a.Proof = append(a.Proof, hex.EncodeToString(h[:]))
 	}
+
 	return nil
 }
 
@@ -359,15 +390,18 @@ func (a *why) print(w io.Writer) error {
 	row("certificate", "serial %s by issuer %s, SHA-256 %s", a.Serial, a.Issuer, a.SHA256)
 	row("names", "%s", strings.Join(a.Names, " "))
 	row("requester", "%s", a.Requester)
+
 	for _, p := range a.Personal {
 		row(p.Name, "%s", p.text())
 	}
+
 	switch {
 	case a.Order != "":
 		row("order", "ACME order %s, CSR SHA-256 %s", a.Order, a.CSR)
 	case a.CSR != "":
 		row("request", "CSR SHA-256 %s", a.CSR)
 	}
+
 	for _, fact := range a.Rests {
 		row("evidence", "%s", fact)
 	}
@@ -375,8 +409,10 @@ func (a *why) print(w io.Writer) error {
 		row("evidence", "digest %s%s",
 			a.Evidence, map[bool]string{true: ", of what is shown here", false: "; the evidence itself was not kept"}[len(a.Rests) > 0])
 	}
+
 	row("profile", "%s, digest %s", a.Profile, a.Version)
 	row("lint", "%s", a.Lint)
+
 	for _, n := range a.Notices {
 		row("lint", "notice %s", n)
 	}
@@ -386,21 +422,25 @@ func (a *why) print(w io.Writer) error {
 	if a.Grant != "" {
 		row("grant", "%s: %s", a.Grant, strings.Join(a.Approvals, "; "))
 	}
+
 	row("key", "%s, SPKI SHA-256 %s", a.Key, a.KeySPKI)
 	for _, m := range slices.Sorted(maps.Keys(a.Members)) {
 		row("member", "%s, %d signing attempts", m, a.Members[m])
 	}
+
 	row("program", "%s on node %s", a.Build, a.Node)
 	row("intent", "entry %d, %s", a.Intent, a.Intended)
 	row("done", "entry %d, %s, leaf hash %s", a.Done, a.Recorded, a.Leaf)
 	if a.Revoked != "" {
 		row("revoked", "%s", a.Revoked)
 	}
+
 	if a.TreeSize == 0 {
 		row("proof", "none yet: no signed checkpoint covers the entry; one follows within two seconds of a running server")
 	} else {
 		row("proof", "%d hashes to the signed checkpoint of %d entries of %s, checked", len(a.Proof), a.TreeSize, a.Origin)
 	}
+
 	_, err := io.WriteString(w, b.String())
 	return err
 }

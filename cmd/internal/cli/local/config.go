@@ -35,6 +35,7 @@ func configShow() *cobra.Command {
 			if err != nil {
 				return err
 			}
+
 			if asJSON {
 				b, err := json.Marshal(values)
 				if err != nil {
@@ -42,13 +43,16 @@ func configShow() *cobra.Command {
 				}
 				return command.PrintJSON(c.OutOrStdout(), b)
 			}
+
 			w := cmdline.NewTable(c.OutOrStdout())
 			for _, v := range values {
 				fmt.Fprintf(w, "%s\t%s\t%s\n", visible(v.Key), visible(v.Value), visible(v.Source))
 			}
+
 			return w.Flush()
 		},
 	}
+
 	c.Flags().StringVar(&file, "config", config.InstalledFile, "configuration `FILE`")
 	c.Flags().BoolVar(&asJSON, "json", false, "print JSON")
 	return command.NeedsNone(c, "reads the configuration of this machine")
@@ -67,18 +71,22 @@ func configCheck() *cobra.Command {
 			if _, err := cfg.Members(); err != nil {
 				return err
 			}
+
 			if !slices.ContainsFunc(cfg.HSM.Members, config.MemberConfig.OfDev) {
 				if err := cfg.Archive.CheckProduction(); err != nil {
 					return err
 				}
 			}
+
 			if risk := cfg.Archive.Risk(); risk != "" {
 				fmt.Fprintln(c.ErrOrStderr(), "warning:", risk)
 			}
+
 			_, err = fmt.Fprintf(c.OutOrStdout(), "%s is good\n", file)
 			return err
 		},
 	}
+
 	c.Flags().StringVar(&file, "config", config.InstalledFile, "configuration `FILE`")
 	return command.NeedsNone(c, "reads the configuration of this machine")
 }

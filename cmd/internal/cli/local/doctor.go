@@ -37,6 +37,7 @@ func doctorCommand() *cobra.Command {
 		Args: command.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error { return d.run(c) },
 	}
+
 	d.at.flags(c)
 	c.Flags().StringVar(&d.member, "hsm", "", "this HSM only")
 	cmdline.Alias(c.Flags(), "member", "hsm")
@@ -66,6 +67,7 @@ func (d *doctorFlags) run(c *cobra.Command) error {
 	if d.options.Timeout <= 0 {
 		return exit.Errorf(exit.Usage, "--timeout %s must be positive", d.options.Timeout)
 	}
+
 	cfg, err := d.at.config(c)
 	if err != nil {
 		return err
@@ -73,21 +75,26 @@ func (d *doctorFlags) run(c *cobra.Command) error {
 	if err := cfg.BecomeServiceUser(config.UserPIN); err != nil {
 		return err
 	}
+
 	members, err := cfg.Members()
 	if err != nil {
 		return err
 	}
+
 	out := diagnoses{OK: true}
 	keys, enrolled, err := enrolment(c.Context(), cfg)
 	if err != nil {
 		out.Notes = append(out.Notes,
 			fmt.Sprintf("the database cannot be read, so enrolled keys and serial numbers are not compared: %v", err))
 	}
+
 	if d.member != "" && !slices.ContainsFunc(members, func(m hsmstore.MemberConfig) bool { return m.Name == d.member }) {
 		return exit.Errorf(exit.Usage, "--hsm %q: hsm.members of %s names no such HSM", d.member, d.at.name(c))
 	}
+
 	p := command.ProgressOf(c)
 	defer p.End()
+
 	for _, m := range members {
 		if d.member != "" && m.Name != d.member {
 			continue
@@ -95,10 +102,12 @@ func (d *doctorFlags) run(c *cobra.Command) error {
 		if c.Context().Err() != nil {
 			return c.Context().Err()
 		}
+
 		if pintries.Failed(m.JournalPath) {
 			out.Notes = append(out.Notes, fmt.Sprintf("this server remembers a failed login to %s, and may not try the PIN again; "+
 				"once the PIN is right: chancery hsm retry-pin %[1]s", m.Name))
 		}
+
 		o := d.options
 		o.Keys = keys
 		o.Progress = func(what string) { p.Show("HSM %s: %s", m.Name, what) }
@@ -106,12 +115,14 @@ func (d *doctorFlags) run(c *cobra.Command) error {
 		out.OK = out.OK && diagnosis.OK
 		out.Members = append(out.Members, diagnosis)
 	}
+
 	p.End()
 	if !d.json {
 		printDiagnoses(c.OutOrStdout(), out)
 	} else if err := printValue(c.OutOrStdout(), out); err != nil {
 		return err
 	}
+
 	return out.err()
 }
 
@@ -130,19 +141,23 @@ func enrolment(ctx context.Context, cfg *config.Config) ([]hsmstore.KeyRecord, [
 	if cfg.Database == "" {
 		return nil, nil, errors.New("the configuration names none")
 	}
+
 	db, err := tables.OpenSnapshot(ctx, cfg.Database)
 	if err != nil {
 		return nil, nil, err
 	}
 	defer db.Close()
+
 	keys, err := db.Cluster().Keys(ctx)
 	if err != nil {
 		return nil, nil, err
 	}
+
 	members, err := db.Cluster().Members(ctx)
 	if err != nil {
 		return nil, nil, err
 	}
+
 	return append([]hsmstore.KeyRecord{}, keys...), members, nil
 }
 
@@ -165,6 +180,7 @@ func printSteps(w io.Writer, steps []protocol.Step) {
 		if s.OK && s.Detail == "" {
 			s.Detail = s.Call
 		}
+
 		switch {
 		case s.Skipped:
 			fmt.Fprintf(w, "  - %-16s skipped: %s\n", visible(s.Name), visible(s.Detail))

@@ -41,13 +41,16 @@ func auditExportCommand() *cobra.Command {
 			case format == export.FormatTiles && c.Flags().Changed("from"):
 				return usage("--from requires --format jsonl or syslog; a folder is always complete")
 			}
+
 			p := command.ProgressOf(c)
 			defer p.End()
+
 			e, err := at.export(c, p)
 			if err != nil {
 				return err
 			}
 			defer e.Close()
+
 			e.WithOpenings, e.WithoutArchive = openings, withoutArchive
 			if format != export.FormatTiles {
 				if out == "" {
@@ -58,14 +61,17 @@ func auditExportCommand() *cobra.Command {
 			if err := e.WriteLedger(c.Context(), out); err != nil {
 				return fmt.Errorf("exporting to %s: %w", out, err)
 			}
+
 			p.End()
 			for _, left := range e.LeftOut {
 				fmt.Fprintf(c.ErrOrStderr(), "left out, as it is newer than the checkpoint: %s\n", left)
 			}
+
 			_, err = fmt.Fprintf(c.OutOrStdout(), "%s: %d entries of %s, %d certificates\n", out, e.Size, e.Origin, e.Certificates)
 			return err
 		},
 	}
+
 	at.flags(c)
 	command.OutOrStdoutFlag(c, &out, "folder to write to; with --format jsonl or syslog: file, default standard output")
 	c.Flags().StringVar(&format, "format", export.FormatTiles, "tiles: a folder for chancery-verify; jsonl or syslog: a line per entry")
@@ -93,23 +99,28 @@ func exportCommand() *cobra.Command {
 				return exit.Errorf(exit.Usage,
 					"give --all and --out FOLDER; for certificates only: chancery cert export, for the ledger only: chancery audit export")
 			}
+
 			p := command.ProgressOf(c)
 			defer p.End()
+
 			e, err := at.export(c, p)
 			if err != nil {
 				return err
 			}
 			defer e.Close()
+
 			n, err := e.WriteAll(c.Context(), out, server.StoredFeatures)
 			if err != nil {
 				return err
 			}
+
 			p.End()
 			_, err = fmt.Fprintf(c.OutOrStdout(), "%s: %d certificates of %d issuers, %d from elsewhere; begin with README.txt\n",
 				out, n.Certificates, n.Issuers, n.Foreign)
 			return err
 		},
 	}
+
 	at.flags(c)
 	c.Flags().BoolVar(&all, "all", false, "export everything; required")
 	command.OutFlag(c, &out, "folder to write to")

@@ -55,6 +55,7 @@ func (s *snapshotFlags) files(c *cobra.Command) (file, overlay string) {
 	if _, err := os.Stat(dev); err != nil {
 		return config.InstalledFile, ""
 	}
+
 	return dev, ""
 }
 

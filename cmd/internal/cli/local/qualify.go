@@ -39,6 +39,7 @@ func hsmQualifyCommand() *cobra.Command {
 		Args: command.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error { return q.run(c) },
 	}
+
 	f := c.Flags()
 	f.StringVar(&q.m.Module, "module", "", "path of the vendor's PKCS#11 library")
 	f.StringVar(&q.m.TokenLabel, "token", "", "label of the token")
@@ -49,6 +50,7 @@ func hsmQualifyCommand() *cobra.Command {
 	f.StringVar(&q.m.Reserved, "reserved", "", "pReserved of C_Initialize (NSS)")
 	command.OutFlag(c, &q.out, "file for the report in Markdown; it must not exist")
 	cmdline.Duration(f, &q.timeout, "timeout", 10*time.Second, "how long one call may take; key generation gets twelve times as long")
+
 	f.BoolVar(&q.json, "json", false, "print all facts as JSON")
 	f.StringVar(&q.member, "hsm", "", "take module, token and PINs from this entry of hsm.members")
 	cmdline.Alias(f, "member", "hsm")
@@ -85,19 +87,23 @@ func (q *qualify) fromConfig() error {
 	if len(cfg.HSM.Members) == 0 {
 		return usage(fmt.Errorf("--hsm %q: hsm.members of %s names no such HSM", q.member, q.config))
 	}
+
 	cfg.HSM.Members[0].Profile = "" // it may be yet to be written
 	if err := cfg.BecomeServiceUser(config.UserPIN, config.SOPIN); err != nil {
 		return err
 	}
+
 	members, err := cfg.Members()
 	if err != nil {
 		return err
 	}
+
 	if q.m = members[0]; q.m.SOPIN != nil {
 		if _, err := q.m.SOPIN(); err != nil { // it is there only during ceremonies
 			q.m.SOPIN = nil
 		}
 	}
+
 	return nil
 }
 
@@ -108,15 +114,18 @@ func (q *qualify) fromFlags() (err error) {
 			return usage(fmt.Errorf("--env %q: write KEY=VALUE", kv))
 		}
 	}
+
 	q.m.Name = "candidate"
 	if q.m.PIN, err = config.Secret(q.pin); err != nil {
 		return usage(fmt.Errorf("--pin: %w", err))
 	}
+
 	if q.m.DeviceSO = q.soPIN == config.DevicePIN; q.soPIN != "" && !q.m.DeviceSO {
 		if q.m.SOPIN, err = config.Secret(q.soPIN); err != nil {
 			return usage(fmt.Errorf("--so-pin: %w", err))
 		}
 	}
+
 	return nil
 }
 
@@ -129,17 +138,20 @@ func (q *qualify) checkFlags() error {
 	case q.out == "" && q.profile == "" && !q.json:
 		return usage(errors.New("--out FILE names where the report goes; or give --json or --profile FILE"))
 	}
+
 	for _, name := range q.algorithms {
 		if _, err := keyalg.ByName(name); err != nil {
 			return usage(fmt.Errorf("--algorithms: %w", err))
 		}
 	}
+
 	if err := checkReplaceable(q.profile); err != nil {
 		return usage(fmt.Errorf("--profile: %w", err))
 	}
 	if q.member == "" {
 		return q.fromFlags()
 	}
+
 	return nil
 }
 
@@ -153,6 +165,7 @@ func checkReplaceable(path string) error {
 	if err != nil {
 		return err
 	}
+
 	other := fmt.Errorf("%s exists and is not a device profile; choose another name, or remove it", path)
 	if !info.Mode().IsRegular() || info.Size() > maxProfile {
 		return other
@@ -160,6 +173,7 @@ func checkReplaceable(path string) error {
 	if info.Size() == 0 {
 		return nil
 	}
+
 	text, err := os.ReadFile(path)
 	if err != nil {
 		return err
@@ -167,6 +181,7 @@ func checkReplaceable(path string) error {
 	if _, err := device.Parse(text); err != nil {
 		return other
 	}
+
 	return nil
 }
 
@@ -185,10 +200,12 @@ func (q *qualify) writeProfile(r doctor.Qualification) error {
 	if r.Profile == nil {
 		return nil
 	}
+
 	text, err := r.Profile.Text()
 	if err != nil {
 		return err
 	}
+
 	return safefile.Write(q.profile, text, 0o644)
 }
 
@@ -196,6 +213,7 @@ func (q *qualify) run(c *cobra.Command) (err error) {
 	if err := q.checkFlags(); err != nil {
 		return err
 	}
+
 	var report *os.File
 	if q.out != "" { // before minutes of work
 		if report, err = os.OpenFile(q.out, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o644); err != nil {
@@ -206,24 +224,29 @@ func (q *qualify) run(c *cobra.Command) (err error) {
 			return usage(errors.Join(errors.New("--profile and --out name the same file; give each its own"), os.Remove(q.out)))
 		}
 	}
+
 	if q.member != "" {
 		if err := q.fromConfig(); err != nil {
 			return err
 		}
 	}
+
 	if err := unix.Access(filepath.Dir(q.profile), unix.W_OK); q.profile != "" && err != nil {
 		return usage(fmt.Errorf("--profile: %s: %w; choose a folder that the server's user can write", filepath.Dir(q.profile), err))
 	}
+
 	p := command.ProgressOf(c)
 	r := doctor.Qualify(c.Context(), q.m, doctor.Options{
 		Timeout: q.timeout, Algorithms: q.algorithms, Survey: q.profile != "", Progress: func(what string) { p.Show("%s", what) },
 	})
 	p.End()
+
 	if report != nil {
 		if _, err := report.WriteString(r.Markdown()); err != nil {
 			return fmt.Errorf("writing the report: %w", err)
 		}
 	}
+
 	if q.json {
 		if err := printValue(c.OutOrStdout(), r); err != nil {
 			return err
@@ -240,11 +263,13 @@ func (q *qualify) run(c *cobra.Command) (err error) {
 		}
 		fmt.Fprintln(c.OutOrStdout(), summary)
 	}
+
 	if err := q.writeProfile(r); err != nil {
 		return err
 	}
 	if r.Verdict == doctor.VerdictNone {
 		return exit.Errorf(exit.HSM, "the HSM is not usable: %s", visible(strings.Join(r.Why, "; ")))
 	}
+
 	return nil
 }

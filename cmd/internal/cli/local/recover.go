@@ -49,6 +49,7 @@ func auditRecoverCommand() *cobra.Command {
 			return r.onDatabase(c, at, r.run)
 		},
 	}
+
 	at.flags(c)
 	c.Flags().StringVar(&r.reason, "reason", "", "what happened; the officers sign it and it is recorded in the audit log")
 	c.Flags().StringArrayVar(&r.others, "journal", nil, "intent journal of another node, with its FILE.decisions beside it; repeatable")
@@ -88,6 +89,7 @@ func (r *recoverer) run(ctx context.Context, cfg *config.Config) (err error) {
 		return err
 	}
 	defer func() { err = errors.Join(err, r.db.Close()) }()
+
 	if err := r.db.LockNode(ctx, r.cfg.NodeID); err != nil {
 		return err
 	}
@@ -95,12 +97,14 @@ func (r *recoverer) run(ctx context.Context, cfg *config.Config) (err error) {
 		return err
 	}
 	defer func() { err = errors.Join(err, r.journal.Close()) }()
+
 	if r.request != "" {
 		return r.writeRequest(ctx)
 	}
 	if err = r.recover(ctx); errors.Is(err, context.Canceled) {
 		return fmt.Errorf("the recovery is not complete, so run the same command again: %w", err)
 	}
+
 	return err
 }
 
@@ -125,10 +129,12 @@ func (r *recoverer) extend(ctx context.Context, j *audit.Journal, at uint64) err
 	if head.Size == 0 {
 		return nil
 	}
+
 	ledger, _, _, err := audit.CheckpointKeys(ctx, r.db, nil)
 	if err != nil {
 		return err
 	}
+
 	return j.Extend(min(cmp.Or(at, head.Size), head.Size), func(digest [32]byte) ([]byte, error) {
 		return r.db.DB().Archive().Piece(ctx, ledger, archive.IntentJournal, digest)
 	})
@@ -148,6 +154,7 @@ func (r *recoverer) openLedger(ctx context.Context, shared bool) (err error) {
 	if err != nil {
 		return err
 	}
+
 	left := recovery.Database{
 		Ledger:   r.db,
 		Admin:    r.db.People(),
@@ -156,6 +163,7 @@ func (r *recoverer) openLedger(ctx context.Context, shared bool) (err error) {
 		CA:       r.db.CA(),
 		Features: server.StoredFeatures(r.db),
 	}
+
 	r.replayer, err = recovery.NewReplayer(ctx, fates(), left, r.ledger)
 	return err
 }
@@ -167,6 +175,7 @@ func (r *recoverer) checkOfficers(loss audit.Loss, state *recovery.Outcome) erro
 	if err != nil {
 		return err
 	}
+
 	first, _ := loss.Genesis.Hash(audit.TagRoster)
 	err = rollback.CheckRosters(members, loss.Ledger, first, state.Rosters)
 	if errors.Is(err, admin.ErrNotGranted) {
@@ -175,6 +184,7 @@ func (r *recoverer) checkOfficers(loss audit.Loss, state *recovery.Outcome) erro
 				"officers: %w. Nothing was changed. Make the request on the node that ran last, or name its journal with --journal. "+
 				"If no journal has the change, continue with the keys in a new ledger: chancery hsm restore", err)
 	}
+
 	return err
 }
 
@@ -197,6 +207,7 @@ func (r *recoverer) members(enrolled []hsmstore.MemberRecord) (out []hsmstore.Me
 	if err != nil {
 		return nil, err
 	}
+
 	for _, m := range configured {
 		for _, row := range enrolled {
 			if row.Name == m.Name && row.Standing != hsmstore.StandingRemoved {
@@ -205,6 +216,7 @@ func (r *recoverer) members(enrolled []hsmstore.MemberRecord) (out []hsmstore.Me
 			}
 		}
 	}
+
 	return out, nil
 }
 

@@ -22,10 +22,12 @@ func (r *recoverer) writeRequest(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+
 	loss := losses[0]
 	for _, other := range losses[1:] {
 		loss.Common, loss.Known = min(loss.Common, other.Common), max(loss.Known, other.Known)
 	}
+
 	if loss.Known <= loss.Size && loss.Common == loss.Size && !loss.Begun {
 		return exit.Errorf(exit.Failure,
 			"nothing is lost: the database holds the %d entries known to the intent journal and anchor; start the server", loss.Size)
@@ -33,6 +35,7 @@ func (r *recoverer) writeRequest(ctx context.Context) error {
 	if err := r.openLedger(ctx, false); err != nil {
 		return err
 	}
+
 	lost := fates().Gather(losses...)
 	plan, err := r.replayer.Plan(ctx, lost, r.findKeys)
 	if err != nil {
@@ -41,6 +44,7 @@ func (r *recoverer) writeRequest(ctx context.Context) error {
 	if err := r.checkOfficers(loss, plan); err != nil {
 		return err
 	}
+
 	root := plan.Head.Root()
 	notBack := append(blindSpots(loss.Common, losses), plan.NotBack...)
 	decided := admin.RecoverParameters{
@@ -54,10 +58,12 @@ func (r *recoverer) writeRequest(ctx context.Context) error {
 		Back:     shortened(plan.Back),
 		NotBack:  append(shortened(notBack), fates().GoneInRecovery()...),
 	}
+
 	var w requests.WarrantFile
 	if w.Lost, decided.Lost, err = lost.Encode(); err != nil {
 		return err
 	}
+
 	text, err := json.Marshal(decided)
 	if err != nil {
 		return err
@@ -65,10 +71,12 @@ func (r *recoverer) writeRequest(ctx context.Context) error {
 	if w.Parameters, err = admin.CanonicalParameters(text); err != nil {
 		return err
 	}
+
 	roster := plan.Rosters.Current()
 	if err := r.propose(w, admin.RecoverLedger, loss.Ledger, roster); err != nil {
 		return err
 	}
+
 	var b strings.Builder
 	fmt.Fprintf(&b, "The database holds %d entries. From entry %d on, the journals and anchor record other entries, which would be "+
 		"abandoned; %d certificates that they issued or revoked would be revoked.\n", loss.Size, loss.Common, plan.Revoked)
@@ -85,12 +93,14 @@ func (r *recoverer) allLosses(ctx context.Context) ([]audit.Loss, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	losses := []audit.Loss{own}
 	for _, path := range r.others {
 		j, err := audit.InspectJournal(path)
 		if err != nil {
 			return nil, exit.With(exit.Usage, err)
 		}
+
 		loss, err := r.loss(ctx, j, "", own.Size)
 		if err := errors.Join(err, j.Close()); err != nil {
 			return nil, fmt.Errorf("--journal %s: %w", path, err)
@@ -100,6 +110,7 @@ func (r *recoverer) allLosses(ctx context.Context) ([]audit.Loss, error) {
 		}
 		losses = append(losses, loss)
 	}
+
 	return losses, nil
 }
 
@@ -109,6 +120,7 @@ func blindSpots(common uint64, losses []audit.Loss) (out []string) {
 	for _, l := range losses {
 		since, damaged = min(since, l.Decided.Since), damaged+l.Decided.Damaged
 	}
+
 	const cure = "keys, policies, and withdrawals of access such as revoked service accounts and blocked keys. Repeat those before serving"
 	switch {
 	case since == audit.NoIndex:
@@ -116,6 +128,7 @@ func blindSpots(common uint64, losses []audit.Loss) (out []string) {
 	case since > common:
 		out = append(out, fmt.Sprintf("WARNING: the decision journal starts at entry %d, and may lack earlier %s", since, cure))
 	}
+
 	if n := unjournaled(common, losses); n > 0 && since != audit.NoIndex {
 		out = append(out, fmt.Sprintf("WARNING: the decision journal is an old or damaged copy: it lacks at least %d decisions that the "+
 			"intent journal knows. Look for a newer one. They may be %s", n, cure))
@@ -124,6 +137,7 @@ func blindSpots(common uint64, losses []audit.Loss) (out []string) {
 		out = append(out, fmt.Sprintf("WARNING: %d lines of the decision journal cannot be read. A crash can leave one that was never "+
 			"answered; others may be %s", damaged, cure))
 	}
+
 	return out
 }
 

@@ -38,19 +38,23 @@ func (r *recoverer) recover(ctx context.Context) error {
 	if a.loss, err = r.loss(ctx, r.journal, r.anchor, a.decided.Size-a.decided.Replayed); err != nil {
 		return err
 	}
+
 	recorded, err := a.isRecorded(ctx)
 	if err != nil {
 		return err
 	}
+
 	// Once it is recorded, another node's server may run; before that, nobody else may write.
 	if err := r.openLedger(ctx, recorded && r.db.Shared()); err != nil {
 		return err
 	}
+
 	// 1. Check the warrant against what the ledger will be.
 	state, err := a.check(ctx, recorded)
 	if err != nil {
 		return err
 	}
+
 	if a.loss.Recovered[a.grant] { // once is enough: another loss needs another decision
 		if err := a.tellMembers(ctx, state); err != nil {
 			return err
@@ -58,17 +62,20 @@ func (r *recoverer) recover(ctx context.Context) error {
 		_, err = fmt.Fprintln(r.out, "This recovery was already carried out here; the HSMs were told again.")
 		return err
 	}
+
 	// 2. From here on no server starts on this journal until the end is marked.
 	if err := r.journal.BeginRecovery(a.decided.Common, a.grant); err != nil {
 		return err
 	}
 	audit.Failpoint("recovery-begun")
+
 	// 3. The entries that come back and the recovery's own entry, in one transaction.
 	if !recorded {
 		if err := a.record(ctx); err != nil {
 			return err
 		}
 	}
+
 	// 4. What only this node knows, and the serials.
 	own, err := a.replayOwn(ctx)
 	if err != nil {
@@ -78,6 +85,7 @@ func (r *recoverer) recover(ctx context.Context) error {
 		return err
 	}
 	audit.Failpoint("recovery-recorded")
+
 	// 5. This node's witnesses.
 	if err := a.setAsideAnchors(ctx); err != nil {
 		return err
@@ -88,6 +96,7 @@ func (r *recoverer) recover(ctx context.Context) error {
 	if err := r.journal.EndRecovery(r.ledger.Head().Size, a.grant); err != nil {
 		return err
 	}
+
 	a.report.WriteString("\nOn other nodes run it with the same warrant, then start the servers. Tell your auditors: " +
 		"checkpoints that cover lost entries are no longer a prefix of the ledger.\n")
 	_, err = io.WriteString(r.out, a.report.String())
@@ -99,6 +108,7 @@ func (r *recoverer) readWarrant() (*approved, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	a := &approved{recoverer: r, digest: admin.ParametersDigest(parameters), grant: r.file.Warrant.Grant()}
 	if a.decided, err = admin.DecodeParameters[admin.RecoverParameters](parameters); err != nil {
 		return nil, err
@@ -109,6 +119,7 @@ func (r *recoverer) readWarrant() (*approved, error) {
 	if _, err := admin.DecodeProposal(r.file.Warrant.Proposal); err != nil {
 		return nil, err
 	}
+
 	a.signed, err = recovery.DecodeLost(r.file.Lost, a.decided.Lost)
 	return a, err
 }
@@ -122,12 +133,14 @@ func (a *approved) isRecorded(ctx context.Context) (is bool, err error) {
 	if head.Size <= a.decided.Size {
 		return false, nil
 	}
+
 	err = a.db.Leaves(ctx, a.decided.Size, a.decided.Size+1, func(_ uint64, b []byte) error {
 		leaf, err := audit.DecodeLeaf(b)
 		grant, _ := leaf.Hash(audit.TagGrant)
 		is = leaf.Op == audit.OpRecovery && grant == a.grant
 		return err
 	})
+
 	return is, err
 }
 
@@ -137,6 +150,7 @@ func (a *approved) check(ctx context.Context, recorded bool) (state *recovery.Ou
 	if recorded {
 		entries = &recovery.Lost{}
 	}
+
 	// The file has passed through other hands, so its keys are compared with the HSMs again.
 	if state, err = a.replayer.Plan(ctx, entries, a.findKeys); err != nil {
 		return nil, err
@@ -144,6 +158,7 @@ func (a *approved) check(ctx context.Context, recorded bool) (state *recovery.Ou
 	if err := a.checkOfficers(a.loss, state); err != nil {
 		return nil, err
 	}
+
 	err = a.checkSignatures(state.Rosters.Current())
 	if err == nil && !recorded {
 		err = a.checkHead(state.Head)
@@ -157,6 +172,7 @@ func (a *approved) check(ctx context.Context, recorded bool) (state *recovery.Ou
 	if err != nil {
 		return nil, exit.Errorf(exit.Auth, "warrant %s: %w", a.warrant, err)
 	}
+
 	return state, nil
 }
 
@@ -171,11 +187,13 @@ func (a *approved) checkSignatures(roster admin.Roster) error {
 	if err != nil {
 		return err
 	}
+
 	for i, v := range w.Votes { // the grant is derived from their positions
 		if v.Leaf != uint64(i) {
 			return fmt.Errorf("%w: vote %d is at position %d", admin.ErrNotGranted, v.Leaf, i)
 		}
 	}
+
 	p, err := admin.DecodeProposal(w.Proposal)
 	if err != nil {
 		return err
@@ -183,6 +201,7 @@ func (a *approved) checkSignatures(roster admin.Roster) error {
 	if p.Action != admin.RecoverLedger || p.Parameters != a.digest || !slices.Equal(list, []string{a.act()}) {
 		return fmt.Errorf("%w: the officers signed %q, with other parameters than these", admin.ErrNotGranted, list)
 	}
+
 	return nil
 }
 
@@ -243,6 +262,7 @@ func (a *approved) record(ctx context.Context) error {
 	f.Uint64(audit.TagKnown, a.decided.Known)
 	f.Bytes(audit.TagCheckpoint, []byte(a.loss.Checkpoint))
 	f.Text(audit.TagReason, a.decided.Reason)
+
 	leaf := audit.Leaf{Kind: audit.KindEvent, Op: audit.OpRecovery, Ledger: a.loss.Ledger, ID: audit.NewOpID(), Time: time.Now(),
 		Closes: audit.NoIndex, Fields: f}
 	err := a.ledger.Replay(func(tx *audit.Replay) error {
@@ -253,6 +273,7 @@ func (a *approved) record(ctx context.Context) error {
 		if err := a.checkHead(done.Head); err != nil {
 			return err
 		}
+
 		writeList(&a.report, "Came back", done.Back)
 		writeList(&a.report, "Did not come back from the lost time", append(done.NotBack, fates().GoneInRecovery()...))
 		_, err = tx.Append(leaf, nil, audit.PutRecovery{Replayed: done.Replayed})
@@ -261,6 +282,7 @@ func (a *approved) record(ctx context.Context) error {
 	if err != nil {
 		return fmt.Errorf("recording the recovery: %w", err)
 	}
+
 	return nil
 }
 
@@ -276,6 +298,7 @@ func (a *approved) replayOwn(ctx context.Context) (*recovery.Lost, error) {
 		return nil, exit.Errorf(exit.Failure, "only this node knows of the keys %s, and their HSMs cannot be asked. Make them "+
 			"reachable and run this again, or ask the officers from this node: --request", strings.Join(plan.Unchecked, ", "))
 	}
+
 	if plan.Replayed > 0 {
 		err = a.ledger.Replay(func(tx *audit.Replay) (err error) {
 			plan, err = a.replayer.Run(ctx, tx, own)
@@ -285,6 +308,7 @@ func (a *approved) replayOwn(ctx context.Context) (*recovery.Lost, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	writeList(&a.report, "Came back from this node's journal", plan.Back)
 	notBack := slices.DeleteFunc(plan.NotBack, func(line string) bool { return slices.Contains(a.decided.NotBack, line) })
 	writeList(&a.report, "Did not come back from this node's journal", notBack)
@@ -301,12 +325,14 @@ func (a *approved) revoke(ctx context.Context, serials []audit.LostSerial) error
 	if err := errors.Join(err, <-done); err != nil {
 		return err
 	}
+
 	fmt.Fprintf(&a.report,
 		"\nThe ledger continues after entry %d: that is on record, with the officers' signatures. %d serials were revoked.\n",
 		a.decided.Size-1, revoked)
 	if strange > 0 {
 		fmt.Fprintf(&a.report, "%d serials belong to issuers that did not come back: they cannot be revoked here.\n", strange)
 	}
+
 	return nil
 }
 
@@ -329,8 +355,10 @@ func (a *approved) tellMembers(ctx context.Context, state *recovery.Outcome) err
 	if err != nil {
 		return err
 	}
+
 	first, _ := a.loss.Genesis.Hash(audit.TagRoster)
 	command.Stderr.Show("telling the HSMs to resume checkpoints")
+
 	err = rollback.Record(ctx, members, rollback.Decision{
 		Ledger:  a.loss.Ledger,
 		First:   first,
@@ -339,11 +367,13 @@ func (a *approved) tellMembers(ctx context.Context, state *recovery.Outcome) err
 		Act:     a.act(),
 		Warrant: &a.file.Warrant,
 	})
+
 	command.Stderr.End()
 	if err != nil { // not fatal: the ledger will grow
 		a.log.Warn(
 			"an HSM will not sign checkpoints until the ledger has grown past what was lost; "+
 				"run this again within two hours when it can be reached", "err", err)
 	}
+
 	return nil
 }

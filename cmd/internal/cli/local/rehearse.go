@@ -33,10 +33,12 @@ func hsmRehearseCommand() *cobra.Command {
 			if manifestFile == "" || configFile == "" {
 				return exit.Errorf(exit.Usage, "--manifest FILE and --config FILE are needed")
 			}
+
 			manifestFile, err := newestManifest(manifestFile, configFile)
 			if err != nil {
 				return err
 			}
+
 			m, err := backup.Read(features.All(), manifestFile)
 			if err != nil {
 				return err
@@ -47,6 +49,7 @@ func hsmRehearseCommand() *cobra.Command {
 			if err := replacements.Check(m.Replacement); err != nil {
 				return err
 			}
+
 			cfg, err := config.Load(configFile, "")
 			if err != nil {
 				return err
@@ -55,6 +58,7 @@ func hsmRehearseCommand() *cobra.Command {
 			if err != nil {
 				return err
 			}
+
 			p := command.ProgressOf(c)
 			p.Show("verifying every key in the backup on the token")
 			r, err := backup.Rehearse(c.Context(), token, m, manifestFile)
@@ -62,6 +66,7 @@ func hsmRehearseCommand() *cobra.Command {
 			if err != nil {
 				return err
 			}
+
 			if err := r.Write(c.OutOrStdout(), out); err != nil {
 				return err
 			}
@@ -72,9 +77,11 @@ func hsmRehearseCommand() *cobra.Command {
 				return exit.Errorf(exit.Verify, "the manifest is dated %s, not within --max-age %v; check that copies still arrive",
 					m.Made.Format(time.RFC3339), maxAge)
 			}
+
 			return nil
 		},
 	}
+
 	c.Flags().StringVar(&manifestFile, "manifest", "", "the manifest, with its proof beside it; or a folder, for the newest one there")
 	cmdline.Duration(c.Flags(), &maxAge, "max-age", 0, "exit with code 7 if the manifest is older than this")
 	c.Flags().StringVar(&ledger, "ledger", "", ledgerUsage)
@@ -90,10 +97,12 @@ func newestManifest(path, configFile string) (string, error) {
 	if info, err := os.Stat(path); err != nil || !info.IsDir() {
 		return path, nil // reading it says what is wrong
 	}
+
 	cfg, err := config.Load(configFile, "")
 	if err != nil {
 		return "", err
 	}
+
 	for _, token := range slices.Concat(cfg.HSM.Backups, cfg.HSM.Members) {
 		all, err := backup.List(path, token.Name)
 		if err != nil {
@@ -103,6 +112,7 @@ func newestManifest(path, configFile string) (string, error) {
 			return all[len(all)-1], nil
 		}
 	}
+
 	return "", exit.Errorf(exit.Verify, "%s holds no manifest for a token that %s names", path, configFile)
 }
 
@@ -113,6 +123,7 @@ func recipientToken(cfg *config.Config, name string) (hsmstore.MemberConfig, err
 	if err != nil {
 		return hsmstore.MemberConfig{}, err
 	}
+
 	if len(cfg.HSM.Members) > 0 {
 		members, err := cfg.Members()
 		if err != nil {
@@ -120,11 +131,13 @@ func recipientToken(cfg *config.Config, name string) (hsmstore.MemberConfig, err
 		}
 		list = append(list, members...)
 	}
+
 	for _, m := range list {
 		if m.Name == name || len(list) == 1 {
 			return m, nil
 		}
 	}
+
 	return hsmstore.MemberConfig{}, exit.Errorf(exit.Config,
 		"config: neither hsm.backups nor hsm.members names %q, the recipient of the backup", name)
 }

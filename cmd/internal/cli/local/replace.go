@@ -53,13 +53,16 @@ func hsmReplaceCommand() *cobra.Command {
 			if len(r.ledger) != 64 || strings.Trim(strings.ToLower(r.ledger), "0123456789abcdef") != "" {
 				return exit.Errorf(exit.Usage, "--ledger is the %s", ledgerUsage)
 			}
+
 			err := r.onDatabase(c, at, r.run)
 			if errors.Is(err, admin.ErrNotGranted) {
 				return exit.With(exit.Auth, err)
 			}
+
 			return err
 		},
 	}
+
 	at.flags(c)
 	c.Flags().StringVar(&r.member, "hsm", "", "the backup token's name in hsm.members")
 	cmdline.Alias(c.Flags(), "member", "hsm")
@@ -90,6 +93,7 @@ func (r *replacer) run(ctx context.Context, cfg *config.Config) error {
 	if err := os.MkdirAll(filepath.Dir(r.cfg.Ledger.Journal), 0o700); err != nil { // it may have been lost with the HSMs
 		return fmt.Errorf("ledger.journal: %w", err)
 	}
+
 	command.Stderr.Show("verifying the database and the keys of the backup token")
 	switch err := r.read(ctx); {
 	case errors.Is(err, errReplaced):
@@ -101,6 +105,7 @@ func (r *replacer) run(ctx context.Context, cfg *config.Config) error {
 	case r.request != "":
 		return r.writeRequest(ctx)
 	}
+
 	return r.replace(ctx)
 }
 
@@ -111,19 +116,23 @@ func (r *replacer) checkNotReplaced(ctx context.Context, db *tables.Store) error
 	if r.file == nil {
 		return nil
 	}
+
 	asked, err := admin.DecodeParameters[admin.ReplaceParameters](r.file.Parameters)
 	if err != nil {
 		return exit.Errorf(exit.Auth, "warrant %s: %w", r.warrant, err)
 	}
+
 	keys, err := db.Cluster().Keys(ctx)
 	if err != nil {
 		return err
 	}
+
 	for _, k := range keys {
 		if bytes.Equal(k.SPKI, asked.Checkpoint.SPKI) && slices.Contains(k.Members, r.member) {
 			return errReplaced
 		}
 	}
+
 	return nil
 }
 
@@ -134,12 +143,14 @@ func (r *replacer) read(ctx context.Context) (err error) {
 		return err
 	}
 	defer db.Close()
+
 	if !strings.EqualFold(r.ledger, r.verified.Ledger) {
 		return exit.Errorf(exit.Verify, "the database holds another ledger than %s; check both against your records", r.ledger)
 	}
 	if err := r.checkNotReplaced(ctx, db); err != nil {
 		return err
 	}
+
 	running, err := db.RunningNodes(ctx)
 	if err != nil {
 		return err
@@ -147,6 +158,7 @@ func (r *replacer) read(ctx context.Context) (err error) {
 	if running > 0 {
 		return exit.Errorf(exit.Failure, "%d nodes are still running on this database, and would lose their HSMs; stop every node", running)
 	}
+
 	var genesis audit.Leaf
 	var firstKeys [][]byte
 	err = db.Leaves(ctx, 0, 1, func(_ uint64, b []byte) (err error) {
@@ -156,10 +168,12 @@ func (r *replacer) read(ctx context.Context) (err error) {
 	if err != nil {
 		return err
 	}
+
 	history, err := db.People().Rosters(ctx)
 	if err != nil {
 		return err
 	}
+
 	first, _ := genesis.Hash(audit.TagRoster)
 	changes, err := history.CheckChain(first)
 	if err != nil {
@@ -169,6 +183,7 @@ func (r *replacer) read(ctx context.Context) (err error) {
 	if r.checkpoint, err = newestSignedBy(ctx, db, r.verified.Origin, firstKeys); err != nil {
 		return err
 	}
+
 	members, err := r.cfg.Members()
 	if err != nil {
 		return err
@@ -180,6 +195,7 @@ func (r *replacer) read(ctx context.Context) (err error) {
 		return exit.Errorf(exit.Config,
 			"the token was made by chancery dev, which stores the PINs next to it; a production CA cannot use it")
 	}
+
 	return nil
 }
 
@@ -195,6 +211,7 @@ func newestSignedBy(ctx context.Context, db *tables.Store, origin string, keys [
 	if err == nil && newest.Note == "" {
 		err = exit.Errorf(exit.Verify, "the database has no checkpoint by a key of entry 0; restore a manifest instead")
 	}
+
 	return newest.Note, err
 }
 
@@ -216,6 +233,7 @@ func (r *replacer) writeRequest(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+
 	p, text, err := r.parameters(checkpoint, probe)
 	if err != nil {
 		return err
@@ -223,6 +241,7 @@ func (r *replacer) writeRequest(ctx context.Context) error {
 	if err := r.propose(requests.WarrantFile{Parameters: text}, admin.ReplaceHSMs, r.id, r.roster); err != nil {
 		return err
 	}
+
 	return r.report(p, "would become", "request "+r.howToSign(r.roster))
 }
 
@@ -231,6 +250,7 @@ func (r *replacer) replace(ctx context.Context) error {
 	if err != nil {
 		return exit.Errorf(exit.Auth, "warrant %s: %w", r.warrant, err)
 	}
+
 	command.Stderr.Show("unwrapping the keys")
 	unwrapped, err := r.plan.Unwrap(ctx, replace.Decision{
 		Parameters: p, Warrant: &r.file.Warrant, Officers: r.officers, Checkpoint: r.checkpoint,
@@ -242,6 +262,7 @@ func (r *replacer) replace(ctx context.Context) error {
 	if err := server.Replace(ctx, r.cfg, server.Options{Build: r.build, Log: r.log}, unwrapped); err != nil {
 		return err
 	}
+
 	return r.report(p, "is now",
 		"Keep the checkpoint key with the ledger ID: audits, rehearsals and restores now need it as --replacement-key. Start the\n"+
 			"server, add HSMs, designate a new backup token, and back up the database: until then this token has the only copy\n"+
@@ -255,15 +276,18 @@ func (r *replacer) approved() (p admin.ReplaceParameters, err error) {
 	if err != nil {
 		return p, err
 	}
+
 	for i, v := range w.Votes { // the grant is derived from their positions
 		if v.Leaf != uint64(i) {
 			return p, fmt.Errorf("vote %d is at position %d", v.Leaf, i)
 		}
 	}
+
 	proposal, err := admin.DecodeProposal(w.Proposal)
 	if err != nil {
 		return p, err
 	}
+
 	asked, err := admin.DecodeParameters[admin.ReplaceParameters](r.file.Parameters)
 	if err != nil {
 		return p, err
@@ -272,6 +296,7 @@ func (r *replacer) approved() (p admin.ReplaceParameters, err error) {
 	if err != nil {
 		return p, err
 	}
+
 	want, err := p.Acts()
 	if err != nil {
 		return p, err
@@ -279,6 +304,7 @@ func (r *replacer) approved() (p admin.ReplaceParameters, err error) {
 	if proposal.Action != admin.ReplaceHSMs || proposal.Parameters != admin.ParametersDigest(text) || !slices.Equal(signed, want) {
 		return p, errors.New("the officers signed another replacement: the file, the database or the token has changed. Make a new request")
 	}
+
 	return p, nil
 }
 
@@ -291,6 +317,7 @@ func (r *replacer) report(p admin.ReplaceParameters, becomes, next string) error
 	for _, m := range p.Lost {
 		lost = append(lost, fmt.Sprintf("%s (token %s)", m.Name, m.Serial))
 	}
+
 	writeList(&b, "Lost HSMs", lost)
 	writeList(&b, "Lost keys, which can never be used again", r.plan.NotBack())
 	fmt.Fprintf(&b, "\nCheckpoint key %x\n\n%s\n", sha256.Sum256(p.Checkpoint.SPKI), next)

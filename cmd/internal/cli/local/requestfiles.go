@@ -58,6 +58,7 @@ func (r *requestFiles) begin(c *cobra.Command) (err error) {
 	if r.lifetime < time.Second || r.lifetime > admin.MaxLifetime {
 		return exit.Errorf(exit.Usage, "--lifetime %s must be 1s to %s", r.lifetime, admin.MaxLifetime)
 	}
+
 	return makeRoom(r.request, c.ErrOrStderr())
 }
 
@@ -71,6 +72,7 @@ func makeRoom(path string, notes io.Writer) error {
 	if info.Size() == 0 {
 		return nil
 	}
+
 	w, err := requests.ReadWarrantFile(path)
 	switch {
 	case err != nil, len(w.Warrant.Proposal) == 0:
@@ -78,10 +80,12 @@ func makeRoom(path string, notes io.Writer) error {
 	case len(w.Warrant.Votes) == 0:
 		return nil
 	}
+
 	kept := path + ".signed-" + admin.ProposalID(admin.ProposalHash(w.Warrant.Proposal))
 	if err := os.Rename(path, kept); err != nil {
 		return fmt.Errorf("--request: keeping the request that officers have signed: %w", err)
 	}
+
 	_, err = fmt.Fprintf(notes, "warning: officers have signed %s; it is now %s, which --warrant takes too\n", path, kept)
 	return err
 }
@@ -91,10 +95,12 @@ func (r *requestFiles) onDatabase(c *cobra.Command, at snapshotFlags, run func(c
 	if err := r.begin(c); err != nil {
 		return err
 	}
+
 	cfg, err := at.config(c)
 	if err != nil {
 		return err
 	}
+
 	if at.file == "" || c.Flags().Changed("dir") {
 		unlock, err := server.LockFolder(at.dir)
 		if err != nil {
@@ -102,18 +108,22 @@ func (r *requestFiles) onDatabase(c *cobra.Command, at snapshotFlags, run func(c
 		}
 		defer unlock()
 	}
+
 	if err := cfg.Check(); err != nil {
 		return err
 	}
+
 	if r.request != "" && os.Geteuid() == 0 { // the service user may have no access to it
 		if r.into, err = openRequest(r.request); err != nil {
 			return err
 		}
 	}
+
 	if err := cfg.BecomeServiceUser(config.UserPIN); err != nil {
 		return err
 	}
 	defer command.Stderr.End()
+
 	return run(c.Context(), cfg)
 }
 
@@ -132,6 +142,7 @@ func (r *requestFiles) propose(w requests.WarrantFile, action string, ledger aud
 	if err != nil {
 		return err
 	}
+
 	t := admin.Terms{Ledger: ledger, Roster: roster, RosterDigest: roster.Digest(), PolicyDigest: roster.PolicyDigest()}
 	proposal, err := t.Draft(action, list, w.Parameters, admin.AdminToken, time.Now(), r.lifetime).Encode()
 	if err != nil {
@@ -141,6 +152,7 @@ func (r *requestFiles) propose(w requests.WarrantFile, action string, ledger aud
 	if r.into == nil {
 		return w.Save(r.request)
 	}
+
 	b, err := w.Text()
 	if err == nil {
 		err = r.into.Truncate(0)
@@ -148,6 +160,7 @@ func (r *requestFiles) propose(w requests.WarrantFile, action string, ledger aud
 	if err == nil {
 		_, err = r.into.Write(b)
 	}
+
 	return errors.Join(err, r.into.Sync(), r.into.Close())
 }
 

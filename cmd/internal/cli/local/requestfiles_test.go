@@ -34,6 +34,7 @@ func TestSignedRequestIsKept(t *testing.T) {
 	if err := errors.Join(signed.Save(path), makeRoom(path, &notes)); err != nil {
 		t.Fatal(err)
 	}
+
 	kept, err := filepath.Glob(path + "*")
 	if err != nil {
 		t.Fatal(err)

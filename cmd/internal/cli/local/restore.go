@@ -48,6 +48,7 @@ func hsmRestoreCommand() *cobra.Command {
 			if r.manifest == "" || (r.request == "") == (r.warrant == "") || r.warrant != "" && r.config == "" {
 				return exit.Errorf(exit.Usage, "give --manifest FILE, and either --request FILE, or --config FILE and --warrant FILE")
 			}
+
 			m, err := backup.Read(features.All(), r.manifest)
 			if err != nil {
 				return err
@@ -55,21 +56,25 @@ func hsmRestoreCommand() *cobra.Command {
 			if err := m.CheckLedger(r.ledger); err != nil {
 				return err
 			}
+
 			if err := replacements.Check(m.Replacement); err != nil {
 				return err
 			}
 			if err := r.checkAge(m, time.Now()); err != nil {
 				return err
 			}
+
 			if err := r.begin(c); err != nil {
 				return err
 			}
 			if r.request != "" {
 				return r.writeRequest(m)
 			}
+
 			return r.run(c.Context(), m)
 		},
 	}
+
 	c.Flags().StringVar(&r.manifest, "manifest", "", "the manifest; its proof must be in the same folder")
 	c.Flags().StringVar(&r.ledger, "ledger", "", ledgerUsage)
 	replacements.Flag(c)
@@ -127,9 +132,11 @@ func restoreParameters(m *backup.Manifest) (parameters []byte, list []string, er
 	if err != nil {
 		return nil, nil, err
 	}
+
 	if parameters, err = admin.CanonicalParameters(j); err != nil {
 		return nil, nil, err
 	}
+
 	list, err = requests.Declared(features.All()).Derive(admin.Restore, parameters)
 	return parameters, list, err
 }
@@ -140,10 +147,12 @@ func (r *restore) writeRequest(m *backup.Manifest) error {
 	if err != nil {
 		return err
 	}
+
 	roster := m.Rosters.Current()
 	if err := r.propose(requests.WarrantFile{Parameters: parameters}, admin.Restore, m.LedgerID, roster); err != nil {
 		return err
 	}
+
 	var b strings.Builder
 	fmt.Fprintf(&b, "The backup holds %d keys, %d CAs, %d revocations, %d policies, %d service accounts and %d ACME accounts.\n",
 		len(m.WrappedKeys), len(m.RestoredIssuers), m.Revoked, len(m.Policies), len(m.Machines), m.Count(feature.ACME))
@@ -160,6 +169,7 @@ func (r *restore) run(ctx context.Context, m *backup.Manifest) error {
 	if err != nil {
 		return err
 	}
+
 	list, _, err := w.Warrant.Check(m.LedgerID, m.Rosters.Current().Digest(), time.Now())
 	if err == nil {
 		var p admin.Proposal
@@ -172,6 +182,7 @@ func (r *restore) run(ctx context.Context, m *backup.Manifest) error {
 	if err != nil {
 		return exit.Errorf(exit.Auth, "warrant %s: %w", r.warrant, err)
 	}
+
 	cfg, err := config.Load(r.config, "")
 	if err != nil {
 		return err
@@ -183,6 +194,7 @@ func (r *restore) run(ctx context.Context, m *backup.Manifest) error {
 		return exit.Errorf(exit.Config,
 			"the recipient's token was made by chancery dev, which stores the PINs next to it; a production CA cannot be restored onto it")
 	}
+
 	_, absent := os.Lstat(r.tokenFile)
 	token, err := server.LoadAdminToken(r.tokenFile)
 	if err != nil {
@@ -191,12 +203,15 @@ func (r *restore) run(ctx context.Context, m *backup.Manifest) error {
 	if token == "" {
 		return exit.Errorf(exit.Usage, "--admin-token %s is empty; remove it, and a new token is made", r.tokenFile)
 	}
+
 	if err := cfg.BecomeServiceUser(config.UserPIN, config.SOPIN); err != nil {
 		return err
 	}
+
 	command.Stderr.Show("restoring and verifying the keys in the backup")
 	made, err := server.Restore(ctx, cfg, server.Options{Build: r.build, Log: r.log}, m, &w.Warrant, sha256.Sum256([]byte(token)))
 	command.Stderr.End()
+
 	if refused := made.Origin == "" && !errors.Is(err, server.ErrHalfRestored); refused && errors.Is(absent, fs.ErrNotExist) {
 		if os.Remove(r.tokenFile) != nil { // root made it, and this is the server's user by now
 			err = fmt.Errorf("%w; the token in %s opens nothing until a restore succeeds with it", err, r.tokenFile)
@@ -205,6 +220,7 @@ func (r *restore) run(ctx context.Context, m *backup.Manifest) error {
 	if err != nil {
 		return err
 	}
+
 	var b strings.Builder
 	fmt.Fprintf(&b, "The CA has been restored.\n\n  Ledger        %s\n  Predecessor   %s\n  Keys          %d\n  Policies      %d\n"+
 		"  Accounts      %d service accounts, %d ACME accounts\n  Root SHA-256  %s\n  Admin token   %s\n",

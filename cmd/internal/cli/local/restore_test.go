@@ -32,6 +32,7 @@ func TestOldManifest(t *testing.T) {
 	if err := (&restore{oldOK: true}).checkAge(m, time.Now()); err != nil {
 		t.Error(err)
 	}
+
 	m.Made = time.Now().Add(-47 * time.Hour)
 	if err := (&restore{}).checkAge(m, time.Now()); err != nil {
 		t.Error(err)
@@ -49,9 +50,11 @@ func TestSignFile(t *testing.T) {
 		}
 		roster.Officers = append(roster.Officers, must(k.Officer()))
 	}
+
 	m := &backup.Manifest{Hash: [32]byte{5}, LedgerID: audit.LedgerID{0xab, 0xcd}, Size: 4711, Revoked: 17}
 	m.Ledger, m.Rosters.Base, m.Made = hex.EncodeToString(m.LedgerID[:]), roster, time.Date(2026, 11, 25, 9, 0, 0, 0, time.UTC)
 	m.Recipient = backup.ManifestRecipient{Name: "far", Serial: "5e71a1"}
+
 	file := filepath.Join(dir, "request.json")
 	var out bytes.Buffer
 	sign := func(officer string) error {
@@ -63,12 +66,14 @@ func TestSignFile(t *testing.T) {
 		c.SetArgs([]string{"approve", "sign", "--file", file, "--officer", officer, "--key", filepath.Join(dir, officer), "--yes"})
 		return c.Execute()
 	}
+
 	if err := (&restore{request: file, lifetime: time.Hour, out: &out}).writeRequest(m); err != nil {
 		t.Fatal(err)
 	}
 	if err := sign("ada"); err != nil {
 		t.Fatal(err)
 	}
+
 	for _, shown := range []string{
 		"action     restore", hex.EncodeToString(m.LedgerID[:]), hex.EncodeToString(m.Hash[:]), "2026-11-25T09:00:00Z", "4711",
 		"far", "5e71a1", "17",
@@ -77,9 +82,11 @@ func TestSignFile(t *testing.T) {
 			t.Errorf("officers do not see %s:\n%s", shown, out.String())
 		}
 	}
+
 	if w := must(requests.ReadWarrantFile(file)); len(w.Warrant.Votes) != 1 {
 		t.Errorf("%d votes", len(w.Warrant.Votes))
 	}
+
 	// What the file says beside the proposal is not trusted.
 	whole := must(os.ReadFile(file))
 	if err := os.WriteFile(file, bytes.Replace(whole, []byte(`"revocations": 17`), []byte(`"revocations": 18`), 1), 0o600); err != nil {
@@ -88,6 +95,7 @@ func TestSignFile(t *testing.T) {
 	if err := sign("bob"); exit.Code(err) != exit.Verify {
 		t.Errorf("signed other parameters: %v", err)
 	}
+
 	// Another action, perfect in its form.
 	parameters := must(admin.CanonicalParameters([]byte(`{"algorithm":"P-256","name":"k1","purpose":"document"}`)))
 	terms := admin.Terms{Ledger: m.LedgerID, Roster: roster, RosterDigest: roster.Digest(), PolicyDigest: roster.PolicyDigest()}
@@ -99,6 +107,7 @@ func TestSignFile(t *testing.T) {
 	if err := w.Save(file); err != nil {
 		t.Fatal(err)
 	}
+
 	if err := sign("ada"); exit.Code(err) != exit.Verify || !strings.Contains(err.Error(), "only a restore") {
 		t.Errorf("signed a %s: %v", admin.GenerateKey, err)
 	}

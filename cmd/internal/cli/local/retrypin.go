@@ -25,6 +25,7 @@ func hsmRetryPINCommand() *cobra.Command {
 			if err != nil {
 				return err
 			}
+
 			cfg, err := at.config(c)
 			if err != nil {
 				return err
@@ -35,6 +36,7 @@ func hsmRetryPINCommand() *cobra.Command {
 			if err := cfg.BecomeServiceUser(); err != nil {
 				return err
 			}
+
 			journal := cfg.WorkerJournal(name)
 			if !pintries.Failed(journal) {
 				_, err = fmt.Fprintf(c.OutOrStdout(), "No rejected PIN is recorded in %s.\n"+
@@ -45,10 +47,12 @@ func hsmRetryPINCommand() *cobra.Command {
 			if err := pintries.Forget(journal); err != nil {
 				return err
 			}
+
 			_, err = fmt.Fprintf(c.OutOrStdout(), "The next start tries the PIN of %s once.\n", name)
 			return err
 		},
 	}
+
 	at.flags(c)
 	command.CompleteArg(c, configuredMembers)
 	return command.NeedsNone(c, "removes a file of this machine")

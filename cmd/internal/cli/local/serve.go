@@ -31,6 +31,7 @@ func serveCommand() *cobra.Command {
 			})
 		},
 	}
+
 	c.Flags().StringVar(&file, "config", config.InstalledFile, "configuration `FILE`")
 	clockFlag(c, &clockRight)
 	c.Flags().StringVar(&level, "log", "info", "log level for standard error: debug, info, warn, error")
@@ -57,15 +58,18 @@ func devCommand() *cobra.Command {
 			if os.Getenv(command.InheritedSockets) != "" {
 				d.HTTPSSocket, d.HTTPSocket = os.NewFile(3, "https"), os.NewFile(4, "http")
 			}
+
 			log, err := command.NewLog(level)
 			if err != nil {
 				return err
 			}
+
 			return cmdline.Service{Log: log, EndsWithTerminal: true}.Run(c.Context(), func(ctx context.Context) error {
 				return d.Run(ctx, server.Options{Build: c.Root().Version, Log: log, ClockIsRight: clockRight})
 			})
 		},
 	}
+
 	c.Flags().StringVar(&d.Dir, "dir", "./data", "`FOLDER` that holds everything")
 	c.Flags().StringVar(&d.HTTPS, "https", "127.0.0.1:8443", "`HOST:PORT` for ACME, API and console; kept for later starts")
 	c.Flags().StringVar(&d.HTTP, "http", "127.0.0.1:8080", "`HOST:PORT` for CRLs and CA certificates; kept for later starts")

@@ -41,6 +41,7 @@ func listCommand() *cobra.Command {
 			}
 		})
 	}
+
 	v.Flags(c)
 	return command.NeedsNone(c, "anyone may see their own logins")
 }
@@ -58,6 +59,7 @@ func revokeCommand() *cobra.Command {
 		_, err := fmt.Fprintf(c.OutOrStdout(), "%s: revoked\n", plaintext.Visible(args[0]))
 		return err
 	}
+
 	r.Flags(c)
 	return command.NeedsNone(c, "anyone may end their own logins")
 }

@@ -32,6 +32,7 @@ func noticesTest() *cobra.Command {
 			if len(args) != 1 {
 				return exit.Errorf(exit.Usage, "give one TARGET; see chancery notices test --help")
 			}
+
 			var out api.Delivery
 			if err := r.Post(c.Context(), "/api/v1/notices/"+url.PathEscape(args[0])+"/test", struct{}{}, &out); err != nil {
 				return err
@@ -39,10 +40,12 @@ func noticesTest() *cobra.Command {
 			if !out.Delivered {
 				return fmt.Errorf("%s did not get the notice: %s", args[0], out.Problem)
 			}
+
 			_, err := fmt.Fprintf(c.OutOrStdout(), "%s accepted the test notice\n", args[0])
 			return err
 		},
 	}
+
 	r.Flags(c)
 	return command.Needs(c, admin.TestNotices)
 }

@@ -54,13 +54,16 @@ func officerList() *cobra.Command {
 			if asJSON {
 				return command.PrintJSON(c.OutOrStdout(), raw)
 			}
+
 			var v api.OfficerList
 			if err := json.Unmarshal(raw, &v); err != nil {
 				return fmt.Errorf("reading the server's response: %w", err)
 			}
+
 			return printOfficers(c.OutOrStdout(), &v)
 		},
 	}
+
 	r.Flags(c)
 	c.Flags().BoolVar(&asJSON, "json", false, "print the server's response")
 	return command.Needs(c, admin.ReadOfficers)
@@ -72,10 +75,12 @@ func printOfficers(out io.Writer, v *api.OfficerList) error {
 	if v.Roster.CLI > 0 {
 		fmt.Fprintf(b, "by CLI keys  %d of the approvals\n", v.Roster.CLI)
 	}
+
 	for _, g := range v.Roster.Groups {
 		fmt.Fprintf(b, "group        %s: %d of %s\n",
 			plaintext.Visible(g.Name), g.Quorum, plaintext.Visible(strings.Join(g.Members, ", ")))
 	}
+
 	fmt.Fprintln(b, "NAME\tVOTES\tCLI KEY\tPASSKEYS\tROLES")
 	for _, o := range v.Roster.Officers {
 		roles := []string{}
@@ -85,12 +90,14 @@ func printOfficers(out io.Writer, v *api.OfficerList) error {
 		fmt.Fprintf(b, "%s\t%s\t%s\t%d\t%s\n", plaintext.Visible(o.Name), yesNo(v.Roster.Votes(o)), yesNo(o.SPKI != nil), len(o.Passkeys),
 			plaintext.Visible(plaintext.Roles(roles)))
 	}
+
 	for _, e := range v.Enrolments {
 		if e.State == admin.EnrolmentOpen && e.Expires.After(time.Now()) {
 			fmt.Fprintf(b, "enrolment    %s for %s, open until %s\n",
 				plaintext.Visible(e.ID), plaintext.Visible(e.Name), e.Expires.UTC().Format(time.RFC3339))
 		}
 	}
+
 	return b.Flush()
 }
 
@@ -118,6 +125,7 @@ func officerInvite() *cobra.Command {
 			if _, err := ParseRoles(roles); err != nil {
 				return err
 			}
+
 			var raw json.RawMessage
 			if err := r.Post(c.Context(), "/api/v1/enrolments", map[string]any{
 				"name":     args[0],
@@ -126,13 +134,16 @@ func officerInvite() *cobra.Command {
 			}, &raw); err != nil {
 				return err
 			}
+
 			if asJSON {
 				return command.PrintJSON(c.OutOrStdout(), raw)
 			}
+
 			var e api.Enrolment
 			if err := json.Unmarshal(raw, &e); err != nil {
 				return fmt.Errorf("reading the server's response: %w", err)
 			}
+
 			_, err := fmt.Fprintf(c.OutOrStdout(),
 				"Give this link to %s; it works once, until %s:\n\n  %s\n\nWithdraw it with: %s people withdraw %s\n",
 				plaintext.Visible(e.Name), e.Expires.UTC().Format(time.RFC3339), plaintext.Visible(e.Link), command.Program(),
@@ -140,6 +151,7 @@ func officerInvite() *cobra.Command {
 			return err
 		},
 	}
+
 	r.Flags(c)
 	RoleFlags(c, &roles)
 	cmdline.Duration(c.Flags(), &lifetime, "lifetime", admin.DefaultEnrolment, "how long the link works, at most 168h")
@@ -182,6 +194,7 @@ func officerWithdraw() *cobra.Command {
 			return err
 		},
 	}
+
 	r.Flags(c)
 	return command.Needs(c, admin.ManageOfficers)
 }
@@ -195,6 +208,7 @@ func officerAccept() *cobra.Command {
 			if len(args) != 1 {
 				return exit.Errorf(exit.Usage, "give one ID; chancery people list --json shows them")
 			}
+
 			var e api.Enrolment
 			if err := g.API.Get(c.Context(), "/api/v1/enrolments/"+url.PathEscape(args[0]), &e); err != nil {
 				return err
@@ -207,9 +221,11 @@ func officerAccept() *cobra.Command {
 				return fmt.Errorf("enrolment %s has been used: its passkeys are on the roster, or were removed from it; create a new link",
 					plaintext.Visible(args[0]))
 			}
+
 			return g.Run(c, admin.ChangeRoster, e.Parameters)
 		},
 	}
+
 	g.Flags(c)
 	return command.Needs(c, admin.ReadOfficers, admin.ReadApprovals, admin.Propose)
 }
@@ -220,14 +236,17 @@ func changeRoster(c *cobra.Command, g *approve.Request, edit func(next *admin.Ro
 	if err := g.API.Get(c.Context(), "/api/v1/officers", &v); err != nil {
 		return err
 	}
+
 	next := v.Roster.Successor()
 	if err := edit(&next); err != nil {
 		return err
 	}
+
 	parameters, err := admin.ChangeParameters(v.Roster, next)
 	if err != nil {
 		return err
 	}
+
 	return g.Run(c, admin.ChangeRoster, json.RawMessage(parameters))
 }
 
@@ -252,14 +271,17 @@ func officerAdd() *cobra.Command {
 			if len(args) != 1 || public == "" {
 				return exit.Errorf(exit.Usage, "give one NAME and --public-key FILE, the .pub file of chancery people new-key")
 			}
+
 			spki, err := command.ReadPublicKey(public)
 			if err != nil {
 				return err
 			}
+
 			as, err := ParseRoles(roles)
 			if err != nil {
 				return err
 			}
+
 			return changeRoster(c, &g, func(next *admin.Roster) error {
 				i, err := officerIn(next, args[0])
 				if err != nil {
@@ -268,14 +290,17 @@ func officerAdd() *cobra.Command {
 					}
 					i, next.Officers = len(next.Officers), append(next.Officers, admin.Officer{Name: args[0]})
 				}
+
 				next.Officers[i].SPKI = spki
 				if len(as) > 0 {
 					next.Officers[i].Roles = as
 				}
+
 				return nil
 			})
 		},
 	}
+
 	g.Flags(c)
 	c.Flags().StringVar(&public, "public-key", "", "PEM file of the public key (FILE.pub of chancery people new-key)")
 	cmdline.Alias(c.Flags(), "public", "public-key")
@@ -293,20 +318,24 @@ func officerRemove() *cobra.Command {
 			if len(args) != 1 {
 				return exit.Errorf(exit.Usage, "give one NAME")
 			}
+
 			return changeRoster(c, &g, func(next *admin.Roster) error {
 				i, err := officerIn(next, args[0])
 				if err != nil {
 					return err
 				}
 				next.Officers = slices.Delete(next.Officers, i, i+1)
+
 				for i := range next.Groups {
 					g := &next.Groups[i]
 					g.Members = slices.DeleteFunc(g.Members, func(m string) bool { return m == args[0] })
 				}
+
 				return nil
 			})
 		},
 	}
+
 	g.Flags(c)
 	return command.Needs(c, admin.ReadOfficers, admin.ReadApprovals, admin.Propose)
 }
@@ -321,10 +350,12 @@ func officerRoles() *cobra.Command {
 			if len(args) != 1 || len(roles) == 0 {
 				return exit.Errorf(exit.Usage, "give one NAME and at least one --role")
 			}
+
 			as, err := ParseRoles(roles)
 			if err != nil {
 				return err
 			}
+
 			return changeRoster(c, &g, func(next *admin.Roster) error {
 				i, err := officerIn(next, args[0])
 				if err == nil {
@@ -334,6 +365,7 @@ func officerRoles() *cobra.Command {
 			})
 		},
 	}
+
 	g.Flags(c)
 	RoleFlags(c, &roles)
 	return command.Needs(c, admin.ReadOfficers, admin.ReadApprovals, admin.Propose)
@@ -354,6 +386,7 @@ func officerQuorum() *cobra.Command {
 			if !changed("approvals") && !changed("group") && !changed("cli-votes") {
 				return exit.Errorf(exit.Usage, "give --approvals, --group or --cli-votes")
 			}
+
 			var made []admin.Group
 			for _, text := range groups {
 				if text == "none" && len(groups) == 1 {
@@ -365,6 +398,7 @@ func officerQuorum() *cobra.Command {
 				}
 				made = append(made, g)
 			}
+
 			return changeRoster(c, &g, func(next *admin.Roster) error {
 				if changed("approvals") {
 					next.Quorum = m
@@ -379,6 +413,7 @@ func officerQuorum() *cobra.Command {
 			})
 		},
 	}
+
 	g.Flags(c)
 	c.Flags().IntVar(&m, "approvals", 0, "how many officers must approve, 2 to 20")
 	c.Flags().IntVar(&cli, "cli-votes", 0, "how many of the approvals must be signed with a CLI key")
@@ -410,16 +445,19 @@ func officerChange() *cobra.Command {
 			if file == "" {
 				return exit.Errorf(exit.Usage, "--file ROSTER.json is needed")
 			}
+
 			b, err := command.ReadFile(file)
 			if err != nil {
 				return fmt.Errorf("the roster: %w", err)
 			}
+
 			d := json.NewDecoder(textfile.Reader(bytes.NewReader(b)))
 			d.DisallowUnknownFields()
 			var wanted admin.Roster
 			if err := d.Decode(&wanted); err != nil {
 				return exit.Errorf(exit.Usage, "%s is not a roster: %w", file, cmp.Or(jsondoc.CheckSpaces(textfile.Text(b)), err))
 			}
+
 			return changeRoster(c, &g, func(next *admin.Roster) error {
 				wanted.Version = next.Version
 				*next = wanted
@@ -427,6 +465,7 @@ func officerChange() *cobra.Command {
 			})
 		},
 	}
+
 	g.Flags(c)
 	c.Flags().StringVar(&file, "file", "", "JSON `FILE` of the roster")
 	return command.Needs(c, admin.ReadOfficers, admin.ReadApprovals, admin.Propose)
@@ -442,10 +481,12 @@ func officerNew() *cobra.Command {
 			if len(args) != 1 || out == "" {
 				return exit.Errorf(exit.Usage, "give one name and --out FILE")
 			}
+
 			k, err := admin.NewOfficerKey(args[0])
 			if err != nil {
 				return exit.With(exit.Usage, err)
 			}
+
 			o, err := k.Officer()
 			if err != nil {
 				return err
@@ -456,10 +497,12 @@ func officerNew() *cobra.Command {
 			if err := safefile.Write(out+".pub", pem.EncodeToMemory(&pem.Block{Type: "PUBLIC KEY", Bytes: o.SPKI}), 0o644); err != nil {
 				return err
 			}
+
 			_, err = fmt.Fprintf(c.OutOrStdout(), "private key %s (keep it), public key %s.pub\n", out, out)
 			return err
 		},
 	}
+
 	command.OutFlag(n, &out, "file for the private key")
 	command.CompleteArg(n, command.NoWords)
 	return command.NeedsNone(n, "generates a key on the officer's own machine")

@@ -53,14 +53,17 @@ func ApplyCommand() *cobra.Command {
 			if dir == "" {
 				return exit.Errorf(exit.Usage, "give -f DIR, a folder with profiles/NAME.json and the like")
 			}
+
 			wanted, err := readPolicies(dir, c.ErrOrStderr())
 			if err != nil {
 				return exit.With(exit.Usage, err)
 			}
+
 			var now api.PolicyList
 			if err := g.API.Get(c.Context(), "/api/v1/policies", &now); err != nil {
 				return err
 			}
+
 			changes, err := difference(c.OutOrStdout(), wanted, now.Policies, prune)
 			if err != nil {
 				return err
@@ -69,6 +72,7 @@ func ApplyCommand() *cobra.Command {
 				_, err := fmt.Fprintln(c.OutOrStdout(), "Nothing to do: the files match the policies in force.")
 				return err
 			}
+
 			if err := ocspCosts(c.Context(), c.OutOrStdout(), &g.API, changes); err != nil {
 				return err
 			}
@@ -78,10 +82,12 @@ func ApplyCommand() *cobra.Command {
 			if plan {
 				return nil
 			}
+
 			g.Warned = true
 			return g.Run(c, admin.ChangePolicy, policy.Parameters{Changes: changes})
 		},
 	}
+
 	g.Flags(c)
 	c.Flags().StringVarP(&dir, "file", "f", "", "`FOLDER` containing the documents")
 	c.Flags().BoolVar(&plan, "plan", false, "show what would change, and change nothing")
@@ -111,6 +117,7 @@ func readPolicies(dir string, w io.Writer) ([]policy.Change, error) {
 		if d.IsDir() || strings.HasPrefix(d.Name(), ".") {
 			return nil
 		}
+
 		kind, inFolder := folders[strings.ToLower(filepath.Base(filepath.Dir(path)))]
 		if !slices.Contains([]string{".json", ".yaml", ".yml"}, strings.ToLower(filepath.Ext(path))) {
 			if _, likeFolder := folders[d.Name()]; inFolder || likeFolder {
@@ -121,6 +128,7 @@ func readPolicies(dir string, w io.Writer) ([]policy.Change, error) {
 		if !inFolder {
 			return fmt.Errorf("%s: it is not in any of the folders %s", path, strings.Join(slices.Sorted(maps.Keys(folders)), ", "))
 		}
+
 		change, err := readPolicy(kind, path)
 		out = append(out, change)
 		return err
@@ -128,6 +136,7 @@ func readPolicies(dir string, w io.Writer) ([]policy.Change, error) {
 	if err == nil && len(out) == 0 {
 		err = fmt.Errorf("%s contains no documents, e.g. profiles/web.json", dir)
 	}
+
 	return out, err
 }
 
@@ -137,12 +146,14 @@ func readPolicy(kind feature.PolicyKind, path string) (none policy.Change, _ err
 	if err != nil {
 		return none, err
 	}
+
 	ext := filepath.Ext(path)
 	if !strings.EqualFold(ext, ".json") {
 		if b, err = yamlfile.JSON(b); err != nil {
 			return none, fmt.Errorf("%s: %w", path, err)
 		}
 	}
+
 	v := jsontext.Value(textfile.Text(b))
 	if len(bytes.TrimSpace(v)) == 0 || string(bytes.TrimSpace(v)) == "null" {
 		return none, fmt.Errorf("%s is empty; write {} for a document with no settings", path)
@@ -150,16 +161,19 @@ func readPolicy(kind feature.PolicyKind, path string) (none policy.Change, _ err
 	if err := jsondoc.CheckSpaces(v); err != nil {
 		return none, fmt.Errorf("%s: %w", path, err)
 	}
+
 	if err := v.Canonicalize(); err != nil {
 		return none, fmt.Errorf("%s: it is not valid JSON: %w", path, err)
 	}
 	if name := jsondoc.MissingValue(v); name != "" {
 		return none, fmt.Errorf("%s: %s has no value; give it one, or remove the line", path, name)
 	}
+
 	name := strings.TrimSuffix(filepath.Base(path), ext)
 	if err := kind.Read(name, v); err != nil {
 		return none, fmt.Errorf("%s: %w", path, err)
 	}
+
 	return policy.Change{Kind: kind.Name, Name: name, Document: v}, nil
 }
 
@@ -172,6 +186,7 @@ func difference(w io.Writer, wanted []policy.Change, now []api.Policy, prune boo
 		}
 		return now[i], true
 	}
+
 	for _, c := range wanted {
 		have, exists := find(c.Kind, c.Name)
 		mark := "~"
@@ -179,6 +194,7 @@ func difference(w io.Writer, wanted []policy.Change, now []api.Policy, prune boo
 			mark = "+"
 			have.Document = []byte("{}")
 		}
+
 		lines, err := changedMembers(have.Document, c.Document)
 		if err != nil {
 			return nil, err
@@ -186,12 +202,14 @@ func difference(w io.Writer, wanted []policy.Change, now []api.Policy, prune boo
 		if exists && len(lines) == 0 {
 			continue
 		}
+
 		fmt.Fprintf(w, "%s %s %s\n", mark, c.Kind, plaintext.Visible(c.Name))
 		for _, l := range lines {
 			fmt.Fprintf(w, "    %s\n", plaintext.Visible(l))
 		}
 		changes = append(changes, c)
 	}
+
 	for _, have := range now {
 		if has := slices.ContainsFunc(wanted, func(c policy.Change) bool { return c.Kind == have.Kind && c.Name == have.Name }); prune &&
 			have.Kind != versions.PolicyKind &&
@@ -200,6 +218,7 @@ func difference(w io.Writer, wanted []policy.Change, now []api.Policy, prune boo
 			changes = append(changes, policy.Change{Kind: have.Kind, Name: have.Name})
 		}
 	}
+
 	return changes, nil
 }
 
@@ -209,8 +228,10 @@ func changedMembers(before, after []byte) (lines []string, err error) {
 	if err := errors.Join(json.Unmarshal(before, &a), json.Unmarshal(after, &b)); err != nil {
 		return nil, fmt.Errorf("comparing documents: %w", err)
 	}
+
 	all := maps.Clone(a)
 	maps.Copy(all, b)
+
 	for _, name := range slices.Sorted(maps.Keys(all)) {
 		x, y := slices.Clone(a[name]), slices.Clone(b[name])
 		for _, v := range []*jsontext.Value{&x, &y} {
@@ -220,6 +241,7 @@ func changedMembers(before, after []byte) (lines []string, err error) {
 				}
 			}
 		}
+
 		switch {
 		case string(x) == string(y):
 		case x == nil:
@@ -234,6 +256,7 @@ func changedMembers(before, after []byte) (lines []string, err error) {
 			lines = append(lines, more...)
 		}
 	}
+
 	return lines, nil
 }
 
@@ -284,14 +307,17 @@ func ocspCosts(ctx context.Context, w io.Writer, r *client.Remote, changes []pol
 		if c.Kind != ca.IssuerPolicy || c.Document == nil || json.Unmarshal(c.Document, &s) != nil || !s.OCSP.Enabled {
 			continue
 		}
+
 		valid, err := countValid(ctx, r, c.Name)
 		if err != nil {
 			return err
 		}
+
 		now, err := signsDaily(ctx, r)
 		if err != nil {
 			return err
 		}
+
 		maxDaily := float64(valid) * s.OCSP.Daily()
 		how := "if each of them is queried"
 		if s.OCSP.Presign {
@@ -304,6 +330,7 @@ func ocspCosts(ctx context.Context, w io.Writer, r *client.Remote, changes []pol
 			"    The HSM members make about %.0f a day now, in total. Responses with a nonce are additional: at most %d a second.\n",
 			now, s.OCSP.MaxLive())
 	}
+
 	return nil
 }
 

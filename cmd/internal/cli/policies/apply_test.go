@@ -17,6 +17,7 @@ func TestExampleProvisioner(t *testing.T) {
 	if text == nil {
 		t.Fatal("there is no example")
 	}
+
 	dir := filepath.Join(t.TempDir(), "provisioners")
 	if err := os.MkdirAll(dir, 0o755); err != nil {
 		t.Fatal(err)
@@ -67,6 +68,7 @@ func TestJSONSavedOnWindows(t *testing.T) {
 			t.Errorf("%q: %v, %v", text, got, err)
 		}
 	}
+
 	if err := os.WriteFile(path, []byte("\ufeff"+`{"names": {"permit": null}}`), 0o600); err != nil {
 		t.Fatal(err)
 	}
@@ -82,6 +84,7 @@ func TestNoPolicyIsSkippedSilently(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	var said strings.Builder
 	got, err := readPolicies(link, &said)
 	if err != nil || len(got) != 1 || got[0].Name != "orders" || !strings.Contains(said.String(), "other.json.txt") {

@@ -55,6 +55,7 @@ func policyListCommand() *cobra.Command {
 			}
 		})
 	}
+
 	v.Flags(c)
 	return command.Needs(c, admin.ReadPolicies)
 }
@@ -73,6 +74,7 @@ func policyShowCommand() *cobra.Command {
 		}
 		return command.PrintJSON(c.OutOrStdout(), []byte(p.Document))
 	}
+
 	r.Flags(c)
 	c.Flags().Uint64Var(&version, "version", 0, "an older version or a draft; default: the one in force")
 	return command.Needs(c, admin.ReadPolicies)

@@ -70,14 +70,17 @@ func profileListCommand() *cobra.Command {
 					if p.Kind != ca.ProfilePolicy {
 						continue
 					}
+
 					var s certprofile.Spec
 					if err := json.Unmarshal(p.Document, &s); err != nil {
 						continue // from a newer version
 					}
+
 					var keys []string
 					for _, k := range s.Keys {
 						keys = append(keys, string(k))
 					}
+
 					version := "built in"
 					if p.Version > 0 {
 						version = fmt.Sprint(p.Version)
@@ -89,6 +92,7 @@ func profileListCommand() *cobra.Command {
 			})
 		},
 	}
+
 	v.Flags(c)
 	return command.Needs(c, admin.ReadPolicies)
 }
@@ -99,14 +103,17 @@ func fetchPolicy(c *cobra.Command, r *client.Remote, kind, name string, version 
 	if err := r.Get(c.Context(), policyPath(kind, name), &list); err != nil {
 		return api.Policy{}, err
 	}
+
 	for _, p := range list.Policies {
 		if version == 0 && p.State == policy.Active || version > 0 && p.Version == version {
 			return p, nil
 		}
 	}
+
 	if version == 0 && len(list.Policies) > 0 {
 		return list.Policies[0], nil
 	}
+
 	return api.Policy{}, fmt.Errorf("%s %s has no version %d", kind, plaintext.Visible(name), version)
 }
 
@@ -126,6 +133,7 @@ func profileShowCommand() *cobra.Command {
 			}
 			return command.PrintJSON(c.OutOrStdout(), p.Document)
 		}}
+
 	r.Flags(c)
 	c.Flags().Uint64Var(&version, "version", 0, "an older version or a draft; default: the one in force")
 	command.CompleteArg(c, client.ProfileNames)
@@ -138,10 +146,12 @@ func ReadFile(name, file string) (jsontext.Value, error) {
 	if err != nil {
 		return nil, fmt.Errorf("--file: %w", err)
 	}
+
 	v := jsontext.Value(textfile.Text(b))
 	if err := jsondoc.CheckSpaces(v); err != nil {
 		return nil, exit.Errorf(exit.Usage, "%s: %w", file, err)
 	}
+
 	if err := v.Canonicalize(); err != nil {
 		return nil, exit.Errorf(exit.Usage, "%s is not valid JSON: %w", file, err)
 	}
@@ -151,6 +161,7 @@ func ReadFile(name, file string) (jsontext.Value, error) {
 	if err := ca.CheckProfile(name, v); err != nil {
 		return nil, exit.Errorf(exit.Usage, "%s: %w", file, err)
 	}
+
 	return v, nil
 }
 
@@ -170,16 +181,19 @@ func profileDraftCommand() *cobra.Command {
 			if err != nil {
 				return err
 			}
+
 			var p api.Policy
 			if err := r.Post(c.Context(), policyPath(ca.ProfilePolicy, name),
 				map[string]any{"document": doc}, &p); err != nil {
 				return err
 			}
+
 			_, err = fmt.Fprintf(c.OutOrStdout(), "profile %s version %d is %s\n",
 				plaintext.Visible(p.Name), p.Version, plaintext.Visible(string(p.State)))
 			return err
 		},
 	}
+
 	r.Flags(c)
 	c.Flags().StringVar(&file, "file", "", "`FILE` with the profile, JSON")
 	command.CompleteArg(c, client.ProfileNames)
@@ -201,10 +215,12 @@ func profilePreviewCommand() *cobra.Command {
 			if csrFile == "" {
 				return exit.Errorf(exit.Usage, "--csr is missing: give the file with the request to preview")
 			}
+
 			csr, err := readRequest(csrFile)
 			if err != nil {
 				return exit.Errorf(exit.Usage, "--csr: %w", err)
 			}
+
 			body := map[string]any{"csr": csr, "issuer": issuer}
 			if file != "" {
 				doc, err := ReadFile(name, file)
@@ -213,6 +229,7 @@ func profilePreviewCommand() *cobra.Command {
 				}
 				body["document"] = doc
 			}
+
 			var raw json.RawMessage
 			if err := r.Post(c.Context(), "/api/v1/profiles/"+url.PathEscape(name)+"/preview", body, &raw); err != nil {
 				return err
@@ -220,13 +237,16 @@ func profilePreviewCommand() *cobra.Command {
 			if asJSON {
 				return command.PrintJSON(c.OutOrStdout(), raw)
 			}
+
 			var p api.Preview
 			if err := json.Unmarshal(raw, &p); err != nil {
 				return fmt.Errorf("reading the server's response: %w", err)
 			}
+
 			return showCertificate(c, p)
 		},
 	}
+
 	r.Flags(c)
 	c.Flags().StringVar(&csrFile, "csr", "", "`FILE` with the CSR, PEM")
 	c.Flags().StringVar(&file, "file", "", "`FILE` with a profile that is not in force, JSON")
@@ -255,15 +275,18 @@ func showCertificate(c *cobra.Command, p api.Preview) error {
 	if block == nil {
 		return errors.New("the server's response holds no certificate")
 	}
+
 	cert, err := certfile.Parse(block.Bytes)
 	if err != nil {
 		return fmt.Errorf("reading the certificate: %w", err)
 	}
+
 	w := cmdline.NewTable(c.OutOrStdout())
 	var names []string
 	for _, n := range san.Of(cert) {
 		names = append(names, n.Typed())
 	}
+
 	for _, line := range [][2]string{{"issuer", p.Issuer}, {"subject", dn.Text(cert.RawSubject)}, {"names", strings.Join(names, " ")},
 		{"valid", cert.NotBefore.Format(time.RFC3339) + " to " + cert.NotAfter.Format(time.RFC3339) + ", inclusive"},
 		{"CRL", strings.Join(cert.CRLDistributionPoints, " ")}, {"OCSP", strings.Join(cert.OCSPServer, " ")},
@@ -272,9 +295,11 @@ func showCertificate(c *cobra.Command, p api.Preview) error {
 			fmt.Fprintf(w, "%s\t%s\n", line[0], plaintext.Visible(line[1]))
 		}
 	}
+
 	if err := w.Flush(); err != nil {
 		return err
 	}
+
 	return pem.Encode(c.OutOrStdout(), block)
 }
 
@@ -291,6 +316,7 @@ func profileActivateCommand() *cobra.Command {
 			if err != nil {
 				return err
 			}
+
 			var doc jsontext.Value
 			if file != "" {
 				if doc, err = ReadFile(name, file); err != nil {
@@ -300,6 +326,7 @@ func profileActivateCommand() *cobra.Command {
 				if version == 0 {
 					return exit.Errorf(exit.Usage, "give --file FILE, or --version N of a draft")
 				}
+
 				p, err := fetchPolicy(c, &g.API, ca.ProfilePolicy, name, version)
 				if err != nil {
 					return err
@@ -309,10 +336,12 @@ func profileActivateCommand() *cobra.Command {
 					return err
 				}
 			}
+
 			return g.Run(c, admin.ChangePolicy,
 				policy.Parameters{Changes: []policy.Change{{Kind: ca.ProfilePolicy, Name: name, Document: doc}}})
 		},
 	}
+
 	g.Flags(c)
 	c.Flags().StringVar(&file, "file", "", "`FILE` with the profile, JSON")
 	c.Flags().Uint64Var(&version, "version", 0, "activate this draft or older version, instead of --file")
@@ -334,6 +363,7 @@ func profileRetireCommand() *cobra.Command {
 			return g.Run(c, admin.ChangePolicy, policy.Parameters{Changes: []policy.Change{{Kind: ca.ProfilePolicy, Name: name}}})
 		},
 	}
+
 	g.Flags(c)
 	command.CompleteArg(c, client.ProfileNames)
 	return command.Needs(c, admin.ReadApprovals, admin.Propose)
@@ -350,6 +380,7 @@ func profileImportCommand() *cobra.Command {
 			if len(args) != 1 || out == "" {
 				return exit.Errorf(exit.Usage, "give one FILE and --out DIR")
 			}
+
 			b, err := command.ReadFile(args[0])
 			if err != nil {
 				return err
@@ -358,22 +389,27 @@ func profileImportCommand() *cobra.Command {
 			if err != nil {
 				return exit.Errorf(exit.Usage, "%s: %w", args[0], cmp.Or(jsondoc.CheckSpaces(textfile.Text(b)), err))
 			}
+
 			dir := filepath.Join(out, "profiles")
 			if err := os.MkdirAll(dir, 0o755); err != nil {
 				return err
 			}
+
 			for _, p := range found {
 				if err := safefile.Write(filepath.Join(dir, p.Name+".json"), p.JSON, 0o644); err != nil {
 					return err
 				}
 				fmt.Fprintf(c.OutOrStdout(), "%s\n", filepath.Join(dir, p.Name+".json"))
 			}
+
 			for _, n := range notes {
 				fmt.Fprintf(c.ErrOrStderr(), "%s\n", plaintext.Visible(n))
 			}
+
 			return nil
 		},
 	}
+
 	command.OutFlag(c, &out, "folder for the policies")
 	return command.NeedsNone(c, "turns one file into others")
 }

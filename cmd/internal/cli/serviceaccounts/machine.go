@@ -63,6 +63,7 @@ func (m *machineMaker) make(c *cobra.Command, name, certificate string) (one api
 	if len(m.roles) == 0 {
 		return one, nil, exit.Errorf(exit.Usage, "give at least one --role")
 	}
+
 	body := map[string]any{"name": name, "roles": m.roles, "lifetime": int64(m.lifetime / time.Second)}
 	if m.tokenLife != 0 {
 		body["token_lifetime"] = wholeSeconds(m.tokenLife)
@@ -70,12 +71,14 @@ func (m *machineMaker) make(c *cobra.Command, name, certificate string) (one api
 	if certificate != "" {
 		body["certificate"] = certificate
 	}
+
 	if err := m.r.Post(c.Context(), "/api/v1/machines", body, &raw); err != nil {
 		return one, nil, err
 	}
 	if err := json.Unmarshal(raw, &one); err != nil {
 		return one, nil, fmt.Errorf("reading the server's response: %w", err)
 	}
+
 	return one, raw, nil
 }
 
@@ -86,10 +89,12 @@ func (m *machineMaker) warnOfMissingKeys(c *cobra.Command, roles []admin.Assignm
 	if !limited || m.r.Get(c.Context(), "/api/v1/keys", &list) != nil {
 		return
 	}
+
 	known := map[string]bool{"": true}
 	for _, k := range list.Keys {
 		known[k.Name] = true
 	}
+
 	for _, a := range roles {
 		if !known[a.Key] {
 			known[a.Key] = true
@@ -113,6 +118,7 @@ func machineNewToken() *cobra.Command {
 			return deliverToken(c, out, m.json, func() (api.Machine, json.RawMessage, error) { return m.make(c, args[0], "") })
 		},
 	}
+
 	m.flags(c)
 	tokenLifeFlag(c, &m.tokenLife)
 	command.OutOrStdoutFlag(c, &out, "new file for the token; default standard output")
@@ -131,10 +137,12 @@ func machineAddCertificate() *cobra.Command {
 			if len(args) != 1 || file == "" {
 				return exit.Errorf(exit.Usage, "give one NAME and --cert FILE")
 			}
+
 			b, err := command.ReadFile(file)
 			if err != nil {
 				return fmt.Errorf("--cert: %w", err)
 			}
+
 			one, raw, err := m.make(c, args[0], string(textfile.Text(b)))
 			if err != nil {
 				return err
@@ -142,11 +150,13 @@ func machineAddCertificate() *cobra.Command {
 			if m.json {
 				return command.PrintJSON(c.OutOrStdout(), raw)
 			}
+
 			_, err = fmt.Fprintf(c.OutOrStdout(), "%s: certificate of %s, until %s\n",
 				plaintext.Visible(one.ID), plaintext.Visible(one.Name), one.Expires.UTC().Format(time.RFC3339))
 			return err
 		},
 	}
+
 	m.flags(c)
 	c.Flags().StringVar(&file, "cert", "", "the client certificate, PEM")
 	return command.Needs(c, admin.ManageMachines)
@@ -166,12 +176,15 @@ func machineList() *cobra.Command {
 			if asJSON {
 				return command.PrintJSON(c.OutOrStdout(), raw)
 			}
+
 			var list api.MachineList
 			if err := json.Unmarshal(raw, &list); err != nil {
 				return fmt.Errorf("reading the server's response: %w", err)
 			}
+
 			w := cmdline.NewTable(c.OutOrStdout())
 			fmt.Fprintln(w, "NAME\tSTATE\tROLES\tKIND\tEXPIRES\tLAST USED\tCREATED BY\tID")
+
 			for _, m := range list.Machines {
 				state, used := "active", "never"
 				if m.Replaced != nil {
@@ -180,6 +193,7 @@ func machineList() *cobra.Command {
 				if m.KeyProblem != "" {
 					state = "stopped"
 				}
+
 				if !m.Expires.After(time.Now()) {
 					state = "expired"
 				}
@@ -189,6 +203,7 @@ func machineList() *cobra.Command {
 				if m.LastUsed != nil {
 					used = m.LastUsed.UTC().Format(time.RFC3339)
 				}
+
 				creator, kind := plaintext.Requester(m.Owner), string(m.Kind)
 				if m.Organisation {
 					creator += " (now the organisation's)"
@@ -196,13 +211,16 @@ func machineList() *cobra.Command {
 				if m.TokenLifetime > 0 && m.Replaced == nil {
 					kind += ", renews until " + m.AccountEnds.UTC().Format(time.DateOnly)
 				}
+
 				fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\t%s\t%s\t%s\n",
 					plaintext.Visible(m.Name), state, plaintext.Visible(plaintext.Roles(m.Roles)), plaintext.Visible(kind),
 					m.Expires.UTC().Format(time.RFC3339), used, plaintext.Visible(creator), plaintext.Visible(m.ID))
 			}
+
 			return w.Flush()
 		},
 	}
+
 	r.Flags(c)
 	c.Flags().BoolVar(&asJSON, "json", false, "print the server's response")
 	return command.Needs(c, admin.ReadMachines)
@@ -224,10 +242,12 @@ func machineCfsslKey() *cobra.Command {
 			if err != nil {
 				return exit.With(exit.Usage, err)
 			}
+
 			_, err = fmt.Fprintf(c.OutOrStdout(), "%x\n", key)
 			return err
 		},
 	}
+
 	c.Flags().StringVar(&file, "token-file", "", "`FILE` with the token, as chancery service-account new-token --out writes it")
 	return command.NeedsNone(c, "derives a key from a token")
 }
@@ -242,6 +262,7 @@ func machineRevoke() *cobra.Command {
 			if len(args) != 1 || body.Reason == "" {
 				return exit.Errorf(exit.Usage, "give one NAME or ID, as chancery service-account list shows it, and --reason")
 			}
+
 			id, err := idToRevoke(c.Context(), &r, args[0])
 			if err != nil {
 				return err
@@ -249,14 +270,17 @@ func machineRevoke() *cobra.Command {
 			if err := r.Post(c.Context(), "/api/v1/machines/"+url.PathEscape(id)+"/revoke", body, &json.RawMessage{}); err != nil {
 				return err
 			}
+
 			done := "revoked"
 			if body.Replaced {
 				done = "its replaced credential is revoked"
 			}
+
 			_, err = fmt.Fprintf(c.OutOrStdout(), "%s: %s\n", plaintext.Visible(args[0]), done)
 			return err
 		},
 	}
+
 	r.Flags(c)
 	c.Flags().StringVar(&body.Reason, "reason", "", "the reason, recorded in the audit log")
 	c.Flags().BoolVar(&body.Replaced, "replaced", false, "revoke only the credential that was replaced; otherwise all of them end")
@@ -280,6 +304,7 @@ func findAccount(ctx context.Context, r *client.Remote, word string) (api.Machin
 	if err := r.Get(ctx, "/api/v1/machines", &list); err != nil {
 		return api.Machine{}, err
 	}
+
 	named := slices.DeleteFunc(list.Machines, func(m api.Machine) bool { return m.Name != word && m.ID != word && m.Account != word })
 	active := slices.DeleteFunc(slices.Clone(named), func(m api.Machine) bool { return m.Revoked != nil || !m.Expires.After(time.Now()) })
 	active = slices.CompactFunc(active, func(a, b api.Machine) bool { return accountID(a) == accountID(b) })
@@ -291,6 +316,7 @@ func findAccount(ctx context.Context, r *client.Remote, word string) (api.Machin
 	case len(active) == 1:
 		return active[0], nil
 	}
+
 	return named[0], nil
 }
 
@@ -315,15 +341,18 @@ func machineAWSKey() *cobra.Command {
 			if err := r.Get(c.Context(), "/api/v1/sealing/access-key", &key); err != nil {
 				return err
 			}
+
 			text := fmt.Appendf(nil, "AWS_ACCESS_KEY_ID=%s\nAWS_SECRET_ACCESS_KEY=%s\n",
 				plaintext.Visible(key.ID), plaintext.Visible(key.Secret))
 			if store != "" {
 				text = key.StoreFile(store)
 			}
+
 			_, err := c.OutOrStdout().Write(text)
 			return err
 		},
 	}
+
 	r.Flags(c)
 	c.Flags().StringVar(&store, "xks", "", "print the file that the AWS console reads, for this external key store")
 	return command.NeedsNone(c, "a machine asks for its own key")

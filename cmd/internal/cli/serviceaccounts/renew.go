@@ -27,10 +27,12 @@ func machineRenew() *cobra.Command {
 			if len(args) == 0 {
 				return exit.Errorf(exit.Usage, "give at least one NAME or ID, as chancery service-account list shows them")
 			}
+
 			var list api.MachineList
 			if err := g.API.Get(c.Context(), "/api/v1/machines", &list); err != nil {
 				return err
 			}
+
 			p := admin.RenewMachinesParameters{Until: time.Now().UTC().Add(life).Truncate(time.Second)}
 			for _, word := range args {
 				at := slices.IndexFunc(list.Machines, func(m api.Machine) bool { return m.ID == word || m.Name == word }) // the newest
@@ -40,9 +42,11 @@ func machineRenew() *cobra.Command {
 				}
 				p.Machines = append(p.Machines, described(list.Machines[at]))
 			}
+
 			return g.Run(c, admin.RenewMachines, p)
 		},
 	}
+
 	g.Flags(c)
 	cmdline.Duration(c.Flags(), &life, "for", 365*24*time.Hour, "how long the access lasts from now, at most 8784h")
 	return command.Needs(c, admin.ReadMachines, admin.Propose, admin.ReadApprovals)
@@ -66,6 +70,7 @@ func machineAdopt() *cobra.Command {
 			return g.Run(c, admin.AdoptAccount, admin.AdoptMachineParameters{RenewedMachine: described(one)})
 		},
 	}
+
 	g.Flags(c)
 	return command.Needs(c, admin.ReadMachines, admin.Propose, admin.ReadApprovals)
 }

@@ -60,6 +60,7 @@ func machineRotate() *cobra.Command {
 			if r.cert != "" && r.out != "" {
 				return exit.Errorf(exit.Usage, "--out takes a token, and with --cert there is none")
 			}
+
 			one, err := findAccount(c.Context(), &r.g.API, args[0])
 			if err != nil {
 				return err
@@ -67,9 +68,11 @@ func machineRotate() *cobra.Command {
 			if one.Organisation {
 				return r.askOfficers(c, one)
 			}
+
 			return r.asOwner(c, one)
 		},
 	}
+
 	r.g.Flags(c)
 	overlapFlag(c, &r.overlap)
 	tokenLifeFlag(c, &r.tokenLife)
@@ -81,6 +84,7 @@ func machineRotate() *cobra.Command {
 func (r *rotation) asOwner(c *cobra.Command, account api.Machine) error {
 	body := api.RotationRequest{TokenLifetime: int64(wholeSeconds(r.tokenLife))}
 	body.Overlap = new(int64(wholeSeconds(r.overlap)))
+
 	post := func() (one api.Machine, raw json.RawMessage, err error) {
 		if err := r.g.API.Post(c.Context(), "/api/v1/machines/"+url.PathEscape(accountID(account))+"/rotate", body, &raw); err != nil {
 			return one, nil, err
@@ -90,9 +94,11 @@ func (r *rotation) asOwner(c *cobra.Command, account api.Machine) error {
 		}
 		return one, raw, nil
 	}
+
 	if r.cert == "" {
 		return deliverToken(c, r.out, r.g.JSON, post)
 	}
+
 	b, err := command.ReadFile(r.cert)
 	if err != nil {
 		return fmt.Errorf("--cert: %w", err)
@@ -100,6 +106,7 @@ func (r *rotation) asOwner(c *cobra.Command, account api.Machine) error {
 	if body.Certificate = string(textfile.Text(b)); body.Certificate == "" {
 		return exit.Errorf(exit.Usage, "--cert: %s is empty", r.cert)
 	}
+
 	one, raw, err := post()
 	if err != nil {
 		return err
@@ -107,6 +114,7 @@ func (r *rotation) asOwner(c *cobra.Command, account api.Machine) error {
 	if r.g.JSON {
 		return command.PrintJSON(c.OutOrStdout(), raw)
 	}
+
 	_, err = fmt.Fprintf(c.OutOrStdout(), "%s: certificate of %s, until %s\n",
 		plaintext.Visible(one.ID), plaintext.Visible(one.Name), one.Expires.UTC().Format(time.RFC3339))
 	return err
@@ -118,10 +126,12 @@ func (r *rotation) askOfficers(c *cobra.Command, account api.Machine) error {
 			"%s belongs to the organisation, so the officers decide, and only on a token; give --out FILE for it",
 			plaintext.Visible(account.Name))
 	}
+
 	token := admin.PlanToken()
 	if err := safefile.WriteNew(r.out, []byte(token+"\n"), 0o600); err != nil {
 		return fmt.Errorf("--out: %w", err)
 	}
+
 	err := r.g.Run(c, admin.RotateAccount, admin.RotateMachineParameters{
 		RenewedMachine: described(account), TokenDigest: admin.TokenDigest(token),
 		Overlap: wholeSeconds(r.overlap), TokenLife: wholeSeconds(r.tokenLife),
@@ -129,6 +139,7 @@ func (r *rotation) askOfficers(c *cobra.Command, account api.Machine) error {
 	if r.g.ID == "" { // no request was made
 		os.Remove(r.out)
 	}
+
 	return err
 }
 
@@ -145,10 +156,12 @@ func machineRenewOwn() *cobra.Command {
 			if named == "" {
 				return exit.Errorf(exit.Usage, "give --token-file FILE, the file whose token is replaced")
 			}
+
 			file, err := filepath.EvalSymlinks(named)
 			if err != nil {
 				return exit.Errorf(exit.Usage, "--token-file must name a file that can be replaced")
 			}
+
 			var one api.Machine
 			body := api.OwnTokenRequest{Overlap: new(int64(wholeSeconds(overlap)))}
 			if err := r.Post(c.Context(), "/api/v1/token/renew", body, &one); err != nil {
@@ -157,13 +170,16 @@ func machineRenewOwn() *cobra.Command {
 			if err := replaceToken(file, one.Token); err != nil {
 				return fmt.Errorf("the new token cannot be written; mend this and repeat the command within the overlap: %w", err)
 			}
+
 			// Once the new token is used, the old one can no longer renew.
 			if err := r.Get(c.Context(), "/api/v1/whoami", &json.RawMessage{}); err != nil {
 				return fmt.Errorf("the new token is in %s, but trying it failed: %w", named, err)
 			}
+
 			return reportToken(c, one, named)
 		},
 	}
+
 	r.Flags(c)
 	overlapFlag(c, &overlap)
 	return command.NeedsNone(c, "a machine renews its own token")

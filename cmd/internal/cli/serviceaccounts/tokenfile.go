@@ -32,6 +32,7 @@ func deliverToken(c *cobra.Command, out string, asJSON bool, create func() (api.
 			return err
 		}
 	}
+
 	one, raw, err := create()
 	if err != nil {
 		if out != "" {
@@ -39,6 +40,7 @@ func deliverToken(c *cobra.Command, out string, asJSON bool, create func() (api.
 		}
 		return err
 	}
+
 	if out != "" {
 		if err := safefile.Write(out, []byte(one.Token+"\n"), 0o600); err != nil {
 			return fmt.Errorf("the token was created, but cannot be written; replace it (chancery service-account rotate %s): %w",
@@ -46,12 +48,14 @@ func deliverToken(c *cobra.Command, out string, asJSON bool, create func() (api.
 		}
 		return reportToken(c, one, out)
 	}
+
 	if asJSON {
 		return command.PrintJSON(c.OutOrStdout(), raw)
 	}
 	if _, err := fmt.Fprintf(c.OutOrStdout(), "%s\n", plaintext.Visible(one.Token)); err != nil {
 		return err
 	}
+
 	_, err = fmt.Fprintf(c.ErrOrStderr(), "%s: token of %s, shown only now, until %s\n",
 		plaintext.Visible(one.ID), plaintext.Visible(one.Name), one.Expires.UTC().Format(time.RFC3339))
 	return err
@@ -69,10 +73,12 @@ func replaceToken(file, token string) error {
 	if err != nil {
 		return err
 	}
+
 	f, err := safefile.Temp(file)
 	if err != nil {
 		return err
 	}
+
 	_, err = f.WriteString(token + "\n")
 	if was, ok := info.Sys().(*syscall.Stat_t); ok && err == nil {
 		err = f.Chown(int(was.Uid), int(was.Gid))
@@ -80,5 +86,6 @@ func replaceToken(file, token string) error {
 	if err != nil {
 		return errors.Join(err, f.Close(), os.Remove(f.Name()))
 	}
+
 	return safefile.Commit(f, file, info.Mode().Perm())
 }

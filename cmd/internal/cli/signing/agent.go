@@ -61,6 +61,7 @@ func AgentCommand() *cobra.Command {
 			})
 		},
 	}
+
 	r.Flags(c)
 	c.Flags().StringVar(&f.socket, "socket", "/run/chancery/agent.sock",
 		"path of the socket; programs get it in P11_KIT_SERVER_ADDRESS=unix:path=PATH")
@@ -69,6 +70,7 @@ func AgentCommand() *cobra.Command {
 	c.Flags().StringArrayVar(&f.allow, "allow", nil, "USER=KEY,KEY or %GROUP=KEY,KEY: who may use which keys; repeatable")
 	c.Flags().StringArrayVar(&f.certs, "cert", nil,
 		"KEY=FILE: PEM file with the key's certificate and chain, for programs that look for them in the module")
+
 	c.Flags().StringSliceVar(&f.batch, "batch", nil,
 		"KEY,KEY: record the signatures of these keys in batches and do not store them; for TLS servers")
 	c.Flags().StringVar(&f.family, "family", "",
@@ -89,28 +91,34 @@ func (f *agentFlags) run(ctx context.Context, out io.Writer, r *client.Remote, l
 	if err != nil {
 		return exit.Errorf(exit.Usage, "--allow: %w", err)
 	}
+
 	mode, err := strconv.ParseUint(f.mode, 8, 9)
 	if err != nil {
 		return exit.Errorf(exit.Usage, "--mode %q: write octal digits, like 0660", f.mode)
 	}
+
 	gid := -1
 	if f.group != "" {
 		if gid, err = agent.GroupID(f.group); err != nil {
 			return exit.Errorf(exit.Usage, "--group: %w", err)
 		}
 	}
+
 	if err := r.KeepConnections(); err != nil {
 		return err
 	}
+
 	family, err := f.loadFamily(ctx, r, access, logger)
 	if err != nil {
 		return err
 	}
+
 	wanted := slices.DeleteFunc(access.Keys(), func(name string) bool { return name == f.family })
 	keys, err := agentKeys(ctx, r, wanted)
 	if err != nil {
 		return fmt.Errorf("%w%s", err, f.familyHint())
 	}
+
 	if f.dry {
 		if family != nil {
 			fmt.Fprintf(out, "%s  served: true, as a family\n", family.Name)
@@ -120,6 +128,7 @@ func (f *agentFlags) run(ctx context.Context, out io.Writer, r *client.Remote, l
 		}
 		return nil
 	}
+
 	for _, name := range wanted {
 		if !slices.ContainsFunc(keys, func(k agent.Key) bool { return k.Name == name }) {
 			return fmt.Errorf(
@@ -127,19 +136,23 @@ func (f *agentFlags) run(ctx context.Context, out io.Writer, r *client.Remote, l
 					"the officers for one%s", name, name, f.familyHint())
 		}
 	}
+
 	for _, name := range f.batch {
 		if !slices.Contains(wanted, name) {
 			return exit.Errorf(exit.Usage, "--batch %s: name a key that --allow lists", name)
 		}
 	}
+
 	if err := certify(keys, f.certs); err != nil {
 		return err
 	}
+
 	l, err := agent.Listen(f.socket, fs.FileMode(mode), gid)
 	if err != nil {
 		return err
 	}
 	defer l.Close()
+
 	who, err := access.Reach(f.socket)
 	if err != nil {
 		return err
@@ -178,15 +191,18 @@ func digestKeys(ctx context.Context, r *client.Remote) (out []agent.Key, err err
 	if err := r.Get(ctx, "/api/v1/sign/keys", &answer); err != nil {
 		return nil, err
 	}
+
 	for _, k := range answer.Keys {
 		hash := artefact.Hashes[k.Hash]
 		if k.Purpose != audit.PurposeDigest.String() || hash == 0 || k.Algorithm == keyalg.Secp256k1 { // Ed25519 signs no digests
 			continue
 		}
+
 		block, _ := pem.Decode([]byte(k.PublicKey))
 		if block == nil {
 			return nil, fmt.Errorf("key %s: the server sent no public key", k.Name)
 		}
+
 		public, err := x509.ParsePKIXPublicKey(block.Bytes)
 		if err != nil {
 			return nil, fmt.Errorf("key %s: %w", k.Name, err)
@@ -194,6 +210,7 @@ func digestKeys(ctx context.Context, r *client.Remote) (out []agent.Key, err err
 		out = append(out,
 			agent.Key{Name: k.Name, Public: public, SPKI: k.SPKI, Hash: hash, PSS: strings.HasPrefix(k.Algorithm, "RSA-PSS")})
 	}
+
 	return out, nil
 }
 
@@ -205,6 +222,7 @@ func certify(keys []agent.Key, certs []string) error {
 		if i < 0 || file == "" {
 			return exit.Errorf(exit.Usage, "--cert %s: write KEY=FILE with a key that --allow lists", text)
 		}
+
 		b, err := command.ReadFile(file)
 		if err != nil {
 			return fmt.Errorf("--cert: %w", err)
@@ -213,6 +231,7 @@ func certify(keys []agent.Key, certs []string) error {
 		if err != nil {
 			return fmt.Errorf("--cert: %s: %w", file, err)
 		}
+
 		for _, der := range all {
 			one, err := certfile.Parse(der)
 			if err != nil {
@@ -220,10 +239,12 @@ func certify(keys []agent.Key, certs []string) error {
 			}
 			keys[i].Certificates = append(keys[i].Certificates, one)
 		}
+
 		if len(keys[i].Certificates) == 0 || !agent.SameKey(keys[i].Certificates[0], keys[i].Public) {
 			return fmt.Errorf("--cert: %s does not begin with a certificate of key %s", file, name)
 		}
 	}
+
 	return nil
 }
 
@@ -251,6 +272,7 @@ func AgentRelayCommand() *cobra.Command {
 			}
 		},
 	}
+
 	c.Flags().StringVar(&socket, "socket", "/run/chancery/agent.sock", "path of the agent's socket")
 	return command.NeedsNone(c, "talks to the agent of this machine")
 }

@@ -30,10 +30,12 @@ type decryptions struct{ server *client.Remote }
 func (d decryptions) Decrypt(ctx context.Context, key string, ciphertext []byte, oaep *rsa.OAEPOptions) ([]byte, error) {
 	ctx, cancel := context.WithTimeout(ctx, agentTimeout)
 	defer cancel()
+
 	q := api.DecryptRequest{Key: key, Ciphertext: ciphertext, Padding: "pkcs1"}
 	if oaep != nil {
 		q.Padding, q.Hash, q.MGFHash, q.Label = "oaep", oaep.Hash.String(), oaep.MGFHash.String(), oaep.Label
 	}
+
 	var r api.Sealed
 	err := d.server.Post(ctx, "/api/v1/sealing/decrypt", q, &r)
 	switch exit.Code(err) {
@@ -42,5 +44,6 @@ func (d decryptions) Decrypt(ctx context.Context, key string, ciphertext []byte,
 	case exit.Verify:
 		err = fmt.Errorf("%w: %w", agent.ErrCiphertext, err)
 	}
+
 	return r.Plaintext, err
 }

@@ -36,6 +36,7 @@ func (f *agentFlags) loadFamily(ctx context.Context, r *client.Remote, access *a
 	case !slices.Contains(access.Keys(), f.family):
 		return nil, exit.Errorf(exit.Usage, "--family %s: say who may use it, with --allow USER=%[1]s", f.family)
 	}
+
 	long := *r
 	long.Slow = true // a list can be long
 	server := &familyServer{server: &long, family: f.family}
@@ -43,9 +44,11 @@ func (f *agentFlags) loadFamily(ctx context.Context, r *client.Remote, access *a
 	if err := family.Load(ctx); err != nil {
 		return nil, fmt.Errorf("--family %s: %w", f.family, err)
 	}
+
 	for _, warning := range server.warnings {
 		log.Warn(warning, "family", f.family)
 	}
+
 	server.patience = failoverWait // a wrong address at the start is reported at once
 	return family, nil
 }
@@ -114,6 +117,7 @@ func (s *familyServer) retry(ctx context.Context, send func(context.Context) err
 		if err == nil {
 			return nil
 		}
+
 		final := lastWord(err)
 		if final != nil && repeated {
 			return fmt.Errorf("%w (%w)", final, agent.ErrRepeated)
@@ -121,6 +125,7 @@ func (s *familyServer) retry(ctx context.Context, send func(context.Context) err
 		if final != nil {
 			return final
 		}
+
 		if timedOut { // the node behind this connection may be gone
 			s.server.CloseIdleConnections()
 			err = errors.New("the server did not answer in time")
@@ -128,6 +133,7 @@ func (s *familyServer) retry(ctx context.Context, send func(context.Context) err
 		if time.Now().After(until) {
 			return err
 		}
+
 		select {
 		case <-ctx.Done():
 			return err

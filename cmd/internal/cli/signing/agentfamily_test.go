@@ -31,8 +31,10 @@ func TestOnlyTheServerHasTheLastWord(t *testing.T) {
 	} {
 		t.Run(fmt.Sprint(x.status, x.kind), func(t *testing.T) {
 			t.Parallel()
+
 			failures := make(chan int, 1)
 			failures <- x.status
+
 			front := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 				select {
 				case status := <-failures:
@@ -45,6 +47,7 @@ func TestOnlyTheServerHasTheLastWord(t *testing.T) {
 				}
 			}))
 			defer front.Close()
+
 			remote := &client.Remote{Target: connection.Target{Server: front.URL}, Anonymous: true}
 			server := &familyServer{server: remote, patience: time.Minute}
 			if _, err := server.Use(t.Context(), p11object.Use{}); !errors.Is(err, x.want) || errors.Is(err, agent.ErrRepeated) {
@@ -65,6 +68,7 @@ func TestARefusalAfterALostAnswerIsMarked(t *testing.T) {
 		fmt.Fprintf(w, `{"type": "/problems/%s", "title": "No"}`, problem.HSMConflict)
 	}))
 	defer front.Close()
+
 	server := &familyServer{server: &client.Remote{Target: connection.Target{Server: front.URL}, Anonymous: true}, patience: time.Minute}
 	if err := server.Destroy(t.Context(), "k"); !errors.Is(err, agent.ErrRefused) || !errors.Is(err, agent.ErrRepeated) {
 		t.Errorf("got %v", err)
@@ -76,10 +80,12 @@ func TestTheAgentWarnsAtItsStart(t *testing.T) {
 		fmt.Fprint(w, `{"objects": [], "warnings": ["AES will fail"]}`)
 	}))
 	defer front.Close()
+
 	access, err := agent.ParseAccess([]string{"4000=orders"})
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	var log strings.Builder
 	remote := &client.Remote{Target: connection.Target{Server: front.URL}, Anonymous: true}
 	_, err = (&agentFlags{family: "orders"}).loadFamily(t.Context(), remote, access, slog.New(slog.NewTextHandler(&log, nil)))

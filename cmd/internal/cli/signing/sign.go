@@ -53,12 +53,15 @@ func VerifyCommand() *cobra.Command {
 		if t.Roots == "" && dir != "" {
 			return filepath.Join(dir, "root.pem"), nil
 		}
+
 		roots, err := t.TrustedRoots()
 		if err == nil && roots == "" { // as released, the system's roots are not trusted unasked
 			err = errors.New("trusted roots: there are none; give --roots FILE, or log in with chancery login URL --fingerprint SHA256")
 		}
+
 		return roots, err
 	})
+
 	c.Flags().StringVar(&t.Roots, "roots", "", "PEM `FILE` of the trusted roots (CHANCERY_ROOT); default: those of the context")
 	c.Flags().StringVar(&t.Context, "context", "", "`NAME` of the stored login whose roots are trusted; default: the current one")
 	c.Flags().StringVar(&dir, "dir", "", "`FOLDER` of chancery dev whose root is trusted; default "+command.DevDir+" if it exists")

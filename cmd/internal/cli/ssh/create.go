@@ -33,6 +33,7 @@ func createCommand() *cobra.Command {
 			"  chancery ssh create production --file ssh.yaml",
 		RunE: o.run,
 	}
+
 	o.CallerFlags(c)
 	f := c.Flags()
 	f.StringArrayVar(&o.wish.Users, "users", nil, "`REQUESTERS` with commas, like officer:* or group:staff")
@@ -52,6 +53,7 @@ func (o *creation) run(c *cobra.Command, args []string) error {
 	if _, err := sshca.Read(name, document); err != nil {
 		return exit.Errorf(exit.Usage, "SSH CA %s: %w", name, err)
 	}
+
 	var p connect.Parameters
 	wish := connect.Wish{Name: name, Use: sshca.Use, Provisioner: document, Algorithm: o.algorithm}
 	if err := o.API.Post(command.ChangesNothing(c.Context()), "/api/v1/connections/plan", wish, &p); err != nil {
@@ -61,11 +63,13 @@ func (o *creation) run(c *cobra.Command, args []string) error {
 		fmt.Fprintf(c.ErrOrStderr(), "Nothing to do: SSH CA %s is in force like this.\n", plaintext.Visible(name))
 		return nil
 	}
+
 	err = o.Run(c, admin.ConnectProgram, p)
 	if (err == nil || exit.Code(err) == exit.Pending) && !o.JSON {
 		fmt.Fprintf(c.OutOrStdout(), "Once it is in force, this prints the lines for sshd and ssh:\n\n  %s ssh setup --ca %s\n\n",
 			command.Program(), plaintext.ShellQuote(name))
 	}
+
 	return err
 }
 
@@ -88,6 +92,7 @@ func retireCommand() *cobra.Command {
 		Long:    "Nobody can then get or renew its certificates. They stay valid and can be revoked, and its keys stay.",
 		Example: "  chancery ssh retire lab --reason \"closed\"",
 	}
+
 	c.RunE = func(c *cobra.Command, args []string) error {
 		name, err := command.OneName(c, args)
 		if err != nil {
@@ -95,6 +100,7 @@ func retireCommand() *cobra.Command {
 		}
 		return g.Run(c, admin.ChangePolicy, policy.Parameters{Changes: []policy.Change{{Kind: sshca.PolicyKind, Name: name}}})
 	}
+
 	g.Flags(c)
 	return command.Needs(c, admin.ReadApprovals, admin.Propose)
 }

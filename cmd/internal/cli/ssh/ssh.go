@@ -35,6 +35,7 @@ func Command() *cobra.Command {
 	c := &cobra.Command{Use: "ssh", Short: "Issue and revoke SSH certificates for people and hosts"}
 	refusals := auth.RefusalsCommand("enrol", "Say why people, hosts and devices were refused, and what to do", admin.ReadCertificates)
 	refusals.Example = strings.ReplaceAll(refusals.Example, " enrol ", " ssh ")
+
 	const public = "its routes are public"
 	c.AddCommand(
 		command.Needs(sshclient.LoginCommand(reach), admin.EnrolCertificates),
@@ -44,6 +45,7 @@ func Command() *cobra.Command {
 		command.NeedsNone(sshclient.RenewCommand(reach), public),
 		createCommand(), retireCommand(), rolesCommand(), inviteCommand(), listCommand(), revokeCommand(),
 		refusals)
+
 	return c
 }
 
@@ -70,6 +72,7 @@ func rolesCommand() *cobra.Command {
 			}
 		})
 	}
+
 	v.Flags(c)
 	return command.NeedsNone(c, "open to any authenticated caller")
 }
@@ -83,6 +86,7 @@ func inviteCommand() *cobra.Command {
 		Long:    "The password is shown once. chancery enrol invitations lists invitations, and chancery enrol revoke ends one.",
 		Example: "  chancery ssh invite web1.example.internal 10.0.0.7",
 	}
+
 	c.RunE = func(c *cobra.Command, args []string) error {
 		if len(args) == 0 {
 			return exit.Errorf(exit.Usage, "give the names of the host, like: %s ssh invite web1.example.internal", command.Program())
@@ -90,12 +94,14 @@ func inviteCommand() *cobra.Command {
 		if lifetime < time.Second {
 			return exit.Errorf(exit.Usage, "--lifetime must be at least 1s")
 		}
+
 		body.Names = sshclient.Split(args)
 		body.Lifetime = int64(lifetime / time.Second)
 		var raw json.RawMessage
 		if err := v.API.Post(c.Context(), sshapi.InvitationsPath, body, &raw); err != nil {
 			return err
 		}
+
 		var i api.Invitation
 		return v.Print(c, raw, &i, func(w io.Writer) {
 			client.Row(w, "password", i.Password)
@@ -106,6 +112,7 @@ func inviteCommand() *cobra.Command {
 				" | chancery-sign ssh enrol --server "+plaintext.ShellQuote(v.API.Server)+" --roots root.pem")
 		})
 	}
+
 	v.Flags(c)
 	sshclient.CAFlag(c, &body.CA)
 	c.Flags().StringVar(&body.Role, "role", "", "`NAME` of the CA's role; default: the one named default, or the only one that fits")
@@ -119,6 +126,7 @@ func listCommand() *cobra.Command {
 	var expired bool
 	var within time.Duration
 	limit := 50
+
 	c := &cobra.Command{
 		Use: "list [TEXT]", Short: "List SSH certificates, newest first", Args: cobra.MaximumNArgs(1),
 		Long:    "TEXT is a serial, the beginning of a key's fingerprint, or part of a principal, key ID or requester.",
@@ -132,6 +140,7 @@ func listCommand() *cobra.Command {
 		if c.Flags().Changed("ends-within") {
 			q.Set("ends_within", strconv.FormatInt(int64(within/time.Second), 10))
 		}
+
 		var list sshapi.CertificateList
 		return v.List(c, sshapi.CertificatesPath, q, "certificates", limit, &list, func(w io.Writer) {
 			client.Row(w, "SERIAL", "TYPE", "PRINCIPALS", "STATE", "ENDS", "REQUESTER", "ROLE", "KEY")
@@ -141,6 +150,7 @@ func listCommand() *cobra.Command {
 			}
 		})
 	}
+
 	v.Flags(c)
 	f := c.Flags()
 	f.StringVar(&kind, "type", "", "user or host")
@@ -161,11 +171,13 @@ func revokeCommand() *cobra.Command {
 		Example: "  chancery ssh revoke 7342980114563029541 --reason \"left the company\"\n" +
 			"  chancery ssh revoke --key id_ed25519.pub --reason \"laptop stolen\"",
 	}
+
 	c.RunE = func(c *cobra.Command, args []string) error {
 		requests, err := revocations(args, key)
 		if err != nil {
 			return err
 		}
+
 		var failures []error
 		for _, body := range requests {
 			body.Reason = reason
@@ -173,11 +185,14 @@ func revokeCommand() *cobra.Command {
 				failures = append(failures, err)
 			}
 		}
+
 		if len(failures) > 0 && len(requests) > 1 {
 			return fmt.Errorf("%d of %d are not revoked: %w", len(failures), len(requests), errors.Join(failures...))
 		}
+
 		return errors.Join(failures...)
 	}
+
 	r.Flags(c)
 	c.Flags().StringVar(&key, "key", "", "revoke this `KEY` instead: its fingerprint (SHA256:…), or a file with it or its certificate")
 	c.Flags().StringVar(&reason, "reason", "", "why, for the audit log")
@@ -189,6 +204,7 @@ func revoke(c *cobra.Command, r *client.Remote, body sshapi.RevokeRequest) error
 	if err := r.Post(c.Context(), sshapi.RevokePath, body, &done); err != nil {
 		return err
 	}
+
 	what := cmp.Or(done.Serial, done.Key, "host "+done.KeyID+" with all its renewals")
 	fmt.Fprintf(c.OutOrStdout(), "%s: revoked since %s\n", plaintext.Visible(what), done.At.UTC().Format(time.RFC3339))
 	if done.Key != "" {
@@ -198,6 +214,7 @@ func revoke(c *cobra.Command, r *client.Remote, body sshapi.RevokeRequest) error
 	if done.Unknown {
 		fmt.Fprintln(c.ErrOrStderr(), "Warning: no certificate in the list has this key. If one should, check the fingerprint.")
 	}
+
 	return nil
 }
 
@@ -210,11 +227,13 @@ func revocations(args []string, key string) (requests []sshapi.RevokeRequest, er
 		fingerprint, err := fingerprintOf(key)
 		return []sshapi.RevokeRequest{{Key: fingerprint}}, err
 	}
+
 	for _, arg := range args {
 		if _, err := sshca.ParseSerial(arg); err == nil {
 			requests = append(requests, sshapi.RevokeRequest{Serial: arg})
 			continue
 		}
+
 		cert, err := sshclient.Read(arg, sshapi.ReadCertificate)
 		if err != nil {
 			return nil, fmt.Errorf(
@@ -222,6 +241,7 @@ func revocations(args []string, key string) (requests []sshapi.RevokeRequest, er
 		}
 		requests = append(requests, sshapi.RevokeRequest{Certificate: sshapi.Line(cert)})
 	}
+
 	return requests, nil
 }
 
@@ -229,6 +249,7 @@ func fingerprintOf(arg string) (string, error) {
 	if strings.HasPrefix(arg, "SHA256:") {
 		return strings.TrimRight(arg, "="), nil
 	}
+
 	key, err := sshclient.Read(arg, sshapi.Read)
 	if err != nil {
 		return "", err
@@ -236,5 +257,6 @@ func fingerprintOf(arg string) (string, error) {
 	if cert, ok := key.(*ssh.Certificate); ok {
 		key = cert.Key
 	}
+
 	return ssh.FingerprintSHA256(key), nil
 }

@@ -35,6 +35,7 @@ func Command() *cobra.Command {
 			if err != nil {
 				return err
 			}
+
 			var s api.Status
 			if err := json.Unmarshal(raw, &s); err != nil {
 				return fmt.Errorf("reading the server's response: %w", err)
@@ -42,9 +43,11 @@ func Command() *cobra.Command {
 			if err := v.Print(c, raw, &s, func(w io.Writer) { show(w, s) }); err != nil {
 				return err
 			}
+
 			return verdict(s)
 		},
 	}
+
 	v.Flags(c)
 	return command.Needs(c, admin.ReadSettings)
 }
@@ -55,11 +58,13 @@ func fetch(ctx context.Context, r *client.Remote) (raw json.RawMessage, err erro
 	if refused, ok := errors.AsType[client.StatusError](err); !ok || refused.Status != http.StatusServiceUnavailable {
 		return raw, err
 	}
+
 	_, readyErr := r.GetText(ctx, "/readyz")
 	unready, ok := errors.AsType[client.StatusError](readyErr)
 	if !ok || unready.Status != http.StatusServiceUnavailable {
 		return nil, err
 	}
+
 	first := api.Finding{
 		Job: "server", Check: "not-ready", Severity: broken, Text: unready.Error(),
 		Cure: "Check the database and the disks, then run on the server: chancery doctor",
@@ -79,10 +84,12 @@ func show(w io.Writer, s api.Status) {
 		}
 		fmt.Fprintf(w, format+"\n", args...)
 	}
+
 	line("JOB\tSTATE\tSUMMARY")
 	for _, j := range s.Jobs {
 		line("%s\t%s\t%s", j.Name, j.State, j.Summary)
 	}
+
 	for _, f := range s.Findings {
 		line("\n%s (%s): %s", strings.ToUpper(f.Severity), f.Job, f.Text)
 		if len(f.Affects) > 0 {
@@ -92,13 +99,16 @@ func show(w io.Writer, s api.Status) {
 			line("  cure: %s", f.Cure)
 		}
 	}
+
 	for _, n := range s.Notes {
 		line("\nNOTE: %s", n.Text)
 		line("  %s", n.Cure)
 	}
+
 	if len(s.Ends) > 0 {
 		line("\nENDS WITHIN 30 DAYS\tKIND\tNAME\tRENEWAL")
 	}
+
 	for _, e := range s.Ends {
 		renewal := "needs a person"
 		if e.Renews {

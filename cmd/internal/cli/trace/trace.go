@@ -46,6 +46,7 @@ func Command() *cobra.Command {
 			"  chancery trace machine:helpdesk --since 2027-01-31 --revoke --reason \"token leaked\"",
 		RunE: t.run,
 	}
+
 	t.view.Flags(c)
 	c.Flags().StringVar(&t.since, "since", "",
 		"only what the credential has obtained since this `TIME`: 2027-01-31 (UTC), 2027-01-31T08:00:00+01:00, or 36h for that long ago")

@@ -104,11 +104,13 @@ func refused(t *testing.T, what string, err error, want ...pkcs11.Error) {
 		t.Errorf("ATTACK WORKED: %s", what)
 		return
 	}
+
 	for _, w := range want {
 		if err == w {
 			return
 		}
 	}
+
 	if len(want) > 0 {
 		t.Errorf("%s: refused with %v, expected %v", what, err, want)
 	}
@@ -121,6 +123,7 @@ func weakPrivate(typ uint, change ...*pkcs11.Attribute) []*pkcs11.Attribute {
 		token.Attr(pkcs11.CKA_EXTRACTABLE, true),
 		token.Attr(pkcs11.CKA_DECRYPT, false), token.Attr(pkcs11.CKA_UNWRAP, false), token.Attr(pkcs11.CKA_DERIVE, false),
 	}
+
 	for _, c := range change {
 		for i := range base {
 			if base[i].Type == c.Type {
@@ -131,6 +134,7 @@ func weakPrivate(typ uint, change ...*pkcs11.Attribute) []*pkcs11.Attribute {
 			}
 		}
 	}
+
 	return base
 }
 
@@ -295,6 +299,7 @@ func extractionAttacks(t *testing.T, s *stage) {
 		} {
 			refused(t, "setting "+what, tok.Module.SetAttributeValue(tok.Session, key, []*pkcs11.Attribute{a}))
 		}
+
 		for what, a := range map[string]*pkcs11.Attribute{
 			"SENSITIVE=false": token.Attr(pkcs11.CKA_SENSITIVE, false), "WRAP_WITH_TRUSTED=false": token.Attr(pkcs11.CKA_WRAP_WITH_TRUSTED,
 				false), "MODIFIABLE": token.Attr(pkcs11.CKA_MODIFIABLE, true),
@@ -302,10 +307,12 @@ func extractionAttacks(t *testing.T, s *stage) {
 			_, err := tok.Module.CopyObject(tok.Session, key, []*pkcs11.Attribute{a})
 			refused(t, "copying with "+what, err)
 		}
+
 		secret := uint(pkcs11.CKA_VALUE)
 		if typ == pkcs11.CKK_RSA {
 			secret = pkcs11.CKA_PRIVATE_EXPONENT
 		}
+
 		_, err := tok.Module.GetAttributeValue(tok.Session, key, []*pkcs11.Attribute{token.Attr(secret, nil)})
 		refused(t, "reading the private key", err, pkcs11.CKR_ATTRIBUTE_SENSITIVE)
 	}
@@ -320,6 +327,7 @@ func extractionAttacks(t *testing.T, s *stage) {
 // wrapPad is RFC 5649 §4.1, outside any HSM.
 func wrapPad(t *testing.T, kek, plain []byte) []byte {
 	t.Helper()
+
 	block, err := aes.NewCipher(kek)
 	check(t, err)
 	out := binary.BigEndian.AppendUint32([]byte{0xA6, 0x59, 0x59, 0xA6}, uint32(len(plain)))
@@ -327,6 +335,7 @@ func wrapPad(t *testing.T, kek, plain []byte) []byte {
 	for len(out)%8 != 0 {
 		out = append(out, 0)
 	}
+
 	n := uint64(len(out)/8 - 1)
 	for j := range uint64(6) {
 		for i := uint64(1); i <= n; i++ {
@@ -336,5 +345,6 @@ func wrapPad(t *testing.T, kek, plain []byte) []byte {
 			copy(out[i*8:], b[8:])
 		}
 	}
+
 	return out
 }

@@ -49,10 +49,12 @@ func (wr *wrapper) unwrappingKey(t *keyops.Token, w protocol.WrappedKey, keyType
 		}
 		return h, nil
 	}
+
 	if w.Way < 0 || w.Way >= len(protocol.Ways) || protocol.Ways[w.Way].Hop != nil || w.KEK.KeyType != keyType {
 		return 0, protocol.Faultf(protocol.ExitProtocol, "no backup of a key of type %#x is wrapped with method %d to a KEK for type %#x",
 			keyType, w.Way, w.KEK.KeyType)
 	}
+
 	return t.FindKEK(*w.KEK)
 }
 
@@ -65,6 +67,7 @@ func (wr *wrapper) openBackup(q protocol.OpenBackup) (out []protocol.NewBackupKE
 	if err := wr.ceremony.mayBackUp(q.Recipient); err != nil {
 		return nil, err
 	}
+
 	transport, err := t.ImportTransport(q.Modulus)
 	if err != nil {
 		return nil, err
@@ -72,8 +75,10 @@ func (wr *wrapper) openBackup(q protocol.OpenBackup) (out []protocol.NewBackupKE
 	if t, err = wr.ceremony.loginAs(pkcs11.CKU_USER); err != nil {
 		return nil, err
 	}
+
 	// Trusted keys must stay no longer than they are needed: anyone with the user PIN could wrap to it while it lives.
 	defer t.Module.DestroyObject(t.Session, transport)
+
 	for _, typ := range q.Types {
 		k, h, err := t.NewBackupKEK(typ)
 		if h != 0 {
@@ -82,6 +87,7 @@ func (wr *wrapper) openBackup(q protocol.OpenBackup) (out []protocol.NewBackupKE
 		if err != nil {
 			return nil, err
 		}
+
 		wr.keks[typ] = h
 		blob, err := t.Module.WrapKey(t.Session, keyops.OAEP(), transport, h)
 		if err != nil {
@@ -89,6 +95,7 @@ func (wr *wrapper) openBackup(q protocol.OpenBackup) (out []protocol.NewBackupKE
 		}
 		out = append(out, protocol.NewBackupKEK{BackupKEK: k, Blob: blob})
 	}
+
 	return out, nil
 }
 
@@ -98,11 +105,13 @@ func (wr *wrapper) dropBackupKEKs(struct{}) (none struct{}, err error) {
 	if err != nil {
 		return none, err
 	}
+
 	for _, h := range wr.made {
 		if err := t.Module.DestroyObject(t.Session, h); err != nil {
 			return none, token.Classify("destroying the KEK", err)
 		}
 	}
+
 	wr.made = nil
 	clear(wr.keks)
 	return none, nil
@@ -115,10 +124,12 @@ func (wr *wrapper) backupTest(q protocol.TestKey) (v protocol.BackupVerdict, err
 	if err != nil || v.Way < 0 {
 		return v, err
 	}
+
 	pub, _, err := keyalg.ParseSPKI(q.SPKI, q.Algorithm)
 	if err != nil {
 		return v, err
 	}
+
 	v.Weak, err = wr.ceremony.tok.UnenforcedAttributes(wr.keks[keyalg.KeyTypeOf(pub)], protocol.Ways[v.Way], q.Blobs[v.Way],
 		keyalg.KeyTypeOf(pub))
 	return v, err
@@ -132,10 +143,12 @@ func (wr *wrapper) proveBackup(q protocol.ProveBackup) ([]protocol.BackupProof, 
 	if err != nil || len(ledger) != len(audit.LedgerID{}) || len(q.Nonces) != len(q.Keys) {
 		return nil, protocol.Faultf(protocol.ExitProtocol, "proof of a backup is malformed")
 	}
+
 	t, err := wr.ceremony.loginAs(pkcs11.CKU_USER)
 	if err != nil {
 		return nil, err
 	}
+
 	out := make([]protocol.BackupProof, len(q.Keys))
 	for i, w := range q.Keys {
 		begun := time.Now()
@@ -143,17 +156,20 @@ func (wr *wrapper) proveBackup(q protocol.ProveBackup) ([]protocol.BackupProof, 
 		if len(q.Nonces[i]) != 32 {
 			return nil, protocol.Faultf(protocol.ExitProtocol, "proof of key %s: nonce of %d bytes", w.Key.Name, len(q.Nonces[i]))
 		}
+
 		pub, alg, err := keyalg.ParseSPKI(w.Key.SPKI, w.Key.Algorithm)
 		if err != nil {
 			p.Why = err.Error()
 			continue
 		}
+
 		text := keyuse.ProofText(audit.LedgerID(ledger), sha256.Sum256(w.Key.SPKI), wr.ceremony.serial, [32]byte(q.Nonces[i]))
 		if p.Signature, p.Weak, err = wr.proveWrapped(t, w, pub, alg, text); err != nil {
 			p.Why = err.Error()
 		}
 		p.Took = time.Since(begun)
 	}
+
 	return out, nil
 }
 
@@ -163,10 +179,12 @@ func (wr *wrapper) proveWrapped(
 	if w.KEK == nil {
 		return nil, nil, fmt.Errorf("the backup names no KEK")
 	}
+
 	by, err := wr.unwrappingKey(t, w, keyalg.KeyTypeOf(pub))
 	if err != nil {
 		return nil, nil, err
 	}
+
 	template := append([]*pkcs11.Attribute{
 		token.Attr(pkcs11.CKA_CLASS, token.KeyClass(alg)), token.Attr(pkcs11.CKA_KEY_TYPE, keyalg.KeyTypeOf(pub)),
 	},
@@ -176,6 +194,7 @@ func (wr *wrapper) proveWrapped(
 		return nil, nil, token.Classify("unwrapping the key", err)
 	}
 	defer t.Module.DestroyObject(t.Session, h)
+
 	sig, err = t.Sign(t.Session, token.NewSigningKey(h, alg), alg.Digest(text))
 	if err == nil {
 		sig, err = alg.EncodeSignature(sig)
@@ -186,6 +205,7 @@ func (wr *wrapper) proveWrapped(
 	if !alg.Verify(pub, alg.Digest(text), sig) {
 		return nil, nil, fmt.Errorf("the unwrapped key is not the expected one")
 	}
+
 	weak, err = t.UnenforcedAttributes(by, protocol.Ways[w.Way], w.Blob, keyalg.KeyTypeOf(pub))
 	return sig, weak, err
 }

@@ -38,15 +38,18 @@ func (c *ceremony) describeToken() (out protocol.TokenInfo, err error) {
 	if c.open.Label == "" && c.open.Serial == "" {
 		return out, nil // for a token that is yet to be initialized
 	}
+
 	look := func(t *token.Token, info pkcs11.TokenInfo) error {
 		if err := c.address().CheckProfile(info); err != nil {
 			return err
 		}
+
 		c.refusesCrypto11 = c.open.Native || t.Vendor.Catalogue != nil
 		list, err := t.Module.GetMechanismList(t.Slot)
 		if err != nil {
 			return token.Classify("C_GetMechanismList", err)
 		}
+
 		out = protocol.TokenInfo{
 			Serial:       t.Serial,
 			Profile:      t.Profile,
@@ -58,13 +61,16 @@ func (c *ceremony) describeToken() (out protocol.TokenInfo, err error) {
 		out.Mechanisms = token.MechanismNumbers(list)
 		return nil
 	}
+
 	if !c.open.SO {
 		return out, c.withSlot(look) // crypto11 is opened next and needs exclusive use of the module
 	}
+
 	t, err := c.openToken()
 	if err != nil {
 		return out, err
 	}
+
 	info, err := t.Module.GetTokenInfo(t.Slot)
 	if err != nil {
 		return out, token.Classify("C_GetTokenInfo", err)
@@ -72,6 +78,7 @@ func (c *ceremony) describeToken() (out protocol.TokenInfo, err error) {
 	if _, err := c.loginAs(pkcs11.CKU_SO); err != nil {
 		return out, err
 	}
+
 	return out, look(t.Token, info)
 }
 
@@ -83,6 +90,7 @@ func (c *ceremony) openCrypto11() (*crypto11.Context, error) {
 	if c.tok != nil {
 		return nil, protocol.Faultf(protocol.ExitProtocol, "a ceremony must generate its keys before it copies any")
 	}
+
 	var slot int // tokens can have the same serial number, or none
 	err := c.withSlot(func(t *token.Token, info pkcs11.TokenInfo) error {
 		slot, c.serial = int(t.Slot), t.Serial
@@ -91,10 +99,12 @@ func (c *ceremony) openCrypto11() (*crypto11.Context, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	c.c11, err = crypto11.Configure(&crypto11.Config{Path: c.open.Module, SlotNumber: &slot, Pin: c.pin, MaxSessions: 4})
 	if err != nil {
 		return nil, token.Classify("opening the token", err)
 	}
+
 	return c.c11, nil
 }
 
@@ -107,10 +117,12 @@ func (c *ceremony) withSlot(see func(*token.Token, pkcs11.TokenInfo) error) erro
 	}
 	defer m.Destroy()
 	defer m.Finalize()
+
 	t, info, err := c.address().Find(m)
 	if err != nil {
 		return err
 	}
+
 	return see(t, info)
 }
 
@@ -119,12 +131,14 @@ func (c *ceremony) openToken() (*keyops.Token, error) {
 	if c.tok != nil {
 		return c.tok, nil
 	}
+
 	if c.c11 != nil {
 		if err := c.c11.Close(); err != nil {
 			return nil, token.Classify("closing the context", err)
 		}
 		c.c11 = nil
 	}
+
 	t, _, err := c.address().Open()
 	if err != nil {
 		return nil, err
@@ -142,21 +156,25 @@ func (c *ceremony) login(user uint, spareLast bool) (*keyops.Token, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	secret := c.pin
 	if user == pkcs11.CKU_SO && c.open.Device {
 		return t, c.loginAtDevice(t)
 	}
+
 	if user == pkcs11.CKU_SO {
 		if secret = c.soPIN; secret == "" {
 			return nil, protocol.Faultf(protocol.ExitPIN, "%w: this ceremony needs the SO PIN of the member", protocol.ErrPIN)
 		}
 	}
+
 	if t.User == user {
 		return t, nil
 	}
 	if !spareLast {
 		return t, t.Login(user, secret)
 	}
+
 	info, err := t.Module.GetTokenInfo(t.Slot)
 	if err != nil {
 		return nil, token.Classify("C_GetTokenInfo", err)
@@ -164,6 +182,7 @@ func (c *ceremony) login(user uint, spareLast bool) (*keyops.Token, error) {
 	if err := token.SpareLastAttempt(info, user); err != nil {
 		return nil, err
 	}
+
 	return t, t.Login(user, secret)
 }
 
@@ -176,13 +195,16 @@ func (c *ceremony) initToken(q protocol.InitToken) (struct{}, error) {
 		return none, err
 	}
 	defer m.Finalize()
+
 	if _, _, err := token.FindSlot(m, q.Label, ""); err == nil {
 		return none, nil
 	}
+
 	slots, err := m.GetSlotList(true)
 	if err != nil {
 		return none, token.Classify("listing slots", err)
 	}
+
 	for _, s := range slots {
 		info, err := m.GetTokenInfo(s)
 		if err != nil || info.Flags&pkcs11.CKF_TOKEN_INITIALIZED != 0 {
@@ -191,6 +213,7 @@ func (c *ceremony) initToken(q protocol.InitToken) (struct{}, error) {
 		if err := m.InitToken(s, c.soPIN, q.Label); err != nil {
 			return none, token.Classify("C_InitToken", err)
 		}
+
 		session, err := m.OpenSession(s, pkcs11.CKF_SERIAL_SESSION|pkcs11.CKF_RW_SESSION)
 		if err != nil {
 			return none, token.Classify("C_OpenSession", err)
@@ -201,8 +224,10 @@ func (c *ceremony) initToken(q protocol.InitToken) (struct{}, error) {
 		if err := m.InitPIN(session, c.pin); err != nil {
 			return none, token.Classify("C_InitPIN", err)
 		}
+
 		return none, nil
 	}
+
 	return none, protocol.Faultf(protocol.ExitToken, "%w: none of %d slots has an empty token", protocol.ErrToken, len(slots))
 }
 
@@ -212,10 +237,12 @@ func (c *ceremony) loginAtDevice(t *keyops.Token) error {
 	if t.User == pkcs11.CKU_SO {
 		return nil
 	}
+
 	info, err := t.Module.GetTokenInfo(t.Slot)
 	if err != nil {
 		return token.Classify("C_GetTokenInfo", err)
 	}
+
 	name := fmt.Sprintf("%s, serial number %s", info.Label, token.SerialOf(info))
 	if info.Flags&pkcs11.CKF_PROTECTED_AUTHENTICATION_PATH == 0 {
 		return protocol.Faultf(protocol.ExitPIN,
@@ -225,9 +252,11 @@ func (c *ceremony) loginAtDevice(t *keyops.Token) error {
 	if err := c.reportWait(protocol.DeviceWait{Token: name, Waiting: true}); err != nil {
 		return err
 	}
+
 	if err := keyops.LoginAtDevice(t); err != nil {
 		return err
 	}
+
 	return c.reportWait(protocol.DeviceWait{Token: name})
 }
 

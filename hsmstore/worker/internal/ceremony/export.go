@@ -18,32 +18,39 @@ func (c *ceremony) export(q protocol.Export) (out protocol.Exported, err error) 
 	if err := c.letsKeysLeave(); err != nil {
 		return out, err
 	}
+
 	modulus, err := q.Check()
 	if err != nil {
 		return out, err
 	}
+
 	t, err := c.loginAs(pkcs11.CKU_SO)
 	if err != nil {
 		return out, err
 	}
+
 	e, err := keyops.NewExporter(t, modulus, q.Mechanism)
 	if err != nil {
 		return out, err
 	}
 	defer e.Close()
+
 	if _, err := c.loginAs(pkcs11.CKU_USER); err != nil {
 		return out, err
 	}
+
 	key, err := t.FindLabelled(q.Key)
 	if err != nil {
 		return out, err
 	}
+
 	for _, hash := range q.Hashes() {
 		out.Hash = hash.Name
 		if out.Blob, err = e.Wrap(key, hash); err == nil {
 			return out, nil
 		}
 	}
+
 	return protocol.Exported{}, fmt.Errorf("the device does not wrap key %s by %s with %s (%w); choose another hash, or name none",
 		q.Key.Name, q.Mechanism, out.Hash, err)
 }

@@ -52,6 +52,7 @@ func (imp *importer) newImportPair(struct{}) (protocol.ImportPair, error) {
 	if err != nil {
 		return protocol.ImportPair{}, token.Classify("C_GetMechanismList", err)
 	}
+
 	has := func(id uint) bool {
 		return slices.ContainsFunc(list, func(m *pkcs11.Mechanism) bool { return m.Mechanism == id })
 	}
@@ -61,6 +62,7 @@ func (imp *importer) newImportPair(struct{}) (protocol.ImportPair, error) {
 			im.kwp = id
 		}
 	}
+
 	public, private := keyops.ImportTemplates(protocol.ImportBits)
 	pubHandle, privHandle, err := t.Module.GenerateKeyPair(t.Session,
 		token.Mechanism(pkcs11.CKM_RSA_PKCS_KEY_PAIR_GEN, nil), public, private)
@@ -68,15 +70,18 @@ func (imp *importer) newImportPair(struct{}) (protocol.ImportPair, error) {
 		return protocol.ImportPair{}, token.Classify("generating the wrapping key pair", err)
 	}
 	im.private = privHandle
+
 	pub, err := t.PublicKey(pubHandle)
 	if err != nil {
 		return protocol.ImportPair{}, token.Classify("reading the wrapping key", err)
 	}
+
 	key, ok := pub.(*rsa.PublicKey)
 	if !ok {
 		return protocol.ImportPair{}, protocol.Faultf(protocol.ExitDevice, "the module returned a %T for an RSA key", pub)
 	}
 	im.modulus = key.Size()
+
 	out := protocol.ImportPair{}
 	if out.SPKI, err = x509.MarshalPKIXPublicKey(pub); err != nil {
 		return protocol.ImportPair{}, err
@@ -84,6 +89,7 @@ func (imp *importer) newImportPair(struct{}) (protocol.ImportPair, error) {
 	if im.oaep, err = keyops.FindOAEPHash(t, pubHandle, privHandle); err != nil {
 		return protocol.ImportPair{}, err
 	}
+
 	out.Hash = im.oaep.Name
 	if im.native || im.kwp != 0 {
 		out.Mechanisms = append(out.Mechanisms, protocol.ImportRSAAES)
@@ -101,6 +107,7 @@ func (imp *importer) importKey(q protocol.ImportKey) (protocol.Imported, error) 
 	if err := account.Accept(q.Mandate, time.Now()); err != nil {
 		return protocol.Imported{}, err
 	}
+
 	imp.ceremony.open.Mandate = q.Mandate
 	if err := imp.ceremony.checkGranted(q.Act); err != nil {
 		return protocol.Imported{}, err
@@ -108,12 +115,14 @@ func (imp *importer) importKey(q protocol.ImportKey) (protocol.Imported, error) 
 	if err := imp.ceremony.mayHold(q.Key.Purpose); err != nil {
 		return protocol.Imported{}, err
 	}
+
 	im := imp.state
 	if im == nil || im.tried || len(q.Blob) < im.modulus {
 		return protocol.Imported{}, protocol.Faultf(protocol.ExitProtocol,
 			"an import takes one blob, after its wrapping key pair was generated")
 	}
 	im.tried = true
+
 	pub, alg, err := keyalg.ParseSPKI(q.Key.SPKI, q.Key.Algorithm)
 	if err != nil {
 		return protocol.Imported{}, err
@@ -121,19 +130,23 @@ func (imp *importer) importKey(q protocol.ImportKey) (protocol.Imported, error) 
 	if q.Mechanism == protocol.ImportRSAAES && len(q.Blob)-im.modulus > longestKey(pub) {
 		return protocol.Imported{Failed: true}, nil // modules ignore trailing data after the key
 	}
+
 	t, err := imp.ceremony.loginAs(pkcs11.CKU_USER)
 	if err != nil {
 		return protocol.Imported{}, err
 	}
+
 	hidesPublic := alg.Scheme == keyalg.SchemeECDSA || alg.Scheme == keyalg.SchemeMLDSA
 	if hidesPublic && im.holdsAnotherKey(t, q, alg, pub) {
 		return protocol.Imported{Failed: true}, nil
 	}
+
 	template := append([]*pkcs11.Attribute{
 		token.Attr(pkcs11.CKA_CLASS, token.KeyClass(alg)), token.Attr(pkcs11.CKA_KEY_TYPE, keyalg.KeyTypeOf(pub)),
 	},
 		keyops.KeyTemplate(alg, q.Key.ID, q.Key.Label(), q.Key.Subject, q.Key.Replicable)...)
 	out := protocol.Imported{}
+
 	var h pkcs11.ObjectHandle
 	without, err := t.Forms().WithStrictestForm(keyops.Templates{Private: keyops.WithMechanism(template, alg)},
 		func(k keyops.Templates) (err error) {
@@ -143,17 +156,20 @@ func (imp *importer) importKey(q protocol.ImportKey) (protocol.Imported, error) 
 	if err != nil {
 		return protocol.Imported{Failed: true}, nil // the same answer for every failure
 	}
+
 	im.made = append(im.made, h)
 	out.Created = protocol.CreatedKey{ID: q.Key.ID, SPKI: q.Key.SPKI}
 	if out.Created.Attributes, err = t.Snapshot(h); err != nil {
 		return protocol.Imported{}, err
 	}
+
 	if got, err := t.PublicOf(h, alg); err == nil { // RSA and secret keys show it
 		if k, ok := got.(interface{ Equal(crypto.PublicKey) bool }); !ok || !k.Equal(pub) {
 			_, err := imp.undoImport(struct{}{})
 			return protocol.Imported{Failed: true}, err
 		}
 	}
+
 	if err = keyops.CheckSnapshot(out.Created.Attributes, q.Key.Replicable, without...); err == nil {
 		err = t.MakePublic(pub, alg, q.Key, keyops.PublicTemplate(q.Key.ID, q.Key.Label(), q.Key.Subject))
 	}
@@ -163,6 +179,7 @@ func (imp *importer) importKey(q protocol.ImportKey) (protocol.Imported, error) 
 	if err == nil && out.Created.Unbound {
 		err = imp.ceremony.bind(out.Created, q.Key)
 	}
+
 	out.Created.Attributes = append(out.Created.Attributes, protocol.LeftOut(without)...)
 	if err != nil {
 		_, _ = imp.undoImport(struct{}{})
@@ -171,6 +188,7 @@ func (imp *importer) importKey(q protocol.ImportKey) (protocol.Imported, error) 
 	if p, err := t.Find(pkcs11.CKO_PUBLIC_KEY, q.Key.ID); err == nil {
 		im.made = append(im.made, p)
 	}
+
 	return out, nil
 }
 
@@ -203,6 +221,7 @@ func longestKey(pub crypto.PublicKey) int {
 	case *mldsa.PublicKey: // the seed, the expanded key (RFC 9881 §6), which is at most 2.1 times the public one, and that
 		return around + mldsa.PrivateKeySize + pub.Parameters().PublicKeySize()*31/10
 	}
+
 	return around + 32 // an AES-256 key is bare
 }
 
@@ -214,6 +233,7 @@ func (im *importState) unwrap(
 		h, err = t.Module.UnwrapKey(t.Session, keyops.OAEPMechanism(im.oaep), im.private, q.Blob, template)
 		return h, "at once", err
 	}
+
 	if im.native {
 		mech, free := keyops.RSAAESMechanism(im.oaep)
 		h, err = t.Module.UnwrapKey(t.Session, mech, im.private, q.Blob, template)
@@ -222,18 +242,22 @@ func (im *importState) unwrap(
 			return h, "natively", err
 		}
 	}
+
 	if bits, err := im.aesKeyBits(t, q.Blob[:im.modulus]); err != nil || bits != 256 {
 		return 0, "", errors.Join(fmt.Errorf("the AES key of the blob has %d bits, not 256", bits), err)
 	}
+
 	aes, err := t.Module.UnwrapKey(t.Session, keyops.OAEPMechanism(im.oaep), im.private, q.Blob[:im.modulus], keyops.ImportAES())
 	if err != nil {
 		return 0, "", err
 	}
+
 	h, err = t.Module.UnwrapKey(t.Session, token.Mechanism(im.kwp, nil), aes, q.Blob[im.modulus:], template)
 	derr := t.Module.DestroyObject(t.Session, aes)
 	if err == nil {
 		err = derr
 	}
+
 	return h, "in two steps", err
 }
 
@@ -249,6 +273,7 @@ func (im *importState) aesKeyBits(t *keyops.Token, blob []byte) (int, error) {
 		return 0, err
 	}
 	defer t.Module.DestroyObject(t.Session, key)
+
 	by, err := t.Module.GenerateKey(t.Session, token.Mechanism(pkcs11.CKM_AES_KEY_GEN, nil), []*pkcs11.Attribute{
 		token.Attr(pkcs11.CKA_TOKEN, false), token.Attr(pkcs11.CKA_SENSITIVE, true), token.Attr(pkcs11.CKA_WRAP, true),
 		token.Attr(pkcs11.CKA_VALUE_LEN, 32)})
@@ -256,6 +281,7 @@ func (im *importState) aesKeyBits(t *keyops.Token, blob []byte) (int, error) {
 		return 0, err
 	}
 	defer t.Module.DestroyObject(t.Session, by)
+
 	wrapped, err := t.Module.WrapKey(t.Session, token.Mechanism(im.kwp, nil), by, key)
 	return (len(wrapped) - 8) * 8, err
 }
@@ -266,11 +292,13 @@ func (imp *importer) undoImport(struct{}) (struct{}, error) {
 	if imp.state == nil {
 		return none, nil
 	}
+
 	for _, h := range imp.state.made {
 		if err := imp.ceremony.tok.Module.DestroyObject(imp.ceremony.tok.Session, h); err != nil {
 			return none, token.Classify("C_DestroyObject", err)
 		}
 	}
+
 	imp.state.made = nil
 	return none, nil
 }

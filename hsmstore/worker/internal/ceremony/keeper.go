@@ -20,11 +20,13 @@ func (c *ceremony) keepPIN(struct{}) (none struct{}, err error) {
 	if _, err := c.loginAs(pkcs11.CKU_USER); err != nil { // it is the right one
 		return none, err
 	}
+
 	err = c.tok.Module.Finalize()
 	c.tok, c.soPIN = nil, ""
 	if err != nil {
 		return none, token.Classify("C_Finalize", err)
 	}
+
 	return none, nil
 }
 
@@ -34,11 +36,13 @@ func (c *ceremony) lendPIN() error {
 	if !ok {
 		return protocol.Faultf(protocol.ExitProtocol, "the socket of a ceremony is not a Unix socket")
 	}
+
 	rights := make([]byte, syscall.CmsgSpace(4))
 	_, n, _, _, err := conn.ReadMsgUnix(make([]byte, 1), rights)
 	if err != nil {
 		return err
 	}
+
 	messages, err := syscall.ParseSocketControlMessage(rights[:n])
 	if err != nil {
 		return protocol.Faultf(protocol.ExitProtocol, "no descriptor was received: %v", err)
@@ -46,6 +50,7 @@ func (c *ceremony) lendPIN() error {
 	if len(messages) != 1 {
 		return protocol.Faultf(protocol.ExitProtocol, "no descriptor was received: %d control messages instead of one", len(messages))
 	}
+
 	fds, err := syscall.ParseUnixRights(&messages[0])
 	if err != nil {
 		return protocol.Faultf(protocol.ExitProtocol, "no descriptor was received: %v", err)
@@ -53,8 +58,10 @@ func (c *ceremony) lendPIN() error {
 	if len(fds) != 1 {
 		return protocol.Faultf(protocol.ExitProtocol, "no descriptor was received: %d descriptors instead of one", len(fds))
 	}
+
 	pipe := os.NewFile(uintptr(fds[0]), "secrets")
 	defer pipe.Close()
+
 	_, err = pipe.Write(append(binary.BigEndian.AppendUint16(nil, uint16(len(c.pin))), c.pin...))
 	return err
 }

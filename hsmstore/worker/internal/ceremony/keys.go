@@ -27,6 +27,7 @@ func (c *ceremony) generate(keys []protocol.KeyObject) ([]protocol.CreatedKey, e
 			if later == crypto11Knows(o.Algorithm) {
 				continue
 			}
+
 			err := c.mayGenerate(o)
 			if err == nil {
 				err = c.mayHold(o.Purpose)
@@ -39,6 +40,7 @@ func (c *ceremony) generate(keys []protocol.KeyObject) ([]protocol.CreatedKey, e
 			}
 		}
 	}
+
 	return out, nil
 }
 
@@ -49,6 +51,7 @@ func (c *ceremony) generateKey(o protocol.KeyObject) (protocol.CreatedKey, error
 	if err != nil {
 		return protocol.CreatedKey{}, err
 	}
+
 	if crypto11Knows(o.Algorithm) && c.open.Reserved == "" && !c.refusesCrypto11 {
 		created, err := c.generateWithCrypto11(o, alg)
 		if !keyops.RefusesTemplate(err) && !errors.Is(err, pkcs11.Error(pkcs11.CKR_GENERAL_ERROR)) {
@@ -56,10 +59,12 @@ func (c *ceremony) generateKey(o protocol.KeyObject) (protocol.CreatedKey, error
 		}
 		c.refusesCrypto11 = true
 	}
+
 	t, err := c.loginAs(pkcs11.CKU_USER)
 	if err != nil {
 		return protocol.CreatedKey{}, err
 	}
+
 	var created protocol.CreatedKey
 	if alg.Symmetric() {
 		created, err = t.GenerateMACKey(o, alg, c.open.Weak, c.retryThrottled)
@@ -69,6 +74,7 @@ func (c *ceremony) generateKey(o protocol.KeyObject) (protocol.CreatedKey, error
 	if err == nil && created.Unbound {
 		err = c.bind(created, o)
 	}
+
 	return created, err
 }
 
@@ -78,6 +84,7 @@ func (c *ceremony) generateWithCrypto11(o protocol.KeyObject, alg *keyalg.Algori
 	if err != nil {
 		return protocol.CreatedKey{}, err
 	}
+
 	strict := keyops.StrictTemplates(o, alg)
 	var k crypto11.Signer
 	if alg.Curve != nil {
@@ -88,10 +95,12 @@ func (c *ceremony) generateWithCrypto11(o protocol.KeyObject, alg *keyalg.Algori
 	if err != nil {
 		return protocol.CreatedKey{}, token.Classify("generating the key pair", err)
 	}
+
 	created := protocol.CreatedKey{ID: o.ID}
 	if created.SPKI, err = x509.MarshalPKIXPublicKey(k.Public()); err != nil {
 		return protocol.CreatedKey{}, err
 	}
+
 	for _, a := range token.SnapshotAttributes {
 		var value []byte
 		v, err := ctx.GetAttribute(k, a.ID)
@@ -103,6 +112,7 @@ func (c *ceremony) generateWithCrypto11(o protocol.KeyObject, alg *keyalg.Algori
 		}
 		created.Attributes = append(created.Attributes, token.SnapshotLine(a.Name, value))
 	}
+
 	names, err := ctx.GetAttributes(k, []crypto11.AttributeType{pkcs11.CKA_ID, pkcs11.CKA_LABEL})
 	if err == nil {
 		err = errors.Join(keyops.CheckNames(o, names[pkcs11.CKA_ID].Value, names[pkcs11.CKA_LABEL].Value),
@@ -111,6 +121,7 @@ func (c *ceremony) generateWithCrypto11(o protocol.KeyObject, alg *keyalg.Algori
 	if err != nil {
 		return protocol.CreatedKey{}, errors.Join(err, k.Delete())
 	}
+
 	return created, nil
 }
 
@@ -142,6 +153,7 @@ func (c *ceremony) clear(q protocol.ClearKey) (struct{}, error) {
 	if err := c.checkGranted(admin.RepairKeyAct(q.Name, q.Member)); err != nil {
 		return none, err
 	}
+
 	t, err := c.loginAs(pkcs11.CKU_USER)
 	if err != nil {
 		return none, err
@@ -150,6 +162,7 @@ func (c *ceremony) clear(q protocol.ClearKey) (struct{}, error) {
 	if err != nil {
 		return none, err
 	}
+
 	for _, h := range hs { // the officers named a key; the CKA_ID is only the server's claim
 		v, err := t.Attributes(h, pkcs11.CKA_LABEL)
 		if err != nil {
@@ -159,11 +172,13 @@ func (c *ceremony) clear(q protocol.ClearKey) (struct{}, error) {
 			return none, fmt.Errorf("CKA_ID %x is key %s on the token, not %s; nothing was destroyed", q.ID, name, q.Name)
 		}
 	}
+
 	for _, h := range hs {
 		if err := t.Module.DestroyObject(t.Session, h); err != nil {
 			return none, token.Classify("C_DestroyObject", err)
 		}
 	}
+
 	return none, nil
 }
 

@@ -12,6 +12,7 @@ func (c *ceremony) pinCount(a protocol.Account) (protocol.PINCount, error) {
 	if err != nil {
 		return protocol.PINCount{}, err
 	}
+
 	info, err := t.Module.GetTokenInfo(t.Slot)
 	if err != nil {
 		return protocol.PINCount{}, token.Classify("C_GetTokenInfo", err)
@@ -19,6 +20,7 @@ func (c *ceremony) pinCount(a protocol.Account) (protocol.PINCount, error) {
 	if a.SO {
 		return token.CountWrongPINs(info, pkcs11.CKU_SO), nil
 	}
+
 	return token.CountWrongPINs(info, pkcs11.CKU_USER), nil
 }
 

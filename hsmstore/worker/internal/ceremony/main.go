@@ -17,23 +17,27 @@ func Main(c *child.Process) error {
 	if len(c.Secrets) != 2 {
 		return protocol.Faultf(protocol.ExitProtocol, "two secrets expected, %d received", len(c.Secrets))
 	}
+
 	cer := &ceremony{conn: c.Conn, pin: c.Secrets[1], soPIN: c.Secrets[0]}
 	defer func() {
 		if cer.tok != nil {
 			cer.tok.Release()
 		}
 	}()
+
 	d := dispatcher{
 		ceremony: cer,
 		wrapper:  &wrapper{ceremony: cer, keks: map[uint]pkcs11.ObjectHandle{}, hops: map[uint]pkcs11.ObjectHandle{}},
 		shares:   &pinShares{ceremony: cer},
 		importer: &importer{ceremony: cer},
 	}
+
 	for {
 		f, err := protocol.ReadFrame(c.Reader)
 		if err != nil {
 			return err
 		}
+
 		reply, err := d.dispatch(f)
 		if err != nil {
 			return err
@@ -41,6 +45,7 @@ func Main(c *child.Process) error {
 		if err := protocol.WriteJSON(c.Conn, f.ID, protocol.StatusOK, reply); err != nil {
 			return err
 		}
+
 		if f.Op == protocol.CmdLend {
 			if err := cer.lendPIN(); err != nil {
 				return err
@@ -145,6 +150,7 @@ func (d dispatcher) dispatch(f protocol.Frame) (any, error) {
 	case protocol.CmdImportUndo:
 		return decodeAndRun(f, d.importer.undoImport)
 	}
+
 	return nil, protocol.Faultf(protocol.ExitProtocol, "unknown ceremony command %d", f.Op)
 }
 

@@ -41,6 +41,7 @@ func (c *ceremony) mayCopy(w protocol.WrappedKey) error {
 		}
 		return nil
 	}
+
 	for _, act := range []string{
 		admin.ImportKeyAct(w.Key.Name, w.Key.Purpose.String(), w.Key.Algorithm, w.Key.Subject, sha256.Sum256(w.Key.SPKI)),
 		admin.AddMemberAct(w.Target, w.Serial, ""), admin.RepairKeyAct(w.Key.Name, w.Target), admin.BackupAct(w.Target, w.Serial),
@@ -49,6 +50,7 @@ func (c *ceremony) mayCopy(w protocol.WrappedKey) error {
 			return nil
 		}
 	}
+
 	return fmt.Errorf("%w: a copy of key %s to member %s is not in the grant of this ceremony", admin.ErrNotGranted, w.Key.Name, w.Target)
 }
 

@@ -21,6 +21,7 @@ func TestAttack_AUD_04_RecoveryToldAgain(t *testing.T) {
 	path := journalPath + ".mandates"
 	tell := func(nonce byte, size uint64, records int64) account.Recovery {
 		t.Helper()
+
 		check(t, os.WriteFile(journalPath, bytes.Repeat([]byte{1}, int(records)*journal.RecordSize), 0o600))
 		act := admin.RecoverAct(size, [32]byte{}, size, size+10)
 		ceremony := &ceremony{
@@ -28,13 +29,16 @@ func TestAttack_AUD_04_RecoveryToldAgain(t *testing.T) {
 		}
 		_, err := ceremony.recover(protocol.Recovery{Act: act, Size: size})
 		check(t, err)
+
 		a, err := account.Read(path)
 		check(t, err)
 		return a.LastRecovery
 	}
+
 	if got := tell(1, 100, 51); got != (account.Recovery{Size: 100, Seq: 50}) {
 		t.Errorf("first recovery: %+v", got)
 	}
+
 	second := tell(2, 90, 71)
 	if second != (account.Recovery{Size: 90, Seq: 70}) {
 		t.Errorf("second recovery: %+v", second)
@@ -55,6 +59,7 @@ func TestAttack_HSM_11_SharesForOfficersOnly(t *testing.T) {
 			},
 		}, serial: "0a1b",
 	}
+
 	shares := &pinShares{ceremony: cer}
 	stranger := officertest.New(t).Roster.Officers
 	for what, officers := range map[string][]admin.Officer{
@@ -66,6 +71,7 @@ func TestAttack_HSM_11_SharesForOfficersOnly(t *testing.T) {
 			t.Errorf("ATTACK WORKED: %s: %v", what, err)
 		}
 	}
+
 	if _, err := shares.newShares(protocol.NewShares{Member: "m1", Officers: c.Roster.Officers, Threshold: 3}); !errors.Is(err,
 		admin.ErrNotGranted) {
 		t.Errorf("another threshold than the officers approved: %v", err)
@@ -73,6 +79,7 @@ func TestAttack_HSM_11_SharesForOfficersOnly(t *testing.T) {
 	if _, err := shares.newShares(protocol.NewShares{Member: "m1", Officers: c.Roster.Officers, Threshold: 2}); err != nil {
 		t.Fatal(err)
 	}
+
 	// After a ceremony for something else that used the shares.
 	cer.open.Acts, shares = []string{"other"}, &pinShares{ceremony: cer, joined: &protocol.ShareSet{Threshold: 3}}
 	for threshold, ok := range map[int]bool{2: false, 3: true} {

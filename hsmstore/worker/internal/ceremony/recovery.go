@@ -18,22 +18,27 @@ func (c *ceremony) recover(r protocol.Recovery) (struct{}, error) {
 		c.open.Warrant == nil {
 		return struct{}{}, &protocol.Fault{Code: protocol.ExitGrant, Err: fmt.Errorf("%w: %q", admin.ErrNotGranted, r.Act)}
 	}
+
 	a, err := account.Read(c.open.Account)
 	if err != nil {
 		return struct{}{}, &protocol.Fault{Code: protocol.ExitJournal, Err: err}
 	}
+
 	p, err := admin.DecodeProposal(c.open.Warrant.Proposal)
 	if err != nil {
 		return struct{}{}, &protocol.Fault{Code: protocol.ExitGrant, Err: err}
 	}
+
 	nonce := hex.EncodeToString(p.Nonce[:])
 	if a.Recoveries[nonce] { // already recorded: what was signed since stays signed
 		return struct{}{}, nil
 	}
+
 	path := strings.TrimSuffix(c.open.Account, protocol.AccountSuffix)
 	seq, err := journal.Position(path)
 	if err != nil {
 		return struct{}{}, &protocol.Fault{Code: protocol.ExitJournal, Err: fmt.Errorf("inspecting the worker's journal: %w", err)}
 	}
+
 	return struct{}{}, a.Append("recovered %d %d %s", r.Size, seq, nonce)
 }

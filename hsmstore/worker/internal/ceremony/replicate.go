@@ -48,14 +48,17 @@ func (wr *wrapper) newKEKs(q protocol.NewKEKs) ([]protocol.WrappedKEK, error) {
 			return nil, err
 		}
 	}
+
 	if t, err = wr.ceremony.loginAs(pkcs11.CKU_USER); err != nil {
 		return nil, err
 	}
+
 	if wr.ceremony.open.Weak {
 		if wr.public, err = t.ImportUntrusted(q.Modulus); err != nil {
 			return nil, err
 		}
 	}
+
 	var out []protocol.WrappedKEK
 	for _, typ := range q.Types {
 		kek, blob, err := t.NewKEK(wr.public, typ, wr.ceremony.open.Weak)
@@ -65,6 +68,7 @@ func (wr *wrapper) newKEKs(q protocol.NewKEKs) ([]protocol.WrappedKEK, error) {
 		wr.keks[typ] = kek
 		out = append(out, protocol.WrappedKEK{Type: typ, Blob: blob})
 	}
+
 	return out, nil
 }
 
@@ -75,15 +79,18 @@ func (wr *wrapper) importKEKs(q []protocol.WrappedKEK) (struct{}, error) {
 	if err := wr.dropKEKs(); err != nil {
 		return none, err
 	}
+
 	t, err := wr.ceremony.loginAs(pkcs11.CKU_SO)
 	if err != nil {
 		return none, err
 	}
+
 	for _, k := range q {
 		if wr.keks[k.Type], err = t.ImportKEK(wr.private, k.Blob); err != nil {
 			return none, err
 		}
 	}
+
 	return none, nil
 }
 
@@ -103,6 +110,7 @@ func (wr *wrapper) hopPair(types []uint) (out []protocol.Hop, err error) {
 	if err != nil {
 		return nil, err
 	}
+
 	for _, typ := range types {
 		class := keyops.HopOf(typ)
 		if wr.hops[class] != 0 {
@@ -114,6 +122,7 @@ func (wr *wrapper) hopPair(types []uint) (out []protocol.Hop, err error) {
 		}
 		out = append(out, h)
 	}
+
 	return out, nil
 }
 
@@ -150,18 +159,22 @@ func (wr *wrapper) wrap(keys []protocol.WrappedKey) ([]protocol.WrappedKey, erro
 	if err != nil {
 		return nil, err
 	}
+
 	for i, w := range keys {
 		if err := wr.ceremony.mayCopy(w); err != nil {
 			return nil, err
 		}
+
 		pub, _, err := keyalg.ParseSPKI(w.Key.SPKI, w.Key.Algorithm)
 		if err != nil {
 			return nil, err
 		}
+
 		by, ok := wr.wrappingKey(w.Way, keyalg.KeyTypeOf(pub))
 		if !ok {
 			return nil, protocol.Faultf(protocol.ExitProtocol, "no key for wrapping method %d of key %s", w.Way, w.Key.Name)
 		}
+
 		h, err := t.FindLabelled(w.Key)
 		if errors.Is(err, protocol.ErrAbsent) { // this process started before the key was generated
 			return nil, fmt.Errorf(
@@ -175,6 +188,7 @@ func (wr *wrapper) wrap(keys []protocol.WrappedKey) ([]protocol.WrappedKey, erro
 			return nil, fmt.Errorf("key %s: %w", w.Key.Name, err)
 		}
 	}
+
 	return keys, wr.dropKEKs()
 }
 
@@ -185,15 +199,18 @@ func (wr *wrapper) unwrap(keys []protocol.WrappedKey) ([]protocol.CreatedKey, er
 	if err != nil {
 		return nil, err
 	}
+
 	for _, w := range keys {
 		if err := wr.ceremony.mayCopy(w); err != nil {
 			return nil, err
 		}
 	}
+
 	out, err := wr.storeCopies(t, keys)
 	if err != nil {
 		return nil, err
 	}
+
 	return out, wr.dropKEKs()
 }
 
@@ -204,6 +221,7 @@ func (wr *wrapper) storeCopies(t *keyops.Token, keys []protocol.WrappedKey) ([]p
 			return nil, fmt.Errorf("key %s: %w", w.Key.Name, err)
 		}
 	}
+
 	out := make([]protocol.CreatedKey, len(keys))
 	for i, w := range keys {
 		h, err := t.FindPrivate(protocol.PinnedKey{ID: w.Key.ID, Algorithm: w.Key.Algorithm})
@@ -215,6 +233,7 @@ func (wr *wrapper) storeCopies(t *keyops.Token, keys []protocol.WrappedKey) ([]p
 		if err != nil {
 			return nil, fmt.Errorf("key %s: %w", w.Key.Name, err)
 		}
+
 		out[i] = protocol.CreatedKey{ID: w.Key.ID, SPKI: bytes.Clone(w.Key.SPKI)}
 		if out[i].Attributes, err = t.Snapshot(h); err != nil {
 			return nil, err
@@ -226,6 +245,7 @@ func (wr *wrapper) storeCopies(t *keyops.Token, keys []protocol.WrappedKey) ([]p
 			return nil, fmt.Errorf("key %s: %w", w.Key.Name, err)
 		}
 	}
+
 	return out, nil
 }
 
@@ -242,6 +262,7 @@ func (wr *wrapper) completePublic(t *keyops.Token, o protocol.KeyObject) error {
 	if wr.ceremony.open.Weak {
 		return t.MakePublic(pub, alg, o, keyops.WeakPublicTemplate(o.ID, o.Label()))
 	}
+
 	return t.MakePublic(pub, alg, o, keyops.PublicTemplate(o.ID, o.Label(), o.Subject))
 }
 
@@ -262,10 +283,12 @@ func (wr *wrapper) unwrapKey(t *keyops.Token, w protocol.WrappedKey) (pkcs11.Obj
 	if err != nil {
 		return 0, err
 	}
+
 	by, err := wr.unwrappingKey(t, w, keyalg.KeyTypeOf(pub))
 	if err != nil {
 		return 0, err
 	}
+
 	private := append([]*pkcs11.Attribute{
 		token.Attr(pkcs11.CKA_CLASS, token.KeyClass(alg)), token.Attr(pkcs11.CKA_KEY_TYPE, keyalg.KeyTypeOf(pub)),
 	}, wr.copyTemplate(alg, o.ID, o.Label(), o.Subject, pub)...)
@@ -274,6 +297,7 @@ func (wr *wrapper) unwrapKey(t *keyops.Token, w protocol.WrappedKey) (pkcs11.Obj
 		h, err = t.UnwrapBy(by, protocol.Ways[w.Way], w.Blob, private)
 		return err
 	}
+
 	if wr.ceremony.open.Weak {
 		err = keyops.RetryWrite(func() error { return take(private) })
 	} else {
@@ -286,5 +310,6 @@ func (wr *wrapper) unwrapKey(t *keyops.Token, w protocol.WrappedKey) (pkcs11.Obj
 	if wr.ceremony.open.Weak {
 		return h, t.MakePublic(pub, alg, o, keyops.WeakPublicTemplate(o.ID, o.Label()))
 	}
+
 	return h, t.MakePublic(pub, alg, o, keyops.PublicTemplate(o.ID, o.Label(), o.Subject))
 }

@@ -28,18 +28,22 @@ func (wr *wrapper) restoreKeys(q protocol.RestoreKeys) ([]protocol.CreatedKey, e
 	if err := wr.ceremony.checkGranted(admin.RestoreAct([32]byte(manifest))); err != nil {
 		return nil, err
 	}
+
 	t, err := wr.ceremony.loginAs(pkcs11.CKU_USER)
 	if err != nil {
 		return nil, err
 	}
+
 	for _, w := range q.Keys {
 		if w.KEK == nil {
 			return nil, protocol.Faultf(protocol.ExitProtocol, "the backup of key %s names no KEK", w.Key.Name)
 		}
 	}
+
 	if err := wr.checkWarrantUnused(t); err != nil {
 		return nil, err
 	}
+
 	return wr.storeCopies(t, q.Keys)
 }
 
@@ -59,6 +63,7 @@ func (wr *wrapper) checkWarrantUnused(t *keyops.Token) error {
 	if err != nil {
 		return err
 	}
+
 	hs, err := t.FindAll([]*pkcs11.Attribute{token.Attr(pkcs11.CKA_CLASS, pkcs11.CKO_DATA), token.Attr(pkcs11.CKA_LABEL, restoredLabel)})
 	if rv, is := token.ReturnCode(err); is && slices.Contains([]pkcs11.Error{
 		pkcs11.CKR_ATTRIBUTE_VALUE_INVALID, pkcs11.CKR_ATTRIBUTE_TYPE_INVALID, pkcs11.CKR_TEMPLATE_INCONSISTENT,
@@ -69,6 +74,7 @@ func (wr *wrapper) checkWarrantUnused(t *keyops.Token) error {
 	if err != nil {
 		return err
 	}
+
 	for _, h := range hs {
 		v, err := t.Attributes(h, pkcs11.CKA_VALUE)
 		if err != nil {
@@ -79,6 +85,7 @@ func (wr *wrapper) checkWarrantUnused(t *keyops.Token) error {
 				admin.ErrNotGranted, audit.Text(ledger, 64))
 		}
 	}
+
 	return nil
 }
 
@@ -91,14 +98,17 @@ func (wr *wrapper) markRestored(q protocol.RestoreMark) (none struct{}, err erro
 	if err := wr.ceremony.checkGranted(admin.RestoreAct([32]byte(manifest))); err != nil {
 		return none, err
 	}
+
 	nonce, err := wr.warrantNonce()
 	if err != nil {
 		return none, err
 	}
+
 	t, err := wr.ceremony.loginAs(pkcs11.CKU_USER)
 	if err != nil {
 		return none, err
 	}
+
 	_, err = t.Module.CreateObject(t.Session, []*pkcs11.Attribute{
 		token.Attr(pkcs11.CKA_CLASS, pkcs11.CKO_DATA), token.Attr(pkcs11.CKA_TOKEN, true), token.Attr(pkcs11.CKA_PRIVATE, true),
 		token.Attr(pkcs11.CKA_APPLICATION, "chancery"),
@@ -108,5 +118,6 @@ func (wr *wrapper) markRestored(q protocol.RestoreMark) (none struct{}, err erro
 	if err != nil {
 		return none, token.Classify("recording that the warrant was used", err)
 	}
+
 	return none, nil
 }

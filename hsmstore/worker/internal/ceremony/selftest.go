@@ -25,15 +25,18 @@ func (wr *wrapper) wrapTest(q protocol.WrapTest) (out protocol.TestKey, err erro
 	if err != nil {
 		return out, err
 	}
+
 	alg, err := keyalg.ByName(q.Algorithm)
 	if err != nil {
 		return out, err
 	}
+
 	var id protocol.KeyID
 	rand.Read(id[:])
 	if alg.Symmetric() {
 		return wr.wrapSecretTest(t, alg, id, q)
 	}
+
 	gen, params := keyops.GenerationMechanism(alg)
 	public := append(keyops.SessionObject(keyops.PublicTemplate(id, "self-test", nil)), params[0]...)
 	private := keyops.SessionObject(keyops.PrivateTemplate(id, "self-test", nil, true))
@@ -43,14 +46,17 @@ func (wr *wrapper) wrapTest(q protocol.WrapTest) (out protocol.TestKey, err erro
 	}
 	defer t.Module.DestroyObject(t.Session, pub)
 	defer t.Module.DestroyObject(t.Session, priv)
+
 	key, err := t.PublicKey(pub)
 	if err != nil {
 		return out, token.Classify("reading the throwaway key", err)
 	}
+
 	out = protocol.TestKey{Algorithm: q.Algorithm, Blobs: map[int][]byte{}}
 	if out.SPKI, err = x509.MarshalPKIXPublicKey(key); err != nil {
 		return out, err
 	}
+
 	return out, wr.wrapEach(t, priv, keyalg.KeyTypeOf(key), q.Ways, out.Blobs)
 }
 
@@ -64,6 +70,7 @@ func (wr *wrapper) wrapSecretTest(
 		return out, token.Classify("generating a throwaway key", err)
 	}
 	defer t.Module.DestroyObject(t.Session, h)
+
 	v, err := t.CheckValueOf(h, alg)
 	if err != nil {
 		return out, fmt.Errorf("reading the throwaway key: %w", err)
@@ -71,6 +78,7 @@ func (wr *wrapper) wrapSecretTest(
 	if out.SPKI, err = keyalg.MarshalPublic(v); err != nil {
 		return out, err
 	}
+
 	return out, wr.wrapEach(t, h, keyalg.KeyTypeOf(v), q.Ways, out.Blobs)
 }
 
@@ -95,14 +103,17 @@ func (wr *wrapper) unwrapTest(q protocol.TestKey) (v protocol.TestVerdict, err e
 	if err != nil {
 		return v, err
 	}
+
 	pub, alg, err := keyalg.ParseSPKI(q.SPKI, q.Algorithm)
 	if err != nil {
 		return v, err
 	}
+
 	var id protocol.KeyID
 	rand.Read(id[:])
 	text := make([]byte, 64)
 	rand.Read(text)
+
 	head := []*pkcs11.Attribute{token.Attr(pkcs11.CKA_CLASS, token.KeyClass(alg)), token.Attr(pkcs11.CKA_KEY_TYPE, keyalg.KeyTypeOf(pub))}
 	for _, i := range protocol.PreferredWays {
 		w := protocol.Ways[i]
@@ -110,21 +121,25 @@ func (wr *wrapper) unwrapTest(q protocol.TestKey) (v protocol.TestVerdict, err e
 		if !ok {
 			continue
 		}
+
 		by, ok := wr.wrappingKey(i, keyalg.KeyTypeOf(pub))
 		if !ok {
 			return v, protocol.Faultf(protocol.ExitProtocol, "no key for wrapping method %d of a throwaway key", i)
 		}
+
 		template := append(head[:2:2], keyops.SessionObject(wr.copyTemplate(alg, id, "self-test", nil, pub))...)
 		h, err := t.UnwrapBy(by, w, blob, template)
 		if err != nil {
 			v.Why = fmt.Sprintf("%s: %v", w.Name, err)
 			continue
 		}
+
 		k := token.NewSigningKey(h, alg)
 		sig, err := t.Sign(t.Session, k, alg.Digest(text))
 		if err == nil {
 			sig, err = alg.EncodeSignature(sig)
 		}
+
 		_ = t.Module.DestroyObject(t.Session, h)
 		if err == nil && !alg.Verify(pub, alg.Digest(text), sig) {
 			err = errors.New("its signature does not verify")
@@ -133,11 +148,13 @@ func (wr *wrapper) unwrapTest(q protocol.TestKey) (v protocol.TestVerdict, err e
 			v.Why = fmt.Sprintf("%s: the key was copied but does not sign: %v", w.Name, err)
 			continue
 		}
+
 		v.Way = i
 		if wr.ceremony.open.Weak {
 			v.Weak = t.UnwrapsWeakly(by, w, blob, template)
 			return v, nil
 		}
+
 		weak, err := t.UnenforcedAttributes(by, w, blob, keyalg.KeyTypeOf(pub))
 		if err != nil {
 			v.Way, v.Why = -1, fmt.Sprintf("%s: what its unwrap template refuses could not be determined: %v", w.Name, err)
@@ -146,5 +163,6 @@ func (wr *wrapper) unwrapTest(q protocol.TestKey) (v protocol.TestVerdict, err e
 		v.Weak = len(weak) > 0
 		return v, nil
 	}
+
 	return v, nil
 }

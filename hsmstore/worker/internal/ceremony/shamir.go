@@ -46,9 +46,11 @@ func verifyShare(s protocol.ShareSet, share secretsharing.Share) error {
 			return fmt.Errorf("commitment %d is damaged", i)
 		}
 	}
+
 	if s.Threshold < admin.MinQuorum || len(commitment) != s.Threshold || !secretsharing.Verify(uint(s.Threshold-1), share, commitment) {
 		return fmt.Errorf("it is not a share of this %s", s.Of)
 	}
+
 	return nil
 }
 
@@ -58,6 +60,7 @@ func splitNewPIN(of protocol.PINOf, member, serial string, officers []admin.Offi
 		return protocol.ShareSet{}, "", fmt.Errorf("a PIN cannot be split %d of %d; M is %d to %d and at most the number of officers",
 			threshold, len(officers), admin.MinQuorum, admin.MaxQuorum)
 	}
+
 	secret := group.P256.RandomNonZeroScalar(rand.Reader)
 	sharing := secretsharing.New(rand.Reader, uint(threshold-1), secret)
 	set := protocol.ShareSet{Of: of, ID: rand.Text(), Member: member, Serial: serial, Threshold: threshold, Boxes: map[string][]byte{}}
@@ -68,6 +71,7 @@ func splitNewPIN(of protocol.PINOf, member, serial string, officers []admin.Offi
 		}
 		set.Commitments = append(set.Commitments, b)
 	}
+
 	for i, o := range officers {
 		plain, err := encodeShare(i+1, sharing.ShareWithID(group.P256.NewScalar().SetUint64(uint64(i+1))).Value)
 		if err != nil {
@@ -78,6 +82,7 @@ func splitNewPIN(of protocol.PINOf, member, serial string, officers []admin.Offi
 		}
 		clear(plain)
 	}
+
 	pin, err := derivePIN(of, secret)
 	return set, pin, err
 }

@@ -41,6 +41,7 @@ func (ps *pinShares) shareKey(sets []protocol.ShareSet) (out protocol.OpenedForS
 	if err != nil {
 		return out, err
 	}
+
 	var ours []protocol.ShareSet
 	for _, set := range sets {
 		hash, err := set.Hash()
@@ -53,11 +54,13 @@ func (ps *pinShares) shareKey(sets []protocol.ShareSet) (out protocol.OpenedForS
 			ours, out.Sets = append(ours, set), append(out.Sets, set.ID)
 		}
 	}
+
 	if len(ours) == 0 {
 		return out, protocol.Faultf(protocol.ExitGrant,
 			"%w: the shares of the PIN in the database are not those that were made for the token: someone wrote to the database, "+
 				"or an older one was restored; no shares were requested", protocol.ErrToken)
 	}
+
 	k, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {
 		return out, err
@@ -65,6 +68,7 @@ func (ps *pinShares) shareKey(sets []protocol.ShareSet) (out protocol.OpenedForS
 	if ps.key, err = k.ECDH(); err != nil {
 		return out, err
 	}
+
 	ps.sets, ps.shares = ours, make([][]secretsharing.Share, len(ours))
 	out.Key, err = x509.MarshalPKIXPublicKey(k.Public())
 	return out, err
@@ -79,16 +83,19 @@ func (ps *pinShares) acceptShare(q protocol.GivenShare) (v protocol.ShareVerdict
 		v.Why = "the ceremony already has its shares"
 		return v, nil
 	}
+
 	v.Why = "it belongs to no split of this PIN"
 	for i, set := range ps.sets {
 		if set.ID != q.Set {
 			continue
 		}
+
 		plain, err := admin.Unseal(ps.key, set.CeremonyInfo(), q.Box)
 		if err != nil {
 			v.Why = err.Error()
 			continue
 		}
+
 		s, err := decodeShare(plain)
 		clear(plain)
 		if err == nil {
@@ -98,6 +105,7 @@ func (ps *pinShares) acceptShare(q protocol.GivenShare) (v protocol.ShareVerdict
 			v.Why = err.Error()
 			continue
 		}
+
 		v.Why = ""
 		known := false
 		for _, old := range ps.shares[i] {
@@ -107,11 +115,13 @@ func (ps *pinShares) acceptShare(q protocol.GivenShare) (v protocol.ShareVerdict
 			ps.shares[i] = append(ps.shares[i], s)
 		}
 	}
+
 	for i, set := range ps.sets {
 		if len(ps.shares[i]) < set.Threshold {
 			return v, nil
 		}
 	}
+
 	v.Enough = true // of every set that may be in force
 	return v, nil
 }
@@ -124,6 +134,7 @@ func (ps *pinShares) joinShares(struct{}) (out protocol.Joined, err error) {
 		if len(ps.shares[i]) < set.Threshold {
 			continue
 		}
+
 		pin, user := &ps.ceremony.soPIN, uint(pkcs11.CKU_SO)
 		if set.Of == protocol.PINOfUser {
 			pin, user = &ps.ceremony.pin, pkcs11.CKU_USER
@@ -131,6 +142,7 @@ func (ps *pinShares) joinShares(struct{}) (out protocol.Joined, err error) {
 		if *pin, err = recoverPIN(set, ps.shares[i]); err != nil {
 			return out, err
 		}
+
 		_, err = ps.ceremony.login(user, len(ps.sets) > 1)
 		var f *protocol.Fault
 		if err == nil {
@@ -142,6 +154,7 @@ func (ps *pinShares) joinShares(struct{}) (out protocol.Joined, err error) {
 			break
 		}
 	}
+
 	ps.shares = nil
 	return out, err
 }
@@ -182,6 +195,7 @@ func (ps *pinShares) maySplit(q protocol.NewShares) error {
 	case ps.ceremony.open.Device:
 		return protocol.DeviceSOError(q.Member)
 	}
+
 	if err := ps.ceremony.checkGranted(act); err != nil {
 		old := ps.joined
 		if old == nil || old.Of != q.Of {
@@ -192,16 +206,19 @@ func (ps *pinShares) maySplit(q protocol.NewShares) error {
 				admin.ErrNotGranted, q.Threshold, q.Of, old.Threshold)
 		}
 	}
+
 	roster := q.Roster
 	if w := ps.ceremony.open.Warrant; w != nil {
 		roster = w.Roster
 	} else if sealed, err := ps.checkRosterInForce(q); err != nil || !sealed {
 		return err
 	}
+
 	if least := protocol.MinShares(roster); q.Of == protocol.PINOfUser && q.Threshold < least {
 		return protocol.Faultf(protocol.ExitGrant, "%w: %d shares would be enough for the new %s, the officers' quorum is %d",
 			admin.ErrNotGranted, q.Threshold, q.Of, least)
 	}
+
 	holders := roster.ShareHolders()
 	same := func(a, b admin.Officer) bool { return a.Name == b.Name && bytes.Equal(a.SPKI, b.SPKI) }
 	for i, o := range q.Officers {
@@ -211,10 +228,12 @@ func (ps *pinShares) maySplit(q protocol.NewShares) error {
 				"%w: %s with that key is not a current officer, or is listed twice, and gets no share", admin.ErrNotGranted, o.Name)
 		}
 	}
+
 	if len(q.Officers) != len(holders) {
 		return protocol.Faultf(protocol.ExitGrant, "%w: the shares are for %d officers, but %d current officers have a CLI key",
 			admin.ErrNotGranted, len(q.Officers), len(holders))
 	}
+
 	return nil
 }
 
@@ -229,6 +248,7 @@ func (ps *pinShares) checkRosterInForce(q protocol.NewShares) (sealed bool, err 
 		return true, protocol.Faultf(protocol.ExitGrant, "%w: genesis is over; a new SO PIN needs the officers' warrant",
 			admin.ErrNotGranted)
 	}
+
 	learn, err := a.NewRosters(ps.ceremony.open.RosterChain)
 	if err == nil {
 		err = a.RecordRosters(learn)
@@ -240,6 +260,7 @@ func (ps *pinShares) checkRosterInForce(q protocol.NewShares) (sealed bool, err 
 		return true, protocol.Faultf(protocol.ExitGrant, "%w: the officers who are to get shares are not those in force",
 			admin.ErrNotGranted)
 	}
+
 	return true, nil
 }
 
@@ -249,6 +270,7 @@ func (ps *pinShares) rotate(struct{}) (none struct{}, err error) {
 	if ps.next == "" {
 		return none, protocol.Faultf(protocol.ExitProtocol, "no new PIN was generated")
 	}
+
 	pin, user := &ps.ceremony.soPIN, uint(pkcs11.CKU_SO)
 	first := false
 	if ps.set.Of == protocol.PINOfUser {
@@ -257,10 +279,12 @@ func (ps *pinShares) rotate(struct{}) (none struct{}, err error) {
 			user = pkcs11.CKU_USER
 		}
 	}
+
 	t, err := ps.ceremony.loginAs(user)
 	if err != nil {
 		return none, err
 	}
+
 	if first {
 		err = t.Module.InitPIN(t.Session, ps.next)
 	} else {
@@ -269,6 +293,7 @@ func (ps *pinShares) rotate(struct{}) (none struct{}, err error) {
 	if err != nil {
 		return none, token.Classify(fmt.Sprintf("changing the %s of token %s", ps.set.Of, ps.ceremony.serial), err)
 	}
+
 	*pin, ps.next = ps.next, ""
 	return none, ps.recordSet("split", ps.set)
 }

@@ -18,6 +18,7 @@ import (
 // Every code of the standard's header that a module can give is explained, under its name.
 func TestReturnCodesExplained(t *testing.T) {
 	tier.Real(t)
+
 	dir, err := exec.Command("go", "list", "-m", "-f", "{{.Dir}}", "github.com/miekg/pkcs11").Output()
 	if err != nil {
 		t.Fatal(err)
@@ -26,6 +27,7 @@ func TestReturnCodesExplained(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	n := 0
 	for _, m := range regexp.MustCompile(`#define (CKR_\w+)\s+0x([0-9A-F]+)UL`).FindAllStringSubmatch(string(header), -1) {
 		rv, err := strconv.ParseUint(m[2], 16, 32)
@@ -35,6 +37,7 @@ func TestReturnCodesExplained(t *testing.T) {
 		if rv == pkcs11.CKR_OK || rv == pkcs11.CKR_VENDOR_DEFINED {
 			continue
 		}
+
 		n++
 		x, known := token.Explanations[pkcs11.Error(rv)]
 		if !known || x.Name != m[1] {
@@ -44,9 +47,11 @@ func TestReturnCodesExplained(t *testing.T) {
 			t.Errorf("%s: %+v", m[1], x)
 		}
 	}
+
 	if n < 45 {
 		t.Errorf("only %d codes were found", n)
 	}
+
 	for rv, want := range map[pkcs11.Error]string{
 		0x80000000: "CKR_VENDOR_DEFINED+0x0", 0x80000123: "CKR_VENDOR_DEFINED+0x123", 0xFFFF: "0xffff",
 	} {

@@ -51,6 +51,7 @@ func Main(c *child.Process) error {
 	if err != nil {
 		return err
 	}
+
 	e := &examiner{child: c}
 	if err := json.Unmarshal(f.Payload, &e.req); err != nil || f.Op != protocol.OpExamine || len(c.Secrets) != 1 {
 		return protocol.Faultf(protocol.ExitProtocol, "first frame is not an examination request")
@@ -60,10 +61,12 @@ func Main(c *child.Process) error {
 		_, _ = io.Copy(io.Discard, c.Reader)
 		os.Exit(protocol.ExitOK)
 	}()
+
 	e.examine()
 	if e.tok != nil {
 		e.tok.Release()
 	}
+
 	e.send(protocol.OpEnd, struct{}{})
 	return e.err
 }
@@ -99,6 +102,7 @@ func (e *examiner) check(err error) bool {
 	if err == nil {
 		return true
 	}
+
 	s := protocol.Step{
 		Name:   e.now.Step,
 		Call:   e.now.Call,
@@ -106,9 +110,11 @@ func (e *examiner) check(err error) bool {
 		Cause:  "the module returned an impossible result",
 		Next:   protocol.NextReport,
 	}
+
 	if rv, is := token.ReturnCode(err); is {
 		x := token.Explain(rv)
 		s.Code, s.Detail, s.Cause, s.Next = x.Name, fmt.Sprintf("%s (%#x)", x.Meaning, uint(rv)), x.Cause, x.Next
+
 		if cause, next := e.hint(); cause != "" && (rv == pkcs11.CKR_GENERAL_ERROR || rv == pkcs11.CKR_TOKEN_NOT_PRESENT) {
 			s.Cause, s.Next = cause, next
 		} else if e.tok == nil && (rv == pkcs11.CKR_FUNCTION_FAILED || rv == pkcs11.CKR_GENERAL_ERROR && e.service() != "") {
@@ -118,6 +124,7 @@ func (e *examiner) check(err error) bool {
 			s.Next = "start " + service + " and check env: of the member, then " + protocol.NextDoctor
 		}
 	}
+
 	e.send(protocol.OpStep, s)
 	return false
 }
@@ -133,20 +140,24 @@ func (e *examiner) examine() {
 		}
 		return
 	}
+
 	mayLogin := e.flags()
 	open := e.session()
 	in := open && e.login(mayLogin)
 	e.mechanisms()
+
 	if !open {
 		e.skip("random source", "there is no session")
 	} else {
 		e.random()
 	}
+
 	if !in {
 		e.skip("keys", "nobody is logged in")
 		e.skip("signature", "nobody is logged in")
 		return
 	}
+
 	e.keys()
 	e.signature()
 	if e.req.Qualify {
@@ -212,8 +223,10 @@ func dlopen(path string) string {
 	p, f := C.CString(path), C.CString("C_GetFunctionList")
 	defer C.free(unsafe.Pointer(p))
 	defer C.free(unsafe.Pointer(f))
+
 	runtime.LockOSThread() // dlerror knows only what failed on the same thread
 	defer runtime.UnlockOSThread()
+
 	h := C.dlopen(p, C.RTLD_LAZY)
 	if h == nil {
 		return C.GoString(C.dlerror())
@@ -221,6 +234,7 @@ func dlopen(path string) string {
 	if C.dlsym(h, f) == nil {
 		return path + " is a library, but not a PKCS#11 module: it has no C_GetFunctionList"
 	}
+
 	return ""
 }
 
@@ -233,6 +247,7 @@ func (e *examiner) token() bool {
 	}
 	e.ok("%d slots with a token", len(slots))
 	e.begin("token", "C_GetTokenInfo")
+
 	var there []string
 	for _, s := range slots {
 		ti, err := e.m.GetTokenInfo(s)
@@ -244,6 +259,7 @@ func (e *examiner) token() bool {
 			there = append(there, fmt.Sprintf("%q (serial %s)", ti.Label, token.SerialOf(ti)))
 		}
 	}
+
 	at := token.Address{
 		Module: e.req.Module, Label: e.req.Label, Serial: e.req.Serial, Others: e.req.Others, Native: e.req.Native,
 		DeviceSettings: e.req.DeviceSettings,
@@ -260,10 +276,12 @@ func (e *examiner) token() bool {
 		}
 		return true
 	}
+
 	what := "there are no initialized tokens"
 	if len(there) > 0 {
 		what = "there are: " + strings.Join(there, ", ")
 	}
+
 	cause, next := "the HSM or its partition is missing, or the label in the settings is wrong", protocol.NextSlots
 	var f *protocol.Fault
 	foreign := errors.As(err, &f) && f.Code == protocol.ExitForeign
@@ -274,6 +292,7 @@ func (e *examiner) token() bool {
 	} else if len(there) == 0 && e.service() != "" {
 		cause += "; or " + e.service() + " is not running"
 	}
+
 	code := "CKR_TOKEN_NOT_PRESENT"
 	if foreign {
 		code = "CKR_TOKEN_NOT_RECOGNIZED"
@@ -346,6 +365,7 @@ func (e *examiner) flags() bool {
 			"make sure that pin: of member MEMBER names the right PIN, then chancery doctor --hsm MEMBER --force-login", "%s", detail)
 		login = e.req.Force
 	}
+
 	return login
 }
 
@@ -356,6 +376,7 @@ func (e *examiner) session() bool {
 		return false
 	}
 	e.tok.Session = s
+
 	limit := "no limit"
 	if n := e.info.MaxRwSessionCount; n > 0 && n < 1<<16 {
 		limit = fmt.Sprintf("at most %d", n)
@@ -374,6 +395,7 @@ func (e *examiner) login(may bool) bool {
 		e.skip("login", "the flags of the token advise against a login; the PIN was not tried")
 		return false
 	}
+
 	e.begin("login", "C_Login")
 	if e.req.NoPIN != "" {
 		e.fail("NO_PIN", "the file or variable that pin: names is missing or not readable by this user",
@@ -381,21 +403,25 @@ func (e *examiner) login(may bool) bool {
 				protocol.NextDoctor, "the PIN was not tried: %s", e.req.NoPIN)
 		return false
 	}
+
 	before := e.info.Flags
 	err := e.m.Login(e.tok.Session, pkcs11.CKU_USER, e.pin)
 	if err == nil && e.req.Qualify {
 		e.tok.MayRestart(e.pin)
 	}
+
 	e.pin = ""
 	if err == nil {
 		e.tok.User = pkcs11.CKU_USER
 		e.ok("the PIN is right")
 		return true
 	}
+
 	rv, is := token.ReturnCode(err)
 	if !is {
 		return e.check(err)
 	}
+
 	x := token.Explain(rv)
 	detail := fmt.Sprintf("%s (%#x); this was the only try", x.Meaning, uint(rv))
 	if rv == pkcs11.CKR_PIN_INCORRECT {
@@ -404,6 +430,7 @@ func (e *examiner) login(may bool) bool {
 	if login := e.tok.Profile.Login; login != "" {
 		x.Cause += "; the PIN of this device is " + login
 	}
+
 	e.fail(x.Name, x.Cause, x.Next, "%s", detail)
 	return false
 }
@@ -421,10 +448,12 @@ func (e *examiner) describePINTries(before uint) string {
 		}
 		return "no wrong PIN was tried"
 	}
+
 	after := "unknown"
 	if ti, err := e.m.GetTokenInfo(e.slot); err == nil {
 		after = say(ti.Flags)
 	}
+
 	return fmt.Sprintf(" (the token said before: %s; now: %s)", say(before), after)
 }
 
@@ -461,9 +490,11 @@ func (e *examiner) mechanisms() {
 	if !e.check(err) {
 		return
 	}
+
 	for _, m := range list {
 		e.mechs = append(e.mechs, m.Mechanism)
 	}
+
 	var lacks []string
 	must := false
 	for _, n := range needed {
@@ -472,6 +503,7 @@ func (e *examiner) mechanisms() {
 			must = must || n.must
 		}
 	}
+
 	if len(protocol.WaysBetween(e.mechs, e.mechs)) == 0 {
 		lacks = append(lacks, "AES key wrap 0x2109, 0x210A, 0x210B and RSA_AES_KEY_WRAP (no copies by wrapping: replication: native)")
 	}
@@ -481,10 +513,12 @@ func (e *examiner) mechanisms() {
 	if cure := e.tok.Vendor.NoRSA; cure != "" && !slices.Contains(e.mechs, pkcs11.CKM_RSA_PKCS_KEY_PAIR_GEN) {
 		lacks = append(lacks, "for RSA "+cure)
 	}
+
 	what := fmt.Sprintf("%d; all required ones are present", len(list))
 	if len(lacks) > 0 {
 		what = fmt.Sprintf("%d; missing: %s", len(list), strings.Join(lacks, "; "))
 	}
+
 	if must {
 		x := token.Explanations[pkcs11.CKR_MECHANISM_INVALID]
 		e.fail(x.Name, x.Cause, x.Next, "%s", what)
@@ -519,6 +553,7 @@ func (e *examiner) random() {
 		if !e.check(err) {
 			return
 		}
+
 		if len(b) != n || bytes.Count(b, b[:1]) > n/4 || bytes.Equal(b, last) {
 			e.fail("RANDOM_REPEATS", "the random source of the HSM is broken; keys generated on it are not secret",
 				"take the HSM out of service: chancery hsm fence MEMBER; then ask the vendor, and replace the keys that "+
@@ -527,6 +562,7 @@ func (e *examiner) random() {
 		}
 		last = b
 	}
+
 	e.ok("no repetition")
 }
 
@@ -539,6 +575,7 @@ func (e *examiner) keys() {
 	if len(e.req.Keys) == 0 {
 		e.skip("keys", "the database has no keys on this member")
 	}
+
 	for _, k := range e.req.Keys {
 		e.begin("key "+k.Name, "C_FindObjects")
 		e.key(k)
@@ -552,6 +589,7 @@ func (e *examiner) key(k protocol.NamedKey) {
 		e.fail("DATABASE", "the database was changed by hand", "chancery audit verify", "the database holds no key: %v", err)
 		return
 	}
+
 	h, err := e.tok.FindPrivate(k.Pin)
 	if errors.Is(err, protocol.ErrAbsent) && keyalg.IsMLDSA(alg.Name) && !e.tok.Profile.Has(alg.Name) {
 		e.fail(protocol.KeyUnsupported, "the module or the firmware was replaced by one without "+alg.Name, "chancery hsm qualify",
@@ -562,6 +600,7 @@ func (e *examiner) key(k protocol.NamedKey) {
 		e.fail("KEY_ABSENT", "it was deleted on the token, or the token was restored from a backup older than the key", repair, "%v", err)
 		return
 	}
+
 	if _, is := token.ReturnCode(err); is && !e.check(err) {
 		return
 	}
@@ -570,6 +609,7 @@ func (e *examiner) key(k protocol.NamedKey) {
 			"pkcs11-tool --module MODULE --token-label TOKEN --login --list-objects", "%v", err)
 		return
 	}
+
 	e.begin(e.now.Step, "C_GetAttributeValue")
 	if err := e.tok.CheckPublicKey(h, k.Pin, pub); err != nil {
 		if _, is := token.ReturnCode(err); is {
@@ -579,6 +619,7 @@ func (e *examiner) key(k protocol.NamedKey) {
 		e.fail("KEY_FOREIGN", "another key has its identifier on this token", repair, "%v", err)
 		return
 	}
+
 	if k.Labelled {
 		v, err := e.tok.Attributes(h, pkcs11.CKA_LABEL)
 		if !e.check(err) {
@@ -589,10 +630,12 @@ func (e *examiner) key(k protocol.NamedKey) {
 			return
 		}
 	}
+
 	if err := e.tok.CheckMechanism(h, alg); err != nil {
 		e.fail("KEY_ATTRIBUTES", "the key was changed on the token, or made by another tool", repair, "%v", err)
 		return
 	}
+
 	lines, err := e.tok.Snapshot(h)
 	if !e.check(err) {
 		return
@@ -616,6 +659,7 @@ func (e *examiner) listOurKeys() {
 		}
 		hs = append(hs, of...)
 	}
+
 	var labels []string
 	for _, h := range hs {
 		v, err := e.tok.Attributes(h, pkcs11.CKA_LABEL)
@@ -626,6 +670,7 @@ func (e *examiner) listOurKeys() {
 			labels = append(labels, label)
 		}
 	}
+
 	slices.Sort(labels)
 	e.ok("%d private and secret keys, %d of them ours: %s", len(hs), len(labels), strings.Join(labels, ", "))
 }
@@ -637,14 +682,17 @@ func (e *examiner) signature() {
 	if !e.check(err) {
 		return
 	}
+
 	p, err := e.tok.ThrowAwayKey(alg, keyops.SimplePrivate())
 	if !e.check(err) {
 		return
 	}
 	defer p.Destroy(e.tok)
+
 	text := make([]byte, 32)
 	rand.Read(text)
 	e.begin("signature", "C_Sign")
+
 	right, err := e.tok.SignsWith(p.Private, alg, p.Key, text)
 	if !e.check(err) {
 		return

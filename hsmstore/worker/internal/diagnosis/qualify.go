@@ -38,11 +38,13 @@ func (q *qualifier) run() {
 		Firmware:     fmt.Sprintf("%d.%d", info.FirmwareVersion.Major, info.FirmwareVersion.Minor),
 		Flags:        flagNames(info.Flags),
 	}
+
 	q.mechanismFacts()
 	for _, section := range []func(){q.algorithms, q.attributes, q.sessions, q.rates, q.behaviour} {
 		section()
 		q.send(protocol.OpFacts, q.facts) // send now, so that a later crash loses nothing
 	}
+
 	q.begin("throw-away objects", "C_CloseAllSessions")
 	if q.tok.TokenObjectsOnly {
 		q.ok(
@@ -58,6 +60,7 @@ func (q *qualifier) mechanismFacts() {
 		q.facts.Mechanisms = append(q.facts.Mechanisms,
 			protocol.Mechanism{Name: n.name, Number: n.mech, There: slices.Contains(q.mechs, n.mech), Missing: n.means})
 	}
+
 	add := func(name string, number uint) {
 		q.facts.Mechanisms = append(q.facts.Mechanisms, protocol.Mechanism{
 			Name:    name,
@@ -66,6 +69,7 @@ func (q *qualifier) mechanismFacts() {
 			Missing: "one copy method is unavailable",
 		})
 	}
+
 	for _, w := range wrappers {
 		add(w.name, w.mech)
 	}
@@ -78,6 +82,7 @@ func (q *qualifier) algorithms() {
 	if len(q.req.Algorithms) > 0 {
 		names = append(q.req.Algorithms, keyalg.Probe, keyalg.HMAC256)
 	}
+
 	for _, alg := range slices.Concat(keyalg.All, keyalg.Special, keyalg.Variants) {
 		if !slices.Contains(names, alg.Name) {
 			continue
@@ -87,11 +92,13 @@ func (q *qualifier) algorithms() {
 			q.facts.Algorithms = append(q.facts.Algorithms, unlisted)
 			continue
 		}
+
 		if token.KeyClass(alg) == pkcs11.CKO_SECRET_KEY {
 			q.begin("algorithm "+alg.Name, "C_GenerateKey")
 		} else {
 			q.begin("algorithm "+alg.Name, "C_GenerateKeyPair", true)
 		}
+
 		q.algorithm(alg)
 		q.send(protocol.OpFacts, q.facts) // the next one may crash the module
 	}
@@ -102,6 +109,7 @@ func (q *qualifier) algorithm(alg *keyalg.Algorithm) {
 	rand.Read(text)
 	f := protocol.AlgorithmFacts{Name: alg.Name}
 	began := time.Now()
+
 	p, err := q.tok.ThrowAwayKey(alg, keyops.SimplePrivate(token.Attr(pkcs11.CKA_EXTRACTABLE, false)))
 	f.Generate = time.Since(began)
 	if err == nil {
@@ -111,12 +119,14 @@ func (q *qualifier) algorithm(alg *keyalg.Algorithm) {
 		f.Sign = time.Since(began)
 		p.Destroy(q.tok)
 	}
+
 	switch {
 	case err != nil:
 		f.Call, f.Detail = q.now.Call, explainError(err)
 	case !f.OK:
 		f.Call, f.Detail = q.now.Call, "the signature does not verify with the public key"
 	}
+
 	q.facts.Algorithms = append(q.facts.Algorithms, f)
 }
 
@@ -145,6 +155,7 @@ func (q *qualifier) attributes() {
 	if err != nil {
 		return
 	}
+
 	q.template(protocol.CheckWrapTemplate, alg, true)
 	q.template(protocol.CheckNativeTemplate, alg, false)
 	q.sensitive(alg)
@@ -161,6 +172,7 @@ func (q *qualifier) template(name string, alg *keyalg.Algorithm, replicable bool
 	var id protocol.KeyID
 	rand.Read(id[:])
 	q.begin(name, "C_GenerateKeyPair", true)
+
 	var p *keyops.Pair
 	strict := keyops.Templates{Private: keyops.WithMechanism(keyops.PrivateTemplate(id, "qualify", nil, replicable), alg)}
 	without, err := q.tok.Forms().WithStrictestForm(strict, func(k keyops.Templates) (err error) {
@@ -172,18 +184,21 @@ func (q *qualifier) template(name string, alg *keyalg.Algorithm, replicable bool
 		return
 	}
 	defer p.Destroy(q.tok)
+
 	q.begin(name, "C_GetAttributeValue")
 	lines, err := q.tok.Snapshot(p.Private)
 	if err != nil {
 		q.record(name, false, "not readable: %s", explainError(err))
 		return
 	}
+
 	if i := slices.Index(lines, "TOKEN=false"); i >= 0 {
 		lines[i] = "TOKEN=true" // a session object, where ours are token objects
 	}
 	if !replicable {
 		without = slices.Compact(slices.Sorted(slices.Values(append(without, q.tok.NotKept(lines)...))))
 	}
+
 	if err := keyops.CheckSnapshot(lines, replicable, without...); err != nil {
 		q.record(name, false, "%v", err)
 		return
@@ -218,11 +233,13 @@ func (q *qualifier) sensitive(alg *keyalg.Algorithm) {
 		return
 	}
 	defer p.Destroy(q.tok)
+
 	read := func() bool {
 		q.begin(q.now.Step, "C_GetAttributeValue")
 		as, err := q.tok.Module.GetAttributeValue(q.tok.Session, p.Private, []*pkcs11.Attribute{token.Attr(pkcs11.CKA_VALUE, nil)})
 		return err == nil && len(as) == 1 && len(as[0].Value) > 0
 	}
+
 	q.record(protocol.CheckSensitive, !read(), "reading CKA_VALUE of a sensitive key")
 	q.begin(protocol.CheckSticky, "C_SetAttributeValue")
 	err = q.change(p.Private, token.Attr(pkcs11.CKA_SENSITIVE, false))
@@ -259,6 +276,7 @@ func (q *qualifier) extractable(alg *keyalg.Algorithm) {
 		return
 	}
 	defer p.Destroy(q.tok)
+
 	q.begin(protocol.CheckUnextractable, "C_WrapKey")
 	mech, err := q.tryExtract(p.Private)
 	if err == nil {
@@ -267,6 +285,7 @@ func (q *qualifier) extractable(alg *keyalg.Algorithm) {
 	} else {
 		q.record(protocol.CheckUnextractable, true, "wrapping one by an AES key of the user: %s", outcome(err))
 	}
+
 	q.begin(protocol.CheckExtractable, "C_SetAttributeValue")
 	err = q.change(p.Private, token.Attr(pkcs11.CKA_EXTRACTABLE, true))
 	set, known := q.isSet(p.Private, pkcs11.CKA_EXTRACTABLE)
@@ -286,6 +305,7 @@ func (q *qualifier) modifiable(alg *keyalg.Algorithm) {
 		return
 	}
 	defer p.Destroy(q.tok)
+
 	err = q.change(p.Private, token.Attr(pkcs11.CKA_LABEL, "after"))
 	v, rerr := q.tok.Attributes(p.Private, pkcs11.CKA_LABEL)
 	q.record(protocol.CheckModifiable, err != nil && rerr == nil && string(v[pkcs11.CKA_LABEL]) != "after",
@@ -303,6 +323,7 @@ func (q *qualifier) copies(alg *keyalg.Algorithm) {
 		return
 	}
 	defer p.Destroy(q.tok)
+
 	var said []string
 	for _, a := range []struct {
 		name string
@@ -316,10 +337,12 @@ func (q *qualifier) copies(alg *keyalg.Algorithm) {
 		if err != nil {
 			continue
 		}
+
 		set, known := q.isSet(h, a.id)
 		mech, err := q.tryExtract(h)
 		q.begin(protocol.CheckCopy, "C_DestroyObject")
 		_ = q.tok.Module.DestroyObject(q.tok.Session, h)
+
 		if !known || set == a.weak {
 			out := ""
 			if err == nil {
@@ -329,6 +352,7 @@ func (q *qualifier) copies(alg *keyalg.Algorithm) {
 			return
 		}
 	}
+
 	q.record(protocol.CheckCopy, true, "a copy with %s", strings.Join(said, ", "))
 }
 
@@ -340,6 +364,7 @@ func (q *qualifier) tryExtract(h pkcs11.ObjectHandle) (mech uint, err error) {
 		return 0, err
 	}
 	defer func() { _ = q.tok.Module.DestroyObject(q.tok.Session, kek) }()
+
 	err = errors.New("there is no AES key wrap mechanism")
 	for _, w := range wrappers {
 		if !slices.Contains(q.mechs, w.mech) {
@@ -350,6 +375,7 @@ func (q *qualifier) tryExtract(h pkcs11.ObjectHandle) (mech uint, err error) {
 			return w.mech, nil
 		}
 	}
+
 	return 0, err
 }
 
@@ -372,12 +398,15 @@ func (q *qualifier) trusted() {
 			return
 		}
 	}
+
 	defer func() { _ = q.tok.Module.DestroyObject(q.tok.Session, h) }()
+
 	set, known := q.isSet(h, pkcs11.CKA_TRUSTED)
 	if !set {
 		_ = q.change(h, token.Attr(pkcs11.CKA_TRUSTED, true))
 		set, known = q.isSet(h, pkcs11.CKA_TRUSTED)
 	}
+
 	if !known {
 		q.record(protocol.CheckTrusted, false, "the module does not know CKA_TRUSTED")
 		return
@@ -395,15 +424,19 @@ func (q *qualifier) wrapWithTrusted(alg *keyalg.Algorithm) {
 			return 0, err
 		}
 		defer p.Destroy(q.tok)
+
 		if set, _ := q.isSet(p.Private, pkcs11.CKA_WRAP_WITH_TRUSTED); set { // the user must not be able to clear the attribute
 			_ = q.change(p.Private, token.Attr(pkcs11.CKA_WRAP_WITH_TRUSTED, false))
 		}
+
 		return q.tryExtract(p.Private)
 	}
+
 	if _, err := wraps(token.Attr(pkcs11.CKA_EXTRACTABLE, true)); err != nil {
 		q.unknown(protocol.CheckWrapTrusted, "no key can be wrapped at all: %s", explainError(err))
 		return
 	}
+
 	mech, err := wraps(token.Attr(pkcs11.CKA_EXTRACTABLE, true), token.Attr(pkcs11.CKA_WRAP_WITH_TRUSTED, true))
 	if err == nil {
 		q.record(protocol.CheckWrapTrusted, false, "an untrusted AES key wrapped the private key by mechanism %#x", mech)
@@ -419,10 +452,12 @@ func (q *qualifier) allowedMechanisms() {
 	if err != nil {
 		return
 	}
+
 	pss, err := keyalg.ByName("RSA-PSS-2048")
 	if err != nil {
 		return
 	}
+
 	var id protocol.KeyID
 	rand.Read(id[:])
 	private := keyops.SimplePrivate(token.Attr(pkcs11.CKA_ID, id[:]), token.Attr(pkcs11.CKA_EXTRACTABLE, false))
@@ -432,6 +467,7 @@ func (q *qualifier) allowedMechanisms() {
 		return
 	}
 	defer p.DestroyRefused(q.tok, id)
+
 	q.begin(protocol.CheckAllowed, "C_Sign")
 	_, err = q.tok.SignsWith(p.Private, pss, p.Key, []byte("qualify"))
 	q.record(protocol.CheckAllowed, err != nil, "signing with RSA-PSS with a key for PKCS #1 only: %s", outcome(err))
@@ -452,8 +488,10 @@ func (q *qualifier) sessions() {
 		}
 		open = append(open, s)
 	}
+
 	q.facts.Sessions.Opened = len(open) + 1
 	q.begin("sessions", "C_CloseSession")
+
 	for _, s := range open {
 		_ = q.m.CloseSession(s)
 	}
@@ -471,14 +509,17 @@ func (q *qualifier) rates() {
 	if err != nil {
 		return
 	}
+
 	p, err := q.tok.ThrowAwayKey(alg, keyops.SimplePrivate())
 	if err != nil {
 		return
 	}
 	defer p.Destroy(q.tok)
+
 	k := token.NewSigningKey(p.Private, alg)
 	digest := alg.Digest([]byte("qualify"))
 	q.begin("speed", "C_Sign", true)
+
 	var took []time.Duration
 	for range latencyTries {
 		began := time.Now()
@@ -488,8 +529,10 @@ func (q *qualifier) rates() {
 		}
 		took = append(took, time.Since(began))
 	}
+
 	slices.Sort(took)
 	q.facts.Latency, q.facts.LatencyWorst = took[len(took)/2], took[len(took)-1]
+
 	for _, n := range []int{1, 4, 16} {
 		q.facts.Rates = append(q.facts.Rates, q.rate(n, k, digest))
 	}
@@ -507,6 +550,7 @@ func (q *qualifier) rate(n int, k *token.SigningKey, digest []byte) protocol.Rat
 			refused.Add(1)
 			continue
 		}
+
 		wg.Go(func() {
 			defer q.m.CloseSession(s)
 			for time.Since(began) < rateTime {
@@ -518,6 +562,7 @@ func (q *qualifier) rate(n int, k *token.SigningKey, digest []byte) protocol.Rat
 			}
 		})
 	}
+
 	wg.Wait()
 	r.PerSecond = float64(done.Load()) / time.Since(began).Seconds()
 	r.Refused = int(refused.Load())
@@ -530,12 +575,14 @@ func (q *qualifier) behaviour() {
 	if err != nil {
 		return
 	}
+
 	said := func(err error) string {
 		if err == nil {
 			return "CKR_OK"
 		}
 		return explainError(err)
 	}
+
 	q.begin("wrong key handle", "C_SignInit")
 	err = q.m.SignInit(q.tok.Session, token.SignMechanism(alg), pkcs11.ObjectHandle(1<<31-3))
 	q.record(protocol.CheckHandle, err != nil, "C_SignInit with a handle that does not exist: %s", said(err))
@@ -545,16 +592,19 @@ func (q *qualifier) behaviour() {
 		q.unknown(protocol.CheckSession, "no key to test with: %s", explainError(err))
 		return
 	}
+
 	err = q.m.SignInit(pkcs11.SessionHandle(1<<31-3), token.SignMechanism(alg), p.Private)
 	q.record(protocol.CheckSession, err != nil, "C_SignInit in a session that does not exist: %s", said(err))
 	if q.tok.TokenObjectsOnly { // it would outlast the sessions
 		p.Destroy(q.tok)
 	}
+
 	q.begin("end of all sessions", "C_CloseAllSessions")
 	if err := q.m.CloseAllSessions(q.slot); err != nil {
 		q.unknown(protocol.CheckCloseAll, "C_CloseAllSessions: %s", said(err))
 		return
 	}
+
 	q.begin("end of all sessions", "C_SignInit")
 	err = q.m.SignInit(q.tok.Session, token.SignMechanism(alg), p.Private)
 	q.record(protocol.CheckCloseAll, err != nil, "C_SignInit after C_CloseAllSessions: %s", said(err))

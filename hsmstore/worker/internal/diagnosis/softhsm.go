@@ -34,10 +34,12 @@ func (e *examiner) hint() (cause, next string) {
 		return "SOFTHSM2_CONF is not in env: of the member (the environment of a shell does not reach the HSM's process), so " + reads,
 			"write SOFTHSM2_CONF: PATH-OF-softhsm2.conf under env: of member MEMBER, then " + protocol.NextDoctor
 	}
+
 	b, err := os.ReadFile(conf)
 	if err != nil {
 		return fmt.Sprintf("SOFTHSM2_CONF names a file that user %s cannot read: %v", userName(), err), access(conf, err)
 	}
+
 	for line := range strings.Lines(string(b)) {
 		k, dir, ok := strings.Cut(line, "=")
 		dir = strings.TrimSpace(dir)
@@ -47,6 +49,7 @@ func (e *examiner) hint() (cause, next string) {
 		if _, err := os.ReadDir(dir); err != nil {
 			return fmt.Sprintf("the token folder that %s names cannot be read by user %s: %v", conf, userName(), err), access(dir, err)
 		}
+
 		if st, err := os.Stat(dir); err == nil {
 			if sys, ok := st.Sys().(*syscall.Stat_t); ok && int(sys.Uid) != os.Getuid() {
 				return fmt.Sprintf("the token folder %s belongs to user %d, this is user %d", dir, sys.Uid, os.Getuid()),
@@ -54,6 +57,7 @@ func (e *examiner) hint() (cause, next string) {
 			}
 		}
 	}
+
 	return "", ""
 }
 
@@ -62,6 +66,7 @@ func access(path string, err error) string {
 	if !errors.Is(err, fs.ErrPermission) {
 		return "restore what is missing, or correct the path in the settings: ls -ld " + protocol.ShellWord(path)
 	}
+
 	closed := path // or the folder above it that this user cannot enter
 	for closed != "/" {
 		if _, err := os.Stat(closed); err == nil {
@@ -69,6 +74,7 @@ func access(path string, err error) string {
 		}
 		closed = filepath.Dir(closed)
 	}
+
 	if st, err := os.Stat(closed); err == nil && st.Mode().Perm()&0o040 != 0 {
 		if sys, ok := st.Sys().(*syscall.Stat_t); ok && sys.Gid != 0 {
 			if g, err := user.LookupGroupId(strconv.Itoa(int(sys.Gid))); err == nil {
@@ -76,6 +82,7 @@ func access(path string, err error) string {
 			}
 		}
 	}
+
 	return fmt.Sprintf("let user %s read it: ls -ld %s", userName(), protocol.ShellWord(closed))
 }
 

@@ -24,6 +24,7 @@ func BackupKEKLabel(keyType uint) string {
 	case keyalg.KeyTypeMLDSA:
 		return protocol.BackupLabel + "ML-DSA"
 	}
+
 	return protocol.BackupLabel + "EC"
 }
 
@@ -39,6 +40,7 @@ func backupKEKTemplate(keyType uint, id []byte) (t []*pkcs11.Attribute, free fun
 			t = append(t, a)
 		}
 	}
+
 	return t, free
 }
 
@@ -48,9 +50,11 @@ func (t *Token) NewBackupKEK(keyType uint) (k protocol.BackupKEK, h pkcs11.Objec
 	rand.Read(k.CKAID)
 	template, free := backupKEKTemplate(keyType, k.CKAID)
 	defer free()
+
 	if h, err = t.Module.GenerateKey(t.Session, token.Mechanism(pkcs11.CKM_AES_KEY_GEN, nil), template); err != nil {
 		return k, 0, token.Classify("generating the KEK for a backup", err)
 	}
+
 	v, err := t.Attributes(h, pkcs11.CKA_CHECK_VALUE)
 	if err != nil {
 		return k, h, err
@@ -88,6 +92,7 @@ func checkKEK(t *Token, h pkcs11.ObjectHandle, k protocol.BackupKEK) error {
 	if !bytes.Equal(v[pkcs11.CKA_CHECK_VALUE], k.KCV) {
 		return fmt.Errorf("its check value is %x, not %x", v[pkcs11.CKA_CHECK_VALUE], k.KCV)
 	}
+
 	for what, want := range map[string][]uint{
 		"true": {pkcs11.CKA_TOKEN, pkcs11.CKA_PRIVATE, pkcs11.CKA_SENSITIVE, pkcs11.CKA_ALWAYS_SENSITIVE, pkcs11.CKA_LOCAL,
 			pkcs11.CKA_WRAP_WITH_TRUSTED, pkcs11.CKA_UNWRAP},
@@ -99,5 +104,6 @@ func checkKEK(t *Token, h pkcs11.ObjectHandle, k protocol.BackupKEK) error {
 			}
 		}
 	}
+
 	return nil
 }

@@ -20,14 +20,17 @@ const throwAwayPrefix = "throw-away-"
 func (t *Token) newPair(alg *keyalg.Algorithm, params []*pkcs11.Attribute, k Templates) (p *Pair, err error) {
 	mech, _ := GenerationMechanism(alg)
 	k.Public = slices.Concat(params, k.Public)
+
 	if c := t.Vendor.Catalogue; c != nil {
 		if k, err = fromCatalogue(c, alg, k); err != nil {
 			return nil, err
 		}
 	}
+
 	if err := t.makeRoom(); err != nil {
 		return nil, err
 	}
+
 	p = &Pair{}
 	p.public, p.Private, err = t.Module.GenerateKeyPair(t.Session, token.Mechanism(mech, nil), k.Public, k.Private)
 	return p, err
@@ -42,16 +45,19 @@ func fromCatalogue(c *device.Catalogue, alg *keyalg.Algorithm, k Templates) (Tem
 	if k.extractable() {
 		return k, pkcs11.Error(pkcs11.CKR_TEMPLATE_INCONSISTENT)
 	}
+
 	v := map[uint][]byte{}
 	for _, a := range k.Private {
 		v[a.Type] = a.Value
 	}
+
 	label := string(v[pkcs11.CKA_LABEL])
 	if purpose, name, ours := protocol.ParseLabel(label); ours {
 		label = device.PackLabel(purpose, name, v[pkcs11.CKA_ID])
 	} else if !strings.HasPrefix(label, throwAwayPrefix) { // a label can be used only once there
 		label = throwAwayPrefix + rand.Text()
 	}
+
 	return Templates{Private: []*pkcs11.Attribute{token.Attr(pkcs11.CKA_LABEL, label), token.Attr(c.Attribute, kind)}}, nil
 }
 

@@ -18,6 +18,7 @@ func (t *Token) DestroyKey(q protocol.DestroyKey) error {
 	if err != nil {
 		return err
 	}
+
 	var doomed []pkcs11.ObjectHandle
 	for _, class := range []uint{token.PinnedClass(q.Pin), pkcs11.CKO_PUBLIC_KEY} {
 		template, what := token.SearchTemplate(q.Pin, class)
@@ -28,13 +29,16 @@ func (t *Token) DestroyKey(q protocol.DestroyKey) error {
 		if class != pkcs11.CKO_PUBLIC_KEY && len(hs) > 1 {
 			return fmt.Errorf("%d keys have %s; rename the others with the vendor's tool first; nothing was destroyed", len(hs), what)
 		}
+
 		for _, h := range hs {
 			if err := checkIsKey(t, h, q, pub); err != nil {
 				return fmt.Errorf("object with %s: %w; nothing was destroyed", what, err)
 			}
 		}
+
 		doomed = append(doomed, hs...)
 	}
+
 	for i, h := range doomed {
 		err := t.Module.DestroyObject(t.Session, h)
 		// Where the public key is only a view of the private one, it has gone with that.
@@ -42,6 +46,7 @@ func (t *Token) DestroyKey(q protocol.DestroyKey) error {
 			return token.Classify("C_DestroyObject", err)
 		}
 	}
+
 	return nil
 }
 
@@ -54,10 +59,12 @@ func checkIsKey(t *Token, h pkcs11.ObjectHandle, q protocol.DestroyKey, want cry
 	if label := string(v[pkcs11.CKA_LABEL]); q.Pin.Adopted == nil && label != q.Label {
 		return fmt.Errorf("it is %q, not %q", label, q.Label)
 	}
+
 	alg, err := keyalg.ByName(q.Pin.Algorithm)
 	if err != nil {
 		return err
 	}
+
 	got, err := t.PublicOf(h, alg)
 	if err != nil {
 		return nil // EC private keys do not show theirs
@@ -65,5 +72,6 @@ func checkIsKey(t *Token, h pkcs11.ObjectHandle, q protocol.DestroyKey, want cry
 	if k, ok := got.(interface{ Equal(crypto.PublicKey) bool }); !ok || !k.Equal(want) {
 		return errors.New("its public key belongs to another key")
 	}
+
 	return nil
 }

@@ -130,11 +130,13 @@ func (f form) apply(strict Templates) (lean Templates, without []string) {
 			lean.Private = append(lean.Private, a)
 		}
 	}
+
 	for _, a := range strict.Public {
 		if !slices.Contains(f.public, a.Type) {
 			lean.Public = append(lean.Public, a)
 		}
 	}
+
 	slices.Sort(without)
 	return lean, without
 }
@@ -189,6 +191,7 @@ func (fs *Forms) WithStrictestForm(strict Templates, make func(Templates) error)
 			continue
 		}
 		tried[what] = true
+
 		ferr := make(lean)
 		if ferr == nil {
 			return without, nil
@@ -196,13 +199,16 @@ func (fs *Forms) WithStrictestForm(strict Templates, make func(Templates) error)
 		if err == nil {
 			err = ferr
 		}
+
 		if !RefusesTemplate(ferr) {
 			break
 		}
 	}
+
 	if len(tried) == 0 { // the forms that it accepts leave out what protects a copied key
 		err = errors.New("it accepts no template that allows a key to be copied")
 	}
+
 	return nil, err
 }
 
@@ -213,12 +219,14 @@ func (fs *Forms) probeForms() bool {
 	if fs.probed {
 		return fs.hasForm
 	}
+
 	fs.probed = true
 	for i, f := range fs.ladder() {
 		if fs.hasForm = fs.acceptsForm(f); !fs.hasForm {
 			time.Sleep(50 * time.Millisecond)
 			fs.hasForm = fs.acceptsForm(f)
 		}
+
 		if fs.hasForm {
 			fs.form = i
 			if i > 0 && fs.acceptsForm(forms[0]) {
@@ -227,6 +235,7 @@ func (fs *Forms) probeForms() bool {
 			break
 		}
 	}
+
 	return fs.hasForm
 }
 
@@ -247,6 +256,7 @@ func (fs *Forms) storeThrowAway(f form, label string) (*Pair, protocol.KeyObject
 	if err != nil {
 		return nil, o, err
 	}
+
 	strict := Templates{WithMechanism(PrivateTemplate(o.ID, label, o.Subject, false), alg), PublicTemplate(o.ID, label, o.Subject)}
 	lean, _ := f.apply(strict)
 	_, params := GenerationMechanism(alg)

@@ -13,6 +13,7 @@ import (
 func TestFitCopied(t *testing.T) {
 	alg, err := keyalg.ByName("P-256")
 	check(t, err)
+
 	for i := range forms {
 		made := 0
 		_, err := (&Forms{t: &Token{Token: &token.Token{}}, form: i}).WithStrictestForm(

@@ -25,6 +25,7 @@ func NewExporter(t *Token, modulus []byte, mechanism string) (*Exporter, error) 
 	if err != nil {
 		return nil, token.Classify("C_GetMechanismList", err)
 	}
+
 	has := token.MechanismNumbers(list)
 	e := &Exporter{t: t, direct: mechanism == protocol.ImportRSAOAEP, kwp: protocol.MechAESKeyWrapPad}
 	if e.public, err = t.Module.CreateObject(t.Session, TransportImport(modulus)); err != nil {
@@ -33,9 +34,11 @@ func NewExporter(t *Token, modulus []byte, mechanism string) (*Exporter, error) 
 	if e.direct || slices.Contains(has, protocol.MechRSAAESKeyWrap) {
 		return e, nil
 	}
+
 	if slices.Contains(has, protocol.MechAESKeyWrapKWP) { // 0x210A is RFC 5649 only where 0x210B is missing
 		e.kwp = protocol.MechAESKeyWrapKWP
 	}
+
 	e.aes, err = t.GenerateSecret([]*pkcs11.Attribute{
 		token.Attr(pkcs11.CKA_TOKEN, false), token.Attr(pkcs11.CKA_PRIVATE, false), token.Attr(pkcs11.CKA_SENSITIVE, true),
 		token.Attr(pkcs11.CKA_EXTRACTABLE, true), token.Attr(pkcs11.CKA_WRAP_WITH_TRUSTED, true), token.Attr(pkcs11.CKA_TRUSTED, true),
@@ -45,6 +48,7 @@ func NewExporter(t *Token, modulus []byte, mechanism string) (*Exporter, error) 
 	if err != nil {
 		return nil, token.Classify("generating the AES key of the export", err)
 	}
+
 	return e, nil
 }
 
@@ -57,10 +61,12 @@ func (e *Exporter) Wrap(key pkcs11.ObjectHandle, hash protocol.OAEPHash) ([]byte
 	if e.aes == 0 {
 		return e.t.WrapKey(e.public, key, protocol.Way{Hop: &hash})
 	}
+
 	head, err := m.WrapKey(s, OAEPMechanism(hash), e.public, e.aes)
 	if err != nil {
 		return nil, err
 	}
+
 	body, err := m.WrapKey(s, token.Mechanism(e.kwp, nil), e.aes, key)
 	return append(head, body...), err
 }

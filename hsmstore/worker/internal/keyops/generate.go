@@ -42,6 +42,7 @@ func GenerationMechanism(a *keyalg.Algorithm) (mech uint, params [][]*pkcs11.Att
 	case keyalg.SchemeMLDSA:
 		return keyalg.MechMLDSAKeyPairGen, [][]*pkcs11.Attribute{{token.Attr(keyalg.AttrParameterSet, a.ParameterSet())}}
 	}
+
 	return pkcs11.CKM_RSA_PKCS_KEY_PAIR_GEN, [][]*pkcs11.Attribute{
 		{token.Attr(pkcs11.CKA_MODULUS_BITS, a.Bits), token.Attr(pkcs11.CKA_PUBLIC_EXPONENT, keyalg.PublicExponent)},
 	}
@@ -74,6 +75,7 @@ func (t *Token) GeneratePair(
 			break
 		}
 	}
+
 	switch {
 	case errors.Is(err, pkcs11.Error(pkcs11.CKR_MECHANISM_INVALID)):
 		cure := "use P-256, or another member"
@@ -89,6 +91,7 @@ func (t *Token) GeneratePair(
 	case err != nil:
 		return protocol.CreatedKey{}, token.Classify("generating the "+alg.Name+" key pair", err)
 	}
+
 	var created protocol.CreatedKey
 	if err := withRetries(func() (err error) {
 		created, err = t.readBack(pair, o, weak, without)
@@ -97,6 +100,7 @@ func (t *Token) GeneratePair(
 		pair.Destroy(t) // a weak or unusable key must not be left on the token
 		return protocol.CreatedKey{}, fmt.Errorf("reading the new key: %w", err)
 	}
+
 	return created, nil
 }
 
@@ -113,6 +117,7 @@ func (t *Token) readBack(pair *Pair, o protocol.KeyObject, weak bool, without []
 	if created.Attributes, err = t.Snapshot(pair.Private); err != nil {
 		return created, err
 	}
+
 	v, err := t.Attributes(pair.Private, pkcs11.CKA_ID, pkcs11.CKA_LABEL, pkcs11.CKA_SUBJECT)
 	if err != nil {
 		return created, err
@@ -120,17 +125,20 @@ func (t *Token) readBack(pair *Pair, o protocol.KeyObject, weak bool, without []
 	if err := CheckNames(o, v[pkcs11.CKA_ID], v[pkcs11.CKA_LABEL]); err != nil {
 		return created, err
 	}
+
 	noSubject := len(o.Subject) > 0 && !bytes.Equal(v[pkcs11.CKA_SUBJECT], o.Subject)
 	created.Unbound = noSubject || slices.Contains(created.Attributes, protocol.Modifiable)
 	if weak {
 		return created, nil
 	}
+
 	if noSubject {
 		without = append(without, "SUBJECT")
 	}
 	if t.Native && !o.Replicable {
 		without = append(without, t.NotKept(created.Attributes)...)
 	}
+
 	err = CheckSnapshot(created.Attributes, o.Replicable, without...)
 	created.Attributes = append(created.Attributes, protocol.LeftOut(slices.Compact(slices.Sorted(slices.Values(without))))...)
 	return created, err
@@ -166,17 +174,20 @@ func CheckSnapshot(got []string, extractable bool, without ...string) error {
 	if !slices.Contains(without, "PRIVATE") {
 		want = append(want, "PRIVATE=true")
 	}
+
 	if extractable {
 		want = append(want, "WRAP_WITH_TRUSTED=true")
 	}
 	if !slices.Contains(without, "MODIFIABLE") {
 		want = append(want, "MODIFIABLE=false")
 	}
+
 	for _, w := range want {
 		if !slices.Contains(got, w) {
 			return fmt.Errorf("the token did not honour %s: it shows %v", w, got)
 		}
 	}
+
 	return nil
 }
 

@@ -42,6 +42,7 @@ func FindOAEPHash(t *Token, public, private pkcs11.ObjectHandle) (protocol.OAEPH
 		return protocol.OAEPHash{}, token.Classify("generating a test key", err)
 	}
 	defer t.Module.DestroyObject(t.Session, key)
+
 	for _, h := range protocol.OAEPHashes {
 		blob, werr := t.Module.WrapKey(t.Session, OAEPMechanism(h), public, key)
 		if err = werr; err != nil {
@@ -53,6 +54,7 @@ func FindOAEPHash(t *Token, public, private pkcs11.ObjectHandle) (protocol.OAEPH
 		}
 		return h, t.Module.DestroyObject(t.Session, back)
 	}
+
 	return protocol.OAEPHash{}, protocol.Faultf(protocol.ExitModule, "%w: it does not support RSA-OAEP with SHA-256 or SHA-1: %v",
 		protocol.ErrModule, err)
 }
@@ -66,6 +68,7 @@ func ImportTemplates(bits int) (public, private []*pkcs11.Attribute) {
 		token.Attr(pkcs11.CKA_PUBLIC_EXPONENT, keyalg.PublicExponent),
 		token.Attr(pkcs11.CKA_WRAP, true), token.Attr(pkcs11.CKA_ENCRYPT, false), token.Attr(pkcs11.CKA_VERIFY, false),
 	}
+
 	private = []*pkcs11.Attribute{
 		token.Attr(pkcs11.CKA_TOKEN, false), token.Attr(pkcs11.CKA_PRIVATE, true), token.Attr(pkcs11.CKA_SENSITIVE, true),
 		token.Attr(pkcs11.CKA_EXTRACTABLE, false),
@@ -73,6 +76,7 @@ func ImportTemplates(bits int) (public, private []*pkcs11.Attribute) {
 		token.Attr(pkcs11.CKA_DERIVE, false),
 		token.Attr(pkcs11.CKA_MODIFIABLE, false),
 	}
+
 	return public, private
 }
 

@@ -35,6 +35,7 @@ func LoginAtDevice(t *Token) error {
 		}
 		t.User = token.NoUser
 	}
+
 	list := (*C.struct_function_list)(token.FunctionList(t.Module))
 	rv := pkcs11.Error(C.login_without_pin(list, C.ulong(t.Session), C.ulong(pkcs11.CKU_SO)))
 	switch {
@@ -44,6 +45,7 @@ func LoginAtDevice(t *Token) error {
 	case rv != pkcs11.CKR_OK:
 		return token.Classify("C_Login of the SO at the device", rv)
 	}
+
 	t.User = pkcs11.CKU_SO
 	return nil
 }

@@ -45,6 +45,7 @@ func OAEP() []*pkcs11.Mechanism {
 func (t *Token) NewTransport(bits int) (private pkcs11.ObjectHandle, modulus []byte, err error) {
 	pub, priv, free := transportPair(bits)
 	defer free()
+
 	pubHandle, private, err := t.Module.GenerateKeyPair(t.Session, token.Mechanism(pkcs11.CKM_RSA_PKCS_KEY_PAIR_GEN, nil), pub, priv)
 	if err != nil {
 		return 0, nil, copyFault("generating the transport key pair", err)
@@ -53,6 +54,7 @@ func (t *Token) NewTransport(bits int) (private pkcs11.ObjectHandle, modulus []b
 	if err != nil {
 		return 0, nil, token.Classify("reading the transport key", err)
 	}
+
 	return private, as[0].Value, nil
 }
 
@@ -60,6 +62,7 @@ func (t *Token) NewTransport(bits int) (private pkcs11.ObjectHandle, modulus []b
 func (t *Token) NewHop(class uint) (private pkcs11.ObjectHandle, modulus []byte, err error) {
 	pub, priv, free := hopPair(hopBits, class)
 	defer free()
+
 	pubHandle, private, err := t.Module.GenerateKeyPair(t.Session, token.Mechanism(pkcs11.CKM_RSA_PKCS_KEY_PAIR_GEN, nil), pub, priv)
 	if err != nil {
 		return 0, nil, copyFault("generating the transport key pair", err)
@@ -68,6 +71,7 @@ func (t *Token) NewHop(class uint) (private pkcs11.ObjectHandle, modulus []byte,
 	if err != nil {
 		return 0, nil, token.Classify("reading the transport key", err)
 	}
+
 	return private, as[0].Value, nil
 }
 
@@ -100,9 +104,11 @@ func (t *Token) ImportUntrusted(modulus []byte) (pkcs11.ObjectHandle, error) {
 func (t *Token) NewKEK(transport pkcs11.ObjectHandle, keyType uint, weak bool) (kek pkcs11.ObjectHandle, blob []byte, err error) {
 	tmpl, free := KEKTemplate(keyType)
 	defer free()
+
 	if weak {
 		tmpl = weakKEKTemplate()
 	}
+
 	kek, err = t.Module.GenerateKey(t.Session, token.Mechanism(pkcs11.CKM_AES_KEY_GEN, nil), tmpl)
 	if err != nil {
 		return 0, nil, copyFault("generating the KEK", err)
@@ -111,6 +117,7 @@ func (t *Token) NewKEK(transport pkcs11.ObjectHandle, keyType uint, weak bool) (
 	if err != nil {
 		return 0, nil, token.Classify("wrapping the KEK", err)
 	}
+
 	return kek, blob, nil
 }
 
@@ -155,10 +162,12 @@ func (t *Token) MakePublic(pub crypto.PublicKey, alg *keyalg.Algorithm, o protoc
 	if alg.Symmetric() {
 		return nil
 	}
+
 	public, err := publicObject(pub, alg, template)
 	if err != nil {
 		return err
 	}
+
 	_, err = t.Forms().WithStrictestForm(Templates{Public: public}, func(k Templates) error {
 		_, err := t.Module.CreateObject(t.Session, k.Public)
 		return err
@@ -166,6 +175,7 @@ func (t *Token) MakePublic(pub crypto.PublicKey, alg *keyalg.Algorithm, o protoc
 	if err != nil {
 		return token.Classify("creating the public key object", err)
 	}
+
 	return nil
 }
 
@@ -184,6 +194,7 @@ func publicObject(pub crypto.PublicKey, alg *keyalg.Algorithm, base []*pkcs11.At
 		}
 		t = append(t, token.Attr(pkcs11.CKA_EC_PARAMS, alg.ECParams()), token.Attr(pkcs11.CKA_EC_POINT, point))
 	}
+
 	return append(t, base...), nil
 }
 
@@ -193,6 +204,7 @@ func (t *Token) FindLabelled(o protocol.KeyObject) (pkcs11.ObjectHandle, error) 
 	if err != nil {
 		return 0, err
 	}
+
 	as, err := t.Module.GetAttributeValue(t.Session, h, []*pkcs11.Attribute{token.Attr(pkcs11.CKA_LABEL, nil)})
 	if err != nil {
 		return 0, token.Classify("reading the label", err)
@@ -200,6 +212,7 @@ func (t *Token) FindLabelled(o protocol.KeyObject) (pkcs11.ObjectHandle, error) 
 	if string(as[0].Value) != o.Label() {
 		return 0, fmt.Errorf("key %x is %q on the token, not %q", o.ID, as[0].Value, o.Label())
 	}
+
 	return h, nil
 }
 

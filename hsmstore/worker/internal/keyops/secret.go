@@ -24,6 +24,7 @@ func (t *Token) GenerateMACKey(
 		key.Private, err = t.GenerateSecretFor(alg, k.Private)
 		return err
 	}
+
 	if weak {
 		err = RetryWrite(func() error {
 			return generate(Templates{Private: WeakCopyTemplate(o.ID, o.Label(), keyalg.HMACCheck{})})
@@ -35,6 +36,7 @@ func (t *Token) GenerateMACKey(
 	if err != nil {
 		return protocol.CreatedKey{}, token.Classify("generating the "+alg.Name+" key", err)
 	}
+
 	var created protocol.CreatedKey
 	if err := withRetries(func() (err error) {
 		created, err = t.readBackSecret(key.Private, o, alg, weak, without)
@@ -43,6 +45,7 @@ func (t *Token) GenerateMACKey(
 		key.Destroy(t)
 		return protocol.CreatedKey{}, fmt.Errorf("reading the new key: %w", err)
 	}
+
 	return created, nil
 }
 
@@ -61,6 +64,7 @@ func (t *Token) readBackSecret(
 	if created.Attributes, err = t.Snapshot(h); err != nil {
 		return created, err
 	}
+
 	v, err := t.Attributes(h, pkcs11.CKA_ID, pkcs11.CKA_LABEL, pkcs11.CKA_VALUE_LEN)
 	if err != nil {
 		return created, err
@@ -68,6 +72,7 @@ func (t *Token) readBackSecret(
 	if size := v[pkcs11.CKA_VALUE_LEN]; len(size) == token.ULongSize && binary.NativeEndian.Uint64(size) < 32 {
 		return created, errors.New("the device made a key of fewer than 256 bits")
 	}
+
 	created.Unbound = slices.Contains(created.Attributes, protocol.Modifiable)
 	if err := CheckNames(o, v[pkcs11.CKA_ID], v[pkcs11.CKA_LABEL]); err != nil {
 		return created, err
@@ -75,9 +80,11 @@ func (t *Token) readBackSecret(
 	if weak {
 		return created, nil
 	}
+
 	if t.Native && !o.Replicable {
 		without = append(without, t.NotKept(created.Attributes)...)
 	}
+
 	err = errors.Join(CheckSnapshot(created.Attributes, o.Replicable, without...), t.CheckOnlyMAC(h, alg))
 	created.Attributes = append(created.Attributes, protocol.LeftOut(slices.Compact(slices.Sorted(slices.Values(without))))...)
 	return created, err
@@ -100,10 +107,12 @@ func (t *Token) GenerateSecretFor(alg *keyalg.Algorithm, template []*pkcs11.Attr
 	case t.Vendor.HMACKeyGen != 0:
 		return generateSecret(t, t.Vendor.HMACKeyGen, template, class, forSHA256, length256)
 	}
+
 	h, err := generateSecret(t, pkcs11.CKM_GENERIC_SECRET_KEY_GEN, template, length256)
 	if errors.Is(err, pkcs11.Error(pkcs11.CKR_TEMPLATE_INCOMPLETE)) {
 		return generateSecret(t, pkcs11.CKM_GENERIC_SECRET_KEY_GEN, template, class, forSHA256)
 	}
+
 	return h, err
 }
 

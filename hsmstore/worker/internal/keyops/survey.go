@@ -30,19 +30,23 @@ func (s *Surveyor) Survey(withRetries func(func() error) error) (device.Profile,
 	if !s.t.Forms().probeForms() {
 		return p, errors.New("the device generates a P-256 key from none of our templates")
 	}
+
 	f := s.tighten(s.t.Forms().current())
 	p.RefusesPrivate, p.RefusesPublic = namesOf(optional, f.private), namesOf(optionalPublic, f.public)
+
 	if alg, err := keyalg.ByName(keyalg.Probe); err == nil {
 		if k, err := s.t.ThrowAwayKey(alg, SimplePrivate()); err == nil {
 			k.Destroy(s.t)
 			p.TokenObjectsOnly = s.t.TokenObjectsOnly
 		}
 	}
+
 	pair, o, err := s.t.Forms().storeThrowAway(f, "throw-away")
 	if err != nil {
 		return p, token.Classify("generating a throwaway key", err)
 	}
 	defer pair.Destroy(s.t)
+
 	var snapshot []string
 	var v map[uint][]byte
 	if err := withRetries(func() (err error) {
@@ -53,6 +57,7 @@ func (s *Surveyor) Survey(withRetries func(func() error) error) (device.Profile,
 	}); err != nil {
 		return p, err
 	}
+
 	p.Ignores = s.t.NotKept(snapshot)
 	if !bytes.Equal(v[pkcs11.CKA_SUBJECT], o.Subject) {
 		p.Ignores = append(p.Ignores, "SUBJECT")
@@ -75,11 +80,13 @@ func (s *Surveyor) tighten(f form) form {
 			f = stricter
 		}
 	}
+
 	for _, a := range f.public {
 		if stricter := (form{f.private, but(f.public, a)}); s.t.Forms().acceptsForm(stricter) {
 			f = stricter
 		}
 	}
+
 	return f
 }
 
@@ -100,9 +107,11 @@ func (s *Surveyor) whoMakesIVs() string {
 		return ""
 	}
 	defer (&Pair{Private: key}).Destroy(s.t)
+
 	zeros := make([]byte, 12)
 	params := pkcs11.NewGCMParams(zeros, nil, 128)
 	defer params.Free()
+
 	if s.t.Module.EncryptInit(s.t.Session, token.Mechanism(pkcs11.CKM_AES_GCM, params), key) != nil {
 		return ""
 	}
@@ -112,6 +121,7 @@ func (s *Surveyor) whoMakesIVs() string {
 	if bytes.Equal(params.IV(), zeros) {
 		return "caller"
 	}
+
 	return "device"
 }
 
@@ -127,6 +137,7 @@ func (s *Surveyor) Mark(m protocol.Marker) (seen bool, err error) {
 		s.marker.Destroy(s.t)
 		s.marker = nil
 	}
+
 	hs, err := s.t.FindAll([]*pkcs11.Attribute{token.Attr(pkcs11.CKA_CLASS, pkcs11.CKO_PRIVATE_KEY), token.Attr(pkcs11.CKA_LABEL, label)})
 	return len(hs) > 0, err
 }

@@ -32,6 +32,7 @@ func PrivateTemplate(id protocol.KeyID, label string, subject []byte, replicable
 	if len(subject) > 0 {
 		t = append(t, token.Attr(pkcs11.CKA_SUBJECT, subject))
 	}
+
 	return append(t, token.Attr(pkcs11.CKA_MODIFIABLE, false))
 }
 
@@ -59,12 +60,14 @@ func transportPair(bits int) (public, private []*pkcs11.Attribute, free func()) 
 		token.Attr(pkcs11.CKA_PUBLIC_EXPONENT, keyalg.PublicExponent),
 		token.Attr(pkcs11.CKA_WRAP, true), token.Attr(pkcs11.CKA_ENCRYPT, false), token.Attr(pkcs11.CKA_VERIFY, false),
 	}
+
 	private = []*pkcs11.Attribute{
 		token.Attr(pkcs11.CKA_TOKEN, false), token.Attr(pkcs11.CKA_PRIVATE, false), token.Attr(pkcs11.CKA_SENSITIVE, true),
 		token.Attr(pkcs11.CKA_EXTRACTABLE, false),
 		token.Attr(pkcs11.CKA_UNWRAP, true), token.Attr(pkcs11.CKA_DECRYPT, false), token.Attr(pkcs11.CKA_SIGN, false), inner,
 		token.Attr(pkcs11.CKA_MODIFIABLE, false),
 	}
+
 	return public, private, free
 }
 
@@ -82,18 +85,21 @@ func hopPair(bits int, class uint) (public, private []*pkcs11.Attribute, free fu
 	if class == hmacHop {
 		into = unwrapsInto(pkcs11.CKK_GENERIC_SECRET)
 	}
+
 	inner, free := nested(pkcs11.CKA_UNWRAP_TEMPLATE, into...)
 	public = []*pkcs11.Attribute{
 		token.Attr(pkcs11.CKA_TOKEN, false), token.Attr(pkcs11.CKA_PRIVATE, false), token.Attr(pkcs11.CKA_MODULUS_BITS, bits),
 		token.Attr(pkcs11.CKA_PUBLIC_EXPONENT, keyalg.PublicExponent),
 		token.Attr(pkcs11.CKA_WRAP, true), token.Attr(pkcs11.CKA_ENCRYPT, false), token.Attr(pkcs11.CKA_VERIFY, false),
 	}
+
 	private = []*pkcs11.Attribute{
 		token.Attr(pkcs11.CKA_TOKEN, false), token.Attr(pkcs11.CKA_PRIVATE, true), token.Attr(pkcs11.CKA_SENSITIVE, true),
 		token.Attr(pkcs11.CKA_EXTRACTABLE, false),
 		token.Attr(pkcs11.CKA_UNWRAP, true), token.Attr(pkcs11.CKA_DECRYPT, false), token.Attr(pkcs11.CKA_SIGN, false),
 		token.Attr(pkcs11.CKA_DERIVE, false), inner, token.Attr(pkcs11.CKA_MODIFIABLE, false),
 	}
+
 	return public, private, free
 }
 
@@ -180,11 +186,13 @@ func WeakCopyTemplate(id protocol.KeyID, label string, pub crypto.PublicKey) []*
 			t = append(t, token.Attr(use, false))
 		}
 	}
+
 	if k, ok := pub.(*ecdsa.PublicKey); ok {
 		if point, err := k.Bytes(); err == nil {
 			t = append(t, token.Attr(ckaNSSDB, point))
 		}
 	}
+
 	return t
 }
 

@@ -37,6 +37,7 @@ func (t *Token) ThrowAwayKey(alg *keyalg.Algorithm, private []*pkcs11.Attribute)
 	if t.TokenObjectsOnly = t.TokenObjectsOnly || t.Profile.TokenObjectsOnly; t.TokenObjectsOnly {
 		return t.throwAwayAs(true, alg, private)
 	}
+
 	p, err := t.throwAwayAs(false, alg, private)
 	if t.sessionObjects = t.sessionObjects || err == nil; t.sessionObjects ||
 		!RefusesTemplate(err) && !errors.Is(err, pkcs11.Error(pkcs11.CKR_GENERAL_ERROR)) {
@@ -46,6 +47,7 @@ func (t *Token) ThrowAwayKey(alg *keyalg.Algorithm, private []*pkcs11.Attribute)
 		t.TokenObjectsOnly = true
 		return p, nil
 	}
+
 	return nil, err
 }
 
@@ -56,13 +58,16 @@ func (t *Token) throwAwayAs(stored bool, alg *keyalg.Algorithm, private []*pkcs1
 		if err != nil {
 			return nil, err
 		}
+
 		p := &Pair{Private: h}
 		if p.Key, err = t.CheckValueOf(h, alg); err != nil {
 			p.Destroy(t)
 			return nil, err
 		}
+
 		return p, nil
 	}
+
 	_, all := GenerationMechanism(alg)
 	var err error
 	for _, params := range all {
@@ -77,6 +82,7 @@ func (t *Token) throwAwayAs(stored bool, alg *keyalg.Algorithm, private []*pkcs1
 		}
 		return p, nil
 	}
+
 	return nil, err
 }
 
@@ -128,6 +134,7 @@ func (p *Pair) DestroyRefused(t *Token, id protocol.KeyID) {
 		p.Destroy(t)
 		return
 	}
+
 	_ = t.Module.DestroyObject(t.Session, p.public)
 	if t.restart() != nil {
 		return

@@ -24,6 +24,7 @@ func weakerTemplates(keyType uint) (refused, bare map[string][]*pkcs11.Attribute
 	if ClassOf(keyType) == pkcs11.CKO_SECRET_KEY {
 		other = pkcs11.CKO_PRIVATE_KEY
 	}
+
 	bad := map[string]*pkcs11.Attribute{
 		"SENSITIVE":         token.Attr(pkcs11.CKA_SENSITIVE, false),
 		"PRIVATE":           token.Attr(pkcs11.CKA_PRIVATE, false),
@@ -36,6 +37,7 @@ func weakerTemplates(keyType uint) (refused, bare map[string][]*pkcs11.Attribute
 	if ClassOf(keyType) == pkcs11.CKO_SECRET_KEY {
 		bad["ENCRYPT"], bad["WRAP"] = token.Attr(pkcs11.CKA_ENCRYPT, true), token.Attr(pkcs11.CKA_WRAP, true)
 	}
+
 	for name, a := range bad {
 		t := slices.Clone(base)
 		at := slices.IndexFunc(t, func(b *pkcs11.Attribute) bool { return b.Type == a.Type })
@@ -47,6 +49,7 @@ func weakerTemplates(keyType uint) (refused, bare map[string][]*pkcs11.Attribute
 		}
 		refused[name] = t
 	}
+
 	return refused, bare
 }
 
@@ -64,6 +67,7 @@ func (t *Token) UnenforcedAttributes(by pkcs11.ObjectHandle, w protocol.Way, blo
 		return nil, token.Classify("unwrapping the key with the correct template", err)
 	}
 	_ = t.Module.DestroyObject(t.Session, h)
+
 	refused, bare := weakerTemplates(keyType)
 	for name, template := range refused {
 		h, err := t.UnwrapBy(by, w, blob, template)
@@ -75,6 +79,7 @@ func (t *Token) UnenforcedAttributes(by pkcs11.ObjectHandle, w protocol.Way, blo
 			return nil, token.Classify("unwrapping the key with a different "+name, err)
 		}
 	}
+
 	for name, template := range bare {
 		h, err := t.UnwrapBy(by, w, blob, template)
 		if err != nil {
@@ -83,16 +88,19 @@ func (t *Token) UnenforcedAttributes(by pkcs11.ObjectHandle, w protocol.Way, blo
 			}
 			continue
 		}
+
 		want := slices.IndexFunc(copyAttributes(keyType), func(a *pkcs11.Attribute) bool { return token.AttributeNames[a.Type] == name })
 		v, err := t.Attributes(h, copyAttributes(keyType)[want].Type)
 		_ = t.Module.DestroyObject(t.Session, h)
 		if err != nil {
 			return nil, err
 		}
+
 		if a := copyAttributes(keyType)[want]; !bytes.Equal(v[a.Type], a.Value) {
 			weak = append(weak, name)
 		}
 	}
+
 	slices.Sort(weak)
 	return slices.Compact(weak), nil
 }
@@ -107,10 +115,12 @@ func (t *Token) UnwrapsWeakly(by pkcs11.ObjectHandle, w protocol.Way, blob []byt
 		}
 		weak[i] = a
 	}
+
 	h, err := t.UnwrapBy(by, w, blob, weak)
 	if err != nil {
 		return false
 	}
+
 	as, err := t.Module.GetAttributeValue(t.Session, h, []*pkcs11.Attribute{token.Attr(pkcs11.CKA_SENSITIVE, nil)})
 	_ = t.Module.DestroyObject(t.Session, h)
 	return err != nil || !bytes.Equal(as[0].Value, []byte{1})

@@ -53,10 +53,12 @@ func (j *journalWriter) open(path, serial string) error {
 		}
 		time.Sleep(10 * time.Millisecond)
 	}
+
 	st, err := j.f.Stat()
 	if err != nil {
 		return err
 	}
+
 	named, err := os.Stat(path)
 	if err != nil {
 		return fmt.Errorf("locking worker journal: %w", err)
@@ -64,16 +66,19 @@ func (j *journalWriter) open(path, serial string) error {
 	if !os.SameFile(st, named) {
 		return fmt.Errorf("locking worker journal %s: another worker has replaced it", path)
 	}
+
 	j.before = journal.Before(j.f)
 	n, err := journal.Written(j.f, st.Size())
 	if err != nil {
 		return err
 	}
+
 	if st.Size() > n*journal.RecordSize {
 		if err := j.f.Truncate(n * journal.RecordSize); err != nil {
 			return fmt.Errorf("truncating the unfinished record of worker journal %s: %w", path, err)
 		}
 	}
+
 	head := journal.Head(serial)
 	if n == 0 {
 		b := head.Encode([32]byte{})
@@ -84,6 +89,7 @@ func (j *journalWriter) open(path, serial string) error {
 		_, err := j.f.Seek(0, io.SeekEnd)
 		return err
 	}
+
 	first, err := j.read(0, 1)
 	if err != nil {
 		return err
@@ -92,9 +98,11 @@ func (j *journalWriter) open(path, serial string) error {
 		return fmt.Errorf("%w: %s belongs to a token other than %s; move it away if the token was replaced on purpose",
 			journal.ErrDamaged, path, serial)
 	}
+
 	if err := j.checkTail(path, n); err != nil {
 		return err
 	}
+
 	_, err = j.f.Seek(0, io.SeekEnd)
 	return err
 }
@@ -106,6 +114,7 @@ func (j *journalWriter) checkTail(path string, n int64) error {
 	if err != nil {
 		return err
 	}
+
 	for i, r := range recs {
 		var prev [32]byte
 		switch {
@@ -114,10 +123,12 @@ func (j *journalWriter) checkTail(path string, n int64) error {
 		case from > 0:
 			continue // the record before it is outside the tail
 		}
+
 		if want := decodeRecordBytes(r.Encode(prev)); r != want || r.Seq != uint64(from)+uint64(i) {
 			return fmt.Errorf("%w: %s breaks at record %d; %s", journal.ErrDamaged, path, from+int64(i), journal.Cure)
 		}
 	}
+
 	j.last = recs[len(recs)-1]
 	return nil
 }
@@ -139,6 +150,7 @@ func (j *journalWriter) append(r journal.Record) error {
 	if err := j.closePartIfFull(); err != nil {
 		return fmt.Errorf("closing a part of the worker journal: %w", err)
 	}
+
 	r.Seq = j.last.Seq + 1
 	b := r.Encode(j.last.Chain)
 	if _, err := j.f.Write(b[:]); err != nil {
@@ -159,11 +171,13 @@ func (j *journalWriter) addRandom(b []byte) (seen bool, err error) {
 	if err != nil {
 		return false, err
 	}
+
 	for _, old := range recs {
 		if old.Kind == journal.KindRandom && old.SHA256 == r.SHA256 {
 			return true, nil
 		}
 	}
+
 	return false, j.append(r)
 }
 
@@ -195,13 +209,16 @@ func (j *journalWriter) newest(kind journal.Kind, key [32]byte) (journal.Record,
 		if err != nil {
 			return journal.Record{}, false, err
 		}
+
 		for i := len(recs) - 1; i >= 0; i-- {
 			if recs[i].Kind == kind && recs[i].Key == key {
 				return recs[i], true, nil
 			}
 		}
+
 		end = from
 	}
+
 	return journal.Record{}, false, nil
 }
 

@@ -20,11 +20,13 @@ func (j *journalWriter) closePartIfFull() error {
 	if j.account == "" || j.last.Seq < j.fullAt {
 		return nil
 	}
+
 	next, err := j.replaceFile()
 	if err != nil {
 		j.fullAt = j.last.Seq + retryPartAfter
 		return nil
 	}
+
 	old := j.f
 	j.before += j.last.Seq
 	j.f, j.last, j.fullAt = next.f, next.last, journal.PartRecords
@@ -37,17 +39,20 @@ func (j *journalWriter) replaceFile() (*journalWriter, error) {
 	if err := j.freeName(part); err != nil {
 		return nil, err
 	}
+
 	next, err := j.nextPart()
 	if err != nil {
 		return nil, err
 	}
 	defer os.Remove(next.f.Name())
+
 	if err := os.Link(j.path, part); err != nil {
 		return nil, errors.Join(err, next.f.Close())
 	}
 	if err := os.Rename(next.f.Name(), j.path); err != nil {
 		return nil, errors.Join(err, next.f.Close())
 	}
+
 	return next, nil
 }
 
@@ -61,6 +66,7 @@ func (j *journalWriter) freeName(part string) error {
 	if j.before == 0 && len(parts) > 0 {
 		return fs.ErrExist
 	}
+
 	named, err := os.Stat(part)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
@@ -68,6 +74,7 @@ func (j *journalWriter) freeName(part string) error {
 	if err != nil {
 		return err
 	}
+
 	own, err := j.f.Stat()
 	if err != nil {
 		return err
@@ -75,6 +82,7 @@ func (j *journalWriter) freeName(part string) error {
 	if !os.SameFile(own, named) {
 		return fs.ErrExist
 	}
+
 	return os.Remove(part)
 }
 
@@ -88,10 +96,12 @@ func (j *journalWriter) nextPart() (*journalWriter, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	head, err := j.read(0, 1)
 	if err != nil {
 		return nil, err
 	}
+
 	first := head[0].Encode([32]byte{})
 	text, last := first[:], head[0]
 	for _, r := range carried {
@@ -100,14 +110,17 @@ func (j *journalWriter) nextPart() (*journalWriter, error) {
 		text = append(text, b[:]...)
 		last = journal.Decode(b[:])
 	}
+
 	f, err := os.OpenFile(j.path+".next", os.O_RDWR|os.O_CREATE|os.O_TRUNC, 0o600)
 	if err != nil {
 		return nil, err
 	}
+
 	_, err = f.Write(text)
 	if err := errors.Join(err, syscall.Flock(int(f.Fd()), syscall.LOCK_EX|syscall.LOCK_NB), f.Sync(), j.f.Sync()); err != nil {
 		return nil, errors.Join(err, f.Close())
 	}
+
 	return &journalWriter{f: f, last: last}, nil
 }
 

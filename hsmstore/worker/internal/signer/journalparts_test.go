@@ -116,6 +116,7 @@ func TestRecordsCannotVanishBetweenParts(t *testing.T) {
 		}
 		return os.Truncate(part, st.Size()-journal.RecordSize)
 	}
+
 	for name, c := range map[string]struct {
 		change func(part string) error
 		part   int
@@ -143,6 +144,7 @@ func TestNewJournalKeepsThePartsOfTheOneThatWasMovedAway(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "journal")
 	shortParts(t, path, []uint64{1, 2})
 	check(t, os.Rename(path, path+".damaged"))
+
 	j := shortParts(t, path, []uint64{8, 9})
 	earlier := journal.PartName(path, 0)
 	if reach, err := journal.Reach(earlier); reach != 3 || err != nil {
@@ -150,6 +152,7 @@ func TestNewJournalKeepsThePartsOfTheOneThatWasMovedAway(t *testing.T) {
 	}
 	check(t, journal.Check(path))
 	check(t, os.Remove(earlier)) // it is archived
+
 	fillPart(t, j)
 	if reach, err := journal.Reach(earlier); reach != 10 || err != nil {
 		t.Errorf("the new part reaches %d: %v", reach, err)
@@ -187,14 +190,17 @@ func TestUsesUnderALostIntentAreCountedAcrossParts(t *testing.T) {
 			t.Errorf("%d uses (%v), want %d (%v)", n, known, uses, exact)
 		}
 	}
+
 	j := shortParts(t, path, []uint64{1, 2})
 	check(t, j.append(journal.Record{Kind: journal.KindIntent, Number: 5}))
 	watching := journal.NewUses(path)
 	want(watching, 1, true)
+
 	fillPart(t, j, 5, 6)
 	fillPart(t, j, 7, 5)
 	want(watching, 3, true)
 	want(journal.NewUses(path), 3, true)
+
 	parts := closedParts(t, path)
 	check(t, os.Remove(parts[0]))
 	want(journal.NewUses(path), 3, true)
@@ -209,6 +215,7 @@ func TestProbesAreCountedInAdvance(t *testing.T) {
 	j, err := openJournal(path, "s1")
 	check(t, err)
 	defer j.f.Close()
+
 	uses := journal.NewUses(path)
 	for made := uint64(1); made <= 100_000; made++ {
 		check(t, j.appendProbe(journal.Record{Kind: journal.KindProbe, Key: [32]byte{1}}))
@@ -220,6 +227,7 @@ func TestProbesAreCountedInAdvance(t *testing.T) {
 			t.Fatalf("%d probes are counted as %d", made, counted)
 		}
 	}
+
 	st, err := os.Stat(path)
 	check(t, err)
 	if st.Size() > 14_000 {

@@ -18,10 +18,12 @@ func login(t *token.Token, info pkcs11.TokenInfo, load protocol.LoadRequest, pin
 	if err != nil {
 		return &protocol.Fault{Code: protocol.ExitJournal, Err: err}
 	}
+
 	count := token.CountWrongPINs(info, pkcs11.CKU_USER)
 	if err := record.Withheld(load.Member, load.PIN, count); err != nil {
 		return err
 	}
+
 	// A CA in service must start with its right PIN, whatever others have typed. But several nodes have one try each, and the
 	// token's count is all that they know of each other's.
 	if !inService || load.SeveralNodes || !record.Clean() {
@@ -29,9 +31,11 @@ func login(t *token.Token, info pkcs11.TokenInfo, load protocol.LoadRequest, pin
 			return err
 		}
 	}
+
 	if load.PIN.Name == "" {
 		return t.Login(pkcs11.CKU_USER, pin)
 	}
+
 	if !load.PINAccepted { // otherwise a login that hangs is an outage, which may last for any number of tries
 		begun := record
 		begun.Unanswered++
@@ -39,10 +43,12 @@ func login(t *token.Token, info pkcs11.TokenInfo, load protocol.LoadRequest, pin
 			return err
 		}
 	}
+
 	failure := t.Login(pkcs11.CKU_USER, pin)
 	if failure != nil && !errors.Is(failure, protocol.ErrPIN) && countedAsWrong(t, count, failure) {
 		failure = protocol.Faultf(protocol.ExitPIN, "%w: %w", protocol.ErrPIN, failure)
 	}
+
 	switch {
 	case failure == nil:
 		record = pintries.Record{Serial: record.Serial, Source: record.Source}
@@ -50,10 +56,12 @@ func login(t *token.Token, info pkcs11.TokenInfo, load protocol.LoadRequest, pin
 		record.Rejected++
 		record.Written = load.PIN.Written
 	}
+
 	err = writeRecord(record, load)
 	if failure != nil { // it outranks an error of the disk, after which the worker would be started again
 		return failure
 	}
+
 	return err
 }
 

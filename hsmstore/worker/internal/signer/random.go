@@ -28,6 +28,7 @@ func (w *worker) testRandom() error {
 		}
 		all[i] = b
 	}
+
 	for i, b := range all {
 		if len(b) != n || bytes.Count(b, b[:1]) > n/4 || i > 0 && bytes.Equal(b, all[i-1]) {
 			return protocol.Faultf(protocol.ExitRandom,
@@ -35,6 +36,7 @@ func (w *worker) testRandom() error {
 				protocol.ErrRandom, w.serial)
 		}
 	}
+
 	return w.rememberRandom(all[0])
 }
 
@@ -45,11 +47,13 @@ func (w *worker) rememberRandom(b []byte) error {
 	if err != nil {
 		return &protocol.Fault{Code: protocol.ExitJournal, Err: err}
 	}
+
 	hash := fmt.Sprintf("%x", sha256.Sum256(b))
 	seen, err := w.journal.addRandom(b)
 	if seen = seen || a.Random[hash]; err == nil && !seen {
 		err = a.Append("random %s", hash)
 	}
+
 	switch {
 	case err != nil:
 		return &protocol.Fault{Code: protocol.ExitJournal, Err: err}
@@ -58,5 +62,6 @@ func (w *worker) rememberRandom(b []byte) error {
 			"%w: C_GenerateRandom of token %s returned the same bytes as at an earlier start. Contact the vendor",
 			protocol.ErrRandom, w.serial)
 	}
+
 	return nil
 }

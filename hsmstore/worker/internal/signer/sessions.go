@@ -60,18 +60,22 @@ func (p *pool) observe(k *workerKey, d time.Duration) {
 func (p *pool) reserve() bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
+
 	now := time.Now()
 	if p.n >= p.max || p.last < protocol.SlowSignature || p.ratio > crowded || now.Before(p.until) {
 		return false
 	}
+
 	if since := now.Sub(p.sampled); since > 5*time.Millisecond {
 		cpu := cpuTime()
 		p.idle = cpu-p.cpu < since/2
 		p.sampled, p.cpu = now, cpu
 	}
+
 	if p.idle {
 		p.n++
 	}
+
 	return p.idle
 }
 
@@ -99,12 +103,14 @@ func (w *worker) startSessions(want int, info pkcs11.TokenInfo) error {
 	if want > 0 {
 		w.pool.max = want
 	}
+
 	for _, limit := range []uint{info.MaxSessionCount, info.MaxRwSessionCount} {
 		// 0 is CK_EFFECTIVELY_INFINITE, ^0 CK_UNAVAILABLE_INFORMATION; one is for control.
 		if limit > 1 && limit < 1<<16 {
 			w.pool.max = min(w.pool.max, int(limit)-1)
 		}
 	}
+
 	for w.pool.n < min(protocol.FirstSessions, w.pool.max) {
 		w.pool.n++
 		if err := w.addSession(); err != nil {
@@ -115,6 +121,7 @@ func (w *worker) startSessions(want int, info pkcs11.TokenInfo) error {
 			break
 		}
 	}
+
 	return nil
 }
 
@@ -128,11 +135,13 @@ func (w *worker) addSession() error {
 	if err != nil {
 		return token.Classify("C_OpenSession", err)
 	}
+
 	go func() {
 		for j := range w.jobs {
 			w.sign(s, j)
 		}
 	}()
+
 	return nil
 }
 
@@ -145,6 +154,7 @@ func (w *worker) grow() {
 	if runtime.GOMAXPROCS(0) == 1 {
 		runtime.GOMAXPROCS(min(4, runtime.NumCPU()))
 	}
+
 	go func() {
 		if err := w.addSession(); err != nil {
 			w.pool.unreserve()

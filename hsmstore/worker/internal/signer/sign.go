@@ -49,6 +49,7 @@ func (w *worker) findKey(p protocol.PinnedKey) (*workerKey, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	h, err := w.token.FindPrivate(p)
 	if err != nil {
 		return nil, err
@@ -56,12 +57,14 @@ func (w *worker) findKey(p protocol.PinnedKey) (*workerKey, error) {
 	if err := w.token.CheckPublicKey(h, p, pub); err != nil {
 		return nil, err
 	}
+
 	if err := w.token.CheckMechanism(h, alg); err != nil {
 		return nil, err
 	}
 	if err := w.token.CheckOnlyMAC(h, alg); err != nil && !w.weak {
 		return nil, err
 	}
+
 	lines, err := w.token.Snapshot(h)
 	if err != nil {
 		return nil, err
@@ -69,6 +72,7 @@ func (w *worker) findKey(p protocol.PinnedKey) (*workerKey, error) {
 	if weak := protocol.Weaknesses(lines, p.AcceptedWeaknesses(w.weak, w.native)); len(weak) > 0 {
 		return nil, fmt.Errorf("attributes on the token are too weak: %s", strings.Join(weak, ", "))
 	}
+
 	k := &workerKey{
 		SigningKey: token.NewSigningKey(h, alg),
 		public:     pub,
@@ -80,6 +84,7 @@ func (w *worker) findKey(p protocol.PinnedKey) (*workerKey, error) {
 	if !w.role.MayHold(k.binding.Purpose) {
 		return nil, fmt.Errorf("it is for %s, the member has the role %s", k.binding.Purpose, w.role)
 	}
+
 	if k.binding.Purpose == audit.PurposeCheckpoint {
 		w.jmu.Lock()
 		last, ok, err := w.journal.lastCheckpoint(k.binding.SPKIHash)
@@ -90,6 +95,7 @@ func (w *worker) findKey(p protocol.PinnedKey) (*workerKey, error) {
 		if ok {
 			k.size, k.body = last.Number, last.SHA256
 		}
+
 		a, err := account.Read(w.account)
 		if err != nil {
 			return nil, &protocol.Fault{Code: protocol.ExitJournal, Err: err}
@@ -98,6 +104,7 @@ func (w *worker) findKey(p protocol.PinnedKey) (*workerKey, error) {
 			k.size, k.body = a.LastRecovery.Size, [32]byte{}
 		}
 	}
+
 	return k, nil
 }
 
@@ -109,10 +116,12 @@ func (w *worker) bind(k *workerKey, p protocol.PinnedKey, changeable bool) error
 	if !k.Alg.Symmetric() { // secret keys have no CKA_SUBJECT
 		ask = append(ask, pkcs11.CKA_SUBJECT)
 	}
+
 	v, err := w.token.Attributes(k.Handle, ask...)
 	if err != nil {
 		return err
 	}
+
 	labelled, err := protocol.LabelPurpose(string(v[pkcs11.CKA_LABEL])) // nobody who adopts a key gives it such a label
 	switch ours := err == nil; {
 	case ours && p.Adopted != nil:
@@ -120,19 +129,23 @@ func (w *worker) bind(k *workerKey, p protocol.PinnedKey, changeable bool) error
 	case ours && labelled != p.Purpose:
 		return fmt.Errorf("its label says that it was generated for %s, not for %s", labelled, p.Purpose)
 	}
+
 	if p.Adopted != nil || w.weak || changeable || labelled == audit.PurposeIssuer && len(v[pkcs11.CKA_SUBJECT]) == 0 {
 		w.jmu.Lock()
 		agrees, err := w.recordBinding(k.binding.SPKIHash, p.BindingDigest())
 		w.jmu.Unlock()
+
 		switch {
 		case err != nil:
 			return &protocol.Fault{Code: protocol.ExitJournal, Err: err}
 		case !agrees:
 			return fmt.Errorf("the worker's journal knows this key with another purpose or subject")
 		}
+
 		k.binding.Purpose, k.binding.Subject = p.Purpose, p.Subject
 		return nil
 	}
+
 	k.binding.Purpose, k.binding.Subject = labelled, v[pkcs11.CKA_SUBJECT]
 	return err
 }
@@ -150,6 +163,7 @@ func (w *worker) recordBinding(key, binding [32]byte) (agrees bool, err error) {
 	if agrees, err = w.journal.bind(key, binding); err != nil || !agrees {
 		return agrees, err
 	}
+
 	return true, a.Append("bound %x %x", key, binding)
 }
 
@@ -166,6 +180,7 @@ func (w *worker) sign(session pkcs11.SessionHandle, f job) {
 		w.fail(protocol.Faultf(protocol.ExitProtocol, "sign request of %d bytes", len(f.Payload)))
 		return
 	}
+
 	w.mu.RLock()
 	k := w.keys[id]
 	b := keyuse.Binding{}
@@ -174,22 +189,27 @@ func (w *worker) sign(session pkcs11.SessionHandle, f job) {
 	}
 	b.Ledger, b.Origin = w.ledger, w.origin
 	w.mu.RUnlock()
+
 	if k == nil {
 		w.reply(f.ID, protocol.StatusKeyFault, []byte("the worker has no such key"))
 		return
 	}
+
 	p, err := parseAll(&b, messages, intent)
 	if err != nil {
 		w.reply(f.ID, protocol.StatusRefused, []byte(strings.TrimPrefix(err.Error(), protocol.ErrRefused.Error()+": ")))
 		return
 	}
+
 	rec := journal.Record{Kind: journal.KindIntent, Key: b.SPKIHash, SHA256: sha256.Sum256(messages[0]), Number: intent}
 	if len(messages) > 1 {
 		rec.More, rec.SHA256 = uint32(len(messages)-1), audit.BatchRoot(messages)
 	}
+
 	switch p.Kind {
 	case keyuse.KindProbe:
 		rec.Kind = journal.KindProbe
+
 	case keyuse.KindCheckpoint:
 		rec.Kind, rec.Number = journal.KindCheckpoint, p.Size
 		k.mu.Lock()
@@ -201,6 +221,7 @@ func (w *worker) sign(session pkcs11.SessionHandle, f job) {
 		}
 		k.size, k.body = p.Size, rec.SHA256
 	}
+
 	w.jmu.Lock()
 	if rec.Kind == journal.KindProbe && rec.More == 0 {
 		err = w.journal.appendProbe(rec)
@@ -212,6 +233,7 @@ func (w *worker) sign(session pkcs11.SessionHandle, f job) {
 		w.fail(&protocol.Fault{Code: protocol.ExitJournal, Err: err})
 		return
 	}
+
 	sigs, fastest, err := w.signAll(session, k, messages, f.arrived)
 	rv, is := err.(pkcs11.Error)
 	switch {
@@ -253,6 +275,7 @@ func (w *worker) signAll(
 	if k.Alg.Symmetric() {
 		inputs = append(inputs, keyalg.CheckText)
 	}
+
 	var signed []token.Signed
 	began := time.Now()
 	err = w.retryThrottled(arrived, func() error {
@@ -263,11 +286,13 @@ func (w *worker) signAll(
 	if err != nil {
 		return nil, 0, err
 	}
+
 	w.pool.observe(k, time.Since(began)/time.Duration(len(inputs)))
 	var check []byte
 	if k.Alg.Symmetric() {
 		check = signed[len(messages)].Value
 	}
+
 	sigs, fastest = make([][]byte, len(messages)), signed[0].Took
 	for i := range sigs {
 		fastest = min(fastest, signed[i].Took)
@@ -278,6 +303,7 @@ func (w *worker) signAll(
 			sigs[i] = k.contentKey(e, sigs[i])
 		}
 	}
+
 	return sigs, fastest, nil
 }
 

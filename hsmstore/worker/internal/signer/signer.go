@@ -63,6 +63,7 @@ func Main(c *child.Process) error {
 	if err != nil {
 		return err
 	}
+
 	var load protocol.LoadRequest
 	if err := json.Unmarshal(first.Payload, &load); err != nil || first.Op != protocol.OpLoad {
 		return protocol.Faultf(protocol.ExitProtocol, "first frame is not a load request")
@@ -71,6 +72,7 @@ func Main(c *child.Process) error {
 		return protocol.Faultf(protocol.ExitProtocol, "one secret expected, %d received", len(c.Secrets))
 	}
 	debug.SetGCPercent(50) // a worker is small and stays so
+
 	// The work is in C. One thread for Go is enough beside it and saves waking others; with many sessions on a remote HSM
 	// there will be more (see grow).
 	runtime.GOMAXPROCS(1)
@@ -85,15 +87,18 @@ func Main(c *child.Process) error {
 		keys:     map[protocol.KeyID]*workerKey{},
 	}
 	defer func() { w.token.Release() }()
+
 	if err := w.open(load, c.Secrets[0]); err != nil {
 		return err
 	}
+
 	c.Secrets = nil
 	go func() {
 		if err := protocol.WriteLoop(c.Conn, w.out, nil); err != nil {
 			w.fail(&protocol.Fault{Code: protocol.ExitOK, Err: err})
 		}
 	}()
+
 	control := make(chan protocol.Frame, 16)
 	go func() {
 		w.control(first) // loads the first keys; the token is open
@@ -101,6 +106,7 @@ func Main(c *child.Process) error {
 			w.control(f)
 		}
 	}()
+
 	go func() {
 		for {
 			f, err := protocol.ReadFrame(c.Reader)
@@ -112,10 +118,12 @@ func Main(c *child.Process) error {
 				control <- f
 				continue
 			}
+
 			w.jobs <- job{f, time.Now()}
 			w.grow()
 		}
 	}()
+
 	return <-w.failed
 }
 
@@ -141,6 +149,7 @@ func (w *worker) open(load protocol.LoadRequest, userPIN string) error {
 	w.token, w.serial, w.label, w.model = t, t.Serial, info.Label, token.ModelOf(info)
 	w.series = token.SeriesOf(t.Module)
 	w.account = load.Journal + protocol.AccountSuffix
+
 	a, err := account.Read(w.account)
 	if err != nil {
 		return &protocol.Fault{Code: protocol.ExitJournal, Err: err}
@@ -151,6 +160,7 @@ func (w *worker) open(load protocol.LoadRequest, userPIN string) error {
 	if a.Retired {
 		return &protocol.Fault{Code: protocol.ExitGrant, Err: protocol.ErrRetired}
 	}
+
 	err = w.openJournal(load)
 	if errors.Is(err, journal.ErrDamaged) {
 		return &protocol.Fault{Code: protocol.ExitDamaged, Err: err}
@@ -161,6 +171,7 @@ func (w *worker) open(load protocol.LoadRequest, userPIN string) error {
 	if err := w.bindRole(a, load.Role); err != nil {
 		return err
 	}
+
 	mechanisms, err := t.Module.GetMechanismList(t.Slot)
 	if err != nil {
 		return token.Classify("C_GetMechanismList", err)
@@ -169,6 +180,7 @@ func (w *worker) open(load protocol.LoadRequest, userPIN string) error {
 	if err := w.testRandom(); err != nil {
 		return err
 	}
+
 	return w.startSessions(cmp.Or(load.Sessions, t.Profile.SigningSessions()), info)
 }
 
@@ -247,6 +259,7 @@ func (w *worker) replyJSON(id uint64, v any) {
 func (w *worker) status() protocol.WorkerStatus {
 	w.jmu.Lock()
 	defer w.jmu.Unlock()
+
 	last := w.journal.last
 	return protocol.WorkerStatus{
 		Serial:      w.serial,
@@ -267,6 +280,7 @@ func (w *worker) load(id uint64, req protocol.LoadRequest) {
 		w.fail(&protocol.Fault{Code: protocol.ExitProtocol, Err: err})
 		return
 	}
+
 	bad := map[string]string{}
 	for _, p := range req.Keys {
 		k, err := w.findKey(p)
@@ -297,12 +311,14 @@ func (w *worker) load(id uint64, req protocol.LoadRequest) {
 			w.mu.Unlock()
 			continue
 		}
+
 		w.mu.Lock()
 		if old := w.keys[p.ID]; old == nil || !old.same(k) { // one checkpoint key has one record of sizes
 			w.keys[p.ID] = k
 		}
 		w.mu.Unlock()
 	}
+
 	w.replyJSON(id, protocol.LoadReply{Status: w.status(), Bad: bad})
 }
 
@@ -314,15 +330,18 @@ func (w *worker) bindRole(a *account.Account, role protocol.Role) error {
 			"%w: token %s was bound to role %s, but is now configured with %s; correct hsm.members",
 			protocol.ErrForeign, w.serial, a.Role, protocol.RoleText(role))
 	}
+
 	w.role = role
 	if role == protocol.RoleAll {
 		return nil
 	}
+
 	for _, class := range []uint{pkcs11.CKO_PRIVATE_KEY, pkcs11.CKO_SECRET_KEY} {
 		hs, err := w.token.FindAll([]*pkcs11.Attribute{token.Attr(pkcs11.CKA_CLASS, class), token.Attr(pkcs11.CKA_TOKEN, true)})
 		if err != nil {
 			return err
 		}
+
 		for _, h := range hs {
 			v, err := w.token.Attributes(h, pkcs11.CKA_LABEL)
 			if err != nil {
@@ -334,12 +353,14 @@ func (w *worker) bindRole(a *account.Account, role protocol.Role) error {
 			}
 		}
 	}
+
 	if a.Role != "" {
 		return nil
 	}
 	if err := a.Append("role %s", role); err != nil {
 		return &protocol.Fault{Code: protocol.ExitJournal, Err: err}
 	}
+
 	return nil
 }
 
@@ -348,15 +369,19 @@ func (w *worker) pinLedger(req protocol.LoadRequest) error {
 	if req.Ledger == "" {
 		return nil
 	}
+
 	id, err := hex.DecodeString(req.Ledger)
 	if err != nil || len(id) != 32 || req.Origin == "" {
 		return fmt.Errorf("load request: ledger id or origin is malformed")
 	}
+
 	w.mu.Lock()
 	defer w.mu.Unlock()
+
 	if w.ledger != (audit.LedgerID{}) && (w.ledger != audit.LedgerID(id) || w.origin != req.Origin) {
 		return fmt.Errorf("load request: this worker serves ledger %x", w.ledger[:8])
 	}
+
 	w.ledger, w.origin = audit.LedgerID(id), req.Origin
 	return nil
 }
@@ -383,6 +408,7 @@ func (w *worker) learnRosters(f protocol.Frame) {
 		w.fail(protocol.Faultf(protocol.ExitProtocol, "rosters: %v", err))
 		return
 	}
+
 	w.mu.RLock()
 	ledger := w.ledger
 	w.mu.RUnlock()
@@ -391,6 +417,7 @@ func (w *worker) learnRosters(f protocol.Frame) {
 		w.fail(&protocol.Fault{Code: protocol.ExitJournal, Err: err})
 		return
 	}
+
 	learn, err := a.NewRosters(c)
 	if err == nil && ledger != (audit.LedgerID{}) && c.Ledger != hex.EncodeToString(ledger[:]) {
 		err = fmt.Errorf("%w: the rosters belong to another ledger", admin.ErrNotGranted)
@@ -399,6 +426,7 @@ func (w *worker) learnRosters(f protocol.Frame) {
 		w.reply(f.ID, protocol.StatusRefused, []byte(err.Error()))
 		return
 	}
+
 	if err := a.RecordRosters(learn); err != nil {
 		w.fail(&protocol.Fault{Code: protocol.ExitJournal, Err: err})
 		return

@@ -76,6 +76,7 @@ func TestJournalChain(t *testing.T) {
 		if err := os.WriteFile(path, bad, 0o600); err != nil {
 			t.Fatal(err)
 		}
+
 		if _, err := journal.Read(path); err == nil {
 			t.Errorf("a flipped bit at %d was not seen by ReadJournal", at)
 		}
@@ -99,6 +100,7 @@ func TestHSM11WorkerIsToldOfARoster(t *testing.T) {
 		w.learnRosters(protocol.Frame{ID: 1, Payload: payload})
 		return (<-w.out)[12]
 	}
+
 	old := protocol.Mandate{
 		Acts: []string{act}, Session: "one", Account: w.account, Warrant: a.Warrant(t, 9, act),
 		RosterChain: protocol.NewRosterChain(a.Ledger, first, nil),
@@ -106,6 +108,7 @@ func TestHSM11WorkerIsToldOfARoster(t *testing.T) {
 	if got := tell(protocol.NewRosterChain(audit.LedgerID{8}, first, nil)); got != protocol.StatusRefused {
 		t.Errorf("rosters of another ledger: status %d", got)
 	}
+
 	forged := ab
 	forged.Warrant.Votes = forged.Warrant.Votes[:1]
 	if got := tell(protocol.NewRosterChain(a.Ledger, first, []admin.RosterChange{forged})); got != protocol.StatusRefused {
@@ -114,6 +117,7 @@ func TestHSM11WorkerIsToldOfARoster(t *testing.T) {
 	if got := tell(protocol.NewRosterChain(a.Ledger, first, []admin.RosterChange{ab})); got != protocol.StatusOK {
 		t.Errorf("status %d", got)
 	}
+
 	if err := account.Accept(old, a.Now); !errors.Is(err, admin.ErrNotGranted) ||
 		!strings.Contains(err.Error(), "older than those that this token knows") {
 		t.Errorf("ATTACK WORKED: the warrant of a revoked officer: %v", err)
@@ -121,6 +125,7 @@ func TestHSM11WorkerIsToldOfARoster(t *testing.T) {
 	if got := tell(protocol.NewRosterChain(a.Ledger, first, nil)); got != protocol.StatusRefused {
 		t.Errorf("the previous roster: status %d", got)
 	}
+
 	now := old
 	now.Warrant, now.Changes = b.Warrant(t, 10, act), []admin.RosterChange{ab}
 	check(t, account.Accept(now, a.Now))
@@ -155,16 +160,19 @@ func TestJournalAfterAPowerCut(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	for range 3 {
 		if err := j.append(journal.Record{Kind: journal.KindProbe}); err != nil {
 			t.Fatal(err)
 		}
 	}
+
 	j.f.Close()
 	whole, err := os.ReadFile(path)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	for kept := range len(whole) + 1 {
 		left := append(bytes.Clone(whole[:kept]), make([]byte, len(whole)+250-kept)...)
 		if err := os.WriteFile(path, left, 0o600); err != nil {
@@ -173,10 +181,12 @@ func TestJournalAfterAPowerCut(t *testing.T) {
 		if err := journal.Check(path); err != nil {
 			t.Fatalf("%d bytes kept: %v", kept, err)
 		}
+
 		j, err := openJournal(path, "s1")
 		if err != nil {
 			t.Fatalf("%d bytes kept: %v", kept, err)
 		}
+
 		err = j.append(journal.Record{Kind: journal.KindProbe})
 		j.f.Close()
 		recs, rerr := journal.Read(path)

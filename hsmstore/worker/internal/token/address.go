@@ -31,6 +31,7 @@ func (a Address) Open() (*Token, pkcs11.TokenInfo, error) {
 	if err != nil {
 		return nil, pkcs11.TokenInfo{}, err
 	}
+
 	t, info, err := a.Find(m)
 	if err != nil {
 		return nil, info, err
@@ -38,6 +39,7 @@ func (a Address) Open() (*Token, pkcs11.TokenInfo, error) {
 	if t.Session, err = m.OpenSession(t.Slot, pkcs11.CKF_SERIAL_SESSION|pkcs11.CKF_RW_SESSION); err != nil {
 		return nil, info, Classify("C_OpenSession", err)
 	}
+
 	return t, info, nil
 }
 
@@ -58,18 +60,22 @@ func (a Address) Find(m *pkcs11.Ctx) (*Token, pkcs11.TokenInfo, error) {
 	if err != nil {
 		return nil, info, err
 	}
+
 	t.Slot, t.Serial = slot, cmp.Or(a.Serial, SerialOf(info))
 	t.Vendor = device.VendorOf(a.Module, info.ManufacturerID, info.Model)
+
 	if a.Profile != nil && a.CheckProfile(info) == nil {
 		t.Profile = *a.Profile
 	} else {
 		t.Profile = t.statedProfile(info)
 	}
+
 	for _, name := range unlistedMLDSA(m, slot) {
 		if t.Profile.Has(name) {
 			t.Profile.Lacks = append(slices.Clip(t.Profile.Lacks), name)
 		}
 	}
+
 	return t, info, nil
 }
 
@@ -82,17 +88,20 @@ func unlistedMLDSA(m *pkcs11.Ctx, slot uint) (out []string) {
 	if !keyalg.HasMLDSA(MechanismNumbers(list)) {
 		return keyalg.MLDSA
 	}
+
 	// Sizes are those of the public key in bytes (PKCS#11 v3.2 §6.67.4); other numbers are in another unit and say nothing.
 	sizes := []uint{mldsa.MLDSA44PublicKeySize, mldsa.MLDSA65PublicKeySize, mldsa.MLDSA87PublicKeySize}
 	info, err := m.GetMechanismInfo(slot, Mechanism(keyalg.MechMLDSAKeyPairGen, nil))
 	if err != nil || !slices.Contains(sizes, info.MinKeySize) || !slices.Contains(sizes, info.MaxKeySize) {
 		return nil
 	}
+
 	for i, size := range sizes {
 		if size < info.MinKeySize || size > info.MaxKeySize {
 			out = append(out, keyalg.MLDSA[i])
 		}
 	}
+
 	return out
 }
 
@@ -114,6 +123,7 @@ func (t *Token) statedProfile(info pkcs11.TokenInfo) device.Profile {
 	p := t.Vendor.Hints
 	p.Version, p.Manufacturer, p.Model = device.Version, printable(info.ManufacturerID), printable(info.Model)
 	p.Firmware = fmt.Sprintf("%d.%d", info.FirmwareVersion.Major, info.FirmwareVersion.Minor)
+
 	switch TrimPadding(info.SerialNumber) {
 	case "":
 		p.Serial = "none"
@@ -122,9 +132,11 @@ func (t *Token) statedProfile(info pkcs11.TokenInfo) device.Profile {
 	default:
 		p.Serial = "shared"
 	}
+
 	if info.Flags&pkcs11.CKF_PROTECTED_AUTHENTICATION_PATH != 0 {
 		p.SO = "device"
 	}
+
 	// Sizes are in bits (PKCS#11 v2.40 §2.3.5); a smaller number than any curve's is in another unit and says nothing.
 	ec, err := t.Module.GetMechanismInfo(t.Slot, Mechanism(pkcs11.CKM_EC_KEY_PAIR_GEN, nil))
 	for _, a := range slices.Concat(keyalg.All, keyalg.Special) {
@@ -133,6 +145,7 @@ func (t *Token) statedProfile(info pkcs11.TokenInfo) device.Profile {
 			p.Lacks = append(p.Lacks, a.Name)
 		}
 	}
+
 	return p
 }
 

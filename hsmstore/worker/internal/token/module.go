@@ -21,21 +21,25 @@ func LoadModule(module, reserved string) (*pkcs11.Ctx, error) {
 	if err := protocol.CheckModule(module); err != nil {
 		return nil, &protocol.Fault{Code: protocol.ExitModule, Err: err}
 	}
+
 	m := pkcs11.New(module)
 	if m == nil {
 		return nil, protocol.Faultf(protocol.ExitModule, "%w: %s does not load; is it a PKCS#11 library with all its dependencies?",
 			protocol.ErrModule, module)
 	}
+
 	var options []pkcs11.InitializeOption
 	if reserved != "" {
 		b := append([]byte(reserved), 0)
 		reservedPins.Pin(&b[0]) // forever: a library may keep the pointer
 		options = append(options, pkcs11.InitializeWithReserved(unsafe.Pointer(&b[0])))
 	}
+
 	if err := m.Initialize(options...); err != nil {
 		// a network HSM that cannot be reached fails here
 		return nil, protocol.Faultf(protocol.ExitDevice, "C_Initialize of %s: %w", module, err)
 	}
+
 	return m, nil
 }
 
@@ -47,18 +51,21 @@ func FindSlot(m *pkcs11.Ctx, label, serial string, others ...string) (uint, pkcs
 	if err != nil {
 		return 0, pkcs11.TokenInfo{}, Classify("listing slots", err)
 	}
+
 	type candidate struct {
 		slot uint
 		info pkcs11.TokenInfo
 	}
 	var found []candidate
 	var strangers []pkcs11.TokenInfo
+
 	seen := 0
 	for _, s := range slots {
 		ti, err := m.GetTokenInfo(s)
 		if err != nil || ti.Flags&pkcs11.CKF_TOKEN_INITIALIZED == 0 {
 			continue
 		}
+
 		seen++
 		if serial != "" && !hasSerial(ti, serial) {
 			if !slices.ContainsFunc(others, func(other string) bool { return hasSerial(ti, other) }) {
@@ -71,9 +78,11 @@ func FindSlot(m *pkcs11.Ctx, label, serial string, others ...string) (uint, pkcs
 		}
 		found = append(found, candidate{s, ti})
 	}
+
 	if len(found) > 1 && label != "" { // NSS gives one serial number to all its tokens
 		found = slices.DeleteFunc(found, func(c candidate) bool { return c.info.Label != label })
 	}
+
 	none := pkcs11.TokenInfo{}
 	instead := slices.IndexFunc(strangers, func(ti pkcs11.TokenInfo) bool { return label != "" && ti.Label == label || seen == 1 })
 	switch {
@@ -89,6 +98,7 @@ func FindSlot(m *pkcs11.Ctx, label, serial string, others ...string) (uint, pkcs
 				"or for a native member that has the same keys set replacement_serial",
 			protocol.ErrForeign, ti.Label, SerialOf(ti), serial)
 	}
+
 	return 0, none, protocol.Faultf(protocol.ExitToken, "%w: no token with label %q, serial number %q in %d slots",
 		protocol.ErrToken, label, serial, len(slots))
 }
@@ -135,6 +145,7 @@ func Classify(doing string, err error) *protocol.Fault {
 	if errors.As(err, &f) {
 		return f
 	}
+
 	var rv pkcs11.Error
 	if errors.As(err, &rv) {
 		switch rv {
@@ -146,6 +157,7 @@ func Classify(doing string, err error) *protocol.Fault {
 			return protocol.Faultf(protocol.ExitToken, "%w: %s: %v", protocol.ErrToken, doing, rv)
 		}
 	}
+
 	return protocol.Faultf(protocol.ExitDevice, "%s: %w", doing, err)
 }
 

@@ -34,12 +34,14 @@ func (t *Token) Objects(q protocol.ObjectsRequest) ([]protocol.TokenObject, erro
 		}
 		return t.describe(p, q.Identify)
 	}
+
 	out := []protocol.TokenObject{}
 	for _, class := range objectClasses {
 		hs, err := t.FindAll([]*pkcs11.Attribute{Attr(pkcs11.CKA_CLASS, class.id), Attr(pkcs11.CKA_TOKEN, true)})
 		if err != nil {
 			return nil, err
 		}
+
 		for _, h := range hs {
 			o, err := t.summarize(h, class.id)
 			if err != nil {
@@ -49,6 +51,7 @@ func (t *Token) Objects(q protocol.ObjectsRequest) ([]protocol.TokenObject, erro
 			out = append(out, o)
 		}
 	}
+
 	return out, nil
 }
 
@@ -61,10 +64,12 @@ func (t *Token) summarize(h pkcs11.ObjectHandle, class uint) (protocol.TokenObje
 	if class == pkcs11.CKO_SECRET_KEY {
 		types = append(types, pkcs11.CKA_DECRYPT)
 	}
+
 	v, err := t.Attributes(h, types...)
 	if err != nil {
 		return protocol.TokenObject{}, err
 	}
+
 	is := func(a uint) bool { return len(v[a]) == 1 && v[a][0] == 1 }
 	return protocol.TokenObject{CKAID: hex.EncodeToString(v[pkcs11.CKA_ID]), Label: string(v[pkcs11.CKA_LABEL]),
 		Trusted: is(pkcs11.CKA_TRUSTED), Wrap: is(pkcs11.CKA_WRAP), Decrypt: is(pkcs11.CKA_DECRYPT)}, nil
@@ -77,12 +82,14 @@ func (t *Token) describe(p protocol.PinnedKey, identify bool) ([]protocol.TokenO
 	if err != nil {
 		return nil, err
 	}
+
 	out := []protocol.TokenObject{}
 	for _, h := range hs {
 		v, err := t.Attributes(h, pkcs11.CKA_ID, pkcs11.CKA_LABEL, pkcs11.CKA_SUBJECT, pkcs11.CKA_KEY_TYPE)
 		if err != nil {
 			return nil, err
 		}
+
 		o := protocol.TokenObject{
 			Class:   className(PinnedClass(p)),
 			CKAID:   hex.EncodeToString(v[pkcs11.CKA_ID]),
@@ -99,12 +106,14 @@ func (t *Token) describe(p protocol.PinnedKey, identify bool) ([]protocol.TokenO
 				pkcs11.CKK_SHA256_HMAC:    "HMAC",
 			}[nativeUint(v[pkcs11.CKA_KEY_TYPE])],
 		}
+
 		if o.Attributes, err = t.Snapshot(h); err != nil {
 			return nil, err
 		}
 		if o.Mechanisms, err = t.allowedMechanisms(h); err != nil {
 			return nil, err
 		}
+
 		if PinnedClass(p) == pkcs11.CKO_SECRET_KEY {
 			if err := t.describeHMAC(h, &o, identify); err != nil {
 				return nil, err
@@ -112,19 +121,23 @@ func (t *Token) describe(p protocol.PinnedKey, identify bool) ([]protocol.TokenO
 			out = append(out, o)
 			continue
 		}
+
 		half, err := t.publicHalf(h, v[pkcs11.CKA_ID], o.Label)
 		if err != nil {
 			return nil, err
 		}
 		o.Trusted, o.Wrap, o.Found = half.trusted, half.wrap, half.found
+
 		if half.key != nil {
 			o.Bits = keyBits(half.key)
 			if o.SPKI, err = keyalg.MarshalPublic(half.key); err != nil {
 				return nil, err
 			}
 		}
+
 		out = append(out, o)
 	}
+
 	return out, nil
 }
 
@@ -163,10 +176,12 @@ func (t *Token) publicHalf(private pkcs11.ObjectHandle, id []byte, label string)
 	if len(id) == 0 {
 		by = Attr(pkcs11.CKA_LABEL, label)
 	}
+
 	hs, err := t.findUpTo([]*pkcs11.Attribute{Attr(pkcs11.CKA_CLASS, pkcs11.CKO_PUBLIC_KEY), by}, 2)
 	if err != nil {
 		return out, err
 	}
+
 	if len(hs) == 1 {
 		o, err := t.summarize(hs[0], pkcs11.CKO_PUBLIC_KEY)
 		if err != nil {
@@ -178,9 +193,11 @@ func (t *Token) publicHalf(private pkcs11.ObjectHandle, id []byte, label string)
 			return out, nil
 		}
 	}
+
 	if hs, err = t.findUpTo([]*pkcs11.Attribute{Attr(pkcs11.CKA_CLASS, pkcs11.CKO_CERTIFICATE), by}, 16); err != nil {
 		return out, err
 	}
+
 	for _, h := range hs { // a renewed certificate beside the old one has the same key
 		v, err := t.Attributes(h, pkcs11.CKA_VALUE)
 		if err != nil {
@@ -191,9 +208,11 @@ func (t *Token) publicHalf(private pkcs11.ObjectHandle, id []byte, label string)
 			return out, nil
 		}
 	}
+
 	if pub, err := t.PublicKey(private); err == nil {
 		out.key, out.found = pub, "private key object"
 	}
+
 	return out, nil
 }
 
@@ -209,16 +228,19 @@ func (t *Token) allowedMechanisms(h pkcs11.ObjectHandle) ([]uint, error) {
 		}
 		as, err = t.Module.GetAttributeValue(t.Session, h, ask)
 	}
+
 	switch rv, _ := ReturnCode(err); {
 	case rv == pkcs11.CKR_ATTRIBUTE_TYPE_INVALID, rv == pkcs11.CKR_ATTRIBUTE_SENSITIVE, rv == pkcs11.CKR_DEVICE_ERROR:
 		return nil, nil
 	case err != nil:
 		return nil, Classify("reading CKA_ALLOWED_MECHANISMS", err)
 	}
+
 	var out []uint
 	for b := as[0].Value; len(b) >= ULongSize; b = b[ULongSize:] {
 		out = append(out, nativeUint(b[:ULongSize]))
 	}
+
 	return out, nil
 }
 

@@ -57,6 +57,7 @@ func (t *Token) Attributes(h pkcs11.ObjectHandle, types ...uint) (map[uint][]byt
 			together = append(together, a)
 		}
 	}
+
 	var all []*pkcs11.Attribute
 	if len(together) > 1 {
 		all, _ = t.read(h, together...) // the calls below find out what is wrong
@@ -64,6 +65,7 @@ func (t *Token) Attributes(h pkcs11.ObjectHandle, types ...uint) (map[uint][]byt
 	if all == nil {
 		apart = types
 	}
+
 	for _, a := range apart {
 		one, err := t.read(h, a)
 		if rv, _ := ReturnCode(err); rv == pkcs11.CKR_ATTRIBUTE_TYPE_INVALID || rv == pkcs11.CKR_ATTRIBUTE_SENSITIVE {
@@ -73,6 +75,7 @@ func (t *Token) Attributes(h pkcs11.ObjectHandle, types ...uint) (map[uint][]byt
 		}
 		all = append(all, one...)
 	}
+
 	out := make(map[uint][]byte, len(types))
 	for _, a := range all {
 		out[a.Type] = a.Value
@@ -80,6 +83,7 @@ func (t *Token) Attributes(h pkcs11.ObjectHandle, types ...uint) (map[uint][]byt
 	if t.Vendor.Catalogue != nil && slices.ContainsFunc(types, isName) {
 		return out, t.unpackNames(h, out)
 	}
+
 	return out, nil
 }
 
@@ -108,6 +112,7 @@ func (t *Token) findUpTo(template []*pkcs11.Attribute, limit int) (out []pkcs11.
 	if t.Vendor.Catalogue == nil {
 		return t.search(template, limit)
 	}
+
 	// The module cannot search within packed labels. It has its objects in memory, so reading them all is cheap.
 	hs, err := t.search(slices.DeleteFunc(slices.Clone(template), func(a *pkcs11.Attribute) bool { return isName(a.Type) }), 0)
 	for _, h := range hs {
@@ -120,6 +125,7 @@ func (t *Token) findUpTo(template []*pkcs11.Attribute, limit int) (out []pkcs11.
 			out = append(out, h)
 		}
 	}
+
 	return out, err
 }
 
@@ -127,6 +133,7 @@ func (t *Token) search(template []*pkcs11.Attribute, limit int) (out []pkcs11.Ob
 	if err := t.withRetries(func() error { return t.Module.FindObjectsInit(t.Session, template) }); err != nil {
 		return nil, Classify("C_FindObjectsInit", err)
 	}
+
 	for more := true; more; {
 		var hs []pkcs11.ObjectHandle
 		err = t.withRetries(func() (err error) {
@@ -135,9 +142,11 @@ func (t *Token) search(template []*pkcs11.Attribute, limit int) (out []pkcs11.Ob
 		})
 		out, more = append(out, hs...), err == nil && limit == 0 && len(hs) > 0
 	}
+
 	if err = cmp.Or(err, t.Module.FindObjectsFinal(t.Session)); err != nil {
 		return nil, Classify("C_FindObjects", err)
 	}
+
 	return out, nil
 }
 

@@ -102,23 +102,28 @@ func (s Series) Sign(session pkcs11.SessionHandle, k *SigningKey, inputs [][]byt
 	for i, in := range inputs {
 		items[i].input_length = C.ulong(len(in))
 	}
+
 	limit := 1024
 	if k.Alg.Scheme == keyalg.SchemeMLDSA {
 		limit = mldsa.MLDSA87SignatureSize
 	}
+
 	signatures := make([]byte, len(inputs)*limit)
 	var done C.size_t
 	parameter := unsafe.Pointer(unsafe.SliceData(m.Parameter))
 	rv := C.sign_series(s.functions, C.ulong(session), C.ulong(k.Handle), C.ulong(m.Mechanism), parameter, C.ulong(len(m.Parameter)),
 		(*C.uchar)(unsafe.SliceData(joined)), unsafe.SliceData(items), C.size_t(len(items)), &done,
 		(*C.uchar)(unsafe.SliceData(signatures)), C.ulong(limit))
+
 	out := make([]Signed, done)
 	for i := range out {
 		length := min(uint(items[i].length), uint(limit))
 		out[i] = Signed{signatures[i*limit:][:length:length], time.Duration(items[i].nanoseconds)}
 	}
+
 	if rv != 0 {
 		return out, pkcs11.Error(rv)
 	}
+
 	return out, nil
 }

@@ -17,6 +17,7 @@ func TestFunctionListLayout(t *testing.T) {
 		}
 		theirs = f.Type.Elem()
 	}
+
 	ours := reflect.TypeOf(Series{}.functions).Elem()
 	for _, name := range []string{"C_SignInit", "C_Sign"} {
 		got, _ := ours.FieldByName(name)

@@ -48,6 +48,7 @@ func (t *Token) Sign(session pkcs11.SessionHandle, k *SigningKey, digest []byte)
 	if err := t.Module.SignInit(session, k.mech, k.Handle); err != nil {
 		return nil, err
 	}
+
 	sig, err := t.Module.Sign(session, k.Alg.SignInput(digest))
 	if err != nil || !k.Alg.Symmetric() {
 		return sig, err
@@ -55,6 +56,7 @@ func (t *Token) Sign(session pkcs11.SessionHandle, k *SigningKey, digest []byte)
 	if err := t.Module.SignInit(session, k.mech, k.Handle); err != nil {
 		return nil, err
 	}
+
 	check, err := t.Module.Sign(session, keyalg.CheckText)
 	return append(sig, check...), err
 }
@@ -87,6 +89,7 @@ func (t *Token) describeHMAC(h pkcs11.ObjectHandle, o *protocol.TokenObject, ide
 	if _, _, ours := protocol.ParseLabel(o.Label); err != nil || ours || o.KeyType != "HMAC" {
 		return err
 	}
+
 	v, err := t.Attributes(h, pkcs11.CKA_VALUE_LEN)
 	if o.Bits = 8 * int(nativeUint(v[pkcs11.CKA_VALUE_LEN])); err != nil || !identify || o.Bits < 256 || t.CheckOnlyMAC(h, alg) != nil {
 		return err
@@ -95,6 +98,7 @@ func (t *Token) describeHMAC(h pkcs11.ObjectHandle, o *protocol.TokenObject, ide
 		o.Found = "check value"
 		o.SPKI, err = keyalg.MarshalPublic(check)
 	}
+
 	return err
 }
 
@@ -112,14 +116,17 @@ func (t *Token) CheckOnlyMAC(h pkcs11.ObjectHandle, alg *keyalg.Algorithm) error
 	if !alg.Symmetric() {
 		return nil
 	}
+
 	v, err := t.Attributes(h, pkcs11.CKA_ENCRYPT, pkcs11.CKA_WRAP)
 	if err != nil {
 		return err
 	}
+
 	for a, value := range v {
 		if len(value) != 1 || value[0] != 0 {
 			return fmt.Errorf("attributes on the token are too weak: %s=true", AttributeNames[a])
 		}
 	}
+
 	return nil
 }

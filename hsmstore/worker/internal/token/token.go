@@ -46,15 +46,18 @@ func (t *Token) Login(user uint, secret string) error {
 	if t.User == user {
 		return nil
 	}
+
 	if t.User != NoUser {
 		if err := t.Module.Logout(t.Session); err != nil {
 			return Classify("C_Logout", err)
 		}
 		t.User = NoUser
 	}
+
 	if err := t.Module.Login(t.Session, user, secret); err != nil {
 		return Classify("C_Login", err)
 	}
+
 	t.User = user
 	return nil
 }
@@ -99,6 +102,7 @@ func SearchTemplate(p protocol.PinnedKey, class uint) ([]*pkcs11.Attribute, stri
 	if p.Adopted == nil {
 		return append(template, Attr(pkcs11.CKA_ID, p.ID[:])), fmt.Sprintf("CKA_ID %x", p.ID)
 	}
+
 	var what []string
 	if len(p.Adopted.CKAID) > 0 {
 		template, what = append(template, Attr(pkcs11.CKA_ID, p.Adopted.CKAID)), append(what, fmt.Sprintf("CKA_ID %x", p.Adopted.CKAID))
@@ -107,6 +111,7 @@ func SearchTemplate(p protocol.PinnedKey, class uint) ([]*pkcs11.Attribute, stri
 		template, what = append(template, Attr(pkcs11.CKA_LABEL, p.Adopted.Label)), append(what,
 			fmt.Sprintf("CKA_LABEL %q", p.Adopted.Label))
 	}
+
 	return template, strings.Join(what, ", ")
 }
 
@@ -130,15 +135,18 @@ func (t *Token) CheckPublicKey(private pkcs11.ObjectHandle, p protocol.PinnedKey
 	if PinnedClass(p) == pkcs11.CKO_SECRET_KEY {
 		return nil // its check value comes with each of its CMACs
 	}
+
 	template, _ := SearchTemplate(p, pkcs11.CKO_PUBLIC_KEY)
 	from := private
 	hs, err := t.findUpTo(template, 2)
 	if err != nil {
 		return err
 	}
+
 	if len(hs) == 1 {
 		from = hs[0]
 	}
+
 	pub, err := t.PublicKey(from)
 	if err != nil {
 		if p.Adopted != nil {
@@ -149,6 +157,7 @@ func (t *Token) CheckPublicKey(private pkcs11.ObjectHandle, p protocol.PinnedKey
 	if k, ok := pub.(interface{ Equal(crypto.PublicKey) bool }); !ok || !k.Equal(want) {
 		return errors.New("public key on the token is not the pinned one")
 	}
+
 	return nil
 }
 
@@ -159,6 +168,7 @@ func (t *Token) PublicKey(h pkcs11.ObjectHandle) (crypto.PublicKey, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	keyType := nativeUint(as[0].Value)
 	if keyType == pkcs11.CKK_RSA {
 		as, err := t.read(h, pkcs11.CKA_MODULUS, pkcs11.CKA_PUBLIC_EXPONENT)
@@ -171,17 +181,21 @@ func (t *Token) PublicKey(h pkcs11.ObjectHandle) (crypto.PublicKey, error) {
 		}
 		return &rsa.PublicKey{N: n, E: int(e.Int64())}, nil
 	}
+
 	if keyType == keyalg.KeyTypeMLDSA {
 		return mldsaPublicKey(t, h)
 	}
+
 	as, err = t.read(h, pkcs11.CKA_EC_PARAMS, pkcs11.CKA_EC_POINT)
 	if err != nil {
 		return nil, err
 	}
+
 	point := barePoint(as[1].Value)
 	if keyType == pkcs11.CKK_EC && bytes.Equal(as[0].Value, keyalg.KoblitzParams) {
 		return keyalg.ParseKoblitz(point)
 	}
+
 	for _, a := range keyalg.All {
 		switch {
 		case keyType == keyalg.KeyTypeEdwards && a.Scheme == keyalg.SchemeEdDSA && len(point) == ed25519.PublicKeySize:
@@ -190,6 +204,7 @@ func (t *Token) PublicKey(h pkcs11.ObjectHandle) (crypto.PublicKey, error) {
 			return ecdsa.ParseUncompressedPublicKey(a.Curve, point)
 		}
 	}
+
 	return nil, fmt.Errorf("key type %#x with parameters %x is not supported", keyType, as[0].Value)
 }
 
@@ -205,6 +220,7 @@ func mldsaPublicKey(t *Token, h pkcs11.ObjectHandle) (crypto.PublicKey, error) {
 	if as, err = t.read(h, pkcs11.CKA_VALUE); err != nil {
 		return nil, err
 	}
+
 	return keyalg.ParseMLDSA(as[0].Value)
 }
 
@@ -256,14 +272,17 @@ func (t *Token) Snapshot(h pkcs11.ObjectHandle) ([]string, error) {
 	for i, a := range SnapshotAttributes {
 		types[i] = a.ID
 	}
+
 	v, err := t.Attributes(h, types...)
 	if err != nil {
 		return nil, err
 	}
+
 	out := make([]string, len(SnapshotAttributes))
 	for i, a := range SnapshotAttributes {
 		out[i] = SnapshotLine(a.Name, v[a.ID])
 	}
+
 	return out, nil
 }
 

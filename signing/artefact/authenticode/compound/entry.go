@@ -55,9 +55,11 @@ func NewStream(name string, content []byte) (*Entry, error) {
 	if 2*len(units) > maxName {
 		return nil, fmt.Errorf("%w: stream name %q is longer than 31 characters", artefact.ErrUnsupported, name)
 	}
+
 	for i, u := range units {
 		le.PutUint16(e.record[2*i:], u)
 	}
+
 	le.PutUint16(e.record[atNameLength:], uint16(2*len(units)+2))
 	e.record[atType] = typeStream
 	le.PutUint64(e.record[atSize:], uint64(len(content)))

@@ -52,25 +52,30 @@ func Open(r io.ReaderAt, size int64) (*File, error) {
 	if _, err := r.ReadAt(h[:], 0); err != nil || !bytes.Equal(h[:8], magic) {
 		return nil, malformed("it does not begin with a header ([MS-CFB] §2.2)")
 	}
+
 	f := &File{r: r, size: size, sector: 512}
 	version, shift := le.Uint16(h[26:]), le.Uint16(h[30:])
 	if version == 4 {
 		f.sector = 4096
 	}
+
 	if (version != 3 || shift != 9) && (version != 4 || shift != 12) || le.Uint16(h[32:]) != 6 || le.Uint32(h[56:]) != miniCutoff {
 		return nil, malformed("version %d with sectors of 2^%d bytes; must be 3 with 2^9 or 4 with 2^12", version, shift)
 	}
 	if size > maxSize {
 		return nil, malformed("it has %d bytes; at most 2 GiB are allowed", size)
 	}
+
 	f.used = make([]bool, (size-1)/f.sector) // the header occupies one sector
 	if err := f.readFAT(h[:]); err != nil {
 		return nil, err
 	}
+
 	records, err := f.readTable(le.Uint32(h[48:]), "directory")
 	if err != nil {
 		return nil, err
 	}
+
 	small, err := f.readTable(le.Uint32(h[60:]), "mini FAT")
 	if err != nil {
 		return nil, err
@@ -126,6 +131,7 @@ func (f *File) readFAT(h []byte) error {
 		sectors = append(sectors, more[:len(more)-1]...)
 		next = more[len(more)-1]
 	}
+
 	for _, s := range sectors {
 		if s == freeSector {
 			continue
@@ -136,6 +142,7 @@ func (f *File) readFAT(h []byte) error {
 		}
 		f.fat = append(f.fat, numbers(b)...)
 	}
+
 	return nil
 }
 
@@ -151,6 +158,7 @@ func (f *File) chain(start uint32) ([]uint32, error) {
 		}
 		sectors = append(sectors, s)
 	}
+
 	return sectors, nil
 }
 
@@ -158,16 +166,19 @@ func (f *File) readTable(start uint32, what string) ([]byte, error) {
 	if start == freeSector { // some writers use this instead of endOfChain
 		return nil, nil
 	}
+
 	sectors, err := f.chain(start)
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", what, err)
 	}
+
 	all := make([]byte, int64(len(sectors))*f.sector)
 	for i, s := range sectors {
 		if _, err := f.r.ReadAt(all[int64(i)*f.sector:int64(i+1)*f.sector], f.at(s)); err != nil {
 			return nil, malformed("%s cannot be read: %w", what, err)
 		}
 	}
+
 	return all, nil
 }
 
@@ -180,6 +191,7 @@ func (f *File) readDirectory(table []byte) error {
 	if len(all) == 0 || all[0].record[atType] != typeRoot {
 		return malformed("there is no root storage")
 	}
+
 	f.Root = all[0]
 	var err error
 	if start := le.Uint32(f.Root.record[atStart:]); start != endOfChain && start != freeSector {
@@ -187,6 +199,7 @@ func (f *File) readDirectory(table []byte) error {
 			return fmt.Errorf("mini streams: %w", err)
 		}
 	}
+
 	f.miniUsed = make([]bool, int64(len(f.mini))*f.sector/miniSector)
 	d := directory{f, all, make([]bool, len(all))}
 	d.seen[0] = true
@@ -204,6 +217,7 @@ func (d *directory) fill(storage *Entry, depth int) error {
 	if depth == 0 {
 		return malformed("storages are nested deeper than %d", maxDepth)
 	}
+
 	for open := []uint32{le.Uint32(storage.record[atChild:])}; len(open) > 0; {
 		id := open[len(open)-1]
 		open = open[:len(open)-1]
@@ -213,12 +227,14 @@ func (d *directory) fill(storage *Entry, depth int) error {
 		if int64(id) >= int64(len(d.all)) || d.seen[id] {
 			return malformed("directory entry %d is missing, or appears in the tree twice", id)
 		}
+
 		d.seen[id] = true
 		e := d.all[id]
 		open = append(open, le.Uint32(e.record[atLeft:]), le.Uint32(e.record[atRight:]))
 		if n := le.Uint16(e.record[atNameLength:]); n < 4 || n > maxName+2 || n%2 != 0 {
 			return malformed("directory entry %d has a name of %d bytes", id, n)
 		}
+
 		var err error
 		switch e.record[atType] {
 		case typeStorage:
@@ -233,11 +249,13 @@ func (d *directory) fill(storage *Entry, depth int) error {
 		}
 		storage.Children = append(storage.Children, e)
 	}
+
 	slices.SortFunc(storage.Children, compare)
 	for i := 1; i < len(storage.Children); i++ {
 		if compare(storage.Children[i-1], storage.Children[i]) == 0 {
 			return malformed("two entries have the name %q", storage.Children[i].Name())
 		}
 	}
+
 	return nil
 }

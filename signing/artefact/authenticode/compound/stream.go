@@ -10,34 +10,41 @@ func (f *File) locate(e *Entry) error {
 	if f.sector == 512 {
 		le.PutUint32(e.record[atSize+4:], 0) // version 3 leaves garbage there (§2.6.1)
 	}
+
 	size, next := e.Size(), le.Uint32(e.record[atStart:])
 	if size < 0 || size > f.size {
 		return malformed("stream %q has %d bytes, more than the file", e.Name(), size)
 	}
+
 	table, unit := f.fat, f.sector
 	if size < miniCutoff {
 		table, unit = f.miniFAT, miniSector
 	}
+
 	var spans []span
 	for rest := size; rest > 0; rest -= unit {
 		at, err := f.unit(next, unit)
 		if err != nil {
 			return err
 		}
+
 		n := min(rest, unit)
 		if at+n > f.size {
 			return malformed("stream %q extends past the end of the file", e.Name())
 		}
+
 		if last := len(spans) - 1; last >= 0 && spans[last].at+spans[last].size == at {
 			spans[last].size += n
 		} else {
 			spans = append(spans, span{at, n})
 		}
+
 		if int64(next) >= int64(len(table)) {
 			return malformed("stream %q continues in sector %d, which is in no allocation table", e.Name(), next)
 		}
 		next = table[next]
 	}
+
 	e.open = func() io.Reader { return &reader{r: f.r, spans: spans} }
 	return nil
 }
@@ -66,6 +73,7 @@ func (r *reader) Read(p []byte) (int, error) {
 	if len(r.spans) == 0 {
 		return 0, io.EOF
 	}
+
 	s := r.spans[0]
 	n, err := r.r.ReadAt(p[:min(int64(len(p)), s.size-r.done)], s.at+r.done)
 	if r.done += int64(n); r.done == s.size {
@@ -73,5 +81,6 @@ func (r *reader) Read(p []byte) (int, error) {
 	} else if err == io.EOF {
 		err = io.ErrUnexpectedEOF // the file became shorter
 	}
+
 	return n, err
 }

@@ -24,20 +24,24 @@ type layout struct {
 func (f *File) Write(w io.Writer) error {
 	l := &layout{sector: f.sector, numbers: map[*Entry]uint32{}}
 	l.number(f.Root)
+
 	for i, e := range l.entries {
 		l.records[i][atColour] = black
 		le.PutUint32(l.records[i][atChild:], l.tree(e.Children))
 	}
+
 	header := l.allocate()
 	if l.size() > maxSize {
 		return fmt.Errorf("%w: the signed package would be larger than 2 GiB, which Windows Installer does not open",
 			artefact.ErrUnsupported)
 	}
+
 	out := bufio.NewWriterSize(w, 1<<16)
 	out.Write(header) // bufio keeps the first error for Flush
 	if err := l.writeStreams(out); err != nil {
 		return err
 	}
+
 	l.writeTables(out)
 	return out.Flush()
 }
@@ -134,6 +138,7 @@ func (l *layout) placeFAT(h []byte) {
 		}
 		tables, more = t, m
 	}
+
 	first := uint32(content)
 	for range tables {
 		l.fat = append(l.fat, fatSector)
@@ -141,11 +146,13 @@ func (l *layout) placeFAT(h []byte) {
 	for range more {
 		l.fat = append(l.fat, difatSector)
 	}
+
 	le.PutUint32(h[44:], uint32(tables))
 	le.PutUint32(h[68:], endOfChain)
 	if more > 0 {
 		le.PutUint32(h[68:], first+uint32(tables))
 	}
+
 	le.PutUint32(h[72:], uint32(more))
 	for i := range int64(headerFAT) {
 		le.PutUint32(h[76+4*i:], freeSector)
@@ -162,6 +169,7 @@ func (l *layout) writeStreams(out *bufio.Writer) error {
 		if small {
 			unit = miniSector
 		}
+
 		for _, e := range l.entries {
 			if !e.IsStream() || small != (e.Size() < miniCutoff) {
 				continue
@@ -174,6 +182,7 @@ func (l *layout) writeStreams(out *bufio.Writer) error {
 			pad(out, e.Size(), unit, 0)
 		}
 	}
+
 	pad(out, int64(len(l.mini))*miniSector, l.sector, 0)
 	return nil
 }
@@ -192,10 +201,12 @@ func (l *layout) writeTables(out *bufio.Writer) {
 		}
 		pad(out, int64(len(numbers))*4, l.sector, 0xff) // freeSector
 	}
+
 	table(l.mini)
 	for _, r := range l.records {
 		out.Write(r[:])
 	}
+
 	var unused [recordSize]byte
 	for _, at := range []int{atLeft, atRight, atChild} {
 		le.PutUint32(unused[at:], noStream)
@@ -203,6 +214,7 @@ func (l *layout) writeTables(out *bufio.Writer) {
 	for range (units(int64(len(l.records))*recordSize, l.sector)*l.sector - int64(len(l.records))*recordSize) / recordSize {
 		out.Write(unused[:])
 	}
+
 	table(l.fat)
 	l.writeDIFAT(out)
 }
@@ -213,6 +225,7 @@ func (l *layout) writeDIFAT(out *bufio.Writer) {
 	for i := len(l.fat) - 1; l.fat[i] == difatSector; i-- {
 		more++
 	}
+
 	tables := units(int64(len(l.fat)), l.sector/4)
 	next := uint32(int64(len(l.fat)) - more - tables + headerFAT) // the first one that the header does not name
 	end := uint32(int64(len(l.fat)) - more)
@@ -224,6 +237,7 @@ func (l *layout) writeDIFAT(out *bufio.Writer) {
 			}
 			out.Write(le.AppendUint32(nil, n))
 		}
+
 		following := uint32(endOfChain)
 		if i < more-1 {
 			following = end + uint32(i) + 1

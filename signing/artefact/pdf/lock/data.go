@@ -33,16 +33,19 @@ func (k *Key) Open(m Method, num, gen int, b []byte) ([]byte, error) {
 	case len(b)%aes.BlockSize != 0:
 		return nil, ErrBroken
 	}
+
 	block, err := aes.NewCipher(k.forObject(m, num, gen))
 	if err != nil {
 		return nil, ErrBroken
 	}
+
 	out := make([]byte, len(b)-aes.BlockSize)
 	cipher.NewCBCDecrypter(block, b[:aes.BlockSize]).CryptBlocks(out, b[aes.BlockSize:])
 	pad := int(out[len(out)-1])
 	if pad < 1 || pad > aes.BlockSize {
 		return nil, ErrBroken
 	}
+
 	return out[:len(out)-pad], nil
 }
 
@@ -54,10 +57,12 @@ func (k *Key) Seal(m Method, num, gen int, b []byte) ([]byte, error) {
 	case RC4:
 		return stream(k.forObject(m, num, gen), b), nil
 	}
+
 	block, err := aes.NewCipher(k.forObject(m, num, gen))
 	if err != nil {
 		return nil, err
 	}
+
 	pad := aes.BlockSize - len(b)%aes.BlockSize
 	out := make([]byte, aes.BlockSize, aes.BlockSize+len(b)+pad)
 	rand.Read(out)

@@ -27,10 +27,12 @@ func Open(d Dictionary) (*Key, error) {
 	if len(d.Owner) < 32 || len(d.User) < 32 || d.Bytes < 5 || d.Bytes > 16 {
 		return nil, ErrBroken
 	}
+
 	key := shortKey(d)
 	if !bytes.HasPrefix(d.User, proof(d, key)) {
 		return nil, ErrPassword
 	}
+
 	return &Key{key}, nil
 }
 
@@ -44,6 +46,7 @@ func shortKey(d Dictionary) []byte {
 	if d.Revision >= 4 && !d.Metadata {
 		h.Write([]byte("\xff\xff\xff\xff"))
 	}
+
 	key := h.Sum(nil)[:d.Bytes]
 	if d.Revision >= 3 {
 		for range 50 {
@@ -51,6 +54,7 @@ func shortKey(d Dictionary) []byte {
 			key = sum[:d.Bytes]
 		}
 	}
+
 	return key
 }
 
@@ -59,6 +63,7 @@ func proof(d Dictionary, key []byte) []byte {
 	if d.Revision < 3 {
 		return stream(key, []byte(padding))
 	}
+
 	sum := md5.Sum(append([]byte(padding), d.ID...))
 	b := sum[:]
 	for i := range byte(20) {
@@ -68,6 +73,7 @@ func proof(d Dictionary, key []byte) []byte {
 		}
 		b = stream(turned, b)
 	}
+
 	return b
 }
 
@@ -87,6 +93,7 @@ func openLong(d Dictionary) (*Key, error) {
 	if len(d.User) < 48 || len(d.UserKey) < 32 {
 		return nil, ErrBroken
 	}
+
 	hash := hardened
 	if d.Revision == 5 {
 		hash = func(salt []byte) []byte { sum := sha256.Sum256(salt); return sum[:] }
@@ -94,10 +101,12 @@ func openLong(d Dictionary) (*Key, error) {
 	if !bytes.Equal(hash(d.User[32:40]), d.User[:32]) {
 		return nil, ErrPassword
 	}
+
 	block, err := aes.NewCipher(hash(d.User[40:48]))
 	if err != nil {
 		return nil, err
 	}
+
 	key := make([]byte, 32)
 	cipher.NewCBCDecrypter(block, make([]byte, aes.BlockSize)).CryptBlocks(key, d.UserKey[:32])
 	return &Key{key}, nil
@@ -112,12 +121,14 @@ func hardened(salt []byte) []byte {
 		if err != nil {
 			panic(err)
 		}
+
 		e := bytes.Repeat(k, 64)
 		cipher.NewCBCEncrypter(block, k[16:32]).CryptBlocks(e, e)
 		rest := 0
 		for _, b := range e[:16] { // 256 mod 3 is 1, so the sum of the bytes has the same remainder as the number
 			rest += int(b)
 		}
+
 		switch last = e[len(e)-1]; rest % 3 {
 		case 0:
 			sum := sha256.Sum256(e)
@@ -130,5 +141,6 @@ func hardened(salt []byte) []byte {
 			k = sum[:]
 		}
 	}
+
 	return slices.Clone(k[:32])
 }

@@ -44,23 +44,27 @@ func (w *writer) element(depth int, prefixes []string) {
 			prefixes = append(prefixes[:len(prefixes):len(prefixes)], p)
 		}
 	}
+
 	prefix := func() string {
 		if len(prefixes) == 0 || w.IntN(2) == 0 {
 			return ""
 		}
 		return w.any(prefixes...) + ":"
 	}
+
 	name, attributes := prefix()+w.any("e", "f"), ""
 	for _, a := range []string{"z", "y", "x"} { // each once: two prefixes may mean the same
 		if w.IntN(2) == 0 {
 			attributes += fmt.Sprintf(" %s%s='%s'", prefix(), a, w.text())
 		}
 	}
+
 	w.WriteString("<" + name + attributes + declared + w.any("", " xml:lang='en'"))
 	if w.IntN(5) == 0 {
 		w.WriteString(w.any("/>", " />"))
 		return
 	}
+
 	w.WriteString(">")
 	for range w.IntN(5) {
 		switch w.IntN(5) {
@@ -76,6 +80,7 @@ func (w *writer) element(depth int, prefixes []string) {
 			}
 		}
 	}
+
 	w.WriteString("</" + name + w.any("", " ", "\n") + ">")
 }
 
@@ -84,11 +89,13 @@ var comments = regexp.MustCompile(`(?s)<!--.*?-->`)
 // The canonical form is that of libxml2, but for comments, which signatures leave out.
 func TestSameAsLibxml2(t *testing.T) {
 	tier.Real(t)
+
 	for seed := range uint64(100) {
 		w := writer{Rand: rand.New(rand.NewPCG(seed, 0))}
 		w.WriteString(w.any("", "<?xml version='1.0'?>", "\ufeff<?xml version=\"1.0\" encoding='utf-8' ?>\n") + w.any("", "<?a b?>\r\n"))
 		w.element(4, nil)
 		w.WriteString(w.any("", "\n<?a b?>\n"))
+
 		document := w.String()
 		xmllint := exec.Command("xmllint", "--nonet", "--c14n", "-")
 		xmllint.Stdin = strings.NewReader(document)
@@ -96,6 +103,7 @@ func TestSameAsLibxml2(t *testing.T) {
 		if err != nil {
 			t.Fatalf("%v (apt-get install libxml2-utils): %q", err, document)
 		}
+
 		var got bytes.Buffer
 		if _, err := c14n.Write(&got, strings.NewReader(document), c14n.Name{}); err != nil {
 			t.Errorf("%q: %v", document, err)
@@ -114,6 +122,7 @@ func TestBounds(t *testing.T) {
 	for i := range 200_000 {
 		fmt.Fprintf(&empty, " a%d=''", i)
 	}
+
 	for name, document := range map[string]string{
 		"namespaces": "<a" + many.String() + "/>", "attributes": "<a" + empty.String() + "/>",
 		"signature": "<a><s xmlns='urn:s'>" + strings.Repeat("x", 3<<20) + "</s></a>", "tag": "<a b='" + strings.Repeat("x", 3<<20) + "'/>",
@@ -137,6 +146,7 @@ func TestForgetsPrefixes(t *testing.T) {
 		runtime.ReadMemStats(&m)
 		return int64(m.HeapAlloc)
 	}
+
 	var before, after int64
 	n := 0
 	elements := reader(func(b []byte) (int, error) {
@@ -149,6 +159,7 @@ func TestForgetsPrefixes(t *testing.T) {
 		}
 		return copy(b, fmt.Sprintf("<b xmlns:p%d='urn:x'/>", n)), nil
 	})
+
 	if _, err := c14n.Write(io.Discard, io.MultiReader(strings.NewReader("<a>"), elements, strings.NewReader("</a>")),
 		c14n.Name{}); err != nil {
 		t.Fatal(err)

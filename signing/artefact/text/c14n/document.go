@@ -43,9 +43,11 @@ func Write(w io.Writer, r io.Reader, leave Name) (*Parts, error) {
 	}
 	p.main = p.out
 	p.document()
+
 	if p.err != nil {
 		return nil, p.err
 	}
+
 	return &p.parts, p.out.Flush()
 }
 
@@ -120,6 +122,7 @@ func (p *parser) declaration() {
 	if b, _ := p.in.Peek(6); len(b) < 6 || string(b[:5]) != "<?xml" || !space(rune(b[5])) {
 		return
 	}
+
 	p.expect("<?xml")
 	var b strings.Builder
 	c := p.char()
@@ -165,6 +168,7 @@ func (p *parser) character(c rune) {
 	if c == eof {
 		return
 	}
+
 	if !space(c) {
 		p.text = true
 		p.checkTextUnsplit()
@@ -172,6 +176,7 @@ func (p *parser) character(c rune) {
 			p.misplaced()
 		}
 	}
+
 	switch {
 	case len(p.open) > 0:
 		escape(p.out, c, false)
@@ -203,21 +208,25 @@ func (p *parser) reference() rune {
 	for ; end != ';' && b.Len() < 10 && p.err == nil; end = p.char() {
 		b.WriteRune(end)
 	}
+
 	name := b.String()
 	if c, ok := map[string]rune{"amp": '&', "lt": '<', "gt": '>', "quot": '"', "apos": '\''}[name]; ok {
 		return c
 	}
+
 	digits, isNumber := strings.CutPrefix(name, "#")
 	hex, isHex := strings.CutPrefix(digits, "x")
 	base := 10
 	if isHex {
 		base = 16
 	}
+
 	n, err := strconv.ParseUint(hex, base, 32)
 	if end != ';' || !isNumber || err != nil || n > 0x10ffff || !legal(rune(n)) {
 		p.fail("&%s; is not a character", strconv.QuoteToASCII(name))
 		return eof
 	}
+
 	return rune(n)
 }
 
@@ -230,6 +239,7 @@ func (p *parser) section() {
 		p.text, p.cdata = true, true
 		p.checkTextUnsplit()
 	}
+
 	for end := 0; p.err == nil; {
 		c := p.char()
 		switch {
@@ -243,6 +253,7 @@ func (p *parser) section() {
 			p.cdata = true
 			return
 		}
+
 		for ; end > 0; end-- {
 			p.character(']')
 		}
@@ -253,6 +264,7 @@ func (p *parser) section() {
 func (p *parser) skipComment() {
 	p.parts.Comments, p.comment = true, true
 	p.checkTextUnsplit()
+
 	for dashes := 0; p.err == nil; {
 		switch c := p.char(); {
 		case c == '-' && dashes < 2:
@@ -263,6 +275,7 @@ func (p *parser) skipComment() {
 		case dashes == 2:
 			p.fail("-- appears in a comment")
 		}
+
 		dashes = 0
 	}
 }
@@ -279,6 +292,7 @@ func (p *parser) instruction() {
 	if len(p.open) == 0 && p.rooted {
 		p.out.WriteByte('\n')
 	}
+
 	p.out.WriteString("<?" + target)
 	spaced := p.skipSpace()
 	for begun := false; p.err == nil; begun = true {
@@ -289,14 +303,17 @@ func (p *parser) instruction() {
 			}
 			p.unread()
 		}
+
 		if !begun {
 			if !spaced {
 				p.fail("white space is missing after <?%s", target)
 			}
 			p.out.WriteByte(' ')
 		}
+
 		p.out.WriteRune(c)
 	}
+
 	p.out.WriteString("?>")
 	if len(p.open) == 0 && !p.rooted {
 		p.out.WriteByte('\n')

@@ -32,9 +32,11 @@ func (s *source) next() rune {
 	if s.err != nil {
 		return eof
 	}
+
 	c, n, err := s.in.ReadRune()
 	s.start = s.end
 	s.end += int64(n)
+
 	switch {
 	case err == io.EOF:
 		c = eof
@@ -53,6 +55,7 @@ func (s *source) next() rune {
 		}
 		c = '\n'
 	}
+
 	if c == '\n' {
 		s.line++
 	}
@@ -117,15 +120,18 @@ func (s *source) name() (prefix, local string) {
 			return "", ""
 		}
 	}
+
 	s.unread()
 	prefix, local, both := strings.Cut(b.String(), ":")
 	if !both {
 		prefix, local = "", prefix
 	}
+
 	first, _ := utf8.DecodeRuneInString(local)
 	if s.err == nil && (both && prefix == "" || !nameStart(first) || strings.Contains(local, ":")) {
 		s.fail("%.40q is not a name", b.String())
 	}
+
 	return prefix, local
 }
 

@@ -29,12 +29,14 @@ func (p *parser) startTag() {
 	case len(p.open) == maxDepth:
 		p.forbid("elements are nested more than %d deep", maxDepth)
 	}
+
 	// 1. Read the name and attributes.
 	prefix, local := p.name()
 	all, empty, at := p.attributes()
 	if p.err != nil {
 		return
 	}
+
 	// 2. Bind the prefixes. Redundant declarations are not written.
 	e := element{name: qualified(prefix, local)}
 	var fresh, others []attribute
@@ -43,12 +45,14 @@ func (p *parser) startTag() {
 			others = append(others, a)
 			continue
 		}
+
 		if a.prefix == "" {
 			a.local = ""
 		}
 		if a.local == "xml" && a.value == xmlSpace {
 			continue // this binding is predefined
 		}
+
 		p.checkSpace(a)
 		if len(e.declared) == maxSpaces {
 			p.forbid("a tag has more than %d namespaces", maxSpaces)
@@ -56,14 +60,17 @@ func (p *parser) startTag() {
 		if slices.Contains(e.declared, a.local) {
 			p.fail("xmlns:%s appears twice in a tag", a.local)
 		}
+
 		e.declared = append(e.declared, a.local)
 		if p.namespaceOf(a.local) != a.value {
 			fresh = append(fresh, a)
 		}
 	}
+
 	if p.err != nil {
 		return
 	}
+
 	for _, a := range all {
 		if a.prefix == "xmlns" && a.local != "xml" {
 			p.spaces[a.local] = append(p.spaces[a.local], a.value)
@@ -71,6 +78,7 @@ func (p *parser) startTag() {
 			p.spaces[""] = append(p.spaces[""], a.value)
 		}
 	}
+
 	// 3. Resolve the element's namespace.
 	name := Name{p.resolve(prefix), local}
 	if name == p.leave {
@@ -84,6 +92,7 @@ func (p *parser) startTag() {
 		p.out = bufio.NewWriter(&p.left)
 		fresh = slices.DeleteFunc(slices.Clone(all), func(a attribute) bool { return a.prefix != "xmlns" })
 	}
+
 	// 4. Write its canonical form (Canonical XML 1.0 §2.3).
 	p.writeTag(e.name, fresh, others)
 	p.open = append(p.open, e)
@@ -108,9 +117,11 @@ func (p *parser) attributes() (all []attribute, empty bool, at int64) {
 			p.expect(">")
 			return all, true, at
 		}
+
 		if !spaced {
 			p.fail("white space is missing in a tag")
 		}
+
 		p.unread()
 		var a attribute
 		a.prefix, a.local = p.name()
@@ -121,6 +132,7 @@ func (p *parser) attributes() (all []attribute, empty bool, at int64) {
 		all = append(all, a)
 		p.checkTagSize(begin)
 	}
+
 	return nil, false, 0
 }
 
@@ -130,6 +142,7 @@ func (p *parser) value(begin int64) string {
 	if quote != '"' && quote != '\'' {
 		p.fail("an attribute value must be in quotes")
 	}
+
 	var b strings.Builder
 	for c := p.char(); c != quote && p.err == nil; c = p.char() {
 		switch {
@@ -140,9 +153,11 @@ func (p *parser) value(begin int64) string {
 		case space(c):
 			c = ' '
 		}
+
 		b.WriteRune(c)
 		p.checkTagSize(begin)
 	}
+
 	return b.String()
 }
 
@@ -191,9 +206,11 @@ func (p *parser) writeTag(name string, spaces, others []attribute) {
 			others[i].space = p.resolve(a.prefix)
 		}
 	}
+
 	slices.SortFunc(spaces, func(a, b attribute) int { return cmp.Compare(a.local, b.local) })
 	slices.SortFunc(others, func(a, b attribute) int { return cmp.Or(cmp.Compare(a.space, b.space), cmp.Compare(a.local, b.local)) })
 	p.out.WriteString("<" + name)
+
 	for _, a := range spaces {
 		key := "xmlns"
 		if a.local != "" {
@@ -201,12 +218,14 @@ func (p *parser) writeTag(name string, spaces, others []attribute) {
 		}
 		p.writeAttribute(key, a.value)
 	}
+
 	for i, a := range others {
 		if i > 0 && others[i-1].space == a.space && others[i-1].local == a.local {
 			p.fail("attribute %s appears twice in a tag", a.local)
 		}
 		p.writeAttribute(qualified(a.prefix, a.local), a.value)
 	}
+
 	p.out.WriteByte('>')
 }
 
@@ -237,6 +256,7 @@ func (p *parser) close(at int64) {
 	e := p.open[len(p.open)-1]
 	p.open = p.open[:len(p.open)-1]
 	p.out.WriteString("</" + e.name + ">")
+
 	for _, prefix := range e.declared {
 		if outer := p.spaces[prefix]; len(outer) > 1 {
 			p.spaces[prefix] = outer[:len(outer)-1]
@@ -244,9 +264,11 @@ func (p *parser) close(at int64) {
 			delete(p.spaces, prefix) // a document can have any number of them
 		}
 	}
+
 	if len(p.open) == 0 {
 		p.parts.Place, p.last = at, false
 	}
+
 	if e.apart {
 		if p.out.Flush() != nil {
 			p.forbid("the signature is longer than %d bytes", maxLeft)
