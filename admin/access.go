@@ -151,8 +151,14 @@ func (a Assignment) allows(p Permission, on Resource) bool {
 	if !known || !slices.Contains(rule.roles, a.Role) {
 		return false
 	}
+
+	// A limited role gives nothing of a permission that cannot be limited in that way, rather than all of it.
 	within := func(limit, value string, d dimension) bool {
-		return limit == "" || rule.scope&d != 0 && limit == value
+		if limit == "" {
+			return true
+		}
+		canBeLimited := rule.scope&d != 0
+		return canBeLimited && limit == value
 	}
 	return within(a.Issuer, on.Issuer, byIssuer) && within(a.Profile, on.Profile, byProfile) && within(a.Key, on.Key, byKey)
 }
@@ -182,8 +188,9 @@ func ParseAssignment(s string) (a Assignment, err error) {
 		var field string
 		field, rest, limited = strings.Cut(rest, ",")
 		name, value, _ := strings.Cut(field, "=")
-		into, ok := map[string]*string{"issuer": &a.Issuer, "profile": &a.Profile, "key": &a.Key}[name]
-		if !ok || value == "" || *into != "" {
+		into, known := map[string]*string{"issuer": &a.Issuer, "profile": &a.Profile, "key": &a.Key}[name]
+		knownAndUnset := known && *into == ""
+		if !knownAndUnset || value == "" {
 			return a, fmt.Errorf("role %q: %q is not a limit; allowed, each once: issuer=NAME, profile=NAME, key=NAME",
 				audit.Text(s, 200), audit.Text(field, 100))
 		}
@@ -205,7 +212,8 @@ func (a Assignment) Check() error {
 		}
 	}
 
-	if (a.Issuer != "" || a.Profile != "" || a.Key != "") && !slices.ContainsFunc(Permissions(), a.allowsAny) {
+	limited := a != Assignment{Role: a.Role}
+	if limited && !slices.ContainsFunc(Permissions(), a.allowsAny) {
 		return fmt.Errorf("role %s has no permission that can be limited to %s", a.Role, strings.TrimPrefix(a.String(), string(a.Role)+","))
 	}
 
@@ -255,17 +263,18 @@ type Principal struct {
 	Created     time.Time         // of a machine
 	Expires     time.Time         // of a machine or a login
 	Login       string            // the ID of a person's login at the command line, or ""
-	Stale       bool              // that login was not confirmed a moment ago
+	Stale       bool              // that login was confirmed too long ago to grant access to others
 	Claims      map[string]string // of a workload: its token's claims
 
-	User   string   // of a person with single sign-on: the claim that oidc.username_claim names, or ""
-	Groups []string // … and then those of the person's groups that have a role
+	// These are set only for a person with single sign-on whose token has the claim that oidc.username_claim names.
+	User   string   // the value of that claim
+	Groups []string // those of the person's groups that have a role
 
 	OfOrganisation bool   // of a machine: see [Machine.OfOrganisation]
 	Credential     string // of a machine: the ID of its token or certificate
 	Short          bool   // it presented a short token, which must not lead to a credential that lasts longer
 
-	// These are its [Origin].
+	// These become the [Origin] of what the principal creates.
 	Account string      // of a machine: the ID that stays when its credentials change
 	Roster  uint64      // of an officer: the version of the roster
 	Token   *ShortToken // if it presented a short token
@@ -278,7 +287,8 @@ type Lineage interface {
 	Predecessors(spki [32]byte) [][32]byte
 }
 
-// Following returns the principal with each role that is limited to an issuer also for that issuer's successors. l may be nil.
+// Following returns the principal with its roles extended to successors: a role that is limited to an issuer also holds for the
+// issuers that took its place. l may be nil.
 func (p Principal) Following(l Lineage) Principal {
 	for _, a := range p.Assignments {
 		if a.Issuer == "" || l == nil {
@@ -294,9 +304,9 @@ func (p Principal) Following(l Lineage) Principal {
 	return p
 }
 
-// never lists what a kind of principal may not do, whatever its roles. A caller without a passkey cannot create other
+// neverPermitted lists what a kind of principal may not do, whatever its roles. A caller without a passkey cannot create other
 // principals or request what an officer decides, because the caller could be that officer.
-var never = map[PrincipalKind][]Permission{
+var neverPermitted = map[PrincipalKind][]Permission{
 	ByOIDC:    {Propose, Vote, ManageOfficers, ManageMachines},
 	ByMachine: {ManageOfficers, ManageMachines},
 }
@@ -306,11 +316,21 @@ func (p Principal) NeedsPasskey(perm Permission) bool {
 	return p.Kind == ByOIDC && p.barred(perm)
 }
 
-// barred reports whether the way in which the principal authenticated rules out a permission. A login at the command line never
-// votes, and grants access, which would outlast it, only while it is fresh.
+// barred reports whether the way in which the principal authenticated rules out a permission, whatever its roles.
 func (p Principal) barred(perm Permission) bool {
-	grants := perm == ManageOfficers || perm == ManageMachines
-	return slices.Contains(never[p.Kind], perm) || p.Login != "" && perm == Vote || (p.Stale || p.Short) && grants
+	if slices.Contains(neverPermitted[p.Kind], perm) {
+		return true
+	}
+
+	switch perm {
+	case Vote:
+		// A login at the command line is only a bearer token.
+		return p.Login != ""
+	case ManageOfficers, ManageMachines:
+		// The access that these create outlasts the caller's own, so an old login or a short token must not create it.
+		return p.Stale || p.Short
+	}
+	return false
 }
 
 // May reports whether the principal has a permission on a resource.
@@ -338,6 +358,8 @@ func (p Principal) Reach(perm Permission) (on []Resource, everything bool) {
 	return on, false
 }
 
+// anyAssignment reports whether one of the principal's roles gives a permission that is not barred. The admin token has no
+// roles, and has every permission that exists.
 func (p Principal) anyAssignment(perm Permission, gives func(Assignment) bool) bool {
 	if p.Kind == ByAdminToken {
 		return perm.Known() && !p.barred(perm)
@@ -347,7 +369,10 @@ func (p Principal) anyAssignment(perm Permission, gives func(Assignment) bool) b
 
 // isAdministrator reports whether the principal is an unrestricted administrator.
 func (p Principal) isAdministrator() bool {
-	return p.Kind == ByAdminToken || p.Kind == ByOfficer && slices.Contains(p.Assignments, Assignment{Role: Administrator})
+	if p.Kind == ByAdminToken {
+		return true
+	}
+	return p.Kind == ByOfficer && slices.Contains(p.Assignments, Assignment{Role: Administrator})
 }
 
 // Requester is how the principal is named in entries and proposals.
@@ -371,8 +396,10 @@ func (p Principal) Requester() string {
 	return "nobody"
 }
 
-// Proposer is the requester of what the principal asks the officers for without signing it. Only a signature may name an
-// officer, so a login at the command line asks as a machine of that officer, who then has no vote. No real machine has its name.
+// Proposer returns the requester that a proposal names when the principal submits it without a signature.
+//
+// Only a signature may name an officer. A login at the command line therefore asks under the name of a service account of that
+// officer, which takes the officer's vote on the request away just the same. No real service account can have that name.
 func (p Principal) Proposer() string {
 	if p.OfOrganisation {
 		return organisation
@@ -389,9 +416,9 @@ func LoginProposer(officer string) string { return "machine:@cli/" + officer }
 // MustSign reports whether the principal can ask the officers only with a signature.
 func (p Principal) MustSign() bool { return p.Kind == ByOfficer && p.Login == "" }
 
-// asksAs reports whether a requester, as [Principal.Requester] writes it, is this officer or a machine of that officer: the
-// requester has no vote.
-func asksAs(requester, officer string) bool {
+// isOwnRequest reports whether a requester, as [Principal.Requester] writes it, is this officer or a service account that this officer
+// owns. It enforces the separation of duties: nobody votes on their own request.
+func isOwnRequest(requester, officer string) bool {
 	if machine, ok := strings.CutPrefix(requester, "machine:"); ok {
 		_, owner, _ := strings.Cut(machine, "/")
 		requester = owner

@@ -43,13 +43,19 @@ func accessSecret(macKey, pepper []byte) string {
 // ByAccessKey returns the principal of an access key ID, if signed reports that its secret made the request. An unknown ID
 // takes the same steps as a wrong signature. Errors: as for ByToken.
 func (m *Machines) ByAccessKey(ctx context.Context, id string, pepper []byte, signed func(secret string) bool) (Principal, error) {
-	machine, _ := accessKeyEncoding.DecodeString(strings.TrimPrefix(id, accessKeyPrefix)) // checked by encoding it again
+	// Encoding the ID again catches every malformed one, so the decoder's error is not needed.
+	machine, _ := accessKeyEncoding.DecodeString(strings.TrimPrefix(id, accessKeyPrefix))
+	wellFormed := id == accessKeyPrefix+accessKeyEncoding.EncodeToString(machine)
 	one, err := m.Storage.Machine(ctx, hex.EncodeToString(machine))
 	if err != nil && !errors.Is(err, audit.ErrNotFound) {
 		return Principal{}, fmt.Errorf("reading a machine: %w", err)
 	}
+	isToken := err == nil && one.Kind == MachineToken
+
+	// The signature is computed for an unknown ID too, so that timing does not reveal which IDs exist.
 	valid := signed(accessSecret(macKey(one.Secret), pepper))
-	if !valid || err != nil || one.Kind != MachineToken || id != accessKeyPrefix+accessKeyEncoding.EncodeToString(machine) {
+	known := wellFormed && isToken
+	if !known || !valid {
 		return Principal{}, ErrUnknownMachine
 	}
 	return m.principal(ctx, one)

@@ -26,7 +26,8 @@ func (h History) KeyOwners() map[[32]byte]string {
 
 // ActedIn returns the ActedIn of an [audit.Filter]: it matches the votes and requests of anyone whose name contains actor.
 func (h History) ActedIn(actor string) func(*audit.Leaf) bool {
-	owners, actor := h.KeyOwners(), strings.ToLower(actor)
+	owners := h.KeyOwners()
+	actor = strings.ToLower(actor)
 	return func(l *audit.Leaf) bool {
 		if raw, ok := l.Get(audit.TagProposal); ok {
 			p, err := DecodeProposal(raw)

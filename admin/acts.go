@@ -2,6 +2,7 @@ package admin
 
 import (
 	"crypto/sha256"
+	"encoding/hex"
 	"fmt"
 	"slices"
 	"strconv"
@@ -9,7 +10,7 @@ import (
 	"time"
 )
 
-// An act is one line of text that names one operation and all that matters about it. It is recorded in the ledger (leaf 0,
+// An act is one line of text that names one operation and all that matters about it. It is recorded in the ledger (entry 0,
 // TagActs; proposals), so the words below never change. Hashes are written as 64 hex digits.
 
 // GenerateKeyAct allows the generation of one key, its copies and its proofs. purpose is the text of an audit.Purpose,
@@ -61,7 +62,8 @@ func (p SubordinateParameters) Act() string {
 	words := []string{"sign-ca", p.Issuer, p.Name, "csr", hexHash(sha256.Sum256(p.CSR)), "profile", p.Profile}
 	words = append(words, "path-len", strconv.Itoa(p.PathLen))
 	for _, limit := range [][2]string{{"for", p.Validity}, {"permit", strings.Join(p.Permit, ",")}, {"deny", strings.Join(p.Deny, ",")}} {
-		if len(limit[1]) > maxAct/4 { // officers read it in the parameters
+		// A long list would not fit into an act. Its hash binds it, and officers read it in the parameters.
+		if len(limit[1]) > maxAct/4 {
 			limit[1] = "sha256:" + hexHash(sha256.Sum256([]byte(limit[1])))
 		}
 		if limit[1] != "" {
@@ -186,6 +188,18 @@ func RetireAct() string { return act("retire-cluster") }
 
 func hexHash(h [32]byte) string { return fmt.Sprintf("%x", h) }
 
+// parseHexHash is the inverse of [hexHash].
+func parseHexHash(text string) (hash [32]byte, ok bool) {
+	b, err := hex.DecodeString(text)
+	if err != nil {
+		return hash, false
+	}
+	if len(b) != len(hash) {
+		return hash, false
+	}
+	return [32]byte(b), true
+}
+
 // subjectHash returns the word for an issuer Name, if there is one.
 func subjectHash(subject []byte) []string {
 	if len(subject) == 0 {
@@ -209,9 +223,12 @@ func memberList(members []string) string {
 // act joins words with spaces; a space inside a word would let one act pass for another, so it is quoted.
 func act(words ...string) string {
 	for i, w := range words {
-		if w == "" || strings.ContainsFunc(w, func(r rune) bool { return r <= ' ' || r == '"' || r == 0x7f }) {
+		if w == "" || strings.ContainsFunc(w, needsQuotes) {
 			words[i] = fmt.Sprintf("%q", w)
 		}
 	}
 	return strings.Join(words, " ")
 }
+
+// needsQuotes reports whether a character is a space, a control character of ASCII, or a quotation mark.
+func needsQuotes(r rune) bool { return r <= ' ' || r == '"' || r == 0x7f }

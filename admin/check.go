@@ -28,18 +28,20 @@ func (b *Board) Check(ctx context.Context, a Ask) error {
 
 // checkAsk returns the canonical parameters and the acts of a request that could be carried out.
 func (b *Board) checkAsk(ctx context.Context, f inForce, a Ask) ([]byte, []string, error) {
+	// The request may build on one that another node has just carried out.
 	b.cfg.AwaitOtherNodes(ctx)
 	action, ok := b.cfg.Actions[a.Action]
 	if !ok {
 		return nil, nil, refusal.New(refusal.BadProposal, "action", "there is no action %q that officers can approve",
 			audit.Text(a.Action, 64))
 	}
-	if slices.Contains(vouched, a.Action) && !a.Vouched {
+	if slices.Contains(serverWrittenActions, a.Action) && !a.Vouched {
 		return nil, nil, refusal.New(refusal.BadProposal, "action",
 			"%s cannot be requested directly, because the server must establish who the requester is; "+
 				"request the certificate or the signature, and the officers will be asked", a.Action)
 	}
 
+	// Only the canonical form is hashed, stored and carried out, so what officers sign has a single reading.
 	parameters, err := CanonicalParameters(a.Parameters)
 	if err != nil {
 		return nil, nil, refusal.New(refusal.BadProposal, "parameters", "%v", err)
@@ -54,9 +56,13 @@ func (b *Board) checkAsk(ctx context.Context, f inForce, a Ask) ([]byte, []strin
 		}
 	}
 
+	// The acts are always derived from the parameters, and never taken from the requester.
 	acts, err := action.Acts(ctx, parameters)
-	if r := refusal.As(err); r != nil && (r.Code.Source() == refusal.Officers || r.Code == refusal.FeatureOff) {
-		return nil, nil, r
+	if r := refusal.As(err); r != nil {
+		keepsItsCode := r.Code.Source() == refusal.Officers || r.Code == refusal.FeatureOff
+		if keepsItsCode {
+			return nil, nil, r
+		}
 	}
 	if err != nil {
 		return nil, nil, refusal.New(refusal.BadProposal, "parameters", "%v", err)

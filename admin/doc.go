@@ -1,43 +1,71 @@
-// Package admin implements access control and quorum approval of sensitive acts.
+// Package admin decides who may do what, and turns the votes of several officers into the permission for one sensitive act.
 //
-// A sensitive act – a key generated, a root signed, a member added – needs a [Grant]. A grant is a value that only this
-// package can make; it lists its acts, and each act can be spent once. The code that carries an act out asks for the grant
-// and spends the act first, so that "was this allowed?" is answered by the type.
+// It guards against one person acting alone: no administrator, officer or stolen token can generate a key, sign a CA, change a
+// policy or change the officers. The officers sign with keys that the server never has, so their decision can be verified by an
+// HSM's ceremony process and by an outside auditor.
 //
-// There is one grant without officers: [Genesis]. It exists only while the ledger is empty, and leaf 0 of the ledger records
-// its acts. When a first start was interrupted, [ResumeGenesis] recreates it from leaf 0, without the completed acts.
+// # Terms
 //
-// Officers are people with a P-256 key of their own ([OfficerKey]); the [Roster]
-// names them and how many must approve, and its digest is recorded in leaf 0. Every later
-// grant comes from the [Board]:
+// An officer is a person with a CLI key ([OfficerKey]) or a [Passkey]. The [Roster] lists the people, their roles, and the
+// quorum. What users call a request is encoded as a [Proposal]. It has one action, such as "make-issuer", whose parameters yield
+// one or more acts: lines of text that each name a single operation. A [Grant] allows each of these acts once, and its [Warrant]
+// is the signed evidence behind it. A [Machine] is a credential of a service account. A projection is a change of rows that
+// commits together with a ledger entry, and a field called Leaf holds the index of such an entry.
 //
-//	Propose → Vote … Vote → grant → Executor → result
+// # How a vote becomes an act
 //
-// A [Proposal] is a fixed string of bytes that names ledger, acts, parameters, policy, roster, requester and time; each vote
-// signs all of it. Proposal, votes, grant and result are leaves, and rows that commit with them. The grant is created by the
-// one database update that makes a pending proposal approved: of votes that reach the quorum at once, one succeeds. Its
-// [Warrant] carries the evidence, so that another process can check it without trusting this one.
+// The [Board] takes a request through five steps. Each is durable when its ledger entry commits.
+//
+//  1. [Board.Propose] derives the acts from the parameters, and records the proposal as pending. Its bytes name the ledger, the
+//     roster, the rule of decision, the digest of the parameters, the acts, the requester, a nonce and an expiry.
+//  2. [Board.Vote] verifies an officer's signature over all of these bytes, and records it. A vote is final, and the requester
+//     has none. A crash after the last vote loses nothing: a sweep every ten seconds settles pending requests.
+//  3. At the quorum, Board.grant verifies all signatures again and changes the row from pending to approved. That is a
+//     compare-and-swap, so exactly one caller on one node gets the Grant. The Grant exists only in that process's memory.
+//  4. [Board.Run] passes the Grant to the action's [Executor]. Code that does something sensitive takes a Grant as a parameter,
+//     and calls [Grant.Spend] first. The ledger entries of the acts name the grant. An act on an HSM also sends
+//     the Warrant to the ceremony process, which verifies it against the roster that its token's account holds, and records its
+//     nonce against a replay (package hsmstore/protocol/account).
+//  5. The result is recorded, as done or failed.
+//
+// A crash between steps 3 and 5 leaves the request approved, with none, some or all of its acts carried out. When that node
+// starts again it records the request as failed. It never resumes it, because a grant is used at most once; the officers look at
+// what exists, and ask again.
+//
+// The only grant without officers is that of [Genesis], which creates the CA. It can be made only while the ledger is empty, and
+// entry 0 records its acts. If that first start is interrupted, [ResumeGenesis] recreates the grant without the completed acts.
 //
 // # Rosters
 //
-// The current officers replace the roster as a whole ([ChangeRosterAct]), so there is always one thing to
-// sign, show and compare. The digest covers the version, so returning to an earlier set of people yields a
-// new roster. Each [RosterChange] carries its warrant. The [History] is checked against entry 0 at startup,
-// against process memory on each use (it never shrinks), by the tokens' accounts, by "audit verify" (through
-// audit.Electorate, so the server implements votes once) and by chancery-verify. The ledger records digests,
-// not names. A grant commits only while its roster is the newest.
+// Entry 0 holds the digest of the first roster. The officers in force replace it as a whole ([ChangeRosterAct]), so there is
+// always one thing to sign, show and compare. The digest covers a version number, so returning to an earlier set of people yields
+// a new roster. A request is bound to its roster, and is cancelled when that changes. The ledger records digests, not names.
 //
-// # Votes
+// Each [RosterChange] carries its warrant, so the [History] is a chain of signatures from entry 0. The server checks the chain at
+// startup, and against its own memory at each use, so that it never shrinks. The tokens' accounts, "audit verify" (through
+// audit.Electorate) and chancery-verify check it too.
 //
-// A CLI key signs a text; a passkey signs an assertion whose challenge is the vote digest. Both use the same
-// kind of entry, and the SPKI distinguishes them. The roster lists the RP ID and origins for offline
-// verifiers. The console's WebAuthn libraries only handle enrolment and sign-in: this package verifies votes,
-// in the web process, where the act runs, and in the ceremony process.
+// A CLI key signs a text, and a passkey signs an assertion whose challenge is the vote's digest. The roster lists the relying
+// party and its origins for offline verifiers. The console's WebAuthn libraries handle only enrolment and sign-in; votes are
+// verified here.
 //
 // # Permissions
 //
-// access.go has the only table of permissions. A route or page names one [Permission]; if that can be limited, the handler
-// checks again with the [Resource]. A [Principal] is an officer, a machine, a workload, a user of an OpenID provider or the
-// admin token. Some things are denied by kind, whatever the roles: a person who signed in without a passkey can neither
-// submit requests to the officers nor create other principals, because that person could be the officer who approves.
+// Everything that needs no vote is decided by roles, and access.go has the only table of them. A route or page names one
+// [Permission]. If that can be limited to an issuer, a profile or a key, the handler checks again with the [Resource]. A
+// [Principal] is an officer, a service account, a workload, a user of an OpenID provider, or the admin token.
+//
+// Some things are denied by the way of authentication, whatever the roles. A person who signed in without a passkey can neither
+// submit requests to the officers nor create other principals, because that person could also be the officer who approves.
+//
+// # What it does not defend against
+//
+// A quorum of officers can do anything. A passkey cannot show what it signs, so a compromised server can mislead an officer who
+// votes in the console; Roster.CLI requires some votes from the command line. Roles and service accounts are enforced by the
+// server alone, from rows of its database. docs/security/limits.md has the rest.
+//
+// # Where to begin
+//
+// Read grant.go, proposal.go and warrant.go, and then propose.go, ballot.go, settle.go and run.go, which are the five steps.
+// roster.go and history.go have the officers, access.go the permissions, and machine.go the service accounts.
 package admin

@@ -27,7 +27,7 @@ type Enrolment struct {
 	Expires  time.Time
 	Passkeys []Passkey // registered so far
 	State    string    // open, done or withdrawn
-	Leaf     uint64    // index of the OpEnrol leaf that ended it
+	Leaf     uint64    // index of the OpEnrol entry that ended it
 }
 
 // The states of an enrolment. They are recorded in the database.
@@ -46,7 +46,10 @@ const (
 // maxEnrolments bounds the links that are open at a time.
 const maxEnrolments = 100
 
-// PutEnrolment stores an open enrolment with its OpEnrol leaf. Hash is SHA-256 of the
+// maxPasskeysOfLink bounds the passkeys that one link registers.
+const maxPasskeysOfLink = 4
+
+// PutEnrolment stores an open enrolment with its OpEnrol entry. Hash is SHA-256 of the
 // link's secret.
 type PutEnrolment struct {
 	Enrolment
@@ -61,8 +64,8 @@ type AddPasskey struct {
 	At      time.Time
 }
 
-// CloseEnrolment ends an open enrolment with its OpEnrol leaf; one that is not open, or is completed with a number of
-// passkeys other than the one in the leaf, is audit.ErrConflict.
+// CloseEnrolment ends an open enrolment with its OpEnrol entry; one that is not open, or is completed with a number of
+// passkeys other than the one in the entry, is audit.ErrConflict.
 type CloseEnrolment struct {
 	ID       string
 	To       string // done or withdrawn
@@ -148,6 +151,7 @@ func (e *Enrolments) Open(
 		return "", en, refusal.New(refusal.Closed, "", "%d links are already open; withdraw some", maxEnrolments)
 	}
 
+	// Only the hash of the secret is stored, so a copy of the database opens no link.
 	secret = randomHex(32)
 	row := PutEnrolment{Enrolment: en, Hash: sha256.Sum256([]byte(secret))}
 	if _, err := e.Ledger.Append(ctx, en.event("opened", by), row); err != nil {
@@ -170,9 +174,10 @@ func (en Enrolment) check(r Roster) error {
 			audit.Text(en.Name, 64), Roles)
 	}
 
-	probe := Roster{Version: 1}
-	if err := probe.checkOfficer(Officer{Name: en.Name, SPKI: nil, Passkeys: nil, Roles: []Assignment{{Role: Auditor}}}); err != nil &&
-		!errors.Is(err, errNoKey) {
+	// The name is checked on a stand-in officer, who lacks only a key.
+	standIn := Officer{Name: en.Name, Roles: []Assignment{{Role: Auditor}}}
+	err := Roster{Version: 1}.checkOfficer(standIn)
+	if err != nil && !errors.Is(err, errNoKey) {
 		return refusal.New(refusal.BadProposal, "name", "%v", err)
 	}
 	if err := CheckAssignments(en.Roles); err != nil {
@@ -217,7 +222,9 @@ func (e *Enrolments) Find(ctx context.Context, secret string) (Enrolment, error)
 	if err != nil && !errors.Is(err, audit.ErrNotFound) {
 		return Enrolment{}, fmt.Errorf("reading an enrolment: %w", err)
 	}
-	if err != nil || en.State != EnrolmentOpen || !en.Expires.After(e.now()) {
+
+	open := err == nil && en.State == EnrolmentOpen
+	if !open || !en.Expires.After(e.now()) {
 		return Enrolment{}, refusal.New(refusal.NoSuchItem, "secret", "this link was used, withdrawn, or has expired; ask for a new one")
 	}
 	return en, nil
@@ -237,10 +244,10 @@ func (e *Enrolments) AddPasskey(ctx context.Context, secret string, k Passkey) (
 	if err != nil {
 		return en, err
 	}
-	if of, _, taken := rosters.Current().ByPasskey(k.ID); taken {
-		return en, refusal.New(refusal.Closed, "passkey", "officer %s already has this passkey", of.Name)
+	if holder, _, taken := rosters.Current().ByPasskey(k.ID); taken {
+		return en, refusal.New(refusal.Closed, "passkey", "officer %s already has this passkey", holder.Name)
 	}
-	if len(en.Passkeys) >= 2*2 {
+	if len(en.Passkeys) >= maxPasskeysOfLink {
 		return en, refusal.New(refusal.Closed, "passkey", "a link can register at most four passkeys")
 	}
 
@@ -268,6 +275,8 @@ func (e *Enrolments) Finish(ctx context.Context, secret string, seen int) (Enrol
 	if len(en.Passkeys) == 0 {
 		return en, nil, refusal.New(refusal.BadProposal, "passkey", "there is no passkey yet")
 	}
+
+	// Someone else who has the link could have added a passkey of their own, which would then count as this officer's.
 	if len(en.Passkeys) != seen {
 		return en, nil, refusal.New(refusal.Closed, "passkey",
 			"more passkeys were registered with this link in the meantime; review them first")
@@ -278,6 +287,8 @@ func (e *Enrolments) Finish(ctx context.Context, secret string, seen int) (Enrol
 	}
 
 	en.State = EnrolmentDone
+
+	// The server can ask the officers in the name of the admin token, but not in that of a person, who must sign the request.
 	if en.By != AdminToken {
 		return en, nil, nil
 	}
@@ -312,6 +323,8 @@ func (e *Enrolments) Parameters(ctx context.Context, en Enrolment) ([]byte, erro
 		return nil, err
 	}
 
+	// The passkeys come from rows of the database, so they are checked against the ledger before officers are asked to trust
+	// them.
 	if err := e.checkRecorded(ctx, en); err != nil {
 		return nil, err
 	}
@@ -354,11 +367,12 @@ func (e *Enrolments) checkRecorded(ctx context.Context, en Enrolment) error {
 	}
 
 	want := en.event(EnrolmentDone, OfficerRequester(en.Name))
-	other := func(f audit.Field) bool {
+	differs := func(f audit.Field) bool {
 		v, _ := leaf.Get(f.Tag)
 		return !bytes.Equal(v, f.Value)
 	}
-	if leaf.Op != audit.OpEnrol || len(leaf.Fields) != len(want.Fields) || slices.ContainsFunc(want.Fields, other) {
+	sameFields := len(leaf.Fields) == len(want.Fields) && !slices.ContainsFunc(want.Fields, differs)
+	if leaf.Op != audit.OpEnrol || !sameFields {
 		return refusal.New(refusal.Closed, "id",
 			"entry %d, which completed this enrolment, has different passkeys or roles: they were changed since; create a new link",
 			en.Leaf)
@@ -417,12 +431,14 @@ func (e *Enrolments) RP(ctx context.Context) (rpID string, origins []string, err
 func (e *Enrolments) Next(r Roster, en Enrolment) Roster {
 	r = r.Successor()
 	if r.RPID == "" {
-		r.RPID, r.Origins = e.RPID, slices.Clone(e.Origins)
+		r.RPID = e.RPID
+		r.Origins = slices.Clone(e.Origins)
 	}
 
 	i := slices.IndexFunc(r.Officers, func(o Officer) bool { return o.Name == en.Name })
 	if i < 0 {
-		i, r.Officers = len(r.Officers), append(r.Officers, Officer{Name: en.Name})
+		i = len(r.Officers)
+		r.Officers = append(r.Officers, Officer{Name: en.Name})
 	}
 
 	o := &r.Officers[i]

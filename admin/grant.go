@@ -11,8 +11,8 @@ import (
 // ErrNotGranted is wrapped by every refusal of an act.
 var ErrNotGranted = errors.New("act is not granted")
 
-// Grant allows a list of acts, each once. Only the functions of this package make
-// one; the zero value and nil allow nothing. It is safe for concurrent use.
+// Grant is a capability: it allows a list of acts, each of them once. Only this package can make one, and the zero value and nil
+// allow nothing. It is never stored, so it ends with the process. It is safe for concurrent use.
 type Grant struct {
 	hash    [32]byte
 	warrant *Warrant // nil at genesis
@@ -21,26 +21,26 @@ type Grant struct {
 	left map[string]int // how often an act may still be spent
 }
 
-// Genesis makes the one grant without officers. It fails unless the ledger of
-// that head is empty. acts go into leaf 0 (audit.Genesis.Acts) unchanged.
+// Genesis makes the only grant that needs no officers, for the creation of a CA. It fails unless the ledger with that head is
+// empty. The caller records the acts unchanged in entry 0 (audit.Genesis.Acts).
 func Genesis(head audit.Head, acts []string) (*Grant, error) {
 	if head.Size != 0 {
-		return nil, fmt.Errorf("%w: the ledger has %d leaves; the genesis grant exists only while it is empty, ask the officers",
+		return nil, fmt.Errorf("%w: the ledger has %d entries; the genesis grant exists only while it is empty, ask the officers",
 			ErrNotGranted, head.Size)
 	}
 	return genesis(acts, nil)
 }
 
-// ResumeGenesis recreates the grant of an unfinished genesis. leaf0 is the genesis leaf of the ledger; done reports whether
-// the ledger shows that an act was carried out. Completed acts are not granted a second time.
+// ResumeGenesis recreates the grant of a genesis that was interrupted. leaf0 is entry 0 of the ledger, and done reports whether
+// the ledger shows that an act was carried out. Such acts are not granted a second time.
 func ResumeGenesis(leaf0 audit.Leaf, done func(act string) bool) (*Grant, error) {
 	if leaf0.Kind != audit.KindGenesis {
-		return nil, fmt.Errorf("%w: a %s leaf is not a genesis", ErrNotGranted, leaf0.Kind)
+		return nil, fmt.Errorf("%w: an entry of the kind %s is not a genesis", ErrNotGranted, leaf0.Kind)
 	}
 
 	list, ok := leaf0.Get(audit.TagActs)
 	if !ok {
-		return nil, fmt.Errorf("%w: the genesis leaf lists no acts", ErrNotGranted)
+		return nil, fmt.Errorf("%w: the genesis entry lists no acts", ErrNotGranted)
 	}
 
 	items, err := audit.ParseList(list)
@@ -66,6 +66,8 @@ func genesis(acts []string, done func(string) bool) (*Grant, error) {
 		if a == "" || audit.Text(a, 1024) != a {
 			return nil, fmt.Errorf("%w: act %q is not plain text of at most 1,024 bytes", ErrNotGranted, a)
 		}
+
+		// The hash covers all acts, as entry 0 lists them, but only the outstanding ones can be spent.
 		if done == nil || !done(a) {
 			g.left[a]++
 		}
@@ -75,7 +77,7 @@ func genesis(acts []string, done func(string) bool) (*Grant, error) {
 }
 
 // genesisHash returns H("grant", H("proposal", acts)): a grant with no votes, whose proposal is the list of acts exactly as
-// leaf 0 encodes it (docs/reference/encodings.md, grant).
+// entry 0 encodes it (docs/reference/encodings.md, grant).
 func genesisHash(acts []string) [32]byte {
 	items := make([][]byte, len(acts))
 	for i, a := range acts {
@@ -87,8 +89,8 @@ func genesisHash(acts []string) [32]byte {
 	return audit.Digest("grant", proposal[:])
 }
 
-// Spend uses up one act. An act that was not granted, or was spent before, gives
-// an error that wraps [ErrNotGranted].
+// Spend uses up one act. Call it before carrying the act out, so that a failure halfway cannot be retried without a new vote. The
+// error for an act that was not granted, or was spent before, wraps [ErrNotGranted].
 func (g *Grant) Spend(act string) error {
 	if g == nil {
 		return fmt.Errorf("%w: %q: there is no grant", ErrNotGranted, act)
@@ -97,6 +99,7 @@ func (g *Grant) Spend(act string) error {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 
+	// A spent act stays in the map with a count of zero, so that the error can say which mistake was made.
 	n, listed := g.left[act]
 	switch {
 	case !listed:
@@ -117,7 +120,7 @@ func (g *Grant) Warrant() (*Warrant, bool) {
 	return g.warrant, true
 }
 
-// Hash names the grant in the leaves of its acts (TagGrant). It is zero for nil.
+// Hash names the grant in the entries of its acts (TagGrant). It is zero for nil.
 func (g *Grant) Hash() [32]byte {
 	if g == nil {
 		return [32]byte{}

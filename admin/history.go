@@ -6,6 +6,7 @@ import (
 	"encoding/json/v2"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"chancery/audit"
@@ -17,7 +18,7 @@ import (
 type RosterChange struct {
 	Roster  Roster  `json:"roster"`
 	Warrant Warrant `json:"warrant"`       // from the previous officers
-	Leaf    uint64  `json:"leaf,omitzero"` // its OpRoster leaf; 0: it belongs to an earlier ledger
+	Leaf    uint64  `json:"leaf,omitzero"` // its OpRoster entry; 0: it belongs to an earlier ledger
 }
 
 // History is every roster that was ever in force: the first, and each that followed.
@@ -34,8 +35,8 @@ func (h History) Current() Roster {
 	return h.Base
 }
 
-// Follows checks that the officers of the roster with the digest before approved this one as its successor: its warrant is
-// for exactly that, with enough of their signatures. The time of the decision is not checked, as it may be long ago.
+// Follows checks that the previous officers approved this roster as their successor. before is the digest of their roster, and
+// the warrant must grant exactly this change. The current time is not checked, because the decision may be years old.
 func (c RosterChange) Follows(before [32]byte) error {
 	if err := c.Roster.Check(); err != nil {
 		return fmt.Errorf("roster %d: %w", c.Roster.Version, err)
@@ -46,12 +47,16 @@ func (c RosterChange) Follows(before [32]byte) error {
 		return fmt.Errorf("roster %d: %w", c.Roster.Version, err)
 	}
 
+	// The ledger and the time are the proposal's own: a restored CA keeps the rosters that were decided in its predecessor's
+	// ledger.
 	acts, _, err := c.Warrant.Check(p.Ledger, before, p.NotBefore)
+	if err != nil {
+		return fmt.Errorf("roster %d: %w", c.Roster.Version, err)
+	}
+
 	want := ChangeRosterAct(c.Roster.Version, before, c.Roster.Digest())
 	switch {
-	case err != nil:
-		return fmt.Errorf("roster %d: %w", c.Roster.Version, err)
-	case len(acts) != 1 || acts[0] != want || p.Action != ChangeRoster:
+	case p.Action != ChangeRoster || !slices.Equal(acts, []string{want}):
 		return fmt.Errorf("%w: roster %d: the officers did not sign %q", ErrNotGranted, c.Roster.Version, want)
 	case c.Roster.Version != c.Warrant.Roster.Version+1:
 		return fmt.Errorf("%w: roster %d cannot follow roster %d", ErrNotGranted, c.Roster.Version, c.Warrant.Roster.Version)
@@ -60,9 +65,8 @@ func (c RosterChange) Follows(before [32]byte) error {
 	return nil
 }
 
-// CheckChain reports whether each roster follows the one before, and one of them is that of
-// leaf 0, whose digest is first. It returns the changes after that one. Errors wrap
-// audit.ErrTampered.
+// CheckChain checks that each roster was approved by the previous one, and that one of them is the roster of entry 0, whose
+// digest is first. It returns the changes after that one. Every error wraps audit.ErrTampered.
 func (h History) CheckChain(first [32]byte) (after []RosterChange, err error) {
 	digest := h.Base.Digest()
 	begun := digest == first
@@ -71,14 +75,17 @@ func (h History) CheckChain(first [32]byte) (after []RosterChange, err error) {
 		if err := c.Follows(digest); err != nil {
 			return nil, fmt.Errorf("%w: %w", audit.ErrTampered, err)
 		}
+
+		// A restored CA begins its ledger with a later roster, and keeps the earlier ones from its predecessor.
 		if digest = c.Roster.Digest(); digest == first {
-			begun, after = true, h.Changes[i+1:]
+			begun = true
+			after = h.Changes[i+1:]
 		}
 	}
 
 	if !begun {
 		return nil, fmt.Errorf(
-			"%w: the officers or the quorum in the database are not those that leaf 0 names; restore the database from a backup",
+			"%w: the officers or the quorum in the database are not those that entry 0 names; restore the database from a backup",
 			audit.ErrTampered)
 	}
 	if err := h.Base.Check(); err != nil {
@@ -88,12 +95,12 @@ func (h History) CheckChain(first [32]byte) (after []RosterChange, err error) {
 	return after, nil
 }
 
-// Check checks a stored history against leaf 0 and the leaves of its changes: a roster that the officers did not approve, or
-// the ledger does not record, has no authority. Errors wrap audit.ErrTampered, or are those of reading leaves.
+// Check checks a stored history against entry 0 and the entries of its changes: a roster that the officers did not approve, or
+// the ledger does not record, has no authority. Errors wrap audit.ErrTampered, or are those of reading entries.
 func (h History) Check(ctx context.Context, leaf func(ctx context.Context, index uint64) (audit.Leaf, error)) error {
 	zero, err := leaf(ctx, 0)
 	if err != nil {
-		return fmt.Errorf("reading leaf 0: %w", err)
+		return fmt.Errorf("reading entry 0: %w", err)
 	}
 
 	first, _ := zero.Hash(audit.TagRoster)
@@ -111,7 +118,7 @@ func (h History) Check(ctx context.Context, leaf func(ctx context.Context, index
 	return nil
 }
 
-// checkRecorded checks a change against its leaf.
+// checkRecorded checks a change against its entry.
 func (c RosterChange) checkRecorded(ctx context.Context, leaf func(ctx context.Context, index uint64) (audit.Leaf, error)) error {
 	l, err := leaf(ctx, c.Leaf)
 	if err != nil {
@@ -119,7 +126,9 @@ func (c RosterChange) checkRecorded(ctx context.Context, leaf func(ctx context.C
 	}
 	digest, _ := l.Hash(audit.TagRoster)
 	grant, _ := l.Hash(audit.TagGrant)
-	if c.Leaf == 0 || l.Op != audit.OpRoster || digest != c.Roster.Digest() || grant != c.Warrant.Grant() {
+	isRosterEntry := c.Leaf != 0 && l.Op == audit.OpRoster
+	namesThisChange := digest == c.Roster.Digest() && grant == c.Warrant.Grant()
+	if !isRosterEntry || !namesThisChange {
 		return fmt.Errorf("%w: entry %d does not record roster %d", audit.ErrTampered, c.Leaf, c.Roster.Version)
 	}
 	return nil
@@ -131,17 +140,18 @@ type inForce struct {
 	roster  Roster
 	digest  [32]byte
 
-	returned map[string]time.Time // see [History.returns]
+	reusedNames map[string]time.Time // see [History.reusedNames]
 }
 
 func inForceOf(h History) inForce {
 	r := h.Current()
-	return inForce{history: h, roster: r, digest: r.Digest(), returned: h.returns()}
+	return inForce{history: h, roster: r, digest: r.Digest(), reusedNames: h.reusedNames()}
 }
 
-// returns lists the names that were given again after their holder had left, with the time at which that was last requested. A request
-// is bound to its roster, so that time lies after the removal and before all that the new holder has done.
-func (h History) returns() map[string]time.Time {
+// reusedNames lists the names that were put on the roster again after their holder had left, each with the time at which that was
+// last requested. A request is bound to the roster in force, so that time lies after the removal and before anything that the new
+// holder has done.
+func (h History) reusedNames() map[string]time.Time {
 	returned := map[string]time.Time{}
 	known := map[string]bool{}
 
@@ -164,25 +174,25 @@ func (h History) returns() map[string]time.Time {
 }
 
 // ReturnedAt returns when a name was last given again after its holder had left; zero if it never was.
-func (h History) ReturnedAt(name string) time.Time { return h.returns()[name] }
+func (h History) ReturnedAt(name string) time.Time { return h.reusedNames()[name] }
 
 // returnedAt returns when a name of the roster that was read last was given again; zero if it never was.
 func (b *Board) returnedAt(name string) time.Time {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	return b.now.returned[name]
+	return b.roster.reusedNames[name]
 }
 
-// current returns the roster in force, for paths that every request takes. The one in memory was verified, so the stored ones
-// are read only when their version differs.
-func (b *Board) current(ctx context.Context) (Roster, error) {
+// currentRoster returns the roster in force cheaply, for the paths that every API call takes. The roster in memory was verified, so the
+// stored ones are read only if the stored version differs from it.
+func (b *Board) currentRoster(ctx context.Context) (Roster, error) {
 	version, err := b.cfg.Storage.RosterVersion(ctx)
 	if err != nil {
 		return Roster{}, fmt.Errorf("reading the roster: %w", err)
 	}
 
 	b.mu.Lock()
-	now := b.now
+	now := b.roster
 	b.mu.Unlock()
 	if version != now.roster.Version {
 		now, err = b.refresh(ctx)
@@ -202,21 +212,25 @@ func (b *Board) Rosters(ctx context.Context) (History, error) {
 	return f.history, err
 }
 
-// refresh loads changes made by another node. A history that was rolled back, or that the ledger does not know, is
-// audit.ErrTampered: nothing is decided then.
+// refresh returns the roster in force, after verifying any changes that this process has not seen yet. A stored history that was
+// rolled back, or that the ledger does not record, is audit.ErrTampered, and nothing can be decided while that lasts.
 func (b *Board) refresh(ctx context.Context) (inForce, error) {
+	// Memory is read before the database, so that an honest database cannot look older than memory.
 	b.mu.Lock()
-	now := b.now // taken before the database is read, so the stored roster cannot be older
+	now := b.roster
 	b.mu.Unlock()
 
 	stored, err := b.cfg.Storage.Rosters(ctx)
 	if err != nil {
 		return inForce{}, fmt.Errorf("reading the roster: %w", err)
 	}
+
+	// A rollback of the database could bring back officers who were removed.
 	if len(stored.Changes) < len(now.history.Changes) {
 		return inForce{}, fmt.Errorf("%w: the database lost roster %d; restore it from a backup", audit.ErrTampered, now.roster.Version)
 	}
 
+	// Each new roster must be approved by the one before it, and be recorded in the ledger.
 	next := now
 	for _, c := range stored.Changes[len(now.history.Changes):] {
 		if err := c.Follows(next.digest); err != nil {
@@ -237,8 +251,9 @@ func (b *Board) refresh(ctx context.Context) (inForce, error) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 
-	if len(next.history.Changes) > len(b.now.history.Changes) {
-		b.now = next
+	// Another caller may have verified a newer roster in the meantime.
+	if len(next.history.Changes) > len(b.roster.history.Changes) {
+		b.roster = next
 	}
 
 	return next, nil
@@ -247,7 +262,7 @@ func (b *Board) refresh(ctx context.Context) (inForce, error) {
 // quorumOf returns the quorum of the roster that a proposal was made under, 0 if it is not known.
 func (b *Board) quorumOf(p Proposal) int {
 	b.mu.Lock()
-	h := b.now.history
+	h := b.roster.history
 	b.mu.Unlock()
 	if h.Base.Digest() == p.Roster {
 		return h.Base.Quorum
@@ -269,8 +284,8 @@ func RosterActs(parameters []byte) ([]string, error) {
 		return nil, err
 	}
 
-	before, err := hex.DecodeString(p.Before)
-	if err != nil || len(before) != 32 {
+	before, ok := parseHexHash(p.Before)
+	if !ok {
 		return nil, errors.New("before must be the digest of the roster in force, 64 hex digits")
 	}
 	if err := p.Roster.Check(); err != nil {
@@ -280,7 +295,7 @@ func RosterActs(parameters []byte) ([]string, error) {
 		return nil, errors.New("roster.version must be one more than that of the roster in force")
 	}
 
-	return []string{ChangeRosterAct(p.Roster.Version, [32]byte(before), p.Roster.Digest())}, nil
+	return []string{ChangeRosterAct(p.Roster.Version, before, p.Roster.Digest())}, nil
 }
 
 func rosterParameters(parameters []byte) (p RosterParameters, err error) {
@@ -309,13 +324,15 @@ func (f inForce) mayChange(action string, parameters []byte) error {
 	return nil
 }
 
-// changeRoster carries [ChangeRoster] out: the officers' signatures are verified once more
-// here, then entry and row come into force together.
+// changeRoster is the [Executor] of [ChangeRoster]. It verifies the officers' signatures once more, and then commits the new
+// roster together with its entry.
 func (b *Board) changeRoster(ctx context.Context, g *Grant, parameters []byte) (any, error) {
 	f, err := b.refresh(ctx)
 	if err != nil {
 		return nil, err
 	}
+
+	// Another change may have come into force since this one was requested.
 	if err := f.mayChange(ChangeRoster, parameters); err != nil {
 		return nil, err
 	}
@@ -345,6 +362,7 @@ func (b *Board) changeRoster(ctx context.Context, g *Grant, parameters []byte) (
 	fields.Hash(audit.TagRoster, digest)
 	fields.Uint64(audit.TagVersion, c.Roster.Version)
 
+	// Rows are unique by version, so of two nodes that change the roster at once only one succeeds.
 	leaf, err := b.cfg.Ledger.Append(ctx, audit.Event(audit.OpRoster, fields), PutRosterChange{c})
 	if errors.Is(err, audit.ErrExists) {
 		return nil, errors.New("another roster change came first; review it, then submit a new request")
@@ -358,6 +376,7 @@ func (b *Board) changeRoster(ctx context.Context, g *Grant, parameters []byte) (
 		return nil, err
 	}
 
+	// The new roster is in force already, so a failure to announce it does not fail the act.
 	if b.cfg.RosterChanged != nil {
 		if err := b.cfg.RosterChanged(ctx, f.history); err != nil {
 			b.cfg.Log.Warn("the roster is in force; components that could not be notified will load it at the next act",
@@ -366,6 +385,7 @@ func (b *Board) changeRoster(ctx context.Context, g *Grant, parameters []byte) (
 		}
 	}
 
+	// This cancels the requests that are pending under the previous roster.
 	b.sweep(ctx)
 	return result, nil
 }

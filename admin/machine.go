@@ -27,7 +27,8 @@ const (
 	MachineCertificate MachineKind = "certificate" // a TLS client certificate of this CA (RFC 8446 §4.4.2)
 )
 
-// Machine is one credential of a service account: roles that expire automatically.
+// Machine is one credential of a service account, with the account's roles and the time at which they expire. The code says
+// "machine" where users see "service account". An account has two credentials while one replaces the other.
 type Machine struct {
 	ID       string // 16 hex digits
 	Name     string // 1 to 63 of a-z, 0-9, '.', '_', '-'
@@ -71,24 +72,24 @@ func (one Machine) HasAccess(now time.Time) bool {
 // IsCurrent reports whether this is the credential by which an account with access is listed once.
 func (one Machine) IsCurrent(now time.Time) bool { return one.HasAccess(now) && one.Replaced.IsZero() }
 
-// PutMachine stores a machine with its OpMachine leaf. A certificate that belongs to another unrevoked machine is
+// PutMachine stores a machine with its OpMachine entry. A certificate that belongs to another unrevoked machine is
 // audit.ErrExists, and so is the name of one that has access.
 type PutMachine struct{ Machine }
 
-// RevokeMachine revokes a machine with its OpMachine leaf; one that is already revoked, or missing, is audit.ErrConflict.
+// RevokeMachine revokes a machine with its OpMachine entry; one that is already revoked, or missing, is audit.ErrConflict.
 type RevokeMachine struct {
 	ID      string
 	At      time.Time
 	Account bool // ID is an account's, and all its credentials are revoked
 }
 
-// TouchMachine notes a use; it has no leaf.
+// TouchMachine notes a use; it has no entry.
 type TouchMachine struct {
 	ID string
 	At time.Time
 }
 
-// LearnSecret replaces a machine's verifier with its secret; it has no leaf.
+// LearnSecret replaces a machine's verifier with its secret; it has no entry.
 type LearnSecret struct {
 	ID     string
 	Secret [32]byte
@@ -150,27 +151,43 @@ func (m *Machines) now() time.Time {
 // tokenPrefix marks our tokens, for scanners of leaked secrets.
 const tokenPrefix = "chy_"
 
-// ByToken returns the principal of a token. Errors: ErrUnknownMachine, or errors of the storage.
+// splitToken takes a token apart. Its form is chy_ID_SECRET, with a secret of 64 characters.
+func splitToken(token string) (id, secret string, ok bool) {
+	rest, ours := strings.CutPrefix(token, tokenPrefix)
+	id, secret, _ = strings.Cut(rest, "_")
+	return id, secret, ours && len(secret) == 64
+}
+
+// ByToken returns the principal of a token. It returns [ErrUnknownMachine], or the errors of the storage.
 func (m *Machines) ByToken(ctx context.Context, token string) (Principal, error) {
-	id, secret, ok := strings.Cut(strings.TrimPrefix(token, tokenPrefix), "_")
-	if !ok || !strings.HasPrefix(token, tokenPrefix) || len(id) != 16 || len(secret) != 64 {
-		return Principal{}, ErrUnknownMachine
-	}
-	if audit.Text(id, len(id)) != id { // PostgreSQL fails on a NUL, which the JSON of a login can carry
+	id, secret, ok := splitToken(token)
+	if !ok || len(id) != 16 {
 		return Principal{}, ErrUnknownMachine
 	}
 
+	// PostgreSQL fails on a NUL in a query, and the JSON of a login can carry one.
+	if audit.Text(id, len(id)) != id {
+		return Principal{}, ErrUnknownMachine
+	}
+
+	// A missing row is not refused yet, so that an unknown ID takes the same steps as a wrong secret.
 	one, err := m.Storage.Machine(ctx, id)
 	if err != nil && !errors.Is(err, audit.ErrNotFound) {
 		return Principal{}, fmt.Errorf("reading a machine: %w", err)
 	}
 
+	isToken := err == nil && one.Kind == MachineToken
+
+	// Of a restored or planned token the server knows only a verifier, which is a hash of the secret's hash. The first use of the
+	// token supplies the secret's hash. If storing that fails, the next request tries again.
 	sum := sha256.Sum256([]byte(secret))
 	if one.Verifier != [32]byte{} && one.Verifier == (Machine{ID: id, Secret: sum}).Subject() {
 		one.Secret = sum
-		_ = m.Ledger.Write(ctx, LearnSecret{ID: id, Secret: sum}) // the next request tries again
+		_ = m.Ledger.Write(ctx, LearnSecret{ID: id, Secret: sum})
 	}
-	if subtle.ConstantTimeCompare(sum[:], one.Secret[:]) != 1 || err != nil || one.Kind != MachineToken {
+
+	secretMatches := subtle.ConstantTimeCompare(sum[:], one.Secret[:]) == 1
+	if !isToken || !secretMatches {
 		return Principal{}, ErrUnknownMachine
 	}
 
@@ -180,8 +197,8 @@ func (m *Machines) ByToken(ctx context.Context, token string) (Principal, error)
 // MACKey returns the key with which the holder of a token authenticates requests to [Machines.ByMACKey], for clients that
 // cannot send the token. Anyone who can read the database knows it, unlike the token.
 func MACKey(token string) ([]byte, error) {
-	_, secret, ok := strings.Cut(strings.TrimPrefix(token, tokenPrefix), "_")
-	if !ok || !strings.HasPrefix(token, tokenPrefix) || len(secret) != 64 {
+	_, secret, ok := splitToken(token)
+	if !ok {
 		return nil, errors.New("it is not the API token of a service account; chancery service-account new-token creates one")
 	}
 	sum := sha256.Sum256([]byte(secret))
@@ -201,6 +218,8 @@ func (m *Machines) ByMACKey(ctx context.Context, made func(key []byte) bool) (Pr
 	if err != nil {
 		return Principal{}, fmt.Errorf("listing machines: %w", err)
 	}
+
+	// The request does not say whose key it used, so every token is tried.
 	for _, one := range live {
 		if one.Kind == MachineToken && made(macKey(one.Secret)) {
 			return m.principal(ctx, one)
@@ -212,8 +231,9 @@ func (m *Machines) ByMACKey(ctx context.Context, made func(key []byte) bool) (Pr
 // ByCertificate returns the principal of a client certificate, by the SHA-256 of its issuer's SPKI and of its own: nothing
 // else in it counts. The caller must check that it is valid and not revoked. Errors: as for ByToken.
 func (m *Machines) ByCertificate(ctx context.Context, issuer, spki [32]byte) (Principal, error) {
+	// The account may have been created under an earlier issuer, and its certificate renewed by the successor since.
 	issuers := [][32]byte{issuer}
-	if m.Lineage != nil { // the certificate may have been renewed since its issuer was replaced
+	if m.Lineage != nil {
 		issuers = append(issuers, m.Lineage.Predecessors(issuer)...)
 	}
 
@@ -236,7 +256,7 @@ func (m *Machines) principal(ctx context.Context, one Machine) (Principal, error
 	if err != nil {
 		return Principal{}, err
 	}
-	m.touch(ctx, one, m.now())
+	m.noteUse(ctx, one, m.now())
 	return who, nil
 }
 
@@ -245,7 +265,7 @@ func (m *Machines) principalWithoutUse(ctx context.Context, one Machine) (Princi
 	if !one.HasAccess(m.now()) {
 		return Principal{}, ErrUnknownMachine
 	}
-	if one.Kind == MachineCertificate && m.CheckKey != nil {
+	if m.checksKeyOf(one) {
 		if err := m.CheckKey(ctx, one.Secret, one.Created); err != nil {
 			return Principal{}, err
 		}
@@ -266,7 +286,8 @@ func (m *Machines) principalWithoutUse(ctx context.Context, one Machine) (Princi
 	return p.Following(m.Lineage), nil
 }
 
-// rolesOf returns those of a machine's roles that its owner can still give.
+// rolesOf returns those of a machine's roles that its owner could still give. They are derived at every use, so an account loses
+// a role at the moment when its owner does, and nothing has to be revoked.
 func (m *Machines) rolesOf(ctx context.Context, one Machine) (roles []Assignment, err error) {
 	if one.OfOrganisation() {
 		return one.Roles, nil
@@ -290,7 +311,8 @@ func (m *Machines) rolesOf(ctx context.Context, one Machine) (roles []Assignment
 
 // Ownerless returns the IDs of those machines that have lost a role because their owner may no longer give it.
 func (m *Machines) Ownerless(ctx context.Context, all []Machine) (map[string]bool, error) {
-	ids, owners := map[string]bool{}, map[string]Principal{}
+	ids := map[string]bool{}
+	owners := map[string]Principal{}
 	for _, one := range all {
 		owner, known := owners[one.Owner]
 		if !known {
@@ -303,7 +325,8 @@ func (m *Machines) Ownerless(ctx context.Context, all []Machine) (map[string]boo
 		}
 
 		lostRole := slices.ContainsFunc(one.Roles, func(a Assignment) bool { return !owner.mayGive(a) })
-		if !one.OfOrganisation() && (lostRole || m.isNamesake(owner, one)) {
+		ownerFallsShort := lostRole || m.isNamesake(owner, one)
+		if ownerFallsShort && !one.OfOrganisation() {
 			ids[one.ID] = true
 		}
 	}
@@ -311,8 +334,9 @@ func (m *Machines) Ownerless(ctx context.Context, all []Machine) (map[string]boo
 	return ids, nil
 }
 
-// isNamesake reports whether a person was added only after the account's owner, who had the same name, had left. That is how a stolen
-// laptop is replaced, and it must not revive the thief's accounts. A time in the future was that of a wrong clock, and says nothing.
+// isNamesake reports whether a person has the name of the account's owner, but was put on the roster after that owner had left.
+// Removing a person and adding them again is how a stolen laptop is replaced, and it must not revive the accounts that the thief
+// created. A time in the future comes from a wrong clock, and is ignored.
 func (m *Machines) isNamesake(person Principal, one Machine) bool {
 	if person.Kind != ByOfficer {
 		return false
@@ -321,18 +345,23 @@ func (m *Machines) isNamesake(person Principal, one Machine) bool {
 	return returned.After(one.Created) && !returned.After(m.now())
 }
 
-// owner returns the machine's creator, with their current roles.
+// owner returns the creator of a machine with their current roles. For a creator who no longer has access it returns the zero
+// Principal, which may do nothing.
 func (m *Machines) owner(ctx context.Context, requester string) (Principal, error) {
 	if requester == AdminToken {
 		if m.TokenOver != nil {
-			if over, err := m.TokenOver(ctx); over || err != nil {
+			over, err := m.TokenOver(ctx)
+			if err != nil {
 				return Principal{}, err
+			}
+			if over {
+				return Principal{}, nil
 			}
 		}
 		return Principal{Kind: ByAdminToken}, nil
 	}
 
-	roster, err := m.Board.current(ctx)
+	roster, err := m.Board.currentRoster(ctx)
 	if err != nil {
 		return Principal{}, err
 	}
@@ -349,8 +378,8 @@ func (m *Machines) owner(ctx context.Context, requester string) (Principal, erro
 // machineRoles are the roles that an administrator can give without having them.
 var machineRoles = []Role{RegistrationOfficer, Enroller, Signer, Sealer, Opener, Auditor}
 
-// mayGive reports whether a principal can give a role to a machine: what they can do
-// themselves, and administrators those of [machineRoles].
+// mayGive reports whether a principal can give a role to a machine. To prevent an escalation of privileges, the principal must
+// have every permission of that role. The exception is that administrators can give [machineRoles].
 func (p Principal) mayGive(a Assignment) bool {
 	if !p.May(ManageMachines, Resource{}) {
 		return false
@@ -362,15 +391,18 @@ func (p Principal) mayGive(a Assignment) bool {
 	return !slices.ContainsFunc(Permissions(), func(perm Permission) bool { return a.allowsAny(perm) && !p.May(perm, on) })
 }
 
-// touch notes a use, at most once a minute. A failure to record it does not deny access.
-func (m *Machines) touch(ctx context.Context, one Machine, now time.Time) {
+// noteUse notes a use, at most once a minute. A failure to record it does not deny access.
+func (m *Machines) noteUse(ctx context.Context, one Machine, now time.Time) {
 	m.mu.Lock()
+
+	// The map only saves writes, so it can simply be dropped when it grows.
 	if m.touched == nil || len(m.touched) > 10*maxMachines {
 		m.touched = map[string]time.Time{}
 	}
 
+	// The stored time can be in the future if the clock ran ahead, and must then be corrected too.
 	last := m.touched[one.ID]
-	due := now.Sub(last) >= time.Minute && now.Sub(one.LastUsed).Abs() >= time.Minute // the clock may have run ahead
+	due := now.Sub(last) >= time.Minute && now.Sub(one.LastUsed).Abs() >= time.Minute
 	if due {
 		m.touched[one.ID] = now
 	}
@@ -397,21 +429,23 @@ func (m *Machines) NewRenewableToken(
 		return "", one, err
 	}
 	token, one = newTokenCredential()
-	one.Name, one.Roles, one.TokenLife = name, roles, tokenLife
-	one, err = m.put(ctx, by, one, lifetime)
+	one.Name = name
+	one.Roles = roles
+	one.TokenLife = tokenLife
+	one, err = m.create(ctx, by, one, lifetime)
 	return token, one, err
 }
 
-// AddCertificate returns access to a client certificate, identified by the SHA-256 of its issuer's SPKI and of its own.
+// AddCertificate gives access to a client certificate, identified by the SHA-256 of its issuer's SPKI and of its own.
 // Errors: as for NewToken.
 func (m *Machines) AddCertificate(
 	ctx context.Context, by Principal, name string, issuer, spki [32]byte, roles []Assignment, lifetime time.Duration,
 ) (Machine, error) {
-	return m.put(ctx, by, Machine{Name: name, Kind: MachineCertificate, Secret: spki, Issuer: issuer, Roles: roles}, lifetime)
+	return m.create(ctx, by, Machine{Name: name, Kind: MachineCertificate, Secret: spki, Issuer: issuer, Roles: roles}, lifetime)
 }
 
-// mayPut refuses a machine that cannot be created.
-func (m *Machines) mayPut(ctx context.Context, by Principal, one Machine, lifetime time.Duration) error {
+// checkNew refuses a machine that cannot be created.
+func (m *Machines) checkNew(ctx context.Context, by Principal, one Machine, lifetime time.Duration) error {
 	if !machineName.MatchString(one.Name) {
 		return refusal.New(refusal.BadProposal, "name",
 			"a service account's name must be 1 to 63 of a-z, 0-9, '.', '_', '-', starting with a letter or digit")
@@ -440,6 +474,7 @@ func (m *Machines) mayPut(ctx context.Context, by Principal, one Machine, lifeti
 		return fmt.Errorf("listing machines: %w", err)
 	}
 
+	// Policies name an account by its name, so no two with access may share one. The transaction checks this again.
 	for _, o := range live {
 		if o.Name == one.Name {
 			return refusal.New(refusal.Closed, "name",
@@ -448,6 +483,7 @@ func (m *Machines) mayPut(ctx context.Context, by Principal, one Machine, lifeti
 		}
 	}
 
+	// An account with two credentials counts once.
 	live = slices.DeleteFunc(live, func(o Machine) bool { return !o.Replaced.IsZero() })
 	if len(live) >= maxMachines {
 		return refusal.New(refusal.Closed, "", "%d service accounts already have access; revoke some", maxMachines)
@@ -458,8 +494,8 @@ func (m *Machines) mayPut(ctx context.Context, by Principal, one Machine, lifeti
 
 var errTaken = refusal.New(refusal.Closed, "", "the certificate or the name already belongs to another service account; revoke that first")
 
-func (m *Machines) put(ctx context.Context, by Principal, one Machine, lifetime time.Duration) (Machine, error) {
-	if err := m.mayPut(ctx, by, one, lifetime); err != nil {
+func (m *Machines) create(ctx context.Context, by Principal, one Machine, lifetime time.Duration) (Machine, error) {
+	if err := m.checkNew(ctx, by, one, lifetime); err != nil {
 		return one, err
 	}
 
@@ -572,5 +608,10 @@ func (m *Machines) revoke(ctx context.Context, one Machine, by Principal, reason
 
 // RevocableBy reports whether someone who manages machines may revoke this one.
 func (one Machine) RevocableBy(p Principal) bool {
-	return p.isAdministrator() || !one.OfOrganisation() && one.Owner == p.Requester()
+	return p.isAdministrator() || one.ownedBy(p)
+}
+
+// ownedBy reports whether the account belongs to this principal, and not to another or to the organisation.
+func (one Machine) ownedBy(p Principal) bool {
+	return !one.OfOrganisation() && one.Owner == p.Requester()
 }

@@ -13,11 +13,16 @@ func (e KeyError) Error() string { return e.Cause.Error() }
 
 func (e KeyError) Unwrap() []error { return []error{ErrUnknownMachine, e.Cause} }
 
+// checksKeyOf reports whether a credential has a key that [Machines.CheckKey] must accept.
+func (m *Machines) checksKeyOf(one Machine) bool {
+	return one.Kind == MachineCertificate && m.CheckKey != nil
+}
+
 // WithKeyProblems returns a copy of a list in which [Machine.KeyProblem] is set.
 func (m *Machines) WithKeyProblems(ctx context.Context, all []Machine) ([]Machine, error) {
 	all = slices.Clone(all)
 	for i, one := range all {
-		if one.Kind != MachineCertificate || !one.HasAccess(m.now()) || m.CheckKey == nil {
+		if !m.checksKeyOf(one) || !one.HasAccess(m.now()) {
 			continue
 		}
 

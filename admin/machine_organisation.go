@@ -33,7 +33,7 @@ func (p AdoptMachineParameters) Act() string {
 	return act("renew-machine", p.ID, p.Name, "owner", organisation)
 }
 
-// AdoptMachine gives an account to the organisation with its OpMachine leaf. One that is revoked or adopted is audit.ErrConflict.
+// AdoptMachine gives an account to the organisation with its OpMachine entry. One that is revoked or adopted is audit.ErrConflict.
 type AdoptMachine struct {
 	Account string
 	At      time.Time
@@ -44,7 +44,7 @@ func (AdoptMachine) Projection() {}
 
 // adoptable also finds an account whose owner has left: the officers give it its roles again.
 func (m *Machines) adoptable(ctx context.Context, p AdoptMachineParameters) (Machine, error) {
-	all, err := m.described(ctx, p.RenewedMachine)
+	all, err := m.findAsDescribed(ctx, p.RenewedMachine)
 	if err != nil {
 		return Machine{}, err
 	}
@@ -56,6 +56,7 @@ func (m *Machines) adoptable(ctx context.Context, p AdoptMachineParameters) (Mac
 	case one.OfOrganisation():
 		return one, refusal.New(refusal.Closed, "id", "service account %s already belongs to the organisation", one.Name)
 	case slices.ContainsFunc(one.Roles, func(a Assignment) bool { return !slices.Contains(machineRoles, a.Role) }):
+		// Without an owner nothing limits its roles any more, so it may have none that administers.
 		return one, refusal.New(refusal.NotAllowed, "roles", "an account of the organisation can have only the roles %v", machineRoles)
 	}
 
@@ -112,7 +113,7 @@ func (p RotateMachineParameters) Act() string {
 }
 
 func (m *Machines) plannedRotation(ctx context.Context, p RotateMachineParameters) (RotateMachine, error) {
-	all, err := m.described(ctx, p.RenewedMachine)
+	all, err := m.findAsDescribed(ctx, p.RenewedMachine)
 	if err != nil {
 		return RotateMachine{}, err
 	}

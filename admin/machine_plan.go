@@ -56,7 +56,8 @@ func CredentialOf(digest string) (Machine, error) {
 		return one, errNotNew
 	}
 
-	rand.Read(one.Secret[:]) // until the token is first presented
+	// The secret is not known until the token is first presented. A random one matches no token meanwhile.
+	rand.Read(one.Secret[:])
 	return one, nil
 }
 
@@ -74,6 +75,7 @@ func (m *Machines) newCredential(ctx context.Context, digest string) (Machine, e
 		return one, err
 	}
 
+	// The requester chose the ID and the digest, which must not be those of a credential that exists or existed.
 	same, err := m.Storage.Credentials(ctx, one.ID)
 	if err != nil {
 		return one, fmt.Errorf("reading a machine: %w", err)
@@ -91,7 +93,8 @@ func (m *Machines) planned(ctx context.Context, p PlannedMachine) (Machine, Prin
 	if err != nil {
 		return one, Principal{}, err
 	}
-	one.Name, one.Roles = p.Name, p.Roles
+	one.Name = p.Name
+	one.Roles = p.Roles
 
 	owner, err := m.owner(ctx, p.Owner)
 	if err != nil {
@@ -101,7 +104,7 @@ func (m *Machines) planned(ctx context.Context, p PlannedMachine) (Machine, Prin
 		return one, owner, refusal.New(refusal.NotAllowed, "", "only an administrator can create a service account")
 	}
 
-	return one, owner, m.mayPut(ctx, owner, one, p.Lifetime)
+	return one, owner, m.checkNew(ctx, owner, one, p.Lifetime)
 }
 
 // MayCreate refuses a machine that [Machines.Create] would refuse. Errors: *refusal.Error, and those of the storage.
@@ -119,5 +122,5 @@ func (m *Machines) Create(ctx context.Context, g *Grant, p PlannedMachine) (Mach
 	if err := g.Spend(p.Act()); err != nil {
 		return one, err
 	}
-	return m.put(ctx, owner, one, p.Lifetime)
+	return m.create(ctx, owner, one, p.Lifetime)
 }

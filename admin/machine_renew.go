@@ -27,7 +27,7 @@ type RenewedMachine struct {
 	Roles []string `json:"roles"`
 }
 
-// RenewMachine gives the account with this ID a later end, with its OpMachine leaf. Its current credential lasts as long, or, if the
+// RenewMachine gives the account with this ID a later end, with its OpMachine entry. Its current credential lasts as long, or, if the
 // account renews its own tokens, for one more token's life. It is audit.ErrConflict if the account is revoked or ends later already,
 // or if it had expired and another one has its name.
 type RenewMachine struct {
@@ -41,8 +41,9 @@ func (RenewMachine) Projection() {}
 // MaxRenewed is how many machines one request renews: officers read them all.
 const MaxRenewed = 50
 
-// Access that was given for less than renewalWindow is meant to end. Longer access is offered for renewal from that long before
-// its end, but not before its last third, until that long after it.
+// renewalWindow bounds the time in which the server asks for an account's renewal. That time begins this long before the account
+// ends, but not before the last third of its life, and lasts until this long afterwards. An account with a shorter life is meant
+// to end.
 const renewalWindow = 30 * 24 * time.Hour
 
 // Renewed returns the machine as a request for its renewal names it.
@@ -57,10 +58,16 @@ func (one Machine) Renewed() RenewedMachine {
 // dueForRenewal reports whether a machine is near its end and still needed. One that may decrypt counts as needed even if it is
 // idle, as it may be the one that restores backups.
 func (one Machine) dueForRenewal(now time.Time) bool {
-	life, left := one.End().Sub(one.Created), one.End().Sub(now)
-	opens := slices.ContainsFunc(one.Roles, func(a Assignment) bool { return a.Role == Opener })
+	life := one.End().Sub(one.Created)
+	if !one.Replaced.IsZero() || life < renewalWindow {
+		return false
+	}
+
+	nearItsEnd := one.End().Sub(now) <= min(renewalWindow, life/3)
+	decrypts := slices.ContainsFunc(one.Roles, func(a Assignment) bool { return a.Role == Opener })
 	used := one.LastUsed.After(one.End().Add(-MaxMachineLife))
-	return one.Replaced.IsZero() && life >= renewalWindow && left <= min(renewalWindow, life/3) && (used || opens)
+	needed := used || decrypts
+	return nearItsEnd && needed
 }
 
 // DueForRenewal lists the machines whose renewal the server asks for, those that end first at the front.
@@ -81,8 +88,9 @@ func (m *Machines) DueForRenewal(ctx context.Context) (due []Machine, err error)
 	}
 
 	for _, one := range recent {
+		// A younger account of the same name has replaced this one, even if the younger one is revoked by now.
 		if slices.ContainsFunc(all, func(o Machine) bool { return o.Name == one.Name && o.Created.After(one.Created) }) {
-			continue // it was replaced, even if that one is revoked by now
+			continue
 		}
 
 		roles, err := m.rolesOf(ctx, one)
@@ -124,19 +132,25 @@ func (m *Machines) MayRenew(ctx context.Context, p RenewMachinesParameters) erro
 				"service account %s already has access, as %s; choose another name, or revoke that first",
 				one.Name, live[at].ID)
 		}
+
+		// The renewed account may have expired, and will have access again. A later one in this request must not share its name.
 		live = append(live, one)
 	}
 
 	return nil
 }
 
-// described finds the account that a request names, if the request describes it truthfully.
-func (m *Machines) described(ctx context.Context, asked RenewedMachine) (Credentials, error) {
+// findAsDescribed finds the account that a request names, if the request describes it truthfully.
+func (m *Machines) findAsDescribed(ctx context.Context, asked RenewedMachine) (Credentials, error) {
 	all, err := m.credentials(ctx, asked.ID)
 	if err != nil {
 		return nil, err
 	}
-	if is := all[0].Renewed(); is.Name != asked.Name || is.Owner != asked.Owner || !slices.Equal(is.Roles, asked.Roles) {
+
+	// Officers decide on the name, owner and roles that they read, so these must be those of the account with that ID.
+	actual := all[0].Renewed()
+	sameAccount := actual.Name == asked.Name && actual.Owner == asked.Owner
+	if !sameAccount || !slices.Equal(actual.Roles, asked.Roles) {
 		return nil, refusal.New(refusal.NoSuchItem, "id", "there is no service account with this id")
 	}
 	return all, nil
@@ -144,7 +158,7 @@ func (m *Machines) described(ctx context.Context, asked RenewedMachine) (Credent
 
 // renewable finds a machine that a renewal would give access until a time.
 func (m *Machines) renewable(ctx context.Context, asked RenewedMachine, until time.Time) (Machine, error) {
-	all, err := m.described(ctx, asked)
+	all, err := m.findAsDescribed(ctx, asked)
 	if err != nil {
 		return Machine{}, err
 	}
@@ -173,6 +187,8 @@ type RenewalResult struct {
 // Renew extends the access of machines, as officers decided. The acts are RenewMachineAct.
 func (m *Machines) Renew(ctx context.Context, g *Grant, p RenewMachinesParameters) (result RenewalResult, err error) {
 	for _, asked := range p.Machines {
+		// Each account is renewed by an act and an entry of its own. One that has changed since the vote is skipped, so that it
+		// does not cost the others their renewal.
 		err := m.renew(ctx, g, asked, p.Until)
 		switch {
 		case err == nil:

@@ -30,7 +30,7 @@ type RetireCredentials struct {
 	At, Ends      time.Time
 }
 
-// RotateMachine retires the credentials of an account and adds To, with its OpMachine leaf. Only Retire.Keep stays beside To, so
+// RotateMachine retires the credentials of an account and adds To, with its OpMachine entry. Only Retire.Keep stays beside To, so
 // the table does not grow. It is audit.ErrConflict if From has changed, and audit.ErrExists as [PutMachine] is.
 type RotateMachine struct {
 	From, To Machine
@@ -52,14 +52,19 @@ func (ReplayRotation) Projection()    {}
 // Credentials are those of one account, the newest first: one, or two.
 type Credentials []Machine
 
-// Rotated returns the change that puts a credential, of which only the kind, the ID and the secrets count, in the place of the newest.
+// Rotated returns the change that replaces the newest credential with a fresh one. Only the kind, the ID and the secrets are
+// taken from fresh; the rest comes from the account.
 func (all Credentials) Rotated(fresh Machine, how Rotation, now time.Time) RotateMachine {
 	now = now.UTC().Truncate(time.Second)
 	from := all[0]
 	to := from
-	to.ID, to.Kind = fresh.ID, fresh.Kind
-	to.Secret, to.Issuer, to.Verifier = fresh.Secret, fresh.Issuer, fresh.Verifier
-	to.LastUsed, to.Replaced = time.Time{}, time.Time{}
+	to.ID = fresh.ID
+	to.Kind = fresh.Kind
+	to.Secret = fresh.Secret
+	to.Issuer = fresh.Issuer
+	to.Verifier = fresh.Verifier
+	to.LastUsed = time.Time{}
+	to.Replaced = time.Time{}
 	to.RenewedItself = false
 	to.Account = from.AccountID()
 	to.TokenLife = cmp.Or(how.TokenLife, from.TokenLife)
@@ -70,6 +75,9 @@ func (all Credentials) Rotated(fresh Machine, how Rotation, now time.Time) Rotat
 
 	to.EndAccountAt(from.End(), now)
 	retire := RetireCredentials{Account: to.Account, Keep: from.ID, At: now, Ends: now.Add(how.Overlap)}
+
+	// Normally the credential that is replaced lasts for the overlap. If the program never got it, the one before it must stay
+	// instead.
 	if all.newestNeverArrived(now) {
 		retire.Keep = all[1].ID
 	}
@@ -79,7 +87,11 @@ func (all Credentials) Rotated(fresh Machine, how Rotation, now time.Time) Rotat
 
 // newestNeverArrived reports whether the program still depends on the older credential, as after a response that was lost.
 func (all Credentials) newestNeverArrived(now time.Time) bool {
-	return len(all) > 1 && all[0].LastUsed.IsZero() && all[1].HasAccess(now)
+	if len(all) < 2 {
+		return false
+	}
+	newest, older := all[0], all[1]
+	return newest.LastUsed.IsZero() && older.HasAccess(now)
 }
 
 // EndAccountAt sets the ends of a credential that begins now.
@@ -111,7 +123,7 @@ func newTokenCredential() (token string, one Machine) {
 // RotatableBy reports whether someone may get a new credential of this account without a vote. An administrator may not: policies
 // trust the account's name, and only its owner is barred from approving its requests.
 func (one Machine) RotatableBy(p Principal) bool {
-	return !one.OfOrganisation() && one.Owner == p.Requester() && p.May(ManageMachines, Resource{})
+	return one.ownedBy(p) && p.May(ManageMachines, Resource{})
 }
 
 // RotateToken gives the owner of an account a new token for it, which is shown only once. Errors: as for NewToken.
@@ -160,7 +172,7 @@ var ErrTokenLifeOfCertificate error = refusal.New(refusal.BadProposal, "token_li
 // RenewOwnToken exchanges a token for its successor. It takes the token and not a principal, so that nothing derived from a token,
 // such as an AWS access key or a short token, can be turned into one.
 //
-// A thief gains no time by it: the account ends when people said that it would. Nor can two holders both go on: once the
+// A thief gains no time by it: the account ends when people said that it would. Nor can two holders both continue: once the
 // successor is in use, its predecessor cannot renew, and ends. Errors: as for ByToken and NewToken.
 func (m *Machines) RenewOwnToken(ctx context.Context, token string, overlap time.Duration) (string, Machine, error) {
 	by, err := m.ByToken(ctx, token)
@@ -174,9 +186,12 @@ func (m *Machines) RenewOwnToken(ctx context.Context, token string, overlap time
 		return "", Machine{}, err
 	}
 
+	// The previous token may ask again if it asked for the newest one, and that was never used: the response may have been lost.
 	one := all[0]
 	isCurrent := one.ID == id && one.Replaced.IsZero()
-	isRetry := all.newestNeverArrived(m.now()) && all[1].ID == id && one.RenewedItself && one.Replaced.IsZero()
+	newestWasSelfRenewed := one.RenewedItself && one.Replaced.IsZero()
+	holdsPrevious := all.newestNeverArrived(m.now()) && all[1].ID == id
+	isRetry := newestWasSelfRenewed && holdsPrevious
 	switch {
 	case one.TokenLife == 0:
 		return "", one, refusal.New(refusal.NotAllowed, "",
@@ -194,7 +209,9 @@ func (m *Machines) RenewOwnToken(ctx context.Context, token string, overlap time
 
 	next, fresh := newTokenCredential()
 	change := all.Rotated(fresh, how, m.now())
-	change.Retire.Keep = id // also if its use could not be noted
+
+	// The caller's token keeps working for the overlap, even if its use could not be noted.
+	change.Retire.Keep = id
 	change.To.RenewedItself = true
 	one, err = m.rotate(ctx, change, change.To.fields("granted", by.Requester(), change.reason()))
 	if err != nil {
@@ -205,7 +222,8 @@ func (m *Machines) RenewOwnToken(ctx context.Context, token string, overlap time
 }
 
 func checkTokenLife(life time.Duration) error {
-	if life != 0 && (life < time.Minute || life > MaxMachineLife) {
+	inRange := life >= time.Minute && life <= MaxMachineLife
+	if life != 0 && !inRange {
 		return refusal.New(refusal.BadProposal, "token_lifetime", "a token must last 1m to %s", MaxMachineLife)
 	}
 	return nil

@@ -23,7 +23,7 @@ type Officer struct {
 	Name     string       `json:"name"`
 	SPKI     []byte       `json:"spki,omitempty"` // of the CLI key: DER of a P-256 public key (RFC 5280 §4.1.2.7); nil: none
 	Passkeys []Passkey    `json:"passkeys,omitempty"`
-	Roles    []Assignment `json:"roles,omitempty"` // none on the roster of leaf 0, whose officers are crypto officers
+	Roles    []Assignment `json:"roles,omitempty"` // none on the roster of entry 0, whose officers are crypto officers
 }
 
 // Passkey is a WebAuthn credential of an officer (W3C WebAuthn Level 3 §4).
@@ -99,12 +99,12 @@ func LoadOfficerKey(name, path string) (*OfficerKey, error) {
 	if err != nil {
 		return nil, fmt.Errorf("%s is not an officer's key: %w", path, err)
 	}
-	any, err := x509.ParsePKCS8PrivateKey(der)
+	parsed, err := x509.ParsePKCS8PrivateKey(der)
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", path, err)
 	}
 
-	k, ok := any.(*ecdsa.PrivateKey)
+	k, ok := parsed.(*ecdsa.PrivateKey)
 	if !ok || k.Curve != elliptic.P256() {
 		return nil, fmt.Errorf("%s: an officer's key must be P-256", path)
 	}

@@ -23,7 +23,7 @@ type Origin struct {
 	Token   *ShortToken   `json:"token,omitzero"`   // if a short token was presented
 }
 
-// ShortToken is what package workload needs in order to tell whether a token was withdrawn, even after it has expired.
+// ShortToken is what package workload needs in order to find out whether a token was withdrawn, even after it has expired.
 type ShortToken struct {
 	Login   string   `json:"login,omitzero"`
 	Role    string   `json:"role,omitzero"`
@@ -102,7 +102,8 @@ func (m *Machines) adminTokenAsCreator(ctx context.Context) (Principal, error) {
 	return token, nil
 }
 
-// personAsCreator finds a person who has been on every roster since a version; 0 stands for the one in force.
+// personAsCreator finds a person who has been on every roster since a version. A person who was removed and added again has a new
+// access, and does not count. If the version is 0, it is not known, and only the roster in force is checked.
 func (m *Machines) personAsCreator(ctx context.Context, name string, since uint64) (Principal, error) {
 	history, err := m.Board.Rosters(ctx)
 	if err != nil {
@@ -111,7 +112,8 @@ func (m *Machines) personAsCreator(ctx context.Context, name string, since uint6
 
 	for _, change := range history.Changes {
 		_, listed := change.Roster.Officer(name)
-		if since != 0 && change.Roster.Version > since && !listed {
+		cameLater := since != 0 && change.Roster.Version > since
+		if cameLater && !listed {
 			return Principal{}, ErrAccessEnded
 		}
 	}
@@ -170,7 +172,7 @@ func (m *Machines) RequesterWithdrawn(ctx context.Context, p Proposal) (bool, er
 
 		// A request does not record its credential, so it ends with any key that could have made it, even one that was replaced since.
 		couldHaveAsked := one.Expires.After(p.NotBefore)
-		if one.Kind != MachineCertificate || !couldHaveAsked || m.CheckKey == nil {
+		if !couldHaveAsked || !m.checksKeyOf(one) {
 			continue
 		}
 		err := m.CheckKey(ctx, one.Secret, one.Created)
@@ -190,7 +192,9 @@ func (m *Machines) credentialsOfRequester(ctx context.Context, p Proposal) ([]Ma
 		revokedBefore := !one.Revoked.IsZero() && one.Revoked.Before(p.NotBefore)
 		return one.Requester() == p.Requester && !one.Created.After(p.NotBefore) && !revokedBefore
 	}
-	createdAhead := func(one Machine) bool { return one.Requester() == p.Requester && one.Created.After(m.now()) } // by a wrong clock
+
+	// An account that was created while the clock ran ahead looks younger than its own requests.
+	createdAhead := func(one Machine) bool { return one.Requester() == p.Requester && one.Created.After(m.now()) }
 
 	live, err := m.Storage.LiveMachines(ctx, m.now())
 	if err != nil {
@@ -202,6 +206,7 @@ func (m *Machines) credentialsOfRequester(ctx context.Context, p Proposal) ([]Ma
 		}
 	}
 
+	// Only a requester without access costs a search of all accounts that ever existed.
 	all, err := m.Storage.Machines(ctx, math.MaxInt32)
 	if err != nil {
 		return nil, err

@@ -27,7 +27,7 @@ type Assertion struct {
 	Signature         []byte
 }
 
-// maxAssertion bounds an encoded assertion; it appears in a leaf.
+// maxAssertion bounds an encoded assertion; it appears in an entry.
 const maxAssertion = 8 << 10
 
 // Encode returns the canonical encoding of an assertion, see [Assertion].
@@ -43,16 +43,20 @@ func DecodeAssertion(b []byte) (a Assertion, err error) {
 		return a, fmt.Errorf("an assertion of %d bytes; at most %d are allowed", len(b), maxAssertion)
 	}
 	items, err := audit.ParseList(b)
-	if err != nil || len(items) != 3 {
+	wellFormed := err == nil && len(items) == 3
+	if !wellFormed {
 		return a, errors.New("not an assertion: expected a list of authenticator data, client data and signature")
 	}
 	return Assertion{items[0], items[1], items[2]}, nil
 }
 
-// The flags of authenticator data (WebAuthn Level 3 §6.1).
+// Authenticator data begins with the SHA-256 of the relying party's ID, one byte of flags, and a counter of four bytes
+// (WebAuthn Level 3 §6.1).
 const (
-	flagUserPresent  = 1 << 0
-	flagUserVerified = 1 << 2
+	flagsOffset          = sha256.Size
+	minAuthenticatorData = flagsOffset + 1 + 4
+	flagUserPresent      = 1 << 0
+	flagUserVerified     = 1 << 2
 )
 
 // Verify checks that a passkey with this public key signed the challenge, for this relying party, from one of its origins,
@@ -65,35 +69,36 @@ func (a Assertion) Verify(spki []byte, rpID string, origins []string, challenge 
 		Origin      string `json:"origin"`
 		CrossOrigin bool   `json:"crossOrigin"`
 	}
-	if err := json.Unmarshal(a.ClientDataJSON, &client); err != nil { // a member that is listed twice is refused
+
+	// This decoder refuses a member that is listed twice, so the client data cannot carry two challenges.
+	if err := json.Unmarshal(a.ClientDataJSON, &client); err != nil {
 		return errors.New("its client data is not valid JSON")
 	}
 
 	rp := sha256.Sum256([]byte(rpID))
+	fromOurOrigin := slices.Contains(origins, client.Origin) && !client.CrossOrigin
 	switch {
 	case client.Type != "webauthn.get":
 		return fmt.Errorf("it is of type %q", audit.Text(client.Type, 64))
 	case client.Challenge != base64.RawURLEncoding.EncodeToString(challenge[:]):
 		return errors.New("it answers a different challenge")
-	case rpID == "" || !slices.Contains(origins, client.Origin) || client.CrossOrigin:
+	case rpID == "" || !fromOurOrigin:
 		return fmt.Errorf("it comes from the origin %q; allowed: %q", audit.Text(client.Origin, 128), origins)
-	case len(a.AuthenticatorData) < 37 || !bytes.Equal(a.AuthenticatorData[:32], rp[:]):
+	case len(a.AuthenticatorData) < minAuthenticatorData || !bytes.HasPrefix(a.AuthenticatorData, rp[:]):
 		return fmt.Errorf("it is for a relying party other than %s", rpID)
-	case a.AuthenticatorData[32]&flagUserPresent == 0 || a.AuthenticatorData[32]&flagUserVerified == 0:
+	case a.AuthenticatorData[flagsOffset]&flagUserPresent == 0 || a.AuthenticatorData[flagsOffset]&flagUserVerified == 0:
 		return errors.New("the authenticator did not verify its user; set a PIN or biometrics")
 	}
 
 	sum := sha256.Sum256(a.ClientDataJSON)
-	if err := verifyWith(spki, append(bytes.Clone(a.AuthenticatorData), sum[:]...), a.Signature); err != nil {
-		return err
-	}
-
-	return nil
+	signed := append(bytes.Clone(a.AuthenticatorData), sum[:]...)
+	return verifyWith(spki, signed, a.Signature)
 }
 
 // Check checks that the passkey can be on a roster.
 func (k Passkey) Check() error {
-	if len(k.ID) == 0 || len(k.ID) > 1023 || audit.Text(k.Label, 64) != k.Label {
+	validID := len(k.ID) >= 1 && len(k.ID) <= 1023
+	if !validID || audit.Text(k.Label, 64) != k.Label {
 		return errors.New("a passkey must have an ID of 1 to 1023 bytes and a label of at most 64")
 	}
 	_, err := passkeyPublic(k.SPKI)
@@ -130,7 +135,8 @@ func verifyWith(spki, message, signature []byte) error {
 		return err
 	}
 
-	sum, ok := sha256.Sum256(message), false
+	sum := sha256.Sum256(message)
+	ok := false
 	switch k := pub.(type) {
 	case *ecdsa.PublicKey:
 		ok = ecdsa.VerifyASN1(k, sum[:], signature)

@@ -52,10 +52,14 @@ const (
 
 // Limits of a proposal.
 const (
-	maxProposal = 16 << 10 // bytes; it appears in a leaf
+	maxProposal = 16 << 10 // bytes; it appears in an entry
 	maxActs     = 64
 	maxAct      = 1024 // bytes
 	maxText     = 128  // bytes of action and requester
+
+	// latestSecond is some 68,000 years after 1970, far below what would overflow a time.
+	latestSecond = math.MaxInt32 * 1000
+
 	// MaxParameters bounds the JSON of a request's parameters, in bytes. Only their digest is signed and in the ledger.
 	MaxParameters = 256 << 10
 )
@@ -76,6 +80,8 @@ func (p Proposal) Encode() ([]byte, error) {
 	}
 
 	targets.List(audit.TagActs, items...)
+
+	// The values are listed in the order of their tags, which are consecutive.
 	seconds := func(t time.Time) []byte { return binary.BigEndian.AppendUint64(nil, uint64(t.Unix())) }
 	var b []byte
 	for i, v := range [][]byte{p.Ledger[:], []byte(p.Action), p.Parameters[:], targets[0].Value, p.Policy[:], p.Roster[:],
@@ -116,13 +122,14 @@ func DecodeProposal(b []byte) (Proposal, error) {
 
 	for tag, into := range map[int]*time.Time{pNotBefore: &p.NotBefore, pExpires: &p.Expires} {
 		v := values[tag]
-		if len(v) != 8 || binary.BigEndian.Uint64(v) > math.MaxInt32*1000 { // some 68,000 years
+		if len(v) != 8 || binary.BigEndian.Uint64(v) > latestSecond {
 			return p, fmt.Errorf("%w: tag %d is not a time in seconds since 1970", ErrProposal, tag)
 		}
 		*into = time.Unix(int64(binary.BigEndian.Uint64(v)), 0).UTC()
 	}
 
-	p.Action, p.Requester = string(values[pAction]), string(values[pRequester])
+	p.Action = string(values[pAction])
+	p.Requester = string(values[pRequester])
 	acts, err := audit.ParseList(values[pTargets])
 	if err != nil {
 		return p, fmt.Errorf("%w: targets: %v", ErrProposal, err)
@@ -132,6 +139,7 @@ func DecodeProposal(b []byte) (Proposal, error) {
 		p.Acts = append(p.Acts, string(a))
 	}
 
+	// Encoding the result again proves that these bytes are the only encoding of the proposal, so its hash is unique too.
 	again, err := p.Encode()
 	if err != nil {
 		return p, err
@@ -154,7 +162,8 @@ func splitProposal(b []byte) (values [pEnd][]byte, err error) {
 			return values, fmt.Errorf("%w: it ends before tag %d", ErrProposal, tag)
 		}
 
-		got, n := int(binary.BigEndian.Uint16(b)), binary.BigEndian.Uint32(b[2:])
+		got := int(binary.BigEndian.Uint16(b))
+		n := binary.BigEndian.Uint32(b[2:])
 		b = b[6:]
 		if got != tag {
 			return values, fmt.Errorf("%w: tag %d appears where tag %d must be", ErrProposal, got, tag)
@@ -190,7 +199,9 @@ func (p Proposal) check() error {
 		}
 	}
 
-	if p.NotBefore.Unix() <= 0 || p.Expires.Unix() > math.MaxInt32*1000 || p.NotBefore.Nanosecond() != 0 || p.Expires.Nanosecond() != 0 {
+	inRange := p.NotBefore.Unix() > 0 && p.Expires.Unix() <= latestSecond
+	wholeSeconds := p.NotBefore.Nanosecond() == 0 && p.Expires.Nanosecond() == 0
+	if !inRange || !wholeSeconds {
 		return fmt.Errorf("%w: its times must be whole seconds after 1970", ErrProposal)
 	}
 	if life := p.Expires.Sub(p.NotBefore); life <= 0 || life > MaxLifetime {

@@ -32,7 +32,7 @@ type Record struct {
 	Proposal   []byte
 	Parameters []byte // canonical JSON
 	Signature  []byte // the requesting officer's, over decision Request; nil: the admin token asked
-	Leaf       uint64 // index of the OpProposal leaf; as a projection: 0, meaning the leaf it commits with
+	Leaf       uint64 // index of the OpProposal entry; as a projection: 0, meaning the entry it commits with
 	Expires    time.Time
 
 	State     State
@@ -44,10 +44,10 @@ type Record struct {
 	Reason    string   // once failed
 }
 
-// PutProposal stores a pending proposal with its OpProposal leaf.
+// PutProposal stores a pending proposal with its OpProposal entry.
 type PutProposal struct{ Record }
 
-// PutVote stores a vote with its OpVote leaf. A proposal that is not pending at At is
+// PutVote stores a vote with its OpVote entry. A proposal that is not pending at At is
 // audit.ErrConflict; a second vote of an officer, by name or by key, audit.ErrExists.
 type PutVote struct {
 	Proposal  [32]byte
@@ -58,19 +58,20 @@ type PutVote struct {
 	At        time.Time
 }
 
-// SpendProposal makes a pending proposal approved, with its OpGrant leaf: the one moment at which a grant is created. A
-// proposal that is not pending at At, or lacks these approvals, is audit.ErrConflict.
+// SpendProposal changes a proposal from pending to approved, together with its OpGrant entry. This compare-and-swap is the only
+// moment at which a grant is created. It fails with audit.ErrConflict if the proposal is not pending at the time At, or lacks
+// these approvals.
 type SpendProposal struct {
 	Proposal [32]byte
 	Grant    [32]byte
-	Votes    []uint64 // leaf indexes
+	Votes    []uint64 // entry indexes
 	Roster   uint64   // version of the one in force; another one: audit.ErrConflict
 	Node     string
 	At       time.Time
 }
 
-// EndProposal moves a proposal from one state to a final one, with the OpGrantResult leaf (done, failed) or the OpProposalEnd
-// leaf. A state other than From is audit.ErrConflict.
+// EndProposal moves a proposal from one state to a final one, with the OpGrantResult entry (done, failed) or the OpProposalEnd
+// entry. A state other than From is audit.ErrConflict.
 type EndProposal struct {
 	Proposal [32]byte
 	From, To State
@@ -81,7 +82,7 @@ type EndProposal struct {
 // PutRoster stores the officers at genesis, with all rosters before them. A roster that is already there is audit.ErrExists.
 type PutRoster struct{ History }
 
-// PutRosterChange stores the next roster with its OpRoster leaf. A version that is already there is audit.ErrExists.
+// PutRosterChange stores the next roster with its OpRoster entry. A version that is already there is audit.ErrExists.
 type PutRosterChange struct{ RosterChange }
 
 // Projection marks the types as audit.Projection; dbstore applies them.
@@ -102,7 +103,7 @@ type Storage interface {
 	Rosters(ctx context.Context) (History, error)
 	// RosterVersion returns the version of the latest change to the roster; 0 if there was none.
 	RosterVersion(ctx context.Context) (uint64, error)
-	// Votes lists the votes on a proposal by leaf index.
+	// Votes lists the votes on a proposal by entry index.
 	Votes(ctx context.Context, proposal [32]byte) ([]VoteRecord, error)
 }
 

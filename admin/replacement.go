@@ -2,7 +2,6 @@ package admin
 
 import (
 	"crypto/sha256"
-	"encoding/hex"
 	"errors"
 	"fmt"
 	"slices"
@@ -42,15 +41,15 @@ type OwnKey struct {
 
 // Acts returns what the officers grant with these parameters.
 func (p ReplaceParameters) Acts() ([]string, error) {
-	root, rootErr := hex.DecodeString(p.Root)
-	wrapped, wrappedErr := hex.DecodeString(p.Wrapped)
-	if rootErr != nil || wrappedErr != nil || len(root) != sha256.Size || len(wrapped) != sha256.Size {
+	root, rootOK := parseHexHash(p.Root)
+	wrapped, wrappedOK := parseHexHash(p.Wrapped)
+	if !rootOK || !wrappedOK {
 		return nil, errors.New("root and keys_sha256 must be 64 hex digits each")
 	}
 
 	acts := []string{
-		ReplaceAct(p.Size, [32]byte(root), p.Checkpoint.SPKI),
-		RestoreAct([32]byte(wrapped)),
+		ReplaceAct(p.Size, root, p.Checkpoint.SPKI),
+		RestoreAct(wrapped),
 		AddMemberAct(p.Member, p.Serial, ""),
 		GenerateKeyAct(p.Checkpoint.Name, audit.PurposeCheckpoint.String(), p.Checkpoint.Algorithm, nil, p.Member),
 		GenerateKeyAct(p.Probe.Name, audit.PurposeProbe.String(), p.Probe.Algorithm, nil, p.Member),
@@ -66,10 +65,10 @@ func (p ReplaceParameters) Acts() ([]string, error) {
 	return acts, nil
 }
 
-// Replacement shows, to someone who has only leaf 0, which checkpoint key the officers named when they replaced lost HSMs. No
-// earlier key can vouch for that key, so the trust runs from leaf 0 through the rosters to the officers' signatures.
+// Replacement shows, to someone who has only entry 0, which checkpoint key the officers named when they replaced lost HSMs. No
+// earlier key can vouch for that key, so the trust runs from entry 0 through the rosters to the officers' signatures.
 type Replacement struct {
-	Entry    []byte  `json:"entry"`    // the OpReplace leaf
+	Entry    []byte  `json:"entry"`    // the OpReplace entry
 	Officers History `json:"officers"` // at least up to those who signed
 }
 
@@ -77,7 +76,7 @@ type Replacement struct {
 type NamedKey struct {
 	SPKI       []byte
 	At         time.Time // when the officers were asked
-	Checkpoint string    // what the entry gives as the last one by a key of leaf 0; not verified
+	Checkpoint string    // what the entry gives as the last one by a key of entry 0; not verified
 }
 
 func (k NamedKey) String() string {
@@ -101,7 +100,8 @@ func (r *Replacement) open(genesis audit.Leaf) (k NamedKey, err error) {
 
 	list, _ := l.Get(audit.TagWarrant)
 	items, err := audit.ParseList(list)
-	if err != nil || len(items) == 0 || l.Op != audit.OpReplace {
+	hasWarrant := err == nil && len(items) > 0
+	if l.Op != audit.OpReplace || !hasWarrant {
 		return k, errors.New("the entry records none")
 	}
 
@@ -110,13 +110,16 @@ func (r *Replacement) open(genesis audit.Leaf) (k NamedKey, err error) {
 		return k, err
 	}
 
+	// The first act is a [ReplaceAct], which names the tree that the new key continues.
 	var size uint64
 	var root []byte
-	if _, err := fmt.Sscanf(p.Acts[0], ReplaceHSMs+" %d %x", &size, &root); err != nil || len(root) != sha256.Size {
+	_, err = fmt.Sscanf(p.Acts[0], ReplaceHSMs+" %d %x", &size, &root)
+	namesTree := err == nil && len(root) == sha256.Size
+	if !namesTree {
 		return k, errors.New("its warrant is for something else")
 	}
 
-	roster, err := r.Officers.since(genesis, p.Roster)
+	roster, err := r.Officers.rosterInLedger(genesis, p.Roster)
 	if err != nil {
 		return k, err
 	}
@@ -131,17 +134,21 @@ func (r *Replacement) open(genesis audit.Leaf) (k NamedKey, err error) {
 	return NamedKey{SPKI: spki, At: p.NotBefore, Checkpoint: string(note)}, w.CheckVotes(roster)
 }
 
-// since returns the roster with a digest, if it is that of leaf 0 or followed it by decisions in that ledger.
-func (h History) since(genesis audit.Leaf, digest [32]byte) (Roster, error) {
+// rosterInLedger returns the roster with a digest, provided that it is the roster of entry 0, or followed that one by decisions in the
+// same ledger.
+func (h History) rosterInLedger(genesis audit.Leaf, digest [32]byte) (Roster, error) {
 	first, _ := genesis.Hash(audit.TagRoster)
 	after, err := h.CheckChain(first)
 	if err != nil {
 		return Roster{}, err
 	}
 
+	// The candidates are the roster of entry 0, and its successors up to the first one that was decided in another ledger.
 	all := []Roster{History{Base: h.Base, Changes: h.Changes[:len(h.Changes)-len(after)]}.Current()}
 	for _, c := range after {
-		if p, err := DecodeProposal(c.Warrant.Proposal); err != nil || p.Ledger != genesis.Ledger {
+		p, err := DecodeProposal(c.Warrant.Proposal)
+		decidedHere := err == nil && p.Ledger == genesis.Ledger
+		if !decidedHere {
 			break
 		}
 		all = append(all, c.Roster)

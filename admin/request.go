@@ -14,8 +14,9 @@ import (
 // RequestTime is how far the time of a signed request may be from the server's.
 const RequestTime = 5 * time.Minute
 
-// RequestText returns what an officer's CLI key signs to call the API without a token: the whole request, to one host
-// (host[:port], as in the URL), at one time, once. Its first line distinguishes it from votes.
+// RequestText returns what an officer's CLI key signs in order to call the API without a token. It binds the signature to the
+// whole request, to one host (host[:port], as in the URL), to a time and to a nonce. Its first line differs from that of a vote,
+// so neither signature can pass for the other.
 func RequestText(host, method, uri string, at time.Time, nonce [16]byte, body []byte) []byte {
 	sum := sha256.Sum256(body)
 	b := []byte("chancery/request/v1\n")
@@ -44,7 +45,11 @@ func (o Officer) VerifyRequest(text, signature []byte) bool {
 		return false
 	}
 	pub, err := x509.ParsePKIXPublicKey(o.SPKI)
+	if err != nil {
+		return false
+	}
+
 	key, ok := pub.(*ecdsa.PublicKey)
 	sum := sha256.Sum256(text)
-	return err == nil && ok && ecdsa.VerifyASN1(key, sum[:], signature)
+	return ok && ecdsa.VerifyASN1(key, sum[:], signature)
 }

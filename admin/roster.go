@@ -15,9 +15,9 @@ import (
 	"chancery/audit"
 )
 
-// Roster lists the people of a CA, what each may do, and how many must approve what no single one may do. The one of leaf 0
-// has version 0: officers with a CLI key each, who all vote. Every later one is approved by the previous roster's officers
-// and has the next version, see [History].
+// Roster lists the people of a CA, what each may do, and how many must approve a sensitive act. The roster of entry 0 has version
+// 0, in which every officer has a CLI key and a vote. Each later one is approved by the officers of the previous roster and has
+// the next version; see [History].
 type Roster struct {
 	Officers []Officer `json:"officers"`
 	Quorum   int       `json:"quorum"` // M of all who vote
@@ -53,16 +53,22 @@ const (
 
 // Check validates r and checks that it can reach a decision.
 func (r Roster) Check() error {
-	if len(r.Officers) > maxOfficers || len(r.Groups) > maxGroups || len(r.Origins) > maxOrigins {
+	tooLarge := len(r.Officers) > maxOfficers || len(r.Groups) > maxGroups || len(r.Origins) > maxOrigins
+	if tooLarge {
 		return fmt.Errorf("a roster has at most %d officers, %d groups and %d origins", maxOfficers, maxGroups, maxOrigins)
 	}
-	if voters := len(r.voting()); r.Quorum < MinQuorum || r.Quorum > MaxQuorum || r.Quorum > voters {
+	if voters := len(r.voting()); r.Quorum < MinQuorum || r.Quorum > min(MaxQuorum, voters) {
 		return fmt.Errorf("a quorum of %d of %d officers is not possible; M is %d to %d and at most the number of voting officers",
 			r.Quorum, voters, MinQuorum, MaxQuorum)
 	}
 
+	// If two officers shared a name or a key, one person could cast two votes.
 	seen := map[string]bool{}
-	twice := func(what string) bool { was := seen[what]; seen[what] = true; return was }
+	twice := func(what string) bool {
+		was := seen[what]
+		seen[what] = true
+		return was
+	}
 	for _, o := range r.Officers {
 		if err := r.checkOfficer(o); err != nil {
 			return err
@@ -81,13 +87,16 @@ func (r Roster) Check() error {
 		}
 	}
 
+	// The digest of version 0 covers none of these fields, so they must be empty.
 	if r.Version == 0 {
-		if len(r.Groups) > 0 || r.CLI != 0 || r.RPID != "" || len(r.Origins) > 0 {
+		hasFurtherQuorums := len(r.Groups) > 0 || r.CLI != 0
+		hasRelyingParty := r.RPID != "" || len(r.Origins) > 0
+		if hasFurtherQuorums || hasRelyingParty {
 			return fmt.Errorf("the roster of version 0 has neither groups nor passkeys")
 		}
 		return nil
 	}
-	if err := r.checkRP(); err != nil {
+	if err := r.checkRelyingParty(); err != nil {
 		return err
 	}
 
@@ -107,6 +116,7 @@ func (r Roster) checkOfficer(o Officer) error {
 		return err
 	}
 
+	// In the name of a service account, a slash separates the account from its owner.
 	if strings.ContainsAny(o.Name, "/\n") {
 		return fmt.Errorf("officer name %q: must not contain a slash", o.Name)
 	}
@@ -117,7 +127,8 @@ func (r Roster) checkOfficer(o Officer) error {
 		}
 	}
 
-	if len(o.Passkeys) > maxPasskeys || len(o.Roles) > maxRoles || len(o.Roles) == 0 {
+	tooMany := len(o.Passkeys) > maxPasskeys || len(o.Roles) > maxRoles
+	if tooMany || len(o.Roles) == 0 {
 		return fmt.Errorf("officer %s: needs at least one role, at most %d passkeys and %d roles", o.Name, maxPasskeys, maxRoles)
 	}
 
@@ -139,21 +150,19 @@ func (r Roster) checkOfficer(o Officer) error {
 
 var errNoKey = errors.New("needs at least one key, a CLI key or a passkey")
 
-// checkRP requires a host name, and origins below it (WebAuthn Level 3 §5.1.3).
-func (r Roster) checkRP() error {
-	passkeys := slices.ContainsFunc(r.Officers, func(o Officer) bool { return len(o.Passkeys) > 0 })
-	if r.RPID == "" && len(r.Origins) == 0 && !passkeys {
+// checkRelyingParty requires a roster with passkeys to name their relying party, which is a host name, and origins at or below
+// that host (WebAuthn Level 3 §5.1.3).
+func (r Roster) checkRelyingParty() error {
+	named := r.RPID != "" || len(r.Origins) > 0
+	if !named && !r.Enrolled() {
 		return nil
 	}
-	if r.RPID == "" || len(r.Origins) == 0 || strings.ToLower(r.RPID) != r.RPID || net.ParseIP(r.RPID) != nil ||
-		strings.ContainsAny(r.RPID, ":/ \n") {
+	if !isRelyingPartyID(r.RPID) || len(r.Origins) == 0 {
 		return fmt.Errorf("passkeys need rp_id, a host name, and origins; rp_id is %q", audit.Text(r.RPID, 128))
 	}
 
 	for _, o := range r.Origins {
-		u, err := url.Parse(o)
-		if err != nil || u.Scheme+"://"+u.Host != o || u.Hostname() != r.RPID && !strings.HasSuffix(u.Hostname(), "."+r.RPID) ||
-			u.Scheme != "https" && (u.Scheme != "http" || u.Hostname() != "localhost") {
+		if !isOriginOf(r.RPID, o) {
 			return fmt.Errorf("origin %q: https://HOST[:PORT] with the host %s or one below it; http://localhost in dev",
 				audit.Text(o, 128), r.RPID)
 		}
@@ -162,32 +171,59 @@ func (r Roster) checkRP() error {
 	return nil
 }
 
-// checkGroups requires each group to be able to decide, and no single person to be enough.
+// isRelyingPartyID reports whether id is a bare host name in lower case, and not an IP address.
+func isRelyingPartyID(id string) bool {
+	if id == "" || strings.ContainsAny(id, ":/ \n") {
+		return false
+	}
+	return strings.ToLower(id) == id && net.ParseIP(id) == nil
+}
+
+// isOriginOf reports whether origin is a secure web origin at or below the host of a relying party.
+func isOriginOf(rpID, origin string) bool {
+	u, err := url.Parse(origin)
+	if err != nil {
+		return false
+	}
+
+	onlySchemeAndHost := u.Scheme+"://"+u.Host == origin
+	withinHost := u.Hostname() == rpID || strings.HasSuffix(u.Hostname(), "."+rpID)
+	local := u.Scheme == "http" && u.Hostname() == "localhost"
+	secure := u.Scheme == "https" || local
+	return onlySchemeAndHost && withinHost && secure
+}
+
+// checkGroups requires that the further quorums can be reached: that of approvals by CLI keys, and that of each group.
 func (r Roster) checkGroups() error {
-	names, cli := map[string]bool{}, 0
+	cli := 0
 	for _, o := range r.voting() {
 		if o.SPKI != nil {
 			cli++
 		}
 	}
 
-	if r.CLI < 0 || r.CLI > cli || r.CLI > MaxQuorum {
+	if r.CLI < 0 || r.CLI > min(cli, MaxQuorum) {
 		return fmt.Errorf("cli_votes is %d, but %d voting officers have a CLI key", r.CLI, cli)
 	}
 
+	names := map[string]bool{}
 	for _, g := range r.Groups {
-		if g.Name == "" || audit.Text(g.Name, 64) != g.Name || strings.ContainsAny(g.Name, " \n") || names[g.Name] {
+		plain := g.Name != "" && audit.Text(g.Name, 64) == g.Name
+		oneWord := plain && !strings.ContainsAny(g.Name, " \n")
+		if !oneWord || names[g.Name] {
 			return fmt.Errorf("group name %q: must be unique, and 1 to 64 bytes without spaces", audit.Text(g.Name, 64))
 		}
 
 		names[g.Name] = true
 		for i, m := range g.Members {
-			if o, ok := r.Officer(m); !ok || !o.votes(r.Version) || slices.Contains(g.Members[:i], m) {
+			o, onRoster := r.Officer(m)
+			isVoter := onRoster && o.votes(r.Version)
+			if !isVoter || slices.Contains(g.Members[:i], m) {
 				return fmt.Errorf("group %s: %q is not a voting officer, or is listed twice", g.Name, audit.Text(m, 64))
 			}
 		}
 
-		if g.Quorum < 1 || g.Quorum > MaxQuorum || g.Quorum > len(g.Members) {
+		if g.Quorum < 1 || g.Quorum > min(MaxQuorum, len(g.Members)) {
 			return fmt.Errorf("group %s: %d of %d is not possible", g.Name, g.Quorum, len(g.Members))
 		}
 	}
@@ -251,7 +287,8 @@ func (r Roster) Successor() Roster {
 
 	for i := range next.Officers {
 		o := &next.Officers[i]
-		o.Passkeys, o.Roles = slices.Clone(o.Passkeys), slices.Clone(o.Roles)
+		o.Passkeys = slices.Clone(o.Passkeys)
+		o.Roles = slices.Clone(o.Roles)
 		if r.Version == 0 {
 			o.Roles = []Assignment{{Role: CryptoOfficer}}
 		}
@@ -302,8 +339,8 @@ func (r Roster) Administered() bool {
 	})
 }
 
-// checkQuorum reports whether these officers' approvals are enough, with cli of them by CLI
-// keys; if not, why.
+// checkQuorum returns nil if the approvals of these officers are enough, and otherwise what is missing. cli is how many of them
+// approved with a CLI key.
 func (r Roster) checkQuorum(approved []string, cli int) error {
 	if len(approved) < r.Quorum {
 		return fmt.Errorf("%d approvals, %d needed", len(approved), r.Quorum)
@@ -348,17 +385,17 @@ func (r Roster) Signer(key [32]byte, decision uint8, proposal, signature []byte)
 func (r Roster) Enough(officers []string, cli int) error { return r.checkQuorum(officers, cli) }
 
 // Asked implements audit.Electorate.
-func (r Roster) Asked(requester, officer string) bool { return asksAs(requester, officer) }
+func (r Roster) Asked(requester, officer string) bool { return isOwnRequest(requester, officer) }
 
 var _ audit.Electorate = Roster{}
 
-// canStillApprove reports whether a proposal can still be approved when these officers do not:
-// its requester and those who rejected it.
+// canStillApprove reports whether the quorum can still be reached without the requester, and without the officers who have
+// rejected the proposal.
 func (r Roster) canStillApprove(requester string, rejected []string) bool {
 	var left []string
 	cli := 0
 	for _, o := range r.voting() {
-		if asksAs(requester, o.Name) || slices.Contains(rejected, o.Name) {
+		if isOwnRequest(requester, o.Name) || slices.Contains(rejected, o.Name) {
 			continue
 		}
 		left = append(left, o.Name)
@@ -370,7 +407,7 @@ func (r Roster) canStillApprove(requester string, rejected []string) bool {
 	return r.checkQuorum(left, cli) == nil
 }
 
-// Digest returns the roster digest of leaf 0 and of proposals. Version 0: see [RosterDigest]. Others: H("people", version u64
+// Digest returns the roster digest of entry 0 and of proposals. Version 0: see [RosterDigest]. Others: H("people", version u64
 // ‖ quorum u16 ‖ cli u16 ‖ rp_id ‖ origins ‖ officers ‖ groups), where a text is prefixed with its u32 length and a list with
 // the u16 number of its items; officers and groups are in the order of their names, everything else in the order given.
 func (r Roster) Digest() [32]byte {
@@ -391,9 +428,10 @@ func (r Roster) Digest() [32]byte {
 	text(r.RPID)
 	count(len(r.Origins))
 	text(r.Origins...)
+
+	// Sorting gives a roster the same digest in whatever order its officers and groups are listed.
 	officers := slices.SortedFunc(slices.Values(r.Officers), func(a, b Officer) int { return strings.Compare(a.Name, b.Name) })
 	count(len(officers))
-
 	for _, o := range officers {
 		text(o.Name, string(o.SPKI))
 		count(len(o.Passkeys))
@@ -408,7 +446,6 @@ func (r Roster) Digest() [32]byte {
 
 	groups := slices.SortedFunc(slices.Values(r.Groups), func(a, b Group) int { return strings.Compare(a.Name, b.Name) })
 	count(len(groups))
-
 	for _, g := range groups {
 		text(g.Name)
 		count(g.Quorum)

@@ -21,13 +21,15 @@ func (b *Board) enqueue(j job) {
 	b.mu.Lock()
 	b.queue = append(b.queue, j)
 	b.mu.Unlock()
+
+	// One pending signal is enough to wake Run, which then empties the whole queue.
 	select {
 	case b.queued <- struct{}{}:
 	default:
 	}
 }
 
-func (b *Board) next() (j job, ok bool) {
+func (b *Board) dequeue() (j job, ok bool) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if len(b.queue) == 0 {
@@ -40,29 +42,33 @@ func (b *Board) next() (j job, ok bool) {
 // sweepEvery is how often pending proposals are checked: for expiry, and for votes whose grant a crash or an obstacle prevented.
 const sweepEvery = 10 * time.Second
 
-// Run carries out grants, one after the other, until ctx is done. It first fails those that a crash left approved without a
-// result: nobody knows how far they got, and no grant is carried out twice.
+// Run carries out grants, one after the other, until ctx is done. It begins by failing the requests that a crash of this node
+// left approved but without a result. Nobody knows how far they got, and no grant is ever carried out twice.
 func (b *Board) Run(ctx context.Context) error {
 	tick := time.NewTicker(sweepEvery)
 	defer tick.Stop()
 
-	for done := false; ; {
-		if !done { // retry until the database is back; failing that, the next start does it
+	crashHandled := false
+	for {
+		// This is repeated until the database answers. If it never does, the next start tries again.
+		if !crashHandled {
 			if err := b.failInterrupted(ctx); err == nil {
-				done = true
+				crashHandled = true
 			} else if ctx.Err() == nil {
 				b.cfg.Log.Warn("grants interrupted by the last shutdown are not recorded yet", "err", err)
 			}
 		}
 
-		b.executeQueued(ctx) // first, because the sweep may wait for tokens that these acts do not need
+		// Queued grants go first, because the sweep may wait for HSM tokens that these acts do not need.
+		b.executeQueued(ctx)
 		b.sweep(ctx)
 		b.executeQueued(ctx)
 
 		select {
 		case <-ctx.Done():
-			for j, ok := b.next(); ok; j, ok = b.next() {
-				b.result(j, nil, errInterrupted)
+			// Grants do not survive the process, so those that have not begun fail now.
+			for j, ok := b.dequeue(); ok; j, ok = b.dequeue() {
+				b.recordOutcome(j, nil, errInterrupted)
 			}
 			return nil
 		case <-b.queued:
@@ -72,7 +78,7 @@ func (b *Board) Run(ctx context.Context) error {
 }
 
 func (b *Board) executeQueued(ctx context.Context) {
-	for j, ok := b.next(); ok; j, ok = b.next() {
+	for j, ok := b.dequeue(); ok; j, ok = b.dequeue() {
 		b.execute(ctx, j)
 	}
 }
@@ -88,10 +94,11 @@ func (b *Board) failInterrupted(ctx context.Context) error {
 	}
 
 	for _, rec := range recs {
+		// A grant of another node, or of this process, may still be running.
 		if rec.Node != b.cfg.Ledger.Node() || b.madeHere(rec.Hash) {
 			continue
 		}
-		if err := b.end(ctx, rec, Approved, Failed, nil, errInterrupted.Error()); err != nil && !errors.Is(err, audit.ErrConflict) {
+		if err := b.endProposal(ctx, rec, Approved, Failed, nil, errInterrupted.Error()); err != nil && !errors.Is(err, audit.ErrConflict) {
 			return err
 		}
 	}
@@ -99,14 +106,16 @@ func (b *Board) failInterrupted(ctx context.Context) error {
 	return nil
 }
 
-// madeHere reports whether this process made the grant: votes may come before Run.
+// madeHere reports whether this process made the grant of a proposal. Votes can arrive before [Board.Run] has started, so an
+// approved proposal of this node is not always one that a crash left.
 func (b *Board) madeHere(proposal [32]byte) bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	return b.made[proposal]
 }
 
-// sweep settles pending proposals.
+// sweep settles every pending proposal that can be settled. It is what expires requests, and what grants those whose last vote
+// was followed by a crash or met an obstacle.
 func (b *Board) sweep(ctx context.Context) {
 	recs, err := b.cfg.Storage.Proposals(ctx, Pending, maxPending)
 	if err != nil && ctx.Err() == nil {
@@ -128,25 +137,31 @@ func (b *Board) probeUnchecked(ctx context.Context, rec Record) {
 	}
 	obstacle := b.cfg.Actions[p.Action].Obstacle
 	if obstacle != nil && errors.Is(obstacle(ctx, Recall, rec.Parameters), ErrUnchecked) {
-		_ = obstacle(ctx, Probe, rec.Parameters) // viewers recall the result
+		// The obstacle remembers what it finds, and reports that to later calls with Recall.
+		_ = obstacle(ctx, Probe, rec.Parameters)
 	}
 }
 
 // maxResult is how long the JSON of a result may be. The longest is an exported ML-DSA-87 key, with 7.5 KB.
 const maxResult = 16 << 10
 
+// execute carries out a grant and records its outcome. These are separate commits: a crash between them leaves the acts done,
+// and the next start records the request as interrupted.
 func (b *Board) execute(ctx context.Context, j job) {
 	result, err := b.carryOut(ctx, j)
-	var out []byte
-	if err == nil {
-		if out, err = json.Marshal(result, json.Deterministic(true)); err == nil && len(out) > maxResult {
-			out = []byte(`{"note":"the result is too long to be kept"}`)
-		}
+	if err != nil {
+		b.recordOutcome(j, nil, err)
+		return
 	}
-	b.result(j, out, err)
+
+	out, err := json.Marshal(result, json.Deterministic(true))
+	if err == nil && len(out) > maxResult {
+		out = []byte(`{"note":"the result is too long to be kept"}`)
+	}
+	b.recordOutcome(j, out, err)
 }
 
-// carryOut calls the executor; a panic fails only that grant.
+// carryOut calls the executor of the action. A panic in it fails only that grant.
 func (b *Board) carryOut(ctx context.Context, j job) (result any, err error) {
 	defer func() {
 		if r := recover(); r != nil {
@@ -155,9 +170,12 @@ func (b *Board) carryOut(ctx context.Context, j job) (result any, err error) {
 		}
 	}()
 
-	if f, err := b.refresh(ctx); err != nil {
+	// The grant may have waited in the queue behind one that replaced the officers who approved it.
+	f, err := b.refresh(ctx)
+	if err != nil {
 		return nil, err
-	} else if j.p.Roster != f.digest {
+	}
+	if j.p.Roster != f.digest {
 		return nil, errors.New("the roster of the officers changed before it was carried out; ask again")
 	}
 
@@ -175,17 +193,20 @@ func (b *Board) carryOut(ctx context.Context, j job) (result any, err error) {
 // resultTime is how long recording a result may take during shutdown.
 const resultTime = 5 * time.Second
 
-func (b *Board) result(j job, out []byte, failure error) {
+// recordOutcome ends an approved proposal as done or failed. It has a context of its own, because it must also work during shutdown.
+func (b *Board) recordOutcome(j job, out []byte, failure error) {
 	ctx, cancel := context.WithTimeout(context.Background(), resultTime)
 	defer cancel()
 
-	to, reason := Done, ""
+	to := Done
+	var reason string
 	if failure != nil {
-		to, reason = Failed, audit.Text(failure.Error(), 500)
+		to = Failed
+		reason = audit.Text(failure.Error(), 500)
 		b.cfg.Log.Warn("an approved act failed", "id", ProposalID(j.rec.Hash), "err", failure)
 	}
 
-	if err := b.end(ctx, j.rec, Approved, to, out, reason); err != nil {
+	if err := b.endProposal(ctx, j.rec, Approved, to, out, reason); err != nil {
 		b.cfg.Log.Error("the outcome of an approved act is not recorded; the next start records it as interrupted",
 			"id", ProposalID(j.rec.Hash), "err", err)
 	}

@@ -9,17 +9,19 @@ import (
 	"fmt"
 )
 
-// SealTo encrypts for the holder of a P-256 private key: an officer, or a ceremony process (RFC 9180, DHKEM(P-256,
-// HKDF-SHA256), HKDF-SHA256, AES-256-GCM, base mode). info says what it is for; another info does not open it. An officer's
-// key that signs votes is used here too: ECDSA and ECIES do not weaken each other when no message is valid in both, which
-// info and the votes' prefix ensure.
+// SealTo encrypts with HPKE for the holder of a P-256 private key, who is an officer or a ceremony process. The suite is
+// DHKEM(P-256, HKDF-SHA256), HKDF-SHA256 and AES-256-GCM, in base mode (RFC 9180). info names the purpose, and the result opens
+// only with the same info.
+//
+// An officer's key thus serves both for votes and for key agreement. ECDSA and ECIES do not weaken each other when no message is
+// valid in both, which info and the prefix of votes ensure.
 func SealTo(spki []byte, info string, plain []byte) ([]byte, error) {
-	any, err := x509.ParsePKIXPublicKey(spki)
+	parsed, err := x509.ParsePKIXPublicKey(spki)
 	if err != nil {
 		return nil, fmt.Errorf("sealing: %w", err)
 	}
 
-	pub, ok := any.(*ecdsa.PublicKey)
+	pub, ok := parsed.(*ecdsa.PublicKey)
 	if !ok || pub.Curve != elliptic.P256() {
 		return nil, fmt.Errorf("sealing: the key must be P-256")
 	}

@@ -67,14 +67,17 @@ func (k *OfficerKey) SignVote(d Decision, proposal []byte) ([]byte, error) {
 	return sig, nil
 }
 
-// VerifyVote checks that signature is by the officer's key of this SPKI, over a decision about a proposal: by a CLI key over
-// [VoteText], or an [Assertion] of a passkey whose challenge is [ApprovalDigest]. Signatures are malleable (ECDSA: s to n-s),
-// so votes are counted by officer, not by signature.
+// VerifyVote checks that the officer's key with this SPKI signed a decision about a proposal. A CLI key signs [VoteText], and a
+// passkey signs an [Assertion] whose challenge is [ApprovalDigest].
+//
+// ECDSA signatures are malleable: anyone can turn one into a second valid one. So votes are counted by officer, never by
+// signature.
 func (r Roster) VerifyVote(o Officer, spki []byte, d Decision, proposal, signature []byte) error {
 	if !o.Holds(spki) {
 		return fmt.Errorf("the key does not belong to officer %s", o.Name)
 	}
 
+	// Every key of an officer but the CLI key is a passkey.
 	if !bytes.Equal(spki, o.SPKI) {
 		a, err := DecodeAssertion(signature)
 		if err == nil {
@@ -100,13 +103,13 @@ func (r Roster) VerifyVote(o Officer, spki []byte, d Decision, proposal, signatu
 	return nil
 }
 
-// verifyBallot is VerifyVote with the key that signed: the passkey of this ID, or, without one,
-// the CLI key.
+// verifyBallot finds the key that signed a ballot, verifies the vote with it, and returns its SPKI. The key is the passkey with
+// the given ID, or the officer's CLI key if there is no ID.
 func (r Roster) verifyBallot(o Officer, passkey []byte, d Decision, proposal, signature []byte) (spki []byte, err error) {
 	spki = o.SPKI
 	if passkey != nil {
-		of, k, ok := r.ByPasskey(passkey)
-		if !ok || of.Name != o.Name {
+		holder, k, ok := r.ByPasskey(passkey)
+		if !ok || holder.Name != o.Name {
 			return nil, fmt.Errorf("the passkey does not belong to officer %s", o.Name)
 		}
 		spki = k.SPKI
@@ -140,15 +143,16 @@ func (b *Board) objections(ctx context.Context, votes []VoteRecord) (map[string]
 // decidingVotes returns the earliest approvals that together reach the quorum, if any.
 func (r Roster) decidingVotes(approvals []VoteRecord) ([]VoteRecord, bool) {
 	for n := range len(approvals) {
-		if r.reachedBy(approvals[:n+1]) == nil {
+		if r.checkApprovals(approvals[:n+1]) == nil {
 			return approvals[:n+1], true
 		}
 	}
 	return nil, false
 }
 
-// reachedBy reports whether these approvals are enough; if not, why. It does not verify them.
-func (r Roster) reachedBy(approvals []VoteRecord) error {
+// checkApprovals returns nil if these approvals reach the quorum, and otherwise what is missing. It counts each officer once, and does
+// not verify their signatures.
+func (r Roster) checkApprovals(approvals []VoteRecord) error {
 	var names []string
 	cli := 0
 	for _, v := range approvals {
@@ -175,7 +179,7 @@ func Fingerprint(proposal []byte) string {
 	return strings.Join(groups, " ")
 }
 
-// GrantHash returns H("grant", H("proposal", proposal) ‖ vote leaf indexes u64, ascending) (docs/reference/encodings.md, grant).
+// GrantHash returns H("grant", H("proposal", proposal) ‖ vote entry indexes u64, ascending) (docs/reference/encodings.md, grant).
 func GrantHash(proposal [32]byte, votes []uint64) [32]byte {
 	return audit.Digest("grant", append(proposal[:], voteIndexes(votes)...))
 }

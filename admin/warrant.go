@@ -12,7 +12,7 @@ import (
 // digest can check it without the server. Its JSON uses base64 for bytes.
 type Warrant struct {
 	Proposal []byte       `json:"proposal"`
-	Votes    []VoteRecord `json:"votes"` // the approvals that make the grant, by leaf index
+	Votes    []VoteRecord `json:"votes"` // the approvals that make the grant, by entry index
 	Roster   Roster       `json:"roster"`
 }
 
@@ -22,14 +22,18 @@ type VoteRecord struct {
 	SPKI      []byte   `json:"spki"` // of the key that signed, DER
 	Decision  Decision `json:"decision"`
 	Signature []byte   `json:"signature"` // ECDSA, DER, of a CLI key; an encoded [Assertion] of a passkey
-	Leaf      uint64   `json:"leaf"`      // index of its OpVote leaf
+	Leaf      uint64   `json:"leaf"`      // index of its OpVote entry
 }
 
-// Check verifies everything from the bytes alone: the proposal belongs to ledger and is valid at now; the roster is the one
-// of rosterDigest and decided by the policy that was signed; at least a quorum of its officers, distinct by name and by key,
-// none of them the requester, signed approval of exactly these bytes. It returns the acts that are granted and the proposal's
-// nonce. Errors wrap [ErrNotGranted]. It does not know whether the warrant was used before: the caller must reject nonces it
-// has seen.
+// Check verifies a warrant from its bytes alone. It requires that:
+//
+//   - the proposal belongs to this ledger, and is valid at the time now;
+//   - the roster has the digest rosterDigest, and the proposal was made for that roster and its policy;
+//   - a quorum of its voting officers, none of whom is the requester, signed their approval of exactly this proposal.
+//
+// It returns the granted acts and the proposal's nonce. Every error wraps [ErrNotGranted].
+//
+// Check cannot know whether the warrant was used before. The caller prevents a replay by refusing nonces that it has seen.
 func (w *Warrant) Check(ledger audit.LedgerID, rosterDigest [32]byte, now time.Time) (acts []string, nonce [32]byte, err error) {
 	if w == nil {
 		return nil, nonce, fmt.Errorf("%w: there is no warrant", ErrNotGranted)
@@ -40,6 +44,7 @@ func (w *Warrant) Check(ledger audit.LedgerID, rosterDigest [32]byte, now time.T
 		return nil, nonce, fmt.Errorf("%w: %w", ErrNotGranted, err)
 	}
 
+	// The warrant brings its own roster, which counts only because its digest is the one that the caller trusts.
 	roster := w.Roster
 	if err := roster.Check(); err != nil {
 		return nil, nonce, fmt.Errorf("%w: %w", ErrNotGranted, err)
@@ -67,22 +72,24 @@ func (w *Warrant) Check(ledger audit.LedgerID, rosterDigest [32]byte, now time.T
 	return p.Acts, p.Nonce, nil
 }
 
-// checkVotes requires every vote to be valid, not only a quorum of them.
+// checkVotes requires every vote to be valid, and not only a quorum of them. The votes must be in the order of their entries,
+// which is the order in which the grant's hash covers them.
 func (w *Warrant) checkVotes(p Proposal, roster Roster) error {
 	voted := map[string]bool{}
 	for i, v := range w.Votes {
-		o, ok := roster.Officer(v.Officer)
+		o, onRoster := roster.Officer(v.Officer)
+		isVoter := onRoster && roster.Votes(o)
 		switch {
-		case !ok || !roster.Votes(o) || !o.Holds(v.SPKI):
+		case !isVoter || !o.Holds(v.SPKI):
 			return fmt.Errorf("vote %d: no voting officer %q has this key on the roster", i, v.Officer)
-		case asksAs(p.Requester, o.Name):
+		case isOwnRequest(p.Requester, o.Name):
 			return fmt.Errorf("vote %d: officer %s is the requester and cannot approve it", i, o.Name)
 		case voted[o.Name]:
 			return fmt.Errorf("vote %d: officer %s approved twice", i, o.Name)
 		case v.Decision != Approve:
 			return fmt.Errorf("vote %d: officer %s did not approve", i, o.Name)
 		case i > 0 && v.Leaf <= w.Votes[i-1].Leaf:
-			return fmt.Errorf("vote %d: leaf indexes must increase", i)
+			return fmt.Errorf("vote %d: entry indexes must increase", i)
 		}
 
 		if err := roster.VerifyVote(o, v.SPKI, Approve, w.Proposal, v.Signature); err != nil {
@@ -91,7 +98,7 @@ func (w *Warrant) checkVotes(p Proposal, roster Roster) error {
 		voted[o.Name] = true
 	}
 
-	return roster.reachedBy(w.Votes)
+	return roster.checkApprovals(w.Votes)
 }
 
 // Grant returns the hash of the grant that the warrant supports, see [GrantHash].

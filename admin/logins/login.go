@@ -106,6 +106,8 @@ func newCode() string {
 	for len(code) < codeLength {
 		var b [1]byte
 		rand.Read(b[:]) // never fails
+
+		// Rejection sampling gives every letter the same chance.
 		if n := int(b[0] % 32); n < len(codeLetters) {
 			code = append(code, codeLetters[n])
 		}

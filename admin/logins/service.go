@@ -48,7 +48,8 @@ func (s *Service) Ask(ctx context.Context, token Digest, device, address string)
 	return one, err
 }
 
-func (s *Service) valid(one Login, err error) (Login, error) {
+// unlessEnded takes the result of reading a login, and turns one that is missing or has expired into [ErrUnknown].
+func (s *Service) unlessEnded(one Login, err error) (Login, error) {
 	switch {
 	case errors.Is(err, audit.ErrNotFound):
 		return Login{}, ErrUnknown
@@ -65,7 +66,7 @@ func (s *Service) Find(ctx context.Context, token string) (Login, error) {
 	if !IsToken(token) {
 		return Login{}, ErrUnknown
 	}
-	return s.valid(s.Storage.ByToken(ctx, DigestOf(token)))
+	return s.unlessEnded(s.Storage.ByToken(ctx, DigestOf(token)))
 }
 
 // Waiting returns the login whose code a person typed, or [ErrUnknown].
@@ -74,7 +75,7 @@ func (s *Service) Waiting(ctx context.Context, typed string) (Login, error) {
 	if code == "" {
 		return Login{}, ErrUnknown
 	}
-	return s.valid(s.Storage.ByCode(ctx, code))
+	return s.unlessEnded(s.Storage.ByCode(ctx, code))
 }
 
 // Confirm gives a waiting login to the person of a console session. Errors: [ErrUnknown], *refusal.Error, and the ledger's.
@@ -103,6 +104,8 @@ func (s *Service) Confirm(ctx context.Context, one Login, by sessions.Session) e
 
 	one.Created = s.Now().UTC().Truncate(time.Second)
 	one.Expires = one.Created.Add(Life)
+
+	// The update requires the login to be still waiting, so of two people who type the same code only one succeeds.
 	_, err = s.Ledger.Append(ctx, one.event(who.Requester(), "signed in at the command line", ""), Confirm{one})
 	if errors.Is(err, audit.ErrConflict) {
 		return ErrUnknown
@@ -153,6 +156,7 @@ func (s *Service) principal(ctx context.Context, one Login) (admin.Principal, er
 	case sessions.Officer:
 		return s.officer(ctx, one.Person)
 	case sessions.OIDC:
+		// The stored roles followed from the settings at that time, so they end when the settings change.
 		if s.Provider == nil || s.Provider.Fingerprint() != one.Entry {
 			break
 		}
@@ -180,14 +184,17 @@ func (s *Service) officer(ctx context.Context, p Person) (admin.Principal, error
 	return roster.Principal(o), nil
 }
 
-// tenure joins the digest of an officer's entry to the last roster without that entry. So a login that a change has ended stays
-// ended if the officers undo the change.
+// tenure returns a digest of an officer's entry on the roster, together with the number of the change since which that entry has
+// been the same. A login ends when this digest changes. It therefore stays ended even if the officers undo the change that ended
+// it.
 func tenure(h admin.History, officer string, entry [32]byte) [32]byte {
 	since := len(h.Changes)
 	for ; since > 0; since-- {
 		before := admin.History{Base: h.Base, Changes: h.Changes[:since-1]}.Current()
 		o, _ := before.Officer(officer)
-		if then, _ := sessions.EntryDigest(before, o); then != entry { // zero after an error
+
+		// After an error the digest is zero, and so differs too.
+		if then, _ := sessions.EntryDigest(before, o); then != entry {
 			break
 		}
 	}
@@ -220,10 +227,15 @@ func (s *Service) list(ctx context.Context, wanted func(Active) bool) (out []Act
 
 	for _, one := range all {
 		who, err := s.principal(ctx, one)
-		if err != nil && !errors.Is(err, ErrUnknown) {
+		if errors.Is(err, ErrUnknown) {
+			continue
+		}
+		if err != nil {
 			return nil, err
 		}
-		if a := (Active{one, who.Requester()}); err == nil && one.validAt(s.Now()) && wanted(a) {
+
+		a := Active{Login: one, Requester: who.Requester()}
+		if one.validAt(s.Now()) && wanted(a) {
 			out = append(out, a)
 		}
 	}

@@ -49,7 +49,9 @@ func (e *endpoints) userInfo(ctx context.Context, token *oauth2.Token, subject s
 	if err := info.Claims(&raw.all); err != nil {
 		return claims{}, errors.New("its claims cannot be read")
 	}
-	if raw.text("sub") != subject || raw.duplicateClaim() != "" { // §5.3.2: or it is about someone else
+
+	// The response must be about the subject of the ID token (§5.3.2).
+	if raw.text("sub") != subject || raw.duplicateClaim() != "" {
 		return claims{}, errors.New("it is about another person")
 	}
 

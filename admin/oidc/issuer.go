@@ -19,12 +19,29 @@ var algorithms = []string{
 
 // checkIssuer requires an https URL as the issuer; loopback allows http on this machine.
 func checkIssuer(issuer string, loopback bool) error {
-	u, err := url.Parse(issuer)
-	local := err == nil && loopback && u.Scheme == "http" && (u.Hostname() == "127.0.0.1" || u.Hostname() == "localhost")
-	if err != nil || u.Host == "" || u.User != nil || u.RawQuery != "" || u.Fragment != "" || u.Scheme != "https" && !local {
+	if !isIssuerURL(issuer, loopback) {
 		return fmt.Errorf("issuer %q must be an https URL, exactly as the provider gives it", issuer)
 	}
 	return nil
+}
+
+func isIssuerURL(issuer string, loopback bool) bool {
+	u, err := url.Parse(issuer)
+	if err != nil {
+		return false
+	}
+	if u.Host == "" || u.User != nil {
+		return false
+	}
+	if u.RawQuery != "" || u.Fragment != "" {
+		return false
+	}
+
+	onThisMachine := u.Hostname() == "127.0.0.1" || u.Hostname() == "localhost"
+	if u.Scheme == "http" {
+		return loopback && onThisMachine
+	}
+	return u.Scheme == "https"
 }
 
 // fetchMetadata fetches an issuer's metadata (OpenID Connect Discovery 1.0 §4). ctx must not end, because the issuer's keys are
@@ -46,10 +63,12 @@ func fetchMetadata(ctx context.Context, issuer string, loopback bool) (*oidc.Pro
 }
 
 func requireHTTPS(endpoint string, loopback bool) error {
-	if parsed, err := url.Parse(endpoint); err != nil || parsed.Scheme != "https" && !loopback {
-		return fmt.Errorf("the OpenID provider names the endpoint %q, which is not https", audit.Text(endpoint, 200))
+	if parsed, err := url.Parse(endpoint); err == nil {
+		if parsed.Scheme == "https" || loopback {
+			return nil
+		}
 	}
-	return nil
+	return fmt.Errorf("the OpenID provider names the endpoint %q, which is not https", audit.Text(endpoint, 200))
 }
 
 // limitedClient returns a client with limits on time and response size; given nil, one that follows no redirects.

@@ -82,7 +82,8 @@ var errNoKeys = errors.New("it must be public keys or certificates in PEM, or a 
 
 func pemKeys(text []byte) (keys []jose.JSONWebKey, err error) {
 	blocks, err := certfile.Blocks(text)
-	if err != nil || len(blocks) == 0 {
+	hasBlocks := err == nil && len(blocks) > 0
+	if !hasBlocks {
 		return nil, errNoKeys
 	}
 
@@ -151,7 +152,8 @@ type fetchedKeys struct {
 	at  time.Time
 }
 
-// NewIssuer asks nobody yet. client makes an HTTP client for some roots (nil: the usual ones), and may itself be nil.
+// NewIssuer returns an issuer without contacting it. client makes an HTTP client that trusts some roots, or the usual ones if
+// they are nil. client may itself be nil.
 func NewIssuer(t Trust, client func(roots *x509.CertPool) *http.Client, loopback bool) (*Issuer, error) {
 	if err := t.Check(loopback); err != nil {
 		return nil, err
@@ -183,17 +185,21 @@ var ErrAway = errors.New("the keys of the token's issuer cannot be fetched")
 func (i *Issuer) currentKeys(ctx context.Context, now time.Time, missed bool) ([]jose.JSONWebKey, error) {
 	have := i.keys.Load()
 	age := now.Sub(have.at).Abs()
-	if len(i.trust.Keys) > 0 || !missed && age <= freshFor {
+	pasted := len(i.trust.Keys) > 0
+	stillGood := !missed && age <= freshFor
+	if pasted || stillGood {
 		return have.all, nil
 	}
 
+	// A caller who can fall back on the old keys waits only briefly. For the others the channel stays nil, and never fires.
 	var impatient <-chan time.Time
 	if age <= staleFor {
 		impatient = time.After(patience)
 	}
 
+	// All callers share one fetch, so it must not end with the request that happened to start it.
 	done := i.fetching.DoChan("", func() (any, error) {
-		i.refresh(context.WithoutCancel(ctx), now) // others depend on the result
+		i.refresh(context.WithoutCancel(ctx), now)
 		return nil, nil
 	})
 	select {
@@ -204,6 +210,8 @@ func (i *Issuer) currentKeys(ctx context.Context, now time.Time, missed bool) ([
 	}
 
 	have = i.keys.Load()
+
+	// An outage of the issuer is bridged with the old keys, but only for a limited time: it may have withdrawn one.
 	if failure := i.failure.Load(); failure != nil && now.Sub(have.at).Abs() > staleFor {
 		return nil, fmt.Errorf("%w: %w", ErrAway, *failure)
 	}
@@ -212,6 +220,7 @@ func (i *Issuer) currentKeys(ctx context.Context, now time.Time, missed bool) ([
 }
 
 func (i *Issuer) refresh(ctx context.Context, now time.Time) {
+	// Anyone can send a token with an unknown key, and must not be able to flood the issuer through us.
 	if now.Sub(i.tried).Abs() <= fetchPause {
 		return
 	}
@@ -230,7 +239,9 @@ func (i *Issuer) refresh(ctx context.Context, now time.Time) {
 func (i *Issuer) Failure(ctx context.Context, now time.Time) error {
 	ctx, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()
-	_, _ = i.currentKeys(ctx, now, false) // it keeps its failure
+
+	// The call is made only for the fetch, which stores its failure.
+	_, _ = i.currentKeys(ctx, now, false)
 	if failure := i.failure.Load(); failure != nil {
 		return *failure
 	}
@@ -249,6 +260,7 @@ func (i *Issuer) fetch(ctx context.Context) ([]jose.JSONWebKey, error) {
 			return nil, err
 		}
 
+		// The metadata must itself name the issuer that we asked for, so the preset value is cleared.
 		metadata.Issuer = ""
 		if json.Unmarshal(text, &metadata) != nil || metadata.Issuer != i.trust.Issuer {
 			return nil, fmt.Errorf("its metadata names the issuer %q", audit.Text(metadata.Issuer, 200))

@@ -76,13 +76,16 @@ func New(cfg Config) (*Provider, error) {
 	if err := checkIssuer(cfg.Issuer, cfg.Loopback); err != nil {
 		return nil, fmt.Errorf("oidc: %w", err)
 	}
-	if cfg.ClientID == "" || cfg.ClientSecret == "" || cfg.RedirectURL == "" || len(cfg.Roles) == 0 {
+	if slices.Contains([]string{cfg.ClientID, cfg.ClientSecret, cfg.RedirectURL}, "") || len(cfg.Roles) == 0 {
 		return nil, errors.New("oidc: client_id, client_secret and roles must be set")
 	}
 
 	for group, roles := range cfg.Roles {
-		if err := admin.CheckAssignments(roles); err != nil || len(roles) == 0 {
-			return nil, fmt.Errorf("oidc: roles of group %q: %w", group, errors.Join(err, noRoles(roles)))
+		if len(roles) == 0 {
+			return nil, fmt.Errorf("oidc: roles of group %q: name at least one role", group)
+		}
+		if err := admin.CheckAssignments(roles); err != nil {
+			return nil, fmt.Errorf("oidc: roles of group %q: %w", group, err)
 		}
 	}
 
@@ -93,14 +96,7 @@ func New(cfg Config) (*Provider, error) {
 	return &Provider{cfg: cfg}, nil
 }
 
-func noRoles(roles []admin.Assignment) error {
-	if len(roles) == 0 {
-		return errors.New("name at least one role")
-	}
-	return nil
-}
-
-// Fingerprint returns a digest of all settings but the secret.
+// Fingerprint returns a digest of the settings that decide who gets which roles. Sessions end when it changes.
 func (p *Provider) Fingerprint() [32]byte {
 	var b strings.Builder
 	for _, s := range append([]string{p.cfg.Issuer, p.cfg.ClientID, p.cfg.GroupsClaim}, p.cfg.Scopes...) {
@@ -175,14 +171,20 @@ func (f Flow) Encode() string {
 
 // DecodeFlow reads what [Flow.Encode] wrote.
 func DecodeFlow(text string) (f Flow, err error) {
+	errNoFlow := fmt.Errorf("%w: there is no sign-in in progress in this browser", ErrRefused)
 	parts := strings.Split(text, ".")
 	if len(parts) != 4 || len(text) > 512 {
-		return Flow{}, fmt.Errorf("%w: there is no sign-in in progress in this browser", ErrRefused)
+		return Flow{}, errNoFlow
 	}
-	f.State, f.Nonce, f.Verifier = parts[0], parts[1], parts[2]
-	_, err = fmt.Sscan(parts[3], &f.Begun)
-	if err != nil || f.State == "" || f.Nonce == "" || f.Verifier == "" {
-		return Flow{}, fmt.Errorf("%w: there is no sign-in in progress in this browser", ErrRefused)
+
+	// An empty state or nonce would match a response that has none.
+	if slices.Contains(parts, "") {
+		return Flow{}, errNoFlow
+	}
+
+	f = Flow{State: parts[0], Nonce: parts[1], Verifier: parts[2]}
+	if _, err := fmt.Sscan(parts[3], &f.Begun); err != nil {
+		return Flow{}, errNoFlow
 	}
 	return f, nil
 }
@@ -223,6 +225,9 @@ func (p *Provider) Finish(ctx context.Context, now time.Time, f Flow, query url.
 	refuse := func(format string, args ...any) (Person, error) {
 		return Person{}, fmt.Errorf("%w: "+format, append([]any{ErrRefused}, args...)...)
 	}
+
+	// The state ties the response to this browser, which prevents cross-site request forgery. The issuer, if the response names
+	// one, prevents a mix-up of providers (RFC 9207 §2.4).
 	begun := time.Unix(f.Begun, 0)
 	switch {
 	case len(query["state"]) != 1 || subtle.ConstantTimeCompare([]byte(query.Get("state")), []byte(f.State)) != 1:
@@ -233,7 +238,7 @@ func (p *Provider) Finish(ctx context.Context, now time.Time, f Flow, query url.
 		return refuse("the provider says %q", audit.Text(query.Get("error"), 100))
 	case len(query["code"]) != 1:
 		return refuse("the response has no code")
-	case len(query["iss"]) > 0 && query.Get("iss") != p.cfg.Issuer: // RFC 9207 §2.4
+	case len(query["iss"]) > 0 && query.Get("iss") != p.cfg.Issuer:
 		return refuse("the response is from another provider")
 	}
 
@@ -259,6 +264,8 @@ func (p *Provider) Finish(ctx context.Context, now time.Time, f Flow, query url.
 	if err != nil {
 		return refuse("the ID token: %s", audit.Text(err.Error(), 200))
 	}
+
+	// The nonce ties the ID token to this sign-in, so that an earlier token cannot be replayed.
 	if subtle.ConstantTimeCompare([]byte(id.Nonce), []byte(f.Nonce)) != 1 {
 		return refuse("the ID token was issued for another sign-in")
 	}
@@ -282,13 +289,19 @@ func (p *Provider) person(now time.Time, id *oidc.IDToken, more func() (claims, 
 		return refuse("its subject is not plain text of 1 to %d bytes", maxSubject)
 	}
 
-	// Several audiences are allowed only if we are the one that it was issued for (§2, azp).
-	if azp := raw.text("azp"); len(id.Audience) > 1 && azp != p.cfg.ClientID || azp != "" && azp != p.cfg.ClientID {
+	// A token that has several audiences, or that names an authorized party, must name us as that party (§2, azp).
+	azp := raw.text("azp")
+	mustNameUs := len(id.Audience) > 1 || azp != ""
+	if mustNameUs && azp != p.cfg.ClientID {
 		return refuse("the ID token was issued for %q", audit.Text(azp, 100))
 	}
 
 	who := Person{Subject: id.Subject}
-	if at, ok := raw.number("auth_time"); ok && at > 0 && !time.Unix(at, 0).After(now.Add(leeway)) {
+
+	// A time in the future would make the sign-in count as recent for too long, so it is treated as unknown.
+	at, isNumber := raw.number("auth_time")
+	inThePast := at > 0 && !time.Unix(at, 0).After(now.Add(leeway))
+	if isNumber && inThePast {
 		who.At = time.Unix(at, 0)
 	}
 
@@ -300,7 +313,8 @@ func (p *Provider) person(now time.Time, id *oidc.IDToken, more func() (claims, 
 	}
 
 	for _, group := range groups {
-		if who.User != "" && p.cfg.Roles[group] != nil && !slices.Contains(who.Groups, group) {
+		keepsGroup := who.User != "" && p.cfg.Roles[group] != nil
+		if keepsGroup && !slices.Contains(who.Groups, group) {
 			who.Groups = append(who.Groups, group)
 		}
 		for _, a := range p.cfg.Roles[group] {
@@ -346,18 +360,29 @@ func (c claims) user(name string, more func() (claims, error)) string {
 		return ""
 	}
 	if _, there := c.all[name]; !there {
-		c, _ = more() // the person can still do all but SSH
+		// If this fails the person has no user name, and can still do everything but get SSH certificates.
+		c, _ = more()
 	}
 
-	verified, says := c.all["email_verified"]
-	if user := c.text(name); audit.Text(user, maxSubject) == user && (name != "email" || !says || verified == true || verified == "true") {
-		return user
+	verdict, hasVerdict := c.all["email_verified"]
+	verified := verdict == true || verdict == "true"
+	calledUnverified := hasVerdict && !verified
+	if name == "email" && calledUnverified {
+		return ""
 	}
 
-	return ""
+	user := c.text(name)
+	if audit.Text(user, maxSubject) != user {
+		return ""
+	}
+	return user
 }
 
-func (c claims) text(name string) string { s, _ := c.all[name].(string); return s }
+// text returns a claim that is a string, or "".
+func (c claims) text(name string) string {
+	s, _ := c.all[name].(string)
+	return s
+}
 
 func (c claims) number(name string) (int64, bool) {
 	n, ok := c.all[name].(float64)

@@ -116,6 +116,7 @@ func (i *Issuer) signedPayload(ctx context.Context, token string, now time.Time)
 		return nil, TokenErrorf("", "the token is not valid: %s", audit.Text(err.Error(), 200))
 	}
 
+	// If no known key fits, the issuer may have rotated its keys, so the second pass fetches them again.
 	id := signed.Signatures[0].Header.KeyID
 	for _, missed := range []bool{false, true} {
 		keys, err := i.currentKeys(ctx, now, missed)
@@ -124,7 +125,8 @@ func (i *Issuer) signedPayload(ctx context.Context, token string, now time.Time)
 		}
 
 		for _, key := range keys {
-			if id != "" && key.KeyID != "" && key.KeyID != id {
+			bothHaveIDs := id != "" && key.KeyID != ""
+			if bothHaveIDs && key.KeyID != id {
 				continue
 			}
 			if payload, err := signed.Verify(key.Key); err == nil {
@@ -137,8 +139,8 @@ func (i *Issuer) signedPayload(ctx context.Context, token string, now time.Time)
 }
 
 func (c claims) checkTimes(now time.Time) error {
-	expires, ends := c.all["exp"].(float64)
-	if !ends {
+	expires, hasExpiry := c.all["exp"].(float64)
+	if !hasExpiry {
 		return TokenErrorf("exp", "the token never expires; ask its issuer for one that does")
 	}
 	if expires <= float64(now.Unix()) {
@@ -184,8 +186,11 @@ func (t *Token) ForPolicies() map[string]string {
 	size := 0
 	for _, name := range slices.Sorted(maps.Keys(t.claims.all)) {
 		value, ok := t.Claim(name)
-		if !ok || len(name)+len(value) > maxClaim || audit.Text(value, maxClaim) != value ||
-			slices.Contains([]string{"iss", "aud", "exp", "iat", "nbf", "jti"}, name) {
+		aboutTheToken := slices.Contains([]string{"iss", "aud", "exp", "iat", "nbf", "jti"}, name)
+		if !ok || aboutTheToken {
+			continue
+		}
+		if len(name)+len(value) > maxClaim || audit.Text(value, maxClaim) != value {
 			continue
 		}
 		if size += len(name) + len(value); size > maxClaims {

@@ -40,7 +40,8 @@ func ReadParameters(parameters []byte) (Parameters, error) {
 	seen := map[[2]string]bool{}
 	for _, c := range p.Changes {
 		key := [2]string{c.Kind, c.Name}
-		if seen[key] || !validName(c.Name) || !validName(c.Kind) {
+		wellNamed := validName(c.Name) && validName(c.Kind)
+		if seen[key] || !wellNamed {
 			return p, fmt.Errorf("changes: %q %q appears twice or is not a valid name", refusal.Clip(c.Kind), refusal.Clip(c.Name))
 		}
 		seen[key] = true

@@ -17,6 +17,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"regexp"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -164,6 +165,8 @@ func (s *Set) Kind(kind string) (out []Document) {
 // NewBook reads what is in force and checks it against the ledger. kinds are those that documents may have.
 func NewBook(ctx context.Context, ledger Ledger, st Storage, kinds map[string]Check) (*Book, error) {
 	b := &Book{ledger: ledger, st: st, kinds: kinds, reloading: semaphore.NewWeighted(1)}
+
+	// A policy that another node activates makes this node's set stale too.
 	ledger.OnForeign(func(_ uint64, l audit.Leaf) {
 		if l.Op == audit.OpPolicy {
 			b.changes.Add(1)
@@ -189,6 +192,7 @@ func (b *Book) read(ctx context.Context) error {
 	}
 	defer b.reloading.Release(1)
 
+	// The count is read before the documents, so a change that commits during the load leaves the set stale.
 	changes := b.changes.Load()
 	if b.set.Load() != nil && changes == b.loaded.Load() {
 		return nil
@@ -209,12 +213,16 @@ func (b *Book) load(ctx context.Context) (*Set, error) {
 		return nil, fmt.Errorf("reading the policies in force: %w", err)
 	}
 
+	// A row counts only if the ledger entry that it names has its digest, so editing the row does not change a policy.
 	for _, d := range docs {
 		leaf, err := b.ledger.Leaf(ctx, d.Leaf)
 		if err != nil {
 			return nil, fmt.Errorf("reading the entry of %s %s: %w", d.Kind, d.Name, err)
 		}
-		if digest, _ := leaf.Hash(audit.TagSubject); leaf.Op != audit.OpPolicy && leaf.Op != audit.OpRestore || digest != d.Digest() {
+
+		digest, _ := leaf.Hash(audit.TagSubject)
+		putsIntoForce := leaf.Op == audit.OpPolicy || leaf.Op == audit.OpRestore
+		if !putsIntoForce || digest != d.Digest() {
 			return nil, fmt.Errorf("%w: %s %s in the database is not what entry %d put into force",
 				audit.ErrTampered, d.Kind, d.Name, d.Leaf)
 		}
@@ -311,16 +319,9 @@ func canonical(check Check, name string, json []byte) ([]byte, error) {
 // oneLine returns the text of an error in one line of bounded length.
 func oneLine(err error) string { return audit.Text(err.Error(), 1024) }
 
-func validName(s string) bool {
-	for i := range len(s) {
-		c := s[i]
-		alnum := 'a' <= c && c <= 'z' || 'A' <= c && c <= 'Z' || '0' <= c && c <= '9'
-		if !alnum && (i == 0 || c != '-' && c != '_' && c != '.') {
-			return false
-		}
-	}
-	return 0 < len(s) && len(s) <= 64
-}
+var nameForm = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9._-]{0,63}$`)
+
+func validName(s string) bool { return nameForm.MatchString(s) }
 
 // Write stores a draft and returns it with its version. If it equals the newest version, that version is returned.
 func (b *Book) Write(ctx context.Context, kind, name string, json []byte, author string) (Document, error) {
@@ -352,14 +353,17 @@ func (b *Book) Write(ctx context.Context, kind, name string, json []byte, author
 			d.Version = have[0].Version + 1
 		}
 
-		if err = b.ledger.Write(ctx, Put{d}); err == nil || !errors.Is(err, audit.ErrExists) || try == 3 {
+		// If another author has just taken this version number, the next round reads the versions again.
+		err = b.ledger.Write(ctx, Put{d})
+		numberTaken := errors.Is(err, audit.ErrExists)
+		if !numberTaken || try == 3 {
 			return d, err
 		}
 	}
 }
 
-// Activate puts what a change names into force, each with its entry. What is already in force is unchanged, so that an
-// interrupted act can be requested again.
+// Activate puts changes into force, as officers decided. Each change commits with an entry of its own, so a crash can leave some
+// of them in force. A change that is in force already is skipped, and an interrupted request can therefore be made again.
 func (b *Book) Activate(ctx context.Context, g *admin.Grant, changes []Change, author string) error {
 	for _, c := range changes {
 		set, err := b.InForce(ctx)
@@ -368,10 +372,15 @@ func (b *Book) Activate(ctx context.Context, g *admin.Grant, changes []Change, a
 		}
 
 		now, active := set.Find(c.Kind, c.Name)
-		if c.Document == nil && !active || active && c.Document != nil && string(now.JSON) == string(c.Document) {
+		unchanged := !active
+		if c.Document != nil {
+			unchanged = active && string(now.JSON) == string(c.Document)
+		}
+		if unchanged {
 			continue
 		}
 
+		// The document is first stored as a draft. That alone has no effect, so it needs no grant.
 		var version uint64
 		if c.Document != nil {
 			d, err := b.Write(ctx, c.Kind, c.Name, c.Document, author)
@@ -393,6 +402,7 @@ func (b *Book) Activate(ctx context.Context, g *admin.Grant, changes []Change, a
 		f.Text(audit.TagPolicyKind, c.Kind)
 		f.Text(audit.TagPolicyName, c.Name)
 
+		// The entry names the document's digest, and commits together with the row that puts it into force.
 		if _, err := b.ledger.Append(ctx, audit.Event(audit.OpPolicy, f),
 			Enforce{Kind: c.Kind, Name: c.Name, Version: version, JSON: c.Document}); err != nil {
 			return fmt.Errorf("activating %s %s: %w", c.Kind, c.Name, err)

@@ -89,6 +89,7 @@ func (k Kind) fits(pattern string) bool {
 		return k.form.MatchString(pattern)
 	}
 
+	// A beginning is possible if some ending of a sample completes it to a well-formed requester.
 	for _, sample := range k.samples {
 		for i := range len(sample) + 1 {
 			if k.form.MatchString(beginning + sample[i:]) {

@@ -59,6 +59,8 @@ func (s *Service) Exchange(ctx context.Context, token string) (string, error) {
 		return "", err
 	}
 
+	// The unverified issuer only chooses among those in the settings, so a token cannot make the server fetch keys from
+	// elsewhere.
 	builder := s.builders[issuer]
 	if builder == nil {
 		return "", oidc.TokenErrorf("iss", "no workload of the issuer %q gets access here; operators name issuers in signing.workloads",
@@ -80,7 +82,7 @@ func (s *Service) Exchange(ctx context.Context, token string) (string, error) {
 	}
 
 	c := content{Kind: admin.ByWorkload, Subject: name + "/" + t.Subject, Roles: roleTexts(roles), Claims: t.ForPolicies()}
-	made, err := s.start(ctx, c, Lifetimes{TTL: period.Duration(BuildLife), MaxTTL: period.Duration(BuildLife)})
+	made, err := s.issueFirst(ctx, c, Lifetimes{TTL: period.Duration(BuildLife), MaxTTL: period.Duration(BuildLife)})
 	if err != nil {
 		return "", err
 	}
@@ -89,13 +91,13 @@ func (s *Service) Exchange(ctx context.Context, token string) (string, error) {
 }
 
 func (s *Service) rolesOfBuild(issuer string, t *oidc.Token) (roles []admin.Assignment, err error) {
-	var closest error
+	var lastRefusal error
 	for _, b := range s.cfg.Builds {
 		if b.Issuer != issuer {
 			continue
 		}
 		if err := b.admits(t); err != nil {
-			closest = err
+			lastRefusal = err
 			continue
 		}
 
@@ -107,14 +109,15 @@ func (s *Service) rolesOfBuild(issuer string, t *oidc.Token) (roles []admin.Assi
 	}
 
 	if roles == nil {
-		return nil, closest
+		return nil, lastRefusal
 	}
 
 	return roles, nil
 }
 
 func (b Build) admits(t *oidc.Token) error {
-	if !slices.Equal(t.Audience, []string{b.Audience}) { // a token for several audiences could be replayed by any of them
+	// A token for several audiences could be replayed here by any of the others.
+	if !slices.Equal(t.Audience, []string{b.Audience}) {
 		return oidc.TokenErrorf("aud", "aud is %s; ask the CI system for a token for %q alone", quoted(t.Audience), b.Audience)
 	}
 	if name, value := unmatchedClaim(b.Claims, t); name != "" {

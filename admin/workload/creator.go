@@ -32,13 +32,16 @@ func (s *Service) Creator(ctx context.Context, creator admin.Creator) (admin.Pri
 
 func (s *Service) creator(ctx context.Context, creator admin.Creator) (admin.Principal, error) {
 	token := creator.Origin.Token
+
+	// Rows of releases before 0.4.0 have only the creator's name.
 	if name, byLogin := strings.CutPrefix(creator.Requester, "login:"); byLogin && token == nil {
 		return s.holderOfRole(ctx, name)
 	}
 	if token == nil {
-		return s.cfg.LastingCreator(ctx, creator)
+		return s.cfg.LongLivedCreator(ctx, creator)
 	}
 
+	// These are the checks of a token in use, without its expiry and its own revocation.
 	c := content{
 		Kind: creator.Origin.Kind, Login: token.Login, Role: token.Role, Terms: token.Terms, Subject: token.Subject, Roles: token.Roles,
 	}
@@ -56,9 +59,9 @@ func (s *Service) creator(ctx context.Context, creator admin.Creator) (admin.Pri
 		}
 	}
 	if c.Kind == admin.ByLogin {
-		return c.workload()
+		return c.programPrincipal()
 	}
-	return s.cfg.LastingCreator(ctx, creator)
+	return s.cfg.LongLivedCreator(ctx, creator)
 }
 
 // holderOfRole returns a pod or job that is known only by its name, LOGIN/ROLE/SUBJECT, with what that role grants now.
@@ -71,7 +74,8 @@ func (s *Service) holderOfRole(ctx context.Context, name string) (admin.Principa
 	login, rest, _ := strings.Cut(name, "/")
 	role, _, _ := strings.Cut(rest, "/")
 	for _, l := range all {
-		if l.Name == login && l.broken == nil && l.Roles[role] != nil {
+		usable := l.Name == login && l.broken == nil
+		if usable && l.Roles[role] != nil {
 			return admin.Principal{Kind: admin.ByLogin, Name: name, Assignments: l.Roles[role].Assignments()}, nil
 		}
 	}

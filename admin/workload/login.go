@@ -75,7 +75,7 @@ func (s *Service) LogIn(ctx context.Context, path string, p Proof) (*Token, erro
 		return nil, err
 	}
 	c.Login = l.Name
-	return s.start(ctx, c, l.Lifetime(l.Roles[c.Role]))
+	return s.issueFirst(ctx, c, l.Lifetime(l.Roles[c.Role]))
 }
 
 func (s *Service) byAppRole(ctx context.Context, _ *Login, p Proof) (content, error) {
@@ -136,6 +136,8 @@ func (s *Service) byJWT(ctx context.Context, l *Login, p Proof) (content, error)
 		wrong.Requester = "login:" + l.Name + "/" + audit.Text(c.Role, 64) + "/" + c.Subject
 		return content{}, wrong
 	}
+
+	// The token records the role's digest, so that it ends when officers change the role.
 	c.Terms = r.digest
 	c.Roles = roleTexts(r.assignments)
 	return c, nil
@@ -148,6 +150,8 @@ func (s *Service) verify(ctx context.Context, l *Login, token string) (*oidc.Tok
 	if token == "" {
 		return nil, deny("jwt is missing: send the token of the pod or job")
 	}
+
+	// The issuer is not verified yet. It only chooses a more helpful refusal.
 	if issuer, _ := oidc.IssuerOf(token); issuer == secretIssuer {
 		return nil, deny("this token from a Secret never expires; use a projected token, or in cert-manager serviceAccountRef")
 	}
@@ -182,7 +186,9 @@ func podOf(t *oidc.Token) (map[string]string, error) {
 
 	namespace, account := claims["namespace"], claims["account"]
 	plain := func(name string) bool { return kubernetesName.MatchString(name) && !strings.Contains(name, "*") }
-	if !plain(namespace) || !plain(account) || t.Subject != "system:serviceaccount:"+namespace+":"+account {
+	namesArePlain := plain(namespace) && plain(account)
+	subjectAgrees := t.Subject == "system:serviceaccount:"+namespace+":"+account
+	if !namesArePlain || !subjectAgrees {
 		return nil, deny("this is not the token of a Kubernetes service account")
 	}
 
@@ -191,6 +197,7 @@ func podOf(t *oidc.Token) (map[string]string, error) {
 
 // admits checks a verified token against the role that it asks for.
 func (l *Login) admits(t *oidc.Token, audiences []string, c content) *Denial {
+	// Without this check, any other service to which the program shows its token could log in here with it.
 	if !slices.ContainsFunc(t.Audience, func(a string) bool { return slices.Contains(audiences, a) }) {
 		return deny("aud is %s, which this login does not accept", quoted(t.Audience)).
 			because("login %s accepts the audiences %s", l.Name, quoted(audiences))

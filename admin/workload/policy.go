@@ -69,8 +69,8 @@ const (
 	maxLife    = period.Duration(32 * 24 * time.Hour)
 )
 
-// or fills in what is missing, from other lifetimes and then from the defaults.
-func (l Lifetimes) or(other Lifetimes) Lifetimes {
+// withDefaults fills in what is missing, from other lifetimes and then from the defaults.
+func (l Lifetimes) withDefaults(other Lifetimes) Lifetimes {
 	l.MaxTTL = cmp.Or(l.MaxTTL, other.MaxTTL, maxLife)
 	l.TTL = cmp.Or(l.TTL, min(cmp.Or(other.TTL, defaultTTL), l.MaxTTL))
 	return l
@@ -143,7 +143,7 @@ func ReadLogin(name string, text []byte) (*Login, error) {
 		return nil, errors.New("method must be kubernetes, jwt, approle or cert")
 	}
 
-	if err := l.or(Lifetimes{}).check(); err != nil {
+	if err := l.withDefaults(Lifetimes{}).check(); err != nil {
 		return nil, err
 	}
 	if !l.Method.TakesJWT() {
@@ -193,7 +193,7 @@ func (l *Login) readRole(name string, r *Role) error {
 		return err
 	}
 
-	r.Lifetimes = r.or(l.Lifetimes)
+	r.Lifetimes = r.withDefaults(l.Lifetimes)
 	if err := r.check(); err != nil {
 		return err
 	}
@@ -217,6 +217,7 @@ func (l *Login) readRole(name string, r *Role) error {
 		return fmt.Errorf("grants: %w", err)
 	}
 
+	// The digest covers everything by which a token got in and what it was given, so any change of these ends the role's tokens.
 	terms, err := json.Marshal([]any{l.Method, l.Issuer, l.Audiences, r}, json.Deterministic(true))
 	if err != nil {
 		return err
@@ -256,7 +257,8 @@ func checkClaims(claims map[string][]string) error {
 			"claims is empty: the issuer vouches for everybody who builds there; name your repository, like repository: [example/app]")
 	}
 	for name, values := range claims {
-		if len(values) == 0 || slices.Contains(values, "*") || slices.Contains(values, "") {
+		restrictsNothing := len(values) == 0 || slices.Contains(values, "*")
+		if restrictsNothing || slices.Contains(values, "") {
 			return fmt.Errorf("claims.%s: list values; * is allowed only at the end of a value, like refs/tags/*", audit.Text(name, 64))
 		}
 	}
@@ -266,8 +268,10 @@ func checkClaims(claims map[string][]string) error {
 // Matches reports whether a value is one of the patterns, or begins as one that ends in * does.
 func Matches(patterns []string, value string) bool {
 	return slices.ContainsFunc(patterns, func(pattern string) bool {
-		prefix, open := strings.CutSuffix(pattern, "*")
-		return value == pattern || open && strings.HasPrefix(value, prefix)
+		if prefix, open := strings.CutSuffix(pattern, "*"); open {
+			return strings.HasPrefix(value, prefix)
+		}
+		return value == pattern
 	})
 }
 
@@ -275,7 +279,8 @@ func Matches(patterns []string, value string) bool {
 func LoginsOf(set *policy.Set) (all []*Login) {
 	for _, d := range set.Kind(PolicyKind) {
 		l, err := ReadLogin(d.Name, d.JSON)
-		if err != nil { // a newer version wrote it
+		if err != nil {
+			// A newer version wrote it. It stays in the list, so that it refuses programs with a reason.
 			l = &Login{Name: d.Name, Path: d.Name, broken: err}
 		}
 		l.Entry = d.Leaf
@@ -309,7 +314,8 @@ func (s *Service) Logins(ctx context.Context) ([]*Login, error) {
 	all := LoginsOf(set)
 	for i, l := range all {
 		if at := slices.IndexFunc(s.logins, func(old *Login) bool { return old.Name == l.Name && old.Entry == l.Entry }); at >= 0 {
-			all[i] = s.logins[at] // with the keys that it has fetched
+			// An unchanged login is kept, with the issuer's keys that it has fetched.
+			all[i] = s.logins[at]
 		} else if l.Method.TakesJWT() {
 			l.issuer, l.broken = oidc.NewIssuer(l.Trust, s.cfg.Client, s.cfg.Loopback)
 		}
@@ -349,7 +355,8 @@ func (l *Login) EndedBy(others []*Login) []string {
 	})
 }
 
-// Ended returns what keeps the tokens that a change of policies has ended from coming back, should it be undone.
+// Ended returns the rows that revoke the tokens which a change of policies has ended. Without them, those tokens would work again
+// if the officers undid the change.
 func Ended(before, after *policy.Set) (rows []audit.Projection) {
 	logins := LoginsOf(after)
 	for _, old := range LoginsOf(before) {
@@ -374,5 +381,5 @@ func (l *Login) Lifetime(r *Role) Lifetimes {
 	if r != nil {
 		return r.Lifetimes
 	}
-	return l.or(Lifetimes{})
+	return l.withDefaults(Lifetimes{})
 }

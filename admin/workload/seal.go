@@ -48,8 +48,8 @@ type link struct {
 	Extends bool   `json:"n,omitzero"` // it can be renewed
 }
 
-// own returns the link of the token itself.
-func (c content) own() link { return c.Chain[len(c.Chain)-1] }
+// ownLink returns the link of the token itself.
+func (c content) ownLink() link { return c.Chain[len(c.Chain)-1] }
 
 func contentOf(who admin.Principal) content {
 	c := content{Kind: who.Kind, Subject: who.Requester(), Credential: who.Credential, Roles: roleTexts(who.Assignments)}
@@ -123,7 +123,7 @@ func (s *Service) seal(ctx context.Context, c content) (string, content, error) 
 
 	c.record = secret.recordOf(text)
 	if c.record != "" {
-		own := c.own()
+		own := c.ownLink()
 		row := State{ID: own.ID, Mark: c.record, Keep: own.Issued + own.TTL + maxSkew}
 		if err := s.cfg.Ledger.Write(ctx, PutState{State: row, At: s.cfg.Now()}); err != nil {
 			return "", content{}, fmt.Errorf("recording a token: %w", err)
@@ -137,10 +137,11 @@ func errForeign() *Denial {
 	return &Denial{Told: "the token was not issued by this CA, or the key that protects tokens has changed", unproved: true}
 }
 
-// open checks the MAC of a token, and returns its content. That is not yet a reason to believe it: see [Service.check].
+// open checks the MAC of a token, and returns its content. That is not yet a reason to believe it: see [Service.checkShortToken].
 func (s *Service) open(ctx context.Context, token string) (content, error) {
 	raw, err := base64.RawURLEncoding.Strict().DecodeString(strings.TrimPrefix(token, prefix))
-	if err != nil || len(raw) < sha256.Size {
+	hasMAC := err == nil && len(raw) >= sha256.Size
+	if !hasMAC {
 		return content{}, errForeign()
 	}
 	mac, text := raw[:sha256.Size], raw[sha256.Size:]
@@ -153,6 +154,7 @@ func (s *Service) open(ctx context.Context, token string) (content, error) {
 		return content{}, errForeign()
 	}
 
+	// Nothing is parsed before the MAC is verified.
 	var c content
 	if json.Unmarshal(text, &c) != nil || len(c.Chain) == 0 {
 		return content{}, errForeign()

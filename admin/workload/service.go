@@ -1,13 +1,15 @@
 // Package workload lets programs log in, and gives them short tokens that every API accepts.
 //
-// A [Login] is a policy: it names a method, and for Kubernetes and other issuers of JWTs the roles that their pods and jobs get. AppRole
-// and client certificates authenticate a service account. The builds of the setting signing.workloads ([Build]) are a further way to the
-// same tokens.
+// A [Login] is a policy. It names a method, and for Kubernetes and other issuers of JWTs it lists the roles that their pods and
+// jobs get. The methods AppRole and client certificate authenticate a service account instead. A CI job that the setting
+// signing.workloads admits ([Build]) gets the same kind of token.
 //
-// A token carries its holder under a MAC. If the key of that MAC comes from the HSMs, a login writes nothing; otherwise it records the
-// token's hash, so that a copy of the database makes no token ([Secret]). A renewal or a revocation is a row too ([State]).
-// Each use reads those rows and looks at the token's origin again: the role in force, the service account, the certificate. So every
-// withdrawal holds on all nodes at once.
+// A token carries its holder and roles under a MAC. If the key of that MAC comes from the HSMs, a login writes nothing. Otherwise
+// the login records the token's hash, so that a copy of the database is not enough to forge a token (see [Secret]). A renewal or
+// a revocation is a row too (see [State]). Every use of a token reads those rows, and checks the token's origin again: the role
+// in force, the service account, the certificate. A withdrawal therefore takes effect on all nodes at once.
+//
+// Begin with login.go, where a token is issued, and token.go, where it is checked.
 package workload
 
 import (
@@ -56,8 +58,8 @@ type Config struct {
 	// AdminToken compares a token with the admin token; TokenOver reports whether that is refused by now.
 	AdminToken func(token string) bool
 	TokenOver  func(context.Context) (bool, error)
-	// LastingCreator is [admin.Machines.Creator].
-	LastingCreator func(context.Context, admin.Creator) (admin.Principal, error)
+	// LongLivedCreator finds a creator that did not present a short token; it is [admin.Machines.Creator].
+	LongLivedCreator func(context.Context, admin.Creator) (admin.Principal, error)
 	// Trusted reports whether a certificate of this CA is still good for a login.
 	Trusted func(ctx context.Context, der []byte) (bool, error)
 
@@ -76,7 +78,7 @@ type Service struct {
 
 	mu     sync.Mutex
 	set    *policy.Set
-	logins []*Login // of that set
+	logins []*Login // as read from that set of policies
 }
 
 // New checks the builds. Issuers are asked for their keys when their first token comes.

@@ -16,8 +16,11 @@ import (
 	"chancery/internal/refusal"
 )
 
-// State is what has happened to one token since it was made, or to a scope: all tokens of a login, a role or a requester. A token
-// remembers the marks of its scopes, so a new mark ends those that exist, whatever any clock says.
+// State is what has happened to one token since it was issued, or to a scope. A scope is a set of tokens: all those of a login,
+// of a role, or of a requester.
+//
+// The mark of a scope is its generation, as a random value. A token records the marks of its scopes when it is issued, so a new
+// mark ends all tokens that exist. That needs neither a list of the tokens nor a clock.
 type State struct {
 	ID      string
 	Mark    string // of a token: [Revoked], its hash (see [Secret.InDatabase]) or ""; of a scope: random
@@ -47,8 +50,10 @@ func endScope(scope string) PutState {
 	return PutState{State: State{ID: "scope " + scope, Mark: rand.Text()}}
 }
 
+// scopes returns the IDs of the rows of all scopes that the token is in.
 func (c content) scopes() []string {
-	account, _, _ := strings.Cut(c.requester(), "/") // machine:NAME, or the issuer of a build
+	// The part before the slash is machine:NAME, or the issuer of a build.
+	account, _, _ := strings.Cut(c.requester(), "/")
 	ids := []string{everything, c.requester(), "login:" + c.Login, "login:" + c.Login + "/" + c.Role, account}
 	for i, scope := range ids {
 		ids[i] = "scope " + scope
@@ -56,6 +61,7 @@ func (c content) scopes() []string {
 	return ids
 }
 
+// marksIn returns a digest of the marks that the token's scopes have in some rows.
 func (c content) marksIn(states map[string]State) []byte {
 	h := sha256.New()
 	for _, id := range c.scopes() {
@@ -71,16 +77,20 @@ func (s *Service) Renew(ctx context.Context, t *Token, increment time.Duration, 
 	if !t.Renewable {
 		return nil, refusal.New(refusal.Invalid, "", "lease is not renewable; a login gives a token that is")
 	}
-	if c.Certificate != nil && t.Orphan && !bytes.Equal(c.Certificate, client) {
+
+	boundToCertificate := c.Certificate != nil && t.Orphan
+	if boundToCertificate && !bytes.Equal(c.Certificate, client) {
 		return nil, refusal.New(refusal.Invalid, "", "the token is renewed only with the client certificate of its login; log in again")
 	}
 
-	own := c.own()
+	own := c.ownLink()
 	now := s.cfg.Now()
 	wanted := min(now.Add(min(cmp.Or(increment, t.TTL), t.TTL)).Unix(), own.EndsBy)
 
 	// Clients renew right after their login, and some with every request. A gain of less than a tenth is not worth a row.
-	if gain := wanted - t.Expires.Unix(); gain <= 0 || gain*10 < own.TTL && wanted < own.EndsBy {
+	gain := wanted - t.Expires.Unix()
+	negligible := gain*10 < own.TTL && wanted < own.EndsBy
+	if gain <= 0 || negligible {
 		return t, nil
 	}
 
@@ -89,7 +99,7 @@ func (s *Service) Renew(ctx context.Context, t *Token, increment time.Duration, 
 		return nil, fmt.Errorf("recording the renewal of a token: %w", err)
 	}
 
-	return s.check(ctx, t.Text, c)
+	return s.checkShortToken(ctx, t.Text, c)
 }
 
 // Revoke ends a token and its children. Errors: *refusal.Error, and those of the storage.
@@ -97,8 +107,10 @@ func (s *Service) Revoke(ctx context.Context, t *Token) error {
 	if !t.Short {
 		return refusal.New(refusal.Invalid, "", "only a short token revokes itself; use chancery service-account revoke")
 	}
+
+	// The row must outlive the token. A renewal that another node makes at this moment reaches no further than this.
 	now := s.cfg.Now()
-	keep := now.Add(t.TTL).Unix() + 2*maxSkew // a renewal on another node reaches no further
+	keep := now.Add(t.TTL).Unix() + 2*maxSkew
 	if err := s.cfg.Ledger.Write(ctx, PutState{State{ID: t.Accessor, Mark: Revoked, Keep: keep}, now}); err != nil {
 		return fmt.Errorf("recording the revocation of a token: %w", err)
 	}
@@ -112,7 +124,8 @@ func (s *Service) RevokeScope(ctx context.Context, by admin.Principal, scope, re
 		return refusal.New(refusal.BadProposal, "reason", "give a reason, in 1 to 256 bytes of plain text; it is recorded in the ledger")
 	}
 
-	scope = strings.TrimSuffix(scope, "/*") // as policies write it
+	// People copy a scope from a policy, where it ends in a wildcard.
+	scope = strings.TrimSuffix(scope, "/*")
 	if err := s.checkScope(ctx, scope); err != nil {
 		return err
 	}
@@ -137,7 +150,9 @@ func (s *Service) checkScope(ctx context.Context, scope string) error {
 
 	kind, rest, _ := strings.Cut(scope, ":")
 	parts := strings.SplitN(rest, "/", 3)
-	known := scope == everything || scope == admin.AdminToken || kind == "oidc" && rest != ""
+	alwaysExists := scope == everything || scope == admin.AdminToken
+	namesBuild := kind == "oidc" && rest != ""
+	known := alwaysExists || namesBuild
 	if kind == "machine" {
 		accounts, err := s.cfg.Accounts(ctx)
 		if err != nil {
@@ -156,7 +171,9 @@ func (s *Service) checkScope(ctx context.Context, scope string) error {
 		}
 	}
 
-	if !known || scope != everything && strings.Contains(scope, "*") || audit.Text(scope, 500) != scope {
+	isPattern := scope != everything && strings.Contains(scope, "*")
+	isPlainName := !isPattern && audit.Text(scope, 500) == scope
+	if !known || !isPlainName {
 		return refusal.New(refusal.BadProposal, "scope",
 			"name a login, role or service account that exists (login:NAME/ROLE, machine:NAME), a whole requester name, or *")
 	}

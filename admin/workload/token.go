@@ -34,10 +34,10 @@ func (s *Service) Authenticate(ctx context.Context, text string) (*Token, error)
 		if err != nil {
 			return nil, err
 		}
-		return s.check(ctx, text, c)
+		return s.checkShortToken(ctx, text, c)
 	}
 
-	who, err := s.lasting(ctx, text)
+	who, err := s.byLongLivedToken(ctx, text)
 	if errors.Is(err, admin.ErrUnknownMachine) {
 		return nil, deny("the token is unknown, revoked or expired, or its owner may no longer grant its roles")
 	}
@@ -48,13 +48,15 @@ func (s *Service) Authenticate(ctx context.Context, text string) (*Token, error)
 	return &Token{Principal: who, Text: text, content: contentOf(who)}, nil
 }
 
-func (s *Service) lasting(ctx context.Context, text string) (admin.Principal, error) {
+// byLongLivedToken returns the holder of the admin token or of a service account's API token.
+func (s *Service) byLongLivedToken(ctx context.Context, text string) (admin.Principal, error) {
 	if s.cfg.AdminToken(text) {
 		return s.adminToken(ctx)
 	}
 	return s.cfg.Machines.ByToken(ctx, text)
 }
 
+// adminToken returns the principal of the admin token, unless that token is refused by now.
 func (s *Service) adminToken(ctx context.Context) (admin.Principal, error) {
 	over, err := s.cfg.TokenOver(ctx)
 	if err != nil {
@@ -75,16 +77,18 @@ func (s *Service) Principal(ctx context.Context, text string) (admin.Principal, 
 	return t.Principal, nil
 }
 
-// start makes the first token of a chain.
-func (s *Service) start(ctx context.Context, c content, life Lifetimes) (*Token, error) {
+// issueFirst makes the first token of a chain.
+func (s *Service) issueFirst(ctx context.Context, c content, life Lifetimes) (*Token, error) {
 	now := s.cfg.Now().Unix()
 	first := link{ID: rand.Text(), Issued: now, TTL: seconds(life.TTL.Std()), EndsBy: now + seconds(life.MaxTTL.Std())}
 	first.Extends = life.MaxTTL > life.TTL
-	return s.extend(ctx, c, first)
+	return s.issueLinked(ctx, c, first)
 }
 
-// extend makes the token that adds a link to a chain.
-func (s *Service) extend(ctx context.Context, c content, next link) (*Token, error) {
+// issueLinked appends a link to a chain, and returns the token for it. A chain is a token with its ancestors; a child carries its
+// parent's links, so that it ends with any of them.
+func (s *Service) issueLinked(ctx context.Context, c content, next link) (*Token, error) {
+	// The first token records the present marks of its scopes, and its children inherit them. See [State].
 	if len(c.Chain) == 0 {
 		states, err := s.cfg.Storage.States(ctx, c.scopes())
 		if err != nil {
@@ -93,6 +97,7 @@ func (s *Service) extend(ctx context.Context, c content, next link) (*Token, err
 		c.Marks = c.marksIn(states)
 	}
 
+	// A token must not outlive the credential that it was obtained with.
 	if c.notAfter != 0 {
 		next.EndsBy = min(next.EndsBy, c.notAfter)
 	}
@@ -103,7 +108,7 @@ func (s *Service) extend(ctx context.Context, c content, next link) (*Token, err
 		return nil, err
 	}
 
-	return s.check(ctx, text, c)
+	return s.checkShortToken(ctx, text, c)
 }
 
 func seconds(d time.Duration) int64 { return int64(d / time.Second) }
@@ -111,9 +116,9 @@ func seconds(d time.Duration) int64 { return int64(d / time.Second) }
 // maxSkew is how far the clock of another node may be ahead, in seconds.
 const maxSkew = 300
 
-// check looks at everything that can have ended a short token.
-func (s *Service) check(ctx context.Context, text string, c content) (*Token, error) {
-	own := c.own()
+// checkShortToken returns the holder of a short token whose MAC is valid, unless something has ended the token since it was issued.
+func (s *Service) checkShortToken(ctx context.Context, text string, c content) (*Token, error) {
+	own := c.ownLink()
 	t := &Token{
 		Text: text, Accessor: own.ID, TTL: time.Duration(own.TTL) * time.Second, Renewable: own.Extends, Orphan: len(c.Chain) == 1,
 		content: c,
@@ -123,6 +128,8 @@ func (s *Service) check(ctx context.Context, text string, c content) (*Token, er
 	if err == nil {
 		err = s.checkOrigin(ctx, t)
 	}
+
+	// Administrators are told whose token was refused, unless the token may be forged.
 	if denied, ok := errors.AsType[*Denial](err); ok && !denied.unproved {
 		denied.Requester = c.requester()
 	}
@@ -137,7 +144,8 @@ func (s *Service) check(ctx context.Context, text string, c content) (*Token, er
 	return t, nil
 }
 
-// checkState returns when a token ends, which is when the first of its chain does.
+// checkState refuses a token that is revoked or expired. Otherwise it returns when the token ends, in seconds since 1970: that is
+// the earliest end of any link in its chain.
 func (s *Service) checkState(ctx context.Context, c content) (ends int64, err error) {
 	ids := c.scopes()
 	for _, l := range c.Chain {
@@ -147,9 +155,12 @@ func (s *Service) checkState(ctx context.Context, c content) (ends int64, err er
 	if err != nil {
 		return 0, fmt.Errorf("reading revocations of tokens: %w", err)
 	}
+
+	// A scope that was revoked has a new mark, so the digest no longer matches.
 	if !bytes.Equal(c.Marks, c.marksIn(states)) {
 		return 0, deny("the token was revoked by an administrator, or by a recovery of the database; log in again")
 	}
+
 	now := s.cfg.Now().Unix()
 	ends = c.Chain[0].EndsBy
 	for _, l := range c.Chain {
@@ -157,6 +168,9 @@ func (s *Service) checkState(ctx context.Context, c content) (ends int64, err er
 		if state.Mark == Revoked {
 			return 0, deny("the token, or the one that it was made from, was revoked; log in again")
 		}
+
+		// A link lasts for its TTL, or as long as its last renewal says, but never beyond its maximum lifetime. An end more than
+		// one TTL away can only come from a wrong clock.
 		end := min(max(l.Issued+l.TTL, state.Expires), l.EndsBy)
 		if end > now+l.TTL+maxSkew {
 			return 0, deny("the token was issued or renewed while the server's clock was ahead; log in again")
@@ -168,7 +182,7 @@ func (s *Service) checkState(ctx context.Context, c content) (ends int64, err er
 	}
 
 	// This comes last because the row of a token that has ended is removed, and its holder should learn that it has expired.
-	if c.record != "" && states[c.own().ID].Mark != c.record {
+	if c.record != "" && states[c.ownLink().ID].Mark != c.record {
 		return 0, errForeign()
 	}
 	return ends, nil
@@ -184,16 +198,17 @@ func (s *Service) checkOrigin(ctx context.Context, t *Token) (err error) {
 		}
 	}
 
+	fromLoginInForce := c.Kind == admin.ByLogin && c.Login != ""
+	fromConfiguredBuild := c.Kind == admin.ByWorkload && s.buildsMayHave(c.Roles)
 	switch {
 	case c.Kind == admin.ByMachine:
+		// The token has only the roles that it was issued with and that the account still has.
 		t.Principal, err = s.cfg.Machines.ByID(ctx, c.Credential)
 		t.Assignments = c.narrow(t.Assignments)
 	case c.Kind == admin.ByAdminToken:
 		t.Principal, err = s.adminToken(ctx)
-	case c.Kind == admin.ByLogin && c.Login != "":
-		t.Principal, err = c.workload()
-	case c.Kind == admin.ByWorkload && s.buildsMayHave(c.Roles):
-		t.Principal, err = c.workload()
+	case fromLoginInForce, fromConfiguredBuild:
+		t.Principal, err = c.programPrincipal()
 	default:
 		return deny("the server's settings no longer give this token; log in again")
 	}
@@ -224,7 +239,10 @@ func (s *Service) checkLogin(ctx context.Context, c content) (path string, err e
 		if l.Name != c.Login || l.broken != nil {
 			continue
 		}
-		byRole := c.Kind == admin.ByLogin && l.hasRole(c.Role, c.Terms) && s.gives(l.Roles[c.Role].assignments, c.Roles)
+
+		// The token of a pod or job needs its role to be unchanged, and that of a service account only a login for service accounts.
+		roleUnchanged := c.Kind == admin.ByLogin && l.hasRole(c.Role, c.Terms)
+		byRole := roleUnchanged && s.gives(l.Roles[c.Role].assignments, c.Roles)
 		byAccount := c.Kind == admin.ByMachine && !l.Method.TakesJWT()
 		if byRole || byAccount {
 			return l.Path, nil
@@ -264,7 +282,8 @@ func (s *Service) checkCertificate(ctx context.Context, der []byte) error {
 	return nil
 }
 
-func (c content) workload() (admin.Principal, error) {
+// programPrincipal returns the pod or job that a token names. It refuses every other kind of holder, and roles that a program may not have.
+func (c content) programPrincipal() (admin.Principal, error) {
 	who := admin.Principal{Kind: c.Kind, Name: c.Subject, Claims: c.Claims}
 	if c.Kind == admin.ByLogin {
 		who.Name = c.Login + "/" + c.Role + "/" + c.Subject
@@ -278,7 +297,9 @@ func (c content) workload() (admin.Principal, error) {
 		who.Assignments = append(who.Assignments, a)
 	}
 
-	if admin.CheckProgramRoles(who.Assignments) != nil || c.Kind != admin.ByLogin && c.Kind != admin.ByWorkload {
+	isProgram := c.Kind == admin.ByLogin || c.Kind == admin.ByWorkload
+	hasOnlyProgramRoles := admin.CheckProgramRoles(who.Assignments) == nil
+	if !isProgram || !hasOnlyProgramRoles {
 		return admin.Principal{}, admin.ErrUnknownMachine
 	}
 
@@ -286,7 +307,7 @@ func (c content) workload() (admin.Principal, error) {
 }
 
 func (c content) requester() string {
-	if who, err := c.workload(); err == nil {
+	if who, err := c.programPrincipal(); err == nil {
 		return who.Requester()
 	}
 	return c.Subject
@@ -308,6 +329,8 @@ func (s *Service) Child(ctx context.Context, parent *Token, asked Child) (*Token
 	if len(c.Chain) == maxChain {
 		return nil, refusal.New(refusal.Invalid, "", "a token has at most %d ancestors; use one of those", maxChain-1)
 	}
+
+	// The admin token has its permissions by its kind and not by roles, so a list of roles would limit nothing.
 	if asked.Roles != nil && parent.Kind == admin.ByAdminToken {
 		return nil, refusal.New(refusal.Invalid, "", "a child of the admin token has all its rights; for fewer, create a service account")
 	}
@@ -316,7 +339,8 @@ func (s *Service) Child(ctx context.Context, parent *Token, asked Child) (*Token
 		c.Roles = nil
 		for _, text := range asked.Roles {
 			a, err := admin.ParseAssignment(text)
-			if err != nil || !slices.Contains(parent.Assignments, a) {
+			parentHasIt := err == nil && slices.Contains(parent.Assignments, a)
+			if !parentHasIt {
 				return nil, refusal.New(refusal.Invalid, "", "child policies must be subset of parent, which has %s",
 					quoted(roleTexts(parent.Assignments)))
 			}
@@ -329,5 +353,6 @@ func (s *Service) Child(ctx context.Context, parent *Token, asked Child) (*Token
 	now := s.cfg.Now().Unix()
 	life := min(cmp.Or(asked.MaxTTL, maxLife.Std()), maxLife.Std())
 	ttl := min(cmp.Or(asked.TTL, parent.TTL, defaultTTL.Std()), maxTTL.Std(), life)
-	return s.extend(ctx, c, link{ID: rand.Text(), Issued: now, TTL: seconds(ttl), EndsBy: now + seconds(life), Extends: asked.Renewable})
+	child := link{ID: rand.Text(), Issued: now, TTL: seconds(ttl), EndsBy: now + seconds(life), Extends: asked.Renewable}
+	return s.issueLinked(ctx, c, child)
 }

@@ -1,0 +1,110 @@
+package admin
+
+import (
+	"context"
+	"crypto/sha256"
+	"errors"
+	"fmt"
+	"time"
+
+	"chancery/audit"
+	"chancery/internal/refusal"
+)
+
+// Ballot is an officer's vote as submitted.
+type Ballot struct {
+	Officer   string
+	Passkey   []byte // ID of the credential that signed; nil: the officer's CLI key
+	Decision  Decision
+	Signature []byte // of the CLI key, see [VoteText], or an encoded [Assertion]
+	Reason    string // of a rejection. The ledger records it with the vote, but the signature does not cover it.
+}
+
+// Vote records an officer's vote, which is final. If the vote completes the quorum, it also creates the grant, which [Board.Run]
+// then carries out. It returns a *refusal.Error for a vote that does not count, and otherwise the errors of the ledger.
+func (b *Board) Vote(ctx context.Context, id string, v Ballot) (*Approval, error) {
+	f, err := b.refresh(ctx)
+	if err != nil {
+		return nil, err
+	}
+
+	rec, err := b.readRecord(ctx, id)
+	if err != nil {
+		return nil, err
+	}
+	o, key, err := b.mayVote(f, rec, v)
+	if err != nil {
+		return nil, err
+	}
+
+	var fields audit.Fields
+	fields.Hash(audit.TagProposalHash, rec.Hash)
+	fields.Hash(audit.TagOfficer, sha256.Sum256(key))
+	fields.Uint8(audit.TagDecision, uint8(v.Decision))
+	fields.Bytes(audit.TagVote, v.Signature)
+	fields.Text(audit.TagReason, v.Reason)
+
+	// The transaction checks again that the request is pending and that this officer has not voted, because another vote may have
+	// committed since the row was read.
+	_, err = b.cfg.Ledger.Append(ctx, audit.Event(audit.OpVote, fields),
+		PutVote{Proposal: rec.Hash, Officer: o.Name, SPKI: key, Decision: v.Decision, Signature: v.Signature, At: b.cfg.Now()})
+	switch {
+	case errors.Is(err, audit.ErrExists):
+		return nil, refusal.New(refusal.VoteRefused, "officer", "officer %s has already voted on this request; a vote is final", o.Name)
+	case errors.Is(err, audit.ErrConflict):
+		return nil, refusal.New(refusal.Closed, "", "the request was decided in the meantime")
+	case err != nil:
+		return nil, fmt.Errorf("recording the vote: %w", err)
+	}
+
+	// The vote is durable now. If the server crashes before the grant is recorded, the next sweep settles the request.
+	if err := b.settle(ctx, rec); err != nil {
+		return nil, err
+	}
+
+	return b.Show(ctx, id)
+}
+
+// mayVote checks a vote against the rules and verifies its signature. It returns the officer, and the public key that signed.
+func (b *Board) mayVote(f inForce, rec Record, v Ballot) (o Officer, key []byte, err error) {
+	p, err := DecodeProposal(rec.Proposal)
+	if err != nil {
+		return o, nil, fmt.Errorf("%w: proposal %s: %v", audit.ErrTampered, ProposalID(rec.Hash), err)
+	}
+
+	// The signature is verified last. The checks before it give a precise reason for a vote that could not count anyway.
+	now := b.cfg.Now()
+	o, onRoster := f.roster.Officer(v.Officer)
+	switch {
+	case v.Decision != Approve && v.Decision != Reject:
+		return o, nil, refusal.New(refusal.BadProposal, "decision", "a vote must be approve or reject")
+	case v.Reason != "" && v.Decision != Reject:
+		return o, nil, refusal.New(refusal.BadProposal, "reason", "only a rejection has a reason")
+	case audit.Text(v.Reason, maxReason) != v.Reason:
+		return o, nil, refusal.New(refusal.BadProposal, "reason", "reason must be plain text of at most %d bytes", maxReason)
+	case rec.State != Pending:
+		return o, nil, refusal.New(refusal.Closed, "", "the request is %s; voting is closed", rec.State)
+	case p.Ledger != b.cfg.Ledger.ID():
+		return o, nil, refusal.New(refusal.VoteRefused, "", "the request belongs to another ledger")
+	case p.Roster != f.digest:
+		return o, nil, refusal.New(refusal.VoteRefused, "",
+			"the officers or the quorum have changed since the request was made; make a new one")
+	case p.Policy != f.roster.PolicyDigest():
+		return o, nil, refusal.New(refusal.VoteRefused, "", "the policy has changed since the request was made; make a new one")
+	case now.Before(p.NotBefore):
+		return o, nil, refusal.New(refusal.VoteRefused, "", "the request is valid from %s; the server's time is %s",
+			p.NotBefore.Format(time.RFC3339), now.UTC().Format(time.RFC3339))
+	case !now.Before(p.Expires):
+		return o, nil, refusal.New(refusal.Closed, "", "the request expired at %s; make a new one", p.Expires.Format(time.RFC3339))
+	case !onRoster || !f.roster.Votes(o):
+		return o, nil, refusal.New(refusal.VoteRefused, "officer", "%q is not a voting officer of this CA", audit.Text(v.Officer, 64))
+	case isOwnRequest(p.Requester, o.Name):
+		return o, nil, refusal.New(refusal.VoteRefused, "officer", "officer %s is the requester; others must decide", o.Name)
+	}
+
+	if key, err = f.roster.verifyBallot(o, v.Passkey, v.Decision, rec.Proposal, v.Signature); err != nil {
+		return o, nil, refusal.New(refusal.VoteRefused, "signature", "%v", err)
+	}
+
+	return o, key, nil
+}

@@ -1,0 +1,196 @@
+package admin
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+
+	"chancery/audit"
+	"chancery/internal/refusal"
+)
+
+// settle ends or grants a pending proposal if its votes, its age or a change of the roster have decided it. Any node may call it
+// at any time: each change of state is a compare-and-swap in the database, and losing that race is not an error.
+func (b *Board) settle(ctx context.Context, rec Record) error {
+	f, err := b.refresh(ctx)
+	if err != nil {
+		return err
+	}
+	p, err := DecodeProposal(rec.Proposal)
+	if err != nil {
+		return fmt.Errorf("%w: proposal %s: %v", audit.ErrTampered, ProposalID(rec.Hash), err)
+	}
+	votes, err := b.cfg.Storage.Votes(ctx, rec.Hash)
+	if err != nil {
+		return fmt.Errorf("reading votes: %w", err)
+	}
+
+	var rejected []string
+	var approvals []VoteRecord
+	for _, v := range votes {
+		if v.Decision == Approve {
+			approvals = append(approvals, v)
+		} else {
+			rejected = append(rejected, v.Officer)
+		}
+	}
+
+	// Officers trust a request for who made it, and an account or its key is revoked when that trust has ended.
+	requesterWithdrawn := false
+	if b.cfg.RequesterWithdrawn != nil {
+		if requesterWithdrawn, err = b.cfg.RequesterWithdrawn(ctx, p); err != nil {
+			return err
+		}
+	}
+
+	// The reasons for ending a request come before the quorum: votes that are complete grant nothing once one of them holds.
+	deciding, hasQuorum := f.roster.decidingVotes(approvals)
+	switch {
+	case !b.cfg.Now().Before(p.Expires):
+		err = b.endProposal(ctx, rec, Pending, Expired, nil, "")
+	case p.Roster != f.digest:
+		err = b.endProposal(ctx, rec, Pending, Cancelled, nil, "the roster of the officers changed")
+	case requesterWithdrawn:
+		err = b.endProposal(ctx, rec, Pending, Cancelled, nil, "the service account that made the request was revoked or stopped")
+	case hasQuorum && b.waitsFor(ctx, Probe, p, rec) != "":
+	// The request keeps its votes, and the sweep of every node tries again until the obstacle is gone.
+	case hasQuorum:
+		return b.grant(ctx, f, rec, p, deciding)
+	case !f.roster.canStillApprove(p.Requester, rejected):
+		err = b.endProposal(ctx, rec, Pending, Rejected, nil, "")
+	}
+	if errors.Is(err, audit.ErrConflict) {
+		return nil
+	}
+	return err
+}
+
+// waitsFor returns the text of a pending proposal's [Action.Obstacle], or "".
+func (b *Board) waitsFor(ctx context.Context, effort Effort, p Proposal, rec Record) string {
+	obstacle := b.cfg.Actions[p.Action].Obstacle
+	if obstacle == nil || rec.State != Pending {
+		return ""
+	}
+	if err := obstacle(ctx, effort, rec.Parameters); err != nil {
+		return audit.Text(strings.ReplaceAll(err.Error(), "\n", "; "), 1000)
+	}
+	return ""
+}
+
+// grant turns a proposal that has its quorum into a grant, and queues it for [Board.Run]. If several callers race, on one node or
+// on several, the database lets exactly one succeed.
+func (b *Board) grant(ctx context.Context, f inForce, rec Record, p Proposal, votes []VoteRecord) error {
+	// The votes and the parameters were read from the database, which is not trusted to decide. So every signature is verified
+	// again, and the parameters are checked against the digest that was signed.
+	w := &Warrant{Proposal: rec.Proposal, Votes: votes, Roster: f.roster}
+	now := b.cfg.Now()
+	acts, _, err := w.Check(b.cfg.Ledger.ID(), f.digest, now)
+	if err != nil {
+		return fmt.Errorf("%w: proposal %s: %w", audit.ErrTampered, ProposalID(rec.Hash), err)
+	}
+	if ParametersDigest(rec.Parameters) != p.Parameters {
+		return fmt.Errorf("%w: proposal %s: the stored parameters are not those that were signed", audit.ErrTampered, ProposalID(rec.Hash))
+	}
+
+	spend := SpendProposal{Proposal: rec.Hash, Grant: w.Grant(), Roster: f.roster.Version, Node: b.cfg.Ledger.Node(), At: now}
+	for _, v := range votes {
+		spend.Votes = append(spend.Votes, v.Leaf)
+	}
+
+	var fields audit.Fields
+	fields.Hash(audit.TagGrant, spend.Grant)
+	fields.Hash(audit.TagProposalHash, rec.Hash)
+	fields.Bytes(audit.TagVotes, voteIndexes(spend.Votes))
+
+	// The mark comes before the commit. Otherwise failInterrupted could find the approved row, and take it for one that a crash left.
+	b.mu.Lock()
+	b.made[rec.Hash] = true
+	b.mu.Unlock()
+
+	// This commit spends the proposal: it changes the row from pending to approved. A conflict means that another caller has
+	// granted or ended it, or that the roster has changed.
+	_, err = b.cfg.Ledger.Append(ctx, audit.Event(audit.OpGrant, fields), spend)
+	if errors.Is(err, audit.ErrConflict) {
+		return nil
+	}
+	if err != nil {
+		return fmt.Errorf("recording the grant: %w", err)
+	}
+
+	// The grant itself exists only in memory. After a crash from here on, the next start records the request as failed.
+	rec.Grant = spend.Grant
+	rec.State = Approved
+	b.enqueue(job{rec: rec, p: p, grant: officersGrant(w, acts)})
+	return nil
+}
+
+// officersGrant makes the grant of a warrant that was checked and spent.
+func officersGrant(w *Warrant, acts []string) *Grant {
+	g := &Grant{hash: w.Grant(), warrant: w, left: make(map[string]int)}
+	for _, a := range acts {
+		g.left[a]++
+	}
+	return g
+}
+
+// endProposal records the final state of a proposal. It fails with audit.ErrConflict unless the proposal is still in the state from.
+func (b *Board) endProposal(ctx context.Context, rec Record, from, to State, result []byte, reason string) error {
+	op := audit.OpProposalEnd
+	var f audit.Fields
+	f.Hash(audit.TagProposalHash, rec.Hash)
+	f.Text(audit.TagOutcome, string(to))
+	f.Text(audit.TagReason, reason)
+
+	if from == Approved {
+		op = audit.OpGrantResult
+		f.Hash(audit.TagGrant, rec.Grant)
+	}
+	if result != nil {
+		f.Hash(audit.TagSubject, audit.Digest("result", result))
+	}
+
+	// Notices commit with the end of the request, so a crash cannot lose them.
+	commit := []audit.Projection{EndProposal{Proposal: rec.Hash, From: from, To: to, Result: result, Reason: reason}}
+	if b.cfg.Ended != nil {
+		commit = append(commit, b.cfg.Ended(rec, to, reason)...)
+	}
+
+	_, err := b.cfg.Ledger.Append(ctx, audit.Event(op, f), commit...)
+	if err != nil {
+		return fmt.Errorf("recording that proposal %s is %s: %w", ProposalID(rec.Hash), to, err)
+	}
+
+	return nil
+}
+
+// Cancel ends a pending proposal, no matter who made it; the caller checks the permission. It returns a *refusal.Error if the
+// proposal is not pending, and otherwise the errors of the ledger.
+func (b *Board) Cancel(ctx context.Context, id string) (*Approval, error) {
+	rec, err := b.readRecord(ctx, id)
+	if err != nil {
+		return nil, err
+	}
+
+	err = b.endProposal(ctx, rec, Pending, Cancelled, nil, "")
+	if errors.Is(err, audit.ErrConflict) {
+		return nil, refusal.New(refusal.Closed, "", "the request is no longer pending; only pending requests can be cancelled")
+	}
+	if err != nil {
+		return nil, err
+	}
+
+	return b.Show(ctx, id)
+}
+
+// readRecord reads a proposal's row, and checks the stored bytes against the hash by which entries and votes name it.
+func (b *Board) readRecord(ctx context.Context, id string) (Record, error) {
+	rec, err := b.cfg.Storage.Proposal(ctx, id)
+	if errors.Is(err, audit.ErrNotFound) {
+		return rec, refusal.New(refusal.NoSuchItem, "id", "there is no request with this id")
+	}
+	if err == nil && ProposalHash(rec.Proposal) != rec.Hash {
+		err = fmt.Errorf("%w: proposal %s does not match its hash", audit.ErrTampered, id)
+	}
+	return rec, err
+}

@@ -1,0 +1,126 @@
+package admin
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"chancery/audit"
+	"chancery/internal/refusal"
+)
+
+// Approval is a proposal with its votes and its outcome.
+type Approval struct {
+	Record
+	ID     string
+	Asked  Proposal // Record.Proposal, decoded
+	Votes  []VoteRecord
+	Quorum int // of the roster that the proposal was made under; 0 if it is not known
+	// WaitsFor is what a pending proposal lacks on this node besides votes, or "".
+	WaitsFor string
+	// Obsolete is why a pending proposal can no longer work, or "". Only [Board.Show] sets it.
+	Obsolete string
+	// Objections are the reasons of rejections, by officer. Only [Board.Show] sets them.
+	Objections map[string]string
+}
+
+func (b *Board) approval(ctx context.Context, effort Effort, rec Record, votes []VoteRecord) (*Approval, error) {
+	p, err := DecodeProposal(rec.Proposal)
+	if err != nil {
+		return nil, fmt.Errorf("%w: proposal %s: %v", audit.ErrTampered, ProposalID(rec.Hash), err)
+	}
+	return &Approval{
+		Record: rec, ID: ProposalID(rec.Hash), Asked: p, Votes: votes, Quorum: b.quorumOf(p), WaitsFor: b.waitsFor(ctx, effort, p, rec),
+	}, nil
+}
+
+// Show returns one proposal. Errors: *refusal.Error, and those of the storage.
+func (b *Board) Show(ctx context.Context, id string) (*Approval, error) {
+	rec, err := b.readRecord(ctx, id)
+	if err != nil {
+		return nil, err
+	}
+	votes, err := b.cfg.Storage.Votes(ctx, rec.Hash)
+	if err != nil {
+		return nil, fmt.Errorf("reading votes: %w", err)
+	}
+
+	a, err := b.approval(ctx, Recall, rec, votes)
+	if err != nil {
+		return nil, err
+	}
+	if a.Objections, err = b.objections(ctx, votes); err != nil {
+		return nil, err
+	}
+
+	// A caller who sees "done" will use the result next, such as a new key. If another node carried the request out, this one
+	// must first catch up with it.
+	doneElsewhere := rec.State == Done && rec.Node != b.cfg.Ledger.Node()
+	if doneElsewhere && rec.EndLeaf > b.awaited.Load() {
+		b.cfg.AwaitOtherNodes(ctx)
+		if ctx.Err() == nil {
+			b.awaited.Store(rec.EndLeaf)
+		}
+	}
+
+	if rec.State != Pending {
+		return a, nil
+	}
+
+	why := b.cfg.Actions[a.Asked.Action].obsolete(ctx, rec)
+	if why == nil {
+		return a, nil
+	}
+
+	// The request may have run in the meantime, and the check would then have objected to the request's own result.
+	if rec, err = b.readRecord(ctx, id); err != nil {
+		return nil, err
+	}
+	if rec.State == Pending {
+		a.Obsolete = audit.Text(why.Error(), 1000)
+	}
+
+	return a, nil
+}
+
+// obsolete returns why a pending request can no longer work, or nil.
+func (a Action) obsolete(ctx context.Context, rec Record) error {
+	if a.Overtaken != nil {
+		if err := a.Overtaken(ctx, rec.Leaf, rec.Parameters); errors.Is(err, ErrOvertaken) {
+			return err
+		}
+	}
+	if a.Recheck == nil {
+		return nil
+	}
+	return a.Recheck(ctx, rec.Parameters)
+}
+
+// maxListed is the maximum number of proposals in a list.
+const maxListed = 200
+
+// List returns the newest proposals in a state, or in all ("").
+func (b *Board) List(ctx context.Context, state State) ([]*Approval, error) {
+	if state != "" && !slices.Contains(States, state) {
+		return nil, refusal.New(refusal.BadProposal, "state", "there is no such state; allowed: %v", States)
+	}
+
+	recs, err := b.cfg.Storage.Proposals(ctx, state, maxListed)
+	if err != nil {
+		return nil, fmt.Errorf("listing proposals: %w", err)
+	}
+
+	out := make([]*Approval, len(recs))
+	for i, rec := range recs {
+		votes, err := b.cfg.Storage.Votes(ctx, rec.Hash)
+		if err != nil {
+			return nil, fmt.Errorf("reading votes: %w", err)
+		}
+		if out[i], err = b.approval(ctx, Recall, rec, votes); err != nil {
+			return nil, err
+		}
+	}
+
+	return out, nil
+}
