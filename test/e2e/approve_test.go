@@ -192,7 +192,7 @@ func TestApprove(whole *testing.T) {
 		s.Stop()
 		s.SQL("UPDATE roster SET quorum = 1")
 		out, code := program.Run(t, nil, program.Chancery, append([]string{"dev", "--dir", s.Dir}, s.Args...)...)
-		if code != 7 || !strings.Contains(out, "leaf 0") {
+		if code != 7 || !strings.Contains(out, "entry 0") {
 			t.Errorf("start with a lowered quorum: exit code %d\n%s", code, out)
 		}
 	})
