@@ -168,23 +168,13 @@ func (s *Service) Show(ctx context.Context, p admin.Principal, name string) (Des
 	if err != nil {
 		return Description{}, err
 	}
-	if k.Purpose == audit.PurposeDigest || k.Tenant != nil || !k.Allows(p, admin.ReadKeys) {
-		return Description{}, Refuse(refusal.NoSuchItem, "there is no such sealing key that you may read")
+	if !k.Allows(p, admin.ReadKeys) {
+		return Description{}, errNoKeyToRead
 	}
-
-	d, err := s.describe(ctx, k)
-	if err != nil {
-		return Description{}, err
-	}
-
-	for i := range d.Versions {
-		if err := s.addTimesAndUses(ctx, k, &d.Versions[i]); err != nil {
-			return Description{}, err
-		}
-	}
-
-	return d, nil
+	return s.Inventory().describeWithUses(ctx, k)
 }
+
+var errNoKeyToRead = Refuse(refusal.NoSuchItem, "there is no such sealing key that you may read")
 
 func (s *Service) addTimesAndUses(ctx context.Context, k *Key, d *VersionDescription) (err error) {
 	v, _ := k.Version(d.Number) // d was made from it

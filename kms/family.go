@@ -133,34 +133,36 @@ func (k *Key) TenantState() tenant.State { return k.Tenant.State(k.now()) }
 
 // tenantKey returns the key of a record, or nil if the principal may not see it.
 func (c *catalogue) tenantKey(p admin.Principal, t tenant.Key) *Key {
-	family := c.keys[blob.IDOf(t.Family)]
-	if family == nil || family.Purpose != audit.PurposeSealing || !family.visibleTo(p) {
+	family := c.familyOf(&t)
+	if family == nil || !family.showsTenant(p, &t) {
 		return nil
 	}
-
-	f := family.Policy.Family
-	if f != nil && !f.reachesKey(p.Requester(), &t) {
-		return nil
-	}
-	if f == nil && t.Creator != p.Requester() && !family.Allows(p, admin.ReadKeys) { // Family.Only went with the family
-		return nil
-	}
-
 	return family.tenantKey(t)
 }
 
-// found turns the result of reading a record into that of looking for a key.
-func (c *catalogue) found(p admin.Principal, t tenant.Key, err error) (*Key, error) {
-	if errors.Is(err, audit.ErrNotFound) {
-		return nil, errNoKey
+// familyOf returns the encryption key that a tenant key is derived from, or nil if there is none.
+func (c *catalogue) familyOf(t *tenant.Key) *Key {
+	family := c.keys[blob.IDOf(t.Family)]
+	if family == nil {
+		return nil
 	}
-	if err != nil {
-		return nil, err
+	if family.Purpose != audit.PurposeSealing || !family.isProved() {
+		return nil
 	}
-	if k := c.tenantKey(p, t); k != nil {
-		return k, nil
+	return family
+}
+
+// showsTenant reports whether a principal may see a tenant key of this key's family.
+func (k *Key) showsTenant(p admin.Principal, t *tenant.Key) bool {
+	if !k.visibleTo(p) {
+		return false
 	}
-	return nil, errNoKey
+	if f := k.Policy.Family; f != nil {
+		return f.reachesKey(p.Requester(), t)
+	}
+
+	// The policy no longer has a family, and so no [Family.Only] that would keep tenants apart.
+	return t.Creator == p.Requester() || k.Allows(p, admin.ReadKeys)
 }
 
 // officersKey finds a key of the cluster by its name or an alias. These come before the names that programs choose.

@@ -9,7 +9,6 @@ import (
 	"slices"
 	"strings"
 
-	"chancery/admin"
 	"chancery/audit"
 	"chancery/internal/refusal"
 	"chancery/kms/tenant"
@@ -25,7 +24,7 @@ func (ts Tenants) checkNames(ctx context.Context, now, then *Key) error {
 	}
 
 	for _, alias := range then.Policy.Aliases {
-		other, err := keyNamed(ctx, ts.service, admin.Principal{Kind: admin.ByAdminToken}, alias)
+		other, err := ts.service.Inventory().Key(ctx, alias)
 		if err != nil && !refusal.Is(err, refusal.NoSuchItem) {
 			return err
 		}

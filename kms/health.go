@@ -5,7 +5,6 @@ import (
 	"slices"
 	"time"
 
-	"chancery/admin"
 	"chancery/audit"
 	"chancery/feature/checkup"
 	"chancery/hsmstore"
@@ -74,7 +73,7 @@ func (h health) guard(ctx context.Context, setup *checkup.Setup) (checkup.Facts,
 const searchTime = 500 * time.Millisecond
 
 func (h health) read(ctx context.Context, setup *checkup.Setup) (sealing HealthFacts, quotas []checkup.Quota, err error) {
-	keys, err := h.service.Keys(ctx, admin.Principal{Kind: admin.ByAdminToken})
+	keys, err := h.service.Inventory().Keys(ctx)
 	if err != nil {
 		return nil, nil, err
 	}

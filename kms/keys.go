@@ -3,10 +3,8 @@ package kms
 import (
 	"cmp"
 	"context"
-	"maps"
 	"slices"
 	"time"
-	"uuid"
 
 	"chancery/admin"
 	"chancery/admin/policy"
@@ -145,7 +143,24 @@ func (k *Key) visibleTo(p admin.Principal) bool {
 	if k.Purpose == audit.PurposeDigest {
 		uses = k.Allows(p, admin.SignDocuments)
 	}
-	return (uses || k.Allows(p, admin.ReadKeys)) && k.Newest().State() != hsmstore.KeyUnproved
+	return (uses || k.Allows(p, admin.ReadKeys)) && k.isProved()
+}
+
+// isProved reports whether the newest version has proved that it works. Until then the key does not exist for anyone.
+func (k *Key) isProved() bool { return k.Newest().State() != hsmstore.KeyUnproved }
+
+// onlyIfVisible returns a key that was found if the principal may see it, and otherwise the error for a key that does not exist.
+func onlyIfVisible(p admin.Principal, k *Key) (*Key, error) {
+	var visible bool
+	if k.Tenant != nil {
+		visible = k.family.showsTenant(p, k.Tenant)
+	} else {
+		visible = k.visibleTo(p)
+	}
+	if !visible {
+		return nil, errNoKey
+	}
+	return k, nil
 }
 
 // catalogue is the keys and key stores for one set of cluster keys and policies. It never changes.
@@ -233,11 +248,10 @@ func (c *catalogue) add(name string, v Version) {
 
 // Keys lists the keys of the cluster that a principal may use or read, by name.
 func (s *Service) Keys(ctx context.Context, p admin.Principal) ([]*Key, error) {
-	c, err := s.catalogue(ctx)
+	all, err := s.Inventory().Keys(ctx)
 	if err != nil {
 		return nil, err
 	}
-	all := slices.SortedFunc(maps.Values(c.keys), byName)
 	return slices.DeleteFunc(all, func(k *Key) bool { return !k.visibleTo(p) }), nil
 }
 
@@ -259,27 +273,11 @@ func (s *Service) Key(ctx context.Context, p admin.Principal, name string) (*Key
 }
 
 func keyNamed(ctx context.Context, s *Service, p admin.Principal, name string) (*Key, error) {
-	c, err := s.catalogue(ctx)
+	k, err := s.Inventory().Key(ctx, name)
 	if err != nil {
 		return nil, err
 	}
-	if k := c.officersKey(name); k != nil {
-		return s.KeyByID(ctx, p, k.ID)
-	}
-
-	if id, err := uuid.Parse(name); err == nil && blob.KeyID(id).OfTenant() {
-		return s.KeyByID(ctx, p, blob.KeyID(id))
-	}
-	if !nameShape.MatchString(name) {
-		return nil, errNoKey
-	}
-
-	t, err := s.cfg.Storage.TenantKeyNamed(ctx, name)
-	if err == nil && t.State(s.cfg.Now()) == tenant.Destroyed { // its names are free
-		return nil, errNoKey
-	}
-
-	return c.found(p, t, err)
+	return onlyIfVisible(p, k)
 }
 
 var errNoKey = Refuse(refusal.NoSuchItem,
@@ -287,19 +285,11 @@ var errNoKey = Refuse(refusal.NoSuchItem,
 
 // KeyByID finds a key. The error does not tell a missing key from one that is not the principal's.
 func (s *Service) KeyByID(ctx context.Context, p admin.Principal, id blob.KeyID) (*Key, error) {
-	c, err := s.catalogue(ctx)
+	k, err := s.Inventory().keyByID(ctx, id)
 	if err != nil {
 		return nil, err
 	}
-	if id.OfTenant() {
-		t, err := s.cfg.Storage.TenantKey(ctx, id)
-		return c.found(p, t, err)
-	}
-	if k := c.keys[id]; k != nil && k.visibleTo(p) {
-		return k, nil
-	}
-
-	return nil, errNoKey
+	return onlyIfVisible(p, k)
 }
 
 // Created returns when a version came into this ledger.

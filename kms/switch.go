@@ -2,14 +2,15 @@ package kms
 
 import (
 	"context"
+	"fmt"
 	"maps"
 	"slices"
 	"strings"
 
-	"chancery/admin"
 	"chancery/audit"
 	"chancery/hsmstore"
 	"chancery/hsmstore/versions"
+	"chancery/internal/refusal"
 	"chancery/kms/blob"
 )
 
@@ -59,8 +60,11 @@ func (sw Switch) versionsInService(ctx context.Context, name string, state hsmst
 	return names, nil
 }
 
-// Disable stops a key. It disables every version in service, so that destroying one of them starts none of the others. Of a sealing
-// key it disables the oldest, which stops all (see [Key.Enabled]) and begins their waiting time, and the prepared ones.
+// Disable stops a key. For most keys it disables every version in service, so that destroying one version later does not bring
+// another into use.
+//
+// For an encryption key it disables only the oldest version in service, and the versions that are prepared for a later rotation.
+// Disabling the oldest stops the whole key (see [Key.Enabled]), and begins the waiting time before destruction.
 func (sw Switch) Disable(ctx context.Context, name, reason string) error {
 	usable, err := sw.versionsInService(ctx, name, hsmstore.KeyUsable)
 	if err != nil {
@@ -70,11 +74,18 @@ func (sw Switch) Disable(ctx context.Context, name, reason string) error {
 		return sw.Lifecycle.Disable(ctx, name, reason)
 	}
 
-	// It is nil for most other purposes. By name, it could be an alias or a tenant key.
-	sealing, _ := sw.service.KeyByID(ctx, admin.Principal{Kind: admin.ByAdminToken}, blob.IDOf(name))
+	// The key is looked up by its ID, because its name could also be an alias or the name of a tenant key. Keys of most
+	// other purposes are not found.
+	key, err := sw.service.Inventory().keyByID(ctx, blob.IDOf(name))
+	if err != nil && !refusal.Is(err, refusal.NoSuchItem) {
+		return fmt.Errorf("looking up key %s: %w", name, err)
+	}
+	encrypts := key != nil && key.Purpose == audit.PurposeSealing
+
 	for i, version := range usable {
 		_, number := versions.Split(version)
-		if i > 0 && sealing != nil && sealing.Purpose == audit.PurposeSealing && !sealing.waits(Version{Number: number}) {
+		stoppedWithOldest := encrypts && !key.waits(Version{Number: number})
+		if i > 0 && stoppedWithOldest {
 			continue
 		}
 		if err := sw.Lifecycle.Disable(ctx, version, reason); err != nil {

@@ -157,7 +157,11 @@ func (s *Service) List(ctx context.Context, by admin.Principal, q Query) (list [
 	if q.Within, everything = by.Reach(admin.ReadCertificates); q.Within == nil && !everything {
 		return nil, 0, nil
 	}
+	return s.page(ctx, q)
+}
 
+// page returns a page of the certificates that match a query, without a check of access.
+func (s *Service) page(ctx context.Context, q Query) (list []Certificate, next uint64, err error) {
 	limit := q.Limit
 	q.Limit++
 	q.Before = cmp.Or(q.Before, math.MaxInt64)
@@ -238,6 +242,6 @@ func (c Certificate) OverdueAt() time.Time {
 func (s *Service) Overdue(ctx context.Context) ([]Certificate, error) {
 	now := s.cfg.Now()
 	q := Query{Type: Host, EndsAfter: now, OverdueAt: now, Limit: math.MaxInt32 - 1}
-	list, _, err := s.List(ctx, admin.Principal{Kind: admin.ByAdminToken}, q)
+	list, _, err := s.page(ctx, q)
 	return slices.DeleteFunc(list, func(c Certificate) bool { return c.Revoked != nil }), err
 }

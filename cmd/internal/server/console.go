@@ -140,7 +140,7 @@ func (s *servingCA) consoleFaces(views certificates.SavedViews) []console.Face {
 		},
 		&keys.Pages{
 			Life: s.keyLife(), Cluster: s.hsm, Lifecycle: s.sealer.Switch(s.hsm.Lifecycle), Imports: s.hsm.Imports,
-			Encryption: s.sealer.Show, InUse: s.keyInUse, OpenPGPKey: s.files.OpenPGPKey, Machines: s.machines.List,
+			Encryption: s.sealer.Inventory().Show, InUse: s.keyInUse, OpenPGPKey: s.files.OpenPGPKey, Machines: s.machines.List,
 			Backups: s.db.Cluster().BackupHolders, ExportCAKeys: s.cfg.HSM.ExportCAKeys,
 			Issuers: s.authority.Registry.Issuers, Ledger: entries, Drafts: drafts,
 		},

@@ -4,11 +4,8 @@ import (
 	"context"
 	"time"
 
-	"chancery/admin"
 	"chancery/audit/activity"
 	"chancery/cmd/features"
-	"chancery/feature"
-	"chancery/kms"
 	"chancery/ops/keys"
 )
 
@@ -20,13 +17,9 @@ func (s *storage) useCounter() *activity.Counter {
 
 func (s *servingCA) keyLife() keys.Service {
 	ifDisabled := func(ctx context.Context, key string) []string { return s.health.Report(ctx).StopsWith(key) }
-	standings := func(ctx context.Context) (map[string]feature.Standing, error) {
-		all, err := s.sealer.List(ctx, admin.Principal{Kind: admin.ByAdminToken})
-		return kms.Descriptions(all).Standings(), err
-	}
 
 	return keys.Service{
-		Keys: s.hsm.Keys, Policies: s.policies.InForce, Standings: standings, Activity: s.useCounter(), IfDisabled: ifDisabled,
-		Purposes: keys.Purposes(features.All()), Now: time.Now,
+		Keys: s.hsm.Keys, Policies: s.policies.InForce, Standings: s.sealer.Inventory().Standings, Activity: s.useCounter(),
+		IfDisabled: ifDisabled, Purposes: keys.Purposes(features.All()), Now: time.Now,
 	}
 }

@@ -42,7 +42,7 @@ func (s *servingCA) buildVault(context.Context) (servedFeature, error) {
 
 // keyAt returns the name of the encryption key that a path of Vault's API leads to, or "".
 func (s *openCA) keyAt(ctx context.Context, path string) string {
-	key, _ := s.sealer.Key(ctx, admin.Principal{Kind: admin.ByAdminToken}, path)
+	key, _ := s.sealer.Inventory().Key(ctx, path)
 	if key == nil {
 		return ""
 	}

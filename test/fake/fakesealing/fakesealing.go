@@ -68,10 +68,15 @@ func (s Service) List(ctx context.Context, p admin.Principal) (out []kms.Descrip
 }
 
 // Show describes a key with two versions.
-func (s Service) Show(_ context.Context, p admin.Principal, name string) (kms.Description, error) {
+func (s Service) Show(ctx context.Context, p admin.Principal, name string) (kms.Description, error) {
 	if !p.May(admin.ReadKeys, admin.Resource{Key: name}) {
 		return kms.Description{}, kms.Refuse(refusal.NoSuchItem, "there is no such key")
 	}
+	return s.Describe(ctx, name)
+}
+
+// Describe stands in for [kms.Inventory.Show].
+func (s Service) Describe(context.Context, string) (kms.Description, error) {
 	return kms.Description{Name: "orders", ID: blob.IDOf("orders").String(), Purpose: "sealing", Algorithm: "HMAC-256", Enabled: true,
 		Current: 2, Versions: []kms.VersionDescription{
 			{Number: 1, ClusterKey: "orders", State: "retired", Retired: true, Created: when, Destroyable: when.AddDate(0, 2, 0),

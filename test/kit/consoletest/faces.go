@@ -137,8 +137,9 @@ func (f *Fixture) Faces(b Backend, open *kit.Sessions) []console.Face {
 			Activity: activity, Ledger: b.Ledger, Drafts: drafts,
 		},
 		&keys.Pages{
-			Life: f.keyLife(), Cluster: f.Cluster, Lifecycle: f.Cluster, Imports: f.Cluster, Encryption: fakesealing.Service{}.Show,
-			InUse: keyInUse, OpenPGPKey: openPGPKey, Machines: b.Machines.List, Backups: fakeBackups{f}.Holders,
+			Life: f.keyLife(), Cluster: f.Cluster, Lifecycle: f.Cluster, Imports: f.Cluster,
+			Encryption: fakesealing.Service{}.Describe,
+			InUse:      keyInUse, OpenPGPKey: openPGPKey, Machines: b.Machines.List, Backups: fakeBackups{f}.Holders,
 			Issuers: fakeHierarchy{}.Issuers, Ledger: b.Ledger, Drafts: drafts,
 		},
 		&cas.Pages{

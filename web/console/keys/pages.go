@@ -53,7 +53,7 @@ type Pages struct {
 	Cluster    Cluster
 	Lifecycle  Lifecycle
 	Imports    Imports
-	Encryption func(ctx context.Context, p admin.Principal, name string) (kms.Description, error)
+	Encryption func(ctx context.Context, name string) (kms.Description, error)
 	// InUse says why a key of the cluster cannot be destroyed, or returns "".
 	InUse      func(name string) string
 	OpenPGPKey func(ctx context.Context, name, requester string) ([]byte, error)

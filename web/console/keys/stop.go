@@ -96,7 +96,7 @@ func (pg *Pages) destroyObstacle(ctx context.Context, v *kit.View, k keys.Key, v
 		return v.Lang.Message(why), nil
 	}
 
-	described, err := pg.Encryption(ctx, admin.Principal{Kind: admin.ByAdminToken}, k.Name)
+	described, err := pg.Encryption(ctx, k.Name)
 	if err != nil {
 		return "", err
 	}
