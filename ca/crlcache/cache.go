@@ -27,7 +27,7 @@ type Source interface {
 // Config is what a [Cache] works with.
 type Config struct {
 	Source Source
-	Bytes  int // of all CRLs in memory
+	Bytes  int // the limit on the total size of the CRLs in memory
 	Log    *slog.Logger
 	Now    func() time.Time
 }
@@ -39,8 +39,8 @@ type Cache struct {
 	reads   singleflight.Group
 	readers *semaphore.Weighted
 
-	failed sync.Map // of time.Time, by issuer: see [Cache.ServeAll]
-	warned atomic.Pointer[time.Time]
+	lastFallback sync.Map                  // by issuer, the time.Time at which [Cache.ServeAll] last fell back to memory
+	lastWarning  atomic.Pointer[time.Time] // when an outage was last logged
 }
 
 // New returns an empty cache.
@@ -53,6 +53,8 @@ func (c *Cache) Add(k Key, crl *CRL) { c.memory.put(k, crl) }
 
 // Current returns the newest CRL, as confirmed by the database. Errors: those of the [Source], and audit.ErrTampered.
 func (c *Cache) Current(ctx context.Context, k Key) (*CRL, error) {
+	// A CRL that this node has seen and the database now lacks is not answered with "not found". The copy in memory is
+	// served, or else reading it reports tampering.
 	number, err := c.cfg.Source.Number(ctx, k)
 	if err != nil && !isLost(k, c.memory.get(k).number, err) {
 		return nil, err
@@ -63,7 +65,8 @@ func (c *Cache) Current(ctx context.Context, k Key) (*CRL, error) {
 
 // isLost reports whether a read has missed a CRL that once had a number. Only delta CRLs are ever deleted.
 func isLost(k Key, number uint64, err error) bool {
-	return errors.Is(err, audit.ErrNotFound) && !k.Delta && number > 0
+	mustExist := !k.Delta && number > 0
+	return mustExist && errors.Is(err, audit.ErrNotFound)
 }
 
 // currentAll returns the complete CRLs of the issuers, as confirmed by the database.
@@ -109,15 +112,16 @@ func (c *Cache) Refresh(ctx context.Context, issuer [32]byte) error {
 	return errors.Join(errs...)
 }
 
+// refreshShard loads the complete CRL and the delta CRL of a shard, as far as they are held or there is room for them.
 func (c *Cache) refreshShard(ctx context.Context, k Key, number uint64) error {
-	if c.memory.wants(k) {
+	if c.memory.shouldPreload(k) {
 		if _, err := c.atLeast(ctx, k, number); err != nil {
 			return err
 		}
 	}
 
 	k.Delta = true
-	if !c.memory.wants(k) {
+	if !c.memory.shouldPreload(k) {
 		return nil
 	}
 

@@ -8,8 +8,8 @@ import (
 	cbasn1 "golang.org/x/crypto/cryptobyte/asn1"
 )
 
-// Key names a CRL. A shard is a part of an issuer's certificates that has a CRL of its
-// own, which their distribution point names: so no CRL grows without bound.
+// Key names a CRL. An issuer's certificates are divided into shards, so that no CRL grows without bound. Each shard has a CRL of
+// its own, which the distribution point of its certificates names.
 type Key struct {
 	Issuer [32]byte
 	Shard  uint64
@@ -35,6 +35,7 @@ func crlNumber(der []byte) (n uint64, ok bool) {
 		return 0, false
 	}
 
+	// Skip every field up to crlExtensions, which has the tag [0].
 	for !tbs.PeekASN1Tag(cbasn1.Tag(0).ContextSpecific().Constructed()) {
 		if !tbs.ReadAnyASN1(&all, nil) {
 			return 0, false
@@ -48,12 +49,16 @@ func crlNumber(der []byte) (n uint64, ok bool) {
 	for !extensions.Empty() {
 		var e, value cryptobyte.String
 		var id asn1.ObjectIdentifier
-		if !extensions.ReadASN1(&e, cbasn1.SEQUENCE) || !e.ReadASN1ObjectIdentifier(&id) || !e.SkipOptionalASN1(cbasn1.BOOLEAN) ||
-			!e.ReadASN1(&value, cbasn1.OCTET_STRING) {
+		if !extensions.ReadASN1(&e, cbasn1.SEQUENCE) || !e.ReadASN1ObjectIdentifier(&id) {
 			return 0, false
 		}
+		if !e.SkipOptionalASN1(cbasn1.BOOLEAN) || !e.ReadASN1(&value, cbasn1.OCTET_STRING) {
+			return 0, false
+		}
+
 		if id.Equal(oidCRLNumber) {
-			return n, value.ReadASN1Integer(&n)
+			ok = value.ReadASN1Integer(&n)
+			return n, ok
 		}
 	}
 

@@ -4,7 +4,8 @@
 // [Cache.Current] returns what the database has now, or an error. It is for copies that outlive the request: mirrors, and
 // validation data in signatures. [Cache.Serve] and [Cache.ServeAll] are for relying parties, which reject every certificate if they
 // get no CRL. When the database does not answer, they return the newest valid CRLs in memory. These can lack what another node
-// published since the last [Cache.Refresh], which is the one exception to P4.
+// published since the last [Cache.Refresh]. That is the one exception to the promise that a revocation reaches the CRL within
+// ten seconds (P4).
 //
 // No method returns a CRL older than one returned before it was called: a database that was rolled back does not bring
 // revoked certificates back to life (RFC 5280 §5.2.3).

@@ -8,23 +8,24 @@ import (
 	"time"
 )
 
-// memory holds CRLs up to a number of bytes, and remembers what it has seen of those that it does not hold.
+// memory is a least-recently-used cache of CRLs, bounded in bytes. It keeps the number of a CRL that it has evicted, so that an
+// older one is never accepted in its place.
 type memory struct {
 	limit int
 
 	mu       sync.Mutex
 	entries  map[Key]entry
-	size     int                   // bytes of all that are held
-	requests uint64                // counts them, to order entries by their last one
-	shards   map[[32]byte][]uint64 // of each issuer that was listed: those that are still renewed, ascending
+	size     int                   // the total bytes of the CRLs that are held
+	requests uint64                // a logical clock, which each request advances
+	shards   map[[32]byte][]uint64 // for each issuer that was listed, the shards that are still renewed, ascending
 }
 
 // entry describes the newest CRL that was seen under a key.
 type entry struct {
-	crl       *CRL // nil: it is not held
+	crl       *CRL // nil if it is not held
 	number    uint64
 	size      int
-	requested uint64 // 0: never
+	requested uint64 // the logical time of its last request, or 0 if there was none
 }
 
 func newMemory(limit int) *memory {
@@ -47,9 +48,9 @@ func (m *memory) noteRequest(k Key) {
 	m.entries[k] = e
 }
 
-// wants reports whether to load a CRL that nobody is waiting for. One that is held must stay current, as it would be served in an
-// outage; others may fill half of the memory.
-func (m *memory) wants(k Key) bool {
+// shouldPreload reports whether to load a CRL that nobody is waiting for. One that is held must stay current, as it would be
+// served in an outage. Others may fill half of the memory.
+func (m *memory) shouldPreload(k Key) bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	e := m.entries[k]
@@ -69,22 +70,26 @@ func (m *memory) put(k Key, crl *CRL) {
 	m.drop(k)
 	e := entry{number: crl.Number, size: len(crl.DER), requested: m.entries[k].requested}
 	if m.makeRoom(e) {
-		e.crl, m.size = crl, m.size+e.size
+		e.crl = crl
+		m.size += e.size
 	}
 	m.entries[k] = e
 
+	// The shard may have been opened since the issuer's shards were last listed. It and those before it join the list, so that an
+	// outage does not serve a set of CRLs that silently lacks one.
 	if shards, listed := m.shards[k.Issuer]; listed {
 		var next uint64
 		if len(shards) > 0 {
 			next = shards[len(shards)-1] + 1
 		}
-		for ; next <= k.Shard; next++ { // opened since the last listing
+		for ; next <= k.Shard; next++ {
 			m.shards[k.Issuer] = append(m.shards[k.Issuer], next)
 		}
 	}
 }
 
-// makeRoom evicts the CRLs that were not requested for longest, but none that was requested after e.
+// makeRoom evicts the least recently requested CRLs until e fits, and reports whether it may be held. It evicts none that was
+// requested after e, and none at all for a CRL that nobody has requested.
 func (m *memory) makeRoom(e entry) bool {
 	if e.requested == 0 {
 		return m.size+e.size <= m.limit/2
@@ -104,7 +109,9 @@ func (m *memory) makeRoom(e entry) bool {
 func (m *memory) leastRequested(before uint64) (least Key, found bool) {
 	for k, e := range m.entries {
 		if e.crl != nil && e.requested < before {
-			least, before, found = k, e.requested, true
+			least = k
+			before = e.requested
+			found = true
 		}
 	}
 	return least, found
@@ -112,7 +119,8 @@ func (m *memory) leastRequested(before uint64) (least Key, found bool) {
 
 func (m *memory) drop(k Key) {
 	if e := m.entries[k]; e.crl != nil {
-		m.size, e.crl = m.size-e.size, nil
+		m.size -= e.size
+		e.crl = nil
 		m.entries[k] = e
 	}
 }

@@ -29,7 +29,7 @@ func (c *Cache) Serve(ctx context.Context, k Key) (*CRL, error) {
 // and each would wait for the database.
 func (c *Cache) ServeAll(ctx context.Context, chain [][32]byte) ([]*CRL, error) {
 	inMemory := func() ([]*CRL, bool) { return c.memory.allValid(chain, c.cfg.Now()) }
-	if at, ok := c.failed.Load(chain[0]); ok && time.Since(at.(time.Time)) < LookupTimeout {
+	if at, ok := c.lastFallback.Load(chain[0]); ok && time.Since(at.(time.Time)) < LookupTimeout {
 		if all, ok := inMemory(); ok {
 			return all, nil
 		}
@@ -37,7 +37,7 @@ func (c *Cache) ServeAll(ctx context.Context, chain [][32]byte) ([]*CRL, error) 
 
 	all, fromMemory, err := orFromMemory(ctx, c, func(ctx context.Context) ([]*CRL, error) { return c.currentAll(ctx, chain) }, inMemory)
 	if fromMemory {
-		c.failed.Store(chain[0], time.Now())
+		c.lastFallback.Store(chain[0], time.Now())
 	}
 
 	return all, err
@@ -59,11 +59,16 @@ func orFromMemory[T any](
 		return found, false, err
 	}
 
-	held, ok := inMemory() // again: a newer one may have been served during the wait
+	// Memory is read again, because a newer CRL may have been served during the wait.
+	held, ok := inMemory()
 	if !ok {
 		return found, false, err
 	}
-	if last := c.warned.Load(); (last == nil || time.Since(*last) >= time.Minute) && c.warned.CompareAndSwap(last, new(time.Now())) {
+
+	// The compare-and-swap lets one of many concurrent requests log the outage, once a minute.
+	last := c.lastWarning.Load()
+	warningDue := last == nil || time.Since(*last) >= time.Minute
+	if warningDue && c.lastWarning.CompareAndSwap(last, new(time.Now())) {
 		c.cfg.Log.Warn("the database does not answer; serving CRLs from memory, which may lack the latest revocations", "err", err)
 	}
 

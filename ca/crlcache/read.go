@@ -10,9 +10,9 @@ import (
 
 // Limits of reads of whole CRLs. The largest shards are about 40 MB, and anyone may ask for them.
 const (
-	maxReads    = 2                // at a time of those not in memory, so that connections are left for other queries
-	readOverdue = 5 * time.Second  // later callers begin another read, as this one's connection may have died
-	readTimeout = 30 * time.Second // including the wait for its turn
+	maxReads    = 2                // concurrent reads of CRLs that are not in memory, so that connections are left for other queries
+	readOverdue = 5 * time.Second  // after this, new callers begin another read, as the first one's connection may have died
+	readTimeout = 30 * time.Second // for one read, including the wait for its turn
 )
 
 // atLeast returns a CRL that is not older than a number which the database has reported, nor than any that this node has seen.
@@ -42,8 +42,10 @@ func (c *Cache) atLeast(ctx context.Context, k Key, number uint64) (*CRL, error)
 	}
 }
 
+// read loads a CRL from the database, and refuses it as tampering if its number is below least.
 func (c *Cache) read(ctx context.Context, k Key, least uint64) (*CRL, error) {
-	// Only a CRL that is not in memory waits for its turn. While a newer one waited, the older copy would be served (P4).
+	// Only a CRL that is not in memory waits for its turn. If a replacement waited too, the older copy would be served meanwhile,
+	// and a revocation would be late (P4).
 	if c.memory.get(k).crl == nil {
 		if err := c.readers.Acquire(ctx, 1); err != nil {
 			return nil, fmt.Errorf("waiting to read a CRL: %w", err)
@@ -51,7 +53,8 @@ func (c *Cache) read(ctx context.Context, k Key, least uint64) (*CRL, error) {
 		defer c.readers.Release(1)
 	}
 
-	if known := c.memory.get(k); known.crl != nil && known.number >= least { // another read has ended meanwhile
+	// Another read may have brought it during the wait.
+	if known := c.memory.get(k); known.crl != nil && known.number >= least {
 		return known.crl, nil
 	}
 
@@ -62,7 +65,10 @@ func (c *Cache) read(ctx context.Context, k Key, least uint64) (*CRL, error) {
 	if err != nil {
 		return nil, fmt.Errorf("reading a CRL: %w", err)
 	}
-	if n, ok := crlNumber(crl.DER); !ok || n != crl.Number { // an old CRL under a new number would bring revoked certificates back
+
+	// The row's number is checked against the signed one. An old CRL stored under a new number would make revoked certificates
+	// valid again.
+	if n, ok := crlNumber(crl.DER); !ok || n != crl.Number {
 		return nil, fmt.Errorf("%w: the CRL stored as number %d has number %d", audit.ErrTampered, crl.Number, n)
 	}
 	if crl.Number < least {

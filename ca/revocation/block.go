@@ -25,6 +25,7 @@ func (c KeyChange) reason() string { return audit.Text(c.Reason, ca.MaxKeyReason
 // BlockKey puts a key on the list of blocked keys: from now on it gets no certificates and proves nothing here. Its existing
 // certificates are not revoked; see [Revoker.RevokeKey]. It is safe to repeat.
 func (rev *Revoker) BlockKey(ctx context.Context, c KeyChange) error {
+	// One person may block a key. That must not be a way to stop the CA's own keys without a vote.
 	if rev.registry.IsIssuerKey(c.Key) || rev.cfg.Keys.PurposeOf(c.Key) != 0 {
 		return refusal.New(refusal.BadPublicKey, "key", "it is a key of this CA; officers decide on those")
 	}
@@ -46,6 +47,7 @@ func (rev *Revoker) UnblockKey(ctx context.Context, c KeyChange) error {
 
 func (rev *Revoker) changeKey(ctx context.Context, op audit.Op, c KeyChange, row func(time.Time) audit.Projection) error {
 	at := wholeSecond(rev.cfg.Now())
+
 	var f audit.Fields
 	f.Hash(audit.TagBlocked, c.Key)
 	f.Text(audit.TagReason, c.reason())
@@ -53,6 +55,7 @@ func (rev *Revoker) changeKey(ctx context.Context, op audit.Op, c KeyChange, row
 	f.Uint64(audit.TagRevokedAt, uint64(at.Unix()))
 	e := audit.Event(op, f)
 	e.Private = []audit.Private{{Tag: audit.TagAddress, Value: c.Client}}
+
 	_, err := rev.cfg.Ledger.Append(ctx, e, row(at))
 	return err
 }
@@ -63,8 +66,9 @@ func (rev *Revoker) BlockedKeys(ctx context.Context, before uint64, limit int) (
 	return rev.cfg.Storage.Keys.BlockedKeys(ctx, before, limit)
 }
 
-// revokeOtherKinds revokes the other kinds of certificates of keys that are compromised, and returns how many. Those who
-// accept them ask nobody whether a key is blocked, so only their own lists of revocations stop them.
+// revokeOtherKinds revokes the certificates other than X.509, such as SSH's, that compromised keys have, and returns how many.
+// Blocking the key is not enough: the hosts that accept these certificates never ask whether a key is blocked, and know only
+// their own revocation lists.
 func (rev *Revoker) revokeOtherKinds(ctx context.Context, keys map[[32]byte]bool, requester string, reason ca.Reason) (int, error) {
 	if rev.cfg.RevokeOtherKinds == nil {
 		return 0, nil

@@ -21,12 +21,12 @@ type BulkRequest struct {
 	Reason    ca.Reason
 	Requester string
 	Client    string
-	// May reports whether the caller may revoke a certificate; its error refuses that one. nil: all.
+	// May returns an error for a certificate that the caller may not revoke, which is then skipped. If nil, all are allowed.
 	May func(*ca.Certificate) error
 	// SameKey revokes with each certificate all others that have its key, if the reason is KeyCompromise.
 	SameKey bool
 
-	grant [32]byte // of officers, if they decided on them all
+	grant [32]byte // the hash of the officers' grant, if they approved the operation
 }
 
 // BulkResult is the outcome of many revocations.
@@ -71,7 +71,7 @@ func (rev *Revoker) RevokeMany(ctx context.Context, r BulkRequest, serials iter.
 	return rev.revokeAll(ctx, r, func(yield func(candidate, error) bool) {
 		var page []string
 		flush := func() bool {
-			found, err := rev.lookUp(ctx, page)
+			found, err := rev.findBySerials(ctx, page)
 			if err != nil {
 				yield(candidate{}, err)
 				return false
@@ -103,9 +103,9 @@ func (rev *Revoker) RevokeMany(ctx context.Context, r BulkRequest, serials iter.
 	})
 }
 
-// lookUp finds certificates by their serials, many at once. For an ambiguous or unknown serial it returns only the text,
-// which is then looked up individually to find the reason.
-func (rev *Revoker) lookUp(ctx context.Context, page []string) ([]candidate, error) {
+// findBySerials finds the certificates of many serials with one query. For a serial that is malformed, ambiguous or unknown, the
+// candidate has only the text. revokeOne then looks it up individually, which gives the exact refusal.
+func (rev *Revoker) findBySerials(ctx context.Context, page []string) ([]candidate, error) {
 	out := make([]candidate, len(page))
 	var octets [][]byte
 	for i, text := range page {
@@ -129,20 +129,23 @@ func (rev *Revoker) lookUp(ctx context.Context, page []string) ([]candidate, err
 		return nil, fmt.Errorf("looking for certificates by their serials: %w", err)
 	}
 
-	at := map[string]*ca.StoredCertificate{}
+	// A serial that two issuers have used is ambiguous, and is left to the individual lookup.
+	unique := map[string]*ca.StoredCertificate{}
 	for i := range found {
-		if serial := string(found[i].Serial); at[serial] != nil || elsewhere[serial] { // two issuers have this serial
+		if serial := string(found[i].Serial); unique[serial] != nil || elsewhere[serial] {
 			elsewhere[serial] = true
-			delete(at, serial)
+			delete(unique, serial)
 		} else {
-			at[serial] = &found[i]
+			unique[serial] = &found[i]
 		}
 	}
 
 	for i := range out {
 		if n, err := ca.ReadSerial(out[i].serial); err == nil && n.Decimal == nil {
-			if s := at[string(n.Octets)]; s != nil {
-				out[i].cert, out[i].stored, out[i].named = rev.registry.Describe(s), s, true
+			if s := unique[string(n.Octets)]; s != nil {
+				out[i].cert = rev.registry.Describe(s)
+				out[i].stored = s
+				out[i].bySerial = true
 			}
 		}
 	}
@@ -160,7 +163,8 @@ func (rev *Revoker) RevokeFound(ctx context.Context, r BulkRequest, q ca.Query) 
 		return BulkResult{}, refusal.New(refusal.NotFound, "query", "it has no search terms, so it would match everything")
 	}
 
-	q.Before, q.Limit = 0, bulkPage
+	q.Before = 0
+	q.Limit = bulkPage
 	return rev.revokeAll(ctx, r, func(yield func(candidate, error) bool) {
 		for {
 			page, err := rev.inventory.Certificates(ctx, q)
@@ -187,13 +191,16 @@ func (rev *Revoker) RevokeKey(ctx context.Context, r BulkRequest, key [32]byte) 
 	if err := checkReason(r.Reason, false); err != nil {
 		return BulkResult{}, err
 	}
+
+	// The key is blocked first, so that no new certificate for it can be recorded behind the search below.
 	err := rev.BlockKey(ctx, KeyChange{Key: key, Reason: r.Reason.String(), Requester: r.Requester, Client: r.Client})
 	if err != nil {
 		return BulkResult{}, err
 	}
 
+	// A hold is not applied to the other kinds, because their revocations could never be released.
 	otherKinds := 0
-	if r.Reason != ca.CertificateHold { // other kinds have no way to release one
+	if r.Reason != ca.CertificateHold {
 		if otherKinds, err = rev.revokeOtherKinds(ctx, map[[32]byte]bool{key: true}, r.Requester, r.Reason); err != nil {
 			return BulkResult{OtherKinds: otherKinds}, err
 		}
@@ -224,20 +231,20 @@ func (rev *Revoker) RevokeKey(ctx context.Context, r BulkRequest, key [32]byte) 
 	return result, err
 }
 
-// candidate is a certificate to be revoked; without cert it must still be looked up.
+// candidate is a certificate to be revoked.
 type candidate struct {
-	serial string // as it was given
-	cert   *ca.Certificate
-	stored *ca.StoredCertificate // its row, if it was read just now
-	named  bool                  // it was found by serial
+	serial   string                // as it was given
+	cert     *ca.Certificate       // nil if it must still be looked up
+	stored   *ca.StoredCertificate // its row, if that was read just now
+	bySerial bool                  // it was found by its serial, and not by a search
 }
 
 // bulk collects the outcomes of concurrent revocations.
 type bulk struct {
 	mu   sync.Mutex
 	res  BulkResult
-	stop error
-	keys map[[32]byte]bool // of certificates that were revoked for key compromise
+	stop error             // the first error that ends the whole operation
+	keys map[[32]byte]bool // the keys of the certificates that were revoked for keyCompromise
 }
 
 func (b *bulk) stopped() error {
@@ -258,19 +265,21 @@ func (b *bulk) countOutcome(serial string, refused bool, err error) {
 		b.res.noteUnpublished(denial.Detail)
 	}
 
+	concernsOnlyThisOne := isRefusal || refused
 	switch {
 	case WasRevoked(err):
 		b.res.Already++
 	case err == nil, unpublished:
 		b.res.Revoked++
-	case (isRefusal || refused) && len(b.res.Failed) < bulkFailures:
+	case concernsOnlyThisOne && len(b.res.Failed) < bulkFailures:
 		b.res.Failed = append(b.res.Failed, BulkFailure{serial, err})
 	case b.stop == nil:
 		b.stop = err
 	}
 }
 
-// revokeAll revokes candidates as they come.
+// revokeAll revokes candidates as they come, up to [bulkAtOnce] at a time. Each has an entry of its own, so the operation is not
+// atomic: after an error or a crash, those that were recorded stay revoked, and it can be repeated.
 func (rev *Revoker) revokeAll(ctx context.Context, r BulkRequest, all iter.Seq2[candidate, error]) (BulkResult, error) {
 	b := bulk{keys: map[[32]byte]bool{}}
 	var running sync.WaitGroup
@@ -288,12 +297,14 @@ func (rev *Revoker) revokeAll(ctx context.Context, r BulkRequest, all iter.Seq2[
 		running.Go(func() {
 			refused, err := rev.revokeOne(ctx, r, &c)
 			b.countOutcome(c.serial, refused, err)
-			b.compromised(r, &c, err)
+			b.noteCompromisedKey(r, &c, err)
 			<-slots
 		})
 	}
 	running.Wait()
 
+	// Even if the operation stopped early, some keys are now known to be compromised. Their other kinds of certificates are
+	// still revoked, and the caller is still told which certificates with these keys remain valid.
 	if len(b.keys) > 0 {
 		otherKinds, err := rev.revokeOtherKinds(ctx, b.keys, r.Requester, r.Reason)
 		b.res.OtherKinds = otherKinds
@@ -302,17 +313,18 @@ func (rev *Revoker) revokeAll(ctx context.Context, r BulkRequest, all iter.Seq2[
 		if r.SameKey && b.stop == nil {
 			b.stop = rev.revokeOthers(ctx, &b, r)
 		}
-		others, err := rev.leftValid(ctx, b.keys)
-		b.res.SameKey, b.stop = others, cmp.Or(b.stop, err)
+
+		b.res.SameKey, err = rev.findStillValid(ctx, b.keys)
+		b.stop = cmp.Or(b.stop, err)
 	}
 
 	slices.SortFunc(b.res.Failed, func(x, y BulkFailure) int { return strings.Compare(x.Serial, y.Serial) })
 	return b.res, b.stop
 }
 
-// revokeOne revokes a candidate and reports whether an error means that the requester was refused.
+// revokeOne revokes a candidate. refused reports that the error came from r.May, and so concerns only this certificate.
 func (rev *Revoker) revokeOne(ctx context.Context, r BulkRequest, c *candidate) (refused bool, err error) {
-	named := c.cert == nil || c.named
+	bySerial := c.cert == nil || c.bySerial
 	if c.cert == nil {
 		if c.cert, err = rev.inventory.Certificate(ctx, c.serial); err != nil {
 			return false, err
@@ -320,16 +332,18 @@ func (rev *Revoker) revokeOne(ctx context.Context, r BulkRequest, c *candidate) 
 	}
 
 	if r.May != nil {
-		var denial *refusal.Error
-		if err := r.May(c.cert); errors.As(err, &denial) && denial.Code == refusal.NotFound && named && denial.Field == "serial" &&
-			len(c.cert.DER) > 0 {
-			return true, rev.inventory.Missing(c.serial) // a caller who may not see it gets the same error as for an unknown serial
-		} else if err != nil {
+		if err := r.May(c.cert); err != nil {
+			// A caller who may not see the certificate gets the same error as for an unknown serial, and so cannot probe for it.
+			// A certificate without DER is refused in the same way for another reason, whose explanation is kept.
+			hidden := isSerialNotFound(err) && len(c.cert.DER) > 0
+			if bySerial && hidden {
+				return true, rev.inventory.Missing(c.serial)
+			}
 			return true, err
 		}
 	}
 
-	if named {
+	if bySerial {
 		if err := c.cert.Unique(); err != nil {
 			return false, err
 		}
@@ -350,19 +364,30 @@ func (rev *Revoker) revokeOne(ctx context.Context, r BulkRequest, c *candidate) 
 	})
 }
 
-// revokeListed is [Revoker.Revoke] for a certificate whose row was read just now. An already revoked one is skipped: an
-// entry that cannot be written causes its whole batch to be rewritten, one by one.
+// isSerialNotFound reports whether err is a refusal that says that there is no certificate with a serial.
+func isSerialNotFound(err error) bool {
+	denial, ok := errors.AsType[*refusal.Error](err)
+	if !ok {
+		return false
+	}
+	return denial.Code == refusal.NotFound && denial.Field == "serial"
+}
+
+// revokeListed is [Revoker.revokeX509] for a certificate whose row was read just now.
 func (rev *Revoker) revokeListed(ctx context.Context, r BulkRequest, c *candidate) error {
 	is, err := rev.registry.Issuer(c.cert.Issuer)
 	if err != nil {
 		return err
 	}
-	if v := c.cert.Revoked; v != nil && !givesWayTo(v.Reason, r.Reason) {
+
+	// The database would refuse a second revocation too. But one entry that fails makes the ledger write its whole batch again,
+	// entry by entry, so those that are known to fail are not submitted.
+	if v := c.cert.Revoked; v != nil && !mayReplaceReason(v.Reason, r.Reason) {
 		return rev.alreadyRevoked(is, c.cert.Serial)
 	}
 
-	err = rev.revokeStored(ctx,
-		pending{is: is, serial: c.stored.Serial, reason: r.Reason, requester: r.Requester, client: r.Client, grant: r.grant}, c.stored)
+	w := pendingRevocation{is: is, serial: c.stored.Serial, reason: r.Reason, requester: r.Requester, client: r.Client, grant: r.grant}
+	err = rev.revokeStored(ctx, w, c.stored)
 	if errors.Is(err, audit.ErrExists) {
 		return rev.alreadyRevoked(is, c.cert.Serial)
 	}
@@ -370,11 +395,14 @@ func (rev *Revoker) revokeListed(ctx context.Context, r BulkRequest, c *candidat
 		return err
 	}
 
-	return rev.publish(is)
+	return rev.requestCRL(is)
 }
 
-// givesWayTo reports whether a certificate that is revoked for one reason can be revoked again for another: see
-// [Revoker.Revoke].
-func givesWayTo(r, next ca.Reason) bool {
-	return r == ca.CertificateHold && next != ca.CertificateHold || next == ca.KeyCompromise && r != ca.KeyCompromise
+// mayReplaceReason reports whether a certificate that is revoked for one reason can be revoked again for another. Any other
+// reason replaces a hold, and keyCompromise replaces any other reason.
+func mayReplaceReason(current, next ca.Reason) bool {
+	if current == next {
+		return false
+	}
+	return current == ca.CertificateHold || next == ca.KeyCompromise
 }

@@ -18,25 +18,26 @@ import (
 	"chancery/internal/refusal"
 )
 
-// Chosen are certificates that are to be revoked together: what a search finds and someone may revoke. Digest identifies the
-// set, so that nobody approves different certificates from those shown.
+// Chosen is a set of certificates that are to be revoked together: those that a search finds and that the requester may revoke.
+// Digest identifies the set, so that nobody approves different certificates from those shown.
 type Chosen struct {
 	Number int
 	More   bool // more matched than the limit; Digest is then meaningless
 	Digest [32]byte
 	First  []*ca.Certificate // the newest ones
-	Query  ca.Query          // that found them
+	Query  ca.Query          // the query that found them
 	list   []string          // see [ChosenList]
-	these  map[string]bool
+	listed map[string]bool   // the items of list, for lookups
 }
 
 // firstChosen is how many certificates First has at most.
 const firstChosen = 10
 
-func placeIn(c *ca.Certificate) string { return c.Issuer + "/" + c.Serial }
+// listItemOf returns how a [ChosenList] names a certificate. A serial alone is not unique among issuers.
+func listItemOf(c *ca.Certificate) string { return c.Issuer + "/" + c.Serial }
 
 // Has reports whether a certificate is one of them.
-func (c *Chosen) Has(x *ca.Certificate) bool { return c.these[placeIn(x)] }
+func (c *Chosen) Has(x *ca.Certificate) bool { return c.listed[listItemOf(x)] }
 
 // revocableNow reports whether a certificate could be revoked: it is good or on hold.
 func revocableNow(c *ca.Certificate) bool {
@@ -49,19 +50,19 @@ func Choose(
 	ctx context.Context, find func(context.Context, ca.Query) (ca.Page, error),
 	search string, q ca.Query, limit int, may func(*ca.Certificate) error,
 ) (Chosen, error) {
-	out := Chosen{these: map[string]bool{}}
+	out := Chosen{listed: map[string]bool{}}
 	terms, err := certsearch.Parse(search, q.At)
 	if err != nil {
 		return out, err
 	}
 
-	if slices.ContainsFunc(terms, func(t certsearch.Term) bool {
-		return t.Key == certsearch.ByState && !t.Not && t.Text == string(certsearch.Expired)
-	}) {
-		terms = nil // none of them could be chosen, and there may be millions
+	// Expired certificates are not on CRLs, so they are never chosen. A search for them is not even run, as it could read
+	// millions to find none.
+	if slices.ContainsFunc(terms, asksForExpired) {
+		terms = nil
 	}
 
-	if len(terms) > 0 { // expired certificates are not on CRLs
+	if len(terms) > 0 {
 		q.Terms = append(terms, certsearch.Term{Not: true, Key: certsearch.ByState, Text: string(certsearch.Expired)},
 			certsearch.Term{Not: true, Key: certsearch.ByState, Text: string(certsearch.Revoked)})
 	}
@@ -83,7 +84,9 @@ func Choose(
 				return out, nil
 			}
 
-			out.these[placeIn(c)], out.list = true, append(out.list, placeIn(c))
+			item := listItemOf(c)
+			out.listed[item] = true
+			out.list = append(out.list, item)
 			out.Number++
 			if len(out.First) < firstChosen {
 				out.First = append(out.First, c)
@@ -97,10 +100,16 @@ func Choose(
 	return out, nil
 }
 
+func asksForExpired(t certsearch.Term) bool {
+	aboutExpired := t.Key == certsearch.ByState && t.Text == string(certsearch.Expired)
+	return aboutExpired && !t.Not
+}
+
+// digestOf returns the SHA-256 of the items of a list, each on a line of its own. Officers sign it.
 func digestOf(list []string) [32]byte {
 	all := sha256.New()
-	for _, place := range list {
-		fmt.Fprintln(all, place)
+	for _, item := range list {
+		fmt.Fprintln(all, item)
 	}
 	return [32]byte(all.Sum(nil))
 }
@@ -109,7 +118,7 @@ func digestOf(list []string) [32]byte {
 // holder of any one of them block the whole revocation, by revoking or renewing it in the meantime.
 type ChosenList struct {
 	Version      int      `json:"version"` // 1
-	ID           string   `json:"id"`      // random: a hash does not reveal the content
+	ID           string   `json:"id"`      // a random salt, so that the content cannot be guessed from its hash in the ledger
 	Search       string   `json:"search"`
 	By           string   `json:"by"`
 	Certificates []string `json:"certificates"` // ISSUER/SERIAL of each, in the order found
@@ -137,7 +146,10 @@ func (rev *Revoker) KeepChosen(ctx context.Context, c *Chosen, p *admin.RevokeMa
 	if err != nil {
 		return err
 	}
-	p.List, p.Number, p.Digest = r.Entry, c.Number, hex.EncodeToString(c.Digest[:])
+
+	p.List = r.Entry
+	p.Number = c.Number
+	p.Digest = hex.EncodeToString(c.Digest[:])
 	return nil
 }
 
@@ -149,25 +161,26 @@ func ReadChosen(r *ca.ReportRecord) (l ChosenList, err error) {
 	return l, err
 }
 
-func causeOf(name string) (ca.Reason, error) {
-	for _, r := range revocable {
+// reasonForEndEntity reads the name of a reason for which an end-entity certificate can be revoked.
+func reasonForEndEntity(name string) (ca.Reason, error) {
+	for _, r := range allowedReasons {
 		if r.String() == name {
 			return r, checkReason(r, false)
 		}
 	}
-	return 0, checkReason(-1, false)
+	return 0, checkReason(-1, false) // this refusal lists the allowed reasons
 }
 
 // MayRevokeFor refuses a cause that is not valid for end-entity certificates.
 func MayRevokeFor(cause string) error {
-	_, err := causeOf(cause)
+	_, err := reasonForEndEntity(cause)
 	return err
 }
 
 // RevokeChosen revokes what officers decided on: exactly the certificates of the list that p names. The act is
 // admin.RevokeManyAct. Those revoked in the meantime are unchanged.
 func (rev *Revoker) RevokeChosen(ctx context.Context, g *admin.Grant, p admin.RevokeManyParameters) (BulkResult, error) {
-	reason, err := causeOf(p.Cause)
+	reason, err := reasonForEndEntity(p.Cause)
 	if err != nil {
 		return BulkResult{}, err
 	}
@@ -181,6 +194,8 @@ func (rev *Revoker) RevokeChosen(ctx context.Context, g *admin.Grant, p admin.Re
 		return BulkResult{}, err
 	}
 
+	// The officers signed the number and the digest of the certificates. The stored list must match both, and the act that is
+	// spent is built from the list itself.
 	digest := chosen.Digest()
 	if len(chosen.Certificates) != p.Number || hex.EncodeToString(digest[:]) != p.Digest {
 		return BulkResult{}, refusal.New(refusal.NotFound, "list",
@@ -199,8 +214,8 @@ func (rev *Revoker) RevokeChosen(ctx context.Context, g *admin.Grant, p admin.Re
 
 	return rev.revokeAll(ctx, BulkRequest{Reason: reason, Requester: "officers", May: may, grant: g.Hash()},
 		func(yield func(candidate, error) bool) {
-			for _, place := range chosen.Certificates {
-				c, err := rev.findListed(ctx, place)
+			for _, item := range chosen.Certificates {
+				c, err := rev.findListed(ctx, item)
 				if err != nil {
 					yield(candidate{}, err)
 					return
@@ -213,14 +228,14 @@ func (rev *Revoker) RevokeChosen(ctx context.Context, g *admin.Grant, p admin.Re
 }
 
 // findListed finds a certificate by its item in a list.
-func (rev *Revoker) findListed(ctx context.Context, place string) (*ca.Certificate, error) {
-	at := strings.LastIndexByte(place, '/')
-	is, err := rev.registry.Issuer(place[:max(at, 0)])
+func (rev *Revoker) findListed(ctx context.Context, item string) (*ca.Certificate, error) {
+	at := strings.LastIndexByte(item, '/')
+	is, err := rev.registry.Issuer(item[:max(at, 0)])
 	if err != nil {
 		return nil, err
 	}
 
-	serial, err := ca.ParseSerial(place[at+1:])
+	serial, err := ca.ParseSerial(item[at+1:])
 	if err != nil {
 		return nil, err
 	}
@@ -230,7 +245,7 @@ func (rev *Revoker) findListed(ctx context.Context, place string) (*ca.Certifica
 		c, err = rev.cfg.Storage.Certificates.Foreign(ctx, is.SPKI(), serial)
 	}
 	if err != nil {
-		return nil, fmt.Errorf("looking up certificate %s: %w", place, err)
+		return nil, fmt.Errorf("looking up certificate %s: %w", item, err)
 	}
 
 	return rev.registry.Describe(c), nil

@@ -32,7 +32,7 @@ type Publisher struct {
 	cfg      *ca.Config
 	registry *ca.Registry
 
-	mu     sync.Mutex // one CRL at a time
+	mu     sync.Mutex // held for a whole round of issuing, within which CRLs are computed in parallel
 	cache  *crlcache.Cache
 	future aheadCRLs
 
@@ -42,8 +42,8 @@ type Publisher struct {
 
 // crlState is what the publisher remembers of an issuer. It survives a renewal of the issuer's certificate.
 type crlState struct {
-	numbers  crlNumbers           // of CRLs that are being made
-	gathered map[uint64]gathering // by shard; only while CRLs are examined
+	numbers crlNumbers
+	batches map[uint64]revocationBatch // by shard; guarded by Publisher.mu
 }
 
 func (pub *Publisher) stateOf(is *ca.Issuer) *crlState {
@@ -52,15 +52,15 @@ func (pub *Publisher) stateOf(is *ca.Issuer) *crlState {
 
 	state := pub.states[is.Name()]
 	if state == nil {
-		state = &crlState{gathered: map[uint64]gathering{}}
-		state.numbers.older = is.HasEarlierCRLs()
+		state = &crlState{batches: map[uint64]revocationBatch{}}
+		state.numbers.hasOlderCRLs = is.HasEarlierCRLs()
 		pub.states[is.Name()] = state
 	}
 	return state
 }
 
-// crlTick is how often CRLs are examined when nothing signals that one is due: an orphan that is closed elsewhere revokes its
-// serial too, and has to appear within ten seconds (P4).
+// crlTick is how often the publisher looks for due CRLs when nothing wakes it. A serial can be revoked without a signal, as when
+// another node closes an orphan, and must still be on a CRL within ten seconds (P4).
 const crlTick = 5 * time.Second
 
 // Run keeps the CRLs of all issuers fresh until ctx is done.
@@ -71,9 +71,10 @@ func (pub *Publisher) Run(ctx context.Context) error {
 	defer following.Wait()
 
 	for {
-		next, err := pub.freshen(ctx, true)
+		next, err := pub.reissueDue(ctx, true)
 		if err != nil && ctx.Err() == nil {
-			if !errors.Is(err, audit.ErrConflict) { // a conflict means that another node is doing it
+			// Every node runs this loop. A conflict only means that another node got there first.
+			if !errors.Is(err, audit.ErrConflict) {
 				pub.cfg.Log.Error("CRL not renewed", "err", err)
 			}
 			next = min(next, time.Second)
@@ -91,18 +92,21 @@ func (pub *Publisher) Run(ctx context.Context) error {
 // FreshCRLs reissues each CRL that needs it: there is none yet, half of its validity has passed, or something was revoked
 // since.
 func (pub *Publisher) FreshCRLs(ctx context.Context) error {
-	_, err := pub.freshen(ctx, false)
+	_, err := pub.reissueDue(ctx, false)
 	return err
 }
 
-// freshen is FreshCRLs. If it is patient, revocations of a shard are batched for as long as the settings allow since its last
-// CRL; next says when to check again.
-func (pub *Publisher) freshen(ctx context.Context, patient bool) (next time.Duration, err error) {
+// reissueDue runs one round: it reissues every CRL that needs it, and returns how long to wait for the next round. A failure
+// of one issuer does not keep the others from their CRLs.
+//
+// The background loop sets inBackground. A CRL may then wait for more revocations, as long as the issuer's settings allow, and
+// the CRLs from before this start are replaced too.
+func (pub *Publisher) reissueDue(ctx context.Context, inBackground bool) (next time.Duration, err error) {
 	pub.mu.Lock()
 	defer pub.mu.Unlock()
 
 	next = crlTick
-	if _, err := pub.registry.Refresh(ctx); err != nil { // settings that came into force
+	if _, err := pub.registry.Refresh(ctx); err != nil {
 		return next, fmt.Errorf("reading the settings of issuers: %w", err)
 	}
 
@@ -118,21 +122,24 @@ func (pub *Publisher) freshen(ctx context.Context, patient bool) (next time.Dura
 		}
 	}
 
-	by := map[[32]byte]*ca.Issuer{}
+	// Each round also tells this node of issuers that another node has revoked.
+	issuers := map[[32]byte]*ca.Issuer{}
 	for _, r := range recs {
 		is, err := pub.registry.Issuer(r.Name)
-		if refusal.Is(err, refusal.IssuerUnavailable) { // it did not load, which was reported then
-			continue
+		if refusal.Is(err, refusal.IssuerUnavailable) {
+			continue // it did not load, which has raised an alarm of its own
 		}
 		if err != nil {
 			errs = append(errs, fmt.Errorf("issuer %s: %w", r.Name, err))
 			continue
 		}
 
-		by[is.SPKI()] = is
+		issuers[is.SPKI()] = is
 		failed(is, is.LoadRevoked(ctx))
 	}
 
+	// A CRL is reissued if the database finds it due, if it is dated in the future, if the sweeper found it wrong, or if it is
+	// from before this start.
 	due, err := pub.cfg.Storage.CRLs.DueCRLs(ctx, pub.cfg.Now())
 	if err != nil {
 		return next, errors.Join(append(errs, fmt.Errorf("looking for CRLs that are due: %w", err))...)
@@ -143,41 +150,54 @@ func (pub *Publisher) freshen(ctx context.Context, patient bool) (next time.Dura
 	}
 
 	due = append(due, ahead...)
-	for _, is := range by {
+	for _, is := range issuers {
 		wrong, err := pub.wrongCRLsOf(ctx, is, due)
 		failed(is, err)
 		due = append(due, wrong...)
-		if patient {
-			old, err := pub.ofEarlierStart(ctx, is, due)
+		if inBackground {
+			old, err := pub.crlsOfEarlierStarts(ctx, is, due)
 			failed(is, err)
 			due = append(due, old...)
 		}
 	}
 
-	// Several nodes find the same ones due, and should not start with the same one.
+	// All nodes find the same CRLs due. In a random order they share the work instead of colliding.
 	mathrand.Shuffle(len(due), func(i, j int) { due[i], due[j] = due[j], due[i] })
-	var side parallel
+
+	var tasks parallel
 	for _, r := range due {
-		is := by[r.Issuer]
+		is := issuers[r.Issuer]
 		if is == nil || is.KeyAway() {
 			continue
 		}
-		if wait := pub.batchDelay(is, r, pub.cfg.Now()); patient && wait > 0 && r.Number > 0 &&
-			pub.cfg.Now().Before(r.Renew) && !is.Halted() {
+
+		wait := pub.batchDelay(is, r, pub.cfg.Now())
+		batching := inBackground && wait > 0
+		if batching && !pub.isUrgent(is, r) {
 			next = min(next, wait)
 			continue
 		}
-		side.run(func() (*ca.Issuer, error) { return is, pub.freshCRL(ctx, is, r) })
-	}
 
-	side.wait(failed)
-	for _, is := range by {
+		tasks.run(func() (*ca.Issuer, error) { return is, pub.reissueUnlessBegun(ctx, is, r) })
+	}
+	tasks.wait(failed)
+
+	for _, is := range issuers {
 		if !is.KeyAway() {
-			failed(is, pub.openNext(ctx, is))
+			failed(is, pub.openNextShard(ctx, is))
 		}
 	}
 
 	return next, errors.Join(errs...)
+}
+
+// isUrgent reports whether a CRL must not wait for more revocations: it is the shard's first, or its time for renewal has
+// come, or its issuer is halted until a wrong CRL is replaced.
+func (pub *Publisher) isUrgent(is *ca.Issuer, r ca.CRLRecord) bool {
+	if r.Number == 0 {
+		return true
+	}
+	return !pub.cfg.Now().Before(r.Renew) || is.Halted()
 }
 
 // wrongCRLsOf returns the CRLs that the sweeper found wrong, besides those that are due.
@@ -189,7 +209,7 @@ func (pub *Publisher) wrongCRLsOf(ctx context.Context, is *ca.Issuer, due []ca.C
 		}
 		r, err := pub.cfg.Storage.CRLs.CRL(ctx, k, false)
 		if err != nil {
-			return out, err
+			return out, fmt.Errorf("reading the CRL of shard %d: %w", shard, err)
 		}
 		out = append(out, *r)
 	}
@@ -197,28 +217,33 @@ func (pub *Publisher) wrongCRLsOf(ctx context.Context, is *ca.Issuer, due []ca.C
 	return out, nil
 }
 
-// openNext opens the next shard of an issuer when the last one is full: its first CRL exists before any certificate names it.
-// While there was only one shard, its CRL covered all certificates; it is given a scope first.
-func (pub *Publisher) openNext(ctx context.Context, is *ca.Issuer) error {
+// openNextShard opens another shard if the issuer's last one is full. It does so by issuing the shard's first CRL, so that no
+// certificate ever names a CRL that does not exist.
+func (pub *Publisher) openNextShard(ctx context.Context, is *ca.Issuer) error {
 	full, err := is.LoadShard(ctx)
-	if err != nil || !full {
+	if err != nil {
 		return err
+	}
+	if !full {
+		return nil
 	}
 
 	last := is.OpenShard()
 	first, err := pub.cfg.Storage.CRLs.CRL(ctx, ca.CRLKey{Issuer: is.SPKI()}, false)
 	if err != nil {
-		return err
+		return fmt.Errorf("reading the CRL of shard 0: %w", err)
 	}
 
+	// The CRL of an only shard names no scope, so clients take it to cover all the issuer's certificates. It is reissued with
+	// a scope first, or it could be passed off as the CRL of the new shard.
 	if last == 0 {
 		if err := pub.makeCRL(ctx, is, *first, true); err != nil {
 			return err
 		}
 	}
 
-	// For an adopted or restored issuer, every CRL must be newer than the last one from the old CA. That one may have been
-	// issued a moment ago, which is less than thisUpdate is backdated.
+	// The new CRL is dated after that of shard 0. For an adopted or restored issuer, every CRL must be newer than the old CA's
+	// last one, and a backdated thisUpdate would not be if that was issued a moment ago.
 	r := ca.CRLRecord{CRLKey: ca.CRLKey{Issuer: is.SPKI(), Shard: last + 1}, Begun: first.Begun}
 	if err := pub.makeCRL(ctx, is, r, true); err != nil {
 		return fmt.Errorf("opening shard %d: %w", r.Shard, err)
@@ -228,11 +253,17 @@ func (pub *Publisher) openNext(ctx context.Context, is *ca.Issuer) error {
 	return err
 }
 
-// freshCRL issues the next CRL of a shard, unless another node has started on it.
-func (pub *Publisher) freshCRL(ctx context.Context, is *ca.Issuer, r ca.CRLRecord) error {
-	if now, err := pub.cfg.Storage.CRLs.CRL(ctx, r.CRLKey, false); err != nil || !now.Begun.Equal(r.Begun) {
-		return err
+// reissueUnlessBegun issues the next CRL of a shard, unless another node has begun one since r was read. That only saves work:
+// if two nodes do race, [ca.BeginCRL] keeps their CRLs in order.
+func (pub *Publisher) reissueUnlessBegun(ctx context.Context, is *ca.Issuer, r ca.CRLRecord) error {
+	current, err := pub.cfg.Storage.CRLs.CRL(ctx, r.CRLKey, false)
+	if err != nil {
+		return fmt.Errorf("reading the CRL of shard %d: %w", r.Shard, err)
 	}
+	if !current.Begun.Equal(r.Begun) {
+		return nil
+	}
+
 	return pub.makeCRL(ctx, is, r, r.Shard > 0 || is.OpenShard() > 0)
 }
 
@@ -242,20 +273,26 @@ func (pub *Publisher) makeCRL(ctx context.Context, is *ca.Issuer, r ca.CRLRecord
 	if err != nil {
 		return err
 	}
-	err = pub.makeCRLOf(ctx, is, r, this, sharded)
-	if this.Before(later(r.Begun, r.ThisUpdate)) && !errors.Is(err, audit.ErrConflict) { // a conflict means that another node is doing it
+	err = pub.makeCRLAt(ctx, is, r, this, sharded)
+
+	// thisUpdate goes back only to replace a CRL from the future, which operators must learn of. After a conflict that is left
+	// to the node that won.
+	replacesFutureCRL := this.Before(later(r.Begun, r.ThisUpdate))
+	if replacesFutureCRL && !errors.Is(err, audit.ErrConflict) {
 		pub.recordReplacement(is, r, this, err)
 	}
 	return err
 }
 
-// makeCRLOf is makeCRL with a thisUpdate.
-func (pub *Publisher) makeCRLOf(ctx context.Context, is *ca.Issuer, r ca.CRLRecord, this time.Time, sharded bool) error {
+// makeCRLAt is makeCRL once thisUpdate has been chosen.
+func (pub *Publisher) makeCRLAt(ctx context.Context, is *ca.Issuer, r ca.CRLRecord, this time.Time, sharded bool) error {
 	set := is.CRLSettings()
 
-	// An entry stays until it has appeared on a published CRL issued after the certificate expired (RFC 5280 §3.3). A CRL
-	// that was intended and failed does not count, nor does one from the future, in which certificates seemed to have
-	// expired. Read after thisUpdate: whatever was revoked before it is in the CRL.
+	// The revocations are read after thisUpdate was chosen, so the CRL has everything that was revoked before that time.
+	//
+	// A serial stays listed until it has appeared on a CRL issued after its certificate expired (RFC 5280 §3.3). So expiry is
+	// judged by the thisUpdate of the last published CRL, and not by that of an intent that failed. If that CRL is dated in the
+	// future, the new date is used, or certificates would seem to have expired that have not.
 	covers, revoked, err := pub.cfg.Storage.CRLs.Revocations(ctx, is.SPKI(), r.Shard, earlier(r.ThisUpdate, this))
 	if err != nil {
 		return fmt.Errorf("reading revocations: %w", err)
@@ -267,28 +304,32 @@ func (pub *Publisher) makeCRLOf(ctx context.Context, is *ca.Issuer, r ca.CRLReco
 	}
 	defer pub.stateOf(is).numbers.endTurn(turn)
 
-	l := crlPlan{
+	plan := crlPlan{
 		revoked: revoked,
 		made:    later(wholeSecond(pub.cfg.Now()), this),
 		scope:   audit.CRLScope{Number: number, ThisUpdate: this, Covers: covers, Shard: r.Shard},
 		next:    this.Add(time.Duration(set.Validity)),
+		turn:    turn,
 		sharded: sharded,
 		delta:   set.Delta,
 	}
-
-	if l.renew, err = pub.renewalTime(ctx, is, l); err != nil {
-		return err
-	}
-	l.turn = turn
-	if err := pub.issueCRL(ctx, is, l); err != nil || !set.Delta {
+	if plan.renew, err = pub.renewalTime(ctx, is, plan); err != nil {
 		return err
 	}
 
-	return pub.makeDelta(ctx, is, l)
+	if err := pub.issueCRL(ctx, is, plan); err != nil {
+		return err
+	}
+	if !set.Delta {
+		return nil
+	}
+
+	// A crash here leaves the delta CRL behind the complete one, which makes the shard due again.
+	return pub.makeDelta(ctx, is, plan)
 }
 
-// nextNumber returns a number above all those assigned to any CRL of the issuer, as far as the database and the clock know,
-// see [crlNumbers.atStart]. The intents of concurrently issued CRLs enter the ledger in the order of their turns.
+// nextNumber reserves a CRL number above all that the issuer has used, as far as the database and the clock can tell (see
+// [crlNumbers.floorAtStart]). turn is its place in the queue for recording intents, and must be ended.
 func (pub *Publisher) nextNumber(ctx context.Context, is *ca.Issuer) (turn, number uint64, err error) {
 	recs, err := pub.cfg.Storage.Issuers.Issuers(ctx)
 	if err != nil {
@@ -298,7 +339,7 @@ func (pub *Publisher) nextNumber(ctx context.Context, is *ca.Issuer) (turn, numb
 	for _, r := range recs {
 		if r.SPKI == is.SPKI() {
 			numbers := &pub.stateOf(is).numbers
-			turn, number = numbers.reserve(max(r.CRLNumber, numbers.atStart(r.CRLNumber)))
+			turn, number = numbers.reserve(max(r.CRLNumber, numbers.floorAtStart(r.CRLNumber)))
 			return turn, number, nil
 		}
 	}
@@ -308,59 +349,68 @@ func (pub *Publisher) nextNumber(ctx context.Context, is *ca.Issuer) (turn, numb
 
 // renewalTime returns the midpoint of a CRL's validity, or Never if the shard gets no new certificates and all of them expired at
 // least one CRL validity period ago.
-func (pub *Publisher) renewalTime(ctx context.Context, is *ca.Issuer, l crlPlan) (time.Time, error) {
-	validity := l.next.Sub(l.scope.ThisUpdate)
-	if l.scope.Shard < is.OpenShard() {
-		ends, err := pub.cfg.Storage.CRLs.ShardEnds(ctx, is.SPKI(), l.scope.Shard)
+func (pub *Publisher) renewalTime(ctx context.Context, is *ca.Issuer, plan crlPlan) (time.Time, error) {
+	validity := plan.next.Sub(plan.scope.ThisUpdate)
+	if plan.scope.Shard < is.OpenShard() {
+		ends, err := pub.cfg.Storage.CRLs.ShardEnds(ctx, is.SPKI(), plan.scope.Shard)
 		if err != nil {
-			return ends, fmt.Errorf("checking when the certificates of shard %d expire: %w", l.scope.Shard, err)
+			return ends, fmt.Errorf("checking when the certificates of shard %d expire: %w", plan.scope.Shard, err)
 		}
-		if ends.Add(validity).Before(l.scope.ThisUpdate) {
+		if ends.Add(validity).Before(plan.scope.ThisUpdate) {
 			return ca.Never, nil
 		}
 	}
 
-	return l.scope.ThisUpdate.Add(validity / 2), nil
+	return plan.scope.ThisUpdate.Add(validity / 2), nil
 }
 
-// makeDelta issues the delta CRL for a complete one: at the same time, with the same number, and with all that changed since
-// its base (RFC 5280 §5.2.3, §5.2.4). The base stays for as long as a CRL is valid; then the newest complete CRL takes its
-// place.
-func (pub *Publisher) makeDelta(ctx context.Context, is *ca.Issuer, l crlPlan) error {
-	base := audit.CRLBase{Number: l.scope.Number, Covers: l.scope.Covers}
-	last, err := pub.cfg.Storage.CRLs.CRL(ctx, ca.CRLKey{Issuer: is.SPKI(), Shard: l.scope.Shard, Delta: true}, false)
+// makeDelta issues the delta CRL that goes with a complete one. It has the same thisUpdate and number, and lists all that has
+// changed since its base (RFC 5280 §5.2.3, §5.2.4).
+func (pub *Publisher) makeDelta(ctx context.Context, is *ca.Issuer, plan crlPlan) error {
+	base := audit.CRLBase{Number: plan.scope.Number, Covers: plan.scope.Covers}
+	last, err := pub.cfg.Storage.CRLs.CRL(ctx, ca.CRLKey{Issuer: is.SPKI(), Shard: plan.scope.Shard, Delta: true}, false)
 	if err != nil && !errors.Is(err, audit.ErrNotFound) {
-		return err
+		return fmt.Errorf("reading the delta CRL of shard %d: %w", plan.scope.Shard, err)
 	}
 
-	l.renew = l.next
-	if err == nil && last.Number > 0 && l.scope.ThisUpdate.Before(last.Renew) && !last.ThisUpdate.After(l.scope.ThisUpdate) {
-		base, l.renew = last.Base, last.Renew
+	// A base is kept for one validity period of a CRL, and then the newest complete CRL takes its place. That of a delta CRL
+	// from the future is not kept.
+	plan.renew = plan.next
+	if err == nil && last.Number > 0 {
+		baseStillServes := plan.scope.ThisUpdate.Before(last.Renew)
+		fromFuture := last.ThisUpdate.After(plan.scope.ThisUpdate)
+		if baseStillServes && !fromFuture {
+			base = last.Base
+			plan.renew = last.Renew
+		}
 	}
 
-	changed, err := pub.cfg.Storage.CRLs.Released(ctx, is.SPKI(), l.scope.Shard, base.Covers, l.scope.Covers)
+	// A hold that was released since the base is listed with the reason removeFromCRL, unless the serial is revoked again.
+	changed, err := pub.cfg.Storage.CRLs.Released(ctx, is.SPKI(), plan.scope.Shard, base.Covers, plan.scope.Covers)
 	if err != nil {
 		return fmt.Errorf("reading releases: %w", err)
 	}
 
-	held := map[string]bool{} // again
-	for _, r := range l.revoked {
-		held[string(r.Serial)] = true
+	revokedNow := map[string]bool{}
+	for _, r := range plan.revoked {
+		revokedNow[string(r.Serial)] = true
 	}
 
-	changed = slices.DeleteFunc(changed, func(r ca.RevokedSerial) bool { return held[string(r.Serial)] })
+	changed = slices.DeleteFunc(changed, func(r ca.RevokedSerial) bool { return revokedNow[string(r.Serial)] })
 	for i := range changed {
-		changed[i].At = l.scope.ThisUpdate
+		changed[i].At = plan.scope.ThisUpdate
 	}
 
-	for _, r := range l.revoked {
+	// The base has the revocations below its ledger size. The others are new, or have a new reason.
+	for _, r := range plan.revoked {
 		if r.Leaf >= base.Covers {
 			changed = append(changed, r)
 		}
 	}
 
-	l.revoked, l.scope.Base = changed, &base
-	return pub.issueCRL(ctx, is, l)
+	plan.revoked = changed
+	plan.scope.Base = &base
+	return pub.issueCRL(ctx, is, plan)
 }
 
 func earlier(a, b time.Time) time.Time {
@@ -391,55 +441,58 @@ func sleep(ctx context.Context, d time.Duration) error {
 // crlPlan is the planned content of a CRL.
 type crlPlan struct {
 	scope   audit.CRLScope
-	made    time.Time // to the second; scope has thisUpdate
+	made    time.Time // when it is really made, as opposed to the backdated thisUpdate in scope
 	next    time.Time // nextUpdate
-	renew   time.Time // see [ca.PutCRL]; of a delta CRL: how long its base stays
+	renew   time.Time // when the next one is due; for a delta CRL, when its base is replaced
 	revoked []ca.RevokedSerial
-	turn    uint64 // of a complete CRL: when its intent may be written, see [crlNumbers]
-	sharded bool   // it names its distribution point, as there are others
-	delta   bool   // there is a delta CRL
+	turn    uint64 // a complete CRL's place in the queue for recording intents, see [crlNumbers]
+	sharded bool   // it names its distribution point, because the issuer has other shards
+	delta   bool   // the shard has a delta CRL
 }
 
 // crlTemplate converts the plan for crypto/x509.
-func (pub *Publisher) crlTemplate(is *ca.Issuer, l crlPlan) (*x509.RevocationList, error) {
-	t := &x509.RevocationList{Number: new(big.Int).SetUint64(l.scope.Number), ThisUpdate: l.scope.ThisUpdate, NextUpdate: l.next,
-		RevokedCertificateEntries: make([]x509.RevocationListEntry, len(l.revoked))}
-	for i, r := range l.revoked {
-		// The date can be later than thisUpdate, which is backdated. A date ahead of the clock comes from another node. NSS
-		// ignores a revocation until its date, and it must take effect immediately.
+func (pub *Publisher) crlTemplate(is *ca.Issuer, plan crlPlan) (*x509.RevocationList, error) {
+	t := &x509.RevocationList{Number: new(big.Int).SetUint64(plan.scope.Number), ThisUpdate: plan.scope.ThisUpdate, NextUpdate: plan.next,
+		RevokedCertificateEntries: make([]x509.RevocationListEntry, len(plan.revoked))}
+	for i, r := range plan.revoked {
+		// A revocation date may be after the backdated thisUpdate, but not after the present. NSS ignores a revocation until its
+		// date, so one from a node with a fast clock would not take effect at once.
 		t.RevokedCertificateEntries[i] = x509.RevocationListEntry{
 			SerialNumber:   new(big.Int).SetBytes(r.Serial),
-			RevocationTime: earlier(r.At, l.made),
+			RevocationTime: earlier(r.At, plan.made),
 			ReasonCode:     int(r.Reason),
 		}
 	}
 
 	var errs []error
 	add := func(e pkix.Extension, err error) {
-		t.ExtraExtensions, errs = append(t.ExtraExtensions, e), append(errs, err)
+		t.ExtraExtensions = append(t.ExtraExtensions, e)
+		errs = append(errs, err)
 	}
-	if l.sharded {
-		points := []string{pub.cfg.CRLURL(is.Name(), l.scope.Shard, false)}
-		if l.scope.Shard == 0 && is.Adoption() != nil {
+
+	// Certificates from before an adoption are in shard 0, so its scope also has the URLs that they name.
+	if plan.sharded {
+		points := []string{pub.cfg.CRLURL(is.Name(), plan.scope.Shard, false)}
+		if plan.scope.Shard == 0 && is.Adoption() != nil {
 			points = append(points, is.Adoption().Points...)
 		}
 		add(scopeExtension(points...))
 	}
 
-	if l.scope.Base != nil {
-		add(deltaExtension(l.scope.Base.Number))
-	} else if l.delta {
-		add(freshestExtension(pub.cfg.CRLURL(is.Name(), l.scope.Shard, true)))
+	if plan.scope.Base != nil {
+		add(deltaExtension(plan.scope.Base.Number))
+	} else if plan.delta {
+		add(freshestExtension(pub.cfg.CRLURL(is.Name(), plan.scope.Shard, true)))
 	}
 
 	return t, errors.Join(errs...)
 }
 
-// issueCRL makes, signs and records one CRL (RFC 5280 §5).
-func (pub *Publisher) issueCRL(ctx context.Context, is *ca.Issuer, l crlPlan) error {
-	scope := l.scope
+// issueCRL encodes, checks, signs and records one CRL (RFC 5280 §5), by the same steps as a certificate.
+func (pub *Publisher) issueCRL(ctx context.Context, is *ca.Issuer, plan crlPlan) error {
+	scope := plan.scope
 
-	// An issuer does not hand out its key: only those who were given the cluster can sign with it.
+	// A ca.Issuer does not hand out its key, so that only code which was given the cluster can sign.
 	key, err := pub.cfg.Keys.KeyInAnyState(is.KeyName())
 	if err != nil {
 		return err
@@ -448,15 +501,17 @@ func (pub *Publisher) issueCRL(ctx context.Context, is *ca.Issuer, l crlPlan) er
 		return err
 	}
 
+	// The TBS bytes are encoded once, and are read back and linted before anything is recorded.
 	sigAlg, hash, err := tosign.Algorithm(key)
 	if err != nil {
 		return err
 	}
-	tmpl, err := pub.crlTemplate(is, l)
+	tmpl, err := pub.crlTemplate(is, plan)
 	if err != nil {
 		return fmt.Errorf("CRL %d: %w", scope.Number, err)
 	}
 	tmpl.SignatureAlgorithm = sigAlg
+
 	tbs, err := tosign.Capture(key.Public(), func(s crypto.Signer) error {
 		_, err := x509.CreateRevocationList(rand.Reader, tmpl, is.Certificate(), s)
 		return err
@@ -467,18 +522,29 @@ func (pub *Publisher) issueCRL(ctx context.Context, is *ca.Issuer, l crlPlan) er
 	if err := checkCRL(is, key.Public(), tbs, tmpl); err != nil {
 		return fmt.Errorf("CRL %d: %w", scope.Number, err)
 	}
+
+	// The intent uses up the number. Intents must be recorded in the order of their numbers, so a complete CRL waits for its
+	// turn; a delta CRL repeats a number and has none. A crash from here on leaves a gap in the numbers, and the CRL still due.
 	if scope.Base == nil {
-		pub.stateOf(is).numbers.await(l.turn)
+		pub.stateOf(is).numbers.await(plan.turn)
 	}
-	op, err := key.Begin(ctx, hsmstore.SignRequest{Op: audit.OpCRL, Message: tbs, Issuer: is.SPKI(), Requester: "crl", CRL: &scope,
-		Class: hsmstore.ClassRevocation, Projections: []audit.Projection{ca.BeginCRL{Issuer: is.SPKI(), Scope: scope}}})
+	op, err := key.Begin(ctx, hsmstore.SignRequest{
+		Op:          audit.OpCRL,
+		Message:     tbs,
+		Issuer:      is.SPKI(),
+		Requester:   "crl",
+		CRL:         &scope,
+		Class:       hsmstore.ClassRevocation,
+		Projections: []audit.Projection{ca.BeginCRL{Issuer: is.SPKI(), Scope: scope}},
+	})
 	if scope.Base == nil {
-		pub.stateOf(is).numbers.endTurn(l.turn)
+		pub.stateOf(is).numbers.endTurn(plan.turn)
 	}
 	if err != nil {
 		return err
 	}
 	defer op.Close()
+
 	sig, err := op.SignMessage(rand.Reader, tbs, hash)
 	if err != nil {
 		return fmt.Errorf("signing CRL %d: %w", scope.Number, err)
@@ -487,20 +553,34 @@ func (pub *Publisher) issueCRL(ctx context.Context, is *ca.Issuer, l crlPlan) er
 	if err != nil {
 		return err
 	}
-	// The entries were read back before; what is new is the signature.
+
+	// The content was checked above. What is left to check is the signature, against the certificate that clients will use.
 	if err := is.Certificate().CheckSignature(sigAlg, tbs, sig); err != nil {
 		return fmt.Errorf("checking CRL %d: %w", scope.Number, err)
 	}
-	row := ca.PutCRL{Issuer: is.SPKI(), Shard: scope.Shard, Base: scope.Base, Delta: l.delta, Number: scope.Number, Covers: scope.Covers,
-		ThisUpdate: scope.ThisUpdate, NextUpdate: l.next, Renew: l.renew, DER: der}
+
+	// The CRL is served only after it has committed together with its done entry.
+	row := ca.PutCRL{
+		Issuer:     is.SPKI(),
+		Shard:      scope.Shard,
+		Base:       scope.Base,
+		Delta:      plan.delta,
+		Number:     scope.Number,
+		Covers:     scope.Covers,
+		ThisUpdate: scope.ThisUpdate,
+		NextUpdate: plan.next,
+		Renew:      plan.renew,
+		DER:        der,
+	}
 	_, err = op.Commit(ctx, audit.Done{Artefact: sha256.Sum256(der)}, pub.cfg.WithCompanions(row)...)
 	if err != nil {
 		return fmt.Errorf("recording CRL %d: %w", scope.Number, err)
 	}
+
 	pub.cache.Add(ca.CRLKey{Issuer: is.SPKI(), Shard: scope.Shard, Delta: scope.Base != nil},
-		&Published{DER: der, Number: scope.Number, ThisUpdate: scope.ThisUpdate, NextUpdate: l.next})
+		&Published{DER: der, Number: scope.Number, ThisUpdate: scope.ThisUpdate, NextUpdate: plan.next})
 	pub.cfg.Log.Info("CRL issued", "issuer", is.Name(), "shard", scope.Shard, "delta", scope.Base != nil, "number", scope.Number,
-		"entries", len(l.revoked), "next", l.next)
+		"entries", len(plan.revoked), "next", plan.next)
 	return nil
 }
 
@@ -515,16 +595,18 @@ func checkCRL(is *ca.Issuer, pub crypto.PublicKey, tbs []byte, want *x509.Revoca
 		return fmt.Errorf("reading it back: %w", err)
 	}
 
-	same := func(a, b x509.RevocationListEntry) bool {
+	sameIssuer := bytes.Equal(l.RawIssuer, is.Certificate().RawSubject) && bytes.Equal(l.AuthorityKeyId, is.Certificate().SubjectKeyId)
+	sameTimes := l.ThisUpdate.Equal(want.ThisUpdate) && l.NextUpdate.Equal(want.NextUpdate)
+	sameEntry := func(a, b x509.RevocationListEntry) bool {
 		return a.SerialNumber.Cmp(b.SerialNumber) == 0 && a.ReasonCode == b.ReasonCode && a.RevocationTime.Equal(b.RevocationTime)
 	}
+
 	switch {
-	case !bytes.Equal(l.RawTBSRevocationList, tbs) || !bytes.Equal(l.RawIssuer, is.Certificate().RawSubject) ||
-		!bytes.Equal(l.AuthorityKeyId, is.Certificate().SubjectKeyId):
+	case !bytes.Equal(l.RawTBSRevocationList, tbs) || !sameIssuer:
 		return errors.New("reading it back: unexpected bytes or issuer")
-	case l.Number.Cmp(want.Number) != 0 || !l.ThisUpdate.Equal(want.ThisUpdate) || !l.NextUpdate.Equal(want.NextUpdate):
+	case l.Number.Cmp(want.Number) != 0 || !sameTimes:
 		return errors.New("reading it back: unexpected number or times")
-	case !slices.EqualFunc(l.RevokedCertificateEntries, want.RevokedCertificateEntries, same):
+	case !slices.EqualFunc(l.RevokedCertificateEntries, want.RevokedCertificateEntries, sameEntry):
 		return errors.New("reading it back: unexpected entries")
 	}
 

@@ -10,8 +10,8 @@ import (
 	"chancery/ca"
 )
 
-// aheadCRLs are CRLs whose thisUpdate was ahead of the clock, because it had run ahead when they were made. Clients reject
-// every certificate checked against them, so they are replaced at once.
+// aheadCRLs remembers, for the health checks, the CRLs whose thisUpdate was in the future because the clock had run ahead when
+// they were made. Clients reject every certificate that they check against such a CRL, so it is replaced at once.
 type aheadCRLs struct {
 	mu       sync.Mutex
 	failed   map[ca.CRLKey]error
@@ -23,8 +23,8 @@ type replacedCRL struct {
 	what string
 }
 
-// aheadFor is how long an alarm lasts after a CRL from the future was replaced.
-const aheadFor = time.Hour
+// aheadAlarmLife is how long an alarm lasts after a CRL from the future was replaced.
+const aheadAlarmLife = time.Hour
 
 // futureCRLs returns the CRLs that must be replaced because of their time, besides those that are due.
 func (pub *Publisher) futureCRLs(ctx context.Context, due []ca.CRLRecord) (out []ca.CRLRecord, err error) {
@@ -40,6 +40,7 @@ func (pub *Publisher) futureCRLs(ctx context.Context, due []ca.CRLRecord) (out [
 			continue
 		}
 
+		// A CRL also seems to be from the future if it is the present clock that is slow. It is then correct, and is kept.
 		ahead, err := pub.ranAhead(ctx, r, now)
 		if err != nil {
 			return out, err
@@ -91,15 +92,15 @@ func (f *aheadCRLs) forget(still []ca.CRLRecord) {
 	}
 }
 
-// FromFuture reports CRLs that were dated ahead of the clock: err, while one could not be replaced, and what
-// was replaced within the last hour.
+// FromFuture reports on CRLs that were dated in the future. replaced describes those that were replaced within the last hour. err
+// is not nil while one cannot be replaced.
 func (pub *Publisher) FromFuture() (replaced []string, err error) {
 	f := &pub.future
 	f.mu.Lock()
 	defer f.mu.Unlock()
 
 	for k, r := range f.replaced {
-		if time.Since(r.at) > aheadFor {
+		if time.Since(r.at) > aheadAlarmLife {
 			delete(f.replaced, k)
 			continue
 		}

@@ -2,6 +2,7 @@ package revocation
 
 import (
 	"context"
+	"fmt"
 	"runtime"
 	"slices"
 	"sync"
@@ -10,21 +11,23 @@ import (
 	"chancery/ca"
 )
 
-// crlNumbers assigns numbers to concurrently issued CRLs of one issuer. The number is part of the signed data, so it is
-// assigned early. But numbers must increase in ledger order (RFC 5280 §5.2.3), so each CRL waits for the previous one's turn
-// to end.
+// crlNumbers assigns numbers to the CRLs of one issuer that are issued concurrently.
+//
+// The number is part of the signed data, so it is assigned before the costly encoding. But numbers must increase in the order
+// of the ledger (RFC 5280 §5.2.3). So this works like a ticket lock: each number comes with a turn, and a CRL records its intent
+// only when all earlier turns have ended.
 type crlNumbers struct {
-	mu     sync.Mutex
-	moved  *sync.Cond
-	last   uint64          // number
-	taken  uint64          // turns
-	served uint64          // finished turns, contiguous
-	left   map[uint64]bool // finished turns after a gap
-	floor  uint64          // a number that was published in a period that the database has lost
+	mu         sync.Mutex
+	turnEnded  *sync.Cond
+	last       uint64          // the last number that was assigned
+	turnsGiven uint64          // how many turns were handed out
+	turnsEnded uint64          // all turns up to this one have ended
+	endedEarly map[uint64]bool // turns that ended before an earlier one did
+	floor      uint64          // a number that was published in a period that the database has lost
 
-	// start is the Unix time of this server start, for an issuer that already existed; otherwise 0. See [crlNumbers.atStart].
-	start uint64
-	older bool // there may be CRLs below the floor of this start; only while CRLs are examined
+	// These two are guarded by Publisher.mu.
+	start        uint64 // the Unix time of this server start if the issuer already had CRLs, else 0; see [crlNumbers.floorAtStart]
+	hasOlderCRLs bool   // there may still be CRLs whose numbers are below the floor of this start
 }
 
 // raiseFloor makes all future numbers greater than the given one.
@@ -34,22 +37,25 @@ func (n *crlNumbers) raiseFloor(number uint64) {
 	n.floor = max(n.floor, number)
 }
 
-// atStart returns the floor for numbers after a server start. The database may have been rolled back undetectably, and its
-// next numbers already published (RFC 5280 §5.2.3). So the floor is the time multiplied by 100, or lies in the range that
-// [NumbersBegin] chose after a restore. It would take more than a hundred CRLs per second for a later start to begin too low.
-// Because it is only a floor, a clock that goes back lowers nothing.
-func (n *crlNumbers) atStart(last uint64) uint64 {
+// floorAtStart returns a lower bound for the numbers that are assigned after this server start. last is a number that the issuer
+// has used.
+//
+// The database may have been rolled back without anyone noticing, so that its next numbers are already published (RFC 5280
+// §5.2.3). The bound is therefore taken from the clock. It is the Unix time multiplied by 100, so a later start begins too low
+// only after more than a hundred CRLs a second. After a restore or a recovery it is on the scale that [NumbersBegin] chose.
+// Because it is only a lower bound, a clock that goes back lowers nothing.
+func (n *crlNumbers) floorAtStart(last uint64) uint64 {
 	if last>>numberRange > 0 {
 		return n.start << 24
 	}
 	return n.start * 100 % (1 << numberRange)
 }
 
-// ofEarlierStart returns the CRLs of earlier starts, besides those that are due: they are reissued, as a database that was
-// rolled back would otherwise keep serving one that is older than what was published.
-func (pub *Publisher) ofEarlierStart(ctx context.Context, is *ca.Issuer, due []ca.CRLRecord) (out []ca.CRLRecord, err error) {
+// crlsOfEarlierStarts returns the CRLs from before this server start, besides those that are due. They are reissued, because a
+// database that was rolled back would otherwise keep serving a CRL that is older than one already published.
+func (pub *Publisher) crlsOfEarlierStarts(ctx context.Context, is *ca.Issuer, due []ca.CRLRecord) (out []ca.CRLRecord, err error) {
 	numbers := &pub.stateOf(is).numbers
-	if !numbers.older || is.KeyAway() {
+	if !numbers.hasOlderCRLs || is.KeyAway() {
 		return nil, nil
 	}
 	if numbers.start == 0 {
@@ -58,15 +64,16 @@ func (pub *Publisher) ofEarlierStart(ctx context.Context, is *ca.Issuer, due []c
 
 	list, err := pub.cfg.Storage.CRLs.CRLs(ctx, is.SPKI())
 	if err != nil {
-		return nil, err
+		return nil, fmt.Errorf("looking for CRLs from before this start: %w", err)
 	}
 
-	numbers.older = false
+	// The flag stays set until a round finds none, so a CRL whose replacement failed is found again.
+	numbers.hasOlderCRLs = false
 	for _, r := range list {
-		if r.Number == 0 || r.Number > numbers.atStart(r.Number) {
+		if r.Number == 0 || r.Number > numbers.floorAtStart(r.Number) {
 			continue
 		}
-		numbers.older = true
+		numbers.hasOlderCRLs = true
 		if !slices.ContainsFunc(due, func(d ca.CRLRecord) bool { return d.CRLKey == r.CRLKey }) {
 			out = append(out, r)
 		}
@@ -79,37 +86,43 @@ func (pub *Publisher) ofEarlierStart(ctx context.Context, is *ca.Issuer, due []c
 func (n *crlNumbers) reserve(last uint64) (turn, number uint64) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	if n.moved == nil {
-		n.moved, n.left = sync.NewCond(&n.mu), map[uint64]bool{}
+
+	if n.turnEnded == nil {
+		n.turnEnded = sync.NewCond(&n.mu)
+		n.endedEarly = map[uint64]bool{}
 	}
-	if n.served == n.taken { // nothing is in progress: assigned but unused numbers are free again
+
+	// When no CRL is in progress, numbers that were assigned but never recorded in an intent are free again.
+	if n.turnsEnded == n.turnsGiven {
 		n.last = last
 	}
-	n.taken, n.last = n.taken+1, max(n.last, last, n.floor)+1
-	return n.taken, n.last
+
+	n.turnsGiven++
+	n.last = max(n.last, last, n.floor) + 1
+	return n.turnsGiven, n.last
 }
 
 // await waits until all turns before this one are over.
 func (n *crlNumbers) await(turn uint64) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	for n.served+1 < turn {
-		n.moved.Wait()
+	for n.turnsEnded+1 < turn {
+		n.turnEnded.Wait()
 	}
 }
 
-// endTurn ends a turn, used or not; it may be called again.
+// endTurn ends a turn, whether it was used or not. It is idempotent.
 func (n *crlNumbers) endTurn(turn uint64) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	if turn > n.served {
-		n.left[turn] = true
+	if turn > n.turnsEnded {
+		n.endedEarly[turn] = true
 	}
-	for n.left[n.served+1] {
-		n.served++
-		delete(n.left, n.served)
+	for n.endedEarly[n.turnsEnded+1] {
+		n.turnsEnded++
+		delete(n.endedEarly, n.turnsEnded)
 	}
-	n.moved.Broadcast()
+	n.turnEnded.Broadcast()
 }
 
 // parallel runs as many tasks at once as there are processors: a CRL is mostly CPU work.
@@ -117,7 +130,13 @@ type parallel struct {
 	running sync.WaitGroup
 	slots   chan struct{}
 	mu      sync.Mutex
-	ended   []func(func(*ca.Issuer, error))
+	ended   []taskOutcome
+}
+
+// taskOutcome is how the task for a CRL of an issuer ended.
+type taskOutcome struct {
+	issuer *ca.Issuer
+	err    error
 }
 
 func (s *parallel) run(task func() (*ca.Issuer, error)) {
@@ -129,26 +148,26 @@ func (s *parallel) run(task func() (*ca.Issuer, error)) {
 	s.running.Go(func() {
 		is, err := task()
 		s.mu.Lock()
-		s.ended = append(s.ended, func(tell func(*ca.Issuer, error)) { tell(is, err) })
+		s.ended = append(s.ended, taskOutcome{is, err})
 		s.mu.Unlock()
 		<-s.slots
 	})
 }
 
-// wait reports the outcome of each.
-func (s *parallel) wait(tell func(*ca.Issuer, error)) {
+// wait waits for all tasks, and then calls report with the outcome of each.
+func (s *parallel) wait(report func(*ca.Issuer, error)) {
 	s.running.Wait()
-	for _, e := range s.ended {
-		e(tell)
+	for _, outcome := range s.ended {
+		report(outcome.issuer, outcome.err)
 	}
 }
 
-// numberRange is how many bits of a CRL number count within one ledger. A successor begins the next range, so that its CRLs
-// are newer than any that the predecessor may still have issued (RFC 5280 §5.2.3).
+// numberRange is how many bits of a CRL number count within one ledger. After a restore or a recovery, the numbers continue in a
+// higher range, so that they are above any that were used in the meantime (RFC 5280 §5.2.3).
 const numberRange = 40
 
-// NumbersBegin returns where the CRL numbers of a successor begin: the next range, or one derived from the clock, so that a
-// second restore from one backup is above the first.
+// NumbersBegin returns where an issuer's CRL numbers continue after a restore or a recovery. That is the range after that of last
+// or, if it is higher, a number derived from the clock, so that a second restore from the same backup is above the first.
 func NumbersBegin(last uint64, now time.Time) uint64 {
 	return max((last>>numberRange+1)<<numberRange, uint64(now.Unix())<<24)
 }

@@ -22,59 +22,73 @@ func Backdated(now time.Time, validity time.Duration) time.Time {
 // MaxClockSkew is how far another node's time may be ahead of the clock: clocks differ slightly.
 const MaxClockSkew = 2 * time.Second
 
-// gathering records when the batching of revocations for the next CRL began.
-type gathering struct {
-	after uint64 // number
+// revocationBatch records when the batching of revocations for the next CRL began.
+type revocationBatch struct {
+	after uint64 // the number of the shard's last CRL
 	since time.Time
 }
 
-// batchDelay returns how much longer revocations are batched, counted from a shard's last CRL. That CRL's thisUpdate gives the
-// start, unless it came from a node with a fast clock; then the start is when this node saw that a CRL was due.
+// batchDelay returns how much longer the next CRL of a shard may wait, so that more revocations get into it. The issuer's setting
+// Within counts from the shard's last CRL.
 func (pub *Publisher) batchDelay(is *ca.Issuer, r ca.CRLRecord, now time.Time) time.Duration {
 	set := is.CRLSettings()
 	within := time.Duration(set.Within)
+
+	// Undoing the backdating gives the time at which the last CRL was made.
 	made := r.Begun.Add(now.Sub(Backdated(now, time.Duration(set.Validity))))
 	wait := made.Add(within).Sub(now)
 	if wait <= 0 {
 		return 0
 	}
 
-	gathered := pub.stateOf(is).gathered
-	g := gathered[r.Shard]
+	// That time is too late if it came from a node with a fast clock. So the wait is also bounded by this node's monotonic clock,
+	// from when it first saw that the CRL was due.
+	batches := pub.stateOf(is).batches
+	g := batches[r.Shard]
 	if g.after != r.Number {
-		g = gathering{r.Number, time.Now()}
-		gathered[r.Shard] = g
+		g = revocationBatch{r.Number, time.Now()}
+		batches[r.Shard] = g
 	}
 	return min(wait, within-time.Since(g.since))
 }
 
-// thisUpdate increases with each CRL of a shard, as GnuTLS and NSS keep the CRL with the later one. Only a CRL that was made
-// while the clock had run ahead is followed by one with an earlier time: until that time came, clients would reject every
-// certificate.
+// thisUpdate chooses the thisUpdate of a shard's next CRL, and may sleep for a few seconds to do so. It increases with each
+// CRL, because of two CRLs GnuTLS and NSS keep the one with the later time. The one exception is the replacement of a CRL that
+// was made while the clock had run ahead.
 func (pub *Publisher) thisUpdate(ctx context.Context, r ca.CRLRecord, validity time.Duration) (time.Time, error) {
 	last := r.Begun
+	afterLast := last.Add(time.Second)
 	for {
 		now := pub.cfg.Now().UTC()
-		this, next := Backdated(now, validity), last.Add(time.Second)
-		if this.After(last) {
-			return this, nil
+		backdated := Backdated(now, validity)
+		if backdated.After(last) {
+			return backdated, nil
 		}
 
+		// The last CRL is dated in the future. If the clock had run ahead then, thisUpdate must go back, or clients would reject
+		// every certificate until that date. If instead the clock is slow now, the earlier time was right.
 		if last.After(now.Add(MaxClockSkew)) {
-			ahead, err := pub.ranAhead(ctx, r, now)
-			if err != nil || ahead {
-				return this, err
+			ranAhead, err := pub.ranAhead(ctx, r, now)
+			if err != nil {
+				return backdated, err
 			}
-			return next, nil // the clock is slow now; its earlier time was right
+			if ranAhead {
+				return backdated, nil
+			}
+			return afterLast, nil
 		}
 
-		if next.Sub(this) > MaxClockSkew && !next.After(now) { // by a node whose clock is ahead, or that did not backdate
-			return next, nil
+		// A large gap comes from a node whose clock is ahead, or that did not backdate. Waiting for it could take minutes, so the
+		// backdating is given up instead, as long as the date is not in the future.
+		gap := afterLast.Sub(backdated)
+		if gap > MaxClockSkew && !afterLast.After(now) {
+			return afterLast, nil
 		}
 
-		wait := next.Sub(this) - now.Sub(now.Truncate(time.Second)) // one per second, so that a burst does not use up the backdating
-		if next.Sub(this) > MaxClockSkew {
-			wait = next.Sub(now)
+		// A small gap is waited out. That allows one CRL a second, so that a burst of them does not use up the backdating.
+		wait := gap - now.Sub(now.Truncate(time.Second))
+		if gap > MaxClockSkew {
+			wait = afterLast.Sub(now)
 		}
 		if err := sleep(ctx, wait); err != nil {
 			return now, err

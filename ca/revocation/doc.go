@@ -1,20 +1,33 @@
 // Package revocation revokes certificates, and publishes the revocations in CRLs (RFC 5280 §5).
 //
-// The two halves meet in the database. The [Revoker] records a revocation as one ledger entry with its rows, and wakes the
-// [Publisher]. That signs what the rows say, so a CRL also carries what other nodes revoked, and what a crash left as an orphan.
-// Neither can have a certificate signed: they read issuers through [ca.Issuer], and cannot make a [ca.Prepared].
+// Its two halves meet in the database. The [Revoker] records a revocation as one ledger entry with its rows, and wakes the
+// [Publisher]. That signs what the rows say, so a CRL also carries what other nodes revoked, and the serials of issuances that
+// a crash interrupted. Neither issues certificates: they read issuers through [ca.Issuer], and cannot make a [ca.Prepared].
+// Begin with [Revoker.Revoke] in revoke.go, and [Publisher.Run] in crl.go.
 //
 // # Revoking
 //
-// A revocation's row names the last entry that changed it, so verifiers can compare rows and entries page by page. A key that
-// is compromised is blocked in the same entry. Many certificates are revoked concurrently, each with an entry of its own; if
-// officers decide on them, they decide on a stored list and not on a search ([ChosenList]). After a database has lost entries,
-// [Recover] and [Revoker.ImportCRL] put the revocations back.
+// A revocation is one transaction, so a crash leaves all of it or nothing. A key that is compromised is blocked in the same
+// entry. The row names the last entry that changed it, so verifiers can compare rows and entries page by page.
+//
+// Many certificates are revoked concurrently, each with an entry of its own. If officers decide on them, they decide on a stored
+// list and not on a search ([ChosenList]). After a database has lost entries, [Recover] and [Revoker.ImportCRL] put the
+// revocations back.
 //
 // # Publishing
 //
 // The certificates of an issuer are divided into shards, each with a CRL of its own. A shard is open once its first CRL exists,
-// and the CRL loop opens the next when the last is full. Due CRLs are found by index (an entry newer than the CRL, or half its
-// validity gone), never by reading history. They are computed in parallel and recorded in number order. A delta CRL shares the
-// time and number of its complete CRL (RFC 5280 §5.2.3). Package crlcache keeps the CRLs in memory.
+// and the publisher opens the next when the last is full. A CRL is due when the ledger has a revocation beyond the size that it
+// covers, or half of its validity has passed. An index finds those, so no history is read. A CRL is then issued like a
+// certificate:
+//
+//  1. Choose thisUpdate, read the shard's revocations and the ledger's size from one snapshot, and reserve a number.
+//  2. Encode the TBSCertList, read it back, and lint it.
+//  3. Record the intent, which uses up the number. If another node was first with that number, this fails.
+//  4. Have an HSM sign, and verify the signature.
+//  5. Commit the done entry together with the CRL. Only then is it served.
+//
+// A crash before step 5 leaves at most a gap in the numbers. The CRL is still due, and the next round on any node issues it.
+// CRLs are computed in parallel and recorded in the order of their numbers. A delta CRL shares the time and number of its
+// complete CRL (RFC 5280 §5.2.3). Package crlcache keeps the CRLs in memory.
 package revocation

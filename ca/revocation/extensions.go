@@ -12,25 +12,26 @@ var (
 	oidFreshestCRL    = asn1.ObjectIdentifier{2, 5, 29, 46}
 )
 
-// pointName is DistributionPointName with one URI in fullName.
+// pointName is a DistributionPointName whose fullName has URIs.
 type pointName struct {
 	FullName []asn1.RawValue `asn1:"optional,tag:0"`
 }
 
-func nameOf(urls ...string) (p pointName) {
+func pointNameOf(urls ...string) (p pointName) {
 	for _, url := range urls {
 		p.FullName = append(p.FullName, asn1.RawValue{Class: asn1.ClassContextSpecific, Tag: 6, Bytes: []byte(url)})
 	}
 	return p
 }
 
-// scopeExtension says which distribution point a CRL belongs to: a client checks that against the certificate's, so that one
-// shard's CRL does not cover another's certificates.
+// scopeExtension returns the issuingDistributionPoint, which says which distribution point a CRL belongs to. Clients check it
+// against the certificate's, so one shard's CRL cannot be substituted for another's. It is critical, so that a client which does
+// not understand it rejects the CRL.
 func scopeExtension(urls ...string) (pkix.Extension, error) {
 	type issuingDistributionPoint struct {
 		Point pointName `asn1:"optional,tag:0"`
 	}
-	v, err := asn1.Marshal(issuingDistributionPoint{nameOf(urls...)})
+	v, err := asn1.Marshal(issuingDistributionPoint{pointNameOf(urls...)})
 	return pkix.Extension{Id: oidDistribution, Critical: true, Value: v}, err
 }
 
@@ -39,7 +40,7 @@ func freshestExtension(url string) (pkix.Extension, error) {
 	type distributionPoint struct {
 		Point pointName `asn1:"optional,tag:0"`
 	}
-	v, err := asn1.Marshal([]distributionPoint{{nameOf(url)}})
+	v, err := asn1.Marshal([]distributionPoint{{pointNameOf(url)}})
 	return pkix.Extension{Id: oidFreshestCRL, Value: v}, err
 }
 

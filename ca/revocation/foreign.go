@@ -18,8 +18,8 @@ type ForeignSource struct {
 	Evidence          [32]byte // SHA-256 of what shows that the issuer's key signed them, or that they are revoked
 	Requester, Client string
 
-	shard uint64 // whose CRL their certificates name
-	here  bool   // their serials may have been assigned here: the issuer's own signature shows whose they are
+	shard          uint64 // the shard whose CRL their certificates name
+	mayBeOwnSerial bool   // the evidence has the issuer's own signature, so a serial that was assigned here is not a conflict
 }
 
 // Encode returns the entry of a certificate's revocation, and the rows that commit with it. It records nothing.
@@ -41,9 +41,13 @@ func (by ForeignSource) Encode(c ca.ForeignCertificate) (audit.Entry, []audit.Pr
 		Reason:   c.Revoked.Reason,
 		At:       c.Revoked.At,
 		NotAfter: c.NotAfter,
-		Foreign:  !by.here,
+		Foreign:  !by.mayBeOwnSerial,
 	}}
-	if cert, err := certfile.Parse(c.DER); err == nil && c.Revoked.Reason == ca.KeyCompromise && !cert.IsCA {
+
+	// A compromised key is blocked in the same entry, if the certificate is known. Only officers decide on the keys of CAs.
+	cert, err := certfile.Parse(c.DER)
+	isEndEntity := err == nil && !cert.IsCA
+	if isEndEntity && c.Revoked.Reason == ca.KeyCompromise {
 		f.Hash(audit.TagBlocked, ca.KeyOf(cert))
 		rows = append(rows, ca.BlockKey{SPKI: ca.KeyOf(cert), Reason: c.Revoked.Reason.String(), At: c.Revoked.At})
 	}
@@ -70,7 +74,7 @@ func (rev *Revoker) storeRevoked(ctx context.Context, by ForeignSource, c ca.For
 // revokeUnrecorded revokes a certificate that an issuer's key signed but this ledger has no entry for, either before the
 // issuer was adopted, or in a period that was lost with a database. The certificate itself is the proof, and is stored, so
 // that it is found by its serial from now on.
-func (rev *Revoker) revokeUnrecorded(ctx context.Context, r pending, cert *x509.Certificate) error {
+func (rev *Revoker) revokeUnrecorded(ctx context.Context, r pendingRevocation, cert *x509.Certificate) error {
 	c := ca.ForeignCertificate{
 		Serial:   r.serial,
 		NotAfter: cert.NotAfter,
@@ -79,11 +83,11 @@ func (rev *Revoker) revokeUnrecorded(ctx context.Context, r pending, cert *x509.
 	}
 
 	return rev.storeRevoked(ctx, ForeignSource{
-		Issuer:    r.is.SPKI(),
-		Evidence:  sha256.Sum256(cert.Raw),
-		Requester: r.requester,
-		Client:    r.client,
-		shard:     r.shard,
-		here:      true,
+		Issuer:         r.is.SPKI(),
+		Evidence:       sha256.Sum256(cert.Raw),
+		Requester:      r.requester,
+		Client:         r.client,
+		shard:          r.shard,
+		mayBeOwnSerial: true,
 	}, c)
 }

@@ -57,22 +57,23 @@ func (rev *Revoker) ImportCRL(ctx context.Context, r CRLRequest) (res CRLResult,
 	res.Entries = len(l.RevokedCertificateEntries)
 	shard, _ := audit.ShardOfCRL(l)
 	by := ForeignSource{
-		Issuer: is.SPKI(), Evidence: sha256.Sum256(r.DER), Requester: r.Requester, Client: r.Client, shard: shard, here: true,
+		Issuer: is.SPKI(), Evidence: sha256.Sum256(r.DER), Requester: r.Requester, Client: r.Client, shard: shard, mayBeOwnSerial: true,
 	}
 
+	// The entries are imported concurrently, so that the ledger can write them in batches.
 	var mu sync.Mutex
 	var running sync.WaitGroup
 	slots := make(chan struct{}, bulkAtOnce)
 	for _, e := range l.RevokedCertificateEntries {
 		slots <- struct{}{}
 		running.Go(func() {
-			missing, eerr := rev.importEntry(ctx, is, by, e, r.DryRun)
+			missing, entryErr := rev.importEntry(ctx, is, by, e, r.DryRun)
 			mu.Lock()
 			defer mu.Unlock()
 
 			switch {
-			case eerr != nil:
-				err = cmp.Or(err, eerr)
+			case entryErr != nil:
+				err = cmp.Or(err, entryErr)
 			case missing:
 				res.Revoked++
 			default:
@@ -84,13 +85,18 @@ func (rev *Revoker) ImportCRL(ctx context.Context, r CRLRequest) (res CRLResult,
 	}
 
 	running.Wait()
-	if err != nil || r.DryRun {
+	if err != nil {
 		return res, err
 	}
+	if r.DryRun {
+		return res, nil
+	}
+
 	if res.Revoked > 0 {
 		rev.registry.RequestCRL()
 	}
 
+	// The number is raised last, so that a CRL which supersedes the imported one has all of its revocations.
 	return res, rev.publisher.raiseCRLs(ctx, is, res.Number)
 }
 
@@ -117,8 +123,13 @@ func (rev *Revoker) checkImported(is *ca.Issuer, der []byte) (*x509.RevocationLi
 	if l.ThisUpdate.After(rev.cfg.Now().Add(MaxClockSkew)) {
 		return bad("it is dated %s, which is in the future: correct the clock", l.ThisUpdate.Format(time.RFC3339))
 	}
-	if l.Number != nil && (!l.Number.IsUint64() || l.Number.Uint64() >= 1<<62) {
-		return bad("its number %v is too high to continue from", l.Number)
+
+	// Our numbers will continue above this one and can never come down again, so it must leave room.
+	if l.Number != nil {
+		leavesRoom := l.Number.IsUint64() && l.Number.Uint64() < 1<<62
+		if !leavesRoom {
+			return bad("its number %v is too high to continue from", l.Number)
+		}
 	}
 
 	return l, nil
@@ -128,7 +139,8 @@ func (rev *Revoker) checkImported(is *ca.Issuer, der []byte) (*x509.RevocationLi
 func (rev *Revoker) importEntry(
 	ctx context.Context, is *ca.Issuer, by ForeignSource, e x509.RevocationListEntry, dry bool,
 ) (missing bool, err error) {
-	octets, why := e.SerialNumber.Bytes(), ca.Revocation{Reason: ca.Reason(e.ReasonCode), At: e.RevocationTime.UTC()}
+	octets := e.SerialNumber.Bytes()
+	why := ca.Revocation{Reason: ca.Reason(e.ReasonCode), At: e.RevocationTime.UTC()}
 	if !why.Reason.Known() {
 		why.Reason = ca.Unspecified
 	}
@@ -137,7 +149,7 @@ func (rev *Revoker) importEntry(
 	if err != nil {
 		return false, fmt.Errorf("checking whether %x is revoked: %w", octets, err)
 	}
-	if v := state.Revoked; v != nil && !givesWayTo(v.Reason, why.Reason) {
+	if v := state.Revoked; v != nil && !mayReplaceReason(v.Reason, why.Reason) {
 		return false, nil
 	}
 	if dry {
@@ -149,8 +161,8 @@ func (rev *Revoker) importEntry(
 	} else {
 		err = rev.importLost(ctx, is, by, octets, why)
 	}
-	if errors.Is(err, audit.ErrExists) { // someone was faster
-		return false, nil
+	if errors.Is(err, audit.ErrExists) {
+		return false, nil // another request has revoked it since the check above
 	}
 
 	return err == nil, err
@@ -163,16 +175,18 @@ func (rev *Revoker) importStored(ctx context.Context, is *ca.Issuer, by ForeignS
 		return fmt.Errorf("looking up certificate %x: %w", octets, err)
 	}
 	return rev.writeRevocation(ctx,
-		pending{is: is, serial: octets, reason: why.Reason, requester: by.Requester, client: by.Client}, c, why.At)
+		pendingRevocation{is: is, serial: octets, reason: why.Reason, requester: by.Requester, client: by.Client}, c, why.At)
 }
 
-// importLost revokes a serial of which nothing else may be known: its revocation stays until the issuer expires.
+// importLost revokes a serial whose issuance this ledger does not record. Unless its certificate is stored, its expiry is
+// unknown, so it stays on the CRLs until the issuer expires.
 func (rev *Revoker) importLost(ctx context.Context, is *ca.Issuer, by ForeignSource, octets []byte, why ca.Revocation) error {
 	c := ca.ForeignCertificate{Serial: octets, NotAfter: is.Certificate().NotAfter, Revoked: &why}
 	known, err := rev.cfg.Storage.Certificates.Foreign(ctx, is.SPKI(), octets)
 	switch {
 	case err == nil && known.DER != nil:
-		c.DER, c.NotAfter = known.DER, known.NotAfter
+		c.DER = known.DER
+		c.NotAfter = known.NotAfter
 		if cert, err := certfile.Parse(known.DER); err == nil {
 			by.shard = shardOf(is, cert)
 		}
@@ -183,8 +197,8 @@ func (rev *Revoker) importLost(ctx context.Context, is *ca.Issuer, by ForeignSou
 	return rev.storeRevoked(ctx, by, c)
 }
 
-// raiseCRLs makes the CRLs of an issuer continue above a number that was published: clients that have seen it reject a lower
-// one. The next ones are issued immediately, and their entries record the number.
+// raiseCRLs makes the CRLs of an issuer continue above a number that was published, because clients that have seen it reject a
+// lower one. The new lower bound is only in memory, so all CRLs are reissued at once: their intents make it durable.
 func (pub *Publisher) raiseCRLs(ctx context.Context, is *ca.Issuer, number uint64) error {
 	recs, err := pub.cfg.Storage.Issuers.Issuers(ctx)
 	if err != nil {
@@ -200,8 +214,8 @@ func (pub *Publisher) raiseCRLs(ctx context.Context, is *ca.Issuer, number uint6
 	defer pub.mu.Unlock()
 
 	pub.stateOf(is).numbers.raiseFloor(number)
-	if is.KeyAway() { // its next CRL is made when officers activate its member
-		return nil
+	if is.KeyAway() {
+		return nil // its next CRL is made when officers activate its HSM
 	}
 
 	served, err := pub.cfg.Storage.CRLs.CRLs(ctx, is.SPKI())

@@ -27,13 +27,18 @@ func NewPublisher(reg *ca.Registry, cfg ca.Config) *Publisher {
 // CRL returns the newest CRL of a shard, or its delta CRL, for a relying party. While the database is away, that is the newest one
 // that this node knows.
 func (pub *Publisher) CRL(ctx context.Context, issuer string, shard uint64, delta bool) (*Published, error) {
-	if k := pub.cfg.Keyless.Named(issuer); k != nil && !delta && k.Published[shard] != nil && !pub.registry.HasIssuer(issuer) {
-		return k.Published[shard], nil
+	// A CA that a restore could not bring back still has its last complete CRLs, unless an issuer has taken its place.
+	if keyless := pub.cfg.Keyless.Named(issuer); keyless != nil && !delta {
+		if last := keyless.Published[shard]; last != nil && !pub.registry.HasIssuer(issuer) {
+			return last, nil
+		}
 	}
+
 	return pub.findCRL(ctx, issuer, ca.CRLKey{Shard: shard, Delta: delta}, pub.cache.Serve)
 }
 
-// CurrentCRL is [Publisher.CRL] for copies that stay elsewhere: it fails while the database is away.
+// CurrentCRL is [Publisher.CRL] for copies that outlive the request, such as mirrors and the validation data of signatures. These
+// must not be stale, so it fails while the database is away.
 func (pub *Publisher) CurrentCRL(ctx context.Context, issuer string, shard uint64, delta bool) (*Published, error) {
 	return pub.findCRL(ctx, issuer, ca.CRLKey{Shard: shard, Delta: delta}, pub.cache.Current)
 }
@@ -63,7 +68,10 @@ func (pub *Publisher) CRLs(ctx context.Context, issuer string, fn func(*Publishe
 		if err != nil {
 			return err
 		}
-		chain, issuer, top = append(chain, is.SPKI()), is.Parent(), is.IsTop()
+
+		chain = append(chain, is.SPKI())
+		issuer = is.Parent()
+		top = is.IsTop()
 		if top && is.Adoption() != nil {
 			above = is.Adoption().Above
 		}
@@ -102,7 +110,10 @@ func (pub *Publisher) OwnCRLs(ctx context.Context, issuer string) ([]*Published,
 func (pub *Publisher) followCRLs(ctx context.Context) {
 	for more := true; more; more = sleep(ctx, crlTick) == nil {
 		for _, is := range pub.registry.All() {
-			if err := pub.cache.Refresh(ctx, is.SPKI()); err != nil && ctx.Err() == nil && !crlcache.IsUnreachable(err) {
+			// An outage is what the cache is for, so neither that nor a shutdown is logged here.
+			err := pub.cache.Refresh(ctx, is.SPKI())
+			expected := ctx.Err() != nil || crlcache.IsUnreachable(err)
+			if err != nil && !expected {
 				pub.cfg.Log.Error("CRLs cannot be read", "issuer", is.Name(), "err", err)
 			}
 		}
@@ -146,7 +157,7 @@ func (s storedCRLs) find(ctx context.Context, k ca.CRLKey, der bool) (*Published
 	return &Published{DER: r.DER, Number: r.Number, ThisUpdate: r.ThisUpdate, NextUpdate: r.NextUpdate}, nil
 }
 
-// Waits implements [verify.CRLs].
+// Waits implements [verify.CRLs]. It reports whether the issuer's key cannot sign, so that a stale CRL is not the server's fault.
 func (pub *Publisher) Waits(issuer [32]byte) bool {
 	for _, i := range pub.registry.All() {
 		if i.SPKI() == issuer {
@@ -156,7 +167,8 @@ func (pub *Publisher) Waits(issuer [32]byte) bool {
 	return false
 }
 
-// Halt implements [verify.CRLs]: while a CRL is wrong its issuer signs no certificates.
+// Halt implements [verify.CRLs]. While a CRL is wrong, its issuer signs no certificates. An empty why says that it is right
+// again.
 func (pub *Publisher) Halt(issuer [32]byte, shard uint64, why string) {
 	for _, i := range pub.registry.All() {
 		if i.SPKI() != issuer {

@@ -12,12 +12,15 @@ import (
 	"chancery/internal/certfile"
 )
 
-// Recover does the CA's part after the database lost its newest entries: CRLs continue above all numbers that may have been
-// assigned meanwhile, and every serial of a lost entry is revoked, whether it was issued or revoked there. grant is the
-// officers' grant. It may be called again. strange counts serials of issuers that were themselves lost.
+// Recover does the CA's part of a recovery, after the database has lost its newest entries. It raises the CRL numbers above all
+// that may have been used meanwhile. It then revokes the serials of the lost entries, whether these issued or revoked them,
+// except for certificates that the recovery has put back.
+//
+// grant is the hash of the officers' grant. ofLostIssuers counts the serials that cannot be revoked, because their issuers were
+// lost too. After a failure or a crash, Recover may be called again.
 func Recover(
 	ctx context.Context, ledger *audit.Ledger, st ca.Storage, grant [32]byte, lost []audit.LostSerial,
-) (revoked, strange uint64, err error) {
+) (revoked, ofLostIssuers uint64, err error) {
 	issuers, err := st.Issuers.Issuers(ctx)
 	if err != nil {
 		return 0, 0, fmt.Errorf("reading issuers: %w", err)
@@ -46,29 +49,30 @@ func Recover(
 	for _, l := range lost {
 		end, known := ends[l.Issuer]
 		if !known {
-			strange++
+			ofLostIssuers++
 			continue
 		}
 
 		err := revokeLost(ctx, ledger, st, grant, l, now, end)
 		if err != nil && !errors.Is(err, audit.ErrExists) {
-			return revoked, strange, fmt.Errorf("revoking %x: %w", l.Serial, err)
+			return revoked, ofLostIssuers, fmt.Errorf("revoking %x: %w", l.Serial, err)
 		}
 		if err == nil {
 			revoked++
 		}
 	}
 
-	return revoked, strange, nil
+	return revoked, ofLostIssuers, nil
 }
 
-// revokeLost revokes a serial of a lost entry; audit.ErrExists if it is already revoked, or is to stay valid.
+// revokeLost revokes the serial of a lost entry. It returns audit.ErrExists if that is already revoked, or is to stay valid.
 func revokeLost(
 	ctx context.Context, ledger *audit.Ledger, st ca.Storage, grant [32]byte, l audit.LostSerial, now, issuerEnds time.Time,
 ) error {
+	// A revocation that the decision journal knows keeps its reason and its date.
 	reason := ca.Unspecified
-	if i := slices.IndexFunc(revocable, func(r ca.Reason) bool { return r.String() == l.Reason }); i >= 0 {
-		reason = revocable[i]
+	if i := slices.IndexFunc(allowedReasons, func(r ca.Reason) bool { return r.String() == l.Reason }); i >= 0 {
+		reason = allowedReasons[i]
 	}
 
 	at := now
@@ -87,6 +91,8 @@ func revokeLost(
 	known, err := st.Certificates.Certificate(ctx, l.Issuer, l.Serial)
 	switch {
 	case errors.Is(err, audit.ErrNotFound):
+		// Somebody may hold a certificate that the database does not know. Its expiry is unknown too, so the serial stays on
+		// the CRL until the issuer expires.
 		f.Text(audit.TagState, "lost")
 		row = ca.LoseSerial{CarryRevocation: ca.CarryRevocation{
 			Issuer: l.Issuer, Serial: l.Serial, Shard: l.Shard, Reason: reason, At: at, NotAfter: issuerEnds,
@@ -94,6 +100,7 @@ func revokeLost(
 	case err != nil:
 		return err
 	case l.IfUnknown:
+		// The lost entry only assigned the serial, and its certificate has been put back.
 		return audit.ErrExists
 	default:
 		l.Shard = known.Shard

@@ -40,16 +40,16 @@ type Request struct {
 	Requester string // pseudonym, appears in the ledger
 	Client    string // address of the requester, or ""; the ledger commits to it
 
-	// Certificate is the DER of one that a predecessor's ledger issued: this one does not
-	// have it. Issuer and Serial must be its own.
+	// Certificate is the DER of the certificate. It is needed only if the database does not have it, as after a restore.
+	// Issuer and Serial must be its own.
 	Certificate []byte
 
-	grant [32]byte // of officers who decided on it; zero: none did
+	grant [32]byte // the hash of the officers' grant, or zero if they did not decide on it
 }
 
-// revocable are the reasons that may be asked for (RFC 5280 §5.3.1). aACompromise is about attribute certificates, which this
-// CA does not issue; removeFromCRL is not a reason, but says on delta CRLs that a hold has ended.
-var revocable = []ca.Reason{
+// allowedReasons are the reasons that may be asked for (RFC 5280 §5.3.1). aACompromise is about attribute certificates, which
+// this CA does not issue. removeFromCRL is not a reason, but says on delta CRLs that a hold has ended.
+var allowedReasons = []ca.Reason{
 	ca.Unspecified, ca.KeyCompromise, ca.CACompromise, ca.AffiliationChanged, ca.Superseded,
 	ca.CessationOfOperation, ca.CertificateHold, ca.PrivilegeWithdrawn,
 }
@@ -62,9 +62,9 @@ func checkReason(r ca.Reason, isCA bool) error {
 	case r == ca.CertificateHold && isCA:
 		return refusal.New(refusal.BadReason, "reason",
 			"6 certificateHold is not for CA certificates: anything signed during the hold would become valid on release")
-	case !slices.Contains(revocable, r):
+	case !slices.Contains(allowedReasons, r):
 		var all []string
-		for _, r := range revocable {
+		for _, r := range allowedReasons {
 			all = append(all, fmt.Sprintf("%d %s", int(r), r))
 		}
 		return refusal.New(refusal.BadReason, "reason", "%d is not allowed; allowed: %s", int(r), strings.Join(all, ", "))
@@ -73,11 +73,14 @@ func checkReason(r ca.Reason, isCA bool) error {
 	return nil
 }
 
-// Revoke records a revocation (RFC 5280 §5.3.1). When it returns nil the revocation is durable; the next CRL, at most seconds
-// later, carries it. A certificate that is already revoked keeps its first date and reason and is refused with
-// AlreadyRevoked, except that keyCompromise replaces any other reason, and that a hold is replaced by any other reason, with
-// the new date. The key of a certificate that is revoked for keyCompromise is blocked, and its certificates of other kinds
-// are revoked. The refusal Unpublished means that the revocation is recorded, now or before, and that no CRL can carry it.
+// Revoke records a revocation (RFC 5280 §5.3.1). When it returns nil the revocation is durable, and a CRL will carry it within
+// seconds. The caller has checked that the requester may revoke this certificate.
+//
+// A certificate that is already revoked keeps its date and reason, and is refused with [refusal.AlreadyRevoked]. There are two
+// exceptions: keyCompromise replaces any other reason, and any other reason replaces a hold, together with its date.
+// keyCompromise also blocks the key, and revokes its certificates of other kinds.
+//
+// The refusal [refusal.Unpublished] means that the revocation is recorded, now or before, but that no CRL can carry it.
 func (rev *Revoker) Revoke(ctx context.Context, r Request) error {
 	outcome := rev.revokeX509(ctx, r)
 	recorded := outcome == nil || refusal.Is(outcome, refusal.AlreadyRevoked, refusal.Unpublished)
@@ -85,7 +88,8 @@ func (rev *Revoker) Revoke(ctx context.Context, r Request) error {
 		return outcome
 	}
 
-	// A repeated request gets here too, and so finishes what a failure has left.
+	// The other kinds are revoked in entries of their own, so a failure or a crash can come between the two steps. A repeated
+	// request gets here too, and finishes the work.
 	key, err := rev.keyOf(ctx, r)
 	if err != nil {
 		return err
@@ -109,7 +113,8 @@ func (rev *Revoker) keyOf(ctx context.Context, r Request) ([32]byte, error) {
 
 	stored, err := rev.cfg.Storage.Certificates.Certificate(ctx, is.SPKI(), serial)
 	if errors.Is(err, audit.ErrNotFound) && r.Certificate != nil {
-		stored, err = &ca.StoredCertificate{DER: r.Certificate}, nil
+		stored = &ca.StoredCertificate{DER: r.Certificate}
+		err = nil
 	}
 	if errors.Is(err, audit.ErrNotFound) {
 		stored, err = rev.cfg.Storage.Certificates.Foreign(ctx, is.SPKI(), serial)
@@ -127,6 +132,8 @@ func (rev *Revoker) keyOf(ctx context.Context, r Request) ([32]byte, error) {
 
 // revokeX509 is [Revoker.Revoke] without the other kinds, which a bulk revocation looks for once, for all its keys.
 func (rev *Revoker) revokeX509(ctx context.Context, r Request) error {
+	// Whether the certificate is a CA's is not known yet, so this refuses only a reason that is valid for none. It is checked
+	// again once the certificate has been read.
 	if err := checkReason(r.Reason, r.Reason == ca.CACompromise); err != nil {
 		return err
 	}
@@ -141,13 +148,15 @@ func (rev *Revoker) revokeX509(ctx context.Context, r Request) error {
 		return err
 	}
 
-	w := pending{is: is, serial: serial, reason: r.Reason, requester: r.Requester, client: r.Client, grant: r.grant}
+	w := pendingRevocation{is: is, serial: serial, reason: r.Reason, requester: r.Requester, client: r.Client, grant: r.grant}
 	stored, err := rev.cfg.Storage.Certificates.Certificate(ctx, is.SPKI(), serial)
 	switch {
 	case err == nil:
 		err = rev.revokeStored(ctx, w, stored)
 
 	case errors.Is(err, audit.ErrNotFound):
+		// This ledger did not issue it. It can still be revoked if the certificate itself is at hand, from the caller or from
+		// an import, since its signature shows the issuer.
 		if r.Certificate == nil {
 			var known *ca.StoredCertificate
 			if known, err = rev.cfg.Storage.Certificates.Foreign(ctx, is.SPKI(), serial); err != nil {
@@ -173,18 +182,18 @@ func (rev *Revoker) revokeX509(ctx context.Context, r Request) error {
 		return err
 	}
 
-	return rev.publish(is)
+	return rev.requestCRL(is)
 }
 
-// publish asks for the CRL that shows a change just recorded.
-func (rev *Revoker) publish(is *ca.Issuer) error {
+// requestCRL wakes the publisher after a change was recorded. It returns the refusal Unpublished if no CRL can show the change.
+func (rev *Revoker) requestCRL(is *ca.Issuer) error {
 	rev.registry.RequestCRL()
-	return rev.unpublished(is)
+	return rev.checkPublishable(is)
 }
 
 // alreadyRevoked refuses a second revocation. Like the first, it must not look like a success if no client can learn of it.
 func (rev *Revoker) alreadyRevoked(is *ca.Issuer, serial string) error {
-	if err := rev.unpublished(is); err != nil {
+	if err := rev.checkPublishable(is); err != nil {
 		return repeatedError{err}
 	}
 	return refusal.New(refusal.AlreadyRevoked, "serial", "certificate %s is already revoked; its date and reason are unchanged", serial)
@@ -200,13 +209,15 @@ func WasRevoked(err error) bool {
 	return errors.As(err, &repeatedError{}) || refusal.Is(err, refusal.AlreadyRevoked)
 }
 
-// unpublished returns a refusal if the issuer's key is lost, unless a CRL revokes the issuer or a CA above it.
-func (rev *Revoker) unpublished(is *ca.Issuer) error {
+// checkPublishable returns the refusal Unpublished if clients cannot learn of an issuer's revocations, because its key is lost.
+func (rev *Revoker) checkPublishable(is *ca.Issuer) error {
 	if !is.KeyLost() {
 		return nil
 	}
 
-	nearest := "" // CA whose revocation a CRL can carry
+	// If the issuer or a CA above it is revoked by a parent that can still sign CRLs, clients already reject all its
+	// certificates. Otherwise the refusal names the nearest CA that could be revoked in that way.
+	nearest := ""
 	for at := is; !at.IsTop(); {
 		up, err := rev.registry.Issuer(at.Parent())
 		if err != nil {
@@ -232,18 +243,18 @@ func (rev *Revoker) unpublished(is *ca.Issuer) error {
 		"with its HSMs. Revoke the CA: chancery ca revoke %s --cause cessationOfOperation", is.Name(), nearest)
 }
 
-// pending is a revocation to be recorded.
-type pending struct {
+// pendingRevocation is a revocation that is about to be recorded.
+type pendingRevocation struct {
 	is                *ca.Issuer
 	serial            []byte
 	shard             uint64
 	reason            ca.Reason
 	requester, client string
-	grant             [32]byte // of officers; zero: none
+	grant             [32]byte // the hash of the officers' grant, or zero
 }
 
-// event is the entry of a revocation; more adds to it.
-func (r pending) event(at time.Time, more func(*audit.Fields)) audit.Entry {
+// event returns the ledger entry of the revocation. more adds fields to it.
+func (r pendingRevocation) event(at time.Time, more func(*audit.Fields)) audit.Entry {
 	var f audit.Fields
 	f.Hash(audit.TagIssuer, r.is.SPKI())
 	f.Bytes(audit.TagSerial, r.serial)
@@ -262,12 +273,12 @@ func (r pending) event(at time.Time, more func(*audit.Fields)) audit.Entry {
 }
 
 // revokeStored revokes a certificate that is in the database.
-func (rev *Revoker) revokeStored(ctx context.Context, r pending, c *ca.StoredCertificate) error {
+func (rev *Revoker) revokeStored(ctx context.Context, r pendingRevocation, c *ca.StoredCertificate) error {
 	return rev.writeRevocation(ctx, r, c, wholeSecond(rev.cfg.Now()))
 }
 
 // writeRevocation records the revocation of a certificate that is in the database, with its date.
-func (rev *Revoker) writeRevocation(ctx context.Context, r pending, c *ca.StoredCertificate, at time.Time) error {
+func (rev *Revoker) writeRevocation(ctx context.Context, r pendingRevocation, c *ca.StoredCertificate, at time.Time) error {
 	cert, err := certfile.Parse(c.DER)
 	if err != nil {
 		return fmt.Errorf("reading stored certificate %x: %w", r.serial, err)
@@ -278,8 +289,11 @@ func (rev *Revoker) writeRevocation(ctx context.Context, r pending, c *ca.Stored
 
 	r.shard = c.Shard
 	rows := []audit.Projection{ca.RevokeSerial{Issuer: r.is.SPKI(), Serial: r.serial, Reason: r.reason, At: at}}
-	blocks := r.reason == ca.KeyCompromise && !cert.IsCA                                       // only officers decide on CA keys
-	if (&ca.Certificate{Profile: c.Profile, Requester: c.Requester, DER: c.DER}).IsBriefCA() { // its mount would certify the key again
+
+	// A compromised key is blocked in the same transaction, so there is no moment at which it could be certified again. Only
+	// officers decide on the keys of CAs. A short-lived CA is the exception: its mount would certify the key again without a vote.
+	blocks := r.reason == ca.KeyCompromise && !cert.IsCA
+	if (&ca.Certificate{Profile: c.Profile, Requester: c.Requester, DER: c.DER}).IsBriefCA() {
 		blocks = r.reason == ca.KeyCompromise || r.reason == ca.CACompromise
 	}
 	if blocks {
@@ -299,26 +313,36 @@ func (rev *Revoker) writeRevocation(ctx context.Context, r pending, c *ca.Stored
 }
 
 // revokePresented revokes a certificate that has no row here, by its own bytes: see [ca.Registry.IssuerOfUnrecorded].
-func (rev *Revoker) revokePresented(ctx context.Context, r pending, der []byte) error {
+func (rev *Revoker) revokePresented(ctx context.Context, r pendingRevocation, der []byte) error {
 	cert, err := certfile.Parse(der)
-	if err != nil || cert.SerialNumber.Cmp(new(big.Int).SetBytes(r.serial)) != 0 || rev.registry.IssuerOfUnrecorded(cert) != r.is {
+
+	// The certificate must have the serial that is to be revoked, and a valid signature of that very issuer. Otherwise a caller
+	// could fill the CRL with invented serials.
+	hasSerial := err == nil && cert.SerialNumber.Cmp(new(big.Int).SetBytes(r.serial)) == 0
+	genuine := hasSerial && rev.registry.IssuerOfUnrecorded(cert) == r.is
+	if !genuine {
 		return refusal.New(refusal.NotFound, "certificate", "issuer %s has no currently valid certificate %x that matches this one",
 			r.is.Name(), r.serial)
 	}
-	if err := checkReason(r.reason, false); err != nil { // IssuerOfUnrecorded never matches a CA certificate
+
+	// IssuerOfUnrecorded never matches the certificate of a CA.
+	if err := checkReason(r.reason, false); err != nil {
 		return err
 	}
 	return rev.revokeWithoutRow(ctx, r, cert)
 }
 
 // revokeWithoutRow revokes a certificate that is known to be the issuer's, and has no row here.
-func (rev *Revoker) revokeWithoutRow(ctx context.Context, r pending, cert *x509.Certificate) error {
+func (rev *Revoker) revokeWithoutRow(ctx context.Context, r pendingRevocation, cert *x509.Certificate) error {
 	r.shard = shardOf(r.is, cert)
 	if rev.cfg.Predecessor == "" {
 		return rev.revokeUnrecorded(ctx, r, cert)
 	}
 
 	at := wholeSecond(rev.cfg.Now())
+
+	// After a restore, the entry names the predecessor ledger as the certificate's source. The certificate is stored too, so that
+	// it can be found by its serial from now on.
 	put, err := ca.NewPutForeign(r.is.SPKI(), ca.ForeignCertificate{Serial: r.serial, NotAfter: cert.NotAfter, DER: cert.Raw})
 	if err != nil {
 		return err
@@ -343,8 +367,8 @@ func (rev *Revoker) revokeWithoutRow(ctx context.Context, r pending, cert *x509.
 	return err
 }
 
-// shardOf returns the shard that a certificate's distribution point names. Certificates from before an issuer was adopted are
-// in the first.
+// shardOf returns the shard that a certificate's distribution point names. Certificates from before an issuer was adopted are in
+// shard 0.
 func shardOf(is *ca.Issuer, c *x509.Certificate) uint64 {
 	if is.Adoption() != nil &&
 		slices.ContainsFunc(c.CRLDistributionPoints, func(url string) bool { return slices.Contains(is.Adoption().Points, url) }) {
@@ -375,7 +399,8 @@ func (rev *Revoker) Release(ctx context.Context, r ReleaseRequest) error {
 	}
 
 	c, err := rev.cfg.Storage.Certificates.Certificate(ctx, is.SPKI(), serial)
-	if errors.Is(err, audit.ErrNotFound) { // it has no entry here
+	if errors.Is(err, audit.ErrNotFound) {
+		// If this ledger did not issue it, only the row of its hold says which shard it is in.
 		if c, err = rev.cfg.Storage.Certificates.Foreign(ctx, is.SPKI(), serial); err == nil {
 			var state ca.SerialState
 			state, err = rev.cfg.Storage.Certificates.SerialState(ctx, is.SPKI(), serial)
@@ -386,7 +411,7 @@ func (rev *Revoker) Release(ctx context.Context, r ReleaseRequest) error {
 		return refusal.New(refusal.NotFound, "serial", "issuer %s has no certificate %s", is.Name(), r.Serial)
 	}
 	if err != nil {
-		return err
+		return fmt.Errorf("looking up certificate %s: %w", r.Serial, err)
 	}
 
 	var f audit.Fields
@@ -397,6 +422,7 @@ func (rev *Revoker) Release(ctx context.Context, r ReleaseRequest) error {
 	e := audit.Event(audit.OpRelease, f)
 	e.Private = []audit.Private{{Tag: audit.TagAddress, Value: r.Client}}
 
+	// Whether it is on hold is checked in the transaction, so a release cannot undo a revocation that has just replaced the hold.
 	_, err = rev.cfg.Ledger.Append(ctx, e, ca.ReleaseSerial{Issuer: is.SPKI(), Serial: serial})
 	if errors.Is(err, audit.ErrConflict) {
 		return refusal.New(refusal.NotHeld, "serial", "certificate %s is not on hold; only a hold can be released", r.Serial)
@@ -405,18 +431,19 @@ func (rev *Revoker) Release(ctx context.Context, r ReleaseRequest) error {
 		return err
 	}
 
-	return rev.publish(is)
+	return rev.requestCRL(is)
 }
 
 // RevokeOfKey revokes the unexpired certificates of a profile that a destroyed key of the cluster has.
 func (rev *Revoker) RevokeOfKey(ctx context.Context, key [32]byte, profile string) error {
+	// Each round finds the newest certificate that is not revoked yet, until that is an expired one or there is none.
 	for {
 		stored, err := rev.cfg.Storage.Keys.CertificateOfKey(ctx, [32]byte{}, key, profile)
 		if errors.Is(err, audit.ErrNotFound) {
 			return nil
 		}
 		if err != nil {
-			return err
+			return fmt.Errorf("looking for certificates of the key: %w", err)
 		}
 
 		c := rev.registry.Describe(stored)

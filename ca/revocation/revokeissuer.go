@@ -15,15 +15,15 @@ import (
 
 // reasonForCA reads a reason for which the certificate of a CA can be revoked.
 func reasonForCA(cause string) (ca.Reason, error) {
-	at := slices.IndexFunc(revocable, func(r ca.Reason) bool { return r.String() == cause })
+	at := slices.IndexFunc(allowedReasons, func(r ca.Reason) bool { return r.String() == cause })
 	if at < 0 {
 		return 0, refusal.New(refusal.BadReason, "cause", "%q is not a reason code; chancery ca revoke --help lists them",
 			refusal.Clip(cause))
 	}
-	return revocable[at], checkReason(revocable[at], true)
+	return allowedReasons[at], checkReason(allowedReasons[at], true)
 }
 
-// revocableIssuer finds an issuer whose certificate can be revoked, and who signed it.
+// revocableIssuer finds an issuer and the issuer that signed its certificate, or says why that certificate cannot be revoked.
 func (rev *Revoker) revocableIssuer(name, cause string) (is, by *ca.Issuer, reason ca.Reason, err error) {
 	if is, err = rev.registry.Issuer(name); err != nil {
 		return nil, nil, 0, err
@@ -46,7 +46,7 @@ func (rev *Revoker) revocableIssuer(name, cause string) (is, by *ca.Issuer, reas
 	if by, err = rev.registry.Issuer(is.Parent()); err != nil {
 		return nil, nil, 0, err
 	}
-	if rev.unpublished(by) != nil {
+	if rev.checkPublishable(by) != nil {
 		return nil, nil, 0, refusal.New(refusal.WrongState, "name",
 			"no CRL could show it, because the key of %s was lost with its HSMs. Replace the CA: chancery ca rotate %s --compromised",
 			by.Name(), is.Name())
@@ -68,9 +68,8 @@ func (rev *Revoker) MayRevokeIssuer(ctx context.Context, name, cause string) err
 	return err
 }
 
-// RevokeIssuer revokes the certificate of an issuer, for a CRLReason (RFC 5280 §5.3.1). It
-// issues nothing from then on but the CRLs of what it has issued. The act is
-// admin.RevokeIssuerAct.
+// RevokeIssuer revokes the certificate of an issuer, for a CRLReason (RFC 5280 §5.3.1). From then on the issuer signs only the
+// CRLs for what it has issued. The grant must allow admin.RevokeIssuerAct, and is spent after all checks.
 func (rev *Revoker) RevokeIssuer(ctx context.Context, g *admin.Grant, name, cause string) error {
 	is, by, reason, err := rev.revocableIssuer(name, cause)
 	if err != nil {
@@ -86,7 +85,7 @@ func (rev *Revoker) RevokeIssuer(ctx context.Context, g *admin.Grant, name, caus
 		return fmt.Errorf("revoking issuer %s: %w", name, err)
 	}
 
-	err = rev.revokeStored(ctx, pending{is: by, serial: serial, reason: reason, requester: "officers", grant: g.Hash()}, stored)
+	err = rev.revokeStored(ctx, pendingRevocation{is: by, serial: serial, reason: reason, requester: "officers", grant: g.Hash()}, stored)
 	if errors.Is(err, audit.ErrExists) {
 		return refusal.New(refusal.AlreadyRevoked, "name", "issuer %s is already revoked", name)
 	}
@@ -94,10 +93,10 @@ func (rev *Revoker) RevokeIssuer(ctx context.Context, g *admin.Grant, name, caus
 		return err
 	}
 
-	return rev.publish(by)
+	return rev.requestCRL(by)
 }
 
-// RevokeSubordinate revokes certificates of a CA whose key is elsewhere. The grant is first used after all checks.
+// RevokeSubordinate revokes certificates of a CA whose key is elsewhere. The grant must allow one act for each.
 func (rev *Revoker) RevokeSubordinate(ctx context.Context, g *admin.Grant, r admin.RevokeIssuerParameters) error {
 	reason, err := reasonForCA(r.Cause)
 	if err != nil {
@@ -109,6 +108,7 @@ func (rev *Revoker) RevokeSubordinate(ctx context.Context, g *admin.Grant, r adm
 		return err
 	}
 
+	// All serials are checked before the first act is spent, so that one wrong serial does not leave the request half done.
 	var chosen []ca.Subordinate
 	var parents []*ca.Issuer
 	for n, serial := range r.Serials {
@@ -137,9 +137,10 @@ func (rev *Revoker) RevokeSubordinate(ctx context.Context, g *admin.Grant, r adm
 			return fmt.Errorf("revoking CA %s: %w", r.Name, err)
 		}
 
-		w := pending{is: parents[n], serial: s.Cert.SerialNumber.Bytes(), reason: reason, requester: "officers", grant: g.Hash()}
+		w := pendingRevocation{is: parents[n], serial: s.Cert.SerialNumber.Bytes(), reason: reason, requester: "officers", grant: g.Hash()}
 		stored, err := rev.cfg.Storage.Certificates.Certificate(ctx, w.is.SPKI(), w.serial)
-		if errors.Is(err, audit.ErrNotFound) { // the ledger before a restore has it
+		if errors.Is(err, audit.ErrNotFound) {
+			// It was issued before a restore.
 			err = rev.revokeWithoutRow(ctx, w, s.Cert)
 		} else if err == nil {
 			err = rev.revokeStored(ctx, w, stored)
@@ -147,7 +148,7 @@ func (rev *Revoker) RevokeSubordinate(ctx context.Context, g *admin.Grant, r adm
 		if err != nil {
 			return fmt.Errorf("revoking CA %s: %w", r.Name, err)
 		}
-		unpublished = cmp.Or(rev.publish(w.is), unpublished)
+		unpublished = cmp.Or(rev.requestCRL(w.is), unpublished)
 	}
 
 	return unpublished

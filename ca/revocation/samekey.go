@@ -13,9 +13,15 @@ import (
 	"chancery/internal/refusal"
 )
 
-// compromised records the key of a certificate that was revoked, now or before, for key compromise.
-func (b *bulk) compromised(r BulkRequest, c *candidate, failed error) {
-	if r.Reason != ca.KeyCompromise || c.cert == nil || failed != nil && !refusal.Is(failed, refusal.AlreadyRevoked, refusal.Unpublished) {
+// noteCompromisedKey remembers the key of a candidate if it was to be revoked for keyCompromise, and is revoked now or was
+// before. outcome is the result of its revocation.
+func (b *bulk) noteCompromisedKey(r BulkRequest, c *candidate, outcome error) {
+	if r.Reason != ca.KeyCompromise || c.cert == nil {
+		return
+	}
+
+	recorded := outcome == nil || refusal.Is(outcome, refusal.AlreadyRevoked, refusal.Unpublished)
+	if !recorded {
 		return
 	}
 
@@ -32,11 +38,12 @@ func (b *bulk) compromised(r BulkRequest, c *candidate, failed error) {
 	b.keys[key] = true
 }
 
-// othersOf finds the certificates that are valid or on hold with any of the given keys. With an error it returns those found
-// so far.
-func (rev *Revoker) othersOf(ctx context.Context, keys map[[32]byte]bool) (out []*ca.Certificate, err error) {
+// validWithKeys finds up to [ca.MaxSameKey] certificates that are valid or on hold, and have any of the given keys. With an error
+// it returns those found so far.
+func (rev *Revoker) validWithKeys(ctx context.Context, keys map[[32]byte]bool) (out []*ca.Certificate, err error) {
 	now := rev.cfg.Now()
 	for some := range slices.Chunk(slices.Collect(maps.Keys(keys)), bulkPage) {
+		// One query rules out the keys that have no other certificate, so that only the rest need a query each.
 		used, err := rev.cfg.Storage.Keys.KeysInUse(ctx, some, now)
 		if err != nil {
 			return out, fmt.Errorf("looking for certificates with compromised keys: %w", err)
@@ -60,21 +67,21 @@ func (rev *Revoker) othersOf(ctx context.Context, keys map[[32]byte]bool) (out [
 	return out, nil
 }
 
-// lastLookTime is how long the search for what stays valid may take once the operation's context has ended.
-const lastLookTime = 5 * time.Second
+// finalSearchTimeout is how long the search for what stays valid may take once the operation's context has ended.
+const finalSearchTimeout = 5 * time.Second
 
-// leftValid is othersOf for the end of a bulk revocation. The warning matters most if that was cut short, so the search outlasts
-// ctx.
-func (rev *Revoker) leftValid(ctx context.Context, keys map[[32]byte]bool) ([]*ca.Certificate, error) {
-	others, err := rev.othersOf(ctx, keys)
+// findStillValid is validWithKeys for the end of a bulk revocation, to warn the caller. That warning matters most if the
+// operation was cut short, so the search is tried once more after ctx has ended.
+func (rev *Revoker) findStillValid(ctx context.Context, keys map[[32]byte]bool) ([]*ca.Certificate, error) {
+	others, err := rev.validWithKeys(ctx, keys)
 	if err == nil || ctx.Err() == nil {
 		return others, err
 	}
 
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), lastLookTime)
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), finalSearchTimeout)
 	defer cancel()
 
-	again, err := rev.othersOf(ctx, keys)
+	again, err := rev.validWithKeys(ctx, keys)
 	if err != nil && len(again) < len(others) {
 		return others, err
 	}
@@ -84,11 +91,12 @@ func (rev *Revoker) leftValid(ctx context.Context, keys map[[32]byte]bool) ([]*c
 
 // revokeOthers revokes the other certificates with the compromised keys.
 func (rev *Revoker) revokeOthers(ctx context.Context, b *bulk, r BulkRequest) error {
-	others, err := rev.othersOf(ctx, b.keys)
+	others, err := rev.validWithKeys(ctx, b.keys)
 	if err != nil {
 		return err
 	}
 
+	// These have no further keys, so one level of recursion is enough.
 	r.SameKey = false
 	more, err := rev.revokeAll(ctx, r, func(yield func(candidate, error) bool) {
 		for _, o := range others {
@@ -98,7 +106,8 @@ func (rev *Revoker) revokeOthers(ctx context.Context, b *bulk, r BulkRequest) er
 		}
 	})
 
-	b.res.Revoked, b.res.Failed = b.res.Revoked+more.Revoked, append(b.res.Failed, more.Failed...)
+	b.res.Revoked += more.Revoked
+	b.res.Failed = append(b.res.Failed, more.Failed...)
 	b.res.OtherKinds += more.OtherKinds
 	b.res.noteUnpublished(more.Unpublished...)
 	return err

@@ -22,12 +22,15 @@ func (pub *Publisher) Validation(
 		c := waiting[0]
 		waiting = waiting[1:]
 		is := pub.registry.IssuerOf(c)
-		if is == nil || bytes.Equal(c.Raw, is.Certificate().Raw) { // a root is trusted as it is
+
+		// A root is a trust anchor, and needs no validation data.
+		if is == nil || bytes.Equal(c.Raw, is.Certificate().Raw) {
 			continue
 		}
 
 		if !slices.ContainsFunc(above, is.Certificate().Equal) {
-			above, waiting = append(above, is.Certificate()), append(waiting, is.Certificate())
+			above = append(above, is.Certificate())
+			waiting = append(waiting, is.Certificate())
 		}
 
 		p, err := pub.crlOf(ctx, is, c)
