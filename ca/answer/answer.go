@@ -1,8 +1,8 @@
 // Package answer decides what a caller is told when a request fails: the class of the failure, its HTTP status, when to try
-// again, and the message. Every door asks [For] and only puts the result into its protocol's form, so an outage looks the same
-// over REST, ACME, EST and all others (P10).
+// again, and the message. Every protocol asks [For] and only puts the result into its own form. So an outage looks the same over
+// REST, ACME, EST and all others, and no message reveals a secret or an internal detail (P10).
 //
-// The errors of this floor and of those below it are listed in one table. A package on a higher floor, which the table cannot
+// The errors of package ca and of the packages below it are listed in one table. A package higher up, which the table cannot
 // import, declares its errors with [NewError]. A refusal is not answered here: it has its own message, and each protocol's
 // specification fixes the status of its code.
 package answer
@@ -78,7 +78,7 @@ func NewError(text string, class Class, message string) error {
 
 // For returns the answer to an error that is not a refusal. The text of an error never becomes part of it.
 func For(err error) Answer {
-	// The table comes first, because it has the causes of the failures that higher floors report.
+	// The table comes first, because an error of a higher package may wrap one of these, which is then the real cause.
 	for _, row := range table {
 		if errors.Is(err, row.err) {
 			return Answer{Class: row.class, Message: row.message}

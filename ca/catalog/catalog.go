@@ -36,11 +36,20 @@ var ErrTooMany = errors.New("too many results to sort")
 // what ended last. "" is newest first.
 func NaturalOrder(terms []certsearch.Term) (order Order) {
 	for _, t := range terms {
-		switch state := certsearch.State(t.Text); {
-		case t.Not:
-		case t.Key == certsearch.ByState && (state == certsearch.Expired || state == certsearch.Lapsed):
+		if t.Not {
+			continue
+		}
+		if t.Key == certsearch.ByExpiry {
+			order = EndsFirst
+		}
+		if t.Key != certsearch.ByState {
+			continue
+		}
+
+		switch certsearch.State(t.Text) {
+		case certsearch.Expired, certsearch.Lapsed:
 			return EndsLast
-		case t.Key == certsearch.ByExpiry, t.Key == certsearch.ByState && (state == certsearch.Expiring || state == certsearch.Overdue):
+		case certsearch.Expiring, certsearch.Overdue:
 			order = EndsFirst
 		}
 	}
@@ -50,7 +59,7 @@ func NaturalOrder(terms []certsearch.Term) (order Order) {
 // Count is the number of results of a search.
 type Count struct {
 	Number int
-	More   bool // counting stopped here
+	More   bool // there are more results than were counted
 }
 
 // Storage is what a [Catalog] reads. Each call takes bounded time, and sees a new certificate about a second late.

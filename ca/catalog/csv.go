@@ -19,7 +19,8 @@ type CSV struct{ w *csv.Writer }
 func NewCSV(w io.Writer) *CSV {
 	t := &CSV{csv.NewWriter(w)}
 	t.w.UseCRLF = true
-	// stays in its buffer
+
+	// The header only goes into the writer's buffer. If writing that fails later, End reports it.
 	_ = t.w.Write([]string{
 		"serial", "issuer", "profile", "names", "requester", "not_before", "not_after", "renewed", "revoked_at", "revocation_reason",
 		"common_name",
@@ -34,15 +35,18 @@ func (t *CSV) Add(c *ca.Certificate) error {
 		names = append(names, n.String())
 	}
 
-	at, reason := "", ""
+	var at, reason string
 	if c.Revoked != nil {
-		at, reason = c.Revoked.At.UTC().Format(time.RFC3339), c.Revoked.Reason.String()
+		at = c.Revoked.At.UTC().Format(time.RFC3339)
+		reason = c.Revoked.Reason.String()
 	}
 
 	cells := []string{
 		c.Serial, c.Issuer, c.Profile, strings.Join(names, " "), c.Requester, c.NotBefore.UTC().Format(time.RFC3339),
 		c.NotAfter.UTC().Format(time.RFC3339), strconv.FormatBool(c.Renewed), at, reason, certfile.CommonName(c.DER),
 	}
+
+	// Requesters choose some of these texts. They are escaped so that a spreadsheet does not run one as a formula.
 	for i := range cells {
 		cells[i] = plaintext.Cell(cells[i])
 	}

@@ -34,16 +34,23 @@ const (
 
 // Valid reports whether a note can be stored, and its owner searched for.
 func (n Note) Valid() bool {
-	return utf8.ValidString(n.Owner) && utf8.ValidString(n.Text) &&
-		utf8.RuneCountInString(n.Owner) <= MaxOwner && utf8.RuneCountInString(n.Text) <= MaxText &&
-		!strings.ContainsFunc(n.Owner, func(r rune) bool { return r == '"' || unicode.IsControl(r) }) && !strings.ContainsRune(n.Text, 0)
+	validText := isTextWithin(n.Text, MaxText) && !strings.ContainsRune(n.Text, 0)
+	unsearchable := strings.ContainsFunc(n.Owner, func(r rune) bool { return r == '"' || unicode.IsControl(r) })
+	validOwner := isTextWithin(n.Owner, MaxOwner) && !unsearchable
+	return validText && validOwner
+}
+
+// isTextWithin reports whether s is UTF-8 of at most limit characters.
+func isTextWithin(s string, limit int) bool {
+	return utf8.ValidString(s) && utf8.RuneCountInString(s) <= limit
 }
 
 // Lineage returns the [ca.Lineage] of a certificate.
 func Lineage(c *ca.Certificate) [16]byte {
 	var subject []byte
 	if len(c.Names) == 0 {
-		subject = []byte(c.Issuer + "/" + c.Serial) // of some imported certificates nothing else is known
+		// Of some imported certificates only issuer and serial are known. Each of those is a lineage of its own.
+		subject = []byte(c.Issuer + "/" + c.Serial)
 		if x, err := certfile.Parse(c.DER); err == nil {
 			subject = x.RawSubject
 		}
@@ -54,7 +61,7 @@ func Lineage(c *ca.Certificate) [16]byte {
 // NoteKey says which certificates a note is about.
 type NoteKey struct {
 	Lineage [16]byte
-	Issuer  string // "": those of all issuers that have no note of their own
+	Issuer  string // if empty, the note applies under every issuer that has no note of its own
 }
 
 // AnyIssuer reports whether none of a reader's scopes is limited to an issuer.
@@ -63,21 +70,22 @@ func AnyIssuer(within []ca.Scope) bool {
 }
 
 // Notes returns the note of each certificate, for a reader with the scopes of [ca.Query]; zero if it has none.
-func (c *Catalog) Notes(ctx context.Context, within []ca.Scope, of ...*ca.Certificate) ([]Note, error) {
-	if len(of) == 0 {
+func (c *Catalog) Notes(ctx context.Context, within []ca.Scope, certs ...*ca.Certificate) ([]Note, error) {
+	if len(certs) == 0 {
 		return nil, nil
 	}
 
-	lineages := make([][16]byte, len(of))
-	for i, one := range of {
-		lineages[i] = Lineage(one)
+	lineages := make([][16]byte, len(certs))
+	for i, cert := range certs {
+		lineages[i] = Lineage(cert)
 	}
 
+	// The note that all issuers share may have been written about a certificate that a limited reader must not see.
 	found, err := c.Storage.Notes(ctx, lineages)
-	out := make([]Note, len(of))
+	out := make([]Note, len(certs))
 	for i, l := range lineages {
 		var own bool
-		if out[i], own = found[NoteKey{l, of[i].Issuer}]; !own && AnyIssuer(within) {
+		if out[i], own = found[NoteKey{l, certs[i].Issuer}]; !own && AnyIssuer(within) {
 			out[i] = found[NoteKey{Lineage: l}]
 		}
 	}

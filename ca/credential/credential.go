@@ -1,11 +1,13 @@
-// Package credential decides whether a certificate or a key still proves anything. Every door at which a caller authenticates with a key
-// pair asks here, after its protocol has shown that the caller holds the private key.
+// Package credential decides whether a certificate or a key still proves anything. Every protocol in which a caller authenticates
+// with a key pair asks here, after it has shown that the caller holds the private key. A way of getting a certificate, such as
+// ACME, EST or the API, is called a [Door].
 //
-// [Checker.Check] is for certificates of this CA. It allows by a list, [allowed]: a certificate that came through a new door is good for
-// no renewal until that door is added there. [Checker.CheckKey] is the part of it that also applies to keys which this CA did not
-// certify, such as those of ACME accounts and of manufacturers' certificates.
+// Begin with [Checker.Check], which is for certificates of this CA. It works from an allow-list, [allowed]: a certificate that
+// came through a new door is good for no renewal until that door is added there. [Checker.CheckKey] is the part of it that also
+// applies to keys which this CA did not certify, such as those of ACME accounts and of manufacturers' certificates.
 //
-// A certificate that renews itself passes on its [Origin], so that all that descends from a leaked credential can be found.
+// A certificate and its renewals form a line. Each passes on the line's [Origin], so that all that descends from a leaked
+// credential can be found.
 package credential
 
 import (
@@ -37,9 +39,9 @@ const (
 
 // rule says which certificates are good for a use.
 type rule struct {
-	usages []x509.ExtKeyUsage // it must have one of them; none: any will do
-	doors  []Door             // through which its line must have begun; none: any will do
-	misuse string             // for one without such a usage
+	usages []x509.ExtKeyUsage // it must have one of these; if nil, any will do
+	doors  []Door             // its line must have begun at one of these; if nil, any will do
+	misuse string             // what the holder is told if it has none of the usages
 }
 
 // allowed is the list of what a certificate can prove.
@@ -78,10 +80,10 @@ type Withdrawal struct {
 	Reason ca.Reason
 }
 
-// Checker judges credentials. A node has one, as it counts renewals.
+// Checker judges credentials. A node must have only one, because it counts renewals in memory.
 type Checker struct {
 	Inventory Inventory
-	// Withdrawals lists those that the certificates of a key (SHA-256 of its SPKI) have had since a time, also if they have expired.
+	// Withdrawals lists the certificates of a key (SHA-256 of its SPKI) that were withdrawn since a time, including expired ones.
 	Withdrawals func(ctx context.Context, spki [32]byte, since time.Time) ([]Withdrawal, error)
 	Now         func() time.Time
 
@@ -103,25 +105,26 @@ type Denial struct {
 	Why     string // a clause about the credential, such as "it is not valid now"
 	Serial  string // of the certificate, if this CA issued it
 	Foreign bool   // this CA did not issue the certificate
-	Door    Door   // through which it came, if that is the reason
+	Door    Door   // the door through which it came, if that is the reason
 }
 
 func (d *Denial) Error() string { return d.Why }
 
-// Check decides whether a certificate is good for a use. issuers are the CA certificates by which TLS verified it, if any. All are DER.
-// Nothing is remembered, since a connection can be older than a revocation. Errors: *Denial, and those of the storage.
+// Check decides whether a certificate is good for a use. issuers are the CA certificates by which TLS verified it, if any. All
+// are DER. The result is never cached, since a connection can be older than a revocation. It returns a [*Denial], or an error of
+// the storage.
 func (c *Checker) Check(ctx context.Context, use Use, der []byte, issuers ...[]byte) (*Proof, error) {
 	rule, known := allowed[use]
 	if !known {
 		return nil, fmt.Errorf("checking a certificate for the unknown use %d", use)
 	}
 
-	proof, err := c.find(ctx, der)
+	proof, err := c.findRecord(ctx, der)
 	if err != nil {
 		return nil, err
 	}
 
-	err = c.judge(ctx, rule, proof, issuers)
+	err = c.checkRule(ctx, rule, proof, issuers)
 	if denied, ok := errors.AsType[*Denial](err); ok {
 		denied.Serial = proof.Record.Serial
 	}
@@ -131,7 +134,8 @@ func (c *Checker) Check(ctx context.Context, use Use, der []byte, issuers ...[]b
 	return proof, nil
 }
 
-func (c *Checker) find(ctx context.Context, der []byte) (*Proof, error) {
+// findRecord finds this CA's record of a certificate that was presented.
+func (c *Checker) findRecord(ctx context.Context, der []byte) (*Proof, error) {
 	record, err := c.Inventory.CertificateByDER(ctx, der)
 	if refusal.As(err) != nil {
 		return nil, &Denial{Why: "this CA did not issue it", Foreign: true}
@@ -147,7 +151,8 @@ func (c *Checker) find(ctx context.Context, der []byte) (*Proof, error) {
 	return &Proof{Record: record, Certificate: cert}, nil
 }
 
-func (c *Checker) judge(ctx context.Context, rule rule, proof *Proof, issuers [][]byte) error {
+// checkRule checks a certificate's status, validity, usages and key, and then the door through which it came.
+func (c *Checker) checkRule(ctx context.Context, rule rule, proof *Proof, issuers [][]byte) error {
 	cert := proof.Certificate
 	if err := checkStatus(proof.Record); err != nil {
 		return err
@@ -173,12 +178,14 @@ func (c *Checker) judge(ctx context.Context, rule rule, proof *Proof, issuers []
 		return err
 	}
 
+	// The door comes last, because only a renewal needs it, and finding it means reading evidence and ledger entries.
 	if rule.doors == nil {
 		return nil
 	}
 	return c.checkDoor(ctx, rule.doors, proof)
 }
 
+// checkStatus refuses a certificate unless this CA knows that it is good. Not being listed as revoked is not enough.
 func checkStatus(record *ca.Certificate) error {
 	if record.Revoked != nil || record.Cut {
 		return &Denial{Why: "it or its issuer is revoked"}
@@ -194,7 +201,9 @@ func checkStatus(record *ca.Certificate) error {
 func (c *Checker) checkIssuers(ctx context.Context, issuers [][]byte) error {
 	for _, der := range issuers {
 		record, err := c.Inventory.CertificateByDER(ctx, der)
-		if refusal.As(err) != nil { // a root, or an issuer that a restore took over
+
+		// A root, or an issuer that a restore took over, has no record here.
+		if refusal.As(err) != nil {
 			continue
 		}
 		if err != nil {
@@ -208,9 +217,11 @@ func (c *Checker) checkIssuers(ctx context.Context, issuers [][]byte) error {
 	return nil
 }
 
-// checkDoor completes a proof with its evidence and origin, and refuses it unless it came through one of some doors.
+// checkDoor completes a proof with its evidence and origin, and refuses it unless it came through one of the given doors.
 func (c *Checker) checkDoor(ctx context.Context, doors []Door, proof *Proof) (err error) {
-	proof.Evidence, err = c.evidence(ctx, proof.Record)
+	// A certificate that never had evidence counts as a direct request. So one whose evidence was removed must be refused, or
+	// deleting a row would change its door.
+	proof.Evidence, err = c.evidenceOf(ctx, proof.Record)
 	if errors.Is(err, ca.ErrEvidenceGone) {
 		return &Denial{Why: "its evidence is gone from the database; request a new one"}
 	}
@@ -218,7 +229,7 @@ func (c *Checker) checkDoor(ctx context.Context, doors []Door, proof *Proof) (er
 		return err
 	}
 
-	proof.Origin, err = c.follow(ctx, proof.Record, proof.Evidence)
+	proof.Origin, err = c.traceOrigin(ctx, proof.Record, proof.Evidence)
 	if err != nil {
 		return err
 	}
@@ -230,8 +241,8 @@ func (c *Checker) checkDoor(ctx context.Context, doors []Door, proof *Proof) (er
 	return nil
 }
 
-// evidence returns that of a certificate, or none for one whose issuance kept none.
-func (c *Checker) evidence(ctx context.Context, record *ca.Certificate) (audit.Evidence, error) {
+// evidenceOf returns the evidence of a certificate, or nil if its issuance kept none.
+func (c *Checker) evidenceOf(ctx context.Context, record *ca.Certificate) (audit.Evidence, error) {
 	evidence, err := c.Inventory.Evidence(ctx, record)
 	if errors.Is(err, audit.ErrNotFound) && !errors.Is(err, ca.ErrEvidenceGone) {
 		return nil, nil
@@ -264,6 +275,7 @@ func (c *Checker) CheckAccountKey(ctx context.Context, spki [32]byte, created ti
 	if err != nil {
 		return fmt.Errorf("looking for revoked certificates of a service account's key: %w", err)
 	}
+
 	for _, w := range withdrawals {
 		cert, err := certfile.Parse(w.DER)
 		if err != nil {

@@ -21,24 +21,25 @@ const (
 	Unknown       Door = "it was not issued in a way that lets it renew itself; request a new one"
 )
 
-// ProvisionerFact names the fact of a certificate's evidence that has its provisioner of devices.
+// ProvisionerFact names the fact, in a certificate's evidence, that says which provisioner of devices admitted it.
 const ProvisionerFact = "enrolment"
 
-// MountFact names the fact of a certificate's evidence that has the entry which put its PKI mount into force.
+// MountFact names the fact, in a certificate's evidence, that says which ledger entry put its PKI mount into force.
 const MountFact = "mount-entry"
 
 // RenewalPrefix begins the requester of a certificate that renewed itself at the API. The serial of the previous one follows.
 const RenewalPrefix = "renewal:"
 
-// directRequests begin the fact "request" at the doors that a registration officer uses. They are stored with certificates of all
-// releases, so they cannot change.
+// directRequests are the prefixes of the fact "request" at the doors that a registration officer uses. Certificates of all
+// releases have them in their evidence, so they cannot change.
 var directRequests = []string{"POST /api/v1/certificates by ", "cfssl sign by ", "the console, by ", "by the officers' grant, "}
 
 // directRequesters are the kinds of requesters whose certificates may outlast their access: people and service accounts. A pod or job is
 // not among them, since it can log in again.
 var directRequesters = []string{"api", "admin-token", "officer", "oidc", "machine"}
 
-// doorOf returns the door of a certificate, or for a renewal at the API that of the first one of its line.
+// doorOf returns the door of a certificate. For a renewal at the API, that is the door of the first certificate of its line.
+// Whatever is not recognized is [Unknown], which no rule allows.
 func doorOf(requester string, evidence audit.Evidence, origin Origin) Door {
 	renewed := strings.HasPrefix(requester, RenewalPrefix)
 	if renewed {
@@ -46,6 +47,10 @@ func doorOf(requester string, evidence audit.Evidence, origin Origin) Door {
 	}
 	kind, _, _ := strings.Cut(requester, ":")
 	byProvisioner := evidence.All(ProvisionerFact) != nil
+	byDevice := kind == "est" || kind == "scep"
+
+	// A renewal's evidence describes the renewal and not the first request, so only the first requester counts for it.
+	askedDirectly := renewed || isDirectRequest(evidence)
 
 	switch {
 	case kind == "acme":
@@ -54,19 +59,20 @@ func doorOf(requester string, evidence audit.Evidence, origin Origin) Door {
 		return OwnServer
 	case kind == "login" || evidence.All(MountFact) != nil:
 		return Program
-	case byProvisioner && (kind == "est" || kind == "scep"):
+	case byProvisioner && byDevice:
 		return Device
 	case byProvisioner:
 		return DeviceAccount
 	case renewed && requester == UnknownRequester:
 		return Direct
-	case slices.Contains(directRequesters, kind) && (renewed || isDirectRequest(evidence)):
+	case slices.Contains(directRequesters, kind) && askedDirectly:
 		return Direct
 	}
 	return Unknown
 }
 
-// isDirectRequest also accepts a certificate without evidence: every other door has always kept some.
+// isDirectRequest reports whether evidence is that of a registration officer's request. A certificate without evidence counts as
+// one, because every other door has always kept some.
 func isDirectRequest(evidence audit.Evidence) bool {
 	request := strings.Join(evidence.All("request"), "")
 	begins := func(prefix string) bool { return strings.HasPrefix(request, prefix) }

@@ -16,11 +16,11 @@ import (
 // Origin is where a line of certificates began. Each renewal copies it into its evidence, so it outlasts the first certificate, which
 // may leave for the archive.
 type Origin struct {
-	Requester  string // of the first certificate, or [UnknownRequester]
-	Serial     string // of the first certificate, or of the oldest that is known
-	Inviter    string // who created the invitation that gave it; "": there was none
-	Invitation string // its ID
-	Entry      uint64 // of the invitation, or else of the first certificate
+	Requester  string // the requester of the first certificate, or [UnknownRequester]
+	Serial     string // the serial of the first certificate, or of the oldest that is known
+	Inviter    string // who created the invitation that was used for it, or "" if there was none
+	Invitation string // the ID of that invitation
+	Entry      uint64 // the ledger entry of the invitation, or else of the first certificate
 }
 
 // UnknownRequester stands for the requester of a line that began before release 0.4.0, and whose early certificates are archived.
@@ -79,11 +79,14 @@ func (l Link) previous() string {
 	return ""
 }
 
-// ownOrigin returns the origin that a certificate states, or that it is. A renewal of a release before 0.4.0 has neither.
+// ownOrigin returns the origin without reading other certificates: a renewal states it in its evidence, and the first certificate
+// of a line is its own. ok is false for a renewal by a release before 0.4.0, which did not state it.
 func (l Link) ownOrigin() (origin Origin, ok bool) {
 	if serial := l.fact(serialFact); serial != "" {
 		origin = Origin{Requester: l.fact(requesterFact), Serial: serial, Inviter: l.fact(inviterFact), Invitation: l.fact(invitationFact)}
-		origin.Entry, _ = strconv.ParseUint(l.fact(entryFact), 10, 64) // we wrote it, and the ledger commits to it
+
+		// The number parses, because this package wrote it and the ledger commits to it.
+		origin.Entry, _ = strconv.ParseUint(l.fact(entryFact), 10, 64)
 		return origin, true
 	}
 	if l.previous() != "" {
@@ -119,7 +122,8 @@ func (l Link) Follow(ctx context.Context, find func(ctx context.Context, serial 
 		l = earlier
 	}
 
-	// Earlier releases noted the requester of the previous certificate, which is the first requester unless that was a renewal too.
+	// The beginning of the line is out of reach. Earlier releases noted the requester of the previous certificate, which is the
+	// first requester unless that was a renewal too.
 	origin := Origin{Requester: l.fact(requesterFact), Serial: l.previous(), Entry: l.Entry}
 	if origin.Requester == "" || strings.HasPrefix(origin.Requester, RenewalPrefix) {
 		origin.Requester = UnknownRequester
@@ -129,18 +133,19 @@ func (l Link) Follow(ctx context.Context, find func(ctx context.Context, serial 
 
 // OriginOf returns the origin of any certificate of this CA. Errors: ca.ErrEvidenceGone, and those of the storage.
 func (c *Checker) OriginOf(ctx context.Context, record *ca.Certificate) (Origin, error) {
-	evidence, err := c.evidence(ctx, record)
+	evidence, err := c.evidenceOf(ctx, record)
 	if err != nil {
 		return Origin{}, err
 	}
-	return c.follow(ctx, record, evidence)
+	return c.traceOrigin(ctx, record, evidence)
 }
 
-func (c *Checker) follow(ctx context.Context, record *ca.Certificate, evidence audit.Evidence) (Origin, error) {
-	return linkOf(record, evidence).Follow(ctx, c.link)
+func (c *Checker) traceOrigin(ctx context.Context, record *ca.Certificate, evidence audit.Evidence) (Origin, error) {
+	return linkOf(record, evidence).Follow(ctx, c.findLink)
 }
 
-func (c *Checker) link(ctx context.Context, serial string) (Link, error) {
+// findLink reads an earlier certificate of a line, for [Link.Follow]. The prefix 0x keeps its serial from being read as decimal.
+func (c *Checker) findLink(ctx context.Context, serial string) (Link, error) {
 	record, err := c.Inventory.Certificate(ctx, "0x"+serial)
 	if refusal.As(err) != nil {
 		return Link{}, audit.ErrNotFound

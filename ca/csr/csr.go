@@ -24,7 +24,8 @@ import (
 
 // Names reads names that are separated by spaces, commas or line breaks, each as [san.Typed] does.
 func Names(text string) (out []san.Name, err error) {
-	for word := range strings.FieldsFuncSeq(text, func(r rune) bool { return unicode.IsSpace(r) || r == ',' || r == '、' }) {
+	isSeparator := func(r rune) bool { return unicode.IsSpace(r) || strings.ContainsRune(",、", r) }
+	for word := range strings.FieldsFuncSeq(text, isSeparator) {
 		n, err := san.Typed(word)
 		if err != nil {
 			return nil, refusal.New(refusal.BadName, "names", "%q is not a valid name: %v", refusal.Clip(word), err)
@@ -56,13 +57,15 @@ func Template(names string, subject dn.Name) (*x509.CertificateRequest, error) {
 		case san.URI:
 			u, err := url.Parse(n.Value)
 			if err != nil {
-				return nil, err // san.Parse accepted it
+				return nil, err // not expected, since san.Parse accepted it
 			}
 			t.URIs = append(t.URIs, u)
 		}
 	}
 
-	if subject.Values(dn.CN) == nil && len(t.DNSNames) > 0 && len(t.DNSNames[0]) <= 64 { // ub-common-name, RFC 5280 appendix A.1
+	// A CN has at most 64 characters (ub-common-name, RFC 5280 appendix A.1).
+	firstNameFits := len(t.DNSNames) > 0 && len(t.DNSNames[0]) <= 64
+	if subject.Values(dn.CN) == nil && firstNameFits {
 		subject = subject.WithCommonName(t.DNSNames[0])
 	}
 
@@ -81,7 +84,7 @@ func Template(names string, subject dn.Name) (*x509.CertificateRequest, error) {
 func Sample(t *x509.CertificateRequest) ([]byte, error) {
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {
-		return nil, err
+		return nil, fmt.Errorf("generating a throwaway key: %w", err)
 	}
 	return x509.CreateCertificateRequest(rand.Reader, t, key)
 }
@@ -92,7 +95,8 @@ func Info(t *x509.CertificateRequest, spki []byte) ([]byte, error) {
 		return nil, refusal.New(refusal.BadPublicKey, "key", "it is not a public key (RFC 5280 §4.1.2.7)")
 	}
 
-	sample, err := Sample(t) // crypto/x509 encodes only what it can sign
+	// crypto/x509 encodes only what it can sign. So a sample is made with a throwaway key, and the key is then exchanged.
+	sample, err := Sample(t)
 	if err != nil {
 		return nil, err
 	}
@@ -102,7 +106,7 @@ func Info(t *x509.CertificateRequest, spki []byte) ([]byte, error) {
 		Algorithm, Signature asn1.RawValue
 	}
 	if _, err := asn1.Unmarshal(sample, &request); err != nil {
-		return nil, err
+		return nil, fmt.Errorf("reading the sample request: %w", err)
 	}
 	request.Info.Key = asn1.RawValue{FullBytes: spki}
 	return asn1.Marshal(request.Info)
@@ -125,7 +129,8 @@ func GenerateKey(kind string) (crypto.Signer, error) {
 	}
 
 	for _, set := range []mldsa.Parameters{mldsa.MLDSA44(), mldsa.MLDSA65(), mldsa.MLDSA87()} {
-		if strings.EqualFold(kind, set.String()) || strings.EqualFold(kind, strings.ReplaceAll(set.String(), "-", "")) { // as lego has it
+		// The ACME client lego writes these names without hyphens.
+		if strings.EqualFold(kind, set.String()) || strings.EqualFold(kind, strings.ReplaceAll(set.String(), "-", "")) {
 			return mldsa.GenerateKey(set)
 		}
 	}

@@ -39,13 +39,13 @@ func New(a *ca.Authority, cfg ca.Config) *Service {
 // Toll is the result of a drill. Certificates that a later one has replaced do not count, nor do those of the issuer's OCSP
 // responder, which its successor does not need.
 type Toll struct {
-	Certificates int `json:"certificates"` // of the issuer, good and in use
+	Certificates int `json:"certificates"` // the issuer's certificates that are good and in use
 	Renewing     int `json:"renewing"`     // their ACME clients renew when they are told to (RFC 9773)
 	Waiting      int `json:"waiting"`      // would be issued, but someone has to ask
 	Refused      int `json:"refused"`      // would not be issued as they are
 	Replaced     int `json:"replaced"`     // in use, and signed by the successor
 
-	Rules  []TollCount  `json:"rules"`  // that refuse some, the most common first
+	Rules  []TollCount  `json:"rules"`  // the rules that refuse some, the most common first
 	People []TollCount  `json:"people"` // who must reapply, largest count first
 	Cases  []TollOfCase `json:"cases"`  // refused and waiting ones, newest first
 	More   int          `json:"more"`   // cases that are not listed
@@ -64,7 +64,7 @@ type TollOfCase struct {
 	Names     []string `json:"names"`
 	Profile   string   `json:"profile"`
 	Requester string   `json:"requester"`
-	Rule      string   `json:"rule,omitempty"` // that refuses it: field of the request
+	Rule      string   `json:"rule,omitempty"` // the field of the request that is refused
 	Why       string   `json:"why"`
 }
 
@@ -87,9 +87,9 @@ const (
 	drillPage     = 200
 )
 
-// Drill finds out what would become of an issuer's certificates. If successor does not exist yet, it is assumed to be like
-// the issuer. looked, if not nil, is called periodically with the number examined so far.
-func (s *Service) Drill(ctx context.Context, issuer, successor string, looked func(int)) (*Toll, error) {
+// Drill finds out what would become of an issuer's certificates. If successor does not exist yet, it is assumed to be like the
+// issuer. progress, if not nil, is called periodically with the number examined so far.
+func (s *Service) Drill(ctx context.Context, issuer, successor string, progress func(int)) (*Toll, error) {
 	standIn, err := s.authority.StandIn(ctx, issuer, successor)
 	if err != nil {
 		return nil, err
@@ -99,12 +99,16 @@ func (s *Service) Drill(ctx context.Context, issuer, successor string, looked fu
 		keys: s.cfg.Keys, successor: standIn, now: s.cfg.Now(),
 		toll: &Toll{}, rules: map[string]*TollCount{}, people: map[string]*TollCount{},
 	}
-	if looked == nil {
-		looked = func(int) {}
+	if progress == nil {
+		progress = func(int) {}
 	}
 
-	for q := (ca.Query{At: d.now, Limit: drillPage,
-		Terms: []certsearch.Term{{Key: certsearch.ByIssuer, Text: issuer}, {Key: certsearch.ByState, Text: string(certsearch.Good)}}}); ; {
+	q := ca.Query{
+		At:    d.now,
+		Limit: drillPage,
+		Terms: []certsearch.Term{{Key: certsearch.ByIssuer, Text: issuer}, {Key: certsearch.ByState, Text: string(certsearch.Good)}},
+	}
+	for {
 		begin := time.Now()
 		page, err := s.authority.Inventory.Certificates(ctx, q)
 		if err != nil {
@@ -120,19 +124,21 @@ func (s *Service) Drill(ctx context.Context, issuer, successor string, looked fu
 			}
 		}
 
-		looked(d.toll.Certificates)
+		progress(d.toll.Certificates)
 		if q.Before = page.Next; q.Before == 0 {
 			break
 		}
 
-		select { // use at most half a processor: issuance continues meanwhile
+		// Issuance continues during a drill. Pausing for as long as the page took keeps the drill to half a processor.
+		select {
 		case <-ctx.Done():
 			return nil, ctx.Err()
 		case <-time.After(time.Since(begin)):
 		}
 	}
 
-	d.toll.Rules, d.toll.People = ranked(d.rules), ranked(d.people)
+	d.toll.Rules = ranked(d.rules)
+	d.toll.People = ranked(d.people)
 	if d.toll.Replaced, err = s.inUse(ctx, successor); err != nil {
 		return nil, err
 	}
@@ -178,7 +184,7 @@ type drill struct {
 	text          int // bytes of the cases
 }
 
-// examine examines one certificate.
+// examine counts one certificate as refused, waiting or renewing.
 func (d *drill) examine(ctx context.Context, c *ca.Certificate) error {
 	d.toll.Certificates++
 	waits, err := d.prepareSuccessor(ctx, c)
@@ -186,14 +192,14 @@ func (d *drill) examine(ctx context.Context, c *ca.Certificate) error {
 	switch {
 	case errors.As(err, &denial):
 		d.toll.Refused++
-		count(d.rules, cmp.Or(denial.Field, string(denial.Code)), denial.Detail)
-		d.list(c, denial.Field, denial.Detail)
+		addToGroup(d.rules, cmp.Or(denial.Field, string(denial.Code)), denial.Detail)
+		d.addCase(c, denial.Field, denial.Detail)
 	case err != nil:
 		return err
 	case waits != "":
 		d.toll.Waiting++
-		count(d.people, c.Requester, c.Serial)
-		d.list(c, "", waits)
+		addToGroup(d.people, c.Requester, c.Serial)
+		d.addCase(c, "", waits)
 	default:
 		d.toll.Renewing++
 	}
@@ -225,7 +231,8 @@ func (d *drill) prepareSuccessor(ctx context.Context, c *ca.Certificate) (waits 
 	switch {
 	case needsApproval:
 		return WaitsOfficers, nil
-	case strings.HasPrefix(c.Requester, "server:"): // the server's own renews itself when another issuer takes over
+	case strings.HasPrefix(c.Requester, "server:"):
+		// The server renews its own certificate when another issuer takes over.
 	case !strings.HasPrefix(c.Requester, "acme:"):
 		return WaitsPerson, nil
 	case c.Is(certsearch.Overdue, d.now):
@@ -234,8 +241,8 @@ func (d *drill) prepareSuccessor(ctx context.Context, c *ca.Certificate) (waits 
 	return "", nil
 }
 
-// list records a case, while there is room.
-func (d *drill) list(c *ca.Certificate, rule, why string) {
+// addCase lists a certificate that does not renew automatically, or only counts it once the list is full.
+func (d *drill) addCase(c *ca.Certificate, rule, why string) {
 	if len(d.toll.Cases) == maxCases || d.text > maxCaseText {
 		d.toll.More++
 		return
@@ -255,9 +262,9 @@ func (d *drill) list(c *ca.Certificate, rule, why string) {
 	d.toll.Cases = append(d.toll.Cases, one)
 }
 
-// count increments a group's count. There are few rules, but there may be as many people as certificates: beyond 100,000 of
-// them, those that come later are not counted separately.
-func count(in map[string]*TollCount, what, example string) {
+// addToGroup increments a group's count. There are few rules, but there may be as many people as certificates. To bound the
+// memory, those after the first 100,000 share one group.
+func addToGroup(in map[string]*TollCount, what, example string) {
 	c, ok := in[what]
 	if !ok && len(in) >= 100_000 {
 		c, ok = in["others"]
@@ -270,7 +277,7 @@ func count(in map[string]*TollCount, what, example string) {
 	c.Certificates++
 }
 
-// ranked lists the largest first.
+// ranked lists the largest groups first.
 func ranked(in map[string]*TollCount) []TollCount {
 	out := []TollCount{}
 	for _, c := range in {

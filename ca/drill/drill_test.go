@@ -19,7 +19,7 @@ func TestDrillListIsBounded(t *testing.T) {
 	toll := &Toll{}
 	d := drill{toll: toll}
 	for range 10_000 {
-		d.list(long, "", "ask again")
+		d.addCase(long, "", "ask again")
 	}
 
 	b, err := json.Marshal(toll)

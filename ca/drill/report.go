@@ -18,12 +18,12 @@ import (
 // recorded in the ledger, so that a signed checkpoint covers it.
 type Report struct {
 	Version   int    `json:"version"` // 1
-	ID        string `json:"id"`      // random: no two reports are the same, and a hash does not reveal the content
+	ID        string `json:"id"`      // a random salt, so that the content cannot be guessed from its hash in the ledger
 	Ledger    string `json:"ledger"`  // origin of its checkpoints
 	Issuer    string `json:"issuer"`
 	SHA256    string `json:"issuer_sha256"` // of its certificate
 	Successor string `json:"successor"`
-	// Rehearsal: no step had been done; nothing has changed.
+	// Rehearsal says that no step of the replacement had been done, so nothing has changed.
 	Rehearsal bool      `json:"rehearsal"`
 	By        string    `json:"by"`
 	Reason    string    `json:"reason"`
@@ -107,6 +107,7 @@ func (s *Service) KeepReport(ctx context.Context, d *Report, client string) (*ca
 		return nil, fmt.Errorf("writing the report: %w", err)
 	}
 	body = append(body, '\n')
+
 	var f audit.Fields
 	f.Hash(audit.TagIssuer, is.SPKI())
 	f.Text(audit.TagIssuerName, d.Issuer)

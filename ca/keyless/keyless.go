@@ -1,5 +1,5 @@
 // Package keyless holds the CAs that a restore could not bring back, such as an offline root. They sign nothing any more, but
-// certificates name the URLs of their certificates and CRLs.
+// existing certificates name the URLs of their certificates and CRLs, so the server continues to serve the last ones.
 package keyless
 
 import (
@@ -34,7 +34,7 @@ func (i *Issuer) Shards() []uint64 { return slices.Sorted(maps.Keys(i.Published)
 // Issuers is a list that never changes.
 type Issuers []*Issuer
 
-// Load checks that each CA has signed its CRLs.
+// Load parses the records, and checks that each CA has signed its CRLs.
 func Load(records []Record) (all Issuers, err error) {
 	for _, r := range records {
 		cert, err := certfile.Parse(r.Certificate)
@@ -73,7 +73,8 @@ func (all Issuers) Named(name string) *Issuer {
 	return nil
 }
 
-// CheckName refuses the name of one of the CAs for another CA, which would take over its URLs. spki is nil for a future key.
+// CheckName refuses to give the name of one of these CAs to a CA with another key, which would take over its URLs. spki is that
+// key, or nil if it is yet to be generated.
 func (all Issuers) CheckName(name string, spki []byte) error {
 	if i := all.Named(name); i != nil && !bytes.Equal(i.spki, spki) {
 		return refusal.New(refusal.BadProfile, "name",

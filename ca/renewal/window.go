@@ -20,9 +20,12 @@ type Window struct {
 // Wave returns a certificate's part of the window.
 func (w Window) Wave(serial string) Window {
 	if w.Waves > 1 {
+		// A hash of the serial spreads certificates evenly, and gives the same wave on every node without storing anything.
 		h := sha256.Sum256([]byte(serial))
-		at, length := time.Duration(binary.BigEndian.Uint64(h[:8])%uint64(w.Waves)), w.End.Sub(w.Start)/time.Duration(w.Waves)
-		w.Start = w.Start.Add(at * length)
+		wave := binary.BigEndian.Uint64(h[:8]) % uint64(w.Waves)
+
+		length := w.End.Sub(w.Start) / time.Duration(w.Waves)
+		w.Start = w.Start.Add(time.Duration(wave) * length)
 		w.End = w.Start.Add(length)
 	}
 	return w

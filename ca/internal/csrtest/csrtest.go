@@ -94,7 +94,8 @@ func (r Request) Sign(info []byte) []byte {
 
 	hash := crypto.SHA256
 	if r.SHA1 {
-		hash, alg = crypto.SHA1, asn1.ObjectIdentifier{1, 2, 840, 10045, 4, 1}
+		hash = crypto.SHA1
+		alg = asn1.ObjectIdentifier{1, 2, 840, 10045, 4, 1}
 	}
 
 	sig := must(crypto.SignMessage(r.Signer, rand.Reader, info, hash))
@@ -270,14 +271,13 @@ func Nested(n int) []byte {
 	return out
 }
 
-// WithSubject is a CSR with a subject.
-// WithSubject is a request with a subject.
+// WithSubject returns a request with a subject.
 func WithSubject(subject pkix.Name, r x509.CertificateRequest) []byte {
 	r.Subject = subject
 	return must(x509.CreateCertificateRequest(rand.Reader, &r, ECKey()))
 }
 
-// GoodWithNewKey is a good request with a subject.
+// GoodWithNewKey returns a request without fault that has a subject and a key of its own.
 func GoodWithNewKey(names ...string) []byte {
 	k, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {

@@ -1,5 +1,6 @@
-// Package leaftbs encodes the TBSCertificate of an end entity (RFC 5280 §4.1), byte for byte as crypto/x509 does, which spends
-// ten times as long on reflection. Package ca reads the result back with crypto/x509, and lints it.
+// Package leaftbs encodes the TBSCertificate of an end entity (RFC 5280 §4.1). The result is byte for byte that of crypto/x509,
+// which takes ten times as long because it uses reflection. Package ca does not rely on that: it reads the result back with
+// crypto/x509, and lints it.
 package leaftbs
 
 import (
@@ -93,7 +94,7 @@ func Encode(t *x509.Certificate, issuer, spki []byte) ([]byte, error) {
 
 func explicit(n cbasn1.Tag) cbasn1.Tag { return n.ContextSpecific().Constructed() }
 
-// addTime follows RFC 5280 §4.1.2.5.
+// addTime writes a UTCTime for the years 1950 to 2049, and a GeneralizedTime for all others (RFC 5280 §4.1.2.5).
 func addTime(b *builder, t time.Time) {
 	if t.Year() >= 1950 && t.Year() < 2050 {
 		b.AddASN1UTCTime(t)
@@ -110,6 +111,7 @@ func addExtensions(b *builder, t *x509.Certificate, noSubject bool) {
 		}
 	}
 
+	// The order is that of crypto/x509. subjectAltName is critical if the subject is empty (RFC 5280 §4.2.1.6).
 	if t.KeyUsage != 0 {
 		add(oidKeyUsage, true, keyUsage)
 	}
@@ -150,8 +152,9 @@ func addExtension(b *builder, id asn1.ObjectIdentifier, critical bool, value cry
 	})
 }
 
-// keyUsage is a named bit list, which has no trailing zeros (X.690 §11.2.2).
+// keyUsage writes a named bit list, which has no trailing zeros (X.690 §11.2.2).
 func keyUsage(b *builder, t *x509.Certificate) {
+	// ASN.1 numbers bits from the most significant one, and crypto/x509 from the least. The first byte counts the unused bits.
 	named := bits.Reverse16(uint16(t.KeyUsage))
 	b.AddASN1(cbasn1.BIT_STRING, func(b *builder) {
 		b.AddUint8(uint8(bits.TrailingZeros16(named) % 8))

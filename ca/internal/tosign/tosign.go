@@ -32,7 +32,10 @@ type capture struct {
 	msg []byte
 }
 
-var errCaptured = errors.New("captured")
+var (
+	errCaptured       = errors.New("captured")
+	errNotCertificate = errors.New("it is not a certificate")
+)
 
 func (c *capture) Public() crypto.PublicKey { return c.pub }
 
@@ -64,8 +67,10 @@ func algorithmIn(tbs []byte) ([]byte, error) {
 	if !in.ReadASN1(&body, cbasn1.SEQUENCE) || !in.Empty() {
 		return nil, errors.New("no SEQUENCE")
 	}
-	body.SkipOptionalASN1(cbasn1.Tag(0).ContextSpecific().Constructed())                        // version of a certificate
-	if !body.SkipOptionalASN1(cbasn1.INTEGER) || !body.ReadASN1Element(&alg, cbasn1.SEQUENCE) { // serial, or version of a CRL
+
+	// Before the algorithm, a certificate has a tagged version and a serial. A CRL has only a version, which is an INTEGER too.
+	body.SkipOptionalASN1(cbasn1.Tag(0).ContextSpecific().Constructed())
+	if !body.SkipOptionalASN1(cbasn1.INTEGER) || !body.ReadASN1Element(&alg, cbasn1.SEQUENCE) {
 		return nil, errors.New("no AlgorithmIdentifier")
 	}
 	return alg, nil
@@ -73,6 +78,7 @@ func algorithmIn(tbs []byte) ([]byte, error) {
 
 // Assemble joins the captured TBS bytes and a signature; nothing is encoded again.
 func Assemble(tbs, sig []byte) ([]byte, error) {
+	// The outer signatureAlgorithm is a copy of the one that was signed, so the two cannot differ.
 	alg, err := algorithmIn(tbs)
 	if err != nil {
 		return nil, fmt.Errorf("assembling: %w", err)
@@ -97,7 +103,8 @@ func AssembleUnsigned(tbs []byte, pub crypto.PublicKey) ([]byte, error) {
 	return Assemble(tbs, sig)
 }
 
-// ParseSigned reads a certificate. If it differs from the linted one in its signature alone, its TBS is not parsed again.
+// ParseSigned reads a certificate, and fails unless it differs from the linted one in its signature alone. That also saves
+// parsing the TBS a second time. If linted is nil, it only parses.
 func ParseSigned(der []byte, linted *x509.Certificate) (*x509.Certificate, error) {
 	if linted == nil {
 		return certfile.Parse(der)
@@ -112,10 +119,16 @@ func ParseSigned(der []byte, linted *x509.Certificate) (*x509.Certificate, error
 	signed.Raw = der
 	in := cryptobyte.String(der)
 	var body, tbs, outer cryptobyte.String
-	if !in.ReadASN1(&body, cbasn1.SEQUENCE) || !in.Empty() || !body.ReadASN1Element(&tbs, cbasn1.SEQUENCE) ||
-		!body.ReadASN1Element(&outer, cbasn1.SEQUENCE) || !body.ReadASN1BitStringAsBytes(&signed.Signature) || !body.Empty() {
-		return nil, errors.New("it is not a certificate")
+	if !in.ReadASN1(&body, cbasn1.SEQUENCE) || !in.Empty() {
+		return nil, errNotCertificate
 	}
+	if !body.ReadASN1Element(&tbs, cbasn1.SEQUENCE) || !body.ReadASN1Element(&outer, cbasn1.SEQUENCE) {
+		return nil, errNotCertificate
+	}
+	if !body.ReadASN1BitStringAsBytes(&signed.Signature) || !body.Empty() {
+		return nil, errNotCertificate
+	}
+
 	if !bytes.Equal(tbs, linted.RawTBSCertificate) || !bytes.Equal(outer, alg) {
 		return nil, errors.New("it is not what was linted")
 	}
@@ -154,9 +167,10 @@ var mldsaSignatures = map[string]x509.SignatureAlgorithm{
 	keyalg.MLDSA44: x509.MLDSA44, keyalg.MLDSA65: x509.MLDSA65, keyalg.MLDSA87: x509.MLDSA87,
 }
 
-// Algorithm returns the one that a key signs with.
+// Algorithm returns the signature algorithm and the hash that a key signs with.
 func Algorithm(key *hsmstore.Key) (x509.SignatureAlgorithm, crypto.Hash, error) {
-	pub, hash := key.Public(), key.Hash()
+	pub := key.Public()
+	hash := key.Hash()
 	switch pub.(type) {
 	case *ecdsa.PublicKey:
 		return signatureAlgorithms[hash].ecdsa, hash, nil
@@ -168,17 +182,25 @@ func Algorithm(key *hsmstore.Key) (x509.SignatureAlgorithm, crypto.Hash, error) 
 	return 0, 0, fmt.Errorf("no signature algorithm for %T", pub)
 }
 
-// CheckAssembled establishes what cert.CheckSignatureFrom(parent) would, given that the door has verified sig over tbs with
-// the key: a second verification would cost as much again.
+// CheckAssembled establishes what cert.CheckSignatureFrom(parent) would, without the cost of verifying the signature a second
+// time. Package hsmstore has already verified sig over tbs with key. So it is enough that cert consists of exactly these, and
+// that parent is a CA's certificate for key.
 func CheckAssembled(cert, parent *x509.Certificate, key *hsmstore.Key, tbs, sig []byte) error {
 	alg, _, err := Algorithm(key)
-	switch {
-	case err != nil:
+	if err != nil {
 		return err
-	case !bytes.Equal(cert.RawTBSCertificate, tbs) || !bytes.Equal(cert.Signature, sig) || cert.SignatureAlgorithm != alg:
+	}
+
+	sameBytes := bytes.Equal(cert.RawTBSCertificate, tbs) && bytes.Equal(cert.Signature, sig)
+	if !sameBytes || cert.SignatureAlgorithm != alg {
 		return errors.New("it is not what was signed")
-	case (parent.Version == 3 || parent.BasicConstraintsValid) && !parent.IsCA,
-		parent.KeyUsage != 0 && parent.KeyUsage&x509.KeyUsageCertSign == 0:
+	}
+
+	// These are the rules of crypto/x509: a certificate before version 3 may lack basic constraints, and any may lack key usages.
+	mustSayCA := parent.Version == 3 || parent.BasicConstraintsValid
+	notCA := mustSayCA && !parent.IsCA
+	mayNotSignCertificates := parent.KeyUsage != 0 && parent.KeyUsage&x509.KeyUsageCertSign == 0
+	if notCA || mayNotSignCertificates {
 		return x509.ConstraintViolationError{}
 	}
 
