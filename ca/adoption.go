@@ -45,8 +45,8 @@ func (d *Adoption) parseChain() (out []*Issuer, err error) {
 	return out, nil
 }
 
-// CheckLoadable refuses the certificate of an issuer that could not sign certificates once it is loaded. It reads what loading
-// reads, so that nothing is recorded that does not work (P13).
+// CheckLoadable refuses the certificate of an issuer that could not sign certificates once it is loaded. It runs the same code as
+// loading does, so that the server records nothing that it could not load again (P13).
 func CheckLoadable(der []byte, adoption *Adoption) error {
 	i, err := readIssuer("", der, adoption)
 	if err == nil {
@@ -64,16 +64,20 @@ func readIssuer(name string, der []byte, adoption *Adoption) (*Issuer, error) {
 	if err != nil {
 		return nil, err
 	}
+
+	// An old CA's certificate may lack the key usage or key identifier without which crypto/x509 refuses to sign.
 	certpath.Complete(cert)
 
 	i := &Issuer{name: name, cert: cert, spki: KeyOf(cert), adoption: adoption, issuerState: &issuerState{}}
 	if i.externalChain, err = adoption.parseChain(); err != nil {
 		return nil, err
 	}
+
 	i.selfSigned = certpath.IsRoot(cert)
 	i.limits, i.unusable = certpath.Read(name, cert)
 	i.limits.Own = i.limits.Own || adoption == nil
 
+	// Constraints that cannot be applied are not ignored: they stop every issuer below them from signing certificates.
 	for _, up := range i.externalChain {
 		i.unusable = cmp.Or(i.unusable, up.unusable)
 	}
@@ -89,15 +93,15 @@ func (i *Issuer) rootCertificate() []byte {
 	return i.cert.Raw
 }
 
-// PutRestoredIssuer commits with the OpRestore or OpIssuerAdopt entry of an issuer: its CRLs continue above CRLNumber and
-// after CRLThis.
+// PutRestoredIssuer commits with the OpRestore or OpIssuerAdopt entry of an issuer. Its next CRLs get numbers above CRLNumber,
+// and a thisUpdate after CRLThis.
 type PutRestoredIssuer struct {
 	PutIssuer
 	CRLNumber uint64
 	CRLThis   time.Time
-	Shards    []uint64  // besides 0
-	Until     time.Time // up to when the predecessor's certificates may be in them
-	Adoption  *Adoption // nil: it was created in the predecessor ledger
+	Shards    []uint64  // its shards other than 0
+	Until     time.Time // until when those shards may have unexpired certificates of the predecessor
+	Adoption  *Adoption // nil if it was created in the predecessor ledger
 	Cross     []CrossCertificate
 
 	Subordinates []PutSubordinate
@@ -123,7 +127,7 @@ type LoadedIssuer struct {
 	Parent        string // its own name if no local issuer is above it
 	SPKI          [32]byte
 	Certificate   *x509.Certificate
-	Adoption      *Adoption // nil: it was created here
+	Adoption      *Adoption // nil if it was created here
 	Ends          time.Time // when the first certificate of its chain expires
 }
 
@@ -164,19 +168,21 @@ func (reg *Registry) Unusable() map[string]error {
 	return out
 }
 
-// Load puts an issuer into service as storage has it, after its adoption or renewal has been committed. Other nodes do the
-// same when they see the entry. If it fails, this node keeps trying in the background as they do.
+// Load puts an issuer into service from its row, after its adoption or renewal has been committed. Other nodes do the same when
+// they see the entry. If it fails, [Registry.Follow] keeps trying in the background, as it does on those nodes.
 func (reg *Registry) Load(ctx context.Context, name string) (err error) {
 	defer func() {
 		if err != nil {
-			reg.others.notify()
+			reg.peers.notify()
 		}
 	}()
 
 	reg.replacing.Lock()
 	defer reg.replacing.Unlock()
 
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), time.Minute) // other loads wait for the lock
+	// The change is already committed, so the load continues if the caller gives up. It still has a time limit, because other
+	// loads wait for the lock.
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), time.Minute)
 	defer cancel()
 
 	recs, err := reg.cfg.Storage.Issuers.Issuers(ctx)

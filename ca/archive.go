@@ -27,7 +27,7 @@ func (PutReport) Projection() {}
 // ReportRecord is a stored report.
 type ReportRecord struct {
 	Entry  uint64 // of the ledger
-	Issuer string // "": it is a list of certificates to revoke
+	Issuer string // empty if the document is a list of certificates to revoke
 	Body   []byte // JSON, exactly the bytes whose hash the ledger has
 }
 
@@ -37,6 +37,7 @@ func (arc *Archive) Keep(ctx context.Context, issuer string, f audit.Fields, bod
 	f.Hash(audit.TagArtefact, sha256.Sum256(body))
 	entry := audit.Event(audit.OpReport, f)
 	entry.Private = []audit.Private{{Tag: audit.TagAddress, Value: client}}
+
 	at, err := arc.cfg.Ledger.Append(ctx, entry, PutReport{Issuer: issuer, Body: body})
 	if err != nil {
 		return nil, fmt.Errorf("recording the report: %w", err)
@@ -44,17 +45,17 @@ func (arc *Archive) Keep(ctx context.Context, issuer string, f audit.Fields, bod
 	return &ReportRecord{Entry: at.Index, Issuer: issuer, Body: body}, nil
 }
 
-// Report finds the report of a ledger entry, or refuses with [refusal.NotFound]. It checks that the report is the one
-// recorded.
+// Report finds the document that a ledger entry records, or refuses with [refusal.NotFound].
 func (arc *Archive) Report(ctx context.Context, entry uint64) (*ReportRecord, error) {
 	r, err := arc.cfg.Storage.Issuers.Report(ctx, entry)
 	if errors.Is(err, audit.ErrNotFound) {
 		return nil, refusal.New(refusal.NotFound, "entry", "entry %d of the ledger does not record a report", entry)
 	}
 	if err != nil {
-		return nil, err
+		return nil, fmt.Errorf("reading the report of entry %d: %w", entry, err)
 	}
 
+	// The document is an ordinary row, which could have been edited. It is trusted only if the ledger has its digest.
 	leaf, err := arc.cfg.Ledger.Leaf(ctx, entry)
 	if err != nil {
 		return nil, fmt.Errorf("reading the entry of the report: %w", err)

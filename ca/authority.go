@@ -17,7 +17,7 @@ type Keys interface {
 	Key(name string) (*hsmstore.Key, error)
 	// KeyInAnyState also finds a key that cannot sign now.
 	KeyInAnyState(name string) (*hsmstore.Key, error)
-	// PurposeOf returns what a key, named by the SHA-256 of its SPKI, is or was for; 0: it is not in the cluster.
+	// PurposeOf returns what a key, named by the SHA-256 of its SPKI, is or was for. It returns 0 for a key of somebody else.
 	PurposeOf(spki [32]byte) audit.Purpose
 	// Resume continues with an intent that a crash left open.
 	Resume(ctx context.Context, intent uint64, message []byte) (*hsmstore.Operation, error)
@@ -31,35 +31,34 @@ type Config struct {
 	URL      string   // base of the plain-HTTP URLs in certificates (AIA, CDP), e.g. http://ca.example:8080
 	API      string   // base of the HTTPS URLs in receipts
 	Issuer   string   // name of the issuer for requests that name none
-	Policies Policies // nil: the shipped profiles
+	Policies Policies // if nil, only the built-in profiles apply
 	Log      *slog.Logger
-	Now      func() time.Time // nil: time.Now
+	Now      func() time.Time // time.Now if nil
 
-	// Withheld names the built-in profiles that this server does not offer, each with the refusal for a request of it. A version that
-	// officers have put into force under such a name is theirs, and stays.
+	// Withheld names the built-in profiles that this server does not offer, each with the refusal that a request for it gets.
+	// It does not affect a profile that officers have put into force under the same name.
 	Withheld map[string]error
 
-	// Predecessor is the origin of the ledger whose issuers continue here, "" if there is none. Its certificates are not in
-	// this database and are revoked by presenting the certificate itself.
+	// Predecessor is the origin of the ledger from which the issuers were restored, or "". The certificates of that ledger
+	// are not in this database, so they are revoked by presenting the certificate itself.
 	Predecessor string
-	Keyless     keyless.Issuers // of predecessors; their last CRLs are still served
+	// Keyless are the CAs that such a restore could not bring back. Their last CRLs are still served.
+	Keyless keyless.Issuers
 
-	// HasAccount reports whether a key belongs to an ACME account, which must have no certificate (RFC 8555 §11.1); nil: no
-	// key is.
+	// HasAccount reports whether a key belongs to an ACME account, and so must get no certificate (RFC 8555 §11.1). It may be
+	// nil.
 	HasAccount func(ctx context.Context, key crypto.PublicKey) (bool, error)
 
-	// A key can also have certificates of other kinds than X.509, which a package above this one issues. A stolen key is
-	// stolen for all of them.
+	// A key can also have certificates of other kinds than X.509, such as SSH's, which a package above this one issues. A
+	// stolen key is stolen for all of them. Both functions are nil if there are no other kinds.
 	//
-	// BlockedByOtherKinds finds a key that another kind of certificate has found stolen, or returns audit.ErrNotFound; nil:
-	// there is none.
+	// BlockedByOtherKinds finds a key that was blocked through such a certificate, or returns audit.ErrNotFound.
 	BlockedByOtherKinds func(ctx context.Context, key crypto.PublicKey) (*BlockedKey, error)
-	// RevokeOtherKinds revokes the other kinds of certificates of some keys (SHA-256 of the SPKI), and returns how many; nil:
-	// there are none.
+	// RevokeOtherKinds revokes such certificates of some keys (SHA-256 of the SPKI), and returns how many it revoked.
 	RevokeOtherKinds func(ctx context.Context, keys map[[32]byte]bool, requester, reason string) (int, error)
 
-	// CommitWith returns the projections that must commit with a row of this package (PutCertificate, PutCRL), so that no crash
-	// comes between the two. It runs on the request path; nil: nothing.
+	// CommitWith returns the projections that must commit in one transaction with a [PutCertificate] or [PutCRL], so that a
+	// crash cannot leave one without the other. It runs on the request path, and may be nil.
 	CommitWith func(row audit.Projection) []audit.Projection
 }
 
@@ -95,7 +94,7 @@ type Authority struct {
 	issued   tally
 }
 
-// New reads the issuers from storage.
+// New returns an authority with the issuers that storage has.
 func New(ctx context.Context, cfg Config) (*Authority, error) {
 	cfg = cfg.WithDefaults()
 	a := &Authority{cfg: &cfg}
@@ -103,6 +102,7 @@ func New(ctx context.Context, cfg Config) (*Authority, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	a.Registry = reg
 	a.Hierarchy = &Hierarchy{cfg: a.cfg, registry: reg, authority: a}
 	a.Inventory = &Inventory{cfg: a.cfg, registry: reg}

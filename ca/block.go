@@ -21,7 +21,7 @@ type BlockedKey struct {
 	SPKI   [32]byte // SHA-256
 	Reason string
 	At     time.Time
-	Leaf   uint64 // entry that blocked it
+	Leaf   uint64 // the index of the entry that blocked it
 }
 
 // BlockKey commits with an entry that blocks a key; one that is already blocked is unchanged.
@@ -43,12 +43,15 @@ func (BlockKey) Projection() {}
 
 func (UnblockKey) Projection() {}
 
-// BlockedKey looks a key up in the one list of stolen keys, and returns audit.ErrNotFound if it is not there. The list has two parts,
-// because a key is often blocked by a hash alone and neither hash gives the other: X.509 names a key by the SHA-256 of its SPKI, and
-// other kinds of certificates by fingerprints of their own. Without the key itself, only the first part is searched.
+// BlockedKey looks a key up in the list of stolen keys, and returns audit.ErrNotFound if it is not there.
+//
+// The list has two parts, because a key is often blocked by its hash alone, and one hash cannot be derived from the other: X.509
+// names a key by the SHA-256 of its SPKI, and other kinds of certificates have fingerprints of their own. If key is nil, only the
+// first part is searched.
 func (inv *Inventory) BlockedKey(ctx context.Context, spki [32]byte, key crypto.PublicKey) (*BlockedKey, error) {
 	blocked, err := inv.cfg.Storage.Keys.BlockedKey(ctx, spki)
-	if errors.Is(err, audit.ErrNotFound) && key != nil && inv.cfg.BlockedByOtherKinds != nil {
+	canAskOtherKinds := key != nil && inv.cfg.BlockedByOtherKinds != nil
+	if errors.Is(err, audit.ErrNotFound) && canAskOtherKinds {
 		blocked, err = inv.cfg.BlockedByOtherKinds(ctx, key)
 	}
 	if err != nil && !errors.Is(err, audit.ErrNotFound) {
@@ -57,7 +60,7 @@ func (inv *Inventory) BlockedKey(ctx context.Context, spki [32]byte, key crypto.
 	return blocked, err
 }
 
-// checkBlocked refuses to certify a key that is blocked.
+// checkBlocked refuses to certify a key that is blocked. It fails closed: if the list cannot be read, it returns that error.
 func (a *Authority) checkBlocked(ctx context.Context, field string, spki [32]byte, key crypto.PublicKey) error {
 	b, err := a.Inventory.BlockedKey(ctx, spki, key)
 	if errors.Is(err, audit.ErrNotFound) {

@@ -15,14 +15,15 @@ import (
 // and are found and revoked like ordinary certificates.
 const BriefCAProfile = "short-lived-ca"
 
-// StandingApproval is what officers have approved for all such CAs of a PKI mount.
+// StandingApproval is what officers have approved, once and in advance, for all short-lived CAs of a PKI mount.
 type StandingApproval struct {
 	Issuer       string
 	Permit, Deny []string // name constraints
 }
 
-// PrepareBriefCA is Prepare for a CA whose key is elsewhere, which may sign no further CAs. Of r, it uses the CSR, who asks, the evidence
-// and EndsBy. The caller has checked that the approval is in force and names the requester.
+// PrepareBriefCA is [Authority.Prepare] for a short-lived CA whose key is elsewhere, and which may sign no further CAs. It uses
+// only the fields CSR, Requester, Client, Evidence and EndsBy of r. The caller has checked that the approval is in force and
+// names the requester.
 func (h *Hierarchy) PrepareBriefCA(ctx context.Context, approval StandingApproval, r Request) (*Prepared, error) {
 	if len(approval.Permit) == 0 || r.EndsBy.IsZero() {
 		return nil, refusal.New(refusal.BadProfile, "limits", "a CA without a vote needs name constraints and an end")
@@ -37,22 +38,29 @@ func (h *Hierarchy) PrepareBriefCA(ctx context.Context, approval StandingApprova
 			prof.Name, prof.Requesters)
 	}
 
+	// A key may belong to only one named CA. The random name is that of no other, so the key of a subordinate CA is refused.
+	// The path length is left at 0.
 	p, err := h.prepareOutside(ctx, admin.SubordinateParameters{
-		Name:   rand.Text(), // that of no other CA, so the key of a subordinate CA is refused
-		Issuer: h.registry.inPlaceOf(approval.Issuer), Profile: BriefCAProfile, CSR: r.CSR, Permit: approval.Permit, Deny: approval.Deny,
+		Name:    rand.Text(),
+		Issuer:  h.registry.inPlaceOf(approval.Issuer),
+		Profile: BriefCAProfile,
+		CSR:     r.CSR,
+		Permit:  approval.Permit,
+		Deny:    approval.Deny,
 	}, Request{Requester: r.Requester, Client: r.Client, Evidence: r.Evidence, EndsBy: r.EndsBy})
 	if err != nil {
 		return nil, err
 	}
 
-	// With the subject of a CA that officers decided on, it could sign that one's CRLs (RFC 5280 §6.3.3 f).
+	// If it had the subject of a CA that officers voted on, it could sign CRLs in that CA's name (RFC 5280 §6.3.3 f).
 	others, err := h.registry.Subordinates(ctx)
 	if err != nil {
 		return nil, err
 	}
 
 	for _, other := range others {
-		if other.Revoked == nil && !h.cfg.Now().After(other.Cert.NotAfter) && certpath.SameName(p.tmpl.RawSubject, other.Cert.RawSubject) {
+		inService := other.Revoked == nil && !h.cfg.Now().After(other.Cert.NotAfter)
+		if inService && certpath.SameName(p.tmpl.RawSubject, other.Cert.RawSubject) {
 			return nil, refusal.New(refusal.BadCSR, "csr.subject", "it is the subject of CA %s; create the request with another",
 				other.Name)
 		}
@@ -61,11 +69,16 @@ func (h *Hierarchy) PrepareBriefCA(ctx context.Context, approval StandingApprova
 	return p, nil
 }
 
-// IsBriefCA reports whether it is a CA that was signed under a standing approval. It looks at the requester too: in a ceremony,
-// officers can give the same profile to a CA of their own.
+// IsBriefCA reports whether c is a CA that was signed under a standing approval.
 func (c *Certificate) IsBriefCA() bool {
+	if c.Profile != BriefCAProfile {
+		return false
+	}
+
+	// The profile is not enough, because in a ceremony officers can give the same profile to a CA of their own.
 	kind, _, _ := strings.Cut(c.Requester, ":")
-	return c.Profile == BriefCAProfile && (kind == "login" || kind == "machine" || c.Requester == "api:"+admin.AdminToken)
+	byProgram := kind == "login" || kind == "machine"
+	return byProgram || c.Requester == "api:"+admin.AdminToken
 }
 
 // MaySignBriefCAs refuses an approval under which no CA could be signed.

@@ -29,15 +29,17 @@ func bypassesClientProfiles(name string) bool {
 	return openToAll && forClients
 }
 
-// BuiltinProfiles returns the profiles that come with the program, as they apply beside the active policies. They must not undo
-// what officers decided: where these have their own tls-client or mtls, the other profiles for clients need approval.
+// BuiltinProfiles returns the profiles that come with the program, as they apply beside the active policies.
+//
+// They must not undo what officers decided. If officers have activated their own tls-client or mtls, the other built-in profiles
+// that give client certificates to anyone need approval for each certificate.
 func BuiltinProfiles(active []policy.Document) (out []policy.Document) {
 	limited := slices.ContainsFunc(clientProfiles, func(name string) bool { return hasProfile(active, name) })
 	for _, p := range certprofile.Shipped() {
 		text := jsontext.Value(p.JSON)
 		if limited && bypassesClientProfiles(p.Name) {
 			text = slices.Concat([]byte(`{"approval":true,`), p.JSON[1:])
-			_ = text.Canonicalize() // only sorts the members
+			_ = text.Canonicalize() // this only sorts the members of JSON that the program itself ships
 		}
 		out = append(out, policy.Document{Kind: ProfilePolicy, Name: p.Name, State: policy.Active, JSON: text})
 	}

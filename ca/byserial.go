@@ -37,13 +37,14 @@ func (inv *Inventory) Certificate(ctx context.Context, text string) (*Certificat
 	if err != nil {
 		return nil, err
 	}
-	found, err := inv.withSerial(ctx, n.Octets)
+	found, err := inv.findBySerial(ctx, n.Octets)
 	if err != nil {
 		return nil, err
 	}
 
+	// Digits alone can also be a decimal number, as cfssl and step-ca print it. A guess could revoke the wrong certificate.
 	if n.Decimal != nil {
-		other, err := inv.withSerial(ctx, n.Decimal)
+		other, err := inv.findBySerial(ctx, n.Decimal)
 		if err != nil {
 			return nil, err
 		}
@@ -69,24 +70,28 @@ func (inv *Inventory) Certificate(ctx context.Context, text string) (*Certificat
 	return c, nil
 }
 
-// withSerial finds the certificates that have a serial: at most one per issuer.
-func (inv *Inventory) withSerial(ctx context.Context, octets []byte) (out []*StoredCertificate, err error) {
+// findBySerial finds the certificates that have a serial. There is at most one for each issuer.
+func (inv *Inventory) findBySerial(ctx context.Context, octets []byte) (out []*StoredCertificate, err error) {
 	all := inv.registry.All()
-	here := map[*Issuer]bool{}
+	foundFor := map[*Issuer]bool{}
 	for _, i := range all {
 		s, err := inv.cfg.Storage.Certificates.Certificate(ctx, i.spki, octets)
 		if errors.Is(err, audit.ErrNotFound) {
 			continue
 		}
 		if err != nil {
-			return nil, err
+			return nil, fmt.Errorf("looking up certificate %x: %w", octets, err)
 		}
-		out, here[i] = append(out, s), true
+		out = append(out, s)
+		foundFor[i] = true
 	}
 
-	none := len(out) == 0
+	// Certificates without a ledger entry are stored apart. Once one of ours has matched, only adopted issuers are searched
+	// for them: our serials are random, so only another CA can have used the same one.
+	issuedHere := len(out) > 0
 	for _, i := range all {
-		if here[i] || !none && i.adoption == nil {
+		worthSearching := !issuedHere || i.adoption != nil
+		if foundFor[i] || !worthSearching {
 			continue
 		}
 
@@ -95,7 +100,7 @@ func (inv *Inventory) withSerial(ctx context.Context, octets []byte) (out []*Sto
 			continue
 		}
 		if err != nil {
-			return nil, err
+			return nil, fmt.Errorf("looking up certificate %x among those of other CAs: %w", octets, err)
 		}
 		out = append(out, s)
 	}
@@ -106,14 +111,14 @@ func (inv *Inventory) withSerial(ctx context.Context, octets []byte) (out []*Sto
 // HexSerial returns the serial in a notation that cannot be mistaken for decimal.
 func (c *Certificate) HexSerial() string {
 	n, err := serial.Parse("0x" + c.Serial)
-	if err != nil { // it has none
+	if err != nil {
 		return c.Serial
 	}
 	return n.Exact()
 }
 
-// Unique refuses a certificate that was found by its serial alone although another issuer has used the same one: other CAs
-// often used sequential serials.
+// Unique returns a refusal if c was found by its serial alone, and another issuer has used the same serial. That happens with
+// adopted issuers, because other CAs often numbered their certificates in sequence.
 func (c *Certificate) Unique() error {
 	if len(c.Namesakes) == 0 {
 		return nil
@@ -137,29 +142,37 @@ func (inv *Inventory) Missing(text string) error {
 // CertificateByDER finds a certificate by its exact bytes: one that this CA issued, or that an issuer's key signed without an
 // entry here, as before a restore.
 func (inv *Inventory) CertificateByDER(ctx context.Context, der []byte) (*Certificate, error) {
-	none := refusal.New(refusal.NotFound, "certificate", "this CA did not issue that certificate")
+	notOurs := refusal.New(refusal.NotFound, "certificate", "this CA did not issue that certificate")
 	c, err := certfile.Parse(der)
-	if err != nil || c.SerialNumber.Sign() <= 0 {
-		return nil, none
+	if err != nil {
+		return nil, notOurs
 	}
 
+	// Bytes drops the sign, so a negative serial would be mistaken for the positive one.
+	if c.SerialNumber.Sign() <= 0 {
+		return nil, notOurs
+	}
 	octets := c.SerialNumber.Bytes()
+
+	// A certificate that equals a stored one byte for byte needs no check of its signature.
 	for _, i := range inv.registry.All() {
 		s, err := inv.cfg.Storage.Certificates.Certificate(ctx, i.spki, octets)
 		switch {
 		case errors.Is(err, audit.ErrNotFound):
 		case err != nil:
-			return nil, err
+			return nil, fmt.Errorf("looking up certificate %x: %w", octets, err)
 		case bytes.Equal(s.DER, der):
 			return inv.registry.Describe(s), nil
-		case bytes.Equal(c.RawIssuer, i.cert.RawSubject): // its serial belongs to a different certificate
-			return nil, none
+		case bytes.Equal(c.RawIssuer, i.cert.RawSubject):
+			// It claims this issuer, which gave that serial to a different certificate.
+			return nil, notOurs
 		}
 	}
 
+	// Without a row, only the signature can show that it is ours.
 	is := inv.registry.IssuerOfUnrecorded(c)
 	if is == nil {
-		return nil, none
+		return nil, notOurs
 	}
 
 	found := &Certificate{

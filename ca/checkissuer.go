@@ -9,10 +9,14 @@ import (
 	"chancery/internal/refusal"
 )
 
-// checkCovers refuses what the issuer's own certificate and those above it do not cover (RFC 5280 §6.1).
+// checkCovers refuses a certificate that clients would reject because of the issuer's chain (RFC 5280 §6.1): every CA in it must
+// be valid now and for the certificate's whole life, must allow its names and usages, and must not be revoked.
 func (i *Issuer) checkCovers(tmpl *x509.Certificate, names []san.Name) error {
-	chain := i.above()
-	now, start, end := i.registry.cfg.Now(), chainStart(chain), i.chainEnd()
+	chain := i.withAncestors()
+	now := i.registry.cfg.Now()
+	start := chainStart(chain)
+	end := i.chainEnd()
+
 	switch {
 	case now.Before(start) || now.After(end):
 		return refusal.New(refusal.IssuerUnavailable, "issuer", "the issuer's certificate is valid from %s to %s only",
@@ -24,6 +28,7 @@ func (i *Issuer) checkCovers(tmpl *x509.Certificate, names []san.Name) error {
 		return refusal.New(refusal.IssuerUnavailable, "issuer",
 			"the certificate would become valid before its issuer, which is valid from %s", start.Format(time.RFC3339))
 	case i.Halted():
+		// An issuer that does not publish its revocations correctly must not add certificates (P4: status is true).
 		return refusal.New(refusal.IssuerUnavailable, "issuer",
 			"the CRL of issuer %s is incorrect; no certificate is signed until it is reissued", i.name)
 	}
@@ -45,15 +50,16 @@ func (i *Issuer) checkCovers(tmpl *x509.Certificate, names []san.Name) error {
 	return nil
 }
 
-// path returns the limits of an issuer and all above it, and fails if some are not known.
+// path returns the constraints of an issuer and of all CAs above it. It fails closed if any of them are unknown.
 func (i *Issuer) path() (path certpath.Path, err error) {
+	// The walk up the chain stops early at a parent that did not load. Asking for that parent returns the reason.
 	if top := i.top(); !top.IsTop() {
 		if _, err := i.registry.Issuer(top.parent); err != nil {
 			return nil, err
 		}
 	}
 
-	for _, up := range i.above() {
+	for _, up := range i.withAncestors() {
 		if up.unusable != nil {
 			return nil, refusal.New(refusal.IssuerUnavailable, "issuer",
 				"issuer %s signs only CRLs until it has another certificate: %v", up.name, up.unusable)

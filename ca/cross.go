@@ -15,10 +15,10 @@ import (
 	"chancery/internal/refusal"
 )
 
-// CrossCertificate is another certificate of an issuer's key, by another issuer (RFC 5280 §3.2): a client that trusts only
-// that one finds a chain through it. An issuer's previous certificate also counts as one.
+// CrossCertificate is an additional certificate for an issuer's key, signed by another CA (RFC 5280 §3.2). It gives a chain to
+// clients that trust only that other CA. After a renewal, the issuer's previous certificate is kept as one too.
 type CrossCertificate struct {
-	By    string // name of the issuer that signed it; "": an external CA
+	By    string // the name of the issuer that signed it, or "" for an external CA
 	DER   []byte
 	Above [][]byte // for an external CA: the certificates above, DER, nearest first, with the root
 
@@ -37,8 +37,8 @@ type PutCrossCertificate struct {
 // Projection marks the type as audit.Projection; dbstore applies it.
 func (PutCrossCertificate) Projection() {}
 
-// PrepareCross is Prepare for a cross-certificate: issuer by signs the name and key of issuer of. It expires when either of
-// the two does. The grant must allow the act; it is spent last.
+// PrepareCross is [Authority.Prepare] for a cross-certificate: the issuer named by certifies the subject and key of the issuer
+// named of. The certificate expires no later than either of them. The grant must allow the act, and is spent last.
 func (h *Hierarchy) PrepareCross(ctx context.Context, g *admin.Grant, by, of, profile string) (*Prepared, error) {
 	prof, err := h.registry.profileFor(ctx, profile, certprofile.Issuers)
 	if err != nil {
@@ -53,7 +53,9 @@ func (h *Hierarchy) PrepareCross(ctx context.Context, g *admin.Grant, by, of, pr
 	if err != nil {
 		return nil, err
 	}
-	if prof.SelfSigned || is == target || is.cert == nil {
+
+	hasOtherSigner := is != target && is.cert != nil
+	if prof.SelfSigned || !hasOtherSigner {
 		return nil, refusal.New(refusal.BadProfile, "profile",
 			"a cross-certificate is signed by another issuer, under a profile such as intermediate or issuing")
 	}
@@ -64,7 +66,8 @@ func (h *Hierarchy) PrepareCross(ctx context.Context, g *admin.Grant, by, of, pr
 	return h.prepareCross(g, is, target, prof)
 }
 
-// PrepareRollover is [Hierarchy.PrepareCross] for a root and its successor. The certificate allows what the successor's own does.
+// PrepareRollover is [Hierarchy.PrepareCross] by an old root for its successor. It uses the successor's profile and name
+// constraints, so the cross-certificate allows what the successor's own certificate does.
 func (h *Hierarchy) PrepareRollover(ctx context.Context, g *admin.Grant, old string, next IssuerSpec) (*Prepared, error) {
 	prof, err := h.registry.profileFor(ctx, next.Profile, certprofile.Issuers)
 	if err != nil {
@@ -88,32 +91,35 @@ func (h *Hierarchy) PrepareRollover(ctx context.Context, g *admin.Grant, old str
 }
 
 func (h *Hierarchy) prepareCross(g *admin.Grant, is, target *Issuer, prof *certprofile.Profile) (*Prepared, error) {
-	by, of := is.name, target.name
 	p := &Prepared{
-		issuer:  is,
-		profile: prof,
-		pub:     target.cert.PublicKey,
-		crosses: of,
-		grant:   g.Hash(),
+		issuer:         is,
+		profile:        prof,
+		pub:            target.cert.PublicKey,
+		crossCertified: target.name,
+		grant:          g.Hash(),
 		req: Request{Profile: prof.Name, Requester: "ceremony",
 			Evidence: audit.Evidence{{Name: "request", Value: "a cross-certificate, by the grant of the intent"}}},
 	}
 
+	// The profile's lifetime applies unless the target or the signer's chain expires first.
 	end := earlier(target.cert.NotAfter, is.chainEnd())
 	if now := h.cfg.Now(); end.Before(now.Add(prof.Validity.Std() - prof.Backdate.Std())) {
 		p.req.NotAfter = end
 	}
-	if err := h.authority.fill(p, target.cert.RawSubjectPublicKeyInfo); err != nil {
+	if err := h.authority.fillTemplate(p, target.cert.RawSubjectPublicKeyInfo); err != nil {
 		return nil, err
 	}
 
+	// Clients build chains by subject and key identifier, so both must be exactly those of the target's own certificate.
+	p.tmpl.RawSubject = target.cert.RawSubject
+	p.tmpl.SubjectKeyId = target.cert.SubjectKeyId
 	p.givenSubject = target.adoption != nil
-	p.tmpl.RawSubject, p.tmpl.SubjectKeyId = target.cert.RawSubject, target.cert.SubjectKeyId
 	if err := is.checkCovers(p.tmpl, nil); err != nil {
 		return nil, err
 	}
 
-	if k, ok := p.pub.(*ecdsa.PublicKey); ok { // an adopted key has passed no other check
+	// The key of an adopted issuer was not generated here, and has passed no other check for weakness.
+	if k, ok := p.pub.(*ecdsa.PublicKey); ok {
 		if err := certprofile.CheckPoint("key", k); err != nil {
 			return nil, err
 		}
@@ -122,13 +128,14 @@ func (h *Hierarchy) prepareCross(g *admin.Grant, is, target *Issuer, prof *certp
 	if err := p.encode(); err != nil {
 		return nil, err
 	}
-	if err := g.Spend(admin.CrossSignAct(by, of)); err != nil {
-		return nil, fmt.Errorf("cross-signing %s: %w", of, err)
+	if err := g.Spend(admin.CrossSignAct(is.name, target.name)); err != nil {
+		return nil, fmt.Errorf("cross-signing %s: %w", target.name, err)
 	}
 
 	return p, nil
 }
 
+// addCross gives a cross-certificate to the issuer with a key (SHA-256 of its SPKI), unless it already has it.
 func (reg *Registry) addCross(of [32]byte, c CrossCertificate) {
 	reg.mu.Lock()
 	defer reg.mu.Unlock()
@@ -137,13 +144,15 @@ func (reg *Registry) addCross(of [32]byte, c CrossCertificate) {
 			if cert, err := certfile.Parse(c.DER); err == nil {
 				c.ends = cert.NotAfter
 			}
+
+			// Readers keep the slice after they release the lock. Clip makes append copy it.
 			i.cross = append(slices.Clip(i.cross), c)
 		}
 	}
 }
 
-// Chains returns the paths from a leaf of an issuer up to a root, each nearest first and without the root: first the default
-// one, then those through cross-certificates.
+// Chains returns every chain for the certificates of an issuer, each nearest first and without its root. The default chain comes
+// first, then those through cross-certificates.
 func (reg *Registry) Chains(name string) ([][][]byte, error) {
 	i, err := reg.Issuer(name)
 	if err != nil {
@@ -154,9 +163,12 @@ func (reg *Registry) Chains(name string) ([][][]byte, error) {
 	return slices.Insert(others, 0, first), nil
 }
 
+// chains returns the issuer's own chain, and one more for each unexpired cross-certificate of it or of an issuer above it.
 func (i *Issuer) chains() [][][]byte {
 	out := [][][]byte{i.chain()}
 	now := i.registry.cfg.Now()
+
+	// Walk up the hierarchy. Each cross-certificate replaces the certificate at its level, and continues with its signer's chain.
 	var below [][]byte
 	for {
 		i.registry.mu.RLock()

@@ -18,20 +18,19 @@ import (
 	"chancery/internal/refusal"
 )
 
-// foreignCertificates are the purposes of keys that other CAs certify too.
-var foreignCertificates = []audit.Purpose{audit.PurposeIssuer, audit.PurposeCode, audit.PurposeDocument, audit.PurposeTimestamp}
+// externallyCertifiable lists the purposes of keys for which another CA may be asked for a certificate.
+var externallyCertifiable = []audit.Purpose{audit.PurposeIssuer, audit.PurposeCode, audit.PurposeDocument, audit.PurposeTimestamp}
 
-// CreateCSR creates a CSR (PKCS #10, RFC 2986) with which another CA can certify a key. It is DER and holds only a subject. For
-// an issuer's key that is the subject it is bound to, whatever the argument says. Like every signature, this one is made
-// under an intent.
+// CreateCSR creates a CSR (PKCS #10, RFC 2986) with which another CA can certify a key of the cluster. It is DER, and asks only
+// for a subject. An issuer's key is bound to one subject, so for such a key the argument is ignored.
 func (a *Authority) CreateCSR(ctx context.Context, keyName string, subject dn.Name, requester string) ([]byte, error) {
 	key, err := a.cfg.Keys.Key(keyName)
 	if err != nil {
 		return nil, err
 	}
-	if !slices.Contains(foreignCertificates, key.Purpose()) {
+	if !slices.Contains(externallyCertifiable, key.Purpose()) {
 		return nil, refusal.New(refusal.BadProfile, "key", "key %s is for %s; other CAs certify keys for %v",
-			key.Name(), key.Purpose(), foreignCertificates)
+			key.Name(), key.Purpose(), externallyCertifiable)
 	}
 
 	name := key.Subject()
@@ -58,6 +57,7 @@ func (a *Authority) CreateCSR(ctx context.Context, keyName string, subject dn.Na
 		return nil, err
 	}
 
+	// Like every signature, this one is made under an intent, and is released only after its done entry has committed.
 	op, err := key.Begin(ctx, hsmstore.SignRequest{Op: audit.OpRequest, Message: info, Requester: requester, Class: hsmstore.ClassAPI})
 	if err != nil {
 		return nil, err
@@ -72,8 +72,11 @@ func (a *Authority) CreateCSR(ctx context.Context, keyName string, subject dn.Na
 	der, err := asn1.Marshal(struct {
 		Info, Algorithm asn1.RawValue
 		Signature       asn1.BitString
-	}{asn1.RawValue{FullBytes: info}, asn1.RawValue{FullBytes: key.AlgorithmIdentifier()},
-		asn1.BitString{Bytes: sig, BitLength: 8 * len(sig)}})
+	}{
+		Info:      asn1.RawValue{FullBytes: info},
+		Algorithm: asn1.RawValue{FullBytes: key.AlgorithmIdentifier()},
+		Signature: asn1.BitString{Bytes: sig, BitLength: 8 * len(sig)},
+	})
 	if err != nil {
 		return nil, fmt.Errorf("encoding the request: %w", err)
 	}
@@ -85,6 +88,7 @@ func (a *Authority) CreateCSR(ctx context.Context, keyName string, subject dn.Na
 	if err != nil {
 		return nil, fmt.Errorf("reading the request back: %w", err)
 	}
+
 	if _, err := op.Commit(ctx, audit.Done{Artefact: sha256.Sum256(der)}); err != nil {
 		return nil, fmt.Errorf("recording the CSR for key %s: %w", key.Name(), err)
 	}

@@ -1,45 +1,76 @@
-// Package ca issues X.509 certificates and CRLs (RFC 5280) with keys that are in
-// the HSM cluster.
+// Package ca issues X.509 certificates (RFC 5280) with keys that are in the HSM cluster.
 //
-// A certificate takes two steps. [Authority.Prepare] decides: it reads the CSR, checks key and names against the profile,
-// generates the serial, encodes the TBSCertificate once, adds a placeholder signature and lints the result. What it returns,
-// a [Prepared], is the permission to issue exactly these bytes; only Prepare can make one and it is spent once.
-// [Authority.Issue] has no decisions left: intent, signature by the cluster, verification, and one commit that holds the done
-// entry and the certificate row.
+// # What it guards
 //
-// The root and the issuing CA are created by the same two steps ([Hierarchy.PrepareIssuer]). docs/developing/issuance.md walks through
-// them.
+// Requesters are not trusted. A CSR may be malformed, carry a weak or stolen key, or ask for names and rights that its sender
+// must not have. This package sees to it that an issuer's key signs only what a profile allows and the issuer's chain covers,
+// and that no certificate leaves the server unless the ledger records it, even if the server crashes at any moment.
 //
-// This package holds all that can make a [Prepared], and the vocabulary that the packages above it share. [Authority] decides on
-// end entities and issues, [Hierarchy] decides on CAs, [Registry] knows each [Issuer], [Inventory] finds certificates, and
-// [Archive] keeps documents. Profiles and issuer settings are policies; the registry reads them through one value, rules, which
-// is rebuilt whenever the set in force changes on any node.
+// # Terms
 //
-// # Issuance
+// An issuer is a CA whose key is in the cluster. A profile says what a kind of certificate contains and who may ask for it.
+// Profiles and the settings of issuers are policies, which officers put into force by vote. A grant (admin.Grant) is the
+// outcome of a vote: it lists acts, each of which can be spent once. The ledger (package audit) is the append-only audit log,
+// and a projection is a change of rows that commits in one transaction with one of its entries. An intent is the write-ahead
+// entry before a signature. One more entry closes it: done, failed, or orphan if an HSM may have signed and nothing was released.
 //
-// The TBS bytes are captured by running x509.CreateCertificate with a signer that only keeps the
-// message. The same bytes are linted, recorded, signed and put in the certificate; nothing is encoded
-// twice.
+// # Prepare, then Issue
 //
-// Blocked keys are checked in Prepare and again when the row is written. A certificate signed in
-// between is withheld and revoked as an orphan.
+// [Authority.Prepare] makes every decision. It writes nothing and calls no HSM.
 //
-// Evidence records what entitled the requester, the CSR, the profile and the lint result. Its digest
-// is in the intent and its text in the serial's row, so it costs no extra row. It has no personal
-// data: names are indexes into a list that the entry commits to.
+//  1. Profile: find the version in force, check that the requester may use it, and choose the issuer.
+//  2. Request: parse the CSR strictly, verify its signature, and refuse a weak or blocked key, or one of the CA's own.
+//  3. Names: allow only those that the requester is entitled to, and build the subject.
+//  4. Validity: fit it within the issuer's, and check the result against the constraints of the whole chain.
+//  5. Serial: generate 126 random bits.
+//  6. TBS: encode the TBSCertificate. These very bytes are linted, recorded, signed and delivered.
+//  7. Lint: under a placeholder signature, parse the bytes back, compare them with the decisions, and run zlint.
 //
-// # Issuers
+// The result, a [Prepared], is the permission to issue exactly these bytes. Only this package can make one, and
+// [Authority.Issue] accepts it once. That checks again that the issuer is in service, and then takes the durable steps:
 //
-// The make-issuer warrant is spent with the certificate's intent. After a crash, the next request signs the recorded bytes
-// under that intent, or nothing. Other nodes accept a new issuer's row only if its certificate verifies under a known issuer.
-// A cross-certificate is an additional certificate of an issuer and gives an alternate chain. The server renews the root's
-// CRL itself: the genesis act sign-root covers the root's certificate, not its CRLs.
+//  8. Intent: one transaction records the intent, and reserves the serial together with the evidence for the decision.
+//  9. Signature: an HSM signs, and package hsmstore verifies the signature.
+//  10. Assembly: the bytes and the signature are joined, and checked against the issuer's certificate.
+//  11. Done: one transaction records the done entry, the certificate and the caller's rows. Only then is it released.
 //
-// A certificate's distribution point names the CRL of its shard, and its intent names the shard. Each node estimates the space
-// left in the open shard, so choosing one needs no write.
+// A signed checkpoint covers the entry shortly afterwards, which makes the certificate's receipt provable.
 //
-// # What is elsewhere
+// # What a crash leaves
 //
-// Revocation and CRLs are in package revocation, OCSP in package responder, fire drills in package drill, taking over from
-// another CA or ledger in package adopt, the language of searches in package certsearch, and their design in dbstore/inventory.
+// Before step 8 has committed, nothing. Between steps 8 and 11, an open intent and a serial that is never used again. A valid
+// signature may exist, although nobody has received it, so the next start closes the intent as an orphan, which revokes the
+// serial. After step 11, a valid and recorded certificate, even if the client got no response. An error in place of a crash
+// closes the intent at once, as failed if no HSM was asked and otherwise as an orphan.
+//
+// # Revocation and CRLs
+//
+// A revocation is one transaction, with an entry and a row. A background loop signs a new CRL from the rows, by steps like 6
+// to 11, so a crash only delays it. An issuer's certificates are divided into shards, each with its own CRL. A key that is
+// revoked as compromised is blocked, which both step 2 and step 11 check. Package revocation tells the rest.
+//
+// # The life of an issuer
+//
+// [Hierarchy] prepares the certificates of CAs, and the same Issue signs them. Each needs a grant, which is spent after all
+// checks; short-lived CAs have a standing approval instead. A new issuer is the one exception to the rule of crashes: its TBS
+// bytes are stored with the intent, and the next start signs them under that intent ([Hierarchy.FinishIssuers]), so that
+// there is never a second root. Issuers can also be adopted from another CA, or restored (package adopt).
+//
+// Every node's [Registry] loads the issuers from their rows, and requires each certificate to be for the HSM key that its row
+// names. Officers can cross-certify an issuer, give it a new certificate, and close it in favour of a successor. One that is
+// closed or revoked accepts no requests, but still signs CRLs, which need no vote. One whose CRL is found to be wrong is
+// halted: it signs no certificates until that is replaced.
+//
+// # What it does not defend against
+//
+// Callers authenticate the requester, check roles and validate names: [Request] is believed. Anyone who controls the server's
+// process can bypass this package, and anyone who can write to the database can forge what callers rely on. See
+// docs/security/limits.md. The promises that comments cite as P1 to P13 are listed in docs/security/verifying.md.
+//
+// # Where to begin
+//
+// Read prepare.go, encode.go and issue.go, beside docs/developing/issuance.md, and then hsmstore/door.go for the intent. The
+// limits of a chain are in validity.go and checkissuer.go. makeissuer.go and pending.go create issuers, registry.go and rules.go
+// keep them and the policies in memory, and projections.go lists the main writes. [Inventory] finds certificates. The rules
+// for CSRs and profiles are in package certprofile, and OCSP is in package responder.
 package ca

@@ -21,8 +21,8 @@ import (
 	"chancery/internal/certfile"
 )
 
-// newSerial generates 126 random bits; the first byte is 0x40..0x7f, so that every serial has 16 bytes and is positive (RFC
-// 5280 §4.1.2.2).
+// newSerial generates a serial with 126 random bits. Its first byte is between 0x40 and 0x7f, so that every serial has 16 bytes
+// and is positive (RFC 5280 §4.1.2.2).
 func newSerial() []byte {
 	s := make([]byte, 16)
 	rand.Read(s)
@@ -30,10 +30,14 @@ func newSerial() []byte {
 	return s
 }
 
-// encode generates the serial, encodes the TBS bytes once, and lints them under a placeholder signature.
+// encode runs steps 5 to 7: it generates the serial, encodes the TBSCertificate, and lints it. The bytes that it leaves in
+// p.tbs are those that are recorded, signed and delivered.
 func (p *Prepared) encode() error {
+	// Step 5: the serial.
 	p.serial = newSerial()
 	p.tmpl.SerialNumber = new(big.Int).SetBytes(p.serial)
+
+	// Step 6: the TBS bytes.
 	sigAlg, _, err := tosign.Algorithm(p.issuer.key)
 	if err != nil {
 		return err
@@ -42,17 +46,19 @@ func (p *Prepared) encode() error {
 
 	parent := p.issuer.cert
 	if parent == nil {
-		parent = p.tmpl // a root
+		parent = p.tmpl // a root is its own issuer
 	}
 
 	spki, err := x509.MarshalPKIXPublicKey(p.pub)
 	if err != nil {
-		return err
+		return fmt.Errorf("encoding the public key: %w", err)
 	}
 	if p.tbs, err = p.encodeTBS(parent, spki); err != nil {
 		return err
 	}
 
+	// Step 7: read back and lint. Parsers and linters need a whole certificate, so the bytes get a placeholder signature that
+	// never verifies. A faulty certificate is thus found before a valid one exists.
 	der, err := tosign.AssembleUnsigned(p.tbs, p.issuer.key.Public())
 	if err != nil {
 		return err
@@ -64,17 +70,21 @@ func (p *Prepared) encode() error {
 		return err
 	}
 
-	if p.becomes != nil {
+	// A recorded issuer is permanent, so its certificate must be one that every later start can load.
+	if p.newIssuer != nil {
 		if err := CheckLoadable(der, nil); err != nil {
 			return err
 		}
 	}
 
+	// Names that another CA chose must be repeated byte for byte, whatever the lints say. The linter gets a copy in which they
+	// are replaced.
 	p.lint, err = certprofile.LintCertificate(certpath.WithPlainNames(der, p.issuer.adoption != nil, p.givenSubject), p.profile.LintSet)
 	return p.lintRefusal(err)
 }
 
-// encodeTBS leaves CAs, which are rare and have many more fields, to crypto/x509.
+// encodeTBS encodes the TBSCertificate. End entities use package leaftbs, which is much faster than crypto/x509. The certificates
+// of CAs are rare and have many more fields, so they are left to crypto/x509.
 func (p *Prepared) encodeTBS(parent *x509.Certificate, spki []byte) ([]byte, error) {
 	if p.tmpl.IsCA {
 		return p.captureTBS(parent)
@@ -85,6 +95,7 @@ func (p *Prepared) encodeTBS(parent *x509.Certificate, spki []byte) ([]byte, err
 	return leaftbs.Encode(p.tmpl, parent.RawSubject, spki)
 }
 
+// captureTBS returns the bytes that crypto/x509 would sign for the template. Nothing is signed.
 func (p *Prepared) captureTBS(parent *x509.Certificate) ([]byte, error) {
 	return tosign.Capture(p.issuer.key.Public(), func(s crypto.Signer) error {
 		_, err := x509.CreateCertificate(rand.Reader, p.tmpl, parent, p.pub, s)
@@ -92,11 +103,12 @@ func (p *Prepared) captureTBS(parent *x509.Certificate) ([]byte, error) {
 	})
 }
 
-// readBack checks what crypto/x509 has read of the certificate against what was decided.
+// readBack checks the certificate, as crypto/x509 has parsed it, against what was decided. A difference is a fault of the program
+// and not of the request, so it is not a refusal.
 func (p *Prepared) readBack(c *x509.Certificate, issuerName, spki []byte) error {
 	subject := p.tmpl.RawSubject
 	if len(subject) == 0 {
-		subject = noName
+		subject = emptyName
 	}
 
 	switch {
@@ -106,11 +118,9 @@ func (p *Prepared) readBack(c *x509.Certificate, issuerName, spki []byte) error 
 		return errors.New("reading back the certificate: unexpected key")
 	case !sameNames(san.Of(c), p.names):
 		return errors.New("reading back the certificate: unexpected names")
-	case !c.NotBefore.Equal(p.tmpl.NotBefore) || !c.NotAfter.Equal(p.tmpl.NotAfter) ||
-		c.NotAfter.Sub(c.NotBefore) != p.life-time.Second || p.life <= 0:
+	case !p.hasDecidedValidity(c):
 		return errors.New("reading back the certificate: unexpected validity")
-	case c.IsCA != p.profile.IsCA() || c.KeyUsage != p.profile.UsageOf(p.pub) || !slices.Equal(c.ExtKeyUsage, p.profile.EKU) ||
-		!slices.EqualFunc(c.UnknownExtKeyUsage, p.profile.OtherEKU, asn1.ObjectIdentifier.Equal):
+	case !p.hasProfileUsages(c):
 		return errors.New("reading back the certificate: unexpected usage")
 	case !bytes.Equal(c.SerialNumber.Bytes(), p.serial):
 		return errors.New("reading back the certificate: unexpected serial")
@@ -121,11 +131,12 @@ func (p *Prepared) readBack(c *x509.Certificate, issuerName, spki []byte) error 
 		return errors.New("reading back the certificate: unexpected path length or key identifiers")
 	}
 
+	// An extension is either one that the profile's own fields govern, or exactly one that was added to the template.
 	for _, e := range c.Extensions {
-		known := slices.ContainsFunc(p.tmpl.ExtraExtensions, func(w pkix.Extension) bool {
+		added := slices.ContainsFunc(p.tmpl.ExtraExtensions, func(w pkix.Extension) bool {
 			return w.Id.Equal(e.Id) && w.Critical == e.Critical && bytes.Equal(w.Value, e.Value)
 		})
-		if !known && !slices.ContainsFunc(certprofile.Governed, e.Id.Equal) {
+		if !added && !slices.ContainsFunc(certprofile.Governed, e.Id.Equal) {
 			return fmt.Errorf("reading back the certificate: unexpected extension %s", e.Id)
 		}
 	}
@@ -133,6 +144,22 @@ func (p *Prepared) readBack(c *x509.Certificate, issuerName, spki []byte) error 
 	return nil
 }
 
-// noName is the empty Name: end-entity certificates are identified by their subject alternative names alone (RFC 5280
-// §4.1.2.6).
-var noName = []byte{0x30, 0}
+// hasDecidedValidity reports whether c has the dates of the template, and whether these span the lifetime that was decided.
+func (p *Prepared) hasDecidedValidity(c *x509.Certificate) bool {
+	sameDates := c.NotBefore.Equal(p.tmpl.NotBefore) && c.NotAfter.Equal(p.tmpl.NotAfter)
+	sameLifetime := p.life > 0 && c.NotAfter.Sub(c.NotBefore) == p.life-time.Second
+	return sameDates && sameLifetime
+}
+
+// hasProfileUsages reports whether c may be used for exactly what the profile says. It compares with the profile and not with
+// the template, so that it also finds a mistake that was made in building the template.
+func (p *Prepared) hasProfileUsages(c *x509.Certificate) bool {
+	sameKeyUsage := c.IsCA == p.profile.IsCA() && c.KeyUsage == p.profile.UsageOf(p.pub)
+	sameExtKeyUsage := slices.Equal(c.ExtKeyUsage, p.profile.EKU) &&
+		slices.EqualFunc(c.UnknownExtKeyUsage, p.profile.OtherEKU, asn1.ObjectIdentifier.Equal)
+	return sameKeyUsage && sameExtKeyUsage
+}
+
+// emptyName is the DER of an empty Name. It is the subject of a certificate that identifies its holder by subject alternative
+// names alone (RFC 5280 §4.1.2.6).
+var emptyName = []byte{0x30, 0}

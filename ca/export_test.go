@@ -13,7 +13,7 @@ var NewSerial = newSerial
 // Follow brings the inventory up to the newest certificate.
 func (a *Authority) Follow(ctx context.Context) error {
 	for {
-		if n, err := a.Inventory.follow(ctx); err != nil || n == 0 {
+		if n, err := a.Inventory.addBatch(ctx); err != nil || n == 0 {
 			return err
 		}
 	}
@@ -54,7 +54,7 @@ func (a *Authority) Set(issuer string, s IssuerSettings) {
 	if err != nil {
 		panic(err)
 	}
-	is.set.Store(&s)
+	is.settingsInForce.Store(&s)
 }
 
 // PrepareSamples returns those samples of a profile that the default issuer would sign.

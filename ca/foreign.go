@@ -11,15 +11,15 @@ import (
 type ForeignCertificate struct {
 	Serial   []byte // big-endian, no leading zero
 	NotAfter time.Time
-	DER      []byte      // nil: only the other fields are known
-	Revoked  *Revocation // nil: not revoked
+	DER      []byte      // nil if only the other fields are known
+	Revoked  *Revocation // nil if it is not revoked
 }
 
 // PutForeign stores certificates that another CA issued. They have no entry in the ledger: only their revocations do.
 type PutForeign struct {
 	Issuer       [32]byte // SHA-256 of the issuer's SPKI
 	Certificates []ForeignCertificate
-	Rows         []InventoryRow // of each, without Done: they come after all others in searches
+	Rows         []InventoryRow // one for each certificate; they have no Done, and searches list them last
 }
 
 // Projection marks the type as audit.Projection; dbstore applies it.
@@ -50,24 +50,29 @@ func (c *ForeignCertificate) inventoryRow(issuer [32]byte) (InventoryRow, error)
 	return row, err
 }
 
-// readDER completes a certificate that another CA issued.
+// readDER fills in, from the DER, the fields that are not stored for a certificate of another CA. If that cannot be parsed, they
+// stay empty.
 func (s *StoredCertificate) readDER() {
 	if c, err := certfile.Parse(s.DER); err == nil {
-		s.NotBefore, s.Names, s.SPKI = c.NotBefore, san.Of(c), KeyOf(c)
+		s.NotBefore = c.NotBefore
+		s.Names = san.Of(c)
+		s.SPKI = KeyOf(c)
 	}
 }
 
-// CarryRevocation commits with the OpRevoke entry of a serial that a predecessor issued. NotAfter is the expiry of its
-// certificate. For one that the predecessor revoked only the serial is known, so it stays on the CRLs until its issuer's
-// certificate expires. audit.ErrExists if it is already revoked, but keyCompromise replaces another reason.
+// CarryRevocation commits with the OpRevoke entry of a serial whose issuance this ledger does not record. It fails with
+// audit.ErrExists if the serial is already revoked, except that keyCompromise replaces another reason.
+//
+// NotAfter is the expiry of the certificate. If only the serial is known, it is that of the issuer's certificate, so that the
+// revocation cannot leave the CRLs too early.
 type CarryRevocation struct {
 	Issuer   [32]byte // SHA-256 of the issuer's SPKI
 	Serial   []byte
-	Shard    uint64 // that its certificate's distribution point names
+	Shard    uint64 // the shard that the certificate's distribution point names
 	Reason   Reason
 	At       time.Time
 	NotAfter time.Time
-	Foreign  bool // another CA issued it: a serial that was assigned here is audit.ErrConflict
+	Foreign  bool // another CA issued it, so it fails with audit.ErrConflict if the serial was assigned here
 }
 
 // Projection marks the type as audit.Projection; dbstore applies it.

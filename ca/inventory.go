@@ -19,13 +19,14 @@ import (
 )
 
 // Inventory finds the certificates that were issued here or imported.
+//
+// Searches query a secondary table, also called the inventory, which has a narrow, indexed row for each certificate. It is
+// filled in the background, in batches and about a second behind, so that issuance does not pay for its indexes. A search
+// examines newer certificates directly.
 type Inventory struct {
 	cfg      *Config
 	registry *Registry
 }
-
-// The inventory is what searches query: a narrow row for each certificate, with its indexes. It follows the certificates in
-// batches, at most a second behind, so that issuing pays for none of them; newer certificates are examined directly.
 
 // InventoryRow is a certificate as searches see it.
 type InventoryRow struct {
@@ -42,8 +43,8 @@ type InventoryRow struct {
 	SPKI      []byte    // SHA-256, of a certificate that another CA issued; otherwise nil
 }
 
-// PutInventory adds the certificates that follow the one with the done entry After, in their order. If the inventory has
-// advanced in the meantime, it fails with audit.ErrConflict.
+// PutInventory adds the certificates that follow the one with the done entry After, in their order. It is a compare-and-swap: if
+// the inventory has advanced in the meantime, it fails with audit.ErrConflict.
 type PutInventory struct {
 	After uint64
 	Rows  []InventoryRow
@@ -95,7 +96,8 @@ func inventoryRow(s *StoredCertificate) (InventoryRow, error) {
 	return r, nil
 }
 
-// Lineage is the same for all certificates that renew one another. subject is DER, and counts only if there are no names.
+// Lineage returns an identifier that is the same for all certificates that renew one another. It is a hash of the profile and the
+// set of names, or of the profile and the subject (DER) if there are no names.
 func Lineage(profile string, names []san.Name, subject []byte) [16]byte {
 	var same []string
 	for _, n := range names {
@@ -112,19 +114,22 @@ func Lineage(profile string, names []san.Name, subject []byte) [16]byte {
 	return [16]byte(h[:])
 }
 
-// How the inventory follows: small batches, and pauses four times as long as the writes take, so that issuance, which shares
-// the queue, is barely slowed.
+// The inventory's writes share the ledger's queue with issuance. So they come in small batches, and while there is a backlog,
+// each is followed by a pause that is inventoryShare times as long as it took.
 const (
 	inventoryBatch = 200
 	inventoryPause = time.Second
 	inventoryShare = 4
 )
 
-// follow adds one batch.
-func (inv *Inventory) follow(ctx context.Context) (added int, err error) {
+// addBatch adds the next batch of certificates to the inventory. A result of inventoryBatch means that there is more to do.
+func (inv *Inventory) addBatch(ctx context.Context) (added int, err error) {
 	u, err := inv.cfg.Storage.Inventory.NotInInventory(ctx, inventoryBatch)
-	if err != nil || len(u.Certificates) == 0 && !u.Names {
-		return 0, err
+	if err != nil {
+		return 0, fmt.Errorf("looking for certificates that are not in the inventory: %w", err)
+	}
+	if len(u.Certificates) == 0 && !u.Names {
+		return 0, nil
 	}
 
 	rows := make([]InventoryRow, len(u.Certificates))
@@ -135,8 +140,8 @@ func (inv *Inventory) follow(ctx context.Context) (added int, err error) {
 	}
 
 	err = inv.cfg.Ledger.Write(ctx, PutInventory{After: u.After, Rows: rows})
-	if errors.Is(err, audit.ErrConflict) { // another node was quicker
-		return 0, nil
+	if errors.Is(err, audit.ErrConflict) {
+		return 0, nil // another node has added this batch
 	}
 	if u.Names {
 		return inventoryBatch, err
@@ -145,13 +150,13 @@ func (inv *Inventory) follow(ctx context.Context) (added int, err error) {
 	return len(rows), err
 }
 
-// RunInventory lets the inventory follow the certificates until ctx is done. Failures are retried; meanwhile searches examine
-// the missing certificates directly.
+// RunInventory keeps the inventory up to date until ctx is done. It retries after a failure, and meanwhile searches examine the
+// missing certificates directly.
 func (inv *Inventory) RunInventory(ctx context.Context) error {
 	failing := false
 	for {
 		begin := time.Now()
-		n, err := inv.follow(ctx)
+		n, err := inv.addBatch(ctx)
 		if err == nil {
 			var more bool
 			if more, err = inv.cfg.Storage.Inventory.IndexNames(ctx); more {
@@ -167,6 +172,7 @@ func (inv *Inventory) RunInventory(ctx context.Context) error {
 		}
 
 		failing = err != nil
+
 		pause := inventoryPause
 		if n == inventoryBatch {
 			pause = inventoryShare * time.Since(begin)
@@ -191,7 +197,9 @@ func scopesOf(who admin.Principal, p admin.Permission) []Scope {
 	if everything {
 		return nil
 	}
-	out := make([]Scope, len(on)) // not nil, even if it is empty
+
+	// A nil scope means everything, so someone without any reach must get an empty slice that is not nil.
+	out := make([]Scope, len(on))
 	for i, r := range on {
 		out[i] = Scope{Issuer: r.Issuer, Profile: r.Profile}
 	}
@@ -209,14 +217,19 @@ type Page struct {
 // ParseNext reads the Next of a page that comes back as text.
 func ParseNext(s string) (int64, error) {
 	n, err := strconv.ParseInt(s, 10, 64)
-	if err == nil && n <= 0 && n > -1<<61 { // certificates of other CAs are far below 0
-		err = fmt.Errorf("%d is not a valid position", n)
+	if err != nil {
+		return n, err
 	}
-	return n, err
+
+	// Our certificates have positive positions, and those of other CAs are far below 0. Nothing lies between.
+	if n <= 0 && n > -1<<61 {
+		return n, fmt.Errorf("%d is not a valid position", n)
+	}
+	return n, nil
 }
 
-// maxFresh bounds the certificates without a row in the inventory that one page examines.
-const maxFresh = 2000
+// maxUnindexed bounds the certificates without a row in the inventory that one page examines.
+const maxUnindexed = 2000
 
 // Certificates finds certificates, newest first.
 func (inv *Inventory) Certificates(ctx context.Context, q Query) (Page, error) {
@@ -234,11 +247,13 @@ func (inv *Inventory) Certificates(ctx context.Context, q Query) (Page, error) {
 		}
 	}
 
+	// A plain listing needs no index. It reads one row more than the page holds, to learn whether there is a next page.
 	var p Page
-	if len(q.Terms) == 0 && q.Within == nil && q.Before >= 0 {
+	unfiltered := len(q.Terms) == 0 && q.Within == nil
+	if unfiltered && q.Before >= 0 {
 		rows, err := inv.cfg.Storage.Inventory.Newest(ctx, uint64(q.Before), 0, q.Limit+1)
 		if err != nil {
-			return p, err
+			return p, fmt.Errorf("listing certificates: %w", err)
 		}
 		p.add(inv.registry, rows[:min(len(rows), q.Limit)])
 		if len(rows) > q.Limit {
@@ -248,16 +263,17 @@ func (inv *Inventory) Certificates(ctx context.Context, q Query) (Page, error) {
 		return p, inv.appendForeign(ctx, q, &p)
 	}
 
-	// Certificates not yet in the inventory are newer than all that are.
+	// The certificates above the inventory's high-water mark are the newest, so they come first. No index has them yet, and
+	// they are matched here, one by one.
 	mark, err := inv.cfg.Storage.Inventory.InventoryMark(ctx)
 	if err != nil {
-		return p, err
+		return p, fmt.Errorf("reading how far the inventory has come: %w", err)
 	}
 
-	for looked := 0; q.Before == 0 || q.Before > int64(mark)+1; {
+	for examined := 0; q.Before == 0 || q.Before > int64(mark)+1; {
 		rows, err := inv.cfg.Storage.Inventory.Newest(ctx, uint64(q.Before), mark, 200)
 		if err != nil {
-			return p, err
+			return p, fmt.Errorf("reading the newest certificates: %w", err)
 		}
 
 		for i := range rows {
@@ -266,7 +282,9 @@ func (inv *Inventory) Certificates(ctx context.Context, q Query) (Page, error) {
 			if q.Matches(c) {
 				p.Certificates = append(p.Certificates, c)
 			}
-			if looked++; len(p.Certificates) == q.Limit || looked == maxFresh {
+
+			examined++
+			if len(p.Certificates) == q.Limit || examined == maxUnindexed {
 				p.Next = q.Before
 				return p, nil
 			}
@@ -277,6 +295,7 @@ func (inv *Inventory) Certificates(ctx context.Context, q Query) (Page, error) {
 		}
 	}
 
+	// The indexed search fills the rest of the page.
 	q.Limit -= len(p.Certificates)
 	rows, next, err := inv.cfg.Storage.Inventory.Certificates(ctx, q)
 	if err != nil {
@@ -289,8 +308,10 @@ func (inv *Inventory) Certificates(ctx context.Context, q Query) (Page, error) {
 
 // appendForeign appends other CAs' certificates to a page once this CA's are exhausted.
 func (inv *Inventory) appendForeign(ctx context.Context, q Query, p *Page) error {
+	// Their positions are all below 1. If the page is full, one row is read only to learn whether there is a next page.
 	room := q.Limit - len(p.Certificates)
-	q.Before, q.Limit = 1, max(1, room)
+	q.Before = 1
+	q.Limit = max(1, room)
 	rows, next, err := inv.cfg.Storage.Inventory.Certificates(ctx, q)
 	if err != nil {
 		return err
@@ -305,8 +326,8 @@ func (inv *Inventory) appendForeign(ctx context.Context, q Query, p *Page) error
 	return nil
 }
 
-// add appends certificates to a page. Records from other CAs may be imported before their issuer, and belong to no issuer
-// until then.
+// add appends certificates to a page. It skips those without an issuer in service: the records of another CA may be imported
+// before their issuer is adopted.
 func (p *Page) add(reg *Registry, rows []StoredCertificate) {
 	for i := range rows {
 		if c := reg.Describe(&rows[i]); c.Issuer != "" {
@@ -329,7 +350,7 @@ type Renewal struct {
 	RenewedBy string
 }
 
-// Renewal finds the neighbours of a certificate. A new one shows up a second later.
+// Renewal finds the predecessor and the successor of a certificate. A new certificate appears about a second late.
 func (inv *Inventory) Renewal(ctx context.Context, c *Certificate) (Renewal, error) {
 	if c.Predecessor {
 		return Renewal{}, nil
@@ -349,12 +370,23 @@ type ExpiryCount struct {
 // Expiry counts the certificates that expire in a half-open range of days, by day, issuer and profile; within as in [Query].
 func (inv *Inventory) Expiry(ctx context.Context, from, until time.Time, within []Scope) ([]ExpiryCount, error) {
 	all, err := inv.cfg.Storage.Inventory.Expiry(ctx, from, until)
-	if err != nil || within == nil {
-		return all, err
+	if err != nil {
+		return all, fmt.Errorf("counting the certificates that expire: %w", err)
 	}
-	return slices.DeleteFunc(all, func(e ExpiryCount) bool {
-		return !slices.ContainsFunc(within, func(s Scope) bool {
-			return (s.Issuer == "" || s.Issuer == e.Issuer) && (s.Profile == "" || s.Profile == e.Profile)
-		})
-	}), nil
+
+	return slices.DeleteFunc(all, func(e ExpiryCount) bool { return !inScope(within, e.Issuer, e.Profile) }), nil
+}
+
+// inScope reports whether any of the scopes covers an issuer and a profile. A nil list covers everything, and an empty one
+// nothing.
+func inScope(within []Scope, issuer, profile string) bool {
+	if within == nil {
+		return true
+	}
+
+	return slices.ContainsFunc(within, func(s Scope) bool {
+		coversIssuer := s.Issuer == "" || s.Issuer == issuer
+		coversProfile := s.Profile == "" || s.Profile == profile
+		return coversIssuer && coversProfile
+	})
 }

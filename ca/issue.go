@@ -18,42 +18,56 @@ import (
 // ErrSpent means that a Prepared was already issued.
 var ErrSpent = errors.New("this prepared certificate was already issued")
 
-// Issue has a prepared certificate signed. When it returns nil, certificate row and done entry are durable together with the
-// caller's projections. On any error nothing was released; the serial is used up, and revoked if the HSM was called. Errors:
-// a [*refusal.Error] if the issuer expired or was revoked meanwhile, hsmstore.ErrUnavailable, hsmstore.ErrBusy,
-// audit.ErrUnavailable, audit.ErrBusy (try later), [ErrSerialTaken] (prepare again), and what the caller's projections
-// return.
+// Issue has a prepared certificate signed and recorded: steps 8 to 11 of the package comment. When it returns a certificate, its
+// row and its done entry are durable, together with the caller's projections. After an error nothing was released. If the intent
+// had been recorded, the serial is used up, and if an HSM was called it is revoked too.
+//
+// The errors are:
+//   - a [*refusal.Error] if the issuer expired or was revoked, or the key was blocked, since Prepare
+//   - hsmstore.ErrUnavailable, hsmstore.ErrBusy, audit.ErrUnavailable and audit.ErrBusy, after which the caller may try later
+//   - [ErrSerialTaken], after which the caller must prepare again
+//   - those of the caller's projections
 func (a *Authority) Issue(ctx context.Context, p *Prepared, with Projections) (*Certificate, error) {
+	// The compare-and-swap lets only one of several concurrent calls through. A failure below does not make p usable again.
 	if !p.spent.CompareAndSwap(false, true) {
 		return nil, ErrSpent
 	}
 
+	// The issuer may have expired, or been revoked or halted, since Prepare checked it. A new root has no issuer to check.
 	if p.issuer.cert != nil {
 		if err := p.issuer.checkCovers(p.tmpl, p.names); err != nil {
 			return nil, err
 		}
 	}
 
-	// 8. The intent: serial, digest of the TBS, profile and evidence are durable before the HSM is called.
-	op, err := a.begin(ctx, p, with)
+	// Step 8: the intent, a write-ahead record. The serial and the digests of the TBS bytes, the profile and the evidence are
+	// durable before an HSM is called. A crash before this commit leaves nothing. After it, the next start closes the intent as
+	// an orphan and revokes the serial.
+	op, err := a.commitIntent(ctx, p, with)
 	if err != nil {
 		return nil, err
 	}
 
-	return a.finish(ctx, op, p, with.Done)
+	return a.signAndCommit(ctx, op, p, with.Done)
 }
 
-// finish is Issue from the intent on.
-func (a *Authority) finish(ctx context.Context, op *hsmstore.Operation, p *Prepared, with []audit.Projection) (*Certificate, error) {
+// signAndCommit runs steps 9 to 11 under an intent that is already recorded, and closes that intent whatever happens. If the
+// ledger cannot be written, package hsmstore closes it later.
+func (a *Authority) signAndCommit(
+	ctx context.Context, op *hsmstore.Operation, p *Prepared, with []audit.Projection,
+) (*Certificate, error) {
+	// Without a commit, Close records the intent as failed if no HSM can have signed, and otherwise as an orphan. An orphan's
+	// serial is revoked, so a CRL may be due.
 	committed := false
 	defer func() {
-		op.Close() // without Commit: failed, or orphan with the serial revoked
+		op.Close()
 		if !committed {
 			a.Registry.RequestCRL()
 		}
 	}()
 
-	// 9. The cluster signs; the signature is verified with the pinned key.
+	// Step 9: an HSM signs, and SignMessage verifies the signature with the issuer's pinned public key. A crash from here until
+	// step 11 may leave a valid signature that nobody has seen, which is why an orphan is revoked.
 	_, hash, err := tosign.Algorithm(p.issuer.key)
 	if err != nil {
 		return nil, err
@@ -63,11 +77,12 @@ func (a *Authority) finish(ctx context.Context, op *hsmstore.Operation, p *Prepa
 	if err != nil {
 		return nil, fmt.Errorf("signing certificate %s: %w", p.Serial(), err)
 	}
-	if p.becomes != nil {
+	if p.newIssuer != nil {
 		audit.Failpoint("issuer-signed")
 	}
 
-	// 10. The certificate is assembled from the captured TBS and checked once more.
+	// Step 10: the signature is joined to the very bytes that were linted and recorded. The result is compared with those bytes
+	// and checked against the issuer's certificate (P2: what is signed is what was checked).
 	der, err := tosign.Assemble(p.tbs, sig)
 	if err != nil {
 		return nil, err
@@ -81,7 +96,8 @@ func (a *Authority) finish(ctx context.Context, op *hsmstore.Operation, p *Prepa
 		return nil, fmt.Errorf("checking certificate %s against its issuer: %w", p.Serial(), err)
 	}
 
-	// 11. Done entry, certificate row and the caller's rows commit together.
+	// Step 11: the done entry, the certificate's row and the caller's rows commit in one transaction, so the database has the
+	// certificate if and only if the ledger records it (P3).
 	row := PutCertificate{
 		Issuer:    p.issuer.spki,
 		Serial:    p.serial,
@@ -97,16 +113,18 @@ func (a *Authority) finish(ctx context.Context, op *hsmstore.Operation, p *Prepa
 	}
 
 	projections := append(a.cfg.WithCompanions(row), with...)
-	if b := p.becomes; b != nil {
+	if b := p.newIssuer; b != nil {
 		projections = append(projections, PutIssuer{Name: b.Name, SPKI: row.SPKI, KeyName: b.KeyName, Parent: b.Parent, DER: der})
 	}
-	if p.crosses != "" {
+	if p.crossCertified != "" {
 		projections = append(projections, PutCrossCertificate{Of: row.SPKI, By: p.issuer.name, DER: der})
 	}
 	if p.subordinate != "" {
 		projections = append(projections, PutSubordinate{Issuer: p.issuer.spki, Name: p.subordinate, DER: der})
 	}
 
+	// Storing the row checks the list of blocked keys again, which closes the race with a key that is blocked after Prepare. The
+	// signed certificate is then withheld, and revoked as an orphan.
 	done, err := op.Commit(ctx, audit.Done{Artefact: sha256.Sum256(der)}, projections...)
 	if errors.Is(err, ErrKeyBlocked) {
 		return nil, refusal.New(refusal.BadPublicKey, "csr.subjectPublicKeyInfo",
@@ -119,14 +137,15 @@ func (a *Authority) finish(ctx context.Context, op *hsmstore.Operation, p *Prepa
 	committed = true
 	a.issued.add(Issuance{Issuer: p.issuer.name, Profile: p.profile.Name})
 
-	if b := p.becomes; b != nil {
+	// The rest changes only this process's memory, which a restart rebuilds from the rows. A new issuer needs its first CRL.
+	if b := p.newIssuer; b != nil {
 		if err := a.Registry.addIssuer(PutIssuer{Name: b.Name, KeyName: b.KeyName, Parent: b.Parent, DER: der}, nil); err != nil {
 			return nil, err
 		}
 		a.Registry.RequestCRL()
 	}
 
-	if p.crosses != "" {
+	if p.crossCertified != "" {
 		a.Registry.addCross(row.SPKI, CrossCertificate{By: p.issuer.name, DER: der})
 	}
 
@@ -139,7 +158,7 @@ func (a *Authority) finish(ctx context.Context, op *hsmstore.Operation, p *Prepa
 	return c, nil
 }
 
-// parent returns the certificate that verifies the new one.
+// parent returns the certificate whose key verifies the new one: the issuer's, or self for a root.
 func (p *Prepared) parent(self *x509.Certificate) *x509.Certificate {
 	if p.issuer.cert == nil {
 		return self
@@ -147,15 +166,22 @@ func (p *Prepared) parent(self *x509.Certificate) *x509.Certificate {
 	return p.issuer.cert
 }
 
-// begin commits the intent. If the serial is taken, a new one is generated, unless the caller brings projections of its own:
-// they may name the discarded serial, so the caller must prepare again.
-func (a *Authority) begin(ctx context.Context, p *Prepared, with Projections) (*hsmstore.Operation, error) {
+// commitIntent records the intent of a certificate, and returns the operation that may sign it.
+//
+// If the serial is taken, the certificate is encoded and linted again with a new one. That is not possible if the caller brings
+// projections of its own, because they may name the discarded serial. The caller then gets [ErrSerialTaken], and must prepare
+// again.
+func (a *Authority) commitIntent(ctx context.Context, p *Prepared, with Projections) (*hsmstore.Operation, error) {
 	for try := 1; ; try++ {
+		// The serial is reserved in the intent's transaction, so no two certificates of an issuer are ever signed with the same
+		// serial, even if one of them is lost in a crash (P4).
 		record := p.evidence().Record()
 		intent := append([]audit.Projection{
 			ReserveSerial{Issuer: p.issuer.spki, Serial: p.serial, Shard: p.shard, NotAfter: p.NotAfter(), Evidence: record},
 		}, with.Intent...)
-		if p.becomes != nil {
+
+		// For a new issuer the TBS bytes are stored too, so that the next start can finish it after a crash.
+		if p.newIssuer != nil {
 			intent = append(intent, PutPendingIssuer{p.pending()})
 		}
 
@@ -168,7 +194,7 @@ func (a *Authority) begin(ctx context.Context, p *Prepared, with Projections) (*
 			Profile:     p.profile.Digest(),
 			Evidence:    audit.EvidenceDigest(record),
 			Requester:   p.req.Requester,
-			Private:     p.private(),
+			Private:     p.personalData(),
 			Grant:       p.grant,
 			Class:       hsmstore.ClassAPI,
 			Projections: intent,
@@ -178,7 +204,7 @@ func (a *Authority) begin(ctx context.Context, p *Prepared, with Projections) (*
 			return op, err
 		case len(with.Intent)+len(with.Done) > 0:
 			return nil, err
-		case try == maxDraws:
+		case try == maxSerialTries:
 			return nil, fmt.Errorf("%w: %d times in a row; the random source is broken", err, try)
 		}
 
@@ -188,5 +214,5 @@ func (a *Authority) begin(ctx context.Context, p *Prepared, with Projections) (*
 	}
 }
 
-// maxDraws is how many serials are tried for one certificate.
-const maxDraws = 3
+// maxSerialTries is how many serials are tried for one certificate. With 126 random bits, repeated collisions are not chance.
+const maxSerialTries = 3

@@ -8,29 +8,30 @@ import (
 	"chancery/hsmstore"
 )
 
-// Issuer is an issuer whose certificate exists. A new certificate gives a new value. Other packages can read it, and can neither
-// reach its key through it nor have it sign. Nothing that its methods return may be changed.
+// Issuer is a CA whose key is in the HSM cluster and whose certificate exists. When it gets a new certificate, the [Registry]
+// replaces the value. Other packages can read it, but can neither reach its key through it nor have it sign. Callers must not
+// modify what its methods return.
 type Issuer struct {
-	registry      *Registry // where the issuers above it are; nil without a certificate, and in externalChain
+	registry      *Registry // finds the issuers above it; nil for a root that is being created, and within externalChain
 	name, parent  string
 	key           *hsmstore.Key
 	spki          [32]byte
 	cert          *x509.Certificate
-	cross         []CrossCertificate
-	adoption      *Adoption    // nil: it was created here
-	externalChain []*Issuer    // certificates above it that have no key here, nearest first
-	limits        *certpath.CA // what its certificate allows
-	unusable      error        // why its constraints, or those above it, cannot be applied: it signs only CRLs
-	selfSigned    bool         // it is a root for clients too
-	revoked       atomic.Bool  // its certificate is revoked: it signs only CRLs
+	cross         []CrossCertificate // guarded by registry.mu
+	adoption      *Adoption          // nil if it was created here
+	externalChain []*Issuer          // the CAs above it that have no key here, nearest first
+	limits        *certpath.CA       // the constraints of its certificate
+	unusable      error              // why its constraints, or those above it, cannot be applied; it then signs only CRLs
+	selfSigned    bool               // its certificate is that of a root, as opposed to one that an external CA signed
+	revoked       atomic.Bool        // its certificate is revoked; it then signs only CRLs
 	*issuerState
 }
 
-// issuerState is the state that belongs to an issuer's key and survives renewal of its certificate.
+// issuerState is the state that belongs to an issuer's key, and so survives the renewal of its certificate.
 type issuerState struct {
-	wrong wrongCRLs                      // found by the sweeper: while there are any it signs no certificates
-	shard openShard                      // where new certificates go
-	set   atomic.Pointer[IssuerSettings] // nil: the defaults
+	wrong           wrongCRLs                      // while the sweeper finds any CRL wrong, the issuer signs no certificates
+	shard           openShard                      // where new certificates go
+	settingsInForce atomic.Pointer[IssuerSettings] // nil if the defaults apply
 
 	earlierCRLs bool // it had CRLs when this node started
 }
@@ -53,7 +54,7 @@ func (i *Issuer) SPKI() [32]byte { return i.spki }
 // Certificate returns its certificate.
 func (i *Issuer) Certificate() *x509.Certificate { return i.cert }
 
-// Adoption returns nil if it was created here.
+// Adoption returns what was recorded when the issuer was adopted or signed by an external CA, or nil if it was created here.
 func (i *Issuer) Adoption() *Adoption { return i.adoption }
 
 // Revoked reports whether this node knows that its certificate is revoked.
@@ -68,19 +69,25 @@ func (i *Issuer) KeyName() string { return i.key.Name() }
 // KeyLost reports whether its key was lost with the HSMs.
 func (i *Issuer) KeyLost() bool { return i.key.Lost() }
 
-// KeyAway reports whether its key is lost, or on an offline member that nobody has activated.
+// KeyAway reports whether its key cannot sign for now: it is lost, or is on an offline HSM that nobody has activated.
 func (i *Issuer) KeyAway() bool {
 	_, inactive := i.key.Offline()
 	return inactive != nil || i.key.Lost()
 }
 
-// KeyAwayOnRecord is [Issuer.KeyAway] for excusing a missing CRL. Which members hold a key is a row of the database, whose writer
-// must not be able to give that excuse (P4). So a key counts as lost only if the ledger bears it out: only a replacement of the
-// HSMs loses one, and stops it.
+// KeyAwayOnRecord is a stricter [Issuer.KeyAway], which decides whether a missing CRL is excused from raising an alarm.
 func (i *Issuer) KeyAwayOnRecord() bool {
 	if _, inactive := i.key.Offline(); inactive != nil {
 		return true
 	}
 
-	return i.key.Lost() && i.key.State() != hsmstore.KeyUsable && i.key.CreationEntry() < i.registry.cfg.Ledger.Replaced()
+	if !i.key.Lost() {
+		return false
+	}
+
+	// "Lost" follows from the rows that say which HSMs hold a key. Anyone who can write to the database could forge those, and
+	// so keep revocations off the CRL unnoticed (P4). The ledger must therefore confirm the loss: only a replacement of the
+	// HSMs loses a key, and it also stops that key.
+	stopped := i.key.State() != hsmstore.KeyUsable
+	return stopped && i.key.CreationEntry() < i.registry.cfg.Ledger.Replaced()
 }

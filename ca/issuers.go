@@ -10,27 +10,27 @@ import (
 	"chancery/audit"
 )
 
-// IssuerInfo is an issuer as it stands now.
+// IssuerInfo describes the current state of an issuer, for lists and reports.
 type IssuerInfo struct {
 	Name, Parent, Key string   // Parent is its own name if no CA here is above it
-	ExternalParent    string   // subject of the CA elsewhere that signed its certificate; "": it is a root, or Parent signed it
-	Above             [][]byte // with ExternalParent: the certificates above it, nearest first
+	ExternalParent    string   // the subject of the external CA that signed its certificate, if one did
+	Above             [][]byte // with ExternalParent, the certificates above it, nearest first
 	DER               []byte   // its certificate
-	Entry             uint64   // done entry of its certificate; 0: from a predecessor ledger
+	Entry             uint64   // the done entry of its certificate, or 0 if this ledger did not issue that
 	Default           bool     // it signs requests that name no issuer
 	Adopted           bool     // another CA program made its certificate; even as a root it signs requests
 	Revoked, Halted   bool
 	Lost              bool      // its key was lost with the HSMs
 	Closed            bool      // it issues no more certificates
-	LastEnds          time.Time // if closed: when its last certificate expires; zero: it issued none
+	LastEnds          time.Time // if it is closed, when its last certificate expires; zero if it issued none
 	Ends              time.Time // when the first certificate of its chain expires
-	Profile           string    // of its certificate; "": another CA or ledger issued it
+	Profile           string    // the profile of its certificate, or "" if another CA or ledger issued that
 	Successor         string    // see [IssuerSettings]
-	Last              bool
-	Unusable          string // why it signs only CRLs; "": its constraints can be applied
+	Last              bool      // see [IssuerSettings]
+	Unusable          string    // why its constraints cannot be applied, so that it signs only CRLs; normally ""
 	Cross             []CrossCertificate
-	Subordinates      []Subordinate // that it has signed
-	OCSP              string        // name of the key that answers OCSP requests; "": it does not answer
+	Subordinates      []Subordinate // the CAs with keys elsewhere that it has signed
+	OCSP              string        // the name of the key that signs its OCSP responses, or "" if OCSP is off
 }
 
 // IsRoot reports whether its certificate is self-signed.
@@ -79,7 +79,7 @@ func (reg *Registry) Issuers(ctx context.Context) ([]IssuerInfo, error) {
 		}
 
 		if info.Closed = i.settings().Closed; info.Closed {
-			if info.LastEnds, err = i.lastEnds(ctx); err != nil {
+			if info.LastEnds, err = i.lastExpiry(ctx); err != nil {
 				return nil, err
 			}
 		}
@@ -88,10 +88,11 @@ func (reg *Registry) Issuers(ctx context.Context) ([]IssuerInfo, error) {
 		info.Cross = i.cross
 		reg.mu.RUnlock()
 
+		// An issuer's certificate is stored among those of its parent. An adopted or restored issuer has no such row.
 		if up, err := reg.Issuer(i.parent); err == nil {
 			s, err := reg.cfg.Storage.Certificates.Certificate(ctx, up.spki, i.cert.SerialNumber.Bytes())
 			if err != nil && !errors.Is(err, audit.ErrNotFound) {
-				return nil, err
+				return nil, fmt.Errorf("reading the certificate of issuer %s: %w", i.name, err)
 			}
 			if err == nil {
 				info.Entry = s.Done
@@ -105,11 +106,11 @@ func (reg *Registry) Issuers(ctx context.Context) ([]IssuerInfo, error) {
 	return out, nil
 }
 
-// lastEnds returns when the last certificate of an issuer expires, excluding those of its OCSP responder.
-func (i *Issuer) lastEnds(ctx context.Context) (last time.Time, err error) {
+// lastExpiry returns when the last certificate of an issuer expires, excluding those of its OCSP responder.
+func (i *Issuer) lastExpiry(ctx context.Context) (last time.Time, err error) {
 	shards, err := i.registry.cfg.Storage.CRLs.CRLs(ctx, i.spki)
 	if err != nil {
-		return last, err
+		return last, fmt.Errorf("reading the CRLs of issuer %s: %w", i.name, err)
 	}
 
 	for _, s := range shards {

@@ -27,12 +27,12 @@ type keyCerts struct {
 	cert map[string]*keyCert // by issuer, key name and profile
 }
 
-// keyCert is one of them. Its lock is held while an HSM signs the renewal, so that there is one renewal and only callers that
-// need this certificate wait for it.
+// keyCert is the slot of one certificate in that cache. Its lock is held while an HSM signs the renewal, so that there is only
+// one renewal, and only the callers that need this certificate wait for it.
 type keyCert struct {
 	lock *semaphore.Weighted // not a mutex, so that waiting ends with the context
 	*Certificate
-	looked time.Time // start of the last check that found it unrevoked
+	checkedAt time.Time // when the last check that found it unrevoked began
 }
 
 func (k *keyCerts) slotFor(id string) *keyCert {
@@ -54,15 +54,14 @@ func (k *keyCerts) forget() {
 	k.cert = nil
 }
 
-// CertificateFor returns the current certificate of a key of the cluster, e.g. the document key's with profile
-// "document-signing". Until a third of its validity is left it is the existing one; then, or if there is none or it was
-// revoked, the default issuer issues a new one through Prepare and Issue.
+// CertificateFor returns the current certificate of a key of the cluster, such as the document key's under the profile
+// "document-signing". If there is none, or it is revoked, or less than a third of its validity is left, it has a new one issued,
+// with the same checks and the same [Authority.Issue] as any other.
 func (a *Authority) CertificateFor(ctx context.Context, key, profile string) (*Certificate, error) {
 	return a.certificateFor(ctx, "", key, profile)
 }
 
-// MayCertify reports whether a profile in force certifies keys of an algorithm, as package hsmstore names it. Errors:
-// *refusal.Error.
+// MayCertify returns a [*refusal.Error] unless a profile in force certifies keys of an algorithm, as package hsmstore names it.
 func (a *Authority) MayCertify(ctx context.Context, profile, algorithm string) error {
 	p, err := a.Registry.profileFor(ctx, profile, certprofile.ClusterKeys)
 	if err != nil {
@@ -71,7 +70,7 @@ func (a *Authority) MayCertify(ctx context.Context, profile, algorithm string) e
 	return p.CheckAlgorithm(profile, algorithm)
 }
 
-// certificateFor is CertificateFor by a certain issuer; "": the profile's, or the default.
+// certificateFor is [Authority.CertificateFor] by a given issuer. The name "" means the profile's issuer, or else the default.
 func (a *Authority) certificateFor(ctx context.Context, issuer, key, profile string) (*Certificate, error) {
 	k, err := a.cfg.Keys.Key(key)
 	if err != nil {
@@ -93,26 +92,33 @@ type OwnKey interface {
 // CertificateOfOwnKey is [Authority.CertificateFor] by a certain issuer, and also for a key in software.
 func (a *Authority) CertificateOfOwnKey(ctx context.Context, issuer string, k OwnKey, profile string) (*Certificate, error) {
 	key := k.Name()
-	present, came := a.keyCerts.slotFor(issuer+" "+key+" "+profile), time.Now()
-	if err := present.lock.Acquire(ctx, 1); err != nil {
+	slot := a.keyCerts.slotFor(issuer + " " + key + " " + profile)
+	calledAt := time.Now()
+	if err := slot.lock.Acquire(ctx, 1); err != nil {
 		return nil, fmt.Errorf("waiting for the certificate of key %s: %w", key, err)
 	}
-	defer present.lock.Release(1)
+	defer slot.lock.Release(1)
 
+	// Any node may have revoked the cached certificate, so the database is asked for each call. A check that began after this
+	// call did is just as fresh, so one check serves all callers that waited for the lock.
 	now := a.cfg.Now()
-	if c := present.Certificate; c != nil && !a.due(ctx, c, issuer, now) {
-		if present.looked.After(came) { // one check serves everyone who waited for it
+	if c := slot.Certificate; c != nil && !a.renewalIsDue(ctx, c, issuer, now) {
+		if slot.checkedAt.After(calledAt) {
 			return c, nil
 		}
-		looks := time.Now()
+
+		checkBegan := time.Now()
 		if a.isUnrevoked(ctx, c, issuer == "") {
-			present.looked = looks
+			slot.checkedAt = checkBegan
 			return c, nil
 		}
-		present.Certificate = nil // callers waiting for this check must not use it, even if there is no replacement
+
+		// The callers that wait for this check must not get the certificate, even if no replacement can be issued.
+		slot.Certificate = nil
 	}
 
-	var by [32]byte // any
+	// An earlier start, or another node, may have stored a certificate that will do. A zero issuer matches any.
+	var by [32]byte
 	if issuer != "" {
 		is, err := a.Registry.Issuer(issuer)
 		if err != nil {
@@ -123,32 +129,42 @@ func (a *Authority) CertificateOfOwnKey(ctx context.Context, issuer string, k Ow
 
 	stored, err := a.cfg.Storage.Keys.CertificateOfKey(ctx, by, k.SPKIHash(), profile)
 	if err != nil && !errors.Is(err, audit.ErrNotFound) {
-		return nil, err
+		return nil, fmt.Errorf("looking for the certificate of key %s: %w", key, err)
 	}
 
 	var c *Certificate
 	if err == nil {
 		c = a.Registry.Describe(stored)
-		if c.Cut && issuer == "" { // another issuer signs the next one, or none
+
+		// A certificate below a revoked CA is useless. Unless the caller insists on that issuer, another may sign a new one.
+		if c.Cut && issuer == "" {
 			c = nil
 		}
 	}
 
-	if c == nil || a.due(ctx, c, issuer, now) || len(c.Chain) == 0 {
+	needsNew := c == nil || a.renewalIsDue(ctx, c, issuer, now)
+	if needsNew || len(c.Chain) == 0 {
 		next, err := a.certifyKey(ctx, issuer, k, profile)
 		switch {
 		case err == nil:
 			c = next
-		case c == nil || !now.Before(c.NotAfter) || now.Before(c.NotBefore) || len(c.Chain) == 0:
+		case c == nil || !c.usableAt(now):
 			return nil, err
-		default: // the last third of its lifetime is the margin for such failures
+		default:
+			// The last third of the lifetime is the margin for such failures. The old certificate serves until it expires.
 			a.cfg.Log.Warn("key certificate not renewed", "key", key, "until", c.NotAfter, "err", err)
 			return c, nil
 		}
 	}
 
-	present.Certificate = c
+	slot.Certificate = c
 	return c, nil
+}
+
+// usableAt reports whether the certificate of one of the server's keys is valid at a time, and has a chain to be sent with it.
+func (c *Certificate) usableAt(now time.Time) bool {
+	valid := now.Before(c.NotAfter) && !now.Before(c.NotBefore)
+	return valid && len(c.Chain) > 0
 }
 
 // CheckCertificateOfOwnKey returns the error that [Authority.CertificateOfOwnKey] would meet before it signs. It issues nothing.
@@ -160,26 +176,27 @@ func (a *Authority) CheckCertificateOfOwnKey(ctx context.Context, issuer string,
 
 	stored, err := a.cfg.Storage.Keys.CertificateOfKey(ctx, is.spki, k.SPKIHash(), profile)
 	if err != nil && !errors.Is(err, audit.ErrNotFound) {
-		return err
+		return fmt.Errorf("looking for the certificate of key %s: %w", k.Name(), err)
 	}
-	if err == nil {
-		c := a.Registry.Describe(stored)
-		if now := a.cfg.Now(); now.Before(c.NotAfter) && !now.Before(c.NotBefore) && len(c.Chain) > 0 {
-			return nil
-		}
+	if err == nil && a.Registry.Describe(stored).usableAt(a.cfg.Now()) {
+		return nil
 	}
 
 	_, err = a.prepareKey(ctx, issuer, k, profile, nil)
 	return err
 }
 
-// isUnrevoked reports whether a certificate from a local issuer exists and is not revoked. With whole, no CA above it may be
-// revoked either.
-func (a *Authority) isUnrevoked(ctx context.Context, c *Certificate, whole bool) bool {
+// isUnrevoked reports whether a certificate of a local issuer exists and is not revoked. With checkChain, no CA above it may
+// be revoked either. It fails closed: after any error the answer is false.
+func (a *Authority) isUnrevoked(ctx context.Context, c *Certificate, checkChain bool) bool {
 	is, err := a.Registry.Issuer(c.Issuer)
-	if err != nil || whole && is.chainRevoked() {
+	if err != nil {
 		return false
 	}
+	if checkChain && is.chainRevoked() {
+		return false
+	}
+
 	serial, err := ParseSerial(c.Serial)
 	if err != nil {
 		return false
@@ -188,8 +205,8 @@ func (a *Authority) isUnrevoked(ctx context.Context, c *Certificate, whole bool)
 	return err == nil && unrevoked
 }
 
-// Requested returns the newest certificate of a profile that someone has asked for, for a key of the cluster that signs
-// caller-supplied data. Errors: audit.ErrNotFound.
+// Requested returns the newest unrevoked certificate that a key of the cluster has under a profile, or audit.ErrNotFound. It is
+// for keys that sign caller-supplied data: their users request their certificates, and the server does not renew them.
 func (a *Authority) Requested(ctx context.Context, key, profile string) (*Certificate, error) {
 	k, err := a.cfg.Keys.Key(key)
 	if err != nil {
@@ -210,18 +227,19 @@ func (a *Authority) certifyKey(ctx context.Context, issuer string, key OwnKey, p
 	return a.Issue(ctx, p, Projections{})
 }
 
-// CertifyLike issues to a key that signs caller-supplied data a certificate with the issuer, profile, subject and names of another: that
-// of an earlier version, which the officers have replaced. It ends no later than that, so that rotating renews nothing.
-// Errors: audit.ErrNotFound if the key ever had a certificate, so that a revoked one does not come back.
+// CertifyLike gives the new version of a rotated key, which signs caller-supplied data, a certificate like that of the previous
+// version: with the same issuer (or its successor), profile, subject and names. It expires no later than that one, so that a
+// rotation is not a renewal. It returns audit.ErrNotFound if the key has ever had a certificate.
 func (a *Authority) CertifyLike(ctx context.Context, key string, like *Certificate) (*Certificate, error) {
 	k, err := a.cfg.Keys.Key(key)
 	if err != nil {
 		return nil, err
 	}
 
+	// A key gets such a certificate only once. Otherwise one that was revoked would come back.
 	had, err := a.cfg.Storage.Keys.KeyCertified(ctx, k.SPKIHash())
 	if err != nil {
-		return nil, err
+		return nil, fmt.Errorf("looking for certificates of key %s: %w", key, err)
 	}
 	if had {
 		return nil, audit.ErrNotFound
@@ -236,17 +254,19 @@ func (a *Authority) CertifyLike(ctx context.Context, key string, like *Certifica
 	return a.Issue(ctx, p, Projections{})
 }
 
-// due reports whether the certificate of a key is to be renewed by an issuer ("": the profile's, or the default): on schedule, or
-// because it is not yet valid after the clock had run ahead. One that ends with its issuer waits for another issuer, since a new
-// one would end no later.
-func (a *Authority) due(ctx context.Context, c *Certificate, issuer string, now time.Time) bool {
+// renewalIsDue reports whether the certificate of a key should be replaced now. issuer would sign the replacement; "" means the
+// profile's issuer, or else the default.
+func (a *Authority) renewalIsDue(ctx context.Context, c *Certificate, issuer string, now time.Time) bool {
 	switch {
 	case now.Before(c.NotBefore) || now.After(c.NotAfter):
+		// One that is not valid yet was issued while the clock had run ahead.
 		return true
 	case !c.EndsWithIssuer:
 		return !now.Before(renewAt(c))
 	}
 
+	// It ends with its issuer, and a new one from the same issuer would end no later. So it is renewed as soon as there is an
+	// issuer that lasts longer, and not before.
 	prof, err := a.Registry.profileFor(ctx, c.Profile, certprofile.ClusterKeys)
 	if err != nil {
 		return false
@@ -260,15 +280,18 @@ func renewAt(c *Certificate) time.Time {
 	return c.NotBefore.Add(c.NotAfter.Sub(c.NotBefore) * 2 / 3)
 }
 
-// prepareKey is Prepare for a key of the cluster: generating it proved possession, and its subject names the key, or is that
-// of like. All versions of a key have one subject and address, as verifiers pin these.
+// prepareKey is [Authority.Prepare] for one of the server's own keys. There is no CSR, because having generated the key proves
+// its possession. The subject names the key, unless like is not nil: see [Authority.CertifyLike].
 func (a *Authority) prepareKey(ctx context.Context, issuer string, key OwnKey, profile string, like *Certificate) (*Prepared, error) {
 	name := key.Name()
 	prof, err := a.Registry.profileFor(ctx, profile, certprofile.ClusterKeys)
 	if err != nil {
 		return nil, err
 	}
-	if key.Purpose() != prof.Purpose && (like == nil || key.Purpose() != audit.PurposeDigest) {
+
+	// A profile is for keys of one purpose. The exception is a key that signs caller-supplied data and inherits a certificate.
+	inherits := like != nil && key.Purpose() == audit.PurposeDigest
+	if key.Purpose() != prof.Purpose && !inherits {
 		return nil, refusal.New(refusal.BadProfile, "profile", "key %s is for %s, profile %s is for keys for %s",
 			name, key.Purpose(), profile, prof.Purpose)
 	}
@@ -285,6 +308,7 @@ func (a *Authority) prepareKey(ctx context.Context, issuer string, key OwnKey, p
 		return nil, err
 	}
 
+	// All versions of a rotated key have the same subject and address, because verifiers pin these.
 	owner := name
 	if a.cfg.Policies != nil {
 		set, err := a.cfg.Policies.InForce(ctx)
@@ -310,7 +334,7 @@ func (a *Authority) prepareKey(ctx context.Context, issuer string, key OwnKey, p
 		p.names = like.Names
 	}
 
-	if err := a.fill(p, key.SPKI()); err != nil {
+	if err := a.fillTemplate(p, key.SPKI()); err != nil {
 		return nil, err
 	}
 
@@ -321,20 +345,23 @@ func (a *Authority) prepareKey(ctx context.Context, issuer string, key OwnKey, p
 	p.tmpl.RawSubject = subject
 
 	if like != nil {
-		earlier, err := certfile.Parse(like.DER)
+		previous, err := certfile.Parse(like.DER)
 		if err != nil {
-			return nil, err
+			return nil, fmt.Errorf("reading certificate %s: %w", like.Serial, err)
 		}
-		p.tmpl.RawSubject = earlier.RawSubject
+		p.tmpl.RawSubject = previous.RawSubject
 		if like.NotAfter.Before(p.tmpl.NotAfter) {
 			p.tmpl.NotAfter = like.NotAfter
 			p.life = like.NotAfter.Sub(p.tmpl.NotBefore) + time.Second
 		}
 	}
 
+	// If the issuer's name constraints forbid the key's address, the key is certified without it.
 	err = is.checkCovers(p.tmpl, p.names)
-	if err != nil && p.names != nil && like == nil { // an issuer that may not name the address certifies the key without it
-		p.names, p.tmpl.URIs = nil, nil
+	addressIsOptional := p.names != nil && like == nil
+	if err != nil && addressIsOptional {
+		p.names = nil
+		p.tmpl.URIs = nil
 		err = is.checkCovers(p.tmpl, nil)
 	}
 	if err != nil {
@@ -366,8 +393,8 @@ func (i *Issuer) subjectOfKey(commonName string) ([]byte, error) {
 	return subject, nil
 }
 
-// addressOf returns the code signer's identity, the key's address in the API: cosign rejects a certificate without an
-// identity.
+// addressOf returns the URL of a code-signing key in the API, as the name in its certificate: cosign rejects a certificate
+// without such an identity. Other keys get no name.
 func addressOf(api string, purpose audit.Purpose, key string) []san.Name {
 	if purpose != audit.PurposeCode {
 		return nil

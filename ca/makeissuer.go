@@ -20,17 +20,17 @@ import (
 
 // IssuerSpec describes an issuer to be created.
 type IssuerSpec struct {
-	Name       string // in the ledger, in URLs
-	Profile    string // e.g. "root", "issuing"
-	KeyName    string // key of the cluster, purpose issuer
+	Name       string // its name in the ledger and in URLs
+	Profile    string // such as "root" or "issuing"
+	KeyName    string // a key of the cluster with the purpose issuer
 	Subject    pkix.Name
-	RawSubject []byte                   // instead of Subject: DER, see [SubjectDER]
-	Parent     string                   // name of the issuer that signs; its own for a root
-	Limits     *certprofile.Constraints // name constraints besides those of the profile; nil: none
+	RawSubject []byte                   // DER, in place of Subject; see [certprofile.SubjectDER]
+	Parent     string                   // the name of the issuer that signs, which for a root is its own
+	Limits     *certprofile.Constraints // name constraints in addition to those of the profile, or nil
 }
 
-// PrepareIssuer is Prepare for the certificate of an issuer. The grant must allow the
-// act; it is spent last, so that a refusal costs no vote.
+// PrepareIssuer is [Authority.Prepare] for the certificate of a new issuer. The grant must allow the act. It is spent last, so
+// that a refusal does not use up the officers' votes.
 func (h *Hierarchy) PrepareIssuer(ctx context.Context, g *admin.Grant, spec IssuerSpec) (*Prepared, error) {
 	key, prof, err := h.checkSpec(ctx, spec)
 	if err != nil {
@@ -38,14 +38,15 @@ func (h *Hierarchy) PrepareIssuer(ctx context.Context, g *admin.Grant, spec Issu
 	}
 
 	p := &Prepared{
-		profile: prof,
-		pub:     key.Public(),
-		becomes: &spec,
-		grant:   g.Hash(),
+		profile:   prof,
+		pub:       key.Public(),
+		newIssuer: &spec,
+		grant:     g.Hash(),
 		req: Request{Profile: spec.Profile, Requester: "ceremony",
 			Evidence: audit.Evidence{{Name: "request", Value: "an issuer, by the grant of the intent"}}},
 	}
 
+	// A root signs its own certificate. Its signer is an Issuer that has no certificate yet, and is not in the registry.
 	act := admin.SignCAAct(spec.Parent, spec.Name)
 	if spec.Parent == spec.Name {
 		act = admin.SignRootAct(spec.Name)
@@ -54,7 +55,7 @@ func (h *Hierarchy) PrepareIssuer(ctx context.Context, g *admin.Grant, spec Issu
 		return nil, err
 	}
 
-	if err := h.authority.fill(p, key.SPKI()); err != nil {
+	if err := h.authority.fillTemplate(p, key.SPKI()); err != nil {
 		return nil, err
 	}
 
@@ -75,7 +76,8 @@ func (h *Hierarchy) PrepareIssuer(ctx context.Context, g *admin.Grant, spec Issu
 	return p, nil
 }
 
-// MayMakeIssuer refuses an issuer that could not be created, before its key of that algorithm exists.
+// MayMakeIssuer is a dry run of [Hierarchy.PrepareIssuer] for a key that is yet to be generated with an algorithm. It refuses an
+// issuer that could not be created.
 func (h *Hierarchy) MayMakeIssuer(ctx context.Context, spec IssuerSpec, algorithm string) error {
 	prof, err := h.issuerProfile(ctx, spec)
 	if err != nil {
@@ -88,22 +90,23 @@ func (h *Hierarchy) MayMakeIssuer(ctx context.Context, spec IssuerSpec, algorith
 		return h.tryRoot(prof, spec.RawSubject)
 	}
 
-	p := &Prepared{profile: prof, becomes: &spec}
+	p := &Prepared{profile: prof, newIssuer: &spec}
 	if p.issuer, err = h.registry.issuerFor(prof, spec.Parent); err != nil {
 		return err
 	}
 
-	standIn, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader) // for the new key; nothing is signed
+	// A throwaway key stands in for the future one, so that the certificate can be encoded and linted. Nothing is signed.
+	standIn, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {
-		return err
+		return fmt.Errorf("generating a throwaway key: %w", err)
 	}
 	p.pub = standIn.Public()
 
 	spki, err := x509.MarshalPKIXPublicKey(p.pub)
 	if err != nil {
-		return err
+		return fmt.Errorf("encoding the public key: %w", err)
 	}
-	if err := h.authority.fill(p, spki); err != nil {
+	if err := h.authority.fillTemplate(p, spki); err != nil {
 		return err
 	}
 
@@ -144,8 +147,7 @@ func (h *Hierarchy) issuerProfile(ctx context.Context, spec IssuerSpec) (*certpr
 	return prof, CheckNoSubordinate(ctx, h.cfg.Storage.Issuers, spec.Name)
 }
 
-// checkSpec checks the description of an issuer against profiles and keys. The name that the key is bound to must be the one
-// in the certificate: the worker signs nothing under another (P8).
+// checkSpec checks the description of an issuer against its profile and its key.
 func (h *Hierarchy) checkSpec(ctx context.Context, spec IssuerSpec) (*hsmstore.Key, *certprofile.Profile, error) {
 	prof, err := h.issuerProfile(ctx, spec)
 	if err != nil {
@@ -171,13 +173,16 @@ func (h *Hierarchy) checkSpec(ctx context.Context, spec IssuerSpec) (*hsmstore.K
 	case h.registry.IsIssuerKey(key.SPKIHash()):
 		return nil, nil, refusal.New(refusal.BadProfile, "key", "key %s belongs to another issuer", key.Name())
 	case !bytes.Equal(subject, key.Subject()):
+		// The key was bound to a subject when it was generated, and the HSM's worker signs nothing under another issuer name
+		// (P8: a key serves one purpose).
 		return nil, nil, refusal.New(refusal.BadProfile, "subject", "key %s is bound to another subject", key.Name())
 	}
 
 	return key, prof, certprofile.CheckKey("key", key.Public(), prof.Keys)
 }
 
-// tryRoot refuses a root whose certificate would trip a lint. The key of the default issuer stands in, if there is one.
+// tryRoot refuses a root whose certificate would fail a lint. The key of the configured issuer stands in for the root's. If there
+// is no such issuer yet, nothing is checked.
 func (h *Hierarchy) tryRoot(prof *certprofile.Profile, subject []byte) error {
 	is, err := h.registry.Issuer("")
 	if err != nil {

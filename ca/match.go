@@ -15,12 +15,11 @@ import (
 // Soon is how long before expiry a certificate counts as expiring.
 const Soon = 14 * day
 
-// Matches reports whether a certificate matches the terms of a query and is within its scope. It is equivalent to the storage
-// layer's SQL, for the few rows that no index has yet; those have no later certificate of their names.
+// Matches reports whether a certificate matches the terms of a query and is within its scope. It must agree with the SQL of the
+// storage layer, which it replaces for the few certificates that are not in the inventory yet. Those are taken not to have been
+// renewed.
 func (q *Query) Matches(c *Certificate) bool {
-	if q.Within != nil && !slices.ContainsFunc(q.Within, func(s Scope) bool {
-		return (s.Issuer == "" || s.Issuer == c.Issuer) && (s.Profile == "" || s.Profile == c.Profile)
-	}) {
+	if !inScope(q.Within, c.Issuer, c.Profile) {
 		return false
 	}
 
@@ -42,22 +41,24 @@ func (c *Certificate) matches(t *certsearch.Term, now time.Time) bool {
 				cn = strings.ToLower(certfile.CommonNames(x.Subject))
 			}
 		}
-		return t.Key != certsearch.BySAN && strings.Contains(cn, t.Text) || t.Key != certsearch.ByCN &&
-			strings.Contains(nameText(c.Names), t.ASCII)
+		if t.Key != certsearch.BySAN && strings.Contains(cn, t.Text) {
+			return true
+		}
+		return t.Key != certsearch.ByCN && strings.Contains(nameText(c.Names), t.ASCII)
 	case certsearch.BySerial:
 		n, ok := new(big.Int).SetString(c.Serial, 16)
-		return ok && (bytes.Equal(n.Bytes(), t.Octets) || t.Decimal != nil && bytes.Equal(n.Bytes(), t.Decimal) ||
-			t.Prefix && bytes.HasPrefix(n.Bytes(), t.Octets) ||
-			slices.ContainsFunc(t.AnyOf, func(one []byte) bool { return bytes.Equal(n.Bytes(), one) }))
+		return ok && serialMatches(n.Bytes(), t)
 	case certsearch.ByIssuer:
 		return c.Issuer == t.Text
 	case certsearch.ByProfile:
 		return c.Profile == t.Text
 	case certsearch.ByAccount:
-		prefix, open := strings.CutSuffix(t.Text, "*")
-		return open && strings.HasPrefix(c.Requester, prefix) || slices.Contains(t.Requesters(), c.Requester)
+		prefix, wildcard := strings.CutSuffix(t.Text, "*")
+		hasPrefix := wildcard && strings.HasPrefix(c.Requester, prefix)
+		return hasPrefix || slices.Contains(t.Requesters(), c.Requester)
 	case certsearch.ByExpiry:
-		return !c.NotAfter.Before(t.From) && (t.Until.IsZero() || c.NotAfter.Before(t.Until))
+		beforeEnd := t.Until.IsZero() || c.NotAfter.Before(t.Until)
+		return !c.NotAfter.Before(t.From) && beforeEnd
 	case certsearch.ByKey:
 		x, err := certfile.Parse(c.DER)
 		if err != nil {
@@ -72,24 +73,42 @@ func (c *Certificate) matches(t *certsearch.Term, now time.Time) bool {
 	return false
 }
 
+// serialMatches reports whether a serial is the one that a term names, in any of the ways that the term can be read.
+func serialMatches(serial []byte, t *certsearch.Term) bool {
+	switch {
+	case bytes.Equal(serial, t.Octets):
+		return true
+	case t.Decimal != nil && bytes.Equal(serial, t.Decimal):
+		return true
+	case t.Prefix && bytes.HasPrefix(serial, t.Octets):
+		return true
+	}
+
+	return slices.ContainsFunc(t.AnyOf, func(one []byte) bool { return bytes.Equal(serial, one) })
+}
+
 // Is reports whether a certificate is in a state at a time.
 func (c *Certificate) Is(s certsearch.State, now time.Time) bool {
-	lives := c.Revoked == nil && !c.NotAfter.Before(now)
+	expired := c.NotAfter.Before(now)
+	good := c.Revoked == nil && !expired
+	dueForRenewal := good && !now.Before(RenewalDue(c.NotBefore, c.NotAfter))
+	needsSuccessor := !c.Renewed && !c.Predecessor
+
 	switch s {
 	case certsearch.Good:
-		return lives
+		return good
 	case certsearch.Revoked:
 		return c.Revoked != nil && c.Revoked.Reason != CertificateHold
 	case certsearch.Held:
 		return c.Revoked != nil && c.Revoked.Reason == CertificateHold
 	case certsearch.Expired:
-		return c.NotAfter.Before(now)
+		return expired
 	case certsearch.Expiring:
-		return lives && !now.Before(RenewalDue(c.NotBefore, c.NotAfter)) && c.NotAfter.Before(now.Add(Soon))
+		return dueForRenewal && c.NotAfter.Before(now.Add(Soon))
 	case certsearch.Lapsed:
-		return c.Revoked == nil && !lives && !c.Renewed && !c.Predecessor
+		return c.Revoked == nil && expired && needsSuccessor
 	case certsearch.Overdue:
-		return lives && !now.Before(RenewalDue(c.NotBefore, c.NotAfter)) && !c.Renewed && !c.Predecessor
+		return dueForRenewal && needsSuccessor
 	}
 
 	return false

@@ -12,15 +12,15 @@ import (
 
 // Once identifies an idempotent request: repeating it with the same key gets the same certificate, for a day.
 type Once struct {
-	Key  [32]byte // of requester and Idempotency-Key
-	Body [32]byte // of what was asked for
+	Key  [32]byte // a digest of the requester and the header Idempotency-Key
+	Body [32]byte // a digest of what was asked for
 }
 
 // onceLife is how long a repetition is recognized.
 const onceLife = 24 * time.Hour
 
-// PutOnce commits with the intent of a certificate that was asked for with a key. audit.ErrConflict
-// if the key has a certificate, or an attempt is in progress; one that failed is replaced.
+// PutOnce commits with the intent of a certificate that was requested with an idempotency key. It fails with audit.ErrConflict if
+// the key already has a certificate, or an attempt is in progress. It replaces an attempt that failed.
 type PutOnce struct {
 	Once
 	Issuer  [32]byte
@@ -37,14 +37,14 @@ type Repeated struct {
 	Body   [32]byte
 	Issuer [32]byte
 	Serial []byte
-	Open   bool // it is in progress
+	Open   bool // its intent is not closed yet
 }
 
 // ErrInProgress means that a request with the same key is in progress.
 var ErrInProgress = errors.New("a request with the same key is in progress")
 
-// Repeat finds the certificate that a request with the same key got, nil if there is none yet. Errors: *refusal.Error if that
-// request was different, [ErrInProgress].
+// Repeat returns the certificate that an earlier request with the same idempotency key got, or nil if there is none. It returns a
+// [*refusal.Error] if that request was different, and [ErrInProgress] if it has not ended.
 func (a *Authority) Repeat(ctx context.Context, once Once) (*Certificate, error) {
 	r, err := a.cfg.Storage.Certificates.Repeated(ctx, once.Key, a.cfg.Now().Add(-onceLife))
 	if errors.Is(err, audit.ErrNotFound) {
@@ -62,17 +62,17 @@ func (a *Authority) Repeat(ctx context.Context, once Once) (*Certificate, error)
 
 	s, err := a.cfg.Storage.Certificates.Certificate(ctx, r.Issuer, r.Serial)
 	if errors.Is(err, audit.ErrNotFound) {
-		return nil, nil // it failed
+		return nil, nil // the earlier attempt ended without a certificate, so the request may be made again
 	}
 	if err != nil {
-		return nil, err
+		return nil, fmt.Errorf("reading the certificate of an earlier request: %w", err)
 	}
 
 	return a.Registry.Describe(s), nil
 }
 
-// once returns the row of an attempt.
-func (a *Authority) once(o Once, p *Prepared) PutOnce {
+// onceRow returns the row that ties an idempotency key to the serial of this attempt.
+func (a *Authority) onceRow(o Once, p *Prepared) PutOnce {
 	now := a.cfg.Now()
 	return PutOnce{Once: o, Issuer: p.issuer.spki, Serial: p.serial, At: now, Expired: now.Add(-onceLife)}
 }
@@ -80,8 +80,12 @@ func (a *Authority) once(o Once, p *Prepared) PutOnce {
 // IssueOnce is Prepare and Issue for a request that may be repeated.
 func (a *Authority) IssueOnce(ctx context.Context, r Request, o Once) (*Certificate, error) {
 	for try := 1; ; try++ {
-		if c, err := a.Repeat(ctx, o); c != nil || err != nil {
-			return c, err
+		issued, err := a.Repeat(ctx, o)
+		if err != nil {
+			return nil, err
+		}
+		if issued != nil {
+			return issued, nil
 		}
 
 		p, err := a.Prepare(ctx, r)
@@ -89,8 +93,11 @@ func (a *Authority) IssueOnce(ctx context.Context, r Request, o Once) (*Certific
 			return nil, err
 		}
 
-		c, err := a.Issue(ctx, p, Projections{Intent: []audit.Projection{a.once(o, p)}})
-		if again := errors.Is(err, ErrSerialTaken) || errors.Is(err, audit.ErrConflict); !again || try == maxDraws {
+		// The idempotency key commits with the intent, so of two concurrent requests only one reaches an HSM. The other gets a
+		// conflict, and finds the winner in its next round.
+		c, err := a.Issue(ctx, p, Projections{Intent: []audit.Projection{a.onceRow(o, p)}})
+		retry := errors.Is(err, ErrSerialTaken) || errors.Is(err, audit.ErrConflict)
+		if !retry || try == maxSerialTries {
 			return c, err
 		}
 	}

@@ -9,13 +9,14 @@ import (
 	"chancery/audit"
 )
 
-// peerIssuers is what this node has learned about issuers that other nodes create.
+// peerIssuers watches the ledger for signs that another node has changed the issuers. It only wakes [Registry.Follow], which
+// reads the issuers from their rows.
 type peerIssuers struct {
-	begun map[uint64]bool // intents of certificates that officers granted; used only by observe
-	news  chan struct{}   // one of them is done, or an issuer was adopted or renewed
+	begun   map[uint64]bool // the open intents of certificates that officers granted; used only by observe
+	changed chan struct{}   // signals that such an intent was closed, or that an issuer was adopted or renewed
 }
 
-// observe is called for each entry of another node, in order.
+// observe is called for each entry of another node, in order. The ledger's sequencer calls it, so it must not block.
 func (f *peerIssuers) observe(index uint64, l audit.Leaf) {
 	if l.Op == audit.OpIssuerAdopt || l.Op == audit.OpIssuerRenew {
 		f.notify()
@@ -24,6 +25,7 @@ func (f *peerIssuers) observe(index uint64, l audit.Leaf) {
 		return
 	}
 
+	// The certificate of an issuer always needs a grant, which its intent names. Its row exists only once that intent is closed.
 	if _, granted := l.Hash(audit.TagGrant); granted && l.Kind == audit.KindIntent {
 		f.begun[index] = true
 	}
@@ -37,7 +39,7 @@ func (f *peerIssuers) observe(index uint64, l audit.Leaf) {
 
 func (f *peerIssuers) notify() {
 	select {
-	case f.news <- struct{}{}:
+	case f.changed <- struct{}{}:
 	default:
 	}
 }
@@ -56,7 +58,7 @@ func (reg *Registry) Follow(ctx context.Context) {
 		select {
 		case <-ctx.Done():
 			return
-		case <-reg.others.news:
+		case <-reg.peers.changed:
 			pause = firstReloadPause
 		case <-again:
 			pause = min(2*pause, longestReloadPause)
@@ -72,7 +74,7 @@ func (reg *Registry) Follow(ctx context.Context) {
 	}
 }
 
-// reload reports whether all issuers can sign here.
+// reload brings all issuers up to date with their rows, and reports whether all of them could be loaded.
 func (reg *Registry) reload(ctx context.Context) (complete bool, err error) {
 	reg.replacing.Lock()
 	defer reg.replacing.Unlock()
@@ -94,7 +96,8 @@ func (reg *Registry) reload(ctx context.Context) (complete bool, err error) {
 		}
 	}
 
-	for _, i := range reg.All() { // one that loads late, or whose parent does, may have been revoked long ago
+	// An issuer that loads late, or whose parent does, may have been revoked long ago.
+	for _, i := range reg.All() {
 		if err := i.LoadRevoked(ctx); err != nil {
 			return false, err
 		}

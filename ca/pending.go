@@ -16,9 +16,9 @@ import (
 	"chancery/internal/certfile"
 )
 
-// PendingIssuer is the certificate of an issuer that a crash left between its intent and its
-// signature: the bytes are kept, so that the next start signs the same ones under the same
-// intent. There is never a second root.
+// PendingIssuer is the certificate of a new issuer between its intent and its done entry. Its TBS bytes are stored, so that after
+// a crash the next start signs the same bytes under the same intent. An interrupted ceremony therefore never yields two different
+// roots.
 type PendingIssuer struct {
 	Intent             uint64
 	Name, KeyName      string
@@ -35,23 +35,24 @@ func (PutPendingIssuer) Projection() {}
 
 func (p *Prepared) pending() PendingIssuer {
 	return PendingIssuer{
-		Name:      p.becomes.Name,
-		KeyName:   p.becomes.KeyName,
-		Parent:    p.becomes.Parent,
+		Name:      p.newIssuer.Name,
+		KeyName:   p.newIssuer.KeyName,
+		Parent:    p.newIssuer.Parent,
 		Profile:   p.profile.Name,
 		Requester: p.req.Requester,
 		TBS:       p.tbs,
 	}
 }
 
-// FinishIssuers signs what a crash left pending, on intents that hsmstore.Store.Reconcile was
-// told to keep. What cannot be resumed is closed as orphan, which revokes its serial; the officers
-// then decide again, about a key that is on record.
+// FinishIssuers signs the certificates of issuers that a crash left pending. It is called at startup, after
+// hsmstore.Store.Reconcile was told to keep their intents open. An intent that cannot be resumed is closed as an orphan, which
+// revokes its serial. The key stays on record, and the officers must decide again.
 func (h *Hierarchy) FinishIssuers(ctx context.Context, pending []PendingIssuer) {
 	for _, w := range pending {
 		err := h.finishIssuer(ctx, w)
 		switch {
-		case errors.Is(err, hsmstore.ErrUsed): // it belongs to another node, which is running
+		case errors.Is(err, hsmstore.ErrUsed):
+			// The intent is not among this node's open ones: it belongs to another node.
 		case err != nil:
 			h.cfg.Log.Error(
 				"the certificate of an issuer that a crash left pending cannot be finished; its serial is revoked, ask the officers again",
@@ -62,29 +63,32 @@ func (h *Hierarchy) FinishIssuers(ctx context.Context, pending []PendingIssuer) 
 	}
 }
 
-// finishIssuer claims the intent first, so that it is closed whatever goes wrong.
+// finishIssuer resumes the issuance of one pending certificate at step 9.
 func (h *Hierarchy) finishIssuer(ctx context.Context, w PendingIssuer) error {
+	// The intent is claimed before anything else, so that it is closed whatever goes wrong. Resume refuses bytes that do not
+	// have the digest in the intent.
 	op, err := h.cfg.Keys.Resume(ctx, w.Intent, w.TBS)
 	if err != nil {
 		return err
 	}
-	p, err := h.resumed(w, op.Public())
+
+	p, err := h.rebuildPrepared(w, op.Public())
 	if err != nil {
 		return errors.Join(err, op.Close())
 	}
-	_, err = h.authority.finish(ctx, op, p, nil)
+
+	_, err = h.authority.signAndCommit(ctx, op, p, nil)
 	return err
 }
 
-// resumed rebuilds what was prepared before a crash. The bytes come from the database, so they are checked against the HSMs:
-// they must certify a key that was generated for an issuer of that name and that is not an issuer yet. Otherwise anyone who
-// can write to the database could have any key made a CA.
-func (h *Hierarchy) resumed(w PendingIssuer, signer crypto.PublicKey) (*Prepared, error) {
+// rebuildPrepared rebuilds, from its row, what was prepared before a crash. signer is the public key that the intent names.
+func (h *Hierarchy) rebuildPrepared(w PendingIssuer, signer crypto.PublicKey) (*Prepared, error) {
 	key, err := h.cfg.Keys.Key(w.KeyName)
 	if err != nil {
 		return nil, err
 	}
 
+	// crypto/x509 parses only whole certificates, so the bytes get a dummy signature.
 	der, err := tosign.Assemble(w.TBS, []byte{0})
 	if err != nil {
 		return nil, err
@@ -95,12 +99,12 @@ func (h *Hierarchy) resumed(w PendingIssuer, signer crypto.PublicKey) (*Prepared
 	}
 
 	p := &Prepared{
-		profile: &certprofile.Profile{Name: w.Profile},
-		tbs:     w.TBS,
-		serial:  cert.SerialNumber.Bytes(),
-		req:     Request{Requester: w.Requester},
-		becomes: &IssuerSpec{Name: w.Name, KeyName: w.KeyName, Parent: w.Parent, Profile: w.Profile},
-		tmpl:    &x509.Certificate{},
+		profile:   &certprofile.Profile{Name: w.Profile},
+		tbs:       w.TBS,
+		serial:    cert.SerialNumber.Bytes(),
+		req:       Request{Requester: w.Requester},
+		newIssuer: &IssuerSpec{Name: w.Name, KeyName: w.KeyName, Parent: w.Parent, Profile: w.Profile},
+		tmpl:      &x509.Certificate{},
 	}
 	if w.Parent == w.Name {
 		p.issuer = &Issuer{name: w.Name, parent: w.Name, key: key, spki: key.SPKIHash(), issuerState: &issuerState{}}
@@ -108,13 +112,18 @@ func (h *Hierarchy) resumed(w PendingIssuer, signer crypto.PublicKey) (*Prepared
 		return nil, err
 	}
 
-	spki, err := x509.MarshalPKIXPublicKey(signer)
+	signerSPKI, err := x509.MarshalPKIXPublicKey(signer)
 	if err != nil {
-		return nil, err
+		return nil, fmt.Errorf("encoding the public key of the signer: %w", err)
 	}
-	if sha256.Sum256(cert.RawSubjectPublicKeyInfo) != key.SPKIHash() || !bytes.Equal(cert.RawSubject, key.Subject()) ||
-		key.Purpose() != audit.PurposeIssuer ||
-		h.registry.HasIssuer(w.Name) || h.registry.IsIssuerKey(key.SPKIHash()) || sha256.Sum256(spki) != p.issuer.spki {
+
+	// The bytes come from the database, so they are checked against what the HSMs know. Otherwise anyone who can write to the
+	// database could have any key made a CA.
+	matchesKey := sha256.Sum256(cert.RawSubjectPublicKeyInfo) == key.SPKIHash() && bytes.Equal(cert.RawSubject, key.Subject())
+	forIssuerKey := matchesKey && key.Purpose() == audit.PurposeIssuer
+	alreadyIssuer := h.registry.HasIssuer(w.Name) || h.registry.IsIssuerKey(key.SPKIHash())
+	signedByParent := sha256.Sum256(signerSPKI) == p.issuer.spki
+	if !forIssuerKey || alreadyIssuer || !signedByParent {
 		return nil, fmt.Errorf("%w: the pending certificate of issuer %s is not for a new issuer's key %s, or not by its parent",
 			audit.ErrTampered, w.Name, w.KeyName)
 	}

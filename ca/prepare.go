@@ -24,32 +24,39 @@ import (
 	"chancery/internal/refusal"
 )
 
-// Prepared is the permission to issue exactly one certificate with exactly these
-// bytes. Only the checks of this package make one; [Authority.Issue] spends it.
+// Prepared is the permission to issue one certificate with exactly these bytes. It is a capability: its fields are unexported,
+// so only the checks of this package can make a usable one, and [Authority.Issue] accepts it once.
 type Prepared struct {
-	issuer  *Issuer // the signer; for a root, the future root itself
-	profile *certprofile.Profile
-	tmpl    *x509.Certificate
-	pub     crypto.PublicKey
-	names   []san.Name
-	life    time.Duration // from notBefore to notAfter, inclusive
-	tbs     []byte
-	linted  *x509.Certificate        // tbs under a placeholder signature; nil after a restart
-	csr     *x509.CertificateRequest // nil unless an end entity asked
-	serial  []byte
-	shard   uint64 // see [CRLKey]
-	req     Request
-	grant   [32]byte
-	becomes *IssuerSpec // set when the certificate creates an issuer
-	crosses string      // name of the issuer that gets another certificate
-	asked   string      // what the request asks for, see audit.TagAsked
-	lint    certprofile.LintReport
-	spent   atomic.Bool
+	// What was asked for.
+	req         Request
+	csr         *x509.CertificateRequest // nil unless an end entity asked
+	asked       string                   // the requested subject and names, in the format of audit.TagAsked
+	grant       [32]byte                 // the hash of the officers' grant, or zero if none was needed
+	renewedLife time.Duration            // the lifetime of the certificate that is renewed, or 0
 
-	subordinate  string        // name of the CA, whose key is elsewhere, that gets it
-	givenSubject bool          // its subject is that of another CA, byte for byte
-	fullLife     time.Duration // what life would be if the issuer lasted; 0: it is not shortened
-	renewedLife  time.Duration // of the certificate that it renews; 0: none
+	// What was decided.
+	issuer       *Issuer // the signer, which for a root is the future root itself
+	profile      *certprofile.Profile
+	tmpl         *x509.Certificate
+	pub          crypto.PublicKey
+	names        []san.Name
+	life         time.Duration // from notBefore to notAfter, inclusive
+	fullLife     time.Duration // the lifetime before it was shortened to fit the issuer's, or 0 if it was not
+	shard        uint64        // the CRL that the certificate points to, see [CRLKey]
+	givenSubject bool          // another CA chose the subject, so it is copied byte for byte and not linted
+
+	// For the certificate of a CA, at most one of these says what else is recorded with it.
+	newIssuer      *IssuerSpec // the issuer that the certificate creates
+	crossCertified string      // the name of the existing issuer that gets a cross-certificate
+	subordinate    string      // the name of the CA whose key is elsewhere
+
+	// What [Prepared.encode] made of the decisions.
+	serial []byte
+	tbs    []byte
+	linted *x509.Certificate // tbs under a placeholder signature; nil if the issuance was resumed after a crash
+	lint   certprofile.LintReport
+
+	spent atomic.Bool
 }
 
 // Serial returns the serial in lower-case hex.
@@ -61,7 +68,8 @@ func (p *Prepared) NotBefore() time.Time { return p.tmpl.NotBefore }
 // NotAfter returns the last second of validity.
 func (p *Prepared) NotAfter() time.Time { return p.tmpl.NotAfter }
 
-// Identity returns everything by which the certificate would name its holder, except what its profile gives to all.
+// Identity returns the names and subject attributes by which the certificate would identify its holder. It leaves out those that
+// the profile puts into every certificate.
 func (p *Prepared) Identity() ([]san.Name, dn.Name, error) {
 	names := slices.DeleteFunc(slices.Clone(p.names), func(n san.Name) bool { return slices.Contains(p.profile.FixedAccounts(), n) })
 	if p.tmpl.RawSubject == nil {
@@ -71,6 +79,7 @@ func (p *Prepared) Identity() ([]san.Name, dn.Name, error) {
 	if err != nil {
 		return nil, nil, fmt.Errorf("reading the subject of certificate %s: %w", p.Serial(), err)
 	}
+
 	chosen := func(a dn.Attribute) bool { return !slices.Contains(p.profile.Subject.Fixed.Values(a.Type), a.Value) }
 	return names, subject.Filter(chosen), nil
 }
@@ -83,12 +92,17 @@ func (a *Authority) Admit(ctx context.Context, r Request) (*certprofile.Profile,
 		return nil, err
 	}
 
-	mayAsk := prof.MayAsk(r.Requester) || r.Through != "" && prof.MayAsk(r.Through)
+	// A profile lists either the requester or the provisioner that admitted the requester.
+	mayAsk := prof.MayAsk(r.Requester)
+	if !mayAsk && r.Through != "" {
+		mayAsk = prof.MayAsk(r.Through)
+	}
 	if !mayAsk {
 		return nil, refusal.New(refusal.BadProfile, "profile", "profile %s is not for this requester; it is for %v",
 			prof.Name, prof.Requesters)
 	}
 
+	// This only checks that there is a grant. Whether it covers this request is decided when Prepare spends it.
 	if prof.Approval && r.Grant == nil {
 		return nil, refusal.New(refusal.NeedsApproval, "profile",
 			"officers must approve each certificate of profile %s; submit it with POST /api/v1/certificates and wait for approval",
@@ -97,15 +111,17 @@ func (a *Authority) Admit(ctx context.Context, r Request) (*certprofile.Profile,
 	return prof, nil
 }
 
-// Prepare decides whether and how a request becomes a certificate. Nothing is
-// written and no HSM is called. Errors: a [*refusal.Error], or those of the database.
+// Prepare decides whether and how a request becomes a certificate: steps 1 to 7 of the package comment. Nothing is written and no
+// HSM is called. It returns a [*refusal.Error], or an error of the database.
 func (a *Authority) Prepare(ctx context.Context, r Request) (*Prepared, error) {
-	// 1. The profile.
+	// Step 1: the profile.
 	prof, err := a.Admit(ctx, r)
 	if err != nil {
 		return nil, err
 	}
 
+	// Steps 2 to 7 depend on the profile and the issuer, and are shared with previews. Whether this requester may have the
+	// resulting names is asked only here.
 	p, err := a.decide(ctx, prof, r)
 	if err != nil {
 		return nil, err
@@ -114,7 +130,8 @@ func (a *Authority) Prepare(ctx context.Context, r Request) (*Prepared, error) {
 		return nil, err
 	}
 
-	// The officers' grant is spent last, so that a refusal costs no vote.
+	// The officers' grant is spent last, so that a refusal does not use up their votes. The act names the profile, the issuer and
+	// the digest of the CSR, so it cannot be spent on another request.
 	if prof.Approval {
 		if err := r.Grant.Spend(admin.IssueAct(prof.Name, p.issuer.name, sha256.Sum256(r.CSR))); err != nil {
 			return nil, fmt.Errorf("issuing with profile %s: %w", prof.Name, err)
@@ -125,11 +142,14 @@ func (a *Authority) Prepare(ctx context.Context, r Request) (*Prepared, error) {
 	return p, nil
 }
 
-// decide is steps 2 to 8 of Prepare.
+// decide chooses the issuer, parses the CSR, and runs steps 2 to 7 of [Authority.Prepare].
 func (a *Authority) decide(ctx context.Context, prof *certprofile.Profile, r Request) (*Prepared, error) {
 	is, err := a.Registry.issuerFor(prof, a.Registry.inPlaceOf(r.Issuer))
-	if r.Renews != nil && (err != nil || is.settings().Closed) {
-		is, err = a.Registry.issuerFor(prof, "") // its successor
+
+	// A renewal names the issuer of the old certificate. If that one no longer serves the profile, the current one takes over.
+	issuerServes := err == nil && !is.settings().Closed
+	if r.Renews != nil && !issuerServes {
+		is, err = a.Registry.issuerFor(prof, "")
 	}
 	if err != nil {
 		return nil, err
@@ -138,22 +158,26 @@ func (a *Authority) decide(ctx context.Context, prof *certprofile.Profile, r Req
 		return nil, err
 	}
 
-	// 2. The request: form, proof of possession, key, extensions.
+	// Step 2: the CSR. Parsing checks its encoding, its signature (the proof of possession), its key and its extensions.
 	req, err := certprofile.ParseCSR(r.CSR, prof)
 	if err != nil {
 		return nil, err
 	}
 	req.DefaultCommonName(r.CommonName)
+
 	return a.decideOn(ctx, prof, is, req, r)
 }
 
-// decideOn is steps 2 to 8 of Prepare, for a parsed request.
+// decideOn runs the rest of step 2, and steps 3 to 7, for a request that is already parsed. Dry runs, which have no signed CSR,
+// enter here, so that they meet the same checks and lints as a real request.
 func (a *Authority) decideOn(
 	ctx context.Context, prof *certprofile.Profile, is *Issuer, req *certprofile.CSR, r Request,
 ) (*Prepared, error) {
 	if err := is.checkOpen(); err != nil {
 		return nil, err
 	}
+
+	// The key must not be blocked, and must not already serve another purpose.
 	if err := a.checkKeyUse(ctx, prof, req.SPKI, req.PublicKey); err != nil {
 		return nil, err
 	}
@@ -161,9 +185,10 @@ func (a *Authority) decideOn(
 		return nil, err
 	}
 
-	// 3. The names: exactly those that the requester is entitled to, and the profile allows.
+	// Step 3: names and subject. A renewal proves only that the caller holds the old key, so it gets the old names and no
+	// others. The list is never nil, because nil would accept whatever names the CSR asks for.
 	if r.Renews != nil {
-		r.Names = append([]san.Name{}, san.Of(r.Renews)...) // an empty list allows no names
+		r.Names = append([]san.Name{}, san.Of(r.Renews)...)
 	}
 
 	names, err := namesFor(prof, req, r)
@@ -174,14 +199,15 @@ func (a *Authority) decideOn(
 	p := &Prepared{issuer: is, profile: prof, pub: req.PublicKey, csr: req.CertificateRequest, req: r, asked: req.Requested(names)}
 	p.names = append(names, prof.FixedAccounts()...)
 
-	// 4. The subject. A renewal must not change it.
-	asked, extensions := req.AskedSubject(), req.Extensions
+	// For the same reason, a renewal takes its subject, extensions and lifetime from the old certificate and not from the CSR.
+	asked := req.AskedSubject()
+	extensions := req.Extensions
 	if r.Renews != nil {
 		extensions = r.Renews.Extensions
 		if asked, err = dn.FromDER(r.Renews.RawSubject); err != nil {
-			return nil, err
+			return nil, fmt.Errorf("reading the subject of the certificate to be renewed: %w", err)
 		}
-		if p.renewedLife, err = a.lifeOf(ctx, r.Renews); err != nil {
+		if p.renewedLife, err = a.lifetimeToRenew(ctx, r.Renews); err != nil {
 			return nil, err
 		}
 	}
@@ -189,32 +215,39 @@ func (a *Authority) decideOn(
 	var subject []byte
 	if prof.Template != "" {
 		p.profile, subject, err = prof.ApplyTemplate(req.Subject.CommonName, names)
-		if err == nil && r.Renews != nil && cmp.Or(string(subject), string(noName)) != string(r.Renews.RawSubject) {
-			err = refusal.New(refusal.BadCSR, "csr.subject",
+		if err != nil {
+			return nil, err
+		}
+
+		// A template builds the subject from the CN of the new CSR, so a renewal could use it to change its subject.
+		if r.Renews != nil && cmp.Or(string(subject), string(emptyName)) != string(r.Renews.RawSubject) {
+			return nil, refusal.New(refusal.BadCSR, "csr.subject",
 				"the certificate would have a different subject from the one that it renews; ask for the same, or for a new certificate")
 		}
-	} else {
-		subject, err = prof.SubjectOf(asked, names)
-	}
-	if err != nil {
+	} else if subject, err = prof.SubjectOf(asked, names); err != nil {
 		return nil, err
 	}
+
+	// A SID has an extension of its own, so alone it would leave both the subject and subjectAltName empty.
 	if subject == nil && !slices.ContainsFunc(names, func(n san.Name) bool { return n.Kind != san.SID }) {
 		return nil, refusal.New(refusal.BadCSR, "csr",
 			"the certificate would name nobody; ask for a name, or a subject that profile %s takes", prof.Name)
 	}
 
-	// 5. Validity and all else that the profile decides, within what the issuer may sign.
-	if err := a.fill(p, req.RawSubjectPublicKeyInfo); err != nil {
+	// Step 4: the validity, and the other fields that the profile and the issuer determine.
+	if err := a.fillTemplate(p, req.RawSubjectPublicKeyInfo); err != nil {
 		return nil, err
 	}
 
 	p.tmpl.RawSubject = subject
 	p.profile.CopiedExtensions(p.tmpl, extensions)
 
+	// The result must be valid under the issuer's whole chain. If name constraints forbid the subject, and its CN only repeats
+	// one of the names, the certificate is tried again without the CN.
 	err = is.checkCovers(p.tmpl, names)
-	if refused := refusal.As(err); refused != nil && refused.Field == "csr.subject" && prof.CommonNameIsOptional() {
-		// Name constraints can forbid a CN that the certificate does as well without.
+	refused := refusal.As(err)
+	subjectRefused := refused != nil && refused.Field == "csr.subject"
+	if subjectRefused && prof.CommonNameIsOptional() {
 		if p.tmpl.RawSubject, err = prof.SubjectOf(asked.Filter(func(a dn.Attribute) bool { return a.Type != dn.CN }), names); err != nil {
 			return nil, err
 		}
@@ -223,13 +256,16 @@ func (a *Authority) decideOn(
 	if err != nil {
 		return nil, err
 	}
+
+	// This waits for the final subject, because subjectAltName is critical if the subject is empty (RFC 5280 §4.2.1.6).
 	p.tmpl.ExtraExtensions = append(p.tmpl.ExtraExtensions, san.AccountExtensions(names, p.tmpl.RawSubject == nil)...)
 
-	// 6. to 8. Serial, TBS bytes, lint.
+	// Steps 5 to 7: serial, TBS bytes and lint.
 	return p, p.encode()
 }
 
-// namesFor returns the names that a request gets.
+// namesFor returns the names that a request gets, checked against the profile. There are three cases: the caller overrides the
+// CSR's names, or has verified some names and the CSR must ask for exactly those, or says nothing and the CSR's own are used.
 func namesFor(prof *certprofile.Profile, req *certprofile.CSR, r Request) ([]san.Name, error) {
 	switch {
 	case r.OverrideNames:
@@ -238,44 +274,61 @@ func namesFor(prof *certprofile.Profile, req *certprofile.CSR, r Request) ([]san
 		}
 
 	case r.Names != nil:
+		// Few programs can write an otherName into a CSR, so the CSR may omit the accounts and devices that were verified.
 		for _, n := range r.Names {
-			if n.IsOtherName() { // few programs can write one into a request
+			if n.IsOtherName() {
 				req.Add(n)
 			}
 		}
 
-		if r.Renews == nil && prof.Subject.CommonName == certprofile.AnyText { // the requester proved names, and nothing else
+		// The requester has proved these names and nothing else. So the CN must be one of them, even if the profile allows any
+		// text.
+		if r.Renews == nil && prof.Subject.CommonName == certprofile.AnyText {
 			if err := req.ReadCommonName(); err != nil {
 				return nil, err
 			}
 		}
 
-		if r.Renews != nil && len(r.Names) == 0 && len(req.Names) > 0 {
+		renewsSubjectOnly := r.Renews != nil && len(r.Names) == 0
+		if renewsSubjectOnly && len(req.Names) > 0 {
 			return nil, refusal.New(refusal.BadCSR, "csr.subjectAltName",
 				"the request asks for %s, but the certificate that it renews has only a subject; leave the names out, or ask for a new one",
-				list(req.Names))
+				listNames(req.Names))
 		}
 		if !sameNames(req.Names, r.Names) {
 			return nil, refusal.New(refusal.BadCSR, "csr.subjectAltName", "the request asks for %s, but must ask for exactly %s",
-				list(req.Names), list(r.Names))
+				listNames(req.Names), listNames(r.Names))
 		}
 		req.Names = r.Names
 	}
 
+	// The profile's fixed accounts are the officers' choice and not the requester's. The caller adds them after this check.
 	names := slices.DeleteFunc(slices.Clone(req.Names), func(n san.Name) bool { return slices.Contains(prof.FixedAccounts(), n) })
 	return names, prof.CheckNamesOf(names)
 }
 
-// checkEntitled refuses a UPN or SID that nobody vouches for: its holder logs on as that account, and a role that issues
-// certificates does not mean that much. For a device only an attestation vouches, which is about one key and so does not
-// carry over to a renewal.
+// checkEntitled refuses the name of an account (UPN or SID) or of a device if nobody vouches for it. The holder of such a
+// certificate logs on as that account, which is more than the permission to request certificates is meant to give.
 func (p *Prepared) checkEntitled() error {
-	r, prof := p.req, p.profile
-	vouched := r.Names != nil && (!r.OverrideNames || r.Vouched)
-	attested := vouched && r.Renews == nil && strings.HasPrefix(r.Requester, "acme:")
-	if prof.Approval || r.Requester == "api:"+admin.AdminToken || prof.Entitles(r.Requester) {
+	r := p.req
+	prof := p.profile
+
+	// Any name is allowed if officers approve each certificate or have entitled the requester, and to the admin token.
+	byAdminToken := r.Requester == "api:"+admin.AdminToken
+	if prof.Approval || byAdminToken {
 		return nil
 	}
+	if prof.Entitles(r.Requester) {
+		return nil
+	}
+
+	// Names that the caller verified are vouched for. Those that a registration officer merely typed in are not.
+	typedIn := r.OverrideNames && !r.Vouched
+	vouched := r.Names != nil && !typedIn
+
+	// Only an ACME attestation vouches for a device. It is about one key, so it does not carry over to a renewal.
+	byACME := r.Renews == nil && strings.HasPrefix(r.Requester, "acme:")
+	attested := vouched && byACME
 
 	for _, n := range p.names {
 		if n.Kind == san.Device && !attested {
@@ -284,7 +337,9 @@ func (p *Prepared) checkEntitled() error {
 					"to names.entitled of profile %s",
 				r.Requester, n.Value, prof.Name)
 		}
-		if n.IsAccount() && !vouched && !slices.Contains(prof.FixedAccounts(), n) {
+
+		unvouchedAccount := n.IsAccount() && !vouched
+		if unvouchedAccount && !slices.Contains(prof.FixedAccounts(), n) {
 			return refusal.New(refusal.BadName, "csr.subjectAltName",
 				"%s may not choose the account %q; officers can add the requester to names.entitled of profile %s, or set its approval",
 				r.Requester, refusal.Clip(n.Value), prof.Name)
@@ -294,15 +349,24 @@ func (p *Prepared) checkEntitled() error {
 	return nil
 }
 
-// checkKeyUse refuses keys that are used for something else. A key of the cluster that signs caller-supplied data is the
-// callers' to use, in a web server for example, and gets certificates like any other.
+// checkKeyUse refuses a key that belongs to this CA, is blocked, or already has a certificate although the profile demands a
+// fresh key.
 func (a *Authority) checkKeyUse(ctx context.Context, prof *certprofile.Profile, spki [32]byte, key crypto.PublicKey) error {
 	const field = "csr.subjectPublicKeyInfo"
-	if purpose := a.cfg.Keys.PurposeOf(spki); a.Registry.IsIssuerKey(spki) || purpose != 0 && purpose != audit.PurposeDigest {
+
+	// A key of the cluster that signs caller-supplied data is the callers' to use, in a web server for example, and gets
+	// certificates like any other key.
+	purpose := a.cfg.Keys.PurposeOf(spki)
+	reservedForCA := purpose != 0 && purpose != audit.PurposeDigest
+	if a.Registry.IsIssuerKey(spki) || reservedForCA {
 		return refusal.New(refusal.BadPublicKey, field, "the key belongs to this CA; generate a key of your own")
 	}
-	if err := a.checkBlocked(ctx, field, spki, key); err != nil || !prof.FreshKey {
+
+	if err := a.checkBlocked(ctx, field, spki, key); err != nil {
 		return err
+	}
+	if !prof.FreshKey {
+		return nil
 	}
 
 	used, err := a.cfg.Storage.Keys.KeyCertified(ctx, spki)
@@ -316,22 +380,21 @@ func (a *Authority) checkKeyUse(ctx context.Context, prof *certprofile.Profile, 
 	return nil
 }
 
-// fill builds the template from profile, request and issuer, except for the subject.
-func (a *Authority) fill(p *Prepared, spki []byte) error {
+// fillTemplate sets p.tmpl from the profile, the request and the issuer. The caller adds the subject.
+func (a *Authority) fillTemplate(p *Prepared, spki []byte) error {
 	prof := p.profile
-	var parent *x509.Certificate
-	if p.issuer.cert != nil {
-		parent = p.issuer.cert
-	}
+	parent := p.issuer.cert // nil if the certificate is that of a new root
 
-	from, err := a.validity(p)
+	from, err := a.decideValidity(p)
 	if err != nil {
 		return err
 	}
 	if parent != nil {
-		a.shorten(p, from)
+		a.shortenToIssuer(p, from)
 	}
 
+	// Usages and basic constraints come from the profile, never from the CSR. notAfter is the last second of validity and not the
+	// one after it, hence the second that is subtracted.
 	t := &x509.Certificate{
 		NotBefore:             from,
 		NotAfter:              from.Add(p.life - time.Second),
@@ -344,7 +407,8 @@ func (a *Authority) fill(p *Prepared, spki []byte) error {
 	}
 
 	if prof.IsCA() {
-		t.MaxPathLen, t.MaxPathLenZero = prof.MaxPathLen(), prof.MaxPathLen() == 0
+		t.MaxPathLen = prof.MaxPathLen()
+		t.MaxPathLenZero = t.MaxPathLen == 0
 		prof.Constraints.Constrain(t)
 	}
 
@@ -359,7 +423,7 @@ func (a *Authority) fill(p *Prepared, spki []byte) error {
 		case san.URI:
 			u, err := url.Parse(n.Value)
 			if err != nil {
-				return fmt.Errorf("URI %q: %w", n.Value, err) // san.Parse accepted it
+				return fmt.Errorf("URI %q: %w", n.Value, err) // not expected, since san.Parse accepted it
 			}
 			t.URIs = append(t.URIs, u)
 		}
@@ -369,6 +433,7 @@ func (a *Authority) fill(p *Prepared, spki []byte) error {
 		return err
 	}
 
+	// The distribution point ties the certificate to one CRL shard for its whole life.
 	if parent != nil {
 		t.AuthorityKeyId = parent.SubjectKeyId
 		t.IssuingCertificateURL = []string{a.issuerURL(p.issuer.name)}
@@ -385,6 +450,7 @@ func (a *Authority) fill(p *Prepared, spki []byte) error {
 	return nil
 }
 
+// sameNames reports whether two lists have the same names in any order. a must have no duplicates.
 func sameNames(a, b []san.Name) bool {
 	if len(a) != len(b) {
 		return false
@@ -397,8 +463,8 @@ func sameNames(a, b []san.Name) bool {
 	return true
 }
 
-// list names at most five names for a message.
-func list(ns []san.Name) string {
+// listNames formats names for a message, at most five of them.
+func listNames(ns []san.Name) string {
 	s := ""
 	for i, n := range ns {
 		if i == 5 {

@@ -9,8 +9,8 @@ import (
 	"chancery/ca/san"
 )
 
-// ReserveSerial commits with the intent of a certificate: from now on (issuer, serial) can never be used again. A second use
-// is [ErrSerialTaken].
+// ReserveSerial commits with the intent of a certificate. From then on the issuer can never use the serial again, and a second
+// reservation fails with [ErrSerialTaken].
 type ReserveSerial struct {
 	Issuer   [32]byte // SHA-256 of the issuer's SPKI
 	Serial   []byte
@@ -19,7 +19,7 @@ type ReserveSerial struct {
 	Evidence []byte // record whose digest the intent carries, see [audit.Evidence]
 }
 
-// PutCertificate commits with the done entry of a certificate.
+// PutCertificate commits with the done entry of a certificate. It fails with [ErrKeyBlocked] if the key is blocked.
 type PutCertificate struct {
 	Issuer    [32]byte
 	Serial    []byte
@@ -43,9 +43,9 @@ type PutIssuer struct {
 	DER     []byte
 }
 
-// RevokeSerial commits with the revoke entry. A serial that is already revoked keeps its date and reason (audit.ErrExists),
-// but a key compromise replaces another reason (RFC 5280 §5.3.1), and every reason replaces a hold, with its date too. A
-// serial without certificate is audit.ErrNotFound.
+// RevokeSerial commits with the entry of a revocation. A serial without a certificate fails with audit.ErrNotFound. One that is
+// already revoked keeps its date and reason, and fails with audit.ErrExists, with two exceptions: keyCompromise replaces another
+// reason (RFC 5280 §5.3.1), and any other reason replaces a hold, together with its date.
 type RevokeSerial struct {
 	Issuer [32]byte
 	Serial []byte
@@ -60,9 +60,10 @@ type ReleaseSerial struct {
 	Serial []byte
 }
 
-// BeginCRL commits with the intent of a CRL. Numbers increase across all CRLs of an issuer (RFC 5280 §5.2.3) and thisUpdate
-// across those of a shard, unless the last one is ahead of the intent, otherwise audit.ErrConflict. A delta CRL has number
-// and thisUpdate of the newest complete one.
+// BeginCRL commits with the intent of a CRL, and is what keeps several nodes from issuing CRLs out of order. It fails with
+// audit.ErrConflict unless the number is above that of all the issuer's CRLs (RFC 5280 §5.2.3), and thisUpdate is after that of
+// the shard's last CRL. The second rule is waived if that CRL is dated ahead of the intent. A delta CRL has the number and
+// thisUpdate of the newest complete CRL.
 type BeginCRL struct {
 	Issuer [32]byte
 	Scope  audit.CRLScope
@@ -72,13 +73,13 @@ type BeginCRL struct {
 type PutCRL struct {
 	Issuer     [32]byte
 	Shard      uint64
-	Base       *audit.CRLBase // of a delta CRL; nil: it is complete
-	Delta      bool           // of a complete CRL: a delta CRL follows; otherwise the last one is deleted
+	Base       *audit.CRLBase // the base of a delta CRL; nil for a complete CRL
+	Delta      bool           // a delta CRL follows this complete one; otherwise the last delta CRL is deleted
 	Number     uint64
-	Covers     uint64
+	Covers     uint64 // it has every revocation in the ledger's entries below this index
 	ThisUpdate time.Time
 	NextUpdate time.Time
-	Renew      time.Time // when the next one is due even if nothing changes; [Never]: all in the shard has expired
+	Renew      time.Time // when the next one is due even if nothing changes; [Never] once the shard's certificates have expired
 	DER        []byte
 }
 
@@ -127,8 +128,8 @@ type CRLKey = crlcache.Key
 // CRLRecord is the newest CRL of a shard as storage keeps it.
 type CRLRecord struct {
 	CRLKey
-	Begun      time.Time // thisUpdate of the last intent
-	Number     uint64    // of DER, like the following fields; 0: none yet
+	Begun      time.Time // the thisUpdate of the last intent, whose CRL may have failed or still be in progress
+	Number     uint64    // this and the following fields describe the last CRL that was committed; 0 if there is none yet
 	ThisUpdate time.Time
 	NextUpdate time.Time
 	Covers     uint64 // ledger size that it covers
@@ -141,8 +142,8 @@ type CRLRecord struct {
 // usually DER are stored.
 type StoredCertificate struct {
 	PutCertificate
-	Done    uint64 // 0: another CA issued it
-	Place   int64  // position in search order: Done, or negative
+	Done    uint64 // the index of its done entry, or 0 if another CA issued it
+	Place   int64  // its position in searches: Done, or a negative number for another CA's
 	Revoked *Revocation
 	Renewed bool // a later certificate has the same names and profile
 }
@@ -152,23 +153,22 @@ type RevokedSerial struct {
 	Serial []byte
 	Reason Reason
 	At     time.Time
-	Leaf   uint64 // entry that records it
+	Leaf   uint64 // the index of the ledger entry that records it
 }
 
 // Query selects certificates, newest first.
 type Query struct {
-	Before int64             // position to start below, the Next of a [Page]; 0: from the newest
+	Before int64             // the Next of the previous [Page], or 0 to start with the newest
 	Limit  int               // 1..500
 	Terms  []certsearch.Term // all must be true; [certsearch.Parse] reads them
-	At     time.Time         // time at which states are evaluated; zero: now
-	Within []Scope           // what the caller may see; nil: everything
+	At     time.Time         // the time at which states are evaluated; now if zero
+	Within []Scope           // what the caller may see; nil means everything, and an empty list nothing
 }
 
 // Scope is an issuer, a profile, or their intersection; "" matches any.
 type Scope struct{ Issuer, Profile string }
 
-// SerialState is what committed rows say of a serial. The zero value: no certificate of the
-// issuer has it.
+// SerialState is what committed rows say of a serial. The zero value means that no certificate of the issuer has it.
 type SerialState struct {
 	Issued  bool // its certificate has a done entry
 	Ends    time.Time
@@ -176,8 +176,8 @@ type SerialState struct {
 	Shard   uint64      // whose CRL lists the revocation
 }
 
-// RaiseCRLs commits with the OpRecovery entry of an issuer: its CRLs continue above Number and after This. audit.ErrConflict
-// if they already do.
+// RaiseCRLs commits with the OpRecovery entry of an issuer. Its next CRLs get numbers above Number, and a thisUpdate after This.
+// It fails with audit.ErrConflict if they already would.
 type RaiseCRLs struct {
 	Issuer [32]byte // SHA-256 of the issuer's SPKI
 	Number uint64

@@ -27,21 +27,26 @@ type Registry struct {
 	unloaded  map[string]unloadedIssuer
 	crlWanted chan struct{} // wakes the CRL loop
 	inForce   atomic.Pointer[rules]
-	others    peerIssuers
+	peers     peerIssuers
 	replacing sync.Mutex // held while issuers' certificates are replaced or reloaded
 }
 
-// unloadedIssuer is recorded and did not load. Nothing shows whether it is revoked, so its certificates are not trusted.
+// unloadedIssuer is an issuer that has a row but could not be loaded. Whether it is revoked is then unknown, so its certificates
+// are not trusted.
 type unloadedIssuer struct {
 	IssuerRecord
 	err error
 }
 
+// loadRegistry reads the issuers at startup. One that does not load is set aside and raises an alarm, because no stored object
+// may keep the server from starting (P13).
 func loadRegistry(ctx context.Context, cfg *Config, onChange func()) (*Registry, error) {
 	reg := &Registry{cfg: cfg, onChange: onChange, issuers: map[string]*Issuer{}, crlWanted: make(chan struct{}, 1)}
 	reg.unloaded = map[string]unloadedIssuer{}
-	reg.others = peerIssuers{begun: map[uint64]bool{}, news: make(chan struct{}, 1)}
-	cfg.Ledger.OnForeign(reg.others.observe)
+	reg.peers = peerIssuers{begun: map[uint64]bool{}, changed: make(chan struct{}, 1)}
+
+	// Subscribe before reading, so that an issuer which another node creates in between is not missed.
+	cfg.Ledger.OnForeign(reg.peers.observe)
 	recs, err := cfg.Storage.Issuers.Issuers(ctx)
 	if err != nil {
 		return nil, fmt.Errorf("reading issuers: %w", err)
@@ -51,7 +56,9 @@ func loadRegistry(ctx context.Context, cfg *Config, onChange func()) (*Registry,
 		if err := reg.addIssuer(PutIssuer{Name: r.Name, KeyName: r.KeyName, Parent: r.Parent, DER: r.DER}, r.Adoption); err != nil {
 			cfg.Log.Error("ALARM: an issuer cannot be loaded and signs nothing", "issuer", r.Name, "err", err)
 			reg.unloaded[r.Name] = unloadedIssuer{r, err}
-			reg.others.notify() // its key may be on its way from another node
+
+			// Its key may not have reached this node's HSMs yet, so Follow keeps trying.
+			reg.peers.notify()
 			continue
 		}
 
@@ -73,7 +80,8 @@ func loadRegistry(ctx context.Context, cfg *Config, onChange func()) (*Registry,
 	return reg, nil
 }
 
-// LoadRevoked asks storage whether an issuer's own certificate is revoked. That is permanent.
+// LoadRevoked asks storage whether the issuer's own certificate is revoked. The flag is only ever set, since the certificate of a
+// CA cannot be put on hold.
 func (i *Issuer) LoadRevoked(ctx context.Context) error {
 	up, err := i.registry.Issuer(i.parent)
 	if err != nil {
@@ -84,14 +92,16 @@ func (i *Issuer) LoadRevoked(ctx context.Context) error {
 	if err != nil && !errors.Is(err, audit.ErrNotFound) {
 		return fmt.Errorf("issuer %s: %w", i.name, err)
 	}
-	if err == nil && s.Revoked != nil && i.revoked.CompareAndSwap(false, true) {
+
+	revoked := err == nil && s.Revoked != nil
+	if revoked && i.revoked.CompareAndSwap(false, true) {
 		i.registry.cfg.Log.Warn("issuer is revoked and issues no more certificates", "issuer", i.name)
 	}
 
 	return nil
 }
 
-// addIssuer puts an issuer into service. Its key may be disabled: officers need a running server to enable it.
+// addIssuer puts an issuer into service, or replaces it after a renewal.
 func (reg *Registry) addIssuer(r PutIssuer, adoption *Adoption) error {
 	name := r.Name
 	i, err := readIssuer(name, r.DER, adoption)
@@ -101,6 +111,8 @@ func (reg *Registry) addIssuer(r PutIssuer, adoption *Adoption) error {
 	i.registry = reg
 	i.parent = r.Parent
 
+	// The key may be disabled, because officers need a running server to enable it again. The row only names the key, so the
+	// certificate must prove to be for that key.
 	if i.key, err = reg.cfg.Keys.KeyInAnyState(r.KeyName); err != nil {
 		return fmt.Errorf("issuer %s: %w", name, err)
 	}
@@ -111,10 +123,14 @@ func (reg *Registry) addIssuer(r PutIssuer, adoption *Adoption) error {
 		reg.cfg.Log.Error("ALARM: an issuer signs only CRLs until it has another certificate", "issuer", name, "err", i.unusable)
 	}
 
+	// The settings are applied under the lock. Otherwise rules that come into force at this moment would miss this issuer.
 	reg.mu.Lock()
-	reg.setSettings(reg.inForce.Load(), i)    // under the lock, or rules that come into force now would miss this issuer
-	if was := reg.issuers[name]; was != nil { // it is renewed
-		i.issuerState, i.cross = was.issuerState, was.cross
+	reg.setSettings(reg.inForce.Load(), i)
+
+	// A renewal changes only the certificate.
+	if previous := reg.issuers[name]; previous != nil {
+		i.issuerState = previous.issuerState
+		i.cross = previous.cross
 	}
 
 	reg.issuers[name] = i
@@ -142,7 +158,7 @@ func (reg *Registry) Issuer(name string) (*Issuer, error) {
 	return nil, refusal.New(refusal.NotFound, "issuer", "there is no issuer %q", refusal.Clip(name))
 }
 
-// HasIssuer reports whether an issuer's certificate exists.
+// HasIssuer reports whether an issuer of that name exists, even if it could not be loaded.
 func (reg *Registry) HasIssuer(name string) bool {
 	_, err := reg.Issuer(name)
 	return !refusal.Is(err, refusal.NotFound)
@@ -187,22 +203,28 @@ func (reg *Registry) Roots() [][]byte {
 		if i.IsTop() {
 			out = append(out, i.rootCertificate())
 		}
-		for _, c := range i.cross { // a previous certificate leads to its root until it expires
+
+		// An issuer's previous certificate may lead to another root, which is needed until that certificate expires.
+		for _, c := range i.cross {
 			if n := len(c.Above); n > 0 && !c.expired(reg.cfg.Now()) {
 				out = append(out, c.Above[n-1])
 			}
 		}
 	}
 
-	slices.SortFunc(out, bytes.Compare) // the same order every time
+	// Sorting makes the result the same every time, and brings duplicates together.
+	slices.SortFunc(out, bytes.Compare)
 	out = slices.CompactFunc(out, bytes.Equal)
 	return slices.DeleteFunc(out, func(der []byte) bool {
 		c, err := certfile.Parse(der)
-		return err != nil || reg.cfg.Now().After(c.NotAfter)
+		if err != nil {
+			return true
+		}
+		return reg.cfg.Now().After(c.NotAfter)
 	})
 }
 
-// chain returns the DER certificates above a leaf of i, nearest first, without the root.
+// chain returns the DER certificates that go with a certificate signed by i: its own and those above it, without the root.
 func (i *Issuer) chain() [][]byte {
 	var out [][]byte
 	for !i.IsTop() {
@@ -241,17 +263,21 @@ func (reg *Registry) Describe(s *StoredCertificate) *Certificate {
 		}
 	}
 
+	// Fail closed: an issuer that did not load may be revoked.
 	for _, u := range reg.unloaded {
 		c.Cut = c.Cut || u.SPKI == s.Issuer
 	}
 	reg.mu.RUnlock()
 
 	if found != nil {
-		c.Issuer, c.Chain, c.Cut = found.name, found.defaultChain(), found.chainRevoked()
+		c.Issuer = found.name
+		c.Chain = found.defaultChain()
+		c.Cut = found.chainRevoked()
 		c.EndsWithIssuer = c.NotAfter.Equal(found.chainEnd()) && !bytes.Equal(s.DER, found.cert.Raw)
 		c.Adopted = found.adoption != nil
 	}
 
+	// Without an entry in this ledger, there is nothing that a receipt could prove.
 	if c.Predecessor {
 		return c
 	}
@@ -269,21 +295,30 @@ func (reg *Registry) Describe(s *StoredCertificate) *Certificate {
 func (i *Issuer) chainRevoked() bool {
 	for !i.revoked.Load() {
 		up, err := i.registry.Issuer(i.parent)
-		if i.IsTop() || err != nil {
+		if err != nil {
 			return refusal.Is(err, refusal.IssuerUnavailable)
+		}
+		if i.IsTop() {
+			return false
 		}
 		i = up
 	}
 	return true
 }
 
-// IssuerOfUnrecorded finds the issuer whose key signed a certificate that has no row here: the predecessor ledger issued it,
-// another CA whose issuer was adopted, or this one in a period lost to a database rollback. The signature shows it. CA
-// certificates and expired ones are not matched.
+// IssuerOfUnrecorded finds, by the signature, the issuer of a certificate that has no row here. Such a certificate was issued
+// before a restore or an adoption, or in a period that was lost when the database was rolled back. It returns nil for CA
+// certificates and for expired ones.
 func (reg *Registry) IssuerOfUnrecorded(c *x509.Certificate) *Issuer {
-	if c.IsCA || c.NotAfter.Before(reg.cfg.Now()) || c.SerialNumber.Sign() < 0 { // our CRLs would list the positive serial
+	if c.IsCA || c.NotAfter.Before(reg.cfg.Now()) {
 		return nil
 	}
+
+	// Serials are stored without a sign, so revoking a negative one would put the positive one on the CRL.
+	if c.SerialNumber.Sign() < 0 {
+		return nil
+	}
+
 	return reg.IssuerOf(c)
 }
 
@@ -311,18 +346,20 @@ func (reg *Registry) IsIssuerKey(spki [32]byte) bool {
 	return false
 }
 
-// MarkRevoked stops the issuer whose certificate, signed by another with that serial, has just been revoked.
+// MarkRevoked is called when a certificate of the issuer by has been revoked. If that is the certificate of another issuer, that
+// one stops signing certificates on this node at once. Other nodes learn of it through [Issuer.LoadRevoked].
 func (reg *Registry) MarkRevoked(by *Issuer, serial []byte) {
 	reg.mu.RLock()
 	defer reg.mu.RUnlock()
 	for _, i := range reg.issuers {
-		if i.parent == by.name && bytes.Equal(i.cert.SerialNumber.Bytes(), serial) && i.revoked.CompareAndSwap(false, true) {
+		hasThatCertificate := i.parent == by.name && bytes.Equal(i.cert.SerialNumber.Bytes(), serial)
+		if hasThatCertificate && i.revoked.CompareAndSwap(false, true) {
 			reg.cfg.Log.Warn("issuer is revoked and issues no more certificates", "issuer", i.name)
 		}
 	}
 }
 
-// RequestCRL wakes the CRL loop, which issues the CRLs that are due by what storage has.
+// RequestCRL wakes the CRL loop without blocking. The signal carries no data: the loop asks storage which CRLs are due.
 func (reg *Registry) RequestCRL() {
 	select {
 	case reg.crlWanted <- struct{}{}:

@@ -14,7 +14,7 @@ func (a *Authority) Responder(ctx context.Context, issuer string) (*Certificate,
 	if err != nil {
 		return nil, err
 	}
-	return a.certificateFor(ctx, is.name, is.ocsp().Key, OCSPProfile)
+	return a.certificateFor(ctx, is.name, is.ocspSettings().Key, OCSPProfile)
 }
 
 // ResponderCertificate is [Authority.Responder] for a given key.
@@ -37,8 +37,9 @@ func (reg *Registry) OCSPIssuers() (out []OCSPIssuer) {
 	reg.mu.RLock()
 	defer reg.mu.RUnlock()
 	for _, i := range reg.issuers {
-		if set := i.ocsp(); set.Enabled && !reg.cfg.Now().After(i.cert.NotAfter) {
-			out = append(out, OCSPIssuer{i.name, i.spki, i.cert, set, reg.cfg.Predecessor != "" || i.adoption != nil})
+		if settings := i.ocspSettings(); settings.Enabled && !reg.cfg.Now().After(i.cert.NotAfter) {
+			inherited := reg.cfg.Predecessor != "" || i.adoption != nil
+			out = append(out, OCSPIssuer{Name: i.name, SPKI: i.spki, Certificate: i.cert, Settings: settings, Inherited: inherited})
 		}
 	}
 	return out

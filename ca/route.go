@@ -9,15 +9,15 @@ import (
 	"chancery/internal/refusal"
 )
 
-// Route is the way from a profile to a signature.
+// Route says which issuer signs for a profile, and what its chain implies for the certificates.
 type Route struct {
 	Issuer      string
 	Constraints []*certprofile.Constraints // on names: the issuer's, and those above it
 	MLDSA       bool                       // the issuer or one above it signs with that, which older clients cannot check
 }
 
-// Route finds the issuer that signs for a profile, which need not be in force; issuer may be "". It fails if no request could
-// ever succeed that way. Whether the issuer is open, valid and able to sign now is not its question. Errors: [*refusal.Error].
+// Route finds the issuer that signs for a profile, which need not be in force; issuer may be "". It returns a [*refusal.Error] if
+// no request could ever succeed that way. It does not check whether the issuer is open, valid and able to sign now.
 func (reg *Registry) Route(p *certprofile.Profile, issuer string) (Route, error) {
 	is, err := reg.issuerFor(p, issuer)
 	if err != nil {
@@ -36,7 +36,7 @@ func (reg *Registry) Route(p *certprofile.Profile, issuer string) (Route, error)
 		return route, err
 	}
 
-	for _, up := range is.above() {
+	for _, up := range is.withAncestors() {
 		route.MLDSA = route.MLDSA || up.cert.PublicKeyAlgorithm == x509.MLDSA
 	}
 
@@ -46,20 +46,25 @@ func (reg *Registry) Route(p *certprofile.Profile, issuer string) (Route, error)
 		}
 	}
 
-	always := &x509.Certificate{ExtKeyUsage: p.EKU, UnknownExtKeyUsage: p.OtherEKU} // what no request changes
+	// The chain must allow the parts of the certificate that no request can change.
+	always := &x509.Certificate{ExtKeyUsage: p.EKU, UnknownExtKeyUsage: p.OtherEKU}
 	if err := p.AddExtensions(always); err != nil {
 		return route, err
 	}
-	if p.Template != "" { // it may add policies
+
+	// A template may add certificate policies, so only the usages can be judged in advance.
+	if p.Template != "" {
 		return route, path.AllowsUsages(always)
 	}
 
 	return route, path.Allows(always, nil)
 }
 
-// checkDirect refuses requests to a root unless their profile names it. Adopted roots keep issuing directly.
+// checkDirect refuses a request to a root unless the profile names that root. Adopted roots are exempt, so that they can continue
+// to issue as they did.
 func (i *Issuer) checkDirect(p *certprofile.Profile) error {
-	if i.IsTop() && i.adoption == nil && !slices.Contains(p.Issuers, i.name) {
+	isOwnRoot := i.IsTop() && i.adoption == nil
+	if isOwnRoot && !slices.Contains(p.Issuers, i.name) {
 		return refusal.New(refusal.BadProfile, "issuer",
 			"%s is a root, which signs requests only under profiles whose issuers name it; leave the issuer out, or name one below it",
 			i.name)
@@ -75,8 +80,9 @@ func (i *Issuer) checkOpen() error {
 	return nil
 }
 
-// above returns an issuer and all above it, nearest first.
-func (i *Issuer) above() (chain []*Issuer) {
+// withAncestors returns the issuer and all CAs above it, nearest first, including external ones. It stops early at a parent that
+// is not loaded; [Issuer.path] detects that.
+func (i *Issuer) withAncestors() (chain []*Issuer) {
 	for !i.IsTop() {
 		up, err := i.registry.Issuer(i.parent)
 		if err != nil {

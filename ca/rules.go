@@ -34,7 +34,7 @@ type ServerSettings struct {
 	Issuer string `json:"issuer"` // signs requests that name no issuer
 }
 
-// CheckServer reads the settings of the whole CA.
+// CheckServer checks a policy of the kind [ServerPolicy].
 func CheckServer(name string, text []byte) error {
 	if name != ServerPolicy {
 		return errors.New("the CA-wide settings must have the name server")
@@ -53,22 +53,28 @@ func readServer(text []byte) (s ServerSettings, err error) {
 	return s, nil
 }
 
-// CheckProfile and CheckSettings are the checks of the kinds above.
+// CheckProfile checks a policy of the kind [ProfilePolicy].
 func CheckProfile(name string, json []byte) error {
 	_, err := certprofile.Read(name, json)
 	return err
 }
 
-// CheckSettings reads the settings of an issuer.
-func CheckSettings(_ string, json []byte) error { _, err := readSettings(json); return err }
+// CheckSettings checks a policy of the kind [IssuerPolicy].
+func CheckSettings(_ string, json []byte) error {
+	_, err := readSettings(json)
+	return err
+}
 
 // CheckSettingsWith also checks whether the keys that settings name are usable now. It is for settings that are to come into
 // force; those already in force remain, whatever becomes of a key.
 func CheckSettingsWith(keys Keys) policy.Check {
 	return func(name string, json []byte) error {
 		s, err := readSettings(json)
-		if err != nil || !s.OCSP.Enabled {
+		if err != nil {
 			return err
+		}
+		if !s.OCSP.Enabled {
+			return nil
 		}
 
 		key, err := keys.Key(s.OCSP.Key)
@@ -98,14 +104,17 @@ func readSettings(text []byte) (*IssuerSettings, error) {
 type rules struct {
 	set      *policy.Set
 	profiles map[string]*certprofile.Profile
-	issuer   string           // default, "": the configured one
+	issuer   string           // the default issuer, or "" for the configured one
 	unread   map[string]error // profiles that this version of the program cannot read
 }
 
-// rules returns those in force now, which the issuers' settings then match.
+// rules returns the rules in force now. When it returns, the issuers' settings match them. They are parsed again only if the set
+// of policies has changed, on this node or on another.
 func (reg *Registry) rules(ctx context.Context) (*rules, error) {
 	for {
-		was := reg.inForce.Load() // first, so that set is not older than this
+		// This is a compare-and-swap loop. The cached rules are loaded before the policies, so the policies are never the older
+		// of the two, and a slow caller cannot put outdated rules back into force.
+		was := reg.inForce.Load()
 		var set *policy.Set
 		if reg.cfg.Policies != nil {
 			var err error
@@ -129,10 +138,13 @@ func (reg *Registry) readRules(set *policy.Set) *rules {
 	r := &rules{set: set, profiles: maps.Clone(certprofile.Builtin()), unread: map[string]error{}}
 	if set != nil {
 		for _, d := range WithBuiltinProfiles(set.Kind(ProfilePolicy)) {
-			if d.Version == 0 && !bypassesClientProfiles(d.Name) { // parsed already
+			// The built-in profiles are parsed already, except those to which BuiltinProfiles may have added an approval.
+			if d.Version == 0 && !bypassesClientProfiles(d.Name) {
 				continue
 			}
 
+			// If the officers' version cannot be read, the profile is unavailable. It must not fall back to a built-in one of the
+			// same name, which may allow more.
 			p, err := certprofile.Read(d.Name, d.JSON)
 			if err != nil {
 				reg.cfg.Log.Error("a profile in force cannot be read by this version", "profile", d.Name, "version", d.Version, "err", err)
@@ -183,7 +195,7 @@ func (reg *Registry) setSettings(r *rules, i *Issuer) {
 
 	d, ok := r.set.Find(IssuerPolicy, i.name)
 	if !ok {
-		i.set.Store(nil)
+		i.settingsInForce.Store(nil)
 		return
 	}
 
@@ -193,7 +205,7 @@ func (reg *Registry) setSettings(r *rules, i *Issuer) {
 			"issuer", i.name, "version", d.Version, "err", err)
 		return
 	}
-	i.set.Store(s)
+	i.settingsInForce.Store(s)
 }
 
 // Profile returns the active request profile of that name. Errors: [*refusal.Error].
@@ -241,8 +253,8 @@ func (reg *Registry) Profiles(ctx context.Context) ([]*certprofile.Profile, erro
 	return slices.SortedFunc(maps.Values(r.profiles), func(a, b *certprofile.Profile) int { return strings.Compare(a.Name, b.Name) }), nil
 }
 
-// IssuerFor returns the name of the issuer that would sign a request for a profile: roles can be limited to issuers. If there
-// is none, it returns the requested name.
+// IssuerFor returns the name of the issuer that would sign a request for a profile. Callers need it to check a role that is
+// limited to some issuers. If no issuer would sign, it returns the requested name, or else that of the configured issuer.
 func (reg *Registry) IssuerFor(ctx context.Context, profile, issuer string) string {
 	if p, err := reg.profileFor(ctx, profile, certprofile.Requests); err == nil {
 		if is, err := reg.issuerFor(p, reg.inPlaceOf(issuer)); err == nil {

@@ -12,7 +12,7 @@ import (
 	"chancery/internal/refusal"
 )
 
-// MaxSameKey bounds the certificates that are listed for a compromised key. All are revoked, if the key itself is revoked.
+// MaxSameKey bounds the certificates that are listed for a compromised key. Revoking the key itself reaches all of them.
 const MaxSameKey = 1000
 
 // SameKey finds the other certificates that have the key of c and are valid or on hold: of all issuers, and those that were
@@ -40,7 +40,7 @@ func (inv *Inventory) SameKey(ctx context.Context, c *Certificate) (out []*Certi
 func (inv *Inventory) Certified(ctx context.Context, key crypto.PublicKey) (bool, error) {
 	spki, err := x509.MarshalPKIXPublicKey(key)
 	if err != nil {
-		return false, nil // no certificate can have it either
+		return false, nil // a key that cannot be encoded is in no certificate
 	}
 	found, err := inv.cfg.Storage.Keys.CertificatesWithKey(ctx, sha256.Sum256(spki), inv.cfg.Now(), math.MinInt64, 1)
 	if err != nil {
@@ -49,14 +49,18 @@ func (inv *Inventory) Certified(ctx context.Context, key crypto.PublicKey) (bool
 	return len(found) > 0, nil
 }
 
-// checkNoAccount refuses the keys of ACME accounts. A certificate that already has such a key is still renewed with it,
-// because renewal is unattended.
+// checkNoAccount refuses to certify the key of an ACME account (RFC 8555 §11.1).
 func (a *Authority) checkNoAccount(ctx context.Context, key crypto.PublicKey, r Request) error {
 	if a.cfg.HasAccount == nil || r.AccountKeysChecked {
 		return nil
 	}
-	if same, ok := key.(interface{ Equal(crypto.PublicKey) bool }); ok && r.Renews != nil && same.Equal(r.Renews.PublicKey) {
-		return nil
+
+	// A certificate that already has such a key may keep it, because its renewal is unattended and nobody would see a refusal.
+	if r.Renews != nil {
+		newKey, ok := key.(interface{ Equal(crypto.PublicKey) bool })
+		if ok && newKey.Equal(r.Renews.PublicKey) {
+			return nil
+		}
 	}
 
 	used, err := a.cfg.HasAccount(ctx, key)

@@ -8,8 +8,8 @@ import (
 	"chancery/ca/certprofile"
 )
 
-// IssuerSettings are what can be changed about an issuer without changing its certificate. The zero value of each part stands
-// for its defaults. They are a versioned definition: officers activate each version.
+// IssuerSettings are what can be changed about an issuer without changing its certificate. The zero value of each part means its
+// defaults. They are a policy, so officers activate each version.
 type IssuerSettings struct {
 	CRL  CRLSettings  `json:"crl,omitzero"`
 	OCSP OCSPSettings `json:"ocsp,omitzero"`
@@ -26,11 +26,14 @@ type IssuerSettings struct {
 
 // CRLSettings say how an issuer publishes revocations (RFC 5280 §5).
 type CRLSettings struct {
-	// from thisUpdate to nextUpdate; default 1 day, 30 for a root, 180 for an issuer with an offline key
-	Validity  certprofile.Duration `json:"validity,omitzero"`
-	ShardSize int                  `json:"shard_size,omitzero"` // approximate certificates per CRL; 10,000
-	Delta     bool                 `json:"delta,omitzero"`      // delta CRLs beside the complete ones (RFC 5280 §5.2.4)
-	Within    certprofile.Duration `json:"within,omitzero"`     // after a revocation, until the CRL has it; 1 s
+	// Validity is the time from thisUpdate to nextUpdate. The default is 1 day, 30 for a root, and 180 for an offline key.
+	Validity certprofile.Duration `json:"validity,omitzero"`
+	// ShardSize is roughly how many certificates share a CRL. The default is 10,000.
+	ShardSize int `json:"shard_size,omitzero"`
+	// Delta publishes delta CRLs beside the complete ones (RFC 5280 §5.2.4).
+	Delta bool `json:"delta,omitzero"`
+	// Within is how long a revocation may wait for its CRL, so that several share one. The default is 1 s.
+	Within certprofile.Duration `json:"within,omitzero"`
 }
 
 // Limits and defaults of CRL settings.
@@ -48,15 +51,24 @@ const (
 
 // Check refuses settings that make no sense.
 func (c CRLSettings) Check() error {
-	switch validity, within := time.Duration(c.Validity), time.Duration(c.Within); {
-	case validity != 0 && (validity < minCRLValidity || validity > maxCRLValidity):
+	switch {
+	case outOfRange(c.Validity, minCRLValidity, maxCRLValidity):
 		return fmt.Errorf("crl.validity is %s; allowed: 5m to 366d, a day is typical", c.Validity)
 	case c.ShardSize < 0 || c.ShardSize > maxShardSize:
 		return fmt.Errorf("crl.shard_size is %d; allowed: 1 to %d, %d is typical", c.ShardSize, maxShardSize, defaultShardSize)
-	case within != 0 && (within < time.Second || within > maxWithin):
+	case outOfRange(c.Within, time.Second, maxWithin):
 		return fmt.Errorf("crl.within is %s; allowed: 1s to %s", c.Within, certprofile.Duration(maxWithin))
 	}
 	return nil
+}
+
+// outOfRange reports whether a duration is set and outside its limits. Zero means the default, and is always allowed.
+func outOfRange(setting certprofile.Duration, least, most time.Duration) bool {
+	d := time.Duration(setting)
+	if d == 0 {
+		return false
+	}
+	return d < least || d > most
 }
 
 // CRLSettings returns the CRL settings in force, with the defaults.
@@ -84,12 +96,14 @@ func (i *Issuer) CRLSettings() CRLSettings {
 
 // OCSPSettings say whether and how an issuer answers OCSP requests (RFC 6960).
 type OCSPSettings struct {
-	Enabled bool   `json:"enabled,omitzero"`
-	Key     string `json:"key,omitzero"` // name of the responder's key, of purpose ocsp; its certificate renews automatically
-	// responses for all valid certificates are pre-signed in batches
-	Presign  bool                 `json:"presign,omitzero"`
-	Validity certprofile.Duration `json:"validity,omitzero"` // from thisUpdate to nextUpdate; 1 day
-	// responses per second that are signed for a single request, such as those with a nonce; 10
+	Enabled bool `json:"enabled,omitzero"`
+	// Key names the responder's key, which has the purpose ocsp. Its certificate is renewed automatically.
+	Key string `json:"key,omitzero"`
+	// Presign has the responses for all valid certificates signed in advance, in batches.
+	Presign bool `json:"presign,omitzero"`
+	// Validity is the time from thisUpdate to nextUpdate. The default is 1 day.
+	Validity certprofile.Duration `json:"validity,omitzero"`
+	// Live is how many responses a second may be signed for a single request, such as one with a nonce. The default is 10.
 	Live int `json:"live,omitzero"`
 }
 
@@ -104,12 +118,12 @@ const (
 
 // Check refuses settings that make no sense.
 func (o OCSPSettings) Check() error {
-	switch validity := time.Duration(o.Validity); {
+	switch {
 	case o.Enabled && o.Key == "":
 		return errors.New(
 			"ocsp.key is missing: name the key of purpose ocsp that signs the responses; " +
 				"generate one with chancery key generate NAME --purpose ocsp")
-	case validity != 0 && (validity < minOCSPValidity || validity > maxOCSPValidity):
+	case outOfRange(o.Validity, minOCSPValidity, maxOCSPValidity):
 		return fmt.Errorf("ocsp.validity is %s; allowed: 1m to 10d, a day is typical", o.Validity)
 	case o.Live < 0 || o.Live > maxLive:
 		return fmt.Errorf("ocsp.live is %d; allowed: 1 to %d responses per second, %d is typical", o.Live, maxLive, defaultLive)
@@ -129,13 +143,13 @@ func (o OCSPSettings) withDefaults() OCSPSettings {
 	return o
 }
 
-// ocsp returns the OCSP settings in force, with the defaults.
-func (i *Issuer) ocsp() OCSPSettings { return i.settings().OCSP.withDefaults() }
+// ocspSettings returns the OCSP settings in force, with the defaults.
+func (i *Issuer) ocspSettings() OCSPSettings { return i.settings().OCSP.withDefaults() }
 
 // RenewAfter returns the age at which a response is renewed. Pre-signed ones are renewed earlier than the others, so that
 // nobody waits for one.
-func (o OCSPSettings) RenewAfter(advance bool) time.Duration {
-	if advance {
+func (o OCSPSettings) RenewAfter(presigned bool) time.Duration {
+	if presigned {
 		return time.Duration(o.withDefaults().Validity) / 3
 	}
 	return time.Duration(o.withDefaults().Validity) / 2
@@ -157,9 +171,9 @@ func (s *IssuerSettings) check() error {
 	return errors.Join(s.CRL.Check(), s.OCSP.Check())
 }
 
-// settings returns those in force.
+// settings returns the issuer's settings in force. It never returns nil.
 func (i *Issuer) settings() *IssuerSettings {
-	if s := i.set.Load(); s != nil {
+	if s := i.settingsInForce.Load(); s != nil {
 		return s
 	}
 	return &IssuerSettings{}

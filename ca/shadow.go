@@ -15,13 +15,13 @@ import (
 // Shadow is what a profile would have made of a request that another CA answered with a
 // certificate.
 type Shadow struct {
-	Refused *refusal.Error           // nil: there would be a certificate
+	Refused *refusal.Error           // nil if there would be a certificate
 	Differs []certprofile.Difference // fields that would differ
 }
 
-// Shadow asks what a profile would make of a request for a certificate that another CA issued: for the same key, names and
-// subject. Nothing is signed or stored. json is the profile; nil: the one in force under that name. Errors: *refusal.Error,
-// for the certificate or the profile.
+// Shadow asks what a profile would make of a request for the key, names and subject of a certificate that another CA issued.
+// Nothing is signed or stored. json is a draft of the profile, or nil for the one in force under that name. If the certificate or
+// the profile cannot be read, the error is a [*refusal.Error].
 func (a *Authority) Shadow(ctx context.Context, name string, json []byte, issuer string, der []byte) (Shadow, error) {
 	prof, err := a.Registry.draftOrActive(ctx, name, json)
 	if err != nil {
@@ -37,6 +37,7 @@ func (a *Authority) Shadow(ctx context.Context, name string, json []byte, issuer
 		return Shadow{}, refusal.New(refusal.BadCSR, "certificate", "it cannot be read as a certificate (RFC 5280 §4.1)")
 	}
 
+	// A refusal of the request is the answer to the question, and not an error.
 	var denial *refusal.Error
 	req, err := certprofile.RequestFor(cert, prof)
 	if err == nil {

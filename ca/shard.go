@@ -62,7 +62,8 @@ type wrongCRLs struct {
 	shards map[uint64]bool
 }
 
-// MarkCRL notes what the sweeper has found of the CRL of a shard, and reports whether the issuer was halted before, and is now.
+// MarkCRL notes whether the sweeper, which verifies the ledger and the CRLs in the background, has found the CRL of a shard
+// wrong. It reports whether the issuer was halted before, and whether it is now.
 func (i *Issuer) MarkCRL(shard uint64, wrong bool) (before, now bool) {
 	w := &i.wrong
 	w.mu.Lock()

@@ -10,8 +10,8 @@ import (
 	"chancery/internal/refusal"
 )
 
-// StandIn answers what an issuer that need not exist yet would do. It decides as [Authority.Prepare] does, with all checks and
-// lints, but hands out no [Prepared], so nothing can be signed. What it decides on takes no space in a CRL shard.
+// StandIn answers what an issuer that need not exist yet would do. It runs the checks and lints of [Authority.Prepare], but hands
+// out no [Prepared], so nothing can be signed.
 type StandIn struct {
 	authority *Authority
 	issuer    *Issuer
@@ -24,7 +24,7 @@ func (a *Authority) StandIn(ctx context.Context, name, successor string) (*Stand
 		return nil, err
 	}
 
-	cert := a.renewed(ctx, like)
+	cert := a.asIfRenewed(ctx, like)
 	if successor != "" && a.Registry.HasIssuer(successor) {
 		if like, err = a.Registry.Issuer(successor); err != nil {
 			return nil, err
@@ -32,6 +32,8 @@ func (a *Authority) StandIn(ctx context.Context, name, successor string) (*Stand
 		cert = like.cert
 	}
 
+	// The stand-in has a state of its own, so its decisions take no room in the real issuer's CRL shard, and it is neither
+	// revoked nor halted if that one is.
 	is := &Issuer{
 		registry:      a.Registry,
 		name:          cmp.Or(successor, name),
@@ -51,24 +53,30 @@ func (a *Authority) StandIn(ctx context.Context, name, successor string) (*Stand
 
 	settings := *like.settings()
 	settings.Closed = false
-	is.set.Store(&settings)
+	is.settingsInForce.Store(&settings)
 	return &StandIn{authority: a, issuer: is}, nil
 }
 
-// renewed returns the certificate of an issuer as if it had been made now.
-func (a *Authority) renewed(ctx context.Context, old *Issuer) *x509.Certificate {
+// asIfRenewed returns a copy of an issuer's certificate with the dates that it would have if it were issued now.
+func (a *Authority) asIfRenewed(ctx context.Context, old *Issuer) *x509.Certificate {
 	name := "intermediate"
 	if old.cert.MaxPathLenZero {
 		name = "issuing"
 	}
 
-	cert, now := *old.cert, a.cfg.Now().UTC().Truncate(time.Second)
+	cert := *old.cert
+	now := a.cfg.Now().UTC().Truncate(time.Second)
 	life := cert.NotAfter.Sub(cert.NotBefore)
 	if prof, err := a.Registry.profileFor(ctx, name, certprofile.Issuers); err == nil && !old.IsTop() {
 		life = prof.Validity.Std()
 	}
-	cert.NotBefore, cert.NotAfter = now.Add(-certprofile.MaxBackdate), now.Add(life)
-	if up, err := a.Registry.Issuer(old.parent); err == nil && up != old && up.cert.NotAfter.Before(cert.NotAfter) {
+	cert.NotBefore = now.Add(-certprofile.MaxBackdate)
+	cert.NotAfter = now.Add(life)
+
+	// Like any certificate, it would not outlive its issuer.
+	up, err := a.Registry.Issuer(old.parent)
+	hasParent := err == nil && up != old
+	if hasParent && up.cert.NotAfter.Before(cert.NotAfter) {
 		cert.NotAfter = up.cert.NotAfter
 	}
 
@@ -87,8 +95,10 @@ func (s *StandIn) Try(ctx context.Context, c *Certificate, cert *x509.Certificat
 			c.Profile, inForce.Requesters)
 	}
 
+	// A real client would generate a new key if the profile demands one. Here only the old key is at hand.
 	prof := *inForce
-	prof.FreshKey = false // clients generate a new key; here there is only the old one
+	prof.FreshKey = false
+
 	req, err := certprofile.RequestFor(cert, &prof)
 	if err != nil {
 		return false, err

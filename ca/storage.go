@@ -19,9 +19,9 @@ type IssuerRows interface {
 	Issuers(ctx context.Context) ([]IssuerRecord, error)
 	// ForeignRevocations counts the revocations of certificates that were issued elsewhere.
 	ForeignRevocations(ctx context.Context, issuer [32]byte) (int, error)
-	// Report finds the report of a ledger entry, or audit.ErrNotFound; Reports lists the entries with
-	// reports on an issuer, newest first.
+	// Report finds the report of a ledger entry, or returns audit.ErrNotFound.
 	Report(ctx context.Context, entry uint64) (*ReportRecord, error)
+	// Reports lists the entries that record reports on an issuer, newest first.
 	Reports(ctx context.Context, issuer string, limit int) ([]uint64, error)
 }
 
@@ -38,7 +38,7 @@ type CertificateRows interface {
 	SerialState(ctx context.Context, issuer [32]byte, serial []byte) (SerialState, error)
 	// Evidence returns the record of what a certificate is based on, or audit.ErrNotFound if none was kept.
 	Evidence(ctx context.Context, issuer [32]byte, serial []byte) ([]byte, error)
-	// Repeated finds a request by its key that is not older than a time, or audit.ErrNotFound.
+	// Repeated finds the request that was made with an idempotency key since a time, or returns audit.ErrNotFound.
 	Repeated(ctx context.Context, key [32]byte, since time.Time) (*Repeated, error)
 }
 
@@ -48,13 +48,13 @@ type KeyRows interface {
 	KeysInUse(ctx context.Context, keys [][32]byte, at time.Time) ([][32]byte, error)
 	// KeyCertified reports whether any certificate has a key (SHA-256 of its SPKI).
 	KeyCertified(ctx context.Context, spki [32]byte) (bool, error)
-	// CertificateOfKey finds the newest certificate for a key (SHA-256 of its SPKI) of a
-	// profile that is not revoked, by an issuer, or by any if that is zero; or audit.ErrNotFound.
+	// CertificateOfKey finds the newest unrevoked certificate that a key (SHA-256 of its SPKI) has under a profile, or returns
+	// audit.ErrNotFound. A zero issuer matches any.
 	CertificateOfKey(ctx context.Context, issuer, spki [32]byte, profile string) (*StoredCertificate, error)
 	// Unrevoked reports whether a certificate exists and is neither revoked nor on hold. It is asked before each signature.
 	Unrevoked(ctx context.Context, issuer [32]byte, serial []byte) (bool, error)
-	// CertificatesWithKey returns certificates for a key (SHA-256 of its SPKI) that have not expired at the given time and
-	// are not revoked permanently, at most limit of them, whose position is above after, in that order.
+	// CertificatesWithKey returns up to limit certificates of a key (SHA-256 of its SPKI) that are valid or on hold at the
+	// given time. They are in ascending order of [StoredCertificate.Place], beginning above after.
 	CertificatesWithKey(ctx context.Context, spki [32]byte, at time.Time, after int64, limit int) ([]StoredCertificate, error)
 	// BlockedKey reports since when and why a public key (SHA-256 of its SPKI) gets no certificates, or audit.ErrNotFound.
 	BlockedKey(ctx context.Context, spki [32]byte) (*BlockedKey, error)
@@ -67,16 +67,16 @@ type InventoryRows interface {
 	// Certificates searches the inventory. next is where to continue, 0 at the end: it may stop before the page is full, so
 	// that its time is bounded.
 	Certificates(ctx context.Context, q Query) (found []StoredCertificate, next int64, err error)
-	// Newest lists certificates with done entries below before (0: all) and above after.
+	// Newest lists the certificates whose done entries are above after and, unless it is 0, below before.
 	Newest(ctx context.Context, before, after uint64, limit int) ([]StoredCertificate, error)
-	// InventoryMark returns the done entry of the newest certificate in the inventory, which has all before it; 0 at the
-	// beginning.
+	// InventoryMark returns the inventory's high-water mark: it has every certificate up to this done entry. It is 0 at first.
 	InventoryMark(ctx context.Context) (uint64, error)
+	// NotInInventory returns up to limit certificates above that mark.
 	NotInInventory(ctx context.Context, limit int) (Unlisted, error)
 	// IndexNames advances the substring index, where it is not updated with the inventory. more reports whether to call it
 	// again.
 	IndexNames(ctx context.Context) (more bool, err error)
-	// Renewal finds the neighbours of a certificate by its done entry.
+	// Renewal finds the predecessor and the successor of the certificate with a done entry.
 	Renewal(ctx context.Context, done uint64) (Renewal, error)
 	// Expiry counts the certificates that expire in a half-open range of days.
 	Expiry(ctx context.Context, from, until time.Time) ([]ExpiryCount, error)
@@ -84,12 +84,13 @@ type InventoryRows interface {
 
 // CRLRows reads CRLs, their shards, and what belongs on them.
 type CRLRows interface {
-	// Revocations returns, from one snapshot, the ledger size and every revocation of a
-	// shard below it whose certificate has not expired at the given time.
+	// Revocations returns the revocations of a shard whose certificates have not expired at the given time, and the size of
+	// the ledger. Both come from one snapshot, so the list is complete up to that size.
 	Revocations(ctx context.Context, issuer [32]byte, shard uint64, at time.Time) (covers uint64, revoked []RevokedSerial, err error)
 	// Released returns the holds of a shard that were released between two ledger sizes.
 	Released(ctx context.Context, issuer [32]byte, shard, from, to uint64) ([]RevokedSerial, error)
-	// LastCertificate returns when the last certificate of a shard expires, excluding one profile; zero if there is none.
+	// LastCertificate returns when the last certificate of a shard expires, or zero if there is none. It ignores those of the
+	// profile but.
 	LastCertificate(ctx context.Context, issuer [32]byte, shard uint64, but string) (time.Time, error)
 	// DueCRLs lists the complete CRLs that must be reissued: something was revoked or released since, the time to renew them
 	// has come, or the delta CRL is behind them.
@@ -103,6 +104,6 @@ type CRLRows interface {
 	// OpenShard returns the newest shard of an issuer that has a CRL, and how many serials
 	// are in it, counted up to limit.
 	OpenShard(ctx context.Context, issuer [32]byte, limit int) (shard uint64, n int, err error)
-	// ShardEnds returns when the last certificate of a shard expires.
+	// ShardEnds returns when the last serial of a shard expires, including those that were reserved and never issued.
 	ShardEnds(ctx context.Context, issuer [32]byte, shard uint64) (time.Time, error)
 }

@@ -40,7 +40,7 @@ type Subordinate struct {
 // Serial returns the serial in lower-case hex.
 func (s Subordinate) Serial() string { return hex.EncodeToString(s.Cert.SerialNumber.Bytes()) }
 
-// Subordinates lists the certificates of CAs whose keys are elsewhere, those that end first at the front.
+// Subordinates lists the certificates of CAs whose keys are elsewhere, in the order in which they expire.
 func (reg *Registry) Subordinates(ctx context.Context) (all []Subordinate, err error) {
 	recs, err := reg.cfg.Storage.Issuers.Issuers(ctx)
 	if err != nil {
@@ -93,7 +93,7 @@ func CheckNoSubordinate(ctx context.Context, rows IssuerRows, name string) error
 	return nil
 }
 
-// PrepareSubordinate is Prepare for a CA whose key is elsewhere. The grant must allow the act; it is spent last.
+// PrepareSubordinate is [Authority.Prepare] for a CA whose key is elsewhere. The grant must allow the act, and is spent last.
 func (h *Hierarchy) PrepareSubordinate(ctx context.Context, g *admin.Grant, r admin.SubordinateParameters) (*Prepared, error) {
 	if r.Profile == BriefCAProfile {
 		return nil, refusal.New(refusal.BadProfile, "profile", "profile %s is only for sign-intermediate at a PKI mount", r.Profile)
@@ -104,6 +104,7 @@ func (h *Hierarchy) PrepareSubordinate(ctx context.Context, g *admin.Grant, r ad
 	if err != nil {
 		return nil, err
 	}
+
 	p.subordinate = r.Name
 	p.grant = g.Hash()
 	if err := g.Spend(r.Act()); err != nil {
@@ -113,7 +114,8 @@ func (h *Hierarchy) PrepareSubordinate(ctx context.Context, g *admin.Grant, r ad
 	return p, nil
 }
 
-// prepareOutside decides on the certificate of a CA whose key is elsewhere. Of asked, it uses who asks, the evidence and the end.
+// prepareOutside decides on the certificate of a CA whose key is elsewhere. r says what the CA may do. asked supplies the
+// requester, the evidence and the latest end.
 func (h *Hierarchy) prepareOutside(ctx context.Context, r admin.SubordinateParameters, asked Request) (*Prepared, error) {
 	prof, err := h.subordinateProfile(ctx, r)
 	if err != nil {
@@ -135,6 +137,9 @@ func (h *Hierarchy) prepareOutside(ctx context.Context, r admin.SubordinateParam
 	if err != nil {
 		return nil, err
 	}
+
+	// Name constraints come from the approved parameters, never from the CSR. Dropping those of the CSR silently would make a
+	// CA that can do more than it asked for.
 	if req.Constrained && prof.Constraints == nil {
 		return nil, refusal.New(refusal.BadCSR, "csr.nameConstraints",
 			"it asks for name constraints, which are not copied; give them as permit and deny, for the officers to see")
@@ -150,9 +155,11 @@ func (h *Hierarchy) prepareOutside(ctx context.Context, r admin.SubordinateParam
 	asked.Profile = prof.Name
 	asked.CSR = r.CSR
 	p := &Prepared{issuer: is, profile: prof, pub: req.PublicKey, names: req.Names, givenSubject: true, req: asked}
-	if err := h.authority.fill(p, req.RawSubjectPublicKeyInfo); err != nil {
+	if err := h.authority.fillTemplate(p, req.RawSubjectPublicKeyInfo); err != nil {
 		return nil, err
 	}
+
+	// The other CA will put its own subject and key identifier into what it signs, so both are kept as it sent them.
 	p.tmpl.RawSubject = req.RawSubject
 	if len(req.KeyID) > 0 {
 		p.tmpl.SubjectKeyId = req.KeyID
@@ -241,8 +248,8 @@ func (h *Hierarchy) checkSubordinate(
 		return err
 	}
 
-	// With the name of a CA above it, it would escape path lengths and name constraints (RFC 5280 §6.1.4 l); with that of any
-	// CA here, it could sign that one's CRLs (§6.3.3 f).
+	// With the subject of a CA above it, it would count as self-issued, and escape path lengths and name constraints (RFC 5280
+	// §6.1.4 l). With the subject of any CA here, it could sign CRLs in that CA's name (§6.3.3 f).
 	for _, other := range append(h.registry.All(), is.top().externalChain...) {
 		if certpath.SameName(req.RawSubject, other.cert.RawSubject) {
 			return refusal.New(refusal.BadCSR, "csr.subject", "it is the subject of CA %s; create the request with another", other.name)
@@ -256,7 +263,8 @@ func (h *Hierarchy) checkSubordinate(
 	return h.authority.checkKeyUse(ctx, prof, req.SPKI, req.PublicKey)
 }
 
-// checkSubordinateKey keeps a key to one name, so that revoking that name reaches all certificates of the key.
+// checkSubordinateKey refuses a key that was revoked as compromised, or that a CA of another name is using. A key belongs to one
+// name, so that revoking that CA reaches all certificates of the key.
 func (h *Hierarchy) checkSubordinateKey(ctx context.Context, name string, spki []byte) error {
 	earlier, err := h.registry.Subordinates(ctx)
 	if err != nil {
@@ -267,11 +275,15 @@ func (h *Hierarchy) checkSubordinateKey(ctx context.Context, name string, spki [
 		if !bytes.Equal(s.Cert.RawSubjectPublicKeyInfo, spki) {
 			continue
 		}
-		if s.Revoked != nil && (s.Revoked.Reason == KeyCompromise || s.Revoked.Reason == CACompromise) {
+
+		revoked := s.Revoked != nil
+		if revoked && slices.Contains([]Reason{KeyCompromise, CACompromise}, s.Revoked.Reason) {
 			return refusal.New(refusal.BadPublicKey, "csr.subjectPublicKeyInfo",
 				"CA %s was revoked because this key was compromised; create the request with a new key", s.Name)
 		}
-		if s.Name != name && s.Revoked == nil && !h.cfg.Now().After(s.Cert.NotAfter) {
+
+		inService := !revoked && !h.cfg.Now().After(s.Cert.NotAfter)
+		if inService && s.Name != name {
 			return refusal.New(refusal.BadPublicKey, "csr.subjectPublicKeyInfo",
 				"it is the key of CA %s; renew that CA under its name, or create the request with a new key", s.Name)
 		}

@@ -6,9 +6,15 @@ import "slices"
 func (i *Issuer) successors() (line []*Issuer) {
 	for first := i; i.settings().Successor != ""; {
 		next, err := i.registry.Issuer(i.settings().Successor)
-		if err != nil || next == first || slices.Contains(line, next) {
+		if err != nil {
 			break
 		}
+
+		// Each issuer's settings name its successor separately, so they can form a cycle.
+		if next == first || slices.Contains(line, next) {
+			break
+		}
+
 		line = append(line, next)
 		i = next
 	}
@@ -17,10 +23,14 @@ func (i *Issuer) successors() (line []*Issuer) {
 
 // Successors returns the names of the issuers that took an issuer's place, nearest first.
 func (reg *Registry) Successors(name string) (names []string) {
-	i, err := reg.Issuer(name)
-	if err != nil || name == "" {
+	if name == "" {
 		return nil
 	}
+	i, err := reg.Issuer(name)
+	if err != nil {
+		return nil
+	}
+
 	for _, next := range i.successors() {
 		names = append(names, next.name)
 	}
@@ -39,10 +49,17 @@ func (reg *Registry) Predecessors(spki [32]byte) (before [][32]byte) {
 
 // inPlaceOf returns the issuer that serves a request which names one: that issuer until it is closed, and then its successor.
 func (reg *Registry) inPlaceOf(name string) string {
-	i, err := reg.Issuer(name)
-	if err != nil || name == "" || !i.settings().Closed {
+	if name == "" {
 		return name
 	}
+	i, err := reg.Issuer(name)
+	if err != nil {
+		return name // the caller's own lookup reports the error
+	}
+	if !i.settings().Closed {
+		return name
+	}
+
 	for _, next := range i.successors() {
 		if !next.settings().Closed {
 			return next.name
@@ -62,7 +79,12 @@ func (i *Issuer) defaultChain() [][]byte {
 	}
 
 	by, err := i.registry.Issuer(via)
-	if err != nil || by.chainRevoked() || len(top.externalChain) > 0 {
+	if err != nil {
+		return chain
+	}
+
+	// The detour must not lead through a revoked CA, and cannot be appended to a chain that continues at an external one.
+	if by.chainRevoked() || len(top.externalChain) > 0 {
 		return chain
 	}
 

@@ -5,15 +5,16 @@ import (
 	"crypto"
 	"crypto/x509"
 	"errors"
+	"fmt"
 
 	"chancery/ca/certprofile"
 	"chancery/internal/dn"
 	"chancery/internal/refusal"
 )
 
-// TryProfile refuses a profile, which need not be in force, if the certificate of every typical request trips a lint. Other
-// refusals say nothing about it: they may be due to the samples, or to an issuer that is yet to be made. Errors:
-// [*refusal.Error], and those of the database.
+// TryProfile prepares sample requests under a profile, which need not be in force. It refuses the profile if no sample gets
+// through and at least one fails a lint. Other refusals say nothing about the profile: they may be due to the samples, or to an
+// issuer that is yet to be created. It returns a [*refusal.Error], or an error of the database.
 func (a *Authority) TryProfile(ctx context.Context, prof *certprofile.Profile) error {
 	is, err := a.Registry.issuerFor(prof, "")
 	if err != nil {
@@ -57,18 +58,20 @@ func (a *Authority) TryProfile(ctx context.Context, prof *certprofile.Profile) e
 	return refusal.New(refusal.BadProfile, "lints", "its certificates would fail these lints: %s; %s", tripped.String(), tripped.Cure())
 }
 
-// tryOwnKey encodes a certificate for a key of the cluster or of a CA; a root gets the key of is. Nothing is signed.
+// tryOwnKey encodes and lints a certificate for a key of the cluster or of a CA. For a root, the key of is stands in as both
+// subject and signer. Nothing is signed.
 func (a *Authority) tryOwnKey(prof *certprofile.Profile, is *Issuer, pub crypto.PublicKey, subject []byte) error {
 	p := &Prepared{issuer: is, profile: prof, pub: pub}
 	if prof.SelfSigned {
-		p.issuer, p.pub = &Issuer{key: is.key}, is.key.Public()
+		p.issuer = &Issuer{key: is.key}
+		p.pub = is.key.Public()
 	}
 
 	spki, err := x509.MarshalPKIXPublicKey(p.pub)
 	if err != nil {
-		return err
+		return fmt.Errorf("encoding the public key: %w", err)
 	}
-	if err := a.fill(p, spki); err != nil {
+	if err := a.fillTemplate(p, spki); err != nil {
 		return err
 	}
 
@@ -79,7 +82,8 @@ func (a *Authority) tryOwnKey(prof *certprofile.Profile, is *Issuer, pub crypto.
 	return p.encode()
 }
 
-// lintRefusal makes findings the refusal of a request, or else of the profile. Any other error is returned as it is.
+// lintRefusal turns the linter's findings into a refusal, which blames the CSR if there is one and otherwise the profile. Any
+// other error, or nil, is returned as it is.
 func (p *Prepared) lintRefusal(err error) error {
 	found, ok := errors.AsType[*certprofile.Findings](err)
 	if !ok {
@@ -89,7 +93,8 @@ func (p *Prepared) lintRefusal(err error) error {
 	refused := refusal.New(refusal.BadCSR, "csr", "under profile %s the certificate would fail these lints: %s; %s",
 		p.profile.Name, found.String(), found.Cure())
 	if p.req.CSR == nil {
-		refused.Code, refused.Field = refusal.BadProfile, "profile"
+		refused.Code = refusal.BadProfile
+		refused.Field = "profile"
 	}
 	refused.Subject = found
 	return refused

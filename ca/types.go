@@ -17,25 +17,36 @@ import (
 
 // Request is what is asked of the CA.
 type Request struct {
-	Profile            string            // name of a profile, e.g. "tls-server"
-	Issuer             string            // name of the signing issuer; "": the profile's first, or the default
-	CSR                []byte            // PKCS#10 DER (RFC 2986); the profile says what is used of it
-	Names              []san.Name        // vouched for; nil: the CSR's own. It must ask for exactly these, but may omit accounts
-	OverrideNames      bool              // Names appear in the certificate whatever the CSR asks for: a registration officer says so
-	Vouched            bool              // with OverrideNames: a provisioner that officers approved vouches for them instead
-	CommonName         string            // stands in if the CSR has none, and is checked like the CSR's
-	Renews             *x509.Certificate // certificate of this CA that its holder renews: names, subject and lifetime are kept; nil: none
-	Requester          string            // pseudonym, recorded in the ledger: "acme:<account>", "api:admin-token", "machine:<name>/<owner>"
-	Through            string            // the provisioner that admitted Requester, which a profile may list in its place; or ""
-	Client             string            // address of the requester, or ""; the ledger commits to it
-	AccountKeysChecked bool              // the key was compared with those of ACME accounts by the caller
+	Profile string // the name of a profile, such as "tls-server"
+	Issuer  string // the name of the signing issuer; if empty, the profile's first issuer or else the default
+	CSR     []byte // PKCS#10 DER (RFC 2986); the profile says which parts of it are used
 
-	NotBefore, NotAfter time.Time    // whole seconds; zero: the profile's
-	EndsBy              time.Time    // instead of NotAfter, for an end that may come earlier if profile or issuer say so
-	Grant               *admin.Grant // for profiles whose certificates officers decide on
+	// Names are the names that the caller has verified. The CSR must ask for exactly these, but may omit accounts and
+	// devices. If Names is nil, the CSR's own are used.
+	Names []san.Name
+	// OverrideNames puts Names into the certificate whatever the CSR asks for, on the word of a registration officer.
+	OverrideNames bool
+	// Vouched says, with OverrideNames, that the names come instead from a provisioner that officers approved.
+	Vouched bool
+	// CommonName is used if the CSR has no CN, and is checked as the CSR's would be.
+	CommonName string
+	// Renews is the certificate of this CA that its holder is renewing, or nil. Its names, subject and lifetime are kept.
+	Renews *x509.Certificate
 
-	// Evidence is what entitles the requester: how it was asked for, order and
-	// authorizations. What the CA itself decided on is added to it.
+	// Requester is the pseudonym that the ledger records: "acme:<account>", "api:admin-token" or "machine:<name>/<owner>".
+	Requester string
+	// Through is the provisioner that admitted the requester, if any. A profile may list it in place of the requester.
+	Through string
+	// Client is the address of the requester, if known. The ledger holds only a commitment to it.
+	Client string
+	// AccountKeysChecked says that the caller has already compared the key with those of ACME accounts.
+	AccountKeysChecked bool
+
+	NotBefore, NotAfter time.Time    // exact times, in whole seconds; if zero, the profile decides
+	EndsBy              time.Time    // an upper bound in place of NotAfter: the profile or the issuer may make the end earlier
+	Grant               *admin.Grant // the officers' approval, for a profile that needs one for each certificate
+
+	// Evidence says what entitles the requester, such as an ACME order and its authorizations. The CA adds its own facts.
 	Evidence audit.Evidence
 }
 
@@ -56,24 +67,25 @@ type Certificate struct {
 	NotAfter  time.Time
 	Names     []san.Name
 	Requester string
-	Done      uint64 // index of the done entry
+	Done      uint64 // the index of the ledger entry that records the issuance
 	Receipt   audit.Receipt
-	Revoked   *Revocation // nil while good
+	Revoked   *Revocation // nil unless it is revoked or on hold
 	Renewed   bool        // a later certificate has the same names and profile; set only in search results
-	Cut       bool        // its issuer, or a CA above that, is revoked: nobody trusts it any more
+	Cut       bool        // its chain is cut: its issuer or a CA above that is revoked, or could not be loaded
 
-	// EndsWithIssuer: it expires together with its issuer or a CA above that, so it is probably shorter than its profile says.
+	// EndsWithIssuer says that it expires together with its issuer or a CA above that, so it is probably shorter than its
+	// profile says.
 	EndsWithIssuer bool
 
-	// Predecessor: the predecessor ledger issued it, or another CA. DER and what follows from it is all that is known; for
-	// some that another CA revoked, only Serial and NotAfter.
+	// Predecessor says that this ledger does not record its issuance: it comes from the ledger before a restore, or from
+	// another CA. Only what follows from DER is known, and of some that another CA revoked, only Serial and NotAfter.
 	Predecessor bool
 
-	// Adopted: its issuer was adopted from another CA.
+	// Adopted says that its issuer was adopted from another CA.
 	Adopted bool
 
-	// Unrecorded: a key of this CA signed it, and its ledger has no entry of that, as after an older database was rolled
-	// back. It can be revoked, but nobody can say that it is good.
+	// Unrecorded says that a key of this CA signed it although the ledger has no entry of that, as happens when the database
+	// is rolled back. It can be revoked, but is never reported as good.
 	Unrecorded bool
 
 	// Namesakes are other issuers that have a certificate with the same serial; set only for a lookup by serial.
@@ -82,7 +94,7 @@ type Certificate struct {
 	leftOut func() certprofile.Omissions // set by Issue, which has request and certificate parsed
 }
 
-// LeftOut returns what the certificate lacks of its request, which is DER.
+// LeftOut returns what a CSR, given as DER, asked for and the certificate does not have.
 func (c *Certificate) LeftOut(request []byte) certprofile.Omissions {
 	if c.leftOut != nil {
 		return c.leftOut()
@@ -140,37 +152,48 @@ func (r Reason) String() string {
 // ErrSerialTaken means that the serial was already used; a new one must be generated.
 var ErrSerialTaken = errors.New("serial is taken")
 
-var (
-	basicConstraints = []byte{6, 3, 0x55, 0x1d, 0x13}
-	ofEndEntity      = [][]byte{{4, 2, 0x30, 0}, {1, 1, 0xff, 4, 2, 0x30, 0}} // not critical, critical
-)
+// basicConstraintsOID is the DER of the OID 2.5.29.19.
+var basicConstraintsOID = []byte{6, 3, 0x55, 0x1d, 0x13}
 
-// EndEntity refuses what cannot be revoked in bulk: CA certificates, and those of which only the serial is known.
+// notCAValues are the bytes that follow that OID if the extension is an empty SEQUENCE, which says "not a CA". The first is
+// for an extension that is not critical, the second for a critical one.
+var notCAValues = [][]byte{{4, 2, 0x30, 0}, {1, 1, 0xff, 4, 2, 0x30, 0}}
+
+// EndEntity returns a refusal unless c is known to be an end-entity certificate, which can be revoked without the officers.
+// It refuses the certificates of CAs, and those of which only the serial is known.
 func (c *Certificate) EndEntity() error {
 	if len(c.DER) == 0 {
 		return refusal.New(refusal.NotFound, "serial",
 			"certificate %s was issued by another CA and only the serial is known; revoke it by sending the certificate itself", c.Serial)
 	}
-	of, err := c.OfCA()
-	if err == nil && of {
+
+	isCA, err := c.OfCA()
+	if err != nil {
+		return err
+	}
+	if isCA {
 		return refusal.New(refusal.BadReason, "serial", "%s is the certificate of a CA; officers must approve its revocation", c.Serial)
 	}
-	return err
+
+	return nil
 }
 
-// OfCA reports whether a certificate is a CA certificate (RFC 5280 §4.2.1.9). It is called for thousands at once, so obvious
-// end-entity certificates are not parsed.
+// OfCA reports whether c is a CA certificate (RFC 5280 §4.2.1.9) other than a short-lived one under a standing approval.
 func (c *Certificate) OfCA() (bool, error) {
-	if c.IsBriefCA() { // no officer decided on it either
+	// No officer voted on this certificate, so none has to vote on its revocation.
+	if c.IsBriefCA() {
 		return false, nil
 	}
 
+	// This is called for thousands of certificates at once, so a byte search spares most of the parsing. If every occurrence of
+	// the OID is followed by "not a CA", the certificate cannot be a CA's. Bytes that only look like the OID cost a parse, and
+	// cannot change the answer.
 	for rest := c.DER; ; {
-		_, after, found := bytes.Cut(rest, basicConstraints)
+		_, after, found := bytes.Cut(rest, basicConstraintsOID)
 		if !found {
 			return false, nil
 		}
-		if !bytes.HasPrefix(after, ofEndEntity[0]) && !bytes.HasPrefix(after, ofEndEntity[1]) {
+		if !bytes.HasPrefix(after, notCAValues[0]) && !bytes.HasPrefix(after, notCAValues[1]) {
 			break
 		}
 		rest = after

@@ -12,26 +12,29 @@ import (
 	"chancery/internal/refusal"
 )
 
-// briefBackdate is for requests with [Request.EndsBy]. Their certificates may last minutes, and their clients renew after a share of the
-// time from notBefore.
+// briefBackdate limits the backdating for requests with [Request.EndsBy]. Their certificates may last only minutes, and clients
+// renew after a share of the time from notBefore, so with the usual backdating they could be due at once.
 const briefBackdate = 30 * time.Second
 
-// validity returns the first second of a certificate; p.life becomes its length. Times that a request names must be whole
+// decideValidity returns the certificate's notBefore, and sets p.life to its lifetime. Times that the request names must be whole
 // seconds and within the profile's limits.
-func (a *Authority) validity(p *Prepared) (from time.Time, err error) {
+func (a *Authority) decideValidity(p *Prepared) (from time.Time, err error) {
 	now := a.cfg.Now().UTC()
 	p.life = time.Duration(p.profile.Validity)
-	if p.renewedLife > 0 { // a one-day certificate cannot be renewed for a year
+
+	// A renewal does not lengthen the lifetime: a certificate for one day cannot be renewed for a year.
+	if p.renewedLife > 0 {
 		p.life = min(p.life, p.renewedLife)
 	}
 
+	// notBefore is backdated for clients whose clocks are slow, but not to before the issuer's chain became valid.
 	from = now.Add(-time.Duration(p.profile.Backdate)).Truncate(time.Second)
 	if !p.req.EndsBy.IsZero() {
 		from = now.Add(-min(time.Duration(p.profile.Backdate), briefBackdate)).Truncate(time.Second)
 	}
 
 	if p.issuer != nil && p.issuer.cert != nil {
-		if start := chainStart(p.issuer.above()); from.Before(start) {
+		if start := chainStart(p.issuer.withAncestors()); from.Before(start) {
 			from = start
 		}
 	}
@@ -44,8 +47,10 @@ func (a *Authority) validity(p *Prepared) (from time.Time, err error) {
 		p.life = min(p.life, by.Sub(from)+time.Second)
 	}
 
+	// Times that the request names are used exactly, or refused. A certificate cannot hold a fraction of a second.
 	if at := p.req.NotBefore; !at.IsZero() {
-		if at.Nanosecond() != 0 || at.Before(now.Add(-certprofile.MaxBackdate)) || at.After(now.Add(p.life)) {
+		inRange := !at.Before(now.Add(-certprofile.MaxBackdate)) && !at.After(now.Add(p.life))
+		if at.Nanosecond() != 0 || !inRange {
 			return from, refusal.New(refusal.BadValidity, "not_before", "%s must be a whole second between an hour ago and %s",
 				at.UTC().Format(time.RFC3339Nano), now.Add(p.life).Format(time.RFC3339))
 		}
@@ -53,7 +58,9 @@ func (a *Authority) validity(p *Prepared) (from time.Time, err error) {
 	}
 
 	if at := p.req.NotAfter; !at.IsZero() {
-		if at.Nanosecond() != 0 || !at.After(from) || at.Sub(from)+time.Second > p.life || !at.After(now) {
+		tooEarly := !at.After(from) || !at.After(now)
+		tooLate := at.Sub(from)+time.Second > p.life
+		if at.Nanosecond() != 0 || tooEarly || tooLate {
 			return from, refusal.New(refusal.BadValidity, "not_after",
 				"%s must be a whole second after now and at most %s after notBefore, %s",
 				at.UTC().Format(time.RFC3339Nano), p.profile.Validity, from.Format(time.RFC3339))
@@ -71,25 +78,30 @@ func (a *Authority) CheckValidity(ctx context.Context, profile string, notBefore
 	if err != nil {
 		return err
 	}
-	_, err = a.validity(&Prepared{profile: prof, req: Request{NotBefore: notBefore, NotAfter: notAfter}})
+	_, err = a.decideValidity(&Prepared{profile: prof, req: Request{NotBefore: notBefore, NotAfter: notAfter}})
 	return err
 }
 
-// shorten lets a certificate end with its issuer's chain, as clients would reject it from then on (RFC 5280 §6.1.3 a 2). An end
-// that the request names is never changed (RFC 8555 §7.4); [Issuer.checkCovers] refuses it.
-func (a *Authority) shorten(p *Prepared, from time.Time) {
+// shortenToIssuer makes a certificate end no later than its issuer's chain, as clients would reject it from then on (RFC 5280
+// §6.1.3 a 2).
+func (a *Authority) shortenToIssuer(p *Prepared, from time.Time) {
+	// An end that the request names is never changed (RFC 8555 §7.4). If it is too late, checkCovers refuses it.
+	if !p.req.NotAfter.IsZero() {
+		return
+	}
+
 	end := p.issuer.chainEnd()
-	fits := end.Sub(from) + time.Second
-	if p.req.NotAfter.IsZero() && end.After(from) && fits < p.life {
+	longest := end.Sub(from) + time.Second
+	if end.After(from) && longest < p.life {
 		p.fullLife = p.life
-		p.life = fits
+		p.life = longest
 	}
 }
 
 // chainEnd returns when the first certificate of an issuer's chain expires.
 func (i *Issuer) chainEnd() time.Time {
 	end := i.cert.NotAfter
-	for _, up := range i.above() {
+	for _, up := range i.withAncestors() {
 		end = earlier(end, up.cert.NotAfter)
 	}
 	return end
@@ -109,11 +121,13 @@ func chainStart(chain []*Issuer) (start time.Time) {
 // shortenedFact names the fact of a certificate's evidence that has the lifetime it would have had.
 const shortenedFact = "shortened-from"
 
-// lifeOf returns the lifetime of a certificate that is renewed. For a shortened one it is the lifetime that it would have had,
-// or all its successors would be short too.
-func (a *Authority) lifeOf(ctx context.Context, old *x509.Certificate) (time.Duration, error) {
+// lifetimeToRenew returns the lifetime that the renewal of a certificate may have. If the certificate was shortened to fit its
+// issuer, that is the lifetime that it would have had. Otherwise all its successors would be short too.
+func (a *Authority) lifetimeToRenew(ctx context.Context, old *x509.Certificate) (time.Duration, error) {
 	life := old.NotAfter.Sub(old.NotBefore) + time.Second
-	if !a.Registry.isChainEnd(old.NotAfter) {
+
+	// Only a certificate that ends together with a CA can have been shortened, so most renewals need not read the evidence.
+	if !a.Registry.mayBeChainEnd(old.NotAfter) {
 		return life, nil
 	}
 
@@ -137,10 +151,11 @@ func (a *Authority) lifeOf(ctx context.Context, old *x509.Certificate) (time.Dur
 	return life, nil
 }
 
-// isChainEnd reports whether a certificate of a CA, present or previous, expires at that time.
-func (reg *Registry) isChainEnd(at time.Time) bool {
+// mayBeChainEnd reports whether the certificate of a CA, present or previous, may expire at that time.
+func (reg *Registry) mayBeChainEnd(at time.Time) bool {
 	for _, i := range reg.All() {
-		if i.adoption != nil || i.cert.NotAfter.Equal(at) { // an adopted issuer may have had other certificates and chains
+		// An adopted issuer may have had other certificates and chains, so no time can be ruled out.
+		if i.adoption != nil || i.cert.NotAfter.Equal(at) {
 			return true
 		}
 	}
