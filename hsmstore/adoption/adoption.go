@@ -1,4 +1,6 @@
-// Package adoption judges a key that another tool has left on a token: what it could sign with, and where it is weaker than ours.
+// Package adoption judges a key that another tool has left on a token: which algorithms it fits, and where it is weaker than the
+// keys that are generated here. [Report.Assess] makes the judgement, and [Report.Check] compares it with what the officers have
+// accepted. Package hsmstore carries out the adoption.
 package adoption
 
 import (
@@ -40,10 +42,16 @@ func (r *Report) Assess() {
 		r.Never = append(r.Never, fmt.Sprintf("its public key is not readable: %v", err))
 	default:
 		for _, a := range slices.Concat(keyalg.All, keyalg.Special, keyalg.Variants) {
-			if a.Scheme == keyalg.SchemeRawRSA && !slices.Contains(o.Mechanisms, a.MechanismID()) {
-				continue // bare RSA could forge what the key used to sign
+			// A key without CKA_ALLOWED_MECHANISMS allows any mechanism. Raw RSA must be listed all the same, because with it
+			// one could forge whatever the key has been used to sign.
+			listed := slices.Contains(o.Mechanisms, a.MechanismID())
+			unrestricted := len(o.Mechanisms) == 0 && a.Scheme != keyalg.SchemeRawRSA
+			if !listed && !unrestricted {
+				continue
 			}
-			if a.Matches(pub) && a.Hash == a.Common().Hash && (len(o.Mechanisms) == 0 || slices.Contains(o.Mechanisms, a.MechanismID())) {
+
+			// Variants that differ only in their hash are not listed; Check accepts them by the name of the common one.
+			if a.Matches(pub) && a.Hash == a.Common().Hash {
 				r.Algorithms = append(r.Algorithms, a.Name)
 			}
 		}
@@ -75,11 +83,12 @@ func (r *Report) Assess() {
 // RSA keys this way.
 const wrapAndDecrypt = "WRAP=true"
 
-// Locator is how the key is found again: by its CKA_ID, which tools change less than
-// labels, and by its label if it has no CKA_ID or it was named by both.
+// Locator returns how the key is found again. That is by its CKA_ID, which tools change less often than a label. The label is
+// used if there is no CKA_ID, and in addition if the key was named by both.
 func (r Report) Locator(byBoth bool) *protocol.Adopted {
 	id, err := hex.DecodeString(r.Object.CKAID)
-	if err != nil || len(id) == 0 {
+	hasID := err == nil && len(id) > 0
+	if !hasID {
 		return &protocol.Adopted{Label: r.Object.Label}
 	}
 	if byBoth {

@@ -24,7 +24,7 @@ type Spec struct {
 	DryRun      bool     // only check
 }
 
-// maxAttestation bounds the evidence that goes into a leaf, in bytes.
+// maxAttestation bounds the evidence that goes into an entry, in bytes.
 const maxAttestation = 32 << 10
 
 // ErrWeak is wrapped by the refusal of a key whose attributes are weaker than the
@@ -40,7 +40,7 @@ func listOr(items []string, none string) string {
 
 // Check refuses a spec that does not fit the key, or that does not accept exactly its weaknesses.
 func (r *Report) Check(spec Spec) error {
-	anyHash, _, _ := strings.Cut(spec.Algorithm, "-SHA")
+	withoutHash, _, _ := strings.Cut(spec.Algorithm, "-SHA")
 	switch {
 	case len(spec.Attestation) > maxAttestation:
 		return fmt.Errorf(
@@ -49,7 +49,7 @@ func (r *Report) Check(spec Spec) error {
 	case len(r.Never) > 0:
 		return fmt.Errorf("%w: key %q on member %s can never be adopted: %s; generate a new key instead",
 			ErrWeak, spec.Name, spec.Member, strings.Join(r.Never, "; "))
-	case !slices.Contains(r.Algorithms, anyHash):
+	case !slices.Contains(r.Algorithms, withoutHash):
 		return fmt.Errorf("key %q: the key on member %s is not for %s; it fits %s",
 			spec.Name, spec.Member, spec.Algorithm, strings.Join(r.Algorithms, ", "))
 	}

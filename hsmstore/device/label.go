@@ -10,7 +10,7 @@ import (
 // name. Key names have no capitals, so a D stands for a dot. The ID is in base64url.
 var packed = regexp.MustCompile(`^ch_([a-z]+)_([a-z0-9D_-]+)_([A-Za-z0-9_-]{22})$`)
 
-// packedName is the length of the longest name that fits with any purpose.
+// packedName is the length of the longest key name that fits with any purpose. The ID takes 22 characters.
 const packedName = 63 - len("ch_checkpoint__") - 22
 
 // PackLabel puts into one label what other devices keep in CKA_LABEL and CKA_ID.

@@ -1,8 +1,8 @@
 // Package device describes how one kind of HSM differs from the standard. A [Profile] is what the device answered when it was
 // asked; [Vendor] is what its vendor documents and no question reveals. vendors.go is the only place that tells vendors apart.
 //
-// A profile is advice, never permission. Keys are still requested with the strict template first and read back afterwards, so
-// a wrong or forged profile cannot weaken one (P5, P8).
+// A profile is advice, never permission. Keys are still requested with the strict template first and read back afterwards. So a
+// wrong or forged profile can neither let a key leave its HSM (promise P5) nor widen its purpose (P8).
 package device
 
 import (
@@ -109,7 +109,7 @@ func (p *Profile) Text() ([]byte, error) {
 	return append(b, '\n'), err
 }
 
-// Has reports whether nothing is known against an algorithm. A device that lacks a common one lacks its variants too.
+// Has reports whether the device is not known to lack an algorithm. A device that lacks a common one lacks its variants too.
 func (p Profile) Has(algorithm string) bool {
 	return !slices.Contains(p.Lacks, algorithm) && !keyalg.Among(p.Lacks, algorithm)
 }
@@ -163,5 +163,5 @@ func (p Profile) Lines() []Line {
 		{"token_objects_only", strconv.FormatBool(p.TokenObjectsOnly)}, {"id_bytes", strconv.Itoa(p.IDBytes)},
 		{"name_length", strconv.Itoa(p.NameLength)}, {"sessions", strconv.Itoa(p.Sessions)}, {"objects", strconv.Itoa(p.Objects)},
 		{"serial", p.Serial}, {"login", p.Login}, {"so", p.SO}, {"ivs", p.IVs},
-	}, func(l Line) bool { return l.Value == "" || l.Value == "0" || l.Value == "false" })
+	}, func(l Line) bool { return slices.Contains([]string{"", "0", "false"}, l.Value) })
 }

@@ -33,6 +33,7 @@ type Catalogue struct {
 	Algorithms map[string]uint // the attribute's values
 }
 
+// known lists the vendors. The first match wins, so "azcloudhsm" must come before "cloudhsm".
 var known = []Vendor{
 	{
 		words: []string{"azcloudhsm"}, Service: "azure-cloud-hsm",

@@ -18,7 +18,7 @@ import (
 )
 
 // The doctor checks one HSM from its module file to a signature. Each call into vendor code is made by a child process, which
-// announces it first: whatever the module does to the child, the parent knows in which call.
+// announces it first. So if the module crashes or hangs, the parent can name the call.
 
 // Diagnosis is what was found out about a member.
 type Diagnosis struct {
@@ -113,6 +113,7 @@ func examine(ctx context.Context, m hsmconfig.Member, o Options, qualify bool) (
 		}
 	}
 
+	// A PIN that cannot be read does not stop the diagnosis. The child is told why it has none.
 	secret := ""
 	if req.Login {
 		var err error
@@ -144,8 +145,12 @@ func examine(ctx context.Context, m hsmconfig.Member, o Options, qualify bool) (
 	}
 
 	first := slices.IndexFunc(e.Steps, protocol.Step.Failed)
-	if e.OK = first < 0; !e.OK && trouble == nil { // the step of a crash quotes the output itself
-		p.Stop() // collects the rest of it
+	e.OK = first < 0
+
+	// What the module wrote to stderr often explains a failed step. It is complete only once the child has exited. After a
+	// crash, crashStep has dealt with it.
+	if !e.OK && trouble == nil {
+		p.Stop()
 		if said := p.Stderr.LastLines(3); said != "" {
 			e.Steps[first].Detail += fmt.Sprintf("; the module wrote %.500q", said)
 		}
@@ -154,14 +159,14 @@ func examine(ctx context.Context, m hsmconfig.Member, o Options, qualify bool) (
 	return e.Diagnosis, e.facts
 }
 
-// examination is a child at work, seen from the parent.
+// examination is the parent's view of a child process that is examining an HSM.
 type examination struct {
 	progress func(what string)
 	Diagnosis
 	proc    *process.Process
 	timeout time.Duration
 	hints   *strings.Replacer
-	now     protocol.Announcement
+	current protocol.Announcement // the call that the child is making
 	facts   protocol.Facts
 }
 
@@ -169,8 +174,9 @@ type examination struct {
 func (e *examination) follow(ctx context.Context, req protocol.ExamineRequest) *protocol.Step {
 	err := protocol.WriteJSON(e.proc.Conn, 1, protocol.OpExamine, req)
 	for err == nil {
+		// The deadline is for one call, so it starts again with every message of the child.
 		timeout := e.timeout
-		if e.now.Slow {
+		if e.current.Slow {
 			timeout *= slowFactor
 		}
 		_ = e.proc.Conn.SetReadDeadline(time.Now().Add(timeout))
@@ -181,9 +187,9 @@ func (e *examination) follow(ctx context.Context, req protocol.ExamineRequest) *
 
 		switch f.Op {
 		case protocol.OpBegin:
-			e.now = protocol.Announcement{}
-			err = json.Unmarshal(f.Payload, &e.now)
-			e.progress(e.now.Step + ": " + e.now.Call)
+			e.current = protocol.Announcement{}
+			err = json.Unmarshal(f.Payload, &e.current)
+			e.progress(e.current.Step + ": " + e.current.Call)
 		case protocol.OpStep:
 			var s protocol.Step
 			err = json.Unmarshal(f.Payload, &s)
@@ -199,10 +205,11 @@ func (e *examination) follow(ctx context.Context, req protocol.ExamineRequest) *
 		}
 	}
 
+	// The end of ctx kills the child, which must not be reported as a crash of the module.
 	if ctx.Err() != nil {
 		return &protocol.Step{
 			Name:   "child process",
-			Call:   e.now.Call,
+			Call:   e.current.Call,
 			Code:   "INTERRUPTED",
 			Detail: "the check was terminated by " + ctx.Err().Error(),
 			Cause:  "someone terminated it",
@@ -216,25 +223,28 @@ func (e *examination) follow(ctx context.Context, req protocol.ExamineRequest) *
 // goSignal is how Go's runtime reports the signal that vendor code died of.
 var goSignal = regexp.MustCompile(`SIG[A-Z]{2,}`)
 
-// crashStep returns the step at which the child was lost.
+// crashStep kills the child, and describes the call in which it hung or crashed. err is why reading from it failed.
 func (e *examination) crashStep(err error) *protocol.Step {
-	s := &protocol.Step{Name: e.now.Step, Call: e.now.Call, Next: e.hints.Replace(protocol.NextReport)}
+	s := &protocol.Step{Name: e.current.Step, Call: e.current.Call, Next: e.hints.Replace(protocol.NextReport)}
 	if s.Name == "" {
 		s.Name = "child process"
 	}
 
 	e.proc.Kill()
 	code := e.proc.Wait()
+
+	// A timeout is a hang. An exit before the first announcement is not the module's fault. Anything else is a crash in the
+	// announced call.
 	var late interface{ Timeout() bool }
 	switch {
 	case errors.As(err, &late) && late.Timeout():
 		s.Code = "HANG"
-		s.Detail = fmt.Sprintf("the module did not return from %s in time", e.now.Call)
+		s.Detail = fmt.Sprintf("the module did not return from %s in time", e.current.Call)
 		s.Cause = "the HSM or its connection does not respond, or the module is faulty"
 		s.Next = e.hints.Replace("check power and network of the HSM and its client service, then " + protocol.NextDoctor +
 			"; give a slow HSM more time with --timeout")
 		return s
-	case e.now.Call == "":
+	case e.current.Call == "":
 		s.Detail = fmt.Sprintf("the checking process exited: %v; its output was %q", err, e.proc.Stderr.String())
 		s.Cause = "the program could not start a copy of itself"
 		return s
@@ -243,14 +253,15 @@ func (e *examination) crashStep(err error) *protocol.Step {
 	s.Code = "CRASH"
 	how := fmt.Sprintf("exit code %d", code)
 	if sig := goSignal.FindString(e.proc.Stderr.Beginning()); sig != "" {
-		s.Code, how = sig, sig
+		s.Code = sig
+		how = sig
 	} else if code < 0 {
 		how = e.proc.Cmd.ProcessState.String()
 	} else if first, _, _ := strings.Cut(e.proc.Stderr.Beginning(), "\n"); first != "" {
 		how += ": " + first
 	}
 
-	s.Detail = fmt.Sprintf("the module crashed in %s (%s)", e.now.Call, how)
+	s.Detail = fmt.Sprintf("the module crashed in %s (%s)", e.current.Call, how)
 	s.Cause = "a fault in the module, or a version mismatch among its files or libraries"
 	return s
 }

@@ -82,16 +82,22 @@ type Journey struct {
 	Why       string `json:"why,omitempty"`
 }
 
+func (j Journey) failedOrWeak() bool { return j.Way == "" || j.Weak }
+
 // Qualify tests everything that we would need of an HSM against one that is not a member yet. It creates session objects
 // only, and destroys them. Copying by wrapping is tested end to end if m.SOPIN or m.DeviceSO is set. Like [Diagnose] it
 // reports trouble in its result.
 func Qualify(ctx context.Context, m hsmconfig.Member, o Options) Qualification {
 	q := Qualification{At: time.Now().UTC().Truncate(time.Second), Module: m.Module}
-	m.Profile = nil // an earlier one must not answer for the device
+
+	// The device itself is to be tested, so a profile from an earlier qualification must not steer the calls.
+	m.Profile = nil
 	q.Diagnosis, q.Facts = examine(ctx, m, o, true)
 
+	// Wrapping needs the SO, whose last attempt is never used for a test.
+	hasSO := m.SOPIN != nil || m.DeviceSO
 	switch flags := q.Facts.Token.Flags; {
-	case !q.Diagnosis.OK || m.SOPIN == nil && !m.DeviceSO:
+	case !q.Diagnosis.OK || !hasSO:
 	case strings.Contains(flags, "SO_PIN_FINAL_TRY"), strings.Contains(flags, "SO_PIN_LOCKED"):
 		q.Wrapping = Wrapping{Tried: true, Error: "the SO PIN was not used: it is locked, or one more wrong one locks it"}
 	default:
@@ -155,7 +161,9 @@ func testWrapping(ctx context.Context, m hsmconfig.Member, serial string) (w Wra
 		j := Journey{Algorithm: protocol.TestAlgorithm(typ, profile, profile)}
 		var key protocol.TestKey
 		if err := src.Do(ctx, protocol.CmdWrapTest, protocol.WrapTest{Algorithm: j.Algorithm, Ways: between}, &key); err != nil {
-			if typ == keyalg.KeyTypeEC || typ == keyalg.KeyTypeRSA { // the others are optional, and come last
+			// EC and RSA keys are required. The other types are optional and come last, because an error ends the ceremony
+			// process.
+			if typ == keyalg.KeyTypeEC || typ == keyalg.KeyTypeRSA {
 				return fail(err)
 			}
 			j.Why = err.Error()
@@ -167,10 +175,12 @@ func testWrapping(ctx context.Context, m hsmconfig.Member, serial string) (w Wra
 		if err := dst.Do(ctx, protocol.CmdUnwrapTest, key, &v); err != nil {
 			return fail(err)
 		}
-		j.Weak, j.Why = v.Weak, v.Why
+		j.Weak = v.Weak
+		j.Why = v.Why
 
 		if v.Way >= 0 && v.Way < len(protocol.Ways) {
-			j.Way, j.Why = protocol.Ways[v.Way].Name, ""
+			j.Way = protocol.Ways[v.Way].Name
+			j.Why = ""
 		} else if len(key.Blobs) == 0 {
 			j.Why = "the source cannot wrap it with any method"
 		}
@@ -184,7 +194,7 @@ func testWrapping(ctx context.Context, m hsmconfig.Member, serial string) (w Wra
 // honoured reports whether a protection was tested and held.
 func (q *Qualification) honoured(names ...string) bool {
 	for _, name := range names {
-		if !slices.ContainsFunc(q.Facts.Checks, func(c protocol.Check) bool { return c.Name == name && c.Known && c.Honoured }) {
+		if !q.testedWithResult(name, true) {
 			return false
 		}
 	}
@@ -193,16 +203,27 @@ func (q *Qualification) honoured(names ...string) bool {
 
 // refuted reports whether a protection was tested and did not hold.
 func (q *Qualification) refuted(name string) bool {
-	return slices.ContainsFunc(q.Facts.Checks, func(c protocol.Check) bool { return c.Name == name && c.Known && !c.Honoured })
+	return q.testedWithResult(name, false)
 }
 
-// setVerdict draws the conclusion.
+// testedWithResult reports whether a protection was tested, with that result. An untested one has neither.
+func (q *Qualification) testedWithResult(name string, honoured bool) bool {
+	return slices.ContainsFunc(q.Facts.Checks, func(c protocol.Check) bool {
+		tested := c.Name == name && c.Known
+		return tested && c.Honoured == honoured
+	})
+}
+
+// setVerdict decides what the HSM can be. It first looks for what rules it out altogether, and then prefers wrapping to native
+// replication.
 func (q *Qualification) setVerdict() {
 	because := func(v Verdict, format string, args ...any) {
-		q.Verdict, q.Why = v, append(q.Why, fmt.Sprintf(format, args...))
+		q.Verdict = v
+		q.Why = append(q.Why, fmt.Sprintf(format, args...))
 	}
-	q.weaknesses()
+	q.collectWeaknesses()
 
+	// SENSITIVE must have been seen to hold. The other two protections rule the HSM out only if they were seen to fail.
 	probe := slices.ContainsFunc(q.Facts.Algorithms, func(a protocol.AlgorithmFacts) bool { return a.Name == keyalg.Probe && a.OK })
 	trouble, bad := q.Diagnosis.Trouble()
 	switch {
@@ -223,7 +244,7 @@ func (q *Qualification) setVerdict() {
 		return
 	}
 
-	if why := q.againstWrapping(); why == "" {
+	if why := q.whyNoWrapping(); why == "" {
 		because(VerdictWrap, "a throwaway key of each kind was copied end to end, and unwrapping with weaker attributes was refused")
 		return
 	} else if q.honoured(protocol.CheckNativeTemplate, protocol.CheckExtractable) {
@@ -237,8 +258,8 @@ func (q *Qualification) setVerdict() {
 			"true would accept it at the price of the weaknesses below")
 }
 
-// againstWrapping returns why keys cannot be copied by wrapping, or "".
-func (q *Qualification) againstWrapping() string {
+// whyNoWrapping returns why keys cannot be copied by wrapping, or "".
+func (q *Qualification) whyNoWrapping() string {
 	for _, name := range []string{protocol.CheckWrapTemplate, protocol.CheckTrusted, protocol.CheckWrapTrusted} {
 		if !q.honoured(name) {
 			return fmt.Sprintf("the check %q failed", name)
@@ -254,7 +275,7 @@ func (q *Qualification) againstWrapping() string {
 
 	for _, j := range q.Wrapping.Keys {
 		switch {
-		case j.Way == "" && !keyalg.IsMLDSA(j.Algorithm): // see weaknesses
+		case j.Way == "" && !keyalg.IsMLDSA(j.Algorithm): // for ML-DSA, this is only a weakness
 			return fmt.Sprintf("no wrapping method works for %s: %s", j.Algorithm, j.Why)
 		case j.Weak:
 			return "CKA_UNWRAP_TEMPLATE is ignored"
@@ -264,8 +285,8 @@ func (q *Qualification) againstWrapping() string {
 	return ""
 }
 
-// weaknesses collects the HSM's shortcomings.
-func (q *Qualification) weaknesses() {
+// collectWeaknesses collects the HSM's shortcomings.
+func (q *Qualification) collectWeaknesses() {
 	add := func(means, format string, args ...any) {
 		q.Weaknesses = append(q.Weaknesses, Weakness{fmt.Sprintf(format, args...), means})
 	}

@@ -13,6 +13,8 @@ import (
 func (q *Qualification) Markdown() string {
 	var b strings.Builder
 	line := func(format string, args ...any) { fmt.Fprintf(&b, format+"\n", args...) }
+
+	// Texts that come from the module go through cell, because they may contain anything.
 	t := q.Facts.Token
 	line("# Qualification of an HSM\n\n**%s**\n", q.Verdict)
 

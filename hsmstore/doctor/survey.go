@@ -14,12 +14,13 @@ import (
 	"chancery/hsmstore/protocol"
 )
 
-// markerLooks is how often a process looks for another's new key before it is taken never to see it.
+// markerLooks is how many times a process looks for another's new key before we conclude that it will never see it.
 const markerLooks = 10
 
 // survey makes the profile, from what the qualification has found and from further questions.
 func (q *Qualification) survey(ctx context.Context, m hsmconfig.Member) error {
-	m.Replication = hsmconfig.ReplicateNative // nodes that lag are not faults
+	// The device is treated as a vendor's cluster, so that a key which becomes visible late is a result and not an error.
+	m.Replication = hsmconfig.ReplicateNative
 	start := func() (*process.Ceremony, error) {
 		return process.StartCeremony(ctx, process.Launcher{Member: m}, q.Facts.Token.Serial, protocol.Mandate{}, false)
 	}
@@ -45,13 +46,15 @@ func (q *Qualification) survey(ctx context.Context, m hsmconfig.Member) error {
 		return err
 	}
 
-	if seen != device.AtOnce || p.NewKeys != device.Late { // one punctual key does not refute the vendor
+	// If the vendor documents that keys can be late, one key that was visible at once does not refute that.
+	if seen != device.AtOnce || p.NewKeys != device.Late {
 		p.NewKeys = seen
 	}
 	q.completeProfile(&p)
 	q.Profile = &p
 	if p.IDBytes > 0 {
-		q.Verdict, q.Why = VerdictNone, []string{device.ShortIDError(p.IDBytes).Error()}
+		q.Verdict = VerdictNone
+		q.Why = []string{device.ShortIDError(p.IDBytes).Error()}
 	}
 
 	return nil
@@ -59,6 +62,7 @@ func (q *Qualification) survey(ctx context.Context, m hsmconfig.Member) error {
 
 // visibility finds out when a process that is already logged in sees the key of another, as a worker must.
 func visibility(ctx context.Context, writer, reader *process.Ceremony) (v device.Visibility, err error) {
+	// The reader looks once before the marker exists, so that it has logged in and read the token by then.
 	var look protocol.Marker
 	rand.Read(look.Name[:])
 	var seen bool
@@ -76,8 +80,11 @@ func visibility(ctx context.Context, writer, reader *process.Ceremony) (v device
 
 	v = device.AtOnce
 	for range markerLooks {
-		if err := reader.Do(ctx, protocol.CmdMarker, look, &seen); err != nil || seen {
+		if err := reader.Do(ctx, protocol.CmdMarker, look, &seen); err != nil {
 			return v, err
+		}
+		if seen {
+			return v, nil
 		}
 		v = device.Late
 		time.Sleep(protocol.NativePause)
@@ -110,10 +117,11 @@ func (q *Qualification) completeProfile(p *device.Profile) {
 
 	// Only what was seen to fail counts: a missing or wrong SO PIN says nothing about the device.
 	unprotected := !q.honoured(protocol.CheckWrapTemplate, protocol.CheckTrusted, protocol.CheckWrapTrusted)
+	firstCopyBad := len(w.Keys) > 0 && w.Keys[0].failedOrWeak()
 	switch {
 	case p.SO == "none":
 		p.NoCopies = "there is no SO who could mark a wrapping key as trusted"
-	case unprotected, w.refused, len(w.Keys) > 0 && (w.Keys[0].Way == "" || w.Keys[0].Weak):
-		p.NoCopies = q.againstWrapping()
+	case unprotected, w.refused, firstCopyBad:
+		p.NoCopies = q.whyNoWrapping()
 	}
 }

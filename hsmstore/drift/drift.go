@@ -1,4 +1,5 @@
-// Package drift judges the objects of a token and the origin of a key, and names each difference with its remedy.
+// Package drift finds differences between what the tokens hold, what the database says and what the ledger has recorded, and
+// gives the remedy for each. judge.go has the rules. hsmstore.DriftChecker collects the facts, and takes keys out of use.
 package drift
 
 import "time"
@@ -44,7 +45,7 @@ const (
 	Absent    Kind = "absent"    // the token does not hold the key
 	Changed   Kind = "changed"   // attributes, public half or binding are not what they should be
 	Unproved  Kind = "unproved"  // the copy did not sign its challenge
-	NoOrigin  Kind = "no-birth"  // the ledger has no leaf for its generation, adoption or import
+	NoOrigin  Kind = "no-birth"  // the ledger has no entry for its generation, adoption or import
 	Returned  Kind = "returned"  // a destroyed key is on the token again
 	Misplaced Kind = "misplaced" // a copy on a member that should have none
 	Unknown   Kind = "unknown"   // an object with a label of ours that no key explains

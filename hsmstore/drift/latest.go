@@ -10,7 +10,7 @@ import (
 	"chancery/audit"
 )
 
-// maxFindings is how many findings one leaf lists; the rest are only counted.
+// maxFindings is how many findings one entry lists; the rest are only counted.
 const maxFindings = 100
 
 // Latest keeps the last report. The zero value is ready.
@@ -30,7 +30,7 @@ func (l *Latest) Get() (Report, bool) {
 	return *l.last, true
 }
 
-// Record keeps a report, logs its findings and, if they have changed, writes the leaf.
+// Record keeps a report, logs its findings and, if they have changed, writes the entry.
 func (l *Latest) Record(ctx context.Context, ledger *audit.Ledger, log *slog.Logger, d Report) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -42,8 +42,9 @@ func (l *Latest) Record(ctx context.Context, ledger *audit.Ledger, log *slog.Log
 		log.Error("key drift", "kind", f.Kind, "key", f.Key, "member", f.Member, "detail", f.Detail, "cure", f.Cure)
 	}
 
-	told := strings.Join(lines, "\n")
-	if told == l.recorded {
+	// Only a change is recorded, or every hourly check would add the same entry again.
+	findings := strings.Join(lines, "\n")
+	if findings == l.recorded {
 		return nil
 	}
 
@@ -64,6 +65,6 @@ func (l *Latest) Record(ctx context.Context, ledger *audit.Ledger, log *slog.Log
 		return fmt.Errorf("recording key drift: %w", err)
 	}
 
-	l.recorded = told
+	l.recorded = findings
 	return nil
 }

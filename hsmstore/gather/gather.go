@@ -1,11 +1,14 @@
-// Package gather takes uses of a key from many callers through the door together, under one intent.
+// Package gather is a group commit for the uses of a key: it takes the requests of many callers through the door together, under
+// one intent. They share two ledger entries, two commits and the trip to the worker.
 //
-// Nothing of P1 is given up: the intent lists each use and is durable before the HSM is called, and no result is released
-// before the done entry is. Callers share two entries, two commits and the trip to the worker.
+// Every use is still recorded first (promise P1). The intent lists each use and is durable before the HSM is called, and no
+// result is released before the done entry is durable.
 //
-// A caller who is alone never waits. Uses that arrive while a batch runs form the next one, which then waits briefly for as
-// many uses as were in progress when the previous one ended. A fixed number of callers is soon complete again, so they lose
-// little time. A steady stream of independent callers makes each batch larger than the last, which saves disk when it matters.
+// A caller who is alone never waits. Uses that arrive while a batch runs form the next one, which then waits briefly for as many
+// uses as were in progress when the previous one ended. A fixed number of callers is soon complete again, so they lose little
+// time. A steady stream of independent callers makes each batch larger than the last, which saves disk when it matters.
+//
+// Begin with [Gatherer.Do]. queue.go forms the batches, and run.go takes one through the door.
 package gather
 
 import (
@@ -59,7 +62,7 @@ type Use struct {
 	// Finish turns the HSM's verified answer into the result; nil: the answer is the result. If it fails, the done entry says
 	// that this use released nothing. It runs on another goroutine, possibly after the caller has given up.
 	Finish func(answer []byte) ([]byte, error)
-	// Alone, if set, is the intent for a use that finds no company. Its lane must have no quota.
+	// Alone, if set, is the intent to write if this use is the only one in its batch. Its lane must have no quota.
 	Alone *hsmstore.SignRequest
 }
 
@@ -88,7 +91,8 @@ type call struct {
 // Do returns when the use is done and recorded, or ctx ends. A use whose batch has begun by then is still carried out and
 // recorded. Errors: ErrQuota, those of Finish, of ctx and of the door.
 func (g *Gatherer) Do(ctx context.Context, lane Lane, use Use) (Result, error) {
-	if err := lane.Key.Check(lane.Op, use.Message); err != nil { // one bad message must not fail the others
+	// The door would refuse a whole batch for one bad message, so each is checked before it joins one.
+	if err := lane.Key.Check(lane.Op, use.Message); err != nil {
 		return Result{}, err
 	}
 

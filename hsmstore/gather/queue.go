@@ -25,7 +25,8 @@ type pacing struct {
 	overtakeAfter time.Duration
 }
 
-// pacingOf gives sealing larger batches: its uses are so small that the two entries are much of what they cost.
+// pacingOf returns the pacing for an operation. Encryption gets larger batches, because its uses are so small that the two
+// entries are much of their cost.
 func pacingOf(op audit.Op) pacing {
 	if op == audit.OpSeal {
 		return pacing{enough: 128, maxLinger: 50 * time.Millisecond, overtakeAfter: 60 * time.Millisecond}
@@ -49,7 +50,7 @@ func (q *queue) add(c *call) {
 	}
 }
 
-// stopExpecting withdraws an expectation, and the signal that it was met.
+// stopExpecting ends the wait for a number of uses, and drains the signal in case it was sent.
 func (q *queue) stopExpecting() {
 	q.expected = 0
 	select {
@@ -67,6 +68,7 @@ func (q *queue) takeBatch() []*call {
 			break
 		}
 
+		// The first use is taken whatever the size of its note, so that an oversized one fails and does not block the lane.
 		noteBytes += len(c.Note)
 		if noteBytes > audit.MaxNotes && len(batch) > 0 {
 			break
@@ -109,7 +111,7 @@ func (g *Gatherer) enqueue(lane Lane, c *call) error {
 	return nil
 }
 
-// dispatch starts the batches of a lane until nobody waits.
+// dispatch is the goroutine of a lane. It starts batches until nobody waits, at most maxRunning at a time.
 func (g *Gatherer) dispatch(lane Lane, q *queue) {
 	running := make(chan struct{}, maxRunning)
 	timer := time.NewTimer(q.overtakeAfter)
@@ -126,14 +128,18 @@ func (g *Gatherer) dispatch(lane Lane, q *queue) {
 		go func() {
 			runWithinQuota(lane, batch)
 			<-running
+
+			// The callers are counted before they are woken, because those that come back at once would count twice.
 			g.mu.Lock()
-			inProgress <- len(batch) + len(q.waiting) // counted before the callers can come back
+			inProgress <- len(batch) + len(q.waiting)
 			g.mu.Unlock()
 			for _, c := range batch {
 				close(c.finished)
 			}
 		}()
 
+		// The next batch normally starts when this one has ended and its callers had a moment to come back. It does not wait for
+		// a slow one.
 		timer.Reset(q.overtakeAfter)
 		select {
 		case n := <-inProgress:

@@ -24,6 +24,8 @@ func runWithinQuota(lane Lane, batch []*call) {
 		return
 	}
 
+	// A refused batch has written no intent, so its halves can be tried. Once the first half has run out of quota, the second
+	// need not be.
 	half := len(batch) / 2
 	runWithinQuota(lane, batch[:half])
 	if errors.Is(batch[half-1].err, ErrQuota) {
@@ -62,6 +64,7 @@ func run(lane Lane, batch []*call) error {
 		return err
 	}
 
+	// A use whose Finish fails does not fail the others. The done entry lists it as withheld.
 	var done audit.Done
 	for i, c := range batch {
 		c.result.Value, c.err = c.finish(answers[i])
@@ -74,6 +77,7 @@ func run(lane Lane, batch []*call) error {
 		}
 	}
 
+	// No caller is woken before this has returned. If it fails, runWithinQuota replaces the results with the error.
 	entry, err := op.Commit(ctx, done)
 	if err != nil {
 		return err
@@ -102,6 +106,8 @@ func begin(ctx context.Context, lane Lane, batch []*call) (*hsmstore.Operation, 
 	}
 
 	op, err := lane.Key.BeginUses(ctx, req, messages, uses)
+
+	// The quota is the only row of this intent that can conflict.
 	if errors.Is(err, audit.ErrConflict) {
 		return nil, ErrQuota
 	}

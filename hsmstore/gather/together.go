@@ -34,6 +34,8 @@ func (g *Gatherer) DoTogether(ctx context.Context, lane Lane, uses []Use) ([]Res
 	}
 
 	runWithinQuota(lane, batch)
+
+	// The quota is spent in the order of the uses, so those that succeeded come first.
 	var results []Result
 	for _, c := range batch {
 		if errors.Is(c.err, ErrQuota) && len(results) > 0 {

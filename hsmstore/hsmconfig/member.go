@@ -4,6 +4,7 @@ package hsmconfig
 import (
 	"fmt"
 	"regexp"
+	"slices"
 
 	"chancery/hsmstore/protocol"
 )
@@ -12,8 +13,8 @@ import (
 type Member struct {
 	Name        string
 	Module      string   // path of the vendor's PKCS#11 library; owned by root or by us
-	TokenLabel  string   // finds the token; or
-	TokenSerial string   // the enrolled serial number: any other token is fenced. Both may be given
+	TokenLabel  string   // the token is found by its label, its serial number, or both
+	TokenSerial string   // the enrolled serial number: any other token is fenced
 	PIN         Secret   // user PIN; nil if the role is offline: officers hold it in shares
 	SOPIN       Secret   // SO PIN, for ceremonies only; nil outside them
 	Env         []string // KEY=value, set on the member's processes only (e.g. SOFTHSM2_CONF)
@@ -54,12 +55,18 @@ func (c Member) Validate() error {
 		return err
 	}
 
+	knownReplication := slices.Contains([]Replication{"", ReplicateWrap, ReplicateNative}, c.Replication)
+	knownRole := slices.Contains([]protocol.Role{protocol.RoleAll, protocol.RoleCheckpoint, protocol.RoleOffline}, c.Role)
+	specialCopying := c.Replication == ReplicateNative || c.WeakUnwrap
+	onlineSettings := c.PIN != nil || specialCopying
+	hasSOPIN := c.SplitSO || c.SOPIN != nil
+
 	switch {
 	case c.Module == "":
 		return fmt.Errorf("member %s: module is missing; give the path of the PKCS#11 library", c.Name)
 	case c.TokenLabel == "" && c.TokenSerial == "":
 		return fmt.Errorf("member %s: token is missing; give its label or serial number", c.Name)
-	case c.Role == protocol.RoleOffline && (c.PIN != nil || c.Replication == ReplicateNative || c.WeakUnwrap):
+	case c.Role == protocol.RoleOffline && onlineSettings:
 		return fmt.Errorf(
 			"member %s: role offline is for one token whose PIN is stored nowhere; "+
 				"its pin is shares, and replication and weak_unwrap do not apply", c.Name)
@@ -67,11 +74,11 @@ func (c Member) Validate() error {
 		return fmt.Errorf("member %s: pin is missing", c.Name)
 	case c.JournalPath == "":
 		return fmt.Errorf("member %s: journal path is missing", c.Name)
-	case c.Replication != "" && c.Replication != ReplicateWrap && c.Replication != ReplicateNative:
+	case !knownReplication:
 		return fmt.Errorf("member %s: replication %q is not known; allowed: wrap, native", c.Name, c.Replication)
-	case c.Role != protocol.RoleAll && c.Role != protocol.RoleCheckpoint && c.Role != protocol.RoleOffline:
+	case !knownRole:
 		return fmt.Errorf("member %s: role %q is not known; allowed: checkpoint, offline, or none for all keys", c.Name, c.Role)
-	case c.DeviceSO && (c.SplitSO || c.SOPIN != nil):
+	case c.DeviceSO && hasSOPIN:
 		return fmt.Errorf("member %s: so_pin must be only one of device, a PIN or shares", c.Name)
 	case c.Replacement != "" && c.Replication != ReplicateNative:
 		return fmt.Errorf("member %s: replacement_serial needs replication: native; replace any other member with hsm remove and hsm add",
@@ -87,7 +94,13 @@ func (c Member) Validate() error {
 
 // CheckNew reports why a member that is not enrolled yet could not be, as far as its profile tells.
 func (c Member) CheckNew() error {
-	if p := c.Profile; p != nil && p.NoCopies != "" && c.Replication == ReplicateWrap && c.Role == protocol.RoleAll && !c.WeakUnwrap {
+	p := c.Profile
+	if p == nil || p.NoCopies == "" {
+		return nil
+	}
+
+	getsCopies := c.Replication == ReplicateWrap && c.Role == protocol.RoleAll
+	if getsCopies && !c.WeakUnwrap {
 		return fmt.Errorf("%w: member %s: its profile says that keys cannot be copied (%s); write replication: native",
 			protocol.ErrStanding, c.Name, p.NoCopies)
 	}

@@ -27,10 +27,14 @@ func FileSecret(path string) Secret {
 		if st.Mode().Perm()&0o077 != 0 {
 			return "", fmt.Errorf("the file %s has mode %04o; set it to 0600", path, st.Mode().Perm())
 		}
-		if owner, ok := st.Sys().(*syscall.Stat_t); ok && owner.Uid != 0 && int(owner.Uid) != os.Geteuid() {
-			return "", fmt.Errorf("the file %s belongs to %s, who can read and replace it; give it to the user that the server runs as",
-				path, ownerName(owner.Uid))
+		if owner, ok := st.Sys().(*syscall.Stat_t); ok {
+			rootOrUs := owner.Uid == 0 || int(owner.Uid) == os.Geteuid()
+			if !rootOrUs {
+				return "", fmt.Errorf("the file %s belongs to %s, who can read and replace it; give it to the user that the server runs as",
+					path, ownerName(owner.Uid))
+			}
 		}
+
 		return readSecret(path)
 	}
 }
@@ -52,7 +56,8 @@ func readSecret(path string) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	// a byte order mark or UTF-16 comes from an editor and is never part of the PIN
+
+	// A byte order mark, UTF-16 or a carriage return comes from an editor, and is never part of the PIN.
 	pin, _, _ := strings.Cut(string(textfile.Text(b)), "\n")
 	if pin = strings.TrimSuffix(pin, "\r"); pin == "" {
 		return "", fmt.Errorf("the file %s is empty", path)

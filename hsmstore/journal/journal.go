@@ -1,6 +1,9 @@
-// Package journal is the format of a signing worker's journal, and reads it. Only the worker writes one. The journals are
-// kept with the ledger's other outside witnesses and not with the tokens, so that one folder on a different disk from the
-// database holds them all.
+// Package journal defines and reads a signing worker's journal: a hash-chained, append-only file in which the worker notes every
+// use of a key before it calls the HSM. It is a witness outside the database, which shows a rollback and counts the signatures
+// that have no intent. Only the worker writes it.
+//
+// The journals are kept with the ledger's other outside witnesses and not with the tokens, so that one folder on a different disk
+// from the database holds them all. journal.go has the format, uses.go the counting, and parts.go the rotation of full files.
 package journal
 
 import (
@@ -99,6 +102,8 @@ func Head(serial string) (r Record) {
 func Written(f io.ReaderAt, size int64) (int64, error) {
 	var pair [2 * RecordSize]byte // a record, after the one before it
 	before, last := pair[:RecordSize], pair[RecordSize:]
+
+	// Records that are all zeros were never written.
 	n := size / RecordSize
 	for ; n > 0; n-- {
 		if _, err := f.ReadAt(last, (n-1)*RecordSize); err != nil {
@@ -109,6 +114,7 @@ func Written(f io.ReaderAt, size int64) (int64, error) {
 		}
 	}
 
+	// A last record that ends in a zero may be torn, or its hash may just end so. The chain decides.
 	if n == 0 || last[RecordSize-1] != 0 {
 		return n, nil
 	}
@@ -119,7 +125,7 @@ func Written(f io.ReaderAt, size int64) (int64, error) {
 		}
 	}
 
-	if Decode(last).Chain != chainHash(Decode(before).Chain, last[:88]) { // the zeros begin within it
+	if Decode(last).Chain != chainHash(Decode(before).Chain, last[:88]) {
 		n--
 	}
 
@@ -153,7 +159,7 @@ const Cure = "stop the server, move the file away with all .part- files of that 
 // Check verifies the chain of a journal and of its closed parts. A missing one is empty. Errors wrap [ErrDamaged] or are those of
 // the file.
 func Check(path string) error {
-	// Newest first, because the worker closes parts meanwhile, and the oldest leave for the archive.
+	// The files are read newest first, because the worker may close a part meanwhile, and the oldest may leave for the archive.
 	later := NewUses(path)
 	if err := later.Read(nil); err != nil {
 		return err
@@ -165,7 +171,10 @@ func Check(path string) error {
 		if err := part.Read(nil); err != nil {
 			return err
 		}
-		if part.next == 0 || part.before >= later.before { // archived or closed meanwhile, or left by a journal that was moved away
+
+		// A part that does not precede the later file was closed meanwhile, or left by a journal that was moved away.
+		archived := part.next == 0
+		if archived || part.before >= later.before {
 			continue
 		}
 		if part.chain != later.continues {

@@ -34,8 +34,14 @@ func Parts(path string) ([]string, error) {
 		if !strings.HasPrefix(f.Name(), filepath.Base(path)+partSuffix) {
 			continue
 		}
-		// A part gets its name just before the journal is replaced.
-		if st, err := f.Info(); err == nil && current != nil && !os.SameFile(st, current) {
+
+		st, err := f.Info()
+		if err != nil {
+			continue
+		}
+
+		// A part gets its name just before the journal is replaced. Until then both names are the same file, which is not closed.
+		if current != nil && !os.SameFile(st, current) {
 			parts = append(parts, filepath.Join(filepath.Dir(path), f.Name()))
 		}
 	}
@@ -82,10 +88,11 @@ func Reach(path string) (uint64, error) {
 	return u.reach, err
 }
 
-// Carry returns the records with which the file after this one begins. A recovery gave up the checkpoints up to the
-// position givenUp, and continued from a size.
+// Carry returns the records with which the file after this one begins: a summary of all that the worker and the readers need of
+// the earlier parts. If a recovery has given up the checkpoints up to the position givenUp, size is the size from which the
+// ledger continued, and takes their place.
 func Carry(path string, givenUp, size uint64) ([]Record, error) {
-	const randoms = 64 // of the last starts
+	const randoms = 64 // the random bytes of this many starts are carried over
 	var random []Record
 	newest := map[Record]Record{} // by kind and key
 
@@ -108,12 +115,14 @@ func Carry(path string, givenUp, size uint64) ([]Record, error) {
 	out := []Record{{Kind: KindContinues, SHA256: u.chain, Number: u.before + u.next - 1}, {Kind: KindReached, Number: u.reach}}
 	for _, r := range newest {
 		out = append(out, r)
-		if r.Kind == KindCheckpoint { // it will be counted again
-			u.uses[r.Key]--
+
+		// A reader counts the carried record as a use, so the carried total must be one less.
+		if r.Kind == KindCheckpoint {
+			u.exempt[r.Key]--
 		}
 	}
 
-	for key, n := range u.uses {
+	for key, n := range u.exempt {
 		out = append(out, Record{Kind: KindCounted, Key: key, Number: n})
 	}
 

@@ -9,21 +9,22 @@ import (
 	"os"
 )
 
-// Uses counts, from a worker's journal, the uses of keys that have no intent. It resumes where it stopped.
+// Uses counts the uses of keys in a worker's journal, and verifies its chain on the way. It counts all checkpoints and probes,
+// and the uses under selected intents. Each Read continues where the last one stopped.
 type Uses struct {
-	path  string
-	next  uint64 // record to be read next
-	chain [32]byte
-	token [32]byte // SHA-256 of the token's serial number
-	uses  map[[32]byte]uint64
-	under map[underIntent]uint64
+	path   string
+	next   uint64                 // record to be read next
+	chain  [32]byte               // of the last record that was read
+	token  [32]byte               // SHA-256 of the token's serial number
+	exempt map[[32]byte]uint64    // checkpoints and probes, by key
+	under  map[underIntent]uint64 // uses under the selected intents
 
-	before    uint64   // records in earlier parts
-	continues [32]byte // the chain of the last of them
-	joined    bool     // under includes the previous part
-	earlier   uint64   // intents below this one may have records in parts that were not read
-	reach     uint64
-	visit     func(Record) // may be nil
+	before      uint64       // records in earlier parts
+	continues   [32]byte     // the chain of the last of them
+	joined      bool         // under includes the previous part
+	unreadBelow uint64       // intents below this one may have records in parts that were not read
+	reach       uint64       // see [Reach]
+	visit       func(Record) // may be nil
 }
 
 type underIntent struct {
@@ -79,29 +80,35 @@ func (u *Uses) readPart(part string, end uint64, lost map[uint64]bool) error {
 	return u.readFile(f, lost)
 }
 
-// beginPart prepares for a later file. That repeats all counts but those under intents, which are kept if no record is left out.
+// beginPart resets the counter for a later file, whose first records repeat the counts of checkpoints and probes. They do not
+// repeat the uses under intents, so those are kept, unless records are missing between the two files.
 func (u *Uses) beginPart(first Record) {
 	if first.SHA256 != u.chain {
 		*u = Uses{path: u.path}
 		return
 	}
-	*u = Uses{path: u.path, joined: true, under: u.under, earlier: u.earlier}
+	*u = Uses{path: u.path, joined: true, under: u.under, unreadBelow: u.unreadBelow}
 }
 
 func (u *Uses) readFile(f *os.File, lost map[uint64]bool) error {
 	st, err := f.Stat()
 	if err != nil {
-		return err
+		return fmt.Errorf("reading worker journal: %w", err)
 	}
 
 	written, err := Written(f, st.Size())
 	if err != nil {
 		return err
 	}
-	if first := continuation(f); u.next > 0 && first.Number >= u.before+u.next-1 && first.Number > u.before {
+
+	// The worker may have closed the file that was read last, so that this is a later one.
+	first := continuation(f)
+	followsWhatWasRead := u.next > 0 && first.Number >= u.before+u.next-1
+	if followsWhatWasRead && first.Number > u.before {
 		u.beginPart(first)
 	}
 
+	// A journal only grows, so one that is shorter than what was read before has lost records.
 	size := written * RecordSize
 	if size < int64(u.next)*RecordSize {
 		return fmt.Errorf("%w: %s was truncated to %d records, there were %d", ErrDamaged, f.Name(), size/RecordSize, u.next)
@@ -136,23 +143,24 @@ func (u *Uses) add(raw []byte, lost map[uint64]bool) bool {
 	switch {
 	case u.next == 0:
 		u.token = r.SHA256
-		u.uses = map[[32]byte]uint64{}
+		u.exempt = map[[32]byte]uint64{}
 		if !u.joined {
 			u.under = map[underIntent]uint64{}
 		}
 	case r.Kind == KindCheckpoint || r.Kind == KindProbe:
-		u.uses[r.Key] += 1 + uint64(r.More)
+		u.exempt[r.Key] += 1 + uint64(r.More)
 	case r.Kind == KindIntent && lost[r.Number]:
 		u.under[underIntent{r.Key, r.Number}] += 1 + uint64(r.More)
 	case r.Kind == KindContinues:
-		u.before, u.continues = r.Number, r.SHA256
+		u.before = r.Number
+		u.continues = r.SHA256
 	case r.Kind == KindReached:
 		u.reach = r.Number
 		if !u.joined {
-			u.earlier = r.Number
+			u.unreadBelow = r.Number
 		}
 	case r.Kind == KindCounted:
-		u.uses[r.Key] += r.Number
+		u.exempt[r.Key] += r.Number
 	}
 
 	if r.Kind == KindIntent {
@@ -162,16 +170,17 @@ func (u *Uses) add(raw []byte, lost map[uint64]bool) bool {
 		u.visit(r)
 	}
 
-	u.next, u.chain = u.next+1, r.Chain
+	u.next++
+	u.chain = r.Chain
 	return true
 }
 
 // Exempt reports how often a key was used for checkpoints and probes; known is false if the journal is not that of the token.
 func (u *Uses) Exempt(token string, key [32]byte) (n uint64, known bool) {
-	if u.uses == nil || u.token != sha256.Sum256([]byte(token)) {
+	if u.exempt == nil || u.token != sha256.Sum256([]byte(token)) {
 		return 0, false
 	}
-	return u.uses[key], true
+	return u.exempt[key], true
 }
 
 // Under reports how often a key was used under an intent that was among lost; known is false if a part that is no longer here
@@ -180,5 +189,5 @@ func (u *Uses) Under(token string, key [32]byte, intent uint64) (n uint64, known
 	if u.token != sha256.Sum256([]byte(token)) {
 		return 0, true
 	}
-	return u.under[underIntent{key, intent}], intent >= u.earlier
+	return u.under[underIntent{key, intent}], intent >= u.unreadBelow
 }

@@ -7,7 +7,7 @@ type RecipientRecord struct {
 	Name    string
 	Serial  string // token serial number (PKCS#11 CK_TOKEN_INFO)
 	Label   string // token label
-	Leaf    uint64 // index of the leaf of its designation; as a projection: 0, meaning the leaf it commits with
+	Leaf    uint64 // index of the entry of its designation; as a projection: 0, meaning the entry it commits with
 	Removed bool   // new keys are not wrapped to it any more; what it has stays
 }
 
@@ -23,15 +23,15 @@ type BackupRecord struct {
 	Blob      []byte             // opens only inside the recipient's token
 }
 
-// PutRecipient stores a recipient with the OpBackup leaf of its designation. What it had
+// PutRecipient stores a recipient with the OpBackup entry of its designation. What it had
 // before, if it was designated and removed, stays. audit.ErrExists if the name is that of
 // another token.
 type PutRecipient struct{ RecipientRecord }
 
-// RecipientRemoved ends a designation, with its leaf. audit.ErrConflict if there is none.
+// RecipientRemoved ends a designation, with its entry. audit.ErrConflict if there is none.
 type RecipientRemoved struct{ Name string }
 
-// PutBackup stores a wrapped key with its OpBackup leaf. audit.ErrExists if the
+// PutBackup stores a wrapped key with its OpBackup entry. audit.ErrExists if the
 // recipient has the key.
 type PutBackup struct{ BackupRecord }
 

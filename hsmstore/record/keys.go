@@ -18,7 +18,7 @@ type KeyState string
 // The states. Only a usable key signs.
 const (
 	KeyUnproved    KeyState = "born"        // not yet proved on every member
-	KeyUsable      KeyState = "usable"      //
+	KeyUsable      KeyState = "usable"      // every copy has passed its proof
 	KeyDisabled    KeyState = "disabled"    // by an administrator; may be enabled again
 	KeyQuarantined KeyState = "quarantined" // one ECDSA nonce served two messages: the private key may be known
 	KeyDestroyed   KeyState = "destroyed"   // every copy was destroyed
@@ -36,7 +36,7 @@ type KeyRecord struct {
 	Origin        string   // member where it was generated
 	Members       []string // members that hold it
 	Confined      bool     // its members were named at generation: members that join later do not get it
-	CreationEntry uint64   // index of the leaf of its generation or adoption; as a projection: 0, meaning the leaf it commits with
+	CreationEntry uint64   // index of the entry of its generation or adoption; as a projection: 0, meaning the entry it commits with
 	State         KeyState
 	Adopted       *protocol.Adopted // nil: generated here
 
@@ -76,23 +76,23 @@ const (
 	StandingRetired Standing = "retired" // the officers retired the cluster; permanent
 )
 
-// PutKey stores a new key with the leaf of its generation (checkpoint keys of genesis: with leaf 0), whose index becomes
+// PutKey stores a new key with the entry of its generation (checkpoint keys of genesis: with entry 0), whose index becomes
 // CreationEntry. A key of that name or ID that is already there is audit.ErrExists.
 type PutKey struct{ KeyRecord }
 
-// KeyCopied adds a member to KeyRecord.Members, with the leaf of the copy.
+// KeyCopied adds a member to KeyRecord.Members, with the entry of the copy.
 type KeyCopied struct {
 	ID     protocol.KeyID
 	Member string
 }
 
-// KeyGone takes a member out of KeyRecord.Members, with the leaf that says why.
+// KeyGone takes a member out of KeyRecord.Members, with the entry that says why.
 type KeyGone struct {
 	ID     protocol.KeyID
 	Member string
 }
 
-// SetKeyState moves a key to a state, with the leaf that says so: the done leaf of
+// SetKeyState moves a key to a state, with the entry that says so: the done entry of
 // the last proof, or an event. audit.ErrConflict if it is not in From.
 type SetKeyState struct {
 	ID   protocol.KeyID
@@ -100,30 +100,31 @@ type SetKeyState struct {
 	To   KeyState
 }
 
-// PutMember stores an HSM member with its OpMemberAdd leaf.
+// PutMember stores an HSM member with its OpMemberAdd entry.
 type PutMember struct{ MemberRecord }
 
-// KeyDescribed changes KeyRecord.Description; it has no leaf.
+// KeyDescribed changes KeyRecord.Description; it has no entry.
 type KeyDescribed struct {
 	ID          protocol.KeyID
 	Description string
 }
 
-// SetStanding records what was decided about a member, with its leaf.
+// SetStanding records what was decided about a member, with its entry.
 type SetStanding struct {
 	Member string
 	To     Standing
 }
 
-// SeenNonce notes the r of an ECDSA signature with the message that it signed. audit.ErrExists if the key has used it for
-// another message: anyone who holds both signatures can compute the private key (SEC 1 §4.1.3).
+// SeenNonce notes the r of an ECDSA signature with the message that it signed. If the key has used that r for another message,
+// the error wraps audit.ErrConflict and hsmstore.ErrNonceReused: anyone who holds both signatures can compute the private key
+// (SEC 1 §4.1.3).
 type SeenNonce struct {
 	Key     [32]byte // SHA-256 of the SPKI
 	R       [32]byte // SHA-256 of r
 	Message [32]byte // SHA-256
 }
 
-// Orphaned goes with every orphan leaf of an intent that named a serial: a
+// Orphaned goes with every orphan entry of an intent that named a serial: a
 // signature may exist that nobody was given, so the serial is to be revoked.
 type Orphaned struct {
 	Intent uint64   // index of the intent

@@ -1,8 +1,12 @@
-// Package replace lets a backup token take the place of HSMs that are all lost, in the same ledger.
+// Package replace lets a backup token take the place of HSMs that are all lost, in the same ledger. No server runs meanwhile.
 //
-// No key is left that could vouch for a new checkpoint key, so that key is generated first and the officers sign it, together with
-// the tree that it continues. Until then it has no authority. A ceremony process checks their warrant and unwraps the keys; then
-// all entries commit in one transaction, so an interrupted replacement leaves the database as it was.
+// No key is left that could vouch for a new checkpoint key. So that key is generated first, and the officers sign it together
+// with the tree that it continues. Until then it has no authority. The steps are:
+//
+//  1. [NewPlan] finds out which keys the token can bring back.
+//  2. [Plan.Generate] generates the new member's own keys, and [Plan.Parameters] gives the officers what they sign.
+//  3. [Plan.Unwrap] has a ceremony process check their warrant and unwrap the keys.
+//  4. [Unwrapped.Record] commits all entries in one transaction, so an interrupted replacement leaves the database as it was.
 package replace
 
 import (
@@ -35,8 +39,8 @@ type Plan struct {
 	recipient record.RecipientRecord
 	lost      []record.MemberRecord
 	keys      []record.KeyRecord // all, by age
-	backed    []keybackup.Key    // that the token has proved
-	notBack   []string
+	backed    []keybackup.Key    // the keys whose backups have passed a proof on the token
+	notBack   []string           // the keys that do not come back, each with the reason
 }
 
 // NewPlan inspects the configured member of that name, which must be a backup token, and proves the keys that it holds. Every
@@ -48,7 +52,8 @@ func NewPlan(ctx context.Context, ledger audit.LedgerID, rows Rows, configured [
 	}
 
 	p := &Plan{member: configured[at]}
-	if p.member.Role != protocol.RoleAll || p.member.Replication == hsmconfig.ReplicateNative || p.member.WeakUnwrap {
+	wrapsKeys := p.member.Replication != hsmconfig.ReplicateNative && !p.member.WeakUnwrap
+	if p.member.Role != protocol.RoleAll || !wrapsKeys {
 		return nil, exit.Errorf(exit.Config, "omit role, replication and weak_unwrap of member %s", name)
 	}
 	if err := p.findLost(ctx, rows, configured); err != nil {
@@ -70,6 +75,7 @@ func (p *Plan) NotBack() []string { return slices.Clone(p.notBack) }
 // Label returns the token's label.
 func (p *Plan) Label() string { return p.token.Label }
 
+// findLost lists the members that count as lost. It refuses while one of them is still configured, and so may work.
 func (p *Plan) findLost(ctx context.Context, rows Rows, configured []hsmconfig.Member) error {
 	members, err := rows.Members(ctx)
 	if err != nil {
@@ -95,6 +101,7 @@ func (p *Plan) findLost(ctx context.Context, rows Rows, configured []hsmconfig.M
 	return nil
 }
 
+// findRecipient finds out, by its serial number, which backup recipient the token is.
 func (p *Plan) findRecipient(ctx context.Context, rows Rows) error {
 	if err := p.member.Validate(); err != nil {
 		return err
@@ -143,7 +150,7 @@ func (p *Plan) proveKeys(ctx context.Context, ledger audit.LedgerID, rows Rows) 
 	var wrapped []keybackup.Key
 	for _, k := range p.keys {
 		switch at := slices.IndexFunc(blobs, func(b record.BackupRecord) bool { return b.Key == k.ID }); {
-		case k.State == record.KeyDestroyed, k.State == record.KeyUnproved, ownedByMember(k), !p.losesAll(k):
+		case k.State == record.KeyDestroyed, k.State == record.KeyUnproved, ownedByMember(k), !p.losesAllCopies(k):
 		case at < 0:
 			p.notBack = append(p.notBack, fmt.Sprintf("key %s (%s): the backup token does not have it", k.Name, k.Purpose))
 		default:
@@ -151,6 +158,7 @@ func (p *Plan) proveKeys(ctx context.Context, ledger audit.LedgerID, rows Rows) 
 		}
 	}
 
+	// A key counts as coming back only if its blob has signed a proof on the token, so the officers decide on a tested list.
 	checks, err := keybackup.Rehearse(ctx, p.member, p.recipient, ledger, wrapped)
 	if err != nil {
 		return err
@@ -175,14 +183,14 @@ func ownedByMember(k record.KeyRecord) bool {
 	return k.Purpose == audit.PurposeProbe || k.Purpose == audit.PurposeCheckpoint
 }
 
-// losesAll reports whether no member that stays holds a key.
-func (p *Plan) losesAll(k record.KeyRecord) bool {
+// losesAllCopies reports whether every member that holds a key is lost.
+func (p *Plan) losesAllCopies(k record.KeyRecord) bool {
 	return !slices.ContainsFunc(k.Members, func(name string) bool {
 		return !slices.ContainsFunc(p.lost, func(m record.MemberRecord) bool { return m.Name == name })
 	})
 }
 
-// digest names the wrapped keys with all that they are bound to.
+// digest returns the hash by which the officers' act names the wrapped keys, with all that they are bound to.
 func (p *Plan) digest() ([32]byte, error) {
 	b, err := json.Marshal(p.backed, json.Deterministic(true))
 	return audit.Digest("replacement", b), err

@@ -26,14 +26,16 @@ type event struct {
 // Record writes the replacement into the ledger, whose sequencer must not be running. The error wraps admin.ErrNotGranted if the
 // ledger is not the one that the officers signed.
 func (u *Unwrapped) Record(ledger *audit.Ledger) error {
-	generated, err := u.generations()
+	generated, err := u.generationEvents()
 	if err != nil {
 		return err
 	}
 
-	events := slices.Concat([]event{u.warrant()}, generated, u.joining(), u.endsOfKeys(), u.removals())
+	events := slices.Concat([]event{u.warrantEvent()}, generated, u.joinEvents(), u.lostKeyEvents(), u.removalEvents())
 	signed := u.decided.Parameters
 	return ledger.Replay(func(tx *audit.Replay) error {
+		// The officers signed one size and root of the ledger. That is checked inside the transaction, so no entry can slip in
+		// between.
 		if root := tx.Head().Root(); tx.Head().Size != signed.Size || hex.EncodeToString(root[:]) != signed.Root {
 			return fmt.Errorf("%w: the ledger has changed since the request; stop every node and make a new one", admin.ErrNotGranted)
 		}
@@ -53,7 +55,7 @@ func (u *Unwrapped) Record(ledger *audit.Ledger) error {
 	})
 }
 
-func (u *Unwrapped) warrant() event {
+func (u *Unwrapped) warrantEvent() event {
 	var f audit.Fields
 	f.List(audit.TagWarrant, u.decided.Warrant.Evidence()...)
 	f.Bytes(audit.TagSPKI, u.decided.Parameters.Checkpoint.SPKI)
@@ -61,8 +63,9 @@ func (u *Unwrapped) warrant() event {
 	return event{op: audit.OpReplace, fields: f}
 }
 
-// generations begins with the checkpoint key, which [audit.Ledger.Replaced] expects right after the warrant.
-func (u *Unwrapped) generations() (out []event, err error) {
+// generationEvents records the member's own keys. The checkpoint key comes first, because [audit.Ledger.Replaced] expects it
+// right after the warrant.
+func (u *Unwrapped) generationEvents() (out []event, err error) {
 	for _, k := range u.own {
 		alg, err := keyalg.ByName(k.Algorithm)
 		if err != nil {
@@ -78,8 +81,8 @@ func (u *Unwrapped) generations() (out []event, err error) {
 	return out, nil
 }
 
-// joining turns the backup token into a member with the keys.
-func (u *Unwrapped) joining() (out []event) {
+// joinEvents turns the backup token into a member that holds the keys.
+func (u *Unwrapped) joinEvents() (out []event) {
 	p := u.plan
 	if !p.recipient.Removed {
 		var f audit.Fields
@@ -104,17 +107,18 @@ func (u *Unwrapped) joining() (out []event) {
 	return out
 }
 
-// endsOfKeys ends the lost members' own keys, and disables the others that no member is left to hold.
-func (u *Unwrapped) endsOfKeys() (out []event) {
+// lostKeyEvents records the lost members' own keys as destroyed, and disables the other keys that no member is left to hold.
+func (u *Unwrapped) lostKeyEvents() (out []event) {
 	for _, k := range u.plan.keys {
 		backed := slices.ContainsFunc(u.plan.backed, func(b keybackup.Key) bool { return b.ID == k.ID })
 		to := record.KeyDisabled
 		switch {
-		case backed, !u.plan.losesAll(k), k.State == record.KeyDestroyed:
+		case backed, !u.plan.losesAllCopies(k), k.State == record.KeyDestroyed:
 			continue
 		case ownedByMember(k):
 			to = record.KeyDestroyed
-		case k.State != record.KeyUsable, k.Purpose == audit.PurposeSealing: // a disabled version would stop the other versions
+		case k.State != record.KeyUsable, k.Purpose == audit.PurposeSealing:
+			// A lost version of an encryption key is not disabled, because that would stop its other versions.
 			continue
 		}
 
@@ -128,7 +132,8 @@ func (u *Unwrapped) endsOfKeys() (out []event) {
 	return out
 }
 
-func (u *Unwrapped) removals() (out []event) {
+// removalEvents removes the lost members, and takes them off the keys that they held.
+func (u *Unwrapped) removalEvents() (out []event) {
 	for _, m := range u.plan.lost {
 		rows := []audit.Projection{record.SetStanding{Member: m.Name, To: record.StandingRemoved}}
 		for _, k := range u.plan.keys {

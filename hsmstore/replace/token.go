@@ -83,7 +83,7 @@ type Decision struct {
 	Officers   protocol.RosterChain
 	// Journal is the token's journal path as a backup token. The account beside it, if it is left, knows the officers.
 	Journal string
-	// Checkpoint is the newest one that a key of leaf 0 signed.
+	// Checkpoint is the newest one that a key of entry 0 signed.
 	Checkpoint string
 }
 
@@ -117,6 +117,7 @@ func (p *Plan) Unwrap(ctx context.Context, d Decision) (*Unwrapped, error) {
 		return nil, err
 	}
 
+	// The session is derived from the warrant, so that the token takes a repetition for the same use of it.
 	grant := d.Warrant.Grant()
 	auth := protocol.Mandate{
 		Acts: []string{admin.RestoreAct(digest)}, Warrant: d.Warrant, Session: hex.EncodeToString(grant[:]), RosterChain: d.Officers,
@@ -135,7 +136,8 @@ func (p *Plan) Unwrap(ctx context.Context, d Decision) (*Unwrapped, error) {
 // findOwn checks that the token still has a key of [Plan.Generate].
 func (p *Plan) findOwn(ctx context.Context, k admin.OwnKey, purpose audit.Purpose) (ownKey, error) {
 	id, err := hex.DecodeString(k.ID)
-	if err != nil || len(id) != len(protocol.KeyID{}) {
+	wellFormed := err == nil && len(id) == len(protocol.KeyID{})
+	if !wellFormed {
 		return ownKey{}, fmt.Errorf("key %s: cka_id must be 32 hex digits", audit.Text(k.Name, 64))
 	}
 

@@ -23,7 +23,9 @@ const (
 // FindKeys looks for keys on their members, and returns the answers by name. It changes nothing.
 func FindKeys(ctx context.Context, members []hsmconfig.Member, keys []record.KeyRecord) map[string]Presence {
 	found := map[string]Presence{}
-	unable := map[string]int{} // members that lack the key's algorithm, and so say nothing about the others
+
+	// A member that lacks a key's algorithm says nothing about the others. The key is absent only if all its members lack it.
+	unable := map[string]int{}
 	for _, m := range members {
 		o := doctor.Options{Labels: true, Keys: slices.DeleteFunc(slices.Clone(keys), func(k record.KeyRecord) bool {
 			return found[k.Name] == Present || !slices.Contains(k.Members, m.Name)
@@ -38,6 +40,8 @@ func FindKeys(ctx context.Context, members []hsmconfig.Member, keys []record.Key
 			}
 		}
 
+		// The diagnosis has a step for each key that it got to. A key without a step stays as it was, because the member could
+		// not be asked.
 		steps := doctor.Diagnose(ctx, m, o).Steps
 		for _, k := range o.Keys {
 			i := slices.IndexFunc(steps, func(s protocol.Step) bool { return s.Name == "key "+k.Name })

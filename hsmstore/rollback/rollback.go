@@ -1,4 +1,6 @@
-// Package rollback prepares the members for a ledger that continues from an older database. No server runs meanwhile.
+// Package rollback prepares the members for a ledger that continues from an older database. Workers refuse to sign checkpoints
+// for a ledger that has shrunk, and [Record] tells them that the officers have allowed it. [FindKeys] looks on the tokens for
+// keys that the database has lost. No server runs meanwhile.
 package rollback
 
 import (
@@ -19,18 +21,18 @@ import (
 // Decision says, in the name of the officers, that a ledger continues from an older database.
 type Decision struct {
 	Ledger  audit.LedgerID
-	First   [32]byte // digest of the roster in leaf 0
+	First   [32]byte // digest of the roster in entry 0
 	Rosters admin.History
 	Size    uint64 // entries that are left
 	Act     string // admin.RecoverAct
 	Warrant *admin.Warrant
 }
 
-// Record writes a recovery into the account of each member: a worker refuses
-// checkpoints of a size that it has signed before, unless its own account says that the
-// officers gave those entries up. No worker may run. It may be called again within two
-// hours. A member that cannot be reached signs no checkpoint before the ledger has grown
-// past what was lost; the error names it.
+// Record writes a recovery into the account of each member. A worker refuses checkpoints of a size that it has signed before,
+// unless its own account says that the officers gave those entries up.
+//
+// No worker may run. Record may be called again within two hours. A member that cannot be reached is named in the error, and
+// signs no checkpoint until the ledger has grown past what was lost.
 func Record(ctx context.Context, members []hsmconfig.Member, r Decision) error {
 	p, err := admin.DecodeProposal(r.Warrant.Proposal)
 	if err != nil {
@@ -42,7 +44,7 @@ func Record(ctx context.Context, members []hsmconfig.Member, r Decision) error {
 		return err
 	}
 
-	// One warrant is one use, however often this is called.
+	// The session is derived from the warrant, so that the tokens take a repeated call for the same use of it.
 	auth := protocol.Mandate{
 		Warrant:     r.Warrant,
 		Session:     "recover-" + hex.EncodeToString(p.Nonce[:]),

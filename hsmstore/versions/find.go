@@ -14,12 +14,12 @@ type Cluster interface {
 	KeyInAnyState(name string) (*hsmstore.Key, error)
 }
 
-// Signing is a key that signs, and works now.
+// Signing holds the versions of a signing key whose current version is usable.
 type Signing struct {
 	Current  *hsmstore.Key
 	Earlier  []*hsmstore.Key // that are not retired, oldest first
-	Prepared []*hsmstore.Key
-	// Counter stands for all versions where uses are limited: the hash of the first one.
+	Prepared []*hsmstore.Key // whose turn has not come
+	// Counter identifies the key in quotas, which all its versions share. It is the SPKI hash of the first one.
 	Counter [32]byte
 }
 
@@ -37,7 +37,8 @@ func Find(c Cluster, set *policy.Set, name string, now time.Time) (Signing, erro
 	current := name
 	for number := 1; number <= max(1, s.Versions); number++ {
 		k, err := c.KeyInAnyState(Name(name, number))
-		if err != nil { // its ceremony failed, or a restore left it out
+		if err != nil {
+			// This version's ceremony failed, or a restore left it out.
 			continue
 		}
 
@@ -55,7 +56,9 @@ func Find(c Cluster, set *policy.Set, name string, now time.Time) (Signing, erro
 
 		switch {
 		case number < s.Oldest:
+		// The version is retired.
 		case k.ShownState() == hsmstore.KeyDisabled:
+			// A disabled version stops the whole key. Key is called for its error.
 			_, err := c.Key(k.Name())
 			if err != nil {
 				return Signing{}, err
@@ -67,6 +70,7 @@ func Find(c Cluster, set *policy.Set, name string, now time.Time) (Signing, erro
 		}
 	}
 
+	// The newest version that has started is the current one.
 	if last := len(out.Earlier) - 1; last >= 0 {
 		current = out.Earlier[last].Name()
 		out.Earlier = out.Earlier[:last]

@@ -66,12 +66,18 @@ func Read(text []byte) (Schedule, error) {
 		return Schedule{}, err
 	}
 
+	oldestValid := s.Oldest >= 0 && s.Oldest <= s.Versions
+	nextInRange := s.Next >= 2 && s.Next <= s.Versions+1
+	nextValid := s.Next == 0 || nextInRange
+	periodInRange := s.EveryDays >= 0 && s.EveryDays <= MaxDays
+	periodGoesWithDate := (s.EveryDays == 0) == s.NextAt.IsZero()
+
 	switch {
 	case s.Versions < 1 || s.Versions > MaxVersion:
 		return Schedule{}, fmt.Errorf("versions must be 1 to %d", MaxVersion)
-	case s.Oldest < 0 || s.Oldest > s.Versions || s.Next < 0 || s.Next == 1 || s.Next > s.Versions+1:
+	case !oldestValid || !nextValid:
 		return Schedule{}, errors.New("oldest_version and next_version must be numbers of versions")
-	case s.EveryDays < 0 || s.EveryDays > MaxDays || (s.EveryDays == 0) != s.NextAt.IsZero():
+	case !periodInRange || !periodGoesWithDate:
 		return Schedule{}, fmt.Errorf("every_days must be 1 to %d, and goes with next_at", MaxDays)
 	}
 
@@ -99,9 +105,14 @@ func (s Schedule) Start(version int) time.Time {
 	return s.NextAt.AddDate(0, 0, (version-s.Next)*s.EveryDays)
 }
 
-// Waits reports whether a version is prepared, and its turn has not come. One before which all are retired never waits.
+// Waits reports whether a version is prepared, and its turn has not come. A version never waits if all earlier ones are retired.
 func (s Schedule) Waits(version int, now time.Time) bool {
-	if s.Next == 0 || version < s.Next || version > s.Versions || version <= s.Oldest {
+	if s.Next == 0 || version <= s.Oldest {
+		return false
+	}
+
+	prepared := version >= s.Next && version <= s.Versions
+	if !prepared {
 		return false
 	}
 	return s.NextAt.IsZero() || now.Before(s.Start(version))
@@ -114,7 +125,13 @@ func Owner(set *policy.Set, name string, purpose audit.Purpose, algorithm string
 		return key, version
 	}
 	s, err := InForce(set, key)
-	if err != nil || version <= s.Versions && s.Purpose == purpose.String() && s.Algorithm == algorithm {
+	if err != nil {
+		// Without a readable schedule it counts as a version, so that it cannot be used as a key of its own.
+		return key, version
+	}
+
+	sameKind := s.Purpose == purpose.String() && s.Algorithm == algorithm
+	if version <= s.Versions && sameKind {
 		return key, version
 	}
 	return name, 1

@@ -1,4 +1,5 @@
-// Package mandate turns grants into the evidence that a ceremony process checks for itself.
+// Package mandate turns a grant into the evidence that a ceremony process checks for itself: the officers' signed warrant, and
+// the chain of rosters that shows who the officers are. Package account has the checking side.
 package mandate
 
 import (
@@ -24,22 +25,24 @@ func (s *Source) ForGrant(ctx context.Context, grant *admin.Grant) protocol.Mand
 	if w, ok := grant.Warrant(); ok {
 		m = protocol.Mandate{Warrant: w, Session: rand.Text()}
 	}
+
+	// An error travels inside the mandate, and keeps any ceremony from starting with it.
 	m.RosterChain, m.Err = s.RosterChain(ctx)
 	return m
 }
 
-// RosterChain returns the rosters from leaf 0 to the one in force, as the database has them. Before genesis there are none.
+// RosterChain returns the rosters from entry 0 to the one in force, as the database has them. Before genesis there are none.
 func (s *Source) RosterChain(ctx context.Context) (protocol.RosterChain, error) {
 	if s.Ledger.Head().Size == 0 {
 		return protocol.RosterChain{}, nil
 	}
 
-	leaf, err := s.Ledger.Leaf(ctx, 0)
+	genesis, err := s.Ledger.Leaf(ctx, 0)
 	if err != nil {
-		return protocol.RosterChain{}, fmt.Errorf("reading leaf 0: %w", err)
+		return protocol.RosterChain{}, fmt.Errorf("reading entry 0: %w", err)
 	}
 
-	first, _ := leaf.Hash(audit.TagRoster)
+	first, _ := genesis.Hash(audit.TagRoster)
 	var changes []admin.RosterChange
 	if s.History != nil {
 		h, err := s.History(ctx)

@@ -16,16 +16,20 @@ import (
 // ErrNotTold means that a member needs the rosters and has no worker.
 var ErrNotTold = errors.New("its worker is not running; it gets the roster at its next ceremony")
 
-// SendRosters tells a worker what its account does not know yet; l is nil if none runs.
+// SendRosters sends a member's worker the rosters, if its account does not know the current one yet. l is nil if no worker runs.
 func SendRosters(ctx context.Context, m hsmconfig.Member, l *process.Link, c protocol.RosterChain) error {
 	a, err := account.Read(m.JournalPath + protocol.AccountSuffix)
 	if err != nil {
 		return err
 	}
-	if a.Retired || a.Roster == c.Current() || a.Roster == "" && len(c.Changes) == 0 {
+
+	neverChanged := a.Roster == "" && len(c.Changes) == 0
+	upToDate := a.Roster == c.Current() || neverChanged
+	if a.Retired || upToDate {
 		return nil
 	}
 
+	// A chain that does not continue from the roster in the account comes from an older or a forged database.
 	if _, err := a.NewRosters(c); err != nil {
 		return fmt.Errorf("%w: %w", audit.ErrTampered, err)
 	}

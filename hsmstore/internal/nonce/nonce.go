@@ -1,8 +1,9 @@
 // Package nonce finds ECDSA signatures that repeat a nonce.
 //
-// An ECDSA key that uses one nonce for two messages is exposed to anyone who sees both signatures (SEC 1 §4.1.3). Which nonce
-// was used shows in r. Every r is therefore compared with those before it: here with the last ones of this process, before a
-// signature goes anywhere, and in the database with those of all nodes and all times, in the transaction of the done leaf.
+// An ECDSA key that uses one nonce for two messages is exposed to anyone who sees both signatures (SEC 1 §4.1.3). The same nonce
+// gives the same r, so every r is compared with the earlier ones, twice. [Recent] has the last ones of this process, and is asked
+// as soon as a signature arrives. The database has those of all nodes and all times, and is asked in the transaction of the done
+// entry.
 package nonce
 
 import (
@@ -21,7 +22,7 @@ var ErrReused = errors.New("ECDSA nonce was reused for another message")
 // maxRecent is how many are kept here per key.
 const maxRecent = 4096
 
-// Recent has the last r of one key, with their messages. The zero value is ready.
+// Recent remembers the last values of r of one key, with their messages, in a ring buffer. The zero value is ready.
 type Recent struct {
 	mu   sync.Mutex
 	seen map[[32]byte][32]byte // hash of r -> SHA-256 of the message
@@ -34,6 +35,7 @@ func (n *Recent) Check(r, message [32]byte) error {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 
+	// The same nonce for the same message gives the same signature again, which reveals nothing.
 	if old, ok := n.seen[r]; ok {
 		if old != message {
 			return ErrReused
@@ -60,7 +62,9 @@ func (n *Recent) Check(r, message [32]byte) error {
 // Of returns what must be recorded for a signature of a message with that SHA-256; false if it has no nonce.
 func Of(alg *keyalg.Algorithm, purpose audit.Purpose, spkiHash [32]byte, sig []byte, message [32]byte) (record.SeenNonce, bool) {
 	r, ok := alg.SignatureR(sig)
-	if !ok || purpose == audit.PurposeProbe { // a probe signs one text again and again, and its key is worth nothing
+
+	// A probe key signs the same text again and again, and protects nothing.
+	if !ok || purpose == audit.PurposeProbe {
 		return record.SeenNonce{}, false
 	}
 	return record.SeenNonce{Key: spkiHash, R: sha256.Sum256(r), Message: message}, true

@@ -27,7 +27,8 @@ func New(t *testing.T) *Officers {
 		check(t, err)
 		o, err := k.Officer()
 		check(t, err)
-		c.Keys, c.Roster.Officers = append(c.Keys, k), append(c.Roster.Officers, o)
+		c.Keys = append(c.Keys, k)
+		c.Roster.Officers = append(c.Roster.Officers, o)
 	}
 	return c
 }

@@ -26,7 +26,7 @@ type Token struct {
 	process.Launcher
 	Serial string
 	SO     bool // the ceremony needs its SO
-	// Outside is set for a token without a worker, which would show that it is there and accepts its user PIN.
+	// Outside is set for a token that has no worker. Its presence and its user PIN must then be checked too.
 	Outside bool
 }
 
@@ -60,11 +60,11 @@ type attempt struct {
 
 // state is the outcome of the last check of an account.
 type state struct {
-	checked  attempt
-	passed   time.Time // when nothing was wrong with it; zero: something was
-	away     error     // why the token did not answer
-	hung     time.Time // when it did not answer, and took long over that
-	withheld error     // why the PIN was not tried
+	checked     attempt
+	passed      time.Time // when the check passed; zero if it did not
+	unreachable error     // why the token did not answer
+	hung        time.Time // when the token last failed to answer after a long wait
+	withheld    error     // why the PIN was not tried
 	// suspect is the PIN that the token's count of wrong PINs may be due to. One that was supplied later is taken for its correction.
 	suspect attempt
 }
@@ -77,10 +77,11 @@ const (
 	checkTimeout = 20 * time.Second
 )
 
-// Check reports why a ceremony could not log in on the tokens. Shares and the vendor's quorum are not checked: people give them once
-// it runs.
+// Check reports why a ceremony could not log in on the tokens. It logs in only with the effort admin.Probe, and otherwise answers
+// from what it remembers. Shares and the vendor's quorum are not checked, because people give them once the ceremony runs.
 func (c *Checker) Check(ctx context.Context, effort admin.Effort, tokens ...Token) error {
-	var busy error // after the first, because the waits would add up
+	// Once the lock could not be had, no further token is asked, because the waits for it would add up.
+	var busy error
 	ask := func(l login) {
 		if effort == admin.Probe && busy == nil {
 			busy = c.probe(ctx, l)
@@ -111,9 +112,11 @@ func (c *Checker) Admit(ctx context.Context, t Token) error {
 	if failure != nil {
 		return failure
 	}
-	before.passed = time.Time{} // the PIN may have been changed on the token
 
-	after, failure := c.ask(ctx, l, before)
+	// An earlier success is not relied on, because the PIN may have been changed on the token since.
+	before.passed = time.Time{}
+
+	after, failure := c.tryWithTimeout(ctx, l, before)
 	switch {
 	case failure != nil && !errors.Is(failure, protocol.ErrPIN):
 		c.remember(l, state{suspect: after.suspect}, nil)
@@ -124,7 +127,7 @@ func (c *Checker) Admit(ctx context.Context, t Token) error {
 	}
 
 	c.remember(l, after, failure)
-	return errors.Join(after.away, failure)
+	return errors.Join(after.unreachable, failure)
 }
 
 // Forget makes the next check log in again, as after a PIN was changed on a token.
@@ -137,8 +140,12 @@ func (c *Checker) Forget() {
 	}
 }
 
+// checkToken reports what is wrong with the logins that a ceremony needs on one token. ask may bring the state of each up to
+// date.
 func (c *Checker) checkToken(t Token, ask func(login)) error {
-	if t.Outside && t.TokenSerial != "" && t.TokenSerial != t.Serial { // its PINs are those of another token
+	// If the configuration names another token, its PINs are that token's, and would count as wrong ones here.
+	namesOtherToken := t.TokenSerial != "" && t.TokenSerial != t.Serial
+	if t.Outside && namesOtherToken {
 		return fmt.Errorf("%s must be token %s, and the configuration names %s", t.Name, t.Serial, t.TokenSerial)
 	}
 
@@ -146,7 +153,8 @@ func (c *Checker) checkToken(t Token, ask func(login)) error {
 	if t.Outside {
 		logins = append(logins, userLogin(t))
 	}
-	if t.SO && !t.SplitSO && !t.DeviceSO {
+	givenByPeople := t.SplitSO || t.DeviceSO
+	if t.SO && !givenByPeople {
 		logins = append(logins, soLogin(t))
 	}
 
@@ -154,18 +162,22 @@ func (c *Checker) checkToken(t Token, ask func(login)) error {
 	var away error
 	for _, l := range logins {
 		all = append(all, l.missing)
+
+		// A token that has not answered for the user is not asked for the SO.
 		if away != nil {
 			continue
 		}
 
 		ask(l)
 		s, failure := c.recall(l.attempt)
-		away = s.away
+		away = s.unreachable
 		all = append(all, away, failure)
+
+		nothingKnown := away == nil && failure == nil
 		switch {
 		case s.checked == l.attempt:
 			all = append(all, s.withheld)
-		case l.secret != "" && away == nil && failure == nil:
+		case l.secret != "" && nothingKnown:
 			all = append(all, fmt.Errorf("the %s of %s is needed: %w", l.name, t.Name, admin.ErrUnchecked))
 		}
 	}
@@ -173,7 +185,7 @@ func (c *Checker) checkToken(t Token, ask func(login)) error {
 	return errors.Join(all...)
 }
 
-// login is an attempt with what it takes to make it.
+// login is an attempt together with its token and its PIN.
 type login struct {
 	attempt
 	token   Token
@@ -209,6 +221,7 @@ func soLogin(t Token) login {
 	return l
 }
 
+// recall returns the last state of an attempt's account, and the error with which that very PIN has failed, if it has.
 func (c *Checker) recall(a attempt) (s state, failure error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -219,10 +232,16 @@ func (s state) passedLately(a attempt) bool {
 	return s.checked == a && time.Since(s.passed) < passedFor
 }
 
-// due reports whether the token has to be asked. One outside the cluster may be unplugged at any time.
+// due reports whether the token has to be asked. A PIN that has failed is never tried again, and a token that hung is left alone
+// for a while.
 func (c *Checker) due(l login) bool {
 	s, failure := c.recall(l.attempt)
-	return failure == nil && time.Since(s.hung) >= hungFor && (!l.so || !s.passedLately(l.attempt))
+	if failure != nil || time.Since(s.hung) < hungFor {
+		return false
+	}
+
+	// A user login is for a token outside the cluster, which may be unplugged at any time. So that is always asked.
+	return !l.so || !s.passedLately(l.attempt)
 }
 
 // probe asks the token and remembers its answer. An error means that it could not be asked now.
@@ -243,24 +262,25 @@ func (c *Checker) probe(ctx context.Context, l login) error {
 	c.asking.Lock()
 	defer c.asking.Unlock()
 
+	// Another check may have tried this PIN while we waited for the locks.
 	if !c.due(l) {
 		return nil
 	}
 
 	before, _ := c.recall(l.attempt)
-	after, failure := c.ask(ctx, l, before)
+	after, failure := c.tryWithTimeout(ctx, l, before)
 	c.remember(l, after, failure)
 	return nil
 }
 
-// ask tries a login within the time limit.
-func (c *Checker) ask(ctx context.Context, l login, before state) (after state, failure error) {
+// tryWithTimeout tries a login within the time limit.
+func (c *Checker) tryWithTimeout(ctx context.Context, l login, before state) (after state, failure error) {
 	began := time.Now()
 	// A caller who leaves must not cut a login short: nobody would know how it ended.
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), c.timeout)
 	defer cancel()
 	after, failure = l.try(ctx, before)
-	if after.away != nil && time.Since(began) > c.timeout/4 {
+	if after.unreachable != nil && time.Since(began) > c.timeout/4 {
 		after.hung = time.Now()
 	}
 	return after, failure
@@ -280,11 +300,13 @@ func (l login) try(ctx context.Context, before state) (after state, failure erro
 	after = state{checked: l.attempt, suspect: before.suspect}
 	p, count, err := l.open(ctx)
 	if err != nil {
-		after.away = fmt.Errorf("the token of %s is needed, and was not reachable at the last check: %w", l.token.Name, err)
+		after.unreachable = fmt.Errorf("the token of %s is needed, and was not reachable at the last check: %w", l.token.Name, err)
 		return after, nil
 	}
 	defer p.End()
 
+	// If the token has counted a wrong PIN and we do not know which, it may have been this one, tried by another node or
+	// before a restart. Only a mark shows that it was another.
 	switch {
 	case !count.Low:
 		after.suspect = attempt{}
@@ -299,10 +321,11 @@ func (l login) try(ctx context.Context, before state) (after state, failure erro
 	if before.passedLately(l.attempt) && !count.Low {
 		return before, nil
 	}
-	if after.withheld = l.risk(count, after.suspect); after.withheld != nil {
+	if after.withheld = l.whyWithhold(count, after.suspect); after.withheld != nil {
 		return after, nil
 	}
 
+	// This login may cost one of the token's attempts. The caller remembers a failure, so that it is never repeated.
 	l.unmark()
 	if err := p.Do(ctx, protocol.CmdLogin, protocol.Account{SO: l.so}, &struct{}{}); err != nil {
 		after.suspect = l.attempt
@@ -315,8 +338,8 @@ func (l login) try(ctx context.Context, before state) (after state, failure erro
 	return state{checked: l.attempt, passed: time.Now()}, nil
 }
 
-// risk returns why the PIN must not be tried, or nil.
-func (l login) risk(count protocol.PINCount, suspect attempt) error {
+// whyWithhold returns why the PIN must not be tried, or nil.
+func (l login) whyWithhold(count protocol.PINCount, suspect attempt) error {
 	switch {
 	case count.Final:
 		return fmt.Errorf("the %s of %s is not tried, because it is locked or has one attempt left; log in with the vendor's tools",
@@ -328,11 +351,12 @@ func (l login) risk(count protocol.PINCount, suspect attempt) error {
 	return nil
 }
 
-// open starts a process on the token, and reads its count of wrong PINs.
+// open starts a process on the token, and reads its count of wrong PINs without logging in.
 func (l login) open(ctx context.Context) (p *process.Ceremony, count protocol.PINCount, err error) {
-	alone := process.Launcher{Member: l.token.Member}
-	alone.PIN = func() (string, error) { return l.secret, nil }
-	if p, err = process.StartCeremony(ctx, alone, l.serial, protocol.Mandate{}, false); err != nil {
+	// The process gets only the PIN that is to be checked, so the user PIN and the SO PIN never meet in it.
+	onePIN := process.Launcher{Member: l.token.Member}
+	onePIN.PIN = func() (string, error) { return l.secret, nil }
+	if p, err = process.StartCeremony(ctx, onePIN, l.serial, protocol.Mandate{}, false); err != nil {
 		return nil, count, err
 	}
 	if err := p.Do(ctx, protocol.CmdPINCount, protocol.Account{SO: l.so}, &count); err != nil {

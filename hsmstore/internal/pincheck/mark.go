@@ -15,7 +15,7 @@ func (l login) markFile() string {
 
 func (l login) mark() { _ = os.WriteFile(l.markFile(), l.pin[:1], 0o600) }
 
-// unmark comes before each login, so that a mark allows one even if the server crashes.
+// unmark removes the mark. It comes before each login, so that one mark allows only one login even if the server crashes.
 func (l login) unmark() { _ = os.Remove(l.markFile()) }
 
 // followsMarked reports whether another PIN was the last to be rejected here. A mark that is read-only would allow a login at each
@@ -27,6 +27,8 @@ func (l login) followsMarked() bool {
 	}
 	defer f.Close()
 	var mark [1]byte
-	_, err = f.Read(mark[:])
-	return err == nil && l.secret != "" && mark[0] != l.pin[0]
+	if _, err := f.Read(mark[:]); err != nil {
+		return false
+	}
+	return l.secret != "" && mark[0] != l.pin[0]
 }

@@ -14,7 +14,7 @@ import (
 	"chancery/hsmstore/protocol"
 )
 
-// Ceremony is a ceremony worker, seen from the store.
+// Ceremony is the server's end of a ceremony process. It takes one command at a time.
 type Ceremony struct {
 	Member string
 	Module string
@@ -24,7 +24,7 @@ type Ceremony struct {
 
 	atDevice func(token string) (done func()) // called when the SO's login waits at the device; may be nil
 	waiting  bool                             // a login is waiting now
-	arrived  func()                           // ends what atDevice began
+	endWait  func()                           // ends what atDevice began
 }
 
 // ceremonyTimeout bounds one command; RSA-4096 key generation is the longest.
@@ -34,8 +34,9 @@ const ceremonyTimeout = 2 * time.Minute
 // waits meanwhile.
 const DeviceTimeout = 5 * time.Minute
 
-// StartCeremony starts a ceremony worker. If so is set, its SO PIN goes there too, and the SO is logged in when this returns:
-// SoftHSM writes to the token at a login and fails with CKR_GENERAL_ERROR if two processes do so at the same moment.
+// StartCeremony starts a ceremony process, which checks the mandate and opens the token. If so is set, the SO is logged in when
+// this returns, so that logins happen one after the other: SoftHSM writes to the token at a login, and fails with
+// CKR_GENERAL_ERROR if two processes do so at the same moment.
 func StartCeremony(ctx context.Context, cfg Launcher, serial string, auth protocol.Mandate, so bool) (*Ceremony, error) {
 	if err := protocol.CheckModule(cfg.Module); err != nil {
 		return nil, fmt.Errorf("member %s: %w", cfg.Name, err)
@@ -46,9 +47,13 @@ func StartCeremony(ctx context.Context, cfg Launcher, serial string, auth protoc
 
 	cfg = cfg.Current()
 	auth.Account = cfg.JournalPath + protocol.AccountSuffix
+
+	// The SO logs in with a configured PIN, with the officers' shares, or at the device. The server sees only the first.
 	soPIN := ""
-	shared := so && cfg.SplitSO && cfg.CollectShares != nil
-	if so && !shared && !cfg.DeviceSO {
+	canCollectShares := cfg.SplitSO && cfg.CollectShares != nil
+	shared := so && canCollectShares
+	givenByPeople := shared || cfg.DeviceSO
+	if so && !givenByPeople {
 		if cfg.SOPIN == nil {
 			return nil, fmt.Errorf("%w: member %s: copying keys needs the SO PIN; give so_pin for the time of the ceremony",
 				protocol.ErrPIN, cfg.Name)
@@ -81,6 +86,7 @@ func StartCeremony(ctx context.Context, cfg Launcher, serial string, auth protoc
 		return nil, err
 	}
 
+	// The shares go to the running process, so this login can come only now. It waits for the officers.
 	if shared {
 		if err := cfg.CollectShares(ctx, cfg.Member, c); err != nil {
 			c.End()
@@ -110,10 +116,10 @@ func NewCeremony(cfg Launcher, soPIN string) (*Ceremony, error) {
 	return c, nil
 }
 
-// End ends the process; session objects – transport keys, KEKs – end with it.
+// End ends the process, and with it its session objects, such as transport keys and KEKs.
 func (c *Ceremony) End() { c.proc.Stop() }
 
-// Do sends one command and waits for its reply.
+// Do sends the command op with the argument q, and decodes the reply into a. If ctx ends first, the process is killed.
 func (c *Ceremony) Do(ctx context.Context, op byte, q, a any) error {
 	stop := context.AfterFunc(ctx, c.proc.Kill)
 	defer stop()
@@ -131,7 +137,8 @@ func (c *Ceremony) Do(ctx context.Context, op byte, q, a any) error {
 	}
 
 	if rerr == nil {
-		f, err = r, nil
+		f = r
+		err = nil
 	} else if c.waiting && errors.Is(rerr, os.ErrDeadlineExceeded) {
 		err = fmt.Errorf("%w: the vendor's quorum was not given at the device within %v", protocol.ErrPIN, DeviceTimeout)
 	} else if err == nil {
@@ -140,6 +147,7 @@ func (c *Ceremony) Do(ctx context.Context, op byte, q, a any) error {
 
 	switch {
 	case ctx.Err() != nil:
+		// The end of ctx has killed the process, which explains any other error.
 		err = ctx.Err()
 	case err == nil && f.Op == protocol.StatusFatal:
 		err = c.withModuleOutput(protocol.FatalError(f.Payload))
@@ -150,7 +158,10 @@ func (c *Ceremony) Do(ctx context.Context, op byte, q, a any) error {
 		return fmt.Errorf("ceremony on member %s: %w", c.Member, err)
 	}
 
-	return json.Unmarshal(f.Payload, a)
+	if err := json.Unmarshal(f.Payload, a); err != nil {
+		return fmt.Errorf("decoding the reply of the ceremony on member %s: %w", c.Member, err)
+	}
+	return nil
 }
 
 // withModuleOutput adds the module's last output to a module error: a return code seldom says which attribute or setting a
@@ -199,7 +210,7 @@ func (c *Ceremony) onDeviceWait(payload []byte) {
 	}
 
 	if w.Waiting {
-		c.arrived = c.atDevice(w.Token)
+		c.endWait = c.atDevice(w.Token)
 	} else {
 		c.stopWaiting()
 	}
@@ -207,8 +218,8 @@ func (c *Ceremony) onDeviceWait(payload []byte) {
 
 // stopWaiting takes the wait off the list, if there is one.
 func (c *Ceremony) stopWaiting() {
-	if c.arrived != nil {
-		c.arrived()
-		c.arrived = nil
+	if c.endWait != nil {
+		c.endWait()
+		c.endWait = nil
 	}
 }

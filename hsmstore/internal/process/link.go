@@ -16,14 +16,17 @@ import (
 // ErrDeadline means that no answer came in time.
 var ErrDeadline = errors.New("worker missed the deadline and was killed")
 
-// Link is the connection with one worker process: requests by id, in any order.
+// Link is the connection to one signing worker. It multiplexes concurrent requests by ID, and their answers may come in any
+// order.
 type Link struct {
 	Proc       *Process
 	onSessions func(n int) // called when the worker reports how many sessions it has
 	onEnd      func(*Link) // called once, before anyone sees that the link has ended
 	out        chan []byte
 	dead       chan struct{} // closed when no more replies will arrive
-	ended      atomic.Bool   // the same, set first: a member that has just failed has few calls and must not attract those of others
+	// ended is set before dead is closed. A member that has just failed has no outstanding calls, so the balancer would
+	// otherwise prefer it for the retries.
+	ended atomic.Bool
 
 	mu      sync.Mutex
 	next    uint64
@@ -54,6 +57,7 @@ func (l *Link) write() {
 	}
 }
 
+// read hands each answer to the caller that waits for it, until the link is dead.
 func (l *Link) read() {
 	for {
 		f, err := protocol.ReadFrame(l.Proc.Reader)
@@ -75,7 +79,7 @@ func (l *Link) read() {
 		delete(l.pending, f.ID)
 		l.mu.Unlock()
 		if ch != nil {
-			ch <- f // has room for one
+			ch <- f // it is buffered, so a caller that has left does not block the reader
 		}
 	}
 }
@@ -100,8 +104,8 @@ func (l *Link) FailWith(err error) {
 // Kill ends the link and its worker.
 func (l *Link) Kill() { l.FailWith(protocol.ErrDied) }
 
-// Cause waits for the process to exit and refines err, the reason the link failed: when the worker's final message did not
-// get through, its exit code still reports whether a retry is allowed.
+// Cause waits for the process to exit and refines err, the reason why the link failed. If the worker's final message did not get
+// through, its exit code still says whether a retry is allowed.
 func (l *Link) Cause(err error) error {
 	code := l.Proc.Wait()
 	var f *protocol.Fault
@@ -173,6 +177,7 @@ func (l *Link) Control(ctx context.Context, op byte, req, reply any) error {
 		return err
 	}
 
+	// The end of ctx and the timeout both end the wait. Only the timeout, which sets late, is the worker's fault.
 	deadline := make(chan time.Time)
 	var once sync.Once
 	var late atomic.Bool
@@ -197,7 +202,10 @@ func (l *Link) Control(ctx context.Context, op byte, req, reply any) error {
 		return fmt.Errorf("worker answered with status %d: %s", f.Op, f.Payload)
 	}
 
-	return json.Unmarshal(f.Payload, reply)
+	if err := json.Unmarshal(f.Payload, reply); err != nil {
+		return fmt.Errorf("decoding the worker's answer: %w", err)
+	}
+	return nil
 }
 
 // Done is closed when the link has ended.

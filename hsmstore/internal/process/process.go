@@ -1,6 +1,6 @@
-// Package process starts the HSM child processes and talks to them: a [Link] to a signing worker, a [Ceremony] to
-// a ceremony process. It is internal because a link signs without asking the ledger; only the door may hold one
-// (P1).
+// Package process starts the HSM child processes and talks to them: a [Link] to a signing worker, a [Ceremony] to a ceremony
+// process. Begin with [Start]. It is internal because a link signs without asking the ledger. Only the door may hold one, or a
+// key could be used without being recorded (promise P1).
 package process
 
 import (
@@ -45,21 +45,32 @@ func (c Launcher) Current() Launcher {
 		return c
 	}
 
-	// The entry may describe another token by now, and a wrong SO PIN counts towards wiping this one.
-	same := now.Module == c.Module && now.TokenLabel == c.TokenLabel && (now.TokenSerial == "" || now.TokenSerial == c.TokenSerial)
-	if same && !c.SplitSO && !c.DeviceSO && (c.SOPIN == nil || now.SOPIN != nil) {
-		c.SOPIN, c.SplitSO, c.DeviceSO = now.SOPIN, now.SplitSO, now.DeviceSO
+	// The configuration may describe another token by now, and a wrong SO PIN counts towards wiping this one.
+	sameLabel := now.Module == c.Module && now.TokenLabel == c.TokenLabel
+	sameSerial := now.TokenSerial == "" || now.TokenSerial == c.TokenSerial
+	sameToken := sameLabel && sameSerial
+
+	// Shares and a login at the device stay as they were at the start, and so does an SO PIN that is no longer configured.
+	givenByPeople := c.SplitSO || c.DeviceSO
+	pinRemoved := c.SOPIN != nil && now.SOPIN == nil
+	keepSO := givenByPeople || pinRemoved
+	if sameToken && !keepSO {
+		c.SOPIN = now.SOPIN
+		c.SplitSO = now.SplitSO
+		c.DeviceSO = now.DeviceSO
 	}
+
+	// The label is not read again, and without one, replacement_serial: any would match every token.
 	c.DeviceSettings = now.DeviceSettings
-	if c.Replacement == protocol.AnySerial && c.TokenLabel == "" { // the label is not read again, and without one every token matches
+	if c.Replacement == protocol.AnySerial && c.TokenLabel == "" {
 		c.Replacement = ""
 	}
 
 	return c
 }
 
-// Secrets returns what a process gets first. The user PIN is the last of them; that of an offline member comes from its
-// keeper.
+// Secrets returns the secrets for a new process: those in before, and then the user PIN. That of an offline member is left out,
+// because its keeper writes it.
 func (c Launcher) Secrets(before ...string) ([]string, error) {
 	switch {
 	case c.LendPIN != nil:
@@ -80,7 +91,7 @@ func (c Launcher) Secrets(before ...string) ([]string, error) {
 // HSMs need seconds for it.
 const StartTimeout = 30 * time.Second
 
-// maxSecret is the longest PIN; both fit into a pipe that nobody reads yet.
+// maxSecret is the length of the longest PIN. Two of them fit into a pipe that nobody reads yet.
 const maxSecret = 4096
 
 // Process is a running child, seen from the parent.
@@ -94,8 +105,8 @@ type Process struct {
 	code     int
 }
 
-// Start executes this binary again. Only the environment variables that vendors' modules need are passed on; secrets go
-// through the pipe.
+// Start executes this binary again as a child process. Secrets go through a pipe, and so appear in neither its arguments nor its
+// environment. Only the environment variables that vendors' modules need are passed on.
 func Start(command string, m Launcher, secrets ...string) (*Process, error) {
 	fds, err := syscall.Socketpair(syscall.AF_UNIX, syscall.SOCK_STREAM|syscall.SOCK_CLOEXEC, 0)
 	if err != nil {
@@ -121,9 +132,12 @@ func Start(command string, m Launcher, secrets ...string) (*Process, error) {
 		b = append(b, s...)
 	}
 
-	_, err = pw.Write(b) // far below the capacity of a pipe
+	// This does not block although the child has not started, because it is far below the capacity of a pipe.
+	_, err = pw.Write(b)
 	clear(b)
-	if err == nil && m.LendPIN != nil { // the last secret must not enter this process
+
+	// The PIN of an offline member must not enter this process, so its keeper appends it.
+	if err == nil && m.LendPIN != nil {
 		err = m.LendPIN(pw)
 	}
 
@@ -132,6 +146,7 @@ func Start(command string, m Launcher, secrets ...string) (*Process, error) {
 		return nil, fmt.Errorf("giving %s its secrets: %w", command, err)
 	}
 
+	// /proc/self/exe is the running binary even if its file has been replaced, so parent and child are always the same version.
 	p := &Process{Stderr: &Tail{}}
 	p.Cmd = exec.Command("/proc/self/exe")
 	p.Cmd.Args = []string{"chancery", command, m.Name}
@@ -146,7 +161,7 @@ func Start(command string, m Launcher, secrets ...string) (*Process, error) {
 	if p.Conn, err = net.FileConn(ours); err != nil {
 		p.Kill()
 		p.Wait()
-		return nil, err
+		return nil, fmt.Errorf("connecting to %s: %w", command, err)
 	}
 
 	p.Reader = bufio.NewReaderSize(p.Conn, 64<<10)

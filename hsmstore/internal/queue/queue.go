@@ -1,4 +1,5 @@
-// Package queue limits how many signatures are in progress, and lets urgent ones go first.
+// Package queue limits how many signatures are in progress, and lets urgent ones go first. [Queue] is a semaphore with
+// priorities.
 package queue
 
 import (
@@ -28,20 +29,20 @@ var classOrder = [...]Class{ClassRevocation, ClassOCSP, ClassAPI, ClassBulk}
 // one. A signature in progress cannot be preempted. Bulk signing therefore never takes more than half of the slots, and far
 // fewer while others sign too.
 type Queue struct {
-	mu        sync.Mutex
-	places    int        // how many may run; changes with the members and their sessions
-	BulkLimit func() int // how many bulk signatures may run beside others; nil: one
-	running   int
-	bulk      int       // of those
-	others    time.Time // when the last non-bulk request arrived
-	waiting   [4][]chan struct{}
+	mu         sync.Mutex
+	slots      int        // how many may run; changes with the members and their sessions
+	BulkLimit  func() int // how many bulk signatures may run beside others; nil: one
+	running    int
+	bulk       int       // how many of the running are bulk signatures
+	lastUrgent time.Time // when the last non-bulk request arrived
+	waiting    [4][]chan struct{}
 }
 
 // Resize sets the number of slots.
 func (q *Queue) Resize(places int) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	q.places = max(places, 2)
+	q.slots = max(places, 2)
 	q.admitWaiters()
 }
 
@@ -56,9 +57,10 @@ func (q *Queue) Acquire(ctx context.Context, c Class) error {
 
 	q.mu.Lock()
 	if c != ClassBulk {
-		q.others = time.Now()
+		q.lastUrgent = time.Now()
 	}
 
+	// A free slot is taken at once only if nobody of the same class has waited longer.
 	if q.mayRun(c) && !q.hasWaiters(c) {
 		q.occupy(c)
 		q.mu.Unlock()
@@ -75,6 +77,7 @@ func (q *Queue) Acquire(ctx context.Context, c Class) error {
 	case <-ctx.Done():
 	}
 
+	// The caller has given up. If it is no longer in the list, it was granted a slot at the same moment, and must return that.
 	q.mu.Lock()
 	for i, w := range q.waiting[c] {
 		if w == ch {
@@ -84,16 +87,20 @@ func (q *Queue) Acquire(ctx context.Context, c Class) error {
 		}
 	}
 	q.mu.Unlock()
-	q.Release(c) // the slot was granted at the same moment
+	q.Release(c)
 	return ctx.Err()
 }
 
 // mayRun reports whether there is a slot for the class.
 func (q *Queue) mayRun(c Class) bool {
-	return q.running < q.places && (c != ClassBulk || q.bulk < q.bulkPlaces())
+	if q.running >= q.slots {
+		return false
+	}
+	return c != ClassBulk || q.bulk < q.bulkSlots()
 }
 
-// Quarters returns how many quarters of the waiting slots a class may fill: urgent requests still find one under heavy load.
+// Quarters returns how many quarters of the limit on begun operations a class may fill. Urgent requests then still find room
+// under heavy load.
 func (c Class) Quarters() int {
 	switch c {
 	case ClassBulk:
@@ -107,10 +114,10 @@ func (c Class) Quarters() int {
 // quietPeriod is how long there must be no other requests before bulk signing may take its half.
 const quietPeriod = 250 * time.Millisecond
 
-func (q *Queue) bulkPlaces() int {
-	half := max(1, q.places/2)
+func (q *Queue) bulkSlots() int {
+	half := max(1, q.slots/2)
 	switch {
-	case time.Since(q.others) >= quietPeriod:
+	case time.Since(q.lastUrgent) >= quietPeriod:
 		return half
 	case q.BulkLimit == nil:
 		return 1

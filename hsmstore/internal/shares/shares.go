@@ -1,5 +1,8 @@
-// Package shares relays officers' sealed shares of a PIN to ceremony processes, and stores the new ones. It can open
-// none of them.
+// Package shares is the server's part in PINs that are split among the officers by Shamir's scheme. It relays their encrypted
+// shares to a ceremony process, and stores the new ones. It can decrypt none of them, and never sees the PIN.
+//
+// Each use changes the PIN and splits the new one, so shares that were handed in cannot be used again. Begin with
+// [Collector.Collect]; [Collector.RotatePIN] has the order of the durable steps.
 package shares
 
 import (
@@ -22,7 +25,7 @@ import (
 	"chancery/hsmstore/record"
 )
 
-// Collector has the ceremonies that wait for people.
+// Collector keeps the list of ceremonies that wait for people, and passes their shares on.
 type Collector struct {
 	ledger   *audit.Ledger
 	log      *slog.Logger
@@ -83,23 +86,24 @@ type collections struct {
 
 type collection struct {
 	Collection
-	proc *process.Ceremony
-	full chan struct{}
-	once sync.Once
-	dead chan struct{} // the process has ended
-	gone sync.Once
-	mu   sync.Mutex // one share at a time
-	over bool       // the ceremony has its shares; mu
+	proc     *process.Ceremony
+	full     chan struct{} // closed when enough shares have arrived
+	fullOnce sync.Once
+	dead     chan struct{} // closed when the process has ended
+	deadOnce sync.Once
+	mu       sync.Mutex // one share at a time
+	combined bool       // the shares have been combined; guarded by mu
 }
 
 // Collect has a ceremony process recover a PIN from officers' shares, log in and change the PIN at once. It is the SO PIN, or
 // the user PIN for an activation.
-func (sc *Collector) Collect(ctx context.Context, cfg hsmconfig.Member, p *process.Ceremony, w *Activation) error {
+func (sc *Collector) Collect(ctx context.Context, cfg hsmconfig.Member, p *process.Ceremony, wanted *Activation) error {
 	of := protocol.PINOfSO
-	if w != nil {
+	if wanted != nil {
 		of = protocol.PINOfUser
 	}
 
+	// After a crash during a change of the PIN there are two sets of shares, and either may be the one in force.
 	current, next, err := sc.stored.Shares(ctx, cfg.Name, of)
 	if err != nil {
 		return err
@@ -127,10 +131,12 @@ func (sc *Collector) Collect(ctx context.Context, cfg hsmconfig.Member, p *proce
 		full:       make(chan struct{}),
 		dead:       make(chan struct{}),
 	}
-	if w != nil {
-		c.Minutes, c.Reason = w.Minutes(), audit.Text(w.Reason, 500)
+	if wanted != nil {
+		c.Minutes = wanted.Minutes()
+		c.Reason = audit.Text(wanted.Reason, 500)
 	}
 
+	// The process makes the key to which the officers encrypt their shares, and says which of the sets it accepts.
 	var takes protocol.OpenedForShares
 	if err := p.Do(ctx, protocol.CmdShareKey, sets, &takes); err != nil {
 		return err
@@ -142,8 +148,8 @@ func (sc *Collector) Collect(ctx context.Context, cfg hsmconfig.Member, p *proce
 		"member", cfg.Name, "pin", of.String(), "of", sets[0].Threshold)
 	defer sc.collections.remove(c)
 
-	if w != nil {
-		w.Waiting(c.Collection)
+	if wanted != nil {
+		wanted.Waiting(c.Collection)
 	}
 
 	select {
@@ -175,7 +181,7 @@ func (sc *Collector) Collect(ctx context.Context, cfg hsmconfig.Member, p *proce
 		}
 	}
 
-	c.over = true
+	c.combined = true
 	threshold := 0 // of the set that opened the token
 	for _, set := range sets {
 		if set.ID == in.Set {
@@ -183,12 +189,11 @@ func (sc *Collector) Collect(ctx context.Context, cfg hsmconfig.Member, p *proce
 		}
 	}
 
+	// The PIN has been reassembled, so it is changed even if the caller gives up.
 	return sc.RotatePIN(context.WithoutCancel(ctx), cfg.Name, p, of, threshold)
 }
 
-// RotatePIN gives the member a new PIN, split again among the officers in force. The new set is
-// durable before the PIN changes: a crash in between leaves both, and the next ceremony
-// tries both.
+// RotatePIN gives the member a new PIN, split among the current officers.
 func (sc *Collector) RotatePIN(ctx context.Context, member string, p *process.Ceremony, of protocol.PINOf, threshold int) error {
 	rosters, err := sc.mandates.History(ctx)
 	if err != nil {
@@ -211,6 +216,8 @@ func (sc *Collector) RotatePIN(ctx context.Context, member string, p *process.Ce
 		return err
 	}
 
+	// The new shares must be durable before the token's PIN changes, or a crash would lose the PIN for good. They become the
+	// current set only afterwards. A crash in between leaves both sets, and the next ceremony tries both.
 	if err := sc.ledger.Write(ctx, record.PutShares{Set: set}); err != nil {
 		return fmt.Errorf("storing the new shares of member %s: %w", member, err)
 	}
@@ -230,7 +237,7 @@ func (sc *Collector) recordShares(ctx context.Context, member string, set protoc
 
 	b, err := json.Marshal(set)
 	if err != nil {
-		return err
+		return fmt.Errorf("encoding the new shares of member %s: %w", member, err)
 	}
 	f.Hash(audit.TagSubject, sha256.Sum256(b))
 	if _, err := sc.ledger.Append(ctx, audit.Event(audit.OpMemberState, f), record.PutShares{Set: set, Current: true}); err != nil {
@@ -311,13 +318,13 @@ func (sc *Collector) Give(ctx context.Context, id, officer, set string, box []by
 	c.mu.Lock()
 	defer c.mu.Unlock()
 
-	if c.over {
+	if c.combined {
 		return fmt.Errorf("%w: ceremony %q already has its shares", record.ErrNoMember, audit.Text(id, 64))
 	}
 
 	var v protocol.ShareVerdict
 	if err := c.proc.Do(context.WithoutCancel(ctx), protocol.CmdShare, protocol.GivenShare{Set: set, Box: box}, &v); err != nil {
-		c.gone.Do(func() { close(c.dead) })
+		c.deadOnce.Do(func() { close(c.dead) })
 		return err
 	}
 	if v.Why != "" {
@@ -325,13 +332,15 @@ func (sc *Collector) Give(ctx context.Context, id, officer, set string, box []by
 	}
 
 	sc.collections.mu.Lock()
+
+	// The list of officers is only shown to people. The ceremony process decides when it has enough shares.
 	holds := slices.ContainsFunc(c.Sets, func(set protocol.ShareSet) bool { return set.Boxes[officer] != nil })
 	if holds && !slices.Contains(c.Have, officer) {
 		c.Have = append(c.Have, officer)
 	}
 	sc.collections.mu.Unlock()
 	if v.Enough {
-		c.once.Do(func() { close(c.full) })
+		c.fullOnce.Do(func() { close(c.full) })
 	}
 
 	return nil

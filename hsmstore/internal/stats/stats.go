@@ -46,25 +46,29 @@ func (s *Member) After(before *Member) (out Member) {
 	for i := range s.Latency {
 		out.Latency[i] = s.Latency[i] - before.Latency[i]
 	}
-	out.Sum, out.Failures, out.Deadlines = s.Sum-before.Sum, s.Failures-before.Failures, s.Deadlines-before.Deadlines
+	out.Sum = s.Sum - before.Sum
+	out.Failures = s.Failures - before.Failures
+	out.Deadlines = s.Deadlines - before.Deadlines
 	return out
 }
 
 // Quantile returns the time within which a share of the signatures was made, 0 < share < 1. It is interpolated linearly
 // within a bucket, and capped at the last of [Buckets]. Without signatures it is 0.
 func (s *Member) Quantile(share float64) time.Duration {
-	want, below := share*float64(s.Count()), 0.0
+	want := share * float64(s.Count())
 	if want == 0 {
 		return 0
 	}
 
+	below := 0.0
 	low := time.Duration(0)
 	for i, high := range Buckets {
 		in := float64(s.Latency[i])
 		if below+in >= want {
 			return low + time.Duration(float64(high-low)*(want-below)/in)
 		}
-		below, low = below+in, high
+		below += in
+		low = high
 	}
 
 	return low

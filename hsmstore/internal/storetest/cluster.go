@@ -174,9 +174,9 @@ func Copy(t testing.TB) *Cluster {
 	}
 
 	from.DB.Mu.Lock()
-	c.DB.StoredHead, c.DB.StoredLeaves, c.DB.Applied = from.DB.StoredHead, append([][]byte(nil), from.DB.StoredLeaves...),
-		append([]audit.Projection(nil),
-			from.DB.Applied...)
+	c.DB.StoredHead = from.DB.StoredHead
+	c.DB.StoredLeaves = append([][]byte(nil), from.DB.StoredLeaves...)
+	c.DB.Applied = append([]audit.Projection(nil), from.DB.Applied...)
 	from.DB.Mu.Unlock()
 	return c
 }

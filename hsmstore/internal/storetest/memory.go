@@ -127,7 +127,8 @@ func (m *Memory) Update(_ context.Context, fn func(audit.Tx) error) error {
 		}
 	}
 
-	m.StoredHead, m.Applied = tx.head, append(m.Applied, tx.applied...)
+	m.StoredHead = tx.head
+	m.Applied = append(m.Applied, tx.applied...)
 	if m.Lose {
 		m.Lose = false
 		return fmt.Errorf("%w: connection lost after commit", audit.ErrUncertain)
@@ -226,7 +227,8 @@ func (t *memoryTx) Append(l audit.StoredLeaf) error {
 	if l.Closes != audit.NoIndex {
 		_, open := t.m.open[l.Closes]
 		for _, x := range t.leaves {
-			open = open || x.Kind == audit.KindIntent && x.Index == l.Closes
+			opensIt := x.Kind == audit.KindIntent && x.Index == l.Closes
+			open = open || opensIt
 			open = open && x.Closes != l.Closes
 		}
 		if !open {

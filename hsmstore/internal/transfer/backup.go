@@ -40,12 +40,13 @@ func (r *Recipient) Wrap(
 		if err != nil {
 			return nil, err
 		}
-		if types[i] = keyalg.KeyTypeOf(pub); !slices.Contains(distinct, types[i]) {
+		types[i] = keyalg.KeyTypeOf(pub)
+		if !slices.Contains(distinct, types[i]) {
 			distinct = append(distinct, types[i])
 		}
 	}
 
-	// 1. New KEKs, from the recipient to the source.
+	// 1. The recipient generates a KEK for each type of key, and the source gets it wrapped.
 	made, err := r.newKEKs(ctx, src, distinct)
 	if err != nil {
 		return nil, err
@@ -70,7 +71,7 @@ func (r *Recipient) Wrap(
 		wrap[i] = protocol.WrappedKey{Key: o, Way: chosen[at], Target: r.Name, Serial: r.Serial, KEK: &made[at].BackupKEK}
 	}
 
-	// 3. The keys. Nothing but the blobs is taken from the source.
+	// 3. The source wraps the keys. Nothing but the blobs is taken from its reply.
 	var wrapped []protocol.WrappedKey
 	if err := src.proc.Do(ctx, protocol.CmdWrap, wrap, &wrapped); err != nil {
 		return nil, err
@@ -107,7 +108,7 @@ func (r *Recipient) newKEKs(ctx context.Context, src *Source, types []uint) ([]p
 	}
 
 	var made []protocol.NewBackupKEK
-	if err := r.Proc.Do(ctx, protocol.CmdBackupOpen, protocol.OpenBackup{Recipient: r.Name, Modulus: src.tr.Modulus, Types: types},
+	if err := r.Proc.Do(ctx, protocol.CmdBackupOpen, protocol.OpenBackup{Recipient: r.Name, Modulus: src.transport.Modulus, Types: types},
 		&made); err != nil {
 		return nil, err
 	}
@@ -140,6 +141,7 @@ func backupWay(ctx context.Context, src *process.Ceremony, r *Recipient, keyType
 		return 0, fmt.Errorf("keys of type %#x cannot be wrapped", keyType)
 	}
 
+	// A backup must be unwrapped later with the stored KEK, which rules out the one-hop ways.
 	between := slices.DeleteFunc(protocol.WaysBetween(src.Token.Mechanisms, r.Proc.Token.Mechanisms),
 		func(i int) bool { return protocol.Ways[i].Hop != nil })
 	if len(between) == 0 {
@@ -198,8 +200,8 @@ func ProofText(q *protocol.ProveBackup, i int, serial string) []byte {
 	return keyuse.ProofText(ledger, sha256.Sum256(q.Keys[i].Key.SPKI), serial, [32]byte(q.Nonces[i]))
 }
 
-// RunProof has a recipient's process prove the keys and verifies the signatures. A key without
-// a signature that verifies has nil.
+// RunProof has a recipient's process prove the keys, and verifies the signatures with the pinned public keys. It returns a check
+// and a signature for each key; the signature is nil unless it verifies.
 func RunProof(ctx context.Context, proc *process.Ceremony, q *protocol.ProveBackup) ([]BackupCheck, [][]byte, error) {
 	var made []protocol.BackupProof
 	if err := proc.Do(ctx, protocol.CmdProve, q, &made); err != nil {
@@ -209,7 +211,8 @@ func RunProof(ctx context.Context, proc *process.Ceremony, q *protocol.ProveBack
 		return nil, nil, fmt.Errorf("%d key proofs were requested, %d were returned", len(q.Keys), len(made))
 	}
 
-	checks, sigs := make([]BackupCheck, len(made)), make([][]byte, len(made))
+	checks := make([]BackupCheck, len(made))
+	sigs := make([][]byte, len(made))
 	for i, p := range made {
 		o := q.Keys[i].Key
 		c := BackupCheck{Key: o.Name, SPKI: fmt.Sprintf("%x", sha256.Sum256(o.SPKI)), Millis: p.Took.Milliseconds(), Why: p.Why}
@@ -221,6 +224,8 @@ func RunProof(ctx context.Context, proc *process.Ceremony, q *protocol.ProveBack
 		case !alg.Verify(pub, alg.Digest(ProofText(q, i, proc.Token.Serial)), p.Signature):
 			c.Why = "its signature does not verify with the pinned public key"
 		default:
+			// A key that signs still fails the check if its blob can be unwrapped with weak attributes. The signature is returned
+			// all the same, because the caller must record it.
 			sigs[i] = bytes.Clone(p.Signature)
 			if len(p.Weak) > 0 {
 				c.Why = "it also comes out with another " + strings.Join(p.Weak, ", ") + ": anyone with the recipient's PIN can read it"

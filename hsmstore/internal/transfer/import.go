@@ -50,25 +50,36 @@ func (p ImportPair) CheckBlob(key, algorithm string, pub crypto.PublicKey, mecha
 
 	_, isRSA := pub.(*rsa.PublicKey)
 	isAES := algorithm == keyalg.AES256 || algorithm == keyalg.HMAC256 // both are 32 bare bytes
-	switch n := len(blob); {
-	case mechanism == protocol.ImportRSAOAEP && isRSA:
+	byOAEP := mechanism == protocol.ImportRSAOAEP
+	byRSAAES := mechanism == protocol.ImportRSAAES
+	secretByRSAAES := byRSAAES && isAES
+	privateByRSAAES := byRSAAES && !isAES
+
+	// An RSA-AES blob is an AES key under RSA-OAEP, as long as the modulus, followed by the key under AES key wrap.
+	n := len(blob)
+	keyWrapLength := n - p.modulus
+	validKeyWrap := keyWrapLength >= 24 && keyWrapLength%8 == 0
+
+	switch {
+	case byOAEP && isRSA:
 		return fmt.Errorf("key %q: an RSA private key does not fit into RSA-OAEP (at most %d bytes); wrap it with %s",
 			key, p.modulus-2-2*p.HashSize(), protocol.ImportRSAAES)
-	case mechanism == protocol.ImportRSAOAEP && keyalg.IsMLDSA(algorithm):
+	case byOAEP && keyalg.IsMLDSA(algorithm):
 		return fmt.Errorf("key %q: most forms of an ML-DSA key do not fit into RSA-OAEP; wrap it with %s", key, protocol.ImportRSAAES)
-	case keyalg.IsMLDSA(algorithm) && slices.Contains(wrappedInPieces, n-p.modulus):
+	case keyalg.IsMLDSA(algorithm) && slices.Contains(wrappedInPieces, keyWrapLength):
 		return fmt.Errorf("key %q: OpenSSL 3 has wrapped it in two pieces, as it does above 4,096 bytes; write the key with "+
 			"-provparam ml-dsa.output_formats=seed-only, and wrap that", key)
-	case mechanism == protocol.ImportRSAOAEP && isAES: // AES-128 would pass: modules do not tell how long what they unwrapped is
+	case byOAEP && isAES:
+		// An AES-128 key would pass unnoticed, because modules do not report the length of what they have unwrapped.
 		return fmt.Errorf("key %q: RSA-OAEP does not show how long an AES key is; wrap it with %s", key, protocol.ImportRSAAES)
-	case mechanism == protocol.ImportRSAAES && !isAES && n == p.modulus:
+	case privateByRSAAES && keyWrapLength == 0:
 		return fmt.Errorf("key %q: the blob has the length of RSA-OAEP alone; name that mechanism, or append the AES key wrap", key)
-	case mechanism == protocol.ImportRSAAES && isAES && n != p.modulus+40:
+	case secretByRSAAES && keyWrapLength != 40:
 		return fmt.Errorf("key %q: a secret key must have 32 bytes, so its RSA-AES blob is %d bytes of RSA-OAEP and 40 more; this has %d",
 			key, p.modulus, n)
-	case mechanism == protocol.ImportRSAOAEP && n != p.modulus:
+	case byOAEP && n != p.modulus:
 		return fmt.Errorf("key %q: an RSA-OAEP blob has %d bytes, this has %d", key, p.modulus, n)
-	case mechanism == protocol.ImportRSAAES && (n < p.modulus+24 || (n-p.modulus)%8 != 0):
+	case byRSAAES && !validKeyWrap:
 		return fmt.Errorf("key %q: an RSA-AES blob is %d bytes of RSA-OAEP, then RFC 5649 output, a multiple of 8 bytes; this has %d",
 			key, p.modulus, n)
 	}
