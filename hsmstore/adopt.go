@@ -24,6 +24,7 @@ func (lc *Lifecycle) InspectKey(ctx context.Context, member string, ckaID []byte
 		return report, errors.New("give the CKA_ID or the label of the key on the token")
 	}
 
+	// Private keys are searched first, and secret keys only if none matches.
 	objects, err := lc.cluster.objectsOn(ctx, member, q)
 	if err == nil && len(objects) == 0 {
 		q.Secret = true
@@ -51,11 +52,11 @@ func (lc *Lifecycle) InspectKey(ctx context.Context, member string, ckaID []byte
 	return report, nil
 }
 
-// Adopt takes an existing key into the cluster, in place: it stays on its member, its SPKI is pinned, its purpose is bound by
-// the act of the grant, by the leaf, and by the worker's own journal. It is usable once it has signed a challenge.
+// Adopt takes a key that another program has generated into the cluster. The key stays where it is, on one member, and its SPKI
+// is pinned. Its purpose is bound by the act of the grant, by the ledger entry, and by the worker's own journal. It is usable
+// once it has signed a proof.
 //
-// The report is complete even with an error. Errors wrap admin.ErrNotGranted, audit.ErrExists, ErrNoKey, ErrUnavailable,
-// ErrWeak.
+// The report is complete even with an error. Errors wrap admin.ErrNotGranted, audit.ErrExists, ErrNoKey, ErrUnavailable, ErrWeak.
 func (lc *Lifecycle) Adopt(ctx context.Context, grant *admin.Grant, spec AdoptSpec) (AdoptReport, error) {
 	unlock, err := lc.coordinator.lock(ctx, lockTimeout(grant))
 	if err != nil {
@@ -67,9 +68,15 @@ func (lc *Lifecycle) Adopt(ctx context.Context, grant *admin.Grant, spec AdoptSp
 	if err != nil {
 		return report, fmt.Errorf("key %q: %w", spec.Name, err)
 	}
-	if err := lc.checkAdoption(spec, &report); err != nil || spec.DryRun {
+	if err := lc.checkAdoption(spec, &report); err != nil {
 		return report, err
 	}
+	if spec.DryRun {
+		return report, nil
+	}
+
+	// The act names the public key and the weaknesses that were found just now, so the grant fits only if the key is still
+	// the one that the officers saw.
 	if err := grant.Spend(report.Act); err != nil {
 		return report, fmt.Errorf("key %q: %w", spec.Name, err)
 	}
@@ -80,8 +87,9 @@ func (lc *Lifecycle) Adopt(ctx context.Context, grant *admin.Grant, spec AdoptSp
 	rec.Adopted = report.Locator(len(spec.CKAID) > 0 && spec.Label != "")
 	rec.Adopted.Weak = report.Weak
 
-	if k, err := lc.keys.named(spec.Name); err == nil {
-		rec = k.record() // an adoption that was interrupted before the proof
+	if k, err := lc.keys.require(spec.Name); err == nil {
+		// An earlier adoption was recorded, and interrupted before its proof. checkAdoption has made sure that it is this key.
+		rec = k.record()
 	} else {
 		rand.Read(rec.ID[:])
 		if rec.CreationEntry, err = lc.recordAdoption(ctx, grant, m, rec, report, spec.Attestation); err != nil {
@@ -89,7 +97,7 @@ func (lc *Lifecycle) Adopt(ctx context.Context, grant *admin.Grant, spec AdoptSp
 		}
 	}
 
-	_, err = lc.prove(ctx, grant, []*pendingKey{{spec: KeySpec{Name: spec.Name}, members: []*member{m}, origin: m, rec: rec}})
+	_, err = lc.proveKeys(ctx, grant, []*pendingKey{{spec: KeySpec{Name: spec.Name}, members: []*member{m}, origin: m, rec: rec}})
 	return report, err
 }
 
@@ -102,13 +110,13 @@ func (lc *Lifecycle) checkAdoption(spec AdoptSpec, report *AdoptReport) error {
 		return err
 	}
 
-	switch {
-	case spec.Purpose == audit.PurposeProbe || spec.Purpose == audit.PurposeCheckpoint || spec.Purpose == audit.PurposeSecret:
+	if isMembersOwn(spec.Purpose) || spec.Purpose == audit.PurposeSecret {
 		return fmt.Errorf("key %q: keys of %s must be generated here (those of secret may be imported) and cannot be adopted",
 			spec.Name, spec.Purpose)
-	case lc.cluster.member(spec.Member) != nil && !lc.cluster.member(spec.Member).mayHold(spec.Purpose):
+	}
+	if m := lc.cluster.member(spec.Member); m != nil && !m.mayHold(spec.Purpose) {
 		return fmt.Errorf("key %q: member %s has the role %s and holds no keys for %s",
-			spec.Name, spec.Member, lc.cluster.member(spec.Member).cfg.Role, spec.Purpose)
+			spec.Name, spec.Member, m.cfg.Role, spec.Purpose)
 	}
 
 	if err := report.Check(spec); err != nil {
@@ -118,11 +126,19 @@ func (lc *Lifecycle) checkAdoption(spec AdoptSpec, report *AdoptReport) error {
 	hash := sha256.Sum256(report.Object.SPKI)
 	report.Act = admin.AdoptKeyAct(spec.Name, spec.Purpose.String(), spec.Algorithm, spec.Subject, hash, report.Weak...)
 
+	// Names are never reused, and one key must not serve under two names. The exception is this same adoption, if it was
+	// interrupted before its proof.
 	for _, k := range lc.keys.all() {
-		unfinished := k.adopted != nil && k.State() == KeyUnproved && k.name == spec.Name && k.spkiHash == hash &&
-			k.purpose == spec.Purpose &&
-			k.alg.Name == spec.Algorithm && string(k.subject) == string(spec.Subject)
-		if (k.name == spec.Name || k.spkiHash == hash && k.State() != KeyDestroyed) && !unfinished {
+		sameName := k.name == spec.Name
+		sameKey := k.spkiHash == hash
+		unfinishedAdoption := k.adopted != nil && k.isUnprovedAs(spec.Purpose, spec.Algorithm, spec.Subject)
+		identical := sameName && sameKey
+		if identical && unfinishedAdoption {
+			continue
+		}
+
+		keyInUse := sameKey && k.State() != KeyDestroyed
+		if sameName || keyInUse {
 			return fmt.Errorf("key %q with SPKI %x is already in the cluster: %w", k.name, k.spkiHash[:8], audit.ErrExists)
 		}
 	}
@@ -130,7 +146,7 @@ func (lc *Lifecycle) checkAdoption(spec AdoptSpec, report *AdoptReport) error {
 	return nil
 }
 
-// recordAdoption writes the leaf of an adoption and returns its index.
+// recordAdoption writes the entry of an adoption and returns its index.
 func (lc *Lifecycle) recordAdoption(
 	ctx context.Context, grant *admin.Grant, m *member, rec KeyRecord, report AdoptReport, attestation []byte,
 ) (uint64, error) {
@@ -140,7 +156,7 @@ func (lc *Lifecycle) recordAdoption(
 	}
 
 	if len(report.Weak) > 0 {
-		f.List(audit.TagWeak, texts(report.Weak)...)
+		f.List(audit.TagWeak, listItems(report.Weak)...)
 	}
 	if len(attestation) > 0 {
 		f.Bytes(audit.TagAttestation, attestation)

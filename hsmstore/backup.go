@@ -21,7 +21,7 @@ type Backups struct {
 	hooks   keybackup.Hooks
 }
 
-// InspectRecipient inspects the token of a recipient that is to be designated.
+// InspectRecipient reads the token of a future backup recipient, and returns the act that the officers must approve for it.
 func (bk *Backups) InspectRecipient(ctx context.Context, cfg MemberConfig) (Candidate, error) {
 	cand, err := bk.cluster.inspect(ctx, protocol.Mandate{}, cfg)
 	if err != nil {
@@ -39,19 +39,22 @@ func Rehearse(ctx context.Context, cfg MemberConfig, rec RecipientRecord, ledger
 	return keybackup.Rehearse(ctx, cfg, rec, ledger, keys)
 }
 
-// backedUp reports whether a key is wrapped when it is generated. Keys that are bound to this ledger or to one member, or
-// that no module can wrap, are not.
+// backedUp reports whether a key is wrapped to the backup recipients when it is created. That leaves out the keys that belong to
+// this ledger or are confined to named members, and Ed25519 keys, which no module wraps.
 func (p KeySpec) backedUp() bool {
-	return p.Purpose != audit.PurposeProbe && p.Purpose != audit.PurposeCheckpoint && p.Members == nil && p.Algorithm != keyalg.Ed25519
+	if isMembersOwn(p.Purpose) || p.Members != nil {
+		return false
+	}
+	return p.Algorithm != keyalg.Ed25519
 }
 
 // backUpNewKeys wraps keys that are being generated to the recipients.
 func backUpNewKeys(ctx context.Context, grant *admin.Grant, to keybackup.OpenRecipients, from sources, pending []*pendingKey) error {
 	for m, src := range from {
 		var objects []protocol.KeyObject
-		for _, b := range pending {
-			if b.origin == m && b.backup {
-				objects = append(objects, b.object)
+		for _, pk := range pending {
+			if pk.origin == m && pk.backup {
+				objects = append(objects, pk.object)
 			}
 		}
 		if err := to.Wrap(ctx, grant, src, objects); err != nil {
@@ -63,7 +66,7 @@ func backUpNewKeys(ctx context.Context, grant *admin.Grant, to keybackup.OpenRec
 }
 
 func (m *member) forBackup() keybackup.Member {
-	return keybackup.Member{Launcher: m.cfg, Serial: m.status().Serial, Running: m.worker() != nil, Wraps: !m.native() && !m.cfg.WeakUnwrap}
+	return keybackup.Member{Launcher: m.cfg, Serial: m.status().Serial, Running: m.worker() != nil, Wraps: m.canWrap()}
 }
 
 // backupView implements [keybackup.Cluster].

@@ -17,13 +17,18 @@ import (
 // MaxBatch is how many messages one intent can be for.
 const MaxBatch = 1024
 
-// partTime is how long one request with several messages should occupy a session. A fast HSM then gets a batch in few
-// requests, and a slow or distant one gets each message on a session of its own. A request for MACs also costs a check value.
-const partTime, macPartTime = 4 * time.Millisecond, 16 * time.Millisecond
+// A batch is sent to the workers in parts, each of which should occupy a session for about this long. A fast HSM then gets a
+// batch in few requests, and a slow or distant one gets each message on a session of its own. Parts of MACs are longer,
+// because each also costs the computation of a check value.
+const (
+	partTime    = 4 * time.Millisecond
+	macPartTime = 16 * time.Millisecond
+)
 
-// notePace takes a time that the worker measured. One measured here would include the wait behind other parts, and so make the
-// parts ever smaller under load. A single slow signature at most halves them.
+// notePace records how long one signature takes on a member, as its worker measured it. A time measured in the server would
+// include the wait behind other parts, and so make the parts ever smaller under load.
 func (k *Key) notePace(m *member, pace time.Duration) {
+	// One slow signature can at most halve the size of the parts.
 	if before, ok := k.paces.Load(m); ok {
 		pace = min(pace, 2*before.(time.Duration))
 	}
@@ -32,13 +37,14 @@ func (k *Key) notePace(m *member, pace time.Duration) {
 
 // partSize divides n messages evenly into parts that suit the slowest member that may get one.
 func (k *Key) partSize(n int) int {
-	maxSize, budget := n, partTime
+	maxSize := n
+	budget := partTime
 	if k.alg.Symmetric() {
 		budget = macPartTime
 	}
 
 	for _, m := range k.door.cluster.list() {
-		if m.sealed.Load() || !k.isOn(m) || m.linkFor(k.id) == nil {
+		if m.linkForCallers(k) == nil {
 			continue
 		}
 		pace, known := k.paces.Load(m)
@@ -52,14 +58,21 @@ func (k *Key) partSize(n int) int {
 	return (n + parts - 1) / parts
 }
 
-// How many requests of a batch are in progress at once: few if nobody waits for it, to leave room for others.
-const backgroundWidth, awaitedWidth = 4, 64
+// How many parts of one batch are in progress at once.
+const (
+	backgroundWidth = 4 // if no caller waits for the batch, which leaves room for others
+	awaitedWidth    = 64
+)
 
-// BeginBatch is Begin for several messages under one intent, which names them by the root of their tree. req.Message stays
-// empty. Only OCSP responses are signed without being listed: nobody waits for one of them, and each says little. The operation signs
-// them by [Operation.SignAll].
+// BeginBatch is Begin for several messages under one intent, which names them by the root of their Merkle tree. req.Message stays
+// empty, and [Operation.SignAll] signs them.
+//
+// The intent does not list the messages. That is allowed for OCSP responses only, because no caller waits for one of these, and
+// each says little.
 func (k *Key) BeginBatch(ctx context.Context, req SignRequest, messages [][]byte) (*Operation, error) {
-	if req.Op != audit.OpOCSP || len(messages) == 0 || len(messages) > MaxBatch || req.Message != nil {
+	sizeAllowed := len(messages) > 0 && len(messages) <= MaxBatch
+	onlyOCSP := req.Op == audit.OpOCSP && req.Message == nil
+	if !sizeAllowed || !onlyOCSP {
 		return nil, fmt.Errorf("%w: a batch has 1 to %d messages of operation %s; this one has %d of %s",
 			ErrRefused, MaxBatch, audit.OpOCSP, len(messages), req.Op)
 	}
@@ -72,13 +85,16 @@ func (k *Key) BeginBatch(ctx context.Context, req SignRequest, messages [][]byte
 // BeginUses is BeginBatch for an operation whose intent lists who asked for each message. It fills in the subjects of the
 // uses. Package gather collects them from concurrent callers.
 func (k *Key) BeginUses(ctx context.Context, req SignRequest, messages [][]byte, uses []audit.Use) (*Operation, error) {
-	if len(uses) == 0 || len(uses) > audit.MaxUses || len(messages) != len(uses) || req.Message != nil {
+	sizeAllowed := len(uses) > 0 && len(uses) <= audit.MaxUses
+	oneMessageEach := len(messages) == len(uses) && req.Message == nil
+	if !sizeAllowed || !oneMessageEach {
 		return nil, fmt.Errorf("%w: a batch has 1 to %d uses, each with its message", ErrRefused, audit.MaxUses)
 	}
 
 	size := 0
 	for i, m := range messages {
-		if size += len(uses[i].Note); size > audit.MaxNotes {
+		size += len(uses[i].Note)
+		if size > audit.MaxNotes {
 			return nil, fmt.Errorf("%w: the notes of a batch have at most %d bytes", ErrRefused, audit.MaxNotes)
 		}
 		req.batch = append(req.batch, bytes.Clone(m))
@@ -87,7 +103,10 @@ func (k *Key) BeginUses(ctx context.Context, req SignRequest, messages [][]byte,
 
 	req.uses = audit.Uses{Key: k.spkiHash, List: uses}
 	listed, notes := req.uses.Encode()
-	req.listed, req.Private = listed, []audit.Private{notes}
+	req.usesFields = listed
+	req.Private = []audit.Private{notes}
+
+	// Uses for encryption are also indexed, so that a ciphertext can be traced to them.
 	if req.Op.Confidential() {
 		req.Projections = append(slices.Clip(req.Projections), audit.IndexUses{Uses: req.uses, At: k.door.ledger.Options().Now()})
 	}
@@ -104,17 +123,17 @@ func (r SignRequest) messages() [][]byte {
 }
 
 // hashAndLength identifies the messages as the intent does: SHA-256 of the one message, or the root of the batch.
-func (r SignRequest) hashAndLength() (hash [32]byte, octets uint64) {
+func (r SignRequest) hashAndLength() (hash [32]byte, length uint64) {
 	for _, m := range r.messages() {
-		octets += uint64(len(m))
+		length += uint64(len(m))
 	}
-	if r.listed != nil {
-		return r.uses.Root(), octets
+	if r.usesFields != nil {
+		return r.uses.Root(), length
 	}
 	if r.batch != nil {
-		return audit.BatchRoot(r.batch), octets
+		return audit.BatchRoot(r.batch), length
 	}
-	return sha256.Sum256(r.Message), octets
+	return sha256.Sum256(r.Message), length
 }
 
 // SignAll signs each message of a batch once, as SignMessage does, and returns the signatures
@@ -134,18 +153,21 @@ func (op *Operation) SignAll() ([][]byte, error) {
 	defer op.leaveQueue()
 
 	g, ctx := errgroup.WithContext(op.ctx)
-	size, width := 1, backgroundWidth
-	if op.req.listed != nil {
-		size, width = op.key.partSize(len(op.req.batch)), awaitedWidth
+	size := 1
+	width := backgroundWidth
+	if op.req.usesFields != nil {
+		size = op.key.partSize(len(op.req.batch))
+		width = awaitedWidth
 	}
 	g.SetLimit(width)
 
-	var parts []*signature
+	var parts []*signJob
 	for several := range slices.Chunk(op.req.batch, size) {
-		part := &signature{key: op.key, intent: op.opened.Index, several: several, attempts: op.req.MaxAttempts}
+		part := &signJob{key: op.key, intent: op.opened.Index, batchPart: several, maxAttempts: op.req.MaxAttempts}
 		parts = append(parts, part)
 		g.Go(func() error {
-			if ctx.Err() != nil { // another one failed, and this one would be wasted
+			// Once one part has failed nothing is released, so this one would be wasted.
+			if ctx.Err() != nil {
 				return ctx.Err()
 			}
 			return op.signAndCheckNonces(part)
@@ -153,11 +175,14 @@ func (op *Operation) SignAll() ([][]byte, error) {
 	}
 
 	err := g.Wait()
+
+	// The parts are added up even after a failure, because the closing entry must count every attempt.
 	var out [][]byte
 	for _, part := range parts {
-		op.sig.sent, op.sig.nonces = op.sig.sent || part.sent, append(op.sig.nonces, part.nonces...)
+		op.job.maybeSigned = op.job.maybeSigned || part.maybeSigned
+		op.job.nonces = append(op.job.nonces, part.nonces...)
 		for _, t := range part.tries {
-			op.sig.add(t)
+			op.job.addAttempt(t)
 		}
 		out = append(out, part.results...)
 	}
@@ -166,10 +191,13 @@ func (op *Operation) SignAll() ([][]byte, error) {
 	}
 
 	op.signed = true
-	if op.req.Op.Confidential() { // not even a hash of secrets is recorded
-		op.record, _ = op.opened.Leaf.Hash(audit.TagTBSHash)
+
+	// The results of a confidential operation are secrets, of which not even a hash is recorded. The done entry repeats the hash
+	// from the intent instead.
+	if op.req.Op.Confidential() {
+		op.resultHash, _ = op.opened.Leaf.Hash(audit.TagTBSHash)
 	} else {
-		op.record = audit.BatchRoot(out)
+		op.resultHash = audit.BatchRoot(out)
 	}
 
 	return out, nil

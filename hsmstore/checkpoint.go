@@ -18,37 +18,50 @@ func CheckpointKeyName(member string) string { return "checkpoint-" + member }
 
 // staysOnMember reports whether the key is generated non-extractable and stays on the one member of its spec.
 func (p KeySpec) staysOnMember() bool {
-	return p.Purpose == audit.PurposeProbe || p.Purpose == audit.PurposeCheckpoint && p.Members != nil
+	// Older ledgers have one checkpoint key without named members, which all members share.
+	ownCheckpointKey := p.Purpose == audit.PurposeCheckpoint && p.Members != nil
+	return p.Purpose == audit.PurposeProbe || ownCheckpointKey
 }
 
 // getsCheckpointKey reports whether a member of a role gets a checkpoint key: if any members have the role checkpoint, only
 // they do.
 func (cl *cluster) getsCheckpointKey(r Role) bool {
-	return r == RoleCheckpoint ||
-		r == RoleAll && !slices.ContainsFunc(cl.list(), func(m *member) bool { return m.cfg.Role == RoleCheckpoint })
+	if r == RoleAll {
+		return !slices.ContainsFunc(cl.list(), func(m *member) bool { return m.cfg.Role == RoleCheckpoint })
+	}
+	return r == RoleCheckpoint
 }
 
-// anchors reports whether a checkpoint key is trusted without another one: leaf 0 or the newest replacement names it.
-func (ms *Membership) anchors(k *Key) bool {
+// isTrustRoot reports whether verifiers trust a checkpoint key without another key that vouches for it. That is so if entry
+// 0 names it, or the newest replacement of lost HSMs, whose key is recorded right after it.
+func (ms *Membership) isTrustRoot(k *Key) bool {
 	at := ms.ledger.Replaced()
-	return k.creationEntry == 0 || at > 0 && k.creationEntry == at+1
+	ofReplacement := at > 0 && k.creationEntry == at+1
+	return k.creationEntry == 0 || ofReplacement
 }
 
-// checkpointKeyElsewhere reports whether a checkpoint key that is not on m alone can continue signing; now: at this moment;
-// first: one that [Membership.anchors] the ledger.
-func (ms *Membership) checkpointKeyElsewhere(m *member, now, first bool) bool {
+// othersCanSignCheckpoints reports whether a member other than m can sign a checkpoint at this moment.
+func (ms *Membership) othersCanSignCheckpoints(m *member) bool {
+	return slices.ContainsFunc(ms.keys.checkpointKeys(), func(k *Key) bool { return ms.cluster.anotherCanSign(k, m) })
+}
+
+// hasSuccessor reports whether a member other than m holds a checkpoint key that can take the place of the one that ends.
+// Only a trust root can take the place of a trust root.
+func (ms *Membership) hasSuccessor(ending *Key, m *member) bool {
+	needsTrustRoot := ms.isTrustRoot(ending)
 	return slices.ContainsFunc(ms.keys.checkpointKeys(), func(k *Key) bool {
-		return (!first || ms.anchors(k)) &&
-			slices.ContainsFunc(ms.cluster.list(), func(o *member) bool { return o != m && k.isOn(o) && (!now || o.linkFor(k.id) != nil) })
+		if needsTrustRoot && !ms.isTrustRoot(k) {
+			return false
+		}
+		return slices.ContainsFunc(ms.cluster.list(), func(o *member) bool { return o != m && k.isOn(o) })
 	})
 }
 
 // checkpointSigner implements audit.CheckpointSigner.
 type checkpointSigner struct{ door *door }
 
-// CheckpointSigner signs checkpoints with every usable key of purpose checkpoint, which it
-// looks up at each call: one of each member, and in older ledgers one that all members
-// hold, which signs once. It needs no intent; every try is counted.
+// CheckpointSigner returns what signs the ledger's checkpoints, with every usable checkpoint key. Each member has its own; in
+// older ledgers all members share one, which signs once. A checkpoint needs no intent, and every attempt is counted instead.
 func (s *Store) CheckpointSigner() audit.CheckpointSigner { return checkpointSigner{s.door} }
 
 // SignCheckpoint implements [audit.CheckpointSigner]. A member that is not up is skipped; it waits only if all are down.
@@ -60,7 +73,7 @@ func (c checkpointSigner) SignCheckpoint(ctx context.Context, body []byte) ([]au
 
 	up := map[*Key]bool{}
 	for _, k := range keys {
-		if m, _ := c.door.choose(&signature{key: k}, nil); m != nil {
+		if m, _ := c.door.choose(&signJob{key: k}, nil); m != nil {
 			up[k] = true
 		}
 	}
@@ -74,14 +87,17 @@ func (c checkpointSigner) SignCheckpoint(ctx context.Context, body []byte) ([]au
 			continue
 		}
 
+		// While another key can sign, the checkpoint does not wait for the restart of a member that dies while signing.
 		attempts := uint8(defaultAttempts)
-		if len(up) > 1 && len(k.Members()) == 1 { // do not wait for a member that dies while signing
+		if len(up) > 1 && len(k.Members()) == 1 {
 			attempts = 1
 		}
 		wg.Go(func() { lines[i].Signature, lines[i].Err = c.door.signCheckpoint(ctx, k, body, attempts) })
 	}
 
 	wg.Wait()
+
+	// One signature is enough. But one worker that has seen a different history fails the checkpoint, whatever the others did.
 	var errs []error
 	signed := false
 	for _, l := range lines {
@@ -99,8 +115,9 @@ func (c checkpointSigner) SignCheckpoint(ctx context.Context, body []byte) ([]au
 	return lines, nil
 }
 
-// signCheckpoint signs with one key.
+// signCheckpoint signs the body of a checkpoint with one key.
 func (dr *door) signCheckpoint(ctx context.Context, k *Key, body []byte, attempts uint8) ([]byte, error) {
+	// This path has no intent, so it must accept nothing but a checkpoint.
 	b := k.binding()
 	p, err := b.Parse(body)
 	if err != nil {
@@ -115,22 +132,26 @@ func (dr *door) signCheckpoint(ctx context.Context, k *Key, body []byte, attempt
 	}
 	defer dr.cluster.queue.Release(ClassRevocation)
 
-	sig, err := dr.sign(ctx, &signature{
-		key:      k,
-		intent:   audit.NoIndex,
-		message:  body,
-		digest:   k.alg.Digest(body),
-		attempts: attempts,
-		exempt:   keyuse.KindCheckpoint,
+	sig, err := dr.sign(ctx, &signJob{
+		key:         k,
+		intent:      audit.NoIndex,
+		message:     body,
+		digest:      k.alg.Digest(body),
+		maxAttempts: attempts,
+		exempt:      keyuse.KindCheckpoint,
 	})
-	if errors.Is(err, ErrRefused) { // the worker has signed a later tree, or another one of that size
+
+	// The form was checked above. So a worker that refuses has signed a later tree, or another one of this size: the ledger was
+	// rolled back or forked.
+	if errors.Is(err, ErrRefused) {
 		err = fmt.Errorf("%w: %w", audit.ErrTampered, err)
 	}
 	if err != nil {
 		return nil, err
 	}
 
-	if n, ok := k.nonce(sig, sha256.Sum256(body)); ok {
+	// There is no done entry to carry an ECDSA nonce, so it is written on its own before the signature is released.
+	if n, ok := k.nonceOf(sig, sha256.Sum256(body)); ok {
 		if err = k.nonces.Check(n.R, n.Message); err == nil {
 			err = dr.ledger.Write(ctx, n)
 		}
@@ -145,7 +166,7 @@ func (dr *door) signCheckpoint(ctx context.Context, k *Key, body []byte, attempt
 	return sig, nil
 }
 
-// CheckpointKeyEntries returns the leaves in which checkpoint keys were generated.
+// CheckpointKeyEntries returns the indexes of the entries that record the creation of checkpoint keys.
 func CheckpointKeyEntries(keys []KeyRecord) (out []uint64) {
 	for _, k := range keys {
 		if k.Purpose == audit.PurposeCheckpoint {

@@ -32,18 +32,18 @@ type cluster struct {
 	shares   *shares.Collector
 	logins   *pincheck.Checker
 
-	configured  []MemberConfig
-	reread      func(name string) (MemberConfig, error)
-	signTimeout time.Duration // see [Config] for these three
-	settle      time.Duration
-	concurrency int
+	configured        []MemberConfig
+	reread            func(name string) (MemberConfig, error)
+	signTimeout       time.Duration // see [Config] for these three
+	foreignTokenGrace time.Duration
+	concurrency       int
 
 	severalNodes bool // the database can be shared
 
-	members atomic.Pointer[[]*member] // replaced as a whole, so signing takes no lock
-	queue   queue.Queue
-	retired atomic.Bool   // the officers retired this cluster
-	changed chan struct{} // another node may have changed keys or members
+	members      atomic.Pointer[[]*member] // replaced as a whole, so signing takes no lock
+	queue        queue.Queue
+	retired      atomic.Bool   // the officers retired this cluster
+	syncRequests chan struct{} // another node may have changed keys or members
 
 	running context.Context // of all workers; ended by [Store.Close]
 	cancel  context.CancelFunc
@@ -53,8 +53,8 @@ type cluster struct {
 	up   chan struct{} // closed and replaced when a member comes up
 }
 
-// enrolledMembers creates the configured members that the database has enrolled; on an empty database all of them. A member
-// that is configured but not enrolled waits for [Membership.AddMember].
+// enrolledMembers creates the members that the database has enrolled. On an empty database, where records is nil, it creates the
+// configured ones for genesis. Otherwise a member that is only configured waits for [Membership.AddMember].
 func (cl *cluster) enrolledMembers(records []MemberRecord) ([]*member, error) {
 	var out []*member
 	for _, c := range cl.configured {
@@ -77,7 +77,7 @@ func (cl *cluster) enrolledMembers(records []MemberRecord) ([]*member, error) {
 		out = append(out, m)
 	}
 
-	// hsm add needs a server, and that needs a member.
+	// The advice to run hsm add helps only if the server can start, for which it needs an enrolled member that is online.
 	if records != nil && slices.ContainsFunc(out, func(m *member) bool { return m.state != Absent && m.cfg.Role != RoleOffline }) {
 		for _, c := range cl.configured {
 			if findMember(out, c.Name) == nil {
@@ -93,24 +93,22 @@ func (cl *cluster) enrolledMembers(records []MemberRecord) ([]*member, error) {
 func (cl *cluster) memberFromRecord(r MemberRecord) (*member, error) {
 	var c MemberConfig
 	i := slices.IndexFunc(cl.configured, func(c MemberConfig) bool { return c.Name == r.Name })
-	ok := i >= 0
-	if ok {
+	configured := i >= 0
+	if configured {
 		c = cl.configured[i]
 	}
-	if ok && c.TokenSerial != "" && c.TokenSerial != r.Serial {
+
+	// The enrolment decides which token a member is, and below which role it has. The configuration cannot change either.
+	if c.TokenSerial != "" && c.TokenSerial != r.Serial {
 		return nil, fmt.Errorf("%w: member %s: token %s is enrolled, the configuration names %s", ErrToken, r.Name, r.Serial, c.TokenSerial)
 	}
 
+	// The recorded standing decides the first state, so a member that was drained or fenced gets no worker after a restart.
 	state := Starting
 	switch {
 	case r.Standing == StandingRetired:
 		cl.retired.Store(true)
 		state = Fenced
-		if !ok {
-			state, c.Name = Absent, r.Name
-		}
-	case !ok:
-		state, c.Name = Absent, r.Name
 	case r.Standing == StandingDrained:
 		state = Out
 	case r.Standing == StandingFenced:
@@ -118,15 +116,25 @@ func (cl *cluster) memberFromRecord(r MemberRecord) (*member, error) {
 	case r.Role == RoleOffline:
 		state = Inactive
 	}
-	if ok && c.Role != r.Role {
+	if !configured {
+		state = Absent
+		c.Name = r.Name
+	}
+
+	if configured && c.Role != r.Role {
 		return nil, fmt.Errorf(
 			"%w: member %s was enrolled with %s, the configuration says %s; a role cannot be changed: correct hsm.members, "+
 				"or remove the member and add another", ErrToken, r.Name, protocol.RoleText(r.Role), protocol.RoleText(c.Role))
 	}
 
-	c.TokenSerial, c.Replication, c.Role = r.Serial, r.Replication, r.Role
+	// The enrolled serial number is required of the token even if the configuration gives only a label.
+	c.TokenSerial = r.Serial
+	c.Replication = r.Replication
+	c.Role = r.Role
+
 	m := cl.newMember(c, state)
-	m.label, m.standing = r.Label, r.Standing
+	m.label = r.Label
+	m.standing = r.Standing
 	if state == Absent {
 		m.err = fmt.Errorf("%w: the configuration of this node has no member %s; add module and PIN to hsm.members and restart it",
 			ErrModule, r.Name)
@@ -136,6 +144,7 @@ func (cl *cluster) memberFromRecord(r MemberRecord) (*member, error) {
 	return m, nil
 }
 
+// newMember creates a member without a worker, and tells its launcher where to get the PINs that the configuration lacks.
 func (cl *cluster) newMember(cfg MemberConfig, state State) *member {
 	c := process.Launcher{Member: cfg, Reread: cl.reread}
 	if cl.shares.HasStore() {
@@ -146,13 +155,13 @@ func (cl *cluster) newMember(cfg MemberConfig, state State) *member {
 
 	c.AtDevice = cl.shares.WaitAtDevice
 	m := &member{
-		cfg:     c,
-		cluster: cl,
-		log:     cl.log.With("member", c.Name),
-		serial:  c.TokenSerial,
-		state:   state,
-		since:   time.Now(),
-		bad:     map[KeyID]string{},
+		cfg:      c,
+		cluster:  cl,
+		log:      cl.log.With("member", c.Name),
+		serial:   c.TokenSerial,
+		state:    state,
+		since:    time.Now(),
+		unusable: map[KeyID]string{},
 	}
 	if c.Role == RoleOffline {
 		m.cfg.LendPIN = m.lendPIN
@@ -161,7 +170,7 @@ func (cl *cluster) newMember(cfg MemberConfig, state State) *member {
 	return m
 }
 
-// list returns the current members. The slice is never changed.
+// list returns the current members. The slice is copy-on-write, so it can be read without a lock and must not be changed.
 func (cl *cluster) list() []*member {
 	if l := cl.members.Load(); l != nil {
 		return *l
@@ -199,6 +208,7 @@ func (cl *cluster) names() (out []string) {
 	return out
 }
 
+// memberInState returns a member if it is in one of the states. Errors wrap ErrNoMember or ErrStanding.
 func (cl *cluster) memberInState(name string, states ...State) (*member, error) {
 	m := cl.member(name)
 	if m == nil {
@@ -223,7 +233,7 @@ func (cl *cluster) otherSerials(but *member) (out []string) {
 // wrappingSource returns a member that is up, holds the key, and can export it wrapped.
 func (cl *cluster) wrappingSource(k *Key) *member {
 	for _, m := range cl.list() {
-		if k.isOn(m) && m.linkFor(k.id) != nil && !m.native() && !m.cfg.WeakUnwrap {
+		if m.canSign(k) && m.canWrap() {
 			return m
 		}
 	}
@@ -238,7 +248,7 @@ func (cl *cluster) bringUp(ctx context.Context, m *member) error {
 	}
 
 	m.mu.Lock()
-	m.state, m.err, m.badSigs = Starting, nil, 0
+	m.resetForStartLocked()
 	m.mu.Unlock()
 
 	r := m.launch(cl.running)
@@ -257,8 +267,8 @@ func (cl *cluster) bringUp(ctx context.Context, m *member) error {
 	return nil
 }
 
-// awaitToken waits, while no member is up, for those that seem to have another token:
-// each comes up or is fenced.
+// awaitToken waits for members that seem to have a different token, as long as no member is up. A token that is still coming back
+// can look like that, so each gets the time to come up or be fenced.
 func (cl *cluster) awaitToken(ctx context.Context) {
 	for {
 		woken := cl.upSignal()
@@ -279,7 +289,7 @@ func (cl *cluster) awaitToken(ctx context.Context) {
 	}
 }
 
-// background starts work that a caller does not wait for; Close does.
+// background runs work in a goroutine that [Store.Close] cancels and waits for.
 func (cl *cluster) background(do func(context.Context)) {
 	cl.wg.Go(func() { do(cl.running) })
 }
@@ -297,11 +307,11 @@ func (cl *cluster) resizeQueue() {
 	cl.queue.Resize(places)
 }
 
-// bulkSlots returns how many bulk signatures may be in progress beside others: one, or a few on each member that is remote,
-// where they do not use the CPU that the others need.
+// bulkSlots returns how many bulk signatures may be in progress beside more urgent ones. Only slow members count, because they
+// are taken to be remote, where bulk work does not use the server's CPU. The queue always allows one.
 func (cl *cluster) bulkSlots() (n int) {
 	for _, m := range cl.list() {
-		if m.live.Load() != nil && time.Duration(m.pace.Load()) >= protocol.SlowSignature {
+		if m.live.Load() != nil && time.Duration(m.latency.Load()) >= protocol.SlowSignature {
 			n += max(1, int(m.sessions.Load())/4)
 		}
 	}
@@ -322,7 +332,12 @@ func (cl *cluster) anyUp() bool {
 
 // canSign reports whether some member can sign with the key now.
 func (cl *cluster) canSign(k *Key) bool {
-	return slices.ContainsFunc(cl.list(), func(m *member) bool { return k.isOn(m) && m.linkFor(k.id) != nil })
+	return slices.ContainsFunc(cl.list(), func(m *member) bool { return m.canSign(k) })
+}
+
+// anotherCanSign reports whether a member other than except can sign with the key now.
+func (cl *cluster) anotherCanSign(k *Key, except *member) bool {
+	return slices.ContainsFunc(cl.list(), func(m *member) bool { return m != except && m.canSign(k) })
 }
 
 // signalUp wakes the callers that are waiting for a member.
@@ -333,25 +348,29 @@ func (cl *cluster) signalUp() {
 	cl.up = make(chan struct{})
 }
 
+// upSignal returns a channel that is closed when the next member comes up.
 func (cl *cluster) upSignal() <-chan struct{} {
 	cl.upMu.RLock()
 	defer cl.upMu.RUnlock()
 	return cl.up
 }
 
-// loadRequest names the ledger and all keys of a member.
+// loadRequest builds the message that tells a member's worker which ledger it serves and which keys it holds.
 func (cl *cluster) loadRequest(member string) protocol.LoadRequest {
 	var req protocol.LoadRequest
 	if id := cl.ledger.ID(); id != (audit.LedgerID{}) {
-		req.Ledger, req.Origin = hex.EncodeToString(id[:]), cl.ledger.Origin()
+		req.Ledger = hex.EncodeToString(id[:])
+		req.Origin = cl.ledger.Origin()
 	}
-	if p := cl.keys.probeKey(member); p != nil && p.usable() && slices.Contains(*p.members.Load(), member) {
+
+	// The worker takes a token without the probe key for a different token, even if its serial number is right.
+	if p := cl.keys.usableProbeKey(member); p != nil {
 		req.Probe = p.id
 	}
 
 	for _, k := range cl.keys.all() {
 		if slices.Contains(*k.members.Load(), member) && k.State() != KeyDestroyed {
-			req.Keys = append(req.Keys, k.pinned())
+			req.Keys = append(req.Keys, k.pinnedKey())
 		}
 	}
 
@@ -369,7 +388,7 @@ func (cl *cluster) reloadKeys(ctx context.Context) error {
 		if l == nil {
 			continue
 		}
-		if err := m.load(ctx, l, cl.loadRequest(m.cfg.Name)); err != nil {
+		if err := m.sendLoad(ctx, l, cl.loadRequest(m.cfg.Name)); err != nil {
 			return fmt.Errorf("registering keys with member %s: %w", m.cfg.Name, err)
 		}
 	}
@@ -377,7 +396,7 @@ func (cl *cluster) reloadKeys(ctx context.Context) error {
 	return nil
 }
 
-// recordMember writes that a member joined, and what it is for.
+// recordMember records that a member is enrolled, with its role and its first standing.
 func (cl *cluster) recordMember(ctx context.Context, grant *admin.Grant, st MemberStatus, as Standing) error {
 	var f audit.Fields
 	f.Text(audit.TagMember, st.Name)
@@ -408,7 +427,7 @@ func (cl *cluster) recordMember(ctx context.Context, grant *admin.Grant, st Memb
 	return nil
 }
 
-// recordStanding writes what was decided about a member.
+// recordStanding records what was decided about a member. It completes even if ctx ends, and logs a failure.
 func (cl *cluster) recordStanding(ctx context.Context, m *member, to Standing, reason string) error {
 	var f audit.Fields
 	f.Text(audit.TagReason, audit.Text(reason, 500))

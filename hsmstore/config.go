@@ -16,14 +16,14 @@ type Config struct {
 	Members []MemberConfig
 	Ledger  *audit.Ledger // required
 	Keys    []KeyRecord   // what the database holds
-	// what the database holds; a member of the configuration that is not in it waits to be added, unless all are new
+	// Enrolled are the members in the database, or nil before genesis. A configured member that is not among them waits to be added.
 	Enrolled []MemberRecord
 	Shares   ShareStore // nil: no SO PIN is split
-	// current and past officers; nil: they never change, and nobody holds shares
+	// Rosters reads the current and past officers. If it is nil they never change, and nobody holds shares.
 	Rosters     func(context.Context) (admin.History, error)
 	Log         *slog.Logger  // nil: slog.Default
 	SignTimeout time.Duration // of one attempt on one member; 0: 5 s
-	// how long a token that seems to be a different one is rechecked before its member is fenced; 0: 30 s
+	// Settle is how long a token that seems to be a different one is rechecked before its member is fenced; 0: 30 s.
 	Settle      time.Duration
 	Concurrency int // signatures in flight per member; 0: twice its sessions
 	Queue       int // operations begun and not yet signed; 0: 4,096
@@ -39,6 +39,7 @@ type Config struct {
 	CeremonyOnly func(key string) bool                   // keys that sign in ceremonies only, such as a root's: no regular proof; nil: none
 }
 
+// validate checks the configuration and fills in its defaults.
 func (c *Config) validate() error {
 	if c.Ledger == nil {
 		return errors.New("hsmstore: a ledger is required: no key is used without one")
@@ -47,7 +48,8 @@ func (c *Config) validate() error {
 		return errors.New("hsmstore: at least one HSM member is required")
 	}
 
-	seen, all := map[string]bool{}, false
+	seen := map[string]bool{}
+	someHoldsAllKeys := false
 	for _, m := range c.Members {
 		if err := m.Validate(); err != nil {
 			return err
@@ -56,10 +58,10 @@ func (c *Config) validate() error {
 			return fmt.Errorf("member %s: the name appears twice", m.Name)
 		}
 		seen[m.Name] = true
-		all = all || m.Role == RoleAll
+		someHoldsAllKeys = someHoldsAllKeys || m.Role == RoleAll
 	}
 
-	if !all {
+	if !someHoldsAllKeys {
 		return errors.New("hsmstore: every HSM member has a role; at least one must have none and hold the other keys")
 	}
 

@@ -20,8 +20,8 @@ type coordinator struct {
 	cluster *cluster
 	door    *door
 
-	nodes  *Nodes     // nil: this is the only node
-	acting sync.Mutex // held during an act and during a sync
+	nodes *Nodes     // nil: this is the only node
+	actMu sync.Mutex // held during an act and during a sync
 }
 
 // shortLockTimeout is how long an act waits for the ceremony before it.
@@ -39,14 +39,16 @@ func lockTimeout(grant *admin.Grant) time.Duration {
 	return shortLockTimeout
 }
 
-// lock waits for its turn: one act on keys or members at a time. One before it may
-// wait for officers' shares, so the wait is bounded: ErrBusy.
+// lock takes the lock on acts, so that one act on keys or members runs at a time across all nodes. The act before it may be
+// waiting for officers' shares, so the wait is bounded and ends with ErrBusy.
 func (co *coordinator) lock(ctx context.Context, timeout time.Duration) (unlock func(), err error) {
 	end := time.Now().Add(timeout)
 	release := func() {}
-	if co.nodes != nil { // first: other nodes' changes in the meantime are applied under co.acting
+
+	// The lock across nodes comes first. Syncs need the local lock, and must continue while this node waits for another.
+	if co.nodes != nil {
 		waits, cancel := context.WithDeadline(ctx, end)
-		release, err = co.nodes.Exclusive(waits, ceremonies)
+		release, err = co.nodes.Exclusive(waits, actLockName)
 		cancel()
 		if err != nil {
 			return nil, fmt.Errorf(
@@ -55,7 +57,7 @@ func (co *coordinator) lock(ctx context.Context, timeout time.Duration) (unlock 
 		}
 	}
 
-	for !co.acting.TryLock() {
+	for !co.actMu.TryLock() {
 		if time.Now().After(end) {
 			release()
 			return nil, fmt.Errorf(
@@ -68,13 +70,14 @@ func (co *coordinator) lock(ctx context.Context, timeout time.Duration) (unlock 
 		}
 	}
 
-	if co.nodes != nil { // the previous act may have run on another node
+	// The previous act may have run on another node, and this one must start from its result.
+	if co.nodes != nil {
 		if err := co.syncLocked(ctx); err != nil {
 			co.log.Error("changes to keys and members made by other nodes could not be loaded yet", "err", err)
 		}
 	}
 
-	return func() { co.acting.Unlock(); release() }, nil
+	return func() { co.actMu.Unlock(); release() }, nil
 }
 
 // lockPollInterval is how often an act checks whether the one before it has ended.
@@ -100,8 +103,8 @@ type Nodes struct {
 	Exclusive func(ctx context.Context, work string) (release func(), err error)
 }
 
-// ceremonies names the lock for work that only one node may do at a time.
-const ceremonies = "acts on keys or members"
+// actLockName is the name of the lock on acts among all nodes.
+const actLockName = "acts on keys or members"
 
 // keyOps are the operations that change keys, members or the roster.
 var keyOps = []audit.Op{
@@ -109,8 +112,8 @@ var keyOps = []audit.Op{
 	audit.OpMemberAdd, audit.OpMemberState, audit.OpRoster,
 }
 
-// onForeignEntry is called for each entry of another node, by the sequencer. Anything that forbids an intent takes effect at
-// once; the rest is read from the database.
+// onForeignEntry is called by the ledger's sequencer for each entry of another node. Anything that forbids an intent takes effect
+// at once, so that the precondition of the next intent sees it. All else is left to a sync.
 func (co *coordinator) onForeignEntry(_ uint64, l audit.Leaf) {
 	if l.Kind == audit.KindIntent || !slices.Contains(keyOps, l.Op) {
 		return
@@ -133,16 +136,16 @@ func (co *coordinator) onForeignEntry(_ uint64, l audit.Leaf) {
 	co.cluster.requestSync()
 }
 
-// requestSync schedules a reload of keys and members from the database.
+// requestSync schedules a reload of keys and members from the database. It never blocks, and pending requests are merged.
 func (cl *cluster) requestSync() {
 	select {
-	case cl.changed <- struct{}{}:
+	case cl.syncRequests <- struct{}{}:
 	default:
 	}
 }
 
-// applyForeignState applies a state that another node has recorded. A quarantine stays, and a key that becomes usable is read
-// from the database, with its members.
+// applyForeignState applies a state that another node has recorded, by a compare-and-swap that never overwrites a quarantine. A
+// key that becomes usable is left to the sync, which also reads its members.
 func (k *Key) applyForeignState(to KeyState) {
 	for to != KeyUsable {
 		if old := k.state.Load(); *old == KeyQuarantined || k.state.CompareAndSwap(old, &to) {
@@ -155,7 +158,7 @@ func (k *Key) applyForeignState(to KeyState) {
 func (co *coordinator) followNodes(ctx context.Context) {
 	for {
 		select {
-		case <-co.cluster.changed:
+		case <-co.cluster.syncRequests:
 		case <-ctx.Done():
 			return
 		}
@@ -175,15 +178,15 @@ func (co *coordinator) followNodes(ctx context.Context) {
 	}
 }
 
-// sync reloads keys and members from the database. An act of this node that is in progress goes first: no other node has one
-// then.
+// sync reloads keys and members from the database. It waits for an act that is in progress on this node, during which no other
+// node can run one.
 func (co *coordinator) sync(ctx context.Context) error {
-	for !co.acting.TryLock() {
+	for !co.actMu.TryLock() {
 		if err := sleep(ctx, lockPollInterval); err != nil {
 			return err
 		}
 	}
-	defer co.acting.Unlock()
+	defer co.actMu.Unlock()
 	return co.syncLocked(ctx)
 }
 
@@ -192,11 +195,12 @@ func (co *coordinator) syncLocked(ctx context.Context) error {
 	was := co.snapshot()
 	keys, members, err := co.nodes.Rows(ctx)
 	if err != nil {
-		return err
+		return fmt.Errorf("reading keys and members: %w", err)
 	}
 
+	// As at startup, a key that cannot be loaded does not hold up the other keys and the members.
 	for _, r := range keys {
-		if err := co.syncKey(r, was.keys[r.Name]); err != nil { // as at a start, the other keys and the members go on
+		if err := co.syncKey(r, was.keys[r.Name]); err != nil {
 			co.log.Error(unloadableKey, "key", r.Name, "err", err)
 		}
 	}
@@ -208,9 +212,14 @@ func (co *coordinator) syncLocked(ctx context.Context) error {
 
 	co.cluster.resizeQueue()
 	errs = append(errs, co.cluster.reloadKeys(ctx))
-	for _, r := range keys { // some modules show another node's new key only to a new worker
+
+	// Some modules show another node's new key only to a new worker.
+	for _, r := range keys {
 		isNew := was.keys[r.Name] == nil && co.keys.lookup(r.Name) != nil
-		if m := co.cluster.member(r.Origin); isNew && m != nil && m.native() {
+		if !isNew {
+			continue
+		}
+		if m := co.cluster.member(r.Origin); m != nil && m.native() {
 			errs = append(errs, co.cluster.awaitKeysOn(ctx, m, []KeyID{r.ID}))
 		}
 	}
@@ -218,11 +227,11 @@ func (co *coordinator) syncLocked(ctx context.Context) error {
 	return errors.Join(errs...)
 }
 
-// syncSnapshot is what this node knew before it read the rows: what it decided or learned while they were read is newer than
-// they are, and stays.
+// syncSnapshot is what this node knew before it read the rows. Whatever has changed in memory since then is newer than the rows,
+// and must not be overwritten by them.
 type syncSnapshot struct {
 	keys    map[string]*KeyState
-	members map[string]uint64 // decisions
+	members map[string]uint64 // member.decisions
 }
 
 func (co *coordinator) snapshot() syncSnapshot {
@@ -240,6 +249,7 @@ func (co *coordinator) snapshot() syncSnapshot {
 
 const unloadableKey = "ALARM: a key of the database cannot be loaded and signs nothing"
 
+// syncKey applies the row of one key. was is the key's state in the snapshot, or nil if the key was unknown then.
 func (co *coordinator) syncKey(r KeyRecord, was *KeyState) error {
 	k := co.keys.lookup(r.Name)
 	if k == nil {
@@ -257,24 +267,28 @@ func (co *coordinator) syncKey(r KeyRecord, was *KeyState) error {
 	}
 
 	k.description.Store(&r.Description)
-	if was != nil && *was != r.State && *was != KeyQuarantined && k.state.CompareAndSwap(was, &r.State) {
+
+	// No row lifts a quarantine. The compare-and-swap fails if the state has changed here since the snapshot.
+	if was == nil || *was == KeyQuarantined {
+		return nil
+	}
+	if *was != r.State && k.state.CompareAndSwap(was, &r.State) {
 		co.log.Warn("state of a key changed by another node", "key", r.Name, "from", *was, "to", r.State)
 	}
 
 	return nil
 }
 
-// syncMember follows a decision about a member that another node recorded. What this
-// node knows of the member itself, that it is fenced or down, is not undone by what was
-// decided before.
+// syncMember follows a decision about a member that another node has recorded. It acts only if the standing has changed, so an
+// old row does not undo what this node has found out itself, such as that the member must be fenced.
 func (co *coordinator) syncMember(ctx context.Context, r MemberRecord, decisions uint64) error {
 	m := co.cluster.member(r.Name)
 	if m == nil {
 		return co.syncNewMember(r)
 	}
 
-	was, newer := m.applyStanding(r.Standing, decisions)
-	if was == r.Standing || !newer {
+	was, applied := m.applyStanding(r.Standing, decisions)
+	if was == r.Standing || !applied {
 		return nil
 	}
 	m.log.Warn("state of an HSM member changed by another node", "from", was, "to", r.Standing)
@@ -289,7 +303,8 @@ func (co *coordinator) syncMember(ctx context.Context, r MemberRecord, decisions
 	case StandingRemoved:
 		co.cluster.drop(m)
 	case StandingRetired:
-		co.cluster.retired.Store(true) // perhaps before this node heard of anything
+		// The row can arrive before onForeignEntry has seen the entry.
+		co.cluster.retired.Store(true)
 		co.cluster.retireMember(ctx, m)
 	case StandingFenced:
 		m.setState(Fenced, errors.New("fenced by another node"))
@@ -300,24 +315,29 @@ func (co *coordinator) syncMember(ctx context.Context, r MemberRecord, decisions
 			m.halt()
 		}
 	case StandingActive:
-		if (st == Out || st == Fenced) && m.cfg.Role == RoleOffline {
+		if st != Out && st != Fenced {
+			return nil
+		}
+
+		// setState lifts a fence only by way of Out.
+		if m.cfg.Role == RoleOffline {
 			m.setState(Out, nil)
 			m.goInactive()
 			return nil
 		}
-		if st == Out || st == Fenced {
-			m.halt()
-			m.mu.Lock()
-			m.state, m.err, m.badSigs = Starting, nil, 0
-			m.mu.Unlock()
-			m.launch(co.cluster.running) // it comes up when it can
-		}
+
+		// The sync does not wait for the worker, which its supervisor keeps trying to start.
+		m.halt()
+		m.mu.Lock()
+		m.resetForStartLocked()
+		m.mu.Unlock()
+		m.launch(co.cluster.running)
 	}
 
 	return nil
 }
 
-// syncNewMember is for a member that joined on another node.
+// syncNewMember adds a member that has joined on another node.
 func (co *coordinator) syncNewMember(r MemberRecord) error {
 	if r.Standing == StandingRemoved {
 		return nil
@@ -343,9 +363,9 @@ func (m *member) noteOwnDecision(now Standing) {
 	m.decisions++
 }
 
-// applyStanding notes the standing that the database had, unless this node has recorded another one since it counted its
-// decisions; it returns the previous one.
-func (m *member) applyStanding(now Standing, decisions uint64) (was Standing, newer bool) {
+// applyStanding takes over the standing from the database, and returns the previous one. decisions is m.decisions as of the
+// snapshot. If this node has recorded another decision since then, the row is stale and is not applied.
+func (m *member) applyStanding(now Standing, decisions uint64) (was Standing, applied bool) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if m.decisions != decisions {

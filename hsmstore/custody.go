@@ -53,8 +53,9 @@ func (cu *Custody) SplitSOPIN(ctx context.Context, grant *admin.Grant, name stri
 		return fmt.Errorf("member %s: %w", name, err)
 	}
 
+	// Nobody has the user PIN of an inactive member, and the SO does not need it.
 	cfg := m.cfg
-	if m.errIfInactive() != nil { // the SO does not need the user PIN, which nobody has now
+	if m.errIfInactive() != nil {
 		cfg.LendPIN = nil
 	}
 
@@ -63,6 +64,8 @@ func (cu *Custody) SplitSOPIN(ctx context.Context, grant *admin.Grant, name stri
 		return err
 	}
 	defer p.End()
+
+	// The PIN changes, so earlier logins no longer show that the configured one is right.
 	defer cu.cluster.logins.Forget()
 
 	return cu.shares.RotatePIN(ctx, name, p, PINOfSO, threshold)

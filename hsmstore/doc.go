@@ -1,78 +1,77 @@
-// Package hsmstore is the only door to the keys. It runs in the server and imports no PKCS#11 library: the
-// vendors' code runs in child processes.
+// Package hsmstore is the only way to use the CA's keys. It ensures that every use of a key is first recorded in the
+// ledger (promise P1), that what is signed is what was checked (P2), and that one HSM can fail unnoticed by clients (P6).
+// It runs in the server and imports no PKCS#11 library. The vendors' code runs in child processes, where a crash or a
+// hang costs only that process:
 //
-//	server ── socketpair ── chancery hsm-worker alpha ── vendor module ── HSM
-//	       ├─ socketpair ── chancery hsm-worker beta  ── …
-//	       └─ socketpair ── chancery hsm-ceremony …      (short-lived)
+//	server ─┬─ socket pair ── worker alpha ── vendor module ── HSM    signs, and can do nothing else
+//	        ├─ socket pair ── worker beta  ── vendor module ── HSM
+//	        └─ socket pair ── ceremony process                        short-lived; creates, copies and destroys keys
 //
-// The folder says which process runs the code:
+// The code of the children is below worker/. Both sides use protocol/ and journal/. All else runs in the parent.
 //
-//	hsmstore, internal/…, record     the server
-//	hsmconfig, doctor, softhsm       the server and the command line
-//	rollback                         the command line
-//	protocol/…, journal              both sides
-//	worker/…                         the child processes, next to the PIN
+// # Terms
 //
-// # The door
+// A member is one HSM token of the cluster, and a node is one server. The door is the one code path to a signature. An
+// intent is a write-ahead record in the ledger that says what will be signed. A projection is a change of database rows
+// that commits together with an entry. A proof is a signature of a random challenge by one copy of a key, which shows
+// that the copy works and matches the pinned public key, the one that was recorded when the key was created.
 //
-// A [Key] cannot sign. [Key.Begin] commits an intent to the ledger and returns an [Operation], which signs exactly
-// the message of that intent, once, and verifies the result. [Operation.Commit] closes the intent together with
-// the caller's rows. [Operation.Close] closes whatever was not committed, as failed or as an orphan. Checkpoints
-// and probes need no intent; they are counted per member instead.
+// # A signature
 //
-// A batch of OCSP responses has one intent, whose hash is the root of a tree over all its messages. Under it each
-// message is signed once, and nothing else. [Key.BeginUses] does the same for the uses of many callers.
+// A [Key] has no method that signs. A signature takes three steps:
 //
-// The r of every ECDSA signature is stored permanently with its done entry, as 16 bytes of a hash. A broken random
-// source is the one HSM failure that gives the key away, and no PKCS#11 call shows it. A key that repeats a nonce
-// is quarantined.
+//  1. [Key.Begin] checks the message against the key's purpose, and commits the intent. A crash before that leaves nothing.
+//  2. [Operation.SignMessage] sends the message to a worker, which checks it again, writes it to its own journal and calls
+//     the HSM. If that member fails or is slow, another signs the same bytes under the same intent. The server verifies
+//     the signature with the pinned key. A crash here leaves an open intent, and perhaps a signature that nobody has seen.
+//  3. [Operation.Commit] closes the intent as done, in one transaction with the caller's rows. Only then may the
+//     signature leave the process, so a later crash loses nothing that a client was told.
+//
+// [Operation.Close] closes an intent that was not committed: as failed if no HSM can have signed, and otherwise as an
+// orphan, whose serial number is revoked. After a crash, [Store.Reconcile] closes the open intents as orphans.
+//
+// One intent can also cover a batch ([Key.BeginBatch], [Key.BeginUses]). Checkpoints of the ledger and probes, the test
+// signatures of a member, have no intent and are counted instead. A hash of every ECDSA nonce is kept permanently, and a key
+// that repeats one is quarantined: a broken random source reveals the key, and no PKCS#11 call reports it.
+//
+// # A new key
+//
+// The officers' approval arrives as an admin.Grant, which lists acts that can each be spent once. A ceremony process does
+// not take the server's word for it. It gets a mandate with the officers' signatures (the warrant), and checks it against
+// the token's account, a file that a writer of the database cannot change. One act runs at a time across all nodes.
+// [Lifecycle.GenerateKeys] takes these steps:
+//
+//  1. It spends the act, and generates the key on one member. A crash leaves an object on that token that the database does
+//     not know. It signs nothing, and [DriftChecker] reports it.
+//  2. It records the key as unproved. From here on, another attempt under a new grant continues with the same key.
+//  3. It copies the key, wrapped, to the other members and to the backup recipients, and records each copy.
+//  4. Each member's copy signs a proof through the door. The key becomes usable in the transaction of the last proof.
+//
+// Import, adoption, repair and the joining of a member also end with proofs. [Bootstrap] starts a ledger, with new keys
+// (genesis) or with those of a predecessor's backup (restore).
 //
 // # Members
 //
-// A member has a [State], which is what its worker is doing, and a [Standing], which is what people or bad
-// signatures decided. The standing is recorded in the ledger and survives restarts. A member that joins gets no
-// requests until each of its copies has signed a challenge, and a new worker none until it has signed its probe
-// text.
+// A member has a [State], which is what its worker is doing, and a [Standing], which is what people or wrong signatures
+// decided. The standing is in the ledger and survives restarts. A worker that fails or hangs is killed and started again,
+// and gets no requests until it has signed a probe. Faults that a retry cannot cure fence the member until an operator admits
+// it: a rejected PIN, another token, a broken random source, or two signatures that do not verify. A rejected PIN at startup
+// stops the server, because restarts would lock the token ([NeedsPerson]).
 //
-// While another member could sign, a member that hangs keeps a request for 0.6 s, or four times its usual latency
-// if that is longer. Then the other one signs the same bytes under the same intent, and a late answer is
-// discarded: one signature is released, and the closing entry counts both attempts. The late member is chosen last
-// until it answers; after 5 s its worker is killed.
+// An offline member has no worker until officers activate it with their shares of its PIN; offline.go explains that.
 //
-// Errors from vendor code are of four kinds. A fault of the key or the caller is returned. "Try later" from a
-// vendor's cluster is retried within the deadline, with native replication only. A wrong PIN fences the member and
-// is never tried again; so does a different token, but only after half a minute, because a token whose files or
-// network are coming back looks empty at first. Anything else ends the worker, and a new one is started.
+// # Limits
 //
-// Each member generates its own non-extractable checkpoint key, Ed25519 where its module supports that. A member
-// of [RoleCheckpoint] holds nothing but that and its probe key, under a PIN of its own. The store, the worker, the
-// ceremony process and both verifiers each enforce this.
+// The door guards against accidents, and against callers who have too little access. It does not stop an intruder who
+// controls the server's process: that has the user PINs, and a worker checks only the form of what it signs. Such an intruder
+// can also steal the keys of a ceremony while it runs. docs/security/limits.md has the whole list.
 //
-// A wrong PIN at startup stops the server (exit code 6) even if other members work, because a supervisor that restarted it
-// would use up the token's PIN attempts ([NeedsPerson]). While the server runs, only that member is fenced.
-// For supervisors that restart it all the same, the worker keeps a record of failed logins: package pintries.
+// # Where to read
 //
-// # Keys
-//
-// [Lifecycle.GenerateKey] spends an act of an admin.Grant. The key is generated on one member, copied wrapped to
-// the others and to the backup recipients, and becomes usable once every copy has signed a challenge through the
-// door. Each step is a ledger entry. The grant reaches the ceremony process as a mandate, which that process
-// checks for itself (package account). One such act runs at a time across all nodes. Backups are in internal/keybackup.
-//
-// # Offline members
-//
-// An offline member has no worker until officers activate it ([Custody.Activate]). Its user PIN is split like an
-// SO PIN. The ceremony process that joined the shares stays alive as the PIN's keeper. When another process starts
-// for the member, the store passes the end of its secrets pipe to the keeper, which writes the PIN there. So the
-// server never has the PIN, a worker that dies restarts automatically, and the activation ends with the keeper. No
-// warrant is needed: M shares are the officers' consent. The keeper checks against its own account who gets the
-// next shares.
-//
-// # Restore
-//
-// [Bootstrap.Restore] is a genesis of its own. Leaf 0 names the predecessor's last checkpoint. The officers' warrant is
-// recorded with every signature and with the predecessor's leaf 0, so verification relies on the predecessor's ID alone. Each
-// key gets an OpRestore entry as its origin. A last entry says that everything was carried over, and how many revocations; it
-// commits with the row that lets the CA start, and without it nothing accepts the ledger. Before that the token records the
-// warrant's nonce, so that no crash leaves a warrant that can be used twice.
+//	door.go, sign.go, reconcile.go              a signature, its failover, and what a crash left open
+//	store.go, cluster.go, member.go             startup, and the supervision of workers
+//	generate.go, replicate.go, key_proof.go     a new key; internal/transfer has the wrapping
+//	member_join.go, membership.go               how members join and leave
+//	coordinator.go                              the lock on acts, and changes made by other nodes
+//	genesis.go, restore.go                      the start of a ledger; internal/keybackup has the backups
 package hsmstore

@@ -20,8 +20,8 @@ import (
 	"chancery/hsmstore/record"
 )
 
-// door is what a [Key] signs through. It commits the intent, finds a member that signs, and ensures that every intent is
-// closed (P1).
+// door is the one code path to a signature. It commits the intent, finds a member that signs, and ensures that every intent is
+// closed by exactly one entry (promise P1: every use of a key is recorded first).
 type door struct {
 	ledger  *audit.Ledger
 	log     *slog.Logger
@@ -29,12 +29,12 @@ type door struct {
 	cluster *cluster
 
 	maxBegun     int                   // Config.Queue
-	ceremonyOnly func(key string) bool // may be nil
+	ceremonyOnly func(key string) bool // Config.CeremonyOnly; may be nil
 
-	begun      atomic.Int64  // operations between Begin and the end of their signature
-	used       atomic.Bool   // one has begun since the last hourly counts
-	ownIntents sync.Map      // index of an intent -> struct{}: this process will close it
-	failovers  atomic.Uint64 // attempts that another attempt followed
+	begun           atomic.Int64  // operations between Begin and the end of their signature
+	usedSinceCounts atomic.Bool   // an operation has begun since the last hourly counts
+	ownIntents      sync.Map      // set of the indexes of intents that this process will close; the sweep skips them
+	failovers       atomic.Uint64 // attempts that failed or were too slow
 }
 
 // SignRequest is everything that the intent says about one use of a key.
@@ -43,7 +43,7 @@ type SignRequest struct {
 	Message     []byte   // the whole message; Begin takes a copy, which alone is signed
 	Issuer      [32]byte // SHA-256 of the issuer's SPKI; zero for an issuer key: its own
 	Serial      []byte   // of the certificate: big-endian, no leading zero; must be the one in Message
-	Shard       uint64   // of the issuer's certificates that the serial is in
+	Shard       uint64   // the CRL shard to which the serial belongs
 	SSHSerial   uint64   // of an SSH certificate; must be the one in Message
 	Profile     [32]byte
 	Evidence    [32]byte
@@ -55,9 +55,9 @@ type SignRequest struct {
 	Projections []audit.Projection
 	Private     []audit.Private
 
-	batch  [][]byte   // see BeginBatch
-	uses   audit.Uses // see BeginUses
-	listed audit.Fields
+	batch      [][]byte     // set by BeginBatch and BeginUses, in place of Message
+	uses       audit.Uses   // set by BeginUses
+	usesFields audit.Fields // uses, encoded for the intent
 }
 
 const defaultAttempts = 3
@@ -75,12 +75,15 @@ func (k *Key) Begin(ctx context.Context, req SignRequest) (*Operation, error) {
 	return k.begin(ctx, req, nil)
 }
 
-// begin is Begin, also for a key that is to be proved on one member.
-func (k *Key) begin(ctx context.Context, req SignRequest, pinned *member) (*Operation, error) {
+// begin is Begin without its check that the key is usable. If onlyOn is set, no other member signs. That is for key proofs, which
+// also run on keys that are unproved or disabled.
+func (k *Key) begin(ctx context.Context, req SignRequest, onlyOn *member) (*Operation, error) {
 	dr := k.door
-	was := k.State()
-	req.Message = bytes.Clone(req.Message) // the caller may change its slice later
-	if req.Op.ListsUses() != (req.listed != nil) {
+	stateAtStart := k.State()
+
+	// Only a private copy is checked, recorded and signed, so the caller cannot change the bytes after the check (TOCTOU).
+	req.Message = bytes.Clone(req.Message)
+	if req.Op.ListsUses() != (req.usesFields != nil) {
 		return nil, fmt.Errorf("%w: operation %s does not match the way it was begun", ErrRefused, req.Op)
 	}
 	if err := k.countRefusal(req.Op, k.checkRequest(req)); err != nil {
@@ -90,18 +93,25 @@ func (k *Key) begin(ctx context.Context, req SignRequest, pinned *member) (*Oper
 	if req.MaxAttempts == 0 {
 		req.MaxAttempts = defaultAttempts
 	}
-	if req.Issuer == ([32]byte{}) && k.purpose == audit.PurposeIssuer && req.Op != audit.OpKeyProof {
+	signsAsIssuer := k.purpose == audit.PurposeIssuer && req.Op != audit.OpKeyProof
+	if signsAsIssuer && req.Issuer == ([32]byte{}) {
 		req.Issuer = k.spkiHash
 	}
 
-	if limit := dr.maxBegun * req.Class.Quarters() / 4; dr.begun.Add(1) > int64(max(1, limit)) {
+	// Overload and an outage are refused here, before the intent, so that they leave nothing in the ledger to close.
+	// Less urgent classes get a smaller part of the limit, which keeps room for CRLs and OCSP.
+	limit := dr.maxBegun * req.Class.Quarters() / 4
+	if dr.begun.Add(1) > int64(max(1, limit)) {
 		dr.begun.Add(-1)
 		return nil, fmt.Errorf("%w: %d operations are waiting; nothing was started, try again later", ErrBusy, limit)
 	}
 
-	err := dr.withDiskFull(dr.awaitMember(ctx, &signature{key: k, pinned: pinned}))
-	dr.used.Store(true)
-	if dr.cluster.retired.Load() { // after it is counted: Retire waits for what has begun
+	err := dr.withDiskFull(dr.awaitMember(ctx, &signJob{key: k, onlyOn: onlyOn}))
+	dr.usedSinceCounts.Store(true)
+
+	// Retire sets its flag and then waits for dr.begun to drain. Reading the flag after counting this operation means that
+	// either we see the flag, or Retire sees us.
+	if dr.cluster.retired.Load() {
 		err = protocol.ErrRetired
 	}
 	if err != nil {
@@ -109,16 +119,16 @@ func (k *Key) begin(ctx context.Context, req SignRequest, pinned *member) (*Oper
 		return nil, err
 	}
 
-	hash, octets := req.hashAndLength()
+	hash, length := req.hashAndLength()
 	in := audit.Intent{
 		Op:          req.Op,
 		Key:         k.spkiHash,
 		Purpose:     k.purpose,
 		Algorithm:   k.alg.Identifier,
 		TBSHash:     hash,
-		TBSLength:   octets,
+		TBSLength:   length,
 		Batch:       uint64(len(req.batch) - len(req.uses.List)), // listed uses need no count
-		Uses:        req.listed,
+		Uses:        req.usesFields,
 		Issuer:      req.Issuer,
 		Serial:      req.Serial,
 		Shard:       req.Shard,
@@ -132,24 +142,33 @@ func (k *Key) begin(ctx context.Context, req SignRequest, pinned *member) (*Oper
 		Private:     req.Private,
 	}
 
-	if req.Op == audit.OpSeal { // at worst each message has a check value of its own
+	// A request for MACs also computes the key's check value, which counts as an attempt. At worst every message travels in a
+	// request of its own, and so doubles the count.
+	if req.Op == audit.OpSeal {
 		in.MaxAttempts *= 2
 	}
 
+	// The ledger calls this at commit time, after it has told the store of all earlier entries of other nodes. So no intent can
+	// follow the entry with which another node disabled the key or retired the cluster.
 	in.Precondition = func() error {
 		if dr.cluster.retired.Load() {
 			return protocol.ErrRetired
 		}
-		if now := k.State(); now != KeyUsable && (pinned == nil || now != was) {
-			return stateError{k.name, now}
+
+		state := k.State()
+		proofInSameState := onlyOn != nil && state == stateAtStart
+		if state != KeyUsable && !proofInSameState {
+			return stateError{k.name, state}
 		}
 		return nil
 	}
 
-	if pinned != nil {
-		in.Member = pinned.status().Serial
+	if onlyOn != nil {
+		in.Member = onlyOn.status().Serial
 	}
 
+	// This is the write-ahead step. Once it has committed, the intent must be closed: by the operation, or after a crash by
+	// Reconcile.
 	opened, err := dr.ledger.Begin(ctx, in, req.Projections...)
 	if err != nil {
 		dr.begun.Add(-1)
@@ -162,8 +181,12 @@ func (k *Key) begin(ctx context.Context, req SignRequest, pinned *member) (*Oper
 		digest = keyuse.DigestToSign(k.alg, k.purpose, req.Message, hash)
 	}
 
-	return &Operation{ctx: ctx, key: k, req: req, opened: opened, waits: true,
-		sig: signature{key: k, intent: opened.Index, message: req.Message, digest: digest, pinned: pinned, attempts: req.MaxAttempts}}, nil
+	return &Operation{
+		ctx: ctx, key: k, req: req, opened: opened, queued: true,
+		job: signJob{
+			key: k, intent: opened.Index, message: req.Message, digest: digest, onlyOn: onlyOn, maxAttempts: req.MaxAttempts,
+		},
+	}, nil
 }
 
 // Check reports whether the key may be used for a message. Errors wrap ErrRefused.
@@ -171,6 +194,7 @@ func (k *Key) Check(op audit.Op, message []byte) error {
 	return k.countRefusal(op, k.checkRequest(SignRequest{Op: op, Message: message}))
 }
 
+// countRefusal adds a refusal to the ledger's summary of refused requests, and returns err unchanged.
 func (k *Key) countRefusal(op audit.Op, err error) error {
 	if err != nil {
 		k.door.ledger.Refused(audit.Refusal{Kind: "hsm:door", Detail: fmt.Sprintf("%s with a key for %s", op, k.purpose)})
@@ -196,16 +220,21 @@ func (k *Key) checkRequest(req SignRequest) error {
 	return nil
 }
 
+// checkMessage parses one message by the key's purpose, and checks that the intent will describe it truthfully.
 func (k *Key) checkMessage(b *keyuse.Binding, req SignRequest, want keyuse.Kind, message []byte) error {
 	if len(message) > protocol.MaxMessage {
 		return fmt.Errorf("%w: a message of %d bytes; at most %d are signed", ErrRefused, len(message), protocol.MaxMessage)
 	}
 
 	p, err := b.Parse(message)
-	switch {
-	case err != nil:
+	if err != nil {
 		return err
-	case p.Kind != want && !(req.Op == audit.OpCode && p.Kind == keyuse.KindText):
+	}
+
+	// Signing code is the one operation that takes two kinds of message.
+	codeAsText := req.Op == audit.OpCode && p.Kind == keyuse.KindText
+	switch {
+	case p.Kind != want && !codeAsText:
 		return fmt.Errorf("%w: the message is not valid for operation %s", ErrRefused, req.Op)
 	case p.Kind == keyuse.KindCertificate && !bytes.Equal(p.Serial, req.Serial):
 		return fmt.Errorf("%w: serial %x of the request is not the %x of the TBSCertificate", ErrRefused, req.Serial, p.Serial)
@@ -213,13 +242,26 @@ func (k *Key) checkMessage(b *keyuse.Binding, req SignRequest, want keyuse.Kind,
 		return fmt.Errorf("%w: serial %d of the request is not the %d of the SSH certificate", ErrRefused, req.SSHSerial, p.SSHSerial)
 	case p.Kind == keyuse.KindCRL && req.CRL == nil:
 		return fmt.Errorf("%w: a CRL needs its scope", ErrRefused)
-	case k.purpose == audit.PurposeCode && (req.Op == audit.OpCMS || req.Op == audit.OpXML),
-		k.purpose == audit.PurposeDocument && req.Op == audit.OpCode,
-		(k.purpose == audit.PurposeSSHUser) != (req.Op == audit.OpSSHUser) && p.Kind == keyuse.KindSSH:
+	case !opFitsPurpose(req.Op, k.purpose, p.Kind):
 		return fmt.Errorf("%w: a %s key cannot perform operation %s", ErrRefused, k.purpose, req.Op)
 	}
 
 	return nil
+}
+
+// opFitsPurpose separates the operations whose messages have the same form, so that parsing cannot tell them apart: code
+// from documents, and SSH certificates of users from those of hosts.
+func opFitsPurpose(op audit.Op, purpose audit.Purpose, kind keyuse.Kind) bool {
+	signsDocument := op == audit.OpCMS || op == audit.OpXML
+	switch {
+	case purpose == audit.PurposeCode && signsDocument:
+		return false
+	case purpose == audit.PurposeDocument && op == audit.OpCode:
+		return false
+	case kind == keyuse.KindSSH:
+		return (purpose == audit.PurposeSSHUser) == (op == audit.OpSSHUser)
+	}
+	return true
 }
 
 // Operation is one use of a key whose intent is in the ledger. It is a crypto.MessageSigner for exactly the message of its
@@ -230,14 +272,14 @@ type Operation struct {
 	req    SignRequest
 	opened audit.Opened
 
-	mu     sync.Mutex
-	sig    signature
-	signed bool
-	record [32]byte // what the done entry says of the signature
-	used   bool
-	waits  bool // counted in door.begun
-	closed bool
-	unsure bool // Commit failed with an unknown outcome
+	mu              sync.Mutex
+	job             signJob
+	signed          bool     // a verified signature exists, so Commit is allowed
+	resultHash      [32]byte // the hash of the result, for the done entry
+	used            bool     // signing was tried, and cannot be tried again
+	queued          bool     // it is counted in door.begun
+	closed          bool
+	commitUncertain bool // a Commit failed, and may have been stored all the same
 }
 
 var _ crypto.MessageSigner = (*Operation)(nil)
@@ -261,13 +303,13 @@ func (op *Operation) Message() []byte { return op.req.Message }
 func (op *Operation) Attempts() []audit.Attempt {
 	op.mu.Lock()
 	defer op.mu.Unlock()
-	return append([]audit.Attempt(nil), op.sig.tries...)
+	return append([]audit.Attempt(nil), op.job.tries...)
 }
 
 // Sign accepts nothing but the digest of the intent's message, and then signs the
 // message. opts must name the key's hash.
 func (op *Operation) Sign(rand io.Reader, digest []byte, opts crypto.SignerOpts) ([]byte, error) {
-	if !bytes.Equal(digest, op.sig.digest) {
+	if !bytes.Equal(digest, op.job.digest) {
 		return nil, fmt.Errorf("%w: intent %d", ErrOtherMessage, op.opened.Index)
 	}
 	return op.SignMessage(rand, op.req.Message, opts)
@@ -290,23 +332,27 @@ func (op *Operation) SignMessage(_ io.Reader, message []byte, opts crypto.Signer
 	op.mu.Lock()
 	defer op.mu.Unlock()
 
-	if op.used || op.closed || op.req.batch != nil {
+	spent := op.used || op.closed
+	if spent || op.req.batch != nil {
 		return nil, fmt.Errorf("%w: intent %d", ErrUsed, op.opened.Index)
 	}
 
+	// The operation is spent even if signing fails. Failover happens inside this one call, within the intent's limit of attempts.
 	op.used = true
 	defer op.leaveQueue()
 
-	if err := op.signAndCheckNonces(&op.sig); err != nil {
+	if err := op.signAndCheckNonces(&op.job); err != nil {
 		return nil, err
 	}
 
-	op.signed, op.record = true, sha256.Sum256(op.sig.results[0])
-	return op.sig.results[0], nil
+	op.signed = true
+	op.resultHash = sha256.Sum256(op.job.results[0])
+	return op.job.results[0], nil
 }
 
-// signAndCheckNonces has the cluster fill in the results of one request, and notes their nonces.
-func (op *Operation) signAndCheckNonces(r *signature) error {
+// signAndCheckNonces waits for a slot in the queue, has the cluster fill in the results of a job, and collects their ECDSA nonces
+// for Commit.
+func (op *Operation) signAndCheckNonces(job *signJob) error {
 	dr := op.key.door
 	if err := dr.cluster.queue.Acquire(op.ctx, op.req.Class); err != nil {
 		return fmt.Errorf("%w: waiting for an HSM: %w", ErrUnavailable, err)
@@ -314,17 +360,19 @@ func (op *Operation) signAndCheckNonces(r *signature) error {
 	defer dr.cluster.queue.Release(op.req.Class)
 
 	audit.Failpoint("after-intent")
-	if _, err := dr.sign(op.ctx, r); err != nil {
+	if _, err := dr.sign(op.ctx, job); err != nil {
 		return fmt.Errorf("signing under intent %d: %w", op.opened.Index, err)
 	}
 
-	for i, message := range r.messages() {
-		if n, ok := op.key.nonce(r.results[i], sha256.Sum256(message)); ok {
+	// Two ECDSA signatures with one nonce reveal the private key, so the second must never be released. This check knows only the
+	// recent nonces of this process. Commit has the database compare with all others.
+	for i, message := range job.messages() {
+		if n, ok := op.key.nonceOf(job.results[i], sha256.Sum256(message)); ok {
 			if err := op.key.nonces.Check(n.R, n.Message); err != nil {
 				dr.quarantine(op.ctx, op.key)
 				return nonceError(op.key, op.opened.Index)
 			}
-			r.nonces = append(r.nonces, n)
+			job.nonces = append(job.nonces, n)
 		}
 	}
 
@@ -332,9 +380,10 @@ func (op *Operation) signAndCheckNonces(r *signature) error {
 	return nil
 }
 
+// leaveQueue takes the operation out of the door's count of begun operations. A second call does nothing.
 func (op *Operation) leaveQueue() {
-	if op.waits {
-		op.waits = false
+	if op.queued {
+		op.queued = false
 		op.key.door.begun.Add(-1)
 	}
 }
@@ -358,19 +407,26 @@ func (op *Operation) Commit(ctx context.Context, done audit.Done, p ...audit.Pro
 		return audit.Appended{}, fmt.Errorf("intent %d has no signature to commit", op.opened.Index)
 	}
 
-	done.Signature, done.Attempts = op.record, op.sig.tries
+	// The door fills these in itself, so a caller cannot misreport what was signed or how often an HSM was asked.
+	done.Signature = op.resultHash
+	done.Attempts = op.job.tries
 	if op.req.Op.ListsUses() {
 		done.Artefact, _ = op.opened.Leaf.Hash(audit.TagTBSHash)
 	}
+
+	// Another operation may have quarantined the key since this one was signed.
 	if op.key.State() == KeyQuarantined {
 		return audit.Appended{}, nonceError(op.key, op.opened.Index)
 	}
 
+	// The nonces commit with the done entry, so a repeated one fails the whole transaction. Clip keeps append from writing into
+	// the caller's array.
 	p = slices.Clip(p)
-	for _, n := range op.sig.nonces {
+	for _, n := range op.job.nonces {
 		p = append(p, n)
 	}
 
+	// The signature exists by now, so it is recorded even if the caller has given up.
 	var a audit.Appended
 	err := retryWhileBusy(func() (err error) {
 		a, err = op.key.door.ledger.Done(context.WithoutCancel(ctx), op.opened, done, p...)
@@ -381,19 +437,21 @@ func (op *Operation) Commit(ctx context.Context, done audit.Done, p ...audit.Pro
 		return audit.Appended{}, nonceError(op.key, op.opened.Index)
 	}
 	if err != nil {
-		op.unsure = op.unsure || errors.Is(err, audit.ErrUnavailable)
+		op.commitUncertain = op.commitUncertain || errors.Is(err, audit.ErrUnavailable)
 		return audit.Appended{}, fmt.Errorf("committing what was signed under intent %d: %w", op.opened.Index, err)
 	}
 
 	audit.Failpoint("after-done")
-	op.close()
+	op.markClosed()
 	return a, nil
 }
 
-// Close ends the operation. What was not committed is closed in the ledger as failed if no HSM can have signed, else as
-// orphan; an orphan with a serial carries [Orphaned]. Close after Commit, and a second Close, do nothing. If the ledger does
-// not accept the leaf the intent stays open, is logged, and is closed by [Store.Run] later, or by [Store.Reconcile] at the
-// next start.
+// Close ends the operation. An intent that was not committed is closed as failed if no HSM can have signed, and otherwise as an
+// orphan. An orphan with a serial number carries [record.Orphaned], which revokes it. Close after Commit, and a second Close, do
+// nothing.
+//
+// If the ledger does not accept the entry, the intent stays open and that is logged. [Store.Run] closes it later, or
+// [Store.Reconcile] at the next start.
 func (op *Operation) Close() error {
 	op.mu.Lock()
 	defer op.mu.Unlock()
@@ -403,10 +461,12 @@ func (op *Operation) Close() error {
 	}
 
 	dr := op.key.door
+
+	// Close is often called because the caller's context has ended, and the intent must be closed all the same.
 	ctx := context.WithoutCancel(op.ctx)
 	err := retryWhileBusy(func() (err error) {
-		if !op.sig.sent {
-			_, err = dr.ledger.Failed(ctx, op.opened, "no signature was made", op.sig.tries)
+		if !op.job.maybeSigned {
+			_, err = dr.ledger.Failed(ctx, op.opened, "no signature was made", op.job.tries)
 			return err
 		}
 
@@ -415,14 +475,16 @@ func (op *Operation) Close() error {
 			reason = "a signature was made and not released"
 		}
 
-		_, err = dr.ledger.Orphan(ctx, op.opened, reason, op.sig.tries, orphaned(op.opened)...)
+		_, err = dr.ledger.Orphan(ctx, op.opened, reason, op.job.tries, orphanRows(op.opened)...)
 		return err
 	})
-	if op.unsure && errors.Is(err, audit.ErrConflict) {
-		err = nil // the commit of unknown outcome succeeded: the intent is closed
+
+	// A conflict means that the intent is closed already. After a Commit of unknown outcome, that commit was stored.
+	if op.commitUncertain && errors.Is(err, audit.ErrConflict) {
+		err = nil
 	}
 
-	op.close()
+	op.markClosed()
 	if err != nil {
 		dr.log.Error("intent stays open for now", "intent", op.opened.Index, "err", err)
 		return fmt.Errorf("closing intent %d: %w", op.opened.Index, err)
@@ -431,13 +493,15 @@ func (op *Operation) Close() error {
 	return nil
 }
 
-func (op *Operation) close() {
+// markClosed ends the operation in memory. If its intent is still open, the sweep may close it from now on.
+func (op *Operation) markClosed() {
 	op.closed = true
 	op.leaveQueue()
 	op.key.door.ownIntents.Delete(op.opened.Index)
 }
 
-// retryWhileBusy retries while the ledger's queue is full: a closing leaf must be written.
+// retryWhileBusy repeats a write for about ten seconds while the ledger's queue is full. Unlike an intent, a closing entry cannot
+// be refused for overload.
 func retryWhileBusy(write func() error) error {
 	for i := 0; ; i++ {
 		if err := write(); !errors.Is(err, audit.ErrBusy) || i == 1000 {
@@ -447,8 +511,8 @@ func retryWhileBusy(write func() error) error {
 	}
 }
 
-// orphaned returns the projection of an orphan leaf, if its intent named a serial.
-func orphaned(o audit.Opened) []audit.Projection {
+// orphanRows returns the projection that revokes the serial number of an orphaned intent, if it named one.
+func orphanRows(o audit.Opened) []audit.Projection {
 	serial, ok := o.Leaf.Get(audit.TagSerial)
 	if !ok {
 		return nil

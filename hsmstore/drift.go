@@ -26,14 +26,14 @@ type DriftChecker struct {
 	door        *door
 	coordinator *coordinator
 
-	latest drift.Latest
-	judged atomic.Uint64             // the [Store.KeysVersion] of the last check
-	proved map[keyOnWorker]time.Time // under the coordinator's lock
+	latest         drift.Latest
+	checkedVersion atomic.Uint64             // the [Store.KeysVersion] of the last check
+	lastProof      map[keyOnWorker]time.Time // when each copy last passed a proof; guarded by the coordinator's lock
 }
 
 const (
-	driftFirst    = time.Second
-	driftInterval = time.Hour
+	firstDriftDelay = time.Second
+	driftInterval   = time.Hour
 	// proofInterval is how often the periodic check has an intact key sign. Each proof is two entries, which would be most of what an
 	// idle CA writes.
 	proofInterval = 24*time.Hour - driftInterval/2
@@ -48,35 +48,39 @@ type keyOnWorker struct {
 // LastDrift returns the result of the last [DriftChecker.Verify]; ok is false before the first.
 func (dc *DriftChecker) LastDrift() (d Drift, ok bool) { return dc.latest.Get() }
 
-// Verify checks every enrolled key against the tokens and the ledger: presence, pinned public half, attributes and binding as
-// the worker finds them; its origin in the ledger; a challenge through the door, except for ceremony-only keys; and it lists
-// what else is there under a label of ours. A key that differs on a member is no longer used there until it is repaired or
-// the next Verify finds it intact. Members that are not up are left out. When the findings change, a leaf says so.
+// Verify compares every key with the ledger and with the tokens of the members that are up:
 //
-// The findings are in the result; an error means that the check could not be made.
+//   - The ledger must record the key's creation.
+//   - Each copy must be present, with the pinned public key and the right attributes and binding.
+//   - Each copy must sign a proof, unless the key signs in ceremonies only.
+//   - No other object on a token may have one of our labels, or be able to extract keys.
+//
+// A key that differs on a member is not used there until it is repaired or a later Verify finds it intact. The findings are in
+// the result, and are recorded in the ledger when they change. An error means that the check could not be made.
 func (dc *DriftChecker) Verify(ctx context.Context) (Drift, error) { return dc.verify(ctx, 0) }
 
-// verify repeats no challenge that an intact key has passed within a time.
+// verify is Verify, but skips the proof of an intact copy that has passed one within the given time.
 func (dc *DriftChecker) verify(ctx context.Context, within time.Duration) (Drift, error) {
 	if dc.ledger.ID() == (audit.LedgerID{}) {
 		return Drift{}, fmt.Errorf("%w: there is no ledger yet", ErrUnavailable)
 	}
 
+	// The lock keeps ceremonies away, whose half-finished keys would look like drift.
 	unlock, err := dc.coordinator.lock(ctx, shortLockTimeout)
 	if err != nil {
 		return Drift{}, err
 	}
 	defer unlock()
 
-	dc.judged.Store(dc.keys.puts.Load())
+	dc.checkedVersion.Store(dc.keys.puts.Load())
 	recent := map[keyOnWorker]time.Time{}
-	for k, at := range dc.proved {
+	for k, at := range dc.lastProof {
 		if time.Since(at) < within {
 			recent[k] = at
 		}
 	}
 
-	dc.proved = recent
+	dc.lastProof = recent
 	d := Drift{At: time.Now().UTC(), Findings: []Finding{}}
 	recorded, err := dc.verifyOrigins(ctx, &d)
 	if err != nil {
@@ -85,16 +89,18 @@ func (dc *DriftChecker) verify(ctx context.Context, within time.Duration) (Drift
 
 	for _, m := range dc.cluster.list() {
 		l := m.worker()
-		if l == nil || m.sealed.Load() {
+		if l == nil || m.proofsOnly.Load() {
 			d.Unasked = append(d.Unasked, m.cfg.Name)
 			continue
 		}
 
 		if err := dc.verifyMember(ctx, m, l, recorded, &d); err != nil {
-			if ctx.Err() != nil || m.worker() == l {
+			// A worker that ends during the check does not keep the other members from being checked.
+			workerEnded := m.worker() != l
+			if ctx.Err() != nil || !workerEnded {
 				return d, fmt.Errorf("checking the keys of member %s: %w", m.cfg.Name, err)
 			}
-			d.Unasked = append(d.Unasked, m.cfg.Name) // its worker ended meanwhile
+			d.Unasked = append(d.Unasked, m.cfg.Name)
 			continue
 		}
 
@@ -103,7 +109,8 @@ func (dc *DriftChecker) verify(ctx context.Context, within time.Duration) (Drift
 
 	for _, name := range d.Unasked {
 		st := dc.cluster.member(name).publicStatus()
-		if st.State != Out && st.State != Inactive && st.State != Joining && st.Standing != StandingFenced {
+		notInService := slices.Contains([]State{Out, Inactive, Joining}, st.State)
+		if !notInService && st.Standing != StandingFenced {
 			d.Unreachable = append(d.Unreachable, name)
 		}
 	}
@@ -116,7 +123,8 @@ func (dc *DriftChecker) verify(ctx context.Context, within time.Duration) (Drift
 	return d, dc.latest.Record(ctx, dc.ledger, dc.log, d)
 }
 
-// verifyOrigins looks for the leaf of each key's origin and returns the keys that have one.
+// verifyOrigins looks for the entry that records each key's creation, and returns the keys that have one. A key without one
+// exists only as a row, which anyone who can write to the database could have added.
 func (dc *DriftChecker) verifyOrigins(ctx context.Context, d *Drift) (recorded map[KeyID]bool, err error) {
 	recorded = map[KeyID]bool{}
 	for _, k := range dc.keys.all() {
@@ -138,7 +146,7 @@ func (dc *DriftChecker) verifyOrigins(ctx context.Context, d *Drift) (recorded m
 	return recorded, nil
 }
 
-// verifyMember checks one member.
+// verifyMember adds the findings about one member to d. recorded is the result of verifyOrigins.
 func (dc *DriftChecker) verifyMember(ctx context.Context, m *member, l *process.Link, recorded map[KeyID]bool, d *Drift) error {
 	ask, cancel := context.WithTimeout(ctx, process.StartTimeout)
 	defer cancel()
@@ -153,34 +161,39 @@ func (dc *DriftChecker) verifyMember(ctx context.Context, m *member, l *process.
 		}
 	}()
 
-	if err := m.load(ask, l, dc.cluster.loadRequest(m.cfg.Name)); err != nil {
+	if err := m.sendLoad(ask, l, dc.cluster.loadRequest(m.cfg.Name)); err != nil {
 		return err
 	}
 
+	// The load has made the worker inspect each key's object again.
 	bad := m.status().Bad
 	for _, k := range dc.keys.all() {
-		if !k.isOn(m) || k.State() == KeyDestroyed || k.State() == KeyUnproved {
+		established := k.State() != KeyDestroyed && k.State() != KeyUnproved
+		if !k.isOn(m) || !established {
 			continue
 		}
 
 		f := Finding{Key: k.name, Member: m.cfg.Name}
 		switch why := bad[k.id]; {
 		case !recorded[k.id]:
-			m.markDrift(k, "the ledger does not show its birth")
+			m.markDrift(k, "the ledger does not record its creation")
 		case strings.HasPrefix(why, protocol.ErrAbsent.Error()):
 			f.Kind, f.Detail = drift.Absent, why
 		case why != "":
 			f.Kind, f.Detail = drift.Changed, why
-		case before[k.id] == "" && !dc.proved[keyOnWorker{k.id, l}].IsZero():
+		case before[k.id] == "" && !dc.lastProof[keyOnWorker{k.id, l}].IsZero():
+			// The copy was intact at the last check, and this same worker has proved it recently.
 		case dc.door.provedRegularly(k):
 			err := dc.door.proveOn(ctx, nil, k, m)
+			noneFree := errors.Is(err, ErrBusy) || errors.Is(err, ErrUnavailable)
+			canContinue := ctx.Err() == nil && m.worker() == l
 			switch {
 			case err == nil:
-				dc.proved[keyOnWorker{k.id, l}] = time.Now()
+				dc.lastProof[keyOnWorker{k.id, l}] = time.Now()
 			case errors.Is(err, errKeyFault), errors.Is(err, errBadSig), errors.Is(err, ErrRefused):
 				f.Kind, f.Detail = drift.Unproved, err.Error()
 				m.markDrift(k, f.Detail)
-			case (errors.Is(err, ErrBusy) || errors.Is(err, ErrUnavailable)) && ctx.Err() == nil && m.worker() == l:
+			case noneFree && canContinue:
 				dc.log.Warn("key was not proved because no HSM was free; the next check will retry",
 					"key", k.name, "member", m.cfg.Name, "err", err)
 			default:
@@ -205,7 +218,7 @@ func (dc *DriftChecker) verifyMember(ctx context.Context, m *member, l *process.
 // outdated reports whether a key that the last check found unknown may be known by now, as after another node's recovery.
 func (dc *DriftChecker) outdated() bool {
 	last, _ := dc.latest.Get()
-	return dc.judged.Load() != dc.keys.puts.Load() &&
+	return dc.checkedVersion.Load() != dc.keys.puts.Load() &&
 		slices.ContainsFunc(last.Findings, func(f Finding) bool { return f.Kind == drift.Unknown })
 }
 
@@ -219,25 +232,25 @@ func (dc *DriftChecker) verifyAndLog(ctx context.Context) {
 	}
 }
 
-// markDrift takes a key out of use on this member, also across loads.
+// markDrift takes a key out of use on this member. Unlike the worker's own verdicts, the mark survives a reload of the keys.
 func (m *member) markDrift(k *Key, why string) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if m.drift == nil {
 		m.drift = map[KeyID]string{}
 	}
-	m.drift[k.id], m.bad[k.id] = why, why
-	m.publish()
+	m.drift[k.id], m.unusable[k.id] = why, why
+	m.publishUnusable()
 }
 
-// publish makes the current m.bad visible to signing; m.mu is held.
-func (m *member) publish() {
+// publishUnusable makes m.unusable visible to signing, which reads a copy without the lock. The caller holds m.mu.
+func (m *member) publishUnusable() {
 	if l := m.live.Load(); l != nil {
-		m.live.Store(&live{l.link, maps.Clone(m.bad)})
+		m.live.Store(&live{l.link, maps.Clone(m.unusable)})
 	}
 }
 
-// resetDrift clears the marks, except on keys with no recorded origin, and returns all of them.
+// resetDrift clears the marks of the keys whose creation is recorded, and returns all marks as they were.
 func (m *member) resetDrift(recorded map[KeyID]bool) map[KeyID]string {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -246,7 +259,7 @@ func (m *member) resetDrift(recorded map[KeyID]bool) map[KeyID]string {
 	return old
 }
 
-// restoreDrift restores earlier marks.
+// restoreDrift puts back the marks that resetDrift returned, unless a key has a newer one.
 func (m *member) restoreDrift(old map[KeyID]string) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -256,14 +269,14 @@ func (m *member) restoreDrift(old map[KeyID]string) {
 			m.drift = map[KeyID]string{}
 		}
 		if _, marked := m.drift[id]; !marked {
-			m.drift[id], m.bad[id] = why, why
+			m.drift[id], m.unusable[id] = why, why
 		}
 	}
 
-	m.publish()
+	m.publishUnusable()
 }
 
-// clearDrift clears the marks; the next load decides again.
+// clearDrift clears the marks of all keys. They stay out of use until the next load, in which the worker judges them again.
 func (m *member) clearDrift() {
 	m.mu.Lock()
 	defer m.mu.Unlock()

@@ -29,8 +29,8 @@ var (
 // NeedsPerson reports whether an HSM error persists until someone acts, so that a supervisor must not start the server again:
 // each start would try a wrong PIN once more, and tokens lock after a few. Anything else may be transient.
 func NeedsPerson(err error) bool {
-	for _, lasting := range []error{ErrPIN, ErrForeign, ErrModule, protocol.ErrRetired, journal.ErrDamaged} {
-		if errors.Is(err, lasting) {
+	for _, permanent := range []error{ErrPIN, ErrForeign, ErrModule, protocol.ErrRetired, journal.ErrDamaged} {
+		if errors.Is(err, permanent) {
 			return true
 		}
 	}
@@ -58,7 +58,10 @@ type stateError struct {
 func (e stateError) Error() string { return fmt.Sprintf("key %q is %s", e.name, e.state) }
 
 func (e stateError) Is(target error) bool {
-	return target == ErrNoKey || target == ErrKeyStopped && (e.state == KeyDisabled || e.state == KeyQuarantined)
+	if target == ErrKeyStopped {
+		return e.state == KeyDisabled || e.state == KeyQuarantined
+	}
+	return target == ErrNoKey
 }
 
 // Unwrap makes the loss of a key a refusal, because a client that tries again later would wait for ever.

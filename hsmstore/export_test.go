@@ -19,7 +19,7 @@ import (
 
 // SignRaw sends a message to the workers under a made-up intent.
 func (s *Store) SignRaw(ctx context.Context, k *Key, intent uint64, message []byte) ([]byte, error) {
-	return s.door.sign(ctx, &signature{key: k, intent: intent, message: message, digest: k.alg.Digest(message), attempts: 3})
+	return s.door.sign(ctx, &signJob{key: k, intent: intent, message: message, digest: k.alg.Digest(message), maxAttempts: 3})
 }
 
 // SignExempt sends a checkpoint or probe.
@@ -29,13 +29,13 @@ func (s *Store) SignExempt(ctx context.Context, k *Key, message []byte) ([]byte,
 		exempt = keyuse.KindCheckpoint
 	}
 	return s.door.sign(ctx,
-		&signature{key: k, intent: audit.NoIndex, message: message, digest: k.alg.Digest(message), attempts: 3, exempt: exempt})
+		&signJob{key: k, intent: audit.NoIndex, message: message, digest: k.alg.Digest(message), maxAttempts: 3, exempt: exempt})
 }
 
 // SignOn is SignRaw on one member.
 func (s *Store) SignOn(ctx context.Context, k *Key, member string, intent uint64, message []byte) ([]byte, error) {
 	return s.door.sign(ctx,
-		&signature{key: k, intent: intent, message: message, digest: k.alg.Digest(message), attempts: 1, pinned: s.cluster.member(member)})
+		&signJob{key: k, intent: intent, message: message, digest: k.alg.Digest(message), maxAttempts: 1, onlyOn: s.cluster.member(member)})
 }
 
 // AnyKey returns a key even if it is a probe key or not usable.
@@ -158,13 +158,13 @@ func (s *Store) ProbeSpec(member string) KeySpec { return s.keys.probeSpec(membe
 
 // AskWorker sends a message to a worker and returns its answer as it is. Benchmarks measure the path to the HSM with it.
 func (s *Store) AskWorker(ctx context.Context, k *Key, intent uint64, message []byte) ([]byte, error) {
-	r := &signature{key: k, intent: intent, message: message}
-	m, l, err := s.door.pick(ctx, r, nil)
+	r := &signJob{key: k, intent: intent, message: message}
+	m, l, err := s.door.chooseOrWait(ctx, r, nil)
 	if err != nil {
 		return nil, err
 	}
 
-	f, err := s.cluster.ask(m, l, r.frame, s.cluster.signTimeout)
+	f, err := s.cluster.roundTrip(m, l, r.frame, s.cluster.signTimeout)
 	if err != nil {
 		return nil, err
 	}

@@ -61,15 +61,15 @@ func (p KeySpec) validate() error {
 
 // pendingKey is a key on its way from a spec to a usable key.
 type pendingKey struct {
-	spec    KeySpec
-	members []*member
-	origin  *member // where it is generated
-	object  protocol.KeyObject
-	rec     KeyRecord
-	created protocol.CreatedKey
-	fresh   bool     // generated in this ceremony, not by one that was interrupted
-	backup  bool     // it is wrapped to the backup recipients
-	becomes KeyState // with its last proof; "": usable
+	spec       KeySpec
+	members    []*member
+	origin     *member // where it is generated
+	object     protocol.KeyObject
+	rec        KeyRecord
+	created    protocol.CreatedKey
+	fresh      bool     // it is generated in this ceremony, and not left by one that was interrupted
+	backup     bool     // it is wrapped to the backup recipients
+	finalState KeyState // its state after the last proof; "": usable
 }
 
 // GenerateKey generates one key; see [Lifecycle.GenerateKeys].
@@ -92,7 +92,9 @@ func (lc *Lifecycle) GenerateKey(ctx context.Context, grant *admin.Grant, spec K
 // that is taken.
 func (lc *Lifecycle) GenerateKeys(ctx context.Context, grant *admin.Grant, specs ...KeySpec) ([]*Key, error) {
 	for _, p := range specs {
-		if _, err := lc.keys.named(p.Name); err != nil && p.Purpose == audit.PurposeCheckpoint && len(p.Members) != 1 {
+		// A known name is exempt, because the shared checkpoint key of an older genesis may have to be finished.
+		newCheckpointKey := p.Purpose == audit.PurposeCheckpoint && lc.keys.lookup(p.Name) == nil
+		if newCheckpointKey && len(p.Members) != 1 {
 			return nil, fmt.Errorf("key %q: a checkpoint key never leaves its member; name the one that is to hold it", p.Name)
 		}
 	}
@@ -116,30 +118,38 @@ func (lc *Lifecycle) generate(ctx context.Context, grant *admin.Grant, auth prot
 		wanted = append(wanted, p.Act())
 	}
 
+	// 1. Check what can be checked before a key exists, and spend the acts. That includes logging in on the backup recipients,
+	// because a key must not become usable without its backup.
 	recipients, err := lc.backups.hooks.Open(ctx, auth.For(wanted...), slices.ContainsFunc(specs, KeySpec.backedUp))
 	if err != nil {
 		return nil, err
 	}
 	defer recipients.End()
 
-	pending, acts, err := lc.prepare(grant, specs)
+	pending, acts, err := lc.planAndSpend(grant, specs)
 	if err != nil {
 		return nil, err
 	}
 
-	for _, b := range pending {
-		if err := lc.checkNameUnused(ctx, b); err != nil {
+	for _, pk := range pending {
+		if err := lc.checkNameUnused(ctx, pk); err != nil {
 			return nil, err
 		}
 	}
 
-	for _, b := range pending {
-		b.backup = recipients.Any() && b.spec.backedUp() && !b.origin.native() && !b.origin.cfg.WeakUnwrap
-		if err := recipients.CanHold(b.spec.Name, b.spec.Algorithm); b.backup && err != nil {
+	for _, pk := range pending {
+		backupWanted := recipients.Any() && pk.spec.backedUp()
+		pk.backup = backupWanted && pk.origin.canWrap()
+		if !pk.backup {
+			continue
+		}
+		if err := recipients.CanHold(pk.spec.Name, pk.spec.Algorithm); err != nil {
 			return nil, err
 		}
 	}
 
+	// 2. Generate the keys. The sources start first, so that they make their transport keys meanwhile. A crash here leaves
+	// objects on a token that the database does not know, which the drift check reports.
 	auth = auth.For(acts...)
 	sources, err := openSources(ctx, auth, pending)
 	defer sources.end()
@@ -150,19 +160,21 @@ func (lc *Lifecycle) generate(ctx context.Context, grant *admin.Grant, auth prot
 		return nil, err
 	}
 
-	for _, b := range pending {
-		if !b.fresh {
+	// 3. Record the keys as unproved. From here on, another attempt continues with them and generates no new ones.
+	for _, pk := range pending {
+		if !pk.fresh {
 			continue
 		}
-		rec := b.rec
-		if b.rec.CreationEntry, err = lc.recordGeneration(ctx, grant, b, record.PutKey{KeyRecord: rec}); err != nil {
+		rec := pk.rec
+		if pk.rec.CreationEntry, err = lc.recordGeneration(ctx, grant, pk, record.PutKey{KeyRecord: rec}); err != nil {
 			return nil, err
 		}
-		defer lc.keepUnfinished(b)
+		defer lc.keepUnfinished(pk)
 	}
 
-	err = lc.copyToMembers(ctx, sources, auth, pending, func(c copied, b *pendingKey) error {
-		return lc.recordCopy(ctx, grant, c, b, record.KeyCopied{ID: b.rec.ID, Member: c.member.cfg.Name})
+	// 4. Copy them to the other members and to the backup recipients. Each copy is recorded as soon as it exists.
+	err = lc.copyToMembers(ctx, sources, auth, pending, func(c keyCopy, pk *pendingKey) error {
+		return lc.recordCopy(ctx, grant, c, pk, record.KeyCopied{ID: pk.rec.ID, Member: c.member.cfg.Name})
 	})
 	if err != nil {
 		return nil, err
@@ -171,25 +183,27 @@ func (lc *Lifecycle) generate(ctx context.Context, grant *admin.Grant, auth prot
 		return nil, err
 	}
 
-	return lc.prove(ctx, grant, pending)
+	// 5. Prove every copy. A key becomes usable in the transaction of its last proof.
+	return lc.proveKeys(ctx, grant, pending)
 }
 
-// keepUnfinished lists a recorded key whose generation ended before its proof, as the next start would, so that another
-// attempt finishes it and does not generate a second one.
-func (lc *Lifecycle) keepUnfinished(b *pendingKey) {
-	if lc.keys.lookup(b.rec.Name) != nil {
+// keepUnfinished puts a recorded key into the keyring if its generation ended before the proof. A restart would load it too.
+// Another attempt then finishes this key, and does not generate a second one.
+func (lc *Lifecycle) keepUnfinished(pk *pendingKey) {
+	if lc.keys.lookup(pk.rec.Name) != nil {
 		return
 	}
-	k, err := newKey(lc.door, b.rec)
+	k, err := newKey(lc.door, pk.rec)
 	if err != nil {
-		lc.log.Error("unfinished key does not load", "key", b.rec.Name, "err", err)
+		lc.log.Error("unfinished key does not load", "key", pk.rec.Name, "err", err)
 		return
 	}
 	lc.keys.put(k)
 }
 
-// prepare checks the specs and spends their acts, before anything happens.
-func (lc *Lifecycle) prepare(grant *admin.Grant, specs []KeySpec) ([]*pendingKey, []string, error) {
+// planAndSpend decides where each key is generated and which members hold it. Only when all specs have passed does it spend their
+// acts, which it returns. It touches no token.
+func (lc *Lifecycle) planAndSpend(grant *admin.Grant, specs []KeySpec) ([]*pendingKey, []string, error) {
 	var out []*pendingKey
 	var acts []string
 	for _, spec := range specs {
@@ -197,22 +211,24 @@ func (lc *Lifecycle) prepare(grant *admin.Grant, specs []KeySpec) ([]*pendingKey
 			return nil, nil, err
 		}
 
-		b := &pendingKey{spec: spec, fresh: true}
+		pk := &pendingKey{spec: spec, fresh: true}
+
+		// A name is never reused. It may be taken only by this same key, if an earlier attempt left that unproved.
 		old := lc.keys.lookup(spec.Name)
 		if old != nil {
-			if old.State() != KeyUnproved || old.purpose != spec.Purpose || old.alg.Name != spec.Algorithm ||
-				string(old.subject) != string(spec.Subject) {
+			if !old.isUnprovedAs(spec.Purpose, spec.Algorithm, spec.Subject) {
 				return nil, nil, fmt.Errorf("key %q: %w", spec.Name, audit.ErrExists)
 			}
-			b.fresh, b.rec = false, old.record()
+			pk.fresh = false
+			pk.rec = old.record()
 		}
 
 		var err error
-		if b.members, err = lc.membersFor(spec); err != nil {
+		if pk.members, err = lc.membersFor(spec); err != nil {
 			return nil, nil, err
 		}
 
-		for _, m := range b.members {
+		for _, m := range pk.members {
 			if err := m.errIfInactive(); err != nil {
 				return nil, nil, fmt.Errorf("key %q: %w", spec.Name, err)
 			}
@@ -222,47 +238,49 @@ func (lc *Lifecycle) prepare(grant *admin.Grant, specs []KeySpec) ([]*pendingKey
 			}
 		}
 
-		if b.fresh && len(b.members) > 0 {
-			b.origin = originAmong(b.members)
-		} else if b.origin = lc.cluster.member(b.rec.Origin); b.origin == nil {
-			return nil, nil, fmt.Errorf("key %q: its origin %q is not a member", spec.Name, b.rec.Origin)
+		// A key that is being finished is copied from the member where it was generated.
+		if pk.fresh && len(pk.members) > 0 {
+			pk.origin = originAmong(pk.members)
+		} else if pk.origin = lc.cluster.member(pk.rec.Origin); pk.origin == nil {
+			return nil, nil, fmt.Errorf("key %q: its origin %q is not a member", spec.Name, pk.rec.Origin)
 		}
 
-		out = append(out, b)
+		out = append(out, pk)
 	}
 
-	for _, b := range out {
-		if err := grant.Spend(b.spec.Act()); err != nil {
-			return nil, nil, fmt.Errorf("key %q: %w", b.spec.Name, err)
+	for _, pk := range out {
+		if err := grant.Spend(pk.spec.Act()); err != nil {
+			return nil, nil, fmt.Errorf("key %q: %w", pk.spec.Name, err)
 		}
-		acts = append(acts, b.spec.Act())
+		acts = append(acts, pk.spec.Act())
 	}
 
 	return out, acts, nil
 }
 
-// originAmong returns the member that generates a key: one that can copy it to the others.
+// originAmong chooses the member that generates a key: the first that can copy it to the others, or else the first.
 func originAmong(members []*member) *member {
 	return members[max(0, slices.IndexFunc(members, func(m *member) bool { return !m.cfg.WeakUnwrap }))]
 }
 
 // checkNameUnused refuses the name of an encryption key that a token holds and the database has lost. Ciphertexts name their
 // key, so those of the lost key would be reported as damaged.
-func (lc *Lifecycle) checkNameUnused(ctx context.Context, b *pendingKey) error {
-	purpose := b.spec.Purpose
-	if !b.fresh || purpose != audit.PurposeSealing && purpose != audit.PurposeDecrypt {
+func (lc *Lifecycle) checkNameUnused(ctx context.Context, pk *pendingKey) error {
+	purpose := pk.spec.Purpose
+	forEncryption := purpose == audit.PurposeSealing || purpose == audit.PurposeDecrypt
+	if !pk.fresh || !forEncryption {
 		return nil
 	}
 
-	q := protocol.ObjectsRequest{Label: protocol.KeyLabel(purpose, b.spec.Name), Secret: purpose == audit.PurposeSealing}
-	for _, m := range b.members {
+	q := protocol.ObjectsRequest{Label: protocol.KeyLabel(purpose, pk.spec.Name), Secret: purpose == audit.PurposeSealing}
+	for _, m := range pk.members {
 		found, err := lc.cluster.objectsOn(ctx, m.cfg.Name, q)
 		if err != nil {
 			return err
 		}
 		if len(found) > 0 {
 			return fmt.Errorf("key %q: member %s already holds a key of that name, which the database does not know and which may hold "+
-				"data. Keep it, and use another name or the next version with chancery key generate", b.spec.Name, m.cfg.Name)
+				"data. Keep it, and use another name or the next version with chancery key generate", pk.spec.Name, m.cfg.Name)
 		}
 	}
 
@@ -274,7 +292,7 @@ func (lc *Lifecycle) membersFor(spec KeySpec) (all []*member, err error) {
 	var without []string
 	for _, m := range lc.cluster.list() {
 		named := slices.Contains(spec.Members, m.cfg.Name)
-		if spec.Members == nil && m.goesWithout(spec.Algorithm) {
+		if spec.Members == nil && m.skippedFor(spec.Algorithm) {
 			without = append(without, m.cfg.Name)
 			continue
 		}
@@ -284,7 +302,7 @@ func (lc *Lifecycle) membersFor(spec KeySpec) (all []*member, err error) {
 				spec.Name, m.cfg.Name, m.cfg.Role, spec.Purpose)
 		}
 
-		if spec.Members == nil && m.replicates() && m.mayHold(spec.Purpose) && !(spec.SkipNative && m.native()) || named {
+		if named || spec.goesByDefaultTo(m) {
 			if err := m.status().Profile.CheckKey(spec.Name, spec.Algorithm); err != nil {
 				return nil, fmt.Errorf("key %q: member %s: %w", spec.Name, m.cfg.Name, err)
 			}
@@ -296,11 +314,23 @@ func (lc *Lifecycle) membersFor(spec KeySpec) (all []*member, err error) {
 		return nil, fmt.Errorf("key %q: no HSM that could hold it has %s (it is missing on %s); add one that has it, or choose "+
 			"another algorithm. chancery doctor shows what a device has", spec.Name, spec.Algorithm, strings.Join(without, ", "))
 	}
-	if len(all) == 0 || spec.Members != nil && len(all) != len(spec.Members) {
+	someUnknown := spec.Members != nil && len(all) != len(spec.Members)
+	if len(all) == 0 || someUnknown {
 		return nil, fmt.Errorf("key %q: its members %v are not all members of the cluster", spec.Name, spec.Members)
 	}
 
 	return all, checkCopyable(spec, all)
+}
+
+// goesByDefaultTo reports whether a member gets the key although the spec names no members.
+func (p KeySpec) goesByDefaultTo(m *member) bool {
+	if p.Members != nil {
+		return false
+	}
+	if p.SkipNative && m.native() {
+		return false
+	}
+	return m.replicates() && m.mayHold(p.Purpose)
 }
 
 // MayGenerate reports what would always keep a key from being generated in this cluster, so that officers are not asked for
@@ -349,26 +379,30 @@ func checkCopyable(spec KeySpec, members []*member) error {
 	return nil
 }
 
-// generateAtOrigins generates the fresh keys, each on the first of its members.
+// generateAtOrigins generates the fresh keys, with one ceremony process for each origin, and fills in their objects and records.
+// It writes nothing to the ledger.
 func (lc *Lifecycle) generateAtOrigins(ctx context.Context, auth protocol.Mandate, pending []*pendingKey) error {
 	for _, m := range lc.cluster.list() {
 		var mine []*pendingKey
 		var objects []protocol.KeyObject
-		for _, b := range pending {
-			b.object = protocol.KeyObject{
-				ID:         b.rec.ID,
-				Name:       b.spec.Name,
-				Purpose:    b.spec.Purpose,
-				Algorithm:  b.spec.Algorithm,
-				Subject:    b.spec.Subject,
-				SPKI:       b.rec.SPKI,
-				Act:        b.spec.Act(),
-				Replicable: !b.spec.staysOnMember() && !b.origin.native() && b.origin.replicates(),
+		for _, pk := range pending {
+			// A key that is never to be copied by wrapping is generated as non-extractable.
+			originLetsKeysOut := !pk.origin.native() && pk.origin.replicates()
+			pk.object = protocol.KeyObject{
+				ID:         pk.rec.ID,
+				Name:       pk.spec.Name,
+				Purpose:    pk.spec.Purpose,
+				Algorithm:  pk.spec.Algorithm,
+				Subject:    pk.spec.Subject,
+				SPKI:       pk.rec.SPKI,
+				Act:        pk.spec.Act(),
+				Replicable: !pk.spec.staysOnMember() && originLetsKeysOut,
 			}
 
-			if b.fresh && b.origin == m {
-				rand.Read(b.object.ID[:])
-				mine, objects = append(mine, b), append(objects, b.object)
+			if pk.fresh && pk.origin == m {
+				rand.Read(pk.object.ID[:])
+				mine = append(mine, pk)
+				objects = append(objects, pk.object)
 			}
 		}
 
@@ -381,25 +415,26 @@ func (lc *Lifecycle) generateAtOrigins(ctx context.Context, auth protocol.Mandat
 			return err
 		}
 
-		for i, b := range mine {
-			if _, _, err := keyalg.ParseSPKI(created[i].SPKI, b.spec.Algorithm); err != nil {
-				return fmt.Errorf("member %s: key %q was generated as a different kind of key", m.cfg.Name, b.spec.Name)
+		for i, pk := range mine {
+			// This public key is pinned from now on: every later signature is verified with it.
+			if _, _, err := keyalg.ParseSPKI(created[i].SPKI, pk.spec.Algorithm); err != nil {
+				return fmt.Errorf("member %s: key %q was generated as a different kind of key", m.cfg.Name, pk.spec.Name)
 			}
 
-			b.created = created[i]
-			b.object = objects[i]
-			b.object.SPKI = created[i].SPKI
+			pk.created = created[i]
+			pk.object = objects[i]
+			pk.object.SPKI = created[i].SPKI
 
-			b.rec = KeyRecord{
+			pk.rec = KeyRecord{
 				ID:        objects[i].ID,
-				Name:      b.spec.Name,
-				Purpose:   b.spec.Purpose,
-				Algorithm: b.spec.Algorithm,
+				Name:      pk.spec.Name,
+				Purpose:   pk.spec.Purpose,
+				Algorithm: pk.spec.Algorithm,
 				SPKI:      created[i].SPKI,
-				Subject:   b.spec.Subject,
+				Subject:   pk.spec.Subject,
 				Origin:    m.cfg.Name,
 				Members:   []string{m.cfg.Name},
-				Confined:  b.spec.Members != nil,
+				Confined:  pk.spec.Members != nil,
 				State:     KeyUnproved,
 			}
 		}
@@ -408,41 +443,41 @@ func (lc *Lifecycle) generateAtOrigins(ctx context.Context, auth protocol.Mandat
 	return nil
 }
 
-// recordGeneration writes the leaf of a key's generation and returns its index.
-func (lc *Lifecycle) recordGeneration(ctx context.Context, grant *admin.Grant, b *pendingKey, p ...audit.Projection) (uint64, error) {
-	f, err := creationFields(grant, b, lc.cluster.member(b.rec.Origin), b.created.Attributes)
+// recordGeneration writes the entry of a key's generation and returns its index.
+func (lc *Lifecycle) recordGeneration(ctx context.Context, grant *admin.Grant, pk *pendingKey, p ...audit.Projection) (uint64, error) {
+	f, err := creationFields(grant, pk, lc.cluster.member(pk.rec.Origin), pk.created.Attributes)
 	if err != nil {
 		return 0, err
 	}
 	a, err := lc.ledger.Append(ctx, audit.Event(audit.OpKeyGenerate, f), p...)
 	if err != nil {
-		return 0, fmt.Errorf("recording the generation of key %q: %w", b.rec.Name, err)
+		return 0, fmt.Errorf("recording the generation of key %q: %w", pk.rec.Name, err)
 	}
 	return a.Index, nil
 }
 
-// creationFields returns the fields common to the leaves that bring a key into the cluster.
-func creationFields(grant *admin.Grant, b *pendingKey, m *member, attributes []string) (audit.Fields, error) {
-	alg, err := keyalg.ByName(b.rec.Algorithm)
+// creationFields returns the fields common to the entries that bring a key into the cluster.
+func creationFields(grant *admin.Grant, pk *pendingKey, m *member, attributes []string) (audit.Fields, error) {
+	alg, err := keyalg.ByName(pk.rec.Algorithm)
 	if err != nil {
 		return nil, err
 	}
-	f := keyFields(grant, b, m, attributes)
-	f.Bytes(audit.TagSPKI, b.rec.SPKI)
-	f.Uint8(audit.TagPurpose, uint8(b.rec.Purpose))
+	f := keyFields(grant, pk, m, attributes)
+	f.Bytes(audit.TagSPKI, pk.rec.SPKI)
+	f.Uint8(audit.TagPurpose, uint8(pk.rec.Purpose))
 	f.Bytes(audit.TagAlgorithm, alg.Identifier)
 	return f, nil
 }
 
-// keyFields returns the fields common to all leaves about a key on a member.
-func keyFields(grant *admin.Grant, b *pendingKey, m *member, attributes []string) audit.Fields {
+// keyFields returns the fields common to all entries about a key on a member.
+func keyFields(grant *admin.Grant, pk *pendingKey, m *member, attributes []string) audit.Fields {
 	var f audit.Fields
-	f.Hash(audit.TagKey, sha256.Sum256(b.rec.SPKI))
-	f.Text(audit.TagKeyName, b.rec.Name)
+	f.Hash(audit.TagKey, sha256.Sum256(pk.rec.SPKI))
+	f.Text(audit.TagKeyName, pk.rec.Name)
 	f.Text(audit.TagMember, m.cfg.Name)
 	f.Text(audit.TagSerialNumber, m.status().Serial)
 	f.Hash(audit.TagGrant, grant.Hash())
-	f.List(audit.TagAttributes, texts(attributes)...)
+	f.List(audit.TagAttributes, listItems(attributes)...)
 	return f
 }
 
@@ -464,6 +499,7 @@ func (lc *Lifecycle) generateOn(
 		return nil, fmt.Errorf("ceremony on member %s: %d keys were requested, %d were generated", m.cfg.Name, len(keys), len(created))
 	}
 
+	// The caller pairs the results with its requests by position.
 	for i := range created {
 		if created[i].ID != keys[i].ID {
 			return nil, fmt.Errorf("ceremony on member %s: another key was generated", m.cfg.Name)
@@ -475,19 +511,19 @@ func (lc *Lifecycle) generateOn(
 
 // WasImported reports whether a key came in from outside, so that somebody may have a copy. A restore forgets this.
 func (lc *Lifecycle) WasImported(ctx context.Context, name string) (bool, error) {
-	k, err := lc.keys.named(name)
+	k, err := lc.keys.require(name)
 	if err != nil {
 		return false, err
 	}
-	leaf, err := lc.ledger.Leaf(ctx, k.record().CreationEntry)
+	entry, err := lc.ledger.Leaf(ctx, k.record().CreationEntry)
 	if err != nil {
-		return false, err
+		return false, fmt.Errorf("reading the entry that created key %q: %w", name, err)
 	}
-	return leaf.Op == audit.OpKeyImport, nil
+	return entry.Op == audit.OpKeyImport, nil
 }
 
-// checkResumable keeps a generation from finishing a key that came from elsewhere, and so passing it off as generated here,
-// and from leaving a copy on an HSM that the request does not name.
+// checkResumable decides whether a generation may finish an unproved key of the same name. It must not finish an imported or
+// adopted key, which would then pass for one generated here. Nor may it leave a copy on an HSM that the request does not name.
 func (lc *Lifecycle) checkResumable(ctx context.Context, spec KeySpec) error {
 	name := spec.Name
 	old := lc.keys.lookup(name)

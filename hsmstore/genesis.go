@@ -49,39 +49,39 @@ func (bs *Bootstrap) GenesisActs(more ...KeySpec) []string {
 	return acts
 }
 
-// Genesis begins a ledger, in one ceremony: it generates a checkpoint key and a probe key for each member, and generates and
-// copies whatever keys the caller wants besides; writes leaf 0 with the checkpoint keys' public halves; then enrols the
-// members and records and proves the keys like any others. g.CheckpointKeys is filled in here; g.Acts must list all acts of
-// grant, see [Bootstrap.GenesisActs].
+// Genesis starts a ledger. It generates each member's checkpoint key and probe key, and generates and copies the further keys
+// that the caller wants. Then it writes entry 0 with the public checkpoint keys, records the keys and the members, and proves the
+// keys like any others. g.CheckpointKeys is filled in here. g.Acts must list all acts of the grant; see [Bootstrap.GenesisActs].
 //
-// A crash before leaf 0 leaves keys on the tokens that no ledger knows: start with empty tokens again. After leaf 0,
+// A crash before entry 0 leaves keys on the tokens that no ledger knows, so start again with empty tokens. After entry 0,
 // admin.ResumeGenesis and [Bootstrap.ResumeGenesis] continue.
 func (bs *Bootstrap) Genesis(ctx context.Context, grant *admin.Grant, g audit.Genesis, more ...KeySpec) error {
 	if head := bs.ledger.Head(); head.Size != 0 {
-		return fmt.Errorf("genesis: %w: the ledger has %d leaves", audit.ErrExists, head.Size)
+		return fmt.Errorf("genesis: %w: the ledger has %d entries", audit.ErrExists, head.Size)
 	}
 	for _, a := range bs.GenesisActs(more...) {
 		if !slices.Contains(g.Acts, a) {
-			return fmt.Errorf("genesis: %w: leaf 0 must list %q", admin.ErrNotGranted, a)
+			return fmt.Errorf("genesis: %w: entry 0 must list %q", admin.ErrNotGranted, a)
 		}
 	}
 	return bs.genesis(ctx, grant, g, append(bs.checkpointSpecs(), more...))
 }
 
 func (bs *Bootstrap) genesis(ctx context.Context, grant *admin.Grant, g audit.Genesis, specs []KeySpec) error {
-	bs.coordinator.acting.Lock()
-	defer bs.coordinator.acting.Unlock()
+	bs.coordinator.actMu.Lock()
+	defer bs.coordinator.actMu.Unlock()
 
-	// 1. The keys, on every member.
+	// 1. Generate and copy the keys. This must come before the ledger, because entry 0 names the checkpoint keys.
 	for _, m := range bs.cluster.list() {
 		specs = append(specs, bs.keys.probeSpec(m.cfg.Name))
 	}
 
-	pending, acts, err := bs.lifecycle.prepare(grant, specs)
+	pending, acts, err := bs.lifecycle.planAndSpend(grant, specs)
 	if err != nil {
 		return err
 	}
 
+	// The mandate has no warrant. A ceremony process accepts that until SealGenesis, and learns the first roster from it.
 	auth := protocol.Mandate{Acts: acts, RosterChain: protocol.RosterChain{Roster: hex.EncodeToString(g.Roster[:])}}
 	if err := checkTargets(ctx, auth, pending); err != nil {
 		return err
@@ -96,19 +96,19 @@ func (bs *Bootstrap) genesis(ctx context.Context, grant *admin.Grant, g audit.Ge
 		return err
 	}
 
-	copies := map[*pendingKey][]copied{}
-	err = bs.lifecycle.copyToMembers(ctx, sources, auth, pending, func(c copied, b *pendingKey) error {
-		copies[b] = append(copies[b], c)
+	copies := map[*pendingKey][]keyCopy{}
+	err = bs.lifecycle.copyToMembers(ctx, sources, auth, pending, func(c keyCopy, pk *pendingKey) error {
+		copies[pk] = append(copies[pk], c)
 		return nil
 	})
 	if err != nil {
 		return err
 	}
 
-	// 2. Leaf 0, and what happened before it.
-	err = bs.startLedger(ctx, grant, g, pending, func(b *pendingKey) error {
-		for _, c := range copies[b] {
-			if err := bs.lifecycle.recordCopy(ctx, grant, c, b); err != nil {
+	// 2. Write entry 0, and then the entries for what was done before there was a ledger.
+	err = bs.startLedger(ctx, grant, g, pending, func(pk *pendingKey) error {
+		for _, c := range copies[pk] {
+			if err := bs.lifecycle.recordCopy(ctx, grant, c, pk); err != nil {
 				return err
 			}
 		}
@@ -122,8 +122,8 @@ func (bs *Bootstrap) genesis(ctx context.Context, grant *admin.Grant, g audit.Ge
 		return err
 	}
 
-	// 3. The proofs, with which the keys become usable.
-	_, err = bs.lifecycle.prove(ctx, grant, pending)
+	// 3. Prove the keys, which makes them usable.
+	_, err = bs.lifecycle.proveKeys(ctx, grant, pending)
 	return err
 }
 
@@ -131,9 +131,12 @@ func (bs *Bootstrap) genesis(ctx context.Context, grant *admin.Grant, g audit.Ge
 // their token without a ledger that knows them.
 func checkTargets(ctx context.Context, auth protocol.Mandate, pending []*pendingKey) error {
 	checked := map[*member]bool{}
-	for _, b := range pending {
-		for _, m := range b.targets() {
-			if checked[m] || m.cfg.WeakUnwrap || m.cfg.DeviceSO { // people are asked to the device only once
+	for _, pk := range pending {
+		for _, m := range pk.targets() {
+			// A weak_unwrap member receives keys without its SO. A login at the device is not rehearsed, so that people are
+			// asked to come only once.
+			noPINToCheck := m.cfg.WeakUnwrap || m.cfg.DeviceSO
+			if checked[m] || noPINToCheck {
 				continue
 			}
 			checked[m] = true
@@ -148,39 +151,41 @@ func checkTargets(ctx context.Context, auth protocol.Mandate, pending []*pending
 	return nil
 }
 
-// startLedger writes leaf 0, and with it the rows of the checkpoint keys: from here in the ledger has its id and origin. Then
-// come the leaves of what happened before, each key's generation and what recorded writes for it.
+// startLedger writes entry 0 together with the rows of the checkpoint keys, which gives the ledger its ID and origin. Then it
+// records the generation of each key, and calls recorded for it.
 func (bs *Bootstrap) startLedger(
 	ctx context.Context, grant *admin.Grant, g audit.Genesis, pending []*pendingKey, recorded func(*pendingKey) error,
 ) error {
 	g.CheckpointKeys = nil
 	var rows []audit.Projection
-	for _, b := range pending {
-		if b.rec.Purpose == audit.PurposeCheckpoint {
-			g.CheckpointKeys, rows = append(g.CheckpointKeys, b.rec.SPKI), append(rows, record.PutKey{KeyRecord: b.rec})
+	for _, pk := range pending {
+		if pk.rec.Purpose == audit.PurposeCheckpoint {
+			g.CheckpointKeys = append(g.CheckpointKeys, pk.rec.SPKI)
+			rows = append(rows, record.PutKey{KeyRecord: pk.rec})
 		}
 	}
 
 	if err := bs.ledger.Genesis(ctx, g, rows...); err != nil {
-		return fmt.Errorf("writing the genesis leaf: %w", err)
+		return fmt.Errorf("writing the genesis entry: %w", err)
 	}
 
-	for _, b := range pending {
+	for _, pk := range pending {
+		// A checkpoint key has its row already, and entry 0 remains its creation entry.
 		var row []audit.Projection
-		named := b.rec.Purpose == audit.PurposeCheckpoint
-		if !named {
-			row = append(row, record.PutKey{KeyRecord: b.rec})
+		inEntryZero := pk.rec.Purpose == audit.PurposeCheckpoint
+		if !inEntryZero {
+			row = append(row, record.PutKey{KeyRecord: pk.rec})
 		}
 
-		index, err := bs.lifecycle.recordGeneration(ctx, grant, b, row...)
+		index, err := bs.lifecycle.recordGeneration(ctx, grant, pk, row...)
 		if err != nil {
 			return err
 		}
 
-		if !named {
-			b.rec.CreationEntry = index
+		if !inEntryZero {
+			pk.rec.CreationEntry = index
 		}
-		if err := recorded(b); err != nil {
+		if err := recorded(pk); err != nil {
 			return err
 		}
 	}
@@ -188,9 +193,10 @@ func (bs *Bootstrap) startLedger(
 	return nil
 }
 
-// ResumeGenesis continues where a crash after leaf 0 stopped [Bootstrap.Genesis]. grant comes from admin.ResumeGenesis;
+// ResumeGenesis continues where a crash after entry 0 stopped [Bootstrap.Genesis]. grant comes from admin.ResumeGenesis;
 // [Bootstrap.ActDone] tells it what is done.
 func (bs *Bootstrap) ResumeGenesis(ctx context.Context, grant *admin.Grant) error {
+	// The checkpoint keys are finished first. They were stored with entry 0, so they exist whenever the crash came.
 	known := false
 	var unproved []KeySpec
 	for _, k := range bs.keys.all() {
@@ -201,7 +207,7 @@ func (bs *Bootstrap) ResumeGenesis(ctx context.Context, grant *admin.Grant) erro
 		known = true
 		if k.State() == KeyUnproved {
 			spec := KeySpec{Name: k.name, Purpose: k.purpose, Algorithm: k.alg.Name}
-			if k.confined { // an older genesis had one for all members
+			if k.confined { // an older genesis made one unconfined key for all members
 				spec.Members = k.Members()
 			}
 			unproved = append(unproved, spec)
@@ -209,7 +215,7 @@ func (bs *Bootstrap) ResumeGenesis(ctx context.Context, grant *admin.Grant) erro
 	}
 
 	if !known {
-		return fmt.Errorf("resuming genesis: %w: a checkpoint key, which leaf 0 names", ErrNoKey)
+		return fmt.Errorf("resuming genesis: %w: a checkpoint key, which entry 0 names", ErrNoKey)
 	}
 
 	if len(unproved) > 0 {
@@ -218,13 +224,14 @@ func (bs *Bootstrap) ResumeGenesis(ctx context.Context, grant *admin.Grant) erro
 		}
 	}
 
-	bs.coordinator.acting.Lock()
-	defer bs.coordinator.acting.Unlock()
+	bs.coordinator.actMu.Lock()
+	defer bs.coordinator.actMu.Unlock()
 
 	if err := bs.enrol(ctx, grant); err != nil {
 		return err
 	}
 
+	// A probe key that is usable already was finished before the crash.
 	var probes []KeySpec
 	for _, m := range bs.cluster.list() {
 		if p := bs.keys.probeSpec(m.cfg.Name); !bs.ActDone(p.Act()) {
@@ -239,8 +246,9 @@ func (bs *Bootstrap) ResumeGenesis(ctx context.Context, grant *admin.Grant) erro
 // ActDone reports whether the generation that an act allows is done: its key is usable. Other acts are not known here.
 func (bs *Bootstrap) ActDone(act string) bool {
 	for _, k := range bs.keys.all() {
-		whole := admin.GenerateKeyAct(k.name, k.purpose.String(), k.alg.Name, k.subject)
-		if k.usable() && (act == whole || strings.HasPrefix(act, whole+" on ")) {
+		onAllMembers := admin.GenerateKeyAct(k.name, k.purpose.String(), k.alg.Name, k.subject)
+		generatesKey := act == onAllMembers || strings.HasPrefix(act, onAllMembers+" on ")
+		if generatesKey && k.usable() {
 			return true
 		}
 	}
@@ -268,16 +276,17 @@ func (bs *Bootstrap) enrol(ctx context.Context, grant *admin.Grant) error {
 func (bs *Bootstrap) SealGenesis(ctx context.Context) error {
 	for _, m := range bs.cluster.list() {
 		a, err := account.Read(m.cfg.JournalPath + protocol.AccountSuffix)
-		if err != nil || a.Sealed {
-			if err != nil {
-				return err
-			}
+		if err != nil {
+			return err
+		}
+		if a.Sealed {
 			continue
 		}
 
+		// A member without a worker is sealed when the server next calls this, at its next start, or by its first warrant.
 		l := m.worker()
 		if l == nil {
-			continue // at its next start
+			continue
 		}
 
 		var ok json.RawMessage

@@ -84,72 +84,72 @@ func (im *Imports) BeginImport(ctx context.Context, memberName string) (*ImportS
 		return nil, ErrImportOpen
 	}
 
-	i := &ImportSession{imports: im, member: m, expires: time.Now().Add(importLife)}
-	if err := i.start(ctx); err != nil {
-		i.Close()
+	sess := &ImportSession{imports: im, member: m, expires: time.Now().Add(importLife)}
+	if err := sess.start(ctx); err != nil {
+		sess.Close()
 		return nil, err
 	}
-	i.timer = time.AfterFunc(importLife, func() { i.Close() })
-	return i, nil
+	sess.timer = time.AfterFunc(importLife, func() { sess.Close() })
+	return sess, nil
 }
 
-func (i *ImportSession) start(ctx context.Context) (err error) {
-	if i.proc, err = process.StartCeremony(ctx, i.member.cfg, i.member.status().Serial, protocol.Mandate{}, false); err != nil {
+func (sess *ImportSession) start(ctx context.Context) (err error) {
+	if sess.proc, err = process.StartCeremony(ctx, sess.member.cfg, sess.member.status().Serial, protocol.Mandate{}, false); err != nil {
 		return err
 	}
-	i.pair, err = transfer.NewImportPair(ctx, i.proc, i.member.cfg.Name)
+	sess.pair, err = transfer.NewImportPair(ctx, sess.proc, sess.member.cfg.Name)
 	return err
 }
 
 // WrappingKey returns the public key to wrap to, SPKI DER.
-func (i *ImportSession) WrappingKey() []byte { return slices.Clone(i.pair.SPKI) }
+func (sess *ImportSession) WrappingKey() []byte { return slices.Clone(sess.pair.SPKI) }
 
 // Hash is that of RSA-OAEP and of its MGF1, with an empty label: "SHA-256", or "SHA-1" where the module supports no other.
 // OAEP does not rely on the collision resistance of its hash (RFC 8017 §B.1).
-func (i *ImportSession) Hash() string { return i.pair.Hash }
+func (sess *ImportSession) Hash() string { return sess.pair.Hash }
 
 // Mechanisms are those that the member's module can unwrap.
-func (i *ImportSession) Mechanisms() []string { return slices.Clone(i.pair.Mechanisms) }
+func (sess *ImportSession) Mechanisms() []string { return slices.Clone(sess.pair.Mechanisms) }
 
 // Expires is when the session expires.
-func (i *ImportSession) Expires() time.Time { return i.expires }
+func (sess *ImportSession) Expires() time.Time { return sess.expires }
 
 // Close ends the session and its wrapping key. A second Close does nothing.
-func (i *ImportSession) Close() error {
-	i.mu.Lock()
-	defer i.mu.Unlock()
+func (sess *ImportSession) Close() error {
+	sess.mu.Lock()
+	defer sess.mu.Unlock()
 
-	if i.closed {
+	if sess.closed {
 		return nil
 	}
 
-	i.closed = true
-	if i.timer != nil {
-		i.timer.Stop()
+	sess.closed = true
+	if sess.timer != nil {
+		sess.timer.Stop()
 	}
-	if i.proc != nil {
-		i.proc.End()
+	if sess.proc != nil {
+		sess.proc.End()
 	}
 
-	i.imports.importing.Store(false)
+	sess.imports.importing.Store(false)
 	return nil
 }
 
-// Finish unwraps the blob inside the token under the template of all our keys, records the import (the leaf shows
-// LOCAL=false: the key was outside an HSM), proves it against spec.SPKI, copies it to the other members, and makes it usable.
-// A spec that is refused leaves the session open; everything else ends it.
+// Finish imports a key. It unwraps the blob inside the token under the template of all our keys, and records the import. The
+// entry shows LOCAL=false, because the key has been outside an HSM. Then it proves the key against spec.SPKI, copies it to the
+// other members and the backup recipients, and makes it usable.
 //
-// Errors: ErrImport for whatever is wrong with the blob; else they wrap
-// admin.ErrNotGranted, audit.ErrExists, ErrUnavailable, ErrUsed (the session is over).
-func (i *ImportSession) Finish(ctx context.Context, grant *admin.Grant, spec ImportSpec) (*Key, error) {
-	im := i.imports
+// A spec that is refused leaves the session open; everything else ends it. The error is ErrImport for whatever is wrong with the
+// blob. Others wrap admin.ErrNotGranted, audit.ErrExists, ErrUnavailable, or ErrUsed if the session is over.
+func (sess *ImportSession) Finish(ctx context.Context, grant *admin.Grant, spec ImportSpec) (*Key, error) {
+	im := sess.imports
 	unlock, err := im.coordinator.lock(ctx, lockTimeout(grant))
 	if err != nil {
 		return nil, err
 	}
 	defer unlock()
 
-	members, err := i.mayImport(spec)
+	members, err := sess.mayImport(spec)
 	if err != nil {
 		return nil, err
 	}
@@ -162,36 +162,39 @@ func (i *ImportSession) Finish(ctx context.Context, grant *admin.Grant, spec Imp
 	}
 	defer recipients.End()
 
-	if err := recipients.CanHold(spec.Name, spec.Algorithm); err != nil && !i.member.native() {
+	// A key on a native member gets no backup, so it does not matter what the recipients could hold.
+	if err := recipients.CanHold(spec.Name, spec.Algorithm); err != nil && !sess.member.native() {
 		return nil, err
 	}
+
+	// Once the act is spent, the session ends whatever happens: its wrapping key is for one blob.
 	if err := grant.Spend(spec.Act()); err != nil {
 		return nil, fmt.Errorf("key %q: %w", spec.Name, err)
 	}
-	defer i.Close()
+	defer sess.Close()
 
 	if auth.Err != nil {
 		return nil, fmt.Errorf("key %q: %w", spec.Name, auth.Err)
 	}
 
-	var b *pendingKey
-	if old := im.unfinished(spec); old != nil {
-		b, err = im.resume(ctx, grant, old, members)
+	var pk *pendingKey
+	if old := im.unfinishedKey(spec); old != nil {
+		pk, err = im.resume(ctx, grant, old, members)
 	} else {
-		b, err = i.bringIn(ctx, grant, auth, spec, members)
+		pk, err = sess.unwrapAndProve(ctx, grant, auth, spec, members)
 	}
 	if err != nil {
 		return nil, err
 	}
 
-	b.backup = recipients.Any() && !b.origin.native()
-	if b.backup || len(b.targets()) > 0 {
-		if err := im.copyAndBackUp(ctx, grant, b, auth, recipients); err != nil {
+	pk.backup = recipients.Any() && !pk.origin.native()
+	if pk.backup || len(pk.targets()) > 0 {
+		if err := im.copyAndBackUp(ctx, grant, pk, auth, recipients); err != nil {
 			return nil, err
 		}
 	}
 
-	keys, err := im.lifecycle.prove(ctx, grant, []*pendingKey{b})
+	keys, err := im.lifecycle.proveKeys(ctx, grant, []*pendingKey{pk})
 	if err != nil {
 		return nil, err
 	}
@@ -199,17 +202,20 @@ func (i *ImportSession) Finish(ctx context.Context, grant *admin.Grant, spec Imp
 	return keys[0], nil
 }
 
-// unfinished returns the key of a spec if an earlier import has recorded it and then failed, as when an SO PIN did not come.
-func (im *Imports) unfinished(spec ImportSpec) *Key {
+// unfinishedKey returns the key of a spec if an earlier import has recorded it and then failed, for example because an SO PIN was
+// not supplied. Otherwise it returns nil.
+func (im *Imports) unfinishedKey(spec ImportSpec) *Key {
 	k := im.keys.lookup(spec.Name)
-	if k == nil || k.State() != KeyUnproved || k.adopted != nil {
+	if k == nil || k.adopted != nil {
+		return nil
+	}
+	if !k.isUnprovedAs(spec.Purpose, spec.Algorithm, spec.Subject) {
 		return nil
 	}
 
-	rec := k.record()
-	same := bytes.Equal(rec.SPKI, spec.SPKI) && bytes.Equal(rec.Subject, spec.Subject) && rec.Purpose == spec.Purpose &&
-		rec.Algorithm == spec.Algorithm && rec.Confined == (spec.Members != nil)
-	if !same {
+	sameKey := bytes.Equal(k.spki, spec.SPKI)
+	sameConfinement := k.confined == (spec.Members != nil)
+	if !sameKey || !sameConfinement {
 		return nil
 	}
 
@@ -235,6 +241,8 @@ func (im *Imports) resume(ctx context.Context, grant *admin.Grant, k *Key, membe
 	if !slices.Contains(members, origin) {
 		return nil, fmt.Errorf("key %q: %s, where its import began, no longer holds it; destroy the key", k.name, rec.Origin)
 	}
+
+	// The earlier attempt may have ended before its proof, and an unproved key must not be copied anywhere.
 	if err := im.door.proveOn(ctx, grant, k, origin); err != nil {
 		return nil, fmt.Errorf("key %q: %w", k.name, err)
 	}
@@ -244,26 +252,26 @@ func (im *Imports) resume(ctx context.Context, grant *admin.Grant, k *Key, membe
 	return &pendingKey{spec: KeySpec{Name: k.name}, members: members, origin: origin, object: object, rec: rec}, nil
 }
 
-// bringIn makes the blob a recorded and proved key on the session's member.
-func (i *ImportSession) bringIn(
+// unwrapAndProve turns the blob into a recorded key that has passed its proof on the session's member.
+func (sess *ImportSession) unwrapAndProve(
 	ctx context.Context, grant *admin.Grant, auth protocol.Mandate, spec ImportSpec, members []*member,
 ) (_ *pendingKey, err error) {
-	im := i.imports
+	im := sess.imports
 
-	// 1. Unwrap it into the token.
+	// 1. Unwrap it into the token. The session's process was started before the vote, so the mandate comes with the command.
 	o := protocol.KeyObject{
 		Name:       spec.Name,
 		Purpose:    spec.Purpose,
 		Algorithm:  spec.Algorithm,
 		Subject:    spec.Subject,
 		SPKI:       spec.SPKI,
-		Replicable: !i.member.native(),
+		Replicable: !sess.member.native(),
 	}
 
 	rand.Read(o.ID[:])
-	auth.Account = i.member.cfg.JournalPath + protocol.AccountSuffix
+	auth.Account = sess.member.cfg.JournalPath + protocol.AccountSuffix
 	var got protocol.Imported
-	if err := i.do(ctx, protocol.CmdImport,
+	if err := sess.command(ctx, protocol.CmdImport,
 		protocol.ImportKey{Mandate: auth, Act: spec.Act(), Key: o, Mechanism: spec.Mechanism, Blob: spec.Blob}, &got); err != nil {
 		return nil, err
 	}
@@ -271,41 +279,41 @@ func (i *ImportSession) bringIn(
 		return nil, fmt.Errorf("key %q: %w", spec.Name, ErrImport)
 	}
 
-	// 2. Record it in the ledger.
-	b := &pendingKey{spec: KeySpec{Name: spec.Name}, members: members, origin: i.member, object: o, created: got.Created,
+	// 2. Record it as unproved. If that fails the object is removed, so that the token keeps no key that the ledger lacks.
+	pk := &pendingKey{spec: KeySpec{Name: spec.Name}, members: members, origin: sess.member, object: o, created: got.Created,
 		rec: KeyRecord{ID: o.ID, Name: spec.Name, Purpose: spec.Purpose, Algorithm: spec.Algorithm, SPKI: spec.SPKI, Subject: spec.Subject,
-			Origin: i.member.cfg.Name, Members: []string{i.member.cfg.Name}, Confined: spec.Members != nil, State: KeyUnproved}}
-	if b.rec.CreationEntry, err = im.recordImport(ctx, grant, b,
-		fmt.Sprintf("%s, OAEP %s, %s", spec.Mechanism, i.pair.Hash, got.How)); err != nil {
-		return nil, errors.Join(err, i.undo(ctx))
+			Origin: sess.member.cfg.Name, Members: []string{sess.member.cfg.Name}, Confined: spec.Members != nil, State: KeyUnproved}}
+	if pk.rec.CreationEntry, err = im.recordImport(ctx, grant, pk,
+		fmt.Sprintf("%s, OAEP %s, %s", spec.Mechanism, sess.pair.Hash, got.How)); err != nil {
+		return nil, errors.Join(err, sess.undo(ctx))
 	}
 
 	// 3. Prove that it is the expected key before copying it anywhere.
-	if err := i.proveImport(ctx, grant, b); err != nil {
+	if err := sess.proveImport(ctx, grant, pk); err != nil {
 		return nil, err
 	}
 
-	return b, nil
+	return pk, nil
 }
 
-// do sends a command to the session's process.
-func (i *ImportSession) do(ctx context.Context, op byte, q, a any) error {
-	i.mu.Lock()
-	defer i.mu.Unlock()
-	if i.closed {
+// command sends a command to the session's ceremony process, unless the session has ended.
+func (sess *ImportSession) command(ctx context.Context, op byte, q, a any) error {
+	sess.mu.Lock()
+	defer sess.mu.Unlock()
+	if sess.closed {
 		return fmt.Errorf("%w: the import session has ended; start another", ErrUsed)
 	}
-	return i.proc.Do(ctx, op, q, a)
+	return sess.proc.Do(ctx, op, q, a)
 }
 
-// mayImport checks all that can be known before the token sees the blob.
-func (i *ImportSession) mayImport(spec ImportSpec) ([]*member, error) {
-	im := i.imports
+// mayImport checks all that can be known before the token sees the blob, and returns the members that are to hold the key.
+func (sess *ImportSession) mayImport(spec ImportSpec) ([]*member, error) {
+	im := sess.imports
 	k := KeySpec{Name: spec.Name, Purpose: spec.Purpose, Algorithm: spec.Algorithm, Subject: spec.Subject, Members: spec.Members}
 	if err := k.validate(); err != nil {
 		return nil, err
 	}
-	if spec.Purpose == audit.PurposeProbe || spec.Purpose == audit.PurposeCheckpoint {
+	if isMembersOwn(spec.Purpose) {
 		return nil, fmt.Errorf("key %q: keys of %s must be generated here and cannot be imported", spec.Name, spec.Purpose)
 	}
 
@@ -320,23 +328,27 @@ func (i *ImportSession) mayImport(spec ImportSpec) ([]*member, error) {
 		return nil, fmt.Errorf("key %q: its RSA exponent is %d, and only 65537 is supported", spec.Name, k.E)
 	}
 
+	// These checks look only at what is public about the blob, so unlike ErrImport their errors can give details.
 	if err := protocol.CheckWrapped(spec.Blob); err != nil {
 		return nil, fmt.Errorf("blob: %w", err)
 	}
-	if err := i.pair.CheckBlob(spec.Name, spec.Algorithm, pub, spec.Mechanism, spec.Blob); err != nil {
+	if err := sess.pair.CheckBlob(spec.Name, spec.Algorithm, pub, spec.Mechanism, spec.Blob); err != nil {
 		return nil, err
 	}
 
 	var members []*member
 	for _, m := range im.cluster.list() {
-		if spec.Members != nil && !slices.Contains(spec.Members, m.cfg.Name) || !m.replicates() || !m.mayHold(spec.Purpose) {
-			continue
-		}
-		if m.goesWithout(spec.Algorithm) && spec.Members == nil && m != i.member {
+		wanted := spec.Members == nil || slices.Contains(spec.Members, m.cfg.Name)
+		allowed := m.replicates() && m.mayHold(spec.Purpose)
+		if !wanted || !allowed {
 			continue
 		}
 
-		if m.goesWithout(spec.Algorithm) {
+		// A member without ML-DSA is passed over, unless the request names it or the session is on it.
+		if m.skippedFor(spec.Algorithm) {
+			if spec.Members == nil && m != sess.member {
+				continue
+			}
 			return nil, fmt.Errorf("key %q: member %s has no %s keys; import it on one that has", spec.Name, m.cfg.Name, spec.Algorithm)
 		}
 		if m.worker() == nil {
@@ -346,64 +358,70 @@ func (i *ImportSession) mayImport(spec ImportSpec) ([]*member, error) {
 		members = append(members, m)
 	}
 
-	if !slices.Contains(members, i.member) || spec.Members != nil && len(members) != len(spec.Members) {
+	someUnsuitable := spec.Members != nil && len(members) != len(spec.Members)
+	if !slices.Contains(members, sess.member) || someUnsuitable {
 		return nil, fmt.Errorf(
 			"key %q: its members %v must be members of the cluster whose role allows it, and the session's %s one of them",
-			spec.Name, spec.Members, i.member.cfg.Name)
+			spec.Name, spec.Members, sess.member.cfg.Name)
 	}
 	if err := checkCopyable(k, members); err != nil {
 		return nil, err
 	}
-	if old := im.unfinished(spec); old != nil {
+	if old := im.unfinishedKey(spec); old != nil {
 		return members, im.mayResume(old, members)
 	}
 
 	return members, im.keys.checkUnused(spec.Name, sha256.Sum256(spec.SPKI))
 }
 
-// recordImport writes the leaf of an import and returns its index.
-func (im *Imports) recordImport(ctx context.Context, grant *admin.Grant, b *pendingKey, mechanism string) (uint64, error) {
-	f, err := creationFields(grant, b, b.origin, b.created.Attributes)
+// recordImport writes the entry of an import and returns its index.
+func (im *Imports) recordImport(ctx context.Context, grant *admin.Grant, pk *pendingKey, mechanism string) (uint64, error) {
+	f, err := creationFields(grant, pk, pk.origin, pk.created.Attributes)
 	if err != nil {
 		return 0, err
 	}
 	f.Text(audit.TagMechanism, mechanism)
-	a, err := im.ledger.Append(ctx, audit.Event(audit.OpKeyImport, f), record.PutKey{KeyRecord: b.rec})
+	a, err := im.ledger.Append(ctx, audit.Event(audit.OpKeyImport, f), record.PutKey{KeyRecord: pk.rec})
 	if err != nil {
-		return 0, fmt.Errorf("recording the import of key %q: %w", b.rec.Name, err)
+		return 0, fmt.Errorf("recording the import of key %q: %w", pk.rec.Name, err)
 	}
 	return a.Index, nil
 }
 
 // proveImport has the imported key sign its challenge. One that does not match its public key is destroyed.
-func (i *ImportSession) proveImport(ctx context.Context, grant *admin.Grant, b *pendingKey) error {
-	im := i.imports
-	k, err := newKey(im.door, b.rec)
+func (sess *ImportSession) proveImport(ctx context.Context, grant *admin.Grant, pk *pendingKey) error {
+	im := sess.imports
+	k, err := newKey(im.door, pk.rec)
 	if err != nil {
-		return fmt.Errorf("key %q: %w", b.rec.Name, err)
+		return fmt.Errorf("key %q: %w", pk.rec.Name, err)
 	}
 	im.keys.put(k)
 
 	if err := im.cluster.reloadKeys(ctx); err != nil {
 		return err
 	}
-	if err := im.cluster.awaitKeysOn(ctx, i.member, []KeyID{k.id}); err != nil {
+	if err := im.cluster.awaitKeysOn(ctx, sess.member, []KeyID{k.id}); err != nil {
 		return err
 	}
 
-	err = im.door.proveOn(ctx, grant, k, i.member)
-	if !errors.Is(err, errBadSig) && !errors.Is(err, errKeyFault) && !errors.Is(err, errUnusable) {
+	// Only a fault of the key itself destroys it. After any other error it stays unproved, and the import can be repeated.
+	err = im.door.proveOn(ctx, grant, k, sess.member)
+	tokenRefusesKey := errors.Is(err, errKeyFault) || errors.Is(err, errUnusable)
+	if !tokenRefusesKey && !errors.Is(err, errBadSig) {
 		return err
 	}
 
 	im.log.Warn("imported key failed its key proof", "key", k.name, "err", err)
-	if err := i.undo(ctx); err != nil {
+
+	// The object is removed before the ledger says so. The record stays, as destroyed, and its name cannot be used again.
+	if err := sess.undo(ctx); err != nil {
 		return fmt.Errorf("key %q: %w; removing it: %w", k.name, ErrImport, err)
 	}
 
 	_, err = im.ledger.Append(context.WithoutCancel(ctx),
 		audit.Event(audit.OpKeyState, k.stateFields(KeyDestroyed, "the imported key did not prove itself against its public half")),
-		record.SetKeyState{ID: k.id, From: []KeyState{KeyUnproved}, To: KeyDestroyed}, record.KeyGone{ID: k.id, Member: i.member.cfg.Name})
+		record.SetKeyState{ID: k.id, From: []KeyState{KeyUnproved}, To: KeyDestroyed},
+		record.KeyGone{ID: k.id, Member: sess.member.cfg.Name})
 	if err != nil {
 		return fmt.Errorf("recording that key %q is gone: %w", k.name, err)
 	}
@@ -414,26 +432,26 @@ func (i *ImportSession) proveImport(ctx context.Context, grant *admin.Grant, b *
 }
 
 // undo destroys what the session has put on the token.
-func (i *ImportSession) undo(ctx context.Context) error {
-	return i.do(context.WithoutCancel(ctx), protocol.CmdImportUndo, struct{}{}, &json.RawMessage{})
+func (sess *ImportSession) undo(ctx context.Context) error {
+	return sess.command(context.WithoutCancel(ctx), protocol.CmdImportUndo, struct{}{}, &json.RawMessage{})
 }
 
 // copyAndBackUp copies an imported key to its other members and to backup recipients.
 func (im *Imports) copyAndBackUp(
-	ctx context.Context, grant *admin.Grant, b *pendingKey, auth protocol.Mandate, to keybackup.OpenRecipients,
+	ctx context.Context, grant *admin.Grant, pk *pendingKey, auth protocol.Mandate, to keybackup.OpenRecipients,
 ) error {
-	from, err := openSources(ctx, auth, []*pendingKey{b})
+	from, err := openSources(ctx, auth, []*pendingKey{pk})
 	defer from.end()
 	if err != nil {
 		return err
 	}
 
-	err = im.lifecycle.copyToMembers(ctx, from, auth, []*pendingKey{b}, func(c copied, b *pendingKey) error {
-		return im.lifecycle.recordCopy(ctx, grant, c, b, record.KeyCopied{ID: b.rec.ID, Member: c.member.cfg.Name})
+	err = im.lifecycle.copyToMembers(ctx, from, auth, []*pendingKey{pk}, func(c keyCopy, pk *pendingKey) error {
+		return im.lifecycle.recordCopy(ctx, grant, c, pk, record.KeyCopied{ID: pk.rec.ID, Member: c.member.cfg.Name})
 	})
 	if err != nil {
 		return err
 	}
 
-	return backUpNewKeys(ctx, grant, to, from, []*pendingKey{b})
+	return backUpNewKeys(ctx, grant, to, from, []*pendingKey{pk})
 }

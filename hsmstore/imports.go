@@ -49,7 +49,7 @@ type openImport struct {
 
 // OpenImport is BeginImport for callers that refer to the session by ID later: [Imports.FinishImport].
 func (im *Imports) OpenImport(ctx context.Context, member string) (ImportTerms, error) {
-	i, err := im.BeginImport(ctx, member)
+	sess, err := im.BeginImport(ctx, member)
 	if err != nil {
 		return ImportTerms{}, err
 	}
@@ -57,37 +57,38 @@ func (im *Imports) OpenImport(ctx context.Context, member string) (ImportTerms, 
 	im.opened.mu.Lock()
 	defer im.opened.mu.Unlock()
 
-	im.opened.id, im.opened.session = rand.Text(), i
+	im.opened.id = rand.Text()
+	im.opened.session = sess
 	return ImportTerms{
 		Session:     im.opened.id,
 		Member:      member,
-		WrappingKey: i.WrappingKey(),
-		Hash:        i.Hash(),
-		Mechanisms:  i.Mechanisms(),
-		Expires:     i.Expires().UTC(),
+		WrappingKey: sess.WrappingKey(),
+		Hash:        sess.Hash(),
+		Mechanisms:  sess.Mechanisms(),
+		Expires:     sess.Expires().UTC(),
 	}, nil
 }
 
 // CloseImport ends the session that [Imports.OpenImport] began; without one it does nothing.
 func (im *Imports) CloseImport() error {
 	im.opened.mu.Lock()
-	i := im.opened.session
+	sess := im.opened.session
 	im.opened.session = nil
 	im.opened.mu.Unlock()
-	if i == nil {
+	if sess == nil {
 		return nil
 	}
-	return i.Close()
+	return sess.Close()
 }
 
 // CheckImport reports, before the officers are asked, what [Imports.FinishImport] would refuse about a spec; whether the blob
 // unwraps is known only then.
 func (im *Imports) CheckImport(id string, spec ImportSpec) error {
-	i := im.session(id)
-	if i == nil {
+	sess := im.session(id)
+	if sess == nil {
 		return noImport(id)
 	}
-	_, err := i.mayImport(spec)
+	_, err := sess.mayImport(spec)
 	return err
 }
 
@@ -95,11 +96,12 @@ func (im *Imports) CheckImport(id string, spec ImportSpec) error {
 func (im *Imports) session(id string) *ImportSession {
 	im.opened.mu.Lock()
 	defer im.opened.mu.Unlock()
-	i := im.opened.session
-	if im.opened.id != id || i != nil && time.Now().After(i.Expires()) {
+	sess := im.opened.session
+	timedOut := sess != nil && time.Now().After(sess.Expires())
+	if im.opened.id != id || timedOut {
 		return nil
 	}
-	return i
+	return sess
 }
 
 func noImport(id string) error {
@@ -111,23 +113,24 @@ func noImport(id string) error {
 // [ImportSession.Finish].
 func (im *Imports) FinishImport(ctx context.Context, grant *admin.Grant, id string, spec ImportSpec) (*Key, error) {
 	im.opened.mu.Lock()
-	i := im.opened.session
+	sess := im.opened.session
 	if im.opened.id != id {
-		i = nil
+		sess = nil
 	} else {
 		im.opened.session = nil
 	}
 	im.opened.mu.Unlock()
 
-	if i == nil {
+	if sess == nil {
 		return nil, noImport(id)
 	}
-	defer i.Close()
+	defer sess.Close()
 
-	return i.Finish(ctx, grant, spec)
+	return sess.Finish(ctx, grant, spec)
 }
 
-// CheckSession reports that a session has ended. Beside other nodes, which may have it, that is not known.
+// CheckSession returns an error if a session is known to have ended. With several nodes that is never known, because another node
+// may have it.
 func (im *Imports) CheckSession(id string) error {
 	if im.coordinator.nodes == nil && im.session(id) == nil {
 		return noImport(id)

@@ -28,10 +28,10 @@ type Key struct {
 	spkiHash      [32]byte
 	pub           crypto.PublicKey
 	subject       []byte
-	origin        string
+	origin        string // the member on which it was created
 	creationEntry uint64
-	adopted       *Adopted
-	confined      bool
+	adopted       *Adopted                 // how to find an adopted key on its token; nil for any other
+	confined      bool                     // its members were named, so members that join later get no copy
 	members       atomic.Pointer[[]string] // changed by the current ceremony only
 	state         atomic.Pointer[KeyState]
 	nonces        nonce.Recent
@@ -66,6 +66,20 @@ func (k *Key) State() KeyState { return *k.state.Load() }
 
 func (k *Key) usable() bool { return k.State() == KeyUsable }
 
+// isUnprovedAs reports whether the key is one that an interrupted attempt with these attributes could have left.
+func (k *Key) isUnprovedAs(purpose audit.Purpose, algorithm string, subject []byte) bool {
+	if k.State() != KeyUnproved {
+		return false
+	}
+	sameKind := k.purpose == purpose && k.alg.Name == algorithm
+	return sameKind && bytes.Equal(k.subject, subject)
+}
+
+// isMembersOwn reports whether a purpose is that of the keys which each member gets when it joins: probe and checkpoint.
+func isMembersOwn(p audit.Purpose) bool {
+	return p == audit.PurposeProbe || p == audit.PurposeCheckpoint
+}
+
 func (k *Key) setMembers(names []string) {
 	names = slices.Clone(names)
 	k.members.Store(&names)
@@ -82,8 +96,8 @@ func (k *Key) ShownState() KeyState {
 	return KeyRecord{Members: *k.members.Load(), State: k.State()}.ShownState()
 }
 
-// pinned describes the key for a worker.
-func (k *Key) pinned() protocol.PinnedKey {
+// pinnedKey returns what a worker must find on its token, and what it may sign with it.
+func (k *Key) pinnedKey() protocol.PinnedKey {
 	return protocol.PinnedKey{ID: k.id, SPKI: k.spki, Algorithm: k.alg.Name, Adopted: k.adopted, Purpose: k.purpose, Subject: k.subject}
 }
 
@@ -141,7 +155,7 @@ func (k *Key) Description() string { return *k.description.Load() }
 // isOn reports whether a member holds the key.
 func (k *Key) isOn(m *member) bool { return slices.Contains(*k.members.Load(), m.cfg.Name) }
 
-// binding returns the store's own view of what the worker enforces.
+// binding returns the rules for what the key may sign. The worker builds the same for itself, and checks again.
 func (k *Key) binding() keyuse.Binding {
 	return keyuse.Binding{
 		Purpose:    k.purpose,

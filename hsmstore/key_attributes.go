@@ -13,13 +13,13 @@ type MemberAttributes struct {
 	Member  string        `json:"member"`
 	Objects []TokenObject `json:"objects,omitempty"`  // one, if all is well
 	Err     string        `json:"error,omitempty"`    // why the member could not be asked
-	GivenUp []string      `json:"given_up,omitempty"` // protections that the key's first member did not take
+	GivenUp []string      `json:"given_up,omitempty"` // protections that the device refused when the key was created
 }
 
 // Attributes asks every member that should hold a key for its attributes. A member that cannot be asked is in the result with
 // the reason. Errors: ErrNoKey.
 func (lc *Lifecycle) Attributes(ctx context.Context, name string) ([]MemberAttributes, error) {
-	k, err := lc.keys.named(name)
+	k, err := lc.keys.require(name)
 	if err != nil {
 		return nil, err
 	}
@@ -28,7 +28,8 @@ func (lc *Lifecycle) Attributes(ctx context.Context, name string) ([]MemberAttri
 	for _, member := range k.Members() {
 		a := MemberAttributes{Member: member}
 		if member == k.origin {
-			if l, err := lc.ledger.Leaf(ctx, k.creationEntry); err == nil { // a missing entry is a finding of Verify
+			// A missing entry is not an error here, because the drift check reports it.
+			if l, err := lc.ledger.Leaf(ctx, k.creationEntry); err == nil {
 				a.GivenUp = protocol.GivenUp(l)
 			}
 		}
@@ -42,7 +43,7 @@ func (lc *Lifecycle) Attributes(ctx context.Context, name string) ([]MemberAttri
 	return out, nil
 }
 
-// objectsRequest asks for the object of a key that signs.
+// objectsRequest returns the query for the key's private or secret object on a token.
 func (k *Key) objectsRequest() protocol.ObjectsRequest {
 	if k.adopted != nil {
 		return protocol.ObjectsRequest{CKAID: k.adopted.CKAID, Label: k.adopted.Label, Secret: k.alg.Symmetric()}
@@ -50,7 +51,7 @@ func (k *Key) objectsRequest() protocol.ObjectsRequest {
 	return protocol.ObjectsRequest{CKAID: k.id[:], Secret: k.alg.Symmetric()}
 }
 
-// objectsOn asks the signing worker of a member.
+// objectsOn asks the worker of a member for the objects on its token that match a query.
 func (cl *cluster) objectsOn(ctx context.Context, member string, q protocol.ObjectsRequest) ([]TokenObject, error) {
 	m := cl.member(member)
 	if m == nil {

@@ -36,7 +36,7 @@ func (lc *Lifecycle) Destroy(ctx context.Context, grant *admin.Grant, name strin
 	defer unlock()
 
 	var report DestroyReport
-	k, err := lc.keys.named(name)
+	k, err := lc.keys.require(name)
 	if err != nil {
 		return report, err
 	}
@@ -50,7 +50,8 @@ func (lc *Lifecycle) Destroy(ctx context.Context, grant *admin.Grant, name strin
 	}
 	auth := lc.mandates.ForGrant(ctx, grant)
 
-	// 1. No new operation starts; those in progress fail or finish. Disabling a lost version would stop the other versions.
+	// 1. Disable the key, so that no new operation starts. Those in progress fail or finish. A lost key is left as it is,
+	// because disabling one version of a key stops the other versions.
 	if k.State() == KeyUsable && !k.Lost() {
 		if err := lc.changeState(ctx, k, KeyUsable, KeyDisabled, "to be destroyed"); err != nil {
 			return report, err
@@ -67,11 +68,13 @@ func (lc *Lifecycle) Destroy(ctx context.Context, grant *admin.Grant, name strin
 	for _, member := range k.Members() {
 		m := lc.cluster.member(member)
 		if m == nil {
-			report.Left, failed = append(report.Left, member), append(failed, fmt.Errorf("member %s is no longer in the cluster", member))
+			report.Left = append(report.Left, member)
+			failed = append(failed, fmt.Errorf("member %s is no longer in the cluster", member))
 			continue
 		}
 		if err := lc.destroyOn(ctx, m, auth.For(act), k); err != nil {
-			report.Left, failed = append(report.Left, member), append(failed, err)
+			report.Left = append(report.Left, member)
+			failed = append(failed, err)
 			continue
 		}
 
@@ -80,7 +83,7 @@ func (lc *Lifecycle) Destroy(ctx context.Context, grant *admin.Grant, name strin
 		gone = append(gone, record.KeyGone{ID: k.id, Member: member})
 	}
 
-	// 3. Record what was destroyed.
+	// 3. Record what was destroyed. The key counts as destroyed only if no copy is left.
 	if err := lc.recordDestroyed(ctx, grant, k, report, gone); err != nil {
 		return report, err
 	}
@@ -132,12 +135,13 @@ func (lc *Lifecycle) destroyOn(ctx context.Context, m *member, auth protocol.Man
 		return err
 	}
 	defer c.End()
-	return c.Do(ctx, protocol.CmdDestroy, protocol.DestroyKey{Name: k.name, Pin: k.pinned(), Label: protocol.KeyLabel(k.purpose, k.name)},
-		&json.RawMessage{})
+
+	q := protocol.DestroyKey{Name: k.name, Pin: k.pinnedKey(), Label: protocol.KeyLabel(k.purpose, k.name)}
+	return c.Do(ctx, protocol.CmdDestroy, q, &json.RawMessage{})
 }
 
-// evictFromWorker makes sure that the worker of a member does not still see a key that is gone: the next check of the token
-// would report that it came back.
+// evictFromWorker restarts a worker whose module still shows a destroyed key. Otherwise the next drift check would report that
+// the key has come back.
 func (lc *Lifecycle) evictFromWorker(ctx context.Context, m *member, k *Key) {
 	left, err := lc.cluster.objectsOn(ctx, m.cfg.Name, k.objectsRequest())
 	if err == nil && len(left) > 0 {
@@ -148,12 +152,17 @@ func (lc *Lifecycle) evictFromWorker(ctx context.Context, m *member, k *Key) {
 	}
 }
 
-// recordDestroyed writes the leaf of a destruction, or of the part that succeeded.
+// recordDestroyed writes the entry of a destruction, or of the part that succeeded.
 func (lc *Lifecycle) recordDestroyed(ctx context.Context, grant *admin.Grant, k *Key, r DestroyReport, gone []audit.Projection) error {
-	op, state, reason := audit.OpKeyDestroy, KeyDestroyed, "every copy was destroyed"
+	op := audit.OpKeyDestroy
+	state := KeyDestroyed
+	reason := "every copy was destroyed"
 	if len(r.Left) > 0 {
-		op, state, reason = audit.OpKeyState, k.State(), "destroyed, but not on "+strings.Join(r.Left, ", ")
+		op = audit.OpKeyState
+		state = k.State()
+		reason = "destroyed, but not on " + strings.Join(r.Left, ", ")
 	} else {
+		// The row changes only if the key is still not usable, unless it is a lost one, which Destroy has not disabled.
 		from := []KeyState{KeyUnproved, KeyDisabled, KeyQuarantined}
 		if k.Lost() {
 			from = append(from, KeyUsable)
@@ -163,7 +172,9 @@ func (lc *Lifecycle) recordDestroyed(ctx context.Context, grant *admin.Grant, k 
 
 	f := k.stateFields(state, reason)
 	f.Hash(audit.TagGrant, grant.Hash())
-	copies := texts(r.Copies)
+	copies := listItems(r.Copies)
+
+	// The entry also names the backups, because the key can still be restored from them.
 	for _, b := range r.Backups {
 		copies = append(copies, []byte("backup "+b))
 	}
@@ -176,8 +187,8 @@ func (lc *Lifecycle) recordDestroyed(ctx context.Context, grant *admin.Grant, k 
 	return nil
 }
 
-// texts returns the items of a list field.
-func texts(items []string) [][]byte {
+// listItems converts strings to the items of a list field of an entry.
+func listItems(items []string) [][]byte {
 	out := make([][]byte, len(items))
 	for i, s := range items {
 		out[i] = []byte(s)

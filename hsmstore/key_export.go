@@ -5,7 +5,6 @@ import (
 	"crypto/sha256"
 	"errors"
 	"fmt"
-	"slices"
 
 	"chancery/admin"
 	"chancery/audit"
@@ -13,7 +12,7 @@ import (
 	"chancery/hsmstore/protocol"
 )
 
-// ErrNoWrapper is the refusal of an export that an HSM's return can end.
+// ErrNoWrapper refuses an export because no member can wrap the key. Unlike other refusals, it may end when an HSM is back.
 var ErrNoWrapper = errors.New("no HSM that is up can wrap it")
 
 // MayExport reports why a key cannot be exported like this, before the officers are asked.
@@ -22,8 +21,9 @@ func (lc *Lifecycle) MayExport(p admin.ExportParameters) error {
 	return err
 }
 
+// planExport checks that a key may leave the cluster, and returns the command for it and the member that will wrap it.
 func (lc *Lifecycle) planExport(p admin.ExportParameters) (q protocol.Export, from *member, err error) {
-	k, err := lc.keys.named(p.Name)
+	k, err := lc.keys.require(p.Name)
 	if err != nil {
 		return q, nil, err
 	}
@@ -32,12 +32,14 @@ func (lc *Lifecycle) planExport(p admin.ExportParameters) (q protocol.Export, fr
 		return q, nil, err
 	}
 
-	switch from = lc.cluster.wrappingSource(k); {
+	from = lc.cluster.wrappingSource(k)
+	mayBeServersOwn := q.Key.Purpose == audit.PurposeSecret && lc.inUse != nil
+	switch {
 	case !k.usable():
 		err = fmt.Errorf("name: key %s is %s; only a usable key can be exported", k.name, k.State())
-	case q.Key.Purpose == audit.PurposeSecret && lc.inUse != nil && lc.inUse(k.name) != "":
+	case mayBeServersOwn && lc.inUse(k.name) != "":
 		err = fmt.Errorf("name: key %s is the server's own: %s", k.name, lc.inUse(k.name))
-	case slices.ContainsFunc(lc.cluster.list(), func(m *member) bool { return k.isOn(m) && m.cfg.Role == RoleOffline }):
+	case lc.cluster.offlineHolder(k) != nil:
 		err = fmt.Errorf("name: key %s is on an offline HSM, which it never leaves", k.name)
 	case protocol.IsCAPurpose(q.Key.Purpose) && k.record().Confined:
 		err = fmt.Errorf("name: key %s was generated for named HSMs, and never leaves them", k.name)
@@ -81,6 +83,9 @@ func (lc *Lifecycle) Export(
 	if err := c.Do(ctx, protocol.CmdExport, q, &out); err != nil {
 		return nil, err
 	}
+
+	// The key may have been disabled while the ceremony waited (TOCTOU). That no member can wrap it any more does not matter,
+	// because the blob exists.
 	if err := lc.MayExport(p); err != nil && !errors.Is(err, ErrNoWrapper) {
 		return nil, err
 	}
@@ -88,6 +93,7 @@ func (lc *Lifecycle) Export(
 		return nil, err
 	}
 
+	// The blob is released only after this entry is durable.
 	var f audit.Fields
 	f.Hash(audit.TagKey, sha256.Sum256(q.Key.SPKI))
 	f.Text(audit.TagKeyName, p.Name)

@@ -15,18 +15,21 @@ import (
 	"chancery/hsmstore/record"
 )
 
-// prove has every copy sign a challenge through the door; a key becomes usable with its last proof.
-func (lc *Lifecycle) prove(ctx context.Context, grant *admin.Grant, pending []*pendingKey) ([]*Key, error) {
+// proveKeys loads pending keys into the workers, and has every copy sign a proof through the door. A key's new state commits with
+// the done entry of its last proof, so no crash leaves a usable key with an unproved copy.
+func (lc *Lifecycle) proveKeys(ctx context.Context, grant *admin.Grant, pending []*pendingKey) ([]*Key, error) {
 	keys := make([]*Key, len(pending))
-	for i, b := range pending {
-		k, err := newKey(lc.door, b.rec)
+	for i, pk := range pending {
+		k, err := newKey(lc.door, pk.rec)
 		if err != nil {
-			return nil, fmt.Errorf("key %q: %w", b.spec.Name, err)
+			return nil, fmt.Errorf("key %q: %w", pk.spec.Name, err)
 		}
 		lc.keys.put(k)
 		keys[i] = k
 	}
 
+	// A ceremony process made the keys, but the workers sign the proofs. So a proof also shows that a worker can find and use its
+	// copy.
 	if err := lc.cluster.reloadKeys(ctx); err != nil {
 		return nil, err
 	}
@@ -34,15 +37,15 @@ func (lc *Lifecycle) prove(ctx context.Context, grant *admin.Grant, pending []*p
 		return nil, err
 	}
 
-	for i, b := range pending {
-		if b.becomes == "" {
-			b.becomes = KeyUsable
+	for i, pk := range pending {
+		if pk.finalState == "" {
+			pk.finalState = KeyUsable
 		}
 
-		for j, m := range b.members {
+		for j, m := range pk.members {
 			var last []audit.Projection
-			if j == len(b.members)-1 {
-				last = append(last, record.SetKeyState{ID: b.rec.ID, From: []KeyState{KeyUnproved}, To: b.becomes})
+			if j == len(pk.members)-1 {
+				last = append(last, record.SetKeyState{ID: pk.rec.ID, From: []KeyState{KeyUnproved}, To: pk.finalState})
 			}
 
 			proof := lc.door.proveOn
@@ -50,11 +53,11 @@ func (lc *Lifecycle) prove(ctx context.Context, grant *admin.Grant, pending []*p
 				proof = lc.door.proveNative
 			}
 			if err := proof(ctx, grant, keys[i], m, last...); err != nil {
-				return nil, fmt.Errorf("proving key %q on member %s: %w", b.spec.Name, m.cfg.Name, err)
+				return nil, fmt.Errorf("proving key %q on member %s: %w", pk.spec.Name, m.cfg.Name, err)
 			}
 		}
 
-		keys[i].setState(b.becomes)
+		keys[i].setState(pk.finalState)
 	}
 
 	return keys, nil
@@ -66,8 +69,8 @@ const (
 	nativeProofs = 3
 )
 
-// proveNative waits until the vendor's nodes know a fresh key: it is looked for and challenged until enough signatures in a
-// row were made. p commits with the last one.
+// proveNative proves a new key on a vendor's cluster, whose nodes learn of it one by one. It repeats the proof until nativeProofs
+// in a row have passed. The rows p commit with the last one.
 func (dr *door) proveNative(ctx context.Context, grant *admin.Grant, k *Key, m *member, p ...audit.Projection) error {
 	ctx, cancel := context.WithTimeout(ctx, protocol.NativeTimeout)
 	defer cancel()
@@ -80,7 +83,8 @@ func (dr *door) proveNative(ctx context.Context, grant *admin.Grant, k *Key, m *
 
 		err := dr.proveOn(ctx, grant, k, m, last...)
 		if err == nil {
-			if good++; good == nativeProofs {
+			good++
+			if good == nativeProofs {
 				return nil
 			}
 			continue
@@ -89,6 +93,7 @@ func (dr *door) proveNative(ctx context.Context, grant *admin.Grant, k *Key, m *
 			return err
 		}
 
+		// Some node does not know the key yet, so the count starts again.
 		good = 0
 		select {
 		case <-time.After(protocol.NativePause):
@@ -102,14 +107,17 @@ func (dr *door) proveNative(ctx context.Context, grant *admin.Grant, k *Key, m *
 	}
 }
 
+// proveOn has one member sign a random challenge with a key. It goes through the door like any signature, which verifies the
+// result with the pinned public key. The rows p commit with the done entry. grant may be nil.
 func (dr *door) proveOn(ctx context.Context, grant *admin.Grant, k *Key, m *member, p ...audit.Projection) error {
 	m.mu.Lock()
-	why := m.bad[k.id]
+	why := m.unusable[k.id]
 	m.mu.Unlock()
 	if why != "" {
 		return fmt.Errorf("%w: %s", errUnusable, why)
 	}
 
+	// The challenge names the ledger, the key and the token, and is random. So no other signature can pass for this proof.
 	var nonce [32]byte
 	rand.Read(nonce[:])
 	text := keyuse.ProofText(dr.ledger.ID(), k.spkiHash, m.status().Serial, nonce)
@@ -129,9 +137,14 @@ func (dr *door) proveOn(ctx context.Context, grant *admin.Grant, k *Key, m *memb
 	return err
 }
 
-// provedRegularly reports whether a key is proved regularly: a root signs in ceremonies only, and probe keys are exercised all the
-// time.
+// provedRegularly reports whether routine checks have a key sign a proof. They leave out probe keys, which sign all the time, and
+// keys that sign only in ceremonies, such as a root's or an offline member's.
 func (dr *door) provedRegularly(k *Key) bool {
-	return k.usable() && k.purpose != audit.PurposeProbe && dr.cluster.offlineHolder(k) == nil &&
-		!(dr.ceremonyOnly != nil && dr.ceremonyOnly(k.name))
+	if !k.usable() || k.purpose == audit.PurposeProbe {
+		return false
+	}
+	if dr.cluster.offlineHolder(k) != nil {
+		return false
+	}
+	return dr.ceremonyOnly == nil || !dr.ceremonyOnly(k.name)
 }

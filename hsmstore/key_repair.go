@@ -36,7 +36,7 @@ func (lc *Lifecycle) Repair(ctx context.Context, grant *admin.Grant, name, membe
 	}
 	auth := lc.mandates.ForGrant(ctx, grant)
 
-	// 1. It is not used here until it is proved.
+	// 1. Take the copy out of use. Log in on the source before anything is destroyed, in case that fails.
 	m.markDrift(k, "it is being repaired")
 	src, err := from.openSource(ctx, auth.For(act))
 	if err != nil {
@@ -44,7 +44,7 @@ func (lc *Lifecycle) Repair(ctx context.Context, grant *admin.Grant, name, membe
 	}
 	defer src.End()
 
-	// 2. Destroy what is there.
+	// 2. Destroy the damaged copy. A crash from here on leaves the member without the key, which the drift check reports.
 	if err := clearOn(ctx, m, auth.For(act), k); err != nil {
 		return err
 	}
@@ -52,14 +52,14 @@ func (lc *Lifecycle) Repair(ctx context.Context, grant *admin.Grant, name, membe
 	// 3. Make a new copy and record it.
 	rec := k.record()
 	rec.Origin = from.cfg.Name
-	err = lc.replicate(ctx, from, src, auth.For(act), map[*member][]protocol.KeyObject{m: {k.record().Object()}}, func(c copied) error {
+	err = lc.replicate(ctx, from, src, auth.For(act), map[*member][]protocol.KeyObject{m: {k.record().Object()}}, func(c keyCopy) error {
 		return lc.recordCopy(ctx, grant, c, &pendingKey{rec: rec})
 	})
 	if err != nil {
 		return err
 	}
 
-	// 4. The proof.
+	// 4. Have the worker load the new copy, and prove it. The mark is cleared first, because it would refuse the proof too.
 	m.clearDrift()
 	if err := lc.cluster.reloadKeys(ctx); err != nil {
 		return err
@@ -75,12 +75,13 @@ func (lc *Lifecycle) Repair(ctx context.Context, grant *admin.Grant, name, membe
 
 // planRepair finds the key, the member, and a source member.
 func (lc *Lifecycle) planRepair(name, memberName string) (*Key, *member, *member, error) {
-	k, err := lc.keys.named(name)
+	k, err := lc.keys.require(name)
 	if err != nil {
 		return nil, nil, nil, err
 	}
 
 	m := lc.cluster.member(memberName)
+	ownCheckpointKey := k.purpose == audit.PurposeCheckpoint && k.confined
 	switch {
 	case m == nil || !slices.Contains(k.Members(), memberName):
 		return nil, nil, nil, fmt.Errorf("key %q is not on member %q; its members are %v", name, memberName, k.Members())
@@ -88,7 +89,7 @@ func (lc *Lifecycle) planRepair(name, memberName string) (*Key, *member, *member
 		return nil, nil, nil, stateError{name, k.ShownState()}
 	case k.adopted != nil:
 		return nil, nil, nil, fmt.Errorf("key %q was adopted where it is and has no other copy; repair it with the vendor's tools", name)
-	case k.purpose == audit.PurposeProbe || k.purpose == audit.PurposeCheckpoint && k.confined:
+	case k.purpose == audit.PurposeProbe || ownCheckpointKey:
 		return nil, nil, nil, fmt.Errorf("key %q is a member's own and has no copy; remove the member and add it again", name)
 	case m.native():
 		return nil, nil, nil, fmt.Errorf("member %s replicates natively; its vendor's tools restore keys there", memberName)
@@ -97,7 +98,10 @@ func (lc *Lifecycle) planRepair(name, memberName string) (*Key, *member, *member
 	}
 
 	for _, from := range lc.cluster.list() {
-		if from != m && k.isOn(from) && from.linkFor(k.id) != nil && !from.native() && !from.cfg.WeakUnwrap {
+		if from == m {
+			continue
+		}
+		if from.canSign(k) && from.canWrap() {
 			return k, m, from, nil
 		}
 	}

@@ -10,10 +10,11 @@ import (
 	"chancery/hsmstore/protocol/keyuse"
 )
 
-// Secret derives 32 bytes from a key of purpose secret, always the same for one label (1 to 100 of a-z, 0-9, '.', '/', '_',
-// '-'): keys for what the server seals, which then are in no file or database. Both uses of the key are in the ledger.
+// Secret derives 32 bytes from a key of purpose secret. The same label (1 to 100 of a-z, 0-9, '.', '/', '_', '-') always gives
+// the same bytes, so the server's own encryption keys need not be stored in any file or database. It takes two MACs, each of
+// which is recorded in the ledger.
 //
-// Errors: those of [Key.Begin] and [Operation.SignMessage].
+// Errors are those of [Key.Begin] and [Operation.SignMessage].
 func (k *Key) Secret(ctx context.Context, label, requester string) (secret [32]byte, err error) {
 	if k.purpose != audit.PurposeSecret || !keyuse.SecretLabel.MatchString(label) {
 		return secret, fmt.Errorf(
@@ -30,7 +31,8 @@ func (k *Key) Secret(ctx context.Context, label, requester string) (secret [32]b
 
 		mac, err := op.SignMessage(nil, text, k.alg.Hash)
 		if err == nil {
-			_, err = op.Commit(ctx, audit.Done{Artefact: sha256.Sum256(text)}) // nothing of the secret itself
+			// The artefact is the hash of the text that was signed, and not of the secret.
+			_, err = op.Commit(ctx, audit.Done{Artefact: sha256.Sum256(text)})
 		}
 
 		cerr := op.Close()

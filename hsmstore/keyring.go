@@ -15,7 +15,7 @@ import (
 type keyring struct {
 	mu     sync.RWMutex
 	byName map[string]*Key
-	puts   atomic.Uint64
+	puts   atomic.Uint64 // counts the calls of put; see [Store.KeysVersion]
 }
 
 // checkpointSpec returns the checkpoint key that a member gets: Ed25519 where the module has it (edwards), else P-256.
@@ -27,8 +27,9 @@ func (kr *keyring) checkpointSpec(member string, edwards bool) KeySpec {
 	return kr.unusedName(spec)
 }
 
-// unusedName gives a spec a name that no key had: key names are never reused. One that is being generated keeps its own, and
-// its algorithm.
+// unusedName appends -2, -3 and so on to the name of a spec while that belongs to a destroyed key or to one of another purpose,
+// because names are never reused. If a live key of the same purpose has the name, an earlier attempt made it, and the spec takes
+// over its algorithm.
 func (kr *keyring) unusedName(spec KeySpec) KeySpec {
 	kr.mu.RLock()
 	defer kr.mu.RUnlock()
@@ -95,8 +96,8 @@ func (kr *keyring) checkUnused(name string, spkiHash [32]byte) error {
 	return nil
 }
 
-// named returns a key in any state.
-func (kr *keyring) named(name string) (*Key, error) {
+// require returns a key in any state, or an error that wraps ErrNoKey.
+func (kr *keyring) require(name string) (*Key, error) {
 	kr.mu.RLock()
 	defer kr.mu.RUnlock()
 	if k := kr.byName[name]; k != nil {
@@ -159,11 +160,21 @@ func (kr *keyring) probeKey(member string) *Key {
 	kr.mu.RLock()
 	defer kr.mu.RUnlock()
 	for _, k := range kr.byName {
-		if k.purpose == audit.PurposeProbe && k.State() != KeyDestroyed && slices.Contains(*k.members.Load(), member) {
+		liveProbeKey := k.purpose == audit.PurposeProbe && k.State() != KeyDestroyed
+		if liveProbeKey && slices.Contains(*k.members.Load(), member) {
 			return k
 		}
 	}
 	return nil
+}
+
+// usableProbeKey returns the probe key of a member once it is proved, and otherwise nil.
+func (kr *keyring) usableProbeKey(member string) *Key {
+	k := kr.probeKey(member)
+	if k == nil || !k.usable() {
+		return nil
+	}
+	return k
 }
 
 // unproved returns the keys that are not proved yet.
@@ -185,7 +196,7 @@ func (s *Store) AllKeys() []*Key { return s.keys.all() }
 // KeysVersion changes whenever the result of [Store.AllKeys] does.
 func (s *Store) KeysVersion() uint64 { return s.keys.puts.Load() }
 
-// records is all, as the database has them.
+// records returns every key in the form that the database stores.
 func (kr *keyring) records() (out []KeyRecord) {
 	for _, k := range kr.all() {
 		out = append(out, k.record())

@@ -13,8 +13,13 @@ import (
 func (m *MemberStatus) KeySet(keys []KeyInfo) (n int, digest [32]byte) {
 	var all [][]byte
 	for _, k := range keys {
-		alone := k.Purpose == audit.PurposeProbe || k.Purpose == audit.PurposeCheckpoint && len(k.Members) == 1
-		if !alone && k.State != KeyDestroyed && slices.Contains(k.Members, m.Name) && m.Bad[k.ID] == "" {
+		ownCheckpointKey := k.Purpose == audit.PurposeCheckpoint && len(k.Members) == 1
+		if k.Purpose == audit.PurposeProbe || ownCheckpointKey {
+			continue
+		}
+
+		held := k.State != KeyDestroyed && slices.Contains(k.Members, m.Name)
+		if held && m.Bad[k.ID] == "" {
 			sum := sha256.Sum256(k.SPKI)
 			all = append(all, sum[:])
 		}

@@ -34,11 +34,11 @@ type Lifecycle struct {
 //
 // Errors: ErrNoKey (also if the key is not usable now), those of the ledger.
 func (lc *Lifecycle) Disable(ctx context.Context, name, reason string) error {
-	k, err := lc.keys.named(name)
+	k, err := lc.keys.require(name)
 	if err != nil {
 		return err
 	}
-	if k.purpose == audit.PurposeProbe || k.purpose == audit.PurposeCheckpoint {
+	if isMembersOwn(k.purpose) {
 		return fmt.Errorf("key %q is for %s: without it nothing else is signed; to stop a member drain it instead", name, k.purpose)
 	}
 	return lc.changeState(ctx, k, KeyUsable, KeyDisabled, reason)
@@ -47,17 +47,19 @@ func (lc *Lifecycle) Disable(ctx context.Context, name, reason string) error {
 // Enable puts a key that was disabled into use again. Errors are those of
 // [Lifecycle.Disable]; a key with copies that were destroyed stays disabled.
 func (lc *Lifecycle) Enable(ctx context.Context, name, reason string) error {
-	k, err := lc.keys.named(name)
+	k, err := lc.keys.require(name)
 	if err != nil {
 		return err
 	}
-	if k.Lost() && k.purpose != audit.PurposeSealing { // a lost version that is disabled stops the other versions
+
+	// A lost version of an encryption key can be enabled, because it stops the other versions while it is disabled.
+	if k.Lost() && k.purpose != audit.PurposeSealing {
 		return fmt.Errorf("%w: key %q was lost with its HSMs", ErrNoKey, name)
 	}
 	return lc.changeState(ctx, k, KeyDisabled, KeyUsable, reason)
 }
 
-// changeState moves a key from one state to another: first in the ledger, then here. A concurrent quarantine wins.
+// changeState moves a key from one state to another, first in the ledger and then in memory.
 func (lc *Lifecycle) changeState(ctx context.Context, k *Key, from, to KeyState, reason string, p ...audit.Projection) error {
 	old := k.state.Load()
 	if *old != from {
@@ -69,13 +71,14 @@ func (lc *Lifecycle) changeState(ctx context.Context, k *Key, from, to KeyState,
 		return fmt.Errorf("recording that key %q is %s: %w", k.name, to, err)
 	}
 
+	// The compare-and-swap loses against a concurrent quarantine, which must stay.
 	k.state.CompareAndSwap(old, &to)
 	lc.cluster.requestSync() // another node may have recorded a later decision
 	lc.log.Warn("state of a key changed", "key", k.name, "from", from, "to", to, "reason", reason)
 	return nil
 }
 
-// stateFields are those of a leaf about a key's state.
+// stateFields returns the fields of an entry about a key's state.
 func (k *Key) stateFields(to KeyState, reason string) audit.Fields {
 	var f audit.Fields
 	f.Hash(audit.TagKey, k.spkiHash)
@@ -88,10 +91,10 @@ func (k *Key) stateFields(to KeyState, reason string) audit.Fields {
 // maxDescription bounds a description, in bytes.
 const maxDescription = 500
 
-// Describe sets a key's description. It binds nothing and has no leaf: what a key is for appears in its CKA_LABEL, which
-// never changes.
+// Describe sets a key's description. That binds nothing and has no entry in the ledger. What a key is for appears in its
+// CKA_LABEL, which never changes.
 func (lc *Lifecycle) Describe(ctx context.Context, name, text string) error {
-	k, err := lc.keys.named(name)
+	k, err := lc.keys.require(name)
 	if err != nil {
 		return err
 	}

@@ -80,47 +80,47 @@ type member struct {
 	cluster *cluster
 	log     *slog.Logger
 
-	outstanding atomic.Int64
-	late        atomic.Int64 // requests that others sign meanwhile, see [cluster.ask]
-	sessions    atomic.Int64
-	calls       atomic.Uint64
-	lastUse     atomic.Int64 // unix nanoseconds of the last good answer
-	pace        atomic.Int64 // nanoseconds that a signature takes; a moving average
-	endedAt     atomic.Int64 // unix nanoseconds of the end of the last worker that was up
-	live        atomic.Pointer[live]
-	sealed      atomic.Bool // up, but only for its proofs
-	opening     atomic.Bool // officers are activating it
-	closing     sync.Mutex  // held while an activation ends
-	count       counts
-	stats       stats.Counter
+	outstanding  atomic.Int64
+	overdueCalls atomic.Int64 // unanswered requests that were given to other members; see [cluster.roundTrip]
+	sessions     atomic.Int64
+	calls        atomic.Uint64
+	lastUse      atomic.Int64 // unix nanoseconds of the last good answer
+	latency      atomic.Int64 // nanoseconds that a signature takes; a moving average
+	endedAt      atomic.Int64 // unix nanoseconds of the end of the last worker that was up
+	live         atomic.Pointer[live]
+	proofsOnly   atomic.Bool // it is joining or being admitted, and gets no requests from callers yet
+	activating   atomic.Bool // officers are activating it
+	deactivateMu sync.Mutex  // held while an activation ends
+	exemptCounts counts
+	stats        stats.Counter
 
-	mu         sync.Mutex
-	state      State
-	since      time.Time
-	err        error
-	standing   Standing // as the database had it when this node last read it
-	serial     string   // as enrolled, or as seen at the first start
-	label      string
-	standIn    string // the replacement that this node recorded last; only its supervision uses it
-	starts     uint64
-	accepted   [32]byte // hash of the PIN that the token accepted last; never stored
-	badSigs    int
-	link       *process.Link // nil unless up or suspect
-	head       protocol.WorkerStatus
-	bad        map[KeyID]string // keys that this token cannot use
-	drift      map[KeyID]string // those of them that Verify found; see markDrift
-	run        *supervision     // the current supervision; nil: none
-	decisions  uint64           // about its standing, recorded by this node
-	activation *activation      // of an offline member; nil: none
+	mu                  sync.Mutex
+	state               State
+	since               time.Time
+	err                 error
+	standing            Standing // as the database had it when this node last read it
+	serial              string   // as enrolled, or as seen at the first start
+	label               string
+	recordedReplacement string // serial number of the replacement device that this node recorded last; only the supervisor uses it
+	starts              uint64
+	acceptedPIN         [32]byte      // hash of the PIN that the token accepted last; never stored
+	badSigs             int           // signatures that did not verify
+	link                *process.Link // nil unless up or suspect
+	workerStatus        protocol.WorkerStatus
+	unusable            map[KeyID]string // keys that this token cannot use
+	drift               map[KeyID]string // those of them that the server has marked, and not the worker; see markDrift
+	run                 *supervision     // the current supervision; nil: none
+	decisions           uint64           // how often this node has recorded its standing; see [syncSnapshot]
+	activation          *activation      // of an offline member; nil: none
 }
 
-// live is what signing needs of a member that is up; it never changes.
+// live is an immutable snapshot of what signing needs of a member that is up. It lets signing work without the member's lock.
 type live struct {
-	link *process.Link
-	bad  map[KeyID]string
+	link     *process.Link
+	unusable map[KeyID]string
 }
 
-// supervision is one period of supervision, from a launch to its end.
+// supervision is one run of the goroutine that keeps a member's worker alive, from launch to halt.
 type supervision struct {
 	cancel  context.CancelFunc
 	settled chan struct{} // closed when the first start has succeeded or failed
@@ -128,32 +128,32 @@ type supervision struct {
 	ended   chan struct{}
 }
 
-func (r *supervision) done() { r.settle.Do(func() { close(r.settled) }) }
+func (run *supervision) markSettled() { run.settle.Do(func() { close(run.settled) }) }
 
 const (
 	backoffMin = 10 * time.Millisecond
 	backoffMax = 500 * time.Millisecond // a member is back soon after the cause is gone
 )
 
-// launch begins the supervision of a member that has none.
+// launch starts the supervisor of a member that has none.
 func (m *member) launch(ctx context.Context) *supervision {
 	ctx, cancel := context.WithCancel(ctx)
-	r := &supervision{cancel: cancel, settled: make(chan struct{}), ended: make(chan struct{})}
+	run := &supervision{cancel: cancel, settled: make(chan struct{}), ended: make(chan struct{})}
 
 	m.mu.Lock()
-	m.run = r
+	m.run = run
 	m.mu.Unlock()
 
 	m.cluster.wg.Go(func() {
-		defer close(r.ended)
+		defer close(run.ended)
 		defer cancel()
-		m.supervise(ctx, r)
+		m.supervise(ctx, run)
 	})
 
-	return r
+	return run
 }
 
-// halt ends the supervision and the worker with it.
+// halt stops the supervisor and its worker, and waits for both.
 func (m *member) halt() {
 	m.mu.Lock()
 	r := m.run
@@ -165,19 +165,22 @@ func (m *member) halt() {
 	}
 }
 
-// supervise keeps a worker running until ctx ends or the member is fenced.
-func (m *member) supervise(ctx context.Context, r *supervision) {
-	defer r.done()
+// supervise keeps a worker running, with exponential backoff, until ctx ends or the member is fenced or inactive.
+func (m *member) supervise(ctx context.Context, run *supervision) {
+	defer run.markSettled()
 
 	wait := backoffMin
-	var foreign time.Time // since when another token seems to be there
+	var foreignSince time.Time // when a different token first seemed to be there
 	m.setState(Starting, nil)
 
 	for ctx.Err() == nil {
 		l, err := m.start(ctx)
 		if err == nil {
 			began := time.Now()
-			err = m.serve(ctx, l, r)
+			err = m.serve(ctx, l, run)
+
+			// Only a worker that has lasted resets the backoff, so one that dies right after each start is not restarted at full
+			// speed.
 			if time.Since(began) > 10*time.Second {
 				wait = backoffMin
 			}
@@ -187,20 +190,23 @@ func (m *member) supervise(ctx context.Context, r *supervision) {
 			return
 		}
 
-		// A token whose files or network are coming back can look like an empty or a different one.
+		// A token whose files or network are coming back can look like an empty or a different one. So that fault fences
+		// the member only once it has lasted for Config.Settle.
 		switch {
 		case !errors.Is(err, ErrForeign):
-			foreign = time.Time{}
-		case foreign.IsZero():
-			foreign = time.Now()
+			foreignSince = time.Time{}
+		case foreignSince.IsZero():
+			foreignSince = time.Now()
 			m.log.Warn("the HSM member seems to have a different token; checking again before the member is fenced",
-				"for", m.cluster.settle, "err", err)
+				"for", m.cluster.foreignTokenGrace, "err", err)
 		}
-		if mustFence(err) && (foreign.IsZero() || time.Since(foreign) >= m.cluster.settle) {
+		mayComeBack := !foreignSince.IsZero() && time.Since(foreignSince) < m.cluster.foreignTokenGrace
+		if mustFence(err) && !mayComeBack {
 			m.setState(Fenced, err)
 			return
 		}
 
+		// Wrong signatures or an operator may have fenced the member while its worker ran.
 		if m.status().State == Fenced {
 			return
 		}
@@ -208,13 +214,14 @@ func (m *member) supervise(ctx context.Context, r *supervision) {
 			m.setState(Inactive, err)
 			return
 		}
-		if errors.Is(err, errRenewed) {
+		if errors.Is(err, errRestartWanted) {
 			m.setState(Starting, nil)
 			continue
 		}
 
+		// A failed start also settles the supervision, so Open does not wait for a member that is down.
 		m.setState(Down, err)
-		r.done()
+		run.markSettled()
 
 		select {
 		case <-time.After(wait):
@@ -226,21 +233,31 @@ func (m *member) supervise(ctx context.Context, r *supervision) {
 	}
 }
 
-// mustFence reports whether an error must not be retried.
+// mustFence reports whether a worker has ended for a reason that a restart cannot cure. With a wrong PIN, restarts would even
+// lock the token.
 func mustFence(err error) bool {
 	var f *protocol.Fault
-	return errors.As(err, &f) &&
-		(f.Code == protocol.ExitPIN || f.Code == protocol.ExitForeign || f.Code == protocol.ExitRandom || f.Code == protocol.ExitGrant)
+	if !errors.As(err, &f) {
+		return false
+	}
+
+	switch f.Code {
+	case protocol.ExitPIN, protocol.ExitForeign, protocol.ExitRandom, protocol.ExitGrant:
+		return true
+	}
+	return false
 }
 
-// start starts a worker and waits until it has opened the token and found its keys.
+// start starts a worker, and waits until it has opened the token, found its keys and signed a probe.
 func (m *member) start(ctx context.Context) (*process.Link, error) {
 	if err := protocol.CheckModule(m.cfg.Module); err != nil {
 		return nil, err
 	}
 
+	// The worker remembers a rejected PIN by its source and the time at which that was written. The source is looked at
+	// before the PIN is read, so that a correction in between is not taken for the rejected PIN.
 	var source protocol.PINSource
-	if m.cfg.PINSource != nil { // before the PIN is read, so that a correction in between is not taken for the rejected PIN
+	if m.cfg.PINSource != nil {
 		source = m.cfg.PINSource()
 	}
 
@@ -248,11 +265,14 @@ func (m *member) start(ctx context.Context) (*process.Link, error) {
 	if err != nil {
 		return nil, err
 	}
+
+	// The worker is told whether the token has accepted this very PIN since the server started. If so, a crash during its login
+	// does not count as a rejection.
 	pin := sha256.Sum256([]byte(strings.Join(secrets, "")))
 
 	m.mu.Lock()
 	m.starts++
-	accepted := m.accepted == pin
+	accepted := m.acceptedPIN == pin
 	serial := m.serial
 	m.mu.Unlock()
 	if n := journal.Unwritten(m.cfg.JournalPath); n > 0 {
@@ -267,10 +287,15 @@ func (m *member) start(ctx context.Context) (*process.Link, error) {
 
 	l := process.NewLink(p, m.setSessions, m.workerEnded)
 	load := m.cluster.loadRequest(m.cfg.Name)
-	load.Module, load.Reserved, load.Label, load.Serial, load.Journal = m.cfg.Module, m.cfg.Reserved, m.cfg.TokenLabel,
-		serial, m.cfg.JournalPath
-	load.Sessions, load.Native = m.cfg.Sessions, m.cfg.Replication == ReplicateNative
-	load.Weak, load.DeviceSettings = m.cfg.WeakUnwrap, m.cfg.Current().DeviceSettings
+	load.Module = m.cfg.Module
+	load.Reserved = m.cfg.Reserved
+	load.Label = m.cfg.TokenLabel
+	load.Serial = serial
+	load.Journal = m.cfg.JournalPath
+	load.Sessions = m.cfg.Sessions
+	load.Native = m.native()
+	load.Weak = m.cfg.WeakUnwrap
+	load.DeviceSettings = m.cfg.Current().DeviceSettings
 	load.Role = m.cfg.Role
 	load.InParts = m.cfg.JournalInParts
 
@@ -279,14 +304,17 @@ func (m *member) start(ctx context.Context) (*process.Link, error) {
 	load.PINAccepted = accepted
 	load.SeveralNodes = m.cluster.severalNodes && m.cfg.Role != RoleOffline
 	load.Others = m.cluster.otherSerials(m)
+
+	// The worker must stop retrying a throttled HSM before the server's deadline, at which it would be killed.
 	load.RetryMillis = int(m.cluster.signTimeout.Milliseconds() * 8 / 10)
+
 	ctx, cancel := context.WithTimeout(ctx, process.StartTimeout)
 	defer cancel()
 
-	err = m.load(ctx, l, load)
+	err = m.sendLoad(ctx, l, load)
 	if err == nil {
 		m.mu.Lock()
-		m.accepted = pin
+		m.acceptedPIN = pin
 		m.mu.Unlock()
 		err = m.firstProbe(l)
 	}
@@ -303,19 +331,19 @@ func (m *member) start(ctx context.Context) (*process.Link, error) {
 
 // firstProbe has a new worker sign its probe text before anyone waits for it: a token that opens and does not sign is not up.
 func (m *member) firstProbe(l *process.Link) error {
-	k := m.cluster.keys.probeKey(m.cfg.Name)
-	if k == nil || !k.isOn(m) || !k.usable() {
+	k := m.cluster.keys.usableProbeKey(m.cfg.Name)
+	if k == nil {
 		return nil // the probe key is not generated yet
 	}
 
 	m.mu.Lock()
-	why := m.bad[k.id]
+	why := m.unusable[k.id]
 	m.mu.Unlock()
 	if why != "" {
 		return fmt.Errorf("%w: probe key: %s", ErrToken, why)
 	}
 
-	_, err := m.cluster.try(m, l, m.probe(k), m.cluster.signTimeout)
+	_, err := m.cluster.attempt(m, l, m.probeJob(k), m.cluster.signTimeout)
 	if err != nil {
 		return fmt.Errorf("probing after the start: %w", err)
 	}
@@ -327,10 +355,10 @@ func (m *member) firstProbe(l *process.Link) error {
 // probe. That signature is the evidence: only the vendor's own tools can move the probe key.
 func (m *member) recordReplacement(ctx context.Context) error {
 	st := m.status()
-	if st.Replacement == m.standIn {
+	if st.Replacement == m.recordedReplacement {
 		return nil
 	}
-	if k := m.cluster.keys.probeKey(st.Name); k == nil || !k.isOn(m) || !k.usable() {
+	if m.cluster.keys.usableProbeKey(st.Name) == nil {
 		return protocol.Faultf(protocol.ExitForeign, "%w: a member without a probe key cannot have a replacement", ErrForeign)
 	}
 
@@ -342,12 +370,12 @@ func (m *member) recordReplacement(ctx context.Context) error {
 		return fmt.Errorf("recording the member's device: %w", err)
 	}
 
-	m.standIn = st.Replacement
+	m.recordedReplacement = st.Replacement
 	return nil
 }
 
-// load sends a load request and processes its reply.
-func (m *member) load(ctx context.Context, l *process.Link, req protocol.LoadRequest) error {
+// sendLoad tells the worker which keys it must have, and notes which of them it cannot use.
+func (m *member) sendLoad(ctx context.Context, l *process.Link, req protocol.LoadRequest) error {
 	var reply protocol.LoadReply
 	if err := l.Control(ctx, protocol.OpLoad, req, &reply); err != nil {
 		return err
@@ -357,6 +385,7 @@ func (m *member) load(ctx context.Context, l *process.Link, req protocol.LoadReq
 	m.mu.Lock()
 	defer m.mu.Unlock()
 
+	// The serial number is pinned by the enrolment or, before genesis, by the first worker that opens the token.
 	if m.serial != "" && m.serial != reply.Status.Serial {
 		return &protocol.Fault{
 			Code: protocol.ExitForeign,
@@ -364,38 +393,43 @@ func (m *member) load(ctx context.Context, l *process.Link, req protocol.LoadReq
 		}
 	}
 
-	m.serial, m.label, m.head = reply.Status.Serial, reply.Status.Label, reply.Status
+	m.serial = reply.Status.Serial
+	m.label = reply.Status.Label
+	m.workerStatus = reply.Status
 	for _, k := range req.Keys {
 		id := hex.EncodeToString(k.ID[:])
 		if why, bad := reply.Bad[id]; bad {
-			if m.bad[k.ID] != why && !unproved[k.ID] { // a new key may become visible later
+			// A missing key that is still unproved is not an error, because it may become visible later.
+			if m.unusable[k.ID] != why && !unproved[k.ID] {
 				m.log.Error("key cannot be used on this member", "key_id", id, "why", why)
 			}
-			m.bad[k.ID] = why
+			m.unusable[k.ID] = why
 		} else {
-			delete(m.bad, k.ID)
+			// A key that the worker finds intact stays out of use while the server has marked it.
+			delete(m.unusable, k.ID)
 			if why, drifted := m.drift[k.ID]; drifted {
-				m.bad[k.ID] = why
+				m.unusable[k.ID] = why
 			}
 		}
 	}
 
 	m.setSessions(reply.Status.Sessions)
 	if m.link == l && m.state == Up {
-		m.live.Store(&live{l, maps.Clone(m.bad)})
+		m.live.Store(&live{l, maps.Clone(m.unusable)})
 	}
 
 	return nil
 }
 
-// setSessions notes how much a member can do at the same time.
+// setSessions notes how many signatures a member can make at the same time.
 func (m *member) setSessions(n int) {
 	m.sessions.Store(int64(n))
 	m.cluster.resizeQueue()
 }
 
-// serve routes the member's requests to a worker until the worker exits, and reports why.
-func (m *member) serve(ctx context.Context, l *process.Link, r *supervision) error {
+// serve marks the member as up, so that requests reach its worker. It returns when the worker has ended, with the reason.
+func (m *member) serve(ctx context.Context, l *process.Link, run *supervision) error {
+	// The officers may have changed while the member was down. Its account learns that before it gets requests.
 	if err := m.cluster.sendRostersAtStart(ctx, m, l); err != nil {
 		m.log.Error("the roster could not be sent to the worker; it will get it at the next ceremony, or refuse that ceremony", "err", err)
 	}
@@ -405,12 +439,12 @@ func (m *member) serve(ctx context.Context, l *process.Link, r *supervision) err
 	m.setStateLocked(Up, nil)
 
 	if m.state == Up { // it may have been fenced while its worker started
-		m.live.Store(&live{l, maps.Clone(m.bad)})
+		m.live.Store(&live{l, maps.Clone(m.unusable)})
 	}
 	m.mu.Unlock()
 	m.lastUse.Store(time.Now().UnixNano())
 	m.cluster.resizeQueue()
-	r.done()
+	run.markSettled()
 	m.cluster.signalUp()
 
 	select {
@@ -423,13 +457,15 @@ func (m *member) serve(ctx context.Context, l *process.Link, r *supervision) err
 	m.live.Store(nil)
 	m.mu.Unlock()
 	m.cluster.resizeQueue()
+
+	// If the member is being halted, the worker is still alive and gets the chance to exit cleanly.
 	if ctx.Err() != nil {
 		l.Proc.Stop()
 		return ctx.Err()
 	}
 
 	err := l.Cause(l.Err())
-	if errors.Is(err, errRenewed) {
+	if errors.Is(err, errRestartWanted) {
 		return err
 	}
 
@@ -443,8 +479,10 @@ func (m *member) setState(s State, err error) {
 	m.setStateLocked(s, err)
 }
 
+// setStateLocked changes the state and logs the change. The caller holds m.mu.
 func (m *member) setStateLocked(s State, err error) {
-	if m.state == Fenced && s != Out { // only an operator can lift a fence
+	// Only an operator can lift a fence, so the supervisor's changes of state are ignored here.
+	if m.state == Fenced && s != Out {
 		return
 	}
 	if s != Up {
@@ -475,13 +513,24 @@ func (m *member) setStateLocked(s State, err error) {
 		m.state, m.since = s, time.Now()
 	}
 
-	if err != nil || s == Up || s == Inactive {
+	// The last error is kept while the worker restarts, so that the status still says why the member went down.
+	recovered := s == Up || s == Inactive
+	if recovered || err != nil {
 		m.err = err
 	}
 }
 
-// suspect takes the member out of rotation and kills its worker: its later replies are ignored.
-func (m *member) suspect(l *process.Link, why error) {
+// resetForStartLocked forgets the member's faults, and with them a fence, because an operator has let it in. The caller
+// holds m.mu.
+func (m *member) resetForStartLocked() {
+	m.state = Starting
+	m.err = nil
+	m.badSigs = 0
+}
+
+// markSuspect takes the member out of rotation and kills its worker, whose later replies are ignored. The supervisor then starts
+// a new one.
+func (m *member) markSuspect(l *process.Link, why error) {
 	m.mu.Lock()
 	if m.link == l {
 		m.setStateLocked(Suspect, why)
@@ -490,15 +539,16 @@ func (m *member) suspect(l *process.Link, why error) {
 	l.FailWith(why)
 }
 
-// wrongSignature counts a signature that did not verify; the second one fences.
-func (m *member) wrongSignature(l *process.Link) {
+// noteWrongSignature counts a signature that did not verify. The second one fences the member, and that is recorded.
+func (m *member) noteWrongSignature(l *process.Link) {
 	m.mu.Lock()
 	m.badSigs++
 	n := m.badSigs
 	m.mu.Unlock()
 	m.log.Error("HSM made a signature that does not verify", "count", n)
 
-	if n == 2 { // concurrent bad signatures change nothing further
+	// Only the caller that counts the second one acts, so concurrent wrong signatures do not record the fence again.
+	if n == 2 {
 		m.setState(Fenced, fmt.Errorf("%w: %d times; the key or the HSM is damaged", errBadSig, n))
 		l.FailWith(errBadSig)
 		m.cluster.background(func(ctx context.Context) {
@@ -510,7 +560,7 @@ func (m *member) wrongSignature(l *process.Link) {
 // publicStatus is like status, but does not show a joining member as up.
 func (m *member) publicStatus() MemberStatus {
 	s := m.status()
-	if s.State == Up && m.sealed.Load() {
+	if s.State == Up && m.proofsOnly.Load() {
 		s.State = Joining
 	}
 	return s
@@ -529,17 +579,17 @@ func (m *member) status() MemberStatus {
 		Serial:      m.serial,
 		Label:       m.label,
 		Standing:    m.standing,
-		Model:       m.head.Model,
+		Model:       m.workerStatus.Model,
 		Starts:      m.starts,
 		Calls:       m.calls.Load(),
 		Outstanding: m.outstanding.Load(),
-		JournalSeq:  m.head.JournalSeq,
+		JournalSeq:  m.workerStatus.JournalSeq,
 		Sessions:    m.sessions.Load(),
 		Replication: m.cfg.Replication,
 		Role:        m.cfg.Role,
-		Bad:         maps.Clone(m.bad),
-		Profile:     m.head.Profile,
-		Replacement: m.head.Replacement,
+		Bad:         maps.Clone(m.unusable),
+		Profile:     m.workerStatus.Profile,
+		Replacement: m.workerStatus.Replacement,
 	}
 
 	if m.state == Down {
@@ -552,7 +602,7 @@ func (m *member) status() MemberStatus {
 		s.Until = m.activation.until.UTC().Truncate(time.Second)
 	}
 
-	copy(s.JournalHead[:], m.head.JournalHead)
+	copy(s.JournalHead[:], m.workerStatus.JournalHead)
 	if m.link != nil {
 		s.Pid = m.link.Proc.OS().Pid
 	}
@@ -564,7 +614,25 @@ func (m *member) status() MemberStatus {
 func (m *member) restarting() bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	return m.state == Starting || m.state == Down || m.state == Suspect || m.state == Up
+
+	// Up counts too, because the supervisor may not have noticed yet that the worker has ended.
+	switch m.state {
+	case Starting, Down, Suspect, Up:
+		return true
+	}
+	return false
+}
+
+// canSign reports whether the member holds the key, is up, and can use its copy.
+func (m *member) canSign(k *Key) bool { return k.isOn(m) && m.linkFor(k.id) != nil }
+
+// linkForCallers returns the link of a member that may be given callers' requests for the key, and otherwise nil. Unlike
+// canSign it excludes a member that is up only for its proofs.
+func (m *member) linkForCallers(k *Key) *process.Link {
+	if m.proofsOnly.Load() || !k.isOn(m) {
+		return nil
+	}
+	return m.linkFor(k.id)
 }
 
 // linkFor returns the link of a member that is up and can use the key.
@@ -573,7 +641,7 @@ func (m *member) linkFor(id KeyID) *process.Link {
 	if l == nil || l.link.Ended() {
 		return nil
 	}
-	if _, bad := l.bad[id]; bad {
+	if _, bad := l.unusable[id]; bad {
 		return nil
 	}
 	return l.link
@@ -592,12 +660,15 @@ func (m *member) refreshStatus(ctx context.Context) {
 	}
 
 	m.mu.Lock()
-	m.head = st
+	m.workerStatus = st
 	m.mu.Unlock()
 }
 
 // native reports whether the vendor's cluster behind the module copies its keys itself.
 func (m *member) native() bool { return m.cfg.Replication == ReplicateNative }
+
+// canWrap reports whether the member can be the source of a copy, a backup or an export.
+func (m *member) canWrap() bool { return !m.native() && !m.cfg.WeakUnwrap }
 
 // workerEnded notes when a worker that was up went away, so that requests wait briefly for its successor.
 func (m *member) workerEnded(l *process.Link) {
@@ -629,9 +700,9 @@ func (m *member) awaitIdle(ctx context.Context) error {
 
 func (m *member) mayHold(p audit.Purpose) bool { return m.cfg.Role.MayHold(p) }
 
-// goesWithout reports whether the member is passed over for keys of an algorithm. That is so for ML-DSA only, which devices
-// gain one by one; any other that a member lacks is refused.
-func (m *member) goesWithout(algorithm string) bool {
+// skippedFor reports whether the member is passed over for keys of an algorithm that it lacks. That applies to ML-DSA only, which
+// devices gain one by one. If a member lacks any other algorithm, the key is refused.
+func (m *member) skippedFor(algorithm string) bool {
 	return keyalg.IsMLDSA(algorithm) && !m.status().Profile.Has(algorithm)
 }
 
@@ -639,11 +710,11 @@ func (m *member) goesWithout(algorithm string) bool {
 func (m *member) assumeProfile(p device.Profile) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	m.head.Profile = p
+	m.workerStatus.Profile = p
 }
 
 func (m *member) hasEdwards() bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	return m.head.Edwards
+	return m.workerStatus.Edwards
 }

@@ -84,7 +84,7 @@ func (cl *cluster) inspect(ctx context.Context, auth protocol.Mandate, cfg Membe
 	}, nil
 }
 
-// ownSpecs returns the keys generated for a member when it joins: see joinActs.
+// ownSpecs returns the keys that are generated for a member when it joins: its probe key, and perhaps a checkpoint key.
 func (cl *cluster) ownSpecs(cfg MemberConfig, t protocol.TokenInfo) []KeySpec {
 	specs := []KeySpec{cl.keys.probeSpec(cfg.Name)}
 	if cl.getsCheckpointKey(cfg.Role) {
@@ -94,7 +94,7 @@ func (cl *cluster) ownSpecs(cfg MemberConfig, t protocol.TokenInfo) []KeySpec {
 	return specs
 }
 
-// joinActs returns the acts under which a member joins.
+// joinActs returns the acts under which a member joins: first its enrolment, then the generation of each of its own keys.
 func joinActs(name, serial string, role Role, own []KeySpec) []string {
 	acts := []string{admin.AddMemberAct(name, serial, string(role))}
 	for _, p := range own {
@@ -122,6 +122,8 @@ func (ms *Membership) AddMember(ctx context.Context, grant *admin.Grant, cfg Mem
 	defer unlock()
 
 	auth := ms.mandates.ForGrant(ctx, grant)
+
+	// 1. Read the token again. The act names its serial number, so the grant fits only the token that the officers saw.
 	cand, err := ms.cluster.inspect(ctx, auth, cfg)
 	if err != nil {
 		return err
@@ -139,26 +141,28 @@ func (ms *Membership) AddMember(ctx context.Context, grant *admin.Grant, cfg Mem
 		return fmt.Errorf("member %s: %w", cfg.Name, err)
 	}
 
+	// 2. Start the sources now, so that they generate their transport keys while the new member's worker starts.
 	sources, keys, err := ms.openSourcesFor(ctx, auth, m)
-	defer sources.end() // generates its transport key while the worker starts
+	defer sources.end()
 	if err != nil {
 		return err
 	}
 
 	if cfg.Role == RoleOffline {
-		if err := ms.custody.drawPIN(ctx, auth, m, cand); err != nil {
+		if err := ms.custody.generateUserPIN(ctx, auth, m, cand); err != nil {
 			return err
 		}
 		defer m.endKeeper()
 		progress("a user PIN that nobody has seen is split among the officers")
 	}
 
+	// 3. Enrol the member as drained. A failure or crash from here on leaves it so, and another AddMember continues.
 	if err := ms.startJoining(ctx, grant, m); err != nil {
 		return err
 	}
 
 	defer func() {
-		if err != nil { // enrolled, but it has not joined: drained, as the database has it
+		if err != nil {
 			m.halt()
 			err = fmt.Errorf("%w; member %s stays drained: run hsm add again once the cause is fixed, or hsm remove", err, cfg.Name)
 			if m.status().State != Fenced { // bad signatures or an operator may have fenced it meanwhile
@@ -168,6 +172,9 @@ func (ms *Membership) AddMember(ctx context.Context, grant *admin.Grant, cfg Mem
 	}()
 
 	progress("worker is up, member is enrolled and still drained")
+
+	// 4. Generate its own keys, and copy the others to it. These copies are recorded without a row: the member counts as a holder
+	// of a key only from the proof on.
 	if specs := ms.keys.stillToGenerate(cand.Own); len(specs) > 0 {
 		if _, err := ms.lifecycle.generate(ctx, grant, auth, specs); err != nil {
 			return fmt.Errorf("member %s: its own keys: %w", cfg.Name, err)
@@ -176,7 +183,7 @@ func (ms *Membership) AddMember(ctx context.Context, grant *admin.Grant, cfg Mem
 
 	for from, objects := range keys {
 		err := ms.lifecycle.replicate(ctx, from, sources[from], auth.For(cand.Acts...), map[*member][]protocol.KeyObject{m: objects},
-			func(c copied) error {
+			func(c keyCopy) error {
 				k := ms.keys.withID(c.key.ID)
 				progress(fmt.Sprintf("key %s is copied", k.name))
 				return ms.lifecycle.recordCopy(ctx, grant, c, &pendingKey{rec: k.record()})
@@ -186,6 +193,7 @@ func (ms *Membership) AddMember(ctx context.Context, grant *admin.Grant, cfg Mem
 		}
 	}
 
+	// 5. Prove every copy. Only then is the member recorded as active, and given requests.
 	if err := ms.proveCopies(ctx, grant, m, progress); err != nil {
 		return err
 	}
@@ -193,7 +201,7 @@ func (ms *Membership) AddMember(ctx context.Context, grant *admin.Grant, cfg Mem
 		return err
 	}
 
-	m.sealed.Store(false)
+	m.proofsOnly.Store(false)
 	if cfg.Role == RoleOffline {
 		m.goInactive()
 		progress("the member is offline and inactive; to use it: chancery hsm activate " + cfg.Name)
@@ -209,55 +217,72 @@ func (ms *Membership) AddMember(ctx context.Context, grant *admin.Grant, cfg Mem
 func (ms *Membership) joiningMember(cfg MemberConfig, cand Candidate) (*member, error) {
 	for _, m := range ms.cluster.list() {
 		st := m.status()
-		if st.State == Out && st.Serial == cand.Serial { // it may have gained ML-DSA, and then lacks those keys
+
+		// A drained member's device may have gained ML-DSA since it was last seen. It then lacks those keys, and can get them.
+		sameTokenDrained := st.State == Out && st.Serial == cand.Serial
+		if sameTokenDrained {
 			m.assumeProfile(cand.profile)
 		}
 
+		if m.cfg.Name != cfg.Name {
+			if slices.Contains([]string{st.Serial, st.Replacement, protocol.SharedSerial(st.Serial, st.Label)}, cand.Serial) {
+				return nil, fmt.Errorf("%w: token %s is already member %s", audit.ErrExists, cand.Serial, m.cfg.Name)
+			}
+			continue
+		}
+
 		switch {
-		case m.cfg.Name == cfg.Name && m.cfg.Role != cfg.Role:
+		case m.cfg.Role != cfg.Role:
 			return nil, fmt.Errorf(
 				"%w: member %s is enrolled with %s, the configuration says %s; a role cannot be changed: correct hsm.members, "+
 					"or remove the member first", ErrStanding, cfg.Name, protocol.RoleText(m.cfg.Role), protocol.RoleText(cfg.Role))
-		case m.cfg.Name == cfg.Name && m.native() != (cfg.Replication == ReplicateNative):
+		case m.native() != (cfg.Replication == ReplicateNative):
 			return nil, fmt.Errorf("%w: member %s is enrolled with replication %s; to change that, remove the member first",
 				ErrStanding, cfg.Name, st.Replication)
-		case m.cfg.Name == cfg.Name && st.State == Out && st.Serial == cand.Serial && !ms.hasAllKeys(m):
+		case sameTokenDrained && !ms.hasAllKeys(m):
+			// This continues an earlier AddMember, with the configuration as it is now.
 			m.cfg.Member = cfg
 			m.cfg.TokenSerial = cand.Serial
-			m.sealed.Store(true)
+			m.proofsOnly.Store(true)
 			return m, nil
-		case m.cfg.Name == cfg.Name:
+		default:
 			return nil, fmt.Errorf(
 				"%w: member %s is enrolled with token %s and is %s; to readmit a drained or fenced member: chancery hsm admit",
 				audit.ErrExists, cfg.Name, st.Serial, st.State)
-		case slices.Contains([]string{st.Serial, st.Replacement, protocol.SharedSerial(st.Serial, st.Label)}, cand.Serial):
-			return nil, fmt.Errorf("%w: token %s is already member %s", audit.ErrExists, cand.Serial, m.cfg.Name)
 		}
 	}
 
 	cfg.TokenSerial = cand.Serial
 	m := ms.cluster.newMember(cfg, Out)
 	m.assumeProfile(cand.profile)
-	m.sealed.Store(true)
+	m.proofsOnly.Store(true)
 	return m, nil
 }
 
 // hasAllKeys reports whether a member holds all keys that it should hold.
 func (ms *Membership) hasAllKeys(m *member) bool {
-	p := ms.keys.probeKey(m.cfg.Name)
-	return p != nil && p.usable() && len(ms.missingOn(m)) == 0 &&
-		!slices.ContainsFunc(ms.keys.all(), func(k *Key) bool { return k.isOn(m) && k.State() == KeyUnproved })
+	if ms.keys.usableProbeKey(m.cfg.Name) == nil || len(ms.missingOn(m)) > 0 {
+		return false
+	}
+	return !slices.ContainsFunc(ms.keys.all(), func(k *Key) bool { return k.isOn(m) && k.State() == KeyUnproved })
 }
 
-// missingOn returns the keys that a member should hold and does not.
+// missingOn returns the keys that a member should hold and does not, oldest first.
 func (ms *Membership) missingOn(m *member) (out []*Key) {
 	for _, k := range ms.keys.all() {
 		switch {
-		case k.isOn(m), k.confined, k.adopted != nil, k.purpose == audit.PurposeProbe, k.State() != KeyUsable && k.State() != KeyDisabled:
-		case len(k.Members()) == 0: // it was lost with its HSMs
-		case !m.replicates(), !m.mayHold(k.purpose), m.goesWithout(k.alg.Name):
-		case keyalg.IsMLDSA(k.alg.Name) && m.status().Profile.Version == 0: // nothing is known of a member that was drained at the start
-		case m.native(), k.alg.Scheme == keyalg.SchemeEdDSA, ms.nativeOnly(k): // nothing can be wrapped into it, or out
+		case k.isOn(m):
+		case k.confined, k.adopted != nil, k.purpose == audit.PurposeProbe:
+		// The key stays where it is.
+		case k.State() != KeyUsable && k.State() != KeyDisabled:
+		case len(k.Members()) == 0:
+		// The key was lost with its HSMs.
+		case !m.replicates(), !m.mayHold(k.purpose), m.skippedFor(k.alg.Name):
+		// The member's role or device excludes the key.
+		case keyalg.IsMLDSA(k.alg.Name) && m.status().Profile.Version == 0:
+		// The member has been drained since the server started, so it is not known whether it has ML-DSA.
+		case m.native(), k.alg.Scheme == keyalg.SchemeEdDSA, ms.nativeOnly(k):
+		// The key cannot be wrapped where it is, or not be unwrapped on this member.
 		default:
 			out = append(out, k)
 		}
@@ -323,6 +348,7 @@ func (ms *Membership) startJoining(ctx context.Context, grant *admin.Grant, m *m
 		return nil
 	}
 
+	// The member is enrolled only after its worker has come up, so a wrong PIN or module leaves no entry.
 	if err := ms.cluster.recordMember(ctx, grant, m.status(), StandingDrained); err != nil {
 		ms.cluster.drop(m)
 		return err
@@ -331,20 +357,22 @@ func (ms *Membership) startJoining(ctx context.Context, grant *admin.Grant, m *m
 	return nil
 }
 
-// proveCopies proves every key that is there for the first time, and then counts the
-// member among those that hold it.
+// proveCopies proves each key that was copied to a joining member. The row that makes the member a holder of the key commits with
+// the proof.
 func (ms *Membership) proveCopies(ctx context.Context, grant *admin.Grant, m *member, progress func(string)) error {
 	missing := ms.missingOn(m)
+
+	// The member is not listed as a holder yet, so the usual load request leaves these keys out.
 	load := ms.cluster.loadRequest(m.cfg.Name)
 	for _, k := range missing {
-		load.Keys = append(load.Keys, k.pinned())
+		load.Keys = append(load.Keys, k.pinnedKey())
 	}
 
 	l := m.worker()
 	if l == nil {
 		return fmt.Errorf("%w: member %s went down while joining", ErrUnavailable, m.cfg.Name)
 	}
-	if err := m.load(ctx, l, load); err != nil {
+	if err := m.sendLoad(ctx, l, load); err != nil {
 		return fmt.Errorf("registering keys with member %s: %w", m.cfg.Name, err)
 	}
 
@@ -352,7 +380,7 @@ func (ms *Membership) proveCopies(ctx context.Context, grant *admin.Grant, m *me
 		if err := ms.door.proveOn(ctx, grant, k, m, record.KeyCopied{ID: k.id, Member: m.cfg.Name}); err != nil {
 			return fmt.Errorf("proving key %q on member %s: %w", k.name, m.cfg.Name, err)
 		}
-		k.setMembers(append(k.Members(), m.cfg.Name)) // the member is sealed until all are proved
+		k.setMembers(append(k.Members(), m.cfg.Name))
 		progress(fmt.Sprintf("key %s passed its key proof", k.name))
 	}
 

@@ -61,6 +61,7 @@ func (ms *Membership) Drain(ctx context.Context, name, reason string, force bool
 		return err
 	}
 
+	// The decision is recorded before it takes effect, so a crash in between leaves the member drained.
 	if err := ms.cluster.recordStanding(ctx, m, StandingDrained, reason); err != nil {
 		return err
 	}
@@ -81,12 +82,19 @@ func (ms *Membership) Drain(ctx context.Context, name, reason string, force bool
 // checkNotLast refuses to take out the only member that can sign with some key.
 func (ms *Membership) checkNotLast(m *member) error {
 	for _, k := range ms.keys.all() {
-		if !k.usable() || !k.isOn(m) || !m.replicates() || k.purpose == audit.PurposeProbe ||
-			k.purpose == audit.PurposeCheckpoint && ms.checkpointKeyElsewhere(m, true, false) {
+		if !k.usable() || !k.isOn(m) {
 			continue
 		}
-		other := slices.ContainsFunc(ms.cluster.list(), func(o *member) bool { return o != m && k.isOn(o) && o.linkFor(k.id) != nil })
-		if !other {
+
+		// Nobody relies on an offline member being up, or on a probe key. Any checkpoint key can sign in place of another.
+		if !m.replicates() || k.purpose == audit.PurposeProbe {
+			continue
+		}
+		if k.purpose == audit.PurposeCheckpoint && ms.othersCanSignCheckpoints(m) {
+			continue
+		}
+
+		if !ms.cluster.anotherCanSign(k, m) {
 			return fmt.Errorf("%w: member %s is the only one that can sign with key %s now; bring up or add another member first",
 				ErrStanding, m.cfg.Name, k.name)
 		}
@@ -103,15 +111,17 @@ func (ms *Membership) Fence(ctx context.Context, name, reason string) error {
 		return err
 	}
 
-	out := func() {
+	fence := func() {
 		m.setState(Fenced, fmt.Errorf("fenced: %s", audit.Text(reason, 200)))
 		m.halt()
 		ms.cluster.resizeQueue()
 	}
 
-	out()
+	// The fence takes effect before it is recorded, so it holds even if the ledger is down. Fence takes no lock on acts, so
+	// an Admit may run meanwhile; the second call undoes that.
+	fence()
 	err = ms.cluster.recordStanding(ctx, m, StandingFenced, reason)
-	out() // even if it was readmitted meanwhile
+	fence()
 	return err
 }
 
@@ -133,7 +143,8 @@ func (ms *Membership) Admit(ctx context.Context, name, reason string) error {
 		return err
 	}
 
-	if m.cfg.Role == RoleOffline { // its keys are proved when it is activated
+	// An offline member has no worker to start. Its token is checked when officers activate it.
+	if m.cfg.Role == RoleOffline {
 		err := ms.cluster.recordStanding(ctx, m, StandingActive, reason)
 		if err == nil {
 			m.setState(Out, nil) // the one way out of fenced
@@ -142,9 +153,10 @@ func (ms *Membership) Admit(ctx context.Context, name, reason string) error {
 		return err
 	}
 
+	// The member gets no requests from callers until its keys are proved and the decision is recorded.
 	was := m.status()
 	m.halt()
-	m.sealed.Store(true) // no requests before the proofs
+	m.proofsOnly.Store(true)
 
 	err = ms.cluster.bringUp(ctx, m)
 	if err == nil {
@@ -154,6 +166,7 @@ func (ms *Membership) Admit(ctx context.Context, name, reason string) error {
 		err = ms.recordActive(ctx, m, reason)
 	}
 	if err != nil {
+		// The member goes back to its earlier state. That is set directly, because bringUp has reset it.
 		m.halt()
 		m.mu.Lock()
 		if m.state != Fenced { // bad signatures or an operator may have fenced it meanwhile
@@ -165,17 +178,21 @@ func (ms *Membership) Admit(ctx context.Context, name, reason string) error {
 		return fmt.Errorf("member %s is not admitted: %w", name, err)
 	}
 
-	m.sealed.Store(false)
+	m.proofsOnly.Store(false)
 	ms.cluster.resizeQueue()
 	ms.cluster.signalUp()
 	return nil
 }
 
-// proveKeysOn proves every key that a member holds, on that member.
+// proveKeysOn proves a member's keys on that member, except those that sign in ceremonies only.
 func (ms *Membership) proveKeysOn(ctx context.Context, m *member) error {
 	var held []*Key
 	for _, k := range ms.keys.all() {
-		if k.isOn(m) && (ms.door.provedRegularly(k) || k.purpose == audit.PurposeProbe && k.usable()) { // a root signs in ceremonies only
+		if !k.isOn(m) {
+			continue
+		}
+		usableProbeKey := k.purpose == audit.PurposeProbe && k.usable()
+		if ms.door.provedRegularly(k) || usableProbeKey {
 			held = append(held, k)
 		}
 	}
@@ -191,7 +208,7 @@ func (ms *Membership) proveKeysOn(ctx context.Context, m *member) error {
 
 // RemoveMember removes a member from the cluster permanently. It must be drained or fenced. The keys on its token are not
 // touched: destroy them with the vendor's tools, or wipe the token. Its probe and checkpoint keys count as destroyed from
-// then on; the last member with a checkpoint key of leaf 0 cannot leave. The act is admin.RemoveMemberAct.
+// then on; the last member with a checkpoint key of entry 0 cannot leave. The act is admin.RemoveMemberAct.
 func (ms *Membership) RemoveMember(ctx context.Context, grant *admin.Grant, name string) error {
 	unlock, err := ms.coordinator.lock(ctx, lockTimeout(grant))
 	if err != nil {
@@ -212,12 +229,14 @@ func (ms *Membership) RemoveMember(ctx context.Context, grant *admin.Grant, name
 		return fmt.Errorf("member %s: %w", name, err)
 	}
 
-	for _, k := range ends { // first, so that a crash leaves a member that can be removed again
+	// The checkpoint keys end first, so that a crash in between leaves a member whose removal can be repeated.
+	for _, k := range ends {
 		if err := ms.endCheckpointKey(ctx, grant, k); err != nil {
 			return err
 		}
 	}
 
+	// The removal and the loss of the member's copies commit in one transaction. Memory follows only after that.
 	rows := []audit.Projection{record.SetStanding{Member: name, To: StandingRemoved}}
 	for _, k := range held {
 		rows = append(rows, record.KeyGone{ID: k.id, Member: name})
@@ -255,8 +274,10 @@ func (ms *Membership) endCheckpointKey(ctx context.Context, grant *admin.Grant, 
 	f := k.stateFields(KeyDestroyed, "its member leaves")
 	f.Hash(audit.TagGrant, grant.Hash())
 	to := record.SetKeyState{ID: k.id, From: []KeyState{KeyUnproved, KeyUsable, KeyDisabled, KeyQuarantined}, To: KeyDestroyed}
+
+	// The key stops signing before the entry is written, because no checkpoint that covers the entry may rely on it alone.
 	was := k.State()
-	k.setState(KeyDestroyed) // first: no checkpoint that covers the entry may rely on this key alone
+	k.setState(KeyDestroyed)
 	if _, err := ms.ledger.Append(ctx, audit.Event(audit.OpKeyState, f), to); err != nil {
 		k.setState(was)
 		return fmt.Errorf("recording the destruction of key %q: %w", k.name, err)

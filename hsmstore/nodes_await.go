@@ -12,8 +12,9 @@ const (
 	awaitNodesInterval = 100 * time.Millisecond
 )
 
-// AwaitOtherNodes returns when every key has the state here that the database gives it. It is for callers that are about to judge or
-// report on a key which another node may just have changed. It gives up after some seconds: the following itself logs its errors.
+// AwaitOtherNodes waits until every key has the state on this node that it has in the database. It is for callers that are about
+// to judge or report on a key which another node may just have changed. It gives up silently after five seconds, because the sync
+// logs its own errors.
 func (s *Store) AwaitOtherNodes(ctx context.Context) {
 	co := s.coordinator
 	if co.nodes == nil {
@@ -25,7 +26,10 @@ func (s *Store) AwaitOtherNodes(ctx context.Context) {
 
 	for {
 		keys, _, err := co.nodes.Rows(ctx)
-		if err != nil || !slices.ContainsFunc(keys, co.isBehind) {
+		if err != nil {
+			return
+		}
+		if !slices.ContainsFunc(keys, co.isBehind) {
 			return
 		}
 		co.cluster.requestSync()
@@ -35,7 +39,8 @@ func (s *Store) AwaitOtherNodes(ctx context.Context) {
 	}
 }
 
-// isBehind reports whether a sync would add a finished key or change a key's state. An unproved one may be this node's own, at work.
+// isBehind reports whether a sync would add a finished key or change a key's state. An unknown key that is still unproved does
+// not count, because this node may be generating it right now.
 func (co *coordinator) isBehind(r KeyRecord) bool {
 	k := co.keys.lookup(r.Name)
 	if k == nil {

@@ -96,7 +96,7 @@ func TestAwaitOtherNodes(t *testing.T) {
 		rows := s.coordinator.nodes.Rows
 		s.coordinator.nodes.Rows = func(ctx context.Context) ([]KeyRecord, []MemberRecord, error) {
 			if reads++; reads == 3 { // this node follows late
-				<-s.cluster.changed
+				<-s.cluster.syncRequests
 				check(t, s.coordinator.sync(ctx))
 			}
 			return rows(ctx)

@@ -10,8 +10,8 @@ import (
 	"chancery/hsmstore/record"
 )
 
-// nonce returns what must be recorded for a signature; ok is false if it has none.
-func (k *Key) nonce(sig []byte, message [32]byte) (record.SeenNonce, bool) {
+// nonceOf returns the record of a signature's ECDSA nonce, or false if there is none to keep.
+func (k *Key) nonceOf(sig []byte, message [32]byte) (record.SeenNonce, bool) {
 	return nonce.Of(k.alg, k.purpose, k.spkiHash, sig, message)
 }
 
@@ -21,6 +21,7 @@ func (dr *door) quarantine(ctx context.Context, k *Key) {
 		return
 	}
 
+	// The key stops in memory first, so that the quarantine holds even if it cannot be recorded.
 	k.setState(KeyQuarantined)
 	dr.log.Error(
 		"ECDSA nonce repeated: the private key may be known to anyone with both signatures; the key is quarantined, revoke what it signed",
@@ -32,6 +33,7 @@ func (dr *door) quarantine(ctx context.Context, k *Key) {
 	f.Text(audit.TagState, string(KeyQuarantined))
 	f.Text(audit.TagReason, "an ECDSA nonce served two messages")
 
+	// A conflict means that the key is already quarantined or destroyed in the database.
 	_, err := dr.ledger.Append(context.WithoutCancel(ctx), audit.Event(audit.OpKeyState, f),
 		record.SetKeyState{ID: k.id, From: []KeyState{KeyUnproved, KeyUsable, KeyDisabled}, To: KeyQuarantined})
 	if err != nil && !errors.Is(err, audit.ErrConflict) {

@@ -15,11 +15,17 @@ import (
 	"chancery/hsmstore/protocol/account"
 )
 
-// A member of role offline signs only while M officers want it to. Its user PIN was generated in the ceremony in which it
-// joined, is stored nowhere, and is split among them like an SO PIN (package shares). To activate the member, each gives a share
-// to a ceremony process, which combines them, changes the PIN, and from then on keeps the new one: the worker, and anything
-// else that opens the token, get it from there through their own pipes, bypassing the server. The PIN disappears when that
-// process exits. Keys are generated on the member, are non-extractable, and stay there.
+// An offline member signs only while a quorum of officers has activated it. Its keys are generated on it, are
+// non-extractable, and stay there. Its user PIN was generated in the ceremony in which it joined, is stored nowhere, and is
+// split among the officers by Shamir's scheme, like an SO PIN (package shares).
+//
+// To activate the member, each officer gives a share to a ceremony process. That combines them, changes the PIN, splits the
+// new one, and stays alive as its keeper. No warrant is needed, because the shares are the officers' consent. The keeper checks
+// against the token's account who may get the new shares.
+//
+// When a worker or another process starts for the member, the server passes the end of that process's pipe for secrets to the
+// keeper, which writes the PIN there. So the server never has the PIN, a worker that dies can be restarted, and the activation
+// ends with the keeper.
 
 // How long an activation may last.
 const (
@@ -31,9 +37,9 @@ const (
 
 // activation is the time in which an offline member can sign.
 type activation struct {
-	until  time.Time // zero: while it joins
+	until  time.Time // zero while the member joins
 	ended  chan struct{}
-	mu     sync.Mutex // one loan at a time
+	mu     sync.Mutex // the keeper passes the PIN to one process at a time
 	keeper *process.Ceremony
 }
 
@@ -68,8 +74,8 @@ func (k *Key) Offline() (member string, inactive error) {
 	return m.cfg.Name, m.errIfInactive()
 }
 
-// Activate starts activating an offline member: it returns when officers can give their shares, see [Custody.GiveShare]. With
-// the last one the member comes up, for the duration lasts (0: DefaultActivation). Errors wrap ErrNoMember, ErrStanding,
+// Activate starts to activate an offline member, and returns as soon as officers can give their shares with [Custody.GiveShare].
+// With the last share the member comes up, and stays so for lasts (0: DefaultActivation). Errors wrap ErrNoMember, ErrStanding,
 // ErrPIN, ErrToken, ErrModule.
 func (cu *Custody) Activate(ctx context.Context, name, reason string, lasts time.Duration) (Collection, error) {
 	m := cu.cluster.member(name)
@@ -91,27 +97,32 @@ func (cu *Custody) Activate(ctx context.Context, name, reason string, lasts time
 		lasts = DefaultActivation
 	}
 
-	waiting, failed := make(chan Collection, 1), make(chan error, 1)
-	w := &shares.Activation{Reason: reason, Lasts: lasts, Waiting: func(c Collection) { waiting <- c }}
+	waiting := make(chan Collection, 1)
+	failed := make(chan error, 1)
+	wanted := &shares.Activation{Reason: reason, Lasts: lasts, Waiting: func(c Collection) { waiting <- c }}
+
+	// If an activation is already waiting for shares, the caller joins it. The duration must be the same, because the officers
+	// who have given their shares agreed to that one.
 	for _, one := range cu.Collecting() {
 		switch {
 		case one.Member != name || one.Lasts() == 0:
-		case one.Minutes != w.Minutes(): // officers agree to one of them
+		case one.Minutes != wanted.Minutes():
 			return Collection{}, fmt.Errorf(
 				"%w: member %s is waiting for the shares of an activation of %d minutes, until %s; "+
 					"request the same duration, or try again later", ErrStanding, name, one.Minutes, one.Expires.UTC().Format(time.RFC3339))
 		default:
-			return one, nil // it is already waiting
+			return one, nil
 		}
 	}
 
-	if !m.opening.CompareAndSwap(false, true) {
+	if !m.activating.CompareAndSwap(false, true) {
 		return Collection{}, fmt.Errorf("%w: member %s is being activated", ErrStanding, name)
 	}
 
+	// The officers may take minutes, so the activation outlives the caller's context.
 	cu.cluster.background(func(ctx context.Context) {
-		defer m.opening.Store(false)
-		err := cu.activate(ctx, m, w)
+		defer m.activating.Store(false)
+		err := cu.activate(ctx, m, wanted)
 		if err != nil && ctx.Err() == nil {
 			m.log.Error("offline HSM member is not activated", "err", err)
 			m.mu.Lock()
@@ -132,23 +143,27 @@ func (cu *Custody) Activate(ctx context.Context, name, reason string, lasts time
 }
 
 // activate waits for the officers and brings the member up.
-func (cu *Custody) activate(ctx context.Context, m *member, w *shares.Activation) error {
+func (cu *Custody) activate(ctx context.Context, m *member, wanted *shares.Activation) error {
 	chain, err := cu.mandates.RosterChain(ctx)
 	if err != nil {
 		return err
 	}
 
 	cfg := m.cfg
-	cfg.LendPIN = nil // nobody keeps the PIN yet
+
+	// The process starts without a PIN, and gets it from the shares.
+	cfg.LendPIN = nil
 	p, err := process.StartCeremony(ctx, cfg, m.status().Serial, protocol.Mandate{RosterChain: chain}, false)
 	if err != nil {
 		return err
 	}
-	if err := cu.shares.Collect(ctx, cfg.Member, p, w); err != nil {
+	if err := cu.shares.Collect(ctx, cfg.Member, p, wanted); err != nil {
 		p.End()
 		return err
 	}
 
+	// The lock is taken only now, so that other acts could run while the officers gave their shares. One of those may have
+	// drained, fenced or removed the member, so its state is checked again.
 	unlock, err := cu.coordinator.lock(ctx, approvedLockTimeout)
 	if err != nil {
 		p.End()
@@ -156,7 +171,7 @@ func (cu *Custody) activate(ctx context.Context, m *member, w *shares.Activation
 	}
 	defer unlock()
 
-	now, err := cu.cluster.memberInState(m.cfg.Name, Inactive) // not drained, fenced or removed while officers gave their shares
+	now, err := cu.cluster.memberInState(m.cfg.Name, Inactive)
 	if err == nil && now != m {
 		err = fmt.Errorf("%w: member %s has been replaced", ErrStanding, m.cfg.Name)
 	}
@@ -165,13 +180,13 @@ func (cu *Custody) activate(ctx context.Context, m *member, w *shares.Activation
 		return err
 	}
 
-	until := time.Now().Add(w.Lasts)
+	until := time.Now().Add(wanted.Lasts)
 	if err := m.setKeeper(ctx, p, until); err != nil {
 		return err
 	}
 
 	// Record it in the ledger before any key can be used.
-	if err = cu.cluster.recordActivation(ctx, m, audit.OpActivate, w.Reason, until); err == nil {
+	if err = cu.cluster.recordActivation(ctx, m, audit.OpActivate, wanted.Reason, until); err == nil {
 		err = cu.cluster.bringUp(ctx, m)
 	}
 	if err != nil {
@@ -231,16 +246,17 @@ func (cu *Custody) Deactivate(ctx context.Context, name, reason string) error {
 }
 
 func (cl *cluster) deactivate(ctx context.Context, m *member, reason string) error {
-	m.closing.Lock() // a second caller waits until the member is inactive
-	defer m.closing.Unlock()
+	m.deactivateMu.Lock() // a second caller waits until the member is inactive
+	defer m.deactivateMu.Unlock()
 
 	m.mu.Lock()
 	a := m.activation
 	m.mu.Unlock()
 	if a == nil {
-		return nil // someone was faster
+		return nil // it is inactive already
 	}
 
+	// No new request reaches the worker from here on, and those in progress get time to finish.
 	m.live.Store(nil)
 	if err := m.awaitIdle(ctx); err != nil {
 		m.log.Warn("deactivated with requests in progress", "err", err)
@@ -258,8 +274,8 @@ func (cu *Custody) deactivateAll(ctx context.Context, reason string) {
 	}
 }
 
-// recordActivation records that a member was activated or deactivated, in the ledger and in the member's own account, which
-// tells the next start if this process is killed.
+// recordActivation records that a member was activated or deactivated, in the ledger and in the member's account. If the server
+// is killed, the account tells the next start that the end of an activation is missing in the ledger.
 func (cl *cluster) recordActivation(ctx context.Context, m *member, op audit.Op, reason string, until time.Time) error {
 	var f audit.Fields
 	f.Text(audit.TagReason, audit.Text(reason, 500))
@@ -274,6 +290,8 @@ func (cl *cluster) recordActivation(ctx context.Context, m *member, op audit.Op,
 		return err
 	}
 
+	// The account says "active" before the ledger does and "inactive" after it, so a crash in between cannot leave an
+	// activation in the ledger that the next start overlooks.
 	if op == audit.OpActivate {
 		if err := a.Append("active"); err != nil {
 			return err
@@ -307,9 +325,9 @@ func (cu *Custody) recordCrashedActivations(ctx context.Context) {
 	}
 }
 
-// drawPIN gives the token of an offline member that joins a user PIN, which its officers hold from then on. It needs the SO
-// PIN.
-func (cu *Custody) drawPIN(ctx context.Context, auth protocol.Mandate, m *member, cand Candidate) error {
+// generateUserPIN gives the token of a joining offline member a new user PIN, and splits it among the officers. The ceremony
+// process stays as its keeper for the rest of the joining. It needs the SO PIN.
+func (cu *Custody) generateUserPIN(ctx context.Context, auth protocol.Mandate, m *member, cand Candidate) error {
 	if !cu.shares.HasStore() || cu.mandates.History == nil {
 		return fmt.Errorf("%w: there are no officers to split the PIN of member %s among", ErrStanding, m.cfg.Name)
 	}
@@ -365,7 +383,7 @@ func (m *member) endKeeper() {
 	}
 }
 
-// goInactive ends all that an activation began.
+// goInactive ends the keeper and the worker of an offline member. It records nothing.
 func (m *member) goInactive() {
 	m.endKeeper()
 	m.halt()

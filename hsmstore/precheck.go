@@ -7,8 +7,8 @@ import (
 	"chancery/audit"
 )
 
-// lasting drops the absence of a member, which may be back when the officers have decided.
-func lasting(err error) error {
+// ignoreUnavailable drops ErrUnavailable, because a member that is down now may be back when the officers have decided.
+func ignoreUnavailable(err error) error {
 	if errors.Is(err, ErrUnavailable) {
 		return nil
 	}
@@ -17,17 +17,17 @@ func lasting(err error) error {
 
 // MayDestroy reports why [Lifecycle.Destroy] would refuse even with a grant and all members up.
 func (lc *Lifecycle) MayDestroy(name string) error {
-	k, err := lc.keys.named(name)
+	k, err := lc.keys.require(name)
 	if err != nil {
 		return err
 	}
-	return lasting(lc.checkDestroy(k))
+	return ignoreUnavailable(lc.checkDestroy(k))
 }
 
 // MayRepair reports the same of [Lifecycle.Repair].
 func (lc *Lifecycle) MayRepair(name, member string) error {
 	_, _, _, err := lc.planRepair(name, member)
-	return lasting(err)
+	return ignoreUnavailable(err)
 }
 
 // MayRemove reports why [Membership.RemoveMember] would refuse even with a grant.
@@ -48,17 +48,19 @@ func (ms *Membership) planRemoval(m *member, name string) (held, ends []*Key, er
 	}
 
 	for _, k := range held {
-		alone := len(k.Members()) == 1 && k.State() != KeyDestroyed
+		onlyCopy := len(k.Members()) == 1 && k.State() != KeyDestroyed
 		switch {
-		case alone && k.purpose == audit.PurposeCheckpoint && !ms.checkpointKeyElsewhere(m, false, ms.anchors(k)):
-			return nil, nil, fmt.Errorf(
-				"%w: member %s holds the last checkpoint key that leaf 0 or a replacement names, %s: without it no manifest of a backup "+
-					"can be verified; to end the use of its token, restore into a new ledger", ErrStanding, name, k.name)
-		case alone && k.purpose == audit.PurposeCheckpoint:
-			ends = append(ends, k)
-		case alone && k.purpose != audit.PurposeProbe:
+		case !onlyCopy, k.purpose == audit.PurposeProbe:
+		// Another member has the key, or it is a probe key, which nothing else needs.
+		case k.purpose != audit.PurposeCheckpoint:
 			return nil, nil, fmt.Errorf("%w: member %s holds the only copy of key %s; destroy that key or copy it first",
 				ErrStanding, name, k.name)
+		case !ms.hasSuccessor(k, m):
+			return nil, nil, fmt.Errorf(
+				"%w: member %s holds the last checkpoint key that entry 0 or a replacement names, %s: without it no manifest of a backup "+
+					"can be verified; to end the use of its token, restore into a new ledger", ErrStanding, name, k.name)
+		default:
+			ends = append(ends, k)
 		}
 	}
 

@@ -31,8 +31,8 @@ func (c *counts) add(k keyuse.Kind) {
 	}
 }
 
-// Counts are the exempt signatures of one member since the last [Store.TakeCounts].
-// Tries are counted, so a number is never below what the HSM has made.
+// Counts are the signatures without an intent that one member has made since the last [Store.TakeCounts]. Attempts are counted,
+// so a number is never below what the HSM has made.
 type Counts struct {
 	Member      string
 	Probes      uint64
@@ -47,8 +47,8 @@ func (s *Store) TakeCounts() []Counts {
 		st := m.status()
 		out = append(out, Counts{
 			Member:      m.cfg.Name,
-			Probes:      m.count.probes.Swap(0),
-			Checkpoints: m.count.checkpoints.Swap(0),
+			Probes:      m.exemptCounts.probes.Swap(0),
+			Checkpoints: m.exemptCounts.checkpoints.Swap(0),
 			JournalHead: st.JournalHead,
 		})
 	}
@@ -56,13 +56,14 @@ func (s *Store) TakeCounts() []Counts {
 	return out
 }
 
-// HourlyCounts writes the counts to the ledger as one OpCounts leaf (promise P1). If the ledger does not accept them they are
-// kept for the next time.
+// HourlyCounts records the counts as one OpCounts entry. They account for the signatures that are exempt from promise P1, that
+// every use of a key is recorded first. If the ledger does not accept the entry, the counts are kept for the next time.
 func (s *Store) HourlyCounts(ctx context.Context) {
 	if s.ledger.ID() == (audit.LedgerID{}) {
 		return
 	}
 
+	// The entry also has the head of each worker's journal, which ties that hash chain to the ledger.
 	for _, m := range s.cluster.list() {
 		ask, cancel := context.WithTimeout(ctx, time.Second)
 		m.refreshStatus(ask)
@@ -82,24 +83,25 @@ func (s *Store) HourlyCounts(ctx context.Context) {
 	if _, err := s.ledger.Append(ctx, audit.Event(audit.OpCounts, f)); err != nil {
 		for _, c := range taken {
 			if m := s.cluster.member(c.Member); m != nil {
-				m.count.probes.Add(c.Probes)
-				m.count.checkpoints.Add(c.Checkpoints)
+				m.exemptCounts.probes.Add(c.Probes)
+				m.exemptCounts.checkpoints.Add(c.Checkpoints)
 			}
 		}
 		s.log.Error("counts of exempt signatures could not be written", "err", err, "counts", fmt.Sprint(taken))
 	}
 }
 
-// probeIdle has every member that has not signed lately sign its probe text: an open session proves nothing, a signature
-// does.
+// probeIdle has every member that has not signed lately sign its probe text. Only a signature shows that an HSM works; an open
+// session does not.
 func (s *Store) probeIdle(ctx context.Context) {
 	for _, m := range s.cluster.list() {
 		if time.Since(time.Unix(0, m.lastUse.Load())) < probeInterval {
 			continue
 		}
 
-		k := s.keys.probeKey(m.cfg.Name)
-		if k == nil || !k.usable() { // the worker may not know one that is being generated
+		// The worker may not know a probe key that is still being generated.
+		k := s.keys.usableProbeKey(m.cfg.Name)
+		if k == nil {
 			continue
 		}
 
@@ -109,24 +111,24 @@ func (s *Store) probeIdle(ctx context.Context) {
 		}
 
 		s.probing.Go(func() {
-			if _, err := s.cluster.try(m, l, m.probe(k), s.cluster.signTimeout); err != nil && ctx.Err() == nil {
+			if _, err := s.cluster.attempt(m, l, m.probeJob(k), s.cluster.signTimeout); err != nil && ctx.Err() == nil {
 				m.log.Warn("probe failed", "err", err)
-				m.suspect(l, err)
+				m.markSuspect(l, err)
 			}
 		})
 	}
 }
 
-// probe is one request to sign the member's probe text.
-func (m *member) probe(k *Key) *signature {
+// probeJob returns the request to sign the member's probe text with its probe key k.
+func (m *member) probeJob(k *Key) *signJob {
 	text := keyuse.ProbeText(m.status().Serial)
-	return &signature{
-		key:      k,
-		intent:   audit.NoIndex,
-		message:  text,
-		digest:   k.alg.Digest(text),
-		pinned:   m,
-		attempts: 1,
-		exempt:   keyuse.KindProbe,
+	return &signJob{
+		key:         k,
+		intent:      audit.NoIndex,
+		message:     text,
+		digest:      k.alg.Digest(text),
+		onlyOn:      m,
+		maxAttempts: 1,
+		exempt:      keyuse.KindProbe,
 	}
 }

@@ -16,6 +16,7 @@ import (
 // request waits for that, so that the votes are not spent. They return nil for a request that is wrong in itself: it is refused
 // when it is made, and fails if it has become wrong since.
 
+// checkSOs reports why a ceremony could not log in as the SO on these members.
 func (cl *cluster) checkSOs(ctx context.Context, effort admin.Effort, members ...*member) error {
 	var tokens []pincheck.Token
 	for _, m := range members {
@@ -58,14 +59,16 @@ func (lc *Lifecycle) readyToCopy(ctx context.Context, effort admin.Effort, spec 
 		}
 	}
 
-	if origin.forBackup().Wraps {
+	if origin.canWrap() {
 		if err := lc.backups.ReadyToHold(ctx, effort, spec.Name, spec.Algorithm, recipients); err != nil {
 			return err
 		}
 	}
 
+	// SO PINs are needed only if the key leaves its origin. A weak_unwrap member receives keys without its SO.
 	var needed []*member
-	if len(members) > 1 || len(recipients) > 0 && origin.forBackup().Wraps {
+	getsBackup := len(recipients) > 0 && origin.canWrap()
+	if len(members) > 1 || getsBackup {
 		needed = slices.DeleteFunc(slices.Clone(members), func(m *member) bool { return m != origin && m.cfg.WeakUnwrap })
 	}
 
@@ -75,7 +78,9 @@ func (lc *Lifecycle) readyToCopy(ctx context.Context, effort admin.Effort, spec 
 // ReadyToImport reports what [Imports.FinishImport] lacks.
 func (im *Imports) ReadyToImport(ctx context.Context, effort admin.Effort, id string, spec ImportSpec) error {
 	session := im.session(id)
-	if session == nil && im.lifecycle.coordinator.nodes != nil { // any node may run an approved request, and this one would fail
+
+	// Any node may pick up an approved request. One without the session must leave it to the node that has it.
+	if session == nil && im.lifecycle.coordinator.nodes != nil {
 		return errors.New("its import session is not on this node, and only the node that has it can run the request; " +
 			"if the session has ended, cancel the request")
 	}
@@ -85,15 +90,15 @@ func (im *Imports) ReadyToImport(ctx context.Context, effort admin.Effort, id st
 
 	members, err := session.mayImport(spec)
 	if err != nil {
-		return passing(err)
+		return onlyUnavailable(err)
 	}
 
 	key := KeySpec{Name: spec.Name, Purpose: spec.Purpose, Algorithm: spec.Algorithm, Members: spec.Members}
 	return im.lifecycle.readyToCopy(ctx, effort, key, session.member, members)
 }
 
-// passing keeps only the absence of a member. It is the counterpart of [lasting].
-func passing(err error) error {
+// onlyUnavailable keeps only ErrUnavailable, the one refusal that waiting can end. It is the counterpart of [ignoreUnavailable].
+func onlyUnavailable(err error) error {
 	if errors.Is(err, ErrUnavailable) {
 		return err
 	}
@@ -104,7 +109,7 @@ func passing(err error) error {
 func (lc *Lifecycle) ReadyToRepair(ctx context.Context, effort admin.Effort, name, memberName string) error {
 	_, to, from, err := lc.planRepair(name, memberName)
 	if err != nil {
-		return passing(err)
+		return onlyUnavailable(err)
 	}
 	if to.cfg.WeakUnwrap {
 		return lc.cluster.checkSOs(ctx, effort, from)
@@ -114,7 +119,9 @@ func (lc *Lifecycle) ReadyToRepair(ctx context.Context, effort admin.Effort, nam
 
 // ReadyToExport reports what [Lifecycle.Export] lacks.
 func (lc *Lifecycle) ReadyToExport(ctx context.Context, effort admin.Effort, p admin.ExportParameters) error {
-	if k := lc.keys.lookup(p.Name); k != nil && k.usable() && lc.cluster.wrappingSource(k) == nil {
+	k := lc.keys.lookup(p.Name)
+	usable := k != nil && k.usable()
+	if usable && lc.cluster.wrappingSource(k) == nil {
 		return fmt.Errorf("no member that can wrap key %s is up", k.name)
 	}
 	_, from, err := lc.planExport(p)
@@ -134,11 +141,11 @@ func (lc *Lifecycle) ReadyToAdopt(name string) error {
 
 // ReadyToDestroy reports what [Lifecycle.Destroy] lacks.
 func (lc *Lifecycle) ReadyToDestroy(name string) error {
-	k, err := lc.keys.named(name)
+	k, err := lc.keys.require(name)
 	if err != nil {
 		return nil
 	}
-	return passing(lc.checkDestroy(k))
+	return onlyUnavailable(lc.checkDestroy(k))
 }
 
 // ReadyToAdd reports what [Membership.AddMember] lacks, for the token with a serial number.
@@ -159,8 +166,10 @@ func (ms *Membership) ReadyToAdd(ctx context.Context, effort admin.Effort, cfg M
 		}
 	}
 
+	// The new token's SO is needed to set the user PIN of an offline member, or to receive copies.
 	token := pincheck.Token{Launcher: joining.cfg, Serial: serial, Outside: true}
-	token.SO = cfg.Role == RoleOffline || len(sources) > 0 && !cfg.WeakUnwrap
+	receivesWithSO := len(sources) > 0 && !cfg.WeakUnwrap
+	token.SO = cfg.Role == RoleOffline || receivesWithSO
 	return errors.Join(ms.cluster.checkSOs(ctx, effort, sources...), ms.cluster.logins.Check(ctx, effort, token))
 }
 

@@ -9,20 +9,20 @@ import (
 	"chancery/audit"
 )
 
-// Reconcile closes as orphan every intent of this node that a crash left open,
-// and returns how many. Operations of this process are left alone. Call it at
-// start, once the node holds its lock and before any key is used. Intents in keep stay open:
-// their messages are known, and [Store.Resume] will sign them.
+// Reconcile closes every intent of this node that a crash left open, and returns how many. It is not known whether an HSM signed
+// under them, so they become orphans and their serial numbers are revoked. Operations of this process are left alone.
+//
+// Call it at startup, once the node holds its lock and before any key is used. The intents in keep stay open, because their
+// messages are known and [Store.Resume] will sign them.
 func (s *Store) Reconcile(ctx context.Context, keep ...uint64) (int, error) {
 	for _, intent := range keep {
 		s.door.ownIntents.Store(intent, struct{}{})
 	}
-	return s.door.closeOpen(ctx, "left open by a crash; a signature may exist", 0)
+	return s.door.orphanOpenIntents(ctx, "left open by a crash; a signature may exist", 0)
 }
 
-// closeOpen closes the open intents of this node that no operation of this process will close, if they have reached the given
-// age.
-func (dr *door) closeOpen(ctx context.Context, why string, age time.Duration) (int, error) {
+// orphanOpenIntents closes this node's open intents that are at least age old and that no operation of this process will close.
+func (dr *door) orphanOpenIntents(ctx context.Context, why string, age time.Duration) (int, error) {
 	open, err := dr.ledger.OpenIntents(ctx)
 	if err != nil {
 		return 0, err
@@ -30,10 +30,14 @@ func (dr *door) closeOpen(ctx context.Context, why string, age time.Duration) (i
 
 	n := 0
 	for _, o := range open {
-		if _, ours := dr.ownIntents.Load(o.Index); ours || age > 0 && time.Since(o.Leaf.Time) < age {
+		_, inProgress := dr.ownIntents.Load(o.Index)
+		tooYoung := age > 0 && time.Since(o.Leaf.Time) < age
+		if inProgress || tooYoung {
 			continue
 		}
-		_, err := dr.ledger.Orphan(ctx, o, why, nil, orphaned(o)...)
+
+		// A conflict means that the intent was closed after the list was read.
+		_, err := dr.ledger.Orphan(ctx, o, why, nil, orphanRows(o)...)
 		if err != nil && !errors.Is(err, audit.ErrConflict) {
 			return n, fmt.Errorf("closing intent %d: %w", o.Index, err)
 		}
@@ -49,9 +53,10 @@ const (
 	sweepAge = 30 * time.Second
 )
 
-// sweep closes intents whose closing entry the ledger rejected at the time, as when the disk was full.
+// sweep closes the intents whose closing entry the ledger rejected at the time, as when the disk was full, and those of dead
+// nodes.
 func (dr *door) sweep(ctx context.Context, age time.Duration) {
-	n, err := dr.closeOpen(ctx, "left open when the ledger could not be written; a signature may exist", age)
+	n, err := dr.orphanOpenIntents(ctx, "left open when the ledger could not be written; a signature may exist", age)
 	if err != nil && ctx.Err() == nil {
 		dr.log.Error("open intents could not be closed", "err", err)
 	}
@@ -75,7 +80,9 @@ func (dr *door) closeAbandoned(ctx context.Context) error {
 			if time.Since(o.Leaf.Time) < abandonAge {
 				continue
 			}
-			_, err := dr.ledger.Orphan(ctx, o, "left open by node "+left.Node+", which ended; a signature may exist", nil, orphaned(o)...)
+
+			// Any living node may do this. A conflict means that the intent has been closed meanwhile.
+			_, err := dr.ledger.Orphan(ctx, o, "left open by node "+left.Node+", which ended; a signature may exist", nil, orphanRows(o)...)
 			if err != nil && !errors.Is(err, audit.ErrConflict) {
 				return fmt.Errorf("closing intent %d: %w", o.Index, err)
 			}

@@ -11,19 +11,19 @@ import (
 	"chancery/hsmstore/protocol"
 )
 
-// copied is one copy that was made.
-type copied struct {
+// keyCopy is a copy of a key that was made on a member.
+type keyCopy struct {
 	key       protocol.KeyObject
 	member    *member
 	mechanism string
 	created   protocol.CreatedKey
 }
 
-// replicate copies keys from one member to others by the reverse-KEK flow,
-// with one transport pair for all. Each copy is reported as soon as it is there.
+// replicate copies keys from one member to others, one target after the other; package transfer explains how. It calls report for
+// each copy as soon as that exists.
 func (lc *Lifecycle) replicate(
 	ctx context.Context, from *member, src *transfer.Source, auth protocol.Mandate, keys map[*member][]protocol.KeyObject,
-	report func(copied) error,
+	report func(keyCopy) error,
 ) error {
 	if err := src.Wait(); err != nil {
 		return err
@@ -34,7 +34,7 @@ func (lc *Lifecycle) replicate(
 			continue
 		}
 		done := func(key protocol.KeyObject, mechanism string, created protocol.CreatedKey) error {
-			return report(copied{key: key, member: target, mechanism: mechanism, created: created})
+			return report(keyCopy{key: key, member: target, mechanism: mechanism, created: created})
 		}
 		if err := lc.copier.Copy(ctx, src, target.cfg, target.status().Serial, auth, keys[target], done); err != nil {
 			return fmt.Errorf("copying keys from member %s to %s: %w", from.cfg.Name, target.cfg.Name, err)
@@ -52,19 +52,20 @@ func (m *member) openSource(ctx context.Context, auth protocol.Mandate) (*transf
 // sources are the sending sides of a ceremony, by source member.
 type sources map[*member]*transfer.Source
 
-// openSources starts one for every member whose keys must be copied to others or
-// backed up.
+// openSources starts a source on every member that has keys to be copied or backed up. The caller must end the result even after
+// an error.
 func openSources(ctx context.Context, auth protocol.Mandate, pending []*pendingKey) (sources, error) {
 	out := sources{}
-	for _, b := range pending {
-		if len(b.targets()) == 0 && !b.backup || out[b.origin] != nil {
+	for _, pk := range pending {
+		leavesOrigin := len(pk.targets()) > 0 || pk.backup
+		if !leavesOrigin || out[pk.origin] != nil {
 			continue
 		}
-		src, err := b.origin.openSource(ctx, auth)
+		src, err := pk.origin.openSource(ctx, auth)
 		if err != nil {
 			return out, err
 		}
-		out[b.origin] = src
+		out[pk.origin] = src
 	}
 
 	return out, nil
@@ -77,22 +78,22 @@ func (ss sources) end() {
 }
 
 // targets returns the members that should hold the key and do not.
-func (b *pendingKey) targets() (out []*member) {
-	for _, m := range b.members {
-		if m != b.origin && !slices.Contains(b.rec.Members, m.cfg.Name) {
+func (pk *pendingKey) targets() (out []*member) {
+	for _, m := range pk.members {
+		if m != pk.origin && !slices.Contains(pk.rec.Members, m.cfg.Name) {
 			out = append(out, m)
 		}
 	}
 	return out
 }
 
-// copyToMembers copies keys to those of their members that do not hold them yet.
+// copyToMembers copies keys to those of their members that do not hold them yet, and calls record for each copy.
 func (lc *Lifecycle) copyToMembers(
-	ctx context.Context, from sources, auth protocol.Mandate, pending []*pendingKey, record func(copied, *pendingKey) error,
+	ctx context.Context, from sources, auth protocol.Mandate, pending []*pendingKey, record func(keyCopy, *pendingKey) error,
 ) error {
 	byID := map[KeyID]*pendingKey{}
-	for _, b := range pending {
-		byID[b.rec.ID] = b
+	for _, pk := range pending {
+		byID[pk.rec.ID] = pk
 	}
 
 	for _, m := range lc.cluster.list() {
@@ -101,25 +102,25 @@ func (lc *Lifecycle) copyToMembers(
 		}
 
 		keys := map[*member][]protocol.KeyObject{}
-		for _, b := range pending {
-			if b.origin != m {
+		for _, pk := range pending {
+			if pk.origin != m {
 				continue
 			}
-			for _, target := range b.targets() {
-				keys[target] = append(keys[target], b.object)
+			for _, target := range pk.targets() {
+				keys[target] = append(keys[target], pk.object)
 			}
 		}
 
-		err := lc.replicate(ctx, m, from[m], auth, keys, func(c copied) error {
-			b := byID[c.key.ID]
-			if err := record(c, b); err != nil {
+		err := lc.replicate(ctx, m, from[m], auth, keys, func(c keyCopy) error {
+			pk := byID[c.key.ID]
+			if err := record(c, pk); err != nil {
 				return err
 			}
-			b.rec.Members = append(b.rec.Members, c.member.cfg.Name)
+			pk.rec.Members = append(pk.rec.Members, c.member.cfg.Name)
 
 			// If a later step fails, another attempt or a destruction must know of this copy.
-			if k := lc.keys.lookup(b.rec.Name); k != nil && k.id == b.rec.ID {
-				k.setMembers(b.rec.Members)
+			if k := lc.keys.lookup(pk.rec.Name); k != nil && k.id == pk.rec.ID {
+				k.setMembers(pk.rec.Members)
 			}
 
 			return nil
@@ -132,12 +133,13 @@ func (lc *Lifecycle) copyToMembers(
 	return nil
 }
 
-func (lc *Lifecycle) recordCopy(ctx context.Context, grant *admin.Grant, c copied, b *pendingKey, p ...audit.Projection) error {
-	f := keyFields(grant, b, c.member, c.created.Attributes)
-	f.Text(audit.TagSource, b.rec.Origin)
+// recordCopy writes the entry for a copy, with the rows p.
+func (lc *Lifecycle) recordCopy(ctx context.Context, grant *admin.Grant, c keyCopy, pk *pendingKey, p ...audit.Projection) error {
+	f := keyFields(grant, pk, c.member, c.created.Attributes)
+	f.Text(audit.TagSource, pk.rec.Origin)
 	f.Text(audit.TagMechanism, c.mechanism)
 	if _, err := lc.ledger.Append(ctx, audit.Event(audit.OpKeyReplicate, f), p...); err != nil {
-		return fmt.Errorf("recording the copy of key %q on member %s: %w", b.rec.Name, c.member.cfg.Name, err)
+		return fmt.Errorf("recording the copy of key %q on member %s: %w", pk.rec.Name, c.member.cfg.Name, err)
 	}
 	return nil
 }

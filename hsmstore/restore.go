@@ -13,17 +13,18 @@ import (
 	"chancery/hsmstore/record"
 )
 
-// Restore begins a ledger with the keys of a predecessor. It is [Bootstrap.Genesis], but besides the checkpoint key and the
-// probe key, which are new, the keys of the backup are unwrapped into the recipient's token, which is the only member; others
-// join later. The officers' warrant is checked here, and again in the ceremony process. g.Previous must be the predecessor's
-// last checkpoint, g.Roster its roster, and g.Acts must list the acts of [Bootstrap.RestoreActs].
+// Restore starts a new ledger with the keys of a predecessor's backup. It is a genesis whose only member is the backup's
+// recipient; others join later. The checkpoint key and the probe key are new, and the other keys are unwrapped into the token.
 //
-// After a crash begin again with an empty database and journal; keys that are on the
-// token by then are taken as they are. Errors wrap admin.ErrNotGranted, ErrToken,
-// audit.ErrExists.
+// The warrant of the predecessor's officers is checked here, and again in the ceremony process. It is recorded with every
+// signature and with the predecessor's entry 0, so a verifier needs only the predecessor's ID. g.Previous must be the
+// predecessor's last checkpoint, g.Roster its roster, and g.Acts must list the acts of [Bootstrap.RestoreActs].
+//
+// The CA cannot start before [Bootstrap.FinishRestore]. After a crash, begin again with an empty database and journal; keys that
+// are on the token by then are taken as they are. Errors wrap admin.ErrNotGranted, ErrToken, audit.ErrExists.
 func (bs *Bootstrap) Restore(ctx context.Context, grant *admin.Grant, g audit.Genesis, r Restoration) error {
 	if head := bs.ledger.Head(); head.Size != 0 {
-		return fmt.Errorf("restore: %w: the ledger has %d leaves; restore into an empty database", audit.ErrExists, head.Size)
+		return fmt.Errorf("restore: %w: the ledger has %d entries; restore into an empty database", audit.ErrExists, head.Size)
 	}
 
 	m, err := bs.restoreMember(r)
@@ -37,15 +38,16 @@ func (bs *Bootstrap) Restore(ctx context.Context, grant *admin.Grant, g audit.Ge
 
 	for _, a := range bs.RestoreActs(r.Manifest) {
 		if !slices.Contains(g.Acts, a) {
-			return fmt.Errorf("restore: %w: leaf 0 must list %q", admin.ErrNotGranted, a)
+			return fmt.Errorf("restore: %w: entry 0 must list %q", admin.ErrNotGranted, a)
 		}
 	}
 
-	bs.coordinator.acting.Lock()
-	defer bs.coordinator.acting.Unlock()
+	bs.coordinator.actMu.Lock()
+	defer bs.coordinator.actMu.Unlock()
 
-	// 1. Generate this ledger's own keys, while that needs no warrant.
-	pending, own, err := bs.lifecycle.prepare(grant, append(bs.checkpointSpecs(), bs.keys.probeSpec(m.cfg.Name)))
+	// 1. Generate this ledger's own keys. That must come first: it has no warrant, and once the token has seen one in step
+	// 2, it allows nothing without.
+	pending, own, err := bs.lifecycle.planAndSpend(grant, append(bs.checkpointSpecs(), bs.keys.probeSpec(m.cfg.Name)))
 	if err != nil {
 		return err
 	}
@@ -53,7 +55,7 @@ func (bs *Bootstrap) Restore(ctx context.Context, grant *admin.Grant, g audit.Ge
 		return err
 	}
 
-	// 2. Unwrap the keys.
+	// 2. Unwrap the predecessor's keys under its officers' warrant.
 	created, err := restore.Unwrap(ctx)
 	if err != nil {
 		return err
@@ -64,7 +66,7 @@ func (bs *Bootstrap) Restore(ctx context.Context, grant *admin.Grant, g audit.Ge
 		restored = append(restored, restoredKey(m, k.KeyRecord, created[i]))
 	}
 
-	// 3. Leaf 0 names the predecessor's last checkpoint; then what happened before it.
+	// 3. Write entry 0, which names the predecessor's last checkpoint. Then record the warrant, the keys and the member.
 	if err := bs.startLedger(ctx, grant, g, pending, func(*pendingKey) error { return nil }); err != nil {
 		return err
 	}
@@ -72,8 +74,8 @@ func (bs *Bootstrap) Restore(ctx context.Context, grant *admin.Grant, g audit.Ge
 		return err
 	}
 
-	for _, b := range restored {
-		if b.rec.CreationEntry, err = bs.recordRestored(ctx, grant, b, r); err != nil {
+	for _, pk := range restored {
+		if pk.rec.CreationEntry, err = bs.recordRestored(ctx, grant, pk, r); err != nil {
 			return err
 		}
 	}
@@ -82,8 +84,8 @@ func (bs *Bootstrap) Restore(ctx context.Context, grant *admin.Grant, g audit.Ge
 		return err
 	}
 
-	// 4. The proofs, which return the keys to their previous states.
-	if _, err := bs.lifecycle.prove(ctx, grant, append(pending, restored...)); err != nil {
+	// 4. Prove the keys, which returns each to the state that it had in the backup.
+	if _, err := bs.lifecycle.proveKeys(ctx, grant, append(pending, restored...)); err != nil {
 		return err
 	}
 
@@ -91,10 +93,11 @@ func (bs *Bootstrap) Restore(ctx context.Context, grant *admin.Grant, g audit.Ge
 	return nil
 }
 
-// FinishRestore completes what [Bootstrap.Restore] began, when issuers and revocations have been restored too: a leaf says
-// so, without which audit verify does not accept the ledger, and the token records that the warrant was used. carried is the
-// number of revocations; done commits with the leaf. The token comes first: a crash before the leaf costs a new warrant, one
-// after it must not leave a warrant that could be used again.
+// FinishRestore completes a restore, once the caller has restored issuers and revocations too. carried is the number of
+// revocations, and the rows done commit with the last entry. Without that entry, audit verify does not accept the ledger.
+//
+// The token records that the warrant was used before the entry is written. A crash in between costs a new warrant. In the other
+// order, it would leave a working CA and a warrant that could start a second one.
 func (bs *Bootstrap) FinishRestore(ctx context.Context, carried uint64, done ...audit.Projection) error {
 	if bs.restore == nil {
 		return errors.New("no restore was started here")
@@ -113,7 +116,10 @@ func (bs *Bootstrap) restoreMember(r Restoration) (*member, error) {
 	if len(list) != 1 || list[0].status().Serial != r.Recipient.Serial {
 		var have []string
 		for _, m := range list {
-			if st := m.status(); len(list) == 1 && st.Serial == "" && st.Err != nil {
+			// If the only member has never opened its token, the reason for that helps more than a list of tokens.
+			st := m.status()
+			neverOpened := st.Serial == "" && st.Err != nil
+			if len(list) == 1 && neverOpened {
 				return nil, fmt.Errorf("%w: member %s: %w", ErrUnavailable, st.Name, st.Err)
 			}
 			have = append(have, fmt.Sprintf("%s (token %s)", m.cfg.Name, m.status().Serial))
@@ -145,24 +151,24 @@ func restoredKey(m *member, was KeyRecord, created protocol.CreatedKey) *pending
 	rec.Adopted = nil
 	rec.Confined = false
 	return &pendingKey{
-		spec: KeySpec{Name: rec.Name}, becomes: was.State, members: []*member{m}, origin: m,
+		spec: KeySpec{Name: rec.Name}, finalState: was.State, members: []*member{m}, origin: m,
 		object: rec.Object(), created: created, rec: rec,
 	}
 }
 
-// recordRestored writes the leaf of a restored key and returns its index.
-func (bs *Bootstrap) recordRestored(ctx context.Context, grant *admin.Grant, b *pendingKey, r Restoration) (uint64, error) {
-	f, err := creationFields(grant, b, b.origin, b.created.Attributes)
+// recordRestored writes the entry of a restored key and returns its index.
+func (bs *Bootstrap) recordRestored(ctx context.Context, grant *admin.Grant, pk *pendingKey, r Restoration) (uint64, error) {
+	f, err := creationFields(grant, pk, pk.origin, pk.created.Attributes)
 	if err != nil {
 		return 0, err
 	}
 	f.Hash(audit.TagManifest, r.Manifest)
 	f.Text(audit.TagSource, r.Origin)
-	f.Text(audit.TagState, string(b.becomes))
+	f.Text(audit.TagState, string(pk.finalState))
 
-	a, err := bs.ledger.Append(ctx, audit.Event(audit.OpRestore, f), record.PutKey{KeyRecord: b.rec})
+	a, err := bs.ledger.Append(ctx, audit.Event(audit.OpRestore, f), record.PutKey{KeyRecord: pk.rec})
 	if err != nil {
-		return 0, fmt.Errorf("recording the restored key %q: %w", b.rec.Name, err)
+		return 0, fmt.Errorf("recording the restored key %q: %w", pk.rec.Name, err)
 	}
 
 	return a.Index, nil

@@ -11,10 +11,10 @@ import (
 	"chancery/hsmstore/protocol/keyuse"
 )
 
-// Resume continues with an intent that a crash left open and that Reconcile was told to keep: the same message is signed
-// again under it, as a failover would (P2). That keeps unique things, such as a root certificate, unique. Earlier attempts
-// are counted from the members' journals. An error means that the intent cannot be resumed; it is then closed as orphan, if
-// it is open.
+// Resume continues an intent that a crash left open and that [Store.Reconcile] was told to keep. The same message is signed again
+// under it, as in a failover, so a root certificate that must exist only once is not made a second time with other bytes.
+//
+// An error means that the intent cannot be resumed. If it is still open, the next sweep closes it as an orphan.
 func (s *Store) Resume(ctx context.Context, intent uint64, message []byte) (*Operation, error) {
 	open, err := s.ledger.OpenIntents(ctx)
 	if err != nil {
@@ -37,6 +37,8 @@ func (s *Store) Resume(ctx context.Context, intent uint64, message []byte) (*Ope
 }
 
 func (dr *door) resume(ctx context.Context, o audit.Opened, message []byte) (*Operation, error) {
+	// The message comes from the database, so it must be the one that the intent names (promise P2: what is signed is what was
+	// checked).
 	hash := sha256.Sum256(message)
 	if want, _ := o.Leaf.Hash(audit.TagTBSHash); want != hash {
 		return nil, ErrOtherMessage
@@ -54,6 +56,7 @@ func (dr *door) resume(ctx context.Context, o audit.Opened, message []byte) (*Op
 		return nil, err
 	}
 
+	// The attempts before the crash count against the intent's limit, and only the workers' journals know of them.
 	tries, sum, err := dr.journalledAttempts(spki, o.Index)
 	if err != nil {
 		return nil, err
@@ -64,17 +67,18 @@ func (dr *door) resume(ctx context.Context, o audit.Opened, message []byte) (*Op
 		return nil, fmt.Errorf("%w: it was already tried %d times", ErrRefused, sum)
 	}
 
+	// An HSM may have signed before the crash. So if this operation fails, its intent becomes an orphan.
 	digest := keyuse.DigestToSign(k.alg, k.purpose, req.Message, hash)
 	dr.begun.Add(1)
-	return &Operation{ctx: ctx, key: k, req: req, opened: o, waits: true,
-		sig: signature{
-			key:      k,
-			intent:   o.Index,
-			message:  req.Message,
-			digest:   digest,
-			attempts: uint8(maxAttempts - sum),
-			tries:    tries,
-			sent:     true,
+	return &Operation{ctx: ctx, key: k, req: req, opened: o, queued: true,
+		job: signJob{
+			key:         k,
+			intent:      o.Index,
+			message:     req.Message,
+			digest:      digest,
+			maxAttempts: uint8(maxAttempts - sum),
+			tries:       tries,
+			maybeSigned: true,
 		}}, nil
 }
 
@@ -87,7 +91,9 @@ func (dr *door) journalledAttempts(spki [32]byte, intent uint64) (tries []audit.
 		}
 
 		n, known := uses.Under(m.status().Serial, spki, intent)
-		if !known { // it may have been tried
+
+		// A part of the journal is no longer here, so the member may have been tried.
+		if !known {
 			n++
 		}
 		if n > 0 {

@@ -14,8 +14,8 @@ import (
 // idleTimeout bounds the wait for operations that have begun.
 const idleTimeout = 10 * time.Second
 
-// awaitIdle waits until no operation is between its intent and its signature: after the leaf that retires the cluster there
-// is no intent (audit verify checks that).
+// awaitIdle waits until no operation is between Begin and its signature, for at most idleTimeout. No intent may follow the entry
+// that retires the cluster, which audit verify checks.
 func (dr *door) awaitIdle(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, idleTimeout)
 	defer cancel()
@@ -29,13 +29,11 @@ func (dr *door) awaitIdle(ctx context.Context) {
 	}
 }
 
-// Retire ends the use of every key here, because another cluster continues with them: no new operation starts, every member
-// is recorded as retired, permanently, and the workers and ceremony processes record it too in their own account, whatever
-// the database says later. last, if not nil, is called when the leaves are written and the members still sign: for the
-// checkpoint that covers them. The act is admin.RetireAct.
+// Retire permanently ends the use of every key here, because another cluster continues with them. The act is admin.RetireAct.
+// last, if not nil, is called when the entries are written and the members can still sign, to make the checkpoint that covers
+// them.
 //
-// The keys stay on the tokens: destroy or wipe them with the vendor's tools when the
-// other cluster has proved itself.
+// The keys stay on the tokens. Destroy them with the vendor's tools when the other cluster has proved itself.
 func (s *Store) Retire(ctx context.Context, grant *admin.Grant, reason string, last func(context.Context) error) error {
 	unlock, err := s.coordinator.lock(ctx, lockTimeout(grant))
 	if err != nil {
@@ -47,10 +45,12 @@ func (s *Store) Retire(ctx context.Context, grant *admin.Grant, reason string, l
 		return err
 	}
 
+	// 1. Let no new intent begin, neither at the door nor for the verification of a backup, and wait for those that have.
 	s.cluster.retired.Store(true)
 	s.Backups.hooks.EndVerification()
 	s.door.awaitIdle(ctx)
 
+	// 2. Record each member as retired. One such row is enough to keep the store from opening after a crash.
 	for _, m := range s.cluster.list() {
 		var f audit.Fields
 		f.Text(audit.TagReason, audit.Text(reason, 500))
@@ -64,12 +64,14 @@ func (s *Store) Retire(ctx context.Context, grant *admin.Grant, reason string, l
 		}
 	}
 
+	// The members can still sign the last checkpoint, because that needs no intent.
 	if last != nil {
 		if err := last(ctx); err != nil {
 			s.log.Warn("last checkpoint of a retired cluster not signed", "err", err)
 		}
 	}
 
+	// 3. Have each worker note the retirement in its token's account, where it holds even if an older database is put back.
 	for _, m := range s.cluster.list() {
 		s.cluster.retireMember(ctx, m)
 	}

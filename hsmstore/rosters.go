@@ -12,16 +12,17 @@ import (
 	"chancery/hsmstore/protocol"
 )
 
-// RosterChanged sends all running workers the roster that came into force: from then on a ceremony of theirs accepts no
-// warrant of an older one, whatever the database says. The error names the members that could not be told; they learn it at
-// their next ceremony, or when this is called again. Errors wrap audit.ErrTampered for a history that does not start at leaf
-// 0, and for one that a member knows to be older than what was in force.
+// RosterChanged sends the roster that has come into force to all running workers. From then on, no ceremony on their tokens
+// accepts a warrant of earlier officers, whatever the database says.
+//
+// The error names the members that could not be told. They learn of the roster at their next ceremony, or when this is called
+// again. It wraps audit.ErrTampered if the history does not start at entry 0, or if a member knows a later roster.
 func (ms *Membership) RosterChanged(ctx context.Context, h admin.History) error {
-	leaf, err := ms.ledger.Leaf(ctx, 0)
+	genesis, err := ms.ledger.Leaf(ctx, 0)
 	if err != nil {
-		return fmt.Errorf("reading leaf 0: %w", err)
+		return fmt.Errorf("reading entry 0: %w", err)
 	}
-	first, _ := leaf.Hash(audit.TagRoster)
+	first, _ := genesis.Hash(audit.TagRoster)
 	changes, err := h.CheckChain(first)
 	if err != nil {
 		return err
@@ -32,8 +33,11 @@ func (ms *Membership) RosterChanged(ctx context.Context, h admin.History) error 
 // broadcastCurrentRosters is [Membership.RosterChanged] with what another node has put into force.
 func (cl *cluster) broadcastCurrentRosters(ctx context.Context) error {
 	chain, err := cl.mandates.RosterChain(ctx)
-	if err != nil || len(chain.Changes) == 0 {
+	if err != nil {
 		return err
+	}
+	if len(chain.Changes) == 0 {
+		return nil
 	}
 	return cl.broadcastRosters(ctx, chain)
 }
@@ -57,8 +61,11 @@ func (cl *cluster) broadcastRosters(ctx context.Context, chain protocol.RosterCh
 // it signs again.
 func (cl *cluster) sendRostersAtStart(ctx context.Context, m *member, l *process.Link) error {
 	chain, err := cl.mandates.RosterChain(ctx)
-	if err != nil || chain.Roster == "" {
+	if err != nil {
 		return err
+	}
+	if chain.Roster == "" { // there is no ledger yet
+		return nil
 	}
 	return mandate.SendRosters(ctx, m.cfg.Member, l, chain)
 }

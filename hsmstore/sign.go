@@ -15,120 +15,130 @@ import (
 	"chancery/hsmstore/record"
 )
 
-// signature is one request to the cluster: the same bytes under the same intent,
-// whichever members it takes.
-type signature struct {
-	key      *Key
-	intent   uint64 // audit.NoIndex for checkpoints and probes
-	message  []byte
-	digest   []byte   // of message, by the key's hash
-	several  [][]byte // instead of message and digest: a part of a batch, sent as one request
-	pinned   *member  // nil: any member that holds the key
-	attempts uint8
-	exempt   keyuse.Kind // keyuse.KindCheckpoint, keyuse.KindProbe, or 0
+// signJob is one request to the cluster: the same bytes under the same intent, however many members have to be tried.
+type signJob struct {
+	key         *Key
+	intent      uint64 // audit.NoIndex for checkpoints and probes
+	message     []byte
+	digest      []byte   // of message, by the key's hash
+	batchPart   [][]byte // instead of message and digest: a part of a batch, sent as one request
+	onlyOn      *member  // the member that must sign; nil: any that holds the key
+	maxAttempts uint8
+	exempt      keyuse.Kind // keyuse.KindCheckpoint or keyuse.KindProbe, which need no intent; otherwise 0
 
-	tries []audit.Attempt // what was tried so far, by member
-	sent  bool            // an HSM may have signed
+	tries       []audit.Attempt // what was tried so far, by member
+	maybeSigned bool            // an HSM may have signed, so an unfinished intent is an orphan and not a failure
 
 	results [][]byte // verified, one for each message
 	nonces  []record.SeenNonce
-	fastest time.Duration // of several, in the module
+	fastest time.Duration // of the signatures of a batch part, as the worker measured it
 }
 
-// count notes one try of a member.
-func (r *signature) count(member string) {
-	n := uint32(len(r.messages()))
-	if r.several != nil && r.key.alg.Symmetric() {
+// countAttempt notes that a member is being asked to sign the job's messages.
+func (job *signJob) countAttempt(member string) {
+	n := uint32(len(job.messages()))
+	if job.batchPart != nil && job.key.alg.Symmetric() {
 		n++ // the check value, so that the ledger agrees with the HSM's own count
 	}
-	r.add(audit.Attempt{Member: member, Count: n})
+	job.addAttempt(audit.Attempt{Member: member, Count: n})
 }
 
-func (r *signature) messages() [][]byte {
-	if r.several != nil {
-		return r.several
+func (job *signJob) messages() [][]byte {
+	if job.batchPart != nil {
+		return job.batchPart
 	}
-	return [][]byte{r.message}
+	return [][]byte{job.message}
 }
 
-func (r *signature) frame(id uint64) []byte {
-	if r.several != nil {
-		return protocol.SignSeveralFrame(id, r.key.id, r.intent, r.several)
+func (job *signJob) frame(id uint64) []byte {
+	if job.batchPart != nil {
+		return protocol.SignSeveralFrame(id, job.key.id, job.intent, job.batchPart)
 	}
-	return protocol.SignFrame(id, r.key.id, r.intent, r.message)
+	return protocol.SignFrame(id, job.key.id, job.intent, job.message)
 }
 
-// accept takes the results from a worker's answer and reports whether each verifies with the pinned key.
-func (r *signature) accept(answer []byte) bool {
-	if r.several == nil {
-		r.results = [][]byte{answer}
-		return r.key.alg.Verify(r.key.pub, r.digest, answer)
+// verifyAnswer takes the results from a worker's answer, and reports whether each verifies with the pinned key.
+func (job *signJob) verifyAnswer(answer []byte) bool {
+	if job.batchPart == nil {
+		job.results = [][]byte{answer}
+		return job.key.alg.Verify(job.key.pub, job.digest, answer)
 	}
 
-	r.fastest, r.results = protocol.ParseSeveralAnswer(answer)
-	return slices.EqualFunc(r.several, r.results, func(m, result []byte) bool {
-		if e, ok := keyuse.EnvelopeIn(r.key.purpose, m); ok { // only the worker has the block, and has verified it
+	job.fastest, job.results = protocol.ParseSeveralAnswer(answer)
+	return slices.EqualFunc(job.batchPart, job.results, func(m, result []byte) bool {
+		// The result of an envelope is the key inside it. Only the worker sees the whole decrypted block and has verified it, so
+		// the server can check no more than the length.
+		if e, ok := keyuse.EnvelopeIn(job.key.purpose, m); ok {
 			return len(result) == e.KeySize
 		}
-		return r.key.alg.Verify(r.key.pub, r.key.digest(m), result)
+		return job.key.alg.Verify(job.key.pub, job.key.digest(m), result)
 	})
 }
 
-func (r *signature) add(a audit.Attempt) {
-	for i := range r.tries {
-		if r.tries[i].Member == a.Member {
-			r.tries[i].Count += a.Count
+func (job *signJob) addAttempt(a audit.Attempt) {
+	for i := range job.tries {
+		if job.tries[i].Member == a.Member {
+			job.tries[i].Count += a.Count
 			return
 		}
 	}
-	r.tries = append(r.tries, a)
+	job.tries = append(job.tries, a)
 }
 
-// retryPause comes before the second attempt, twice that before the third: when many workers die at once the others answer
-// meanwhile, and the deaths are noticed.
+// retryPause is the wait before the second attempt; the third waits twice as long. When several workers die at once, it gives the
+// server time to notice that, and the survivors time to answer.
 const retryPause = 2 * time.Millisecond
 
-// sign gets one verified signature from the cluster. A member that fails is replaced by another for the same bytes. One that
-// is merely slow keeps its request, but its late answer is discarded, so that at most one signature comes back. An error
-// wraps ErrRefused if the worker would not sign this, else ErrUnavailable.
-func (dr *door) sign(ctx context.Context, r *signature) ([]byte, error) {
+// sign gets one verified signature from the cluster. If a member fails, another is given the same bytes. A member that is merely
+// slow keeps its request, but its late answer is discarded, so at most one signature comes back. The error wraps ErrRefused if
+// the worker would not sign the message, and otherwise ErrUnavailable.
+func (dr *door) sign(ctx context.Context, job *signJob) ([]byte, error) {
 	var last *member
 	var err error
-	for i := range r.attempts {
+	for i := range job.maxAttempts {
 		if i > 0 {
 			time.Sleep(time.Duration(i) * retryPause)
 		}
-		if r.key.State() == KeyQuarantined { // since this operation began
-			return nil, nonceError(r.key, r.intent)
+
+		// The key may have been quarantined since the operation began.
+		if job.key.State() == KeyQuarantined {
+			return nil, nonceError(job.key, job.intent)
 		}
 
-		m, l, perr := dr.pick(ctx, r, last)
-		if perr != nil {
-			return nil, dr.withDiskFull(errors.Join(perr, err))
+		m, l, noMember := dr.chooseOrWait(ctx, job, last)
+		if noMember != nil {
+			return nil, dr.withDiskFull(errors.Join(noMember, err))
 		}
 		last = m
-		var sig []byte
-		timeout := dr.attemptTimeout(r, m)
-		if i == r.attempts-1 { // no other member is asked after this one, so a late answer is better than none
+
+		// No other member is asked after the last attempt, so there a late answer is better than none.
+		timeout := dr.attemptTimeout(job, m)
+		if i == job.maxAttempts-1 {
 			timeout = dr.cluster.signTimeout
 		}
 
-		if sig, err = dr.cluster.try(m, l, r, timeout); err == nil {
+		var sig []byte
+		if sig, err = dr.cluster.attempt(m, l, job, timeout); err == nil {
 			return sig, nil
 		}
+
+		// A refusal is the worker's verdict on the message and not a fault of the member, so no other member is asked.
 		if errors.Is(err, ErrRefused) {
 			return nil, err
 		}
 
 		dr.failovers.Add(1)
-		r.key.paces.Delete(m) // the part may have been too large
-		m.log.Warn("signature attempt failed", "key", r.key.name, "intent", r.intent, "err", err)
+
+		// The part of a batch may have been too large for this member. Without a known pace, the next parts have one message.
+		job.key.paces.Delete(m)
+		m.log.Warn("signature attempt failed", "key", job.key.name, "intent", job.intent, "err", err)
 	}
 
-	return nil, dr.withDiskFull(fmt.Errorf("%w: %d attempts with key %s: %w", ErrUnavailable, r.attempts, r.key.name, err))
+	return nil, dr.withDiskFull(fmt.Errorf("%w: %d attempts with key %s: %w", ErrUnavailable, job.maxAttempts, job.key.name, err))
 }
 
-// withDiskFull adds the cause to ErrUnavailable if workers have ended for lack of room for their journals: the HSMs are sound then.
+// withDiskFull adds audit.ErrDiskFull to ErrUnavailable if a worker has ended because there is no room for its journal. The
+// operator must then look at the disk and not at the HSMs.
 func (dr *door) withDiskFull(err error) error {
 	if !errors.Is(err, ErrUnavailable) {
 		return err
@@ -141,28 +151,32 @@ func (dr *door) withDiskFull(err error) error {
 	return err
 }
 
-// overdue is how long a member may keep a request while another could sign. A machine
-// under load pauses for shorter times, and a client does not notice it.
-const overdue = 600 * time.Millisecond
+// failoverAfter is how long a member may keep a request while another could sign it. It is longer than the pauses of a machine
+// under load, and short enough that a client does not notice it.
+const failoverAfter = 600 * time.Millisecond
 
-// attemptTimeout returns how long m gets for a signature: a SignTimeout, or, when another member could sign instead, well
-// above its usual latency.
-func (dr *door) attemptTimeout(r *signature, m *member) time.Duration {
-	if r.pinned != nil {
+// attemptTimeout returns how long m gets for a signature. That is the full Config.SignTimeout unless another member is ready to
+// take over. Then it is failoverAfter, or four times m's usual latency if that is longer.
+func (dr *door) attemptTimeout(job *signJob, m *member) time.Duration {
+	if job.onlyOn != nil {
 		return dr.cluster.signTimeout
 	}
 	for _, other := range dr.cluster.list() {
-		if other != m && other.late.Load() == 0 && !other.sealed.Load() && r.key.isOn(other) && other.linkFor(r.key.id) != nil {
-			return min(dr.cluster.signTimeout, max(overdue, 4*time.Duration(m.pace.Load())))
+		if other == m || other.overdueCalls.Load() != 0 {
+			continue
+		}
+		if other.linkForCallers(job.key) != nil {
+			return min(dr.cluster.signTimeout, max(failoverAfter, 4*time.Duration(m.latency.Load())))
 		}
 	}
 	return dr.cluster.signTimeout
 }
 
-// ask has a member answer one request within the timeout. A member that does not, but has
-// a SignTimeout, keeps the rest of it: others come before it until it answers, and if it
-// never does its worker is killed.
-func (cl *cluster) ask(m *member, l *process.Link, request func(id uint64) []byte, timeout time.Duration) (protocol.Frame, error) {
+// roundTrip sends one request to a member and waits for its answer, at most for the timeout.
+//
+// If the timeout was shorter than Config.SignTimeout, the caller moves on while the member gets the rest of that time in the
+// background. Until it answers, other members are preferred. A worker that has not answered after the full time is killed.
+func (cl *cluster) roundTrip(m *member, l *process.Link, request func(id uint64) []byte, timeout time.Duration) (protocol.Frame, error) {
 	m.outstanding.Add(1)
 	deadline := time.NewTimer(timeout)
 	defer deadline.Stop()
@@ -172,40 +186,47 @@ func (cl *cluster) ask(m *member, l *process.Link, request func(id uint64) []byt
 	if err == nil {
 		f, err = l.Await(ch, deadline.C)
 	}
-	if !errors.Is(err, process.ErrDeadline) || timeout >= cl.signTimeout {
+
+	timedOut := errors.Is(err, process.ErrDeadline)
+	hadFullTime := timeout >= cl.signTimeout
+	if !timedOut || hadFullTime {
 		m.outstanding.Add(-1)
-		if errors.Is(err, process.ErrDeadline) {
-			m.suspect(l, err)
+		if timedOut {
+			m.markSuspect(l, err)
 		}
 		return f, err
 	}
 
-	m.late.Add(1)
+	m.overdueCalls.Add(1)
 	cl.background(func(ctx context.Context) {
 		defer m.outstanding.Add(-1)
-		defer m.late.Add(-1)
+		defer m.overdueCalls.Add(-1)
 		rest := time.NewTimer(cl.signTimeout - timeout)
 		defer rest.Stop()
-		// A request that was not even sent (ch is nil) waits for the same deadline.
+
+		// The answer is discarded, because another member signs instead. If the request could not even be sent, ch is nil and
+		// this waits for the deadline or the end of the worker.
 		if _, err := l.Await(ch, rest.C); errors.Is(err, process.ErrDeadline) && ctx.Err() == nil {
-			m.suspect(l, err)
+			m.markSuspect(l, err)
 		}
 	})
 
 	return protocol.Frame{}, fmt.Errorf("%w within %v", errLate, timeout)
 }
 
-// try asks one member once.
-func (cl *cluster) try(m *member, l *process.Link, r *signature, timeout time.Duration) ([]byte, error) {
+// attempt asks one member once, and verifies its answer.
+func (cl *cluster) attempt(m *member, l *process.Link, job *signJob, timeout time.Duration) ([]byte, error) {
+	// The attempt is counted before it is sent, so that the ledger's count is never below the HSM's own.
 	m.calls.Add(1)
-	m.count.add(r.exempt)
-	r.count(m.cfg.Name)
+	m.exemptCounts.add(job.exempt)
+	job.countAttempt(m.cfg.Name)
 
 	began := time.Now()
-	f, err := cl.ask(m, l, r.frame, timeout)
-	n := len(r.messages())
+	f, err := cl.roundTrip(m, l, job.frame, timeout)
+	n := len(job.messages())
 	if err != nil {
-		r.sent = true
+		// Without an answer, nobody knows whether the HSM has signed.
+		job.maybeSigned = true
 		m.stats.Failed(err)
 		return nil, fmt.Errorf("member %s: %w", m.cfg.Name, err)
 	}
@@ -216,42 +237,48 @@ func (cl *cluster) try(m *member, l *process.Link, r *signature, timeout time.Du
 	case protocol.StatusKeyFault:
 		return nil, fmt.Errorf("member %s: %w: %s", m.cfg.Name, errKeyFault, f.Payload)
 	case protocol.StatusBusy:
-		r.sent = true
+		// The HSM was called and returned no signature, but it is not certain that it made none.
+		job.maybeSigned = true
 		return nil, fmt.Errorf("member %s: %w: %s", m.cfg.Name, errBusy, f.Payload)
 	case protocol.StatusOK:
 	default:
+		// A worker that breaks the protocol cannot be relied on, so it is killed.
 		l.FailWith(protocol.ErrDied)
 		return nil, fmt.Errorf("member %s: unknown status %d", m.cfg.Name, f.Op)
 	}
 
-	r.sent = true
-	if !r.accept(f.Payload) {
-		if r.key.State() != KeyUnproved { // a key being proved for the first time may not be the key it was claimed to be
-			m.wrongSignature(l)
+	job.maybeSigned = true
+	if !job.verifyAnswer(f.Payload) {
+		// A wrong signature counts against the member, except in a key's first proof. There the key may be at fault, such as
+		// an imported one that does not match its public key.
+		if job.key.State() != KeyUnproved {
+			m.noteWrongSignature(l)
 		}
 		return nil, fmt.Errorf("member %s: %w", m.cfg.Name, errBadSig)
 	}
 
 	now := time.Now()
 	for range n {
-		m.stats.Signed(Use{Purpose: r.key.purpose, Mechanism: r.key.alg.MechanismName()}, now.Sub(began))
+		m.stats.Signed(Use{Purpose: job.key.purpose, Mechanism: job.key.alg.MechanismName()}, now.Sub(began))
 	}
-	if r.several != nil {
-		r.key.notePace(m, r.fastest)
+	if job.batchPart != nil {
+		job.key.notePace(m, job.fastest)
 	}
 
 	m.lastUse.Store(now.UnixNano())
-	r.key.uses.Add(uint64(n))
-	r.key.lastUse.Store(now.UnixNano())
-	pace := m.pace.Load()
-	m.pace.Store(pace + (int64(now.Sub(began))-pace)/16)
+	job.key.uses.Add(uint64(n))
+	job.key.lastUse.Store(now.UnixNano())
+
+	// The latency is an exponential moving average. Concurrent updates may overwrite each other, which an estimate can bear.
+	pace := m.latency.Load()
+	m.latency.Store(pace + (int64(now.Sub(began))-pace)/16)
 	return f.Payload, nil
 }
 
-// pick chooses the member with the fewest outstanding calls, at random among equals, and not the one that failed just now if
-// there is another. If none is up it waits for one, for at most one SignTimeout.
-func (dr *door) pick(ctx context.Context, r *signature, not *member) (*member, *process.Link, error) {
-	if m, l := dr.choose(r, not); m != nil {
+// chooseOrWait is [door.choose], but falls back to the member to avoid if there is no other. If none is up, it waits for one for
+// at most Config.SignTimeout.
+func (dr *door) chooseOrWait(ctx context.Context, job *signJob, avoid *member) (*member, *process.Link, error) {
+	if m, l := dr.choose(job, avoid); m != nil {
 		return m, l, nil
 	}
 
@@ -259,11 +286,12 @@ func (dr *door) pick(ctx context.Context, r *signature, not *member) (*member, *
 	defer deadline.Stop()
 
 	for {
+		// The signal is taken before looking, so that a member that comes up in between is not missed.
 		woken := dr.cluster.upSignal()
-		if m, l := dr.choose(r, not); m != nil {
+		if m, l := dr.choose(job, avoid); m != nil {
 			return m, l, nil
 		}
-		if m, l := dr.choose(r, nil); m != nil {
+		if m, l := dr.choose(job, nil); m != nil {
 			return m, l, nil
 		}
 
@@ -271,44 +299,35 @@ func (dr *door) pick(ctx context.Context, r *signature, not *member) (*member, *
 		case <-woken:
 		case <-deadline.C:
 			return nil, nil, fmt.Errorf("%w: key %s: no member that holds it came up within %v",
-				ErrUnavailable, r.key.name, dr.cluster.signTimeout)
+				ErrUnavailable, job.key.name, dr.cluster.signTimeout)
 		case <-ctx.Done():
-			return nil, nil, fmt.Errorf("%w: key %s: %w", ErrUnavailable, r.key.name, ctx.Err())
+			return nil, nil, fmt.Errorf("%w: key %s: %w", ErrUnavailable, job.key.name, ctx.Err())
 		case <-dr.cluster.running.Done():
 			return nil, nil, fmt.Errorf("%w: %w", ErrUnavailable, ErrClosed)
 		}
 	}
 }
 
-// restartGrace is how long a Begin waits for a member that went away just now: a vendor's cluster that moves to another node,
-// or a worker that is started again, causes no errors.
+// restartGrace is how long Begin waits for a member that has just gone away. Callers then see no error when a worker is
+// restarted, or a vendor's cluster moves to another node.
 const restartGrace = 2 * time.Second
 
 // awaitMember makes sure, before an intent is written, that a member can sign with the
 // key. It waits only for one that was there a moment ago.
-func (dr *door) awaitMember(ctx context.Context, r *signature) error {
+func (dr *door) awaitMember(ctx context.Context, job *signJob) error {
 	for {
 		woken := dr.cluster.upSignal()
-		if m, _ := dr.choose(r, nil); m != nil {
+		if m, _ := dr.choose(job, nil); m != nil {
 			return nil
 		}
 
-		left := time.Duration(0)
-		for _, m := range dr.cluster.list() {
-			if (r.pinned == nil || r.pinned == m) && r.key.isOn(m) && m.restarting() {
-				grace := min(restartGrace, dr.cluster.signTimeout)
-				if m.cfg.Replication == ReplicateNative { // its worker has to log in over a network
-					grace = dr.cluster.signTimeout
-				}
-				left = max(left, grace-time.Since(time.Unix(0, m.endedAt.Load())))
-			}
-		}
-
+		// With no restart to wait for, the caller is refused at once, and told if officers must activate an offline member.
+		left := dr.graceLeft(job)
 		if left <= 0 {
-			if m := dr.cluster.offlineHolder(r.key); m != nil && m.errIfInactive() != nil {
-				return fmt.Errorf("key %s: %w", r.key.name, m.errIfInactive())
+			if m := dr.cluster.offlineHolder(job.key); m != nil && m.errIfInactive() != nil {
+				return fmt.Errorf("key %s: %w", job.key.name, m.errIfInactive())
 			}
-			return fmt.Errorf("%w: no member that holds key %s is up; nothing was started, try again later", ErrUnavailable, r.key.name)
+			return fmt.Errorf("%w: no member that holds key %s is up; nothing was started, try again later", ErrUnavailable, job.key.name)
 		}
 
 		deadline := time.NewTimer(left)
@@ -323,21 +342,52 @@ func (dr *door) awaitMember(ctx context.Context, r *signature) error {
 
 		deadline.Stop()
 		if left == 0 {
-			return fmt.Errorf("%w: waiting for a member that holds key %s; nothing was started", ErrUnavailable, r.key.name)
+			return fmt.Errorf("%w: waiting for a member that holds key %s; nothing was started", ErrUnavailable, job.key.name)
 		}
 	}
 }
 
-// choose picks the member with the fewest outstanding calls, at random among equals: the faster one has fewer and so gets
-// more. One that has as many as it can use comes after all others. After a failure it is instead the member that has answered
-// last: whatever took the first one down may have hit others that have not noticed yet.
-func (dr *door) choose(r *signature, not *member) (best *member, link *process.Link) {
-	if r.pinned != nil {
-		if r.pinned == not {
+// graceLeft returns how much longer it is worth waiting for a restarting member that could sign the job.
+func (dr *door) graceLeft(job *signJob) time.Duration {
+	left := time.Duration(0)
+	for _, m := range dr.cluster.list() {
+		allowed := job.onlyOn == nil || job.onlyOn == m
+		if !allowed || !job.key.isOn(m) {
+			continue
+		}
+		if !m.restarting() {
+			continue
+		}
+
+		// The worker of a vendor's cluster has to log in over a network, which takes longer.
+		grace := min(restartGrace, dr.cluster.signTimeout)
+		if m.native() {
+			grace = dr.cluster.signTimeout
+		}
+		left = max(left, grace-time.Since(time.Unix(0, m.endedAt.Load())))
+	}
+
+	return left
+}
+
+// Penalties that choose adds to a member's load. Each outweighs all smaller differences.
+const (
+	saturatedPenalty = 1 << 32 // all its slots are in use
+	overduePenalty   = 1 << 62 // it owes a late answer, and may hang
+)
+
+// choose balances by least outstanding requests, at random among equals: a faster member has fewer, and so gets more. It
+// returns nil if no member can sign now.
+//
+// avoid is the member that has just failed, or nil. After a failure, the member that has answered most recently is chosen
+// instead, because the same cause may have hit others without their having noticed yet.
+func (dr *door) choose(job *signJob, avoid *member) (best *member, link *process.Link) {
+	if job.onlyOn != nil {
+		if job.onlyOn == avoid {
 			return nil, nil
 		}
-		if l := r.pinned.linkFor(r.key.id); l != nil {
-			return r.pinned, l
+		if l := job.onlyOn.linkFor(job.key.id); l != nil {
+			return job.onlyOn, l
 		}
 		return nil, nil
 	}
@@ -345,38 +395,41 @@ func (dr *door) choose(r *signature, not *member) (best *member, link *process.L
 	var least int64
 	equals := 0
 	for _, m := range dr.cluster.list() {
-		if m == not || m.sealed.Load() || !r.key.isOn(m) {
+		if m == avoid {
 			continue
 		}
 
-		l := m.linkFor(r.key.id)
+		l := m.linkForCallers(job.key)
 		if l == nil {
 			continue
 		}
 
 		var load int64
-		if not != nil {
+		if avoid != nil {
 			load = -m.lastUse.Load()
 		} else if load = m.outstanding.Load(); load >= dr.cluster.slots(m) {
-			load += 1 << 32
+			load += saturatedPenalty
 		}
 
-		if m.late.Load() > 0 { // it may hang
-			load += 1 << 62
+		if m.overdueCalls.Load() > 0 {
+			load += overduePenalty
 		}
 
+		// Ties are broken by reservoir sampling: the nth equal member replaces the choice with probability 1/n.
 		switch {
 		case best == nil || load < least:
 			equals = 1
 		case load == least:
-			if equals++; rand.IntN(equals) != 0 {
+			equals++
+			if rand.IntN(equals) != 0 {
 				continue
 			}
 		default:
 			continue
 		}
 
-		best, link, least = m, l, load
+		best, link = m, l
+		least = load
 	}
 
 	return best, link

@@ -22,7 +22,7 @@ func TestNoFlagSkipsVerification(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	r := &signature{key: &Key{alg: alg, pub: private.Public()}, digest: alg.Digest([]byte("message"))}
+	r := &signJob{key: &Key{alg: alg, pub: private.Public()}, digest: alg.Digest([]byte("message"))}
 	fields := reflect.ValueOf(r).Elem()
 	for i := range fields.NumField() {
 		if f := fields.Field(i); f.Kind() == reflect.Bool {
@@ -35,7 +35,7 @@ func TestNoFlagSkipsVerification(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if got := r.accept(sig); got != want {
+		if got := r.verifyAnswer(sig); got != want {
 			t.Errorf("a signature of %q: accepted %t, want %t", message, got, want)
 		}
 	}

@@ -8,7 +8,7 @@ var Buckets = stats.Buckets
 // Stats is a snapshot of the cluster's counters since the start of the server.
 type Stats struct {
 	Members   []MemberSnapshot
-	Failovers uint64        // attempts that another attempt followed
+	Failovers uint64        // attempts that failed or were too slow
 	Waiting   map[Class]int // operations that wait for a slot, by class
 	Running   int           // signatures in progress
 	Findings  int           // of the last check of keys; see [Drift]

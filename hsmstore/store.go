@@ -51,11 +51,13 @@ func newStore(ctx context.Context, cfg Config) *Store {
 	collector := shares.NewCollector(s.ledger, s.log, mandates, cfg.Shares)
 	s.cluster = &cluster{
 		ledger: s.ledger, log: s.log, keys: s.keys, mandates: mandates, shares: collector,
-		configured: cfg.Members, signTimeout: cfg.SignTimeout, settle: cfg.Settle, concurrency: cfg.Concurrency,
-		up: make(chan struct{}), changed: make(chan struct{}, 1), reread: cfg.Reread, severalNodes: cfg.Nodes != nil,
+		configured: cfg.Members, signTimeout: cfg.SignTimeout, foreignTokenGrace: cfg.Settle, concurrency: cfg.Concurrency,
+		up: make(chan struct{}), syncRequests: make(chan struct{}, 1), reread: cfg.Reread, severalNodes: cfg.Nodes != nil,
 	}
 
 	s.cluster.queue.BulkLimit = s.cluster.bulkSlots
+
+	// The context of Open bounds only the startup. The workers run until Close.
 	s.cluster.running, s.cluster.cancel = context.WithCancel(context.WithoutCancel(ctx))
 	s.door = &door{
 		ledger: s.ledger, log: s.log, keys: s.keys, cluster: s.cluster,
@@ -95,14 +97,18 @@ func newStore(ctx context.Context, cfg Config) *Store {
 }
 
 // Open starts one worker per member and waits until each is up or has failed. It fails if no member comes up; the error then
-// wraps ErrUnavailable and each member's error. A member that fails while another works is logged and shows in
-// [Store.Members]. Members are supervised until [Store.Close].
+// wraps ErrUnavailable and each member's error. A member that fails while another works is logged and shows in [Store.Members].
+// Members are supervised until [Store.Close].
+//
+// The caller must then call [Store.Reconcile] before any key is used, and keep [Store.Run] running.
 func Open(ctx context.Context, cfg Config) (*Store, error) {
 	if err := cfg.validate(); err != nil {
 		return nil, err
 	}
 
 	s := newStore(ctx, cfg)
+
+	// A key that cannot be loaded is left out, because no stored object may keep the server from starting (promise P13).
 	for _, r := range cfg.Keys {
 		k, err := newKey(s.door, r)
 		if err != nil {
@@ -116,15 +122,20 @@ func Open(ctx context.Context, cfg Config) (*Store, error) {
 	if err != nil {
 		return nil, err
 	}
+
+	// A retired cluster starts no worker, because another one is using its keys.
 	if s.cluster.retired.Load() {
 		s.cluster.cancel()
 		return nil, fmt.Errorf("opening the HSM store: %w", protocol.ErrRetired)
 	}
 
 	s.cluster.members.Store(&members)
-	if cfg.Nodes != nil { // from here on; what changed while the rows were read is read again
+
+	// From here on, this node hears of the entries of others. One sync is requested at once, for what they have changed since the
+	// caller read the rows.
+	if cfg.Nodes != nil {
 		s.ledger.OnForeign(s.coordinator.onForeignEntry)
-		s.cluster.changed <- struct{}{}
+		s.cluster.syncRequests <- struct{}{}
 	}
 
 	var runs []*supervision
@@ -145,6 +156,7 @@ func Open(ctx context.Context, cfg Config) (*Store, error) {
 		}
 	}
 
+	// One member is enough to start with. The supervisors of the others keep trying.
 	s.cluster.awaitToken(ctx)
 	if s.cluster.anyUp() {
 		if cfg.Nodes != nil {
@@ -193,17 +205,17 @@ func (s *Store) Ready() bool {
 		return false
 	}
 
-	checkpoints := false // one is enough
-	someIssuer, missesMLDSA := false, false
+	var someCheckpointKey, someIssuer, missesMLDSA bool
 	for _, k := range s.keys.all() {
 		switch {
 		case !k.usable():
 		case k.purpose == audit.PurposeCheckpoint:
-			checkpoints = checkpoints || s.cluster.canSign(k)
+			someCheckpointKey = someCheckpointKey || s.cluster.canSign(k)
 		case k.purpose != audit.PurposeIssuer:
 		case s.cluster.canSign(k):
 			someIssuer = true
 		case s.cluster.offlineHolder(k) != nil:
+			// It is normal that an offline issuer cannot sign.
 		case keyalg.IsMLDSA(k.alg.Name):
 			missesMLDSA = true
 		default:
@@ -211,17 +223,21 @@ func (s *Store) Ready() bool {
 		}
 	}
 
-	return !s.closed.Load() && checkpoints && (someIssuer || !missesMLDSA)
+	if s.closed.Load() || !someCheckpointKey {
+		return false
+	}
+	return someIssuer || !missesMLDSA
 }
 
-// Idle returns the names of the keys that no member can use at the moment, though they are usable and certificates are signed
-// without them.
+// Idle returns the names of the usable keys with which no member can sign at the moment. It leaves out the keys that
+// [Store.Ready] judges, probe keys, and the keys of offline members.
 func (s *Store) Idle() (out []string) {
 	for _, k := range s.keys.all() {
 		switch k.purpose {
 		case audit.PurposeIssuer, audit.PurposeCheckpoint, audit.PurposeProbe:
 		default:
-			if k.usable() && !s.cluster.canSign(k) && s.cluster.offlineHolder(k) == nil {
+			unreachable := k.usable() && !s.cluster.canSign(k)
+			if unreachable && s.cluster.offlineHolder(k) == nil {
 				out = append(out, k.name)
 			}
 		}
@@ -259,7 +275,7 @@ func (s *Store) Keys() []KeyInfo {
 		}
 
 		for _, m := range s.cluster.list() {
-			if k.isOn(m) && m.linkFor(k.id) != nil {
+			if m.canSign(k) {
 				info.Ready = append(info.Ready, m.cfg.Name)
 			}
 		}
@@ -287,8 +303,10 @@ type KeyInfo struct {
 	LastUse time.Time // of these; zero: there was none
 }
 
-// Run probes members that are idle, closes intents that a full ledger left open, and writes the hourly counts of exempt
-// signatures, until ctx ends; then it writes the last counts. The ledger must still run when ctx ends, otherwise the last
+// Run does the store's periodic work until ctx ends. It probes idle members, closes intents that were left open, checks the
+// tokens for drift, and records how many signatures were made without an intent.
+//
+// When ctx ends, it deactivates offline members and records the last counts. The ledger must still be running then, or those
 // counts are only logged.
 func (s *Store) Run(ctx context.Context) error {
 	s.Custody.recordCrashedActivations(ctx)
@@ -301,20 +319,23 @@ func (s *Store) Run(ctx context.Context) error {
 	sweep := time.NewTicker(sweepInterval)
 	defer sweep.Stop()
 
-	check := time.NewTimer(driftFirst)
+	check := time.NewTimer(firstDriftDelay)
 	defer check.Stop()
 
 	for skipped := false; ; {
 		select {
 		case <-probes.C:
 			s.probeIdle(ctx)
+
+			// A finding about an unknown key should not last until the next hourly check once the key has become known.
 			if s.Drift.outdated() {
 				check.Reset(0)
 			}
 		case <-sweep.C:
 			s.door.sweep(ctx, sweepAge)
-		case <-hour.C: // an idle node leaves every second one out; the sweeper waits for 135 minutes
-			skipped = !s.door.used.Swap(false) && !skipped
+		case <-hour.C:
+			// An idle node skips every second entry of counts. The ledger's sweeper allows 135 minutes between two.
+			skipped = !s.door.usedSinceCounts.Swap(false) && !skipped
 			if !skipped {
 				s.HourlyCounts(ctx)
 			}
@@ -335,12 +356,14 @@ func (s *Store) Run(ctx context.Context) error {
 func (s *Store) Find(query string) (out []KeyInfo) {
 	q := strings.ToLower(strings.TrimSpace(query))
 	for _, info := range s.Keys() {
-		k, err := s.keys.named(info.Name)
+		k, err := s.keys.require(info.Name)
 		if err != nil {
 			continue
 		}
 		ckaID := hex.EncodeToString(k.objectsRequest().CKAID)
-		if q == k.name || len(q) >= 4 && strings.HasPrefix(hex.EncodeToString(k.spkiHash[:]), q) || q != "" && q == ckaID {
+		byHash := len(q) >= 4 && strings.HasPrefix(hex.EncodeToString(k.spkiHash[:]), q)
+		byCKAID := q != "" && q == ckaID
+		if q == k.name || byHash || byCKAID {
 			out = append(out, info)
 		}
 	}

@@ -21,16 +21,16 @@ import (
 // restartAfter is how long a vendor's cluster gets before its worker is restarted.
 const restartAfter = 2 * time.Second
 
-// errRenewed ends a worker on purpose.
-var errRenewed = errors.New("a new worker is to read the token again")
+// errRestartWanted is the reason with which a worker is ended on purpose. Its supervisor starts the next one without a pause.
+var errRestartWanted = errors.New("a new worker is to read the token again")
 
 // awaitKeysVisible waits until the workers of new keys' members see them.
 func (cl *cluster) awaitKeysVisible(ctx context.Context, pending []*pendingKey) error {
 	for _, m := range cl.list() {
 		var ids []KeyID
-		for _, b := range pending {
-			if slices.Contains(b.members, m) {
-				ids = append(ids, b.rec.ID)
+		for _, pk := range pending {
+			if slices.Contains(pk.members, m) {
+				ids = append(ids, pk.rec.ID)
 			}
 		}
 		if err := cl.awaitKeysOn(ctx, m, ids); err != nil {
@@ -46,7 +46,8 @@ func (cl *cluster) awaitKeysVisible(ctx context.Context, pending []*pendingKey) 
 func (cl *cluster) awaitKeysOn(ctx context.Context, m *member, ids []KeyID) error {
 	began := time.Now()
 	for m.lacksAny(ids) {
-		if !m.native() || m.status().Profile.NewKeys == device.AfterRestart || time.Since(began) > restartAfter {
+		mayAppearLater := m.native() && m.status().Profile.NewKeys != device.AfterRestart
+		if !mayAppearLater || time.Since(began) > restartAfter {
 			return cl.restartWorker(ctx, m)
 		}
 
@@ -68,7 +69,7 @@ func (cl *cluster) awaitKeysOn(ctx context.Context, m *member, ids []KeyID) erro
 func (m *member) lacksAny(ids []KeyID) bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	return slices.ContainsFunc(ids, func(id KeyID) bool { return strings.HasPrefix(m.bad[id], protocol.ErrAbsent.Error()) })
+	return slices.ContainsFunc(ids, func(id KeyID) bool { return strings.HasPrefix(m.unusable[id], protocol.ErrAbsent.Error()) })
 }
 
 // restartWorker stops the worker of a member and waits for the next one. Its pending requests are retried.
@@ -82,7 +83,7 @@ func (cl *cluster) restartWorker(ctx context.Context, m *member) error {
 	defer cancel()
 
 	m.log.Info("the HSM's module reads its token only at startup; restarting its worker")
-	old.FailWith(errRenewed)
+	old.FailWith(errRestartWanted)
 
 	for {
 		woken := cl.upSignal()

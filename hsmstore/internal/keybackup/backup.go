@@ -66,6 +66,7 @@ func (s *Service) Backup(ctx context.Context, grant *admin.Grant, name string) (
 	}
 	defer r.Proc.End()
 
+	// A source is found for every key before any is wrapped, so a member that is down stops the backup before it begins.
 	sources := map[string]Member{}
 	keys := map[string][]protocol.KeyObject{} // by source
 	names := []string{}
@@ -98,7 +99,8 @@ func (s *Service) Backup(ctx context.Context, grant *admin.Grant, name string) (
 	return names, nil
 }
 
-// wrapTo wraps keys to a recipient, proves each blob there, and records it.
+// wrapTo wraps keys to a recipient, proves each blob there, and only then records it. So the ledger shows no backup that could
+// not be restored.
 func (s *Service) wrapTo(
 	ctx context.Context, grant *admin.Grant, src *transfer.Source, r *transfer.Recipient, keys []protocol.KeyObject,
 ) (err error) {
@@ -107,6 +109,7 @@ func (s *Service) wrapTo(
 		return err
 	}
 
+	// After a failure the new KEKs are destroyed, unless a recorded backup already depends on them.
 	recorded := false
 	defer func() {
 		if err != nil && !recorded {
@@ -125,6 +128,7 @@ func (s *Service) wrapTo(
 		}
 	}
 
+	// The blob is stored as a row, and the entry has its hash.
 	for _, w := range wrap {
 		var f audit.Fields
 		f.Hash(audit.TagKey, sha256.Sum256(w.Key.SPKI))
@@ -151,8 +155,8 @@ func (s *Service) wrapTo(
 // Key is a key as a backup holds it.
 type Key struct {
 	record.KeyRecord
-	Way  int
-	KEK  protocol.BackupKEK
+	Way  int                // index into protocol.Ways
+	KEK  protocol.BackupKEK // the key-encryption key on the recipient's token that unwraps Blob
 	Blob []byte
 }
 
@@ -235,7 +239,7 @@ func whyLeftOut(k record.KeyRecord, members []Member) string {
 	case k.Adopted != nil:
 		return "it was adopted: its maker has it"
 	case k.Confined:
-		return "its members were named at its birth: it lives there alone"
+		return "its members were named when it was created: it lives there alone"
 	case k.Algorithm == keyalg.Ed25519:
 		return "modules do not wrap Ed25519 keys"
 	case !slices.ContainsFunc(members, func(m Member) bool { return m.Wraps && slices.Contains(k.Members, m.Name) }):
@@ -249,7 +253,8 @@ func whyLeftOut(k record.KeyRecord, members []Member) string {
 func (s *Service) toBackUp() (out []record.KeyRecord) {
 	members := s.cfg.Cluster.Members()
 	for _, k := range s.cfg.Cluster.Keys() {
-		if whyLeftOut(k, members) == "" && k.State != record.KeyDestroyed && k.State != record.KeyUnproved {
+		live := k.State != record.KeyDestroyed && k.State != record.KeyUnproved
+		if live && whyLeftOut(k, members) == "" {
 			out = append(out, k)
 		}
 	}
@@ -274,14 +279,20 @@ func (k Key) Check() error {
 	if err := hsmconfig.CheckName("key", k.Name); err != nil {
 		return err
 	}
-	if !keyuse.SignsAnything(k.Purpose) || k.Purpose == audit.PurposeProbe || k.Purpose == audit.PurposeCheckpoint {
+	ledgersOwn := k.Purpose == audit.PurposeProbe || k.Purpose == audit.PurposeCheckpoint
+	if !keyuse.SignsAnything(k.Purpose) || ledgersOwn {
 		return fmt.Errorf("key %s: keys of %s are not restored", k.Name, k.Purpose)
 	}
 
 	if _, _, err := keyalg.ParseSPKI(k.SPKI, k.Algorithm); err != nil {
 		return fmt.Errorf("key %s: %w", k.Name, err)
 	}
-	if k.Way < 0 || k.Way >= len(protocol.Ways) || protocol.Ways[k.Way].Hop != nil || len(k.Blob) == 0 || len(k.KEK.CKAID) == 0 {
+
+	// A backup is always wrapped under a KEK that stays on the recipient, and never in one hop under a transport key.
+	knownWay := k.Way >= 0 && k.Way < len(protocol.Ways)
+	underKEK := knownWay && protocol.Ways[k.Way].Hop == nil
+	complete := len(k.Blob) > 0 && len(k.KEK.CKAID) > 0
+	if !underKEK || !complete {
 		return fmt.Errorf("key %s: its blob is wrapped with a method (%d) that no backup uses", k.Name, k.Way)
 	}
 

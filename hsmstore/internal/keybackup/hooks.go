@@ -15,7 +15,8 @@ type Hooks struct{ service *Service }
 
 // EndVerification waits for a verification that is in progress, and lets no other one begin.
 func (h Hooks) EndVerification() {
-	h.service.verifying.Lock() // never released
+	// The lock is never released, because the cluster is being retired.
+	h.service.verifying.Lock()
 }
 
 // OpenRecipients are the ceremony processes of all recipients. They must be ended.

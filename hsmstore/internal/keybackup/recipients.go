@@ -49,7 +49,8 @@ func (s *Service) recipient(ctx context.Context, name string) (record.RecipientR
 		ErrNoRecipient, audit.Text(name, 64))
 }
 
-// checkDesignation requires the leaf of a designation: a row alone designates nobody.
+// checkDesignation requires the ledger entry that designated a recipient. A row alone is not enough, because anyone who can write
+// to the database could then have keys wrapped to a token of their own.
 func (s *Service) checkDesignation(ctx context.Context, rec record.RecipientRecord) error {
 	l, err := s.cfg.Ledger.Leaf(ctx, rec.Leaf)
 	if err != nil && !errors.Is(err, audit.ErrNotFound) {
@@ -57,8 +58,10 @@ func (s *Service) checkDesignation(ctx context.Context, rec record.RecipientReco
 	}
 
 	text := func(t audit.Tag) string { b, _ := l.Get(t); return string(b) }
-	if err != nil || l.Op != audit.OpBackup || text(audit.TagState) != stateDesignated || text(audit.TagRecipient) != rec.Name ||
-		text(audit.TagSerialNumber) != rec.Serial {
+	backupEntry := err == nil && l.Op == audit.OpBackup
+	designates := backupEntry && text(audit.TagState) == stateDesignated
+	thisRecipient := text(audit.TagRecipient) == rec.Name && text(audit.TagSerialNumber) == rec.Serial
+	if !designates || !thisRecipient {
 		return fmt.Errorf(
 			"%w: the database has a backup recipient %s with token %s, whose designation is not entry %d of the ledger: "+
 				"someone wrote to the database; chancery audit verify", audit.ErrTampered, rec.Name, rec.Serial, rec.Leaf)
@@ -67,7 +70,7 @@ func (s *Service) checkDesignation(ctx context.Context, rec record.RecipientReco
 	return nil
 }
 
-// openRecipient starts a recipient's ceremony process.
+// openRecipient starts a recipient's ceremony process, with the SO logged in if so is set, and reads which keys it has.
 func (s *Service) openRecipient(
 	ctx context.Context, rec record.RecipientRecord, auth protocol.Mandate, so bool,
 ) (*transfer.Recipient, error) {
@@ -79,7 +82,9 @@ func (s *Service) openRecipient(
 		return nil, fmt.Errorf("%w: token %s is designated, the configuration names %s", protocol.ErrToken, rec.Serial, cfg.TokenSerial)
 	}
 
-	if !so { // with the SO, it is a request, whose PINs were checked before it ran
+	// Work that needs the SO is an approved request, whose PINs were checked before it ran. A verification runs unattended, and
+	// must not use up the token's attempts with a wrong PIN.
+	if !so {
 		if err := s.cfg.Logins.Admit(ctx, pincheck.Token{Launcher: process.Launcher{Member: cfg}, Serial: rec.Serial}); err != nil {
 			return nil, err
 		}
@@ -132,6 +137,9 @@ func (s *Service) Designate(ctx context.Context, grant *admin.Grant, cfg hsmconf
 
 	auth := s.cfg.Mandates.ForGrant(ctx, grant)
 	rec := record.RecipientRecord{Name: cfg.Name, Serial: token.Serial, Label: token.Label}
+
+	// The token is tested before it is recorded, because a recipient that cannot take keys would block the generation of new
+	// ones.
 	if err := s.tryRecipient(ctx, cfg, rec, auth.For(act)); err != nil {
 		return rec, err
 	}

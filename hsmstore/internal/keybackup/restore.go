@@ -22,7 +22,7 @@ type Restoration struct {
 	Manifest  [32]byte       // its SHA-256
 	Ledger    audit.LedgerID // of the predecessor
 	Origin    string         // of the predecessor
-	Genesis   []byte         // its leaf 0
+	Genesis   []byte         // its entry 0
 	Rosters   admin.History  // of the predecessor, up to the one that the new ledger begins with
 	Recipient record.RecipientRecord
 	Keys      []Key
@@ -43,7 +43,7 @@ type Restore struct {
 // signed for it. m is the recipient, now the only member. Errors wrap admin.ErrNotGranted.
 func NewRestore(ledger *audit.Ledger, log *slog.Logger, grant *admin.Grant, m Member, roster [32]byte, r Restoration) (*Restore, error) {
 	for _, k := range r.Keys {
-		if k.State != record.KeyUsable && k.State != record.KeyDisabled && k.State != record.KeyQuarantined {
+		if !slices.Contains([]record.KeyState{record.KeyUsable, record.KeyDisabled, record.KeyQuarantined}, k.State) {
 			return nil, fmt.Errorf("key %q of the manifest is %q, which cannot be restored", k.Name, k.State)
 		}
 	}
@@ -67,15 +67,15 @@ func NewRestore(ledger *audit.Ledger, log *slog.Logger, grant *admin.Grant, m Me
 	return &Restore{ledger: ledger, log: log, grant: grant, member: m, from: r, auth: auth}, nil
 }
 
-// rosterChain returns the rosters of the predecessor, from its leaf 0 to the one with which this ledger
+// rosterChain returns the rosters of the predecessor, from its entry 0 to the one with which this ledger
 // begins: the recipient's token may know an earlier one.
 func rosterChain(r Restoration, now [32]byte) (protocol.RosterChain, error) {
-	leaf, _, _, err := audit.OpenGenesis(r.Genesis)
+	genesis, _, _, err := audit.OpenGenesis(r.Genesis)
 	if err != nil {
-		return protocol.RosterChain{}, fmt.Errorf("leaf 0 of the predecessor: %w", err)
+		return protocol.RosterChain{}, fmt.Errorf("entry 0 of the predecessor: %w", err)
 	}
 
-	first, _ := leaf.Hash(audit.TagRoster)
+	first, _ := genesis.Hash(audit.TagRoster)
 	changes, err := r.Rosters.CheckChain(first)
 	if err != nil {
 		return protocol.RosterChain{}, err
@@ -127,7 +127,8 @@ func Unwrap(
 	return created, nil
 }
 
-// RecordWarrant records that the predecessor's officers decided this.
+// RecordWarrant records the signatures with which the predecessor's officers approved the restore, and the predecessor's entry 0,
+// which shows whose officers they were.
 func (rs *Restore) RecordWarrant(ctx context.Context) error {
 	var f audit.Fields
 	f.Hash(audit.TagManifest, rs.from.Manifest)
@@ -151,6 +152,7 @@ func (rs *Restore) Complete(ctx context.Context, carried uint64, done []audit.Pr
 	}
 	defer c.End()
 
+	// A token that cannot store the mark does not fail the restore. The operator is warned instead.
 	if err := c.Do(ctx, protocol.CmdRestoreMark,
 		protocol.RestoreMark{Manifest: hex.EncodeToString(rs.from.Manifest[:]), Ledger: hex.EncodeToString(id[:])},
 		&struct{}{}); err != nil {

@@ -1,12 +1,12 @@
 // Package keybackup wraps keys to recipients, which are tokens outside the cluster, proves them there, and unwraps them for a
 // restore. It sees the store through [Cluster] only, which cannot sign.
 //
-// A backup counts only after its key has signed a challenge on the recipient, under an intent. A database row
-// alone designates no recipient: the ledger entry is checked each time. A rehearsal at another site ([Rehearse])
-// has no ledger for an intent, so the ceremony process signs only key proofs, which it composes itself apart from
-// the nonce, and the report records them.
+// A backup counts only after its key has signed a challenge on the recipient, under an intent. A database row alone designates no
+// recipient: the ledger entry is checked each time. A rehearsal at another site ([Rehearse]) has no ledger for an intent. There
+// the ceremony process signs only key proofs, which it composes itself apart from the nonce, and the report records them.
 //
-// Package hsmstore hands out the [Service]. [Hooks] and [Restore] take mandates and ceremony processes, and stay inside it.
+// Package hsmstore hands out the [Service]. [Hooks] and [Restore] take mandates and ceremony processes, and stay inside hsmstore.
+// Read recipients.go, backup.go, verify.go and restore.go, in that order.
 package keybackup
 
 import (
@@ -84,8 +84,8 @@ type Config struct {
 type Service struct {
 	cfg       Config
 	verifying sync.Mutex // one verification of a whole backup at a time
-	failures  sync.Map   // by the entry that designated a recipient: see [RecipientStatus]
-	profiles  sync.Map   // by serial number: see [Service.ReadyToHold]
+	failures  sync.Map   // why a recipient's last verification failed, by the index of its designation
+	profiles  sync.Map   // the device.Profile of recipients, by serial number; see [Service.ReadyToHold]
 }
 
 // New returns the service, and the hooks into it for the store's own acts.

@@ -25,7 +25,7 @@ func (s *Service) VerifyBackup(ctx context.Context, name string) ([]transfer.Bac
 		return nil, protocol.ErrRetired
 	}
 
-	// Not under the ceremonies' lock: they must not wait for a proof of many keys.
+	// This does not take the lock on acts, because ceremonies must not wait for the proofs of many keys.
 	if !s.verifying.TryLock() {
 		return nil, fmt.Errorf("%w: a backup is already being verified", queue.ErrBusy)
 	}
@@ -44,7 +44,8 @@ func (s *Service) VerifyBackup(ctx context.Context, name string) ([]transfer.Bac
 	checks, err := s.verifyKeys(ctx, rec, keys)
 	failed := slices.IndexFunc(checks, func(c transfer.BackupCheck) bool { return !c.OK })
 	switch {
-	case ctx.Err() != nil: // which says nothing about the token
+	case ctx.Err() != nil:
+		// A caller who gave up has learned nothing about the token.
 	case err != nil:
 		s.failures.Store(rec.Leaf, err.Error())
 	case failed >= 0:
@@ -65,7 +66,8 @@ func (s *Service) verifyKeys(ctx context.Context, rec record.RecipientRecord, ke
 	return s.proveBackups(ctx, r, wrappedKeys(rec, keys))
 }
 
-// proveBackups runs key proofs for blobs on a recipient. That is a use of the keys, so each needs its intent first.
+// proveBackups has the key in each blob sign a proof on the recipient. That is a use of the key, but a recipient has no worker
+// and so is not behind the door. This function therefore takes the door's steps itself: intent, signature, closing entry.
 func (s *Service) proveBackups(ctx context.Context, r *transfer.Recipient, keys []protocol.WrappedKey) ([]transfer.BackupCheck, error) {
 	serial := r.Proc.Token.Serial
 	ask := transfer.NewProof(s.cfg.Ledger.ID(), keys)
@@ -73,7 +75,9 @@ func (s *Service) proveBackups(ctx context.Context, r *transfer.Recipient, keys 
 	for _, w := range keys {
 		keks = append(keks, *w.KEK)
 	}
-	if err := r.Proc.Do(ctx, protocol.CmdBackupFind, keks, &struct{}{}); err != nil { // a wrong PIN is noticed before any intent is written
+
+	// Looking for the KEKs logs in, so a wrong PIN is noticed before any intent is written.
+	if err := r.Proc.Do(ctx, protocol.CmdBackupFind, keks, &struct{}{}); err != nil {
 		return nil, err
 	}
 
@@ -87,6 +91,8 @@ func (s *Service) proveBackups(ctx context.Context, r *transfer.Recipient, keys 
 		}
 	}()
 
+	// All intents are committed before the recipient signs anything. A crash leaves them open, and the next start closes them as
+	// orphans.
 	algs := make([]*keyalg.Algorithm, len(keys))
 	for i, w := range keys {
 		alg, err := keyalg.ByName(w.Key.Algorithm)
@@ -133,6 +139,7 @@ func (s *Service) proveBackups(ctx context.Context, r *transfer.Recipient, keys 
 			Attempts:  []audit.Attempt{{Member: "backup:" + r.Name, Count: 1}},
 		}
 
+		// A proof is a signature with the real key, so its nonce is compared with all others too.
 		var p []audit.Projection
 		if n, ok := nonce.Of(algs[i], keys[i].Key.Purpose, sha256.Sum256(keys[i].Key.SPKI), sigs[i], sha256.Sum256(text)); ok {
 			p = append(p, n)
@@ -146,7 +153,7 @@ func (s *Service) proveBackups(ctx context.Context, r *transfer.Recipient, keys 
 	return checks, nil
 }
 
-// closeProof closes the intent of a proof that failed.
+// closeProof closes the intent of a failed proof. It is an orphan, because the token may have signed all the same.
 func (s *Service) closeProof(ctx context.Context, o audit.Opened, why string) {
 	if _, err := s.cfg.Ledger.Orphan(context.WithoutCancel(ctx), o, audit.Text(why, 500), nil); err != nil {
 		s.cfg.Log.Error("intent stays open for now", "intent", o.Index, "err", err)
