@@ -15,8 +15,8 @@ import (
 	"chancery/internal/safefile"
 )
 
-// An anchor is a file outside the database that keeps every signed checkpoint, one after the other, each followed by an empty
-// line: anyone who rewrites or truncates the database must change it as well.
+// An anchor is a file outside the database that keeps every signed checkpoint, each followed by an empty line. Anyone who rewrites
+// or truncates the database must change the anchor as well, or the server does not start.
 
 // anchorTail is how much of the anchor is inspected when the ledger is opened.
 const anchorTail = 64 << 10
@@ -34,13 +34,14 @@ func appendAnchor(path, note string) error {
 		return err
 	}
 
+	// If a crash cut the last note off within a line, end that line, so that readers find the beginning of this note.
 	text := note + "\n"
 	if size := st.Size(); size > 0 {
 		last := make([]byte, 1)
 		if _, err := f.ReadAt(last, size-1); err != nil {
 			return err
 		}
-		if last[0] != '\n' { // a crash cut the last note off
+		if last[0] != '\n' {
 			text = "\n" + text
 		}
 	}
@@ -52,13 +53,16 @@ func appendAnchor(path, note string) error {
 	return errors.Join(f.Sync(), f.Close())
 }
 
-// ReadAnchor calls fn for each whole note of an origin. It may begin within a note; notes truncated by a crash are skipped.
+// ReadAnchor calls fn for each complete note of an origin, without verifying it. r may begin within a note, and notes that a
+// crash cut short are skipped.
 func ReadAnchor(r io.Reader, origin string, fn func(note string) error) error {
 	var note strings.Builder
 	empty := 0
 	sc := bufio.NewScanner(r)
 	for sc.Scan() {
 		line := sc.Text()
+
+		// A note begins with the origin. Its first empty line separates the text from the signatures, and the second ends it.
 		switch {
 		case line == origin:
 			note.Reset()
@@ -100,7 +104,7 @@ func (l *Ledger) compareAnchor(ctx context.Context) (size uint64, err error) {
 
 	st, err := f.Stat()
 	if err != nil {
-		return 0, err
+		return 0, fmt.Errorf("reading the anchor: %w", err)
 	}
 
 	head := l.Head()
@@ -113,6 +117,8 @@ func (l *Ledger) compareAnchor(ctx context.Context) (size uint64, err error) {
 		return 0, nil
 	}
 
+	// After a recovery the anchor still has checkpoints of the abandoned tree. Only a recovery that the officers signed excuses
+	// them.
 	at, err := l.st.Recoveries(ctx)
 	if err != nil {
 		return 0, fmt.Errorf("reading recoveries: %w", err)
@@ -126,16 +132,22 @@ func (l *Ledger) compareAnchor(ctx context.Context) (size uint64, err error) {
 	off := max(st.Size()-anchorTail, 0)
 	err = ReadAnchor(io.NewSectionReader(f, off, st.Size()-off), l.Origin(), func(note string) error {
 		c, err := OpenCheckpoint(note, l.Origin(), l.checkpointKeys())
-		if err != nil { // covers abandoned entries, perhaps including the generation of its key
-			if size, bad := noteSize(note); bad == nil && GaveUp(recs, size) {
+		if err != nil {
+			// The entry that generated the note's key may be among the abandoned ones. Any other bad note is tampering.
+			if size, sizeErr := noteSize(note); sizeErr == nil && GaveUp(recs, size) {
 				return nil
 			}
 			return fmt.Errorf("%w: the anchor %s: %v", ErrTampered, l.opt.Anchor, err)
 		}
 
+		// In the abandoned range of sizes, a checkpoint counts only if it belongs to the present tree.
 		if GaveUp(recs, c.Size) {
-			if same, err := l.isPrefix(ctx, head, c); err != nil || !same {
+			same, err := l.isPrefix(ctx, head, c)
+			if err != nil {
 				return err
+			}
+			if !same {
+				return nil
 			}
 		}
 
@@ -158,6 +170,7 @@ func (l *Ledger) compareAnchor(ctx context.Context) (size uint64, err error) {
 		return 0, nil
 	}
 
+	// The root of the newest checkpoint commits to all entries below it, so older checkpoints need no comparison.
 	same, err := l.isPrefix(ctx, head, newest)
 	if err != nil {
 		return 0, err
@@ -170,9 +183,9 @@ func (l *Ledger) compareAnchor(ctx context.Context) (size uint64, err error) {
 	return newest.Size, nil
 }
 
-// SetAsideAnchors takes the checkpoints of more than size entries that are not a prefix of the ledger out of an anchor. The whole
-// anchor is first kept under the name aside. It is for a node that knew more entries than the officers' recovery gives up: the
-// ledger excuses no such checkpoint.
+// SetAsideAnchors removes from an anchor the checkpoints of more than size entries that are not a prefix of the ledger. It is for
+// a node that knew more entries than the officers' recovery abandons: nothing excuses those checkpoints, so the node could not
+// start.
 func (l *Ledger) SetAsideAnchors(ctx context.Context, path, aside string, size uint64) (moved int, err error) {
 	text, err := os.ReadFile(path)
 	if errors.Is(err, os.ErrNotExist) {
@@ -206,6 +219,8 @@ func (l *Ledger) SetAsideAnchors(ctx context.Context, path, aside string, size u
 	if moved == 0 {
 		return 0, nil
 	}
+
+	// Save the whole anchor under the name aside first, so that a crash between the two writes destroys no evidence.
 	if err := safefile.Write(aside, text, 0o600); err != nil {
 		return 0, fmt.Errorf("keeping the anchor: %w", err)
 	}
@@ -221,7 +236,7 @@ func (l *Ledger) isPrefix(ctx context.Context, head Head, c Checkpoint) (bool, e
 	if c.Size > head.Size {
 		return false, nil
 	}
-	root, err := tlog.TreeHash(int64(c.Size), hashes(ctx, l.st, head.Size))
+	root, err := tlog.TreeHash(int64(c.Size), hashReader(ctx, l.st, head.Size))
 	if err != nil {
 		return false, fmt.Errorf("computing the tree of %d entries: %w", c.Size, err)
 	}

@@ -2,8 +2,8 @@ package audit
 
 import "golang.org/x/mod/sumdb/tlog"
 
-// BatchRoot names several messages, signatures or artefacts by one hash: the root of the
-// RFC 6962 tree over H("batch-item", item), in their order (docs/reference/encodings.md, batch root).
+// BatchRoot returns one hash that stands for several messages, signatures or artefacts: the root of the RFC 6962 tree over
+// H("batch-item", item), in their order (docs/reference/encodings.md, batch root).
 func BatchRoot(items [][]byte) [32]byte {
 	hs := make([]tlog.Hash, len(items))
 	for i, item := range items {

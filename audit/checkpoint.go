@@ -24,21 +24,22 @@ import (
 
 // CheckpointStorage keeps the checkpoints, in the same database as the ledger.
 type CheckpointStorage interface {
-	// PutCheckpoint stores the body of a checkpoint before it is signed (note "")
-	// and the signed note afterwards. A size once stored keeps its body: another one
-	// is ErrTampered, both times.
+	// PutCheckpoint is called twice for a checkpoint: with the note "" before the body is signed, and with the signed note
+	// afterwards. A size has only one body ever, so another body for a stored size is ErrTampered.
 	PutCheckpoint(ctx context.Context, size uint64, body, note string) error
 	// LastCheckpoint returns the signed note with the largest size, or ErrNotFound.
 	LastCheckpoint(ctx context.Context) (note string, err error)
 }
 
-// CheckpointSigner signs checkpoints with the keys that do nothing else, one per HSM member that has one. Package hsmstore
-// implements it.
+// CheckpointSigner signs checkpoints with HSM keys that do nothing else. Each member of the HSM cluster has its own, except in
+// older ledgers, where all members hold the same one. Package hsmstore implements it.
 type CheckpointSigner interface {
-	// SignCheckpoint has every checkpoint key sign the body of a checkpoint (C2SP tlog-checkpoint), at the same time. It
-	// returns a line for each key, in order of generation; one that could not sign says why, which is not an error as long as
-	// another has signed. A worker refuses another origin, a size below one it has signed, and a second body of one size:
-	// that is ErrTampered, as the ledger is not what it was.
+	// SignCheckpoint has all checkpoint keys sign the body of a checkpoint (C2SP tlog-checkpoint) at the same time. It returns
+	// a line for each key, in order of generation. The line of a key that could not sign says why; that is not an error as long
+	// as another key has signed.
+	//
+	// An HSM's worker process refuses another origin, a size below one that it has signed, and a second body for the same size.
+	// Such a refusal is ErrTampered, because the ledger is no longer what the worker saw.
 	SignCheckpoint(ctx context.Context, body []byte) ([]CheckpointLine, error)
 }
 
@@ -46,8 +47,8 @@ type CheckpointSigner interface {
 type CheckpointLine struct {
 	Key           string // its name
 	SPKI          []byte // DER
-	CreationEntry uint64 // index of the leaf that names it: 0, or its generation entry
-	Signature     []byte // nil: Err says why
+	CreationEntry uint64 // index of the entry that generated the key; 0 if genesis names it
+	Signature     []byte // if nil, Err says why
 	Err           error
 }
 
@@ -73,12 +74,14 @@ func ParseCheckpoint(text string) (Checkpoint, error) {
 	}
 
 	size, err := strconv.ParseUint(lines[1], 10, 63)
-	if err != nil || lines[1] != strconv.FormatUint(size, 10) {
+	canonical := err == nil && lines[1] == strconv.FormatUint(size, 10)
+	if !canonical {
 		return Checkpoint{}, errors.New("size is not a decimal number")
 	}
 
 	root, err := base64.StdEncoding.Strict().DecodeString(lines[2])
-	if err != nil || len(root) != tlog.HashSize {
+	isHash := err == nil && len(root) == tlog.HashSize
+	if !isHash {
 		return Checkpoint{}, errors.New("root is not the base64 of 32 bytes")
 	}
 
@@ -95,7 +98,7 @@ const (
 type noteVerifier struct {
 	name   string
 	pub    crypto.PublicKey
-	hash   uint32
+	hash   uint32 // the key ID
 	encode []byte // signature type ‖ key, as verifier keys have it
 }
 
@@ -163,8 +166,8 @@ func (v *noteVerifier) line(sig []byte) string {
 	return "\u2014 " + v.name + " " + base64.StdEncoding.EncodeToString(append(binary.BigEndian.AppendUint32(nil, v.hash), sig...)) + "\n"
 }
 
-// OpenCheckpoint verifies a signed note with the checkpoint keys (SPKI DER) of its ledger and returns the checkpoint: at
-// least one of the keys has signed it, and no line of one of them is wrong. Lines of other keys are skipped.
+// OpenCheckpoint verifies a signed note with the checkpoint keys (SPKI DER) of its ledger, and returns the checkpoint. At least
+// one of the keys must have signed it, and none of them may have an invalid signature. Signatures of other keys are ignored.
 func OpenCheckpoint(signed, origin string, keys [][]byte) (Checkpoint, error) {
 	c, _, err := OpenNote(signed, origin, keys)
 	return c, err
@@ -203,9 +206,11 @@ func ParseCheckpointOf(text, origin string) (Checkpoint, error) {
 	return c, nil
 }
 
-// Checkpointer signs the head at most once a second, only when it grew, with every
-// checkpoint key whose member is up; one is enough. A checkpoint adds no leaf: its body
-// is stored before it is signed, and the count of checkpoints appears in the hourly leaf.
+// Checkpointer signs the head of the tree when it has grown, at most once a second. Every checkpoint key whose HSM is up signs,
+// and one signature is enough.
+//
+// These signatures have no intent, because each entry would call for another checkpoint. Instead the body is stored before it is
+// signed, and an hourly entry records the number of checkpoints.
 type Checkpointer struct {
 	ledger *Ledger
 	stored CheckpointStorage
@@ -215,15 +220,15 @@ type Checkpointer struct {
 	log    *slog.Logger
 
 	mu         sync.Mutex
-	last       uint64
+	last       uint64 // size of the head that was last signed
 	unanchored string // signed note that the anchor does not hold yet
 
 	missing string    // keys without a line in the last note
 	logged  time.Time // when that was logged
 }
 
-// NewCheckpointer creates the checkpointer of l. Each signed note is also appended to the file anchor, if one is named: it
-// must be outside the database. logs get each one too, as far as they can be reached: a later note covers any that they miss.
+// NewCheckpointer creates the checkpointer of l. Each signed note is also appended to the file anchor, unless that is "", and
+// sent to the logs that can be reached. A later note covers any that they miss.
 func NewCheckpointer(l *Ledger, st CheckpointStorage, s CheckpointSigner, anchor string, logs ...*Syslog) *Checkpointer {
 	return &Checkpointer{ledger: l, stored: st, signer: s, anchor: anchor, logs: logs, log: l.opt.Log}
 }
@@ -232,6 +237,7 @@ func NewCheckpointer(l *Ledger, st CheckpointStorage, s CheckpointSigner, anchor
 // that is because a disk failed, Run returns the error, as only a restart helps.
 func (c *Checkpointer) Run(ctx context.Context) error {
 	for {
+		// A closed ledger gets no more checkpoints, because a signature would vouch for a tree that may have been tampered with.
 		if err := c.ledger.Broken(); errors.Is(err, ErrDisk) {
 			return err
 		} else if err != nil {
@@ -242,6 +248,7 @@ func (c *Checkpointer) Run(ctx context.Context) error {
 		select {
 		case <-c.ledger.changed:
 		case <-ctx.Done():
+			// Cover the last entries too, so that they do not stay unsigned while the server is down.
 			last, cancel := context.WithTimeout(context.WithoutCancel(ctx), 3*time.Second)
 			defer cancel()
 			if err := c.Sign(last); err != nil {
@@ -255,6 +262,7 @@ func (c *Checkpointer) Run(ctx context.Context) error {
 			c.retry()
 		}
 
+		// Whatever is appended during this pause shares the next checkpoint.
 		select {
 		case <-time.After(time.Second):
 		case <-ctx.Done():
@@ -262,6 +270,7 @@ func (c *Checkpointer) Run(ctx context.Context) error {
 	}
 }
 
+// retry makes Run sign again even if the ledger does not grow.
 func (c *Checkpointer) retry() {
 	select {
 	case c.ledger.changed <- struct{}{}:
@@ -281,7 +290,8 @@ func (c *Checkpointer) Sign(ctx context.Context) error {
 		return nil
 	}
 
-	for _, s := range c.logs { // without the lock: a log system may be slow
+	// A syslog receiver may be slow, so this happens outside the lock.
+	for _, s := range c.logs {
 		if err := s.Send(signed); err != nil {
 			c.log.Error("checkpoint did not reach a log system; a later one will cover it", "size", signed.Size, "err", err)
 		}
@@ -290,33 +300,42 @@ func (c *Checkpointer) Sign(ctx context.Context) error {
 	return nil
 }
 
-// closeLedgerFor closes the ledger if the reason why a checkpoint was not signed calls for it.
+// closeLedgerFor closes the ledger if a checkpoint failed because entries were lost or changed, or because a disk failed.
 func (c *Checkpointer) closeLedgerFor(err error) {
 	switch {
-	case c.ledger.Broken() != nil: // the part that closed it has decided whether the server stays up
-	case errors.Is(err, ErrLost) && c.ledger.opt.Shared: // the sequencer's poll stops the server
+	case c.ledger.Broken() != nil:
+	// It is closed already, and whatever closed it has decided whether the server stays up.
+	case errors.Is(err, ErrLost) && c.ledger.opt.Shared:
+		// The sequencer finds the same loss when it next polls the head, and stops the server.
 	case errors.Is(err, ErrLost), errors.Is(err, ErrDisk):
 		c.ledger.fence(err)
-	case errors.Is(err, ErrTampered): // as when the sweeper finds it: CRLs are still served, and /readyz says why
+	case errors.Is(err, ErrTampered):
+		// The server stays up, as when the sweeper finds tampering: CRLs are still served, and /readyz says what is wrong.
 		c.ledger.Halt(err)
 	}
 }
 
-// signAndAnchor writes any pending note to the anchor, signs, and anchors what was signed; a checkpoint of size 0 means that
-// there was nothing to sign.
+// signAndAnchor signs the head and appends the note to the anchor. A checkpoint of size 0 means that there was nothing to sign.
 func (c *Checkpointer) signAndAnchor(ctx context.Context) (Checkpoint, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
+
+	// If the last note could not be anchored, that comes first. No further checkpoint is signed until it succeeds.
 	if err := c.flushAnchor(); err != nil {
 		return Checkpoint{}, err
 	}
+
 	signed, err := c.sign(ctx)
-	if err != nil || signed.Size == 0 {
+	if err != nil {
 		return Checkpoint{}, err
+	}
+	if signed.Size == 0 {
+		return Checkpoint{}, nil
 	}
 	return signed, c.flushAnchor()
 }
 
+// sign signs and stores a checkpoint of the present head, and leaves its note in c.unanchored. The caller holds c.mu.
 func (c *Checkpointer) sign(ctx context.Context) (Checkpoint, error) {
 	var none Checkpoint
 	if err := c.ledger.Broken(); err != nil {
@@ -329,15 +348,25 @@ func (c *Checkpointer) sign(ctx context.Context) (Checkpoint, error) {
 	}
 
 	origin := c.ledger.Origin()
+
+	// With several nodes, a failover may have lost the entries that this node knows, and their tree must not be signed. Or
+	// another node has signed this head already.
 	if c.ledger.opt.Shared {
 		if err := CheckHeadStored(ctx, c.ledger.st, head); err != nil {
 			return none, err
 		}
-		if other, err := c.signedElsewhere(ctx, head); err != nil || other.Size > 0 {
-			return other, err
+
+		other, err := c.signedElsewhere(ctx, head)
+		if err != nil {
+			return none, err
+		}
+		if other.Size > 0 {
+			return other, nil
 		}
 	}
 
+	// The stored body takes the place of an intent. It also keeps two different trees of one size from being signed. A crash
+	// after this leaves an unsigned checkpoint, which verifiers accept.
 	body := head.Body(origin)
 	if err := c.stored.PutCheckpoint(ctx, head.Size, string(body), ""); err != nil {
 		return none, fmt.Errorf("storing checkpoint %d: %w", head.Size, err)
@@ -348,6 +377,7 @@ func (c *Checkpointer) sign(ctx context.Context) (Checkpoint, error) {
 		return none, fmt.Errorf("signing checkpoint %d: %w", head.Size, err)
 	}
 
+	// Only signatures that verify go into the note, because a single invalid one would make verifiers reject all of it.
 	signed := string(body) + "\n"
 	for i := range lines {
 		l := &lines[i]
@@ -356,26 +386,39 @@ func (c *Checkpointer) sign(ctx context.Context) (Checkpoint, error) {
 		}
 
 		var v *noteVerifier
-		switch v, l.Err = c.lineKey(ctx, l); {
-		case l.Err != nil:
-		case !v.Verify(body, l.Signature):
-			l.Err = errors.New("its signature does not verify")
-		default:
-			signed += v.line(l.Signature)
+		v, l.Err = c.verifierFor(ctx, l)
+		if l.Err != nil {
+			continue
 		}
+		if !v.Verify(body, l.Signature) {
+			l.Err = errors.New("its signature does not verify")
+			continue
+		}
+		signed += v.line(l.Signature)
 	}
 
 	c.logMissing(lines)
-	if vouched, err := c.vouched(ctx, head.Size, lines); err != nil {
+
+	// A new key counts only after an older one has signed a checkpoint that covers its generation. Until then, a note of new
+	// keys alone would be a violation, and must not be stored.
+	vouched, err := c.hasTrustedSigner(ctx, head.Size, lines)
+	if err != nil {
 		return none, err
-	} else if !vouched {
-		if other, err := c.signedElsewhere(ctx, head); err != nil || other.Size > 0 {
-			return other, err
+	}
+	if !vouched {
+		other, err := c.signedElsewhere(ctx, head)
+		if err != nil {
+			return none, err
+		}
+		if other.Size > 0 {
+			return other, nil
 		}
 		return none, fmt.Errorf(
 			"checkpoint %d is signed only by keys whose generation no earlier checkpoint covers; it waits for an older key", head.Size)
 	}
 
+	// Verify the finished note as any reader would, and only then store it. A crash after that leaves it out of the anchor, and
+	// the next checkpoint covers its entries.
 	opened, err := OpenCheckpoint(signed, origin, c.ledger.checkpointKeys())
 	if err != nil {
 		return none, err
@@ -384,13 +427,14 @@ func (c *Checkpointer) sign(ctx context.Context) (Checkpoint, error) {
 		return none, fmt.Errorf("storing signed checkpoint %d: %w", head.Size, err)
 	}
 
-	c.last, c.unanchored = head.Size, signed
+	c.last = head.Size
+	c.unanchored = signed
 	return opened, nil
 }
 
-// vouched reports whether one of the lines makes the checkpoint valid: it is by a key of leaf 0 or of a replacement, or by one
-// whose generation a smaller signed checkpoint covers. A note of other lines alone would never be valid (see package verify).
-func (c *Checkpointer) vouched(ctx context.Context, size uint64, lines []CheckpointLine) (bool, error) {
+// hasTrustedSigner reports whether one of the lines is by a key that verifiers already trust: a key of genesis or of a
+// replacement, or one whose generation a smaller signed checkpoint covers. Package verify explains the rule.
+func (c *Checkpointer) hasTrustedSigner(ctx context.Context, size uint64, lines []CheckpointLine) (bool, error) {
 	eldest := uint64(NoIndex)
 	for _, l := range lines {
 		if l.Err == nil {
@@ -398,9 +442,13 @@ func (c *Checkpointer) vouched(ctx context.Context, size uint64, lines []Checkpo
 		}
 	}
 
-	if eldest == 0 || eldest == NoIndex { // a note with no lines is reported elsewhere
+	ofGenesis := eldest == 0
+	unsigned := eldest == NoIndex // the caller rejects this when it verifies the note
+	if ofGenesis || unsigned {
 		return true, nil
 	}
+
+	// The key of a replacement counts at once, because the officers signed the key itself.
 	if at := c.ledger.Replaced(); at > 0 && eldest == at+1 {
 		return true, nil
 	}
@@ -414,11 +462,15 @@ func (c *Checkpointer) vouched(ctx context.Context, size uint64, lines []Checkpo
 	}
 
 	covers, err := noteSize(note)
-	return err == nil && covers > eldest && covers < size, err
+	if err != nil {
+		return false, err
+	}
+
+	return covers > eldest && covers < size, nil
 }
 
-// signedElsewhere returns a checkpoint that another node, or an earlier start, has signed and that covers the head, to be
-// anchored here too; size 0: there is none.
+// signedElsewhere returns a stored checkpoint that covers the head, signed by another node or before a restart, and leaves it to
+// be anchored here too. Size 0 means that there is none.
 func (c *Checkpointer) signedElsewhere(ctx context.Context, head Head) (Checkpoint, error) {
 	size := head.Size
 	note, err := c.Latest(ctx)
@@ -428,19 +480,25 @@ func (c *Checkpointer) signedElsewhere(ctx context.Context, head Head) (Checkpoi
 	if err != nil {
 		return Checkpoint{}, fmt.Errorf("reading the newest checkpoint: %w", err)
 	}
-	if covers, err := noteSize(note); err != nil || covers < size {
+
+	covers, err := noteSize(note)
+	if err != nil {
 		return Checkpoint{}, err
+	}
+	if covers < size {
+		return Checkpoint{}, nil
 	}
 
 	other, err := OpenCheckpoint(note, c.ledger.Origin(), c.ledger.checkpointKeys())
 	if err != nil {
-		return Checkpoint{}, nil // by keys that are not known here yet: sign another one
+		return Checkpoint{}, nil // this node may not know its keys yet, and signs a checkpoint of its own
 	}
 	if other.Size == size && other.Root != head.Root() {
 		return Checkpoint{}, fmt.Errorf("%w: checkpoint %d, signed by another node, is for a different tree", ErrTampered, size)
 	}
 
-	c.last, c.unanchored = size, note
+	c.last = size
+	c.unanchored = note
 	return other, nil
 }
 
@@ -453,13 +511,15 @@ func (c *Checkpointer) logMissing(lines []CheckpointLine) {
 	var why []error
 	for _, l := range lines {
 		if l.Err != nil {
-			names, why = append(names, l.Key), append(why, fmt.Errorf("%s: %w", l.Key, l.Err))
+			names = append(names, l.Key)
+			why = append(why, fmt.Errorf("%s: %w", l.Key, l.Err))
 		}
 	}
 
 	missing := strings.Join(names, " ")
+	reminderDue := missing != "" && time.Since(c.logged) >= logMissingEvery
 	switch {
-	case missing == c.missing && (missing == "" || time.Since(c.logged) < logMissingEvery):
+	case missing == c.missing && !reminderDue:
 		return
 	case missing == "":
 		c.log.Info("every checkpoint key signs again")
@@ -468,7 +528,8 @@ func (c *Checkpointer) logMissing(lines []CheckpointLine) {
 			"keys", missing, "signed", len(lines)-len(names), "err", errors.Join(why...))
 	}
 
-	c.missing, c.logged = missing, time.Now()
+	c.missing = missing
+	c.logged = time.Now()
 }
 
 // flushAnchor appends the note that the anchor lacks.
@@ -488,7 +549,7 @@ func (c *Checkpointer) Latest(ctx context.Context) (string, error) {
 	return c.stored.LastCheckpoint(ctx)
 }
 
-// noteSize returns the size in a checkpoint of our own.
+// noteSize returns the tree size that a signed note claims, without verifying it.
 func noteSize(signed string) (uint64, error) {
 	_, after, _ := strings.Cut(signed, "\n")
 	line, _, _ := strings.Cut(after, "\n")
@@ -499,8 +560,8 @@ func noteSize(signed string) (uint64, error) {
 	return size, nil
 }
 
-// ProofText returns the C2SP tlog-proof of a leaf in the newest signed checkpoint; its extra data is the leaf itself. A leaf
-// that no checkpoint covers yet is ErrNotFound: one follows within two seconds.
+// ProofText returns the inclusion proof of an entry in the newest signed checkpoint, as a C2SP tlog-proof whose extra data is the
+// leaf itself. An entry that no checkpoint covers yet is ErrNotFound; one follows within two seconds.
 func (c *Checkpointer) ProofText(ctx context.Context, index uint64) ([]byte, error) {
 	signed, err := c.Latest(ctx)
 	if err != nil {

@@ -15,8 +15,9 @@ func (l *Ledger) checkpointKeys() [][]byte {
 	return l.keys
 }
 
-// lineKey returns the verifier of a line's key, which leaf 0 or the leaf of its generation names.
-func (c *Checkpointer) lineKey(ctx context.Context, line *CheckpointLine) (*noteVerifier, error) {
+// verifierFor returns the verifier for the key of a line. The signer's word is not enough: entry 0, or the entry that generated
+// the key, must name it.
+func (c *Checkpointer) verifierFor(ctx context.Context, line *CheckpointLine) (*noteVerifier, error) {
 	l := c.ledger
 	known := func(k []byte) bool { return bytes.Equal(k, line.SPKI) }
 	if !slices.ContainsFunc(l.checkpointKeys(), known) {
@@ -32,14 +33,15 @@ func (c *Checkpointer) lineKey(ctx context.Context, line *CheckpointLine) (*note
 	return newNoteVerifier(l.Origin(), line.SPKI)
 }
 
-// addCheckpointKey registers a checkpoint key whose generation a leaf records under a grant of the officers. Keys generated
-// at genesis are recorded in leaf 0.
+// addCheckpointKey registers the checkpoint key that the entry at index generated under a grant of the officers, and returns it.
+// It is not for the keys of genesis, which entry 0 lists.
 func (l *Ledger) addCheckpointKey(ctx context.Context, index uint64) (spki []byte, err error) {
 	leaf, err := l.Leaf(ctx, index)
 	if err != nil && !errors.Is(err, ErrNotFound) {
 		return nil, fmt.Errorf("reading the entry of a checkpoint key: %w", err)
 	}
 
+	// If the key was generated for a replacement of lost HSMs, the previous entry is that replacement.
 	before, err := l.Leaf(ctx, max(index, 1)-1)
 	if err != nil && !errors.Is(err, ErrNotFound) {
 		return nil, fmt.Errorf("reading the entry before that of a checkpoint key: %w", err)
@@ -48,11 +50,12 @@ func (l *Ledger) addCheckpointKey(ctx context.Context, index uint64) (spki []byt
 	l.mu.Lock()
 	defer l.mu.Unlock()
 
-	if spki = generatedCheckpointKey(leaf, l.grant); spki == nil {
+	if spki = generatedCheckpointKey(leaf, l.genesisGrant); spki == nil {
 		return nil, fmt.Errorf("%w: leaf %d does not record the generation of a checkpoint key under a grant of the officers",
 			ErrTampered, index)
 	}
 
+	// Readers use the slice without the lock, so it is copied on write.
 	if !slices.ContainsFunc(l.keys, func(k []byte) bool { return bytes.Equal(k, spki) }) {
 		l.keys = append(slices.Clone(l.keys), spki)
 	}
@@ -63,42 +66,53 @@ func (l *Ledger) addCheckpointKey(ctx context.Context, index uint64) (spki []byt
 	return spki, nil
 }
 
-// Replaced returns the index of the newest OpReplace leaf, or 0. The generation of its checkpoint key is the next leaf.
+// Replaced returns the index of the newest replacement of lost HSMs (OpReplace), or 0. The next entry generates its checkpoint
+// key.
 func (l *Ledger) Replaced() uint64 {
 	l.mu.RLock()
 	defer l.mu.RUnlock()
 	return l.replaced
 }
 
-// generatedCheckpointKey returns the checkpoint key (SPKI DER) that a leaf says was generated under a grant other than that
-// of genesis; nil if it says something else.
+// generatedCheckpointKey returns the checkpoint key (SPKI DER) that an entry generated under a grant of the officers, or nil if
+// the entry says anything else. The grant of genesis does not count, because no officer signed it.
 func generatedCheckpointKey(leaf Leaf, genesis [32]byte) []byte {
 	spki, _ := leaf.Get(TagSPKI)
 	hash, _ := leaf.Hash(TagKey)
 	purpose, _ := leaf.Uint(TagPurpose)
 	grant, granted := leaf.Hash(TagGrant)
-	if leaf.Kind != KindEvent || leaf.Op != OpKeyGenerate || Purpose(purpose) != PurposeCheckpoint || sha256.Sum256(spki) != hash ||
-		!granted || grant == genesis {
+
+	generatesKey := leaf.Kind == KindEvent && leaf.Op == OpKeyGenerate
+	if !generatesKey || Purpose(purpose) != PurposeCheckpoint {
 		return nil
 	}
+
+	byOfficers := granted && grant != genesis
+	if !byOfficers || sha256.Sum256(spki) != hash {
+		return nil
+	}
+
 	return spki
 }
 
-// CheckpointKeys reads who signs the checkpoints of a ledger: the keys (SPKI DER) of leaf 0, then those that the leaves show
-// were generated later, under the officers' grants. It trusts the stored leaves; package verify does not.
-func CheckpointKeys(ctx context.Context, r Reader, births []uint64) (id LedgerID, origin string, keys [][]byte, err error) {
+// CheckpointKeys returns the keys (SPKI DER) that sign a ledger's checkpoints: those of entry 0, then those that the entries at
+// keyEntries generated under grants of the officers. It trusts the stored entries, which package verify does not.
+func CheckpointKeys(ctx context.Context, r Reader, keyEntries []uint64) (id LedgerID, origin string, keys [][]byte, err error) {
 	var genesis [32]byte
 	err = r.Leaves(ctx, 0, 1, func(_ uint64, b []byte) error {
 		g, o, spkis, err := OpenGenesis(b)
 		acts, _ := g.Get(TagActs)
-		id, origin, keys, genesis = g.Ledger, o, spkis, GenesisGrant(acts)
+		id = g.Ledger
+		origin = o
+		keys = spkis
+		genesis = GenesisGrant(acts)
 		return err
 	})
 	if err != nil {
 		return id, "", nil, fmt.Errorf("%w: leaf 0: %w", ErrTampered, err)
 	}
 
-	for _, index := range births {
+	for _, index := range keyEntries {
 		err := r.Leaves(ctx, index, index+1, func(_ uint64, b []byte) error {
 			leaf, err := DecodeLeaf(b)
 			if err != nil {

@@ -15,51 +15,54 @@ import (
 	"golang.org/x/mod/sumdb/tlog"
 )
 
-// Lasting is an entry that must survive the loss of the database, with the rows that a recovery needs to repeat it: a key, a
-// decision of the officers, a withdrawal of access.
-type Lasting struct {
+// DecisionRecord is an entry that must survive the loss of the database, such as a new key, a decision of the officers or a
+// withdrawal of access. It comes with the rows that a recovery needs to repeat it.
+type DecisionRecord struct {
 	Index uint64         `json:"index"`
 	Leaf  []byte         `json:"leaf"`
-	Rows  jsontext.Value `json:"rows"` // from [Options.Lasting]; this package does not read them
+	Rows  jsontext.Value `json:"rows"` // from [Options.DecisionRows]; opaque to this package
 }
 
-// PutLasting commits with a lasting entry. Other nodes copy it from the database into their own decision journals.
-type PutLasting struct{ Rows []byte }
+// PutDecisionRecord stores the rows of a [DecisionRecord] in the same transaction as its entry. Other nodes copy the record from
+// there into their own decision journals.
+type PutDecisionRecord struct{ Rows []byte }
 
 // Projection implements [Projection].
-func (PutLasting) Projection() {}
+func (PutDecisionRecord) Projection() {}
 
-// LastingReader reads what [PutLasting] stored.
-type LastingReader interface {
-	// LastingEntries calls fn for the lasting entries among from..to-1, in order.
-	LastingEntries(ctx context.Context, from, to uint64, fn func(Lasting) error) error
+// DecisionReader reads what [PutDecisionRecord] stored.
+type DecisionReader interface {
+	// DecisionRecords calls fn for the decision records among the entries from..to-1, in order.
+	DecisionRecords(ctx context.Context, from, to uint64, fn func(DecisionRecord) error) error
 }
 
-// DecisionsSuffix follows the path of an intent journal in the path of its decision journal.
+// DecisionsSuffix is appended to the path of an intent journal to give the path of its decision journal.
 const DecisionsSuffix = ".decisions"
 
-// Decisions is the decision journal: a file beside the intent journal with a copy of every lasting entry, whichever node wrote
-// it. A node's own entries are durable there before their caller is answered. The lock on the intent journal covers it, and
-// only the sequencer uses it.
+// Decisions is the decision journal: a file beside the intent journal with a copy of every [DecisionRecord], whichever node wrote
+// it. A node's own records are durable there before their caller is answered (P12: decisions survive the loss of the database).
+//
+// The lock on the intent journal covers this file too, and only the sequencer writes to it.
 type Decisions struct {
 	journalFile
 	ledger Reader
-	db     LastingReader
-	next   uint64 // the file has all lasting entries below
+	db     DecisionReader
+	next   uint64 // the file has every decision record below this index
 	dirty  bool   // it has lines that are not durable yet
 }
 
 // decisionLine is a line of the decision journal, in JSON. One member is set.
 type decisionLine struct {
-	Since *uint64  `json:"since,omitzero"` // entries below this one were written before the file was started
-	Cut   *uint64  `json:"cut,omitzero"`   // earlier lines of entries from here on are void: never committed, or recovered
-	Entry *Lasting `json:"entry,omitzero"`
+	Since *uint64         `json:"since,omitzero"` // entries below this one were written before the file was started
+	Cut   *uint64         `json:"cut,omitzero"`   // voids earlier lines from this index on: never committed, or abandoned by a recovery
+	Entry *DecisionRecord `json:"entry,omitzero"`
 }
 
 // OpenDecisions opens or creates the decision journal beside an intent journal.
-func OpenDecisions(j *Journal, ledger Reader, db LastingReader) (*Decisions, error) {
+func OpenDecisions(j *Journal, ledger Reader, db DecisionReader) (*Decisions, error) {
 	d := &Decisions{ledger: ledger, db: db}
-	d.name, d.path = "decision journal", j.path+DecisionsSuffix
+	d.name = "decision journal"
+	d.path = j.path + DecisionsSuffix
 	var err error
 	if d.f, err = openAppend(d.path, os.O_RDWR); err != nil {
 		return nil, fmt.Errorf("opening the decision journal: %w", err)
@@ -67,7 +70,7 @@ func OpenDecisions(j *Journal, ledger Reader, db LastingReader) (*Decisions, err
 
 	err = d.readSize()
 	if err == nil {
-		err = d.endLine()
+		err = d.endTornLine()
 	}
 	if err != nil {
 		return nil, errors.Join(fmt.Errorf("reading the decision journal %s: %w", d.path, err), d.Close())
@@ -78,8 +81,8 @@ func OpenDecisions(j *Journal, ledger Reader, db LastingReader) (*Decisions, err
 
 // Decided is the content of a decision journal.
 type Decided struct {
-	Since   uint64             // it has no record of earlier entries; NoIndex: of none at all
-	Entries []Lasting          // that are not void, in order
+	Since   uint64             // the journal was started at this index; NoIndex if it does not say
+	Entries []DecisionRecord   // those that are not void, in order
 	Seen    map[tlog.Hash]bool // leaf hashes of all entries, void or not
 	Damaged int                // lines that cannot be read; a crash can leave one
 }
@@ -100,12 +103,14 @@ func ReadDecisions(r io.Reader) (Decided, error) {
 		var line decisionLine
 		err = json.Unmarshal(text, &line)
 		switch {
-		case err == nil && line.Entry != nil && line.Entry.Rows != nil:
+		case err != nil:
+			d.Damaged++
+		case line.Entry != nil && line.Entry.Rows != nil:
 			d.Entries = append(d.Entries, *line.Entry)
 			d.Seen[LeafHash(line.Entry.Leaf)] = true
-		case err == nil && line.Cut != nil:
-			d.Entries = slices.DeleteFunc(d.Entries, func(e Lasting) bool { return e.Index >= *line.Cut })
-		case err == nil && line.Since != nil:
+		case line.Cut != nil:
+			d.Entries = slices.DeleteFunc(d.Entries, func(e DecisionRecord) bool { return e.Index >= *line.Cut })
+		case line.Since != nil:
 			d.Since = min(d.Since, *line.Since)
 		default:
 			d.Damaged++
@@ -126,44 +131,47 @@ func readDecisionsOf(j *Journal) (Decided, error) {
 	return ReadDecisions(f)
 }
 
-// start makes the file agree with a database that is known to have lost nothing. Lines that the database lacks are from a
-// batch that a crash kept from committing, or from before a recovery; they become void. Entries that other nodes wrote in the
-// meantime are added.
-func (d *Decisions) start(ctx context.Context, size uint64) error {
+// reconcile makes the file agree with a database of the given size, which must be known to have lost nothing.
+func (d *Decisions) reconcile(ctx context.Context, size uint64) error {
 	if d.size == 0 {
 		if err := d.appendLines(decisionLine{Since: &size}); err != nil {
 			return err
 		}
 	}
 
+	// Find the last record that the database has too. It is nearly always in the tail.
 	kept, all, err := d.findEnd(ctx, d.tail(), size)
 	if err == nil && kept == 0 {
-		kept, all, err = d.findEnd(ctx, d.whole(), size)
+		kept, all, err = d.findEnd(ctx, d.contents(), size)
 	}
 	if err != nil {
 		return fmt.Errorf("reading the decision journal %s: %w", d.path, err)
 	}
 
+	// Records after it belong to a batch that a crash kept from committing, or to entries that a recovery abandoned.
 	if kept < all {
 		if err := d.appendLines(decisionLine{Cut: new(d.next)}); err != nil {
 			return err
 		}
 	}
 
-	if err := d.follow(ctx, size); err != nil {
+	// Add what the file lacks, such as the decisions that other nodes recorded while this one was down.
+	if err := d.copyMissing(ctx, size); err != nil {
 		return err
 	}
 
 	return d.flush()
 }
 
-// findEnd counts the entries in a part of the file, and those of them that the database has. It sets next after these.
+// findEnd counts the records in a part of the file, and how many of them the database has too. It sets d.next to the index after
+// the last of those.
 func (d *Decisions) findEnd(ctx context.Context, part io.Reader, size uint64) (kept, all int, err error) {
 	found, err := ReadDecisions(part)
 	if err != nil {
 		return 0, 0, err
 	}
 
+	// The records that the database has are a prefix of the list, so a binary search finds their end.
 	kept = sort.Search(len(found.Entries), func(i int) bool {
 		e := found.Entries[i]
 		if e.Index >= size {
@@ -185,14 +193,16 @@ func (d *Decisions) findEnd(ctx context.Context, part io.Reader, size uint64) (k
 	return kept, len(found.Entries), err
 }
 
-// follow copies the lasting entries below size that the file lacks.
-func (d *Decisions) follow(ctx context.Context, size uint64) error {
+// copyMissing copies from the database the decision records below size that the file lacks.
+func (d *Decisions) copyMissing(ctx context.Context, size uint64) error {
 	if d.next >= size {
 		return nil
 	}
 
-	err := d.db.LastingEntries(ctx, d.next, size, func(e Lasting) error {
-		if !e.Rows.IsValid() { // one damaged row must not stop every node (P13); a recovery reports the entry as unreadable
+	err := d.db.DecisionRecords(ctx, d.next, size, func(e DecisionRecord) error {
+		// One damaged row must not stop every node (P13: no stored object keeps the server from starting). A recovery reports the
+		// record as unreadable.
+		if !e.Rows.IsValid() {
 			e.Rows = jsontext.Value(`"damaged in the database"`)
 		}
 		return d.write(e)
@@ -205,8 +215,8 @@ func (d *Decisions) follow(ctx context.Context, size uint64) error {
 	return nil
 }
 
-// write hands entries to the operating system; flush makes them durable.
-func (d *Decisions) write(entries ...Lasting) error {
+// write appends records, which only a later flush makes durable.
+func (d *Decisions) write(entries ...DecisionRecord) error {
 	lines := make([]decisionLine, len(entries))
 	for i := range entries {
 		lines[i].Entry = &entries[i]
@@ -218,6 +228,7 @@ func (d *Decisions) write(entries ...Lasting) error {
 	return nil
 }
 
+// appendLines appends all the lines or none, without syncing them.
 func (d *Decisions) appendLines(lines ...decisionLine) error {
 	var b []byte
 	for _, line := range lines {
@@ -244,11 +255,13 @@ func (d *Decisions) flush() error {
 	return d.sync()
 }
 
-// void withdraws the entries of a batch that was not committed, so that no recovery repeats what its callers were refused.
+// void withdraws the records of a batch that was not committed, so that no recovery repeats what its callers were refused. first
+// is the index at which the batch began.
 func (d *Decisions) void(first uint64) error {
 	d.next = first
 	if err := d.appendLines(decisionLine{Cut: &first}); err != nil {
-		return fmt.Errorf("%w: %v", ErrDisk, err) // the next start does it
+		// ErrDisk forces a restart, at which reconcile voids the records.
+		return fmt.Errorf("%w: %v", ErrDisk, err)
 	}
 	return d.flush()
 }

@@ -6,9 +6,9 @@ import (
 	"testing"
 )
 
-type storedLasting []Lasting
+type storedRecords []DecisionRecord
 
-func (s storedLasting) LastingEntries(_ context.Context, _, _ uint64, fn func(Lasting) error) error {
+func (s storedRecords) DecisionRecords(_ context.Context, _, _ uint64, fn func(DecisionRecord) error) error {
 	for _, e := range s {
 		if err := fn(e); err != nil {
 			return err
@@ -24,13 +24,13 @@ func TestP13DamagedDecisionDoesNotStopStart(t *testing.T) {
 	}
 	defer j.Close()
 
-	d, err := OpenDecisions(j, nil, storedLasting{{Index: 1, Rows: []byte(`[{"na`)}, {Index: 2}, {Index: 3, Rows: []byte(`[]`)}})
+	d, err := OpenDecisions(j, nil, storedRecords{{Index: 1, Rows: []byte(`[{"na`)}, {Index: 2}, {Index: 3, Rows: []byte(`[]`)}})
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer d.Close()
 
-	if err := d.start(t.Context(), 4); err != nil {
+	if err := d.reconcile(t.Context(), 4); err != nil {
 		t.Fatal(err)
 	}
 	if got, err := readDecisionsOf(j); err != nil || len(got.Entries) != 3 {

@@ -1,77 +1,77 @@
-// Package audit is the ledger of a Chancery: an append-only Merkle tree (RFC 6962 §2.1) whose entries record every
-// use of a private key and every act on one. Package verify checks it.
+// Package audit is Chancery's ledger, which users know as the audit log: an append-only Merkle tree (RFC 6962 §2.1) that
+// records every use of a private key and every decision about one. It guards against anyone who can write to the database
+// or put an old copy of it back, including the CA's own administrators. It cannot prevent such a change, but it makes it
+// visible, and then nothing more is signed. Package verify does the checking.
 //
-// A use of a key is two entries. The intent is durable before the HSM is called, and exactly one closing entry
-// (done, failed or orphan) follows it.
+// The package knows nothing of SQL, HTTP or PKCS #11: dbstore implements [Storage], and hsmstore [CheckpointSigner]. Its
+// encodings (docs/reference/encodings.md) can never change, and the vectors under testdata pin them.
 //
-// The encodings in this package (leaf, tree, checkpoint) can never change; the vectors under testdata pin them.
-// The package knows nothing of SQL, HTTP or PKCS#11: dbstore implements [Storage], and hsmstore
-// [CheckpointSigner].
+// # Entries
 //
-// # Writing
+// An [Entry] is one record, and a [Leaf] is its encoding in the tree. Entry 0 is the genesis, whose hash is the ledger's ID.
+// The use of a key takes two entries. The intent is a write-ahead record: it says what will be signed, and is durable before
+// the HSM is called. Exactly one closing entry follows: done, failed (no signature was made) or orphan (one may exist, but
+// none was released). Everything else, such as a vote or a revocation, is a single entry called an event.
 //
-// Leaves, tree and rows are in one database and commit together. A [Projection] is a plain value, declared by the
-// caller's package, that says which row is to change. It commits in its entry's transaction, so a row exists if
-// and only if its entry does, and the CA can commit an ACME order with the certificate without knowing what an
-// order is.
+// A [Projection] is a change to the database's rows that commits in the same transaction as its entry. So a certificate is
+// stored if and only if its done entry is. Personal data enters a leaf only as a salted hash, and can be erased ([Private]).
 //
-// One sequencer per process ([Ledger.Run]) commits whatever is waiting as one batch. A lone writer never waits;
-// under load, batches gather for a moment (pacing.go). Frequent writes that have no entry use the same queue, so SQLite has
-// one writer and never answers "busy". An item that cannot be stored, such as a duplicate serial, is rolled back and fails
-// alone. If the connection is lost during COMMIT, the head is read again to find out whether the batch is there; it is never
-// written twice.
+// # Witnesses
 //
-// In parallel with COMMIT each batch is appended to the intent [Journal] on another disk. Both are durable before
-// the HSM is called. If the database is rolled back to an older copy, the journal knows a larger ledger and the
-// server does not start.
+// A tree in a database proves nothing against somebody who can rewrite that database, so three files lie outside it:
+//
+//   - The intent journal ([Journal]) has the hash of every entry, and the serial numbers that were assigned or revoked.
+//   - The decision journal ([Decisions]) has a full copy of the few entries that must survive the loss of the database: new
+//     keys, the officers' decisions and withdrawals of access.
+//   - The anchor has every checkpoint, which is the tree's size and root, signed by HSM keys that do nothing else. Checkpoints
+//     can also go to another machine ([Syslog]).
+//
+// [Open] refuses a database that is older than the intent journal or the anchor, or that contradicts them.
+//
+// # Group commit, and what a crash leaves
+//
+// Each process has one writer, the sequencer ([Ledger.Run]). It commits all waiting entries as one batch:
+//
+//  1. In one transaction it locks the head of the tree, stores the entries with their rows, and advances the head. An entry
+//     that cannot be stored, such as a duplicate serial number, fails alone. A crash here leaves nothing.
+//  2. It appends the batch to the journals. A crash leaves lines about entries that never existed. They are harmless: the
+//     indexes are used again, and the next start marks those in the decision journal as void.
+//  3. It commits, and syncs the journals at the same time. A crash leaves the whole batch or none of it, and nobody has acted
+//     on it. If the connection is lost during COMMIT, the head shows which; a batch is never written twice.
+//  4. If the batch has decisions, it notes in the intent journal that the batch is committed. Other batches are confirmed by
+//     the journal's next line.
+//  5. It answers the callers. Only now may the HSM be called for an intent, or the result of a done entry be released.
+//
+// A crash between an intent and its closing entry leaves the intent open. The next start closes it as an orphan, and revokes
+// its serial number if it has one (see hsmstore). A crash after the done entry loses nothing.
+//
+// The [Checkpointer] follows within about a second. It stores the text of a checkpoint, has the HSMs sign it, stores the
+// signed note, and appends that to the anchor. A crash in between leaves an unsigned or unanchored checkpoint, and the next
+// one covers the same entries.
 //
 // # Several nodes
 //
-// Nodes take turns under the lock on the head row. A node that finds the head ahead of what it knows first reads
-// the entries in between, checks them against the head, writes them to its own journal and reports them
-// ([Ledger.OnForeign]). At that moment each intent is asked once more whether its key may still sign. So the order
-// of the entries is the order in which nodes learn things. A node that writes nothing polls once a second. The
-// intents of a dead node are closed under that node's lock, which is free only when its database session has
-// ended.
-//
-// # Checkpoints
-//
-// The [Checkpointer] signs the head at most once a second, and only when it has changed, with HSM keys that do nothing else.
-// A checkpoint adds no entry, which would recurse; an hourly entry has their number and the heads of the workers' journals.
-// All members sign the same body at once. One line in the note is enough, and a member that is unavailable is logged. A
-// member that refuses, because its journal knows a later tree, closes the ledger. Older ledgers have one key that all members
-// hold; it stays in use and signs once.
-//
-// The checkpointer makes no note that is signed only by keys that do not count yet (see package verify); it waits
-// for an older key. The last key of leaf 0 cannot leave, because backup manifests are verified with leaf 0 alone.
-//
-// # Personal values, evidence, refusals
-//
-// A [Private] value enters the leaf as a commitment, and its opening is stored in the same transaction. Erasing is
-// an entry that names the openings and commits with their deletion, so a verifier can match every commitment with
-// an opening or an erasure.
-//
-// [Evidence] says what entitled the requester and what the CA decided on. Its digest is in the intent and its text
-// in the row of the serial, so it costs no extra row. It contains nothing personal.
-//
-// Refusals are counted in memory ([Ledger.Refused]) and written once a minute and at shutdown. A crash loses at
-// most a minute of them, and an attacker causes at most about twenty entries a minute. Kinds and details come from
-// fixed sets, never from requests.
+// Nodes take turns under the lock on the head. One that finds the head ahead of its own first reads the entries in between,
+// checks them, and copies them to its journals. So every entry is written by a node that knows all earlier ones.
 //
 // # Recovery
 //
-// After the database has lost entries, the officers can let the same ledger continue; a new one would have to take
-// over every row. The price is that checkpoints of the lost entries belong to another tree. The recovery entry is
-// at the very size from which the ledger continues and carries the officers' signatures over size, root and the
-// size that was known, so a verifier excuses a checkpoint between those sizes and no other. The workers keep their
-// own record of sizes. Only a ceremony process, which checks the warrant itself, lets them sign smaller ones
-// again.
+// If the database has lost entries, the officers can let the ledger continue from the older copy. [FindLoss] finds out what
+// is missing, and a [Replay] puts the decisions back. A recovery entry then carries the officers' signatures over the size
+// and root from which the ledger continues. Verifiers excuse the checkpoints of the abandoned range of sizes, and no others.
 //
-// Keys, decisions and withdrawals of access are [Lasting]: every node copies them, with their rows, into its decision
-// journal ([Decisions]). A [Replay] puts them back before the recovery entry, so the signed root covers them.
+// # What it does not defend against
 //
-// # Search
+// If the database, the journals and the anchor are rolled back together, only a checkpoint kept elsewhere shows it. A stolen
+// checkpoint key and access to the database are enough to sign a second history, which only the witnesses expose. The ledger
+// does not see an HSM that is used with the vendor's tools. It proves what a requester said, not that it was true.
+// docs/security/limits-of-the-audit-log.md has the full list.
 //
-// [Find] has no index other than the order of entries and one over events, which are few. It returns what it found
-// within its time limit, and where to continue.
+// # Where to begin
+//
+//   - entry.go and ledger.go: what callers write; leaf.go, table.go and tree.go: the bytes
+//   - sequencer.go: the steps above; journal.go and decisions.go: the journals; nodes.go: several nodes
+//   - checkpoint.go, checkpoint_keys.go and anchor.go: checkpoints; proof.go: the proof of one entry
+//   - recovery.go, replay.go and warrant.go: continuing after a loss
+//   - private.go and erase.go: personal data; uses.go and notes.go: many uses of a key under one intent
 package audit

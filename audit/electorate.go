@@ -5,15 +5,15 @@ import (
 	"slices"
 )
 
-// Electorate is a roster of officers as verifiers see it; package admin has the server's only implementation.
-// [cmd/chancery-verify] has a second one.
+// Electorate is a roster of officers with its quorum, as far as checking their votes needs it. Package admin implements it, and
+// cmd/chancery-verify has an independent implementation of the same rules.
 type Electorate interface {
-	// Digest returns what leaf 0, proposals and OpRoster leaves name it by.
+	// Digest returns the hash by which entry 0, proposals and OpRoster entries refer to the roster.
 	Digest() [32]byte
-	// Signer names the officer whose key, by the SHA-256 of its SPKI, signed a decision about a proposal; cli: it is a CLI
-	// key. It fails if no officer's key did.
+	// Signer verifies the signature of a decision about a proposal, by the key whose SPKI has the given SHA-256. It returns the
+	// officer who has that key, and whether it is a CLI key rather than a passkey. It fails if no officer's key made the signature.
 	Signer(key [32]byte, decision uint8, proposal, signature []byte) (officer string, cli bool, err error)
-	// Enough reports whether approvals of these officers are sufficient, cli of them by CLI keys; if not, why.
+	// Enough returns nil if the approvals of these officers make a quorum, and otherwise why not. cli of them used CLI keys.
 	Enough(officers []string, cli int) error
 	// Asked reports whether a requester is this officer, who then has no vote.
 	Asked(requester, officer string) bool
@@ -23,9 +23,9 @@ type Electorate interface {
 type RosterRow struct {
 	Electorate
 	Version uint64
-	Leaf    uint64   // its OpRoster leaf; 0: the first roster, and those of an earlier ledger
+	Leaf    uint64   // index of its OpRoster entry; 0 for the first roster, and for those of an earlier ledger
 	Ledger  LedgerID // in which it was decided; zero for the first one
-	// Follows reports whether the officers of the roster with this digest approved it; nil for the first one.
+	// Follows returns an error unless the officers of the roster with the digest before approved this one. The first has none.
 	Follows func(before [32]byte) error
 }
 
@@ -34,14 +34,14 @@ type rosterReader interface {
 	RosterRows(ctx context.Context) ([]RosterRow, error)
 }
 
-// Electorates are the rosters of a database, checked against each other and against leaf 0.
+// Electorates are the rosters of a database, checked against each other and against entry 0.
 type Electorates struct {
 	Rows  []RosterRow
-	first int // index in rows of leaf 0's roster
+	first int // position in Rows of the roster that entry 0 names
 }
 
-// ReadElectorates checks that each roster follows the one before, and that one of them is
-// that of leaf 0. A ledger without officers has none.
+// ReadElectorates reads the rosters and checks their chain of trust: each must have been approved by the officers of the one
+// before, and one of them must have the digest leaf0, from entry 0. A ledger without officers has no rosters.
 func ReadElectorates(ctx context.Context, src rosterReader, leaf0 [32]byte) (e Electorates, err error) {
 	if e.Rows, err = src.RosterRows(ctx); err != nil {
 		return e, err
@@ -90,7 +90,7 @@ func (e Electorates) Changes() []RosterRow {
 	return e.Rows[e.first+1:]
 }
 
-// Inherited returns the rosters of earlier ledgers, up to that of leaf 0.
+// Inherited returns the rosters of earlier ledgers, up to that of entry 0.
 func (e Electorates) Inherited() []RosterRow {
 	if len(e.Rows) == 0 {
 		return nil
@@ -98,8 +98,8 @@ func (e Electorates) Inherited() []RosterRow {
 	return e.Rows[:e.first+1]
 }
 
-// FollowsPredecessor reports whether the officers of leaf 0 are those of leaf 0 of a predecessor, or
-// followed from them by decisions in its ledger.
+// FollowsPredecessor is for a ledger that was restored from a predecessor. It reports whether its first roster descends from the
+// predecessor's first, which has the given digest, through changes that were all decided in the predecessor.
 func (e Electorates) FollowsPredecessor(digest [32]byte, predecessor LedgerID) bool {
 	before := e.Inherited()
 	at := slices.IndexFunc(before, func(r RosterRow) bool { return r.Digest() == digest })
@@ -110,7 +110,8 @@ func (e Electorates) FollowsPredecessor(digest [32]byte, predecessor LedgerID) b
 func (e Electorates) InForceAt(index uint64) (found Electorate, ok bool) {
 	for i, r := range e.Rows {
 		if i <= e.first || r.Leaf < index {
-			found, ok = r, true
+			found = r
+			ok = true
 		}
 	}
 	return found, ok

@@ -7,35 +7,39 @@ import (
 	"time"
 )
 
-// Entry is a leaf before the ledger has stamped it with its id and the time.
+// Entry is what a caller asks the ledger to record. [Ledger.Append] adds the ledger's ID and the time, which makes it a [Leaf].
 type Entry struct {
 	Kind   Kind
 	Op     Op
-	ID     OpID   // zero: a fresh one is generated
-	Closes uint64 // NoIndex if none; see [Event]
+	ID     OpID   // if zero, a new one is generated
+	Closes uint64 // index of the intent that it closes, or NoIndex
 	Fields Fields
 
 	precondition func() error // see Intent.Precondition
 	Private      []Private    // the ledger adds their commitments to Fields
 
-	retainUntil time.Time // of Private; zero: as configured
+	retainUntil time.Time // when the Private values are to be erased; if zero, Options.Retain decides
 }
 
-// Event makes an entry for an act that uses no key.
+// Event returns the entry for something that uses no key, and so needs no intent.
 func Event(op Op, f Fields) Entry { return Entry{Kind: KindEvent, Op: op, Closes: NoIndex, Fields: f} }
 
-// Projection is a row change that commits with a leaf, or on its own by [Ledger.Write]: a plain value whose type says what is
-// to happen. Packages ca, acme, signing and hsmstore declare them; dbstore applies them and returns [ErrConflict] when the
-// state that a projection expects is not there.
+// Projection is a change to the database's rows. It commits in the same transaction as its entry, or without an entry through
+// [Ledger.Write]. It is a plain value whose type says what is to happen, so the CA can commit an ACME order together with a
+// certificate without knowing what an order is.
+//
+// Packages such as ca, acme, signing and hsmstore declare projections. Package dbstore applies them, and returns [ErrConflict] if
+// it does not find the state that one expects.
 type Projection interface{ Projection() }
 
-// Committed is a projection that is notified when it is durable. It must not block.
+// Committed is a projection that is notified once it is durable. The sequencer calls the method, so it must not block.
 type Committed interface {
 	Projection
 	Committed()
 }
 
-// Intent is what is known before a key is used. Fields without a value are left out.
+// Intent is the write-ahead record of a use of a key: what will be signed, with which key and for whom. Fields without a value
+// are left out of the entry.
 type Intent struct {
 	Op          Op
 	Key         [32]byte // SHA-256 of the SPKI
@@ -45,14 +49,14 @@ type Intent struct {
 	TBSLength   uint64
 	Issuer      [32]byte // SHA-256 of the issuer's SPKI
 	Serial      []byte
-	Shard       uint64 // of the issuer's certificates that the serial is in
-	SSHSerial   uint64 // in place of Serial, which leads to CRLs
+	Shard       uint64 // the CRL shard that the certificate belongs to
+	SSHSerial   uint64 // for SSH certificates; a Serial could end up on a CRL
 	Profile     [32]byte
 	Evidence    [32]byte
 	Requester   string
 	Grant       [32]byte
 	MaxAttempts uint8     // for each message
-	Batch       uint64    // messages that it is for: TBSHash is their [BatchRoot]; 0: one, and no batch
+	Batch       uint64    // number of messages in a batch, whose [BatchRoot] is TBSHash; 0 for a single message
 	CRL         *CRLScope // for OpCRL
 	Uses        Fields    // from [Uses.Encode]; TBSHash is then their root
 	Member      string    // for OpKeyProof: token serial number
@@ -67,9 +71,9 @@ type Intent struct {
 type CRLScope struct {
 	Number     uint64
 	ThisUpdate time.Time
-	Covers     uint64 // contains every unexpired revocation of its shard below this ledger size
+	Covers     uint64 // the CRL lists every unexpired revocation of its shard below this ledger size
 	Shard      uint64
-	Base       *CRLBase // of a delta CRL; nil: it is complete
+	Base       *CRLBase // set for a delta CRL, nil for a complete one
 }
 
 // CRLBase is the complete CRL that a delta CRL continues from (RFC 5280 §5.2.4).
@@ -78,13 +82,14 @@ type CRLBase struct {
 	Covers uint64 // the delta CRL contains every change from this ledger size on
 }
 
-// Shard sets the shard field, omitting 0 as entries did before there were shards.
+// Shard sets the shard field. Shard 0 is omitted, as it was in entries that were written before there were shards.
 func (f *Fields) Shard(n uint64) {
 	if n != 0 {
 		f.Uint64(TagShard, n)
 	}
 }
 
+// entry returns the intent's entry. node is recorded because that node must close the intent, also after a crash.
 func (in Intent) entry(node, build string) Entry {
 	var f Fields
 	f.Hash(TagKey, in.Key)
@@ -103,6 +108,7 @@ func (in Intent) entry(node, build string) Entry {
 	f.Text(TagNode, node)
 	f.Text(TagBuild, build)
 
+	// A CRL's intent says what the CRL must list, so that a verifier can check the signed CRL against the revocations.
 	if in.CRL != nil {
 		f.Uint64(TagCRLNumber, in.CRL.Number)
 		f.Uint64(TagThisUpdate, uint64(in.CRL.ThisUpdate.Unix()))
@@ -128,13 +134,13 @@ func (in Intent) entry(node, build string) Entry {
 	return Entry{Kind: KindIntent, Op: in.Op, Closes: NoIndex, Fields: f, Private: in.Private, precondition: in.Precondition}
 }
 
-// Attempt counts the tries of one member for one signature.
+// Attempt counts how often one member of the HSM cluster was asked to sign under an intent.
 type Attempt struct {
 	Member string
 	Count  uint32
 }
 
-// Done is what is known when a key has been used.
+// Done is the outcome of a successful use of a key, as its done entry records it.
 type Done struct {
 	Signature [32]byte // SHA-256 of the signature
 	Artefact  [32]byte // SHA-256 of the finished artefact
@@ -175,18 +181,20 @@ type Opened struct {
 	Leaf  Leaf
 }
 
+// closing returns an entry that closes the intent. It repeats the intent's operation and ID, which verifiers compare.
 func (o Opened) closing(k Kind, f Fields) Entry {
 	return Entry{Kind: k, Op: o.Leaf.Op, ID: o.Leaf.ID, Closes: o.Index, Fields: f}
 }
 
-// Appended is a leaf that is durable.
+// Appended is an entry that is durable.
 type Appended struct {
 	Index uint64
 	Bytes []byte
 	Leaf  Leaf
 }
 
-// Receipt promises that a leaf is in the ledger; the proof exists within 2 s.
+// Receipt tells a client where its entry is in the ledger. The inclusion proof exists within 2 s, once a checkpoint covers the
+// entry.
 type Receipt struct {
 	Origin   string `json:"origin"`
 	Index    uint64 `json:"index"`
@@ -196,9 +204,9 @@ type Receipt struct {
 
 // Session is a sign-in at the console, or the end of one.
 type Session struct {
-	ID        OpID // the same for both
+	ID        OpID // the same for a sign-in and its sign-out
 	Requester string
-	Client    string // its address, or ""
+	Client    string // the client's address, or ""
 	Out       bool
 }
 
@@ -214,15 +222,20 @@ func (l *Ledger) Session(ctx context.Context, s Session) error {
 	f.Text(TagOutcome, outcome)
 	f.Text(TagNode, l.opt.Node)
 	e := Event(OpSession, f)
-	e.ID, e.Private = s.ID, []Private{{TagAddress, s.Client}}
+	e.ID = s.ID
+	e.Private = []Private{{TagAddress, s.Client}}
 	_, err := l.Append(ctx, e)
 	return err
 }
 
-// ParseAttempts reads the value of TagAttempts.
+// ParseAttempts reads the value of TagAttempts, in which the names of members alternate with their counts. It returns nil for a
+// malformed list.
 func ParseAttempts(list []byte) (out []Attempt) {
 	items, err := ParseList(list)
-	if err != nil || len(items)%2 != 0 {
+	if err != nil {
+		return nil
+	}
+	if len(items)%2 != 0 {
 		return nil
 	}
 	for i := 0; i < len(items); i += 2 {

@@ -16,7 +16,7 @@ import (
 // Selection says which openings are to be erased.
 type Selection struct {
 	query OpeningQuery
-	value *string // that they must contain; nil: any
+	value *string // if not nil, only openings that contain this value
 }
 
 // AllEntries is the To of an [OpeningQuery] without an upper bound.
@@ -42,20 +42,23 @@ func OpeningsBefore(at time.Time) Selection {
 // transaction.
 const erasePage = 512
 
-// Erase erases openings permanently: each page of them in one transaction with an entry that names them and says why. It
-// returns how many there were; 0 writes nothing. What was erased before an error stays erased. The reason is recorded in the
-// ledger forever and must not repeat what is erased. client is the requester's address, or "": each entry commits to it,
-// unless that address is being erased.
+// Erase deletes openings permanently, and returns how many. It works page by page, and each page commits together with an entry
+// that names its openings and says why. So a verifier can match every commitment with either an opening or an erasure. What was
+// erased before an error stays erased, and if nothing matches, nothing is written.
+//
+// The reason is recorded in the ledger forever, and must not repeat what is erased. client is the requester's address, or "".
 func (l *Ledger) Erase(ctx context.Context, which Selection, reason, requester, client string) (erased int, err error) {
+	// The erasure's own entry commits to the requester's address, which must not bring back the value that is being erased.
 	if which.value != nil && hasValue(TagAddress, []string{client}, *which.value) {
 		client = ""
 	}
 
+	// Deleted values can linger in the database's files. They are scrubbed even if the erasure ends with an error.
 	defer func() {
 		if erased == 0 {
 			return
 		}
-		if err := l.st.Scrub(context.WithoutCancel(ctx)); err != nil { // after an error too
+		if err := l.st.Scrub(context.WithoutCancel(ctx)); err != nil {
 			l.opt.Log.Warn("erased values may stay in the database's log files for a while", "err", err)
 		}
 	}()
@@ -76,7 +79,8 @@ func (l *Ledger) Erase(ctx context.Context, which Selection, reason, requester, 
 		return e
 	}
 
-	var unreadable error // one stretch must not keep the values of all later ones from being erased
+	// One unreadable stretch of the archive must not keep the values of all later ones from being erased, so its error waits.
+	var unreadable error
 	which.query.Unreadable = func(err error) { unreadable = cmp.Or(unreadable, err) }
 
 	for conflicts := 0; ; {
@@ -84,7 +88,7 @@ func (l *Ledger) Erase(ctx context.Context, which Selection, reason, requester, 
 		if err != nil {
 			return erased, fmt.Errorf("looking for personal values: %w", err)
 		}
-		if len(page.whole)+len(page.partly) == 0 {
+		if len(page.entire)+len(page.partly) == 0 {
 			if unreadable != nil {
 				return erased, fmt.Errorf("%d personal values were erased, and others may remain in %w", erased, unreadable)
 			}
@@ -97,7 +101,7 @@ func (l *Ledger) Erase(ctx context.Context, which Selection, reason, requester, 
 
 		n, err := l.erasePage(ctx, page, record)
 		erased += n
-		if errors.Is(err, ErrConflict) && conflicts < 1000 { // someone else erased some of them
+		if errors.Is(err, ErrConflict) && conflicts < 1000 { // a concurrent erasure took some of them, so read the page again
 			conflicts++
 			continue
 		}
@@ -108,21 +112,22 @@ func (l *Ledger) Erase(ctx context.Context, which Selection, reason, requester, 
 	}
 }
 
-// toErase is a page of what is to be erased.
-type toErase struct {
-	whole  []OpeningRef
-	partly []remainingNotes
-	next   uint64 // where the next page begins
+// erasurePage is a page of what is to be erased.
+type erasurePage struct {
+	entire []OpeningRef     // openings that are deleted entirely
+	partly []remainingNotes // notes of batches of which some remain
+	next   uint64           // where the next page begins
 }
 
-// remainingNotes is what is kept of the notes that an entry holds.
+// remainingNotes are the notes of a batch that survive an erasure. index is the entry that holds them so far.
 type remainingNotes struct {
 	index       uint64
 	notes       Private
 	retainUntil time.Time
 }
 
-func (p *toErase) add(s StoredOpenings, o Opening, value *string) {
+// add puts an opening on the page, unless a value is given and the opening does not contain it.
+func (p *erasurePage) add(s StoredOpenings, o Opening, value *string) {
 	if value != nil && !o.Is(*value) {
 		return
 	}
@@ -136,18 +141,18 @@ func (p *toErase) add(s StoredOpenings, o Opening, value *string) {
 		}
 	}
 
-	p.whole = append(p.whole, OpeningRef{s.Index, o.Tag})
+	p.entire = append(p.entire, OpeningRef{s.Index, o.Tag})
 }
 
 // firstPageToErase finds the first page of what is to be erased.
-func (l *Ledger) firstPageToErase(ctx context.Context, which Selection) (page toErase, err error) {
+func (l *Ledger) firstPageToErase(ctx context.Context, which Selection) (page erasurePage, err error) {
 	const maxPartly = 32 // each is an entry of its own, and they are written at once
 	full := errors.New("page is full")
 	err = l.st.Openings(ctx, which.query, func(s StoredOpenings) error {
 		for _, o := range s.Openings {
 			page.add(s, o, which.value)
 		}
-		if len(page.whole) >= erasePage || len(page.partly) >= maxPartly {
+		if len(page.entire) >= erasePage || len(page.partly) >= maxPartly {
 			return full
 		}
 		return nil
@@ -159,14 +164,15 @@ func (l *Ledger) firstPageToErase(ctx context.Context, which Selection) (page to
 	return page, err
 }
 
-// recall brings what a page erases into the database. Entries are archived by the tile, so one of each is enough.
-func (p *toErase) recall(ctx context.Context, recall func(context.Context, uint64) error) error {
+// recall brings the page's openings back from the archive into the database, where they can be erased. Entries are archived in
+// whole tiles, so one call for each tile is enough.
+func (p *erasurePage) recall(ctx context.Context, recall func(context.Context, uint64) error) error {
 	if recall == nil {
 		return nil
 	}
 
 	tiles := map[uint64]bool{}
-	for _, r := range p.whole {
+	for _, r := range p.entire {
 		tiles[r.Index/TileWidth] = true
 	}
 	for _, rest := range p.partly {
@@ -182,14 +188,16 @@ func (p *toErase) recall(ctx context.Context, recall func(context.Context, uint6
 	return nil
 }
 
-// erasePage returns how many openings it has erased, after an error too.
-func (l *Ledger) erasePage(ctx context.Context, page toErase, record func(...OpeningRef) Entry) (int, error) {
-	if len(page.whole) > 0 {
-		if _, err := l.Append(ctx, record(page.whole...), EraseOpenings{page.whole}); err != nil {
+// erasePage erases one page. It returns how many openings it has erased, even with an error. record makes the erasure's entry.
+func (l *Ledger) erasePage(ctx context.Context, page erasurePage, record func(...OpeningRef) Entry) (int, error) {
+	if len(page.entire) > 0 {
+		if _, err := l.Append(ctx, record(page.entire...), EraseOpenings{page.entire}); err != nil {
 			return 0, err
 		}
 	}
 
+	// The notes of a batch share one opening. To erase some, that opening is deleted, and the erasure's entry commits to the
+	// rest. The entries are appended concurrently, so that they can share a transaction.
 	var g errgroup.Group
 	var n atomic.Int64
 	for _, rest := range page.partly {
@@ -209,7 +217,8 @@ func (l *Ledger) erasePage(ctx context.Context, page toErase, record func(...Ope
 			e := record(refs...)
 			e.Fields.Hash(TagNotesRoot, root)
 			e.Fields.Uint64(TagNotesOf, intent)
-			e.Private, e.retainUntil = append(e.Private, rest.notes), rest.retainUntil
+			e.Private = append(e.Private, rest.notes)
+			e.retainUntil = rest.retainUntil // moving the notes does not prolong their retention
 			if _, err = l.Append(ctx, e, EraseOpenings{refs}, KeepNotes{intent}); err == nil {
 				n.Add(1)
 			}
@@ -219,7 +228,7 @@ func (l *Ledger) erasePage(ctx context.Context, page toErase, record func(...Ope
 	}
 
 	err := g.Wait()
-	return len(page.whole) + int(n.Load()), err
+	return len(page.entire) + int(n.Load()), err
 }
 
 // eraseEvery is how often personal values past their retention are checked for.

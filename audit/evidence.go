@@ -5,12 +5,12 @@ import (
 	"strings"
 )
 
-// Evidence is what the decision to use a key relies on: facts in order; a name may occur more than once. It holds nothing
-// personal, because it is kept and exported like the leaf: people are identified by a pseudonym, a digest, or a number in the
-// commitment TagAsked of the same leaf.
+// Evidence is what the decision to use a key relied on, such as what entitled the requester. It is an ordered list of facts, in
+// which a name may occur more than once. It holds nothing personal, because it is kept and exported like the entry. People appear
+// as a pseudonym, a digest, or a position in the entry's commitment TagAsked.
 //
-// Its record is text, one line "name value" for each fact after the line evidenceMagic. The intent's TagEvidence is
-// H("evidence", record).
+// Its record is text: the line evidenceMagic, and then one line "name value" for each fact. The intent has only the record's
+// digest, as TagEvidence. The record itself is stored in the row of the serial number.
 type Evidence []Fact
 
 // Fact is one line of a record.
@@ -34,18 +34,23 @@ func (e Evidence) Record() []byte {
 // EvidenceDigest returns the digest by which an intent refers to a record.
 func EvidenceDigest(record []byte) [32]byte { return Digest("evidence", record) }
 
-// KeepsEvidence reports whether the intent's evidence is kept as a record. Entries that predate commitments have only
-// digests.
+// KeepsEvidence reports whether a record of evidence must be stored for this entry. Intents from before there were commitments
+// (TagAsked) have only the digest.
 func (l Leaf) KeepsEvidence() bool {
-	_, digest := l.Get(TagEvidence)
-	_, asked := l.Get(TagAsked)
-	return l.Kind == KindIntent && l.Op == OpCertificate && digest && asked
+	if l.Kind != KindIntent || l.Op != OpCertificate {
+		return false
+	}
+
+	_, hasDigest := l.Get(TagEvidence)
+	_, hasCommitment := l.Get(TagAsked)
+	return hasDigest && hasCommitment
 }
 
 // ParseEvidence reads a record.
 func ParseEvidence(record []byte) (Evidence, error) {
 	text, ok := strings.CutPrefix(string(record), evidenceMagic)
-	if !ok || text != "" && !strings.HasSuffix(text, "\n") {
+	unterminated := text != "" && !strings.HasSuffix(text, "\n")
+	if !ok || unterminated {
 		return nil, errors.New("it is not an evidence record")
 	}
 

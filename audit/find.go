@@ -12,7 +12,7 @@ import (
 // Filter selects the operations of a search; zero fields are ignored.
 type Filter struct {
 	Op      Op
-	Events  bool       // no uses of a private key
+	Events  bool       // only events, and so no uses of a private key
 	Outcome Kind       // KindDone, KindFailed or KindOrphan: only operations with that outcome
 	Keys    [][32]byte // any of them: SHA-256 of the SPKI, DER
 	Member  string     // HSM member that it is about
@@ -29,8 +29,8 @@ type Found struct {
 	Index uint64
 	Leaf  Leaf // zero: its bytes are not a valid leaf
 	Raw   []byte
-	End   uint64 // index of the entry that closes it; NoIndex: none was seen
-	Ended Kind   // … and its kind
+	End   uint64 // index of its closing entry; NoIndex if none was seen
+	Ended Kind   // kind of that closing entry
 }
 
 // FoundPage is what a search has found so far, newest first.
@@ -43,7 +43,7 @@ type FoundPage struct {
 // FindStorage is what a search reads.
 type FindStorage interface {
 	Leaves(ctx context.Context, from, to uint64, fn func(index uint64, leaf []byte) error) error
-	// Events returns the leaves of events below an index, newest first: at most limit.
+	// Events returns the events below an index, newest first: at most limit.
 	Events(ctx context.Context, below uint64, limit int) ([]StoredLeaf, error)
 }
 
@@ -55,13 +55,28 @@ var intentOps = []Op{
 
 // onlyEvents reports whether only events can match, of which there are far fewer.
 func (f *Filter) onlyEvents() bool {
-	return f.Events || f.Outcome == 0 && (f.Member != "" || f.Op != 0 && !slices.Contains(intentOps, f.Op))
+	if f.Events {
+		return true
+	}
+	if f.Outcome != 0 { // only intents have an outcome
+		return false
+	}
+
+	opIsEvent := f.Op != 0 && !slices.Contains(intentOps, f.Op)
+	return opIsEvent || f.Member != ""
 }
 
-// matches reports whether an intent, an event or leaf 0 is wanted.
+// matches reports whether an intent, an event or entry 0 is wanted.
 func (f *Filter) matches(l *Leaf) bool {
-	if f.Op != 0 && l.Op != f.Op && batchOps[l.Op] != f.Op ||
-		!f.Since.IsZero() && l.Time.Before(f.Since) || !f.Until.IsZero() && l.Time.After(f.Until) {
+	// A search for an operation also finds its batched form.
+	sameOp := l.Op == f.Op || batchOps[l.Op] == f.Op
+	if f.Op != 0 && !sameOp {
+		return false
+	}
+
+	tooEarly := !f.Since.IsZero() && l.Time.Before(f.Since)
+	tooLate := !f.Until.IsZero() && l.Time.After(f.Until)
+	if tooEarly || tooLate {
 		return false
 	}
 
@@ -81,8 +96,11 @@ func (f *Filter) matches(l *Leaf) bool {
 
 	if f.Serial != nil {
 		serial, _ := l.Get(TagSerial)
-		ofSSH, isSSH := l.Get(TagSSHSerial) // its decimal digits were read as hex
-		if !bytes.Equal(serial, f.Serial) && !(isSSH && string(ofSSH) == strings.TrimLeft(hex.EncodeToString(f.Serial), "0")) {
+
+		// An SSH serial is decimal, but the digits that the user typed have been decoded as hex. Encoding them again undoes that.
+		sshSerial, isSSH := l.Get(TagSSHSerial)
+		sameSSHSerial := isSSH && string(sshSerial) == strings.TrimLeft(hex.EncodeToString(f.Serial), "0")
+		if !bytes.Equal(serial, f.Serial) && !sameSSHSerial {
 			return false
 		}
 	}
@@ -92,8 +110,8 @@ func (f *Filter) matches(l *Leaf) bool {
 		if uses, _ := l.Get(TagCallers); uses != nil {
 			actor = uses
 		}
-		if !strings.Contains(strings.ToLower(string(actor)), strings.ToLower(f.Actor)) && (f.ActedIn == nil || !f.ActedIn(l)) {
-			return false
+		if !strings.Contains(strings.ToLower(string(actor)), strings.ToLower(f.Actor)) {
+			return f.ActedIn != nil && f.ActedIn(l)
 		}
 	}
 
@@ -103,29 +121,30 @@ func (f *Filter) matches(l *Leaf) bool {
 // findChunk is how many entries are read at once.
 const findChunk = 512
 
-// Find looks for operations below an index of a ledger of that size, newest first, until it has found limit, or the time is
-// up, or no older one can match. The ledger has no index but its order: finding a rare, old entry takes several calls, each
-// from the last one's Next.
+// Find searches the entries before the index below, newest first, in a ledger that has size entries. It stops when it has found
+// limit operations, when the timeout has passed, or when no older entry can match. The ledger is indexed only by position, and
+// for events. So finding a rare, old entry takes several calls, each from the Next of the one before.
 func Find(ctx context.Context, st FindStorage, size, below uint64, f Filter, limit int, timeout time.Duration) (FoundPage, error) {
 	s := search{st: st, size: size, filter: f, limit: limit, end: time.Now().Add(timeout), closed: map[uint64]Found{}}
 	below = min(below, size)
 	if !f.Until.IsZero() {
-		at, err := s.position(ctx, f.Until, below)
+		at, err := s.indexAfter(ctx, f.Until, below)
 		if err != nil {
 			return s.page, err
 		}
 		below = at
 	}
 
-	look := s.scanAll
+	scan := s.scanAll
 	if f.onlyEvents() {
-		look = s.scanEvents
+		scan = s.scanEvents
 	}
 
-	err := look(ctx, below)
+	err := scan(ctx, below)
 	return s.page, err
 }
 
+// search is the state of one call of [Find].
 type search struct {
 	st     FindStorage
 	size   uint64
@@ -136,15 +155,15 @@ type search struct {
 	page   FoundPage
 }
 
-// position returns an index above all entries up to until. Clocks occasionally go back a little, so it may include a few
-// later ones.
-func (s *search) position(ctx context.Context, until time.Time, size uint64) (uint64, error) {
+// indexAfter returns an index above all entries dated up to until, by binary search. Clocks occasionally go back a little, so it
+// allows a minute of slack.
+func (s *search) indexAfter(ctx context.Context, until time.Time, size uint64) (uint64, error) {
 	low, high := uint64(0), size
 	for low < high {
 		mid := low + (high-low)/2
 		var at time.Time
 		err := s.st.Leaves(ctx, mid, mid+1, func(_ uint64, leaf []byte) error {
-			if l, err := DecodeLeaf(leaf); err == nil { // else it counts as old
+			if l, err := DecodeLeaf(leaf); err == nil { // an undecodable entry counts as old
 				at = l.Time
 			}
 			return nil
@@ -171,11 +190,14 @@ func (s *search) visit(index uint64, raw []byte) (more bool) {
 		s.page.Found = append(s.page.Found, Found{Index: index, Raw: bytes.Clone(raw), End: NoIndex})
 		return len(s.page.Found) < s.limit
 	}
+
+	// The search runs backwards, so a closing entry comes before its intent, and is remembered for it.
 	if l.Closes != NoIndex {
 		s.closed[l.Closes] = Found{Index: index, Ended: l.Kind}
 		return true
 	}
 
+	// Entries are only roughly in order of time, so the search ends a minute before Since.
 	if !s.filter.Since.IsZero() && l.Time.Before(s.filter.Since.Add(-time.Minute)) {
 		s.page.Next = 0
 		return false
@@ -186,7 +208,8 @@ func (s *search) visit(index uint64, raw []byte) (more bool) {
 
 	found := Found{Index: index, Leaf: l, Raw: bytes.Clone(raw), End: NoIndex}
 	if end, ok := s.closed[index]; ok {
-		found.End, found.Ended = end.Index, end.Ended
+		found.End = end.Index
+		found.Ended = end.Ended
 	}
 	if s.filter.Outcome != 0 && found.Ended != s.filter.Outcome {
 		return true
@@ -198,7 +221,7 @@ func (s *search) visit(index uint64, raw []byte) (more bool) {
 
 // scanAll goes through every entry below an index.
 func (s *search) scanAll(ctx context.Context, below uint64) error {
-	// The newest intents below may be closed above.
+	// The closing entries of the newest intents may lie just above the range that is searched.
 	err := s.st.Leaves(ctx, below, min(s.size, below+findChunk), func(index uint64, leaf []byte) error {
 		if l, err := DecodeLeaf(leaf); err == nil && l.Closes != NoIndex {
 			s.closed[l.Closes] = Found{Index: index, Ended: l.Kind}
@@ -244,7 +267,8 @@ func (s *search) scanEvents(ctx context.Context, below uint64) error {
 		}
 
 		for _, l := range chunk {
-			below, s.page.Next = l.Index, l.Index
+			below = l.Index
+			s.page.Next = l.Index
 			if !s.visit(l.Index, l.Bytes) {
 				return nil
 			}

@@ -18,54 +18,70 @@ import (
 	"golang.org/x/mod/sumdb/tlog"
 )
 
-// Journal is the intent journal: a file on a different disk from the database that names each leaf before the HSM may be
-// called for it. After the database was rolled back it still knows the serials that the database lost.
+// Journal is the intent journal: an append-only text file, ideally on another disk than the database, with a line for every
+// entry. An intent's line is durable before the HSM is called. So the journal exposes a rollback of the database, and still knows
+// the serial numbers that the database has lost.
 //
-// One line per leaf: "<size before the batch> <index> <leaf hash> <issuer> <serial>"; issuer and serial are "-" where the
-// leaf is neither a certificate's intent nor a revocation; "/<shard>" follows a serial that is not in shard 0. A sequencer
-// that ends writes "<size> - - - -", and one that has committed [Lasting] entries "<size> - <leaf hash of the last> - -", which
-// shows a decision journal that lacks them. A recovery (see recovery.go) writes "<index> recovering <grant> - -" and, when it is
-// complete, "<size> recovered <grant> - -": entries from that index on that precede it were given up. A long recovery repeats
-// its first mark, so that the last lines always show it. Lines of a batch that was never committed are possible anywhere and do
-// no harm: their index is reused. A batch is known to be committed when the next line begins where it ended.
+// Each line has five fields. These are the kinds of lines:
 //
-// The file is locked: a second server with the same journal does not start.
+//	<size before the batch> <index> <leaf hash> <issuer> <serial>   an entry
+//	<size> - - - -                                                  a tree of this size is committed
+//	<size> - <leaf hash> - -                                        the same, naming the last decision record
+//	<index> recovering <grant> - -                                  earlier lines from this index on are abandoned
+//	<size> recovered <grant> - -                                    that recovery is complete
+//	<size> archived <SHA-256> - -                                   the journal's beginning is archived; see trim.go
+//
+// Issuer and serial are "-" unless the entry is a certificate's intent or a revocation. "/<shard>" follows a serial that is not
+// in shard 0. The hash of the last decision record lets a recovery notice a decision journal that lacks it.
+//
+// Lines are written before COMMIT, so lines of a batch that was never committed may occur anywhere. They do no harm, and their
+// indexes are used again. A batch is known to be committed when the next line begins with the size at which it ended.
+//
+// The file is locked, so a second server with the same journal does not start.
 type Journal struct {
 	journalFile
-	base uint64 // largest committed size that the journal knows
-	cut  bool   // a recovery was started and is not complete
+	base       uint64 // largest committed size that the journal knows
+	recovering bool   // a recovery was started and is not complete
 
-	grant  [32]byte // of the recovery that this process carries out
-	marked int64    // size of the file before its last mark
+	grant      [32]byte // of the recovery that this process carries out
+	lastMarkAt int64    // offset of the last recovery mark in the file
 
-	earlier [][]byte // archived pieces, oldest first
-	trims   atomic.Uint64
+	earlier [][]byte      // archived pieces, oldest first
+	trims   atomic.Uint64 // see [Journal.Trims]
 }
 
+// journalRecord is what the intent journal keeps of one entry.
 type journalRecord struct {
 	index          uint64
 	hash           tlog.Hash
 	issuer, serial string // hex, or "-"
 }
 
-// record returns what the journal keeps of a leaf.
-func record(index uint64, b []byte, leaf Leaf) journalRecord {
+// newJournalRecord returns the journal's record of an entry, given both its encoded and its decoded form.
+func newJournalRecord(index uint64, b []byte, leaf Leaf) journalRecord {
 	r := journalRecord{index: index, hash: LeafHash(b), issuer: "-", serial: "-"}
-	issuer, named := leaf.Get(TagIssuer)
-	serial, numbered := leaf.Get(TagSerial)
-	if named && numbered && (leaf.Kind == KindIntent || leaf.Op == OpRevoke) {
-		r.issuer, r.serial = hex.EncodeToString(issuer), hex.EncodeToString(serial)
+	if leaf.Kind != KindIntent && leaf.Op != OpRevoke {
+		return r
+	}
+
+	// If the database loses this entry, a recovery revokes the serial number from this line alone.
+	issuer, hasIssuer := leaf.Get(TagIssuer)
+	serial, hasSerial := leaf.Get(TagSerial)
+	if hasIssuer && hasSerial {
+		r.issuer = hex.EncodeToString(issuer)
+		r.serial = hex.EncodeToString(serial)
 		if shard, ok := leaf.Uint(TagShard); ok {
 			r.serial += "/" + strconv.FormatUint(shard, 10)
 		}
 	}
+
 	return r
 }
 
-// journalWait is how long the journal waits for a process that is exiting.
+// journalWait is how long OpenJournal waits for the lock, which a process that is exiting may still hold.
 const journalWait = 5 * time.Second
 
-// OpenJournal opens or creates the journal file (mode 0600).
+// OpenJournal opens or creates the intent journal (mode 0600), and locks it.
 func OpenJournal(path string) (*Journal, error) {
 	f, err := openAppend(path, os.O_RDWR)
 	if err != nil {
@@ -73,9 +89,9 @@ func OpenJournal(path string) (*Journal, error) {
 	}
 
 	j := newJournal(f)
-	err = errors.Join(j.lock(), j.scan())
+	err = errors.Join(j.lock(), j.readTail())
 	if err == nil {
-		err = j.endLine()
+		err = j.endTornLine()
 	}
 	if err != nil {
 		f.Close()
@@ -92,7 +108,7 @@ func InspectJournal(path string) (*Journal, error) {
 		return nil, fmt.Errorf("opening an intent journal: %w", err)
 	}
 	j := newJournal(f)
-	if err := j.scan(); err != nil {
+	if err := j.readTail(); err != nil {
 		f.Close()
 		return nil, err
 	}
@@ -103,11 +119,13 @@ func newJournal(f *os.File) *Journal {
 	return &Journal{journalFile: journalFile{f: f, name: "intent journal", path: f.Name()}}
 }
 
+// lock takes an exclusive flock on the file.
 func (j *Journal) lock() error {
 	for began := time.Now(); ; time.Sleep(10 * time.Millisecond) {
 		err := syscall.Flock(int(j.f.Fd()), syscall.LOCK_EX|syscall.LOCK_NB)
 		switch {
-		case err == nil && !isAt(j.f, j.path): // its holder has trimmed it meanwhile
+		case err == nil && !isAt(j.f, j.path):
+			// The holder trimmed the journal while we waited, so we have locked a file that no longer has a name.
 			return fmt.Errorf("locking the intent journal %s: it was replaced; is another server using it?", j.path)
 		case err == nil:
 			return nil
@@ -117,81 +135,102 @@ func (j *Journal) lock() error {
 	}
 }
 
-// scan reads the largest committed size from the last lines.
-func (j *Journal) scan() (err error) {
+// readTail reads from the last lines the largest committed size, and whether a recovery is unfinished.
+func (j *Journal) readTail() (err error) {
 	if err := j.readSize(); err != nil {
 		return err
 	}
-	if j.base, err = ReadJournal(j.tail(), func(uint64, tlog.Hash) {}, func(_ uint64, whole bool) { j.cut = !whole }); err != nil {
+
+	onRecovery := func(_ uint64, complete bool) { j.recovering = !complete }
+	if j.base, err = ReadJournal(j.tail(), func(uint64, tlog.Hash) {}, onRecovery); err != nil {
 		return fmt.Errorf("reading the intent journal %s: %w", j.path, err)
 	}
 	return nil
 }
 
-// ReadJournal calls fn for each leaf of the batches that are known to be committed, in their order, and returns the largest
-// committed size. It may begin within a line. cut is called for the marks of a recovery: from the first on, entries at size
-// and above are replaced; the last says that it is complete.
-func ReadJournal(r io.Reader, fn func(index uint64, hash tlog.Hash), cut func(size uint64, whole bool)) (base uint64, err error) {
-	var batch []journalRecord
-	var began uint64
+// ReadJournal calls fn, in order, for each entry of the batches that are known to be committed, and returns the largest
+// committed size. r may begin within a line.
+//
+// onRecovery is called for each mark of a recovery. With complete false, the entries that were reported at index size and
+// above are abandoned. With complete true, the recovery has ended.
+func ReadJournal(
+	r io.Reader, fn func(index uint64, hash tlog.Hash), onRecovery func(size uint64, complete bool),
+) (committed uint64, err error) {
+	var batch []journalRecord // the last lines, whose commit no later line has confirmed yet
+	var began uint64          // size of the ledger before them
+
 	sc := bufio.NewScanner(r)
 	for sc.Scan() {
+		// A line that cannot be parsed is skipped: a crash may have torn it, or r may begin within it.
 		f := strings.Fields(sc.Text())
 		if len(f) != 5 {
 			continue
 		}
 
-		b, err := strconv.ParseUint(f[0], 10, 63)
+		size, err := strconv.ParseUint(f[0], 10, 63)
 		if err != nil {
 			continue
 		}
+		followsBatch := size == began+uint64(len(batch))
 
+		// A recovery is the only thing that lowers the committed size. A long one repeats its mark after a committed batch.
 		if f[1] == markRecovering {
-			if b == began+uint64(len(batch)) { // a repeated mark, after a committed batch
+			if followsBatch {
 				for _, r := range batch {
 					fn(r.index, r.hash)
 				}
 			}
-			cut(b, false)
-			batch, began, base = batch[:0], b, b
+			onRecovery(size, false)
+			batch = batch[:0]
+			began = size
+			committed = size
 			continue
 		}
 
-		n, nerr := strconv.ParseUint(f[1], 10, 63)
-		h, herr := hex.DecodeString(f[2])
-		record := nerr == nil && herr == nil && len(h) == tlog.HashSize
-		if !record && f[1] != "-" && f[1] != markRecovered {
+		index, indexErr := strconv.ParseUint(f[1], 10, 63)
+		hash, hashErr := hex.DecodeString(f[2])
+		hasHash := hashErr == nil && len(hash) == tlog.HashSize
+		isEntry := indexErr == nil && hasHash
+		isMark := f[1] == "-" || f[1] == markRecovered
+		if !isEntry && !isMark {
 			continue
 		}
 
-		base = max(base, b)
-		if b == began+uint64(len(batch)) && (len(batch) == 0 || batch[0].index == began) {
+		// A line that begins where the batch ended confirms it, provided that the batch was read from its first line.
+		committed = max(committed, size)
+		readFromStart := len(batch) == 0 || batch[0].index == began
+		if followsBatch && readFromStart {
 			for _, r := range batch {
 				fn(r.index, r.hash)
 			}
 		}
 
 		if f[1] == markRecovered {
-			cut(b, true)
+			onRecovery(size, true)
 		}
-		if b != began || !record || len(batch) > 0 && n <= batch[len(batch)-1].index {
-			batch, began = batch[:0], b
+
+		// An index that occurs again means that the batch was rolled back, and that another one takes its place.
+		sameBatch := isEntry && size == began
+		repeatsIndex := len(batch) > 0 && index <= batch[len(batch)-1].index
+		if !sameBatch || repeatsIndex {
+			batch = batch[:0]
+			began = size
 		}
-		if record {
-			batch = append(batch, journalRecord{index: n, hash: tlog.Hash(h)})
+		if isEntry {
+			batch = append(batch, journalRecord{index: index, hash: tlog.Hash(hash)})
 		}
 	}
 
-	return base, sc.Err()
+	return committed, sc.Err()
 }
 
-// compareSize refuses a database that is older than the journal.
+// compareSize refuses a database that is older than the journal, and any database while a recovery is unfinished.
 func (j *Journal) compareSize(h Head) error {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 
 	switch {
-	case j.cut:
+	case j.recovering:
 		return fmt.Errorf(
 			"%w: the intent journal %s says that a recovery was started and not finished; resume it: chancery audit recover --warrant FILE",
 			ErrTampered, j.path)
@@ -205,15 +244,16 @@ func (j *Journal) compareSize(h Head) error {
 	return nil
 }
 
-// compareLeaves refuses a database whose newest leaves differ from the journal's. It skips those below an index.
+// compareLeaves refuses a database whose newest entries differ from those in the journal's tail. That finds a database which was
+// rolled back and has grown again, so that its size no longer shows it. Entries below skip are not read.
 func (j *Journal) compareLeaves(ctx context.Context, r Reader, h Head, skip uint64) error {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 
 	kept := map[uint64]tlog.Hash{}
 	from := h.Size
-	forget := func(size uint64, whole bool) {
-		maps.DeleteFunc(kept, func(i uint64, _ tlog.Hash) bool { return !whole && i >= size })
+	forget := func(size uint64, complete bool) {
+		maps.DeleteFunc(kept, func(i uint64, _ tlog.Hash) bool { return !complete && i >= size })
 	}
 	if _, err := ReadJournal(j.tail(), func(i uint64, hash tlog.Hash) { kept[i] = hash; from = min(from, i) }, forget); err != nil {
 		return fmt.Errorf("reading the intent journal %s: %w", j.path, err)
@@ -229,8 +269,8 @@ func (j *Journal) compareLeaves(ctx context.Context, r Reader, h Head, skip uint
 	})
 }
 
-// write hands the records of a batch to the operating system; sync makes them durable. base is the committed size before the
-// batch. When it fails, none of them is in the file.
+// write appends the records of a batch, which only a later sync makes durable. base is the committed size before the batch. If it
+// fails, none of the records is in the file.
 func (j *Journal) write(base uint64, recs []journalRecord) error {
 	var b []byte
 	for _, r := range recs {
@@ -240,8 +280,9 @@ func (j *Journal) write(base uint64, recs []journalRecord) error {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 
-	marked := j.marked
-	if j.cut && j.size-marked > journalTail/2 {
+	// A start reads only the tail of the file. A long recovery therefore repeats its mark, so that the tail always shows it.
+	marked := j.lastMarkAt
+	if j.recovering && j.size-marked > journalTail/2 {
 		b = append(fmt.Appendf(nil, markLine, base, markRecovering, j.grant), b...)
 		marked = j.size
 	}
@@ -249,12 +290,13 @@ func (j *Journal) write(base uint64, recs []journalRecord) error {
 		return err
 	}
 
-	j.base, j.marked = max(j.base, base), marked
+	j.base = max(j.base, base)
+	j.lastMarkAt = marked
 	return nil
 }
 
-// seal records durably that a tree of this size is committed. decided are the lasting entries of its last batch.
-func (j *Journal) seal(size uint64, decided ...Lasting) error {
+// confirm records durably that a tree of this size is committed. decided are the decision records of its last batch.
+func (j *Journal) confirm(size uint64, decided ...DecisionRecord) error {
 	if size == 0 {
 		return nil
 	}

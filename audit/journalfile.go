@@ -9,16 +9,17 @@ import (
 	"sync"
 )
 
-// journalFile is a file of lines that are appended and made durable.
+// journalFile is an append-only file of lines, as both journals use it.
 type journalFile struct {
 	mu   sync.Mutex
-	f    *os.File
-	name string // in messages
+	f    *os.File // nil once it is closed
+	name string   // what error messages call it
 	path string
 	size int64 // of the file
 }
 
-// openAppend opens a file to be appended to; a newly created one survives a power failure.
+// openAppend opens a file for appending. If it creates the file, it also syncs the folder, so that the name survives a power
+// failure.
 func openAppend(path string, mode int) (*os.File, error) {
 	f, err := os.OpenFile(path, mode|os.O_APPEND, 0o600)
 	if !errors.Is(err, os.ErrNotExist) {
@@ -40,7 +41,7 @@ func openAppend(path string, mode int) (*os.File, error) {
 func syncFolder(path string) error {
 	dir, err := os.Open(filepath.Dir(path))
 	if err != nil {
-		return err
+		return fmt.Errorf("syncing the folder of a new file: %w", err)
 	}
 	return errors.Join(dir.Sync(), dir.Close())
 }
@@ -54,8 +55,8 @@ func (j *journalFile) readSize() error {
 	return nil
 }
 
-// endLine terminates a last line that a crash truncated, so that later lines stay intact.
-func (j *journalFile) endLine() error {
+// endTornLine terminates a last line that a crash cut short, so that it does not spoil the next one.
+func (j *journalFile) endTornLine() error {
 	if j.size == 0 {
 		return nil
 	}
@@ -79,8 +80,9 @@ func (j *journalFile) tail() io.Reader {
 	return io.NewSectionReader(j.f, off, j.size-off)
 }
 
-func (j *journalFile) whole() io.Reader { return io.NewSectionReader(j.f, 0, j.size) }
+func (j *journalFile) contents() io.Reader { return io.NewSectionReader(j.f, 0, j.size) }
 
+// append writes whole lines or nothing, without syncing them. The caller must have exclusive use of the file.
 func (j *journalFile) append(b []byte) error {
 	if j.f == nil {
 		return fmt.Errorf("%w: the %s %s is closed", ErrUnavailable, j.name, j.path)
@@ -89,7 +91,7 @@ func (j *journalFile) append(b []byte) error {
 	if _, err := j.f.Write(b); err != nil {
 		// A partial write on a full disk must not become the start of the next line.
 		if terr := j.f.Truncate(j.size); terr != nil {
-			return errors.Join(j.giveUp(terr), err)
+			return errors.Join(j.closeAsFailed(terr), err)
 		}
 		return fmt.Errorf("%w: writing the %s: %w", ErrUnavailable, j.name, err)
 	}
@@ -98,6 +100,7 @@ func (j *journalFile) append(b []byte) error {
 	return nil
 }
 
+// sync makes the appended lines durable. Every error wraps ErrDisk, and is final.
 func (j *journalFile) sync() error {
 	j.mu.Lock()
 	defer j.mu.Unlock()
@@ -105,13 +108,14 @@ func (j *journalFile) sync() error {
 		return fmt.Errorf("%w: the %s %s is closed", ErrDisk, j.name, j.path)
 	}
 	if err := j.f.Sync(); err != nil {
-		return j.giveUp(err)
+		return j.closeAsFailed(err)
 	}
 	return nil
 }
 
-// giveUp closes the file permanently. A failed fsync may have dropped the pages: a retry would wrongly report success.
-func (j *journalFile) giveUp(err error) error {
+// closeAsFailed closes the file permanently and returns an error that wraps ErrDisk. After a failed fsync the kernel may have
+// dropped the pages, so a retry would wrongly report success.
+func (j *journalFile) closeAsFailed(err error) error {
 	j.f.Close()
 	j.f = nil
 	return fmt.Errorf("%w: %s %s: %w", ErrDisk, j.name, j.path, err)

@@ -21,18 +21,18 @@ import (
 // a uint16 (C2SP tlog-tiles, "Log entries").
 const MaxLeaf = 65535
 
-// NoIndex stands for "closes nothing".
+// NoIndex stands for no entry at all, as in the field Closes of an entry that closes nothing.
 const NoIndex = math.MaxUint64
 
 const leafMagic = "CHL1"
 
-// leafHeader is magic, kind, op, ledger_id, op_id, time_us and closes.
+// leafHeader is the length of a leaf's fixed part: magic, kind, op, ledger_id, op_id, time_us and closes.
 const leafHeader = 4 + 1 + 2 + 32 + 16 + 8 + 8
 
-// LedgerID names one ledger: H("ledger", genesis leaf with a zero id).
+// LedgerID identifies a ledger. It is H("ledger", entry 0 with a zero ID); see [Digest] for H.
 type LedgerID [32]byte
 
-// OpID names one operation; intent and closing leaf share it.
+// OpID identifies one operation. An intent and its closing entry share it.
 type OpID [16]byte
 
 // NewOpID generates a fresh operation id.
@@ -65,7 +65,7 @@ type Field struct {
 	Value []byte
 }
 
-// Leaf is one decoded entry of the ledger.
+// Leaf is an entry as the Merkle tree has it, in decoded form. Each leaf has exactly one encoding, so its hash is unambiguous.
 type Leaf struct {
 	Kind   Kind
 	Op     Op
@@ -76,7 +76,7 @@ type Leaf struct {
 	Fields []Field   // ascending tags, each once
 }
 
-// ErrLeaf is wrapped by every refusal of a leaf's bytes.
+// ErrLeaf is wrapped by every error about a malformed leaf.
 var ErrLeaf = errors.New("invalid leaf")
 
 // Encode returns the canonical encoding of l, or an error that wraps [ErrLeaf].
@@ -114,9 +114,11 @@ func (l Leaf) Encode() ([]byte, error) {
 // accepted; anything else gives an error that wraps [ErrLeaf].
 func DecodeLeaf(b []byte) (Leaf, error) {
 	var l Leaf
-	if len(b) > MaxLeaf || len(b) < leafHeader || string(b[:4]) != leafMagic {
+	validLength := len(b) >= leafHeader && len(b) <= MaxLeaf
+	if !validLength || string(b[:4]) != leafMagic {
 		return l, fmt.Errorf("%w: not a %s leaf of %d..%d bytes", ErrLeaf, leafMagic, leafHeader, MaxLeaf)
 	}
+
 	l.Kind = Kind(b[4])
 	l.Op = Op(binary.BigEndian.Uint16(b[5:]))
 	copy(l.Ledger[:], b[7:])
@@ -129,12 +131,14 @@ func DecodeLeaf(b []byte) (Leaf, error) {
 	l.Time = time.UnixMicro(int64(us)).UTC()
 	l.Closes = binary.BigEndian.Uint64(b[63:])
 
+	// The fields follow, each as tag u16 ‖ length u32 ‖ value.
 	for rest := b[leafHeader:]; len(rest) > 0; {
 		if len(rest) < 6 {
 			return l, fmt.Errorf("%w: %d trailing bytes", ErrLeaf, len(rest))
 		}
 
-		tag, n := Tag(binary.BigEndian.Uint16(rest)), binary.BigEndian.Uint32(rest[2:])
+		tag := Tag(binary.BigEndian.Uint16(rest))
+		n := binary.BigEndian.Uint32(rest[2:])
 		rest = rest[6:]
 		if uint64(n) > uint64(len(rest)) {
 			return l, fmt.Errorf("%w: tag %d claims %d bytes, %d are left", ErrLeaf, tag, n, len(rest))
@@ -154,13 +158,16 @@ func (l Leaf) check() error {
 	if l.Kind > KindEvent {
 		return fmt.Errorf("%w: unknown kind %d", ErrLeaf, l.Kind)
 	}
-	if closing := l.Kind == KindDone || l.Kind == KindFailed || l.Kind == KindOrphan; closing != (l.Closes != NoIndex) {
+
+	// Closing entries, and no others, name an intent.
+	if closing := l.Kind.closesIntent(); closing != (l.Closes != NoIndex) {
 		return fmt.Errorf("%w: a %s leaf must %sclose an intent", ErrLeaf, l.Kind, map[bool]string{false: "not "}[closing])
 	}
 	if (l.Kind == KindGenesis) != (l.Op == OpGenesis) {
 		return fmt.Errorf("%w: kind %s is not valid with op %s", ErrLeaf, l.Kind, l.Op)
 	}
 
+	// Strictly ascending tags make the encoding canonical, and rule out two values for one tag.
 	last := -1
 	for _, f := range l.Fields {
 		if int(f.Tag) <= last {
@@ -168,6 +175,8 @@ func (l Leaf) check() error {
 		}
 
 		last = int(f.Tag)
+
+		// An unknown tag could change the entry's meaning, so it is refused unless it is in the optional range.
 		sh, known := tagShapes[f.Tag]
 		if !known {
 			if f.Tag < tagOptional {
@@ -183,6 +192,7 @@ func (l Leaf) check() error {
 	return nil
 }
 
+// check checks that a field's value has the shape. No value may be empty.
 func (s shape) check(v []byte) error {
 	n := len(v)
 	switch s {
@@ -201,8 +211,10 @@ func (s shape) check(v []byte) error {
 	switch {
 	case len(v) == 0:
 		return errors.New("empty")
-	case s == shapeSerial && (len(v) > 20 || v[0] == 0):
-		return errors.New("not 1..20 bytes without a leading zero")
+	case s == shapeSerial:
+		if len(v) > 20 || v[0] == 0 {
+			return errors.New("not 1..20 bytes without a leading zero")
+		}
 	case s == shapeText:
 		return checkText(v)
 	}
@@ -210,7 +222,7 @@ func (s shape) check(v []byte) error {
 	return nil
 }
 
-// printableASCII reports whether text is printable ASCII, as nearly all of it is.
+// printableASCII reports whether s is printable ASCII. Nearly all text is, and can then skip the Unicode checks.
 func printableASCII(s string) bool {
 	for i := range len(s) {
 		if s[i] < 0x20 || s[i] > 0x7e {
@@ -220,6 +232,13 @@ func printableASCII(s string) bool {
 	return true
 }
 
+// isControl reports whether r is a control character, or one of Unicode's separators of lines and paragraphs.
+func isControl(r rune) bool {
+	isSeparator := r == '\u2028' || r == '\u2029'
+	return isSeparator || unicode.IsControl(r)
+}
+
+// checkText checks the value of a text field: UTF-8 in NFC, without control characters.
 func checkText(v []byte) error {
 	if printableASCII(string(v)) {
 		return nil
@@ -229,7 +248,7 @@ func checkText(v []byte) error {
 	}
 
 	for _, r := range string(v) {
-		if unicode.IsControl(r) || r == '\u2028' || r == '\u2029' {
+		if isControl(r) {
 			return fmt.Errorf("control character %U", r)
 		}
 	}
@@ -237,7 +256,8 @@ func checkText(v []byte) error {
 	return nil
 }
 
-// Text sanitizes s for a text field: NFC, no controls, at most max bytes.
+// Text makes s fit for a text field: it normalizes s to NFC, replaces control characters and invalid UTF-8 by U+FFFD, and
+// truncates the result to max bytes.
 func Text(s string, max int) string {
 	if len(s) <= max && printableASCII(s) {
 		return s
@@ -247,7 +267,7 @@ func Text(s string, max int) string {
 	out := make([]rune, 0, len(s))
 	n := 0
 	for _, r := range s {
-		if unicode.IsControl(r) || r == '\u2028' || r == '\u2029' {
+		if isControl(r) {
 			r = '\uFFFD'
 		}
 		if n += utf8.RuneLen(r); n > max {
@@ -290,7 +310,7 @@ func (l Leaf) Uint(t Tag) (uint64, bool) {
 	return n, true
 }
 
-// Fields collects the fields of a leaf in any order and keeps those that are set.
+// Fields collects the fields of a leaf in any order. Its setters skip empty values, which a leaf cannot have.
 type Fields []Field
 
 // Bytes sets a field unless v is empty.
@@ -307,7 +327,7 @@ func (f *Fields) Hash(t Tag, h [32]byte) {
 	}
 }
 
-// Text sets a text field unless s is empty; what a leaf cannot carry is replaced.
+// Text sets a text field unless s is empty. The value is sanitized by [Text], and cut to 1,024 bytes.
 func (f *Fields) Text(t Tag, s string) { f.Bytes(t, []byte(Text(s, 1024))) }
 
 // Uint8 sets a one-byte field.
@@ -337,12 +357,13 @@ func ParseList(b []byte) ([][]byte, error) {
 			return nil, fmt.Errorf("%w: list is truncated", ErrLeaf)
 		}
 		n := int(binary.BigEndian.Uint16(b))
-		out, b = append(out, b[2:2+n]), b[2+n:]
+		out = append(out, b[2:2+n])
+		b = b[2+n:]
 	}
 	return out, nil
 }
 
-// Sorted returns the fields in the order of a leaf.
+// Sorted sorts the fields in place by tag, as a leaf needs them, and returns them.
 func (f Fields) Sorted() []Field {
 	sort.SliceStable(f, func(i, j int) bool { return f[i].Tag < f[j].Tag })
 	return f

@@ -15,56 +15,59 @@ type Options struct {
 	Node    string // node_id, in every intent
 	Build   string // version of the program, in every intent
 	Journal *Journal
-	// Lasting returns the rows of an entry that must survive the loss of the database, as JSON, and nil for any other entry.
-	// leaf is nil for [Ledger.Write]. An error refuses the write. If Lasting is nil, no entry is lasting.
-	Lasting   func(leaf *Leaf, p []Projection) ([]byte, error)
-	Decisions *Decisions // where lasting entries are copied to; it needs Journal, and is nil in a recovery
-	Anchor    string     // file of anchored checkpoints (see [NewCheckpointer]): Open checks the ledger against the newest; "" for none
-	// CheckpointKeyEntries are those in which checkpoint keys of members that joined later were generated, as the database has
-	// them: an anchored checkpoint may be signed by such a key alone.
+	// DecisionRows chooses the entries that go into the decision journal. For such an entry it returns, as JSON, the rows that a
+	// recovery needs to repeat it, and for any other nil. leaf is nil for [Ledger.Write]. An error refuses the write. If
+	// DecisionRows is nil, no entry is chosen.
+	DecisionRows func(leaf *Leaf, p []Projection) ([]byte, error)
+	Decisions    *Decisions // the decision journal; it needs Journal, and is nil during a recovery
+	Anchor       string     // path of the anchor file, against which Open checks the ledger; "" for none
+	// CheckpointKeyEntries are the indexes of the entries that generated checkpoint keys after genesis, according to the database.
+	// Open needs these keys, because an anchored checkpoint may be signed by one of them alone.
 	CheckpointKeyEntries []uint64
-	Archived             uint64 // entries that are in the archive, as the database has it
+	Archived             uint64 // number of archived entries, according to the database
 	// Recall brings the openings of an entry back from the archive if they are there, so that they can be erased. It may be nil.
 	Recall func(ctx context.Context, index uint64) error
 
 	Log     *slog.Logger
-	Now     func() time.Time // nil: time.Now
-	Queue   int              // entries that may wait; 0: 4,096
-	Batch   int              // maximum entries per transaction; 0: 1,024
+	Now     func() time.Time // default: time.Now
+	Queue   int              // how many entries may wait; default: 4,096
+	Batch   int              // maximum entries per transaction; default: 1,024
 	Shared  bool             // other nodes write to the same database
-	Recover bool             // entries are lost, and the officers have decided to continue: journal and anchor are not compared
-	Retain  time.Duration    // how long personal values are kept; 0: DefaultRetain
+	Recover bool             // for a recovery: Open does not compare the database with the journal and the anchor
+	Retain  time.Duration    // how long personal values are kept; default: DefaultRetain
 }
 
-// Ledger is the only writer of the process: see the package comment.
+// Ledger appends entries to the tree. A process has one, and all its writes go through that one's queue. It is safe for
+// concurrent use.
 type Ledger struct {
 	st    Storage
 	opt   Options
 	queue chan *item
 	stop  chan struct{} // closed when Run has ended
-	ended atomic.Bool
+	ended atomic.Bool   // Run is ending, and accepts no new items
 
-	mu       sync.RWMutex
-	id       LedgerID
-	origin   string
-	keys     [][]byte // checkpoint keys, SPKI DER: those of leaf 0, then those generated later
-	grant    [32]byte // of genesis
-	replaced uint64   // see [Ledger.Replaced]
-	head     Head     // last that this process knows to be committed
-	broken   error
-	halted   bool // by the sweeper: the sequencer keeps running and rejects writes
+	mu           sync.RWMutex
+	id           LedgerID
+	origin       string
+	keys         [][]byte // checkpoint keys, SPKI DER: those of entry 0, then those generated later
+	genesisGrant [32]byte // the grant of genesis, for which no officer voted
+	replaced     uint64   // see [Ledger.Replaced]
+	head         Head     // the newest that this process knows to be committed
+	broken       error    // why the ledger is closed; see [Ledger.Broken]
+	halted       bool     // see [Ledger.Halt]
 
-	foreign []func(uint64, Leaf) // see OnForeign
+	onForeign []func(uint64, Leaf) // see [Ledger.OnForeign]
 
-	edge    *Edge       // used only by the sequencer
-	newest  newestEntry // used only by the sequencer
-	changed chan struct{}
+	edge    *Edge         // used only by the sequencer
+	newest  newestEntry   // used only by the sequencer
+	changed chan struct{} // wakes the checkpointer
 
 	refused *refusals
 }
 
-// Open reads the head of the ledger in st. An empty ledger has a zero [Ledger.ID]
-// until [Ledger.Genesis].
+// Open loads the ledger in st, and checks it against the intent journal and the anchor. A database that was rolled back or
+// rewritten gives an error that wraps [ErrTampered]. Nothing can be appended until [Ledger.Run] runs. An empty ledger has a zero
+// [Ledger.ID] until [Ledger.Genesis].
 func Open(ctx context.Context, st Storage, opt Options) (*Ledger, error) {
 	if opt.Now == nil {
 		opt.Now = time.Now
@@ -72,7 +75,6 @@ func Open(ctx context.Context, st Storage, opt Options) (*Ledger, error) {
 	if opt.Queue == 0 {
 		opt.Queue = 4096
 	}
-
 	if opt.Batch == 0 {
 		opt.Batch = 1024
 	}
@@ -101,13 +103,14 @@ func Open(ctx context.Context, st Storage, opt Options) (*Ledger, error) {
 		return nil, err
 	}
 
+	// The checkpoint keys come first, because the anchor cannot be verified without them.
 	if head.Size > 0 {
 		if err := l.readGenesis(ctx); err != nil {
 			return nil, err
 		}
 
 		for _, index := range opt.CheckpointKeyEntries {
-			if index == 0 {
+			if index == 0 { // a key of genesis, which is loaded already
 				continue
 			}
 			if _, err := l.addCheckpointKey(ctx, index); err != nil {
@@ -116,6 +119,7 @@ func Open(ctx context.Context, st Storage, opt Options) (*Ledger, error) {
 		}
 	}
 
+	// A recovery exists because the witnesses know more than the database, so comparing them would only refuse it.
 	if opt.Recover {
 		return l, nil
 	}
@@ -123,8 +127,9 @@ func Open(ctx context.Context, st Storage, opt Options) (*Ledger, error) {
 		return nil, err
 	}
 
+	// This must follow the comparison. It voids the decisions that the database lacks, which is right only if nothing was lost.
 	if opt.Decisions != nil {
-		if err := opt.Decisions.start(ctx, head.Size); err != nil {
+		if err := opt.Decisions.reconcile(ctx, head.Size); err != nil {
 			return nil, err
 		}
 	}
@@ -132,8 +137,8 @@ func Open(ctx context.Context, st Storage, opt Options) (*Ledger, error) {
 	return l, nil
 }
 
-// compareWitnesses checks the ledger against the intent journal and the anchor. A start reads no archived entries that an anchored
-// checkpoint covers.
+// compareWitnesses checks the ledger against the intent journal and the anchor, and returns an error that wraps [ErrTampered] if
+// it is older than they are or differs from them.
 func compareWitnesses(ctx context.Context, l *Ledger) error {
 	j := l.opt.Journal
 	if j == nil {
@@ -144,23 +149,28 @@ func compareWitnesses(ctx context.Context, l *Ledger) error {
 		return err
 	}
 
-	anchored, wrong := l.compareAnchor(ctx)
-	if wrong != nil { // the journal may know the first entry that differs
+	// The anchor shows only that some entry differs. The journal may be able to name it, so its error takes precedence.
+	anchored, anchorErr := l.compareAnchor(ctx)
+	if anchorErr != nil {
 		anchored = l.head.Size
 	}
+
+	// Archived entries that an anchored checkpoint covers are skipped, so that the server can start without its archive.
 	if err := j.compareLeaves(ctx, l.st, l.head, min(anchored, l.opt.Archived)); err != nil {
 		return err
 	}
 
-	return wrong
+	return anchorErr
 }
 
+// readGenesis loads the ledger's ID, origin and first checkpoint keys from entry 0.
 func (l *Ledger) readGenesis(ctx context.Context) error {
 	g, err := l.Leaf(ctx, 0)
 	if err != nil {
 		return err
 	}
 
+	// The ID is the hash of entry 0 with the ID left blank. So nobody can change the first keys or officers and keep the ID.
 	zero := g
 	zero.Ledger = LedgerID{}
 	b, err := zero.Encode()
@@ -180,13 +190,17 @@ func (l *Ledger) readGenesis(ctx context.Context) error {
 	acts, _ := g.Get(TagActs)
 
 	l.mu.Lock()
-	l.id, l.origin, l.keys, l.grant = g.Ledger, Origin(string(domain), g.Ledger), keys, GenesisGrant(acts)
+	l.id = g.Ledger
+	l.origin = Origin(string(domain), g.Ledger)
+	l.keys = keys
+	l.genesisGrant = GenesisGrant(acts)
 	l.mu.Unlock()
 	return nil
 }
 
-// Append makes a leaf durable together with its projections, or does nothing.
-// Errors: ErrUnavailable, ErrBusy, ErrLeaf, and what a projection returns.
+// Append makes an entry durable together with its projections, or does nothing. It returns once the database and the journals are
+// on disk. Errors wrap [ErrUnavailable], [ErrBusy] or [ErrLeaf], or come from a projection or from the entry's precondition. Only
+// after an error that also wraps [ErrDisk] or [ErrTampered] may the entry have been committed.
 func (l *Ledger) Append(ctx context.Context, e Entry, p ...Projection) (Appended, error) {
 	leaf := Leaf{Kind: e.Kind, Op: e.Op, Ledger: l.ID(), ID: e.ID, Time: l.opt.Now().UTC().Truncate(time.Microsecond), Closes: e.Closes}
 	switch {
@@ -200,8 +214,10 @@ func (l *Ledger) Append(ctx context.Context, e Entry, p ...Projection) (Appended
 		leaf.ID = NewOpID()
 	}
 
-	p = append(p[:len(p):len(p)], l.commitTo(&e.Fields, leaf, e.Private, e.retainUntil)...)
+	// Personal values enter the leaf as commitments, and their openings commit with it as one more projection.
+	p = append(p[:len(p):len(p)], l.addCommitments(&e.Fields, leaf, e.Private, e.retainUntil)...)
 	leaf.Fields = e.Fields.Sorted()
+
 	it, err := l.newItem(leaf, p)
 	if err != nil {
 		return Appended{}, err
@@ -214,6 +230,7 @@ func (l *Ledger) Append(ctx context.Context, e Entry, p ...Projection) (Appended
 	return Appended{Index: it.leaf.Index, Bytes: it.leaf.Bytes, Leaf: leaf}, nil
 }
 
+// newItem encodes an entry for the queue, and finds out whether it belongs in the decision journal.
 func (l *Ledger) newItem(leaf Leaf, p []Projection) (*item, error) {
 	b, err := leaf.Encode()
 	if err != nil {
@@ -225,32 +242,35 @@ func (l *Ledger) newItem(leaf Leaf, p []Projection) (*item, error) {
 		it.leaf.Node = l.opt.Node
 	}
 
-	if l.opt.Lasting == nil {
+	if l.opt.DecisionRows == nil {
 		return it, nil
 	}
-	if it.lasting, err = l.opt.Lasting(&it.content, p); err != nil {
+	if it.decisionRows, err = l.opt.DecisionRows(&it.content, p); err != nil {
 		return nil, err
 	}
 
-	if it.lasting != nil {
-		it.proj = append(slices.Clip(p), PutLasting{it.lasting})
+	// The rows are stored in the database too, from where other nodes copy them into their own decision journals.
+	if it.decisionRows != nil {
+		it.proj = append(slices.Clip(p), PutDecisionRecord{it.decisionRows})
 	}
 
 	return it, nil
 }
 
-// Write durably stores projections that belong to no leaf (an account, an order), all or none, in the same queue as the
-// leaves.
+// Write durably stores projections that have no entry, such as an ACME account or order: all of them or none. They go through the
+// same queue as entries, so that SQLite has a single writer and never answers "busy".
 func (l *Ledger) Write(ctx context.Context, p ...Projection) error {
-	if l.opt.Lasting != nil {
-		if _, err := l.opt.Lasting(nil, p); err != nil {
+	// Without an entry nothing reaches the decision journal, so a row that must survive the loss of the database is refused.
+	if l.opt.DecisionRows != nil {
+		if _, err := l.opt.DecisionRows(nil, p); err != nil {
 			return err
 		}
 	}
 	return l.submit(ctx, &item{proj: p})
 }
 
-// Begin makes an intent durable. From now on it must be closed by Done, Failed or Orphan.
+// Begin makes an intent durable. Only then may the HSM be called. The caller must close the intent with [Ledger.Done],
+// [Ledger.Failed] or [Ledger.Orphan].
 func (l *Ledger) Begin(ctx context.Context, in Intent, p ...Projection) (Opened, error) {
 	a, err := l.Append(ctx, in.entry(l.opt.Node, l.opt.Build), p...)
 	if err != nil {
@@ -259,22 +279,23 @@ func (l *Ledger) Begin(ctx context.Context, in Intent, p ...Projection) (Opened,
 	return Opened{Index: a.Index, Hash: LeafHash(a.Bytes), Leaf: a.Leaf}, nil
 }
 
-// Done closes o: the key was used, and the result commits with this leaf.
+// Done closes an intent whose signature was made. The projections store the result in the same transaction.
 func (l *Ledger) Done(ctx context.Context, o Opened, d Done, p ...Projection) (Appended, error) {
 	return l.Append(ctx, o.closing(KindDone, d.fields(o.Hash)), p...)
 }
 
-// Failed closes o: no signature was made.
+// Failed closes an intent under which no signature was made.
 func (l *Ledger) Failed(ctx context.Context, o Opened, reason string, as []Attempt, p ...Projection) (Appended, error) {
-	return l.Append(ctx, o.closing(KindFailed, unfinished(o, reason, as)), p...)
+	return l.Append(ctx, o.closing(KindFailed, failureFields(o, reason, as)), p...)
 }
 
-// Orphan closes o: a signature may exist, and none was released.
+// Orphan closes an intent under which a signature may have been made, but none was released.
 func (l *Ledger) Orphan(ctx context.Context, o Opened, reason string, as []Attempt, p ...Projection) (Appended, error) {
-	return l.Append(ctx, o.closing(KindOrphan, unfinished(o, reason, as)), p...)
+	return l.Append(ctx, o.closing(KindOrphan, failureFields(o, reason, as)), p...)
 }
 
-func unfinished(o Opened, reason string, as []Attempt) Fields {
+// failureFields returns the fields of a failed or orphan entry.
+func failureFields(o Opened, reason string, as []Attempt) Fields {
 	var f Fields
 	f.Hash(TagIntentHash, o.Hash)
 	f.Bytes(TagAttempts, EncodeAttempts(as))
@@ -282,11 +303,12 @@ func unfinished(o Opened, reason string, as []Attempt) Fields {
 	return f
 }
 
-// OpenIntents returns this node's intents that a crash left open.
+// OpenIntents returns this node's intents that have no closing entry. At startup these are the ones that a crash left open.
 func (l *Ledger) OpenIntents(ctx context.Context) ([]Opened, error) {
 	return l.openIntents(ctx, l.opt.Node)
 }
 
+// openIntents returns the open intents of any node.
 func (l *Ledger) openIntents(ctx context.Context, node string) ([]Opened, error) {
 	leaves, err := l.st.OpenIntents(ctx, node)
 	if err != nil {
@@ -308,7 +330,7 @@ func (l *Ledger) openIntents(ctx context.Context, node string) ([]Opened, error)
 	return out, nil
 }
 
-// ID returns the ledger's id; zero before genesis.
+// ID returns the ledger's ID, which is zero before genesis.
 func (l *Ledger) ID() LedgerID {
 	l.mu.RLock()
 	defer l.mu.RUnlock()
@@ -338,21 +360,22 @@ func (l *Ledger) Origin() string {
 // Origin returns the first line of every checkpoint of a ledger (C2SP tlog-checkpoint).
 func Origin(domain string, id LedgerID) string { return fmt.Sprintf("%s/ledger/%x", domain, id[:8]) }
 
-// Broken reports why the ledger refuses to continue, or nil.
+// Broken returns why the ledger is closed and refuses every write, or nil.
 func (l *Ledger) Broken() error {
 	l.mu.RLock()
 	defer l.mu.RUnlock()
 	return l.broken
 }
 
-// Leaf reads one committed leaf.
+// Leaf reads one committed entry.
 func (l *Ledger) Leaf(ctx context.Context, index uint64) (Leaf, error) {
 	var out Leaf
 	err := l.st.Leaves(ctx, index, index+1, func(_ uint64, b []byte) (err error) { out, err = DecodeLeaf(b); return err })
 	return out, err
 }
 
-// Genesis is leaf 0.
+// Genesis is the content of entry 0. The ledger's ID is a hash over it, so an auditor who knows the ID also knows the first
+// checkpoint keys and officers.
 type Genesis struct {
 	Random         [32]byte
 	Dev            bool
@@ -369,7 +392,7 @@ const (
 	ModeProduction = 2 // chancery init did
 )
 
-// Leaf returns leaf 0 and with it the ledger's id.
+// Leaf returns entry 0. Its field Ledger is the ID of the new ledger.
 func (g Genesis) Leaf(now time.Time) (Leaf, error) {
 	var f Fields
 	f.Hash(TagRandom, g.Random)
@@ -387,8 +410,9 @@ func (g Genesis) Leaf(now time.Time) (Leaf, error) {
 	for i, a := range g.Acts {
 		acts[i] = []byte(a)
 	}
-
 	f.List(TagActs, acts...)
+
+	// The ID is computed from the leaf while its field Ledger is still zero.
 	leaf := Leaf{Kind: KindGenesis, Op: OpGenesis, Time: now.UTC().Truncate(time.Microsecond), Closes: NoIndex, Fields: f.Sorted()}
 	leaf.ID = OpID(g.Random[:16])
 	b, err := leaf.Encode()
@@ -399,7 +423,7 @@ func (g Genesis) Leaf(now time.Time) (Leaf, error) {
 	return leaf, nil
 }
 
-// Genesis writes leaf 0 of an empty ledger.
+// Genesis writes entry 0 of an empty ledger.
 func (l *Ledger) Genesis(ctx context.Context, g Genesis, p ...Projection) error {
 	leaf, err := g.Leaf(l.opt.Now())
 	if err != nil {

@@ -111,8 +111,9 @@ var textLists = map[Tag]bool{
 // hexadecimal.
 func (f Field) Show() any {
 	sh, known := tagShapes[f.Tag]
+	isNumber := sh == shapeU8 || sh == shapeU64
 	switch {
-	case known && (sh == shapeU8 || sh == shapeU64):
+	case known && isNumber:
 		var n uint64
 		for _, c := range f.Value {
 			n = n<<8 | uint64(c)

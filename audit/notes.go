@@ -14,6 +14,9 @@ import (
 	"golang.org/x/mod/sumdb/tlog"
 )
 
+// The notes in this file are the personal details of the uses in a batch. They have nothing to do with the signed notes that
+// checkpoints come in.
+//
 // An intent has one hash for the notes of all its uses: the root of a tree over their salted hashes. The salts follow from one
 // seed and the texts are compressed together, so a note costs little more than what is new in it.
 //
@@ -27,6 +30,8 @@ type Note string
 // With returns the note with one more line. A name or value that is not plain text is quoted.
 func (n Note) With(name, value string) Note {
 	plain := func(s string) bool { return Text(s, len(s)) == s && !strings.HasPrefix(s, `"`) }
+
+	// Names and values can come from clients, who must not be able to forge a line or move its "=".
 	if !plain(name) || strings.Contains(name, "=") {
 		name = strings.ReplaceAll(strconv.QuoteToASCII(name), "=", `\x3d`)
 	}
@@ -97,20 +102,26 @@ func (ns Notes) Root() [32]byte { return rootOf(ns.hashes()) }
 // saltNotes salts the notes of new uses, and returns the value to which their intent commits.
 func saltNotes(uses []Use) (Notes, Private) {
 	seed := rand.Text()
-	notes, text := make(Notes, len(uses)), []byte(seed)
+	notes := make(Notes, len(uses))
+	text := []byte(seed)
 	for i := range uses {
-		notes[i], text = saltNote(uses[i].Note, noteSalt(seed, i)), append(append(text, 0), uses[i].Note...)
+		notes[i] = saltNote(uses[i].Note, noteSalt(seed, i))
+		text = append(append(text, 0), uses[i].Note...)
 	}
 	return notes, Private{TagNotes, deflate(text)}
 }
 
-// without returns the value that keeps all notes but those that contain a text, and whether that leaves anything to read.
+// without returns the personal value that replaces the notes when those containing erased are removed. left reports whether any
+// text remains in it.
 func (ns Notes) without(erased string) (_ Private, left bool) {
 	var text []byte
 	for _, n := range ns {
 		if n.Known() && !hasValue(TagNotes, strings.Split(string(n.Note), "\n"), erased) {
-			text, left = append(hex.AppendEncode(append(text, 0, '+'), n.Salt[:]), n.Note...), left || n.Note != ""
+			text = hex.AppendEncode(append(text, 0, '+'), n.Salt[:])
+			text = append(text, n.Note...)
+			left = left || n.Note != ""
 		} else {
+			// The hash of an erased note stays, so that the root of the notes can still be computed.
 			text = hex.AppendEncode(append(text, 0, '-'), n.Hash[:])
 		}
 	}
@@ -142,10 +153,20 @@ var errNotes = errors.New("the notes cannot be read")
 
 // ReadNotes reads the opening of a TagNotes.
 func ReadNotes(opening []byte) (Notes, error) {
-	const maxText, textAt = 2 * MaxNotes, 1 + 64
+	const (
+		maxText = 2 * MaxNotes
+		textAt  = 1 + 64 // after a sign and 32 bytes in hex
+	)
+
+	// The limit guards against a decompression bomb.
 	text, err := io.ReadAll(io.LimitReader(flate.NewReader(bytes.NewReader(opening)), maxText+1))
+	if err != nil {
+		return nil, errNotes
+	}
+
 	seed, rest, found := strings.Cut(string(text), "\x00")
-	if err != nil || !found || len(text) > maxText || strings.Count(rest, "\x00") >= MaxUses {
+	tooLarge := len(text) > maxText || strings.Count(rest, "\x00") >= MaxUses
+	if !found || tooLarge {
 		return nil, errNotes
 	}
 
@@ -155,14 +176,18 @@ func ReadNotes(opening []byte) (Notes, error) {
 			notes = append(notes, saltNote(Note(part), noteSalt(seed, len(notes))))
 			continue
 		}
+
+		// After an erasure there is no seed. A note is then "+" with its salt and text, or "-" with only its hash.
 		if len(part) < textAt {
 			return nil, errNotes
 		}
 
 		switch head, err := hex.DecodeString(part[1:textAt]); {
-		case err == nil && part[0] == '+':
+		case err != nil:
+			return nil, errNotes
+		case part[0] == '+':
 			notes = append(notes, saltNote(Note(part[textAt:]), [32]byte(head)))
-		case err == nil && part[0] == '-' && len(part) == textAt:
+		case part[0] == '-' && len(part) == textAt:
 			notes = append(notes, SaltedNote{Hash: [32]byte(head)})
 		default:
 			return nil, errNotes
@@ -174,11 +199,13 @@ func ReadNotes(opening []byte) (Notes, error) {
 
 // lines returns the distinct lines of the notes.
 func (ns Notes) lines() []string {
-	out, seen := []string{}, map[string]bool{"": true}
+	out := []string{}
+	seen := map[string]bool{"": true}
 	for _, n := range ns {
 		for line := range strings.SplitSeq(string(n.Note), "\n") {
 			if !seen[line] {
-				seen[line], out = true, append(out, line)
+				seen[line] = true
+				out = append(out, line)
 			}
 		}
 	}

@@ -2,19 +2,20 @@ package audit
 
 import "time"
 
-// pacing says how long the next batch waits to reach a size. The zero value does not wait.
+// pacing says how long the next batch waits for more items: until it has size of them, or until the deadline. The zero value does
+// not wait.
 type pacing struct {
 	size  int
 	until time.Time
 }
 
 const (
-	crowd    = 8 // fewer concurrent writers never wait
+	crowd    = 8 // with fewer concurrent writers than this, a batch never waits
 	maxPause = 10 * time.Millisecond
 )
 
-// paceAfter returns the pacing after a commit during which that many items were written or arrived. Much of a commit's cost is
-// the same for any size, so under load the next one waits for as many, but at most twice as long as this one took.
+// paceAfter returns the pacing after a commit, given how many items it wrote or found queued. Much of a commit's cost is the same
+// for any size. So under load the next batch waits for as many items, but at most twice as long as this commit took.
 func paceAfter(items int, took time.Duration) pacing {
 	if items < crowd {
 		return pacing{}
@@ -22,6 +23,7 @@ func paceAfter(items int, took time.Duration) pacing {
 	return pacing{items, time.Now().Add(min(2*took, maxPause))}
 }
 
+// collectBatch takes the next batch from the queue, beginning with first. It leaves out items that their callers have withdrawn.
 func (l *Ledger) collectBatch(first *item, pace pacing) (batch []*item) {
 	var over <-chan time.Time
 	for it := first; ; {
@@ -38,6 +40,7 @@ func (l *Ledger) collectBatch(first *item, pace pacing) (batch []*item) {
 		default:
 		}
 
+		// The queue is empty. Wait for more only if the last commit suggests that more will come.
 		if len(batch) >= pace.size {
 			return batch
 		}

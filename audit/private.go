@@ -15,17 +15,24 @@ import (
 	"golang.org/x/text/unicode/norm"
 )
 
-// Private is a personal value of an entry. The leaf carries its commitment only, as in docs/reference/encodings.md; the opening is
-// kept beside the ledger and can be erased (see [Ledger.Erase]) while every hash and proof stays valid.
+// Private is a personal value of an entry, such as a client's address. Entries can never change, so the leaf has only a
+// commitment to the value, which is a salted hash. The value and its salt, together called the opening, are stored beside the
+// ledger in the same transaction. They can be erased (see [Ledger.Erase]) while every hash and proof stays valid.
 type Private struct {
 	Tag   Tag    // one that is [Tag.Committed]
-	Value string // "": nothing is committed
+	Value string // if empty, the entry gets no commitment
 }
 
 // Committed reports whether the value of a tag is a commitment.
-func (t Tag) Committed() bool { return t == TagAddress || t == TagAsked || t == TagNotes }
+func (t Tag) Committed() bool {
+	switch t {
+	case TagAddress, TagAsked, TagNotes:
+		return true
+	}
+	return false
+}
 
-// Opening opens one commitment of a leaf.
+// Opening is the value and the salt behind one commitment of a leaf.
 type Opening struct {
 	Tag   Tag
 	Salt  [32]byte
@@ -43,8 +50,11 @@ func (o Opening) Commitment(ledger LedgerID, op OpID) [32]byte {
 
 // Opens reports whether o opens the commitment in l under its tag.
 func (o Opening) Opens(l Leaf) bool {
+	if !o.Tag.Committed() {
+		return false
+	}
 	c, ok := l.Hash(o.Tag)
-	return ok && o.Tag.Committed() && c == o.Commitment(l.Ledger, l.ID)
+	return ok && c == o.Commitment(l.Ledger, l.ID)
 }
 
 // Is reports whether text is a line of the value or, for names and notes, the part of a line after the name of an attribute
@@ -60,6 +70,7 @@ func (o Opening) Lines() []string {
 	return strings.Split(string(o.Value), "\n")
 }
 
+// hasValue implements [Opening.Is] for the lines of a value with the given tag.
 func hasValue(tag Tag, lines []string, text string) bool {
 	if text == "" {
 		return false
@@ -79,11 +90,18 @@ func hasValue(tag Tag, lines []string, text string) bool {
 	}
 
 	for _, line := range lines {
+		if same(line) {
+			return true
+		}
+		if tag == TagAddress { // it has no name, and the colons of IPv6 separate nothing
+			continue
+		}
+
 		i := strings.IndexAny(line, "=:")
 		if tag == TagNotes { // its names may contain colons
 			i = strings.IndexByte(line, '=')
 		}
-		if same(line) || tag != TagAddress && i >= 0 && same(unquoted(tag, line[i+1:])) {
+		if i >= 0 && same(unquoted(tag, line[i+1:])) {
 			return true
 		}
 	}
@@ -91,7 +109,7 @@ func hasValue(tag Tag, lines []string, text string) bool {
 	return false
 }
 
-// unquoted undoes the quoting of [Note.With], which also a name in another normal form gets.
+// unquoted undoes the quoting of [Note.With], and normalizes the result: text that was not in NFC is one of the things it quotes.
 func unquoted(tag Tag, value string) string {
 	if tag == TagNotes && strings.HasPrefix(value, `"`) {
 		if plain, err := strconv.Unquote(value); err == nil {
@@ -101,7 +119,7 @@ func unquoted(tag Tag, value string) string {
 	return value
 }
 
-// PutOpenings commits with the leaf whose commitments it opens.
+// PutOpenings stores the openings of an entry's commitments, in the same transaction as the entry.
 type PutOpenings struct {
 	RetainUntil time.Time // to the second
 	Openings    []Opening
@@ -113,8 +131,8 @@ type OpeningRef struct {
 	Tag   Tag
 }
 
-// EraseOpenings commits with the leaf that names the same openings; audit.ErrConflict if
-// one of them is gone.
+// EraseOpenings deletes openings, in the same transaction as the entry that names them. It fails with [ErrConflict] if one of
+// them is gone already.
 type EraseOpenings struct{ Refs []OpeningRef } // by ascending index
 
 func (PutOpenings) Projection()   {}
@@ -169,8 +187,9 @@ func DecodeOpenings(b []byte) (out []Opening, err error) {
 // 411-1 §6.4.5 requires for certificate records.
 const DefaultRetain = 7 * 365 * 24 * time.Hour
 
-// commitTo puts the commitments of private into f and returns their openings.
-func (l *Ledger) commitTo(f *Fields, leaf Leaf, private []Private, until time.Time) (p []Projection) {
+// addCommitments salts the personal values and adds their commitments to f. It returns the projection that stores their openings,
+// if there are any.
+func (l *Ledger) addCommitments(f *Fields, leaf Leaf, private []Private, until time.Time) (p []Projection) {
 	if len(private) == 0 {
 		return nil
 	}

@@ -12,7 +12,7 @@ import (
 	"golang.org/x/mod/sumdb/tlog"
 )
 
-// Proven is a leaf that a signed checkpoint contains.
+// Proven is an entry whose inclusion in a signed checkpoint has been verified.
 type Proven struct {
 	Leaf       Leaf
 	Index      uint64
@@ -32,29 +32,36 @@ func ParseProof(proof []byte) (p ProofParts, err error) {
 	bad := func(format string, args ...any) (ProofParts, error) {
 		return ProofParts{}, fmt.Errorf("tlog-proof: "+format, args...)
 	}
+
+	// An empty line separates the proof's own lines from the signed checkpoint.
 	head, note, ok := strings.Cut(string(proof), "\n\n")
 	lines := strings.Split(head, "\n")
-	if !ok || len(lines) < 3 || lines[0] != "c2sp.org/tlog-proof@v1" {
+	complete := ok && len(lines) >= 3
+	if !complete || lines[0] != "c2sp.org/tlog-proof@v1" {
 		return bad("it is not a version 1 proof with extra data")
 	}
 
 	p.Note = note
-	extra, ok1 := strings.CutPrefix(lines[1], "extra ")
-	number, ok2 := strings.CutPrefix(lines[2], "index ")
-	if !ok1 || !ok2 {
+	extra, hasExtra := strings.CutPrefix(lines[1], "extra ")
+	number, hasIndex := strings.CutPrefix(lines[2], "index ")
+	if !hasExtra || !hasIndex {
 		return bad("lines extra and index expected")
 	}
 
 	if p.Raw, err = base64.StdEncoding.Strict().DecodeString(extra); err != nil {
 		return bad("extra is not base64")
 	}
-	if p.Index, err = strconv.ParseUint(number, 10, 63); err != nil || strconv.FormatUint(p.Index, 10) != number {
+
+	p.Index, err = strconv.ParseUint(number, 10, 63)
+	canonical := err == nil && strconv.FormatUint(p.Index, 10) == number
+	if !canonical {
 		return bad("index %q is not a decimal number", Text(number, 32))
 	}
 
 	for _, line := range lines[3:] {
 		h, err := base64.StdEncoding.Strict().DecodeString(line)
-		if err != nil || len(h) != tlog.HashSize {
+		isHash := err == nil && len(h) == tlog.HashSize
+		if !isHash {
 			return bad("a hash is not the base64 of 32 bytes")
 		}
 		p.Hashes = append(p.Hashes, tlog.Hash(h))
@@ -72,6 +79,7 @@ func OpenProof(proof []byte, origin string, keys [][]byte) (p Proven, err error)
 	}
 	p.Index = parts.Index
 
+	// The signature vouches for the root, and the hashes lead from the leaf to that root.
 	if p.Checkpoint, err = OpenCheckpoint(parts.Note, origin, keys); err != nil {
 		return Proven{}, err
 	}
@@ -91,17 +99,19 @@ func OpenProof(proof []byte, origin string, keys [][]byte) (p Proven, err error)
 
 // PathStep is one step of an inclusion proof, from the leaf up.
 type PathStep struct {
-	Beside   tlog.Hash // the hash that the proof gives
-	Left     bool      // it is on the left
-	From, To uint64    // the entries below it, excluding To
-	Node     tlog.Hash // of both together
+	Beside   tlog.Hash // the sibling's hash, which the proof gives
+	Left     bool      // the sibling is on the left
+	From, To uint64    // the entries below the sibling, excluding To
+	Node     tlog.Hash // the parent's hash
 }
 
 // Path returns the path from a leaf to the root of a tree of that size (RFC 6962 §2.1.1). The last Node is the root, if the
 // proof is right.
 func (p *ProofParts) Path(size uint64) ([]PathStep, error) {
 	var steps []PathStep
-	for low, high := uint64(0), size; high-low > 1 && p.Index < size; { // from the root down
+
+	// Walk down from the root. Each left subtree has the largest power of two of leaves that is smaller than the whole.
+	for low, high := uint64(0), size; high-low > 1 && p.Index < size; {
 		half := uint64(1) << (bits.Len64(high-low-1) - 1)
 		if p.Index < low+half {
 			steps = append(steps, PathStep{From: low + half, To: high})
@@ -132,10 +142,10 @@ func (p *ProofParts) Path(size uint64) ([]PathStep, error) {
 	return steps, nil
 }
 
-// Bundle is a tlog-proof with what names the ledger's checkpoint keys: all that chancery-verify needs to check one entry on its
-// own.
+// Bundle is a tlog-proof together with entry 0, which names the ledger's checkpoint keys. It is all that chancery-verify needs to
+// check one entry on its own.
 type Bundle struct {
-	Genesis     []byte          `json:"genesis"` // bytes of leaf 0
+	Genesis     []byte          `json:"genesis"` // bytes of entry 0
 	Proof       string          `json:"proof"`
 	Use         *UseProof       `json:"use,omitempty"`         // of one use of the batch that the entry closes
 	Replacement json.RawMessage `json:"replacement,omitempty"` // an admin.Replacement, once lost HSMs were replaced
@@ -150,8 +160,8 @@ func (b Bundle) Encode() ([]byte, error) {
 	return append(text, '\n'), err
 }
 
-// OpenGenesis checks the bytes of a leaf 0 for consistency and returns it with the origin and the checkpoint keys (SPKI DER)
-// of its ledger.
+// OpenGenesis decodes an entry 0, and checks that the ledger ID in it is its own hash. It returns the entry with the origin and
+// the checkpoint keys (SPKI DER) of its ledger. Whether that is the expected ledger is for the caller to check.
 func OpenGenesis(b []byte) (l Leaf, origin string, keys [][]byte, err error) {
 	if l, err = DecodeLeaf(b); err != nil {
 		return l, "", nil, err
@@ -160,7 +170,8 @@ func OpenGenesis(b []byte) (l Leaf, origin string, keys [][]byte, err error) {
 	zero := l
 	zero.Ledger = LedgerID{}
 	z, err := zero.Encode()
-	if err != nil || l.Kind != KindGenesis || LedgerID(Digest("ledger", z)) != l.Ledger {
+	idIsOwnHash := err == nil && LedgerID(Digest("ledger", z)) == l.Ledger
+	if l.Kind != KindGenesis || !idIsOwnHash {
 		return l, "", nil, fmt.Errorf("%w: it is not a genesis: the ledger id is not the digest of the leaf", ErrLeaf)
 	}
 

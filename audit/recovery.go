@@ -16,16 +16,23 @@ import (
 	"golang.org/x/mod/sumdb/tlog"
 )
 
-// A recovery lets the ledger continue from a database that lost its newest entries: an old backup, a lagging standby. The
-// officers must approve it, because it gives up entries under which keys signed. It is recorded in the ledger itself: an
-// OpRecovery leaf at the exact size from which it continues, with the officers' signatures and the newest checkpoint that is
-// given up. Before that leaf come the [Lasting] entries that are put back, so the signed root covers them. Every serial that the
-// intent journal knows and the database does not is revoked.
+// A recovery lets the ledger continue from a database that has lost its newest entries, such as an old backup or a lagging
+// standby. The officers must approve it, because it abandons entries under which keys have signed. Starting a new ledger instead
+// would mean taking over every row. The price of continuing is that the checkpoints of the lost entries belong to another tree.
+//
+// `chancery audit recover` takes these steps:
+//
+//  1. [FindLoss] compares the database with the journals and the anchor, and the officers sign the result.
+//  2. [Journal.BeginRecovery] marks the journal. After a crash from here on no server starts, and the command is run again.
+//  3. One transaction replays the lost decision records and appends the OpRecovery entry. That entry has the officers' signatures
+//     over the tree before it, so they cover the replayed entries too.
+//  4. Every serial number that the intent journal knows and the database does not is revoked.
+//  5. The HSMs are told, since their workers refuse to sign a smaller tree than before, and [Journal.EndRecovery] marks the end.
 
 // recoverCommand is the command that starts a recovery request.
 const recoverCommand = "chancery audit recover --help"
 
-// rollbackCure is for a database that is older than what was signed.
+// rollbackCure tells the operator what to do about a database that was rolled back.
 const rollbackCure = "Restore the newer database (a copy of SQLite's may only lack its -wal file); " +
 	"if it is lost, the officers can decide to continue: " + recoverCommand
 
@@ -40,31 +47,31 @@ const (
 type LostSerial struct {
 	Issuer [32]byte `json:"issuer"` // SHA-256 of the issuer's SPKI
 	Serial []byte   `json:"serial"`
-	Shard  uint64   `json:"shard,omitzero"` // of the issuer's certificates
+	Shard  uint64   `json:"shard,omitzero"` // the CRL shard
 
-	// The decision journal adds these.
+	// These are known only for entries in the decision journal.
 	Reason    string    `json:"reason,omitzero"`     // of its revocation
 	At        time.Time `json:"at,omitzero"`         // of its revocation
 	IfUnknown bool      `json:"if_unknown,omitzero"` // it was assigned, and stays valid if its certificate was put back
 }
 
-// Loss describes the entries that the witnesses know and the database lacks.
+// Loss describes the entries that the witnesses (the journals and the anchor) know and the database lacks.
 type Loss struct {
 	Ledger     LedgerID
 	Genesis    Leaf
-	Size       uint64       // entries that are left
-	Root       tlog.Hash    // of these
-	Common     uint64       // of these, those that match the witnesses; the rest came after the loss, from a node that did not notice
-	Known      uint64       // entries that the witnesses know
-	Checkpoint string       // the newest anchored note that does not match the remaining entries, or ""
-	Serials    []LostSerial // but not those of entries in the decision journal
-	Decided    Decided      // with the entries from Common on
-	Begun      bool         // a recovery was started earlier and is not complete; its losses count
+	Size       uint64       // number of entries that the database still has
+	Root       tlog.Hash    // root of their tree
+	Common     uint64       // how many of them match the witnesses; the rest were written after the loss by a node that missed it
+	Known      uint64       // size of the ledger according to the witnesses
+	Checkpoint string       // the newest anchored checkpoint that does not match the database, or ""
+	Serials    []LostSerial // from the intent journal, without those of entries that the decision journal has
+	Decided    Decided      // the decision journal, with only the records from Common on
+	Begun      bool         // an earlier recovery is unfinished, and what it had found lost is included
 
-	// Answered are lasting entries that the intent journal knows to be committed, each with the ledger's size afterwards. Every
-	// decision journal should have those from Common on.
+	// Answered maps the leaf hashes of decision records that the intent journal confirms as committed to the size of the ledger
+	// after their batch. A decision journal that lacks one from Common on is incomplete.
 	Answered  map[tlog.Hash]uint64
-	Recovered map[[32]byte]bool // grants of recoveries that were carried out here
+	Recovered map[[32]byte]bool // grants of the recoveries that were completed with this journal
 }
 
 // RecoveryReader reads a ledger and which recoveries it has gone through.
@@ -73,10 +80,11 @@ type RecoveryReader interface {
 	Recoveries(ctx context.Context) ([]uint64, error)
 }
 
-// FindLoss checks a database that no server uses against intent journal and anchor file (anchor "" for none). at is the size
-// from which a recovery continues: the head's, or, to resume one, its own; 0: the head's. births are the leaves in which
-// checkpoint keys were generated.
-func FindLoss(ctx context.Context, r RecoveryReader, j *Journal, anchor string, at uint64, births []uint64) (Loss, error) {
+// FindLoss compares a database that no server is using with the journals and the anchor file ("" for none). It changes nothing.
+//
+// at is the size from which the recovery continues: 0 for that of the head, or the size of an unfinished recovery to resume it.
+// keyEntries are the indexes of the entries that generated checkpoint keys.
+func FindLoss(ctx context.Context, r RecoveryReader, j *Journal, anchor string, at uint64, keyEntries []uint64) (Loss, error) {
 	head, err := r.Head(ctx)
 	if err != nil {
 		return Loss{}, fmt.Errorf("reading the head: %w", err)
@@ -84,6 +92,8 @@ func FindLoss(ctx context.Context, r RecoveryReader, j *Journal, anchor string, 
 	if head.Size == 0 {
 		return Loss{}, fmt.Errorf("%w: the database is empty: there is no ledger to recover", ErrTampered)
 	}
+
+	// A recovery excuses missing entries, but not a database that contradicts itself.
 	if _, err := loadEdge(ctx, r, head); err != nil {
 		return Loss{}, err
 	}
@@ -93,7 +103,7 @@ func FindLoss(ctx context.Context, r RecoveryReader, j *Journal, anchor string, 
 	}
 
 	l := Loss{Size: at, Answered: map[tlog.Hash]uint64{}, Recovered: map[[32]byte]bool{}}
-	if l.Root, err = tlog.TreeHash(int64(at), hashes(ctx, r, head.Size)); err != nil {
+	if l.Root, err = tlog.TreeHash(int64(at), hashReader(ctx, r, head.Size)); err != nil {
 		return Loss{}, fmt.Errorf("computing the tree of %d entries: %w", at, err)
 	}
 
@@ -105,9 +115,11 @@ func FindLoss(ctx context.Context, r RecoveryReader, j *Journal, anchor string, 
 	}
 
 	l.Ledger = l.Genesis.Ledger
-	if _, _, keys, err = CheckpointKeys(ctx, r, births); err != nil {
+	if _, _, keys, err = CheckpointKeys(ctx, r, keyEntries); err != nil {
 		return Loss{}, err
 	}
+
+	// The decision journal comes first, because readJournal leaves out the serials of the entries that it has.
 	if l.Decided, err = readDecisionsOf(j); err != nil {
 		return Loss{}, err
 	}
@@ -119,39 +131,44 @@ func FindLoss(ctx context.Context, r RecoveryReader, j *Journal, anchor string, 
 		return Loss{}, err
 	}
 
-	l.Decided.Entries = slices.DeleteFunc(l.Decided.Entries, func(e Lasting) bool { return e.Index < l.Common })
+	l.Decided.Entries = slices.DeleteFunc(l.Decided.Entries, func(e DecisionRecord) bool { return e.Index < l.Common })
 	return l, nil
 }
 
-// noted is a line of the intent journal that names a serial.
-type noted struct {
+// serialLine is a line of the intent journal that names a serial number.
+type serialLine struct {
 	hash tlog.Hash
 	LostSerial
 }
 
-// readJournal reads the whole intent journal and checks it against all entries: a serial whose entry is missing is lost.
+// readJournal checks the whole intent journal against the database. It finds where they diverge, and the serial numbers whose
+// entries the database lacks.
 func (l *Loss) readJournal(ctx context.Context, r Reader, head Head, j *Journal) error {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 
+	// The first pass collects the hashes of the entries that are known to have been committed.
 	kept := map[uint64]tlog.Hash{}
-	forget := func(size uint64, whole bool) {
-		maps.DeleteFunc(kept, func(i uint64, _ tlog.Hash) bool { return !whole && i >= size })
+	forget := func(size uint64, complete bool) {
+		maps.DeleteFunc(kept, func(i uint64, _ tlog.Hash) bool { return !complete && i >= size })
 	}
-	if _, err := ReadJournal(j.whole(), func(i uint64, hash tlog.Hash) { kept[i] = hash }, forget); err != nil {
+	if _, err := ReadJournal(j.contents(), func(i uint64, hash tlog.Hash) { kept[i] = hash }, forget); err != nil {
 		return err
 	}
 
-	first, _ := archivedBefore(j.whole())
+	first, _ := archivedBefore(j.contents())
 	if first > l.Size {
 		return fmt.Errorf("the intent journal %s lacks the entries from %d to %d, which are archived", j.path, l.Size, first-1)
 	}
 
-	l.Common, l.Begun = l.Size, j.cut
-	lines := map[uint64][]noted{}
-	var known uint64    // before an incomplete recovery; the losses of a complete one are settled
-	recovering := false // lines are those of a recovery
-	sc := bufio.NewScanner(j.whole())
+	l.Common = l.Size
+	l.Begun = j.recovering
+
+	// The second pass reads every line, confirmed or not: the HSM may have signed under the last batch, which nothing confirms.
+	lines := map[uint64][]serialLine{}
+	var known uint64    // the largest size since the last complete recovery, not counting the lines of an unfinished one
+	recovering := false // the lines being read were written by a recovery
+	sc := bufio.NewScanner(j.contents())
 	for sc.Scan() {
 		f := strings.Fields(sc.Text())
 		if len(f) != 5 {
@@ -163,8 +180,10 @@ func (l *Loss) readJournal(ctx context.Context, r Reader, head Head, j *Journal)
 			continue
 		}
 
-		third, herr := hex.DecodeString(f[2])
-		if herr != nil || len(third) != 32 {
+		// The third field is a leaf hash, or in the mark of a recovery its grant. A plain confirmation has neither.
+		hash, hashErr := hex.DecodeString(f[2])
+		hasHash := hashErr == nil && len(hash) == 32
+		if !hasHash {
 			if f[1] == "-" && !recovering {
 				known = max(known, base)
 			}
@@ -178,13 +197,16 @@ func (l *Loss) readJournal(ctx context.Context, r Reader, head Head, j *Journal)
 			}
 			recovering = true
 		case f[1] == markRecovered:
-			l.Recovered[[32]byte(third)] = true
-			l.Common, known, recovering = l.Size, base, false
+			// A complete recovery has settled everything that was lost before it.
+			l.Recovered[[32]byte(hash)] = true
+			l.Common = l.Size
+			known = base
+			recovering = false
 			clear(l.Answered)
 		case !recovering:
 			known = max(known, base)
 			if f[1] == "-" {
-				l.Answered[tlog.Hash(third)] = base
+				l.Answered[tlog.Hash(hash)] = base
 			}
 		}
 
@@ -196,12 +218,8 @@ func (l *Loss) readJournal(ctx context.Context, r Reader, head Head, j *Journal)
 			known = max(known, index+1)
 		}
 
-		issuer, ierr := hex.DecodeString(f[3])
-		text, part, _ := strings.Cut(f[4], "/")
-		serial, serr := hex.DecodeString(text)
-		shard, _ := strconv.ParseUint(part, 10, 63) // 0 where there is none
-		if ierr == nil && serr == nil && len(issuer) == 32 && len(serial) > 0 && len(serial) <= 20 && !l.Decided.Seen[tlog.Hash(third)] {
-			lines[index] = append(lines[index], noted{tlog.Hash(third), LostSerial{Issuer: [32]byte(issuer), Serial: serial, Shard: shard}})
+		if serial, ok := parseJournalSerial(f[3], f[4]); ok && !l.Decided.Seen[tlog.Hash(hash)] {
+			lines[index] = append(lines[index], serialLine{tlog.Hash(hash), serial})
 		}
 	}
 	if err := sc.Err(); err != nil {
@@ -209,16 +227,19 @@ func (l *Loss) readJournal(ctx context.Context, r Reader, head Head, j *Journal)
 	}
 
 	l.Known = max(known, l.Size)
-	for i := range lines { // a piece may begin before the size that its mark names
+
+	// A trimmed journal may begin a little before the size that its first line names.
+	for i := range lines {
 		first = min(first, i)
 	}
 
+	// A line whose entry the database has is not lost. The first confirmed entry that differs ends the common history.
 	err := r.Leaves(ctx, first, head.Size, func(i uint64, b []byte) error {
 		h := LeafHash(b)
 		if want, ok := kept[i]; ok && want != h {
 			l.Common = min(l.Common, i)
 		}
-		lines[i] = slices.DeleteFunc(lines[i], func(n noted) bool { return n.hash == h })
+		lines[i] = slices.DeleteFunc(lines[i], func(n serialLine) bool { return n.hash == h })
 		return nil
 	})
 	if err != nil {
@@ -238,7 +259,29 @@ func (l *Loss) readJournal(ctx context.Context, r Reader, head Head, j *Journal)
 	return nil
 }
 
-// readAnchors reads the anchor file for checkpoints of lost entries.
+// parseJournalSerial reads the last two fields of a line of the intent journal. ok is false if they name no certificate.
+func parseJournalSerial(issuerField, serialField string) (s LostSerial, ok bool) {
+	issuer, err := hex.DecodeString(issuerField)
+	if err != nil {
+		return s, false
+	}
+
+	serialText, shardText, _ := strings.Cut(serialField, "/")
+	serial, err := hex.DecodeString(serialText)
+	if err != nil {
+		return s, false
+	}
+
+	validSerial := len(serial) > 0 && len(serial) <= 20
+	if len(issuer) != 32 || !validSerial {
+		return s, false
+	}
+
+	shard, _ := strconv.ParseUint(shardText, 10, 63) // 0 if there is none
+	return LostSerial{Issuer: [32]byte(issuer), Serial: serial, Shard: shard}, true
+}
+
+// readAnchors looks in the anchor file for checkpoints that the database does not continue.
 func (l *Loss) readAnchors(ctx context.Context, r RecoveryReader, head Head, path, origin string, keys [][]byte) error {
 	if path == "" {
 		return nil
@@ -265,17 +308,24 @@ func (l *Loss) readAnchors(ctx context.Context, r RecoveryReader, head Head, pat
 	var newest Checkpoint
 	err = ReadAnchor(f, origin, func(note string) error {
 		c, err := OpenCheckpoint(note, origin, keys)
-		if err != nil || c.Size == 0 || GaveUp(before, c.Size) {
-			return nil // an unsigned note vouches for nothing
+		if err != nil {
+			return nil // a note without a valid signature proves nothing
+		}
+		if c.Size == 0 || GaveUp(before, c.Size) {
+			return nil
 		}
 
 		if c.Size <= head.Size {
-			root, err := tlog.TreeHash(int64(c.Size), hashes(ctx, r, head.Size))
-			if err != nil || root == c.Root {
+			root, err := tlog.TreeHash(int64(c.Size), hashReader(ctx, r, head.Size))
+			if err != nil {
 				return err
+			}
+			if root == c.Root {
+				return nil
 			}
 		}
 
+		// A checkpoint shows only that one of its entries is lost or differs, not which.
 		l.Common = min(l.Common, c.Size-1)
 		if c.Size > newest.Size {
 			newest = c
@@ -284,12 +334,13 @@ func (l *Loss) readAnchors(ctx context.Context, r RecoveryReader, head Head, pat
 		return nil
 	})
 
-	l.Known, l.Checkpoint = max(l.Known, newest.Size), newest.Note
+	l.Known = max(l.Known, newest.Size)
+	l.Checkpoint = newest.Note
 	return err
 }
 
-// BeginRecovery notes in the journal that the entries from an index on are given up: until
-// EndRecovery no server starts on it.
+// BeginRecovery durably notes that the entries from index common on are abandoned. No server starts on this journal until
+// [Journal.EndRecovery].
 func (j *Journal) BeginRecovery(common uint64, grant [32]byte) error {
 	return j.mark(common, markRecovering, grant)
 }
@@ -299,12 +350,16 @@ func (j *Journal) EndRecovery(size uint64, grant [32]byte) error {
 	return j.mark(size, markRecovered, grant)
 }
 
+// mark durably appends a mark of a recovery. Unlike any other line, it can lower the committed size.
 func (j *Journal) mark(size uint64, what string, grant [32]byte) error {
 	j.mu.Lock()
 	at := j.size
 	err := j.append(fmt.Appendf(nil, markLine, size, what, grant))
 	if err == nil {
-		j.base, j.cut, j.grant, j.marked = size, what == markRecovering, grant, at
+		j.base = size
+		j.recovering = what == markRecovering
+		j.grant = grant
+		j.lastMarkAt = at
 	}
 	j.mu.Unlock()
 	if err != nil {
@@ -316,12 +371,13 @@ func (j *Journal) mark(size uint64, what string, grant [32]byte) error {
 
 // Recovered is a recovery that is recorded in the ledger.
 type Recovered struct {
-	From   uint64 // index of its leaf, and the size from which the ledger continued
-	Common uint64 // entries below were not given up
-	Known  uint64 // size that was known before
+	From   uint64 // index of its entry, and so the size from which the ledger continued
+	Common uint64 // the entries below this index were not abandoned
+	Known  uint64 // size that the ledger had reached before the loss
 }
 
-// GaveUp reports whether a checkpoint of a size may be one of entries that a recovery gave up.
+// GaveUp reports whether a checkpoint of this size may belong to a tree that one of the recoveries abandoned. Such a checkpoint
+// is excused if it does not match the ledger.
 func GaveUp(recs []Recovered, size uint64) bool {
 	for _, r := range recs {
 		if size > r.Common && size <= r.Known {
@@ -331,14 +387,16 @@ func GaveUp(recs []Recovered, size uint64) bool {
 	return false
 }
 
-// ReadRecovered reads the recoveries whose leaves are at these indexes.
+// ReadRecovered reads the recoveries whose entries are at the given indexes. It does not check the officers' signatures.
 func ReadRecovered(ctx context.Context, r Reader, at []uint64) (out []Recovered, err error) {
 	for _, from := range at {
 		err := r.Leaves(ctx, from, from+1, func(index uint64, b []byte) error {
 			l, err := DecodeLeaf(b)
-			known, ok := l.Uint(TagKnown)
-			common, there := l.Uint(TagCommon)
-			if err != nil || l.Op != OpRecovery || !ok || !there || common > from {
+			isRecovery := err == nil && l.Op == OpRecovery
+			known, hasKnown := l.Uint(TagKnown)
+			common, hasCommon := l.Uint(TagCommon)
+			hasRange := hasKnown && hasCommon && common <= from
+			if !isRecovery || !hasRange {
 				return fmt.Errorf("%w: entry %d is listed as a recovery, which it is not", ErrTampered, index)
 			}
 			out = append(out, Recovered{From: from, Common: common, Known: known})
@@ -364,12 +422,13 @@ func (l *Ledger) verifiedRecoveries(ctx context.Context, head Head, at []uint64)
 		return nil, err
 	}
 
-	zero, err := l.Leaf(ctx, 0)
+	// The rosters come from the database too, so they must form a chain of approvals from the one that entry 0 names.
+	genesis, err := l.Leaf(ctx, 0)
 	if err != nil {
 		return nil, err
 	}
 
-	first, _ := zero.Hash(TagRoster)
+	first, _ := genesis.Hash(TagRoster)
 	e, err := ReadElectorates(ctx, l.st, first)
 	if err != nil {
 		return nil, fmt.Errorf("%w: the officers: %w", ErrTampered, err)
@@ -381,7 +440,8 @@ func (l *Ledger) verifiedRecoveries(ctx context.Context, head Head, at []uint64)
 			return nil, err
 		}
 
-		root, err := tlog.TreeHash(int64(r.From), hashes(ctx, l.st, head.Size))
+		// The root is computed from this database, so a warrant that was signed for any other state of the ledger fails.
+		root, err := tlog.TreeHash(int64(r.From), hashReader(ctx, l.st, head.Size))
 		if err != nil {
 			return nil, fmt.Errorf("computing the tree of %d entries: %w", r.From, err)
 		}
@@ -391,7 +451,7 @@ func (l *Ledger) verifiedRecoveries(ctx context.Context, head Head, at []uint64)
 			return nil, fmt.Errorf("%w: there are no officers", ErrTampered)
 		}
 
-		w, err := RecoveryWarrant(r.From, leaf, zero.Ledger, root, electorate.Digest())
+		w, err := RecoveryWarrant(r.From, leaf, genesis.Ledger, root, electorate.Digest())
 		if err == nil {
 			err = w.CheckVotes(electorate)
 		}
@@ -403,9 +463,9 @@ func (l *Ledger) verifiedRecoveries(ctx context.Context, head Head, at []uint64)
 	return recs, nil
 }
 
-// PutRecovery notes the leaf of a recovery, so that it is found again.
+// PutRecovery commits with the entry of a recovery and lists its index, so that it is found without a search.
 type PutRecovery struct {
-	Replayed uint64 // entries before it that were put back
+	Replayed uint64 // how many entries just before it were replayed
 }
 
 // Projection marks the type as [Projection].

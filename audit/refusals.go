@@ -10,14 +10,15 @@ import (
 	"time"
 )
 
-// Refusal is something that policy or authentication turned down.
+// Refusal is a request that policy or authentication turned down. Kind and Detail go into the ledger, so they must come from
+// fixed sets, and never from the request.
 type Refusal struct {
 	Kind   string // who refused and why, from a fixed set: "acme:unauthorized"
 	Detail string // where: a field, an endpoint; never what was sent
-	Client string // its address, or "": committed to, not written
+	Client string // the client's address, or ""; it is recorded as a [Private] value
 }
 
-// Limits on the cost of refusals, whatever an attacker sends: one leaf per kind and window, with few addresses.
+// These limit what refusals can cost, whatever an attacker sends: one entry for each kind and window, with few addresses.
 const (
 	refusalWindow    = time.Minute
 	maxRefusalKinds  = 64
@@ -31,13 +32,13 @@ const otherRefusals = "other"
 type refusals struct {
 	mu     sync.Mutex
 	counts map[string]*refusalCount
-	due    chan struct{} // something is counted
+	due    chan struct{} // wakes RunRefusals when there is something to write
 }
 
 type refusalCount struct {
 	n       uint64
 	since   time.Time
-	detail  string // of the first
+	detail  string // of the first refusal
 	clients []string
 }
 
@@ -45,12 +46,13 @@ func newRefusals() *refusals {
 	return &refusals{counts: map[string]*refusalCount{}, due: make(chan struct{}, 1)}
 }
 
-// Refused counts a refusal. [Ledger.RunRefusals] records the counts: an attacker who is refused a million times costs one
-// entry a minute. It neither blocks nor fails.
+// Refused counts a refusal in memory, and neither blocks nor fails. [Ledger.RunRefusals] records the counts, so an attacker who
+// is refused a million times costs one entry a minute. A crash loses the counts that were not written yet.
 func (l *Ledger) Refused(r Refusal) {
 	l.refused.add(r, 1, l.opt.Now())
 }
 
+// add counts n refusals, the first of which happened at the given time.
 func (s *refusals) add(r Refusal, n uint64, at time.Time) {
 	s.mu.Lock()
 	c := s.counts[r.Kind]
@@ -63,11 +65,13 @@ func (s *refusals) add(r Refusal, n uint64, at time.Time) {
 		s.counts[r.Kind] = c
 	}
 
-	if at.Before(c.since) { // it could not be written before
+	if at.Before(c.since) { // an older count is being put back
 		c.since = at
 	}
 	c.n += n
-	if r.Client != "" && len(c.clients) < maxRefusalClient && !slices.Contains(c.clients, r.Client) {
+
+	newClient := r.Client != "" && !slices.Contains(c.clients, r.Client)
+	if newClient && len(c.clients) < maxRefusalClient {
 		c.clients = append(c.clients, r.Client)
 	}
 	s.mu.Unlock()
@@ -118,6 +122,8 @@ func (l *Ledger) lastRefusals(ctx context.Context) error {
 func (l *Ledger) flushRefusals(ctx context.Context) error {
 	s := l.refused
 	s.mu.Lock()
+
+	// Take the counts away, so that Refused never waits for the database.
 	counts := s.counts
 	s.counts = map[string]*refusalCount{}
 	s.mu.Unlock()

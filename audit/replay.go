@@ -11,15 +11,15 @@ import (
 type Replay struct {
 	ledger *Ledger
 	tx     Tx
-	batch  *written
+	batch  *pendingBatch
 }
 
-// errRehearsed rolls a rehearsal back.
+// errRehearsed makes the storage roll a rehearsal back.
 var errRehearsed = errors.New("only rehearsed")
 
 // Replay runs fn in one transaction, and commits what it appends. The sequencer must not be running.
 func (l *Ledger) Replay(fn func(*Replay) error) error {
-	next, err := l.transact(true, func(tx Tx, w *written) error { return fn(&Replay{l, tx, w}) })
+	next, err := l.transact(true, func(tx Tx, w *pendingBatch) error { return fn(&Replay{l, tx, w}) })
 	if err != nil {
 		return err
 	}
@@ -27,7 +27,7 @@ func (l *Ledger) Replay(fn func(*Replay) error) error {
 	return nil
 }
 
-// Rehearse is [Ledger.Replay] that changes nothing.
+// Rehearse is a dry run of [Ledger.Replay]: it runs fn and rolls the transaction back.
 func (l *Ledger) Rehearse(ctx context.Context, fn func(*Replay) error) error {
 	err := l.st.Update(ctx, func(tx Tx) error {
 		tx.Apart()
@@ -50,8 +50,8 @@ func (l *Ledger) Rehearse(ctx context.Context, fn func(*Replay) error) error {
 // Head returns the tree with the entries so far.
 func (r *Replay) Head() Head { return r.batch.next.Head() }
 
-// Append adds an entry with its rows. admit, if not nil, has the last word once the rows are stored. An error that wraps
-// [ErrUnavailable] or [ErrTampered] must end the replay; after any other, nothing of this entry is left.
+// Append adds an entry with its rows. admit, if not nil, is called once the rows are stored, and can still refuse the entry. An
+// error that wraps [ErrUnavailable] or [ErrTampered] must end the replay; after any other, nothing of this entry is left.
 func (r *Replay) Append(leaf Leaf, admit func(index uint64, leaf Leaf) error, p ...Projection) (Opened, error) {
 	leaf.Fields = Fields(slices.Clone(leaf.Fields)).Sorted()
 	it, err := r.ledger.newItem(leaf, p)
@@ -59,6 +59,7 @@ func (r *Replay) Append(leaf Leaf, admit func(index uint64, leaf Leaf) error, p 
 		return Opened{}, err
 	}
 
+	// An intent stays that of the node which first wrote it, whichever node replays it.
 	if node, ok := leaf.Get(TagNode); ok && leaf.Kind == KindIntent {
 		it.leaf.Node = string(node)
 	}
@@ -66,13 +67,15 @@ func (r *Replay) Append(leaf Leaf, admit func(index uint64, leaf Leaf) error, p 
 		it.admit = func() error { return admit(it.leaf.Index, leaf) }
 	}
 
-	if err := r.ledger.apply(r.tx, r.batch, it); err != nil {
+	if err := r.ledger.addToBatch(r.tx, r.batch, it); err != nil {
 		return Opened{}, err
 	}
 	if it.err != nil {
 		return Opened{}, it.err
 	}
-	if err := r.tx.SetHead(r.Head()); err != nil { // this stores the entry, which the next one may close
+
+	// The storage may buffer entries until the head is set. This one must be stored now, because the next may close it.
+	if err := r.tx.SetHead(r.Head()); err != nil {
 		return Opened{}, errors.Join(ErrUnavailable, err)
 	}
 

@@ -9,33 +9,36 @@ import (
 	"time"
 )
 
-// The sequencer is the only goroutine that writes: it takes the queued items as a batch, stores it in one transaction, and
-// reports the outcome to each caller.
+// This file is the ledger's group commit. The sequencer is the only goroutine that writes: it takes the queued items as a batch,
+// stores the batch in one transaction, and reports the outcome to each caller. Read submit, Run, commit and transact, in that
+// order. The package comment says what a crash leaves at each step.
 
-// item is a queued write: a leaf with its projections, or projections alone.
+// item is a queued write: an entry with its projections, or projections alone.
 type item struct {
-	leaf         *StoredLeaf // nil: only projections
-	content      Leaf        // of leaf
+	leaf         *StoredLeaf // nil if there are only projections
+	content      Leaf        // leaf, decoded
 	proj         []Projection
 	precondition func() error // see Intent.Precondition
 	admit        func() error // see Replay.Append
-	lasting      []byte       // see Options.Lasting
-	err          error
+	decisionRows []byte       // see Options.DecisionRows
+	err          error        // the outcome, valid once finished is closed
 	finished     chan struct{}
-	taken        atomic.Bool // by the sequencer, or withdrawn by the caller
+	taken        atomic.Bool // see claim
 }
 
-// claim takes exclusive ownership of an item, for the sequencer or the caller.
+// claim is a compare-and-swap that settles the race between the sequencer, which wants to write the item, and a caller that wants
+// to withdraw it. It returns true to exactly one of them.
 func (it *item) claim() bool { return it.taken.CompareAndSwap(false, true) }
 
-// Run is the sequencer. It returns when ctx is done and everything that was queued before is committed; or with an error,
-// when the ledger was tampered with or a disk can no longer be trusted. It takes a restart to continue after that.
+// Run is the sequencer. It returns nil when ctx is done and everything that was queued before is committed. It returns an error
+// when the ledger was tampered with or a disk can no longer be trusted; only a restart lets the ledger continue after that.
 func (l *Ledger) Run(ctx context.Context) error {
 	defer func() {
 		l.ended.Store(true)
 		close(l.stop)
 
-		for { // answer any items that slipped in
+		// A caller may have queued an item just before ended was set, and would otherwise wait forever.
+		for {
 			select {
 			case it := <-l.queue:
 				it.fail(fmt.Errorf("%w: the server is stopping", ErrUnavailable))
@@ -46,6 +49,8 @@ func (l *Ledger) Run(ctx context.Context) error {
 	}()
 
 	var pace pacing
+
+	// A node that writes nothing must still learn what the other nodes write.
 	var others <-chan time.Time
 	if l.opt.Shared {
 		t := time.NewTicker(followInterval)
@@ -69,7 +74,8 @@ func (l *Ledger) Run(ctx context.Context) error {
 			}
 
 		case <-ctx.Done():
-			l.ended.Store(true) // from here on nobody queues anything new
+			// Refuse new items, but commit those that wait: they may close intents.
+			l.ended.Store(true)
 			for {
 				select {
 				case it := <-l.queue:
@@ -77,23 +83,24 @@ func (l *Ledger) Run(ctx context.Context) error {
 						return err
 					}
 				default:
-					return l.seal()
+					return l.confirmLastBatch()
 				}
 			}
 		}
 	}
 }
 
-// seal records the final size in the journal, so that it also knows the last batch to be committed.
-func (l *Ledger) seal() error {
+// confirmLastBatch records the final size in the intent journal. A batch counts as committed there only once another line follows
+// it, so without this a rollback of the last batch would go unnoticed.
+func (l *Ledger) confirmLastBatch() error {
 	if l.opt.Journal == nil || l.Broken() != nil {
 		return nil
 	}
-	return l.opt.Journal.seal(l.Head().Size)
+	return l.opt.Journal.confirm(l.Head().Size)
 }
 
-// committed notifies the projections of an item that was stored.
-func (it *item) committed() {
+// notifyCommitted notifies the item's projections if it was stored.
+func (it *item) notifyCommitted() {
 	for _, p := range it.proj {
 		if c, ok := p.(Committed); ok && it.err == nil {
 			c.Committed()
@@ -103,8 +110,8 @@ func (it *item) committed() {
 
 func (it *item) fail(err error) { it.err = err; close(it.finished) }
 
-// commit makes one batch durable. Anyone who waits for an item of the batch learns its outcome only after COMMIT and the
-// intent journal are both on disk. An error ends the sequencer.
+// commit makes one batch durable and answers its callers. They learn the outcome only after both the database and the intent
+// journal are on disk. The error of a batch goes to its callers; commit itself returns one only if the sequencer must end.
 func (l *Ledger) commit(batch []*item) error {
 	if len(batch) == 0 {
 		return nil
@@ -116,7 +123,9 @@ func (l *Ledger) commit(batch []*item) error {
 		return nil
 	}
 
-	next, err := l.write(batch)
+	// Tampering and a failed disk close the ledger and end the sequencer. A schema of another version closes it too, but leaves
+	// the server up to say why. Any other error fails only this batch.
+	next, err := l.storeBatch(batch)
 	switch {
 	case err == nil:
 		l.advance(next)
@@ -138,36 +147,36 @@ func (l *Ledger) commit(batch []*item) error {
 		if err != nil {
 			it.err = err
 		}
-		it.committed()
+		it.notifyCommitted()
 		close(it.finished)
 	}
 
-	if l.isHalted() { // while the batch was written: the sequencer stays and refuses
+	// The ledger may have been halted while the batch was written. The sequencer then keeps running, and refuses later batches.
+	if l.isHalted() {
 		return nil
 	}
 
 	return l.Broken()
 }
 
-// write carries out one transaction and returns the new edge. When it returns an error, nothing of the batch was committed;
-// unless the error wraps ErrDisk: then that is not known, and the next start closes any open intents.
-//
-// Items are stored together first, as almost all can be; if one fails, all are undone and
-// stored one by one, so that the others succeed.
-func (l *Ledger) write(batch []*item) (next *Edge, err error) {
+// storeBatch stores a batch in one transaction and returns the new edge of the tree. After an error nothing of the batch was
+// committed, unless the error wraps ErrDisk: then the outcome is unknown, and the next start closes any open intents.
+func (l *Ledger) storeBatch(batch []*item) (next *Edge, err error) {
 	if err := l.Broken(); err != nil {
 		return nil, err
 	}
 
-	fill := func(tx Tx, w *written) error {
+	fill := func(tx Tx, w *pendingBatch) error {
 		for _, it := range batch {
-			if err := l.apply(tx, w, it); err != nil {
+			if err := l.addToBatch(tx, w, it); err != nil {
 				return err
 			}
 		}
 		return nil
 	}
 
+	// Almost every batch succeeds as a whole, so the first attempt does without savepoints. If an item fails, the batch is
+	// repeated with them, so that it fails alone.
 	next, err = l.transact(false, fill)
 	if errors.Is(err, ErrTogether) {
 		next, err = l.transact(true, fill)
@@ -176,18 +185,19 @@ func (l *Ledger) write(batch []*item) (next *Edge, err error) {
 	return next, err
 }
 
-// written is what a transaction has added to the ledger.
-type written struct {
-	from    uint64 // size before it
-	next    *Edge
-	first   []byte // leaf
-	tiles   []Tile
-	recs    []journalRecord
-	lasting []Lasting
+// pendingBatch is what a transaction has added to the ledger so far. It takes effect in memory only after the commit.
+type pendingBatch struct {
+	from      uint64           // size of the ledger before the batch
+	next      *Edge            // the tree with the batch
+	first     []byte           // the first leaf of the batch; see resolveCommit
+	tiles     []Tile           // that the batch has filled
+	recs      []journalRecord  // for the intent journal
+	decisions []DecisionRecord // for the decision journal
 }
 
-// beginBatch learns what other nodes have written.
-func (l *Ledger) beginBatch(tx Tx) (*written, error) {
+// beginBatch starts a batch at the stored head. If that is not the head that this process knows, either other nodes have written,
+// and it catches up, or the database was tampered with.
+func (l *Ledger) beginBatch(tx Tx) (*pendingBatch, error) {
 	head, err := tx.Head()
 	if err != nil {
 		return nil, err
@@ -197,19 +207,22 @@ func (l *Ledger) beginBatch(tx Tx) (*written, error) {
 			return nil, err
 		}
 	}
-	return &written{from: head.Size, next: l.edge.clone()}, nil
+	return &pendingBatch{from: head.Size, next: l.edge.clone()}, nil
 }
 
-// transact commits the entries that fill adds, to the database and to the journals.
-func (l *Ledger) transact(apart bool, fill func(Tx, *written) error) (*Edge, error) {
-	var w *written
-	var synced chan error                                              // result of the journals' fsync, if there is anything to sync
-	decided := false                                                   // the decision journal has entries of this batch
-	err := l.st.Update(context.Background(), func(tx Tx) (err error) { // never abandoned half-way: the outcome must be known
+// transact commits the entries that fill adds, to the database and to the journals. With apart, each item gets a savepoint.
+func (l *Ledger) transact(apart bool, fill func(Tx, *pendingBatch) error) (*Edge, error) {
+	var w *pendingBatch
+	var synced chan error // result of the journals' fsync; nil if there is nothing to sync
+	hasDecisions := false // the batch has been written to the decision journal
+
+	// The transaction has no deadline, because its outcome must be known.
+	err := l.st.Update(context.Background(), func(tx Tx) (err error) {
 		if apart {
 			tx.Apart()
 		}
 
+		// Store the entries, their rows and the new head. A crash before COMMIT leaves none of them.
 		if w, err = l.beginBatch(tx); err != nil {
 			return err
 		}
@@ -230,14 +243,17 @@ func (l *Ledger) transact(apart bool, fill func(Tx, *written) error) (*Edge, err
 			return nil
 		}
 
-		// A journal on a full disk undoes the batch. Only its fsync runs concurrently with COMMIT.
-		if decided, err = l.writeDecisions(w); err != nil {
+		// Write the journals before COMMIT, so that a full journal disk rolls the batch back. A crash from here on may leave
+		// lines about entries that were never committed, which readers of both journals expect.
+		if hasDecisions, err = l.writeDecisions(w); err != nil {
 			return err
 		}
 		if err := l.opt.Journal.write(w.from, w.recs); err != nil {
 			return err
 		}
 
+		// The journals' fsync runs concurrently with COMMIT. Their order does not matter, since nobody is answered before both
+		// end.
 		synced = make(chan error, 1)
 		go func() { synced <- errors.Join(l.opt.Journal.sync(), l.opt.Decisions.flush()) }()
 		Failpoint("before-commit")
@@ -245,21 +261,21 @@ func (l *Ledger) transact(apart bool, fill func(Tx, *written) error) (*Edge, err
 	})
 
 	Failpoint("after-commit")
-	var serr error
+	var syncErr error
 	if synced != nil {
-		serr = <-synced
+		syncErr = <-synced
 	}
 	if errors.Is(err, ErrUncertain) && !errors.Is(err, ErrDisk) {
 		err = l.resolveCommit(w, err)
 	}
 
-	if serr != nil {
-		// Committed or not: a rollback of the database could no longer be noticed, so
-		// nothing of the batch may be acted upon.
-		return nil, errors.Join(serr, err)
+	// If the journal is not on disk, a rollback of the database could go unnoticed. So nobody may act on the batch, even if it
+	// was committed.
+	if syncErr != nil {
+		return nil, errors.Join(syncErr, err)
 	}
 
-	if decided {
+	if hasDecisions {
 		err = l.settleDecisions(w, err)
 	}
 	if err != nil {
@@ -269,30 +285,32 @@ func (l *Ledger) transact(apart bool, fill func(Tx, *written) error) (*Edge, err
 	return w.next, nil
 }
 
-// writeDecisions adds the lasting entries of a batch to the decision journal, after those of other nodes.
-func (l *Ledger) writeDecisions(w *written) (wrote bool, err error) {
+// writeDecisions appends the decision records of a batch to the decision journal, without syncing it.
+func (l *Ledger) writeDecisions(w *pendingBatch) (wrote bool, err error) {
 	d := l.opt.Decisions
-	if d == nil || len(w.lasting) == 0 {
+	if d == nil || len(w.decisions) == 0 {
 		return false, nil
 	}
 
+	// The journal is in the order of the ledger, so the records of other nodes that it still lacks come first.
 	if l.opt.Shared {
-		if err := d.follow(context.Background(), w.from); err != nil {
+		if err := d.copyMissing(context.Background(), w.from); err != nil {
 			return false, err
 		}
 	}
 
-	err = d.write(w.lasting...)
+	err = d.write(w.decisions...)
 	return err == nil, err
 }
 
-// settleDecisions tells the journals the outcome of a batch with lasting entries, and returns it.
-func (l *Ledger) settleDecisions(w *written, outcome error) error {
+// settleDecisions records in the journals whether a batch with decision records was committed. outcome is the error of that
+// batch, and the result replaces it.
+func (l *Ledger) settleDecisions(w *pendingBatch, outcome error) error {
 	switch {
 	case outcome == nil:
-		// Without this line on disk, a database that lacks just this batch would pass for one that a crash interrupted, and the
-		// next start would void a withdrawal that was answered.
-		err := l.opt.Journal.seal(w.next.Size(), w.lasting...)
+		// Confirm the batch before its callers are answered. Otherwise a database that was rolled back by just this batch would
+		// look like a crash before COMMIT, and the next start would void a withdrawal of access that had been reported as done.
+		err := l.opt.Journal.confirm(w.next.Size(), w.decisions...)
 		if errors.Is(err, ErrDisk) {
 			return err
 		}
@@ -301,56 +319,63 @@ func (l *Ledger) settleDecisions(w *written, outcome error) error {
 		}
 		return nil
 
-	case errors.Is(outcome, ErrDisk), errors.Is(outcome, ErrTampered): // it may have been committed
+	case errors.Is(outcome, ErrDisk), errors.Is(outcome, ErrTampered):
+		// The batch may have been committed, so its records stay. The next start compares them with the database.
 		return outcome
 	}
 
+	// The batch was rolled back. A recovery must not repeat what its callers were refused.
 	return errors.Join(outcome, l.opt.Decisions.void(w.from))
 }
 
-// apply applies an item to tx and to the tree, or sets its error. It returns the errors that end the transaction.
-func (l *Ledger) apply(tx Tx, w *written, it *item) error {
+// addToBatch stores an item in tx and adds its entry to the pending tree. An error that concerns only this item is left in
+// it.err. The errors that it returns end the whole transaction.
+func (l *Ledger) addToBatch(tx Tx, w *pendingBatch, it *item) error {
 	if it.leaf != nil {
 		it.leaf.Index = w.next.Size()
 	}
+
+	// The precondition runs under the lock on the head. So no entry, such as one that disables the key, can come between the
+	// check and the intent.
 	it.err = nil
 	if it.precondition != nil {
 		it.err = it.precondition()
 	}
-
 	if it.err != nil {
 		return nil
 	}
 
-	it.err = tx.Item(func() error { return it.apply(tx) })
-	if errors.Is(it.err, ErrUnavailable) || errors.Is(it.err, ErrTampered) || errors.Is(it.err, ErrTogether) {
+	it.err = tx.Item(func() error { return it.store(tx) })
+	switch {
+	case errors.Is(it.err, ErrUnavailable), errors.Is(it.err, ErrTampered), errors.Is(it.err, ErrTogether):
 		return it.err
-	}
-	if it.err != nil || it.leaf == nil {
+	case it.err != nil: // this item fails alone
+		return nil
+	case it.leaf == nil: // only rows, so the tree does not grow
 		return nil
 	}
 
-	rec := record(it.leaf.Index, it.leaf.Bytes, it.content)
+	rec := newJournalRecord(it.leaf.Index, it.leaf.Bytes, it.content)
 	w.tiles = append(w.tiles, w.next.Add(rec.hash)...)
 	w.recs = append(w.recs, rec)
 	if w.first == nil {
 		w.first = it.leaf.Bytes
 	}
-	if it.lasting != nil {
-		w.lasting = append(w.lasting, Lasting{Index: it.leaf.Index, Leaf: it.leaf.Bytes, Rows: it.lasting})
+	if it.decisionRows != nil {
+		w.decisions = append(w.decisions, DecisionRecord{Index: it.leaf.Index, Leaf: it.leaf.Bytes, Rows: it.decisionRows})
 	}
 
 	l.newest = l.newest.followedBy(it.leaf.Index, it.content.Time, &l.opt)
 	return nil
 }
 
-// decideFor is how long the head is polled after a COMMIT without a clear answer.
-const decideFor = 5 * time.Second
+// resolveCommitFor is how long the head is polled after a COMMIT without a clear answer.
+const resolveCommitFor = 5 * time.Second
 
-// resolveCommit finds out the outcome of a COMMIT that gave no clear answer: the batch is never written again, the head is
-// read. A head that cannot be read for decideFor is ErrDisk. Rows without a leaf leave no trace in the head: their writer is
-// told that it failed, and finds any stored rows when it retries.
-func (l *Ledger) resolveCommit(w *written, cause error) error {
+// resolveCommit finds out whether a COMMIT that gave no clear answer took effect, and returns nil if it did. Writing the batch
+// again could duplicate it, so it reads the head instead. If that stays unreadable, the error wraps ErrDisk.
+func (l *Ledger) resolveCommit(w *pendingBatch, cause error) error {
+	// Rows without an entry leave no trace in the head. Their writer is told that it failed, and finds them when it retries.
 	if w == nil || w.first == nil {
 		return fmt.Errorf("%w: %w", ErrUnavailable, cause)
 	}
@@ -358,30 +383,33 @@ func (l *Ledger) resolveCommit(w *written, cause error) error {
 	for began := time.Now(); ; time.Sleep(50 * time.Millisecond) {
 		head, err := l.st.Head(context.Background())
 		switch {
-		case err == nil && w.next.Equal(head):
+		case err != nil: // try again
+		case w.next.Equal(head):
 			return nil
-		case err == nil && l.edge.Equal(head):
+		case l.edge.Equal(head):
 			return fmt.Errorf("%w: COMMIT did not take effect: %v", ErrUnavailable, cause)
-		case err == nil && l.opt.Shared && head.Size > l.edge.Size():
+		case l.opt.Shared && head.Size > l.edge.Size():
+			// Other nodes have written since. The batch was committed if its first entry is in its place.
 			var stored []byte
-			if err = l.st.Leaves(context.Background(), l.edge.Size(), l.edge.Size()+1,
-				func(_ uint64, b []byte) error { stored = b; return nil }); err == nil {
+			err = l.st.Leaves(context.Background(), l.edge.Size(), l.edge.Size()+1,
+				func(_ uint64, b []byte) error { stored = b; return nil })
+			if err == nil {
 				if bytes.Equal(stored, w.first) {
-					return nil // others have written since
+					return nil
 				}
 				return fmt.Errorf("%w: COMMIT did not take effect: %v", ErrUnavailable, cause)
 			}
-		case err == nil:
+		default:
 			return fmt.Errorf("%w: head has size %d, this process knows %d", ErrTampered, head.Size, l.edge.Size())
 		}
 
-		if time.Since(began) > decideFor {
+		if time.Since(began) > resolveCommitFor {
 			return fmt.Errorf("%w: %w; reading the head: %v", ErrDisk, cause, err)
 		}
 	}
 }
 
-// advance makes a committed edge the current one.
+// advance makes a committed edge the current one, and wakes the checkpointer if the tree has grown.
 func (l *Ledger) advance(next *Edge) {
 	l.mu.Lock()
 	grew := next.Size() > l.head.Size
@@ -395,22 +423,24 @@ func (l *Ledger) advance(next *Edge) {
 	}
 }
 
-// fence stops all writing until a restart. The first cause is kept.
+// fence closes the ledger: nothing is written, and so nothing is signed, until a restart. The first cause is kept.
 func (l *Ledger) fence(err error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.broken == nil {
 		l.broken = err
 		l.opt.Log.Error("ALARM: the ledger is closed until a restart; nothing is signed", "err", err)
-		select { // the checkpointer learns of it too
+
+		// Wake the checkpointer, so that it stops too.
+		select {
 		case l.changed <- struct{}{}:
 		default:
 		}
 	}
 }
 
-// Halt is fence for faults that a restart alone would not fix: the sequencer continues and rejects every write, so that the
-// server stays up to show why.
+// Halt closes the ledger because of a fault that a restart alone would not fix. The sequencer keeps running and rejects every
+// write, so that the server stays up to show why.
 func (l *Ledger) Halt(err error) {
 	l.mu.Lock()
 	l.halted = true
@@ -424,9 +454,9 @@ func (l *Ledger) isHalted() bool {
 	return l.halted
 }
 
-// apply carries out the projections and appends the leaf. A projection that panics fails only its own item, like one that
+// store carries out the item's projections and appends its entry. A projection that panics fails only its own item, like one that
 // cannot be stored.
-func (it *item) apply(tx Tx) (err error) {
+func (it *item) store(tx Tx) (err error) {
 	var p Projection
 	defer func() {
 		if r := recover(); r != nil {
@@ -434,6 +464,7 @@ func (it *item) apply(tx Tx) (err error) {
 		}
 	}()
 
+	// Only here, under the lock on the head, is the index certain.
 	if it.leaf != nil && (it.leaf.Kind == KindGenesis) != (it.leaf.Index == 0) {
 		return fmt.Errorf("%w: leaf 0, and only leaf 0, must be a genesis leaf", ErrExists)
 	}
@@ -457,9 +488,9 @@ func (it *item) apply(tx Tx) (err error) {
 	return tx.Append(*it.leaf)
 }
 
-// submit queues an item, unless ctx has ended or the queue is full, and waits for the commit. When ctx ends while the item
-// still waits, behind a database that hangs, it is withdrawn; once the sequencer has it, the outcome is awaited regardless of
-// ctx.
+// submit queues an item and waits for its outcome. If ctx ends while the item is still queued, as behind a database that hangs,
+// it is withdrawn. Once the sequencer has claimed it, submit waits regardless of ctx, because the caller must learn whether it
+// was written.
 func (l *Ledger) submit(ctx context.Context, it *item) error {
 	if broken := l.Broken(); broken != nil {
 		return fmt.Errorf("%w: %w", ErrUnavailable, broken)
@@ -478,11 +509,12 @@ func (l *Ledger) submit(ctx context.Context, it *item) error {
 		return ErrBusy
 	}
 
-	for gone := ctx.Done(); ; gone = nil {
+	// A nil channel blocks forever, so the end of ctx is handled once.
+	for cancelled := ctx.Done(); ; cancelled = nil {
 		select {
 		case <-it.finished:
 			return it.err
-		case <-gone:
+		case <-cancelled:
 			if it.claim() {
 				return fmt.Errorf("%w: the ledger did not get to it in time, and nothing was written: %w", ErrUnavailable, ctx.Err())
 			}
@@ -499,8 +531,7 @@ func (l *Ledger) submit(ctx context.Context, it *item) error {
 	}
 }
 
-// drainQueue takes what is left in the queue after Run has ended, so that an item
-// queued in that very moment is answered; it reports whether it was still there.
+// drainQueue fails the items that were queued just as Run ended, until mine has been answered. It reports whether mine failed.
 func (l *Ledger) drainQueue(mine *item) bool {
 	for {
 		select {

@@ -7,8 +7,10 @@ import (
 	"strings"
 )
 
-// shardOfURL reads which shard a distribution point stands for: …/crl/ISSUER.crl is 0,
-// …/crl/ISSUER/N.crl is N.
+// An issuer may divide its certificates into shards, each with a CRL of its own. The ledger records the shard of every certificate,
+// revocation and CRL, and verifiers compare that with what the signed object itself says.
+
+// shardOfURL returns the shard that a CRL distribution point stands for: …/crl/ISSUER.crl is 0, and …/crl/ISSUER/N.crl is N.
 func shardOfURL(url string) (shard uint64, ok bool) {
 	_, path, found := strings.Cut(url, "/crl/")
 	path, crl := strings.CutSuffix(path, ".crl")
@@ -36,13 +38,14 @@ func ShardOf(c *x509.Certificate) uint64 {
 	return 0
 }
 
-var oidDistribution = asn1.ObjectIdentifier{2, 5, 29, 28}
+// oidIssuingDistributionPoint identifies that CRL extension (RFC 5280 §5.2.5).
+var oidIssuingDistributionPoint = asn1.ObjectIdentifier{2, 5, 29, 28}
 
 // ShardOfCRL reads which shard a CRL covers from its issuingDistributionPoint (RFC 5280 §5.2.5); named is false if it has
 // none, as when its issuer has one shard only.
 func ShardOfCRL(l *x509.RevocationList) (shard uint64, named bool) {
 	for _, e := range l.Extensions {
-		if !e.Id.Equal(oidDistribution) {
+		if !e.Id.Equal(oidIssuingDistributionPoint) {
 			continue
 		}
 
@@ -51,12 +54,15 @@ func ShardOfCRL(l *x509.RevocationList) (shard uint64, named bool) {
 				Full []asn1.RawValue `asn1:"optional,tag:0"`
 			} `asn1:"optional,tag:0"`
 		}
-		if rest, err := asn1.Unmarshal(e.Value, &point); err != nil || len(rest) > 0 {
+		rest, err := asn1.Unmarshal(e.Value, &point)
+		wellFormed := err == nil && len(rest) == 0
+		if !wellFormed {
 			return 0, false
 		}
 
 		for _, n := range point.Name.Full {
-			if shard, ok := shardOfURL(string(n.Bytes)); ok && n.Tag == 6 {
+			const uniformResourceIdentifier = 6 // the tag of that kind of GeneralName
+			if shard, ok := shardOfURL(string(n.Bytes)); ok && n.Tag == uniformResourceIdentifier {
 				return shard, true
 			}
 		}

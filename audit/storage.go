@@ -9,7 +9,7 @@ import (
 	"golang.org/x/mod/sumdb/tlog"
 )
 
-// Sentinels to branch on; specific errors are wrapped around them.
+// Errors that callers branch on with [errors.Is]. The errors of this package and of its storage wrap them.
 var (
 	// ErrUnavailable means that the ledger cannot be written now. Nothing was changed; try later.
 	ErrUnavailable = errors.New("ledger unavailable")
@@ -28,9 +28,9 @@ var (
 	ErrNotFound = errors.New("not found")
 	// ErrTampered means that what is stored contradicts itself or what this process has seen.
 	ErrTampered = errors.New("ledger was changed outside the server")
-	// ErrUncertain means that COMMIT gave no clear answer. It may have succeeded; the head shows whether it did.
+	// ErrUncertain means that COMMIT gave no clear answer, as when the connection is lost. The head shows whether it succeeded.
 	ErrUncertain = errors.New("outcome of a commit is not known")
-	// ErrTogether means that a group of items could not be stored together; see Tx.Item.
+	// ErrTogether means that one item spoiled the whole transaction, which must be repeated item by item; see [Tx].
 	ErrTogether = errors.New("an item of the batch failed")
 	// ErrDisk means that a disk lost data that it had accepted (fsync failed). Nothing more is written until a restart, which
 	// reads what is really there.
@@ -40,8 +40,8 @@ var (
 	ErrSchema = errors.New("the database schema is not the one this program expects")
 )
 
-// Head is the state of the tree: its size and the compact range of its nodes,
-// from which the root follows (RFC 6962 §2.1).
+// Head is the state of the tree: its size and its compact range, that is, the roots of its largest complete subtrees. The root
+// follows from them (RFC 6962 §2.1).
 type Head struct {
 	Size  uint64
 	Range []tlog.Hash // left to right: one hash per set bit of Size, largest first
@@ -52,7 +52,7 @@ type StoredLeaf struct {
 	Index  uint64
 	Kind   Kind
 	Closes uint64 // NoIndex if none
-	Node   string // of an intent: the node that must close it
+	Node   string // for an intent, the node that must close it
 	Bytes  []byte
 }
 
@@ -75,18 +75,16 @@ type Reader interface {
 // Storage keeps the ledger. Package dbstore implements it on SQL.
 type Storage interface {
 	Reader
-	// Update runs fn in the one write transaction of the ledger, holding the lock
-	// on the head row, and commits if fn returns nil. When Update returns nil, all
-	// that fn did is durable: it survives the loss of process and power. When it
-	// returns an error, nothing was done; unless the error wraps ErrUncertain or
-	// ErrDisk, then that is not known.
+	// Update runs fn in a write transaction that holds the lock on the head row, and commits if fn returns nil. When Update
+	// returns nil, all that fn did is durable: it survives a crash and a power failure. When it returns an error, nothing was
+	// done, unless the error wraps ErrUncertain or ErrDisk: then the outcome is unknown.
 	Update(ctx context.Context, fn func(Tx) error) error
 	// EachDeadNode calls fn for each node other than self that has open intents and is no longer running.
 	// It holds that node's lock meanwhile, so no process with that node_id can write.
 	EachDeadNode(ctx context.Context, self string, fn func(node string) error) error
-	// OpenIntents returns the leaves of a node's intents that nothing closes.
+	// OpenIntents returns a node's intents that have no closing entry yet.
 	OpenIntents(ctx context.Context, node string) ([]StoredLeaf, error)
-	// Recoveries returns the indexes of the OpRecovery leaves that [PutRecovery] noted.
+	// Recoveries returns the indexes of the OpRecovery entries that [PutRecovery] noted.
 	Recoveries(ctx context.Context) ([]uint64, error)
 	// RosterRows returns every roster that was ever in force, oldest first.
 	RosterRows(ctx context.Context) ([]RosterRow, error)
@@ -100,22 +98,21 @@ type Storage interface {
 // Tx is one write transaction of [Storage.Update].
 type Tx interface {
 	Head() (Head, error)
-	// Item runs fn so that its changes are undone, and nothing else, if it fails. A storage for which that is expensive may
-	// refuse it with ErrTogether when fn fails, or later when it stores buffered writes: then the transaction is rolled back
-	// and repeated after Apart.
+	// Item runs fn as under a savepoint: if fn fails, its changes are undone and no others. Savepoints are expensive, so a
+	// storage may do without them and report a failure as ErrTogether, either here or later when it stores buffered writes.
+	// The caller then rolls back, and repeats the transaction after a call of Apart.
 	Item(fn func() error) error
-	// Apart makes items fail individually; it is called before anything else.
+	// Apart demands real savepoints, so that items fail individually. It must be the first call of the transaction.
 	Apart()
-	// Apply carries out a projection. at is the leaf that it belongs to, or nil.
+	// Apply carries out a projection. at is the entry that it commits with, or nil.
 	Apply(p Projection, at *StoredLeaf) error
-	// Append stores leaves, keeps the list of open intents and refuses to close
-	// an intent twice (ErrIntentClosed).
+	// Append stores an entry and maintains the list of open intents. It refuses to close an intent twice (ErrIntentClosed).
 	Append(leaf StoredLeaf) error
 	PutTiles([]Tile) error
 	SetHead(Head) error
 }
 
-// Probe shows that a commit reaches the disk. Nobody reads what it leaves.
+// Probe is a test write, which shows that a commit reaches the disk. Nothing reads its row.
 type Probe struct{ Node string }
 
 // Projection implements [Projection].

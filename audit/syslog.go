@@ -10,8 +10,8 @@ import (
 	"time"
 )
 
-// Syslog sends signed checkpoints to a log system, RFC 5424: what is kept there is out of the reach of anyone who rewrites
-// database, journal and anchor file. It connects when there is something to send.
+// Syslog sends signed checkpoints to a syslog receiver (RFC 5424). On another machine, they are out of the reach of somebody who
+// rewrites the database, the journal and the anchor together. It connects when there is something to send.
 type Syslog struct {
 	network, addr string
 	host          string
@@ -28,8 +28,8 @@ type dialled struct {
 }
 
 const (
-	syslogTime = time.Second      // bounds a connection, and a message: checkpoints are held up no longer
-	syslogRest = 30 * time.Second // between tries at a log system that fails: one that hangs must not hold up each checkpoint
+	syslogTime = time.Second      // how long a checkpoint waits for a connection, and for a write
+	syslogRest = 30 * time.Second // the pause after a failure, so that a receiver that hangs does not delay every checkpoint
 )
 
 // NewSyslog takes the destination: unix:/dev/log (datagrams), udp:host:port (RFC 5426) or tcp:host:port (RFC 6587, with octet
@@ -44,16 +44,20 @@ func NewSyslog(where string) (*Syslog, error) {
 			return nil, bad
 		}
 	case "udp", "tcp":
-		if host, port, err := net.SplitHostPort(addr); err != nil || host == "" || port == "" {
+		host, port, err := net.SplitHostPort(addr)
+		if err != nil {
+			return nil, bad
+		}
+		if host == "" || port == "" {
 			return nil, bad
 		}
 	default:
 		return nil, bad
 	}
 
-	host, err := os.Hostname()
-	if err != nil || host == "" {
-		host = "-"
+	host := "-"
+	if name, err := os.Hostname(); err == nil && name != "" {
+		host = name
 	}
 
 	return &Syslog{network: network, addr: addr, host: host}, nil
@@ -62,8 +66,8 @@ func NewSyslog(where string) (*Syslog, error) {
 // syslogPRI is facility 13, log audit, and severity 5, notice (RFC 5424 §6.2.1).
 const syslogPRI = 13*8 + 5
 
-// Send sends one signed checkpoint; its note is in base64, as its lines would end the record.
-// After a failure nothing is sent, and nil returned, for half a minute.
+// Send sends one signed checkpoint. The note is in base64, because its line breaks would end the message. For half a minute after
+// a failure, Send does nothing and returns nil.
 func (s *Syslog) Send(c Checkpoint) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -113,7 +117,8 @@ func (s *Syslog) write(text string) (err error) {
 	return err
 }
 
-// connect waits briefly for a connection. A slow resolver needs longer, so the attempt goes on, and a later message uses it.
+// connect waits briefly for a connection. A slow resolver needs longer, so the attempt continues in the background, and a later
+// message uses its result.
 func (s *Syslog) connect() (net.Conn, error) {
 	if s.dial == nil {
 		s.dial = make(chan dialled, 1)

@@ -2,17 +2,20 @@ package audit
 
 import "fmt"
 
-// Kind is the kind of a leaf.
+// The numbers in this file are part of the leaves' encoding. New ones may be added, but none ever changes its meaning.
+// docs/reference/encoding-tables.md lists them for outsiders, and cmd/chancery-verify has its own copy.
+
+// Kind is the role of an entry in the ledger.
 type Kind uint8
 
-// The kinds of leaves. Append-only: a number never changes its meaning.
+// The kinds of entries. Append-only.
 const (
 	KindGenesis Kind = 0 // index 0 only
 	KindIntent  Kind = 1 // a key is about to be used
 	KindDone    Kind = 2 // the signature was made, verified and recorded
 	KindFailed  Kind = 3 // the HSM was never called, or gave no signature that verifies
 	KindOrphan  Kind = 4 // it is not known whether a signature was made; nothing was released
-	KindEvent   Kind = 5 // an act that uses no key
+	KindEvent   Kind = 5 // something that uses no key, such as a vote or a revocation
 )
 
 var kindNames = [...]string{"genesis", "intent", "done", "failed", "orphan", "event"}
@@ -24,12 +27,21 @@ func (k Kind) String() string {
 	return fmt.Sprintf("kind(%d)", uint8(k))
 }
 
-// Op says what a leaf is about.
+// closesIntent reports whether entries of this kind are closing entries.
+func (k Kind) closesIntent() bool {
+	switch k {
+	case KindDone, KindFailed, KindOrphan:
+		return true
+	}
+	return false
+}
+
+// Op is the operation that an entry is about. For an intent, it says what kind of message is signed.
 type Op uint16
 
 // The operations. Append-only.
 const (
-	OpGenesis      Op = 1  // leaf 0
+	OpGenesis      Op = 1  // entry 0
 	OpCertificate  Op = 2  // TBSCertificate, RFC 5280 §4.1.2
 	OpCRL          Op = 3  // TBSCertList, RFC 5280 §5.1.2
 	OpOCSP         Op = 4  // ResponseData, RFC 6960 §4.2.1
@@ -61,13 +73,13 @@ const (
 	OpReport       Op = 57 // a report on an issuer, or a list to revoke, was stored: the report's hash
 	OpIssuerRenew  Op = 55 // an issuer has a new certificate for its key, from an external CA
 	OpActivate     Op = 52 // officers gave their shares: an offline HSM member can sign, until a time
-	OpDeactivate   Op = 53 // that ended
+	OpDeactivate   Op = 53 // such an activation ended
 	OpErase        Op = 48 // personal values of entries were erased
 	OpRefusals     Op = 49 // how often policy or authentication refused, per kind and minute
 	OpSession      Op = 50 // someone signed in or out, at the console or the command line
 	OpRelease      Op = 60 // the hold of a certificate ended, RFC 5280 §5.3.1
 	OpKeyBlock     Op = 61 // a public key gets no more certificates
-	OpKeyUnblock   Op = 62 // the block was lifted
+	OpKeyUnblock   Op = 62 // the block of a public key was lifted
 	OpIssuerAdopt  Op = 66 // an issuer of another CA continues here, with its key, certificate and CRL numbers
 	OpRequest      Op = 67 // CertificationRequestInfo, RFC 2986 §4.1: a key asks another CA for its certificate
 	OpDigest       Op = 68 // a caller's digest of data that the server has not seen
@@ -286,13 +298,13 @@ const (
 	// list: a proposal (docs/reference/encodings.md) of the predecessor's officers, then for each vote the SHA-256 of the officer's
 	// SPKI DER ‖ signature as in TagVote
 	TagWarrant     Tag = 107
-	TagPredecessor Tag = 108 // leaf 0 of the predecessor ledger
+	TagPredecessor Tag = 108 // entry 0 of the predecessor ledger
 	TagCount       Tag = 109 // u64: how many revocations a restore carried over
 	TagRole        Tag = 130 // text: what a member is for, if not for all keys: checkpoint
 	TagNotAfter    Tag = 110 // u64: seconds since 1970: expiry of a certificate that a predecessor issued
 	TagKnown       Tag = 111 // u64: size of the ledger that journal and anchors knew before a recovery
-	TagCheckpoint  Tag = 112 // the newest anchored checkpoint, a signed note, of what a recovery gave up
-	TagCommon      Tag = 113 // u64: entries below this one were not given up by a recovery
+	TagCheckpoint  Tag = 112 // the newest anchored checkpoint, a signed note, of what a recovery abandoned
+	TagCommon      Tag = 113 // u64: entries below this one were not abandoned by a recovery
 	TagVersion     Tag = 125 // u64: version of the roster that is in force from now on
 	TagRoles       Tag = 126 // list of text: roles, each with its limits
 	TagExpires     Tag = 127 // u64: seconds since 1970: when access ends
@@ -306,10 +318,9 @@ const (
 	TagRefusal    Tag = 124 // text: what kind of request was refused
 	TagShard      Tag = 140 // u64: the shard of its issuer that a certificate, a revocation or a CRL belongs to; absent: 0
 	TagBaseNumber Tag = 141 // u64: of a delta CRL: the number of its base (RFC 5280 §5.2.4)
-	TagBaseCovers Tag = 142 // u64: … the ledger size that the base covers: every change from there on is on the delta CRL
+	TagBaseCovers Tag = 142 // u64: of a delta CRL: the ledger size that its base covers; it has every change from there on
 	TagBlocked    Tag = 143 // 32 bytes: SHA-256 of the SPKI DER of a subject's key that is blocked from now on, or unblocked
-	// 32 bytes: SHA-256 of the evidence that another CA issued a certificate: the certificate, DER, or the record that lists
-	// it
+	// 32 bytes: SHA-256 of the evidence that another CA issued a certificate, which is its DER or the record that lists it
 	TagForeign    Tag = 155
 	TagIssuerName Tag = 156 // text: name of an issuer
 	TagChain      Tag = 157 // 32 bytes: SHA-256 of the certificates above an adopted issuer that have no key here, DER, nearest first
@@ -325,6 +336,8 @@ const (
 	TagVote    Tag = 84
 	TagVotes   Tag = 85 // leaf indexes of the votes of a grant, u64 each, ascending
 	TagOutcome Tag = 86 // text: done, failed, rejected, expired, cancelled
+
+	// The remaining tags are optional ones, which an older version skips.
 
 	TagUses      Tag = 33001 // for each use: flags u8, and what differs from the previous use in caller and subject
 	TagCallers   Tag = 33002 // list of text: action, a space, requester

@@ -21,13 +21,13 @@ func TilePath(level string, n, w uint64) string {
 	return "tile/" + level + "/" + name
 }
 
-// PublishedTile returns a tile of hashes in the tree of the newest signed checkpoint (C2SP tlog-tiles), w of them from n·256
-// on: 256 for a full tile. A tile outside that tree is ErrNotFound. A tile never changes.
+// PublishedTile returns the first w hashes of the n-th tile of a level (C2SP tlog-tiles); a full tile has 256. It serves only
+// what the newest signed checkpoint covers, and anything else is ErrNotFound. A tile never changes.
 func (c *Checkpointer) PublishedTile(ctx context.Context, level int, n, w uint64) ([]byte, error) {
 	if level < 0 || level > 7 { // 2^63 leaves have eight levels of tiles
 		return nil, fmt.Errorf("%w: tiles have levels 0 to 7", ErrNotFound)
 	}
-	if err := c.published(ctx, level, n, w); err != nil {
+	if err := c.checkPublished(ctx, level, n, w); err != nil {
 		return nil, err
 	}
 
@@ -36,6 +36,7 @@ func (c *Checkpointer) PublishedTile(ctx context.Context, level int, n, w uint64
 		return st.Tile(ctx, level, n)
 	}
 
+	// Partial tiles are not stored, so they are computed from the level below.
 	var hs []tlog.Hash
 	if level == 0 {
 		err := st.Leaves(ctx, n*TileWidth, n*TileWidth+w, func(_ uint64, leaf []byte) error { hs = append(hs, LeafHash(leaf)); return nil })
@@ -44,7 +45,8 @@ func (c *Checkpointer) PublishedTile(ctx context.Context, level int, n, w uint64
 
 	for i := range w {
 		below, err := st.Tile(ctx, level-1, n*TileWidth+i)
-		if errors.Is(err, ErrNotFound) || err == nil && len(below) != TileWidth*tlog.HashSize {
+		wrongLength := err == nil && len(below) != TileWidth*tlog.HashSize
+		if wrongLength || errors.Is(err, ErrNotFound) {
 			return nil, fmt.Errorf("%w: hash tile %d/%d is missing", ErrTampered, level-1, n*TileWidth+i)
 		}
 		if err != nil {
@@ -59,7 +61,7 @@ func (c *Checkpointer) PublishedTile(ctx context.Context, level int, n, w uint64
 // PublishedEntries returns a bundle of entries, each prefixed with its u16 length (C2SP tlog-tiles), under the rules of
 // [Checkpointer.PublishedTile].
 func (c *Checkpointer) PublishedEntries(ctx context.Context, n, w uint64) (out []byte, err error) {
-	if err := c.published(ctx, 0, n, w); err != nil {
+	if err := c.checkPublished(ctx, 0, n, w); err != nil {
 		return nil, err
 	}
 	err = c.ledger.st.Leaves(ctx, n*TileWidth, n*TileWidth+w, func(_ uint64, leaf []byte) error {
@@ -69,8 +71,8 @@ func (c *Checkpointer) PublishedEntries(ctx context.Context, n, w uint64) (out [
 	return out, err
 }
 
-// published checks that the newest checkpoint has w hashes of a tile.
-func (c *Checkpointer) published(ctx context.Context, level int, n, w uint64) error {
+// checkPublished returns ErrNotFound unless the newest signed checkpoint covers the first w hashes of a tile.
+func (c *Checkpointer) checkPublished(ctx context.Context, level int, n, w uint64) error {
 	signed, err := c.Latest(ctx)
 	if err != nil {
 		return err
@@ -80,7 +82,12 @@ func (c *Checkpointer) published(ctx context.Context, level int, n, w uint64) er
 	if err != nil {
 		return err
 	}
-	if have := size >> (8 * level); w < 1 || w > TileWidth || n > have/TileWidth || n*TileWidth+w > have {
+
+	// n comes from the client, so it is bounded before it is multiplied.
+	have := size >> (8 * level)
+	validWidth := w >= 1 && w <= TileWidth
+	covered := n <= have/TileWidth && n*TileWidth+w <= have
+	if !validWidth || !covered {
 		return fmt.Errorf("%w: the newest checkpoint has %d entries, which do not fill that tile", ErrNotFound, size)
 	}
 

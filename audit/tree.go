@@ -15,9 +15,8 @@ import (
 // TileWidth is the number of hashes in a full tile (C2SP tlog-tiles, height 8).
 const TileWidth = 256
 
-// Edge is the right edge of the tree in memory: the compact range that gives the
-// root, and per level of tiles the hashes of the tile that is not yet full. An
-// append touches O(1) of it, whatever the size of the tree.
+// Edge is the right edge of the tree, which is all that appending needs in memory. It has the compact range, which gives the
+// root, and for each level of tiles the hashes of the tile that is not yet full.
 type Edge struct {
 	n     uint64
 	rng   []tlog.Hash   // compact range: one hash per set bit of n, largest first
@@ -43,8 +42,8 @@ func (e *Edge) Equal(h Head) bool {
 	return true
 }
 
-// clone returns an edge to add to instead of e, which stays as it is. They share the tiles, which are only appended to, so
-// only one clone of e may be in use at a time.
+// clone returns an edge to append to, so that e stays as it is if the transaction fails. The two share the arrays of their tiles,
+// so only one clone of e may be in use at a time.
 func (e *Edge) clone() *Edge {
 	return &Edge{n: e.n, rng: slices.Clone(e.rng), tiles: slices.Clone(e.tiles)}
 }
@@ -55,12 +54,13 @@ func (e *Edge) Add(h tlog.Hash) []Tile { return e.add(0, h) }
 // AddTile is Add for all leaves of a full tile, given the hash over them. The size must be a multiple of [TileWidth].
 func (e *Edge) AddTile(root tlog.Hash) []Tile { return e.add(1, root) }
 
-// add appends a hash to the tiles of a level.
+// add appends a hash at a level of tiles: a leaf hash at level 0, or the root of a full tile at level 1.
 func (e *Edge) add(level int, h tlog.Hash) []Tile {
 	index := e.n >> (8 * level)
 	e.rng = appendRange(e.rng, index, h)
 	e.n += 1 << (8 * level)
 
+	// The root of a tile that becomes full is carried to the next level, which may fill a tile there too.
 	var full []Tile
 	for ; ; level++ {
 		for len(e.tiles) <= level {
@@ -101,6 +101,7 @@ func (h Head) Root() tlog.Hash {
 	return r
 }
 
+// rootOf returns the root of the tree whose lowest level is hs.
 func rootOf(hs []tlog.Hash) tlog.Hash {
 	var rng []tlog.Hash
 	for i, h := range hs {
@@ -125,6 +126,8 @@ func loadEdge(ctx context.Context, r Reader, head Head) (*Edge, error) {
 	}
 
 	e := &Edge{n: head.Size, rng: append([]tlog.Hash(nil), head.Range...)}
+
+	// Only full tiles are stored. The partial tile of each level is computed from the level below it, or from the leaves.
 	for level, count := 0, head.Size; count > 0; level, count = level+1, count/TileWidth {
 		from := count - count%TileWidth
 		part := make([]tlog.Hash, 0, TileWidth)
@@ -153,15 +156,17 @@ func loadEdge(ctx context.Context, r Reader, head Head) (*Edge, error) {
 		e.tiles = append(e.tiles, part)
 	}
 
-	if root, err := e.rootOfTiles(); err != nil || root != head.Root() {
+	root, err := e.rootOfTiles()
+	consistent := err == nil && root == head.Root()
+	if !consistent {
 		return nil, fmt.Errorf("%w: stored tiles and leaves do not produce the root of head %d", ErrTampered, head.Size)
 	}
 
 	return e, nil
 }
 
-// rootOfTiles computes the root from the partial tiles alone: read from the
-// highest level down they are the compact range, tile by tile.
+// rootOfTiles computes the root from the partial tiles alone. Their compact ranges, from the highest level down, together are
+// that of the whole tree.
 func (e *Edge) rootOfTiles() (tlog.Hash, error) {
 	var rng []tlog.Hash
 	for level := len(e.tiles) - 1; level >= 0; level-- {
@@ -189,13 +194,13 @@ func unflatten(data []byte) []tlog.Hash {
 	return hs
 }
 
-// hashes reads nodes of the tree of a given head for package tlog.
-func hashes(ctx context.Context, r Reader, size uint64) tlog.HashReaderFunc {
+// hashReader lets package tlog read the nodes of a stored tree of the given size.
+func hashReader(ctx context.Context, r Reader, size uint64) tlog.HashReaderFunc {
 	return func(indexes []int64) ([]tlog.Hash, error) {
 		out := make([]tlog.Hash, len(indexes))
 		for i, ix := range indexes {
 			level, n := tlog.SplitStoredHashIndex(ix)
-			h, err := node(ctx, r, size, level, uint64(n))
+			h, err := nodeHash(ctx, r, size, level, uint64(n))
 			if err != nil {
 				return nil, err
 			}
@@ -205,22 +210,22 @@ func hashes(ctx context.Context, r Reader, size uint64) tlog.HashReaderFunc {
 	}
 }
 
-// RootAt returns the tree hash of the first n entries of a ledger of a size.
+// RootAt returns the root over the first n entries of a ledger that has size entries.
 func RootAt(ctx context.Context, r Reader, size, n uint64) (tlog.Hash, error) {
-	return tlog.TreeHash(int64(n), hashes(ctx, r, size))
+	return tlog.TreeHash(int64(n), hashReader(ctx, r, size))
 }
 
-// TileRoot returns the hash over the n-th tile of level 0 in a ledger of a size. It reads the tile only if the one above is not
-// full.
+// TileRoot returns the root of the n-th tile of level 0, in a ledger that has size entries. It takes the hash from the tile above
+// if that is full, so it also works where the tiles of level 0 have moved to the archive.
 func TileRoot(ctx context.Context, r Reader, size, n uint64) (tlog.Hash, error) {
-	return node(ctx, r, size, 8, n)
+	return nodeHash(ctx, r, size, 8, n)
 }
 
 // Root returns the hash over a full tile.
 func (t Tile) Root() tlog.Hash { return rootOf(unflatten(t.Data)) }
 
-// Continues reports whether a ledger of size entries continues from a checkpoint, whose signatures it does not check: whether
-// the checkpoint is one of its earlier states.
+// Continues reports whether a checkpoint is an earlier state of a ledger that has size entries. It does not verify the
+// checkpoint's signatures.
 func Continues(ctx context.Context, r Reader, size uint64, origin, signed string) (bool, error) {
 	body, _, _ := strings.Cut(signed, "\n\n")
 	c, err := ParseCheckpoint(body + "\n")
@@ -234,7 +239,7 @@ func Continues(ctx context.Context, r Reader, size uint64, origin, signed string
 		return true, nil
 	}
 
-	root, err := tlog.TreeHash(int64(c.Size), hashes(ctx, r, size))
+	root, err := tlog.TreeHash(int64(c.Size), hashReader(ctx, r, size))
 	if err != nil {
 		return false, fmt.Errorf("the tree of the first %d entries: %w", c.Size, err)
 	}
@@ -242,14 +247,15 @@ func Continues(ctx context.Context, r Reader, size uint64, origin, signed string
 	return root == c.Root, nil
 }
 
-// node returns the hash over the leaves n<<level … (n+1)<<level - 1, taken from the tile that holds it or, at the edge, from
-// the tiles or leaves below.
-func node(ctx context.Context, r Reader, size uint64, level int, n uint64) (tlog.Hash, error) {
+// nodeHash returns the hash over the leaves n<<level … (n+1)<<level - 1.
+func nodeHash(ctx context.Context, r Reader, size uint64, level int, n uint64) (tlog.Hash, error) {
 	if (n+1)<<level > size {
 		return tlog.Hash{}, fmt.Errorf("%w: node %d/%d is not in a tree of %d", ErrNotFound, level, n, size)
 	}
 
-	tileLevel, inner := level/8, level%8
+	// A tile spans eight levels of the tree and stores only the lowest of them. The node is computed from a run of its hashes.
+	tileLevel := level / 8
+	inner := level % 8
 	first := n << inner // first hash of tileLevel below the node
 	count := uint64(1) << inner
 	data, err := r.Tile(ctx, tileLevel, first/TileWidth)
@@ -265,6 +271,7 @@ func node(ctx context.Context, r Reader, size uint64, level int, n uint64) (tlog
 		return tlog.Hash{}, err
 	}
 
+	// A tile at the right edge is not full, and so not stored. Its hashes come from the leaves, or from the tiles below it.
 	var part []tlog.Hash
 	if tileLevel == 0 {
 		err := r.Leaves(ctx, first, first+count, func(_ uint64, leaf []byte) error {
@@ -291,15 +298,15 @@ func node(ctx context.Context, r Reader, size uint64, level int, n uint64) (tlog
 	return rootOf(part), nil
 }
 
-// Proof returns the inclusion proof of a leaf in the tree of a size (RFC 6962 §2.1.1).
+// Proof returns the inclusion proof of the leaf at index in the tree of the given size (RFC 6962 §2.1.1).
 func Proof(ctx context.Context, r Reader, index, size uint64) (tlog.RecordProof, error) {
-	return tlog.ProveRecord(int64(size), int64(index), hashes(ctx, r, size))
+	return tlog.ProveRecord(int64(size), int64(index), hashReader(ctx, r, size))
 }
 
 // emptyRoot is the tree hash of an empty list: SHA-256 of nothing (RFC 6962 §2.1).
 var emptyRoot = sha256.Sum256(nil)
 
-// TreeProof returns the consistency proof of two sizes (RFC 6962 §2.1.2).
+// TreeProof returns the consistency proof between the trees of the sizes old and size (RFC 6962 §2.1.2).
 func TreeProof(ctx context.Context, r Reader, old, size uint64) (tlog.TreeProof, error) {
-	return tlog.ProveTree(int64(size), int64(old), hashes(ctx, r, size))
+	return tlog.ProveTree(int64(size), int64(old), hashReader(ctx, r, size))
 }

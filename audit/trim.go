@@ -18,8 +18,9 @@ import (
 	"chancery/internal/safefile"
 )
 
-// The intent journal and the anchor lose their beginning once the entries that it is about are archived. The rest is copied to a
-// new file, so that happens only when at least half of the file can go: each byte is then copied once on average.
+// Once entries are archived, the lines about them are trimmed from the intent journal and the anchor. The beginning of the file
+// goes to the archive, the rest is copied to a new file, and a rename puts that in place. A crash before the rename leaves the old
+// file complete. A file is trimmed only when at least half of it can go, so each byte is copied once on average.
 
 // PieceKeeper stores a piece of a journal durably, under its SHA-256.
 type PieceKeeper func(piece []byte) error
@@ -33,7 +34,8 @@ const (
 	markArchived = "archived"
 )
 
-// Trims returns how often the replacement of the journal or of the anchor has begun or ended; odd while one is in progress.
+// Trims is a sequence counter, as in a seqlock: it goes up before and after the journal or the anchor is replaced, and is odd in
+// between. It lets the sweeper distinguish trimming from tampering. j may be nil.
 func (j *Journal) Trims() uint64 {
 	if j == nil {
 		return 0
@@ -41,7 +43,7 @@ func (j *Journal) Trims() uint64 {
 	return j.trims.Load()
 }
 
-// Trim moves the lines about entries below a size out of the journal.
+// Trim moves the lines about entries below size out of the journal, and gives them to keep. Writers wait only for the final step.
 func (j *Journal) Trim(size uint64, keep PieceKeeper) error {
 	j.mu.Lock()
 	t := trimming{old: j.f, path: j.path, length: j.size}
@@ -67,6 +69,7 @@ func (j *Journal) Trim(size uint64, keep PieceKeeper) error {
 		return nil
 	}
 
+	// Each piece, and then the new file, begins with the hash of the piece before it. A recovery follows this chain backwards.
 	var mark []byte
 	err = t.eachPiece(func(lines []byte) error {
 		piece := slices.Concat(mark, lines)
@@ -86,7 +89,7 @@ func (j *Journal) Trim(size uint64, keep PieceKeeper) error {
 	return j.replace(&t)
 }
 
-// replace continues in the trimmed file.
+// replace puts the trimmed file in the journal's place, and continues in it.
 func (j *Journal) replace(t *trimming) error {
 	j.mu.Lock()
 	defer j.mu.Unlock()
@@ -95,32 +98,36 @@ func (j *Journal) replace(t *trimming) error {
 		return fmt.Errorf("%w: the intent journal is closed", ErrUnavailable)
 	}
 
+	// Lock the new file before it gets the journal's name, so that no second server can start in between.
 	next, err := os.OpenFile(t.next.Name(), os.O_RDWR|os.O_APPEND, 0)
 	if err != nil {
-		return err
+		return fmt.Errorf("opening the trimmed intent journal: %w", err)
 	}
 	if err := syscall.Flock(int(next.Fd()), syscall.LOCK_EX|syscall.LOCK_NB); err != nil {
 		return errors.Join(err, next.Close())
 	}
 
+	// commit can fail before or after the rename. If it was before, the old file is still the journal.
 	err = t.commit()
 	if !isAt(next, j.path) {
 		return errors.Join(err, next.Close())
 	}
 
+	// If commit failed after the rename, a power failure could bring the old file back, without later lines. So nothing more may
+	// be written.
 	t.old.Close()
 	j.f = next
 	if err == nil {
 		err = j.readSize()
 	}
-	if err != nil { // after a power failure the name might lead to the old file
-		return j.giveUp(err)
+	if err != nil {
+		return j.closeAsFailed(err)
 	}
 
 	return nil
 }
 
-// isAt reports whether an open file is the one that has a name.
+// isAt reports whether path still names the open file f.
 func isAt(f *os.File, path string) bool {
 	open, err := f.Stat()
 	if err != nil {
@@ -130,7 +137,8 @@ func isAt(f *os.File, path string) bool {
 	return err == nil && os.SameFile(open, named)
 }
 
-// TrimAnchor moves the checkpoints below a size out of the anchor. One that can only be appended to (chattr +a) stays whole.
+// TrimAnchor moves the checkpoints below size out of the anchor, and gives them to keep. An append-only anchor (chattr +a) is
+// left as it is.
 func (c *Checkpointer) TrimAnchor(size uint64, keep PieceKeeper) error {
 	old, err := os.OpenFile(c.anchor, os.O_RDWR, 0)
 	if errors.Is(err, fs.ErrNotExist) || errors.Is(err, syscall.EPERM) {
@@ -163,6 +171,7 @@ func (c *Checkpointer) TrimAnchor(size uint64, keep PieceKeeper) error {
 		return nil
 	}
 
+	// The cut was found at the size, which is the second line of a note. Move it back to the origin.
 	t.cut -= int64(len(origin)) + 1
 	if err := t.eachPiece(keep); err != nil {
 		return err
@@ -181,17 +190,17 @@ func (c *Checkpointer) TrimAnchor(size uint64, keep PieceKeeper) error {
 	return t.commit()
 }
 
-// trimming is a file of lines that is losing its beginning while it is appended to.
+// trimming is the removal of a file's first lines, while others keep appending to it.
 type trimming struct {
 	old    *os.File
 	path   string
-	length int64 // when the trimming began
-	cut    int64 // where the part that stays begins; 0: nothing is to be done
-	next   *os.File
+	length int64    // of the old file when the trimming began
+	cut    int64    // offset of the first line that stays; 0 if there is nothing to trim
+	next   *os.File // the new file
 }
 
-// findCut finds the first line that is about an entry at or above a size, if it is in the second half of the file. about is also
-// given the line before.
+// findCut sets t.cut to the first line about an entry at or above size, if that is in the second half of the file. about returns
+// the index that a line is about, and is also given the line before it.
 func (t *trimming) findCut(about func(before, line string) (index uint64, ok bool), size uint64) error {
 	if t.length < 2*minTrim {
 		return nil
@@ -217,6 +226,7 @@ func (t *trimming) findCut(about func(before, line string) (index uint64, ok boo
 		}
 	}
 
+	// One line from the middle usually shows that there is nothing to do, which saves reading the whole file.
 	_, middle, err := scan(t.length/2, func(uint64) bool { return true })
 	if err != nil {
 		return err
@@ -233,12 +243,12 @@ func (t *trimming) findCut(about func(before, line string) (index uint64, ok boo
 	return err
 }
 
-// eachPiece calls fn for the part that leaves, in whole lines.
+// eachPiece calls fn for the part before the cut, in pieces of whole lines.
 func (t *trimming) eachPiece(fn func([]byte) error) error {
 	for from := int64(0); from < t.cut; {
 		piece := make([]byte, min(t.cut-from, pieceSize))
 		if _, err := t.old.ReadAt(piece, from); err != nil {
-			return err
+			return fmt.Errorf("reading the lines to be archived: %w", err)
 		}
 
 		if end := bytes.LastIndexByte(piece, '\n'); end >= 0 {
@@ -253,22 +263,24 @@ func (t *trimming) eachPiece(fn func([]byte) error) error {
 	return nil
 }
 
-// copyRest begins the new file, while writers continue.
+// copyRest writes first, and then the part after the cut, to the new file. Writers may keep appending to the old one.
 func (t *trimming) copyRest(first []byte) (err error) {
 	t.next, err = os.OpenFile(t.path+".trimmed", os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o600)
 	if err != nil {
 		return err
 	}
-	if _, err := io.Copy(t.next, io.MultiReader(bytes.NewReader(first), io.NewSectionReader(t.old, t.cut, t.length-t.cut))); err != nil {
-		return err
+
+	rest := io.NewSectionReader(t.old, t.cut, t.length-t.cut)
+	if _, err := io.Copy(t.next, io.MultiReader(bytes.NewReader(first), rest)); err != nil {
+		return fmt.Errorf("copying the lines that stay: %w", err)
 	}
 	return t.next.Sync()
 }
 
-// commit adds what has been appended meanwhile, and gives the new file the name of the old one. Writers must wait.
+// commit copies what has been appended meanwhile, and renames the new file over the old one. The caller must keep writers out.
 func (t *trimming) commit() error {
 	if _, err := io.Copy(t.next, io.NewSectionReader(t.old, t.length, AllEntries-t.length)); err != nil {
-		return err
+		return fmt.Errorf("copying the newest lines: %w", err)
 	}
 	st, err := t.old.Stat()
 	if err != nil {
@@ -278,6 +290,7 @@ func (t *trimming) commit() error {
 	return safefile.Commit(t.next, t.path, st.Mode().Perm())
 }
 
+// discard removes the new file, unless commit has renamed it.
 func (t *trimming) discard() {
 	if t.next != nil {
 		t.next.Close()
@@ -285,7 +298,8 @@ func (t *trimming) discard() {
 	}
 }
 
-// archivedBefore reads the first line of an intent journal, or of a piece of one. size is 0 if nothing precedes it.
+// archivedBefore reads the first line of an intent journal, or of a piece of one. It returns the size below which the lines are
+// archived, and the hash of the piece before. size is 0 if nothing precedes it.
 func archivedBefore(r io.Reader) (size uint64, piece [32]byte) {
 	line, _ := bufio.NewReader(r).ReadString('\n')
 	f := strings.Fields(line)
@@ -315,7 +329,7 @@ func (j *Journal) Extend(size uint64, fetch func(digest [32]byte) ([]byte, error
 	defer j.mu.Unlock()
 
 	for {
-		below, digest := archivedBefore(j.whole())
+		below, digest := archivedBefore(j.contents())
 		if below <= size {
 			return nil
 		}
@@ -327,11 +341,11 @@ func (j *Journal) Extend(size uint64, fetch func(digest [32]byte) ([]byte, error
 	}
 }
 
-// whole returns the journal with the pieces that [Journal.Extend] has fetched.
-func (j *Journal) whole() io.Reader {
+// contents returns the whole journal, beginning with the pieces that [Journal.Extend] has fetched.
+func (j *Journal) contents() io.Reader {
 	var parts []io.Reader
 	for _, piece := range j.earlier {
 		parts = append(parts, bytes.NewReader(piece))
 	}
-	return io.MultiReader(append(parts, j.journalFile.whole())...)
+	return io.MultiReader(append(parts, j.journalFile.contents())...)
 }

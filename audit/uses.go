@@ -13,8 +13,9 @@ import (
 	"golang.org/x/mod/sumdb/tlog"
 )
 
-// One intent can stand for many uses of a key by different callers. It lists them compactly, and its TBSHash is the root of a
-// tree over their records. The done entry repeats only the root, so one use can be proved without showing the others.
+// Frequent uses of a key, such as encryptions, timestamps and OCSP responses, do not get two entries each. One intent stands for
+// many uses by different callers. It lists them compactly, and its TBSHash is the root of a Merkle tree over their records. The
+// done entry repeats only the root, so one use can be proved without showing the others.
 //
 // The tags are optional ones: a node of an earlier version skips them, and so keeps running beside a newer one.
 
@@ -31,7 +32,13 @@ func (o Op) ListsUses() bool { _, ok := batchOps[o]; return ok }
 
 // Confidential reports whether the results of an operation are secrets. Not even their hashes are recorded, and the uses are
 // indexed by subject instead.
-func (o Op) Confidential() bool { return o == OpSeal || o == OpDecrypt || o == OpEnvelope }
+func (o Op) Confidential() bool {
+	switch o {
+	case OpSeal, OpDecrypt, OpEnvelope:
+		return true
+	}
+	return false
+}
 
 // SubjectSize returns the length of [Use.Subject] in bytes.
 func (o Op) SubjectSize() int {
@@ -54,10 +61,10 @@ type Uses struct {
 	Key       [32]byte // SHA-256 of the SPKI
 	List      []Use
 	NotesRoot [32]byte
-	notes     Notes // nil: not known
+	notes     Notes // nil if they have not been opened
 }
 
-// In TagUses, each use begins with flags for what differs from the previous use.
+// TagUses is delta-encoded: each use begins with flags that say which parts differ from the previous use, and so are present.
 const (
 	newCaller = 1
 	newPrefix = 2
@@ -65,7 +72,8 @@ const (
 	prefixSize = 4 // of a subject; for sealing, the second in which the ciphertext was made
 )
 
-// Encode commits to the notes of 1 to MaxUses uses and returns what their intent carries.
+// Encode returns the fields that list 1 to MaxUses uses in their intent, and the personal value that holds their notes. It also
+// salts the notes and sets u.NotesRoot.
 func (u *Uses) Encode() (Fields, Private) {
 	callerAt := map[[2]string]byte{}
 	var callers [][]byte
@@ -73,25 +81,32 @@ func (u *Uses) Encode() (Fields, Private) {
 
 	var previous Use
 	for i := range u.List {
-		use, flags := &u.List[i], len(list)
-		use.Requester, list = Text(use.Requester, 1024), append(list, 0)
-		if who := [2]string{use.Action, use.Requester}; i == 0 || who != [2]string{previous.Action, previous.Requester} {
-			if _, seen := callerAt[who]; !seen {
-				callerAt[who], callers = byte(len(callers)), append(callers, []byte(use.Action+" "+use.Requester))
+		use := &u.List[i]
+		use.Requester = Text(use.Requester, 1024)
+		flagsAt := len(list)
+		list = append(list, 0)
+
+		// Each caller is spelled out once, in TagCallers, and a use refers to it by number.
+		if caller := [2]string{use.Action, use.Requester}; i == 0 || caller != [2]string{previous.Action, previous.Requester} {
+			if _, seen := callerAt[caller]; !seen {
+				callerAt[caller] = byte(len(callers))
+				callers = append(callers, []byte(use.Action+" "+use.Requester))
 			}
-			list = append(list, callerAt[who])
-			list[flags] |= newCaller
+			list = append(list, callerAt[caller])
+			list[flagsAt] |= newCaller
 		}
 
 		if prefix := use.Subject[:prefixSize]; !bytes.HasPrefix(previous.Subject, prefix) {
 			list = append(list, prefix...)
-			list[flags] |= newPrefix
+			list[flagsAt] |= newPrefix
 		}
-		list, previous = append(list, use.Subject[prefixSize:]...), *use
+		list = append(list, use.Subject[prefixSize:]...)
+		previous = *use
 	}
 
 	notes, private := saltNotes(u.List)
-	u.notes, u.NotesRoot = notes, notes.Root()
+	u.notes = notes
+	u.NotesRoot = notes.Root()
 	var f Fields
 	f.Bytes(TagUses, list)
 	f.List(TagCallers, callers...)
@@ -106,8 +121,15 @@ func (l Leaf) eachUse(visit func(caller byte, prefix, rest []byte)) (n int) {
 	var prefix []byte
 	for restSize := l.Op.SubjectSize() - prefixSize; len(list) > 0; n++ {
 		flags := int(list[0])
+		unknownFlags := flags > newCaller|newPrefix
+		firstIsPartial := n == 0 && flags != newCaller|newPrefix // it has no previous use to inherit from
+		if unknownFlags || firstIsPartial {
+			return 0
+		}
+
+		// The rest of the subject follows the flags, the caller if present, and the prefix if present.
 		restAt := 1 + flags&newCaller + flags/newPrefix*prefixSize
-		if flags > newCaller|newPrefix || n == 0 && flags != newCaller|newPrefix || n == MaxUses || len(list) < restAt+restSize {
+		if n == MaxUses || len(list) < restAt+restSize {
 			return 0
 		}
 
@@ -130,12 +152,14 @@ func (l Leaf) Uses() (u Uses, err error) {
 	packed, _ := l.Get(TagCallers)
 	texts, err := ParseList(packed)
 	n := l.eachUse(func(byte, []byte, []byte) {})
-	if err != nil || !l.Op.ListsUses() || n == 0 {
+	wellFormed := err == nil && n > 0
+	if !l.Op.ListsUses() || !wellFormed {
 		return u, fmt.Errorf("%w: it does not list 1 to %d uses", ErrLeaf, MaxUses)
 	}
 
-	var ok bool
+	// Each caller is a template for the uses that refer to it by number.
 	callers := make([]Use, len(texts))
+	var ok bool
 	for i, text := range texts {
 		if callers[i].Action, callers[i].Requester, ok = strings.Cut(string(text), " "); !ok || checkText(text) != nil {
 			return u, fmt.Errorf("%w: a caller is not an action and a requester", ErrLeaf)
@@ -163,7 +187,10 @@ func (l Leaf) Uses() (u Uses, err error) {
 // OpenNotes fills in the notes from an opening of TagNotes, and reports whether they are those of the uses.
 func (u *Uses) OpenNotes(opening []byte) bool {
 	notes, err := ReadNotes(opening)
-	if err != nil || len(notes) != len(u.List) || notes.Root() != u.NotesRoot {
+	if err != nil {
+		return false
+	}
+	if len(notes) != len(u.List) || notes.Root() != u.NotesRoot {
 		return false
 	}
 	for i, n := range notes {
@@ -196,7 +223,7 @@ func (u Uses) hashes() []tlog.Hash {
 // Root returns the [BatchRoot] of the records.
 func (u Uses) Root() [32]byte { return rootOf(u.hashes()) }
 
-// UseProof leads from one use to the root in a done entry.
+// UseProof is the inclusion proof of one use in the root that a done entry records.
 type UseProof struct {
 	Record []byte   `json:"record"`
 	Count  int      `json:"count"` // uses in the batch
@@ -209,23 +236,29 @@ type UseProof struct {
 
 // Prove returns the proof of one use, with its note if that is known.
 func (u Uses) Prove(position int) UseProof {
-	p := UseProof{Record: u.Record(position), Count: len(u.List), Path: pathIn(u.hashes(), position)}
+	p := UseProof{Record: u.Record(position), Count: len(u.List), Path: inclusionPath(u.hashes(), position)}
 	if u.HasNote(position) {
-		p.Salt, p.Note, p.NotePath = u.notes[position].Salt[:], u.notes[position].Note, pathIn(u.notes.hashes(), position)
+		p.Salt = u.notes[position].Salt[:]
+		p.Note = u.notes[position].Note
+		p.NotePath = inclusionPath(u.notes.hashes(), position)
 	}
 	return p
 }
 
-func pathIn(hs []tlog.Hash, position int) [][]byte {
+// inclusionPath returns the Merkle audit path of one of the hashes, from the leaf up (RFC 6962 §2.1.1).
+func inclusionPath(hs []tlog.Hash, position int) [][]byte {
 	path := [][]byte{}
 	for len(hs) > 1 { // from the root down
 		half := 1 << (bits.Len(uint(len(hs)-1)) - 1)
 		own, other := hs[:half], hs[half:]
 		if position >= half {
-			own, other, position = other, own, position-half
+			own, other = other, own
+			position -= half
 		}
-		beside := rootOf(other)
-		path, hs = append(path, beside[:]), own
+
+		sibling := rootOf(other)
+		path = append(path, sibling[:])
+		hs = own
 	}
 
 	slices.Reverse(path)
@@ -266,15 +299,20 @@ type IndexUses struct {
 // Projection implements [Projection].
 func (IndexUses) Projection() {}
 
-// MakesCiphertext reports whether an action is the first use of its subject.
+// MakesCiphertext reports whether an action creates a ciphertext, and so is the first use of its subject.
 func MakesCiphertext(action string) bool {
-	return action == "seal" || action == "data-key" || action == "wrapped-key" || action == "reseal-to"
+	switch action {
+	case "seal", "data-key", "wrapped-key", "reseal-to":
+		return true
+	}
+	return false
 }
 
-// SubjectNumber returns the odd number by which a subject is indexed. Readers compare the whole subject in the entry.
+// SubjectNumber returns the number under which a subject is indexed. It is odd, so it never equals a [SecondNumber]. Different
+// subjects can share a number, so readers compare the whole subject in the entry.
 func SubjectNumber(subject []byte) int64 { return int64(binary.BigEndian.Uint64(subject)) | 1 }
 
-// SecondNumber returns the even number that all ciphertexts of one second share.
+// SecondNumber returns the even index number that all ciphertexts made in the same second share.
 func SecondNumber(subject []byte) int64 { return SubjectNumber(subject) >> 32 << 32 }
 
 // IndexNumbers returns the distinct numbers under which the intent is indexed, ascending. A large batch indexes its new

@@ -2,11 +2,11 @@ package audit
 
 import "fmt"
 
-// Violation is a promise that the ledger breaks.
+// Violation is a finding that the stored ledger breaks one of Chancery's promises.
 type Violation struct {
-	Index   uint64 // first bad index
+	Index   uint64 // the first entry that is affected
 	What    string
-	Promise string // P1 …, see the table in docs/security/verifying.md
+	Promise string // its number, such as "P1", from the table in docs/security/verifying.md
 }
 
 func (v *Violation) Error() string { return fmt.Sprintf("entry %d: %s", v.Index, v.What) }

@@ -9,14 +9,15 @@ import (
 	"time"
 )
 
-// Warrant is what the officers of a predecessor signed for a restore, or those of this
-// ledger for a recovery or a replacement.
+// Warrant is a proposal together with the officers' signatures on it. It approves what must be done while no server runs to
+// collect votes: a restore, which the predecessor's officers sign, or a recovery or a replacement of HSMs, which this ledger's
+// officers sign.
 type Warrant struct {
-	Leaf        uint64
-	At          time.Time
-	Predecessor []byte // its leaf 0; of a restore
+	Leaf        uint64    // index of the entry that carries it
+	At          time.Time // of that entry
+	Predecessor []byte    // for a restore, entry 0 of the predecessor
 	Proposal    []byte
-	Votes       [][]byte // officer ‖ signature
+	Votes       [][]byte // each is the SHA-256 of an officer's SPKI ‖ signature
 }
 
 // UsedInTime reports whether the warrant was used within its validity period.
@@ -27,29 +28,40 @@ func (w *Warrant) UsedInTime() bool {
 		}
 		return -1
 	}
-	return w.At.Unix() >= seconds(9) && w.At.Unix() <= seconds(10)+int64(warrantSlack/time.Second)
+
+	begun := w.At.Unix() >= seconds(ProposalNotBefore)
+	expired := w.At.Unix() > seconds(ProposalExpires)+int64(warrantSlack/time.Second)
+	return begun && !expired
 }
 
 // CheckVotes checks that enough distinct officers approved exactly this proposal.
 func (w *Warrant) CheckVotes(e Electorate) error {
 	var approved []string
-	n := 0
+	cliVotes := 0
 	for _, v := range w.Votes {
 		if len(v) <= 32 {
 			return violate(w.Leaf, "a vote of its warrant cannot be read")
 		}
 
 		officer, cli, err := e.Signer([32]byte(v[:32]), DecisionApprove, w.Proposal, v[32:])
-		if err != nil || slices.Contains(approved, officer) || e.Asked(string(ProposalField(w.Proposal, 7)), officer) {
+		if err != nil {
 			return violate(w.Leaf, "a vote of its warrant is not from an officer, or is a duplicate")
 		}
+
+		// An officer may have several keys, so duplicates are found by name. Nobody can approve their own request.
+		duplicate := slices.Contains(approved, officer)
+		isRequester := e.Asked(string(ProposalField(w.Proposal, ProposalRequester)), officer)
+		if duplicate || isRequester {
+			return violate(w.Leaf, "a vote of its warrant is not from an officer, or is a duplicate")
+		}
+
 		approved = append(approved, officer)
 		if cli {
-			n++
+			cliVotes++
 		}
 	}
 
-	if err := e.Enough(approved, n); err != nil {
+	if err := e.Enough(approved, cliVotes); err != nil {
 		return violate(w.Leaf, "its warrant has too few approvals: %v", err)
 	}
 
@@ -59,63 +71,83 @@ func (w *Warrant) CheckVotes(e Electorate) error {
 // warrantSlack is how long after its expiry a warrant may still be recorded: it is checked when the restore begins.
 const warrantSlack = time.Hour
 
-// RecoveryWarrant reads the warrant in the leaf that begins a recovery, and checks that it is for continuing
-// from exactly the entries before index, whose tree has this root, under this roster. The caller still has to
-// check its votes. An error is a [*Violation].
+// RecoveryWarrant reads the warrant in the entry l of a recovery. It checks that the warrant is for this ledger and roster, and
+// for continuing from exactly the entries before index, whose tree has the given root. The caller must still call
+// [Warrant.CheckVotes]. An error is a [*Violation].
 func RecoveryWarrant(index uint64, l Leaf, ledger LedgerID, root, roster [32]byte) (*Warrant, error) {
 	known, _ := l.Uint(TagKnown)
 	common, _ := l.Uint(TagCommon)
 	if common > index {
 		return nil, violate(index, "it gives up nothing")
 	}
-	return fileWarrant(index, l, ledger, roster, "recover-ledger", fmt.Sprintf("%d %x %d %d", index, root, common, known))
+	return readWarrant(index, l, ledger, roster, "recover-ledger", fmt.Sprintf("%d %x %d %d", index, root, common, known))
 }
 
 // ReplacementWarrant is [RecoveryWarrant] for an OpReplace leaf. It also checks that the officers named the leaf's checkpoint key.
 func ReplacementWarrant(index uint64, l Leaf, ledger LedgerID, root, roster [32]byte) (*Warrant, error) {
 	spki, _ := l.Get(TagSPKI)
-	return fileWarrant(index, l, ledger, roster, "replace-hsms", fmt.Sprintf("%d %x %x", index, root, sha256.Sum256(spki)))
+	return readWarrant(index, l, ledger, roster, "replace-hsms", fmt.Sprintf("%d %x %x", index, root, sha256.Sum256(spki)))
 }
 
-// fileWarrant reads a warrant that was signed without a server, and requires the act of the action with these words.
-func fileWarrant(index uint64, l Leaf, ledger LedgerID, roster [32]byte, action, words string) (*Warrant, error) {
+// readWarrant reads the warrant in an entry, and checks everything but its signatures. The proposal must be for action, and
+// contain the act that consists of action and words.
+func readWarrant(index uint64, l Leaf, ledger LedgerID, roster [32]byte, action, words string) (*Warrant, error) {
 	list, _ := l.Get(TagWarrant)
 	items, err := ParseList(list)
-	if err != nil || len(items) < 2 {
+	hasProposalAndVote := err == nil && len(items) >= 2
+	if !hasProposalAndVote {
 		return nil, violate(index, "its warrant cannot be read")
 	}
 
 	w := &Warrant{Leaf: index, At: l.Time, Proposal: items[0], Votes: items[1:]}
-	acts, err := ParseList(ProposalField(w.Proposal, 4))
-	hash := Digest("proposal", w.Proposal)
-	places := hash[:]
-	for i := range w.Votes {
-		places = binary.BigEndian.AppendUint64(places, uint64(i))
-	}
 
+	acts, err := ParseList(ProposalField(w.Proposal, ProposalActs))
+	sameAction := string(ProposalField(w.Proposal, ProposalAction)) == action
+	hasAct := err == nil && slices.ContainsFunc(acts, func(act []byte) bool { return string(act) == action+" "+words })
+	sameLedger := bytes.Equal(ProposalField(w.Proposal, ProposalLedger), ledger[:])
+	sameRoster := bytes.Equal(ProposalField(w.Proposal, ProposalRoster), roster[:])
+
+	// A grant is a hash over the proposal and the indexes of its votes. These votes have no entries, so they count from 0.
+	hash := Digest("proposal", w.Proposal)
+	preimage := hash[:]
+	for i := range w.Votes {
+		preimage = binary.BigEndian.AppendUint64(preimage, uint64(i))
+	}
 	grant, _ := l.Hash(TagGrant)
+
 	switch {
-	case err != nil || string(ProposalField(w.Proposal, 2)) != action ||
-		!slices.ContainsFunc(acts, func(act []byte) bool { return string(act) == action+" "+words }):
+	case !sameAction || !hasAct:
 		return nil, violate(index, "its warrant is for something else, not for continuing from the entries before it")
-	case !bytes.Equal(ProposalField(w.Proposal, 1), ledger[:]) || !bytes.Equal(ProposalField(w.Proposal, 6), roster[:]):
+	case !sameLedger || !sameRoster:
 		return nil, violate(index, "its warrant is for another ledger or other officers")
 	case !w.UsedInTime():
 		return nil, violate(index, "its warrant was not in force")
-	case Digest("grant", places) != grant:
+	case Digest("grant", preimage) != grant:
 		return nil, violate(index, "its grant is not that of its warrant")
 	}
 
 	return w, nil
 }
 
-// GenesisGrant returns the grant of leaf 0, which no officer voted for.
+// GenesisGrant returns the grant of entry 0, which no officer voted for.
 func GenesisGrant(acts []byte) [32]byte {
 	proposal := Digest("proposal", acts)
 	return Digest("grant", proposal[:])
 }
 
-// ProposalField returns the value of a tag of a proposal: u16 tag ‖ u32 length ‖ value, each.
+// The tags of those fields of a proposal that verifiers read. Package admin encodes proposals; see docs/reference/encodings.md.
+const (
+	ProposalLedger     = 1 // the ledger's ID
+	ProposalAction     = 2
+	ProposalParameters = 3 // digest of the parameters
+	ProposalActs       = 4 // list of the acts that it would allow
+	ProposalRoster     = 6 // digest of the roster that decides
+	ProposalRequester  = 7
+	ProposalNotBefore  = 9  // u64: seconds since 1970
+	ProposalExpires    = 10 // u64: seconds since 1970
+)
+
+// ProposalField returns the value of one field of an encoded proposal, or nil. Each field is tag u16 ‖ length u32 ‖ value.
 func ProposalField(proposal []byte, tag uint16) []byte {
 	for b := proposal; len(b) >= 6; {
 		n := uint64(binary.BigEndian.Uint32(b[2:]))

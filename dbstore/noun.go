@@ -98,7 +98,7 @@ func ledgerNoun() Noun {
 		WriteAt(putOpenings).KeepsCache(),
 		Write((*Tx).eraseOpenings).KeepsCache(),
 		WriteAt(keepNotes).KeepsCache(),
-		WriteAt(putLasting).KeepsCache(),
+		WriteAt(putDecisionRecord).KeepsCache(),
 		Write(probe).KeepsCache(),
 		WriteAt(putRecovery), // after a recovery, nothing in memory is believed
 

@@ -7,7 +7,8 @@ import (
 	"chancery/audit"
 )
 
-func putLasting(t *Tx, p audit.PutLasting, at *audit.StoredLeaf) error {
+// putDecisionRecord stores the rows of a decision record. The table ledger_lasting has an earlier name of these records.
+func putDecisionRecord(t *Tx, p audit.PutDecisionRecord, at *audit.StoredLeaf) error {
 	return t.Put("INSERT INTO ledger_lasting (idx, data) VALUES (?, ?)", int64(at.Index), p.Rows)
 }
 
@@ -23,10 +24,10 @@ func putRecovery(t *Tx, p audit.PutRecovery, at *audit.StoredLeaf) error {
 	return err
 }
 
-// LastingEntries implements [audit.LastingReader].
-func (s LedgerReader) LastingEntries(ctx context.Context, from, to uint64, fn func(audit.Lasting) error) error {
+// DecisionRecords implements [audit.DecisionReader].
+func (s LedgerReader) DecisionRecords(ctx context.Context, from, to uint64, fn func(audit.DecisionRecord) error) error {
 	return s.db.Each(ctx, func(r *sql.Rows) error {
-		var e audit.Lasting
+		var e audit.DecisionRecord
 		var rows []byte
 		if err := r.Scan(&e.Index, &e.Leaf, &rows); err != nil {
 			return err

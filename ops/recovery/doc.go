@@ -2,7 +2,7 @@
 //
 // One [Table] gives the fate of every ledger operation and every projection, in a recovery and in a restore; a test fails for one
 // that it lacks. This package lists what every CA has, and each feature declares the rest, with replayers of its own. A feature that
-// is off is treated like any other. [Table.Lasting] chooses what the ledger copies into the decision journal.
+// is off is treated like any other. [Table.DecisionRows] chooses what the ledger copies into the decision journal.
 //
 // A recovery appends the lost entries again, with their ID and time, before the entry that carries the officers' warrant. Both
 // verifiers therefore judge them like any others, and the root that the officers sign covers them.

@@ -152,7 +152,7 @@ var otherKinds = []fate.Kind{
 		What: "the server's own records", Recovery: fate.Needless, Restore: fate.Needless,
 		Ops: ops{audit.OpGenesis, audit.OpRestore, audit.OpRecovery, audit.OpConfig, audit.OpKeyProof, audit.OpCounts, audit.OpKeyDrift,
 			audit.OpMemberDevice, audit.OpActivate, audit.OpDeactivate},
-		Rows: rows{audit.Probe{}, audit.PutLasting{}, audit.PutRecovery{}, admin.PutRoster{}, admin.TouchMachine{}, ca.PutSetting{},
+		Rows: rows{audit.Probe{}, audit.PutDecisionRecord{}, audit.PutRecovery{}, admin.PutRoster{}, admin.TouchMachine{}, ca.PutSetting{},
 			admin.LearnSecret{}, ca.PutOnce{}, ca.PutPendingIssuer{}, gather.Spend{},
 			jobs.Put{}, jobs.Claim{}, jobs.Renew{}, jobs.Finish{}, jobs.Retry{}, jobs.GiveUp{}, jobs.Sweep{},
 			notices.PutTrouble{}, notices.EndTrouble{}, notices.TouchTrouble{}, notices.PutReminderScan{}},

@@ -13,14 +13,14 @@ import (
 	"chancery/hsmstore/record"
 )
 
-// namedRow is an element of [audit.Lasting].Rows.
+// namedRow is an element of [audit.DecisionRecord].Rows.
 type namedRow struct {
 	Name string         `json:"name"`
 	Row  jsontext.Value `json:"row"`
 }
 
-// Lasting implements [audit.Options].Lasting. Issuance, signing and encryption pass it without an allocation.
-func (t *Table) Lasting(leaf *audit.Leaf, projections []audit.Projection) ([]byte, error) {
+// DecisionRows implements [audit.Options].DecisionRows. Issuance, signing and encryption pass it without an allocation.
+func (t *Table) DecisionRows(leaf *audit.Leaf, projections []audit.Projection) ([]byte, error) {
 	if leaf == nil {
 		return nil, t.checkWithoutEntry(projections)
 	}
@@ -85,7 +85,7 @@ type entry struct {
 	hash  [32]byte
 }
 
-func (t *Table) decodeEntry(l audit.Lasting) (*entry, error) {
+func (t *Table) decodeEntry(l audit.DecisionRecord) (*entry, error) {
 	leaf, err := audit.DecodeLeaf(l.Leaf)
 	if err != nil {
 		return nil, err

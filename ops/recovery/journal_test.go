@@ -20,7 +20,7 @@ var table = NewTable(features.All())
 
 func TestJournalHoldsNoSecrets(t *testing.T) {
 	secret := [32]byte(bytes.Repeat([]byte{0xff}, 32))
-	rows, err := table.Lasting(&audit.Leaf{Kind: audit.KindEvent, Op: audit.OpMachine}, rows{
+	rows, err := table.DecisionRows(&audit.Leaf{Kind: audit.KindEvent, Op: audit.OpMachine}, rows{
 		admin.PutMachine{Machine: admin.Machine{ID: "1", Name: "app", Secret: secret}},
 		acme.PutBinding{Binding: acme.Binding{ID: "2", Key: secret[:]}},
 	})
@@ -87,12 +87,12 @@ func throughJournal(t *testing.T, written ...audit.Projection) *entry {
 	if err != nil {
 		t.Fatal(err)
 	}
-	text, err := table.Lasting(&leaf, written)
+	text, err := table.DecisionRows(&leaf, written)
 	if err != nil {
 		t.Fatal(err)
 	}
 
-	e, err := table.decodeEntry(audit.Lasting{Leaf: encoded, Rows: text})
+	e, err := table.decodeEntry(audit.DecisionRecord{Leaf: encoded, Rows: text})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -103,7 +103,7 @@ func TestIssuanceIsNotJournaled(t *testing.T) {
 	for _, kind := range []audit.Kind{audit.KindIntent, audit.KindDone} {
 		leaf, with := &audit.Leaf{Kind: kind, Op: audit.OpCertificate}, rows{ca.ReserveSerial{}, ca.PutCertificate{}}
 		allocations := testing.AllocsPerRun(10, func() {
-			if text, err := table.Lasting(leaf, with); text != nil || err != nil {
+			if text, err := table.DecisionRows(leaf, with); text != nil || err != nil {
 				t.Errorf("%s, %v", text, err)
 			}
 		})
@@ -114,7 +114,7 @@ func TestIssuanceIsNotJournaled(t *testing.T) {
 }
 
 func TestWithdrawalNeedsEntry(t *testing.T) {
-	if _, err := table.Lasting(nil, rows{admin.RevokeMachine{ID: "1", At: time.Now()}}); err == nil {
+	if _, err := table.DecisionRows(nil, rows{admin.RevokeMachine{ID: "1", At: time.Now()}}); err == nil {
 		t.Error("a withdrawal is written that no journal would hold")
 	}
 }
@@ -136,7 +136,7 @@ func TestRequestCannotSilenceJournal(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	revoked := []audit.Lasting{{Index: 7, Leaf: encoded, Rows: []byte(`[{"name":"machine-revoked","row":{"ID":"1"}}]`)}}
+	revoked := []audit.DecisionRecord{{Index: 7, Leaf: encoded, Rows: []byte(`[{"name":"machine-revoked","row":{"ID":"1"}}]`)}}
 	passedOver := &Lost{Entries: revoked}
 	passedOver.skip(audit.LeafHash(encoded), "")
 
@@ -146,7 +146,7 @@ func TestRequestCannotSilenceJournal(t *testing.T) {
 	}{
 		"honest":      {&Lost{Entries: revoked}, 1},
 		"passed over": {passedOver, 0},
-		"other rows":  {&Lost{Entries: []audit.Lasting{{Index: 7, Leaf: encoded, Rows: []byte(`[]`)}}}, 0},
+		"other rows":  {&Lost{Entries: []audit.DecisionRecord{{Index: 7, Leaf: encoded, Rows: []byte(`[]`)}}}, 0},
 	} {
 		own := &Lost{Entries: revoked}
 		own.Skip(c.request)
@@ -170,7 +170,7 @@ func FuzzDecisionJournal(f *testing.F) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		for _, l := range append(d.Entries, audit.Lasting{Leaf: leaf, Rows: rows}) {
+		for _, l := range append(d.Entries, audit.DecisionRecord{Leaf: leaf, Rows: rows}) {
 			if e, err := table.decodeEntry(l); err == nil && e.hash != audit.LeafHash(l.Leaf) {
 				t.Error("an entry has another hash than its leaf")
 			}

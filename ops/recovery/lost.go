@@ -18,9 +18,9 @@ import (
 
 // Lost is what the journals know and the database lacks. A request carries it, so that any node can carry the request out.
 type Lost struct {
-	Common  uint64             `json:"common"` // see [audit.Loss]
-	Entries []audit.Lasting    `json:"entries"`
-	Serials []audit.LostSerial `json:"serials"`
+	Common  uint64                 `json:"common"` // see [audit.Loss]
+	Entries []audit.DecisionRecord `json:"entries"`
+	Serials []audit.LostSerial     `json:"serials"`
 	// Skipped are entries that are not to be put back, by leaf hash in hex, with the reason; "": not worth a mention.
 	Skipped   map[string]string `json:"skipped"`
 	StillHeld int               `json:"still_held"` // releases of holds that the database has
@@ -40,7 +40,7 @@ func (t *Table) Gather(losses ...audit.Loss) *Lost {
 		}
 	}
 
-	slices.SortStableFunc(l.Entries, func(a, b audit.Lasting) int { return cmp.Compare(a.Index, b.Index) })
+	slices.SortStableFunc(l.Entries, func(a, b audit.DecisionRecord) int { return cmp.Compare(a.Index, b.Index) })
 	l.gatherSerials(t, losses)
 	return l
 }

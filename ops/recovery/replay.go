@@ -23,7 +23,7 @@ import (
 type Database struct {
 	Ledger interface {
 		audit.Reader
-		audit.LastingReader
+		audit.DecisionReader
 		Events(ctx context.Context, below uint64, limit int) ([]audit.StoredLeaf, error)
 	}
 	Admin interface {
@@ -53,7 +53,7 @@ type Replayer struct {
 
 	size    uint64           // of the ledger, as far as it was read
 	events  []*entry         // that later entries are judged by
-	present map[entryID]bool // lasting entries
+	present map[entryID]bool // decision records
 }
 
 // entryID is what an entry keeps when it is put back.
@@ -100,7 +100,7 @@ func (p *Replayer) read(ctx context.Context, size uint64) error {
 	}
 
 	slices.Reverse(found)
-	err := p.db.Ledger.LastingEntries(ctx, p.size, size, func(l audit.Lasting) error {
+	err := p.db.Ledger.DecisionRecords(ctx, p.size, size, func(l audit.DecisionRecord) error {
 		leaf, err := audit.DecodeLeaf(l.Leaf)
 		p.present[entryID{leaf.ID, leaf.Kind}] = true
 		return err

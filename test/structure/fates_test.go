@@ -25,7 +25,7 @@ func TestEveryRecordHasAFate(t *testing.T) {
 
 		for _, op := range k.Ops {
 			ops[op]++
-			rows, err := fates.Lasting(&audit.Leaf{Kind: audit.KindEvent, Op: op}, nil)
+			rows, err := fates.DecisionRows(&audit.Leaf{Kind: audit.KindEvent, Op: op}, nil)
 			if err != nil || (rows != nil) != (k.Recovery == fate.Returns) {
 				t.Errorf("operation %s must be journaled if, and only if, %q return in a recovery (%v)", op, k.What, err)
 			}

@@ -104,7 +104,7 @@ func (s *storage) openLedger(ctx context.Context) (err error) {
 		Build:                s.build,
 		Journal:              s.journal,
 		Decisions:            s.decisions,
-		Lasting:              recovery.NewTable(features.All()).Lasting,
+		DecisionRows:         recovery.NewTable(features.All()).DecisionRows,
 		Anchor:               anchor,
 		Log:                  s.log,
 		Shared:               s.db.Shared(),

@@ -143,13 +143,13 @@ func (r *recoverer) extend(ctx context.Context, j *audit.Journal, at uint64) err
 // openLedger opens the ledger without its sequencer. shared: other nodes may be writing.
 func (r *recoverer) openLedger(ctx context.Context, shared bool) (err error) {
 	r.ledger, err = audit.Open(ctx, r.db, audit.Options{
-		Node:    r.cfg.NodeID,
-		Build:   r.build,
-		Journal: r.journal,
-		Lasting: fates().Lasting,
-		Recover: true,
-		Shared:  shared,
-		Log:     r.log,
+		Node:         r.cfg.NodeID,
+		Build:        r.build,
+		Journal:      r.journal,
+		DecisionRows: fates().DecisionRows,
+		Recover:      true,
+		Shared:       shared,
+		Log:          r.log,
 	})
 	if err != nil {
 		return err
