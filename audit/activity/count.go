@@ -1,8 +1,10 @@
 // Package activity answers who used a key, for what, how often and when.
 //
 // A [Counter] follows the ledger and keeps one row for each key, day (UTC), action and requester. The rows are derived data: no
-// signature waits for them, and a ledger that is older than they are is counted from its start. A report adds the few entries that
-// are not counted yet, so it is exact. Only what was done counts. Self-tests do not, nor operations that failed.
+// signature waits for them, and a ledger that predates them is counted from its beginning. A report adds the few entries that are
+// not counted yet, so it is exact. Only operations with a done entry count, and a key's self-tests do not.
+//
+// Begin with count.go, which writes the rows. report.go reads them, and period.go parses the periods that users type.
 package activity
 
 import (
@@ -51,7 +53,7 @@ func (u Use) plus(other Use) Use {
 	return u
 }
 
-// Put adds the counts of the entries From to To-1. audit.ErrConflict if another node has counted them.
+// Put adds the counts of the entries From..To-1. It fails with audit.ErrConflict if another node has counted them already.
 type Put struct {
 	From, To uint64
 	Counts   []Count
@@ -80,15 +82,16 @@ type Counter struct {
 }
 
 const (
-	stepEntries = 4096 // counted in one commit
-	fewEntries  = 256  // are left to the reports, so that an idle server writes nothing
+	stepEntries = 4096 // the most entries that one commit counts
+	fewEntries  = 256  // fewer new entries are left for the reports to count, so that an idle server writes nothing
 	idlePause   = time.Second
 )
 
 // Run counts until ctx is done. With a backlog it takes a third of one core at most.
 func (c *Counter) Run(ctx context.Context) error {
 	for {
-		begun, pause := time.Now(), idlePause
+		begun := time.Now()
+		pause := idlePause
 		more, err := c.Step(ctx)
 		if more {
 			pause = 2 * time.Since(begun)
@@ -111,26 +114,28 @@ func (c *Counter) Step(ctx context.Context) (more bool, err error) {
 	size := c.Size()
 	from, err := c.Storage.Counted(ctx)
 	if err != nil {
-		return false, err
+		return false, fmt.Errorf("reading how many entries are counted: %w", err)
 	}
 	if size < from+fewEntries {
 		return false, nil
 	}
 
 	to := min(size, from+stepEntries)
-	counts, err := c.read(ctx, from, to, func([32]byte) bool { return true })
+	counts, err := c.countEntries(ctx, from, to, func([32]byte) bool { return true })
 	if err != nil {
 		return false, err
 	}
+
+	// A conflict means that another node has stored the same counts first.
 	if err := c.Write(ctx, Put{From: from, To: to, Counts: counts}); err != nil && !errors.Is(err, audit.ErrConflict) {
-		return false, err
+		return false, fmt.Errorf("storing the counts: %w", err)
 	}
 
 	return to < size, nil
 }
 
-// read counts the operations of some keys that the entries from..to-1 complete.
-func (c *Counter) read(ctx context.Context, from, to uint64, wanted func(key [32]byte) bool) ([]Count, error) {
+// countEntries counts the operations of the wanted keys whose done entries are among from..to-1.
+func (c *Counter) countEntries(ctx context.Context, from, to uint64, wanted func(key [32]byte) bool) ([]Count, error) {
 	intents := map[uint64]audit.Leaf{}
 	var done []audit.Leaf
 	visit := func(index uint64, raw []byte) error {
@@ -151,6 +156,7 @@ func (c *Counter) read(ctx context.Context, from, to uint64, wanted func(key [32
 
 	counts := tally{}
 	for _, closing := range done {
+		// The key and the requester are in the intent, which may lie before the range.
 		if closing.Closes < from {
 			if err := c.Leaves(ctx, closing.Closes, closing.Closes+1, visit); err != nil {
 				return nil, fmt.Errorf("reading entry %d: %w", closing.Closes, err)
@@ -168,7 +174,7 @@ func (c *Counter) read(ctx context.Context, from, to uint64, wanted func(key [32
 	return slices.Collect(maps.Values(counts)), nil
 }
 
-// tally has counts under their own values without number and times.
+// tally adds up uses. Its map key is a Count with only the key, day, requester and action set.
 type tally map[Count]Count
 
 func (t tally) add(key [32]byte, u Use) {
@@ -178,13 +184,14 @@ func (t tally) add(key [32]byte, u Use) {
 	t[id] = sum
 }
 
-// ACME stands for all ACME accounts, of which a CA can have one for each certificate.
+// ACME is the requester under which all ACME accounts are counted together, because a CA can have an account for each
+// certificate.
 const ACME = "acme"
 
 // Refused is the action of a decryption that released nothing, as the ciphertext or its context was wrong.
 const Refused = "decrypt-refused"
 
-// actions are the words for operations that are one use, and for the actions in a list of uses. Others keep their own.
+// actions maps the names of operations, and of the actions in a batch of uses, to the words of reports. Others keep their names.
 var actions = map[string]string{
 	"cms": "sign", "code": "sign", "digest": "sign", "openpgp": "sign", "xml": "sign", "stamp": "timestamp", "answer": "ocsp",
 	"request": "certificate-request", "seal": "encrypt", "open": "decrypt", "wrapped-key": "data-key", "reseal-from": "re-encrypt-from",
@@ -194,7 +201,7 @@ var actions = map[string]string{
 // Word returns what reports call an operation or an action.
 func Word(action string) string { return cmp.Or(actions[action], action) }
 
-// UsesOf returns what an intent stands for, by requester and action. closing may be zero.
+// UsesOf returns the uses that an intent stands for, by requester and action. closing is its done entry, or zero.
 func UsesOf(intent, closing audit.Leaf) (out []Use) {
 	at := intent.Time.UTC().Truncate(time.Second)
 	add := func(requester, action string, n uint64) {
@@ -218,6 +225,7 @@ func UsesOf(intent, closing audit.Leaf) (out []Use) {
 		return out
 	}
 
+	// A use whose result was withheld does not count, except as a refused decryption.
 	listed, _ := intent.Uses() // none if they cannot be read
 	for position, u := range listed.List {
 		switch {

@@ -44,12 +44,12 @@ type Period struct {
 // Presets are the usual periods. The first is the default.
 var Presets = []string{"30d", "today", "7d", "this-month", "last-month", "12m", "all"}
 
-// ParsePeriod reads a period such as one of [Presets], 90d or 2026-Q4, or else two dates of which either may be "".
+// ParsePeriod reads either a preset, such as one of [Presets], 90d or 2026-Q4, or two dates, of which one may be "".
 func ParsePeriod(preset, from, to string, now time.Time) (Period, error) {
 	today := DayOf(now)
 	p := Period{To: today}
 	if from == "" && to == "" {
-		return named(strings.Join(strings.Fields(strings.ToLower(preset)), "-"), today)
+		return parsePreset(strings.Join(strings.Fields(strings.ToLower(preset)), "-"), today)
 	}
 	if preset != "" {
 		return Period{}, errors.New("give a period or dates, not both")
@@ -71,7 +71,8 @@ func ParsePeriod(preset, from, to string, now time.Time) (Period, error) {
 	return p, nil
 }
 
-func named(preset string, today Day) (Period, error) {
+// parsePreset reads a period that is given by a name, in lower case and with hyphens for spaces.
+func parsePreset(preset string, today Day) (Period, error) {
 	month := today.Time().AddDate(0, 0, 1-today.Time().Day())
 	year := month.AddDate(0, 1-int(month.Month()), 0)
 	monday := today - Day(today.Time().Weekday()+6)%7

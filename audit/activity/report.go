@@ -24,13 +24,16 @@ type DayCount struct {
 	Count uint64 `json:"count"`
 }
 
-// recent counts the entries that the rows do not cover, unless they are too many for a page.
-func (c *Counter) recent(ctx context.Context, counted uint64, wanted func([32]byte) bool) (counts []Count, uncounted uint64, err error) {
+// countRecent counts the entries that the rows do not cover yet. If they are too many to read for one report, it returns only
+// their number, as uncounted.
+func (c *Counter) countRecent(
+	ctx context.Context, counted uint64, wanted func([32]byte) bool,
+) (counts []Count, uncounted uint64, err error) {
 	size := c.Size()
 	if size > counted+stepEntries {
 		return nil, size - counted, nil
 	}
-	counts, err = c.read(ctx, counted, size, wanted)
+	counts, err = c.countEntries(ctx, counted, size, wanted)
 	return counts, 0, err
 }
 
@@ -40,7 +43,7 @@ func (c *Counter) Report(ctx context.Context, keys [][32]byte, p Period) (Report
 	if err != nil {
 		return Report{}, err
 	}
-	recent, uncounted, err := c.recent(ctx, counted, func(key [32]byte) bool { return slices.Contains(keys, key) })
+	recent, uncounted, err := c.countRecent(ctx, counted, func(key [32]byte) bool { return slices.Contains(keys, key) })
 	if err != nil {
 		return Report{}, err
 	}
@@ -64,7 +67,7 @@ func (c *Counter) Report(ctx context.Context, keys [][32]byte, p Period) (Report
 // ByRequester sums the uses of each requester over all actions.
 func (r Report) ByRequester() []Use { return sum(r.Uses, func(Use) string { return "" }) }
 
-// sum adds up the uses that have the same requester and action, the most frequent first.
+// sum adds up the uses that have the same requester, and for which action returns the same. The most frequent come first.
 func sum(uses []Use, action func(Use) string) []Use {
 	sums := map[[2]string]Use{}
 	for _, u := range uses {
@@ -94,7 +97,7 @@ func (c *Counter) LastUses(ctx context.Context, keys [][32]byte) (map[[32]byte]t
 		}
 	}
 
-	recent, _, err := c.recent(ctx, counted, func(key [32]byte) bool { _, asked := out[key]; return asked })
+	recent, _, err := c.countRecent(ctx, counted, func(key [32]byte) bool { _, asked := out[key]; return asked })
 	if err != nil {
 		return nil, err
 	}

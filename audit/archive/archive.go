@@ -19,16 +19,16 @@ import (
 	"chancery/audit"
 )
 
-// Archive writes stretches to a store, and reads them. Whatever it returns has the digest that the stretch's record leads to; all
-// errors of reading are a [*FileError].
+// Archive writes stretches to a store, and reads them. It returns only content that matches the stretch's record. A file that
+// cannot be read gives a [*FileError].
 type Archive struct {
 	store Store
-	turns chan struct{} // one for each transfer in progress
+	turns chan struct{} // a semaphore that limits concurrent reads
 
 	mu       sync.Mutex
-	recent   []cachedFile // oldest first
-	bytes    int
-	suspects []*FileError
+	recent   []cachedFile // the cache, oldest first
+	bytes    int          // its total size
+	suspects []*FileError // see [Archive.TakeSuspects]
 }
 
 type cachedFile struct {
@@ -75,15 +75,19 @@ func (a *Archive) Write(ctx context.Context, ledger audit.LedgerID, c *Contents)
 		return Record{}, err
 	}
 
+	// The list of digests comes last, so a folder that has it is complete.
 	return r, a.put(ctx, r.Folder+"/"+sumsFile, sums)
 }
 
-// put stores a file. A store that refuses to write a name twice may have it from an earlier attempt.
+// put stores a file.
 func (a *Archive) put(ctx context.Context, name string, data []byte) error {
 	err := a.store.Put(ctx, name, data)
 	if err == nil {
 		return nil
 	}
+
+	// A write-once store refuses a name that an earlier attempt has written. That is as good as success if the content is the
+	// same.
 	if have, again := a.store.Get(ctx, name); again == nil && bytes.Equal(have, data) {
 		return nil
 	}
@@ -101,7 +105,8 @@ func (a *Archive) putVerified(ctx context.Context, f file, data []byte) error {
 
 const labelFile = "ledger.txt"
 
-// Label notes in the store whose archive it is, unless that is there. It shows that the store works before anything is due.
+// Label writes the ledger's name to the store, unless it is there already. That shows that the store works before anything is
+// due.
 func (a *Archive) Label(ctx context.Context, ledger audit.LedgerID, origin string) error {
 	f := labelOf(ledger)
 	text := fmt.Appendf(nil, "%s\n%x\n", origin, ledger[:])
@@ -131,8 +136,8 @@ func (r Record) file(name string) file { return file{r.Folder + "/" + name, r.St
 
 func (f file) fails(cause error) *FileError { return &FileError{f.name, f.holds, f.from, cause} }
 
-// damaged remembers a file of a stretch for [Archive.TakeSuspects].
-func (a *Archive) damaged(e *FileError) error {
+// noteDamage remembers a missing or altered file of a stretch for [Archive.TakeSuspects], and returns its error.
+func (a *Archive) noteDamage(e *FileError) error {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if e.From != audit.NoIndex && len(a.suspects) < maxSuspects {
@@ -157,7 +162,7 @@ func hasDigest(want Hash) opener {
 	return func(stored []byte) ([]byte, bool) { return stored, sha256.Sum256(stored) == want }
 }
 
-// fetch reads a file from the store.
+// fetch reads a file from the store, and returns its content if open accepts it.
 func (a *Archive) fetch(ctx context.Context, f file, open opener) ([]byte, error) {
 	if a == nil || a.store == nil {
 		return nil, f.fails(ErrNoStore)
@@ -172,10 +177,10 @@ func (a *Archive) fetch(ctx context.Context, f file, open opener) ([]byte, error
 
 	stored, err := a.store.Get(ctx, f.name)
 	if errors.Is(err, fs.ErrNotExist) {
-		return nil, a.damaged(f.fails(a.whyMissing(ctx, f)))
+		return nil, a.noteDamage(f.fails(a.whyMissing(ctx, f)))
 	}
 	if errors.Is(err, ErrAltered) {
-		return nil, a.damaged(f.fails(err))
+		return nil, a.noteDamage(f.fails(err))
 	}
 	if err != nil {
 		return nil, f.fails(err)
@@ -183,13 +188,13 @@ func (a *Archive) fetch(ctx context.Context, f file, open opener) ([]byte, error
 
 	content, ok := open(stored)
 	if !ok {
-		return nil, a.damaged(f.fails(ErrAltered))
+		return nil, a.noteDamage(f.fails(ErrAltered))
 	}
 
 	return content, nil
 }
 
-// whyMissing tells the loss of one file from a store that has nothing of the ledger.
+// whyMissing distinguishes the loss of one file from a store that has nothing of this ledger, such as an empty mount point.
 func (a *Archive) whyMissing(ctx context.Context, f file) error {
 	ledger, _, _ := strings.Cut(f.name, "/")
 	if _, err := a.store.Get(ctx, ledger+"/"+labelFile); errors.Is(err, fs.ErrNotExist) {
@@ -215,7 +220,8 @@ func (a *Archive) fetchCached(ctx context.Context, f file, open opener) ([]byte,
 	a.recent = append(a.recent, cachedFile{f.name, data, time.Now()})
 	a.bytes += len(data)
 
-	for len(a.recent) > 1 && (a.bytes > cachedBytes || len(a.recent) > cachedFiles) {
+	// The newest file always stays, however large it is.
+	for len(a.recent) > 1 && a.cacheIsOverfull() {
 		a.dropOldest()
 	}
 
@@ -243,12 +249,14 @@ func (a *Archive) cached(name string) ([]byte, bool) {
 	return nil, false
 }
 
+func (a *Archive) cacheIsOverfull() bool { return a.bytes > cachedBytes || len(a.recent) > cachedFiles }
+
 func (a *Archive) dropOldest() {
 	a.bytes -= len(a.recent[0].data)
 	a.recent = slices.Delete(a.recent, 0, 1)
 }
 
-// Fresh returns a view of the same store that has read nothing yet.
+// Fresh returns a view of the same store with an empty cache.
 func (a *Archive) Fresh() *Archive {
 	if a == nil {
 		return New(nil)

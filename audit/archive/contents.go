@@ -22,7 +22,7 @@ type Contents struct {
 	Certificates []Certificate // by done entry
 	Evidence     []Indexed     // by intent
 	Checkpoints  []string      // signed, of sizes above From up to To, ascending
-	Orders       []Order       // that had ended when it was archived, whenever they began
+	Orders       []Order       // those that had ended when it was archived, whenever they began
 }
 
 // To returns the first entry after the stretch.
@@ -116,7 +116,7 @@ func (c *Contents) files() (map[string][]byte, error) {
 	return out, err
 }
 
-// derivedFiles returns the files that follow from the entries.
+// derivedFiles returns the files that can be computed from the entries: the tiles of hashes, and the index of uses.
 func (c *Contents) derivedFiles() (map[string][]byte, error) {
 	rows, err := c.Index()
 	if err != nil {
@@ -265,6 +265,8 @@ func intentsIn(index []byte, subject int64) (intents []uint64) {
 	const size = 16
 	subjectAt := func(i int) int64 { return int64(binary.BigEndian.Uint64(index[i*size:])) }
 	rows := len(index) / size
+
+	// The rows have a fixed size and are sorted by subject, so the file can be searched without decoding it.
 	for i := sort.Search(rows, func(i int) bool { return subjectAt(i) >= subject }); i < rows && subjectAt(i) == subject; i++ {
 		intents = append(intents, binary.BigEndian.Uint64(index[i*size+8:]))
 	}

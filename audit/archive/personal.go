@@ -22,7 +22,7 @@ const (
 	InArchive  Place = 2
 )
 
-// Key encrypts the openings of one stretch. With the zero value there are none.
+// Key encrypts the openings of one stretch with AES-256-GCM. The zero value means that the stretch has none.
 type Key [32]byte
 
 // Personal is the state of the openings of a stretch.
@@ -33,7 +33,7 @@ type Personal struct {
 	Revision int64     // counts the erasures in the stretch
 }
 
-// file returns the copy that the key encrypts.
+// file returns the file that the key encrypts. Its name is derived from the key, so a new key never overwrites an older copy.
 func (k Key) file(r Record) file {
 	name := audit.Digest("archive-personal", k[:])
 	return file{fmt.Sprintf("%s/personal-%x.bin", r.Folder, name[:16]), "personal data of " + r.String(), r.From}
@@ -71,6 +71,7 @@ func (a *Archive) WritePersonal(ctx context.Context, s Stretch, all []audit.Stor
 		return Personal{}, err
 	}
 
+	// The folder is the associated data, which binds the ciphertext to this stretch.
 	encrypted := aead.Seal(nil, nil, encodeIndexed(values), []byte(s.Folder))
 	return p, a.putVerified(ctx, p.Key.file(s.Record), encrypted)
 }

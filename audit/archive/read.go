@@ -32,12 +32,14 @@ func (a *Archive) digestOf(ctx context.Context, r Record, name string) (h Hash, 
 	return h, malformed(r, sumsFile, fmt.Errorf("it does not list %s", name))
 }
 
-// malformed is the error for a file that is as the record says, and yet wrong: no archiver wrote that record.
+// malformed returns the error for a file that has the recorded digest and is still invalid. The store is not to blame for that:
+// no archiver wrote such a record, so the error wraps audit.ErrTampered.
 func malformed(r Record, name string, why error) error {
 	return r.file(name).fails(fmt.Errorf("%w: %w", audit.ErrTampered, why))
 }
 
-func (a *Archive) listed(ctx context.Context, r Record, name string) ([]byte, error) {
+// readListed returns a file of a stretch, checked against the digest that SHA256SUMS lists for it.
+func (a *Archive) readListed(ctx context.Context, r Record, name string) ([]byte, error) {
 	digest, err := a.digestOf(ctx, r, name)
 	if err != nil {
 		return nil, err
@@ -45,8 +47,9 @@ func (a *Archive) listed(ctx context.Context, r Record, name string) ([]byte, er
 	return a.fetchCached(ctx, r.file(name), hasDigest(digest))
 }
 
-func decoded[T any](ctx context.Context, a *Archive, r Record, name string, decode func([]byte) ([]T, error)) ([]T, error) {
-	b, err := a.listed(ctx, r, name)
+// readDecoded is [Archive.readListed] followed by decode.
+func readDecoded[T any](ctx context.Context, a *Archive, r Record, name string, decode func([]byte) ([]T, error)) ([]T, error) {
+	b, err := a.readListed(ctx, r, name)
 	if err != nil {
 		return nil, err
 	}
@@ -59,22 +62,22 @@ func decoded[T any](ctx context.Context, a *Archive, r Record, name string, deco
 
 // Bundle returns the entries of the n-th tile of the ledger.
 func (a *Archive) Bundle(ctx context.Context, r Record, n uint64) ([][]byte, error) {
-	return decoded(ctx, a, r, audit.TilePath("entries", n, audit.TileWidth), decodeBundle)
+	return readDecoded(ctx, a, r, audit.TilePath("entries", n, audit.TileWidth), decodeBundle)
 }
 
 // Tile returns the n-th tile of level 0.
 func (a *Archive) Tile(ctx context.Context, r Record, n uint64) ([]byte, error) {
-	return a.listed(ctx, r, audit.TilePath("0", n, audit.TileWidth))
+	return a.readListed(ctx, r, audit.TilePath("0", n, audit.TileWidth))
 }
 
 // Certificates returns [Contents.Certificates].
 func (a *Archive) Certificates(ctx context.Context, r Record) ([]Certificate, error) {
-	certs, err := decoded(ctx, a, r, inventoryFile, decodeLines[Certificate])
+	certs, err := readDecoded(ctx, a, r, inventoryFile, decodeLines[Certificate])
 	if err != nil {
 		return nil, err
 	}
 
-	ders, err := decoded(ctx, a, r, certificatesFile, decodeIndexed)
+	ders, err := readDecoded(ctx, a, r, certificatesFile, decodeIndexed)
 	if err != nil {
 		return nil, err
 	}
@@ -91,28 +94,35 @@ func (a *Archive) Certificates(ctx context.Context, r Record) ([]Certificate, er
 
 // Evidence returns [Contents.Evidence].
 func (a *Archive) Evidence(ctx context.Context, r Record) ([]Indexed, error) {
-	return decoded(ctx, a, r, evidenceFile, decodeIndexed)
+	return readDecoded(ctx, a, r, evidenceFile, decodeIndexed)
 }
 
 // Checkpoints returns [Contents.Checkpoints].
 func (a *Archive) Checkpoints(ctx context.Context, r Record) ([]string, error) {
-	return decoded(ctx, a, r, checkpointsFile, decodeNotes)
+	return readDecoded(ctx, a, r, checkpointsFile, decodeNotes)
 }
 
 // IntentsOf returns the intents of a stretch that may list a subject, ascending.
 func (a *Archive) IntentsOf(ctx context.Context, r Record, subject int64) ([]uint64, error) {
-	if span := r.Summary.Subjects; len(span) != 2 || subject < span[0] || subject > span[1] {
+	// The summary has the range of the stretch's subjects, which can save reading its index.
+	span := r.Summary.Subjects
+	if len(span) != 2 {
 		return nil, nil
 	}
-	index, err := a.listed(ctx, r, usesFile)
+	if subject < span[0] || subject > span[1] {
+		return nil, nil
+	}
+	index, err := a.readListed(ctx, r, usesFile)
 	if err != nil {
 		return nil, err
 	}
 	return intentsIn(index, subject), nil
 }
 
-// Read reads every file of a stretch from the store, and checks that those which follow from the entries do.
+// Read reads every file of a stretch from the store, except its personal values. It also checks the files that can be computed
+// from the entries against them.
 func (a *Archive) Read(ctx context.Context, r Record) (c *Contents, err error) {
+	// Bypass the cache, because the point is to see what the store has now.
 	a = a.Fresh()
 	c = &Contents{From: r.From}
 	if c.Certificates, err = a.Certificates(ctx, r); err != nil {
@@ -125,7 +135,7 @@ func (a *Archive) Read(ctx context.Context, r Record) (c *Contents, err error) {
 	if c.Checkpoints, err = a.Checkpoints(ctx, r); err != nil {
 		return nil, err
 	}
-	if c.Orders, err = decoded(ctx, a, r, ordersFile, decodeLines[Order]); err != nil {
+	if c.Orders, err = readDecoded(ctx, a, r, ordersFile, decodeLines[Order]); err != nil {
 		return nil, err
 	}
 	if c.Leaves, err = a.leaves(ctx, r); err != nil {
@@ -142,7 +152,7 @@ func (a *Archive) Read(ctx context.Context, r Record) (c *Contents, err error) {
 
 	for name, want := range derived {
 		g.Go(func() error {
-			have, err := a.listed(each, r, name)
+			have, err := a.readListed(each, r, name)
 			if err == nil && !bytes.Equal(have, want) {
 				return malformed(r, name, errors.New("it does not follow from the entries"))
 			}

@@ -2,9 +2,9 @@ package archive
 
 import "time"
 
-// The changes to the database by which history leaves it. All but [Put] have no entry, and can be repeated.
+// The projections by which history leaves the database. Only [Put] commits with an entry; the others have none, and can be repeated.
 type (
-	// Claim makes a node the one that archives until a time; audit.ErrConflict if another one is.
+	// Claim takes a lease that makes a node the only one to archive; audit.ErrConflict if another node holds it.
 	Claim struct {
 		Node       string
 		Now, Until time.Time
@@ -14,7 +14,7 @@ type (
 		From, To uint64
 		Raw      []byte
 	}
-	// DropEntries deletes the archived entries From..To-1 except some, and the checkpoints of these sizes.
+	// DropEntries deletes the archived entries From..To-1 that are not in Except, and the checkpoints of these sizes.
 	DropEntries struct {
 		From, To uint64
 		Except   []uint64
@@ -39,7 +39,8 @@ type (
 		Stretch uint64 // its first entry
 		Done    []uint64
 	}
-	// PutPersonal makes the encrypted copy the one that counts; audit.ErrConflict if something was erased since Revision.
+	// PutPersonal makes the encrypted copy the one that counts. It is a compare-and-swap on Revision: audit.ErrConflict if
+	// something was erased since the copy was made, which the copy would bring back.
 	PutPersonal struct {
 		Stretch uint64
 		Personal

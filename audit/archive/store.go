@@ -34,11 +34,12 @@ func (d Folder) Put(_ context.Context, name string, data []byte) error {
 
 // Get implements [Store].
 func (d Folder) Get(_ context.Context, name string) ([]byte, error) {
-	if err := d.exists(); err != nil {
+	if err := d.checkExists(); err != nil {
 		return nil, err
 	}
 
-	f, err := os.OpenFile(filepath.Join(string(d), name), os.O_RDONLY|syscall.O_NONBLOCK, 0) // a pipe would wait for a writer
+	// Anyone who can write to the folder could put a named pipe here. Without O_NONBLOCK, opening that would wait forever.
+	f, err := os.OpenFile(filepath.Join(string(d), name), os.O_RDONLY|syscall.O_NONBLOCK, 0)
 	if err != nil {
 		return nil, err
 	}
@@ -60,10 +61,13 @@ func (d Folder) Get(_ context.Context, name string) ([]byte, error) {
 	return data, nil
 }
 
-// maxFile is the limit of buckets and of chancery-verify too. It keeps anyone who can write to the folder from using up the memory.
+// maxFile keeps anyone who can write to the folder from using up the server's memory. Buckets and chancery-verify have the same
+// limit.
 const maxFile = 256 << 20
 
-func (d Folder) exists() error {
+// checkExists fails if the folder itself is missing. The error does not wrap fs.ErrNotExist, which would mean that a file is
+// lost.
+func (d Folder) checkExists() error {
 	_, err := os.Stat(string(d))
 	if errors.Is(err, fs.ErrNotExist) {
 		return fmt.Errorf("the folder %s does not exist; create or mount it", string(d))
@@ -74,7 +78,7 @@ func (d Folder) exists() error {
 // makeFolder makes a folder and those above it, durably.
 func (d Folder) makeFolder(name string) error {
 	if name == "." {
-		return d.exists()
+		return d.checkExists()
 	}
 
 	path := filepath.Join(string(d), name)
@@ -107,7 +111,7 @@ var (
 // FileError names a file of the archive that cannot be used.
 type FileError struct {
 	Name  string
-	Holds string
+	Holds string // what the file contains, in words
 	From  uint64 // the first entry of its stretch; audit.NoIndex if it belongs to none
 	Cause error
 }

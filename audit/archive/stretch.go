@@ -10,7 +10,7 @@ import (
 	"chancery/audit"
 )
 
-// Block is the number of entries below one full tile of level 1. No stretch reaches into two blocks.
+// Block is the number of entries below one full tile of level 1. A stretch never crosses the boundary between two blocks.
 const Block = audit.TileWidth * audit.TileWidth
 
 // Hash is a SHA-256 value, in JSON as hex.
@@ -28,13 +28,14 @@ func (h *Hash) UnmarshalText(text []byte) error {
 	return err
 }
 
-// Record is what the entry of a stretch commits to.
+// Record describes a stretch. The stretch's entry in the ledger commits to it, and through Sums to every file but the personal
+// values.
 type Record struct {
 	Version int    `json:"version"`
 	From    uint64 `json:"from"`
 	To      uint64 `json:"to"` // the first entry after it
 	Folder  string `json:"folder"`
-	Sums    Hash   `json:"sums"` // of the file that lists the others
+	Sums    Hash   `json:"sums"` // digest of SHA256SUMS, which lists the digests of the other files
 	// Certificates that expired before the day of the Horizon may have left the database. It is no later than the latest
 	// [Summary.Last] so far, and unlike the clock it never goes back.
 	Horizon time.Time `json:"horizon"`
@@ -49,8 +50,8 @@ type Summary struct {
 	Last     time.Time  `json:"last"`      // date of the last entry
 	Kept     []uint64   `json:"kept"`      // entries that stay in the database, ascending
 	KeptHash Hash       `json:"kept_hash"` // over their indexes and leaf hashes
-	Expiring []Expiring `json:"expiring"`  // the certificates of the other entries, by ascending day
-	Attempts []Attempts `json:"attempts"`  // of the other entries
+	Expiring []Expiring `json:"expiring"`  // the certificates of the entries that leave, by ascending day
+	Attempts []Attempts `json:"attempts"`  // of the entries that leave
 	Nodes    []string   `json:"nodes"`     // that wrote intents
 	Vouching []string   `json:"vouching"`  // signed checkpoints that may be the first to cover a new checkpoint key
 	Subjects []int64    `json:"subjects"`  // the smallest and the largest number in the index of uses, if it has any
@@ -88,8 +89,8 @@ type Attempts struct {
 type Stretch struct {
 	Record
 	Raw      []byte // the record as its entry commits to it
-	Entry    uint64
-	Cleared  bool // what leaves the database with the entries has left
+	Entry    uint64 // index of that entry
+	Cleared  bool   // the rows that leave with its entries have been deleted
 	Personal Personal
 }
 
@@ -103,12 +104,23 @@ func ParseRecord(raw []byte) (Record, error) {
 		return r, fmt.Errorf("%w: the archive has a stretch of version %d; run a newer version of Chancery", audit.ErrSchema, r.Version)
 	}
 
-	whole := r.From%audit.TileWidth == 0 && r.To%audit.TileWidth == 0 && r.To < audit.AllEntries
-	if !whole || r.From >= r.To || r.From/Block != (r.To-1)/Block || !folderName.MatchString(r.Folder) {
+	// The record comes from the database, and its folder becomes part of a path, so the name must have the exact form.
+	if !r.hasValidRange() || !folderName.MatchString(r.Folder) {
 		return r, fmt.Errorf("%w: the record of the archived stretch from entry %d is malformed", audit.ErrTampered, r.From)
 	}
 
 	return r, nil
+}
+
+// hasValidRange reports whether the stretch consists of one or more whole tiles within one block.
+func (r Record) hasValidRange() bool {
+	if r.From >= r.To || r.To >= audit.AllEntries {
+		return false
+	}
+
+	wholeTiles := r.From%audit.TileWidth == 0 && r.To%audit.TileWidth == 0
+	oneBlock := r.From/Block == (r.To-1)/Block
+	return wholeTiles && oneBlock
 }
 
 func (r Record) String() string { return fmt.Sprintf("entries %d to %d", r.From, r.To-1) }
@@ -117,7 +129,7 @@ func (r Record) String() string { return fmt.Sprintf("entries %d to %d", r.From,
 func (r Record) Announce() (audit.Entry, Put, error) {
 	raw, err := json.Marshal(r)
 	if err != nil {
-		return audit.Entry{}, Put{}, err
+		return audit.Entry{}, Put{}, fmt.Errorf("encoding the record of a stretch: %w", err)
 	}
 	var f audit.Fields
 	f.Uint64(audit.TagCovers, r.To)
@@ -139,7 +151,10 @@ func (s Stretch) AnnouncedBy(l audit.Leaf) bool {
 	if from, to := Announced(l); from != s.From || to != s.To {
 		return false
 	}
+
 	digest, _ := l.Hash(audit.TagSubject)
 	sums, _ := l.Hash(audit.TagManifest)
-	return l.Kind == audit.KindEvent && l.Op == audit.OpArchive && digest == audit.Digest("archive", s.Raw) && sums == s.Sums
+	isAnnouncement := l.Kind == audit.KindEvent && l.Op == audit.OpArchive
+	commitsToRecord := digest == audit.Digest("archive", s.Raw) && sums == s.Sums
+	return isAnnouncement && commitsToRecord
 }

@@ -10,11 +10,14 @@ import (
 	"chancery/audit"
 )
 
-// mandate is what a grant allows, and how much of it was used.
+// mandate is what a grant allows, and how much of that has been used.
+//
+// An act is a line of words, as package admin writes it into the proposal that the officers sign. The first word says what is done
+// and the next ones to what, as in "generate-key NAME PURPOSE …".
 type mandate struct {
 	acts  []string
-	used  map[string]bool // acts that count once: key generations, adoptions, imports, members that join
-	ended bool            // its outcome is recorded
+	used  map[string]bool // those acts that can be carried out only once, and have been
+	ended bool            // the grant's result is recorded, so it allows nothing more
 }
 
 func newMandate(list []byte) *mandate {
@@ -26,7 +29,7 @@ func newMandate(list []byte) *mandate {
 	return m
 }
 
-// spend uses up the act that matches exactly.
+// spend uses up an act, and reports whether the grant had exactly this one left.
 func (m *mandate) spend(act string) bool {
 	if m.used[act] || !slices.Contains(m.acts, act) {
 		return false
@@ -35,8 +38,35 @@ func (m *mandate) spend(act string) bool {
 	return true
 }
 
-// allows reports whether an event is about an act of the grant. The acts are those of admin: words, the first says what is
-// done, the next to whom. Details that leaves lack, such as a key's members, are not compared.
+// actMatch says how the words from an entry are matched with the acts of a grant.
+type actMatch struct {
+	exact bool // the act must have no further words
+	once  bool // the act must be unused, and is used up
+}
+
+// find reports whether the grant has an act that begins with these words. It quotes the words in place.
+func (m *mandate) find(how actMatch, words []string) bool {
+	for i, w := range words {
+		words[i] = actWord(w)
+	}
+
+	want := strings.Join(words, " ")
+	i := slices.IndexFunc(m.acts, func(act string) bool {
+		if how.once && m.used[act] {
+			return false
+		}
+		hasMoreWords := !how.exact && strings.HasPrefix(act, want+" ")
+		return act == want || hasMoreWords
+	})
+	if i >= 0 && how.once {
+		m.used[m.acts[i]] = true
+	}
+
+	return i >= 0
+}
+
+// allows reports whether an event carries out an act of the grant, and uses the act up if it counts only once. Details that
+// entries lack, such as the members that get a new key, are not compared: they are the further words of an act.
 func (m *mandate) allows(l audit.Leaf) bool {
 	if m.ended {
 		return false
@@ -45,93 +75,106 @@ func (m *mandate) allows(l audit.Leaf) bool {
 	text := func(t audit.Tag) string { b, _ := l.Get(t); return string(b) }
 	key, _ := l.Hash(audit.TagKey)
 	purpose, _ := l.Uint(audit.TagPurpose)
-	name, member, serial, hash := text(audit.TagKeyName), text(audit.TagMember), text(audit.TagSerialNumber), hex.EncodeToString(key[:])
-	recipient, state := text(audit.TagRecipient), text(audit.TagState)
+	name := text(audit.TagKeyName)
+	member := text(audit.TagMember)
+	serial := text(audit.TagSerialNumber)
+	recipient := text(audit.TagRecipient)
+	state := text(audit.TagState)
+	hash := hex.EncodeToString(key[:])
+	purposeName := audit.Purpose(purpose).String()
 
-	find := func(once, whole bool, words []string) bool {
-		for i, w := range words {
-			words[i] = actWord(w)
-		}
+	has := func(words ...string) bool { return m.find(actMatch{}, words) }
+	spend := func(words ...string) bool { return m.find(actMatch{once: true}, words) }
+	spendExactly := func(words ...string) bool { return m.find(actMatch{exact: true, once: true}, words) }
+	createsKey := func() bool { return has("generate-key", name) || has("import-key", name) }
 
-		want := strings.Join(words, " ")
-		i := slices.IndexFunc(m.acts, func(act string) bool {
-			return (act == want || !whole && strings.HasPrefix(act, want+" ")) && !(once && m.used[act])
-		})
-		if i >= 0 && once {
-			m.used[m.acts[i]] = true
-		}
-
-		return i >= 0
-	}
-
-	has := func(once bool, words ...string) bool { return find(once, false, words) }
-	p := audit.Purpose(purpose).String()
-	joins := []string{"add-member", member, serial} // nothing may follow: the act of a member with a role is a different one
+	// This act is matched exactly, because adding a member with a role is a different one.
+	joins := []string{"add-member", member, serial}
 	if role := text(audit.TagRole); l.Op == audit.OpMemberAdd && role != "" {
 		joins = append(joins, role)
 	}
 
 	switch l.Op {
 	case audit.OpKeyGenerate:
-		return has(true, "generate-key", name, p)
+		return spend("generate-key", name, purposeName)
 	case audit.OpKeyAdopt:
-		return has(true, "adopt-key", name, p)
+		return spend("adopt-key", name, purposeName)
 	case audit.OpKeyImport:
-		return has(true, "import-key", name, p)
+		return spend("import-key", name, purposeName)
+
 	case audit.OpKeyReplicate:
-		return has(false, "generate-key", name) || has(false, "import-key", name) || has(false, "repair-key", name, member) ||
-			find(false, true, joins)
+		// A key is copied when it is new, when a member has lost it, and when a member joins.
+		if createsKey() {
+			return true
+		}
+		return has("repair-key", name, member) || m.find(actMatch{exact: true}, joins)
+
 	case audit.OpKeyExport:
-		return has(true, "export-key", name, hash, recipient)
+		return spend("export-key", name, hash, recipient)
 	case audit.OpKeyDestroy:
-		return has(false, "destroy-key", name, hash)
+		return has("destroy-key", name, hash)
 	case audit.OpMemberAdd:
-		return find(true, true, joins)
+		return spendExactly(joins...)
+
 	case audit.OpMemberState:
 		switch state {
 		case "removed":
-			return has(false, "remove-member", member, serial)
+			return has("remove-member", member, serial)
 		case "retired":
-			return has(false, "retire-cluster")
+			return has("retire-cluster")
 		}
+
 	case audit.OpBackup:
-		switch _, named := l.Get(audit.TagKey); {
+		switch _, wrapsKey := l.Get(audit.TagKey); {
 		case state == "designated":
-			return has(true, "backup-recipient", recipient, serial)
+			return spend("backup-recipient", recipient, serial)
 		case state == "removed":
-			return has(true, "remove-backup-recipient", recipient, serial)
-		case named:
-			return has(false, "backup", recipient, serial) || has(false, "generate-key", name) || has(false, "import-key", name)
+			return spend("remove-backup-recipient", recipient, serial)
+		case wrapsKey:
+			return has("backup", recipient, serial) || createsKey()
 		}
+
 	case audit.OpPolicy:
 		digest, _ := l.Hash(audit.TagSubject)
-		return find(true, true,
-			[]string{"policy", text(audit.TagPolicyKind), text(audit.TagPolicyName), state, hex.EncodeToString(digest[:])})
+		return spendExactly("policy", text(audit.TagPolicyKind), text(audit.TagPolicyName), state, hex.EncodeToString(digest[:]))
+
 	case audit.OpIssuerAdopt:
 		issuer, _ := l.Hash(audit.TagIssuer)
 		cert, _ := l.Hash(audit.TagArtefact)
 		number, _ := l.Uint(audit.TagCRLNumber)
-		return find(true, true, []string{
-			"adopt-issuer", text(audit.TagIssuerName), hex.EncodeToString(issuer[:]), hex.EncodeToString(cert[:]),
-			strconv.FormatUint(number, 10),
-		})
+		return spendExactly("adopt-issuer", text(audit.TagIssuerName), hex.EncodeToString(issuer[:]), hex.EncodeToString(cert[:]),
+			strconv.FormatUint(number, 10))
+
 	case audit.OpIssuerRenew:
 		issuer, _ := l.Hash(audit.TagIssuer)
 		cert, _ := l.Hash(audit.TagArtefact)
-		return find(true, true,
-			[]string{"renew-issuer", text(audit.TagIssuerName), hex.EncodeToString(issuer[:]), hex.EncodeToString(cert[:])})
-	case audit.OpMachine: // its entry names the machine by a digest, so only their number is compared
-		return has(true, "renew-machine")
+		return spendExactly("renew-issuer", text(audit.TagIssuerName), hex.EncodeToString(issuer[:]), hex.EncodeToString(cert[:]))
+
+	case audit.OpMachine:
+		// The entry names the machine only by a digest, so just the number of renewals is compared.
+		return spend("renew-machine")
+
 	case audit.OpRecovery:
-		return has(false, "recover-ledger")
+		return has("recover-ledger")
+
 	case audit.OpRevoke:
-		return has(false, "recover-ledger") ||
-			state != stateLost && (has(false, "restore") || has(false, "revoke-certificates") || has(true, "revoke-issuer"))
+		// Only a recovery may revoke a serial number as lost.
+		switch {
+		case has("recover-ledger"):
+			return true
+		case state == stateLost:
+			return false
+		case has("restore"), has("revoke-certificates"):
+			return true
+		}
+		return spend("revoke-issuer")
+
 	case audit.OpRestore:
 		manifest, _ := l.Hash(audit.TagManifest)
-		return has(false, "restore", hex.EncodeToString(manifest[:]))
+		return has("restore", hex.EncodeToString(manifest[:]))
 	}
 
+	// What remains needs no grant, so it may name any that has not ended.
 	return true
 }
 
@@ -143,13 +186,20 @@ func actWord(w string) string {
 	return w
 }
 
-// signsCA requires a grant for the certificate of a CA (P7).
-func (a *approvals) signsCA(index uint64, intent audit.Leaf) error {
+// signsCACertificate reports whether an act allows signing the certificate of a CA.
+func signsCACertificate(act string) bool {
+	return slices.ContainsFunc([]string{"sign-root ", "sign-ca ", "cross-sign "}, func(verb string) bool {
+		return strings.HasPrefix(act, verb)
+	})
+}
+
+// checkCAGrant checks that the intent for a CA certificate names a grant with such an act (P7: sensitive operations need several
+// people).
+func (a *approvals) checkCAGrant(index uint64, intent audit.Leaf) error {
 	g, ok := intent.Hash(audit.TagGrant)
 	m := a.grants[g]
-	if !ok || m == nil || !slices.ContainsFunc(m.acts, func(act string) bool {
-		return strings.HasPrefix(act, "sign-root ") || strings.HasPrefix(act, "sign-ca ") || strings.HasPrefix(act, "cross-sign ")
-	}) {
+	hasGrant := ok && m != nil
+	if !hasGrant || !slices.ContainsFunc(m.acts, signsCACertificate) {
 		return violate(index, "it signs the certificate of a CA without a grant for that")
 	}
 	return nil

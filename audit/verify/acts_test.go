@@ -73,15 +73,15 @@ func TestGrantIsForItsActs(t *testing.T) {
 		c.f.Hash(audit.TagGrant, grant)
 
 		leaf := audit.Leaf{Kind: audit.KindEvent, Op: c.op, Fields: c.f.Sorted()}
-		if err := a.granted(5, leaf); (err == nil) != c.ok {
+		if err := a.checkNamedGrant(5, leaf); (err == nil) != c.ok {
 			t.Errorf("%s: %v", what, err)
 		}
-		if err := a.granted(6, leaf); c.ok && (err == nil) == c.once {
+		if err := a.checkNamedGrant(6, leaf); c.ok && (err == nil) == c.once {
 			t.Errorf("%s, a second time: %v", what, err)
 		}
 
 		a.grants[grant].ended = true
-		if err := a.granted(7, leaf); err == nil {
+		if err := a.checkNamedGrant(7, leaf); err == nil {
 			t.Errorf("%s, after the result: accepted", what)
 		}
 	}

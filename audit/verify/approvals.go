@@ -14,46 +14,61 @@ import (
 	"chancery/audit"
 )
 
-// approvals is what the leaves say about officers' decisions (P7).
+// approvals follows the officers' decisions through the entries (P7: sensitive operations need several people).
+//
+// A proposal lists acts. Each vote is an entry with an officer's signature over the proposal. A grant entry names the approving
+// votes, and every entry that carries out an act names that grant. A result entry ends it. The order of these is checked as the
+// entries are read. The signatures and the quorum are checked at the end, by finish, when the stored rosters have been verified.
 type approvals struct {
-	proposals map[[32]byte]*proposalSeen
-	votes     map[uint64]voteSeen
-	grants    map[[32]byte]*mandate // of genesis and of the officers
-	zero      [32]byte              // grant of genesis
-	roster    [32]byte              // digest in leaf 0
-	inForce   [32]byte              // digest of the roster in force
-	changes   []rosterSeen          // audit.OpRoster leaves
-	made      uint64                // grants of the officers
-	exported  []Export
-	ledger    audit.LedgerID
-	restoring restoring
-	policies  map[[2]string]PolicyRow // in force, by kind and name
-	mounted   bool                    // a PKI mount has been in force; a request may be under way when it is retired
+	proposals    map[[32]byte]*proposalSeen // by hash
+	votes        map[uint64]voteSeen        // by index; an officer's signed request counts as one
+	grants       map[[32]byte]*mandate      // of genesis and of the officers
+	genesisGrant [32]byte                   // the grant of genesis
+	roster       [32]byte                   // digest of the roster in entry 0
+	inForce      [32]byte                   // digest of the roster in force
+	changes      []rosterSeen               // the audit.OpRoster entries
+	grantCount   uint64                     // number of grants by the officers
+	exported     []Export
+	ledger       audit.LedgerID
+	restoring    restoring
+	policies     map[[2]string]PolicyRow // in force, by kind and name
+	// mounted is set once a PKI mount has been in force. It is never cleared, because a request may be in progress when the mount
+	// is retired.
+	mounted bool
 
-	recoveries   map[uint64]*audit.Warrant // by index of their leaf
+	recoveries   map[uint64]*audit.Warrant // by the index of their entry
 	replacements []*audit.Warrant
 	root         [32]byte // of the entries before the current recovery or replacement
 
-	succeeds string // hex of the predecessor's id, once its warrant is verified
+	succeeds string // hex of the predecessor's ID, once its warrant is verified
 }
 
+// proposalSeen is what the entries so far say about a proposal.
 type proposalSeen struct {
-	leaf, grantLeaf, endLeaf uint64
+	leaf, grantLeaf, endLeaf uint64 // indexes of its entries; 0 if there is none yet
 	state                    string
-	raw                      []byte
-	votes                    []uint64 // leaf indexes
-	counted                  []uint64 // those of the grant
+	raw                      []byte   // the encoded proposal, which the officers sign
+	votes                    []uint64 // indexes of all its votes
+	counted                  []uint64 // those that its grant relies on
 	grant                    [32]byte
-	result                   [32]byte
+	result                   [32]byte // digest of the stored result
 }
 
+// rosterSeen is an entry that put a roster into force.
 type rosterSeen struct {
 	leaf, version uint64
 	digest        [32]byte
 }
 
+// matches reports whether a stored roster is the one that the entry put into force.
+func (c rosterSeen) matches(r audit.RosterRow) bool {
+	sameEntry := r.Leaf == c.leaf && r.Version == c.version
+	return sameEntry && r.Digest() == c.digest
+}
+
+// voteSeen is a vote whose signature has yet to be verified.
 type voteSeen struct {
-	proposal, officer [32]byte // officer: SHA-256 of the SPKI of the key that signed
+	proposal, officer [32]byte // officer is the SHA-256 of the SPKI of the key that signed
 	decision          uint8
 	signature         []byte
 }
@@ -68,14 +83,14 @@ func newApprovals() approvals {
 	}
 }
 
-// genesis notes the grant of leaf 0: a proposal, its list of acts, without votes.
+// genesis notes the first roster, and the grant of entry 0. That grant allows the acts that entry 0 lists, without any votes.
 func (a *approvals) genesis(l audit.Leaf) {
 	a.roster, _ = l.Hash(audit.TagRoster)
 	a.inForce = a.roster
 	a.restoring.genesis(l)
 	acts, _ := l.Get(audit.TagActs)
-	a.zero = audit.GenesisGrant(acts)
-	a.grants[a.zero] = newMandate(acts)
+	a.genesisGrant = audit.GenesisGrant(acts)
+	a.grants[a.genesisGrant] = newMandate(acts)
 	a.ledger = l.Ledger
 }
 
@@ -85,6 +100,7 @@ func (a *approvals) event(index uint64, l audit.Leaf) error {
 	p := a.proposals[hash]
 	switch l.Op {
 	case audit.OpProposal, audit.OpVote, audit.OpGrant, audit.OpGrantResult, audit.OpProposalEnd:
+		// A proposal must be new, and every other step must be about a known one. The steps themselves follow this switch.
 		if !named || (p == nil) != (l.Op == audit.OpProposal) {
 			return violate(index, "its proposal is unknown or a duplicate")
 		}
@@ -95,23 +111,23 @@ func (a *approvals) event(index uint64, l audit.Leaf) error {
 			return violate(index, "it was done without a grant")
 		}
 		if l.Op == audit.OpPolicy {
-			a.policy(index, l)
+			a.notePolicy(index, l)
 		}
 		if l.Op == audit.OpKeyExport {
 			name, _ := l.Get(audit.TagKeyName)
 			a.exported = append(a.exported, Export{Entry: index, Key: string(name)})
 		}
-		return a.granted(index, l)
+		return a.checkNamedGrant(index, l)
 
 	case audit.OpMemberState, audit.OpMachine:
 		state, _ := l.Get(audit.TagState)
 		if _, ok := l.Hash(audit.TagGrant); !ok && slices.Contains(grantedStates[l.Op], string(state)) {
 			return violate(index, "it was done without a grant")
 		}
-		return a.granted(index, l)
+		return a.checkNamedGrant(index, l)
 
 	case audit.OpRoster:
-		return a.change(index, l)
+		return a.changeRoster(index, l)
 
 	case audit.OpRestore:
 		if _, ok := l.Hash(audit.TagGrant); !ok {
@@ -121,9 +137,9 @@ func (a *approvals) event(index uint64, l audit.Leaf) error {
 			return err
 		}
 		if _, ok := l.Get(audit.TagPolicyKind); ok {
-			a.policy(index, l)
+			a.notePolicy(index, l)
 		}
-		return a.granted(index, l)
+		return a.checkNamedGrant(index, l)
 
 	case audit.OpRecovery:
 		if _, ok := l.Get(audit.TagWarrant); ok {
@@ -134,21 +150,23 @@ func (a *approvals) event(index uint64, l audit.Leaf) error {
 		if _, ok := l.Hash(audit.TagGrant); !ok {
 			return violate(index, "it was done without a grant")
 		}
-		return a.granted(index, l)
+		return a.checkNamedGrant(index, l)
 
 	case audit.OpReplace:
 		return a.replacement(index, l)
 
-	case audit.OpBackup: // a manifest alone gives nothing away
-		_, key := l.Get(audit.TagKey)
-		_, state := l.Get(audit.TagState)
-		if _, ok := l.Hash(audit.TagGrant); !ok && (key || state) {
+	case audit.OpBackup:
+		// Wrapping a key and changing the recipients need a grant. A manifest alone gives nothing away.
+		_, wrapsKey := l.Get(audit.TagKey)
+		_, changesRecipient := l.Get(audit.TagState)
+		needsGrant := wrapsKey || changesRecipient
+		if _, ok := l.Hash(audit.TagGrant); needsGrant && !ok {
 			return violate(index, "it was done without a grant")
 		}
-		return a.granted(index, l)
+		return a.checkNamedGrant(index, l)
 
 	default:
-		return a.granted(index, l)
+		return a.checkNamedGrant(index, l)
 	}
 
 	switch l.Op {
@@ -160,23 +178,27 @@ func (a *approvals) event(index uint64, l audit.Leaf) error {
 		return a.grant(index, l, p, hash)
 	}
 
-	return a.end(index, l, p)
+	return a.endProposal(index, l, p)
 }
 
-// grantedStates need a grant. The other changes of a member are protective, and those of a machine are made by one person.
+// grantedStates are the changes of state that need a grant. The other changes of a member only protect, and those of a machine
+// are made by one person.
 var grantedStates = map[audit.Op][]string{audit.OpMemberState: {"removed", "retired"}, audit.OpMachine: {"renewed"}}
 
-// change follows a change of the roster: the officers of the one in force must have approved exactly this successor.
-func (a *approvals) change(index uint64, l audit.Leaf) error {
-	g, ok := l.Hash(audit.TagGrant)
-	digest, named := l.Hash(audit.TagRoster)
-	version, counted := l.Uint(audit.TagVersion)
-	if !ok || !named || !counted {
+// changeRoster applies a change of the roster. The officers in force must have approved exactly this successor.
+func (a *approvals) changeRoster(index uint64, l audit.Leaf) error {
+	g, hasGrant := l.Hash(audit.TagGrant)
+	digest, hasDigest := l.Hash(audit.TagRoster)
+	version, hasVersion := l.Uint(audit.TagVersion)
+	namesSuccessor := hasDigest && hasVersion
+	if !hasGrant || !namesSuccessor {
 		return violate(index, "it changes the roster without a grant, or without saying to what")
 	}
 
+	// The act names both rosters, so an approval cannot be applied on top of any other.
 	m := a.grants[g]
-	if m == nil || m.ended || !m.spend(fmt.Sprintf("change-roster %d %x %x", version, a.inForce, digest)) {
+	grantIsOpen := m != nil && !m.ended
+	if !grantIsOpen || !m.spend(fmt.Sprintf("change-roster %d %x %x", version, a.inForce, digest)) {
 		return violate(index, "no officers approved this roster as the successor of the one in force")
 	}
 
@@ -185,8 +207,9 @@ func (a *approvals) change(index uint64, l audit.Leaf) error {
 	return nil
 }
 
-// granted requires that the named grant already exists.
-func (a *approvals) granted(index uint64, l audit.Leaf) error {
+// checkNamedGrant checks the grant that an entry names, if it names one. The grant must exist, and for an event it must allow
+// that act. Whether the entry needs a grant is for the caller to check.
+func (a *approvals) checkNamedGrant(index uint64, l audit.Leaf) error {
 	g, ok := l.Hash(audit.TagGrant)
 	if !ok {
 		return nil
@@ -203,18 +226,19 @@ func (a *approvals) granted(index uint64, l audit.Leaf) error {
 	return nil
 }
 
+// propose notes a new proposal. If an officer made the request, the signature on it is verified with the votes.
 func (a *approvals) propose(index uint64, l audit.Leaf, hash [32]byte) error {
 	raw, _ := l.Get(audit.TagProposal)
 	if audit.Digest("proposal", raw) != hash {
 		return violate(index, "the proposal has a different hash")
 	}
 
-	officer, asked := l.Hash(audit.TagOfficer)
-	if !asked && bytes.HasPrefix(audit.ProposalField(raw, 7), []byte("officer:")) {
+	officer, signed := l.Hash(audit.TagOfficer)
+	if !signed && bytes.HasPrefix(audit.ProposalField(raw, audit.ProposalRequester), []byte("officer:")) {
 		return violate(index, "an officer's request has no signature")
 	}
 
-	if asked {
+	if signed {
 		sig, _ := l.Get(audit.TagVote)
 		a.votes[index] = voteSeen{hash, officer, audit.DecisionRequest, sig}
 	}
@@ -222,19 +246,23 @@ func (a *approvals) propose(index uint64, l audit.Leaf, hash [32]byte) error {
 	return nil
 }
 
+// vote notes a vote on a pending proposal.
 func (a *approvals) vote(index uint64, l audit.Leaf, p *proposalSeen, hash [32]byte) error {
 	v := voteSeen{proposal: hash}
 	v.officer, _ = l.Hash(audit.TagOfficer)
 	v.signature, _ = l.Get(audit.TagVote)
 
 	d, _ := l.Uint(audit.TagDecision)
-	if v.decision = uint8(d); p.state != "pending" || v.decision != audit.DecisionApprove && v.decision != audit.DecisionReject {
+	v.decision = uint8(d)
+	validDecision := v.decision == audit.DecisionApprove || v.decision == audit.DecisionReject
+	if p.state != "pending" || !validDecision {
 		return violate(index, "a vote on a proposal that is %s", p.state)
 	}
 	if !p.inForce(l.Time) {
 		return violate(index, "a vote on a proposal that is not in force")
 	}
 
+	// This finds a key that votes twice. An officer who uses two keys is found by checkQuorum, once the names are known.
 	for _, other := range p.votes {
 		if a.votes[other].officer == v.officer {
 			return violate(index, "the officer of entry %d votes again", other)
@@ -252,49 +280,71 @@ const decisionSlack = time.Minute
 
 // inForce reports whether the proposal was valid at the given time.
 func (p *proposalSeen) inForce(at time.Time) bool {
-	from, until := audit.ProposalField(p.raw, 9), audit.ProposalField(p.raw, 10)
-	t, slack := at.Unix(), int64(decisionSlack/time.Second)
-	return len(from) == 8 && len(until) == 8 && t >= int64(binary.BigEndian.Uint64(from))-slack &&
-		t <= int64(binary.BigEndian.Uint64(until))+slack
+	from := audit.ProposalField(p.raw, audit.ProposalNotBefore)
+	until := audit.ProposalField(p.raw, audit.ProposalExpires)
+	if len(from) != 8 || len(until) != 8 {
+		return false
+	}
+
+	slack := int64(decisionSlack / time.Second)
+	begun := at.Unix() >= int64(binary.BigEndian.Uint64(from))-slack
+	expired := at.Unix() > int64(binary.BigEndian.Uint64(until))+slack
+	return begun && !expired
 }
 
+// grant checks the entry that turns a proposal into a grant, and makes its acts available to later entries.
 func (a *approvals) grant(index uint64, l audit.Leaf, p *proposalSeen, hash [32]byte) error {
-	if !bytes.Equal(audit.ProposalField(p.raw, 1), a.ledger[:]) || !bytes.Equal(audit.ProposalField(p.raw, 6), a.inForce[:]) ||
-		!p.inForce(l.Time) {
+	// The proposal must name the roster that is in force now, so that former officers decide nothing.
+	sameLedger := bytes.Equal(audit.ProposalField(p.raw, audit.ProposalLedger), a.ledger[:])
+	sameRoster := bytes.Equal(audit.ProposalField(p.raw, audit.ProposalRoster), a.inForce[:])
+	decidedHere := sameLedger && sameRoster
+	if !decidedHere || !p.inForce(l.Time) {
 		return violate(index, "the proposal is for another ledger or other officers, or was granted outside its validity period")
 	}
 
+	// A grant is the hash over its proposal and the indexes of its votes. A proposal gives at most one.
 	list, _ := l.Get(audit.TagVotes)
 	grant, _ := l.Hash(audit.TagGrant)
-	if p.state != "pending" || len(list)%8 != 0 || audit.Digest("grant", append(hash[:], list...)) != grant {
+	hashMatches := len(list)%8 == 0 && audit.Digest("grant", append(hash[:], list...)) == grant
+	if p.state != "pending" || !hashMatches {
 		return violate(index, "a grant of a proposal that is %s, or with another hash", p.state)
 	}
 
+	// The indexes must ascend, so that no vote is counted twice.
 	var counted []uint64
 	for b := list; len(b) > 0; b = b[8:] {
 		leaf := binary.BigEndian.Uint64(b)
-		if n := len(counted); !slices.Contains(p.votes, leaf) || a.votes[leaf].decision != audit.DecisionApprove ||
-			n > 0 && counted[n-1] >= leaf {
+		isApproval := slices.Contains(p.votes, leaf) && a.votes[leaf].decision == audit.DecisionApprove
+		ascending := len(counted) == 0 || counted[len(counted)-1] < leaf
+		if !isApproval || !ascending {
 			return violate(index, "the grant relies on entry %d, which is not an approval of it", leaf)
 		}
 		counted = append(counted, leaf)
 	}
 
-	p.grant, p.counted = grant, counted
-	p.state, p.grantLeaf = "approved", index
-	a.grants[p.grant] = newMandate(audit.ProposalField(p.raw, 4))
-	a.made++
+	p.state = "approved"
+	p.grant = grant
+	p.grantLeaf = index
+	p.counted = counted
+
+	a.grants[p.grant] = newMandate(audit.ProposalField(p.raw, audit.ProposalActs))
+	a.grantCount++
 	return nil
 }
 
-func (a *approvals) end(index uint64, l audit.Leaf, p *proposalSeen) error {
+// endProposal checks the last entry of a proposal: the result of its grant, or its end without one. A grant allows nothing after
+// its result.
+func (a *approvals) endProposal(index uint64, l audit.Leaf, p *proposalSeen) error {
 	outcome, _ := l.Get(audit.TagOutcome)
-	from, allowed := "pending", []string{"rejected", "expired", "cancelled"}
+	from := "pending"
+	allowed := []string{"rejected", "expired", "cancelled"}
 	if l.Op == audit.OpGrantResult {
-		from, allowed = "approved", []string{"done", "failed"}
+		from = "approved"
+		allowed = []string{"done", "failed"}
 	}
 
-	if g, _ := l.Hash(audit.TagGrant); p.state != from || !slices.Contains(allowed, string(outcome)) || g != p.grant {
+	validTransition := p.state == from && slices.Contains(allowed, string(outcome))
+	if g, _ := l.Hash(audit.TagGrant); !validTransition || g != p.grant {
 		return violate(index, "a proposal that is %s ends as %q", p.state, outcome)
 	}
 	if m := a.grants[p.grant]; m != nil && l.Op == audit.OpGrantResult {
@@ -302,28 +352,34 @@ func (a *approvals) end(index uint64, l audit.Leaf, p *proposalSeen) error {
 	}
 
 	p.result, _ = l.Hash(audit.TagSubject)
-	p.state, p.endLeaf = string(outcome), index
+	p.state = string(outcome)
+	p.endLeaf = index
 	return nil
 }
 
-// finish checks the rows against the leaves, and the signatures against the rosters.
+// finish verifies the stored rosters, then every signature and quorum against them, and last the rows of proposals and votes.
 func (a *approvals) finish(ctx context.Context, src Source) error {
 	e, err := audit.ReadElectorates(ctx, src.Approvals, a.roster)
 	if err != nil {
 		return err
 	}
-	if len(e.Rows) == 0 && (len(a.proposals) > 0 || len(a.recoveries) > 0 || a.restoring.previous != "") {
+
+	// A ledger may have no officers, but then nothing in it can have been decided by them.
+	hasDecisions := len(a.proposals) > 0 || len(a.recoveries) > 0
+	needsOfficers := hasDecisions || a.restoring.previous != ""
+	if needsOfficers && len(e.Rows) == 0 {
 		return violate(0, "the officers or the quorum in the database are not those that it names")
 	}
-	if err := a.rosters(e); err != nil {
+	if err := a.checkRosters(e); err != nil {
 		return err
 	}
 
+	// Verify each vote against the roster that its proposal names.
 	names := map[uint64]string{} // voters' names, by the index of the vote
 	cli := map[uint64]bool{}
 	for index, v := range a.votes {
 		p := a.proposals[v.proposal]
-		electorate, known := e.WithDigest(audit.ProposalField(p.raw, 6))
+		electorate, known := e.WithDigest(audit.ProposalField(p.raw, audit.ProposalRoster))
 		if !known {
 			return violate(p.leaf, "its proposal names officers that the database does not contain")
 		}
@@ -333,7 +389,8 @@ func (a *approvals) finish(ctx context.Context, src Source) error {
 			return violate(index, "no officer signed this: %v", err)
 		}
 
-		requester := string(audit.ProposalField(p.raw, 7))
+		// The requester signs the request, and nobody else does. The requester cannot also vote on it.
+		requester := string(audit.ProposalField(p.raw, audit.ProposalRequester))
 		if v.decision == audit.DecisionRequest && requester != "officer:"+names[index] {
 			return violate(index, "the officer who signed is not the requester")
 		}
@@ -343,7 +400,7 @@ func (a *approvals) finish(ctx context.Context, src Source) error {
 	}
 
 	for _, p := range a.proposals {
-		if err := p.decided(e, names, cli); err != nil {
+		if err := p.checkQuorum(e, names, cli); err != nil {
 			return err
 		}
 	}
@@ -352,8 +409,9 @@ func (a *approvals) finish(ctx context.Context, src Source) error {
 		return err
 	}
 
+	// Recoveries and replacements have no vote entries. Their signatures are in their warrants.
 	for _, w := range slices.AppendSeq(slices.Clone(a.replacements), maps.Values(a.recoveries)) {
-		electorate, ok := e.WithDigest(audit.ProposalField(w.Proposal, 6))
+		electorate, ok := e.WithDigest(audit.ProposalField(w.Proposal, audit.ProposalRoster))
 		if !ok {
 			return violate(w.Leaf, "its warrant is from officers that the database does not contain")
 		}
@@ -362,11 +420,11 @@ func (a *approvals) finish(ctx context.Context, src Source) error {
 		}
 	}
 
-	return a.rows(ctx, src, names)
+	return a.checkRows(ctx, src, names)
 }
 
-// decided checks that each officer voted once, with whatever key, and the grant relies on enough of them.
-func (p *proposalSeen) decided(e audit.Electorates, names map[uint64]string, cli map[uint64]bool) error {
+// checkQuorum checks that no officer voted twice, even with different keys, and that a grant relies on enough approvals.
+func (p *proposalSeen) checkQuorum(e audit.Electorates, names map[uint64]string, cli map[uint64]bool) error {
 	seen := map[string]bool{}
 	for _, v := range p.votes {
 		if seen[names[v]] {
@@ -375,32 +433,33 @@ func (p *proposalSeen) decided(e audit.Electorates, names map[uint64]string, cli
 		seen[names[v]] = true
 	}
 
+	// Only a proposal that was granted needs a quorum.
 	if p.grantLeaf == 0 {
 		return nil
 	}
 
-	electorate, _ := e.WithDigest(audit.ProposalField(p.raw, 6))
+	electorate, _ := e.WithDigest(audit.ProposalField(p.raw, audit.ProposalRoster))
 	var approved []string
-	n := 0
+	cliVotes := 0
 	for _, v := range p.counted {
 		approved = append(approved, names[v])
 		if cli[v] {
-			n++
+			cliVotes++
 		}
 	}
 
 	if electorate == nil {
 		return violate(p.grantLeaf, "the grant is from officers that the database does not contain")
 	}
-	if err := electorate.Enough(approved, n); err != nil {
+	if err := electorate.Enough(approved, cliVotes); err != nil {
 		return violate(p.grantLeaf, "the grant has too few approvals: %v", err)
 	}
 
 	return nil
 }
 
-// rosters checks the stored rosters against the leaves that put them into force.
-func (a *approvals) rosters(e audit.Electorates) error {
+// checkRosters checks the stored rosters against the entries that put them into force.
+func (a *approvals) checkRosters(e audit.Electorates) error {
 	stored := e.Changes()
 	for _, r := range e.Inherited() {
 		if r.Leaf != 0 {
@@ -409,7 +468,7 @@ func (a *approvals) rosters(e audit.Electorates) error {
 	}
 
 	for i, c := range a.changes {
-		if i >= len(stored) || stored[i].Leaf != c.leaf || stored[i].Version != c.version || stored[i].Digest() != c.digest {
+		if i >= len(stored) || !c.matches(stored[i]) {
 			return violate(c.leaf, "the database does not contain the roster that it put into force")
 		}
 	}
@@ -421,8 +480,9 @@ func (a *approvals) rosters(e audit.Electorates) error {
 	return nil
 }
 
-// checkRostersKept checks, more often than [approvals.finish], whether the database still holds every roster that entries put
-// into force: if one were deleted, former officers could vote again. It may hold newer ones.
+// checkRostersKept checks that the database still has every roster that an entry put into force. If the newest were deleted,
+// former officers could vote again, so the sweeper calls this far more often than [approvals.finish]. The database may have newer
+// rosters than the pass has read.
 func (a *approvals) checkRostersKept(ctx context.Context, src Source) error {
 	if len(a.changes) == 0 {
 		return nil
@@ -434,9 +494,7 @@ func (a *approvals) checkRostersKept(ctx context.Context, src Source) error {
 	}
 
 	for _, c := range a.changes {
-		if !slices.ContainsFunc(rows, func(r audit.RosterRow) bool {
-			return r.Leaf == c.leaf && r.Version == c.version && r.Digest() == c.digest
-		}) {
+		if !slices.ContainsFunc(rows, c.matches) {
 			return withPromise("P7", violate(c.leaf, "the database does not contain the roster that it put into force"))
 		}
 	}
@@ -444,21 +502,43 @@ func (a *approvals) checkRostersKept(ctx context.Context, src Source) error {
 	return nil
 }
 
-func (a *approvals) rows(ctx context.Context, src Source, names map[uint64]string) error {
+// matches reports whether the state in a proposal's row is what the entries say.
+func (p *proposalSeen) matches(r ProposalRow) bool {
+	sameProgress := r.State == p.state && r.Votes == len(p.votes)
+	sameEntries := r.GrantLeaf == p.grantLeaf && r.EndLeaf == p.endLeaf
+	return sameProgress && sameEntries && r.Grant == p.grant
+}
+
+// matches reports whether a row stores this vote, which the named officer signed. A request has no such row.
+func (v voteSeen) matches(r VoteRow, officer string) bool {
+	if v.decision == audit.DecisionRequest {
+		return false
+	}
+
+	sameVoter := r.Officer == officer && sha256.Sum256(r.SPKI) == v.officer
+	sameDecision := r.Proposal == v.proposal && r.Decision == v.decision
+	return sameVoter && sameDecision && bytes.Equal(r.Signature, v.signature)
+}
+
+// checkRows checks that the stored proposals and votes are exactly those of the entries. names are the voters, by the index of
+// their vote.
+func (a *approvals) checkRows(ctx context.Context, src Source, names map[uint64]string) error {
 	stored := 0
 	err := src.Approvals.ProposalRows(ctx, func(r ProposalRow) error {
 		stored++
 		p := a.proposals[r.Hash]
-		if p == nil || r.Leaf != p.leaf || !bytes.Equal(r.Proposal, p.raw) {
+		hasEntry := p != nil && r.Leaf == p.leaf
+		if !hasEntry || !bytes.Equal(r.Proposal, p.raw) {
 			return violate(r.Leaf, "the database contains a proposal that it does not record")
 		}
 
+		// The entries have only digests of the parameters and of the result. The texts themselves are in the row.
 		parameters := audit.Digest("parameters", r.Parameters)
 		switch {
-		case r.State != p.state || r.Votes != len(p.votes) || r.GrantLeaf != p.grantLeaf || r.EndLeaf != p.endLeaf || r.Grant != p.grant:
+		case !p.matches(r):
 			return violate(p.leaf, "the row of its proposal is %s with %d votes, the entries say %s with %d",
 				r.State, r.Votes, p.state, len(p.votes))
-		case !bytes.Equal(audit.ProposalField(p.raw, 3), parameters[:]):
+		case !bytes.Equal(audit.ProposalField(p.raw, audit.ProposalParameters), parameters[:]):
 			return violate(p.leaf, "the stored parameters are not those of the proposal")
 		case r.Result != nil && audit.Digest("result", r.Result) != p.result:
 			return violate(p.endLeaf, "the stored result is not the one that was recorded")
@@ -469,6 +549,8 @@ func (a *approvals) rows(ctx context.Context, src Source, names map[uint64]strin
 	if err != nil {
 		return err
 	}
+
+	// Every row has its entry, so equal numbers show that no row is missing either.
 	if stored != len(a.proposals) {
 		return violate(0, "%d proposals are stored, the entries record %d", stored, len(a.proposals))
 	}
@@ -477,8 +559,7 @@ func (a *approvals) rows(ctx context.Context, src Source, names map[uint64]strin
 	err = src.Approvals.VoteRows(ctx, func(r VoteRow) error {
 		votes++
 		v, ok := a.votes[r.Leaf]
-		if !ok || v.decision == audit.DecisionRequest || r.Proposal != v.proposal || r.Officer != names[r.Leaf] ||
-			sha256.Sum256(r.SPKI) != v.officer || r.Decision != v.decision || !bytes.Equal(r.Signature, v.signature) {
+		if !ok || !v.matches(r, names[r.Leaf]) {
 			return violate(r.Leaf, "the row of its vote does not match")
 		}
 		return nil

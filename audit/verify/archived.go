@@ -18,7 +18,8 @@ import (
 // errOvertaken means that a pass is in the middle of a stretch that has been archived since it began there.
 var errOvertaken = errors.New("the entries that were being read have been archived")
 
-// archivedAt returns the stretch that begins with the next entry, if it is archived.
+// archivedAt returns the stretch that begins with the next entry, if that entry is archived. The record of a stretch is only a
+// row, which anyone who can write to the database could invent, so it is checked against the entry that announces it.
 func (v *verifier) archivedAt(ctx context.Context) (s archive.Stretch, archived bool, err error) {
 	next := v.edge.Size()
 	s, err = v.src.Archive.StretchAt(ctx, next)
@@ -30,15 +31,19 @@ func (v *verifier) archivedAt(ctx context.Context) (s archive.Stretch, archived 
 	case err != nil:
 		return s, false, err
 	case next > v.archived:
+		// The archive has no gaps. So either the entries just read have been archived meanwhile, or the record is forged.
 		if _, err := v.src.Archive.StretchAt(ctx, v.archived); !errors.Is(err, audit.ErrNotFound) {
 			return s, false, cmp.Or(err, errOvertaken)
 		}
 		return s, false, violate(next, "the database has a record of archived %s, and none of the entries before them", s)
-	case s.From != next || s.Entry < s.To || s.Entry >= v.head.Size:
+	}
+
+	announcedAfterwards := s.Entry >= s.To && s.Entry < v.head.Size
+	if s.From != next || !announcedAfterwards {
 		return s, false, violate(next, "the database has a record of archived %s that does not fit the ledger", s)
 	}
 
-	if err := v.checkAlone(ctx, s); err != nil {
+	if err := v.checkNoOverlap(ctx, s); err != nil {
 		return s, false, err
 	}
 
@@ -53,7 +58,11 @@ func (v *verifier) archivedAt(ctx context.Context) (s archive.Stretch, archived 
 	if !s.AnnouncedBy(entry) {
 		return s, false, violate(s.Entry, "the record of the archived %s is not the one that it commits to", s)
 	}
-	if s.Horizon.Before(v.horizon) || s.Horizon.After(v.horizon) && s.Horizon.After(s.Summary.Last) {
+
+	// Certificates that expired before the horizon may leave the database. So it advances only as far as the entries' dates.
+	goesBack := s.Horizon.Before(v.horizon)
+	advancesTooFar := s.Horizon.After(v.horizon) && s.Horizon.After(s.Summary.Last)
+	if goesBack || advancesTooFar {
 		return s, false, violate(s.Entry, "it lets certificates leave that had not expired by the date of the archived %s", s)
 	}
 
@@ -61,8 +70,8 @@ func (v *verifier) archivedAt(ctx context.Context) (s archive.Stretch, archived 
 	return s, true, nil
 }
 
-// checkAlone checks that no other stretch begins inside one. Passes would step over it, and yet readers would use it.
-func (v *verifier) checkAlone(ctx context.Context, s archive.Stretch) error {
+// checkNoOverlap checks that no other stretch begins inside s. A pass would step over it, and yet readers would use it.
+func (v *verifier) checkNoOverlap(ctx context.Context, s archive.Stretch) error {
 	last, err := v.src.Archive.StretchAt(ctx, s.To-1)
 	switch {
 	case errors.Is(err, audit.ErrNotFound), errors.Is(err, audit.ErrTampered): // the other one ends earlier, or is malformed
@@ -74,8 +83,9 @@ func (v *verifier) checkAlone(ctx context.Context, s archive.Stretch) error {
 	return violate(s.From, "the database has a second record for some of the archived %s", s)
 }
 
-// announcement checks that each entry is archived once. A node checks a stretch once, so it would believe a second record of it.
-func (v *verifier) announcement(index uint64, l audit.Leaf) error {
+// checkAnnouncement checks that each audit.OpArchive entry continues where the last one ended, so that no entry is archived
+// twice. A node compares a stretch with the archive only once, and would believe a second record of it.
+func (v *verifier) checkAnnouncement(index uint64, l audit.Leaf) error {
 	if l.Op != audit.OpArchive {
 		return nil
 	}
@@ -105,7 +115,8 @@ func (v *verifier) checkArchiveEnds(ctx context.Context) error {
 	return nil
 }
 
-// checkLeftovers checks the hashes of entries that have yet to leave the database. Readers prefer them to the archive.
+// checkLeftovers checks the hashes of archived entries that have yet to be deleted from the database. Readers prefer those rows
+// to the archive, so they must be right too.
 func (v *verifier) checkLeftovers(ctx context.Context, hashes map[uint64]tlog.Hash) error {
 	var tile audit.Tile
 	for _, index := range slices.Sorted(maps.Keys(hashes)) {
@@ -134,8 +145,9 @@ func (v *verifier) checkLeftovers(ctx context.Context, hashes map[uint64]tlog.Ha
 	return nil
 }
 
-// keptOf checks what the database has of a stretch against its summary, and returns the entries that stay, and all its certificates.
-func (v *verifier) keptOf(ctx context.Context, s archive.Stretch) (kept []audit.StoredLeaf, arts map[uint64]Artefact, err error) {
+// readKept checks what the database still has of a stretch against its summary. It returns the entries that stay in the database,
+// and all the stretch's certificates that are still there.
+func (v *verifier) readKept(ctx context.Context, s archive.Stretch) (kept []audit.StoredLeaf, arts map[uint64]Artefact, err error) {
 	var hash keptHash
 	leftovers := map[uint64]tlog.Hash{}
 	err = v.src.Ledger.StoredLeaves(ctx, s.From, s.To, func(l audit.StoredLeaf) error {
@@ -168,6 +180,8 @@ func (v *verifier) keptOf(ctx context.Context, s archive.Stretch) (kept []audit.
 	if err != nil {
 		return nil, nil, err
 	}
+
+	// Only the newest stretch can still be waiting for its rows to be deleted.
 	if !s.Cleared && s.To != newest.To {
 		return nil, nil, violate(s.From, "the archived %s are marked as still in the database, although later ones are archived", s)
 	}
@@ -175,6 +189,8 @@ func (v *verifier) keptOf(ctx context.Context, s archive.Stretch) (kept []audit.
 		return nil, nil, err
 	}
 
+	// A certificate outlives its entries in the database until it expires. The summary has a hash over those of each day of
+	// expiry.
 	arts = map[uint64]Artefact{}
 	days := expiringHashes{}
 	err = v.src.Certificates.Artefacts(ctx, s.From, s.To, func(a Artefact) error {
@@ -206,10 +222,10 @@ func unexpired(days []archive.Expiring, horizon time.Time) []archive.Expiring {
 	return slices.DeleteFunc(slices.Clone(days), func(e archive.Expiring) bool { return e.Day < archive.Day(horizon) })
 }
 
-// skim passes an archived stretch without the archive: the entries that stay and the summary stand in for it. That the summary is
-// true is checked once by each node, with [CheckCopy].
-func (v *verifier) skim(ctx context.Context, s archive.Stretch) error {
-	kept, arts, err := v.keptOf(ctx, s)
+// passBySummary passes an archived stretch without reading the archive: the entries that stay and the summary stand in for it.
+// Each node checks once that the summary is true, with [CheckCopy].
+func (v *verifier) passBySummary(ctx context.Context, s archive.Stretch) error {
+	kept, arts, err := v.readKept(ctx, s)
 	if err != nil {
 		return err
 	}
@@ -222,16 +238,18 @@ func (v *verifier) skim(ctx context.Context, s archive.Stretch) error {
 		return err
 	}
 
+	// The stretch's index of uses is in the archive. v.src need not be restored, because the next step brings its own.
 	tokens := v.tally.tokens()
-	v.rows.gaps, v.src.Uses = true, archivedIndex{} // until the next step, which has its own source
+	v.rows.gaps = true
+	v.src.Uses = archivedIndex{}
 
 	for _, l := range kept {
-		if signsRoot(l.Bytes) {
+		if warrantNamesRoot(l.Bytes) {
 			if v.rows.approvals.root, err = audit.RootAt(ctx, v.src.Ledger, v.head.Size, l.Index); err != nil {
 				return err
 			}
 		}
-		if err := v.entry(ctx, l, audit.LeafHash(l.Bytes), arts); err != nil {
+		if err := v.checkEntry(ctx, l, audit.LeafHash(l.Bytes), arts); err != nil {
 			return err
 		}
 	}
@@ -240,11 +258,13 @@ func (v *verifier) skim(ctx context.Context, s archive.Stretch) error {
 	for done := range arts {
 		return withPromise("P3", violate(done, "a certificate names it as its done leaf, which it is not"))
 	}
-	if err := v.rows.past.page(ctx, v.src, s.From, s.To); err != nil {
+	if err := v.rows.revocations.checkPage(ctx, v.src, s.From, s.To); err != nil {
 		return withPromise("P4", err)
 	}
 
 	v.tally.addArchived(s.Summary, tokens)
+
+	// The stretch's checkpoints have left too. The summary keeps those that a later checkpoint key may need in order to count.
 	for _, note := range s.Summary.Vouching {
 		if _, err := v.signers.add(note); err != nil {
 			return violate(s.From, "a checkpoint of the archived %s is not signed by the ledger's key: %v", s, err)
@@ -268,7 +288,7 @@ func (v *verifier) skipTiles(ctx context.Context, s archive.Stretch) error {
 		}
 
 		for _, t := range v.edge.AddTile(root) {
-			if err := v.tile(ctx, t); err != nil {
+			if err := v.checkTile(ctx, t); err != nil {
 				return err
 			}
 		}
@@ -277,7 +297,7 @@ func (v *verifier) skipTiles(ctx context.Context, s archive.Stretch) error {
 	return nil
 }
 
-// readArchived checks an archived stretch as any other entries, from its copy.
+// readArchived checks an archived stretch like any other entries, reading them from the archive.
 func (v *verifier) readArchived(ctx context.Context, s archive.Stretch) error {
 	c, err := v.src.Archive.Contents(ctx, s.Record)
 	if err != nil {
@@ -294,11 +314,14 @@ func (v *verifier) readArchived(ctx context.Context, s archive.Stretch) error {
 	defer func() { v.src = live }()
 
 	copied := copySource{LedgerReader: live.Ledger, CertificateReader: live.Certificates, contents: c}
-	v.src.Ledger, v.src.Certificates, v.src.Uses = copied, copied, archivedIndex{}
-	if err := v.page(ctx, s.From, s.To); err != nil {
+	v.src.Ledger = copied
+	v.src.Certificates = copied
+	v.src.Uses = archivedIndex{}
+	if err := v.checkPage(ctx, s.From, s.To); err != nil {
 		return err
 	}
 
+	// The row of a serial number may leave the database with its entry, so the final check must not demand it.
 	for intent := s.From; intent < s.To; intent++ {
 		r, reserves := v.rows.serials[intent]
 		if reserves && !s.Summary.Keeps(intent) {
@@ -314,14 +337,15 @@ func (v *verifier) readArchived(ctx context.Context, s archive.Stretch) error {
 
 // checkKeptRows checks what the database still has of a stretch, as the sweeper does, and the expired certificates too.
 func (v *verifier) checkKeptRows(ctx context.Context, s archive.Stretch, c *archive.Contents) error {
-	_, arts, err := v.keptOf(ctx, s)
+	_, arts, err := v.readKept(ctx, s)
 	if err != nil {
 		return err
 	}
 
 	for _, cert := range c.Certificates {
 		row, stored := arts[cert.Done]
-		if (stored || s.Summary.Keeps(cert.Done)) && !reflect.DeepEqual(row, archivedArtefact(cert)) {
+		mustMatch := stored || s.Summary.Keeps(cert.Done)
+		if mustMatch && !reflect.DeepEqual(row, archivedArtefact(cert)) {
 			return withPromise("P3", violate(cert.Done, "the stored certificate %s is missing or was changed", cert.Serial))
 		}
 		delete(arts, cert.Done)
@@ -365,7 +389,8 @@ func (s copySource) Artefacts(_ context.Context, _, _ uint64, fn func(Artefact) 
 	return nil
 }
 
-// archivedIndex is the index of uses of a stretch. It has them all: [archive.Archive.Read] compares it with the entries.
+// archivedIndex stands in for the index of uses of a stretch, and reports every subject as indexed. [archive.Archive.Read]
+// compares the real index with the entries.
 type archivedIndex struct{}
 
 func (archivedIndex) IndexedUses(_ context.Context, _ uint64, subjects []int64) (int, error) {

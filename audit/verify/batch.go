@@ -8,17 +8,18 @@ func maxAttempts(l audit.Leaf) uint64 {
 	return n * l.Messages()
 }
 
-// maxBatch is above any batch; a larger number would only hide surplus signatures.
+// maxBatch is larger than any real batch. An intent that claims more could only serve to hide surplus signatures.
 const maxBatch = 4096
 
-// checkBatch checks the intent of a batch, or the done entry of one, for plausibility: only OCSP responses are signed in
-// batches, and each of them was signed at least once.
+// checkBatch checks an intent with audit.TagBatch, and its done entry unless that is nil. Only OCSP responses are signed in such
+// batches.
 func checkBatch(in audit.Leaf, index uint64, done *audit.Leaf) error {
 	n, batch := in.Uint(audit.TagBatch)
+	validSize := n >= 1 && n <= maxBatch
 	switch {
 	case !batch:
 		return nil
-	case in.Op != audit.OpOCSP || n == 0 || n > maxBatch:
+	case in.Op != audit.OpOCSP || !validSize:
 		return violate(index,
 			"it is an intent for a batch of %d messages of operation %s; only OCSP responses are signed in batches, of 1 to %d",
 			n, in.Op, maxBatch)

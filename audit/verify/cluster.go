@@ -8,18 +8,18 @@ import (
 	"chancery/audit"
 )
 
-// cluster is what the leaves record about keys, members and backups.
+// cluster follows what the entries say about keys, the members of the HSM cluster, and backups.
 type cluster struct {
-	keys       map[[32]byte]keyOrigin
-	states     map[[32]byte]string // of keys, as the last leaf about one says
-	members    map[string]bool     // name, line feed, token serial
-	joined     map[string]string   // names, with the token that joined last
-	standings  map[string]string   // by name; none: active, or it was joining
-	roles      map[string]string   // by token serial
-	others     map[string]bool     // token serials with keys that are not for checkpoints or probes
-	retired    bool
-	recipients map[string]RecipientRow
-	backups    map[backupOf]BackupRow
+	keys         map[[32]byte]keyOrigin // by SHA-256 of the SPKI
+	states       map[[32]byte]string    // of keys, as the last entry about each says
+	members      map[string]bool        // every name and token serial that ever joined, separated by a line feed
+	joined       map[string]string      // by name: serial of the token that joined last
+	standings    map[string]string      // by name; absent if no entry has changed it since the member joined
+	roles        map[string]string      // by token serial
+	hasOtherKeys map[string]bool        // serials of the tokens that have keys other than for checkpoints and probes
+	retired      bool                   // the officers have retired the whole cluster
+	recipients   map[string]RecipientRow
+	backups      map[backupOf]BackupRow
 }
 
 type keyOrigin struct {
@@ -34,20 +34,20 @@ type backupOf struct {
 
 func newCluster() cluster {
 	return cluster{
-		keys:       map[[32]byte]keyOrigin{},
-		states:     map[[32]byte]string{},
-		members:    map[string]bool{},
-		joined:     map[string]string{},
-		standings:  map[string]string{},
-		roles:      map[string]string{},
-		others:     map[string]bool{},
-		recipients: map[string]RecipientRow{},
-		backups:    map[backupOf]BackupRow{},
+		keys:         map[[32]byte]keyOrigin{},
+		states:       map[[32]byte]string{},
+		members:      map[string]bool{},
+		joined:       map[string]string{},
+		standings:    map[string]string{},
+		roles:        map[string]string{},
+		hasOtherKeys: map[string]bool{},
+		recipients:   map[string]RecipientRow{},
+		backups:      map[backupOf]BackupRow{},
 	}
 }
 
-// intent checks that nothing is signed after the officers have retired a cluster, nor for a purpose other than the one the
-// key was generated for (P8).
+// intent checks that nothing is signed after the officers have retired the cluster, and that a key is used only for the purpose
+// that it was generated for (P8: a key serves one purpose).
 func (c *cluster) intent(index uint64, l audit.Leaf) error {
 	if c.retired {
 		return violate(index, "it is an intent to sign, after the cluster was retired")
@@ -65,7 +65,7 @@ func (c *cluster) intent(index uint64, l audit.Leaf) error {
 func (c *cluster) event(index uint64, l audit.Leaf) error {
 	text := func(t audit.Tag) string { b, _ := l.Get(t); return string(b) }
 	key, named := l.Hash(audit.TagKey)
-	if err := c.role(index, l); err != nil {
+	if err := c.checkRole(index, l); err != nil {
 		return err
 	}
 
@@ -80,8 +80,9 @@ func (c *cluster) event(index uint64, l audit.Leaf) error {
 		}
 
 	case audit.OpKeyState:
-		was, now := c.states[key], text(audit.TagState)
-		if was == "destroyed" || was == "quarantined" && now != "destroyed" && now != was || now == "usable" && was != "disabled" {
+		was := c.states[key]
+		now := text(audit.TagState)
+		if !validKeyTransition(was, now) {
 			return violate(index, "a key that is %q becomes %q", was, now)
 		}
 		c.states[key] = now
@@ -95,8 +96,11 @@ func (c *cluster) event(index uint64, l audit.Leaf) error {
 		delete(c.standings, text(audit.TagMember))
 
 	case audit.OpMemberState:
-		if state := text(audit.TagState); state != "" { // else its SO PIN was split
-			if was := c.standings[text(audit.TagMember)]; was != state && (was == "removed" || was == "retired") {
+		// An entry without a state records that the member's SO PIN was split into shares.
+		if state := text(audit.TagState); state != "" {
+			was := c.standings[text(audit.TagMember)]
+			final := was == "removed" || was == "retired"
+			if final && state != was {
 				return violate(index, "a member that was %s is %s again", was, state)
 			}
 			c.standings[text(audit.TagMember)] = state
@@ -121,33 +125,55 @@ func (c *cluster) event(index uint64, l audit.Leaf) error {
 	return nil
 }
 
-// role enforces a member's role: a token of role checkpoint has no other keys, before it joins and after; one of role offline
-// has none but those that were generated there, and exports none.
-func (c *cluster) role(index uint64, l audit.Leaf) error {
+// validKeyTransition reports whether an audit.OpKeyState entry may take a key from one state to another. Destruction is final,
+// a quarantine ends only in destruction, and only a disabled key can be enabled.
+func validKeyTransition(was, now string) bool {
+	switch {
+	case was == "destroyed":
+		return false
+	case was == "quarantined":
+		return now == "quarantined" || now == "destroyed"
+	case now == "usable":
+		return was == "disabled"
+	}
+	return true
+}
+
+// checkRole enforces the roles of members. A token with the role checkpoint has only checkpoint and probe keys, before it joins and
+// after. One with the role offline may also have issuer keys that were generated or adopted there, and none is copied from it.
+func (c *cluster) checkRole(index uint64, l audit.Leaf) error {
 	text := func(t audit.Tag) string { b, _ := l.Get(t); return string(b) }
-	serial, role := text(audit.TagSerialNumber), text(audit.TagRole)
+	serial := text(audit.TagSerialNumber)
+	role := text(audit.TagRole)
 	switch l.Op {
 	case audit.OpMemberAdd:
-		if role != "" && (role != "checkpoint" && role != "offline" || c.others[serial]) {
+		knownRole := role == "checkpoint" || role == "offline"
+		mayHaveRole := knownRole && !c.hasOtherKeys[serial]
+		if role != "" && !mayHaveRole {
 			return violate(index, "a member joins with role %q, which is not known or not for a token that has other keys", role)
 		}
 		c.roles[serial] = role
 
 	case audit.OpKeyGenerate, audit.OpKeyAdopt, audit.OpKeyImport, audit.OpRestore, audit.OpKeyReplicate:
 		key, named := l.Hash(audit.TagKey)
-		n, told := l.Uint(audit.TagPurpose)
-		if !told {
+		n, hasPurpose := l.Uint(audit.TagPurpose)
+		if !hasPurpose {
 			n = uint64(c.keys[key].purpose)
 		}
-		if p := audit.Purpose(n); !named || p == audit.PurposeCheckpoint || p == audit.PurposeProbe {
+		purpose := audit.Purpose(n)
+		allowedEverywhere := purpose == audit.PurposeCheckpoint || purpose == audit.PurposeProbe
+		if !named || allowedEverywhere {
 			return nil
 		}
 
 		role = c.roles[serial]
-		generated := (l.Op == audit.OpKeyGenerate || l.Op == audit.OpKeyAdopt) && role == "offline" &&
-			audit.Purpose(n) == audit.PurposeIssuer
-		c.others[serial] = true
-		if role != "" && !generated {
+		originatesThere := l.Op == audit.OpKeyGenerate || l.Op == audit.OpKeyAdopt
+		ownIssuerKey := originatesThere && purpose == audit.PurposeIssuer
+		allowedByRole := role == "offline" && ownIssuerKey
+
+		// A token can get keys before it joins, and must then not join with a role.
+		c.hasOtherKeys[serial] = true
+		if role != "" && !allowedByRole {
 			return violate(index, "token %q has the role %s and gets another key", serial, role)
 		}
 		if from := text(audit.TagSource); l.Op == audit.OpKeyReplicate && c.roles[c.joined[from]] == "offline" {
@@ -158,23 +184,32 @@ func (c *cluster) role(index uint64, l audit.Leaf) error {
 	return nil
 }
 
-// finish checks the rows of keys, members and backups against the leaves.
+// matchesLastState reports whether the state in a row is the one that the last entry about it gave, or, if no entry gave one, one
+// of the initial states.
+func matchesLastState[K comparable](states map[K]string, id K, stored string, initial ...string) bool {
+	if last, ok := states[id]; ok {
+		return stored == last
+	}
+	return slices.Contains(initial, stored)
+}
+
+// finish checks the rows of keys, members and backups against the entries, in both directions.
 func (c *cluster) finish(ctx context.Context, src Source, checkpointKeys [][]byte) error {
 	stored := map[[32]byte]bool{}
 	err := src.Cluster.KeyRows(ctx, func(k KeyRow) error {
 		hash := sha256.Sum256(k.SPKI)
 		stored[hash] = true
-		generated, ok := c.keys[hash]
-		genesis := k.Purpose == audit.PurposeCheckpoint &&
+
+		origin, ok := c.keys[hash]
+		hasEntry := ok && origin == keyOrigin{k.Name, k.Purpose}
+		ofGenesis := k.Purpose == audit.PurposeCheckpoint &&
 			slices.ContainsFunc(checkpointKeys, func(c []byte) bool { return string(c) == string(k.SPKI) })
-		if !genesis && (!ok || generated != (keyOrigin{k.Name, k.Purpose})) {
+		if !hasEntry && !ofGenesis {
 			return violate(0, "no entry records the origin of key %q for %s", k.Name, k.Purpose)
 		}
 
-		state, told := c.states[hash]
-		switch {
-		case k.Purpose == audit.PurposeProbe: // it is removed with its member
-		case told && k.State != state, !told && k.State != "born" && k.State != "usable":
+		// The state of a probe key is not compared, because the key is removed together with its member.
+		if k.Purpose != audit.PurposeProbe && !matchesLastState(c.states, hash, k.State, "born", "usable") {
 			return violate(0, "key %q is %q in the database, which does not match the entries", k.Name, k.State)
 		}
 
@@ -200,8 +235,7 @@ func (c *cluster) finish(ctx context.Context, src Source, checkpointKeys [][]byt
 			return violate(0, "HSM member %q has role %q in the database, %q according to the entries", m.Name, m.Role, c.roles[m.Serial])
 		}
 
-		want, told := c.standings[m.Name]
-		if told && m.Standing != want || !told && m.Standing != "active" && m.Standing != "drained" {
+		if !matchesLastState(c.standings, m.Name, m.Standing, "active", "drained") {
 			return violate(0, "HSM member %q is %q in the database, which does not match the entries", m.Name, m.Standing)
 		}
 
@@ -211,8 +245,9 @@ func (c *cluster) finish(ctx context.Context, src Source, checkpointKeys [][]byt
 		return err
 	}
 
+	// The row of a removed member may be gone: it is deleted when its token rejoins under another name.
 	for name := range c.joined {
-		if !there[name] && c.standings[name] != "removed" { // a removed member's row is deleted when its token rejoins under another name
+		if !there[name] && c.standings[name] != "removed" {
 			return violate(0, "HSM member %q is not in the database", name)
 		}
 	}
@@ -220,6 +255,7 @@ func (c *cluster) finish(ctx context.Context, src Source, checkpointKeys [][]byt
 	return c.finishBackups(ctx, src)
 }
 
+// finishBackups checks the rows of backup recipients and wrapped keys. It crosses off what it finds, so anything left has no row.
 func (c *cluster) finishBackups(ctx context.Context, src Source) error {
 	err := src.Cluster.RecipientRows(ctx, func(r RecipientRow) error {
 		if c.recipients[r.Name] != r {

@@ -51,6 +51,7 @@ func ReadCounts(r io.Reader) ([]SignatureCount, error) {
 			}
 		}
 
+		// A row with several of the names is meant as the header. One with fewer is taken for a title above the table.
 		if found > 1 && found < len(countColumns) {
 			return true, fmt.Errorf("a column is missing; needed: %s", strings.Join(countColumns, ", "))
 		}
@@ -60,7 +61,7 @@ func ReadCounts(r io.Reader) ([]SignatureCount, error) {
 	}
 
 	var out []SignatureCount
-	seen := map[use]int{}
+	seen := map[keyOnToken]int{}
 	err := table.Read(r, heading, func(line int, row map[string]string) error {
 		if row == nil {
 			return fmt.Errorf("line %d: it has a different number of fields from the header", line)
@@ -71,15 +72,17 @@ func ReadCounts(r io.Reader) ([]SignatureCount, error) {
 			return fmt.Errorf("line %d: %w", line, err)
 		}
 		c.Line = line
-		if before, twice := seen[use{c.Token, c.Key}]; twice {
+		if before, twice := seen[keyOnToken{c.Token, c.Key}]; twice {
 			return fmt.Errorf("line %d: line %d counts the same key on the same token; one line for each", line, before)
 		}
 
-		seen[use{c.Token, c.Key}] = line
+		seen[keyOnToken{c.Token, c.Key}] = line
 		out = append(out, c)
 		return nil
 	})
-	if errors.Is(err, table.ErrNoHeading) || err == nil && !headed {
+
+	endedWithoutHeading := err == nil && !headed
+	if endedWithoutHeading || errors.Is(err, table.ErrNoHeading) {
 		return nil, fmt.Errorf("the header %q is missing", strings.Join(countColumns, ","))
 	}
 	if err == nil && len(out) == 0 {
@@ -95,7 +98,8 @@ func parseCount(get func(column string) string) (c SignatureCount, err error) {
 	}
 
 	key, err := hex.DecodeString(get("key_spki_sha256"))
-	if err != nil || len(key) != len(c.Key) {
+	isHash := err == nil && len(key) == len(c.Key)
+	if !isHash {
 		return c, fmt.Errorf("key_spki_sha256: %q is not a SHA-256; write 64 hex digits, as chancery key list --json shows them",
 			audit.Text(get("key_spki_sha256"), 80))
 	}
@@ -122,23 +126,27 @@ func parseCount(get func(column string) string) (c SignatureCount, err error) {
 	return c, nil
 }
 
-// CountsBetween returns what was counted between an earlier and a later reading of the same counters. A counter that was
-// reset in between counts from then on; reset names those.
+// CountsBetween returns what was counted between an earlier and a later reading of the same counters. A counter that began after
+// the earlier reading is returned as it is. One that does not continue its earlier reading, as after a reset, is returned in
+// reset instead.
 func CountsBetween(earlier, later []SignatureCount) (between []SignatureCount, reset []SignatureCount) {
-	before := map[use]SignatureCount{}
+	before := map[keyOnToken]SignatureCount{}
 	for _, c := range earlier {
-		before[use{c.Token, c.Key}] = c
+		before[keyOnToken{c.Token, c.Key}] = c
 	}
 
 	for _, c := range later {
-		b, ok := before[use{c.Token, c.Key}]
+		b, ok := before[keyOnToken{c.Token, c.Key}]
+		sameCounter := ok && c.From.Before(b.To)
+		extendsSpan := c.From.Equal(b.From) && b.To.Before(c.To)
 		switch {
-		case !ok || !c.From.Before(b.To): // a separate counter
-		case c.Count < b.Count || !c.From.Equal(b.From) || !b.To.Before(c.To):
+		case !sameCounter:
+		case c.Count < b.Count || !extendsSpan:
 			reset = append(reset, c)
 			continue
 		default:
-			c.Count, c.From = c.Count-b.Count, b.To
+			c.Count -= b.Count
+			c.From = b.To
 		}
 
 		between = append(between, c)

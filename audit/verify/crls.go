@@ -11,8 +11,8 @@ import (
 	"chancery/internal/certfile"
 )
 
-// crlRows checks the CRLs against the entries that record them, and against the revocations.
-func (r *rows) crlRows(ctx context.Context, src Source) error {
+// checkCRLRows checks the stored CRLs against the entries that record them, and against the revocations.
+func (r *rows) checkCRLRows(ctx context.Context, src Source) error {
 	var rows []CRLRow
 	if err := src.Revocations.CRLRows(ctx, func(row CRLRow) error { rows = append(rows, row); return nil }); err != nil {
 		return err
@@ -22,7 +22,7 @@ func (r *rows) crlRows(ctx context.Context, src Source) error {
 	for _, row := range rows {
 		k := row.key()
 		there[k] = true
-		last, begun := r.scopes[k]
+		last, begun := r.intended[k]
 		if !begun {
 			last.ThisUpdate = r.numbers[k.issuer].ThisUpdate
 		}
@@ -33,13 +33,13 @@ func (r *rows) crlRows(ctx context.Context, src Source) error {
 		}
 
 		if recorded, done := r.crls[k]; done {
-			if err := r.storedCRL(ctx, src, row, recorded); err != nil {
+			if err := r.checkStoredCRL(ctx, src, row, recorded); err != nil {
 				return err
 			}
 		}
 	}
 
-	for k := range r.scopes {
+	for k := range r.intended {
 		if !there[k] && !k.delta { // delta CRLs may be discontinued
 			return violate(r.crls[k].leaf, "%s is not in the database", k)
 		}
@@ -48,7 +48,8 @@ func (r *rows) crlRows(ctx context.Context, src Source) error {
 	return nil
 }
 
-func (r *rows) storedCRL(ctx context.Context, src Source, row CRLRow, recorded recordedCRL) error {
+// checkStoredCRL checks that a stored CRL is the one that its done entry records, and that it lists what it must.
+func (r *rows) checkStoredCRL(ctx context.Context, src Source, row CRLRow, recorded recordedCRL) error {
 	k := row.key()
 	der, err := src.Revocations.CRLBytes(ctx, k.issuer, k.shard, k.delta)
 	if err != nil {
@@ -70,13 +71,17 @@ func (r *rows) storedCRL(ctx context.Context, src Source, row CRLRow, recorded r
 	return err
 }
 
-// compareCRL checks a CRL against the revocations of its shard. Every one that has not expired and is below the size that the
-// CRL covers is on it; of a delta CRL, from its base on. An entry that is no longer revoked was a hold that ended later.
-// Those that came later are missing. The message omits its grammatical subject.
+// compareCRL checks a CRL against the stored revocations of its shard. wrong is the first contradiction; its text has no subject,
+// because the caller puts the CRL's name before it. missing are the revocations that came after the part of the ledger that the
+// CRL covers, which only the next CRL must list.
 func (r *rows) compareCRL(
 	ctx context.Context, src Source, k crlKey, l *x509.RevocationList, c recordedCRL,
 ) (wrong *audit.Violation, missing []RevocationRow, err error) {
-	if shard, named := audit.ShardOfCRL(l); named && shard != k.shard || !named && r.sharded[k.issuer] {
+	// Without its scope, the CRL of one shard would pass for that of all the issuer's certificates.
+	shard, named := audit.ShardOfCRL(l)
+	wrongScope := named && shard != k.shard
+	lacksScope := !named && r.sharded[k.issuer]
+	if wrongScope || lacksScope {
 		return violate(c.leaf, "does not say which certificates it is for"), nil, nil
 	}
 
@@ -85,8 +90,9 @@ func (r *rows) compareCRL(
 		listed[string(e.SerialNumber.Bytes())] = e.ReasonCode != removeFromCRL
 	}
 
+	// Every revocation that the CRL covers must be on it, unless the certificate has expired or a delta CRL's base has it.
 	err = src.Revocations.ShardRevocations(ctx, k.issuer, k.shard, func(row RevocationRow) error {
-		on := listed[string(row.Serial)]
+		onCRL := listed[string(row.Serial)]
 		delete(listed, string(row.Serial))
 		expires := row.Expires
 		if expires.IsZero() {
@@ -94,7 +100,7 @@ func (r *rows) compareCRL(
 		}
 
 		switch {
-		case on || expires.Before(l.ThisUpdate) || row.Leaf < c.from:
+		case onCRL, expires.Before(l.ThisUpdate), row.Leaf < c.from:
 		case row.Leaf >= c.covers:
 			missing = append(missing, row)
 		case wrong == nil:
@@ -104,8 +110,12 @@ func (r *rows) compareCRL(
 		return nil
 	})
 
+	// What is left on the CRL has no revocation. It must be a hold that has been released since, or the removal of one.
 	for serial, revoked := range listed {
-		if err != nil || wrong != nil {
+		if err != nil {
+			break
+		}
+		if wrong != nil {
 			break
 		}
 

@@ -9,15 +9,19 @@ import (
 	"chancery/audit"
 )
 
-// openings checks openings against commitments: each opening matches its leaf, and one that is missing was erased by an entry
-// that names it. The sweeper leaves that to [Ledger]: what it reads at two moments may have been erased between them.
+// openings checks personal values against their commitments. Each stored opening must match its entry, and each missing one must
+// be named by a later erasure.
+//
+// Only [Ledger] makes this check. The sweeper reads a new snapshot at each step, and an opening may be erased between two of
+// them.
 type openings struct {
-	page    map[uint64][]audit.Opening    // of the leaves that are inspected
-	missing map[audit.OpeningRef]struct{} // nil: not followed
+	page    map[uint64][]audit.Opening    // of the current page of entries, by index
+	missing map[audit.OpeningRef]struct{} // commitments that still need an erasure; nil turns the check off
 
 	opened, erased uint64
 }
 
+// read loads the openings of the entries from..to-1.
 func (o *openings) read(ctx context.Context, src Source, from, to uint64) error {
 	if o.missing == nil {
 		return nil
@@ -29,7 +33,9 @@ func (o *openings) read(ctx context.Context, src Source, from, to uint64) error 
 	})
 }
 
-func (o *openings) leaf(index uint64, l audit.Leaf) error {
+// checkEntry checks an entry's openings, and notes those that are missing. If the entry is an erasure, it accounts for earlier
+// ones.
+func (o *openings) checkEntry(index uint64, l audit.Leaf) error {
 	if o.missing == nil {
 		return nil
 	}
@@ -41,6 +47,7 @@ func (o *openings) leaf(index uint64, l audit.Leaf) error {
 		}
 	}
 
+	// A commitment without an opening is not a violation yet, because its erasure comes later in the ledger.
 	o.opened += uint64(len(stored))
 	for _, f := range l.Fields {
 		if f.Tag.Committed() && !slices.ContainsFunc(stored, func(s audit.Opening) bool { return s.Tag == f.Tag }) {
@@ -54,7 +61,9 @@ func (o *openings) leaf(index uint64, l audit.Leaf) error {
 
 	list, _ := l.Get(audit.TagErased)
 	refs, err := audit.ErasedRefs(list)
-	if count, _ := l.Uint(audit.TagCount); err != nil || uint64(len(refs)) != count {
+	count, _ := l.Uint(audit.TagCount)
+	complete := err == nil && uint64(len(refs)) == count
+	if !complete {
 		return violate(index, "its list of erased openings is not one of %d", count)
 	}
 
@@ -69,6 +78,7 @@ func (o *openings) leaf(index uint64, l audit.Leaf) error {
 	return nil
 }
 
+// finish checks that no opening lies beyond the ledger, and that every missing one was erased.
 func (o *openings) finish(ctx context.Context, src Source, size uint64) error {
 	if o.missing == nil {
 		return nil
@@ -77,8 +87,11 @@ func (o *openings) finish(ctx context.Context, src Source, size uint64) error {
 	err := src.Ledger.Openings(ctx, audit.OpeningQuery{From: size, To: audit.AllEntries}, func(s audit.StoredOpenings) error {
 		return violate(size, "openings are stored for entry %d, which does not exist", s.Index)
 	})
-	if err != nil || len(o.missing) == 0 {
+	if err != nil {
 		return err
+	}
+	if len(o.missing) == 0 {
+		return nil
 	}
 
 	first := slices.MinFunc(slices.Collect(maps.Keys(o.missing)), func(a, b audit.OpeningRef) int { return cmp.Compare(a.Index, b.Index) })

@@ -11,8 +11,8 @@ import (
 	"chancery/audit"
 )
 
-// policy follows which policies are in force.
-func (a *approvals) policy(index uint64, l audit.Leaf) {
+// notePolicy notes that an entry puts a policy into force, or retires it.
+func (a *approvals) notePolicy(index uint64, l audit.Leaf) {
 	text := func(t audit.Tag) string { b, _ := l.Get(t); return string(b) }
 	name := [2]string{text(audit.TagPolicyKind), text(audit.TagPolicyName)}
 	if text(audit.TagState) == "retired" {
@@ -43,9 +43,15 @@ func (a *approvals) checkPolicies(ctx context.Context, src Source) error {
 	return withPromise("P7", err)
 }
 
-// IsBriefCA reports whether a certificate is all that the standing approval of a PKI mount can give: a CA for at most 31 days, with
-// name constraints and the path length 0.
+// IsBriefCA reports whether a certificate stays within what the officers approve in advance with a PKI mount: a CA for at most 31
+// days, with name constraints and the path length 0.
 func IsBriefCA(c *x509.Certificate) bool {
-	constrains := func(e pkix.Extension) bool { return e.Id.Equal(asn1.ObjectIdentifier{2, 5, 29, 30}) } // RFC 5280 §4.2.1.10
-	return c.IsCA && c.MaxPathLenZero && slices.ContainsFunc(c.Extensions, constrains) && c.NotAfter.Sub(c.NotBefore) <= 31*24*time.Hour
+	if !c.IsCA || !c.MaxPathLenZero {
+		return false
+	}
+
+	isNameConstraints := func(e pkix.Extension) bool { return e.Id.Equal(asn1.ObjectIdentifier{2, 5, 29, 30}) } // RFC 5280 §4.2.1.10
+	constrained := slices.ContainsFunc(c.Extensions, isNameConstraints)
+	shortLived := c.NotAfter.Sub(c.NotBefore) <= 31*24*time.Hour
+	return constrained && shortLived
 }

@@ -6,11 +6,13 @@ import (
 	"chancery/audit"
 )
 
-// stateLost is the audit.TagState of the audit.OpRevoke leaf of a serial whose entry was lost.
+// stateLost is the audit.TagState of a revocation whose serial number is known only from the intent journal, because its entry
+// was lost.
 const stateLost = "lost"
 
-// signsRoot reports whether an encoded leaf records a recovery or a replacement, whose warrants name the tree before them.
-func signsRoot(leaf []byte) bool {
+// warrantNamesRoot reports whether an encoded leaf records a recovery or a replacement, whose warrant names the root of the
+// entries before it. It reads the operation from the header, without decoding the leaf.
+func warrantNamesRoot(leaf []byte) bool {
 	if len(leaf) <= 7 {
 		return false
 	}
@@ -18,7 +20,8 @@ func signsRoot(leaf []byte) bool {
 	return op == audit.OpRecovery || op == audit.OpReplace
 }
 
-// recovery checks the leaf that begins a recovery. The officers' signatures are verified at the end, when the roster is known.
+// recovery checks the warrant in the entry of a recovery. The officers' signatures are verified at the end, when the rosters are
+// known.
 func (a *approvals) recovery(index uint64, l audit.Leaf) error {
 	w, err := audit.RecoveryWarrant(index, l, a.ledger, a.root, a.inForce)
 	if err != nil {
@@ -29,7 +32,7 @@ func (a *approvals) recovery(index uint64, l audit.Leaf) error {
 	return nil
 }
 
-// replacement is [approvals.recovery] for the leaf that begins a replacement of lost HSMs.
+// replacement is [approvals.recovery] for the entry that begins a replacement of lost HSMs.
 func (a *approvals) replacement(index uint64, l audit.Leaf) error {
 	w, err := audit.ReplacementWarrant(index, l, a.ledger, a.root, a.inForce)
 	if err != nil {
@@ -40,11 +43,11 @@ func (a *approvals) replacement(index uint64, l audit.Leaf) error {
 	return nil
 }
 
-// grantByWarrant notes the grant of the warrant in a leaf.
+// grantByWarrant makes the acts of an entry's warrant available to later entries, as a grant entry would.
 func (a *approvals) grantByWarrant(l audit.Leaf) {
 	list, _ := l.Get(audit.TagWarrant)
 	grant, _ := l.Hash(audit.TagGrant)
 	if items, _ := audit.ParseList(list); len(items) > 0 {
-		a.grants[grant] = newMandate(audit.ProposalField(items[0], 4))
+		a.grants[grant] = newMandate(audit.ProposalField(items[0], audit.ProposalActs))
 	}
 }

@@ -9,15 +9,15 @@ import (
 	"chancery/audit"
 )
 
-// restoring is what the leaves record about the restore that began a ledger: the predecessor, what its officers signed, and
-// how much was carried over until the restore ended.
+// restoring follows the restore with which a ledger may begin. A restore builds a new CA from the backup manifest of an old one,
+// the predecessor, whose officers sign a warrant for that manifest.
 type restoring struct {
-	previous string // last checkpoint of the predecessor, as in leaf 0; "": there is none
-	origin   string // of the predecessor
-	roster   [32]byte
-	manifest [32]byte
+	previous string   // last checkpoint of the predecessor, from entry 0; "" if the ledger has no predecessor
+	origin   string   // of the predecessor
+	roster   [32]byte // digest of the roster in entry 0
+	manifest [32]byte // the one that the officers approved
 	warrant  *audit.Warrant
-	carried  uint64 // revocations
+	carried  uint64 // number of revocations carried over
 	ended    bool
 }
 
@@ -31,8 +31,8 @@ func (r *restoring) genesis(l audit.Leaf) {
 	r.roster, _ = l.Hash(audit.TagRoster)
 }
 
-// event follows a leaf of the restore: first the warrant, then keys and issuers, all from
-// the one manifest, then the end.
+// event checks an entry of the restore. The warrant comes first, then keys and issuers, all from the one manifest, and then the
+// end.
 func (r *restoring) event(index uint64, l audit.Leaf) error {
 	if r.previous == "" {
 		return violate(index, "it restores something, but leaf 0 names no predecessor")
@@ -54,12 +54,14 @@ func (r *restoring) event(index uint64, l audit.Leaf) error {
 
 	if isWarrant {
 		items, err := audit.ParseList(list)
-		if err != nil || len(items) == 0 {
+		hasProposal := err == nil && len(items) > 0
+		if !hasProposal {
 			return violate(index, "its warrant cannot be read")
 		}
 
 		predecessor, _ := l.Get(audit.TagPredecessor)
-		r.manifest, r.warrant = manifest, &audit.Warrant{
+		r.manifest = manifest
+		r.warrant = &audit.Warrant{
 			Leaf:        index,
 			At:          l.Time,
 			Predecessor: bytes.Clone(predecessor),
@@ -70,6 +72,7 @@ func (r *restoring) event(index uint64, l audit.Leaf) error {
 		return nil
 	}
 
+	// The last entry says how many revocations were carried over, so that none can be left out unnoticed.
 	if state, _ := l.Get(audit.TagState); string(state) == stateComplete {
 		if _, key := l.Get(audit.TagKey); !key {
 			count, _ := l.Uint(audit.TagCount)
@@ -83,19 +86,21 @@ func (r *restoring) event(index uint64, l audit.Leaf) error {
 	return nil
 }
 
-// revocation follows a revocation of a certificate that the predecessor issued: carried over from its CRLs while the restore
-// is in progress, or requested with the certificate afterwards. ends is when the certificate expires, in seconds since 1970;
-// 0: the leaf does not say.
+// revocation checks the revocation of a certificate that the predecessor issued. ends is when the certificate expires, in seconds
+// since 1970, or 0 if the entry does not say.
 func (r *restoring) revocation(index uint64, l audit.Leaf) (ends uint64, err error) {
 	source, _ := l.Get(audit.TagSource)
-	ends, asked := l.Uint(audit.TagNotAfter)
-	if r.warrant == nil || r.ended != asked {
+
+	// During the restore, revocations are carried over from CRLs, which do not say when a certificate expires. Afterwards one can
+	// only be requested with the certificate itself, which does.
+	ends, hasExpiry := l.Uint(audit.TagNotAfter)
+	if r.warrant == nil || r.ended != hasExpiry {
 		return 0, violate(index, "it revokes what a predecessor issued, but there is none, or its restore has ended or not yet ended")
 	}
 	if string(source) != r.origin {
 		return 0, violate(index, "it revokes what %q issued, leaf 0 names %q", audit.Text(string(source), 100), r.origin)
 	}
-	if asked {
+	if hasExpiry {
 		return ends, nil
 	}
 	if manifest, _ := l.Hash(audit.TagManifest); manifest != r.manifest {
@@ -118,6 +123,7 @@ func (r *restoring) finish(e audit.Electorates) (succeeds string, err error) {
 		return "", violate(0, "it names a predecessor, but the restore was never finished")
 	}
 
+	// The warrant's entry carries entry 0 of the predecessor, which gives that ledger's ID, checkpoint keys and first roster.
 	leaf0, origin, spkis, err := audit.OpenGenesis(w.Predecessor)
 	if err != nil {
 		return "", violate(w.Leaf, "leaf 0 of the predecessor: %v", err)
@@ -127,13 +133,17 @@ func (r *restoring) finish(e audit.Electorates) (succeeds string, err error) {
 	}
 
 	field := func(tag uint16) []byte { return audit.ProposalField(w.Proposal, tag) }
-	acts, err := audit.ParseList(field(4))
+	acts, err := audit.ParseList(field(audit.ProposalActs))
+	wantedAct := "restore " + hex.EncodeToString(r.manifest[:])
+	hasAct := err == nil && slices.ContainsFunc(acts, func(act []byte) bool { return string(act) == wantedAct })
+	forThisRestore := string(field(audit.ProposalAction)) == "restore" && hasAct
+	forPredecessor := origin == r.origin && bytes.Equal(field(audit.ProposalLedger), leaf0.Ledger[:])
 	roster, _ := leaf0.Hash(audit.TagRoster)
+
 	switch {
-	case err != nil, origin != r.origin, !bytes.Equal(field(1), leaf0.Ledger[:]), string(field(2)) != "restore",
-		!slices.ContainsFunc(acts, func(act []byte) bool { return string(act) == "restore "+hex.EncodeToString(r.manifest[:]) }):
+	case !forThisRestore || !forPredecessor:
 		return "", violate(w.Leaf, "its warrant is for something else")
-	case !e.FollowsPredecessor(roster, leaf0.Ledger) || !bytes.Equal(field(6), r.roster[:]):
+	case !e.FollowsPredecessor(roster, leaf0.Ledger) || !bytes.Equal(field(audit.ProposalRoster), r.roster[:]):
 		return "", violate(w.Leaf, "its warrant is from other officers, not the predecessor's")
 	case !w.UsedInTime():
 		return "", violate(w.Leaf, "its warrant was not in force")

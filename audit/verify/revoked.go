@@ -13,27 +13,32 @@ import (
 type rowKind uint8
 
 const (
-	rowRevoked rowKind = iota
-	rowOrphaned
-	rowReleased
+	rowRevoked  rowKind = iota
+	rowOrphaned         // revoked by an orphan entry
+	rowReleased         // taken off hold
 	rowBlocked
-	rowFreed
+	rowFreed // unblocked
 )
 
 // rowEvent is an entry that revokes, releases, blocks or unblocks.
 type rowEvent struct {
-	index   uint64
-	what    rowKind
-	issuer  [32]byte // or the blocked key
-	serial  []byte
-	shard   uint64
-	reason  string
-	at      uint64 // seconds since 1970; 0: the entry does not say
-	carried bool   // a predecessor issued the certificate
-	ends    uint64 // seconds since 1970; if carried: when the certificate expires; 0: the entry does not say
+	index           uint64
+	what            rowKind
+	issuer          [32]byte // or the blocked key
+	serial          []byte
+	shard           uint64
+	reason          string
+	at              uint64 // seconds since 1970; 0: the entry does not say
+	issuedElsewhere bool   // this ledger does not record the certificate's issuance
+	ends            uint64 // seconds since 1970; if carried: when the certificate expires; 0: the entry does not say
 }
 
 func (e rowEvent) key() string { return string(e.issuer[:]) + string(e.serial) }
+
+// isAbout reports whether the event concerns the certificate with this issuer and serial number.
+func (e rowEvent) isAbout(issuer [32]byte, serial []byte) bool {
+	return issuer == e.issuer && bytes.Equal(serial, e.serial)
+}
 
 // The names of reasons that replace others, or can be replaced (RFC 5280 §5.3.1).
 const (
@@ -41,15 +46,28 @@ const (
 	reasonKeyCompromise = "keyCompromise"
 )
 
-// revocationHistory checks the rows of revocations, releases and blocked keys against the entries, a page of them at a time.
-// A row names the last entry that changed it: so it is checked with that one, and what earlier entries say is kept only until
-// then. Memory does not grow with the number of revocations.
+// mayReplaceReason reports whether a certificate that is revoked for one reason may be revoked again for another. A hold may become
+// any final revocation, and a final one may only be raised to key compromise.
+func mayReplaceReason(before, now string) bool {
+	switch {
+	case now == reasonHold:
+		return false
+	case before == reasonHold:
+		return true
+	}
+	return now == reasonKeyCompromise && before != reasonKeyCompromise
+}
+
+// revocationHistory checks the rows of revocations, releases and blocked keys against the entries, one page of entries at a time.
+//
+// A row names the last entry that changed it, and is checked when the pass reaches that entry. Only revocations that a later entry
+// changes are remembered until then, so memory does not grow with the number of revocations.
 type revocationHistory struct {
-	events  []rowEvent          // of the current page
-	earlier map[string]rowEvent // revocations that a later entry changed
-	moving  bool                // the rows may change between two pages
-	found   uint64              // rows of revocations
-	ends    map[[32]byte]time.Time
+	events  []rowEvent             // of the current page
+	earlier map[string]rowEvent    // revocations that a later entry changes, by rowEvent.key
+	moving  bool                   // the rows may change between two pages, as they do for the sweeper
+	found   uint64                 // number of rows of revocations
+	ends    map[[32]byte]time.Time // by issuer: when its certificate expires
 }
 
 func newRevocationHistory() *revocationHistory {
@@ -87,8 +105,8 @@ func putUnique[R any](m map[uint64]R, leaf uint64, r R) error {
 	return nil
 }
 
-// page holds the rows that name an entry of from..to-1 against the entries, which were noted.
-func (p *revocationHistory) page(ctx context.Context, src Source, from, to uint64) error {
+// checkPage checks the events that were noted for the entries from..to-1 against the rows that name those entries.
+func (p *revocationHistory) checkPage(ctx context.Context, src Source, from, to uint64) error {
 	if p == nil {
 		return nil
 	}
@@ -101,11 +119,11 @@ func (p *revocationHistory) page(ctx context.Context, src Source, from, to uint6
 	for _, e := range p.events {
 		switch e.what {
 		case rowRevoked, rowOrphaned:
-			err = p.revocation(ctx, src, e, rows)
+			err = p.checkRevocation(ctx, src, e, rows)
 		case rowReleased:
-			err = p.release(ctx, src, e, rows)
+			err = p.checkRelease(ctx, src, e, rows)
 		default:
-			err = blocking(ctx, src, e, rows)
+			err = checkBlock(ctx, src, e, rows)
 		}
 		if err != nil {
 			return err
@@ -113,6 +131,8 @@ func (p *revocationHistory) page(ctx context.Context, src Source, from, to uint6
 	}
 
 	p.events = p.events[:0]
+
+	// Each event has crossed off its row. A row that is left names an entry that does not support it.
 	for leaf, row := range rows.revoked {
 		return violate(leaf, "the database revokes %x, which no entry does", row.Serial)
 	}
@@ -127,8 +147,8 @@ func (p *revocationHistory) page(ctx context.Context, src Source, from, to uint6
 	return nil
 }
 
-// revocation checks that the row is as the last entry says, with the date of the first unless that was a hold.
-func (p *revocationHistory) revocation(ctx context.Context, src Source, e rowEvent, rows rowsOfPage) error {
+// checkRevocation checks a revocation against its row, or remembers it if a later entry has changed that row.
+func (p *revocationHistory) checkRevocation(ctx context.Context, src Source, e rowEvent, rows rowsOfPage) error {
 	before, again := p.earlier[e.key()]
 	delete(p.earlier, e.key())
 	if again && e.what == rowOrphaned {
@@ -138,22 +158,25 @@ func (p *revocationHistory) revocation(ctx context.Context, src Source, e rowEve
 
 	want := e
 	if again {
-		if before.reason != reasonHold && (e.reason != reasonKeyCompromise || before.reason == reasonKeyCompromise) ||
-			e.reason == reasonHold {
+		if !mayReplaceReason(before.reason, e.reason) {
 			return violate(e.index, "it revokes %x, which entry %d already revoked", e.serial, before.index)
 		}
+
+		// The row keeps the date of the first revocation, unless that was only a hold.
 		if before.reason != reasonHold {
 			want.at = before.at
 		}
-		want.carried, want.ends = before.carried, before.ends
+		want.issuedElsewhere = before.issuedElsewhere
+		want.ends = before.ends
 	}
 
-	if row, here := rows.revoked[e.index]; here && row.Issuer == e.issuer && bytes.Equal(row.Serial, e.serial) {
+	if row, here := rows.revoked[e.index]; here && e.isAbout(row.Issuer, row.Serial) {
 		delete(rows.revoked, e.index)
 		p.found++
 		return p.compare(row, want, again)
 	}
 
+	// No row names this entry. That is right only if the row names a later one, which must then continue from this revocation.
 	later, err := changedAfter(ctx, src, e)
 	if err != nil {
 		return err
@@ -166,8 +189,8 @@ func (p *revocationHistory) revocation(ctx context.Context, src Source, e rowEve
 	return nil
 }
 
-// changedAfter reports whether a later entry changed what e did to a serial; for an orphan an
-// earlier one may have done it.
+// changedAfter reports whether, according to the database, a later entry has changed what e did to a serial number. For an
+// orphan, a row of an earlier revocation will do too.
 func changedAfter(ctx context.Context, src Source, e rowEvent) (bool, error) {
 	row, err := src.Revocations.RevocationRow(ctx, e.issuer, e.serial)
 	if err == nil {
@@ -185,38 +208,61 @@ func changedAfter(ctx context.Context, src Source, e rowEvent) (bool, error) {
 	return released.Leaf > e.index, err
 }
 
+// compare checks the row of a revocation against what the entries say. again is set if the pass has seen an earlier revocation
+// of the same certificate.
 func (p *revocationHistory) compare(row RevocationRow, want rowEvent, again bool) error {
-	// While the rows are changing, this pass may have seen an earlier revocation in place, whose date stays under a key
-	// compromise. The next pass checks it against that.
-	early := p.moving && !again && want.reason == reasonKeyCompromise
+	// While the rows are changing, this pass may have accepted an earlier revocation with its row, and forgotten it. If that was
+	// then raised to key compromise, the row still has the earlier date. The next pass checks it exactly.
+	mayHaveMissedFirst := p.moving && !again
+	raisedMeanwhile := mayHaveMissedFirst && want.reason == reasonKeyCompromise
+
+	// For a certificate that was issued elsewhere, the expiry comes from the entry, or else is that of its issuer.
 	expires := row.Expires
-	switch { // the certificate is in the predecessor's database
+	switch {
 	case want.ends != 0:
 		expires = time.Unix(int64(want.ends), 0)
-	case want.carried:
+	case want.issuedElsewhere:
 		expires = p.ends[row.Issuer]
 	}
 
-	at := want.at == 0 || row.At.Unix() == int64(want.at) || early && row.At.Unix() < int64(want.at)
-	if want.carried && want.ends != 0 && !row.Expires.IsZero() && !row.Expires.Equal(expires) {
+	// An entry must not give a certificate that was issued here another expiry, which could take it off the CRL early.
+	statesExpiry := want.issuedElsewhere && want.ends != 0
+	contradictsCertificate := !row.Expires.IsZero() && !row.Expires.Equal(expires)
+	if statesExpiry && contradictsCertificate {
 		return violate(want.index, "it gives the wrong expiry time for certificate %x, which was issued here", row.Serial)
 	}
-	if row.Reason != want.reason || !at || !row.NotAfter.Equal(expires) && !(early && want.carried) || row.Shard != want.shard ||
-		row.Place != want.shard {
+
+	sameDate := want.at == 0 || row.At.Unix() == int64(want.at)
+	keepsEarlierDate := raisedMeanwhile && row.At.Unix() < int64(want.at)
+	validDate := sameDate || keepsEarlierDate
+	keepsEarlierExpiry := raisedMeanwhile && want.issuedElsewhere
+	validExpiry := row.NotAfter.Equal(expires) || keepsEarlierExpiry
+	sameShard := row.Shard == want.shard && row.Place == want.shard
+
+	if row.Reason != want.reason || !validDate || !validExpiry || !sameShard {
 		return violate(want.index, "the row of its revocation of %x does not match", row.Serial)
 	}
 
 	return nil
 }
 
-// release checks that only holds are released.
-func (p *revocationHistory) release(ctx context.Context, src Source, e rowEvent, rows rowsOfPage) error {
+// checkRelease checks that only a hold is released, and that the database has the release or a later change.
+func (p *revocationHistory) checkRelease(ctx context.Context, src Source, e rowEvent, rows rowsOfPage) error {
 	before, known := p.earlier[e.key()]
 	delete(p.earlier, e.key())
-	if known && before.reason != reasonHold || !known && !p.moving {
+
+	// While the rows are changing, this pass may have accepted the hold with its row, and forgotten it.
+	mayBeOnHold := p.moving
+	if known {
+		mayBeOnHold = before.reason == reasonHold
+	}
+	if !mayBeOnHold {
 		return violate(e.index, "it ends the hold of %x, which is not on hold", e.serial)
 	}
-	if row, here := rows.released[e.index]; here && row.Issuer == e.issuer && bytes.Equal(row.Serial, e.serial) && row.Shard == e.shard {
+
+	row, here := rows.released[e.index]
+	sameCertificate := e.isAbout(row.Issuer, row.Serial) && row.Shard == e.shard
+	if here && sameCertificate {
 		delete(rows.released, e.index)
 		return nil
 	}
@@ -229,10 +275,11 @@ func (p *revocationHistory) release(ctx context.Context, src Source, e rowEvent,
 	return err
 }
 
-// blocking checks that a blocked key stays as the first entry says, until one unblocks it.
-func blocking(ctx context.Context, src Source, e rowEvent, rows rowsOfPage) error {
+// checkBlock checks an entry that blocks or unblocks a subject's key against the row of that key.
+func checkBlock(ctx context.Context, src Source, e rowEvent, rows rowsOfPage) error {
 	blocks := e.what == rowBlocked
-	if row, here := rows.blocked[e.index]; here && row.SPKI == e.issuer && row.Blocked == blocks && row.Reason == e.reason {
+	want := BlockedRow{SPKI: e.issuer, Leaf: e.index, Blocked: blocks, Reason: e.reason}
+	if row, here := rows.blocked[e.index]; here && row == want {
 		delete(rows.blocked, e.index)
 		return nil
 	}
@@ -241,8 +288,15 @@ func blocking(ctx context.Context, src Source, e rowEvent, rows rowsOfPage) erro
 	if err != nil && !errors.Is(err, audit.ErrNotFound) {
 		return err
 	}
-	if err == nil && (row.Leaf > e.index || row.Leaf < e.index && blocks && row.Blocked) {
-		return nil
+
+	// The row may name a later entry. It may also name an earlier one, because blocking a key again leaves its row unchanged.
+	if err == nil {
+		changedLater := row.Leaf > e.index
+		blockedEarlier := row.Leaf < e.index && row.Blocked
+		repeatsBlock := blocks && blockedEarlier
+		if changedLater || repeatsBlock {
+			return nil
+		}
 	}
 
 	return violate(e.index, "its record of key %x does not match the database", e.issuer)

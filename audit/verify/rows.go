@@ -12,7 +12,7 @@ import (
 
 func (r CRLRow) key() crlKey { return crlKey{r.Issuer, r.Shard, r.Delta} }
 
-// crlKey names a CRL: that of a shard of an issuer, or the delta CRL of it.
+// crlKey identifies a series of CRLs: the complete CRLs of one shard of an issuer, or its delta CRLs.
 type crlKey struct {
 	issuer [32]byte
 	shard  uint64
@@ -27,25 +27,28 @@ func (k crlKey) String() string {
 	return s
 }
 
-// rows is the content that the leaves imply for the database's rows.
+// rows is what the entries read so far imply for the database's rows. Issuers are identified by the SHA-256 of their SPKI.
 type rows struct {
-	serials   map[uint64]reserved         // by intent; nil: not followed, see [Source]
-	past      *revocationHistory          // nil: revocations are not followed
-	numbers   map[[32]byte]audit.CRLScope // by issuer: the last number; thisUpdate that shards without a CRL continue from
-	scopes    map[crlKey]audit.CRLScope   // the last that was intended
-	made      map[crlKey]audit.CRLScope   // the last that is done
-	crls      map[crlKey]recordedCRL      // nil: not followed, the sweeper inspects CRLs more often
-	sharded   map[[32]byte]bool           // issuers that have CRLs of more than one shard
-	changed   map[crlKey]uint64           // leaf of the newest revocation or release in a shard
-	above     map[[32]byte][32]byte       // by issuer: digest of the certificates above it that have no key here
-	newest    map[[32]byte][32]byte       // by issuer that was renewed: SHA-256 of its certificate
-	issuers   map[[32]byte]bool           // SHA-256 of issuers' certificates: a done leaf names it
-	cluster   cluster
-	approvals approvals
-	gaps      bool // the entries that are being read are those that stay of an archived stretch, so CRLs are missing between them
+	serials     map[uint64]reserved         // by index of the intent; nil in the sweeper, which uses checkReserved instead
+	revocations *revocationHistory          // nil if revocations are not checked
+	numbers     map[[32]byte]audit.CRLScope // by issuer: the last CRL number, and the thisUpdate from which new shards continue
+	intended    map[crlKey]audit.CRLScope   // the last CRL that has an intent
+	signed      map[crlKey]audit.CRLScope   // the last CRL that has a done entry
+	crls        map[crlKey]recordedCRL      // the same, with its hash; nil in the sweeper's round, as its front checks CRLs
+	sharded     map[[32]byte]bool           // issuers that have CRLs of more than one shard
+	changed     map[crlKey]uint64           // index of the newest revocation or release in a shard
+	above       map[[32]byte][32]byte       // by issuer: digest of the certificates above it that have no key here
+	newest      map[[32]byte][32]byte       // by issuer that was renewed: SHA-256 of its certificate
+	issuers     map[[32]byte]bool           // by SHA-256 of a stored issuer certificate: whether an entry has recorded it
+	cluster     cluster
+	approvals   approvals
+	// gaps is set while only those entries of an archived stretch are read that stay in the database. CRLs are missing between
+	// them, so the checks that compare a CRL with the previous one are relaxed.
+	gaps bool
 }
 
-// reserved is what an intent says of its serial and its evidence, truncated to 16 bytes each.
+// reserved is what an intent says about its serial number and its evidence. There is one for every certificate, so the digests
+// are truncated to 16 bytes.
 type reserved struct {
 	serial, evidence [16]byte
 	shard            uint64
@@ -53,38 +56,39 @@ type reserved struct {
 	archived         bool // its row may have left the database
 }
 
+// recordedCRL is a CRL as its intent and done entry record it.
 type recordedCRL struct {
 	leaf   uint64
 	hash   [32]byte
 	number uint64
 	covers uint64
-	from   uint64 // of a delta CRL: changes from this ledger size on are on it
+	from   uint64 // for a delta CRL, the ledger size from which it lists the changes
 }
 
 func newRows() rows {
 	return rows{
-		serials:   map[uint64]reserved{},
-		past:      newRevocationHistory(),
-		numbers:   map[[32]byte]audit.CRLScope{},
-		scopes:    map[crlKey]audit.CRLScope{},
-		made:      map[crlKey]audit.CRLScope{},
-		crls:      map[crlKey]recordedCRL{},
-		sharded:   map[[32]byte]bool{},
-		changed:   map[crlKey]uint64{},
-		above:     map[[32]byte][32]byte{},
-		newest:    map[[32]byte][32]byte{},
-		issuers:   map[[32]byte]bool{},
-		cluster:   newCluster(),
-		approvals: newApprovals(),
+		serials:     map[uint64]reserved{},
+		revocations: newRevocationHistory(),
+		numbers:     map[[32]byte]audit.CRLScope{},
+		intended:    map[crlKey]audit.CRLScope{},
+		signed:      map[crlKey]audit.CRLScope{},
+		crls:        map[crlKey]recordedCRL{},
+		sharded:     map[[32]byte]bool{},
+		changed:     map[crlKey]uint64{},
+		above:       map[[32]byte][32]byte{},
+		newest:      map[[32]byte][32]byte{},
+		issuers:     map[[32]byte]bool{},
+		cluster:     newCluster(),
+		approvals:   newApprovals(),
 	}
 }
 
-// loadIssuers notes the issuers' certificates, so that they are recognized among the done leaves.
+// loadIssuers notes the stored certificates of issuers, so that the entries which record them can be recognized.
 func (r *rows) loadIssuers(ctx context.Context, src Source) error {
 	return src.Certificates.IssuerRows(ctx, func(i IssuerRow) error {
-		if _, known := r.issuers[sha256.Sum256(i.DER)]; !known && r.past != nil {
+		if _, known := r.issuers[sha256.Sum256(i.DER)]; !known && r.revocations != nil {
 			if c, err := certfile.Parse(i.DER); err == nil {
-				r.past.ends[i.SPKI] = c.NotAfter
+				r.revocations.ends[i.SPKI] = c.NotAfter
 			}
 		}
 
@@ -97,7 +101,8 @@ func (r *rows) loadIssuers(ctx context.Context, src Source) error {
 	})
 }
 
-func (r *rows) certificate(artefact [32]byte) {
+// markRecorded notes that an entry records a certificate, if that is the certificate of an issuer.
+func (r *rows) markRecorded(artefact [32]byte) {
 	if _, issuer := r.issuers[artefact]; issuer {
 		r.issuers[artefact] = true
 	}
@@ -108,9 +113,9 @@ func serialDigest(issuer [32]byte, serial []byte) [16]byte {
 	return [16]byte(sum[:16])
 }
 
-// intent follows grants, reserved serials, and the numbers of CRLs, which only increase (P4).
+// intent checks an intent's grant and the purpose of its key, and notes the serial number or the CRL that it is for.
 func (r *rows) intent(index uint64, l audit.Leaf) error {
-	if err := r.approvals.granted(index, l); err != nil {
+	if err := r.approvals.checkNamedGrant(index, l); err != nil {
 		return withPromise("P7", err)
 	}
 	if err := r.cluster.intent(index, l); err != nil {
@@ -118,7 +123,9 @@ func (r *rows) intent(index uint64, l audit.Leaf) error {
 	}
 
 	issuer, _ := l.Hash(audit.TagIssuer)
-	if serial, ok := l.Get(audit.TagSerial); ok && l.Op == audit.OpCertificate && r.serials != nil {
+	serial, hasSerial := l.Get(audit.TagSerial)
+	reservesSerial := l.Op == audit.OpCertificate && hasSerial
+	if reservesSerial && r.serials != nil {
 		evidence, _ := l.Hash(audit.TagEvidence)
 		shard, _ := l.Uint(audit.TagShard)
 		r.serials[index] = reserved{serialDigest(issuer, serial), [16]byte(evidence[:16]), shard, l.KeepsEvidence(), false}
@@ -145,10 +152,8 @@ func scopeOf(l audit.Leaf) (s audit.CRLScope, ok bool) {
 	return s, ok
 }
 
-// crlIntent checks that numbers increase across all CRLs of an issuer, and thisUpdate and coverage across those of a shard.
-// Only a CRL that was dated ahead of the next one's intent, by a clock that had run ahead, is followed by an earlier one: RFC
-// 5280 §5.2.3 orders CRLs by number. A delta CRL belongs to the newest complete one, and continues from it or from the base
-// of the previous delta CRL.
+// crlIntent checks that a CRL continues the earlier ones (P4: revocation status is true). Numbers increase across all CRLs of an
+// issuer. Within a shard, thisUpdate increases too, and the covered part of the ledger never shrinks.
 func (r *rows) crlIntent(index uint64, issuer [32]byte, l audit.Leaf) error {
 	s, ok := scopeOf(l)
 	if !ok {
@@ -156,35 +161,47 @@ func (r *rows) crlIntent(index uint64, issuer [32]byte, l audit.Leaf) error {
 	}
 
 	k := crlKey{issuer, s.Shard, s.Base != nil}
-	last, again := r.scopes[k]
+	last, hasLast := r.intended[k]
+
+	// A delta CRL has the number, date and coverage of the newest complete CRL. Its base is that CRL, or the base of the previous
+	// delta CRL.
 	if s.Base != nil {
-		whole := r.made[crlKey{issuer, s.Shard, false}]
-		itself := audit.CRLBase{Number: whole.Number, Covers: whole.Covers}
-		stray := s.Number != whole.Number || !s.ThisUpdate.Equal(whole.ThisUpdate) || s.Covers != whole.Covers ||
-			*s.Base != itself && (!again || *s.Base != *last.Base)
+		complete := r.signed[crlKey{issuer, s.Shard, false}]
+		belongsToComplete := s.Number == complete.Number && s.ThisUpdate.Equal(complete.ThisUpdate) && s.Covers == complete.Covers
+		keepsBase := hasLast && *s.Base == *last.Base
+		validBase := keepsBase || *s.Base == audit.CRLBase{Number: complete.Number, Covers: complete.Covers}
+
+		stray := !belongsToComplete || !validBase
 		if stray && !r.gaps {
-			return violate(index, "delta CRL %d is not that of complete CRL %d, or continues from another base", s.Number, whole.Number)
+			return violate(index, "delta CRL %d is not that of complete CRL %d, or continues from another base", s.Number, complete.Number)
 		}
-		r.scopes[k] = s
+		r.intended[k] = s
 		return nil
 	}
 
-	of, known := r.numbers[issuer]
-	if !again {
-		last = audit.CRLScope{ThisUpdate: of.ThisUpdate}
+	ofIssuer, known := r.numbers[issuer]
+	if !hasLast {
+		last = audit.CRLScope{ThisUpdate: ofIssuer.ThisUpdate}
 	}
 
-	back := known && !s.ThisUpdate.After(last.ThisUpdate) && !last.ThisUpdate.IsZero() && !last.ThisUpdate.After(l.Time)
-	if known && s.Number <= of.Number || back && !r.gaps || s.Covers < last.Covers || s.Covers > index {
-		return violate(index, "CRL %d goes back before CRL %d, or covers what does not exist yet", s.Number, of.Number)
+	// The date may go back in one case: the last CRL is dated after this very intent, so a clock had run ahead. That is allowed
+	// because RFC 5280 §5.2.3 orders CRLs by number.
+	clockRanAhead := last.ThisUpdate.After(l.Time)
+	lastDateKnown := known && !last.ThisUpdate.IsZero() && !r.gaps
+	dateGoesBack := lastDateKnown && !clockRanAhead && !s.ThisUpdate.After(last.ThisUpdate)
+	numberGoesBack := known && s.Number <= ofIssuer.Number
+	validCoverage := s.Covers >= last.Covers && s.Covers <= index
+	if numberGoesBack || dateGoesBack || !validCoverage {
+		return violate(index, "CRL %d goes back before CRL %d, or covers what does not exist yet", s.Number, ofIssuer.Number)
 	}
 
-	of.Number = s.Number
-	r.numbers[issuer], r.scopes[k] = of, s
+	ofIssuer.Number = s.Number
+	r.numbers[issuer] = ofIssuer
+	r.intended[k] = s
 	return nil
 }
 
-// event follows revocations, key generation, members that joined and officers' decisions.
+// event applies an event to the expected revocations and issuers, and then has the cluster and the approvals check it.
 func (r *rows) event(index uint64, l audit.Leaf) error {
 	text := func(t audit.Tag) string { b, _ := l.Get(t); return string(b) }
 	switch l.Op {
@@ -195,54 +212,58 @@ func (r *rows) event(index uint64, l audit.Leaf) error {
 		now := rowEvent{index: index, what: rowRevoked, issuer: issuer, serial: serial, reason: text(audit.TagReason), at: at}
 		now.shard, _ = l.Uint(audit.TagShard)
 
-		if text(audit.TagState) == stateLost { // issued in an entry that a recovery gave up
+		// There are three ways to revoke a certificate whose issuance this ledger does not record.
+		if text(audit.TagState) == stateLost {
+			// Its entry was abandoned by a recovery.
 			if _, granted := l.Hash(audit.TagGrant); !granted {
 				return violate(index, "it revokes what was lost, without a recovery")
 			}
-			now.carried = true
-		} else if _, now.carried = l.Hash(audit.TagForeign); now.carried { // issued by an adopted issuer before its adoption
+			now.issuedElsewhere = true
+		} else if _, now.issuedElsewhere = l.Hash(audit.TagForeign); now.issuedElsewhere {
+			// An adopted issuer issued it before its adoption.
 			if now.ends, _ = l.Uint(audit.TagNotAfter); now.ends == 0 {
 				return violate(index, "it does not say when the revoked certificate expires")
 			}
-		} else if _, now.carried = l.Get(audit.TagSource); now.carried {
+		} else if _, now.issuedElsewhere = l.Get(audit.TagSource); now.issuedElsewhere {
+			// The predecessor from which this ledger was restored issued it.
 			var err error
 			if now.ends, err = r.approvals.restoring.revocation(index, l); err != nil {
 				return withPromise("P4", err)
 			}
 		}
 
-		r.change(now)
-		r.block(index, l, rowBlocked)
+		r.noteRevocation(now)
+		r.noteBlock(index, l, rowBlocked)
 
 	case audit.OpRelease:
 		issuer, _ := l.Hash(audit.TagIssuer)
 		serial, _ := l.Get(audit.TagSerial)
 		shard, _ := l.Uint(audit.TagShard)
-		r.change(rowEvent{index: index, what: rowReleased, issuer: issuer, serial: serial, shard: shard})
+		r.noteRevocation(rowEvent{index: index, what: rowReleased, issuer: issuer, serial: serial, shard: shard})
 
 	case audit.OpKeyBlock:
-		r.block(index, l, rowBlocked)
+		r.noteBlock(index, l, rowBlocked)
 
 	case audit.OpKeyUnblock:
-		r.block(index, l, rowFreed)
+		r.noteBlock(index, l, rowFreed)
 
 	case audit.OpIssuerAdopt:
 		if issuer, _ := l.Hash(audit.TagIssuer); r.numbers[issuer].Number > 0 {
 			return violate(index, "it adopts an issuer that already exists")
 		}
-		r.restored(l)
+		r.takeOverIssuer(l)
 
 	case audit.OpIssuerRenew:
-		r.renewed(l)
+		r.renewIssuer(l)
 
 	case audit.OpRestore:
-		r.restored(l)
+		r.takeOverIssuer(l)
 
 	case audit.OpRecovery:
 		if number, ok := l.Uint(audit.TagCRLNumber); ok {
 			issuer, _ := l.Hash(audit.TagIssuer)
 			this, _ := l.Uint(audit.TagThisUpdate)
-			if err := r.raised(index, issuer, number, time.Unix(int64(this), 0)); err != nil {
+			if err := r.raiseCRLNumber(index, issuer, number, time.Unix(int64(this), 0)); err != nil {
 				return err
 			}
 		}
@@ -255,11 +276,11 @@ func (r *rows) event(index uint64, l audit.Leaf) error {
 	return withPromise("P7", r.approvals.event(index, l))
 }
 
-// restored takes over an issuer of a predecessor, or of another CA, with its certificate and the number from which its CRLs
-// continue. ([cluster.event] takes keys over.)
-func (r *rows) restored(l audit.Leaf) {
+// takeOverIssuer notes an issuer that comes from a predecessor or from another CA, with its certificate and the number from which
+// its CRLs continue. Its key is noted by [cluster.event].
+func (r *rows) takeOverIssuer(l audit.Leaf) {
 	if artefact, ok := l.Hash(audit.TagArtefact); ok {
-		r.certificate(artefact)
+		r.markRecorded(artefact)
 		issuer, _ := l.Hash(audit.TagIssuer)
 		number, _ := l.Uint(audit.TagCRLNumber)
 		this, _ := l.Uint(audit.TagThisUpdate)
@@ -270,11 +291,11 @@ func (r *rows) restored(l audit.Leaf) {
 	}
 }
 
-// renewed records the new certificate of an issuer and those above it. Its CRLs continue.
-func (r *rows) renewed(l audit.Leaf) {
+// renewIssuer notes the new certificate of an issuer, and those above it. Its CRL numbers continue.
+func (r *rows) renewIssuer(l audit.Leaf) {
 	artefact, _ := l.Hash(audit.TagArtefact)
 	issuer, _ := l.Hash(audit.TagIssuer)
-	r.certificate(artefact)
+	r.markRecorded(artefact)
 	r.newest[issuer] = artefact
 	if above, ok := l.Hash(audit.TagChain); ok {
 		r.above[issuer] = above
@@ -283,13 +304,14 @@ func (r *rows) renewed(l audit.Leaf) {
 	}
 }
 
-// raised records that after a recovery CRLs continue above a number, and all shards after a time.
-func (r *rows) raised(index uint64, issuer [32]byte, number uint64, this time.Time) error {
+// raiseCRLNumber applies a recovery's entry for an issuer. CRLs that were published in the lost time are not in the ledger, so
+// the numbers continue above the given one, and the dates of all shards after the given time.
+func (r *rows) raiseCRLNumber(index uint64, issuer [32]byte, number uint64, this time.Time) error {
 	if last := r.numbers[issuer]; number <= last.Number || this.Before(last.ThisUpdate) {
 		return violate(index, "CRL numbers go back below %d", last.Number)
 	}
 
-	for k, s := range r.scopes {
+	for k, s := range r.intended {
 		if k.issuer != issuer {
 			continue
 		}
@@ -297,38 +319,39 @@ func (r *rows) raised(index uint64, issuer [32]byte, number uint64, this time.Ti
 			return violate(index, "%s goes back before %s", k, s.ThisUpdate.UTC().Format(time.RFC3339))
 		}
 		s.ThisUpdate = this
-		r.scopes[k] = s
+		r.intended[k] = s
 	}
 
 	r.numbers[issuer] = audit.CRLScope{Number: number, ThisUpdate: this}
 	return nil
 }
 
-// change notes a revocation or release.
-func (r *rows) change(e rowEvent) {
+// noteRevocation notes a revocation, or the release of a hold.
+func (r *rows) noteRevocation(e rowEvent) {
 	r.changed[crlKey{issuer: e.issuer, shard: e.shard}] = e.index
-	r.past.note(e)
+	r.revocations.note(e)
 }
 
-// block notes that a key is blocked or unblocked.
-func (r *rows) block(index uint64, l audit.Leaf, what rowKind) {
+// noteBlock notes that a subject's key is blocked or unblocked, if the entry names one.
+func (r *rows) noteBlock(index uint64, l audit.Leaf, what rowKind) {
 	if key, ok := l.Hash(audit.TagBlocked); ok {
 		reason, _ := l.Get(audit.TagReason)
-		r.past.note(rowEvent{index: index, what: what, issuer: key, reason: string(reason)})
+		r.revocations.note(rowEvent{index: index, what: what, issuer: key, reason: string(reason)})
 	}
 }
 
-// orphan records that a certificate that may exist and was never released is revoked (P3), unless someone who had it
-// requested that earlier.
+// orphan notes that an orphan entry revokes the serial number of its intent, because the certificate may exist although it was
+// never released. If the serial was revoked before, that revocation stays.
 func (r *rows) orphan(index uint64, in audit.Leaf) {
 	if serial, ok := in.Get(audit.TagSerial); ok {
 		issuer, _ := in.Hash(audit.TagIssuer)
 		shard, _ := in.Uint(audit.TagShard)
-		r.change(rowEvent{index: index, what: rowOrphaned, issuer: issuer, serial: serial, shard: shard, reason: "unspecified"})
+		r.noteRevocation(rowEvent{index: index, what: rowOrphaned, issuer: issuer, serial: serial, shard: shard, reason: "unspecified"})
 	}
 }
 
-func (r *rows) crl(index uint64, in, done audit.Leaf) {
+// crlDone notes a CRL that was signed, given its intent and its done entry.
+func (r *rows) crlDone(index uint64, in, done audit.Leaf) {
 	s, numbered := scopeOf(in)
 	if !numbered {
 		return
@@ -336,9 +359,9 @@ func (r *rows) crl(index uint64, in, done audit.Leaf) {
 
 	issuer, _ := in.Hash(audit.TagIssuer)
 	k := crlKey{issuer, s.Shard, s.Base != nil}
-	r.made[k] = s
+	r.signed[k] = s
 	if s.Shard != 0 {
-		r.sharded[issuer] = true // each says which certificates it is for
+		r.sharded[issuer] = true // from now on each of its CRLs must name its shard
 	}
 
 	if r.crls == nil {
@@ -353,9 +376,9 @@ func (r *rows) crl(index uint64, in, done audit.Leaf) {
 	r.crls[k] = c
 }
 
-// finish checks the rows against the leaves.
+// finish checks the rows against what all entries have said.
 func (r *rows) finish(ctx context.Context, src Source, checkpointKeys [][]byte) error {
-	if err := r.revocationRows(ctx, src); err != nil {
+	if err := r.checkIssuanceRows(ctx, src); err != nil {
 		return withPromise("P4", err)
 	}
 	if err := r.approvals.finish(ctx, src); err != nil {
@@ -367,19 +390,20 @@ func (r *rows) finish(ctx context.Context, src Source, checkpointKeys [][]byte) 
 	return withPromise("P8", r.cluster.finish(ctx, src, checkpointKeys))
 }
 
-// revocationRows checks serials, revocations and CRLs against the leaves.
-func (r *rows) revocationRows(ctx context.Context, src Source) error {
-	if err := r.serialRows(ctx, src); err != nil {
+// checkIssuanceRows checks the rows of serial numbers, issuers and CRLs. Revocations have been checked page by page.
+func (r *rows) checkIssuanceRows(ctx context.Context, src Source) error {
+	if err := r.checkSerialRows(ctx, src); err != nil {
 		return err
 	}
-	if err := r.issuerRows(ctx, src); err != nil {
+	if err := r.checkIssuerRows(ctx, src); err != nil {
 		return err
 	}
-	return r.crlRows(ctx, src)
+	return r.checkCRLRows(ctx, src)
 }
 
-// serialRows checks that each reserved serial is stored.
-func (r *rows) serialRows(ctx context.Context, src Source) error {
+// checkSerialRows checks that every serial number that an intent reserved is stored with its evidence. Only that row keeps the
+// serial from being used again.
+func (r *rows) checkSerialRows(ctx context.Context, src Source) error {
 	if r.serials == nil {
 		return nil
 	}
@@ -387,7 +411,7 @@ func (r *rows) serialRows(ctx context.Context, src Source) error {
 	err := src.Certificates.SerialRows(ctx, func(s SerialRow) error {
 		want, ok := r.serials[s.Intent]
 		if !ok || want.serial != serialDigest(s.Issuer, s.Serial) {
-			return nil // one that no entry names blocks a serial and does no other harm
+			return nil // a row without an entry only blocks a serial, which does no harm
 		}
 		if want.shard != s.Shard {
 			return violate(s.Intent, "the database has its serial in shard %d, the entry in %d", s.Shard, want.shard)
@@ -423,12 +447,16 @@ func aboveDigest(ders []byte) (d [32]byte) {
 	return d
 }
 
-func (r *rows) issuerRows(ctx context.Context, src Source) error {
+// checkIssuerRows checks each stored issuer's certificate, chain and CRL number against the entries.
+func (r *rows) checkIssuerRows(ctx context.Context, src Source) error {
 	return src.Certificates.IssuerRows(ctx, func(i IssuerRow) error {
 		last := r.numbers[i.SPKI]
 		c, err := certfile.Parse(i.DER)
+		certifiesKey := err == nil && sha256.Sum256(c.RawSubjectPublicKeyInfo) == i.SPKI
+		recorded := r.issuers[sha256.Sum256(i.DER)]
+
 		switch {
-		case err != nil || sha256.Sum256(c.RawSubjectPublicKeyInfo) != i.SPKI || !r.issuers[sha256.Sum256(i.DER)]:
+		case !certifiesKey || !recorded:
 			return violate(0, "no entry records the certificate of issuer %q", i.Name)
 		case r.newest[i.SPKI] != [32]byte{} && r.newest[i.SPKI] != sha256.Sum256(i.DER):
 			return violate(0, "issuer %q has a certificate that was replaced", i.Name)

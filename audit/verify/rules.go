@@ -2,26 +2,26 @@ package verify
 
 import "chancery/audit"
 
-// Rules follows the events of a ledger, and says which event may come next: what [Ledger] would demand of its grant, key and
-// member. A recovery uses it to put back nothing that a verifier would refuse. It checks no signature.
+// Rules applies what [Ledger] demands of grants, keys and members to one entry at a time. A recovery uses it so that it replays
+// nothing that a verifier would refuse. It checks no signatures.
 type Rules struct {
 	approvals approvals
 	cluster   cluster
 }
 
-// NewRules starts with leaf 0.
+// NewRules returns the rules of a ledger that has only its entry 0.
 func NewRules(genesis audit.Leaf) *Rules {
 	r := &Rules{approvals: newApprovals(), cluster: newCluster()}
 	r.approvals.genesis(genesis)
 	return r
 }
 
-// Admit follows the next entry, or returns an [*audit.Violation]. Revocations and recoveries are not judged, and may be left out.
-// A replacement is not judged either, but the entries after it need its grant.
+// Admit applies the next entry, or returns an [*audit.Violation]. Revocations and recoveries are not judged, and may be left out.
+// A replacement is not judged either, but must be given, because the entries after it need its grant.
 func (r *Rules) Admit(index uint64, l audit.Leaf) error {
 	switch {
 	case l.Kind == audit.KindIntent:
-		if err := r.approvals.granted(index, l); err != nil {
+		if err := r.approvals.checkNamedGrant(index, l); err != nil {
 			return err
 		}
 		return r.cluster.intent(index, l)

@@ -22,7 +22,7 @@ type Source struct {
 
 // ArchiveReader reads what has been archived. StretchAt and Newest return an error that wraps audit.ErrNotFound if there is none.
 type ArchiveReader interface {
-	// StretchAt returns the stretch that has an entry.
+	// StretchAt returns the stretch that contains the entry at index.
 	StretchAt(ctx context.Context, index uint64) (archive.Stretch, error)
 	Newest(ctx context.Context) (archive.Stretch, error)
 	// Contents is [archive.Archive.Read]. The sweeper never calls it.
@@ -38,7 +38,7 @@ type Snapshotter interface {
 // LedgerReader reads the entries, the tree and what is stored next to them.
 type LedgerReader interface {
 	audit.Reader
-	// Recoveries returns the indexes of the audit.OpRecovery leaves that [PutRecovery] noted.
+	// Recoveries returns the indexes of the audit.OpRecovery entries that [audit.PutRecovery] noted.
 	Recoveries(ctx context.Context) ([]uint64, error)
 	// StoredLeaves calls fn for the leaves from..to-1 that the database has, in order, with their other columns. Node is not
 	// filled in.
@@ -49,8 +49,7 @@ type LedgerReader interface {
 	Checkpoints(ctx context.Context, fn func(size uint64, body, note string) error) error
 	// Openings is as in [audit.Storage].
 	Openings(ctx context.Context, q audit.OpeningQuery, fn func(audit.StoredOpenings) error) error
-	// Beyond counts leaves, tiles, revocations, releases and blocked keys that do not belong
-	// to a tree of a size.
+	// Beyond counts the leaves, tiles, revocations, releases and blocked keys that lie beyond a tree of the given size.
 	Beyond(ctx context.Context, size uint64) (int, error)
 }
 
@@ -114,7 +113,7 @@ type RangeReader interface {
 
 // Artefact is a finished certificate as stored in its row.
 type Artefact struct {
-	Done      uint64 // index of its done leaf
+	Done      uint64 // index of its done entry
 	Intent    uint64
 	Issuer    [32]byte
 	Serial    []byte
@@ -122,10 +121,10 @@ type Artefact struct {
 	Hash      [32]byte // SHA-256 of the certificate
 	TBS       [32]byte // SHA-256 of its TBSCertificate
 	CA        bool     // it is a CA certificate (RFC 5280 §4.2.1.9)
-	Brief     bool     // of a CA: see [IsBriefCA]
-	Shard     uint64   // of its issuer's certificates
+	Brief     bool     // see [IsBriefCA]
+	Shard     uint64   // the CRL shard
 	NotAfter  time.Time
-	Odd       string // a column that contradicts the certificate itself, or ""
+	Odd       string // name of a column that contradicts the certificate itself, or ""
 }
 
 // SerialRow is a reserved serial as stored in its row.
@@ -147,7 +146,7 @@ type RevocationRow struct {
 	NotAfter time.Time
 	Expires  time.Time // of the certificate, or of the reserved serial; zero if a predecessor issued it
 	Shard    uint64
-	Place    uint64 // shard of the certificate, or of the reserved serial; else Shard
+	Place    uint64 // the shard in the row of the certificate or of the reserved serial; Shard if there is neither
 }
 
 // ReleaseRow is a released hold as stored in its row.

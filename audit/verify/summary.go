@@ -8,6 +8,7 @@ import (
 	"encoding/binary"
 	"encoding/hex"
 	"encoding/json"
+	"fmt"
 	"hash"
 	"maps"
 	"slices"
@@ -24,15 +25,15 @@ import (
 type stretch struct {
 	*archive.Contents
 	leaves []audit.Leaf
-	closer map[uint64]uint64 // by intent
-	certs  map[uint64]Artefact
-	kept   map[uint64]bool
+	closer map[uint64]uint64   // index of the closing entry, by index of the intent
+	certs  map[uint64]Artefact // by index of the done entry
+	kept   map[uint64]bool     // the entries that stay in the database
 }
 
 func (s *stretch) leaf(index uint64) audit.Leaf { return s.leaves[index-s.From] }
 
-// Summarize checks that the certificates and evidence of a stretch are those that its entries record, and sums it up. It needs
-// to know nothing of other entries. A contradiction is a [*audit.Violation].
+// Summarize checks that the certificates and the evidence of a stretch are those that its entries record, and returns its
+// summary. It needs no other entries. A contradiction is a [*audit.Violation].
 func Summarize(c *archive.Contents) (archive.Summary, error) {
 	s, err := decodeStretch(c)
 	if err != nil {
@@ -68,6 +69,7 @@ func Summarize(c *archive.Contents) (archive.Summary, error) {
 	return sum, err
 }
 
+// decodeStretch decodes the entries of a stretch, and pairs them with their intents and certificates.
 func decodeStretch(c *archive.Contents) (*stretch, error) {
 	s := &stretch{Contents: c, closer: map[uint64]uint64{}, certs: map[uint64]Artefact{}, kept: map[uint64]bool{}}
 	for i, raw := range c.Leaves {
@@ -81,8 +83,7 @@ func decodeStretch(c *archive.Contents) (*stretch, error) {
 			continue
 		}
 
-		_, twice := s.closer[l.Closes]
-		if twice || l.Closes >= index || l.Closes >= c.From && s.leaf(l.Closes).Kind != audit.KindIntent {
+		if !s.mayClose(index, l.Closes) {
 			return nil, withPromise("P1", violate(index, "it closes %d, which is not an open intent", l.Closes))
 		}
 		s.closer[l.Closes] = index
@@ -97,19 +98,36 @@ func decodeStretch(c *archive.Contents) (*stretch, error) {
 	return s, nil
 }
 
+// mayClose reports whether the entry at index can be the closing entry of intent, as far as this stretch shows.
+func (s *stretch) mayClose(index, intent uint64) bool {
+	_, closedAlready := s.closer[intent]
+	if closedAlready || intent >= index {
+		return false
+	}
+
+	inEarlierStretch := intent < s.From
+	return inEarlierStretch || s.leaf(intent).Kind == audit.KindIntent
+}
+
+// archivedArtefact describes an archived certificate as the database's row would.
 func archivedArtefact(c archive.Certificate) Artefact {
 	a := Artefact{Done: c.Done, Intent: c.Intent, Issuer: c.Issuer, Requester: c.Requester, Hash: sha256.Sum256(c.DER), Odd: "der"}
 	parsed, err := certfile.Parse(c.DER)
 	if err != nil {
 		return a
 	}
-	a.Serial, a.Odd = parsed.SerialNumber.Bytes(), ""
 
+	a.Odd = ""
+	a.Serial = parsed.SerialNumber.Bytes()
 	if hex.EncodeToString(a.Serial) != c.Serial {
 		a.Odd = "serial"
 	}
-	a.TBS, a.Shard, a.NotAfter = sha256.Sum256(parsed.RawTBSCertificate), audit.ShardOf(parsed), parsed.NotAfter
-	a.CA, a.Brief = parsed.IsCA, IsBriefCA(parsed)
+
+	a.TBS = sha256.Sum256(parsed.RawTBSCertificate)
+	a.Shard = audit.ShardOf(parsed)
+	a.NotAfter = parsed.NotAfter
+	a.CA = parsed.IsCA
+	a.Brief = IsBriefCA(parsed)
 	return a
 }
 
@@ -124,7 +142,9 @@ func (s *stretch) checkRecorded() error {
 	for i, l := range s.leaves {
 		index := s.From + uint64(i)
 		digest, _ := l.Hash(audit.TagEvidence)
-		if record, there := evidence[index]; (there || l.KeepsEvidence()) && audit.EvidenceDigest(record) != digest {
+		record, stored := evidence[index]
+		mustMatch := stored || l.KeepsEvidence()
+		if mustMatch && audit.EvidenceDigest(record) != digest {
 			return violate(index, "the evidence that it relies on is missing, or is not what is stored for it")
 		}
 		if l.Kind != audit.KindDone || l.Op != audit.OpCertificate {
@@ -132,12 +152,14 @@ func (s *stretch) checkRecorded() error {
 		}
 
 		a, there := unclaimed[index]
-		if artefact, _ := l.Hash(audit.TagArtefact); !there || a.Hash != artefact || a.Intent != l.Closes {
+		artefact, _ := l.Hash(audit.TagArtefact)
+		matchesDone := a.Hash == artefact && a.Intent == l.Closes
+		if !there || !matchesDone {
 			return violate(index, "the certificate that it records is missing, or is not what is stored for it")
 		}
 
 		delete(unclaimed, index)
-		if l.Closes < s.From {
+		if l.Closes < s.From { // its intent is in an earlier stretch
 			continue
 		}
 		if err := checkArtefact(index, l, s.leaf(l.Closes), a); err != nil {
@@ -152,7 +174,8 @@ func (s *stretch) checkRecorded() error {
 	return nil
 }
 
-// chooseKept finds the entries from which the state of the CA follows. An intent and its closing entry stay or leave together.
+// chooseKept finds the entries that stay in the database, because the state of the CA follows from them. An intent and its
+// closing entry stay or leave together.
 func (s *stretch) chooseKept() {
 	keep := func(intent uint64) {
 		s.kept[intent] = true
@@ -161,20 +184,28 @@ func (s *stretch) chooseKept() {
 		}
 	}
 
-	lastBegun, lastMade := map[crlKey]uint64{}, map[crlKey]uint64{}
+	lastBegun := map[crlKey]uint64{} // index of the last intent of each CRL
+	lastMade := map[crlKey]uint64{}  // index of its last done entry
 	for i, l := range s.leaves {
 		index := s.From + uint64(i)
+
+		// Genesis and the events stay, except for counts. So does an entry that closes an intent of an earlier stretch.
 		if l.Kind != audit.KindIntent {
 			housekeeping := l.Op == audit.OpCounts || l.Op == audit.OpRefusals
-			if l.Closes == audit.NoIndex && !housekeeping || l.Closes < s.From {
+			changesState := l.Closes == audit.NoIndex && !housekeeping
+			if changesState || l.Closes < s.From {
 				s.kept[index] = true
 			}
 			continue
 		}
 
+		// An intent stays if it is still open, has a grant, became an orphan (which revokes its serial), or made a CA.
 		closer, closed := s.closer[index]
 		_, granted := l.Get(audit.TagGrant)
-		if !closed || granted || s.leaf(closer).Kind == audit.KindOrphan || s.certs[closer].CA {
+		switch {
+		case !closed, granted:
+			keep(index)
+		case s.leaf(closer).Kind == audit.KindOrphan, s.certs[closer].CA:
 			keep(index)
 		}
 
@@ -188,7 +219,8 @@ func (s *stretch) chooseKept() {
 		}
 	}
 
-	// A start looks at the entry before the generation of each checkpoint key, and that may be the last of a stretch.
+	// Opening the ledger reads the entry before the generation of each checkpoint key, and must not need the archive. The last
+	// entry of a stretch stays too, because the next stretch may begin with such a generation.
 	for index := s.From; index < s.To(); index++ {
 		if index+1 < s.To() && !generatesCheckpointKey(s.leaf(index+1)) {
 			continue
@@ -200,6 +232,7 @@ func (s *stretch) chooseKept() {
 		}
 	}
 
+	// Later CRLs are checked against the last ones of each shard.
 	for _, intent := range lastBegun {
 		keep(intent)
 	}
@@ -208,7 +241,7 @@ func (s *stretch) chooseKept() {
 	}
 }
 
-// attempts counts what the entries that leave have asked of the HSMs, as [Tally.close] does.
+// attempts counts how often the entries that leave have asked the HSMs to sign, as [Tally.addClosed] does.
 func (s *stretch) attempts() (all []archive.Attempts, nodes []string) {
 	counts := map[archive.Attempts]uint64{}
 	for intent, closer := range s.closer {
@@ -246,8 +279,8 @@ func generatesCheckpointKey(l audit.Leaf) bool {
 	return l.Op == audit.OpKeyGenerate && audit.Purpose(purpose) == audit.PurposeCheckpoint
 }
 
-// vouching returns the first checkpoint after each generation of a checkpoint key, and the first of all for a key of an earlier
-// stretch.
+// vouching returns the checkpoints that may be needed for a checkpoint key to count: the first after each generation of such a
+// key, and the first of the stretch, in case an earlier stretch ended with one.
 func (s *stretch) vouching() (notes []string) {
 	next := s.From
 	wanted := true
@@ -283,7 +316,8 @@ func (e expiringHashes) add(a Artefact) {
 		e[day] = sha256.New()
 	}
 	item := binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64(nil, a.Done), a.Intent)
-	serial, requester := sha256.Sum256(a.Serial), sha256.Sum256([]byte(audit.Text(a.Requester, 1024)))
+	serial := sha256.Sum256(a.Serial)
+	requester := sha256.Sum256([]byte(audit.Text(a.Requester, 1024)))
 	e[day].Write(slices.Concat(item, a.Issuer[:], a.Hash[:], serial[:], requester[:]))
 }
 
@@ -294,7 +328,8 @@ func (e expiringHashes) sums() (out []archive.Expiring) {
 	return out
 }
 
-// CheckCopy checks what was read from the archive against the tree in a ledger of a size, and against the stretch's record.
+// CheckCopy checks a stretch that was read from the archive. Its entries must hash to the tree of a ledger that has size entries,
+// and its record must have the summary that follows from its contents.
 func CheckCopy(ctx context.Context, tree audit.Reader, size uint64, r archive.Record, c *archive.Contents) error {
 	for _, t := range c.Tiles() {
 		root, err := audit.TileRoot(ctx, tree, size, t.N)
@@ -313,12 +348,13 @@ func CheckCopy(ctx context.Context, tree audit.Reader, size uint64, r archive.Re
 
 	have, err := json.Marshal(sum)
 	if err != nil {
-		return err
+		return fmt.Errorf("encoding the summary of a stretch: %w", err)
 	}
 	if want, _ := json.Marshal(r.Summary); !bytes.Equal(have, want) {
 		return violate(r.From, "the summary of the archived %s is not what the archive has", r)
 	}
 
+	// The sweeper lets these checkpoints vouch for keys without comparing their roots, so that is done here.
 	for _, note := range sum.Vouching {
 		origin, _, _ := strings.Cut(note, "\n")
 		ours, err := audit.Continues(ctx, tree, size, origin, note)

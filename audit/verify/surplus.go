@@ -13,19 +13,19 @@ import (
 	"chancery/audit/archive"
 )
 
-// Surplus: an HSM that has signed more often than the ledger records was used outside the server. Each intent stands for
-// between zero and max_attempts signatures; its closing leaf reports how often each member was asked. So the ledger bounds,
-// for each key on each token and each span of time, how many signatures there can be.
+// An HSM that has signed more often than the ledger records was used outside the server; the difference is called a surplus. Each
+// intent stands for between zero and max_attempts signatures, and its closing entry says how often each member was asked. So the
+// ledger gives a lower and an upper bound on the signatures of each key on each token in any span of time.
 
-// use is a key on a token; token "" stands for all that may have it.
-type use struct {
+// keyOnToken is what an HSM counts signatures for. The token "" stands for any that may have the key.
+type keyOnToken struct {
 	token string
 	key   [32]byte
 }
 
 // timeline is a running total over time.
 type timeline struct {
-	base uint64           // total before the first time in at
+	base uint64           // total of what has no exact time any more
 	from int64            // base covers everything before this second
 	at   map[int64]uint64 // by second
 }
@@ -42,9 +42,10 @@ func (c *timeline) add(t time.Time, n uint64) {
 }
 
 // upTo returns the total up to the second of t, inclusive or exclusive.
-func (c *timeline) upTo(t time.Time, with bool) uint64 {
-	n, end := c.base, t.Unix()
-	if with {
+func (c *timeline) upTo(t time.Time, inclusive bool) uint64 {
+	n := c.base
+	end := t.Unix()
+	if inclusive {
 		end++
 	}
 	for sec, v := range c.at {
@@ -66,25 +67,26 @@ func (c *timeline) trim(before time.Time, all bool) {
 	}
 }
 
-// uses are the uses of one key on one token.
-type uses struct {
-	begun, closed         timeline // how many signatures there can be: by the time of the intents, and of their closing leaves
-	surelyBegun, surelyIn timeline // how many there must be, likewise
+// useTimelines counts the uses of one key on one token. A signature is made at some time between its intent and its closing entry,
+// so each count is kept by both times.
+type useTimelines struct {
+	begun, closed             timeline // how many signatures there can be
+	surelyBegun, surelyClosed timeline // how many there must be
 }
 
-// Tally is what the ledger says of the uses of all keys.
+// Tally adds up what the ledger says about the uses of all keys.
 type Tally struct {
-	keep  time.Duration    // how long exact times are kept; 0: forever
-	now   func() time.Time // needed with keep
-	open  map[uint64]audit.Leaf
-	uses  map[use]*uses
-	token map[string]string // of a member or backup recipient, by name
-	names map[[32]byte]string
-	kinds map[[32]byte]audit.Purpose
-	older map[[32]byte]bool // keys that were used before this ledger knew them
-	nodes map[string]bool   // that had intents
-	lost  map[uint64]lostUse
-	exact time.Time // the tally has no exact times before this one
+	keep       time.Duration         // how long exact times are kept; 0: forever
+	now        func() time.Time      // needed only with keep
+	open       map[uint64]audit.Leaf // intents, by index
+	uses       map[keyOnToken]*useTimelines
+	token      map[string]string // serial of the token of each member or backup recipient, by name
+	names      map[[32]byte]string
+	purposes   map[[32]byte]audit.Purpose
+	usedBefore map[[32]byte]bool  // keys that may have been used before this ledger knew them
+	nodes      map[string]bool    // that have written intents
+	lost       map[uint64]lostUse // by index of the intent
+	exact      time.Time          // the tally has no exact times before this one
 }
 
 // lostUse is an intent that a crash left open: the ledger does not know how often it was tried.
@@ -95,20 +97,32 @@ type lostUse struct {
 	max           uint64
 }
 
+// mayFallInto reports whether signatures under the intent may be part of a count. skew is how far the HSM's clock may be off.
+func (x lostUse) mayFallInto(c SignatureCount, skew time.Duration) bool {
+	sameToken := x.token == "" || x.token == c.Token
+	if x.key != c.Key || !sameToken {
+		return false
+	}
+
+	beganAfter := x.begun.After(c.To.Add(skew))
+	endedBefore := !c.From.IsZero() && x.closed.Before(c.From.Add(-skew))
+	return !beganAfter && !endedBefore
+}
+
 // tallyKeep is how old a count may be to be compared to the second in a running server.
 const tallyKeep = 2 * time.Hour
 
 // NewTally returns a tally positioned before entry 0.
 func NewTally() *Tally {
 	return &Tally{
-		open:  map[uint64]audit.Leaf{},
-		uses:  map[use]*uses{},
-		token: map[string]string{},
-		names: map[[32]byte]string{},
-		kinds: map[[32]byte]audit.Purpose{},
-		older: map[[32]byte]bool{},
-		nodes: map[string]bool{},
-		lost:  map[uint64]lostUse{},
+		open:       map[uint64]audit.Leaf{},
+		uses:       map[keyOnToken]*useTimelines{},
+		token:      map[string]string{},
+		names:      map[[32]byte]string{},
+		purposes:   map[[32]byte]audit.Purpose{},
+		usedBefore: map[[32]byte]bool{},
+		nodes:      map[string]bool{},
+		lost:       map[uint64]lostUse{},
 	}
 }
 
@@ -134,27 +148,27 @@ func ReadTally(ctx context.Context, r audit.Reader, size uint64) (*Tally, error)
 // add counts the next entry.
 func (t *Tally) add(index uint64, l audit.Leaf) {
 	text := func(tag audit.Tag) string { b, _ := l.Get(tag); return string(b) }
-	t.follow(l.Time)
+	t.dropOldTimes(l.Time)
 
 	switch l.Kind {
 	case audit.KindGenesis:
 		list, _ := l.Get(audit.TagCheckpointKeys)
 		keys, _ := audit.ParseList(list)
 		for _, spki := range keys {
-			t.kinds[sha256.Sum256(spki)] = audit.PurposeCheckpoint
+			t.purposes[sha256.Sum256(spki)] = audit.PurposeCheckpoint
 		}
 
 	case audit.KindIntent:
 		t.open[index] = l
 		key, _ := l.Hash(audit.TagKey)
 		purpose, _ := l.Uint(audit.TagPurpose)
-		t.kinds[key] = audit.Purpose(purpose)
+		t.purposes[key] = audit.Purpose(purpose)
 		t.nodes[text(audit.TagNode)] = true
 
 	case audit.KindDone, audit.KindFailed, audit.KindOrphan:
 		if in, ok := t.open[l.Closes]; ok {
 			delete(t.open, l.Closes)
-			t.close(in, l)
+			t.addClosed(in, l)
 		}
 
 	case audit.KindEvent:
@@ -168,12 +182,14 @@ func (t *Tally) add(index uint64, l audit.Leaf) {
 		case audit.OpKeyGenerate, audit.OpKeyAdopt, audit.OpKeyImport, audit.OpRestore:
 			if key, ok := l.Hash(audit.TagKey); ok {
 				purpose, _ := l.Uint(audit.TagPurpose)
-				t.names[key], t.kinds[key] = text(audit.TagKeyName), audit.Purpose(purpose)
-				t.older[key] = l.Op == audit.OpKeyAdopt || l.Op == audit.OpRestore
+				t.names[key] = text(audit.TagKeyName)
+				t.purposes[key] = audit.Purpose(purpose)
+				t.usedBefore[key] = l.Op == audit.OpKeyAdopt || l.Op == audit.OpRestore
 			}
 		}
 
-		if key, _ := l.Hash(audit.TagKey); t.kinds[key] == audit.PurposeSealing { // a ceremony knows it by its check value
+		// A ceremony recognizes a sealing key by computing its check value, which the HSM counts as a use.
+		if key, _ := l.Hash(audit.TagKey); t.purposes[key] == audit.PurposeSealing {
 			t.usesOf("", key).begun.add(l.Time, 1)
 			t.usesOf("", key).closed.add(l.Time, 1)
 		}
@@ -188,7 +204,8 @@ func (t *Tally) tokens() map[string]string {
 	return maps.Clone(t.token)
 }
 
-// addArchived counts the entries that have left with a stretch, after those that stay. before are the tokens at its beginning.
+// addArchived counts the entries that have left the database with a stretch. It is called after those that stay have been added.
+// before are the members' tokens at the beginning of the stretch.
 func (t *Tally) addArchived(s archive.Summary, before map[string]string) {
 	if t == nil {
 		return
@@ -197,7 +214,7 @@ func (t *Tally) addArchived(s archive.Summary, before map[string]string) {
 	for _, a := range s.Attempts {
 		token := t.token[a.Member]
 		if earlier, known := before[a.Member]; known && earlier != token {
-			token = "" // it stands for either
+			token = "" // the member changed its token within the stretch, so it may have been either
 		}
 		u := t.usesOf(cmp.Or(a.Token, token), a.Key)
 		u.begun.base += a.Count
@@ -209,14 +226,15 @@ func (t *Tally) addArchived(s archive.Summary, before map[string]string) {
 	}
 }
 
-// follow drops exact times that are too old at the date of a new entry. If the clock went back beyond them, all that is counted
-// belongs to the past, whatever its date: otherwise no reading could be compared until the clock had caught up. An old date
-// alone does not show that, because it may come from a node that was frozen.
-func (t *Tally) follow(date time.Time) {
+// dropOldTimes drops the exact times that are too old at the date of a new entry.
+func (t *Tally) dropOldTimes(date time.Time) {
 	if t.keep == 0 {
 		return
 	}
 
+	// If the clock has gone back beyond the exact times, all that is counted belongs to the past, whatever its date. Otherwise no
+	// reading could be compared until the clock had caught up. An old date alone does not show that, because it may come from a
+	// node that was frozen.
 	back := date.Before(t.exact) && t.now().Before(t.exact)
 	switch {
 	case back:
@@ -228,17 +246,17 @@ func (t *Tally) follow(date time.Time) {
 	}
 
 	for _, u := range t.uses {
-		for _, c := range []*timeline{&u.begun, &u.closed, &u.surelyBegun, &u.surelyIn} {
+		for _, c := range []*timeline{&u.begun, &u.closed, &u.surelyBegun, &u.surelyClosed} {
 			c.trim(t.exact, back)
 		}
 	}
 }
 
-func (t *Tally) usesOf(token string, key [32]byte) *uses {
-	u := t.uses[use{token, key}]
+func (t *Tally) usesOf(token string, key [32]byte) *useTimelines {
+	u := t.uses[keyOnToken{token, key}]
 	if u == nil {
-		u = &uses{}
-		t.uses[use{token, key}] = u
+		u = &useTimelines{}
+		t.uses[keyOnToken{token, key}] = u
 	}
 	return u
 }
@@ -252,8 +270,8 @@ func perAttempt(in audit.Leaf) uint64 {
 	return 1
 }
 
-// close adds the attempts of a closed intent.
-func (t *Tally) close(in, l audit.Leaf) {
+// addClosed adds the attempts that the closing entry l records for the intent in.
+func (t *Tally) addClosed(in, l audit.Leaf) {
 	if in.Time.After(l.Time) { // the clock went back meanwhile
 		in.Time = l.Time
 	}
@@ -261,7 +279,9 @@ func (t *Tally) close(in, l audit.Leaf) {
 	key, _ := in.Hash(audit.TagKey)
 	list, _ := l.Get(audit.TagAttempts)
 	as := audit.ParseAttempts(list)
-	if len(as) == 0 && l.Kind == audit.KindOrphan { // a crash: nobody knows
+
+	// An orphan without attempts was closed after a crash, so the ledger does not know how often the HSM was asked.
+	if len(as) == 0 && l.Kind == audit.KindOrphan {
 		n := maxAttempts(in) * perAttempt(in)
 		pinned, _ := in.Get(audit.TagMember) // token serial number
 		t.lost[l.Closes] = lostUse{key, string(pinned), in.Time, l.Time, n}
@@ -271,29 +291,32 @@ func (t *Tally) close(in, l audit.Leaf) {
 	for _, a := range as {
 		token, known := t.token[a.Member]
 		if pinned, ok := in.Get(audit.TagMember); ok {
-			token, known = string(pinned), true
+			token = string(pinned)
+			known = true
 		}
 		if !known {
-			token = "" // its member joined later: it stands for any
+			token = "" // the member has not joined yet, so it may be any token
 		}
 
 		u := t.usesOf(token, key)
 		u.begun.add(in.Time, uint64(a.Count)*perAttempt(in))
 		u.closed.add(l.Time, uint64(a.Count)*perAttempt(in))
+
+		// A signature is certain to be this token's only if the operation succeeded and no other member was asked.
 		if l.Kind == audit.KindDone && len(as) == 1 {
 			u.surelyBegun.add(in.Time, in.Messages())
-			u.surelyIn.add(l.Time, in.Messages())
+			u.surelyClosed.add(l.Time, in.Messages())
 		}
 	}
 }
 
-// earlier is what belongs to the time before a span.
-type earlier struct{ closed, surelyBegun uint64 }
+// beforeSpan is what belongs to the time before the span of a count, and is subtracted from the upper and the lower bound.
+type beforeSpan struct{ closed, surelyBegun uint64 }
 
 // sumBefore sums up what ended, or surely began, before the span of a count.
-func (t *Tally) sumBefore(c SignatureCount, skew time.Duration) (e earlier) {
+func (t *Tally) sumBefore(c SignatureCount, skew time.Duration) (e beforeSpan) {
 	for _, token := range []string{c.Token, ""} {
-		if u := t.uses[use{token, c.Key}]; u != nil && !c.From.IsZero() {
+		if u := t.uses[keyOnToken{token, c.Key}]; u != nil && !c.From.IsZero() {
 			e.closed += u.closed.upTo(c.From.Add(-skew), false)
 			e.surelyBegun += u.surelyBegun.upTo(c.From.Add(skew), true)
 		}
@@ -301,36 +324,43 @@ func (t *Tally) sumBefore(c SignatureCount, skew time.Duration) (e earlier) {
 	return e
 }
 
-// bounds returns the bounds on the signatures with a key on a token in a span of time; the HSM's clock may differ by skew.
-func (t *Tally) bounds(c SignatureCount, e earlier, w Witness, skew time.Duration) (least, most uint64) {
+// bounds returns the least and the most signatures that the ledger accounts for in the span of a count. The HSM's clock may be
+// off by skew, so the span is widened for the upper bound and narrowed for the lower.
+func (t *Tally) bounds(c SignatureCount, e beforeSpan, w Witness, skew time.Duration) (least, most uint64) {
 	for _, token := range []string{c.Token, ""} {
-		if u := t.uses[use{token, c.Key}]; u != nil {
+		if u := t.uses[keyOnToken{token, c.Key}]; u != nil {
 			most += u.begun.upTo(c.To.Add(skew), true)
-			least += u.surelyIn.upTo(c.To.Add(-skew), false)
+			least += u.surelyClosed.upTo(c.To.Add(-skew), false)
 		}
 	}
 
+	// An intent that is still open may have used all its attempts.
 	for _, in := range t.open {
-		pinned, is := in.Get(audit.TagMember)
-		if key, _ := in.Hash(audit.TagKey); key == c.Key && !in.Time.After(c.To.Add(skew)) && (!is || string(pinned) == c.Token) {
+		key, _ := in.Hash(audit.TagKey)
+		if key != c.Key || in.Time.After(c.To.Add(skew)) {
+			continue
+		}
+		if token, pinned := in.Get(audit.TagMember); !pinned || string(token) == c.Token {
 			most += maxAttempts(in) * perAttempt(in)
 		}
 	}
 
-	least, most = least-min(least, e.surelyBegun), most-min(most, e.closed)
+	least -= min(least, e.surelyBegun)
+	most -= min(most, e.closed)
+
+	// So may one that a crash left open, unless the workers' journals of all nodes are here and say how many it really used.
 	_, journals := w.Exempt(c.Token, c.Key)
 	for i, x := range t.lost {
-		switch { // it counts unless it is for another key, token or time
-		case x.key != c.Key || x.token != "" && x.token != c.Token || x.begun.After(c.To.Add(skew)) ||
-			!c.From.IsZero() && x.closed.Before(c.From.Add(-skew)):
-		default:
-			most += x.max
-			if n, known := w.Under(c.Token, c.Key, i); known && t.coversAllNodes(journals) {
-				if t.kinds[c.Key] == audit.PurposeSealing { // journals do not count check values
-					n *= 2
-				}
-				most -= x.max - min(x.max, n)
+		if !x.mayFallInto(c, skew) {
+			continue
+		}
+
+		most += x.max
+		if n, known := w.Under(c.Token, c.Key, i); known && t.coversAllNodes(journals) {
+			if t.purposes[c.Key] == audit.PurposeSealing { // journals do not count check values
+				n *= 2
 			}
+			most -= x.max - min(x.max, n)
 		}
 	}
 
@@ -349,7 +379,8 @@ func (t *Tally) Lost() map[uint64]bool {
 	return out
 }
 
-// Witness is what the workers' own journals say of the uses of keys.
+// Witness is what the workers say about the uses of keys. A worker is the process in front of an HSM, and writes a journal of its
+// own before each signature.
 type Witness interface {
 	// Exempt reports how often a key was used without an intent, for checkpoints and probes, and how many journals of that
 	// token there are: each node has its own.
@@ -394,9 +425,10 @@ func (t *Tally) Compare(c SignatureCount, w Witness, skew time.Duration) Compari
 	return t.compare(c, t.sumBefore(c, skew), w, skew)
 }
 
-func (t *Tally) compare(c SignatureCount, e earlier, w Witness, skew time.Duration) Comparison {
+// compare is [Tally.Compare] with a given sum of what came before the span.
+func (t *Tally) compare(c SignatureCount, e beforeSpan, w Witness, skew time.Duration) Comparison {
 	out := Comparison{SignatureCount: c, Name: t.names[c.Key]}
-	purpose, known := t.kinds[c.Key]
+	purpose, known := t.purposes[c.Key]
 	if known && out.Name == "" {
 		out.Name = purpose.String() // the checkpoint key of genesis
 	}
@@ -409,7 +441,7 @@ func (t *Tally) compare(c SignatureCount, e earlier, w Witness, skew time.Durati
 	case purpose == audit.PurposeSecret:
 		out.Note = "not compared: keys for secrets make no signatures"
 		return out
-	case t.older[c.Key] && c.From.IsZero():
+	case t.usedBefore[c.Key] && c.From.IsZero():
 		out.Note = "not compared: it was adopted or restored and may have signed before; give a count that starts later"
 		return out
 	case purpose == audit.PurposeCheckpoint || purpose == audit.PurposeProbe:
@@ -424,6 +456,8 @@ func (t *Tally) compare(c SignatureCount, e earlier, w Witness, skew time.Durati
 				len(t.nodes), journals)
 			return out
 		}
+
+		// The workers' journals take the place of the intents.
 		out.Most += n
 	}
 
@@ -440,13 +474,16 @@ func (t *Tally) compare(c SignatureCount, e earlier, w Witness, skew time.Durati
 // Uncounted returns the keys that the ledger knows to be used on tokens for which counts are given, without a count of their
 // own.
 func (t *Tally) Uncounted(counts []SignatureCount) (out []Comparison) {
-	given, tokens := map[use]bool{}, map[string]bool{}
+	given := map[keyOnToken]bool{}
+	tokens := map[string]bool{}
 	for _, c := range counts {
-		given[use{c.Token, c.Key}], tokens[c.Token] = true, true
+		given[keyOnToken{c.Token, c.Key}] = true
+		tokens[c.Token] = true
 	}
 
 	for u := range maps.Keys(t.uses) {
-		if tokens[u.token] && !given[u] && t.kinds[u.key] != audit.PurposeSecret {
+		leftOut := tokens[u.token] && !given[u]
+		if leftOut && t.purposes[u.key] != audit.PurposeSecret {
 			out = append(out, Comparison{SignatureCount: SignatureCount{Token: u.token, Key: u.key}, Name: t.names[u.key]})
 		}
 	}
@@ -463,21 +500,22 @@ type CountsReading struct {
 	Witness Witness
 }
 
-// surplusWatch compares counts while the server runs. A counter that does not begin with its key is compared from the first
-// reading on. A surplus that was found stays: whatever the HSM had signed by then, the ledger had recorded by then.
+// surplusWatch compares counts with the ledger while the server runs. A surplus that was found stays: the ledger had recorded
+// every legitimate signature before the HSM made it, so no later entry can explain it.
 type surplusWatch struct {
-	bases map[use]countBase
-	worst map[use]Comparison
-	at    map[use]time.Time // of the last reading
+	bases map[keyOnToken]countBase
+	worst map[keyOnToken]Comparison // the largest surplus so far
+	at    map[keyOnToken]time.Time  // of the last reading
 }
 
+// countBase is the first reading of a counter that did not begin with its key. Later readings are compared from there on.
 type countBase struct {
 	SignatureCount
-	earlier earlier
+	earlier beforeSpan
 }
 
 func newSurplusWatch() *surplusWatch {
-	return &surplusWatch{map[use]countBase{}, map[use]Comparison{}, map[use]time.Time{}}
+	return &surplusWatch{map[keyOnToken]countBase{}, map[keyOnToken]Comparison{}, map[keyOnToken]time.Time{}}
 }
 
 // How many counters and surpluses are kept: anyone who writes the file of counts can invent any number.
@@ -491,10 +529,10 @@ const watchSkew = 5 * time.Second
 
 // alarms compares the new counts and returns every surplus found so far.
 func (w *surplusWatch) alarms(t *Tally, r CountsReading) []Alarm {
-	given := map[use]bool{}
+	given := map[keyOnToken]bool{}
 	for _, c := range r.Counts {
-		u := use{c.Token, c.Key}
-		if _, known := t.kinds[c.Key]; !known {
+		u := keyOnToken{c.Token, c.Key}
+		if _, known := t.purposes[c.Key]; !known {
 			continue // no artefact of this CA comes from it
 		}
 		given[u] = true
@@ -503,30 +541,38 @@ func (w *surplusWatch) alarms(t *Tally, r CountsReading) []Alarm {
 		}
 
 		w.at[u] = c.To
-		span, e := c, earlier{}
-		if base, ok := w.bases[u]; !c.From.IsZero() && ok && base.Count <= c.Count && base.From.Equal(c.From) {
-			span.Count, span.From, e = c.Count-base.Count, base.To, base.earlier
-		} else if !c.From.IsZero() { // a counter that is new here
-			delete(w.bases, u)
-			if c.To.Add(-watchSkew).Before(t.exact) {
-				continue // too old to tell what the ledger had by then: the next reading is the first
+
+		// A counter that began with its key is compared as a whole. Any other is compared from its first reading on.
+		span := c
+		var e beforeSpan
+		if !c.From.IsZero() {
+			base, ok := w.bases[u]
+			continuesBase := base.From.Equal(c.From) && base.Count <= c.Count
+			if !ok || !continuesBase {
+				w.setBase(t, c)
+				continue
 			}
-			from := c
-			from.From = c.To
-			w.bases[u] = countBase{c, t.sumBefore(from, watchSkew)}
-			delete(w.worst, u)
-			continue
+
+			span.Count = c.Count - base.Count
+			span.From = base.To
+			e = base.earlier
 		}
 
 		found := t.compare(span, e, r.Witness, watchSkew)
-		if was, ok := w.worst[u]; found.Surplus && (!ok || found.Count-found.Most > was.Count-was.Most) {
-			if ok || len(w.worst) < maxSurplus {
-				w.worst[u] = found
-			}
+		if !found.Surplus {
+			continue
+		}
+
+		was, seen := w.worst[u]
+		hasGrown := seen && found.Count-found.Most > was.Count-was.Most
+		hasRoom := !seen && len(w.worst) < maxSurplus
+		if hasGrown || hasRoom {
+			w.worst[u] = found
 		}
 	}
 
-	for u := range w.at { // when there are very many, drop those that are no longer counted
+	// When there are very many counters, forget those that this reading lacks.
+	for u := range w.at {
 		if len(w.at) > maxCounters && !given[u] {
 			delete(w.at, u)
 			delete(w.bases, u)
@@ -536,6 +582,23 @@ func (w *surplusWatch) alarms(t *Tally, r CountsReading) []Alarm {
 	return w.found()
 }
 
+// setBase takes a reading as the first of a counter that is new, or was reset.
+func (w *surplusWatch) setBase(t *Tally, c SignatureCount) {
+	u := keyOnToken{c.Token, c.Key}
+	delete(w.bases, u)
+
+	// If the reading is too old to tell what the ledger had by then, the next one becomes the first.
+	if c.To.Add(-watchSkew).Before(t.exact) {
+		return
+	}
+
+	from := c
+	from.From = c.To
+	w.bases[u] = countBase{c, t.sumBefore(from, watchSkew)}
+	delete(w.worst, u)
+}
+
+// found returns an alarm for every surplus so far.
 func (w *surplusWatch) found() (out []Alarm) {
 	for _, c := range w.worst {
 		out = append(out, Alarm{Promise: "surplus", Index: audit.NoIndex, What: c.String()})

@@ -16,10 +16,10 @@ import (
 	"chancery/audit"
 )
 
-// The sweeper does in small steps, beside the running server, what [Ledger] does at once. Two passes go through the entries:
-// the front has read everything and follows the head, so that a new entry is checked within one interval; the round reads
-// everything once more from 0, slowly, so that old entries that someone changed are found within a day. A round that has
-// reached the head also checks the rows of the database against the entries, and another begins.
+// The sweeper does in small steps, beside the running server, what [Ledger] does at once. It has two passes over the entries.
+// The front has read everything and follows the head, so a new entry is checked within one interval. The round slowly reads
+// everything again from entry 0, so an old entry that somebody changed is found within a day. When the round reaches the head,
+// it checks the rows of the database against the entries, and the next round begins.
 
 // LiveLedger is the running ledger that the sweeper watches, and halts when it finds a violation. An [audit.Ledger] is one.
 type LiveLedger interface {
@@ -44,9 +44,9 @@ type CRLs interface {
 
 // SweepOptions configures a [Sweeper].
 type SweepOptions struct {
-	Every time.Duration // between two checks; 0: 10 s
-	Chunk uint64        // entries of one step; 0: 1,024
-	Round time.Duration // within which all entries are read again, at the latest; 0: 24 h
+	Every time.Duration // time between two checks of the front; default: 10 s
+	Chunk uint64        // entries in one step; default: 1,024
+	Round time.Duration // longest time that a round may take; default: 24 h
 	CRLs  CRLs
 	// Counts gives the HSMs' signature counts; it may be nil. lost are the intents that a crash left open.
 	Counts func(lost map[uint64]bool) (CountsReading, error)
@@ -55,7 +55,7 @@ type SweepOptions struct {
 
 // Alarm is a promise that is currently broken.
 type Alarm struct {
-	Promise string // P1 … P9, "surplus", "sweep"
+	Promise string // a promise's number (see withPromise), "surplus", or "sweep" if the sweeper itself cannot work
 	Index   uint64 // audit.NoIndex if it is not about one entry
 	What    string
 	Since   time.Time
@@ -87,19 +87,20 @@ type Sweeper struct {
 	opt    SweepOptions
 	log    *slog.Logger
 
-	front, round *verifier // only Run
-	reached      bool      // the front has been at the head
-	tally        *Tally    // of the front
-	archived     uint64    // entries that a pass has found in the archive
-	stretches    uint64    // … and in how many stretches
-	seen         map[crlKey]crlSeen
-	turn         int                  // of the CRLs that are read again
-	old          map[uint64]time.Time // open intents that are too old, and when first noticed
-	failed       time.Time            // since when the database has been unreadable
-	unlisted     map[string]time.Time // what a CRL lacks, and when first noticed
-	surplus      *surplusWatch
-	kept         []*keptFile
-	unread       string // the last error from reading the counts
+	// Only the goroutine of Run uses the fields up to mu.
+	front, round    *verifier // nil when the pass has to begin again
+	reached         bool      // the front has been at the head
+	tally           *Tally    // of the front
+	archived        uint64    // number of entries that a pass has found in the archive
+	stretches       uint64    // number of stretches that they are in
+	seen            map[crlKey]crlSeen
+	turn            int                  // position of the next CRLs to be read again
+	overdue         map[uint64]time.Time // open intents that are too old, and when each was first noticed
+	unreadableSince time.Time            // since when the database has been unreadable
+	unlisted        map[string]time.Time // faults that the next CRL should cure, and when each was first noticed
+	surplus         *surplusWatch
+	witnesses       []*witnessFile
+	countsError     string // the last error from reading the counts
 	// Entries that are dated by a clock that jumps can look old or new, so waiting times begin when the sweeper notices something.
 	awaited   uint64    // the size that a signed checkpoint must reach
 	awaitedAt time.Time // since when
@@ -111,12 +112,12 @@ type Sweeper struct {
 	alive time.Time // when the last step began; zero: before Run
 }
 
-// crlSeen is what was inspected last, so that a CRL is read once.
+// crlSeen describes a CRL that was found good, so that it need not be read at every check.
 type crlSeen struct {
 	hash           [32]byte
 	number, covers uint64
-	changed        uint64 // leaf of the newest revocation in the shard
-	next           time.Time
+	changed        uint64    // index of the newest revocation in the shard
+	next           time.Time // when to read it again in any case
 }
 
 // NewSweeper creates the sweeper of l.
@@ -135,27 +136,28 @@ func NewSweeper(l LiveLedger, src Snapshotter, opt SweepOptions) *Sweeper {
 	}
 
 	s := &Sweeper{
-		ledger: l,
-		src:    src,
-		opt:    opt,
-		log:    opt.Log,
-		seen:   map[crlKey]crlSeen{},
-		old:    map[uint64]time.Time{},
-		now:    l.Options().Now,
+		ledger:  l,
+		src:     src,
+		opt:     opt,
+		log:     opt.Log,
+		seen:    map[crlKey]crlSeen{},
+		overdue: map[uint64]time.Time{},
+		now:     l.Options().Now,
 	}
 
 	if j := l.Options().Journal; j != nil {
-		s.kept = append(s.kept, &keptFile{name: "the intent journal", path: j.Path()})
+		s.witnesses = append(s.witnesses, &witnessFile{name: "the intent journal", path: j.Path()})
 	}
 	if d := l.Options().Decisions; d != nil {
-		s.kept = append(s.kept, &keptFile{name: "the decision journal", path: d.Path()})
+		s.witnesses = append(s.witnesses, &witnessFile{name: "the decision journal", path: d.Path()})
 	}
 	if l.Options().Anchor != "" {
-		s.kept = append(s.kept, &keptFile{name: "the checkpoint anchor", path: l.Options().Anchor})
+		s.witnesses = append(s.witnesses, &witnessFile{name: "the checkpoint anchor", path: l.Options().Anchor})
 	}
 
-	for _, k := range s.kept {
-		k.isIntact(l.Options().Journal.Trims) // a file that is removed before the first sweep must not pass for one that is not there yet
+	// Look at the files now, so that one that is removed before the first check does not pass for one that has yet to be created.
+	for _, k := range s.witnesses {
+		k.isIntact(l.Options().Journal.Trims)
 	}
 
 	return s
@@ -169,6 +171,7 @@ func (s *Sweeper) State() Sweep {
 	out := s.state
 	out.Alarms = slices.Clone(out.Alarms)
 
+	// Something other than the sweeper may have closed the ledger, and that is an alarm too.
 	if err := s.ledger.Broken(); err != nil && !s.hasClosed() {
 		promise := "P1" // nothing can be recorded
 		if errors.Is(err, audit.ErrTampered) {
@@ -177,7 +180,8 @@ func (s *Sweeper) State() Sweep {
 		out.Alarms = append(out.Alarms, Alarm{Promise: promise, Index: audit.NoIndex, What: err.Error(), Closed: true})
 	}
 
-	if !s.alive.IsZero() && time.Since(s.alive) > stuckFor { // a database, or a disk, that neither answers nor fails
+	// A database or a disk that neither answers nor fails would otherwise silence the sweeper.
+	if !s.alive.IsZero() && time.Since(s.alive) > stuckFor {
 		out.Alarms = append(out.Alarms, Alarm{
 			Promise: "sweep",
 			Index:   audit.NoIndex,
@@ -196,33 +200,33 @@ func (s *Sweeper) heartbeat() {
 	s.mu.Unlock()
 }
 
-// firstShare is the share of its time that the sweeper works until it has read all
-// entries once: a quarter.
+// firstShare limits the sweeper to a quarter of its time until it has read all entries once.
 const firstShare = 4
 
 // Run sweeps until ctx is done.
 func (s *Sweeper) Run(ctx context.Context) error {
-	var look, step time.Time // when the next is due
+	var nextCheck, nextStep time.Time // of the front and of the round
 	for {
 		s.heartbeat()
 		now := time.Now()
 		pause := time.Duration(0)
 		switch {
-		case !s.reached: // a share of the time until all entries are read once
+		case !s.reached:
+			// After a start the front catches up step by step, with pauses that leave the server most of the time.
 			before := s.state.Swept
 			s.advanceFront(ctx)
 			pause = (firstShare - 1) * time.Since(now)
 			if s.state.Swept == before {
 				pause = s.opt.Every
 			}
-		case !now.Before(look):
+		case !now.Before(nextCheck):
 			s.checkCurrent(ctx)
-			look = now.Add(s.opt.Every)
-		case !now.Before(step):
+			nextCheck = now.Add(s.opt.Every)
+		case !now.Before(nextStep):
 			s.advanceRound(ctx)
-			step = now.Add(s.pace())
+			nextStep = now.Add(s.pace())
 		default:
-			pause = min(time.Until(look), time.Until(step))
+			pause = min(time.Until(nextCheck), time.Until(nextStep))
 		}
 
 		select {
@@ -245,22 +249,24 @@ func (s *Sweeper) pace() time.Duration {
 	return min(s.opt.Every*time.Duration(min(1+size/10_000, 6)), round/time.Duration(size/s.opt.Chunk+1))
 }
 
-// newPass begins with entry 0. Serials are not kept in memory: the source finds those
-// that are not reserved. Revocations are checked against their rows by the round.
+// newPass returns a pass of the sweeper, positioned before entry 0. To save memory it keeps no serial numbers, and asks the
+// database for those that are not reserved. It checks no rows of revocations either, unless the round turns that on.
 func newPass() *verifier {
 	v := &verifier{open: map[uint64]openIntent{}, rows: newRows()}
-	v.rows.serials, v.rows.past = nil, nil
+	v.rows.serials = nil
+	v.rows.revocations = nil
 	return v
 }
 
-// feed checks the next entries, limit at most, against one snapshot of the database and reports whether the pass has reached
-// its head.
-func (v *verifier) feed(ctx context.Context, src Source, limit uint64) (atHead bool, err error) {
+// checkNext checks the next entries, at most limit, against one snapshot of the database. It reports whether the pass has reached
+// the head of that snapshot.
+func (v *verifier) checkNext(ctx context.Context, src Source, limit uint64) (atHead bool, err error) {
 	head, err := src.Ledger.Head(ctx)
 	if err != nil {
-		return false, err
+		return false, fmt.Errorf("reading the head: %w", err)
 	}
-	v.src, v.head = src, head
+	v.src = src
+	v.head = head
 
 	from := v.edge.Size()
 	to := min(from+limit, head.Size)
@@ -269,11 +275,12 @@ func (v *verifier) feed(ctx context.Context, src Source, limit uint64) (atHead b
 	}
 
 	if from == 0 {
-		if err := v.genesis(ctx); err != nil {
+		if err := v.readGenesis(ctx); err != nil {
 			return false, err
 		}
 	}
 
+	// Issuers may have been created since the last snapshot.
 	if err := v.rows.loadIssuers(ctx, src); err != nil {
 		return false, err
 	}
@@ -283,11 +290,12 @@ func (v *verifier) feed(ctx context.Context, src Source, limit uint64) (atHead b
 		return false, err
 	}
 	if archived {
-		return false, v.skim(ctx, stretch)
+		return false, v.passBySummary(ctx, stretch)
 	}
 
-	v.marks = v.marks[:0]
-	if err := v.signedSince(ctx, src); err != nil {
+	// Load the checkpoints of this step. Those that are not signed yet are read again in later steps.
+	v.pending = v.pending[:0]
+	if err := v.loadLateNotes(ctx, src); err != nil {
 		return false, err
 	}
 
@@ -295,31 +303,34 @@ func (v *verifier) feed(ctx context.Context, src Source, limit uint64) (atHead b
 		if note == "" && head.Size-size < signedLate {
 			v.unsigned = append(v.unsigned, unsignedRow{size, body})
 		}
-		return v.storedCheckpoint(size, body, note)
+		return v.addStoredCheckpoint(size, body, note)
 	})
 	if err != nil {
 		return false, err
 	}
 
-	slices.SortStableFunc(v.marks, func(a, b mark) int { return cmp.Compare(a.Size, b.Size) })
+	slices.SortStableFunc(v.pending, func(a, b pendingCheckpoint) int { return cmp.Compare(a.Size, b.Size) })
 	if err := checkReserved(ctx, src, from, to); err != nil {
 		return false, err
 	}
-	if err := v.page(ctx, from, to); err != nil {
+	if err := v.checkPage(ctx, from, to); err != nil {
 		return false, err
 	}
 
-	if err := v.signers.checkNotes(); err != nil { // every entry that generates on these notes has been read
+	// All entries that these notes cover have been read, so all keys that could have signed them are known.
+	if err := v.signers.checkNotes(); err != nil {
 		return false, withPromise("P9", err)
 	}
 	if to < head.Size {
 		return false, nil
 	}
 
-	if signed, err := signedSize(ctx, src); err != nil || signed > head.Size {
-		if err != nil {
-			return false, err
-		}
+	// No step loads a checkpoint beyond the head, although that is exactly what a truncation leaves.
+	signed, err := signedSize(ctx, src)
+	if err != nil {
+		return false, err
+	}
+	if signed > head.Size {
 		return false, violate(head.Size, "there is a checkpoint of %d entries, but the ledger ends at %d: entries were cut off",
 			signed, head.Size)
 	}
@@ -340,12 +351,12 @@ type unsignedRow struct {
 	body string
 }
 
-// signedLate is how far behind the head a checkpoint may be that is still being signed.
+// signedLate is how many entries a checkpoint may lie behind the head, and still be expected to get its signature.
 const signedLate = 4096
 
-// signedSince loads the notes of checkpoints that have been signed since a step read their rows: one of them may be the first
-// that covers the generation of a key.
-func (v *verifier) signedSince(ctx context.Context, src Source) error {
+// loadLateNotes loads the notes of checkpoints that have been signed since a step read their rows. One of them may be the first
+// that covers the generation of a key, without which that key's later notes would be taken for forgeries.
+func (v *verifier) loadLateNotes(ctx context.Context, src Source) error {
 	all := v.unsigned
 	wait := all
 	if len(wait) == 0 {
@@ -368,7 +379,9 @@ func (v *verifier) signedSince(ctx context.Context, src Source) error {
 			}
 			return nil
 		}
-		if body != was.body || !strings.HasPrefix(note, body) { // the tree was checked against that body
+
+		// The tree was checked against the body that the row had then, so the note must sign that very body.
+		if body != was.body || !strings.HasPrefix(note, body) {
 			return violate(size, "the row of its checkpoint contains a different checkpoint")
 		}
 
@@ -392,29 +405,32 @@ func signedSize(ctx context.Context, src Source) (uint64, error) {
 		return 0, nil
 	}
 	if err != nil {
-		return 0, err
+		return 0, fmt.Errorf("reading the newest checkpoint: %w", err)
 	}
 	_, after, _ := strings.Cut(signed, "\n")
 	line, _, _ := strings.Cut(after, "\n")
 	return strconv.ParseUint(line, 10, 63)
 }
 
-// step lets a pass check the next entries, and calls atHead at the head. A pass that was interrupted in the middle of either
-// begins again.
+// step lets a pass check the next entries, and calls atHead in the same snapshot if it reaches the head. It sets *pass to nil if
+// the pass must begin again.
 func (s *Sweeper) step(ctx context.Context, pass **verifier, limit uint64, atHead func(Source) error) (reached bool) {
 	v := *pass
 	before := v.edge.Size()
 	err := s.src.Snapshot(ctx, func(src Source) (err error) {
-		if reached, err = v.feed(ctx, src, limit); err == nil && reached && atHead != nil {
-			err = atHead(src)
+		if reached, err = v.checkNext(ctx, src, limit); err != nil {
+			return err
 		}
-		return err
+		if reached && atHead != nil {
+			return atHead(src)
+		}
+		return nil
 	})
 
 	var bad *audit.Violation
 	switch {
 	case errors.As(err, &bad):
-		if closed := s.violated(ctx, bad); !closed {
+		if closed := s.handleViolation(ctx, bad); !closed {
 			*pass = nil
 		}
 		return false
@@ -422,17 +438,18 @@ func (s *Sweeper) step(ctx context.Context, pass **verifier, limit uint64, atHea
 		*pass = nil
 		return false
 	case err != nil:
+		// An error in the middle of a step leaves the pass's state half updated, so it cannot be resumed.
 		if v.edge.Size() != before || reached {
 			*pass = nil
 		}
 		if ctx.Err() == nil {
-			s.unreadable(err)
+			s.noteUnreadable(err)
 		}
 		return false
 	}
 
 	s.archived, s.stretches = max(s.archived, v.archived), max(s.stretches, v.stretches)
-	s.failed = time.Time{}
+	s.unreadableSince = time.Time{}
 	s.clear("sweep")
 	return reached
 }
@@ -461,9 +478,11 @@ func (s *Sweeper) advanceFront(ctx context.Context) (reached bool) {
 
 		s.heartbeat()
 		if s.front == nil {
-			s.front, s.tally = newPass(), NewTally()
+			s.tally = NewTally()
+			s.tally.keep = tallyKeep
+			s.tally.now = s.now
+			s.front = newPass()
 			s.front.tally = s.tally
-			s.tally.keep, s.tally.now = tallyKeep, s.now
 			if s.surplus == nil { // findings are kept when the front restarts
 				s.surplus = newSurplusWatch()
 			}
@@ -482,9 +501,16 @@ func (s *Sweeper) advanceFront(ctx context.Context) (reached bool) {
 			s.state.At = time.Now()
 		}
 		s.mu.Unlock()
-		s.reached = s.reached || reached
-		if reached || !s.reached || s.front.edge.Size() == before {
-			return reached
+
+		if reached {
+			s.reached = true
+			return true
+		}
+
+		// Until the front has been at the head once, it takes one step for each call, so that Run can pace it.
+		stalled := s.front.edge.Size() == before
+		if !s.reached || stalled {
+			return false
 		}
 	}
 }
@@ -496,23 +522,25 @@ func (s *Sweeper) advanceRound(ctx context.Context) {
 	}
 
 	if s.round == nil {
+		// The round checks the rows of revocations, and leaves the CRLs to the front.
 		s.round = newPass()
-		s.round.rows.crls, s.round.rows.past = nil, newRevocationHistory()
-		s.round.rows.past.moving = true
+		s.round.rows.crls = nil
+		s.round.rows.revocations = newRevocationHistory()
+		s.round.rows.revocations.moving = true
 	}
 
 	ended := s.step(ctx, &s.round, s.opt.Chunk, func(src Source) error {
 		n, err := src.Ledger.Beyond(ctx, s.round.head.Size)
-		if err == nil && n > 0 {
-			err = violate(s.round.head.Size, "%d entries, tiles or revocations exist beyond the head", n)
-		}
 		if err != nil {
-			return err
+			return fmt.Errorf("looking for rows beyond the head: %w", err)
+		}
+		if n > 0 {
+			return violate(s.round.head.Size, "%d entries, tiles or revocations exist beyond the head", n)
 		}
 
 		at, err := src.Ledger.Recoveries(ctx)
 		if err != nil {
-			return err
+			return fmt.Errorf("reading recoveries: %w", err)
 		}
 
 		if s.round.recovered, err = audit.ReadRecovered(ctx, src.Ledger, at); errors.Is(err, audit.ErrTampered) {
@@ -532,15 +560,18 @@ func (s *Sweeper) advanceRound(ctx context.Context) {
 		s.state.Reread = s.round.edge.Size()
 	}
 	if ended {
-		s.round, s.state.Whole = nil, time.Now()
+		s.round = nil
+		s.state.Whole = time.Now()
 	}
 }
 
-// checkCurrent checks new entries, and state that entries do not record.
+// checkCurrent is the periodic check. It reads the new entries, and then checks what must hold now: that intents get closed, the
+// rosters and the witnesses are intact, the CRLs are current, and no HSM has signed more than is recorded.
 func (s *Sweeper) checkCurrent(ctx context.Context) {
+	// Read the HSMs' counts before the entries. An intent precedes its signature, so the entries then cover all that was counted.
 	var counts CountsReading
 	var countsErr error
-	if s.opt.Counts != nil && s.tally != nil { // before the entries: what is counted has its intent by then
+	if s.opt.Counts != nil && s.tally != nil {
 		counts, countsErr = s.opt.Counts(s.tally.Lost())
 	}
 
@@ -563,11 +594,11 @@ func (s *Sweeper) checkCurrent(ctx context.Context) {
 
 	var bad *audit.Violation
 	if errors.As(err, &bad) {
-		s.violated(ctx, bad)
+		s.handleViolation(ctx, bad)
 		return
 	}
 	if err != nil && ctx.Err() == nil {
-		s.unreadable(err)
+		s.noteUnreadable(err)
 	}
 
 	if renew && s.opt.CRLs != nil {
@@ -581,22 +612,23 @@ func (s *Sweeper) checkCurrent(ctx context.Context) {
 
 // How long each condition is tolerated before it raises an alarm.
 const (
-	openFor    = 2 * time.Minute  // an intent of this node; the HSM store closes what is left open within 40 s
-	openOther  = 15 * time.Minute // an intent of another node; the others close it if that node dies
-	openMore   = time.Minute      // … plus a grace period after a database outage
-	lateFor    = time.Minute      // the newest checkpoint
-	revokedFor = 30 * time.Second // a revocation that is on no CRL
-	unreadFor  = 5 * time.Minute  // the sweeper cannot read
-	stuckFor   = 15 * time.Minute // a step of the sweeper
-	countedFor = 135 * time.Minute
+	openFor    = 2 * time.Minute   // an intent of this node; the HSM store closes what is left open within 40 s
+	openOther  = 15 * time.Minute  // an intent of another node; the others close it if that node dies
+	openMore   = time.Minute       // added to both from when the sweeper notices, as after a database outage
+	lateFor    = time.Minute       // an entry that no signed checkpoint covers
+	revokedFor = 30 * time.Second  // a revocation that is on no CRL
+	unreadFor  = 5 * time.Minute   // the sweeper cannot read
+	stuckFor   = 15 * time.Minute  // a step of the sweeper
+	countedFor = 135 * time.Minute // no hourly entry that counts checkpoints and probes
 )
 
-// checkOpenIntents checks that intents get closed: this node's by itself, other nodes' by them or by us (P1).
+// checkOpenIntents raises alarms for P1 (every use of a key is recorded): for an intent that stays open too long, and if the
+// signatures that have no intent are no longer counted.
 func (s *Sweeper) checkOpenIntents() {
 	now := s.now()
-	for i := range s.old {
+	for i := range s.overdue {
 		if _, open := s.front.open[i]; !open {
-			delete(s.old, i)
+			delete(s.overdue, i)
 		}
 	}
 
@@ -611,16 +643,18 @@ func (s *Sweeper) checkOpenIntents() {
 			continue
 		}
 
-		if _, noticed := s.old[i]; !noticed {
-			s.old[i] = now
+		if _, noticed := s.overdue[i]; !noticed {
+			s.overdue[i] = now
 		}
-		if now.Sub(s.old[i]) >= openMore {
+		if now.Sub(s.overdue[i]) >= openMore {
 			bad = append(bad, Alarm{Promise: "P1", Index: i, What: "the intent is open and nothing closes it"})
 		}
 	}
 
-	if s.countedAt.IsZero() || !s.counted.Equal(s.front.counts) {
-		s.counted, s.countedAt = s.front.counts, now
+	// Checkpoints and probes have no intents. An hourly entry counts them instead, and must keep coming.
+	if s.countedAt.IsZero() || !s.counted.Equal(s.front.lastCounts) {
+		s.counted = s.front.lastCounts
+		s.countedAt = now
 	}
 
 	if now.Sub(s.countedAt) > countedFor {
@@ -635,39 +669,55 @@ func (s *Sweeper) checkOpenIntents() {
 	s.replaceAlarms("P1", bad)
 }
 
-// keptFile is a file that only grows.
-type keptFile struct {
+// witnessFile is a journal or the anchor, which must only grow while the server runs.
+type witnessFile struct {
 	name, path string
-	seen       os.FileInfo
-	size       [2]int64 // at the last two checks: a write truncated after a full disk was visible in at most one of them
+	seen       os.FileInfo // nil until the file has been found
+	size       [2]int64    // at the last two checks
 	gone       bool
-	trims      uint64 // at the last check
+	trims      uint64 // [audit.Journal.Trims] at the last check
 }
 
 // isIntact reports whether the file is unchanged apart from appends, and from the ledger's own trimming. A loss is remembered
 // until a restart.
-func (k *keptFile) isIntact(trims func() uint64) (intact bool) {
+func (k *witnessFile) isIntact(trims func() uint64) (intact bool) {
+	// This reads a seqlock. If a trim was in progress during the Stat, its result means nothing.
 	before := trims()
 	now, err := os.Stat(k.path)
 	if before%2 == 1 || before != trims() {
 		return !k.gone
 	}
-	if before != k.trims && err == nil {
-		k.trims, k.seen, k.size = before, nil, [2]int64{}
-	}
-	if err != nil && k.seen == nil {
-		return true // not there yet
+
+	if err != nil {
+		if k.seen == nil {
+			return true // not there yet
+		}
+		k.gone = true
+		return false
 	}
 
-	k.gone = k.gone || err != nil || k.seen != nil && !os.SameFile(now, k.seen) || now.Size() < min(k.size[0], k.size[1])
-	if err == nil {
-		k.seen, k.size = now, [2]int64{k.size[1], now.Size()}
+	// A trim replaces the file by a shorter one, so the comparison starts afresh.
+	if before != k.trims {
+		k.trims = before
+		k.seen = nil
+		k.size = [2]int64{}
 	}
+
+	// A write to a full disk is truncated again. At most one check can have seen it, so the smaller of two sizes is safe.
+	replaced := k.seen != nil && !os.SameFile(now, k.seen)
+	truncated := now.Size() < min(k.size[0], k.size[1])
+	if replaced || truncated {
+		k.gone = true
+	}
+
+	k.seen = now
+	k.size = [2]int64{k.size[1], now.Size()}
 
 	return !k.gone
 }
 
-// checkWitnesses checks that a signed checkpoint covers the ledger, and the files outside the database are intact (P9).
+// checkWitnesses raises alarms for P9 (changes to the ledger can be detected): if a file outside the database is no longer
+// intact, or if new entries get no signed checkpoint.
 func (s *Sweeper) checkWitnesses(ctx context.Context, src Source) error {
 	covered, err := signedSize(ctx, src)
 	if err != nil {
@@ -675,7 +725,7 @@ func (s *Sweeper) checkWitnesses(ctx context.Context, src Source) error {
 	}
 
 	var bad []Alarm
-	for _, k := range s.kept {
+	for _, k := range s.witnesses {
 		if !k.isIntact(s.ledger.Options().Journal.Trims) {
 			bad = append(bad, Alarm{
 				Promise: "P9",
@@ -697,7 +747,8 @@ func (s *Sweeper) checkWitnesses(ctx context.Context, src Source) error {
 // checkpointIsLate reports whether entries that an earlier check saw have waited too long for a signed checkpoint.
 func (s *Sweeper) checkpointIsLate(covered, size uint64) bool {
 	if covered >= s.awaited {
-		s.awaited, s.awaitedAt = size, s.now()
+		s.awaited = size
+		s.awaitedAt = s.now()
 		return false
 	}
 	return s.now().Sub(s.awaitedAt) >= lateFor
@@ -705,28 +756,31 @@ func (s *Sweeper) checkpointIsLate(covered, size uint64) bool {
 
 // checkCounts checks the HSMs' signature counts against the ledger.
 func (s *Sweeper) checkCounts(r CountsReading, err error) {
-	if err != nil { // earlier findings remain
-		if s.unread != err.Error() { // paths are for the log alone: alarms are public
+	// If the counts cannot be read, earlier findings remain. The error may name paths, and alarms are public, so it is only logged.
+	if err != nil {
+		if s.countsError != err.Error() {
 			s.log.Error("the HSMs' counts cannot be read", "err", err)
 		}
-		s.unread = err.Error()
+		s.countsError = err.Error()
 		s.replaceAlarms("surplus", append(s.surplus.found(),
 			Alarm{Promise: "surplus", Index: audit.NoIndex, What: "the HSMs' counts cannot be read; the log says why"}))
 		return
 	}
 
-	s.unread = ""
+	s.countsError = ""
 	s.replaceAlarms("surplus", s.surplus.alarms(s.tally, r))
 }
 
-// violated closes the ledger: nothing is signed on top of entries that have changed. If a failover has lost entries that this
-// node knows, that is left to the sequencer: it can write nothing, and its poll stops the server within a second and names the cause.
-func (s *Sweeper) violated(ctx context.Context, v *audit.Violation) (closed bool) {
+// handleViolation raises an alarm and closes the ledger, so that nothing is signed on top of entries that have changed. It
+// reports whether it did.
+func (s *Sweeper) handleViolation(ctx context.Context, v *audit.Violation) (closed bool) {
+	// A failover that has lost entries looks like a violation, but is left to the sequencer. That can write nothing more, and its
+	// next poll stops the server and names the cause.
 	if s.ledger.Options().Shared {
-		known := s.ledger.Head() // before the snapshot, which must therefore contain it
+		known := s.ledger.Head() // read before the snapshot, which must therefore contain it
 		err := s.src.Snapshot(ctx, func(src Source) error { return audit.CheckHeadStored(ctx, src.Ledger, known) })
 		if errors.Is(err, audit.ErrLost) {
-			s.unreadable(err)
+			s.noteUnreadable(err)
 			return false
 		}
 	}
@@ -740,24 +794,23 @@ func (s *Sweeper) violated(ctx context.Context, v *audit.Violation) (closed bool
 	return true
 }
 
-// unreadable raises an alarm when the sweeper has been unable to read for too long.
-func (s *Sweeper) unreadable(err error) {
+// noteUnreadable logs that the sweeper cannot read the ledger, and raises an alarm once that has lasted too long.
+func (s *Sweeper) noteUnreadable(err error) {
 	now := time.Now()
-	if s.failed.IsZero() {
-		s.failed = now
+	if s.unreadableSince.IsZero() {
+		s.unreadableSince = now
 	}
-	if now.Sub(s.failed) < unreadFor {
+	if now.Sub(s.unreadableSince) < unreadFor {
 		s.log.Warn("the sweeper could not read the ledger; retrying", "err", err)
 		return
 	}
 
-	s.replaceAlarms("sweep", []Alarm{
-		{
-			Promise: "sweep",
-			Index:   audit.NoIndex,
-			What:    "the promises have not been checked since " + s.failed.UTC().Format(time.RFC3339) + ": the ledger cannot be read",
-		},
-	})
+	since := s.unreadableSince.UTC().Format(time.RFC3339)
+	s.replaceAlarms("sweep", []Alarm{{
+		Promise: "sweep",
+		Index:   audit.NoIndex,
+		What:    "the promises have not been checked since " + since + ": the ledger cannot be read",
+	}})
 }
 
 // replaceAlarms replaces the alarms of a promise that did not close the ledger by those that
@@ -773,7 +826,11 @@ func (s *Sweeper) replaceAlarms(promise string, now []Alarm) {
 	defer s.mu.Unlock()
 
 	s.state.Alarms = slices.DeleteFunc(s.state.Alarms, func(a Alarm) bool {
-		over := a.Promise == promise && !a.Closed && !keep[a.String()]
+		if a.Promise != promise || a.Closed {
+			return false
+		}
+
+		over := !keep[a.String()]
 		if over {
 			s.log.Info("an alarm has cleared or changed", "promise", a.Promise, "what", a.String())
 		}
@@ -798,7 +855,11 @@ func (s *Sweeper) raise(a Alarm) {
 // RunRound is an alternative to Run that measures the sweeper: it makes the first round without pauses,
 // until the round ends or raises an alarm. It returns the reason if the ledger is closed.
 func (s *Sweeper) RunRound(ctx context.Context) error {
-	for s.state.Whole.IsZero() && len(s.state.Alarms) == 0 && ctx.Err() == nil {
+	for ctx.Err() == nil {
+		ended := !s.state.Whole.IsZero()
+		if ended || len(s.state.Alarms) > 0 {
+			break
+		}
 		s.advanceRound(ctx)
 	}
 	return s.ledger.Broken()

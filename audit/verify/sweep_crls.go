@@ -14,9 +14,9 @@ import (
 // replaced them.
 const rereadCRLs = 32
 
-// checkRevocations checks that each CRL that is served is current and lists what it must (P4). Otherwise it is reissued (see
-// checkCurrent); until then its issuer signs no certificates. Only shards that changed are inspected, plus some others in
-// turn.
+// checkRevocations checks that each CRL that is served is current and lists what it must (P4: revocation status is true). renew
+// reports that one is not, and must be reissued; until then its issuer signs no certificates. Only the CRLs of shards that have
+// changed are read, plus a few others in turn.
 func (s *Sweeper) checkRevocations(ctx context.Context, src Source) (renew bool, err error) {
 	var rows []CRLRow
 	if err := src.Revocations.CRLRows(ctx, func(r CRLRow) error { rows = append(rows, r); return nil }); err != nil {
@@ -46,6 +46,7 @@ func (s *Sweeper) checkRevocations(ctx context.Context, src Source) (renew bool,
 		s.turn = (s.turn + rereadCRLs) % len(rows)
 	}
 
+	// A recorded CRL must still have its row, except a delta CRL, since those may be discontinued.
 	for k := range s.front.rows.crls {
 		if !there[k] && !k.delta {
 			bad = s.recordCRLResult(bad, k, names[k.issuer], "is gone")
@@ -57,7 +58,7 @@ func (s *Sweeper) checkRevocations(ctx context.Context, src Source) (renew bool,
 	return len(bad) > 0, nil
 }
 
-// recordCRLResult notes what is wrong with a CRL, or that nothing is.
+// recordCRLResult adds an alarm to bad if what is not empty, and stops or resumes issuance accordingly.
 func (s *Sweeper) recordCRLResult(bad []Alarm, k crlKey, issuer, what string) []Alarm {
 	if what != "" {
 		kind := "CRL"
@@ -80,18 +81,23 @@ func (s *Sweeper) recordCRLResult(bad []Alarm, k crlKey, issuer, what string) []
 	return bad
 }
 
-// checkCRL says what is wrong with a served CRL, or "". noticed collects the faults that the authority is about to fix, and
-// when each was first seen.
+// checkCRL says what is wrong with a served CRL, or "". turn makes it read the CRL even if nothing seems to have changed. noticed
+// collects the faults that the next CRL should cure, with the time when each was first seen.
 func (s *Sweeper) checkCRL(ctx context.Context, src Source, row CRLRow, turn bool, noticed map[string]time.Time) (what string, err error) {
-	k, now := row.key(), s.now()
+	k := row.key()
+	now := s.now()
 	recorded, done := s.front.rows.crls[k]
 	if !done && row.Number == 0 { // its first CRL is not issued yet
 		return "", nil
 	}
 
+	// A CRL that was found good stays so until its row or its shard changes, or it is due again.
 	was, known := s.seen[k]
 	changed := s.front.rows.changed[crlKey{issuer: k.issuer, shard: k.shard}]
-	same := known && was.number == row.Number && was.covers == row.Covers && was.changed == changed && !now.After(was.next)
+	sameRow := was.number == row.Number && was.covers == row.Covers
+	sameShard := was.changed == changed
+	due := !known || now.After(was.next)
+	same := sameRow && sameShard && !due
 	if same && !turn {
 		return "", nil
 	}
@@ -107,15 +113,19 @@ func (s *Sweeper) checkCRL(ctx context.Context, src Source, row CRLRow, turn boo
 	}
 
 	delete(s.seen, k)
-	next, what, soon, err := s.front.rows.crlLacks(ctx, src, row, der, recorded, now)
+	next, what, soon, err := s.front.rows.judgeCRL(ctx, src, row, der, recorded, now)
 	if err != nil {
 		return "", err
 	}
-	if soon != "" && row.Number == recorded.number && s.opt.CRLs != nil && s.opt.CRLs.Waits(k.issuer) {
-		return "", nil
-	}
 
-	if soon != "" { // the authority is about to make the next one
+	if soon != "" {
+		// It is not the server's fault if the issuer's HSM is offline, and so no newer CRL can be signed.
+		isLastRecorded := row.Number == recorded.number
+		if isLastRecorded && s.issuerWaits(k.issuer) {
+			return "", nil
+		}
+
+		// The CA is about to sign the next CRL, so the fault counts only if it persists.
 		id := k.String() + soon
 		noticed[id] = now
 		if !s.unlisted[id].IsZero() {
@@ -133,22 +143,35 @@ func (s *Sweeper) checkCRL(ctx context.Context, src Source, row CRLRow, turn boo
 	return what, nil
 }
 
-// crlLacks says what is wrong with a served CRL, or "": faults that count at once, and those that count if they persist. next
-// is when to check again even if nothing changes.
-func (r *rows) crlLacks(
+// issuerWaits is [CRLs.Waits] for a sweeper that may have no CRLs.
+func (s *Sweeper) issuerWaits(issuer [32]byte) bool {
+	return s.opt.CRLs != nil && s.opt.CRLs.Waits(issuer)
+}
+
+// judgeCRL says what is wrong with a served CRL. wrong is a fault that counts at once, and soon is one that counts only if it
+// persists; both are "" for a good CRL. next is when to check again even if nothing changes.
+func (r *rows) judgeCRL(
 	ctx context.Context, src Source, row CRLRow, der []byte, recorded recordedCRL, now time.Time,
 ) (next time.Time, wrong, soon string, err error) {
 	k := row.key()
 	l, err := certfile.ParseCRL(der)
-	switch {
-	case err != nil:
+	if err != nil {
 		return next, "is missing or cannot be read", "", nil
-	case l.Number == nil || !l.Number.IsUint64() || l.Number.Uint64() < recorded.number,
-		l.Number.Uint64() == recorded.number && (sha256.Sum256(der) != recorded.hash || row.Covers != recorded.covers):
+	}
+
+	hasNumber := l.Number != nil && l.Number.IsUint64()
+	if !hasNumber || l.Number.Uint64() < recorded.number {
 		return next, fmt.Sprintf("is not number %d as it was recorded", recorded.number), "", nil
 	}
 
-	newer := l.Number.Uint64() > recorded.number // its entry comes with it: the front will have read it by the next check
+	// A newer CRL than the recorded one may have been committed after the front's snapshot. The next check will have its entry.
+	newer := l.Number.Uint64() > recorded.number
+	if !newer {
+		asRecorded := sha256.Sum256(der) == recorded.hash && row.Covers == recorded.covers
+		if !asRecorded {
+			return next, fmt.Sprintf("is not number %d as it was recorded", recorded.number), "", nil
+		}
+	}
 	if newer && k.delta {
 		return l.NextUpdate, "", fmt.Sprintf("is number %d, which no entry records", l.Number.Uint64()), nil
 	}
@@ -159,14 +182,15 @@ func (r *rows) crlLacks(
 		return next, "", "", err
 	case bad != nil:
 		return next, bad.What, "", nil
-	case k.delta: // it comes with the complete one
+	case k.delta: // it is issued with the complete CRL, whose check covers its age
 		return l.NextUpdate, "", "", nil
 	case now.After(l.NextUpdate):
+		// A shard needs no further CRL if all its certificates had expired before the last one.
 		ends, err := src.Revocations.ShardEnds(ctx, k.issuer, k.shard)
-		if err != nil || !ends.Before(l.ThisUpdate) {
-			return next, "", "ended at " + l.NextUpdate.UTC().Format(time.RFC3339), err
+		if err == nil && ends.Before(l.ThisUpdate) {
+			return now.Add(time.Hour), "", "", nil
 		}
-		return now.Add(time.Hour), "", "", nil // all its certificates had already expired
+		return next, "", "ended at " + l.NextUpdate.UTC().Format(time.RFC3339), err
 	case len(missing) > 0:
 		m := missing[0]
 		return next, "", fmt.Sprintf("lacks serial %x, revoked at %s", m.Serial, m.At.UTC().Format(time.RFC3339)), nil

@@ -77,13 +77,13 @@ func TestSweeperReadsLateNotes(t *testing.T) {
 
 			src.put(11, body(11), "")
 			v.unsigned = []unsignedRow{{11, body(11)}}
-			if err := v.signedSince(t.Context(), Source{Ranges: src}); err != nil || len(v.unsigned) != 1 { // still being signed
+			if err := v.loadLateNotes(t.Context(), Source{Ranges: src}); err != nil || len(v.unsigned) != 1 { // still being signed
 				t.Fatalf("%v, %d wait", err, len(v.unsigned))
 			}
 
 			src.put(11, body(11), c.note)
 			v.head = audit.Head{Size: 13}
-			err := v.signedSince(t.Context(), Source{Ranges: src})
+			err := v.loadLateNotes(t.Context(), Source{Ranges: src})
 			if err == nil {
 				if _, err = v.signers.add(n.note(13, 1)); err != nil {
 					t.Fatal(err)
@@ -121,7 +121,7 @@ func TestSweeperUnrecordedCRL(t *testing.T) {
 
 	r := newRows()
 	for number, want := range map[uint64]string{7: "no entry records", 8: "", 9: "not number 9"} {
-		_, wrong, soon, err := r.crlLacks(t.Context(), Source{Revocations: noRevocations{}}, CRLRow{Covers: 5}, der,
+		_, wrong, soon, err := r.judgeCRL(t.Context(), Source{Revocations: noRevocations{}}, CRLRow{Covers: 5}, der,
 			recordedCRL{hash: sha256.Sum256(der), number: number, covers: 5}, now)
 		if err != nil {
 			t.Fatal(err)
@@ -189,7 +189,7 @@ func TestSweeperAwaitsHourlyCounts(t *testing.T) {
 		for hour := range 8 {
 			now = now.Add(time.Hour)
 			if hour < 5 {
-				s.front.counts = now.AddDate(years, 0, 0)
+				s.front.lastCounts = now.AddDate(years, 0, 0)
 			}
 			if s.checkOpenIntents(); (len(s.state.Alarms) == 1) != (hour == 7) {
 				t.Errorf("entries %d years off, hour %d: %v", years, hour, s.state.Alarms)

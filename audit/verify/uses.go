@@ -1,7 +1,6 @@
 package verify
 
 import (
-	"cmp"
 	"context"
 
 	"chancery/audit"
@@ -19,7 +18,11 @@ func (v *verifier) checkUses(ctx context.Context, index uint64, l audit.Leaf) er
 	if l.Op == audit.OpErase {
 		return v.checkKeptNotes(ctx, index, l)
 	}
-	if _, lists := l.Get(audit.TagUses); l.Kind != audit.KindIntent || !lists && !l.Op.ListsUses() {
+
+	// An intent that has a list although its operation takes none, or the reverse, is refused by l.Uses.
+	_, hasList := l.Get(audit.TagUses)
+	isBatch := hasList || l.Op.ListsUses()
+	if l.Kind != audit.KindIntent || !isBatch {
 		return nil
 	}
 
@@ -51,7 +54,8 @@ func (v *verifier) checkUses(ctx context.Context, index uint64, l audit.Leaf) er
 	return err
 }
 
-// checkKeptNotes checks the notes that an erasure keeps against their root, and that their intent leads to them.
+// checkKeptNotes checks an erasure that took only some notes of a batch. The notes that it keeps must hash to their root, and a
+// lookup by their intent must find them.
 func (v *verifier) checkKeptNotes(ctx context.Context, index uint64, l audit.Leaf) error {
 	for _, o := range v.openings.page[index] {
 		if o.Tag != audit.TagNotes {
@@ -59,18 +63,23 @@ func (v *verifier) checkKeptNotes(ctx context.Context, index uint64, l audit.Lea
 		}
 
 		root, _ := l.Hash(audit.TagNotesRoot)
-		if notes, err := audit.ReadNotes(o.Value); err != nil || notes.Root() != root {
+		notes, err := audit.ReadNotes(o.Value)
+		matchesRoot := err == nil && notes.Root() == root
+		if !matchesRoot {
 			return violate(index, "its notes are not those of its uses")
 		}
 
 		intent, _ := l.Uint(audit.TagNotesOf)
 		found := false
-		err := v.src.Ledger.Openings(ctx, audit.OpeningsAt(intent), func(s audit.StoredOpenings) error {
+		err = v.src.Ledger.Openings(ctx, audit.OpeningsAt(intent), func(s audit.StoredOpenings) error {
 			found = found || s.Index == index
 			return nil
 		})
-		if err != nil || !found {
-			return cmp.Or[error](err, violate(index, "the notes that it keeps cannot be found from entry %d", intent))
+		if err != nil {
+			return err
+		}
+		if !found {
+			return violate(index, "the notes that it keeps cannot be found from entry %d", intent)
 		}
 	}
 
@@ -88,13 +97,20 @@ func checkUsesDone(in audit.Leaf, index uint64, done audit.Leaf) error {
 	if repeated, _ := done.Hash(audit.TagArtefact); repeated != root {
 		return violate(index, "it does not repeat the root of its intent's uses")
 	}
-	if results, _ := done.Get(audit.TagResults); in.Op.Confidential() && len(results) > 0 || !in.Op.Confidential() && len(results) != 32*n {
+
+	// Each use has the SHA-256 of its result, unless the results are secrets.
+	wantLength := 32 * n
+	if in.Op.Confidential() {
+		wantLength = 0
+	}
+	if results, _ := done.Get(audit.TagResults); len(results) != wantLength {
 		return violate(index, "it records %d results for %d uses of operation %s", len(results)/32, n, in.Op)
 	}
 
 	withheld, _ := done.Get(audit.TagWithheld)
 	for i, position := range withheld {
-		if int(position) >= n || i > 0 && position <= withheld[i-1] {
+		ascending := i == 0 || position > withheld[i-1]
+		if int(position) >= n || !ascending {
 			return violate(index, "it withholds use %d of %d, or not in order", position, n)
 		}
 	}

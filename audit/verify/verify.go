@@ -18,11 +18,20 @@ import (
 	"chancery/audit"
 )
 
+// violate returns a violation at an entry. Its text follows "entry N: ", so "it" in a message is that entry.
 func violate(index uint64, format string, args ...any) *audit.Violation {
 	return &audit.Violation{Index: index, What: fmt.Sprintf(format, args...)}
 }
 
-// withPromise sets a violation's promise, unless it is already set.
+// withPromise names the promise that a violation breaks, unless an inner check has named one. Other errors pass unchanged. The
+// promises are, in short:
+//
+//   - P1: every use of a key is recorded first, and its intent is closed once
+//   - P3: the stored certificates match the ledger
+//   - P4: serial numbers are unique, and revocation status is true
+//   - P7: sensitive operations need a quorum of officers
+//   - P8: a key serves one purpose
+//   - P9: changes to the ledger can be detected
 func withPromise(promise string, err error) error {
 	var v *audit.Violation
 	if errors.As(err, &v) && v.Promise == "" {
@@ -37,7 +46,7 @@ type Report struct {
 	Size         uint64    `json:"size"`
 	Root         string    `json:"root"`
 	Intents      uint64    `json:"intents"`
-	Uses         uint64    `json:"uses,omitempty"` // that intents list
+	Uses         uint64    `json:"uses,omitempty"` // listed in the intents of batches
 	Done         uint64    `json:"done"`
 	Failed       uint64    `json:"failed"`
 	Orphans      uint64    `json:"orphans"`
@@ -70,40 +79,41 @@ type Export struct {
 // closeWithin is how old an open intent may be, relative to the newest entry, before it counts as never closed.
 const closeWithin = time.Minute
 
+// verifyPage is how many entries are read at a time.
 const verifyPage = 4096
 
+// verifier is one pass over the entries, from entry 0 on. [Ledger] makes one, and the sweeper has two.
 type verifier struct {
-	src     Source
-	report  Report
-	signers signers
-	ledger  audit.LedgerID
-	keys    [][]byte
-	origin  string
-	head    audit.Head
-	kept    []tlog.Hash // leaf hashes of the intent journal, zero where it has none
+	src       Source
+	report    Report
+	signers   signers
+	ledger    audit.LedgerID
+	keys      [][]byte // the checkpoint keys of entry 0
+	origin    string
+	head      audit.Head  // as stored, which the pass must arrive at
+	journaled []tlog.Hash // leaf hashes in the intent journal, by index; zero where it has none
 
-	edge   audit.Edge
-	open   map[uint64]openIntent
-	marks  []mark // checkpoints not yet reached, smallest first
-	lastOK uint64 // size at which the tree last agreed with a checkpoint
-	rows   rows
-	tally  *Tally    // counts uses of keys; nil: not counted
-	counts time.Time // of the newest entry that counts exempt signatures
+	edge       audit.Edge // the tree over the entries read so far, whose size is the position of the pass
+	open       map[uint64]openIntent
+	pending    []pendingCheckpoint // checkpoints not yet reached, smallest first
+	lastOK     uint64              // size at which the tree last agreed with a checkpoint
+	rows       rows
+	tally      *Tally    // lastCounts the uses of keys; may be nil
+	lastCounts time.Time // date of the newest OpCounts entry
 
 	openings openings
 
 	archived  uint64    // entries below this one were in the archive
-	stretches uint64    // of the archive
-	horizon   time.Time // of the last of them
+	stretches uint64    // number of archived stretches passed
+	horizon   time.Time // [archive.Record.Horizon] of the last of them
 	announced uint64    // where the archive ends according to the entries so far
 
-	unsigned  []unsignedRow     // of the sweeper: the newest checkpoints that had no note
-	recovered []audit.Recovered // as the database lists them; each is found again among the leaves
+	unsigned  []unsignedRow     // for the sweeper: recent checkpoints that were not signed yet
+	recovered []audit.Recovered // as the database lists them; checkRows confirms them against the entries
 }
 
-// mark is a checkpoint that the tree has to reach. A recovery may have given up the entries of one that is anchored outside
-// the database.
-type mark struct {
+// pendingCheckpoint is a checkpoint whose root the tree must have when it reaches that size.
+type pendingCheckpoint struct {
 	audit.Checkpoint
 	anchored bool
 }
@@ -113,16 +123,17 @@ type openIntent struct {
 	leaf audit.Leaf
 }
 
-// Ledger recomputes the tree from the leaves and checks it against tiles, head and
-// signed checkpoints; it checks that every intent is closed at most once and in
-// time, and that the rows of the database – certificates, serials, revocations,
-// CRLs, keys, members, officers' decisions – are what the leaves say, no more and no less;
-// that evidence has the digest of its intent, and that every commitment is opened by what is
-// stored for it, or was erased by an entry.
+// Ledger verifies a whole ledger. It checks that:
 //
-// The witnesses outside the database are its intent journal and anchors; either may be absent. They vouch for the entries
-// that they name: a tail that was cut off, or a ledger that was rewritten with all that belongs to it, shows there. A broken
-// promise is a [*audit.Violation].
+//   - the entries hash to the stored tiles, the head and the signed checkpoints;
+//   - every intent is closed at most once, and in time;
+//   - the rows of the database (certificates, serials, revocations, CRLs, keys, members, the officers' decisions) are what the
+//     entries say, no more and no less;
+//   - stored evidence has the digest that its intent names;
+//   - every commitment has its opening, or an entry that erased it.
+//
+// journal and anchors are the witnesses outside the database, and either may be absent. Only they can expose a ledger that was
+// truncated, or rewritten together with all its rows. A broken promise is a [*audit.Violation].
 func Ledger(ctx context.Context, src Source, journal io.Reader, anchors ...io.Reader) (Report, error) {
 	v := &verifier{src: src, open: map[uint64]openIntent{}, rows: newRows(), openings: openings{missing: map[audit.OpeningRef]struct{}{}}}
 	head, err := src.Ledger.Head(ctx)
@@ -134,19 +145,22 @@ func Ledger(ctx context.Context, src Source, journal io.Reader, anchors ...io.Re
 		return v.report, violate(0, "the ledger is empty: there is no genesis")
 	}
 
-	if n, err := src.Ledger.Beyond(ctx, head.Size); err != nil || n > 0 {
-		if err != nil {
-			return v.report, err
-		}
+	// The pass ends at the head, so it would never see rows that belong to later entries.
+	n, err := src.Ledger.Beyond(ctx, head.Size)
+	if err != nil {
+		return v.report, fmt.Errorf("looking for rows beyond the head: %w", err)
+	}
+	if n > 0 {
 		return v.report, violate(head.Size, "%d entries, tiles or revocations exist beyond the head of size %d", n, head.Size)
 	}
-	if err := v.genesis(ctx); err != nil {
+	if err := v.readGenesis(ctx); err != nil {
 		return v.report, err
 	}
 
+	// Recoveries excuse some anchored checkpoints, so they must be known first. Their signatures are checked at the end.
 	at, err := src.Ledger.Recoveries(ctx)
 	if err != nil {
-		return v.report, err
+		return v.report, fmt.Errorf("reading recoveries: %w", err)
 	}
 	if v.recovered, err = audit.ReadRecovered(ctx, src.Ledger, at); err != nil {
 		return v.report, violate(0, "%v", err)
@@ -178,35 +192,43 @@ func (v *verifier) advance(ctx context.Context) error {
 	if archived {
 		return v.readArchived(ctx, s)
 	}
-	return v.page(ctx, v.edge.Size(), min(v.edge.Size()+verifyPage, v.head.Size))
+	return v.checkPage(ctx, v.edge.Size(), min(v.edge.Size()+verifyPage, v.head.Size))
 }
 
-func (v *verifier) genesis(ctx context.Context) error {
+// readGenesis takes the ledger's ID, origin and first checkpoint keys from entry 0.
+func (v *verifier) readGenesis(ctx context.Context) error {
 	return v.src.Ledger.Leaves(ctx, 0, 1, func(_ uint64, b []byte) error {
 		g, origin, keys, err := audit.OpenGenesis(b)
 		if err != nil {
 			return violate(0, "%v", err)
 		}
-		v.ledger, v.origin, v.keys, v.signers = g.Ledger, origin, keys, newSigners(origin, keys)
-		v.report.Origin, v.report.Ledger = v.origin, hex.EncodeToString(g.Ledger[:])
+
+		v.ledger = g.Ledger
+		v.origin = origin
+		v.keys = keys
+		v.signers = newSigners(origin, keys)
+
+		v.report.Origin = origin
+		v.report.Ledger = hex.EncodeToString(g.Ledger[:])
 		return nil
 	})
 }
 
-// readWitnesses reads what vouches for the entries: journal, anchors, and the checkpoints
-// of the database.
+// readWitnesses loads what the entries will be compared with: the intent journal, the anchors, and the checkpoints in the
+// database.
 func (v *verifier) readWitnesses(ctx context.Context, journal io.Reader, anchors []io.Reader) error {
 	if journal != nil {
 		base, err := audit.ReadJournal(journal, func(i uint64, h tlog.Hash) {
-			for i < v.head.Size && uint64(len(v.kept)) <= i {
-				v.kept = append(v.kept, tlog.Hash{})
+			for i < v.head.Size && uint64(len(v.journaled)) <= i {
+				v.journaled = append(v.journaled, tlog.Hash{})
 			}
 			if i < v.head.Size {
-				v.kept[i] = h
+				v.journaled[i] = h
 			}
-		}, func(size uint64, whole bool) { // entries after a recovery are replaced
-			if !whole && size < uint64(len(v.kept)) {
-				clear(v.kept[size:])
+		}, func(size uint64, complete bool) {
+			// A recovery abandons the entries from this index on, and others take their place.
+			if !complete && size < uint64(len(v.journaled)) {
+				clear(v.journaled[size:])
 			}
 		})
 		if err != nil {
@@ -229,14 +251,14 @@ func (v *verifier) readWitnesses(ctx context.Context, journal io.Reader, anchors
 	}
 
 	err := v.src.Ledger.Checkpoints(ctx, func(size uint64, body, note string) error {
-		return v.storedCheckpoint(size, body, note)
+		return v.addStoredCheckpoint(size, body, note)
 	})
-	slices.SortStableFunc(v.marks, func(a, b mark) int { return cmp.Compare(a.Size, b.Size) })
+	slices.SortStableFunc(v.pending, func(a, b pendingCheckpoint) int { return cmp.Compare(a.Size, b.Size) })
 	return err
 }
 
-// storedCheckpoint adds a checkpoint from the database; note is "" if it is not signed.
-func (v *verifier) storedCheckpoint(size uint64, body, note string) error {
+// addStoredCheckpoint adds a checkpoint from the database. note is "" if it is not signed, and its root must match even then.
+func (v *verifier) addStoredCheckpoint(size uint64, body, note string) error {
 	if note != "" {
 		v.report.Checkpoints++
 		if err := v.addNote(note, false); err != nil {
@@ -245,11 +267,17 @@ func (v *verifier) storedCheckpoint(size uint64, body, note string) error {
 	}
 
 	c, err := audit.ParseCheckpoint(body)
-	if err != nil || c.Size != size || c.Origin != v.origin || note != "" && !strings.HasPrefix(note, body) {
+	if err != nil {
 		return violate(size, "the row of its checkpoint contains a different checkpoint")
 	}
 
-	return v.mark(c, false)
+	bodyFitsRow := c.Size == size && c.Origin == v.origin
+	noteFitsBody := note == "" || strings.HasPrefix(note, body)
+	if !bodyFitsRow || !noteFitsBody {
+		return violate(size, "the row of its checkpoint contains a different checkpoint")
+	}
+
+	return v.expectCheckpoint(c, false)
 }
 
 // addNote adds a signed checkpoint.
@@ -261,7 +289,7 @@ func (v *verifier) addNote(note string, anchored bool) error {
 	if c.Size <= v.head.Size {
 		v.report.Signed = max(v.report.Signed, c.Size)
 	}
-	return v.mark(c, anchored)
+	return v.expectCheckpoint(c, anchored)
 }
 
 // sizeOfNote returns the size that a checkpoint claims; 0 if it has none.
@@ -272,25 +300,29 @@ func sizeOfNote(note string) uint64 {
 	return size
 }
 
-func (v *verifier) mark(c audit.Checkpoint, anchored bool) error {
-	if c.Size > v.head.Size && anchored && audit.GaveUp(v.recovered, c.Size) {
-		v.signers.forget(c)
-		return nil
-	}
+// expectCheckpoint queues a checkpoint, to be compared with the tree when the pass reaches its size.
+func (v *verifier) expectCheckpoint(c audit.Checkpoint, anchored bool) error {
+	// A checkpoint beyond the head proves a truncation, unless a recovery excuses it. A recovery deletes such checkpoints from the
+	// database, so only anchored ones can be excused.
 	if c.Size > v.head.Size {
+		if anchored && audit.GaveUp(v.recovered, c.Size) {
+			v.signers.forget(c)
+			return nil
+		}
 		return violate(v.head.Size, "there is a checkpoint of %d entries, but the ledger ends at %d: entries were cut off",
 			c.Size, v.head.Size)
 	}
 
 	if c.Size > 0 {
 		c.Note = "" // not needed any more, and there may be many
-		v.marks = append(v.marks, mark{c, anchored})
+		v.pending = append(v.pending, pendingCheckpoint{c, anchored})
 	}
 
 	return nil
 }
 
-func (v *verifier) page(ctx context.Context, from, to uint64) error {
+// checkPage checks the entries from..to-1, with the certificates, openings and revocations that belong to them.
+func (v *verifier) checkPage(ctx context.Context, from, to uint64) error {
 	var leaves []audit.StoredLeaf
 	if err := v.src.Ledger.StoredLeaves(ctx, from, to,
 		func(l audit.StoredLeaf) error { leaves = append(leaves, l); return nil }); err != nil {
@@ -320,56 +352,64 @@ func (v *verifier) page(ctx context.Context, from, to uint64) error {
 	}
 
 	for _, l := range leaves {
-		if err := v.leaf(ctx, l, arts); err != nil {
+		if err := v.checkLeaf(ctx, l, arts); err != nil {
 			return err
 		}
 	}
 
+	// Each done entry has taken its certificate out of the map. One that is left has no entry.
 	for done := range arts {
 		return withPromise("P3", violate(done, "a certificate names it as its done leaf, which it is not"))
 	}
 
-	return withPromise("P4", v.rows.past.page(ctx, v.src, from, to))
+	return withPromise("P4", v.rows.revocations.checkPage(ctx, v.src, from, to))
 }
 
-func (v *verifier) leaf(ctx context.Context, s audit.StoredLeaf, arts map[uint64]Artefact) error {
-	index, h := s.Index, audit.LeafHash(s.Bytes)
-	if index < uint64(len(v.kept)) && v.kept[index] != (tlog.Hash{}) {
+// checkLeaf adds the next entry to the tree. It compares the entry with the intent journal, and the tree with the tiles and
+// checkpoints that end here.
+func (v *verifier) checkLeaf(ctx context.Context, s audit.StoredLeaf, arts map[uint64]Artefact) error {
+	index := s.Index
+	h := audit.LeafHash(s.Bytes)
+	if index < uint64(len(v.journaled)) && v.journaled[index] != (tlog.Hash{}) {
 		v.report.Journaled++
-		if v.kept[index] != h {
+		if v.journaled[index] != h {
 			return violate(index, "it is not what the intent journal kept")
 		}
 	}
 
-	if signsRoot(s.Bytes) { // what the officers signed is about the entries before it
+	// A warrant names the root of the entries before its own, so that root is saved before the tree grows.
+	if warrantNamesRoot(s.Bytes) {
 		v.rows.approvals.root = v.edge.Head().Root()
 	}
 
 	for _, t := range v.edge.Add(h) {
-		if err := v.tile(ctx, t); err != nil {
+		if err := v.checkTile(ctx, t); err != nil {
 			return err
 		}
 	}
 
-	if err := v.entry(ctx, s, h, arts); err != nil {
+	if err := v.checkEntry(ctx, s, h, arts); err != nil {
 		return err
 	}
 
-	for len(v.marks) > 0 && v.marks[0].Size == index+1 {
-		if m := v.marks[0]; v.edge.Head().Root() != m.Root {
-			if !m.anchored || !audit.GaveUp(v.recovered, m.Size) {
+	// A root that differs does not show which entry changed, so the violation names the first since the last good checkpoint.
+	for len(v.pending) > 0 && v.pending[0].Size == index+1 {
+		if m := v.pending[0]; v.edge.Head().Root() != m.Root {
+			excused := m.anchored && audit.GaveUp(v.recovered, m.Size)
+			if !excused {
 				return violate(v.lastOK, "the entries from here to %d do not hash to the checkpoint that follows them", index)
 			}
 			v.signers.forget(m.Checkpoint)
 		}
-		v.marks, v.lastOK = v.marks[1:], index+1
+		v.pending = v.pending[1:]
+		v.lastOK = index + 1
 	}
 
 	return nil
 }
 
-// entry checks what an entry with the leaf hash h says, and follows it.
-func (v *verifier) entry(ctx context.Context, s audit.StoredLeaf, h tlog.Hash, arts map[uint64]Artefact) error {
+// checkEntry checks the content of an entry, whose leaf hash is h, and applies it to the state of the pass.
+func (v *verifier) checkEntry(ctx context.Context, s audit.StoredLeaf, h tlog.Hash, arts map[uint64]Artefact) error {
 	index := s.Index
 	l, err := audit.DecodeLeaf(s.Bytes)
 	if err != nil {
@@ -378,15 +418,18 @@ func (v *verifier) entry(ctx context.Context, s audit.StoredLeaf, h tlog.Hash, a
 	if l.Ledger != v.ledger || (index == 0) != (l.Kind == audit.KindGenesis) {
 		return violate(index, "it belongs to another ledger or index")
 	}
+
+	// The row repeats these two in columns of their own, which the tree does not cover.
 	if s.Kind != l.Kind || s.Closes != l.Closes {
 		return violate(index, "its row is of kind %s and closes %d, which the entry does not say", s.Kind, s.Closes)
 	}
 
+	// Entries are ordered by index. A date that goes back is only counted, because clocks do get corrected.
 	if v.report.Last.Sub(l.Time) > audit.MaxBackward {
 		v.report.Backward++
 	}
 	v.report.Last = l.Time
-	if err := v.openings.leaf(index, l); err != nil {
+	if err := v.openings.checkEntry(index, l); err != nil {
 		return err
 	}
 
@@ -396,12 +439,12 @@ func (v *verifier) entry(ctx context.Context, s audit.StoredLeaf, h tlog.Hash, a
 	if err := v.trackIntent(index, h, l, arts); err != nil {
 		return withPromise("P1", err)
 	}
-	if err := v.announcement(index, l); err != nil {
+	if err := v.checkAnnouncement(index, l); err != nil {
 		return err
 	}
 
 	if l.Op == audit.OpCounts {
-		v.counts = l.Time
+		v.lastCounts = l.Time
 	}
 	if v.tally != nil {
 		v.tally.add(index, l)
@@ -410,8 +453,8 @@ func (v *verifier) entry(ctx context.Context, s audit.StoredLeaf, h tlog.Hash, a
 	return nil
 }
 
-// tile checks a full tile against the stored one.
-func (v *verifier) tile(ctx context.Context, t audit.Tile) error {
+// checkTile compares a full tile that the pass has computed with the stored one.
+func (v *verifier) checkTile(ctx context.Context, t audit.Tile) error {
 	stored, err := v.src.Ledger.Tile(ctx, t.Level, t.N)
 	if err != nil && !errors.Is(err, audit.ErrNotFound) {
 		return err
@@ -420,6 +463,7 @@ func (v *verifier) tile(ctx context.Context, t audit.Tile) error {
 		return nil
 	}
 
+	// A tile of level 0 has the hash of each entry, so it shows which one differs.
 	at := v.lastOK
 	if t.Level == 0 && len(stored) == len(t.Data) {
 		for i := 0; i < audit.TileWidth; i++ {
@@ -433,7 +477,7 @@ func (v *verifier) tile(ctx context.Context, t audit.Tile) error {
 	return violate(at, "the entries do not hash to tile %d/%d", t.Level, t.N)
 }
 
-// trackIntent follows intents to their closing leaves and certificates to their done leaf.
+// trackIntent pairs each intent with its one closing entry, and passes every entry on to the checks for its kind.
 func (v *verifier) trackIntent(index uint64, h tlog.Hash, l audit.Leaf, arts map[uint64]Artefact) error {
 	switch l.Kind {
 	case audit.KindIntent:
@@ -450,17 +494,21 @@ func (v *verifier) trackIntent(index uint64, h tlog.Hash, l audit.Leaf, arts map
 		if err := v.rows.event(index, l); err != nil {
 			return err
 		}
-		return v.signers.event(index, l, v.rows.approvals.zero)
+		return v.signers.event(index, l, v.rows.approvals.genesisGrant)
 	case audit.KindDone, audit.KindFailed, audit.KindOrphan:
 	default:
 		return nil
 	}
 
+	// What is left is a closing entry. Its intent leaves the map here, so a second closing entry finds none.
 	in, ok := v.open[l.Closes]
 	if !ok {
 		return violate(index, "it closes %d, which is not an open intent", l.Closes)
 	}
-	if ref, _ := l.Hash(audit.TagIntentHash); ref != in.hash || in.leaf.Op != l.Op || in.leaf.ID != l.ID {
+
+	intentHash, _ := l.Hash(audit.TagIntentHash)
+	sameOperation := in.leaf.Op == l.Op && in.leaf.ID == l.ID
+	if intentHash != in.hash || !sameOperation {
 		return violate(l.Closes, "the leaf %d that closes it names another intent", index)
 	}
 
@@ -484,17 +532,17 @@ func (v *verifier) trackIntent(index uint64, h tlog.Hash, l audit.Leaf, arts map
 	}
 
 	if l.Op == audit.OpCRL {
-		v.rows.crl(index, in.leaf, l)
+		v.rows.crlDone(index, in.leaf, l)
 	}
 	if l.Op != audit.OpCertificate {
 		return nil
 	}
 
-	return withPromise("P3", v.certificate(index, l, in.leaf, arts))
+	return withPromise("P3", v.checkCertificate(index, l, in.leaf, arts))
 }
 
-// certificate checks a done leaf against the certificate that is stored for it.
-func (v *verifier) certificate(index uint64, l, in audit.Leaf, arts map[uint64]Artefact) error {
+// checkCertificate checks the done entry l and its intent against the certificate that is stored for them.
+func (v *verifier) checkCertificate(index uint64, l, in audit.Leaf, arts map[uint64]Artefact) error {
 	a, ok := arts[index]
 	if !ok {
 		return violate(index, "it records a certificate that is not stored")
@@ -505,13 +553,15 @@ func (v *verifier) certificate(index uint64, l, in audit.Leaf, arts map[uint64]A
 		return err
 	}
 
-	if standing := a.Brief && v.rows.approvals.mounted; a.CA && !standing {
-		if err := v.rows.approvals.signsCA(l.Closes, in); err != nil {
+	// A CA certificate needs a grant of its own, except a short-lived one, which the officers approved with a PKI mount.
+	approvedWithMount := a.Brief && v.rows.approvals.mounted
+	if a.CA && !approvedWithMount {
+		if err := v.rows.approvals.checkCAGrant(l.Closes, in); err != nil {
 			return withPromise("P7", err)
 		}
 	}
 
-	v.rows.certificate(a.Hash)
+	v.rows.markRecorded(a.Hash)
 	v.report.Certificates++
 	return nil
 }
@@ -522,10 +572,14 @@ func checkArtefact(index uint64, l, in audit.Leaf, a Artefact) error {
 	serial, _ := in.Get(audit.TagSerial)
 	issuer, _ := in.Hash(audit.TagIssuer)
 	tbs, _ := in.Hash(audit.TagTBSHash)
-	if a.Intent != l.Closes || a.Hash != artefact || a.Issuer != issuer || string(a.Serial) != string(serial) || a.TBS != tbs {
+
+	matchesDone := a.Intent == l.Closes && a.Hash == artefact
+	matchesIntent := a.Issuer == issuer && string(a.Serial) == string(serial) && a.TBS == tbs
+	if !matchesDone || !matchesIntent {
 		return violate(index, "the stored certificate %x is not the one that was recorded", a.Serial)
 	}
 
+	// The row also has columns that the certificate's hash does not cover.
 	if requester, _ := in.Get(audit.TagRequester); a.Odd == "" && audit.Text(a.Requester, 1024) != string(requester) {
 		a.Odd = "requester"
 	}
@@ -540,11 +594,13 @@ func checkArtefact(index uint64, l, in audit.Leaf, a Artefact) error {
 	return nil
 }
 
+// finish makes the checks that need all entries, and completes the report.
 func (v *verifier) finish(ctx context.Context) error {
 	if err := v.checkHead(); err != nil {
 		return err
 	}
 
+	// A running server always has some intents in flight. Only one that the ledger has left far behind is a violation.
 	for i, in := range v.open {
 		if v.report.Last.Sub(in.leaf.Time) > closeWithin {
 			return withPromise("P1", violate(i, "the intent was never closed"))
@@ -552,7 +608,8 @@ func (v *verifier) finish(ctx context.Context) error {
 	}
 
 	err := v.checkRows(ctx)
-	v.report.Succeeds, v.report.Recovered = v.rows.approvals.succeeds, len(v.rows.approvals.recoveries)
+	v.report.Succeeds = v.rows.approvals.succeeds
+	v.report.Recovered = len(v.rows.approvals.recoveries)
 	v.report.Replaced = len(v.rows.approvals.replacements)
 	v.report.Exported = v.rows.approvals.exported
 	if err != nil {
@@ -560,9 +617,13 @@ func (v *verifier) finish(ctx context.Context) error {
 	}
 
 	root := v.head.Root()
-	v.report.Size, v.report.Open, v.report.Root = v.head.Size, uint64(len(v.open)), hex.EncodeToString(root[:])
-	v.report.Opened, v.report.Erased = v.openings.opened, v.openings.erased
-	v.report.Revocations, v.report.Grants = v.rows.past.found, v.rows.approvals.made
+	v.report.Size = v.head.Size
+	v.report.Root = hex.EncodeToString(root[:])
+	v.report.Open = uint64(len(v.open))
+	v.report.Opened = v.openings.opened
+	v.report.Erased = v.openings.erased
+	v.report.Revocations = v.rows.revocations.found
+	v.report.Grants = v.rows.approvals.grantCount
 	return nil
 }
 
@@ -579,7 +640,7 @@ func (v *verifier) checkRows(ctx context.Context) error {
 	if err := v.signers.checkNotes(); err != nil {
 		return withPromise("P9", err)
 	}
-	if err := v.openRows(ctx); err != nil {
+	if err := v.checkOpenRows(ctx); err != nil {
 		return withPromise("P1", err)
 	}
 
@@ -590,6 +651,7 @@ func (v *verifier) checkRows(ctx context.Context) error {
 		return err
 	}
 
+	// The listed recoveries have excused checkpoints. Each must be one whose warrant has just been verified.
 	for _, r := range v.recovered {
 		if _, ok := v.rows.approvals.recoveries[r.From]; !ok {
 			return violate(r.From, "the database lists it as a recovery, which it is not")
@@ -599,8 +661,9 @@ func (v *verifier) checkRows(ctx context.Context) error {
 	return nil
 }
 
-// openRows checks the list that a restart works through against the open intents.
-func (v *verifier) openRows(ctx context.Context) error {
+// checkOpenRows checks the database's list of open intents. A restart closes only what is listed there for its node, so an intent
+// that is missing would stay open, and its serial number unrevoked.
+func (v *verifier) checkOpenRows(ctx context.Context) error {
 	listed := 0
 	err := v.src.Ledger.OpenRows(ctx, func(index uint64, node string) error {
 		in, ok := v.open[index]
@@ -613,8 +676,11 @@ func (v *verifier) openRows(ctx context.Context) error {
 		listed++
 		return nil
 	})
-	if err != nil || listed == len(v.open) {
+	if err != nil {
 		return err
+	}
+	if listed == len(v.open) {
+		return nil
 	}
 
 	return violate(slices.Min(slices.Collect(maps.Keys(v.open))), "%d of %d open intents from here on are not listed as open",
