@@ -27,30 +27,32 @@ type accountObject struct {
 	Binding jsontext.Value `json:"externalAccountBinding,omitempty"`
 }
 
-func accountReply(at directory, status int, a Account) *reply {
-	return &reply{status: status, location: at.account(a.ID), body: accountObjectOf(at, a)}
+func accountReply(dir directory, status int, a Account) *reply {
+	return &reply{status: status, location: dir.account(a.ID), body: accountObjectOf(dir, a)}
 }
 
-func accountObjectOf(at directory, a Account) accountObject {
-	return accountObject{Status: a.Status, Contact: a.Contact, TermsAgreed: a.TermsAgreed, Orders: at.account(a.ID) + "/orders"}
+func accountObjectOf(dir directory, a Account) accountObject {
+	return accountObject{Status: a.Status, Contact: a.Contact, TermsAgreed: a.TermsAgreed, Orders: dir.account(a.ID) + "/orders"}
 }
 
-// newAccount implements RFC 8555 §7.3. A key that already has an account gets that account and 200, whatever else the request
-// says; clients look up their account this way (§7.3.1).
-func (s *Server) newAccount(ctx context.Context, q *request) (*reply, error) {
+// newAccount implements RFC 8555 §7.3, step 1 of the package comment.
+func (s *Server) newAccount(ctx context.Context, req *request) (*reply, error) {
 	var in struct {
 		Contact     []string       `json:"contact"`
 		TermsAgreed bool           `json:"termsOfServiceAgreed"`
 		OnlyReturn  bool           `json:"onlyReturnExisting"`
 		Binding     jsontext.Value `json:"externalAccountBinding"`
 	}
-	if err := q.env.object(&in); err != nil {
+	if err := req.env.decodeObject(&in); err != nil {
 		return nil, err
 	}
-	if noBinding(in.Binding) {
+	if isEmptyBinding(in.Binding) {
 		in.Binding = nil
 	}
-	rep, err := s.existingAccount(ctx, q)
+
+	// A key that already has an account gets that account and 200, whatever else the request says. Clients look up their account
+	// this way (§7.3.1).
+	rep, err := s.existingAccount(ctx, req)
 	if !errors.Is(err, audit.ErrNotFound) {
 		return rep, err
 	}
@@ -58,6 +60,7 @@ func (s *Server) newAccount(ctx context.Context, q *request) (*reply, error) {
 		return nil, problem(http.StatusBadRequest, AccountDoesNotExist,
 			"this key has no account; send newAccount without onlyReturnExisting to create one")
 	}
+
 	if s.cfg.TermsOfService != "" && !in.TermsAgreed {
 		p := problem(http.StatusForbidden, UserActionRequired,
 			"agree to the terms of service at %s by setting termsOfServiceAgreed to true",
@@ -70,43 +73,48 @@ func (s *Server) newAccount(ctx context.Context, q *request) (*reply, error) {
 		return nil, err
 	}
 
-	if err := s.admitNewAccount(ctx, q.at.Offered()); err != nil {
+	if err := s.admitNewAccount(ctx, req.dir.Offered()); err != nil {
 		return nil, err
 	}
 
-	var by Binding
+	// An external account key is verified even where none is required, because it decides the account's group.
+	var binding Binding
 	switch {
 	case in.Binding != nil:
-		if by, err = s.checkBinding(ctx, q, in.Binding); err != nil {
+		if binding, err = s.checkBinding(ctx, req, in.Binding); err != nil {
 			return nil, err
 		}
-	case q.at.ExternalAccount:
+	case req.dir.ExternalAccount:
 		return nil, problem(http.StatusForbidden, ExternalAccountRequired,
 			"an account needs externalAccountBinding here (RFC 8555 §7.3.4): ask an administrator for a kid and a key, "+
 				"and give them to your client (certbot: --eab-kid, --eab-hmac-key)")
 	}
-	if err := s.notCertified(ctx, q.key); err != nil {
+
+	if err := s.refuseCertifiedKey(ctx, req.key); err != nil {
 		return nil, err
 	}
-	cost := s.limits.newAccountCost(q)
+	cost := s.limits.newAccountCost(req)
 	if err := s.limits.check(ctx, cost); err != nil {
 		return nil, err
 	}
+
+	// The checks above have only read. The write decides: one transaction stores the account, spends the external account key,
+	// and charges the rate limit.
 	a := Account{
 		ID:          newID(),
-		Provisioner: q.at.name,
-		Thumbprint:  q.key.thumbprint,
-		JWK:         q.key.json(),
+		Provisioner: req.dir.name,
+		Thumbprint:  req.key.thumbprint,
+		JWK:         req.key.jwk(),
 		Contact:     in.Contact,
 		Status:      Valid,
 		TermsAgreed: in.TermsAgreed,
 		Created:     s.cfg.Now(),
-		Binding:     by.ID,
-		Group:       by.Group,
+		Binding:     binding.ID,
+		Group:       binding.Group,
 	}
 	err = s.cfg.Ledger.Write(ctx, CreateAccount{Account: a, Cost: cost})
 	if errors.Is(err, audit.ErrExists) { // the same key was registered concurrently
-		return s.existingAccount(ctx, q)
+		return s.existingAccount(ctx, req)
 	}
 	if errors.Is(err, audit.ErrConflict) {
 		return nil, problem(http.StatusUnauthorized, Unauthorized,
@@ -116,45 +124,49 @@ func (s *Server) newAccount(ctx context.Context, q *request) (*reply, error) {
 	if err != nil {
 		return nil, fmt.Errorf("storing account: %w", err)
 	}
-	made := accountObjectOf(q.at, a)
-	made.Binding = in.Binding
-	return &reply{status: http.StatusCreated, location: q.at.account(a.ID), body: made}, nil
+
+	created := accountObjectOf(req.dir, a)
+	created.Binding = in.Binding
+	return &reply{status: http.StatusCreated, location: req.dir.account(a.ID), body: created}, nil
 }
 
-func (s *Server) existingAccount(ctx context.Context, q *request) (*reply, error) {
-	a, err := s.cfg.Storage.Accounts.ACMEAccountByKey(ctx, q.at.name, q.key.thumbprint)
+// existingAccount answers with the account of the request's key. If there is none, the error wraps audit.ErrNotFound.
+func (s *Server) existingAccount(ctx context.Context, req *request) (*reply, error) {
+	a, err := s.cfg.Storage.Accounts.ACMEAccountByKey(ctx, req.dir.name, req.key.thumbprint)
 	if err != nil {
 		return nil, fmt.Errorf("reading account: %w", err)
 	}
 	if a.Status != Valid {
 		return nil, problem(http.StatusUnauthorized, Unauthorized, "the account of this key is %s; use another key", a.Status)
 	}
-	return accountReply(q.at, http.StatusOK, a), nil
+	return accountReply(req.dir, http.StatusOK, a), nil
 }
 
 // account implements RFC 8555 §7.3.2 (update) and §7.3.6 (deactivation).
-func (s *Server) account(ctx context.Context, q *request) (*reply, error) {
-	if q.id != q.account.ID {
+func (s *Server) account(ctx context.Context, req *request) (*reply, error) {
+	if req.id != req.account.ID {
 		return nil, problem(http.StatusForbidden, Unauthorized, "an account can only be read or changed with its own key")
 	}
-	if q.asGet() {
-		return accountReply(q.at, 0, q.account), nil
+	if req.isPostAsGet() {
+		return accountReply(req.dir, 0, req.account), nil
 	}
 
 	var in struct {
 		Contact *[]string `json:"contact"`
 		Status  Status    `json:"status"`
 	}
-	if err := q.env.object(&in); err != nil {
+	if err := req.env.decodeObject(&in); err != nil {
 		return nil, err
 	}
 
-	a := q.account
+	// A deactivation withdraws access, so it gets an entry in the ledger, and a recovery repeats it. A contact changes only a
+	// row.
+	a := req.account
 	var err error
 	switch {
 	case in.Status == Deactivated: // any other status is ignored (§7.3.2)
 		a.Status = Deactivated
-		_, err = s.cfg.Ledger.Append(ctx, act(AccountDeactivated, requester(a.ID), a.ID, nil), DeactivateAccount{ID: a.ID})
+		_, err = s.cfg.Ledger.Append(ctx, ledgerEntry(AccountDeactivated, requester(a.ID), a.ID, nil), DeactivateAccount{ID: a.ID})
 	case in.Contact != nil:
 		if err := checkContacts(*in.Contact); err != nil {
 			return nil, err
@@ -166,7 +178,7 @@ func (s *Server) account(ctx context.Context, q *request) (*reply, error) {
 		return nil, fmt.Errorf("updating account: %w", err)
 	}
 
-	return accountReply(q.at, 0, a), nil
+	return accountReply(req.dir, 0, a), nil
 }
 
 // checkContacts implements RFC 8555 §7.3: mailto with one address and no header fields.
@@ -180,7 +192,7 @@ func checkContacts(contacts []string) error {
 		if !ok || !strings.EqualFold(scheme, "mailto") {
 			return problem(http.StatusBadRequest, UnsupportedContact, "contact %d is not a mailto: URL; others are not supported", i+1)
 		}
-		if !goodAddress(address) || len(c) > maxContact {
+		if !isPlainMailAddress(address) || len(c) > maxContact {
 			return problem(http.StatusBadRequest, InvalidContact,
 				"contact %d must be mailto: and one plain address like admin@example.org, in ASCII, without header fields (RFC 8555 §7.3)",
 				i+1)
@@ -190,9 +202,12 @@ func checkContacts(contacts []string) error {
 	return nil
 }
 
-func goodAddress(s string) bool {
+// isPlainMailAddress reports whether s is one bare address in ASCII: no display name, comment, list, escape or header field.
+func isPlainMailAddress(s string) bool {
 	for i := range len(s) {
-		if c := s[i]; c <= ' ' || c >= 0x7f || strings.IndexByte(`?,<>"()\&%`, c) >= 0 {
+		printable := s[i] > ' ' && s[i] < 0x7f
+		special := strings.IndexByte(`?,<>"()\&%`, s[i]) >= 0
+		if !printable || special {
 			return false
 		}
 	}

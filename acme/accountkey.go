@@ -17,7 +17,7 @@ import (
 func HasAccount(ctx context.Context, s AccountRows, key crypto.PublicKey) (bool, error) {
 	k, err := newKey(key)
 	if err != nil {
-		return false, nil // of a type that no account can have
+		return false, nil // no account can have a key of this type
 	}
 
 	_, err = s.ACMEAccountByKey(ctx, "", k.thumbprint)
@@ -31,9 +31,9 @@ func HasAccount(ctx context.Context, s AccountRows, key crypto.PublicKey) (bool,
 	return true, nil
 }
 
-// notCertified refuses a certificate's key as an account key: the administrator of the host that has the certificate would
+// refuseCertifiedKey refuses a certificate's key as an account key: the administrator of the host that has the certificate would
 // control the account too (RFC 8555 §11.1).
-func (s *Server) notCertified(ctx context.Context, k *accountKey) error {
+func (s *Server) refuseCertifiedKey(ctx context.Context, k *accountKey) error {
 	used, err := s.cfg.Authority.Certified(ctx, k.public)
 	if err != nil {
 		return err
@@ -45,8 +45,8 @@ func (s *Server) notCertified(ctx context.Context, k *accountKey) error {
 	return nil
 }
 
-// notBlocked refuses an account key that is on the list of stolen keys.
-func (s *Server) notBlocked(ctx context.Context, k *accountKey) error {
+// refuseBlockedKey refuses an account key that has been blocked as compromised.
+func (s *Server) refuseBlockedKey(ctx context.Context, k *accountKey) error {
 	spki, err := x509.MarshalPKIXPublicKey(k.public)
 	if err != nil {
 		return fmt.Errorf("encoding an account key: %w", err)

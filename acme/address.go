@@ -15,22 +15,36 @@ type address struct {
 }
 
 func parseAddress(text string) (address, error) {
+	malformedURL := errors.New("must look like https://ca.example:8443, without path and query")
 	u, err := url.Parse(text)
-	if err != nil || u.Scheme != "https" && u.Scheme != "http" || u.Host == "" || strings.Trim(u.Path, "/") != "" ||
-		u.RawQuery != "" || u.User != nil {
-		return address{}, errors.New("must look like https://ca.example:8443, without path and query")
+	if err != nil {
+		return address{}, malformedURL
+	}
+
+	hasPathOrQuery := strings.Trim(u.Path, "/") != "" || u.RawQuery != ""
+	onlyOrigin := !hasPathOrQuery && u.User == nil
+	if !isWebURL(u) || !onlyOrigin {
+		return address{}, malformedURL
 	}
 	return address{plainHost(u.Host), u.Scheme + "://" + u.Host + "/acme"}, nil
+}
+
+// isWebURL reports whether a URL has the scheme https or http, and a host.
+func isWebURL(u *url.URL) bool {
+	web := u.Scheme == "https" || u.Scheme == "http"
+	return web && u.Host != ""
 }
 
 func plainHost(host string) string {
 	return strings.TrimSuffix(strings.TrimSuffix(strings.ToLower(host), ":443"), ":80")
 }
 
-// isURL reports whether text is the URL of the request (RFC 8555 §6.4). It begins with the current address, whatever a proxy
-// made of Host. A client that posts to the account URL which it got at an earlier address names that address, and must have
-// sent the request there; otherwise a request signed for a host that someone else may own by now would be valid here.
-func (ds *directories) isURL(r *http.Request, text string) bool {
+// isRequestURL reports whether the signed URL text is the URL of the request (RFC 8555 §6.4). It may always begin with the
+// current address, even if a proxy has rewritten Host.
+//
+// It may begin with an earlier address, because clients keep their account's URL, but only if the request was sent to that host.
+// Otherwise a request that was signed for a host that someone else may own by now would be valid here.
+func (ds *directories) isRequestURL(r *http.Request, text string) bool {
 	rest := strings.TrimPrefix(r.URL.EscapedPath(), "/acme")
 	if r.URL.RawQuery != "" || r.URL.ForceQuery {
 		rest += "?" + r.URL.RawQuery

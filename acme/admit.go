@@ -36,6 +36,7 @@ func (s *Server) admitNewAccount(ctx context.Context, profiles []string) error {
 			return err
 		}
 
+		// The account has no ID yet. Ask in the name of one that the profile lists, if it lists any.
 		anAccount := requester("")
 		if listed := slices.IndexFunc(profile.Requesters, matchesAnAccount); listed >= 0 {
 			anAccount = strings.TrimSuffix(profile.Requesters[listed], "*")

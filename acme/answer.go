@@ -14,7 +14,7 @@ import (
 )
 
 // writeReply writes a reply.
-func (s *Server) writeReply(w http.ResponseWriter, at directory, rep *reply) {
+func (s *Server) writeReply(w http.ResponseWriter, dir directory, rep *reply) {
 	body, ok := rep.body.([]byte)
 	if !ok && rep.body != nil {
 		var err error
@@ -25,7 +25,7 @@ func (s *Server) writeReply(w http.ResponseWriter, at directory, rep *reply) {
 	}
 
 	h := w.Header()
-	s.headers(h, at)
+	s.setCommonHeaders(h, dir)
 	if rep.location != "" {
 		h.Set("Location", rep.location)
 	}
@@ -53,12 +53,12 @@ func (s *Server) writeReply(w http.ResponseWriter, at directory, rep *reply) {
 	w.Write(body)
 }
 
-// headers sets the headers common to all responses. RFC 8555 §6.5 requires the nonce on successes too, so that a client needs
-// newNonce only once.
-func (s *Server) headers(h http.Header, at directory) {
+// setCommonHeaders sets the headers that all responses have. RFC 8555 §6.5 requires the nonce on successes too, so that a client
+// needs newNonce only once.
+func (s *Server) setCommonHeaders(h http.Header, dir directory) {
 	maps.Copy(h, fixedHeaders)
-	h["Replay-Nonce"] = []string{s.nonces.make()}
-	h["Link"] = []string{"<" + at.base + `/directory>;rel="index"`}
+	h["Replay-Nonce"] = []string{s.nonces.issue()}
+	h["Link"] = []string{"<" + dir.base + `/directory>;rel="index"`}
 }
 
 var fixedHeaders = http.Header{
@@ -68,13 +68,16 @@ var fixedHeaders = http.Header{
 	"Access-Control-Expose-Headers": {"Link, Location, Replay-Nonce, Retry-After"},
 }
 
-// fail writes a problem document.
-func (s *Server) fail(w http.ResponseWriter, r *http.Request, at directory, q *request, err error) {
+// writeProblem answers with the problem document for err, after counting and recording the refusal. req is nil if the request was
+// not authenticated.
+func (s *Server) writeProblem(w http.ResponseWriter, r *http.Request, dir directory, req *request, err error) {
 	p, internal := problemFor(err)
-	copied := *p // the original may belong to a stored object
+
+	// recordIncident changes the problem, and the original may belong to a stored object.
+	copied := *p
 	p = &copied
 	s.countRefusal(r, p)
-	s.record(r, q, p)
+	s.recordIncident(r, req, p)
 	if internal {
 		s.cfg.Log.Error("acme request failed", "path", r.URL.Path, "status", p.Status, "err", err)
 	}
@@ -88,11 +91,11 @@ func (s *Server) fail(w http.ResponseWriter, r *http.Request, at directory, q *r
 	if p.link != "" {
 		rep.links = []string{p.link}
 	}
-	s.writeReply(w, at, rep)
+	s.writeReply(w, dir, rep)
 }
 
-// counted are the problems caused by policy or authentication. All others concern syntax or state.
-var counted = map[ProblemType]bool{
+// countedProblems are the problems caused by policy or authentication. All others concern syntax or state.
+var countedProblems = map[ProblemType]bool{
 	Unauthorized:       true,
 	RateLimited:        true,
 	RejectedIdentifier: true,
@@ -103,23 +106,24 @@ var counted = map[ProblemType]bool{
 
 // countRefusal has the ledger count a refusal, by its type and the requested resource.
 func (s *Server) countRefusal(r *http.Request, p *Problem) {
-	if !counted[p.Type] {
+	if !countedProblems[p.Type] {
 		return
 	}
 
+	// The client chooses the path, so only the pattern of a known route is passed on to the ledger.
 	parts := strings.Split(strings.TrimPrefix(r.URL.EscapedPath(), "/acme/"), "/")
 	if len(parts) > 1 {
 		parts[1] = "{id}"
 	}
-
-	at := strings.Join(parts, "/")
-	if _, known := s.routes[at]; !known {
-		at = ""
+	route := strings.Join(parts, "/")
+	if _, known := s.routes[route]; !known {
+		route = ""
 	}
-	s.cfg.Ledger.Refused(audit.Refusal{Kind: "acme:" + strings.TrimPrefix(string(p.Type), errorNS), Detail: at, Client: clientOf(r)})
+
+	s.cfg.Ledger.Refused(audit.Refusal{Kind: "acme:" + strings.TrimPrefix(string(p.Type), errorNS), Detail: route, Client: clientOf(r)})
 }
 
-// seconds returns a Retry-After as whole seconds: the date form breaks clients.
+// seconds returns the value of a Retry-After in whole seconds, rounded up. The header's other form, a date, breaks clients.
 func seconds(d time.Duration) string {
 	return strconv.Itoa(max(1, int((d+time.Second-1)/time.Second)))
 }
@@ -132,14 +136,19 @@ func newID() string { return randomWord(16) }
 // the database's indexes, so a commit writes one page of each instead of one per row. Nodes of earlier versions refuse a longer id.
 func newTimedID() string {
 	const digits = "-0123456789ABCDEFGHIJKLMNOPQRSTUVWXYZ_abcdefghijklmnopqrstuvwxyz" // those of base64url, sorted
-	id, ticks := []byte(randomText(16)), uint64(time.Now().UnixMilli())/4             // starting over every eight years
-	for i := 5; i > 0; i, ticks = i-1, ticks/64 {
+	id := []byte(randomText(16))
+
+	// The first six characters count ticks of 4 ms, and wrap around every eight years. The very first is never "-".
+	ticks := uint64(time.Now().UnixMilli()) / 4
+	for i := 5; i > 0; i-- {
 		id[i] = digits[ticks%64]
+		ticks /= 64
 	}
 	id[0] = digits[1+ticks%63]
 	return string(id)
 }
 
+// randomWord returns n random bytes in base64url, and never begins with "-".
 func randomWord(n int) string {
 	for {
 		if s := randomText(n); s[0] != '-' {
@@ -162,5 +171,8 @@ func randomBytes(n int) []byte {
 // IsID reports whether s could be the id of an account, order, challenge, binding or problem.
 func IsID(s string) bool {
 	b, err := base64.RawURLEncoding.Strict().DecodeString(s)
-	return err == nil && len(b) == 16 && len(s) == 22
+	if err != nil {
+		return false
+	}
+	return len(b) == 16 && len(s) == 22
 }

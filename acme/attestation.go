@@ -22,7 +22,7 @@ import (
 const permanentIdentifier = "permanent-identifier"
 
 // parseDevice reads an identifier at a provisioner for devices.
-func parseDevice(q *request, id Identifier) (san.Name, *Problem) {
+func parseDevice(req *request, id Identifier) (san.Name, *Problem) {
 	if id.Type != permanentIdentifier {
 		return san.Name{}, &Problem{
 			Type:   UnsupportedIdentifier,
@@ -35,8 +35,9 @@ func parseDevice(q *request, id Identifier) (san.Name, *Problem) {
 		return n, p
 	}
 
-	switch a := q.at.Attestation; {
-	case q.at.permits(q.account, n):
+	// The first case decides. The others only choose the words of the refusal.
+	switch a := req.dir.Attestation; {
+	case req.dir.permits(req.account, n):
 		return n, nil
 	case a.denies(n.Value):
 		return n, rejected("the device " + n.Value + " is denied; it is listed in the provisioner's attestation.deny")
@@ -56,16 +57,18 @@ type attestationResponse struct {
 
 // answerAttestation decides a pending device-attest-01. The proof is in the request, so the challenge's start and result are
 // one commit, and a crash leaves nothing to resume.
-func (s *Server) answerAttestation(ctx context.Context, q *request, a Authz, c Challenge) (*reply, error) {
+func (s *Server) answerAttestation(ctx context.Context, req *request, a Authz, c Challenge) (*reply, error) {
 	var in attestationResponse
-	if err := q.env.object(&in); err != nil {
+	if err := req.env.decodeObject(&in); err != nil {
 		return nil, err
 	}
 
+	// verify shows that the device is genuine, and checkDevice that it is the one that was ordered. If either fails, so does the
+	// challenge.
 	now := s.cfg.Now()
-	attested, err := in.verify(q, c, now)
+	attested, err := in.verify(req, c, now)
 	if err == nil {
-		err = q.at.Attestation.checkDevice(attested, a.Name.Value)
+		err = req.dir.Attestation.checkDevice(attested, a.Name.Value)
 	}
 
 	steps := attestationSteps(attested, err)
@@ -79,24 +82,25 @@ func (s *Server) answerAttestation(ctx context.Context, q *request, a Authz, c C
 	}
 	if err != nil {
 		p := problem(http.StatusBadRequest, BadAttestationStatement, "%s", stripMarkup(err.Error()))
-		cost := s.failureCost(ctx, PendingValidation{Account: a.Account, Provisioner: q.at.name})
+		cost := s.failureCost(ctx, PendingValidation{Account: a.Account, Provisioner: req.dir.name})
 		result = ChallengeInvalid{ID: c.ID, Authz: a.ID, Steps: steps, Error: p, Cost: cost}
 	}
 
 	err = s.cfg.Ledger.Write(ctx, ChallengeProcessing{ID: c.ID, Authz: a.ID, Now: now}, result)
-	if err != nil && !errors.Is(err, audit.ErrConflict) { // in a conflict, another answer was first
+	if err != nil && !errors.Is(err, audit.ErrConflict) { // after a conflict, the client sees the result that was stored first
 		return nil, fmt.Errorf("storing the result of an attestation: %w", err)
 	}
-	if _, c, err = s.ownChallenge(ctx, q); err != nil {
+	if _, c, err = s.ownChallenge(ctx, req); err != nil {
 		return nil, err
 	}
 
-	return challengeReply(q.at, c), nil
+	return challengeReply(req.dir, c), nil
 }
 
-func (in attestationResponse) verify(q *request, c Challenge, now time.Time) (*attest.Result, error) {
+// verify checks the attestation against the provisioner's roots. Its errors are worded for the client.
+func (in attestationResponse) verify(req *request, c Challenge, now time.Time) (*attest.Result, error) {
 	switch {
-	case q.at.Attestation == nil:
+	case req.dir.Attestation == nil:
 		return nil, errors.New("this provisioner no longer accepts attestations; ask an administrator for another directory")
 	case in.Error != "":
 		return nil, fmt.Errorf("the device could not get an attestation, and reports %s", quote(in.Error))
@@ -109,8 +113,8 @@ func (in attestationResponse) verify(q *request, c Challenge, now time.Time) (*a
 		return nil, errors.New("attObj is not base64url without padding; update the client")
 	}
 
-	asked := attest.Challenge{Token: c.Token, KeyAuthorization: c.Token + "." + q.account.Thumbprint}
-	return attest.Verify(object, q.at.Attestation.Roots, asked, now)
+	asked := attest.Challenge{Token: c.Token, KeyAuthorization: c.Token + "." + req.account.Thumbprint}
+	return attest.Verify(object, req.dir.Attestation.Roots, asked, now)
 }
 
 // checkDevice returns why a genuine device does not get the identifier of its order.
@@ -153,7 +157,7 @@ func attestationSteps(r *attest.Result, err error) []validation.Step {
 	return append(steps, validation.Step{What: "device", Target: strings.Join(r.Identifiers, " "), Result: verdict})
 }
 
-// attestedFact is the evidence of an attestation for the name with a number.
+// attestedFact is the evidence of an attestation. number is the position of the name in the order, from 1.
 func attestedFact(number int, n san.Name, r *attest.Result) audit.Fact {
 	text := fmt.Sprintf("name %d attested: device %s, format %s, root SHA-256 %s, key SHA-256 %s", number, n.Value, r.Format, r.Root, r.Key)
 	if r.OS != "" {
@@ -186,6 +190,7 @@ func (s *Server) checkDeviceCSR(ctx context.Context, o Order, r *x509.Certificat
 		return fmt.Errorf("reading authorizations: %w", err)
 	}
 
+	// Without this comparison, a genuine device could get the certificate for a key that is kept outside of it.
 	key, err := attest.KeyHash(r.PublicKey)
 	if err != nil {
 		return badCSR("%v", err)
@@ -204,7 +209,8 @@ func (s *Server) checkDeviceCSR(ctx context.Context, o Order, r *x509.Certificat
 	}
 
 	for _, a := range r.Subject.Names {
-		if (a.Type.Equal(oidCommonName) || a.Type.Equal(oidSerialNumber)) && a.Value != device.Value {
+		namesDevice := a.Type.Equal(oidCommonName) || a.Type.Equal(oidSerialNumber)
+		if namesDevice && a.Value != device.Value {
 			return badCSR("commonName and serialNumber in the subject of the CSR must be %s, or left out", device.Value)
 		}
 	}
@@ -212,7 +218,8 @@ func (s *Server) checkDeviceCSR(ctx context.Context, o Order, r *x509.Certificat
 	return nil
 }
 
-// withDevice names the device of an order in a refusal of its CSR (RFC 8555 §6.7.1), which then has a remedy for devices.
+// withDevice adds the order's device to a badCSR, as a subproblem (RFC 8555 §6.7.1), so that an administrator is shown the remedy
+// for devices. It returns other errors unchanged.
 func withDevice(err error, o Order) error {
 	p, _ := problemFor(err)
 	if p.Type != BadCSR || o.Names[0].Kind != san.Device {

@@ -34,11 +34,11 @@ func (a authority) Prepare(ctx context.Context, r ca.Request) (Prepared, error) 
 }
 
 func (a authority) Issue(ctx context.Context, p Prepared, with ca.Projections) (*ca.Certificate, error) {
-	real, ok := p.(*ca.Prepared)
+	prepared, ok := p.(*ca.Prepared)
 	if !ok {
 		return nil, fmt.Errorf("acme: %T was not prepared by this authority", p)
 	}
-	return a.ca.Issue(ctx, real, with)
+	return a.ca.Issue(ctx, prepared, with)
 }
 
 func (a authority) Revoke(ctx context.Context, r revocation.Request) error {

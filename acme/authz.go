@@ -23,7 +23,7 @@ type authzObject struct {
 	Subdomains bool              `json:"subdomainAuthAllowed,omitzero"` // RFC 9444 §4.1
 }
 
-func (s *Server) authzReply(at directory, a Authz) *reply {
+func (s *Server) authzReply(dir directory, a Authz) *reply {
 	obj := authzObject{
 		Identifier: identifier(san.Name{Kind: a.Name.Kind, Value: host(a.Name)}),
 		Status:     a.At(s.cfg.Now()),
@@ -32,12 +32,15 @@ func (s *Server) authzReply(at directory, a Authz) *reply {
 		Subdomains: a.Subdomains,
 	}
 
-	slices.SortFunc(a.Challenges, func(b, c Challenge) int { return rank(b) - rank(c) })
+	slices.SortFunc(a.Challenges, func(b, c Challenge) int { return challengeRank(b) - challengeRank(c) })
+
+	// Once a challenge has decided the authorization, only that one is shown (RFC 8555 §7.1.4).
+	decided := a.Status != Pending && a.Status != Deactivated
 	for _, c := range a.Challenges {
-		if c.Status == Pending && a.Status != Pending && a.Status != Deactivated { // only the attempted challenge is shown (§7.1.4)
+		if decided && c.Status == Pending {
 			continue
 		}
-		obj.Challenges = append(obj.Challenges, challengeObjectOf(at, c))
+		obj.Challenges = append(obj.Challenges, challengeObjectOf(dir, c))
 	}
 
 	rep := &reply{body: obj}
@@ -48,23 +51,25 @@ func (s *Server) authzReply(at directory, a Authz) *reply {
 	return rep
 }
 
-// rank puts the challenges into the order in which clients should try them.
-func rank(c Challenge) int { return slices.Index(offered, validation.Method(c.Type)) }
+// challengeRank puts the challenges into the order in which clients should try them.
+func challengeRank(c Challenge) int {
+	return slices.Index(supportedChallenges, validation.Method(c.Type))
+}
 
 // authz implements RFC 8555 §7.5 (POST-as-GET) and §7.5.2 (deactivation).
-func (s *Server) authz(ctx context.Context, q *request) (*reply, error) {
-	a, err := s.ownAuthz(ctx, q)
+func (s *Server) authz(ctx context.Context, req *request) (*reply, error) {
+	a, err := s.ownAuthz(ctx, req)
 	if err != nil {
 		return nil, err
 	}
-	if q.asGet() {
-		return s.authzReply(q.at, a), nil
+	if req.isPostAsGet() {
+		return s.authzReply(req.dir, a), nil
 	}
 
 	var in struct {
 		Status Status `json:"status"`
 	}
-	if err := q.env.object(&in); err != nil {
+	if err := req.env.decodeObject(&in); err != nil {
 		return nil, err
 	}
 	if in.Status != Deactivated {
@@ -74,27 +79,31 @@ func (s *Server) authz(ctx context.Context, q *request) (*reply, error) {
 		return nil, malformed("the authorization is %s; only a pending or valid one can be deactivated", now)
 	}
 
+	// The same transaction fails the open orders that need the authorization, with this problem as their error.
 	id := identifier(a.Name)
 	why := problem(http.StatusForbidden, Unauthorized, "the authorization for a name of the order was deactivated; make a new order")
 	why.Subproblems = []*Problem{{Type: Unauthorized, Detail: "the authorization was deactivated", Identifier: &id}}
 	if err := s.cfg.Ledger.Write(ctx, DeactivateAuthz{ID: a.ID, Account: a.Account, Error: why}); err != nil {
 		return nil, fmt.Errorf("deactivating authorization: %w", err)
 	}
-	if a, err = s.ownAuthz(ctx, q); err != nil {
+	if a, err = s.ownAuthz(ctx, req); err != nil {
 		return nil, err
 	}
 
-	return s.authzReply(q.at, a), nil
+	return s.authzReply(req.dir, a), nil
 }
 
-func (s *Server) ownAuthz(ctx context.Context, q *request) (Authz, error) {
-	list, err := s.cfg.Storage.Orders.ACMEAuthzs(ctx, q.id)
-	if errors.Is(err, audit.ErrNotFound) ||
-		err == nil && !slices.ContainsFunc(list, func(a Authz) bool { return a.Account == q.account.ID }) {
+// ownAuthz reads the authorization in the URL. One of another account is treated as if it did not exist.
+func (s *Server) ownAuthz(ctx context.Context, req *request) (Authz, error) {
+	list, err := s.cfg.Storage.Orders.ACMEAuthzs(ctx, req.id)
+	if errors.Is(err, audit.ErrNotFound) {
 		return Authz{}, noSuch("authorization")
 	}
 	if err != nil {
 		return Authz{}, fmt.Errorf("reading authorization: %w", err)
+	}
+	if !slices.ContainsFunc(list, func(a Authz) bool { return a.Account == req.account.ID }) {
+		return Authz{}, noSuch("authorization")
 	}
 	return list[0], nil
 }

@@ -35,6 +35,9 @@ type Binding struct {
 	Accounts    int       // number created with it
 }
 
+// isValidAt reports whether the key is neither revoked nor expired.
+func (b Binding) isValidAt(now time.Time) bool { return b.Revoked.IsZero() && b.Expires.After(now) }
+
 // PutBinding stores a new binding.
 type PutBinding struct{ Binding }
 
@@ -51,9 +54,9 @@ func (RevokeBinding) Projection() {}
 
 var macs = map[string]func() hash.Hash{"HS256": sha256.New, "HS384": sha512.New384, "HS512": sha512.New}
 
-// noBinding reports whether an externalAccountBinding is present but empty, as sent by clients that always write the member:
-// null, "", {}, or a JWS of empty strings.
-func noBinding(text jsontext.Value) bool {
+// isEmptyBinding reports whether an externalAccountBinding is absent or empty. Clients that always write the member send null,
+// "", {}, or a JWS of empty strings.
+func isEmptyBinding(text jsontext.Value) bool {
 	var one string
 	if text == nil || json.Unmarshal(text, &one) == nil {
 		return one == ""
@@ -73,12 +76,14 @@ func noBinding(text jsontext.Value) bool {
 	return true
 }
 
-// checkBinding checks the externalAccountBinding of a new account: the holder of a binding's key
-// has signed the account's key (RFC 8555 §7.3.4).
-func (s *Server) checkBinding(ctx context.Context, q *request, text []byte) (Binding, error) {
+// checkBinding verifies the externalAccountBinding of a new account, and returns its external account key. The binding is a JWS
+// over the account's public key, with an HMAC under that secret (RFC 8555 §7.3.4). Whether a key for one account is still unused
+// is decided later, by [CreateAccount].
+func (s *Server) checkBinding(ctx context.Context, req *request, text []byte) (Binding, error) {
 	refuse := func(format string, args ...any) (Binding, error) {
 		return Binding{}, problem(http.StatusUnauthorized, Unauthorized, "externalAccountBinding: "+format, args...)
 	}
+
 	var in struct {
 		Protected string `json:"protected"`
 		Payload   string `json:"payload"`
@@ -92,6 +97,7 @@ func (s *Server) checkBinding(ctx context.Context, q *request, text []byte) (Bin
 	if err != nil {
 		return Binding{}, err
 	}
+
 	var head struct {
 		Alg string `json:"alg"`
 		KID string `json:"kid"`
@@ -106,34 +112,44 @@ func (s *Server) checkBinding(ctx context.Context, q *request, text []byte) (Bin
 	switch {
 	case !known:
 		return Binding{}, malformed("alg of externalAccountBinding must be HS256, HS384 or HS512 (RFC 8555 §7.3.4)")
-	case head.URL != q.env.header.URL:
+	case head.URL != req.env.header.URL:
 		return Binding{}, malformed("url of externalAccountBinding must be that of the request (RFC 8555 §7.3.4)")
 	}
+
+	// The form of kid is checked before the lookup, because PostgreSQL fails on some strings instead of finding nothing.
 	const unknown = "there is no such kid for this provisioner; ask an administrator for one"
-	if !IsID(head.KID) { // PostgreSQL fails on some
+	if !IsID(head.KID) {
 		return refuse(unknown)
 	}
 	b, err := s.cfg.Storage.Accounts.ACMEBinding(ctx, head.KID)
-	if errors.Is(err, audit.ErrNotFound) || err == nil && b.Provisioner != q.at.name {
+	if errors.Is(err, audit.ErrNotFound) {
 		return refuse(unknown)
 	}
 	if err != nil {
 		return Binding{}, fmt.Errorf("reading the external account key: %w", err)
 	}
+	if b.Provisioner != req.dir.name {
+		return refuse(unknown)
+	}
+
 	m := hmac.New(mac, b.Key)
 	m.Write([]byte(in.Protected + "." + in.Payload))
 	signature, err := base64.RawURLEncoding.Strict().DecodeString(in.Signature)
-	if err != nil || !hmac.Equal(signature, m.Sum(nil)) {
+	authentic := err == nil && hmac.Equal(signature, m.Sum(nil))
+	if !authentic {
 		return refuse(
 			"the signature does not verify: the key is not the one that belongs to kid; copy both again, without quotes or spaces")
 	}
+
+	// The payload must be the key that signed the request. Otherwise a recorded binding could register anybody's key.
 	payload, err := decode64("externalAccountBinding.payload", in.Payload)
 	if err != nil {
 		return Binding{}, err
 	}
 	k, err := parseKey(payload)
+	bindsThisKey := err == nil && k.thumbprint == req.key.thumbprint
 	switch {
-	case err != nil || k.thumbprint != q.key.thumbprint:
+	case !bindsThisKey:
 		return Binding{}, malformed(
 			"the payload of externalAccountBinding must be the key of the new account, the jwk of the request (RFC 8555 §7.3.4)")
 	case !b.Revoked.IsZero():

@@ -10,12 +10,12 @@ import (
 
 // certificate implements RFC 8555 §7.4.2. The certificate's id is that of its order; alternate chains, through
 // cross-certificates, have the query chain=1, 2 …
-func (s *Server) certificate(ctx context.Context, q *request) (*reply, error) {
-	if err := mustBeGet(q); err != nil {
+func (s *Server) certificate(ctx context.Context, req *request) (*reply, error) {
+	if err := requirePostAsGet(req); err != nil {
 		return nil, err
 	}
 
-	o, err := s.ownOrder(ctx, q)
+	o, err := s.ownOrder(ctx, req)
 	if err != nil {
 		return nil, err
 	}
@@ -23,21 +23,26 @@ func (s *Server) certificate(ctx context.Context, q *request) (*reply, error) {
 		return nil, problem(http.StatusNotFound, Malformed, "the order is %s and has no certificate", o.At(s.cfg.Now()))
 	}
 
-	c, fresh := s.issued.Peek(o.Serial)
-	if fresh {
+	c, cached := s.issued.Peek(o.Serial)
+	if cached {
 		s.issued.Remove(o.Serial)
 	} else if c, err = s.cfg.Authority.Certificate(ctx, o.Serial); err != nil {
 		return nil, fmt.Errorf("reading certificate: %w", err)
 	}
 
+	// For an issuer that the CA no longer has, the only chain is the one that came with the certificate.
 	chains, err := s.cfg.Authority.Chains(c.Issuer)
-	if err != nil || len(chains) == 0 { // a former issuer
+	issuerKnown := err == nil && len(chains) > 0
+	if !issuerKnown {
 		chains = [][][]byte{c.Chain}
 	}
 
 	nth := 0
-	if text := q.http.URL.Query().Get("chain"); text != "" {
-		if nth, err = strconv.Atoi(text); err != nil || nth < 0 || nth >= len(chains) {
+	if text := req.http.URL.Query().Get("chain"); text != "" {
+		if nth, err = strconv.Atoi(text); err != nil {
+			nth = -1
+		}
+		if nth < 0 || nth >= len(chains) {
 			return nil, problem(http.StatusNotFound, Malformed,
 				"the certificate has %d chains; follow the Link headers with rel=\"alternate\"", len(chains))
 		}
@@ -46,7 +51,7 @@ func (s *Server) certificate(ctx context.Context, q *request) (*reply, error) {
 	rep := &reply{contentType: "application/pem-certificate-chain"}
 	for i := range chains {
 		if i != nth {
-			rep.links = append(rep.links, "<"+q.at.url("/certificate/%s?chain=%d", o.ID, i)+`>;rel="alternate"`)
+			rep.links = append(rep.links, "<"+req.dir.url("/certificate/%s?chain=%d", o.ID, i)+`>;rel="alternate"`)
 		}
 	}
 

@@ -23,19 +23,19 @@ type challengeObject struct {
 	Error     *Problem `json:"error,omitzero"`
 }
 
-func challengeObjectOf(at directory, c Challenge) challengeObject {
-	obj := challengeObject{Type: c.Type, URL: at.url("/challenge/%s", c.ID), Status: c.Status, Token: c.Token, Error: c.Error}
+func challengeObjectOf(dir directory, c Challenge) challengeObject {
+	obj := challengeObject{Type: c.Type, URL: dir.url("/challenge/%s", c.ID), Status: c.Status, Token: c.Token, Error: c.Error}
 	if !c.Validated.IsZero() {
 		obj.Validated = timestamp(c.Validated)
 	}
 	return obj
 }
 
-func challengeReply(at directory, c Challenge) *reply {
+func challengeReply(dir directory, c Challenge) *reply {
 	rep := &reply{
-		location: at.url("/challenge/%s", c.ID),
-		links:    []string{"<" + at.url("/authz/%s", c.Authz) + `>;rel="up"`},
-		body:     challengeObjectOf(at, c),
+		location: dir.url("/challenge/%s", c.ID),
+		links:    []string{"<" + dir.url("/authz/%s", c.Authz) + `>;rel="up"`},
+		body:     challengeObjectOf(dir, c),
 	}
 	if c.Status == Processing {
 		rep.retryAfter = time.Second
@@ -47,45 +47,50 @@ func challengeReply(at directory, c Challenge) *reply {
 // sooner, and the client then needs no second poll.
 const settleTime = 400 * time.Millisecond
 
-// challenge implements RFC 8555 §7.5.1: any JSON object says that the response is in place; a POST-as-GET only reads.
-func (s *Server) challenge(ctx context.Context, q *request) (*reply, error) {
-	a, c, err := s.ownChallenge(ctx, q)
+// challenge implements RFC 8555 §7.5.1, step 3 of the package comment. With any JSON object as its payload, the client says that
+// its response is in place. A POST-as-GET only reads.
+func (s *Server) challenge(ctx context.Context, req *request) (*reply, error) {
+	a, c, err := s.ownChallenge(ctx, req)
 	if err != nil {
 		return nil, err
 	}
-	if q.asGet() || c.Status != Pending {
-		return challengeReply(q.at, c), nil
+	if req.isPostAsGet() || c.Status != Pending {
+		return challengeReply(req.dir, c), nil
 	}
 
-	if err := q.env.object(&struct{}{}); err != nil {
+	if err := req.env.decodeObject(&struct{}{}); err != nil {
 		return nil, err
 	}
 	if now := a.At(s.cfg.Now()); now != Pending {
 		return nil, malformed("the authorization is %s; create a new order", now)
 	}
-	if !a.awaits(c.ID) {
-		return challengeReply(q.at, c), nil
+
+	// The first challenge that is answered decides the authorization. Answering another one starts nothing.
+	if !a.isDecidableBy(c.ID) {
+		return challengeReply(req.dir, c), nil
 	}
 	if a.Name.Kind == san.Device { // device-attest-01 is its only challenge
-		return s.answerAttestation(ctx, q, a, c)
+		return s.answerAttestation(ctx, req, a, c)
 	}
 
-	source := sourceOf(q.http)
-	if !s.work.reserve(a.Account, source) {
+	// If the queue is full, nothing is stored, and the challenge stays pending for the client's next try.
+	source := sourceOf(req.http)
+	if !s.validations.reserve(a.Account, source) {
 		p := problem(http.StatusServiceUnavailable, RateLimited, "too many validations are queued; try again later")
 		p.retryAfter = retrySoon
 		return nil, p
 	}
 
-	late := &lateStart{start: ChallengeProcessing{ID: c.ID, Authz: a.ID, Now: s.cfg.Now()}}
-	finished, taken := s.work.start(PendingValidation{
+	// The validation starts before the challenge is stored as processing, so that a quick one needs only one commit.
+	deferred := &deferredStart{change: ChallengeProcessing{ID: c.ID, Authz: a.ID, Now: s.cfg.Now()}}
+	finished, taken := s.validations.start(PendingValidation{
 		Challenge:   c,
 		Account:     a.Account,
-		Provisioner: q.at.name,
-		Thumbprint:  q.account.Thumbprint,
+		Provisioner: req.dir.name,
+		Thumbprint:  req.account.Thumbprint,
 		Name:        a.Name,
 		source:      source,
-		late:        late,
+		start:       deferred,
 	})
 
 	select {
@@ -94,27 +99,31 @@ func (s *Server) challenge(ctx context.Context, q *request) (*reply, error) {
 	case <-ctx.Done():
 	}
 
+	// If the validation has not stored its result yet, its start is stored now, before the client hears of it. From then on Run
+	// repeats it after a crash. A conflict means that another request was first, or that the authorization has ended.
 	if taken {
-		if err := late.write(ctx, s.cfg.Ledger); err != nil && !errors.Is(err, audit.ErrConflict) {
+		if err := deferred.write(ctx, s.cfg.Ledger); err != nil && !errors.Is(err, audit.ErrConflict) {
 			return nil, fmt.Errorf("storing the start of a validation: %w", err)
 		}
 	}
 
-	if _, c, err = s.ownChallenge(ctx, q); err != nil {
+	// The response shows what is stored, whichever request or node stored it.
+	if _, c, err = s.ownChallenge(ctx, req); err != nil {
 		return nil, err
 	}
 
-	return challengeReply(q.at, c), nil
+	return challengeReply(req.dir, c), nil
 }
 
-func (s *Server) ownChallenge(ctx context.Context, q *request) (Authz, Challenge, error) {
-	a, err := s.cfg.Storage.Orders.ACMEAuthzByChallenge(ctx, q.id)
+// ownChallenge reads the challenge in the URL, with its authorization. One of another account is treated as if it did not exist.
+func (s *Server) ownChallenge(ctx context.Context, req *request) (Authz, Challenge, error) {
+	a, err := s.cfg.Storage.Orders.ACMEAuthzByChallenge(ctx, req.id)
 	if err != nil && !errors.Is(err, audit.ErrNotFound) {
 		return Authz{}, Challenge{}, fmt.Errorf("reading challenge: %w", err)
 	}
-	if err == nil && a.Account == q.account.ID {
+	if err == nil && a.Account == req.account.ID {
 		for _, c := range a.Challenges {
-			if c.ID == q.id {
+			if c.ID == req.id {
 				return a, c, nil
 			}
 		}
@@ -123,8 +132,8 @@ func (s *Server) ownChallenge(ctx context.Context, q *request) (Authz, Challenge
 	return Authz{}, Challenge{}, noSuch("challenge")
 }
 
-// awaits reports whether a challenge can still decide the authorization: no other one was answered.
-func (a Authz) awaits(challenge string) bool {
+// isDecidableBy reports whether a challenge can still decide the authorization: that is pending, and no other one was answered.
+func (a Authz) isDecidableBy(challenge string) bool {
 	return a.Status == Pending &&
 		!slices.ContainsFunc(a.Challenges, func(c Challenge) bool { return c.ID != challenge && c.Status != Pending })
 }

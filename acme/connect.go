@@ -16,10 +16,11 @@ import (
 	"chancery/internal/plaintext"
 )
 
-// accountKeyDays is how long an external account key is valid, unless the wish says otherwise. It is needed only once.
+// accountKeyDays is how long an external account key is valid, unless the request says otherwise. A client needs it only once.
 const accountKeyDays = 7
 
-// offer declares the connection of ACME clients: a new provisioner, and an external account key for it.
+// offer declares what one request to the officers sets up for ACME clients: a new provisioner, and an external account key for
+// it.
 func offer() connect.Offer {
 	return connect.Offer{Use: "acme", Place: 5, Gives: connect.Secret, PolicyKind: PolicyKind, Example: "web", SecretAct: accountKeyAct}
 }
@@ -28,8 +29,11 @@ func accountKeyAct(p connect.Parameters) string {
 	return fmt.Sprintf("create-external-account-key %q of %q for %s", p.Name, p.Owner, p.Lifetime())
 }
 
+// planConnection checks such a request before the vote, and writes the provisioner's policy into it.
 func planConnection(ctx context.Context, p *connect.Plan) error {
-	if p.Key+p.Purpose+p.Algorithm+p.TokenDigest != "" || p.AWS || p.VendorBackup {
+	hasKeyFields := p.Key+p.Purpose+p.Algorithm+p.TokenDigest != ""
+	hasKeyFlags := p.AWS || p.VendorBackup
+	if hasKeyFields || hasKeyFlags {
 		return connect.Refuse("use", "ACME clients get certificates; leave out what describes a key")
 	}
 
@@ -38,6 +42,7 @@ func planConnection(ctx context.Context, p *connect.Plan) error {
 		return connect.Refuse("name", "provisioner %s exists; choose another name, or create an external account key for it", p.Name)
 	}
 
+	// With an empty document, only the name can be refused.
 	if _, err := ReadProvisioner(p.Name, []byte("{}")); err != nil {
 		return connect.Refuse("name", "%v", err)
 	}
@@ -57,6 +62,7 @@ func planConnection(ctx context.Context, p *connect.Plan) error {
 	return p.CheckPolicy(ctx, "domains")
 }
 
+// giveAccountKey creates the external account key of a request that the officers have approved.
 func (off *Office) giveAccountKey(ctx context.Context, g *admin.Grant, p connect.Parameters) (connect.Result, error) {
 	if err := g.Spend(accountKeyAct(p)); err != nil {
 		return connect.Result{}, err
@@ -82,8 +88,7 @@ func (off *Office) collectAccountKey(
 		return nil, err
 	}
 
-	unused := b.Accounts == 0 && b.Revoked.IsZero() && b.Expires.After(time.Now())
-	if !unused {
+	if b.Accounts != 0 || !b.isValidAt(time.Now()) {
 		return nil, nil
 	}
 	return BindingLines(s, b, p.Domains), nil
@@ -100,7 +105,8 @@ func BindingLines(s connect.Site, b Binding, domains []string) []connect.Recipe 
 		" --standalone --server " + directory + " --eab-kid=" + b.ID + " --eab-hmac-key=" + key + " -d " + host
 
 	lego := " --server " + directory + " --accept-tos --email web@example.internal --http --domains " + host + " --eab"
-	lego5, lego4 := lego+" --eab.kid="+b.ID+" --eab.hmac="+key, lego+" --kid="+b.ID+" --hmac="+key
+	lego5 := lego + " --eab.kid=" + b.ID + " --eab.hmac=" + key
+	lego4 := lego + " --kid=" + b.ID + " --hmac=" + key
 	if s.HTTP01Port != 0 && s.HTTP01Port != 80 {
 		port := strconv.Itoa(s.HTTP01Port)
 		certbot += " --http-01-port " + port
@@ -108,7 +114,8 @@ func BindingLines(s connect.Site, b Binding, domains []string) []connect.Recipe 
 		lego4 += " --http.port :" + port
 	}
 
-	if s.DevDir != "" { // as an ordinary user
+	// In development certbot runs as an ordinary user, who cannot write to its usual folders.
+	if s.DevDir != "" {
 		certbot += " --config-dir certbot/config --work-dir certbot/work --logs-dir certbot/logs"
 	}
 
@@ -121,15 +128,15 @@ func BindingLines(s connect.Site, b Binding, domains []string) []connect.Recipe 
 
 // exampleHost returns a name that a provisioner permits, quoted. A domain includes itself.
 func exampleHost(s connect.Site, domains []string) string {
-	at := slices.IndexFunc(domains, func(d string) bool {
+	first := slices.IndexFunc(domains, func(d string) bool { // that is not a network
 		_, err := netip.ParsePrefix(d)
 		return err != nil
 	})
 	switch {
-	case at >= 0 && strings.Contains(domains[at], "."):
-		return plaintext.ShellQuote(domains[at])
-	case at >= 0:
-		return plaintext.ShellQuote("demo." + domains[at])
+	case first >= 0 && strings.Contains(domains[first], "."):
+		return plaintext.ShellQuote(domains[first])
+	case first >= 0:
+		return plaintext.ShellQuote("demo." + domains[first])
 	case len(domains) > 0:
 		return `"$(hostname -i)"`
 	case s.DevDir != "":

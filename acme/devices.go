@@ -25,11 +25,12 @@ type Attestation struct {
 	Deny      Devices `json:"deny,omitzero"`       // wins over both
 }
 
-// Devices are identifiers, and beginnings of identifiers followed by *. Each may have the prefix device:, as lists print it.
+// Devices is a list of identifiers. An entry that ends in * matches all that begin like it. An entry may have the prefix device:,
+// with which lists print an identifier.
 type Devices []string
 
-// readEntry returns the identifier of an entry of [Devices], or its beginning if the entry is open.
-func readEntry(entry string) (start string, open bool) {
+// parseDeviceEntry returns the identifier of an entry of [Devices]. If open is true, the entry ends in * and start is a prefix.
+func parseDeviceEntry(entry string) (start string, open bool) {
 	if kind, rest, found := strings.Cut(entry, ":"); found && strings.EqualFold(kind, string(san.Device)) {
 		entry = rest
 	}
@@ -38,7 +39,7 @@ func readEntry(entry string) (start string, open bool) {
 
 func (d Devices) check(member string) error {
 	for _, entry := range d {
-		start, _ := readEntry(entry)
+		start, _ := parseDeviceEntry(entry)
 		if _, err := san.Parse(san.Device, start); err != nil {
 			return fmt.Errorf("%s: %s is neither a device identifier like C02XK1JHJG5H nor the beginning of one like LAB-*",
 				member, quote(entry))
@@ -47,11 +48,18 @@ func (d Devices) check(member string) error {
 	return nil
 }
 
-// has compares without regard to case, so that an entry that was typed differently still shuts a device out.
+// has reports whether an entry matches an identifier. It ignores case, so that an entry that was typed differently still shuts a
+// device out.
 func (d Devices) has(id string) bool {
 	return slices.ContainsFunc(d, func(entry string) bool {
-		start, open := readEntry(entry)
-		return strings.EqualFold(id, start) || open && len(id) > len(start) && strings.EqualFold(id[:len(start)], start)
+		start, open := parseDeviceEntry(entry)
+		if strings.EqualFold(id, start) {
+			return true
+		}
+		if !open || len(id) <= len(start) {
+			return false
+		}
+		return strings.EqualFold(id[:len(start)], start)
 	})
 }
 
@@ -67,12 +75,13 @@ func (p *Provisioner) checkAttestation() error {
 	}
 
 	otherChallenge := slices.ContainsFunc(p.Challenges, func(m validation.Method) bool { return m != validation.DeviceAttest01 })
+	hasHostRules := p.Names.limitsHosts() || slices.ContainsFunc(groups, Group.limitsHosts)
 	switch {
-	case otherChallenge || p.Names.limitsHosts() || slices.ContainsFunc(groups, Group.limitsHosts):
+	case otherChallenge || hasHostRules:
 		return errors.New("attestation: such a provisioner certifies only devices; move names and other challenges to another one")
 	case len(a.Roots) == 0:
 		return errors.New("attestation.roots: give the roots of apple, of tpm, or of both, in PEM")
-	case a.AnyDevice == (len(a.Devices) > 0):
+	case a.AnyDevice == (len(a.Devices) > 0): // both, or neither
 		return errors.New("attestation: either list in devices which ones may enrol, or set any_device to true; an attestation " +
 			"shows that a device is genuine, not that it is yours")
 	}
@@ -93,12 +102,16 @@ func (p *Provisioner) permitsDevice(g Group, id string) bool {
 	if a == nil || a.denies(id) {
 		return false
 	}
-	return a.lists(id) && (!g.limitsDevices() || g.Devices.has(id))
+	if !a.lists(id) {
+		return false
+	}
+	return !g.limitsDevices() || g.Devices.has(id)
 }
 
 func (a *Attestation) lists(id string) bool { return a.AnyDevice || a.Devices.has(id) }
 
-// denies reports whether an identifier is shut out. An entry without an assigner holds for all of them.
+// denies reports whether an identifier is shut out. An identifier may end in "/" and the OID of its assigner; an entry without
+// that denies it for every assigner.
 func (a *Attestation) denies(id string) bool {
 	value, _, _ := strings.Cut(id, "/")
 	return a.Deny.has(id) || a.Deny.has(value)
@@ -115,16 +128,24 @@ func (a *Attestation) RootsEnd() (end time.Time) {
 	return end
 }
 
-// accepts reports whether an attestation entitles to an identifier now. A device that is denied by its serial number must not
-// get in by its UDID.
+// accepts reports whether a verified attestation entitles its device to an identifier under the current policy.
 func (a *Attestation) accepts(r *attest.Result, id string) bool {
 	if a == nil || r == nil {
 		return false
 	}
-	return a.Roots[r.Format].Has(r.Root) && slices.Contains(r.Identifiers, id) && !slices.ContainsFunc(r.Identifiers, a.denies)
+
+	// Officers may have removed the root since the attestation was verified.
+	rootTrusted := a.Roots[r.Format].Has(r.Root)
+	attestsID := slices.Contains(r.Identifiers, id)
+	if !rootTrusted || !attestsID {
+		return false
+	}
+
+	// A device that is denied by its serial number must not get in by its UDID.
+	return !slices.ContainsFunc(r.Identifiers, a.denies)
 }
 
-// checkProfile returns why no device could get a certificate of a profile, from an issuer with these limits.
+// checkProfile returns an error if no device could get a certificate of a profile from an issuer with these name constraints.
 func (a *Attestation) checkProfile(profile *certprofile.Profile, limits []*certprofile.Constraints) error {
 	if !slices.Contains(profile.Names.Kinds, san.Device) || !profile.FreeCommonName() {
 		return fmt.Errorf("profile %s is not for devices; name attested-device, or one with the kind device and subject.common_name any",
@@ -143,8 +164,8 @@ func (a *Attestation) checkProfile(profile *certprofile.Profile, limits []*certp
 	return nil
 }
 
-// Warnings says in words whom a provisioner lets in besides devices that are listed one by one, and which roots it newly trusts.
-// earlier is its previous setting, or nil.
+// Warnings tells the officers, before a vote, which devices a provisioner lets in besides those that are listed one by one, and
+// which roots it newly trusts. earlier is its previous setting, or nil.
 func (a *Attestation) Warnings(provisioner string, earlier *Attestation, now time.Time) (out []string) {
 	if a.AnyDevice {
 		out = append(out, fmt.Sprintf("provisioner %s lets any device enrol that its roots vouch for, no matter who owns it; "+
@@ -152,7 +173,7 @@ func (a *Attestation) Warnings(provisioner string, earlier *Attestation, now tim
 	}
 
 	for _, entry := range a.Devices {
-		if start, open := readEntry(entry); open {
+		if start, open := parseDeviceEntry(entry); open {
 			out = append(out, fmt.Sprintf("provisioner %s lets any device enrol whose identifier begins with %s, no matter who owns it",
 				provisioner, start))
 		}

@@ -57,14 +57,21 @@ func (d directory) accountID(url string) (string, error) {
 	return "", audit.ErrNotFound
 }
 
-// fromPath returns the directory that a URL belongs to, and the path within it. On error it returns the default directory.
+// fromPath returns the directory that a path below /acme/ belongs to, and the path within it. With an error it returns a
+// directory that has only the default base URL, which the error's response needs for its Link header.
 func (ds *directories) fromPath(ctx context.Context, path string) (d directory, rest string, err error) {
 	name, rest, deeper := strings.Cut(path, "/")
-	if resources[name] {
-		name, rest = DefaultProvisioner, path
-	} else if !deeper || name == DefaultProvisioner || !isProvisionerName(name) {
+	namesProvisioner := deeper && isProvisionerName(name)
+	switch {
+	case resourceNames[name]:
+		name = DefaultProvisioner
+		rest = path
+	case !namesProvisioner:
+		return directory{base: ds.base}, "", ds.notFound()
+	case name == DefaultProvisioner: // its URLs have no name in them
 		return directory{base: ds.base}, "", ds.notFound()
 	}
+
 	if d, err = ds.byName(ctx, name); err != nil {
 		d = directory{base: ds.base}
 	}
@@ -94,21 +101,21 @@ func (ds *directories) byName(ctx context.Context, name string) (directory, erro
 	return d, err
 }
 
-// shownDirectory and shownNonce are for POST-as-GET (RFC 8555 §6.3).
-func (s *Server) shownDirectory(_ context.Context, q *request) (*reply, error) {
-	if err := mustBeGet(q); err != nil {
+// postAsGetDirectory and postAsGetNonce serve the two resources that clients usually read without a signature (RFC 8555 §6.3).
+func (s *Server) postAsGetDirectory(_ context.Context, req *request) (*reply, error) {
+	if err := requirePostAsGet(req); err != nil {
 		return nil, err
 	}
-	object, err := s.dirs.object(q.at)
+	object, err := s.dirs.encodeDirectory(req.dir)
 	return &reply{body: object}, err
 }
 
-func (s *Server) shownNonce(_ context.Context, q *request) (*reply, error) {
-	return &reply{status: http.StatusNoContent}, mustBeGet(q)
+func (s *Server) postAsGetNonce(_ context.Context, req *request) (*reply, error) {
+	return &reply{status: http.StatusNoContent}, requirePostAsGet(req)
 }
 
-// object returns the directory object of RFC 8555 §7.1.1.
-func (ds *directories) object(d directory) ([]byte, error) {
+// encodeDirectory returns the directory object of RFC 8555 §7.1.1.
+func (ds *directories) encodeDirectory(d directory) ([]byte, error) {
 	type meta struct {
 		TermsOfService  string            `json:"termsOfService,omitempty"`
 		Website         string            `json:"website,omitempty"`

@@ -17,166 +17,195 @@ const (
 	maxWaitingSource = 8192
 )
 
-// dispatcher runs validations: at most one per authorization at a time, and the accounts take turns. What one source (see
-// sourceOf) has running and waiting is bounded too; validations resumed after a restart have no source.
+// dispatcher is the queue of validations in this process. It runs at most one for an authorization at a time, and serves the
+// accounts round-robin. What one source (see sourceOf) has running and waiting is bounded too; validations that Run resumes have
+// no source.
 type dispatcher struct {
-	run   func(context.Context, PendingValidation) bool
-	again func() // called after a run that returned false, when it may be started again
+	run     func(context.Context, PendingValidation) bool // reports false if the validation must be repeated
+	onRetry func()                                        // called after run has reported false, once the validation can be started again
 
-	mu      sync.Mutex
-	ctx     context.Context // nil: closed, new validations wait
-	lanes   map[string]*lane
-	sources map[string]*share
-	turn    []string // accounts with something to start, next first
-	flying  map[string]chan struct{}
-	running int
-	waiting int // including reserved slots
-	wg      sync.WaitGroup
+	mu         sync.Mutex
+	ctx        context.Context          // nil before open and after drain; validations then wait
+	accounts   map[string]*accountQueue // by account
+	sources    map[string]*sourceLoad
+	roundRobin []string                 // accounts that have a validation to start, the next one first
+	inProgress map[string]chan struct{} // by authorization; closed when its waiting or running validation has finished
+	running    int
+	waiting    int // including reserved slots
+	wg         sync.WaitGroup
 }
 
-// lane is the queue of one account.
-type lane struct {
-	queue    []PendingValidation
-	reserved int
+// accountQueue is the queue of one account.
+type accountQueue struct {
+	waiting  []PendingValidation
+	reserved int // slots that reserve has given out and start has not filled yet
 	running  int
-	queued   bool // is listed in turn
+	hasTurn  bool // the account is listed in dispatcher.roundRobin
 }
 
-// share is what one source occupies.
-type share struct{ waiting, running int }
+// sourceLoad is how many validations one source has waiting and running.
+type sourceLoad struct{ waiting, running int }
 
-func newDispatcher(run func(context.Context, PendingValidation) bool, again func()) *dispatcher {
-	return &dispatcher{run: run, again: again, lanes: map[string]*lane{}, sources: map[string]*share{}, flying: map[string]chan struct{}{}}
+func newDispatcher(run func(context.Context, PendingValidation) bool, onRetry func()) *dispatcher {
+	return &dispatcher{
+		run:        run,
+		onRetry:    onRetry,
+		accounts:   map[string]*accountQueue{},
+		sources:    map[string]*sourceLoad{},
+		inProgress: map[string]chan struct{}{},
+	}
 }
 
-// reserve takes a slot in the queue, or reports that there is none.
+// reserve takes a slot in the queue, and reports false if there is none. After true, the caller must call start.
 func (d *dispatcher) reserve(account, source string) bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if l := d.lanes[account]; d.waiting >= maxWaiting || l != nil && len(l.queue)+l.reserved >= maxWaitingAccount ||
-		d.share(source).waiting >= maxWaitingSource {
+
+	if d.waiting >= maxWaiting || d.loadOf(source).waiting >= maxWaitingSource {
 		return false
 	}
-	d.lane(account).reserved++
-	d.wait(source, 1)
+	if queue := d.accounts[account]; queue != nil && len(queue.waiting)+queue.reserved >= maxWaitingAccount {
+		return false
+	}
+
+	d.queueOf(account).reserved++
+	d.addWaiting(source, 1)
 	return true
 }
 
-func (d *dispatcher) share(source string) share {
+func (d *dispatcher) loadOf(source string) sourceLoad {
 	if s := d.sources[source]; s != nil {
 		return *s
 	}
-	return share{}
+	return sourceLoad{}
 }
 
-// wait counts queue slots taken (+1) and freed (-1); occupy does so for running ones.
-func (d *dispatcher) wait(source string, n int) {
+// addWaiting counts a slot of the queue as taken (+1) or freed (-1).
+func (d *dispatcher) addWaiting(source string, n int) {
 	d.waiting += n
-	d.count(source, n, 0)
+	d.addToSource(source, n, 0)
 }
 
-func (d *dispatcher) occupy(source string, n int) {
+// addRunning counts a validation as started (+1) or finished (-1).
+func (d *dispatcher) addRunning(source string, n int) {
 	d.running += n
-	d.count(source, 0, n)
+	d.addToSource(source, 0, n)
 }
 
-func (d *dispatcher) count(source string, waiting, running int) {
+func (d *dispatcher) addToSource(source string, waiting, running int) {
 	if source == "" {
 		return
 	}
-	s := d.share(source)
-	s.waiting, s.running = s.waiting+waiting, s.running+running
+	s := d.loadOf(source)
+	s.waiting += waiting
+	s.running += running
 	d.sources[source] = &s
-	if s == (share{}) {
+	if s == (sourceLoad{}) {
 		delete(d.sources, source)
 	}
 }
 
-func (d *dispatcher) lane(account string) *lane {
-	l := d.lanes[account]
-	if l == nil {
-		l = &lane{}
-		d.lanes[account] = l
+func (d *dispatcher) queueOf(account string) *accountQueue {
+	queue := d.accounts[account]
+	if queue == nil {
+		queue = &accountQueue{}
+		d.accounts[account] = queue
 	}
-	return l
+	return queue
 }
 
-func (d *dispatcher) tidy(account string) {
-	if l := d.lanes[account]; l != nil && l.reserved+l.running+len(l.queue) == 0 && !l.queued {
-		delete(d.lanes, account)
+func (d *dispatcher) forgetIfIdle(account string) {
+	queue := d.accounts[account]
+	if queue == nil || queue.hasTurn {
+		return
+	}
+	if queue.reserved+queue.running+len(queue.waiting) == 0 {
+		delete(d.accounts, account)
 	}
 }
 
-// start puts a validation into a reserved slot. The channel closes when it finishes, or the one that its authorization has
-// already; then v is dropped.
+// start puts a validation into a reserved slot, and returns a channel that is closed when it has finished. If its authorization
+// already has a validation, v is dropped, taken is false, and the channel is that of the other one.
 func (d *dispatcher) start(v PendingValidation) (finished <-chan struct{}, taken bool) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 
-	l := d.lane(v.Account)
-	l.reserved--
-	if ch, ok := d.flying[v.Challenge.Authz]; ok {
-		d.wait(v.source, -1)
-		d.tidy(v.Account)
+	queue := d.queueOf(v.Account)
+	queue.reserved--
+	if ch, ok := d.inProgress[v.Challenge.Authz]; ok {
+		d.addWaiting(v.source, -1)
+		d.forgetIfIdle(v.Account)
 		return ch, false
 	}
 
 	ch := make(chan struct{})
-	d.flying[v.Challenge.Authz] = ch
-	l.queue = append(l.queue, v)
-	d.enqueue(v.Account, l)
-	d.pump()
+	d.inProgress[v.Challenge.Authz] = ch
+	queue.waiting = append(queue.waiting, v)
+	d.giveTurn(v.Account, queue)
+	d.startWaiting()
 	return ch, true
 }
 
-func (d *dispatcher) enqueue(account string, l *lane) {
-	if !l.queued && len(l.queue) > 0 && l.running < maxRunningAccount {
-		l.queued = true
-		d.turn = append(d.turn, account)
+// giveTurn puts an account at the end of the round-robin, if it has a validation waiting and may run one more.
+func (d *dispatcher) giveTurn(account string, queue *accountQueue) {
+	canStart := len(queue.waiting) > 0 && queue.running < maxRunningAccount
+	if canStart && !queue.hasTurn {
+		queue.hasTurn = true
+		d.roundRobin = append(d.roundRobin, account)
 	}
 }
 
-// pump starts as many validations as the limits allow. The caller holds mu.
-func (d *dispatcher) pump() {
-	for next := 0; d.ctx != nil && d.ctx.Err() == nil && d.running < maxRunning && next < len(d.turn); {
-		account := d.turn[next]
-		l := d.lanes[account]
-		v := l.queue[0]
-		if d.share(v.source).running >= maxRunningSource {
+// startWaiting starts as many validations as the limits allow. The caller holds mu.
+func (d *dispatcher) startWaiting() {
+	for next := 0; d.mayStartMore() && next < len(d.roundRobin); {
+		account := d.roundRobin[next]
+		queue := d.accounts[account]
+		v := queue.waiting[0]
+
+		// An account whose source is at its limit keeps its place, and the accounts behind it go first.
+		if d.loadOf(v.source).running >= maxRunningSource {
 			next++
 			continue
 		}
 
-		d.turn = slices.Delete(d.turn, next, next+1)
-		l.queue = l.queue[1:]
-		l.queued = false
-		l.running++
-		d.wait(v.source, -1)
-		d.occupy(v.source, 1)
-		d.enqueue(account, l)
+		d.roundRobin = slices.Delete(d.roundRobin, next, next+1)
+		queue.waiting = queue.waiting[1:]
+		queue.hasTurn = false
+		queue.running++
+		d.addWaiting(v.source, -1)
+		d.addRunning(v.source, 1)
+		d.giveTurn(account, queue)
 		d.wg.Go(func() { d.runOne(v) })
 	}
 }
 
+func (d *dispatcher) mayStartMore() bool {
+	open := d.ctx != nil && d.ctx.Err() == nil
+	return open && d.running < maxRunning
+}
+
 func (d *dispatcher) runOne(v PendingValidation) {
-	ok := d.run(context.Background(), v) // a started validation runs to completion, bounded by its own timeout
+	// A validation that has started is not cancelled by a shutdown. Its own timeout bounds it.
+	ok := d.run(context.Background(), v)
+
+	// The retry is announced last. As long as the authorization is listed in inProgress, start would drop it.
 	defer func() {
 		if !ok {
-			d.again()
+			d.onRetry()
 		}
 	}()
 
 	d.mu.Lock()
 	defer d.mu.Unlock()
 
-	l := d.lanes[v.Account]
-	l.running--
-	d.occupy(v.source, -1)
-	close(d.flying[v.Challenge.Authz])
-	delete(d.flying, v.Challenge.Authz)
-	d.enqueue(v.Account, l)
-	d.tidy(v.Account)
-	d.pump()
+	queue := d.accounts[v.Account]
+	queue.running--
+	d.addRunning(v.source, -1)
+	close(d.inProgress[v.Challenge.Authz])
+	delete(d.inProgress, v.Challenge.Authz)
+	d.giveTurn(v.Account, queue)
+	d.forgetIfIdle(v.Account)
+	d.startWaiting()
 }
 
 // open lets validations run until ctx is done.
@@ -184,7 +213,7 @@ func (d *dispatcher) open(ctx context.Context) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.ctx = ctx
-	d.pump()
+	d.startWaiting()
 }
 
 // drain waits for running validations. Those not yet started remain "processing" in the database.

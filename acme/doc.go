@@ -1,39 +1,70 @@
 // Package acme is Chancery's ACME server (RFC 8555), through which machines get certificates without human involvement.
 //
-// An account is a key. Its holder orders a certificate for some names, proves
-// control of each name by a challenge, and finalizes the order with a CSR:
+// # What it guards
 //
-//	newAccount → newOrder → challenge … validation → finalize → certificate
+// Anyone who can reach the server may be a client, and none is trusted. This package sees to it that the CA is asked for a
+// certificate only with names that the policy permits and that the account has proved, that an order yields at most one
+// certificate, and that an account sees and changes only its own objects. It also bounds what strangers can use up: open orders
+// by an exact count ([CreateOrder]), activity by token buckets (limit.go), and validations by fair queues (dispatch.go).
 //
-// Every request is a JWS that names its URL and spends a nonce (jws.go, nonce.go). Every change of state is a projection with
-// a compare-and-swap (projections.go), durable before the response is sent. So races between requests are settled by the
-// database and not by a lock in this process, and after a crash the server continues from any state: challenges in
-// "processing" are validated again, orders in "processing" are issued again from the stored CSR under a new serial (run.go).
+// # Terms
 //
-// The state machine is a table of transitions in lifecycle.go, from which dbstore/acme builds its statements. A
-// random-walk test checks the database against an independently written model.
+// An [Account] is a public key. An [Order] asks for one certificate, and needs an authorization ([Authz]) for each of its names.
+// An authorization becomes valid through one [Challenge], and a validation is the server's check of the client's response to it.
 //
-// A [Provisioner] defines what its clients get: profiles, names, challenges, limits. Provisioners are policies, reloaded when
-// they change. Each has its own directory under /acme/NAME/ and its own accounts: the same key is a different account with
-// another provisioner, and no URL leads from one to another (directory.go builds all URLs). Package validation proves control
-// of names; proof.go decides which challenge can prove what. A name needs no challenge if the officers have pre-approved it
-// in a [Group]; an account's group comes from the external account key ([Binding]) that it was created with.
+// A [Provisioner] is a policy that says what its clients get: profiles, names, challenges and limits. Each has its own directory
+// under /acme/NAME/ and its own accounts. A [Binding] is an external account key, which an administrator hands out and which can
+// put an account into a [Group]. A group's pre-approved names need no challenge. A provisioner with an [Attestation] certifies
+// devices instead of hosts.
 //
-// A provisioner with an [Attestation] certifies devices instead of hosts (devices.go). Its one challenge, device-attest-01, is
-// decided within the request that answers it (attestation.go, package attest), and binds the order to the attested key.
+// The package knows neither SQL nor HSMs. It reads through a [Storage], asks an [Authority] for certificates, and writes by
+// handing projections to a [Ledger]. A projection is a change of rows. Each change of state is a compare-and-swap
+// (projections.go, lifecycle.go), so the database settles races between requests and between nodes, not a lock in this process.
 //
-// Anyone who can reach the server may create an account, so resource use is bounded: open orders and their names by an exact
-// count per account ([CreateOrder]), activity per hour or day by buckets (limit.go), and validations per account and per
-// address (dispatch.go). Failed orders are deleted after a while (purge.go). Until then inspect.go reports why they failed.
+// # From an account to a certificate
 //
-// The package speaks HTTP with net/http and knows neither SQL nor HSMs: it asks
-// an [Authority] for certificates, hands its projections to a [Ledger], and reads
-// through a [Storage].
+// Every POST is a JWS that names its URL and spends a nonce (Server.authenticate). Whatever a response reports is durable before
+// it is sent. Each of these steps commits one transaction:
 //
-// Preapproved authorizations are never reused, and policy and CAA are checked again at issuance, so a permission withdrawn in
-// the meantime no longer applies. Clients see why a validation failed but not its steps, which would reveal the operator's
-// network. An administrator sees both, and can retry a challenge without changing anything.
+//  1. Account: the key is stored, and its external account key is spent if that is for one account (account.go).
+//  2. Order: the names are checked against the policy, and the order is stored with its new authorizations and their challenges.
+//     A valid authorization of the account is reused. The order is pending, or ready if nothing is left to prove (order.go).
+//  3. Challenge: the client says that its response is in place, and the challenge becomes processing (challenge.go).
+//  4. Validation: package validation fetches the response and checks CAA. The challenge and its authorization become valid, and
+//     the order ready with the last of them; or all three become invalid (run.go). A quick validation commits steps 3 and 4
+//     together. So does a device's attestation, which is in the request itself (attestation.go, package attest).
+//  5. Finalization: the CSR must have exactly the order's names, or be for the attested key. The policy and CAA are checked again,
+//     because both may have changed, and ca.Authority.Prepare makes the CA's own checks. ca.Authority.Issue then commits the
+//     intent, which is the ledger's write-ahead entry before a signature. In the same transaction the order goes from ready to
+//     processing and stores the CSR and the serial, provided that the account and all authorizations are still valid (finalize.go).
+//  6. Certificate: an HSM signs. Then one transaction records the certificate and its done entry, and makes the order valid.
 //
-// A rate limit bucket is one row, shared by all nodes, holding the time when it is full again. Nothing is counted, and an
-// exhausted bucket is detected by a read, so a refusal costs no write.
+// Steps 1 to 4 write rows but no ledger entries. The authorizations and challenges go into the certificate's evidence, whose digest
+// is in the intent.
+//
+// # What a crash leaves
+//
+// Before step 3 has committed, a pending challenge, which the client can answer again. Between steps 3 and 4, a challenge in
+// processing, which [Server.Run] validates again. Before step 5 has committed, a ready order, which the client can finalize again.
+//
+// Between steps 5 and 6, an order in processing and an open intent. An HSM may have signed, although nobody has received the
+// signature, so the next start closes the intent as an orphan, which revokes its serial. Only then does Run, on any node, repeat
+// steps 5 and 6 with the stored CSR and a new serial. If the CA now refuses, the order becomes invalid. After step 6, a valid
+// order, whose certificate the client finds by polling.
+//
+// What the loss of the whole database leaves is declared in records.go.
+//
+// # What it does not defend against
+//
+// A validation believes the configured resolvers and the network, and looks from one place only. Anyone who can answer for a name
+// there gets its certificate. A request that was recorded in the last minutes can be replayed once at each other process (nonce.go).
+// Anyone who can write to the database can mark an authorization as valid, and anyone who can read it has the external account keys.
+// See docs/security/limits.md.
+//
+// # Where to begin
+//
+// Read server.go and jws.go for the authentication, then storage.go and projections.go for the objects and their changes, and then
+// the files of the six steps. names.go, group.go and proof.go decide which names may be ordered and which challenge proves what.
+// revoke.go, keychange.go and renewal.go have the other requests, and office.go and inspect.go what administrators can do and see.
+// ca.Authority's steps are in the comment of package ca.
 package acme

@@ -3,6 +3,7 @@ package acme
 import (
 	"context"
 	"encoding/json"
+	"fmt"
 	"io"
 	"math"
 	"time"
@@ -47,7 +48,7 @@ type exportedBinding struct {
 func (s stored) exportBindings(ctx context.Context, w io.Writer, _ time.Time) error {
 	bindings, err := s.rows.ACMEBindings(ctx, Cursor{}, math.MaxInt32)
 	if err != nil {
-		return err
+		return fmt.Errorf("listing external account keys: %w", err)
 	}
 
 	var lines []exportedBinding

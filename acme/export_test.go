@@ -21,7 +21,7 @@ type Nonces struct{ n *nonces }
 
 func NewNonces(key []byte, now func() time.Time) Nonces { return Nonces{newNonces(key, now)} }
 
-func (n Nonces) Make() string { return n.n.make() }
+func (n Nonces) Make() string { return n.n.issue() }
 
 func (n Nonces) Use(s string) bool {
 	x, ok := n.n.check(s)
@@ -48,7 +48,7 @@ func Forbidden(allow, deny []netip.Prefix, listen []string, ap netip.AddrPort) s
 func (s *Server) SweepOnce(ctx context.Context) (int, error) { return s.purger.purge(ctx) }
 
 // Leftovers counts the orders that the server means to finish.
-func (s *Server) Leftovers() int { return len(s.left.all()) }
+func (s *Server) Leftovers() int { return len(s.leftovers.all()) }
 
 // Queue is a dispatcher whose validations wait until their context or channel ends.
 type Queue struct{ d *dispatcher }
@@ -76,7 +76,7 @@ func (q Queue) Drain() { q.d.drain() }
 func (q Queue) Empty() bool {
 	q.d.mu.Lock()
 	defer q.d.mu.Unlock()
-	return len(q.d.lanes)+len(q.d.sources)+len(q.d.flying)+len(q.d.turn)+q.d.running+q.d.waiting == 0
+	return len(q.d.accounts)+len(q.d.sources)+len(q.d.inProgress)+len(q.d.roundRobin)+q.d.running+q.d.waiting == 0
 }
 
 // OnDial lets a test see and replace what validation dials.

@@ -20,16 +20,17 @@ import (
 // issueTime bounds one issuance. It continues if the client disconnects.
 const issueTime = 60 * time.Second
 
-// flights holds the orders that this process is currently issuing, so that a second finalize waits for the first instead of
-// preparing a certificate for nothing. It is OrderProcessing, not this, that prevents two certificates.
-type flights struct {
+// issuanceLocks has a lock for each order that this process is issuing, so that a second finalize waits for the first instead of
+// preparing a certificate for nothing. It only saves work. What prevents two certificates, on any number of nodes, is the
+// compare-and-swap [OrderProcessing].
+type issuanceLocks struct {
 	mu sync.Mutex
 	m  map[string]chan struct{}
 }
 
-// enter returns nil and a function to leave, or a channel that closes when the
-// other one leaves.
-func (f *flights) enter(id string) (leave func(), busy <-chan struct{}) {
+// tryLock locks an order, and returns the function that unlocks it. If the order is locked already, it returns instead a channel
+// that is closed when it becomes free.
+func (f *issuanceLocks) tryLock(id string) (unlock func(), busy <-chan struct{}) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 
@@ -47,18 +48,13 @@ func (f *flights) enter(id string) (leave func(), busy <-chan struct{}) {
 	}, nil
 }
 
-// finalize implements RFC 8555 §7.4. Its steps, and what a crash after each leaves:
-//
-//  1. checks: nothing
-//  2. intent, serial and ready → processing with the CSR, in one commit: Run issues
-//     that CSR again under a new serial
-//  3. signature: the same; the first serial is an orphan and revoked
-//  4. certificate, done entry and processing → valid, in one commit: all is well
-func (s *Server) finalize(ctx context.Context, q *request) (*reply, error) {
+// finalize implements RFC 8555 §7.4, steps 5 and 6 of the package comment. It checks the order and the CSR, has Server.issue do
+// the durable steps, and after a failure finds out from the stored order how far they got.
+func (s *Server) finalize(ctx context.Context, req *request) (*reply, error) {
 	var in struct {
 		CSR string `json:"csr"`
 	}
-	if err := q.env.object(&in); err != nil {
+	if err := req.env.decodeObject(&in); err != nil {
 		return nil, err
 	}
 
@@ -67,23 +63,24 @@ func (s *Server) finalize(ctx context.Context, q *request) (*reply, error) {
 		return nil, err
 	}
 
-	o, err := s.ownOrder(ctx, q)
+	o, err := s.ownOrder(ctx, req)
 	if err != nil {
 		return nil, err
 	}
-	if err := s.readyOrder(o); err != nil {
+	if err := s.checkReady(o); err != nil {
 		return nil, err
 	}
 
-	cost := s.limits.finalizeCost(q)
+	// Only a refused finalization is charged, at the end. This reads whether the account has had too many.
+	cost := s.limits.finalizeCost(req)
 	if err := s.limits.check(ctx, cost); err != nil {
 		return nil, err
 	}
 
 	for {
-		leave, busy := s.issuing.enter(o.ID)
+		unlock, busy := s.issuing.tryLock(o.ID)
 		if busy == nil {
-			defer leave()
+			defer unlock()
 			break
 		}
 
@@ -93,37 +90,49 @@ func (s *Server) finalize(ctx context.Context, q *request) (*reply, error) {
 			return nil, ctx.Err()
 		}
 
-		if o, err = s.ownOrder(ctx, q); err != nil || o.Status != Ready {
-			return s.orderOr(q.at, o, err)
+		// If the request that held the lock has finalized the order, this one reports the result too.
+		if o, err = s.ownOrder(ctx, req); err != nil {
+			return nil, err
+		}
+		if o.Status != Ready {
+			return s.orderReply(req.dir, 0, o), nil
 		}
 	}
 
-	if o, err = s.ownOrder(ctx, q); err != nil || o.Status != Ready { // it may have changed while we waited
-		return s.orderOr(q.at, o, err)
+	// The order may have changed between the last read and the lock.
+	if o, err = s.ownOrder(ctx, req); err != nil {
+		return nil, err
 	}
-	if err := s.checkCSR(ctx, q.key, o, der); err != nil {
+	if o.Status != Ready {
+		return s.orderReply(req.dir, 0, o), nil
+	}
+
+	if err := s.checkCSR(ctx, req.key, o, der); err != nil {
 		return nil, withDevice(err, o)
 	}
 
+	// A client that disconnects must not interrupt the issuance, which would waste a serial as an orphan.
 	detached, cancel := context.WithTimeout(context.WithoutCancel(ctx), issueTime)
 	defer cancel()
 
-	settled := false
+	// After a panic in issue, the order may be in processing. Run then resumes it.
+	returned := false
 	defer func() {
-		if !settled { // a panic: what it left in processing is resumed
+		if !returned {
 			s.markLeftover(o.ID, "")
 		}
 	}()
 
-	serial, failed := s.issue(detached, o, der, clientOf(q.http))
-	settled = true
+	serial, failed := s.issue(detached, o, der, clientOf(req.http))
+	returned = true
 	if failed == nil {
 		o.Status = Issued.Order.To
-		return s.orderReply(q.at, 0, o), nil
+		return s.orderReply(req.dir, 0, o), nil
 	}
 
-	// Where did it stop? The order shows: before step 2 it is still ready.
-	after, err := s.ownOrder(detached, q)
+	// The stored order shows how far the issuance got: it is still ready unless an intent was committed. If that intent is this
+	// request's, Run issues the CSR again, and the client polls until then.
+	after, err := s.ownOrder(detached, req)
 	switch {
 	case err != nil:
 		return nil, errors.Join(failed, err)
@@ -132,16 +141,22 @@ func (s *Server) finalize(ctx context.Context, q *request) (*reply, error) {
 			s.cfg.Log.Error("acme order stays in processing and will be resumed", "order", o.ID, "err", failed)
 			s.markLeftover(o.ID, serial)
 		}
-		return s.orderReply(q.at, 0, after), nil
+		return s.orderReply(req.dir, 0, after), nil
 	case errors.Is(failed, audit.ErrConflict):
-		if err := s.readyOrder(after); err != nil { // it has just expired
+		// The order is ready, yet the compare-and-swap failed. Either it has just expired, or its account or an authorization has
+		// ended.
+		if err := s.checkReady(after); err != nil {
 			return nil, err
 		}
 		return nil, problem(http.StatusForbidden, Unauthorized,
 			"the account or an authorization of the order is no longer valid; create a new order")
 	}
 
-	if p, internal := problemFor(failed); !internal && p.Status < http.StatusInternalServerError {
+	// Nothing was signed. The order stays ready for another try, unless no CSR could succeed. A refusal is charged to the account,
+	// but a failure of the server is not.
+	p, internal := problemFor(failed)
+	refusedRequest := !internal && p.Status < http.StatusInternalServerError
+	if refusedRequest {
 		if noCSRHelps(failed) {
 			if err := s.cfg.Ledger.Write(detached, OrderInvalid{ID: o.ID, Error: p}); err != nil && !errors.Is(err, audit.ErrConflict) {
 				s.cfg.Log.Warn("acme: a refused order stays ready", "order", o.ID, "err", err)
@@ -158,18 +173,17 @@ func (s *Server) finalize(ctx context.Context, q *request) (*reply, error) {
 // noCSRHelps reports whether the CA refused what the order has fixed: its profile or its names.
 func noCSRHelps(err error) bool {
 	r := refusal.As(err)
-	return r != nil && (r.Code == refusal.BadProfile || r.Code == refusal.NeedsApproval ||
-		r.Code == refusal.BadName && r.Field == "csr.subjectAltName")
-}
-
-func (s *Server) orderOr(at directory, o Order, err error) (*reply, error) {
-	if err != nil {
-		return nil, err
+	if r == nil {
+		return false
 	}
-	return s.orderReply(at, 0, o), nil
+
+	profileRefused := r.Code == refusal.BadProfile || r.Code == refusal.NeedsApproval
+	namesRefused := r.Code == refusal.BadName && r.Field == "csr.subjectAltName"
+	return profileRefused || namesRefused
 }
 
-func (s *Server) readyOrder(o Order) error {
+// checkReady returns orderNotReady, with what to do instead, unless the order can be finalized now.
+func (s *Server) checkReady(o Order) error {
 	switch st := o.At(s.cfg.Now()); st {
 	case Ready:
 		return nil
@@ -186,14 +200,16 @@ func (s *Server) readyOrder(o Order) error {
 	}
 }
 
-// issue issues the certificate for an order that is ready or, with a serial, processing. client is the address of the
-// requester, or "" for a resumed order. It returns the serial that it tried.
+// issue has the CA issue the certificate of an order that is ready, or that an earlier attempt left in processing. client is the
+// address of the requester, or "" for a resumed order. It returns the serial that it tried, even with an error, or "" if it did
+// not get that far.
 func (s *Server) issue(ctx context.Context, o Order, csr []byte, client string) (serial string, err error) {
-	by, err := s.dirs.byName(ctx, o.Provisioner)
+	// The provisioner is read as it is now, and evidence checks the order against it again.
+	dir, err := s.dirs.byName(ctx, o.Provisioner)
 	if err != nil {
 		return "", err
 	}
-	evidence, err := s.evidence(ctx, by, o)
+	evidence, err := s.evidence(ctx, dir, o)
 	if err != nil {
 		return "", err
 	}
@@ -201,9 +217,11 @@ func (s *Server) issue(ctx context.Context, o Order, csr []byte, client string) 
 	var p Prepared
 	var c *ca.Certificate
 	for try := 0; ; try++ {
+		// Prepare makes the CA's own checks, picks a serial and fixes the bytes to be signed. It writes nothing. The CA believes
+		// that the account is entitled to Names; checkCSR has compared the key with those of all accounts.
 		p, err = s.cfg.Authority.Prepare(ctx, ca.Request{
-			Profile:            by.profile(o.Profile),
-			Issuer:             by.Issuer,
+			Profile:            dir.profile(o.Profile),
+			Issuer:             dir.Issuer,
 			NotBefore:          o.NotBefore,
 			NotAfter:           o.NotAfter,
 			CSR:                csr,
@@ -217,12 +235,17 @@ func (s *Server) issue(ctx context.Context, o Order, csr []byte, client string) 
 			return "", fmt.Errorf("preparing certificate: %w", err)
 		}
 
+		// Issue commits twice, and the order changes with each commit. With the intent, before an HSM is called, it becomes
+		// processing and stores the CSR, so that Run can issue it again after a crash. With the certificate it becomes valid. So
+		// there is never a recorded certificate without a valid order, nor the reverse.
 		c, err = s.cfg.Authority.Issue(ctx, p, ca.Projections{
 			Intent: []audit.Projection{
 				OrderProcessing{ID: o.ID, Account: o.Account, CSR: csr, Serial: p.Serial(), Old: o.Serial, Now: s.cfg.Now()},
 			},
 			Done: []audit.Projection{OrderValid{ID: o.ID, Serial: p.Serial()}},
 		})
+
+		// If the random serial was taken, nothing was committed, and Prepare picks another.
 		if !errors.Is(err, ca.ErrSerialTaken) || try == 2 {
 			break
 		}
@@ -232,15 +255,18 @@ func (s *Server) issue(ctx context.Context, o Order, csr []byte, client string) 
 		return p.Serial(), fmt.Errorf("issuing certificate: %w", err)
 	}
 
+	// The client is about to download the certificate, which then needs no read.
 	s.issued.Add(p.Serial(), c)
 	return p.Serial(), nil
 }
 
+// requester returns the name under which the CA and the ledger know an account.
 func requester(account string) string { return "acme:" + account }
 
-// evidence returns what entitles the account to the names: the order and, for each name by its index in the order, the
-// authorization and the challenge that proved it. The names themselves are committed to (audit.TagAsked), in the same order.
-func (s *Server) evidence(ctx context.Context, at directory, o Order) (audit.Evidence, error) {
+// evidence checks that the account is still entitled to the order's names, and returns why: the order and, for each name, the
+// authorization and the challenge that proved it. It refers to a name by its position, because the ledger has commitments to the
+// names (audit.TagAsked) in the same order.
+func (s *Server) evidence(ctx context.Context, dir directory, o Order) (audit.Evidence, error) {
 	authzs, err := s.cfg.Storage.Orders.ACMEAuthzs(ctx, o.Authzs...)
 	if err != nil {
 		return nil, fmt.Errorf("reading authorizations: %w", err)
@@ -252,12 +278,14 @@ func (s *Server) evidence(ctx context.Context, at directory, o Order) (audit.Evi
 	if err != nil {
 		return nil, fmt.Errorf("reading account: %w", err)
 	}
-	if err := s.prover.mayIssue(ctx, at, account, o, authzs); err != nil {
+	if err := s.prover.recheckOrder(ctx, dir, account, o, authzs); err != nil {
 		return nil, err
 	}
 
 	for i, a := range authzs {
-		if !a.covers(o.Names[i]) || a.Account != o.Account { // every name, never one name many times
+		// Each name is compared with its own authorization, so that the proof of one name is never counted for another.
+		provesName := a.covers(o.Names[i]) && a.Account == o.Account
+		if !provesName {
 			return nil, fmt.Errorf("order %s: authorization %d is for another name", o.ID, i)
 		}
 
@@ -265,7 +293,7 @@ func (s *Server) evidence(ctx context.Context, at directory, o Order) (audit.Evi
 		if a.Granted {
 			e = append(e, audit.Fact{
 				Name:  "proof",
-				Value: fmt.Sprintf("name %d approved beforehand for group %s of provisioner %s", i+1, account.Group, at.name),
+				Value: fmt.Sprintf("name %d approved beforehand for group %s of provisioner %s", i+1, account.Group, dir.name),
 			})
 		}
 
@@ -297,7 +325,7 @@ func (s *Server) checkCSR(ctx context.Context, account *accountKey, o Order, der
 	if err != nil {
 		return badCSR("csr is not a DER-encoded PKCS #10 request (RFC 2986) in base64url")
 	}
-	if err := s.notAccountKey(ctx, account, r); err != nil {
+	if err := s.refuseAccountKey(ctx, account, r); err != nil {
 		return err
 	}
 	if o.Names[0].Kind == san.Device { // it is the only name
@@ -309,6 +337,7 @@ func (s *Server) checkCSR(ctx context.Context, account *accountKey, o Order, der
 		return err
 	}
 
+	// Neither list has duplicates, so they are the same set if none is missing and their lengths are equal.
 	missing := slices.ContainsFunc(o.Names, func(n san.Name) bool { return !slices.Contains(asked, n) })
 	if missing || len(asked) != len(o.Names) {
 		return badCSR(
@@ -319,7 +348,8 @@ func (s *Server) checkCSR(ctx context.Context, account *accountKey, o Order, der
 	return nil
 }
 
-func (s *Server) notAccountKey(ctx context.Context, account *accountKey, r *x509.CertificateRequest) error {
+// refuseAccountKey refuses a CSR for the key of this account or of any other (RFC 8555 §11.1).
+func (s *Server) refuseAccountKey(ctx context.Context, account *accountKey, r *x509.CertificateRequest) error {
 	reused := problem(http.StatusBadRequest, BadCSR,
 		"the key of the CSR is an account key (RFC 8555 §11.1); generate another key for the certificate")
 	if account != nil && account.equal(r.PublicKey) {
@@ -343,7 +373,9 @@ func csrNames(r *x509.CertificateRequest) ([]san.Name, error) {
 	if len(r.EmailAddresses) > 0 || len(r.URIs) > 0 {
 		return nil, badCSR("the CSR asks for e-mail addresses or URIs; only the order's identifiers are allowed")
 	}
-	if n := len(r.DNSNames) + len(r.IPAddresses); n > maxNames { // before the pairwise comparison
+
+	// The limit comes first, because removing duplicates takes quadratic time.
+	if n := len(r.DNSNames) + len(r.IPAddresses); n > maxNames {
 		return nil, badCSR("subjectAltName of the CSR has %d names; at most %d are allowed in one certificate", n, maxNames)
 	}
 
@@ -365,8 +397,12 @@ func csrNames(r *x509.CertificateRequest) ([]san.Name, error) {
 	for _, ip := range r.IPAddresses {
 		add(san.IP, ip.String())
 	}
-	if cn := r.Subject.CommonName; cn != "" && !add(san.DNS, cn) && !add(san.IP, cn) {
-		return nil, badCSR("commonName of the CSR must be one of the order's identifiers, or left out")
+
+	if cn := r.Subject.CommonName; cn != "" {
+		isName := add(san.DNS, cn) || add(san.IP, cn)
+		if !isName {
+			return nil, badCSR("commonName of the CSR must be one of the order's identifiers, or left out")
+		}
 	}
 
 	return names, nil

@@ -6,12 +6,12 @@ import (
 	"chancery/ca/san"
 )
 
-// Group is the rights of accounts that were created with one of its external account keys.
+// Group holds the rights of the accounts that were created with one of its external account keys.
 type Group struct {
 	Names Names `json:"names,omitzero"` // the provisioner's limits apply as well
 	// Preapproved are names that need no challenge: domains with their subdomains, and networks.
 	Preapproved []string `json:"preapproved,omitzero"`
-	// Devices are those of the provisioner's [Attestation] that its accounts may order; none: all of them.
+	// Devices narrows the devices of the provisioner's [Attestation] for these accounts. If it is empty, they may order all.
 	Devices Devices `json:"devices,omitzero"`
 }
 
@@ -50,11 +50,18 @@ func (p *Provisioner) permits(a Account, n san.Name) bool {
 	if n.Kind == san.Device {
 		return p.permitsDevice(g, n.Value)
 	}
-	return p.Attestation == nil && p.Names.permits(n) && g.Names.permits(n)
+	if p.Attestation != nil { // it certifies only devices
+		return false
+	}
+	return p.Names.permits(n) && g.Names.permits(n)
 }
 
 // preapproved reports whether an account needs no challenge for a name.
 func (p *Provisioner) preapproved(a Account, n san.Name) bool {
+	// An empty Permit allows every name, so an empty list must not reach the last line.
 	list := p.Groups[a.Group].Preapproved
-	return a.Group != "" && len(list) > 0 && p.permits(a, n) && Names{Permit: list}.permits(n)
+	if a.Group == "" || len(list) == 0 {
+		return false
+	}
+	return p.permits(a, n) && Names{Permit: list}.permits(n)
 }

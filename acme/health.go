@@ -50,6 +50,8 @@ func (h health) gather(ctx context.Context, setup *checkup.Setup) (checkup.Facts
 	return facts, nil
 }
 
+// routesOf says for each profile of a provisioner which issuer would sign, or why none would. builtIn is true for the default
+// provisioner as long as officers have not defined it.
 func (h health) routesOf(ctx context.Context, setup *checkup.Setup, d policy.Document, builtIn bool) ([]checkup.Route, error) {
 	name := "provisioner " + d.Name
 	p, err := ReadProvisioner(d.Name, d.JSON)
@@ -74,6 +76,7 @@ func (h health) routesOf(ctx context.Context, setup *checkup.Setup, d policy.Doc
 			r.RootsEnd = p.Attestation.RootsEnd()
 		}
 
+		// A built-in provisioner that cannot issue may have been closed on purpose. It is a fault only while it has clients.
 		if r.Shipped && r.Err != nil {
 			if r.InUse, err = h.hasClients(ctx, d.Name, r.Validity); err != nil {
 				return nil, err
@@ -102,7 +105,7 @@ type OrderSearch func(ctx context.Context, f OrderFilter, after Cursor, limit in
 func (search OrderSearch) FailedLately(ctx context.Context, now time.Time, limit int) (int, error) {
 	failed, err := search(ctx, OrderFilter{Status: Invalid, Now: now}, Cursor{}, limit)
 	if err != nil {
-		return 0, err
+		return 0, fmt.Errorf("listing failed ACME orders: %w", err)
 	}
 
 	n := 0

@@ -36,12 +36,12 @@ type PutIncident struct {
 // Projection marks the change as one that package audit commits.
 func (PutIncident) Projection() {}
 
-// routine are problems that clients routinely recover from.
-var routine = map[ProblemType]bool{BadNonce: true, RateLimited: true}
+// routineProblems are those from which clients recover automatically. They are not stored.
+var routineProblems = map[ProblemType]bool{BadNonce: true, RateLimited: true}
 
-// record stores a refused request and puts its URL into the problem. The number stored per account or address is limited; the
-// rest get an instance that says so.
-func (s *Server) record(r *http.Request, q *request, p *Problem) {
+// recordIncident stores a refused request, and sets the problem's instance to the console's page about it. Not every refusal is
+// stored; the page of one that was not says so.
+func (s *Server) recordIncident(r *http.Request, req *request, p *Problem) {
 	i := Incident{
 		ID:      newID(),
 		At:      s.cfg.Now(),
@@ -51,24 +51,32 @@ func (s *Server) record(r *http.Request, q *request, p *Problem) {
 		Problem: p,
 	}
 
-	if p.Instance != "" { // where a person must agree to something (RFC 8555 §7.3.3)
+	// The instance may already lead to terms that a person must agree to (RFC 8555 §7.3.3).
+	if p.Instance != "" {
 		return
 	}
 	p.Instance = strings.TrimSuffix(s.dirs.base, "/acme") + "/console/acme/problems/" + i.ID
-	if routine[p.Type] || p.Status >= http.StatusInternalServerError { // these are in the log; what failed may be the database
+
+	// A failure of the server is in the log instead, because what failed may be the database.
+	if routineProblems[p.Type] || p.Status >= http.StatusInternalServerError {
 		return
 	}
 
 	who := "address " + sourceOf(r)
-	if q != nil && q.account.ID != "" {
-		i.Account, who = q.account.ID, "account "+q.account.ID
-		if _, rest, ok := strings.Cut(i.Path, "order/"); ok && q.id != "" && strings.HasPrefix(rest, q.id) {
-			i.Order = q.id
+	if req != nil && req.account.ID != "" {
+		i.Account = req.account.ID
+		who = "account " + req.account.ID
+		_, rest, aboutOrder := strings.Cut(i.Path, "order/")
+		if aboutOrder && strings.HasPrefix(rest, req.id) {
+			i.Order = req.id
 		}
 	}
 
 	i.Path = i.Path[:min(len(i.Path), 200)]
 	ctx := context.WithoutCancel(r.Context())
+
+	// Anyone can cause a refusal, so two rate limits keep these rows from filling the database: one for each account or address,
+	// and one for all together.
 	cost := append(s.limits.charge(100, 0, time.Hour, "problems", "problems", who),
 		s.limits.charge(10000, 0, time.Hour, "problems", "problems")...)
 	if s.cfg.Storage.Accounts.ACMEAfford(ctx, cost) != nil {
@@ -125,7 +133,8 @@ func (off *Office) Inspect(ctx context.Context, id string) (*Timeline, error) {
 		return nil, fmt.Errorf("reading authorizations: %w", err)
 	}
 
-	for _, a := range t.Authzs { // what the client chose comes first
+	// The challenge that the client answered is the one with steps, and is shown first.
+	for _, a := range t.Authzs {
 		slices.SortStableFunc(a.Challenges, func(a, b Challenge) int { return cmp.Compare(len(b.Steps), len(a.Steps)) })
 	}
 	if t.Incidents, err = off.cfg.Storage.Inspector.ACMEIncidents(ctx, o.Account, o.ID, 100); err != nil {
@@ -149,7 +158,7 @@ func (off *Office) Try(ctx context.Context, challenge string) (validation.Report
 	}
 
 	i := slices.IndexFunc(a.Challenges, func(c Challenge) bool { return c.ID == challenge })
-	return off.prover.check(ctx, PendingValidation{
+	return off.prover.validate(ctx, PendingValidation{
 		Challenge:   a.Challenges[i],
 		Account:     a.Account,
 		Provisioner: account.Provisioner,
@@ -201,6 +210,8 @@ var Remedies = map[string]string{
 	"order-invalid": "The order expired before the client finished it. Start the client again: it will create a new order.",
 }
 
+// remedy chooses what to advise, from the first of these that exists: a failed challenge, the order's own error, the latest
+// refused request, and the order's status.
 func (t *Timeline) remedy(now time.Time) Remedy {
 	var why *Problem
 	for _, a := range t.Authzs {
@@ -265,5 +276,5 @@ func RemedyFor(f *validation.Failure) Remedy {
 	if f == nil {
 		return Remedy{}
 	}
-	return failed(f).remedy()
+	return problemOfFailure(f).remedy()
 }

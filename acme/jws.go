@@ -21,8 +21,8 @@ type envelope struct {
 	content            []byte // payload, decoded; empty: POST-as-GET (RFC 8555 §6.3)
 }
 
-// header is what RFC 8555 §6.2 requires in the protected header. Other members are ignored (RFC 7515 §4), except those that
-// would change the meaning.
+// header is what RFC 8555 §6.2 requires in the protected header. Other members are ignored (RFC 7515 §4), except those that would
+// change the meaning of the JWS. These are read only in order to refuse them.
 type header struct {
 	Alg   string         `json:"alg"`
 	Nonce string         `json:"nonce"`
@@ -36,8 +36,7 @@ type header struct {
 
 // readBody reads the JWS of a request.
 func readBody(r *http.Request) ([]byte, error) {
-	media, params, err := mime.ParseMediaType(r.Header.Get("Content-Type"))
-	if err != nil || media != "application/jose+json" || len(params) > 0 {
+	if !isJOSEContentType(r.Header.Get("Content-Type")) {
 		return nil, problem(http.StatusUnsupportedMediaType, Malformed, "Content-Type must be application/jose+json (RFC 8555 §6.2)")
 	}
 	if r.Header.Get("Content-Encoding") != "" {
@@ -51,6 +50,7 @@ func readBody(r *http.Request) ([]byte, error) {
 		return nil, large()
 	}
 
+	// A chunked body announces no length. Reading one byte more than the limit shows whether it is too large.
 	body, err := io.ReadAll(io.LimitReader(r.Body, maxBody+1))
 	if err != nil {
 		return nil, malformed("the request's body could not be read completely")
@@ -60,6 +60,14 @@ func readBody(r *http.Request) ([]byte, error) {
 	}
 
 	return body, nil
+}
+
+func isJOSEContentType(contentType string) bool {
+	media, params, err := mime.ParseMediaType(contentType)
+	if err != nil {
+		return false
+	}
+	return media == "application/jose+json" && len(params) == 0
 }
 
 // parseJWS parses a JWS strictly: one signature, everything protected, no duplicate members, no trailing data.
@@ -80,7 +88,7 @@ func parseJWS(body []byte) (*envelope, error) {
 		return nil, malformed("a JWS must have one signature in the member signature; signatures is not allowed (RFC 8555 §6.2)")
 	case flat.Header != nil:
 		return nil, malformed("a JWS must have no unprotected header; put its members into protected (RFC 8555 §6.2)")
-	case flat.Protected == nil || flat.Payload == nil || flat.Signature == nil:
+	case flat.Protected == nil, flat.Payload == nil, flat.Signature == nil:
 		return nil, malformed("a JWS needs the string members protected, payload and signature")
 	}
 
@@ -105,7 +113,7 @@ func parseJWS(body []byte) (*envelope, error) {
 
 func (h *header) check() error {
 	switch {
-	case !allowed(h.Alg):
+	case !isAllowedAlgorithm(h.Alg):
 		return badAlgorithm("alg %s is not accepted", quote(h.Alg))
 	case h.Crit != nil:
 		return malformed("crit names extensions (RFC 7515 §4.1.11); this server supports none: leave it out")
@@ -124,6 +132,7 @@ func (h *header) check() error {
 
 // verify checks the signature with the key (RFC 8555 §6.2).
 func (e *envelope) verify(k *accountKey) error {
+	// The sender chooses alg, so it must fit the type of the key. That rules out algorithm confusion.
 	if !k.allows(e.header.Alg) {
 		return badAlgorithm("alg %s does not match the account key; for this key use %s",
 			e.header.Alg, strings.Join(k.algorithms(), " or "))
@@ -134,12 +143,14 @@ func (e *envelope) verify(k *accountKey) error {
 	return nil
 }
 
-// object decodes the payload, which must be one JSON object.
-func (e *envelope) object(v any) error {
+// decodeObject decodes the payload into v. It must be one JSON object.
+func (e *envelope) decodeObject(v any) error {
 	if len(e.content) == 0 {
 		return malformed("the payload is empty, which is a POST-as-GET (RFC 8555 §6.3); this URL needs a JSON object")
 	}
-	if jsontext.Value(e.content).Kind() != jsontext.KindBeginObject { // null would pass for one
+
+	// Unmarshal alone would accept null for an object.
+	if jsontext.Value(e.content).Kind() != jsontext.KindBeginObject {
 		return malformed("the payload must be one JSON object (RFC 8555 §6.2)")
 	}
 	if err := json.Unmarshal(e.content, v); err != nil {
@@ -151,13 +162,16 @@ func (e *envelope) object(v any) error {
 // decode64 decodes base64url without padding, in its one canonical form.
 func decode64(member, s string) ([]byte, error) {
 	b, err := base64.RawURLEncoding.Strict().DecodeString(s)
-	if err != nil || base64.RawURLEncoding.EncodedLen(len(b)) != len(s) { // the decoder skips line breaks
+
+	// Even the strict decoder skips line breaks, which only the length reveals.
+	canonical := err == nil && base64.RawURLEncoding.EncodedLen(len(b)) == len(s)
+	if !canonical {
 		return nil, malformed("%s must be base64url without padding (RFC 7515 §2)", member)
 	}
 	return b, nil
 }
 
-// jsonFault reports what is wrong without repeating the input.
+// jsonFault describes an error of the JSON decoder in fixed words, because the decoder's own text quotes the untrusted input.
 func jsonFault(err error) string {
 	text := err.Error()
 	switch {

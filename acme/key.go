@@ -16,11 +16,11 @@ import (
 	"github.com/go-jose/go-jose/v4"
 )
 
-// algorithms are the signature algorithms of requests (RFC 7518 §3.1, RFC 8037 §3.1, RFC 9964 §5). RFC 8555 §6.2 forbids none
-// and every MAC. lego gives its account the type of key that its certificates have, so it needs ML-DSA here to get one for such a key.
+// algorithms are the signature algorithms of requests (RFC 7518 §3.1, RFC 8037 §3.1, RFC 9964 §5). RFC 8555 §6.2 forbids "none"
+// and every MAC. ML-DSA is here for lego, which gives its account the same type of key as its certificates.
 var algorithms = []string{"ES256", "ES384", "ES512", "RS256", "PS256", "EdDSA", "ML-DSA-44", "ML-DSA-65", "ML-DSA-87"}
 
-func allowed(alg string) bool { return slices.Contains(algorithms, alg) }
+func isAllowedAlgorithm(alg string) bool { return slices.Contains(algorithms, alg) }
 
 func badAlgorithm(format string, args ...any) *Problem {
 	p := problem(http.StatusBadRequest, BadSignatureAlgorithm, format, args...)
@@ -28,7 +28,7 @@ func badAlgorithm(format string, args ...any) *Problem {
 	return p
 }
 
-// accountKey is a public key that is good enough for an account.
+// accountKey is a public key that signs requests, with its thumbprint. One from parseKey is strong enough for an account.
 type accountKey struct {
 	public     crypto.PublicKey
 	thumbprint string // RFC 7638, SHA-256, base64url
@@ -41,6 +41,7 @@ func parseKey(raw []byte) (*accountKey, error) {
 		return nil, malformed("jwk is not a JSON object (RFC 7517 §4): %s", jsonFault(err))
 	}
 
+	// A client that has sent its private key must learn that the key is compromised, so this has its own message.
 	for _, private := range []string{"d", "p", "q", "dp", "dq", "qi", "k", "oth", "priv"} {
 		if _, there := members[private]; there {
 			return nil, problem(http.StatusBadRequest, BadPublicKey,
@@ -50,10 +51,13 @@ func parseKey(raw []byte) (*accountKey, error) {
 	}
 
 	var k jose.JSONWebKey
-	if err := k.UnmarshalJSON(raw); err != nil || !k.Valid() || !k.IsPublic() {
+	if err := k.UnmarshalJSON(raw); err != nil {
 		return nil, badKey("jwk is not a valid public key")
 	}
-	if err := strong(k.Key); err != nil {
+	if !k.Valid() || !k.IsPublic() {
+		return nil, badKey("jwk is not a valid public key")
+	}
+	if err := checkKeyStrength(k.Key); err != nil {
 		return nil, err
 	}
 
@@ -75,20 +79,26 @@ func badKey(what string) *Problem {
 			"Ed25519 and ML-DSA", what)
 }
 
-func strong(public crypto.PublicKey) error {
+func checkKeyStrength(public crypto.PublicKey) error {
 	switch k := public.(type) {
 	case *ecdsa.PublicKey:
-		if k.Curve != elliptic.P256() && k.Curve != elliptic.P384() && k.Curve != elliptic.P521() {
+		switch k.Curve {
+		case elliptic.P256(), elliptic.P384(), elliptic.P521():
+		default:
 			return badKey("the curve of jwk is not allowed")
 		}
-		if _, err := k.ECDH(); err != nil { // on the curve, not at infinity
+
+		// The conversion fails for a point that is not on the curve, and for the point at infinity.
+		if _, err := k.ECDH(); err != nil {
 			return badKey("the point of jwk is not on its curve")
 		}
 	case *rsa.PublicKey:
 		if n := k.N.BitLen(); n < 2048 || n > 8192 {
 			return badKey("the RSA modulus of jwk has the wrong length")
 		}
-		if k.N.Bit(0) == 0 || k.E < 65537 || k.E%2 == 0 {
+		evenModulus := k.N.Bit(0) == 0
+		weakExponent := k.E < 65537 || k.E%2 == 0
+		if evenModulus || weakExponent {
 			return badKey("the RSA modulus or exponent of jwk is weak")
 		}
 	case ed25519.PublicKey, *mldsa.PublicKey:
@@ -99,8 +109,8 @@ func strong(public crypto.PublicKey) error {
 	return nil
 }
 
-// json returns the key as a JWK with the members that RFC 7638 §3.2 requires.
-func (k *accountKey) json() []byte {
+// jwk returns the key as a JWK with the members that RFC 7638 §3.2 requires.
+func (k *accountKey) jwk() []byte {
 	b, err := jose.JSONWebKey{Key: k.public}.MarshalJSON()
 	if err != nil {
 		panic("acme: a parsed key cannot be encoded: " + err.Error())
@@ -131,8 +141,8 @@ func (k *accountKey) equal(other crypto.PublicKey) bool {
 	return ok && e.Equal(other)
 }
 
-// verifies checks a signature by an algorithm that the key allows (RFC 7518 §3.3 to §3.5, RFC 8037 §3.1). go-jose would parse the
-// whole JWS a second time.
+// verifies reports whether a signature is valid (RFC 7518 §3.3 to §3.5, RFC 8037 §3.1). The caller has checked that the key
+// allows alg. It does not use go-jose, which would parse the whole JWS a second time.
 func (k *accountKey) verifies(alg string, input, sig []byte) bool {
 	hash := crypto.SHA256
 	switch alg {
@@ -147,6 +157,7 @@ func (k *accountKey) verifies(alg string, input, sig []byte) bool {
 
 	switch p := k.public.(type) {
 	case *ecdsa.PublicKey:
+		// In a JWS the signature is not DER, but r and s side by side, each as long as the curve's field.
 		n := (p.Params().BitSize + 7) / 8
 		return len(sig) == 2*n && ecdsa.Verify(p, h.Sum(nil), new(big.Int).SetBytes(sig[:n]), new(big.Int).SetBytes(sig[n:]))
 	case *rsa.PublicKey:

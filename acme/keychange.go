@@ -10,10 +10,11 @@ import (
 	"chancery/audit"
 )
 
-// keyChange implements RFC 8555 §7.3.5: the old key signs, as payload, the new key's signature over the account's URL and the
+// keyChange implements RFC 8555 §7.3.5. The request is two nested JWSs. The outer one, which Server.authenticate has verified,
+// shows that the account agrees. The inner one shows that the holder of the new key agrees to take over this account from this
 // old key.
-func (s *Server) keyChange(ctx context.Context, q *request) (*reply, error) {
-	inner, err := parseJWS(q.env.content)
+func (s *Server) keyChange(ctx context.Context, req *request) (*reply, error) {
+	inner, err := parseJWS(req.env.content)
 	if err != nil {
 		return nil, err
 	}
@@ -23,7 +24,7 @@ func (s *Server) keyChange(ctx context.Context, q *request) (*reply, error) {
 		return nil, malformed("the inner JWS must contain the new key as jwk (RFC 8555 §7.3.5)")
 	case inner.header.Nonce != "":
 		return nil, malformed("the inner JWS must have no nonce (RFC 8555 §7.3.5)")
-	case inner.header.URL != q.env.header.URL:
+	case inner.header.URL != req.env.header.URL:
 		return nil, malformed("url of the inner JWS must be that of the outer one (RFC 8555 §7.3.5)")
 	}
 
@@ -39,10 +40,10 @@ func (s *Server) keyChange(ctx context.Context, q *request) (*reply, error) {
 		Account string         `json:"account"`
 		OldKey  jsontext.Value `json:"oldKey"`
 	}
-	if err := inner.object(&in); err != nil {
+	if err := inner.decodeObject(&in); err != nil {
 		return nil, err
 	}
-	if in.Account != *q.env.header.KID {
+	if in.Account != *req.env.header.KID {
 		return nil, malformed("account in the inner payload must be the kid of the outer JWS (RFC 8555 §7.3.5)")
 	}
 
@@ -50,43 +51,45 @@ func (s *Server) keyChange(ctx context.Context, q *request) (*reply, error) {
 	if err != nil {
 		return nil, err
 	}
-	if old.thumbprint != q.account.Thumbprint {
+	if old.thumbprint != req.account.Thumbprint {
 		return nil, malformed("oldKey in the inner payload must be the account's current key (RFC 8555 §7.3.5)")
 	}
 
-	if err := s.notBlocked(ctx, next); err != nil {
+	// The new key must pass the checks of a new account's key.
+	if err := s.refuseBlockedKey(ctx, next); err != nil {
 		return nil, err
 	}
-	if err := s.notCertified(ctx, next); err != nil {
+	if err := s.refuseCertifiedKey(ctx, next); err != nil {
 		return nil, err
 	}
 
-	// Its entry stays forever, so it is limited like a new account.
-	id := q.account.ID
-	_, err = s.cfg.Ledger.Append(ctx, act("account key changed", requester(id), id, nil), Spend{Cost: s.limits.newAccountCost(q)},
-		ChangeAccountKey{ID: id, Old: old.thumbprint, Thumbprint: next.thumbprint, JWK: next.json()})
+	// The entry stays in the ledger forever, so a change of key is rate-limited like a new account. The change is a
+	// compare-and-swap on the old key: of two concurrent ones, one fails.
+	id := req.account.ID
+	_, err = s.cfg.Ledger.Append(ctx, ledgerEntry("account key changed", requester(id), id, nil), Spend{Cost: s.limits.newAccountCost(req)},
+		ChangeAccountKey{ID: id, Old: old.thumbprint, Thumbprint: next.thumbprint, JWK: next.jwk()})
 	switch {
 	case errors.Is(err, audit.ErrExists):
-		return nil, s.keyInUse(ctx, q.at, next)
+		return nil, s.keyInUse(ctx, req.dir, next)
 	case errors.Is(err, audit.ErrConflict):
 		p := problem(http.StatusConflict, Malformed,
 			"the account's key was changed, or the account deactivated, concurrently; nothing was changed by this request")
-		p.location = q.at.account(q.account.ID)
+		p.location = req.dir.account(req.account.ID)
 		return nil, p
 	case err != nil:
 		return nil, fmt.Errorf("storing the new key: %w", err)
 	}
 
-	return accountReply(q.at, 0, q.account), nil
+	return accountReply(req.dir, 0, req.account), nil
 }
 
 // keyInUse is the 409 of RFC 8555 §7.3.5.
-func (s *Server) keyInUse(ctx context.Context, at directory, k *accountKey) error {
+func (s *Server) keyInUse(ctx context.Context, dir directory, k *accountKey) error {
 	p := problem(http.StatusConflict, Malformed, "the new key already has an account (see Location); use a fresh key")
-	a, err := s.cfg.Storage.Accounts.ACMEAccountByKey(ctx, at.name, k.thumbprint)
+	a, err := s.cfg.Storage.Accounts.ACMEAccountByKey(ctx, dir.name, k.thumbprint)
 	if err != nil {
 		return fmt.Errorf("reading account: %w", err)
 	}
-	p.location = at.account(a.ID)
+	p.location = dir.account(a.ID)
 	return p
 }

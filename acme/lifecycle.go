@@ -15,28 +15,28 @@ func from(s ...Status) []Status { return s }
 // The complete state machine of RFC 8555 §7.1.6: package dbstore changes a status only through these transitions. In
 // addition, pending and ready orders and pending and valid authorizations expire ([Order.At], [Authz.At]).
 var (
-	// Answered: the client says that its response is in place.
+	// Answered means that the client has said that its response is in place.
 	Answered = Event{Challenge: Arrow{from(Pending), Processing}}
-	// Proved: the validation found it. An order becomes ready with its last authorization.
+	// Proved means that the validation found the response. An order becomes ready with its last authorization.
 	Proved = Event{Challenge: Arrow{from(Processing), Valid}, Authz: Arrow{from(Pending), Valid}, Order: Arrow{from(Pending), Ready}}
-	// Failed: the validation did not. Clients must not wait for other challenges.
+	// Failed means that it did not. The authorization and the order fail at once, so that no client waits for other challenges.
 	Failed = Event{
 		Challenge: Arrow{from(Processing), Invalid},
 		Authz:     Arrow{from(Pending), Invalid},
 		Order:     Arrow{from(Pending, Ready), Invalid},
 	}
-	// GivenUp: the client deactivates an authorization.
+	// GivenUp means that the client has deactivated an authorization.
 	GivenUp = Event{
 		Challenge: Arrow{from(Pending, Processing), Invalid},
 		Authz:     Arrow{from(Pending, Valid), Deactivated},
 		Order:     Arrow{from(Pending, Ready), Invalid},
 	}
-	// Finalized: the certificate's intent is committed.
+	// Finalized means that the certificate's intent is committed.
 	Finalized = Event{Order: Arrow{from(Ready), Processing}}
-	// Issued: the certificate exists.
+	// Issued means that the certificate is recorded.
 	Issued = Event{Order: Arrow{from(Processing), Valid}}
-	// Abandoned: it cannot be issued.
+	// Abandoned means that the certificate cannot be issued.
 	Abandoned = Event{Order: Arrow{from(Ready, Processing), Invalid}}
-	// Left: the client deactivates its account.
+	// Left means that the account was deactivated, by its client or by an administrator.
 	Left = Event{Account: Arrow{from(Valid), Deactivated}}
 )

@@ -14,11 +14,14 @@ import (
 	lru "github.com/hashicorp/golang-lru/v2"
 )
 
-// sourceOf returns the key under which a client is counted: an IPv4 address or an IPv6 /64, which belongs to one customer. It
-// is "", which is not limited, for loopback: a proxy of ours or a test.
+// sourceOf returns the key under which a client is counted: an IPv4 address, or an IPv6 /64, since one host can have a whole /64.
+// For loopback, which is a local proxy or a test, it returns "", which is not limited.
 func sourceOf(r *http.Request) string {
 	ap, err := netip.ParseAddrPort(r.RemoteAddr)
-	if err != nil || ap.Addr().Unmap().IsLoopback() {
+	if err != nil {
+		return ""
+	}
+	if ap.Addr().Unmap().IsLoopback() {
 		return ""
 	}
 	ip := ap.Addr().Unmap().WithZone("")
@@ -42,11 +45,14 @@ type Limits struct {
 	Accounts  int `json:"accounts_per_hour,omitzero"`  // new ones per address (IPv6: /64), except loopback; 1,000
 	Orders    int `json:"orders_per_hour,omitzero"`    // per account; 10,000
 	SameNames int `json:"same_names_per_day,omitzero"` // orders per account with exactly the same names; 1,000
-	// failed validations, after which an account cannot start more, and as many refused finalizations; 1,000
+	// Failures is the number of failed validations after which an account cannot start more; 1,000. Refused finalizations are
+	// counted separately, up to the same number.
 	Failures int `json:"failures_per_hour,omitzero"`
 }
 
-// Charge takes one token from a bucket that holds Size and refills evenly over Per. All nodes share the buckets.
+// Charge takes one token from a token bucket that holds Size and refills evenly over Per. A bucket is one row, shared by all
+// nodes, that holds the time when it is full again. So an exhausted bucket is detected by a read, and a refusal need not cost a
+// write.
 type Charge struct {
 	Bucket    string
 	Size      int
@@ -54,7 +60,7 @@ type Charge struct {
 	Now       time.Time
 	What      string // what is limited, for messages
 	CheckOnly bool   // take nothing, but refuse if nothing is left
-	Always    bool   // refuse nothing
+	Always    bool   // never refuse, even if nothing is left
 }
 
 // Limited is the error of a refused [Charge].
@@ -82,10 +88,11 @@ func period(d time.Duration) string {
 
 // limiter computes what a request costs in each rate limit.
 type limiter struct {
-	cfg     *Config
-	refused *lru.Cache[string, struct{}] // accounts whose orders have hit a limit
+	cfg             *Config
+	limitedAccounts *lru.Cache[string, struct{}] // accounts whose orders have hit a limit
 }
 
+// charge returns the charge for the bucket that the words in of name, or none if size is negative. A size of 0 means usual.
 func (l *limiter) charge(size, usual int, per time.Duration, what string, of ...string) []Charge {
 	if size == 0 {
 		size = usual
@@ -96,31 +103,34 @@ func (l *limiter) charge(size, usual int, per time.Duration, what string, of ...
 	return []Charge{{Bucket: strings.Join(of, " "), Size: size, Per: per, Now: l.cfg.Now(), What: what}}
 }
 
-func (l *limiter) newAccountCost(q *request) []Charge {
-	source := sourceOf(q.http)
+func (l *limiter) newAccountCost(req *request) []Charge {
+	source := sourceOf(req.http)
 	if source == "" {
 		return nil
 	}
-	return l.charge(q.at.Limits.Accounts, 1000, time.Hour, "new accounts from one address", "accounts", q.at.name, source)
+	return l.charge(req.dir.Limits.Accounts, 1000, time.Hour, "new accounts from one address", "accounts", req.dir.name, source)
 }
 
-// orderCost returns what an order costs. Renewals that the CA asked for cost nothing (RFC 9773 §5).
-func (l *limiter) orderCost(q *request, o Order, proofs bool) []Charge {
+// orderCost returns what an order costs. One that replaces a certificate costs nothing (RFC 9773 §5). proofs says whether it
+// needs a validation, which an account with too many failures may not start.
+func (l *limiter) orderCost(req *request, o Order, proofs bool) []Charge {
 	var out []Charge
 	if o.Replaces == "" {
 		names := make([]string, len(o.Names))
 		for i, n := range o.Names {
 			names[i] = n.String()
 		}
+
+		// The same names in another order must fall into the same bucket.
 		slices.Sort(names)
 		sum := sha256.Sum256([]byte(strings.Join(names, ",")))
-		out = append(l.charge(q.at.Limits.Orders, 10000, time.Hour, "orders per account", "orders", o.Account),
-			l.charge(q.at.Limits.SameNames, 1000, 24*time.Hour, "orders per account with exactly the same names",
+		out = append(l.charge(req.dir.Limits.Orders, 10000, time.Hour, "orders per account", "orders", o.Account),
+			l.charge(req.dir.Limits.SameNames, 1000, 24*time.Hour, "orders per account with exactly the same names",
 				"names", o.Account, hex.EncodeToString(sum[:16]))...)
 	}
 
 	if proofs {
-		for _, c := range l.failureCost(q.at, o.Account) {
+		for _, c := range l.failureCost(req.dir, o.Account) {
 			c.CheckOnly = true
 			out = append(out, c)
 		}
@@ -129,8 +139,8 @@ func (l *limiter) orderCost(q *request, o Order, proofs bool) []Charge {
 	return out
 }
 
-func (l *limiter) failureCost(at directory, account string) []Charge {
-	return l.charge(at.Limits.Failures, 1000, time.Hour, "failed validations per account", "failures", account)
+func (l *limiter) failureCost(dir directory, account string) []Charge {
+	return l.charge(dir.Limits.Failures, 1000, time.Hour, "failed validations per account", "failures", account)
 }
 
 // Spend applies the charges of a request that changed nothing else.
@@ -141,8 +151,8 @@ func (Spend) Projection() {}
 
 // finalizeCost returns what a finalization costs if it is refused: the order stays ready, and each attempt may query DNS for
 // a hundred names.
-func (l *limiter) finalizeCost(q *request) []Charge {
-	return l.charge(q.at.Limits.Failures, 1000, time.Hour, "refused finalizations per account", "finalize", q.account.ID)
+func (l *limiter) finalizeCost(req *request) []Charge {
+	return l.charge(req.dir.Limits.Failures, 1000, time.Hour, "refused finalizations per account", "finalize", req.account.ID)
 }
 
 // check refuses early, without a write, what a write would refuse.
@@ -158,7 +168,7 @@ func (l *limiter) check(ctx context.Context, charges []Charge) error {
 
 // checkOrder is check for the accounts that were refused before. For all others the write alone decides, which saves the reads.
 func (l *limiter) checkOrder(ctx context.Context, account string, charges []Charge) error {
-	if _, ok := l.refused.Get(account); !ok {
+	if _, ok := l.limitedAccounts.Get(account); !ok {
 		return nil
 	}
 	return l.check(ctx, charges)

@@ -14,7 +14,7 @@ func manifestMember() *feature.ManifestMember {
 	return &feature.ManifestMember{Name: "acme_accounts", Decode: feature.DecodesAs[manifestAccounts]}
 }
 
-// manifestAccounts are all accounts, so that clients go on renewing after a restore.
+// manifestAccounts are all accounts, which a backup manifest holds so that clients can still renew after a restore.
 type manifestAccounts []manifestAccount
 
 // manifestAccount is an ACME account without its contacts, which are personal data.

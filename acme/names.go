@@ -22,11 +22,11 @@ type Names struct {
 	PrivateOnly bool `json:"private_only,omitzero"`
 }
 
-// maxNames bounds an order; other CAs draw the line there, too.
+// maxNames bounds the names of an order. Other CAs have the same limit.
 const maxNames = 100
 
-// wanted is an identifier of an order as a client sends it.
-type wanted struct {
+// requestedIdentifier is an identifier of an order as a client sends it.
+type requestedIdentifier struct {
 	Identifier
 	// Ancestor is a parent domain, which the client can prove with all subdomains (RFC 9444 §4).
 	Ancestor string `json:"ancestorDomain"`
@@ -34,9 +34,10 @@ type wanted struct {
 	Subdomains bool `json:"subdomainAuthAllowed"`
 }
 
-// parseNames reads the identifiers of an order: canonical, each once, with their
-// ancestors. Every bad one gets a subproblem (RFC 8555 §6.7.1).
-func (pr *prover) parseNames(q *request, ids []wanted) (names []san.Name, ancestors map[san.Name]string, err error) {
+// parseNames checks the identifiers of an order against the policy, and returns them in canonical form and without duplicates.
+// ancestors has the parent domain that the client offers to prove for each, or "". Every identifier that is refused gets a
+// subproblem (RFC 8555 §6.7.1).
+func (pr *prover) parseNames(req *request, ids []requestedIdentifier) (names []san.Name, ancestors map[san.Name]string, err error) {
 	if len(ids) == 0 {
 		return nil, nil, malformed("identifiers must contain at least one name, like {\"type\":\"dns\",\"value\":\"host.example\"}")
 	}
@@ -44,7 +45,7 @@ func (pr *prover) parseNames(q *request, ids []wanted) (names []san.Name, ancest
 		return nil, nil, problem(http.StatusBadRequest, RejectedIdentifier,
 			"the order has %d identifiers; at most %d are allowed in one certificate: split it", len(ids), maxNames)
 	}
-	if len(ids) > 1 && q.at.Attestation != nil {
+	if len(ids) > 1 && req.dir.Attestation != nil {
 		return nil, nil, problem(http.StatusBadRequest, RejectedIdentifier,
 			"this provisioner certifies only devices; order one permanent-identifier and nothing else")
 	}
@@ -52,7 +53,7 @@ func (pr *prover) parseNames(q *request, ids []wanted) (names []san.Name, ancest
 	var bad []*Problem
 	ancestors = map[san.Name]string{}
 	for _, id := range ids {
-		n, p := pr.parseName(q, id.Identifier)
+		n, p := pr.parseName(req, id.Identifier)
 		if p == nil {
 			p = checkAncestor(n, id.Ancestor)
 		}
@@ -86,15 +87,16 @@ func (pr *prover) parseNames(q *request, ids []wanted) (names []san.Name, ancest
 	return nil, nil, all
 }
 
+// checkAncestor checks the ancestorDomain of an identifier, which may be "".
 func checkAncestor(n san.Name, ancestor string) *Problem {
 	if ancestor == "" {
 		return nil
 	}
 
-	a, err := san.Parse(san.DNS, ancestor)
-	suffix, icann := publicsuffix.PublicSuffix(ancestor)
-	if err != nil || a.Value != ancestor || a.Wildcard() || icann && suffix == ancestor || a == n ||
-		!(Authz{Name: a, Subdomains: true}).covers(n) {
+	a, canonical := parseCanonicalDomain(ancestor)
+	above := canonical && a != n
+	covering := above && Authz{Name: a, Subdomains: true}.covers(n)
+	if !covering || isPublicSuffix(ancestor) {
 		return &Problem{
 			Type:   Malformed,
 			Detail: "ancestorDomain must be a lower-case domain above the name, and not a public suffix (RFC 9444 §4)",
@@ -104,18 +106,34 @@ func checkAncestor(n san.Name, ancestor string) *Problem {
 	return nil
 }
 
+// parseCanonicalDomain parses a domain, and reports whether it is written as in a certificate and is not a wildcard.
+func parseCanonicalDomain(s string) (san.Name, bool) {
+	n, err := san.Parse(san.DNS, s)
+	if err != nil {
+		return n, false
+	}
+	return n, n.Value == s && !n.Wildcard()
+}
+
+// isPublicSuffix reports whether a domain is listed in the ICANN section of the Public Suffix List, like com or co.uk.
+func isPublicSuffix(domain string) bool {
+	suffix, icann := publicsuffix.PublicSuffix(domain)
+	return icann && suffix == domain
+}
+
+// plainCharacters are those that an identifier can have and still be echoed as it is.
+const plainCharacters = "0123456789abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ-.:*_"
+
 // safeIdentifier returns an identifier in a form that is safe to echo; a harmless one is unchanged.
 func safeIdentifier(s string) string {
-	plain := strings.IndexFunc(s, func(r rune) bool {
-		return (r < '0' || r > '9') && (r < 'a' || r > 'z') && (r < 'A' || r > 'Z') && !strings.ContainsRune("-.:*_", r)
-	}) < 0
+	plain := strings.TrimLeft(s, plainCharacters) == ""
 	if plain && len(s) <= 253 {
 		return s
 	}
 	return strings.Trim(quote(s), `"`)
 }
 
-// WithoutKind lets a search take a name as lists print it, like device:LAB-7.
+// WithoutKind removes the prefix with which lists print a name, as in device:LAB-7, so that the name can be pasted into a search.
 func WithoutKind(name string) string {
 	kind, value, _ := strings.Cut(name, ":")
 	if slices.Contains([]san.Kind{san.DNS, san.IP, san.Device}, san.Kind(kind)) {
@@ -138,9 +156,10 @@ func parseValue(kind san.Kind, value string) (san.Name, *Problem) {
 	return n, nil
 }
 
-func (pr *prover) parseName(q *request, id Identifier) (san.Name, *Problem) {
-	if q.at.Attestation != nil {
-		return parseDevice(q, id)
+// parseName reads one identifier, and checks that the account may order it and could prove it.
+func (pr *prover) parseName(req *request, id Identifier) (san.Name, *Problem) {
+	if req.dir.Attestation != nil {
+		return parseDevice(req, id)
 	}
 	if id.Type == permanentIdentifier {
 		return san.Name{}, &Problem{
@@ -159,20 +178,21 @@ func (pr *prover) parseName(q *request, id Identifier) (san.Name, *Problem) {
 		return n, p
 	}
 
-	granted := q.at.preapproved(q.account, n)
+	// A pre-approved name is never validated, so it needs neither a reachable address nor a challenge that fits it.
+	granted := req.dir.preapproved(req.account, n)
 	switch {
 	case kind == san.DNS:
-		p = pr.checkDomain(q.at.Names, n)
+		p = pr.checkDomain(req.dir.Names, n)
 	case !granted:
-		p = pr.checkAddress(q.at, n)
+		p = pr.checkAddress(req.dir, n)
 	}
 
 	switch {
 	case p != nil:
 		return n, p
-	case !q.at.permits(q.account, n):
+	case !req.dir.permits(req.account, n):
 		return n, rejected("the policy of this CA does not permit this name")
-	case !granted && len(q.at.methods(n, false)) == 0:
+	case !granted && len(req.dir.challengesFor(n, false)) == 0:
 		return n, rejected(
 			"no challenge of this provisioner can validate the name: a wildcard needs dns-01 (RFC 8555 §7.1.3), " +
 				"an IP address needs http-01 or tls-alpn-01 (RFC 8738)")
@@ -181,8 +201,8 @@ func (pr *prover) parseName(q *request, id Identifier) (san.Name, *Problem) {
 	return n, nil
 }
 
-func (pr *prover) checkAddress(at directory, n san.Name) *Problem {
-	if why := pr.validator.In(at.Validation).Unreachable(n.Addr()); why != "" {
+func (pr *prover) checkAddress(dir directory, n san.Name) *Problem {
+	if why := pr.validator.In(dir.Validation).Unreachable(n.Addr()); why != "" {
 		return rejected("this server does not connect to " + why + ", so it cannot validate the address")
 	}
 	return nil
@@ -190,44 +210,50 @@ func (pr *prover) checkAddress(at directory, n san.Name) *Problem {
 
 func (pr *prover) checkDomain(allowed Names, n san.Name) *Problem {
 	d := host(n)
-	if (d == "localhost" || strings.HasSuffix(d, ".localhost")) && !pr.cfg.Validation.LocalhostToLoopback {
+	localhost := d == "localhost" || strings.HasSuffix(d, ".localhost")
+	if localhost && !pr.cfg.Validation.LocalhostToLoopback {
 		return rejected("names under localhost mean a different machine to every client (RFC 6761 §6.3) and cannot be certified")
 	}
 
-	suffix, icann := publicsuffix.PublicSuffix(d)
 	switch {
 	case n.Wildcard() && !strings.Contains(d, "."):
 		return rejected("a wildcard cannot cover a whole top-level domain")
-	case icann && d == suffix:
+	case isPublicSuffix(d):
 		return rejected("the name is a public suffix, under which others register names")
-	case allowed.PrivateOnly && public(n):
+	case allowed.PrivateOnly && isPublicDomain(n):
 		return rejected("the name is under a public top-level domain; this CA serves private names only")
 	}
 
 	return nil
 }
 
-// public reports whether a domain is below a public top-level domain.
-func public(n san.Name) bool {
+// isPublicDomain reports whether a name is a domain whose public suffix is in the ICANN section of the Public Suffix List.
+func isPublicDomain(n san.Name) bool {
+	if n.Kind != san.DNS {
+		return false
+	}
 	_, icann := publicsuffix.PublicSuffix(host(n))
 	return icann
 }
 
-func (p Names) limitsHosts() bool { return len(p.Permit) > 0 || len(p.Deny) > 0 || p.PrivateOnly }
+func (p Names) limitsHosts() bool { return len(p.Permit)+len(p.Deny) > 0 || p.PrivateOnly }
 
+// permits reports whether a domain or an address may be ordered.
 func (p Names) permits(n san.Name) bool {
-	if p.PrivateOnly && n.Kind == san.DNS && public(n) {
+	if p.PrivateOnly && isPublicDomain(n) {
 		return false
 	}
 
-	for _, e := range p.Deny { // a wildcard must not cover a denied name either
-		if covers(e, n) || n.Wildcard() && strings.HasSuffix(e, "."+host(n)) {
+	for _, e := range p.Deny {
+		// A certificate for *.lab would be good for hsm.lab too, so a wildcard above a denied name is denied.
+		wildcardAbove := n.Wildcard() && strings.HasSuffix(e, "."+host(n))
+		if entryCovers(e, n) || wildcardAbove {
 			return false
 		}
 	}
 
 	for _, e := range p.Permit {
-		if covers(e, n) {
+		if entryCovers(e, n) {
 			return true
 		}
 	}
@@ -235,11 +261,15 @@ func (p Names) permits(n san.Name) bool {
 	return len(p.Permit) == 0
 }
 
-func covers(entry string, n san.Name) bool {
+// entryCovers reports whether a name is in the network, or at or below the domain, of an entry of [Names].
+func entryCovers(entry string, n san.Name) bool {
 	if prefix, err := netip.ParsePrefix(entry); err == nil {
 		return n.Kind == san.IP && prefix.Contains(n.Addr())
 	}
-	return n.Kind == san.DNS && (n.Value == entry || strings.HasSuffix(n.Value, "."+entry))
+	if n.Kind != san.DNS {
+		return false
+	}
+	return n.Value == entry || strings.HasSuffix(n.Value, "."+entry)
 }
 
 func (p Names) check() error {
@@ -247,7 +277,9 @@ func (p Names) check() error {
 		if net, err := netip.ParsePrefix(e); err == nil && !net.Addr().Is4In6() {
 			continue
 		}
-		if n, err := san.Parse(san.DNS, e); err != nil || n.Value != e || n.Wildcard() { // "*.corp" would leave a.corp out
+
+		// Entries are compared as text, so one in another spelling would never match. Nor would "*.corp" match a.corp.
+		if _, canonical := parseCanonicalDomain(e); !canonical {
 			return errors.New("acme: names: " + quote(e) +
 				" is neither a lower-case domain like corp.example nor a network like 10.0.0.0/8")
 		}

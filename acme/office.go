@@ -24,9 +24,9 @@ type Office struct {
 // AccountDeactivated is the audit.TagState of the entry that ends an account.
 const AccountDeactivated = "account deactivated"
 
-// Each change by an administrator, and each end of an account or its key, has an entry in the ledger: it says what was done, by
-// whom and to which object, by the digest of its id.
-func act(state, by, id string, more func(*audit.Fields)) audit.Entry {
+// ledgerEntry returns the entry for a change by an administrator, or for the end of an account or of its key. It says what was
+// done, by whom, and to which object, by the digest of its id. more may add fields.
+func ledgerEntry(state, by, id string, more func(*audit.Fields)) audit.Entry {
 	var f audit.Fields
 	f.Hash(audit.TagSubject, audit.Digest("acme", []byte(id)))
 	f.Text(audit.TagRequester, by)
@@ -51,8 +51,9 @@ func DirectoryURL(publicURL, provisioner string) string {
 	return base + "/directory"
 }
 
-// NewBinding creates an external account key, with Provisioner ("": the default one), Label, Group, Reusable, Creator, Origin
-// and Expires as given. The key is both returned and stored, because it is symmetric. Errors: *Problem, and those of the ledger.
+// NewBinding creates an external account key, with Provisioner ("": the default one), Label, Group, Reusable, Creator, Origin and
+// Expires as given. The secret is stored in clear and not as a hash, because verifying an HMAC needs it. Errors: *Problem, and
+// those of the ledger.
 func (off *Office) NewBinding(ctx context.Context, b Binding) (Binding, error) {
 	if b.Provisioner == "" {
 		b.Provisioner = DefaultProvisioner
@@ -80,12 +81,13 @@ func (off *Office) NewBinding(ctx context.Context, b Binding) (Binding, error) {
 		return Binding{}, malformed("expires must be in the future")
 	}
 
+	// People pass both values on command lines, in base64url, so neither may begin with "-".
 	b.ID = newID()
 	if b.Key, err = base64.RawURLEncoding.DecodeString(randomWord(32)); err != nil {
-		return Binding{}, err
+		return Binding{}, fmt.Errorf("generating the external account key: %w", err)
 	}
 
-	entry := act("binding made", b.Creator, b.ID, func(f *audit.Fields) {
+	entry := ledgerEntry("binding made", b.Creator, b.ID, func(f *audit.Fields) {
 		f.Text(audit.TagPolicyName, b.Provisioner)
 		f.Uint64(audit.TagExpires, uint64(b.Expires.Unix()))
 	})
@@ -96,7 +98,8 @@ func (off *Office) NewBinding(ctx context.Context, b Binding) (Binding, error) {
 	return b, nil
 }
 
-// Permitted returns the domains and networks to which the accounts of an external account key are limited; none: they are not.
+// Permitted returns the domains and networks to which the accounts of an external account key are limited, or none if there is no
+// such list.
 func (off *Office) Permitted(ctx context.Context, b Binding) ([]string, error) {
 	d, err := off.dirs.byName(ctx, b.Provisioner)
 	if err != nil {
@@ -123,7 +126,7 @@ func (off *Office) RevokeBinding(ctx context.Context, id, by string) error {
 	if _, err := off.cfg.Storage.Accounts.ACMEBinding(ctx, id); err != nil {
 		return fmt.Errorf("reading the external account key: %w", err)
 	}
-	_, err := off.cfg.Ledger.Append(ctx, act("binding revoked", by, id, nil), RevokeBinding{ID: id, At: off.cfg.Now()})
+	_, err := off.cfg.Ledger.Append(ctx, ledgerEntry("binding revoked", by, id, nil), RevokeBinding{ID: id, At: off.cfg.Now()})
 	if errors.Is(err, audit.ErrConflict) {
 		return problem(http.StatusConflict, Malformed, "the external account key is already revoked")
 	}
@@ -136,7 +139,7 @@ func (off *Office) Deactivate(ctx context.Context, id, by string) error {
 	if _, err := off.cfg.Storage.Accounts.ACMEAccount(ctx, id); err != nil {
 		return fmt.Errorf("reading account: %w", err)
 	}
-	_, err := off.cfg.Ledger.Append(ctx, act(AccountDeactivated, by, id, nil), DeactivateAccount{ID: id})
+	_, err := off.cfg.Ledger.Append(ctx, ledgerEntry(AccountDeactivated, by, id, nil), DeactivateAccount{ID: id})
 	if errors.Is(err, audit.ErrConflict) {
 		return problem(http.StatusConflict, Malformed, "the account is no longer valid")
 	}
@@ -148,15 +151,25 @@ func CheckWindow(w renewal.Window, now time.Time) error {
 	if !w.End.After(w.Start) || !w.End.After(now) {
 		return malformed("end must be after start, and in the future")
 	}
-	if u, err := url.Parse(w.Why); w.Why != "" &&
-		(err != nil || u.Scheme != "https" && u.Scheme != "http" || u.Host == "" || len(w.Why) > 1000) {
+	if w.Why != "" && !isExplanationURL(w.Why) {
 		return malformed("the explanation must be the URL of a human-readable page, https://…")
 	}
-	if w.Waves < 0 || w.Waves > maxWaves || w.Waves > 1 && w.End.Sub(w.Start)/time.Duration(w.Waves) < time.Minute {
+
+	badCount := w.Waves < 0 || w.Waves > maxWaves
+	tooShort := w.Waves > 1 && w.End.Sub(w.Start)/time.Duration(w.Waves) < time.Minute
+	if badCount || tooShort {
 		return malformed("waves must be at most %d, and each of them at least a minute long", maxWaves)
 	}
 
 	return nil
+}
+
+func isExplanationURL(text string) bool {
+	u, err := url.Parse(text)
+	if err != nil {
+		return false
+	}
+	return isWebURL(u) && len(text) <= 1000
 }
 
 const maxWaves = 1000
@@ -177,29 +190,35 @@ func (off *Office) RenewEarly(
 
 	const what = "renewal pulled forward"
 	if issuer != "" {
-		entry := act(what, by, issuer, func(f *audit.Fields) { f.Text(audit.TagIssuerName, issuer) })
+		entry := ledgerEntry(what, by, issuer, func(f *audit.Fields) { f.Text(audit.TagIssuerName, issuer) })
 		_, err := off.cfg.Ledger.Append(ctx, entry, SetWindow{Issuer: issuer, Window: w, Now: now})
 		return 0, err
 	}
 
 	for {
 		serials, err := next(ctx)
-		if err != nil || len(serials) == 0 {
+		if err != nil {
 			return n, err
+		}
+		if len(serials) == 0 {
+			return n, nil
 		}
 
 		for len(serials) > 0 {
 			part := serials[:min(len(serials), windowBatch)]
 			set := SetWindow{Serials: part, Window: w, Now: now}
+
+			// The whole call gets one entry in the ledger, with its first batch.
 			if n == 0 {
-				_, err = off.cfg.Ledger.Append(ctx, act(what, by, part[0], nil), set)
+				_, err = off.cfg.Ledger.Append(ctx, ledgerEntry(what, by, part[0], nil), set)
 			} else {
 				err = off.cfg.Ledger.Write(ctx, set)
 			}
 			if err != nil {
 				return n, fmt.Errorf("storing the renewal window: %w", err)
 			}
-			n, serials = n+len(part), serials[len(part):]
+			n += len(part)
+			serials = serials[len(part):]
 		}
 	}
 }

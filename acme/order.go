@@ -41,24 +41,25 @@ func optionalTimestamp(t time.Time) string {
 	return timestamp(t)
 }
 
-func (s *Server) orderReply(at directory, status int, o Order) *reply {
-	obj := orderObject{Status: o.At(s.cfg.Now()), Expires: timestamp(o.Expires), Finalize: at.order(o.ID) + "/finalize", Error: o.Error,
+func (s *Server) orderReply(dir directory, status int, o Order) *reply {
+	obj := orderObject{Status: o.At(s.cfg.Now()), Expires: timestamp(o.Expires), Finalize: dir.order(o.ID) + "/finalize", Error: o.Error,
 		Profile: o.Profile, NotBefore: optionalTimestamp(o.NotBefore), NotAfter: optionalTimestamp(o.NotAfter), Replaces: o.Replaces}
 	for _, n := range o.Names {
 		obj.Identifiers = append(obj.Identifiers, identifier(n))
 	}
 
 	for i, a := range o.Authzs {
+		// One authorization with subdomains can serve several names, and is listed once.
 		if slices.Contains(o.Authzs[:i], a) {
 			continue
 		}
-		obj.Authorizations = append(obj.Authorizations, at.url("/authz/%s", a))
+		obj.Authorizations = append(obj.Authorizations, dir.url("/authz/%s", a))
 	}
 
-	rep := &reply{status: status, location: at.order(o.ID)}
+	rep := &reply{status: status, location: dir.order(o.ID)}
 	switch {
 	case obj.Status == Valid:
-		obj.Certificate = at.url("/certificate/%s", o.ID)
+		obj.Certificate = dir.url("/certificate/%s", o.ID)
 	case obj.Status == Processing:
 		rep.retryAfter = time.Second
 	case obj.Status == Invalid && o.Error == nil:
@@ -69,49 +70,53 @@ func (s *Server) orderReply(at directory, status int, o Order) *reply {
 	return rep
 }
 
-// newOrder implements RFC 8555 §7.4. An authorization of the account that is still valid is reused, so that a renewal needs
-// no new proof.
-func (s *Server) newOrder(ctx context.Context, q *request) (*reply, error) {
+// newOrder implements RFC 8555 §7.4, step 2 of the package comment. An authorization of the account that is still valid is
+// reused, so that a renewal needs no new proof.
+func (s *Server) newOrder(ctx context.Context, req *request) (*reply, error) {
 	var in struct {
-		Identifiers []wanted `json:"identifiers"`
-		NotBefore   string   `json:"notBefore"`
-		NotAfter    string   `json:"notAfter"`
-		Profile     string   `json:"profile"`
-		Replaces    string   `json:"replaces"`
+		Identifiers []requestedIdentifier `json:"identifiers"`
+		NotBefore   string                `json:"notBefore"`
+		NotAfter    string                `json:"notAfter"`
+		Profile     string                `json:"profile"`
+		Replaces    string                `json:"replaces"`
 	}
-	if err := q.env.object(&in); err != nil {
+	if err := req.env.decodeObject(&in); err != nil {
 		return nil, err
 	}
 
-	names, ancestors, err := s.prover.parseNames(q, in.Identifiers)
+	names, ancestors, err := s.prover.parseNames(req, in.Identifiers)
 	if err != nil {
 		return nil, err
 	}
 
-	wish := Order{Profile: in.Profile}
-	if wish.NotBefore, wish.NotAfter, err = s.checkOrderOptions(ctx, q.at, in.Profile, in.NotBefore, in.NotAfter); err != nil {
+	asked := Order{Profile: in.Profile}
+	if asked.NotBefore, asked.NotAfter, err = s.checkOrderOptions(ctx, req.dir, in.Profile, in.NotBefore, in.NotAfter); err != nil {
 		return nil, err
 	}
-	if err := s.admitAccount(ctx, []string{q.at.profile(in.Profile)}, q.account.ID); err != nil {
+	if err := s.admitAccount(ctx, []string{req.dir.profile(in.Profile)}, req.account.ID); err != nil {
 		return nil, err
 	}
-	if wish.Replaces, err = s.renewals.replaced(ctx, q, in.Replaces, names); err != nil {
+	if asked.Replaces, err = s.renewals.replacedCertificate(ctx, req, in.Replaces, names); err != nil {
 		return nil, err
 	}
 
-	const tries = 3 // an authorization that was found may be deactivated before the order is stored
+	// An authorization that composeOrder reuses may be deactivated before the order is stored. The write then reports a conflict,
+	// and the order is composed again.
+	const tries = 3
 	for try := 1; ; try++ {
-		p, err := s.composeOrder(ctx, q, wish, names, ancestors)
+		create, err := s.composeOrder(ctx, req, asked, names, ancestors)
 		if err != nil {
 			return nil, err
 		}
 
-		err = s.cfg.Ledger.Write(ctx, p)
+		err = s.cfg.Ledger.Write(ctx, create)
 		if err == nil {
-			return s.orderReply(q.at, http.StatusCreated, p.Order), nil
+			return s.orderReply(req.dir, http.StatusCreated, create.Order), nil
 		}
+
+		// This account's next orders are checked by a read first, so that refusing them costs no write.
 		if errors.As(err, new(*Limited)) {
-			s.limits.refused.Add(q.account.ID, struct{}{})
+			s.limits.limitedAccounts.Add(req.account.ID, struct{}{})
 		}
 
 		if many := (*TooManyOrders)(nil); errors.As(err, &many) {
@@ -121,7 +126,7 @@ func (s *Server) newOrder(ctx context.Context, q *request) (*reply, error) {
 			p.retryAfter = s.retryDelay(many)
 			return nil, p
 		}
-		if errors.Is(err, audit.ErrExists) { // it was created concurrently
+		if errors.Is(err, audit.ErrExists) { // a concurrent order replaces the same certificate
 			return nil, alreadyReplaced()
 		}
 		if !errors.Is(err, audit.ErrConflict) || try == tries {
@@ -141,46 +146,55 @@ const minReuse = time.Hour
 // checkOrderOptions checks what a client asks for besides names: a profile that the provisioner offers, and times that the profile
 // allows.
 func (s *Server) checkOrderOptions(
-	ctx context.Context, at directory, profile, notBefore, notAfter string,
+	ctx context.Context, dir directory, profile, notBefore, notAfter string,
 ) (from, until time.Time, err error) {
-	if _, ok := at.Profiles[profile]; profile != "" && !ok {
+	if _, ok := dir.Profiles[profile]; profile != "" && !ok {
 		return from, until, problem(http.StatusBadRequest, InvalidProfile,
 			"there is no such profile; meta.profiles in the directory lists the available ones; omit it to let the CA choose")
 	}
 
 	for _, t := range []struct {
 		name, text string
-		at         *time.Time
+		into       *time.Time
 	}{{"notBefore", notBefore, &from}, {"notAfter", notAfter, &until}} {
 		if t.text == "" {
 			continue
 		}
-		if *t.at, err = time.Parse(time.RFC3339, t.text); err != nil {
+		if *t.into, err = time.Parse(time.RFC3339, t.text); err != nil {
 			return from, until, malformed("%s must be a time like 2027-01-31T12:00:00Z (RFC 3339)", t.name)
 		}
-		*t.at = t.at.Truncate(time.Second).UTC()
+		*t.into = t.into.Truncate(time.Second).UTC()
 	}
 
 	if from.IsZero() && until.IsZero() {
 		return from, until, nil
 	}
 
-	return from, until, s.cfg.Authority.CheckValidity(ctx, at.profile(profile), from, until)
+	return from, until, s.cfg.Authority.CheckValidity(ctx, dir.profile(profile), from, until)
 }
 
+// composeOrder completes an order with an authorization for each name, and returns the projection that stores it. It writes
+// nothing. The order is ready unless a name needs a challenge.
 func (s *Server) composeOrder(
-	ctx context.Context, q *request, o Order, names []san.Name, ancestors map[san.Name]string,
+	ctx context.Context, req *request, o Order, names []san.Name, ancestors map[san.Name]string,
 ) (CreateOrder, error) {
 	now := s.cfg.Now().UTC().Truncate(time.Second)
-	o.ID, o.Account, o.Provisioner, o.Status, o.Names = newTimedID(), q.account.ID, q.at.name, Ready, names
-	o.Created, o.Expires = s.cfg.Now().UTC(), now.Add(s.cfg.OrderLife)
+	o.ID = newTimedID()
+	o.Account = req.account.ID
+	o.Provisioner = req.dir.name
+	o.Status = Ready
+	o.Names = names
+	o.Created = s.cfg.Now().UTC()
+	o.Expires = now.Add(s.cfg.OrderLife)
 
 	var fresh []Authz
 	for _, n := range names {
-		if q.at.preapproved(q.account, n) {
+		// A pre-approved name gets an authorization that is valid at once. No other order reuses it, so it does not outlive the
+		// approval.
+		if req.dir.preapproved(req.account, n) {
 			a := Authz{
 				ID:      newTimedID(),
-				Account: q.account.ID,
+				Account: req.account.ID,
 				Name:    n,
 				Granted: true,
 				Status:  Valid,
@@ -188,20 +202,24 @@ func (s *Server) composeOrder(
 				Expires: now.Add(s.cfg.OrderLife),
 			}
 
-			fresh, o.Authzs = append(fresh, a), append(o.Authzs, a.ID)
+			fresh = append(fresh, a)
+			o.Authzs = append(o.Authzs, a.ID)
 			continue
 		}
 
-		a, err := s.validAuthz(ctx, q, n, now.Add(minReuse))
+		a, err := s.validAuthz(ctx, req, n, now.Add(minReuse))
 		switch {
 		case err == nil:
-			if a.Expires.Before(o.Expires) { // an order must not outlive its authorizations
+			// An order must not outlive an authorization that it reuses.
+			if a.Expires.Before(o.Expires) {
 				o.Expires = a.Expires.Add(-time.Second)
 			}
 
 		case errors.Is(err, audit.ErrNotFound):
 			o.Status = Pending
-			subdomains := q.at.Subdomains && ancestors[n] != "" && len(q.at.methods(n, true)) > 0
+
+			// If the client offers to prove a parent domain with its subdomains, the authorization is for that domain (RFC 9444).
+			subdomains := ancestors[n] != "" && req.dir.canProveSubdomains(n)
 			if subdomains {
 				n = san.Name{Kind: san.DNS, Value: ancestors[n]}
 			}
@@ -209,7 +227,7 @@ func (s *Server) composeOrder(
 				a = fresh[i] // it proves several names of the order
 				break
 			}
-			a = q.at.newAuthz(q.account.ID, n, subdomains, now, now.Add(s.cfg.OrderLife))
+			a = req.dir.newAuthz(req.account.ID, n, subdomains, now, now.Add(s.cfg.OrderLife))
 			fresh = append(fresh, a)
 
 		default:
@@ -219,80 +237,86 @@ func (s *Server) composeOrder(
 		o.Authzs = append(o.Authzs, a.ID)
 	}
 
-	cost := s.limits.orderCost(q, o, o.Status == Pending)
+	cost := s.limits.orderCost(req, o, o.Status == Pending)
 	return CreateOrder{Order: o, New: fresh, MaxOpen: s.cfg.MaxOpenOrders, Cost: cost}, s.limits.checkOrder(ctx, o.Account, cost)
 }
 
 // newAuthz returns a pending authorization with all challenges that can prove the name.
 func (p *Provisioner) newAuthz(account string, n san.Name, subdomains bool, now, expires time.Time) Authz {
 	a := Authz{ID: newTimedID(), Account: account, Name: n, Subdomains: subdomains, Status: Pending, Created: now, Expires: expires}
-	for _, m := range p.methods(n, subdomains) {
+	for _, m := range p.challengesFor(n, subdomains) {
 		a.Challenges = append(a.Challenges, Challenge{ID: newTimedID(), Authz: a.ID, Type: string(m), Token: newToken(), Status: Pending})
 	}
 	return a
 }
 
-// validAuthz finds an authorization of the account that covers a name, by a proof that the provisioner still accepts.
-func (s *Server) validAuthz(ctx context.Context, q *request, n san.Name, until time.Time) (Authz, error) {
-	if n.Kind == san.Device { // an attestation is about one key, under the roots of one provisioner
+// validAuthz finds an authorization of the account that covers a name until the given time, and was proved by a challenge that
+// the provisioner still accepts. If there is none, the error wraps audit.ErrNotFound.
+func (s *Server) validAuthz(ctx context.Context, req *request, n san.Name, until time.Time) (Authz, error) {
+	// An attestation is never reused, because it is about one key, under the roots of one provisioner.
+	if n.Kind == san.Device {
 		return Authz{}, audit.ErrNotFound
 	}
+
 	var above []string
-	if q.at.Subdomains && n.Kind == san.DNS {
+	if req.dir.Subdomains && n.Kind == san.DNS {
 		for _, up, more := strings.Cut(n.Value, "."); more; _, up, more = strings.Cut(up, ".") {
 			above = append(above, up)
 		}
 	}
-	return s.cfg.Storage.Orders.ACMEValidAuthz(ctx, q.account.ID, n, above, q.at.allowed(), until)
+	return s.cfg.Storage.Orders.ACMEValidAuthz(ctx, req.account.ID, n, above, req.dir.acceptedChallenges(), until)
 }
 
-// ownOrder reads an order of the requesting account.
-func (s *Server) ownOrder(ctx context.Context, q *request) (Order, error) {
-	o, err := s.cfg.Storage.Orders.ACMEOrder(ctx, q.id)
-	if errors.Is(err, audit.ErrNotFound) || err == nil && o.Account != q.account.ID {
+// ownOrder reads the order in the URL. One of another account is treated as if it did not exist.
+func (s *Server) ownOrder(ctx context.Context, req *request) (Order, error) {
+	o, err := s.cfg.Storage.Orders.ACMEOrder(ctx, req.id)
+	if errors.Is(err, audit.ErrNotFound) {
 		return Order{}, noSuch("order")
 	}
 	if err != nil {
 		return Order{}, fmt.Errorf("reading order: %w", err)
 	}
+	if o.Account != req.account.ID {
+		return Order{}, noSuch("order")
+	}
 	return o, nil
 }
 
-func mustBeGet(q *request) error {
-	if !q.asGet() {
+func requirePostAsGet(req *request) error {
+	if !req.isPostAsGet() {
 		return malformed("this URL accepts POST-as-GET only: the payload must be empty (RFC 8555 §6.3)")
 	}
 	return nil
 }
 
 // order handles a POST-as-GET of an order.
-func (s *Server) order(ctx context.Context, q *request) (*reply, error) {
-	if err := mustBeGet(q); err != nil {
+func (s *Server) order(ctx context.Context, req *request) (*reply, error) {
+	if err := requirePostAsGet(req); err != nil {
 		return nil, err
 	}
-	o, err := s.ownOrder(ctx, q)
+	o, err := s.ownOrder(ctx, req)
 	if err != nil {
 		return nil, err
 	}
-	return s.orderReply(q.at, 0, o), nil
+	return s.orderReply(req.dir, 0, o), nil
 }
 
 const ordersPage = 100
 
 // orders serves the list of RFC 8555 §7.1.2.1, newest first.
-func (s *Server) orders(ctx context.Context, q *request) (*reply, error) {
-	if q.id != q.account.ID {
+func (s *Server) orders(ctx context.Context, req *request) (*reply, error) {
+	if req.id != req.account.ID {
 		return nil, noSuch("list of orders")
 	}
-	if err := mustBeGet(q); err != nil {
+	if err := requirePostAsGet(req); err != nil {
 		return nil, err
 	}
 
-	after, err := ParseCursor(q.http.URL.Query().Get("cursor"))
+	after, err := ParseCursor(req.http.URL.Query().Get("cursor"))
 	if err != nil {
 		return nil, err
 	}
-	list, err := s.cfg.Storage.Orders.ACMEOrders(ctx, q.account.ID, after, ordersPage)
+	list, err := s.cfg.Storage.Orders.ACMEOrders(ctx, req.account.ID, after, ordersPage)
 	if err != nil {
 		return nil, fmt.Errorf("listing orders: %w", err)
 	}
@@ -303,12 +327,12 @@ func (s *Server) orders(ctx context.Context, q *request) (*reply, error) {
 	rep := &reply{}
 	for _, o := range list {
 		if o.At(s.cfg.Now()) != Invalid {
-			body.Orders = append(body.Orders, q.at.order(o.ID))
+			body.Orders = append(body.Orders, req.dir.order(o.ID))
 		}
 	}
 
 	if len(list) == ordersPage {
-		next := q.at.account(q.account.ID) + "/orders?cursor=" + list[len(list)-1].Cursor().String()
+		next := req.dir.account(req.account.ID) + "/orders?cursor=" + list[len(list)-1].Cursor().String()
 		rep.links = []string{"<" + next + `>;rel="next"`}
 	}
 	rep.body = body
@@ -332,9 +356,14 @@ func ParseCursor(s string) (Cursor, error) {
 	if s == "" {
 		return Cursor{}, nil
 	}
+
+	const foreign = "the list cursor was not issued by this server; follow the link to the next page"
 	b, err := base64.RawURLEncoding.Strict().DecodeString(s)
-	if err != nil || len(b) != 8+22 || !IsID(string(b[8:])) {
-		return Cursor{}, malformed("the list cursor was not issued by this server; follow the link to the next page")
+	if err != nil {
+		return Cursor{}, malformed(foreign)
+	}
+	if len(b) != 8+22 || !IsID(string(b[8:])) {
+		return Cursor{}, malformed(foreign)
 	}
 	return Cursor{Created: time.UnixMicro(int64(binary.BigEndian.Uint64(b))), ID: string(b[8:])}, nil
 }

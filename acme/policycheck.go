@@ -58,7 +58,7 @@ func (p Names) ImpliedProvisioner(set *policy.Set) ([]byte, error) {
 	return json.Marshal(Provisioner{Names: p})
 }
 
-// review is a change of policies as ACME sees it.
+// review is a proposed change of policies, which ACME checks before the officers vote on it.
 type review struct {
 	*feature.Review
 	names Names // of the default provisioner, until officers define it
@@ -108,7 +108,7 @@ func (r review) checkProvisioners() error {
 		if err != nil {
 			return err
 		}
-		if err := r.checkOrders(r.After, p); err != nil && !r.movesBroken(c.Name, *p) {
+		if err := r.checkOrders(r.After, p); err != nil && !r.onlyChangesIssuerOfBroken(c.Name, *p) {
 			return fmt.Errorf("provisioner %s could issue nothing: %w", c.Name, err)
 		}
 	}
@@ -116,8 +116,9 @@ func (r review) checkProvisioners() error {
 	return nil
 }
 
-// movesBroken reports whether a provisioner fails already and only gets another issuer. A rotation must not stop at that.
-func (r review) movesBroken(name string, next Provisioner) bool {
+// onlyChangesIssuerOfBroken reports whether a provisioner fails already, and the change only gives it another issuer. The
+// rotation of an issuer makes such changes, and must not be refused because of a fault that it did not cause.
+func (r review) onlyChangesIssuerOfBroken(name string, next Provisioner) bool {
 	d, _ := r.Before.Find(PolicyKind, name)
 	old, err := ReadProvisioner(name, d.JSON)
 	if err != nil {
@@ -141,7 +142,8 @@ func provisionerNames(set *policy.Set) []string {
 // stoppedProvisioners says which orders work now and would fail after a change. That may be meant, so it is not refused.
 func (r review) stoppedProvisioners() (warnings []string) {
 	for _, name := range provisionerNames(r.After) {
-		old, next := r.provisioner(r.Before, name), r.provisioner(r.After, name)
+		old := r.provisioner(r.Before, name)
+		next := r.provisioner(r.After, name)
 		if old == nil || next == nil {
 			continue
 		}
@@ -166,9 +168,9 @@ func (r review) droppedNames() []string {
 		return nil
 	}
 
-	denied := func(name string) bool { return slices.Contains(next.Names.Deny, name) }
-	opens := len(r.names.Permit) > 0 && len(next.Names.Permit) == 0
-	if !opens && !slices.ContainsFunc(r.names.Deny, func(name string) bool { return !denied(name) }) {
+	dropsPermit := len(r.names.Permit) > 0 && len(next.Names.Permit) == 0
+	dropsDeny := slices.ContainsFunc(r.names.Deny, func(name string) bool { return !slices.Contains(next.Names.Deny, name) })
+	if !dropsPermit && !dropsDeny {
 		return nil
 	}
 	return []string{"the policy of the default provisioner replaces acme.names of the settings, and lacks its limits"}
@@ -182,7 +184,10 @@ func (r review) admittedDevices() (warnings []string) {
 		}
 
 		next, err := ReadProvisioner(c.Name, c.Document)
-		if err != nil || next.Attestation == nil { // one that is removed lets nobody in
+		if err != nil { // a provisioner that is removed has no document, and lets nobody in
+			continue
+		}
+		if next.Attestation == nil {
 			continue
 		}
 
@@ -199,7 +204,7 @@ func (r review) admittedDevices() (warnings []string) {
 	return warnings
 }
 
-// provisioner returns one as a set of policies has it, or nil. The default one exists without a policy too.
+// provisioner returns a provisioner as a set of policies defines it, or nil. The default one exists without a policy too.
 func (r review) provisioner(set *policy.Set, name string) *Provisioner {
 	d, defined := set.Find(PolicyKind, name)
 	if !defined && name == DefaultProvisioner {
@@ -216,14 +221,15 @@ func (r review) provisioner(set *policy.Set, name string) *Provisioner {
 // checkOrders returns why orders would fail under a set of policies, which have been checked one by one.
 func (r review) checkOrders(set *policy.Set, p *Provisioner) error {
 	for _, name := range p.Offered() {
-		if err := r.checkProfile(set, p, name); err != nil && !refusal.Is(err, refusal.NotFound) { // a profile may list a future issuer
+		// An issuer that is not found is not a fault: a profile may list one that has yet to be created.
+		if err := r.checkProfile(set, p, name); err != nil && !refusal.Is(err, refusal.NotFound) {
 			return err
 		}
 	}
 	return nil
 }
 
-// routeOf returns the way that a profile takes under a set of policies; issuer may be "".
+// routeOf returns the issuer that would sign with a profile under a set of policies, and its constraints. issuer may be "".
 func (r review) routeOf(set *policy.Set, name, issuer string) (ca.Route, error) {
 	profile, err := r.Profile(set, name)
 	if err != nil {
@@ -232,7 +238,7 @@ func (r review) routeOf(set *policy.Set, name, issuer string) (ca.Route, error) 
 	return r.RouteUnder(set)(profile, issuer)
 }
 
-// checkProfile is checkOrders for those with one profile.
+// checkProfile returns why the provisioner's orders with one profile would fail under a set of policies.
 func (r review) checkProfile(set *policy.Set, p *Provisioner, name string) error {
 	profile, err := r.Profile(set, name)
 	if err != nil {
@@ -245,22 +251,26 @@ func (r review) checkProfile(set *policy.Set, p *Provisioner, name string) error
 	}
 
 	var settings ca.IssuerSettings
-	if d, ok := set.Find(ca.IssuerPolicy, issuer); ok && json.Unmarshal(d.JSON, &settings) == nil && settings.Closed {
+	d, defined := set.Find(ca.IssuerPolicy, issuer)
+	hasSettings := defined && json.Unmarshal(d.JSON, &settings) == nil
+	if hasSettings && settings.Closed {
 		return fmt.Errorf("issuer %s is closed; leave the issuer out, or name another one", issuer)
 	}
 	return nil
 }
 
-// escapedConstraints names the profiles whose orders would go to an issuer without the name constraints that bind them now, or, for
-// a profile that is newly offered, bind the provisioner's usual one. Those may be all that limits its names.
+// escapedConstraints warns of each profile whose orders would move to an issuer that lacks the name constraints of the current
+// one. These may be all that limits the provisioner's names.
 func (r review) escapedConstraints() (warnings []string) {
 	for _, name := range provisionerNames(r.After) {
-		old, next := r.provisioner(r.Before, name), r.provisioner(r.After, name)
+		old := r.provisioner(r.Before, name)
+		next := r.provisioner(r.After, name)
 		if old == nil || next == nil {
 			continue
 		}
 
 		for _, profile := range next.Offered() {
+			// A profile that is newly offered is compared with the provisioner's default profile.
 			earlier := old.Offered()[0]
 			if slices.Contains(old.Offered(), profile) {
 				earlier = profile
@@ -280,6 +290,7 @@ func (r review) escapedConstraints() (warnings []string) {
 	return warnings
 }
 
+// keepsConstraints reports whether route has all the name constraints that of has.
 func keepsConstraints(route, of ca.Route) bool {
 	for _, wanted := range of.Constraints {
 		if !slices.ContainsFunc(route.Constraints, func(c *certprofile.Constraints) bool { return reflect.DeepEqual(c, wanted) }) {

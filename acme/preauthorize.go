@@ -22,19 +22,19 @@ func (CreateAuthz) Projection() {}
 
 // newAuthz implements RFC 8555 §7.4.1: a name is proved before there is an order; with subdomainAuthAllowed its subdomains
 // are too (RFC 9444 §4.2).
-func (s *Server) newAuthz(ctx context.Context, q *request) (*reply, error) {
+func (s *Server) newAuthz(ctx context.Context, req *request) (*reply, error) {
 	var in struct {
-		Identifier wanted `json:"identifier"`
-		Subdomains bool   `json:"subdomainAuthAllowed"` // some clients write it here
+		Identifier requestedIdentifier `json:"identifier"`
+		Subdomains bool                `json:"subdomainAuthAllowed"` // some clients write it here
 	}
-	if err := q.env.object(&in); err != nil {
+	if err := req.env.decodeObject(&in); err != nil {
 		return nil, err
 	}
-	if err := s.admitAccount(ctx, q.at.Offered(), q.account.ID); err != nil {
+	if err := s.admitAccount(ctx, req.dir.Offered(), req.account.ID); err != nil {
 		return nil, err
 	}
 
-	names, _, err := s.prover.parseNames(q, []wanted{in.Identifier})
+	names, _, err := s.prover.parseNames(req, []requestedIdentifier{in.Identifier})
 	if p := (*Problem)(nil); errors.As(err, &p) {
 		p.Status = http.StatusForbidden // §7.4.1
 	}
@@ -44,23 +44,25 @@ func (s *Server) newAuthz(ctx context.Context, q *request) (*reply, error) {
 	n := names[0]
 
 	// A client that may not have subdomains gets the name only; the object says which (RFC 9444 §4.2).
-	subdomains := (in.Subdomains || in.Identifier.Subdomains) && q.at.Subdomains && len(q.at.methods(n, true)) > 0
+	wantsSubdomains := in.Subdomains || in.Identifier.Subdomains
+	subdomains := wantsSubdomains && req.dir.canProveSubdomains(n)
 	switch {
 	case n.Wildcard():
 		return nil, malformed(
 			"a wildcard cannot be authorized before its order (RFC 8555 §7.4.1); with subdomainAuthAllowed its domain can")
 	case n.Kind == san.Device:
 		return nil, problem(http.StatusForbidden, Malformed, "a device is attested for one order only; order the certificate")
-	case q.at.preapproved(q.account, n):
+	case req.dir.preapproved(req.account, n):
 		return nil, problem(http.StatusForbidden, Malformed, "the account needs no authorization for this name; order the certificate")
 	}
 
-	if err := s.limits.check(ctx, s.limits.failureCost(q.at, q.account.ID)); err != nil {
+	// An account with too many failed validations may not prepare another. This only reads the limit.
+	if err := s.limits.check(ctx, s.limits.failureCost(req.dir, req.account.ID)); err != nil {
 		return nil, err
 	}
 
 	now := s.cfg.Now().UTC()
-	a := q.at.newAuthz(q.account.ID, n, subdomains, now, now.Add(s.cfg.OrderLife))
+	a := req.dir.newAuthz(req.account.ID, n, subdomains, now, now.Add(s.cfg.OrderLife))
 	err = s.cfg.Ledger.Write(ctx, CreateAuthz{Authz: a, Max: s.cfg.MaxOpenOrders})
 	if many := (*TooManyOrders)(nil); errors.As(err, &many) {
 		p := problem(http.StatusTooManyRequests, RateLimited,
@@ -75,7 +77,8 @@ func (s *Server) newAuthz(ctx context.Context, q *request) (*reply, error) {
 		return nil, fmt.Errorf("storing authorization: %w", err)
 	}
 
-	rep := s.authzReply(q.at, a)
-	rep.status, rep.location = http.StatusCreated, q.at.url("/authz/%s", a.ID)
+	rep := s.authzReply(req.dir, a)
+	rep.status = http.StatusCreated
+	rep.location = req.dir.url("/authz/%s", a.ID)
 	return rep, nil
 }

@@ -61,6 +61,7 @@ type Problem struct {
 	Subproblems []*Problem  `json:"subproblems,omitempty"`
 	Algorithms  []string    `json:"algorithms,omitempty"` // with badSignatureAlgorithm
 
+	// These become headers of the response.
 	retryAfter time.Duration
 	location   string
 	link       string
@@ -104,16 +105,20 @@ func quote(s string) string {
 	const limit = 64
 	cut := ""
 	if len(s) > limit {
-		s, cut = s[:limit], "…"
+		s = s[:limit]
+		cut = "…"
 	}
-	q := strconv.QuoteToASCII(strings.ToValidUTF8(s, "?"))
-	if len(q) > limit+2 {
-		q, cut = strings.TrimRight(q[:limit], `\`)+`"`, "…"
+
+	// Escapes can make the text too long again. A cut inside one must not leave a backslash before the closing quote.
+	quoted := strconv.QuoteToASCII(strings.ToValidUTF8(s, "?"))
+	if len(quoted) > limit+2 {
+		quoted = strings.TrimRight(quoted[:limit], `\`) + `"`
+		cut = "…"
 	}
-	return stripMarkup(q) + cut
+	return stripMarkup(quoted) + cut
 }
 
-// stripMarkup strips characters that could be interpreted as markup.
+// stripMarkup escapes the characters that could be interpreted as markup.
 func stripMarkup(s string) string {
 	return strings.NewReplacer("<", `\x3c`, ">", `\x3e`, "&", `\x26`).Replace(s)
 }
@@ -126,8 +131,8 @@ func noSuch(what string) *Problem {
 
 const retrySoon = 5 * time.Second
 
-// problemFor turns an error into what the client is told; internal says that
-// the operator should be told, too.
+// problemFor turns an error into what the client is told. internal reports whether it is the server's failure, which belongs in
+// the log.
 func problemFor(err error) (p *Problem, internal bool) {
 	var denial *refusal.Error
 	var limited *Limited
@@ -137,7 +142,7 @@ func problemFor(err error) (p *Problem, internal bool) {
 	case errors.As(err, &limited):
 		return limited.problem(), false
 	case errors.As(err, &denial):
-		return refused(denial), false
+		return problemOfRefusal(denial), false
 	}
 
 	told := answer.For(err)
@@ -159,8 +164,8 @@ func retryAfter(c answer.Class) time.Duration {
 	return max(retrySoon, time.Duration(c.RetryAfter())*time.Second)
 }
 
-// refused translates a refusal of the CA.
-func refused(r *refusal.Error) *Problem {
+// problemOfRefusal translates a refusal of the CA into a problem document.
+func problemOfRefusal(r *refusal.Error) *Problem {
 	types := map[refusal.Code]struct {
 		t      ProblemType
 		status int
@@ -174,14 +179,17 @@ func refused(r *refusal.Error) *Problem {
 		refusal.BadReason:         {BadRevocationReason, http.StatusBadRequest},
 		refusal.AlreadyRevoked:    {AlreadyRevoked, http.StatusBadRequest},
 		refusal.NotFound:          {Malformed, http.StatusNotFound},
-		refusal.Unpublished:       {ServerInternal, http.StatusConflict}, // clients repeat a 5xx, and these two last
-		refusal.WrongState:        {ServerInternal, http.StatusConflict},
 		refusal.IssuerUnavailable: {ServerInternal, http.StatusServiceUnavailable},
+
+		// Clients repeat a request after a 5xx. These two do not go away with time, so they get a 409.
+		refusal.Unpublished: {ServerInternal, http.StatusConflict},
+		refusal.WrongState:  {ServerInternal, http.StatusConflict},
 	}
 
 	e, ok := types[r.Code]
 	if !ok {
-		e.t, e.status = Malformed, http.StatusBadRequest
+		e.t = Malformed
+		e.status = http.StatusBadRequest
 	}
 
 	p := &Problem{Type: e.t, Status: e.status, Detail: stripMarkup(r.Detail)}

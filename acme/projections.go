@@ -7,14 +7,17 @@ import (
 	"chancery/acme/validation"
 )
 
-// The state changes. Each is a compare-and-swap: dbstore returns audit.ErrConflict, and changes nothing, if the state it
-// starts from is gone.
+// These are the changes of state, which package dbstore/acme applies. Each is a compare-and-swap: if the rows are not in the state
+// that it starts from, nothing changes and the error is audit.ErrConflict. The conditions that a comment names are checked in the
+// same transaction, so what a handler has read earlier need not be current.
+//
+// A field Cost lists what the change takes from rate limits. If one is exhausted, the error is a [*Limited].
 
-// CreateAccount stores an account; audit.ErrExists if its key has one, audit.ErrConflict if its binding is single-use and
-// already used, or is no longer valid.
+// CreateAccount stores an account. The error is audit.ErrExists if its key already has one, and audit.ErrConflict if its external
+// account key is no longer valid, or is for one account and already used.
 type CreateAccount struct {
 	Account Account
-	Cost    []Charge // a [*Limited] if there is too little left
+	Cost    []Charge
 }
 
 // UpdateContact replaces the contacts of a valid account.
@@ -35,17 +38,16 @@ type ChangeAccountKey struct {
 	JWK        []byte
 }
 
-// CreateOrder stores an order of a valid account with the authorizations that are
-// new. Those of Order.Authzs that are not among them are reused: they must still
-// be the account's, and valid beyond Order.Expires. If the account has MaxOpen open
-// orders already, or would have open ones with more than [NamesPerOpen] times as many
-// names, the error is a [*TooManyOrders]; if another order replaces the same certificate,
-// audit.ErrExists.
+// CreateOrder stores an order of a valid account, together with its new authorizations. The others in Order.Authzs are reused:
+// they must still be the account's, and valid beyond Order.Expires.
+//
+// The error is a [*TooManyOrders] if the account already has MaxOpen open orders, or if these would have more than [NamesPerOpen]
+// times as many names. It is audit.ErrExists if another order replaces the same certificate.
 type CreateOrder struct {
 	Order   Order
 	New     []Authz
-	MaxOpen int      // 0: any number
-	Cost    []Charge // a [*Limited] if there is too little left
+	MaxOpen int // 0: any number
+	Cost    []Charge
 }
 
 // NamesPerOpen is how many names the open orders of an account may have, on average.
@@ -102,9 +104,11 @@ type DeactivateAuthz struct {
 	Error   *Problem // of the orders
 }
 
-// OrderProcessing commits with the intent of a certificate: ready → processing. With Old set it resumes an order whose
-// certificate with that serial was never issued: processing → processing. In both cases account and authorizations must be
-// valid now, and in the first the order unexpired.
+// OrderProcessing commits with the intent of a certificate: ready → processing. Only one of several concurrent finalizations can
+// make that change, so an order gets one certificate. The order must not have expired.
+//
+// With Old set, it resumes an order whose attempt with that serial has failed, and replaces the serial. In both cases the account
+// and all authorizations must be valid at Now.
 type OrderProcessing struct {
 	ID      string
 	Account string
@@ -120,7 +124,7 @@ type OrderValid struct {
 	Serial string
 }
 
-// OrderInvalid fails an order that was processing with this serial, or was ready and has none.
+// OrderInvalid fails an order that is processing with this serial or, if Serial is "", one that is ready.
 type OrderInvalid struct {
 	ID     string
 	Serial string

@@ -9,7 +9,6 @@ import (
 
 	"chancery/acme/validation"
 	"chancery/audit"
-	"chancery/ca/san"
 	"chancery/internal/jsondoc"
 )
 
@@ -38,8 +37,9 @@ type Provisioner struct {
 	Attestation *Attestation `json:"attestation,omitzero"`
 }
 
-// resources are the first path segments below a directory, so no provisioner can have one of these names.
-var resources = map[string]bool{
+// resourceNames are the first path segments below a directory. No provisioner can have one of these names, because its URLs would
+// be those of the default provisioner.
+var resourceNames = map[string]bool{
 	"directory":    true,
 	"new-nonce":    true,
 	"new-account":  true,
@@ -58,7 +58,7 @@ var resources = map[string]bool{
 
 var provisionerName = regexp.MustCompile(`^[a-z0-9]([a-z0-9-]{0,30}[a-z0-9])?$`)
 
-func isProvisionerName(s string) bool { return provisionerName.MatchString(s) && !resources[s] }
+func isProvisionerName(s string) bool { return provisionerName.MatchString(s) && !resourceNames[s] }
 
 // ReadProvisioner reads the JSON of a provisioner, strictly.
 func ReadProvisioner(name string, text []byte) (*Provisioner, error) {
@@ -74,13 +74,13 @@ func ReadProvisioner(name string, text []byte) (*Provisioner, error) {
 	}
 
 	for _, m := range p.Challenges {
-		if !slices.Contains(offered, m) && m != validation.DeviceAttest01 {
-			return nil, fmt.Errorf("challenges: %q is unknown; allowed: %q", audit.Text(string(m), 64), offered)
+		if !slices.Contains(supportedChallenges, m) && m != validation.DeviceAttest01 {
+			return nil, fmt.Errorf("challenges: %q is unknown; allowed: %q", audit.Text(string(m), 64), supportedChallenges)
 		}
 	}
 
 	for _, d := range p.CAA {
-		if n, err := san.Parse(san.DNS, d); err != nil || n.Value != d || n.Wildcard() {
+		if _, canonical := parseCanonicalDomain(d); !canonical {
 			return nil, fmt.Errorf("caa: %q is not a lower-case domain name like ca.example", audit.Text(d, 64))
 		}
 	}
@@ -88,7 +88,7 @@ func ReadProvisioner(name string, text []byte) (*Provisioner, error) {
 	return p, errors.Join(p.Names.check(), p.checkGroups(), p.Validation.Check(), p.checkAttestation())
 }
 
-// profile returns the CA profile for an order, whether or not it names one.
+// profile returns the profile that an order has asked for, or the provisioner's default if that is "".
 func (p *Provisioner) profile(asked string) string {
 	if asked != "" {
 		return asked
@@ -115,6 +115,7 @@ func (ds *directories) provisioner(ctx context.Context, name string) (*Provision
 		return set, nil
 	}
 
+	// The default profile goes into a copy, which leaves the caller's provisioner unchanged.
 	p := *set
 	p.Profile = ds.cfg.Profile
 	return &p, nil

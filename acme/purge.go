@@ -10,24 +10,24 @@ import (
 type purger struct{ cfg *Config }
 
 const (
-	sweepEvery = time.Hour
+	purgeInterval = time.Hour
 	// An order has up to 100 authorizations: few at a time, so that other writes are
 	// not held up.
-	sweepBatch = 10
-	sweepPause = 100 * time.Millisecond
+	purgeBatch = 10
+	purgePause = 100 * time.Millisecond
 )
 
 // run periodically deletes orders that never got a certificate.
 func (p *purger) run(ctx context.Context) {
 	for {
-		pause := sweepEvery
+		pause := purgeInterval
 		switch n, err := p.purge(ctx); {
 		case ctx.Err() != nil:
 			return
 		case err != nil:
 			p.cfg.Log.Warn("acme: expired orders were not deleted", "err", err)
-		case n == sweepBatch:
-			pause = sweepPause
+		case n == purgeBatch: // there may be more
+			pause = purgePause
 		}
 
 		select {
@@ -43,18 +43,18 @@ func (p *purger) run(ctx context.Context) {
 func (p *purger) purge(ctx context.Context) (n int, err error) {
 	now := p.cfg.Now()
 	before := now.Add(-p.cfg.AuthzLife)
-	ids, err := p.cfg.Storage.Backlog.ACMEStaleOrders(ctx, before, sweepBatch)
+	orders, err := p.cfg.Storage.Backlog.ACMEStaleOrders(ctx, before, purgeBatch)
 	if err != nil {
-		return 0, err
+		return 0, fmt.Errorf("listing expired orders: %w", err)
+	}
+	unusedAuthzs, err := p.cfg.Storage.Backlog.ACMEStaleAuthzs(ctx, before, purgeBatch)
+	if err != nil {
+		return 0, fmt.Errorf("listing expired authorizations: %w", err)
 	}
 
-	alone, err := p.cfg.Storage.Backlog.ACMEStaleAuthzs(ctx, before, sweepBatch)
-	if err != nil {
-		return 0, err
-	}
-	if err := p.cfg.Ledger.Write(ctx, PurgeOrders{IDs: ids, Authzs: alone, Before: before, Now: now}); err != nil {
+	if err := p.cfg.Ledger.Write(ctx, PurgeOrders{IDs: orders, Authzs: unusedAuthzs, Before: before, Now: now}); err != nil {
 		return 0, fmt.Errorf("deleting expired orders: %w", err)
 	}
 
-	return max(len(ids), len(alone)), nil
+	return max(len(orders), len(unusedAuthzs)), nil
 }

@@ -16,10 +16,11 @@ type StoredRows interface {
 	ExportAccounts(ctx context.Context, fn func(AccountExport) error) error
 }
 
-// stored is what a database has of ACME.
+// stored backs up and exports ACME's rows.
 type stored struct{ rows StoredRows }
 
-// records says what becomes of ACME's rows when the database is lost.
+// records declares what becomes of ACME's rows when the database is lost. A recovery puts back an older database and repeats what
+// the journal has of the time since. A restore makes a new CA from a backup manifest.
 func records() []fate.Kind {
 	return []fate.Kind{
 		{
@@ -59,7 +60,8 @@ func replayers() map[audit.Op]fate.Replayer {
 	return map[audit.Op]fate.Replayer{audit.OpACME: replayWithdrawal}
 }
 
-// replayWithdrawal repeats the end of an account or of an external account key. Nothing that gives access is repeated.
+// replayWithdrawal repeats, in a recovery, the end of an account or of an external account key. Nothing that gives access is
+// repeated, because no officer has signed it (P12: decisions survive the loss of the database).
 func replayWithdrawal(_ context.Context, e *fate.Entry, report fate.Report) (fate.Change, error) {
 	repeat := func(row audit.Projection, says string) (fate.Change, error) {
 		return fate.Change{Rows: []audit.Projection{row}, Says: says, Optional: true}, nil
@@ -73,7 +75,8 @@ func replayWithdrawal(_ context.Context, e *fate.Entry, report fate.Report) (fat
 		return repeat(row, fmt.Sprintf("ACME account %s is deactivated", row.ID))
 	}
 
-	// The old key must not work, and only the journal vouches for the new one.
+	// After a change of key the old key must not work again, and only the unsigned journal vouches for the new one. So the
+	// account ends.
 	if row, ok := fate.First[ChangeAccountKey](e.Rows); ok {
 		e.Set(audit.TagState, []byte(AccountDeactivated))
 		return repeat(DeactivateAccount{ID: row.ID},

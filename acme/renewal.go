@@ -37,20 +37,26 @@ func (SetWindow) Projection() {}
 // certID names a certificate as clients do (RFC 9773 §4.1).
 func certID(c *x509.Certificate) string {
 	serial := c.SerialNumber.Bytes()
-	if len(serial) > 0 && serial[0]&0x80 != 0 { // as DER encodes it
+
+	// The serial has the bytes of its DER encoding, in which a positive number with the top bit set begins with a zero.
+	if len(serial) > 0 && serial[0]&0x80 != 0 {
 		serial = append([]byte{0}, serial...)
 	}
 	return base64.RawURLEncoding.EncodeToString(c.AuthorityKeyId) + "." + base64.RawURLEncoding.EncodeToString(serial)
 }
 
-// byCertID finds a certificate of this CA.
+// byCertID finds a certificate of this CA by the identifier of RFC 9773 §4.1. If there is none, the error is a [*Problem].
 func (rn *renewals) byCertID(ctx context.Context, id string) (*ca.Certificate, *x509.Certificate, error) {
 	unknown := problem(http.StatusNotFound, Malformed,
 		"this CA has no such certificate; a certificate is identified by its authorityKeyIdentifier and serial number, "+
 			"both in base64url without padding, separated by a dot (RFC 9773 §4.1)")
 	key, number, _ := strings.Cut(id, ".")
 	serial, err := base64.RawURLEncoding.Strict().DecodeString(number)
-	if err != nil || len(serial) == 0 || len(serial) > 21 || len(key) > 64 {
+	if err != nil {
+		return nil, nil, unknown
+	}
+	tooLong := len(serial) > 21 || len(key) > 64
+	if len(serial) == 0 || tooLong {
 		return nil, nil, unknown
 	}
 
@@ -64,7 +70,12 @@ func (rn *renewals) byCertID(ctx context.Context, id string) (*ca.Certificate, *
 	}
 
 	cert, err := certfile.Parse(c.DER)
-	if err != nil || certID(cert) != id { // for some imported certificates only the serial is known
+	if err != nil { // of some imported certificates only the serial is known
+		return nil, nil, unknown
+	}
+
+	// The lookup used only the serial. This compares the authority key identifier too.
+	if certID(cert) != id {
 		return nil, nil, unknown
 	}
 
@@ -82,8 +93,11 @@ func (rn *renewals) renewalInfo(ctx context.Context, id string) (*reply, error) 
 	if err != nil {
 		return nil, err
 	}
-	w.Start, w.End = w.Start.Truncate(time.Second), w.End.Truncate(time.Second)
-	if !w.End.After(w.Start) { // clients could not use it (RFC 9773 §4.2)
+
+	// Rounding can leave an empty window, which clients could not use (RFC 9773 §4.2).
+	w.Start = w.Start.Truncate(time.Second)
+	w.End = w.End.Truncate(time.Second)
+	if !w.End.After(w.Start) {
 		w.End = w.Start.Add(time.Second)
 	}
 
@@ -117,7 +131,9 @@ func (rn *renewals) window(ctx context.Context, c *ca.Certificate, cert *x509.Ce
 	}
 
 	set = set.Wave(c.Serial)
-	if set.Start.After(usual.Start) { // nobody is told to renew later than usual
+
+	// An administrator's window can only bring a renewal forward.
+	if set.Start.After(usual.Start) {
 		usual.Why = set.Why
 		return usual, nil
 	}
@@ -128,10 +144,10 @@ func (rn *renewals) window(ctx context.Context, c *ca.Certificate, cert *x509.Ce
 	return set, nil
 }
 
-// replaced returns the certificate that an order replaces (RFC 9773 §5), or "". If this account cannot renew it, the order is
-// treated and charged like any other: clients name whatever certificate is in their folder, even after a move from another
-// CA, account or directory, and many of them give up when refused.
-func (rn *renewals) replaced(ctx context.Context, q *request, id string, names []san.Name) (string, error) {
+// replacedCertificate returns the certificate that an order replaces (RFC 9773 §5), or "". If this account cannot renew it, the
+// order is treated and charged like any other: clients name whatever certificate is in their folder, even after a move from
+// another CA, account or directory, and many of them give up when refused.
+func (rn *renewals) replacedCertificate(ctx context.Context, req *request, id string, names []san.Name) (string, error) {
 	if id == "" {
 		return "", nil
 	}
@@ -143,7 +159,10 @@ func (rn *renewals) replaced(ctx context.Context, q *request, id string, names [
 	if err != nil {
 		return "", err
 	}
-	if c.Requester != requester(q.account.ID) || !sharesName(c.Names, names) {
+
+	// A replacement is exempt from the limits on orders, so it must really renew a certificate of this account, and only once.
+	ownCertificate := c.Requester == requester(req.account.ID)
+	if !ownCertificate || !sharesName(c.Names, names) {
 		return "", nil
 	}
 

@@ -20,17 +20,18 @@ import (
 
 // revokeCert implements RFC 8555 §7.6. It may be requested by the account that ordered the certificate, by one that holds
 // valid authorizations for all its names, and by anyone who holds the certificate's key.
-func (s *Server) revokeCert(ctx context.Context, q *request) (*reply, error) {
+func (s *Server) revokeCert(ctx context.Context, req *request) (*reply, error) {
 	var in struct {
 		Certificate string         `json:"certificate"`
 		Reason      jsontext.Value `json:"reason"`
 	}
-	if err := q.env.object(&in); err != nil {
+	if err := req.env.decodeObject(&in); err != nil {
 		return nil, err
 	}
 
-	reason := 0                                      // RFC 8555 §7.6: it may be left out
-	if in.Reason != nil && in.Reason.Kind() != 'n' { // null: some clients write every member
+	// The reason may be left out (RFC 8555 §7.6). Clients that write every member send null instead.
+	reason := 0
+	if in.Reason != nil && in.Reason.Kind() != 'n' {
 		var err error
 		if reason, err = strconv.Atoi(string(in.Reason)); err != nil {
 			return nil, problem(http.StatusBadRequest, BadRevocationReason,
@@ -50,24 +51,29 @@ func (s *Server) revokeCert(ctx context.Context, q *request) (*reply, error) {
 
 	unknown := problem(http.StatusNotFound, Malformed, "this CA has not issued this certificate; certificate must be its DER in base64url")
 	c, err := s.cfg.Authority.CertificateByDER(ctx, der)
-	if errors.Is(err, audit.ErrNotFound) || refusal.Is(err, refusal.NotFound) || err == nil && !bytes.Equal(c.DER, der) {
+	if errors.Is(err, audit.ErrNotFound) || refusal.Is(err, refusal.NotFound) {
 		return nil, unknown
 	}
 	if err != nil {
 		return nil, fmt.Errorf("looking up certificate: %w", err)
 	}
 
-	who, err := s.mayRevoke(ctx, q, c)
+	// Anyone can make a certificate with the serial of another's and a key of their own. Only the very bytes that were issued count.
+	if !bytes.Equal(c.DER, der) {
+		return nil, unknown
+	}
+
+	who, err := s.mayRevoke(ctx, req, c)
 	if err != nil {
 		return nil, err
 	}
 
-	// Once requested, a revocation completes even if the client disconnects.
-	ask := revocation.Request{Issuer: c.Issuer, Serial: c.Serial, Reason: ca.Reason(reason), Requester: who, Client: clientOf(q.http)}
+	ask := revocation.Request{Issuer: c.Issuer, Serial: c.Serial, Reason: ca.Reason(reason), Requester: who, Client: clientOf(req.http)}
 	if c.Predecessor {
 		ask.Certificate = c.DER
 	}
 
+	// Once requested, a revocation completes even if the client disconnects.
 	err = s.cfg.Authority.Revoke(context.WithoutCancel(ctx), ask)
 	if err != nil {
 		return nil, fmt.Errorf("revoking: %w", err)
@@ -76,34 +82,37 @@ func (s *Server) revokeCert(ctx context.Context, q *request) (*reply, error) {
 	return &reply{}, nil
 }
 
-func (s *Server) mayRevoke(ctx context.Context, q *request, c *ca.Certificate) (who string, err error) {
-	if q.byJWK {
+// mayRevoke checks that the request's signer may revoke a certificate, and returns the requester that the ledger is to record.
+func (s *Server) mayRevoke(ctx context.Context, req *request, c *ca.Certificate) (who string, err error) {
+	// A request without an account must be signed with the certificate's own key.
+	if req.byJWK {
 		cert, err := certfile.Parse(c.DER)
 		if err != nil {
 			return "", fmt.Errorf("reading certificate %s: %w", c.Serial, err)
 		}
-		if !q.key.equal(cert.PublicKey) {
+		if !req.key.equal(cert.PublicKey) {
 			return "", problem(http.StatusForbidden, Unauthorized,
 				"jwk is not the certificate's key; sign with that key, or with the account's and kid")
 		}
 		return "acme:certificate-key", nil
 	}
 
-	if who = requester(q.account.ID); c.Requester == who {
+	if who = requester(req.account.ID); c.Requester == who {
 		return who, nil
 	}
 
-	view, err := s.resolversOf(ctx, c)
+	// Another account must have proved all the names, in the same view of DNS as the one that ordered them.
+	resolvers, err := s.resolversOf(ctx, c)
 	if err != nil {
 		return "", err
 	}
-	if !slices.Equal(view, q.at.Validation.Resolvers) {
+	if !slices.Equal(resolvers, req.dir.Validation.Resolvers) {
 		return "", problem(http.StatusForbidden, Unauthorized,
 			"the account did not order this certificate, and its authorizations were validated through different name servers")
 	}
 
 	for _, n := range c.Names {
-		_, err := s.validAuthz(ctx, q, n, s.cfg.Now())
+		_, err := s.validAuthz(ctx, req, n, s.cfg.Now())
 		if errors.Is(err, audit.ErrNotFound) {
 			return "", problem(http.StatusForbidden, Unauthorized,
 				"the account neither ordered this certificate nor holds valid authorizations for all its names")
@@ -113,6 +122,7 @@ func (s *Server) mayRevoke(ctx context.Context, q *request, c *ca.Certificate) (
 		}
 	}
 
+	// For a certificate without names, the loop has proved nothing.
 	if len(c.Names) == 0 {
 		return "", problem(http.StatusForbidden, Unauthorized, "the account did not order this certificate")
 	}
@@ -135,7 +145,7 @@ func (s *Server) resolversOf(ctx context.Context, c *ca.Certificate) ([]string, 
 	}
 
 	switch {
-	case errors.Is(err, audit.ErrNotFound), errors.As(err, new(*Problem)): // no more
+	case errors.Is(err, audit.ErrNotFound), errors.As(err, new(*Problem)): // the account or its provisioner no longer exists
 		return nil, nil
 	case err != nil:
 		return nil, fmt.Errorf("looking up the certificate's requester: %w", err)

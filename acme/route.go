@@ -23,7 +23,8 @@ func (p *Provisioner) Offered() []string {
 	return append([]string{standard}, others...)
 }
 
-// Route returns the issuer of the orders with a profile, or why none of them could be finalized. find is [ca.Registry.Route].
+// Route returns the name of the issuer that would sign the provisioner's orders with a profile, or an error that says why none of
+// them could be finalized. The review of policies and the health check use it; issuance does not. find is [ca.Registry.Route].
 func (p *Provisioner) Route(profile *certprofile.Profile, find func(*certprofile.Profile, string) (ca.Route, error)) (string, error) {
 	switch {
 	case !profile.For(certprofile.Requests):
@@ -42,6 +43,7 @@ func (p *Provisioner) Route(profile *certprofile.Profile, find func(*certprofile
 		return route.Issuer, p.Attestation.checkProfile(profile, route.Constraints)
 	}
 
+	// The profile is tried alone first, so that the error says whether it or the issuer is in the way.
 	if !p.Names.anyAllowed(profile.Names.Kinds, []*certprofile.Constraints{&profile.Names.Constraints}) {
 		return route.Issuer, fmt.Errorf("profile %s allows none of the provisioner's names", profile.Name)
 	}
@@ -52,21 +54,25 @@ func (p *Provisioner) Route(profile *certprofile.Profile, find func(*certprofile
 	return route.Issuer, nil
 }
 
-// matchesAnAccount reports whether one of a profile's requesters can be an ACME account. Its ID is that of [newID], and does not
-// name its provisioner.
+// matchesAnAccount reports whether an entry of a profile's requesters can match an ACME account. An account's requester is
+// "acme:" and an ID from [newID], which does not name its provisioner.
 func matchesAnAccount(pattern string) bool {
-	start, open := strings.CutSuffix(pattern, "*")
-	id, ours := strings.CutPrefix(start, requester(""))
-	if !ours {
-		return open && strings.HasPrefix(requester(""), start)
+	start, isPrefix := strings.CutSuffix(pattern, "*")
+	id, forACME := strings.CutPrefix(start, requester(""))
+	if !forACME { // such as "*" or "ac*"
+		return isPrefix && strings.HasPrefix(requester(""), start)
 	}
-	return !strings.ContainsAny(id, "/:.") && (open || len(id) >= 16)
+	if strings.ContainsAny(id, "/:.") {
+		return false
+	}
+	return isPrefix || len(id) >= 16
 }
 
-// anyAllowed reports whether some permitted name of one of the kinds passes all constraints. Domains and networks are either
-// nested or apart, so it is enough to try the ends of each one that some list permits.
+// anyAllowed reports whether some permitted name of one of the kinds passes all constraints. Two domains or networks are either
+// nested or disjoint, so it is enough to try each domain, and both ends of each network, that some list permits.
 func (p Names) anyAllowed(kinds []san.Kind, limits []*certprofile.Constraints) bool {
-	entries := append([]string{"example.internal", "0.0.0.0/0", "::/0"}, p.Permit...) // the first stand for lists that permit all
+	// The first three entries represent a list that permits everything.
+	entries := append([]string{"example.internal", "0.0.0.0/0", "::/0"}, p.Permit...)
 	for _, c := range limits {
 		for _, rule := range c.Permit {
 			entries = append(entries, rule.Value)
@@ -75,8 +81,9 @@ func (p Names) anyAllowed(kinds []san.Kind, limits []*certprofile.Constraints) b
 
 	for _, entry := range entries {
 		for _, n := range samplesOf(entry) {
+			orderable := slices.Contains(kinds, n.Kind) && p.permits(n)
 			refuses := func(c *certprofile.Constraints) bool { return c.Refuses(n) != "" }
-			if slices.Contains(kinds, n.Kind) && p.permits(n) && !slices.ContainsFunc(limits, refuses) {
+			if orderable && !slices.ContainsFunc(limits, refuses) {
 				return true
 			}
 		}
@@ -89,7 +96,8 @@ func (p Names) anyAllowed(kinds []san.Kind, limits []*certprofile.Constraints) b
 func samplesOf(entry string) []san.Name {
 	network, err := netip.ParsePrefix(entry)
 	if err != nil {
-		if strings.HasPrefix(entry, ".") { // only what is below it
+		// A constraint with a leading dot permits only subdomains, so the sample must be one.
+		if strings.HasPrefix(entry, ".") {
 			entry = "a" + entry
 		}
 		return []san.Name{{Kind: san.DNS, Value: entry}}

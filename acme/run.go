@@ -26,19 +26,19 @@ const (
 	rescanInterval = 15 * time.Second
 )
 
-// Run validates challenges, and finishes what a crash or a fault has left in processing. When ctx is done it finishes what it
-// has started and returns nil.
+// Run runs the validations, resumes the challenges and orders that a crash or a fault has left in processing, and purges old
+// orders. When ctx is done it finishes what it has started and returns nil.
 func (s *Server) Run(ctx context.Context) error {
-	s.work.open(ctx)
-	defer s.work.drain()
+	s.validations.open(ctx)
+	defer s.validations.drain()
 
-	var sweeping sync.WaitGroup
-	defer sweeping.Wait()
+	var purging sync.WaitGroup
+	defer purging.Wait()
+	purging.Go(func() { s.purger.run(ctx) })
 
-	sweeping.Go(func() { s.purger.run(ctx) })
 	pause := firstPause
-	others := time.NewTicker(rescanInterval)
-	defer others.Stop()
+	rescan := time.NewTicker(rescanInterval)
+	defer rescan.Stop()
 
 	for {
 		more, err := s.resume(ctx)
@@ -52,18 +52,21 @@ func (s *Server) Run(ctx context.Context) error {
 			pause = firstPause
 		}
 
+		// While work remains, the loop backs off exponentially and ignores wake-ups. Otherwise each request that hits a broken
+		// database would cause another attempt.
 		var timer <-chan time.Time
-		knock := s.again
-		if more { // keep the pause even if requests keep hitting a broken database
-			timer, knock = time.After(pause), nil
+		wake := s.wake
+		if more {
+			timer = time.After(pause)
+			wake = nil
 			pause = min(2*pause, longPause)
 		}
 
 		select {
 		case <-timer:
-		case <-knock:
-		case <-others.C:
-			s.left.listed = false
+		case <-wake:
+		case <-rescan.C:
+			s.leftovers.listed = false
 		case <-ctx.Done():
 			return nil
 		}
@@ -74,14 +77,12 @@ func (s *Server) Run(ctx context.Context) error {
 	}
 }
 
-// leftovers are the orders that this process knows to be left in processing, with the
-// serial of the attempt that ended ("" if it is not known): one that has another serial
-// now is in progress on another node. Those whose intent is open may be in progress, here or on
-// another node, and are left alone.
+// leftovers are the orders that this process knows to be left in processing, and means to resume. Each has the serial of the
+// attempt that ended, or "" if that is not known. If the order has another serial by now, another node has resumed it.
 type leftovers struct {
 	mu     sync.Mutex
-	orders map[string]string
-	listed bool // the results of the last scan are included; used only by Run
+	orders map[string]string // the serial, by the order's ID
+	listed bool              // false makes Run scan the database for more; only Run uses it
 }
 
 func (l *leftovers) add(id, serial string) {
@@ -100,14 +101,14 @@ func (l *leftovers) all() map[string]string {
 
 // markLeftover tells Run of an order that was left in processing with a serial.
 func (s *Server) markLeftover(id, serial string) {
-	s.left.add(id, serial)
+	s.leftovers.add(id, serial)
 	s.resumeSoon()
 }
 
 // resumeSoon makes Run look for what is in processing.
 func (s *Server) resumeSoon() {
 	select {
-	case s.again <- struct{}{}:
+	case s.wake <- struct{}{}:
 	default:
 	}
 }
@@ -119,40 +120,42 @@ func (s *Server) resume(ctx context.Context) (more bool, err error) {
 		return true, fmt.Errorf("listing challenges in processing: %w", err)
 	}
 
+	// Some of these are still being validated. The dispatcher drops those that run here; if one runs on another node, the result
+	// that is stored first counts.
 	more = len(challenges) == resumePage
 	for _, v := range challenges {
-		if !s.work.reserve(v.Account, v.source) {
+		if !s.validations.reserve(v.Account, v.source) {
 			more = true
 			continue
 		}
-		s.work.start(v)
+		s.validations.start(v)
 	}
 
-	if !s.left.listed {
+	if !s.leftovers.listed {
 		orders, err := s.cfg.Storage.Backlog.ACMEProcessingOrders(ctx, resumePage)
 		if err != nil {
 			return true, fmt.Errorf("listing orders in processing: %w", err)
 		}
 		for _, o := range orders {
-			s.left.add(o.ID, o.Serial)
+			s.leftovers.add(o.ID, o.Serial)
 		}
-		s.left.listed = len(orders) < resumePage
+		s.leftovers.listed = len(orders) < resumePage
 	}
 
 	var g errgroup.Group
 	g.SetLimit(8)
 
-	for id, serial := range s.left.all() {
+	for id, serial := range s.leftovers.all() {
 		g.Go(func() error {
-			leave, busy := s.issuing.enter(id)
-			if busy != nil { // a finalize is about to see what became of it: check again
+			unlock, busy := s.issuing.tryLock(id)
+			if busy != nil { // a finalize request has the order; it stays in the list for the next round
 				return nil
 			}
-			defer leave()
+			defer unlock()
 
 			err := s.resumeOrder(ctx, id, serial)
 			if err == nil {
-				s.left.remove(id)
+				s.leftovers.remove(id)
 			}
 
 			return err
@@ -160,16 +163,20 @@ func (s *Server) resume(ctx context.Context) (more bool, err error) {
 	}
 
 	err = g.Wait()
-	return more || !s.left.listed || len(s.left.all()) > 0, err
+	ordersRemain := !s.leftovers.listed || len(s.leftovers.all()) > 0
+	return more || ordersRemain, err
 }
 
-// resumeOrder issues the stored CSR of an order under a new serial. The serial of the previous attempt is spent: its intent
-// was closed as an orphan before the server started.
+// resumeOrder issues the stored CSR of an order under a new serial, or fails the order if that can never succeed. serial is that
+// of the attempt that ended, or "". It is never used again: its intent ends as failed or as an orphan.
+//
+// It returns nil if nothing is left for this node to do, and an error if the order must be tried again.
 func (s *Server) resumeOrder(ctx context.Context, id, serial string) error {
 	if err := ctx.Err(); err != nil {
 		return err
 	}
 
+	// A shutdown does not interrupt an issuance that has begun, which would leave another orphan.
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), issueTime)
 	defer cancel()
 
@@ -177,27 +184,32 @@ func (s *Server) resumeOrder(ctx context.Context, id, serial string) error {
 	if err != nil {
 		return fmt.Errorf("reading order: %w", err)
 	}
-	if o.Status != Processing || serial != "" && o.Serial != serial { // finished, or another node has it
+	finished := o.Status != Processing
+	takenOver := serial != "" && o.Serial != serial
+	if finished || takenOver {
 		return nil
 	}
 
+	// Several nodes may get here at once. OrderProcessing is a compare-and-swap on the old serial, so only one of them signs.
 	var tried string
-	failed := s.protect("resuming order", func() (err error) { tried, err = s.issue(ctx, o, o.CSR, ""); return err })
+	failed := s.recoverPanic("resuming order", func() (err error) { tried, err = s.issue(ctx, o, o.CSR, ""); return err })
 	if failed == nil {
 		s.cfg.Log.Info("acme order resumed", "order", id)
 		return nil
 	}
 
+	// A failure that would recur makes the order invalid, for the reason in why. Any other is tried again later.
 	var denial *refusal.Error
 	var why *Problem
 	switch {
 	case errors.As(failed, &why): // e.g. CAA records that were changed meanwhile
 	case errors.As(failed, &denial) && denial.Code != refusal.IssuerUnavailable:
-		why = refused(denial)
+		why = problemOfRefusal(denial)
 	case errors.Is(failed, errPanic): // it would fail in the same way forever
 		why = problem(http.StatusInternalServerError, ServerInternal,
 			"the server failed to issue the certificate; its log says why; create a new order")
 	case errors.Is(failed, audit.ErrConflict):
+		// The compare-and-swap failed. If the order is unchanged, the cause is its account or one of its authorizations.
 		after, err := s.cfg.Storage.Orders.ACMEOrder(ctx, id)
 		if err != nil {
 			return fmt.Errorf("reading order: %w", err)
@@ -208,18 +220,23 @@ func (s *Server) resumeOrder(ctx context.Context, id, serial string) error {
 		why = problem(http.StatusForbidden, Unauthorized,
 			"the account or an authorization of the order is no longer valid; create a new order")
 	default:
+		// If this attempt committed its intent, the order has the new serial. The next round must not take that for another
+		// node's.
 		if after, err := s.cfg.Storage.Orders.ACMEOrder(ctx, id); err == nil && after.Serial == tried {
-			s.left.add(id, tried)
+			s.leftovers.add(id, tried)
 		}
 		return failed
 	}
 
-	was := o.Serial
+	// The order is failed under the serial that it has now, unless that belongs to another node's attempt.
+	previous := o.Serial
 	if o, err = s.cfg.Storage.Orders.ACMEOrder(ctx, id); err != nil {
 		return fmt.Errorf("reading order: %w", err)
 	}
-	if o.Serial != was && o.Serial != tried && !errors.Is(failed, errPanic) { // a panic does not say which serial it tried
-		return nil // another node has it
+	ours := o.Serial == previous || o.Serial == tried
+	triedUnknown := errors.Is(failed, errPanic)
+	if !ours && !triedUnknown {
+		return nil
 	}
 
 	s.cfg.Log.Warn("acme order could not be resumed", "order", id, "err", failed)
@@ -234,9 +251,9 @@ func (s *Server) resumeOrder(ctx context.Context, id, serial string) error {
 // errPanic stands for a panic that was logged.
 var errPanic = errors.New("panic")
 
-// protect keeps a panic from ending the process: what Run works on is still there after the restart, so one poisoned object
-// would cause a crash loop.
-func (s *Server) protect(what string, f func() error) (err error) {
+// recoverPanic runs f, and turns a panic into errPanic. What Run works on is still in the database after a restart, so one object
+// that makes it panic would otherwise cause a crash loop.
+func (s *Server) recoverPanic(what string, f func() error) (err error) {
 	defer func() {
 		if v := recover(); v != nil {
 			s.cfg.Log.Error("acme: panic", "at", what, "err", fmt.Sprint(v), "stack", string(debug.Stack()))
@@ -246,35 +263,37 @@ func (s *Server) protect(what string, f func() error) (err error) {
 	return f()
 }
 
-// failureCost returns what a failed validation costs.
+// failureCost returns what a failed validation takes from the account's rate limit. The charge never refuses, because the failure
+// must be stored even if the limit is exhausted.
 func (s *Server) failureCost(ctx context.Context, v PendingValidation) []Charge {
-	at, err := s.dirs.byName(ctx, v.Provisioner)
+	dir, err := s.dirs.byName(ctx, v.Provisioner)
 	if err != nil {
 		return nil
 	}
-	cost := s.limits.failureCost(at, v.Account)
+	cost := s.limits.failureCost(dir, v.Account)
 	for i := range cost {
 		cost[i].Always = true
 	}
 	return cost
 }
 
-// runValidation runs one validation and stores its result. It reports false if the result could not be stored.
+// runValidation runs one validation and stores its result: step 4 of the package comment. It reports false if the server itself
+// failed, so that the validation must be repeated.
 func (s *Server) runValidation(ctx context.Context, v PendingValidation) bool {
 	a, err := s.cfg.Storage.Orders.ACMEAuthzByChallenge(ctx, v.Challenge.ID)
 	if err != nil {
 		s.cfg.Log.Error("acme validation must wait", "challenge", v.Challenge.ID, "err", err)
 		return false
 	}
-	if !a.awaits(v.Challenge.ID) { // decided since it was queued
+	if !a.isDecidableBy(v.Challenge.ID) { // the authorization was decided while this waited in the queue
 		return true
 	}
 
-	var p *Problem
 	var r validation.Report
-	err = s.protect("validation", func() (err error) { r, err = s.prover.check(ctx, v); return err })
+	err = s.recoverPanic("validation", func() (err error) { r, err = s.prover.validate(ctx, v); return err })
 
-	p = failed(r.Failure)
+	// A panic would recur, so it fails the challenge. An error, such as a policy that cannot be read, decides nothing.
+	p := problemOfFailure(r.Failure)
 	switch {
 	case errors.Is(err, errPanic):
 		p = problem(http.StatusInternalServerError, ServerInternal, "the server failed to validate the name; its log says why")
@@ -298,7 +317,9 @@ func (s *Server) runValidation(ctx context.Context, v PendingValidation) bool {
 		result = ChallengeInvalid{ID: c.ID, Authz: c.Authz, Steps: r.Steps, Error: p, Cost: s.failureCost(ctx, v)}
 	}
 
-	err = v.late.write(ctx, s.cfg.Ledger, result)
+	// One transaction changes the challenge, its authorization and the order. A crash before it loses only the work of
+	// validating.
+	err = v.start.write(ctx, s.cfg.Ledger, result)
 	switch {
 	case err == nil:
 		s.cfg.Log.Debug("acme validation", "challenge", c.ID, "name", v.Name, "ok", p == nil)

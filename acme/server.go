@@ -18,9 +18,10 @@ import (
 	"chancery/ca"
 )
 
-// Config of a [Server].
+// Config is the configuration of a [Server].
 type Config struct {
-	PublicURL string // https://ca.example, without a path: every URL begins with it
+	// PublicURL is like https://ca.example, without a path. Every URL that the server gives out begins with it.
+	PublicURL string
 	// EarlierURLs are previous values of PublicURL. Clients keep the account URLs that began with them.
 	EarlierURLs []string
 	Profile     string // ca profile of every certificate; "": tls-server
@@ -29,15 +30,17 @@ type Config struct {
 	Storage     Storage
 	NonceKey    []byte // 32 random bytes, the same on all nodes and after restarts
 
-	Admission *Admission // nil: a profile refuses only when an order is finalized
+	// Admission refuses accounts and orders early. If it is nil, a profile refuses only when an order is finalized.
+	Admission *Admission
 	// CheckKey is [credential.Checker.CheckKey].
 	CheckKey func(ctx context.Context, spki [32]byte, key crypto.PublicKey) error
 	// Creator returns the creator of an external account key with the roles that it has now, or admin.ErrAccessEnded.
 	Creator func(context.Context, admin.Creator) (admin.Principal, error)
 
+	// Names limits the default provisioner until officers define it.
 	Names Names
-	// Provisioner returns a provisioner that officers have put into force, or nil; the default one replaces Profile and
-	// Names.
+	// Provisioner returns a provisioner that officers have put into force, or nil. If they define the default one, it replaces
+	// Names, and Profile if it names one.
 	Provisioner func(ctx context.Context, name string) (*Provisioner, error)
 	Validation  validation.Config
 
@@ -57,20 +60,20 @@ type Config struct {
 type Server struct {
 	Office *Office
 
-	cfg      *Config
-	dirs     *directories
-	limits   *limiter
-	prover   *prover
-	renewals *renewals
-	purger   *purger
-	routes   map[string]endpoint
-	nonces   *nonces
-	keys     *keyCache
-	issued   *lru.Cache[string, *ca.Certificate] // by serial, until it is downloaded
-	work     *dispatcher
-	issuing  flights
-	left     leftovers
-	again    chan struct{} // something was left in processing: Run looks for it
+	cfg         *Config
+	dirs        *directories
+	limits      *limiter
+	prover      *prover
+	renewals    *renewals
+	purger      *purger
+	routes      map[string]endpoint
+	nonces      *nonces
+	keys        *keyCache
+	issued      *lru.Cache[string, *ca.Certificate] // by serial, until it is downloaded
+	validations *dispatcher
+	issuing     issuanceLocks
+	leftovers   leftovers
+	wake        chan struct{} // wakes Run when something was left in processing
 }
 
 // New checks cfg and makes a server.
@@ -81,7 +84,7 @@ func New(cfg Config) (*Server, error) {
 	}
 
 	switch {
-	case cfg.Authority == nil || cfg.Ledger == nil || cfg.Storage == (Storage{}):
+	case cfg.Authority == nil, cfg.Ledger == nil, cfg.Storage == (Storage{}):
 		return nil, errors.New("acme: Authority, Ledger and Storage must be set")
 	case len(cfg.NonceKey) != 32:
 		return nil, errors.New("acme: NonceKey must have 32 bytes")
@@ -110,13 +113,13 @@ func New(cfg Config) (*Server, error) {
 	s := &Server{
 		cfg:      &cfg,
 		dirs:     &directories{cfg: &cfg, base: present.base},
-		limits:   &limiter{&cfg, newRecent[struct{}](4096)},
+		limits:   &limiter{&cfg, newLRU[struct{}](4096)},
 		renewals: &renewals{&cfg},
 		purger:   &purger{&cfg},
 		nonces:   newNonces(cfg.NonceKey, cfg.Now),
 		keys:     newKeyCache(4096),
-		issued:   newRecent[*ca.Certificate](1024),
-		again:    make(chan struct{}, 1),
+		issued:   newLRU[*ca.Certificate](1024),
+		wake:     make(chan struct{}, 1),
 	}
 
 	for _, text := range cfg.EarlierURLs {
@@ -139,26 +142,26 @@ func New(cfg Config) (*Server, error) {
 		return nil, err
 	}
 
-	s.work = newDispatcher(s.runValidation, func() { time.AfterFunc(firstPause, s.resumeSoon) })
+	s.validations = newDispatcher(s.runValidation, func() { time.AfterFunc(firstPause, s.resumeSoon) })
 	s.issuing.m = map[string]chan struct{}{}
-	s.left.orders = map[string]string{}
+	s.leftovers.orders = map[string]string{}
 	s.routes = s.endpoints()
 	return s, nil
 }
 
-// request is a verified request.
+// request is a POST whose signature has been verified and whose nonce is spent. Only Server.authenticate makes one.
 type request struct {
 	http    *http.Request
-	at      directory
-	id      string  // of the object in the URL
-	account Account // the requester, if signed with kid
-	key     *accountKey
-	byJWK   bool
+	dir     directory   // of the provisioner in the URL
+	id      string      // of the object in the URL
+	account Account     // the requester, if signed with kid
+	key     *accountKey // that signed the request
+	byJWK   bool        // the request carries its key instead of an account's URL, so account is empty
 	env     *envelope
 }
 
-// asGet reports whether this is a POST-as-GET (RFC 8555 §6.3).
-func (q *request) asGet() bool { return len(q.env.content) == 0 }
+// isPostAsGet reports whether this is a POST-as-GET (RFC 8555 §6.3), an authenticated read.
+func (req *request) isPostAsGet() bool { return len(req.env.content) == 0 }
 
 // reply is what a handler returns.
 type reply struct {
@@ -170,15 +173,16 @@ type reply struct {
 	body        any    // []byte is sent unchanged
 }
 
-// signer says whose signature an endpoint requires (RFC 8555 §6.2).
+// signer says how a request to an endpoint must name its key (RFC 8555 §6.2).
 type signer int
 
 const (
-	byKID signer = iota
-	byJWK
+	byKID signer = iota // by the URL of an account
+	byJWK               // by the public key itself
 	byEither
 )
 
+// endpoint is a resource that takes a signed POST.
 type endpoint struct {
 	signer signer
 	post   func(context.Context, *request) (*reply, error)
@@ -186,8 +190,8 @@ type endpoint struct {
 
 func (s *Server) endpoints() map[string]endpoint {
 	return map[string]endpoint{
-		"directory":           {byKID, s.shownDirectory},
-		"new-nonce":           {byKID, s.shownNonce},
+		"directory":           {byKID, s.postAsGetDirectory},
+		"new-nonce":           {byKID, s.postAsGetNonce},
 		"new-account":         {byJWK, s.newAccount},
 		"account/{id}":        {byKID, s.account},
 		"account/{id}/orders": {byKID, s.orders},
@@ -217,17 +221,19 @@ func (s *Server) route(path string) (e endpoint, id string, ok bool) {
 // Handler serves everything below /acme/.
 func (s *Server) Handler() http.Handler { return http.HandlerFunc(s.serve) }
 
+// serve answers the few requests that need no signature, and passes all others to Server.post.
 func (s *Server) serve(w http.ResponseWriter, r *http.Request) {
 	path, _ := strings.CutPrefix(r.URL.EscapedPath(), "/acme/")
-	at, path, err := s.dirs.fromPath(r.Context(), path)
+	dir, path, err := s.dirs.fromPath(r.Context(), path)
 	if err != nil {
-		s.fail(w, r, at, nil, err)
+		s.writeProblem(w, r, dir, nil, err)
 		return
 	}
 
 	get := r.Method == http.MethodGet || r.Method == http.MethodHead
+	getOrPost := path == "directory" || path == "new-nonce"
 	var rep *reply
-	var q *request
+	var req *request
 	switch e, id, ok := s.route(path); {
 	case r.Method == http.MethodOptions: // CORS preflight
 		w.Header().Set("Access-Control-Allow-Methods", "GET, HEAD, POST")
@@ -236,7 +242,7 @@ func (s *Server) serve(w http.ResponseWriter, r *http.Request) {
 		rep = &reply{status: http.StatusNoContent}
 	case path == "directory" && get: // RFC 8555 §7.1.1
 		var object []byte
-		object, err = s.dirs.object(at)
+		object, err = s.dirs.encodeDirectory(dir)
 		rep = &reply{body: object}
 	case path == "new-nonce" && get: // RFC 8555 §7.2
 		rep = &reply{status: http.StatusNoContent}
@@ -249,19 +255,19 @@ func (s *Server) serve(w http.ResponseWriter, r *http.Request) {
 		err = notAllowed("GET, HEAD")
 	case !ok:
 		err = s.dirs.notFound()
-	case r.Method != http.MethodPost && (path == "directory" || path == "new-nonce"):
+	case r.Method != http.MethodPost && getOrPost:
 		err = notAllowed("GET, HEAD, POST")
 	case r.Method != http.MethodPost:
 		err = notAllowed("POST")
 	default:
-		rep, q, err = s.post(r, at, e, id)
+		rep, req, err = s.post(r, dir, e, id)
 	}
 
 	if err != nil {
-		s.fail(w, r, at, q, err)
+		s.writeProblem(w, r, dir, req, err)
 		return
 	}
-	s.writeReply(w, at, rep)
+	s.writeReply(w, dir, rep)
 }
 
 func notAllowed(allow string) *Problem {
@@ -271,18 +277,19 @@ func notAllowed(allow string) *Problem {
 }
 
 // post verifies a request and runs its endpoint.
-func (s *Server) post(r *http.Request, at directory, e endpoint, id string) (*reply, *request, error) {
-	q, err := s.authenticate(r, at, e.signer)
+func (s *Server) post(r *http.Request, dir directory, e endpoint, id string) (*reply, *request, error) {
+	req, err := s.authenticate(r, dir, e.signer)
 	if err != nil {
 		return nil, nil, err
 	}
-	q.id = id
-	rep, err := e.post(r.Context(), q)
-	return rep, q, err
+	req.id = id
+	rep, err := e.post(r.Context(), req)
+	return rep, req, err
 }
 
-// authenticate implements RFC 8555 §6.2 to §6.5. The nonce is spent last, so that only holders of the key can spend one.
-func (s *Server) authenticate(r *http.Request, at directory, want signer) (*request, error) {
+// authenticate implements RFC 8555 §6.2 to §6.5. It checks the form of the JWS, its URL, its nonce and its signature, and then
+// that the account and the key may still be used.
+func (s *Server) authenticate(r *http.Request, dir directory, want signer) (*request, error) {
 	body, err := readBody(r)
 	if err != nil {
 		return nil, err
@@ -291,51 +298,60 @@ func (s *Server) authenticate(r *http.Request, at directory, want signer) (*requ
 	if err != nil {
 		return nil, err
 	}
-	if !s.dirs.isURL(r, env.header.URL) {
+
+	// The signed URL keeps a request for one resource or server from being sent to another.
+	if !s.dirs.isRequestURL(r, env.header.URL) {
 		return nil, problem(http.StatusUnauthorized, Unauthorized,
 			"url in the protected header must be exactly the URL of the request, as this server wrote it (RFC 8555 §6.4); "+
 				"all its URLs begin with %s/", s.dirs.base)
 	}
-	if _, err := decode64("nonce", env.header.Nonce); err != nil { // RFC 8555 §6.5.2: not badNonce
+
+	// A nonce that is not base64url is malformed, and not a badNonce (RFC 8555 §6.5.2).
+	if _, err := decode64("nonce", env.header.Nonce); err != nil {
 		return nil, err
 	}
-	spend, ok := s.nonces.check(env.header.Nonce)
+	requestNonce, ok := s.nonces.check(env.header.Nonce)
 	if !ok {
 		return nil, badNonce()
 	}
-	q := &request{http: r, at: at, env: env, byJWK: env.header.KID == nil}
+
+	req := &request{http: r, dir: dir, env: env, byJWK: env.header.KID == nil}
 	switch {
-	case q.byJWK && want == byKID:
+	case req.byJWK && want == byKID:
 		return nil, malformed("this URL needs kid, the account's URL, instead of jwk (RFC 8555 §6.2)")
-	case !q.byJWK && want == byJWK:
+	case !req.byJWK && want == byJWK:
 		return nil, malformed("this URL needs jwk instead of kid (RFC 8555 §6.2)")
-	case q.byJWK:
-		q.key, err = parseKey(env.header.JWK)
+	case req.byJWK:
+		req.key, err = parseKey(env.header.JWK)
 	default:
-		err = s.resolveKID(r.Context(), q)
+		err = s.resolveKID(r.Context(), req)
 	}
 	if err != nil {
 		return nil, err
 	}
-	if err := env.verify(q.key); err != nil {
+	if err := env.verify(req.key); err != nil {
 		return nil, err
 	}
-	if !s.nonces.spend(spend) {
+
+	// The nonce is spent only after the signature has verified, so that a forged request neither uses one up nor costs memory.
+	if !s.nonces.spend(requestNonce) {
 		return nil, badNonce()
 	}
-	if !q.byJWK && q.account.Status != Valid { // RFC 8555 §7.3.6: 401
+
+	// A deactivated account gets 401, whatever it asks for (RFC 8555 §7.3.6).
+	if !req.byJWK && req.account.Status != Valid {
 		return nil, problem(http.StatusUnauthorized, Unauthorized, "the account is %s and cannot be used any more; register another key",
-			q.account.Status)
+			req.account.Status)
 	}
 
 	// A blocked key can do one thing: have its own certificates revoked (RFC 8555 §7.6), the only request that takes either form.
-	revokesOwnCertificate := q.byJWK && want != byJWK
+	revokesOwnCertificate := req.byJWK && want != byJWK
 	if !revokesOwnCertificate {
-		if err := s.notBlocked(r.Context(), q.key); err != nil {
+		if err := s.refuseBlockedKey(r.Context(), req.key); err != nil {
 			return nil, err
 		}
 	}
-	return q, nil
+	return req, nil
 }
 
 func badNonce() *Problem {
@@ -345,23 +361,30 @@ func badNonce() *Problem {
 		nonceLife)
 }
 
-func (s *Server) resolveKID(ctx context.Context, q *request) error {
+// resolveKID sets the account and the key of a request from its kid. The signature is not verified yet.
+func (s *Server) resolveKID(ctx context.Context, req *request) error {
 	unknown := func() error {
 		return problem(http.StatusBadRequest, AccountDoesNotExist,
 			"kid must be the URL of an account on this server, as returned by newAccount in Location")
 	}
-	id, err := q.at.accountID(*q.env.header.KID)
+	id, err := req.dir.accountID(*req.env.header.KID)
 	if err != nil {
 		return unknown()
 	}
 
-	if q.account, err = s.cfg.Storage.Accounts.ACMEAccount(ctx, id); errors.Is(err, audit.ErrNotFound) ||
-		err == nil && q.account.Provisioner != q.at.name {
+	req.account, err = s.cfg.Storage.Accounts.ACMEAccount(ctx, id)
+	if errors.Is(err, audit.ErrNotFound) {
 		return unknown()
-	} else if err != nil {
+	}
+	if err != nil {
 		return fmt.Errorf("reading account: %w", err)
 	}
 
-	q.key, err = s.keys.get(q.account)
+	// An account exists only for its own provisioner. Otherwise a client could register with a lenient one and order from a strict one.
+	if req.account.Provisioner != req.dir.name {
+		return unknown()
+	}
+
+	req.key, err = s.keys.get(req.account)
 	return err
 }

@@ -33,15 +33,15 @@ const (
 // Account is a registered key (RFC 8555 §7.1.2).
 type Account struct {
 	ID          string   // 22 base64url characters, like every id here
-	Provisioner string   // whose directory created it; it is valid only there
+	Provisioner string   // in whose directory it was created; it is valid only there
 	Thumbprint  string   // RFC 7638, SHA-256, base64url; unique per provisioner
 	JWK         []byte   // the public key as JSON
 	Contact     []string // mailto: URLs
 	Status      Status   // valid, deactivated, revoked
 	TermsAgreed bool
 	Created     time.Time
-	Binding     string // that it was made with, or ""
-	Group       string // of the provisioner, or ""
+	Binding     string // the ID of the external account key that it was created with, or ""
+	Group       string // that key's group in the provisioner, or ""
 }
 
 // Order is a request for one certificate (RFC 8555 §7.1.3).
@@ -67,7 +67,9 @@ type Order struct {
 
 // At returns the status at a moment: an order not finalized in time is invalid.
 func (o Order) At(now time.Time) Status {
-	if (o.Status == Pending || o.Status == Ready) && !now.Before(o.Expires) {
+	open := o.Status == Pending || o.Status == Ready
+	expired := !now.Before(o.Expires)
+	if open && expired {
 		return Invalid
 	}
 	return o.Status
@@ -126,8 +128,8 @@ type PendingValidation struct {
 	Thumbprint  string // of the account's key
 	Name        san.Name
 
-	source string     // who asked for it, see sourceOf; "" after a restart
-	late   *lateStart // nil if the challenge is stored as processing
+	source string         // the address that asked for it, see sourceOf; "" if Run resumed it
+	start  *deferredStart // nil if Run resumed it: the challenge is then stored as processing already
 }
 
 // Authority issues and revokes. [FromCA] adapts package ca's authority.
@@ -161,7 +163,7 @@ type Ledger interface {
 	Write(ctx context.Context, p ...audit.Projection) error
 	// Append is Write with an entry of its own.
 	Append(ctx context.Context, e audit.Entry, p ...audit.Projection) (audit.Appended, error)
-	// Refused counts what policy or authentication refused. It neither waits nor fails.
+	// Refused counts a request that policy or authentication refused. It neither waits nor fails.
 	Refused(r audit.Refusal)
 }
 
@@ -193,8 +195,9 @@ type OrderRows interface {
 	ACMEAuthzs(ctx context.Context, ids ...string) ([]Authz, error)
 	// ACMEAuthzByChallenge returns the authorization that a challenge belongs to.
 	ACMEAuthzByChallenge(ctx context.Context, challenge string) (Authz, error)
-	// ACMEValidAuthz returns an authorization of the account for the name, or for one of the parent domains including
-	// subdomains, that is valid until after the given time, without its challenges. It was proved by one of the methods.
+	// ACMEValidAuthz returns an authorization of the account, without its challenges, that is valid until after the given time. It is
+	// for the name itself, or for one of the domains in above together with its subdomains. It was proved by one of the methods, so
+	// a pre-approved authorization, which has no challenge, is never returned.
 	ACMEValidAuthz(
 		ctx context.Context, account string, name san.Name, above []string, by []validation.Method, until time.Time,
 	) (Authz, error)
@@ -213,8 +216,8 @@ type BacklogRows interface {
 	// ACMEStaleAuthzs lists authorizations that no order asked for or uses and that expired
 	// before the given time.
 	ACMEStaleAuthzs(ctx context.Context, before time.Time, limit int) ([]string, error)
-	// ACMEProcessingOrders lists orders that a crash or a fault left in processing: the
-	// intent of their attempt is not open.
+	// ACMEProcessingOrders lists orders that a crash or a fault left in processing. It leaves out those whose intent is still
+	// open, because some node may be issuing them.
 	ACMEProcessingOrders(ctx context.Context, limit int) ([]Order, error)
 	// ACMEProcessingChallenges lists challenges whose validation has no result yet.
 	ACMEProcessingChallenges(ctx context.Context, limit int) ([]PendingValidation, error)

@@ -25,7 +25,8 @@ func endings() []tracing.Ending {
 	}
 }
 
-// descent finds external account keys by their creator, and accounts by the key with which they were registered.
+// descent traces what a leaked credential has led to. It finds external account keys by their creator, and accounts by the key
+// with which they were registered.
 type descent struct{ rows Storage }
 
 func (d descent) tracer() tracing.Tracer {
@@ -90,14 +91,15 @@ func (d descent) findAccountKeys(ctx context.Context, s tracing.Search) (map[str
 				found = tracing.Finding{Sure: tracing.Certain}
 			case found.Sure == 0:
 				continue
-			case b.Created.Before(s.Since): // the server shows a key only once, but it may have leaked together with the credential
+			case b.Created.Before(s.Since):
+				// The key is older than the leak. The server shows a key only once, but it may have leaked with the credential.
 				keys[b.ID] = tracing.Possible
 				continue
 			}
 			keys[b.ID] = found.Sure
 
-			usable := b.Revoked.IsZero() && b.Expires.After(s.Now) && (b.Reusable || b.Accounts == 0)
-			if usable {
+			spent := !b.Reusable && b.Accounts != 0
+			if b.isValidAt(s.Now) && !spent {
 				s.Add(found, tracing.Descendant{
 					Kind: AccountKeyKind, ID: b.ID, Names: []string{b.Label}, Through: b.Creator, Expires: b.Expires,
 				})
@@ -109,7 +111,7 @@ func (d descent) findAccountKeys(ctx context.Context, s tracing.Search) (map[str
 	}
 }
 
-// findAccounts adds those that were registered with one of the keys. The certificates of an account outlast it.
+// findAccounts adds the accounts that were registered with one of the keys.
 func (d descent) findAccounts(ctx context.Context, s tracing.Search, keys map[string]tracing.Certainty) error {
 	for after := (Cursor{}); ; {
 		page, err := d.rows.Inspector.ACMEAccounts(ctx, after, tracePage)
@@ -124,6 +126,8 @@ func (d descent) findAccounts(ctx context.Context, s tracing.Search, keys map[st
 			}
 
 			found := tracing.Finding{Sure: keys[a.Binding]}
+
+			// Certificates outlast their account, so those of a deactivated one are traced too.
 			if found.Sure == tracing.Certain {
 				s.AddRequester("acme:" + a.ID)
 			}

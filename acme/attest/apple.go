@@ -51,9 +51,12 @@ func verifyApple(statement []byte, roots Roots, c Challenge, now time.Time) (*Re
 		return nil, errors.New("the attestation has neither a serial number nor a UDID, as under User Enrollment; use Device Enrollment")
 	}
 
+	// The version goes into the evidence and is shown to people, so it is kept only if it is short and plain.
 	if version := extension(leaf, oidAppleOS); osVersion.Match(version) {
 		r.OS = string(version)
 	}
+
+	// The attested key is that of the certificate itself.
 	if r.Key, err = KeyHash(leaf.PublicKey); err != nil {
 		return nil, err
 	}
@@ -61,8 +64,9 @@ func verifyApple(statement []byte, roots Roots, c Challenge, now time.Time) (*Re
 	return r, nil
 }
 
-// checkFreshness wants the hash of the token alone, not of the key authorization as the draft has it: that is what step-ca
-// (acme/challenge.go) compares for real devices. The limit of 7 days is reported in the issue named above.
+// checkFreshness checks that Apple issued the certificate for this challenge. Its freshness code must be the hash of the token
+// alone, and not of the key authorization as the draft has it: that is what step-ca (acme/challenge.go) compares for real
+// devices. That a device repeats an attestation for 7 days is reported in the issue named above.
 func checkFreshness(leaf *x509.Certificate, token string) error {
 	code := extension(leaf, oidAppleFreshness)
 	if len(code) == 0 {

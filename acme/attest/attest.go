@@ -5,8 +5,8 @@
 // cannot leave it, and that this was said after the challenge was made. It does not show whose device it is: Apple's root
 // vouches for every Apple device. The caller decides which identifiers may enrol, and compares the key with the CSR's.
 //
-// The package reads bytes of strangers. It has no state and no network, so it checks no revocation. Its errors are worded for
-// the requester.
+// All input is untrusted. The package has no state and no network, so it checks no revocation. Its errors are worded for the
+// requester. Begin with [Verify]; roots.go checks the chain, and apple.go and tpm.go have the two formats.
 package attest
 
 import (
@@ -59,7 +59,7 @@ type object struct {
 	Statement cbor.RawMessage `cbor:"attStmt"`
 }
 
-// decoder has the lowest limits that the library allows. Statements of both formats fit them.
+// decoder reads untrusted CBOR with the lowest limits that the library allows. Statements of both formats fit them.
 var decoder = func() cbor.DecMode {
 	mode, err := cbor.DecOptions{
 		MaxNestedLevels:   4,
@@ -89,6 +89,7 @@ func Verify(attObj []byte, roots map[Format]Roots, c Challenge, now time.Time) (
 		return nil, errMalformed
 	}
 
+	// The requester chooses the format. Each has its own roots, so that a root for one cannot vouch for a statement in the other.
 	trusted, accepted := roots[o.Format]
 	switch {
 	case o.Format == Apple && accepted:

@@ -35,7 +35,9 @@ func (r *Roots) UnmarshalText(text []byte) error {
 		}
 		all = append(all, c)
 	}
-	if len(all) == 0 || len(all) != bytes.Count(text, []byte("-----BEGIN")) { // pem.Decode skips a damaged block
+
+	// pem.Decode silently skips a damaged block, so the blocks are counted too.
+	if len(all) == 0 || len(all) != bytes.Count(text, []byte("-----BEGIN")) {
 		return errors.New("paste one or more whole certificates in PEM, with their line breaks")
 	}
 	r.Certificates = all
@@ -100,6 +102,7 @@ func (r Roots) verifyChain(x5c [][]byte, now time.Time) (leaf *x509.Certificate,
 	return leaf, Fingerprint(path[len(path)-1]), nil
 }
 
+// parseChain parses x5c, and refuses a chain that would be costly to verify.
 func parseChain(x5c [][]byte) (chain []*x509.Certificate, err error) {
 	if len(x5c) == 0 || len(x5c) > maxChain {
 		return nil, fmt.Errorf("x5c must have 1 to %d certificates; Apple devices send them only if Attest is true", maxChain)
@@ -124,7 +127,7 @@ func parseChain(x5c [][]byte) (chain []*x509.Certificate, err error) {
 	return chain, nil
 }
 
-// poolOf never returns nil, which would stand for the roots of the system.
+// poolOf never returns nil, which crypto/x509 would take to mean the roots of the system.
 func poolOf(list []*x509.Certificate) *x509.CertPool {
 	pool := x509.NewCertPool()
 	for _, c := range list {

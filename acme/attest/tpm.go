@@ -39,6 +39,8 @@ func verifyTPM(statement []byte, roots Roots, c Challenge, now time.Time) (*Resu
 		return nil, errors.New("ver of the attestation must be 2.0; older TPMs are not supported")
 	}
 
+	// Trust passes along four links: a root vouches for the AK, the AK signs certInfo, certInfo has the digests of this challenge
+	// and of pubArea, and pubArea has the key.
 	ak, root, err := roots.verifyChain(s.Chain, now)
 	if err != nil {
 		return nil, err
@@ -105,7 +107,9 @@ func certifiedName(certInfo []byte, keyAuthorization string) ([]byte, error) {
 		return nil, notCertify
 	}
 
-	want := sha256.Sum256([]byte(keyAuthorization)) // the draft's attToBeSigned, under the hash of every allowed alg
+	// The key authorization is the draft's attToBeSigned. It is hashed with the hash of alg, which is SHA-256 for all that are
+	// allowed.
+	want := sha256.Sum256([]byte(keyAuthorization))
 	if !bytes.Equal(info.ExtraData.Buffer, want[:]) {
 		return nil, errors.New("the attestation was not made for this challenge and account; certify the key again, with the SHA-256 " +
 			"of the key authorization as qualifying data")
@@ -135,8 +139,8 @@ func hasName(pubArea, name []byte) bool {
 	return bytes.Equal(h.Sum(nil), name[2:])
 }
 
-// residentKey returns the key with a certified name, if it exists only in the TPM. A TPM also certifies keys that were loaded
-// from outside, which WebAuthn leaves to the authenticator.
+// residentKey returns the key in pubArea, if it has the certified name and exists only in the TPM. A TPM also certifies keys that
+// were loaded from outside, and WebAuthn leaves it to the authenticator to rule those out.
 func residentKey(pubArea, name []byte) (crypto.PublicKey, error) {
 	if !hasName(pubArea, name) {
 		return nil, errors.New("pubArea is not the key that the TPM certified, or its name algorithm is weaker than SHA-256")
@@ -147,7 +151,11 @@ func residentKey(pubArea, name []byte) (crypto.PublicKey, error) {
 	if err != nil {
 		return nil, unreadable
 	}
-	if a := public.ObjectAttributes; !a.FixedTPM || !a.FixedParent || !a.SensitiveDataOrigin {
+
+	attributes := public.ObjectAttributes
+	generatedInTPM := attributes.SensitiveDataOrigin
+	cannotLeave := attributes.FixedTPM && attributes.FixedParent
+	if !generatedInTPM || !cannotLeave {
 		return nil, errors.New("the key could exist outside the TPM; generate it with fixedTPM, fixedParent and sensitiveDataOrigin")
 	}
 

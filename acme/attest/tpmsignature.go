@@ -35,16 +35,22 @@ func bareSignature(sig []byte) []byte {
 	in := cryptobyte.String(sig)
 	var scheme, hash uint16
 	var first, second cryptobyte.String
-	if !in.ReadUint16(&scheme) || !in.ReadUint16(&hash) || !in.ReadUint16LengthPrefixed(&first) {
+	hasHeader := in.ReadUint16(&scheme) && in.ReadUint16(&hash)
+	if !hasHeader || !in.ReadUint16LengthPrefixed(&first) {
 		return sig
 	}
 
-	switch id := tpm2.TPMAlgID(scheme); {
-	case id == tpm2.TPMAlgRSASSA && in.Empty():
-		return first
-	case id == tpm2.TPMAlgECDSA && in.ReadUint16LengthPrefixed(&second) && in.Empty():
-		der, _ := asn1.Marshal([]*big.Int{new(big.Int).SetBytes(first), new(big.Int).SetBytes(second)}) // integers always encode
-		return der
+	// RSA has one value, and ECDSA has r and s. The hash is ignored: alg decides how the signature is verified.
+	switch tpm2.TPMAlgID(scheme) {
+	case tpm2.TPMAlgRSASSA:
+		if in.Empty() {
+			return first
+		}
+	case tpm2.TPMAlgECDSA:
+		if in.ReadUint16LengthPrefixed(&second) && in.Empty() {
+			der, _ := asn1.Marshal([]*big.Int{new(big.Int).SetBytes(first), new(big.Int).SetBytes(second)}) // integers always encode
+			return der
+		}
 	}
 
 	return sig

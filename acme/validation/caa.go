@@ -18,17 +18,18 @@ type CAAQuery struct {
 	Method   Method
 }
 
-// CheckCAA climbs from the domain up to the first one with CAA records. It fails closed.
+// CheckCAA climbs from the domain towards the root, and lets the first one with CAA records decide. If none has any, every CA may
+// issue. It fails closed: a query that fails forbids the issuance.
 func (v *Validator) CheckCAA(ctx context.Context, q CAAQuery) Report {
-	ctx, a, end := v.begin(ctx, Task{Host: q.Domain})
+	ctx, a, end := v.beginAttempt(ctx, Task{Host: q.Domain})
 	defer end()
-	return Report{Failure: a.caa(ctx, q), Steps: a.steps}
+	return Report{Failure: a.checkCAA(ctx, q), Steps: a.steps}
 }
 
 // maxLabels bounds the queries for one name: a domain can have 127 labels.
 const maxLabels = 20
 
-func (a *attempt) caa(ctx context.Context, q CAAQuery) *Failure {
+func (a *attempt) checkCAA(ctx context.Context, q CAAQuery) *Failure {
 	if strings.Count(q.Domain, ".") >= maxLabels {
 		return failure(CAA, "%s has more than %d labels; its CAA records are not looked up, and nothing is issued", q.Domain, maxLabels)
 	}
@@ -65,14 +66,14 @@ func (a *attempt) caa(ctx context.Context, q CAAQuery) *Failure {
 
 // permitted evaluates a relevant RRset (RFC 8659 §4).
 func (q CAAQuery) permitted(set []*dns.CAA) bool {
-	issue, wild := []string{}, []string{}
+	var issue, wild []string
 	for _, r := range set {
 		switch strings.ToLower(r.Tag) {
 		case "issue":
 			issue = append(issue, r.Value)
 		case "issuewild":
 			wild = append(wild, r.Value)
-		case "iodef", "issuemail", "contactemail", "contactphone", "issuevmc":
+		case "iodef", "issuemail", "contactemail", "contactphone", "issuevmc": // known, and not about these certificates
 		default:
 			if r.Flag&128 != 0 {
 				return false // a critical property that we do not understand (§4.1)
@@ -80,6 +81,7 @@ func (q CAAQuery) permitted(set []*dns.CAA) bool {
 		}
 	}
 
+	// For a wildcard, issuewild replaces issue if there is any. A set without a property that applies restricts nobody.
 	rules := issue
 	if q.Wildcard && len(wild) > 0 {
 		rules = wild
@@ -100,11 +102,14 @@ func (q CAAQuery) matches(value string) bool {
 	for i, p := range parts[1:] {
 		p = strings.Trim(p, " \t")
 		if p == "" && i == len(parts)-2 {
-			break // "ca.example;"
+			break // a final semicolon, as in "ca.example;"
 		}
 
 		tag, val, ok := strings.Cut(p, "=")
-		tag, val = strings.ToLower(strings.TrimRight(tag, " \t")), strings.TrimLeft(val, " \t")
+		tag = strings.ToLower(strings.TrimRight(tag, " \t"))
+		val = strings.TrimLeft(val, " \t")
+
+		// Each parameter narrows the permission, so each must be known, appear once, and be satisfied.
 		switch {
 		case !ok || seen[tag]:
 			return false

@@ -13,9 +13,9 @@ const (
 	tryTime = 3 * time.Second
 )
 
-// targets resolves a host and checks every address it has. One forbidden address refuses the whole host: there is no good
-// reason to mix them.
-func (a *attempt) targets(ctx context.Context, host string, port uint16) ([]netip.AddrPort, *Failure) {
+// checkedAddresses resolves a host, and checks every address that it has. One forbidden address refuses the whole host, since
+// there is no good reason to mix them with others.
+func (a *attempt) checkedAddresses(ctx context.Context, host string, port uint16) ([]netip.AddrPort, *Failure) {
 	list, f := a.addresses(ctx, host)
 	if f != nil {
 		return nil, f
@@ -23,13 +23,14 @@ func (a *attempt) targets(ctx context.Context, host string, port uint16) ([]neti
 
 	var out []netip.AddrPort
 	for _, addr := range list {
+		// An AAAA record can hold an IPv4-mapped address, which must be judged as the IPv4 address that it reaches.
 		ap := netip.AddrPortFrom(addr.Unmap(), port)
 		if why := a.Forbidden(ap); why != "" {
 			a.addStep("connect", ap.String(), "not allowed: "+why)
 			return nil, failure(Connection, "%s resolves to an address that this server does not connect to (%s); nothing was sent",
 				host, why)
 		}
-		if a.outside(ap.Addr()) {
+		if a.outsideZone(ap.Addr()) {
 			a.addStep("connect", ap.String(), "not in the networks of the provisioner")
 			return nil, failure(Connection, "%s is outside the networks that this provisioner serves; nothing was sent", host)
 		}
@@ -39,15 +40,18 @@ func (a *attempt) targets(ctx context.Context, host string, port uint16) ([]neti
 	return out[:min(len(out), maxTargets)], nil
 }
 
-// connect dials the checked addresses in turn: only those, without resolving the name again.
+// connect dials the checked addresses of a host in turn. It dials addresses and never the name, so DNS rebinding cannot put
+// another address between the check and the connection.
 func (a *attempt) connect(ctx context.Context, host string, port uint16) (net.Conn, *Failure) {
-	targets, f := a.targets(ctx, host, port)
+	targets, f := a.checkedAddresses(ctx, host, port)
 	if f != nil {
 		return nil, f
 	}
 
 	for i, ap := range targets {
-		try, cancel := ctx, context.CancelFunc(func() {})
+		// An address that does not answer must leave time for the next. The last one gets all that remains.
+		try := ctx
+		cancel := context.CancelFunc(func() {})
 		if i < len(targets)-1 {
 			try, cancel = context.WithTimeout(ctx, tryTime)
 		}

@@ -10,14 +10,19 @@ import (
 )
 
 // dns01 looks for the digest of the key authorization in a TXT record (RFC 8555 §8.4).
-func (a *attempt) dns01(ctx context.Context) *Failure { return a.txt(ctx, "_acme-challenge."+a.Host) }
+func (a *attempt) dns01(ctx context.Context) *Failure {
+	return a.checkTXT(ctx, "_acme-challenge."+a.Host)
+}
 
 // dnsAccount01 does so at an account-specific name, so that several accounts, or several clients, can prove one name at the
 // same time (draft-ietf-acme-dns-account-label §3).
 func (a *attempt) dnsAccount01(ctx context.Context) *Failure {
 	result := failure(Unauthorized, "the account has no URL to derive a label from")
-	for i, url := range a.Accounts { // a client derives it from the URL that it once got
-		f := a.txt(ctx, accountLabel(url)+"._acme-challenge."+a.Host)
+
+	// A client derives the label from the account URL that it once got, which may be at an earlier address of the server. The
+	// failure that is reported is that of the current URL.
+	for i, url := range a.Accounts {
+		f := a.checkTXT(ctx, accountLabel(url)+"._acme-challenge."+a.Host)
 		if f == nil {
 			return nil
 		}
@@ -34,7 +39,8 @@ func accountLabel(url string) string {
 	return "_" + strings.ToLower(base32.StdEncoding.EncodeToString(sum[:10]))
 }
 
-func (a *attempt) txt(ctx context.Context, name string) *Failure {
+// checkTXT succeeds if any TXT record of name is the digest of the key authorization. Others may belong to other orders.
+func (a *attempt) checkTXT(ctx context.Context, name string) *Failure {
 	in, err := a.lookup(ctx, name, dns.TypeTXT)
 	if err != nil {
 		return transientFailure(DNS, "looking up the TXT record of %s: %s", name, err)
@@ -52,6 +58,7 @@ func (a *attempt) txt(ctx context.Context, name string) *Failure {
 		}
 	}
 
+	// A record that was just added may not have reached every name server, so its absence is worth a retry.
 	if found == 0 {
 		return transientFailure(Unauthorized,
 			"%s has no TXT record that this CA's resolver finds; add it, wait until all name servers of the zone have it, "+

@@ -40,28 +40,32 @@ func (a *attempt) http01(ctx context.Context) *Failure {
 
 	for hop := 0; ; hop++ {
 		a.redirected = hop > 0
-		next, body, f := a.get(ctx, u, port)
+		next, body, f := a.fetch(ctx, u, port)
+
+		// A redirect can lead to a host that is not the requester's, so even the status of its response is hidden.
+		revealsStatus := f != nil && f.Kind == IncorrectResponse
 		switch {
-		case f != nil && hop > 0 && f.Kind == IncorrectResponse: // the target may be someone else's: hide even its status
+		case revealsStatus && a.redirected:
 			return failure(IncorrectResponse, "%s redirects to a location that did not answer with status 200 and an uncompressed body",
 				a.Host)
 		case f != nil:
 			return f
 		case next == nil:
-			return a.compare(body)
+			return a.checkBody(body)
 		case hop == maxHops:
 			return failure(Connection, "%s redirects more than %d times", a.Host, maxHops)
 		}
 
-		if port, f = a.follow(next); f != nil {
+		if port, f = a.checkRedirect(next); f != nil {
 			return f
 		}
 		u = next
 	}
 }
 
-func (a *attempt) compare(body []byte) *Failure {
-	if len(body) > maxAnswer || string(bytes.TrimRight(body, " \t\r\n")) != a.KeyAuthorization { // trailing white space is ignored
+// checkBody succeeds if the body is the key authorization, apart from trailing white space.
+func (a *attempt) checkBody(body []byte) *Failure {
+	if len(body) > maxAnswer || string(bytes.TrimRight(body, " \t\r\n")) != a.KeyAuthorization {
 		return failure(IncorrectResponse,
 			"the file under http://%s/.well-known/acme-challenge/ does not contain the key authorization of this account and "+
 				"token (RFC 8555 §8.1)", hostInURL(a.Host))
@@ -69,12 +73,16 @@ func (a *attempt) compare(body []byte) *Failure {
 	return nil
 }
 
-// follow checks a redirect's target and returns the port.
-func (a *attempt) follow(u *url.URL) (uint16, *Failure) {
+// checkRedirect checks the URL of a redirect, rewrites its host to the form that is looked up, and returns its port. The
+// addresses of the host are checked when it is dialled.
+func (a *attempt) checkRedirect(u *url.URL) (uint16, *Failure) {
 	bad := func(what string) (uint16, *Failure) {
 		return 0, failure(Connection, "the redirect is not followed: %s", what)
 	}
-	if u.Scheme != "http" && u.Scheme != "https" || u.User != nil || u.Opaque != "" {
+
+	web := u.Scheme == "http" || u.Scheme == "https"
+	plain := u.User == nil && u.Opaque == ""
+	if !web || !plain {
 		return bad("it must lead to http or https, without user name")
 	}
 	if len(u.String()) > 2000 {
@@ -102,6 +110,7 @@ func (a *attempt) follow(u *url.URL) (uint16, *Failure) {
 		port = uint16(n)
 	}
 
+	// With any other port, a redirect could send the request to a service that is not a web server.
 	if !slices.Contains([]uint16{80, 443, a.httpPort}, port) {
 		return bad("it must lead to port 80 or 443")
 	}
@@ -113,9 +122,14 @@ func (a *attempt) follow(u *url.URL) (uint16, *Failure) {
 // address.
 func hostName(s string) (string, bool) {
 	host, err := idna.Lookup.ToASCII(s)
-	_, ok := dns.IsDomainName(host)
+	if err != nil {
+		return host, false
+	}
+
+	_, isDomain := dns.IsDomainName(host)
 	top := host[strings.LastIndexByte(host, '.')+1:]
-	return host, err == nil && ok && strings.ContainsFunc(top, unicode.IsLetter) && !strings.HasPrefix(top, "0x")
+	endsInNumber := !strings.ContainsFunc(top, unicode.IsLetter) || strings.HasPrefix(top, "0x")
+	return host, isDomain && !endsInNumber
 }
 
 func portSuffix(u *url.URL) string {
@@ -125,9 +139,9 @@ func portSuffix(u *url.URL) string {
 	return ""
 }
 
-// get fetches one URL from a checked address. It speaks HTTP/1.1 by hand, so that no proxy, pool, cookie or decompression
-// comes in between and every byte is counted.
-func (a *attempt) get(ctx context.Context, u *url.URL, port uint16) (redirect *url.URL, body []byte, f *Failure) {
+// fetch gets one URL from a checked address, and returns either the target of a redirect or the body. It speaks HTTP/1.1 by hand,
+// so that no proxy, pool, cookie or decompression comes in between, and every byte is counted.
+func (a *attempt) fetch(ctx context.Context, u *url.URL, port uint16) (redirect *url.URL, body []byte, f *Failure) {
 	host := u.Hostname()
 	conn, f := a.connect(ctx, host, port)
 	if f != nil {
@@ -135,7 +149,9 @@ func (a *attempt) get(ctx context.Context, u *url.URL, port uint16) (redirect *u
 	}
 	defer conn.Close()
 
-	plain := conn // conn itself becomes the TLS connection, maybe at the same moment
+	// When ctx ends, a deadline in the past interrupts any read or write. The callback has its own variable, because conn may be
+	// replaced by the TLS connection at the same moment.
+	plain := conn
 	defer context.AfterFunc(ctx, func() { _ = plain.SetDeadline(time.Unix(1, 0)) })()
 
 	if u.Scheme == "https" {
@@ -147,7 +163,7 @@ func (a *attempt) get(ctx context.Context, u *url.URL, port uint16) (redirect *u
 		conn = secure
 	}
 
-	// Without the port: some clients refuse "name:80", and in tests the port stands for 80.
+	// Host is sent without the port. Some ACME clients refuse "name:80", and the other port of a test takes the place of 80.
 	head := "GET " + u.RequestURI() + " HTTP/1.1\r\nHost: " + hostInURL(host) + "\r\nUser-Agent: " + userAgent +
 		"\r\nAccept: */*\r\nConnection: close\r\n\r\n"
 	if _, err := io.WriteString(conn, head); err != nil {
@@ -161,12 +177,17 @@ func noAnswer(host string) *Failure {
 	return failure(Connection, "%s closed the connection or did not answer in HTTP/1", host)
 }
 
+// readAnswer reads a response of at most maxHeader bytes, and returns what fetch does.
 func (a *attempt) readAnswer(conn net.Conn, u *url.URL) (redirect *url.URL, body []byte, f *Failure) {
 	in := bufio.NewReader(io.LimitReader(conn, maxHeader))
 	var resp *http.Response
-	for interim := 0; ; interim++ { // 1xx answers may come before the real one (RFC 9110 §15.2)
+
+	// Interim responses (1xx) may come before the final one (RFC 9110 §15.2). A few of them are skipped.
+	for interim := 0; ; interim++ {
 		var err error
-		if resp, err = http.ReadResponse(in, &http.Request{Method: http.MethodGet}); err != nil || interim > 5 {
+		resp, err = http.ReadResponse(in, &http.Request{Method: http.MethodGet})
+		answered := err == nil && interim <= 5
+		if !answered {
 			a.addStep("answer", u.String(), outcome(err))
 			return nil, nil, noAnswer(u.Hostname())
 		}
@@ -178,8 +199,10 @@ func (a *attempt) readAnswer(conn net.Conn, u *url.URL) (redirect *url.URL, body
 	switch resp.StatusCode {
 	case http.StatusOK:
 	case http.StatusMovedPermanently, http.StatusFound, http.StatusSeeOther, http.StatusTemporaryRedirect, http.StatusPermanentRedirect:
-		next, err := u.Parse(resp.Header.Get("Location"))
-		if err != nil || resp.Header.Get("Location") == "" {
+		location := resp.Header.Get("Location")
+		next, err := u.Parse(location)
+		validLocation := err == nil && location != ""
+		if !validLocation {
 			return nil, nil, failure(Connection, "%s answered with status %d and no valid Location", u.Hostname(), resp.StatusCode)
 		}
 		next.Fragment = ""
@@ -196,10 +219,15 @@ func (a *attempt) readAnswer(conn net.Conn, u *url.URL) (redirect *url.URL, body
 
 	body, err := io.ReadAll(io.LimitReader(resp.Body, maxAnswer+1))
 	text := fmt.Sprintf("status %d, %d bytes", resp.StatusCode, len(body))
-	if !a.redirected { // otherwise an outsider chose the path, and could collude with a reader of the steps to read any host
+
+	// The step shows the body only if this server chose the path. After a redirect an outsider chose it, and could collude with a
+	// reader of the steps to read from any host.
+	if !a.redirected {
 		text += ": " + quote(string(body))
 	}
 	a.addStep("answer", u.String(), text)
+
+	// A body that is too long is wrong however it ends, and checkBody says so.
 	if err != nil && len(body) <= maxAnswer {
 		return nil, nil, failure(Connection, "%s sent an incomplete response", u.Hostname())
 	}

@@ -19,27 +19,33 @@ type reply struct {
 	silent bool // err means that no answer came
 }
 
-// query returns the first answer that has records, or says that there are none. It asks the next server, or the same one again,
-// when one fails or takes long, and goes on listening to all that it has asked: a resolver whose first forwarder is away
-// answers after seconds.
+// query returns the first answer that has records, or says that there are none. The queries are hedged: when a server fails or
+// takes long, it asks the next one, or the same one again, and still listens to all that it has asked. A resolver whose first
+// forwarder is down answers only after seconds.
 func (r *resolver) query(ctx context.Context, host string, qtype uint16) reply {
-	ctx, cancel := context.WithTimeout(ctx, r.patience)
+	ctx, cancel := context.WithTimeout(ctx, r.queryTimeout)
 	defer cancel()
 
 	m := new(dns.Msg)
 	m.SetQuestion(dns.Fqdn(host), qtype)
 	m.SetEdns0(1232, false)
+
+	// The channel has room for every reply, so no goroutine is left blocked when the first good one is returned.
 	const rounds = 2 // as in resolv.conf(5)
 	replies := make(chan reply, rounds*len(r.servers))
-	again := time.NewTicker(r.patience / 5)
+	again := time.NewTicker(r.queryTimeout / 5)
 	defer again.Stop()
 
 	var last reply
-	for asked, answered := 0, 0; ; {
+	var asked, answered int
+	for {
+		// Every server is asked once. The second round happens only while a query is unanswered.
 		waiting := asked > answered
-		if asked < len(r.servers) || waiting && asked < cap(replies) {
+		firstRound := asked < len(r.servers)
+		mayRepeat := waiting && asked < cap(replies)
+		if firstRound || mayRepeat {
 			server := r.servers[asked%len(r.servers)]
-			go func() { replies <- ask(ctx, server, m) }()
+			go func() { replies <- queryServer(ctx, server, m) }()
 			asked++
 		} else if !waiting {
 			return last
@@ -51,6 +57,8 @@ func (r *resolver) query(ctx context.Context, host string, qtype uint16) reply {
 			if one.err == nil {
 				return one
 			}
+
+			// An error that a server has sent, such as SERVFAIL, says more than another server's silence.
 			if last.err == nil || !one.silent {
 				last = one
 			}
@@ -59,24 +67,25 @@ func (r *resolver) query(ctx context.Context, host string, qtype uint16) reply {
 	}
 }
 
-// ask sends a query to one server.
-func ask(ctx context.Context, server string, m *dns.Msg) reply {
+// queryServer sends a query to one server. NXDOMAIN is an answer, and not an error.
+func queryServer(ctx context.Context, server string, m *dns.Msg) reply {
 	out := reply{qtype: m.Question[0].Qtype, server: server}
 	in, err := exchange(ctx, server, m)
 	switch {
 	case err != nil:
-		out.err, out.silent = fmt.Errorf("no answer in time to the %s query", dns.TypeToString[out.qtype]), true
+		out.err = fmt.Errorf("no answer in time to the %s query", dns.TypeToString[out.qtype])
+		out.silent = true
 	case in.Rcode == dns.RcodeSuccess || in.Rcode == dns.RcodeNameError:
 		out.msg = in
 	default:
-		out.err = fmt.Errorf("%s to the %s query%s", dns.RcodeToString[in.Rcode], dns.TypeToString[out.qtype], extended(in))
+		out.err = fmt.Errorf("%s to the %s query%s", dns.RcodeToString[in.Rcode], dns.TypeToString[out.qtype], extendedError(in))
 	}
 
 	return out
 }
 
-// extended returns what a resolver adds to an error (RFC 8914), e.g. that signatures are bogus.
-func extended(in *dns.Msg) string {
+// extendedError returns what a resolver adds to an error (RFC 8914), such as that DNSSEC signatures are bogus.
+func extendedError(in *dns.Msg) string {
 	if opt := in.IsEdns0(); opt != nil {
 		for _, o := range opt.Option {
 			if e, ok := o.(*dns.EDNS0_EDE); ok && dns.ExtendedErrorCodeToString[e.InfoCode] != "" {
@@ -87,10 +96,13 @@ func extended(in *dns.Msg) string {
 	return ""
 }
 
+// exchange sends a query under a new random ID, by UDP, and again by TCP if the answer was truncated.
 func exchange(ctx context.Context, server string, m *dns.Msg) (in *dns.Msg, err error) {
+	// This parses untrusted bytes in a goroutine of its own, where a panic would end the process.
 	defer func() {
-		if recover() != nil { // in its own goroutine nobody else would catch it
-			in, err = nil, errors.New("the answer cannot be read")
+		if recover() != nil {
+			in = nil
+			err = errors.New("the answer cannot be read")
 		}
 	}()
 
@@ -111,17 +123,25 @@ func exchangeBy(ctx context.Context, network, server string, m *dns.Msg) (*dns.M
 		return nil, err
 	}
 	defer conn.Close()
-	defer context.AfterFunc(ctx, func() { _ = conn.Close() })() // the library heeds only a deadline
+
+	// The library heeds a context's deadline, but not its cancellation.
+	defer context.AfterFunc(ctx, func() { _ = conn.Close() })()
 
 	in, _, err := c.ExchangeWithConnContext(ctx, m, conn)
 	if err != nil {
 		return nil, err
 	}
 
-	asked := m.Question[0]
-	if len(in.Question) != 1 || !strings.EqualFold(in.Question[0].Name, asked.Name) || in.Question[0].Qtype != asked.Qtype {
+	if !answersQuestion(in, m.Question[0]) {
 		return nil, errors.New("answer to another question")
 	}
 
 	return in, nil
+}
+
+func answersQuestion(in *dns.Msg, asked dns.Question) bool {
+	if len(in.Question) != 1 {
+		return false
+	}
+	return strings.EqualFold(in.Question[0].Name, asked.Name) && in.Question[0].Qtype == asked.Qtype
 }

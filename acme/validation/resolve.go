@@ -16,9 +16,9 @@ import (
 // resolver queries recursive name servers. The system's own resolver is not used: its search list and hosts file are this
 // host's, not the world's.
 type resolver struct {
-	servers   []string
-	patience  time.Duration // with one query
-	localhost bool          // localhost and *.localhost are 127.0.0.1 (RFC 6761 §6.3)
+	servers      []string
+	queryTimeout time.Duration
+	localhost    bool // localhost and *.localhost are 127.0.0.1 (RFC 6761 §6.3)
 }
 
 func newResolver(servers []string, localhost bool) (*resolver, error) {
@@ -39,8 +39,9 @@ func checkServers(list []string) error {
 
 func systemServers() []string {
 	conf, err := dns.ClientConfigFromFile("/etc/resolv.conf")
-	if err != nil || len(conf.Servers) == 0 {
-		return []string{"127.0.0.1:53"} // resolv.conf(5)
+	configured := err == nil && len(conf.Servers) > 0
+	if !configured {
+		return []string{"127.0.0.1:53"} // the default of resolv.conf(5)
 	}
 	var out []string
 	for _, s := range conf.Servers {
@@ -54,18 +55,20 @@ func (a *attempt) addresses(ctx context.Context, host string) ([]netip.Addr, *Fa
 	if addr, err := netip.ParseAddr(host); err == nil {
 		return []netip.Addr{addr}, nil
 	}
-	if a.localhost && (host == "localhost" || strings.HasSuffix(host, ".localhost")) {
+	isLocalhost := host == "localhost" || strings.HasSuffix(host, ".localhost")
+	if a.localhost && isLocalhost {
 		return []netip.Addr{netip.AddrFrom4([4]byte{127, 0, 0, 1})}, nil
 	}
 
-	v4, six := a.bothFamilies(ctx, host)
-	a.noteReply(host, six)
+	// The addresses of one family are enough, even if the query for the other has failed.
+	v4, v6 := a.bothFamilies(ctx, host)
+	a.noteReply(host, v6)
 	a.noteReply(host, v4)
-	if all := append(records(six.msg), records(v4.msg)...); len(all) > 0 {
+	if all := append(addressesIn(v6.msg), addressesIn(v4.msg)...); len(all) > 0 {
 		return slices.Compact(all), nil
 	}
 
-	if err := errors.Join(v4.err, six.err); err != nil {
+	if err := errors.Join(v4.err, v6.err); err != nil {
 		return nil, transientFailure(DNS,
 			"looking up the addresses of %s: %s; the name must have an A or AAAA record that this CA's resolver finds",
 			host, strings.ReplaceAll(err.Error(), "\n", "; "))
@@ -79,8 +82,8 @@ func (a *attempt) addresses(ctx context.Context, host string) ([]netip.Addr, *Fa
 
 // bothFamilies asks for A and AAAA records at once. Some name servers never answer one of the two (RFC 4074 §4.1), so the
 // wait for it is shortened once the other has addresses.
-func (a *attempt) bothFamilies(ctx context.Context, host string) (four, six reply) {
-	defer a.pause()()
+func (a *attempt) bothFamilies(ctx context.Context, host string) (v4, v6 reply) {
+	defer a.pauseHostTimer()()
 
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -89,8 +92,8 @@ func (a *attempt) bothFamilies(ctx context.Context, host string) (four, six repl
 	go func() { replies <- a.query(ctx, host, dns.TypeA) }()
 	go func() { replies <- a.query(ctx, host, dns.TypeAAAA) }()
 	first := <-replies
-	if len(records(first.msg)) > 0 {
-		defer time.AfterFunc(a.patience*6/10, cancel).Stop()
+	if len(addressesIn(first.msg)) > 0 {
+		defer time.AfterFunc(a.queryTimeout*6/10, cancel).Stop()
 	}
 
 	if first.qtype == dns.TypeA {
@@ -102,7 +105,7 @@ func (a *attempt) bothFamilies(ctx context.Context, host string) (four, six repl
 
 // lookup looks for records of one type. NXDOMAIN counts as an empty result.
 func (a *attempt) lookup(ctx context.Context, name string, qtype uint16) (*dns.Msg, error) {
-	defer a.pause()()
+	defer a.pauseHostTimer()()
 	r := a.query(ctx, name, qtype)
 	a.noteReply(name, r)
 	return r.msg, r.err
@@ -120,7 +123,7 @@ func (a *attempt) noteReply(name string, r reply) {
 	a.addStep("dns", name+" "+dns.TypeToString[r.qtype]+" @"+r.server, result)
 }
 
-func records(in *dns.Msg) (out []netip.Addr) {
+func addressesIn(in *dns.Msg) (out []netip.Addr) {
 	if in == nil {
 		return nil
 	}

@@ -37,11 +37,15 @@ func quote(s string) string {
 	const limit = 200
 	cut := ""
 	if len(s) > limit {
-		s, cut = s[:limit], "…"
+		s = s[:limit]
+		cut = "…"
 	}
+
+	// Escapes can make the text too long again. A cut inside one must not leave a backslash before the closing quote.
 	q := strconv.QuoteToASCII(strings.ToValidUTF8(s, "?"))
 	if len(q) > limit+2 {
-		q, cut = strings.TrimRight(q[:limit], `\`)+`"`, "…"
+		q = strings.TrimRight(q[:limit], `\`) + `"`
+		cut = "…"
 	}
 	return strings.NewReplacer("<", `\x3c`, ">", `\x3e`, "&", `\x26`).Replace(q) + cut
 }

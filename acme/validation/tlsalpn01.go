@@ -33,6 +33,7 @@ func (a *attempt) tlsALPN01(ctx context.Context) *Failure {
 	defer conn.Close()
 	defer context.AfterFunc(ctx, func() { _ = conn.SetDeadline(time.Unix(1, 0)) })()
 
+	// SNI cannot carry an address, so an address is sent as its reverse name (RFC 8738 §6).
 	server := a.Host
 	if addr, err := netip.ParseAddr(a.Host); err == nil {
 		reverse, err := dns.ReverseAddr(addr.String())
@@ -42,6 +43,7 @@ func (a *attempt) tlsALPN01(ctx context.Context) *Failure {
 		server = strings.TrimSuffix(reverse, ".")
 	}
 
+	// The certificate is self-signed, so there is no chain to verify. certificateProblem checks it instead.
 	c := tls.Client(conn, &tls.Config{
 		ServerName:         server,
 		NextProtos:         []string{acmeTLS},
@@ -81,7 +83,7 @@ func (a *attempt) certificateProblem(chain []*x509.Certificate) string {
 		cert.CheckSignature(cert.SignatureAlgorithm, cert.RawTBSCertificate, cert.Signature) != nil {
 		return "it must be self-signed"
 	}
-	if !a.onlyName(cert) {
+	if !a.namesOnlyHost(cert) {
 		return "subjectAltName must contain " + a.Host + " and nothing else"
 	}
 
@@ -93,12 +95,11 @@ func (a *attempt) certificateProblem(chain []*x509.Certificate) string {
 
 		found++
 		var digest []byte
-		rest, err := asn1.Unmarshal(e.Value, &digest)
 		want := a.digest()
 		switch {
 		case !e.Critical:
 			return "the extension acmeIdentifier must be critical"
-		case err != nil || len(rest) > 0 || !bytes.Equal(digest, want[:]):
+		case !unmarshalsExactly(e.Value, &digest) || !bytes.Equal(digest, want[:]):
 			return "acmeIdentifier does not contain the SHA-256 digest of the key authorization of this account and token"
 		}
 	}
@@ -110,23 +111,34 @@ func (a *attempt) certificateProblem(chain []*x509.Certificate) string {
 	return ""
 }
 
-// onlyName reports whether the host is the only name of the certificate.
-func (a *attempt) onlyName(cert *x509.Certificate) bool {
+// namesOnlyHost reports whether the host is the only name of the certificate.
+func (a *attempt) namesOnlyHost(cert *x509.Certificate) bool {
 	names := 0
 	for _, e := range cert.Extensions {
 		if !e.Id.Equal(oidSAN) {
 			continue
 		}
-		var all []asn1.RawValue // including kinds that x509 leaves out
-		if rest, err := asn1.Unmarshal(e.Value, &all); err != nil || len(rest) > 0 {
+
+		// The names are counted in the extension itself, because crypto/x509 leaves out kinds that it does not know.
+		var all []asn1.RawValue
+		if !unmarshalsExactly(e.Value, &all) {
 			return false
 		}
 		names += len(all)
 	}
 
-	if addr := net.ParseIP(a.Host); addr != nil {
-		return names == 1 && len(cert.IPAddresses) == 1 && cert.IPAddresses[0].Equal(addr)
+	if names != 1 {
+		return false
 	}
 
-	return names == 1 && len(cert.DNSNames) == 1 && strings.EqualFold(cert.DNSNames[0], a.Host)
+	if addr := net.ParseIP(a.Host); addr != nil {
+		return len(cert.IPAddresses) == 1 && cert.IPAddresses[0].Equal(addr)
+	}
+	return len(cert.DNSNames) == 1 && strings.EqualFold(cert.DNSNames[0], a.Host)
+}
+
+// unmarshalsExactly decodes der into v, and reports whether it is one value with nothing after it.
+func unmarshalsExactly(der []byte, v any) bool {
+	rest, err := asn1.Unmarshal(der, v)
+	return err == nil && len(rest) == 0
 }

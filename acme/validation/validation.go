@@ -1,10 +1,15 @@
-// Package validation proves that someone controls a name: http-01 and dns-01 (RFC 8555 §8), tls-alpn-01 (RFC 8737),
-// dns-account-01, including IP addresses where possible (RFC 8738), and checks who may issue for it (CAA, RFC 8659).
+// Package validation proves that someone controls a name, by http-01 and dns-01 (RFC 8555 §8), tls-alpn-01 (RFC 8737) or
+// dns-account-01, and an IP address where that is possible (RFC 8738). It also checks who may issue for a name (CAA, RFC 8659).
 //
-// It connects to hosts that an untrusted client names, from inside the operator's network. So it keeps no state and has no
-// access to a database or an HSM. It resolves names itself, checks every address with package egress before a packet is sent,
-// dials exactly what was checked, and limits bytes, time and redirects. The client learns nothing of what was read; an
-// administrator can see the [Step]s.
+// It connects to hosts that an untrusted client names, from inside the operator's network, which invites server-side request
+// forgery (SSRF). So it keeps no state and has no access to a database or an HSM. It resolves names itself, checks every address
+// with package egress before a packet is sent, dials exactly what was checked, and limits bytes, time and redirects. The client
+// learns nothing of what was read; an administrator can see the [Step]s.
+//
+// It believes its resolvers, and does not verify DNSSEC itself.
+//
+// Begin with [Validator.Validate]. dial.go has the check of addresses, resolve.go and query.go have DNS, and each challenge has
+// its file.
 package validation
 
 import (
@@ -40,14 +45,13 @@ type Config struct {
 	TLSPort  uint16 // of tls-alpn-01; 0: 443, likewise
 	// Resolvers are recursive name servers, host:port; empty: those of /etc/resolv.conf.
 	Resolvers []string
-	// AllowNetworks may be reached though they are special: 127.0.0.0/8 in dev.
+	// AllowNetworks may be reached although package egress forbids them by default, such as 127.0.0.0/8 in development.
 	AllowNetworks []netip.Prefix
-	// DenyNetworks may not be reached: those of HSMs and databases.
+	// DenyNetworks must not be reached, such as those of HSMs and databases.
 	DenyNetworks []netip.Prefix
 	// DenyAddrs are this server's own listeners, host:port; never reached.
 	DenyAddrs []string
-	// LocalhostToLoopback lets localhost and names below it be ordered, and
-	// resolves them to 127.0.0.1: dev only.
+	// LocalhostToLoopback lets localhost and names below it be ordered, and resolves them to 127.0.0.1. It is only for development.
 	LocalhostToLoopback bool
 	Timeout             time.Duration // for the host, and for each DNS query; 0: 10 s, which is also the maximum
 }
@@ -86,7 +90,7 @@ type Failure struct {
 	Kind   Kind
 	Detail string
 
-	passing bool // may be transient
+	transient bool // the check is worth repeating
 }
 
 func (f *Failure) Error() string { return f.Detail }
@@ -98,7 +102,7 @@ func failure(kind Kind, format string, args ...any) *Failure {
 // transientFailure returns a transient failure, which is retried.
 func transientFailure(kind Kind, format string, args ...any) *Failure {
 	f := failure(kind, format, args...)
-	f.passing = true
+	f.transient = true
 	return f
 }
 
@@ -117,7 +121,7 @@ type Validator struct {
 
 const maxTime = 10 * time.Second
 
-// New checks a configuration.
+// New checks a configuration, and returns its validator.
 func New(c Config) (*Validator, error) {
 	r, err := newResolver(c.Resolvers, c.LocalhostToLoopback)
 	if err != nil {
@@ -136,7 +140,7 @@ func New(c Config) (*Validator, error) {
 		v.timeout = maxTime
 	}
 
-	r.patience = v.timeout
+	r.queryTimeout = v.timeout
 	for _, s := range c.DenyAddrs {
 		l, err := egress.ParseListener(s)
 		if err != nil {
@@ -150,7 +154,7 @@ func New(c Config) (*Validator, error) {
 
 // Unreachable says why no validation would reach an address, or "".
 func (v *Validator) Unreachable(a netip.Addr) string {
-	if v.outside(a) {
+	if v.outsideZone(a) {
 		return "addresses outside the networks of the provisioner"
 	}
 	return v.Forbidden(netip.AddrPortFrom(a, v.httpPort))
@@ -159,7 +163,7 @@ func (v *Validator) Unreachable(a netip.Addr) string {
 // Validate checks one challenge, within the configured timeout. A transient failure (a connection refused, a name server that
 // does not answer) is retried.
 func (v *Validator) Validate(ctx context.Context, t Task) Report {
-	ctx, a, end := v.begin(ctx, t)
+	ctx, a, end := v.beginAttempt(ctx, t)
 	defer end()
 
 	methods := map[Method]func(context.Context) *Failure{
@@ -177,16 +181,23 @@ func (v *Validator) Validate(ctx context.Context, t Task) Report {
 	var last *Failure
 	for try := 0; ; try++ {
 		f := check(ctx)
-		switch {
-		case f == nil || ctx.Err() == nil || f.Kind == DNS && last == nil:
-		case last != nil: // timed out during a retry
-			f = last
-		default:
-			f = failure(Connection, "%s did not answer completely within %s", t.Host, v.timeout)
+		if f == nil {
+			return Report{Steps: a.steps}
+		}
+
+		// If the time ran out, f tells only how the check was cut off. The failure of the previous try says more. Without one, the
+		// timeout is reported, unless it was the name servers that did not answer.
+		if ctx.Err() != nil {
+			switch {
+			case last != nil:
+				f = last
+			case f.Kind != DNS:
+				f = failure(Connection, "%s did not answer completely within %s", t.Host, v.timeout)
+			}
 		}
 
 		last = f
-		if f == nil || !f.passing || try == len(v.pauses) {
+		if !f.transient || try == len(v.pauses) {
 			return Report{Failure: f, Steps: a.steps}
 		}
 
@@ -205,28 +216,29 @@ type attempt struct {
 	Task
 	began      time.Time
 	steps      []Step
-	redirected bool
-	clock      *time.Timer   // ends the attempt when the host has had its time
+	redirected bool          // http-01 has followed a redirect
+	hostTimer  *time.Timer   // ends the attempt when the host has had its time
 	resolving  time.Duration // spent on name servers so far
 }
 
-// begin starts an attempt. The host has the timeout for itself; slow name servers can make it three times as long in all.
-func (v *Validator) begin(ctx context.Context, t Task) (_ context.Context, a *attempt, end func()) {
+// beginAttempt starts an attempt, with two limits. The host has the timeout for itself, without the time that name servers take.
+// The whole attempt has three times as long.
+func (v *Validator) beginAttempt(ctx context.Context, t Task) (_ context.Context, a *attempt, end func()) {
 	ctx, cancel := context.WithTimeout(ctx, 3*v.timeout)
-	a = &attempt{Validator: v, Task: t, began: time.Now(), clock: time.AfterFunc(v.timeout, cancel)}
+	a = &attempt{Validator: v, Task: t, began: time.Now(), hostTimer: time.AfterFunc(v.timeout, cancel)}
 	return ctx, a, func() {
-		a.clock.Stop()
+		a.hostTimer.Stop()
 		cancel()
 	}
 }
 
-// pause stops the host's clock while name servers are asked.
-func (a *attempt) pause() (resume func()) {
-	a.clock.Stop()
+// pauseHostTimer stops the host's timer while name servers are asked, so that a slow resolver is not blamed on the host.
+func (a *attempt) pauseHostTimer() (resume func()) {
+	a.hostTimer.Stop()
 	from := time.Now()
 	return func() {
 		a.resolving += time.Since(from)
-		a.clock.Reset(time.Until(a.began.Add(a.timeout + a.resolving)))
+		a.hostTimer.Reset(time.Until(a.began.Add(a.timeout + a.resolving)))
 	}
 }
 
@@ -250,12 +262,12 @@ func (v *Validator) In(z Zone) *Validator {
 	w := *v
 	w.networks = z.Networks
 	if len(z.Resolvers) > 0 {
-		w.resolver = &resolver{servers: z.Resolvers, patience: v.patience, localhost: v.localhost}
+		w.resolver = &resolver{servers: z.Resolvers, queryTimeout: v.queryTimeout, localhost: v.localhost}
 	}
 	return &w
 }
 
-// outside reports whether an address is not in the zone.
-func (v *Validator) outside(a netip.Addr) bool {
+// outsideZone reports whether the zone lists networks, and an address is in none of them.
+func (v *Validator) outsideZone(a netip.Addr) bool {
 	return len(v.networks) > 0 && !slices.ContainsFunc(v.networks, func(p netip.Prefix) bool { return p.Contains(a) })
 }
