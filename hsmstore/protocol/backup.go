@@ -2,7 +2,8 @@ package protocol
 
 import "time"
 
-// Commands of a ceremony with a backup recipient.
+// Commands of a ceremony with a backup recipient, the token for which backups are wrapped. Each comment gives the request and
+// the reply.
 const (
 	CmdBackupFind  byte = 70 // []BackupKEK -> nothing: checks that they exist
 	CmdBackupOpen  byte = 71 // OpenBackup -> []NewBackupKEK
@@ -10,10 +11,10 @@ const (
 	CmdProve       byte = 73 // ProveBackup -> []BackupProof
 	CmdRestore     byte = 74 // RestoreKeys -> []CreatedKey
 	CmdRestoreMark byte = 76 // RestoreMark -> nothing: at the end of a restore
-	CmdBackupDrop  byte = 75 // nothing -> nothing: the KEKs that were made here are not needed
+	CmdBackupDrop  byte = 75 // nothing -> nothing: destroys the KEKs that this process has generated
 )
 
-// BackupKEK is a key of a recipient that unwraps some of its backups.
+// BackupKEK identifies a key-encryption key (KEK) that stays on a recipient, and unwraps the backed-up keys of one type.
 type BackupKEK struct {
 	KeyType uint   `json:"key_type"`      // CKK_ number of the keys that it unwraps
 	CKAID   []byte `json:"cka_id"`        // 16 bytes
@@ -38,8 +39,8 @@ type NewBackupKEK struct {
 
 // BackupVerdict is the result of testing a throwaway key at the recipient.
 type BackupVerdict struct {
-	Way  int      `json:"way"`  // the first that works; -1: none
-	Why  string   `json:"why"`  // of -1
+	Way  int      `json:"way"`  // index in Ways of the first method that works, or -1 if none does
+	Why  string   `json:"why"`  // why no method works
 	Weak []string `json:"weak"` // attributes that the unwrap template does not enforce
 }
 
@@ -47,14 +48,14 @@ type BackupVerdict struct {
 type ProveBackup struct {
 	Ledger string       `json:"ledger"` // hex; appears in the challenge
 	Keys   []WrappedKey `json:"keys"`
-	Nonces [][]byte     `json:"nonces"` // 32 bytes, of each challenge
+	Nonces [][]byte     `json:"nonces"` // one of 32 bytes for each key's challenge
 }
 
 // BackupProof is the result of proving one wrapped key.
 type BackupProof struct {
 	Signature []byte        `json:"signature,omitempty"`
 	Why       string        `json:"why,omitempty"`  // why there is no signature
-	Weak      []string      `json:"weak,omitempty"` // it came out weaker than it went in
+	Weak      []string      `json:"weak,omitempty"` // attributes that the KEK's unwrap template does not enforce
 	Took      time.Duration `json:"took"`
 }
 

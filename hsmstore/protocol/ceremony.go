@@ -8,24 +8,24 @@ import (
 	"chancery/hsmstore/device"
 )
 
-// A ceremony is a dialogue with one short-lived process per member: one JSON command, one JSON reply. The process gets the
-// acts of the grant first and does nothing that is not among them. The only things that it signs are key proofs: of the
-// throwaway keys of tests, and of what a backup holds.
+// A ceremony is a dialogue with one short-lived process per member: one JSON command, one JSON reply. The first command brings
+// the mandate, and the process generates, copies or destroys a key of the cluster only under one of its acts. It signs only
+// proofs: with the throwaway keys of tests, and with the keys in a backup.
 
-// Commands of a ceremony, in the op of their frame.
+// Commands of a ceremony, in the op of their frame. Each comment gives the request and the reply.
 const (
-	CmdOpen       byte = 16 // OpenCeremony; first
-	CmdInit       byte = 17 // InitToken: an empty slot becomes a token (dev)
+	CmdOpen       byte = 16 // OpenCeremony -> TokenInfo; it comes first
+	CmdInit       byte = 17 // InitToken -> nothing: initializes an empty slot, for development
 	CmdGenerate   byte = 18 // []KeyObject -> []CreatedKey
-	CmdTransport  byte = 19 // nothing -> transport
+	CmdTransport  byte = 19 // nothing -> Transport
 	CmdNewKEKs    byte = 20 // NewKEKs -> []WrappedKEK
 	CmdImportKEKs byte = 21 // []WrappedKEK -> nothing
 	CmdWrapTest   byte = 22 // WrapTest -> TestKey
 	CmdUnwrapTest byte = 23 // TestKey -> TestVerdict
 	CmdWrap       byte = 24 // []WrappedKey without blobs -> []WrappedKey
 	CmdUnwrap     byte = 25 // []WrappedKey -> []CreatedKey
-	CmdHopPair    byte = 26 // []uint, key types -> []hop, of the target
-	CmdHopImport  byte = 27 // []hop -> nothing
+	CmdHopPair    byte = 26 // []uint, key types -> []Hop, the target's transport keys
+	CmdHopImport  byte = 27 // []Hop -> nothing
 )
 
 // OpenCeremony is the first command: which token, and under which mandate.
@@ -54,8 +54,8 @@ type TokenInfo struct {
 	Profile device.Profile `json:"profile"`
 }
 
-// Fingerprint identifies what determines the wrapping method: make, model, firmware, mechanisms; two HSMs of one make can
-// have different policies.
+// Fingerprint identifies all that decides which wrapping method works: make, model, firmware and mechanisms. The mechanisms are
+// included because two HSMs of one make can have different policies.
 func (c TokenInfo) Fingerprint() string {
 	return fmt.Sprintf("%s/%s/%s/%x", c.Manufacturer, c.Model, c.Firmware, c.Mechanisms)
 }
@@ -65,7 +65,7 @@ type InitToken struct {
 	Label string `json:"label"`
 }
 
-// KeyObject is a key as the token is to hold it.
+// KeyObject describes a key that is to be generated, copied or imported.
 type KeyObject struct {
 	ID         KeyID         `json:"id"`
 	Name       string        `json:"name"`
@@ -86,10 +86,12 @@ type CreatedKey struct {
 	SPKI       []byte   `json:"spki"`
 	Attributes []string `json:"attributes"`
 
-	Unbound bool `json:"-"` // its object does not bind it to its purpose: see bind
+	// Unbound is set if the key's object lacks the issuer name or can be modified, so that the token's account must record
+	// what the key is for.
+	Unbound bool `json:"-"`
 }
 
-// DeviceWait is the beginning or the end of a wait.
+// DeviceWait tells the server that a ceremony process begins or stops waiting for people to log the SO in at the device.
 type DeviceWait struct {
 	Token   string `json:"token"` // label and serial number
 	Waiting bool   `json:"waiting"`
@@ -100,7 +102,7 @@ const (
 	CmdDestroy    byte = 40 // DestroyKey -> nothing
 	CmdClear      byte = 41 // ClearKey -> nothing: before a repair
 	CmdImportPair byte = 42 // nothing -> ImportPair
-	CmdImport     byte = 43 // ImportKey -> imported
+	CmdImport     byte = 43 // ImportKey -> Imported
 	CmdImportUndo byte = 44 // nothing -> nothing: removes the imported key
 )
 
@@ -118,10 +120,11 @@ type ClearKey struct {
 	ID     KeyID  `json:"id"`
 }
 
-// CmdRecover is the command Recovery -> nothing: the worker may again sign checkpoints from the given size on.
+// CmdRecover takes a [Recovery] and returns nothing. After a recovery of the ledger, it lets the worker sign checkpoints again
+// from an earlier size on.
 const CmdRecover byte = 80
 
-// Recovery is what the officers allow a worker.
+// Recovery names the approved act of a ledger's recovery, and the tree size from which the ledger continues.
 type Recovery struct {
 	Act  string `json:"act"`
 	Size uint64 `json:"size"`

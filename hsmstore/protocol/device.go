@@ -16,13 +16,13 @@ type DeviceSettings struct {
 	Replacement string `json:"replacement,omitempty"`
 }
 
-// AnySerial as a replacement accepts the token with the member's label, for clusters whose serial number does not last.
+// AnySerial as a replacement accepts any token with the member's label. It is for vendors' clusters whose serial number changes.
 const AnySerial = "any"
 
-// SharedSerial returns the name of a token whose serial number all tokens of its kind have.
+// SharedSerial returns the identifier of a token whose serial number is the same on all tokens of its kind.
 func SharedSerial(serial, label string) string { return serial + "/" + label }
 
-// Commands by which a qualification asks a device. They touch throwaway keys only, and need no grant.
+// Commands with which a qualification examines a device. They touch throwaway keys only, and need no grant.
 const (
 	CmdSurvey byte = 45 // nothing -> device.Profile
 	CmdMarker byte = 46 // Marker -> whether this process sees it
@@ -35,15 +35,15 @@ type Marker struct {
 	Remove bool    `json:"remove,omitempty"` // the one that this process stored
 }
 
-// givenUp begins the item of a key's attributes that lists what its device did not take.
-const givenUp = "without "
+// leftOutPrefix begins the item in a key's list of attributes that names the protections which its device did not accept.
+const leftOutPrefix = "without "
 
-// LeftOut returns that item, or none.
+// LeftOut returns the item that records those protections in a key's list of attributes, or nothing if there are none.
 func LeftOut(without []string) []string {
 	if len(without) == 0 {
 		return nil
 	}
-	return []string{givenUp + strings.Join(without, ", ")}
+	return []string{leftOutPrefix + strings.Join(without, ", ")}
 }
 
 // GivenUp returns the protections that the entry of a key's generation or import lists as left out.
@@ -51,7 +51,7 @@ func GivenUp(l audit.Leaf) []string {
 	list, _ := l.Get(audit.TagAttributes)
 	items, _ := audit.ParseList(list) // an entry without a list gave up nothing
 	for _, item := range items {
-		if names, ok := strings.CutPrefix(string(item), givenUp); ok {
+		if names, ok := strings.CutPrefix(string(item), leftOutPrefix); ok {
 			return strings.Split(names, ", ")
 		}
 	}

@@ -7,10 +7,10 @@ import (
 	"chancery/audit"
 )
 
-// Frames between doctor and child. Only the child speaks after the first.
+// Frames between package doctor and the diagnosis process. After the first frame, only the process sends any.
 const (
 	OpExamine byte = 64 // ExamineRequest, to the child
-	OpBegin   byte = 65 // announcement: what will be called now
+	OpBegin   byte = 65 // Announcement: what will be called now
 	OpStep    byte = 66 // Step: its result
 	OpFacts   byte = 67 // Facts, as far as they are known
 	OpEnd     byte = 68 // nothing more comes
@@ -34,10 +34,10 @@ type ExamineRequest struct {
 	Keys     []NamedKey `json:"keys,omitempty"`
 	Qualify  bool       `json:"qualify,omitempty"`
 
-	Algorithms []string `json:"algorithms,omitempty"` // that a qualification tries; none: the common ones
+	Algorithms []string `json:"algorithms,omitempty"` // which ones a qualification tries; by default the common ones
 }
 
-// NamedKey is a key that is looked for.
+// NamedKey is an enrolled key that the diagnosis looks for on the token.
 type NamedKey struct {
 	Name     string        `json:"name"`
 	Purpose  audit.Purpose `json:"purpose"`
@@ -45,7 +45,7 @@ type NamedKey struct {
 	Labelled bool          `json:"labelled,omitempty"` // its label must be that of this name and purpose
 }
 
-// Announcement precedes a call.
+// Announcement is sent before each call into the module, so that the parent knows which call crashed or hung.
 type Announcement struct {
 	Step string `json:"step"`
 	Call string `json:"call"`
@@ -67,7 +67,7 @@ type Step struct {
 // Failed reports whether the step shows trouble.
 func (s Step) Failed() bool { return !s.OK && !s.Skipped }
 
-// Commands that many codes lead to.
+// Advice that is given for many return codes. MEMBER and MODULE are placeholders.
 const (
 	NextDoctor = "chancery doctor --hsm MEMBER"
 	NextSlots  = "pkcs11-tool --module MODULE --list-token-slots"
@@ -81,7 +81,10 @@ const (
 // ShellWord quotes a word so that a shell reads it as one.
 func ShellWord(s string) string {
 	plain := func(r rune) bool {
-		return r >= 'a' && r <= 'z' || r >= 'A' && r <= 'Z' || r >= '0' && r <= '9' || strings.ContainsRune("/._-+:=@", r)
+		lower := r >= 'a' && r <= 'z'
+		upper := r >= 'A' && r <= 'Z'
+		digit := r >= '0' && r <= '9'
+		return lower || upper || digit || strings.ContainsRune("/._-+:=@", r)
 	}
 	if s != "" && strings.IndexFunc(s, func(r rune) bool { return !plain(r) }) < 0 {
 		return s
@@ -120,13 +123,13 @@ type Mechanism struct {
 	Missing string `json:"missing_means"` // what it means if it is not there
 }
 
-// AlgorithmFacts is how a key of one algorithm fared.
+// AlgorithmFacts is the result of generating a throwaway key of one algorithm and signing with it.
 type AlgorithmFacts struct {
 	Name     string        `json:"name"`
 	OK       bool          `json:"ok"` // it was generated and signed, and the signature is valid
 	Generate time.Duration `json:"generate_ns"`
 	Sign     time.Duration `json:"sign_ns"`
-	Call     string        `json:"call,omitempty"` // that failed
+	Call     string        `json:"call,omitempty"` // the PKCS#11 function that failed
 	Detail   string        `json:"detail,omitempty"`
 }
 
@@ -159,7 +162,7 @@ const (
 // SessionFacts is how many sessions the token opens.
 type SessionFacts struct {
 	Opened int    `json:"opened"`
-	Limit  string `json:"limit,omitempty"` // what ended it; "": our own cap
+	Limit  string `json:"limit,omitempty"` // the token's refusal of one more; "" if our own cap was reached
 }
 
 // Rate is how many signatures a number of sessions makes.

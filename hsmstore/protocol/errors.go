@@ -5,8 +5,8 @@ import (
 	"fmt"
 )
 
-// ErrUnavailable means that no member that holds the key can sign now. From Begin it means that no intent was written; try
-// later.
+// ErrUnavailable means that no member that holds the key can sign now, and that the caller may try later. If hsmstore.Key.Begin
+// returns it, no intent was written.
 var ErrUnavailable = errors.New("no HSM member is available")
 
 // ErrRefused means that the key may not be used for this. A retry will be refused as well.
@@ -16,7 +16,7 @@ var ErrRefused = errors.New("refused by the key's purpose")
 // wrong PINs.
 var ErrPIN = errors.New("PIN was not accepted")
 
-// ErrModule means that the PKCS#11 module is missing, not to be trusted, or does not load.
+// ErrModule means that the PKCS#11 module is missing, fails [CheckModule], or does not load.
 var ErrModule = errors.New("PKCS#11 module is unusable")
 
 // ErrToken means that the token is missing, or is not the enrolled one.
@@ -41,7 +41,7 @@ var ErrRetired = fmt.Errorf(
 // ErrAbsent means that the token holds no such object.
 var ErrAbsent = errors.New("the token has no such object")
 
-// DeviceSOError explains that an SO PIN that does not exist cannot be changed or split.
+// DeviceSOError refuses to change or split the SO PIN of a member whose SO logs in at the device, and so has no PIN.
 func DeviceSOError(member string) error {
 	return fmt.Errorf(
 		"%w: member %s: its SO logs in through the vendor's quorum at the device (so_pin: device), so there is no SO PIN to change or "+

@@ -13,7 +13,7 @@ import (
 	"chancery/hsmstore/protocol/keyalg"
 )
 
-// CmdExport is the command Export -> Exported.
+// CmdExport takes an [Export] and returns an [Exported].
 const CmdExport byte = 47
 
 // Export asks for a key, wrapped to a public key from outside.
@@ -31,8 +31,9 @@ type Exported struct {
 	Hash string `json:"hash"` // of OAEP and MGF1
 }
 
-// ownPurposes are those of people's own keys. The keys that vouch for the ledger are in neither list, and never leave (P9).
-var ownPurposes = []audit.Purpose{
+// userPurposes are the purposes of keys that belong to the CA's users, which officers may export. The checkpoint keys are neither
+// among these nor among those of [IsCAPurpose], and so never leave: they make changes to the ledger detectable (promise P9).
+var userPurposes = []audit.Purpose{
 	audit.PurposeDocument, audit.PurposeCode, audit.PurposeOpenPGP, audit.PurposeDigest, audit.PurposeSecret, audit.PurposeSealing,
 	audit.PurposeDecrypt,
 }
@@ -48,7 +49,7 @@ func (e Export) Act() string {
 	return admin.ExportKeyAct(e.Key.Name, sha256.Sum256(e.Key.SPKI), sha256.Sum256(e.WrappingKey), e.Mechanism)
 }
 
-// Hashes returns those to try, best first.
+// Hashes returns the OAEP hashes to try, best first. It is empty if the request names an unknown one.
 func (e Export) Hashes() []OAEPHash {
 	return slices.DeleteFunc(slices.Clone(OAEPHashes), func(h OAEPHash) bool { return e.Hash != "" && h.Name != e.Hash })
 }
@@ -62,7 +63,7 @@ func (e Export) Check() (modulus []byte, err error) {
 	case ofCA && !e.CAKeys:
 		return nil, fmt.Errorf("name: key %s is for %s and never leaves the HSMs, unless the server has hsm.export_ca_keys: true",
 			e.Key.Name, e.Key.Purpose)
-	case !ofCA && !slices.Contains(ownPurposes, e.Key.Purpose):
+	case !ofCA && !slices.Contains(userPurposes, e.Key.Purpose):
 		return nil, fmt.Errorf("name: key %s is for %s and never leaves the HSMs", e.Key.Name, e.Key.Purpose)
 	case e.Key.Algorithm == keyalg.Ed25519:
 		return nil, errors.New("name: modules do not wrap Ed25519 keys")
@@ -74,11 +75,18 @@ func (e Export) Check() (modulus []byte, err error) {
 		return nil, fmt.Errorf("hash: %.40q is unknown; allowed: SHA-256, SHA-1", e.Hash)
 	}
 
-	pub, err := x509.ParsePKIXPublicKey(e.WrappingKey)
-	key, ok := pub.(*rsa.PublicKey)
-	if err != nil || !ok || key.N.BitLen() < 2048 || key.N.BitLen() > 4096 || key.E != 65537 {
+	// Only the modulus is passed to the token, whose template supplies the exponent.
+	pub, _ := x509.ParsePKIXPublicKey(e.WrappingKey) // nil if it is malformed
+	key, isRSA := pub.(*rsa.PublicKey)
+	if !isRSA || !isFitWrappingKey(key) {
 		return nil, errors.New("wrapping_key: it must be an RSA public key of 2048 to 4096 bits with the exponent 65537")
 	}
 
 	return key.N.Bytes(), nil
+}
+
+func isFitWrappingKey(key *rsa.PublicKey) bool {
+	bits := key.N.BitLen()
+	sizeAllowed := bits >= 2048 && bits <= 4096
+	return sizeAllowed && key.E == 65537
 }

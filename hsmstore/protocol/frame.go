@@ -9,7 +9,7 @@ import (
 	"time"
 )
 
-// Store and worker exchange frames over their socket:
+// The server and a child process exchange frames over their socket:
 //
 //	length u32 ‖ request id u64 ‖ op u8 ‖ payload        (big-endian; length counts what follows it)
 //
@@ -26,7 +26,7 @@ const (
 
 // Operations of the signing worker.
 const (
-	OpSign    byte = 1  // payload: signRequest
+	OpSign    byte = 1  // payload: see SignFrame
 	OpLoad    byte = 2  // payload: JSON LoadRequest; reply: JSON LoadReply
 	OpStatus  byte = 3  // reply: JSON WorkerStatus
 	OpSeal    byte = 9  // genesis is over; reply: JSON
@@ -44,8 +44,8 @@ const (
 	StatusFatal    byte = 3 // payload: exit class u8 ‖ why; the worker is about to exit
 )
 
-// signHeader: a signing request is key id 16 ‖ intent u64 ‖ message. Intent is the index of the
-// intent leaf, or audit.NoIndex for checkpoints and probes.
+// signHeader is the length of what precedes the message in a signing request, which is key id 16 ‖ intent u64 ‖ message. The
+// intent is the index of the ledger entry that announced the signature, or audit.NoIndex for checkpoints and probes.
 const signHeader = 16 + 8
 
 // NewFrame allocates a frame with its header; [FinishFrame] sets its length.
@@ -85,6 +85,7 @@ func ReadFrame(r *bufio.Reader) (Frame, error) {
 		return Frame{}, err
 	}
 
+	// The length is checked before it is allocated, so that a corrupt peer cannot exhaust the memory.
 	n := binary.BigEndian.Uint32(h[:])
 	if n < frameHeader-4 || n > maxFrame {
 		return Frame{}, fmt.Errorf("frame of %d bytes", n)
@@ -121,7 +122,7 @@ func WriteLoop(w io.Writer, frames <-chan []byte, done <-chan struct{}) error {
 // []TokenObject.
 const OpObjects byte = 40
 
-// StatusWaits is a frame with id 0 of a ceremony process; payload: JSON DeviceWait.
+// StatusWaits marks a frame with id 0 that a ceremony process sends between a command and its reply. Payload: JSON [DeviceWait].
 const StatusWaits byte = 6
 
 // ParseSignRequest splits the payload of a [SignFrame].
@@ -132,11 +133,11 @@ func ParseSignRequest(payload []byte) (id KeyID, intent uint64, message []byte, 
 	return KeyID(payload[:16]), binary.BigEndian.Uint64(payload[16:]), payload[signHeader:], true
 }
 
-// WriteJSON sends one control frame directly.
+// WriteJSON writes one frame with a JSON payload, without buffering.
 func WriteJSON(w io.Writer, id uint64, op byte, v any) error {
 	b, err := json.Marshal(v)
 	if err != nil {
-		return err
+		return fmt.Errorf("encoding a frame: %w", err)
 	}
 	f := NewFrame(id, op, len(b))
 	_, err = w.Write(FinishFrame(append(f, b...)))
@@ -169,7 +170,8 @@ func SplitItems(b []byte) (items [][]byte) {
 			return nil
 		}
 		end := 4 + int(binary.BigEndian.Uint32(b))
-		items, b = append(items, b[4:end:end]), b[end:]
+		items = append(items, b[4:end:end])
+		b = b[end:]
 	}
 	return items
 }

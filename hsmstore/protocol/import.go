@@ -13,7 +13,7 @@ const (
 // ImportBits is the modulus length of the wrapping key.
 const ImportBits = 3072
 
-// ImportPair tells the caller what to wrap to, and how.
+// ImportPair is the public half of an import's one-time wrapping key, with the hash and the mechanisms that the token accepts.
 type ImportPair struct {
 	SPKI       []byte   `json:"spki"`
 	Hash       string   `json:"hash"` // of OAEP and MGF1
@@ -30,14 +30,15 @@ func (p ImportPair) HashSize() int {
 
 // ImportKey is the blob and the key to create from it.
 type ImportKey struct {
-	Mandate   Mandate   `json:"mandate"` // the process began without one
+	Mandate   Mandate   `json:"mandate"` // the process was opened before the officers voted, without one
 	Act       string    `json:"act"`
 	Key       KeyObject `json:"key"`
 	Mechanism string    `json:"mechanism"`
 	Blob      []byte    `json:"blob"`
 }
 
-// Imported is the result of an import. Failed is all that is revealed about a bad blob.
+// Imported is the result of an import. Failed is all that is revealed about a bad blob, so that an import is not an unwrapping
+// oracle.
 type Imported struct {
 	Failed  bool       `json:"failed"`
 	How     string     `json:"how"` // "natively", "in two steps", "at once"

@@ -16,15 +16,16 @@ import (
 // KeyID is the CKA_ID of a key: 16 random bytes, the same on every member.
 type KeyID = [16]byte
 
-// Adopted is how an adopted key is found on its token, and which of its weaknesses were accepted.
+// Adopted describes a key that another program generated on the token: how it is found, and which of its weaknesses the officers
+// have accepted.
 type Adopted struct {
 	CKAID []byte   `json:"cka_id,omitempty"` // CKA_ID; empty: found by label
 	Label string   `json:"label,omitempty"`  // CKA_LABEL
 	Weak  []string `json:"weak,omitempty"`   // attributes that are weaker than ours and were accepted by name
 }
 
-// PinnedKey names a key and its public half, as the database has it. Purpose and subject
-// count only where the token cannot keep them (bind).
+// PinnedKey identifies a key and its public half, as the database has them. The signing worker uses Purpose and Subject only
+// where the token cannot bind the key to them, and then checks them against the token's account.
 type PinnedKey struct {
 	ID        KeyID         `json:"id"`
 	SPKI      []byte        `json:"spki"`
@@ -34,9 +35,9 @@ type PinnedKey struct {
 	Subject   []byte        `json:"subject,omitempty"`
 }
 
-// AcceptedWeaknesses lists what is weaker than our own keys and was accepted: by the officers for an adopted key, by the
-// operator for a module without protections. A vendor's cluster may insist on keys whose label can be
-// changed; the worker's journal keeps what they are for.
+// AcceptedWeaknesses lists the attributes in which this key may be weaker than our own. The officers accept them for an adopted
+// key, and the operator for a module without protections (weak). A vendor's cluster (native) may insist on keys whose label can
+// be changed; the token's account then records what they are for.
 func (p PinnedKey) AcceptedWeaknesses(weak, native bool) []string {
 	switch {
 	case p.Adopted != nil:
@@ -49,13 +50,16 @@ func (p PinnedKey) AcceptedWeaknesses(weak, native bool) []string {
 	return nil
 }
 
-// BindingDigest returns what the journal keeps of an adopted key.
+// BindingDigest returns the hash of a key's purpose, subject and accepted weaknesses. The token's account records it once for a
+// key whose object does not bind it, so that a later change in the database is noticed.
 func (p PinnedKey) BindingDigest() [32]byte {
 	b := []byte{byte(p.Purpose)}
 	bound := []string{string(p.Subject)}
 	if p.Adopted != nil {
 		bound = append(bound, p.Adopted.Weak...)
 	}
+
+	// Each item has a length prefix, so that no two bindings have the same encoding.
 	for _, v := range bound {
 		b = binary.BigEndian.AppendUint32(b, uint32(len(v)))
 		b = append(b, v...)
@@ -70,10 +74,13 @@ const Modifiable = "MODIFIABLE=true"
 // misuse the key, but none exposes it on its own.
 var AcceptableWeaknesses = []string{"MODIFIABLE=true", "DECRYPT=true", "UNWRAP=true", "DERIVE=true"}
 
-// Weaknesses lists the attributes of a key that are weaker than our own keys', except those accepted by name. Those that
-// would expose the key are never accepted.
+// Weaknesses lists the attributes in which a key is weaker than our own keys, except those that were accepted by name. snapshot
+// has the key's attributes in the form SENSITIVE=true.
 func Weaknesses(snapshot, accepted []string) (out []string) {
 	has := func(s string) bool { return slices.Contains(snapshot, s) }
+
+	// These can never be accepted. The first two would let the holder of the user PIN read the key, or wrap it with a key of
+	// their own.
 	if !has("SENSITIVE=true") {
 		out = append(out, "SENSITIVE=false")
 	}
@@ -131,8 +138,12 @@ func (o TokenObject) IsCandidate() bool {
 		return false
 	}
 	purpose, _ := LabelPurpose(o.Label) // zero if it has none
-	own := purpose == audit.PurposeCheckpoint || purpose == audit.PurposeProbe
-	return own && o.Class != "secret-key" && len(id) == len(KeyID{}) && bytes.Equal(id[8:], candidateMark(id[:8]))
+	checkpointOrProbe := purpose == audit.PurposeCheckpoint || purpose == audit.PurposeProbe
+	if !checkpointOrProbe || o.Class == "secret-key" {
+		return false
+	}
+
+	return len(id) == len(KeyID{}) && bytes.Equal(id[8:], candidateMark(id[:8]))
 }
 
 func candidateMark(random []byte) []byte {

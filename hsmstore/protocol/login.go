@@ -6,13 +6,13 @@ const (
 	CmdLogin    byte = 49 // Account -> nothing
 )
 
-// Account is the user or the SO of a token.
+// Account selects the user or the SO of a token. It is unrelated to the file that package account keeps.
 type Account struct {
 	SO bool `json:"so"`
 }
 
 // PINCount is what a token says about wrong PINs of an account (PKCS#11 v2.40 §3.2, CK_TOKEN_INFO). Some tokens say nothing.
 type PINCount struct {
-	Low   bool `json:"low"`   // there was one since the last login
-	Final bool `json:"final"` // the next one locks the account, or it is locked
+	Low   bool `json:"low"`   // a wrong PIN was tried since the last login
+	Final bool `json:"final"` // the next wrong PIN locks the account, or it is locked
 }

@@ -7,8 +7,9 @@ import (
 	"syscall"
 )
 
-// CheckModule refuses a library that someone else could have put there: it is a
-// regular file, owned by root or by us, and others cannot write to it.
+// CheckModule refuses a PKCS#11 library that another user could have put there, because the library will be given the PIN. It
+// must be a regular file that belongs to root or to this user, and that others can neither write nor replace. Errors wrap
+// [ErrModule].
 func CheckModule(path string) error {
 	st, err := os.Stat(path)
 	if err != nil {
@@ -19,14 +20,18 @@ func CheckModule(path string) error {
 	}
 
 	sys, ok := st.Sys().(*syscall.Stat_t)
-	if !ok || sys.Uid != 0 && int(sys.Uid) != os.Getuid() {
+	if !ok || !isRootOrSelf(sys.Uid) {
 		return fmt.Errorf("%w: %s is not owned by root; chown it", ErrModule, path)
 	}
-	if st.Mode().Perm()&0o022 != 0 && (st.Mode().Perm()&0o002 != 0 || sys.Gid != 0) {
+
+	worldWritable := st.Mode().Perm()&0o002 != 0
+	writableByOtherGroup := st.Mode().Perm()&0o020 != 0 && sys.Gid != 0
+	if worldWritable || writableByOtherGroup {
 		return fmt.Errorf("%w: %s can be written by others (mode %04o); chmod it to 0644", ErrModule, path, st.Mode().Perm())
 	}
 
-	// Nor can others put another file, or a link to one, in its place.
+	// Anyone who can write to a folder can replace a file or a link in it. So the folders of both the path and its target are
+	// checked.
 	real, err := filepath.EvalSymlinks(path)
 	if err != nil {
 		return fmt.Errorf("%w: %v", ErrModule, err)
@@ -38,8 +43,10 @@ func CheckModule(path string) error {
 	return checkFolders(filepath.Dir(real))
 }
 
-// checkFolders refuses a folder in which, or above which, anyone can rename what is
-// not theirs.
+func isRootOrSelf(uid uint32) bool { return uid == 0 || int(uid) == os.Getuid() }
+
+// checkFolders refuses a folder if it or one above it is world-writable without the sticky bit, which lets anyone rename the
+// files of others.
 func checkFolders(dir string) error {
 	dir, err := filepath.Abs(dir)
 	if err != nil {

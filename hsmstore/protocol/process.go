@@ -15,7 +15,7 @@ const (
 	CeremonyCommand = "hsm-ceremony"
 )
 
-// DoctorCommand is the name of the child.
+// DoctorCommand is the name of the diagnosis process.
 const DoctorCommand = "hsm-doctor"
 
 // Descriptors that a child finds open.
@@ -40,7 +40,7 @@ const (
 	ExitDiskFull = 80 // ExitJournal, for lack of room
 )
 
-// ExitError gives the sentinel of an exit code.
+// ExitError returns the sentinel error that a child's exit code stands for.
 func ExitError(code int) error {
 	switch code {
 	case ExitModule:
@@ -64,7 +64,7 @@ func ExitError(code int) error {
 	return ErrDied
 }
 
-// Fault is an error with the exit code that it means.
+// Fault is an error that ends a child process, with the exit code that it ends with.
 type Fault struct {
 	Code int
 	Err  error
@@ -78,11 +78,15 @@ func Faultf(code int, format string, args ...any) *Fault {
 	return &Fault{code, fmt.Errorf(format, args...)}
 }
 
-// FatalError reads the final message of a child.
+// FatalError decodes the payload of a child's [StatusFatal] frame. The error wraps the sentinel of its exit code again, which did
+// not survive as text.
 func FatalError(payload []byte) error {
 	if len(payload) == 0 {
 		return ErrDied
 	}
-	is := ExitError(int(payload[0]))
-	return &Fault{int(payload[0]), fmt.Errorf("%w: %s", is, strings.TrimPrefix(string(payload[1:]), is.Error()+": "))}
+
+	code := int(payload[0])
+	sentinel := ExitError(code)
+	detail := strings.TrimPrefix(string(payload[1:]), sentinel.Error()+": ")
+	return &Fault{code, fmt.Errorf("%w: %s", sentinel, detail)}
 }

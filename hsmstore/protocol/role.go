@@ -2,14 +2,17 @@ package protocol
 
 import "chancery/audit"
 
-// Role is what a member is for.
+// Role restricts which keys a member may hold. The token's account records it, so that it cannot be lifted by a change of
+// settings.
 type Role string
 
 // The roles.
 const (
-	RoleAll        Role = ""           // keys of all purposes
-	RoleCheckpoint Role = "checkpoint" // its own checkpoint and probe keys, no others: a token and a PIN separate from those of the CA
-	// keys of issuers that are generated there and stay there; it signs only while officers have activated it
+	// RoleAll holds keys of all purposes.
+	RoleAll Role = ""
+	// RoleCheckpoint holds only its own checkpoint and probe keys, so that the ledger's signer has another PIN than the CA's keys.
+	RoleCheckpoint Role = "checkpoint"
+	// RoleOffline holds keys of issuers that are generated there and never leave. It signs only while officers have activated it.
 	RoleOffline Role = "offline"
 )
 

@@ -10,9 +10,9 @@ import (
 
 // A member's SO PIN, and the user PIN of an offline member, can be split among officers, M of N (Shamir's scheme over the
 // scalars of P-256, with Feldman's commitments). Nobody ever sees the PIN: it is generated in a ceremony process, which gives
-// each officer a share that only that officer's key opens. For a later ceremony M officers open theirs and seal it to the new
-// ceremony process, which checks each against its commitment before it tries any C_Login, combines them, logs in, and at once
-// changes the PIN: shares that were used open nothing.
+// each officer a share that only that officer's key decrypts. For a later ceremony, M officers decrypt their shares and encrypt
+// them to the new ceremony process. That checks each against the commitments before it tries any C_Login, combines them, logs
+// in, and changes the PIN at once, so that shares which were used are worthless.
 
 // PINOf says whose PIN is split.
 type PINOf string
@@ -39,7 +39,7 @@ func (p PINOf) Label() string {
 	return string(p)
 }
 
-// ShareSet is what anyone may see of a split PIN.
+// ShareSet is the public record of a split PIN: the commitments, and each officer's encrypted share.
 type ShareSet struct {
 	Of          PINOf             `json:"of,omitempty"`
 	ID          string            `json:"id"` // names this PIN
@@ -50,26 +50,27 @@ type ShareSet struct {
 	Boxes       map[string][]byte `json:"boxes"`       // by officer: the share, sealed to the officer's key
 }
 
-// Hash is SHA-256 of a set, hex: its JSON has one form.
+// Hash returns the hex SHA-256 of the set's JSON, which is deterministic. The token's account knows a set by this hash.
 func (s ShareSet) Hash() (string, error) {
 	b, err := json.Marshal(s)
 	if err != nil {
-		return "", err
+		return "", fmt.Errorf("encoding a set of shares: %w", err)
 	}
 	return fmt.Sprintf("%x", sha256.Sum256(b)), nil
 }
 
-// OfficerInfo says that a sealed share is for an officer.
+// OfficerInfo returns the context under which a share is encrypted to an officer. It ties the share to this member and this set.
 func (s ShareSet) OfficerInfo() string {
 	return "chancery/" + s.Of.Label() + "-share/v1 officer " + s.Member + " " + s.ID
 }
 
-// CeremonyInfo says that a sealed share is for a ceremony process.
+// CeremonyInfo returns the context under which a share is encrypted to a ceremony process.
 func (s ShareSet) CeremonyInfo() string {
 	return "chancery/" + s.Of.Label() + "-share/v1 ceremony " + s.Member + " " + s.ID
 }
 
-// OpenFor opens an officer's share and seals it to a ceremony process. It runs on the officer's own machine.
+// OpenFor decrypts an officer's share and encrypts it to the public key of a ceremony process. It runs on the officer's own
+// machine, so the server relays only ciphertext.
 func (s ShareSet) OpenFor(officer *admin.OfficerKey, ceremony []byte) ([]byte, error) {
 	box, ok := s.Boxes[officer.Name]
 	if !ok {
@@ -90,15 +91,15 @@ func MinShares(r admin.Roster) int { return min(r.Quorum, len(r.ShareHolders()))
 const (
 	CmdShareKey  byte = 60 // []ShareSet -> OpenedForShares
 	CmdShare     byte = 61 // GivenShare -> ShareVerdict
-	CmdJoin      byte = 62 // nothing -> joined: the shares become the PIN, its user logs in
+	CmdJoin      byte = 62 // nothing -> Joined: combines the shares, and logs in with the PIN
 	CmdNewShares byte = 63 // NewShares -> ShareSet
-	CmdRotate    byte = 64 // nothing: the PIN of the new set comes into force
+	CmdRotate    byte = 64 // nothing -> nothing: changes the token's PIN to that of the new set
 )
 
-// Commands to the keeper of an offline member's PIN.
+// Commands to the keeper: the ceremony process that holds an offline member's PIN while the member is active.
 const (
-	CmdKeep byte = 65 // nothing -> nothing: the token is closed, the user PIN stays
-	CmdLend byte = 66 // nothing -> nothing; then one byte with a descriptor, which gets the PIN
+	CmdKeep byte = 65 // nothing -> nothing: closes the token, and keeps the user PIN in memory
+	CmdLend byte = 66 // nothing -> nothing; then the server passes a pipe, to which the PIN is written
 )
 
 // GivenShare is an officer's share, sealed to the ceremony process.
@@ -119,7 +120,7 @@ type NewShares struct {
 	Member    string          `json:"member"`
 	Officers  []admin.Officer `json:"officers"`
 	Threshold int             `json:"threshold"`
-	Roster    admin.Roster    `json:"roster"` // in force; counts only where no warrant has one
+	Roster    admin.Roster    `json:"roster"` // the current one; used only if there is no warrant
 }
 
 // Joined names the set of shares that the current PIN belongs to.
@@ -127,7 +128,7 @@ type Joined struct {
 	Set string `json:"set"` // ShareSet.ID
 }
 
-// OpenedForShares says for which sets a ceremony accepts shares, sealed to its key.
+// OpenedForShares has the public key to which officers encrypt their shares, and the sets whose shares the ceremony accepts.
 type OpenedForShares struct {
 	Key  []byte   `json:"key"`  // SPKI DER
 	Sets []string `json:"sets"` // their ShareSet.ID

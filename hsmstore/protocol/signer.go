@@ -6,8 +6,8 @@ import (
 	"chancery/hsmstore/device"
 )
 
-// LoadRequest is the first frame that a signing worker gets, and comes again when
-// there are new keys or the ledger has got its genesis.
+// LoadRequest is the first frame that a signing worker gets. It is sent again when there are new keys, and after genesis, when
+// the ledger's ID is known. Of a later one the worker reads only Ledger, Origin, Keys and Probe.
 type LoadRequest struct {
 	DeviceSettings
 	Module   string   `json:"module,omitempty"`
@@ -16,7 +16,7 @@ type LoadRequest struct {
 	Serial   string   `json:"serial,omitempty"` // enrolled serial; "" before enrolment
 	Others   []string `json:"others,omitempty"` // serials of the other members, which one module may show too
 	Sessions int      `json:"sessions,omitempty"`
-	// a vendor's cluster is behind the module: throttling and nodes that lag are not faults
+	// Native means that a vendor's cluster is behind the module, so that throttling and lagging nodes are not faults.
 	Native      bool        `json:"native,omitempty"`
 	RetryMillis int         `json:"patience,omitempty"` // milliseconds for which such refusals are retried
 	Weak        bool        `json:"weak,omitempty"`     // [hsmconfig.Member].WeakUnwrap: attributes are as the module has them
@@ -30,17 +30,17 @@ type LoadRequest struct {
 
 	Member       string    `json:"member,omitempty"`
 	PIN          PINSource `json:"pin,omitzero"`
-	PINAccepted  bool      `json:"pin_accepted,omitempty"`  // by this token, since the server was started
+	PINAccepted  bool      `json:"pin_accepted,omitempty"`  // the token has accepted this PIN since the server was started
 	SeveralNodes bool      `json:"several_nodes,omitempty"` // other servers may log in on this token
 }
 
 // PINSource says where a user PIN was read from, and nothing about the PIN.
 type PINSource struct {
-	Name    string    `json:"name"`             // as the settings have it; "": people give the PIN, and no record of logins is kept
+	Name    string    `json:"name"`             // as in the settings; "" if people give the PIN, and logins are not recorded
 	Written time.Time `json:"written,omitzero"` // when its file was written; zero: unknown
 }
 
-// LoadReply answers with the keys that cannot be used, by hex id.
+// LoadReply answers a [LoadRequest]. Bad says, by hex ID, why each key that the worker refuses cannot be used.
 type LoadReply struct {
 	Status WorkerStatus      `json:"status"`
 	Bad    map[string]string `json:"bad,omitempty"`
@@ -60,12 +60,12 @@ type WorkerStatus struct {
 	Replacement string         `json:"replacement,omitempty"` // the serial number that the token shows, if that is not the enrolled one
 }
 
-// ObjectsRequest without an ID or label asks for all keys and certificates, in summary; else for the private keys of that ID
-// and label, in detail.
+// ObjectsRequest asks what is on a token. With an ID or a label it asks for the details of the matching keys, and without either
+// for a summary of all keys and certificates.
 type ObjectsRequest struct {
 	CKAID  []byte `json:"cka_id,omitempty"`
 	Label  string `json:"label,omitempty"`
-	Secret bool   `json:"secret,omitempty"` // a secret key is meant
+	Secret bool   `json:"secret,omitempty"` // look for a secret key instead of a private one
 	// Identify has another program's HMAC key compute its check value, so that it can be adopted.
 	Identify bool `json:"identify,omitempty"`
 }
@@ -89,7 +89,7 @@ type TokenObject struct {
 	Mechanisms []uint   `json:"mechanisms,omitempty"` // CKA_ALLOWED_MECHANISMS; none: any, or the module does not say
 	Subject    []byte   `json:"subject,omitempty"`    // CKA_SUBJECT, Name DER
 	SPKI       []byte   `json:"spki,omitempty"`       // of the public half, DER
-	// where the public half was found: "public key object", "certificate", "private key object"
+	// Found says where the public half was found: "public key object", "certificate", "private key object" or "check value".
 	Found string `json:"found,omitempty"`
 }
 

@@ -34,8 +34,8 @@ var OAEPHashes = []OAEPHash{
 // throwaway key ([TestKey]).
 type Way struct {
 	Wrap, Unwrap uint
-	Hop          *OAEPHash // not nil: RSA_AES_KEY_WRAP straight to the target's transport key, without a KEK
-	Name         string    // is recorded in the ledger
+	Hop          *OAEPHash // if set, RSA_AES_KEY_WRAP wraps straight to the target's transport key, without a KEK
+	Name         string    // as the ledger records it
 }
 
 // Ways are all ways of wrapping. Backups store the index, so new ones go at the end.
@@ -49,12 +49,11 @@ var Ways = []Way{
 	{MechRSAAESKeyWrap, MechRSAAESKeyWrap, &OAEPHashes[1], "one hop, RSA_AES_KEY_WRAP, RSA-3072 OAEP SHA-1, AES-256 KWP"},
 }
 
-// PreferredWays are the ways, the best first: with one hop there is no KEK that anyone
-// could take, and the target's unwrap template covers the key itself. Their numbers
-// are kept in backups, so that new ways are added at the end.
+// PreferredWays lists the indexes of [Ways], best first. One hop is preferred because it has no KEK that could be stolen, and the
+// unwrap template of the target's transport key covers the key itself.
 var PreferredWays = []int{5, 6, 0, 1, 2, 3, 4}
 
-// WaysBetween are those that both modules claim to have.
+// WaysBetween returns the indexes of the ways that both modules claim to support, best first. The arguments are their mechanisms.
 func WaysBetween(source, target []uint) (out []int) {
 	for _, i := range PreferredWays {
 		w := Ways[i]
@@ -110,12 +109,12 @@ type WrappedKey struct {
 type TestKey struct {
 	Algorithm string         `json:"algorithm"`
 	SPKI      []byte         `json:"spki"`
-	Blobs     map[int][]byte `json:"blobs"` // by way; those that the source refused are missing
+	Blobs     map[int][]byte `json:"blobs"` // by index in Ways; the ways that the source refused are missing
 }
 
-// TestVerdict is what the target found out.
+// TestVerdict is the target's result of unwrapping a [TestKey].
 type TestVerdict struct {
-	Way  int    `json:"way"`  // the first that works; -1: none
+	Way  int    `json:"way"`  // index in Ways of the first that works, or -1 if none does
 	Weak bool   `json:"weak"` // the unwrap template was ignored
 	Why  string `json:"why"`  // if Way is -1: the last error
 }
@@ -130,7 +129,8 @@ var testAlgorithms = map[uint]string{
 	keyalg.KeyTypeEC: "P-256", keyalg.KeyTypeRSA: "RSA-2048", keyalg.KeyTypeAES: keyalg.AES256, keyalg.KeyTypeGeneric: keyalg.HMAC256,
 }
 
-// TestAlgorithm returns that of the throwaway key for a key type between two devices, the quickest to generate; "" if there is none.
+// TestAlgorithm returns the algorithm of the throwaway key that tests the copying of a key type between two devices. It is the
+// quickest one to generate, or "" if there is none.
 func TestAlgorithm(keyType uint, source, target device.Profile) string {
 	if keyType != keyalg.KeyTypeMLDSA {
 		return testAlgorithms[keyType]

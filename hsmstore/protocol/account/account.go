@@ -15,18 +15,16 @@ import (
 	"chancery/hsmstore/protocol"
 )
 
-// A ceremony process does not take the server's word for what is allowed. It gets the officers' warrant, checks every
-// signature in it, and checks it against its own account: a file beside the worker's journal with the digests of the rosters
-// that were in force since the token came into use, and the nonces of the warrants that were used. Anyone who rewrites the
-// database – another roster, an old proposal replayed – gets no ceremony.
+// An account has one record on each line:
 //
 //	roster <64 hex>                     the officers in force: from genesis or the first warrant, then each that
 //	                                    the previous officers approved; see rosters.go
 //	sealed                              genesis is over: nothing without a warrant
 //	retired                             the officers retired the cluster: nothing more is allowed
 //	spent <nonce> <session> <unix time> a warrant came into use
-//	random <64 hex>                     bytes from the token's random source, at a start
-//	bound <64 hex> <64 hex>             an adopted key, by its SPKI, and what it was bound to
+//	role <name>                         the token is dedicated to a protocol.Role
+//	random <64 hex>                     SHA-256 of bytes from the token's random source, at a start
+//	bound <64 hex> <64 hex>             a key whose object does not bind it: SHA-256 of its SPKI, and its BindingDigest
 //	drawn <64 hex>                      a new SO PIN was split: SHA-256 of the set of shares
 //	split <64 hex>                      it came into force
 //	drawn user <64 hex>, split user …   the same for the user PIN of an offline member
@@ -34,29 +32,30 @@ import (
 //	recovered <size> <seq> <nonce>      the officers let the ledger continue from a size: checkpoints that the
 //	                                    worker's journal has up to record seq cover entries that were given up
 
-// Account is a ceremony process's own persistent record.
+// Account is the state that a token's account had when it was read. [Account.Append] does not update it.
 type Account struct {
 	path         string
-	Roster       string // the newest that it knows
-	Sealed       bool
-	Retired      bool
-	Split        map[protocol.PINOf]ShareSets // the sets of shares
-	Active       bool                         // the last record says active
-	spent        map[string]warrantUse        // by nonce
+	Roster       string                       // hex digest of the newest roster that it knows
+	Sealed       bool                         // genesis is over
+	Retired      bool                         // the officers have retired the cluster
+	Split        map[protocol.PINOf]ShareSets // the sets of shares of each PIN
+	Active       bool                         // officers have activated the offline member, and the end is not recorded
+	spent        map[string]warrantUse        // by the warrant's nonce
 	Random       map[string]bool              // SHA-256 of what the token's random source gave at each start
-	LastRecovery Recovery                     // the last recovery
-	Recoveries   map[string]bool              // nonces of all recoveries
-	Role         string                       // that the token is bound to, or ""
-	Bound        map[string]string            // by SHA-256 of the SPKI: what an adopted key was first bound to
+	LastRecovery Recovery
+	Recoveries   map[string]bool   // nonces of all recoveries
+	Role         string            // the role that the token is bound to, or ""
+	Bound        map[string]string // the digest of each key's binding, by SHA-256 of its SPKI
 }
 
 // ShareSets are the sets of shares of a PIN that were made here, each by its hash.
 type ShareSets struct {
 	Current string   // the one in force; "" if there never was one
-	Drawn   []string // those generated after it: one of them may be in force
+	Drawn   []string // those generated after it; after a crash, one of them may be in force instead
 }
 
-// Recovery is the point from which a recovery let checkpoints be signed again.
+// Recovery records that the ledger continues from the tree size Size. The checkpoints in the worker's journal up to record Seq
+// cover entries that were given up.
 type Recovery struct {
 	Size, Seq uint64
 }
@@ -95,43 +94,9 @@ func Read(path string) (*Account, error) {
 		return a, nil
 	}
 
+	// A line that cannot be read is not skipped, because it may have sealed the account or spent a warrant.
 	for n, line := range strings.Split(strings.TrimSuffix(string(b), "\n"), "\n") {
-		f := strings.Fields(line)
-		switch {
-		case len(f) == 2 && f[0] == "roster":
-			a.Roster = f[1]
-		case len(f) == 1 && f[0] == "sealed":
-			a.Sealed = true
-		case len(f) == 1 && f[0] == "retired":
-			a.Retired = true
-		case len(f) == 2 && f[0] == "role":
-			a.Role = f[1]
-		case len(f) == 2 && f[0] == "random":
-			a.Random[f[1]] = true
-		case len(f) == 3 && f[0] == "bound":
-			a.Bound[f[1]] = f[2]
-		case len(f) == 4 && f[0] == "recovered":
-			if _, err := fmt.Sscan(f[1]+" "+f[2], &a.LastRecovery.Size, &a.LastRecovery.Seq); err != nil {
-				return nil, fmt.Errorf("mandates file %s: line %d is damaged; restore the file, never delete it", path, n+1)
-			}
-			a.Recoveries[f[3]] = true
-		case (len(f) == 2 || len(f) == 3 && f[1] == string(protocol.PINOfUser)) && (f[0] == "drawn" || f[0] == "split"):
-			of, hash := protocol.PINOf(strings.Join(f[1:len(f)-1], "")), f[len(f)-1]
-			if f[0] == "drawn" {
-				made := a.Split[of]
-				a.Split[of] = ShareSets{made.Current, append(made.Drawn, hash)}
-			} else {
-				a.Split[of] = ShareSets{Current: hash}
-			}
-		case len(f) == 1 && (f[0] == "active" || f[0] == "inactive"):
-			a.Active = f[0] == "active"
-		case len(f) == 4 && f[0] == "spent":
-			var unix int64
-			if _, err := fmt.Sscan(f[3], &unix); err != nil {
-				return nil, fmt.Errorf("mandates file %s: line %d is damaged; restore the file, never delete it", path, n+1)
-			}
-			a.spent[f[1]] = warrantUse{f[2], time.Unix(unix, 0)}
-		default:
+		if ok := a.applyRecord(strings.Fields(line)); !ok {
 			return nil, fmt.Errorf("mandates file %s: line %d is damaged; restore the file, never delete it", path, n+1)
 		}
 	}
@@ -139,15 +104,71 @@ func Read(path string) (*Account, error) {
 	return a, nil
 }
 
-// truncateTornLine cuts a torn last line: the disk was full, or the power failed, and what the line was for never happened.
-// It waits for any concurrent writer.
+// applyRecord adds the fields of one line to the account, and reports whether they are a well-formed record.
+func (a *Account) applyRecord(f []string) bool {
+	is := func(keyword string, fields int) bool { return len(f) == fields && f[0] == keyword }
+	switch {
+	case is("roster", 2):
+		a.Roster = f[1]
+	case is("sealed", 1):
+		a.Sealed = true
+	case is("retired", 1):
+		a.Retired = true
+	case is("role", 2):
+		a.Role = f[1]
+	case is("random", 2):
+		a.Random[f[1]] = true
+	case is("bound", 3):
+		a.Bound[f[1]] = f[2]
+	case is("recovered", 4):
+		if _, err := fmt.Sscan(f[1]+" "+f[2], &a.LastRecovery.Size, &a.LastRecovery.Seq); err != nil {
+			return false
+		}
+		a.Recoveries[f[3]] = true
+	case is("drawn", 2), is("split", 2):
+		a.applyShareSet(f[0], protocol.PINOfSO, f[1])
+	case is("drawn", 3), is("split", 3):
+		if f[1] != string(protocol.PINOfUser) {
+			return false
+		}
+		a.applyShareSet(f[0], protocol.PINOfUser, f[2])
+	case is("active", 1), is("inactive", 1):
+		a.Active = f[0] == "active"
+	case is("spent", 4):
+		var unix int64
+		if _, err := fmt.Sscan(f[3], &unix); err != nil {
+			return false
+		}
+		a.spent[f[1]] = warrantUse{f[2], time.Unix(unix, 0)}
+	default:
+		return false
+	}
+
+	return true
+}
+
+// applyShareSet applies a record "drawn", which adds a set that may come into force, or "split", which ends all other sets.
+func (a *Account) applyShareSet(keyword string, of protocol.PINOf, hash string) {
+	if keyword == "split" {
+		a.Split[of] = ShareSets{Current: hash}
+		return
+	}
+
+	sets := a.Split[of]
+	sets.Drawn = append(sets.Drawn, hash)
+	a.Split[of] = sets
+}
+
+// truncateTornLine cuts off an incomplete last line, and returns the rest of the file. A full disk or a power cut leaves one, and
+// then [Account.Append] never reported it as written.
 func truncateTornLine(path string) ([]byte, error) {
 	f, err := os.OpenFile(path, os.O_RDWR, 0)
 	if err != nil {
 		return nil, fmt.Errorf("reading the mandates file: %w", err)
 	}
-	defer f.Close() // and with it the lock
+	defer f.Close() // this also releases the lock
 
+	// The line may be incomplete only because another process is writing it. So the file is read again under the writers' lock.
 	if err := syscall.Flock(int(f.Fd()), syscall.LOCK_EX); err != nil {
 		return nil, fmt.Errorf("locking the mandates file: %w", err)
 	}
@@ -167,14 +188,16 @@ func truncateTornLine(path string) ([]byte, error) {
 	return b[:cut], nil
 }
 
-// Append appends one line, durably.
+// Append appends one line and flushes it to disk. It takes a file lock, because the server and several child processes write the
+// file.
 func (a *Account) Append(format string, args ...any) error {
 	f, err := os.OpenFile(a.path, os.O_WRONLY|os.O_CREATE|os.O_APPEND, 0o600)
 	if err != nil {
 		return fmt.Errorf("writing the mandates file: %w", err)
 	}
 
-	if st, serr := f.Stat(); serr == nil && st.Size() == 0 { // new: its directory entry must be durable too
+	// The directory entry of a new file must be durable too, or a power cut could lose the whole account.
+	if st, serr := f.Stat(); serr == nil && st.Size() == 0 {
 		dir, derr := os.Open(filepath.Dir(a.path))
 		if derr == nil {
 			derr = errors.Join(dir.Sync(), dir.Close())

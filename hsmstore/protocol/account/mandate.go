@@ -16,7 +16,8 @@ import (
 // of the same act: one act takes several processes, some of which wait for officers' shares.
 const warrantLifetime = 2 * time.Hour
 
-// Accept checks a mandate and notes its use. Without acts there is nothing to check: the process is read-only.
+// Accept checks a mandate against the token's account, and records its warrant as spent. A mandate without acts allows nothing
+// and is accepted unread: a warrant in it is not verified.
 func Accept(m protocol.Mandate, now time.Time) error {
 	if len(m.Acts) == 0 {
 		return nil
@@ -35,13 +36,16 @@ func Accept(m protocol.Mandate, now time.Time) error {
 		return err
 	}
 
-	if a.Roster != "" { // even when the warrant is refused: that may be why
+	// The officers' changes are recorded even if the warrant is then refused, so that a replaced roster never counts again. An
+	// empty account waits until the mandate is accepted, because it cannot verify its first roster.
+	if a.Roster != "" {
 		if err := a.RecordRosters(learn); err != nil {
 			return err
 		}
 		learn = nil
 	}
 
+	// Genesis needs no warrant, because there are no officers in a ledger yet.
 	if m.Warrant == nil {
 		if a.Sealed {
 			return fmt.Errorf("%w: genesis is over; a ceremony needs the officers' warrant", admin.ErrNotGranted)
@@ -57,12 +61,14 @@ func Accept(m protocol.Mandate, now time.Time) error {
 		return err
 	}
 
+	// A valid warrant shows that genesis is over, even if the worker was never told.
 	if !a.Sealed {
 		if err := a.Append("sealed"); err != nil {
 			return err
 		}
 	}
 
+	// checkWarrant lets a spent warrant pass only for another process of the same session.
 	if _, used := a.spent[nonce]; used {
 		return nil
 	}
@@ -70,21 +76,25 @@ func Accept(m protocol.Mandate, now time.Time) error {
 	return a.Append("spent %s %s %d", nonce, m.Session, now.Unix())
 }
 
-// checkWarrant verifies the warrant: signatures, roster, time, acts, and that it is not used a second time.
+// checkWarrant verifies the warrant's signatures, roster, validity and acts, refuses a replay, and returns the warrant's nonce.
 func checkWarrant(m protocol.Mandate, a *Account, now time.Time) (string, error) {
-	ledger, err := hex.DecodeString(m.Ledger)
-	want := a.Roster
-	if want == "" {
-		want = m.Current()
+	// The server's word for the roster counts only if the account knows none.
+	trusted := a.Roster
+	if trusted == "" {
+		trusted = m.Current()
 	}
 
-	roster, err2 := hex.DecodeString(want)
-	if err != nil || err2 != nil || len(ledger) != 32 || len(roster) != 32 || m.Session == "" || strings.ContainsAny(m.Session, " \n") {
+	roster, rosterErr := parseDigest(trusted)
+	ledger, ledgerErr := parseDigest(m.Ledger)
+	digestsValid := rosterErr == nil && ledgerErr == nil
+
+	// The session becomes a field of the account, so it must not be able to add fields or lines.
+	sessionValid := m.Session != "" && !strings.ContainsAny(m.Session, " \n")
+	if !digestsValid || !sessionValid {
 		return "", protocol.Faultf(protocol.ExitProtocol, "mandate is malformed")
 	}
 
-	// Its time was checked when it was spent in the database; here the time counts from
-	// the first use on, as an act may take long.
+	// An act may outlast its proposal. So the later processes of a session check the validity at the time of its first one.
 	begun := now
 	if p, err := admin.DecodeProposal(m.Warrant.Proposal); err == nil {
 		if old, used := a.spent[hex.EncodeToString(p.Nonce[:])]; used && old.session == m.Session {
@@ -92,9 +102,14 @@ func checkWarrant(m protocol.Mandate, a *Account, now time.Time) (string, error)
 		}
 	}
 
-	acts, n, err := m.Warrant.Check(audit.LedgerID(ledger), [32]byte(roster), begun)
+	acts, n, err := m.Warrant.Check(audit.LedgerID(ledger), roster, begun)
+	if err != nil {
+		return "", err
+	}
+
+	// The signatures of a replayed warrant are still valid. Only its nonce gives it away.
 	nonce := hex.EncodeToString(n[:])
-	if old, used := a.spent[nonce]; err == nil && used {
+	if old, used := a.spent[nonce]; used {
 		switch {
 		case old.session != m.Session:
 			return "", fmt.Errorf("%w: this warrant was already used on %s", admin.ErrNotGranted, old.at.UTC().Format(time.RFC3339))
@@ -103,10 +118,8 @@ func checkWarrant(m protocol.Mandate, a *Account, now time.Time) (string, error)
 				admin.ErrNotGranted, old.at.UTC().Format(time.RFC3339))
 		}
 	}
-	if err != nil {
-		return "", err
-	}
 
+	// From here on the process relies on the mandate's list of acts, so each must be one that the officers signed.
 	for _, act := range m.Acts {
 		if !slices.Contains(acts, act) {
 			return "", fmt.Errorf("%w: the officers did not sign %q", admin.ErrNotGranted, act)

@@ -13,17 +13,23 @@ import (
 // another, each with the decision of the previous officers, and the account continues from the one that it knows. A roster
 // that was replaced has no authority, whatever the database says.
 
-// NewRosters returns the rosters that the account has to learn, in their order: each was approved by the officers of the one
-// before it, and in this ledger. It refuses a chain that lacks the roster the account knows: it is older, or unrelated.
+// NewRosters returns the hex digests of the rosters that the account does not know yet, oldest first. It verifies that the
+// officers of each roster approved the next one, in this ledger. It refuses a chain that lacks the roster which the account
+// knows, because such a chain is older or unrelated. It records nothing.
 func (a *Account) NewRosters(c protocol.RosterChain) (learn []string, err error) {
 	if c.Roster == "" {
 		return nil, nil
 	}
 
-	known, at := a.Roster, -1
+	// An empty account takes the first roster on trust.
+	known := a.Roster
 	if known == "" {
-		known, learn = c.Roster, append(learn, c.Roster)
+		known = c.Roster
+		learn = append(learn, c.Roster)
 	}
+
+	// at becomes the index of the first change that follows the known roster.
+	at := -1
 	if known == c.Roster {
 		at = 0
 	}
@@ -46,6 +52,7 @@ func (a *Account) NewRosters(c protocol.RosterChain) (learn []string, err error)
 		return nil, err
 	}
 
+	// The ledger's ID is needed only to check a change. A chain for the genesis to come has none.
 	ledger, err := parseDigest(c.Ledger)
 	if err != nil && at < len(c.Changes) {
 		return nil, err
@@ -55,9 +62,14 @@ func (a *Account) NewRosters(c protocol.RosterChain) (learn []string, err error)
 		if err := change.Follows(before); err != nil {
 			return nil, fmt.Errorf("%w: %w", admin.ErrNotGranted, err)
 		}
-		if p, err := admin.DecodeProposal(change.Warrant.Proposal); err != nil || p.Ledger != audit.LedgerID(ledger) {
+
+		// The same officers may serve another CA, whose decisions do not count here.
+		p, err := admin.DecodeProposal(change.Warrant.Proposal)
+		inThisLedger := err == nil && p.Ledger == audit.LedgerID(ledger)
+		if !inThisLedger {
 			return nil, fmt.Errorf("%w: roster %d was approved in another ledger", admin.ErrNotGranted, change.Roster.Version)
 		}
+
 		before = change.Roster.Digest()
 		learn = append(learn, hex.EncodeToString(before[:]))
 	}
@@ -65,7 +77,8 @@ func (a *Account) NewRosters(c protocol.RosterChain) (learn []string, err error)
 	return learn, nil
 }
 
-// RecordRosters records rosters durably, each before the next.
+// RecordRosters appends the result of [Account.NewRosters] in order. A crash leaves a prefix of the chain, from which the next
+// process continues.
 func (a *Account) RecordRosters(rosters []string) error {
 	for _, r := range rosters {
 		if err := a.Append("roster %s", r); err != nil {

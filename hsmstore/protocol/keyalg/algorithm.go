@@ -1,4 +1,6 @@
-// Package keyalg lists the kinds of keys, and hashes and verifies for each. It never sees a private key.
+// Package keyalg lists the algorithms that keys can have, and hashes, encodes and verifies for each. The server and the child
+// processes share it, and it never sees a private key. Begin with [Algorithm] and [All]; mac.go explains how a secret key is
+// identified without a public half.
 package keyalg
 
 import (
@@ -32,7 +34,7 @@ type Algorithm struct {
 	Identifier []byte         // AlgorithmIdentifier of its signatures, DER (RFC 5280 §4.1.1.2)
 	Purpose    string         // of a [Special] one: the only purpose that it serves
 
-	varies *Algorithm // of a variant: see [Algorithm.Common]
+	base *Algorithm // the common algorithm that a variant is derived from; nil for all others
 }
 
 // Scheme is how an algorithm signs.
@@ -114,7 +116,7 @@ func ByName(name string) (*Algorithm, error) {
 	return nil, fmt.Errorf("algorithm %.64q is unknown; allowed: %s", name, Choices())
 }
 
-// UsualName returns the algorithm that people mean by a public key, or "". Its size is not checked.
+// UsualName returns the default algorithm for a public key, or "" if it cannot be parsed. The key's size is not checked.
 func UsualName(spki []byte, decrypts bool) string {
 	public, _ := ParsePublic(spki) // nil if it is none
 	switch k := public.(type) {
@@ -136,8 +138,8 @@ func UsualName(spki []byte, decrypts bool) string {
 	return ""
 }
 
-// Matches reports whether a public key is of the algorithm. RSA keys fit two: which padding a key signs with was fixed when
-// it was generated.
+// Matches reports whether a public key fits the algorithm. An RSA key fits several, because its public half does not show which
+// padding and hash were fixed when it was generated.
 func (a *Algorithm) Matches(pub crypto.PublicKey) bool {
 	switch k := pub.(type) {
 	case *ecdsa.PublicKey:
@@ -268,7 +270,9 @@ func (a *Algorithm) SignInput(digest []byte) []byte {
 		return a.rawInput(digest)
 	case a.Scheme == SchemePKCS1:
 		return slices.Concat(digestInfos[a.Hash], digest)
-	case a.Scheme == SchemeECDSA && a.varies != nil: // only the leftmost bits count (FIPS 186-5 §6.4.1); a device may refuse more
+	case a.Scheme == SchemeECDSA && a.base != nil:
+		// A variant's digest can be longer than the curve. Only its leftmost bits count (FIPS 186-5 §6.4.1), and a device may
+		// refuse more.
 		return digest[:min(len(digest), (a.Curve.Params().BitSize+7)/8)]
 	}
 	return digest
@@ -287,7 +291,8 @@ func (a *Algorithm) EncodeSignature(raw []byte) ([]byte, error) {
 	}
 
 	s := new(big.Int).SetBytes(raw[n:])
-	if a.Name == Secp256k1 { // blockchains accept only the lower of the two valid values (BIP 146, EIP-2)
+	if a.Name == Secp256k1 {
+		// Both s and N-s are valid, but blockchains accept only the lower one (BIP 146, EIP-2).
 		if other := new(big.Int).Sub(a.Curve.Params().N, s); other.Cmp(s) < 0 {
 			s = other
 		}
@@ -301,7 +306,7 @@ func (a *Algorithm) EncodeSignature(raw []byte) ([]byte, error) {
 	return b.Bytes()
 }
 
-// SignatureR returns the r of an ECDSA signature in ASN.1, as bytes; ok is false for other schemes.
+// SignatureR returns the r of an ECDSA signature in ASN.1, by which a repeated nonce is detected. ok is false for other schemes.
 func (a *Algorithm) SignatureR(sig []byte) (r []byte, ok bool) {
 	if a.Scheme != SchemeECDSA {
 		return nil, false
@@ -312,8 +317,7 @@ func (a *Algorithm) SignatureR(sig []byte) (r []byte, ok bool) {
 	return r, ok
 }
 
-// ParseSPKI reads a pinned public key and insists that its canonical encoding was given and that it is of the named
-// algorithm.
+// ParseSPKI parses a pinned public key or check value, which must be of the named algorithm and in its canonical encoding.
 func ParseSPKI(spki []byte, name string) (crypto.PublicKey, *Algorithm, error) {
 	alg, err := ByName(name)
 	if err != nil {
@@ -332,8 +336,10 @@ func ParseSPKI(spki []byte, name string) (crypto.PublicKey, *Algorithm, error) {
 		return nil, nil, fmt.Errorf("public key %T is not of algorithm %s", pub, name)
 	}
 
+	// Keys are identified by the hash of their SPKI, so one key must not have two encodings.
 	again, err := MarshalPublic(pub)
-	if err != nil || string(again) != string(spki) {
+	canonical := err == nil && string(again) == string(spki)
+	if !canonical {
 		return nil, nil, fmt.Errorf("public key is not in its DER encoding")
 	}
 
@@ -376,7 +382,7 @@ func ECPoint(pub crypto.PublicKey) ([]byte, error) {
 	case *ecdsa.PublicKey:
 		point, err := k.Bytes()
 		if err != nil {
-			return nil, err
+			return nil, fmt.Errorf("encoding an EC point: %w", err)
 		}
 		return asn1.Marshal(point)
 	case ed25519.PublicKey:
@@ -422,5 +428,6 @@ func KeyTypeOf(pub crypto.PublicKey) uint {
 
 // HasEdwards reports whether a module lists what Ed25519 keys need. One that needs weak_unwrap is not relied on for them.
 func HasEdwards(mechanisms []uint, weak bool) bool {
-	return !weak && slices.Contains(mechanisms, MechEdDSA) && slices.Contains(mechanisms, MechEdwardsKeyPairGen)
+	listed := slices.Contains(mechanisms, MechEdDSA) && slices.Contains(mechanisms, MechEdwardsKeyPairGen)
+	return listed && !weak
 }

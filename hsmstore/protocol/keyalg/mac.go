@@ -16,7 +16,7 @@ import (
 // CMAC comes with the check value made by the same object, so that another key's is noticed: "signature" = CMAC(message) ‖
 // check value.
 
-// AES256 is the one symmetric algorithm.
+// AES256 is the name of the algorithm of those keys.
 const AES256 = "AES-256"
 
 // MACSize is the size of a CMAC, in bytes.
@@ -57,9 +57,12 @@ func (v CheckValue) Marshal() []byte {
 func parseCheckValue(b []byte) (CheckValue, error) {
 	var info checkInfo
 	rest, err := asn1.Unmarshal(b, &info)
-	if err != nil || len(rest) > 0 || !info.Algorithm.OID.Equal(oidAES) || info.Value.BitLength != 8*MACSize {
+	wellFormed := err == nil && len(rest) == 0
+	ofAES := info.Algorithm.OID.Equal(oidAES) && info.Value.BitLength == 8*MACSize
+	if !wellFormed || !ofAES {
 		return CheckValue{}, errors.New("it is not the check value of an AES key")
 	}
+
 	v := CheckValue(info.Value.Bytes)
 	if !bytes.Equal(v.Marshal(), b) {
 		return CheckValue{}, errors.New("check value is not in its DER encoding")
@@ -71,7 +74,8 @@ func parseCheckValue(b []byte) (CheckValue, error) {
 // "chancery/key-check/v1\n". It is needed to import a key.
 func CheckInfo(value [16]byte) []byte { return CheckValue(value).Marshal() }
 
-// verifyMAC reports whether a CMAC was made by the key of the check value.
+// verifyMAC reports whether a CMAC is followed by this check value. That shows which key the HSM used; the CMAC itself cannot be
+// verified outside the HSM.
 func (v CheckValue) verifyMAC(sig []byte) bool {
 	return len(sig) == 2*MACSize && subtle.ConstantTimeCompare(sig[MACSize:], v[:]) == 1
 }

@@ -26,9 +26,9 @@ const (
 // Special are the algorithms that serve one purpose each. A CA needs none of them, so a device is tested for them only on
 // request. HMAC-256 is the exception to both: it also serves the purpose secret, on devices without CMAC. The list must not be changed.
 //
-// Keys for decrypt and envelope do bare RSA, as a signature by CKM_RSA_X_509, and the padding is removed outside. So they need no
-// CKA_DECRYPT, which would also open wrapped keys; their result can be verified (P2); and a bad ciphertext is no error of the module,
-// which would end the worker.
+// Keys for decrypt and envelope do raw RSA, as a signature by CKM_RSA_X_509, and the padding is removed outside the HSM. That has
+// three benefits. They need no CKA_DECRYPT, which would also decrypt wrapped keys. Their result can be verified before it is used
+// (promise P2). And a bad ciphertext causes no error in the module, which would end the worker.
 var Special = []*Algorithm{
 	{Name: HMAC256, Scheme: SchemeHMAC, Identifier: mustHex("300a06082a864886f70d0209"), Purpose: "sealing"},
 	//nolint:staticcheck // ecdsa.PublicKey needs an elliptic.Curve
@@ -44,10 +44,15 @@ var identOAEP = mustHex("300d06092a864886f70d0101073000") // RFC 4055 §4.1
 func CheckPurpose(name, purpose string) error {
 	var fitting []string
 	for _, a := range Special {
-		serves := a.Purpose == purpose || a.Scheme == SchemeRawRSA && purpose == "envelope"
-		if a.Name == name && !serves && (name != HMAC256 || purpose != "secret") {
+		forEnvelope := a.Scheme == SchemeRawRSA && purpose == "envelope"
+		serves := a.Purpose == purpose || forEnvelope
+		replacesCMAC := a.Name == HMAC256 && purpose == "secret"
+		allowed := serves || replacesCMAC
+		if a.Name == name && !allowed {
 			return fmt.Errorf("algorithm %s is only for the purpose %s", name, a.Purpose)
 		}
+
+		// secp256k1 is only one choice for the purpose digest. The purposes of the other special algorithms allow no common one.
 		if serves && a.Scheme != SchemeECDSA {
 			fitting = append(fitting, a.Name)
 		}
@@ -147,7 +152,8 @@ func ParsePublic(spki []byte) (crypto.PublicKey, error) {
 	return x509.ParsePKIXPublicKey(spki)
 }
 
-// rawInput returns a ciphertext as it is. The digest of a key proof is padded as in RFC 8017 §9.2.
+// rawInput returns the input of a raw RSA operation. A ciphertext is passed as it is. An input of 32 bytes is the digest of a key
+// proof, and is padded as in RFC 8017 §9.2.
 func (a *Algorithm) rawInput(digest []byte) []byte {
 	if len(digest) != sha256.Size {
 		return digest
@@ -159,9 +165,18 @@ func (a *Algorithm) rawInput(digest []byte) []byte {
 // verifyRaw reports whether result encrypts to input. It takes constant time, because result is a padded plaintext.
 func verifyRaw(key *rsa.PublicKey, input, result []byte) bool {
 	n, err := bigmod.NewModulus(key.N.Bytes())
-	if err != nil || len(result) != key.Size() {
+	if err != nil {
 		return false
 	}
+	if len(result) != key.Size() {
+		return false
+	}
+
 	m, err := bigmod.NewNat().SetBytes(result, n)
-	return err == nil && bytes.Equal(bigmod.NewNat().ExpShortVarTime(m, uint(key.E), n).Bytes(n), input) // varies with e only
+	if err != nil {
+		return false
+	}
+
+	// The time of ExpShortVarTime depends only on the exponent, which is public.
+	return bytes.Equal(bigmod.NewNat().ExpShortVarTime(m, uint(key.E), n).Bytes(n), input)
 }

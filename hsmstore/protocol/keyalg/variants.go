@@ -41,7 +41,12 @@ func variants() (out []*Algorithm) {
 
 func (a *Algorithm) variant(bits int, hash crypto.Hash) *Algorithm {
 	v := *a
-	v.varies, v.Bits, v.Hash, v.Identifier = a, bits, hash, identifiers[a.Scheme][hash]
+	v.base = a
+	v.Bits = bits
+	v.Hash = hash
+	v.Identifier = identifiers[a.Scheme][hash]
+
+	// The name spells out only what differs from the common algorithm.
 	if bits != a.Bits {
 		v.Name = strings.TrimSuffix(a.Name, strconv.Itoa(a.Bits)) + strconv.Itoa(bits)
 	}
@@ -70,7 +75,7 @@ var identifiers = map[Scheme]map[crypto.Hash][]byte{
 
 // Common returns the algorithm of [All] that this one is or varies: the same scheme, with the same curve or the largest
 // common size that is not larger.
-func (a *Algorithm) Common() *Algorithm { return cmp.Or(a.varies, a) }
+func (a *Algorithm) Common() *Algorithm { return cmp.Or(a.base, a) }
 
 // Among reports whether the named algorithm is in a list of common ones, or varies one that is.
 func Among(common []string, name string) bool {

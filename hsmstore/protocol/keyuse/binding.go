@@ -1,7 +1,12 @@
-// Package keyuse decides what a key of each purpose may sign (P8). It parses the whole message and refuses
-// anything that it does not recognize. The server asks before it writes an intent. The worker asks again, with the
-// purpose and issuer name that it read from the token, so that a compromised server gains nothing by skipping the
+// Package keyuse decides what a key of each purpose may sign, so that a key serves one purpose only (promise P8). It parses the
+// whole message, and refuses anything that it does not recognize. The server asks before it writes an intent. The worker asks
+// again, with the purpose and issuer name that it read from the token, so that a compromised server gains nothing by skipping the
 // check.
+//
+// Only the form of a message is checked. An issuer key signs any well-formed certificate that has its own issuer name; what a
+// certificate may say is decided by the server.
+//
+// Begin with [Binding.Parse] and the table of parsers above it. pkix.go has X.509, OCSP and CMS.
 package keyuse
 
 import (
@@ -17,8 +22,8 @@ import (
 	"chancery/internal/pgptrailer"
 )
 
-// Binding is what a key is bound to: its purpose and issuer name since its generation (CKA_LABEL, CKA_SUBJECT of an object
-// that cannot be modified), and the place where it is.
+// Binding is what a message is checked against: the key's algorithm, the purpose and issuer name that were fixed at its
+// generation (as CKA_LABEL and CKA_SUBJECT of an object that cannot be modified), and the ledger and token that it belongs to.
 type Binding struct {
 	Purpose    audit.Purpose
 	Identifier []byte // AlgorithmIdentifier DER of its signatures
@@ -27,7 +32,7 @@ type Binding struct {
 	SPKIHash   [32]byte
 	Origin     string // checkpoint origin; checkpoint keys only
 	Ledger     audit.LedgerID
-	Serial     string // token serial number; "": any (the store's own check, before the member is chosen)
+	Serial     string // of the token; "" in the server's own check, which comes before a member is chosen
 }
 
 // Kind is the kind of a message, as determined from its bytes alone.
@@ -89,9 +94,8 @@ type Parsed struct {
 	SSHSerial uint64
 }
 
-// allows is the whole policy: what each purpose may sign besides the key proof.
-// A purpose that is not here signs nothing.
-var allows = map[audit.Purpose]func(*Binding, []byte) (Parsed, error){
+// parsers is the whole policy: what each purpose may sign besides the key proof. A purpose that is not listed signs nothing.
+var parsers = map[audit.Purpose]func(*Binding, []byte) (Parsed, error){
 	audit.PurposeIssuer:     parseIssuer,
 	audit.PurposeOCSP:       parseOCSP,
 	audit.PurposeCode:       orRequest(parseCode),
@@ -110,16 +114,17 @@ var allows = map[audit.Purpose]func(*Binding, []byte) (Parsed, error){
 }
 
 // SignsAnything reports whether keys of a purpose may sign at all.
-func SignsAnything(p audit.Purpose) bool { return allows[p] != nil }
+func SignsAnything(p audit.Purpose) bool { return parsers[p] != nil }
 
-// Parse parses a message by the purpose of the key. Whatever it does not know
-// is refused; every error wraps protocol.ErrRefused and says what was expected.
+// Parse parses a message as the key's purpose requires, and refuses whatever it does not recognize. Every error wraps
+// protocol.ErrRefused and says what was expected.
 func (b *Binding) Parse(message []byte) (Parsed, error) {
-	parse, ok := allows[b.Purpose]
+	parse, ok := parsers[b.Purpose]
 	if !ok {
 		return Parsed{}, fmt.Errorf("%w: keys of purpose %s sign nothing", protocol.ErrRefused, b.Purpose)
 	}
 
+	// Keys of every purpose sign key proofs, because each new copy of a key must prove that it works.
 	var p Parsed
 	var err error
 	if bytes.HasPrefix(message, []byte(proofMagic)) {
@@ -134,9 +139,10 @@ func (b *Binding) Parse(message []byte) (Parsed, error) {
 	return p, nil
 }
 
-// DigestToSign returns what a key of a purpose signs for a message that it allows: the message's digest, except where the
-// message says how to get it. sum is the message's SHA-256.
+// DigestToSign returns the value that is signed for a message which [Binding.Parse] has accepted. That is the message's digest,
+// except for the purposes whose messages carry a hash state, a digest or a ciphertext. sum is the message's SHA-256.
 func DigestToSign(a *keyalg.Algorithm, purpose audit.Purpose, message []byte, sum [32]byte) []byte {
+	// A key proof is hashed like any other message, whatever the purpose.
 	proof := bytes.HasPrefix(message, []byte(proofMagic))
 	switch {
 	case purpose == audit.PurposeOpenPGP && !proof:

@@ -42,7 +42,7 @@ func parseDocument(b *Binding, message []byte) (Parsed, error) {
 // decision: only issuers are bound to one.
 func orRequest(parse func(*Binding, []byte) (Parsed, error)) func(*Binding, []byte) (Parsed, error) {
 	return func(b *Binding, message []byte) (Parsed, error) {
-		if body, ok := sequence(message, cbasn1.SEQUENCE); ok && bytes.HasPrefix(body, requestVersion) {
+		if body, ok := outerElement(message, cbasn1.SEQUENCE); ok && bytes.HasPrefix(body, requestVersion) {
 			return parseRequest(b, body)
 		}
 		return parse(b, message)
@@ -65,24 +65,33 @@ func parseOpenPGP(b *Binding, message []byte) (Parsed, error) {
 // digestMagic begins the message that is a caller's digest.
 const digestMagic = "chancery/digest/v1\n"
 
-// DigestMessage encodes a caller's digest as a message. Only keys that were generated for that sign one: nobody can tell what
-// was hashed.
+// DigestMessage encodes a caller's digest as a message. Only keys of the purpose digest sign one, because it is a blind
+// signature: nobody can tell what was hashed.
 func DigestMessage(digest []byte) []byte { return append([]byte(digestMagic), digest...) }
 
-// MaxWhole bounds, in bytes, what an Ed25519 key of the purpose digest signs: the caller's message itself (RFC 8032 §5.1.6).
+// MaxWhole is the length in bytes of the longest message that an Ed25519 key of the purpose digest signs. Such a key signs the
+// caller's message itself, and not a digest (RFC 8032 §5.1.6).
 const MaxWhole = 32 << 10
 
-func (b *Binding) signsWhole() bool {
+func (b *Binding) isEd25519() bool {
 	a, err := keyalg.ByName(keyalg.Ed25519)
 	return err == nil && bytes.Equal(b.Identifier, a.Identifier)
 }
 
+// allowsDigestOf reports whether the key signs a caller's input of that many bytes.
+func (b *Binding) allowsDigestOf(size int) bool {
+	if b.Hash != 0 {
+		return size == b.Hash.Size()
+	}
+
+	// Of the algorithms that take the message itself, only Ed25519 is offered in this way.
+	inRange := size > 0 && size <= MaxWhole
+	return b.isEd25519() && inRange
+}
+
 func parseDigest(b *Binding, message []byte) (Parsed, error) {
 	digest, ok := bytes.CutPrefix(message, []byte(digestMagic))
-	if ok && b.Hash == 0 && b.signsWhole() && len(digest) > 0 && len(digest) <= MaxWhole {
-		return Parsed{Kind: KindDigest}, nil
-	}
-	if !ok || b.Hash == 0 || len(digest) != b.Hash.Size() {
+	if !ok || !b.allowsDigestOf(len(digest)) {
 		return Parsed{}, fmt.Errorf("a digest of the key's own hash function is expected")
 	}
 	return Parsed{Kind: KindDigest}, nil

@@ -21,7 +21,7 @@ var shortestDigests = func() map[string]int {
 	return out
 }()
 
-// shortestDigest returns that of the key; 0 if it is not an ML-DSA key.
+// shortestDigest returns the least length of a messageDigest for the key, or 0 if it is not an ML-DSA key.
 func (b *Binding) shortestDigest() int { return shortestDigests[string(b.Identifier)] }
 
 func (b *Binding) isMLDSA() bool { return b.shortestDigest() > 0 }

@@ -13,8 +13,8 @@ import (
 	"chancery/audit"
 )
 
-// sequence opens the one outer element of a message and allows no trailing bytes.
-func sequence(message []byte, tag cbasn1.Tag) (cryptobyte.String, bool) {
+// outerElement returns the contents of a message that is exactly one DER element with this tag, without trailing bytes.
+func outerElement(message []byte, tag cbasn1.Tag) (cryptobyte.String, bool) {
 	in := cryptobyte.String(message)
 	var body cryptobyte.String
 	ok := in.ReadASN1(&body, tag) && in.Empty()
@@ -24,11 +24,12 @@ func sequence(message []byte, tag cbasn1.Tag) (cryptobyte.String, bool) {
 // parseIssuer accepts a TBSCertificate (RFC 5280 §4.1.2), a TBSCertList (§5.1.2) or a CertificationRequestInfo (RFC 2986
 // §4.1). They differ in their first bytes: [0] version versus INTEGER 1 or INTEGER 0.
 func parseIssuer(b *Binding, message []byte) (Parsed, error) {
-	body, ok := sequence(message, cbasn1.SEQUENCE)
+	body, ok := outerElement(message, cbasn1.SEQUENCE)
 	if !ok {
 		return Parsed{}, fmt.Errorf("not one DER SEQUENCE (a TBSCertificate or TBSCertList is expected)")
 	}
-	if body.PeekASN1Tag(versionTag) {
+
+	if body.PeekASN1Tag(explicitTag(0)) {
 		return parseTBSCertificate(b, body)
 	}
 	if bytes.HasPrefix(body, requestVersion) {
@@ -38,73 +39,123 @@ func parseIssuer(b *Binding, message []byte) (Parsed, error) {
 	return parseTBSCertList(b, body)
 }
 
-var versionTag = cbasn1.Tag(0).Constructed().ContextSpecific()
+// explicitTag returns the tag [n] of a constructed, context-specific field.
+func explicitTag(n uint8) cbasn1.Tag { return cbasn1.Tag(n).Constructed().ContextSpecific() }
 
+// consistsOf reports whether s is one element of each of these tags, in order, and nothing else.
+func consistsOf(s cryptobyte.String, tags ...cbasn1.Tag) bool {
+	for _, tag := range tags {
+		if !s.SkipASN1(tag) {
+			return false
+		}
+	}
+	return s.Empty()
+}
+
+// consistsOfOptional is like consistsOf, but each element may be absent.
+func consistsOfOptional(s cryptobyte.String, tags ...cbasn1.Tag) bool {
+	for _, tag := range tags {
+		if !s.SkipOptionalASN1(tag) {
+			return false
+		}
+	}
+	return s.Empty()
+}
+
+// parseTBSCertificate checks the fields that tie a certificate to this key: the signature algorithm and the issuer name. It
+// returns the serial number, and only skips over the validity, the subject, its key and the extensions.
 func parseTBSCertificate(b *Binding, s cryptobyte.String) (Parsed, error) {
-	var v, alg, issuer cryptobyte.String
-	var version int
-	var serial []byte
-	if !s.ReadASN1(&v, versionTag) || !v.ReadASN1Integer(&version) || !v.Empty() || version != 2 {
+	if !readVersion3(&s) {
 		return Parsed{}, fmt.Errorf("TBSCertificate: version must be 3")
 	}
-	if !s.ReadASN1Integer(&serial) || len(serial) == 0 || len(serial) > 20 || len(serial) == 20 && serial[0] >= 0x80 ||
-		bytes.Equal(serial, []byte{0}) {
+
+	var serial []byte
+	if !s.ReadASN1Integer(&serial) || !isValidSerial(serial) {
 		return Parsed{}, fmt.Errorf("TBSCertificate: serialNumber must be positive and of at most 20 bytes")
 	}
 
-	if err := readAlgIssuer(b, &s, &alg, &issuer, "TBSCertificate"); err != nil {
+	if err := readAlgIssuer(b, &s, "TBSCertificate"); err != nil {
 		return Parsed{}, err
 	}
 
-	ext := cbasn1.Tag(3).Constructed().ContextSpecific()
-	whole := true
-	for range 3 { // validity, subject, subjectPublicKeyInfo
-		whole = whole && s.SkipASN1(cbasn1.SEQUENCE)
-	}
-	if !whole || !s.SkipASN1(ext) || !s.Empty() {
+	// What remains is validity, subject, subjectPublicKeyInfo and [3] extensions.
+	if !consistsOf(s, cbasn1.SEQUENCE, cbasn1.SEQUENCE, cbasn1.SEQUENCE, explicitTag(3)) {
 		return Parsed{}, fmt.Errorf("TBSCertificate: fields of RFC 5280 §4.1.2 expected, with extensions, without unique ids")
 	}
 
 	return Parsed{Kind: KindCertificate, Serial: serial}, nil
 }
 
+// readVersion3 reads the version of a TBSCertificate, and reports whether it is v3, which is encoded as 2.
+func readVersion3(s *cryptobyte.String) bool {
+	var field cryptobyte.String
+	var version int
+	if !s.ReadASN1(&field, explicitTag(0)) || !field.ReadASN1Integer(&version) {
+		return false
+	}
+	return field.Empty() && version == 2
+}
+
+// isValidSerial reports whether a serial number, given without a leading zero, is positive and takes at most 20 bytes in DER.
+func isValidSerial(serial []byte) bool {
+	switch {
+	case len(serial) == 0, bytes.Equal(serial, []byte{0}):
+		return false
+	case len(serial) == 20:
+		// With its top bit set, DER would put a zero before it as a 21st byte.
+		return serial[0] < 0x80
+	}
+	return len(serial) < 20
+}
+
 // requestVersion is the version of every CertificationRequestInfo: INTEGER 0.
 var requestVersion = []byte{2, 1, 0}
 
-// parseRequest accepts a CertificationRequestInfo by which another CA is asked for a certificate for exactly the key's own
-// public key, and the name that an issuer is bound to. It has no attributes: the rest of the certificate is the other CA's
+// parseRequest accepts a CertificationRequestInfo that asks another CA to certify the key's own public key. An issuer key must
+// ask for the name that it is bound to. The request has no attributes, because the rest of the certificate is the other CA's
 // decision.
 func parseRequest(b *Binding, s cryptobyte.String) (Parsed, error) {
 	var subject, spki, attributes cryptobyte.String
-	if !s.Skip(len(requestVersion)) || !s.ReadASN1Element(&subject, cbasn1.SEQUENCE) ||
-		b.Purpose == audit.PurposeIssuer && (len(b.Subject) == 0 || !bytes.Equal(subject, b.Subject)) {
+	hasSubject := s.Skip(len(requestVersion)) && s.ReadASN1Element(&subject, cbasn1.SEQUENCE)
+	subjectAllowed := b.Purpose != audit.PurposeIssuer || b.isBoundName(subject)
+	if !hasSubject || !subjectAllowed {
 		return Parsed{}, fmt.Errorf("CertificationRequestInfo: subject is not the name that the key is bound to")
 	}
 	if !s.ReadASN1Element(&spki, cbasn1.SEQUENCE) || sha256.Sum256(spki) != b.SPKIHash {
 		return Parsed{}, fmt.Errorf("CertificationRequestInfo: the public key is not the key's own")
 	}
-	if !s.ReadASN1(&attributes, versionTag) || !attributes.Empty() || !s.Empty() {
+
+	noAttributes := s.ReadASN1(&attributes, explicitTag(0)) && attributes.Empty()
+	if !noAttributes || !s.Empty() {
 		return Parsed{}, fmt.Errorf("CertificationRequestInfo: nothing but empty attributes may follow the public key")
 	}
 
 	return Parsed{Kind: KindRequest}, nil
 }
 
+// isBoundName reports whether a Name in DER is, byte for byte, the one that the key is bound to. A key without one matches none.
+func (b *Binding) isBoundName(name []byte) bool {
+	return len(b.Subject) > 0 && bytes.Equal(name, b.Subject)
+}
+
+// parseTBSCertList checks the signature algorithm and the issuer name of a CRL, and only skips over its other fields.
 func parseTBSCertList(b *Binding, s cryptobyte.String) (Parsed, error) {
-	var alg, issuer cryptobyte.String
 	var version int
 	if !s.ReadASN1Integer(&version) || version != 1 {
 		return Parsed{}, fmt.Errorf("neither a TBSCertificate nor a TBSCertList of version 2")
 	}
-	if err := readAlgIssuer(b, &s, &alg, &issuer, "TBSCertList"); err != nil {
+	if err := readAlgIssuer(b, &s, "TBSCertList"); err != nil {
 		return Parsed{}, err
 	}
 
-	thisUpdate := skipTime(&s)
-	if nextUpdate := skipTime(&s); !thisUpdate || !nextUpdate {
+	hasThisUpdate := skipTime(&s)
+	hasNextUpdate := skipTime(&s)
+	if !hasThisUpdate || !hasNextUpdate {
 		return Parsed{}, fmt.Errorf("TBSCertList: thisUpdate and nextUpdate expected")
 	}
-	if !s.SkipOptionalASN1(cbasn1.SEQUENCE) || !s.SkipASN1(versionTag) || !s.Empty() {
+
+	// An empty CRL has no revokedCertificates, but every CRL has [0] crlExtensions.
+	if !s.SkipOptionalASN1(cbasn1.SEQUENCE) || !consistsOf(s, explicitTag(0)) {
 		return Parsed{}, fmt.Errorf("TBSCertList: revokedCertificates and crlExtensions of RFC 5280 §5.1.2 expected")
 	}
 
@@ -118,13 +169,14 @@ func skipTime(s *cryptobyte.String) bool {
 	return s.SkipASN1(cbasn1.GeneralizedTime)
 }
 
-// readAlgIssuer reads the inner AlgorithmIdentifier, which must be that of the
-// key, and the issuer Name, which must be the pinned one, byte by byte.
-func readAlgIssuer(b *Binding, s, alg, issuer *cryptobyte.String, what string) error {
-	if !s.ReadASN1Element(alg, cbasn1.SEQUENCE) || !bytes.Equal(*alg, b.Identifier) {
+// readAlgIssuer reads the inner AlgorithmIdentifier and the issuer Name of a certificate or CRL. Both must be the key's own, byte
+// for byte, so that the key cannot sign in the name of another CA.
+func readAlgIssuer(b *Binding, s *cryptobyte.String, what string) error {
+	var alg, issuer cryptobyte.String
+	if !s.ReadASN1Element(&alg, cbasn1.SEQUENCE) || !bytes.Equal(alg, b.Identifier) {
 		return fmt.Errorf("%s: inner signature algorithm is not the key's own", what)
 	}
-	if !s.ReadASN1Element(issuer, cbasn1.SEQUENCE) || len(b.Subject) == 0 || !bytes.Equal(*issuer, b.Subject) {
+	if !s.ReadASN1Element(&issuer, cbasn1.SEQUENCE) || !b.isBoundName(issuer) {
 		return fmt.Errorf("%s: issuer name is not the one that the key is bound to", what)
 	}
 	return nil
@@ -132,21 +184,23 @@ func readAlgIssuer(b *Binding, s, alg, issuer *cryptobyte.String, what string) e
 
 // parseOCSP accepts a ResponseData (RFC 6960 §4.2.1).
 func parseOCSP(_ *Binding, message []byte) (Parsed, error) {
-	s, ok := sequence(message, cbasn1.SEQUENCE)
+	s, ok := outerElement(message, cbasn1.SEQUENCE)
 	if !ok {
 		return Parsed{}, fmt.Errorf("not one DER SEQUENCE (a ResponseData is expected)")
 	}
 
-	byName, byKey := cbasn1.Tag(1).Constructed().ContextSpecific(), cbasn1.Tag(2).Constructed().ContextSpecific()
-	if !s.SkipOptionalASN1(versionTag) || !(s.PeekASN1Tag(byName) && s.SkipASN1(byName) || s.PeekASN1Tag(byKey) && s.SkipASN1(byKey)) {
+	// The [0] version is optional.
+	if !s.SkipOptionalASN1(explicitTag(0)) || !skipResponderID(&s) {
 		return Parsed{}, fmt.Errorf("ResponseData: responderID expected")
 	}
 
 	var responses cryptobyte.String
-	if !s.SkipASN1(cbasn1.GeneralizedTime) || !s.ReadASN1(&responses, cbasn1.SEQUENCE) || responses.Empty() {
+	hasProducedAt := s.SkipASN1(cbasn1.GeneralizedTime)
+	hasResponses := s.ReadASN1(&responses, cbasn1.SEQUENCE) && !responses.Empty()
+	if !hasProducedAt || !hasResponses {
 		return Parsed{}, fmt.Errorf("ResponseData: producedAt and at least one response expected")
 	}
-	if !s.SkipOptionalASN1(cbasn1.Tag(1).Constructed().ContextSpecific()) || !s.Empty() {
+	if !consistsOfOptional(s, explicitTag(1)) {
 		return Parsed{}, fmt.Errorf("ResponseData: nothing but responseExtensions may follow the responses")
 	}
 
@@ -159,22 +213,41 @@ func parseOCSP(_ *Binding, message []byte) (Parsed, error) {
 	return Parsed{Kind: KindOCSP}, nil
 }
 
+// skipResponderID skips a ResponderID, which is [1] byName or [2] byKey.
+func skipResponderID(s *cryptobyte.String) bool {
+	if s.PeekASN1Tag(explicitTag(1)) {
+		return s.SkipASN1(explicitTag(1))
+	}
+	return s.SkipASN1(explicitTag(2))
+}
+
+// parseSingleResponse reads the next SingleResponse, and checks its shape.
 func parseSingleResponse(in *cryptobyte.String) error {
-	var single, id, status cryptobyte.String
-	var tag cbasn1.Tag
-	if !in.ReadASN1(&single, cbasn1.SEQUENCE) || !single.ReadASN1(&id, cbasn1.SEQUENCE) ||
-		!id.SkipASN1(cbasn1.SEQUENCE) || !id.SkipASN1(cbasn1.OCTET_STRING) || !id.SkipASN1(cbasn1.OCTET_STRING) ||
-		!id.SkipASN1(cbasn1.INTEGER) || !id.Empty() {
+	// A CertID is hashAlgorithm, issuerNameHash, issuerKeyHash and serialNumber.
+	var single, id cryptobyte.String
+	hasID := in.ReadASN1(&single, cbasn1.SEQUENCE) && single.ReadASN1(&id, cbasn1.SEQUENCE)
+	if !hasID || !consistsOf(id, cbasn1.SEQUENCE, cbasn1.OCTET_STRING, cbasn1.OCTET_STRING, cbasn1.INTEGER) {
 		return fmt.Errorf("SingleResponse: certID of RFC 6960 §4.1.1 expected")
 	}
-	if !single.ReadAnyASN1(&status, &tag) || tag&^0x20 < 0x80 || tag&^0x20 > 0x82 || !single.SkipASN1(cbasn1.GeneralizedTime) {
+
+	if !skipCertStatus(&single) || !single.SkipASN1(cbasn1.GeneralizedTime) {
 		return fmt.Errorf("SingleResponse: certStatus and thisUpdate expected")
 	}
-	if !single.SkipOptionalASN1(versionTag) || !single.SkipOptionalASN1(cbasn1.Tag(1).Constructed().ContextSpecific()) || !single.Empty() {
+	if !consistsOfOptional(single, explicitTag(0), explicitTag(1)) {
 		return fmt.Errorf("SingleResponse: nothing but nextUpdate and singleExtensions may follow thisUpdate")
 	}
 
 	return nil
+}
+
+// skipCertStatus skips a CertStatus, which is [0] good, [1] revoked or [2] unknown. Each may be primitive or constructed.
+func skipCertStatus(s *cryptobyte.String) bool {
+	var status cryptobyte.String
+	var tag cbasn1.Tag
+	if !s.ReadAnyASN1(&status, &tag) {
+		return false
+	}
+	return tag.Constructed() >= explicitTag(0) && tag.Constructed() <= explicitTag(2)
 }
 
 // Object identifiers in CMS signed attributes, as encoded contents.
@@ -186,46 +259,47 @@ var (
 	oidIndirectData  = mustHex("2b060104018237020104")   // SPC_INDIRECT_DATA_OBJID, Authenticode
 )
 
-// parseAttributes accepts CMS signed attributes in the form that is signed: a DER SET OF Attribute (RFC 5652 §5.4), sorted,
-// with contentType and messageDigest once each. contentType must be one of the purpose's own: so no document key can forge a
-// time or sign a program, no time-stamp key can sign a document, and none of them a request of a registration authority (RFC
-// 5272) or other structures.
+// parseAttributes accepts CMS signed attributes in the form that is signed: a sorted DER SET OF Attribute (RFC 5652 §5.4), with
+// contentType and messageDigest once each. contentType must be among contents, the types of the key's purpose. So a document key
+// cannot forge a timestamp or sign a program, a timestamp key cannot sign a document, and no key can sign a request of a
+// registration authority (RFC 5272) or any other structure.
 func parseAttributes(b *Binding, message []byte, contents ...[]byte) (Parsed, error) {
-	set, ok := sequence(message, cbasn1.SET)
+	set, ok := outerElement(message, cbasn1.SET)
 	if !ok {
 		return Parsed{}, fmt.Errorf("not one DER SET (CMS signed attributes are expected)")
 	}
 
-	var content, digest, before []byte
+	var content, digest, previous []byte
 	for !set.Empty() {
-		var element, attr, oid, values cryptobyte.String
+		var element cryptobyte.String
 		if !set.ReadASN1Element(&element, cbasn1.SEQUENCE) {
 			return Parsed{}, fmt.Errorf("signed attributes: not a SET OF Attribute")
 		}
-		if bytes.Compare(before, element) >= 0 {
+		if bytes.Compare(previous, element) >= 0 {
 			return Parsed{}, fmt.Errorf("signed attributes: not in DER order, or one twice")
 		}
 
-		before = element
-		body := element
-		if !body.ReadASN1(&attr, cbasn1.SEQUENCE) || !attr.ReadASN1(&oid, cbasn1.OBJECT_IDENTIFIER) ||
-			!attr.ReadASN1(&values, cbasn1.SET) || values.Empty() || !attr.Empty() {
+		previous = element
+		oid, values, ok := splitAttribute(element)
+		if !ok {
 			return Parsed{}, fmt.Errorf("signed attributes: an Attribute is an OID and a SET of values")
 		}
 
+		// With a second contentType or messageDigest, a verifier might read another one than was checked here.
 		switch {
 		case bytes.Equal(oid, oidContentType):
-			if content != nil || !values.ReadASN1((*cryptobyte.String)(&content), cbasn1.OBJECT_IDENTIFIER) || !values.Empty() {
+			if content != nil || !readSingleValue(values, cbasn1.OBJECT_IDENTIFIER, &content) {
 				return Parsed{}, fmt.Errorf("signed attributes: contentType must appear once with one OID")
 			}
 		case bytes.Equal(oid, oidMessageDigest):
-			if digest != nil || !values.ReadASN1((*cryptobyte.String)(&digest), cbasn1.OCTET_STRING) || !values.Empty() {
+			if digest != nil || !readSingleValue(values, cbasn1.OCTET_STRING, &digest) {
 				return Parsed{}, fmt.Errorf("signed attributes: messageDigest must appear once with one OCTET STRING")
 			}
 		}
 	}
 
-	if n := len(digest); content == nil || n != 32 && n != 48 && n != 64 {
+	isSHA2Size := slices.Contains([]int{32, 48, 64}, len(digest))
+	if content == nil || !isSHA2Size {
 		return Parsed{}, fmt.Errorf("signed attributes: contentType and a messageDigest of 32, 48 or 64 bytes expected")
 	}
 	if !slices.ContainsFunc(contents, func(own []byte) bool { return bytes.Equal(own, content) }) {
@@ -243,6 +317,23 @@ func parseAttributes(b *Binding, message []byte, contents ...[]byte) (Parsed, er
 	}
 
 	return Parsed{Kind: KindAttributes}, nil
+}
+
+// splitAttribute returns the type of a CMS Attribute, and the contents of its set of values, which must not be empty.
+func splitAttribute(element cryptobyte.String) (oid, values cryptobyte.String, ok bool) {
+	var attr cryptobyte.String
+	if !element.ReadASN1(&attr, cbasn1.SEQUENCE) || !attr.ReadASN1(&oid, cbasn1.OBJECT_IDENTIFIER) {
+		return nil, nil, false
+	}
+	if !attr.ReadASN1(&values, cbasn1.SET) || !attr.Empty() {
+		return nil, nil, false
+	}
+	return oid, values, !values.Empty()
+}
+
+// readSingleValue reads an attribute's value into out, and reports whether it has this tag and is the only one.
+func readSingleValue(values cryptobyte.String, tag cbasn1.Tag, out *[]byte) bool {
+	return values.ReadASN1Bytes(out, tag) && values.Empty()
 }
 
 func mustHex(s string) []byte {

@@ -36,16 +36,27 @@ func SealMessage(d SealDomain, nonce SealNonce) []byte {
 }
 
 func parseSeal(_ *Binding, message []byte) (Parsed, error) {
-	rest, head := bytes.CutPrefix(message, []byte(sealHead))
-	rest, tail := bytes.CutSuffix(rest, []byte(sealTail))
-	if !head || !tail || len(rest) != 1+len(SealNonce{}) || SealDomain(rest[0]) != DomainMessage && SealDomain(rest[0]) != DomainNamed {
+	rest, hasHead := bytes.CutPrefix(message, []byte(sealHead))
+	rest, hasTail := bytes.CutSuffix(rest, []byte(sealTail))
+	framed := hasHead && hasTail
+	if !framed || !isSealContext(rest) {
 		return Parsed{}, errors.New("the input of a key derivation is expected: counter, label, domain, nonce and length")
 	}
 	return Parsed{Kind: KindSeal}, nil
 }
 
-// Subject returns how a batch names a message: by its SHA-256. For sealing it is the first 4 bytes of the nonce, which are a
-// time and keep the index of uses in order, and 12 bytes of the hash, which tell apart the ciphertexts of that second.
+// isSealContext reports whether b is a known domain followed by a nonce.
+func isSealContext(b []byte) bool {
+	if len(b) != 1+len(SealNonce{}) {
+		return false
+	}
+	domain := SealDomain(b[0])
+	return domain == DomainMessage || domain == DomainNamed
+}
+
+// Subject returns the identifier of a message within a batch, which is its SHA-256. For sealing it is shorter: the first 4 bytes
+// of the nonce, which are a time and keep the index of uses in order, and 12 bytes of the hash, which tell apart the ciphertexts
+// of that second.
 func Subject(op audit.Op, message []byte) []byte {
 	sum := sha256.Sum256(message)
 	if at := len(sealHead) + 1; op == audit.OpSeal && len(message) >= at+4 {
@@ -59,9 +70,12 @@ const decryptMagic = "chancery/decrypt/v1\n"
 // DecryptMessage encodes an RSA ciphertext as a message.
 func DecryptMessage(ciphertext []byte) []byte { return append([]byte(decryptMagic), ciphertext...) }
 
+// isModulusSize reports whether n bytes are the length of a ciphertext of RSA-2048, RSA-3072 or RSA-4096.
+func isModulusSize(n int) bool { return slices.Contains([]int{256, 384, 512}, n) }
+
 func parseDecrypt(_ *Binding, message []byte) (Parsed, error) {
 	ciphertext, ok := bytes.CutPrefix(message, []byte(decryptMagic))
-	if !ok || !slices.Contains([]int{256, 384, 512}, len(ciphertext)) {
+	if !ok || !isModulusSize(len(ciphertext)) {
 		return Parsed{}, errors.New("an RSA ciphertext is expected")
 	}
 	return Parsed{Kind: KindDecrypt}, nil

@@ -22,27 +22,31 @@ var noSSHSignature = ssh.Marshal(struct{ Signature []byte }{ssh.Marshal(ssh.Sign
 // parseSSH returns the parser of SSH certificates of one type, up to their signature (OpenSSH, PROTOCOL.certkeys).
 func parseSSH(certType uint32) func(*Binding, []byte) (Parsed, error) {
 	return func(b *Binding, message []byte) (Parsed, error) {
-		whole := slices.Concat(message, noSSHSignature)
-		key, _ := ssh.ParsePublicKey(whole) // nil is not a certificate
+		// The library parses only signed certificates, so a dummy signature is added. Encoding the result again shows that the
+		// message has no bytes which the parser ignored.
+		padded := slices.Concat(message, noSSHSignature)
+		key, _ := ssh.ParsePublicKey(padded) // nil if it is malformed
 		cert, ok := key.(*ssh.Certificate)
-		if !ok || !bytes.Equal(cert.Marshal(), whole) {
+		if !ok || !bytes.Equal(cert.Marshal(), padded) {
 			return Parsed{}, errors.New("an SSH certificate without its signature is expected")
 		}
 
 		switch {
 		case cert.CertType != certType:
 			return Parsed{}, fmt.Errorf("the certificate has the type %d, not %d", cert.CertType, certType)
-		case !b.is(cert.SignatureKey):
+		case !b.isOwnKey(cert.SignatureKey):
 			return Parsed{}, errors.New("the certificate names another key as its CA")
 		case len(cert.Nonce) != sshNonceSize || len(cert.Reserved) > 0:
 			return Parsed{}, errors.New("the nonce must have 32 bytes, and the reserved field none")
-		case cert.Serial == 0: // no revocation list can name it
+		case cert.Serial == 0:
+			// A revocation list cannot name the serial 0.
 			return Parsed{}, errors.New("the certificate has no serial")
 		case cert.ValidBefore <= cert.ValidAfter || cert.ValidBefore > math.MaxInt64:
 			return Parsed{}, errors.New("the certificate must begin and end")
-		case len(cert.ValidPrincipals) == 0: // before OpenSSH 10.3 that stands for everyone
+		case len(cert.ValidPrincipals) == 0:
+			// Before OpenSSH 10.3, a certificate without principals is valid for everyone.
 			return Parsed{}, errors.New("the certificate has no principal")
-		case slices.ContainsFunc(cert.ValidPrincipals, standsForSeveral):
+		case slices.ContainsFunc(cert.ValidPrincipals, couldMatchSeveral):
 			return Parsed{}, errors.New("a principal must be one name, without commas, spaces or wildcards")
 		}
 
@@ -50,12 +54,13 @@ func parseSSH(certType uint32) func(*Binding, []byte) (Parsed, error) {
 	}
 }
 
-// standsForSeveral reports whether some version of OpenSSH could read a principal as a list or a pattern.
-func standsForSeveral(principal string) bool {
+// couldMatchSeveral reports whether some version of OpenSSH could read a principal as a list or a pattern.
+func couldMatchSeveral(principal string) bool {
 	return principal == "" || strings.ContainsFunc(principal, func(r rune) bool { return r <= ' ' || strings.ContainsRune(",*?!", r) })
 }
 
-func (b *Binding) is(key ssh.PublicKey) bool {
+// isOwnKey reports whether an SSH public key is that of the signing key.
+func (b *Binding) isOwnKey(key ssh.PublicKey) bool {
 	plain, ok := key.(ssh.CryptoPublicKey)
 	if !ok {
 		return false

@@ -23,8 +23,10 @@ func parseCheckpoint(b *Binding, message []byte) (Parsed, error) {
 		return Parsed{}, fmt.Errorf("checkpoint: origin is not that of this ledger")
 	}
 
+	// Leading zeros are refused, so that a size has only one encoding.
 	size, err := strconv.ParseUint(lines[1], 10, 63)
-	if err != nil || strconv.FormatUint(size, 10) != lines[1] {
+	canonical := err == nil && strconv.FormatUint(size, 10) == lines[1]
+	if !canonical {
 		return Parsed{}, fmt.Errorf("checkpoint: size is not a plain decimal number")
 	}
 
@@ -56,6 +58,7 @@ func ProofText(ledger audit.LedgerID, spkiHash [32]byte, serial string, nonce [3
 	return fmt.Appendf(nil, "%s%x\n%x\n%s\n%x\n", proofMagic, ledger[:], spkiHash[:], serial, nonce[:])
 }
 
+// parseProof accepts a [ProofText] for this ledger, this key and this token. The caller chooses nothing in it but the nonce.
 func parseProof(b *Binding, message []byte) (Parsed, error) {
 	lines := strings.Split(string(message), "\n")
 	if len(lines) != 6 || lines[5] != "" {
@@ -67,11 +70,14 @@ func parseProof(b *Binding, message []byte) (Parsed, error) {
 		return Parsed{}, fmt.Errorf("key proof: nonce is not the hex of 32 bytes")
 	}
 
+	// The server checks a message before it chooses a member, and so accepts any token. The worker insists on its own.
 	serial := b.Serial
 	if serial == "" {
 		serial = lines[3]
 	}
-	if b.Ledger == (audit.LedgerID{}) || string(message) != string(ProofText(b.Ledger, b.SPKIHash, serial, [32]byte(nonce))) {
+
+	ledgerKnown := b.Ledger != (audit.LedgerID{})
+	if !ledgerKnown || string(message) != string(ProofText(b.Ledger, b.SPKIHash, serial, [32]byte(nonce))) {
 		return Parsed{}, fmt.Errorf("key proof: ledger, key and token must be this ledger, this key and this token")
 	}
 

@@ -28,19 +28,19 @@ const (
 	size = 512
 )
 
-// Record is what became of the logins with one source's PIN since the token last accepted it.
+// Record counts the failed logins with the PIN of one source, since the token last accepted it.
 type Record struct {
 	Serial     string    `json:"serial"`
 	Source     string    `json:"source"`
 	Rejected   int       `json:"rejected"`
-	Written    time.Time `json:"written,omitzero"` // when the file of the PIN that was rejected last had been written
-	Unanswered int       `json:"unanswered"`       // logins that began, and whose end nobody saw
+	Written    time.Time `json:"written,omitzero"` // modification time of the PIN's file at the last rejection
+	Unanswered int       `json:"unanswered"`       // logins that began, and whose outcome was never recorded
 }
 
 // Path returns the file that belongs to a worker's journal.
 func Path(journal string) string { return journal + ".logins" }
 
-// Read returns the record beside a worker's journal. That of another token or another source does not count.
+// Read returns the record beside a worker's journal. If that is about another token or another source, it returns a clean one.
 func Read(journal, serial string, pin protocol.PINSource) (Record, error) {
 	fresh := Record{Serial: serial, Source: pin.Name}
 	b, err := os.ReadFile(Path(journal))
@@ -51,8 +51,9 @@ func Read(journal, serial string, pin protocol.PINSource) (Record, error) {
 		return Record{}, fmt.Errorf("reading the record of logins: %w", err)
 	}
 
+	// A damaged file may have recorded a rejection, so it fails closed.
 	r, ok := parse(b)
-	if !ok { // it may have held a rejection
+	if !ok {
 		r = fresh
 		r.Unanswered = maxUnanswered
 	}
@@ -63,7 +64,7 @@ func Read(journal, serial string, pin protocol.PINSource) (Record, error) {
 	return r, nil
 }
 
-// Failed reports whether the file beside a worker's journal tells of a failed login, with whatever token and source.
+// Failed reports whether the file beside a worker's journal records a failed login with any token and source, or cannot be read.
 func Failed(journal string) bool {
 	b, err := os.ReadFile(Path(journal))
 	if err != nil {
@@ -85,6 +86,9 @@ func (r Record) Clean() bool { return r.Rejected == 0 && r.Unanswered == 0 }
 // Withheld returns why the PIN must not be tried, or nil. count is what the token reports now. The error wraps [protocol.ErrPIN].
 func (r Record) Withheld(member string, pin protocol.PINSource, count protocol.PINCount) error {
 	rewritten := !pin.Written.IsZero() && !pin.Written.Equal(r.Written)
+
+	// After a rejection, the PIN gets another try only if its file has changed. After an interrupted login, the token's own flag
+	// is the only sign that the PIN was wrong.
 	var why error
 	switch {
 	case r.Rejected >= maxRejected, r.Rejected > 0 && !rewritten:
@@ -103,9 +107,10 @@ func (r Record) Withheld(member string, pin protocol.PINSource, count protocol.P
 func (r Record) Write(journal string) error {
 	b, err := json.Marshal(r)
 	if err != nil {
-		return err
+		return fmt.Errorf("encoding the record: %w", err)
 	}
 
+	// The padding overwrites a longer record, and an existing file needs no new block on a full disk.
 	b = append(b, bytes.Repeat([]byte("\n"), max(1, size-len(b)))...)
 	f, err := os.OpenFile(Path(journal), os.O_WRONLY, 0)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -119,7 +124,7 @@ func (r Record) Write(journal string) error {
 	return errors.Join(err, f.Sync(), f.Close())
 }
 
-// Forget allows another login, as an operator has decided.
+// Forget removes the record, which allows another login. It is called when an operator says that the PIN is right.
 func Forget(journal string) error {
 	if err := os.Remove(Path(journal)); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return fmt.Errorf("removing the record of logins: %w", err)
