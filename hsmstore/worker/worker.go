@@ -1,15 +1,41 @@
-// Package worker is the entry point of the processes that hold a PIN and load a vendor's module. Each is this same
-// binary, executed again, and gets its PINs through a pipe.
+// Package worker is the entry point of the processes that hold a PIN and load a vendor's PKCS#11 module. Each is this same
+// binary, executed again by the server.
 //
 //	hsm-worker     internal/signer      signs; runs as long as its member is up
-//	hsm-ceremony   internal/ceremony    generates, copies and destroys keys under a mandate
+//	hsm-ceremony   internal/ceremony    generates, copies and destroys keys under a mandate, and then ends
 //	hsm-doctor     internal/diagnosis   examines a token with throwaway keys
 //
-// All three read and sign through internal/token. Only the last two import internal/keyops, which changes a token.
+// All three are hardened by internal/child, and read and sign through internal/token. Only the last two import internal/keyops,
+// which changes a token. So the only process that runs all the time never calls code that could wrap a key.
 //
-// They are processes because a crash in vendor code must kill a worker and not the CA, because a call that hangs
-// can be ended only with its process, and because a restart is the one recovery that works for every fault:
-// PKCS#11 libraries never recover a broken session.
+// They are processes because a crash in vendor code must kill a worker and not the CA, because a call that hangs can be ended
+// only with its process, and because a restart is the one recovery that works for every fault: PKCS#11 libraries never recover a
+// broken session.
+//
+// # What they check
+//
+// The server gets its facts from the database, and these processes do not rely on them. They refuse a module that another user
+// could have replaced, and give the PIN only to the enrolled token, or to the replacement that the settings name. A signing
+// worker reads from the token what each key is for, and parses every message. A ceremony process verifies the officers'
+// signatures.
+//
+// That stops a faulty server, and keeps somebody who can write to the database from forging an approval or changing a key's
+// purpose. It does not stop an intruder in the server's process, who has the user PINs, runs as the same user, and tells the
+// children where their files are. See docs/security/limits.md.
+//
+// # What they write
+//
+// They keep three write-ahead records for each member, in files outside the database:
+//
+//	JOURNAL            hsmstore/journal    every use of a key, before the HSM is called; not flushed
+//	JOURNAL.mandates   protocol/account    the token's account: a warrant is spent before it is used; flushed
+//	JOURNAL.logins     protocol/pintries   a worker's login, before the PIN is first tried; flushed
+//
+// So a crash can leave a record of a signature, a ceremony or a first login that never happened, but not the reverse. The
+// exception is a power cut, which can lose the end of the journal; the ledger's intents are then the authority. A child exits
+// when its socket closes, and so ends with the server.
+//
+// Read internal/child first, then internal/signer, then internal/ceremony with internal/keyops.
 package worker
 
 import (

@@ -18,19 +18,21 @@ import (
 	"chancery/hsmstore/protocol"
 )
 
-// Process is what a worker has: the socket and the secrets.
+// Process is a child's connection to its parent, and the PINs that it was given.
 type Process struct {
 	Conn    net.Conn
 	Reader  *bufio.Reader
 	Secrets []string
 }
 
-// Run hardens the process for holding a PIN, then runs it. The process ignores the terminal's signals, so that Ctrl-C lets
-// the parent drain first: it lives as long as its socket, even if the parent is killed.
+// Run hardens the process for holding a PIN, calls run, and returns the exit code. If run fails, the parent is told why.
 func Run(run func(*Process) error) int {
+	// Ctrl-C reaches the whole process group, but the parent must be able to finish its signatures first. So the process ignores
+	// signals and lives as long as its socket, which also closes if the parent is killed.
 	signal.Ignore(syscall.SIGINT, syscall.SIGTERM, syscall.SIGHUP)
 
-	// No core dump and no /proc/PID/mem for others: the PIN is in here.
+	// The PIN will be in this memory. So before it is read, core dumps are turned off, and other unprivileged processes lose
+	// access through ptrace and /proc/PID/mem.
 	if err := unix.Prctl(unix.PR_SET_DUMPABLE, 0, 0, 0, 0); err != nil {
 		fmt.Fprintln(os.Stderr, "hsm process: PR_SET_DUMPABLE:", err)
 		return protocol.ExitProtocol
@@ -38,13 +40,16 @@ func Run(run func(*Process) error) int {
 
 	_ = unix.Setrlimit(unix.RLIMIT_CORE, &unix.Rlimit{})
 	syscall.Umask(0o077)
-	c, err := open()
+
+	c, err := connect()
 	if err != nil {
 		fmt.Fprintf(os.Stderr, "hsm process: %v; it is started by the server, not by hand\n", err)
 		return protocol.ExitProtocol
 	}
 
 	err = run(c)
+
+	// The parent decides by the exit code whether to restart. EOF means that it has closed the socket, which is the normal end.
 	var f *protocol.Fault
 	switch {
 	case err == nil || errors.Is(err, io.EOF):
@@ -55,14 +60,15 @@ func Run(run func(*Process) error) int {
 		f = &protocol.Fault{Code: protocol.ExitDiskFull, Err: err}
 	}
 
-	// The last frame says why; id 0 is never a request.
+	// The last frame carries the reason. No request has the id 0, so it cannot be taken for a reply.
 	b := protocol.NewFrame(0, protocol.StatusFatal, 0)
 	b = append(b, byte(f.Code))
 	_, _ = c.Conn.Write(protocol.FinishFrame(append(b, err.Error()...)))
 	return f.Code
 }
 
-func open() (*Process, error) {
+// connect takes over the two descriptors that the parent passed: the socket, and the pipe with the secrets.
+func connect() (*Process, error) {
 	s := os.NewFile(protocol.ChildSocket, "socket")
 	conn, err := net.FileConn(s)
 	s.Close()
@@ -78,9 +84,12 @@ func open() (*Process, error) {
 	}
 
 	c := &Process{Conn: conn, Reader: bufio.NewReaderSize(conn, 64<<10)}
+
+	// Each secret is u16 length ‖ bytes. An incomplete one is dropped, and the caller then refuses the number of secrets.
 	for len(b) >= 2 && len(b) >= 2+int(binary.BigEndian.Uint16(b)) {
 		n := 2 + int(binary.BigEndian.Uint16(b))
-		c.Secrets, b = append(c.Secrets, string(b[2:n])), b[n:]
+		c.Secrets = append(c.Secrets, string(b[2:n]))
+		b = b[n:]
 	}
 
 	return c, nil

@@ -1,10 +1,35 @@
-// Package signer is the signing worker, the last line of defence. It gets the whole message and the index of its
-// intent, parses the message by the key's purpose, hashes it, writes the use to its own hash-chained journal, and
-// only then signs. It has no code to wrap, unwrap, create or change anything. Any failure that is not the fault of
-// the caller or of one key ends the process.
+// Package signer is the signing worker: the process that is logged in to one token, and the last line of defence before its keys.
+// It has no code to wrap, unwrap, create or change an object. Any failure that is not the fault of the caller or of one key ends
+// the process, and the server starts another.
 //
-// Each session belongs to one goroutine for life, so there is no pool to poison. Signing uses miekg/pkcs11 and not
-// crypto11, which never evicts a broken session, has no Ed25519, cannot pass settings to C_Initialize, and has a
-// pool that can neither tell throttling from failure nor grow with latency. The two did not differ measurably in
-// speed.
+// # What it checks
+//
+// At startup it checks the module and the token's serial number before it logs in, and then the token's role and its random
+// source. For each key it checks the public half against the pinned one, and that the attributes protect the key. The key's
+// purpose and issuer name come from the token, or from the token's account where the object cannot keep them. So once a key is
+// bound, a changed database cannot give it another use.
+//
+// A request carries the whole message and the index of its intent. The worker
+//
+//  1. parses the message as the key's purpose requires (package keyuse), and refuses a checkpoint that is smaller than its last
+//     one or contradicts it;
+//  2. appends the key, the message's hash and the intent to its hash-chained journal;
+//  3. hashes the message and calls the HSM.
+//
+// It cannot read the ledger, so it does not know whether the intent exists. The journal lets that be checked later.
+//
+// # What a crash leaves
+//
+// A crash between steps 2 and 3 leaves a record without a signature, so the journal may count too many uses. Records are not
+// flushed: a killed process loses none, but a power cut can lose the newest. The next worker cuts off a torn record, and refuses
+// a journal whose chain is broken. A login is recorded and flushed before the token first sees the PIN, so that a server which
+// crashes again and again does not lock the token.
+//
+// # Sessions
+//
+// Each session belongs to one goroutine for life, so there is no pool to poison. Signing uses miekg/pkcs11 and not crypto11,
+// which never evicts a broken session, has no Ed25519, cannot pass settings to C_Initialize, and has a pool that can neither tell
+// throttling from failure nor grow with latency. The two did not differ measurably in speed.
+//
+// Begin with [Main] in signer.go, and then read sign.go.
 package signer

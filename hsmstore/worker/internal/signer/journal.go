@@ -20,10 +20,10 @@ type journalWriter struct {
 	last journal.Record
 
 	path    string
-	before  uint64 // records in closed parts
-	account string // the file of the worker's account if the journal is kept in parts, else ""
-	fullAt  uint64
-	probes  map[[32]byte]probeCredit
+	before  uint64                   // records in closed parts
+	account string                   // path of the token's account if the journal is kept in parts, else ""
+	fullAt  uint64                   // the Seq at which this file is closed as a part
+	probes  map[[32]byte]probeCredit // by key; see appendProbe
 }
 
 // openJournal opens or creates the journal of one token and takes its lock, so that two workers never write one journal. The
@@ -34,15 +34,16 @@ func openJournal(path, serial string) (*journalWriter, error) {
 		return nil, fmt.Errorf("opening worker journal: %w", err)
 	}
 	j := &journalWriter{f: f, path: path, fullAt: journal.PartRecords, probes: map[[32]byte]probeCredit{}}
-	if err := j.open(path, serial); err != nil {
+	if err := j.lockAndVerify(path, serial); err != nil {
 		f.Close()
 		return nil, err
 	}
 	return j, nil
 }
 
-func (j *journalWriter) open(path, serial string) error {
-	// The previous worker may still be exiting.
+// lockAndVerify takes the file's lock, repairs what a crash left at its end, verifies its head and tail, and seeks to the end.
+func (j *journalWriter) lockAndVerify(path, serial string) error {
+	// The previous worker may still be exiting, so the lock is tried for five seconds.
 	for i := 0; ; i++ {
 		err := syscall.Flock(int(j.f.Fd()), syscall.LOCK_EX|syscall.LOCK_NB)
 		if err == nil {
@@ -54,9 +55,10 @@ func (j *journalWriter) open(path, serial string) error {
 		time.Sleep(10 * time.Millisecond)
 	}
 
+	// While this worker waited, the previous one may have closed the file as a part. The lock would then be on the wrong file.
 	st, err := j.f.Stat()
 	if err != nil {
-		return err
+		return fmt.Errorf("locking worker journal: %w", err)
 	}
 
 	named, err := os.Stat(path)
@@ -73,6 +75,7 @@ func (j *journalWriter) open(path, serial string) error {
 		return err
 	}
 
+	// A crash or a power cut can leave a torn record, or zeros, after the last complete record.
 	if st.Size() > n*journal.RecordSize {
 		if err := j.f.Truncate(n * journal.RecordSize); err != nil {
 			return fmt.Errorf("truncating the unfinished record of worker journal %s: %w", path, err)
@@ -86,11 +89,11 @@ func (j *journalWriter) open(path, serial string) error {
 			return fmt.Errorf("starting worker journal %s: %w", path, err)
 		}
 		j.last = head
-		_, err := j.f.Seek(0, io.SeekEnd)
-		return err
+		return j.seekToEnd()
 	}
 
-	first, err := j.read(0, 1)
+	// The head has the hash of the token's serial number.
+	first, err := j.readRecords(0, 1)
 	if err != nil {
 		return err
 	}
@@ -103,14 +106,21 @@ func (j *journalWriter) open(path, serial string) error {
 		return err
 	}
 
-	_, err = j.f.Seek(0, io.SeekEnd)
-	return err
+	return j.seekToEnd()
 }
 
-// checkTail verifies the chain of the newest records.
+func (j *journalWriter) seekToEnd() error {
+	if _, err := j.f.Seek(0, io.SeekEnd); err != nil {
+		return fmt.Errorf("seeking to the end of the worker journal: %w", err)
+	}
+	return nil
+}
+
+// checkTail verifies the chain of the newest of the file's n records, and remembers the last. journal.Check verifies a whole
+// journal.
 func (j *journalWriter) checkTail(path string, n int64) error {
 	from := max(0, n-journalTail)
-	recs, err := j.read(from, n-from)
+	recs, err := j.readRecords(from, n-from)
 	if err != nil {
 		return err
 	}
@@ -124,7 +134,9 @@ func (j *journalWriter) checkTail(path string, n int64) error {
 			continue // the record before it is outside the tail
 		}
 
-		if want := decodeRecordBytes(r.Encode(prev)); r != want || r.Seq != uint64(from)+uint64(i) {
+		chained := r == decodeRecordBytes(r.Encode(prev))
+		inSequence := r.Seq == uint64(from)+uint64(i)
+		if !chained || !inSequence {
 			return fmt.Errorf("%w: %s breaks at record %d; %s", journal.ErrDamaged, path, from+int64(i), journal.Cure)
 		}
 	}
@@ -133,7 +145,7 @@ func (j *journalWriter) checkTail(path string, n int64) error {
 	return nil
 }
 
-func (j *journalWriter) read(from, n int64) ([]journal.Record, error) {
+func (j *journalWriter) readRecords(from, n int64) ([]journal.Record, error) {
 	b := make([]byte, n*journal.RecordSize)
 	if _, err := j.f.ReadAt(b, from*journal.RecordSize); err != nil {
 		return nil, fmt.Errorf("reading worker journal: %w", err)
@@ -145,7 +157,8 @@ func (j *journalWriter) read(from, n int64) ([]journal.Record, error) {
 	return out, nil
 }
 
-// append writes one record; its Seq and Chain are set here.
+// append writes one record, and sets its Seq and Chain. It does not flush, so the record survives the end of this process but not
+// necessarily a power cut.
 func (j *journalWriter) append(r journal.Record) error {
 	if err := j.closePartIfFull(); err != nil {
 		return fmt.Errorf("closing a part of the worker journal: %w", err)
@@ -161,13 +174,12 @@ func (j *journalWriter) append(r journal.Record) error {
 	return nil
 }
 
-// addRandom notes random bytes of the token and reports whether they were seen at one
-// of the last starts.
-func (j *journalWriter) addRandom(b []byte) (seen bool, err error) {
+// recordRandom reports whether these random bytes of the token are in the journal's tail, and records their hash if not.
+func (j *journalWriter) recordRandom(b []byte) (seen bool, err error) {
 	r := journal.Record{Kind: journal.KindRandom, SHA256: sha256.Sum256(b)}
 	n := int64(j.last.Seq) + 1
 	from := max(1, n-journalTail)
-	recs, err := j.read(from, n-from)
+	recs, err := j.readRecords(from, n-from)
 	if err != nil {
 		return false, err
 	}
@@ -181,9 +193,8 @@ func (j *journalWriter) addRandom(b []byte) (seen bool, err error) {
 	return false, j.append(r)
 }
 
-// bind notes what an adopted key is bound to, and reports whether that agrees with what
-// was noted first.
-func (j *journalWriter) bind(key, binding [32]byte) (agrees bool, err error) {
+// bindOnce records the digest of what a key is bound to, unless the journal has one. It reports whether the two agree.
+func (j *journalWriter) bindOnce(key, binding [32]byte) (agrees bool, err error) {
 	old, ok, err := j.newest(journal.KindBinding, key)
 	if err != nil {
 		return false, err
@@ -194,7 +205,7 @@ func (j *journalWriter) bind(key, binding [32]byte) (agrees bool, err error) {
 	return true, j.append(journal.Record{Kind: journal.KindBinding, Key: key, SHA256: binding})
 }
 
-// lastCheckpoint finds the newest checkpoint record of a key. Its Seq counts the closed parts too.
+// lastCheckpoint finds the newest checkpoint record of a key. Its Seq counts the records of the closed parts too.
 func (j *journalWriter) lastCheckpoint(key [32]byte) (journal.Record, bool, error) {
 	r, found, err := j.newest(journal.KindCheckpoint, key)
 	r.Seq += j.before
@@ -205,7 +216,7 @@ func (j *journalWriter) lastCheckpoint(key [32]byte) (journal.Record, bool, erro
 func (j *journalWriter) newest(kind journal.Kind, key [32]byte) (journal.Record, bool, error) {
 	for end := int64(j.last.Seq) + 1; end > 1; {
 		from := max(1, end-journalTail)
-		recs, err := j.read(from, end-from)
+		recs, err := j.readRecords(from, end-from)
 		if err != nil {
 			return journal.Record{}, false, err
 		}

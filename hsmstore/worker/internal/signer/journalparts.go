@@ -12,7 +12,7 @@ import (
 	"chancery/internal/safefile"
 )
 
-// retryPartAfter is after how many further records a part that could not be closed is tried again.
+// retryPartAfter is the number of further records after which a failed attempt to close a part is repeated.
 const retryPartAfter = 4096
 
 // closePartIfFull begins a new file if the journal is kept in parts. If that fails the old file only grows, which does no harm.
@@ -29,23 +29,28 @@ func (j *journalWriter) closePartIfFull() error {
 
 	old := j.f
 	j.before += j.last.Seq
-	j.f, j.last, j.fullAt = next.f, next.last, journal.PartRecords
+	j.f = next.f
+	j.last = next.last
+	j.fullAt = journal.PartRecords
 	return errors.Join(old.Close(), safefile.SyncFolder(filepath.Dir(j.path)))
 }
 
 // replaceFile gives the file the name of a closed part, and the journal's name to the next file.
 func (j *journalWriter) replaceFile() (*journalWriter, error) {
 	part := journal.PartName(j.path, j.before)
-	if err := j.freeName(part); err != nil {
+	if err := j.freePartName(part); err != nil {
 		return nil, err
 	}
 
+	// All that can be prepared is durable under a temporary name before the journal itself is touched.
 	next, err := j.nextPart()
 	if err != nil {
 		return nil, err
 	}
 	defer os.Remove(next.f.Name())
 
+	// A hard link and then a rename, so that the journal's name always leads to a complete file. A crash between the two leaves
+	// the old file with both names, and the next attempt removes the second.
 	if err := os.Link(j.path, part); err != nil {
 		return nil, errors.Join(err, next.f.Close())
 	}
@@ -56,9 +61,10 @@ func (j *journalWriter) replaceFile() (*journalWriter, error) {
 	return next, nil
 }
 
-// freeName removes the second name that a crash may have left the file. Another file of that name, and any part beside a journal
-// that has closed none, is from a journal that was moved away, and stays until it is archived.
-func (j *journalWriter) freeName(part string) error {
+// freePartName makes the name of the next closed part available, by removing the hard link that a crash may have left there. It
+// never removes evidence: another file of that name, and any part beside a journal that has closed none, belong to a journal that
+// was moved away, and stay until they are archived.
+func (j *journalWriter) freePartName(part string) error {
 	parts, err := journal.Parts(j.path)
 	if err != nil {
 		return err
@@ -86,7 +92,8 @@ func (j *journalWriter) freeName(part string) error {
 	return os.Remove(part)
 }
 
-// nextPart writes the beginning of the next file under a temporary name, and locks it.
+// nextPart writes the beginning of the next file under a temporary name: the same head, and a summary of the earlier records. The
+// file is locked and flushed, as is the old one, before the caller renames it.
 func (j *journalWriter) nextPart() (*journalWriter, error) {
 	a, err := account.Read(j.account)
 	if err != nil {
@@ -97,13 +104,14 @@ func (j *journalWriter) nextPart() (*journalWriter, error) {
 		return nil, err
 	}
 
-	head, err := j.read(0, 1)
+	head, err := j.readRecords(0, 1)
 	if err != nil {
 		return nil, err
 	}
 
 	first := head[0].Encode([32]byte{})
-	text, last := first[:], head[0]
+	text := first[:]
+	last := head[0]
 	for _, r := range carried {
 		r.Seq = last.Seq + 1
 		b := r.Encode(last.Chain)
@@ -127,7 +135,7 @@ func (j *journalWriter) nextPart() (*journalWriter, error) {
 // maxProbesAhead is how many probes one record can stand for: about an hour of an idle HSM.
 const maxProbesAhead = 1024
 
-// probeCredit is what the last record of probes with a key has left.
+// probeCredit counts the probes of one key: how many more its last record covers, and how many were made, up to maxProbesAhead.
 type probeCredit struct{ left, used uint32 }
 
 // appendProbe records probes in advance, because a record for each would be a gigabyte a year. The journal then counts more probes
@@ -135,6 +143,7 @@ type probeCredit struct{ left, used uint32 }
 func (j *journalWriter) appendProbe(r journal.Record) error {
 	credit := j.probes[r.Key]
 	if credit.left == 0 {
+		// Each record covers as many probes as were made before it, so the intervals double.
 		credit.left = min(max(credit.used, 1), maxProbesAhead)
 		r.More = credit.left - 1
 		if err := j.append(r); err != nil {

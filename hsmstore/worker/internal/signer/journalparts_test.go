@@ -25,9 +25,9 @@ func TestJournalInParts(t *testing.T) {
 	check(t, a.Append("recovered %d %d %s", 70, 1, "00"))
 	check(t, j.append(journal.Record{Kind: journal.KindCheckpoint, Key: checkpoints, Number: 80}))
 	check(t, j.append(journal.Record{Kind: journal.KindCheckpoint, Key: checkpoints, Number: 81, SHA256: [32]byte{9}}))
-	_, err = j.bind(signer, [32]byte{7})
+	_, err = j.bindOnce(signer, [32]byte{7})
 	check(t, err)
-	_, err = j.addRandom([]byte("random"))
+	_, err = j.recordRandom([]byte("random"))
 	check(t, err)
 	const last = 2*journal.PartRecords + 100
 	lost := map[uint64]bool{5: true, last: true}
@@ -50,10 +50,10 @@ func TestJournalInParts(t *testing.T) {
 	if r, _, err := j.lastCheckpoint(givenUp); err != nil || r.Number != 70 {
 		t.Errorf("a checkpoint that a recovery gave up: %+v, %v", r, err)
 	}
-	if agrees, err := j.bind(signer, [32]byte{8}); agrees || err != nil {
+	if agrees, err := j.bindOnce(signer, [32]byte{8}); agrees || err != nil {
 		t.Errorf("another binding: %v, %v", agrees, err)
 	}
-	if seen, err := j.addRandom([]byte("random")); !seen || err != nil {
+	if seen, err := j.recordRandom([]byte("random")); !seen || err != nil {
 		t.Errorf("repeated random bytes: %v, %v", seen, err)
 	}
 	if at, err := journal.Position(path); at != position || at < last || err != nil {

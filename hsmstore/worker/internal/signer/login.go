@@ -11,8 +11,8 @@ import (
 	"chancery/hsmstore/worker/internal/token"
 )
 
-// login logs the user in, unless that risks locking the token. The attempt is on disk before the token sees the PIN, so no crash
-// can hide it. inService is false during init, a restore and the joining of a new member.
+// login logs the user in, unless that risks locking the token. The first attempt with a PIN is on disk before the token sees it,
+// so no crash can hide it. inService is false during init, a restore and the joining of a new member.
 func login(t *token.Token, info pkcs11.TokenInfo, load protocol.LoadRequest, pin string, inService bool) error {
 	record, err := pintries.Read(load.Journal, t.Serial, load.PIN)
 	if err != nil {
@@ -24,19 +24,24 @@ func login(t *token.Token, info pkcs11.TokenInfo, load protocol.LoadRequest, pin
 		return err
 	}
 
-	// A CA in service must start with its right PIN, whatever others have typed. But several nodes have one try each, and the
-	// token's count is all that they know of each other's.
-	if !inService || load.SeveralNodes || !record.Clean() {
+	// A CA in service must be able to start with its right PIN, whatever others have typed, so it may use the token's last
+	// attempt. That is too risky with several nodes: each has its own tries, and sees those of the others only in the token's count.
+	soleNodeInService := inService && !load.SeveralNodes
+	mayUseLastAttempt := soleNodeInService && record.Clean()
+	if !mayUseLastAttempt {
 		if err := token.SpareLastAttempt(info, pkcs11.CKU_USER); err != nil {
 			return err
 		}
 	}
 
+	// A PIN that people give is gone after a restart of the server, so it needs no record.
 	if load.PIN.Name == "" {
 		return t.Login(pkcs11.CKU_USER, pin)
 	}
 
-	if !load.PINAccepted { // otherwise a login that hangs is an outage, which may last for any number of tries
+	// This is a write-ahead record: if the process dies in the login, the attempt counts as unanswered. A PIN that the token has
+	// already accepted gets none. A login that hangs is then an outage, which may last for any number of tries.
+	if !load.PINAccepted {
 		begun := record
 		begun.Unanswered++
 		if err := writeRecord(begun, load); err != nil {
@@ -45,10 +50,12 @@ func login(t *token.Token, info pkcs11.TokenInfo, load protocol.LoadRequest, pin
 	}
 
 	failure := t.Login(pkcs11.CKU_USER, pin)
-	if failure != nil && !errors.Is(failure, protocol.ErrPIN) && countedAsWrong(t, count, failure) {
+	unexplained := failure != nil && !errors.Is(failure, protocol.ErrPIN)
+	if unexplained && countedAsWrong(t, count, failure) {
 		failure = protocol.Faultf(protocol.ExitPIN, "%w: %w", protocol.ErrPIN, failure)
 	}
 
+	// Success clears the counts. A failure that was not about the PIN restores them as they were before the attempt.
 	switch {
 	case failure == nil:
 		record = pintries.Record{Serial: record.Serial, Source: record.Source}
@@ -57,8 +64,9 @@ func login(t *token.Token, info pkcs11.TokenInfo, load protocol.LoadRequest, pin
 		record.Written = load.PIN.Written
 	}
 
+	// The login's failure outranks an error of the disk, after which the worker would be started again with the same PIN.
 	err = writeRecord(record, load)
-	if failure != nil { // it outranks an error of the disk, after which the worker would be started again
+	if failure != nil {
 		return failure
 	}
 
@@ -77,8 +85,12 @@ func countedAsWrong(t *token.Token, before protocol.PINCount, failure error) boo
 	if after == (protocol.PINCount{}) {
 		return false
 	}
+
 	rv, _ := token.ReturnCode(failure)
-	return after != before || rv >= pkcs11.CKR_VENDOR_DEFINED || rv == pkcs11.CKR_GENERAL_ERROR || rv == pkcs11.CKR_FUNCTION_FAILED
+	flagsChanged := after != before
+	vendorCode := rv >= pkcs11.CKR_VENDOR_DEFINED
+	vagueCode := rv == pkcs11.CKR_GENERAL_ERROR || rv == pkcs11.CKR_FUNCTION_FAILED
+	return flagsChanged || vendorCode || vagueCode
 }
 
 func writeRecord(r pintries.Record, load protocol.LoadRequest) error {

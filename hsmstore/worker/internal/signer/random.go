@@ -12,9 +12,9 @@ import (
 	"chancery/hsmstore/worker/internal/token"
 )
 
-// testRandom asks the token's random source for a few bytes and looks for output that no working source produces: one
-// repeated byte, or the same block twice (compare SP 800-90B §4.4.1). Serial numbers and nonces come from the operating
-// system; keys do not.
+// testRandom asks the token's random source for a few bytes, and looks for output that no working source produces: one byte value
+// far too often, or the same block twice (compare SP 800-90B §4.4.1). It matters because keys come from that source, whereas
+// serial numbers and our own nonces come from the operating system. A token that does not expose its source passes.
 func (w *worker) testRandom() error {
 	const n = 32
 	var all [3][]byte
@@ -30,7 +30,9 @@ func (w *worker) testRandom() error {
 	}
 
 	for i, b := range all {
-		if len(b) != n || bytes.Count(b, b[:1]) > n/4 || i > 0 && bytes.Equal(b, all[i-1]) {
+		implausible := len(b) != n || bytes.Count(b, b[:1]) > n/4
+		repeated := i > 0 && bytes.Equal(b, all[i-1])
+		if implausible || repeated {
 			return protocol.Faultf(protocol.ExitRandom,
 				"%w: C_GenerateRandom of token %s repeats itself; keys generated on it would not be secret. Contact the vendor",
 				protocol.ErrRandom, w.serial)
@@ -40,8 +42,8 @@ func (w *worker) testRandom() error {
 	return w.rememberRandom(all[0])
 }
 
-// rememberRandom writes the hash of one output to the journal, and refuses one that is already there: a source that starts
-// from the same state at each start.
+// rememberRandom records the hash of one output in the journal and the account, and refuses one that is already in either. That
+// detects a source which begins in the same state at each start.
 func (w *worker) rememberRandom(b []byte) error {
 	a, err := account.Read(w.account)
 	if err != nil {
@@ -49,18 +51,19 @@ func (w *worker) rememberRandom(b []byte) error {
 	}
 
 	hash := fmt.Sprintf("%x", sha256.Sum256(b))
-	seen, err := w.journal.addRandom(b)
-	if seen = seen || a.Random[hash]; err == nil && !seen {
-		err = a.Append("random %s", hash)
+	seen, err := w.journal.recordRandom(b)
+	if err != nil {
+		return &protocol.Fault{Code: protocol.ExitJournal, Err: err}
 	}
 
-	switch {
-	case err != nil:
-		return &protocol.Fault{Code: protocol.ExitJournal, Err: err}
-	case seen:
+	// Only the journal's tail is searched, but the account has the output of every start.
+	if seen || a.Random[hash] {
 		return protocol.Faultf(protocol.ExitRandom,
 			"%w: C_GenerateRandom of token %s returned the same bytes as at an earlier start. Contact the vendor",
 			protocol.ErrRandom, w.serial)
+	}
+	if err := a.Append("random %s", hash); err != nil {
+		return &protocol.Fault{Code: protocol.ExitJournal, Err: err}
 	}
 
 	return nil

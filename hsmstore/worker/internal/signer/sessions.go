@@ -20,22 +20,22 @@ import (
 
 const (
 	defaultSessions = 64
-	// crowded is the slowdown, relative to the best latency, that indicates a saturated HSM.
-	crowded = 1.5
-	// capPause is how long to wait after a session was refused before asking again.
-	capPause = 30 * time.Second
+	// saturatedSlowdown is the slowdown, relative to the best latency, that indicates a saturated HSM.
+	saturatedSlowdown = 1.5
+	// pauseAfterRefusal is how long to wait after a session was refused before asking again.
+	pauseAfterRefusal = 30 * time.Second
 )
 
-// pool counts the sessions.
+// pool counts the sessions, and measures whether more would help. It holds none: each belongs to its goroutine.
 type pool struct {
-	mu      sync.Mutex
-	n, max  int
-	until   time.Time     // no new session before this time
-	last    time.Duration // of the last signature
-	ratio   float64       // of the time of signatures to the best of their key; a moving average
-	sampled time.Time     // when cpu was read
-	cpu     time.Duration
-	idle    bool
+	mu          sync.Mutex
+	n, max      int
+	pausedUntil time.Time     // no new session before this time
+	lastLatency time.Duration // latency of the last signature
+	slowdown    float64       // moving average of a signature's latency, divided by the best of its key
+	sampled     time.Time     // when cpu was read
+	cpu         time.Duration // processor time that the process had used then
+	idle        bool          // it used less than half a processor between the last two samples
 }
 
 func (p *pool) size() int {
@@ -44,16 +44,18 @@ func (p *pool) size() int {
 	return p.n
 }
 
-// observe notes how long a signature took in the module. The best time decays slowly.
+// observe records how long a signature took in the module.
 func (p *pool) observe(k *workerKey, d time.Duration) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.last = d
-	if k.best == 0 || d < k.best {
-		k.best = d
+	p.lastLatency = d
+	if k.bestLatency == 0 || d < k.bestLatency {
+		k.bestLatency = d
 	}
-	k.best += (d - k.best) >> 16
-	p.ratio += (float64(d)/float64(k.best) - p.ratio) / 8
+
+	// The best latency drifts slowly towards the current one, so that one lucky signature does not count forever.
+	k.bestLatency += (d - k.bestLatency) >> 16
+	p.slowdown += (float64(d)/float64(k.bestLatency) - p.slowdown) / 8
 }
 
 // reserve reports whether another session would help, and reserves it.
@@ -62,14 +64,20 @@ func (p *pool) reserve() bool {
 	defer p.mu.Unlock()
 
 	now := time.Now()
-	if p.n >= p.max || p.last < protocol.SlowSignature || p.ratio > crowded || now.Before(p.until) {
+	atLimit := p.n >= p.max || now.Before(p.pausedUntil)
+	fastEnough := p.lastLatency < protocol.SlowSignature
+	saturated := p.slowdown > saturatedSlowdown
+	if atLimit || fastEnough || saturated {
 		return false
 	}
 
+	// A module that computes in this process, like SoftHSM, is slow because it uses the processor. More sessions would not help
+	// it.
 	if since := now.Sub(p.sampled); since > 5*time.Millisecond {
 		cpu := cpuTime()
 		p.idle = cpu-p.cpu < since/2
-		p.sampled, p.cpu = now, cpu
+		p.sampled = now
+		p.cpu = cpu
 	}
 
 	if p.idle {
@@ -83,7 +91,7 @@ func (p *pool) reserve() bool {
 func (p *pool) unreserve() {
 	p.mu.Lock()
 	p.n--
-	p.until = time.Now().Add(capPause)
+	p.pausedUntil = time.Now().Add(pauseAfterRefusal)
 	p.mu.Unlock()
 }
 
@@ -105,7 +113,7 @@ func (w *worker) startSessions(want int, info pkcs11.TokenInfo) error {
 	}
 
 	for _, limit := range []uint{info.MaxSessionCount, info.MaxRwSessionCount} {
-		// 0 is CK_EFFECTIVELY_INFINITE, ^0 CK_UNAVAILABLE_INFORMATION; one is for control.
+		// 0 is CK_EFFECTIVELY_INFINITE, and ^0 is CK_UNAVAILABLE_INFORMATION. One session is already open, for control requests.
 		if limit > 1 && limit < 1<<16 {
 			w.pool.max = min(w.pool.max, int(limit)-1)
 		}
@@ -125,7 +133,7 @@ func (w *worker) startSessions(want int, info pkcs11.TokenInfo) error {
 	return nil
 }
 
-// addSession opens a session and serves with it.
+// addSession opens a session, and starts the goroutine that signs with it.
 func (w *worker) addSession() error {
 	var s pkcs11.SessionHandle
 	err := w.retryThrottled(time.Now(), func() (err error) {
@@ -145,9 +153,9 @@ func (w *worker) addSession() error {
 	return nil
 }
 
-// grow opens another session if requests wait and it would help. It is called for
+// growPool opens another session if requests wait and it would help. It is called for
 // each request, by one goroutine.
-func (w *worker) grow() {
+func (w *worker) growPool() {
 	if len(w.jobs) == 0 || !w.pool.reserve() {
 		return
 	}
@@ -164,17 +172,21 @@ func (w *worker) grow() {
 	}()
 }
 
-// retryThrottled retries a call into a vendor's cluster that answers "try later": throttled, out of sessions, or on a node
-// that does not know a fresh key yet. Other modules get one try: there these codes are faults, and a new process is the
-// remedy. RetryMillis counts from the arrival of the request: the store's deadline does too.
-func (w *worker) retryThrottled(came time.Time, call func() error, more func(pkcs11.Error) bool) error {
+// retryThrottled retries a call into a vendor's cluster that answers "try later": it is throttled, out of sessions, or on a node
+// that does not know a fresh key yet. Other modules get one try, because there these codes are faults, and a new process is the
+// remedy. The time allowed counts from the arrival of the request, as the server's deadline does.
+func (w *worker) retryThrottled(arrived time.Time, call func() error, isTransient func(pkcs11.Error) bool) error {
 	pause := time.Millisecond
-	for end := came.Add(w.retryFor); ; {
+	for end := arrived.Add(w.retryFor); ; {
 		err := call()
-		rv, is := err.(pkcs11.Error)
-		if !is || !w.native || !more(rv) || time.Now().Add(pause).After(end) {
+		rv, fromModule := err.(pkcs11.Error)
+		if !fromModule || !w.native {
 			return err
 		}
+		if !isTransient(rv) || time.Now().Add(pause).After(end) {
+			return err
+		}
+
 		time.Sleep(pause)
 		pause = min(2*pause, 50*time.Millisecond)
 	}

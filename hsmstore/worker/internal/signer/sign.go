@@ -29,21 +29,32 @@ type workerKey struct {
 	binding keyuse.Binding
 	public  crypto.PublicKey
 
-	best time.Duration // shortest time a signature took; guarded by the pool
+	bestLatency time.Duration // shortest time a signature took; guarded by the pool
 
-	mu   sync.Mutex // checkpoint keys: one at a time
-	size uint64     // last tree size signed
-	body [32]byte   // SHA-256 of that checkpoint's body
+	mu       sync.Mutex // a checkpoint key signs one checkpoint at a time
+	lastSize uint64     // tree size of its last checkpoint
+	lastBody [32]byte   // SHA-256 of that checkpoint's body; zero if any body of that size may be signed
 }
 
-// same reports whether a key that was found again is unchanged.
-func (k *workerKey) same(o *workerKey) bool {
-	return k.Handle == o.Handle && k.Alg == o.Alg && k.binding.Purpose == o.binding.Purpose && k.binding.SPKIHash == o.binding.SPKIHash &&
-		bytes.Equal(k.binding.Subject, o.binding.Subject)
+// equal reports whether two keys are the same object with the same binding.
+func (k *workerKey) equal(o *workerKey) bool {
+	sameObject := k.Handle == o.Handle && k.Alg == o.Alg
+	samePublicKey := k.binding.SPKIHash == o.binding.SPKIHash
+	sameUse := k.binding.Purpose == o.binding.Purpose && bytes.Equal(k.binding.Subject, o.binding.Subject)
+	return sameObject && samePublicKey && sameUse
 }
 
-// findKey reads a key from the token and trusts the token, not the store, about what the key is for. An error that is not a
-// [protocol.Fault] concerns this key only.
+// contradictsLastCheckpoint reports whether signing a checkpoint would vouch for a rollback or a fork of the ledger. The last
+// checkpoint itself may be signed again. k.mu is held.
+func (k *workerKey) contradictsLastCheckpoint(size uint64, body [32]byte) bool {
+	rollback := size < k.lastSize
+	otherBody := k.lastBody != ([32]byte{}) && k.lastBody != body
+	fork := size == k.lastSize && otherBody
+	return rollback || fork
+}
+
+// findKey finds a pinned key on the token and checks it. It trusts the token, and not the server, about what the key is for.
+// An error that is not a [protocol.Fault] concerns this key only.
 func (w *worker) findKey(p protocol.PinnedKey) (*workerKey, error) {
 	pub, alg, err := keyalg.ParseSPKI(p.SPKI, p.Algorithm)
 	if err != nil {
@@ -58,6 +69,7 @@ func (w *worker) findKey(p protocol.PinnedKey) (*workerKey, error) {
 		return nil, err
 	}
 
+	// The public half of an RSA key does not show its padding, so the token is asked what the key may do.
 	if err := w.token.CheckMechanism(h, alg); err != nil {
 		return nil, err
 	}
@@ -65,11 +77,12 @@ func (w *worker) findKey(p protocol.PinnedKey) (*workerKey, error) {
 		return nil, err
 	}
 
-	lines, err := w.token.Snapshot(h)
+	// The attributes are checked at every load, because the object may have been changed or replaced since it was generated.
+	snapshot, err := w.token.Snapshot(h)
 	if err != nil {
 		return nil, err
 	}
-	if weak := protocol.Weaknesses(lines, p.AcceptedWeaknesses(w.weak, w.native)); len(weak) > 0 {
+	if weak := protocol.Weaknesses(snapshot, p.AcceptedWeaknesses(w.weak, w.native)); len(weak) > 0 {
 		return nil, fmt.Errorf("attributes on the token are too weak: %s", strings.Join(weak, ", "))
 	}
 
@@ -78,7 +91,7 @@ func (w *worker) findKey(p protocol.PinnedKey) (*workerKey, error) {
 		public:     pub,
 		binding:    keyuse.Binding{Identifier: alg.Identifier, Hash: alg.Hash, SPKIHash: sha256.Sum256(p.SPKI), Serial: w.serial},
 	}
-	if err := w.bind(k, p, slices.Contains(lines, protocol.Modifiable)); err != nil {
+	if err := w.resolveBinding(k, p, slices.Contains(snapshot, protocol.Modifiable)); err != nil {
 		return nil, err
 	}
 	if !w.role.MayHold(k.binding.Purpose) {
@@ -86,32 +99,44 @@ func (w *worker) findKey(p protocol.PinnedKey) (*workerKey, error) {
 	}
 
 	if k.binding.Purpose == audit.PurposeCheckpoint {
-		w.jmu.Lock()
-		last, ok, err := w.journal.lastCheckpoint(k.binding.SPKIHash)
-		w.jmu.Unlock()
-		if err != nil {
+		if err := w.loadLastCheckpoint(k); err != nil {
 			return nil, &protocol.Fault{Code: protocol.ExitJournal, Err: err}
-		}
-		if ok {
-			k.size, k.body = last.Number, last.SHA256
-		}
-
-		a, err := account.Read(w.account)
-		if err != nil {
-			return nil, &protocol.Fault{Code: protocol.ExitJournal, Err: err}
-		}
-		if ok && last.Seq <= a.LastRecovery.Seq {
-			k.size, k.body = a.LastRecovery.Size, [32]byte{}
 		}
 	}
 
 	return k, nil
 }
 
-// bind finds out what a key is for. Our own keys say it in attributes that cannot be changed. For an adopted key, in a module
-// whose attributes can be changed, and where the device keeps no issuer names, the journal has what the ceremony that
-// generated it noted, or the first binding it was given.
-func (w *worker) bind(k *workerKey, p protocol.PinnedKey, changeable bool) error {
+// loadLastCheckpoint reads from the journal what a checkpoint key signed last, so that a restart does not allow a rollback.
+func (w *worker) loadLastCheckpoint(k *workerKey) error {
+	w.journalMu.Lock()
+	last, found, err := w.journal.lastCheckpoint(k.binding.SPKIHash)
+	w.journalMu.Unlock()
+	if err != nil {
+		return err
+	}
+	if found {
+		k.lastSize, k.lastBody = last.Number, last.SHA256
+	}
+
+	a, err := account.Read(w.account)
+	if err != nil {
+		return err
+	}
+
+	// A recovery that the officers approved gives up the checkpoints before it, and lets the ledger continue from its own size.
+	givenUp := found && last.Seq <= a.LastRecovery.Seq
+	if givenUp {
+		k.lastSize, k.lastBody = a.LastRecovery.Size, [32]byte{}
+	}
+
+	return nil
+}
+
+// resolveBinding sets a key's purpose and issuer name. Our own keys have them in attributes that cannot be changed. Where the
+// token cannot vouch for them, the server's claim is used, but only if it agrees with the token's account. That has what the
+// ceremony recorded when it generated the key, or else the first claim that a worker was given (trust on first use).
+func (w *worker) resolveBinding(k *workerKey, p protocol.PinnedKey, changeable bool) error {
 	ask := []uint{pkcs11.CKA_LABEL}
 	if !k.Alg.Symmetric() { // secret keys have no CKA_SUBJECT
 		ask = append(ask, pkcs11.CKA_SUBJECT)
@@ -122,18 +147,23 @@ func (w *worker) bind(k *workerKey, p protocol.PinnedKey, changeable bool) error
 		return err
 	}
 
-	labelled, err := protocol.LabelPurpose(string(v[pkcs11.CKA_LABEL])) // nobody who adopts a key gives it such a label
-	switch ours := err == nil; {
+	// A key with one of our labels is never an adopted one. Otherwise the database could give a key another purpose just by
+	// calling it adopted.
+	labelled, labelErr := protocol.LabelPurpose(string(v[pkcs11.CKA_LABEL]))
+	switch ours := labelErr == nil; {
 	case ours && p.Adopted != nil:
 		return fmt.Errorf("its label says that it was generated here for %s: it is not an adopted key", labelled)
 	case ours && labelled != p.Purpose:
 		return fmt.Errorf("its label says that it was generated for %s, not for %s", labelled, p.Purpose)
 	}
 
-	if p.Adopted != nil || w.weak || changeable || labelled == audit.PurposeIssuer && len(v[pkcs11.CKA_SUBJECT]) == 0 {
-		w.jmu.Lock()
+	adopted := p.Adopted != nil
+	labelUnprotected := w.weak || changeable
+	lacksIssuerName := labelled == audit.PurposeIssuer && len(v[pkcs11.CKA_SUBJECT]) == 0
+	if adopted || labelUnprotected || lacksIssuerName {
+		w.journalMu.Lock()
 		agrees, err := w.recordBinding(k.binding.SPKIHash, p.BindingDigest())
-		w.jmu.Unlock()
+		w.journalMu.Unlock()
 
 		switch {
 		case err != nil:
@@ -142,16 +172,23 @@ func (w *worker) bind(k *workerKey, p protocol.PinnedKey, changeable bool) error
 			return fmt.Errorf("the worker's journal knows this key with another purpose or subject")
 		}
 
-		k.binding.Purpose, k.binding.Subject = p.Purpose, p.Subject
+		k.binding.Purpose = p.Purpose
+		k.binding.Subject = p.Subject
 		return nil
 	}
 
-	k.binding.Purpose, k.binding.Subject = labelled, v[pkcs11.CKA_SUBJECT]
-	return err
+	// Only the label is left to say what the key is for, so a key without one of ours is refused.
+	if labelErr != nil {
+		return labelErr
+	}
+
+	k.binding.Purpose = labelled
+	k.binding.Subject = v[pkcs11.CKA_SUBJECT]
+	return nil
 }
 
-// recordBinding notes what a key is bound to, and reports whether that agrees with what was
-// noted first: in the account, which is short; in the journal by an earlier version.
+// recordBinding reports whether a binding agrees with the first one that was recorded for the key, and records it if it is the
+// first.
 func (w *worker) recordBinding(key, binding [32]byte) (agrees bool, err error) {
 	a, err := account.Read(w.account)
 	if err != nil {
@@ -160,34 +197,43 @@ func (w *worker) recordBinding(key, binding [32]byte) (agrees bool, err error) {
 	if was, known := a.Bound[fmt.Sprintf("%x", key)]; known {
 		return was == fmt.Sprintf("%x", binding), nil
 	}
-	if agrees, err = w.journal.bind(key, binding); err != nil || !agrees {
-		return agrees, err
+
+	// Earlier versions recorded bindings only in the journal. It is long, so a binding is also put into the account.
+	agrees, err = w.journal.bindOnce(key, binding)
+	if err != nil {
+		return false, err
+	}
+	if !agrees {
+		return false, nil
 	}
 
 	return true, a.Append("bound %x %x", key, binding)
 }
 
-// sign handles one signing request: parse, journal, sign. The order is the promise: nothing reaches the HSM that was not
-// parsed and recorded.
+// sign handles one signing request: it parses the messages, records their use in the journal, and then calls the HSM. In that
+// order, nothing reaches the HSM that was not checked and recorded.
 func (w *worker) sign(session pkcs11.SessionHandle, f job) {
 	id, intent, message, ok := protocol.ParseSignRequest(f.Payload)
 	messages := [][]byte{message}
-	if f.Op == protocol.OpSignSeveral { // never checkpoints, whose sizes are checked one at a time
+	if ok && f.Op == protocol.OpSignSeveral {
+		// Several messages need an intent. That rules out checkpoints, whose sizes are checked one at a time.
 		messages = protocol.SplitItems(message)
-		ok = ok && len(messages) > 0 && intent != audit.NoIndex
+		ok = len(messages) > 0 && intent != audit.NoIndex
 	}
 	if !ok {
 		w.fail(protocol.Faultf(protocol.ExitProtocol, "sign request of %d bytes", len(f.Payload)))
 		return
 	}
 
+	// The binding is copied, and completed with the ledger, which may have been pinned after the key was loaded.
 	w.mu.RLock()
 	k := w.keys[id]
 	b := keyuse.Binding{}
 	if k != nil {
 		b = k.binding
 	}
-	b.Ledger, b.Origin = w.ledger, w.origin
+	b.Ledger = w.ledger
+	b.Origin = w.origin
 	w.mu.RUnlock()
 
 	if k == nil {
@@ -201,9 +247,11 @@ func (w *worker) sign(session pkcs11.SessionHandle, f job) {
 		return
 	}
 
+	// One record covers all messages of a request.
 	rec := journal.Record{Kind: journal.KindIntent, Key: b.SPKIHash, SHA256: sha256.Sum256(messages[0]), Number: intent}
 	if len(messages) > 1 {
-		rec.More, rec.SHA256 = uint32(len(messages)-1), audit.BatchRoot(messages)
+		rec.More = uint32(len(messages) - 1)
+		rec.SHA256 = audit.BatchRoot(messages)
 	}
 
 	switch p.Kind {
@@ -211,60 +259,69 @@ func (w *worker) sign(session pkcs11.SessionHandle, f job) {
 		rec.Kind = journal.KindProbe
 
 	case keyuse.KindCheckpoint:
-		rec.Kind, rec.Number = journal.KindCheckpoint, p.Size
+		rec.Kind = journal.KindCheckpoint
+		rec.Number = p.Size
+
+		// The lock is held until the reply, so that checkpoints reach the journal in the order in which they were checked.
 		k.mu.Lock()
 		defer k.mu.Unlock()
-		if p.Size < k.size || p.Size == k.size && k.body != ([32]byte{}) && k.body != rec.SHA256 {
-			w.reply(f.ID, protocol.StatusRefused,
-				fmt.Appendf(nil, "checkpoint of size %d after one of size %d: sizes only grow, and one size has one body", p.Size, k.size))
+
+		if k.contradictsLastCheckpoint(p.Size, rec.SHA256) {
+			w.reply(f.ID, protocol.StatusRefused, fmt.Appendf(nil,
+				"checkpoint of size %d after one of size %d: sizes only grow, and one size has one body", p.Size, k.lastSize))
 			return
 		}
-		k.size, k.body = p.Size, rec.SHA256
+		k.lastSize, k.lastBody = p.Size, rec.SHA256
 	}
 
-	w.jmu.Lock()
+	// The record is written ahead of the signature. A worker that cannot write its journal ends without signing.
+	w.journalMu.Lock()
 	if rec.Kind == journal.KindProbe && rec.More == 0 {
 		err = w.journal.appendProbe(rec)
 	} else {
 		err = w.journal.append(rec)
 	}
-	w.jmu.Unlock()
+	w.journalMu.Unlock()
 	if err != nil {
 		w.fail(&protocol.Fault{Code: protocol.ExitJournal, Err: err})
 		return
 	}
 
 	sigs, fastest, err := w.signAll(session, k, messages, f.arrived)
-	rv, is := err.(pkcs11.Error)
+	rv, fromModule := err.(pkcs11.Error)
+	fromCluster := fromModule && w.native
 	switch {
 	case err == nil && f.Op == protocol.OpSign:
 		w.reply(f.ID, protocol.StatusOK, sigs[0])
 	case err == nil:
 		w.reply(f.ID, protocol.StatusOK, protocol.SeveralAnswer(fastest, sigs))
-	case is && (rv == pkcs11.CKR_KEY_FUNCTION_NOT_PERMITTED || rv == pkcs11.CKR_KEY_TYPE_INCONSISTENT || rv == pkcs11.CKR_KEY_SIZE_RANGE):
+	case fromModule && slices.Contains(keyFaults, rv):
 		w.reply(f.ID, protocol.StatusKeyFault, []byte(rv.Error()))
-	case is && w.native && w.token.Lags(rv):
+	case fromCluster && w.token.Lags(rv):
 		w.reply(f.ID, protocol.StatusBusy, []byte(rv.Error()))
 	default:
-		// A handle, session or device that went bad: a new process is the only remedy that works for every module.
+		// A handle, a session or the device has failed. A new process is the only remedy that works for every module.
 		w.fail(token.Classify("signing", err))
 	}
 }
 
+// keyFaults are the return codes that concern only one key, so that the worker can continue with the others.
+var keyFaults = []pkcs11.Error{pkcs11.CKR_KEY_FUNCTION_NOT_PERMITTED, pkcs11.CKR_KEY_TYPE_INCONSISTENT, pkcs11.CKR_KEY_SIZE_RANGE}
+
 // parseAll checks every message of a request, and returns what the last one is.
 func parseAll(b *keyuse.Binding, messages [][]byte, intent uint64) (p keyuse.Parsed, err error) {
 	for _, m := range messages {
-		if p, err = b.Parse(m); err == nil {
-			err = needsIntent(p.Kind, intent)
+		if p, err = b.Parse(m); err != nil {
+			return p, err
 		}
-		if err != nil {
-			break
+		if err := checkIntent(p.Kind, intent); err != nil {
+			return p, err
 		}
 	}
-	return p, err
+	return p, nil
 }
 
-// signAll calls the HSM for each message. One check value serves all MACs of a request.
+// signAll calls the HSM for each message. It also returns the time of the fastest call.
 func (w *worker) signAll(
 	session pkcs11.SessionHandle, k *workerKey, messages [][]byte, arrived time.Time,
 ) (sigs [][]byte, fastest time.Duration, err error) {
@@ -272,10 +329,15 @@ func (w *worker) signAll(
 	for i, m := range messages {
 		inputs[i] = k.Alg.SignInput(keyuse.DigestToSign(k.Alg, k.binding.Purpose, m, sha256.Sum256(m)))
 	}
+
+	// The server cannot verify a MAC. So the same object also computes its check value, once for the request, and that is
+	// appended to each MAC.
 	if k.Alg.Symmetric() {
 		inputs = append(inputs, keyalg.CheckText)
 	}
 
+	// A retry continues after the inputs that are already signed, so that the HSM makes no more signatures than the journal
+	// counts.
 	var signed []token.Signed
 	began := time.Now()
 	err = w.retryThrottled(arrived, func() error {
@@ -293,11 +355,12 @@ func (w *worker) signAll(
 		check = signed[len(messages)].Value
 	}
 
-	sigs, fastest = make([][]byte, len(messages)), signed[0].Took
+	sigs = make([][]byte, len(messages))
+	fastest = signed[0].Took
 	for i := range sigs {
 		fastest = min(fastest, signed[i].Took)
 		if sigs[i], err = k.Alg.EncodeSignature(append(signed[i].Value, check...)); err != nil {
-			sigs[i] = nil // an impossible length: the store counts it as a wrong one
+			sigs[i] = nil // it has an impossible length, and the server counts nil as a wrong signature
 		}
 		if e, ok := keyuse.EnvelopeIn(k.binding.Purpose, messages[i]); ok {
 			sigs[i] = k.contentKey(e, sigs[i])
@@ -307,8 +370,9 @@ func (w *worker) signAll(
 	return sigs, fastest, nil
 }
 
-// contentKey returns all that leaves this process of a decrypted block: with the block, the server could at once decrypt and sign anything.
-// A wrong block gives nil, which the store counts as a wrong signature.
+// contentKey extracts the content key from a raw RSA result. The block itself never leaves this process, because raw RSA would
+// let the server decrypt and sign anything. For that reason the result is verified here. A wrong block gives nil, which the
+// server counts as a wrong signature.
 func (k *workerKey) contentKey(e keyuse.Envelope, block []byte) []byte {
 	defer clear(block)
 	if !k.Alg.Verify(k.public, e.Ciphertext, block) {
@@ -317,8 +381,8 @@ func (k *workerKey) contentKey(e keyuse.Envelope, block []byte) []byte {
 	return rsapad.ContentKey(block, e.OAEP, e.KeySize)
 }
 
-// needsIntent enforces that only checkpoints and probes are signed without an intent, and these never with one.
-func needsIntent(k keyuse.Kind, intent uint64) error {
+// checkIntent enforces that only checkpoints and probes are signed without an intent, and that these never have one.
+func checkIntent(k keyuse.Kind, intent uint64) error {
 	exempt := k == keyuse.KindCheckpoint || k == keyuse.KindProbe
 	if exempt != (intent == audit.NoIndex) {
 		return fmt.Errorf("an intent is needed for everything but checkpoints and probes")

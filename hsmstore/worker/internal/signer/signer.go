@@ -26,29 +26,29 @@ import (
 // worker is the process that signs with the keys of one token.
 type worker struct {
 	child    *child.Process
-	token    *token.Token // its session is for control; signatures have their own
+	token    *token.Token // its session is for control requests; signatures have their own
 	series   token.Series
 	serial   string
 	label    string
 	model    string
-	native   bool
-	weak     bool
+	native   bool // a vendor's cluster is behind the module
+	weak     bool // the operator has accepted that the module does not enforce attributes
 	role     protocol.Role
-	edwards  bool
-	retryFor time.Duration
-	out      chan []byte          // frames to the store
+	edwards  bool                 // the token can generate Ed25519 keys and sign with them
+	retryFor time.Duration        // how long a cluster's "try later" is retried
+	out      chan []byte          // frames to the server
 	jobs     chan job             // signing requests
 	failed   chan *protocol.Fault // the first fault ends the process
 	pool     pool
 
-	mu     sync.RWMutex
+	mu     sync.RWMutex // guards the next three
 	ledger audit.LedgerID
 	origin string
 	keys   map[protocol.KeyID]*workerKey
 
-	account string // path of the token's account
-	jmu     sync.Mutex
-	journal *journalWriter
+	account   string     // path of the token's account
+	journalMu sync.Mutex // guards journal
+	journal   *journalWriter
 }
 
 // job is a signing request with the time of its arrival.
@@ -57,7 +57,7 @@ type job struct {
 	arrived time.Time
 }
 
-// Main runs a signing worker: open the token, then serve until the socket closes or something fails.
+// Main runs a signing worker. It opens the token, and then serves requests until the socket closes or something fails.
 func Main(c *child.Process) error {
 	first, err := protocol.ReadFrame(c.Reader)
 	if err != nil {
@@ -65,17 +65,19 @@ func Main(c *child.Process) error {
 	}
 
 	var load protocol.LoadRequest
-	if err := json.Unmarshal(first.Payload, &load); err != nil || first.Op != protocol.OpLoad {
+	isLoad := first.Op == protocol.OpLoad && json.Unmarshal(first.Payload, &load) == nil
+	if !isLoad {
 		return protocol.Faultf(protocol.ExitProtocol, "first frame is not a load request")
 	}
 	if len(c.Secrets) != 1 {
 		return protocol.Faultf(protocol.ExitProtocol, "one secret expected, %d received", len(c.Secrets))
 	}
-	debug.SetGCPercent(50) // a worker is small and stays so
 
-	// The work is in C. One thread for Go is enough beside it and saves waking others; with many sessions on a remote HSM
-	// there will be more (see grow).
+	// A worker's heap is small, and should stay so. Its work is done in C, so one thread for Go is enough and saves waking
+	// others. growPool adds threads when a remote HSM needs many sessions.
+	debug.SetGCPercent(50)
 	runtime.GOMAXPROCS(1)
+
 	w := &worker{
 		child:    c,
 		native:   load.Native,
@@ -92,18 +94,21 @@ func Main(c *child.Process) error {
 		return err
 	}
 
+	// The worker never logs in again: a lost login ends the process.
 	c.Secrets = nil
+
 	go func() {
 		if err := protocol.WriteLoop(c.Conn, w.out, nil); err != nil {
 			w.fail(&protocol.Fault{Code: protocol.ExitOK, Err: err})
 		}
 	}()
 
+	// Control requests share one PKCS#11 session, so one goroutine handles them in order. The first one loads the keys.
 	control := make(chan protocol.Frame, 16)
 	go func() {
-		w.control(first) // loads the first keys; the token is open
+		w.handleControl(first)
 		for f := range control {
-			w.control(f)
+			w.handleControl(f)
 		}
 	}()
 
@@ -111,7 +116,8 @@ func Main(c *child.Process) error {
 		for {
 			f, err := protocol.ReadFrame(c.Reader)
 			if err != nil {
-				w.fail(&protocol.Fault{Code: protocol.ExitOK, Err: err}) // the store has gone, or does not want us any more
+				// The server has exited or has closed the socket, which is the normal end.
+				w.fail(&protocol.Fault{Code: protocol.ExitOK, Err: err})
 				return
 			}
 			if f.Op != protocol.OpSign && f.Op != protocol.OpSignSeveral {
@@ -120,7 +126,7 @@ func Main(c *child.Process) error {
 			}
 
 			w.jobs <- job{f, time.Now()}
-			w.grow()
+			w.growPool()
 		}
 	}()
 
@@ -135,9 +141,8 @@ func (w *worker) fail(f *protocol.Fault) {
 	}
 }
 
-// open opens module, token, random source, journal and the first sessions, in this
-// order: nothing is asked of a module that is not trusted, and the PIN is given
-// only to the enrolled token.
+// open opens the module, the token, the journal and the first sessions, and tests the random source. Nothing is asked of a module
+// that is not trusted, and the PIN is given only to the enrolled token.
 func (w *worker) open(load protocol.LoadRequest, userPIN string) error {
 	t, info, err := token.Address{
 		Module: load.Module, Reserved: load.Reserved, Label: load.Label, Serial: load.Serial, Others: load.Others, Native: load.Native,
@@ -146,7 +151,11 @@ func (w *worker) open(load protocol.LoadRequest, userPIN string) error {
 	if err != nil {
 		return err
 	}
-	w.token, w.serial, w.label, w.model = t, t.Serial, info.Label, token.ModelOf(info)
+
+	w.token = t
+	w.serial = t.Serial
+	w.label = info.Label
+	w.model = token.ModelOf(info)
 	w.series = token.SeriesOf(t.Module)
 	w.account = load.Journal + protocol.AccountSuffix
 
@@ -154,9 +163,13 @@ func (w *worker) open(load protocol.LoadRequest, userPIN string) error {
 	if err != nil {
 		return &protocol.Fault{Code: protocol.ExitJournal, Err: err}
 	}
+
+	// A sealed account means that the member is in service.
 	if err := login(t, info, load, userPIN, a.Sealed); err != nil {
 		return err
 	}
+
+	// The account outlives any database, so restoring an old one does not revive a retired cluster.
 	if a.Retired {
 		return &protocol.Fault{Code: protocol.ExitGrant, Err: protocol.ErrRetired}
 	}
@@ -177,6 +190,7 @@ func (w *worker) open(load protocol.LoadRequest, userPIN string) error {
 		return token.Classify("C_GetMechanismList", err)
 	}
 	w.edwards = keyalg.HasEdwards(token.MechanismNumbers(mechanisms), load.Weak) && t.Profile.Has(keyalg.Ed25519)
+
 	if err := w.testRandom(); err != nil {
 		return err
 	}
@@ -192,11 +206,13 @@ func (w *worker) openJournal(load protocol.LoadRequest) (err error) {
 	if load.InParts {
 		w.journal.account = w.account
 	}
-	return w.journal.closePartIfFull() // a large one takes seconds, for which no request should wait
+
+	// Closing a large journal takes seconds, so it is done now, while no request waits.
+	return w.journal.closePartIfFull()
 }
 
-// control handles one request other than signing.
-func (w *worker) control(f protocol.Frame) {
+// handleControl handles one request other than signing.
+func (w *worker) handleControl(f protocol.Frame) {
 	switch f.Op {
 	case protocol.OpLoad:
 		var load protocol.LoadRequest
@@ -216,11 +232,8 @@ func (w *worker) control(f protocol.Frame) {
 	case protocol.OpRosters:
 		w.learnRosters(f)
 	case protocol.OpRetire:
-		a, err := account.Read(w.account)
-		if err == nil && !a.Retired {
-			err = a.Append("retired")
-		}
-		if err != nil {
+		// The retirement is durable before it is acknowledged, so the next worker refuses to start.
+		if err := w.retire(); err != nil {
 			w.fail(&protocol.Fault{Code: protocol.ExitJournal, Err: err})
 			return
 		}
@@ -233,13 +246,28 @@ func (w *worker) control(f protocol.Frame) {
 	}
 }
 
-// seal writes into the ceremonies' account that genesis is over.
+// seal records in the token's account that genesis is over. From then on, every act of a ceremony needs a warrant.
 func (w *worker) seal() error {
 	a, err := account.Read(w.account)
-	if err != nil || a.Sealed {
+	if err != nil {
 		return err
 	}
+	if a.Sealed {
+		return nil
+	}
 	return a.Append("sealed")
+}
+
+// retire records in the token's account that the officers have retired the cluster.
+func (w *worker) retire() error {
+	a, err := account.Read(w.account)
+	if err != nil {
+		return err
+	}
+	if a.Retired {
+		return nil
+	}
+	return a.Append("retired")
 }
 
 func (w *worker) reply(id uint64, status byte, payload []byte) {
@@ -257,8 +285,8 @@ func (w *worker) replyJSON(id uint64, v any) {
 }
 
 func (w *worker) status() protocol.WorkerStatus {
-	w.jmu.Lock()
-	defer w.jmu.Unlock()
+	w.journalMu.Lock()
+	defer w.journalMu.Unlock()
 
 	last := w.journal.last
 	return protocol.WorkerStatus{
@@ -274,7 +302,8 @@ func (w *worker) status() protocol.WorkerStatus {
 	}
 }
 
-// load makes keys known and pins the ledger.
+// load pins the ledger, and finds and checks each key of the request. A key that fails its checks is dropped and reported, and
+// the others remain usable.
 func (w *worker) load(id uint64, req protocol.LoadRequest) {
 	if err := w.pinLedger(req); err != nil {
 		w.fail(&protocol.Fault{Code: protocol.ExitProtocol, Err: err})
@@ -289,20 +318,17 @@ func (w *worker) load(id uint64, req protocol.LoadRequest) {
 			w.fail(f)
 			return
 		}
-		if err != nil && p.ID == req.Probe && errors.Is(err, protocol.ErrAbsent) {
+
+		// A serial number can outlast a wiped token. The probe key, which exists on this token only, cannot.
+		if p.ID == req.Probe && errors.Is(err, protocol.ErrAbsent) {
 			w.fail(protocol.Faultf(protocol.ExitForeign,
 				"%w: token %s does not hold the member's probe key: it was reinitialized, or is another one with that serial number; "+
 					"if on purpose, remove the member and add it again", protocol.ErrForeign, w.serial))
 			return
 		}
-		if err == nil { // one key, one record of what it signed
-			w.mu.RLock()
-			for id, other := range w.keys {
-				if id != p.ID && other.binding.SPKIHash == k.binding.SPKIHash {
-					err = fmt.Errorf("the worker already has this key as %x", id)
-				}
-			}
-			w.mu.RUnlock()
+
+		if err == nil {
+			err = w.checkNoAlias(p.ID, k)
 		}
 		if err != nil {
 			bad[hex.EncodeToString(p.ID[:])] = err.Error()
@@ -312,8 +338,9 @@ func (w *worker) load(id uint64, req protocol.LoadRequest) {
 			continue
 		}
 
+		// An unchanged key keeps its workerKey, so that a checkpoint key has one lock and one last size.
 		w.mu.Lock()
-		if old := w.keys[p.ID]; old == nil || !old.same(k) { // one checkpoint key has one record of sizes
+		if old := w.keys[p.ID]; old == nil || !old.equal(k) {
 			w.keys[p.ID] = k
 		}
 		w.mu.Unlock()
@@ -322,8 +349,21 @@ func (w *worker) load(id uint64, req protocol.LoadRequest) {
 	w.replyJSON(id, protocol.LoadReply{Status: w.status(), Bad: bad})
 }
 
-// bindRole binds the token to a role, permanently: the account of ceremonies keeps it. A token whose role is checkpoint is
-// dedicated: it has no other keys.
+// checkNoAlias refuses a key that is already loaded under another ID. Under two IDs, a checkpoint key would have two last sizes.
+func (w *worker) checkNoAlias(id protocol.KeyID, k *workerKey) error {
+	w.mu.RLock()
+	defer w.mu.RUnlock()
+
+	for otherID, other := range w.keys {
+		if otherID != id && other.binding.SPKIHash == k.binding.SPKIHash {
+			return fmt.Errorf("the worker already has this key as %x", otherID)
+		}
+	}
+
+	return nil
+}
+
+// bindRole checks the configured role against the token's account, and records it there permanently if it is new.
 func (w *worker) bindRole(a *account.Account, role protocol.Role) error {
 	if a.Role != "" && protocol.Role(a.Role) != role {
 		return protocol.Faultf(protocol.ExitForeign,
@@ -336,6 +376,7 @@ func (w *worker) bindRole(a *account.Account, role protocol.Role) error {
 		return nil
 	}
 
+	// A token with a role is dedicated to it. One that holds any other key, ours or not, is refused.
 	for _, class := range []uint{pkcs11.CKO_PRIVATE_KEY, pkcs11.CKO_SECRET_KEY} {
 		hs, err := w.token.FindAll([]*pkcs11.Attribute{token.Attr(pkcs11.CKA_CLASS, class), token.Attr(pkcs11.CKA_TOKEN, true)})
 		if err != nil {
@@ -347,7 +388,10 @@ func (w *worker) bindRole(a *account.Account, role protocol.Role) error {
 			if err != nil {
 				return err
 			}
-			if p, err := protocol.LabelPurpose(string(v[pkcs11.CKA_LABEL])); err != nil || !role.MayHold(p) {
+
+			purpose, err := protocol.LabelPurpose(string(v[pkcs11.CKA_LABEL]))
+			fitsRole := err == nil && role.MayHold(purpose)
+			if !fitsRole {
 				return protocol.Faultf(protocol.ExitForeign, "%w: token %s holds a key with label %.100q; role %s needs a token of its own",
 					protocol.ErrForeign, w.serial, v[pkcs11.CKA_LABEL], role)
 			}
@@ -364,25 +408,30 @@ func (w *worker) bindRole(a *account.Account, role protocol.Role) error {
 	return nil
 }
 
-// pinLedger takes ledger id and origin once; they never change in a process.
+// pinLedger takes the ledger's ID and origin from the first request that has them, and refuses a later change. Checkpoints and
+// key proofs are signed for that ledger only.
 func (w *worker) pinLedger(req protocol.LoadRequest) error {
 	if req.Ledger == "" {
 		return nil
 	}
 
 	id, err := hex.DecodeString(req.Ledger)
-	if err != nil || len(id) != 32 || req.Origin == "" {
+	validID := err == nil && len(id) == 32
+	if !validID || req.Origin == "" {
 		return fmt.Errorf("load request: ledger id or origin is malformed")
 	}
 
 	w.mu.Lock()
 	defer w.mu.Unlock()
 
-	if w.ledger != (audit.LedgerID{}) && (w.ledger != audit.LedgerID(id) || w.origin != req.Origin) {
+	pinned := w.ledger != (audit.LedgerID{})
+	differs := w.ledger != audit.LedgerID(id) || w.origin != req.Origin
+	if pinned && differs {
 		return fmt.Errorf("load request: this worker serves ledger %x", w.ledger[:8])
 	}
 
-	w.ledger, w.origin = audit.LedgerID(id), req.Origin
+	w.ledger = audit.LedgerID(id)
+	w.origin = req.Origin
 	return nil
 }
 
@@ -401,7 +450,9 @@ func (w *worker) listObjects(f protocol.Frame) {
 	w.replyJSON(f.ID, out)
 }
 
-// learnRosters accepts rosters from the store, or reports what is wrong with them.
+// learnRosters verifies the changes of the officers that the server presents, and records them in the token's account. So a
+// replaced roster loses its authority now, and not only at the next ceremony. A chain that does not verify is refused, and the
+// worker continues.
 func (w *worker) learnRosters(f protocol.Frame) {
 	var c protocol.RosterChain
 	if err := json.Unmarshal(f.Payload, &c); err != nil {
@@ -419,7 +470,8 @@ func (w *worker) learnRosters(f protocol.Frame) {
 	}
 
 	learn, err := a.NewRosters(c)
-	if err == nil && ledger != (audit.LedgerID{}) && c.Ledger != hex.EncodeToString(ledger[:]) {
+	ofOtherLedger := ledger != (audit.LedgerID{}) && c.Ledger != hex.EncodeToString(ledger[:])
+	if err == nil && ofOtherLedger {
 		err = fmt.Errorf("%w: the rosters belong to another ledger", admin.ErrNotGranted)
 	}
 	if err != nil {

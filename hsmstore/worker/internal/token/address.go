@@ -43,25 +43,32 @@ func (a Address) Open() (*Token, pkcs11.TokenInfo, error) {
 	return t, info, nil
 }
 
-// Find returns the token, or else its replacement, without a session.
+// Find returns the token without a session, and with the profile of its device. If the enrolled token is missing, it returns the
+// replacement that the settings name.
 func (a Address) Find(m *pkcs11.Ctx) (*Token, pkcs11.TokenInfo, error) {
 	t := &Token{Module: m, User: NoUser, Native: a.Native}
 	slot, info, err := FindSlot(m, a.Label, a.Serial, a.Others...)
-	if errors.Is(err, protocol.ErrToken) && a.Native && a.Serial != "" && a.Replacement != "" {
+	if errors.Is(err, protocol.ErrToken) && a.allowsReplacement() {
 		serial := a.Replacement
 		if serial == protocol.AnySerial {
 			serial = ""
 		}
-		s, ti, rerr := FindSlot(m, a.Label, serial)
-		if rerr == nil && !slices.ContainsFunc(a.Others, func(other string) bool { return hasSerial(ti, other) }) {
-			slot, info, err, t.Replacement = s, ti, nil, SerialOf(ti)
+
+		// Another member's token is never taken for the replacement.
+		otherSlot, otherInfo, otherErr := FindSlot(m, a.Label, serial)
+		if otherErr == nil && !hasAnySerial(otherInfo, a.Others) {
+			slot, info = otherSlot, otherInfo
+			t.Replacement = SerialOf(otherInfo)
+			err = nil
 		}
 	}
 	if err != nil {
 		return nil, info, err
 	}
 
-	t.Slot, t.Serial = slot, cmp.Or(a.Serial, SerialOf(info))
+	// A replacement keeps the enrolled serial number, which the journal and the signed texts use.
+	t.Slot = slot
+	t.Serial = cmp.Or(a.Serial, SerialOf(info))
 	t.Vendor = device.VendorOf(a.Module, info.ManufacturerID, info.Model)
 
 	if a.Profile != nil && a.CheckProfile(info) == nil {
@@ -79,7 +86,16 @@ func (a Address) Find(m *pkcs11.Ctx) (*Token, pkcs11.TokenInfo, error) {
 	return t, info, nil
 }
 
-// unlistedMLDSA returns the parameter sets that the module does not offer. Most have none, and older profiles do not say so.
+// allowsReplacement reports whether another device may stand in for the enrolled token. That needs a vendor whose own tools move
+// the keys.
+func (a Address) allowsReplacement() bool {
+	enrolled := a.Serial != ""
+	named := a.Replacement != ""
+	return a.Native && enrolled && named
+}
+
+// unlistedMLDSA returns the parameter sets of ML-DSA that the module does not offer. Most modules offer none, and older profiles do
+// not say so.
 func unlistedMLDSA(m *pkcs11.Ctx, slot uint) (out []string) {
 	list, err := m.GetMechanismList(slot)
 	if err != nil {
@@ -92,7 +108,10 @@ func unlistedMLDSA(m *pkcs11.Ctx, slot uint) (out []string) {
 	// Sizes are those of the public key in bytes (PKCS#11 v3.2 §6.67.4); other numbers are in another unit and say nothing.
 	sizes := []uint{mldsa.MLDSA44PublicKeySize, mldsa.MLDSA65PublicKeySize, mldsa.MLDSA87PublicKeySize}
 	info, err := m.GetMechanismInfo(slot, Mechanism(keyalg.MechMLDSAKeyPairGen, nil))
-	if err != nil || !slices.Contains(sizes, info.MinKeySize) || !slices.Contains(sizes, info.MaxKeySize) {
+	if err != nil {
+		return nil
+	}
+	if !slices.Contains(sizes, info.MinKeySize) || !slices.Contains(sizes, info.MaxKeySize) {
 		return nil
 	}
 
@@ -107,7 +126,11 @@ func unlistedMLDSA(m *pkcs11.Ctx, slot uint) (out []string) {
 
 // CheckProfile refuses a profile that was written for another kind of device.
 func (a Address) CheckProfile(info pkcs11.TokenInfo) error {
-	if p := a.Profile; p != nil && (p.Manufacturer != printable(info.ManufacturerID) || p.Model != printable(info.Model)) {
+	p := a.Profile
+	if p == nil {
+		return nil
+	}
+	if p.Manufacturer != printable(info.ManufacturerID) || p.Model != printable(info.Model) {
 		return protocol.Faultf(protocol.ExitToken,
 			"%w: the member's profile is that of %s %s, but the token is %s; write a new one with chancery hsm qualify --profile",
 			protocol.ErrToken, p.Manufacturer, p.Model, ModelOf(info))
@@ -121,7 +144,9 @@ func printable(s string) string { return strings.ToValidUTF8(TrimPadding(s), "?"
 // statedProfile returns the vendor's hints with what the token says about itself without a login.
 func (t *Token) statedProfile(info pkcs11.TokenInfo) device.Profile {
 	p := t.Vendor.Hints
-	p.Version, p.Manufacturer, p.Model = device.Version, printable(info.ManufacturerID), printable(info.Model)
+	p.Version = device.Version
+	p.Manufacturer = printable(info.ManufacturerID)
+	p.Model = printable(info.Model)
 	p.Firmware = fmt.Sprintf("%d.%d", info.FirmwareVersion.Major, info.FirmwareVersion.Minor)
 
 	switch TrimPadding(info.SerialNumber) {
@@ -139,9 +164,11 @@ func (t *Token) statedProfile(info pkcs11.TokenInfo) device.Profile {
 
 	// Sizes are in bits (PKCS#11 v2.40 §2.3.5); a smaller number than any curve's is in another unit and says nothing.
 	ec, err := t.Module.GetMechanismInfo(t.Slot, Mechanism(pkcs11.CKM_EC_KEY_PAIR_GEN, nil))
+	limitKnown := err == nil && ec.MaxKeySize >= 256
 	for _, a := range slices.Concat(keyalg.All, keyalg.Special) {
-		tooLarge := err == nil && a.Curve != nil && ec.MaxKeySize >= 256 && ec.MaxKeySize < uint(a.Curve.Params().BitSize&^63)
-		if c := t.Vendor.Catalogue; tooLarge || c != nil && c.Algorithms[a.Name] == 0 {
+		tooLarge := limitKnown && a.Curve != nil && ec.MaxKeySize < uint(a.Curve.Params().BitSize&^63)
+		notInCatalogue := t.Vendor.Catalogue != nil && t.Vendor.Catalogue.Algorithms[a.Name] == 0
+		if tooLarge || notInCatalogue {
 			p.Lacks = append(p.Lacks, a.Name)
 		}
 	}
@@ -152,9 +179,13 @@ func (t *Token) statedProfile(info pkcs11.TokenInfo) device.Profile {
 // Release closes the sessions of a process that is about to end, if the device has few: a YubiHSM keeps those of a process
 // that just exits for 30 seconds. It does not wait for a module that hangs. t may be nil.
 func (t *Token) Release() {
-	if t == nil || t.Profile.Sessions == 0 || t.Profile.Sessions > 64 {
+	if t == nil {
 		return
 	}
+	if hasPlenty := t.Profile.Sessions == 0 || t.Profile.Sessions > 64; hasPlenty {
+		return
+	}
+
 	done := make(chan error, 1)
 	go func() { done <- t.Module.CloseAllSessions(t.Slot) }()
 	select {

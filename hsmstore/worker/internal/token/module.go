@@ -13,10 +13,12 @@ import (
 	"chancery/hsmstore/protocol"
 )
 
-// reservedPins is never collected: the collector panics at a Pinner that still pins.
+// reservedPins pins the memory of the settings that are passed to C_Initialize. It is global because the garbage collector panics
+// when it frees a Pinner that still pins something.
 var reservedPins runtime.Pinner
 
-// LoadModule loads and initializes a library that is to be trusted.
+// LoadModule checks a PKCS#11 library with [protocol.CheckModule], and only then loads and initializes it. reserved is passed as
+// pReserved, from which some modules read their settings.
 func LoadModule(module, reserved string) (*pkcs11.Ctx, error) {
 	if err := protocol.CheckModule(module); err != nil {
 		return nil, &protocol.Fault{Code: protocol.ExitModule, Err: err}
@@ -31,21 +33,22 @@ func LoadModule(module, reserved string) (*pkcs11.Ctx, error) {
 	var options []pkcs11.InitializeOption
 	if reserved != "" {
 		b := append([]byte(reserved), 0)
-		reservedPins.Pin(&b[0]) // forever: a library may keep the pointer
+		reservedPins.Pin(&b[0]) // it is never unpinned, because a library may keep the pointer
 		options = append(options, pkcs11.InitializeWithReserved(unsafe.Pointer(&b[0])))
 	}
 
 	if err := m.Initialize(options...); err != nil {
-		// a network HSM that cannot be reached fails here
+		// A network HSM that cannot be reached fails here, so this counts as a fault of the device and not of the module.
 		return nil, protocol.Faultf(protocol.ExitDevice, "C_Initialize of %s: %w", module, err)
 	}
 
 	return m, nil
 }
 
-// FindSlot finds the one token with that label and serial; "" matches any. An enrolled token is known by its serial number
-// alone: anyone who reinitializes it can give it any label. If it is missing, a token that belongs to no other member counts
-// as having replaced it if it has its label or is the only one visible.
+// FindSlot finds the one token with that label and serial number; "" matches any. An enrolled token is known by its serial number
+// alone, because anyone who reinitializes a token can give it any label. others are the serial numbers of the other members.
+//
+// If the enrolled token is missing and another seems to have taken its place, the error wraps [protocol.ErrForeign].
 func FindSlot(m *pkcs11.Ctx, label, serial string, others ...string) (uint, pkcs11.TokenInfo, error) {
 	slots, err := m.GetSlotList(true)
 	if err != nil {
@@ -57,34 +60,46 @@ func FindSlot(m *pkcs11.Ctx, label, serial string, others ...string) (uint, pkcs
 		info pkcs11.TokenInfo
 	}
 	var found []candidate
-	var strangers []pkcs11.TokenInfo
+	var strangers []pkcs11.TokenInfo // the tokens that belong to no member
 
 	seen := 0
 	for _, s := range slots {
+		// A slot that cannot be read must not hide the token in another one.
 		ti, err := m.GetTokenInfo(s)
-		if err != nil || ti.Flags&pkcs11.CKF_TOKEN_INITIALIZED == 0 {
+		if err != nil {
+			continue
+		}
+		if ti.Flags&pkcs11.CKF_TOKEN_INITIALIZED == 0 {
 			continue
 		}
 
 		seen++
 		if serial != "" && !hasSerial(ti, serial) {
-			if !slices.ContainsFunc(others, func(other string) bool { return hasSerial(ti, other) }) {
+			if !hasAnySerial(ti, others) {
 				strangers = append(strangers, ti)
 			}
 			continue
 		}
-		if serial == "" && label != "" && ti.Label != label {
+
+		otherLabel := label != "" && ti.Label != label
+		if serial == "" && otherLabel {
 			continue
 		}
 		found = append(found, candidate{s, ti})
 	}
 
-	if len(found) > 1 && label != "" { // NSS gives one serial number to all its tokens
+	// NSS gives one serial number to all its tokens, so there the label must decide.
+	if len(found) > 1 && label != "" {
 		found = slices.DeleteFunc(found, func(c candidate) bool { return c.info.Label != label })
 	}
 
+	// A stranger counts as having taken the enrolled token's place if it has its label, or is the only token there.
 	none := pkcs11.TokenInfo{}
-	instead := slices.IndexFunc(strangers, func(ti pkcs11.TokenInfo) bool { return label != "" && ti.Label == label || seen == 1 })
+	instead := slices.IndexFunc(strangers, func(ti pkcs11.TokenInfo) bool {
+		sameLabel := label != "" && ti.Label == label
+		return sameLabel || seen == 1
+	})
+
 	switch {
 	case len(found) == 1:
 		return found[0].slot, found[0].info, nil
@@ -103,8 +118,8 @@ func FindSlot(m *pkcs11.Ctx, label, serial string, others ...string) (uint, pkcs
 		protocol.ErrToken, label, serial, len(slots))
 }
 
-// SerialOf returns what a new token is known by: its serial number; its label where it shows none (openCryptoki's software
-// token); both where the number is all zeros, as on every TPM.
+// SerialOf returns the identifier under which a token is enrolled. That is its serial number, or its label if it shows none
+// (openCryptoki's software token), or both if the number is all zeros, as on every TPM.
 func SerialOf(info pkcs11.TokenInfo) string {
 	s := TrimPadding(info.SerialNumber)
 	switch {
@@ -118,7 +133,14 @@ func SerialOf(info pkcs11.TokenInfo) string {
 
 // hasSerial reports whether a token is the one enrolled under that number. Earlier versions enrolled the zeros alone.
 func hasSerial(info pkcs11.TokenInfo, serial string) bool {
-	return serial != "" && (serial == SerialOf(info) || serial == TrimPadding(info.SerialNumber))
+	if serial == "" {
+		return false
+	}
+	return serial == SerialOf(info) || serial == TrimPadding(info.SerialNumber)
+}
+
+func hasAnySerial(info pkcs11.TokenInfo, serials []string) bool {
+	return slices.ContainsFunc(serials, func(serial string) bool { return hasSerial(info, serial) })
 }
 
 // TrimPadding strips the padding from a device's strings: spaces, and NULs from TPMs.
@@ -164,11 +186,12 @@ func Classify(doing string, err error) *protocol.Fault {
 // ReturnCode returns the code of a module in an error, if one is there.
 func ReturnCode(err error) (pkcs11.Error, bool) {
 	var rv pkcs11.Error
-	return rv, errors.As(err, &rv)
+	found := errors.As(err, &rv)
+	return rv, found
 }
 
-// Throttled returns the codes by which vendors' clusters say "later" to C_SignInit and C_Sign, and by which a node says that
-// it does not know a fresh key.
+// Throttled reports whether rv is a code with which a vendor's cluster answers "try later" to C_SignInit and C_Sign, or with
+// which one of its nodes says that it does not know a fresh key yet.
 func Throttled(rv pkcs11.Error) bool {
 	switch rv {
 	case pkcs11.CKR_FUNCTION_FAILED, pkcs11.CKR_HOST_MEMORY, pkcs11.CKR_DEVICE_MEMORY, pkcs11.CKR_SESSION_COUNT,

@@ -16,7 +16,7 @@ import (
 	"chancery/hsmstore/protocol/keyalg"
 )
 
-// Names of object classes (PKCS#11 §4.4 CKA_CLASS).
+// objectClasses names the classes of objects (PKCS#11 §4.4 CKA_CLASS).
 var objectClasses = []struct {
 	id   uint
 	name string
@@ -32,7 +32,7 @@ func (t *Token) Objects(q protocol.ObjectsRequest) ([]protocol.TokenObject, erro
 		if q.Secret {
 			p.Algorithm = keyalg.AES256
 		}
-		return t.describe(p, q.Identify)
+		return t.describeKeys(p, q.Identify)
 	}
 
 	out := []protocol.TokenObject{}
@@ -75,8 +75,9 @@ func (t *Token) summarize(h pkcs11.ObjectHandle, class uint) (protocol.TokenObje
 		Trusted: is(pkcs11.CKA_TRUSTED), Wrap: is(pkcs11.CKA_WRAP), Decrypt: is(pkcs11.CKA_DECRYPT)}, nil
 }
 
-// describe reads all that is of interest about the keys that a pin may match.
-func (t *Token) describe(p protocol.PinnedKey, identify bool) ([]protocol.TokenObject, error) {
+// describeKeys reads the details of the keys that match a pinned key's ID and label. With identify, another program's HMAC key
+// also computes its check value.
+func (t *Token) describeKeys(p protocol.PinnedKey, identify bool) ([]protocol.TokenObject, error) {
 	template, _ := SearchTemplate(p, PinnedClass(p))
 	hs, err := t.FindAll(template)
 	if err != nil {
@@ -122,11 +123,13 @@ func (t *Token) describe(p protocol.PinnedKey, identify bool) ([]protocol.TokenO
 			continue
 		}
 
-		half, err := t.publicHalf(h, v[pkcs11.CKA_ID], o.Label)
+		half, err := t.findPublicHalf(h, v[pkcs11.CKA_ID], o.Label)
 		if err != nil {
 			return nil, err
 		}
-		o.Trusted, o.Wrap, o.Found = half.trusted, half.wrap, half.found
+		o.Trusted = half.trusted
+		o.Wrap = half.wrap
+		o.Found = half.found
 
 		if half.key != nil {
 			o.Bits = keyBits(half.key)
@@ -165,13 +168,13 @@ func keyBits(pub crypto.PublicKey) int {
 // publicHalf is what the token has of the public half of a private key.
 type publicHalf struct {
 	key           crypto.PublicKey // nil: it has none
-	found         string
-	trusted, wrap bool // marks of the public key object
+	found         string           // where it was found
+	trusted, wrap bool             // marks of the public key object
 }
 
-// publicHalf looks for the public key in a public key object, in a certificate, and in the private object itself, where RSA
-// keys have it and some modules keep EC points too.
-func (t *Token) publicHalf(private pkcs11.ObjectHandle, id []byte, label string) (out publicHalf, err error) {
+// findPublicHalf looks for the public key in a public key object, then in a certificate, and then in the private object itself,
+// where RSA keys have it and some modules keep EC points too.
+func (t *Token) findPublicHalf(private pkcs11.ObjectHandle, id []byte, label string) (out publicHalf, err error) {
 	by := Attr(pkcs11.CKA_ID, id)
 	if len(id) == 0 {
 		by = Attr(pkcs11.CKA_LABEL, label)
@@ -187,7 +190,8 @@ func (t *Token) publicHalf(private pkcs11.ObjectHandle, id []byte, label string)
 		if err != nil {
 			return out, err
 		}
-		out.trusted, out.wrap = o.Trusted, o.Wrap
+		out.trusted = o.Trusted
+		out.wrap = o.Wrap
 		if out.key, err = t.PublicKey(hs[0]); err == nil {
 			out.found = "public key object"
 			return out, nil
@@ -198,19 +202,22 @@ func (t *Token) publicHalf(private pkcs11.ObjectHandle, id []byte, label string)
 		return out, err
 	}
 
-	for _, h := range hs { // a renewed certificate beside the old one has the same key
+	// Any certificate will do, because a renewed one beside the old one has the same key.
+	for _, h := range hs {
 		v, err := t.Attributes(h, pkcs11.CKA_VALUE)
 		if err != nil {
 			return out, err
 		}
 		if cert, err := x509.ParseCertificate(v[pkcs11.CKA_VALUE]); err == nil {
-			out.key, out.found = cert.PublicKey, "certificate"
+			out.key = cert.PublicKey
+			out.found = "certificate"
 			return out, nil
 		}
 	}
 
 	if pub, err := t.PublicKey(private); err == nil {
-		out.key, out.found = pub, "private key object"
+		out.key = pub
+		out.found = "private key object"
 	}
 
 	return out, nil
@@ -222,7 +229,8 @@ func (t *Token) allowedMechanisms(h pkcs11.ObjectHandle) ([]uint, error) {
 	ask := []*pkcs11.Attribute{Attr(pkcs11.CKA_ALLOWED_MECHANISMS, nil)}
 	as, err := t.Module.GetAttributeValue(t.Session, h, ask)
 	if rv, _ := ReturnCode(err); rv == pkcs11.CKR_DEVICE_ERROR || rv == pkcs11.CKR_FUNCTION_FAILED {
-		// p11-kit cannot carry this attribute (0.24 to 0.26). A device that has failed or throttles answers nothing else either.
+		// p11-kit 0.24 to 0.26 cannot carry this attribute, and then fails like a broken device. The two are told apart by reading
+		// another attribute, which a device that has failed or throttles would refuse as well.
 		if _, err := t.Attributes(h, pkcs11.CKA_CLASS); err != nil {
 			return nil, err
 		}

@@ -21,18 +21,24 @@ const readRetryFor = 2500 * time.Millisecond
 // Guide, "Certificate storage limits"), and a new process would only read more.
 func (t *Token) withRetries(read func() error) error {
 	pause := 5 * time.Millisecond
-	for waited := time.Duration(0); ; waited, pause = waited+pause, min(2*pause, 200*time.Millisecond) {
+	var waited time.Duration
+	for {
 		err := read()
 		rv, _ := ReturnCode(err)
-		if !t.Native || rv != pkcs11.CKR_DEVICE_ERROR && rv != pkcs11.CKR_FUNCTION_FAILED || waited >= readRetryFor {
+		refusedForNow := rv == pkcs11.CKR_DEVICE_ERROR || rv == pkcs11.CKR_FUNCTION_FAILED
+		throttled := t.Native && refusedForNow
+		if !throttled || waited >= readRetryFor {
 			return err
 		}
+
 		time.Sleep(pause)
+		waited += pause
+		pause = min(2*pause, 200*time.Millisecond)
 	}
 }
 
-// read is one C_GetAttributeValue.
-func (t *Token) read(h pkcs11.ObjectHandle, types ...uint) (as []*pkcs11.Attribute, err error) {
+// getAttributeValue makes one call of C_GetAttributeValue, with retries. It fails if any of the attributes is missing.
+func (t *Token) getAttributeValue(h pkcs11.ObjectHandle, types ...uint) (as []*pkcs11.Attribute, err error) {
 	template := make([]*pkcs11.Attribute, len(types))
 	for i, a := range types {
 		template[i] = Attr(a, nil)
@@ -60,14 +66,15 @@ func (t *Token) Attributes(h pkcs11.ObjectHandle, types ...uint) (map[uint][]byt
 
 	var all []*pkcs11.Attribute
 	if len(together) > 1 {
-		all, _ = t.read(h, together...) // the calls below find out what is wrong
+		// If this fails, each attribute is read separately below, which finds the one at fault.
+		all, _ = t.getAttributeValue(h, together...)
 	}
 	if all == nil {
 		apart = types
 	}
 
 	for _, a := range apart {
-		one, err := t.read(h, a)
+		one, err := t.getAttributeValue(h, a)
 		if rv, _ := ReturnCode(err); rv == pkcs11.CKR_ATTRIBUTE_TYPE_INVALID || rv == pkcs11.CKR_ATTRIBUTE_SENSITIVE {
 			t.missing.Store(a, true)
 		} else if err != nil {
@@ -89,15 +96,17 @@ func (t *Token) Attributes(h pkcs11.ObjectHandle, types ...uint) (map[uint][]byt
 
 func isName(attribute uint) bool { return attribute == pkcs11.CKA_ID || attribute == pkcs11.CKA_LABEL }
 
-// unpackNames shows CKA_ID and CKA_LABEL of a key with a packed label as any other device would.
+// unpackNames replaces CKA_ID and CKA_LABEL with what is packed into the label, on a device that chooses CKA_ID itself (see
+// [device.PackLabel]). Callers then see the key as on any other device.
 func (t *Token) unpackNames(h pkcs11.ObjectHandle, into map[uint][]byte) error {
-	as, err := t.read(h, pkcs11.CKA_LABEL)
+	as, err := t.getAttributeValue(h, pkcs11.CKA_LABEL)
 	if err != nil {
 		return Classify("reading the label", err)
 	}
 	text, name, id, ok := device.UnpackLabel(string(as[0].Value))
 	if purpose, err := audit.ParsePurpose(text); ok && err == nil {
-		into[pkcs11.CKA_ID], into[pkcs11.CKA_LABEL] = id, []byte(protocol.KeyLabel(purpose, name))
+		into[pkcs11.CKA_ID] = id
+		into[pkcs11.CKA_LABEL] = []byte(protocol.KeyLabel(purpose, name))
 	}
 	return nil
 }
@@ -107,7 +116,7 @@ func (t *Token) FindAll(template []*pkcs11.Attribute) ([]pkcs11.ObjectHandle, er
 	return t.findUpTo(template, 0)
 }
 
-// findUpTo finds at most limit objects; 0: all.
+// findUpTo finds at most limit objects, or all if limit is 0.
 func (t *Token) findUpTo(template []*pkcs11.Attribute, limit int) (out []pkcs11.ObjectHandle, err error) {
 	if t.Vendor.Catalogue == nil {
 		return t.search(template, limit)
@@ -121,7 +130,8 @@ func (t *Token) findUpTo(template []*pkcs11.Attribute, limit int) (out []pkcs11.
 			return nil, err
 		}
 		differs := func(a *pkcs11.Attribute) bool { return isName(a.Type) && !bytes.Equal(v[a.Type], a.Value) }
-		if !slices.ContainsFunc(template, differs) && (limit == 0 || len(out) < limit) {
+		hasRoom := limit == 0 || len(out) < limit
+		if hasRoom && !slices.ContainsFunc(template, differs) {
 			out = append(out, h)
 		}
 	}
@@ -134,15 +144,23 @@ func (t *Token) search(template []*pkcs11.Attribute, limit int) (out []pkcs11.Ob
 		return nil, Classify("C_FindObjectsInit", err)
 	}
 
-	for more := true; more; {
+	for {
 		var hs []pkcs11.ObjectHandle
 		err = t.withRetries(func() (err error) {
 			hs, _, err = t.Module.FindObjects(t.Session, cmp.Or(limit, 1000))
 			return err
 		})
-		out, more = append(out, hs...), err == nil && limit == 0 && len(hs) > 0
+		if err != nil {
+			break
+		}
+
+		out = append(out, hs...)
+		if limit != 0 || len(hs) == 0 {
+			break
+		}
 	}
 
+	// The search is ended even after an error, because a session can have only one at a time.
 	if err = cmp.Or(err, t.Module.FindObjectsFinal(t.Session)); err != nil {
 		return nil, Classify("C_FindObjects", err)
 	}
@@ -150,13 +168,15 @@ func (t *Token) search(template []*pkcs11.Attribute, limit int) (out []pkcs11.Ob
 	return out, nil
 }
 
-// Lags is [Throttled] for a token that is still in its slot: the keys of one that is gone look like keys that a node does
-// not know yet.
+// Lags reports whether a return code means "try later", as [Throttled] does. But it first makes sure that the token is still in
+// its slot, because the keys of a removed token look like keys that a node does not know yet.
 func (t *Token) Lags(rv pkcs11.Error) bool {
 	if rv == pkcs11.CKR_KEY_HANDLE_INVALID || rv == pkcs11.CKR_OBJECT_HANDLE_INVALID {
 		if _, err := t.Module.GetTokenInfo(t.Slot); err != nil {
 			rv, _ = ReturnCode(err)
 		}
 	}
-	return Throttled(rv) || rv == pkcs11.CKR_DEVICE_ERROR && t.Vendor.ThrottlesAsDeviceError
+
+	overQuota := rv == pkcs11.CKR_DEVICE_ERROR && t.Vendor.ThrottlesAsDeviceError
+	return Throttled(rv) || overQuota
 }

@@ -74,7 +74,7 @@ import "C"
 // Go's scheduler wakes other threads, which costs about as much as an HMAC.
 type Series struct{ functions *C.struct_sign_functions }
 
-// SeriesOf returns the series of an initialized module.
+// SeriesOf returns a Series that calls an initialized module.
 func SeriesOf(module *pkcs11.Ctx) Series {
 	return Series{(*C.struct_sign_functions)(FunctionList(module))}
 }
@@ -96,13 +96,16 @@ type Signed struct {
 	Took  time.Duration
 }
 
-// Sign signs each input (PKCS#11 §5.11). With an error, a pkcs11.Error, it returns what was signed before it.
+// Sign signs each input (PKCS#11 §5.11). If the module fails, it returns the signatures made until then, and a pkcs11.Error.
 func (s Series) Sign(session pkcs11.SessionHandle, k *SigningKey, inputs [][]byte) ([]Signed, error) {
-	items, joined, m := make([]C.struct_item, len(inputs)), slices.Concat(inputs...), k.mech[0]
+	// C may not be given Go memory that contains Go pointers. So the inputs are passed as one buffer, with a list of lengths.
+	joined := slices.Concat(inputs...)
+	items := make([]C.struct_item, len(inputs))
 	for i, in := range inputs {
 		items[i].input_length = C.ulong(len(in))
 	}
 
+	// Each signature gets a slot of this many bytes in one output buffer.
 	limit := 1024
 	if k.Alg.Scheme == keyalg.SchemeMLDSA {
 		limit = mldsa.MLDSA87SignatureSize
@@ -110,11 +113,13 @@ func (s Series) Sign(session pkcs11.SessionHandle, k *SigningKey, inputs [][]byt
 
 	signatures := make([]byte, len(inputs)*limit)
 	var done C.size_t
+	m := k.mech[0]
 	parameter := unsafe.Pointer(unsafe.SliceData(m.Parameter))
 	rv := C.sign_series(s.functions, C.ulong(session), C.ulong(k.Handle), C.ulong(m.Mechanism), parameter, C.ulong(len(m.Parameter)),
 		(*C.uchar)(unsafe.SliceData(joined)), unsafe.SliceData(items), C.size_t(len(items)), &done,
 		(*C.uchar)(unsafe.SliceData(signatures)), C.ulong(limit))
 
+	// The module's lengths are not trusted. Each slice's capacity is cut too, so that appending to it cannot overwrite the next.
 	out := make([]Signed, done)
 	for i := range out {
 		length := min(uint(items[i].length), uint(limit))

@@ -43,16 +43,20 @@ func NewSigningKey(h pkcs11.ObjectHandle, alg *keyalg.Algorithm) *SigningKey {
 	return &SigningKey{Handle: h, Alg: alg, mech: SignMechanism(alg)}
 }
 
-// Sign makes one signature in a session (PKCS#11 §5.11).
+// Sign makes one signature in a session (PKCS#11 §5.11). A MAC is followed by the key's check value.
 func (t *Token) Sign(session pkcs11.SessionHandle, k *SigningKey, digest []byte) ([]byte, error) {
 	if err := t.Module.SignInit(session, k.mech, k.Handle); err != nil {
 		return nil, err
 	}
 
 	sig, err := t.Module.Sign(session, k.Alg.SignInput(digest))
-	if err != nil || !k.Alg.Symmetric() {
+	if err != nil {
 		return sig, err
 	}
+	if !k.Alg.Symmetric() {
+		return sig, nil
+	}
+
 	if err := t.Module.SignInit(session, k.mech, k.Handle); err != nil {
 		return nil, err
 	}
@@ -86,23 +90,39 @@ func (t *Token) CheckValueOf(h pkcs11.ObjectHandle, alg *keyalg.Algorithm) (cryp
 // describeHMAC adds size and check value to the description of another program's HMAC key, so that it can be adopted.
 func (t *Token) describeHMAC(h pkcs11.ObjectHandle, o *protocol.TokenObject, identify bool) error {
 	alg, err := keyalg.ByName(keyalg.HMAC256)
-	if _, _, ours := protocol.ParseLabel(o.Label); err != nil || ours || o.KeyType != "HMAC" {
+	if err != nil {
 		return err
+	}
+	if _, _, ours := protocol.ParseLabel(o.Label); ours || o.KeyType != "HMAC" {
+		return nil
 	}
 
 	v, err := t.Attributes(h, pkcs11.CKA_VALUE_LEN)
-	if o.Bits = 8 * int(nativeUint(v[pkcs11.CKA_VALUE_LEN])); err != nil || !identify || o.Bits < 256 || t.CheckOnlyMAC(h, alg) != nil {
+	if err != nil {
 		return err
 	}
-	if check, refused := t.CheckValueOf(h, alg); refused == nil {
-		o.Found = "check value"
-		o.SPKI, err = keyalg.MarshalPublic(check)
+	o.Bits = 8 * int(nativeUint(v[pkcs11.CKA_VALUE_LEN]))
+
+	// Computing the check value uses the key. So it is done only on request, and only for a key that could be adopted.
+	if !identify {
+		return nil
+	}
+	if adoptable := o.Bits >= 256 && t.CheckOnlyMAC(h, alg) == nil; !adoptable {
+		return nil
 	}
 
+	// A key that refuses is still described, without a check value.
+	check, err := t.CheckValueOf(h, alg)
+	if err != nil {
+		return nil
+	}
+
+	o.Found = "check value"
+	o.SPKI, err = keyalg.MarshalPublic(check)
 	return err
 }
 
-// PublicOf returns the public key, or for AES keys the check value.
+// PublicOf returns the public key of an object, or the check value of a secret key.
 func (t *Token) PublicOf(h pkcs11.ObjectHandle, alg *keyalg.Algorithm) (crypto.PublicKey, error) {
 	if alg.Symmetric() {
 		return t.CheckValueOf(h, alg)
@@ -110,8 +130,8 @@ func (t *Token) PublicOf(h pkcs11.ObjectHandle, alg *keyalg.Algorithm) (crypto.P
 	return t.PublicKey(h)
 }
 
-// CheckOnlyMAC refuses an AES key that also encrypts or wraps, whatever its template asked for.
-// Other keys pass: they have neither.
+// CheckOnlyMAC refuses a secret key that can also encrypt or wrap, whatever its template asked for. Private keys pass, because
+// they have neither attribute.
 func (t *Token) CheckOnlyMAC(h pkcs11.ObjectHandle, alg *keyalg.Algorithm) error {
 	if !alg.Symmetric() {
 		return nil

@@ -1,5 +1,6 @@
-// Package token loads a PKCS#11 module, finds a token, logs in, reads objects and signs. It changes nothing on the
-// token; that is in package keyops.
+// Package token loads a PKCS#11 module, finds a token, logs in, reads objects and signs. It changes nothing on the token, so the
+// signing worker may import it; package keyops has all that does. Begin with [Address.Open] and [Token]. [Classify] decides what
+// a module's error means for the process.
 package token
 
 import (
@@ -27,9 +28,9 @@ type Token struct {
 	Module  *pkcs11.Ctx
 	Session pkcs11.SessionHandle
 	Slot    uint
-	User    uint // who is logged in; none: NoUser
+	User    uint // the CKU_ type that is logged in, or NoUser
 
-	Serial      string // as enrolled, or as it would be
+	Serial      string // the enrolled serial number; for a new token, that of SerialOf
 	Replacement string // the serial number that it shows, if it replaces the enrolled token
 	Native      bool   // a vendor's cluster may be behind the module
 	Vendor      device.Vendor
@@ -41,7 +42,7 @@ type Token struct {
 // NoUser is the User of a token on which nobody is logged in.
 const NoUser = ^uint(0)
 
-// Login changes the user of the session. A PIN is tried once.
+// Login logs a user in, after logging the other one out. It tries the PIN once, and not at all if that user is already logged in.
 func (t *Token) Login(user uint, secret string) error {
 	if t.User == user {
 		return nil
@@ -90,7 +91,7 @@ func (t *Token) Find(class uint, id protocol.KeyID) (pkcs11.ObjectHandle, error)
 	return t.FindOne([]*pkcs11.Attribute{Attr(pkcs11.CKA_CLASS, class), Attr(pkcs11.CKA_ID, id[:])}, fmt.Sprintf("CKA_ID %x", id))
 }
 
-// FindPrivate returns the private or secret key that a pin identifies.
+// FindPrivate returns the private or secret object of a pinned key.
 func (t *Token) FindPrivate(p protocol.PinnedKey) (pkcs11.ObjectHandle, error) {
 	template, what := SearchTemplate(p, PinnedClass(p))
 	return t.FindOne(template, what)
@@ -103,13 +104,15 @@ func SearchTemplate(p protocol.PinnedKey, class uint) ([]*pkcs11.Attribute, stri
 		return append(template, Attr(pkcs11.CKA_ID, p.ID[:])), fmt.Sprintf("CKA_ID %x", p.ID)
 	}
 
+	// An adopted key keeps the CKA_ID and the label that another program gave it, and may lack either.
 	var what []string
 	if len(p.Adopted.CKAID) > 0 {
-		template, what = append(template, Attr(pkcs11.CKA_ID, p.Adopted.CKAID)), append(what, fmt.Sprintf("CKA_ID %x", p.Adopted.CKAID))
+		template = append(template, Attr(pkcs11.CKA_ID, p.Adopted.CKAID))
+		what = append(what, fmt.Sprintf("CKA_ID %x", p.Adopted.CKAID))
 	}
 	if p.Adopted.Label != "" {
-		template, what = append(template, Attr(pkcs11.CKA_LABEL, p.Adopted.Label)), append(what,
-			fmt.Sprintf("CKA_LABEL %q", p.Adopted.Label))
+		template = append(template, Attr(pkcs11.CKA_LABEL, p.Adopted.Label))
+		what = append(what, fmt.Sprintf("CKA_LABEL %q", p.Adopted.Label))
 	}
 
 	return template, strings.Join(what, ", ")
@@ -129,20 +132,21 @@ func (t *Token) FindOne(template []*pkcs11.Attribute, what string) (pkcs11.Objec
 	return hs[0], nil
 }
 
-// CheckPublicKey compares the public half that the token shows with the pinned one. A token that shows none (adopted keys may
-// lack the public object) is accepted for now: no signature is released that does not verify with the pinned key.
+// CheckPublicKey compares the public half that the token shows with the pinned one. An adopted key may lack a public object, and
+// is then accepted. That is safe because the server releases no signature that does not verify with the pinned key.
 func (t *Token) CheckPublicKey(private pkcs11.ObjectHandle, p protocol.PinnedKey, want crypto.PublicKey) error {
 	if PinnedClass(p) == pkcs11.CKO_SECRET_KEY {
-		return nil // its check value comes with each of its CMACs
+		return nil // a secret key sends its check value with each MAC instead
 	}
 
 	template, _ := SearchTemplate(p, pkcs11.CKO_PUBLIC_KEY)
-	from := private
 	hs, err := t.findUpTo(template, 2)
 	if err != nil {
 		return err
 	}
 
+	// Without exactly one public object, the private one is asked.
+	from := private
 	if len(hs) == 1 {
 		from = hs[0]
 	}
@@ -164,19 +168,22 @@ func (t *Token) CheckPublicKey(private pkcs11.ObjectHandle, p protocol.PinnedKey
 // PublicKey reads the public half from a public key object, or from a private one
 // where the module shows it there.
 func (t *Token) PublicKey(h pkcs11.ObjectHandle) (crypto.PublicKey, error) {
-	as, err := t.read(h, pkcs11.CKA_KEY_TYPE)
+	as, err := t.getAttributeValue(h, pkcs11.CKA_KEY_TYPE)
 	if err != nil {
 		return nil, err
 	}
 
 	keyType := nativeUint(as[0].Value)
 	if keyType == pkcs11.CKK_RSA {
-		as, err := t.read(h, pkcs11.CKA_MODULUS, pkcs11.CKA_PUBLIC_EXPONENT)
+		as, err := t.getAttributeValue(h, pkcs11.CKA_MODULUS, pkcs11.CKA_PUBLIC_EXPONENT)
 		if err != nil {
 			return nil, err
 		}
-		n, e := new(big.Int).SetBytes(as[0].Value), new(big.Int).SetBytes(as[1].Value)
-		if n.BitLen() < 2048 || e.BitLen() > 31 || e.Sign() == 0 {
+
+		n := new(big.Int).SetBytes(as[0].Value)
+		e := new(big.Int).SetBytes(as[1].Value)
+		exponentInRange := e.Sign() != 0 && e.BitLen() <= 31
+		if n.BitLen() < 2048 || !exponentInRange {
 			return nil, fmt.Errorf("RSA key of %d bits with exponent %v", n.BitLen(), e)
 		}
 		return &rsa.PublicKey{N: n, E: int(e.Int64())}, nil
@@ -186,46 +193,48 @@ func (t *Token) PublicKey(h pkcs11.ObjectHandle) (crypto.PublicKey, error) {
 		return mldsaPublicKey(t, h)
 	}
 
-	as, err = t.read(h, pkcs11.CKA_EC_PARAMS, pkcs11.CKA_EC_POINT)
+	as, err = t.getAttributeValue(h, pkcs11.CKA_EC_PARAMS, pkcs11.CKA_EC_POINT)
 	if err != nil {
 		return nil, err
 	}
 
+	params := as[0].Value
 	point := barePoint(as[1].Value)
-	if keyType == pkcs11.CKK_EC && bytes.Equal(as[0].Value, keyalg.KoblitzParams) {
+	switch {
+	case keyType == keyalg.KeyTypeEdwards && len(point) == ed25519.PublicKeySize:
+		return ed25519.PublicKey(point), nil
+	case keyType == pkcs11.CKK_EC && bytes.Equal(params, keyalg.KoblitzParams):
 		return keyalg.ParseKoblitz(point)
-	}
-
-	for _, a := range keyalg.All {
-		switch {
-		case keyType == keyalg.KeyTypeEdwards && a.Scheme == keyalg.SchemeEdDSA && len(point) == ed25519.PublicKeySize:
-			return ed25519.PublicKey(point), nil
-		case keyType == pkcs11.CKK_EC && a.Scheme == keyalg.SchemeECDSA && bytes.Equal(a.ECParams(), as[0].Value):
-			return ecdsa.ParseUncompressedPublicKey(a.Curve, point)
+	case keyType == pkcs11.CKK_EC:
+		for _, a := range keyalg.All {
+			if a.Scheme == keyalg.SchemeECDSA && bytes.Equal(a.ECParams(), params) {
+				return ecdsa.ParseUncompressedPublicKey(a.Curve, point)
+			}
 		}
 	}
 
-	return nil, fmt.Errorf("key type %#x with parameters %x is not supported", keyType, as[0].Value)
+	return nil, fmt.Errorf("key type %#x with parameters %x is not supported", keyType, params)
 }
 
 // mldsaPublicKey reads a public key object. In a private one, CKA_VALUE is the secret (PKCS#11 v3.2 §6.67.3), so it is never asked for.
 func mldsaPublicKey(t *Token, h pkcs11.ObjectHandle) (crypto.PublicKey, error) {
-	as, err := t.read(h, pkcs11.CKA_CLASS)
+	as, err := t.getAttributeValue(h, pkcs11.CKA_CLASS)
 	if err != nil {
 		return nil, err
 	}
 	if nativeUint(as[0].Value) != pkcs11.CKO_PUBLIC_KEY {
 		return nil, errors.New("an ML-DSA private key does not show its public half")
 	}
-	if as, err = t.read(h, pkcs11.CKA_VALUE); err != nil {
+	if as, err = t.getAttributeValue(h, pkcs11.CKA_VALUE); err != nil {
 		return nil, err
 	}
 
 	return keyalg.ParseMLDSA(as[0].Value)
 }
 
-// barePoint reads a CKA_EC_POINT, which is an OCTET STRING by the standard and bare in some modules. The length decides,
-// because an uncompressed point begins with the tag of an OCTET STRING, and one in 256 continues with a fitting length.
+// barePoint reads a CKA_EC_POINT, which is an OCTET STRING by the standard and bare in some modules. The length decides, because
+// trying to parse it would not: an uncompressed point begins with 0x04, the tag of an OCTET STRING, and one point in 256
+// continues with a fitting length.
 func barePoint(value []byte) []byte {
 	switch len(value) {
 	case ed25519.PublicKeySize, 1 + 2*32, 1 + 2*48, 1 + 2*66:
@@ -260,13 +269,13 @@ var SnapshotAttributes = []struct {
 	{pkcs11.CKA_UNWRAP, "UNWRAP"}, {pkcs11.CKA_DERIVE, "DERIVE"},
 }
 
-// SnapshotLine is one attribute in the ledger's words.
+// SnapshotLine formats a boolean attribute as the ledger records it, such as SENSITIVE=true.
 func SnapshotLine(name string, value []byte) string {
 	return fmt.Sprintf("%s=%t", name, len(value) == 1 && value[0] == 1)
 }
 
-// Snapshot reads the attributes of a private key. One that the module does not know
-// shows as false; that is the weak side for all that must be true.
+// Snapshot reads the [SnapshotAttributes] of a private or secret key. An attribute that the module does not know shows as false,
+// so it fails every check that requires it to be true, and passes every check that requires it to be false.
 func (t *Token) Snapshot(h pkcs11.ObjectHandle) ([]string, error) {
 	types := make([]uint, len(SnapshotAttributes))
 	for i, a := range SnapshotAttributes {
@@ -297,7 +306,7 @@ func KeyClass(a *keyalg.Algorithm) uint {
 	return pkcs11.CKO_PRIVATE_KEY
 }
 
-// PinnedClass returns the class of the object that a pin identifies; a pin without an algorithm means a private key.
+// PinnedClass returns the class of the object that signs for a pinned key. Without an algorithm that is a private key.
 func PinnedClass(p protocol.PinnedKey) uint {
 	if p.Algorithm == keyalg.AES256 || p.Algorithm == keyalg.HMAC256 {
 		return pkcs11.CKO_SECRET_KEY
@@ -305,7 +314,7 @@ func PinnedClass(p protocol.PinnedKey) uint {
 	return pkcs11.CKO_PRIVATE_KEY
 }
 
-// AttributeNames are those that the check of unwrap templates is about.
+// AttributeNames names the attributes that an unwrap template must enforce.
 var AttributeNames = map[uint]string{
 	pkcs11.CKA_SENSITIVE:         "SENSITIVE",
 	pkcs11.CKA_PRIVATE:           "PRIVATE",
