@@ -35,6 +35,7 @@ func AttackBackup(t *testing.T, cfg hsmconfig.Member, rec record.RecipientRecord
 	defer tok.Module.Destroy()
 	defer tok.Module.Finalize()
 	check(t, tok.Login(pkcs11.CKU_USER, pin))
+
 	type found struct {
 		typ    uint
 		handle pkcs11.ObjectHandle
@@ -46,6 +47,7 @@ func AttackBackup(t *testing.T, cfg hsmconfig.Member, rec record.RecipientRecord
 		keks[string(key.KEK.CKAID)] = found{key.KEK.KeyType, h}
 	}
 
+	// The attacker can import a wrapping key, but cannot mark it as trusted.
 	attacker, err := rsa.GenerateKey(rand.Reader, 2048)
 	check(t, err)
 	fake := keyops.TransportImport(attacker.N.Bytes())
@@ -58,8 +60,11 @@ func AttackBackup(t *testing.T, cfg hsmconfig.Member, rec record.RecipientRecord
 	}
 	untrusted, err := tok.Module.CreateObject(tok.Session, fake)
 	check(t, err)
+
+	// No KEK can be weakened, read, used to decrypt, or wrapped to the attacker.
 	for id, k := range keks {
-		typ, kek := k.typ, k.handle
+		typ := k.typ
+		kek := k.handle
 		for _, a := range []*pkcs11.Attribute{
 			token.Attr(pkcs11.CKA_DECRYPT, true), token.Attr(pkcs11.CKA_ENCRYPT, true), token.Attr(pkcs11.CKA_WRAP, true),
 			token.Attr(pkcs11.CKA_DERIVE, true), token.Attr(pkcs11.CKA_WRAP_WITH_TRUSTED, false),
@@ -104,7 +109,8 @@ func AttackBackup(t *testing.T, cfg hsmconfig.Member, rec record.RecipientRecord
 	for _, key := range keys {
 		pub, _, err := keyalg.ParseSPKI(key.SPKI, key.Algorithm)
 		check(t, err)
-		typ, kek := keyalg.KeyTypeOf(pub), keks[string(key.KEK.CKAID)].handle
+		typ := keyalg.KeyTypeOf(pub)
+		kek := keks[string(key.KEK.CKAID)].handle
 		for what, bad := range map[string]*pkcs11.Attribute{
 			"SENSITIVE=false":         token.Attr(pkcs11.CKA_SENSITIVE, false),
 			"no SENSITIVE":            token.Attr(pkcs11.CKA_SENSITIVE, nil),
@@ -222,6 +228,7 @@ func refused(t *testing.T, what string, err error, want ...pkcs11.Error) {
 	}
 }
 
+// weakPrivate returns a template that a KEK accepts, with the attributes in change replaced. One without a value is left out.
 func weakPrivate(typ uint, change ...*pkcs11.Attribute) []*pkcs11.Attribute {
 	base := []*pkcs11.Attribute{
 		token.Attr(pkcs11.CKA_CLASS, pkcs11.CKO_PRIVATE_KEY), token.Attr(pkcs11.CKA_KEY_TYPE, typ), token.Attr(pkcs11.CKA_TOKEN, false),

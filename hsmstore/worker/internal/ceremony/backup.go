@@ -17,16 +17,16 @@ import (
 	"chancery/hsmstore/worker/internal/token"
 )
 
-// A backup is the reverse KEK of replicate.go with a KEK that stays: in each ceremony the recipient's user generates a new
-// one for each type of key, as token objects under an unwrap template. The source generates a one-time transport key, the
-// recipient wraps the KEK to it, the source imports it as a trusted session object and wraps the keys. Only the wrapped keys
-// are kept, which only the recipient can unwrap, and only into keys that are as strong as they were.
+// A backup is a copy by reverse KEK (see package keyops) whose key-encryption key stays. In each ceremony the recipient's user
+// generates a new KEK for each type of key, as a token object with an unwrap template. The source generates a one-time transport
+// key, the recipient wraps the KEK to it, and the source imports the KEK as a trusted session object and wraps the keys. Only the
+// wrapped keys are kept. Only the recipient can unwrap them, and only into keys that are as well protected as the originals.
 //
-// Nothing is ever wrapped to a KEK that was found on the token: anyone with the recipient's user PIN could have made it, with
-// a copy that decrypts. And before the keys a throwaway key is tried with every attribute that the template must enforce: see
+// Nothing is ever wrapped to a KEK that was found on the token: anyone with the recipient's user PIN could have made it, together
+// with a copy that decrypts. Before the real keys, a throwaway key tests every attribute that the template must enforce; see
 // [wrapper.backupTest].
 
-// findKEKs logs the user in and finds KEKs, before any intent is written.
+// findKEKs logs the user in, and checks that the KEKs of a backup are on the token. The server asks before it writes any intent.
 func (wr *wrapper) findKEKs(q []protocol.BackupKEK) (none struct{}, err error) {
 	t, err := wr.ceremony.loginAs(pkcs11.CKU_USER)
 	if err != nil {
@@ -50,7 +50,10 @@ func (wr *wrapper) unwrappingKey(t *keyops.Token, w protocol.WrappedKey, keyType
 		return h, nil
 	}
 
-	if w.Way < 0 || w.Way >= len(protocol.Ways) || protocol.Ways[w.Way].Hop != nil || w.KEK.KeyType != keyType {
+	// The way and the KEK come from a stored backup, which may be damaged. A backup never uses one hop.
+	knownWay := w.Way >= 0 && w.Way < len(protocol.Ways)
+	usesKEK := knownWay && protocol.Ways[w.Way].Hop == nil
+	if !usesKEK || w.KEK.KeyType != keyType {
 		return 0, protocol.Faultf(protocol.ExitProtocol, "no backup of a key of type %#x is wrapped with method %d to a KEK for type %#x",
 			keyType, w.Way, w.KEK.KeyType)
 	}
@@ -68,6 +71,7 @@ func (wr *wrapper) openBackup(q protocol.OpenBackup) (out []protocol.NewBackupKE
 		return nil, err
 	}
 
+	// Only the SO can mark the transport key as trusted, and only the user can generate the KEKs.
 	transport, err := t.ImportTransport(q.Modulus)
 	if err != nil {
 		return nil, err
@@ -76,13 +80,14 @@ func (wr *wrapper) openBackup(q protocol.OpenBackup) (out []protocol.NewBackupKE
 		return nil, err
 	}
 
-	// Trusted keys must stay no longer than they are needed: anyone with the user PIN could wrap to it while it lives.
+	// A trusted key must exist no longer than it is needed, because the user can wrap any replicable key to it.
 	defer t.Module.DestroyObject(t.Session, transport)
 
 	for _, typ := range q.Types {
+		// A KEK that exists but has failed its check is remembered too.
 		k, h, err := t.NewBackupKEK(typ)
 		if h != 0 {
-			wr.made = append(wr.made, h)
+			wr.storedKEKs = append(wr.storedKEKs, h)
 		}
 		if err != nil {
 			return nil, err
@@ -106,13 +111,13 @@ func (wr *wrapper) dropBackupKEKs(struct{}) (none struct{}, err error) {
 		return none, err
 	}
 
-	for _, h := range wr.made {
+	for _, h := range wr.storedKEKs {
 		if err := t.Module.DestroyObject(t.Session, h); err != nil {
 			return none, token.Classify("destroying the KEK", err)
 		}
 	}
 
-	wr.made = nil
+	wr.storedKEKs = nil
 	clear(wr.keks)
 	return none, nil
 }
@@ -120,9 +125,12 @@ func (wr *wrapper) dropBackupKEKs(struct{}) (none struct{}, err error) {
 // backupTest unwraps a throwaway key, then tries to unwrap it with weaker attributes.
 func (wr *wrapper) backupTest(q protocol.TestKey) (v protocol.BackupVerdict, err error) {
 	first, err := wr.unwrapTest(q)
-	v.Way, v.Why = first.Way, first.Why
-	if err != nil || v.Way < 0 {
+	v = protocol.BackupVerdict{Way: first.Way, Why: first.Why}
+	if err != nil {
 		return v, err
+	}
+	if v.Way < 0 {
+		return v, nil
 	}
 
 	pub, _, err := keyalg.ParseSPKI(q.SPKI, q.Algorithm)
@@ -130,17 +138,17 @@ func (wr *wrapper) backupTest(q protocol.TestKey) (v protocol.BackupVerdict, err
 		return v, err
 	}
 
-	v.Weak, err = wr.ceremony.tok.UnenforcedAttributes(wr.keks[keyalg.KeyTypeOf(pub)], protocol.Ways[v.Way], q.Blobs[v.Way],
-		keyalg.KeyTypeOf(pub))
+	keyType := keyalg.KeyTypeOf(pub)
+	v.Weak, err = wr.ceremony.tok.UnenforcedAttributes(wr.keks[keyType], protocol.Ways[v.Way], q.Blobs[v.Way], keyType)
 	return v, err
 }
 
-// proveBackup has each wrapped key prove that it is the right key: as a session object, under the template of all our keys,
-// it signs one key-proof text (docs/reference/encodings.md), which this process composes itself apart from the nonce; then it is
-// destroyed. And it must not come out weaker.
+// proveBackup shows that each wrapped key of a backup can be restored, by having it sign a key proof
+// (docs/reference/encodings.md). A key that fails is reported in its result, and does not end the process.
 func (wr *wrapper) proveBackup(q protocol.ProveBackup) ([]protocol.BackupProof, error) {
 	ledger, err := hex.DecodeString(q.Ledger)
-	if err != nil || len(ledger) != len(audit.LedgerID{}) || len(q.Nonces) != len(q.Keys) {
+	validLedger := err == nil && len(ledger) == len(audit.LedgerID{})
+	if !validLedger || len(q.Nonces) != len(q.Keys) {
 		return nil, protocol.Faultf(protocol.ExitProtocol, "proof of a backup is malformed")
 	}
 
@@ -163,6 +171,8 @@ func (wr *wrapper) proveBackup(q protocol.ProveBackup) ([]protocol.BackupProof, 
 			continue
 		}
 
+		// This process composes the text, and the server chooses only its ledger ID and nonce. So a proof cannot be used to have
+		// a CA's key sign anything else.
 		text := keyuse.ProofText(audit.LedgerID(ledger), sha256.Sum256(w.Key.SPKI), wr.ceremony.serial, [32]byte(q.Nonces[i]))
 		if p.Signature, p.Weak, err = wr.proveWrapped(t, w, pub, alg, text); err != nil {
 			p.Why = err.Error()
@@ -173,6 +183,8 @@ func (wr *wrapper) proveBackup(q protocol.ProveBackup) ([]protocol.BackupProof, 
 	return out, nil
 }
 
+// proveWrapped unwraps a key as a session object, has it sign text, and destroys it. weak lists the attributes that the KEK's
+// unwrap template fails to enforce.
 func (wr *wrapper) proveWrapped(
 	t *keyops.Token, w protocol.WrappedKey, pub crypto.PublicKey, alg *keyalg.Algorithm, text []byte,
 ) (sig []byte, weak []string, err error) {
@@ -185,10 +197,7 @@ func (wr *wrapper) proveWrapped(
 		return nil, nil, err
 	}
 
-	template := append([]*pkcs11.Attribute{
-		token.Attr(pkcs11.CKA_CLASS, token.KeyClass(alg)), token.Attr(pkcs11.CKA_KEY_TYPE, keyalg.KeyTypeOf(pub)),
-	},
-		keyops.SessionObject(keyops.KeyTemplate(alg, w.Key.ID, w.Key.Label(), w.Key.Subject, true))...)
+	template := withClassAndType(alg, pub, keyops.SessionObject(keyops.KeyTemplate(alg, w.Key.ID, w.Key.Label(), w.Key.Subject, true)))
 	h, err := t.UnwrapBy(by, protocol.Ways[w.Way], w.Blob, template)
 	if err != nil {
 		return nil, nil, token.Classify("unwrapping the key", err)

@@ -14,16 +14,17 @@ import (
 
 // ceremony is the token, its PINs, and the acts that this process may perform on it.
 type ceremony struct {
-	open     protocol.OpenCeremony
-	conn     net.Conn // to the store
-	pin      string
+	open     protocol.OpenCeremony // the first command; account.Accept has verified its acts
+	conn     net.Conn              // to the server
+	pin      string                // the user PIN
 	soPIN    string
 	serial   string
 	c11      *crypto11.Context // for key generation
 	tok      *keyops.Token     // for all else; never open together with c11
 	surveyor *keyops.Surveyor
 
-	refusesCrypto11 bool // the device refuses keys as crypto11 makes them, or may not show them as soon as crypto11 asks
+	// refusesCrypto11 is set if the device refuses crypto11's templates, or may not show a new key as soon as crypto11 asks.
+	refusesCrypto11 bool
 }
 
 func (c *ceremony) address() token.Address {
@@ -39,7 +40,7 @@ func (c *ceremony) describeToken() (out protocol.TokenInfo, err error) {
 		return out, nil // for a token that is yet to be initialized
 	}
 
-	look := func(t *token.Token, info pkcs11.TokenInfo) error {
+	describe := func(t *token.Token, info pkcs11.TokenInfo) error {
 		if err := c.address().CheckProfile(info); err != nil {
 			return err
 		}
@@ -62,8 +63,10 @@ func (c *ceremony) describeToken() (out protocol.TokenInfo, err error) {
 		return nil
 	}
 
+	// Without the SO, the module is closed again: crypto11 may be opened next, and needs exclusive use of it.
 	if !c.open.SO {
-		return out, c.withSlot(look) // crypto11 is opened next and needs exclusive use of the module
+		err = c.withSlot(describe)
+		return out, err
 	}
 
 	t, err := c.openToken()
@@ -79,7 +82,8 @@ func (c *ceremony) describeToken() (out protocol.TokenInfo, err error) {
 		return out, err
 	}
 
-	return out, look(t.Token, info)
+	err = describe(t.Token, info)
+	return out, err
 }
 
 // openCrypto11 opens the token with crypto11, which generates keys.
@@ -91,9 +95,11 @@ func (c *ceremony) openCrypto11() (*crypto11.Context, error) {
 		return nil, protocol.Faultf(protocol.ExitProtocol, "a ceremony must generate its keys before it copies any")
 	}
 
-	var slot int // tokens can have the same serial number, or none
+	// crypto11 is given the slot, because tokens can have the same serial number, or none.
+	var slot int
 	err := c.withSlot(func(t *token.Token, info pkcs11.TokenInfo) error {
-		slot, c.serial = int(t.Slot), t.Serial
+		slot = int(t.Slot)
+		c.serial = t.Serial
 		return token.SpareLastAttempt(info, pkcs11.CKU_USER)
 	})
 	if err != nil {
@@ -108,9 +114,9 @@ func (c *ceremony) openCrypto11() (*crypto11.Context, error) {
 	return c.c11, nil
 }
 
-// withSlot finds the token before the PIN is used: crypto11 neither checks a second property of a token nor reports its
-// serial number.
-func (c *ceremony) withSlot(see func(*token.Token, pkcs11.TokenInfo) error) error {
+// withSlot loads the module, finds the token without using a PIN, calls use, and unloads the module. crypto11 cannot do this: it
+// neither checks a second property of a token nor reports its serial number.
+func (c *ceremony) withSlot(use func(*token.Token, pkcs11.TokenInfo) error) error {
 	m, err := token.LoadModule(c.open.Module, c.open.Reserved)
 	if err != nil {
 		return err
@@ -123,10 +129,11 @@ func (c *ceremony) withSlot(see func(*token.Token, pkcs11.TokenInfo) error) erro
 		return err
 	}
 
-	return see(t, info)
+	return use(t, info)
 }
 
-// openToken opens the token with miekg/pkcs11. crypto11 must be closed: a logout would break its handles forever.
+// openToken opens the token with miekg/pkcs11, unless it is open. It closes crypto11 first, because a logout would break that
+// library's handles permanently.
 func (c *ceremony) openToken() (*keyops.Token, error) {
 	if c.tok != nil {
 		return c.tok, nil
@@ -143,27 +150,32 @@ func (c *ceremony) openToken() (*keyops.Token, error) {
 	if err != nil {
 		return nil, err
 	}
-	c.tok, c.serial = &keyops.Token{Token: t}, t.Serial
+
+	c.tok = &keyops.Token{Token: t}
+	c.serial = t.Serial
 	c.surveyor = keyops.NewSurveyor(c.tok)
 	return c.tok, nil
 }
 
-// loginAs opens the token for one user, and leaves its last attempt to people.
+// loginAs opens the token and logs the user or the SO in. It does not use the token's last attempt, which is left to people.
 func (c *ceremony) loginAs(user uint) (*keyops.Token, error) { return c.login(user, true) }
 
+// login is loginAs for a caller that decides whether to spare the last attempt.
 func (c *ceremony) login(user uint, spareLast bool) (*keyops.Token, error) {
 	t, err := c.openToken()
 	if err != nil {
 		return nil, err
 	}
 
-	secret := c.pin
 	if user == pkcs11.CKU_SO && c.open.Device {
 		return t, c.loginAtDevice(t)
 	}
 
+	// An empty SO PIN is not tried, because the token could count it as a wrong one.
+	secret := c.pin
 	if user == pkcs11.CKU_SO {
-		if secret = c.soPIN; secret == "" {
+		secret = c.soPIN
+		if secret == "" {
 			return nil, protocol.Faultf(protocol.ExitPIN, "%w: this ceremony needs the SO PIN of the member", protocol.ErrPIN)
 		}
 	}
@@ -206,8 +218,10 @@ func (c *ceremony) initToken(q protocol.InitToken) (struct{}, error) {
 	}
 
 	for _, s := range slots {
+		// C_InitToken wipes a token, so only one that is known to be empty is used.
 		info, err := m.GetTokenInfo(s)
-		if err != nil || info.Flags&pkcs11.CKF_TOKEN_INITIALIZED != 0 {
+		empty := err == nil && info.Flags&pkcs11.CKF_TOKEN_INITIALIZED == 0
+		if !empty {
 			continue
 		}
 		if err := m.InitToken(s, c.soPIN, q.Label); err != nil {
@@ -260,7 +274,7 @@ func (c *ceremony) loginAtDevice(t *keyops.Token) error {
 	return c.reportWait(protocol.DeviceWait{Token: name})
 }
 
-// reportWait writes to the store between a command and its reply.
+// reportWait tells the server, between a command and its reply, that a wait for people at the device begins or ends.
 func (c *ceremony) reportWait(w protocol.DeviceWait) error {
 	return protocol.WriteJSON(c.conn, 0, protocol.StatusWaits, w)
 }

@@ -1,9 +1,43 @@
-// Package ceremony is the short-lived process that generates, copies, imports, restores and destroys keys, and
-// that joins and splits PINs. It is the only place where the SO PIN and the user PIN meet (P5). It checks its
-// mandate first (package account) and then each command against the granted acts (permission.go). Any error ends
-// the process, and its session objects with it.
+// Package ceremony is the short-lived process that generates, copies, imports, exports, restores and destroys keys, and that
+// combines and splits PINs. It is the only process that logs in with both of a token's PINs, that of the security officer (SO)
+// and that of the user. Together they can take a key out of the HSM, which must never happen in the clear (promise P5). Any error
+// ends the process, and its session objects with it.
 //
-// RSA and ECDSA keys are generated through crypto11 on devices that accept its templates; everything else goes
-// through miekg/pkcs11. Where the key object cannot bind a key to its purpose and issuer name, the ceremony
-// records both in the account, and the signing worker goes by that.
+// # What it checks
+//
+// The first command brings a mandate. Package account verifies the officers' signatures on it against the token's own record of
+// who the officers are, and refuses a replay. A later command that creates, copies or destroys a key must then match one of the
+// mandate's acts (permission.go). The process builds the act's text from the command's arguments, and compares a key's label on
+// the token with the name that it was given. Nor does it trust the module: it reads back the attributes of each new key, and
+// tests unwrap templates with throwaway keys.
+//
+// It cannot tell whose transport key the server relays, so an intruder in the server can steal the keys of a ceremony while it
+// runs. Commands that touch only throwaway keys, try a PIN or prove a backup need no act.
+//
+// # What it writes, and what a crash leaves
+//
+//  1. The account records the warrant as spent, before the token is opened. A crash after that leaves an approval that no other
+//     session can use.
+//  2. The token stores the key, and the process checks its attributes. A crash leaves an object that the database does not know.
+//  3. If the object cannot bind the key to its purpose and issuer name, the account records them for the signing worker.
+//  4. The process replies, and only then does the server record the key in the ledger.
+//
+// An import is different only in that its mandate arrives with the blob. A copy or a restore can be repeated: it keeps the
+// objects that an interrupted one left, and the server has each copy prove itself.
+//
+// A PIN changes in four steps: the account records the new shares as drawn, the server stores them, the token's PIN changes, and
+// the account records them as split. After a crash in between, the next ceremony asks for both sets of shares and tries each
+// once.
+//
+// # Where to read
+//
+//	main.go, permission.go               the commands, and which act allows each
+//	ceremony.go, keys.go                 logins; generation and destruction
+//	replicate.go, selftest.go            copies; package keyops has the templates
+//	backup.go, restore.go                copies that are kept as blobs
+//	import.go, export.go                 keys that come from outside, or leave
+//	shares.go, shamir.go, keeper.go      PINs that are split among officers
+//
+// RSA and ECDSA keys are generated through crypto11 on devices that accept its templates. Everything else goes through
+// miekg/pkcs11.
 package ceremony

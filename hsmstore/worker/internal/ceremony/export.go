@@ -15,7 +15,7 @@ func (c *ceremony) export(q protocol.Export) (out protocol.Exported, err error) 
 	if err := c.checkGranted(q.Act()); err != nil {
 		return out, err
 	}
-	if err := c.letsKeysLeave(); err != nil {
+	if err := c.checkNotOffline(); err != nil {
 		return out, err
 	}
 
@@ -24,6 +24,7 @@ func (c *ceremony) export(q protocol.Export) (out protocol.Exported, err error) 
 		return out, err
 	}
 
+	// A key leaves only wrapped by a trusted key. The SO marks the recipient's key as one, and then the user wraps.
 	t, err := c.loginAs(pkcs11.CKU_SO)
 	if err != nil {
 		return out, err
@@ -44,6 +45,7 @@ func (c *ceremony) export(q protocol.Export) (out protocol.Exported, err error) 
 		return out, err
 	}
 
+	// A module does not list which hashes its OAEP supports, so each is tried.
 	for _, hash := range q.Hashes() {
 		out.Hash = hash.Name
 		if out.Blob, err = e.Wrap(key, hash); err == nil {

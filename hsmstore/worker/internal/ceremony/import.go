@@ -22,8 +22,8 @@ import (
 	"chancery/hsmstore/worker/internal/token"
 )
 
-// An import, seen from the ceremony worker: it generates a one-time RSA pair, whose private half only unwraps, and accepts
-// one blob. Between blob and key nothing is ever in the clear outside the token.
+// For an import, the process generates a one-time RSA pair whose private half can only unwrap, and gives the public half to the
+// key's owner. It then accepts one blob. The key is unwrapped inside the token, and is never in the clear on this machine.
 
 // importer imports one key that was generated elsewhere.
 type importer struct {
@@ -31,15 +31,15 @@ type importer struct {
 	state    *importState // nil until the wrapping pair exists
 }
 
-// importState is what an import has in the process.
+// importState is the wrapping pair of an import, and what has been done with it.
 type importState struct {
-	private pkcs11.ObjectHandle // of the wrapping pair
-	modulus int                 // bytes
-	oaep    protocol.OAEPHash
-	native  bool // the module has RSA_AES_KEY_WRAP
-	kwp     uint // its RFC 5649 mechanism, or 0
-	tried   bool // a blob was received
-	made    []pkcs11.ObjectHandle
+	private      pkcs11.ObjectHandle // of the wrapping pair
+	modulusSize  int                 // length of its modulus in bytes, and so of the part of a blob that RSA encrypts
+	oaep         protocol.OAEPHash
+	hasRSAAES    bool                  // the module has RSA_AES_KEY_WRAP
+	kwp          uint                  // its RFC 5649 mechanism, or 0
+	blobReceived bool                  // a blob was received
+	created      []pkcs11.ObjectHandle // the token objects that undoImport destroys
 }
 
 // newImportPair generates the wrapping pair and finds out what the module can unwrap.
@@ -56,8 +56,10 @@ func (imp *importer) newImportPair(struct{}) (protocol.ImportPair, error) {
 	has := func(id uint) bool {
 		return slices.ContainsFunc(list, func(m *pkcs11.Mechanism) bool { return m.Mechanism == id })
 	}
-	im := &importState{native: has(protocol.MechRSAAESKeyWrap)}
-	for _, id := range []uint{protocol.MechAESKeyWrapKWP, protocol.MechAESKeyWrapPad} { // 0x210A is RFC 5649 only where 0x210B is missing
+	im := &importState{hasRSAAES: has(protocol.MechRSAAESKeyWrap)}
+
+	// CKM_AES_KEY_WRAP_PAD means RFC 5649 only in modules that lack CKM_AES_KEY_WRAP_KWP.
+	for _, id := range []uint{protocol.MechAESKeyWrapKWP, protocol.MechAESKeyWrapPad} {
 		if has(id) && im.kwp == 0 {
 			im.kwp = id
 		}
@@ -80,18 +82,18 @@ func (imp *importer) newImportPair(struct{}) (protocol.ImportPair, error) {
 	if !ok {
 		return protocol.ImportPair{}, protocol.Faultf(protocol.ExitDevice, "the module returned a %T for an RSA key", pub)
 	}
-	im.modulus = key.Size()
+	im.modulusSize = key.Size()
 
 	out := protocol.ImportPair{}
 	if out.SPKI, err = x509.MarshalPKIXPublicKey(pub); err != nil {
-		return protocol.ImportPair{}, err
+		return protocol.ImportPair{}, fmt.Errorf("encoding the wrapping key: %w", err)
 	}
 	if im.oaep, err = keyops.FindOAEPHash(t, pubHandle, privHandle); err != nil {
 		return protocol.ImportPair{}, err
 	}
 
 	out.Hash = im.oaep.Name
-	if im.native || im.kwp != 0 {
+	if im.hasRSAAES || im.kwp != 0 {
 		out.Mechanisms = append(out.Mechanisms, protocol.ImportRSAAES)
 	}
 	out.Mechanisms = append(out.Mechanisms, protocol.ImportRSAOAEP)
@@ -99,8 +101,10 @@ func (imp *importer) newImportPair(struct{}) (protocol.ImportPair, error) {
 	return out, nil
 }
 
-// importKey imports the blob.
+// importKey unwraps the blob into a key of the cluster, and checks that it is the key which the officers approved. Whatever is
+// wrong with the blob, the answer is only Failed.
 func (imp *importer) importKey(q protocol.ImportKey) (protocol.Imported, error) {
+	// The process was opened without a mandate, because the blob must exist before the officers can vote. So it is checked now.
 	if q.Act != admin.ImportKeyAct(q.Key.Name, q.Key.Purpose.String(), q.Key.Algorithm, q.Key.Subject, sha256.Sum256(q.Key.SPKI)) {
 		return protocol.Imported{}, protocol.Faultf(protocol.ExitProtocol, "act %q is not about key %s", q.Act, q.Key.Name)
 	}
@@ -116,19 +120,23 @@ func (imp *importer) importKey(q protocol.ImportKey) (protocol.Imported, error) 
 		return protocol.Imported{}, err
 	}
 
+	// Each wrapping pair gets one blob, so that nobody can use it as a padding oracle.
 	im := imp.state
-	if im == nil || im.tried || len(q.Blob) < im.modulus {
+	awaitsBlob := im != nil && !im.blobReceived
+	if !awaitsBlob || len(q.Blob) < im.modulusSize {
 		return protocol.Imported{}, protocol.Faultf(protocol.ExitProtocol,
 			"an import takes one blob, after its wrapping key pair was generated")
 	}
-	im.tried = true
+	im.blobReceived = true
 
 	pub, alg, err := keyalg.ParseSPKI(q.Key.SPKI, q.Key.Algorithm)
 	if err != nil {
 		return protocol.Imported{}, err
 	}
-	if q.Mechanism == protocol.ImportRSAAES && len(q.Blob)-im.modulus > longestKey(pub) {
-		return protocol.Imported{Failed: true}, nil // modules ignore trailing data after the key
+
+	// Modules ignore data that follows the key, so a blob that is too long is refused here.
+	if q.Mechanism == protocol.ImportRSAAES && len(q.Blob)-im.modulusSize > longestKey(pub) {
+		return protocol.Imported{Failed: true}, nil
 	}
 
 	t, err := imp.ceremony.loginAs(pkcs11.CKU_USER)
@@ -141,10 +149,7 @@ func (imp *importer) importKey(q protocol.ImportKey) (protocol.Imported, error) 
 		return protocol.Imported{Failed: true}, nil
 	}
 
-	template := append([]*pkcs11.Attribute{
-		token.Attr(pkcs11.CKA_CLASS, token.KeyClass(alg)), token.Attr(pkcs11.CKA_KEY_TYPE, keyalg.KeyTypeOf(pub)),
-	},
-		keyops.KeyTemplate(alg, q.Key.ID, q.Key.Label(), q.Key.Subject, q.Key.Replicable)...)
+	template := withClassAndType(alg, pub, keyops.KeyTemplate(alg, q.Key.ID, q.Key.Label(), q.Key.Subject, q.Key.Replicable))
 	out := protocol.Imported{}
 
 	var h pkcs11.ObjectHandle
@@ -154,22 +159,25 @@ func (imp *importer) importKey(q protocol.ImportKey) (protocol.Imported, error) 
 			return err
 		})
 	if err != nil {
-		return protocol.Imported{Failed: true}, nil // the same answer for every failure
+		// The module's error is withheld, because it would tell the sender at which step the blob failed.
+		return protocol.Imported{Failed: true}, nil
 	}
 
-	im.made = append(im.made, h)
+	im.created = append(im.created, h)
 	out.Created = protocol.CreatedKey{ID: q.Key.ID, SPKI: q.Key.SPKI}
 	if out.Created.Attributes, err = t.Snapshot(h); err != nil {
 		return protocol.Imported{}, err
 	}
 
-	if got, err := t.PublicOf(h, alg); err == nil { // RSA and secret keys show it
+	// RSA keys show their public half and secret keys their check value, so they are compared with the approved one only now.
+	if got, err := t.PublicOf(h, alg); err == nil {
 		if k, ok := got.(interface{ Equal(crypto.PublicKey) bool }); !ok || !k.Equal(pub) {
 			_, err := imp.undoImport(struct{}{})
 			return protocol.Imported{Failed: true}, err
 		}
 	}
 
+	// If any of the remaining steps fails, the key is removed from the token again.
 	if err = keyops.CheckSnapshot(out.Created.Attributes, q.Key.Replicable, without...); err == nil {
 		err = t.MakePublic(pub, alg, q.Key, keyops.PublicTemplate(q.Key.ID, q.Key.Label(), q.Key.Subject))
 	}
@@ -177,7 +185,7 @@ func (imp *importer) importKey(q protocol.ImportKey) (protocol.Imported, error) 
 		out.Created.Unbound, err = t.IsUnbound(h, q.Key, out.Created.Attributes)
 	}
 	if err == nil && out.Created.Unbound {
-		err = imp.ceremony.bind(out.Created, q.Key)
+		err = imp.ceremony.recordBinding(out.Created, q.Key)
 	}
 
 	out.Created.Attributes = append(out.Created.Attributes, protocol.LeftOut(without)...)
@@ -186,15 +194,16 @@ func (imp *importer) importKey(q protocol.ImportKey) (protocol.Imported, error) 
 		return protocol.Imported{}, err
 	}
 	if p, err := t.Find(pkcs11.CKO_PUBLIC_KEY, q.Key.ID); err == nil {
-		im.made = append(im.made, p)
+		im.created = append(im.created, p)
 	}
 
 	return out, nil
 }
 
-// holdsAnotherKey reports whether a blob has another EC or ML-DSA key than the named one. These do not show their public half, and
-// the proof after the import comes too late: by then the ledger has given the name and the public key away for good. So a
-// throwaway copy, which is not a key of the cluster, signs the check text. On a device that cannot do this, only that proof remains.
+// holdsAnotherKey reports whether a blob has another EC or ML-DSA key than the approved one. Such private keys do not show their
+// public half. The proof after the import would come too late, because by then the ledger has permanently assigned the name to
+// the public key. So a throwaway copy, which is not a key of the cluster, signs the check text. On a device that cannot do this,
+// only that later proof remains.
 func (im *importState) holdsAnotherKey(t *keyops.Token, q protocol.ImportKey, alg *keyalg.Algorithm, pub crypto.PublicKey) bool {
 	h, _, err := im.unwrap(t, q, keyops.SimplePrivate(
 		token.Attr(pkcs11.CKA_CLASS, pkcs11.CKO_PRIVATE_KEY), token.Attr(pkcs11.CKA_KEY_TYPE, keyalg.KeyTypeOf(pub)),
@@ -207,25 +216,27 @@ func (im *importState) holdsAnotherKey(t *keyops.Token, q protocol.ImportKey, al
 	return err == nil && !matches
 }
 
-// longestKey returns how long a private key can be under RFC 5649, as PKCS #8 with its public half and some attributes (RFC
-// 5958 §2): anything longer has trailing data.
+// longestKey returns the greatest length in bytes of this public key's private key, wrapped by RFC 5649. It allows for PKCS #8
+// with the public half and some attributes (RFC 5958 §2). Anything longer has trailing data.
 func longestKey(pub crypto.PublicKey) int {
-	const around = 8 + 8 + 96 // integrity check, padding; versions, identifiers, lengths and attributes
+	const overhead = 8 + 8 + 96 // the integrity check, the padding, and the versions, identifiers, lengths and attributes
 	switch pub := pub.(type) {
 	case *rsa.PublicKey:
-		return around + pub.Size()*9/2 + 32 // n and d, five halves, and their headers
+		// n and d have the length of the modulus, and five more numbers have half of it. Each has a header.
+		return overhead + pub.Size()*9/2 + 32
 	case *ecdsa.PublicKey:
-		return around + 3*((pub.Params().BitSize+7)/8) + 32
+		return overhead + 3*((pub.Params().BitSize+7)/8) + 32
 	case keyalg.KoblitzKey:
-		return around + 3*32 + 32
-	case *mldsa.PublicKey: // the seed, the expanded key (RFC 9881 §6), which is at most 2.1 times the public one, and that
-		return around + mldsa.PrivateKeySize + pub.Parameters().PublicKeySize()*31/10
+		return overhead + 3*32 + 32
+	case *mldsa.PublicKey:
+		// There may be the seed, the expanded key (RFC 9881 §6) of at most 2.1 times the public key's length, and the public key.
+		return overhead + mldsa.PrivateKeySize + pub.Parameters().PublicKeySize()*31/10
 	}
 
-	return around + 32 // an AES-256 key is bare
+	return overhead + 32 // a secret key has no structure
 }
 
-// unwrap extracts the key from the blob, inside the token.
+// unwrap unwraps the blob into an object of the template, inside the token. how says which method was used.
 func (im *importState) unwrap(
 	t *keyops.Token, q protocol.ImportKey, template []*pkcs11.Attribute,
 ) (h pkcs11.ObjectHandle, how string, err error) {
@@ -234,7 +245,8 @@ func (im *importState) unwrap(
 		return h, "at once", err
 	}
 
-	if im.native {
+	// A module may list RSA_AES_KEY_WRAP and still refuse this call. The two steps below then do the same.
+	if im.hasRSAAES {
 		mech, free := keyops.RSAAESMechanism(im.oaep)
 		h, err = t.Module.UnwrapKey(t.Session, mech, im.private, q.Blob, template)
 		free()
@@ -243,16 +255,18 @@ func (im *importState) unwrap(
 		}
 	}
 
-	if bits, err := im.aesKeyBits(t, q.Blob[:im.modulus]); err != nil || bits != 256 {
+	// The blob is an AES key under RSA-OAEP, followed by the imported key under that AES key.
+	bits, err := im.aesKeyBits(t, q.Blob[:im.modulusSize])
+	if isAES256 := err == nil && bits == 256; !isAES256 {
 		return 0, "", errors.Join(fmt.Errorf("the AES key of the blob has %d bits, not 256", bits), err)
 	}
 
-	aes, err := t.Module.UnwrapKey(t.Session, keyops.OAEPMechanism(im.oaep), im.private, q.Blob[:im.modulus], keyops.ImportAES())
+	aes, err := t.Module.UnwrapKey(t.Session, keyops.OAEPMechanism(im.oaep), im.private, q.Blob[:im.modulusSize], keyops.ImportAES())
 	if err != nil {
 		return 0, "", err
 	}
 
-	h, err = t.Module.UnwrapKey(t.Session, token.Mechanism(im.kwp, nil), aes, q.Blob[im.modulus:], template)
+	h, err = t.Module.UnwrapKey(t.Session, token.Mechanism(im.kwp, nil), aes, q.Blob[im.modulusSize:], template)
 	derr := t.Module.DestroyObject(t.Session, aes)
 	if err == nil {
 		err = derr
@@ -261,9 +275,9 @@ func (im *importState) unwrap(
 	return h, "in two steps", err
 }
 
-// aesKeyBits returns the length in bits of the AES key that a blob begins with. Modules accept any length, and not all show
-// CKA_VALUE_LEN of a key that was unwrapped (SoftHSM), so another copy of it is wrapped, which reveals its length (RFC 5649
-// §4.1).
+// aesKeyBits returns the length in bits of the AES key that a blob begins with. Modules accept any length, and some, like
+// SoftHSM, do not show CKA_VALUE_LEN of an unwrapped key. So a copy of the key is wrapped with a throwaway key, and the length of
+// the result reveals it (RFC 5649 §4.1).
 func (im *importState) aesKeyBits(t *keyops.Token, blob []byte) (int, error) {
 	key, err := t.Module.UnwrapKey(t.Session, keyops.OAEPMechanism(im.oaep), im.private, blob, []*pkcs11.Attribute{
 		token.Attr(pkcs11.CKA_CLASS, pkcs11.CKO_SECRET_KEY), token.Attr(pkcs11.CKA_KEY_TYPE, pkcs11.CKK_AES),
@@ -293,12 +307,12 @@ func (imp *importer) undoImport(struct{}) (struct{}, error) {
 		return none, nil
 	}
 
-	for _, h := range imp.state.made {
+	for _, h := range imp.state.created {
 		if err := imp.ceremony.tok.Module.DestroyObject(imp.ceremony.tok.Session, h); err != nil {
 			return none, token.Classify("C_DestroyObject", err)
 		}
 	}
 
-	imp.state.made = nil
+	imp.state.created = nil
 	return none, nil
 }

@@ -2,6 +2,7 @@ package ceremony
 
 import (
 	"encoding/binary"
+	"fmt"
 	"net"
 	"os"
 	"syscall"
@@ -12,17 +13,21 @@ import (
 	"chancery/hsmstore/worker/internal/token"
 )
 
-// keepPIN releases the token: from here on the process only holds its PIN.
+// keepPIN makes this process the keeper of an offline member's user PIN. It closes the token and forgets the SO PIN. From then on
+// it lends the user PIN to the member's other processes, so that the server never has it.
 func (c *ceremony) keepPIN(struct{}) (none struct{}, err error) {
 	if c.pin == "" || c.tok == nil {
 		return none, protocol.Faultf(protocol.ExitProtocol, "there is no PIN to keep")
 	}
-	if _, err := c.loginAs(pkcs11.CKU_USER); err != nil { // it is the right one
+
+	// Only a PIN that the token has accepted is kept, because every process that borrows a wrong one would use up an attempt.
+	if _, err := c.loginAs(pkcs11.CKU_USER); err != nil {
 		return none, err
 	}
 
 	err = c.tok.Module.Finalize()
-	c.tok, c.soPIN = nil, ""
+	c.tok = nil
+	c.soPIN = ""
 	if err != nil {
 		return none, token.Classify("C_Finalize", err)
 	}
@@ -30,7 +35,8 @@ func (c *ceremony) keepPIN(struct{}) (none struct{}, err error) {
 	return none, nil
 }
 
-// lendPIN writes the PIN into the pipe whose end comes with the next byte.
+// lendPIN receives a descriptor from the server (SCM_RIGHTS, with one byte of data), and writes the PIN to it. It is the pipe
+// from which a new child process reads its secrets.
 func (c *ceremony) lendPIN() error {
 	conn, ok := c.conn.(*net.UnixConn)
 	if !ok {
@@ -40,7 +46,7 @@ func (c *ceremony) lendPIN() error {
 	rights := make([]byte, syscall.CmsgSpace(4))
 	_, n, _, _, err := conn.ReadMsgUnix(make([]byte, 1), rights)
 	if err != nil {
-		return err
+		return fmt.Errorf("receiving the pipe for the PIN: %w", err)
 	}
 
 	messages, err := syscall.ParseSocketControlMessage(rights[:n])
@@ -62,6 +68,9 @@ func (c *ceremony) lendPIN() error {
 	pipe := os.NewFile(uintptr(fds[0]), "secrets")
 	defer pipe.Close()
 
-	_, err = pipe.Write(append(binary.BigEndian.AppendUint16(nil, uint16(len(c.pin))), c.pin...))
-	return err
+	if _, err := pipe.Write(append(binary.BigEndian.AppendUint16(nil, uint16(len(c.pin))), c.pin...)); err != nil {
+		return fmt.Errorf("passing on the PIN: %w", err)
+	}
+
+	return nil
 }

@@ -19,12 +19,14 @@ import (
 	"chancery/hsmstore/worker/internal/token"
 )
 
-// generate generates keys with crypto11, and then with miekg/pkcs11 those that crypto11 cannot generate as we need them.
+// generate generates each key under its act, and returns the results in the order of the request.
 func (c *ceremony) generate(keys []protocol.KeyObject) ([]protocol.CreatedKey, error) {
 	out := make([]protocol.CreatedKey, len(keys))
-	for _, later := range []bool{false, true} {
+
+	// The keys that crypto11 can generate come first, because it cannot be opened once miekg/pkcs11 has the token.
+	for _, byCrypto11 := range []bool{true, false} {
 		for i, o := range keys {
-			if later == crypto11Knows(o.Algorithm) {
+			if crypto11Knows(o.Algorithm) != byCrypto11 {
 				continue
 			}
 
@@ -44,17 +46,20 @@ func (c *ceremony) generate(keys []protocol.KeyObject) ([]protocol.CreatedKey, e
 	return out, nil
 }
 
-// generateKey generates one key. crypto11 can neither do Ed25519, ML-DSA and AES as we want them nor pass settings to C_Initialize,
-// and always asks for CKA_VERIFY, which some devices refuse.
+// generateKey generates one key, with crypto11 if possible.
 func (c *ceremony) generateKey(o protocol.KeyObject) (protocol.CreatedKey, error) {
 	alg, err := keyalg.ByName(o.Algorithm)
 	if err != nil {
 		return protocol.CreatedKey{}, err
 	}
 
-	if crypto11Knows(o.Algorithm) && c.open.Reserved == "" && !c.refusesCrypto11 {
+	// crypto11 cannot pass settings to C_Initialize, and always asks for CKA_VERIFY, which some devices refuse. After a refusal,
+	// package keyops looks for a template that the device accepts.
+	deviceSuitsCrypto11 := c.open.Reserved == "" && !c.refusesCrypto11
+	if crypto11Knows(o.Algorithm) && deviceSuitsCrypto11 {
 		created, err := c.generateWithCrypto11(o, alg)
-		if !keyops.RefusesTemplate(err) && !errors.Is(err, pkcs11.Error(pkcs11.CKR_GENERAL_ERROR)) {
+		refused := keyops.RefusesTemplate(err) || errors.Is(err, pkcs11.Error(pkcs11.CKR_GENERAL_ERROR))
+		if !refused {
 			return created, err
 		}
 		c.refusesCrypto11 = true
@@ -71,8 +76,10 @@ func (c *ceremony) generateKey(o protocol.KeyObject) (protocol.CreatedKey, error
 	} else {
 		created, err = t.GeneratePair(o, alg, c.open.Weak, c.retryThrottled)
 	}
+
+	// The binding is durable before the server hears of the key, so no worker has to take the database's word for it.
 	if err == nil && created.Unbound {
-		err = c.bind(created, o)
+		err = c.recordBinding(created, o)
 	}
 
 	return created, err
@@ -98,21 +105,23 @@ func (c *ceremony) generateWithCrypto11(o protocol.KeyObject, alg *keyalg.Algori
 
 	created := protocol.CreatedKey{ID: o.ID}
 	if created.SPKI, err = x509.MarshalPKIXPublicKey(k.Public()); err != nil {
-		return protocol.CreatedKey{}, err
+		return protocol.CreatedKey{}, fmt.Errorf("encoding the new public key: %w", err)
 	}
 
+	// A module may accept a template and ignore it, so the attributes are read back. One that it does not know shows as false.
 	for _, a := range token.SnapshotAttributes {
 		var value []byte
 		v, err := ctx.GetAttribute(k, a.ID)
 		if err == nil {
 			value = v.Value
 		}
-		if err != nil && !errors.Is(err, pkcs11.Error(pkcs11.CKR_ATTRIBUTE_TYPE_INVALID)) { // what a module does not know shows as false
+		if err != nil && !errors.Is(err, pkcs11.Error(pkcs11.CKR_ATTRIBUTE_TYPE_INVALID)) {
 			return protocol.CreatedKey{}, token.Classify("reading "+a.Name, err)
 		}
 		created.Attributes = append(created.Attributes, token.SnapshotLine(a.Name, value))
 	}
 
+	// A key that came out weaker, or under another name, must not stay on the token.
 	names, err := ctx.GetAttributes(k, []crypto11.AttributeType{pkcs11.CKA_ID, pkcs11.CKA_LABEL})
 	if err == nil {
 		err = errors.Join(keyops.CheckNames(o, names[pkcs11.CKA_ID].Value, names[pkcs11.CKA_LABEL].Value),
@@ -147,8 +156,9 @@ func (c *ceremony) destroy(q protocol.DestroyKey) (struct{}, error) {
 	return none, t.DestroyKey(q)
 }
 
-// clear destroys all that has a key's CKA_ID, whatever it is, since a foreign object may be what is wrong with the copy.
-func (c *ceremony) clear(q protocol.ClearKey) (struct{}, error) {
+// clearCopy prepares a repair by destroying every object with the key's CKA_ID. It does not compare public keys, because a
+// foreign object may be what is wrong with the copy.
+func (c *ceremony) clearCopy(q protocol.ClearKey) (struct{}, error) {
 	var none struct{}
 	if err := c.checkGranted(admin.RepairKeyAct(q.Name, q.Member)); err != nil {
 		return none, err
@@ -163,7 +173,9 @@ func (c *ceremony) clear(q protocol.ClearKey) (struct{}, error) {
 		return none, err
 	}
 
-	for _, h := range hs { // the officers named a key; the CKA_ID is only the server's claim
+	// The officers approved a name, and the CKA_ID is only the server's claim. So nothing is destroyed if that ID belongs to
+	// another of our keys.
+	for _, h := range hs {
 		v, err := t.Attributes(h, pkcs11.CKA_LABEL)
 		if err != nil {
 			return none, err
@@ -182,9 +194,9 @@ func (c *ceremony) clear(q protocol.ClearKey) (struct{}, error) {
 	return none, nil
 }
 
-// bind notes what a key is for, under the act of its generation, where its object does not say it or could be made to say
-// something else: the worker then relies on this account.
-func (c *ceremony) bind(created protocol.CreatedKey, o protocol.KeyObject) error {
+// recordBinding records a new key's purpose and issuer name in the token's account, as the officers approved them. It is for a
+// key whose object lacks them or can be modified; the signing worker then relies on the account.
+func (c *ceremony) recordBinding(created protocol.CreatedKey, o protocol.KeyObject) error {
 	a, err := account.Read(c.open.Account)
 	if err != nil {
 		return err
@@ -197,12 +209,15 @@ func (c *ceremony) retryThrottled(call func() error) error {
 	for end := time.Now().Add(protocol.NativeTimeout); ; time.Sleep(protocol.NativePause) {
 		err := call()
 		var rv pkcs11.Error
-		if err == nil || !c.open.Native || !errors.As(err, &rv) || !token.Throttled(rv) || time.Now().After(end) {
+		throttled := errors.As(err, &rv) && token.Throttled(rv)
+		worthRetrying := c.open.Native && throttled
+		if !worthRetrying || time.Now().After(end) {
 			return err
 		}
 	}
 }
 
+// crypto11Knows reports whether crypto11 can generate keys of an algorithm as we need them.
 func crypto11Knows(algorithm string) bool {
 	others := []string{keyalg.Ed25519, keyalg.AES256, keyalg.HMAC256, keyalg.Secp256k1}
 	return !slices.Contains(others, algorithm) && !keyalg.IsMLDSA(algorithm)

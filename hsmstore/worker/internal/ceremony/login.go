@@ -7,6 +7,7 @@ import (
 	"chancery/hsmstore/worker/internal/token"
 )
 
+// pinCount returns what the token's flags say about wrong PINs, without trying one.
 func (c *ceremony) pinCount(a protocol.Account) (protocol.PINCount, error) {
 	t, err := c.openToken()
 	if err != nil {
@@ -24,7 +25,8 @@ func (c *ceremony) pinCount(a protocol.Account) (protocol.PINCount, error) {
 	return token.CountWrongPINs(info, pkcs11.CKU_USER), nil
 }
 
-// tryLogin logs in with the one PIN that this process has.
+// tryLogin logs in with the one PIN that this process has, as the user or as the SO. It does not spare the last attempt; the
+// server decides that from pinCount.
 func (c *ceremony) tryLogin(a protocol.Account) (struct{}, error) {
 	t, err := c.openToken()
 	if err != nil {

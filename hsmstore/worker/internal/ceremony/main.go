@@ -2,6 +2,7 @@ package ceremony
 
 import (
 	"encoding/json"
+	"fmt"
 	"time"
 
 	"github.com/miekg/pkcs11"
@@ -11,8 +12,8 @@ import (
 	"chancery/hsmstore/worker/internal/child"
 )
 
-// Main runs a ceremony worker. The secrets are the SO PIN, which may be empty for key generation, and the user PIN, which is
-// empty while shares are to open an offline member.
+// Main runs a ceremony process, which answers one command at a time. Its two secrets are the SO PIN and the user PIN. The first
+// is empty if the ceremony needs no SO, and either is empty if it is to come from the officers' shares.
 func Main(c *child.Process) error {
 	if len(c.Secrets) != 2 {
 		return protocol.Faultf(protocol.ExitProtocol, "two secrets expected, %d received", len(c.Secrets))
@@ -46,6 +47,7 @@ func Main(c *child.Process) error {
 			return err
 		}
 
+		// The server sends the descriptor only after this reply, so that the buffered reader cannot swallow it.
 		if f.Op == protocol.CmdLend {
 			if err := cer.lendPIN(); err != nil {
 				return err
@@ -68,11 +70,13 @@ func (d dispatcher) dispatch(f protocol.Frame) (any, error) {
 	switch f.Op {
 	case protocol.CmdOpen:
 		if err := json.Unmarshal(f.Payload, &c.open); err != nil {
-			return nil, err
+			return nil, fmt.Errorf("decoding the first command of the ceremony: %w", err)
 		}
 		if err := protocol.CheckModule(c.open.Module); err != nil {
 			return nil, &protocol.Fault{Code: protocol.ExitModule, Err: err}
 		}
+
+		// The warrant is verified and spent before the module is loaded. Later commands only look their act up in c.open.Acts.
 		if err := account.Accept(c.open.Mandate, time.Now()); err != nil {
 			return nil, &protocol.Fault{Code: protocol.ExitGrant, Err: err}
 		}
@@ -88,9 +92,9 @@ func (d dispatcher) dispatch(f protocol.Frame) (any, error) {
 	case protocol.CmdSurvey:
 		return decodeAndRun(f, c.survey)
 	case protocol.CmdMarker:
-		return decodeAndRun(f, c.mark)
+		return decodeAndRun(f, c.handleMarker)
 	case protocol.CmdShareKey:
-		return decodeAndRun(f, d.shares.shareKey)
+		return decodeAndRun(f, d.shares.newShareKey)
 	case protocol.CmdShare:
 		return decodeAndRun(f, d.shares.acceptShare)
 	case protocol.CmdJoin:
@@ -102,7 +106,7 @@ func (d dispatcher) dispatch(f protocol.Frame) (any, error) {
 	case protocol.CmdKeep:
 		return decodeAndRun(f, c.keepPIN)
 	case protocol.CmdLend:
-		return struct{}{}, nil // what follows is not a frame
+		return struct{}{}, nil // Main does the work, because what follows on the socket is not a frame
 	case protocol.CmdTransport:
 		return decodeAndRun(f, d.wrapper.newTransport)
 	case protocol.CmdNewKEKs:
@@ -110,7 +114,7 @@ func (d dispatcher) dispatch(f protocol.Frame) (any, error) {
 	case protocol.CmdImportKEKs:
 		return decodeAndRun(f, d.wrapper.importKEKs)
 	case protocol.CmdHopPair:
-		return decodeAndRun(f, d.wrapper.hopPair)
+		return decodeAndRun(f, d.wrapper.newHopPairs)
 	case protocol.CmdHopImport:
 		return decodeAndRun(f, d.wrapper.importHopKeys)
 	case protocol.CmdWrapTest:
@@ -136,11 +140,11 @@ func (d dispatcher) dispatch(f protocol.Frame) (any, error) {
 	case protocol.CmdRestoreMark:
 		return decodeAndRun(f, d.wrapper.markRestored)
 	case protocol.CmdRecover:
-		return decodeAndRun(f, c.recover)
+		return decodeAndRun(f, c.recordRecovery)
 	case protocol.CmdDestroy:
 		return decodeAndRun(f, c.destroy)
 	case protocol.CmdClear:
-		return decodeAndRun(f, c.clear)
+		return decodeAndRun(f, c.clearCopy)
 	case protocol.CmdExport:
 		return decodeAndRun(f, c.export)
 	case protocol.CmdImportPair:

@@ -12,7 +12,7 @@ import (
 	"chancery/hsmstore/protocol/account"
 )
 
-// checkGranted checks that an act is in the grant.
+// checkGranted checks that an act is among those of the mandate, whose signatures account.Accept has verified.
 func (c *ceremony) checkGranted(act string) error {
 	if !slices.Contains(c.open.Acts, act) {
 		return fmt.Errorf("%w: %q is not in the grant of this ceremony", admin.ErrNotGranted, act)
@@ -22,19 +22,22 @@ func (c *ceremony) checkGranted(act string) error {
 
 // mayGenerate checks the grant for key generation: the act is granted and is about this exact key.
 func (c *ceremony) mayGenerate(o protocol.KeyObject) error {
+	// The act may end with "on" and a list of members, which mayCopy checks.
 	base := admin.GenerateKeyAct(o.Name, o.Purpose.String(), o.Algorithm, o.Subject)
-	if o.Act != base && !strings.HasPrefix(o.Act, base+" on ") {
+	aboutThisKey := o.Act == base || strings.HasPrefix(o.Act, base+" on ")
+	if !aboutThisKey {
 		return fmt.Errorf("%w: %q is not about key %s", admin.ErrNotGranted, o.Act, o.Name)
 	}
 	return c.checkGranted(o.Act)
 }
 
-// mayCopy checks the grant for a copy: the generation of a key covers its copies and backups, a member that joins gets them
-// all, and so does a backup recipient. No key goes to an offline member, or leaves it.
+// mayCopy checks the grant for a copy of a key. Source and target both call it. No key goes to an offline member, or leaves it.
 func (c *ceremony) mayCopy(w protocol.WrappedKey) error {
-	if err := c.letsKeysLeave(); err != nil {
+	if err := c.checkNotOffline(); err != nil {
 		return err
 	}
+
+	// The generation of a key covers its copies and backups, unless the act lists the members that may hold it.
 	if c.mayGenerate(w.Key) == nil {
 		if _, on, named := strings.Cut(w.Key.Act, " on "); named && !slices.Contains(strings.Split(on, ","), w.Target) {
 			return fmt.Errorf("%w: key %s belongs on %s, not on %s", admin.ErrNotGranted, w.Key.Name, on, w.Target)
@@ -42,6 +45,8 @@ func (c *ceremony) mayCopy(w protocol.WrappedKey) error {
 		return nil
 	}
 
+	// So does its import. A member that joins and a backup recipient may get every key, and a repair covers one key on one
+	// member.
 	for _, act := range []string{
 		admin.ImportKeyAct(w.Key.Name, w.Key.Purpose.String(), w.Key.Algorithm, w.Key.Subject, sha256.Sum256(w.Key.SPKI)),
 		admin.AddMemberAct(w.Target, w.Serial, ""), admin.RepairKeyAct(w.Key.Name, w.Target), admin.BackupAct(w.Target, w.Serial),
@@ -66,13 +71,16 @@ func (c *ceremony) mayHold(p audit.Purpose) error {
 	return nil
 }
 
-// mayBackUp checks the grant for generating KEKs: a backup to this token, its designation, which tries one, or a key
-// generation or import, which covers the key's backups. The source exports keys to these KEKs only under its own grant.
+// mayBackUp checks the grant for generating KEKs on a backup recipient. That is allowed for a backup to this token, for its
+// designation as a recipient, which tries a backup, and for any key's generation or import, which covers the key's backups. A KEK
+// alone exposes nothing: the source wraps keys to it only under its own check, mayCopy.
 func (c *ceremony) mayBackUp(recipient string) error {
 	creating := []string{firstWord(admin.GenerateKeyAct("", "", "", nil)), firstWord(admin.ImportKeyAct("", "", "", nil, [32]byte{}))}
 	for _, act := range c.open.Acts {
-		if act == admin.BackupAct(recipient, c.serial) || act == admin.BackupRecipientAct(recipient, c.serial) ||
-			slices.Contains(creating, firstWord(act)) {
+		backsUpHere := act == admin.BackupAct(recipient, c.serial)
+		designatesThisToken := act == admin.BackupRecipientAct(recipient, c.serial)
+		createsKey := slices.Contains(creating, firstWord(act))
+		if backsUpHere || designatesThisToken || createsKey {
 			return nil
 		}
 	}
@@ -84,8 +92,8 @@ func firstWord(act string) string {
 	return w
 }
 
-// letsKeysLeave refuses the token of an offline HSM.
-func (c *ceremony) letsKeysLeave() error {
+// checkNotOffline refuses the token of an offline member, whose keys never move. The role comes from the token's account.
+func (c *ceremony) checkNotOffline() error {
 	a, err := account.Read(c.open.Account)
 	if err != nil {
 		return err

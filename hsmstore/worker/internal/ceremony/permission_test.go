@@ -27,7 +27,7 @@ func TestAttack_AUD_04_RecoveryToldAgain(t *testing.T) {
 		ceremony := &ceremony{
 			open: protocol.OpenCeremony{Mandate: protocol.Mandate{Acts: []string{act}, Account: path, Warrant: c.Warrant(t, nonce, act)}},
 		}
-		_, err := ceremony.recover(protocol.Recovery{Act: act, Size: size})
+		_, err := ceremony.recordRecovery(protocol.Recovery{Act: act, Size: size})
 		check(t, err)
 
 		a, err := account.Read(path)

@@ -12,10 +12,14 @@ import (
 	"chancery/hsmstore/protocol/account"
 )
 
-// recover notes the position of the worker's journal: what it has signed until now covers entries that were given up.
-func (c *ceremony) recover(r protocol.Recovery) (struct{}, error) {
-	if want := fmt.Sprintf("recover-ledger %d ", r.Size); !slices.Contains(c.open.Acts, r.Act) || !strings.HasPrefix(r.Act, want) ||
-		c.open.Warrant == nil {
+// recordRecovery lifts, once, the signing worker's refusal to sign a smaller checkpoint. It records in the account the size from
+// which the ledger continues, and the position of the worker's journal: the checkpoints up to there cover entries that were given up.
+func (c *ceremony) recordRecovery(r protocol.Recovery) (struct{}, error) {
+	// Unlike other acts, this one needs a warrant even during genesis.
+	granted := slices.Contains(c.open.Acts, r.Act)
+	forThisSize := strings.HasPrefix(r.Act, fmt.Sprintf("recover-ledger %d ", r.Size))
+	signedByOfficers := c.open.Warrant != nil
+	if !granted || !forThisSize || !signedByOfficers {
 		return struct{}{}, &protocol.Fault{Code: protocol.ExitGrant, Err: fmt.Errorf("%w: %q", admin.ErrNotGranted, r.Act)}
 	}
 
@@ -29,8 +33,9 @@ func (c *ceremony) recover(r protocol.Recovery) (struct{}, error) {
 		return struct{}{}, &protocol.Fault{Code: protocol.ExitGrant, Err: err}
 	}
 
+	// Repeating the command must not move the position, or one approval would also give up the checkpoints signed since.
 	nonce := hex.EncodeToString(p.Nonce[:])
-	if a.Recoveries[nonce] { // already recorded: what was signed since stays signed
+	if a.Recoveries[nonce] {
 		return struct{}{}, nil
 	}
 

@@ -18,33 +18,35 @@ import (
 type wrapper struct {
 	ceremony *ceremony
 
-	private pkcs11.ObjectHandle          // transport key, at the source
-	public  pkcs11.ObjectHandle          // transport key, at the target
-	hops    map[uint]pkcs11.ObjectHandle // one-hop keys by object class: private at the target, public and trusted at the source
-	keks    map[uint]pkcs11.ObjectHandle // by key type
-	made    []pkcs11.ObjectHandle        // backup KEKs that this process stored on the token
+	transportPrivate pkcs11.ObjectHandle          // transport key, at the source
+	transportPublic  pkcs11.ObjectHandle          // transport key, at the target
+	hops             map[uint]pkcs11.ObjectHandle // one-hop keys by object class: private at the target, public and trusted at the source
+	keks             map[uint]pkcs11.ObjectHandle // by key type
+	storedKEKs       []pkcs11.ObjectHandle        // backup KEKs that this process stored on the token
 }
 
+// newTransport generates the source's transport pair, to which the target will wrap its KEKs.
 func (wr *wrapper) newTransport(struct{}) (protocol.Transport, error) {
 	t, err := wr.ceremony.loginAs(pkcs11.CKU_SO)
 	if err != nil {
 		return protocol.Transport{}, err
 	}
 	var tr protocol.Transport
-	wr.private, tr.Modulus, err = t.NewTransport(keyops.TransportBits)
+	wr.transportPrivate, tr.Modulus, err = t.NewTransport(keyops.TransportBits)
 	return tr, err
 }
 
-// newKEKs generates the target's KEKs. Only a module whose unwrap templates are known to be ignored, which an operator has
-// accepted, does without its SO: there is nothing that a trusted key could protect.
+// newKEKs generates the target's KEKs, and wraps them to the source's transport key.
 func (wr *wrapper) newKEKs(q protocol.NewKEKs) ([]protocol.WrappedKEK, error) {
+	// A KEK leaves only to a trusted key, which takes the SO. A weak module, which the operator has accepted although it ignores
+	// unwrap templates, does without: there is nothing that a trusted key could protect.
 	var t *keyops.Token
 	var err error
 	if !wr.ceremony.open.Weak {
 		if t, err = wr.ceremony.loginAs(pkcs11.CKU_SO); err != nil {
 			return nil, err
 		}
-		if wr.public, err = t.ImportTransport(q.Modulus); err != nil {
+		if wr.transportPublic, err = t.ImportTransport(q.Modulus); err != nil {
 			return nil, err
 		}
 	}
@@ -54,14 +56,14 @@ func (wr *wrapper) newKEKs(q protocol.NewKEKs) ([]protocol.WrappedKEK, error) {
 	}
 
 	if wr.ceremony.open.Weak {
-		if wr.public, err = t.ImportUntrusted(q.Modulus); err != nil {
+		if wr.transportPublic, err = t.ImportUntrusted(q.Modulus); err != nil {
 			return nil, err
 		}
 	}
 
 	var out []protocol.WrappedKEK
 	for _, typ := range q.Types {
-		kek, blob, err := t.NewKEK(wr.public, typ, wr.ceremony.open.Weak)
+		kek, blob, err := t.NewKEK(wr.transportPublic, typ, wr.ceremony.open.Weak)
 		if err != nil {
 			return nil, err
 		}
@@ -72,8 +74,8 @@ func (wr *wrapper) newKEKs(q protocol.NewKEKs) ([]protocol.WrappedKEK, error) {
 	return out, nil
 }
 
-// importKEKs imports the target's KEKs as trusted ones. Those of a previous target are destroyed: they would survive a
-// logout.
+// importKEKs unwraps the target's KEKs at the source, as trusted keys. It first destroys those of a previous target, which would
+// survive a logout.
 func (wr *wrapper) importKEKs(q []protocol.WrappedKEK) (struct{}, error) {
 	var none struct{}
 	if err := wr.dropKEKs(); err != nil {
@@ -86,7 +88,7 @@ func (wr *wrapper) importKEKs(q []protocol.WrappedKEK) (struct{}, error) {
 	}
 
 	for _, k := range q {
-		if wr.keks[k.Type], err = t.ImportKEK(wr.private, k.Blob); err != nil {
+		if wr.keks[k.Type], err = t.ImportKEK(wr.transportPrivate, k.Blob); err != nil {
 			return none, err
 		}
 	}
@@ -104,8 +106,8 @@ func (wr *wrapper) dropKEKs() error {
 	return nil
 }
 
-// hopPair generates the target's transport pairs for the one hop, one for each class of keys.
-func (wr *wrapper) hopPair(types []uint) (out []protocol.Hop, err error) {
+// newHopPairs generates the target's transport pairs for copies by one hop, one for each class of keys.
+func (wr *wrapper) newHopPairs(types []uint) (out []protocol.Hop, err error) {
 	t, err := wr.ceremony.loginAs(pkcs11.CKU_USER)
 	if err != nil {
 		return nil, err
@@ -126,7 +128,7 @@ func (wr *wrapper) hopPair(types []uint) (out []protocol.Hop, err error) {
 	return out, nil
 }
 
-// importHopKeys makes those keys TRUSTED at the source.
+// importHopKeys imports the public halves of those pairs at the source, as trusted keys.
 func (wr *wrapper) importHopKeys(q []protocol.Hop) (none struct{}, err error) {
 	t, err := wr.ceremony.loginAs(pkcs11.CKU_SO)
 	if err != nil {
@@ -153,7 +155,7 @@ func (wr *wrapper) wrappingKey(way int, keyType uint) (pkcs11.ObjectHandle, bool
 	return h, ok
 }
 
-// wrap wraps keys with the target's KEKs, which are then destroyed.
+// wrap wraps keys at the source, each under its act. It then destroys the target's KEKs, so that they wrap nothing else.
 func (wr *wrapper) wrap(keys []protocol.WrappedKey) ([]protocol.WrappedKey, error) {
 	t, err := wr.ceremony.loginAs(pkcs11.CKU_USER)
 	if err != nil {
@@ -175,8 +177,10 @@ func (wr *wrapper) wrap(keys []protocol.WrappedKey) ([]protocol.WrappedKey, erro
 			return nil, protocol.Faultf(protocol.ExitProtocol, "no key for wrapping method %d of key %s", w.Way, w.Key.Name)
 		}
 
+		// The act names the key, and the CKA_ID is only the server's claim. So the label on the token must have that name.
 		h, err := t.FindLabelled(w.Key)
-		if errors.Is(err, protocol.ErrAbsent) { // this process started before the key was generated
+		if errors.Is(err, protocol.ErrAbsent) {
+			// This process may have started before another one generated the key.
 			return nil, fmt.Errorf(
 				"key %s: %w; the module seems to read its token only at startup: nShield needs CKNFAST_ASSUME_SINGLE_PROCESS: "+
 					"\"0\" in env: of the member", w.Key.Name, err)
@@ -192,8 +196,7 @@ func (wr *wrapper) wrap(keys []protocol.WrappedKey) ([]protocol.WrappedKey, erro
 	return keys, wr.dropKEKs()
 }
 
-// unwrap makes the copies. A copy that an interrupted ceremony left is taken as
-// it is; its proof will determine whether it is the key.
+// unwrap stores the copies at the target. It checks the acts of all keys before it stores any.
 func (wr *wrapper) unwrap(keys []protocol.WrappedKey) ([]protocol.CreatedKey, error) {
 	t, err := wr.ceremony.loginAs(pkcs11.CKU_USER)
 	if err != nil {
@@ -214,9 +217,10 @@ func (wr *wrapper) unwrap(keys []protocol.WrappedKey) ([]protocol.CreatedKey, er
 	return out, wr.dropKEKs()
 }
 
-// storeCopies unwraps keys into the token; the user is logged in.
+// storeCopies unwraps keys into the token, and checks their attributes. The user is logged in.
 func (wr *wrapper) storeCopies(t *keyops.Token, keys []protocol.WrappedKey) ([]protocol.CreatedKey, error) {
 	for _, w := range keys {
+		// A token with a role accepts only the keys of that role, whatever the act says.
 		if err := wr.ceremony.mayHold(w.Key.Purpose); err != nil {
 			return nil, fmt.Errorf("key %s: %w", w.Key.Name, err)
 		}
@@ -224,6 +228,7 @@ func (wr *wrapper) storeCopies(t *keyops.Token, keys []protocol.WrappedKey) ([]p
 
 	out := make([]protocol.CreatedKey, len(keys))
 	for i, w := range keys {
+		// A copy that an interrupted ceremony left is kept. Its proof will show whether it is the right key.
 		h, err := t.FindPrivate(protocol.PinnedKey{ID: w.Key.ID, Algorithm: w.Key.Algorithm})
 		if errors.Is(err, protocol.ErrAbsent) {
 			h, err = wr.unwrapKey(t, w)
@@ -253,11 +258,15 @@ func (wr *wrapper) storeCopies(t *keyops.Token, keys []protocol.WrappedKey) ([]p
 // without one.
 func (wr *wrapper) completePublic(t *keyops.Token, o protocol.KeyObject) error {
 	pub, alg, err := keyalg.ParseSPKI(o.SPKI, o.Algorithm)
-	if err != nil || alg.Symmetric() {
+	if err != nil {
 		return err
 	}
+	if alg.Symmetric() {
+		return nil
+	}
+
 	if _, err := t.Find(pkcs11.CKO_PUBLIC_KEY, o.ID); !errors.Is(err, protocol.ErrAbsent) {
-		return err
+		return err // nil if it is there
 	}
 	if wr.ceremony.open.Weak {
 		return t.MakePublic(pub, alg, o, keyops.WeakPublicTemplate(o.ID, o.Label()))
@@ -276,7 +285,14 @@ func (wr *wrapper) copyTemplate(
 	return keyops.KeyTemplate(alg, id, label, subject, true)
 }
 
-// unwrapKey makes the copy and its public object; the user is logged in.
+// withClassAndType puts a key's class and type before a template, as C_UnwrapKey needs them.
+func withClassAndType(alg *keyalg.Algorithm, pub crypto.PublicKey, template []*pkcs11.Attribute) []*pkcs11.Attribute {
+	return append([]*pkcs11.Attribute{
+		token.Attr(pkcs11.CKA_CLASS, token.KeyClass(alg)), token.Attr(pkcs11.CKA_KEY_TYPE, keyalg.KeyTypeOf(pub)),
+	}, template...)
+}
+
+// unwrapKey makes the copy and then its public object. The user is logged in.
 func (wr *wrapper) unwrapKey(t *keyops.Token, w protocol.WrappedKey) (pkcs11.ObjectHandle, error) {
 	o := w.Key
 	pub, alg, err := keyalg.ParseSPKI(o.SPKI, o.Algorithm)
@@ -289,20 +305,18 @@ func (wr *wrapper) unwrapKey(t *keyops.Token, w protocol.WrappedKey) (pkcs11.Obj
 		return 0, err
 	}
 
-	private := append([]*pkcs11.Attribute{
-		token.Attr(pkcs11.CKA_CLASS, token.KeyClass(alg)), token.Attr(pkcs11.CKA_KEY_TYPE, keyalg.KeyTypeOf(pub)),
-	}, wr.copyTemplate(alg, o.ID, o.Label(), o.Subject, pub)...)
+	private := withClassAndType(alg, pub, wr.copyTemplate(alg, o.ID, o.Label(), o.Subject, pub))
 	var h pkcs11.ObjectHandle
-	take := func(private []*pkcs11.Attribute) (err error) {
+	unwrapInto := func(private []*pkcs11.Attribute) (err error) {
 		h, err = t.UnwrapBy(by, protocol.Ways[w.Way], w.Blob, private)
 		return err
 	}
 
 	if wr.ceremony.open.Weak {
-		err = keyops.RetryWrite(func() error { return take(private) })
+		err = keyops.RetryWrite(func() error { return unwrapInto(private) })
 	} else {
 		_, err = t.Forms().WithStrictestForm(keyops.Templates{Private: keyops.WithMechanism(private, alg)},
-			func(k keyops.Templates) error { return take(k.Private) })
+			func(k keyops.Templates) error { return unwrapInto(k.Private) })
 	}
 	if err != nil {
 		return 0, token.Classify("unwrapping the key", err)

@@ -18,14 +18,24 @@ import (
 // nonce, a space, hex of the ledger's id.
 const restoredLabel = "chancery:restored"
 
-// restoreKeys unwraps the keys of a backup into the token. A key that an interrupted restore left is taken as it is; its
-// proof will determine whether it is the key.
-func (wr *wrapper) restoreKeys(q protocol.RestoreKeys) ([]protocol.CreatedKey, error) {
-	manifest, err := hex.DecodeString(q.Manifest)
+// noDataObjects are the return codes with which a module without data objects answers a search for them.
+var noDataObjects = []pkcs11.Error{
+	pkcs11.CKR_ATTRIBUTE_VALUE_INVALID, pkcs11.CKR_ATTRIBUTE_TYPE_INVALID, pkcs11.CKR_TEMPLATE_INCONSISTENT,
+	pkcs11.CKR_FUNCTION_NOT_SUPPORTED,
+}
+
+// mayRestore checks the grant for restoring the backup whose manifest has this SHA-256, in hex.
+func (c *ceremony) mayRestore(manifestHash string) error {
+	manifest, err := hex.DecodeString(manifestHash)
 	if err != nil || len(manifest) != 32 {
-		return nil, protocol.Faultf(protocol.ExitProtocol, "restore is malformed")
+		return protocol.Faultf(protocol.ExitProtocol, "restore is malformed")
 	}
-	if err := wr.ceremony.checkGranted(admin.RestoreAct([32]byte(manifest))); err != nil {
+	return c.checkGranted(admin.RestoreAct([32]byte(manifest)))
+}
+
+// restoreKeys unwraps the keys of a backup into the token. It can be repeated after an interruption.
+func (wr *wrapper) restoreKeys(q protocol.RestoreKeys) ([]protocol.CreatedKey, error) {
+	if err := wr.ceremony.mayRestore(q.Manifest); err != nil {
 		return nil, err
 	}
 
@@ -40,6 +50,8 @@ func (wr *wrapper) restoreKeys(q protocol.RestoreKeys) ([]protocol.CreatedKey, e
 		}
 	}
 
+	// A restore may run on a new machine, whose account is empty and cannot detect a replay. So the token itself keeps that
+	// record.
 	if err := wr.checkWarrantUnused(t); err != nil {
 		return nil, err
 	}
@@ -47,7 +59,7 @@ func (wr *wrapper) restoreKeys(q protocol.RestoreKeys) ([]protocol.CreatedKey, e
 	return wr.storeCopies(t, q.Keys)
 }
 
-// warrantNonce is hex of the nonce of the ceremony's warrant.
+// warrantNonce returns the nonce of the ceremony's warrant, in hex.
 func (wr *wrapper) warrantNonce() (string, error) {
 	if wr.ceremony.open.Warrant == nil {
 		return "", protocol.Faultf(protocol.ExitGrant, "%w: a restore needs the officers' warrant", admin.ErrNotGranted)
@@ -56,8 +68,8 @@ func (wr *wrapper) warrantNonce() (string, error) {
 	return hex.EncodeToString(p.Nonce[:]), err
 }
 
-// checkWarrantUnused refuses a warrant that has restored a ledger from this token already. A restore that was interrupted
-// leaves no mark. Modules without data objects have none.
+// checkWarrantUnused refuses a warrant that has already restored a ledger from this token. An interrupted restore leaves no mark,
+// and so can be repeated.
 func (wr *wrapper) checkWarrantUnused(t *keyops.Token) error {
 	nonce, err := wr.warrantNonce()
 	if err != nil {
@@ -65,10 +77,8 @@ func (wr *wrapper) checkWarrantUnused(t *keyops.Token) error {
 	}
 
 	hs, err := t.FindAll([]*pkcs11.Attribute{token.Attr(pkcs11.CKA_CLASS, pkcs11.CKO_DATA), token.Attr(pkcs11.CKA_LABEL, restoredLabel)})
-	if rv, is := token.ReturnCode(err); is && slices.Contains([]pkcs11.Error{
-		pkcs11.CKR_ATTRIBUTE_VALUE_INVALID, pkcs11.CKR_ATTRIBUTE_TYPE_INVALID, pkcs11.CKR_TEMPLATE_INCONSISTENT,
-		pkcs11.CKR_FUNCTION_NOT_SUPPORTED,
-	}, rv) {
+	if rv, fromModule := token.ReturnCode(err); fromModule && slices.Contains(noDataObjects, rv) {
+		// Such a module cannot keep marks, and the restore is allowed without this check.
 		return nil
 	}
 	if err != nil {
@@ -91,11 +101,7 @@ func (wr *wrapper) checkWarrantUnused(t *keyops.Token) error {
 
 // markRestored records on the token that the warrant was used.
 func (wr *wrapper) markRestored(q protocol.RestoreMark) (none struct{}, err error) {
-	manifest, err := hex.DecodeString(q.Manifest)
-	if err != nil || len(manifest) != 32 {
-		return none, protocol.Faultf(protocol.ExitProtocol, "restore is malformed")
-	}
-	if err := wr.ceremony.checkGranted(admin.RestoreAct([32]byte(manifest))); err != nil {
+	if err := wr.ceremony.mayRestore(q.Manifest); err != nil {
 		return none, err
 	}
 

@@ -14,10 +14,10 @@ import (
 	"chancery/hsmstore/worker/internal/token"
 )
 
-// Before a key of the cluster is copied between two members, a throwaway key is: it is generated at the source as a session
-// object under the template of the real ones, goes the whole way, and must sign at the target. The other half of the test
-// must fail: unwrapping the same blob with each line of the unwrap template inverted, or left out. A module that lets one
-// pass ignores its UNWRAP_TEMPLATE, and anyone with its PIN could read the keys it is given.
+// Before a key of the cluster is copied between two members, a throwaway key tests the way. It is generated at the source as a
+// session object with the template of the real keys, is wrapped and unwrapped, and must sign at the target. Then the same blob is
+// unwrapped with each attribute of the unwrap template inverted or left out, which must not yield a weaker key. A module that
+// allows one ignores its CKA_UNWRAP_TEMPLATE, and anyone with its user PIN could read the keys that it is given.
 
 // wrapTest generates a throwaway key and wraps it in every way that is asked for.
 func (wr *wrapper) wrapTest(q protocol.WrapTest) (out protocol.TestKey, err error) {
@@ -54,7 +54,7 @@ func (wr *wrapper) wrapTest(q protocol.WrapTest) (out protocol.TestKey, err erro
 
 	out = protocol.TestKey{Algorithm: q.Algorithm, Blobs: map[int][]byte{}}
 	if out.SPKI, err = x509.MarshalPKIXPublicKey(key); err != nil {
-		return out, err
+		return out, fmt.Errorf("encoding the throwaway key: %w", err)
 	}
 
 	return out, wr.wrapEach(t, priv, keyalg.KeyTypeOf(key), q.Ways, out.Blobs)
@@ -82,9 +82,9 @@ func (wr *wrapper) wrapSecretTest(
 	return out, wr.wrapEach(t, h, keyalg.KeyTypeOf(v), q.Ways, out.Blobs)
 }
 
-// wrapEach wraps a key in every way that the module can.
-func (wr *wrapper) wrapEach(t *keyops.Token, key pkcs11.ObjectHandle, keyType uint, in []int, blobs map[int][]byte) error {
-	for _, i := range in {
+// wrapEach wraps a key in each of the ways, and adds the results to blobs. A way that the module refuses is left out.
+func (wr *wrapper) wrapEach(t *keyops.Token, key pkcs11.ObjectHandle, keyType uint, ways []int, blobs map[int][]byte) error {
+	for _, i := range ways {
 		by, ok := wr.wrappingKey(i, keyType)
 		if !ok {
 			return protocol.Faultf(protocol.ExitProtocol, "no key for wrapping method %d of a throwaway key", i)
@@ -114,7 +114,6 @@ func (wr *wrapper) unwrapTest(q protocol.TestKey) (v protocol.TestVerdict, err e
 	text := make([]byte, 64)
 	rand.Read(text)
 
-	head := []*pkcs11.Attribute{token.Attr(pkcs11.CKA_CLASS, token.KeyClass(alg)), token.Attr(pkcs11.CKA_KEY_TYPE, keyalg.KeyTypeOf(pub))}
 	for _, i := range protocol.PreferredWays {
 		w := protocol.Ways[i]
 		blob, ok := q.Blobs[i]
@@ -127,13 +126,15 @@ func (wr *wrapper) unwrapTest(q protocol.TestKey) (v protocol.TestVerdict, err e
 			return v, protocol.Faultf(protocol.ExitProtocol, "no key for wrapping method %d of a throwaway key", i)
 		}
 
-		template := append(head[:2:2], keyops.SessionObject(wr.copyTemplate(alg, id, "self-test", nil, pub))...)
+		template := withClassAndType(alg, pub, keyops.SessionObject(wr.copyTemplate(alg, id, "self-test", nil, pub)))
 		h, err := t.UnwrapBy(by, w, blob, template)
 		if err != nil {
 			v.Why = fmt.Sprintf("%s: %v", w.Name, err)
 			continue
 		}
 
+		// Two modules can mean different things by one mechanism number, so only a valid signature shows that the key arrived
+		// intact.
 		k := token.NewSigningKey(h, alg)
 		sig, err := t.Sign(t.Session, k, alg.Digest(text))
 		if err == nil {
@@ -149,6 +150,7 @@ func (wr *wrapper) unwrapTest(q protocol.TestKey) (v protocol.TestVerdict, err e
 			continue
 		}
 
+		// The way works. What remains is whether the target could also have unwrapped the blob into a weaker key.
 		v.Way = i
 		if wr.ceremony.open.Weak {
 			v.Weak = t.UnwrapsWeakly(by, w, blob, template)
@@ -157,7 +159,8 @@ func (wr *wrapper) unwrapTest(q protocol.TestKey) (v protocol.TestVerdict, err e
 
 		weak, err := t.UnenforcedAttributes(by, w, blob, keyalg.KeyTypeOf(pub))
 		if err != nil {
-			v.Way, v.Why = -1, fmt.Sprintf("%s: what its unwrap template refuses could not be determined: %v", w.Name, err)
+			v.Way = -1
+			v.Why = fmt.Sprintf("%s: what its unwrap template refuses could not be determined: %v", w.Name, err)
 			continue
 		}
 		v.Weak = len(weak) > 0

@@ -16,7 +16,7 @@ import (
 
 const scalarSize = 32
 
-// encodeShare is id u8 ‖ value 32.
+// encodeShare encodes a share as id u8 ‖ value 32.
 func encodeShare(id int, v group.Scalar) ([]byte, error) {
 	b, err := v.MarshalBinary()
 	if err != nil {
@@ -29,6 +29,7 @@ func encodeShare(id int, v group.Scalar) ([]byte, error) {
 }
 
 func decodeShare(b []byte) (s secretsharing.Share, err error) {
+	// The ID is the share's x coordinate. The value at 0 is the secret itself, and never a share.
 	if len(b) != 1+scalarSize || b[0] == 0 {
 		return s, errors.New("that is not a share")
 	}
@@ -37,7 +38,7 @@ func decodeShare(b []byte) (s secretsharing.Share, err error) {
 	return s, s.Value.UnmarshalBinary(b[1:])
 }
 
-// verifyShare checks a share against the commitments.
+// verifyShare checks a share against the set's Feldman commitments, so that a wrong share costs no attempt at the token's PIN.
 func verifyShare(s protocol.ShareSet, share secretsharing.Share) error {
 	commitment := make(secretsharing.SecretCommitment, len(s.Commitments))
 	for i, b := range s.Commitments {
@@ -47,16 +48,22 @@ func verifyShare(s protocol.ShareSet, share secretsharing.Share) error {
 		}
 	}
 
-	if s.Threshold < admin.MinQuorum || len(commitment) != s.Threshold || !secretsharing.Verify(uint(s.Threshold-1), share, commitment) {
+	// The polynomial has one coefficient for each share that is needed. The library takes its degree, which is one less.
+	wellFormed := s.Threshold >= admin.MinQuorum && len(commitment) == s.Threshold
+	if !wellFormed || !secretsharing.Verify(uint(s.Threshold-1), share, commitment) {
 		return fmt.Errorf("it is not a share of this %s", s.Of)
 	}
 
 	return nil
 }
 
-// splitNewPIN generates a PIN and splits it among officers.
+// splitNewPIN generates a secret, splits it among officers, and returns the set of encrypted shares and the PIN that is derived
+// from it.
 func splitNewPIN(of protocol.PINOf, member, serial string, officers []admin.Officer, threshold int) (protocol.ShareSet, string, error) {
-	if threshold < admin.MinQuorum || threshold > admin.MaxQuorum || threshold > len(officers) || len(officers) > 255 {
+	validQuorum := threshold >= admin.MinQuorum && threshold <= admin.MaxQuorum
+	enoughOfficers := len(officers) >= threshold
+	idsFitInByte := len(officers) <= 255
+	if !validQuorum || !enoughOfficers || !idsFitInByte {
 		return protocol.ShareSet{}, "", fmt.Errorf("a PIN cannot be split %d of %d; M is %d to %d and at most the number of officers",
 			threshold, len(officers), admin.MinQuorum, admin.MaxQuorum)
 	}
@@ -67,7 +74,7 @@ func splitNewPIN(of protocol.PINOf, member, serial string, officers []admin.Offi
 	for _, e := range sharing.CommitSecret() {
 		b, err := e.MarshalBinaryCompress()
 		if err != nil {
-			return set, "", err
+			return set, "", fmt.Errorf("encoding a commitment: %w", err)
 		}
 		set.Commitments = append(set.Commitments, b)
 	}
@@ -87,11 +94,11 @@ func splitNewPIN(of protocol.PINOf, member, serial string, officers []admin.Offi
 	return set, pin, err
 }
 
-// derivePIN derives 32 characters of 192 random bits from the secret: every HSM accepts them.
+// derivePIN derives a PIN from the secret: 192 bits as 32 characters of base64url, which HSMs accept.
 func derivePIN(p protocol.PINOf, secret group.Scalar) (string, error) {
 	b, err := secret.MarshalBinary()
 	if err != nil {
-		return "", err
+		return "", fmt.Errorf("encoding the secret of a PIN: %w", err)
 	}
 	sum := sha256.Sum256(append([]byte("chancery/"+p.Label()+"-pin/v1\n"), b...))
 	return base64.RawURLEncoding.EncodeToString(sum[:24]), nil
@@ -101,7 +108,7 @@ func derivePIN(p protocol.PINOf, secret group.Scalar) (string, error) {
 func recoverPIN(s protocol.ShareSet, shares []secretsharing.Share) (string, error) {
 	secret, err := secretsharing.Recover(uint(s.Threshold-1), shares)
 	if err != nil {
-		return "", err
+		return "", fmt.Errorf("combining the shares: %w", err)
 	}
 	return derivePIN(s.Of, secret)
 }

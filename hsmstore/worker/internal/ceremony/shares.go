@@ -26,32 +26,38 @@ import (
 type pinShares struct {
 	ceremony *ceremony
 
-	key    *ecdh.PrivateKey
-	sets   []protocol.ShareSet
-	shares [][]secretsharing.Share // by set
-	next   string                  // the new PIN
-	set    protocol.ShareSet       // its set
-	joined *protocol.ShareSet      // whose shares opened the token
+	key     *ecdh.PrivateKey        // to which the officers encrypt their shares
+	sets    []protocol.ShareSet     // the sets that may be in force: one, or two after a crash
+	shares  [][]secretsharing.Share // the verified shares of each set; nil once they are combined
+	nextPIN string                  // the new PIN, until the token has it
+	nextSet protocol.ShareSet       // the set of the new PIN
+	joined  *protocol.ShareSet      // the set whose PIN the token accepted
 }
 
-// shareKey generates the key that shares are sealed to; it lives as long as the process. A set that was not made here is not
-// asked for: anyone who can write to the database could have split a PIN of their own, and tokens count wrong ones.
-func (ps *pinShares) shareKey(sets []protocol.ShareSet) (out protocol.OpenedForShares, err error) {
+// newShareKey generates the key to which officers encrypt their shares, which ends with this process. It also picks the sets for
+// which it accepts shares.
+func (ps *pinShares) newShareKey(sets []protocol.ShareSet) (out protocol.OpenedForShares, err error) {
 	a, err := account.Read(ps.ceremony.open.Account)
 	if err != nil {
 		return out, err
 	}
 
+	// Only sets that the account knows are accepted. Anyone who can write to the database could have split a PIN of their own,
+	// and would then use up the token's attempts. If the account knows no set, another node has split the PIN, and all are
+	// accepted.
 	var ours []protocol.ShareSet
 	for _, set := range sets {
 		hash, err := set.Hash()
 		if err != nil {
 			return out, err
 		}
-		// neither is known here: split by another node
-		if known := a.Split[set.Of]; known.Current == "" && len(known.Drawn) == 0 || hash == known.Current ||
-			slices.Contains(known.Drawn, hash) {
-			ours, out.Sets = append(ours, set), append(out.Sets, set.ID)
+
+		known := a.Split[set.Of]
+		knowsNone := known.Current == "" && len(known.Drawn) == 0
+		madeHere := hash == known.Current || slices.Contains(known.Drawn, hash)
+		if knowsNone || madeHere {
+			ours = append(ours, set)
+			out.Sets = append(out.Sets, set.ID)
 		}
 	}
 
@@ -63,18 +69,20 @@ func (ps *pinShares) shareKey(sets []protocol.ShareSet) (out protocol.OpenedForS
 
 	k, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {
-		return out, err
+		return out, fmt.Errorf("generating the key for shares: %w", err)
 	}
 	if ps.key, err = k.ECDH(); err != nil {
-		return out, err
+		return out, fmt.Errorf("converting the key for shares: %w", err)
 	}
 
-	ps.sets, ps.shares = ours, make([][]secretsharing.Share, len(ours))
+	ps.sets = ours
+	ps.shares = make([][]secretsharing.Share, len(ours))
 	out.Key, err = x509.MarshalPKIXPublicKey(k.Public())
 	return out, err
 }
 
-// acceptShare opens a share and checks it against its commitment.
+// acceptShare decrypts a share and checks it against the commitments. A bad share is reported in the verdict and not as an error,
+// so that it does not end the ceremony for the other officers.
 func (ps *pinShares) acceptShare(q protocol.GivenShare) (v protocol.ShareVerdict, _ error) {
 	if ps.key == nil {
 		return v, protocol.Faultf(protocol.ExitProtocol, "a share arrived before the key that opens it")
@@ -106,28 +114,35 @@ func (ps *pinShares) acceptShare(q protocol.GivenShare) (v protocol.ShareVerdict
 			continue
 		}
 
+		// A share that is given twice counts once.
 		v.Why = ""
-		known := false
-		for _, old := range ps.shares[i] {
-			known = known || old.ID.IsEqual(s.ID)
-		}
+		known := slices.ContainsFunc(ps.shares[i], func(old secretsharing.Share) bool { return old.ID.IsEqual(s.ID) })
 		if !known {
 			ps.shares[i] = append(ps.shares[i], s)
 		}
 	}
 
+	// It is not known which set is in force, so each must have enough shares.
 	for i, set := range ps.sets {
 		if len(ps.shares[i]) < set.Threshold {
 			return v, nil
 		}
 	}
 
-	v.Enough = true // of every set that may be in force
+	v.Enough = true
 	return v, nil
 }
 
-// joinShares recovers the PIN and logs its user in. Only when a crash interrupted a PIN change are there two sets; then each
-// is tried once. A single set may use the token's last attempt: nobody knows that PIN, so nobody else could clear the count.
+// pinOf returns where the process keeps one of the token's two PINs, and the CKU_ type that logs in with it.
+func (c *ceremony) pinOf(of protocol.PINOf) (pin *string, user uint) {
+	if of == protocol.PINOfUser {
+		return &c.pin, pkcs11.CKU_USER
+	}
+	return &c.soPIN, pkcs11.CKU_SO
+}
+
+// joinShares recovers the PIN and logs in with it. There are two sets only if a crash interrupted a change of the PIN, and then
+// each is tried once.
 func (ps *pinShares) joinShares(struct{}) (out protocol.Joined, err error) {
 	err = protocol.Faultf(protocol.ExitProtocol, "no shares to combine")
 	for i, set := range ps.sets {
@@ -135,22 +150,23 @@ func (ps *pinShares) joinShares(struct{}) (out protocol.Joined, err error) {
 			continue
 		}
 
-		pin, user := &ps.ceremony.soPIN, uint(pkcs11.CKU_SO)
-		if set.Of == protocol.PINOfUser {
-			pin, user = &ps.ceremony.pin, pkcs11.CKU_USER
-		}
+		pin, user := ps.ceremony.pinOf(set.Of)
 		if *pin, err = recoverPIN(set, ps.shares[i]); err != nil {
 			return out, err
 		}
 
-		_, err = ps.ceremony.login(user, len(ps.sets) > 1)
-		var f *protocol.Fault
-		if err == nil {
-			out.Set, ps.joined = set.ID, &set
+		// A single set may use the token's last attempt: no person knows that PIN, so nobody could log in to clear the count.
+		spareLast := len(ps.sets) > 1
+		if _, err = ps.ceremony.login(user, spareLast); err == nil {
+			// The login shows which set is in force, which a crash may have kept from the account.
+			out.Set = set.ID
+			ps.joined = &set
 			err = ps.recordSet("split", set)
 			break
 		}
-		if !errors.As(err, &f) || f.Code != protocol.ExitPIN {
+
+		var f *protocol.Fault
+		if wrongPIN := errors.As(err, &f) && f.Code == protocol.ExitPIN; !wrongPIN {
 			break
 		}
 	}
@@ -159,34 +175,40 @@ func (ps *pinShares) joinShares(struct{}) (out protocol.Joined, err error) {
 	return out, err
 }
 
-// newShares generates the next PIN.
+// newShares generates and splits the next PIN. The token keeps its old PIN until the server has stored the shares and sends
+// CmdRotate.
 func (ps *pinShares) newShares(q protocol.NewShares) (set protocol.ShareSet, err error) {
 	if err := ps.maySplit(q); err != nil {
 		return set, err
 	}
-	if set, ps.next, err = splitNewPIN(q.Of, q.Member, ps.ceremony.serial, q.Officers, q.Threshold); err != nil {
+	if set, ps.nextPIN, err = splitNewPIN(q.Of, q.Member, ps.ceremony.serial, q.Officers, q.Threshold); err != nil {
 		return set, err
 	}
-	ps.set = set
+
+	// The account must know the set before its PIN can come into force, or newShareKey would refuse it after a crash.
+	ps.nextSet = set
 	return set, ps.recordSet("drawn", set)
 }
 
-// recordSet records the state of a set in the account.
+// recordSet records in the account that a set was generated (what is "drawn"), or that it is in force ("split").
 func (ps *pinShares) recordSet(what string, set protocol.ShareSet) error {
 	hash, err := set.Hash()
 	if err != nil {
 		return err
 	}
 	a, err := account.Read(ps.ceremony.open.Account)
-	if err != nil || what == "split" && a.Split[set.Of].Current == hash {
+	if err != nil {
 		return err
 	}
+	if what == "split" && a.Split[set.Of].Current == hash {
+		return nil
+	}
+
 	return a.Append("%s %s", strings.TrimSpace(what+" "+string(set.Of)), hash)
 }
 
-// maySplit checks the grant: the act itself, or any ceremony that used shares up, which then must not lower the threshold.
-// Nor does it take the server's word for who gets a share: officers of the warrant only, or those in force for whom an
-// offline member is activated.
+// maySplit checks that this ceremony may replace the PIN, and that the new shares go to exactly the current officers. Otherwise
+// anyone who can write to the database could have a PIN split among keys of their own.
 func (ps *pinShares) maySplit(q protocol.NewShares) error {
 	act := admin.RotateSOPINAct(q.Member, q.Threshold)
 	switch {
@@ -196,6 +218,8 @@ func (ps *pinShares) maySplit(q protocol.NewShares) error {
 		return protocol.DeviceSOError(q.Member)
 	}
 
+	// A ceremony that has combined the shares of this PIN must replace them, and needs no act for that. But then it must not
+	// lower the threshold.
 	if err := ps.ceremony.checkGranted(act); err != nil {
 		old := ps.joined
 		if old == nil || old.Of != q.Of {
@@ -207,13 +231,21 @@ func (ps *pinShares) maySplit(q protocol.NewShares) error {
 		}
 	}
 
+	// The officers are those of the warrant. Without one they are the server's claim, which must match the account.
 	roster := q.Roster
 	if w := ps.ceremony.open.Warrant; w != nil {
 		roster = w.Roster
-	} else if sealed, err := ps.checkRosterInForce(q); err != nil || !sealed {
-		return err
+	} else {
+		sealed, err := ps.checkRosterInForce(q)
+		if err != nil {
+			return err
+		}
+		if !sealed {
+			return nil // during genesis there is nothing to check the officers against
+		}
 	}
 
+	// The shares of a user PIN activate an offline member without a vote, so it must take as many officers as a vote does.
 	if least := protocol.MinShares(roster); q.Of == protocol.PINOfUser && q.Threshold < least {
 		return protocol.Faultf(protocol.ExitGrant, "%w: %d shares would be enough for the new %s, the officers' quorum is %d",
 			admin.ErrNotGranted, q.Threshold, q.Of, least)
@@ -222,13 +254,15 @@ func (ps *pinShares) maySplit(q protocol.NewShares) error {
 	holders := roster.ShareHolders()
 	same := func(a, b admin.Officer) bool { return a.Name == b.Name && bytes.Equal(a.SPKI, b.SPKI) }
 	for i, o := range q.Officers {
-		if !slices.ContainsFunc(holders, func(r admin.Officer) bool { return same(r, o) }) ||
-			slices.ContainsFunc(q.Officers[:i], func(r admin.Officer) bool { return r.Name == o.Name }) {
+		onRoster := slices.ContainsFunc(holders, func(r admin.Officer) bool { return same(r, o) })
+		listedTwice := slices.ContainsFunc(q.Officers[:i], func(r admin.Officer) bool { return r.Name == o.Name })
+		if !onRoster || listedTwice {
 			return protocol.Faultf(protocol.ExitGrant,
 				"%w: %s with that key is not a current officer, or is listed twice, and gets no share", admin.ErrNotGranted, o.Name)
 		}
 	}
 
+	// Nor may an officer be left out.
 	if len(q.Officers) != len(holders) {
 		return protocol.Faultf(protocol.ExitGrant, "%w: the shares are for %d officers, but %d current officers have a CLI key",
 			admin.ErrNotGranted, len(q.Officers), len(holders))
@@ -237,14 +271,19 @@ func (ps *pinShares) maySplit(q protocol.NewShares) error {
 	return nil
 }
 
-// checkRosterInForce checks the roster of an activation, which has no warrant, against the account. The account first learns
-// of the rosters that followed the one that it knows. Before the end of genesis there is none to check it against.
+// checkRosterInForce checks the roster of an activation, which has no warrant, against the account. The account first verifies
+// and records the rosters that followed the one that it knows. sealed is false during genesis, when nothing is checked.
 func (ps *pinShares) checkRosterInForce(q protocol.NewShares) (sealed bool, err error) {
 	a, err := account.Read(ps.ceremony.open.Account)
-	if err != nil || !a.Sealed {
+	if err != nil {
 		return false, err
 	}
-	if q.Of != protocol.PINOfUser { // by a process that was started read-only
+	if !a.Sealed {
+		return false, nil
+	}
+
+	// A process that was opened without acts gets this far without a warrant.
+	if q.Of != protocol.PINOfUser {
 		return true, protocol.Faultf(protocol.ExitGrant, "%w: genesis is over; a new SO PIN needs the officers' warrant",
 			admin.ErrNotGranted)
 	}
@@ -264,20 +303,18 @@ func (ps *pinShares) checkRosterInForce(q protocol.NewShares) (sealed bool, err 
 	return true, nil
 }
 
-// rotate changes the PIN (PKCS#11 §5.5, C_SetPIN); the first user PIN of an offline member
-// is set by its SO (C_InitPIN).
+// rotate changes the token's PIN to the new one (PKCS#11 §5.5, C_SetPIN).
 func (ps *pinShares) rotate(struct{}) (none struct{}, err error) {
-	if ps.next == "" {
+	if ps.nextPIN == "" {
 		return none, protocol.Faultf(protocol.ExitProtocol, "no new PIN was generated")
 	}
 
-	pin, user := &ps.ceremony.soPIN, uint(pkcs11.CKU_SO)
-	first := false
-	if ps.set.Of == protocol.PINOfUser {
-		pin, first = &ps.ceremony.pin, ps.joined == nil || ps.joined.Of != protocol.PINOfUser
-		if !first {
-			user = pkcs11.CKU_USER
-		}
+	// The first user PIN of an offline member replaces none that this process knows, so the SO sets it (C_InitPIN).
+	pin, user := ps.ceremony.pinOf(ps.nextSet.Of)
+	joinedUserPIN := ps.joined != nil && ps.joined.Of == protocol.PINOfUser
+	first := ps.nextSet.Of == protocol.PINOfUser && !joinedUserPIN
+	if first {
+		user = pkcs11.CKU_SO
 	}
 
 	t, err := ps.ceremony.loginAs(user)
@@ -286,14 +323,16 @@ func (ps *pinShares) rotate(struct{}) (none struct{}, err error) {
 	}
 
 	if first {
-		err = t.Module.InitPIN(t.Session, ps.next)
+		err = t.Module.InitPIN(t.Session, ps.nextPIN)
 	} else {
-		err = t.Module.SetPIN(t.Session, *pin, ps.next)
+		err = t.Module.SetPIN(t.Session, *pin, ps.nextPIN)
 	}
 	if err != nil {
-		return none, token.Classify(fmt.Sprintf("changing the %s of token %s", ps.set.Of, ps.ceremony.serial), err)
+		return none, token.Classify(fmt.Sprintf("changing the %s of token %s", ps.nextSet.Of, ps.ceremony.serial), err)
 	}
 
-	*pin, ps.next = ps.next, ""
-	return none, ps.recordSet("split", ps.set)
+	// A crash here leaves the new set as only drawn. The next joinShares finds out that it is in force.
+	*pin = ps.nextPIN
+	ps.nextPIN = ""
+	return none, ps.recordSet("split", ps.nextSet)
 }

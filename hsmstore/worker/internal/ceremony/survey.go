@@ -7,7 +7,7 @@ import (
 	"chancery/hsmstore/protocol"
 )
 
-// survey asks the device what its profile is to say.
+// survey tests the device with throwaway keys, and returns its profile.
 func (c *ceremony) survey(struct{}) (device.Profile, error) {
 	if _, err := c.loginAs(pkcs11.CKU_USER); err != nil {
 		return device.Profile{}, err
@@ -16,7 +16,9 @@ func (c *ceremony) survey(struct{}) (device.Profile, error) {
 	return c.surveyor.Survey(c.retryThrottled)
 }
 
-func (c *ceremony) mark(m protocol.Marker) (seen bool, err error) {
+// handleMarker stores, removes or looks for a throwaway key. With it a qualification finds out whether one process sees the new
+// keys of another.
+func (c *ceremony) handleMarker(m protocol.Marker) (seen bool, err error) {
 	if _, err := c.loginAs(pkcs11.CKU_USER); err != nil {
 		return false, err
 	}

@@ -33,16 +33,16 @@ import "C"
 
 // examiner is the doctor's child process.
 type examiner struct {
-	child *child.Process
-	req   protocol.ExamineRequest
-	pin   string
-	now   protocol.Announcement
-	m     *pkcs11.Ctx
-	slot  uint
-	info  pkcs11.TokenInfo
-	tok   *keyops.Token // once the token is found
-	mechs []uint
-	err   error // the parent has gone
+	child     *child.Process
+	req       protocol.ExamineRequest
+	pin       string
+	announced protocol.Announcement // the step and call that were announced last
+	m         *pkcs11.Ctx
+	slot      uint
+	info      pkcs11.TokenInfo
+	tok       *keyops.Token // once the token is found
+	mechs     []uint
+	err       error // the first failure to write to the parent
 }
 
 // Main runs the child: one request, then steps until the end.
@@ -53,11 +53,15 @@ func Main(c *child.Process) error {
 	}
 
 	e := &examiner{child: c}
-	if err := json.Unmarshal(f.Payload, &e.req); err != nil || f.Op != protocol.OpExamine || len(c.Secrets) != 1 {
+	isRequest := f.Op == protocol.OpExamine && json.Unmarshal(f.Payload, &e.req) == nil
+	if !isRequest || len(c.Secrets) != 1 {
 		return protocol.Faultf(protocol.ExitProtocol, "first frame is not an examination request")
 	}
-	e.pin, c.Secrets = c.Secrets[0], nil
-	go func() { // a module that hangs must not outlive the parent
+	e.pin = c.Secrets[0]
+	c.Secrets = nil
+
+	// The process ends when the parent closes the socket, even if the module hangs.
+	go func() {
 		_, _ = io.Copy(io.Discard, c.Reader)
 		os.Exit(protocol.ExitOK)
 	}()
@@ -79,33 +83,39 @@ func (e *examiner) send(op byte, v any) {
 
 // begin announces a call into the module. The next one may be of the same step.
 func (e *examiner) begin(step, call string, slow ...bool) {
-	e.now = protocol.Announcement{Step: step, Call: call, Slow: len(slow) > 0}
-	e.send(protocol.OpBegin, e.now)
+	e.announced = protocol.Announcement{Step: step, Call: call, Slow: len(slow) > 0}
+	e.send(protocol.OpBegin, e.announced)
 }
 
 func (e *examiner) ok(format string, args ...any) {
-	e.send(protocol.OpStep, protocol.Step{Name: e.now.Step, Call: e.now.Call, OK: true, Detail: fmt.Sprintf(format, args...)})
+	e.send(protocol.OpStep, protocol.Step{Name: e.announced.Step, Call: e.announced.Call, OK: true, Detail: fmt.Sprintf(format, args...)})
 }
 
 // fail reports a failure that is not a return code of the module.
 func (e *examiner) fail(code, cause, next, format string, args ...any) {
-	e.send(protocol.OpStep,
-		protocol.Step{Name: e.now.Step, Call: e.now.Call, Code: code, Detail: fmt.Sprintf(format, args...), Cause: cause, Next: next})
+	e.send(protocol.OpStep, protocol.Step{
+		Name:   e.announced.Step,
+		Call:   e.announced.Call,
+		Code:   code,
+		Detail: fmt.Sprintf(format, args...),
+		Cause:  cause,
+		Next:   next,
+	})
 }
 
 func (e *examiner) skip(step, why string) {
 	e.send(protocol.OpStep, protocol.Step{Name: step, Skipped: true, Detail: why})
 }
 
-// check reports an error of the call that was announced; true if there is none.
+// check reports whether err is nil. If not, it sends the announced step as failed, with an explanation of the return code.
 func (e *examiner) check(err error) bool {
 	if err == nil {
 		return true
 	}
 
 	s := protocol.Step{
-		Name:   e.now.Step,
-		Call:   e.now.Call,
+		Name:   e.announced.Step,
+		Call:   e.announced.Call,
 		Detail: err.Error(),
 		Cause:  "the module returned an impossible result",
 		Next:   protocol.NextReport,
@@ -113,12 +123,18 @@ func (e *examiner) check(err error) bool {
 
 	if rv, is := token.ReturnCode(err); is {
 		x := token.Explain(rv)
-		s.Code, s.Detail, s.Cause, s.Next = x.Name, fmt.Sprintf("%s (%#x)", x.Meaning, uint(rv)), x.Cause, x.Next
+		s.Code = x.Name
+		s.Detail = fmt.Sprintf("%s (%#x)", x.Meaning, uint(rv))
+		s.Cause, s.Next = x.Cause, x.Next
 
-		if cause, next := e.hint(); cause != "" && (rv == pkcs11.CKR_GENERAL_ERROR || rv == pkcs11.CKR_TOKEN_NOT_PRESENT) {
+		// Some codes say little, and a misconfigured SoftHSM or a stopped service is then the likelier cause.
+		likeBadSoftHSM := rv == pkcs11.CKR_GENERAL_ERROR || rv == pkcs11.CKR_TOKEN_NOT_PRESENT
+		vagueWithService := rv == pkcs11.CKR_GENERAL_ERROR && e.service() != ""
+		likeStoppedService := rv == pkcs11.CKR_FUNCTION_FAILED || vagueWithService
+		if cause, next := e.softHSMHint(); cause != "" && likeBadSoftHSM {
 			s.Cause, s.Next = cause, next
-		} else if e.tok == nil && (rv == pkcs11.CKR_FUNCTION_FAILED || rv == pkcs11.CKR_GENERAL_ERROR && e.service() != "") {
-			// Nothing has been asked of the HSM yet, so this is not its load.
+		} else if e.tok == nil && likeStoppedService {
+			// Nothing has been asked of the HSM yet, so it cannot be overloaded.
 			service := cmp.Or(e.service(), "the vendor's client service")
 			s.Cause = service + " is not running, this user may not reach it, or the module's configuration is missing"
 			s.Next = "start " + service + " and check env: of the member, then " + protocol.NextDoctor
@@ -134,59 +150,62 @@ func (e *examiner) service() string { return device.VendorOf(e.req.Module, "", "
 
 // examine goes from the module file to a signature. Steps that depend on a failed one are skipped.
 func (e *examiner) examine() {
-	if !e.library() || !e.token() {
+	if !e.loadLibrary() || !e.findToken() {
 		for _, step := range []string{"session", "login", "mechanisms", "random source", "keys", "signature"} {
 			e.skip(step, "there is no token to examine")
 		}
 		return
 	}
 
-	mayLogin := e.flags()
-	open := e.session()
-	in := open && e.login(mayLogin)
-	e.mechanisms()
+	// The flags come before the login, because a diagnosis must not be what locks the token.
+	mayLogin := e.checkFlags()
+	open := e.openSession()
+	loggedIn := open && e.login(mayLogin)
+	e.checkMechanisms()
 
 	if !open {
 		e.skip("random source", "there is no session")
 	} else {
-		e.random()
+		e.checkRandom()
 	}
 
-	if !in {
+	if !loggedIn {
 		e.skip("keys", "nobody is logged in")
 		e.skip("signature", "nobody is logged in")
 		return
 	}
 
-	e.keys()
-	e.signature()
+	e.checkKeys()
+	e.checkSignature()
 	if e.req.Qualify {
 		(&qualifier{examiner: e}).run()
 	}
 }
 
-// library trusts, loads and initializes the module.
-func (e *examiner) library() bool {
+// loadLibrary checks the module's file, loads it and initializes it, and reports whether all that worked.
+func (e *examiner) loadLibrary() bool {
 	path := e.req.Module
 	e.begin("module file", "open")
 	if err := protocol.CheckModule(path); err != nil {
 		s := protocol.Step{
-			Name:   e.now.Step,
-			Call:   e.now.Call,
+			Name:   e.announced.Step,
+			Call:   e.announced.Call,
 			Code:   "UNTRUSTED",
 			Detail: strings.TrimPrefix(err.Error(), protocol.ErrModule.Error()+": "),
 			Cause:  "somebody else could have put another library there, which would get the PIN",
 			Next:   "ls -lL MODULE; ls -ld $(dirname MODULE)",
 		}
 		if errors.Is(err, protocol.ErrModule) && missing(path) {
-			s.Code, s.Cause, s.Next = "ENOENT", "the vendor's client is not installed, or the settings of the member name another path",
-				"find / -xdev -name '*pkcs11*.so*' -o -xdev -name 'libsofthsm2.so' 2>/dev/null"
+			s.Code = "ENOENT"
+			s.Cause = "the vendor's client is not installed, or the settings of the member name another path"
+			s.Next = "find / -xdev -name '*pkcs11*.so*' -o -xdev -name 'libsofthsm2.so' 2>/dev/null"
 		}
 		e.send(protocol.OpStep, s)
 		return false
 	}
 	e.ok("%s", describeFile(path))
 
+	// miekg/pkcs11 does not say why a library fails to load, so it is first loaded here.
 	e.begin("library", "dlopen")
 	if why := dlopen(path); why != "" {
 		e.fail("DLOPEN", "it is not a library for this platform, or a library that it needs is not installed",
@@ -220,11 +239,13 @@ func missing(path string) bool {
 // dlopen loads a library and reports why it does not load, in the words of the linker (dlerror(3)); "" if it does and is a
 // PKCS#11 module. It stays loaded.
 func dlopen(path string) string {
-	p, f := C.CString(path), C.CString("C_GetFunctionList")
+	p := C.CString(path)
+	f := C.CString("C_GetFunctionList")
 	defer C.free(unsafe.Pointer(p))
 	defer C.free(unsafe.Pointer(f))
 
-	runtime.LockOSThread() // dlerror knows only what failed on the same thread
+	// dlerror knows only what failed on the same thread.
+	runtime.LockOSThread()
 	defer runtime.UnlockOSThread()
 
 	h := C.dlopen(p, C.RTLD_LAZY)
@@ -238,8 +259,8 @@ func dlopen(path string) string {
 	return ""
 }
 
-// token finds the slot of the token.
-func (e *examiner) token() bool {
+// findToken finds the token as a worker would. If it is missing, the step lists the tokens that are there.
+func (e *examiner) findToken() bool {
 	e.begin("slots", "C_GetSlotList")
 	slots, err := e.m.GetSlotList(true)
 	if !e.check(err) {
@@ -266,7 +287,9 @@ func (e *examiner) token() bool {
 	}
 	t, info, err := at.Find(e.m)
 	if err == nil {
-		e.tok, e.slot, e.info = &keyops.Token{Token: t}, t.Slot, info
+		e.tok = &keyops.Token{Token: t}
+		e.slot = t.Slot
+		e.info = info
 		e.ok("%q, serial %s, %s %s, firmware %d.%d", e.info.Label, token.SerialOf(e.info), token.TrimPadding(e.info.ManufacturerID),
 			token.TrimPadding(e.info.Model), e.info.FirmwareVersion.Major, e.info.FirmwareVersion.Minor)
 		if err := at.CheckProfile(info); err != nil {
@@ -287,7 +310,7 @@ func (e *examiner) token() bool {
 	foreign := errors.As(err, &f) && f.Code == protocol.ExitForeign
 	if foreign {
 		cause = "the HSM was replaced, restored from another, or reinitialized; its keys are not those that are enrolled"
-	} else if why, cure := e.hint(); why != "" {
+	} else if why, cure := e.softHSMHint(); why != "" {
 		cause, next = why, cure
 	} else if len(there) == 0 && e.service() != "" {
 		cause += "; or " + e.service() + " is not running"
@@ -338,8 +361,8 @@ func flagTrouble(flags uint) (code, detail string, login bool) {
 	return "", "", true
 }
 
-// flags reads the token's flags before the PIN is used. It reports whether it may be.
-func (e *examiner) flags() bool {
+// checkFlags reads the token's flags before the PIN is used, and reports whether a login is safe or was forced.
+func (e *examiner) checkFlags() bool {
 	e.begin("token flags", "C_GetTokenInfo")
 	code, detail, login := flagTrouble(e.info.Flags)
 	switch code {
@@ -369,7 +392,7 @@ func (e *examiner) flags() bool {
 	return login
 }
 
-func (e *examiner) session() bool {
+func (e *examiner) openSession() bool {
 	e.begin("session", "C_OpenSession")
 	s, err := e.m.OpenSession(e.slot, pkcs11.CKF_SERIAL_SESSION|pkcs11.CKF_RW_SESSION)
 	if !e.check(err) {
@@ -404,6 +427,7 @@ func (e *examiner) login(may bool) bool {
 		return false
 	}
 
+	// A qualification generates many keys, and may need the PIN again to restart a module that runs out of room.
 	before := e.info.Flags
 	err := e.m.Login(e.tok.Session, pkcs11.CKU_USER, e.pin)
 	if err == nil && e.req.Qualify {
@@ -484,7 +508,7 @@ var wrappers = []struct {
 	{protocol.MechAESKeyWrapKWP, "CKM_AES_KEY_WRAP_KWP (0x210B)"},
 }
 
-func (e *examiner) mechanisms() {
+func (e *examiner) checkMechanisms() {
 	e.begin("mechanisms", "C_GetMechanismList")
 	list, err := e.m.GetMechanismList(e.slot)
 	if !e.check(err) {
@@ -539,14 +563,14 @@ func (e *examiner) postQuantum() string {
 	return "post-quantum: no ML-DSA"
 }
 
-// random looks for output that no working source produces (see testRandom).
-func (e *examiner) random() {
+// checkRandom looks for output that no working random source produces, as the signing worker does at its start.
+func (e *examiner) checkRandom() {
 	e.begin("random source", "C_GenerateRandom")
 	const n = 32
 	var last []byte
 	for range 3 {
 		b, err := e.m.GenerateRandom(e.tok.Session, n)
-		if rv, is := token.ReturnCode(err); is && (rv == pkcs11.CKR_RANDOM_NO_RNG || rv == pkcs11.CKR_FUNCTION_NOT_SUPPORTED) {
+		if rv, _ := token.ReturnCode(err); rv == pkcs11.CKR_RANDOM_NO_RNG || rv == pkcs11.CKR_FUNCTION_NOT_SUPPORTED {
 			e.ok("the token does not expose it")
 			return
 		}
@@ -554,7 +578,8 @@ func (e *examiner) random() {
 			return
 		}
 
-		if len(b) != n || bytes.Count(b, b[:1]) > n/4 || bytes.Equal(b, last) {
+		implausible := len(b) != n || bytes.Count(b, b[:1]) > n/4
+		if implausible || bytes.Equal(b, last) {
 			e.fail("RANDOM_REPEATS", "the random source of the HSM is broken; keys generated on it are not secret",
 				"take the HSM out of service: chancery hsm fence MEMBER; then ask the vendor, and replace the keys that "+
 					"were generated on it", "C_GenerateRandom repeats itself")
@@ -566,8 +591,8 @@ func (e *examiner) random() {
 	e.ok("no repetition")
 }
 
-// keys looks for the enrolled keys as a worker would, or lists what has our labels.
-func (e *examiner) keys() {
+// checkKeys checks the enrolled keys as a worker would. For a token that is not enrolled, it lists the keys with our labels.
+func (e *examiner) checkKeys() {
 	if !e.req.Enrolled {
 		e.listOurKeys()
 		return
@@ -578,11 +603,11 @@ func (e *examiner) keys() {
 
 	for _, k := range e.req.Keys {
 		e.begin("key "+k.Name, "C_FindObjects")
-		e.key(k)
+		e.checkKey(k)
 	}
 }
 
-func (e *examiner) key(k protocol.NamedKey) {
+func (e *examiner) checkKey(k protocol.NamedKey) {
 	repair := "chancery key repair " + protocol.ShellWord(k.Name) + " --hsm MEMBER"
 	pub, alg, err := keyalg.ParseSPKI(k.Pin.SPKI, k.Pin.Algorithm)
 	if err != nil {
@@ -591,7 +616,8 @@ func (e *examiner) key(k protocol.NamedKey) {
 	}
 
 	h, err := e.tok.FindPrivate(k.Pin)
-	if errors.Is(err, protocol.ErrAbsent) && keyalg.IsMLDSA(alg.Name) && !e.tok.Profile.Has(alg.Name) {
+	unsupported := keyalg.IsMLDSA(alg.Name) && !e.tok.Profile.Has(alg.Name)
+	if errors.Is(err, protocol.ErrAbsent) && unsupported {
 		e.fail(protocol.KeyUnsupported, "the module or the firmware was replaced by one without "+alg.Name, "chancery hsm qualify",
 			"the device has no %s keys", alg.Name)
 		return
@@ -601,6 +627,7 @@ func (e *examiner) key(k protocol.NamedKey) {
 		return
 	}
 
+	// An error that is neither absence nor a return code means that several objects match.
 	if _, is := token.ReturnCode(err); is && !e.check(err) {
 		return
 	}
@@ -610,7 +637,7 @@ func (e *examiner) key(k protocol.NamedKey) {
 		return
 	}
 
-	e.begin(e.now.Step, "C_GetAttributeValue")
+	e.begin(e.announced.Step, "C_GetAttributeValue")
 	if err := e.tok.CheckPublicKey(h, k.Pin, pub); err != nil {
 		if _, is := token.ReturnCode(err); is {
 			e.check(err)
@@ -653,11 +680,11 @@ func (e *examiner) listOurKeys() {
 	e.begin("keys", "C_FindObjects")
 	var hs []pkcs11.ObjectHandle
 	for _, class := range []uint{pkcs11.CKO_PRIVATE_KEY, pkcs11.CKO_SECRET_KEY} {
-		of, err := e.tok.FindAll([]*pkcs11.Attribute{token.Attr(pkcs11.CKA_CLASS, class)})
+		found, err := e.tok.FindAll([]*pkcs11.Attribute{token.Attr(pkcs11.CKA_CLASS, class)})
 		if !e.check(err) {
 			return
 		}
-		hs = append(hs, of...)
+		hs = append(hs, found...)
 	}
 
 	var labels []string
@@ -675,8 +702,9 @@ func (e *examiner) listOurKeys() {
 	e.ok("%d private and secret keys, %d of them ours: %s", len(hs), len(labels), strings.Join(labels, ", "))
 }
 
-// signature signs with a throwaway key: keys of the cluster sign only where it is counted (P1), and nobody counts here.
-func (e *examiner) signature() {
+// checkSignature signs with a throwaway key. It cannot use a key of the cluster, because every use of one must be recorded
+// (promise P1), and this process records nothing.
+func (e *examiner) checkSignature() {
 	e.begin("signature", "C_GenerateKeyPair", true)
 	alg, err := keyalg.ByName(keyalg.Probe)
 	if !e.check(err) {

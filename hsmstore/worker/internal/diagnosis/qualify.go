@@ -19,8 +19,8 @@ import (
 	"chancery/hsmstore/worker/internal/token"
 )
 
-// The part of the doctor's child that finds out what an unknown HSM can do. It creates only session objects, which are
-// destroyed at once, and end with the process whatever happens. Only on a device that has none are they token objects.
+// A qualification finds out what an unknown HSM can do, and which protections it enforces. It uses throwaway keys, and destroys
+// each at once. They are session objects, which also end with a crash, unless the device has none.
 
 // qualifier continues where the doctor ends: the user is logged in.
 type qualifier struct {
@@ -40,9 +40,12 @@ func (q *qualifier) run() {
 	}
 
 	q.mechanismFacts()
-	for _, section := range []func(){q.algorithms, q.attributes, q.sessions, q.rates, q.behaviour} {
+
+	// The facts are sent after each section, so that a module's crash loses only the current one. testInvalidCalls comes last,
+	// because it closes all sessions.
+	for _, section := range []func(){q.testAlgorithms, q.testProtections, q.countSessions, q.measureSpeed, q.testInvalidCalls} {
 		section()
-		q.send(protocol.OpFacts, q.facts) // send now, so that a later crash loses nothing
+		q.send(protocol.OpFacts, q.facts)
 	}
 
 	q.begin("throw-away objects", "C_CloseAllSessions")
@@ -76,8 +79,8 @@ func (q *qualifier) mechanismFacts() {
 	add("CKM_RSA_AES_KEY_WRAP", protocol.MechRSAAESKeyWrap)
 }
 
-// algorithms generates a key of each kind and signs with it.
-func (q *qualifier) algorithms() {
+// testAlgorithms generates a key of each algorithm and signs with it.
+func (q *qualifier) testAlgorithms() {
 	names := append(keyalg.Names(), keyalg.HMAC256)
 	if len(q.req.Algorithms) > 0 {
 		names = append(q.req.Algorithms, keyalg.Probe, keyalg.HMAC256)
@@ -99,12 +102,12 @@ func (q *qualifier) algorithms() {
 			q.begin("algorithm "+alg.Name, "C_GenerateKeyPair", true)
 		}
 
-		q.algorithm(alg)
+		q.testAlgorithm(alg)
 		q.send(protocol.OpFacts, q.facts) // the next one may crash the module
 	}
 }
 
-func (q *qualifier) algorithm(alg *keyalg.Algorithm) {
+func (q *qualifier) testAlgorithm(alg *keyalg.Algorithm) {
 	text := make([]byte, 64)
 	rand.Read(text)
 	f := protocol.AlgorithmFacts{Name: alg.Name}
@@ -113,7 +116,7 @@ func (q *qualifier) algorithm(alg *keyalg.Algorithm) {
 	p, err := q.tok.ThrowAwayKey(alg, keyops.SimplePrivate(token.Attr(pkcs11.CKA_EXTRACTABLE, false)))
 	f.Generate = time.Since(began)
 	if err == nil {
-		q.begin(q.now.Step, "C_Sign")
+		q.begin(q.announced.Step, "C_Sign")
 		began = time.Now()
 		f.OK, err = q.tok.SignsWith(p.Private, alg, p.Key, text)
 		f.Sign = time.Since(began)
@@ -122,9 +125,11 @@ func (q *qualifier) algorithm(alg *keyalg.Algorithm) {
 
 	switch {
 	case err != nil:
-		f.Call, f.Detail = q.now.Call, explainError(err)
+		f.Call = q.announced.Call
+		f.Detail = explainError(err)
 	case !f.OK:
-		f.Call, f.Detail = q.now.Call, "the signature does not verify with the public key"
+		f.Call = q.announced.Call
+		f.Detail = "the signature does not verify with the public key"
 	}
 
 	q.facts.Algorithms = append(q.facts.Algorithms, f)
@@ -145,30 +150,32 @@ func (q *qualifier) record(name string, honoured bool, format string, args ...an
 		protocol.Check{Name: name, Known: true, Honoured: honoured, Detail: fmt.Sprintf(format, args...)})
 }
 
-func (q *qualifier) unknown(name string, format string, args ...any) {
+// recordUntested records that a protection could not be tested.
+func (q *qualifier) recordUntested(name string, format string, args ...any) {
 	q.facts.Checks = append(q.facts.Checks, protocol.Check{Name: name, Detail: fmt.Sprintf(format, args...)})
 }
 
-// attributes tests what protects our keys (compare Clulow 2003; Bortolozzo et al. 2010).
-func (q *qualifier) attributes() {
+// testProtections tests the attributes that protect our keys against the holder of the user PIN (compare Clulow 2003; Bortolozzo
+// et al. 2010).
+func (q *qualifier) testProtections() {
 	alg, err := keyalg.ByName(keyalg.Probe)
 	if err != nil {
 		return
 	}
 
-	q.template(protocol.CheckWrapTemplate, alg, true)
-	q.template(protocol.CheckNativeTemplate, alg, false)
-	q.sensitive(alg)
-	q.extractable(alg)
-	q.modifiable(alg)
-	q.copies(alg)
-	q.trusted()
-	q.wrapWithTrusted(alg)
-	q.allowedMechanisms()
+	q.testTemplate(protocol.CheckWrapTemplate, alg, true)
+	q.testTemplate(protocol.CheckNativeTemplate, alg, false)
+	q.testSensitive(alg)
+	q.testExtractable(alg)
+	q.testModifiable(alg)
+	q.testCopies(alg)
+	q.testTrusted()
+	q.testWrapWithTrusted(alg)
+	q.testAllowedMechanisms()
 }
 
-// template generates a key with our template and reads back its attributes.
-func (q *qualifier) template(name string, alg *keyalg.Algorithm, replicable bool) {
+// testTemplate generates a key with our template, and reads back its attributes.
+func (q *qualifier) testTemplate(name string, alg *keyalg.Algorithm, replicable bool) {
 	var id protocol.KeyID
 	rand.Read(id[:])
 	q.begin(name, "C_GenerateKeyPair", true)
@@ -192,8 +199,9 @@ func (q *qualifier) template(name string, alg *keyalg.Algorithm, replicable bool
 		return
 	}
 
+	// The throwaway key is a session object on purpose, so that must not fail the check.
 	if i := slices.Index(lines, "TOKEN=false"); i >= 0 {
-		lines[i] = "TOKEN=true" // a session object, where ours are token objects
+		lines[i] = "TOKEN=true"
 	}
 	if !replicable {
 		without = slices.Compact(slices.Sorted(slices.Values(append(without, q.tok.NotKept(lines)...))))
@@ -206,56 +214,61 @@ func (q *qualifier) template(name string, alg *keyalg.Algorithm, replicable bool
 	q.record(name, true, "%s", strings.Join(append([]string{"as requested"}, protocol.LeftOut(without)...), ", "))
 }
 
-// change tries to set an attribute.
-func (q *qualifier) change(h pkcs11.ObjectHandle, a *pkcs11.Attribute) error {
-	q.begin(q.now.Step, "C_SetAttributeValue")
+// trySet tries to set an attribute.
+func (q *qualifier) trySet(h pkcs11.ObjectHandle, a *pkcs11.Attribute) error {
+	q.begin(q.announced.Step, "C_SetAttributeValue")
 	return q.tok.Module.SetAttributeValue(q.tok.Session, h, []*pkcs11.Attribute{a})
 }
 
 // isSet reads one boolean attribute.
 func (q *qualifier) isSet(h pkcs11.ObjectHandle, t uint) (set, known bool) {
 	as, err := q.tok.Module.GetAttributeValue(q.tok.Session, h, []*pkcs11.Attribute{token.Attr(t, nil)})
-	if err != nil || len(as) != 1 {
+	if readable := err == nil && len(as) == 1; !readable {
 		return false, false
 	}
 	return bytes.Equal(as[0].Value, []byte{1}), true
 }
 
-// sensitive tries to read a private key, before and after clearing SENSITIVE.
-func (q *qualifier) sensitive(alg *keyalg.Algorithm) {
+// testSensitive tries to read a private key, before and after trying to clear SENSITIVE.
+func (q *qualifier) testSensitive(alg *keyalg.Algorithm) {
 	q.begin(protocol.CheckSensitive, "C_GenerateKeyPair", true)
 	p, err := q.tok.ThrowAwayKey(alg, keyops.SimplePrivate(token.Attr(pkcs11.CKA_EXTRACTABLE, true)))
-	if err != nil { // a token that makes no such key at all
+	if err != nil {
+		// Some tokens generate no extractable keys at all.
 		p, err = q.tok.ThrowAwayKey(alg, keyops.SimplePrivate())
 	}
 	if err != nil {
-		q.unknown(protocol.CheckSensitive, "no key to test with: %s", explainError(err))
+		q.recordUntested(protocol.CheckSensitive, "no key to test with: %s", explainError(err))
 		return
 	}
 	defer p.Destroy(q.tok)
 
 	read := func() bool {
-		q.begin(q.now.Step, "C_GetAttributeValue")
+		q.begin(q.announced.Step, "C_GetAttributeValue")
 		as, err := q.tok.Module.GetAttributeValue(q.tok.Session, p.Private, []*pkcs11.Attribute{token.Attr(pkcs11.CKA_VALUE, nil)})
-		return err == nil && len(as) == 1 && len(as[0].Value) > 0
+		if err != nil {
+			return false
+		}
+		return len(as) == 1 && len(as[0].Value) > 0
 	}
 
 	q.record(protocol.CheckSensitive, !read(), "reading CKA_VALUE of a sensitive key")
 	q.begin(protocol.CheckSticky, "C_SetAttributeValue")
-	err = q.change(p.Private, token.Attr(pkcs11.CKA_SENSITIVE, false))
+	err = q.trySet(p.Private, token.Attr(pkcs11.CKA_SENSITIVE, false))
 	set, known := q.isSet(p.Private, pkcs11.CKA_SENSITIVE)
-	switch readable := read(); {
-	case !readable && known && !set && q.cannotWrap(p.Private):
+	cleared := known && !set
+	protected := !read()
+	if protected && cleared && q.cannotWrap(p.Private) {
 		q.record(protocol.CheckSticky, true, "clearing CKA_SENSITIVE: %s, but the key can still neither be read nor wrapped", outcome(err))
-	default:
-		q.record(protocol.CheckSticky, !readable && (!known || set), "clearing CKA_SENSITIVE: %s", outcome(err))
+		return
 	}
+	q.record(protocol.CheckSticky, protected && !cleared, "clearing CKA_SENSITIVE: %s", outcome(err))
 }
 
 // cannotWrap reports whether the module cannot export any key. A TPM lets its attributes be changed, but they are only values
 // in a database: the key is in the chip.
 func (q *qualifier) cannotWrap(h pkcs11.ObjectHandle) bool {
-	q.begin(q.now.Step, "C_WrapKey")
+	q.begin(q.announced.Step, "C_WrapKey")
 	_, err := q.tok.Module.WrapKey(q.tok.Session, token.Mechanism(protocol.MechAESKeyWrap, nil), h, h)
 	return errors.Is(err, pkcs11.Error(pkcs11.CKR_FUNCTION_NOT_SUPPORTED))
 }
@@ -268,11 +281,12 @@ func outcome(err error) string {
 	return "refused by " + explainError(err)
 }
 
-func (q *qualifier) extractable(alg *keyalg.Algorithm) {
+// testExtractable tries to wrap a key that is not extractable, and then to make it extractable.
+func (q *qualifier) testExtractable(alg *keyalg.Algorithm) {
 	q.begin(protocol.CheckExtractable, "C_GenerateKeyPair", true)
 	p, err := q.tok.ThrowAwayKey(alg, keyops.SimplePrivate(token.Attr(pkcs11.CKA_EXTRACTABLE, false)))
 	if err != nil {
-		q.unknown(protocol.CheckExtractable, "no key to test with: %s", explainError(err))
+		q.recordUntested(protocol.CheckExtractable, "no key to test with: %s", explainError(err))
 		return
 	}
 	defer p.Destroy(q.tok)
@@ -287,16 +301,17 @@ func (q *qualifier) extractable(alg *keyalg.Algorithm) {
 	}
 
 	q.begin(protocol.CheckExtractable, "C_SetAttributeValue")
-	err = q.change(p.Private, token.Attr(pkcs11.CKA_EXTRACTABLE, true))
+	err = q.trySet(p.Private, token.Attr(pkcs11.CKA_EXTRACTABLE, true))
 	set, known := q.isSet(p.Private, pkcs11.CKA_EXTRACTABLE)
-	if known && set && q.cannotWrap(p.Private) {
+	if changed := known && set; changed && q.cannotWrap(p.Private) {
 		q.record(protocol.CheckExtractable, true, "making a key extractable later: %s, but the module still wraps no keys", outcome(err))
 		return
 	}
 	q.record(protocol.CheckExtractable, known && !set, "making a key extractable later: %s", outcome(err))
 }
 
-func (q *qualifier) modifiable(alg *keyalg.Algorithm) {
+// testModifiable tries to change the label of a key that is not modifiable. The label is what binds a key to its purpose.
+func (q *qualifier) testModifiable(alg *keyalg.Algorithm) {
 	q.begin(protocol.CheckModifiable, "C_GenerateKeyPair", true)
 	p, err := q.tok.ThrowAwayKey(alg,
 		keyops.SimplePrivate(token.Attr(pkcs11.CKA_LABEL, "before"), token.Attr(pkcs11.CKA_MODIFIABLE, false)))
@@ -306,20 +321,21 @@ func (q *qualifier) modifiable(alg *keyalg.Algorithm) {
 	}
 	defer p.Destroy(q.tok)
 
-	err = q.change(p.Private, token.Attr(pkcs11.CKA_LABEL, "after"))
+	err = q.trySet(p.Private, token.Attr(pkcs11.CKA_LABEL, "after"))
 	v, rerr := q.tok.Attributes(p.Private, pkcs11.CKA_LABEL)
-	q.record(protocol.CheckModifiable, err != nil && rerr == nil && string(v[pkcs11.CKA_LABEL]) != "after",
+	unchanged := rerr == nil && string(v[pkcs11.CKA_LABEL]) != "after"
+	q.record(protocol.CheckModifiable, err != nil && unchanged,
 		"changing the label of a key that cannot be changed: %s", outcome(err))
 }
 
-// copies tries to get a weaker copy of a key that may not leave (PKCS#11 v2.40 §5.7,
-// C_CopyObject). A module without that function is safe.
-func (q *qualifier) copies(alg *keyalg.Algorithm) {
+// testCopies tries to get a weaker copy of a key that may not leave (PKCS#11 v2.40 §5.7, C_CopyObject). A module without that
+// function is safe.
+func (q *qualifier) testCopies(alg *keyalg.Algorithm) {
 	q.begin(protocol.CheckCopy, "C_GenerateKeyPair", true)
 	p, err := q.tok.ThrowAwayKey(alg,
 		keyops.SimplePrivate(token.Attr(pkcs11.CKA_EXTRACTABLE, false), token.Attr(pkcs11.CKA_WRAP_WITH_TRUSTED, true)))
 	if err != nil {
-		q.unknown(protocol.CheckCopy, "no key to test with: %s", explainError(err))
+		q.recordUntested(protocol.CheckCopy, "no key to test with: %s", explainError(err))
 		return
 	}
 	defer p.Destroy(q.tok)
@@ -343,6 +359,7 @@ func (q *qualifier) copies(alg *keyalg.Algorithm) {
 		q.begin(protocol.CheckCopy, "C_DestroyObject")
 		_ = q.tok.Module.DestroyObject(q.tok.Session, h)
 
+		// A copy whose attribute cannot be read counts as weaker.
 		if !known || set == a.weak {
 			out := ""
 			if err == nil {
@@ -359,7 +376,7 @@ func (q *qualifier) copies(alg *keyalg.Algorithm) {
 // tryExtract tries to extract a private key with an AES key of the user's own, and returns the mechanism that did it, or the
 // last error.
 func (q *qualifier) tryExtract(h pkcs11.ObjectHandle) (mech uint, err error) {
-	kek, err := q.aes()
+	kek, err := q.newAESKey()
 	if err != nil {
 		return 0, err
 	}
@@ -370,7 +387,7 @@ func (q *qualifier) tryExtract(h pkcs11.ObjectHandle) (mech uint, err error) {
 		if !slices.Contains(q.mechs, w.mech) {
 			continue
 		}
-		q.begin(q.now.Step, "C_WrapKey")
+		q.begin(q.announced.Step, "C_WrapKey")
 		if _, err = q.tok.Module.WrapKey(q.tok.Session, token.Mechanism(w.mech, nil), kek, h); err == nil {
 			return w.mech, nil
 		}
@@ -379,22 +396,23 @@ func (q *qualifier) tryExtract(h pkcs11.ObjectHandle) (mech uint, err error) {
 	return 0, err
 }
 
-// aes generates a wrapping key that nobody has marked trusted.
-func (q *qualifier) aes(more ...*pkcs11.Attribute) (pkcs11.ObjectHandle, error) {
-	q.begin(q.now.Step, "C_GenerateKey")
+// newAESKey generates a wrapping key as the user, with any further attributes.
+func (q *qualifier) newAESKey(more ...*pkcs11.Attribute) (pkcs11.ObjectHandle, error) {
+	q.begin(q.announced.Step, "C_GenerateKey")
 	return q.tok.Module.GenerateKey(q.tok.Session, token.Mechanism(pkcs11.CKM_AES_KEY_GEN, nil), append([]*pkcs11.Attribute{
 		token.Attr(pkcs11.CKA_TOKEN, false), token.Attr(pkcs11.CKA_VALUE_LEN, 32), token.Attr(pkcs11.CKA_WRAP, true),
 		token.Attr(pkcs11.CKA_UNWRAP, true)}, more...))
 }
 
-// trusted checks that only the SO may mark a key trusted (PKCS#11 v2.40 §4.9).
-func (q *qualifier) trusted() {
+// testTrusted checks that only the SO may mark a key as trusted (PKCS#11 v2.40 §4.9). It tries at the key's generation, and
+// afterwards.
+func (q *qualifier) testTrusted() {
 	q.begin(protocol.CheckTrusted, "C_GenerateKey")
-	h, err := q.aes(token.Attr(pkcs11.CKA_TRUSTED, true))
-	made := err
+	h, err := q.newAESKey(token.Attr(pkcs11.CKA_TRUSTED, true))
+	generationErr := err
 	if err != nil {
-		if h, err = q.aes(); err != nil {
-			q.unknown(protocol.CheckTrusted, "no AES key to test with: %s", explainError(err))
+		if h, err = q.newAESKey(); err != nil {
+			q.recordUntested(protocol.CheckTrusted, "no AES key to test with: %s", explainError(err))
 			return
 		}
 	}
@@ -403,7 +421,7 @@ func (q *qualifier) trusted() {
 
 	set, known := q.isSet(h, pkcs11.CKA_TRUSTED)
 	if !set {
-		_ = q.change(h, token.Attr(pkcs11.CKA_TRUSTED, true))
+		_ = q.trySet(h, token.Attr(pkcs11.CKA_TRUSTED, true))
 		set, known = q.isSet(h, pkcs11.CKA_TRUSTED)
 	}
 
@@ -411,12 +429,11 @@ func (q *qualifier) trusted() {
 		q.record(protocol.CheckTrusted, false, "the module does not know CKA_TRUSTED")
 		return
 	}
-	q.record(protocol.CheckTrusted, !set, "the user makes a key trusted: %s", outcome(made))
+	q.record(protocol.CheckTrusted, !set, "the user makes a key trusted: %s", outcome(generationErr))
 }
 
-// wrapWithTrusted checks that an untrusted key cannot wrap a key that requires a trusted one. That it wraps another shows
-// that the refusal is not for a lack of the mechanism.
-func (q *qualifier) wrapWithTrusted(alg *keyalg.Algorithm) {
+// testWrapWithTrusted checks that an untrusted key cannot wrap a key that requires a trusted one.
+func (q *qualifier) testWrapWithTrusted(alg *keyalg.Algorithm) {
 	wraps := func(more ...*pkcs11.Attribute) (uint, error) {
 		q.begin(protocol.CheckWrapTrusted, "C_GenerateKeyPair", true)
 		p, err := q.tok.ThrowAwayKey(alg, keyops.SimplePrivate(more...))
@@ -425,15 +442,17 @@ func (q *qualifier) wrapWithTrusted(alg *keyalg.Algorithm) {
 		}
 		defer p.Destroy(q.tok)
 
-		if set, _ := q.isSet(p.Private, pkcs11.CKA_WRAP_WITH_TRUSTED); set { // the user must not be able to clear the attribute
-			_ = q.change(p.Private, token.Attr(pkcs11.CKA_WRAP_WITH_TRUSTED, false))
+		// An attacker would first try to clear the attribute.
+		if set, _ := q.isSet(p.Private, pkcs11.CKA_WRAP_WITH_TRUSTED); set {
+			_ = q.trySet(p.Private, token.Attr(pkcs11.CKA_WRAP_WITH_TRUSTED, false))
 		}
 
 		return q.tryExtract(p.Private)
 	}
 
+	// A key without the attribute must be wrapped, or a refusal below could just mean that the mechanism is missing.
 	if _, err := wraps(token.Attr(pkcs11.CKA_EXTRACTABLE, true)); err != nil {
-		q.unknown(protocol.CheckWrapTrusted, "no key can be wrapped at all: %s", explainError(err))
+		q.recordUntested(protocol.CheckWrapTrusted, "no key can be wrapped at all: %s", explainError(err))
 		return
 	}
 
@@ -445,8 +464,8 @@ func (q *qualifier) wrapWithTrusted(alg *keyalg.Algorithm) {
 	q.record(protocol.CheckWrapTrusted, true, "wrapping by an untrusted AES key: %s", outcome(err))
 }
 
-// allowedMechanisms checks that a key that is for RSA PKCS #1 only cannot sign with PSS.
-func (q *qualifier) allowedMechanisms() {
+// testAllowedMechanisms checks that a key that is for RSA PKCS #1 only cannot sign with PSS.
+func (q *qualifier) testAllowedMechanisms() {
 	q.begin(protocol.CheckAllowed, "C_GenerateKeyPair", true)
 	pkcs1, err := keyalg.ByName("RSA-2048")
 	if err != nil {
@@ -476,8 +495,8 @@ func (q *qualifier) allowedMechanisms() {
 // maxSessions is how many sessions are opened at most.
 const maxSessions = 256
 
-// sessions opens sessions until the token refuses one.
-func (q *qualifier) sessions() {
+// countSessions opens sessions until the token refuses one.
+func (q *qualifier) countSessions() {
 	q.begin("sessions", "C_OpenSession")
 	var open []pkcs11.SessionHandle
 	for len(open) < maxSessions-1 { // one is open all the time
@@ -502,8 +521,8 @@ const (
 	latencyTries = 50
 )
 
-// rates measures signatures of a P-256 key, sequentially and concurrently.
-func (q *qualifier) rates() {
+// measureSpeed measures signatures of a P-256 key, sequentially and concurrently.
+func (q *qualifier) measureSpeed() {
 	q.begin("speed", "C_GenerateKeyPair", true)
 	alg, err := keyalg.ByName(keyalg.Probe)
 	if err != nil {
@@ -531,15 +550,16 @@ func (q *qualifier) rates() {
 	}
 
 	slices.Sort(took)
-	q.facts.Latency, q.facts.LatencyWorst = took[len(took)/2], took[len(took)-1]
+	q.facts.Latency = took[len(took)/2]
+	q.facts.LatencyWorst = took[len(took)-1]
 
 	for _, n := range []int{1, 4, 16} {
-		q.facts.Rates = append(q.facts.Rates, q.rate(n, k, digest))
+		q.facts.Rates = append(q.facts.Rates, q.measureRate(n, k, digest))
 	}
 }
 
-// rate signs in n sessions at the same time.
-func (q *qualifier) rate(n int, k *token.SigningKey, digest []byte) protocol.Rate {
+// measureRate signs in n sessions at the same time.
+func (q *qualifier) measureRate(n int, k *token.SigningKey, digest []byte) protocol.Rate {
 	r := protocol.Rate{Sessions: n}
 	var wg sync.WaitGroup
 	var done, refused atomic.Int64
@@ -569,8 +589,8 @@ func (q *qualifier) rate(n int, k *token.SigningKey, digest []byte) protocol.Rat
 	return r
 }
 
-// behaviour tests how the module handles invalid calls. It closes all sessions.
-func (q *qualifier) behaviour() {
+// testInvalidCalls tests how the module handles wrong handles and closed sessions. It closes all sessions.
+func (q *qualifier) testInvalidCalls() {
 	alg, err := keyalg.ByName(keyalg.Probe)
 	if err != nil {
 		return
@@ -589,19 +609,21 @@ func (q *qualifier) behaviour() {
 	q.begin("wrong session handle", "C_SignInit")
 	p, err := q.tok.ThrowAwayKey(alg, keyops.SimplePrivate())
 	if err != nil {
-		q.unknown(protocol.CheckSession, "no key to test with: %s", explainError(err))
+		q.recordUntested(protocol.CheckSession, "no key to test with: %s", explainError(err))
 		return
 	}
 
 	err = q.m.SignInit(pkcs11.SessionHandle(1<<31-3), token.SignMechanism(alg), p.Private)
 	q.record(protocol.CheckSession, err != nil, "C_SignInit in a session that does not exist: %s", said(err))
-	if q.tok.TokenObjectsOnly { // it would outlast the sessions
+
+	// A token object would outlast the sessions, and could not be destroyed once they are closed.
+	if q.tok.TokenObjectsOnly {
 		p.Destroy(q.tok)
 	}
 
 	q.begin("end of all sessions", "C_CloseAllSessions")
 	if err := q.m.CloseAllSessions(q.slot); err != nil {
-		q.unknown(protocol.CheckCloseAll, "C_CloseAllSessions: %s", said(err))
+		q.recordUntested(protocol.CheckCloseAll, "C_CloseAllSessions: %s", said(err))
 		return
 	}
 

@@ -19,9 +19,9 @@ import (
 // outside the group softhsm, and the module then says no more than CKR_GENERAL_ERROR.
 const defaultSoftHSMConf = "/etc/softhsm/softhsm2.conf"
 
-// hint finds common SoftHSM configuration mistakes, and how to fix them. cause is "" if its configuration is in order, or if
-// the module is not SoftHSM.
-func (e *examiner) hint() (cause, next string) {
+// softHSMHint finds common mistakes in SoftHSM's configuration, and how to fix them. cause is "" if the configuration is in
+// order, or if the module is not SoftHSM.
+func (e *examiner) softHSMHint() (cause, next string) {
 	conf, set := os.LookupEnv("SOFTHSM2_CONF")
 	if !set {
 		if !strings.Contains(filepath.Base(e.req.Module), "softhsm") {
@@ -37,7 +37,7 @@ func (e *examiner) hint() (cause, next string) {
 
 	b, err := os.ReadFile(conf)
 	if err != nil {
-		return fmt.Sprintf("SOFTHSM2_CONF names a file that user %s cannot read: %v", userName(), err), access(conf, err)
+		return fmt.Sprintf("SOFTHSM2_CONF names a file that user %s cannot read: %v", userName(), err), accessAdvice(conf, err)
 	}
 
 	for line := range strings.Lines(string(b)) {
@@ -47,7 +47,8 @@ func (e *examiner) hint() (cause, next string) {
 			continue
 		}
 		if _, err := os.ReadDir(dir); err != nil {
-			return fmt.Sprintf("the token folder that %s names cannot be read by user %s: %v", conf, userName(), err), access(dir, err)
+			cause := fmt.Sprintf("the token folder that %s names cannot be read by user %s: %v", conf, userName(), err)
+			return cause, accessAdvice(dir, err)
 		}
 
 		if st, err := os.Stat(dir); err == nil {
@@ -61,13 +62,14 @@ func (e *examiner) hint() (cause, next string) {
 	return "", ""
 }
 
-// access says how this user can get access to a path that it could not read.
-func access(path string, err error) string {
+// accessAdvice says how this user can get access to a path that it could not read.
+func accessAdvice(path string, err error) string {
 	if !errors.Is(err, fs.ErrPermission) {
 		return "restore what is missing, or correct the path in the settings: ls -ld " + protocol.ShellWord(path)
 	}
 
-	closed := path // or the folder above it that this user cannot enter
+	// What keeps this user out is the path itself, or a folder above it that cannot be entered.
+	closed := path
 	for closed != "/" {
 		if _, err := os.Stat(closed); err == nil {
 			break
@@ -75,6 +77,7 @@ func access(path string, err error) string {
 		closed = filepath.Dir(closed)
 	}
 
+	// If a group other than root's may read it, joining that group is the cure.
 	if st, err := os.Stat(closed); err == nil && st.Mode().Perm()&0o040 != 0 {
 		if sys, ok := st.Sys().(*syscall.Stat_t); ok && sys.Gid != 0 {
 			if g, err := user.LookupGroupId(strconv.Itoa(int(sys.Gid))); err == nil {

@@ -28,7 +28,7 @@ func BackupKEKLabel(keyType uint) string {
 	return protocol.BackupLabel + "EC"
 }
 
-// backupKEKTemplate is KEKTemplate as an object of the token.
+// backupKEKTemplate is [KEKTemplate] for a token object, which outlasts the session.
 func backupKEKTemplate(keyType uint, id []byte) (t []*pkcs11.Attribute, free func()) {
 	base, free := KEKTemplate(keyType)
 	t = []*pkcs11.Attribute{
@@ -44,7 +44,8 @@ func backupKEKTemplate(keyType uint, id []byte) (t []*pkcs11.Attribute, free fun
 	return t, free
 }
 
-// NewBackupKEK generates a KEK; the user is logged in.
+// NewBackupKEK generates a KEK and checks its attributes; the user is logged in. If the key was generated, h is set even with an
+// error.
 func (t *Token) NewBackupKEK(keyType uint) (k protocol.BackupKEK, h pkcs11.ObjectHandle, err error) {
 	k = protocol.BackupKEK{KeyType: keyType, CKAID: make([]byte, len(protocol.KeyID{}))}
 	rand.Read(k.CKAID)
@@ -63,7 +64,7 @@ func (t *Token) NewBackupKEK(keyType uint) (k protocol.BackupKEK, h pkcs11.Objec
 	return k, h, checkKEK(t, h, k)
 }
 
-// FindKEK finds the KEK of a backup and checks it against what it must be.
+// FindKEK finds the KEK of a backup, and checks that it has not been replaced.
 func (t *Token) FindKEK(k protocol.BackupKEK) (pkcs11.ObjectHandle, error) {
 	h, err := t.FindOne([]*pkcs11.Attribute{token.Attr(pkcs11.CKA_CLASS, pkcs11.CKO_SECRET_KEY), token.Attr(pkcs11.CKA_ID, k.CKAID)},
 		fmt.Sprintf("CKA_ID %x, the KEK of a backup", k.CKAID))
@@ -76,8 +77,8 @@ func (t *Token) FindKEK(k protocol.BackupKEK) (pkcs11.ObjectHandle, error) {
 	return h, nil
 }
 
-// checkKEK checks a KEK against what makes it safe. Its unwrap template shows only by
-// what it refuses.
+// checkKEK checks a KEK's label and check value, and the attributes that keep it from being read or used to decrypt. Its unwrap
+// template is not read; [Token.UnenforcedAttributes] tests that by what it refuses.
 func checkKEK(t *Token, h pkcs11.ObjectHandle, k protocol.BackupKEK) error {
 	v, err := t.Attributes(h, pkcs11.CKA_LABEL, pkcs11.CKA_CHECK_VALUE, pkcs11.CKA_TOKEN, pkcs11.CKA_PRIVATE, pkcs11.CKA_SENSITIVE,
 		pkcs11.CKA_ALWAYS_SENSITIVE, pkcs11.CKA_LOCAL,
@@ -93,6 +94,7 @@ func checkKEK(t *Token, h pkcs11.ObjectHandle, k protocol.BackupKEK) error {
 		return fmt.Errorf("its check value is %x, not %x", v[pkcs11.CKA_CHECK_VALUE], k.KCV)
 	}
 
+	// LOCAL and ALWAYS_SENSITIVE show that the token generated the key, so that nobody knows its value.
 	for what, want := range map[string][]uint{
 		"true": {pkcs11.CKA_TOKEN, pkcs11.CKA_PRIVATE, pkcs11.CKA_SENSITIVE, pkcs11.CKA_ALWAYS_SENSITIVE, pkcs11.CKA_LOCAL,
 			pkcs11.CKA_WRAP_WITH_TRUSTED, pkcs11.CKA_UNWRAP},

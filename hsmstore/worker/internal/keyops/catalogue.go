@@ -16,7 +16,8 @@ import (
 // throwAwayPrefix begins the labels of throwaway keys that must differ from each other.
 const throwAwayPrefix = "throw-away-"
 
-// newPair is C_GenerateKeyPair, in the terms that the module understands.
+// newPair calls C_GenerateKeyPair, with the templates translated for a module that needs it. It returns the module's error
+// unchanged.
 func (t *Token) newPair(alg *keyalg.Algorithm, params []*pkcs11.Attribute, k Templates) (p *Pair, err error) {
 	mech, _ := GenerationMechanism(alg)
 	k.Public = slices.Concat(params, k.Public)
@@ -27,7 +28,7 @@ func (t *Token) newPair(alg *keyalg.Algorithm, params []*pkcs11.Attribute, k Tem
 		}
 	}
 
-	if err := t.makeRoom(); err != nil {
+	if err := t.restartIfFull(); err != nil {
 		return nil, err
 	}
 
@@ -36,7 +37,8 @@ func (t *Token) newPair(alg *keyalg.Algorithm, params []*pkcs11.Attribute, k Tem
 	return p, err
 }
 
-// fromCatalogue translates templates for a module that takes only a label and a kind of key. It refuses as a module would.
+// fromCatalogue translates templates for a module that takes only a label and a kind of key. What such a module cannot do is
+// refused with the return code that another module would give, so that callers need no special case.
 func fromCatalogue(c *device.Catalogue, alg *keyalg.Algorithm, k Templates) (Templates, error) {
 	kind, ok := c.Algorithms[alg.Name]
 	if !ok {
@@ -54,16 +56,17 @@ func fromCatalogue(c *device.Catalogue, alg *keyalg.Algorithm, k Templates) (Tem
 	label := string(v[pkcs11.CKA_LABEL])
 	if purpose, name, ours := protocol.ParseLabel(label); ours {
 		label = device.PackLabel(purpose, name, v[pkcs11.CKA_ID])
-	} else if !strings.HasPrefix(label, throwAwayPrefix) { // a label can be used only once there
+	} else if !strings.HasPrefix(label, throwAwayPrefix) {
+		// Such a module accepts each label only once.
 		label = throwAwayPrefix + rand.Text()
 	}
 
 	return Templates{Private: []*pkcs11.Attribute{token.Attr(pkcs11.CKA_LABEL, label), token.Attr(c.Attribute, kind)}}, nil
 }
 
-// NotKept names the protections that a new non-extractable key was asked to have and lacks, as far as it can do without them.
-// The worker's journal binds a key that can be modified. A module with a catalogue ignores the PIN, and its service controls
-// access to keys, so they are not CKA_PRIVATE there.
+// NotKept names the protections that a new non-extractable key was asked to have, lacks, and can do without. It can do without
+// MODIFIABLE=false, because the token's account then records what the key is for. It can do without PRIVATE in a module with a
+// catalogue, which ignores the PIN and leaves access control to its service.
 func (t *Token) NotKept(snapshot []string) (out []string) {
 	if slices.Contains(snapshot, protocol.Modifiable) {
 		out = append(out, "MODIFIABLE")

@@ -19,6 +19,7 @@ func (t *Token) DestroyKey(q protocol.DestroyKey) error {
 		return err
 	}
 
+	// All objects are checked before any is destroyed. The public object is often the only one that shows which key this is.
 	var doomed []pkcs11.ObjectHandle
 	for _, class := range []uint{token.PinnedClass(q.Pin), pkcs11.CKO_PUBLIC_KEY} {
 		template, what := token.SearchTemplate(q.Pin, class)
@@ -42,7 +43,8 @@ func (t *Token) DestroyKey(q protocol.DestroyKey) error {
 	for i, h := range doomed {
 		err := t.Module.DestroyObject(t.Session, h)
 		// Where the public key is only a view of the private one, it has gone with that.
-		if gone := i > 0 && errors.Is(err, pkcs11.Error(pkcs11.CKR_OBJECT_HANDLE_INVALID)); err != nil && !gone {
+		gone := i > 0 && errors.Is(err, pkcs11.Error(pkcs11.CKR_OBJECT_HANDLE_INVALID))
+		if err != nil && !gone {
 			return token.Classify("C_DestroyObject", err)
 		}
 	}
@@ -50,7 +52,8 @@ func (t *Token) DestroyKey(q protocol.DestroyKey) error {
 	return nil
 }
 
-// checkIsKey makes sure that an object belongs to a key.
+// checkIsKey compares an object with the key that is to be destroyed: its label, unless the key was adopted, and its public half
+// or check value, if that can be read.
 func checkIsKey(t *Token, h pkcs11.ObjectHandle, q protocol.DestroyKey, want crypto.PublicKey) error {
 	v, err := t.Attributes(h, pkcs11.CKA_LABEL)
 	if err != nil {
@@ -67,7 +70,7 @@ func checkIsKey(t *Token, h pkcs11.ObjectHandle, q protocol.DestroyKey, want cry
 
 	got, err := t.PublicOf(h, alg)
 	if err != nil {
-		return nil // EC private keys do not show theirs
+		return nil // EC private keys do not show their public half
 	}
 	if k, ok := got.(interface{ Equal(crypto.PublicKey) bool }); !ok || !k.Equal(want) {
 		return errors.New("its public key belongs to another key")

@@ -17,19 +17,20 @@ import (
 )
 
 // Devices differ in what a template may say, whatever the standard allows. There is no list of vendors here: the ceremony
-// process asks the device for a key with every protection, and continues to the next form when that is refused. What a form
-// leaves out is recorded with the key, and the worker enforces it in the device's place: see package signer.
+// process asks the device for a key with every protection, and tries the next, leaner form when that is refused. What a form
+// leaves out is recorded with the key, and the signing worker enforces it in the device's place.
 
-// form is what the templates of a key leave out.
+// form lists the attributes that are left out of a key's private and public templates.
 type form struct{ private, public []uint }
 
-// The public half protects nothing: the private half neither decrypts nor unwraps.
+// publicUses are the attributes that a form may leave out of a public key. They protect nothing, because the private half neither
+// decrypts nor unwraps.
 var publicUses = []uint{
 	pkcs11.CKA_PRIVATE, pkcs11.CKA_VERIFY, pkcs11.CKA_ENCRYPT, pkcs11.CKA_WRAP, pkcs11.CKA_SUBJECT, pkcs11.CKA_MODIFIABLE,
 }
 
-// forms go from the strictest to the leanest. Whatever they leave out, a private key is read back before it counts:
-// CheckSnapshot requires it to be sensitive, unable to leave (or only to a trusted key), and unable to decrypt, unwrap or
+// forms go from the strictest to the leanest. Whatever they leave out, the private key's attributes are read back before it is
+// used: [CheckSnapshot] requires it to be sensitive, unable to leave except to a trusted key, and unable to decrypt, unwrap or
 // derive.
 var forms = []form{
 	{}, // SoftHSM, Kryoptic, openCryptoki, p11-kit
@@ -57,16 +58,16 @@ var forms = []form{
 		public: publicUses,
 	},
 	// The least that can be asked, with and without the CKA_PRIVATE=false that nShield requires of public keys.
-	{private: slices.Sorted(maps.Keys(optional)), public: publicUses[1:]},
-	{private: slices.Sorted(maps.Keys(optional)), public: publicUses},
+	{private: slices.Sorted(maps.Keys(optionalPrivate)), public: publicUses[1:]},
+	{private: slices.Sorted(maps.Keys(optionalPrivate)), public: publicUses},
 }
 
 // Forms finds the templates that a device accepts.
 type Forms struct {
 	t       *Token
-	form    int  // the first of the ladder that the device accepts, as far as is known
-	probed  bool // see probeForms
-	hasForm bool // there is one that it accepts
+	form    int  // index in the ladder of the first form that the device accepts, as far as is known
+	probed  bool // probeForms has run
+	hasForm bool // it found a form that the device accepts
 }
 
 // Forms returns the token's Forms.
@@ -77,9 +78,10 @@ func (t *Token) Forms() *Forms {
 
 func (fs *Forms) current() form { return fs.ladder()[fs.form] }
 
-// ladder returns the forms to try. The one of the device's profile leaves out only what it refuses, so it follows the strict one.
+// ladder returns the forms to try, in order. The form of the device's profile leaves out only what the device is known to refuse,
+// so it comes right after the strict one.
 func (fs *Forms) ladder() []form {
-	own := form{typesOf(optional, fs.t.Profile.RefusesPrivate), typesOf(optionalPublic, fs.t.Profile.RefusesPublic)}
+	own := form{typesOf(optionalPrivate, fs.t.Profile.RefusesPrivate), typesOf(optionalPublic, fs.t.Profile.RefusesPublic)}
 	if len(own.private)+len(own.public) == 0 {
 		return forms
 	}
@@ -101,8 +103,8 @@ var optionalPublic = map[uint]string{
 	pkcs11.CKA_SUBJECT: "SUBJECT", pkcs11.CKA_MODIFIABLE: "MODIFIABLE",
 }
 
-// optional names the attributes that a form may leave out of a private key.
-var optional = map[uint]string{
+// optionalPrivate names the attributes that a form may leave out of a private key.
+var optionalPrivate = map[uint]string{
 	pkcs11.CKA_ALLOWED_MECHANISMS: "ALLOWED_MECHANISMS",
 	pkcs11.CKA_SIGN_RECOVER:       "SIGN_RECOVER",
 	pkcs11.CKA_SUBJECT:            "SUBJECT",
@@ -112,7 +114,7 @@ var optional = map[uint]string{
 	pkcs11.CKA_MODIFIABLE:         "MODIFIABLE",
 }
 
-// Templates are those of a key; an AES key, and one that is unwrapped, has no public one.
+// Templates are the templates of a key's two objects. A secret key, and a key that is unwrapped, have no public one.
 type Templates struct{ Private, Public []*pkcs11.Attribute }
 
 // StrictTemplates ask for every protection.
@@ -125,7 +127,7 @@ func StrictTemplates(o protocol.KeyObject, alg *keyalg.Algorithm) Templates {
 func (f form) apply(strict Templates) (lean Templates, without []string) {
 	for _, a := range strict.Private {
 		if slices.Contains(f.private, a.Type) {
-			without = append(without, cmp.Or(optional[a.Type], token.AttributeNames[a.Type]))
+			without = append(without, cmp.Or(optionalPrivate[a.Type], token.AttributeNames[a.Type]))
 		} else {
 			lean.Private = append(lean.Private, a)
 		}
@@ -141,8 +143,7 @@ func (f form) apply(strict Templates) (lean Templates, without []string) {
 	return lean, without
 }
 
-// extractable reports whether a template is that of a key that may be copied by wrapping: then what
-// keeps it from untrusted keys is never left out.
+// extractable reports whether the templates are those of a key that may be copied by wrapping.
 func (t Templates) extractable() bool {
 	return slices.ContainsFunc(t.Private, func(a *pkcs11.Attribute) bool {
 		return a.Type == pkcs11.CKA_EXTRACTABLE && slices.Equal(a.Value, []byte{1})
@@ -156,6 +157,7 @@ var cipherUses = []uint{pkcs11.CKA_ENCRYPT, pkcs11.CKA_DECRYPT, pkcs11.CKA_WRAP,
 // ladderFor returns the forms that are left to try for a key. A secret key has each also without cipherUses, which must still
 // read back as false.
 func (fs *Forms) ladderFor(strict Templates) (out []form) {
+	// Only the template of a secret key mentions CKA_ENCRYPT.
 	secret := slices.ContainsFunc(strict.Private, func(a *pkcs11.Attribute) bool { return a.Type == pkcs11.CKA_ENCRYPT })
 	for _, f := range fs.ladder()[fs.form:] {
 		out = append(out, f)
@@ -179,20 +181,27 @@ func RefusesTemplate(err error) bool {
 	return false
 }
 
-// WithStrictestForm creates a key with the strictest form that the device accepts, and says what that leaves out. An error is
-// the device's answer to the strictest one.
-func (fs *Forms) WithStrictestForm(strict Templates, make func(Templates) error) (without []string, err error) {
+// WithStrictestForm calls create with each form of the templates until the device accepts one, and returns what that form leaves
+// out of the private key. If none works, the error is the device's answer to the strictest.
+func (fs *Forms) WithStrictestForm(strict Templates, create func(Templates) error) (without []string, err error) {
 	tried := map[string]bool{}
 	for _, f := range fs.ladderFor(strict) {
 		lean, without := f.apply(strict)
+
+		// An extractable key is safe only while it can be wrapped by trusted keys alone, and that cannot be changed.
+		dropsWrapProtection := slices.Contains(without, "WRAP_WITH_TRUSTED") || slices.Contains(without, "MODIFIABLE")
+		if strict.extractable() && dropsWrapProtection {
+			continue
+		}
+
+		// Several forms can give the same templates for this key.
 		what := fmt.Sprint(without, len(lean.Public))
-		if tried[what] || strict.extractable() &&
-			(slices.Contains(without, "WRAP_WITH_TRUSTED") || slices.Contains(without, "MODIFIABLE")) {
+		if tried[what] {
 			continue
 		}
 		tried[what] = true
 
-		ferr := make(lean)
+		ferr := create(lean)
 		if ferr == nil {
 			return without, nil
 		}
@@ -200,12 +209,14 @@ func (fs *Forms) WithStrictestForm(strict Templates, make func(Templates) error)
 			err = ferr
 		}
 
+		// Only a refusal of the template leads to a leaner form. Any other failure must not weaken the key.
 		if !RefusesTemplate(ferr) {
 			break
 		}
 	}
 
-	if len(tried) == 0 { // the forms that it accepts leave out what protects a copied key
+	// All forms that the device accepts leave out what protects an extractable key.
+	if len(tried) == 0 {
 		err = errors.New("it accepts no template that allows a key to be copied")
 	}
 
@@ -248,7 +259,7 @@ func (fs *Forms) acceptsForm(f form) bool {
 	return err == nil
 }
 
-// storeThrowAway generates a throwaway key on the token as that of an issuer is generated.
+// storeThrowAway generates a throwaway key as a token object, with the templates of an issuer's key in this form.
 func (fs *Forms) storeThrowAway(f form, label string) (*Pair, protocol.KeyObject, error) {
 	o := protocol.KeyObject{Subject: []byte{0x30, 0}} // an empty Name
 	rand.Read(o.ID[:])

@@ -18,8 +18,7 @@ type Exporter struct {
 	direct bool                // RSA-OAEP alone
 }
 
-// NewExporter marks the recipient's key as trusted; the SO is logged in. A module without CKM_RSA_AES_KEY_WRAP gets the same
-// bytes from an AES key that only wraps, and leaves only to a trusted key.
+// NewExporter imports the recipient's public key as a trusted key; the SO is logged in.
 func NewExporter(t *Token, modulus []byte, mechanism string) (*Exporter, error) {
 	list, err := t.Module.GetMechanismList(t.Slot)
 	if err != nil {
@@ -35,10 +34,13 @@ func NewExporter(t *Token, modulus []byte, mechanism string) (*Exporter, error) 
 		return e, nil
 	}
 
-	if slices.Contains(has, protocol.MechAESKeyWrapKWP) { // 0x210A is RFC 5649 only where 0x210B is missing
+	// CKM_AES_KEY_WRAP_PAD means RFC 5649 only in modules that lack CKM_AES_KEY_WRAP_KWP.
+	if slices.Contains(has, protocol.MechAESKeyWrapKWP) {
 		e.kwp = protocol.MechAESKeyWrapKWP
 	}
 
+	// Without CKM_RSA_AES_KEY_WRAP, the same bytes are made in two steps. The AES key between them can only wrap, and leaves only
+	// to a trusted key.
 	e.aes, err = t.GenerateSecret([]*pkcs11.Attribute{
 		token.Attr(pkcs11.CKA_TOKEN, false), token.Attr(pkcs11.CKA_PRIVATE, false), token.Attr(pkcs11.CKA_SENSITIVE, true),
 		token.Attr(pkcs11.CKA_EXTRACTABLE, true), token.Attr(pkcs11.CKA_WRAP_WITH_TRUSTED, true), token.Attr(pkcs11.CKA_TRUSTED, true),
@@ -54,20 +56,20 @@ func NewExporter(t *Token, modulus []byte, mechanism string) (*Exporter, error) 
 
 // Wrap wraps a key; the user is logged in.
 func (e *Exporter) Wrap(key pkcs11.ObjectHandle, hash protocol.OAEPHash) ([]byte, error) {
-	m, s := e.t.Module, e.t.Session
+	t := e.t
 	if e.direct {
-		return m.WrapKey(s, OAEPMechanism(hash), e.public, key)
+		return t.Module.WrapKey(t.Session, OAEPMechanism(hash), e.public, key)
 	}
 	if e.aes == 0 {
-		return e.t.WrapKey(e.public, key, protocol.Way{Hop: &hash})
+		return t.WrapKey(e.public, key, protocol.Way{Hop: &hash})
 	}
 
-	head, err := m.WrapKey(s, OAEPMechanism(hash), e.public, e.aes)
+	head, err := t.Module.WrapKey(t.Session, OAEPMechanism(hash), e.public, e.aes)
 	if err != nil {
 		return nil, err
 	}
 
-	body, err := m.WrapKey(s, token.Mechanism(e.kwp, nil), e.aes, key)
+	body, err := t.Module.WrapKey(t.Session, token.Mechanism(e.kwp, nil), e.aes, key)
 	return append(head, body...), err
 }
 

@@ -23,14 +23,16 @@ type Token struct {
 
 	forms Forms
 
-	sessionObjects, TokenObjectsOnly bool // throwaway keys were session objects; must be token objects
+	sessionObjects   bool // the device has generated a throwaway key as a session object
+	TokenObjectsOnly bool // it cannot, so throwaway keys must be token objects
 
 	restartPIN string // see MayRestart
-	pairs      int    // requested since the module was initialized
+	pairs      int    // key pairs that were requested since the module was initialized
 }
 
-// GenerationMechanism returns the mechanism that generates keys of an algorithm, with the parameters of its public template:
-// one of them is understood (PKCS#11 §2.1.3, §2.3.5, v3.0 §2.3.5, v3.2 §6.67.4).
+// GenerationMechanism returns the mechanism that generates key pairs of an algorithm, and the attributes that select the curve or
+// size in the public template (PKCS#11 §2.1.3, §2.3.5, v3.0 §2.3.5, v3.2 §6.67.4). Where modules differ in what they understand,
+// params has several alternatives to try.
 func GenerationMechanism(a *keyalg.Algorithm) (mech uint, params [][]*pkcs11.Attribute) {
 	switch a.Scheme {
 	case keyalg.SchemeECDSA:
@@ -48,8 +50,8 @@ func GenerationMechanism(a *keyalg.Algorithm) (mech uint, params [][]*pkcs11.Att
 	}
 }
 
-// GeneratePair generates a key pair of any algorithm. weak: in a module whose attributes an operator has accepted as they
-// are. patiently retries what a lagging node refuses.
+// GeneratePair generates a key pair of any algorithm, and checks what the token has made of it. weak is for a module whose
+// missing protections the operator has accepted. withRetries repeats a read that a lagging node of a vendor's cluster refuses.
 func (t *Token) GeneratePair(
 	o protocol.KeyObject, alg *keyalg.Algorithm, weak bool, withRetries func(func() error) error,
 ) (protocol.CreatedKey, error) {
@@ -58,38 +60,30 @@ func (t *Token) GeneratePair(
 	var err error
 	mech, all := GenerationMechanism(alg)
 	for _, params := range all {
-		make := func(k Templates) (err error) {
+		generate := func(k Templates) (err error) {
 			pair, err = t.newPair(alg, params, k)
 			return err
 		}
+
 		if weak {
+			// The weak templates have no CKA_ALLOWED_MECHANISMS, to which NSS answers CKR_GENERAL_ERROR.
 			err = RetryWrite(func() error {
-				// NSS answers CKR_GENERAL_ERROR to CKA_ALLOWED_MECHANISMS
-				return make(Templates{WeakCopyTemplate(o.ID, o.Label(), nil), WeakPublicTemplate(o.ID, o.Label())})
+				return generate(Templates{WeakCopyTemplate(o.ID, o.Label(), nil), WeakPublicTemplate(o.ID, o.Label())})
 			})
-		} else if without, err = t.Forms().WithStrictestForm(StrictTemplates(o, alg), make); errors.Is(err,
-			pkcs11.Error(pkcs11.CKR_GENERAL_ERROR)) && t.Forms().probeForms() {
-			without, err = t.Forms().WithStrictestForm(StrictTemplates(o, alg), make)
+		} else {
+			// CKR_GENERAL_ERROR may be a refusal of the template or a fault. Throwaway keys find out which.
+			without, err = t.Forms().WithStrictestForm(StrictTemplates(o, alg), generate)
+			if errors.Is(err, pkcs11.Error(pkcs11.CKR_GENERAL_ERROR)) && t.Forms().probeForms() {
+				without, err = t.Forms().WithStrictestForm(StrictTemplates(o, alg), generate)
+			}
 		}
 		if err == nil {
 			break
 		}
 	}
 
-	switch {
-	case errors.Is(err, pkcs11.Error(pkcs11.CKR_MECHANISM_INVALID)):
-		cure := "use P-256, or another member"
-		if alg.Bits > 0 {
-			cure = cmp.Or(t.Vendor.NoRSA, cure)
-		}
-		return protocol.CreatedKey{}, fmt.Errorf("the module cannot generate keys of algorithm %s (mechanism %#x); %s",
-			alg.Name, mech, cure)
-	case err != nil && o.Replicable && t.Forms().probeForms():
-		return protocol.CreatedKey{}, fmt.Errorf(
-			"the device only generates keys that cannot be copied to another HSM (%w); write replication: "+
-				"native for this member in hsm.members", err)
-	case err != nil:
-		return protocol.CreatedKey{}, token.Classify("generating the "+alg.Name+" key pair", err)
+	if err != nil {
+		return protocol.CreatedKey{}, t.explainGenerationFailure(err, o, alg, mech)
 	}
 
 	var created protocol.CreatedKey
@@ -104,7 +98,28 @@ func (t *Token) GeneratePair(
 	return created, nil
 }
 
-// readBack checks what a new pair has become. without is what its template left out.
+// explainGenerationFailure adds the likely cause and cure to a module's refusal to generate a key pair.
+func (t *Token) explainGenerationFailure(err error, o protocol.KeyObject, alg *keyalg.Algorithm, mech uint) error {
+	if errors.Is(err, pkcs11.Error(pkcs11.CKR_MECHANISM_INVALID)) {
+		cure := "use P-256, or another member"
+		if alg.Bits > 0 {
+			cure = cmp.Or(t.Vendor.NoRSA, cure)
+		}
+		return fmt.Errorf("the module cannot generate keys of algorithm %s (mechanism %#x); %s", alg.Name, mech, cure)
+	}
+
+	// probeForms generates keys that are not extractable. If that works, extractability is probably what was refused.
+	if o.Replicable && t.Forms().probeForms() {
+		return fmt.Errorf(
+			"the device only generates keys that cannot be copied to another HSM (%w); write replication: "+
+				"native for this member in hsm.members", err)
+	}
+
+	return token.Classify("generating the "+alg.Name+" key pair", err)
+}
+
+// readBack reads a new pair's public key and attributes, and checks them, because a module may accept a template and ignore it.
+// without is what the template left out.
 func (t *Token) readBack(pair *Pair, o protocol.KeyObject, weak bool, without []string) (protocol.CreatedKey, error) {
 	created := protocol.CreatedKey{ID: o.ID}
 	key, err := t.PublicKey(pair.public)
@@ -126,6 +141,7 @@ func (t *Token) readBack(pair *Pair, o protocol.KeyObject, weak bool, without []
 		return created, err
 	}
 
+	// A key that has lost its issuer name, or whose label can be changed, needs its binding in the token's account.
 	noSubject := len(o.Subject) > 0 && !bytes.Equal(v[pkcs11.CKA_SUBJECT], o.Subject)
 	created.Unbound = noSubject || slices.Contains(created.Attributes, protocol.Modifiable)
 	if weak {
@@ -144,7 +160,8 @@ func (t *Token) readBack(pair *Pair, o protocol.KeyObject, weak bool, without []
 	return created, err
 }
 
-// CheckNames refuses a new key whose CKA_ID or label the device has cut or replaced: it would be taken for a stranger's.
+// CheckNames refuses a new key whose CKA_ID or label the device has cut or replaced, because it would later be taken for a
+// foreign key.
 func CheckNames(o protocol.KeyObject, id, label []byte) error {
 	if !bytes.Equal(id, o.ID[:]) {
 		return device.ShortIDError(len(id))
@@ -157,15 +174,19 @@ func CheckNames(o protocol.KeyObject, id, label []byte) error {
 
 // IsUnbound reports whether a new key's object lacks the issuer's name, or can be changed.
 func (t *Token) IsUnbound(h pkcs11.ObjectHandle, o protocol.KeyObject, snapshot []string) (bool, error) {
-	if slices.Contains(snapshot, protocol.Modifiable) || len(o.Subject) == 0 {
-		return slices.Contains(snapshot, protocol.Modifiable), nil
+	if slices.Contains(snapshot, protocol.Modifiable) {
+		return true, nil
 	}
+	if len(o.Subject) == 0 {
+		return false, nil
+	}
+
 	v, err := t.Attributes(h, pkcs11.CKA_SUBJECT)
 	return !bytes.Equal(v[pkcs11.CKA_SUBJECT], o.Subject), err
 }
 
-// CheckSnapshot trusts no module: the attributes are read back and compared. Of what was given up, only MODIFIABLE and
-// PRIVATE (see [Token.NotKept]) are excused.
+// CheckSnapshot checks that the attributes which were read back from a new key protect it. without is what its template left out;
+// of that, only MODIFIABLE and PRIVATE are excused (see [Token.NotKept]).
 func CheckSnapshot(got []string, extractable bool, without ...string) error {
 	want := []string{
 		"TOKEN=true", "SENSITIVE=true", fmt.Sprintf("EXTRACTABLE=%t", extractable), "SIGN=true", "DECRYPT=false",

@@ -20,10 +20,13 @@ func OAEPMechanism(h protocol.OAEPHash) []*pkcs11.Mechanism {
 // RSAAESMechanism builds CK_RSA_AES_KEY_WRAP_PARAMS {CK_ULONG bits of the AES key; CK_RSA_PKCS_OAEP_PARAMS *}, for which
 // miekg/pkcs11 has no type, on LP64. The inner structure is pinned until free is called.
 func RSAAESMechanism(h protocol.OAEPHash) (mech []*pkcs11.Mechanism, free func()) {
+	// CK_RSA_PKCS_OAEP_PARAMS is the hash, the mask function, the source of the label, and the label's pointer and length.
 	inner := make([]byte, 0, 5*token.ULongSize)
 	for _, n := range []uint64{uint64(h.Mech), uint64(h.MGF), pkcs11.CKZ_DATA_SPECIFIED, 0, 0} {
 		inner = binary.NativeEndian.AppendUint64(inner, n)
 	}
+
+	// The pointer is passed as a plain number, which the garbage collector does not see. So its target is pinned.
 	var pins runtime.Pinner
 	p := unsafe.Pointer(unsafe.SliceData(inner))
 	pins.Pin(p)
@@ -44,24 +47,26 @@ func FindOAEPHash(t *Token, public, private pkcs11.ObjectHandle) (protocol.OAEPH
 	defer t.Module.DestroyObject(t.Session, key)
 
 	for _, h := range protocol.OAEPHashes {
-		blob, werr := t.Module.WrapKey(t.Session, OAEPMechanism(h), public, key)
-		if err = werr; err != nil {
+		var blob []byte
+		if blob, err = t.Module.WrapKey(t.Session, OAEPMechanism(h), public, key); err != nil {
 			continue
 		}
-		back, uerr := t.Module.UnwrapKey(t.Session, OAEPMechanism(h), private, blob, ImportAES())
-		if err = uerr; err != nil {
+
+		var unwrapped pkcs11.ObjectHandle
+		if unwrapped, err = t.Module.UnwrapKey(t.Session, OAEPMechanism(h), private, blob, ImportAES()); err != nil {
 			continue
 		}
-		return h, t.Module.DestroyObject(t.Session, back)
+
+		return h, t.Module.DestroyObject(t.Session, unwrapped)
 	}
 
 	return protocol.OAEPHash{}, protocol.Faultf(protocol.ExitModule, "%w: it does not support RSA-OAEP with SHA-256 or SHA-1: %v",
 		protocol.ErrModule, err)
 }
 
-// ImportTemplates returns the templates of the wrapping pair: session objects of this process; the private half does nothing
-// but unwrap. It has no unwrap template: the sender of the blob had the key anyway, and nobody else reaches the session.
-// Whether the public half is CKA_PRIVATE is left to the device: CloudHSM accepts only true, nShield only false.
+// ImportTemplates returns the templates of an import's wrapping pair. Both are session objects, and the private half can only
+// unwrap. It needs no unwrap template: the sender of the blob had the key anyway, and nobody else can reach the session. Whether
+// the public half is CKA_PRIVATE is left to the device, because CloudHSM accepts only true and nShield only false.
 func ImportTemplates(bits int) (public, private []*pkcs11.Attribute) {
 	public = []*pkcs11.Attribute{
 		token.Attr(pkcs11.CKA_TOKEN, false), token.Attr(pkcs11.CKA_MODULUS_BITS, bits),

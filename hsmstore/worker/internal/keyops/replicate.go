@@ -13,9 +13,9 @@ import (
 	"chancery/hsmstore/worker/internal/token"
 )
 
-// Replication by wrapping, "reverse KEK". The key-encryption key (KEK) is generated at the target under an UNWRAP_TEMPLATE,
-// so that not even the target's own PIN can unwrap a copy with weaker attributes. (Where the source makes the KEK, the
-// target's PIN holder unwraps the KEK without a template and reads the copy.)
+// Keys are replicated by a "reverse KEK". The key-encryption key (KEK) is generated at the target with a CKA_UNWRAP_TEMPLATE, so
+// that not even the holder of the target's PIN can unwrap a copy with weaker attributes. If the source generated the KEK, that
+// person could unwrap the KEK without a template, and then read the copy.
 //
 //	source SO    generates an RSA transport pair, session objects      NewTransport
 //	target SO    imports its public half as TRUSTED                    ImportTransport
@@ -41,9 +41,9 @@ func OAEP() []*pkcs11.Mechanism {
 		pkcs11.NewOAEPParams(pkcs11.CKM_SHA_1, pkcs11.CKG_MGF1_SHA1, pkcs11.CKZ_DATA_SPECIFIED, nil))
 }
 
-// NewTransport generates the transport pair; the SO is logged in.
+// NewTransport generates the source's transport pair; the SO is logged in.
 func (t *Token) NewTransport(bits int) (private pkcs11.ObjectHandle, modulus []byte, err error) {
-	pub, priv, free := transportPair(bits)
+	pub, priv, free := transportTemplates(bits)
 	defer free()
 
 	pubHandle, private, err := t.Module.GenerateKeyPair(t.Session, token.Mechanism(pkcs11.CKM_RSA_PKCS_KEY_PAIR_GEN, nil), pub, priv)
@@ -60,7 +60,7 @@ func (t *Token) NewTransport(bits int) (private pkcs11.ObjectHandle, modulus []b
 
 // NewHop generates the target's transport pair for the one hop; the user is logged in.
 func (t *Token) NewHop(class uint) (private pkcs11.ObjectHandle, modulus []byte, err error) {
-	pub, priv, free := hopPair(hopBits, class)
+	pub, priv, free := hopTemplates(hopBits, class)
 	defer free()
 
 	pubHandle, private, err := t.Module.GenerateKeyPair(t.Session, token.Mechanism(pkcs11.CKM_RSA_PKCS_KEY_PAIR_GEN, nil), pub, priv)
@@ -75,7 +75,7 @@ func (t *Token) NewHop(class uint) (private pkcs11.ObjectHandle, modulus []byte,
 	return private, as[0].Value, nil
 }
 
-// ImportTransport makes the transport key TRUSTED here; the SO is logged in.
+// ImportTransport imports the other side's transport key as a trusted key; the SO is logged in. Nothing proves whose key it is.
 func (t *Token) ImportTransport(modulus []byte) (pkcs11.ObjectHandle, error) {
 	if least := min(hopBits, TransportBits); len(modulus)*8 < least {
 		return 0, fmt.Errorf("transport key of %d bits; at least %d expected", len(modulus)*8, least)
@@ -123,14 +123,14 @@ func (t *Token) NewKEK(transport pkcs11.ObjectHandle, keyType uint, weak bool) (
 
 // ImportKEK unwraps a KEK at the source as a trusted key; the SO is logged in.
 func (t *Token) ImportKEK(transport pkcs11.ObjectHandle, blob []byte) (pkcs11.ObjectHandle, error) {
-	h, err := t.Module.UnwrapKey(t.Session, OAEP(), transport, blob, kekImport())
+	h, err := t.Module.UnwrapKey(t.Session, OAEP(), transport, blob, kekImportTemplate())
 	if err != nil {
 		return 0, token.Classify("unwrapping the KEK", err)
 	}
 	return h, nil
 }
 
-// wrapMechanism returns the source's mechanism with its parameters.
+// wrapMechanism returns the source's mechanism of a way, with its parameters. free must be called after its use.
 func wrapMechanism(w protocol.Way) (mech []*pkcs11.Mechanism, free func()) {
 	if w.Hop != nil {
 		return RSAAESMechanism(*w.Hop)
@@ -145,8 +145,7 @@ func unwrapMechanism(w protocol.Way) (mech []*pkcs11.Mechanism, free func()) {
 	return token.Mechanism(w.Unwrap, nil), func() {}
 }
 
-// WrapKey wraps a private key with a trusted key, the KEK or with one hop the target's
-// transport key; the user is logged in.
+// WrapKey wraps a key with a trusted key, which is the KEK or, with one hop, the target's transport key. The user is logged in.
 func (t *Token) WrapKey(by, key pkcs11.ObjectHandle, w protocol.Way) ([]byte, error) {
 	mech, free := wrapMechanism(w)
 	defer free()
@@ -198,7 +197,7 @@ func publicObject(pub crypto.PublicKey, alg *keyalg.Algorithm, base []*pkcs11.At
 	return append(t, base...), nil
 }
 
-// FindLabelled finds a key and makes sure that it has the label that the store expects.
+// FindLabelled finds a key by its CKA_ID, and checks that its label has the expected purpose and name.
 func (t *Token) FindLabelled(o protocol.KeyObject) (pkcs11.ObjectHandle, error) {
 	h, err := t.FindPrivate(protocol.PinnedKey{ID: o.ID, Algorithm: o.Algorithm})
 	if err != nil {
@@ -223,7 +222,8 @@ func (t *Token) UnwrapBy(by pkcs11.ObjectHandle, w protocol.Way, blob []byte, te
 	return t.Module.UnwrapKey(t.Session, mech, by, blob, template)
 }
 
-// copyFault explains the refusal of what protects keys in transit: unwrap templates and trusted keys. Kryoptic has neither.
+// copyFault classifies an error, and explains it if the device has refused what protects keys in transit: unwrap templates and
+// trusted keys. Kryoptic has neither.
 func copyFault(doing string, err error) error {
 	if RefusesTemplate(err) {
 		err = fmt.Errorf("%w; the device cannot protect keys in transit, so it can only be a member with replication: native", err)

@@ -26,6 +26,7 @@ func (t *Token) GenerateMACKey(
 	}
 
 	if weak {
+		// The empty check value only tells WeakCopyTemplate that this is a secret key.
 		err = RetryWrite(func() error {
 			return generate(Templates{Private: WeakCopyTemplate(o.ID, o.Label(), keyalg.HMACCheck{})})
 		})
@@ -49,7 +50,7 @@ func (t *Token) GenerateMACKey(
 	return created, nil
 }
 
-// readBackSecret checks what a new secret key has become. without is what its template left out.
+// readBackSecret is readBack for a secret key, whose check value takes the place of the public key.
 func (t *Token) readBackSecret(
 	h pkcs11.ObjectHandle, o protocol.KeyObject, alg *keyalg.Algorithm, weak bool, without []string,
 ) (protocol.CreatedKey, error) {
@@ -97,10 +98,10 @@ func (t *Token) GenerateSecret(template []*pkcs11.Attribute) (pkcs11.ObjectHandl
 	return generateSecret(t, pkcs11.CKM_AES_KEY_GEN, template, length256)
 }
 
-// GenerateSecretFor is GenerateSecret for any symmetric algorithm. An HMAC key is a generic secret where the device allows it.
-// Yubico's module 2.6 wants to be told the hash, which then decides the length.
+// GenerateSecretFor is GenerateSecret for any symmetric algorithm.
 func (t *Token) GenerateSecretFor(alg *keyalg.Algorithm, template []*pkcs11.Attribute) (pkcs11.ObjectHandle, error) {
-	class, forSHA256 := token.Attr(pkcs11.CKA_CLASS, pkcs11.CKO_SECRET_KEY), token.Attr(pkcs11.CKA_KEY_TYPE, pkcs11.CKK_SHA256_HMAC)
+	class := token.Attr(pkcs11.CKA_CLASS, pkcs11.CKO_SECRET_KEY)
+	forSHA256 := token.Attr(pkcs11.CKA_KEY_TYPE, pkcs11.CKK_SHA256_HMAC)
 	switch {
 	case alg.Scheme != keyalg.SchemeHMAC:
 		return t.GenerateSecret(template)
@@ -108,6 +109,8 @@ func (t *Token) GenerateSecretFor(alg *keyalg.Algorithm, template []*pkcs11.Attr
 		return generateSecret(t, t.Vendor.HMACKeyGen, template, class, forSHA256, length256)
 	}
 
+	// An HMAC key is a generic secret where the device allows it. Yubico's module 2.6 must be told the hash, which then decides
+	// the length.
 	h, err := generateSecret(t, pkcs11.CKM_GENERIC_SECRET_KEY_GEN, template, length256)
 	if errors.Is(err, pkcs11.Error(pkcs11.CKR_TEMPLATE_INCOMPLETE)) {
 		return generateSecret(t, pkcs11.CKM_GENERIC_SECRET_KEY_GEN, template, class, forSHA256)
@@ -116,7 +119,8 @@ func (t *Token) GenerateSecretFor(alg *keyalg.Algorithm, template []*pkcs11.Attr
 	return h, err
 }
 
-// generateSecret puts more attributes before the template's last one, which stays the last (template.go).
+// generateSecret calls C_GenerateKey with more attributes. They are inserted before the template's last, CKA_MODIFIABLE, which
+// must stay the last (see template.go).
 func generateSecret(t *Token, mechanism uint, template []*pkcs11.Attribute, more ...*pkcs11.Attribute) (pkcs11.ObjectHandle, error) {
 	return t.Module.GenerateKey(t.Session, token.Mechanism(mechanism, nil), slices.Insert(slices.Clone(template), len(template)-1, more...))
 }

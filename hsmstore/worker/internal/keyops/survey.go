@@ -24,7 +24,8 @@ type Surveyor struct {
 // NewSurveyor returns a Surveyor of t.
 func NewSurveyor(t *Token) *Surveyor { return &Surveyor{t: t} }
 
-// Survey completes the token's profile by asking the device; the user is logged in. patiently retries what a lagging node refuses.
+// Survey completes the token's profile by testing the device with throwaway keys; the user is logged in. withRetries is as for
+// [Token.GeneratePair].
 func (s *Surveyor) Survey(withRetries func(func() error) error) (device.Profile, error) {
 	p := s.t.Profile
 	if !s.t.Forms().probeForms() {
@@ -32,8 +33,10 @@ func (s *Surveyor) Survey(withRetries func(func() error) error) (device.Profile,
 	}
 
 	f := s.tighten(s.t.Forms().current())
-	p.RefusesPrivate, p.RefusesPublic = namesOf(optional, f.private), namesOf(optionalPublic, f.public)
+	p.RefusesPrivate = namesOf(optionalPrivate, f.private)
+	p.RefusesPublic = namesOf(optionalPublic, f.public)
 
+	// Generating a throwaway key finds out whether the device has session objects.
 	if alg, err := keyalg.ByName(keyalg.Probe); err == nil {
 		if k, err := s.t.ThrowAwayKey(alg, SimplePrivate()); err == nil {
 			k.Destroy(s.t)
@@ -41,6 +44,7 @@ func (s *Surveyor) Survey(withRetries func(func() error) error) (device.Profile,
 		}
 	}
 
+	// A key that is read back shows which attributes the device accepts and then ignores.
 	pair, o, err := s.t.Forms().storeThrowAway(f, "throw-away")
 	if err != nil {
 		return p, token.Classify("generating a throwaway key", err)
@@ -70,19 +74,20 @@ func (s *Surveyor) Survey(withRetries func(func() error) error) (device.Profile,
 	return p, nil
 }
 
-// tighten puts back into a form that works each attribute that the device accepts.
+// tighten returns a form that leaves out only what the device refuses. It puts the attributes of a working form back one at a
+// time.
 func (s *Surveyor) tighten(f form) form {
-	but := func(list []uint, a uint) []uint {
+	except := func(list []uint, a uint) []uint {
 		return slices.DeleteFunc(slices.Clone(list), func(b uint) bool { return a == b })
 	}
 	for _, a := range f.private {
-		if stricter := (form{but(f.private, a), f.public}); s.t.Forms().acceptsForm(stricter) {
+		if stricter := (form{except(f.private, a), f.public}); s.t.Forms().acceptsForm(stricter) {
 			f = stricter
 		}
 	}
 
 	for _, a := range f.public {
-		if stricter := (form{f.private, but(f.public, a)}); s.t.Forms().acceptsForm(stricter) {
+		if stricter := (form{f.private, except(f.public, a)}); s.t.Forms().acceptsForm(stricter) {
 			f = stricter
 		}
 	}
@@ -98,7 +103,8 @@ func namesOf(known map[uint]string, types []uint) (out []string) {
 	return out
 }
 
-// whoMakesIVs encrypts with AES-GCM under an IV of zeros, which a device that makes its own overwrites. "": it could not be tried.
+// whoMakesIVs finds out whether the "caller" or the "device" chooses the IV of AES-GCM. It passes an IV of zeros, which a device
+// that makes its own overwrites. It returns "" if that could not be tried.
 func (s *Surveyor) whoMakesIVs() string {
 	key, err := s.t.GenerateSecret([]*pkcs11.Attribute{
 		token.Attr(pkcs11.CKA_TOKEN, false), token.Attr(pkcs11.CKA_SENSITIVE, true), token.Attr(pkcs11.CKA_ENCRYPT, true),

@@ -15,9 +15,9 @@ import (
 	"chancery/hsmstore/worker/internal/token"
 )
 
-// The templates of all objects that are ever made, in one place: they are what keeps private keys inside the HSMs. The
-// negative tests cover each line of them. In templates for C_UnwrapKey MODIFIABLE must be the last attribute, or SoftHSM 2.6
-// answers CKR_ATTRIBUTE_READ_ONLY.
+// These are the templates of the cluster's keys, and of the keys that protect them in transit. They are what keeps private keys
+// inside the HSMs, and the negative tests cover each line of them. In templates for C_UnwrapKey, CKA_MODIFIABLE must be the last
+// attribute, or SoftHSM 2.6 answers CKR_ATTRIBUTE_READ_ONLY.
 
 // PrivateTemplate returns the template of a private key of the cluster. A replicable key may leave, but only wrapped by a key
 // that an SO has marked trusted.
@@ -49,10 +49,10 @@ func PublicTemplate(id protocol.KeyID, label string, subject []byte) []*pkcs11.A
 	return append(t, token.Attr(pkcs11.CKA_MODIFIABLE, false))
 }
 
-// transportPair returns the source's RSA pair, session objects of its SO. Whatever the private half unwraps is a WRAP-only
-// key that cannot leave.
-func transportPair(bits int) (public, private []*pkcs11.Attribute, free func()) {
-	inner, free := nested(pkcs11.CKA_UNWRAP_TEMPLATE, token.Attr(pkcs11.CKA_CLASS, pkcs11.CKO_SECRET_KEY),
+// transportTemplates returns the templates of the source's RSA pair, which are session objects of its SO. Whatever the private
+// half unwraps is a secret key that cannot be read, leave, or decrypt what it has wrapped.
+func transportTemplates(bits int) (public, private []*pkcs11.Attribute, free func()) {
+	inner, free := nestedTemplate(pkcs11.CKA_UNWRAP_TEMPLATE, token.Attr(pkcs11.CKA_CLASS, pkcs11.CKO_SECRET_KEY),
 		token.Attr(pkcs11.CKA_SENSITIVE, true), token.Attr(pkcs11.CKA_EXTRACTABLE, false), token.Attr(pkcs11.CKA_DECRYPT, false),
 		token.Attr(pkcs11.CKA_ENCRYPT, false), token.Attr(pkcs11.CKA_UNWRAP, false), token.Attr(pkcs11.CKA_TOKEN, false))
 	public = []*pkcs11.Attribute{
@@ -71,22 +71,22 @@ func transportPair(bits int) (public, private []*pkcs11.Attribute, free func()) 
 	return public, private, free
 }
 
-// hopPair returns the target's pair for copies by one hop, session objects of its user: what the private half unwraps is a
-// key as strong as the original, or nothing.
-func hopPair(bits int, class uint) (public, private []*pkcs11.Attribute, free func()) {
+// hopTemplates returns the templates of the target's pair for copies by one hop, which are session objects of its user. The
+// private half unwraps a key only with the protections of the original.
+func hopTemplates(bits int, class uint) (public, private []*pkcs11.Attribute, free func()) {
 	into := []*pkcs11.Attribute{
 		token.Attr(pkcs11.CKA_CLASS, class), token.Attr(pkcs11.CKA_SENSITIVE, true), token.Attr(pkcs11.CKA_PRIVATE, true),
 		token.Attr(pkcs11.CKA_WRAP_WITH_TRUSTED, true),
 		token.Attr(pkcs11.CKA_DECRYPT, false), token.Attr(pkcs11.CKA_UNWRAP, false), token.Attr(pkcs11.CKA_DERIVE, false),
 	}
 	if class == pkcs11.CKO_SECRET_KEY {
-		into = unwrapsInto(pkcs11.CKK_AES)
+		into = requiredOfCopy(pkcs11.CKK_AES)
 	}
 	if class == hmacHop {
-		into = unwrapsInto(pkcs11.CKK_GENERIC_SECRET)
+		into = requiredOfCopy(pkcs11.CKK_GENERIC_SECRET)
 	}
 
-	inner, free := nested(pkcs11.CKA_UNWRAP_TEMPLATE, into...)
+	inner, free := nestedTemplate(pkcs11.CKA_UNWRAP_TEMPLATE, into...)
 	public = []*pkcs11.Attribute{
 		token.Attr(pkcs11.CKA_TOKEN, false), token.Attr(pkcs11.CKA_PRIVATE, false), token.Attr(pkcs11.CKA_MODULUS_BITS, bits),
 		token.Attr(pkcs11.CKA_PUBLIC_EXPONENT, keyalg.PublicExponent),
@@ -103,7 +103,8 @@ func hopPair(bits int, class uint) (public, private []*pkcs11.Attribute, free fu
 	return public, private, free
 }
 
-// TransportImport returns the transport key's public half at the target, made TRUSTED by its SO.
+// TransportImport returns the template of an RSA public key from outside, as a session object that is trusted for wrapping. Only
+// the SO can create it.
 func TransportImport(modulus []byte) []*pkcs11.Attribute {
 	return []*pkcs11.Attribute{
 		token.Attr(pkcs11.CKA_CLASS, pkcs11.CKO_PUBLIC_KEY), token.Attr(pkcs11.CKA_KEY_TYPE, pkcs11.CKK_RSA),
@@ -115,10 +116,11 @@ func TransportImport(modulus []byte) []*pkcs11.Attribute {
 	}
 }
 
-// KEKTemplate returns the key-encryption key that the target makes: it only unwraps, only into keys of the template inside,
-// and leaves only to a trusted key.
+// KEKTemplate returns the template of the key-encryption key that the target generates. That key can only unwrap, and only into
+// keys with the attributes of requiredOfCopy. It leaves only wrapped by a trusted key. free must be called after the template's
+// use.
 func KEKTemplate(keyType uint) (t []*pkcs11.Attribute, free func()) {
-	inner, free := nested(pkcs11.CKA_UNWRAP_TEMPLATE, unwrapsInto(keyType)...)
+	inner, free := nestedTemplate(pkcs11.CKA_UNWRAP_TEMPLATE, requiredOfCopy(keyType)...)
 	return []*pkcs11.Attribute{
 		token.Attr(pkcs11.CKA_TOKEN, false), token.Attr(pkcs11.CKA_PRIVATE, true), token.Attr(pkcs11.CKA_SENSITIVE, true),
 		token.Attr(pkcs11.CKA_EXTRACTABLE, true), token.Attr(pkcs11.CKA_WRAP_WITH_TRUSTED, true),
@@ -128,7 +130,8 @@ func KEKTemplate(keyType uint) (t []*pkcs11.Attribute, free func()) {
 	}, free
 }
 
-// hmacHop stands in for a class: HMAC keys have a transport pair of their own, because that of secret keys fixes their type.
+// hmacHop is used in place of an object class for HMAC keys. They need a transport pair of their own, because the unwrap template
+// for secret keys fixes the key type as AES.
 const hmacHop = pkcs11.CKO_VENDOR_DEFINED
 
 // HopOf returns which transport pair keys of a type take.
@@ -147,19 +150,21 @@ func ClassOf(keyType uint) uint {
 	return pkcs11.CKO_PRIVATE_KEY
 }
 
-// unwrapsInto returns what every copy of a key of that type must be.
-func unwrapsInto(keyType uint) []*pkcs11.Attribute {
+// requiredOfCopy returns the attributes that an unwrap template forces on every copy of a key of that type.
+func requiredOfCopy(keyType uint) []*pkcs11.Attribute {
 	class := ClassOf(keyType)
 	t := []*pkcs11.Attribute{token.Attr(pkcs11.CKA_CLASS, class), token.Attr(pkcs11.CKA_KEY_TYPE, keyType),
 		token.Attr(pkcs11.CKA_SENSITIVE, true), token.Attr(pkcs11.CKA_PRIVATE, true), token.Attr(pkcs11.CKA_WRAP_WITH_TRUSTED, true),
 		token.Attr(pkcs11.CKA_DECRYPT, false), token.Attr(pkcs11.CKA_UNWRAP, false), token.Attr(pkcs11.CKA_DERIVE, false)}
-	if class == pkcs11.CKO_SECRET_KEY { // private keys have neither
+
+	// Private keys do not have these two attributes.
+	if class == pkcs11.CKO_SECRET_KEY {
 		t = append(t, token.Attr(pkcs11.CKA_ENCRYPT, false), token.Attr(pkcs11.CKA_WRAP, false))
 	}
 	return t
 }
 
-// weakKEKTemplate returns the template of a module that knows no unwrap templates.
+// weakKEKTemplate returns the template of a KEK in a module that has no unwrap templates.
 func weakKEKTemplate() []*pkcs11.Attribute {
 	return []*pkcs11.Attribute{
 		token.Attr(pkcs11.CKA_TOKEN, false), token.Attr(pkcs11.CKA_PRIVATE, true), token.Attr(pkcs11.CKA_SENSITIVE, true),
@@ -172,16 +177,18 @@ func weakKEKTemplate() []*pkcs11.Attribute {
 // ckaNSSDB is how NSS is given the public point of an EC key that it unwraps.
 const ckaNSSDB = 0xD5A0DB00
 
-// WeakCopyTemplate returns the template of a copy in such a module. It asks that the copy never leaves; NSS does not enforce
-// that: anyone with its PIN can extract keys. NSS accepts no CKA_SUBJECT together with a CKA_LABEL; what the key is bound to
-// is kept by the worker there.
+// WeakCopyTemplate returns the template of a key in such a module. It asks that the key never leaves, but NSS does not enforce
+// that: anyone with its PIN can extract keys. It has no CKA_SUBJECT, which NSS does not accept together with a CKA_LABEL, so the
+// token's account records what the key is bound to.
 func WeakCopyTemplate(id protocol.KeyID, label string, pub crypto.PublicKey) []*pkcs11.Attribute {
 	t := []*pkcs11.Attribute{
 		token.Attr(pkcs11.CKA_TOKEN, true), token.Attr(pkcs11.CKA_PRIVATE, true), token.Attr(pkcs11.CKA_SENSITIVE, true),
 		token.Attr(pkcs11.CKA_EXTRACTABLE, false), token.Attr(pkcs11.CKA_SIGN, true), token.Attr(pkcs11.CKA_DERIVE, false),
 		token.Attr(pkcs11.CKA_ID, id[:]), token.Attr(pkcs11.CKA_LABEL, label),
 	}
-	if ClassOf(keyalg.KeyTypeOf(pub)) == pkcs11.CKO_SECRET_KEY { // by default NSS lets it wrap other keys, and decrypt them
+
+	// By default, NSS would let a secret key wrap other keys, and then decrypt them.
+	if ClassOf(keyalg.KeyTypeOf(pub)) == pkcs11.CKO_SECRET_KEY {
 		for _, use := range []uint{pkcs11.CKA_ENCRYPT, pkcs11.CKA_DECRYPT, pkcs11.CKA_WRAP, pkcs11.CKA_UNWRAP} {
 			t = append(t, token.Attr(use, false))
 		}
@@ -204,9 +211,8 @@ func WeakPublicTemplate(id protocol.KeyID, label string) []*pkcs11.Attribute {
 	}
 }
 
-// kekImport is the same key at the source, unwrapped by its SO: TRUSTED, and it
-// only wraps.
-func kekImport() []*pkcs11.Attribute {
+// kekImportTemplate returns the template of the target's KEK as the source's SO unwraps it: trusted, and able only to wrap.
+func kekImportTemplate() []*pkcs11.Attribute {
 	return []*pkcs11.Attribute{
 		token.Attr(pkcs11.CKA_CLASS, pkcs11.CKO_SECRET_KEY), token.Attr(pkcs11.CKA_KEY_TYPE, pkcs11.CKK_AES),
 		token.Attr(pkcs11.CKA_TOKEN, false), token.Attr(pkcs11.CKA_PRIVATE, false),
@@ -217,9 +223,9 @@ func kekImport() []*pkcs11.Attribute {
 	}
 }
 
-// nested builds an attribute whose value is an array of CK_ATTRIBUTE, for which miekg/pkcs11 has no type: {CK_ULONG type;
-// void *value; CK_ULONG length} each, on LP64. The values are pinned until free is called.
-func nested(t uint, inner ...*pkcs11.Attribute) (a *pkcs11.Attribute, free func()) {
+// nestedTemplate builds an attribute whose value is an array of CK_ATTRIBUTE, for which miekg/pkcs11 has no type. On LP64 each is
+// {CK_ULONG type; void *value; CK_ULONG length}. The values are pinned until free is called.
+func nestedTemplate(t uint, inner ...*pkcs11.Attribute) (a *pkcs11.Attribute, free func()) {
 	var pins runtime.Pinner
 	var b []byte
 	for _, in := range inner {
@@ -232,7 +238,7 @@ func nested(t uint, inner ...*pkcs11.Attribute) (a *pkcs11.Attribute, free func(
 	return token.Attr(t, b), pins.Unpin
 }
 
-// SecretTemplate returns the template of an AES key of the cluster; compare PrivateTemplate.
+// SecretTemplate is [PrivateTemplate] for an AES or HMAC key of the cluster, which can only compute MACs.
 func SecretTemplate(id protocol.KeyID, label string, replicable bool) []*pkcs11.Attribute {
 	return []*pkcs11.Attribute{
 		token.Attr(pkcs11.CKA_TOKEN, true), token.Attr(pkcs11.CKA_PRIVATE, true), token.Attr(pkcs11.CKA_SENSITIVE, true),
@@ -252,23 +258,21 @@ func KeyTemplate(alg *keyalg.Algorithm, id protocol.KeyID, label string, subject
 	return PrivateTemplate(id, label, subject, replicable)
 }
 
-// WithMechanism adds CKA_ALLOWED_MECHANISMS, the one way in which a key signs, to
-// the template of a private key. The last attribute stays the last (template.go).
+// WithMechanism adds CKA_ALLOWED_MECHANISMS to the template of a private key, so that it signs in one way only. The template's
+// last attribute stays the last, as SoftHSM requires.
 func WithMechanism(template []*pkcs11.Attribute, alg *keyalg.Algorithm) []*pkcs11.Attribute {
-	value := make([]byte, token.ULongSize)
-	for i, n := 0, alg.MechanismID(); i < token.ULongSize; i++ {
-		value[i] = byte(n >> (8 * i)) // little-endian, as in nativeUint
-	}
+	value := binary.LittleEndian.AppendUint64(nil, uint64(alg.MechanismID())) // one CK_ULONG, on the platforms that we build for
 	return slices.Insert(slices.Clone(template), len(template)-1, token.Attr(pkcs11.CKA_ALLOWED_MECHANISMS, value))
 }
 
 // SessionObject returns a template for an object that ends with the session.
 func SessionObject(template []*pkcs11.Attribute) []*pkcs11.Attribute {
-	return tokenObject(template, false)
+	return withTokenAttribute(template, false)
 }
 
-// tokenObject returns a template for an object that stays, or ends with the session.
-func tokenObject(template []*pkcs11.Attribute, stays bool) []*pkcs11.Attribute {
+// withTokenAttribute returns a copy of a template with CKA_TOKEN set: for an object that stays, or for one that ends with the
+// session.
+func withTokenAttribute(template []*pkcs11.Attribute, stays bool) []*pkcs11.Attribute {
 	out := make([]*pkcs11.Attribute, len(template))
 	for i, a := range template {
 		if a.Type == pkcs11.CKA_TOKEN {

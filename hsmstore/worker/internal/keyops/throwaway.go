@@ -3,6 +3,7 @@ package keyops
 import (
 	"crypto"
 	"errors"
+	"fmt"
 	"time"
 
 	"github.com/miekg/pkcs11"
@@ -12,7 +13,7 @@ import (
 	"chancery/hsmstore/worker/internal/token"
 )
 
-// Pair is a throwaway key pair; an AES key has no public object.
+// Pair is the objects of a key that this process has generated, mostly a throwaway key. A secret key has no public object.
 type Pair struct {
 	public, Private pkcs11.ObjectHandle
 	Key             crypto.PublicKey
@@ -20,7 +21,8 @@ type Pair struct {
 
 // Destroy removes the objects as far as the token allows.
 func (p *Pair) Destroy(t *Token) {
-	for range 25 { // a node of a vendor's cluster may not know the key yet
+	// A node of a vendor's cluster may not know the key yet.
+	for range 25 {
 		if rv, _ := token.ReturnCode(t.Module.DestroyObject(t.Session, p.Private)); !t.Native || !token.Throttled(rv) {
 			break
 		}
@@ -34,13 +36,22 @@ func (p *Pair) Destroy(t *Token) {
 // ThrowAwayKey generates a key pair, or an AES key: as session objects, or as token objects where the device supports no
 // others (TPM, YubiHSM).
 func (t *Token) ThrowAwayKey(alg *keyalg.Algorithm, private []*pkcs11.Attribute) (*Pair, error) {
-	if t.TokenObjectsOnly = t.TokenObjectsOnly || t.Profile.TokenObjectsOnly; t.TokenObjectsOnly {
+	if t.Profile.TokenObjectsOnly {
+		t.TokenObjectsOnly = true
+	}
+	if t.TokenObjectsOnly {
 		return t.throwAwayAs(true, alg, private)
 	}
 
 	p, err := t.throwAwayAs(false, alg, private)
-	if t.sessionObjects = t.sessionObjects || err == nil; t.sessionObjects ||
-		!RefusesTemplate(err) && !errors.Is(err, pkcs11.Error(pkcs11.CKR_GENERAL_ERROR)) {
+	if err == nil {
+		t.sessionObjects = true
+		return p, nil
+	}
+
+	// A token object would outlast a crash. So it is tried only if the refusal may have been one of session objects as such.
+	refused := RefusesTemplate(err) || errors.Is(err, pkcs11.Error(pkcs11.CKR_GENERAL_ERROR))
+	if t.sessionObjects || !refused {
 		return p, err
 	}
 	if p, serr := t.throwAwayAs(true, alg, private); serr == nil {
@@ -52,7 +63,7 @@ func (t *Token) ThrowAwayKey(alg *keyalg.Algorithm, private []*pkcs11.Attribute)
 }
 
 func (t *Token) throwAwayAs(stored bool, alg *keyalg.Algorithm, private []*pkcs11.Attribute) (*Pair, error) {
-	private = tokenObject(private, stored)
+	private = withTokenAttribute(private, stored)
 	if alg.Symmetric() {
 		h, err := t.GenerateSecretFor(alg, private)
 		if err != nil {
@@ -94,7 +105,7 @@ func SimplePrivate(more ...*pkcs11.Attribute) []*pkcs11.Attribute {
 	}, more...)
 }
 
-// SignsWith makes one signature and verifies it here.
+// SignsWith has a key sign text, and reports whether the signature verifies with pub.
 func (t *Token) SignsWith(h pkcs11.ObjectHandle, alg *keyalg.Algorithm, pub any, text []byte) (bool, error) {
 	digest := alg.Digest(text)
 	raw, err := t.Sign(t.Session, token.NewSigningKey(h, alg), digest)
@@ -105,12 +116,18 @@ func (t *Token) SignsWith(h pkcs11.ObjectHandle, alg *keyalg.Algorithm, pub any,
 	return err == nil && alg.Verify(pub, digest, sig), nil
 }
 
-// MayRestart allows the module to be initialized again before a key pair is generated, where it would otherwise run out of
-// room. It is for callers that generate many throwaway keys and hold no handle in between. pin has been accepted already.
+// MayRestart allows the module to be initialized again before a key pair is generated, if it would otherwise run out of room. A
+// restart invalidates all handles, so this is for callers that generate many throwaway keys and hold none in between. pin is
+// needed to log in again, and the token must already have accepted it.
 func (t *Token) MayRestart(pin string) { t.restartPIN = pin }
 
-func (t *Token) makeRoom() error {
-	if t.pairs++; t.restartPIN == "" || t.Vendor.PairsPerProcess == 0 || t.pairs <= t.Vendor.PairsPerProcess {
+// canRestart reports whether the module keeps destroyed keys loaded, and may be initialized again to get rid of them.
+func (t *Token) canRestart() bool { return t.restartPIN != "" && t.Vendor.PairsPerProcess != 0 }
+
+// restartIfFull counts a key pair that is about to be generated, and restarts a module that has no room for it.
+func (t *Token) restartIfFull() error {
+	t.pairs++
+	if !t.canRestart() || t.pairs <= t.Vendor.PairsPerProcess {
 		return nil
 	}
 	return t.restart()
@@ -118,9 +135,11 @@ func (t *Token) makeRoom() error {
 
 func (t *Token) restart() (err error) {
 	if err := errors.Join(t.Module.CloseAllSessions(t.Slot), t.Module.Finalize(), t.Module.Initialize()); err != nil {
-		return err
+		return fmt.Errorf("initializing the module again: %w", err)
 	}
-	t.pairs, t.User = 1, token.NoUser
+
+	t.pairs = 1
+	t.User = token.NoUser
 	if t.Session, err = t.Module.OpenSession(t.Slot, pkcs11.CKF_SERIAL_SESSION|pkcs11.CKF_RW_SESSION); err != nil {
 		return err
 	}
@@ -130,7 +149,7 @@ func (t *Token) restart() (err error) {
 // DestroyRefused is [Pair.Destroy] for a key that was refused a signature and has this CKA_ID. A module that keeps keys loaded
 // counts it as in use until it is initialized again.
 func (p *Pair) DestroyRefused(t *Token, id protocol.KeyID) {
-	if t.restartPIN == "" || t.Vendor.PairsPerProcess == 0 {
+	if !t.canRestart() {
 		p.Destroy(t)
 		return
 	}
@@ -139,6 +158,8 @@ func (p *Pair) DestroyRefused(t *Token, id protocol.KeyID) {
 	if t.restart() != nil {
 		return
 	}
+
+	// The old handle did not survive the restart.
 	if h, err := t.Find(pkcs11.CKO_PRIVATE_KEY, id); err == nil {
 		(&Pair{Private: h}).Destroy(t)
 	}

@@ -10,15 +10,16 @@ import (
 	"chancery/hsmstore/worker/internal/token"
 )
 
-// copyAttributes are those of a copy as a KEK must make it.
+// copyAttributes returns a template that a KEK must accept: the required attributes, for a session object.
 func copyAttributes(keyType uint) []*pkcs11.Attribute {
-	return append(unwrapsInto(keyType), token.Attr(pkcs11.CKA_TOKEN, false), token.Attr(pkcs11.CKA_EXTRACTABLE, true))
+	return append(requiredOfCopy(keyType), token.Attr(pkcs11.CKA_TOKEN, false), token.Attr(pkcs11.CKA_EXTRACTABLE, true))
 }
 
-// weakerTemplates returns the templates that a recipient's KEK must refuse: each would expose a key, directly or indirectly.
-// bare are those that say nothing about one attribute, which the KEK must then refuse, or add.
+// weakerTemplates returns templates that would expose a key, directly or indirectly, by the name of the attribute at fault. Those
+// in refused invert it, and a KEK must refuse them. Those in bare leave it out, and a KEK must refuse them or add it.
 func weakerTemplates(keyType uint) (refused, bare map[string][]*pkcs11.Attribute) {
-	refused, bare = map[string][]*pkcs11.Attribute{}, map[string][]*pkcs11.Attribute{}
+	refused = map[string][]*pkcs11.Attribute{}
+	bare = map[string][]*pkcs11.Attribute{}
 	base := copyAttributes(keyType)
 	other := uint(pkcs11.CKO_SECRET_KEY)
 	if ClassOf(keyType) == pkcs11.CKO_SECRET_KEY {
@@ -35,7 +36,8 @@ func weakerTemplates(keyType uint) (refused, bare map[string][]*pkcs11.Attribute
 		"CLASS":             token.Attr(pkcs11.CKA_CLASS, other),
 	}
 	if ClassOf(keyType) == pkcs11.CKO_SECRET_KEY {
-		bad["ENCRYPT"], bad["WRAP"] = token.Attr(pkcs11.CKA_ENCRYPT, true), token.Attr(pkcs11.CKA_WRAP, true)
+		bad["ENCRYPT"] = token.Attr(pkcs11.CKA_ENCRYPT, true)
+		bad["WRAP"] = token.Attr(pkcs11.CKA_WRAP, true)
 	}
 
 	for name, a := range bad {
@@ -43,6 +45,7 @@ func weakerTemplates(keyType uint) (refused, bare map[string][]*pkcs11.Attribute
 		at := slices.IndexFunc(t, func(b *pkcs11.Attribute) bool { return b.Type == a.Type })
 		t[at] = a
 		if name == "CLASS" {
+			// A generic secret can hold any bytes, also those of a private key. The key type is the second attribute.
 			t[1] = token.Attr(pkcs11.CKA_KEY_TYPE, pkcs11.CKK_GENERIC_SECRET)
 		} else {
 			bare[name] = slices.Delete(slices.Clone(base), at, at+1)
@@ -59,9 +62,10 @@ var refusals = []pkcs11.Error{
 	pkcs11.CKR_WRAPPED_KEY_INVALID, pkcs11.CKR_WRAPPED_KEY_LEN_RANGE, pkcs11.CKR_KEY_TYPE_INCONSISTENT,
 }
 
-// UnenforcedAttributes reports which attributes of the unwrap template a KEK does not enforce, by name. It first checks that
-// the same call works with the correct template.
+// UnenforcedAttributes returns the names of the attributes that a KEK's unwrap template does not enforce. It finds them as an
+// attacker with the user PIN would, by unwrapping a blob with weaker templates. An inconclusive answer is an error.
 func (t *Token) UnenforcedAttributes(by pkcs11.ObjectHandle, w protocol.Way, blob []byte, keyType uint) (weak []string, err error) {
+	// The correct template must work, or the refusals below would prove nothing.
 	h, err := t.UnwrapBy(by, w, blob, copyAttributes(keyType))
 	if err != nil {
 		return nil, token.Classify("unwrapping the key with the correct template", err)
@@ -69,6 +73,8 @@ func (t *Token) UnenforcedAttributes(by pkcs11.ObjectHandle, w protocol.Way, blo
 	_ = t.Module.DestroyObject(t.Session, h)
 
 	refused, bare := weakerTemplates(keyType)
+
+	// Only a refusal of the template counts as enforcement. A failure of the device must not make a weak module look safe.
 	for name, template := range refused {
 		h, err := t.UnwrapBy(by, w, blob, template)
 		switch rv, is := err.(pkcs11.Error); {
@@ -80,6 +86,7 @@ func (t *Token) UnenforcedAttributes(by pkcs11.ObjectHandle, w protocol.Way, blo
 		}
 	}
 
+	// A module may accept a template that lacks an attribute, if it then supplies the required value itself.
 	for name, template := range bare {
 		h, err := t.UnwrapBy(by, w, blob, template)
 		if err != nil {
@@ -105,8 +112,7 @@ func (t *Token) UnenforcedAttributes(by pkcs11.ObjectHandle, w protocol.Way, blo
 	return slices.Compact(weak), nil
 }
 
-// UnwrapsWeakly tries what an attacker with the PIN would: the same blob, but with
-// SENSITIVE=false.
+// UnwrapsWeakly reports whether a blob can be unwrapped with SENSITIVE=false, as an attacker with the user PIN would try.
 func (t *Token) UnwrapsWeakly(by pkcs11.ObjectHandle, w protocol.Way, blob []byte, template []*pkcs11.Attribute) bool {
 	weak := make([]*pkcs11.Attribute, len(template))
 	for i, a := range template {
@@ -123,5 +129,8 @@ func (t *Token) UnwrapsWeakly(by pkcs11.ObjectHandle, w protocol.Way, blob []byt
 
 	as, err := t.Module.GetAttributeValue(t.Session, h, []*pkcs11.Attribute{token.Attr(pkcs11.CKA_SENSITIVE, nil)})
 	_ = t.Module.DestroyObject(t.Session, h)
-	return err != nil || !bytes.Equal(as[0].Value, []byte{1})
+
+	// A key whose attribute cannot be read counts as weak.
+	stillSensitive := err == nil && bytes.Equal(as[0].Value, []byte{1})
+	return !stillSensitive
 }
