@@ -248,7 +248,7 @@ func (s *Server) resumeOrder(ctx context.Context, id, serial string) error {
 	return nil
 }
 
-// errPanic stands for a panic that was logged.
+// errPanic replaces a panic that was recovered and logged.
 var errPanic = errors.New("panic")
 
 // recoverPanic runs f, and turns a panic into errPanic. What Run works on is still in the database after a restart, so one object

@@ -1,7 +1,9 @@
 // Package certpath judges certification paths as verifiers do (RFC 5280 §6.1), and not by this CA's rules for new certificates.
 //
-// [Check] accepts the chain of another CA, however old its habits. [Path.Allows] refuses a certificate that would not verify under
-// its chain. Where OpenSSL and Go differ about a new certificate, the stricter one decides. The package has no keys and no state.
+// It answers two questions. [Check], in chain.go, says whether clients accept the chain of an issuer that another CA has signed; it
+// tolerates old practices that they tolerate. [Path.Allows], in path.go, refuses a new certificate that would not verify under its
+// issuer's chain, because of path lengths, name constraints (names.go), extended key usages or policies (policies.go). Where OpenSSL
+// and Go differ about a new certificate, the stricter one decides. The package has no keys and no state.
 package certpath
 
 import (
@@ -20,8 +22,8 @@ import (
 // maxAbove bounds the certificates above an issuer.
 const maxAbove = 8
 
-// Check refuses the certificate of an issuer unless verifiers accept it, now, with those above it: nearest first, with the root.
-// Errors: [*refusal.Error].
+// Check refuses the certificate of an issuer unless verifiers would accept it now. above is its chain, nearest first, and ends
+// with the root. Errors: [*refusal.Error].
 func Check(cert *x509.Certificate, above []*x509.Certificate, now time.Time) error {
 	if len(above) > maxAbove {
 		return refusal.New(refusal.BadProfile, "chain", "it has %d certificates, at most %d are accepted", len(above), maxAbove)
@@ -45,6 +47,7 @@ func Check(cert *x509.Certificate, above []*x509.Certificate, now time.Time) err
 		path = append(path, limits)
 	}
 
+	// Only the issuer itself signs CRLs here, so the CAs above it need no cRLSign.
 	if cert.KeyUsage != 0 && cert.KeyUsage&x509.KeyUsageCRLSign == 0 {
 		return refusal.New(refusal.BadProfile, "certificate",
 			"the keyUsage of %s lacks cRLSign, so clients would reject its CRLs; have it signed again with keyCertSign and cRLSign",
@@ -60,6 +63,7 @@ func Check(cert *x509.Certificate, above []*x509.Certificate, now time.Time) err
 // checkCA refuses a certificate under which verifiers accept no other. Without keyUsage a key may do everything (RFC 5280 §6.1.4 n),
 // and a root of version 1 can have no basicConstraints (§6.1.4 k).
 func checkCA(field string, c *x509.Certificate, now time.Time) error {
+	// crypto/x509 leaves name constraints unhandled if they have a form that it does not know. Read handles those.
 	unknown := slices.DeleteFunc(slices.Clone(c.UnhandledCriticalExtensions), oidNameConstraints.Equal)
 	switch {
 	case c.Version < 3 && !IsRoot(c):
@@ -137,32 +141,35 @@ func CannotCheck(err error) bool {
 	return insecure || errors.Is(err, x509.ErrUnsupportedAlgorithm)
 }
 
-// IsRoot reports whether a certificate is self-signed. Nobody relies on that signature (RFC 5280 §6.1.1 d), so its algorithm does not
-// matter: it only tells a root from a link between two keys of one name.
+// IsRoot reports whether a certificate is self-signed. Nobody relies on that signature (RFC 5280 §6.1.1 d), so its algorithm does
+// not matter. It is checked only to tell a root from a certificate that links two keys with the same name.
 func IsRoot(c *x509.Certificate) bool {
 	return signedBy(c, c)
 }
 
-// signedBy reports whether up signed c, by their key identifiers if the signature cannot be checked.
+// signedBy reports whether up signed c. If the signature cannot be checked, it goes by their names and key identifiers, so it is
+// for arranging certificates and not for trusting them.
 func signedBy(c, up *x509.Certificate) bool {
 	if !SameName(c.RawIssuer, up.RawSubject) {
 		return false
 	}
 	err := up.CheckSignature(c.SignatureAlgorithm, c.RawTBSCertificate, c.Signature)
 	if CannotCheck(err) {
-		return len(c.AuthorityKeyId) == 0 || len(up.SubjectKeyId) == 0 || bytes.Equal(c.AuthorityKeyId, up.SubjectKeyId)
+		haveKeyIDs := len(c.AuthorityKeyId) > 0 && len(up.SubjectKeyId) > 0
+		return !haveKeyIDs || bytes.Equal(c.AuthorityKeyId, up.SubjectKeyId)
 	}
 	return err == nil
 }
 
-// Above picks the certificates above one from others, which may be in any order and hold more: nearest first. Of several that fit,
-// it takes the one that expires last. If a link is missing, it ends with a namesake of that link if there is one, so that [Check]
-// says what is wrong.
+// Above builds the chain of a certificate, nearest first, from others that may be in any order and include unrelated ones. Of
+// several that fit, it takes the one that expires last. If none has signed a link, it takes one with the right name, so that
+// [Check] can say what is wrong.
 func Above(cert *x509.Certificate, others []*x509.Certificate) (above []*x509.Certificate) {
 	left := slices.Clone(others)
 	slices.SortStableFunc(left, func(a, b *x509.Certificate) int { return b.NotAfter.Compare(a.NotAfter) })
 
 	for !IsRoot(cert) {
+		// Each certificate is used once, so CAs that have signed each other do not make this loop forever.
 		left = slices.DeleteFunc(left, cert.Equal)
 		at := slices.IndexFunc(left, func(up *x509.Certificate) bool { return signedBy(cert, up) })
 		if at < 0 {
@@ -205,8 +212,8 @@ func CheckCRL(l *x509.RevocationList, issuer *x509.Certificate) error {
 	return refusal.New(refusal.BadCSR, "crl", "it is not a CRL from this issuer: it has its name, but another key signed it")
 }
 
-// Complete fills in what an old CA's certificate leaves to be understood, and crypto/x509 wants to be told before it signs: the key
-// usage, and the key identifier by the usual method (RFC 5280 §4.2.1.2). The certificate's bytes stay as they are.
+// Complete fills in two fields that an old CA's certificate may lack, and that crypto/x509 needs before it signs under it: the
+// key usage, and the key identifier by the usual method (RFC 5280 §4.2.1.2). The certificate's bytes stay as they are.
 func Complete(c *x509.Certificate) {
 	if c.KeyUsage == 0 {
 		c.KeyUsage = x509.KeyUsageCertSign | x509.KeyUsageCRLSign

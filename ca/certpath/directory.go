@@ -28,7 +28,9 @@ func parseName(der []byte) (directoryName, error) {
 		der = []byte(emptyName)
 	}
 	rdns, err := certfile.ParseName(der)
-	rdns = slices.DeleteFunc(rdns, func(rdn pkix.RelativeDistinguishedNameSET) bool { return len(rdn) == 0 }) // as OpenSSL does
+
+	// OpenSSL ignores an empty RDN when it compares names.
+	rdns = slices.DeleteFunc(rdns, func(rdn pkix.RelativeDistinguishedNameSET) bool { return len(rdn) == 0 })
 	return directoryName{der, rdns}, err
 }
 
@@ -76,15 +78,22 @@ func SameName(a, b []byte) bool {
 	}
 	x, errA := parseName(a)
 	y, errB := parseName(b)
-	return errors.Join(errA, errB) == nil && len(x.rdns) == len(y.rdns) && x.within(y)
+	if errors.Join(errA, errB) != nil {
+		return false
+	}
+	return len(x.rdns) == len(y.rdns) && x.within(y)
 }
 
-// WithPlainNames returns a certificate or CRL whose issuer, subject or both are replaced with faultless names, for a linter. Names
-// that another CA chose must be repeated byte for byte, whatever the rules for new ones say.
+// WithPlainNames returns a copy of a certificate or CRL for the linter, in which the issuer, the subject or both are replaced
+// with faultless names. A name that another CA chose must be repeated byte for byte, even if a lint objects to it.
 func WithPlainNames(der []byte, issuer, subject bool) []byte {
+	if !issuer && !subject {
+		return der
+	}
+
 	in := cryptobyte.String(der)
 	var signed, tbs cryptobyte.String
-	if !issuer && !subject || !in.ReadASN1(&signed, cbasn1.SEQUENCE) || !signed.ReadASN1(&tbs, cbasn1.SEQUENCE) {
+	if !in.ReadASN1(&signed, cbasn1.SEQUENCE) || !signed.ReadASN1(&tbs, cbasn1.SEQUENCE) {
 		return der
 	}
 
@@ -92,7 +101,9 @@ func WithPlainNames(der []byte, issuer, subject bool) []byte {
 	var field cryptobyte.String
 	var tag cbasn1.Tag
 
-	sequences := 0 // the algorithm, the issuer, and in a certificate the validity and the subject
+	// The fields that are a SEQUENCE are the algorithm, the issuer, and in a certificate the validity and the subject. The names
+	// become CN=Issuer and CN=Subject.
+	sequences := 0
 	for tbs.ReadAnyASN1Element(&field, &tag) {
 		if tag == cbasn1.SEQUENCE {
 			sequences++

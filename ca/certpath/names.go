@@ -25,14 +25,15 @@ var (
 	oidEmailAddress    = asn1.ObjectIdentifier{1, 2, 840, 113549, 1, 9, 1}
 )
 
-// readSubtrees reads the name constraints that crypto/x509 passes over. Forms that nothing issued here can have, such as
-// x400Address, constrain nothing (RFC 5280 §4.2.1.10).
+// readSubtrees reads the name constraints that crypto/x509 skips: directoryName and otherName. Forms that nothing issued here can
+// have, such as x400Address, constrain nothing (RFC 5280 §4.2.1.10).
 func (c *CA) readSubtrees(value cryptobyte.String) error {
 	bad := fmt.Errorf("the name constraints of %s are malformed", nameOf(c.Cert))
 	if !value.ReadASN1(&value, cbasn1.SEQUENCE) {
 		return bad
 	}
 
+	// The permitted subtrees have the tag [0], and the excluded ones [1].
 	for n, into := range []*[]directoryName{&c.permittedSubjects, &c.excludedSubjects} {
 		var subtrees cryptobyte.String
 		if !value.ReadOptionalASN1(&subtrees, nil, cbasn1.Tag(n).ContextSpecific().Constructed()) {
@@ -50,9 +51,9 @@ func (c *CA) readSubtrees(value cryptobyte.String) error {
 			}
 
 			switch tag {
-			case cbasn1.Tag(0).ContextSpecific().Constructed():
+			case cbasn1.Tag(0).ContextSpecific().Constructed(): // otherName
 				c.limitsOtherNames = true
-			case cbasn1.Tag(4).ContextSpecific().Constructed():
+			case cbasn1.Tag(4).ContextSpecific().Constructed(): // directoryName
 				name, err := parseName(base)
 				if err != nil {
 					return errors.Join(bad, err)
@@ -87,8 +88,9 @@ func (c *CA) allowsNames(cert *x509.Certificate, names []san.Name) error {
 		return refusal.New(refusal.BadName, "csr.subject", "it cannot be encoded as a Name (RFC 5280 §4.1.2.6)")
 	}
 
+	// Verifiers also apply the constraints to an emailAddress in the subject, and to a common name that they read as a host.
 	for _, text := range subject.values(oidEmailAddress) {
-		if why := c.refuses(mailbox(text)); why != "" {
+		if why := c.refuses(asMailbox(text)); why != "" {
 			return refusal.New(refusal.BadName, "csr.subject", "the name constraints of issuer %s do not allow %q: %s",
 				c.Name, refusal.Clip(text), why)
 		}
@@ -107,29 +109,31 @@ func (c *CA) allowsNames(cert *x509.Certificate, names []san.Name) error {
 	return c.allowsSubject(subject)
 }
 
-func mailbox(text string) san.Name {
+func asMailbox(text string) san.Name {
 	at := strings.LastIndexByte(text, '@') + 1
 	return san.Name{Kind: san.Email, Value: text[:at] + strings.ToLower(text[at:])}
 }
 
 // refuses returns why an alternative name is not allowed, or "".
 func (c *CA) refuses(n san.Name) string {
+	isOtherName := n.Kind == san.UPN || n.Kind == san.Device
 	switch {
 	case n.Kind == san.URI:
 		if why := c.unmatchable(n.Value); why != "" {
 			return why
 		}
-	case (n.Kind == san.UPN || n.Kind == san.Device) && c.limitsOtherNames:
+	case isOtherName && c.limitsOtherNames:
 		return "they limit other names, which OpenSSL cannot compare and so rejects"
-	case n.Kind == san.UPN && c.Own: // officers who limit a CA to a domain do not mean to leave out its users
-		return c.Names.Refuses(mailbox(n.Value))
+	case n.Kind == san.UPN && c.Own:
+		// No verifier does this. But officers who limit a CA to a domain mean its accounts too, so a UPN counts as a mailbox.
+		return c.Names.Refuses(asMailbox(n.Value))
 	}
 
 	return c.Names.Refuses(n)
 }
 
-// unmatchable returns why verifiers cannot compare a URI with the constraints, or "". Go wants a host name under constraints of any
-// form. OpenSSL 3.0 takes all up to the next colon for the host.
+// unmatchable returns why verifiers cannot compare a URI with the constraints, or "". Under constraints of any form, Go requires
+// that its host is a name. OpenSSL 3.0 takes everything up to the next colon for the host, even if that colon is in the path.
 func (c *CA) unmatchable(uri string) string {
 	u, err := url.Parse(uri)
 	if err != nil {
@@ -156,12 +160,16 @@ var (
 	javaHost    = regexp.MustCompile(`^[[:alnum:]][[:alnum:]-]*(\.[[:alnum:]][[:alnum:]-]*)*$`)
 )
 
-// hostsIn returns the names that verifiers read into a common name if the certificate has no alternative name of their kind.
-// OpenSSL does so for two or more labels. Java does so for one, for addresses, and in CA certificates; GnuTLS and NSS for any text
-// in a server's certificate. Under a CA that was created here, whose clients have names like "alice" or "20240001", only OpenSSL's
-// reading applies, and curl's of a server's address.
+// hostsIn returns the names that verifiers read into a common name if the certificate has no alternative name of their kind:
+//   - OpenSSL reads a host of two or more labels, in the certificate of an end entity.
+//   - Java also reads a single label and an address, and does so in certificates of CAs too.
+//   - GnuTLS and NSS read any text in a server's certificate as a host.
+//
+// Under a CA that was created here, whose clients have names like "alice" or "20240001", only OpenSSL's reading applies, and
+// curl's of a server's address.
 func (c *CA) hostsIn(cn string, cert *x509.Certificate, names []san.Name) (out []san.Name) {
-	if cert.IsCA && cert.Raw != nil { // a CA that exists, like CORP-CA, is not refused for what only Java reads into its name
+	// A template has no Raw. A CA that exists already, like CORP-CA, is not refused for what only Java reads into its name.
+	if cert.IsCA && cert.Raw != nil {
 		return nil
 	}
 
@@ -169,16 +177,25 @@ func (c *CA) hostsIn(cn string, cert *x509.Certificate, names []san.Name) (out [
 		return !slices.ContainsFunc(names, func(n san.Name) bool { return n.Kind == k })
 	}
 	anyUse := len(cert.ExtKeyUsage)+len(cert.UnknownExtKeyUsage) == 0
-	server := !cert.IsCA && (anyUse || slices.Contains(cert.ExtKeyUsage, x509.ExtKeyUsageServerAuth))
+	serverUse := anyUse || slices.Contains(cert.ExtKeyUsage, x509.ExtKeyUsageServerAuth)
+	server := !cert.IsCA && serverUse
 	if server {
 		cn = san.AsHost(cn)
 	}
-	if addr, ok := san.AddressIn(cn); ok && strings.ContainsAny(cn, ".:") && lacks(san.IP) && (server || !c.Own) {
-		out = append(out, addr)
+
+	if addr, ok := san.AddressIn(cn); ok && strings.ContainsAny(cn, ".:") {
+		readAsAddress := server || !c.Own
+		if readAsAddress && lacks(san.IP) {
+			out = append(out, addr)
+		}
 	}
 
-	pattern := server && strings.Contains(cn, "*")
-	isHost := pattern || !cert.IsCA && opensslHost.MatchString(cn) || !c.Own && (server || javaHost.MatchString(cn))
+	wildcard := server && strings.Contains(cn, "*")
+	byOpenSSL := !cert.IsCA && opensslHost.MatchString(cn)
+	isHost := wildcard || byOpenSSL
+	if !isHost && !c.Own {
+		isHost = server || javaHost.MatchString(cn)
+	}
 	if isHost && lacks(san.DNS) {
 		out = append(out, san.Name{Kind: san.DNS, Value: strings.ToLower(cn)})
 	}

@@ -16,7 +16,7 @@ import (
 type CA struct {
 	Name  string // in messages
 	Cert  *x509.Certificate
-	Own   bool                     // Chancery made it; [Read] sees that only from some name constraints
+	Own   bool                     // Chancery made it; [Read] can tell only if its constraints permit [certprofile.Nowhere]
 	Names *certprofile.Constraints // on hosts, addresses, mailboxes and URIs; nil: it has no name constraints of any form
 
 	permittedSubjects, excludedSubjects []directoryName
@@ -34,8 +34,11 @@ func Read(name string, cert *x509.Certificate) (*CA, error) {
 		c.Names = certprofile.ConstraintsOf(cert)
 		c.Own = slices.ContainsFunc(c.Names.Permit, func(r certprofile.NameRule) bool { return r.Value == certprofile.Nowhere })
 
-		for _, r := range c.Names.Deny { // for Go, the host of a mailbox or URI includes those below it
-			if (r.Kind == san.Email || r.Kind == san.URI) && !strings.HasPrefix(r.Value, ".") && !strings.Contains(r.Value, "@") {
+		// When Go excludes the mailboxes or URIs of a host, it excludes those of the hosts below it too. The stricter reading decides.
+		for _, r := range c.Names.Deny {
+			mailboxOrURI := r.Kind == san.Email || r.Kind == san.URI
+			namesOneHost := !strings.HasPrefix(r.Value, ".") && !strings.Contains(r.Value, "@")
+			if mailboxOrURI && namesOneHost {
 				c.Names.Deny = append(c.Names.Deny, certprofile.NameRule{Kind: r.Kind, Value: "." + r.Value})
 			}
 		}
@@ -49,8 +52,8 @@ func Read(name string, cert *x509.Certificate) (*CA, error) {
 // Path is an issuer and the CAs above it, nearest first, with the root.
 type Path []*CA
 
-// Allows refuses a certificate, or the template of one, that would not verify if the first CA signed it. names are its alternative
-// names. Times are not its question. Errors: [*refusal.Error].
+// Allows refuses a certificate, or the template of one, that would not verify if the first CA signed it. names are its
+// alternative names. The validity is not checked here. Errors: [*refusal.Error].
 func (p Path) Allows(cert *x509.Certificate, names []san.Name) error {
 	below := 0
 	if cert.IsCA {
@@ -82,8 +85,11 @@ func (p Path) AllowsUsages(cert *x509.Certificate) error {
 // AllowsLevels refuses more levels of CAs below the first than the path lengths allow (RFC 5280 §6.1.4 l, m).
 func (p Path) AllowsLevels(levels int) error {
 	for n, c := range p {
-		switch limit := c.Cert.MaxPathLen; {
-		case !c.Cert.BasicConstraintsValid || limit < 0 || levels+n <= limit:
+		// The n CAs of the path that are below this one count against its limit too.
+		limit := c.Cert.MaxPathLen
+		unlimited := !c.Cert.BasicConstraintsValid || limit < 0
+		switch {
+		case unlimited || levels+n <= limit:
 		case n == 0 && limit == 0:
 			return refusal.New(refusal.IssuerUnavailable, "issuer", "the issuer may not have CAs below it (pathLen 0)")
 		default:
@@ -95,7 +101,7 @@ func (p Path) AllowsLevels(levels int) error {
 	return nil
 }
 
-// AllowsRules refuses names to be permitted to a CA below the first, if it could never use them.
+// AllowsRules refuses a permit rule for a new CA below the first, if the path allows none of the rule's names.
 func (p Path) AllowsRules(permit []string) error {
 	for _, text := range permit {
 		rule, err := certprofile.ParseNameRule(text)
@@ -117,6 +123,7 @@ func (p Path) checkNesting() error {
 	err := p.AllowsLevels(0)
 	for n, below := range p {
 		for _, up := range p[n+1:] {
+			// Name constraints do not apply to a self-issued CA certificate, which has the same name as its issuer.
 			if err == nil && !SameName(below.Cert.RawSubject, below.Cert.RawIssuer) {
 				err = up.allowsNames(below.Cert, san.Of(below.Cert))
 			}
@@ -150,6 +157,7 @@ func (c *CA) allowsUsages(cert *x509.Certificate) error {
 		}
 	}
 
+	// A CA without the extension claims every usage, which is more than this one has.
 	if cert.IsCA && len(cert.ExtKeyUsage)+len(cert.UnknownExtKeyUsage) == 0 {
 		return refusal.New(refusal.IssuerUnavailable, "issuer",
 			"the certificate of issuer %s is restricted to some extended key usages; a CA below it must list its own", c.Name)

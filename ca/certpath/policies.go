@@ -16,8 +16,8 @@ var oidPolicies = asn1.ObjectIdentifier{2, 5, 29, 32}
 
 // policyState is the state of RFC 5280 §6.1.2 for a verifier that accepts any policy. Of its tree only the deepest level matters.
 type policyState struct {
-	expected                            []string
-	explicit, inhibitAny, inhibitMapped int // certificates until each takes effect
+	expected                            []string // the policies that the next certificate may have
+	explicit, inhibitAny, inhibitMapped int      // certificates until each takes effect
 }
 
 // allowsPolicies refuses a certificate without a policy that holds along the whole path, if a CA requires one (RFC 5280 §4.2.1.11).
@@ -29,10 +29,11 @@ func (p Path) allowsPolicies(cert *x509.Certificate) error {
 		return nil
 	}
 
+	// The counters start too high to run out on this path. The walk goes from the top down, as a verifier's does.
 	never := len(p) + 2
 	s := policyState{[]string{anyPolicy}, never, never, never}
 	for _, c := range slices.Backward(cas) {
-		s.pass(c.Cert)
+		s.descend(c.Cert)
 	}
 
 	own, err := policiesOf(cert)
@@ -46,7 +47,7 @@ func (p Path) allowsPolicies(cert *x509.Certificate) error {
 	}
 
 	switch {
-	case s.explicit > last || len(s.valid(own)) > 0:
+	case s.explicit > last || len(s.validPolicies(own)) > 0:
 		return nil
 	case len(s.expected) == 0:
 		return refusal.New(refusal.IssuerUnavailable, "issuer",
@@ -59,13 +60,14 @@ func (p Path) allowsPolicies(cert *x509.Certificate) error {
 		cas[strict].Name, strings.Join(s.expected, ", "))
 }
 
-// valid returns the policies that hold down to a certificate with the given ones (§6.1.3 d).
-func (s *policyState) valid(own []string) (out []string) {
+// validPolicies returns those of a certificate's own policies that hold along the path down to it (RFC 5280 §6.1.3 d).
+func (s *policyState) validPolicies(own []string) (out []string) {
 	for _, id := range own {
+		expected := slices.Contains(s.expected, id) || slices.Contains(s.expected, anyPolicy)
 		switch {
 		case id == anyPolicy && s.inhibitAny > 0:
 			out = append(out, s.expected...)
-		case id != anyPolicy && (slices.Contains(s.expected, id) || slices.Contains(s.expected, anyPolicy)):
+		case id != anyPolicy && expected:
 			out = append(out, id)
 		}
 	}
@@ -73,15 +75,18 @@ func (s *policyState) valid(own []string) (out []string) {
 	return slices.Compact(out)
 }
 
-// pass moves below the certificate of a CA (§6.1.4).
-func (s *policyState) pass(c *x509.Certificate) {
-	valid := s.valid(texts(c.Policies))
+// descend updates the state for the certificates below a CA (RFC 5280 §6.1.4).
+func (s *policyState) descend(c *x509.Certificate) {
+	valid := s.validPolicies(oidStrings(c.Policies))
 	s.expected = slices.Clone(valid)
+
+	// A policy that is mapped is replaced by its image or, once mapping is inhibited, dropped.
 	var mapped []string
 	for _, m := range c.PolicyMappings {
 		from := m.IssuerDomainPolicy.String()
 		s.expected = slices.DeleteFunc(s.expected, func(id string) bool { return id == from })
-		if s.inhibitMapped > 0 && (slices.Contains(valid, from) || slices.Contains(valid, anyPolicy)) {
+		holds := slices.Contains(valid, from) || slices.Contains(valid, anyPolicy)
+		if s.inhibitMapped > 0 && holds {
 			mapped = append(mapped, m.SubjectDomainPolicy.String())
 		}
 	}
@@ -102,7 +107,7 @@ func countDown(counter, limit int, zero bool) int {
 
 // policiesOf returns the policies of a certificate, or of a template that has them as an extension.
 func policiesOf(c *x509.Certificate) ([]string, error) {
-	out := texts(c.Policies)
+	out := oidStrings(c.Policies)
 	for _, e := range c.ExtraExtensions {
 		if !e.Id.Equal(oidPolicies) {
 			continue
@@ -124,7 +129,7 @@ func policiesOf(c *x509.Certificate) ([]string, error) {
 	return out, nil
 }
 
-func texts(ids []x509.OID) (out []string) {
+func oidStrings(ids []x509.OID) (out []string) {
 	for _, id := range ids {
 		out = append(out, id.String())
 	}

@@ -10,15 +10,19 @@ import (
 	"chancery/internal/refusal"
 )
 
-// Entitles reports whether officers let a requester choose UPNs, SIDs and devices.
+// Entitles reports whether the profile lets a requester choose UPNs, SIDs and devices. Such a name lets its holder log on as that
+// account, so the right to request certificates is not enough.
 func (p *Profile) Entitles(requester string) bool {
-	return slices.ContainsFunc(p.Names.Entitled, func(pattern string) bool { return matches(pattern, requester) })
+	return slices.ContainsFunc(p.Names.Entitled, func(pattern string) bool { return matchesPattern(pattern, requester) })
 }
 
-// allowsKind reports whether certificates may have names of a kind. To copy the extension of a SID is to allow that kind, with
-// all checks of a name.
+// allowsKind reports whether certificates may have names of a kind. A profile that copies the SID extension from requests allows
+// the kind sid, and the SID then passes all checks of a name.
 func (p *Profile) allowsKind(k san.Kind) bool {
-	return slices.Contains(p.Names.Kinds, k) || k == san.SID && slices.ContainsFunc(p.Copies, san.OIDSIDExtension.Equal)
+	if slices.Contains(p.Names.Kinds, k) {
+		return true
+	}
+	return k == san.SID && slices.ContainsFunc(p.Copies, san.OIDSIDExtension.Equal)
 }
 
 // FixedAccounts returns the SID that officers wrote among the extensions of every certificate, if any.
@@ -27,7 +31,9 @@ func (p *Profile) FixedAccounts() []san.Name {
 	if at < 0 {
 		return nil
 	}
-	names, _ := san.Accounts([]pkix.Extension{{Id: san.OIDSIDExtension, Value: p.Extensions[at].Value}}) // anything else names nobody
+
+	// A value that is not a SID names no account, so the error does not matter.
+	names, _ := san.Accounts([]pkix.Extension{{Id: san.OIDSIDExtension, Value: p.Extensions[at].Value}})
 	return names
 }
 
@@ -45,8 +51,8 @@ func (s *NamesSpec) refusesByKind(n san.Name) string {
 	return (&Constraints{Permit: permit, Deny: s.Deny}).Refuses(n)
 }
 
-// allowsPrivate returns a switch for names that only private networks have. A profile for accounts of a directory is for such
-// a network, so there the default is on.
+// allowsPrivate returns the value of an option for names that only private networks have, such as names.urns. It is off by
+// default, except in a profile for accounts of a directory, which is for such a network.
 func (s *NamesSpec) allowsPrivate(set *bool) bool {
 	if set != nil {
 		return *set
@@ -54,7 +60,8 @@ func (s *NamesSpec) allowsPrivate(set *bool) bool {
 	return slices.Contains(s.Kinds, san.UPN) || slices.Contains(s.Kinds, san.SID)
 }
 
-// checkPrivateNames refuses URNs and underscores that the profile does not allow, and a second SID.
+// checkPrivateNames refuses URNs and underscores that the profile does not allow, and a second SID. A SID among the profile's own
+// extensions counts as the first.
 func (p *Profile) checkPrivateNames(names []san.Name) error {
 	hasSID := slices.ContainsFunc(p.Extensions, Extension.isSID)
 	for _, n := range names {

@@ -20,12 +20,13 @@ import (
 // CARequest is the request of a CA whose key is elsewhere.
 type CARequest struct {
 	*CSR
-	KeyID       []byte // the subject key identifier that it asks for, by which it may know its own certificate; nil: none
+	KeyID       []byte // the subject key identifier that it asks for, or nil; the CA may look for its own certificate by that
 	Constrained bool   // it asks for name constraints
 }
 
-// ParseCARequest is [ParseCSR] for the request of a CA. Its subject is not examined: the CA has chosen it, and needs it back byte
-// for byte. Products ask for all sorts of extensions; the profile and the officers decide on those.
+// ParseCARequest is [ParseCSR] for the request of a CA. The profile's rules for subjects do not apply: the CA has chosen its
+// subject, and needs it back byte for byte. Unknown extensions are not refused, because products ask for all sorts; the profile
+// and the officers decide what the certificate gets.
 func ParseCARequest(der []byte, p *Profile) (*CARequest, error) {
 	r, err := provenCSR(der, p)
 	if err != nil {
@@ -35,13 +36,15 @@ func ParseCARequest(der []byte, p *Profile) (*CARequest, error) {
 		return nil, refusal.New(refusal.BadCSR, "csr.subject", "it is empty, and a CA needs a name; create the request with a subject")
 	}
 
+	// Officers vote on this request, so they must be able to read its whole subject and all its names.
 	subject, err := dn.FromDER(r.RawSubject)
 	unreadable := func(a dn.Attribute) bool { return a.Value == "" || strings.ContainsFunc(a.Value, unicode.IsControl) }
-	if err != nil || slices.ContainsFunc(subject, unreadable) {
+	readable := err == nil && !slices.ContainsFunc(subject, unreadable)
+	if !readable {
 		return nil, refusal.New(refusal.BadCSR, "csr.subject",
 			"an attribute is empty or has control characters, so officers could not read it")
 	}
-	if _, err := RequestedNames(der); err != nil { // officers must be able to read all of it
+	if _, err := RequestedNames(der); err != nil {
 		return nil, err
 	}
 
@@ -73,7 +76,7 @@ func (c *CARequest) readExtension(e pkix.Extension, p *Profile) error {
 		return CheckExtension(e.Id, e.Value, p)
 	case e.Id.Equal(oidNameConstraints):
 		c.Constrained = true
-	case e.Id.Equal(OIDBasicConstraints) && slices.Contains(noCA, string(e.Value)):
+	case e.Id.Equal(OIDBasicConstraints) && slices.Contains(endEntityConstraints, string(e.Value)):
 		return refusal.New(refusal.BadCSR, "csr.basicConstraints", "it asks for an end-entity certificate; use the request of the CA")
 	case e.Id.Equal(OIDSKI):
 		if _, err := asn1.Unmarshal(e.Value, &c.KeyID); err != nil {
@@ -100,7 +103,8 @@ func NameForCA(csr []byte) string {
 	}
 
 	text := strings.ToLower(cmp.Or(r.Subject.CommonName, strings.Join(r.Subject.Organization, " ")))
-	name := strings.Join(strings.FieldsFunc(text, func(c rune) bool { return (c < 'a' || c > 'z') && (c < '0' || c > '9') }), "-")
+	separates := func(c rune) bool { return !strings.ContainsRune(lowerCase+digits, c) }
+	name := strings.Join(strings.FieldsFunc(text, separates), "-")
 	if name == "" {
 		sum := sha256.Sum256(r.RawSubject)
 		return "ca-" + hex.EncodeToString(sum[:4])
@@ -140,42 +144,50 @@ func ParseConstraints(permit, deny []string) (*Constraints, error) {
 		return nil, nil
 	}
 
-	c := &Constraints{} // an empty list stays nil, for the digest of the profile
+	// Appending leaves an empty list nil. An empty one that is not nil would be encoded, and change the digest of the profile.
+	c := &Constraints{}
 	c.Permit = append(c.Permit, rules[:len(permit)]...)
 	c.Deny = append(c.Deny, rules[len(permit):]...)
 	return c, nil
 }
 
-// WithoutImplied returns the rules of a certificate without those that [Constraints.Constrain] adds to close other kinds of names.
+// WithoutImplied returns the rules of a certificate as the officers gave them, without those that [Constraints.Constrain] adds to
+// forbid the other kinds of names.
 func WithoutImplied(permit, deny []string) ([]string, []string) {
 	given := slices.DeleteFunc(slices.Clone(permit), func(rule string) bool { return strings.HasSuffix(rule, ":"+Nowhere) })
 	if len(given) == 0 {
 		return permit, deny
 	}
+
+	// A rule that denies all of IPv4 or IPv6 is implied if no network of that family is permitted.
 	implied := func(rule string) bool {
 		v6 := rule == "ip:::/0"
+		deniesFamily := v6 || rule == "ip:0.0.0.0/0"
 		sameFamily := func(p string) bool { return strings.HasPrefix(p, "ip:") && strings.Contains(p[len("ip:"):], ":") == v6 }
-		return (v6 || rule == "ip:0.0.0.0/0") && !slices.ContainsFunc(given, sameFamily)
+		return deniesFamily && !slices.ContainsFunc(given, sameFamily)
 	}
 	return given, slices.DeleteFunc(slices.Clone(deny), implied)
 }
 
-// CheckWithin refuses a request whose own names are outside the constraints that the CA gets. These bind only what it issues, and
-// clients accept its own certificate from a server.
+// CheckWithin refuses a request whose own names are outside the constraints that the CA gets. Name constraints bind only what a
+// CA issues, so it could otherwise present its own certificate as a server's, under any name.
 func (c *CARequest) CheckWithin(limits *Constraints) error {
+	// A common name counts as a name if clients could read it as an address or, for want of a dNSName, as a host.
 	names := c.Names
 	for _, cn := range c.AskedSubject().Values(dn.CN) {
 		cn = san.AsHost(cn)
+		looksLikeHost := strings.Contains(cn, ".") && !strings.Contains(cn, " ")
 		if addr, ok := san.AddressIn(cn); ok && strings.ContainsAny(cn, ".:") {
 			names = append(slices.Clip(names), addr)
-		} else if len(c.DNSNames) == 0 && strings.Contains(cn, ".") && !strings.Contains(cn, " ") {
+		} else if looksLikeHost && len(c.DNSNames) == 0 {
 			names = append(slices.Clip(names), san.Name{Kind: san.DNS, Value: strings.ToLower(strings.TrimSuffix(cn, "."))})
 		}
 	}
 
 	for _, n := range names {
 		why := limits.Refuses(n)
-		if limits != nil && !n.Wildcard() && strings.Contains(n.Value, "*") {
+		strayStar := !n.Wildcard() && strings.Contains(n.Value, "*")
+		if limits != nil && strayStar {
 			why = "clients would take it for a wildcard"
 		}
 		if why != "" {

@@ -46,13 +46,13 @@ func (p *cfsslProfile) UnmarshalJSON(text []byte) error {
 
 // Members of cfssl's profiles: those that are imported, and those that are irrelevant here because the server controls them.
 var (
-	cfsslTaken = []string{"usages", "expiry", "backdate", "ca_constraint", "name_whitelist", "policies"}
-	cfsslNone  = []string{
+	cfsslImported   = []string{"usages", "expiry", "backdate", "ca_constraint", "name_whitelist", "policies"}
+	cfsslIrrelevant = []string{
 		"issuer_urls", "ocsp_url", "crl_url", "auth_key", "prev_auth_key", "remote", "auth_remote", "ocsp_no_check", "lint_error_level",
 	}
 )
 
-// usageOf is our name for one of cfssl's words for a usage, or "".
+// usageOf returns the name that profiles have for one of cfssl's words for a usage, or "".
 func usageOf(word string) string {
 	if u, ok := config.KeyUsage[word]; ok {
 		return wordFor(usages, u)
@@ -75,7 +75,7 @@ func wordFor[U comparable](names map[string]U, u U) string {
 // CFSSL returns what cfssl's clients are told of a profile: usages in its words, and the validity.
 func (p *Profile) CFSSL() (words []string, expiry string) {
 	for _, word := range slices.Sorted(maps.Keys(config.KeyUsage)) {
-		if word != "signing" && p.usage&config.KeyUsage[word] != 0 { // an older word for digital signature
+		if word != "signing" && p.usage&config.KeyUsage[word] != 0 { // "signing" is a synonym of "digital signature"
 			words = append(words, word)
 		}
 	}
@@ -123,6 +123,7 @@ func ImportCFSSL(text []byte) (out []ShippedProfile, notes []string, err error) 
 			notes = append(notes, "profile "+refusal.Clip(name)+": "+n)
 		}
 
+		// The name may have only the characters of an issuer's name. The result is checked like any other profile.
 		safe := strings.Map(func(r rune) rune {
 			if ValidIssuerName("x" + string(r)) {
 				return r
@@ -135,7 +136,7 @@ func ImportCFSSL(text []byte) (out []ShippedProfile, notes []string, err error) 
 
 		b, err := json.Marshal(spec, json.Deterministic(true), jsontext.WithIndent("  "))
 		if err != nil {
-			return nil, nil, err
+			return nil, nil, fmt.Errorf("encoding profile %s: %w", safe, err)
 		}
 		out = append(out, ShippedProfile{safe, append(b, '\n')})
 	}
@@ -143,6 +144,7 @@ func ImportCFSSL(text []byte) (out []ShippedProfile, notes []string, err error) 
 	return out, notes, nil
 }
 
+// spec converts one profile, and notes what it has left out or changed. def is cfssl's signing default, or nil.
 func (p *cfsslProfile) spec(def *cfsslProfile) (s Spec, notes []string, err error) {
 	note := func(format string, args ...any) { notes = append(notes, fmt.Sprintf(format, args...)) }
 	s = Spec{Keys: leafKeys, Description: "From a cfssl configuration"}
@@ -152,14 +154,16 @@ func (p *cfsslProfile) spec(def *cfsslProfile) (s Spec, notes []string, err erro
 	}
 
 	life, err := time.ParseDuration(cmp.Or(expiry, "8760h")) // cfssl's default
-	if err != nil || life < time.Minute {
+	usable := err == nil && life >= time.Minute
+	if !usable {
 		return s, nil, fmt.Errorf("expiry: %q is not a duration of at least a minute", refusal.Clip(expiry))
 	}
 	s.Validity = Duration(life.Truncate(time.Second))
 
 	if p.BackdateString != "" {
 		back, err := time.ParseDuration(p.BackdateString)
-		if err != nil || back < 0 {
+		usable := err == nil && back >= 0
+		if !usable {
 			return s, nil, fmt.Errorf("backdate: %q is not a duration", refusal.Clip(p.BackdateString))
 		}
 		s.Backdate = Duration(min(back, MaxBackdate))
@@ -183,7 +187,9 @@ func (p *cfsslProfile) spec(def *cfsslProfile) (s Spec, notes []string, err erro
 	}
 
 	if p.CAConstraint.IsCA {
-		s.Certifies, s.KeyUsage, s.ExtKeyUsage, s.Keys = []Subject{Issuers}, []string{"keyCertSign", "cRLSign"}, nil, leafKeys
+		s.Certifies = []Subject{Issuers}
+		s.KeyUsage = []string{"keyCertSign", "cRLSign"}
+		s.ExtKeyUsage = nil
 		if n := p.CAConstraint.MaxPathLen; n > 0 || p.CAConstraint.MaxPathLenZero {
 			s.PathLen = &n
 		}
@@ -203,6 +209,8 @@ func (p *cfsslProfile) spec(def *cfsslProfile) (s Spec, notes []string, err erro
 		}
 	}
 
+	// A regular expression cannot be converted to rules. Leaving it out would permit every name, so the profile permits none
+	// instead.
 	if p.NameWhitelistString != "" {
 		s.Names.Permit = []NameRule{{Kind: san.DNS, Value: Nowhere}}
 		note("name_whitelist %q is a regular expression; nothing is permitted until you write the domains into names.permit",
@@ -214,7 +222,7 @@ func (p *cfsslProfile) spec(def *cfsslProfile) (s Spec, notes []string, err erro
 	}
 
 	for _, name := range p.members {
-		if !slices.Contains(cfsslTaken, strings.ToLower(name)) && !slices.Contains(cfsslNone, strings.ToLower(name)) {
+		if !slices.Contains(cfsslImported, strings.ToLower(name)) && !slices.Contains(cfsslIrrelevant, strings.ToLower(name)) {
 			note("%s is skipped: it is not supported", refusal.Clip(name))
 		}
 	}

@@ -26,7 +26,7 @@ const maxCSR = 64 << 10
 // maxNames bounds the names of one certificate.
 const maxNames = 100
 
-// maxExtensions bounds the extensions of a request; five are allowed.
+// maxExtensions bounds the extensions of a request.
 const maxExtensions = 32
 
 var (
@@ -37,8 +37,8 @@ var (
 // key, proved by its signature, and the names that it asks for.
 type CSR struct {
 	*x509.CertificateRequest
-	Names []san.Name
-	SPKI  [32]byte
+	Names []san.Name // in canonical form, each once
+	SPKI  [32]byte   // the SHA-256 of the SubjectPublicKeyInfo
 }
 
 // maxSubject bounds a subject that people decide on: they must see all of it.
@@ -57,17 +57,19 @@ func RequestedNames(der []byte) ([]string, error) {
 		return nil, err
 	}
 
-	out := []string{}
-	s := r.Subject.String()
-	if asked := c.AskedSubject(); len(asked.Values(dn.CN)) > 1 || len(asked.Values("serialNumber")) > 1 { // s has only the last
-		s = asked.String()
+	// pkix.Name shows only the last CN and the last serialNumber. People must see all of them.
+	subject := r.Subject.String()
+	if asked := c.AskedSubject(); len(asked.Values(dn.CN)) > 1 || len(asked.Values("serialNumber")) > 1 {
+		subject = asked.String()
 	}
-
-	if len(s) > maxSubject {
+	if len(subject) > maxSubject {
 		return nil, refusal.New(refusal.BadCSR, "csr.subject",
 			"it has more than %d bytes, which is the limit; leave out what is not needed", maxSubject)
-	} else if s != "" {
-		out = append(out, audit.Text(s, 2*maxSubject))
+	}
+
+	out := []string{}
+	if subject != "" {
+		out = append(out, audit.Text(subject, 2*maxSubject))
 	}
 
 	for _, n := range c.Names {
@@ -77,9 +79,9 @@ func RequestedNames(der []byte) ([]string, error) {
 	return out, nil
 }
 
-// proofs are the signature algorithms that prove possession of the key. SHA-1 is for old Windows and appliances: nobody gains
-// from a collision between requests that the key's holder signs.
-var proofs = []x509.SignatureAlgorithm{
+// possessionAlgorithms are the signature algorithms that prove possession of the key. SHA-1 is accepted for old Windows and
+// appliances: nobody gains from a collision between requests that the key's holder signs.
+var possessionAlgorithms = []x509.SignatureAlgorithm{
 	x509.ECDSAWithSHA256, x509.ECDSAWithSHA384, x509.ECDSAWithSHA512, x509.SHA256WithRSA, x509.SHA384WithRSA, x509.SHA512WithRSA,
 	x509.SHA256WithRSAPSS, x509.SHA384WithRSAPSS, x509.SHA512WithRSAPSS, x509.SHA1WithRSA, x509.ECDSAWithSHA1, x509.PureEd25519,
 	x509.MLDSA44, x509.MLDSA65, x509.MLDSA87,
@@ -93,6 +95,7 @@ func ParseCSR(der []byte, p *Profile) (*CSR, error) {
 		return nil, err
 	}
 
+	// The value of an extension is inside an OCTET STRING, so the check of the whole request has not looked into it.
 	for _, e := range r.Extensions {
 		if at, wrong := StrictDER(e.Value); wrong != "" {
 			return nil, refusal.New(refusal.BadCSR, "csr.extensions", "extension %s is not DER (X.690): %s, at byte %d of its value",
@@ -117,7 +120,8 @@ func ParseCSR(der []byte, p *Profile) (*CSR, error) {
 	return c, c.ReadCommonName()
 }
 
-// AskedSubject returns the subject of the request, with its CN written as the name that it repeats.
+// AskedSubject returns the subject of the request. Its CN is the one in c.Subject, which [CSR.ReadCommonName] may have rewritten
+// to the spelling of the name that it repeats.
 func (c *CSR) AskedSubject() dn.Name {
 	asked, _ := dn.FromDER(c.RawSubject) // crypto/x509 has read it
 	if c.Subject.CommonName == "" {
@@ -135,8 +139,8 @@ func (c *CSR) DefaultCommonName(cn string) {
 	c.Subject.Names = append(c.Subject.Names, pkix.AttributeTypeAndValue{Type: oidCommonName, Value: cn})
 }
 
-// readMailboxes makes names of the addresses that the subject will have: mail programs trust them alike, so the same rules must
-// apply (RFC 5280 §4.1.2.6).
+// readMailboxes adds to the names each emailAddress that the subject will have. Mail programs trust both alike, so the same rules
+// must apply (RFC 5280 §4.1.2.6).
 func (c *CSR) readMailboxes(p *Profile) error {
 	if !p.Takes(dn.Email) {
 		return nil
@@ -155,20 +159,26 @@ func (c *CSR) readMailboxes(p *Profile) error {
 	return nil
 }
 
-// provenCSR reads a request whose key the profile allows, and whose signature proves its possession.
+// provenCSR reads a request whose key the profile allows, and whose signature proves possession of that key.
 func provenCSR(der []byte, p *Profile) (*x509.CertificateRequest, error) {
 	r, err := readCSR(der, p)
 	if err != nil {
 		return nil, err
 	}
+
+	// The key is checked before the signature, so that no signature is verified with a key of a size that the requester chose
+	// freely.
 	if err := CheckKey("csr.subjectPublicKeyInfo", r.PublicKey, p.Keys); err != nil {
 		return nil, err
 	}
 
-	if spki, err := x509.MarshalPKIXPublicKey(r.PublicKey); err != nil || !bytes.Equal(spki, r.RawSubjectPublicKeyInfo) {
+	// A key is known by the hash of its encoding, so it must have only one. With another, a blocked key would pass for a new one.
+	spki, err := x509.MarshalPKIXPublicKey(r.PublicKey)
+	canonical := err == nil && bytes.Equal(spki, r.RawSubjectPublicKeyInfo)
+	if !canonical {
 		return nil, refusal.New(refusal.BadPublicKey, "csr.subjectPublicKeyInfo", "the key is not encoded as RFC 3279 and RFC 5480 require")
 	}
-	if !slices.Contains(proofs, r.SignatureAlgorithm) {
+	if !slices.Contains(possessionAlgorithms, r.SignatureAlgorithm) {
 		return nil, refusal.New(refusal.BadCSR, "csr.signatureAlgorithm",
 			"sign the request with ECDSA or RSA and SHA-256, SHA-384 or SHA-512")
 	}
@@ -179,7 +189,7 @@ func provenCSR(der []byte, p *Profile) (*x509.CertificateRequest, error) {
 	return r, nil
 }
 
-// readCSR parses the request. It checks syntax only.
+// readCSR parses a request, and checks only its syntax. p is used for the words of a refusal.
 func readCSR(der []byte, p *Profile) (*x509.CertificateRequest, error) {
 	if len(der) > maxCSR {
 		return nil, refusal.New(refusal.BadCSR, "csr", "it has %d bytes, at most %d are accepted", len(der), maxCSR)
@@ -189,7 +199,7 @@ func readCSR(der []byte, p *Profile) (*x509.CertificateRequest, error) {
 			"it is not DER (X.690): %s, at byte %d; create a new one, e.g. with openssl req -new -outform DER", wrong, at)
 	}
 
-	spki, err := onceOnly(der)
+	spki, err := checkStructure(der)
 	if err != nil {
 		return nil, err
 	}
@@ -227,7 +237,7 @@ func parseProblem(err error) string {
 func (c *CSR) ReadNames() error {
 	others, err := san.OtherNames(c.Extensions)
 	if err != nil {
-		return asCSR(err)
+		return asCSRRefusal(err)
 	}
 
 	written := append(san.Of(&x509.Certificate{
@@ -239,12 +249,13 @@ func (c *CSR) ReadNames() error {
 	}
 
 	for _, w := range written {
+		// A SID in the form of a URI names the account just the same, so it must pass the checks of a SID.
 		if sid, ok := strings.CutPrefix(w.Value, san.SIDInURI); ok && w.Kind == san.URI {
 			w = san.Name{Kind: san.SID, Value: sid}
 		}
 		n, err := san.ParsePrivate(w.Kind, w.Value)
 		if err != nil {
-			return asCSR(err)
+			return asCSRRefusal(err)
 		}
 		c.Add(n)
 	}
@@ -255,24 +266,26 @@ func (c *CSR) ReadNames() error {
 // maxCommonName is ub-common-name of RFC 5280 appendix A.1.
 const maxCommonName = 64
 
-// ReadCommonName checks the CN, if there is one, against the names. It never makes a certificate say more than its subject
-// alternative names.
+// ReadCommonName requires that the CN, if there is one, repeats a subject alternative name, and rewrites it to that name's
+// spelling. So the CN never says more than the names do. In a request without names, a CN that is a host becomes the only name.
 func (c *CSR) ReadCommonName() error {
 	const field = "csr.subject.commonName"
-	cns := 0
+	count := 0
 	for _, a := range c.Subject.Names {
 		if a.Type.Equal(oidCommonName) {
-			cns++
+			count++
 		}
 	}
 
 	cn := c.Subject.CommonName
 	switch {
-	case cns == 0 || cns == 1 && cn == "":
+	case count == 0:
 		return nil
-	case cns > 1:
+	case count > 1:
 		return refusal.New(refusal.BadCSR, field, "there are %d of them; leave them out or repeat one of the subject alternative names",
-			cns)
+			count)
+	case cn == "":
+		return nil
 	case len(cn) > maxCommonName:
 		return refusal.New(refusal.BadCSR, field, "it has %d characters, at most %d are allowed; leave it out", len(cn), maxCommonName)
 	}
@@ -281,7 +294,7 @@ func (c *CSR) ReadCommonName() error {
 		c.Add(n) // old clients put their only name here (RFC 8555 §7.4)
 	}
 
-	n, repeats := nameIn(c.Names, cn)
+	n, repeats := nameRepeatedBy(c.Names, cn)
 	if !repeats {
 		return refusal.New(refusal.BadCSR, field,
 			"%q is not among the subject alternative names; repeat one of them, or use a profile that takes any text there, such as person",
@@ -290,7 +303,7 @@ func (c *CSR) ReadCommonName() error {
 
 	for i, a := range c.Subject.Names {
 		if a.Type.Equal(oidCommonName) {
-			c.Subject.Names[i].Value = n.Value // as the subject alternative name is written
+			c.Subject.Names[i].Value = n.Value
 		}
 	}
 
@@ -305,15 +318,21 @@ func (c *CSR) Rename(names []san.Name, p *Profile) error {
 		return refusal.New(refusal.BadCSR, "csr.subjectAltName", "%d names are requested, at most %d are allowed in one certificate",
 			len(names), maxNames)
 	}
-	c.Names = nil
 
+	c.Names = nil
 	for _, n := range names {
 		c.Add(n)
 	}
 	if err := c.readMailboxes(p); err != nil {
 		return err
 	}
-	if p.FreeCommonName() || p.Template == "" && (!p.Takes(dn.CN) || p.Subject.CommonName == MatchingName) {
+	if p.FreeCommonName() {
+		return nil
+	}
+
+	// A CN that repeats no name is harmless if the profile leaves it out. A template gets it in any case.
+	leavesOutOtherCN := !p.Takes(dn.CN) || p.Subject.CommonName == MatchingName
+	if leavesOutOtherCN && p.Template == "" {
 		return nil
 	}
 
@@ -327,48 +346,50 @@ func (c *CSR) Add(n san.Name) {
 	}
 }
 
-func asCSR(err error) error {
+// asCSRRefusal turns the refusal of a name into one of the request's subjectAltName.
+func asCSRRefusal(err error) error {
 	if r, ok := err.(*refusal.Error); ok {
 		return &refusal.Error{Code: refusal.BadCSR, Field: "csr.subjectAltName", Detail: r.Detail}
 	}
 	return err
 }
 
-// CheckExtension checks one requested extension against the profile. Whether it is marked critical makes no difference:
-// allowed extensions are understood, and everything else is refused.
+// CheckExtension checks one requested extension against the profile. Whether it is marked critical makes no difference: allowed
+// extensions are understood, and everything else is refused. An extension that passes is not thereby copied into the certificate.
 func CheckExtension(id asn1.ObjectIdentifier, value []byte, p *Profile) error {
 	switch {
 	case slices.ContainsFunc(p.Copies, id.Equal), id.Equal(san.OIDSIDExtension): // a SID is checked with the names
 		return nil
 	case id.Equal(OIDSAN):
-		return onlyKnownSANs(value)
-	case id.Equal(OIDSKI): // computed from the key, whatever is asked for
+		return checkSANKinds(value)
+	case id.Equal(OIDSKI): // it is computed from the key, whatever is asked for
 		return nil
-	case slices.ContainsFunc(idle, id.Equal) || len(id) > len(netscape) && id[:len(netscape)].Equal(netscape):
+	case slices.ContainsFunc(ignoredExtensions, id.Equal), isNetscapeExtension(id):
 		return nil
 	case id.Equal(oidTLSFeature):
-		// certbot and mod_md can ask for must-staple; it would break their site whenever the issuer has no OCSP responder, so
-		// it is left out
+		// certbot and mod_md can ask for must-staple. It would break their site whenever the issuer has no OCSP responder, so it is
+		// left out.
 		return nil
 	case id.Equal(OIDBasicConstraints):
-		if !slices.Contains(noCA, string(value)) {
+		if !slices.Contains(endEntityConstraints, string(value)) {
 			return refusal.New(refusal.BadCSR, "csr.basicConstraints",
 				"it asks for a CA certificate or a path length; profile %s issues end-entity certificates", p.Name)
 		}
 		return nil
 	case id.Equal(OIDKeyUsage):
 		var bits asn1.BitString
-		if rest, err := asn1.Unmarshal(value, &bits); err != nil || len(rest) > 0 {
+		if !unmarshalsExactly(value, &bits) {
 			return refusal.New(refusal.BadCSR, "csr.keyUsage", "it is not a key usage (RFC 5280 §4.2.1.3)")
 		}
-		if bits.At(5) != 0 || bits.At(6) != 0 {
+		const keyCertSign, cRLSign = 5, 6
+		if bits.At(keyCertSign) != 0 || bits.At(cRLSign) != 0 {
 			return refusal.New(refusal.BadCSR, "csr.keyUsage",
 				"it asks for keyCertSign or cRLSign; profile %s issues end-entity certificates", p.Name)
 		}
 		return nil
 	case id.Equal(OIDExtKeyUsage):
 		var ekus []asn1.ObjectIdentifier
-		if rest, err := asn1.Unmarshal(value, &ekus); err != nil || len(rest) > 0 {
+		if !unmarshalsExactly(value, &ekus) {
 			return refusal.New(refusal.BadCSR, "csr.extKeyUsage", "it is not an extended key usage (RFC 5280 §4.2.1.12)")
 		}
 		for _, e := range ekus {
@@ -385,7 +406,7 @@ func CheckExtension(id asn1.ObjectIdentifier, value []byte, p *Profile) error {
 // Extensions that programs add to every request and that users cannot turn off. They ask for nothing that a certificate
 // needs: the profile decides.
 var (
-	idle = []asn1.ObjectIdentifier{
+	ignoredExtensions = []asn1.ObjectIdentifier{
 		{1, 2, 840, 113549, 1, 9, 15},   // sMIMECapabilities (RFC 8551 §2.5.2), from IIS Manager
 		{1, 3, 6, 1, 4, 1, 311, 20, 2},  // template name, from certreq, like the next two ([MS-WCCE] §2.2.2.7.7)
 		{1, 3, 6, 1, 4, 1, 311, 21, 7},  // a template's OID and version
@@ -395,20 +416,33 @@ var (
 	netscape = asn1.ObjectIdentifier{2, 16, 840, 1, 113730, 1} // nsCertType, nsComment and others, from OPNsense and old openssl.cnf files
 )
 
-// noCA are the encodings of the BasicConstraints of an end entity (RFC 5280 §4.2.1.9):
-// the empty SEQUENCE, and the FALSE that some clients write although it is the default.
-var noCA = []string{"\x30\x00", "\x30\x03\x01\x01\x00"}
+func isNetscapeExtension(id asn1.ObjectIdentifier) bool {
+	return len(id) > len(netscape) && id[:len(netscape)].Equal(netscape)
+}
 
-// onceOnly refuses a request with fields that RFC 2986 §4 does not define, which crypto/x509 ignores, and one with two
-// extension requests: which of them counts would be the parser's choice. It returns the SubjectPublicKeyInfo.
-func onceOnly(der []byte) (spki []byte, err error) {
+// endEntityConstraints are the encodings of the BasicConstraints of an end entity (RFC 5280 §4.2.1.9): the empty SEQUENCE, and the
+// FALSE that some clients write although it is the default.
+var endEntityConstraints = []string{"\x30\x00", "\x30\x03\x01\x01\x00"}
+
+// checkStructure refuses a request that two parsers could read differently: one with fields that RFC 2986 §4 does not define,
+// which crypto/x509 ignores, and one with two extension requests. It returns the SubjectPublicKeyInfo.
+func checkStructure(der []byte) (spki []byte, err error) {
 	bad := refusal.New(refusal.BadCSR, "csr", "it is DER, but its fields are not those of a PKCS #10 request (RFC 2986 §4)")
 	in := cryptobyte.String(der)
 	var request, body, key, attrs cryptobyte.String
-	if !in.ReadASN1(&request, cbasn1.SEQUENCE) || !request.ReadASN1(&body, cbasn1.SEQUENCE) || !request.SkipASN1(cbasn1.SEQUENCE) ||
-		!request.SkipASN1(cbasn1.BIT_STRING) || !request.Empty() ||
-		!body.SkipASN1(cbasn1.INTEGER) || !body.SkipASN1(cbasn1.SEQUENCE) || !body.ReadASN1Element(&key, cbasn1.SEQUENCE) ||
-		!body.ReadOptionalASN1(&attrs, nil, cbasn1.Tag(0).ContextSpecific().Constructed()) || !body.Empty() {
+
+	// A CertificationRequest is the signed body, the signature's algorithm, and the signature.
+	hasBody := in.ReadASN1(&request, cbasn1.SEQUENCE) && request.ReadASN1(&body, cbasn1.SEQUENCE)
+	hasSignature := request.SkipASN1(cbasn1.SEQUENCE) && request.SkipASN1(cbasn1.BIT_STRING)
+	if !hasBody || !hasSignature || !request.Empty() {
+		return nil, bad
+	}
+
+	// The body is the version, the subject, the key, and the attributes.
+	if !body.SkipASN1(cbasn1.INTEGER) || !body.SkipASN1(cbasn1.SEQUENCE) || !body.ReadASN1Element(&key, cbasn1.SEQUENCE) {
+		return nil, bad
+	}
+	if !body.ReadOptionalASN1(&attrs, nil, cbasn1.Tag(0).ContextSpecific().Constructed()) || !body.Empty() {
 		return nil, bad
 	}
 
@@ -416,8 +450,10 @@ func onceOnly(der []byte) (spki []byte, err error) {
 	for !attrs.Empty() {
 		var attr, values, exts cryptobyte.String
 		var id asn1.ObjectIdentifier
-		if !attrs.ReadASN1(&attr, cbasn1.SEQUENCE) || !attr.ReadASN1ObjectIdentifier(&id) ||
-			!attr.ReadASN1(&values, cbasn1.SET) || !attr.Empty() {
+		if !attrs.ReadASN1(&attr, cbasn1.SEQUENCE) || !attr.ReadASN1ObjectIdentifier(&id) {
+			return nil, bad
+		}
+		if !attr.ReadASN1(&values, cbasn1.SET) || !attr.Empty() {
 			return nil, bad
 		}
 		if !id.Equal(certfile.ExtensionRequest) && !id.Equal(certfile.OldExtensionRequest) {
@@ -431,7 +467,7 @@ func onceOnly(der []byte) (spki []byte, err error) {
 		if !values.ReadASN1(&exts, cbasn1.SEQUENCE) || !values.Empty() {
 			return nil, bad
 		}
-		if err := eachOnce(exts); err != nil {
+		if err := checkExtensionList(exts); err != nil {
 			return nil, err
 		}
 	}
@@ -439,8 +475,8 @@ func onceOnly(der []byte) (spki []byte, err error) {
 	return key, nil
 }
 
-// eachOnce refuses a list of extensions (RFC 5280 §4.1) that names one twice.
-func eachOnce(exts cryptobyte.String) error {
+// checkExtensionList refuses a list of extensions (RFC 5280 §4.1) that is malformed or too long, or that has one of them twice.
+func checkExtensionList(exts cryptobyte.String) error {
 	seen := map[string]bool{}
 	for !exts.Empty() {
 		var ext cryptobyte.String
@@ -469,9 +505,9 @@ var knownSANs = []cbasn1.Tag{
 	cbasn1.Tag(1).ContextSpecific(), cbasn1.Tag(2).ContextSpecific(), cbasn1.Tag(6).ContextSpecific(), cbasn1.Tag(7).ContextSpecific(),
 }
 
-// onlyKnownSANs refuses kinds of names that crypto/x509 silently ignores (directoryName, registeredID …); [san.OtherNames] checks
-// each otherName.
-func onlyKnownSANs(value []byte) error {
+// checkSANKinds refuses the kinds of names that crypto/x509 silently ignores, such as directoryName and registeredID.
+// [san.OtherNames] checks each otherName.
+func checkSANKinds(value []byte) error {
 	in := cryptobyte.String(value)
 	var names cryptobyte.String
 	if !in.ReadASN1(&names, cbasn1.SEQUENCE) || !in.Empty() {

@@ -1,6 +1,9 @@
 package certprofile
 
-import "fmt"
+import (
+	"encoding/asn1"
+	"fmt"
+)
 
 // maxDepth bounds how deep a request may be nested; a real one has seven levels.
 const maxDepth = 16
@@ -9,6 +12,7 @@ const maxDepth = 16
 // length, a constructed string, padding, trailing bytes. Parsers differ in how they interpret such input, so it is refused
 // before any parser sees it. It returns the offset and what is wrong there, or "".
 func StrictDER(b []byte) (at int, wrong string) {
+	// The walk is iterative. ends is a stack of the offsets at which the enclosing elements end.
 	var ends [maxDepth]int
 	depth := 0
 	for at < len(b) {
@@ -23,7 +27,9 @@ func StrictDER(b []byte) (at int, wrong string) {
 		}
 
 		constructed := tag&0x20 != 0
-		if tag < 0x40 && constructed != (tag&0x1f == 16 || tag&0x1f == 17) {
+		universal := tag < 0x40
+		sequenceOrSet := tag&0x1f == 16 || tag&0x1f == 17
+		if universal && constructed != sequenceOrSet {
 			return at, "a SEQUENCE or SET that is primitive, or another type that is constructed"
 		}
 
@@ -56,9 +62,12 @@ func StrictDER(b []byte) (at int, wrong string) {
 	return 0, ""
 }
 
-// derHeader reads identifier and length bytes (X.690 §8.1.2, §8.1.3, §10.1).
+// derHeader reads the identifier and the length at an offset (X.690 §8.1.2, §8.1.3, §10.1), and returns where the content begins
+// and ends. The element must end by the offset frame.
 func derHeader(b []byte, at, frame int) (tag byte, body, end int, wrong string) {
 	tag = b[at]
+
+	// These are the start of a tag of several bytes, and BER's end-of-contents.
 	if tag&0x1f == 0x1f || tag == 0 {
 		return 0, 0, 0, "a tag that is not allowed in a request"
 	}
@@ -99,15 +108,15 @@ func derHeader(b []byte, at, frame int) (tag byte, body, end int, wrong string) 
 func derValue(tag byte, v []byte) (wrong string) {
 	switch tag {
 	case 1: // BOOLEAN
-		if len(v) != 1 || v[0] != 0 && v[0] != 0xff {
+		if string(v) != "\x00" && string(v) != "\xff" {
 			return "a BOOLEAN that is neither 00 nor FF"
 		}
 	case 2, 10: // INTEGER, ENUMERATED
-		if len(v) == 0 || len(v) > 1 && (v[0] == 0 && v[1] < 0x80 || v[0] == 0xff && v[1] >= 0x80) {
+		if !isMinimalInteger(v) {
 			return "an INTEGER that is not in its shortest form"
 		}
 	case 3: // BIT STRING
-		if len(v) == 0 || v[0] > 7 || len(v) == 1 && v[0] != 0 || len(v) > 1 && v[len(v)-1]&(1<<v[0]-1) != 0 {
+		if !hasZeroPadding(v) {
 			return "a BIT STRING with unused bits that are not zero"
 		}
 	case 5: // NULL
@@ -115,6 +124,8 @@ func derValue(tag byte, v []byte) (wrong string) {
 			return "a NULL that is not empty"
 		}
 	case 6: // OBJECT IDENTIFIER
+		// Each number is in base 128, with the top bit set in all its bytes but the last. One that starts with 0x80 has a leading
+		// zero.
 		start := true
 		for _, o := range v {
 			if start && o == 0x80 {
@@ -128,4 +139,32 @@ func derValue(tag byte, v []byte) (wrong string) {
 	}
 
 	return ""
+}
+
+// isMinimalInteger reports whether the content of an INTEGER is not empty, and its first byte is more than a repetition of the sign.
+func isMinimalInteger(v []byte) bool {
+	if len(v) < 2 {
+		return len(v) == 1
+	}
+	paddedPositive := v[0] == 0 && v[1] < 0x80
+	paddedNegative := v[0] == 0xff && v[1] >= 0x80
+	return !paddedPositive && !paddedNegative
+}
+
+// hasZeroPadding reports whether the unused bits of a BIT STRING are zero. The first byte of its content says how many there are.
+func hasZeroPadding(v []byte) bool {
+	if len(v) == 0 || v[0] > 7 {
+		return false
+	}
+	unused := v[0]
+	if len(v) == 1 {
+		return unused == 0
+	}
+	return v[len(v)-1]&(1<<unused-1) == 0
+}
+
+// unmarshalsExactly decodes der into v, and reports whether it is one value with nothing after it.
+func unmarshalsExactly(der []byte, v any) bool {
+	rest, err := asn1.Unmarshal(der, v)
+	return err == nil && len(rest) == 0
 }

@@ -9,7 +9,7 @@ import (
 // Duration is a span of time in a profile.
 type Duration = period.Duration
 
-// ParseDuration reads one.
+// ParseDuration reads a [Duration], such as 90d.
 func ParseDuration(s string) (Duration, error) { return period.Parse(s) }
 
 const day = 24 * time.Hour

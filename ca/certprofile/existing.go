@@ -15,7 +15,7 @@ import (
 	"chancery/internal/refusal"
 )
 
-// Difference is a certificate field that would differ.
+// Difference is a field in which the certificate that a profile would make differs from an existing one.
 type Difference struct {
 	Member     string // e.g. "validity"
 	Was, Would string
@@ -45,7 +45,9 @@ func RequestFor(cert *x509.Certificate, prof *Profile) (*CSR, error) {
 	}
 
 	for _, e := range cert.Extensions {
-		if !e.Id.Equal(OIDSAN) && !e.Id.Equal(san.OIDSIDExtension) && !slices.ContainsFunc(prof.Copies, e.Id.Equal) {
+		hasNames := e.Id.Equal(OIDSAN) || e.Id.Equal(san.OIDSIDExtension)
+		copied := slices.ContainsFunc(prof.Copies, e.Id.Equal)
+		if !hasNames && !copied {
 			continue
 		}
 		if err := CheckExtension(e.Id, e.Value, prof); err != nil {
@@ -55,8 +57,11 @@ func RequestFor(cert *x509.Certificate, prof *Profile) (*CSR, error) {
 	}
 
 	c := &CSR{CertificateRequest: r, SPKI: sha256.Sum256(cert.RawSubjectPublicKeyInfo)}
-	if err := c.ReadNames(); err != nil || prof.FreeCommonName() {
+	if err := c.ReadNames(); err != nil {
 		return c, err
+	}
+	if prof.FreeCommonName() {
+		return c, nil
 	}
 
 	return c, c.ReadCommonName()
@@ -72,9 +77,9 @@ func Differences(was, would *x509.Certificate) (out []Difference) {
 
 	add("subject", dn.Text(was.RawSubject), dn.Text(would.RawSubject))
 	add("names", sortedNames(was), sortedNames(would))
-	add("validity", days(was), days(would))
+	add("validity", validityInDays(was), validityInDays(would))
 	add("key_usage", usageNames(was.KeyUsage), usageNames(would.KeyUsage))
-	add("ext_key_usage", extendedOf(was), extendedOf(would))
+	add("ext_key_usage", extKeyUsagesOf(was), extKeyUsagesOf(would))
 	add("extensions", extensionsOf(was), extensionsOf(would))
 	return out
 }
@@ -88,8 +93,8 @@ func sortedNames(c *x509.Certificate) string {
 	return strings.Join(slices.Compact(out), " ")
 }
 
-// days returns a validity in days: backdating by an hour makes no difference.
-func days(c *x509.Certificate) string {
+// validityInDays returns a validity rounded to days, so that backdating by an hour makes no difference.
+func validityInDays(c *x509.Certificate) string {
 	return fmt.Sprintf("%dd", int((c.NotAfter.Sub(c.NotBefore)+12*time.Hour)/(24*time.Hour)))
 }
 
@@ -106,8 +111,8 @@ func usageNames(u x509.KeyUsage) string {
 	return strings.Join(out, " ")
 }
 
-// extendedOf lists the extended key usages by their identifiers, sorted.
-func extendedOf(c *x509.Certificate) string {
+// extKeyUsagesOf lists the extended key usages by their identifiers, sorted.
+func extKeyUsagesOf(c *x509.Certificate) string {
 	for _, e := range c.Extensions {
 		var ids []asn1.ObjectIdentifier
 		if e.Id.Equal(OIDExtKeyUsage) {

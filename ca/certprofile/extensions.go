@@ -19,7 +19,7 @@ const (
 	keyIDSHA1   = "sha-1"   // method 1 of RFC 5280 §4.2.1.2
 )
 
-// KeyID returns the subject key identifier of a key, in 20 bytes.
+// KeyID returns the subject key identifier of a key, in 20 bytes. way is "sha-1", or anything else for a truncated SHA-256.
 func KeyID(spki []byte, way string) []byte {
 	bits, err := PublicKeyBits(spki)
 	if err != nil {
@@ -33,7 +33,8 @@ func KeyID(spki []byte, way string) []byte {
 	return sum[:20]
 }
 
-// AddExtensions fills in what crypto/x509 cannot express, or not fully.
+// AddExtensions adds to a template the extensions that crypto/x509 cannot write: policies with a CPS, a critical extKeyUsage,
+// noRevAvail, and the profile's own.
 func (p *Profile) AddExtensions(t *x509.Certificate) error {
 	add := func(id asn1.ObjectIdentifier, critical bool, value any) error {
 		der, err := asn1.Marshal(value)
@@ -96,7 +97,8 @@ func (p *Profile) AddExtensions(t *x509.Certificate) error {
 	return nil
 }
 
-// CopiedExtensions adds the extensions that the profile copies unchanged from requests. A SID is a name instead.
+// CopiedExtensions adds the extensions that the profile copies from requests, with their values unchanged and never critical. The
+// SID extension is not copied: it is written from the checked names.
 func (p *Profile) CopiedExtensions(t *x509.Certificate, asked []pkix.Extension) {
 	for _, e := range asked {
 		if slices.ContainsFunc(p.Copies, e.Id.Equal) && !e.Id.Equal(san.OIDSIDExtension) {
@@ -138,16 +140,16 @@ func (c *Constraints) Constrain(t *x509.Certificate) {
 		return
 	}
 
-	none := func(l *[]string) {
-		if len(*l) == 0 {
-			*l = []string{Nowhere}
+	forbidIfEmpty := func(permitted *[]string) {
+		if len(*permitted) == 0 {
+			*permitted = []string{Nowhere}
 		}
 	}
+	forbidIfEmpty(&t.PermittedDNSDomains)
+	forbidIfEmpty(&t.PermittedEmailAddresses)
+	forbidIfEmpty(&t.PermittedURIDomains)
 
-	none(&t.PermittedDNSDomains)
-	none(&t.PermittedEmailAddresses)
-	none(&t.PermittedURIDomains)
-
+	// For addresses the same is done by excluding all of IPv4, or of IPv6, if no network of that family is permitted.
 	for _, size := range []int{net.IPv4len, net.IPv6len} {
 		all := &net.IPNet{IP: make(net.IP, size), Mask: make(net.IPMask, size)}
 		excluded := slices.ContainsFunc(t.ExcludedIPRanges, func(n *net.IPNet) bool { return n.String() == all.String() })

@@ -56,7 +56,8 @@ func CheckKey(field string, pub crypto.PublicKey, allowed []KeyAlgorithm) error 
 	case ed25519.PublicKey:
 		return checkEdwards(field, k)
 	case *mldsa.PublicKey:
-		if t1 := k.Bytes()[32:]; slices.Max(t1) == 0 { // it follows the seed ρ (FIPS 204 §7.2)
+		// The key is the seed ρ, of 32 bytes, followed by the vector t1 (FIPS 204 §7.2).
+		if t1 := k.Bytes()[32:]; slices.Max(t1) == 0 {
 			return refusal.New(refusal.BadPublicKey, field, "anyone can sign for this key; generate a new key with other software")
 		}
 	}
@@ -79,11 +80,14 @@ func checkEdwards(field string, k ed25519.PublicKey) error {
 
 // CheckPoint refuses a weak ECDSA key.
 func CheckPoint(field string, k *ecdsa.PublicKey) error {
-	if k.Curve != elliptic.P256() && k.Curve != elliptic.P384() && k.Curve != elliptic.P521() {
+	switch k.Curve {
+	case elliptic.P256(), elliptic.P384(), elliptic.P521():
+	default:
 		return refusal.New(refusal.BadPublicKey, field, "the curve is not P-256, P-384 or P-521")
 	}
 
-	point, err := k.Bytes() // checks that the point is on the curve and not infinity
+	// Encoding fails for a point that is not on the curve, and for the point at infinity.
+	point, err := k.Bytes()
 	if err != nil {
 		return refusal.New(refusal.BadPublicKey, field, "the public point is not on its curve (SP 800-56A §5.6.2.3.3)")
 	}
@@ -110,7 +114,7 @@ func hasSmallFactor(n *big.Int) bool {
 	return new(big.Int).GCD(nil, nil, n, smallPrimes).Cmp(big.NewInt(1)) != 0
 }
 
-// fermatRounds finds factors that are closer together than about 2^(bits/4) (CVE-2022-26320).
+// fermatRounds is enough to find factors that are closer together than about 2^(bits/4) (CVE-2022-26320).
 const fermatRounds = 100
 
 func checkRSA(field string, k *rsa.PublicKey) error {
@@ -122,19 +126,21 @@ func checkRSA(field string, k *rsa.PublicKey) error {
 		return bad("the RSA modulus has a small factor; generate a new key")
 	}
 
-	if fermat(k.N) {
+	if hasClosePrimes(k.N) {
 		return bad("the RSA primes are too close together; generate a new key")
 	}
-	if roca(k.N) {
+	if hasROCAFingerprint(k.N) {
 		return bad("the RSA key has the ROCA fingerprint (CVE-2017-15361); generate a new key with different firmware")
 	}
 
 	return nil
 }
 
-// fermat reports whether n = a² - b² for an a close to √n.
-func fermat(n *big.Int) bool {
-	a, one, b2 := new(big.Int).Sqrt(n), big.NewInt(1), new(big.Int)
+// hasClosePrimes tries Fermat's factorization: it reports whether n = a² - b² for an a close to √n.
+func hasClosePrimes(n *big.Int) bool {
+	a := new(big.Int).Sqrt(n)
+	b2 := new(big.Int)
+	one := big.NewInt(1)
 	if b2.Mul(a, a).Cmp(n) == 0 {
 		return true
 	}
@@ -142,7 +148,7 @@ func fermat(n *big.Int) bool {
 	for range fermatRounds {
 		a.Add(a, one)
 		b2.Sub(b2.Mul(a, a), n)
-		if square(b2) {
+		if isSquare(b2) {
 			return true
 		}
 	}
@@ -150,9 +156,9 @@ func fermat(n *big.Int) bool {
 	return false
 }
 
-// square reports whether n ≥ 0 is a square. Squares are 0, 1, 4, 9, 16, 17, 25, 33, 36, 41, 49 or 57 modulo 64, which avoids
+// isSquare reports whether n ≥ 0 is a square. Squares are 0, 1, 4, 9, 16, 17, 25, 33, 36, 41, 49 or 57 modulo 64, which avoids
 // the square root for most numbers.
-func square(n *big.Int) bool {
+func isSquare(n *big.Int) bool {
 	const residues = 1<<0 | 1<<1 | 1<<4 | 1<<9 | 1<<16 | 1<<17 | 1<<25 | 1<<33 | 1<<36 | 1<<41 | 1<<49 | 1<<57
 	low := n.Bit(0) | n.Bit(1)<<1 | n.Bit(2)<<2 | n.Bit(3)<<3 | n.Bit(4)<<4 | n.Bit(5)<<5
 	if residues>>low&1 == 0 {
@@ -162,29 +168,31 @@ func square(n *big.Int) bool {
 	return root.Mul(root, root).Cmp(n) == 0
 }
 
-// roca reports whether N is a power of 65537 modulo each of many small primes, as all
+// hasROCAFingerprint reports whether N is a power of 65537 modulo each of many small primes, as all
 // keys of the flawed library are, and about one in 2^27 others (Nemec et al., CCS 2017).
-func roca(n *big.Int) bool {
+func hasROCAFingerprint(n *big.Int) bool {
 	for _, p := range []int64{
 		3, 5, 7, 11, 13, 17, 19, 23, 29, 31, 37, 41, 43, 47, 53, 59, 61, 67, 71, 73, 79, 83, 89, 97, 101, 103, 107, 109, 113, 127, 131, 137,
 		139, 149, 151, 157, 163, 167,
 	} {
-		r := new(big.Int).Mod(n, big.NewInt(p)).Int64()
-		in := false
-		for x, i := int64(1), int64(0); i < p; i++ {
-			if x == r {
-				in = true
-				break
-			}
-			x = x * 65537 % p
-		}
-
-		if !in {
+		if !isPowerOf65537(new(big.Int).Mod(n, big.NewInt(p)).Int64(), p) {
 			return false
 		}
 	}
 
 	return true
+}
+
+// isPowerOf65537 reports whether r is a power of 65537 modulo the prime p.
+func isPowerOf65537(r, p int64) bool {
+	power := int64(1)
+	for range p {
+		if power == r {
+			return true
+		}
+		power = power * 65537 % p
+	}
+	return false
 }
 
 // PublicKeyBits returns the BIT STRING of a SubjectPublicKeyInfo (RFC 5280 §4.1.2.7).
@@ -193,7 +201,7 @@ func PublicKeyBits(spki []byte) ([]byte, error) {
 		Algorithm asn1.RawValue
 		Key       asn1.BitString
 	}
-	if rest, err := asn1.Unmarshal(spki, &s); err != nil || len(rest) > 0 {
+	if !unmarshalsExactly(spki, &s) {
 		return nil, errors.New("no SubjectPublicKeyInfo")
 	}
 	return s.Key.Bytes, nil

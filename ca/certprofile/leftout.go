@@ -19,13 +19,14 @@ type Omission struct {
 	Value string
 }
 
-// Omissions are all of one request.
+// Omissions are all that one request asked for in vain.
 type Omissions []Omission
 
 // maxOmissions bounds an answer; a request can have thousands of attributes.
 const maxOmissions = 50
 
-// LeftOut compares a certificate with the request that it answers, both DER and both read before.
+// LeftOut lists what a request asked for and its certificate lacks, so that the requester can be told. Both are DER, and have
+// been checked before.
 func LeftOut(request, certificate []byte) Omissions {
 	r, err := certfile.ParseRequest(request)
 	if err != nil {
@@ -58,16 +59,20 @@ func LeftOutOf(r *x509.CertificateRequest, c *x509.Certificate) Omissions {
 	return out[:min(len(out), maxOmissions)]
 }
 
+// attributesLeftOut lists the attributes of the requested subject that the issued one lacks, and "order" if it has them in
+// another order.
 func attributesLeftOut(requested, issued []byte) (out Omissions) {
 	asked, _ := dn.FromDER(requested) // crypto/x509 has read both
 	got, _ := dn.FromDER(issued)
-	last, reordered := 0, false
+
+	last := 0
+	reordered := false
 	for _, a := range asked {
 		at := slices.IndexFunc(got, func(b dn.Attribute) bool { return a.Type == b.Type && strings.EqualFold(a.Value, b.Value) })
 		if at >= 0 {
 			reordered = reordered || at < last
 			last = at
-			got[at].Type = "" // each answers one
+			got[at].Type = "" // so that it does not match a repetition too
 		} else if a.Value != "" {
 			out = append(out, Omission{a.Type, a.Value})
 		}
@@ -95,7 +100,7 @@ func extensionLeftOut(e pkix.Extension, c *x509.Certificate) (out Omissions) {
 		var ids []asn1.ObjectIdentifier
 		_, _ = asn1.Unmarshal(e.Value, &ids) // likewise
 		for _, id := range ids {
-			if !slices.Contains(strings.Fields(extendedOf(c)), id.String()) {
+			if !slices.Contains(strings.Fields(extKeyUsagesOf(c)), id.String()) {
 				out = append(out, Omission{"extKeyUsage", usageName(id)})
 			}
 		}

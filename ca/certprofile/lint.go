@@ -18,10 +18,12 @@ import (
 	"chancery/internal/refusal"
 )
 
-// lints are the rules of RFC 5280 and related RFCs, and three of the CA/Browser Forum's that apply to a private PKI too.
-// Four are left out. One checks each certificate against the signature of a compromised public CA, which costs 87 % of all
-// lint time and cannot be true of a certificate of ours. The second rejects an A-label as a URI's host; uri checks them. The
-// last two look for close primes and small private keys, which CheckKey has already done, at a fifth of the cost.
+// The lints are those of RFC 5280 and related RFCs, and three of the CA/Browser Forum's that apply to a private PKI too. Four are
+// left out:
+//   - One checks each certificate against the signature of a compromised public CA. That costs 87 % of all lint time, and cannot be
+//     true of a certificate from here.
+//   - One rejects an A-label as the host of a URI. Package san checks those hosts.
+//   - Two look for close primes and small private keys, which [CheckKey] has already done at a fifth of the cost.
 var (
 	lintSources = lint.SourceList{lint.RFC3279, lint.RFC5280, lint.RFC5480, lint.RFC5891, lint.RFC8813, lint.Community}
 	lintLeftOut = []string{
@@ -43,7 +45,7 @@ type Findings struct {
 
 func (f *Findings) Error() string { return "lint: " + strings.Join(f.found, "; ") }
 
-// String names the first few; details may quote the request.
+// String names the first few findings. Each is shortened, because its details may quote the request.
 func (f *Findings) String() string {
 	var out []string
 	for _, text := range f.found[:min(len(f.found), 3)] {
@@ -60,8 +62,8 @@ func (f *Findings) Cure() string {
 	return "change what a lint objects to, or have officers name it in the profile's lints.skip"
 }
 
-// LintSet is a selection of lints and its name in the evidence: version and sources of zlint, what was left out and added by
-// name, and a digest of all names.
+// LintSet is a selection of lints. Its Name goes into the evidence of each certificate, and says what was checked: the version
+// and sources of zlint, the lints that were left out and added, and a digest of the names of all.
 type LintSet struct {
 	lint.Registry
 	Name string
@@ -70,7 +72,8 @@ type LintSet struct {
 
 // lintsWith returns the set with a profile's changes. Sets are cached, because building one takes milliseconds.
 func lintsWith(spec LintSpec) (*LintSet, error) {
-	without, with := slices.Concat(lintLeftOut, spec.Skip), slices.Concat(lintAdded, spec.Add)
+	without := slices.Concat(lintLeftOut, spec.Skip)
+	with := slices.Concat(lintAdded, spec.Add)
 	key := strings.Join(with, ",") + " without " + strings.Join(without, ",")
 	if set, ok := lintSets.Load(key); ok {
 		return set.(*LintSet), nil
@@ -124,13 +127,15 @@ type LintReport struct {
 func LintCertificate(der []byte, set *LintSet) (LintReport, error) {
 	c, err := zx.ParseCertificate(der)
 	if err != nil {
-		return LintReport{}, &Findings{[]string{"parsing (" + err.Error() + ")"}} // an extension that the profile adds or copies
+		// The cause can be an extension that the profile adds or copies, so this is a finding and not a failure of the server.
+		return LintReport{}, &Findings{[]string{"parsing (" + err.Error() + ")"}}
 	}
 
 	config := set.GetConfiguration()
-	return findings(func(yield func(string, *lint.LintResult) bool) {
-		for _, l := range set.plan { // zlint.LintCertificateEx would sort all names and fill a map each time
-			if !yield(l.Name, execute(l, c, config)) {
+	return collectFindings(func(yield func(string, *lint.LintResult) bool) {
+		// zlint.LintCertificateEx would do the same, but sort all names and fill a map each time.
+		for _, l := range set.plan {
+			if !yield(l.Name, runLint(l, c, config)) {
 				return
 			}
 		}
@@ -139,9 +144,9 @@ func LintCertificate(der []byte, set *LintSet) (LintReport, error) {
 
 var notApplicable = &lint.LintResult{Status: lint.NA}
 
-// execute is l.Execute without its allocations and its search of the configuration, which is empty. Lints from other sources
-// have conditions that only l.Execute knows.
-func execute(l plannedLint, c *zx.Certificate, config lint.Configuration) (r *lint.LintResult) {
+// runLint is l.Execute without its allocations and its search of the configuration, which is empty. A lint from a source outside
+// lintSources has conditions that only l.Execute knows, and is left to it.
+func runLint(l plannedLint, c *zx.Certificate, config lint.Configuration) (r *lint.LintResult) {
 	if !l.direct {
 		return l.Execute(c, config)
 	}
@@ -152,13 +157,16 @@ func execute(l plannedLint, c *zx.Certificate, config lint.Configuration) (r *li
 		}
 	}
 
+	// A lint that panics has not passed.
 	defer func() {
 		if v := recover(); v != nil {
 			r = &lint.LintResult{Status: lint.Fatal, Details: fmt.Sprint(v)}
 		}
 	}()
 
-	if rule := l.Lint(); (l.gate != "" || rule.CheckApplies(c)) && l.CheckEffective(c) {
+	rule := l.Lint()
+	applies := l.gate != "" || rule.CheckApplies(c)
+	if applies && l.CheckEffective(c) {
 		return rule.Execute(c)
 	}
 
@@ -180,11 +188,12 @@ func LintCRL(der []byte) error {
 	if err != nil {
 		return fmt.Errorf("lint: parsing: %w", err)
 	}
-	_, err = findings(maps.All(zlint.LintRevocationListEx(l, set).Results))
+	_, err = collectFindings(maps.All(zlint.LintRevocationListEx(l, set).Results))
 	return err
 }
 
-func findings(results iter.Seq2[string, *lint.LintResult]) (rep LintReport, err error) {
+// collectFindings counts the results of lints. A warning or anything worse makes the error a [*Findings].
+func collectFindings(results iter.Seq2[string, *lint.LintResult]) (rep LintReport, err error) {
 	var found []string
 	for name, r := range results {
 		switch {

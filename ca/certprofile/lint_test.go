@@ -92,7 +92,7 @@ func lintsAsZlint(t *testing.T, der []byte) {
 		t.Fatal(err)
 	}
 
-	want, wantErr := findings(maps.All(zlint.LintCertificateEx(c, set).Results))
+	want, wantErr := collectFindings(maps.All(zlint.LintCertificateEx(c, set).Results))
 	got, gotErr := LintCertificate(der, set)
 	if !reflect.DeepEqual(got, want) || !slices.Equal(lintsIn(gotErr), lintsIn(wantErr)) {
 		t.Errorf("%+v, %v; zlint says %+v, %v about %x", got, gotErr, want, wantErr, der)

@@ -59,7 +59,7 @@ type plannedLint struct {
 	gate   string // see gates; "": it has none
 }
 
-// planLints is done once for the lints of a profile.
+// planLints works out once, for a set of lints, what would otherwise be worked out for each certificate.
 func planLints(set lint.Registry) (plan []plannedLint) {
 	gateOf := map[string]string{}
 	for extension, names := range gates {

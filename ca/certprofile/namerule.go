@@ -20,11 +20,11 @@ import (
 //	dns:D        D and everything below it; dns:.D only what is below it
 //	ip:N         the addresses of a network
 //	email:D      mailboxes at host D; email:.D at hosts below it; email:A@D that one
-//	uri:D        URIs at host D; uri:.D at hosts below it; uri:S://D/P those that begin so
-//	uri:urn:P    URNs that begin so
-//	upn:D        as email:, in any case
+//	uri:D        URIs at host D; uri:.D at hosts below it; uri:S://D/P those with that prefix
+//	uri:urn:P    URNs with that prefix
+//	upn:D        like email:, but without regard to case
 //	sid:S        that SID, and those of the domain S
-//	device:I     that device; device:I* those whose identifier begins so
+//	device:I     that device; device:I* those whose identifier has that prefix
 //
 // Rules for the beginning of a URI, for accounts and for devices cannot appear in a certificate; profiles may use them.
 type NameRule struct {
@@ -41,25 +41,24 @@ func ParseNameRule(s string) (NameRule, error) {
 		return NameRule{}, fmt.Errorf("%q is not a valid name rule: %s", refusal.Clip(s), want)
 	}
 
-	domain := func(s string) bool {
+	isDomain := func(s string) bool {
 		_, err := san.ParsePrivate(san.DNS, s)
 		return err == nil && !strings.HasPrefix(s, "*.")
 	}
+
 	switch r.Kind {
 	case san.DNS:
-		if r.Value = strings.ToLower(value); !domain(strings.TrimPrefix(r.Value, ".")) {
+		if r.Value = strings.ToLower(value); !isDomain(strings.TrimPrefix(r.Value, ".")) {
 			return bad("write a domain without wildcard, e.g. dns:lab.internal, which also covers its subdomains")
 		}
 
 	case san.IP:
-		p, err := netip.ParsePrefix(value)
-		if a, aerr := netip.ParseAddr(value); aerr == nil && a.Zone() == "" {
-			p, err = netip.PrefixFrom(a, a.BitLen()), nil
-		}
-		if err != nil || p.Masked() != p || p.Addr().Is4In6() {
+		network, ok := parseNetwork(value)
+		if !ok {
 			return bad("write a network, e.g. ip:10.0.0.0/8")
 		}
-		r.Value, r.net = p.String(), p
+		r.Value = network.String()
+		r.net = network
 
 	case san.SID:
 		n, err := san.Parse(san.SID, value)
@@ -82,7 +81,7 @@ func ParseNameRule(s string) (NameRule, error) {
 			r.Value = n.Value
 			break
 		}
-		if r.Value = strings.ToLower(value); !domain(strings.TrimPrefix(r.Value, ".")) {
+		if r.Value = strings.ToLower(value); !isDomain(strings.TrimPrefix(r.Value, ".")) {
 			return bad("write a mailbox, a host or a domain with a leading dot, e.g. email:lab.internal")
 		}
 
@@ -95,7 +94,7 @@ func ParseNameRule(s string) (NameRule, error) {
 			r.Value = strings.TrimSuffix(n.Value, "/")
 			break
 		}
-		if r.Value = strings.ToLower(value); !domain(strings.TrimPrefix(r.Value, ".")) {
+		if r.Value = strings.ToLower(value); !isDomain(strings.TrimPrefix(r.Value, ".")) {
 			return bad("write a host, a domain with a leading dot, or the beginning of a URI")
 		}
 
@@ -104,6 +103,19 @@ func ParseNameRule(s string) (NameRule, error) {
 	}
 
 	return r, nil
+}
+
+// parseNetwork reads a network without host bits, or a single address. IPv4 in IPv6 form is refused, since no name has that form.
+func parseNetwork(text string) (netip.Prefix, bool) {
+	if a, err := netip.ParseAddr(text); err == nil && a.Zone() == "" {
+		return netip.PrefixFrom(a, a.BitLen()), !a.Is4In6()
+	}
+
+	p, err := netip.ParsePrefix(text)
+	if err != nil {
+		return p, false
+	}
+	return p, p.Masked() == p && !p.Addr().Is4In6()
 }
 
 func (r NameRule) String() string { return string(r.Kind) + ":" + r.Value }
@@ -125,49 +137,72 @@ func (r NameRule) Holds(n san.Name) bool {
 
 	switch n.Kind {
 	case san.DNS:
-		return below(n.Value, r.Value)
+		return inDomain(n.Value, r.Value)
 	case san.IP:
 		return r.net.Contains(n.Addr())
 	case san.Device:
-		return matches(strings.ToLower(r.Value), strings.ToLower(n.Value))
+		return matchesPattern(strings.ToLower(r.Value), strings.ToLower(n.Value))
 	case san.SID:
 		return n.Value == r.Value || strings.HasPrefix(n.Value, r.Value+"-")
 	case san.Email, san.UPN:
-		if strings.Contains(r.Value, "@") {
-			return n.Value == r.Value || n.Kind == san.UPN && strings.EqualFold(n.Value, r.Value)
+		if !strings.Contains(r.Value, "@") {
+			return hostMatches(n.Value[strings.LastIndexByte(n.Value, '@')+1:], r.Value)
 		}
-		return atHost(n.Value[strings.LastIndexByte(n.Value, '@')+1:], r.Value)
+		if n.Kind == san.UPN {
+			return strings.EqualFold(n.Value, r.Value)
+		}
+		return n.Value == r.Value
 	}
 
-	if n.IsURN() { // without regard to case, so that another spelling avoids no rule
+	// What remains is a URI. A URN is compared without regard to case, so that another spelling avoids no rule, and by whole
+	// components, so that urn:line4 does not hold urn:line42.
+	if n.IsURN() {
 		return strings.HasPrefix(r.Value, "urn:") &&
 			strings.HasPrefix(strings.ToLower(n.Value)+":", strings.ToLower(strings.TrimSuffix(r.Value, ":"))+":")
 	}
+
+	// A prefix must end where a segment does, so that spiffe://lab/build does not hold spiffe://lab/builder.
 	if strings.Contains(r.Value, "://") {
-		rest, begins := strings.CutPrefix(n.Value, r.Value)
-		return begins && (rest == "" || rest[0] == '/' || rest[0] == '?')
+		rest, hasPrefix := strings.CutPrefix(n.Value, r.Value)
+		atBoundary := rest == "" || rest[0] == '/' || rest[0] == '?'
+		return hasPrefix && atBoundary
 	}
 
 	u, err := url.Parse(n.Value)
-	return err == nil && atHost(u.Hostname(), r.Value)
+	return err == nil && hostMatches(u.Hostname(), r.Value)
 }
 
-// overlaps reports whether a name overlaps the set. A denied name must not be reachable through a wildcard, nor a denied
-// mailbox through different capitalization, which few hosts distinguish.
+// overlaps reports whether a certificate with the name would be good for any name in the set. It is the test for a rule that
+// denies, as [NameRule.Holds] is for one that permits.
 func (r NameRule) overlaps(n san.Name) bool {
-	return r.Holds(n) || r.Kind == n.Kind && r.Value == "" || r.Kind == san.Email && n.Kind == san.Email &&
-		strings.EqualFold(n.Value, r.Value) ||
-		n.Wildcard() && r.Kind == san.DNS && below(r.Value, strings.TrimPrefix(n.Value, "*."))
+	switch {
+	case r.Kind != n.Kind:
+		return false
+	case r.Holds(n):
+		return true
+	case r.Value == "": // an empty constraint, which only a certificate can have, covers every name of its kind
+		return true
+	case n.Kind == san.Email: // few hosts distinguish mailboxes by case
+		return strings.EqualFold(n.Value, r.Value)
+	}
+
+	// A denied host must not be reachable through a wildcard above it.
+	return n.Wildcard() && inDomain(r.Value, strings.TrimPrefix(n.Value, "*."))
 }
 
-// below reports whether a host is in a domain. With a leading dot the domain itself is not; the empty one holds all.
-func below(name, domain string) bool {
+// inDomain reports whether a host is a domain or below it. A domain with a leading dot has only the hosts below it, and the empty
+// one has all.
+func inDomain(name, domain string) bool {
 	return domain == "" || name == domain || strings.HasSuffix(name, "."+strings.TrimPrefix(domain, "."))
 }
 
-// atHost applies RFC 5280's rule for hosts: a leading dot matches subdomains only.
-func atHost(host, rule string) bool {
-	return host == rule || strings.HasPrefix(rule, ".") && strings.HasSuffix(host, rule)
+// hostMatches applies RFC 5280's rule for the host of a mailbox or URI: a rule with a leading dot matches the hosts below it, and
+// any other only that very host.
+func hostMatches(host, rule string) bool {
+	if strings.HasPrefix(rule, ".") {
+		return strings.HasSuffix(host, rule)
+	}
+	return host == rule
 }
 
 // Constraints limit names. What is in Deny is refused; once Permit has a rule, any name that matches none of its rules is
@@ -177,7 +212,8 @@ type Constraints struct {
 	Permit []NameRule `json:"permit,omitzero"`
 	Deny   []NameRule `json:"deny,omitzero"`
 
-	byKind bool // they are a certificate's: what is permitted says nothing about other kinds
+	// byKind is set for the constraints that were read from a certificate. Verifiers apply a permit rule only to names of its kind.
+	byKind bool
 }
 
 // ConstraintsOf returns the name constraints of a CA's certificate on hosts, addresses, mailboxes and URIs, as verifiers read them.
@@ -290,7 +326,9 @@ func (s *NamesSpec) check() error {
 	if s.Max == 0 {
 		s.Max = maxNames
 	}
-	if s.Max < 1 || s.Max > maxNames || s.Min != nil && (*s.Min < 0 || *s.Min > s.Max) {
+	badMax := s.Max < 1 || s.Max > maxNames
+	badMin := s.minimum() < 0 || s.minimum() > s.Max
+	if badMax || badMin {
 		return fmt.Errorf("names: min and max must be between 0 and %d", maxNames)
 	}
 
@@ -313,7 +351,8 @@ func (s *NamesSpec) minimum() int {
 	return 0
 }
 
-// CheckNamesOf checks names against a profile; the refusal says which rule.
+// CheckNamesOf checks the number, the kinds and the values of a certificate's names against the profile. A refusal says which
+// rule is in the way.
 func (p *Profile) CheckNamesOf(names []san.Name) error {
 	if n := len(names); n < p.Names.minimum() || n > p.Names.Max {
 		if n == 0 {
@@ -325,7 +364,9 @@ func (p *Profile) CheckNamesOf(names []san.Name) error {
 	}
 
 	for _, n := range names {
-		why, code := "", refusal.BadName
+		var why string
+		code := refusal.BadName
+		mayBeSID := n.Kind == san.DNS && slices.Contains(p.Names.Kinds, san.SID)
 		switch {
 		case !p.allowsKind(n.Kind):
 			code = refusal.BadCSR
@@ -333,7 +374,7 @@ func (p *Profile) CheckNamesOf(names []san.Name) error {
 		case n.Wildcard() && !p.Names.Wildcards:
 			why = "it allows no wildcards"
 		case !slices.Contains(p.Names.Kinds, n.Kind): // a SID that csr_extensions copies, for which there can be no rule
-		case n.Kind == san.DNS && slices.Contains(p.Names.Kinds, san.SID) && readsAsSID(n):
+		case mayBeSID && readsAsSID(n):
 			why = "it is a SID, not a host; write sid: before it"
 		default:
 			why = p.Names.Refuses(n)

@@ -26,7 +26,7 @@ import (
 	"chancery/templates"
 )
 
-// defaultBackdate is how far notBefore is before the time of issue, for clients whose clocks are slow; maxBackdate is the
+// defaultBackdate is how far notBefore is before the time of issue, for clients whose clocks are slow. MaxBackdate is the
 // most that a profile or a request may have.
 const (
 	defaultBackdate = 5 * time.Minute
@@ -65,7 +65,7 @@ type Spec struct {
 	SubjectKeyID        string       `json:"subject_key_id,omitzero"`    // sha-256 (default, RFC 7093), sha-1 (RFC 5280 §4.2.1.2)
 	Extensions          []Extension  `json:"extensions,omitzero"`        // added unchanged to every certificate
 	CSRExtensions       []string     `json:"csr_extensions,omitzero"`    // OIDs copied unchanged from the request
-	Template            string       `json:"template,omitzero"`          // see [render]
+	Template            string       `json:"template,omitzero"`          // see template.go
 
 	Lints LintSpec `json:"lints,omitzero"`
 }
@@ -121,9 +121,9 @@ type Profile struct {
 	usage    x509.KeyUsage
 	EKU      []x509.ExtKeyUsage
 	OtherEKU []asn1.ObjectIdentifier // usages that crypto/x509 has no name for
-	asksEKU  []asn1.ObjectIdentifier
-	Copies   []asn1.ObjectIdentifier
-	Purpose  audit.Purpose
+	asksEKU  []asn1.ObjectIdentifier // CSRExtKeyUsage, parsed
+	Copies   []asn1.ObjectIdentifier // CSRExtensions, parsed
+	Purpose  audit.Purpose           // KeyPurpose, parsed
 	LintSet  *LintSet
 	digest   [32]byte
 }
@@ -140,8 +140,10 @@ func Read(name string, text []byte) (*Profile, error) {
 // New checks a specification. The error names the member and what is allowed.
 func New(name string, s Spec) (*Profile, error) {
 	p := &Profile{Name: name, Spec: s}
+
+	// Each check also fills in the defaults and the parsed forms of its members, on which later ones rely.
 	for _, check := range []func() error{
-		p.checkWho, p.checkKeys, p.checkTimes, p.checkUsage, p.checkSubject, p.checkNames, p.checkExtensions, p.checkCA,
+		p.checkWhoGetsIt, p.checkKeys, p.checkTimes, p.checkUsage, p.checkSubject, p.checkNames, p.checkExtensions, p.checkCA,
 		p.checkTemplate, p.checkLints,
 	} {
 		if err := check(); err != nil {
@@ -149,6 +151,7 @@ func New(name string, s Spec) (*Profile, error) {
 		}
 	}
 
+	// The digest covers the name and the specification with its defaults, so it does not depend on how the document was written.
 	text, err := json.Marshal(p.Spec, json.Deterministic(true))
 	if err != nil {
 		return nil, fmt.Errorf("encoding the profile: %w", err)
@@ -157,13 +160,13 @@ func New(name string, s Spec) (*Profile, error) {
 	return p, nil
 }
 
-func (p *Profile) checkWho() (err error) {
+func (p *Profile) checkWhoGetsIt() (err error) {
 	if len(p.Certifies) == 0 {
 		p.Certifies = []Subject{Requests}
 	}
 
 	for _, c := range p.Certifies {
-		if c != Requests && c != ClusterKeys && c != Issuers {
+		if !slices.Contains([]Subject{Requests, ClusterKeys, Issuers}, c) {
 			return fmt.Errorf("certifies: %q is unknown; allowed: requests, cluster-keys, issuers", refusal.Clip(string(c)))
 		}
 	}
@@ -177,7 +180,9 @@ func (p *Profile) checkWho() (err error) {
 	}
 
 	if p.KeyPurpose != "" {
-		if p.Purpose, err = audit.ParsePurpose(p.KeyPurpose); err != nil || !slices.Contains(certifiedPurposes, p.Purpose) {
+		p.Purpose, err = audit.ParsePurpose(p.KeyPurpose)
+		getsCertificates := err == nil && slices.Contains(certifiedPurposes, p.Purpose)
+		if !getsCertificates {
 			return fmt.Errorf("key_purpose: keys for %q get no certificates; allowed: code, document, timestamp, ocsp",
 				refusal.Clip(p.KeyPurpose))
 		}
@@ -196,7 +201,7 @@ func (p *Profile) checkWho() (err error) {
 	return nil
 }
 
-// RequesterLists returns the lists that name callers.
+// RequesterLists returns the members of the profile that name callers, with the kinds of callers that they can match.
 func (p *Profile) RequesterLists() []requesters.List {
 	callers := []requesters.Kind{
 		requesters.Officer, requesters.ServiceAccount, requesters.Login, requesters.SingleSignOn, requesters.APIAdminToken,
@@ -215,6 +220,7 @@ var certifiedPurposes = []audit.Purpose{
 // For reports whether the profile certifies such keys.
 func (p *Profile) For(s Subject) bool { return slices.Contains(p.Certifies, s) }
 
+// IsCA reports whether the profile makes certificates of CAs.
 func (p *Profile) IsCA() bool { return p.For(Issuers) }
 
 var knownKeys = []KeyAlgorithm{
@@ -299,8 +305,8 @@ func (p *Profile) checkUsage() (err error) {
 	return nil
 }
 
-// UsageOf returns the key usage of a certificate for such a key: agreement is not for RSA, encipherment for RSA alone (RFC
-// 3279 §2.3.1, RFC 5480 §3).
+// UsageOf returns the profile's key usage without the bits that a type of key cannot have. Only RSA keys encipher, and only EC
+// keys agree on keys (RFC 3279 §2.3.1, RFC 5480 §3).
 func (p *Profile) UsageOf(pub crypto.PublicKey) x509.KeyUsage {
 	switch pub.(type) {
 	case *rsa.PublicKey:
@@ -319,7 +325,8 @@ func (p *Profile) checkNames() error {
 	return p.Names.check()
 }
 
-// Governed are extensions that other members of a profile control.
+// Governed are the extensions that the CA or other members of a profile control. A profile can neither add them as raw bytes nor
+// copy them from a request, which would bypass the checks of those members.
 var Governed = []asn1.ObjectIdentifier{
 	OIDSAN, OIDBasicConstraints, OIDKeyUsage, OIDExtKeyUsage, OIDSKI, oidAKI, oidNameConstraints, oidPolicies, oidCDP, oidFreshest, oidAIA,
 	oidNoRevAvail, oidIssuerAltName, oidPolicyMappings, oidPolicyConstraints, oidInhibitAny,
@@ -336,7 +343,8 @@ func (p *Profile) checkExtensions() error {
 	seen := map[string]bool{}
 	for _, e := range p.Extensions {
 		id := asn1.ObjectIdentifier(e.ID)
-		if slices.ContainsFunc(Governed, id.Equal) || seen[id.String()] || len(e.Value) == 0 {
+		taken := slices.ContainsFunc(Governed, id.Equal) || seen[id.String()]
+		if taken || len(e.Value) == 0 {
 			return fmt.Errorf("extensions: %s has a dedicated profile field, appears twice, or has no value", id)
 		}
 		if at, wrong := StrictDER(e.Value); wrong != "" {
@@ -347,14 +355,16 @@ func (p *Profile) checkExtensions() error {
 
 	for _, text := range p.CSRExtensions {
 		id, err := parseOID(text)
-		if err != nil || slices.ContainsFunc(Governed, id.Equal) || seen[id.String()] {
+		taken := slices.ContainsFunc(Governed, id.Equal) || seen[id.String()]
+		copyable := err == nil && !taken
+		if !copyable {
 			return fmt.Errorf("csr_extensions: %q is not an OID, or is controlled by other profile fields", refusal.Clip(text))
 		}
 		p.Copies = append(p.Copies, id)
 	}
 
 	for _, id := range p.Policies {
-		if id.CPS != "" && !webAddress(id.CPS) {
+		if id.CPS != "" && !isWebAddress(id.CPS) {
 			return fmt.Errorf("policies: cps %q is not an http or https URL of ASCII characters", refusal.Clip(id.CPS))
 		}
 	}
@@ -363,12 +373,17 @@ func (p *Profile) checkExtensions() error {
 }
 
 func (p *Profile) checkCA() error {
-	switch {
-	case !p.IsCA() && (p.PathLen != nil || p.Constraints != nil):
+	limitsCAs := p.PathLen != nil || p.Constraints != nil
+	if limitsCAs && !p.IsCA() {
 		return errors.New("path_len and name_constraints are for issuers")
-	case p.PathLen != nil && (*p.PathLen < 0 || *p.PathLen > 10):
-		return errors.New("path_len: it must be 0 to 10, the number of CA levels allowed below")
-	case p.Constraints != nil:
+	}
+
+	if p.PathLen != nil {
+		if *p.PathLen < 0 || *p.PathLen > 10 {
+			return errors.New("path_len: it must be 0 to 10, the number of CA levels allowed below")
+		}
+	}
+	if p.Constraints != nil {
 		return p.Constraints.check()
 	}
 	return nil
@@ -384,23 +399,33 @@ func (p *Profile) checkLints() (err error) {
 
 // lintsOverruled names the lints that forbid what other members of the profile allow.
 func (p *Profile) lintsOverruled() (out []string) {
-	onlyHosts := !slices.ContainsFunc(p.Names.Kinds, func(k san.Kind) bool { return k != san.DNS && k != san.IP })
-	if rule := p.Subject.CommonName; rule == AnyText || rule == MatchingName && !onlyHosts && p.Template == "" {
+	// The lint of the common name accepts only one that repeats a host or an address.
+	hasOtherKinds := slices.ContainsFunc(p.Names.Kinds, func(k san.Kind) bool { return k != san.DNS && k != san.IP })
+	repeatsName := p.Subject.CommonName == MatchingName && p.Template == ""
+	repeatsOtherKind := repeatsName && hasOtherKinds
+	if p.Subject.CommonName == AnyText || repeatsOtherKind {
 		out = append(out, lintCommonName)
 	}
 	if p.Names.allowsPrivate(p.Names.Underscores) {
 		out = append(out, lintUnderscore, "e_rfc_dnsname_underscore_in_sld", "w_rfc_dnsname_underscore_in_trd")
 	}
-	if !p.allowsKind(san.Email) && (p.IsCA() || p.Takes(dn.Email) || len(p.Subject.Fixed.Values(dn.Email)) > 0) {
+
+	// An emailAddress in the subject cannot be repeated among the names unless the profile allows that kind.
+	writesEmail := p.Takes(dn.Email) || len(p.Subject.Fixed.Values(dn.Email)) > 0
+	mayHaveEmail := writesEmail || p.IsCA()
+	if mayHaveEmail && !p.allowsKind(san.Email) {
 		out = append(out, "e_subj_email_not_in_san")
 	}
+
+	// A lint that the profile adds by name is run all the same.
 
 	return slices.DeleteFunc(out, func(name string) bool { return slices.Contains(p.Lints.Add, name) })
 }
 
 // forServers reports whether TLS clients accept the profile's certificates from a server.
 func (p *Profile) forServers() bool {
-	return len(p.ExtKeyUsage) == 0 || slices.Contains(p.EKU, x509.ExtKeyUsageServerAuth) || slices.Contains(p.EKU, x509.ExtKeyUsageAny)
+	anyUsage := len(p.ExtKeyUsage) == 0 || slices.Contains(p.EKU, x509.ExtKeyUsageAny)
+	return anyUsage || slices.Contains(p.EKU, x509.ExtKeyUsageServerAuth)
 }
 
 // MaxPathLen returns the path length as crypto/x509 reads it back: -1 for none.
@@ -458,26 +483,35 @@ func ShippedProfiles() map[string][]byte {
 	return out
 }
 
-// Digest names exactly this content of a profile in the ledger.
+// Digest returns the hash by which the ledger identifies this very content of the profile.
 func (p *Profile) Digest() [32]byte { return p.digest }
 
-// MayAsk reports whether a requester is among those of the profile.
+// MayAsk reports whether the profile admits a requester. One without a list of requesters admits all.
 func (p *Profile) MayAsk(requester string) bool {
-	return len(p.Requesters) == 0 || slices.ContainsFunc(p.Requesters, func(pattern string) bool { return matches(pattern, requester) })
+	listsRequester := func(pattern string) bool { return matchesPattern(pattern, requester) }
+	return len(p.Requesters) == 0 || slices.ContainsFunc(p.Requesters, listsRequester)
 }
 
+// The characters of the names that the CA gives to things.
+const (
+	lowerCase = "abcdefghijklmnopqrstuvwxyz"
+	upperCase = "ABCDEFGHIJKLMNOPQRSTUVWXYZ"
+	digits    = "0123456789"
+)
+
+// ValidIssuerName reports whether s can name an issuer, and so appear in URLs: it has 1 to 64 letters, digits, hyphens, underscores
+// and dots, and begins with a letter or digit.
 func ValidIssuerName(s string) bool {
-	for i := range len(s) {
-		c := s[i]
-		alnum := 'a' <= c && c <= 'z' || 'A' <= c && c <= 'Z' || '0' <= c && c <= '9'
-		if !alnum && (i == 0 || c != '-' && c != '_' && c != '.') {
-			return false
-		}
+	if len(s) == 0 || len(s) > 64 {
+		return false
 	}
-	return 0 < len(s) && len(s) <= 64
+
+	const alphanumeric = lowerCase + upperCase + digits
+	startsWell := strings.IndexByte(alphanumeric, s[0]) >= 0
+	return startsWell && strings.TrimLeft(s, alphanumeric+"-_.") == ""
 }
 
-// WithLimits returns the profile with more name constraints.
+// WithLimits returns the profile with further name constraints, which can only narrow its own.
 func (p *Profile) WithLimits(more *Constraints) (*Profile, error) {
 	if more == nil {
 		return p, nil
@@ -485,7 +519,9 @@ func (p *Profile) WithLimits(more *Constraints) (*Profile, error) {
 
 	s := p.Spec
 	both := *more
-	if s.Constraints != nil { // two permit lists cannot be merged into one
+
+	// Joining two permit lists would permit more than either. So the new one replaces the profile's, and must lie within it.
+	if s.Constraints != nil {
 		own := s.Constraints.Permit
 		if len(own) > 0 && slices.ContainsFunc(more.Permit, func(r NameRule) bool { return !r.withinAny(own) }) {
 			return nil, refusal.New(refusal.BadProfile, "limits", "profile %s permits names of its own; leave permit out", p.Name)

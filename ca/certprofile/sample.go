@@ -18,8 +18,9 @@ import (
 	"chancery/internal/dn"
 )
 
-// Samples returns typical requests under the profile, without signatures: for each kind of key and of name, with all
-// attributes that it takes and with few. If it takes a CN they all have one, since that is what such a profile is for.
+// Samples returns typical requests under the profile, without signatures, with which a new profile is tried before the vote.
+// There are two for each kind of key and of name: one with all attributes that the profile takes, and one with only the required
+// ones and the CN.
 func (p *Profile) Samples() (out []*CSR, err error) {
 	names := [][]san.Name{nil}
 	for _, kind := range p.Names.Kinds {
@@ -41,7 +42,7 @@ func (p *Profile) Samples() (out []*CSR, err error) {
 				subject := p.sampleSubject(some, all)
 				der, err := subject.DER()
 				if err != nil {
-					continue // its rules permit no such value
+					continue // the profile's rules permit only a value that cannot be encoded
 				}
 				r := &x509.CertificateRequest{
 					PublicKey: pub, RawSubjectPublicKeyInfo: spki, RawSubject: der, Subject: pkix.Name{CommonName: subject.CommonName()},
@@ -56,11 +57,13 @@ func (p *Profile) Samples() (out []*CSR, err error) {
 
 func (p *Profile) sampleSubject(names []san.Name, all bool) (subject dn.Name) {
 	values := map[string]string{"C": "DE", dn.Email: "sample@example.com"}
-	if len(names) > 0 && (!p.FreeCommonName() || names[0].Kind == san.DNS) {
-		values[dn.CN] = names[0].Value
-	}
-	if len(names) > 0 && names[0].Kind == san.Email {
-		values[dn.Email] = names[0].Value
+	if len(names) > 0 {
+		if !p.FreeCommonName() || names[0].Kind == san.DNS {
+			values[dn.CN] = names[0].Value
+		}
+		if names[0].Kind == san.Email {
+			values[dn.Email] = names[0].Value
+		}
 	}
 
 	for _, rule := range p.subject.permit {
@@ -71,12 +74,15 @@ func (p *Profile) sampleSubject(names []san.Name, all bool) (subject dn.Name) {
 		if values[typ] == "" {
 			values[typ] = "sample"
 		}
-		if all || typ == dn.CN || slices.Contains(p.subject.require, typ) {
+		always := typ == dn.CN || slices.Contains(p.subject.require, typ)
+		if all || always {
 			subject = append(subject, dn.Attribute{Type: typ, Value: values[typ]})
 		}
 	}
 
-	if p.Template != "" && subject.CommonName() == "" && values[dn.CN] != "" {
+	// A template gets the CN of the request even if the profile does not take it.
+	lacksCN := subject.CommonName() == "" && values[dn.CN] != ""
+	if p.Template != "" && lacksCN {
 		return subject.WithCommonName(values[dn.CN])
 	}
 
@@ -96,6 +102,7 @@ func (p *Profile) sampleName(kind san.Kind) san.Name {
 		value = "sample" + value
 	}
 
+	hasAtSign := kind == san.Email || kind == san.UPN
 	switch {
 	case kind == san.IP:
 		value, _, _ = strings.Cut(value, "/")
@@ -103,14 +110,15 @@ func (p *Profile) sampleName(kind san.Kind) san.Name {
 		value = strings.TrimSuffix(value, "*")
 	case kind == san.URI && !strings.Contains(value, ":"):
 		value = "spiffe://" + value + "/sample"
-	case (kind == san.Email || kind == san.UPN) && !strings.Contains(value, "@"):
+	case hasAtSign && !strings.Contains(value, "@"):
 		value = "sample@" + value
 	}
 
 	return san.Name{Kind: kind, Value: value}
 }
 
-// sampleKey returns a public key. One for RSA only has the shape, because generating it would take seconds.
+// sampleKey returns a public key. For RSA its modulus is only a random odd number without small factors, because generating a
+// real key would take seconds.
 func sampleKey(alg KeyAlgorithm) (crypto.PublicKey, error) {
 	size, isRSA := strings.CutPrefix(string(alg), "RSA-")
 	if !isRSA {

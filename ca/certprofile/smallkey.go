@@ -35,11 +35,16 @@ var smallKeysOn = func() map[elliptic.Curve]func() *smallKeys {
 func newSmallKeys(c *elliptic.CurveParams) *smallKeys {
 	s := &smallKeys{prime: c.P, babies: make(map[uint64]struct{}, babySteps)}
 	base := point{c.Gx, c.Gy}
+
+	// The baby steps are G, 2G, … babySteps·G. A point and its negative have the same x, so the table covers both.
 	p := base
-	for s.babies[low(p.x)] = struct{}{}; len(s.babies) < babySteps; s.babies[low(p.x)] = struct{}{} {
+	s.babies[low64(p.x)] = struct{}{}
+	for len(s.babies) < babySteps {
 		p = s.add(p, base)
+		s.babies[low64(p.x)] = struct{}{}
 	}
 
+	// The giant steps are the multiples of twice the last baby step.
 	stride := s.add(p, p)
 	for p = stride; len(s.strides) < giantSteps; p = s.add(p, stride) {
 		s.strides = append(s.strides, p)
@@ -50,33 +55,37 @@ func newSmallKeys(c *elliptic.CurveParams) *smallKeys {
 
 var lowBits = new(big.Int).SetUint64(1<<64 - 1)
 
-func low(x *big.Int) uint64 { return new(big.Int).And(x, lowBits).Uint64() }
+func low64(x *big.Int) uint64 { return new(big.Int).And(x, lowBits).Uint64() }
 
 // add returns p + q for p ≠ -q, on a curve with a = -3 (SEC 1 §2.2.1).
 func (s *smallKeys) add(p, q point) point {
-	rise, run := new(big.Int).Sub(q.y, p.y), new(big.Int).Sub(q.x, p.x)
-	if run.Sign() == 0 {
+	rise := new(big.Int).Sub(q.y, p.y)
+	run := new(big.Int).Sub(q.x, p.x)
+	if run.Sign() == 0 { // p = q, so the line is the tangent
 		rise.Mul(p.x, p.x).Sub(rise, big.NewInt(1)).Mul(rise, big.NewInt(3))
 		run.Lsh(p.y, 1)
 	}
 	slope := rise.Mul(rise, run.ModInverse(run, s.prime))
-	x := s.third(slope, p, q)
+	x := s.thirdPointX(slope, p, q)
 	y := new(big.Int).Sub(p.x, x)
 	return point{x, y.Mul(y, slope).Sub(y, p.y).Mod(y, s.prime)}
 }
 
-// third returns x of the third point on the line through p and q.
-func (s *smallKeys) third(slope *big.Int, p, q point) *big.Int {
+// thirdPointX returns x of the third point on the line through p and q.
+func (s *smallKeys) thirdPointX(slope *big.Int, p, q point) *big.Int {
 	x := new(big.Int).Mul(slope, slope)
 	return x.Sub(x, p.x).Sub(x, q.x).Mod(x, s.prime)
 }
 
-func (s *smallKeys) isBaby(x *big.Int) bool { _, ok := s.babies[low(x)]; return ok }
+func (s *smallKeys) isBaby(x *big.Int) bool { _, ok := s.babies[low64(x)]; return ok }
 
 // hasSmallKey reports whether the private key is small. encoded is the uncompressed point of k.
 func hasSmallKey(k *ecdsa.PublicKey, encoded []byte) bool {
-	s, half := smallKeysOn[k.Curve](), 1+len(encoded)/2
+	s := smallKeysOn[k.Curve]()
+	half := 1 + len(encoded)/2
 	p := point{new(big.Int).SetBytes(encoded[1:half]), new(big.Int).SetBytes(encoded[half:])}
+
+	// The slope of the line from p to each stride needs a division by the difference of their x.
 	var runs [giantSteps]big.Int
 	for i, q := range s.strides {
 		runs[i].Sub(q.x, p.x)
@@ -85,10 +94,11 @@ func hasSmallKey(k *ecdsa.PublicKey, encoded []byte) bool {
 		return true
 	}
 
+	// The key is small if p plus a stride, p minus a stride, or p itself is in the table.
 	var slope big.Int
 	for i, q := range s.strides {
-		if s.isBaby(s.third(slope.Sub(q.y, p.y).Mul(&slope, &runs[i]), p, q)) ||
-			s.isBaby(s.third(slope.Add(q.y, p.y).Mul(&slope, &runs[i]), p, q)) {
+		if s.isBaby(s.thirdPointX(slope.Sub(q.y, p.y).Mul(&slope, &runs[i]), p, q)) ||
+			s.isBaby(s.thirdPointX(slope.Add(q.y, p.y).Mul(&slope, &runs[i]), p, q)) {
 			return true
 		}
 	}

@@ -20,7 +20,7 @@ type SubjectSpec struct {
 	CommonName CommonNameRule `json:"common_name,omitzero"`
 	Order      string         `json:"order,omitzero"`  // "request": always as requested; see [Profile.keepsOrder]
 	Permit     []string       `json:"permit,omitzero"` // "CN=app-*": once a type has a rule, its values must match one
-	Deny       []string       `json:"deny,omitzero"`   // "O=system:*", in any case
+	Deny       []string       `json:"deny,omitzero"`   // "O=system:*", without regard to case
 }
 
 // CommonNameRule says which CN a request may have. Either value takes it from the request. Without one, a CN must repeat a
@@ -45,7 +45,8 @@ type subjectRules struct {
 }
 
 func (p *Profile) checkSubject() (err error) {
-	s, r := &p.Subject, &p.subject
+	s := &p.Subject
+	r := &p.subject
 	if r.take, err = typesNamed(s.Take); err != nil {
 		return err
 	}
@@ -80,20 +81,22 @@ func (p *Profile) checkSubject() (err error) {
 		if why := a.Problem(); why != "" {
 			return fmt.Errorf("subject.fixed.%s: %s", a.Type, why)
 		}
-		if p.Takes(a.Type) && (a.Type != dn.CN || slices.Contains(s.Take, dn.CN)) {
+
+		// A CN that only common_name takes is not a conflict. Copies of built-in profiles have that member, and a fixed CN wins.
+		takenByRuleOnly := a.Type == dn.CN && !slices.Contains(s.Take, dn.CN)
+		if p.Takes(a.Type) && !takenByRuleOnly {
 			return fmt.Errorf("subject: %s is both fixed and taken from requests", a.Type)
 		}
-
-		if a.Type == dn.CN { // it replaces the request's in a copy of a built-in profile
+		if a.Type == dn.CN {
 			r.take = slices.DeleteFunc(r.take, func(name string) bool { return name == dn.CN })
 		}
 	}
 
-	if r.permit, err = p.valueRules(s.Permit); err != nil {
+	if r.permit, err = p.parseValueRules(s.Permit); err != nil {
 		return err
 	}
 
-	r.deny, err = p.valueRules(s.Deny)
+	r.deny, err = p.parseValueRules(s.Deny)
 	return err
 }
 
@@ -108,11 +111,14 @@ func typesNamed(names []string) (out []string, err error) {
 	return out, nil
 }
 
-func (p *Profile) valueRules(texts []string) (out dn.Name, err error) {
+// parseValueRules reads the rules of subject.permit or subject.deny, as attributes whose values are patterns.
+func (p *Profile) parseValueRules(texts []string) (out dn.Name, err error) {
 	for _, text := range texts {
 		name, pattern, _ := strings.Cut(text, "=")
-		name, _ = dn.TypeNamed(name) // the profile takes no type ""
-		if !p.Takes(name) || pattern == "" || strings.Contains(strings.TrimSuffix(pattern, "*"), "*") {
+		name, _ = dn.TypeNamed(name) // an unknown type becomes "", which no profile takes
+		innerStar := strings.Contains(strings.TrimSuffix(pattern, "*"), "*")
+		validPattern := pattern != "" && !innerStar
+		if !p.Takes(name) || !validPattern {
 			return nil, fmt.Errorf("subject: the rule %q needs an attribute that is taken from requests and a value, as CN=app or CN=app-*",
 				refusal.Clip(text))
 		}
@@ -138,7 +144,8 @@ func (p *Profile) FreeCommonName() bool {
 
 // CommonNameIsOptional reports whether the CN only repeats a name, and may be left out.
 func (p *Profile) CommonNameIsOptional() bool {
-	return p.Subject.CommonName == MatchingName && p.Template == "" && !slices.Contains(p.subject.require, dn.CN)
+	repeatsName := p.Subject.CommonName == MatchingName && p.Template == ""
+	return repeatsName && !slices.Contains(p.subject.require, dn.CN)
 }
 
 // SubjectOf builds the DER of a certificate's subject from what was asked for and its checked names; nil if it is empty.
@@ -157,7 +164,8 @@ func (p *Profile) SubjectOf(asked dn.Name, names []san.Name) ([]byte, error) {
 		}
 	}
 
-	if len(taken) > 1 && slices.Equal(p.subject.take, []string{dn.CN}) { // servers disagree on which of them counts
+	// A profile that takes only the CN takes it as the holder's identity. Of several, servers would disagree on which one counts.
+	if len(taken) > 1 && slices.Equal(p.subject.take, []string{dn.CN}) {
 		return nil, refusal.New(refusal.BadCSR, "csr.subject."+dn.CN,
 			"there are %d of them, and profile %s takes one; give only the holder's, or use a profile for directory names, such as person",
 			len(taken), p.Name)
@@ -178,7 +186,10 @@ func (p *Profile) checkRequired(taken dn.Name, names []san.Name) error {
 		if len(taken.Values(name)) > 0 {
 			continue
 		}
-		if name == dn.CN && p.Subject.CommonName == AnyText && len(names) > 0 {
+
+		// withCommonName would have used one of the names, if any fitted.
+		freeCN := name == dn.CN && p.Subject.CommonName == AnyText
+		if freeCN && len(names) > 0 {
 			return refusal.New(refusal.BadCSR, "csr.subject."+name,
 				"it is missing, and a SID or a name of more than %d characters cannot stand in for it; add a subject such as CN=Jane Doe",
 				maxCommonName)
@@ -191,22 +202,28 @@ func (p *Profile) checkRequired(taken dn.Name, names []san.Name) error {
 	return nil
 }
 
-// withCommonName leaves out a CN that is empty or, if it must, repeats no name. The first name that fits stands in for a
-// required one.
+// withCommonName leaves out a CN that is empty, or that repeats none of the names although it must. If a CN is required and none
+// is left, the first name that fits becomes the CN.
 func (p *Profile) withCommonName(taken dn.Name, names []san.Name) dn.Name {
 	taken = taken.Filter(func(a dn.Attribute) bool {
-		_, matches := nameIn(names, a.Value)
-		return a.Type != dn.CN || a.Value != "" && (matches || p.FreeCommonName())
+		if a.Type != dn.CN {
+			return true
+		}
+		_, repeatsName := nameRepeatedBy(names, a.Value)
+		allowed := repeatsName || p.FreeCommonName()
+		return a.Value != "" && allowed
 	})
+
 	fits := slices.IndexFunc(names, func(n san.Name) bool { return n.Kind != san.SID && len(n.Value) <= maxCommonName })
-	if fits >= 0 && taken.CommonName() == "" && slices.Contains(p.subject.require, dn.CN) {
+	missing := taken.CommonName() == "" && slices.Contains(p.subject.require, dn.CN)
+	if missing && fits >= 0 {
 		return taken.WithCommonName(names[fits].Value)
 	}
 	return taken
 }
 
-// keepsOrder reports whether attributes stay in the order of the request. They do, except where release 0.2.0 would have
-// issued the certificate too: servers that know a client by its whole name must get the same one after an upgrade.
+// keepsOrder reports whether attributes stay in the order of the request. They do, except in a subject that release 0.2.0, which
+// sorted them, would have issued too: servers that know a client by its whole subject must see the same one after an upgrade.
 func (p *Profile) keepsOrder(taken dn.Name) bool {
 	if p.Subject.Order == orderOfRequest || slices.ContainsFunc(p.subject.take, func(name string) bool { return !dn.Classic(name) }) {
 		return true
@@ -228,37 +245,45 @@ func (p *Profile) checkAttribute(a dn.Attribute) error {
 // refusesAttribute returns the rule that refuses an attribute, or "".
 func (p *Profile) refusesAttribute(a dn.Attribute) string {
 	for _, pattern := range p.subject.deny.Values(a.Type) {
-		if matches(strings.ToLower(pattern), strings.ToLower(a.Value)) {
+		if matchesPattern(strings.ToLower(pattern), strings.ToLower(a.Value)) {
 			return "the rule deny " + (a.Type + "=" + pattern)
 		}
 	}
 
 	permitted := p.subject.permit.Values(a.Type)
-	if len(permitted) > 0 && !slices.ContainsFunc(permitted, func(pattern string) bool { return matches(pattern, a.Value) }) {
+	if len(permitted) > 0 && !slices.ContainsFunc(permitted, func(pattern string) bool { return matchesPattern(pattern, a.Value) }) {
 		return "no rule permits it; permitted: " + refusal.Clip(strings.Join(permitted, ", "))
 	}
 	if a.Type != dn.CN || p.Subject.CommonName != AnyText {
 		return ""
 	}
 
+	// What remains is a CN that may be any text. Clients may still read it as a name, so the rules for names must not be avoided
+	// through it.
 	n, err := san.Typed(strings.TrimSuffix(a.Value, "."))
-	if p.forServers() && strings.Contains(san.AsHost(a.Value), "*") && !n.Wildcard() { // OpenSSL matches w*.example with www.example
-		return "clients would take it for a wildcard"
+	isName := err == nil
+	if p.forServers() {
+		// OpenSSL matches w*.example with www.example.
+		if strings.Contains(san.AsHost(a.Value), "*") && !n.Wildcard() {
+			return "clients would take it for a wildcard"
+		}
+
+		// Clients also compare their host with a text that is not a valid name.
+		isHost := n.Kind == san.DNS || n.Kind == san.IP
+		if isHost || !isName {
+			return p.refusesAsHost(san.AsHost(a.Value))
+		}
 	}
 
-	isHost := err != nil || n.Kind == san.DNS || n.Kind == san.IP
-	switch {
-	case isHost && p.forServers():
-		return p.refusesAsHost(san.AsHost(a.Value))
-	case err != nil, n.Kind == san.DNS:
+	// Outside the certificate of a server, a CN like jane.doe is not a host.
+	if !isName || n.Kind == san.DNS {
 		return ""
 	}
-
 	return p.Names.refusesByKind(n)
 }
 
-// dotted matches what clients can compare with a host of several labels, valid or not.
-var dotted = regexp.MustCompile(`^[\w*-]+(\.[\w*-]*)+$`)
+// dottedHost matches what clients can compare with a host of several labels, valid or not.
+var dottedHost = regexp.MustCompile(`^[\w*-]+(\.[\w*-]*)+$`)
 
 // refusesAsHost returns the rule that refuses the CN of a server, or "". Clients take it for the host or address if the
 // certificate has no such names, so the rules for names must not be avoided that way.
@@ -276,7 +301,7 @@ func (p *Profile) refusesAsHost(cn string) string {
 
 	host := strings.ToLower(strings.TrimSuffix(cn, "."))
 	switch {
-	case !dotted.MatchString(host):
+	case !dottedHost.MatchString(host):
 		return ""
 	case strings.Contains(host, "*") && !p.Names.Wildcards:
 		return "it allows no wildcards"
@@ -285,14 +310,16 @@ func (p *Profile) refusesAsHost(cn string) string {
 	return p.Names.Refuses(san.Name{Kind: san.DNS, Value: host})
 }
 
-// matches reports whether a text is the pattern, or begins as one that ends in * does.
-func matches(pattern, text string) bool {
-	prefix, open := strings.CutSuffix(pattern, "*")
-	return open && strings.HasPrefix(text, prefix) || pattern == text
+// matchesPattern reports whether a text equals the pattern or, if that ends in *, begins with what is before the *.
+func matchesPattern(pattern, text string) bool {
+	if prefix, open := strings.CutSuffix(pattern, "*"); open {
+		return strings.HasPrefix(text, prefix)
+	}
+	return pattern == text
 }
 
-// nameIn finds the name that a CN repeats.
-func nameIn(names []san.Name, cn string) (san.Name, bool) {
+// nameRepeatedBy finds the name that a CN repeats.
+func nameRepeatedBy(names []san.Name, cn string) (san.Name, bool) {
 	for _, kind := range san.Kinds {
 		if n, err := san.ParsePrivate(kind, cn); err == nil && slices.Contains(names, n) {
 			return n, true

@@ -25,9 +25,11 @@ import (
 // the members of [rendered] may appear there, each is checked like what people write into a profile, and it has no control
 // over names, key, validity or issuer.
 //
-// Text from the requester goes through the template, so it must not be able to change the JSON around it (a 2020 CVE in a
-// similar product): requests whose texts have a quote, a backslash or a bracket are refused, and the output must parse to
+// Text from the requester goes through the template, which invites an injection into the JSON around it (a 2020 CVE in a
+// similar product). So a request whose texts have a quote, a backslash or a bracket is refused, and the output must parse to
 // known members.
+
+// rendered is the output of a template.
 type rendered struct {
 	Subject     map[string]texts `json:"subject"`
 	SANs        jsontext.Value   `json:"sans"` // allowed, as templates commonly have it; only the checked names are used
@@ -77,12 +79,21 @@ func (p *Profile) checkTemplate() error {
 		return fmt.Errorf("template: %w", err)
 	}
 
+	// A trial finds the faults that show only in the output. The template may refuse the sample's name, which is not one.
 	_, err := p.render("a.example", []san.Name{{Kind: san.DNS, Value: "a.example"}})
-	if _, picky := errors.AsType[*refusal.Error](err); picky { // the template rejects certain names, which is allowed
+	if _, refused := errors.AsType[*refusal.Error](err); refused {
 		return nil
 	}
 
 	return err
+}
+
+// isSafeInTemplate reports whether a text from a request cannot change the JSON into which a template writes it.
+func isSafeInTemplate(text string) bool {
+	if len(text) > san.MaxURI || !utf8.ValidString(text) {
+		return false
+	}
+	return !strings.ContainsAny(text, "\"\\{}[]`") && !strings.ContainsFunc(text, unicode.IsControl)
 }
 
 // render fills in the template for a common name and names.
@@ -93,8 +104,7 @@ func (p *Profile) render(cn string, names []san.Name) (out rendered, err error) 
 	}
 
 	for _, v := range append(values, cn) {
-		if strings.ContainsAny(v, "\"\\{}[]`") || strings.ContainsFunc(v, unicode.IsControl) || !utf8.ValidString(v) ||
-			len(v) > san.MaxURI {
+		if !isSafeInTemplate(v) {
 			return out, refusal.New(refusal.BadCSR, "csr",
 				"%q has a quote, bracket, backslash or control character, or is too long, which profile %s cannot accept",
 				refusal.Clip(v), p.Name)
@@ -141,6 +151,8 @@ func (p *Profile) applyTemplate(cn string, names []san.Name) (*Profile, []byte, 
 	if err != nil {
 		return nil, nil, err
 	}
+
+	// A SID from a template could be made of the requester's text, and would not have passed the checks of a name.
 	if slices.ContainsFunc(r.Extensions, Extension.isSID) {
 		return nil, nil, errors.New("a template cannot write a SID; allow the kind sid instead")
 	}
@@ -159,6 +171,9 @@ func (p *Profile) applyTemplate(cn string, names []san.Name) (*Profile, []byte, 
 	}
 
 	s.Extensions = append(slices.Clip(s.Extensions), r.Extensions...)
+
+	// The changed profile passes all checks of one that people wrote. It keeps the digest of the profile that the officers
+	// approved.
 	q, err := New(p.Name, s)
 	if err != nil {
 		return nil, nil, fmt.Errorf("template: its output: %w", err)

@@ -37,13 +37,22 @@ func parseOID(s string) (asn1.ObjectIdentifier, error) {
 		if errors.Is(err, strconv.ErrRange) {
 			return nil, fmt.Errorf("%q has a number above 2147483647, which many programs refuse in an OID", refusal.Clip(s))
 		}
-		if err != nil || strconv.FormatUint(n, 10) != part || len(id) == 32 {
+		if err != nil {
+			return nil, bad
+		}
+
+		canonical := strconv.FormatUint(n, 10) == part
+		if !canonical || len(id) == 32 {
 			return nil, bad
 		}
 		id = append(id, int(n))
 	}
 
-	if len(id) < 2 || id[0] > 2 || id[0] < 2 && id[1] > 39 {
+	// DER writes the first two arcs as one number, 40 times the first plus the second.
+	if len(id) < 2 || id[0] > 2 {
+		return nil, bad
+	}
+	if id[0] < 2 && id[1] > 39 {
 		return nil, bad
 	}
 
@@ -143,9 +152,17 @@ func knownEKU(id asn1.ObjectIdentifier) (x509.ExtKeyUsage, bool) {
 	return 0, false
 }
 
-// webAddress reports whether s can appear in a certificate as an http URL (an IA5String).
-func webAddress(s string) bool {
+// isWebAddress reports whether s can appear in a certificate as an http URL (an IA5String).
+func isWebAddress(s string) bool {
 	u, err := url.Parse(s)
-	return err == nil && (u.Scheme == "http" || u.Scheme == "https") && u.Host != "" && len(s) <= 1024 &&
-		!strings.ContainsFunc(s, func(r rune) bool { return r <= ' ' || r > '~' })
+	if err != nil {
+		return false
+	}
+	if u.Scheme != "http" && u.Scheme != "https" {
+		return false
+	}
+
+	printable := !strings.ContainsFunc(s, func(r rune) bool { return r <= ' ' || r > '~' })
+	fits := printable && len(s) <= 1024
+	return u.Host != "" && fits
 }

@@ -7,7 +7,8 @@ import (
 	"chancery/ca/san"
 )
 
-// within reports whether all names of a certificate's rule are in another. Two such rules are nested, or have no name in common.
+// within reports whether every name of a rule is in outer too. Both are rules that a certificate can have, and two such rules are
+// either nested or disjoint.
 func (r NameRule) within(outer NameRule) bool {
 	switch {
 	case r.Kind != outer.Kind:
@@ -15,9 +16,11 @@ func (r NameRule) within(outer NameRule) bool {
 	case r.Kind == san.IP:
 		return outer.net.Bits() <= r.net.Bits() && outer.net.Contains(r.net.Addr())
 	case r.Kind == san.DNS:
-		return below(r.Value, outer.Value)
+		return inDomain(r.Value, outer.Value)
+	case outer.Value == "", r.Value == outer.Value:
+		return true
 	}
-	return outer.Value == "" || r.Value == outer.Value || atHost(r.Value[strings.LastIndexByte(r.Value, '@')+1:], outer.Value)
+	return hostMatches(r.Value[strings.LastIndexByte(r.Value, '@')+1:], outer.Value)
 }
 
 func (r NameRule) withinAny(rules []NameRule) bool { return slices.ContainsFunc(rules, r.within) }
@@ -52,9 +55,12 @@ type Widening struct {
 	Names   []string // rules that are newly permitted, or no longer denied
 }
 
-// Beyond compares limits with earlier ones. Rules that cannot be read count as absent: they are refused elsewhere.
+// Beyond returns what the limits allow that earlier ones did not. Rules that cannot be read count as absent: they are refused
+// elsewhere.
 func (l Limits) Beyond(was Limits) Widening {
-	permit, deny, permitted := readRules(l.Permit), readRules(l.Deny), readRules(was.Permit)
+	permit := readRules(l.Permit)
+	deny := readRules(l.Deny)
+	permitted := readRules(was.Permit)
 	w := Widening{Levels: l.PathLen > was.PathLen, AnyName: len(permitted) > 0 && len(permit) == 0}
 	for _, r := range permit {
 		if len(permitted) > 0 && !r.withinAny(permitted) {
@@ -62,6 +68,7 @@ func (l Limits) Beyond(was Limits) Widening {
 		}
 	}
 
+	// What was denied is newly allowed unless the new limits refuse all of it, by either of their lists.
 	now := Constraints{Permit: permit, Deny: deny}
 	for _, r := range readRules(was.Deny) {
 		if now.RefusesAll(r) == "" {

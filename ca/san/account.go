@@ -38,14 +38,19 @@ func (n Name) IsAccount() bool { return n.Kind == UPN || n.Kind == SID }
 // IsOtherName reports whether the name is an account or a device. Nobody gets such a name without someone vouching for it.
 func (n Name) IsOtherName() bool { return n.IsAccount() || n.Kind == Device }
 
-// upn checks a user principal name. Its domain is lower-cased.
-func upn(s string) (Name, error) {
+// parseUPN checks a user principal name. Its domain is lower-cased.
+func parseUPN(s string) (Name, error) {
 	bad := refusal.New(refusal.BadName, "name", "%q is not a user principal name; write it like jane@corp.example", refusal.Clip(s))
 	user, domain, _ := strings.Cut(s, "@")
-	odd := func(r rune) bool {
+	if user == "" || utf8.RuneCountInString(user) > 256 {
+		return Name{}, bad
+	}
+
+	// Unicode has several spellings of one accented letter. Only the composed one (NFC) is accepted.
+	forbidden := func(r rune) bool {
 		return !unicode.In(r, unicode.L, unicode.M, unicode.Nd) && !strings.ContainsRune("'.-_!#^~$&", r)
 	}
-	if user == "" || utf8.RuneCountInString(user) > 256 || strings.ContainsFunc(user, odd) || !norm.NFC.IsNormalString(user) {
+	if strings.ContainsFunc(user, forbidden) || !norm.NFC.IsNormalString(user) {
 		return Name{}, bad
 	}
 
@@ -60,10 +65,11 @@ func upn(s string) (Name, error) {
 	return Name{UPN, user + "@" + domain}, nil
 }
 
-// sidText is the text of a security identifier ([MS-DTYP] §2.4.2.1), without the leading zeros that would spell it twice.
+// sidText matches a security identifier ([MS-DTYP] §2.4.2.1). Leading zeros are refused, because they would give it a second
+// spelling.
 var sidText = regexp.MustCompile(`^[Ss]-1(-(0|[1-9][0-9]*)){2,16}$`)
 
-func sid(s string) (Name, error) {
+func parseSID(s string) (Name, error) {
 	tooLarge := func(part string) bool {
 		_, err := strconv.ParseUint(part, 10, 32)
 		return err != nil
@@ -90,21 +96,28 @@ func OtherNames(extensions []pkix.Extension) (out []Name, err error) {
 			continue
 		}
 
+		// Both extensions are lists of general names. That of a SID must not be empty, and must have nothing but otherNames.
 		in := cryptobyte.String(e.Value)
 		var names cryptobyte.String
-		if !in.ReadASN1(&names, cbasn1.SEQUENCE) || !inSAN && names.Empty() {
+		if !in.ReadASN1(&names, cbasn1.SEQUENCE) {
+			err = errOtherName()
+		} else if !inSAN && names.Empty() {
 			err = errOtherName()
 		}
 
 		for !names.Empty() {
 			var body cryptobyte.String
 			var tag cbasn1.Tag
-			if !names.ReadAnyASN1(&body, &tag) || !inSAN && tag != tagOtherName {
+			if !names.ReadAnyASN1(&body, &tag) {
 				err = errOtherName()
 				break
 			}
 			if tag != tagOtherName {
-				continue
+				if inSAN { // crypto/x509 reads the other kinds
+					continue
+				}
+				err = errOtherName()
+				break
 			}
 
 			if n, refused := readOtherName(body, inSAN); refused != nil {
@@ -122,24 +135,31 @@ func errOtherName() error {
 	return refusal.New(refusal.BadName, "name", "it has an otherName that is neither a UPN in UTF-8 nor, in its own extension, a SID")
 }
 
+// readOtherName reads a UPN or a device from the subjectAltName, or a SID from its own extension.
 func readOtherName(body cryptobyte.String, inSAN bool) (Name, error) {
-	kind, want, tag := SID, oidSID, cbasn1.OCTET_STRING
-	if inSAN {
-		kind, want, tag = UPN, oidUPN, cbasn1.UTF8String
-	}
-
 	var id asn1.ObjectIdentifier
-	var value, text cryptobyte.String
+	var value cryptobyte.String
 	if !body.ReadASN1ObjectIdentifier(&id) || !body.ReadASN1(&value, tagOtherName) || !body.Empty() {
 		return Name{}, errOtherName()
 	}
-	if inSAN && id.Equal(oidPermanentIdentifier) {
+
+	switch {
+	case inSAN && id.Equal(oidPermanentIdentifier):
 		return readDevice(value)
+	case inSAN && id.Equal(oidUPN):
+		return readText(value, cbasn1.UTF8String, UPN)
+	case !inSAN && id.Equal(oidSID):
+		return readText(value, cbasn1.OCTET_STRING, SID)
 	}
-	if !id.Equal(want) || !value.ReadASN1(&text, tag) || !value.Empty() {
+	return Name{}, errOtherName()
+}
+
+// readText reads the value of an otherName that is one string with a tag, as a name of a kind.
+func readText(value cryptobyte.String, tag cbasn1.Tag, kind Kind) (Name, error) {
+	var text cryptobyte.String
+	if !value.ReadASN1(&text, tag) || !value.Empty() {
 		return Name{}, errOtherName()
 	}
-
 	return Parse(kind, string(text))
 }
 
@@ -158,6 +178,7 @@ func AccountExtensions(names []Name, emptySubject bool) (out []pkix.Extension) {
 	return out
 }
 
+// generalNames encodes names as GeneralNames (RFC 5280 §4.2.1.6).
 func generalNames(names []Name) []byte {
 	add := func(b *cryptobyte.Builder, tag cbasn1.Tag, value []byte) {
 		b.AddASN1(tag, func(b *cryptobyte.Builder) { b.AddBytes(value) })

@@ -25,7 +25,7 @@ func AddressIn(text string) (Name, bool) {
 	var value uint64
 	for i, part := range parts {
 		bits := 8
-		if i == len(parts)-1 { // the last part fills the rest
+		if i == len(parts)-1 { // the last part fills all bits that are left: 127.1 is 127.0.0.1
 			bits = 32 - 8*i
 		}
 
@@ -33,12 +33,13 @@ func AddressIn(text string) (Name, bool) {
 		if err != nil {
 			return Name{}, false
 		}
-		if !isNumber(part) { // Go also reads 0b1 and 1_0
+		if !isNumber(part) { // ParseUint also accepts 0b1 and 1_0, which inet_aton does not
 			return Name{}, false
 		}
 		value = value<<bits | n
 	}
 
+	// A single number below 2^24 would be an address in 0.0.0.0/8. It is taken for a plain number.
 	if len(parts) == 1 && value < 1<<24 {
 		return Name{}, false
 	}
@@ -50,7 +51,7 @@ func AddressIn(text string) (Name, bool) {
 var idnaAsJava = idna.New(idna.MapForLookup(), idna.Transitional(true), idna.StrictDomainName(false))
 
 // AsHost returns a common name as Java compares it with a host (sun.security.util.HostnameChecker): in ASCII by IDNA2003, which
-// also makes dots of U+3002 and its like. Text with a space is returned as it is.
+// also turns U+3002 and similar characters into dots. Text with a space is returned as it is.
 func AsHost(text string) string {
 	if strings.Contains(text, " ") || !strings.ContainsFunc(text, func(r rune) bool { return r > '~' }) {
 		return text

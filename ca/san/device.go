@@ -18,14 +18,18 @@ var oidPermanentIdentifier = asn1.ObjectIdentifier{1, 3, 6, 1, 5, 5, 7, 8, 3}
 // maxDevice lets every identifier be a common name too (RFC 5280 appendix A.1).
 const maxDevice = 64
 
-// deviceText is narrower than RFC 4043, which allows any text: lists of names are separated by commas and spaces.
+// deviceText is narrower than RFC 4043, which allows any text, because lists of names are separated by commas and spaces.
 var deviceText = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9._:+=-]*$`)
 
-// device checks a permanent identifier as ACME writes it: the value and, after a slash, the OID of its assigner if there is
-// one (draft-ietf-acme-device-attest, "Permanent Identifier"). Its case is kept, since values are compared octet by octet.
-func device(s string) (Name, error) {
+// parseDevice checks a permanent identifier as ACME writes it: the value and, after a slash, the OID of its assigner if there is
+// one (draft-ietf-acme-device-attest, "Permanent Identifier"). Its case is kept, since values are compared byte for byte.
+func parseDevice(s string) (Name, error) {
 	value, assigner, assigned := strings.Cut(s, "/")
-	if len(s) > maxDevice || !deviceText.MatchString(value) || assigned && !isOID(assigner) {
+	valid := len(s) <= maxDevice && deviceText.MatchString(value)
+	if valid && assigned {
+		valid = isOID(assigner)
+	}
+	if !valid {
 		return Name{}, refusal.New(refusal.BadName, "name",
 			"%q is not a device identifier; write up to 64 letters, digits and ._:+=-, like C02XK1JHJG5H", refusal.Clip(s))
 	}
@@ -43,15 +47,20 @@ func readDevice(der cryptobyte.String) (Name, error) {
 	bad := refusal.New(refusal.BadName, "name", "it has a permanent identifier that is malformed or has no value (RFC 4043 §2)")
 	var fields, value, assigner cryptobyte.String
 	var assigned bool
-	if !der.ReadASN1(&fields, cbasn1.SEQUENCE) || !der.Empty() || !fields.ReadASN1(&value, cbasn1.UTF8String) ||
-		!fields.ReadOptionalASN1(&assigner, &assigned, cbasn1.OBJECT_IDENTIFIER) || !fields.Empty() {
+	if !der.ReadASN1(&fields, cbasn1.SEQUENCE) || !der.Empty() {
+		return Name{}, bad
+	}
+	if !fields.ReadASN1(&value, cbasn1.UTF8String) {
+		return Name{}, bad
+	}
+	if !fields.ReadOptionalASN1(&assigner, &assigned, cbasn1.OBJECT_IDENTIFIER) || !fields.Empty() {
 		return Name{}, bad
 	}
 	if strings.Contains(string(value), "/") { // it would pass for a value with an assigner
 		return Name{}, bad
 	}
 	if !assigned {
-		return device(string(value))
+		return parseDevice(string(value))
 	}
 
 	var id x509.OID
@@ -59,7 +68,7 @@ func readDevice(der cryptobyte.String) (Name, error) {
 		return Name{}, bad
 	}
 
-	return device(string(value) + "/" + id.String())
+	return parseDevice(string(value) + "/" + id.String())
 }
 
 // addDevice writes the PermanentIdentifier of a name that [Parse] accepted.

@@ -22,21 +22,24 @@ func Parse(kind Kind, s string) (Name, error) {
 		v, err := DNSName(s)
 		return Name{DNS, v}, err
 	case Email:
-		return mailbox(s)
+		return parseMailbox(s)
 	case URI:
-		return uri(s, false)
+		return parseURI(s, false)
 	case UPN:
-		return upn(s)
+		return parseUPN(s)
 	case SID:
-		return sid(s)
+		return parseSID(s)
 	case Device:
-		return device(s)
+		return parseDevice(s)
 	case IP:
 		a, err := netip.ParseAddr(s)
-		if err != nil || a.Zone() != "" {
+		valid := err == nil && a.Zone() == ""
+		if !valid {
 			return Name{}, refusal.New(refusal.BadName, "name", "%q is not an IP address; allowed: 192.0.2.1 or 2001:db8::1",
 				refusal.Clip(s))
 		}
+
+		// In IPv6 form, an IPv4 address would avoid the rules for its network.
 		if a.Is4In6() {
 			return Name{}, refusal.New(refusal.BadName, "name", "%q is an IPv4 address in IPv6 form; write %s", refusal.Clip(s), a.Unmap())
 		}
@@ -51,7 +54,8 @@ func Parse(kind Kind, s string) (Name, error) {
 func isNumber(label string) bool {
 	digits := "0123456789"
 	if rest, ok := strings.CutPrefix(label, "0x"); ok {
-		label, digits = rest+"0", "0123456789abcdef"
+		label = rest + "0" // 0x alone is a number too
+		digits = "0123456789abcdef"
 	}
 	return label != "" && strings.Trim(label, digits) == ""
 }
@@ -59,6 +63,7 @@ func isNumber(label string) bool {
 // DNSName is [Parse] for a host.
 func DNSName(s string) (string, error) { return dnsName(s, false) }
 
+// dnsName checks a host or a wildcard, and returns it in lower case. underscores says whether it may have any.
 func dnsName(s string, underscores bool) (string, error) {
 	bad := func(why string) (string, error) {
 		return "", refusal.New(refusal.BadName, "name", "%q is not a DNS name: %s", refusal.Clip(s), why)
@@ -74,7 +79,7 @@ func dnsName(s string, underscores bool) (string, error) {
 		case 'A' <= c && c <= 'Z':
 			c += 'a' - 'A'
 		case 'a' <= c && c <= 'z', '0' <= c && c <= '9', c == '-', c == '.', c == '_' && underscores:
-		case c == '*' && i == 0 && strings.HasPrefix(s, "*."):
+		case i == 0 && strings.HasPrefix(s, "*."):
 		case c >= 0x80:
 			return bad("write it as A-labels (xn--…), not as Unicode (RFC 5280 §7.2)")
 		default:
@@ -101,23 +106,19 @@ func dnsName(s string, underscores bool) (string, error) {
 			return bad("a label has more than 63 characters")
 		case label[0] == '-' || label[len(label)-1] == '-':
 			return bad("a label begins or ends with a hyphen")
-		case len(label) > 3 && label[2:4] == "--" && !strings.HasPrefix(label, "xn--"):
-			return bad("hyphens at positions 3 and 4 are reserved (RFC 5891 §4.2.3.1)")
 		case strings.HasPrefix(label, "xn--"):
-			u, err := idnaStrict.ToUnicode(label)
-			if err != nil || IsASCII(u) {
+			u, ok := decodeALabel(label)
+			if !ok {
 				return bad("an xn-- label is not a valid A-label (RFC 5891 §4)")
 			}
-
-			if back, err := idnaStrict.ToASCII(u); err != nil || back != label {
-				return bad("an xn-- label is not a valid A-label (RFC 5891 §4)")
-			}
-			if !letters(u) {
+			if !hasOnlyIDNALetters(u) {
 				return bad("an xn-- label has a character that is not a letter, mark or digit (RFC 5892 §2)")
 			}
-			if mixed(u) {
+			if mixesLookalikes(u) {
 				return bad("an xn-- label mixes alphabets that look alike (UTS #39 §5)")
 			}
+		case len(label) > 3 && label[2:4] == "--":
+			return bad("hyphens at positions 3 and 4 are reserved (RFC 5891 §4.2.3.1)")
 		}
 	}
 
@@ -128,12 +129,26 @@ func dnsName(s string, underscores bool) (string, error) {
 	return name, nil
 }
 
+// decodeALabel returns the Unicode form of an xn-- label, and reports whether the label is the one encoding of that form. A label
+// that decodes to plain ASCII, or that does not encode back to itself, would be a second spelling of another.
+func decodeALabel(label string) (string, bool) {
+	u, err := idnaStrict.ToUnicode(label)
+	if err != nil {
+		return "", false
+	}
+	if IsASCII(u) {
+		return "", false
+	}
+
+	back, err := idnaStrict.ToASCII(u)
+	return u, err == nil && back == label
+}
+
 // contextual are the characters that are not letters or digits but are allowed in certain contexts (RFC 5892 appendix A).
 const contextual = "-\u00b7\u0375\u05f3\u05f4\u30fb\u200c\u200d"
 
-// letters reports whether a label has nothing but what IDNA2008 allows; x/net/idna lets
-// symbols pass, as UTS #46 does.
-func letters(label string) bool {
+// hasOnlyIDNALetters reports whether a label has nothing but what IDNA2008 allows. x/net/idna lets symbols pass, as UTS #46 does.
+func hasOnlyIDNALetters(label string) bool {
 	for _, r := range label {
 		if !unicode.In(r, unicode.L, unicode.Mn, unicode.Mc, unicode.Nd) && !strings.ContainsRune(contextual, r) {
 			return false
@@ -145,8 +160,8 @@ func letters(label string) bool {
 // lookalikes are the alphabets whose letters can pass for one another's.
 var lookalikes = []*unicode.RangeTable{unicode.Latin, unicode.Cyrillic, unicode.Greek, unicode.Armenian, unicode.Cherokee}
 
-// mixed reports whether a label has letters of two alphabets that look alike.
-func mixed(label string) bool {
+// mixesLookalikes reports whether a label has letters of two alphabets that look alike, as a homograph of another name would.
+func mixesLookalikes(label string) bool {
 	var first *unicode.RangeTable
 	for _, r := range label {
 		for _, t := range lookalikes {
@@ -162,6 +177,7 @@ func mixed(label string) bool {
 	return false
 }
 
+// IsASCII reports whether a text has only ASCII characters.
 func IsASCII(s string) bool {
 	for i := range len(s) {
 		if s[i] >= 0x80 {
@@ -171,5 +187,5 @@ func IsASCII(s string) bool {
 	return true
 }
 
-// Wildcard reports whether the name stands for all names one label below it.
+// Wildcard reports whether the name begins with "*.", and so matches all names one label below its domain.
 func (n Name) Wildcard() bool { return n.Kind == DNS && strings.HasPrefix(n.Value, "*.") }

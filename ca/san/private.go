@@ -17,9 +17,9 @@ func ParsePrivate(kind Kind, s string) (Name, error) {
 		v, err := dnsName(s, true)
 		return Name{DNS, v}, err
 	case kind == URI && hasScheme(s, "urn"):
-		return urn(s)
+		return parseURN(s)
 	case kind == URI:
-		return uri(s, true)
+		return parseURI(s, true)
 	}
 	return Parse(kind, s)
 }
@@ -41,14 +41,11 @@ func (n Name) HasUnderscore() bool {
 	return n.Kind == DNS && strings.Contains(n.Value, "_")
 }
 
-// urn checks a URN. It is laxer than RFC 8141 and keeps the case of the namespace: devices that speak OPC UA put host names
+// parseURN checks a URN. It is laxer than RFC 8141 and keeps the case of the namespace: devices that speak OPC UA put host names
 // there, and their peers compare the text.
-func urn(s string) (Name, error) {
+func parseURN(s string) (Name, error) {
 	rest := s[len("urn:"):]
-	odd := func(r rune) bool { return r <= ' ' || r > '~' || strings.ContainsRune(`"<>\^{|},#?`+"`", r) }
-	_, err := url.PathUnescape(rest)
-	escaped := err == nil && !needlessPercent(rest)
-	if rest == "" || rest[0] == '/' || rest[0] == ':' || len(s) > MaxURI || strings.ContainsFunc(rest, odd) || !escaped {
+	if len(s) > MaxURI || !isURNBody(rest) {
 		return Name{}, refusal.New(refusal.BadName, "name",
 			"%q is not a URN that a certificate can have; write it like urn:plant:Vendor:Server, with spaces and commas percent-encoded",
 			refusal.Clip(s))
@@ -56,7 +53,28 @@ func urn(s string) (Name, error) {
 	return Name{URI, "urn:" + rest}, nil
 }
 
-// Typed reads a name as a person types it: with its kind before it, as in upn:jane@corp.example, or in a form that tells
+// isURNBody reports whether a text can follow "urn:". It begins with a namespace, and is percent-encoded exactly where it must be.
+func isURNBody(text string) bool {
+	if text == "" {
+		return false
+	}
+	if text[0] == '/' || text[0] == ':' {
+		return false
+	}
+
+	needsEscape := func(r rune) bool {
+		printable := r > ' ' && r <= '~'
+		return !printable || strings.ContainsRune(`"<>\^{|},#?`+"`", r)
+	}
+	if strings.ContainsFunc(text, needsEscape) {
+		return false
+	}
+
+	_, err := url.PathUnescape(text)
+	return err == nil && !hasNeedlessPercent(text)
+}
+
+// Typed reads a name as a person types it: with its kind before it, as in upn:jane@corp.example, or in a form that shows
 // the kind. It accepts what [ParsePrivate] does.
 func Typed(s string) (Name, error) {
 	if a, err := netip.ParseAddr(s); err == nil {
@@ -65,8 +83,9 @@ func Typed(s string) (Name, error) {
 
 	prefix, value, found := strings.Cut(s, ":")
 	kind := Kind(strings.ToLower(prefix))
+	namesKind := found && slices.Contains(Kinds, kind)
 	switch {
-	case found && slices.Contains(Kinds, kind) && !strings.HasPrefix(value, "//"):
+	case namesKind && !strings.HasPrefix(value, "//"): // dns://host is a URI
 		return ParsePrivate(kind, value)
 	case strings.Contains(s, "://") || hasScheme(s, "urn"):
 		return ParsePrivate(URI, s)

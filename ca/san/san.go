@@ -1,5 +1,9 @@
-// Package san parses subject alternative names (RFC 5280 §4.2.1.6) into one canonical form, so that two spellings of a
-// name can never be judged differently. Requests, profiles, ACME orders and searches all use it.
+// Package san parses subject alternative names (RFC 5280 §4.2.1.6) into one canonical form, so that two spellings of a name can
+// never be judged differently. Requests, profiles, ACME orders and searches all use it. A name that programs could read in
+// different ways is refused.
+//
+// Begin with [Name] and [Parse]. parse.go has hosts, mailbox.go mailboxes and URIs, and account.go and device.go the kinds that
+// crypto/x509 cannot read or write. address.go finds the addresses and hosts that clients read into a common name.
 package san
 
 import (
@@ -22,6 +26,7 @@ const (
 	Device Kind = "device" // permanentIdentifier of RFC 4043, an otherName
 )
 
+// Kinds lists them all.
 var Kinds = []Kind{DNS, IP, Email, URI, UPN, SID, Device}
 
 // Name is one subject alternative name in canonical form: lower-case A-labels without a trailing dot, the shortest text of an
@@ -36,7 +41,7 @@ func (n Name) String() string { return string(n.Kind) + ":" + n.Value }
 // Addr returns the address of an IP name.
 func (n Name) Addr() netip.Addr { a, _ := netip.ParseAddr(n.Value); return a }
 
-// Of returns the subject alternative names of a certificate.
+// Of returns the subject alternative names of a certificate as it has them. They are not checked, and may not be canonical.
 func Of(c *x509.Certificate) (out []Name) {
 	for _, n := range c.DNSNames {
 		out = append(out, Name{Kind: DNS, Value: n})
@@ -52,6 +57,6 @@ func Of(c *x509.Certificate) (out []Name) {
 		out = append(out, Name{Kind: URI, Value: u.String()})
 	}
 
-	others, _ := OtherNames(c.Extensions) // other CAs write other kinds too
+	others, _ := OtherNames(c.Extensions) // the certificates of other CAs can have kinds that are unknown here
 	return append(out, others...)
 }
