@@ -1,16 +1,30 @@
 // Package adopt takes over issuers and their certificates from another CA, or from the ledger of a backup.
 //
-// It signs nothing. It checks what is brought and appends entries to the ledger; package ca then reads the rows that
-// committed with them, as it does for the entries of another node.
+// It signs nothing. It checks what is brought and appends entries to the ledger. Package ca then reads the rows that committed
+// with them, as it does for the entries of another node.
 //
-// An adopted issuer brings certificates that have no entry here. The act adopt-issuer names its key, certificate and last CRL
-// number, and verifiers treat the issuer-adopt entry as its creation. Its revocations are recorded first, each with an entry
-// that names its source, so a crash can leave entries about a missing issuer but never an issuer with an incomplete CRL. The
-// certificates above it have no key here and are not issuers; they are stored with it, and their digest is in the entry. Its
-// old certificates belong to shard 0, whose CRL also names their old URLs. Renewal under an external root is a separate act
-// (entry issuer-renew) that keeps shards, CRL numbers and settings; the previous certificate and its chain become a
-// cross-certificate. After a restore, issuers keep their certificates and CRL numbers start from the clock; earlier
-// certificates have no rows, so their own signed bytes stand in when they are revoked.
+// # Adoption
+//
+// The issuer's key is in the cluster already. Then come two steps, in this order:
+//
+//  1. [Service.ImportCertificates] stores the old CA's certificates, and records each revocation with an entry that names its
+//     source. It can be repeated.
+//  2. [Service.Adopt] spends the officers' grant, whose act names the key, the certificate and the last CRL number, and appends
+//     the entry that verifiers treat as the issuer's creation. It refuses while fewer revocations are imported than the last CRL
+//     had.
+//
+// So a crash can leave entries about an issuer that does not exist yet, but never an issuer with an incomplete CRL.
+//
+// The certificates above an adopted issuer have no key here and are not issuers. They are stored with it, and their digest is in
+// the entry. Its old certificates belong to shard 0, whose CRL also names their old URLs. A renewal under an external root is a
+// separate act (renew.go) that keeps shards, CRL numbers and settings; the previous certificate and its chain become a
+// cross-certificate.
+//
+// # Restore
+//
+// [RestoreIssuers] writes the issuers of a backup into a new ledger. They keep their certificates and revocations, and their CRL
+// numbers start from the clock. The certificates that they issued earlier have no rows, so one that is to be revoked must be
+// presented.
 package adopt
 
 import (
@@ -78,8 +92,8 @@ func (s *Service) isIssuerKey(spki [32]byte) bool {
 	return found
 }
 
-// byCertificate returns the local issuer whose certificate is the first of a chain, or "".
-func (s *Service) byCertificate(above [][]byte) string {
+// localParent returns the name of the issuer here whose certificate is the first of a chain, or "".
+func (s *Service) localParent(above [][]byte) string {
 	is, _ := s.find(func(i ca.LoadedIssuer) bool { return len(above) > 0 && bytes.Equal(i.Certificate.Raw, above[0]) })
 	return is.Name
 }

@@ -19,7 +19,8 @@ import (
 	"chancery/internal/refusal"
 )
 
-// ImportRequest imports certificates that an issuer, or the key of one to be adopted, signed elsewhere.
+// ImportRequest asks to import certificates that were signed elsewhere with the key of an issuer, or of one that is to be
+// adopted.
 type ImportRequest struct {
 	Issuer       string // its name, or that of its key
 	Certificates []ca.ForeignCertificate
@@ -51,6 +52,7 @@ func (s *Service) ImportCertificates(ctx context.Context, r ImportRequest) (res 
 		return res, err
 	}
 
+	// A refusal concerns one certificate, which is skipped. Any other error ends the import.
 	var good []ca.ForeignCertificate
 	for i, c := range r.Certificates {
 		if err := s.checkCertificate(ctx, key, &c); err != nil {
@@ -72,6 +74,8 @@ func (s *Service) ImportCertificates(ctx context.Context, r ImportRequest) (res 
 		return res, nil
 	}
 
+	// The certificates commit first, and then each revocation with its own entry. After a crash in between, some certificates
+	// lack their revocation until the import is repeated.
 	put, err := ca.NewPutForeign(key.spki, good...)
 	if err != nil {
 		return res, err
@@ -124,7 +128,8 @@ func (s *Service) signerOf(name string) (signer, error) {
 		return signer{keyName: is.KeyName, spki: is.SPKI, subject: is.Certificate.RawSubject, public: is.Certificate.PublicKey}, nil
 	}
 	key, err := s.keys.Key(name)
-	if err != nil || key.Purpose() != audit.PurposeIssuer {
+	isIssuerKey := err == nil && key.Purpose() == audit.PurposeIssuer
+	if !isIssuerKey {
 		return signer{}, refusal.New(refusal.NotFound, "issuer", "there is no issuer or issuer key named %q", refusal.Clip(name))
 	}
 	return signer{keyName: key.Name(), spki: key.SPKIHash(), subject: key.Subject(), public: key.Public()}, nil
@@ -134,11 +139,12 @@ func (s *Service) signerOf(name string) (signer, error) {
 // issuer. X.509 CRLs have been in use since then (RFC 2459).
 var firstRevocation = time.Date(1999, 1, 1, 0, 0, 0, 0, time.UTC)
 
-// checkCertificate fills in a record from the certificate itself.
+// checkCertificate checks one record of an import, and completes it from the certificate itself or from an earlier import.
 func (s *Service) checkCertificate(ctx context.Context, key signer, c *ca.ForeignCertificate) error {
 	bad := func(field, format string, args ...any) error {
 		return refusal.New(refusal.BadCSR, field, format, args...)
 	}
+
 	if c.DER != nil {
 		cert, err := certfile.Parse(c.DER)
 		if err != nil {
@@ -146,46 +152,54 @@ func (s *Service) checkCertificate(ctx context.Context, key signer, c *ca.Foreig
 		}
 
 		serial := cert.SerialNumber.Bytes()
-		over := &x509.Certificate{PublicKey: key.public}
-		switch unsigned := over.CheckSignature(cert.SignatureAlgorithm, cert.RawTBSCertificate, cert.Signature); {
+
+		// An issuer that is not adopted yet has no certificate here, so the signature is checked with the bare key.
+		issuer := &x509.Certificate{PublicKey: key.public}
+		switch signatureErr := issuer.CheckSignature(cert.SignatureAlgorithm, cert.RawTBSCertificate, cert.Signature); {
 		case cert.SerialNumber.Sign() < 0:
 			return bad("serial", "it must be positive and at most 20 bytes (RFC 5280 §4.1.2.2)")
 		case !bytes.Equal(cert.RawIssuer, key.subject):
 			return bad("certificate", "another CA issued it: %s", refusal.Clip(dn.Text(cert.RawIssuer)))
-		case certpath.CannotCheck(unsigned):
+		case certpath.CannotCheck(signatureErr):
 			return bad("certificate", "its signature has an algorithm that is no longer secure, or unknown (%s); for such a certificate, "+
 				"give only the serial and expiry", cert.SignatureAlgorithm)
-		case unsigned != nil:
+		case signatureErr != nil:
 			return bad("certificate", "it is not signed by key %s", key.keyName)
 		case len(c.Serial) > 0 && !bytes.Equal(c.Serial, serial):
 			return bad("serial", "the certificate has a different one: %x", serial)
 		}
 
-		c.Serial, c.NotAfter = serial, cert.NotAfter
+		c.Serial = serial
+		c.NotAfter = cert.NotAfter
 	}
 
-	if len(c.Serial) == 0 || len(c.Serial) > 20 || c.Serial[0] == 0 {
+	validLength := len(c.Serial) >= 1 && len(c.Serial) <= 20
+	if !validLength || c.Serial[0] == 0 {
 		return bad("serial", "it must be positive and at most 20 bytes (RFC 5280 §4.1.2.2)")
 	}
 
+	// A bare serial must not replace a certificate that was imported earlier, nor shorten its life, which would take its
+	// revocation off the CRL too soon.
 	if c.DER == nil {
 		known, err := s.storage.Certificates.Foreign(ctx, key.spki, c.Serial)
-		if err != nil && !errors.Is(err, audit.ErrNotFound) {
-			return err
-		}
-		if err == nil && (known.DER != nil || c.NotAfter.Before(known.NotAfter)) {
-			c.NotAfter, c.DER = known.NotAfter, known.DER
+		switch {
+		case errors.Is(err, audit.ErrNotFound):
+		case err != nil:
+			return fmt.Errorf("looking for an earlier import of %x: %w", c.Serial, err)
+		case known.DER != nil, c.NotAfter.Before(known.NotAfter):
+			c.NotAfter = known.NotAfter
+			c.DER = known.DER
 		}
 	}
 
 	if c.NotAfter.Unix() <= 0 {
 		return bad("not_after", "the certificate's expiry is required: its revocation stays on CRLs until then")
 	}
-	if why := s.onlyOfficers(key, c); why != "" {
+	if why := s.whyNotRevocable(key, c); why != "" {
 		return bad("certificate", "%s", why)
 	}
 
-	s.distrustExpiry(key, c)
+	s.extendUnprovenExpiry(key, c)
 	if v := c.Revoked; v != nil {
 		if !v.Reason.Known() {
 			v.Reason = ca.Unspecified // aACompromise, and undefined codes
@@ -195,32 +209,37 @@ func (s *Service) checkCertificate(ctx context.Context, key signer, c *ca.Foreig
 		}
 	}
 
+	// An import must not be a way to change the record of a certificate that was issued here.
 	_, err := s.storage.Certificates.Certificate(ctx, key.spki, c.Serial)
 	if err == nil {
 		return bad("serial", "certificate %x was issued here", c.Serial)
 	}
 	if !errors.Is(err, audit.ErrNotFound) {
-		return err
+		return fmt.Errorf("checking whether %x was issued here: %w", c.Serial, err)
 	}
 
 	return nil
 }
 
-// onlyOfficers returns why an importer may not make a revocation, or "". A serial alone does not show that it belongs to a
-// CA, so it is compared with those of our issuers. Before an issuer is adopted everything is accepted, because the officers
-// then decide on the adoption.
-func (s *Service) onlyOfficers(key signer, c *ca.ForeignCertificate) string {
+// whyNotRevocable returns why an import may not make a revocation, or "". An import needs no vote, so it must not revoke a CA.
+// Before an issuer is adopted everything is accepted, because the officers then decide on the adoption.
+func (s *Service) whyNotRevocable(key signer, c *ca.ForeignCertificate) string {
 	if c.Revoked == nil {
 		return ""
 	}
 
 	cert, err := certfile.Parse(c.DER)
 	isCA := err == nil && cert.IsCA
-	here, createdHere := false, false
+
+	// A bare serial does not show that it belongs to a CA, so it is also compared with those of the issuers here.
+	var inService, createdHere bool
 	for _, i := range s.registry.Loaded() {
-		isCA = isCA || bytes.Equal(i.Certificate.RawIssuer, key.subject) && bytes.Equal(i.Certificate.SerialNumber.Bytes(), c.Serial)
+		if bytes.Equal(i.Certificate.RawIssuer, key.subject) && bytes.Equal(i.Certificate.SerialNumber.Bytes(), c.Serial) {
+			isCA = true
+		}
 		if i.SPKI == key.spki {
-			here, createdHere = true, i.Adoption == nil
+			inService = true
+			createdHere = i.Adoption == nil
 		}
 	}
 
@@ -228,17 +247,17 @@ func (s *Service) onlyOfficers(key signer, c *ca.ForeignCertificate) string {
 	case createdHere:
 		return "the issuer was created here, so no other CA has signed with its key; " +
 			"revoke by the certificate itself (chancery cert revoke)"
-	case here && isCA:
+	case inService && isCA:
 		return "it belongs to a CA; officers must approve its revocation"
 	}
 
 	return ""
 }
 
-// distrustExpiry distrusts an expiry date that no certificate backs. A revocation is permanent and leaves the CRL when its
-// certificate expires. For a bare serial it stays until the issuer expires, whatever the list says: a misread date must not
-// make a certificate good again.
-func (s *Service) distrustExpiry(key signer, c *ca.ForeignCertificate) {
+// extendUnprovenExpiry moves the expiry of a revoked bare serial to that of its issuer, whatever the list says. A revocation
+// leaves the CRL when its certificate expires, so a misread date would make the certificate good again. For an issuer that is not
+// adopted yet, the expiry is not known here, and the client does this instead.
+func (s *Service) extendUnprovenExpiry(key signer, c *ca.ForeignCertificate) {
 	if c.DER != nil || c.Revoked == nil {
 		return
 	}
@@ -252,7 +271,7 @@ func (s *Service) distrustExpiry(key signer, c *ca.ForeignCertificate) {
 // revocationsAtOnce is how many revocations run concurrently: the ledger writes them together.
 const revocationsAtOnce = 512
 
-// revokeAll writes the revocations of certificates that have been stored.
+// revokeAll writes the revocations of certificates that have been stored. After a failure it continues with the others.
 func (s *Service) revokeAll(
 	ctx context.Context, issuer [32]byte, r ImportRequest, all []ca.ForeignCertificate, res *ImportResult,
 ) error {

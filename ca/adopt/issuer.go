@@ -71,13 +71,18 @@ func (s *Service) Adopt(ctx context.Context, g *admin.Grant, in Issuer) error {
 		Adoption:  &ca.Adoption{Above: in.Above, Points: in.Points},
 	}
 
+	// Without an earlier CRL, thisUpdate has no lower bound but the epoch.
 	if !in.CRLThis.IsZero() {
 		row.CRLThis = in.CRLThis
 	}
-	if up := s.byCertificate(in.Above); up != "" {
-		row.Parent, row.Adoption.Above = up, nil
+
+	// If an issuer here has signed the certificate, it becomes the parent, and the rest of the chain is its own.
+	if up := s.localParent(in.Above); up != "" {
+		row.Parent = up
+		row.Adoption.Above = nil
 	}
 
+	// The grant is spent after all checks, and before the one durable step.
 	if err := g.Spend(act); err != nil {
 		return fmt.Errorf("adopting issuer %s: %w", in.Name, err)
 	}
@@ -91,6 +96,7 @@ func (s *Service) Adopt(ctx context.Context, g *admin.Grant, in Issuer) error {
 	f.Hash(audit.TagGrant, g.Hash())
 	recordChain(&f, row.Adoption)
 
+	// The entry and the issuer's row commit together. After a crash from here on, the next start loads the issuer from that row.
 	if _, err := s.ledger.Append(ctx, audit.Event(audit.OpIssuerAdopt, f), row); err != nil {
 		return fmt.Errorf("recording the adopted issuer %s: %w", in.Name, err)
 	}
@@ -113,6 +119,7 @@ func (s *Service) Adoptable(ctx context.Context, in Issuer) (*x509.Certificate, 
 		return nil, err
 	}
 
+	// The first CRL here must not call good what the last one there had revoked. This compares only the number of entries.
 	have, err := s.storage.Issuers.ForeignRevocations(ctx, hashOfSPKI(cert))
 	if err != nil {
 		return nil, fmt.Errorf("counting the revocations of issuer %s: %w", in.Name, err)
@@ -193,12 +200,17 @@ func (s *Service) checkAdopted(in Issuer) (*x509.Certificate, error) {
 		return nil, err
 	}
 
+	// An issuer is recorded only if every later start can load it (P13: no stored object keeps the server from starting).
 	return cert, ca.CheckLoadable(in.DER, &ca.Adoption{Above: in.Above})
 }
 
 func plainURL(s string) bool {
-	return len(s) <= 500 && (strings.HasPrefix(s, "http://") || strings.HasPrefix(s, "https://") || strings.HasPrefix(s, "ldap://")) &&
-		!strings.ContainsFunc(s, func(r rune) bool { return r <= ' ' || r > '~' })
+	scheme, _, found := strings.Cut(s, "://")
+	knownScheme := found && slices.Contains([]string{"http", "https", "ldap"}, scheme)
+	if !knownScheme || len(s) > 500 {
+		return false
+	}
+	return !strings.ContainsFunc(s, func(r rune) bool { return r <= ' ' || r > '~' })
 }
 
 func parseAbove(ders [][]byte) (above []*x509.Certificate, err error) {

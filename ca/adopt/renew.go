@@ -14,8 +14,8 @@ import (
 	"chancery/internal/refusal"
 )
 
-// checkRenewed checks the next certificate of an externally signed issuer. Its leaves name their issuer by its subject key
-// identifier (RFC 5280 §4.2.1.1), so that must not change.
+// checkRenewed checks the next certificate of an externally signed issuer. The certificates that it has issued name it by its
+// subject key identifier (RFC 5280 §4.2.1.1), so that must not change.
 func (s *Service) checkRenewed(in Issuer, cert *x509.Certificate) error {
 	bad := func(field, format string, args ...any) error {
 		return refusal.New(refusal.BadProfile, field, format, args...)
@@ -25,6 +25,8 @@ func (s *Service) checkRenewed(in Issuer, cert *x509.Certificate) error {
 		return err
 	}
 
+	describesCRL := in.CRLNumber > 0 || !in.CRLThis.IsZero()
+	bringsRevocations := in.Revoked > 0 || len(in.Points) > 0
 	switch {
 	case is.KeyName != in.KeyName:
 		return bad("key", "issuer %s signs with key %s", in.Name, is.KeyName)
@@ -40,7 +42,7 @@ func (s *Service) checkRenewed(in Issuer, cert *x509.Certificate) error {
 		return bad("certificate",
 			"its subject key identifier is %x, the certificates of issuer %s name %x; ask the external CA for that one",
 			cert.SubjectKeyId, in.Name, is.Certificate.SubjectKeyId)
-	case in.CRLNumber > 0 || !in.CRLThis.IsZero() || in.Revoked > 0 || len(in.Points) > 0:
+	case describesCRL || bringsRevocations:
 		return bad("crl_number", "the CRLs of issuer %s are issued here and continue; do not supply a CRL", in.Name)
 	}
 
@@ -57,6 +59,7 @@ func (s *Service) renew(ctx context.Context, g *admin.Grant, in Issuer, act stri
 		return err
 	}
 
+	// The previous certificate is kept with its chain, as a cross-certificate.
 	row := ca.PutRenewedIssuer{
 		Issuer: is.SPKI,
 		Parent: in.Name,
@@ -68,8 +71,9 @@ func (s *Service) renew(ctx context.Context, g *admin.Grant, in Issuer, act stri
 	if is.Parent != is.Name {
 		row.Was.By = is.Parent
 	}
-	if up := s.byCertificate(in.Above); up != "" {
-		row.Parent, row.Above = up, nil
+	if up := s.localParent(in.Above); up != "" {
+		row.Parent = up
+		row.Above = nil
 	}
 
 	if err := g.Spend(act); err != nil {

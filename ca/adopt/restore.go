@@ -55,6 +55,7 @@ func (r RestoredIssuer) Check(parent *x509.Certificate) (map[uint64]*x509.Revoca
 		}
 	}
 
+	// An adopted issuer has its own chain, and a root has none. Any other issuer was signed by its parent.
 	if len(above) > 0 || cert.Equal(parent) {
 		err = certpath.CheckSignatures(cert, above)
 	} else {
@@ -66,7 +67,8 @@ func (r RestoredIssuer) Check(parent *x509.Certificate) (map[uint64]*x509.Revoca
 
 	for _, c := range r.Cross {
 		other, err := certfile.Parse(c.DER)
-		if err != nil || !bytes.Equal(other.RawSubjectPublicKeyInfo, cert.RawSubjectPublicKeyInfo) {
+		sameKey := err == nil && bytes.Equal(other.RawSubjectPublicKeyInfo, cert.RawSubjectPublicKeyInfo)
+		if !sameKey {
 			return nil, fmt.Errorf("issuer %s: one of its cross-certificates is not for its key", r.Name)
 		}
 	}
@@ -98,7 +100,13 @@ func (r RestoredIssuer) Check(parent *x509.Certificate) (map[uint64]*x509.Revoca
 		if !l.Number.IsUint64() || l.Number.Uint64() > r.CRLNumber {
 			return nil, fmt.Errorf("issuer %s: its CRL has number %v, the last one assigned is %d", r.Name, l.Number, r.CRLNumber)
 		}
-		if named, ok := audit.ShardOfCRL(l); ok && named != shard || !ok && shard != 0 {
+
+		// A CRL that names no shard belongs to shard 0.
+		named, ok := audit.ShardOfCRL(l)
+		if !ok {
+			named = 0
+		}
+		if named != shard {
 			return nil, fmt.Errorf("issuer %s: the CRL of shard %d belongs to another shard", r.Name, shard)
 		}
 		out[shard] = l
@@ -107,7 +115,8 @@ func (r RestoredIssuer) Check(parent *x509.Certificate) (map[uint64]*x509.Revoca
 	return out, nil
 }
 
-// Revokes reports whether the issuer had revoked a certificate, DER. It also does if that cannot be told.
+// Revokes reports whether the issuer had revoked a certificate, DER. It fails closed: it also reports true if the certificate or
+// a CRL cannot be read.
 func (r RestoredIssuer) Revokes(der []byte) bool {
 	cert, err := certfile.Parse(der)
 	if err != nil {
@@ -121,7 +130,7 @@ func (r RestoredIssuer) Revokes(der []byte) bool {
 		}
 	}
 
-	return slices.ContainsFunc(append(listed(crls), r.Revoked...), func(e ca.CarryRevocation) bool {
+	return slices.ContainsFunc(append(revocationsOn(crls), r.Revoked...), func(e ca.CarryRevocation) bool {
 		return bytes.Equal(e.Serial, cert.SerialNumber.Bytes())
 	})
 }
@@ -171,6 +180,8 @@ func RestoreIssuers(ctx context.Context, ledger *audit.Ledger, from Predecessor,
 			Subordinates: r.Subordinates,
 		}
 
+		// The next CRLs must be later than all of the predecessor's, and every shard that had a CRL or has a revocation needs
+		// one.
 		shards := slices.Sorted(maps.Keys(crls))
 		for _, shard := range shards {
 			if crls[shard].ThisUpdate.After(row.CRLThis) {
@@ -183,7 +194,7 @@ func RestoreIssuers(ctx context.Context, ledger *audit.Ledger, from Predecessor,
 
 		revoked := r.Revoked
 		if revoked == nil {
-			revoked = listed(crls)
+			revoked = revocationsOn(crls)
 		}
 
 		for _, one := range revoked {
@@ -202,13 +213,17 @@ func RestoreIssuers(ctx context.Context, ledger *audit.Ledger, from Predecessor,
 		f.Hash(audit.TagGrant, from.Grant)
 		recordChain(&f, r.Adoption)
 
+		// The issuer commits first, and then each revocation with its own entry. A crash in between leaves an issuer that lacks
+		// some. The verifiers reject a ledger whose restore was never finished, and it must be repeated with an empty database.
 		if _, err := ledger.Append(ctx, audit.Event(audit.OpRestore, f), row); err != nil {
 			return carried, fmt.Errorf("recording the restored issuer %s: %w", r.Name, err)
 		}
 
 		audit.Failpoint("restored-issuer")
 		for _, one := range revoked {
-			one.Issuer, one.NotAfter = spki, cert.NotAfter
+			// A CRL does not say when a certificate expires, so its revocation is kept until the issuer does.
+			one.Issuer = spki
+			one.NotAfter = cert.NotAfter
 			if err := carryOver(ctx, ledger, from, one); err != nil {
 				return carried, err
 			}
@@ -219,8 +234,8 @@ func RestoreIssuers(ctx context.Context, ledger *audit.Ledger, from Predecessor,
 	return carried, nil
 }
 
-// listed returns the revocations on the CRLs of an issuer's shards.
-func listed(crls map[uint64]*x509.RevocationList) (out []ca.CarryRevocation) {
+// revocationsOn returns the revocations on the CRLs of an issuer's shards.
+func revocationsOn(crls map[uint64]*x509.RevocationList) (out []ca.CarryRevocation) {
 	for _, shard := range slices.Sorted(maps.Keys(crls)) {
 		for _, e := range crls[shard].RevokedCertificateEntries {
 			out = append(out,
@@ -230,6 +245,7 @@ func listed(crls map[uint64]*x509.RevocationList) (out []ca.CarryRevocation) {
 	return out
 }
 
+// carryOver records one revocation of the predecessor in this ledger.
 func carryOver(ctx context.Context, ledger *audit.Ledger, from Predecessor, row ca.CarryRevocation) error {
 	var f audit.Fields
 	f.Hash(audit.TagIssuer, row.Issuer)
@@ -241,7 +257,9 @@ func carryOver(ctx context.Context, ledger *audit.Ledger, from Predecessor, row 
 	f.Shard(row.Shard)
 
 	rows := []audit.Projection{row}
-	if row.Reason == ca.CertificateHold { // a release finds it by its serial
+
+	// A hold can be released later, which looks the certificate up by its serial. So it needs a row too.
+	if row.Reason == ca.CertificateHold {
 		put, err := ca.NewPutForeign(row.Issuer, ca.ForeignCertificate{Serial: row.Serial, NotAfter: row.NotAfter})
 		if err != nil {
 			return err

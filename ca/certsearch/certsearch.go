@@ -1,4 +1,5 @@
-// Package certsearch reads what a person types or pastes to find certificates. Packages ca and dbstore evaluate its terms.
+// Package certsearch reads what a person types or pastes to find certificates. [Parse] turns it into terms, which packages ca and
+// dbstore evaluate.
 package certsearch
 
 import (
@@ -14,6 +15,7 @@ import (
 	"strconv"
 	"strings"
 	"time"
+	"unicode/utf8"
 
 	"golang.org/x/net/idna"
 
@@ -83,7 +85,7 @@ type Term struct {
 type Error struct {
 	Fault   string // one of the keys of searchFaults
 	Word    string // as it was written, shortened
-	Allowed string // names that can appear there, if they are not always the same
+	Allowed string // what could be written instead, where that depends on the CA, like the names of its issuers
 }
 
 // searchFaults are the possible errors; each has an example.
@@ -105,7 +107,7 @@ var searchFaults = map[string]string{
 	"text":    "%s contains characters that cannot occur in a name",
 }
 
-// Faults returns the faults that a [Error] can have, for translators.
+// Faults returns the faults that an [Error] can have, for translators.
 func Faults() iter.Seq[string] { return maps.Keys(searchFaults) }
 
 func (e *Error) Error() string {
@@ -138,7 +140,8 @@ func Parse(text string, now time.Time) ([]Term, error) {
 		return searchFile(text)
 	}
 
-	if strings.HasPrefix(strings.TrimSpace(text), "MI") && len(text) > 100 { // the base64 of a SEQUENCE of that size starts this way
+	// A certificate or request in base64 without its PEM lines begins with MI. If it is not one, it is read as words.
+	if strings.HasPrefix(strings.TrimSpace(text), "MI") && len(text) > 100 {
 		if found, err := searchFile(text); err == nil {
 			return found, nil
 		}
@@ -170,47 +173,62 @@ func Parse(text string, now time.Time) ([]Term, error) {
 
 // searchWord is a word as it was typed.
 type searchWord struct {
-	whole  string // for messages
+	typed  string // with its minus, key and quotes, for messages
 	not    bool
 	key    string
 	value  string
 	quoted bool
 }
 
+// spaces separate words. The last is the ideographic space, which Japanese keyboards write.
+const spaces = " \t\r\n\u3000"
+
 // splitSearch splits a search at spaces outside quotes.
 func splitSearch(text string) (out []searchWord, err error) {
 	for text = strings.TrimSpace(text); text != ""; text = strings.TrimSpace(text) {
 		var value strings.Builder
 		w := searchWord{}
-		key, quote, end := -1, false, len(text)
+		keyEnd := -1 // the index in value of the first : or = that comes before any quote
+		inQuotes := false
+		end := len(text)
 		for i, r := range text {
 			if r == '"' {
-				quote, w.quoted = !quote, true
+				inQuotes = !inQuotes
+				w.quoted = true
 				continue
 			}
-			if !quote && (r == ' ' || r == '\t' || r == '\n' || r == '\r' || r == '\u3000') { // the last is what Japanese keyboards write
+			if !inQuotes && strings.ContainsRune(spaces, r) {
 				end = i
 				break
 			}
 
-			if (r == ':' || r == '=') && key < 0 && !w.quoted {
-				key = value.Len()
+			isSeparator := r == ':' || r == '='
+			mayEndKey := keyEnd < 0 && !w.quoted
+			if isSeparator && mayEndKey {
+				keyEnd = value.Len()
 			}
 			value.WriteRune(r)
 		}
 
-		w.whole, text = text[:end], text[end:]
-		text = strings.TrimLeft(text, " \t\r\n\u3000")
-		if quote {
-			return nil, unsearchable("quote", w.whole)
+		w.typed = text[:end]
+		text = strings.TrimLeft(text[end:], spaces)
+		if inQuotes {
+			return nil, unsearchable("quote", w.typed)
 		}
 
+		// A minus inside quotes is part of the text.
 		w.value = value.String()
-		if rest, ok := strings.CutPrefix(w.value, "-"); ok && !strings.HasPrefix(w.whole, `"`) {
-			w.value, w.not, key = rest, true, max(key-1, -1)
+		if rest, ok := strings.CutPrefix(w.value, "-"); ok && !strings.HasPrefix(w.typed, `"`) {
+			w.value = rest
+			w.not = true
+			keyEnd = max(keyEnd-1, -1)
 		}
-		if key > 0 && isKey(w.value[:key]) && !isAddress(w.value) {
-			w.key, w.value = strings.ToLower(w.value[:key]), w.value[key+1:]
+
+		// An IPv6 address like fd::1 only looks like a key and a value.
+		hasKey := keyEnd > 0 && isKey(w.value[:keyEnd])
+		if hasKey && !isAddress(w.value) {
+			w.key = strings.ToLower(w.value[:keyEnd])
+			w.value = w.value[keyEnd+1:]
 		}
 		out = append(out, w)
 	}
@@ -220,7 +238,7 @@ func splitSearch(text string) (out []searchWord, err error) {
 
 // isKey reports whether the text before : or = is meant as a key: letters only.
 func isKey(s string) bool {
-	return !strings.ContainsFunc(s, func(r rune) bool { return (r < 'a' || r > 'z') && (r < 'A' || r > 'Z') })
+	return strings.TrimLeft(s, "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ") == ""
 }
 
 var (
@@ -241,14 +259,18 @@ func inSubject(word string) bool {
 
 func isAddress(s string) bool { _, err := netip.ParseAddr(s); return err == nil }
 
+// term converts a word to a condition.
 func (w searchWord) term(now time.Time) (t Term, err error) {
 	t = Term{Not: w.not, Key: Key(w.key), Text: w.value}
-	bad := func(fault string) (Term, error) { return t, unsearchable(fault, w.whole) }
-	if slices.Contains(san.Kinds, san.Kind(w.key)) { // as names are typed for a request
+	bad := func(fault string) (Term, error) { return t, unsearchable(fault, w.typed) }
+
+	// A name may be written with its kind, as for a request: dns:www.example.
+	if slices.Contains(san.Kinds, san.Kind(w.key)) {
 		t.Key = BySAN
 	}
 
-	if !slices.Contains([]Key{BySAN, ByAccount, ByOwner}, t.Key) && inSubject(w.whole) {
+	// A pasted subject gets its own message, because only its common name can be searched.
+	if !slices.Contains([]Key{BySAN, ByAccount, ByOwner}, t.Key) && inSubject(w.typed) {
 		return bad("subject")
 	}
 	if t.Key != ByName && !slices.Contains(Keys, t.Key) {
@@ -258,14 +280,20 @@ func (w searchWord) term(now time.Time) (t Term, err error) {
 		return bad("empty")
 	}
 
-	// PostgreSQL rejects NUL in a value
-	if strings.ContainsFunc(w.value, func(r rune) bool { return r < ' ' || r == 0x7f || r == '\ufffd' }) {
+	// No name has a control character or invalid UTF-8, and PostgreSQL would fail on a NUL.
+	unprintable := func(r rune) bool {
+		control := r < ' ' || r == 0x7f
+		return control || r == utf8.RuneError
+	}
+	if strings.ContainsFunc(w.value, unprintable) {
 		return bad("text")
 	}
 
 	switch t.Key {
 	case ByName, ByCN, BySAN:
-		if s, ok := pastedSerial(w.value); ok && t.Key == ByName && !w.quoted {
+		// A bare word that looks like a serial is taken for one. Quotes make it a part of a name.
+		bare := t.Key == ByName && !w.quoted
+		if s, ok := pastedSerial(w.value); ok && bare {
 			return Term{Not: w.not, Key: BySerial, Octets: s.Octets, Decimal: s.Decimal}, nil
 		}
 		t.Text = strings.ToLower(w.value)
@@ -276,7 +304,11 @@ func (w searchWord) term(now time.Time) (t Term, err error) {
 		if strings.Contains(w.value, ",") {
 			for one := range strings.SplitSeq(w.value, ",") {
 				n, err := serial.Parse(one)
-				if t.AnyOf = append(t.AnyOf, n.Octets); err != nil || len(t.AnyOf) > maxSerials {
+				t.AnyOf = append(t.AnyOf, n.Octets)
+				if err != nil {
+					return bad("serial")
+				}
+				if len(t.AnyOf) > maxSerials {
 					return bad("serial")
 				}
 			}
@@ -284,7 +316,8 @@ func (w searchWord) term(now time.Time) (t Term, err error) {
 		}
 
 		if octets, ok := serialPrefix(w.value); ok {
-			t.Octets, t.Prefix = octets, true
+			t.Octets = octets
+			t.Prefix = true
 			break
 		}
 
@@ -305,14 +338,15 @@ func (w searchWord) term(now time.Time) (t Term, err error) {
 
 	case ByExpiry:
 		t.Text = ""
-		if t.From, t.Until, err = searchTime(w.value, now); err != nil {
+		if t.From, t.Until, err = parseExpiryRange(w.value, now); err != nil {
 			return bad("expires")
 		}
 
 	case ByKey:
 		t.Text = ""
-		if t.Octets, err = hex.DecodeString(strings.ReplaceAll(strings.ToLower(w.value), ":", "")); err != nil ||
-			len(t.Octets) != sha256.Size {
+		t.Octets, err = hex.DecodeString(strings.ReplaceAll(strings.ToLower(w.value), ":", ""))
+		isHash := err == nil && len(t.Octets) == sha256.Size
+		if !isHash {
 			return bad("keyhash")
 		}
 	}
@@ -337,16 +371,27 @@ var hexGroups = regexp.MustCompile(`^(?:0x)?[0-9a-f]+(?:[:\- ][0-9a-f]+)*$`)
 
 // pastedSerial recognizes a serial without the serial: key, as openssl and browsers write it.
 func pastedSerial(text string) (serial.Number, bool) {
-	s, said := serial.Unlabel(text)
-	digits := strings.NewReplacer(":", "", " ", "", "-", "", "0x", "").Replace(s)
-	// Eight bytes or more in a row are unlikely to be part of a name that people look for; with separators after each byte,
-	// four are enough.
-	pairs := len(s) >= 11 && len(s) == len(digits)/2*3-1 && len(digits)%2 == 0
-	if !said && (len(digits) < 16 && !pairs || !hexGroups.MatchString(s) || isAddress(s)) {
+	s, labelled := serial.Unlabel(text)
+	if !labelled && !looksLikeSerial(s) {
 		return serial.Number{}, false
 	}
 	n, err := serial.Parse(s)
 	return n, err == nil
+}
+
+// looksLikeSerial reports whether a text is more likely a serial than a part of a name: hex digits for eight bytes or more, or for four
+// if a separator follows each byte.
+func looksLikeSerial(s string) bool {
+	if !hexGroups.MatchString(s) || isAddress(s) {
+		return false
+	}
+
+	digits := len(strings.NewReplacer(":", "", " ", "", "-", "", "0x", "").Replace(s))
+	inPairs := digits%2 == 0 && len(s) == digits/2*3-1
+	if inPairs {
+		return digits >= 8
+	}
+	return digits >= 16
 }
 
 // serialPrefix reads the beginning of a serial before a star or an ellipsis.
@@ -354,7 +399,8 @@ func serialPrefix(s string) (octets []byte, ok bool) {
 	s = strings.ToLower(s)
 	for _, end := range []string{"*", "…", "..."} {
 		if rest, cut := strings.CutSuffix(s, end); cut {
-			s, ok = rest, true
+			s = rest
+			ok = true
 		}
 	}
 	if !ok || !hexGroups.MatchString(s) {
@@ -364,14 +410,15 @@ func serialPrefix(s string) (octets []byte, ok bool) {
 	s = strings.NewReplacer(":", "", " ", "", "-", "", "0x", "").Replace(s)
 	b, err := hex.DecodeString(s[:len(s)&^1]) // an odd last digit is dropped, which widens the match
 	b = bytes.TrimLeft(b, "\x00")
-	return b, err == nil && len(b) > 0 && len(b) <= serial.MaxOctets
+	validLength := len(b) > 0 && len(b) <= serial.MaxOctets
+	return b, err == nil && validLength
 }
 
-// searchTime parses an expiry range: [from, until).
-func searchTime(s string, now time.Time) (from, until time.Time, err error) {
+// parseExpiryRange parses an expiry range: [from, until).
+func parseExpiryRange(s string, now time.Time) (from, until time.Time, err error) {
 	if a, b, ok := strings.Cut(s, ".."); ok {
-		if from, _, err = searchPoint(a, now); err == nil {
-			_, until, err = searchPoint(b, now)
+		if from, _, err = parsePeriod(a, now); err == nil {
+			_, until, err = parsePeriod(b, now)
 		}
 		if err == nil && !from.Before(until) {
 			err = fmt.Errorf("%s ends before it begins", s)
@@ -380,11 +427,12 @@ func searchTime(s string, now time.Time) (from, until time.Time, err error) {
 	}
 
 	rest := strings.TrimLeft(s, "<>=")
-	begin, end, err := searchPoint(rest, now)
+	begin, end, err := parsePeriod(rest, now)
 	if err != nil {
 		return from, until, err
 	}
 
+	// A year, a month or a day is a period. A time from now, like 30d, is one instant.
 	relative := begin.Equal(end)
 	switch s[:len(s)-len(rest)] {
 	case "<", "<=":
@@ -412,8 +460,9 @@ func searchTime(s string, now time.Time) (from, until time.Time, err error) {
 // maxHours is how far from now one can search: a hundred years.
 const maxHours = 100 * 365 * 24
 
-// searchPoint reads a year, month or day, with its end, or a time from now: 30d, 8w, 12h.
-func searchPoint(s string, now time.Time) (begin, end time.Time, err error) {
+// parsePeriod reads a year, a month or a day, and returns its beginning and end. For a time from now (30d, 8w, 12h) both are the
+// same.
+func parsePeriod(s string, now time.Time) (begin, end time.Time, err error) {
 	for layout, next := range map[string][3]int{"2006": {1, 0, 0}, "2006-01": {0, 1, 0}, "2006-01-02": {0, 0, 1}} {
 		if len(s) == len(layout) {
 			if t, err := time.Parse(layout, s); err == nil {
@@ -425,7 +474,9 @@ func searchPoint(s string, now time.Time) (begin, end time.Time, err error) {
 	unit := map[string]time.Duration{"h": time.Hour, "d": 24 * time.Hour, "w": 7 * 24 * time.Hour}
 	if len(s) > 1 {
 		n, err := strconv.ParseUint(s[:len(s)-1], 10, 31)
-		if u, ok := unit[s[len(s)-1:]]; ok && err == nil && n*uint64(u/time.Hour) <= maxHours {
+		u, knownUnit := unit[s[len(s)-1:]]
+		wellFormed := knownUnit && err == nil
+		if wellFormed && n*uint64(u/time.Hour) <= maxHours {
 			t := now.Add(time.Duration(n) * u)
 			return t, t, nil
 		}
@@ -453,6 +504,7 @@ func searchFile(text string) ([]Term, error) {
 			continue
 		}
 
+		// A request or a public key finds all certificates of that key. A certificate finds itself, by its key and its serial.
 		h := sha256.Sum256(spki)
 		found := []Term{{Key: ByKey, Octets: h[:]}}
 		if c, err := certfile.Parse(one.Bytes); err == nil && c.SerialNumber.Sign() > 0 {
@@ -468,7 +520,7 @@ func searchFile(text string) ([]Term, error) {
 // requesterKinds are what a requester begins with, see ca.Request.
 var requesterKinds = []string{"acme:", "api:", "officer:", "machine:", "oidc:", "login:", "server:", "est:", "scep:"}
 
-// Requesters returns those that a term of [ByAccount] means.
+// Requesters returns the requesters that a term of [ByAccount] can mean: its text as it is, and with each kind before it.
 func (t *Term) Requesters() []string {
 	out := []string{t.Text}
 	for _, k := range requesterKinds {

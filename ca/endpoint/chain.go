@@ -12,8 +12,8 @@ import (
 // maxChain bounds what is kept of one endpoint's certificates, in bytes.
 const maxChain = 32 << 10
 
-// joined returns a chain in the form of [Result.Chain].
-func joined(chain []*x509.Certificate) (out []byte) {
+// joinChain returns a chain in the form of [Result.Chain], or nil if it is too long to keep.
+func joinChain(chain []*x509.Certificate) (out []byte) {
 	for _, c := range chain {
 		out = append(out, c.Raw...)
 	}
@@ -23,11 +23,14 @@ func joined(chain []*x509.Certificate) (out []byte) {
 	return out
 }
 
-// lacks returns the first CA of our chain that the endpoint does not send in a valid certificate; nil if clients can do
-// without, as the certificates that it sends lead to a root in another way.
-func (f Finding) lacks(now time.Time, roots *x509.CertPool) *x509.Certificate {
+// missingCA returns the first CA of the certificate's chain for which the endpoint sends no valid certificate. It returns nil if
+// clients can do without, because those that it sends lead to a root in another way.
+func (f Finding) missingCA(now time.Time, roots *x509.CertPool) *x509.Certificate {
 	sent, err := certfile.ParseAll(f.Chain)
-	if err != nil || len(sent) == 0 {
+	if err != nil {
+		return nil
+	}
+	if len(sent) == 0 {
 		return nil
 	}
 
@@ -46,10 +49,13 @@ func (f Finding) lacks(now time.Time, roots *x509.CertPool) *x509.Certificate {
 		if err != nil {
 			return nil
 		}
-		if !slices.ContainsFunc(sent, func(c *x509.Certificate) bool {
-			return bytes.Equal(c.RawSubject, needed.RawSubject) && bytes.Equal(c.RawSubjectPublicKeyInfo, needed.RawSubjectPublicKeyInfo) &&
-				!now.After(c.NotAfter)
-		}) {
+
+		// Any certificate of that CA will do, such as a renewed one or a cross-certificate, as long as it has not expired.
+		serves := func(c *x509.Certificate) bool {
+			sameCA := bytes.Equal(c.RawSubject, needed.RawSubject) && bytes.Equal(c.RawSubjectPublicKeyInfo, needed.RawSubjectPublicKeyInfo)
+			return sameCA && !now.After(c.NotAfter)
+		}
+		if !slices.ContainsFunc(sent, serves) {
 			return needed
 		}
 	}

@@ -54,8 +54,8 @@ func Check(ctx context.Context, dial Dial, list []Endpoint) []Result {
 
 	for i, e := range list {
 		g.Go(func() error {
-			chain, err := presented(ctx, dial, e)
-			out[i] = Result{Endpoint: e, At: time.Now(), Chain: joined(chain)}
+			chain, err := fetchChain(ctx, dial, e)
+			out[i] = Result{Endpoint: e, At: time.Now(), Chain: joinChain(chain)}
 			if len(chain) == 0 {
 				out[i].Problem = audit.Text(fmt.Sprint(err), 250)
 			} else {
@@ -69,8 +69,9 @@ func Check(ctx context.Context, dial Dial, list []Endpoint) []Result {
 	return out
 }
 
-// presented returns the certificates even if the handshake then fails, as it does where a client certificate is required.
-func presented(ctx context.Context, dial Dial, e Endpoint) (chain []*x509.Certificate, err error) {
+// fetchChain returns the certificates that an endpoint presents. It does so even if the handshake then fails, as it does where a
+// client certificate is required.
+func fetchChain(ctx context.Context, dial Dial, e Endpoint) (chain []*x509.Certificate, err error) {
 	ctx, cancel := context.WithTimeout(ctx, checkTimeout)
 	defer cancel()
 
@@ -118,9 +119,9 @@ const (
 var Statuses = []Status{Unreachable, Revoked, Expired, NotYetValid, WrongName, WrongPurpose, Incomplete, Outdated, Expiring, Good}
 
 // Broken reports whether clients fail now.
-func (s Status) Broken() bool { return s != Outdated && s != Expiring && s != Good }
+func (s Status) Broken() bool { return !slices.Contains([]Status{Outdated, Expiring, Good}, s) }
 
-// Record is what the CA knows of a certificate, compared byte for byte.
+// Record is what the CA knows of a certificate that has exactly the bytes that an endpoint presented.
 type Record struct {
 	Ours, Revoked, Renewed bool
 	Requester              string
@@ -147,7 +148,7 @@ func Assess(results []Result, now time.Time, roots *x509.CertPool, find func(*x5
 			}
 			f.Certificate = x
 			if f.Ours {
-				f.Missing = f.lacks(now, roots)
+				f.Missing = f.missingCA(now, roots)
 			}
 			f.Status = f.status(now)
 		}
@@ -173,7 +174,8 @@ func (f Finding) status(now time.Time) Status {
 		return WrongPurpose
 	case f.Missing != nil:
 		return Incomplete
-	case f.Renewed && !strings.HasPrefix(f.Requester, "server:"): // each node has its own under the same name, and renews it itself
+	case f.Renewed && !strings.HasPrefix(f.Requester, "server:"):
+		// The CA's own nodes are exempt. Each has its own certificate for the same name, so a newer one is not its renewal.
 		return Outdated
 	case (&ca.Certificate{NotBefore: x.NotBefore, NotAfter: x.NotAfter}).Is(certsearch.Expiring, now):
 		return Expiring
@@ -183,8 +185,8 @@ func (f Finding) status(now time.Time) Status {
 }
 
 func forServers(x *x509.Certificate) bool {
-	return len(x.ExtKeyUsage)+len(x.UnknownExtKeyUsage) == 0 ||
-		slices.Contains(x.ExtKeyUsage, x509.ExtKeyUsageServerAuth) || slices.Contains(x.ExtKeyUsage, x509.ExtKeyUsageAny)
+	anyUsage := len(x.ExtKeyUsage)+len(x.UnknownExtKeyUsage) == 0 || slices.Contains(x.ExtKeyUsage, x509.ExtKeyUsageAny)
+	return anyUsage || slices.Contains(x.ExtKeyUsage, x509.ExtKeyUsageServerAuth)
 }
 
 // Names lists the certificate's alternative names, or else its subject.

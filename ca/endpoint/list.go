@@ -1,6 +1,9 @@
 // Package endpoint finds out which certificates are in use: it reads a list of TLS endpoints that an administrator keeps, and
-// asks each for its certificate. It connects to nothing else. It accepts no ranges, follows no URL in a certificate, and sends
-// no data after the handshake.
+// asks each for its certificate. It connects to nothing else. It accepts no ranges, follows no URL in a certificate, and sends no
+// data after the handshake.
+//
+// list.go parses the list, check.go connects and judges what was presented, and the [Watcher] in watch.go repeats that in a
+// server.
 package endpoint
 
 import (
@@ -74,9 +77,16 @@ func Parse(text []byte) (out []Endpoint, err error) {
 }
 
 func parseLine(words []string) (e Endpoint, ok bool) {
+	if len(words) > 2 {
+		return e, false
+	}
 	host, digits, err := net.SplitHostPort(words[0])
-	port, portErr := strconv.ParseUint(digits, 10, 16)
-	if err != nil || portErr != nil || port == 0 || len(words) > 2 {
+	if err != nil {
+		return e, false
+	}
+	port, err := strconv.ParseUint(digits, 10, 16)
+	validPort := err == nil && port != 0
+	if !validPort {
 		return e, false
 	}
 
@@ -86,11 +96,12 @@ func parseLine(words []string) (e Endpoint, ok bool) {
 		return e, false
 	}
 
-	e.Address, ok = net.JoinHostPort(host, strconv.FormatUint(port, 10)), true
-	if len(words) == 2 {
-		e.Name, ok = hostName(words[1])
+	e.Address = net.JoinHostPort(host, strconv.FormatUint(port, 10))
+	if len(words) == 1 {
+		return e, true
 	}
 
+	e.Name, ok = hostName(words[1])
 	return e, ok
 }
 
@@ -102,13 +113,16 @@ func hostName(s string) (string, bool) {
 // unchecked is the problem of an endpoint that was just listed.
 const unchecked = "not checked yet"
 
-// Replace returns the ledger entry and the projection with which someone replaces the list. Like the names in a certificate
-// request, the list is only committed to.
+// Replace returns the ledger entry and the projection with which someone replaces the list. The entry has only a commitment to
+// the list, as for the names in a certificate request.
 func Replace(list []Endpoint, by string, now time.Time) (audit.Entry, Put) {
-	put, lines := Put{NewList: true}, make([]string, len(list))
+	put := Put{NewList: true}
+	lines := make([]string, len(list))
 	for i, e := range list {
-		put.Results, lines[i] = append(put.Results, Result{Endpoint: e, At: now, Problem: unchecked}), e.String()
+		put.Results = append(put.Results, Result{Endpoint: e, At: now, Problem: unchecked})
+		lines[i] = e.String()
 	}
+
 	var f audit.Fields
 	f.Text(audit.TagRequester, by)
 	f.Uint64(audit.TagCount, uint64(len(list)))

@@ -4,6 +4,7 @@ import (
 	"context"
 	"crypto/x509"
 	"errors"
+	"fmt"
 	"log/slog"
 	"slices"
 	"sync"
@@ -22,7 +23,7 @@ const Interval = time.Hour
 // ErrChecking says that this node is checking the list already.
 var ErrChecking = errors.New("the endpoints are being checked")
 
-// Watcher keeps the results of the server's list fresh, and remembers what they mean.
+// Watcher checks the server's list of endpoints regularly, and keeps the latest findings in memory.
 type Watcher struct {
 	// Results returns the list with its last results.
 	Results func(ctx context.Context) ([]Result, error)
@@ -40,7 +41,7 @@ type Watcher struct {
 func (w *Watcher) Findings(ctx context.Context, now time.Time) ([]Finding, error) {
 	results, err := w.Results(ctx)
 	if err != nil {
-		return nil, err
+		return nil, fmt.Errorf("reading the results of endpoints: %w", err)
 	}
 
 	found, err := Assess(results, now, certfile.PoolOf(w.Roots()), func(x *x509.Certificate) (Record, error) {
@@ -60,7 +61,7 @@ func (w *Watcher) Findings(ctx context.Context, now time.Time) ([]Finding, error
 	return found, nil
 }
 
-// Broken returns the endpoints whose clients failed when [Watcher.Findings] last looked.
+// Broken returns the endpoints whose clients fail, according to the last call of [Watcher.Findings].
 func (w *Watcher) Broken() []Finding {
 	latest := w.latest.Load()
 	if latest == nil {
@@ -78,7 +79,7 @@ func (w *Watcher) Check(ctx context.Context) error {
 
 	results, err := w.Results(ctx)
 	if err != nil {
-		return err
+		return fmt.Errorf("reading the list of endpoints: %w", err)
 	}
 
 	var list []Endpoint
@@ -86,8 +87,9 @@ func (w *Watcher) Check(ctx context.Context) error {
 		list = append(list, r.Endpoint)
 	}
 
+	// The results of a check that was cancelled are not stored, because they would blame the endpoints for it.
 	results = Check(ctx, w.Dial, list)
-	if err := ctx.Err(); err != nil { // the endpoints are not to blame
+	if err := ctx.Err(); err != nil {
 		return err
 	}
 
@@ -117,7 +119,8 @@ func (w *Watcher) refresh(ctx context.Context, now time.Time) error {
 	if err != nil {
 		return err
 	}
-	if !slices.ContainsFunc(found, func(f Finding) bool { return now.Sub(f.At).Abs() >= Interval || f.Problem == unchecked }) {
+	due := func(f Finding) bool { return now.Sub(f.At).Abs() >= Interval || f.Problem == unchecked }
+	if !slices.ContainsFunc(found, due) {
 		return nil
 	}
 

@@ -41,7 +41,8 @@ var (
 	revocationColumns = slices.Concat(revokedColumns, reasonColumns, statusColumns)
 )
 
-// harmlessColumns are columns about revocations that neither say that there is one nor when.
+// harmlessColumns are endings of the names of columns about revocations that say neither that there is one nor when, as in
+// revoked_by.
 var harmlessColumns = []string{
 	"by", "byuser", "user", "requester", "requestor", "comment", "note", "notes", "id", "profile", "url", "reference", "invalidity",
 	"invaliditydate", "country", "province", "holder",
@@ -54,25 +55,27 @@ var revocationHints = []string{
 	"撤銷", "폐기",
 }
 
-// verdicts are whole names of columns whose "no" may mean revoked, or only expired.
-var verdicts = []string{"valid", "isvalid", "active", "isactive", "enabled"}
+// verdictColumns are the full names of columns whose "no" may mean revoked, or only expired.
+var verdictColumns = []string{"valid", "isvalid", "active", "isactive", "enabled"}
 
-// mayTellRevocation reports whether a name, as [table.Column] writes it, suggests that its column is about revocation.
-func mayTellRevocation(column string) bool {
-	return slices.Contains(verdicts, column) ||
+// mayBeAboutRevocation reports whether a name, as [table.Column] writes it, suggests that its column is about revocation.
+func mayBeAboutRevocation(column string) bool {
+	return slices.Contains(verdictColumns, column) ||
 		slices.ContainsFunc(revocationHints, func(part string) bool { return strings.Contains(column, part) })
 }
 
-// unknownRevocation finds an unrecognized column that may say which certificates are revoked: ignoring it would make them
-// valid again.
-func unknownRevocation(columns []string) error {
+// checkColumnsKnown refuses an unrecognized column that may say which certificates are revoked: ignoring it would make them valid
+// again.
+func checkColumnsKnown(columns []string) error {
 	for _, name := range columns {
 		c := table.Column(name)
-		if !mayTellRevocation(c) || slices.Contains(revocationColumns, c) {
+		if !mayBeAboutRevocation(c) || slices.Contains(revocationColumns, c) {
 			continue
 		}
-		if slices.Contains(verdicts, c) ||
-			!slices.ContainsFunc(harmlessColumns, func(end string) bool { return strings.HasSuffix(c, end) }) {
+
+		// "valid" ends in "id", so a verdict must not pass for a harmless column.
+		endsHarmlessly := slices.ContainsFunc(harmlessColumns, func(end string) bool { return strings.HasSuffix(c, end) })
+		if slices.Contains(verdictColumns, c) || !endsHarmlessly {
 			return fmt.Errorf(
 				"the column %.60q may say which certificates are revoked, but is not recognized; "+
 					"name it revoked_at, reason or status, or remove it", strings.TrimSpace(name))
@@ -90,19 +93,19 @@ func isHeading(row []string) bool {
 	})
 }
 
-// standing is what a status says. Of several, the highest counts: a hold is a kind of revocation, and says more.
-type standing int
+// certStatus is what a status column says. Of several, the highest counts: a hold is a kind of revocation, and says more.
+type certStatus int
 
 const (
-	unsaid standing = iota
+	unsaid certStatus = iota
 	good
 	revokedNow
 	heldNow
 )
 
-// The words and numbers for states. 20 to 60 are those of EJBCA's CertificateData, the ones with -- those of
-// Microsoft's Request.Disposition as certutil writes them.
-var standings = map[string]standing{
+// statusWords are the words and numbers for states, as [table.Column] writes them. 20 to 60 are those of EJBCA's CertificateData.
+// "20issued" and "21revoked" are Microsoft's Request.Disposition, which certutil writes like "20 -- Issued".
+var statusWords = map[string]certStatus{
 	"good":             good,
 	"valid":            good,
 	"v":                good,
@@ -149,29 +152,40 @@ var standings = map[string]standing{
 	"archived":         unsaid, // it may have been revoked before: its date and reason say that
 }
 
-// standing reads the status of a row. It looks at every status column: "Issued" in one does not undo "Revoked" in another.
-func (r row) standing() (standing, error) {
-	found, seen := unsaid, false
+// status reads the status of a row. It looks at every status column: "Issued" in one does not undo "Revoked" in another.
+func (r row) status() (certStatus, error) {
+	found := unsaid
+	var seen bool // an earlier column has a value
 	var unknown string
 	for _, name := range statusColumns {
 		text := r.first(name)
-		s, known := standings[table.Column(text)]
-		if text == "21" && strings.HasSuffix(name, "disposition") { // Microsoft's; EJBCA's 21 means something else
+		s, known := statusWords[table.Column(text)]
+
+		// 21 is revoked for Microsoft, but good for EJBCA.
+		if text == "21" && strings.HasSuffix(name, "disposition") {
 			s = revokedNow
 		}
 
+		// Beside a real status, a placeholder like "n/a" says nothing. And a column "state" may then be the province in the subject's
+		// address, unless it has a known word that is too long for an abbreviation.
+		placeholder := !known && isPlaceholder(text)
+		mayBeProvince := !known || len(text) < len("hold")
+		province := name == "state" && mayBeProvince
+		ignorable := placeholder || province
 		switch {
-		case text == "" || seen && !known && isNothing(text):
+		case text == "":
 			continue
-		case name == "state" && seen && (!known || len(text) < len("hold")): // beside a status, that is part of the subject's address
+		case seen && ignorable:
 			continue
 		case !known:
 			unknown = cmp.Or(unknown, text)
 		}
 
-		found, seen = max(found, s), true
+		found = max(found, s)
+		seen = true
 	}
 
+	// An unknown word might mean revoked. It does not matter only if another column says so anyway.
 	if unknown != "" && found < revokedNow {
 		return unsaid, fmt.Errorf(
 			"its status %.40q is not known; write good or revoked, or remove the column if it means something else", unknown)

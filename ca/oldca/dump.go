@@ -3,11 +3,12 @@ package oldca
 import (
 	"bufio"
 	"bytes"
-	"chancery/internal/table"
 	"errors"
 	"fmt"
 	"io"
 	"strings"
+
+	"chancery/internal/table"
 )
 
 // maxRow bounds one row of a dump, in bytes: a certificate with its request is far shorter.
@@ -21,7 +22,7 @@ func isDump(head []byte) bool {
 
 // readDump reads the rows of some tables from what pg_dump wrote: blocks that begin with COPY and end with a line of \.
 // (COPY, text format, in the PostgreSQL documentation). All else is skipped.
-func readDump(name string, r *bufio.Reader, tables []string, take func(string, row) error) error {
+func readDump(name string, r *bufio.Reader, tables []string, handle func(string, row) error) error {
 	var columns []string // of the block that is being read; nil: none, or one that does not matter
 	for n := 1; ; n++ {
 		line, err := readLine(r)
@@ -40,6 +41,7 @@ func readDump(name string, r *bufio.Reader, tables []string, take func(string, r
 			columns = nil
 
 		default:
+			// \N is NULL. A row with the wrong number of fields is passed on as nil, and becomes a Mistake.
 			fields := strings.Split(string(line), "\t")
 			one := row{}
 			for i, f := range fields {
@@ -52,7 +54,7 @@ func readDump(name string, r *bufio.Reader, tables []string, take func(string, r
 				}
 			}
 
-			if err := take(fmt.Sprintf("%s:%d", name, n), one); err != nil {
+			if err := handle(fmt.Sprintf("%s:%d", name, n), one); err != nil {
 				return err
 			}
 		}
@@ -61,10 +63,13 @@ func readDump(name string, r *bufio.Reader, tables []string, take func(string, r
 
 // copyColumns returns the columns of a COPY statement for one of the tables; nil for all other lines.
 func copyColumns(line string, tables []string) []string {
-	head, rest, ok := strings.Cut(line, " (")
-	list, end, closed := strings.Cut(rest, ") FROM ")
+	// The statement is: COPY schema.table (column, …) FROM stdin;
+	head, rest, opened := strings.Cut(line, " (")
+	list, source, closed := strings.Cut(rest, ") FROM ")
 	name, isCopy := strings.CutPrefix(head, "COPY ")
-	if !ok || !closed || !isCopy || !strings.HasPrefix(end, "stdin") {
+	hasColumns := opened && closed
+	copiesIn := isCopy && strings.HasPrefix(source, "stdin")
+	if !hasColumns || !copiesIn {
 		return nil
 	}
 

@@ -25,7 +25,7 @@ func readFile(where string, b []byte, yield Yield) error {
 			err = readCertificate(at, one.Bytes, yield)
 		case one.Kind == certfile.CRL:
 			err = readCRL(at, one.Bytes, yield)
-		case one.Kind == "":
+		case one.Kind == "": // DER has no label that says what it is
 			if _, err = certfile.ParseCRL(one.Bytes); err == nil {
 				err = readCRL(at, one.Bytes, yield)
 			} else {
@@ -33,6 +33,7 @@ func readFile(where string, b []byte, yield Yield) error {
 			}
 		case strings.HasSuffix(one.Kind, "PRIVATE KEY"), strings.HasSuffix(one.Kind, "PARAMETERS"),
 			strings.HasSuffix(one.Kind, "CERTIFICATE REQUEST"), one.Kind == "PUBLIC KEY":
+			// These are often in one file with a certificate, and are skipped.
 		default:
 			err = yield(nil, &Mistake{at, "a PEM block " + one.Kind + " contains neither a certificate nor a CRL"})
 		}

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -30,10 +31,11 @@ func readIndex(name string, r io.Reader, file func(serial string) ([]byte, error
 			return err
 		}
 
+		// The file counts only if it is the certificate of this line. Without it, the line still gives the serial and the status.
 		if all, err := certfile.Certificates(b); err == nil {
-			whole := Certificate{DER: all[0]}
-			if whole.complete() == nil && bytes.Equal(whole.Serial, c.Serial) {
-				c.DER = whole.DER
+			fromFile := Certificate{DER: all[0]}
+			if fromFile.complete() == nil && bytes.Equal(fromFile.Serial, c.Serial) {
+				c.DER = fromFile.DER
 			}
 		}
 
@@ -41,12 +43,15 @@ func readIndex(name string, r io.Reader, file func(serial string) ([]byte, error
 	})
 }
 
+// indexLine reads one line of index.txt. number is the serial as it is written there.
 func indexLine(line string) (c *Certificate, number string, err error) {
 	f := strings.Split(line, "\t")
 	if len(f) != 6 {
 		return nil, "", fmt.Errorf("it has %d tab-separated fields, openssl writes 6", len(f))
 	}
-	c, number = &Certificate{}, f[3]
+
+	c = &Certificate{}
+	number = f[3]
 	if c.Serial, err = serial.ParseAs(serial.Hexadecimal, number); err != nil {
 		return nil, "", err
 	}
@@ -82,12 +87,21 @@ func indexTime(s string) (time.Time, error) {
 	if err != nil {
 		return t, fmt.Errorf("%.20q is not a time like 270131120000Z", s)
 	}
+
+	// In a UTCTime the years from 50 on are 19xx. Go takes them for 20xx up to 68.
 	if layout[0] == '0' && t.Year() >= 2050 {
 		t = t.AddDate(-100, 0, 0)
 	}
 
 	return t, nil
 }
+
+// The values of CRLReason that do not show that a revocation is permanent.
+const (
+	unspecified     = 0
+	certificateHold = 6
+	removeFromCRL   = 8
+)
 
 // reasons are the names of CRLReason (RFC 5280 §5.3.1), in lower case, and those of openssl.
 var reasons = map[string]int{
@@ -117,7 +131,10 @@ var certutilReason = regexp.MustCompile(`^(?:0x[0-9a-fA-F]+ \(|0x)?([0-9]+)\)?(?
 // isPermanent reports whether a text names a specific reason for a revocation that cannot be undone.
 func isPermanent(text string) bool {
 	reason, err := readReason(text)
-	return err == nil && reason != 0 && reason != 6 && reason != 8 // unspecified, certificateHold, removeFromCRL
+	if err != nil {
+		return false
+	}
+	return !slices.Contains([]int{unspecified, certificateHold, removeFromCRL}, reason)
 }
 
 // readReason reads the name of a reason, or its number.
@@ -130,8 +147,11 @@ func readReason(s string) (int, error) {
 		return r, nil
 	}
 
+	// EJBCA writes -1 for no reason.
 	n, err := strconv.Atoi(s)
-	if err != nil || n < -1 || n > 10 {
+	inRange := n >= -1 && n <= 10
+	valid := err == nil && inRange
+	if !valid {
 		return 0, fmt.Errorf("%.40q is not a reason from RFC 5280 §5.3.1, by name or number", s)
 	}
 

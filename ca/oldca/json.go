@@ -12,7 +12,7 @@ import (
 )
 
 // readJSON reads objects: all of an array, or one after the other.
-func readJSON(kind, name string, r io.Reader, list bool, take func(string, row) error) error {
+func readJSON(kind, name string, r io.Reader, list bool, handle func(string, row) error) error {
 	d := json.NewDecoder(r)
 	d.UseNumber()
 
@@ -31,12 +31,12 @@ func readJSON(kind, name string, r io.Reader, list bool, take func(string, row) 
 
 		one := flatten(kind, o)
 		if err == nil && kind == CSV {
-			err = unknownRevocation(slices.Sorted(maps.Keys(one)))
+			err = checkColumnsKnown(slices.Sorted(maps.Keys(one)))
 		}
 		if err != nil {
 			return fmt.Errorf("%s: record %d: %w", name, n, err)
 		}
-		if err := take(fmt.Sprintf("%s, record %d", name, n), one); err != nil {
+		if err := handle(fmt.Sprintf("%s, record %d", name, n), one); err != nil {
 			return err
 		}
 	}
@@ -44,11 +44,12 @@ func readJSON(kind, name string, r io.Reader, list bool, take func(string, row) 
 	return nil
 }
 
-// flatten flattens an object's members, including nested ones, into columns.
+// flatten turns the members of an object into columns, including those of objects nested up to two levels deep.
 func flatten(kind string, o map[string]any) row {
 	out := row{}
-	var add func(o map[string]any, deep int)
-	add = func(o map[string]any, deep int) {
+	var add func(o map[string]any, depth int)
+	add = func(o map[string]any, depth int) {
+		// Nested members come first, so that an outer member with the same name replaces them.
 		names := slices.Sorted(maps.Keys(o))
 		for _, k := range names {
 			inner, ok := o[k].(map[string]any)
@@ -58,11 +59,17 @@ func flatten(kind string, o map[string]any) row {
 				}
 				continue
 			}
-			if ok && deep < 2 {
-				add(inner, deep+1)
+			if ok && depth < 2 {
+				add(inner, depth+1)
 			}
-			if name := table.Column(k); kind == CSV && mayTellRevocation(name) && len(inner) > 0 && !hasRevocationColumn(inner) {
-				out.set(name, "{…}") // not a date or a status, so the record is refused
+
+			// An object like "revocation": {…} without a known member must not be ignored. It gets a value that is neither a date nor
+			// a status, so that the record is refused.
+			name := table.Column(k)
+			suspect := kind == CSV && mayBeAboutRevocation(name)
+			unreadable := len(inner) > 0 && !hasRevocationColumn(inner)
+			if suspect && unreadable {
+				out.set(name, "{…}")
 			}
 		}
 
@@ -78,10 +85,12 @@ func flatten(kind string, o map[string]any) row {
 	return out
 }
 
-// disputed is the column that names a member whose values disagree about a revocation. No heading becomes this name.
+// disputed is a pseudo-column, which has the name of a member whose values disagree about a revocation. No real column can have
+// this name.
 const disputed = "?"
 
-// set replaces the value of a nested member of that name. If only that one says revoked, the record is refused.
+// set sets a column, which a nested member with the same name may have set before. If only the earlier value says revoked, the
+// row is marked as disputed, and is refused later.
 func (r row) set(name, value string) {
 	if value == "" {
 		r[name] = r.first(name) // so that an unknown column is noticed even if it is empty
@@ -95,7 +104,7 @@ func (r row) set(name, value string) {
 
 // saysRevoked reports whether the value of a column is a sign of a revocation.
 func saysRevoked(column, value string) bool {
-	s, known := standings[table.Column(value)]
+	s, known := statusWords[table.Column(value)]
 	switch {
 	case slices.Contains(reasonColumns, column):
 		return isPermanent(value)
@@ -103,7 +112,10 @@ func saysRevoked(column, value string) bool {
 		return s >= revokedNow
 	case slices.Contains(revokedColumns, column):
 		at, err := new(dates).read(value)
-		return err != nil || !at.IsZero()
+		if err != nil { // it may be a date in a form that is unknown here
+			return true
+		}
+		return !at.IsZero()
 	}
 
 	return false

@@ -20,7 +20,7 @@ import (
 	"chancery/internal/textfile"
 )
 
-// Certificate is what a record says about a certificate. DER is the most complete; without it, Serial must be set.
+// Certificate is what a record says about a certificate. It has either the DER or, at least, the serial.
 type Certificate struct {
 	Where        string // file and line, for people
 	DER          []byte
@@ -56,15 +56,21 @@ func Kinds() []string { return []string{PEM, CSV, OpenSSL, CFSSL, StepCA, EJBCA}
 // error.
 type Yield func(*Certificate, *Mistake) error
 
-// Only filters for one CA's certificates, in records that cover several, such as an EJBCA database.
+// Only returns a Yield that passes on only the certificates of one CA, without the CA's own. It is for records that cover several
+// CAs, such as an EJBCA database.
 func Only(ca *x509.Certificate, yield Yield) Yield {
 	sum := sha1.Sum(ca.Raw)
 	own := hex.EncodeToString(sum[:])
 	return func(c *Certificate, m *Mistake) error {
-		if c != nil && (c.CA != "" && c.CA != own || bytes.Equal(c.DER, ca.Raw)) {
+		if c == nil {
+			return yield(c, m)
+		}
+
+		namesOtherCA := c.CA != "" && c.CA != own
+		if namesOtherCA || bytes.Equal(c.DER, ca.Raw) {
 			return nil
 		}
-		if c != nil && c.DER != nil {
+		if c.DER != nil {
 			if cert, err := certfile.Parse(c.DER); err == nil && !bytes.Equal(cert.RawIssuer, ca.RawSubject) {
 				return nil
 			}
@@ -103,8 +109,11 @@ func readTree(root string, yield Yield) error {
 			}
 			return nil
 		}
-		if hidden || !slices.Contains([]string{".pem", ".crt", ".cer", ".der", ".crl", ".cert"}, strings.ToLower(filepath.Ext(path))) &&
-			path != root {
+
+		// A file that was named itself is read whatever its ending.
+		knownEnding := slices.Contains([]string{".pem", ".crt", ".cer", ".der", ".crl", ".cert"}, strings.ToLower(filepath.Ext(path)))
+		wanted := knownEnding || path == root
+		if hidden || !wanted {
 			return nil
 		}
 

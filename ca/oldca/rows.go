@@ -22,14 +22,17 @@ type row map[string]string
 // first returns the first non-empty value of the given columns.
 func (r row) first(names ...string) string {
 	for _, n := range names {
-		if v := strings.TrimSpace(r[n]); v != "" && v != "NULL" && v != "null" && v != "EMPTY" {
+		switch v := strings.TrimSpace(r[n]); v {
+		case "", "NULL", "null", "EMPTY":
+		default:
 			return v
 		}
 	}
 	return ""
 }
 
-// notation is the notation inferred from all rows together. The zero value is for rows of a database.
+// notation is how a table writes serials and dates, as inferred from all its rows together. For a single row of a database,
+// nothing has been inferred.
 type notation struct {
 	kind    string
 	serials serial.Column
@@ -53,7 +56,10 @@ func (t *notation) observe(r row) {
 // serial reads the serial of a row into c.
 func (t *notation) serial(r row, c *Certificate) (err error) {
 	text := r.first(serialColumns...)
-	base := serial.Decimal // as databases of Go and Java programs store it; one with a letter is hexadecimal nevertheless
+
+	// The wrong base would revoke another certificate. The name of the column decides, and otherwise what the whole table shows.
+	// The default is decimal, as databases of Go and Java programs store it; a serial with a letter is hexadecimal nevertheless.
+	base := serial.Decimal
 	switch {
 	case text == "":
 		return errors.New("it has neither a certificate nor a serial")
@@ -97,7 +103,7 @@ func readRows(kind, name string, open func() (io.ReadCloser, error), yield Yield
 	return readOnce(kind, name, open, func(where string, one row) error { return one.yield(t, where, yield) })
 }
 
-func readOnce(kind, name string, open func() (io.ReadCloser, error), take func(string, row) error) error {
+func readOnce(kind, name string, open func() (io.ReadCloser, error), handle func(string, row) error) error {
 	f, err := open()
 	if err != nil {
 		return err
@@ -106,46 +112,55 @@ func readOnce(kind, name string, open func() (io.ReadCloser, error), take func(s
 
 	b := bufio.NewReaderSize(textfile.Reader(f), 64<<10)
 	head := peek(b)
-	if kind == EJBCA && isDump(head) { // since version 7 the certificates may be in a table of their own
-		return readDump(name, b, []string{"certificatedata", "base64certdata"}, take)
-	}
-	if t := bytes.TrimLeft(head, " \t\r\n"); len(t) > 0 && (t[0] == '{' || t[0] == '[') {
-		return readJSON(kind, name, b, t[0] == '[', take)
+
+	// Since EJBCA 7 the certificates may be in a table of their own.
+	if kind == EJBCA && isDump(head) {
+		return readDump(name, b, []string{"certificatedata", "base64certdata"}, handle)
 	}
 
-	return readCSV(kind, name, b, take)
+	start := bytes.TrimLeft(head, " \t\r\n")
+	isArray := bytes.HasPrefix(start, []byte("["))
+	if isArray || bytes.HasPrefix(start, []byte("{")) {
+		return readJSON(kind, name, b, isArray, handle)
+	}
+
+	return readCSV(kind, name, b, handle)
 }
 
 // peek returns the beginning of a text: as much as the buffer holds, or all.
 func peek(b *bufio.Reader) []byte {
 	for n := 512; ; n *= 2 {
 		head, err := b.Peek(min(n, b.Size()))
-		if err != nil || n >= b.Size() {
+		if err != nil { // the text has ended
+			return head
+		}
+		if n >= b.Size() {
 			return head
 		}
 	}
 }
 
-func readCSV(kind, name string, r io.Reader, take func(string, row) error) error {
+func readCSV(kind, name string, r io.Reader, handle func(string, row) error) error {
 	heading := func(record []string) (bool, error) {
 		if !isHeading(record) {
 			return false, nil
 		}
 		if kind == CSV {
-			return true, unknownRevocation(record)
+			return true, checkColumnsKnown(record)
 		}
 		return true, nil
 	}
 
-	var taken error
+	// An error of handle is returned as it is. One of the reader gets the name of the file.
+	var handleErr error
 	err := table.Read(r, heading, func(line int, one map[string]string) error {
-		taken = take(fmt.Sprintf("%s:%d", name, line), one)
-		return taken
+		handleErr = handle(fmt.Sprintf("%s:%d", name, line), one)
+		return handleErr
 	})
 	switch {
 	case errors.Is(err, table.ErrNoHeading):
 		return fmt.Errorf("%s: %w; one column must be called serial or pem, others not_after, revoked_at, reason", name, err)
-	case err != nil && taken == nil:
+	case err != nil && handleErr == nil:
 		return fmt.Errorf("%s: %w", name, err)
 	}
 
@@ -193,12 +208,13 @@ func (r row) certificate(t *notation) (c *Certificate, err error) {
 	}
 
 	c.CA = strings.ToLower(r.first("cafingerprint"))
-	return c, r.revocation(t, c)
+	return c, r.readRevocation(t, c)
 }
 
-// revocation reads whether a certificate is revoked, when and why. A record that says so without a date is revoked from now
-// on: it must not become valid again for want of a date.
-func (r row) revocation(t *notation, c *Certificate) error {
+// readRevocation sets in c whether the certificate is revoked, when and why. A record that says so without a date is revoked from
+// now on: it must not become valid again for want of a date.
+func (r row) readRevocation(t *notation, c *Certificate) error {
+	// The first column that has a date gives it. The column "revoked" may have yes or no instead.
 	status := unsaid
 	var at time.Time
 	for _, name := range revokedColumns {
@@ -206,7 +222,7 @@ func (r row) revocation(t *notation, c *Certificate) error {
 		if text == "" || !at.IsZero() {
 			continue
 		}
-		if s, known := standings[table.Column(text)]; name == "revoked" && known { // yes or no
+		if s, known := statusWords[table.Column(text)]; name == "revoked" && known {
 			status = s
 			continue
 		}
@@ -217,11 +233,14 @@ func (r row) revocation(t *notation, c *Certificate) error {
 		}
 	}
 
-	stated, err := r.standing()
-	if err != nil && status == unsaid && t.kind != StepCA {
+	// A status that cannot be read is tolerated if the column "revoked" has decided, and in the records of step-ca.
+	stated, err := r.status()
+	statusNeeded := status == unsaid && t.kind != StepCA
+	if err != nil && statusNeeded {
 		return err
 	}
-	if status == good && stated == revokedNow && t.kind == CSV {
+	contradicts := status == good && stated == revokedNow
+	if contradicts && t.kind == CSV {
 		return errors.New("its column revoked says no, but its status says revoked; remove the column that means something else")
 	}
 
@@ -229,28 +248,22 @@ func (r row) revocation(t *notation, c *Certificate) error {
 		status = max(status, stated)
 	}
 
+	// An active certificate of EJBCA may have a date: it was released from a hold, and has the reason removeFromCRL for the delta CRL.
 	why := r.first(reasonColumns...)
+	noRevocation := why == "-1" || why == "8"
+	activeInEJBCA := t.kind == EJBCA && status != revokedNow
+	undated := at.IsZero()
 	switch {
-	// one that is active may have a date: it was released from a hold, for the delta CRL (removeFromCRL, 8)
-	case t.kind == EJBCA && status != revokedNow && (why == "-1" || why == "8"):
-		return nil
-	case status == good && t.kind == CSV && at.IsZero() && isPermanent(why):
-		return fmt.Errorf("its status is good, but it has the reason %.40q for a revocation", why)
-	case status == good && (t.kind == CFSSL || at.IsZero()):
+	case activeInEJBCA && noRevocation:
 		return nil
 	case status == good:
-		return fmt.Errorf("its status is good, but it was revoked on %s", at.Format(time.DateOnly))
-	case at.IsZero() && status == unsaid:
-		if t.kind == CSV && why != "" && why != "-1" {
-			return fmt.Errorf("it has the reason %.40q for a revocation, but neither its date nor the status revoked", why)
-		}
-		if by := r.first("revokedby", "revokedbyuser"); t.kind == CSV && !isNothing(by) {
-			return fmt.Errorf("it says that %.40q revoked it, but has neither a revocation date nor the status revoked", by)
-		}
-		return nil
-	case at.IsZero():
-		// clocks differ, and no revocation may be dated in the future
-		c.Undated, at = true, time.Now().UTC().Add(-time.Hour).Truncate(time.Second)
+		return checkGood(t.kind, at, why)
+	case undated && status == unsaid:
+		return r.checkNoSignOfRevocation(t.kind, why)
+	case undated:
+		// The date is an hour ago, because clocks differ, and the server refuses a revocation that is dated in the future.
+		c.Undated = true
+		at = time.Now().UTC().Add(-time.Hour).Truncate(time.Second)
 	}
 
 	c.RevokedAt = at
@@ -259,10 +272,39 @@ func (r row) revocation(t *notation, c *Certificate) error {
 		return err
 	}
 	c.Reason = reason
-	if status == heldNow && !isPermanent(why) { // a hold could be released
-		c.Reason = 6
+
+	// A hold can be released, so a permanent reason wins over a status that says hold.
+	if status == heldNow && !isPermanent(why) {
+		c.Reason = certificateHold
 	}
 
+	return nil
+}
+
+// checkGood refuses a record whose status is good, but whose date or reason says that it is revoked. For cfssl only the status counts.
+func checkGood(kind string, revokedAt time.Time, why string) error {
+	switch {
+	case kind == CFSSL:
+		return nil
+	case !revokedAt.IsZero():
+		return fmt.Errorf("its status is good, but it was revoked on %s", revokedAt.Format(time.DateOnly))
+	case kind == CSV && isPermanent(why):
+		return fmt.Errorf("its status is good, but it has the reason %.40q for a revocation", why)
+	}
+	return nil
+}
+
+// checkNoSignOfRevocation refuses a row of a CSV that has neither a status nor a date, but says why or by whom it was revoked.
+func (r row) checkNoSignOfRevocation(kind, why string) error {
+	if kind != CSV {
+		return nil
+	}
+	if why != "" && why != "-1" {
+		return fmt.Errorf("it has the reason %.40q for a revocation, but neither its date nor the status revoked", why)
+	}
+	if by := r.first("revokedby", "revokedbyuser"); !isPlaceholder(by) {
+		return fmt.Errorf("it says that %.40q revoked it, but has neither a revocation date nor the status revoked", by)
+	}
 	return nil
 }
 
@@ -278,7 +320,8 @@ func (c *Certificate) complete() error {
 		return fmt.Errorf("its certificate (%s) cannot be read: %w", certfile.Identify(c.DER), err)
 	}
 
-	c.Serial, c.NotAfter = x.SerialNumber.Bytes(), x.NotAfter
+	c.Serial = x.SerialNumber.Bytes()
+	c.NotAfter = x.NotAfter
 	return nil
 }
 

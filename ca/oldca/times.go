@@ -16,15 +16,15 @@ type dates struct {
 
 var (
 	// 31.12.2027, 12/31/2027 11:59 PM, 31-12-27
-	numbered = regexp.MustCompile(`^([0-9]{1,2})([./-])([0-9]{1,2})[./-]([0-9]{4}|[0-9]{2})(?:,? +([0-9:. apmAPM]+))?$`)
-	whole    = regexp.MustCompile(`^-?[0-9]+$`)
-	excelDay = regexp.MustCompile(`^[0-9]{5,6}(?:[.,][0-9]+)?$`)
+	numberedDate = regexp.MustCompile(`^([0-9]{1,2})([./-])([0-9]{1,2})[./-]([0-9]{4}|[0-9]{2})(?:,? +([0-9:. apmAPM]+))?$`)
+	integer      = regexp.MustCompile(`^-?[0-9]+$`)
+	excelDay     = regexp.MustCompile(`^[0-9]{5,6}(?:[.,][0-9]+)?$`)
 )
 
 // observe notes how a date is written.
 func (d *dates) observe(text string) {
-	m := numbered.FindStringSubmatch(tidy(text))
-	if m == nil || m[2] == "." { // with dots the day is first wherever they are used
+	m := numberedDate.FindStringSubmatch(tidy(text))
+	if m == nil || m[2] == "." { // a date with dots always has the day first
 		return
 	}
 
@@ -42,10 +42,11 @@ func (d *dates) observe(text string) {
 
 // check refuses a table whose dates are ambiguous.
 func (d *dates) check() error {
+	orderKnown := d.dayFirst || d.monthFirst
 	switch {
 	case d.dayFirst && d.monthFirst:
 		return fmt.Errorf("some of its dates have the day first and some the month; write them as 2027-01-31")
-	case d.unclear != "" && !d.dayFirst && !d.monthFirst:
+	case d.unclear != "" && !orderKnown:
 		return fmt.Errorf("cannot determine whether %.30q has the day or the month first; write dates as 2027-01-31", d.unclear)
 	}
 	return nil
@@ -56,7 +57,7 @@ func tidy(text string) string {
 	return strings.Trim(strings.ReplaceAll(text, "\u00a0", " "), " \t\r\n\"'=")
 }
 
-func isNothing(text string) bool { return nothing[tidy(text)] }
+func isPlaceholder(text string) bool { return placeholders[tidy(text)] }
 
 // layouts are how databases, openssl and people write times that cannot be mistaken.
 var layouts = []string{
@@ -70,16 +71,16 @@ var layouts = []string{
 	"2006年1月2日", "2006年1月2日 15:04", "2006年1月2日 15:04:05",
 }
 
-// Sane dates of certificates. X.509 dates from 1988.
+// The range of plausible dates of certificates. X.509 dates from 1988.
 var (
 	earliest = time.Date(1988, 1, 1, 0, 0, 0, 0, time.UTC)
 	latest   = time.Date(2200, 1, 1, 0, 0, 0, 0, time.UTC)
 )
 
-func sane(t time.Time) bool { return !t.Before(earliest) && t.Before(latest) }
+func isPlausible(t time.Time) bool { return !t.Before(earliest) && t.Before(latest) }
 
-// nothing are values for "there is none": of spreadsheets, certutil, EJBCA (-1), Vault (0) and Go's zero time.
-var nothing = map[string]bool{
+// placeholders are the values that mean "there is none": those of spreadsheets, certutil, EJBCA (-1), Vault (0) and pg_dump.
+var placeholders = map[string]bool{
 	"":      true,
 	"-":     true,
 	"--":    true,
@@ -96,24 +97,24 @@ var nothing = map[string]bool{
 	`\N`:    true,
 }
 
-// read reads a time; zero: it says that there is none.
+// read reads a time. It returns the zero time if the text says that there is none.
 func (d *dates) read(text string) (time.Time, error) {
 	s := tidy(text)
-	if nothing[s] {
+	if placeholders[s] {
 		return time.Time{}, nil
 	}
 
 	bad := fmt.Errorf("%.40q is not a time like 2027-01-31T12:00:00Z", text)
-	if whole.MatchString(s) || excelDay.MatchString(s) {
-		if t := numeric(s); sane(t) {
+	if integer.MatchString(s) || excelDay.MatchString(s) {
+		if t := timeOfNumber(s); isPlausible(t) {
 			return t, nil
 		}
 		return time.Time{}, fmt.Errorf(
 			"%.40q is not a time: neither as seconds nor milliseconds since 1970, nor as an Excel date, nor as 20270131", text)
 	}
 
-	if m := numbered.FindStringSubmatch(s); m != nil {
-		return d.numbered(m, bad)
+	if m := numberedDate.FindStringSubmatch(s); m != nil {
+		return d.readNumbered(m, bad)
 	}
 	if t, err := indexTime(s); err == nil {
 		return t, nil
@@ -124,6 +125,8 @@ func (d *dates) read(text string) (time.Time, error) {
 		if err != nil {
 			continue
 		}
+
+		// Programs write the epoch or Go's zero time where they have no date.
 		if t.Unix() <= 0 || t.Year() > 9999 {
 			return time.Time{}, nil
 		}
@@ -133,11 +136,13 @@ func (d *dates) read(text string) (time.Time, error) {
 	return time.Time{}, bad
 }
 
-// numeric reads a whole number by its length: for sane dates, each unit gives a different length.
-func numeric(s string) time.Time {
+// timeOfNumber reads a number as a time. Its length gives the unit, because for plausible dates each unit has different lengths.
+// It returns the zero time if none fits.
+func timeOfNumber(s string) time.Time {
 	digits, _, _ := strings.Cut(strings.ReplaceAll(s, ",", "."), ".")
 	n, err := strconv.ParseInt(digits, 10, 64)
-	if err != nil || n <= 0 {
+	positive := err == nil && n > 0
+	if !positive {
 		return time.Time{}
 	}
 
@@ -170,8 +175,8 @@ func numeric(s string) time.Time {
 // clocks are the layouts of a time of day after a date.
 var clocks = []string{"15:04:05", "15:04", "3:04:05 PM", "3:04 PM", "3:04:05PM", "3:04PM"}
 
-// numbered reads a date of three numbers.
-func (d *dates) numbered(m []string, bad error) (time.Time, error) {
+// readNumbered reads a date of three numbers, from the groups that numberedDate has matched. If it cannot, it returns bad.
+func (d *dates) readNumbered(m []string, bad error) (time.Time, error) {
 	day, month := m[1], m[3]
 	if m[2] != "." && !d.dayFirst {
 		day, month = month, day
@@ -183,7 +188,10 @@ func (d *dates) numbered(m []string, bad error) (time.Time, error) {
 	}
 
 	t, err := time.Parse("2006-1-2", year+"-"+strings.TrimLeft(month, "0")+"-"+strings.TrimLeft(day, "0"))
-	if err != nil || !sane(t) {
+	if err != nil {
+		return time.Time{}, bad
+	}
+	if !isPlausible(t) {
 		return time.Time{}, bad
 	}
 	if m[5] == "" {

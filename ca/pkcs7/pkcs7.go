@@ -22,7 +22,8 @@ func CertsOnly(ders ...[]byte) ([]byte, error) {
 	return InOrder(slices.SortedFunc(slices.Values(ders), bytes.Compare)...) // DER orders a SET OF (X.690 §11.6)
 }
 
-// InOrder is [CertsOnly] for devices that go by the position of a certificate.
+// InOrder is [CertsOnly] for devices that go by the position of a certificate. It keeps the given order, so the result may not be
+// DER.
 func InOrder(set ...[]byte) ([]byte, error) {
 	var b cryptobyte.Builder
 	b.AddASN1(cbasn1.SEQUENCE, func(b *cryptobyte.Builder) {

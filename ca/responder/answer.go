@@ -17,6 +17,7 @@ import (
 	"chancery/ca/certprofile"
 )
 
+// sameState reports whether two states of a certificate give the same status in a response.
 func sameState(s, o ca.SerialState) bool {
 	if s.Revoked == nil || o.Revoked == nil {
 		return s.Revoked == o.Revoked && s.Issued == o.Issued
@@ -27,7 +28,7 @@ func sameState(s, o ca.SerialState) bool {
 // ocspData is the content of a ResponseData (RFC 6960 §4.2.1).
 type ocspData struct {
 	certs     []certID
-	states    []ca.SerialState
+	states    []ca.SerialState // one for each of certs
 	responder *x509.Certificate
 	produced  time.Time
 	this      time.Time // thisUpdate
@@ -44,7 +45,7 @@ var (
 func implicit(n uint8) cbasn1.Tag { return cbasn1.Tag(n).ContextSpecific() }
 func explicit(n uint8) cbasn1.Tag { return implicit(n).Constructed() }
 
-// tbs encodes it. The responder is named by its key.
+// tbs encodes the ResponseData, which is what is signed. It names the responder by the hash of its key.
 func (d ocspData) tbs() ([]byte, error) {
 	bits, err := certprofile.PublicKeyBits(d.responder.RawSubjectPublicKeyInfo)
 	if err != nil {
@@ -59,7 +60,7 @@ func (d ocspData) tbs() ([]byte, error) {
 
 		b.AddASN1(cbasn1.SEQUENCE, func(b *cryptobyte.Builder) {
 			for i, c := range d.certs {
-				d.single(b, c, d.states[i])
+				d.addSingleResponse(b, c, d.states[i])
 			}
 		})
 
@@ -73,7 +74,9 @@ func (d ocspData) tbs() ([]byte, error) {
 	return b.Bytes()
 }
 
-func (d ocspData) single(b *cryptobyte.Builder, c certID, s ca.SerialState) {
+// addSingleResponse encodes the status of one certificate. It is "good" only if the issuance is recorded as done, and "unknown"
+// for a serial that is neither issued nor revoked.
+func (d ocspData) addSingleResponse(b *cryptobyte.Builder, c certID, s ca.SerialState) {
 	b.AddASN1(cbasn1.SEQUENCE, func(b *cryptobyte.Builder) {
 		b.AddBytes(c.raw)
 		switch {
@@ -93,6 +96,7 @@ func (d ocspData) single(b *cryptobyte.Builder, c certID, s ca.SerialState) {
 		b.AddASN1GeneralizedTime(d.this)
 		b.AddASN1(explicit(0), func(b *cryptobyte.Builder) { b.AddASN1GeneralizedTime(d.next) })
 
+		// The archive cutoff tells a client that the status of an expired certificate is still kept.
 		if s.Issued && s.Ends.Before(d.produced) {
 			b.AddASN1(explicit(1), func(b *cryptobyte.Builder) {
 				addExtension(b, oidArchiveCutoff, func(b *cryptobyte.Builder) { b.AddASN1GeneralizedTime(d.cutoff) })
@@ -101,7 +105,7 @@ func (d ocspData) single(b *cryptobyte.Builder, c certID, s ca.SerialState) {
 	})
 }
 
-// addExtension adds Extensions with one that is not critical.
+// addExtension encodes a list of extensions that has just one, which is not critical.
 func addExtension(b *cryptobyte.Builder, id asn1.ObjectIdentifier, value cryptobyte.BuilderContinuation) {
 	b.AddASN1(cbasn1.SEQUENCE, func(b *cryptobyte.Builder) {
 		b.AddASN1(cbasn1.SEQUENCE, func(b *cryptobyte.Builder) {
@@ -145,8 +149,8 @@ func assembleOCSP(tbs, algorithm, sig, responder []byte) ([]byte, error) {
 	return b.Bytes()
 }
 
-// readBack has another parser read a response as a client does, with the issuer's certificate alone, and checks it against
-// what was decided. It returns the responder's certificate.
+// readBack has another parser read a response as a client does, and checks it against what was decided. It verifies the signature
+// and, unless issuer is nil, the responder's certificate, which it returns.
 func (d ocspData) readBack(der []byte, issuer *x509.Certificate) (*x509.Certificate, error) {
 	if r, by := withMLDSAResponder(der); by != nil {
 		return by, d.readBackMLDSA(der, r, by, issuer)
@@ -158,6 +162,8 @@ func (d ocspData) readBack(der []byte, issuer *x509.Certificate) (*x509.Certific
 	return by, err
 }
 
+// readContent checks the status and the times of each certificate in a response. It returns the responder's certificate if the
+// response has one, and only then has its signature been verified.
 func (d ocspData) readContent(der []byte, issuer *x509.Certificate) (by *x509.Certificate, err error) {
 	for i, c := range d.certs {
 		r, err := ocsp.ParseResponseForCert(der, &x509.Certificate{SerialNumber: new(big.Int).SetBytes(c.serial)}, issuer)
@@ -165,20 +171,24 @@ func (d ocspData) readContent(der []byte, issuer *x509.Certificate) (by *x509.Ce
 			return nil, fmt.Errorf("reading it back: %w", err)
 		}
 
-		want, s := ocsp.Unknown, d.states[i]
-		switch {
-		case s.Revoked != nil:
-			want = ocsp.Revoked
-		case s.Issued:
-			want = ocsp.Good
-		}
-
-		if r.Status != want || !r.ThisUpdate.Equal(d.this) || !r.NextUpdate.Equal(d.next) ||
-			s.Revoked != nil && (r.RevocationReason != int(s.Revoked.Reason) || !r.RevokedAt.Equal(s.Revoked.At)) {
+		sameTimes := r.ThisUpdate.Equal(d.this) && r.NextUpdate.Equal(d.next)
+		if !sameTimes || !hasStatusOf(r, d.states[i]) {
 			return nil, errors.New("reading it back: the content differs")
 		}
 		by = r.Certificate
 	}
 
 	return by, nil
+}
+
+// hasStatusOf reports whether a parsed response has the status of s, and for a revocation also its reason and time.
+func hasStatusOf(r *ocsp.Response, s ca.SerialState) bool {
+	switch {
+	case s.Revoked != nil:
+		sameRevocation := r.RevocationReason == int(s.Revoked.Reason) && r.RevokedAt.Equal(s.Revoked.At)
+		return r.Status == ocsp.Revoked && sameRevocation
+	case s.Issued:
+		return r.Status == ocsp.Good
+	}
+	return r.Status == ocsp.Unknown
 }

@@ -20,14 +20,14 @@ import (
 // all nodes.
 
 const (
-	ocspBatch = 256             // responses per batch
-	ocspTick  = 5 * time.Second // how often to look for certificates without a response
-	minRenew  = 10 * time.Second
-	ocspLease = time.Minute // a node that died in the middle of a batch keeps others waiting this long
+	ocspBatch = 256              // responses per batch
+	ocspTick  = 5 * time.Second  // how often to look for certificates without a response
+	minRenew  = 10 * time.Second // the earliest that a response is signed again
+	ocspLease = time.Minute      // a node that died in the middle of a batch keeps others waiting this long
 )
 
-// BeginBatch commits with the intent of a batch: one node at a time makes the batches of an issuer, otherwise
-// audit.ErrConflict.
+// BeginBatch commits with the intent of a batch, and takes a lease so that one node at a time makes the batches of an issuer. If
+// another node holds it, the error is audit.ErrConflict.
 type BeginBatch struct {
 	Issuer     [32]byte
 	Now, Until time.Time
@@ -36,7 +36,7 @@ type BeginBatch struct {
 // PutBatch commits with the done entry of a batch. Certificates revoked in the meantime are left out.
 type PutBatch struct {
 	Issuer     [32]byte
-	Mark       uint64 // see [OCSPDue]
+	Mark       uint64 // see [Due]
 	ThisUpdate time.Time
 	NextUpdate time.Time
 	Renew      time.Time
@@ -55,6 +55,7 @@ type Drop struct {
 	Serials [][]byte
 }
 
+// Projection marks the change as one that package audit commits.
 func (BeginBatch) Projection() {}
 func (Drop) Projection()       {}
 func (PutBatch) Projection()   {}
@@ -96,7 +97,7 @@ func (r *Responder) Presign(ctx context.Context) error {
 	for _, i := range r.issuers() {
 		for more := i.Settings.Presign; more; {
 			var err error
-			// a conflict means that another node is doing it
+			// A conflict means that another node holds the lease.
 			if more, err = r.presignBatch(ctx, i); err != nil && !errors.Is(err, audit.ErrConflict) {
 				errs = append(errs, fmt.Errorf("issuer %s: %w", i.Name, err))
 			}
@@ -120,6 +121,7 @@ func (r *Responder) presignBatch(ctx context.Context, is *issuer) (more bool, er
 		}
 	}
 
+	// With nothing to sign, there may still be more to delete, or more certificates to examine beyond the mark.
 	if len(due.Serials) == 0 && len(due.Over) > 0 {
 		return true, nil
 	}
@@ -138,12 +140,14 @@ func (r *Responder) presignBatch(ctx context.Context, is *issuer) (more bool, er
 
 	for i, serial := range due.Serials {
 		all[i] = first
-		all[i].certs, all[i].states = []certID{is.certID(serial)}, []ca.SerialState{{Issued: true, Ends: ca.Never}}
+		all[i].certs = []certID{is.certID(serial)}
+		all[i].states = []ca.SerialState{{Issued: true, Ends: ca.Never}}
 		if messages[i], err = all[i].tbs(); err != nil {
 			return false, fmt.Errorf("encoding an OCSP response: %w", err)
 		}
 	}
 
+	// One intent covers all messages, and commits with the lease. If this returns before the commit below, Close ends the intent.
 	op, err := key.BeginBatch(ctx, hsmstore.SignRequest{Op: audit.OpOCSP, Issuer: is.SPKI, Requester: "ocsp", Class: hsmstore.ClassBulk,
 		Projections: []audit.Projection{BeginBatch{Issuer: is.SPKI, Now: now, Until: now.Add(ocspLease)}}}, messages)
 	if err != nil {
@@ -156,6 +160,7 @@ func (r *Responder) presignBatch(ctx context.Context, is *issuer) (more bool, er
 		return false, fmt.Errorf("signing %d OCSP answers: %w", len(messages), err)
 	}
 
+	// The responses are signed again after a third of their validity at the latest. They are served until half of it has passed.
 	renew := first.this.Add(min(is.Settings.RenewAfter(true), first.next.Sub(first.this)/3))
 	if soonest := first.produced.Add(minRenew); renew.Before(soonest) {
 		renew = soonest
@@ -180,7 +185,7 @@ func (r *Responder) presignBatch(ctx context.Context, is *issuer) (more bool, er
 	return true, nil
 }
 
-// certID returns the name of a certificate that most clients use: by SHA-1.
+// certID returns the CertID that most clients send for a serial: the one that names the issuer by SHA-1.
 func (i *issuer) certID(serial []byte) certID {
 	var b cryptobyte.Builder
 	b.AddASN1(cbasn1.SEQUENCE, func(b *cryptobyte.Builder) {
@@ -202,12 +207,22 @@ func (i *issuer) certID(serial []byte) certID {
 	return certID{raw: b.BytesOrPanic(), issuer: i.hashed[0], serial: serial}
 }
 
-// presignedOCSP finds the response that was signed in advance, if there is one that a client can use. Its content and signer
-// are checked again, because the database is not trusted.
+// presignedOCSP finds the response that was signed in advance, if there is one that a client can use. Otherwise the error is
+// audit.ErrNotFound, or that of the storage.
 func (r *Responder) presignedOCSP(ctx context.Context, is *issuer, certs []certID, states []ca.SerialState) (*Answer, error) {
 	set := is.Settings
-	if !set.Presign || len(certs) != 1 || !states[0].Issued || states[0].Revoked != nil ||
-		string(certs[0].raw) != string(is.certID(certs[0].serial).raw) {
+	if !set.Presign || len(certs) != 1 {
+		return nil, audit.ErrNotFound
+	}
+
+	// A stored response says "good", and is not deleted at once when its certificate is revoked. So the rows decide.
+	good := states[0].Issued && states[0].Revoked == nil
+	if !good {
+		return nil, audit.ErrNotFound
+	}
+
+	// Clients look for the bytes of their own CertID in the response.
+	if string(certs[0].raw) != string(is.certID(certs[0].serial).raw) {
 		return nil, audit.ErrNotFound
 	}
 
@@ -215,7 +230,8 @@ func (r *Responder) presignedOCSP(ctx context.Context, is *issuer, certs []certI
 	if err != nil {
 		return nil, err
 	}
-	if now := r.cfg.Now(); now.Before(s.ThisUpdate) || !now.Before(s.ThisUpdate.Add(s.NextUpdate.Sub(s.ThisUpdate)/2)) {
+	halfway := s.ThisUpdate.Add(s.NextUpdate.Sub(s.ThisUpdate) / 2)
+	if now := r.cfg.Now(); now.Before(s.ThisUpdate) || !now.Before(halfway) {
 		return nil, audit.ErrNotFound
 	}
 
@@ -224,10 +240,14 @@ func (r *Responder) presignedOCSP(ctx context.Context, is *issuer, certs []certI
 		return nil, err
 	}
 
+	// The database is not trusted, so the content and the signer are checked again.
 	d := ocspData{certs: certs, states: states, this: s.ThisUpdate, next: s.NextUpdate}
 	by, err := d.readBack(s.DER, is.Certificate)
-	if err != nil || sha256.Sum256(by.RawSubjectPublicKeyInfo) != key.SPKIHash() {
-		return nil, audit.ErrNotFound // signed by a key no longer in use, or not our response
+	if err != nil {
+		return nil, audit.ErrNotFound
+	}
+	if sha256.Sum256(by.RawSubjectPublicKeyInfo) != key.SPKIHash() { // the responder has another key now
+		return nil, audit.ErrNotFound
 	}
 
 	return signedOCSP(s.DER, d), nil

@@ -19,8 +19,8 @@ type issuer struct {
 
 // issuerState outlives requests, and renewals of the issuer's certificate, which keep its name and key.
 type issuerState struct {
-	hashed    [4]hashedIssuer // how requests name it
-	live      ratelimit.Budget
+	hashed    [4]hashedIssuer                  // how requests name it, by each hash; SHA-1 is the first
+	live      ratelimit.Budget                 // for responses that are signed for one request
 	presigned atomic.Uint64                    // done entry up to which this node knows that certificates have responses
 	responder atomic.Pointer[x509.Certificate] // see checkResponder
 	proven    atomic.Pointer[x509.Certificate] // see checkAssembled
@@ -31,7 +31,7 @@ func (r *Responder) issuers() (out []*issuer) {
 	for _, i := range r.cfg.CA.Registry.OCSPIssuers() {
 		state, ok := r.byName.Load(i.Name)
 		if !ok {
-			hashed, err := hashedBy(i.Certificate)
+			hashed, err := issuerHashes(i.Certificate)
 			if err != nil {
 				r.warn("OCSP requests cannot be answered", "issuer", i.Name, "err", err)
 				continue
@@ -45,7 +45,7 @@ func (r *Responder) issuers() (out []*issuer) {
 	return out
 }
 
-// issuerOf finds the issuer of all the certificates, or nil.
+// issuerOf finds the issuer that all the CertIDs name. It returns nil if that is unknown, or if they name several.
 func (r *Responder) issuerOf(certs []certID) *issuer {
 	for _, i := range r.issuers() {
 		if !slices.ContainsFunc(certs, func(c certID) bool { return !slices.Contains(i.hashed[:], c.issuer) }) {
@@ -55,20 +55,20 @@ func (r *Responder) issuerOf(certs []certID) *issuer {
 	return nil
 }
 
-// hashedBy returns the names by which certIDs know an issuer.
-func hashedBy(cert *x509.Certificate) (out [4]hashedIssuer, err error) {
+// issuerHashes returns the hashes of an issuer's name and key, by each algorithm that a CertID may use.
+func issuerHashes(cert *x509.Certificate) (out [4]hashedIssuer, err error) {
 	bits, err := certprofile.PublicKeyBits(cert.RawSubjectPublicKeyInfo)
 	if err != nil {
 		return out, err
 	}
 
 	for i, hash := range [...]crypto.Hash{crypto.SHA1, crypto.SHA256, crypto.SHA384, crypto.SHA512} {
-		of := func(b []byte) string {
+		digest := func(b []byte) string {
 			h := hash.New()
 			h.Write(b)
 			return string(h.Sum(nil))
 		}
-		out[i] = hashedIssuer{hash, of(cert.RawSubject), of(bits)}
+		out[i] = hashedIssuer{hash, digest(cert.RawSubject), digest(bits)}
 	}
 
 	return out, nil

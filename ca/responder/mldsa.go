@@ -11,7 +11,7 @@ import (
 	"chancery/hsmstore/protocol/keyalg"
 )
 
-// x/crypto/ocsp verifies no ML-DSA signature on a response. So that is done here, and it reads only the content.
+// x/crypto/ocsp cannot verify an ML-DSA signature. So this file verifies it, and has that package read only the content.
 
 // basicResponse is a BasicOCSPResponse (RFC 6960 §4.2.1).
 type basicResponse struct {
@@ -21,7 +21,7 @@ type basicResponse struct {
 	Certificates []asn1.RawValue `asn1:"explicit,tag:0,optional"`
 }
 
-// withMLDSAResponder opens a response whose responder has an ML-DSA key. For any other the certificate is nil.
+// withMLDSAResponder parses a response whose responder has an ML-DSA key. For any other response the certificate is nil.
 func withMLDSAResponder(der []byte) (r basicResponse, by *x509.Certificate) {
 	if len(der) < mldsa.MLDSA44SignatureSize+mldsa.MLDSA44PublicKeySize {
 		return r, nil
@@ -38,12 +38,18 @@ func withMLDSAResponder(der []byte) (r basicResponse, by *x509.Certificate) {
 		return r, nil
 	}
 
-	if _, err := asn1.Unmarshal(outer.Bytes.Basic, &r); err != nil || len(r.Certificates) != 1 {
+	if _, err := asn1.Unmarshal(outer.Bytes.Basic, &r); err != nil {
+		return r, nil
+	}
+	if len(r.Certificates) != 1 {
 		return r, nil
 	}
 
 	by, err := x509.ParseCertificate(r.Certificates[0].FullBytes)
-	if err != nil || by.PublicKeyAlgorithm != x509.MLDSA {
+	if err != nil {
+		return r, nil
+	}
+	if by.PublicKeyAlgorithm != x509.MLDSA {
 		return r, nil
 	}
 
@@ -58,8 +64,10 @@ func (d ocspData) readBackMLDSA(der []byte, r basicResponse, by, issuer *x509.Ce
 		return err
 	}
 
+	// Encoding the parts again shows that the response names the key's algorithm, and has nothing besides them.
 	again, err := assembleOCSP(r.TBS.FullBytes, alg.Identifier, r.Signature.Bytes, by.Raw)
-	if err != nil || !bytes.Equal(again, der) || !alg.Verify(key, r.TBS.FullBytes, r.Signature.Bytes) {
+	canonical := err == nil && bytes.Equal(again, der)
+	if !canonical || !alg.Verify(key, r.TBS.FullBytes, r.Signature.Bytes) {
 		return errors.New("reading it back: it is not what the responder's key signed")
 	}
 
@@ -69,6 +77,7 @@ func (d ocspData) readBackMLDSA(der []byte, r basicResponse, by, issuer *x509.Ce
 		}
 	}
 
+	// Without a certificate in the response, x/crypto/ocsp does not try to verify it.
 	bare, err := assembleOCSP(r.TBS.FullBytes, alg.Identifier, r.Signature.Bytes, nil)
 	if err != nil {
 		return err

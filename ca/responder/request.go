@@ -61,13 +61,20 @@ func parseOCSPRequest(der []byte) (q ocspRequest, err error) {
 
 	in := cryptobyte.String(der)
 	var outer, tbs, list cryptobyte.String
-	if !in.ReadASN1(&outer, cbasn1.SEQUENCE) || !in.Empty() || !outer.ReadASN1(&tbs, cbasn1.SEQUENCE) ||
-		!outer.SkipOptionalASN1(cbasn1.Tag(0).Constructed().ContextSpecific()) || !outer.Empty() {
+	if !in.ReadASN1(&outer, cbasn1.SEQUENCE) || !in.Empty() {
 		return q, errNotOCSP
 	}
-	if !tbs.SkipOptionalASN1(cbasn1.Tag(0).Constructed().ContextSpecific()) ||
-		!tbs.SkipOptionalASN1(cbasn1.Tag(1).Constructed().ContextSpecific()) ||
-		!tbs.ReadASN1(&list, cbasn1.SEQUENCE) || list.Empty() {
+
+	// An OCSPRequest is a TBSRequest and an optional signature [0].
+	if !outer.ReadASN1(&tbs, cbasn1.SEQUENCE) || !outer.SkipOptionalASN1(explicit(0)) || !outer.Empty() {
+		return q, errNotOCSP
+	}
+
+	// A TBSRequest is an optional version [0] and requestor [1], the list of requests, and optional extensions [2].
+	if !tbs.SkipOptionalASN1(explicit(0)) || !tbs.SkipOptionalASN1(explicit(1)) {
+		return q, errNotOCSP
+	}
+	if !tbs.ReadASN1(&list, cbasn1.SEQUENCE) || list.Empty() {
 		return q, errNotOCSP
 	}
 
@@ -86,7 +93,8 @@ func parseOCSPRequest(der []byte) (q ocspRequest, err error) {
 		}
 		q.certs = append(q.certs, id)
 
-		if _, err := readOCSPExtensions(&one, cbasn1.Tag(0).Constructed().ContextSpecific()); err != nil {
+		// The extensions for a single certificate are read only to refuse an unknown critical one.
+		if _, err := readOCSPExtensions(&one, explicit(0)); err != nil {
 			return q, err
 		}
 		if !one.Empty() {
@@ -111,10 +119,17 @@ func readCertID(in *cryptobyte.String) (id certID, err error) {
 	}
 	id.raw = raw
 
-	if !raw.ReadASN1(&body, cbasn1.SEQUENCE) || !body.ReadASN1(&alg, cbasn1.SEQUENCE) || !alg.ReadASN1(&oid, cbasn1.OBJECT_IDENTIFIER) ||
-		!alg.Empty() && !bytes.Equal(alg, []byte{5, 0}) || // parameters are absent or NULL
-		!body.ReadASN1(&name, cbasn1.OCTET_STRING) || !body.ReadASN1(&key, cbasn1.OCTET_STRING) ||
-		!body.ReadASN1Integer(&id.serial) || !body.Empty() {
+	// A CertID is a hash algorithm, whose parameters are absent or NULL, the hashes of the issuer's name and key, and the serial.
+	if !raw.ReadASN1(&body, cbasn1.SEQUENCE) || !body.ReadASN1(&alg, cbasn1.SEQUENCE) || !alg.ReadASN1(&oid, cbasn1.OBJECT_IDENTIFIER) {
+		return id, errNotOCSP
+	}
+	if !alg.Empty() && !bytes.Equal(alg, []byte{5, 0}) {
+		return id, errNotOCSP
+	}
+	if !body.ReadASN1(&name, cbasn1.OCTET_STRING) || !body.ReadASN1(&key, cbasn1.OCTET_STRING) {
+		return id, errNotOCSP
+	}
+	if !body.ReadASN1Integer(&id.serial) || !body.Empty() {
 		return id, errNotOCSP
 	}
 	if len(id.serial) > 20 {
@@ -125,7 +140,8 @@ func readCertID(in *cryptobyte.String) (id certID, err error) {
 	return id, nil
 }
 
-// readOCSPExtensions finds the nonce's Extension. Others that must be understood are refused.
+// readOCSPExtensions reads the optional extensions with a tag, and refuses an unknown critical one. From those of the whole
+// request it returns the nonce's Extension, or nil.
 func readOCSPExtensions(in *cryptobyte.String, tag cbasn1.Tag) (nonce []byte, err error) {
 	var outer, list cryptobyte.String
 	var there bool
@@ -140,18 +156,23 @@ func readOCSPExtensions(in *cryptobyte.String, tag cbasn1.Tag) (nonce []byte, er
 	}
 
 	for !list.Empty() {
-		var whole, e, oid, value cryptobyte.String
+		var encoded, e, oid, value cryptobyte.String
 		var critical bool
-		if !list.ReadASN1Element(&whole, cbasn1.SEQUENCE) {
+		if !list.ReadASN1Element(&encoded, cbasn1.SEQUENCE) {
 			return nil, errNotOCSP
 		}
 
-		rest := whole
-		if !rest.ReadASN1(&e, cbasn1.SEQUENCE) || !e.ReadASN1(&oid, cbasn1.OBJECT_IDENTIFIER) ||
-			e.PeekASN1Tag(cbasn1.BOOLEAN) && !e.ReadASN1Boolean(&critical) ||
-			!e.ReadASN1(&value, cbasn1.OCTET_STRING) || !e.Empty() {
+		rest := encoded
+		if !rest.ReadASN1(&e, cbasn1.SEQUENCE) || !e.ReadASN1(&oid, cbasn1.OBJECT_IDENTIFIER) {
 			return nil, errNotOCSP
 		}
+		if e.PeekASN1Tag(cbasn1.BOOLEAN) && !e.ReadASN1Boolean(&critical) {
+			return nil, errNotOCSP
+		}
+		if !e.ReadASN1(&value, cbasn1.OCTET_STRING) || !e.Empty() {
+			return nil, errNotOCSP
+		}
+
 		if critical && !slices.ContainsFunc(understood, func(known []byte) bool { return bytes.Equal(known, oid) }) {
 			return nil, errors.New("an unknown critical extension")
 		}
@@ -159,10 +180,14 @@ func readOCSPExtensions(in *cryptobyte.String, tag cbasn1.Tag) (nonce []byte, er
 		if !bytes.Equal(oid, oidOCSPNonce) || tag != extensionsTag {
 			continue
 		}
-		if n := nonceSize(value); nonce != nil || n == 0 || n > maxOCSPNonce {
+
+		// The nonce is the requester's text, and goes into what an HSM signs, so its size is bounded.
+		size := nonceSize(value)
+		validSize := size >= 1 && size <= maxOCSPNonce
+		if nonce != nil || !validSize {
 			return nil, fmt.Errorf("the nonce must appear once, with 1 to %d bytes (RFC 9654 §2.1)", maxOCSPNonce)
 		}
-		nonce = whole
+		nonce = encoded
 	}
 
 	return nonce, nil

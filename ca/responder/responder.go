@@ -64,8 +64,9 @@ func New(cfg Config) *Responder {
 	return &Responder{cfg: cfg}
 }
 
-// recheckInterval is how long a response is served without checking the committed rows. Even with the seconds that caches may keep
-// it (see package web) no certificate is called good ten seconds after its revocation (P4), whichever node recorded that.
+// recheckInterval is how long a response is served without checking the committed rows. Even with the seconds for which HTTP
+// caches may keep it (see package web), no certificate is called good ten seconds after its revocation, whichever node recorded
+// that (P4: status is true).
 const recheckInterval = 2 * time.Second
 
 // Answer is an OCSPResponse ready to send. Its DER must not be changed.
@@ -75,7 +76,7 @@ type Answer struct {
 	Hash       [32]byte  // SHA-256 of the DER
 	ThisUpdate time.Time // zero if the response is not signed: then it must not be cached
 	NextUpdate time.Time
-	Own        bool // it has a nonce, or is of another kind that is made for one request
+	Own        bool // it was signed for this request alone, to repeat its nonce
 }
 
 func unsigned(der []byte, status ocsp.ResponseStatus) *Answer {
@@ -89,23 +90,27 @@ var (
 	ocspUnauthorized = unsigned(ocsp.UnauthorizedErrorResponse, ocsp.Unauthorized)
 )
 
-// OCSP responses the DER of an OCSPRequest that came from an address (RFC 6960). It always returns a response; internal
-// failures are logged.
+// OCSP answers the DER of an OCSPRequest that came from an address (RFC 6960). It always returns a response; internal failures
+// are logged, and answered with tryLater.
 //
-// Everybody gets the same responses, from memory. What has to be signed for one request alone (a nonce, several certificates,
-// a serial that no certificate has) has a budget, see [ca.OCSPSettings].
+// Everybody gets the same responses, from memory. What has to be signed for one request alone (a nonce, several certificates, a
+// serial that no certificate has) is rate-limited, see [ca.OCSPSettings].
 func (r *Responder) OCSP(ctx context.Context, request []byte, from netip.Addr) *Answer {
 	q, err := parseOCSPRequest(request)
 	if err != nil {
 		return ocspMalformed
 	}
 
-	look, cancel := context.WithTimeout(ctx, crlcache.LookupTimeout)
-	known, err := r.cfg.CA.Registry.Refresh(look) // settings may have changed
+	// The settings of issuers may have changed. If the database is away, those that were read earlier will do.
+	lookup, cancel := context.WithTimeout(ctx, crlcache.LookupTimeout)
+	known, err := r.cfg.CA.Registry.Refresh(lookup)
 	cancel()
-	if err != nil && (!crlcache.IsUnreachable(err) || !known) {
-		r.warn("OCSP requests cannot be answered", "err", err)
-		return ocspLater
+	if err != nil {
+		canUseEarlier := known && crlcache.IsUnreachable(err)
+		if !canUseEarlier {
+			r.warn("OCSP requests cannot be answered", "err", err)
+			return ocspLater
+		}
 	}
 
 	is := r.issuerOf(q.certs)
@@ -117,10 +122,13 @@ func (r *Responder) OCSP(ctx context.Context, request []byte, from netip.Addr) *
 	if err == nil {
 		return answer
 	}
+
+	// Without the database this node cannot know of a new revocation, so it does not repeat an old "good".
 	if errors.Is(err, errNoDatabase) {
 		r.warn("the database does not answer; serving only cached OCSP responses for revoked certificates", "err", err)
-		if k, now := r.answers.get(cacheKey(q.certs)), r.cfg.Now(); k.isFresh(now) || k.staysTrue(now) {
-			return k.answer
+		cached := r.answers.get(cacheKey(q.certs))
+		if now := r.cfg.Now(); cached.isFresh(now) || cached.staysTrue(now) {
+			return cached.answer
 		}
 		return ocspLater
 	}
@@ -131,27 +139,33 @@ func (r *Responder) OCSP(ctx context.Context, request []byte, from netip.Addr) *
 
 // currentOCSP returns a response that agrees with the committed rows, with the request's nonce if the budget allows.
 func (r *Responder) currentOCSP(ctx context.Context, is *issuer, q ocspRequest, from netip.Addr) (*Answer, error) {
-	live := func() bool { return is.live.Take(from, r.cfg.Now(), is.Settings.Live) }
-	if q.nonce != nil && live() {
+	takeBudget := func() bool { return is.live.Take(from, r.cfg.Now(), is.Settings.Live) }
+
+	// If the budget or the HSM does not allow a response with the nonce, the client gets the cached one without, as RFC 5019 allows.
+	if q.nonce != nil && takeBudget() {
 		answer, err := r.liveOCSP(ctx, is, q)
 		if err == nil || errors.Is(err, errNoDatabase) {
 			return answer, err
 		}
 		r.warn("OCSP responses with a nonce are unavailable; serving responses without one", "issuer", is.Name, "err", err)
 	}
-	return r.keptOCSP(ctx, is, q.certs, live)
+	return r.cachedOCSP(ctx, is, q.certs, takeBudget)
 }
 
-// warn logs what keeps responses from being signed, once a minute: there are many requests.
+// warn logs what keeps responses from being signed. It logs at most once a minute, because every request would repeat it.
 func (r *Responder) warn(what string, args ...any) {
-	now, last := r.cfg.Now().UnixNano(), r.answers.told.Load()
-	if now-last >= int64(time.Minute) && r.answers.told.CompareAndSwap(last, now) {
+	now := r.cfg.Now().UnixNano()
+	last := r.answers.lastWarning.Load()
+	if now-last >= int64(time.Minute) && r.answers.lastWarning.CompareAndSwap(last, now) {
 		r.cfg.Log.Warn(what, args...)
 	}
 }
 
-// rare reports whether a response for this certID serves hardly anyone but the requester.
-func (c certID) rare() bool { return c.issuer.hash == crypto.SHA384 || c.issuer.hash == crypto.SHA512 }
+// hasRareHash reports whether the CertID uses a hash that so few clients do that a response for it serves hardly anyone but the
+// requester.
+func (c certID) hasRareHash() bool {
+	return c.issuer.hash == crypto.SHA384 || c.issuer.hash == crypto.SHA512
+}
 
 // errNotOurs means that nothing authoritative can be said of a serial.
 var errNotOurs = errors.New("the serial predates this ledger, or was never issued")
@@ -159,28 +173,37 @@ var errNotOurs = errors.New("the serial predates this ledger, or was never issue
 // errNoDatabase means that the status of a certificate could not be read in time.
 var errNoDatabase = errors.New("the database is away")
 
-// states reads what is committed about certificates.
-func (r *Responder) states(ctx context.Context, is *issuer, certs []certID) ([]ca.SerialState, error) {
+// readStates reads what is committed about certificates. The error is errNotOurs, or wraps errNoDatabase if the database is away.
+func (r *Responder) readStates(ctx context.Context, is *issuer, certs []certID) ([]ca.SerialState, error) {
 	out := make([]ca.SerialState, len(certs))
-	lookup, cancel := context.WithTimeout(ctx, crlcache.LookupTimeout) // a database that hangs is "try later"
+
+	// A database that hangs is treated like one that is away.
+	lookup, cancel := context.WithTimeout(ctx, crlcache.LookupTimeout)
 	defer cancel()
 
 	for i, c := range certs {
 		s, err := r.cfg.Storage.SerialState(lookup, is.SPKI, c.serial)
-		if crlcache.IsUnreachable(err) && ctx.Err() == nil { // a slow HSM may have used up the time
+
+		// If the caller's own time has run out, the cause may be a slow HSM, and the database is not blamed.
+		if crlcache.IsUnreachable(err) && ctx.Err() == nil {
 			err = fmt.Errorf("%w: %w", errNoDatabase, err)
 		}
 		if err != nil {
 			return nil, fmt.Errorf("looking for serial %x: %w", c.serial, err)
 		}
-		if !s.Issued && s.Revoked == nil && is.Inherited {
-			return nil, errNotOurs // for certificates issued elsewhere, only revocations are known for certain
+
+		// An adopted or restored issuer has certificates that this ledger does not record. It must not call them "unknown".
+		if isUnrecorded(s) && is.Inherited {
+			return nil, errNotOurs
 		}
 		out[i] = s
 	}
 
 	return out, nil
 }
+
+// isUnrecorded reports whether the ledger has neither an issuance nor a revocation of a serial.
+func isUnrecorded(s ca.SerialState) bool { return !s.Issued && s.Revoked == nil }
 
 func sameStates(a, b []ca.SerialState) bool {
 	for i := range a {
@@ -191,7 +214,7 @@ func sameStates(a, b []ca.SerialState) bool {
 	return len(a) == len(b)
 }
 
-// maxAttempts is how often a response is rebuilt because its certificates changed while it was signed.
+// maxAttempts bounds how often a request reads the rows. It reads them again if signing took longer than recheckInterval.
 const maxAttempts = 3
 
 // ocspTime is how long a request waits for a response that has to be signed; clients give up sooner.
@@ -203,8 +226,8 @@ func (r *Responder) liveOCSP(ctx context.Context, is *issuer, q ocspRequest) (*A
 	defer cancel()
 
 	for range maxAttempts {
-		looked := r.cfg.Now()
-		states, err := r.states(ctx, is, q.certs)
+		readAt := r.cfg.Now()
+		states, err := r.readStates(ctx, is, q.certs)
 		if errors.Is(err, errNotOurs) {
 			return ocspUnauthorized, nil
 		}
@@ -216,7 +239,9 @@ func (r *Responder) liveOCSP(ctx context.Context, is *issuer, q ocspRequest) (*A
 		if err != nil {
 			return nil, err
 		}
-		if r.cfg.Now().Sub(looked) < recheckInterval {
+
+		// If signing was slow, the certificate may have been revoked meanwhile. The response is then dropped, and made again.
+		if r.cfg.Now().Sub(readAt) < recheckInterval {
 			answer.Own = true
 			return answer, nil
 		}
@@ -225,22 +250,23 @@ func (r *Responder) liveOCSP(ctx context.Context, is *issuer, q ocspRequest) (*A
 	return nil, errors.New("signing took too long for the response to still be current")
 }
 
-// keptOCSP returns the cached response, if committed rows still agree, or makes one. may reports whether something may be
-// signed for this request alone.
-func (r *Responder) keptOCSP(ctx context.Context, is *issuer, certs []certID, may func() bool) (*Answer, error) {
+// cachedOCSP returns the cached response, if committed rows still agree, or makes one. takeBudget reports whether something may be
+// signed for this request alone, and counts it.
+func (r *Responder) cachedOCSP(ctx context.Context, is *issuer, certs []certID, takeBudget func() bool) (*Answer, error) {
 	key := cacheKey(certs)
-	if k := r.answers.get(key); k.isFresh(r.cfg.Now()) {
-		return k.answer, nil
+	if cached := r.answers.get(key); cached.isFresh(r.cfg.Now()) {
+		return cached.answer, nil
 	}
 
 	// Others may wait for the response too, so it is completed even if the first requester disconnects.
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), ocspTime)
 	defer cancel()
 
+	// One request at a time checks or signs a response. The others wait, unless the cached one cannot have become wrong.
 	t, mine := r.answers.takeTurn(key)
 	for ; !mine; t, mine = r.answers.takeTurn(key) {
-		if k := r.answers.get(key); k.staysTrue(r.cfg.Now()) && k.key == is.Settings.Key {
-			return k.answer, nil
+		if cached := r.answers.get(key); cached.staysTrue(r.cfg.Now()) && cached.key == is.Settings.Key {
+			return cached.answer, nil
 		}
 
 		select {
@@ -249,29 +275,32 @@ func (r *Responder) keptOCSP(ctx context.Context, is *issuer, certs []certID, ma
 			return nil, ctx.Err()
 		}
 
-		if errors.Is(t.err, errNoDatabase) { // or each request would wait for the database in turn
+		// All that have waited share this failure. Otherwise each would wait for the database in turn.
+		if errors.Is(t.err, errNoDatabase) {
 			return nil, t.err
 		}
 	}
 
 	defer r.answers.endTurn(key, t)
 
-	answer, err := r.confirmOCSP(ctx, is, certs, may)
+	answer, err := r.confirmOCSP(ctx, is, certs, takeBudget)
 	t.err = err
 	return answer, err
 }
 
 // confirmOCSP checks the cached response against the committed rows, and replaces it if needed. The caller has the turn.
-func (r *Responder) confirmOCSP(ctx context.Context, is *issuer, certs []certID, may func() bool) (*Answer, error) {
+func (r *Responder) confirmOCSP(ctx context.Context, is *issuer, certs []certID, takeBudget func() bool) (*Answer, error) {
 	key := cacheKey(certs)
 	for range maxAttempts {
-		k := r.answers.get(key)
-		if k.isFresh(r.cfg.Now()) {
-			return k.answer, nil
+		// A signed response is returned only from here. Each round below caches one with the time at which the rows were read, so
+		// after a slow signature it is not fresh, and the rows are read again.
+		cached := r.answers.get(key)
+		if cached.isFresh(r.cfg.Now()) {
+			return cached.answer, nil
 		}
 
-		looked := r.cfg.Now()
-		states, err := r.states(ctx, is, certs)
+		readAt := r.cfg.Now()
+		states, err := r.readStates(ctx, is, certs)
 		if errors.Is(err, errNotOurs) {
 			return ocspUnauthorized, nil
 		}
@@ -279,23 +308,27 @@ func (r *Responder) confirmOCSP(ctx context.Context, is *issuer, certs []certID,
 			return nil, err
 		}
 
-		if k != nil {
-			if err := k.wentBack(states); err != nil {
+		if cached != nil {
+			if err := cached.checkNoRollback(states); err != nil {
 				return nil, err
 			}
 		}
 
-		// by a clock that had run ahead
-		still := k != nil && k.key == is.Settings.Key && sameStates(k.states, states) && looked.Before(k.answer.NextUpdate) &&
-			!k.answer.ThisUpdate.After(looked)
-		if still && looked.Before(k.renew) {
-			k.looked.Store(looked.UnixNano())
+		// An accurate response is kept until half of its validity has passed. One from the future, which was signed while the
+		// clock ran ahead, is not accurate.
+		accurate := cached.isAccurate(is.Settings.Key, states, readAt)
+		if accurate && readAt.Before(cached.renew) {
+			cached.confirmed.Store(readAt.UnixNano())
 			continue
 		}
 
-		own := len(certs) > 1 || certs[0].rare()
-		if !still && (own || !states[0].Issued && states[0].Revoked == nil) && !may() {
-			if own {
+		// Anyone can make up endless serials and combinations of certificates. A new response for those must fit the budget, so that
+		// they cannot flood the HSMs and the ledger.
+		forOneClient := len(certs) > 1 || certs[0].hasRareHash()
+		madeUp := forOneClient || isUnrecorded(states[0])
+		needsBudget := madeUp && !accurate
+		if needsBudget && !takeBudget() {
+			if forOneClient {
 				return ocspLater, nil
 			}
 			return ocspUnauthorized, nil // RFC 5019 §2.2.3 specifies this for unknown serials
@@ -308,22 +341,22 @@ func (r *Responder) confirmOCSP(ctx context.Context, is *issuer, certs []certID,
 
 		switch {
 		case err == nil:
-			k = newKept(answer, states, is.Settings.Key)
-		case !still:
+			cached = newCachedAnswer(answer, states, is.Settings.Key)
+		case !accurate:
 			return nil, err
 		default: // the previous one is still accurate, which gives the HSM time to recover
 			r.warn("OCSP responses cannot be renewed; serving the previous ones",
-				"issuer", is.Name, "until", k.answer.NextUpdate, "err", err)
+				"issuer", is.Name, "until", cached.answer.NextUpdate, "err", err)
 		}
 
-		k.looked.Store(looked.UnixNano())
-		r.answers.put(key, k)
+		cached.confirmed.Store(readAt.UnixNano())
+		r.answers.put(key, cached)
 	}
 
 	return nil, errors.New("signing took too long for the response to still be current")
 }
 
-// signOCSP has a response signed, under an intent that it shares with those needed at the same time.
+// signOCSP has a response signed. Responses that are needed at the same time share one intent, see package gather.
 func (r *Responder) signOCSP(ctx context.Context, is *issuer, d ocspData) (*Answer, error) {
 	key, err := r.completeOCSP(ctx, is, &d)
 	if err != nil {
@@ -354,8 +387,8 @@ func (r *Responder) signOCSP(ctx context.Context, is *issuer, d ocspData) (*Answ
 	return signedOCSP(result.Value, d), nil
 }
 
-// completeOCSP finds key and certificate of the responder, and the times. No response is valid for longer than the
-// certificate that it is verified with.
+// completeOCSP fills in the responder's certificate and the times of d, and returns the key to sign with. No response is valid
+// for longer than the certificate that it is verified with.
 func (r *Responder) completeOCSP(ctx context.Context, is *issuer, d *ocspData) (*hsmstore.Key, error) {
 	set := is.Settings
 	cert, err := r.cfg.CA.ResponderCertificate(ctx, is.Name, set.Key)
@@ -368,7 +401,8 @@ func (r *Responder) completeOCSP(ctx context.Context, is *issuer, d *ocspData) (
 
 	// producedAt is the time of signing (RFC 6960 §2.4); a thisUpdate ahead of a client's clock makes the response unreliable
 	// (§4.2.2.1), and not all clients allow for slow clocks.
-	d.produced, d.cutoff = r.cfg.Now().UTC().Truncate(time.Second), is.Certificate.NotBefore
+	d.produced = r.cfg.Now().UTC().Truncate(time.Second)
+	d.cutoff = is.Certificate.NotBefore
 	d.this = revocation.Backdated(d.produced, time.Duration(set.Validity))
 	d.next = d.this.Add(time.Duration(set.Validity))
 	if d.next.After(d.responder.NotAfter) {
@@ -390,11 +424,14 @@ func (d ocspData) answer(is *issuer, key *hsmstore.Key, tbs, sig []byte) (*Answe
 	return signedOCSP(der, d), nil
 }
 
-// checkAssembled reads a response back. The parser would verify its signature with the enclosed certificate, which the door has
-// done with the key. So once one whole response of a responder has passed, later ones are read without the certificate.
+// checkAssembled reads a response back. Given the responder's certificate, the parser verifies the signature, which package
+// hsmstore has already done with the key. So once a whole response with that certificate has passed, later ones are read without
+// it, which saves the second verification.
 func (d ocspData) checkAssembled(is *issuer, key *hsmstore.Key, der, tbs, sig []byte) error {
-	if is.proven.Load() != d.responder || !bytes.Equal(d.responder.RawSubjectPublicKeyInfo, key.SPKI()) {
-		_, err := d.readBack(der, nil) // checkResponder has verified its certificate
+	passedBefore := is.proven.Load() == d.responder
+	certifiesKey := bytes.Equal(d.responder.RawSubjectPublicKeyInfo, key.SPKI())
+	if !passedBefore || !certifiesKey {
+		_, err := d.readBack(der, nil) // checkResponder has verified that the issuer signed the certificate
 		if err == nil {
 			is.proven.Store(d.responder)
 		}
