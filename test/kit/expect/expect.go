@@ -40,3 +40,31 @@ func ErrorIs(t testing.TB, what string, err, want error) {
 		t.Errorf("%s: got the error %v, want %v", what, err, want)
 	}
 }
+
+// Contains fails the test unless the text, such as a page or the output of a program, has the part.
+func Contains(t testing.TB, what, text, part string) {
+	t.Helper()
+	if !strings.Contains(text, part) {
+		t.Errorf("%s: want %q in:\n%s", what, part, text)
+	}
+}
+
+// Lacks fails the test if the text has the part.
+func Lacks(t testing.TB, what, text, part string) {
+	t.Helper()
+	if strings.Contains(text, part) {
+		t.Errorf("%s: do not want %q in:\n%s", what, part, text)
+	}
+}
+
+// Outcome is for a table in which only some cases are refused: with a reason it is [Error], and without one it wants no error.
+func Outcome(t testing.TB, what string, err error, reason string) {
+	t.Helper()
+
+	switch {
+	case reason != "":
+		Error(t, what, err, reason)
+	case err != nil:
+		t.Errorf("%s: got the error %q, want none", what, err)
+	}
+}
