@@ -20,6 +20,7 @@ import (
 	acmerows "chancery/dbstore/acme"
 	"chancery/dbstore/tables"
 	"chancery/test/kit/await"
+	"chancery/test/kit/expect"
 	"chancery/test/kit/pgcluster"
 )
 
@@ -140,9 +141,8 @@ func TestACMEAccountRows(t *testing.T) {
 	if err != nil || fmt.Sprint(got) != fmt.Sprint(a) {
 		t.Fatalf("%v %v, want %v", got, err, a)
 	}
-	if _, err := r.store.ACME().ACMEAccountByKey(t.Context(), "default", "nobody"); !errors.Is(err, audit.ErrNotFound) {
-		t.Fatal(err)
-	}
+	_, err = r.store.ACME().ACMEAccountByKey(t.Context(), "default", "nobody")
+	expect.ErrorIs(t, "ACMEAccountByKey of an unknown key", err, audit.ErrNotFound)
 
 	dup := a
 	dup.ID = r.id()
@@ -151,8 +151,13 @@ func TestACMEAccountRows(t *testing.T) {
 	r.write(audit.ErrExists, acme.ChangeAccountKey{ID: a.ID, Old: a.Thumbprint, Thumbprint: b.Thumbprint, JWK: b.JWK})
 	r.write(audit.ErrConflict, acme.ChangeAccountKey{ID: a.ID, Old: "other", Thumbprint: "new", JWK: b.JWK})
 	r.write(nil, acme.ChangeAccountKey{ID: a.ID, Old: a.Thumbprint, Thumbprint: "new", JWK: b.JWK})
-	if got, err := r.store.ACME().ACMEAccountByKey(t.Context(), "default", "new"); err != nil || got.ID != a.ID || len(got.Contact) != 0 {
-		t.Fatalf("%v %v", got, err)
+	changed, err := r.store.ACME().ACMEAccountByKey(t.Context(), "default", "new")
+	if err != nil {
+		t.Fatalf("the account with its new key: %v", err)
+	}
+	expect.Equal(t, "the account with its new key: ID", changed.ID, a.ID)
+	if len(changed.Contact) != 0 {
+		t.Errorf("the account with its new key: got the contacts %+v, want none", changed.Contact)
 	}
 
 	r.write(nil, acme.DeactivateAccount{ID: a.ID})
@@ -171,7 +176,7 @@ func TestACMERates(t *testing.T) {
 		p.Cost = []acme.Charge{{Bucket: "b", Size: 3, Per: time.Hour, Now: at, CheckOnly: look, Always: always}}
 		afford, write := r.store.ACME().ACMEAfford(t.Context(), p.Cost), r.led.Write(t.Context(), p)
 		if (afford == nil) != (write == nil) {
-			t.Errorf("asked: %v, written: %v", afford, write)
+			t.Errorf("ACMEAfford = %v but Write = %v, want them to agree", afford, write)
 		}
 		return write
 	}
@@ -190,7 +195,7 @@ func TestACMERates(t *testing.T) {
 		err := order(r.now.Add(c.after), c.look, c.always)
 		var limited *acme.Limited
 		if (err == nil) != c.ok || err != nil && (!errors.As(err, &limited) || !limited.Until.After(r.now.Add(c.after))) {
-			t.Errorf("%d: %v", i, err)
+			t.Errorf("order %d: got %v, want accepted: %t, and otherwise a limit that ends in the future", i, err, c.ok)
 		}
 	}
 }
@@ -219,18 +224,31 @@ func TestACMEOrderRows(t *testing.T) {
 	r.write(audit.ErrConflict, acme.ChallengeProcessing{ID: ch, Authz: a.ID, Now: r.now})
 	r.write(audit.ErrConflict, acme.ChallengeProcessing{ID: other, Authz: a.ID, Now: r.now}) // one at a time per authorization
 	todo, err := r.store.ACME().ACMEProcessingChallenges(t.Context(), 10)
-	if err != nil || len(todo) != 1 || todo[0].Challenge.ID != ch || todo[0].Challenge.Token != "t" || todo[0].Account != acct ||
-		todo[0].Thumbprint != "tp-"+acct || todo[0].Name != a.Name {
-		t.Fatalf("%+v %v", todo, err)
+	if err != nil {
+		t.Fatalf("ACMEProcessingChallenges: %v", err)
 	}
+	if len(todo) != 1 {
+		t.Fatalf("ACMEProcessingChallenges: got %d challenges, want 1: %+v", len(todo), todo)
+	}
+	expect.Equal(t, "ACMEProcessingChallenges: Challenge.ID", todo[0].Challenge.ID, ch)
+	expect.Equal(t, "ACMEProcessingChallenges: Challenge.Token", todo[0].Challenge.Token, "t")
+	expect.Equal(t, "ACMEProcessingChallenges: Account", todo[0].Account, acct)
+	expect.Equal(t, "ACMEProcessingChallenges: Thumbprint", todo[0].Thumbprint, "tp-"+acct)
+	expect.Equal(t, "ACMEProcessingChallenges: Name", todo[0].Name, a.Name)
+
 	r.write(nil, acme.ChallengeValid{ID: ch, Authz: a.ID, Validated: r.now, Expires: r.now.Add(24 * time.Hour)})
 	if r.order(o.ID).Status != acme.Pending {
 		t.Fatal("ready with one name of two")
 	}
-	if got := r.authz(a.ID); got.Status != acme.Valid || !got.Expires.Equal(r.now.Add(24*time.Hour)) || len(got.Challenges) != 2 ||
-		got.Challenges[1].Validated != r.now {
-		t.Fatalf("%+v", got)
+
+	got := r.authz(a.ID)
+	expect.Equal(t, "the validated authorization: Status", got.Status, acme.Valid)
+	expect.Equal(t, "the validated authorization: Expires", got.Expires, r.now.Add(24*time.Hour))
+	if len(got.Challenges) != 2 {
+		t.Fatalf("the validated authorization: got %d challenges, want 2: %+v", len(got.Challenges), got.Challenges)
 	}
+	expect.Equal(t, "the validated authorization: time of validation", got.Challenges[1].Validated, r.now)
+
 	r.prove(b)
 	if r.order(o.ID).Status != acme.Ready {
 		t.Fatal("not ready")
@@ -244,10 +262,16 @@ func TestACMEOrderRows(t *testing.T) {
 	r.write(audit.ErrConflict, acme.OrderValid{ID: o.ID, Serial: "01"})
 	r.write(nil, processing)
 	r.write(audit.ErrConflict, processing)
-	if list, err := r.store.ACME().ACMEProcessingOrders(t.Context(), 10); err != nil || len(list) != 1 || string(list[0].CSR) != "csr" ||
-		list[0].Serial != "01" {
-		t.Fatalf("%+v %v", list, err)
+	list, err := r.store.ACME().ACMEProcessingOrders(t.Context(), 10)
+	if err != nil {
+		t.Fatalf("ACMEProcessingOrders: %v", err)
 	}
+	if len(list) != 1 {
+		t.Fatalf("ACMEProcessingOrders: got %d orders, want 1: %+v", len(list), list)
+	}
+	expect.Equal(t, "ACMEProcessingOrders: CSR", string(list[0].CSR), "csr")
+	expect.Equal(t, "ACMEProcessingOrders: Serial", list[0].Serial, "01")
+
 	again := processing
 	again.Serial, again.Old = "02", "01"
 	again.Now = late.Now // an order in processing does not expire
@@ -257,9 +281,9 @@ func TestACMEOrderRows(t *testing.T) {
 	r.write(audit.ErrConflict, acme.OrderInvalid{ID: o.ID, Serial: "01", Error: bad})
 	r.write(nil, acme.OrderValid{ID: o.ID, Serial: "02"})
 	r.write(audit.ErrConflict, acme.OrderInvalid{ID: o.ID, Serial: "02", Error: bad})
-	if got := r.order(o.ID); got.Status != acme.Valid || got.Serial != "02" {
-		t.Fatalf("%+v", got)
-	}
+	finished := r.order(o.ID)
+	expect.Equal(t, "the finished order: Status", finished.Status, acme.Valid)
+	expect.Equal(t, "the finished order: Serial", finished.Serial, "02")
 }
 
 // A lost authorization invalidates the orders that need it, and no others.
@@ -279,11 +303,11 @@ func TestACMELoss(t *testing.T) {
 	found, err := r.store.ACME().ACMEValidAuthz(t.Context(), acct, a.Name, nil, []validation.Method{validation.HTTP01},
 		r.now.Add(time.Hour))
 	if err != nil || found.ID != a.ID {
-		t.Fatalf("%v %v", found, err)
+		t.Fatalf("ACMEValidAuthz = %+v, %v; want the authorization %s", found, err, a.ID)
 	}
 	if _, err := r.store.ACME().ACMEValidAuthz(t.Context(), acct, a.Name, nil, []validation.Method{validation.HTTP01},
 		r.now.Add(25*time.Hour)); !errors.Is(err, audit.ErrNotFound) {
-		t.Fatal(err)
+		t.Fatalf("ACMEValidAuthz after its expiry = %v, want ErrNotFound", err)
 	}
 	second := r.newOrder(acct, []acme.Authz{found}, "b.lab")
 	third := r.newOrder(acct, []acme.Authz{found})
@@ -297,12 +321,22 @@ func TestACMELoss(t *testing.T) {
 	r.write(nil, acme.ChallengeProcessing{ID: b.Challenges[0].ID, Authz: b.ID, Now: r.now})
 	r.write(nil, acme.ChallengeInvalid{ID: b.Challenges[0].ID, Authz: b.ID, Error: bad})
 	got := r.order(second.Order.ID)
-	if got.Status != acme.Invalid || got.Error == nil || got.Error.Detail != "no" || len(got.Error.Subproblems) != 1 {
-		t.Fatalf("%+v", got)
+	expect.Equal(t, "the order whose challenge failed: Status", got.Status, acme.Invalid)
+	if got.Error == nil {
+		t.Fatal("the order whose challenge failed: Error is missing")
 	}
-	if z := r.authz(b.ID); z.Status != acme.Invalid || z.Challenges[1].Error == nil && z.Challenges[0].Error == nil {
-		t.Fatalf("%+v", z)
+	expect.Equal(t, "the order whose challenge failed: Error.Detail", got.Error.Detail, "no")
+	if len(got.Error.Subproblems) != 1 {
+		t.Fatalf("the order whose challenge failed: got %d subproblems, want 1: %+v",
+			len(got.Error.Subproblems), got.Error.Subproblems)
 	}
+
+	z := r.authz(b.ID)
+	expect.Equal(t, "the authorization whose challenge failed: Status", z.Status, acme.Invalid)
+	if z.Challenges[1].Error == nil && z.Challenges[0].Error == nil {
+		t.Errorf("the authorization whose challenge failed: no challenge has an error: %+v", z.Challenges)
+	}
+
 	if r.order(first.Order.ID).Status != acme.Ready {
 		t.Fatal("an order that does not need it is lost, too")
 	}
@@ -314,9 +348,8 @@ func TestACMELoss(t *testing.T) {
 	}
 	r.write(audit.ErrConflict,
 		acme.OrderProcessing{ID: third.Order.ID, Account: acct, CSR: []byte("x"), Serial: "02", Old: "01", Now: r.now})
-	if _, err := r.store.ACME().ACMEAuthzs(t.Context(), a.ID, "nothing"); !errors.Is(err, audit.ErrNotFound) {
-		t.Fatal(err)
-	}
+	_, err = r.store.ACME().ACMEAuthzs(t.Context(), a.ID, "nothing")
+	expect.ErrorIs(t, "ACMEAuthzs with an unknown ID", err, audit.ErrNotFound)
 }
 
 func TestACMEOrderPages(t *testing.T) {
@@ -354,7 +387,7 @@ func TestACMEOrderPages(t *testing.T) {
 	}
 
 	if len(seen) != 25 {
-		t.Fatalf("%d orders", len(seen))
+		t.Fatalf("the pages have %d orders, want 25", len(seen))
 	}
 }
 
@@ -470,12 +503,12 @@ func TestACMEPlans(t *testing.T) {
 		rows.Close()
 		if strings.Contains(q, "length(authzs)") && !strings.Contains(plan[0], "COVERING INDEX acme_order_open") ||
 			strings.Contains(q, acmerows.Unissued) && !strings.Contains(plan[0], "acme_order_failed") {
-			t.Errorf("%s\n%s", q, plan)
+			t.Errorf("the query does not use the index that was made for it:\n%s\nplan: %s", q, plan)
 		}
 
 		for _, line := range plan {
 			if strings.HasPrefix(line, "SCAN") && !strings.Contains(line, "_processing") || strings.Contains(line, "TEMP B-TREE") {
-				t.Errorf("%s\n%s", q, strings.Join(plan, "\n"))
+				t.Errorf("the query scans or sorts, want it to use an index:\n%s\nplan:\n%s", q, strings.Join(plan, "\n"))
 				break
 			}
 		}
@@ -494,10 +527,10 @@ func TestACMEOpenOrders(t *testing.T) {
 		err := r.led.Write(t.Context(), p)
 		var many *acme.TooManyOrders
 		if fits && err != nil || !fits && !errors.As(err, &many) {
-			t.Fatalf("%v", err)
+			t.Fatalf("a new order: got %v; want it to fit: %t, and otherwise TooManyOrders", err, fits)
 		}
 		if many != nil && !many.Until.Equal(r.now.Add(time.Hour)) {
-			t.Fatalf("until %s", many.Until)
+			t.Fatalf("the limit ends at %s, want it to end in an hour", many.Until)
 		}
 
 		return p

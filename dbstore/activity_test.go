@@ -40,8 +40,11 @@ func BenchmarkActivity(b *testing.B) {
 		b.Run(fmt.Sprint(int(span), " days"), func(b *testing.B) {
 			for b.Loop() {
 				r, err := counter.Report(ctx, keys, activity.Period{To: span - 1})
-				if err != nil || r.Total != uint64(span)*2*programs*daily {
-					b.Fatal(r.Total, err)
+				if err != nil {
+					b.Fatalf("Report: %v", err)
+				}
+				if want := uint64(span) * 2 * programs * daily; r.Total != want {
+					b.Fatalf("Report counts %d uses, want %d", r.Total, want)
 				}
 			}
 		})

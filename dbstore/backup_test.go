@@ -8,6 +8,7 @@ import (
 	"chancery/audit"
 	"chancery/hsmstore"
 	"chancery/hsmstore/record"
+	"chancery/test/kit/expect"
 )
 
 // A recipient and its keys, and what a second designation does to them.
@@ -37,22 +38,39 @@ func TestBackupRows(t *testing.T) {
 	recipient(audit.ErrExists, record.PutBackup{BackupRecord: blob})
 
 	all, err := r.store.Cluster().Recipients(ctx)
-	if err != nil || len(all) != 1 || all[0].Serial != far.Serial || all[0].Label != far.Label || all[0].Removed || all[0].Leaf == 0 {
-		t.Fatalf("%+v %v", all, err)
+	if err != nil {
+		t.Fatalf("Recipients: %v", err)
+	}
+	if len(all) != 1 {
+		t.Fatalf("Recipients: got %d recipients, want 1: %+v", len(all), all)
+	}
+	expect.Equal(t, "Recipients: Serial", all[0].Serial, far.Serial)
+	expect.Equal(t, "Recipients: Label", all[0].Label, far.Label)
+	expect.Equal(t, "Recipients: Removed", all[0].Removed, false)
+	if all[0].Leaf == 0 {
+		t.Error("Recipients: Leaf is 0, want it set")
 	}
 
-	if got, err := r.store.Cluster().Backups(ctx, "far"); err != nil || len(got) != 1 || got[0].Key != blob.Key || got[0].Way != 2 ||
-		got[0].KEK.KeyType != 3 || string(got[0].Blob) != "wrapped" {
-		t.Fatalf("%+v %v", got, err)
+	backups, err := r.store.Cluster().Backups(ctx, "far")
+	if err != nil {
+		t.Fatalf("Backups: %v", err)
 	}
+	if len(backups) != 1 {
+		t.Fatalf("Backups: got %d backups, want 1: %+v", len(backups), backups)
+	}
+	expect.Equal(t, "Backups: Key", backups[0].Key, blob.Key)
+	expect.Equal(t, "Backups: Way", backups[0].Way, 2)
+	expect.Equal(t, "Backups: KEK.KeyType", backups[0].KEK.KeyType, 3)
+	expect.Equal(t, "Backups: Blob", string(backups[0].Blob), "wrapped")
+
 	if got, err := r.store.Cluster().BackupHolders(ctx, blob.Key); err != nil || !slices.Equal(got, []string{"far"}) {
-		t.Fatalf("%v %v", got, err)
+		t.Fatalf("BackupHolders = %q, %v; want far", got, err)
 	}
 
 	recipient(nil, record.RecipientRemoved{Name: "far"})
 	recipient(audit.ErrConflict, record.RecipientRemoved{Name: "far"})
 	if all, err = r.store.Cluster().Recipients(ctx); err != nil || !all[0].Removed {
-		t.Fatalf("%+v %v", all, err)
+		t.Fatalf("Recipients after the removal = %+v, %v; want it marked as removed", all, err)
 	}
 
 	// Designated again it still has what it had; another token does not take its name.
@@ -62,10 +80,18 @@ func TestBackupRows(t *testing.T) {
 	other.Serial = "0"
 	recipient(audit.ErrExists, record.PutRecipient{RecipientRecord: other})
 	if got, err := r.store.Cluster().Backups(ctx, "far"); err != nil || len(got) != 1 {
-		t.Fatalf("%+v %v", got, err)
+		t.Fatalf("Backups of a recipient that is designated again = %+v, %v; want the one that it had", got, err)
 	}
 
-	if all, err = r.store.Cluster().Recipients(ctx); err != nil || len(all) != 1 || all[0].Removed || all[0].Leaf <= first {
-		t.Fatalf("%+v %v", all, err)
+	all, err = r.store.Cluster().Recipients(ctx)
+	if err != nil {
+		t.Fatalf("Recipients after the second designation: %v", err)
+	}
+	if len(all) != 1 {
+		t.Fatalf("Recipients after the second designation: got %d recipients, want 1: %+v", len(all), all)
+	}
+	expect.Equal(t, "Recipients after the second designation: Removed", all[0].Removed, false)
+	if all[0].Leaf <= first {
+		t.Errorf("Recipients after the second designation: Leaf is %v, want more than %v", all[0].Leaf, first)
 	}
 }

@@ -74,7 +74,7 @@ func TestCertdbOfCFSSL(t *testing.T) {
 		})
 	})
 	if err != nil || len(found) != 2 {
-		t.Fatalf("%d records, %v", len(found), err)
+		t.Fatalf("got %d records, %v; want 2", len(found), err)
 	}
 	for serial, c := range found {
 		if c.DER == nil || c.NotAfter.IsZero() || c.RevokedAt.IsZero() == (serial == gone) || serial == gone && c.Reason != 4 {
@@ -89,7 +89,7 @@ func shell(t *testing.T, dir, line string) string {
 	cmd.Dir = dir
 	out, err := cmd.Output()
 	if err != nil {
-		t.Fatalf("%s: %v\n%s", line, err, out)
+		t.Fatalf("running %s: %v\n%s", line, err, out)
 	}
 	return string(out)
 }

@@ -35,7 +35,7 @@ func TestCommitCutOff(t *testing.T) {
 				case err == nil:
 					written.Add(1)
 				case !errors.Is(err, audit.ErrUnavailable):
-					t.Errorf("writing: %v", err)
+					t.Errorf("writing = %v, want nil or ErrUnavailable", err)
 				}
 			}
 		})

@@ -7,6 +7,7 @@ import (
 
 	"chancery/audit"
 	"chancery/ca"
+	"chancery/test/kit/expect"
 )
 
 var shardIssuer = [32]byte{7}
@@ -135,7 +136,7 @@ func TestRevocationMakesItsShardDue(t *testing.T) {
 	if list, err := r.store.CA().Released(t.Context(), shardIssuer, 1, from, from+1); err != nil || len(list) != 1 ||
 		list[0].Serial[0] != 2 ||
 		list[0].Reason != 8 {
-		t.Errorf("released %+v, %v", list, err)
+		t.Errorf("Released = %+v, %v; want serial 2 with the reason 8", list, err)
 	}
 
 	r.revoke(t, nil, 2, ca.CertificateHold, r.now)
@@ -197,7 +198,7 @@ func TestBlockedKeyRows(t *testing.T) {
 	r.revoke(t, nil, 2, ca.KeyCompromise, r.now)
 	if list, err := r.store.CA().CertificatesWithKey(t.Context(), [32]byte{1}, ends.Add(-time.Hour), 0, 10); err != nil || len(list) != 1 ||
 		list[0].Serial[0] != 1 {
-		t.Errorf("with key 1: %+v, %v", list, err)
+		t.Errorf("CertificatesWithKey = %+v, %v; want serial 1 alone", list, err)
 	}
 	if _, err := r.store.CA().BlockedKey(t.Context(), [32]byte{1}); !errors.Is(err, audit.ErrNotFound) {
 		t.Errorf("before it is blocked: %v", err)
@@ -209,14 +210,17 @@ func TestBlockedKeyRows(t *testing.T) {
 	withheld := ca.PutCertificate{Issuer: shardIssuer, Serial: []byte{4}, Shard: 1, Intent: 4, SPKI: [32]byte{1}, NotAfter: ends,
 		DER: []byte{4}}
 	r.commit(t, ca.ErrKeyBlocked, withheld)
-	if k, err := r.store.CA().BlockedKey(t.Context(), [32]byte{1}); err != nil || k.Reason != "lost" || !k.At.Equal(r.now) {
-		t.Errorf("%+v, %v", k, err)
+	k, err := r.store.CA().BlockedKey(t.Context(), [32]byte{1})
+	if err != nil {
+		t.Fatalf("BlockedKey: %v", err)
 	}
+	expect.Equal(t, "BlockedKey: Reason", k.Reason, "lost")
+	expect.Equal(t, "BlockedKey: At", k.At, r.now)
 
 	r.commit(t, nil, ca.UnblockKey{SPKI: [32]byte{1}, Reason: "found", At: r.now})
 	r.commit(t, audit.ErrNotFound, ca.UnblockKey{SPKI: [32]byte{1}, Reason: "found", At: r.now})
 	r.commit(t, nil, withheld)
 	if list, err := r.store.CA().BlockedKeys(t.Context(), 0, 10); err != nil || len(list) != 0 {
-		t.Errorf("%+v, %v", list, err)
+		t.Errorf("BlockedKeys after unblocking = %+v, %v; want none", list, err)
 	}
 }

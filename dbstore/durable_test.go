@@ -1,6 +1,7 @@
 package dbstore_test
 
 import (
+	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
@@ -9,6 +10,7 @@ import (
 	"chancery/dbstore"
 	"chancery/dbstore/tables"
 	"chancery/internal/dburl"
+	"chancery/test/kit/expect"
 	"chancery/test/kit/pgcluster"
 )
 
@@ -20,12 +22,10 @@ func TestDurableInAnotherWay(t *testing.T) {
 
 	c := pgcluster.New(t, "full_page_writes=off")
 	url := c.Database()
-	if s, err := tables.Open(t.Context(), url); err == nil || !strings.Contains(err.Error(), "database_without: [full_page_writes]") {
-		t.Errorf("%v %v", s, err)
-	}
-	if s, err := tables.Open(t.Context(), url, "fsync"); err == nil {
-		t.Errorf("another setting was named, and it opened: %v", s)
-	}
+	_, err := tables.Open(t.Context(), url)
+	expect.Error(t, "Open without a waiver", err, "database_without: [full_page_writes]")
+	_, err = tables.Open(t.Context(), url, "fsync")
+	expect.Error(t, "Open with the waiver of another setting", err, "database_without: [full_page_writes]")
 
 	s, err := tables.Open(t.Context(), url, "fsync", "full_page_writes")
 	if err != nil {
@@ -35,15 +35,17 @@ func TestDurableInAnotherWay(t *testing.T) {
 
 	risks, err := s.Risks(t.Context())
 	if err != nil || len(risks) != 1 || !strings.Contains(risks[0], "full_page_writes=off") {
-		t.Errorf("%q %v", risks, err)
+		t.Errorf("Risks = %q, %v; want one, about full_page_writes=off", risks, err)
 	}
 }
 
 func TestWhatNoStorageReplaces(t *testing.T) {
-	for _, c := range [][2]string{{"postgres://u@h/d", "synchronous_commit"}, {"postgres://u@h/d", ""}, {"sqlite:/x.db", "fsync"}} {
-		if err := dburl.Check(c[0], c[1]); err == nil {
-			t.Errorf("%q was taken", c)
-		}
+	for _, c := range []struct{ url, waived, reason string }{
+		{"postgres://u@h/d", "synchronous_commit", "cannot be waived"},
+		{"postgres://u@h/d", "", "cannot be waived"},
+		{"sqlite:/x.db", "fsync", "SQLite has no settings that may be off"},
+	} {
+		expect.Error(t, fmt.Sprintf("Check(%q, %q)", c.url, c.waived), dburl.Check(c.url, c.waived), c.reason)
 	}
 }
 
@@ -64,7 +66,7 @@ func TestExposedConnections(t *testing.T) {
 	} {
 		got := dbstore.Exposed(url)
 		if (len(got) > 0) != exposed {
-			t.Errorf("%s: %q", url, got)
+			t.Errorf("Exposed(%s) = %q, want a warning: %t", url, got, exposed)
 		}
 	}
 }

@@ -50,7 +50,7 @@ func manyCertificates(b *testing.B) *tables.Store {
 
 		os.Remove(file + ".new")
 		if err := fillMany(b, "sqlite:"+file+".new").Close(); err != nil { // checkpoints the WAL into the file
-			b.Fatal(err)
+			b.Fatalf("closing the filled database: %v", err)
 		}
 		if err := os.Rename(file+".new", file); err != nil {
 			b.Fatal(err)
@@ -227,7 +227,7 @@ func manyOnPostgres(b *testing.B, url string) *tables.Store {
 		"VACUUM ANALYZE",
 	} {
 		if _, err := db.ExecContext(b.Context(), q); err != nil {
-			b.Fatalf("%.60s: %v", q, err)
+			b.Fatalf("running %.60s: %v", q, err)
 		}
 	}
 
@@ -257,7 +257,7 @@ func benchmarkSearch(b *testing.B) {
 	all, _, err := s.Inventory().Certificates(b.Context(),
 		ca.Query{Limit: 1, At: benchNow, Before: middle, Terms: []certsearch.Term{{Key: certsearch.ByProfile, Text: "tls-server"}}})
 	if err != nil || len(all) == 0 {
-		b.Fatal(err, len(all))
+		b.Fatalf("got %d certificates, %v; want one to search for", len(all), err)
 	}
 
 	one, worst := all[0], 0.0

@@ -74,7 +74,7 @@ func TestSearchFindsWhatItMeans(t *testing.T) {
 
 		terms, err := certsearch.Parse(text, now)
 		if err != nil {
-			t.Fatalf("%q: %v", text, err)
+			t.Fatalf("parsing the search %q: %v", text, err)
 		}
 
 		q := ca.Query{Limit: 1 + r.IntN(30), Terms: terms, At: now}
@@ -92,7 +92,7 @@ func TestSearchFindsWhatItMeans(t *testing.T) {
 		for pages := 0; ; pages++ {
 			found, next, err := s.Inventory().Certificates(t.Context(), q)
 			if err != nil || pages > len(model) {
-				t.Fatalf("%q: %v, %d pages", text, err, pages)
+				t.Fatalf("the search %q = %v after %d pages, want no more pages than certificates", text, err, pages)
 			}
 
 			for _, c := range found {

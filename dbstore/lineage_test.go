@@ -10,6 +10,7 @@ import (
 	"chancery/ca/catalog"
 	"chancery/ca/certsearch"
 	"chancery/dbstore/tables"
+	"chancery/test/kit/expect"
 )
 
 // lineage is a database with certificates for the same names. Their serials count from 1.
@@ -87,9 +88,14 @@ func TestRevokedSuccessor(t *testing.T) {
 	l.finds(lapsed, nil)
 
 	counts, err := l.s.Inventory().Expiry(t.Context(), benchNow, benchNow.AddDate(0, 0, 1))
-	if err != nil || len(counts) != 1 || counts[0].Certificates != 2 || counts[0].Renewed != 2 {
-		t.Errorf("%+v, %v", counts, err)
+	if err != nil {
+		t.Fatalf("Expiry: %v", err)
 	}
+	if len(counts) != 1 {
+		t.Fatalf("Expiry: got %d counts, want 1: %+v", len(counts), counts)
+	}
+	expect.Equal(t, "Expiry: Certificates", counts[0].Certificates, 2)
+	expect.Equal(t, "Expiry: Renewed", counts[0].Renewed, 2)
 }
 
 func TestOwnersByIssuer(t *testing.T) {
@@ -108,7 +114,9 @@ func TestOwnersByIssuer(t *testing.T) {
 	l.apply(catalog.PutNote{NoteKey: of("c"), Note: catalog.Note{Owner: "Pay"}, KeepText: true, AnyIssuer: true})
 
 	notes, err := l.s.Inventory().Notes(t.Context(), [][16]byte{{}})
-	if err != nil || notes[of("b")].Text != "" || notes[of("c")].Text != "rack 7" {
-		t.Errorf("%v, %v", notes, err)
+	if err != nil {
+		t.Fatalf("Notes: %v", err)
 	}
+	expect.Equal(t, "Notes: text of an issuer that had no note", notes[of("b")].Text, "")
+	expect.Equal(t, "Notes: text kept from the note for any issuer", notes[of("c")].Text, "rack 7")
 }

@@ -20,6 +20,7 @@ import (
 	"chancery/dbstore/tables"
 	"chancery/migrations"
 	"chancery/ops/notices"
+	"chancery/test/kit/expect"
 )
 
 // behind opens the database of a URL directly, bypassing the store.
@@ -126,7 +127,7 @@ func TestNewerSchema(t *testing.T) {
 		t.Helper()
 		for range 50 { // on every connection of the pool
 			if all, err := s.Inventory().Newest(t.Context(), 0, 0, 5); err != nil || len(all) != 5 {
-				t.Fatalf("reading: %d, %v", len(all), err)
+				t.Fatalf("Newest = %d certificates, %v; want 5", len(all), err)
 			}
 		}
 	}
@@ -213,16 +214,26 @@ func TestMigrateCRLs(t *testing.T) {
 	defer s.Close()
 
 	due, err := s.CA().DueCRLs(t.Context(), time.Unix(1800000001, 0))
-	if err != nil || len(due) != 2 || due[0].Number != 5 || due[0].Covers != 9 || due[0].Begun.Unix() != 1800000000 || due[1].Number != 0 {
-		t.Errorf("due: %+v, %v", due, err)
+	if err != nil {
+		t.Fatalf("DueCRLs: %v", err)
 	}
+	if len(due) != 2 {
+		t.Fatalf("DueCRLs: got %d CRLs, want 2: %+v", len(due), due)
+	}
+	expect.Equal(t, "DueCRLs: Number", due[0].Number, 5)
+	expect.Equal(t, "DueCRLs: Covers", due[0].Covers, 9)
+	expect.Equal(t, "DueCRLs: beginning", due[0].Begun.Unix(), 1800000000)
+	expect.Equal(t, "DueCRLs: number of the second", due[1].Number, 0)
 
 	c, err := s.CA().CRL(t.Context(), ca.CRLKey{Issuer: [32]byte([]byte(strings.Repeat("\x07", 32)))}, true)
-	if err != nil || string(c.DER) != "\x01\x02" || c.NextUpdate.Unix() != 1800086400 {
-		t.Errorf("CRL: %+v, %v", c, err)
+	if err != nil {
+		t.Fatalf("the migrated CRL: %v", err)
 	}
+	expect.Equal(t, "the migrated CRL: DER", string(c.DER), "\x01\x02")
+	expect.Equal(t, "the migrated CRL: NextUpdate", c.NextUpdate.Unix(), 1800086400)
+
 	if _, revoked, err := s.CA().Revocations(t.Context(), c.Issuer, 0, time.Unix(1800000000, 0)); err != nil || len(revoked) != 1 {
-		t.Errorf("revoked: %+v, %v", revoked, err)
+		t.Errorf("Revocations = %+v, %v; want one", revoked, err)
 	}
 }
 

@@ -16,6 +16,7 @@ import (
 	"chancery/dbstore/serviceaccounts"
 	"chancery/dbstore/tables"
 	"chancery/ops/recovery"
+	"chancery/test/kit/expect"
 	"chancery/test/kit/readydb"
 )
 
@@ -78,9 +79,8 @@ func TestFailedCommitForgetsWhatItMayHaveChanged(t *testing.T) {
 		return err
 	}
 
-	if err := commitWith(t, rows, dbstore.Write(endEarly).Forgets(func(change) { rows.Forget("id") })); err == nil {
-		t.Fatal("Update = nil, want the failure of its COMMIT")
-	}
+	err := commitWith(t, rows, dbstore.Write(endEarly).Forgets(func(change) { rows.Forget("id") }))
+	expect.Error(t, "Update", err, "COMMIT: ")
 	if isCached(rows) {
 		t.Error("a row is still cached after a failed commit that may have changed it")
 	}

@@ -8,6 +8,7 @@ import (
 	"chancery/audit"
 	"chancery/ca"
 	"chancery/ca/responder"
+	"chancery/test/kit/expect"
 )
 
 // The rows behind OCSP responses: what is said of a serial, and which certificates need a response in advance.
@@ -48,7 +49,7 @@ func TestOCSPRows(t *testing.T) {
 		got, err := r.store.CA().SerialState(ctx, issuer, []byte{serial})
 		if err != nil || got.Issued != want.Issued || !got.Ends.Equal(want.Ends) || (got.Revoked == nil) != (want.Revoked == nil) ||
 			got.Revoked != nil && *got.Revoked != *want.Revoked {
-			t.Errorf("serial %d: %+v, %v", serial, got, err)
+			t.Errorf("SerialState(%d) = %+v, %v; want %+v", serial, got, err, want)
 		}
 	}
 	due := func(at time.Time, after uint64, over int, want ...byte) responder.Due {
@@ -77,10 +78,14 @@ func TestOCSPRows(t *testing.T) {
 		put.Answers = append(put.Answers, responder.Presigned{Serial: serial, DER: []byte{100 + serial[0]}})
 	}
 	write(nil, put)
-	if got, err := r.store.CA().PresignedOCSP(ctx, issuer, []byte{1}); err != nil || string(got.DER) != "e" || !got.ThisUpdate.Equal(now) ||
-		!got.NextUpdate.Equal(put.NextUpdate) {
-		t.Errorf("%+v, %v", got, err)
+	presigned, err := r.store.CA().PresignedOCSP(ctx, issuer, []byte{1})
+	if err != nil {
+		t.Fatalf("PresignedOCSP: %v", err)
 	}
+	expect.Equal(t, "PresignedOCSP: DER", string(presigned.DER), "e")
+	expect.Equal(t, "PresignedOCSP: ThisUpdate", presigned.ThisUpdate, now)
+	expect.Equal(t, "PresignedOCSP: NextUpdate", presigned.NextUpdate, put.NextUpdate)
+
 	for _, serial := range []byte{2, 4, 5} {
 		if _, err := r.store.CA().PresignedOCSP(ctx, issuer, []byte{serial}); !errors.Is(err, audit.ErrNotFound) {
 			t.Errorf("serial %d has an answer: %v", serial, err)
@@ -100,7 +105,7 @@ func TestOCSPRows(t *testing.T) {
 	for by, want := range map[[32]byte]byte{issuer: 1, other: 1, {}: 1} {
 		if got, err := r.store.CA().CertificateOfKey(ctx, by, [32]byte{1}, "p"); err != nil || got.Serial[0] != want ||
 			by != ([32]byte{}) && got.Issuer != by {
-			t.Errorf("by %x: %+v, %v", by[0], got, err)
+			t.Errorf("CertificateOfKey by issuer %x = %+v, %v; want serial %d", by[0], got, err, want)
 		}
 	}
 }

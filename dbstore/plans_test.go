@@ -34,7 +34,7 @@ func TestCertificatePlans(t *testing.T) {
 	check := func(what string, err error, want string) {
 		t.Helper()
 		if err != nil {
-			t.Fatalf("%s: %v", what, err)
+			t.Fatalf("querying %s: %v", what, err)
 		}
 		if unbounded.MatchString(plan) || !strings.Contains(plan, want) {
 			t.Errorf("%s must use %q and scan nothing:\n%s", what, want, plan)

@@ -31,6 +31,6 @@ func TestFirstWriteAfterRestart(t *testing.T) {
 	cluster.Stop(syscall.SIGINT)
 	cluster.Start()
 	if err := db.Update(t.Context(), write); err != nil || writes != 2 {
-		t.Errorf("%d writes, %v", writes, err)
+		t.Errorf("Update wrote %d times, %v; want 2", writes, err)
 	}
 }

@@ -10,6 +10,7 @@ import (
 	"chancery/audit"
 	"chancery/ca"
 	"chancery/dbstore/tables"
+	"chancery/test/kit/expect"
 )
 
 // A renewal window from before waves existed counts as one wave, and reports are what was written.
@@ -29,9 +30,12 @@ func TestMigrateReports(t *testing.T) {
 	}
 	defer s.Close()
 
-	if w, err := s.ACME().ACMEWindow(t.Context(), "4f", "issuing", time.Unix(2, 0)); err != nil || w.Waves != 1 || w.End.Unix() != 2 {
-		t.Errorf("%+v %v", w, err)
+	w, err := s.ACME().ACMEWindow(t.Context(), "4f", "issuing", time.Unix(2, 0))
+	if err != nil {
+		t.Fatalf("the migrated ACME window: %v", err)
 	}
+	expect.Equal(t, "the migrated ACME window: Waves", w.Waves, 1)
+	expect.Equal(t, "the migrated ACME window: its end", w.End.Unix(), 2)
 
 	body := []byte("{\"\x00\xff")
 	if err := s.Update(t.Context(), func(tx audit.Tx) error {
@@ -40,14 +44,19 @@ func TestMigrateReports(t *testing.T) {
 	}); err != nil {
 		t.Fatal(err)
 	}
-	if r, err := s.CA().Report(t.Context(), 7); err != nil || r.Issuer != "issuing" || !bytes.Equal(r.Body, body) {
-		t.Errorf("%+v %v", r, err)
+
+	r, err := s.CA().Report(t.Context(), 7)
+	if err != nil {
+		t.Fatalf("Report: %v", err)
+	}
+	expect.Equal(t, "Report: Issuer", r.Issuer, "issuing")
+	if !bytes.Equal(r.Body, body) {
+		t.Errorf("Report: Body is %x, want %x", r.Body, body)
 	}
 
-	if _, err := s.CA().Report(t.Context(), 6); !errors.Is(err, audit.ErrNotFound) {
-		t.Error(err)
-	}
+	_, err = s.CA().Report(t.Context(), 6)
+	expect.ErrorIs(t, "Report of an entry that has none", err, audit.ErrNotFound)
 	if all, err := s.CA().Reports(t.Context(), "issuing", 5); err != nil || !slices.Equal(all, []uint64{7, 5}) {
-		t.Errorf("%v %v", all, err)
+		t.Errorf("Reports = %v, %v; want [7 5]", all, err)
 	}
 }

@@ -14,6 +14,7 @@ import (
 	"chancery/audit"
 	"chancery/ca"
 	"chancery/ca/adopt"
+	"chancery/test/kit/expect"
 )
 
 // authority is a root with a CRL, as a predecessor would have it.
@@ -70,31 +71,46 @@ func TestRestoreRows(t *testing.T) {
 	from := adopt.Predecessor{Origin: "old.example/ledger/00", Manifest: [32]byte{3}, Grant: [32]byte{4}}
 	root, spki := authority(t, 7001, 7002)
 	other, _ := authority(t)
-	for what, change := range map[string]func(*adopt.RestoredIssuer){
-		"the CRL of another issuer":     func(i *adopt.RestoredIssuer) { i.CRL = other.CRL },
-		"a CRL beyond the last number":  func(i *adopt.RestoredIssuer) { i.CRLNumber = 40 },
-		"a number without a next range": func(i *adopt.RestoredIssuer) { i.CRLNumber = 1 << 62 },
-		"no parent":                     func(i *adopt.RestoredIssuer) { i.Parent = "nobody" },
-		"no certificate":                func(i *adopt.RestoredIssuer) { i.DER = []byte{0x30} },
+	for what, c := range map[string]struct {
+		change func(*adopt.RestoredIssuer)
+		reason string
+	}{
+		"the CRL of another issuer":     {func(i *adopt.RestoredIssuer) { i.CRL = other.CRL }, "issuer root: its CRL: "},
+		"a CRL beyond the last number":  {func(i *adopt.RestoredIssuer) { i.CRLNumber = 40 }, "the last one assigned is 40"},
+		"a number without a next range": {func(i *adopt.RestoredIssuer) { i.CRLNumber = 1 << 62 }, "no room for another range"},
+		"no parent":                     {func(i *adopt.RestoredIssuer) { i.Parent = "nobody" }, "is not listed before it"},
+		"no certificate":                {func(i *adopt.RestoredIssuer) { i.DER = []byte{0x30} }, "issuer root: x509: "},
 	} {
-		bad := root
-		change(&bad)
-		if _, err := adopt.RestoreIssuers(ctx, r.led, from, []adopt.RestoredIssuer{bad}); err == nil {
-			t.Errorf("restored with %s", what)
-		}
+		t.Run(what, func(t *testing.T) {
+			bad := root
+			c.change(&bad)
+			_, err := adopt.RestoreIssuers(ctx, r.led, from, []adopt.RestoredIssuer{bad})
+			expect.Error(t, "RestoreIssuers", err, c.reason)
+		})
 	}
 
 	if n, err := adopt.RestoreIssuers(ctx, r.led, from, []adopt.RestoredIssuer{root}); err != nil || n != 2 {
-		t.Fatalf("%d revocations: %v", n, err)
+		t.Fatalf("RestoreIssuers carried %d revocations over, %v; want 2", n, err)
 	}
 
 	recs, err := r.store.CA().Issuers(ctx)
-	if err != nil || len(recs) != 1 || recs[0].CRLNumber < uint64(time.Now().Add(-time.Hour).Unix())<<24 || recs[0].SPKI != spki {
-		t.Fatalf("%+v %v", recs, err)
+	if err != nil {
+		t.Fatalf("Issuers: %v", err)
 	}
+	if len(recs) != 1 {
+		t.Fatalf("Issuers: got %d issuers, want 1: %+v", len(recs), recs)
+	}
+	if recs[0].CRLNumber < uint64(time.Now().Add(-time.Hour).Unix())<<24 {
+		t.Errorf("Issuers: CRLNumber is %v, want at least %v", recs[0].CRLNumber, uint64(time.Now().Add(-time.Hour).Unix())<<24)
+	}
+	expect.Equal(t, "Issuers: SPKI", recs[0].SPKI, spki)
 
 	_, revoked, err := r.store.CA().Revocations(ctx, spki, 0, time.Now())
-	if err != nil || len(revoked) != 2 || revoked[0].Reason != ca.Superseded {
-		t.Fatalf("%+v %v", revoked, err)
+	if err != nil {
+		t.Fatalf("Revocations: %v", err)
 	}
+	if len(revoked) != 2 {
+		t.Fatalf("Revocations: got %d revocations, want 2: %+v", len(revoked), revoked)
+	}
+	expect.Equal(t, "Revocations: Reason", revoked[0].Reason, ca.Superseded)
 }

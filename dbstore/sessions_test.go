@@ -10,6 +10,7 @@ import (
 
 	"chancery/admin/sessions"
 	"chancery/audit"
+	"chancery/test/kit/expect"
 )
 
 // Sessions are found by their ID, rotate once, end permanently, and are never too many; a challenge is spent once, however
@@ -34,14 +35,21 @@ func TestSessions(t *testing.T) {
 	write(audit.ErrExists, sessions.Put{ID: a, Session: one})
 
 	got, err := s.Session(ctx, a)
-	if err != nil || got.Subject != "ada" || got.Kind != sessions.Officer || got.Entry != one.Entry || got.Op != one.Op ||
-		got.Form != "form" || !got.Created.Equal(now) || !got.Seen.Equal(now) || !got.Authenticated.Equal(now) ||
-		string(got.Credential) != "\x01\x02" {
-		t.Fatalf("%+v %v", got, err)
+	if err != nil {
+		t.Fatalf("the stored session: %v", err)
 	}
-	if _, err := s.Session(ctx, b); !errors.Is(err, audit.ErrNotFound) {
-		t.Errorf("none: %v", err)
-	}
+	expect.Equal(t, "the stored session: Subject", got.Subject, "ada")
+	expect.Equal(t, "the stored session: Kind", got.Kind, sessions.Officer)
+	expect.Equal(t, "the stored session: Entry", got.Entry, one.Entry)
+	expect.Equal(t, "the stored session: Op", got.Op, one.Op)
+	expect.Equal(t, "the stored session: Form", got.Form, "form")
+	expect.Equal(t, "the stored session: Created", got.Created, now)
+	expect.Equal(t, "the stored session: Seen", got.Seen, now)
+	expect.Equal(t, "the stored session: Authenticated", got.Authenticated, now)
+	expect.Equal(t, "the stored session: Credential", string(got.Credential), "\x01\x02")
+
+	_, err = s.Session(ctx, b)
+	expect.ErrorIs(t, "a session that never was", err, audit.ErrNotFound)
 
 	write(nil, sessions.Touch{ID: a, At: now.Add(time.Minute)}, sessions.Touch{ID: a, At: now.Add(-time.Minute)},
 		sessions.Touch{ID: b, At: now})
@@ -51,9 +59,14 @@ func TestSessions(t *testing.T) {
 	if _, err := s.Session(ctx, a); !errors.Is(err, audit.ErrNotFound) {
 		t.Errorf("the old ID is alive: %v", err)
 	}
-	if got, err := s.Session(ctx, b); err != nil || got.Form != "other" || !got.Authenticated.Equal(later) || !got.Created.Equal(now) {
-		t.Errorf("%+v %v", got, err)
+
+	rotated, err := s.Session(ctx, b)
+	if err != nil {
+		t.Fatalf("the rotated session: %v", err)
 	}
+	expect.Equal(t, "the rotated session: Form", rotated.Form, "other")
+	expect.Equal(t, "the rotated session: Authenticated", rotated.Authenticated, later)
+	expect.Equal(t, "the rotated session: Created", rotated.Created, now)
 
 	// A sign-in ends the session that the browser had.
 	write(nil, sessions.Put{ID: c, Replaces: b, Session: one})
@@ -62,9 +75,8 @@ func TestSessions(t *testing.T) {
 	}
 
 	write(nil, sessions.Close{ID: c}, sessions.Close{ID: c})
-	if _, err := s.Session(ctx, c); !errors.Is(err, audit.ErrNotFound) {
-		t.Errorf("closed: %v", err)
-	}
+	_, err = s.Session(ctx, c)
+	expect.ErrorIs(t, "a closed session", err, audit.ErrNotFound)
 
 	// Not too many: the longest idle session goes first, as do expired ones.
 	for i := range sessions.Max + 10 {
@@ -83,7 +95,7 @@ func TestSessions(t *testing.T) {
 	}
 
 	if n := count(); n != sessions.Max {
-		t.Errorf("%d sessions", n)
+		t.Errorf("got %d sessions, want %d", n, sessions.Max)
 	}
 	if _, err := s.Session(ctx, sessions.ID{9, 0, 1}); !errors.Is(err, audit.ErrNotFound) {
 		t.Error("who was away longest stays")
@@ -103,7 +115,7 @@ func TestSessions(t *testing.T) {
 			case err == nil:
 				won.Add(1)
 			case !errors.Is(err, audit.ErrExists):
-				t.Error(err)
+				t.Errorf("spending a challenge = %v, want nil or ErrExists", err)
 			}
 		})
 	}
@@ -182,11 +194,16 @@ func TestViews(t *testing.T) {
 	}
 
 	got, err := s.Views(ctx, sessions.Officer, "ada")
-	if err != nil || len(got) != sessions.MaxViews-1 || got[0] != (sessions.View{Name: "view 00", Query: "state:overdue"}) ||
-		got[1].Name != "view 02" {
-		t.Errorf("%v %v", got, err)
+	if err != nil {
+		t.Fatalf("Views: %v", err)
 	}
+	if len(got) != sessions.MaxViews-1 {
+		t.Fatalf("Views: got %d views, want %d: %+v", len(got), sessions.MaxViews-1, got)
+	}
+	expect.Equal(t, "Views: the first", got[0], sessions.View{Name: "view 00", Query: "state:overdue"})
+	expect.Equal(t, "Views: name of the second", got[1].Name, "view 02")
+
 	if got, err := s.Views(ctx, sessions.OIDC, "ada"); err != nil || len(got) != 0 {
-		t.Errorf("somebody else's: %v %v", got, err)
+		t.Errorf("the views of somebody else = %v, %v; want none", got, err)
 	}
 }

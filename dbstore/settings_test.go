@@ -16,6 +16,7 @@ import (
 	"chancery/dbstore/tables"
 	"chancery/internal/dburl"
 	"chancery/test/kit/await"
+	"chancery/test/kit/expect"
 	"chancery/test/kit/tier"
 )
 
@@ -36,9 +37,7 @@ func TestSQLiteTakesNoParameters(t *testing.T) {
 			"Check":        func() (*tables.Store, error) { return nil, dburl.Check("sqlite:" + dir + "/" + name) },
 		} {
 			s, err := open()
-			if err == nil || !strings.Contains(err.Error(), says) {
-				t.Errorf("%s %s: %v", what, name, err)
-			}
+			expect.Error(t, what+" of "+name, err, says)
 			if s != nil {
 				s.Close()
 			}
@@ -46,13 +45,11 @@ func TestSQLiteTakesNoParameters(t *testing.T) {
 	}
 
 	for _, name := range []string{"", ":memory:", "file:a.db", "file::memory:"} {
-		if err := dburl.Check("sqlite:" + name); err == nil {
-			t.Errorf("%q is taken for a file", name)
-		}
+		expect.Error(t, "Check of sqlite:"+name, dburl.Check("sqlite:"+name), "is not the path of a file")
 	}
 
 	if left, err := os.ReadDir(dir); err != nil || len(left) > 0 {
-		t.Errorf("left behind: %v, %v", left, err)
+		t.Errorf("the folder holds %v, %v; want nothing", left, err)
 	}
 }
 

@@ -13,6 +13,7 @@ import (
 	"chancery/ca/certsearch"
 	"chancery/ca/endpoint"
 	"chancery/dbstore/tables"
+	"chancery/test/kit/expect"
 )
 
 // checkSorted expects the same results in another order, page by page, and their count.
@@ -87,10 +88,15 @@ func checkNotes(t *testing.T, s *tables.Store, model []*ca.Certificate) {
 
 	apply(catalog.PutNote{Note: catalog.Note{Owner: "Web", Text: "rack 7", Author: ada}})
 	apply(catalog.PutNote{Note: catalog.Note{Owner: "Pay", Author: ada}, KeepText: true})
-	if notes, err := inv.Notes(ctx, [][16]byte{{}, {1}, {2}}); err != nil || len(notes) != 1 ||
-		notes[catalog.NoteKey{}].Owner+notes[catalog.NoteKey{}].Text != "Payrack 7" {
-		t.Errorf("%v, %v", notes, err)
+	notes, err := inv.Notes(ctx, [][16]byte{{}, {1}, {2}})
+	if err != nil {
+		t.Fatalf("Notes: %v", err)
 	}
+	if len(notes) != 1 {
+		t.Fatalf("Notes: got %d notes, want 1: %+v", len(notes), notes)
+	}
+	expect.Equal(t, "Notes: owner and text", notes[catalog.NoteKey{}].Owner+notes[catalog.NoteKey{}].Text, "Payrack 7")
+
 	checkSorted(t, s, ca.Query{Terms: []certsearch.Term{{Key: certsearch.ByOwner, Text: "web"}}}, catalog.EndsFirst, nil)
 
 	hash, _ := hex.DecodeString(keyOf(good))
@@ -105,15 +111,25 @@ func checkNotes(t *testing.T, s *tables.Store, model []*ca.Certificate) {
 	apply(endpoint.Put{NewList: true, Results: []endpoint.Result{{Endpoint: removed}}})
 	apply(endpoint.Put{NewList: true, Results: []endpoint.Result{{Endpoint: listed}}})
 	apply(endpoint.Put{Results: []endpoint.Result{{Endpoint: listed, DER: []byte{1}}, {Endpoint: removed}}})
-	if all, err := inv.Endpoints(ctx); err != nil || len(all) != 1 || all[0].Endpoint != listed || len(all[0].DER) != 1 {
-		t.Errorf("%v, %v", all, err)
+	all, err := inv.Endpoints(ctx)
+	if err != nil {
+		t.Fatalf("Endpoints: %v", err)
+	}
+	if len(all) != 1 {
+		t.Fatalf("Endpoints: got %d endpoints, want 1: %+v", len(all), all)
+	}
+	expect.Equal(t, "Endpoints: Endpoint", all[0].Endpoint, listed)
+	if len(all[0].DER) != 1 {
+		t.Errorf("Endpoints: got %d bytes of DER, want 1: %+v", len(all[0].DER), all[0].DER)
 	}
 
 	// The console's other queries are valid in both dialects; ./test checks their results.
-	_, refusals := s.ACME().ACMERefusals(ctx, "", "a_%", 1)
-	_, proposals := s.People().ProposalsExpiring(ctx, time.Time{}, benchNow, 0, 1)
-	if _, grant := s.People().ProposalOfGrant(ctx, [32]byte{}); errors.Join(refusals, proposals) != nil ||
-		!errors.Is(grant, audit.ErrNotFound) {
-		t.Error(refusals, proposals, grant)
+	if _, err := s.ACME().ACMERefusals(ctx, "", "a_%", 1); err != nil {
+		t.Errorf("ACMERefusals: %v", err)
 	}
+	if _, err := s.People().ProposalsExpiring(ctx, time.Time{}, benchNow, 0, 1); err != nil {
+		t.Errorf("ProposalsExpiring: %v", err)
+	}
+	_, err = s.People().ProposalOfGrant(ctx, [32]byte{})
+	expect.ErrorIs(t, "ProposalOfGrant of an unknown grant", err, audit.ErrNotFound)
 }

@@ -150,7 +150,7 @@ func BenchmarkAlgorithms(b *testing.B) {
 					r, err = service.Report(b.Context(), admin.Principal{Kind: admin.ByAdminToken})
 				}
 				if err != nil || r.Certificates != n {
-					b.Fatal(r, err)
+					b.Fatalf("Report = %+v, %v; want %d certificates", r, err, n)
 				}
 			}
 

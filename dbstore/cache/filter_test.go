@@ -61,6 +61,6 @@ func TestFilterLoadsOnce(t *testing.T) {
 		}
 	}
 	if loads != 1 {
-		t.Errorf("%d loads", loads)
+		t.Errorf("got %d loads, want 1", loads)
 	}
 }
