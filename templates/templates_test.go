@@ -33,7 +33,7 @@ func TestEveryPageRendersAndEscapes(t *testing.T) {
 	for name, p := range pages() {
 		var b bytes.Buffer
 		if err := p.Render(&b); err != nil {
-			t.Errorf("%s: %v", name, err)
+			t.Errorf("rendering %s: %v", name, err)
 		}
 
 		got := b.String()
@@ -52,7 +52,7 @@ func TestNothingInline(t *testing.T) {
 	banned := regexp.MustCompile(`(?i)<script|<style|\sstyle=|\son[a-z]+=|\shx-|javascript:|<iframe|<object|<base|https?://`)
 	files, err := fs.Glob(os.DirFS("."), "*.html")
 	if err != nil || len(files) == 0 {
-		t.Fatal(files, err)
+		t.Fatalf("got the templates %q, %v; want some", files, err)
 	}
 
 	for _, f := range files {
@@ -61,7 +61,7 @@ func TestNothingInline(t *testing.T) {
 			t.Fatal(err)
 		}
 		if m := banned.Find(b); m != nil {
-			t.Errorf("%s holds %q", f, m)
+			t.Errorf("the template %s has %q, which is banned", f, m)
 		}
 	}
 

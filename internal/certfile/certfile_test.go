@@ -19,6 +19,7 @@ import (
 
 	"chancery/internal/certfile"
 	"chancery/internal/textfile"
+	"chancery/test/kit/expect"
 )
 
 // made returns a self-signed certificate.
@@ -67,13 +68,13 @@ func TestCertificates(t *testing.T) {
 	} {
 		got, err := certfile.Certificates([]byte(in))
 		if err != nil || len(got) != 2 || !bytes.Equal(got[0], one) || !bytes.Equal(got[1], two) {
-			t.Errorf("%s: %d certificates, %v", what, len(got), err)
+			t.Errorf("%s: got %d certificates, %v; want both, in order", what, len(got), err)
 		}
 	}
 
 	for what, in := range map[string]string{"DER": string(one), "base64": base64.StdEncoding.EncodeToString(one) + "\r\n"} {
 		if got, err := certfile.Certificates([]byte(in)); err != nil || len(got) != 1 || !bytes.Equal(got[0], one) {
-			t.Errorf("%s: %d certificates, %v", what, len(got), err)
+			t.Errorf("%s: got %d certificates, %v; want the first alone", what, len(got), err)
 		}
 	}
 
@@ -85,7 +86,7 @@ func TestCertificates(t *testing.T) {
 		"no base64":   {"-----BEGIN CERTIFICATE-----\n!!\n-----END CERTIFICATE-----", "base64"},
 	} {
 		if got, err := certfile.Certificates([]byte(c.in)); err == nil || !strings.Contains(err.Error(), c.says) {
-			t.Errorf("%s: %d certificates, %v", what, len(got), err)
+			t.Errorf("%s: got %d certificates, %v; want an error that says %q", what, len(got), err, c.says)
 		}
 	}
 }
@@ -106,22 +107,34 @@ func TestParse(t *testing.T) {
 	before := bytes.Clone(der)
 	c, err := certfile.Parse(der)
 	if err != nil || !bytes.Equal(der, before) {
-		t.Fatalf("%v, changed: %v", err, !bytes.Equal(der, before))
-	}
-	if c.SerialNumber.Int64() != 0x1234 || c.Subject.CommonName != "h1_old" || !bytes.Equal(c.Raw, der) || !bytes.Contains(der,
-		c.RawTBSCertificate) || !bytes.Contains(c.RawSubject, []byte("\x13\x06h1_old")) || !bytes.Equal(c.RawSubject, c.RawIssuer) {
-		t.Errorf("%+v", c)
+		t.Fatalf("Parse = %v, and it changed its input: %v; want neither", err, !bytes.Equal(der, before))
 	}
 
-	if _, err := certfile.Parse([]byte("x")); err == nil {
-		t.Error("x is a certificate")
+	expect.Equal(t, "Parse: serial number", c.SerialNumber.Int64(), 0x1234)
+	expect.Equal(t, "Parse: Subject.CommonName", c.Subject.CommonName, "h1_old")
+	if !bytes.Equal(c.Raw, der) {
+		t.Error("Parse: Raw is not the input")
 	}
+	if !bytes.Contains(der, c.RawTBSCertificate) {
+		t.Error("Parse: RawTBSCertificate is not a part of the input")
+	}
+	if !bytes.Contains(c.RawSubject, []byte("\x13\x06h1_old")) {
+		t.Errorf("Parse: RawSubject is %q, want the name as it was written", c.RawSubject)
+	}
+	if !bytes.Equal(c.RawSubject, c.RawIssuer) {
+		t.Errorf("Parse: RawSubject is %x, want %x", c.RawSubject, c.RawIssuer)
+	}
+
+	_, err = certfile.Parse([]byte("x"))
+	expect.Error(t, "Parse of x", err, "x509: ")
 
 	negative := bytes.Replace(der, []byte{2, 2, 0x12, 0x34}, []byte{2, 2, 0xff, 0x34}, 1)
-	if _, err := certfile.Parse(negative); err != nil || !certfile.HasNegativeSerial(negative) || certfile.HasNegativeSerial(der) ||
-		certfile.Identify(negative) != "serial -cc" {
-		t.Errorf("%v, %s", err, certfile.Identify(negative))
+	if _, err := certfile.Parse(negative); err != nil {
+		t.Errorf("Parse with a negative serial: %v", err)
 	}
+	expect.Equal(t, "HasNegativeSerial(negative)", certfile.HasNegativeSerial(negative), true)
+	expect.Equal(t, "HasNegativeSerial(positive)", certfile.HasNegativeSerial(der), false)
+	expect.Equal(t, "Identify", certfile.Identify(negative), "serial -cc")
 }
 
 func TestText(t *testing.T) {
@@ -129,7 +142,7 @@ func TestText(t *testing.T) {
 	for _, in := range []string{want, "\ufeff" + want, wide(want), wide(want)[2:]} {
 		if got, err := io.ReadAll(textfile.Reader(iotest(in))); err != nil || string(got) != want && in != wide(want)[2:] ||
 			!strings.HasSuffix(string(got), "\r\n") {
-			t.Errorf("%q: %q, %v", in, got, err)
+			t.Errorf("reading %q = %q, %v; want %q", in, got, err, want)
 		}
 	}
 }

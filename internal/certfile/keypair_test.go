@@ -33,7 +33,7 @@ func TestLoadKeyPair(t *testing.T) {
 		}
 		if pair, err := certfile.LoadKeyPair(path, path); err != nil || len(pair.Certificate) != 2 ||
 			!bytes.Equal(pair.Certificate[0], der) {
-			t.Errorf("%s: %d certificates, %v", what, len(pair.Certificate), err)
+			t.Errorf("%s: got %d certificates, %v; want two, the key's own first", what, len(pair.Certificate), err)
 		}
 	}
 }

@@ -15,6 +15,7 @@ import (
 	cbasn1 "golang.org/x/crypto/cryptobyte/asn1"
 
 	"chancery/internal/certfile"
+	"chancery/test/kit/expect"
 )
 
 // asked makes a request by hand, with what Go would not write.
@@ -111,9 +112,19 @@ func TestRequestsOfOtherPrograms(t *testing.T) {
 			if err := r.CheckSignature(); err != nil {
 				t.Error(err)
 			}
-			if len(r.Subject.OrganizationalUnit) != 1 || r.Subject.OrganizationalUnit[0] != c.want || len(r.DNSNames) != c.names ||
-				!bytes.Equal(r.Raw, der) || !bytes.Contains(r.RawSubject, []byte(c.text)) {
-				t.Errorf("%q %q", r.Subject.OrganizationalUnit, r.DNSNames)
+
+			if len(r.Subject.OrganizationalUnit) != 1 {
+				t.Fatalf("ParseRequest: got %d units, want 1: %+v", len(r.Subject.OrganizationalUnit), r.Subject.OrganizationalUnit)
+			}
+			expect.Equal(t, "ParseRequest: unit", r.Subject.OrganizationalUnit[0], c.want)
+			if len(r.DNSNames) != c.names {
+				t.Errorf("ParseRequest: got %d DNS names, want %d: %+v", len(r.DNSNames), c.names, r.DNSNames)
+			}
+			if !bytes.Equal(r.Raw, der) {
+				t.Error("ParseRequest: Raw is not the input")
+			}
+			if !bytes.Contains(r.RawSubject, []byte(c.text)) {
+				t.Errorf("ParseRequest: RawSubject is %q, want it to contain %q", r.RawSubject, []byte(c.text))
 			}
 		})
 	}

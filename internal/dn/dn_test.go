@@ -39,7 +39,7 @@ func TestSpellings(t *testing.T) {
 	for text, want := range spellings {
 		n, err := dn.Parse(text)
 		if err != nil {
-			t.Errorf("%s: %v", text, err)
+			t.Errorf("Parse(%s): %v", text, err)
 		} else if n.Slashed() != want {
 			t.Errorf("%s became %s, want %s", text, n.Slashed(), want)
 		}
@@ -71,7 +71,7 @@ func TestStringTypes(t *testing.T) {
 			t.Fatal(err)
 		}
 		if !bytes.HasSuffix(der, append([]byte{tag, byte(len(a.Value))}, a.Value...)) {
-			t.Errorf("%s: %x", a, der)
+			t.Errorf("the DER of %s is %x, want its value with the tag %d", a, der, tag)
 		}
 	}
 }
@@ -83,7 +83,7 @@ func TestDocumentsKeepTheirBytes(t *testing.T) {
 			t.Fatal(err)
 		}
 		if again, _ := json.Marshal(n); string(again) != text {
-			t.Errorf("%s became %s", text, again)
+			t.Errorf("%s became %s, want it unchanged", text, again)
 		}
 	}
 }
@@ -97,7 +97,7 @@ func TestRepeatedFlag(t *testing.T) {
 			}
 		}
 		if f.String() != want {
-			t.Errorf("%s became %s", parts, f)
+			t.Errorf("%s became %s, want %s", parts, f, want)
 		}
 	}
 }
@@ -119,7 +119,7 @@ func FuzzParse(f *testing.F) {
 			return
 		}
 		if again, _ := dn.Parse(n.Slashed()); len(text) < 1000 && !slices.Equal(again, n) {
-			t.Errorf("%q: %q became %q", text, n.Slashed(), again.Slashed())
+			t.Errorf("%q: %q is read again as %q, want it unchanged", text, n.Slashed(), again.Slashed())
 		}
 		if again, _ := dn.FromDER(der); len(again) != len(n) {
 			t.Errorf("%q: its DER reads as %s", text, again)

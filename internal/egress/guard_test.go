@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"chancery/internal/egress"
+	"chancery/test/kit/expect"
 )
 
 // watched is a guard that opens connections to one test server alone, whatever it is
@@ -58,18 +59,17 @@ func TestGuard(t *testing.T) {
 		if err == nil {
 			resp.Body.Close()
 			if resp.StatusCode != http.StatusFound {
-				t.Errorf("%s: status %d", name, resp.StatusCode)
+				t.Errorf("%s: status %d, want 302", name, resp.StatusCode)
 			}
 		}
 
 		if want := map[bool]int{true: 1}[c.want == nil]; len(*dialled) != want {
-			t.Errorf("%s: connections to %v", name, *dialled)
+			t.Errorf("%s: connections to %v, want %d", name, *dialled, want)
 		}
 	}
 
-	if _, err := new(egress.Guard).DialContext(t.Context(), "tcp", net.JoinHostPort("127.0.0.1", "http")); err == nil {
-		t.Error("a port that is no number is dialled")
-	}
+	_, err = new(egress.Guard).DialContext(t.Context(), "tcp", net.JoinHostPort("127.0.0.1", "http"))
+	expect.Error(t, "dialling a port by its name", err, `port "http" is not a number`)
 }
 
 // One forbidden address refuses the whole host.
@@ -84,9 +84,8 @@ func TestGuardMixedAddresses(t *testing.T) {
 		},
 	}
 
-	if _, err := g.DialContext(t.Context(), "tcp", "mixed.lab:80"); !errors.Is(err, egress.ErrForbidden) {
-		t.Errorf("%v", err)
-	}
+	_, err := g.DialContext(t.Context(), "tcp", "mixed.lab:80")
+	expect.ErrorIs(t, "dialling a name of which one address is forbidden", err, egress.ErrForbidden)
 }
 
 // WEB-20: whatever way someone writes it, an address of this host, of its network's own services or of the metadata of a
@@ -125,11 +124,11 @@ func TestMetadataServices(t *testing.T) {
 		"100.100.100.200", "168.63.129.16", "192.0.0.192",
 	} {
 		if got := p.Forbidden(netip.AddrPortFrom(netip.MustParseAddr(a), 80)); got != "metadata services" {
-			t.Errorf("%s: %q", a, got)
+			t.Errorf("Forbidden(%s) = %q, want metadata services", a, got)
 		}
 	}
 
 	if got := p.Forbidden(netip.MustParseAddrPort("[fd00:ec2::1]:80")); got != "" {
-		t.Errorf("a private network: %q", got)
+		t.Errorf("Forbidden of a private network = %q, want it allowed", got)
 	}
 }

@@ -3,6 +3,7 @@ package egress_test
 import (
 	"context"
 	"errors"
+	"fmt"
 	"io"
 	"net"
 	"net/http"
@@ -14,6 +15,7 @@ import (
 	"time"
 
 	"chancery/internal/egress"
+	"chancery/test/kit/expect"
 )
 
 // The address rules hold behind a proxy, and the proxy's own address is open to nothing else.
@@ -74,9 +76,8 @@ func TestAttack_WEB_20_BehindProxy(t *testing.T) {
 		"http://guarded.example":  "it needs a user name and password",
 	} {
 		err := get(address)
-		if (err == nil) != (want == "") || err != nil && (!strings.Contains(err.Error(), want) || strings.Contains(err.Error(), "secret")) {
-			t.Errorf("%s: %v", address, err)
-		}
+		expect.Outcome(t, "GET "+address, err, want)
+		expect.Lacks(t, "the error of GET "+address, fmt.Sprint(err), "secret")
 		if host := <-asked; !strings.Contains(address+":443", host) {
 			t.Errorf("%s: the proxy was asked for %s", address, host)
 		}
@@ -100,7 +101,8 @@ func TestEnvironment(t *testing.T) {
 		t.Setenv("HTTPS_PROXY", value)
 		proxy, err := egress.Environment()(&url.URL{Scheme: "https", Host: "outside.example"})
 		if (err != nil) != (want == "") || err == nil && proxy.Host != want {
-			t.Errorf("%q: %v, %v", value, proxy, err)
+			t.Errorf("with HTTPS_PROXY=%q the proxy is %v, %v; want the host %q, or an error if that is empty",
+				value, proxy, err, want)
 		}
 
 		if want == "" { // refused before anything is resolved
@@ -109,7 +111,7 @@ func TestEnvironment(t *testing.T) {
 				resp.Body.Close()
 			}
 			if _, ok := errors.AsType[*egress.ProxyError](err); !ok {
-				t.Errorf("%q, for a request: %v", value, err)
+				t.Errorf("a request with HTTPS_PROXY=%q = %v, want a ProxyError", value, err)
 			}
 		}
 

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"chancery/internal/interrupt"
+	"chancery/test/kit/expect"
 )
 
 func TestReaderPassesDataOn(t *testing.T) {
@@ -18,7 +19,7 @@ func TestReaderPassesDataOn(t *testing.T) {
 		const text = "what the writer sent"
 		got, err := io.ReadAll(iotest.OneByteReader(interrupt.Reader(t.Context(), strings.NewReader(text))))
 		if err != nil || string(got) != text {
-			t.Errorf("%q, %v", got, err)
+			t.Errorf("ReadAll = %q, %v; want %q", got, err, text)
 		}
 	})
 }
@@ -47,9 +48,8 @@ func TestBlockedCallsEnd(t *testing.T) {
 			"write": func(ctx context.Context) (int, error) { return interrupt.Writer(ctx, full).Write(make([]byte, 1)) },
 		} {
 			ctx, cancel := context.WithTimeout(t.Context(), time.Second)
-			if _, err := call(ctx); !errors.Is(err, context.DeadlineExceeded) {
-				t.Errorf("%s: %v", name, err)
-			}
+			_, err := call(ctx)
+			expect.ErrorIs(t, "a blocked "+name, err, context.DeadlineExceeded)
 			cancel()
 		}
 	})

@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"chancery/internal/jsondoc"
+	"chancery/test/kit/expect"
 )
 
 type document struct {
@@ -44,10 +45,11 @@ func TestMistakesNameTheCure(t *testing.T) {
 	}
 
 	var d document
-	if err := jsondoc.Decode([]byte(`{"approval": true, "groups": {"a": {"names": ["x"]}}}`), &d); err != nil || !d.Approval ||
-		d.Groups["a"].Names[0] != "x" {
-		t.Errorf("%+v %v", d, err)
+	if err := jsondoc.Decode([]byte(`{"approval": true, "groups": {"a": {"names": ["x"]}}}`), &d); err != nil {
+		t.Fatalf("Decode of a good document: %v", err)
 	}
+	expect.Equal(t, "Decode of a good document: Approval", d.Approval, true)
+	expect.Equal(t, "Decode of a good document: first name of group a", d.Groups["a"].Names[0], "x")
 }
 
 func FuzzDecode(f *testing.F) {
@@ -56,7 +58,7 @@ func FuzzDecode(f *testing.F) {
 	f.Fuzz(func(t *testing.T, b []byte) {
 		var d document
 		if err := jsondoc.Decode(b, &d); err != nil && (err.Error() == "" || len(err.Error()) > 2000) {
-			t.Errorf("%q: %v", b, err)
+			t.Errorf("Decode(%q) = %q, want an error of 1 to 2000 bytes", b, err)
 		}
 	})
 }

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"chancery/internal/pgptrailer"
+	"chancery/test/kit/expect"
 )
 
 func message(t testing.TB, data string, tr pgptrailer.Trailer) []byte {
@@ -30,7 +31,7 @@ func TestDigest(t *testing.T) {
 			whole.Write(tr.Bytes())
 			digest, of, err := pgptrailer.Digest(message(t, data, tr))
 			if err != nil || of != h || !bytes.Equal(digest, whole.Sum(nil)) {
-				t.Errorf("%v, type %d: %x %v %v", h, kind, digest, of, err)
+				t.Errorf("Digest with %v and the type %d = %x, %v, %v; want %x", h, kind, digest, of, err, whole.Sum(nil))
 			}
 		}
 	}
@@ -40,28 +41,33 @@ func TestDigest(t *testing.T) {
 func TestAttack_SIG_13_MessageOfAnotherKind(t *testing.T) {
 	good := message(t, "data", pgptrailer.Trailer{Algorithm: pgptrailer.ECDSA, Hash: crypto.SHA256})
 	const state = 108
-	for name, change := range map[string]func(b []byte) []byte{
-		"empty":            func(b []byte) []byte { return nil },
-		"state alone":      func(b []byte) []byte { return b[:state] },
-		"trailer alone":    func(b []byte) []byte { return b[state:] },
-		"one octet more":   func(b []byte) []byte { return append(b, 0) },
-		"one octet less":   func(b []byte) []byte { return b[:len(b)-1] },
-		"SHA-1":            func(b []byte) []byte { b[state+3] = 2; return b },
-		"another hash":     func(b []byte) []byte { b[state+3] = 10; return b },
-		"standalone":       func(b []byte) []byte { b[state+1] = 2; return b },
-		"binds a subkey":   func(b []byte) []byte { b[state+1] = 0x18; return b },
-		"version 3":        func(b []byte) []byte { b[state] = 3; return b },
-		"other subpacket":  func(b []byte) []byte { b[state+7] = 3; return b },
-		"wrong length":     func(b []byte) []byte { b[len(b)-1]++; return b },
-		"data in the gap":  func(b []byte) []byte { b[state-9] = 1; return b },
-		"2^63 octets":      func(b []byte) []byte { b[state-8] = 0x80; return b },
-		"magic":            func(b []byte) []byte { b[3] = 2; return b },
-		"a certificate":    func(b []byte) []byte { return []byte{0x30, 0x82, 1, 0, 0xa0, 3, 2, 1, 2} },
-		"flags for a file": func(b []byte) []byte { return slices.Insert(b, len(b)-6, 2, 27, 2) },
+	const noState, tooShort, saysMore = "hash state: not SHA-256", "bytes; at least", "only the time, the key's fingerprint"
+	for name, c := range map[string]struct {
+		change func(b []byte) []byte
+		reason string
+	}{
+		"empty":            {func(b []byte) []byte { return nil }, noState},
+		"state alone":      {func(b []byte) []byte { return b[:state] }, tooShort},
+		"trailer alone":    {func(b []byte) []byte { return b[state:] }, noState},
+		"one byte more":    {func(b []byte) []byte { return append(b, 0) }, saysMore},
+		"one byte less":    {func(b []byte) []byte { return b[:len(b)-1] }, tooShort},
+		"SHA-1":            {func(b []byte) []byte { b[state+3] = 2; return b }, "hash function 2 is not allowed"},
+		"another hash":     {func(b []byte) []byte { b[state+3] = 10; return b }, "but the hash state is SHA-256"},
+		"standalone":       {func(b []byte) []byte { b[state+1] = 2; return b }, "type 0x02 is not allowed"},
+		"binds a subkey":   {func(b []byte) []byte { b[state+1] = 0x18; return b }, "type 0x18 is not allowed"},
+		"version 3":        {func(b []byte) []byte { b[state] = 3; return b }, saysMore},
+		"other subpacket":  {func(b []byte) []byte { b[state+7] = 3; return b }, saysMore},
+		"wrong length":     {func(b []byte) []byte { b[len(b)-1]++; return b }, saysMore},
+		"data in the gap":  {func(b []byte) []byte { b[state-9] = 1; return b }, "extra bytes after the data"},
+		"2^63 bytes":       {func(b []byte) []byte { b[state-8] = 0x80; return b }, "bytes were hashed"},
+		"magic":            {func(b []byte) []byte { b[3] = 2; return b }, noState},
+		"a certificate":    {func(b []byte) []byte { return []byte{0x30, 0x82, 1, 0, 0xa0, 3, 2, 1, 2} }, noState},
+		"flags for a file": {func(b []byte) []byte { return slices.Insert(b, len(b)-6, 2, 27, 2) }, saysMore},
 	} {
-		if _, _, err := pgptrailer.Digest(change(bytes.Clone(good))); err == nil {
-			t.Errorf("%s: is signed", name)
-		}
+		t.Run(name, func(t *testing.T) {
+			_, _, err := pgptrailer.Digest(c.change(bytes.Clone(good)))
+			expect.Error(t, "Digest", err, c.reason)
+		})
 	}
 }
 

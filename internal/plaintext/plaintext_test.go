@@ -6,6 +6,7 @@ import (
 	"unicode/utf8"
 
 	"chancery/internal/plaintext"
+	"chancery/test/kit/expect"
 )
 
 func TestVisible(t *testing.T) {
@@ -42,8 +43,12 @@ func FuzzQuote(f *testing.F) {
 	f.Add("Grö\x00\u202e\"")
 	f.Fuzz(func(t *testing.T, s string) {
 		back, err := strconv.Unquote(plaintext.Quote(s))
-		if err != nil || back != s || !utf8.ValidString(plaintext.Visible(s)) {
-			t.Errorf("%+q: %+q %v", s, back, err)
+		if err != nil {
+			t.Fatalf("Quote and Unquote: %v", err)
+		}
+		expect.Equal(t, "Quote and Unquote: the text that came back", back, s)
+		if !utf8.ValidString(plaintext.Visible(s)) {
+			t.Errorf("Quote and Unquote: Visible(%+q) is not UTF-8", s)
 		}
 	})
 }

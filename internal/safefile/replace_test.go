@@ -4,6 +4,8 @@ import (
 	"os"
 	"path/filepath"
 	"testing"
+
+	"chancery/test/kit/expect"
 )
 
 // A file is put in place as a whole, with its mode, and through no link.
@@ -28,22 +30,20 @@ func TestWriteFile(t *testing.T) {
 
 		st := must(os.Lstat(path))
 		if b := must(os.ReadFile(path)); string(b) != "secret" || st.Mode() != 0o600 {
-			t.Errorf("%s: %q with mode %s", what, b, st.Mode())
+			t.Errorf("%s: the file holds %q with mode %s, want secret with 0600", what, b, st.Mode())
 		}
 		if b := must(os.ReadFile(victim)); string(b) != "precious" {
 			t.Errorf("%s: wrote through it", what)
 		}
 		if left := must(os.ReadDir(dir)); len(left) > 2 {
-			t.Errorf("%s: %v", what, left)
+			t.Errorf("%s: the folder holds %v, want at most the file and the victim", what, left)
 		}
 
 		os.Remove(path)
 		os.Remove(path + ".new")
 	}
 
-	if err := Write(filepath.Join(dir, "none", "f"), nil, 0o600); err == nil {
-		t.Error("wrote into a folder that does not exist")
-	}
+	expect.ErrorIs(t, "Write into a folder that does not exist", Write(filepath.Join(dir, "none", "f"), nil, 0o600), os.ErrNotExist)
 }
 
 func must[T any](v T, err error) T {

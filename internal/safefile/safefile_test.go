@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"chancery/internal/safefile"
+	"chancery/test/kit/expect"
 )
 
 // wantOnly checks that the folder of path holds this file and no other.
@@ -55,9 +56,7 @@ func TestFailedRenameLeavesNothing(t *testing.T) {
 	if err := os.MkdirAll(filepath.Join(dir, "taken", "inner"), 0o700); err != nil {
 		t.Fatal(err)
 	}
-	if err := safefile.Write(filepath.Join(dir, "taken"), nil, 0o600); err == nil {
-		t.Error("a folder was replaced")
-	}
+	expect.Error(t, "Write over a folder", safefile.Write(filepath.Join(dir, "taken"), nil, 0o600), "rename ")
 	if all, err := os.ReadDir(dir); err != nil || len(all) != 1 {
 		t.Errorf("the folder holds %v, %v", all, err)
 	}

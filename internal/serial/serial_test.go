@@ -2,11 +2,13 @@ package serial_test
 
 import (
 	"errors"
+	"fmt"
 	"math/big"
 	"strings"
 	"testing"
 
 	"chancery/internal/serial"
+	"chancery/test/kit/expect"
 )
 
 // Whatever openssl, browsers, mail programs and spreadsheets make of a serial, it is the same number.
@@ -23,7 +25,7 @@ func TestParse(t *testing.T) {
 		"serial_number: 569a2f00c1d2", "SerialNumber : 569A2F00C1D2", "Serial Number (hex): 569a2f00c1d2",
 	} {
 		if n, err := serial.Parse(in); err != nil || n.String() != want || n.Decimal != nil {
-			t.Errorf("%q: %v %x, %v", in, n, n.Decimal, err)
+			t.Errorf("Parse(%q) = %v with the decimal reading %x, %v; want %s and no decimal reading", in, n, n.Decimal, err, want)
 		}
 	}
 
@@ -39,7 +41,7 @@ func TestParse(t *testing.T) {
 			want[0] = serial.Number{Octets: d.Bytes()}.String()
 		}
 		if err != nil || n.String() != want[0] || (serial.Number{Octets: n.Decimal}).String() != want[1] {
-			t.Errorf("%q: %v %x, %v", in, n, n.Decimal, err)
+			t.Errorf("Parse(%q) = %v with the decimal reading %x, %v; want the readings %q", in, n, n.Decimal, err, want)
 		}
 	}
 
@@ -51,9 +53,12 @@ func TestParse(t *testing.T) {
 	} {
 		n, err := serial.Parse(in)
 		var e *serial.Error
-		if !errors.As(err, &e) || !strings.Contains(err.Error(), what) || strings.Contains(err.Error(), "%!") || n.Octets != nil {
-			t.Errorf("%q: %v, %v", in, n, err)
+		if !errors.As(err, &e) || n.Octets != nil {
+			t.Errorf("Parse(%q) = %v, %v; want no number and a *serial.Error", in, n, err)
+			continue
 		}
+		expect.Error(t, fmt.Sprintf("Parse(%q)", in), err, what)
+		expect.Lacks(t, fmt.Sprintf("the error of Parse(%q)", in), err.Error(), "%!")
 	}
 }
 
@@ -79,7 +84,7 @@ func TestColumn(t *testing.T) {
 
 	for base, want := range map[serial.Base]string{serial.Decimal: "3039", serial.Hexadecimal: "012345"} {
 		if b, err := serial.ParseAs(base, "12345"); err != nil || (serial.Number{Octets: b}).String() != want {
-			t.Errorf("%v: %x, %v", base, b, err)
+			t.Errorf("ParseAs(%v, 12345) = %x, %v; want %s", base, b, err, want)
 		}
 	}
 }
@@ -97,13 +102,14 @@ func FuzzParse(f *testing.F) {
 		if err != nil {
 			var e *serial.Error
 			if !errors.As(err, &e) || len(err.Error()) > 1000 {
-				t.Fatal(err)
+				t.Fatalf("Parse(%q) = %v, want a *serial.Error of at most 1000 bytes", s, err)
 			}
 			return
 		}
 
 		if len(n.Octets) == 0 || len(n.Octets) > serial.MaxOctets || n.Octets[0] == 0 || len(n.Decimal) > serial.MaxOctets {
-			t.Fatalf("%q: %x %x", s, n.Octets, n.Decimal)
+			t.Fatalf("Parse(%q) = %x with the decimal reading %x, want 1 to %d bytes without a leading zero",
+				s, n.Octets, n.Decimal, serial.MaxOctets)
 		}
 
 		for _, spelled := range []string{"0x" + n.String(), n.Exact()} {

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"chancery/internal/signedtext"
+	"chancery/test/kit/expect"
 )
 
 // texts has one good message of each kind.
@@ -42,36 +43,35 @@ func TestAttack_SIG_13_TextOfAnotherKind(t *testing.T) {
 
 	for kind := range texts(t) {
 		for name, message := range others {
-			if err := signedtext.Check(kind, message); (err == nil) != (kind == name) {
-				t.Errorf("%s as %s: %v", name, kind, err)
+			reason := "not a signed text of kind " + kind
+			if kind == name {
+				reason = ""
 			}
+			expect.Outcome(t, name+" as "+kind, signedtext.Check(kind, message), reason)
 		}
 	}
 
-	if signedtext.Check("pgp", []byte("x")) == nil {
-		t.Error("an unknown kind is taken")
-	}
+	expect.Error(t, "Check of an unknown kind", signedtext.Check("pgp", []byte("x")), "is not a kind of signed text")
 }
 
 // A signature of a file must not grant access: tokens are signed by other keys.
 func TestAttack_SIG_13_Token(t *testing.T) {
-	for _, typ := range []string{
-		"", "JWT", "jwt", "at+jwt", "application/at+JWT", "dpop+jwt", "a b", "vc+sd-jwt", strings.Repeat("x", 200),
+	const noType, token = "typ must say what is signed", "is that of a token"
+	for typ, reason := range map[string]string{
+		"": noType, "a b": noType, strings.Repeat("x", 200): noType,
+		"JWT": token, "jwt": token, "at+jwt": token, "application/at+JWT": token, "dpop+jwt": token, "vc+sd-jwt": token,
 	} {
-		if _, err := signedtext.JWS(signedtext.Header{Algorithm: "ES256", Type: typ}, []byte("{}")); err == nil {
-			t.Errorf("typ %q is signed", typ)
-		}
+		_, err := signedtext.JWS(signedtext.Header{Algorithm: "ES256", Type: typ}, []byte("{}"))
+		expect.Error(t, "JWS with the typ "+typ, err, reason)
 	}
 
 	for _, algorithm := range []string{"", "none", "HS256", "RS1"} {
-		if _, err := signedtext.JWS(signedtext.Header{Algorithm: algorithm, Type: "JOSE"}, []byte("{}")); err == nil {
-			t.Errorf("alg %q is signed", algorithm)
-		}
+		_, err := signedtext.JWS(signedtext.Header{Algorithm: algorithm, Type: "JOSE"}, []byte("{}"))
+		expect.Error(t, "JWS with the alg "+algorithm, err, "alg is ")
 	}
 
-	if _, err := signedtext.COSEProtected(signedtext.COSEES256, "application/cwt"); err == nil {
-		t.Error("a CWT is signed")
-	}
+	_, err := signedtext.COSEProtected(signedtext.COSEES256, "application/cwt")
+	expect.Error(t, "the header of a CWT", err, "not that of a token")
 }
 
 func TestCheckRefusesOtherWaysToWrite(t *testing.T) {
@@ -85,15 +85,18 @@ func TestCheckRefusesOtherWaysToWrite(t *testing.T) {
 		}
 	}
 
-	for kind, message := range map[string]string{
-		"dsse":   "DSSEv1 03 a/b 1 x",
-		"jws":    "eyJ0eXAiOiJKT1NFIiwiYWxnIjoiRVMyNTYifQ.e30", // typ before alg
-		"sshsig": "SSHSIG\x00\x00\x00\x03git\x00\x00\x00\x01x\x00\x00\x00\x06sha256\x00\x00\x00\x20" + strings.Repeat("x", 32),
-		"cose":   "\x84\x6aSignature1\x44\xa1\x01\x26\x00\x40\x40",
+	for kind, c := range map[string]struct{ message, reason string }{
+		"dsse": {"DSSEv1 03 a/b 1 x", "a length does not match"},
+		"jws":  {"eyJ0eXAiOiJKT1NFIiwiYWxnIjoiRVMyNTYifQ.e30", "its header is not encoded the way"}, // typ before alg
+		"sshsig": {
+			"SSHSIG\x00\x00\x00\x03git\x00\x00\x00\x01x\x00\x00\x00\x06sha256\x00\x00\x00\x20" + strings.Repeat("x", 32),
+			"the reserved field is not empty",
+		},
+		"cose": {"\x84\x6aSignature1\x44\xa1\x01\x26\x00\x40\x40", "an allowed algorithm and a content type"},
 	} {
-		if signedtext.Check(kind, []byte(message)) == nil {
-			t.Errorf("%s: %q is taken", kind, message)
-		}
+		t.Run(kind, func(t *testing.T) {
+			expect.Error(t, "Check", signedtext.Check(kind, []byte(c.message)), c.reason)
+		})
 	}
 }
 

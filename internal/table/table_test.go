@@ -2,15 +2,14 @@ package table_test
 
 import (
 	"encoding/binary"
-	"errors"
 	"fmt"
-	"reflect"
 	"slices"
 	"strings"
 	"testing"
 	"unicode/utf16"
 
 	"chancery/internal/table"
+	"chancery/test/kit/expect"
 )
 
 func heading(row []string) (bool, error) {
@@ -41,20 +40,22 @@ func TestForms(t *testing.T) {
 		"UTF-16 with tabs": {wide, 2}, "titles": {"Report of July,\n,\nkey_id,count\na,1\nb,2\n", 4},
 		"trailing separators": {"key_id,count,\na,1,\nb,2,,\n", 2}, "quotes": {"\"key_id\";\"count\"\n\"a\";\"1\"\n\"b\";\"2\"\n", 2},
 	} {
-		if got, err := read(c.text); err != nil ||
-			!reflect.DeepEqual(got, []string{fmt.Sprintf("%d:a=1", c.line), fmt.Sprintf("%d:b=2", c.line+1)}) {
-			t.Errorf("%s: %q %v", what, got, err)
-		}
+		t.Run(what, func(t *testing.T) {
+			got, err := read(c.text)
+			if err != nil {
+				t.Fatalf("reading the table: %v", err)
+			}
+			expect.Equal(t, "the rows", got, []string{fmt.Sprintf("%d:a=1", c.line), fmt.Sprintf("%d:b=2", c.line+1)})
+		})
 	}
 
 	if got, err := read("key_id,count\n,\n\na,1\n;\n"); err != nil || len(got) != 2 || got[1] != "5:=" {
-		t.Errorf("empty rows, and one with too few fields: %q %v", got, err)
+		t.Errorf("empty rows, and one with too few fields: got %q, %v; want two rows, the second from line 5", got, err)
 	}
-	if _, err := read("a,b\n1,2\n"); !errors.Is(err, table.ErrNoHeading) {
-		t.Error(err)
-	}
+	_, err := read("a,b\n1,2\n")
+	expect.ErrorIs(t, "a table with other columns", err, table.ErrNoHeading)
 	if got, err := read(""); err != nil || got != nil {
-		t.Errorf("nothing: %q %v", got, err)
+		t.Errorf("an empty file: got %q, %v; want no rows", got, err)
 	}
 }
 

@@ -11,6 +11,7 @@ import (
 
 	"chancery/internal/yamlfile"
 	"chancery/test/kit/await"
+	"chancery/test/kit/expect"
 	"chancery/test/kit/tier"
 )
 
@@ -33,14 +34,16 @@ func TestReadsWhatEditorsSave(t *testing.T) {
 				Name string
 				Keys []string
 			}
-			if err := yamlfile.Decode([]byte(file), &in); err != nil || in.Name != "Zürich" || len(in.Keys) != 2 || in.Keys[1] != "b" {
-				t.Errorf("%+v %v", in, err)
+			if err := yamlfile.Decode([]byte(file), &in); err != nil {
+				t.Fatalf("Decode: %v", err)
 			}
+			expect.Equal(t, "name", in.Name, "Zürich")
+			expect.Equal(t, "keys", in.Keys, []string{"a", "b"})
 
 			b, err := yamlfile.JSON([]byte(file))
 			var out map[string]any
 			if err != nil || json.Unmarshal(b, &out) != nil || out["name"] != "Zürich" {
-				t.Errorf("%s %v", b, err)
+				t.Errorf("JSON = %s, %v; want an object with the name Zürich", b, err)
 			}
 		})
 	}
@@ -50,7 +53,7 @@ func TestEmptyChangesNothing(t *testing.T) {
 	for _, text := range []string{"", "\n \n", "\ufeff"} {
 		in := map[string]any{"a": 1}
 		if err := yamlfile.Decode([]byte(text), &in); err != nil || len(in) != 1 {
-			t.Errorf("%q: %v %v", text, in, err)
+			t.Errorf("Decode(%q) left %v, %v; want the map as it was", text, in, err)
 		}
 	}
 }
@@ -65,10 +68,10 @@ func TestMistakesHaveAPlace(t *testing.T) {
 	} {
 		var in struct{ Name string }
 		err := yamlfile.Decode([]byte(file), &in)
-		if err == nil || !strings.Contains(err.Error(), want) || strings.Contains(err.Error(), "secret") ||
-			strings.Contains(err.Error(), "\n") {
-			t.Errorf("%q: %v", file, err)
-		}
+		what := fmt.Sprintf("Decode(%q)", file)
+		expect.Error(t, what, err, want)
+		expect.Lacks(t, "the error of "+what, fmt.Sprint(err), "secret")
+		expect.Lacks(t, "the error of "+what, fmt.Sprint(err), "\n")
 	}
 }
 
@@ -96,9 +99,7 @@ func TestSmallFilesTakeNoMemory(t *testing.T) {
 		t.Run(what, func(t *testing.T) {
 			at := time.Now()
 			_, err := yamlfile.JSON([]byte(c.file))
-			if err == nil || !strings.Contains(err.Error(), c.want) {
-				t.Errorf("%v", err)
-			}
+			expect.Error(t, "JSON", err, c.want)
 			await.Within(t, "refusing it", time.Since(at), 5*time.Second)
 		})
 	}
@@ -234,7 +235,7 @@ func FuzzJSON(f *testing.F) {
 		}(time.Now())
 		out, err := yamlfile.JSON(b)
 		if err == nil && !json.Valid(out) {
-			t.Errorf("%q became %q", b, out)
+			t.Errorf("%q became %q, want valid JSON", b, out)
 		}
 	})
 }
@@ -251,8 +252,7 @@ func TestDocumentsLinesAndLongStrings(t *testing.T) {
 		"a: &a " + long + aliases:        "aliases expand",
 		"a: &a |\n  " + long + aliases:   "aliases expand",
 	} {
-		if _, err := yamlfile.JSON([]byte(file)); (err == nil) != (want == "") || err != nil && !strings.Contains(err.Error(), want) {
-			t.Errorf("%.40q: %v, want %q", file, err, want)
-		}
+		_, err := yamlfile.JSON([]byte(file))
+		expect.Outcome(t, fmt.Sprintf("JSON(%.40q)", file), err, want)
 	}
 }
