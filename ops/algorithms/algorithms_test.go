@@ -31,6 +31,7 @@ import (
 	"chancery/hsmstore/protocol/keyalg"
 	"chancery/ops/algorithms"
 	"chancery/ops/keys"
+	"chancery/test/kit/expect"
 )
 
 var (
@@ -265,11 +266,14 @@ func TestCBOM(t *testing.T) {
 	components := checkBill(t, file)
 	pq := components["algorithm/ML-DSA-65"].CryptoProperties
 	a := pq.AlgorithmProperties
-	if pq.OID != "2.16.840.1.101.3.4.3.18" || a.ParameterSetIdentifier != "65" || *a.NistQuantumSecurityLevel != 3 {
-		t.Errorf("%+v %+v", pq, a)
-	}
-	if key := components["key/orders"].CryptoProperties.RelatedCryptoMaterialProperties; key.Type != "secret-key" || key.SecuredBy == nil {
-		t.Errorf("%+v", key)
+	expect.Equal(t, "ML-DSA-65: OID", pq.OID, "2.16.840.1.101.3.4.3.18")
+	expect.Equal(t, "ML-DSA-65: ParameterSetIdentifier", a.ParameterSetIdentifier, "65")
+	expect.Equal(t, "ML-DSA-65: NistQuantumSecurityLevel", *a.NistQuantumSecurityLevel, 3)
+
+	key := components["key/orders"].CryptoProperties.RelatedCryptoMaterialProperties
+	expect.Equal(t, "the key orders: Type", key.Type, "secret-key")
+	if key.SecuredBy == nil {
+		t.Fatal("the key orders: SecuredBy is missing")
 	}
 
 	compact := strings.Join(strings.Fields(string(file)), "")

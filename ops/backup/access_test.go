@@ -11,6 +11,7 @@ import (
 
 	"chancery/admin"
 	"chancery/hsmstore"
+	"chancery/test/kit/expect"
 )
 
 func TestHashOfTokenIsNeverReadable(t *testing.T) {
@@ -25,24 +26,30 @@ func TestHashOfTokenIsNeverReadable(t *testing.T) {
 		"other pepper": {pepper("a"), pepper("b"), false},
 		"no pepper":    {away, pepper("a"), false},
 	} {
-		live := func(context.Context, time.Time) ([]admin.Machine, error) { return []admin.Machine{app}, nil }
-		written, err := Access{Machines: live, Pepper: c.then}.machines(t.Context(), time.Now())
-		if err != nil {
-			t.Fatal(err)
-		}
-		if text, err := json.Marshal(written); err != nil || bytes.Contains(text, base64.StdEncoding.AppendEncode(nil, app.Secret[:])) {
-			t.Errorf("%s: %s, %v", name, text, err)
-		}
+		t.Run(name, func(t *testing.T) {
+			live := func(context.Context, time.Time) ([]admin.Machine, error) { return []admin.Machine{app}, nil }
+			written, err := Access{Machines: live, Pepper: c.then}.machines(t.Context(), time.Now())
+			if err != nil {
+				t.Fatal(err)
+			}
+			if text, err := json.Marshal(written); err != nil || bytes.Contains(text, base64.StdEncoding.AppendEncode(nil, app.Secret[:])) {
+				t.Errorf("the manifest has %s, %v; want it without the hash of the token", text, err)
+			}
 
-		seal, err := c.now.cipher(t.Context())
-		if err != nil {
-			t.Fatal(err)
-		}
+			seal, err := c.now.cipher(t.Context())
+			if err != nil {
+				t.Fatal(err)
+			}
 
-		got := written[0].restored(seal)
-		if got.Subject() != app.Subject() || (got.Secret == app.Secret) != c.returns || got.Secret == [32]byte{} {
-			t.Errorf("%s: %+v", name, got)
-		}
+			got := written[0].restored(seal)
+			expect.Equal(t, "the restored machine: Subject", got.Subject(), app.Subject())
+			if (got.Secret == app.Secret) != c.returns {
+				t.Errorf("the restored machine: its secret is %x; want the earlier one: %t", got.Secret, c.returns)
+			}
+			if got.Secret == [32]byte{} {
+				t.Error("the restored machine: its secret is all zeros")
+			}
+		})
 	}
 }
 
@@ -50,7 +57,7 @@ func TestOldManifestSaysWhatItLacks(t *testing.T) {
 	for version, want := range map[int]bool{keysOnlyVersion: true, manifestVersion: false} {
 		m := Manifest{Document: Document{Version: version}}
 		if said := strings.Join(m.Lacks(), "\n"); strings.Contains(said, "chancery apply") != want {
-			t.Errorf("version %d: %s", version, said)
+			t.Errorf("a manifest of version %d lacks %q, want the advice of chancery apply: %t", version, said, want)
 		}
 	}
 }

@@ -67,7 +67,7 @@ func TestBackupJobIsNotSilent(t *testing.T) {
 	}
 
 	if all, err := List(j.dir, "far"); err != nil || len(all) != backupsKept+6 {
-		t.Errorf("%d manifests: %v", len(all), err)
+		t.Errorf("List = %d manifests, %v; want %d", len(all), err, backupsKept+6)
 	}
 
 	f.missing = nil
@@ -92,6 +92,6 @@ func TestManifestsOf(t *testing.T) {
 
 	got, err := List(dir, "far")
 	if err != nil || len(got) != 2 || !strings.Contains(got[0], "20261124") {
-		t.Errorf("%v %v", got, err)
+		t.Errorf("List = %q, %v; want the two manifests of far, the older first", got, err)
 	}
 }

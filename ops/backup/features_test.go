@@ -18,6 +18,7 @@ import (
 	"chancery/kms/blob"
 	"chancery/kms/tenant"
 	"chancery/sshca"
+	"chancery/test/kit/expect"
 )
 
 // releasedDocument is a manifest as release 0.3.0 declared it, when the lists of the features were fields of [Document].
@@ -144,9 +145,8 @@ func TestAManifestWithAnUnknownMemberIsRefused(t *testing.T) {
 }
 
 func TestNoManifestIsMadeWithoutTheRowsOfAFeature(t *testing.T) {
-	if _, err := encodeFeatures(t.Context(), features.All(), featureRows{}.stored()[1:], time.Now()); err == nil {
-		t.Error("a manifest leaves out a list that nothing reads")
-	}
+	_, err := encodeFeatures(t.Context(), features.All(), featureRows{}.stored()[1:], time.Now())
+	expect.Error(t, "encodeFeatures without the rows of one feature", err, "nothing reads ")
 }
 
 func TestAFeatureCanRefuseItsList(t *testing.T) {

@@ -19,6 +19,7 @@ import (
 	"chancery/cmd/features"
 	"chancery/hsmstore"
 	"chancery/internal/exit"
+	"chancery/test/kit/expect"
 )
 
 func TestManifestFiles(t *testing.T) {
@@ -38,26 +39,26 @@ func TestManifestFiles(t *testing.T) {
 
 	list, err := List(dir, "far")
 	if err != nil || len(list) != 2 || !strings.Contains(list[0], "20261124") {
-		t.Fatalf("%v %v", list, err)
+		t.Fatalf("List = %q, %v; want the two manifests of far, the older first", list, err)
 	}
-	if st, err := os.Stat(list[0]); err != nil || st.Mode().Perm() != 0o600 {
-		t.Errorf("%v %v", st, err)
+	st, err := os.Stat(list[0])
+	if err != nil {
+		t.Fatal(err)
 	}
+	expect.Equal(t, "permissions of a manifest", st.Mode().Perm(), 0o600)
 	if _, err := os.Stat(strings.TrimSuffix(list[0], ManifestSuffix) + ProofSuffix); err != nil {
 		t.Error(err)
 	}
 
 	// The name comes from a server: it stays in the folder.
 	for _, name := range []string{"../far", "a/b", ".hidden", ""} {
-		if _, err := Save(dir, (api.BackupManifest{Name: name})); err == nil {
-			t.Errorf("wrote a manifest called %q", name)
-		}
+		_, err := Save(dir, (api.BackupManifest{Name: name}))
+		expect.Error(t, "Save of a manifest called "+name, err, "the manifest has the name")
 	}
 
-	for _, path := range []string{filepath.Join(dir, "notes"), list[0]} {
-		if _, err := Read(features.All(), path); err == nil {
-			t.Errorf("read %s", path)
-		}
+	for path, reason := range map[string]string{filepath.Join(dir, "notes"): "a manifest's name ends in", list[0]: "its version is 0"} {
+		_, err := Read(features.All(), path)
+		expect.Error(t, "Read of "+path, err, reason)
 	}
 }
 
@@ -121,25 +122,36 @@ func TestTypedManifest(t *testing.T) {
 	}
 
 	m, err := open(key, issuer)
-	if err != nil || m.Revoked != 1 || len(m.MissingIssuerKeys()) != 0 {
-		t.Fatalf("%+v %v", m, err)
+	if err != nil {
+		t.Fatalf("decoding a good manifest: %v", err)
+	}
+	expect.Equal(t, "decoding a good manifest: Revoked", m.Revoked, 1)
+	if len(m.MissingIssuerKeys()) != 0 {
+		t.Errorf("decoding a good manifest: got the missing keys of issuers %+v, want none", m.MissingIssuerKeys())
 	}
 
-	for what, change := range map[string]func(*manifestKey, *manifestIssuer){
-		"a key for documents":         func(k *manifestKey, _ *manifestIssuer) { k.Purpose = "document" },
-		"a key for another subject":   func(k *manifestKey, _ *manifestIssuer) { k.Subject = []byte{0x30, 0} },
-		"a key for no subject":        func(k *manifestKey, _ *manifestIssuer) { k.Subject = nil },
-		"another key":                 func(k *manifestKey, _ *manifestIssuer) { k.SPKI = otherKey.SPKI },
-		"another certificate":         func(_ *manifestKey, i *manifestIssuer) { i.Certificate, i.CRL = other.Certificate, nil },
-		"another's CRL":               func(_ *manifestKey, i *manifestIssuer) { i.CRL = other.CRL },
-		"a checkpoint key":            func(k *manifestKey, _ *manifestIssuer) { k.Purpose = "checkpoint" },
-		"a CRL beyond the last given": func(_ *manifestKey, i *manifestIssuer) { i.CRLNumber = 3 },
+	const notItsKey, anotherKey = "is not an issuer key with that name", "its certificate is for a key other than"
+	for what, c := range map[string]struct {
+		reason string
+		change func(*manifestKey, *manifestIssuer)
+	}{
+		"a key for documents":       {notItsKey, func(k *manifestKey, _ *manifestIssuer) { k.Purpose = "document" }},
+		"a key for another subject": {notItsKey, func(k *manifestKey, _ *manifestIssuer) { k.Subject = []byte{0x30, 0} }},
+		"a key for no subject":      {notItsKey, func(k *manifestKey, _ *manifestIssuer) { k.Subject = nil }},
+		"another key":               {anotherKey, func(k *manifestKey, _ *manifestIssuer) { k.SPKI = otherKey.SPKI }},
+		"another certificate": {anotherKey, func(_ *manifestKey, i *manifestIssuer) {
+			i.Certificate, i.CRL = other.Certificate, nil
+		}},
+		"another's CRL":         {"issuer root: its CRL: ", func(_ *manifestKey, i *manifestIssuer) { i.CRL = other.CRL }},
+		"a checkpoint key":      {"are not restored", func(k *manifestKey, _ *manifestIssuer) { k.Purpose = "checkpoint" }},
+		"a CRL beyond the last": {"the last one assigned is 3", func(_ *manifestKey, i *manifestIssuer) { i.CRLNumber = 3 }},
 	} {
-		k, i := key, issuer
-		change(&k, &i)
-		if _, err := open(k, i); err == nil {
-			t.Errorf("taken with %s", what)
-		}
+		t.Run(what, func(t *testing.T) {
+			k, i := key, issuer
+			c.change(&k, &i)
+			_, err := open(k, i)
+			expect.Error(t, "decoding the manifest", err, c.reason)
+		})
 	}
 }
 
@@ -154,7 +166,7 @@ func TestManifestIsOf(t *testing.T) {
 		"": exit.Usage, "010203": exit.Usage, "no hex": exit.Usage, strings.Repeat("01", 32): exit.Verify,
 	} {
 		if err := m.CheckLedger(ledger); exit.Code(err) != want {
-			t.Errorf("--ledger %q: %v", ledger, err)
+			t.Errorf("CheckLedger(%q) = %v, want the exit code %d", ledger, err, want)
 		}
 	}
 }

@@ -42,20 +42,20 @@ func TestACMEProfileKeepsTheRulesInForce(t *testing.T) {
 
 	made := api.Policy{Kind: "profile", Name: "pq", Document: changes[0].Document}
 	if _, done, err := step.Done(with(string(changes[1].Document), made)); !done || err != nil {
-		t.Errorf("afterwards: done %t, %v", done, err)
+		t.Errorf("Done afterwards = %t, %v; want true", done, err)
 	}
 
 	edited := ceremonyOf(t, "- acme_profile: {name: pq, issuer: pq-ca, keys: [ML-DSA-44]}\n").Steps[0]
 	changes = edited.ParametersFor(with(string(changes[1].Document), made)).(policy.Parameters).Changes
 	if len(changes) != 1 || !strings.Contains(string(changes[0].Document), `"keys":["ML-DSA-44"]`) {
-		t.Errorf("other keys: %s", changes)
+		t.Errorf("with other keys the changes are %s, want one with ML-DSA-44", changes)
 	}
 
 	var plan strings.Builder
 	two := ceremonyOf(t, "- acme_profile: {name: pq, issuer: pq-ca}\n- acme_profile: {name: more, issuer: pq-ca, like: pq}\n")
 	for _, h := range []*Snapshot{h, with(`{"profile":"web","profiles":{"pq":""}}`, made)} {
 		if err := two.WritePlan(&plan, h); err != nil || strings.Contains(plan.String(), "retired") {
-			t.Errorf("%v\n%s", err, &plan)
+			t.Errorf("WritePlan = %v, want a plan that retires nothing:\n%s", err, &plan)
 		}
 	}
 

@@ -2,11 +2,11 @@ package cas
 
 import (
 	"encoding/json"
-	"strings"
 	"testing"
 
 	"chancery/cmd/features"
 	"chancery/ops/requests"
+	"chancery/test/kit/expect"
 )
 
 var derive = requests.Declared(features.All()).Derive
@@ -34,7 +34,7 @@ func FuzzCeremony(f *testing.F) {
 				t.Fatal(err)
 			}
 			if list, err := derive(s.Action, b); err != nil || len(list) == 0 || s.What == "" || c.Reason(i) == "" {
-				t.Errorf("step %d, %s: %v, %v", i, s.What, list, err)
+				t.Errorf("step %d, %q, has the acts %v, %v; want acts, a description and a reason", i, s.What, list, err)
 			}
 		}
 	})
@@ -45,10 +45,8 @@ func TestCeremonyWithMissingValue(t *testing.T) {
 	if _, err := parseCeremony([]byte(text), kinds); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := parseCeremony([]byte(text+"    permit:\n"), kinds); err == nil ||
-		!strings.Contains(err.Error(), "permit has no value") {
-		t.Errorf("got %v", err)
-	}
+	_, err := parseCeremony([]byte(text+"    permit:\n"), kinds)
+	expect.Error(t, "parseCeremony", err, "permit has no value")
 }
 
 var kinds = features.All().PolicyKinds()

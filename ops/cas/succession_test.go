@@ -16,6 +16,7 @@ import (
 	"chancery/ca/certprofile"
 	"chancery/internal/certfile"
 	"chancery/ops/requests"
+	"chancery/test/kit/expect"
 )
 
 // aged returns an issuer that is valid between two years, counted from now. Its common name is its name, with a blank for a hyphen.
@@ -85,7 +86,7 @@ func TestAWiderSuccessorIsAnnounced(t *testing.T) {
 	for wider, old := range map[bool]api.Issuer{false: aged("a", "root", -4, 1), true: aged("a", "root", -4, 1, forServers)} {
 		p := must(PlanSuccession(&Snapshot{Issuers: []api.Issuer{old, aged("root", "root", -4, 16)}}, policies, "a", "", ""))
 		if strings.Contains(p.Reason, "wider extended key usages.") != wider {
-			t.Errorf("wider: %t; %s", wider, p.Reason)
+			t.Errorf("want a warning of wider extended key usages: %t; the reason is %s", wider, p.Reason)
 		}
 	}
 }
@@ -93,17 +94,22 @@ func TestAWiderSuccessorIsAnnounced(t *testing.T) {
 func TestASuccessorMustBeWhatTheRequestSays(t *testing.T) {
 	old, next := aged("a", "root", -4, 1), aged("a-2", "root", 0, 5)
 	h := &Snapshot{Issuers: []api.Issuer{old, next, aged("root", "root", -4, 16)}}
-	for what, change := range map[string]func(*requests.RotationParameters){
-		"":                func(*requests.RotationParameters) {},
-		"revoked":         func(*requests.RotationParameters) { h.Issuers[1].Revoked = true },
-		"another subject": func(p *requests.RotationParameters) { p.Issuer.Subject = p.Issuer.Subject.WithCommonName("harmless") },
-		"cross-signed":    func(p *requests.RotationParameters) { p.CrossSign = true },
+	for what, c := range map[string]struct {
+		reason string
+		change func(*requests.RotationParameters)
+	}{
+		"as planned": {"", func(*requests.RotationParameters) {}},
+		"revoked":    {"signs no certificates", func(*requests.RotationParameters) { h.Issuers[1].Revoked = true }},
+		"another subject": {"issuer a-2 already exists", func(p *requests.RotationParameters) {
+			p.Issuer.Subject = p.Issuer.Subject.WithCommonName("harmless")
+		}},
+		"cross-signed": {"only a root is cross-signed", func(p *requests.RotationParameters) { p.CrossSign = true }},
 	} {
-		h.Issuers[1] = next
-		p := must(PlanSuccession(h, nil, "a", "", ""))
-		change(&p)
-		if err := h.checkSuccessor(old, p); (err == nil) != (what == "") {
-			t.Errorf("%q: %v", what, err)
-		}
+		t.Run(what, func(t *testing.T) {
+			h.Issuers[1] = next
+			p := must(PlanSuccession(h, nil, "a", "", ""))
+			c.change(&p)
+			expect.Outcome(t, "checkSuccessor", h.checkSuccessor(old, p), c.reason)
+		})
 	}
 }

@@ -3,12 +3,12 @@ package health_test
 import (
 	"errors"
 	"slices"
-	"strings"
 	"testing"
 
 	"chancery/feature/checkup"
 	"chancery/hsmstore"
 	"chancery/ops/health"
+	"chancery/test/kit/expect"
 )
 
 func TestWhatStopsDevicesIsFound(t *testing.T) {
@@ -22,14 +22,19 @@ func TestWhatStopsDevicesIsFound(t *testing.T) {
 		"an expired root":   {checkup.Route{RootsEnd: start}, health.DeviceRootEnds, checkup.Broken},
 		"a disabled key":    {checkup.Route{Key: "orders"}, health.RouteBroken, checkup.Broken},
 	} {
-		f := sound(day)
-		f.Keys[orders].State = hsmstore.KeyDisabled
-		c.route.Policy, c.route.Issuer = "enrolment net", "issuing"
-		f.Routes = append(f.Routes, c.route)
-		all := slices.DeleteFunc(f.report().Findings, func(one checkup.Finding) bool { return one.Subject != c.route.Policy })
-		if c.kind == nil && len(all) > 0 || c.kind != nil && (len(all) != 1 || all[0].Kind != c.kind || all[0].Severity != c.severity) {
-			t.Errorf("%s: %+v", name, all)
-		}
+		t.Run(name, func(t *testing.T) {
+			f := sound(day)
+			f.Keys[orders].State = hsmstore.KeyDisabled
+			c.route.Policy, c.route.Issuer = "enrolment net", "issuing"
+			f.Routes = append(f.Routes, c.route)
+			all := slices.DeleteFunc(f.report().Findings, func(one checkup.Finding) bool { return one.Subject != c.route.Policy })
+			if c.kind == nil && len(all) > 0 {
+				t.Errorf("got the findings %+v, want none", all)
+			}
+			if c.kind != nil && (len(all) != 1 || all[0].Kind != c.kind || all[0].Severity != c.severity) {
+				t.Errorf("got the findings %+v, want one of the kind %s and the severity %v", all, c.kind.Name, c.severity)
+			}
+		})
 	}
 }
 
@@ -48,9 +53,7 @@ func findingAbout(t *testing.T, r checkup.Route) checkup.Finding {
 }
 
 func TestExpiredRootOfDevicesIsCalledExpired(t *testing.T) {
-	if got := findingAbout(t, checkup.Route{RootsEnd: start}).Text; !strings.Contains(got, "expired on") {
-		t.Error(got)
-	}
+	expect.Contains(t, "the finding", findingAbout(t, checkup.Route{RootsEnd: start}).Text, "expired on")
 }
 
 func TestARouteMayBringItsCure(t *testing.T) {

@@ -28,6 +28,7 @@ import (
 	"chancery/ops/notices"
 	"chancery/ops/publish"
 	"chancery/signing"
+	"chancery/test/kit/expect"
 	"chancery/test/kit/manual"
 )
 
@@ -393,9 +394,7 @@ func TestEndsAreAnnounced(t *testing.T) {
 func TestEndOfRoot(t *testing.T) {
 	f := sound(15*year + day)
 	f.Issuers[issuing].NotBefore, f.Issuers[issuing].NotAfter = start.Add(14*year), start.Add(19*year)
-	if got := found(f.report()); got != "issuer-shortens root" {
-		t.Errorf("found %q", got)
-	}
+	expect.Equal(t, "the report: findings", found(f.report()), "issuer-shortens root")
 	f.Now = start.Add(20*year - day)
 	f.Issuers[issuing].Closed = true
 	if got := found(f.report()); strings.Contains(got, "issuer-ends") || strings.Contains(got, "issuer-shortens") {

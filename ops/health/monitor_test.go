@@ -10,6 +10,7 @@ import (
 
 	"chancery/audit"
 	"chancery/ops/health"
+	"chancery/test/kit/expect"
 )
 
 // database is a source that can fail, or hang whatever its context says.
@@ -51,9 +52,7 @@ func TestOnlyReportReadsEveryTime(t *testing.T) {
 		}
 
 		d.facts.Recipients = nil
-		if got := found(m.Report(t.Context())); got != "no-backup backup" {
-			t.Errorf("found %q", got)
-		}
+		expect.Equal(t, "the report: findings", found(m.Report(t.Context())), "no-backup backup")
 	})
 }
 
@@ -64,11 +63,10 @@ func TestDatabaseAway(t *testing.T) {
 		m.Report(t.Context())
 		d.err = audit.ErrUnavailable
 		time.Sleep(day)
-		if got := found(m.Report(t.Context())); got != "database database!, crl-old root.crl!, crl-old issuing.crl!" {
-			t.Errorf("found %q", got)
-		}
+		expect.Equal(t, "the report: findings", found(m.Report(t.Context())),
+			"database database!, crl-old root.crl!, crl-old issuing.crl!")
 		if f := m.Unready(t.Context()); f == nil || f.Part != "ledger" {
-			t.Errorf("unready: %+v", f)
+			t.Errorf("Unready = %+v, want the ledger", f)
 		}
 	})
 }
@@ -82,9 +80,7 @@ func TestFactsAreReadUnasked(t *testing.T) {
 		time.Sleep(time.Minute + time.Second)
 		synctest.Wait()
 		d.err = audit.ErrUnavailable
-		if got := found(m.Report(t.Context())); !strings.Contains(got, "no-backup backup") {
-			t.Errorf("found %q", got)
-		}
+		expect.Contains(t, "the report: findings", found(m.Report(t.Context())), "no-backup backup")
 	})
 }
 
@@ -98,7 +94,7 @@ func TestDatabaseHangs(t *testing.T) {
 			callers.Go(func() {
 				for range 3 {
 					if got := found(m.Report(t.Context())); !strings.HasPrefix(got, "database database!") {
-						t.Errorf("found %q", got)
+						t.Errorf("the findings are %q, want the database first", got)
 					}
 				}
 			})
@@ -112,8 +108,6 @@ func TestDatabaseHangs(t *testing.T) {
 
 		close(d.hang)
 		synctest.Wait()
-		if got := found(m.Report(t.Context())); got != "" {
-			t.Errorf("afterwards: %q", got)
-		}
+		expect.Equal(t, "the report afterwards: findings", found(m.Report(t.Context())), "")
 	})
 }

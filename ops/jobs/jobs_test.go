@@ -14,6 +14,7 @@ import (
 	"chancery/dbstore/tables"
 	"chancery/ops/jobs"
 	"chancery/test/kit/await"
+	"chancery/test/kit/expect"
 	"chancery/test/kit/pgcluster"
 )
 
@@ -167,7 +168,7 @@ func TestDeadNode(t *testing.T) {
 	put(t, both[0], r.Put("work", "one", nil))
 	due, err := both[0].store.Jobs().DueJobs(t.Context(), "work", now.Add(time.Minute), 10)
 	if err != nil || len(due) != 1 {
-		t.Fatalf("%v %v", due, err)
+		t.Fatalf("DueJobs = %v, %v; want one job", due, err)
 	}
 
 	taken, again := false, true
@@ -183,7 +184,7 @@ func TestDeadNode(t *testing.T) {
 	r.Handle("work", jobs.Handler{Do: func(_ context.Context, j jobs.Job) error {
 		began <- time.Now()
 		if j.Attempts != 2 || j.Claims != 2 {
-			t.Errorf("attempt %d, claim %d", j.Attempts, j.Claims)
+			t.Errorf("got attempt %d and claim %d, want 2 and 2", j.Attempts, j.Claims)
 		}
 		<-goOn
 		return nil
@@ -237,23 +238,23 @@ func TestGiveUp(t *testing.T) {
 	r.Handle("told", jobs.Handler{Do: func(_ context.Context, j jobs.Job) error { told <- j.Key; return nil }})
 	put(t, n, r.Put("fails", "x", nil))
 	stop := run(t, r)
-	if key := <-told; key != "x" || why != "no such\uFFFDhost" {
-		t.Errorf("%q, %q", key, why)
-	}
+	key := <-told
+	expect.Equal(t, "giving up: key of the job", key, "x")
+	expect.Equal(t, "giving up: reason", why, "no such\uFFFDhost")
 
 	stop()
 	if fmt.Sprint(attempts) != "[1 2 3]" {
-		t.Errorf("attempts %v", attempts)
+		t.Errorf("got the attempts %v, want [1 2 3]", attempts)
 	}
 
 	counts, err := r.Counts(t.Context())
 	if err != nil || len(counts) != 1 || counts[0] != (jobs.Count{Kind: "fails", State: jobs.Failed, N: 1}) {
-		t.Errorf("%+v %v", counts, err)
+		t.Errorf("Counts = %+v, %v; want one failed job of the kind fails", counts, err)
 	}
 
 	put(t, n, jobs.Sweep{Done: time.Now(), Failed: time.Now().Add(time.Hour)})
 	if counts, err := r.Counts(t.Context()); err != nil || len(counts) != 0 {
-		t.Errorf("swept: %+v %v", counts, err)
+		t.Errorf("Counts after the sweep = %+v, %v; want none", counts, err)
 	}
 }
 

@@ -1,6 +1,7 @@
 package keys_test
 
 import (
+	"fmt"
 	"strings"
 	"testing"
 	"time"
@@ -8,6 +9,7 @@ import (
 	"chancery/cmd/features"
 	"chancery/internal/refusal"
 	"chancery/ops/keys"
+	"chancery/test/kit/expect"
 )
 
 var purposes = keys.Purposes(features.All())
@@ -30,7 +32,7 @@ func TestOfficersAreToldAllThatARotationDoes(t *testing.T) {
 
 	p, err := k.Plan(purposes, keys.Wish{Now: true, Members: []string{"alpha"}})
 	if told := strings.Join(p.Describe(purposes), "\n"); err != nil || !strings.Contains(told, "only on these HSMs: alpha") {
-		t.Errorf("%s: %v", told, err)
+		t.Errorf("the plan is described as %q, %v; want it to say that the key is only on alpha", told, err)
 	}
 }
 
@@ -42,12 +44,10 @@ func TestBackdatedPlanIsRefused(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	for days, refused := range map[int]bool{7: false, 8: true} {
+	for days, reason := range map[int]string{7: "", 8: "has changed since the rotation was planned"} {
 		later := k
 		later.At = k.At.AddDate(0, 0, days)
-		if err := later.Check(purposes, p); (err != nil) != refused {
-			t.Errorf("after %d days: %v", days, err)
-		}
+		expect.Outcome(t, fmt.Sprintf("Check after %d days", days), later.Check(purposes, p), reason)
 	}
 }
 
@@ -57,8 +57,12 @@ func TestNamedHSMsCarryOverUntilAllAreAskedFor(t *testing.T) {
 
 	for all, want := range map[bool]string{false: "They have no backup", true: "copied to all HSMs"} {
 		p, err := k.Plan(purposes, keys.Wish{Now: true, AllHSMs: all})
-		if told := strings.Join(p.Describe(purposes), "\n"); err != nil || !strings.Contains(told, want) || (len(p.Members) == 0) != all {
-			t.Errorf("%v, %s: %v", p.Members, told, err)
+		if err != nil {
+			t.Fatalf("Plan with AllHSMs %t: %v", all, err)
+		}
+		expect.Contains(t, "the description of the plan", strings.Join(p.Describe(purposes), "\n"), want)
+		if (len(p.Members) == 0) != all {
+			t.Errorf("with AllHSMs %t the plan names the HSMs %q, want them named only without it", all, p.Members)
 		}
 	}
 
@@ -71,7 +75,6 @@ func TestRetiringNamesTheMissingBackup(t *testing.T) {
 	k := keys.Key{Name: "orders", Purpose: "sealing", Current: 1, Versions: []keys.Version{
 		{Number: 1, State: keys.Current}, {Number: 2, State: keys.NeedsBackup},
 	}}
-	if _, _, err := k.Retire(purposes, 1, nil); err == nil || !strings.Contains(err.Error(), "chancery hsm backup") {
-		t.Error(err)
-	}
+	_, _, err := k.Retire(purposes, 1, nil)
+	expect.Error(t, "Retire", err, "chancery hsm backup")
 }

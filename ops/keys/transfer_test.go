@@ -5,21 +5,22 @@ import (
 
 	"chancery/kms"
 	"chancery/ops/keys"
+	"chancery/test/kit/expect"
 )
 
 func TestWhatMayNotBeExported(t *testing.T) {
 	for why, c := range map[string]struct {
 		key     keys.Key
 		version keys.State
-		refused bool
+		reason  string // "": it may be exported
 	}{
-		"an earlier version":        {keys.Key{Name: "orders", Purpose: "sealing", State: keys.Usable}, keys.Previous, false},
-		"of a disabled key":         {keys.Key{Name: "orders", Purpose: "sealing", State: keys.Disabled}, keys.Retired, true},
-		"whose newest is destroyed": {keys.Key{Name: "orders", Purpose: "sealing", State: keys.Destroyed}, keys.Disabled, true},
-		"the secret of access keys": {keys.Key{Name: kms.PepperKey, Purpose: "secret", State: keys.Usable}, keys.Current, true},
+		"an earlier version":        {keys.Key{Name: "orders", Purpose: "sealing", State: keys.Usable}, keys.Previous, ""},
+		"of a disabled key":         {keys.Key{Name: "orders", Purpose: "sealing", State: keys.Disabled}, keys.Retired, "is disabled"},
+		"whose newest is destroyed": {keys.Key{Name: "orders", Purpose: "sealing", State: keys.Destroyed}, keys.Disabled, "is disabled"},
+		"the secret of access keys": {keys.Key{Name: kms.PepperKey, Purpose: "secret", State: keys.Usable}, keys.Current, "server's own"},
 	} {
-		if err := c.key.MayExport(keys.Version{State: c.version}); (err != nil) != c.refused {
-			t.Errorf("%s: %v", why, err)
-		}
+		t.Run(why, func(t *testing.T) {
+			expect.Outcome(t, "MayExport", c.key.MayExport(keys.Version{State: c.version}), c.reason)
+		})
 	}
 }

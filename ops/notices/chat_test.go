@@ -12,6 +12,7 @@ import (
 	"chancery/internal/egress"
 	"chancery/internal/event"
 	"chancery/ops/notices"
+	"chancery/test/kit/expect"
 )
 
 // Chats get what they show, and no name in a certificate becomes a link or a mention of everyone.
@@ -40,10 +41,11 @@ func TestChats(t *testing.T) {
 			t.Fatal(err)
 		}
 
-		if err := json.Unmarshal(body, into); err != nil || header.Get("Content-Type") != "application/json" ||
-			header.Get("webhook-signature") != "" {
-			t.Errorf("%v, %v", err, header)
+		if err := json.Unmarshal(body, into); err != nil {
+			t.Fatalf("the message to the chat: %v", err)
 		}
+		expect.Equal(t, "the message to the chat: its Content-Type", header.Get("Content-Type"), "application/json")
+		expect.Equal(t, "the message to the chat: its webhook-signature", header.Get("webhook-signature"), "")
 	}
 
 	var slack struct {
@@ -53,7 +55,7 @@ func TestChats(t *testing.T) {
 	send(notices.Slack, &slack)
 	if want := "certificate.expiring: &lt;!channel&gt; [x](https://evil.example) &amp; *b*\nIt ends.\n" +
 		"What to do: Renew it."; slack.Text != want || slack.Mrkdwn == nil || *slack.Mrkdwn {
-		t.Errorf("%s", body)
+		t.Errorf("Slack got %s, want the text %q and mrkdwn false", body, want)
 	}
 
 	var teams struct {
@@ -72,18 +74,20 @@ func TestChats(t *testing.T) {
 
 	send(notices.Teams, &teams)
 	card := teams.Attachments[0]
-	if teams.Type != "message" || card.ContentType != "application/vnd.microsoft.card.adaptive" || card.Content.Type != "AdaptiveCard" ||
-		len(card.Content.Body) != 3 {
-		t.Fatalf("%s", body)
+	expect.Equal(t, "the message to Teams: type", teams.Type, "message")
+	expect.Equal(t, "the message to Teams: type of the attachment", card.ContentType, "application/vnd.microsoft.card.adaptive")
+	expect.Equal(t, "the message to Teams: type of its content", card.Content.Type, "AdaptiveCard")
+	if len(card.Content.Body) != 3 {
+		t.Fatalf("the message to Teams: got %d blocks, want 3: %+v", len(card.Content.Body), card.Content.Body)
 	}
 
 	for _, b := range card.Content.Body { // a TextBlock would read Markdown
 		if b.Type != "RichTextBlock" || b.Inlines[0].Type != "TextRun" {
-			t.Errorf("%+v", b)
+			t.Errorf("the card has the block %+v, want a RichTextBlock with a TextRun", b)
 		}
 	}
 
 	if got := card.Content.Body[0].Inlines[0].Text; !strings.HasSuffix(got, evil) {
-		t.Errorf("%q", got)
+		t.Errorf("the card begins with %q, want that to end with %q", got, evil)
 	}
 }

@@ -10,6 +10,7 @@ import (
 
 	"chancery/internal/event"
 	"chancery/ops/notices"
+	"chancery/test/kit/expect"
 )
 
 // Whatever a certificate holds, it adds no line to the header of a mail.
@@ -29,9 +30,11 @@ func TestMailHeader(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if len(m.Header) != 9 || m.Header.Get("Bcc") != "" {
-		t.Errorf("%v", m.Header)
+
+	if len(m.Header) != 9 {
+		t.Errorf("the mail's header: got %d fields, want 9: %+v", len(m.Header), m.Header)
 	}
+	expect.Equal(t, "the mail's header: Bcc", m.Header.Get("Bcc"), "")
 
 	subject, err := new(mime.WordDecoder).DecodeHeader(m.Header.Get("Subject"))
 	if want := "[chancery] certificate.issued: " + strings.NewReplacer("\r", "\uFFFD", "\n", "\uFFFD").Replace(evil); err != nil ||
@@ -40,9 +43,9 @@ func TestMailHeader(t *testing.T) {
 	}
 
 	if to, err := m.Header.AddressList("To"); err != nil || len(to) != 2 || to[1].Name != "Bob" {
-		t.Errorf("%v %v", to, err)
+		t.Errorf("To is %v, %v; want two addresses, of which the second is Bob's", to, err)
 	}
 	if body, err := io.ReadAll(quotedprintable.NewReader(m.Body)); err != nil || !strings.HasPrefix(string(body), evil) {
-		t.Errorf("%v %q", err, body)
+		t.Errorf("the body is %q, %v; want it to begin with %q", body, err, evil)
 	}
 }

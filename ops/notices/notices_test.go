@@ -25,6 +25,7 @@ import (
 	"chancery/ops/jobs"
 	"chancery/ops/notices"
 	"chancery/test/kit/await"
+	"chancery/test/kit/expect"
 	"chancery/test/kit/pgcluster"
 )
 
@@ -43,9 +44,8 @@ func TestSignature(t *testing.T) {
 		t.Errorf("%s %v, want %s", got, err, want)
 	}
 	for _, bad := range []string{"", "whsec_", "whsec_c2hvcnQ=", "not base64 at all, but long enough for it"} {
-		if _, err := notices.Sign(bad, "", "", nil); err == nil {
-			t.Errorf("%q is taken as a secret", bad)
-		}
+		_, err := notices.Sign(bad, "", "", nil)
+		expect.Error(t, "Sign with the secret "+bad, err, "the secret must be whsec_")
 	}
 }
 
@@ -85,9 +85,8 @@ func TestOwners(t *testing.T) {
 	}
 
 	for _, bad := range []string{"", "*.example.com", "10.1.0.0/33", "exa mple.com", "a@b.c"} {
-		if _, err := notices.OwnersOf([]notices.Owner{{Names: []string{bad}}}, nil); err == nil {
-			t.Errorf("%q is taken as names", bad)
-		}
+		_, err := notices.OwnersOf([]notices.Owner{{Names: []string{bad}}}, nil)
+		expect.Error(t, "an owner of the names "+bad, err, "is not a domain")
 	}
 }
 
@@ -207,7 +206,7 @@ func (r *fixture) look(after time.Duration, want ...string) {
 	r.now = r.now.Add(after)
 	for _, n := range r.nodes {
 		if err := n.PutReminderScan(r.t.Context()); err != nil && !*r.ledger.away {
-			r.t.Fatal(err)
+			r.t.Fatalf("PutReminderScan while the ledger is available: %v", err)
 		}
 	}
 
@@ -343,12 +342,11 @@ func TestTroubles(t *testing.T) {
 
 	*r.ledger.away = true
 	r.wrong = []notices.Trouble{{Event: event.LedgerAlarm, Subject: "P9", Text: "closed", Fatal: true}}
-	if _, err := r.nodes[0].Try(t.Context(), "nobody"); err == nil {
-		t.Error("there is a target nobody")
-	}
+	_, err := r.nodes[0].Try(t.Context(), "nobody")
+	expect.Error(t, "Try of an unknown target", err, `notices.targets names no "nobody"`)
 	for range 2 {
 		if err := r.nodes[0].PutReminderScan(t.Context()); !errors.Is(err, audit.ErrUnavailable) && err != nil {
-			t.Fatal(err)
+			t.Fatalf("PutReminderScan = %v, want nil or ErrUnavailable", err)
 		}
 	}
 	r.nodes[0].Wait()

@@ -21,6 +21,7 @@ import (
 	"chancery/internal/egress"
 	"chancery/internal/event"
 	"chancery/ops/notices"
+	"chancery/test/kit/expect"
 )
 
 // relay is a mail server on 127.0.0.1 with TLS from the start.
@@ -188,9 +189,7 @@ func TestSigningInToMailServers(t *testing.T) {
 	for auth, want := range map[string]string{"LOGIN XOAUTH2": "", "PLAIN LOGIN": "", "PLAIN": "", "XOAUTH2": "it offers XOAUTH2"} {
 		r := newRelay(t, auth)
 		err := r.send(r.mail("a@example.com"), "1")
-		if (err == nil) != (want == "") || err != nil && !strings.Contains(err.Error(), want) {
-			t.Errorf("%s: %v", auth, err)
-		}
+		expect.Outcome(t, "sending to a server that offers "+auth, err, want)
 	}
 }
 
@@ -202,23 +201,24 @@ func TestReceiversAnswerForThemselves(t *testing.T) {
 	var some *notices.LeftOut
 	if err := r.send(m, "1"); !errors.As(err, &some) || r.mails != 1 ||
 		!strings.Contains(err.Error(), "left@example.com was refused: 550") {
-		t.Errorf("%v, %d mails", err, r.mails)
+		t.Errorf("with one unknown recipient: %v, %d mails; want LeftOut with its 550, and 1 mail", err, r.mails)
 	}
 
 	r.answers["b@example.com"] = "450 4.2.0 greylisted"
 	if err := r.send(m, "2"); err == nil || errors.As(err, &some) || r.mails != 2 {
-		t.Errorf("%v, %d mails", err, r.mails)
+		t.Errorf("with one greylisted recipient: %v, %d mails; want an error other than LeftOut, and 2 mails", err, r.mails)
 	}
 	delete(r.answers, "b@example.com")
 	if err := r.send(m, "2"); !errors.As(err, &some) || r.mails != 3 || slices.Contains(r.receivers(), "<a@example.com>") {
-		t.Errorf("%v, %d mails, to %q", err, r.mails, r.receivers())
+		t.Errorf("the second attempt: %v, %d mails, to %q; want LeftOut and 3 mails, the last not to a@example.com",
+			err, r.mails, r.receivers())
 	}
 	if _ = r.send(m, "3"); len(r.receivers()) != 3 {
 		t.Errorf("the next mail is for %q", r.receivers())
 	}
 
 	if err := r.send(r.mail("left@example.com"), "4"); err == nil || errors.As(err, &some) {
-		t.Errorf("nobody has the mail: %v", err)
+		t.Errorf("when nobody has the mail: %v, want an error other than LeftOut", err)
 	}
 }
 
@@ -230,7 +230,7 @@ func TestGreeting(t *testing.T) {
 	} {
 		defer notices.SetHostname(host)()
 		if err := r.send(r.mail("a@example.com"), "1"); err != nil || r.lines[0] != want {
-			t.Errorf("%q: %q, %v", host, r.lines[0], err)
+			t.Errorf("the host %q greets with %q, %v; want %q", host, r.lines[0], err, want)
 		}
 	}
 }

@@ -10,6 +10,7 @@ import (
 	"crypto/x509/pkix"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"io"
 	"log/slog"
 	"math/big"
@@ -30,6 +31,7 @@ import (
 	"chancery/ops/jobs"
 	"chancery/ops/publish"
 	"chancery/test/kit/await"
+	"chancery/test/kit/expect"
 	"chancery/test/kit/readydb"
 	"chancery/test/kit/tier"
 )
@@ -183,16 +185,15 @@ func TestPublish(t *testing.T) {
 		await.Until(t, "the newest CRL is at both places", func() bool {
 			b, err := os.ReadFile(filepath.Join(dir, "issuing.crl"))
 			if err != nil && !errors.Is(err, os.ErrNotExist) {
-				t.Fatal(err)
+				t.Fatalf("reading the published CRL: %v", err)
 			}
 			return bytes.Equal(b, want) && bytes.Equal(h.file("/crl/issuing.crl"), want)
 		})
 	}
 	p, stop := begin()
 	there(newest)
-	if h.last.Header.Get("Authorization") != "Bearer secret" || h.last.Header.Get("Content-Type") != "application/pkix-crl" {
-		t.Errorf("%v", h.last.Header)
-	}
+	expect.Equal(t, "the upload: Authorization", h.last.Header.Get("Authorization"), "Bearer secret")
+	expect.Equal(t, "the upload: Content-Type", h.last.Header.Get("Content-Type"), "application/pkix-crl")
 	set(is.crl(t, 7))
 	if err := ledger.Write(t.Context(), p.Changed(id)...); err != nil {
 		t.Fatal(err)
@@ -230,17 +231,17 @@ func TestAttackNames(t *testing.T) {
 	outer := t.TempDir()
 	dir := filepath.Join(outer, "served")
 	for _, name := range []string{"../x.crl", "a/../../x.crl", "/x.crl", ""} {
-		if err := publish.Folder(dir).Put(t.Context(), publish.File{Name: name, Bytes: []byte("x")}); err == nil {
-			t.Errorf("ATTACK WORKED: %q was written", name)
-		}
+		expect.Error(t, "Put of "+name, publish.Folder(dir).Put(t.Context(), publish.File{Name: name, Bytes: []byte("x")}),
+			"leads out of the folder")
 	}
 
 	if left, err := os.ReadDir(outer); err != nil || len(left) > 0 {
-		t.Errorf("%v %v", left, err)
+		t.Errorf("the outer folder holds %v, %v; want nothing", left, err)
 	}
-	if _, err := publish.NewHTTP("https://ca:canary@cdn.example/", nil, loopback()); err == nil || strings.Contains(err.Error(), "canary") {
-		t.Errorf("a password in an error: %v", err)
-	}
+
+	_, err := publish.NewHTTP("https://ca:canary@cdn.example/", nil, loopback())
+	expect.Error(t, "NewHTTP with a password in the URL", err, "without user name")
+	expect.Lacks(t, "its error", fmt.Sprint(err), "canary")
 }
 
 // Requests for a bucket are signed as botocore, Amazon's own library for Python, signs them.
@@ -264,9 +265,7 @@ func TestS3(t *testing.T) {
 	if err := s3.Put(t.Context(), publish.File{Name: "issuing.crl", Bytes: []byte("a crl")}); err != nil {
 		t.Fatal(err)
 	}
-	if h.last.URL.EscapedPath() != "/crls/pki/a%20b/issuing.crl" {
-		t.Errorf("path %s", h.last.URL.EscapedPath())
-	}
+	expect.Equal(t, "the upload: path", h.last.URL.EscapedPath(), "/crls/pki/a%20b/issuing.crl")
 	if sum := h.last.Header.Get("Content-MD5"); sum != "vvRZm03LKhdqlKnQ/XSs0Q==" {
 		t.Errorf("Content-MD5 is %q; a bucket with Object Lock would refuse the file", sum)
 	}
@@ -326,6 +325,6 @@ func TestGuard(t *testing.T) {
 	}
 	err = web.Put(t.Context(), publish.File{Name: "x.crl"})
 	if !errors.Is(err, egress.ErrForbidden) || !strings.HasSuffix(err.Error(), "; name its network") || h.puts != 0 {
-		t.Errorf("%v, %d requests", err, h.puts)
+		t.Errorf("got %v after %d requests; want ErrForbidden with the advice to name the network, and no request", err, h.puts)
 	}
 }

@@ -13,6 +13,7 @@ import (
 	"golang.org/x/net/webdav"
 
 	"chancery/ops/publish"
+	"chancery/test/kit/expect"
 )
 
 func bucket(t *testing.T, b publish.Bucket) *publish.HTTP {
@@ -50,15 +51,15 @@ func TestFoldersOnWebDAV(t *testing.T) {
 
 	for _, name := range []string{"issuing/1.crl", "issuing/0-delta.crl", "issuing.crl"} {
 		if err := web.Put(t.Context(), publish.File{Name: name, Bytes: []byte(name)}); err != nil {
-			t.Errorf("%s: %v", name, err)
+			t.Errorf("Put(%s): %v", name, err)
 		}
 		if b, err := os.ReadFile(filepath.Join(dir, "pki/crl", name)); err != nil || string(b) != name {
-			t.Errorf("%s: %q, %v", name, b, err)
+			t.Errorf("the file %s holds %q, %v; want its own name", name, b, err)
 		}
 	}
 
 	if n := strings.Count(strings.Join(seen, "\n"), "PUT"); n != 4 {
-		t.Errorf("%q", seen)
+		t.Errorf("got %d PUT requests, want 4: %q", n, seen)
 	}
 }
 
@@ -74,9 +75,8 @@ func TestFoldersRefused(t *testing.T) {
 		t.Fatal(err)
 	}
 	err = web.Put(t.Context(), publish.File{Name: "issuing/1.crl"})
-	if err == nil || !strings.Contains(err.Error(), "409") || !strings.Contains(err.Error(), "MKCOL with status 403") {
-		t.Error(err)
-	}
+	expect.Error(t, "Put", err, "409")
+	expect.Error(t, "Put", err, "MKCOL with status 403")
 }
 
 // Caches are told how long an object is fresh, the store's own word for a refusal is passed on, and a bucket may be named by
@@ -94,28 +94,28 @@ func TestObjects(t *testing.T) {
 	crl := publish.File{Name: "issuing.crl", Bytes: []byte("crl")}
 	inPath := bucket(t, publish.Bucket{Endpoint: srv.URL, Name: "crls", Prefix: "pki"})
 	if err := inPath.Put(t.Context(), crl); err != nil || last.URL.Path != "/crls/pki/issuing.crl" {
-		t.Errorf("%v, %s", err, last.URL)
+		t.Errorf("Put = %v to %s, want the path /crls/pki/issuing.crl", err, last.URL)
 	}
-	if got := last.Header.Get("Cache-Control"); got != "public, max-age=60, must-revalidate" ||
-		!strings.Contains(last.Header.Get("Authorization"), "cache-control;") {
-		t.Errorf("%q, signed: %s", got, last.Header.Get("Authorization"))
-	}
+
+	got := last.Header.Get("Cache-Control")
+	expect.Equal(t, "the upload: Cache-Control", got, "public, max-age=60, must-revalidate")
+	expect.Contains(t, "the upload: Authorization", last.Header.Get("Authorization"), "cache-control;")
 
 	if err := bucket(t, publish.Bucket{Endpoint: srv.URL, Prefix: "pki"}).Put(t.Context(), crl); err != nil ||
 		last.URL.Path != "/pki/issuing.crl" {
-		t.Errorf("%v, %s", err, last.URL)
+		t.Errorf("Put without the name of a bucket = %v to %s, want the path /pki/issuing.crl", err, last.URL)
 	}
 
 	status, body = 403, `<?xml version="1.0" encoding="UTF-8"?><Error><Code>SecondLevelDomainForbidden</Code><Message>Please use virtual `+
 		`hosted style to access.</Message></Error>`
 	if err := inPath.Put(t.Context(), crl); err == nil ||
 		!strings.HasSuffix(err.Error(), "status 403 (Forbidden): SecondLevelDomainForbidden: Please use virtual hosted style to access.") {
-		t.Error(err)
+		t.Errorf("Put = %v, want the status 403 with the store's code and message", err)
 	}
 
 	body = "<html>" + strings.Repeat("x", 100) + "</html>"
 	if err := inPath.Put(t.Context(), crl); err == nil || !strings.HasSuffix(err.Error(), "status 403 (Forbidden)") {
-		t.Error(err)
+		t.Errorf("Put = %v, want the status 403 and nothing of the HTML", err)
 	}
 }
 
@@ -132,7 +132,7 @@ func TestNothingThere(t *testing.T) {
 	} {
 		status = code
 		if _, err := s3.Get(t.Context(), "issuing.crl"); err == nil || errors.Is(err, publish.ErrNothing) != nothing {
-			t.Errorf("%d: %v", code, err)
+			t.Errorf("Get with the status %d = %v, want an error that is ErrNothing: %t", code, err, nothing)
 		}
 	}
 }

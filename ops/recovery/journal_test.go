@@ -14,6 +14,7 @@ import (
 	"chancery/cmd/features"
 	"chancery/feature/fate"
 	"chancery/hsmstore/record"
+	"chancery/test/kit/expect"
 )
 
 var table = NewTable(features.All())
@@ -26,7 +27,7 @@ func TestJournalHoldsNoSecrets(t *testing.T) {
 	})
 	const want = `[{"name":"machine","row":{"ID":"1","Name":"app"}},{"name":"binding","row":{"ID":"2"}}]`
 	if err != nil || string(rows) != want {
-		t.Errorf("%s, %v", rows, err)
+		t.Errorf("DecisionRows = %s, %v; want %s", rows, err, want)
 	}
 }
 
@@ -104,28 +105,33 @@ func TestIssuanceIsNotJournaled(t *testing.T) {
 		leaf, with := &audit.Leaf{Kind: kind, Op: audit.OpCertificate}, rows{ca.ReserveSerial{}, ca.PutCertificate{}}
 		allocations := testing.AllocsPerRun(10, func() {
 			if text, err := table.DecisionRows(leaf, with); text != nil || err != nil {
-				t.Errorf("%s, %v", text, err)
+				t.Errorf("DecisionRows = %s, %v; want nothing", text, err)
 			}
 		})
 		if allocations > 0 {
-			t.Errorf("%v allocations", allocations)
+			t.Errorf("got %v allocations, want none", allocations)
 		}
 	}
 }
 
 func TestWithdrawalNeedsEntry(t *testing.T) {
-	if _, err := table.DecisionRows(nil, rows{admin.RevokeMachine{ID: "1", At: time.Now()}}); err == nil {
-		t.Error("a withdrawal is written that no journal would hold")
-	}
+	_, err := table.DecisionRows(nil, rows{admin.RevokeMachine{ID: "1", At: time.Now()}})
+	expect.Error(t, "DecisionRows of a withdrawal without an entry", err, "must be written with an entry")
 }
 
 func TestCutVoidsLaterLines(t *testing.T) {
 	entry := func(index string) string { return `{"entry":{"index":` + index + `,"leaf":"","rows":[]}}` + "\n" }
 	file := `{"since":3}` + "\n" + entry("4") + entry("7") + `{"cut":5}` + "\n" + entry("6") + `{"en`
 	d, err := audit.ReadDecisions(strings.NewReader(file))
-	if err != nil || d.Since != 3 || d.Damaged != 1 || len(d.Entries) != 2 || d.Entries[1].Index != 6 {
-		t.Errorf("%+v, %v", d, err)
+	if err != nil {
+		t.Fatalf("ReadDecisions: %v", err)
 	}
+	expect.Equal(t, "ReadDecisions: Since", d.Since, 3)
+	expect.Equal(t, "ReadDecisions: Damaged", d.Damaged, 1)
+	if len(d.Entries) != 2 {
+		t.Fatalf("ReadDecisions: got %d entries, want 2: %+v", len(d.Entries), d.Entries)
+	}
+	expect.Equal(t, "ReadDecisions: index of the second entry", d.Entries[1].Index, 6)
 }
 
 // A request that passes a withdrawal over, or has other rows for it, does not keep a node from repeating it.

@@ -1,6 +1,7 @@
 package recovery
 
 import (
+	"fmt"
 	"slices"
 	"strings"
 	"testing"
@@ -8,6 +9,7 @@ import (
 	"chancery/audit"
 	"chancery/feature"
 	"chancery/feature/fate"
+	"chancery/test/kit/expect"
 )
 
 // Officers sign these lists, so what release 0.3.0 had keeps its words and its order.
@@ -68,14 +70,11 @@ func TestEveryJournaledOperationNeedsOneReplayer(t *testing.T) {
 	if err := NewTable(nil).CheckReplayers(nil); err != nil {
 		t.Errorf("without features: %v", err)
 	}
-	if err := table.CheckReplayers(nil); err == nil {
-		t.Error("a recovery may begin without the replayers of the features")
-	}
+	expect.Error(t, "CheckReplayers without those of the features", table.CheckReplayers(nil), "has 0 replayers")
 
-	for what, op := range map[string]audit.Op{"that has one": audit.OpPolicy, "that is not journaled": audit.OpCRL} {
+	for op, reason := range map[audit.Op]string{audit.OpPolicy: "has 2 replayers", audit.OpCRL: "does not return in a recovery"} {
 		extra := feature.Stored{Replayers: func() map[audit.Op]fate.Replayer { return map[audit.Op]fate.Replayer{op: nil} }}
-		if err := NewTable(nil).CheckReplayers([]feature.Stored{extra}); err == nil {
-			t.Errorf("a feature may replay an operation %s", what)
-		}
+		err := NewTable(nil).CheckReplayers([]feature.Stored{extra})
+		expect.Error(t, fmt.Sprint("CheckReplayers with a feature that replays ", op), err, reason)
 	}
 }

@@ -25,7 +25,7 @@ func TestRecheckReportsOnlyWhatLasts(t *testing.T) {
 			{Recheck: func(context.Context, []byte) error { return err }},
 		} {
 			if got := recheckOf(action)(t.Context(), nil); (got != nil) != lasts {
-				t.Errorf("%v: %v", cause, got)
+				t.Errorf("the recheck after %q = %v, want it reported: %t", cause, got, lasts)
 			}
 		}
 	}

@@ -11,6 +11,7 @@ import (
 	"chancery/cmd/features"
 	"chancery/enrol/devices"
 	"chancery/feature"
+	"chancery/test/kit/expect"
 )
 
 const clientProfile = `"keys": ["P-256"], "validity": "1d", "key_usage": ["digitalSignature"], "ext_key_usage": ["clientAuth"]`
@@ -94,9 +95,8 @@ func TestAListTakesOnlyTheCallersThatReachIt(t *testing.T) {
 			}
 
 			for pattern := range strings.FieldsSeq(c.refused) {
-				if err := requestersRefusal(policy.NewSet(), changeOf(l.kind, l.document, pattern)); err == nil {
-					t.Errorf("%s accepts %q, want it refused", c.list, pattern)
-				}
+				err := requestersRefusal(policy.NewSet(), changeOf(l.kind, l.document, pattern))
+				expect.Error(t, c.list, err, fmt.Sprintf("%q matches nobody", pattern))
 			}
 		}
 	}
@@ -118,7 +118,7 @@ func TestAMistakeInForceMayStayButNotSpread(t *testing.T) {
 func TestBuiltinProfilesNameRealRequesters(t *testing.T) {
 	for _, p := range certprofile.Shipped() {
 		if mistakes := allKinds.RequesterMistakes("profile", p.Name, p.JSON); mistakes != nil {
-			t.Errorf("profile %s: %v", p.Name, mistakes)
+			t.Errorf("the profile %s has the mistakes %v, want none", p.Name, mistakes)
 		}
 	}
 }

@@ -9,6 +9,7 @@ import (
 	"chancery/audit"
 	"chancery/ca"
 	"chancery/ca/revocation"
+	"chancery/test/kit/expect"
 )
 
 func TestRevocationNamesWhatStaysValid(t *testing.T) {
@@ -26,9 +27,8 @@ func TestFailedRevocationNamesWhatStaysValid(t *testing.T) {
 	others := []*ca.Certificate{{Serial: "4a"}, {Serial: "4b"}}
 	cause := errors.New(strings.Repeat("a long message of the database ", 20))
 	err := warnOfSameKey(cause, others)
-	if recorded := audit.Text(err.Error(), 500); !errors.Is(err, cause) || !strings.Contains(recorded, "serial:0x4a,4b") {
-		t.Error(recorded)
-	}
+	expect.ErrorIs(t, "warnOfSameKey", err, cause)
+	expect.Contains(t, "the error as the ledger records it", audit.Text(err.Error(), 500), "serial:0x4a,4b")
 	if err := warnOfSameKey(nil, others); err != nil {
 		t.Error(err)
 	}
