@@ -6,8 +6,9 @@ import (
 	"net/http/httptest"
 	"os"
 	"path/filepath"
-	"strings"
 	"testing"
+
+	"chancery/test/kit/expect"
 )
 
 // A redirect target does not get the token: it may be anyone's, or be read in transit.
@@ -34,7 +35,5 @@ func TestAttack_RedirectGetsToken(t *testing.T) {
 	if asked {
 		t.Error("ATTACK WORKED: the request went on to another server, without TLS")
 	}
-	if err == nil || !strings.Contains(err.Error(), "307") {
-		t.Errorf("%v", err)
-	}
+	expect.Error(t, "Send", err, "307")
 }

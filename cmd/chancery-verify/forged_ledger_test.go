@@ -1516,7 +1516,7 @@ func TestVerifyMillion(t *testing.T) {
 		out, err := cmd.CombinedOutput()
 		took := time.Since(began)
 		if err != nil {
-			t.Fatalf("%v\n%s", err, out)
+			t.Fatalf("running chancery-verify: %v\n%s", err, out)
 		}
 
 		usage := cmd.ProcessState.SysUsage().(*syscall.Rusage)

@@ -13,6 +13,7 @@ import (
 
 	"chancery/admin"
 	"chancery/audit"
+	"chancery/test/kit/expect"
 	"chancery/test/kit/program"
 )
 
@@ -162,7 +163,7 @@ func TestVerifyRecovered(t *testing.T) {
 			if x.vouches {
 				l.joins(k, l.grantFor("generate-key checkpoint-gamma checkpoint Ed25519 on gamma"))
 				if l.size >= known {
-					t.Fatalf("%d entries of %d", l.size, known)
+					t.Fatalf("the ledger has %d entries, want fewer than the %d that were known", l.size, known)
 				}
 				for l.size < known+3 {
 					l.later()
@@ -184,15 +185,17 @@ func TestVerifyRecovered(t *testing.T) {
 				}
 			case x.vouches:
 				if v := program.VerifyExport(t, 7, keep...); v.Violation == nil || !strings.Contains(v.Violation.What, x.says) {
-					t.Errorf("%+v", v.Violation)
+					t.Errorf("got the violation %+v, want one that says %q", v.Violation, x.says)
 				}
 			case x.says != "":
 				broken(t, at+uint64(x.at), x.says, keep...)
 			default:
 				v := program.VerifyExport(t, 0, keep...)
-				if len(v.Recoveries) != 1 || v.Recoveries[0].Entry != at || v.Recoveries[0].Known != known {
-					t.Errorf("%+v", v.Recoveries)
+				if len(v.Recoveries) != 1 {
+					t.Fatalf("the verifier's report: got %d recoveries, want 1: %+v", len(v.Recoveries), v.Recoveries)
 				}
+				expect.Equal(t, "the verifier's report: Recoveries[0].Entry", v.Recoveries[0].Entry, at)
+				expect.Equal(t, "the verifier's report: Recoveries[0].Known", v.Recoveries[0].Known, known)
 			}
 		})
 	}

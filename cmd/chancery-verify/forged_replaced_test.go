@@ -87,7 +87,7 @@ func TestAttack_AUD_05_Replacement(t *testing.T) {
 			l, k := newMade(t, nil), newLate(t)
 			r, note := l.replace(k, x.replacing), l.by(k)
 			if _, err := verify.Ledger(t.Context(), l.source().VerifySource(), nil); (err == nil) != (x.says == "") {
-				t.Errorf("audit verify: %v", err)
+				t.Errorf("audit verify = %v, want it to pass: %t", err, x.says == "")
 			}
 
 			genesis, _, _, err := audit.OpenGenesis(l.zero)
@@ -95,7 +95,7 @@ func TestAttack_AUD_05_Replacement(t *testing.T) {
 				t.Fatal(err)
 			}
 			if _, err := r.Open(genesis); (err == nil) != x.alone {
-				t.Errorf("in a manifest: %v", err)
+				t.Errorf("opening the replacement in a manifest = %v, want it to pass: %t", err, x.alone)
 			}
 
 			dir := l.finish()
@@ -103,7 +103,7 @@ func TestAttack_AUD_05_Replacement(t *testing.T) {
 			if x.says != "" {
 				broken(t, 1, x.says, "--replacement-key", k.digest(), dir)
 			} else if v := program.VerifyExport(t, 0, "--replacement-key", k.digest(), dir); v.Size != 2 {
-				t.Errorf("%+v", v)
+				t.Errorf("the verifier saw %d entries, want 2", v.Size)
 			}
 
 			out, code := program.Run(t, nil, program.Verifier(t), "--replacement-key", k.digest(), l.bundleWith(t, r, note))

@@ -4,6 +4,8 @@ import (
 	"encoding/pem"
 	"strings"
 	"testing"
+
+	"chancery/test/kit/expect"
 )
 
 // A certificate that is skipped would count as one that the ledger has.
@@ -21,23 +23,30 @@ func TestEachBlockCounts(t *testing.T) {
 		"text around": "subject=x\n" + one + "and\n" + two + "end", "UTF-16": wide,
 		"headers": strings.Replace(one, "CERTIFICATE-----\n", "CERTIFICATE-----\nA: b\n\n", 1) + two,
 	} {
-		got, err := pemBlocks([]byte(text))
-		if err != nil || len(got) != 2 || got[0].kind != "CERTIFICATE" || string(got[0].der) != "one" || string(got[1].der) != "two" {
-			t.Errorf("%s: %+v %v", what, got, err)
-		}
+		t.Run(what, func(t *testing.T) {
+			got, err := pemBlocks([]byte(text))
+			if err != nil {
+				t.Fatalf("pemBlocks: %v", err)
+			}
+			if len(got) != 2 {
+				t.Fatalf("pemBlocks: got %d blocks, want 2: %+v", len(got), got)
+			}
+			expect.Equal(t, "pemBlocks: kind of the first", got[0].kind, "CERTIFICATE")
+			expect.Equal(t, "pemBlocks: content of the first", string(got[0].der), "one")
+			expect.Equal(t, "pemBlocks: content of the second", string(got[1].der), "two")
+		})
 	}
 
-	for what, text := range map[string]string{"cut short": one + two[:len(two)-10], "no base64": strings.Replace(one, "b", "!", 1)} {
-		if got, err := pemBlocks([]byte(text)); err == nil {
-			t.Errorf("%s: %+v", what, got)
-		}
-	}
+	_, err := pemBlocks([]byte(one + two[:len(two)-10]))
+	expect.Error(t, "a file that is cut short", err, "PEM block 2 is not terminated")
+	_, err = pemBlocks([]byte(strings.Replace(one, "b", "!", 1)))
+	expect.Error(t, "a block that is not base64", err, "PEM block 1 cannot be read")
 
 	for what, text := range map[string]string{
 		"a report": `{"text": "-----BEGIN CERTIFICATE-----"}`, "DER": "\x30\x81\x20-----BEGIN CERTIFICATE-----",
 	} {
 		if got, err := pemBlocks([]byte(text)); err != nil || len(got) != 0 {
-			t.Errorf("%s: %+v %v", what, got, err)
+			t.Errorf("pemBlocks of %s = %+v, %v; want no blocks", what, got, err)
 		}
 	}
 }

@@ -20,7 +20,7 @@ func TestAttack_CFG_03(t *testing.T) {
 			n++
 			if f.Value.Type() != "bool" && names.MatchString(f.Name) && !strings.Contains(strings.ToLower(f.Usage), "file") &&
 				!strings.Contains(f.Usage, "label") {
-				t.Errorf("%s --%s: %s", c.CommandPath(), f.Name, f.Usage)
+				t.Errorf("%s --%s seems to take a secret, want it to name a file: %s", c.CommandPath(), f.Name, f.Usage)
 			}
 		})
 

@@ -13,6 +13,7 @@ import (
 	"chancery/cmd/internal/cmdline"
 	"chancery/cmd/internal/config"
 	"chancery/internal/exit"
+	"chancery/test/kit/expect"
 )
 
 // refuses expects a command line to end with an exit code and a text.
@@ -74,10 +75,10 @@ func TestHelp(t *testing.T) {
 	}
 
 	own, connection, _ := strings.Cut(help("seal"), "Connection flags")
-	if strings.Contains(own, "--server") || !strings.Contains(connection, "--server") || strings.Contains(connection, "--as") ||
-		!strings.Contains(own, "Examples:\n  chancery encrypt ") {
-		t.Errorf("%s%s", own, connection)
-	}
+	expect.Lacks(t, "the help of seal: its own flags", own, "--server")
+	expect.Contains(t, "the help of seal: its connection flags", connection, "--server")
+	expect.Lacks(t, "the help of seal: its connection flags", connection, "--as")
+	expect.Contains(t, "the help of seal: its examples", own, "Examples:\n  chancery encrypt ")
 }
 
 func TestSurplusArgumentsAreRefused(t *testing.T) {
@@ -156,7 +157,7 @@ func TestReasonReachesTheOfficers(t *testing.T) {
 	server.reads = true
 	args := append([]string{"officer", "accept", "4f2a9c07d1e35b68", "--reason", "ticket 4711", "--dry-run"}, server.flags...)
 	if err := cmdline.Execute(t.Context(), c, args); err != nil || !strings.Contains(shown.String(), `"reason":"ticket 4711"`) {
-		t.Errorf("%v\n%s", err, &shown)
+		t.Errorf("the dry run = %v, want it to show the reason in the request:\n%s", err, &shown)
 	}
 }
 

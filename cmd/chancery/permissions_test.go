@@ -380,7 +380,7 @@ func TestDryRunChangesNothing(t *testing.T) {
 		line, _, _ := strings.Cut(arguments[path], "|")
 		asked, err := server.run(t, path, line+" --dry-run", true)
 		if err != nil && notAsked[path] == nil {
-			t.Error(err)
+			t.Errorf("%s --dry-run: %v", path, err)
 		}
 
 		for _, a := range asked {

@@ -11,6 +11,7 @@ import (
 
 	"chancery/hsmstore"
 	"chancery/internal/exit"
+	"chancery/test/kit/expect"
 )
 
 // unit reads the packaged unit. A key that appears several times has all its values.
@@ -65,9 +66,10 @@ func TestUnitTriesAgain(t *testing.T) {
 // fails instead of killing it.
 func TestUnitLetsModulesWork(t *testing.T) {
 	u := unit(t)
-	if !slices.Contains(u["ReadWritePaths"], "-/var/lib/softhsm/tokens") || !slices.Equal(u["SystemCallErrorNumber"], []string{"EPERM"}) {
-		t.Errorf("%v %v", u["ReadWritePaths"], u["SystemCallErrorNumber"])
+	if !slices.Contains(u["ReadWritePaths"], "-/var/lib/softhsm/tokens") {
+		t.Errorf("the unit: ReadWritePaths is %v, want it to contain \"-/var/lib/softhsm/tokens\"", u["ReadWritePaths"])
 	}
+	expect.Equal(t, "the unit: SystemCallErrorNumber", u["SystemCallErrorNumber"], []string{"EPERM"})
 	script, err := os.ReadFile("../../deploy/debian/postinst")
 	if err != nil || !strings.Contains(string(script), "usermod -aG softhsm chancery") {
 		t.Errorf("the service cannot read its token: %v", err)

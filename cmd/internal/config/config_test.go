@@ -2,16 +2,17 @@ package config
 
 import (
 	"errors"
+	"fmt"
 	"os"
 	"path/filepath"
 	"regexp"
-	"slices"
 	"strings"
 	"testing"
 	"time"
 
 	"chancery/audit"
 	"chancery/internal/exit"
+	"chancery/test/kit/expect"
 )
 
 // The example that the package installs is a configuration that this program accepts.
@@ -25,8 +26,16 @@ func TestExampleConfig(t *testing.T) {
 	}
 
 	m, err := c.Members()
-	if err != nil || len(m) != 1 || m[0].Name != "alpha" || m[0].TokenLabel != "ca-alpha" || m[0].Module == "" {
-		t.Errorf("members: %+v, %v", m, err)
+	if err != nil {
+		t.Fatalf("Members: %v", err)
+	}
+	if len(m) != 1 {
+		t.Fatalf("Members: got %d members, want 1: %+v", len(m), m)
+	}
+	expect.Equal(t, "Members: Name", m[0].Name, "alpha")
+	expect.Equal(t, "Members: TokenLabel", m[0].TokenLabel, "ca-alpha")
+	if m[0].Module == "" {
+		t.Error("Members: Module is empty, want it set")
 	}
 
 	// With what it shows in comments, too.
@@ -108,7 +117,7 @@ func TestServeRefusesAReadableSOPIN(t *testing.T) {
 		c.HSM.Members = []MemberConfig{{Name: "alpha", SOPIN: source}}
 		err := c.CheckProduction()
 		if (err != nil) != refused {
-			t.Errorf("so_pin %q: %v", source, err)
+			t.Errorf("CheckProduction with the so_pin %q = %v, want it refused: %t", source, err, refused)
 		}
 		if err != nil && (exit.Code(err) != exit.Config || !strings.Contains(err.Error(), "hsm.members[0] (alpha)") ||
 			strings.Contains(err.Error(), "so-pin-of-alpha")) {
@@ -154,7 +163,7 @@ func TestOverlayMergesMapsAndReplacesTheRest(t *testing.T) {
 	got := merge(base, map[string]any{"a": map[string]any{"y": []any{3}, "z": 4}, "b": "new"})
 	a := got["a"].(map[string]any)
 	if a["x"] != 1 || len(a["y"].([]any)) != 1 || a["z"] != 4 || got["b"] != "new" {
-		t.Errorf("merged: %v", got)
+		t.Errorf("merge = %v, want a.x = 1, one item in a.y, a.z = 4 and b = new", got)
 	}
 	if base["b"] != "old" {
 		t.Error("the base was changed")
@@ -194,16 +203,15 @@ func TestAttack_CFG_01(t *testing.T) {
 			func() (*Config, error) { return LoadChecked(path) },
 			func() (*Config, error) { return Load(put("good.yaml", nil, 0o600), path) },
 		} {
-			if _, err := load(); err == nil || exit.Code(err) != exit.Config || !strings.Contains(err.Error(), "bad.yaml") ||
-				!strings.Contains(err.Error(), x.says) {
-				t.Errorf("%s: %.300v", what, err)
-			}
+			_, err := load()
+			expect.Error(t, what, err, "bad.yaml")
+			expect.Error(t, what, err, x.says)
+			expect.Equal(t, what+": the exit code", exit.Code(err), exit.Config)
 		}
 	}
 
-	if _, err := Load("/dev/zero", ""); err == nil {
-		t.Error("a file without an end is a configuration")
-	}
+	_, err := Load("/dev/zero", "")
+	expect.Error(t, "Load of a file without an end", err, "has more than 1048576 bytes")
 
 	// A link is followed, as containers mount secrets by links; its target must be for its owner alone.
 	open, link := put("pin", []byte("sesame\n"), 0o644), filepath.Join(dir, "link")
@@ -216,21 +224,19 @@ func TestAttack_CFG_01(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if pin, err := s(); err == nil || pin != "" || !strings.Contains(err.Error(), "0600") || strings.Contains(err.Error(), "sesame") {
-			t.Errorf("%s: %q %v", path, pin, err)
-		}
+
+		pin, err := s()
+		expect.Error(t, "reading "+path, err, "0600")
+		expect.Equal(t, "the PIN from "+path, pin, "")
+		expect.Lacks(t, "the error for "+path, fmt.Sprint(err), "sesame")
 	}
 }
 
 // Builds that ask for tokens name the CA's address as audience, in files of their own.
 func TestAudiences(t *testing.T) {
 	c := Config{PublicURL: "https://new.lab", EarlierURLs: []string{"https://old.lab"}}
-	if got := c.Audiences(WorkloadConfig{}); !slices.Equal(got, []string{"https://new.lab", "https://old.lab"}) {
-		t.Errorf("%q", got)
-	}
-	if got := c.Audiences(WorkloadConfig{Audience: "ca"}); !slices.Equal(got, []string{"ca"}) {
-		t.Errorf("%q", got)
-	}
+	expect.Equal(t, "the default audiences", c.Audiences(WorkloadConfig{}), []string{"https://new.lab", "https://old.lab"})
+	expect.Equal(t, "the audiences when one is set", c.Audiences(WorkloadConfig{Audience: "ca"}), []string{"ca"})
 }
 
 // systemd hands the server a copy of each file in the folder of credentials. A SO PIN that is there is refused, although root
@@ -255,7 +261,7 @@ func TestHandedSOPIN(t *testing.T) {
 		c := &Config{}
 		c.HSM.Members = []MemberConfig{{Name: "alpha", SOPIN: source}}
 		if refused := c.CheckProduction() != nil; refused != want {
-			t.Errorf("%s: refused %t", source, refused)
+			t.Errorf("CheckProduction with %s refuses: %t, want %t", source, refused, want)
 		}
 	}
 }
@@ -265,9 +271,7 @@ func TestKeyWithoutValue(t *testing.T) {
 		"database:\n": "database has no value", `node_id: ""`: "node_id has no value",
 		"ledger:\n  journal:\n": "ledger.journal has no value", "notices:\n": "", "listen:\n": "",
 	} {
-		if _, err := parseConfig("c.yaml", []byte(text)); (err == nil) != (want == "") ||
-			err != nil && !strings.Contains(err.Error(), want) {
-			t.Errorf("%q: %v", text, err)
-		}
+		_, err := parseConfig("c.yaml", []byte(text))
+		expect.Outcome(t, fmt.Sprintf("parseConfig of %q", text), err, want)
 	}
 }

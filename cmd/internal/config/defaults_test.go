@@ -18,7 +18,7 @@ func TestConfigDefaults(t *testing.T) {
 
 		c, err := LoadChecked(path)
 		if err != nil {
-			t.Fatalf("%s: %v", text, err)
+			t.Fatalf("loading %q: %v", text, err)
 		}
 
 		return c

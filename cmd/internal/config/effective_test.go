@@ -5,6 +5,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"chancery/test/kit/expect"
 )
 
 // Each value is shown with its file and line, the later file wins, and no secret is shown.
@@ -88,7 +90,6 @@ notices:
 		}
 	}
 
-	if _, err := Effective(cfg, base, "nothing.yaml"); err == nil {
-		t.Error("a file that is not there is no error")
-	}
+	_, err = Effective(cfg, base, "nothing.yaml")
+	expect.Error(t, "Effective of a file that is not there", err, "nothing.yaml")
 }

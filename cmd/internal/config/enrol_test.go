@@ -4,6 +4,8 @@ import (
 	"os"
 	"path/filepath"
 	"testing"
+
+	"chancery/test/kit/expect"
 )
 
 func TestIntuneSecretAsWindowsSavesIt(t *testing.T) {
@@ -14,14 +16,12 @@ func TestIntuneSecretAsWindowsSavesIt(t *testing.T) {
 			t.Fatal(err)
 		}
 		if got, err := e.IntuneSecret("0A-0b"); got != "a~b" || err != nil {
-			t.Errorf("%q: got %q, %v", content, got, err)
+			t.Errorf("the secret in %q = %q, %v; want a~b", content, got, err)
 		}
 	}
 }
 
 func TestIntuneSecretIsListedOnce(t *testing.T) {
 	e := EnrolConfig{IntuneSecrets: map[string]string{"0a": "env:A", "0A": "env:B"}}
-	if e.check() == nil {
-		t.Error("one client_id has two secrets")
-	}
+	expect.Error(t, "two secrets for one client_id", e.check(), "it is listed twice")
 }

@@ -34,7 +34,7 @@ func TestExamplesOfNotices(t *testing.T) {
 	}
 
 	if found != 2 {
-		t.Errorf("%d examples", found)
+		t.Errorf("found %d examples, want 2", found)
 	}
 }
 

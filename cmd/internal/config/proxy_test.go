@@ -49,7 +49,7 @@ func TestProxy(t *testing.T) {
 			got = err.Error()
 		}
 		if !strings.Contains(got, c.want) {
-			t.Errorf("%s for %s: %s", c.settings, c.host, got)
+			t.Errorf("with %s, the proxy for %s is %s, want %s", c.settings, c.host, got, c.want)
 		}
 	}
 }

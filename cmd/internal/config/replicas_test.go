@@ -5,6 +5,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"chancery/test/kit/expect"
 )
 
 func loadText(t *testing.T, text string) (*Config, error) {
@@ -19,7 +21,7 @@ func loadText(t *testing.T, text string) (*Config, error) {
 func TestNodeIDFromTheEnvironment(t *testing.T) {
 	t.Setenv("POD_NAME", "ca-7")
 	if c, err := loadText(t, "node_id: env:POD_NAME"); err != nil || c.NodeID != "ca-7" {
-		t.Errorf("%+v, %v", c, err)
+		t.Errorf("got the configuration %+v, %v; want the node_id ca-7", c, err)
 	}
 	t.Setenv("POD_NAME", "")
 	if _, err := loadText(t, "node_id: env:POD_NAME"); err == nil || !strings.Contains(err.Error(), `"POD_NAME" is empty`) {
@@ -28,13 +30,13 @@ func TestNodeIDFromTheEnvironment(t *testing.T) {
 }
 
 func TestServerNames(t *testing.T) {
-	for name, good := range map[string]bool{
-		"ca.pki.svc": true, "10.0.0.1": true, "2001:db8::1": true,
-		"https://ca.lab": false, "ca.lab:443": false, "*.lab": false, "0.0.0.0": false, "": false,
+	const bad = "is neither a DNS name nor an IP address"
+	for name, reason := range map[string]string{
+		"ca.pki.svc": "", "10.0.0.1": "", "2001:db8::1": "",
+		"https://ca.lab": bad, "ca.lab:443": bad, "*.lab": bad, "0.0.0.0": bad, "": bad,
 	} {
-		if _, err := loadText(t, "server_names: ['"+name+"']"); (err == nil) != good {
-			t.Errorf("%q: %v", name, err)
-		}
+		_, err := loadText(t, "server_names: ['"+name+"']")
+		expect.Outcome(t, "the server name "+name, err, reason)
 	}
 }
 
@@ -49,7 +51,7 @@ func TestOnlyTheOperatorsOwnFileHasATime(t *testing.T) {
 
 	for source, known := range map[string]bool{"file:" + file: true, "credential:only-a-copy": false, "env:" + file: false} {
 		if at := written(source); at.IsZero() == known {
-			t.Errorf("%s: %v", source, at)
+			t.Errorf("written(%s) = %v, want a time: %t", source, at, known)
 		}
 	}
 }

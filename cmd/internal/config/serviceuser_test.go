@@ -10,6 +10,8 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+
+	"chancery/test/kit/expect"
 )
 
 // A command run by root continues as the user whom the journal's folder belongs to, with PINs that only root can read, and
@@ -42,9 +44,7 @@ func TestBecomeServiceUser(t *testing.T) {
 		if err := os.WriteFile(c.Ledger.Journal, nil, 0o600); err != nil {
 			t.Error(err)
 		}
-		if syscall.Setuid(0) == nil {
-			t.Error("the process can become root again")
-		}
+		expect.ErrorIs(t, "becoming root again", syscall.Setuid(0), syscall.EPERM)
 
 		return
 	}

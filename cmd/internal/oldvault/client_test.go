@@ -5,9 +5,10 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"slices"
-	"strings"
 	"sync/atomic"
 	"testing"
+
+	"chancery/test/kit/expect"
 )
 
 // A free Vault has neither namespaces nor standby nodes in development mode, so a stand-in answers here.
@@ -31,9 +32,8 @@ func TestNamespaceBusyVaultAndRedirect(t *testing.T) {
 		t.Fatal(err)
 	}
 	if keys, err := list(t.Context(), c, "pki/roles"); err != nil || !slices.Equal(keys, []string{"team"}) {
-		t.Errorf("%v, %v", keys, err)
+		t.Errorf("list = %q, %v; want the namespace team, which the server echoes", keys, err)
 	}
-	if _, err := list(t.Context(), c, "standby"); err == nil || !strings.Contains(err.Error(), "redirects to /v1/active") {
-		t.Errorf("a redirect: %v", err)
-	}
+	_, err = list(t.Context(), c, "standby")
+	expect.Error(t, "list at a standby", err, "redirects to /v1/active")
 }

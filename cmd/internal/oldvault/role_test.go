@@ -77,7 +77,7 @@ func TestNamesOfFilesStayDistinctAndInTheirFolder(t *testing.T) {
 	for _, name := range []string{"web", "Web", "w/eb", "w-eb", "../web", "..", "", strings.Repeat("a", 99), strings.Repeat("a", 98)} {
 		fit := fitName(name)
 		if seen[fit] || fit == "" || len(fit) > 58 || strings.ContainsAny(fit, "./") {
-			t.Errorf("%q becomes %q", name, fit)
+			t.Errorf("fitName(%q) = %q, want a name of its own, of 1 to 58 bytes, without dots and slashes", name, fit)
 		}
 		seen[fit] = true
 	}
@@ -103,7 +103,7 @@ func FuzzRole(f *testing.F) {
 				_, err = mounts.ReadMount("m", text)
 			}
 			if err != nil {
-				t.Errorf("%s: %v\n%s", name, err, text)
+				t.Errorf("the converted file %s cannot be read: %v\n%s", name, err, text)
 			}
 		}
 	})

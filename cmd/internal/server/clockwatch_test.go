@@ -5,6 +5,8 @@ import (
 	"log/slog"
 	"testing"
 	"time"
+
+	"chancery/test/kit/expect"
 )
 
 func TestClockWatch(t *testing.T) {
@@ -40,8 +42,8 @@ func TestClockWatch(t *testing.T) {
 		ours, theirs = step.ours, step.theirs
 		w.checkJump()
 		w.checkDatabase(t.Context())
-		if jump, mismatch := w.doubts(); jump != step.jump || mismatch != step.mismatch {
-			t.Errorf("%s: %q, %q", step.what, jump, mismatch)
-		}
+		jump, mismatch := w.doubts()
+		expect.Equal(t, step.what+": the jump", jump, step.jump)
+		expect.Equal(t, step.what+": the mismatch", mismatch, step.mismatch)
 	}
 }

@@ -9,6 +9,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"chancery/test/kit/await"
+	"chancery/test/kit/expect"
 )
 
 // A server neither blocks on a pipe nor reads an endless file in place of counts: its sweeper would check nothing meanwhile.
@@ -34,10 +35,11 @@ func TestCountsServing(t *testing.T) {
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
-		for _, name := range []string{"pipe", "large", "missing", "good"} {
-			if _, err := readCountsServing(path(name)); (err == nil) != (name == "good") {
-				t.Errorf("%s: %v", name, err)
-			}
+		for name, reason := range map[string]string{
+			"pipe": "is not a file", "large": "has more than", "missing": "no such file", "good": "",
+		} {
+			_, err := readCountsServing(path(name))
+			expect.Outcome(t, "reading the counts from "+name, err, reason)
 		}
 	}()
 

@@ -28,7 +28,7 @@ func TestEarlierURLs(t *testing.T) {
 	s.cfg.EarlierURLs = []string{"https://b.lab:8443", "https://before.lab"}
 	if got, err := s.earlierURLs(t.Context()); err != nil ||
 		!slices.Equal(got, []string{"https://b.lab:8443", "https://before.lab", "https://a.lab"}) {
-		t.Errorf("%q, %v", got, err)
+		t.Errorf("earlierURLs = %q, %v; want the two that are configured, then https://a.lab", got, err)
 	}
 
 	own, err := s.ownCertificate(t.Context())
@@ -38,7 +38,7 @@ func TestEarlierURLs(t *testing.T) {
 
 	for host, named := range map[string]bool{"c.lab": true, "b.lab": true, "before.lab": true, "a.lab": false} {
 		if err := own.cur.Load().Leaf.VerifyHostname(host); (err == nil) != named {
-			t.Errorf("%s: %v", host, err)
+			t.Errorf("VerifyHostname(%s) = %v, want the host in the server's certificate: %t", host, err, named)
 		}
 	}
 }

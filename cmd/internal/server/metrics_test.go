@@ -27,6 +27,7 @@ import (
 	"chancery/ops/health"
 	"chancery/ops/jobs"
 	"chancery/test/kit/await"
+	"chancery/test/kit/expect"
 	"chancery/test/released"
 )
 
@@ -114,10 +115,10 @@ func TestMetricsAreConsistent(t *testing.T) {
 			continue
 		}
 		h := f.Metric[0].GetHistogram()
-		if h.GetSampleCount() != 7 || h.GetSampleSum() != 7 || h.Bucket[0].GetCumulativeCount() != 4 ||
-			h.Bucket[len(h.Bucket)-1].GetCumulativeCount() != 6 {
-			t.Errorf("histogram: %v", h)
-		}
+		expect.Equal(t, "the histogram: count", h.GetSampleCount(), 7)
+		expect.Equal(t, "the histogram: sum", h.GetSampleSum(), 7)
+		expect.Equal(t, "the histogram: first bucket", h.Bucket[0].GetCumulativeCount(), 4)
+		expect.Equal(t, "the histogram: last bucket", h.Bucket[len(h.Bucket)-1].GetCumulativeCount(), 6)
 	}
 }
 
@@ -148,7 +149,7 @@ func TestAttack_WEB_22(t *testing.T) {
 	}
 
 	if series < 20 || series > 200 {
-		t.Errorf("%d series", series)
+		t.Errorf("got %d series, want 20 to 200", series)
 	}
 
 	files, err := filepath.Glob("*.go")
@@ -190,7 +191,7 @@ func TestServeMetrics(t *testing.T) {
 		b, _ := io.ReadAll(resp.Body)
 		resp.Body.Close()
 		if resp.StatusCode != want || want == 200 && !strings.Contains(string(b), `chancery_hsm_queue_waiting{class="ocsp"} 6`) {
-			t.Errorf("GET %s: %d\n%s", path, resp.StatusCode, b)
+			t.Errorf("GET %s: status %d, want %d, and with 200 the queue of OCSP:\n%s", path, resp.StatusCode, want, b)
 		}
 	}
 

@@ -3,6 +3,7 @@ package server
 import (
 	"database/sql"
 	"errors"
+	"fmt"
 	"log/slog"
 	"os"
 	"strings"
@@ -15,6 +16,7 @@ import (
 	"chancery/cmd/internal/config"
 	"chancery/internal/exit"
 	"chancery/ops/requests"
+	"chancery/test/kit/expect"
 	"chancery/test/kit/tier"
 )
 
@@ -23,15 +25,15 @@ func TestAttack_CFG_11(t *testing.T) {
 	last := time.Date(2027, 3, 1, 12, 0, 0, 0, time.UTC)
 	for _, x := range []struct {
 		now, newest time.Time
-		good        bool
+		reason      string
 	}{
-		{last, last, true}, {last.Add(-30 * time.Second), last, true}, {last.AddDate(1, 0, 0), last, true}, {last, time.Time{}, true},
-		{time.Unix(0, 0), last, false}, {time.Unix(0, 0), time.Time{}, false}, {last.Add(-time.Hour), last, false},
-		{last.AddDate(73, 0, 0), last, false},
+		{last, last, ""}, {last.Add(-30 * time.Second), last, ""}, {last.AddDate(1, 0, 0), last, ""}, {last, time.Time{}, ""},
+		{time.Unix(0, 0), last, "before this program existed"},
+		{time.Unix(0, 0), time.Time{}, "before this program existed"},
+		{last.Add(-time.Hour), last, "but the newest entry of the ledger is dated"},
+		{last.AddDate(73, 0, 0), last, "more than a year earlier"},
 	} {
-		if err := checkClock(x.now, x.newest); (err == nil) != x.good {
-			t.Errorf("%s after an entry of %s: %v", x.now, x.newest, err)
-		}
+		expect.Outcome(t, fmt.Sprintf("a start at %s after an entry of %s", x.now, x.newest), checkClock(x.now, x.newest), x.reason)
 	}
 }
 
@@ -42,9 +44,9 @@ func TestNotRestored(t *testing.T) {
 		t.Error(err)
 	}
 	f.Bytes(audit.TagPrevious, []byte("old.example/ledger/00\n1\n\n"))
-	if err := notRestored(audit.Leaf{Fields: f}); exit.Code(err) != exit.Config || !strings.Contains(err.Error(), "hsm restore") {
-		t.Error(err)
-	}
+	err := notRestored(audit.Leaf{Fields: f})
+	expect.Error(t, "notRestored of a ledger that has a predecessor", err, "hsm restore")
+	expect.Equal(t, "its exit code", exit.Code(err), exit.Config)
 }
 
 // openDev makes a CA in a temporary folder and opens it, without serving.
@@ -113,9 +115,8 @@ func TestLostDatabase(t *testing.T) {
 	}
 
 	_, err := s.openForProduction(t.Context())
-	if exit.Code(err) != exit.Config || !strings.Contains(err.Error(), "the database was lost") {
-		t.Error(err)
-	}
+	expect.Error(t, "openForProduction", err, "the database was lost")
+	expect.Equal(t, "its exit code", exit.Code(err), exit.Config)
 }
 
 // A writer of the database cannot excuse missing CRLs by saying that no HSM holds the issuer's key (P4).

@@ -108,7 +108,7 @@ func TestStopgapIsAnnouncedOnce(t *testing.T) {
 	}
 
 	if strings.Count(log.String(), "ALARM") != 1 || !own.state().Stopgap {
-		t.Errorf("%+v, logged:\n%s", own.state(), &log)
+		t.Errorf("the state is %+v, want a stopgap and one ALARM in the log:\n%s", own.state(), &log)
 	}
 }
 

@@ -10,6 +10,7 @@ import (
 
 	"chancery/cmd/internal/config"
 	"chancery/hsmstore"
+	"chancery/test/kit/expect"
 )
 
 // Tokens are examined one after the other: each inspection may use up a PIN attempt.
@@ -24,12 +25,10 @@ func TestAttack_HSM_LooksAtOnce(t *testing.T) {
 	cancel()
 	reload := func() (*config.Config, error) { return nil, errors.New("ATTACK WORKED: a second look began") }
 	s := &storage{node: &node{reload: reload}}
-	if _, err := s.tokens().Doctor(ctx, "alpha"); !errors.Is(err, hsmstore.ErrBusy) {
-		t.Error(err)
-	}
-	if _, _, err := s.tokens().Inspect(ctx, "alpha"); !errors.Is(err, hsmstore.ErrBusy) {
-		t.Error(err)
-	}
+	_, err = s.tokens().Doctor(ctx, "alpha")
+	expect.ErrorIs(t, "Doctor during an inspection", err, hsmstore.ErrBusy)
+	_, _, err = s.tokens().Inspect(ctx, "alpha")
+	expect.ErrorIs(t, "Inspect during an inspection", err, hsmstore.ErrBusy)
 }
 
 // An invalid configuration that is reread while the server runs changes nothing.

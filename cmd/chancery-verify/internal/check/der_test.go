@@ -90,7 +90,7 @@ func TestDER(t *testing.T) {
 			crls++
 			c, err := readCRL(b)
 			if err != nil || c.number == nil {
-				t.Errorf("CRL: %v", err)
+				t.Errorf("readCRL = %v, want a CRL with a number", err)
 			}
 		}
 	}

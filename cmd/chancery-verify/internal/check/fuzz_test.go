@@ -251,9 +251,14 @@ func TestSmall(t *testing.T) {
 	defer f.Close()
 
 	r, s, err := check.Run(f, check.Options{Signatures: true})
-	if err != nil || r.Certificates != 4 || r.Revocations != 2 || r.CRLs != 1 || r.Grants != 1 {
-		t.Fatalf("%+v, %v", r, err)
+	if err != nil {
+		t.Fatalf("Run: %v", err)
 	}
+	const counts = "%d certificates, %d revocations, %d CRLs, %d grants"
+	if got, want := fmt.Sprintf(counts, r.Certificates, r.Revocations, r.CRLs, r.Grants), fmt.Sprintf(counts, 4, 2, 1, 1); got != want {
+		t.Errorf("Run counts %s; want %s", got, want)
+	}
+
 	b, err := s.Encode()
 	if err != nil {
 		t.Fatal(err)
@@ -270,7 +275,7 @@ func TestSmall(t *testing.T) {
 		t.Fatal(err)
 	}
 	if next, _, err := check.Run(f, check.Options{State: again}); err != nil || next.From != r.Size || next.Root != r.Root {
-		t.Errorf("%+v, %v", next, err)
+		t.Errorf("Run with the state = %+v, %v; want it to begin at entry %d and reach the root %v", next, err, r.Size, r.Root)
 	}
 
 	again.HasExports = false

@@ -32,12 +32,12 @@ func TestRosterVectors(t *testing.T) {
 	}
 
 	if err := json.Unmarshal(b, &all); err != nil || len(all.Rosters) == 0 || len(all.Assertions) == 0 {
-		t.Fatalf("%d rosters, %d assertions: %v", len(all.Rosters), len(all.Assertions), err)
+		t.Fatalf("the vectors have %d rosters and %d assertions, %v; want some of each", len(all.Rosters), len(all.Assertions), err)
 	}
 
 	for _, v := range all.Rosters {
 		if got := digestOf(v.Roster); got.String() != v.Digest {
-			t.Errorf("%s: digest %s", v.Name, got)
+			t.Errorf("the digest of %s is %s, want %s", v.Name, got, v.Digest)
 		}
 	}
 
@@ -52,7 +52,7 @@ func TestRosterVectors(t *testing.T) {
 	for _, v := range all.Assertions {
 		r := roster{Roster: folder.Roster{RPID: v.RPID, Origins: v.Origins}}
 		if err := r.verifyAssertion(unhex(v.SPKI), leaf.Hash(unhex(v.Challenge)), unhex(v.Vote)); (err == nil) != v.Good {
-			t.Errorf("%s: %v", v.Name, err)
+			t.Errorf("verifyAssertion of %q = %v, want it to pass: %t", v.Name, err, v.Good)
 		}
 	}
 }

@@ -11,7 +11,7 @@ func FuzzStretches(f *testing.F) {
 		end := uint64(0)
 		for _, s := range all {
 			if s.from != end || s.to <= s.from {
-				t.Errorf("%+v after %d", s, end)
+				t.Errorf("the segment %+v must begin at %d and must not be empty", s, end)
 			}
 			end = s.to
 		}

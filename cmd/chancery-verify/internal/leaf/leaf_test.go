@@ -48,7 +48,7 @@ func readVectors(t testing.TB) (v vectors) {
 		err = json.Unmarshal(b, &v)
 	}
 	if err != nil || len(v.Leaves) == 0 || len(v.Digests) == 0 {
-		t.Fatalf("vectors: %v", err)
+		t.Fatalf("reading the vectors = %v, want leaves and digests", err)
 	}
 	return v
 }
@@ -88,7 +88,7 @@ func TestVectors(t *testing.T) {
 		b := unhex(t, c.Leaf)
 		var l leaf.Leaf
 		if err := leaf.Decode(b, &l); err != nil {
-			t.Errorf("%s: %v", c.Name, err)
+			t.Errorf("Decode of %q: %v", c.Name, err)
 			continue
 		}
 
@@ -96,23 +96,23 @@ func TestVectors(t *testing.T) {
 		h := tlog.RecordHash(b)
 		if int(l.Kind) != c.Kind || int(l.Op) != c.Op || l.Ledger.String() != c.Ledger || hex.EncodeToString(l.ID[:]) != c.ID ||
 			l.Time != c.TimeUS || closes != c.Closes || len(l.Fields) != len(c.Fields) || hex.EncodeToString(h[:]) != c.Hash {
-			t.Errorf("%s: %+v", c.Name, l)
+			t.Errorf("Decode of %q = %+v with the hash %x, want %+v", c.Name, l, h[:], c)
 			continue
 		}
 
 		for i, f := range c.Fields {
 			if int(l.Fields[i].Tag) != f.Tag || hex.EncodeToString(l.Fields[i].Value) != f.Value {
-				t.Errorf("%s: field %d: %v", c.Name, i, l.Fields[i])
+				t.Errorf("%s: field %d is %v, want %+v", c.Name, i, l.Fields[i], f)
 			}
 			if got := hex.EncodeToString(l.Get(leaf.Tag(f.Tag))); got != f.Value {
-				t.Errorf("%s: Get(%d) = %s", c.Name, f.Tag, got)
+				t.Errorf("%s: Get(%d) = %s, want %s", c.Name, f.Tag, got, f.Value)
 			}
 		}
 	}
 
 	g, origin, keys, err := leaf.GenesisOf(unhex(t, v.Genesis.Leaf))
 	if err != nil || g.Ledger.String() != v.Genesis.Ledger || origin != v.Genesis.Origin || len(keys) != len(v.Genesis.Keys) {
-		t.Fatalf("genesis: %+v, %s, %d keys, %v", g, origin, len(keys), err)
+		t.Fatalf("GenesisOf = %+v, %s, %d keys, %v; want %+v", g, origin, len(keys), err, v.Genesis)
 	}
 
 	for i, k := range keys {
@@ -139,35 +139,40 @@ func TestRefused(t *testing.T) {
 		return append(b, v...)
 	}
 
-	for name, b := range map[string][]byte{
-		"empty":                  nil,
-		"short header":           good[:head-1],
-		"magic":                  change(3, '2'),
-		"unknown kind":           change(4, 6),
-		"genesis kind":           change(4, 0),
-		"done that closes none":  change(4, 2),
-		"intent that closes":     change(70, 0),
-		"time beyond int64":      change(55, 0xff),
-		"trailing octet":         append(append([]byte(nil), good...), 0),
-		"cut value":              good[:len(good)-1],
-		"unknown tag":            field(0x0fff, "x"),
-		"tags fall":              append(field(64, "x"), field(25, "y")[head:]...),
-		"tag twice":              append(field(64, "x"), field(64, "y")[head:]...),
-		"empty text":             field(64, ""),
-		"control in text":        field(64, "a\nb"),
-		"line separator in text": field(64, "a\u2028b"),
-		"text not NFC":           field(64, "u\u0308"),
-		"text not UTF-8":         field(64, "\xff"),
-		"hash of 31 bytes":       field(16, strings.Repeat("x", 31)),
-		"u64 of 7 bytes":         field(20, "1234567"),
-		"serial with leading 0":  field(22, "\x00\x01"),
-		"serial of 21 bytes":     field(22, strings.Repeat("\x01", 21)),
-		"more than 65,535 bytes": field(68, strings.Repeat("x", 65535)),
+	for name, c := range map[string]struct {
+		leaf   []byte
+		reason string
+	}{
+		"empty":                  {nil, "does not begin with a leaf header"},
+		"short header":           {good[:head-1], "does not begin with a leaf header"},
+		"magic":                  {change(3, '2'), "does not begin with a leaf header"},
+		"unknown kind":           {change(4, 6), "its kind 6 is unknown"},
+		"genesis kind":           {change(4, 0), "is not valid with op"},
+		"done that closes none":  {change(4, 2), "closes nothing"},
+		"intent that closes":     {change(70, 0), "closes an intent"},
+		"time beyond int64":      {change(55, 0xff), "its time is out of range"},
+		"trailing byte":          {append(append([]byte(nil), good...), 0), "1 bytes are left over"},
+		"cut value":              {good[:len(good)-1], " claims "},
+		"unknown tag":            {field(0x0fff, "x"), "tag 4095 is unknown"},
+		"tags fall":              {append(field(64, "x"), field(25, "y")[head:]...), "tag 25 follows tag 64"},
+		"tag twice":              {append(field(64, "x"), field(64, "y")[head:]...), "tag 64 follows tag 64"},
+		"empty text":             {field(64, ""), "it is empty"},
+		"control in text":        {field(64, "a\nb"), "control character U+000A"},
+		"line separator in text": {field(64, "a\u2028b"), "control character U+2028"},
+		"text not NFC":           {field(64, "u\u0308"), "not UTF-8 in normal form C"},
+		"text not UTF-8":         {field(64, "\xff"), "not UTF-8 in normal form C"},
+		"hash of 31 bytes":       {field(16, strings.Repeat("x", 31)), "31 bytes, expected 32"},
+		"u64 of 7 bytes":         {field(20, "1234567"), "7 bytes, expected 8"},
+		"serial with leading 0":  {field(22, "\x00\x01"), "no leading zero"},
+		"serial of 21 bytes":     {field(22, strings.Repeat("\x01", 21)), "a serial has 1 to 20 bytes"},
+		"more than 65,535 bytes": {field(68, strings.Repeat("x", 65535)), "bytes, more than"},
 	} {
-		var l leaf.Leaf
-		if err := leaf.Decode(b, &l); err == nil {
-			t.Errorf("%s is accepted", name)
-		}
+		t.Run(name, func(t *testing.T) {
+			var l leaf.Leaf
+			if err := leaf.Decode(c.leaf, &l); err == nil || !strings.Contains(err.Error(), c.reason) {
+				t.Errorf("Decode = %v, want an error that says %q", err, c.reason)
+			}
+		})
 	}
 
 	for name, b := range map[string][]byte{
@@ -175,10 +180,12 @@ func TestRefused(t *testing.T) {
 		"unknown optional tag": field(0x8001, "anything"),
 		"text in NFC":          field(64, "\u00fcml\u00e4ut"),
 	} {
-		var l leaf.Leaf
-		if err := leaf.Decode(b, &l); err != nil {
-			t.Errorf("%s: %v", name, err)
-		}
+		t.Run(name, func(t *testing.T) {
+			var l leaf.Leaf
+			if err := leaf.Decode(b, &l); err != nil {
+				t.Errorf("Decode = %v, want the leaf accepted", err)
+			}
+		})
 	}
 }
 

@@ -41,7 +41,7 @@ func TestApprovalCheckDoesNotBelieveTheServer(t *testing.T) {
 
 	var out strings.Builder
 	if err := a.print(&out, p); err != nil || !strings.Contains(out.String(), "would      generate-key k1 document P-256\n") {
-		t.Errorf("%s %v", out.String(), err)
+		t.Errorf("print wrote %q, %v; want the act that the request would run", out.String(), err)
 	}
 
 	for name, c := range map[string]struct {
@@ -61,11 +61,13 @@ func TestApprovalCheckDoesNotBelieveTheServer(t *testing.T) {
 		"acts of another key":    {make1([]string{"generate-key k2 document P-256"}, params), func(*Proposal) {}},
 		"refused parameters":     {make1(honest, []byte(`{"algorithm":"P-256","name":"k1","purpose":"issuer"}`)), func(*Proposal) {}},
 	} {
-		id := c.view.ID
-		c.edit(c.view)
-		if _, err := c.view.check(id); exit.Code(err) != exit.Verify {
-			t.Errorf("%s: %v", name, err)
-		}
+		t.Run(name, func(t *testing.T) {
+			id := c.view.ID
+			c.edit(c.view)
+			if _, err := c.view.check(id); exit.Code(err) != exit.Verify {
+				t.Errorf("check = %v, want an error with the exit code %d", err, exit.Verify)
+			}
+		})
 	}
 }
 
@@ -115,10 +117,16 @@ func TestAttack_HSM_11_HiddenChange(t *testing.T) {
 		a := Proposal{Action: admin.ChangeRoster, Parameters: parameters, inForce: &said}
 		var out bytes.Buffer
 		err := a.printRoster(&out)
-		if shown := strings.Contains(out.String(), "passkey of officer ada") ||
-			strings.Contains(out.String(), "the whole roster"); name == "a lie" && (err == nil || exit.Code(err) != exit.Verify) ||
-			name != "a lie" && (err != nil || !shown) {
-			t.Errorf("%s: %v\n%s", name, err, out.String())
+		if name == "a lie" {
+			if exit.Code(err) != exit.Verify {
+				t.Errorf("printRoster with %s = %v, want an error with the exit code %d:\n%s", name, err, exit.Verify, &out)
+			}
+			continue
+		}
+
+		shown := strings.Contains(out.String(), "passkey of officer ada") || strings.Contains(out.String(), "the whole roster")
+		if err != nil || !shown {
+			t.Errorf("printRoster with %s = %v, want it to show ada's passkey or the whole roster:\n%s", name, err, &out)
 		}
 	}
 }

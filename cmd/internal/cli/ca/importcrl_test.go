@@ -19,6 +19,7 @@ import (
 
 	"chancery/cmd/internal/cli/internal/clitest"
 	"chancery/internal/certfile"
+	"chancery/test/kit/expect"
 )
 
 // The all.pem that web servers keep has the issuer's CRLs, and then those of the CAs above it.
@@ -54,7 +55,11 @@ func TestImportCRLsOfChain(t *testing.T) {
 	c.SetArgs(append(flags, "issuing", dir+"/all.pem"))
 
 	err = errors.Join(os.WriteFile(dir+"/all.pem", text, 0o600), c.ExecuteContext(t.Context()))
-	if err != nil || strings.Count(out.String(), "revoked now") != 2 || !strings.Contains(out.String(), "skipped a CRL of CN=Root") {
-		t.Errorf("%v: %s", err, &out)
+	if err != nil {
+		t.Fatalf("importing the CRLs: %v", err)
 	}
+	if strings.Count(out.String(), "revoked now") != 2 {
+		t.Errorf("importing the CRLs: want two lines that say revoked now:\n%s", &out)
+	}
+	expect.Contains(t, "importing the CRLs: output", out.String(), "skipped a CRL of CN=Root")
 }

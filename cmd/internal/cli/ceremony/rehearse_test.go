@@ -25,7 +25,7 @@ func TestMain(m *testing.M) {
 func TestRehearsalReservesItsPorts(t *testing.T) {
 	_, err := scratchCA(t.Context(), t.TempDir())
 	if err == nil || strings.Count(err.Error(), "is reserved: true") != 2 {
-		t.Error(err)
+		t.Errorf("scratchCA = %v, want an error that reports both ports as reserved", err)
 	}
 }
 

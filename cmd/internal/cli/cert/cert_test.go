@@ -15,6 +15,7 @@ import (
 	"unicode/utf16"
 
 	"chancery/internal/certfile"
+	"chancery/test/kit/expect"
 )
 
 // cert show --json has all that it had, in its order, and what cfssl's certinfo says.
@@ -53,16 +54,21 @@ func TestCertinfo(t *testing.T) {
 	}
 
 	if err := json.Unmarshal(got, &answer); err != nil || string(got[:len(before)]) != before {
-		t.Fatalf("%v in %s", err, got)
+		t.Fatalf("decoding the answer = %v, want JSON that begins as it did without certinfo: %s", err, got)
 	}
-	if i := answer.Certinfo; i.Serial != "4097" || len(i.SANs) != 1 || i.SKI != "01:AB" || i.Subject.CN != "a.lab" ||
-		answer.Issuer != "issuing" {
-		t.Errorf("%+v", answer)
+
+	i := answer.Certinfo
+	expect.Equal(t, "the answer with certinfo: Serial", i.Serial, "4097")
+	if len(i.SANs) != 1 {
+		t.Errorf("the answer with certinfo: got %d SANs, want 1: %+v", len(i.SANs), i.SANs)
 	}
+	expect.Equal(t, "the answer with certinfo: SKI", i.SKI, "01:AB")
+	expect.Equal(t, "the answer with certinfo: Subject.CN", i.Subject.CN, "a.lab")
+	expect.Equal(t, "the answer with certinfo: Issuer", answer.Issuer, "issuing")
 
 	for _, same := range []string{`{"serial":"1001"}`, `{"serial":"1001","certificate":"x"}`, `{"certificate":""}`} {
 		if got := withCertinfo(json.RawMessage(same)); string(got) != same {
-			t.Errorf("%s became %s", same, got)
+			t.Errorf("%s became %s, want it unchanged", same, got)
 		}
 	}
 }
@@ -83,11 +89,19 @@ func TestListOfSerials(t *testing.T) {
 		"CR alone": {"01\r02\r", []string{"01", "02"}},
 		"nothing":  {"", nil}, "blank lines": {"\ufeff\r\n \n,\n", nil},
 	} {
-		var got []string
-		err := (&revoker{list: "-"}).serials(strings.NewReader(c.text), nil,
-			func(batch []string) error { got = append(got, batch...); return nil })
-		if !slices.Equal(got, c.want) || (err == nil) != (len(c.want) > 0) {
-			t.Errorf("%s: %q, %v", what, got, err)
-		}
+		t.Run(what, func(t *testing.T) {
+			var got []string
+			err := (&revoker{list: "-"}).serials(strings.NewReader(c.text), nil,
+				func(batch []string) error { got = append(got, batch...); return nil })
+			if !slices.Equal(got, c.want) {
+				t.Errorf("got the serials %q, want %q", got, c.want)
+			}
+
+			reason := ""
+			if len(c.want) == 0 {
+				reason = "the list is empty"
+			}
+			expect.Outcome(t, "reading the list", err, reason)
+		})
 	}
 }

@@ -50,7 +50,8 @@ func TestIssueKeepsKeyOfLostAnswer(t *testing.T) {
 			_, err = is.submit(t.Context(), []string{"www.example.lab"}, key, true)
 			_, missing := os.Stat(is.out + ".key")
 			if err == nil || (missing == nil) != c.kept || strings.Contains(err.Error(), "its key stays in") != c.kept {
-				t.Errorf("%v; the key: %v", err, missing)
+				t.Errorf("submit = %v, and Stat of the key = %v; want an error, and the key kept and named in it: %t",
+					err, missing, c.kept)
 			}
 		})
 	}
@@ -70,10 +71,10 @@ func TestThePasswordIsTheFirstLine(t *testing.T) {
 
 		password, err := is.password()
 		if password != c.password || (err != nil) != (c.password == "") {
-			t.Errorf("%q gives %q, %v", c.file, password, err)
+			t.Errorf("the password in %q = %q, %v; want %q, or an error if that is empty", c.file, password, err, c.password)
 		}
 		if said := strings.Join(is.fileWarnings, "\n"); !strings.Contains(said, c.warning) || (said == "") != (c.warning == "") {
-			t.Errorf("%q warns %q", c.file, said)
+			t.Errorf("the warnings about %q are %q, want %q", c.file, said, c.warning)
 		}
 	}
 }

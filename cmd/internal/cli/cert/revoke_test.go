@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"chancery/cmd/internal/cli/internal/clitest"
+	"chancery/test/kit/expect"
 )
 
 // A revocation that stops names what stays valid with a compromised key: from earlier responses, and from the error.
@@ -28,14 +29,10 @@ func TestStoppedRevocationNamesSameKey(t *testing.T) {
 	c.SetErr(&out)
 	c.SetIn(strings.NewReader(strings.Repeat("4f2a\n", certBatch+1)))
 	c.SetArgs(append(flags, "--reason", "keyCompromise", "--list", "-"))
-	if err := c.ExecuteContext(t.Context()); err == nil || !strings.Contains(err.Error(), "no ledger") {
-		t.Errorf("%v", err)
-	}
+	expect.Error(t, "cert revoke", c.ExecuteContext(t.Context()), "no ledger")
 
 	for _, want := range []string{"2 other certificates have the same key", "7a77", "8a88"} {
-		if !strings.Contains(out.String(), want) {
-			t.Errorf("%q is missing:\n%s", want, &out)
-		}
+		expect.Contains(t, "cert revoke: output", out.String(), want)
 	}
 }
 
@@ -56,7 +53,6 @@ func TestLaterBatchRevokesSameKey(t *testing.T) {
 	c.SetErr(&out)
 	c.SetIn(strings.NewReader(strings.Repeat("4f2a\n", certBatch) + "7A:77\n8A88\n256\n"))
 	c.SetArgs(append(flags, "--reason", "keyCompromise", "--list", "-"))
-	if err := c.ExecuteContext(t.Context()); err == nil || !strings.Contains(out.String(), "keyCompromise 8a88 9a99\n") {
-		t.Errorf("%v:\n%s", err, &out)
-	}
+	expect.Error(t, "cert revoke", c.ExecuteContext(t.Context()), "1 certificates were not revoked")
+	expect.Contains(t, "its output", out.String(), "keyCompromise 8a88 9a99\n")
 }

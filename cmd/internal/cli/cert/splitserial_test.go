@@ -22,7 +22,7 @@ func TestUnquotedSerial(t *testing.T) {
 			c.SetErr(io.Discard)
 			c.SetArgs(append(strings.Fields(args), "--dir", t.TempDir())) // no server
 			if err := c.ExecuteContext(t.Context()); err == nil || strings.Contains(err.Error(), "in quotes") != refused {
-				t.Errorf("%s %s: %v", c.Name(), args, err)
+				t.Errorf("%s %s = %v; want an error, and the advice to put the serial in quotes: %t", c.Name(), args, err, refused)
 			}
 		}
 	}

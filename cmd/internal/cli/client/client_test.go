@@ -7,10 +7,10 @@ import (
 	"net/http/httptest"
 	"os"
 	"path/filepath"
-	"strings"
 	"testing"
 
 	"chancery/internal/exit"
+	"chancery/test/kit/expect"
 )
 
 // A manifest with big CRLs comes through; a response that is too long is reported as such.
@@ -30,13 +30,11 @@ func TestLongAnswers(t *testing.T) {
 	}
 
 	var answer string
-	if err := r.Get(t.Context(), "/", &answer); err == nil || !strings.Contains(err.Error(), "longer than 64 MiB") {
-		t.Errorf("%v", err)
-	}
+	expect.Error(t, "Get", r.Get(t.Context(), "/", &answer), "longer than 64 MiB")
 
 	r.Slow = true
 	if err := r.Post(t.Context(), "/", nil, &answer); err != nil || len(answer) != maxAnswer {
-		t.Errorf("%d octets: %v", len(answer), err)
+		t.Errorf("a slow call gives %d bytes, %v; want %d", len(answer), err, maxAnswer)
 	}
 }
 

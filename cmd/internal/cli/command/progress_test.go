@@ -24,7 +24,7 @@ func TestProgressOnATerminal(t *testing.T) {
 	_, _ = p.Write([]byte("result\n"))
 	const clear = "\r\x1b[K"
 	if s := b.String(); !strings.Contains(s, clear+"a line of the log\n"+clear+"waits") || !strings.HasSuffix(s, clear+"result\n") {
-		t.Errorf("%q", s)
+		t.Errorf("the terminal got %q, want the step drawn again below the line of the log, and cleared before the result", s)
 	}
 
 	for _, line := range strings.Split(b.String(), clear) {
@@ -44,6 +44,6 @@ func TestProgressElsewhere(t *testing.T) {
 	p.Show("a step")
 	p.End()
 	if out.Len() != 0 || errs.Len() != 0 {
-		t.Errorf("%q %q", out.String(), errs.String())
+		t.Errorf("without a terminal got the output %q and the errors %q, want nothing", out.String(), errs.String())
 	}
 }

@@ -57,7 +57,7 @@ func TestStatusFollowsTheRightToOpen(t *testing.T) {
 			k.opened.Add(-int64(time.Hour / time.Second))
 		}
 		if _, err := k.Status(t.Context()); (err == nil) != step.healthy {
-			t.Errorf("%s: %v", step.what, err)
+			t.Errorf("Status when %s = %v, want healthy: %t", step.what, err, step.healthy)
 		}
 	}
 }

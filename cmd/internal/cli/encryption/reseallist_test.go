@@ -38,7 +38,7 @@ func FuzzList(f *testing.F) {
 			t.Fatal(err)
 		}
 		if after, err := ciphertexts(out.String()); err != nil || !slices.Equal(before, after) {
-			t.Errorf("%q becomes %q, %v", before, after, err)
+			t.Errorf("the ciphertexts %q become %q, %v; want them unchanged", before, after, err)
 		}
 	})
 }

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"chancery/hsmstore"
+	"chancery/test/kit/expect"
 )
 
 // An officer's share is not given to an activation that the officer did not intend, or to a longer one.
@@ -15,19 +16,23 @@ func TestWantsShare(t *testing.T) {
 		all     []hsmstore.Collection
 		longest time.Duration
 		chosen  bool
-		want    string // "": refused
+		want    string // the ID of the collection
+		reason  string // of the refusal
 	}{
-		"an activation":                 {[]hsmstore.Collection{other, short}, DefaultActivation, false, "short"},
-		"a longer one":                  {[]hsmstore.Collection{long}, DefaultActivation, false, ""},
-		"a longer one, agreed to":       {[]hsmstore.Collection{long}, 24 * time.Hour, true, "long"},
-		"a ceremony":                    {[]hsmstore.Collection{so, other}, DefaultActivation, false, "so"},
-		"both":                          {[]hsmstore.Collection{so, short}, DefaultActivation, false, ""},
-		"both, the activation is meant": {[]hsmstore.Collection{so, short}, time.Hour, true, "short"},
-		"both, the other is meant":      {[]hsmstore.Collection{so, long}, 0, true, "so"},
+		"an activation":                 {[]hsmstore.Collection{other, short}, DefaultActivation, false, "short", ""},
+		"a longer one":                  {[]hsmstore.Collection{long}, DefaultActivation, false, "", "if you agree, pass --for"},
+		"a longer one, agreed to":       {[]hsmstore.Collection{long}, 24 * time.Hour, true, "long", ""},
+		"a ceremony":                    {[]hsmstore.Collection{so, other}, DefaultActivation, false, "so", ""},
+		"both":                          {[]hsmstore.Collection{so, short}, DefaultActivation, false, "", "as does another ceremony"},
+		"both, the activation is meant": {[]hsmstore.Collection{so, short}, time.Hour, true, "short", ""},
+		"both, the other is meant":      {[]hsmstore.Collection{so, long}, 0, true, "so", ""},
 	} {
-		got, err := wantsShare(c.all, "vault", c.longest, c.chosen)
-		if c.want == "" && err == nil || c.want != "" && (err != nil || len(got) != 1 || got[0].ID != c.want) {
-			t.Errorf("%s: %v, %v", name, got, err)
-		}
+		t.Run(name, func(t *testing.T) {
+			got, err := wantsShare(c.all, "vault", c.longest, c.chosen)
+			expect.Outcome(t, "wantsShare", err, c.reason)
+			if c.want != "" && (len(got) != 1 || got[0].ID != c.want) {
+				t.Errorf("wantsShare = %v, want the collection %s", got, c.want)
+			}
+		})
 	}
 }

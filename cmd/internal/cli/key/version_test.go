@@ -1,9 +1,11 @@
 package key
 
 import (
+	"fmt"
 	"testing"
 
 	"chancery/ops/keys"
+	"chancery/test/kit/expect"
 )
 
 func TestWhichVersionABareNameDestroys(t *testing.T) {
@@ -26,8 +28,13 @@ func TestWhichVersionABareNameDestroys(t *testing.T) {
 		k := keys.Key{Name: "k", Purpose: c.purpose, State: c.key, Current: 2}
 		k.Versions = []keys.Version{{Number: 1, State: c.first}, {Number: 2}}
 		got, err := target{key: k, version: k.InUse(), bare: true}.toDestroy(c.number)
-		if (err != nil) != (c.want == 0) || err == nil && got.Number != c.want {
-			t.Errorf("%+v: version %d, %v", c, got.Number, err)
+		switch what := fmt.Sprintf("toDestroy of %+v", c); {
+		case c.want == 0 && c.number == 0:
+			expect.Error(t, what, err, "give --version N")
+		case c.want == 0:
+			expect.Error(t, what, err, "has no version")
+		case err != nil || got.Number != c.want:
+			t.Errorf("%s = version %d, %v; want version %d", what, got.Number, err, c.want)
 		}
 	}
 }

@@ -27,7 +27,7 @@ func TestOldManifest(t *testing.T) {
 	m := &backup.Manifest{}
 	m.Made = time.Now().Add(-49 * time.Hour)
 	if err := (&restore{}).checkAge(m, time.Now()); exit.Code(err) != exit.Usage || !strings.Contains(err.Error(), "49h0m0s old") {
-		t.Error(err)
+		t.Errorf("checkAge = %v, want an error of usage that says 49h0m0s old", err)
 	}
 	if err := (&restore{oldOK: true}).checkAge(m, time.Now()); err != nil {
 		t.Error(err)
@@ -84,7 +84,7 @@ func TestSignFile(t *testing.T) {
 	}
 
 	if w := must(requests.ReadWarrantFile(file)); len(w.Warrant.Votes) != 1 {
-		t.Errorf("%d votes", len(w.Warrant.Votes))
+		t.Errorf("the warrant has %d votes, want 1", len(w.Warrant.Votes))
 	}
 
 	// What the file says beside the proposal is not trusted.
@@ -109,7 +109,7 @@ func TestSignFile(t *testing.T) {
 	}
 
 	if err := sign("ada"); exit.Code(err) != exit.Verify || !strings.Contains(err.Error(), "only a restore") {
-		t.Errorf("signed a %s: %v", admin.GenerateKey, err)
+		t.Errorf("signing a %s = %v, want a failed verification that says only a restore", admin.GenerateKey, err)
 	}
 }
 

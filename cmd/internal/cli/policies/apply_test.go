@@ -2,12 +2,15 @@ package policies
 
 import (
 	"errors"
+	"fmt"
 	"io"
 	"os"
 	"path/filepath"
 	"regexp"
 	"strings"
 	"testing"
+
+	"chancery/test/kit/expect"
 )
 
 // The provisioner that docs/certificates/acme.md shows can be put into force.
@@ -26,7 +29,7 @@ func TestExampleProvisioner(t *testing.T) {
 		t.Fatal(err)
 	}
 	if found, err := readPolicies(filepath.Dir(dir), io.Discard); err != nil || len(found) != 1 {
-		t.Errorf("%v %v", found, err)
+		t.Errorf("readPolicies = %v, %v; want the example's one policy", found, err)
 	}
 }
 
@@ -44,9 +47,7 @@ func TestEmptyPolicies(t *testing.T) {
 			t.Fatal(err)
 		}
 		_, err := readPolicies(dir, io.Discard)
-		if (err == nil) != (says == "") || err != nil && !strings.Contains(err.Error(), says) {
-			t.Errorf("%q: %v, want %q", text, err, says)
-		}
+		expect.Outcome(t, fmt.Sprintf("readPolicies of %q", text), err, says)
 	}
 }
 
@@ -65,7 +66,7 @@ func TestJSONSavedOnWindows(t *testing.T) {
 			t.Fatal(err)
 		}
 		if got, err := readPolicies(dir, io.Discard); err != nil || string(got[0].Document) != "{}" {
-			t.Errorf("%q: %v, %v", text, got, err)
+			t.Errorf("readPolicies of %q = %v, %v; want the document {}", text, got, err)
 		}
 	}
 
@@ -87,7 +88,12 @@ func TestNoPolicyIsSkippedSilently(t *testing.T) {
 
 	var said strings.Builder
 	got, err := readPolicies(link, &said)
-	if err != nil || len(got) != 1 || got[0].Name != "orders" || !strings.Contains(said.String(), "other.json.txt") {
-		t.Errorf("%v, %v, %q", got, err, &said)
+	if err != nil {
+		t.Fatalf("readPolicies: %v", err)
 	}
+	if len(got) != 1 {
+		t.Fatalf("readPolicies: got %d policies, want 1: %+v", len(got), got)
+	}
+	expect.Equal(t, "readPolicies: Name", got[0].Name, "orders")
+	expect.Contains(t, "readPolicies: its warnings", said.String(), "other.json.txt")
 }

@@ -71,7 +71,7 @@ func TestARefusalAfterALostAnswerIsMarked(t *testing.T) {
 
 	server := &familyServer{server: &client.Remote{Target: connection.Target{Server: front.URL}, Anonymous: true}, patience: time.Minute}
 	if err := server.Destroy(t.Context(), "k"); !errors.Is(err, agent.ErrRefused) || !errors.Is(err, agent.ErrRepeated) {
-		t.Errorf("got %v", err)
+		t.Errorf("Destroy = %v, want ErrRefused and ErrRepeated", err)
 	}
 }
 
