@@ -22,6 +22,7 @@ import (
 	"chancery/ca/revocation"
 	"chancery/internal/refusal"
 	"chancery/signing"
+	"chancery/test/kit/expect"
 )
 
 // foreign has another CA certify a key of the cluster, and gives what officers put into its policy.
@@ -132,9 +133,13 @@ func TestAttack_SIG_20(t *testing.T) {
 	} {
 		try.Grant = h.grant
 		before := h.ledger.Head().Size
-		if _, err := h.signer.Sign(t.Context(), try); err == nil || h.ledger.Head().Size != before {
-			t.Errorf("ATTACK WORKED: signed without approval: %s: %v", name, err)
+		_, err := h.signer.Sign(t.Context(), try)
+		if name == "changed, with the old name" {
+			expect.Error(t, "Sign, "+name, err, "but they differ")
+		} else {
+			expect.ErrorIs(t, "Sign, "+name, err, admin.ErrNotGranted)
 		}
+		expect.Equal(t, name+": size of the ledger", h.ledger.Head().Size, before)
 	}
 
 	if _, err := h.signer.Sign(t.Context(), o); err != nil {
@@ -151,7 +156,5 @@ func TestAttack_SIG_20(t *testing.T) {
 	if err := os.WriteFile(f.Name(), bytes.Replace(onePage, []byte("300 200"), []byte("300 900"), 1), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	if err := prepared.Embed(new(bytes.Buffer), sig.Value); err == nil {
-		t.Error("ATTACK WORKED: the signature is put into another document")
-	}
+	expect.Error(t, "Embed into another document", prepared.Embed(new(bytes.Buffer), sig.Value), "was changed while waiting")
 }

@@ -64,7 +64,7 @@ func TestSignBatched(t *testing.T) {
 		_, err := h.signer.SignBatched(t.Context(),
 			signing.Order{Key: "handshakes", Statement: signing.DigestStatement("sha256", make([]byte, 32))})
 		if !refusal.Is(err, refusal.AgainstPolicy) {
-			t.Errorf("%s: %v", policy, err)
+			t.Errorf("SignBatched under the policy %s = %v, want the refusal %s", policy, err, refusal.AgainstPolicy)
 		}
 	}
 }

@@ -33,7 +33,7 @@ func TestCanSign(t *testing.T) {
 
 		for _, algorithm := range keyalg.Names() {
 			if err := signing.CanSign(purpose, algorithm); (err != nil) != refused[algorithm] {
-				t.Errorf("%s with %s: %v", purpose, algorithm, err)
+				t.Errorf("CanSign(%s, %s) = %v, want it refused: %t", purpose, algorithm, err, refused[algorithm])
 			}
 		}
 	}

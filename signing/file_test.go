@@ -21,6 +21,7 @@ import (
 	"chancery/signing/artefact/pdf"
 	"chancery/signing/artefact/timestamp"
 	"chancery/signing/artefact/trust"
+	"chancery/test/kit/expect"
 	"chancery/test/kit/tier"
 )
 
@@ -81,7 +82,7 @@ func TestFile(t *testing.T) {
 			r, err := trust.File(f, file.Format, beside,
 				trust.Anchors{Roots: roots, Between: []*x509.Certificate{issuing}, Keyring: keyring})
 			if err != nil || !r.Valid {
-				t.Fatalf("%+v %v", r, err)
+				t.Fatalf("verifying the signed file = %+v, %v; want it valid", r, err)
 			}
 			if index, _, err := h.signer.Entry(t.Context(), r.Signatures[0].Artefact); err != nil || index != file.Receipt.Index {
 				t.Errorf("the ledger has it at %d, and finds %d: %v", file.Receipt.Index, index, err)
@@ -162,7 +163,7 @@ func TestLevels(t *testing.T) {
 		file, err := h.signer.File(t.Context(), signing.FileOrder{Order: signing.Order{Key: "document", Requester: "test"}, Level: level},
 			signing.Upload{Body: bytes.NewReader(onePage), Size: -1})
 		if err != nil {
-			t.Fatalf("%s: %v", level, err)
+			t.Fatalf("signing at level %s: %v", level, err)
 		}
 
 		var out bytes.Buffer
@@ -172,24 +173,37 @@ func TestLevels(t *testing.T) {
 		path := write(t, "signed.pdf", out.Bytes())
 
 		// pdfsig does not verify time-stamps of documents.
-		if said := run(t, "pdfsig", "-nssdir", "sql:"+nss, path); strings.Count(said, "Signature is Valid.") != 1 ||
-			!strings.Contains(said, "Certificate is Trusted.") {
-			t.Errorf("%s: %s", level, said)
+		said := run(t, "pdfsig", "-nssdir", "sql:"+nss, path)
+		if strings.Count(said, "Signature is Valid.") != 1 {
+			t.Errorf("pdfsig at level %v: want one valid signature:\n%s", level, said)
 		}
-		if said := run(t, "qpdf", "--check", path); strings.Contains(said, "WARNING") {
-			t.Errorf("%s: %s", level, said)
-		}
+		expect.Contains(t, fmt.Sprintf("pdfsig at level %v: output", level), said, "Certificate is Trusted.")
+
+		expect.Lacks(t, fmt.Sprintf("qpdf --check at level %v: output", level), run(t, "qpdf", "--check", path), "WARNING")
 		if lasts := bytes.Contains(out.Bytes(), []byte("/CRLs")); lasts != level.Lasting() {
 			t.Errorf("%s: there are CRLs: %v", level, lasts)
 		}
 
 		f := must(os.Open(path))
 		r, err := trust.File(f, "", nil, trust.Anchors{Roots: roots})
-		if err != nil || !r.Valid || len(r.Signatures) != signatures || (r.Signatures[0].StampedBy != "") != level.Stamped() {
-			t.Errorf("%s: %+v %v", level, r, err)
+		if err != nil {
+			t.Fatalf("the verifier's report at level %v: %v", level, err)
 		}
+		if !r.Valid {
+			t.Errorf("the verifier's report at level %v is not valid: %+v", level, r)
+		}
+		if len(r.Signatures) != signatures {
+			t.Fatalf("the verifier's report at level %v: got %d signatures, want %d: %+v",
+				level, len(r.Signatures), signatures, r.Signatures)
+		}
+		if (r.Signatures[0].StampedBy != "") != level.Stamped() {
+			t.Errorf("the verifier's report at level %v: stamped by %q, want a time-stamp: %t",
+				level, r.Signatures[0].StampedBy, level.Stamped())
+		}
+
 		if known := r.Signatures[0].Revocation == "good"; known != level.Lasting() { // although nobody is asked
-			t.Errorf("%s: revocation is %s: %q", level, r.Signatures[0].Revocation, r.Signatures[0].Notes)
+			t.Errorf("%s: revocation is %s, want good only at a lasting level: %q",
+				level, r.Signatures[0].Revocation, r.Signatures[0].Notes)
 		}
 		f.Close()
 	}
@@ -203,7 +217,7 @@ func TestModule(t *testing.T) {
 	var denial *refusal.Error
 	if _, err := h.signer.File(t.Context(), order, signing.Upload{Body: strings.NewReader(module), Size: -1}); !errors.As(err, &denial) ||
 		!strings.Contains(denial.Detail, "certificate") {
-		t.Errorf("without a certificate: %v", err)
+		t.Errorf("File without a certificate = %v, want a refusal that asks for one", err)
 	}
 
 	h.policy(t, "tls", h.foreign(t, "tls", x509.Certificate{
@@ -219,7 +233,7 @@ func TestModule(t *testing.T) {
 
 	var out bytes.Buffer
 	if err := file.Write(&out); err != nil || !strings.HasSuffix(out.String(), "~Module signature appended~\n") {
-		t.Errorf("%v %q", err, out.String())
+		t.Errorf("Write = %v with %q, want the module with the mark of a signature at its end", err, out.String())
 	}
 }
 
@@ -239,12 +253,14 @@ func TestFileRefused(t *testing.T) {
 		"approval":      {"release", "", 1, refusal.NeedsVotes, "chancery-sign"},
 		"other formats": {"document", "jar", 1, refusal.AgainstPolicy, "not jar"},
 	} {
-		_, err := h.signer.File(t.Context(), signing.FileOrder{Order: signing.Order{Key: c.key}, Format: c.format},
-			signing.Upload{Size: c.size})
-		var denial *refusal.Error
-		if !errors.As(err, &denial) || denial.Code != c.code || !strings.Contains(denial.Detail, c.says) {
-			t.Errorf("%s: %v", name, err)
-		}
+		t.Run(name, func(t *testing.T) {
+			_, err := h.signer.File(t.Context(), signing.FileOrder{Order: signing.Order{Key: c.key}, Format: c.format},
+				signing.Upload{Size: c.size})
+			var denial *refusal.Error
+			if !errors.As(err, &denial) || denial.Code != c.code || !strings.Contains(denial.Detail, c.says) {
+				t.Errorf("File = %v, want the refusal %s that says %q", err, c.code, c.says)
+			}
+		})
 	}
 
 	if _, err := h.signer.File(t.Context(), signing.FileOrder{Order: signing.Order{Key: "issuing"}}, signing.Upload{}); !errors.Is(err,
@@ -283,12 +299,12 @@ func TestNamelessFile(t *testing.T) {
 		var denial *refusal.Error
 		if c.format == "" {
 			if !errors.As(err, &denial) || !strings.Contains(denial.Detail, "format") {
-				t.Errorf("%s: %v", name, err)
+				t.Errorf("%s: File = %v, want a refusal that asks for the format", name, err)
 			}
 			continue
 		}
 		if err != nil || file.Format != c.format {
-			t.Errorf("%s: %+v, %v", name, file, err)
+			t.Errorf("%s: File = %+v, %v; want the format %s", name, file, err, c.format)
 			continue
 		}
 		_ = file.Close()

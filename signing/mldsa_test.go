@@ -21,6 +21,7 @@ import (
 	"chancery/signing/artefact/timestamp"
 	"chancery/signing/artefact/trust"
 	"chancery/test/fake/pqhsm"
+	"chancery/test/kit/expect"
 )
 
 func TestMLDSA(t *testing.T) {
@@ -44,9 +45,11 @@ func TestMLDSA(t *testing.T) {
 		o, _, f := h.order(t, "pq", "cms", []byte("a file"))
 		o.Stamp = true
 		sig := must(h.signer.Sign(t.Context(), o))
-		if r := must(trust.File(f, "", sig.Value, trust.Anchors{Roots: roots})); !r.Valid || o.Statement.Hash != "sha512" {
-			t.Errorf("%s: %+v", o.Statement.Hash, r)
+		r := must(trust.File(f, "", sig.Value, trust.Anchors{Roots: roots}))
+		if !r.Valid {
+			t.Errorf("the signed file: it is not valid: %+v", r)
 		}
+		expect.Equal(t, "the signed file: hash", o.Statement.Hash, "sha512")
 
 		signer := must(must(cms.Parse(sig.Value)).Verify(&artefact.CMS{ContentType: cms.OIDData, Digest: o.Statement.Digest}))
 		if _, ok := must(timestamp.Read(signer.Stamps[0])).Chain[0].PublicKey.(*mldsa.PublicKey); !ok {

@@ -3,11 +3,13 @@ package signing_test
 import (
 	"crypto/sha256"
 	"encoding/json/v2"
+	"fmt"
 	"testing"
 
 	"chancery/admin"
 	"chancery/signing"
 	"chancery/signing/artefact"
+	"chancery/test/kit/expect"
 )
 
 // What officers approve carries who asked and by which request, so that it leads to one signature.
@@ -18,7 +20,7 @@ func TestOrderOf(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	for n, good := range map[int]bool{0: true, 32: true, 31: false} {
+	for n, reason := range map[int]string{0: "", 32: "", 31: "request: 31 bytes"} {
 		p, err := json.Marshal(admin.SignParameters{
 			Why: admin.Why{Reason: "r"}, Key: "release", Statement: statement, Requester: "machine:ci",
 			Claims: map[string]string{"ref": "main"}, Request: sum[:n],
@@ -28,8 +30,12 @@ func TestOrderOf(t *testing.T) {
 		}
 
 		o, err := signing.SignFile.Decode(p)
-		if (err == nil) != good || good && (o.Claims["ref"] != "main" || n == 32 && o.ID != sum) {
-			t.Errorf("a request of %d octets: %+v, %v", n, o, err)
+		expect.Outcome(t, fmt.Sprintf("Decode with a request of %d bytes", n), err, reason)
+		if reason == "" {
+			expect.Equal(t, "the claim ref", o.Claims["ref"], "main")
+		}
+		if n == 32 {
+			expect.Equal(t, "the ID of the order", o.ID, sum)
 		}
 	}
 }

@@ -23,6 +23,7 @@ import (
 	"chancery/signing/artefact"
 	"chancery/signing/artefact/formats"
 	"chancery/signing/artefact/trust"
+	"chancery/test/kit/expect"
 	"chancery/test/kit/tier"
 )
 
@@ -52,7 +53,7 @@ func run(t testing.TB, name string, args ...string) string {
 	tier.Real(t)
 	out, err := exec.Command(name, args...).CombinedOutput()
 	if err != nil {
-		t.Fatalf("%s %s: %v\n%s", name, strings.Join(args, " "), err, out)
+		t.Fatalf("running %s %s: %v\n%s", name, strings.Join(args, " "), err, out)
 	}
 	return string(out)
 }
@@ -66,10 +67,12 @@ func TestSign(t *testing.T) {
 		o.Stamp = c.format == "cms"
 		sig, err := h.signer.Sign(t.Context(), o)
 		if err != nil {
-			t.Fatalf("%s: %v", c.key, err)
+			t.Fatalf("Sign with the key %s: %v", c.key, err)
 		}
-		if sig.Stamped != o.Stamp || sig.Receipt.ProofURL == "" {
-			t.Errorf("%s: %+v", c.key, sig)
+
+		expect.Equal(t, fmt.Sprintf("the signature of key %v: Stamped", c.key), sig.Stamped, o.Stamp)
+		if sig.Receipt.ProofURL == "" {
+			t.Errorf("the signature of key %v: Receipt.ProofURL is empty, want it set", c.key)
 		}
 
 		var detached bytes.Buffer
@@ -95,20 +98,32 @@ func TestSign(t *testing.T) {
 		}
 
 		r, err := trust.File(f, "", detached.Bytes(), anchors)
-		if err != nil || !r.Valid || len(r.Signatures) != 1 || (r.Signatures[0].StampedBy != "") != o.Stamp {
-			t.Errorf("%s: %+v, %v", c.key, r, err)
+		if err != nil {
+			t.Fatalf("the verifier's report for key %v: %v", c.key, err)
+		}
+		if !r.Valid {
+			t.Errorf("the verifier's report for key %v is not valid: %+v", c.key, r)
+		}
+		if len(r.Signatures) != 1 {
+			t.Fatalf("the verifier's report for key %v: got %d signatures, want 1: %+v", c.key, len(r.Signatures), r.Signatures)
+		}
+		if (r.Signatures[0].StampedBy != "") != o.Stamp {
+			t.Errorf("the verifier's report for key %v: stamped by %q, want a time-stamp: %t",
+				c.key, r.Signatures[0].StampedBy, o.Stamp)
 		}
 	}
 
-	for _, c := range []struct{ key, format string }{
-		{"document", "openpgp"}, {"packages", "cms"}, {"tls", "cms"}, {"tsa", "cms"}, {"issuing", "cms"}, {"nobody", "cms"},
+	const noKey = "no such signing key"
+	for _, c := range []struct{ key, format, reason string }{
+		{"document", "openpgp", "does not sign openpgp"}, {"packages", "cms", "does not sign cms"}, {"tls", "cms", "does not sign cms"},
+		{"tsa", "cms", noKey}, {"issuing", "cms", noKey}, {"nobody", "cms", noKey},
 	} {
 		o, _, _ := h.order(t, "document", c.format, []byte("x"))
 		o.Key = c.key
 		before := h.ledger.Head().Size
-		if _, err := h.signer.Sign(t.Context(), o); err == nil || h.ledger.Head().Size != before {
-			t.Errorf("key %s signs %s: %v", c.key, c.format, err)
-		}
+		_, err := h.signer.Sign(t.Context(), o)
+		expect.Error(t, "signing "+c.format+" with the key "+c.key, err, c.reason)
+		expect.Equal(t, "size of the ledger after the refusal", h.ledger.Head().Size, before)
 	}
 }
 
@@ -133,13 +148,17 @@ func TestAttack_SIG_13(t *testing.T) {
 	for _, c := range []struct {
 		key, hash string
 		digest    []byte
+		reason    string
 	}{
-		{"document", "sha256", sum[:]}, {"release", "sha384", append(sum[:], sum[:16]...)}, {"issuing", "sha256", sum[:]},
-		{"tls", "sha256", sum[:20]}, {"tls", "sha1", sum[:20]}, {"tls", "sha512", append(sum[:], sum[:]...)},
+		{"document", "sha256", sum[:], "does not sign digest"},
+		{"release", "sha384", append(sum[:], sum[:16]...), "does not sign digest"},
+		{"issuing", "sha256", sum[:], "no such signing key"},
+		{"tls", "sha256", sum[:20], "digest has 20 bytes"},
+		{"tls", "sha1", sum[:20], `hash "sha1" is not allowed`},
+		{"tls", "sha512", append(sum[:], sum[:]...), "key tls signs with sha256"},
 	} {
-		if _, err := bare(c.key, c.hash, c.digest); err == nil {
-			t.Errorf("ATTACK WORKED: key %s signed a %s digest of %d bytes", c.key, c.hash, len(c.digest))
-		}
+		_, err := bare(c.key, c.hash, c.digest)
+		expect.Error(t, fmt.Sprintf("a %s digest of %d bytes for the key %s", c.hash, len(c.digest), c.key), err, c.reason)
 	}
 }
 
@@ -249,7 +268,7 @@ func TestPolicy(t *testing.T) {
 			case errors.As(err, &denial) && denial.Code == refusal.QuotaSpent:
 				refused.Store(i, true)
 			default:
-				t.Error(err)
+				t.Errorf("Sign = %v, want a signature or the refusal %s", err, refusal.QuotaSpent)
 			}
 		})
 	}

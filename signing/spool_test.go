@@ -1,7 +1,6 @@
 package signing
 
 import (
-	"errors"
 	"os"
 	"strings"
 	"testing"
@@ -9,6 +8,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"chancery/internal/refusal"
+	"chancery/test/kit/expect"
 )
 
 // SIG-22, SIG-23: whatever comes in and however it ends, no file has a name, and the space is released.
@@ -18,14 +18,15 @@ func TestAttack_SIG_23_Spool(t *testing.T) {
 	empty := func() {
 		t.Helper()
 		if left, err := os.ReadDir(dir); err != nil || len(left) > 0 {
-			t.Errorf("left behind: %v %v", left, err)
+			t.Errorf("the folder holds %v, %v; want nothing", left, err)
 		}
 	}
 
 	f, err := s.Keep(Upload{Body: strings.NewReader("0123456789"), Size: -1, Name: "../../etc/cron.d/x\n"})
-	if err != nil || f.Name() != "x\uFFFD" {
-		t.Fatalf("%v %q", err, f.Name())
+	if err != nil {
+		t.Fatalf("Keep: %v", err)
 	}
+	expect.Equal(t, "the name of the kept file", f.Name(), "x\uFFFD")
 
 	empty()
 	if err := f.Close(); err != nil {
@@ -38,15 +39,14 @@ func TestAttack_SIG_23_Spool(t *testing.T) {
 		"for its policy": {Body: strings.NewReader("0123"), Size: -1, Most: 3},
 	} {
 		if _, err := s.Keep(u); !refusal.Is(err, refusal.TooLarge) {
-			t.Errorf("%s: %v", name, err)
+			t.Errorf("Keep of an upload that is too long (%s) = %v, want the refusal %s", name, err, refusal.TooLarge)
 		}
 	}
 
 	s.open = func() (int, error) { return unix.Open("/dev/full", unix.O_RDWR|unix.O_CLOEXEC, 0) }
 	for range 2 {
-		if _, err := s.Keep(Upload{Body: strings.NewReader("0")}); !errors.Is(err, ErrDiskFull) {
-			t.Errorf("a full disk: %v", err)
-		}
+		_, err := s.Keep(Upload{Body: strings.NewReader("0")})
+		expect.ErrorIs(t, "Keep on a full disk", err, ErrDiskFull)
 	}
 
 	empty()

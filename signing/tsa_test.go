@@ -12,7 +12,9 @@ import (
 	"time"
 
 	"chancery/signing"
+	"chancery/signing/artefact"
 	"chancery/signing/artefact/timestamp"
+	"chancery/test/kit/expect"
 	"chancery/test/kit/tier"
 )
 
@@ -49,12 +51,13 @@ func TestStamp(t *testing.T) {
 			}
 
 			stamp := must(timestamp.Read(token))
-			if _, err := stamp.Trust(pool); err != nil || stamp.Over([]byte("a document\n")) != nil {
-				t.Error(err)
+			if _, err := stamp.Trust(pool); err != nil {
+				t.Errorf("Trust: %v", err)
 			}
-			if stamp.Over([]byte("another\n")) == nil {
-				t.Error("a time-stamp holds for another document")
+			if err := stamp.Over([]byte("a document\n")); err != nil {
+				t.Errorf("Over of its own document: %v", err)
 			}
+			expect.ErrorIs(t, "Over of another document", stamp.Over([]byte("another\n")), artefact.ErrTampered)
 			verify = append(verify, "-untrusted", write(t, "chain.pem", pemOf(stamp.Chain)))
 		} else {
 			verify = append(verify, "-untrusted", write(t, "chain.pem", pemOf(h.stampChain(t))))

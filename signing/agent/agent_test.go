@@ -8,6 +8,7 @@ import (
 	"crypto/rand"
 	"crypto/rsa"
 	"encoding/binary"
+	"fmt"
 	"log/slog"
 	"os"
 	"path/filepath"
@@ -17,6 +18,7 @@ import (
 	"testing"
 
 	"chancery/signing/agent"
+	"chancery/test/kit/expect"
 )
 
 // software signs with keys of the test.
@@ -77,7 +79,7 @@ func FuzzClient(f *testing.F) {
 	f.Fuzz(func(t *testing.T, sent []byte) {
 		a := familyAgent(t, &keeper{values: map[string][]byte{}})
 		if _, err := a.Talk(t.Context(), 1000, sent); err != nil && strings.Contains(err.Error(), "runtime error") {
-			t.Error(err)
+			t.Errorf("the agent panics: %v", err)
 		}
 	})
 }
@@ -129,14 +131,19 @@ func TestSign(t *testing.T) {
 }
 
 func TestParseAccess(t *testing.T) {
-	for _, bad := range []string{"", "=k", "0", "0=", "0=a,,b", "%=k", "no-such-user=k", "%no-such-group=k", "-1=k"} {
-		if _, err := agent.ParseAccess([]string{bad}); err == nil {
-			t.Errorf("%q is taken for a rule", bad)
-		}
+	const noRule = "is not a rule"
+	for bad, reason := range map[string]string{
+		"": noRule, "=k": noRule, "0": noRule, "0=": noRule, "0=a,,b": noRule,
+		"%=k": "there is no group", "%no-such-group=k": "there is no group",
+		"no-such-user=k": "there is no user", "-1=k": "there is no user",
+	} {
+		_, err := agent.ParseAccess([]string{bad})
+		expect.Error(t, fmt.Sprintf("ParseAccess(%q)", bad), err, reason)
 	}
+
 	a, err := agent.ParseAccess([]string{"4000=web,code", "%4001=web"})
 	if err != nil || strings.Join(a.Keys(), " ") != "code web" {
-		t.Errorf("%v %v", a, err)
+		t.Errorf("ParseAccess = %v, %v; want the keys code and web", a, err)
 	}
 }
 
@@ -154,7 +161,7 @@ func TestListen(t *testing.T) {
 		t.Fatal(err)
 	}
 	if _, err := agent.Listen(path, 0o666, -1); err == nil || !strings.Contains(err.Error(), "another agent") {
-		t.Errorf("two agents: %v", err)
+		t.Errorf("a second Listen = %v, want a refusal because of another agent", err)
 	}
 
 	a, err := agent.ParseAccess([]string{"4000=web"})
@@ -169,7 +176,7 @@ func TestListen(t *testing.T) {
 		t.Fatal(err)
 	}
 	if who, err := a.Reach(path); err != nil || len(who) != 1 {
-		t.Errorf("%v %v", who, err)
+		t.Errorf("Reach behind an open folder = %v, %v; want one user", who, err)
 	}
 
 	l.SetUnlinkOnClose(false) // as if it was killed
@@ -178,7 +185,7 @@ func TestListen(t *testing.T) {
 		t.Fatal(err)
 	}
 	if _, err := a.Reach(path); err == nil || !strings.Contains(err.Error(), "mode 0600") {
-		t.Errorf("a closed socket: %v", err)
+		t.Errorf("Reach of a closed socket = %v, want a refusal that names the mode 0600", err)
 	}
 
 	l.Close()
@@ -186,13 +193,10 @@ func TestListen(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	if _, err := agent.Listen(path, 0o600, -1); err == nil {
-		t.Error("a file was taken away")
-	}
-	if _, err := agent.Listen(filepath.Join(dir, strings.Repeat("x", 120)), 0o600, -1); err == nil ||
-		!strings.Contains(err.Error(), "107") {
-		t.Errorf("a long path: %v", err)
-	}
+	_, err = agent.Listen(path, 0o600, -1)
+	expect.Error(t, "Listen at the path of a file", err, "is not a socket")
+	_, err = agent.Listen(filepath.Join(dir, strings.Repeat("x", 120)), 0o600, -1)
+	expect.Error(t, "Listen at a long path", err, "107")
 }
 
 // p11-kit writes mechanisms in another way since 0.25.6, under whatever version of the protocol.
@@ -218,7 +222,7 @@ func TestMechanisms(t *testing.T) {
 			got, err := a.Talk(t.Context(), 1000,
 				join([]byte{version}, session, frame(42, "uMu", u64(1), x.mechanism, handle(x.key)), sign(x.data, 512)))
 			if err != nil {
-				t.Fatalf("%s: %v", name, err)
+				t.Fatalf("%s, version %d: Talk: %v", name, version, err)
 			}
 			if size, code := answer(got); size != x.size || code != 0 || s.calls != 1 || got[0] != min(version, 2) {
 				t.Errorf("%s, version %d: %d bytes, code %#x, %d signatures, version %d", name, version, size, code, s.calls, got[0])

@@ -411,7 +411,7 @@ func TestDataObjects(t *testing.T) {
 
 	p.call(25, "uuaA", o, template(attribute(0x10, counted([]byte("application")))))
 	if got := p.call(24, "uufA", o, u32(1), u32(0x11), u32(6)); !bytes.Contains(got, []byte("second")) {
-		t.Errorf("read %q", got)
+		t.Errorf("read %q, want the second value", got)
 	}
 	if !bytes.Equal(p.find(value("second")), o) || len(p.find(value("first"))) > 0 {
 		t.Error("it is not found by its value alone")
@@ -444,7 +444,7 @@ func TestOtherUsersSeeNoObjects(t *testing.T) {
 	key := connect(t, a.Pipe(t.Context(), 1000)).generate(aesKeyGen, "k")
 	other := connect(t, a.Pipe(t.Context(), 1001))
 	if found := other.find(label("k")); len(found) > 0 {
-		t.Errorf("found %x", found)
+		t.Errorf("found %x, want nothing", found)
 	}
 	other.fails(0x60, encryptInit, "uMu", cbc, key)
 	other.fails(0x82, 24, "uufA", key, u32(0))

@@ -29,7 +29,7 @@ func TestMLDSAKey(t *testing.T) {
 		code, said := command(t, signclient.SignCommand(&server{t: t, shown: own, signs: own, mldsa: true}, "release"), path, c.flag)
 		if c.refused != "" {
 			if code != exit.Usage || !strings.Contains(said, "cannot sign the format "+c.refused+"; use the format cms") {
-				t.Errorf("%v: exit code %d: %s", c, code, said)
+				t.Errorf("%v: exit code %d, want an error of usage that advises the format cms: %s", c, code, said)
 			}
 			continue
 		}
@@ -39,7 +39,7 @@ func TestMLDSAKey(t *testing.T) {
 			args = append(args, c.flag)
 		}
 		if code, checked := command(t, signclient.VerifyCommand(nil), args...); code != 0 {
-			t.Errorf("%v: %s%s", c, said, checked)
+			t.Errorf("%v: verify exits with %d, want 0:\n%s%s", c, code, said, checked)
 		}
 	}
 }

@@ -91,7 +91,7 @@ func TestSignedFileOrNone(t *testing.T) {
 
 			if c.code == 0 && !strings.Contains(strings.Join(c.flags, " "), "--out") { // in the file, or beside it by its usual name
 				if code, said := command(t, signclient.VerifyCommand(named(root)), path, "--offline"); code != 0 {
-					t.Errorf("verify: %d %s", code, said)
+					t.Errorf("verify exits with %d, want 0: %s", code, said)
 				}
 			}
 		})

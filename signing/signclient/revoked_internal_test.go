@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"chancery/test/fake/softsigner"
+	"chancery/test/kit/expect"
 )
 
 // CRLs travel without TLS: an on-path attacker can send another one of the same CA, on which the certificate would not
@@ -32,8 +33,11 @@ func TestAttack_OtherList(t *testing.T) {
 		c.CRLDistributionPoints = []string{way.URL + "/issuing.crl"}
 		_, _, err = (&crlCache{ctx: t.Context()}).revoked(&c, s.Issuer())
 		way.Close()
-		if (err == nil) != (more == nil) {
-			t.Errorf("ATTACK WORKED, or a good list is refused: %s: %v", name, err)
+
+		reason := ""
+		if more != nil {
+			reason = "the CRL is for other certificates"
 		}
+		expect.Outcome(t, "asking "+name, err, reason)
 	}
 }

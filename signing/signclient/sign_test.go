@@ -147,13 +147,13 @@ func TestServerIsChecked(t *testing.T) {
 			}
 
 			if info, err := os.Stat(path); err != nil || info.Mode().Perm() != 0o750 {
-				t.Errorf("mode %v, %v", info.Mode(), err)
+				t.Errorf("the signed file is %v, %v; want the mode 0750", info, err)
 			}
 
 			root := own.RootFile(t)
 			verify := func() *cobra.Command { return signclient.VerifyCommand(named(root)) }
 			if code, said := command(t, verify(), path, "--offline"); code != 0 || !strings.Contains(said, "Test Signer") {
-				t.Errorf("verify: %d %s", code, said)
+				t.Errorf("verify exits with %d, want 0 and the name Test Signer: %s", code, said)
 			}
 			if code, said := command(t, verify(), path, "--offline", "--trust", other.RootFile(t)); code != 7 {
 				t.Errorf("verify with another root: %d %s", code, said)
@@ -203,13 +203,13 @@ func TestInstallers(t *testing.T) {
 
 		for range 2 { // the second signature takes the place of the first
 			if code, said := command(t, signclient.SignCommand(&server{t: t, shown: own, signs: own}, "release"), path); code != 0 {
-				t.Errorf("%s: %d %s", name, code, said)
+				t.Errorf("signing %s exits with %d, want 0: %s", name, code, said)
 			}
 		}
 
 		if code, said := command(t, signclient.VerifyCommand(named(root)), path, "--offline"); code != 0 ||
 			strings.Count(said, "OK") != 1 {
-			t.Errorf("%s: verify: %d %s", name, code, said)
+			t.Errorf("verify of %s exits with %d, want 0 and one OK: %s", name, code, said)
 		}
 	}
 }

@@ -10,6 +10,7 @@ import (
 	"chancery/signing/artefact"
 	"chancery/signing/artefact/authenticode"
 	"chancery/test/fake/softsigner"
+	"chancery/test/kit/expect"
 )
 
 // Programs that other readers would see in two ways are refused; what is outside the digest is
@@ -29,22 +30,21 @@ func TestAttack_SIG_06(t *testing.T) {
 		"cut off":                    func(b []byte) []byte { return b[:peAt+30] },
 		"certificate table, no size": func(b []byte) []byte { le.PutUint32(b[entry:], uint32(len(b))); return b },
 	} {
-		if err := prepare(t, authenticode.PE, "a.exe", change(bytes.Clone(plain))); !errors.Is(err, artefact.ErrMalformed) {
-			t.Errorf("%s: %v", name, err)
-		}
+		t.Run(name, func(t *testing.T) {
+			expect.ErrorIs(t, "Prepare", prepare(t, authenticode.PE, "a.exe", change(bytes.Clone(plain))), artefact.ErrMalformed)
+		})
 	}
 
 	// Oddities that are not attacks: both are signed in full.
 	for name, p := range map[string]program{"gap behind the headers": {gap: 0x200}, "last section not padded": {last: 0x33}} {
 		path := signed(t, s, sample{"a.exe", authenticode.PE, p.build()}, artefact.Options{}, false)
 		if out, err := osslsigncode(t, s, path); err != nil {
-			t.Errorf("%s: %v\n%s", name, err, out)
+			t.Errorf("%s: osslsigncode refuses the signed file: %v\n%s", name, err, out)
 		}
 		data := read(t, path)
 		data[headers] ^= 1 // in the gap, if there is one
-		if _, err := signatures(t, authenticode.PE, write(t, "a.exe", data)); !errors.Is(err, artefact.ErrTampered) {
-			t.Errorf("%s, changed there: %v", name, err)
-		}
+		_, err := signatures(t, authenticode.PE, write(t, "a.exe", data))
+		expect.ErrorIs(t, name+", changed there", err, artefact.ErrTampered)
 	}
 
 	good := read(t, signed(t, s, sample{"a.exe", authenticode.PE, plain}, artefact.Options{}, false))
@@ -57,7 +57,7 @@ func TestAttack_SIG_06(t *testing.T) {
 		bad[i] ^= 0x10
 		checksum := i >= optional+64 && i < optional+68
 		if _, err := signatures(t, authenticode.PE, write(t, "a.exe", bad)); (err == nil) != checksum {
-			t.Errorf("octet %#x changed: %v", i, err)
+			t.Errorf("after a change of byte %#x: got %v, want the signature valid: %t", i, err, checksum)
 		}
 	}
 
@@ -80,10 +80,12 @@ func TestAttack_SIG_06(t *testing.T) {
 			return b
 		},
 	} {
-		bad := write(t, "a.exe", change(bytes.Clone(good)))
-		if signers, err := signatures(t, authenticode.PE, bad); !errors.Is(err, artefact.ErrMalformed) {
-			t.Errorf("%s: %+v, %v", name, signers, err)
-		}
+		t.Run(name, func(t *testing.T) {
+			bad := write(t, "a.exe", change(bytes.Clone(good)))
+			if signers, err := signatures(t, authenticode.PE, bad); !errors.Is(err, artefact.ErrMalformed) {
+				t.Errorf("Signatures = %+v, %v; want ErrMalformed", signers, err)
+			}
+		})
 	}
 }
 
@@ -102,9 +104,8 @@ func TestAttack_SIG_08(t *testing.T) {
 		"sectors of 2^20":                    func(b []byte) []byte { b[30] = 20; return b },
 		"cut off":                            func(b []byte) []byte { return b[:1024] },
 	} {
-		if err := prepare(t, authenticode.MSI, "a.msi", change(bytes.Clone(msi))); !errors.Is(err, artefact.ErrMalformed) {
-			t.Errorf("MSI, %s: %v", name, err)
-		}
+		expect.ErrorIs(t, "an MSI with "+name, prepare(t, authenticode.MSI, "a.msi", change(bytes.Clone(msi))),
+			artefact.ErrMalformed)
 	}
 
 	for name, change := range map[string]func(b []byte) []byte{
@@ -114,9 +115,8 @@ func TestAttack_SIG_08(t *testing.T) {
 		"files before the start": func(b []byte) []byte { le.PutUint32(b[16:], 4); return b },
 		"65535 folders":          func(b []byte) []byte { le.PutUint16(b[26:], 0xffff); return b },
 	} {
-		if err := prepare(t, authenticode.CAB, "a.cab", change(bytes.Clone(cab))); !errors.Is(err, artefact.ErrMalformed) {
-			t.Errorf("CAB, %s: %v", name, err)
-		}
+		expect.ErrorIs(t, "a CAB with "+name, prepare(t, authenticode.CAB, "a.cab", change(bytes.Clone(cab))),
+			artefact.ErrMalformed)
 	}
 }
 
@@ -141,12 +141,12 @@ func TestAttack_SIG_21(t *testing.T) {
 		"UTF-16 with a lone surrogate": "\xff\xfe\x00\xd8",
 		"mark of UTF-8, Latin-1 text":  "\xef\xbb\xbf\xfc",
 	} {
-		path := write(t, "a.ps1", []byte(text))
-		if err := prepare(t, authenticode.PowerShell, "a.ps1", []byte(text)); !errors.Is(err, artefact.ErrMalformed) {
-			t.Errorf("%s: %v", name, err)
-		}
-		if signers, err := signatures(t, authenticode.PowerShell, path); !errors.Is(err, artefact.ErrMalformed) {
-			t.Errorf("%s: signed by %+v, %v", name, signers, err)
-		}
+		t.Run(name, func(t *testing.T) {
+			path := write(t, "a.ps1", []byte(text))
+			expect.ErrorIs(t, "Prepare", prepare(t, authenticode.PowerShell, "a.ps1", []byte(text)), artefact.ErrMalformed)
+			if signers, err := signatures(t, authenticode.PowerShell, path); !errors.Is(err, artefact.ErrMalformed) {
+				t.Errorf("Signatures = %+v, %v; want ErrMalformed", signers, err)
+			}
+		})
 	}
 }

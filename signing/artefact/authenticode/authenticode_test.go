@@ -15,6 +15,7 @@ import (
 	"chancery/signing/artefact/authenticode"
 	"chancery/signing/artefact/cms"
 	"chancery/test/fake/softsigner"
+	"chancery/test/kit/expect"
 	"chancery/test/kit/tier"
 )
 
@@ -124,14 +125,18 @@ func TestOsslsigncodeVerifies(t *testing.T) {
 		for _, f := range samples(t) {
 			path := signed(t, s, f, artefact.Options{Fields: fields}, true)
 			out, err := osslsigncode(t, s, path)
-			if err != nil || !strings.Contains(out, "Timestamp Server Signature verification: ok") ||
-				!strings.Contains(out, "https://example.org/") || strings.Contains(out, "invalid PE checksum") {
-				t.Errorf("%s, %s: %v\n%s", algorithm, f.name, err, out)
+			if err != nil {
+				t.Errorf("%s, %s: osslsigncode refuses it: %v", algorithm, f.name, err)
 			}
+
+			what := "osslsigncode on " + f.name + " with " + algorithm
+			expect.Contains(t, what, out, "Timestamp Server Signature verification: ok")
+			expect.Contains(t, what, out, "https://example.org/")
+			expect.Lacks(t, what, out, "invalid PE checksum")
 
 			signers, err := signatures(t, f.format, path)
 			if err != nil || len(signers) != 1 || !signers[0].Certificate.Equal(s.Chain[0]) || len(signers[0].Stamps) != 1 {
-				t.Errorf("%s, %s: own reader: %+v, %v", algorithm, f.name, signers, err)
+				t.Errorf("%s, %s: Signatures = %+v, %v; want ours alone, with one time-stamp", algorithm, f.name, signers, err)
 			}
 		}
 	}
@@ -146,11 +151,11 @@ func TestSignedAgain(t *testing.T) {
 		f.data = read(t, signed(t, first, f, artefact.Options{}, false))
 		path := signed(t, second, f, artefact.Options{Hash: crypto.SHA384}, false)
 		if out, err := osslsigncode(t, second, path); err != nil {
-			t.Errorf("%s: %v\n%s", f.name, err, out)
+			t.Errorf("%s: osslsigncode refuses the second signature: %v\n%s", f.name, err, out)
 		}
 		if signers, err := signatures(t, f.format, path); err != nil || len(signers) != 1 ||
 			!signers[0].Certificate.Equal(second.Chain[0]) {
-			t.Errorf("%s: %+v, %v", f.name, signers, err)
+			t.Errorf("the signatures of %s = %+v, %v; want that of the second signer alone", f.name, signers, err)
 		}
 	}
 }
@@ -185,16 +190,15 @@ func TestUnderMLDSA(t *testing.T) {
 	for _, f := range samples(t) {
 		found, err := signatures(t, f.format, signed(t, s, f, artefact.Options{}, true))
 		if err != nil || len(found) != 1 || len(found[0].Stamps) != 1 {
-			t.Errorf("%s: %v, %v", f.format.Name(), found, err)
+			t.Errorf("the signatures of the %s file = %v, %v; want one, with one time-stamp", f.format.Name(), found, err)
 		}
 	}
 }
 
 func TestUnsigned(t *testing.T) {
 	for _, f := range samples(t) {
-		if _, err := signatures(t, f.format, write(t, f.name, f.data)); !errors.Is(err, artefact.ErrUnsigned) {
-			t.Errorf("%s: %v", f.name, err)
-		}
+		_, err := signatures(t, f.format, write(t, f.name, f.data))
+		expect.ErrorIs(t, "the signatures of "+f.name, err, artefact.ErrUnsigned)
 	}
 }
 
@@ -248,7 +252,7 @@ func TestEarlySbsign(t *testing.T) {
 	path := write(t, "signed.efi", out.Bytes())
 	softsigner.Must(t, "", "sbverify", "--cert", s.CertificateFile(t), path)
 	if signers, err := signatures(t, authenticode.PE, path); err != nil || len(signers) != 1 {
-		t.Errorf("%+v, %v", signers, err)
+		t.Errorf("Signatures = %+v, %v; want one", signers, err)
 	}
 	if out, err := osslsigncode(t, s, path); err != nil {
 		t.Errorf("osslsigncode: %v\n%s", err, out)
@@ -268,10 +272,11 @@ func TestFrameRefuses(t *testing.T) {
 		"two lines":     func(s *artefact.Statement) { s.Fields = map[string]string{"description": "a\nb"} },
 		"file URL":      func(s *artefact.Statement) { s.Fields = map[string]string{"url": "file:///etc/passwd"} },
 	} {
-		s := good
-		change(&s)
-		if _, err := authenticode.PE.Frame(s); !errors.Is(err, artefact.ErrStatement) {
-			t.Errorf("%s: %v", name, err)
-		}
+		t.Run(name, func(t *testing.T) {
+			s := good
+			change(&s)
+			_, err := authenticode.PE.Frame(s)
+			expect.ErrorIs(t, "Frame", err, artefact.ErrStatement)
+		})
 	}
 }

@@ -30,7 +30,7 @@ func TestReadsOsslsigncode(t *testing.T) {
 	for _, f := range samples(t) {
 		path := sign(s, write(t, f.name, f.data))
 		if signers, err := signatures(t, f.format, path); err != nil || len(signers) != 1 || signers[0].Bound {
-			t.Errorf("%s: %+v, %v", f.name, signers, err)
+			t.Errorf("the signatures of %s = %+v, %v; want one that is not bound to its certificate", f.name, signers, err)
 		}
 		if f.format == authenticode.PowerShell {
 			continue // osslsigncode nests no signatures there
@@ -39,7 +39,7 @@ func TestReadsOsslsigncode(t *testing.T) {
 		path = sign(second, path, "-nest")
 		if signers, err := signatures(t, f.format, path); err != nil || len(signers) != 2 ||
 			!signers[1].Certificate.Equal(second.Chain[0]) {
-			t.Errorf("%s, nested: %+v, %v", f.name, signers, err)
+			t.Errorf("the nested signatures of %s = %+v, %v; want two, the second signer's last", f.name, signers, err)
 		}
 	}
 
@@ -59,13 +59,13 @@ func TestSbverify(t *testing.T) {
 		path := signed(t, s, f, artefact.Options{}, false)
 		out := softsigner.Must(t, "", "sbverify", "--cert", s.CertificateFile(t), path)
 		if strings.Contains(out, "warning") {
-			t.Errorf("%s: %s", algorithm, out)
+			t.Errorf("%s: sbverify warns, want no warning: %s", algorithm, out)
 		}
 
 		twice := path + ".twice"
 		softsigner.Must(t, "", "sbsign", "--cert", second.CertificateFile(t), "--key", second.KeyFile(t), "--output", twice, path)
 		if signers, err := signatures(t, authenticode.PE, twice); err != nil || len(signers) != 2 {
-			t.Errorf("%s, two signatures: %+v, %v", algorithm, signers, err)
+			t.Errorf("%s, signed twice: Signatures = %+v, %v; want two", algorithm, signers, err)
 		}
 		data := read(t, path)
 
@@ -76,7 +76,7 @@ func TestSbverify(t *testing.T) {
 
 		data[headers] ^= 1
 		if out, err := softsigner.Run(t, "", "sbverify", "--cert", s.CertificateFile(t), write(t, "bad.efi", data)); err == nil {
-			t.Errorf("%s: tampered: %s", algorithm, out)
+			t.Errorf("%s: sbverify accepts a changed file: %s", algorithm, out)
 		}
 	}
 

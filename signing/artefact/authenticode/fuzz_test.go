@@ -47,7 +47,7 @@ func FuzzFormats(f *testing.F) {
 				t.Fatal(err)
 			}
 			if err := prepared.Embed(out, signature); err != nil {
-				t.Fatalf("%s: %v", format.Name(), err)
+				t.Fatalf("Embed into a %s file that was prepared: %v", format.Name(), err)
 			}
 
 			again, err := format.Prepare(out, artefact.Options{})

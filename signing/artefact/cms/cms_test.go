@@ -5,6 +5,7 @@ import (
 	"crypto"
 	"encoding/asn1"
 	"errors"
+	"fmt"
 	"os"
 	"path/filepath"
 	"testing"
@@ -13,6 +14,7 @@ import (
 	"chancery/signing/artefact"
 	"chancery/signing/artefact/cms"
 	"chancery/test/fake/softsigner"
+	"chancery/test/kit/expect"
 	"chancery/test/kit/tier"
 )
 
@@ -76,15 +78,29 @@ func TestOpenSSLVerifies(t *testing.T) {
 				}
 
 				signer, err := signed.Verify(f)
-				if err != nil || !signer.Bound || time.Since(signer.Time) > time.Minute || !signer.Certificate.Equal(s.Chain[0]) ||
-					len(signed.Chain) != 2 || (len(signer.Stamps) == 1) != (name == "sha256") {
-					t.Errorf("%s, %s: %+v, %v", algorithm, name, signer, err)
+				if err != nil {
+					t.Fatalf("Verify with %v and %v: %v", algorithm, name, err)
+				}
+				expect.Equal(t, fmt.Sprintf("Verify with %v and %v: Bound", algorithm, name), signer.Bound, true)
+				if time.Since(signer.Time) > time.Minute {
+					t.Errorf("Verify with %v and %v: age of the signature is %v, want at most %v",
+						algorithm, name, time.Since(signer.Time), time.Minute)
+				}
+				if !signer.Certificate.Equal(s.Chain[0]) {
+					t.Errorf("Verify with %v and %v: the signer's certificate is not ours", algorithm, name)
+				}
+				if len(signed.Chain) != 2 {
+					t.Errorf("Verify with %v and %v: got %d certificates in the chain, want 2: %+v",
+						algorithm, name, len(signed.Chain), signed.Chain)
+				}
+				if (len(signer.Stamps) == 1) != (name == "sha256") {
+					t.Errorf("Verify with %v and %v: got %d time-stamps, want one with sha256 and none otherwise",
+						algorithm, name, len(signer.Stamps))
 				}
 
 				f.Digest = make([]byte, hash.Size())
-				if _, err := signed.Verify(f); !errors.Is(err, artefact.ErrTampered) {
-					t.Errorf("another digest: %v", err)
-				}
+				_, err = signed.Verify(f)
+				expect.ErrorIs(t, "Verify with another digest", err, artefact.ErrTampered)
 			}
 		}
 	}
@@ -125,18 +141,18 @@ func TestReadsOpenSSL(t *testing.T) {
 			continue
 		}
 		if err != nil {
-			t.Errorf("%s: %v", name, err)
+			t.Errorf("Parse of %q: %v", name, err)
 			continue
 		}
 
 		f := frame(t, signed.Hash, false)
 		if _, err := signed.Verify(f); (err != nil) != (name == "bare") {
-			t.Errorf("%s: %v", name, err)
+			t.Errorf("Verify of %q = %v, want an error only for the bare signature", name, err)
 		}
 
 		f.Bare = true
 		if signer, err := signed.Verify(f); err != nil || signer.Bound {
-			t.Errorf("%s: %+v, %v", name, signer, err)
+			t.Errorf("Verify of %q with bare signatures allowed = %+v, %v; want a signer that is not bound", name, signer, err)
 		}
 	}
 }

@@ -18,6 +18,7 @@ import (
 	"chancery/signing/artefact"
 	"chancery/signing/artefact/cms"
 	"chancery/test/fake/softsigner"
+	"chancery/test/kit/expect"
 )
 
 // Signed attributes out of order are refused, even if the signature is over exactly these bytes (RFC 5652 §5.3).
@@ -57,9 +58,9 @@ func TestOrderOfAttributes(t *testing.T) {
 
 	der = bytes.Replace(der, ordered[1:], swapped[1:], 1) // in the signature they have another tag
 	der = bytes.Replace(der, signed.Value, sign(swapped), 1)
-	if _, err := cms.Parse(der); !errors.Is(err, artefact.ErrMalformed) || !strings.Contains(err.Error(), "order") {
-		t.Errorf("%v", err)
-	}
+	_, err = cms.Parse(der)
+	expect.ErrorIs(t, "Parse of attributes out of order", err, artefact.ErrMalformed)
+	expect.Error(t, "Parse of attributes out of order", err, "order")
 }
 
 // D-Trust cards have keys with a large public exponent, which package crypto/rsa does not accept.
@@ -91,7 +92,7 @@ func TestLargeExponent(t *testing.T) {
 			}
 			_, err = signed.Verify(frame(t, hash, false))
 			if pss && !errors.Is(err, artefact.ErrUnsupported) || !pss && err != nil {
-				t.Errorf("%s, PSS %v: %v", md, pss, err)
+				t.Errorf("Verify with %s and PSS %v = %v, want ErrUnsupported with PSS and no error without", md, pss, err)
 			}
 
 			for _, at := range []int{0, 100, len(signed.Value) - 1} {
@@ -150,7 +151,7 @@ func TestStrangeAttributes(t *testing.T) {
 			t.Fatal(err)
 		}
 		if notes := found.UnknownAttributes(); (len(notes) == 1) != strange || strange && !strings.Contains(notes[0], oid) {
-			t.Errorf("%s: %q", oid, notes)
+			t.Errorf("UnknownAttributes with %s = %q, want a note that names it: %t", oid, notes, strange)
 		}
 	}
 }

@@ -4,7 +4,7 @@ import (
 	"bytes"
 	"crypto"
 	"crypto/sha256"
-	"errors"
+	"fmt"
 	"os"
 	"slices"
 	"strings"
@@ -15,6 +15,7 @@ import (
 	"chancery/signing/artefact/cms"
 	"chancery/test/fake/pqhsm"
 	"chancery/test/fake/softsigner"
+	"chancery/test/kit/expect"
 )
 
 func verify(der []byte, f *artefact.CMS) error {
@@ -35,15 +36,14 @@ func TestMLDSAHashes(t *testing.T) {
 			f := frame(t, hash, false)
 			if !slices.Contains(weak[algorithm], name) {
 				if err := verify(s.CMS(t, f, hash, false), f); err != nil {
-					t.Errorf("%s, %s: %v", algorithm, name, err)
+					t.Errorf("verifying %s with %s: %v", algorithm, name, err)
 				}
 				continue
 			}
 
 			_, err := cms.New(f, hash, s.Chain, time.Time{})
-			if !errors.Is(err, artefact.ErrStatement) || !strings.Contains(err.Error(), "with sha512") {
-				t.Errorf("%s, %s: %v", algorithm, name, err)
-			}
+			expect.ErrorIs(t, fmt.Sprintf("%v with %v", algorithm, name), err, artefact.ErrStatement)
+			expect.Error(t, fmt.Sprintf("%v with %v", algorithm, name), err, "with sha512")
 		}
 	}
 }
@@ -59,9 +59,9 @@ func TestMLDSAChanged(t *testing.T) {
 	} {
 		bad := bytes.Clone(der)
 		bad[at] ^= 3
-		if err := verify(bad, f); !errors.Is(err, artefact.ErrTampered) || !strings.Contains(err.Error(), says) {
-			t.Errorf("%s: %v", says, err)
-		}
+		err := verify(bad, f)
+		expect.ErrorIs(t, "verifying a changed signature", err, artefact.ErrTampered)
+		expect.Error(t, "verifying a changed signature", err, says)
 	}
 
 	// A signature over a digest is not one over the content.
@@ -69,9 +69,7 @@ func TestMLDSAChanged(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := cms.VerifyPlain(s.Key.Public(), f.Digest, value); !errors.Is(err, artefact.ErrUnsupported) {
-		t.Errorf("a plain signature: %v", err)
-	}
+	expect.ErrorIs(t, "VerifyPlain", cms.VerifyPlain(s.Key.Public(), f.Digest, value), artefact.ErrUnsupported)
 }
 
 // OpenSSL verifies our signatures and time-stamps, and we verify its signatures.
@@ -102,9 +100,7 @@ func TestMLDSAWithOpenSSL(t *testing.T) {
 				"-md", artefact.HashName(c.hash), "-signer", s.CertificateFile(t), "-inkey", s.KeyFile(t)}, strings.Fields(c.flags)...)...)
 			f := frame(t, c.hash, false)
 			f.Bare = true
-			if err := verify([]byte(der), f); !errors.Is(err, c.want) {
-				t.Errorf("%s, %s: %v", algorithm, c.flags, err)
-			}
+			expect.ErrorIs(t, algorithm+" by openssl with "+c.flags, verify([]byte(der), f), c.want)
 		}
 	}
 }

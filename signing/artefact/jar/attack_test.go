@@ -88,11 +88,14 @@ func TestAttack_SIG_09(t *testing.T) {
 		"manifest with CR":                 manifest("Manifest-Version: 1.0\rName: a.txt\r\n\r\n"),
 		"manifest with a false digest":     manifest("Manifest-Version: 1.0\r\n\r\nName: a.txt\r\nSHA-256-Digest: AAAA\r\n\r\n"),
 	} {
-		err := prepare(t, write(t, b), artefact.Options{})
-		refused := errors.Is(err, artefact.ErrMalformed) || errors.Is(err, artefact.ErrUnsupported) || errors.Is(err, artefact.ErrTampered)
-		if refused == (name == "good") || !refused && err != nil {
-			t.Errorf("%s: %v", name, err)
-		}
+		t.Run(name, func(t *testing.T) {
+			err := prepare(t, write(t, b), artefact.Options{})
+			refused := errors.Is(err, artefact.ErrMalformed) || errors.Is(err, artefact.ErrUnsupported) ||
+				errors.Is(err, artefact.ErrTampered)
+			if refused == (name == "good") || !refused && err != nil {
+				t.Errorf("Prepare = %v, want the archive refused as malformed, unsupported or changed: %t", err, name != "good")
+			}
+		})
 	}
 }
 

@@ -18,6 +18,7 @@ import (
 	"chancery/signing/artefact/cms"
 	"chancery/signing/artefact/jar"
 	"chancery/test/fake/softsigner"
+	"chancery/test/kit/expect"
 )
 
 const longName = "com/example/grüße/a-name-that-is-so-long-that-the-manifest-has-to-go-on-in-the-next-line.txt"
@@ -105,11 +106,11 @@ func TestJarsignerVerifies(t *testing.T) {
 		store := trust(t, s)
 		if out, err := jarsigner(t, store, path); err != nil || !strings.Contains(out, "jar verified.") ||
 			strings.Contains(out, "no timestamp") {
-			t.Errorf("%s: %v\n%s", algorithm, err, out)
+			t.Errorf("%s: jarsigner = %v, want the archive verified, with a time-stamp:\n%s", algorithm, err, out)
 		}
 		if signers, err := signatures(t, path); err != nil || len(signers) != 1 || !signers[0].Certificate.Equal(s.Chain[0]) ||
 			len(signers[0].Stamps) != 1 {
-			t.Errorf("%s: own reader: %+v, %v", algorithm, signers, err)
+			t.Errorf("%s: Signatures = %+v, %v; want ours alone, with one time-stamp", algorithm, signers, err)
 		}
 		keepsFiles(t, plain, path)
 
@@ -117,7 +118,7 @@ func TestJarsignerVerifies(t *testing.T) {
 		changed[slices.Index(changed, "hello\n")] = "jello\n"
 		bad := write(t, pack(t, changed...))
 		if out, err := jarsigner(t, store, bad); err == nil {
-			t.Errorf("%s: tampered: %s", algorithm, out)
+			t.Errorf("%s: jarsigner accepts a changed archive: %s", algorithm, out)
 		}
 		if _, err := signatures(t, bad); !errors.Is(err, artefact.ErrTampered) {
 			t.Errorf("%s: tampered, own reader: %v", algorithm, err)
@@ -155,7 +156,7 @@ func keepsFiles(t *testing.T, before, after string) {
 	old, now := read(before), read(after)
 	for name, content := range old {
 		if now[name] != content && name != "META-INF/MANIFEST.MF" {
-			t.Errorf("%s changed", name)
+			t.Errorf("signing changed the file %s", name)
 		}
 	}
 
@@ -230,10 +231,10 @@ func TestManifest(t *testing.T) {
 	} {
 		s.Sign(t, jar.JAR, write(t, pack(t, "META-INF/MANIFEST.MF", text, "a.txt", "a", "b.txt", "b")), out, artefact.Options{}, false)
 		if signers, err := signatures(t, out); err != nil || len(signers) != 1 {
-			t.Errorf("%q: %+v, %v", text, signers, err)
+			t.Errorf("with the manifest %q: Signatures = %+v, %v; want one", text, signers, err)
 		}
 		if manifest := files(t, out)[1]; strings.Contains(manifest, "\n\r\n\r\n") || !strings.HasSuffix(manifest, "\r\n\r\n") {
-			t.Errorf("%q became %q", text, manifest)
+			t.Errorf("the manifest %q became %q, want one empty line at its end and never two", text, manifest)
 		}
 	}
 }
@@ -249,12 +250,11 @@ func TestReadsJarsigner(t *testing.T) {
 		path := filepath.Join(t.TempDir(), "signed.jar")
 		softsigner.Must(t, "", "jarsigner", quick, "-keystore", store, "-storepass", "changeit", "-signedjar", path, plain, "key")
 		if signers, err := signatures(t, path); err != nil || len(signers) != 1 {
-			t.Errorf("%s: %+v, %v", algorithm, signers, err)
+			t.Errorf("signed by jarsigner with %s: Signatures = %+v, %v; want one", algorithm, signers, err)
 		}
 
 		later := write(t, pack(t, append(files(t, path), "later", "")...))
-		if _, err := signatures(t, later); !errors.Is(err, artefact.ErrTampered) {
-			t.Errorf("%s, a file more: %v", algorithm, err)
-		}
+		_, err := signatures(t, later)
+		expect.ErrorIs(t, algorithm+" with a file more", err, artefact.ErrTampered)
 	}
 }

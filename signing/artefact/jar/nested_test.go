@@ -15,6 +15,7 @@ import (
 	"chancery/signing/artefact"
 	"chancery/signing/artefact/jar"
 	"chancery/test/fake/softsigner"
+	"chancery/test/kit/expect"
 	"chancery/test/kit/tier"
 )
 
@@ -75,13 +76,13 @@ func TestArchivesWithin(t *testing.T) {
 		ours, theirs := plain+".ours", plain+".theirs"
 		s.Sign(t, jar.JAR, plain, ours, artefact.Options{}, true)
 		if out, err := jarsigner(t, store, ours); err != nil || !strings.Contains(out, "jar verified.") {
-			t.Errorf("%s: %v\n%s", name, err, out)
+			t.Errorf("jarsigner on %s = %v, want the archive verified:\n%s", name, err, out)
 		}
 
 		softsigner.Must(t, "", "jarsigner", quick, "-keystore", keys, "-storepass", "changeit", "-signedjar", theirs, plain, "key")
 		for _, signed := range []string{ours, theirs} {
 			if signers, err := signatures(t, signed); err != nil || len(signers) != 1 {
-				t.Errorf("%s: %+v, %v", signed, signers, err)
+				t.Errorf("the signatures of %s = %+v, %v; want one", signed, signers, err)
 			}
 		}
 
@@ -104,10 +105,8 @@ func TestProgramBefore(t *testing.T) {
 
 	for _, b := range [][]byte{[]byte(script + archive), shifted} {
 		err := prepare(t, write(t, b), artefact.Options{})
-		if !errors.Is(err, artefact.ErrMalformed) ||
-			!strings.Contains(err.Error(), fmt.Sprintf("%d bytes precede the archive", len(script))) {
-			t.Errorf("%v", err)
-		}
+		expect.ErrorIs(t, "Prepare", err, artefact.ErrMalformed)
+		expect.Error(t, "Prepare", err, fmt.Sprintf("%d bytes precede the archive", len(script)))
 	}
 }
 
@@ -128,15 +127,21 @@ func TestRemovedFile(t *testing.T) {
 		defer f.Close()
 
 		found, err := jar.JAR.Signatures(f, nil)
-		if err != nil || len(found) != 1 || found[0].Err != nil {
-			t.Fatalf("%+v, %v", found, err)
+		if err != nil {
+			t.Fatalf("Signatures: %v", err)
+		}
+		if len(found) != 1 {
+			t.Fatalf("Signatures: got %d signatures, want 1: %+v", len(found), found)
+		}
+		if found[0].Err != nil {
+			t.Errorf("Signatures: Err is %+v, want none", found[0].Err)
 		}
 
 		return found[0].Notes
 	}
 
 	if n := notes(must(os.ReadFile(path))); len(n) > 0 {
-		t.Errorf("a whole archive: %q", n)
+		t.Errorf("a whole archive has the notes %q, want none", n)
 	}
 
 	rest := files(t, path)
@@ -149,11 +154,11 @@ func TestRemovedFile(t *testing.T) {
 
 	less := write(t, pack(t, rest...))
 	if n := notes(must(os.ReadFile(less))); len(n) != 1 || !strings.Contains(n[0], `"b.txt"`) {
-		t.Errorf("without b.txt: %q", n)
+		t.Errorf("without b.txt the notes are %q, want one that names it", n)
 	}
 	if out, _ := exec.Command("jarsigner", quick, "-verify", "-verbose", less).
 		CombinedOutput(); !strings.Contains(string(out), "jar verified") {
-		t.Errorf("jarsigner: %s", out)
+		t.Errorf("jarsigner must say jar verified: %s", out)
 	}
 }
 

@@ -18,6 +18,7 @@ import (
 	"chancery/signing/artefact/kmod"
 	"chancery/signing/artefact/trust"
 	"chancery/test/fake/softsigner"
+	"chancery/test/kit/expect"
 	"chancery/test/kit/tier"
 )
 
@@ -127,12 +128,17 @@ func TestModule(t *testing.T) {
 			roots.AddCert(s.Root)
 			anchors := trust.Anchors{Roots: roots, Signer: s.Chain}
 			r, err := trust.File(open(t, write(t, "hello.ko", signed)), "", nil, anchors)
-			if err != nil || !r.Valid || r.Format != "kmod" {
-				t.Errorf("%+v, %v", r, err)
+			if err != nil {
+				t.Fatalf("verifying the signed module: %v", err)
 			}
+			if !r.Valid {
+				t.Errorf("verifying the signed module: it is not valid: %+v", r)
+			}
+			expect.Equal(t, "verifying the signed module: Format", r.Format, "kmod")
+
 			signed[50] ^= 1
 			if r, err = trust.File(open(t, write(t, "hello.ko", signed)), "", nil, anchors); err != nil || r.Valid {
-				t.Errorf("a changed module: %+v, %v", r, err)
+				t.Errorf("verifying a changed module = %+v, %v; want a report that it is not valid", r, err)
 			}
 		})
 	}
@@ -205,7 +211,7 @@ func TestRefused(t *testing.T) {
 		b := append([]byte("\x7fELF"), 0, 0, 2, 0, 0, 0, 0, 0)
 		b = append(binary.BigEndian.AppendUint32(b, length), magic...)
 		if _, err := (kmod.Format{}).Signatures(open(t, write(t, "x.ko", b)), nil); !errors.Is(err, artefact.ErrMalformed) {
-			t.Errorf("length %d: %v", length, err)
+			t.Errorf("Signatures with the length %d = %v, want ErrMalformed", length, err)
 		}
 	}
 }

@@ -13,6 +13,7 @@ import (
 	"chancery/internal/pgptrailer"
 	"chancery/signing/artefact"
 	"chancery/signing/artefact/openpgp"
+	"chancery/test/kit/expect"
 )
 
 // A statement whose digest is of another hash function, of a weak one, or of other data than its
@@ -42,9 +43,8 @@ func TestAttack_SIG_13_DigestOfAnotherKind(t *testing.T) {
 		} {
 			s := p.Statement()
 			change(&s)
-			if _, err := format.Frame(s); !errors.Is(err, artefact.ErrStatement) {
-				t.Errorf("%s: %s: %v", format.Name(), name, err)
-			}
+			_, err := format.Frame(s)
+			expect.ErrorIs(t, "Frame of "+format.Name()+" with "+name, err, artefact.ErrStatement)
 		}
 	}
 }
@@ -98,10 +98,12 @@ func TestInReleaseIsReadInOneWay(t *testing.T) {
 		"two texts":      signed + signed,
 		"long line":      strings.Replace(signed, "Origin", strings.Repeat("x", 1<<15), 1),
 	} {
-		_, err := openpgp.InRelease{}.Signatures(open(t, write(t, "InRelease", []byte(text))), nil)
-		if !errors.Is(err, artefact.ErrMalformed) && !errors.Is(err, artefact.ErrUnsigned) {
-			t.Errorf("%s: %v", name, err)
-		}
+		t.Run(name, func(t *testing.T) {
+			_, err := openpgp.InRelease{}.Signatures(open(t, write(t, "InRelease", []byte(text))), nil)
+			if !errors.Is(err, artefact.ErrMalformed) && !errors.Is(err, artefact.ErrUnsigned) {
+				t.Errorf("Signatures = %v, want ErrMalformed or ErrUnsigned", err)
+			}
+		})
 	}
 
 	if _, err := (openpgp.InRelease{}).Prepare(open(t, write(t, "InRelease", []byte(signed))), artefact.Options{}); !errors.Is(err,
@@ -133,10 +135,10 @@ func TestDebIsReadInOneWay(t *testing.T) {
 		"cut off":        whole[:len(whole)-1],
 		"many members":   whole + strings.Repeat(head("_x"), 100),
 	} {
-		if _, err := (openpgp.Deb{}).Prepare(open(t, write(t, "a.deb", []byte(text))), artefact.Options{}); !errors.Is(err,
-			artefact.ErrMalformed) {
-			t.Errorf("%s: %v", name, err)
-		}
+		t.Run(name, func(t *testing.T) {
+			_, err := openpgp.Deb{}.Prepare(open(t, write(t, "a.deb", []byte(text))), artefact.Options{})
+			expect.ErrorIs(t, "Prepare", err, artefact.ErrMalformed)
+		})
 	}
 }
 
@@ -149,15 +151,13 @@ func TestVerifyNeedsATrustedKey(t *testing.T) {
 	}
 
 	f := all[0].Frame.(*artefact.OpenPGP)
-	if _, err := openpgp.Verify(f, all[0].Value, signers()["P-256"].certificate); !errors.Is(err, openpgp.ErrUnknownKey) {
-		t.Errorf("another key: %v", err)
-	}
+	_, err = openpgp.Verify(f, all[0].Value, signers()["P-256"].certificate)
+	expect.ErrorIs(t, "Verify with another key", err, openpgp.ErrUnknownKey)
 
 	forged := bytes.Clone(all[0].Value)
 	forged[len(forged)-1]++
-	if _, err := openpgp.Verify(f, forged, signers()["RSA"].certificate); err == nil {
-		t.Error("a forged signature is taken")
-	}
+	_, err = openpgp.Verify(f, forged, signers()["RSA"].certificate)
+	expect.ErrorIs(t, "Verify of a forged signature", err, openpgp.ErrUnknownKey)
 }
 
 // The same key with the same time of creation is the same key for everyone.
@@ -188,14 +188,12 @@ func TestHashFitsCurve(t *testing.T) {
 	for name, s := range signers() {
 		_, err := s.key.Message(f, time.Now())
 		if short := name == "P-384"; short != errors.Is(err, artefact.ErrStatement) {
-			t.Errorf("%s with SHA-256: %v", name, err)
+			t.Errorf("Message of %s with SHA-256 = %v, want ErrStatement for P-384 alone", name, err)
 		}
 	}
 
-	if _, err := signers()["RSA"].key.Message(f, born.Add(-time.Second)); err == nil {
-		t.Error("a key signs before it was made")
-	}
-	if _, err := signers()["RSA"].key.Packet(nil, nil); err == nil {
-		t.Error("an empty message has a packet")
-	}
+	_, err = signers()["RSA"].key.Message(f, born.Add(-time.Second))
+	expect.Error(t, "a signature from before its key", err, "its key was created at")
+	_, err = signers()["RSA"].key.Packet(nil, nil)
+	expect.Error(t, "Packet of an empty message", err, "hash state: not SHA-256")
 }

@@ -130,7 +130,7 @@ func verified(t *testing.T, s *signer, format artefact.Format, path string, deta
 		t.Fatal(err)
 	}
 	if len(all) != 1 || all[0].Err != nil {
-		t.Fatalf("signatures: %+v", all)
+		t.Fatalf("got the signatures %+v, want one that is valid", all)
 	}
 
 	who, err := openpgp.Verify(all[0].Frame.(*artefact.OpenPGP), all[0].Value, s.certificate)
@@ -189,7 +189,7 @@ func foreign(t *testing.T, debian, program string, args ...string) (string, erro
 func must(t *testing.T, out string, err error) string {
 	t.Helper()
 	if err != nil {
-		t.Fatalf("%v\n%s", err, out)
+		t.Fatalf("the program failed: %v\n%s", err, out)
 	}
 	return out
 }
@@ -233,7 +233,7 @@ func TestDetached(t *testing.T) {
 			file := write(t, "release.tar.asc", signature)
 			out, err := gpg(t, "--verify", file, path)
 			if must(t, out, err); !strings.Contains(out, "Good signature") {
-				t.Errorf("gpg: %s", out)
+				t.Errorf("gpg must say Good signature: %s", out)
 			}
 			verified(t, s, openpgp.Detached{}, path, signature)
 
@@ -260,7 +260,7 @@ func TestInRelease(t *testing.T) {
 			path := write(t, "InRelease", signed)
 			out, err := gpg(t, "--verify", path)
 			if must(t, out, err); !strings.Contains(out, "Good signature") {
-				t.Errorf("gpg: %s", out)
+				t.Errorf("gpg must say Good signature: %s", out)
 			}
 			verified(t, s, openpgp.InRelease{}, path, nil)
 

@@ -7,9 +7,9 @@ import (
 	"crypto/x509"
 	"crypto/x509/pkix"
 	"errors"
+	"fmt"
 	"math/big"
 	"os"
-	"strings"
 	"testing"
 	"time"
 
@@ -17,6 +17,7 @@ import (
 	"chancery/signing/artefact/pdf"
 	"chancery/signing/artefact/trust"
 	"chancery/test/fake/softsigner"
+	"chancery/test/kit/expect"
 )
 
 // list returns a CRL that revokes nothing.
@@ -212,18 +213,13 @@ func TestArchive(t *testing.T) {
 				}
 
 				signed = stamp(t, s, out.Bytes())
-				if notes := valid(t, signed, 2+round); strings.Contains(notes, "modifiedAfterSigning") ||
-					!strings.Contains(notes, "validation data") {
-					t.Error(notes)
-				}
+				notes := valid(t, signed, 2+round)
+				expect.Lacks(t, fmt.Sprintf("round %v: notes", round), notes, "modifiedAfterSigning")
+				expect.Contains(t, fmt.Sprintf("round %v: notes", round), notes, "validation data")
 			}
 
-			if out := softsigner.Must(t, "", "qpdf", "--check", write(t, signed)); strings.Contains(out, "WARNING") {
-				t.Error(out)
-			}
-			if out := pdfsig(t, signed, s); !strings.Contains(out, "Signature is Valid.") {
-				t.Error(out)
-			}
+			expect.Lacks(t, "qpdf --check: output", softsigner.Must(t, "", "qpdf", "--check", write(t, signed)), "WARNING")
+			expect.Contains(t, "pdfsig: output", pdfsig(t, signed, s), "Signature is Valid.")
 
 			signed[bytes.Index(signed, []byte("/DSS"))+1] ^= 1
 			all, err := signatures(t, signed)

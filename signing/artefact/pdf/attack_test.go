@@ -11,6 +11,7 @@ import (
 
 	"chancery/signing/artefact"
 	"chancery/test/fake/softsigner"
+	"chancery/test/kit/expect"
 	"chancery/test/kit/tier"
 )
 
@@ -126,12 +127,15 @@ func TestAttack_SIG_02(t *testing.T) {
 		"names":                   "[/a /b /c /d]",
 		"missing":                 "null",
 	} {
-		bad := bytes.Clone(signed)
-		copy(bad[at:], r+strings.Repeat(" ", len("[0 9999999999999 9999999999999 9999999999999]")-len(r)))
-		all, err := signatures(t, bad)
-		if err != nil || !errors.Is(all[0].Err, artefact.ErrTampered) {
-			t.Errorf("%s: %v, %+v", name, err, all)
-		}
+		t.Run(name, func(t *testing.T) {
+			bad := bytes.Clone(signed)
+			copy(bad[at:], r+strings.Repeat(" ", len("[0 9999999999999 9999999999999 9999999999999]")-len(r)))
+			all, err := signatures(t, bad)
+			if err != nil {
+				t.Fatalf("Signatures: %v", err)
+			}
+			expect.ErrorIs(t, "the signature", all[0].Err, artefact.ErrTampered)
+		})
 	}
 
 	for name, change := range map[string]func(b []byte){
@@ -142,7 +146,7 @@ func TestAttack_SIG_02(t *testing.T) {
 		bad := bytes.Clone(signed)
 		change(bad)
 		if all, err := signatures(t, bad); err != nil || all[0].Err == nil {
-			t.Errorf("%s: %v, %+v", name, err, all)
+			t.Errorf("%s: Signatures = %+v, %v; want a signature that is not valid", name, all, err)
 		}
 	}
 }
@@ -215,24 +219,21 @@ func TestAttack_SIG_04(t *testing.T) {
 		"3": {true, true, true},
 	} {
 		certified := sign(t, s, document(base()), "certify", p)
-		if out := softsigner.Must(t, "", "qpdf", "--check", write(t, certified)); strings.Contains(out, "WARNING") {
-			t.Error(out)
-		}
+		expect.Lacks(t, "qpdf --check: output", softsigner.Must(t, "", "qpdf", "--check", write(t, certified)), "WARNING")
 		if err := prepare(t, certified); (err == nil) != test.sign || err != nil && !errors.Is(err, artefact.ErrUnsupported) {
-			t.Errorf("P%s, signing again: %v", p, err)
+			t.Errorf("P%s, signing again: got %v; want it allowed: %t, and otherwise ErrUnsupported", p, err, test.sign)
 		}
 
 		if err := prepare(t, certified, "rect", "0,0,100,100"); (err == nil) != test.draw {
-			t.Errorf("P%s, drawing a signature: %v", p, err)
+			t.Errorf("P%s, drawing a signature: got %v, want it allowed: %t", p, err, test.draw)
 		}
-		if err := prepare(t, certified, "certify", "3"); !errors.Is(err, artefact.ErrUnsupported) {
-			t.Errorf("P%s, certified twice: %v", p, err)
-		}
+		expect.ErrorIs(t, "P"+p+", certified twice", prepare(t, certified, "certify", "3"), artefact.ErrUnsupported)
 
 		all, err := signatures(t, resave(certified,
 			map[int]string{3: annotated(certified, "40 0 R"), 40: "<</Subtype /FreeText /Rect [0 0 99 99] /Contents (999)>>"}))
 		if err != nil || (all[0].Err == nil) != test.annotate || !strings.Contains(strings.Join(all[0].Notes, ""), "object 40") {
-			t.Errorf("P%s, an annotation over the page: %v, %+v", p, err, all)
+			t.Errorf("P%s, an annotation over the page: got %+v, %v; want a note on object 40, and valid: %t",
+				p, all, err, test.annotate)
 		}
 		if test.sign {
 			valid(t, sign(t, s, certified), 2)
@@ -246,7 +247,8 @@ func TestAttack_SIG_04(t *testing.T) {
 		all, err = signatures(t, sneaky)
 		if err != nil || (all[0].Err == nil) != test.draw ||
 			!strings.Contains(strings.Join(all[0].Notes, ""), `"x" draws over a page (object 40)`) {
-			t.Errorf("P%s, a signature over the page: %v, %+v", p, err, all)
+			t.Errorf("P%s, a signature over the page: got %+v, %v; want a note that it draws, and valid: %t",
+				p, all, err, test.draw)
 		}
 	}
 }
@@ -266,7 +268,7 @@ func TestAttack_SIG_05(t *testing.T) {
 				t.Errorf("%s: %v, want %s", form, err, want)
 			}
 			if err := prepare(t, b, "active", "allow"); err != nil {
-				t.Errorf("%s: %v", want, err)
+				t.Errorf("Prepare with %s allowed: %v", want, err)
 			}
 		}
 	}

@@ -3,6 +3,7 @@ package pdf_test
 import (
 	"bytes"
 	"errors"
+	"fmt"
 	"os"
 	"strings"
 	"testing"
@@ -10,6 +11,7 @@ import (
 	"chancery/signing/artefact"
 	"chancery/signing/artefact/pdf"
 	"chancery/test/fake/softsigner"
+	"chancery/test/kit/expect"
 	"chancery/test/kit/tier"
 )
 
@@ -33,19 +35,19 @@ func TestEncrypted(t *testing.T) {
 				locked := qpdf(t, contract(), append([]string{streams}, how...)...)
 				one := sign(t, s, locked, "field", "party.seller", "text", "seen by the seller")
 				two := sign(t, s, one, "reason", "Geprüft", "rect", "50,50,250,100")
-				if notes := valid(t, two, 2); !strings.Contains(notes, "further signature") {
-					t.Error(notes)
-				}
+				expect.Contains(t, "our verifier: notes", valid(t, two, 2), "further signature")
 
 				if !bytes.HasPrefix(two, locked) || bytes.Contains(two, []byte("seen by the seller")) {
 					t.Error("the old bytes changed, or new ones are not encrypted")
 				}
-				if out := pdfsig(t, two, s); strings.Count(out, "Signature is Valid.") != 2 || !strings.Contains(out, "party.seller") {
-					t.Error(out)
+
+				out := pdfsig(t, two, s)
+				if strings.Count(out, "Signature is Valid.") != 2 {
+					t.Errorf("pdfsig: want two valid signatures:\n%s", out)
 				}
-				if out := softsigner.Must(t, "", "qpdf", "--check", write(t, two)); strings.Contains(out, "WARNING") {
-					t.Error(out)
-				}
+				expect.Contains(t, "pdfsig: output", out, "party.seller")
+
+				expect.Lacks(t, "qpdf --check: output", softsigner.Must(t, "", "qpdf", "--check", write(t, two)), "WARNING")
 
 				opened := qpdf(t, two, "--decrypt", "--stream-data=uncompress", "--object-streams=disable")
 				if !bytes.Contains(opened, []byte("seen by the seller")) || !bytes.Contains(opened,
@@ -67,10 +69,10 @@ func TestEncrypted(t *testing.T) {
 func TestNeedsPassword(t *testing.T) {
 	locked := qpdf(t, contract(), "--encrypt", "secret", "owner", "256", "--")
 	err := prepare(t, locked)
-	if !errors.Is(err, artefact.ErrUnsupported) || !strings.Contains(err.Error(), "qpdf --decrypt") ||
-		strings.Contains(err.Error(), "before it is encrypted") {
-		t.Errorf("%v", err)
-	}
+	expect.ErrorIs(t, "Prepare", err, artefact.ErrUnsupported)
+	expect.Error(t, "Prepare", err, "qpdf --decrypt")
+	expect.Lacks(t, "the error of Prepare", fmt.Sprint(err), "before it is encrypted")
+
 	if _, err := signatures(t, locked); !errors.Is(err, artefact.ErrUnsupported) ||
 		strings.Contains(err.Error(), "sign an unencrypted copy") ||
 		!strings.Contains(err.Error(), "readers that ask for the password") {
@@ -89,9 +91,7 @@ func TestEncryptedLasting(t *testing.T) {
 	if err := pdf.AddDSS(&out, open(t, signed), pdf.Validation{Certificates: s.Chain}); err != nil {
 		t.Fatal(err)
 	}
-	if notes := valid(t, out.Bytes(), 1); strings.Contains(notes, "modifiedAfterSigning") {
-		t.Error(notes)
-	}
+	expect.Lacks(t, "our verifier: notes", valid(t, out.Bytes(), 1), "modifiedAfterSigning")
 
 	again := out.Len()
 	f, err := os.Open(write(t, out.Bytes()))

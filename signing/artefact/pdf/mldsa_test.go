@@ -15,6 +15,7 @@ import (
 	"chancery/signing/artefact/pdf"
 	"chancery/signing/artefact/trust"
 	"chancery/test/fake/softsigner"
+	"chancery/test/kit/expect"
 )
 
 // honest supplies the issuer's CRL and time-stamps.
@@ -67,7 +68,15 @@ func TestUnderMLDSA(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if !r.Valid || len(r.Signatures) != 2 || r.Signatures[0].Revocation != "good" || r.Signatures[0].StampedBy == "" {
-		t.Errorf("%+v", r)
+
+	if !r.Valid {
+		t.Errorf("the verifier's report is not valid: %+v", r)
+	}
+	if len(r.Signatures) != 2 {
+		t.Fatalf("the verifier's report: got %d signatures, want 2: %+v", len(r.Signatures), r.Signatures)
+	}
+	expect.Equal(t, "the verifier's report: revocation", r.Signatures[0].Revocation, "good")
+	if r.Signatures[0].StampedBy == "" {
+		t.Error("the verifier's report: the time-stamping authority is empty, want it set")
 	}
 }

@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"chancery/test/fake/softsigner"
+	"chancery/test/kit/expect"
 )
 
 // A visible signature is where people see the place that was asked for, upright and as large as it, however the page is
@@ -47,7 +48,6 @@ func TestPlaceOnPage(t *testing.T) {
 		}
 	}
 
-	if err := prepare(t, document(base()), "rect", "600,10,700,50"); err == nil {
-		t.Error("a signature beside the page is made")
-	}
+	expect.Error(t, "a signature beside the page", prepare(t, document(base()), "rect", "600,10,700,50"),
+		"rect is outside the page")
 }

@@ -7,6 +7,7 @@ import (
 
 	"chancery/signing/artefact"
 	"chancery/test/fake/softsigner"
+	"chancery/test/kit/expect"
 )
 
 // Signatures of others stay good when another program signs visibly, or writes numbers in another way; nothing that can be
@@ -58,14 +59,15 @@ func TestOthersSignToo(t *testing.T) {
 		"fonts that are gone":        {objects: map[int]string{20: form("<<>>")}, bad: true},
 		"patterns":                   {objects: map[int]string{21: "<</XObject 22 0 R /Font 23 0 R /Pattern <</P 24 0 R>>>>"}, bad: true},
 	} {
-		all, err := signatures(t, resave(signed, c.objects))
-		if err != nil {
-			t.Errorf("%s: %v", name, err)
-			continue
-		}
-		if errors.Is(all[0].Err, artefact.ErrTampered) != c.bad {
-			t.Errorf("%s: %v", name, all[0].Err)
-		}
+		t.Run(name, func(t *testing.T) {
+			all, err := signatures(t, resave(signed, c.objects))
+			if err != nil {
+				t.Fatalf("Signatures: %v", err)
+			}
+			if errors.Is(all[0].Err, artefact.ErrTampered) != c.bad {
+				t.Errorf("the signature has the error %v, want ErrTampered: %t", all[0].Err, c.bad)
+			}
+		})
 	}
 
 	// Validation data may be updated under arbitrary keys.
@@ -74,10 +76,8 @@ func TestOthersSignToo(t *testing.T) {
 		43: "<</Cert []>>",
 		6:  "<</Type /Page /Parent 2 0 R /PieceInfo 43 0 R>>",
 	})))
-	if notes := valid(t, resave(proved, map[int]string{42: "<</Cert [60 0 R]>>", 60: stream("", "x")}), 1); strings.Contains(notes,
-		"modifiedAfterSigning") {
-		t.Error(notes)
-	}
+	notes := valid(t, resave(proved, map[int]string{42: "<</Cert [60 0 R]>>", 60: stream("", "x")}), 1)
+	expect.Lacks(t, "the notes after an update of validation data", notes, "modifiedAfterSigning")
 
 	if all, err := signatures(t, resave(proved, map[int]string{43: "<</Cert [1]>>"})); err != nil ||
 		!errors.Is(all[0].Err, artefact.ErrTampered) {

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"crypto"
 	"errors"
+	"fmt"
 	"io"
 	"os"
 	"strings"
@@ -12,6 +13,7 @@ import (
 	"chancery/signing/artefact"
 	"chancery/signing/artefact/pdf"
 	"chancery/test/fake/softsigner"
+	"chancery/test/kit/expect"
 )
 
 // contract returns a form with fields to sign and to fill in.
@@ -39,17 +41,15 @@ func TestExistingFields(t *testing.T) {
 			one := sign(t, s, b, "field", "party.seller")
 			two := sign(t, s, one, "field", "Käufer", "text", "seen")
 			notes := valid(t, two, 2)
-			if !strings.Contains(notes, `further signature "Käufer"`) || strings.Contains(notes, "modifiedAfterSigning") {
-				t.Error(notes)
-			}
+			expect.Contains(t, "our verifier: notes", notes, `further signature "Käufer"`)
+			expect.Lacks(t, "our verifier: notes", notes, "modifiedAfterSigning")
 
 			out := pdfsig(t, two, s)
-			if strings.Count(out, "Signature is Valid.") != 2 || !strings.Contains(out, "Signature Field Name: party.seller") {
-				t.Error(out)
+			if strings.Count(out, "Signature is Valid.") != 2 {
+				t.Errorf("pdfsig: want two valid signatures:\n%s", out)
 			}
-			if out := softsigner.Must(t, "", "qpdf", "--check", write(t, two)); strings.Contains(out, "WARNING") {
-				t.Error(out)
-			}
+			expect.Contains(t, "pdfsig: output", out, "Signature Field Name: party.seller")
+			expect.Lacks(t, "qpdf --check: output", softsigner.Must(t, "", "qpdf", "--check", write(t, two)), "WARNING")
 		})
 	}
 }
@@ -101,9 +101,8 @@ func TestRefusedWishes(t *testing.T) {
 		"from 1 to 4194304 bytes":            {Reserve: -1},
 	} {
 		_, err := pdf.Format{}.Prepare(open(t, signed), o)
-		if !errors.Is(err, artefact.ErrUnsupported) || !strings.Contains(err.Error(), want) {
-			t.Errorf("%v, without %q", err, want)
-		}
+		expect.ErrorIs(t, "Prepare", err, artefact.ErrUnsupported)
+		expect.Error(t, "Prepare", err, want)
 	}
 }
 
@@ -130,9 +129,7 @@ func TestEmbedRefuses(t *testing.T) {
 	if err := os.WriteFile(path, bytes.Replace(document(base()), []byte("100"), []byte("999"), 1), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	if err := p.Embed(io.Discard, make([]byte, 100)); err == nil {
-		t.Error("the file was changed, and nobody says so")
-	}
+	expect.Error(t, "Embed after a change of the file", p.Embed(io.Discard, make([]byte, 100)), "was changed while waiting")
 }
 
 func TestFrameRefuses(t *testing.T) {
@@ -146,16 +143,14 @@ func TestFrameRefuses(t *testing.T) {
 		{Format: "pdf", Hash: "sha512", Digest: good.Digest, Artefact: good.Artefact},
 		{Format: "pdf", Hash: "sha256", Digest: good.Digest, Artefact: good.Artefact, Fields: map[string]string{"reason": "x"}},
 	} {
-		if _, err := (pdf.Format{}).Frame(bad); !errors.Is(err, artefact.ErrStatement) {
-			t.Errorf("%+v: %v", bad, err)
-		}
+		_, err := (pdf.Format{}).Frame(bad)
+		expect.ErrorIs(t, fmt.Sprintf("Frame(%+v)", bad), err, artefact.ErrStatement)
 	}
 }
 
 func TestUnsigned(t *testing.T) {
-	if _, err := signatures(t, contract()); !errors.Is(err, artefact.ErrUnsigned) {
-		t.Error(err)
-	}
+	_, err := signatures(t, contract())
+	expect.ErrorIs(t, "Signatures", err, artefact.ErrUnsigned)
 }
 
 // What widely used programs write is signed as it is: entries of objects that do not exist, with an impossible generation
@@ -179,14 +174,14 @@ func TestCommonFiles(t *testing.T) {
 		}
 
 		valid(t, signed, 1)
-		if out := pdfsig(t, signed, s); !strings.Contains(out, "Signature is Valid.") || !strings.Contains(out, "Total document signed") {
-			t.Errorf("%s: %s", name, out)
-		}
+		out := pdfsig(t, signed, s)
+		expect.Contains(t, fmt.Sprintf("pdfsig on %v: output", name), out, "Signature is Valid.")
+		expect.Contains(t, fmt.Sprintf("pdfsig on %v: output", name), out, "Total document signed")
 
 		before, _ := softsigner.Run(t, "", "qpdf", "--check", write(t, b))
 		if out, _ := softsigner.Run(t, "", "qpdf", "--check", write(t, signed)); strings.Count(out,
 			"WARNING") > strings.Count(before, "WARNING") {
-			t.Errorf("%s: %s", name, out)
+			t.Errorf("%s: qpdf warns more than it did before signing:\n%s", name, out)
 		}
 	}
 
@@ -198,6 +193,6 @@ func TestCommonFiles(t *testing.T) {
 
 	cut := sign(t, s, plain)
 	if all, err := signatures(t, cut[:len(cut)-1]); err != nil || all[0].Err == nil || !strings.Contains(all[0].Err.Error(), "cut off") {
-		t.Errorf("without its last octet: %+v, %v", all, err)
+		t.Errorf("without its last byte: got %+v, %v; want a signature that is cut off", all, err)
 	}
 }

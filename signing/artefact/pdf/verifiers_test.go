@@ -3,6 +3,7 @@ package pdf_test
 import (
 	"bytes"
 	"crypto"
+	"fmt"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -10,6 +11,7 @@ import (
 	"chancery/signing/artefact"
 	"chancery/signing/artefact/pdf"
 	"chancery/test/fake/softsigner"
+	"chancery/test/kit/expect"
 	"chancery/test/kit/tier"
 )
 
@@ -47,9 +49,7 @@ func TestVerifiersAccept(t *testing.T) {
 				if !bytes.HasPrefix(signed, b) {
 					t.Error("the file was rewritten")
 				}
-				if out := softsigner.Must(t, "", "qpdf", "--check", write(t, signed)); strings.Contains(out, "WARNING") {
-					t.Error(out)
-				}
+				expect.Lacks(t, "qpdf --check: output", softsigner.Must(t, "", "qpdf", "--check", write(t, signed)), "WARNING")
 				out := pdfsig(t, signed, s)
 				for _, want := range []string{
 					"Signature is Valid.", "Total document signed", "Certificate is Trusted.", "ETSI.CAdES.detached",
@@ -86,11 +86,9 @@ func TestTwoSigners(t *testing.T) {
 			signed := sign(t, b, sign(t, a, file), "rect", "10,10,200,40")
 			out := pdfsig(t, signed, a, b)
 			if strings.Count(out, "Signature is Valid.") != 2 || strings.Count(out, "Total document signed") != 1 {
-				t.Error(out)
+				t.Errorf("pdfsig must find two valid signatures, of which one covers the whole document:\n%s", out)
 			}
-			if notes := valid(t, signed, 2); !strings.Contains(notes, `further signature "Signature2"`) {
-				t.Error(notes)
-			}
+			expect.Contains(t, "our verifier: notes", valid(t, signed, 2), `further signature "Signature2"`)
 		})
 	}
 }
@@ -101,9 +99,7 @@ func TestStampedSignature(t *testing.T) {
 	for name, h := range artefact.Hashes {
 		out := filepath.Join(t.TempDir(), "signed.pdf")
 		s.Sign(t, pdf.Format{}, write(t, document(base())), out, artefact.Options{Now: now, Hash: h}, h == crypto.SHA256)
-		if said := pdfsig(t, read(t, out), s); !strings.Contains(said, "Signature is Valid.") {
-			t.Errorf("%s: %s", name, said)
-		}
+		expect.Contains(t, fmt.Sprintf("pdfsig with %v: output", name), pdfsig(t, read(t, out), s), "Signature is Valid.")
 		valid(t, read(t, out), 1)
 	}
 }

@@ -14,6 +14,7 @@ import (
 
 	"chancery/signing/artefact"
 	"chancery/signing/artefact/text"
+	"chancery/test/kit/expect"
 )
 
 var formats = []artefact.Format{text.SSH{}, text.JWS{}, text.COSE{}, text.DSSE{}, text.Sigstore{}}
@@ -39,9 +40,8 @@ func TestAttack_SIG_13_DigestOfAnotherKind(t *testing.T) {
 			s := p.Statement()
 			s.Fields = maps.Clone(s.Fields)
 			change(&s)
-			if _, err := format.Frame(s); !errors.Is(err, artefact.ErrStatement) {
-				t.Errorf("%s: %s: %v", format.Name(), name, err)
-			}
+			_, err := format.Frame(s)
+			expect.ErrorIs(t, "Frame of "+format.Name()+" with "+name, err, artefact.ErrStatement)
 		}
 	}
 }
@@ -49,9 +49,8 @@ func TestAttack_SIG_13_DigestOfAnotherKind(t *testing.T) {
 func TestAttack_SIG_13_Token(t *testing.T) {
 	for _, typ := range []string{"JWT", "at+jwt"} {
 		o := artefact.Options{Signer: signers()["RSA"].certificate, Fields: map[string]string{"typ": typ}}
-		if _, err := (text.JWS{}).Prepare(open(t, write(t, "file", []byte("{}"))), o); !errors.Is(err, artefact.ErrUnsupported) {
-			t.Errorf("typ %s: %v", typ, err)
-		}
+		_, err := (text.JWS{}).Prepare(open(t, write(t, "file", []byte("{}"))), o)
+		expect.ErrorIs(t, "Prepare with the typ "+typ, err, artefact.ErrUnsupported)
 	}
 }
 
@@ -80,9 +79,11 @@ func TestLargeFiles(t *testing.T) {
 	path := write(t, "file", make([]byte, text.MaxPayload+1))
 	for _, format := range formats {
 		_, err := format.Prepare(open(t, path), artefact.Options{Signer: signers()["RSA"].certificate})
-		if _, any := format.(text.SSH); any != (err == nil) || !any && !strings.Contains(err.Error(), "use ssh or openpgp") {
-			t.Errorf("%s: %v", format.Name(), err)
+		reason := "use ssh or openpgp"
+		if _, takesAnySize := format.(text.SSH); takesAnySize {
+			reason = ""
 		}
+		expect.Outcome(t, "a large file as "+format.Name(), err, reason)
 	}
 }
 

@@ -31,7 +31,7 @@ func TestCOSE(t *testing.T) {
 				Signature   []byte
 			}
 			if err := cbor.Unmarshal(signed[1:], &tag); err != nil || signed[0] != 0xd2 {
-				t.Fatalf("%x: %v", signed, err)
+				t.Fatalf("decoding %x: got %v, want a COSE_Sign1 with its tag 0xd2", signed, err)
 			}
 
 			// The Sig_structure, written again: RFC 9052 §4.4.

@@ -13,6 +13,7 @@ import (
 
 	"chancery/signing/artefact"
 	"chancery/signing/artefact/text"
+	"chancery/test/kit/expect"
 	"chancery/test/kit/tier"
 )
 
@@ -66,9 +67,7 @@ func TestDSSE(t *testing.T) {
 		if err := json.Unmarshal(signed, &e); err != nil {
 			t.Fatal(err)
 		}
-		if string(e.Payload) != statement {
-			t.Errorf("payload: %s", e.Payload)
-		}
+		expect.Equal(t, "the envelope: Payload", string(e.Payload), statement)
 		encoded := fmt.Sprintf("DSSEv1 28 application/vnd.in-toto+json %d %s", len(statement), statement)
 		if err := openssl(t, s, []byte(encoded), e.Signatures[0].Sig); err != nil {
 			t.Errorf("openssl: %v", err)
@@ -92,9 +91,8 @@ func TestDSSE(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if text.Verify(all[0].Frame.(*artefact.Text), all[0].Value, s.key.Public()) == nil {
-			t.Error("a changed envelope is taken")
-		}
+		expect.ErrorIs(t, "Verify of a changed envelope",
+			text.Verify(all[0].Frame.(*artefact.Text), all[0].Value, s.key.Public()), artefact.ErrTampered)
 	})
 }
 
@@ -137,17 +135,21 @@ func TestStatementAboutFile(t *testing.T) {
 		}
 	})
 
-	for name, fields := range map[string]map[string]string{
-		"two wishes":      {"predicateType": "x", "payloadType": "a/b"},
-		"predicate alone": {"predicate": "{}"},
-		"no statement":    {},
-		"no object":       {"predicateType": "x", "predicate": "7"},
-		"two values":      {"predicateType": "x", "predicate": `{"a":1,"a":2}`},
+	const notBoth, noObject = "give one of the two", "predicate must be a JSON object"
+	for name, c := range map[string]struct {
+		fields map[string]string
+		reason string
+	}{
+		"two wishes":      {map[string]string{"predicateType": "x", "payloadType": "a/b"}, notBoth},
+		"predicate alone": {map[string]string{"predicate": "{}"}, notBoth},
+		"no statement":    {map[string]string{}, "give its payloadType"},
+		"no object":       {map[string]string{"predicateType": "x", "predicate": "7"}, noObject},
+		"two values":      {map[string]string{"predicateType": "x", "predicate": `{"a":1,"a":2}`}, noObject},
 	} {
-		_, err := text.DSSE{}.Prepare(open(t, write(t, "file", []byte("data"))),
-			artefact.Options{Signer: signers()["RSA"].certificate, Fields: fields})
-		if err == nil {
-			t.Errorf("%s: is taken", name)
-		}
+		t.Run(name, func(t *testing.T) {
+			_, err := text.DSSE{}.Prepare(open(t, write(t, "file", []byte("data"))),
+				artefact.Options{Signer: signers()["RSA"].certificate, Fields: c.fields})
+			expect.Error(t, "Prepare", err, c.reason)
+		})
 	}
 }

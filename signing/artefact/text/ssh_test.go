@@ -12,6 +12,7 @@ import (
 
 	"chancery/signing/artefact"
 	"chancery/signing/artefact/text"
+	"chancery/test/kit/expect"
 	"chancery/test/kit/tier"
 )
 
@@ -37,7 +38,7 @@ func TestSSH(t *testing.T) {
 				"-Y", "verify", "-n", "file", "-f", allowed(t, s), "-I", "releases@example.org", "-s", write(t, "sig", signature),
 			}
 			if out, err := foreign(t, "openssh-client", data, "ssh-keygen", verify...); err != nil {
-				t.Fatalf("%v: %s", err, out)
+				t.Fatalf("ssh-keygen refuses the signature: %v: %s", err, out)
 			}
 			held(t, s, text.SSH{}, path, signature)
 
@@ -79,9 +80,8 @@ func TestSSHForGit(t *testing.T) {
 		header := "gpgsig " + strings.ReplaceAll(strings.TrimSpace(string(signature)), "\n", "\n ")
 		signed := strings.Replace(commit, "\n\n", "\n"+header+"\n\n", 1)
 		id := strings.TrimSpace(git(signed, "hash-object", "-t", "commit", "-w", "--stdin"))
-		if out := git("", "verify-commit", id); !strings.Contains(out, `Good "git" signature for releases@example.org`) {
-			t.Errorf("git: %s", out)
-		}
+		expect.Contains(t, "git verify-commit: output", git("", "verify-commit", id),
+			`Good "git" signature for releases@example.org`)
 		other := strings.TrimSpace(git(strings.Replace(signed, "message", "massage", 1), "hash-object", "-t", "commit", "-w", "--stdin"))
 		if out, err := foreign(t, "git", "", "git", "-C", dir, "verify-commit", other); err == nil {
 			t.Errorf("git takes a changed commit: %s", out)

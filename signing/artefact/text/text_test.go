@@ -127,7 +127,7 @@ func held(t *testing.T, s *signer, format artefact.Format, path string, detached
 		t.Fatal(err)
 	}
 	if len(all) != 1 || all[0].Err != nil {
-		t.Fatalf("signatures: %+v", all)
+		t.Fatalf("got the signatures %+v, want one that is valid", all)
 	}
 	if err := text.Verify(all[0].Frame.(*artefact.Text), all[0].Value, s.key.Public()); err != nil {
 		t.Error(err)

@@ -12,6 +12,7 @@ import (
 	"chancery/internal/signedtext"
 	"chancery/signing/artefact"
 	"chancery/signing/artefact/text"
+	"chancery/test/kit/expect"
 	"chancery/test/kit/tier"
 )
 
@@ -42,7 +43,7 @@ func TestXML(t *testing.T) {
 			signed := write(t, "signed.xml", sign(t, s, text.XML{}, write(t, "plain.xml", []byte(document)), artefact.Options{}))
 			if out, err := xmlsec(t, s, signed); err != nil {
 				b, _ := os.ReadFile(signed)
-				t.Errorf("%s: %v: %s\n%s", name, err, out, b)
+				t.Errorf("xmlsec1 refuses the document %q: %v: %s\n%s", name, err, out, b)
 				continue
 			}
 			held(t, s, text.XML{}, signed, nil)
@@ -74,7 +75,7 @@ func TestXMLBesideFile(t *testing.T) {
 
 		t.Chdir(filepath.Dir(path)) // where xmlsec1 looks for the file
 		if out, err := xmlsec(t, s, beside); err != nil {
-			t.Errorf("%v: %s\n%s", err, out, signature)
+			t.Errorf("xmlsec1 refuses the signature: %v: %s\n%s", err, out, signature)
 		}
 
 		held(t, s, text.XML{}, path, signature)
@@ -164,14 +165,11 @@ func TestAttack_SIG_11(t *testing.T) {
 		}
 	}
 	// A detached signature cannot be used as an enveloped one, and vice versa.
-	if all, err := (text.XML{}).Signatures(open(t, write(t, "x.xml", []byte("<pay><to>Alice</to></pay>"))), []byte(signature)); err == nil {
-		t.Errorf("ATTACK WORKED: a signature for the document around it stands beside it: %+v", all)
-	}
+	_, err := text.XML{}.Signatures(open(t, write(t, "x.xml", []byte("<pay><to>Alice</to></pay>"))), []byte(signature))
+	expect.Error(t, "an enveloped signature beside its document", err, "enveloped but used as detached")
+
 	for _, file := range []string{"../x", "http://x", "a/b", "x\"", "..", "#x", "..%2Fx", "%2e%2e", "a%5Cb", "%00", "%zz"} {
-		if _, err := signedtext.XML(signedtext.SignedInfo{
-			Algorithm: "rsa-sha256", Hash: "sha256", Digest: make([]byte, 32), File: file,
-		}); err == nil {
-			t.Errorf("ATTACK WORKED: a signature refers to %q", file)
-		}
+		_, err := signedtext.XML(signedtext.SignedInfo{Algorithm: "rsa-sha256", Hash: "sha256", Digest: make([]byte, 32), File: file})
+		expect.Error(t, "a signature that refers to "+file, err, "a name without folders is expected")
 	}
 }

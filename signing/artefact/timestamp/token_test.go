@@ -21,7 +21,7 @@ func TestTokenNamesItsAuthority(t *testing.T) {
 	s := softsigner.New(t, "P-256")
 	sum := sha256.Sum256([]byte("a document"))
 	if _, err := timestamp.Read(s.Token(t, sum[:])); err != nil { // by openssl ts
-		t.Error(err)
+		t.Errorf("Read of OpenSSL's token: %v", err)
 	}
 
 	policy, err := x509.ParseOID("1.2.3.4")
@@ -56,7 +56,8 @@ func TestTokenNamesItsAuthority(t *testing.T) {
 
 		_, err = timestamp.Read(token)
 		if named && err != nil || !named && (!errors.Is(err, artefact.ErrMalformed) || !strings.Contains(err.Error(), "ESSCertID")) {
-			t.Errorf("named %v: %v", named, err)
+			t.Errorf("Read of a token that names its authority (%v) = %v, want ErrMalformed about ESSCertID only if it does not",
+				named, err)
 		}
 	}
 }

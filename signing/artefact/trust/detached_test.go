@@ -3,10 +3,10 @@ package trust_test
 import (
 	"os"
 	"path/filepath"
-	"strings"
 	"testing"
 
 	"chancery/signing/artefact/trust"
+	"chancery/test/kit/expect"
 )
 
 func TestSignatureWithoutItsFile(t *testing.T) {
@@ -26,8 +26,7 @@ func TestSignatureWithoutItsFile(t *testing.T) {
 		}
 		defer f.Close()
 
-		if _, err := trust.File(f, "", nil, trust.Anchors{}); err == nil || !strings.Contains(err.Error(), c.says) {
-			t.Errorf("%s: %v", c.name, err)
-		}
+		_, err = trust.File(f, "", nil, trust.Anchors{})
+		expect.Error(t, "verifying "+c.name, err, c.says)
 	}
 }

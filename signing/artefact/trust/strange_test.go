@@ -13,6 +13,7 @@ import (
 	"chancery/signing/artefact/authenticode"
 	"chancery/signing/artefact/trust"
 	"chancery/test/fake/softsigner"
+	"chancery/test/kit/expect"
 )
 
 // Unsigned data added to a program's signature leaves it valid, and is reported.
@@ -48,11 +49,17 @@ func TestStrangeData(t *testing.T) {
 	roots := x509.NewCertPool()
 	roots.AddCert(s.Root)
 	r, err := trust.File(signed, "", nil, trust.Anchors{Roots: roots})
-	if err != nil || !r.Valid || len(r.Signatures) != 1 {
-		t.Fatalf("%+v, %v", r, err)
+	if err != nil {
+		t.Fatalf("the verifier's report: %v", err)
 	}
-	if notes := strings.Join(r.Signatures[0].Notes, "\n"); !strings.Contains(notes, "warning") ||
-		!strings.Contains(notes, "1.3.6.1.4.1.99999.1") {
-		t.Errorf("notes: %q", notes)
+	if !r.Valid {
+		t.Errorf("the verifier's report is not valid: %+v", r)
 	}
+	if len(r.Signatures) != 1 {
+		t.Fatalf("the verifier's report: got %d signatures, want 1: %+v", len(r.Signatures), r.Signatures)
+	}
+
+	notes := strings.Join(r.Signatures[0].Notes, "\n")
+	expect.Contains(t, "the signature: notes", notes, "warning")
+	expect.Contains(t, "the signature: notes", notes, "1.3.6.1.4.1.99999.1")
 }

@@ -18,6 +18,7 @@ import (
 	"chancery/signing/artefact"
 	"chancery/signing/artefact/cms"
 	"chancery/signing/artefact/timestamp"
+	"chancery/test/kit/expect"
 )
 
 // party is someone with a certificate.
@@ -168,17 +169,15 @@ func TestAttack_Trust(t *testing.T) {
 		}
 		r, err := File(f, "cms", der, c.anchors)
 		if err != nil || r.Valid != c.valid {
-			t.Errorf("%s: %+v, %v", c.name, r, err)
+			t.Errorf("%s: File = %+v, %v; want it valid: %t", c.name, r, err, c.valid)
 		}
 	}
 	if v := (Anchors{}).judge("cms", artefact.Signature{Value: []byte("x")}); v.Valid {
 		t.Error("ATTACK WORKED: a signature over nothing is valid")
 	}
-	if _, err := (cms.Document{}).Frame(artefact.Statement{
-		Format: "cms", Hash: "sha256", Digest: sum[:], Artefact: make([]byte, 32),
-	}); err == nil {
-		t.Error("ATTACK WORKED: one file is approved, another one signed")
-	}
+
+	_, err = cms.Document{}.Frame(artefact.Statement{Format: "cms", Hash: "sha256", Digest: sum[:], Artefact: make([]byte, 32)})
+	expect.Error(t, "a statement that names one file and has the digest of another", err, "but they differ")
 }
 
 // A file can carry CRLs that predate a revocation. Those that are newer count, for signers and for authorities.
@@ -209,16 +208,17 @@ func TestAttack_OldListFirst(t *testing.T) {
 	after := list(5*time.Minute,
 		x509.RevocationListEntry{SerialNumber: signer.cert.SerialNumber, RevocationTime: now.Add(-10 * time.Minute)})
 	for name, lists := range map[string][]*x509.RevocationList{"old first": {before, after}, "new first": {after, before}} {
-		v := Verdict{}
-		if err := (Anchors{Roots: pool, Now: now, lists: lists}).judgeChain(&v, true, []*x509.Certificate{signer.cert}); err == nil {
-			t.Errorf("ATTACK WORKED: %s: a revoked signer is believed: %+v", name, v)
-		}
+		t.Run(name, func(t *testing.T) {
+			v := Verdict{}
+			err := Anchors{Roots: pool, Now: now, lists: lists}.judgeChain(&v, true, []*x509.Certificate{signer.cert})
+			expect.Error(t, "judgeChain of a revoked signer", err, "was revoked on")
+		})
 	}
 
 	v := Verdict{}
 	if err := (Anchors{Roots: pool, Now: now, lists: []*x509.RevocationList{before}}).judgeChain(&v, true,
 		[]*x509.Certificate{signer.cert}); err != nil || v.Revocation != "good" {
-		t.Errorf("a good list: %v, %+v", err, v)
+		t.Errorf("judgeChain with a list from before the revocation = %v, %+v; want it good", err, v)
 	}
 }
 

@@ -33,7 +33,7 @@ func list(t testing.TB, e *compound.Entry, path string, all map[string]string) m
 
 		b, err := io.ReadAll(c.Open())
 		if err != nil || int64(len(b)) != c.Size() {
-			t.Fatalf("%s: %d bytes, %v", name, len(b), err)
+			t.Fatalf("the stream %s has %d bytes, %v; want %d", name, len(b), err, c.Size())
 		}
 		all[name] = string(b)
 	}

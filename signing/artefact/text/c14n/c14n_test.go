@@ -12,6 +12,7 @@ import (
 	"testing"
 
 	"chancery/signing/artefact/text/c14n"
+	"chancery/test/kit/expect"
 	"chancery/test/kit/tier"
 )
 
@@ -106,7 +107,7 @@ func TestSameAsLibxml2(t *testing.T) {
 
 		var got bytes.Buffer
 		if _, err := c14n.Write(&got, strings.NewReader(document), c14n.Name{}); err != nil {
-			t.Errorf("%q: %v", document, err)
+			t.Errorf("Write of %q: %v", document, err)
 		} else if want := comments.ReplaceAllString(string(want), ""); strings.TrimSuffix(want, "\n") != got.String() {
 			t.Errorf("%q\nlibxml2 %q\nhere    %q", document, want, got.String())
 		}
@@ -123,14 +124,17 @@ func TestBounds(t *testing.T) {
 		fmt.Fprintf(&empty, " a%d=''", i)
 	}
 
-	for name, document := range map[string]string{
-		"namespaces": "<a" + many.String() + "/>", "attributes": "<a" + empty.String() + "/>",
-		"signature": "<a><s xmlns='urn:s'>" + strings.Repeat("x", 3<<20) + "</s></a>", "tag": "<a b='" + strings.Repeat("x", 3<<20) + "'/>",
-		"name": "<" + strings.Repeat("x", 3000) + "/>",
+	for name, c := range map[string]struct{ document, reason string }{
+		"namespaces": {"<a" + many.String() + "/>", "a tag has more than 256 namespaces"},
+		"attributes": {"<a" + empty.String() + "/>", "a tag is longer than"},
+		"signature":  {"<a><s xmlns='urn:s'>" + strings.Repeat("x", 3<<20) + "</s></a>", "the signature is longer than"},
+		"tag":        {"<a b='" + strings.Repeat("x", 3<<20) + "'/>", "a tag is longer than"},
+		"name":       {"<" + strings.Repeat("x", 3000) + "/>", "a name is longer than"},
 	} {
-		if _, err := c14n.Write(io.Discard, strings.NewReader(document), c14n.Name{Space: "urn:s", Local: "s"}); err == nil {
-			t.Errorf("%s: taken", name)
-		}
+		t.Run(name, func(t *testing.T) {
+			_, err := c14n.Write(io.Discard, strings.NewReader(c.document), c14n.Name{Space: "urn:s", Local: "s"})
+			expect.Error(t, "Write", err, c.reason)
+		})
 	}
 }
 
