@@ -25,6 +25,7 @@ import (
 
 	"chancery/admin"
 	"chancery/ca"
+	"chancery/test/kit/expect"
 	. "chancery/test/kit/webtest"
 )
 
@@ -63,7 +64,8 @@ func TestAttack_WEB_06(t *testing.T) {
 			case status == 401 && (w.token == "" || w.token == "expired"):
 			case status == 403 && problem == "forbidden":
 			case status == 401 || status >= 500:
-				t.Errorf("%s %s by %s: %d %s", r.Method, r.Path, w.name, status, problem)
+				t.Errorf("%s %s by %s = %d %s, want neither 401 nor a failure of the server",
+					r.Method, r.Path, w.name, status, problem)
 			default:
 				may = append(may, w.name)
 			}
@@ -195,7 +197,7 @@ func TestAttack_WEB_05(t *testing.T) {
 		"/api/v1/keys/issuing": "role:crypto-officer,key=issuing",
 	} {
 		if status, problem := f.As(tok, Call{Path: path}); status != 200 {
-			t.Errorf("%s with %s: %d %s", path, tok, status, problem)
+			t.Errorf("%s with %s = %d %s, want 200", path, tok, status, problem)
 		}
 	}
 }
@@ -234,21 +236,19 @@ func TestAttack_WEB_07_EveryRoute(t *testing.T) {
 func TestAdminTokenOver(t *testing.T) {
 	f := NewFixture(t, func(c *Parts) { c.TokenOver = func(context.Context) (bool, error) { return true, nil } })
 	p := WantProblem(t, f.Do(Call{Path: CertsPath}), 401, "unauthorized")
-	if !strings.Contains(p.Detail, "officer who can grant access is enrolled") || !strings.Contains(p.Detail, "/console/") {
-		t.Errorf("%v", p.Detail)
-	}
+	expect.Contains(t, "the refusal of the admin token: Detail", p.Detail, "officer who can grant access is enrolled")
+	expect.Contains(t, "the refusal of the admin token: Detail", p.Detail, "/console/")
 	if status, _ := f.As("role:auditor", Call{Path: CertsPath}); status != 200 {
-		t.Errorf("a machine: %d", status)
+		t.Errorf("a service account: status %d, want 200", status)
 	}
 }
 
 func TestWhoami(t *testing.T) {
 	f := NewFixture(t)
 	m := Decode(t, f.Do(Call{Path: "/api/v1/whoami", Header: map[string]string{"Authorization": "Bearer role:signer,key=release+auditor"}}))
-	if m["requester"] != "machine:robot/officer:ada" || fmt.Sprint(m["roles"]) != "[signer,key=release auditor]" ||
-		!strings.Contains(fmt.Sprint(m["permissions"]), "documents.sign") {
-		t.Errorf("%v", m)
-	}
+	expect.Equal(t, "whoami: requester", m["requester"], "machine:robot/officer:ada")
+	expect.Equal(t, "whoami: roles", fmt.Sprint(m["roles"]), "[signer,key=release auditor]")
+	expect.Contains(t, "whoami: permissions", fmt.Sprint(m["permissions"]), "documents.sign")
 }
 
 // On the admin listener only a verified client certificate identifies the caller.
@@ -446,7 +446,7 @@ func TestAttack_WEB_09_SignedRequests(t *testing.T) {
 	for _, c := range []Call{{Path: "/api/v1/whoami"}, {Path: "/api/v1/approvals?state=pending"}, drain} {
 		if code, body := ask(c, signedRequest(c, nil)); code != 200 ||
 			c.Path == "/api/v1/whoami" && !strings.Contains(body, `"officer:cyd"`) {
-			t.Errorf("%s: %d %s", c.Path, code, body)
+			t.Errorf("%s = %d %s; want 200, and officer:cyd from whoami", c.Path, code, body)
 		}
 	}
 
@@ -516,7 +516,7 @@ func TestAttack_WEB_09_SignedRequests(t *testing.T) {
 
 	long := Call{Method: "POST", Path: drain.Path, Body: `{"reason": "` + strings.Repeat("x", 70<<10) + `"}`}
 	if code, _ := ask(long, signedRequest(long, nil)); code != 413 {
-		t.Errorf("a long body: %d", code)
+		t.Errorf("a long body: status %d, want 413", code)
 	}
 }
 
@@ -528,10 +528,10 @@ func TestPreviewOfOwnDocumentNeedsRole(t *testing.T) {
 		Body: `{"document":{"template":"{{ repeat 9 \"x\" }}"},"csr":` + string(Must(json.Marshal(f.CSR))) + `}`,
 	}
 	if status, problem := f.As("role:auditor", c); status != 403 || problem != "forbidden" {
-		t.Errorf("%d %s", status, problem)
+		t.Errorf("an auditor's preview = %d %s, want 403 forbidden", status, problem)
 	}
 	if status, problem := f.As("role:administrator", c); status != 200 {
-		t.Errorf("%d %s", status, problem)
+		t.Errorf("an administrator's preview = %d %s, want 200", status, problem)
 	}
 }
 

@@ -54,7 +54,7 @@ func TestClientAnchors(t *testing.T) {
 			resp.Body.Close()
 		}
 		if (err == nil) != c.in {
-			t.Errorf("a client with a certificate %s: %v", c.name, err)
+			t.Errorf("a client with a certificate %s: got %v, want it let in: %t", c.name, err, c.in)
 		}
 	}
 }

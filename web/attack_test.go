@@ -10,6 +10,7 @@ import (
 	"sync"
 	"testing"
 
+	"chancery/test/kit/expect"
 	. "chancery/test/kit/webtest"
 )
 
@@ -27,7 +28,7 @@ func TestAttack_WEB_02(t *testing.T) {
 		for _, path := range []string{CertsPath, CertsPath + "/4f2a/revoke"} {
 			p := WantProblem(t, f.Do(Call{Method: "POST", Path: path, Body: f.IssueBody(), Header: h}), 403, "cross-origin")
 			if t.Failed() {
-				t.Fatalf("%s %s: %+v", name, path, p)
+				t.Fatalf("%s, POST %s: got the problem %+v, want cross-origin", name, path, p)
 			}
 		}
 	}
@@ -43,7 +44,7 @@ func TestAttack_WEB_02(t *testing.T) {
 	for _, m := range []string{"GET", "HEAD", "PUT", "DELETE", "PATCH"} {
 		w := f.Do(Call{Method: m, Path: CertsPath + "/4f2a/revoke"})
 		if w.Code != 405 {
-			t.Errorf("%s revoke: %d", m, w.Code)
+			t.Errorf("%s revoke: status %d, want 405", m, w.Code)
 		}
 		if w.Header().Get("Allow") == "" {
 			t.Errorf("%s revoke: 405 without Allow", m)
@@ -70,7 +71,7 @@ func TestAttack_WEB_07(t *testing.T) {
 	} {
 		p := WantProblem(t, f.Do(Call{Method: "POST", Path: CertsPath, Body: body}), 400, "bad-json")
 		if !strings.HasPrefix(p.Field, "/") {
-			t.Errorf("%s: field %q", name, p.Field)
+			t.Errorf("%s: the field is %q, want a JSON pointer", name, p.Field)
 		}
 	}
 
@@ -156,10 +157,10 @@ func TestAttack_WEB_12(t *testing.T) {
 		} {
 			w := f.Do(Call{Path: path, Plain: plain})
 			if w.Code >= 300 && w.Code < 400 || w.Header().Get("Location") != "" {
-				t.Errorf("%s: %d %s", path, w.Code, w.Header().Get("Location"))
+				t.Errorf("GET %s = %d to %q, want no redirect", path, w.Code, w.Header().Get("Location"))
 			}
 			if w.Code != 200 && w.Code != 404 {
-				t.Errorf("%s: %d %s", path, w.Code, w.Body)
+				t.Errorf("GET %s = %d %s, want 200 or 404", path, w.Code, w.Body)
 			}
 
 			if w.Code == 404 {
@@ -204,7 +205,7 @@ func TestAttack_WEB_15(t *testing.T) {
 			t.Errorf("%s: raw input in the answer: %.300s", name, w.Body)
 		}
 		if strings.Contains(name, "depth") && !strings.Contains(p.Detail, "deeper") {
-			t.Errorf("%s: %s", name, p.Detail)
+			t.Errorf("%s: the detail is %q, want it to say deeper", name, p.Detail)
 		}
 	}
 
@@ -237,15 +238,17 @@ func TestAttack_WEB_17(t *testing.T) {
 		for _, m := range []string{"GET", "HEAD"} {
 			w := f.Do(Call{Method: m, Path: path, Plain: true})
 			h := w.Header()
-			if h.Get("Content-Type") != want || h.Get("X-Content-Type-Options") != "nosniff" {
-				t.Errorf("%s %s: %q, %q", m, path, h.Get("Content-Type"), h.Get("X-Content-Type-Options"))
-			}
+			what := fmt.Sprintf("%v %v", m, path)
+			expect.Equal(t, what+": Content-Type", h.Get("Content-Type"), want)
+			expect.Equal(t, what+": X-Content-Type-Options", h.Get("X-Content-Type-Options"), "nosniff")
 
 			csp := h.Get("Content-Security-Policy")
-			if !strings.HasPrefix(csp, "default-src 'none'") || !strings.Contains(csp, "frame-ancestors 'none'") ||
-				strings.Contains(csp, "unsafe") || h.Get("Referrer-Policy") != "no-referrer" {
-				t.Errorf("%s %s: %v", m, path, h)
+			if !strings.HasPrefix(csp, "default-src 'none'") {
+				t.Errorf("%v %v: the content security policy is %q, want it to begin with \"default-src 'none'\"", m, path, csp)
 			}
+			expect.Contains(t, what+": the content security policy", csp, "frame-ancestors 'none'")
+			expect.Lacks(t, what+": the content security policy", csp, "unsafe")
+			expect.Equal(t, what+": Referrer-Policy", h.Get("Referrer-Policy"), "no-referrer")
 		}
 	}
 
@@ -277,7 +280,7 @@ func TestAttack_WEB_23(t *testing.T) {
 				w := f.Do(Call{Method: m, Path: path, Plain: plain, Header: map[string]string{"X-Secret": "reflected"}})
 				WantProblem(t, w, 405, "method-not-allowed")
 				if strings.Contains(w.Body.String(), "reflected") || w.Header().Get("Allow") == "" {
-					t.Errorf("TRACE reflects: %s", w.Body)
+					t.Errorf("TRACE = %s, want nothing reflected, and the header Allow", w.Body)
 				}
 			}
 		}
@@ -286,7 +289,7 @@ func TestAttack_WEB_23(t *testing.T) {
 	for _, w := range []http.Header{f.Do(Call{Path: "/nothing"}).Header(), f.Do(Call{Path: "/"}).Header()} {
 		for _, name := range []string{"Server", "X-Powered-By", "Via"} {
 			if w.Get(name) != "" {
-				t.Errorf("%s: %s", name, w.Get(name))
+				t.Errorf("the header %s is %q, want none", name, w.Get(name))
 			}
 		}
 	}
@@ -301,7 +304,7 @@ func TestPanicTellsNothing(t *testing.T) {
 
 	acme := f.Do(Call{Method: "POST", Path: "/acme/panic", Body: "{}"})
 	if acme.Code != 500 || Decode(t, acme)["type"] != "urn:ietf:params:acme:error:serverInternal" {
-		t.Errorf("%d %s", acme.Code, acme.Body)
+		t.Errorf("a panic in ACME = %d %s, want 500 serverInternal", acme.Code, acme.Body)
 	}
 
 	for _, body := range []string{w.Body.String(), acme.Body.String()} {
@@ -327,7 +330,7 @@ func TestACMEIsLeftAlone(t *testing.T) {
 		w := f.Do(Call{Method: m, Path: "/acme/order/1/finalize?x=%2F", NoToken: true, Body: strings.Repeat("x", 100<<10),
 			Header: map[string]string{"Content-Type": "application/jose+json", "Origin": "https://browser-client.example"}})
 		if w.Code != 200 || w.Header().Get("X-Saw") != m+" /acme/order/1/finalize?x=%2F" {
-			t.Errorf("%s: %d %s", m, w.Code, w.Header().Get("X-Saw"))
+			t.Errorf("%s = %d, and ACME saw %q; want 200, and the request as it was sent", m, w.Code, w.Header().Get("X-Saw"))
 		}
 	}
 }
@@ -362,9 +365,10 @@ func TestAttack_WEB_14_RequestsUnderWay(t *testing.T) {
 	}
 
 	w := from("[2001:db8::ffff]:9", "/acme/directory")
-	if m := Decode(t, w); w.Code != 503 || m["type"] != "urn:ietf:params:acme:error:rateLimited" || w.Header().Get("Retry-After") != "1" {
-		t.Errorf("%d %s", w.Code, w.Body)
-	}
+	refusal := Decode(t, w)
+	expect.Equal(t, "a request beyond the limit: status", w.Code, 503)
+	expect.Equal(t, "a request beyond the limit: type", refusal["type"], "urn:ietf:params:acme:error:rateLimited")
+	expect.Equal(t, "a request beyond the limit: Retry-After", w.Header().Get("Retry-After"), "1")
 
 	w = from("[2001:db8::ffff]:9", "/v1/transit/keys")
 	if w.Code != 503 || !strings.HasPrefix(w.Body.String(), `{"errors":["too many requests`) {
@@ -373,7 +377,7 @@ func TestAttack_WEB_14_RequestsUnderWay(t *testing.T) {
 
 	for _, other := range []string{"[2001:db8:0:1::1]:9", "203.0.113.9:9", "127.0.0.1:9"} {
 		if w := from(other, "/acme/directory"); w.Code != 200 {
-			t.Errorf("%s: %d", other, w.Code)
+			t.Errorf("a request from %s = %d, want 200", other, w.Code)
 		}
 	}
 

@@ -23,7 +23,7 @@ func FuzzIssueBody(f *testing.F) {
 		}
 		w := fx.Do(Call{Method: "POST", Path: CertsPath, Body: body})
 		if w.Code != 201 && w.Code != 400 && w.Code != 413 {
-			t.Errorf("%d %s", w.Code, w.Body)
+			t.Errorf("status %d, want 201, 400 or 413: %s", w.Code, w.Body)
 		}
 	})
 }
@@ -41,7 +41,7 @@ func FuzzPath(f *testing.F) {
 		}
 		for _, plain := range []bool{false, true} {
 			if w := fx.Do(Call{Path: "/" + path, Plain: plain}); w.Code >= 500 && !strings.HasSuffix(path, "/proof") {
-				t.Errorf("%s: %d %s", path, w.Code, w.Body)
+				t.Errorf("GET /%s: status %d, want one below 500: %s", path, w.Code, w.Body)
 			}
 		}
 	})

@@ -3,6 +3,7 @@ package web_test
 import (
 	"context"
 	"errors"
+	"fmt"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -11,6 +12,7 @@ import (
 	"chancery/api"
 	"chancery/audit"
 	"chancery/hsmstore"
+	"chancery/test/kit/expect"
 	. "chancery/test/kit/webtest"
 	"chancery/web/problem"
 )
@@ -40,7 +42,7 @@ func TestReadiness(t *testing.T) {
 
 		for range 5 {
 			if p := ready(); p.Status != 0 {
-				t.Errorf("%+v", p)
+				t.Errorf("got the problem %+v, want the server ready", p)
 			}
 		}
 
@@ -56,16 +58,15 @@ func TestReadiness(t *testing.T) {
 			time.Sleep(time.Second)
 			answer = err
 			p := ready()
-			if !strings.Contains(p.Detail, want) || strings.Contains(p.Detail, "secret") {
-				t.Errorf("%v: %+v", err, p)
-			}
+			expect.Contains(t, fmt.Sprintf("not ready for %v: Detail", err), p.Detail, want)
+			expect.Lacks(t, fmt.Sprintf("not ready for %v: Detail", err), p.Detail, "secret")
 			if (want == "ledger" || want == "HSM") && p.Part != strings.ToLower(want) {
-				t.Errorf("%v: part %q", err, p.Part)
+				t.Errorf("for %v the part is %q, want %q", err, p.Part, strings.ToLower(want))
 			}
 		}
 
 		if w := f.Do(Call{Path: "/healthz", NoToken: true}); w.Code != 200 || w.Body.String() != "ok\n" {
-			t.Errorf("healthz: %d", w.Code)
+			t.Errorf("/healthz = %d %s, want 200 ok", w.Code, w.Body)
 		}
 
 		time.Sleep(time.Second)

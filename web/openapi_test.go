@@ -6,6 +6,7 @@ import (
 	"encoding/base64"
 	"encoding/json/v2"
 	"errors"
+	"fmt"
 	"io"
 	"maps"
 	"net/http"
@@ -28,6 +29,7 @@ import (
 	"chancery/signing/artefact/timestamp"
 	"chancery/sshca/sshapi"
 	"chancery/test/fake/fakeprograms"
+	"chancery/test/kit/expect"
 	. "chancery/test/kit/webtest"
 )
 
@@ -138,7 +140,7 @@ func (k *checker) check(r *http.Request, w *httptest.ResponseRecorder) {
 
 	route, params, err := k.router.FindRoute(r)
 	if err != nil {
-		k.t.Errorf("%s %s: %v", r.Method, r.URL.Path, err)
+		k.t.Errorf("%s %s is not in the description: %v", r.Method, r.URL.Path, err)
 		return
 	}
 
@@ -811,9 +813,11 @@ func TestEveryErrorHasItsProblem(t *testing.T) {
 	} {
 		f.CA.Fail = wrap(err)
 		w := f.Do(Call{Method: "POST", Path: "/api/v1/certificates", Body: f.IssueBody()})
-		if w.Code != 503 || w.Header().Get("Retry-After") == "" || strings.Contains(w.Body.String(), "secret") {
-			t.Errorf("%v: %d %s", err, w.Code, w.Body)
+		expect.Equal(t, fmt.Sprintf("the answer to %v: status", err), w.Code, 503)
+		if w.Header().Get("Retry-After") == "" {
+			t.Errorf("the answer to %v: Retry-After is empty, want it set", err)
 		}
+		expect.Lacks(t, fmt.Sprintf("the answer to %v: body", err), w.Body.String(), "secret")
 	}
 
 	status := map[refusal.Code]int{
@@ -826,9 +830,10 @@ func TestEveryErrorHasItsProblem(t *testing.T) {
 		f.CA.Fail = &refusal.Error{Code: code, Field: "csr.subjectAltName", Detail: "the detail"}
 		w := f.Do(Call{Method: "POST", Path: "/api/v1/certificates", Body: f.IssueBody()})
 		m := Decode(t, w)
-		if w.Code != status[code] || m["field"] != "/csr" || m["detail"] != "csr.subjectAltName: the detail" {
-			t.Errorf("%s: %d %s", code, w.Code, w.Body)
-		}
+		what := fmt.Sprintf("the answer to %v", code)
+		expect.Equal(t, what+": status", w.Code, status[code])
+		expect.Equal(t, what+": field", m["field"], "/csr")
+		expect.Equal(t, what+": detail", m["detail"], "csr.subjectAltName: the detail")
 
 		page := f.Do(Call{Path: strings.TrimPrefix(m["type"].(string), PublicURL), NoToken: true})
 		if page.Code != 200 || !strings.Contains(page.Body.String(), "<h1>") {
@@ -844,29 +849,34 @@ func TestOpenAPIIsServedAsItIs(t *testing.T) {
 	}
 	w := NewFixture(t).Do(Call{Path: "/api/v1/openapi.yaml", NoToken: true})
 	if w.Body.String() != string(want) || w.Header().Get("Content-Type") != "application/yaml" {
-		t.Errorf("%s, %d bytes", w.Header().Get("Content-Type"), w.Body.Len())
+		t.Errorf("got %s of %d bytes, want openapi.yaml as application/yaml", w.Header().Get("Content-Type"), w.Body.Len())
 	}
 }
 
 func TestNewRefusesHalfAConfig(t *testing.T) {
 	good := NewFixture(t).Parts
-	for name, edit := range map[string]func(*Parts){
-		"no CA":         func(c *Parts) { c.CA = nil },
-		"no ACME":       func(c *Parts) { c.ACME = nil },
-		"no token":      func(c *Parts) { c.AdminToken = nil },
-		"no readiness":  func(c *Parts) { c.Ready = nil },
-		"plain public":  func(c *Parts) { c.PublicURL = "http://ca.example" },
-		"path":          func(c *Parts) { c.PublicURL = "https://ca.example/pki" },
-		"no host":       func(c *Parts) { c.PublicURL = "https://:8443" },
-		"user":          func(c *Parts) { c.PublicURL = "https://u@ca.example" },
-		"secure http":   func(c *Parts) { c.PublicHTTPURL = "https://ca.example" },
-		"no public URL": func(c *Parts) { c.PublicHTTPURL = "" },
+	const badURL, badHTTPURL = "web: PublicURL: ", "web: PublicHTTPURL: "
+	for name, c := range map[string]struct {
+		edit   func(*Parts)
+		reason string
+	}{
+		"no CA":         {func(c *Parts) { c.CA = nil }, "Registry of web.Config must be set"},
+		"no ACME":       {func(c *Parts) { c.ACME = nil }, "Handler of *web.Mount must be set"},
+		"no token":      {func(c *Parts) { c.AdminToken = nil }, "AdminToken of web.Config must be set"},
+		"no readiness":  {func(c *Parts) { c.Ready = nil }, "Ready of web.Config must be set"},
+		"plain public":  {func(c *Parts) { c.PublicURL = "http://ca.example" }, badURL},
+		"path":          {func(c *Parts) { c.PublicURL = "https://ca.example/pki" }, badURL},
+		"no host":       {func(c *Parts) { c.PublicURL = "https://:8443" }, badURL},
+		"user":          {func(c *Parts) { c.PublicURL = "https://u@ca.example" }, badURL},
+		"secure http":   {func(c *Parts) { c.PublicHTTPURL = "https://ca.example" }, badHTTPURL},
+		"no public URL": {func(c *Parts) { c.PublicHTTPURL = "" }, badHTTPURL},
 	} {
-		c := good
-		edit(&c)
-		if _, err := c.NewServer(); err == nil {
-			t.Errorf("%s: accepted", name)
-		}
+		t.Run(name, func(t *testing.T) {
+			parts := good
+			c.edit(&parts)
+			_, err := parts.NewServer()
+			expect.Error(t, "NewServer", err, c.reason)
+		})
 	}
 }
 

@@ -71,10 +71,10 @@ func TestClientAddress(t *testing.T) {
 	f := NewFixture(t)
 	h := map[string]string{"X-Forwarded-For": "198.51.100.9", "X-Real-Ip": "198.51.100.9", "Forwarded": "for=198.51.100.9"}
 	if w := f.Do(Call{Method: "POST", Path: CertsPath, Body: f.IssueBody(), Header: h}); w.Code != 201 || f.CA.Asked.Client != "192.0.2.1" {
-		t.Errorf("%d, client %q", w.Code, f.CA.Asked.Client)
+		t.Errorf("issuing = %d for the client %q, want 201 and 192.0.2.1", w.Code, f.CA.Asked.Client)
 	}
 	if w := f.Do(Call{Method: "POST", Path: CertsPath + "/4f2a/revoke", Body: `{"reason": "superseded"}`, Header: h}); w.Code != 200 ||
 		f.CA.Revoked[0].Client != "192.0.2.1" {
-		t.Errorf("%d %+v", w.Code, f.CA.Revoked)
+		t.Errorf("revoking = %d with %+v, want 200 and the client 192.0.2.1", w.Code, f.CA.Revoked)
 	}
 }

@@ -13,6 +13,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"chancery/test/kit/expect"
 	. "chancery/test/kit/webtest"
 	"chancery/web"
 )
@@ -32,7 +33,7 @@ func TestRunServesBothDoors(t *testing.T) {
 		body, _ := io.ReadAll(res.Body)
 		res.Body.Close()
 		if string(body) != "ok\n" || strings.HasPrefix(url, "https") && (res.ProtoMajor != 2 || res.TLS.Version != tls.VersionTLS13) {
-			t.Errorf("%s: %s %s", url, res.Proto, body)
+			t.Errorf("GET %s = %s %q; want ok, and over HTTPS with HTTP/2 and TLS 1.3", url, res.Proto, body)
 		}
 	}
 
@@ -55,7 +56,7 @@ func TestAttack_CFG_04(t *testing.T) {
 	} {
 		if res, err := r.Client(edit).Get("https://" + r.HTTPSAddr + "/healthz"); err == nil {
 			res.Body.Close()
-			t.Errorf("%s: accepted", name)
+			t.Errorf("a client with %s is accepted, want the handshake refused", name)
 		}
 	}
 
@@ -109,7 +110,7 @@ func TestRunDrains(t *testing.T) {
 
 	close(finish)
 	if got := <-status; got != 200 {
-		t.Errorf("status %d", got)
+		t.Errorf("the request in progress: status %d, want 200", got)
 	}
 	if err := <-stopped; err != nil {
 		t.Error(err)
@@ -120,9 +121,7 @@ func TestRunReportsABrokenListener(t *testing.T) {
 	r := run(t)
 	a, b := Must(net.Listen("tcp", "127.0.0.1:0")), Must(net.Listen("tcp", "127.0.0.1:0"))
 	b.Close()
-	if err := r.Run(context.Background(), web.Listeners{HTTPS: a, HTTP: b}); err == nil {
-		t.Error("no error")
-	}
+	expect.ErrorIs(t, "Run with a closed listener", r.Run(context.Background(), web.Listeners{HTTPS: a, HTTP: b}), net.ErrClosed)
 	if _, err := net.Dial("tcp", a.Addr().String()); err == nil {
 		t.Error("the other listener is still open")
 	}
@@ -159,7 +158,7 @@ func TestAttack_WEB_14_Smuggling(t *testing.T) {
 			t.Errorf("%s: the connection is left open after %.100q", name, answer)
 		}
 		if len(answer) > 0 && !strings.HasPrefix(string(answer), "HTTP/1.1 4") && !strings.HasPrefix(string(answer), "HTTP/1.1 5") {
-			t.Errorf("%s: %.100q", name, answer)
+			t.Errorf("%s: the answer is %.100q, want none or a refusal", name, answer)
 		}
 		if strings.Count(string(answer), "HTTP/1.1 ") > 1 {
 			t.Errorf("%s: two answers: %q", name, answer)
@@ -191,7 +190,7 @@ func TestAttack_WEB_14_Smuggling(t *testing.T) {
 		"GET /healthz HTTP/1.1\r\nHost: a\r\nConnection: Upgrade, HTTP2-Settings, close\r\nUpgrade: h2c\r\n"+
 			"HTTP2-Settings: AAMAAABkAAQAAP__\r\n\r\n")
 	if res, err := http.ReadResponse(bufio.NewReader(up), nil); err != nil || res.StatusCode != 200 {
-		t.Errorf("h2c: %v %v", res, err)
+		t.Errorf("an upgrade to h2c = %v, %v; want it ignored, with 200", res, err)
 	}
 }
 

@@ -6,13 +6,13 @@ import (
 	"io"
 	"net/http"
 	"net/http/httptest"
-	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
 
 	"chancery/audit"
 	"chancery/hsmstore"
+	"chancery/test/kit/expect"
 	"chancery/test/kit/tier"
 	. "chancery/test/kit/webtest"
 )
@@ -64,18 +64,18 @@ func TestStalled(t *testing.T) {
 	hangs.Store(true)
 	resp, text := get()
 	release <- struct{}{}
-	if resp.StatusCode != 503 || resp.Header.Get("X-Handler") != "" || !strings.Contains(text, "does not answer") {
-		t.Errorf("%s %v %s", resp.Status, resp.Header, text)
-	}
-	if err := <-wrote; err == nil {
-		t.Error("the handler does not learn that its answer went nowhere")
-	}
+	expect.Equal(t, "the answer while the ledger hangs: status", resp.StatusCode, 503)
+	expect.Equal(t, "the answer while the ledger hangs: X-Handler", resp.Header.Get("X-Handler"), "")
+	expect.Contains(t, "the answer while the ledger hangs: body", text, "does not answer")
+
+	expect.ErrorIs(t, "the late handler's write", <-wrote, http.ErrHandlerTimeout)
 
 	hangs.Store(false)
 	time.AfterFunc(2500*time.Millisecond, func() { release <- struct{}{} })
-	if resp, text := get(); resp.StatusCode != 200 || resp.Header.Get("X-Handler") != "late" || text != "late" {
-		t.Errorf("%s %v %s", resp.Status, resp.Header, text)
-	}
+	resp, text = get()
+	expect.Equal(t, "the answer of a slow handler: status", resp.StatusCode, 200)
+	expect.Equal(t, "the answer of a slow handler: X-Handler", resp.Header.Get("X-Handler"), "late")
+	expect.Equal(t, "the answer of a slow handler: body", text, "late")
 }
 
 // A client that was just refused for lack of the ledger or an HSM is not told "ready" from the cache.

@@ -21,6 +21,7 @@ import (
 	"chancery/hsmstore"
 	"chancery/ops/health"
 	. "chancery/test/kit/consoletest"
+	"chancery/test/kit/expect"
 	"chancery/test/kit/tier"
 	"chancery/web/console"
 	"chancery/web/console/kit"
@@ -105,7 +106,7 @@ func TestAttack_WEB_01(t *testing.T) {
 
 			w := v.Get(p)
 			if w.Code != 200 {
-				t.Errorf("%q on %s: %d", s, p, w.Code)
+				t.Errorf("%q on %s: status %d, want 200", s, p, w.Code)
 			}
 			if strings.Contains(w.Header().Get("Content-Security-Policy"), "unsafe") {
 				t.Fatal("the policy allows inline code")
@@ -124,7 +125,7 @@ func TestAttack_WEB_01(t *testing.T) {
 				for _, tag := range got {
 					if strings.Contains(tag, "onerror") || strings.Contains(tag, "onload") || strings.Contains(tag, "onfocus") ||
 						strings.HasPrefix(tag, "img") {
-						t.Errorf("%q on %s: %s", s, p, tag)
+						t.Errorf("%q on %s became the tag %s, want it to stay text", s, p, tag)
 					}
 				}
 				continue
@@ -161,21 +162,21 @@ func TestAttack_WEB_02(t *testing.T) {
 	} {
 		for _, p := range []string{path, "/console/sign-out", "/console/sign-in", "/console/language"} {
 			if w := v.Do("POST", p, good, e); w.Code != 403 {
-				t.Errorf("%s %s: %d", name, p, w.Code)
+				t.Errorf("%s, POST %s: status %d, want 403", name, p, w.Code)
 			}
 		}
 	}
 
 	for name, token := range map[string]string{"none": "", "another session's": theirs["form_token"], "cut": mine["form_token"][:63]} {
 		if w := v.Post(path, "form_token", token, "serial", c.Serial, "digest", Digest(c), "reason", "superseded"); w.Code != 403 {
-			t.Errorf("token %s: %d", name, w.Code)
+			t.Errorf("the form token %s: status %d, want 403", name, w.Code)
 		}
 	}
 
 	for _, m := range []string{"GET", "HEAD", "PUT", "DELETE", "PATCH", "OPTIONS", "TRACE"} {
 		w := v.Do(m, path+"?"+good, good)
 		if want := map[bool]int{true: 200, false: 405}[m == "GET" || m == "HEAD"]; w.Code != want {
-			t.Errorf("%s: %d", m, w.Code)
+			t.Errorf("%s: status %d, want %d", m, w.Code, want)
 		}
 	}
 
@@ -185,18 +186,18 @@ func TestAttack_WEB_02(t *testing.T) {
 
 	for _, ct := range []string{"text/plain", "application/json", "multipart/form-data; boundary=x", ""} {
 		if w := v.Do("POST", path, good, Header("Content-Type", ct)); w.Code != 415 {
-			t.Errorf("%q: %d", ct, w.Code)
+			t.Errorf("a form of the type %q: status %d, want 415", ct, w.Code)
 		}
 	}
 
 	if w := v.Do("POST", path, good+"&x="+strings.Repeat("a", 17000)); w.Code != 413 {
-		t.Errorf("long body: %d", w.Code)
+		t.Errorf("a long body: status %d, want 413", w.Code)
 	}
 	if len(f.CA.Revocations()) != 0 {
 		t.Fatalf("something was revoked: %v", f.CA.Revocations())
 	}
 	if w := f.NewVisitor().Do("POST", path, good); w.Code != 303 || !strings.HasPrefix(w.Header().Get("Location"), "/console/sign-in") {
-		t.Errorf("without a session: %d", w.Code)
+		t.Errorf("without a session: status %d, want 303 to the sign-in", w.Code)
 	}
 	if w := v.Do("POST", path, good); w.Code != 303 || len(f.CA.Revocations()) != 1 {
 		t.Errorf("the good one: %d", w.Code)
@@ -221,7 +222,7 @@ func TestAttack_WEB_03(t *testing.T) {
 		t.Error("the server keeps the id itself")
 	}
 	if f.Sessions.Count() != 1 {
-		t.Errorf("%d sessions", f.Sessions.Count())
+		t.Errorf("got %d sessions, want 1", f.Sessions.Count())
 	}
 
 	v.SignIn(t, ada)
@@ -274,10 +275,12 @@ func TestAttack_WEB_03(t *testing.T) {
 
 	w = f.NewVisitor().SignIn(t, ada)
 	ck := w.Result().Cookies()[0]
-	if ck.Name != "__Host-chancery" || !ck.Secure || !ck.HttpOnly || ck.SameSite != http.SameSiteStrictMode ||
-		ck.Path != "/" || ck.Domain != "" {
-		t.Errorf("cookie %v", ck)
-	}
+	expect.Equal(t, "the cookie: Name", ck.Name, "__Host-chancery")
+	expect.Equal(t, "the cookie: Secure", ck.Secure, true)
+	expect.Equal(t, "the cookie: HttpOnly", ck.HttpOnly, true)
+	expect.Equal(t, "the cookie: SameSite", ck.SameSite, http.SameSiteStrictMode)
+	expect.Equal(t, "the cookie: Path", ck.Path, "/")
+	expect.Equal(t, "the cookie: Domain", ck.Domain, "")
 
 	for name, edit := range map[string]func(r *admin.Roster){
 		"other roles":    func(r *admin.Roster) { r.Officers[0].Roles = r.Officers[0].Roles[:1] },
@@ -291,7 +294,7 @@ func TestAttack_WEB_03(t *testing.T) {
 		v, other := f.As(t, "ada"), f.As(t, "bob")
 		f.Board.ChangeRoster(edit)
 		if w := v.Get("/console/keys"); w.Code != 303 || f.Sessions.Count() != 1 {
-			t.Errorf("%s: %d, %d sessions", name, w.Code, f.Sessions.Count())
+			t.Errorf("%s: status %d with %d sessions, want 303 and 1", name, w.Code, f.Sessions.Count())
 		}
 		if w := other.Get("/console/keys"); w.Code != 200 && name != "another host" {
 			t.Errorf("%s signs bob out: %d", name, w.Code)
@@ -330,7 +333,7 @@ func TestSessionTimes(t *testing.T) {
 	v = f.SignedIn(t)
 	f.Advance(sessions.IdleTimeout)
 	if w := v.Get("/console/keys"); w.Code != 303 || w.Header().Get("Location") != "/console/sign-in?to=keys" {
-		t.Errorf("idle: %d %s", w.Code, w.Header().Get("Location"))
+		t.Errorf("an idle session = %d to %q, want 303 to the sign-in", w.Code, w.Header().Get("Location"))
 	}
 
 	// What the page fetches on its own does not keep the session alive.
@@ -376,7 +379,7 @@ func TestAttack_WEB_07(t *testing.T) {
 		"&approved=true", "&token=x", "&x;y", "&%zz",
 	} {
 		if w := v.Do("POST", path, good+extra); w.Code != 400 {
-			t.Errorf("%s: %d", extra, w.Code)
+			t.Errorf("a form with %s: status %d, want 400", extra, w.Code)
 		}
 	}
 
@@ -387,7 +390,7 @@ func TestAttack_WEB_07(t *testing.T) {
 		t.Errorf("sign-in with a field more: %d", w.Code)
 	}
 	if len(f.CA.Revocations()) != 0 {
-		t.Errorf("revoked: %v", f.CA.Revocations())
+		t.Errorf("revoked %v, want nothing", f.CA.Revocations())
 	}
 }
 
@@ -411,7 +414,7 @@ func TestAttack_WEB_12(t *testing.T) {
 			"page":      v.Get("/console/sign-in?" + Form("to", to)),
 		} {
 			if loc := w.Header().Get("Location"); w.Code != 303 || !ours.MatchString(loc) || strings.Contains(loc, "evil") {
-				t.Errorf("%s to %q: %d %q", name, to, w.Code, loc)
+				t.Errorf("%s to %q = %d to %q, want 303 to a page of the console", name, to, w.Code, loc)
 			}
 		}
 	}
@@ -423,7 +426,7 @@ func TestAttack_WEB_12(t *testing.T) {
 		for _, who := range []*Visitor{v, f.NewVisitor()} {
 			if w := who.Do("GET", "/console/", "", func(r *http.Request) { r.URL.Path, r.RequestURI = p, p }); w.Code != 404 &&
 				!ours.MatchString(w.Header().Get("Location")) {
-				t.Errorf("%s: %d %s", p, w.Code, w.Header().Get("Location"))
+				t.Errorf("GET %s = %d to %q, want 404 or a page of the console", p, w.Code, w.Header().Get("Location"))
 			}
 		}
 	}
@@ -449,20 +452,22 @@ func TestAttack_WEB_17(t *testing.T) {
 		for _, m := range []string{"GET", "HEAD"} {
 			w := v.Do(m, path, "")
 			h := w.Header()
-			if h.Get("Content-Type") != want || h.Get("X-Content-Type-Options") != "nosniff" || h.Get("Cache-Control") != "no-store" ||
-				h.Get("Content-Security-Policy") != console.Policy {
-				t.Errorf("%s %s: %v", m, path, h)
-			}
+			what := fmt.Sprintf("%v %v", m, path)
+			expect.Equal(t, what+": Content-Type", h.Get("Content-Type"), want)
+			expect.Equal(t, what+": X-Content-Type-Options", h.Get("X-Content-Type-Options"), "nosniff")
+			expect.Equal(t, what+": Cache-Control", h.Get("Cache-Control"), "no-store")
+			expect.Equal(t, what+": Content-Security-Policy", h.Get("Content-Security-Policy"),
+				console.Policy)
 
 			file := !strings.HasPrefix(want, "text/html")
 			if file != strings.HasPrefix(h.Get("Content-Disposition"), `attachment; filename="`) {
-				t.Errorf("%s: %s", path, h.Get("Content-Disposition"))
+				t.Errorf("%s has the Content-Disposition %q, want an attachment: %t", path, h.Get("Content-Disposition"), file)
 			}
 		}
 	}
 
 	if body := v.Get(c + "/chain.pem").Body.String(); strings.Count(body, "BEGIN CERTIFICATE") != 2 {
-		t.Errorf("chain: %s", body)
+		t.Errorf("chain.pem must have two certificates: %s", body)
 	}
 
 	// No route but the public ones answers without a session.
@@ -479,7 +484,7 @@ func TestAttack_WEB_17(t *testing.T) {
 			t.Errorf("%s does not say who may use it", r.Path)
 		}
 		if !r.Public && (w.Code != 303 || !strings.HasPrefix(w.Header().Get("Location"), "/console/sign-in")) {
-			t.Errorf("%s without a session: %d", p, w.Code)
+			t.Errorf("%s without a session: status %d, want 303 to the sign-in", p, w.Code)
 		}
 	}
 }
@@ -514,12 +519,12 @@ func TestAttack_WEB_18(t *testing.T) {
 			"reason", "superseded"),
 	} {
 		if w.Code != 409 {
-			t.Errorf("%s: %d", name, w.Code)
+			t.Errorf("%s: status %d, want 409", name, w.Code)
 		}
 	}
 
 	if len(f.CA.Revocations()) != 0 {
-		t.Errorf("revoked: %v", f.CA.Revocations())
+		t.Errorf("revoked %v, want nothing", f.CA.Revocations())
 	}
 }
 
@@ -540,7 +545,7 @@ func TestAttack_WEB_19(t *testing.T) {
 
 	long := strings.Repeat("w", 10000)
 	if got := kit.Sanitize(long, 100); got != strings.Repeat("w", 100)+"…" {
-		t.Errorf("long: %d", len(got))
+		t.Errorf("Sanitize leaves %d bytes, want 100 letters and an ellipsis", len(got))
 	}
 
 	for _, s := range []string{"safe\u202egnp.exe", "x\u2066\u2069y", long, "\u200f\u061c"} {

@@ -169,7 +169,7 @@ func (tb *tab) violations(t *testing.T, scheme, page string) {
 	}
 
 	for _, v := range violations {
-		t.Errorf("%s %s: %v", scheme, page, v)
+		t.Errorf("axe finds a violation in the %s scheme of %s: %v", scheme, page, v)
 	}
 }
 

@@ -25,6 +25,7 @@ import (
 	"chancery/test/kit/await"
 	"chancery/test/kit/browse"
 	. "chancery/test/kit/consoletest"
+	"chancery/test/kit/expect"
 	"chancery/test/kit/tier"
 	"chancery/web/console/kit"
 )
@@ -51,7 +52,7 @@ func newTab(t *testing.T, browser context.Context, lang string) *tab {
 
 	tb := &tab{ctx: ctx}
 	if err := chromedp.Do(ctx, browse.Start()); err != nil { // the tab lives as long as the context of its first act
-		t.Fatal(err)
+		t.Fatalf("opening a tab: %v", err)
 	}
 
 	red := func(format string, args ...any) {
@@ -223,9 +224,7 @@ func TestBrowser(t *testing.T) {
 			browse.Until(`document.querySelector('#results table')?.dataset.rows === '1' && location.search === '?q=tea.co'`),
 			browse.Click(`#results tbody a`), browse.Shown("#revoke"))
 
-		if state := get(t, tb, browse.Text("#state")); !strings.Contains(state, "Valid") {
-			t.Errorf("state %q", state)
-		}
+		expect.Contains(t, "the certificate: state", get(t, tb, browse.Text("#state")), "Valid")
 
 		tb.do(t, browse.Click("#revoke"), browse.Shown("#serial"))
 		if serial := get(t, tb, browse.Text("#serial")); serial != c.Serial {
@@ -234,11 +233,9 @@ func TestBrowser(t *testing.T) {
 
 		tb.do(t, eval(`document.getElementById('why').value = 'keyCompromise'`), browse.Click("#do-revoke"),
 			browse.Shown("#reason"))
-		if state := get(t, tb, browse.Text("#state")); !strings.Contains(state, "Revoked") {
-			t.Errorf("state %q", state)
-		}
+		expect.Contains(t, "the revoked certificate: state", get(t, tb, browse.Text("#state")), "Revoked")
 		if got := f.CA.Revocations(); len(got) != 1 || got[0].Serial != c.Serial || got[0].Reason != ca.KeyCompromise {
-			t.Errorf("asked for %+v", got)
+			t.Errorf("the revocations are %+v, want that certificate for keyCompromise", got)
 		}
 		tb.clean(t)
 	})
@@ -320,7 +317,7 @@ func TestBrowser(t *testing.T) {
 			chromedp.SendKeys("#reason", "new firmware"), browse.Click("#do-act"), browse.Shown(`a[href$="/hsm-b/admit"]`))
 		tb.do(t, browse.Shown(`[data-member=hsm-b][data-state=warn]`))
 		if did := f.Cluster.Done(); !slices.Contains(did, "drain hsm-b officer:ada: new firmware") {
-			t.Errorf("%v", did)
+			t.Errorf("the cluster did %q, want hsm-b drained by ada for new firmware", did)
 		}
 
 		other.do(t, browse.Click(`a[href$="/hsm-b/admit"]`), browse.Shown("#reason"), chromedp.SendKeys("#reason", "done"),
@@ -335,9 +332,7 @@ func TestBrowser(t *testing.T) {
 		call(t, tb.ctx, emulation.SetScriptExecutionDisabled, emulation.SetScriptExecutionDisabledParams{Value: true})
 		tb.do(t, chromedp.Navigate(base+"/console/sign-in"), chromedp.WaitVisible("noscript p"),
 			chromedp.Navigate(base+"/test/session?as=ada"), chromedp.WaitVisible("#who"))
-		if h1 := get(t, tb, chromedp.Text("h1")); h1 != "概要" {
-			t.Errorf("heading %q", h1)
-		}
+		expect.Equal(t, "the overview in Japanese: heading", get(t, tb, chromedp.Text("h1")), "概要")
 
 		tb.do(t, chromedp.Navigate(base+"/console/certificates"), chromedp.SendKeys("#q", "registry"), chromedp.Click(".search button"),
 			chromedp.WaitVisible(`#results [data-rows="11"], #results [data-rows="12"]`),

@@ -2,12 +2,12 @@ package console_test
 
 import (
 	"net/http/httptest"
-	"slices"
 	"strings"
 	"testing"
 
 	"chancery/admin"
 	. "chancery/test/kit/consoletest"
+	"chancery/test/kit/expect"
 )
 
 // What people do to members and keys needs a reason, which is recorded in the ledger with their name.
@@ -19,7 +19,7 @@ func TestMemberActs(t *testing.T) {
 		return v.Post(path, append([]string{"form_token", token}, pairs...)...)
 	}
 	if w := post("/console/hsm/hsm-b/drain", "reason", " "); w.Code != 422 || len(f.Cluster.Done()) != 0 {
-		t.Errorf("without a reason: %d", w.Code)
+		t.Errorf("draining without a reason: status %d, want 422 and nothing done", w.Code)
 	}
 	if w := post("/console/hsm/hsm-a/drain", "reason", "x"); w.Code != 409 || !strings.Contains(w.Body.String(), "only one that can sign") {
 		t.Errorf("the last member: %d %s", w.Code, w.Body)
@@ -31,7 +31,7 @@ func TestMemberActs(t *testing.T) {
 		{"/console/keys/issuing/enable", "reason", "fine"}, {"/console/keys/issuing/describe", "text", "the one"},
 	} {
 		if w := post(act[0], act[1:]...); w.Code != 303 {
-			t.Errorf("%s: %d %s", act[0], w.Code, w.Body)
+			t.Errorf("POST %s: status %d, want 303: %s", act[0], w.Code, w.Body)
 		}
 	}
 
@@ -39,9 +39,7 @@ func TestMemberActs(t *testing.T) {
 		"drain hsm-a officer:ada: firmware", "admit hsm-a officer:ada: done", "fence hsm-b officer:ada: odd",
 		"disable issuing officer:ada: audit", "enable issuing officer:ada: fine", "describe issuing the one",
 	}
-	if got := f.Cluster.Done(); !slices.Equal(got, want) {
-		t.Errorf("%q", got)
-	}
+	expect.Equal(t, "what the cluster did", f.Cluster.Done(), want)
 
 	f.Keys[1].Description = strings.Repeat("long text ", 39) + "end"
 	if !strings.Contains(v.Get("/console/keys/issuing/copies").Body.String(), "Not enforced by this device: SIGN_RECOVER, SUBJECT") {
@@ -71,13 +69,13 @@ func TestMemberActs(t *testing.T) {
 	} {
 		w := post(path)
 		if w.Code != 200 || !strings.Contains(w.Body.String(), says) || !strings.Contains(w.Body.String(), `id="ask"`) {
-			t.Errorf("%s: %d, %q is missing", path, w.Code, says)
+			t.Errorf("%s: status %d, want 200 with %q and a button to ask", path, w.Code, says)
 		}
 	}
 
 	if w := post("/console/hsm/hsm-c/doctor"); !strings.Contains(w.Body.String(), "CKR_DEVICE_ERROR") ||
 		!strings.Contains(w.Body.String(), "look at its own log") || strings.Contains(w.Body.String(), `id="join"`) {
-		t.Errorf("self-test: %s", w.Body)
+		t.Errorf("the self-test must show the device's error and the cure, and not offer to join: %s", w.Body)
 	}
 	if w := post("/console/hsm/hsm-d/doctor"); !strings.Contains(w.Body.String(), `id="join"`) {
 		t.Error("a candidate that is well is not led on")
@@ -85,7 +83,7 @@ func TestMemberActs(t *testing.T) {
 
 	if w := post("/console/backups/far/verify"); !strings.Contains(w.Body.String(), "the token refused the blob") ||
 		!strings.Contains(w.Body.String(), "2 of 3") {
-		t.Errorf("backup: %s", w.Body)
+		t.Errorf("the check of the backup must show the refusal and 2 of 3: %s", w.Body)
 	}
 	if w := post("/console/keys/adopt", "member", "hsm-a", "label", "old"); w.Code != 200 ||
 		!strings.Contains(w.Body.String(), "DECRYPT=true") {
@@ -98,7 +96,7 @@ func TestMemberActs(t *testing.T) {
 	}
 	if w := post("/console/keys/adopt", "member", "hsm-a", "label", "old", "name", "old", "purpose", "code", "algorithm", "RSA-3072",
 		"accept", "yes"); !strings.Contains(w.Body.String(), `id="ask"`) {
-		t.Errorf("adopting: %d", w.Code)
+		t.Errorf("adopting: status %d, want a page with a button to ask", w.Code)
 	}
 }
 

@@ -45,7 +45,7 @@ func TestFaces(t *testing.T) {
 		"Secret":                         f.Faces(weak, cfg.Sessions)[0],
 	} {
 		if _, err := console.New(cfg, face); err == nil || !strings.Contains(err.Error(), want) {
-			t.Errorf("without %s: %v", want, err)
+			t.Errorf("New without %s = %v, want an error that names it", want, err)
 		}
 	}
 }
@@ -75,6 +75,6 @@ func TestTextsDefinedOnce(t *testing.T) {
 		return err
 	})
 	if err != nil || len(definedIn) == 0 {
-		t.Fatal(err, len(definedIn))
+		t.Fatalf("reading the texts: got %d, %v; want some", len(definedIn), err)
 	}
 }

@@ -21,6 +21,7 @@ import (
 	"chancery/hsmstore"
 	"chancery/test/fake/fakesealing"
 	. "chancery/test/kit/consoletest"
+	"chancery/test/kit/expect"
 	"chancery/test/kit/tier"
 	"chancery/web/console"
 	"chancery/web/console/kit"
@@ -133,14 +134,15 @@ func TestEveryPageInBothLanguages(t *testing.T) {
 			w := v.Get(path)
 			body := w.Body.String()
 			if w.Code != want {
-				t.Errorf("%s %s: %d %s", lang, path, w.Code, body)
+				t.Errorf("%s in %s: status %d, want %d: %s", path, lang, w.Code, want, body)
 			}
 			if strings.Contains(body, "ZgotmplZ") || regexp.MustCompile(`>\[[a-z]+\.|%!.?\(`).MatchString(body) {
 				t.Errorf("%s %s: a text is broken:\n%s", lang, path, body)
 			}
 			if w.Header().Get("Content-Language") != lang ||
 				!strings.Contains(path, "live") && !strings.Contains(body, `<html lang="`+lang+`">`) {
-				t.Errorf("%s %s: language %q", lang, path, w.Header().Get("Content-Language"))
+				t.Errorf("%s %s: Content-Language is %q, want the header and the page in that language",
+					lang, path, w.Header().Get("Content-Language"))
 			}
 
 			wellFormed(t, lang+" "+path, body)
@@ -305,7 +307,7 @@ func TestTemplateRules(t *testing.T) {
 			pages = append(pages, p)
 		}
 		if m := banned.FindString(string(b)); m != "" {
-			t.Errorf("%s: %q", p, m)
+			t.Errorf("the template %s has %q, which is banned", p, m)
 		}
 
 		for _, m := range urlAttr.FindAllStringSubmatch(string(b), -1) {
@@ -323,10 +325,10 @@ func TestTemplateRules(t *testing.T) {
 		return err
 	})
 	if err != nil || seen < 50 {
-		t.Fatal(err, seen)
+		t.Fatalf("reading the templates: got %d URL attributes, %v; want at least 50", seen, err)
 	}
 	if len(pages) < 64 {
-		t.Errorf("pages: %v", pages)
+		t.Errorf("got the pages %v, want at least 64", pages)
 	}
 }
 
@@ -336,20 +338,21 @@ func TestFailures(t *testing.T) {
 	path := "/console/certificates/" + f.CA.Certs[0].Serial
 	f.CA.Err = fmt.Errorf("dial tcp 10.0.0.7:5432: password authentication failed for user chancery")
 	w := v.Get(path)
-	if id := w.Header().Get("X-Request-Id"); w.Code != 500 || strings.Contains(w.Body.String(), "10.0.0.7") ||
-		!strings.Contains(w.Body.String(), id) || !strings.Contains(f.Logged.String(), id) {
-		t.Errorf("%d %s", w.Code, w.Body)
-	}
+	id := w.Header().Get("X-Request-Id")
+	expect.Equal(t, "a failure of the database: status", w.Code, 500)
+	expect.Lacks(t, "a failure of the database: page", w.Body.String(), "10.0.0.7")
+	expect.Contains(t, "a failure of the database: page", w.Body.String(), id)
+	expect.Contains(t, "a failure of the database: log", f.Logged.String(), id)
 
 	f.CA.Err = fmt.Errorf("appending: %w", audit.ErrBusy)
 	if w := v.Get(path); w.Code != 503 || w.Header().Get("Retry-After") == "" {
-		t.Errorf("busy: %d", w.Code)
+		t.Errorf("a busy ledger: status %d, want 503 with Retry-After", w.Code)
 	}
 
 	f.CA.Err = nil
 	f.CA.OnRead = func() { panic("pin=12345678") }
 	if w := v.Get(path); w.Code != 500 || strings.Contains(w.Body.String(), "12345678") || strings.Contains(w.Body.String(), ".go:") {
-		t.Errorf("panic: %d %s", w.Code, w.Body)
+		t.Errorf("a panic = %d %s, want 500 without its text or stack", w.Code, w.Body)
 	}
 
 	f.CA.OnRead = nil
@@ -363,7 +366,7 @@ func TestFailures(t *testing.T) {
 		"/console/static/..%2fconsole.go",
 	} {
 		if w := v.Get(bad); w.Code != 404 {
-			t.Errorf("%s: %d", bad, w.Code)
+			t.Errorf("GET %s: status %d, want 404", bad, w.Code)
 		}
 	}
 
@@ -396,35 +399,36 @@ func TestStatic(t *testing.T) {
 		}
 
 		w := f.NewVisitor().Get(p)
-		if w.Code != 200 || w.Header().Get("Content-Type") != kind || !strings.Contains(w.Header().Get("Cache-Control"), "immutable") {
-			t.Errorf("%s: %d %v", p, w.Code, w.Header())
-		}
+		what := fmt.Sprintf("GET %v", p)
+		expect.Equal(t, what+": status", w.Code, 200)
+		expect.Equal(t, what+": Content-Type", w.Header().Get("Content-Type"), kind)
+		expect.Contains(t, what+": Cache-Control", w.Header().Get("Cache-Control"), "immutable")
+
 		if w := f.NewVisitor().Get(p, Header("If-None-Match", w.Header().Get("ETag"))); w.Code != 304 {
-			t.Errorf("%s again: %d", p, w.Code)
+			t.Errorf("%s with its ETag: status %d, want 304", p, w.Code)
 		}
 	}
 
-	if _, err := assetPath("nothing.js"); err == nil {
-		t.Error("a missing file has a URL")
-	}
+	_, err := assetPath("nothing.js")
+	expect.Error(t, "the URL of a missing file", err, "there is no static file")
 }
 
 func TestLanguage(t *testing.T) {
 	f := NewFixture(t)
 	v := f.NewVisitor()
 	w := v.Post("/console/language", "lang", "ja", "to", "hsm")
-	if w.Code != 303 || w.Header().Get("Location") != "/console/hsm" || v.Cookies["__Host-chancery-lang"] != "ja" {
-		t.Errorf("%d %v", w.Code, w.Header())
-	}
+	expect.Equal(t, "choosing Japanese: status", w.Code, 303)
+	expect.Equal(t, "choosing Japanese: Location", w.Header().Get("Location"), "/console/hsm")
+	expect.Equal(t, "choosing Japanese: the cookie", v.Cookies["__Host-chancery-lang"], "ja")
 
 	if set := w.Header().Get("Set-Cookie"); !strings.Contains(set, "; Secure") || !strings.Contains(set, "SameSite=Strict") {
-		t.Errorf("cookie %s", set)
+		t.Errorf("the cookie is %s, want it Secure and SameSite=Strict", set)
 	}
 	if w := v.Get("/console/sign-in"); w.Header().Get("Content-Language") != "ja" {
 		t.Error("the choice is forgotten")
 	}
 	if w := v.Post("/console/language", "lang", "xx", "to", ""); w.Code != 400 {
-		t.Errorf("language xx: %d", w.Code)
+		t.Errorf("the language xx: status %d, want 400", w.Code)
 	}
 
 	for accept, want := range map[string]string{
@@ -434,15 +438,14 @@ func TestLanguage(t *testing.T) {
 		n := f.NewVisitor()
 		n.Lang = accept
 		if w := n.Get("/console/sign-in"); w.Header().Get("Content-Language") != want {
-			t.Errorf("%.20q: %s", accept, w.Header().Get("Content-Language"))
+			t.Errorf("Accept-Language %.20q gives %q, want %s", accept, w.Header().Get("Content-Language"), want)
 		}
 	}
 }
 
 func TestNewNeedsAll(t *testing.T) {
-	if _, err := console.New(console.Config{}); err == nil {
-		t.Error("an empty configuration is taken")
-	}
+	_, err := console.New(console.Config{})
+	expect.Error(t, "New with an empty configuration", err, "must be set")
 	if none, unknown := NewFixture(t).UndeclaredRoute(); none == nil || unknown == nil {
 		t.Error("a route may leave out who may use it, or name a permission that nobody has")
 	}

@@ -11,6 +11,7 @@ import (
 	"chancery/admin"
 	"chancery/test/kit/browse"
 	. "chancery/test/kit/consoletest"
+	"chancery/test/kit/expect"
 	"chancery/test/kit/tier"
 	"chancery/web/console/kit"
 )
@@ -77,9 +78,7 @@ func TestBrowserEnrolment(t *testing.T) {
 	}
 
 	a := Must(h.board.Show(t.Context(), id))
-	if got := get(t, tb, browse.Text("#proposal-fingerprint")); got != admin.Fingerprint(a.Proposal) {
-		t.Errorf("fingerprint %s", got)
-	}
+	expect.Equal(t, "the request: fingerprint", get(t, tb, browse.Text("#proposal-fingerprint")), admin.Fingerprint(a.Proposal))
 
 	// Before the officers have decided, the passkey signs nobody in.
 	tb.open(t, h.base+"/console/")
@@ -144,7 +143,7 @@ func TestAttack_WEB_18_Browser(t *testing.T) {
 	id := ask(ada, "release")
 	a := Must(h.board.Show(t.Context(), id))
 	if a.Asked.Requester != "officer:ada" || a.Asked.Action != admin.GenerateKey || len(a.Signature) == 0 {
-		t.Fatalf("asked %+v", a.Asked)
+		t.Fatalf("the request is %+v, want one for a key, signed by ada", a.Asked)
 	}
 	if get(t, ada, chromedp.Evaluate[bool](`!!document.getElementById('approve') || !document.getElementById('own')`)) {
 		t.Error("who asked may press approve")
@@ -190,7 +189,7 @@ func TestAttack_WEB_18_Browser(t *testing.T) {
 		browse.Shown("#vote-rows"))
 	cyd.sign(t, "#approve", `#vote-rows[data-votes="2"]`)
 	if a := h.settled(id, admin.Done); len(a.Votes) != 2 {
-		t.Errorf("%d votes", len(a.Votes))
+		t.Errorf("got %d votes, want 2", len(a.Votes))
 	}
 	for _, tb := range tabs { // the pages that are still open show the result without being asked
 		tb.do(t, browse.Shown("#outcome.ok"))
@@ -286,9 +285,7 @@ func TestBrowserPeople(t *testing.T) {
 	bob.authenticator(t, webauthn.AuthenticatorTransportInternal)
 	bob.do(t, browse.Open(link), browse.Shown("#invitation"), browse.Until(`location.hash === ''`),
 		browse.Click("#make"), browse.Shown(`#passkeys[data-count="1"]`))
-	if h1 := get(t, bob, browse.Text("h1")); h1 != "パスキーの作成" {
-		t.Errorf("heading %q", h1)
-	}
+	expect.Equal(t, "the enrolment in Japanese: heading", get(t, bob, browse.Text("h1")), "パスキーの作成")
 	// The same authenticator is not taken for a second one.
 	bob.do(t, browse.Click("#make"),
 		browse.Until(`document.querySelector('form[data-passkey]').dataset.state === 'already'`))
@@ -326,13 +323,13 @@ func TestBrowserPeople(t *testing.T) {
 	signed()
 	roster := Must(h.board.Rosters(t.Context())).Current()
 	if o, _ := roster.Officer("bob"); len(o.Roles) != 2 || len(roster.Groups) != 1 || roster.Groups[0].Quorum != 1 {
-		t.Errorf("roster %+v", roster)
+		t.Errorf("the roster is %+v, want two roles for bob, and one group with a quorum of 1", roster)
 	}
 	ada.open(t, h.base+"/console/machines/new")
 	ada.do(t, chromedp.SendKeys("#name", "builder"), browse.Click("#role-signer"), browse.Click("#do-token"),
 		browse.Shown("#token"))
 	if token := get(t, ada, browse.Text("#token")); !strings.HasPrefix(token, "chy_") {
-		t.Errorf("token %q", token)
+		t.Errorf("the token is %q, want it to begin with chy_", token)
 	}
 	// The pages are accessible.
 	id := h.propose(t)

@@ -222,7 +222,7 @@ func TestAttack_WEB_19_People(t *testing.T) {
 			w := v.Get(path)
 			body := w.Body.String()
 			if w.Code != http.StatusOK {
-				t.Errorf("%q on %s: %d %s", s, path, w.Code, body)
+				t.Errorf("%q on %s: status %d, want 200: %s", s, path, w.Code, body)
 			}
 			if strings.ContainsAny(HiddenField.ReplaceAllString(body, ""), "\u202e\u2066\u2069\u200b") {
 				t.Errorf("%q on %s: bidi controls as they are", s, path)
@@ -231,7 +231,7 @@ func TestAttack_WEB_19_People(t *testing.T) {
 			for _, tag := range Skeleton(body) {
 				if strings.Contains(tag, "onerror") || strings.Contains(tag, "onload") || strings.Contains(tag, "onfocus") ||
 					strings.HasPrefix(tag, "img") || strings.Contains(tag, "evil") {
-					t.Errorf("%q on %s: %s", s, path, tag)
+					t.Errorf("%q on %s became the tag %s, want it to stay text", s, path, tag)
 				}
 			}
 		}
@@ -251,12 +251,12 @@ func TestAttack_WEB_02_EveryForm(t *testing.T) {
 		path := f.FillPath(r.Path)
 		if !r.Post {
 			if w := v.Do("POST", path, Form("form_token", token)); w.Code != http.StatusMethodNotAllowed {
-				t.Errorf("POST %s: %d", r.Path, w.Code)
+				t.Errorf("POST %s: status %d, want 405", r.Path, w.Code)
 			}
 			continue
 		}
 		if w := v.Get(path); !r.Get && w.Code != http.StatusMethodNotAllowed {
-			t.Errorf("GET %s: %d", r.Path, w.Code)
+			t.Errorf("GET %s: status %d, want 405", r.Path, w.Code)
 		}
 		if r.Upload { // TestAttack_WEB_02_Upload
 			continue
@@ -268,24 +268,24 @@ func TestAttack_WEB_02_EveryForm(t *testing.T) {
 			"origin null": func(r *http.Request) { r.Header.Del("Sec-Fetch-Site"); r.Header.Set("Origin", "null") },
 		} {
 			if w := v.Do("POST", path, Form("form_token", token), e); w.Code != http.StatusForbidden {
-				t.Errorf("%s %s: %d", name, r.Path, w.Code)
+				t.Errorf("%s, POST %s: status %d, want 403", name, r.Path, w.Code)
 			}
 		}
 
 		if w := v.Do("POST", path, Form("form_token", token),
 			Header("Content-Type", "text/plain")); w.Code != http.StatusUnsupportedMediaType {
-			t.Errorf("text/plain %s: %d", r.Path, w.Code)
+			t.Errorf("text/plain to %s: status %d, want 415", r.Path, w.Code)
 		}
 
 		for _, more := range []string{"&is_admin=1", "&officer=bob", "&requester=admin-token"} {
 			if w := v.Do("POST", path, strings.TrimPrefix(Form()+more, "&")); w.Code != http.StatusBadRequest {
-				t.Errorf("%s with %s: %d", r.Path, more, w.Code)
+				t.Errorf("%s with %s: status %d, want 400", r.Path, more, w.Code)
 			}
 		}
 
 		for _, field := range r.Fields {
 			if w := v.Do("POST", path, field+"=a&"+field+"=b"); w.Code != http.StatusBadRequest {
-				t.Errorf("%s twice in %s: %d", field, r.Path, w.Code)
+				t.Errorf("%s twice in %s: status %d, want 400", field, r.Path, w.Code)
 			}
 		}
 

@@ -2,12 +2,14 @@ package console_test
 
 import (
 	"compress/gzip"
+	"fmt"
 	"io"
 	"regexp"
 	"strings"
 	"testing"
 
 	. "chancery/test/kit/consoletest"
+	"chancery/test/kit/expect"
 )
 
 // firstLoad is what a browser may have to fetch before the first page is there, in bytes as they are sent.
@@ -22,15 +24,19 @@ func TestFirstLoad(t *testing.T) {
 		page := v.Get(what, Header("Accept-Encoding", "gzip, deflate, br"))
 		sum, files := page.Body.Len(), assetIn.FindAllStringSubmatch(page.Body.String(), -1)
 		if len(files) < 4 {
-			t.Errorf("%s names %d files", what, len(files))
+			t.Errorf("%s names %d files, want at least 4", what, len(files))
 		}
 
 		for _, file := range files {
 			w := v.Get(file[1], Header("Accept-Encoding", "gzip, deflate, br"))
-			if h := w.Header(); w.Code != 200 || h.Get("Content-Encoding") != "gzip" || h.Get("Vary") != "Accept-Encoding" ||
-				!strings.HasSuffix(h.Get("Cache-Control"), "immutable") {
-				t.Errorf("%s: %d %v", file[1], w.Code, h)
+			h := w.Header()
+			expect.Equal(t, fmt.Sprintf("GET %v: status", file[1]), w.Code, 200)
+			expect.Equal(t, fmt.Sprintf("GET %v: Content-Encoding", file[1]), h.Get("Content-Encoding"), "gzip")
+			expect.Equal(t, fmt.Sprintf("GET %v: Vary", file[1]), h.Get("Vary"), "Accept-Encoding")
+			if !strings.HasSuffix(h.Get("Cache-Control"), "immutable") {
+				t.Errorf("GET %v: Cache-Control is %q, want it to end with \"immutable\"", file[1], h.Get("Cache-Control"))
 			}
+
 			sum += w.Body.Len()
 		}
 
@@ -52,7 +58,7 @@ func TestCompressed(t *testing.T) {
 		w := v.Get(path, Header("Accept-Encoding", accept))
 		got := w.Body.String()
 		if w.Header().Get("Content-Encoding") != coding {
-			t.Errorf("%q: coding %q", accept, w.Header().Get("Content-Encoding"))
+			t.Errorf("Accept-Encoding %q gives the coding %q, want %q", accept, w.Header().Get("Content-Encoding"), coding)
 			continue
 		}
 
@@ -61,7 +67,8 @@ func TestCompressed(t *testing.T) {
 		}
 
 		if got != plain.Body.String() || (w.Header().Get("ETag") == plain.Header().Get("ETag")) != (coding == "") {
-			t.Errorf("%q: %d octets, %s", accept, len(got), w.Header().Get("ETag"))
+			t.Errorf("Accept-Encoding %q gives %d bytes with the ETag %s, want the plain content, and another ETag if it is encoded",
+				accept, len(got), w.Header().Get("ETag"))
 		}
 		if again := v.Get(path, Header("Accept-Encoding", accept), Header("If-None-Match", w.Header().Get("ETag"))); again.Code != 304 ||
 			again.Body.Len() > 0 {

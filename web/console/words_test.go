@@ -88,7 +88,7 @@ func TestWholeLedgerTableInWords(t *testing.T) {
 		leaf.Op, leaf.Fields, v.Lang = op, all, []string{"en", "ja"}[op%2]
 		page := Has(t, v.Get(fmt.Sprint("/console/ledger/", f.Ledger.Add(leaf))), 200)
 		if bad := unworded.FindString(page); bad != "" || strings.Contains(page, `id="said">`+op.String()+"<") {
-			t.Errorf("%s in %s: %q", op, v.Lang, bad)
+			t.Errorf("the operation %s is not put into words in %s: %q", op, v.Lang, bad)
 		}
 	}
 

@@ -21,14 +21,14 @@ func TestLandingPage(t *testing.T) {
 	}
 	if csp := w.Header().Get("Content-Security-Policy"); csp != "default-src 'none'; style-src 'self'; frame-ancestors 'none'; "+
 		"base-uri 'none'; form-action 'none'" {
-		t.Errorf("CSP %s", csp)
+		t.Errorf("the content security policy is %q, want it to allow only our styles", csp)
 	}
 	WantProblem(t, f.Do(Call{Path: "/", Plain: true}), 404, "not-found")
 
 	dev := NewFixture(t, func(c *Parts) { c.Dev, c.Landing = true, landing.Page{} })
 	w = dev.Do(Call{Path: "/", Plain: true})
 	if w.Code != 200 || !strings.Contains(w.Body.String(), "Development mode") || !strings.Contains(w.Body.String(), "certbot") {
-		t.Errorf("dev: %d", w.Code)
+		t.Errorf("in development: status %d, want 200 with the warning and a line for certbot", w.Code)
 	}
 	if dev.Do(Call{Path: "/"}).Header().Get("Strict-Transport-Security") != "" {
 		t.Error("HSTS in dev locks http://localhost away")

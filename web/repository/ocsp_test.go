@@ -44,7 +44,7 @@ func TestOCSPOverHTTP(t *testing.T) {
 			Method: "POST", Path: "/ocsp", Plain: true, Body: body, Header: map[string]string{"Content-Type": "application/ocsp-request"},
 		})
 		if w.Code != 200 || w.Header().Get("Content-Type") != "application/ocsp-response" {
-			t.Errorf("POST: %d %v", w.Code, w.Header())
+			t.Errorf("POST = %d %v, want 200 with an OCSP response", w.Code, w.Header())
 		}
 		return w.Body.String()
 	}
@@ -67,7 +67,7 @@ func TestOCSPErrorsAreCounted(t *testing.T) {
 	f := NewFixture(t)
 	get := func(path string) {
 		if w := f.Do(Call{Path: path, Plain: true}); w.Code != 200 {
-			t.Errorf("%s: %d", path, w.Code)
+			t.Errorf("GET %s: status %d, want 200", path, w.Code)
 		}
 	}
 
@@ -76,6 +76,6 @@ func TestOCSPErrorsAreCounted(t *testing.T) {
 	f.CA.Fail = errors.New("no database")
 	get("/ocsp/AAAA")
 	if got := f.Traffic()[0]; got.Service != "ocsp" || got.ByClass != [4]uint64{1, 0, 1, 1} {
-		t.Errorf("counted: %+v", got)
+		t.Errorf("counted %+v, want ocsp with the classes [1 0 1 1]", got)
 	}
 }

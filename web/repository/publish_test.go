@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"chancery/test/kit/expect"
 	. "chancery/test/kit/webtest"
 )
 
@@ -18,16 +19,19 @@ func TestCRLIsCachedForSecondsOnly(t *testing.T) {
 	f := NewFixture(t)
 	w := f.Do(Call{Path: "/crl/issuing.crl", Plain: true})
 	h := w.Header()
-	if w.Code != 200 || w.Body.String() != string(PKI().CRL) || h.Get("Cache-Control") != "public, max-age=5, must-revalidate" ||
-		h.Get("Last-Modified") != PKI().CRLThisUpdate.Format(http.TimeFormat) || !strings.HasPrefix(h.Get("Etag"), `"`) {
-		t.Errorf("%d %v", w.Code, h)
+	expect.Equal(t, "the CRL: status", w.Code, 200)
+	expect.Equal(t, "the CRL: body", w.Body.String(), string(PKI().CRL))
+	expect.Equal(t, "the CRL: Cache-Control", h.Get("Cache-Control"), "public, max-age=5, must-revalidate")
+	expect.Equal(t, "the CRL: Last-Modified", h.Get("Last-Modified"), PKI().CRLThisUpdate.Format(http.TimeFormat))
+	if !strings.HasPrefix(h.Get("Etag"), `"`) {
+		t.Errorf("the CRL: Etag is %q, want it to begin with %q", h.Get("Etag"), `"`)
 	}
 
 	for name, cond := range map[string]map[string]string{
 		"etag": {"If-None-Match": h.Get("Etag")}, "date": {"If-Modified-Since": h.Get("Last-Modified")}, "any": {"If-None-Match": "*"},
 	} {
 		if w := f.Do(Call{Path: "/crl/issuing.crl", Plain: true, Header: cond}); w.Code != 304 || w.Body.Len() != 0 {
-			t.Errorf("%s: %d", name, w.Code)
+			t.Errorf("a request with a condition (%s) = %d with %d bytes, want 304 without a body", name, w.Code, w.Body.Len())
 		}
 	}
 
@@ -36,13 +40,13 @@ func TestCRLIsCachedForSecondsOnly(t *testing.T) {
 		{"If-Unmodified-Since": "Mon, 02 Jan 2006 15:04:05 GMT"},
 	} {
 		if w := f.Do(Call{Path: "/crl/issuing.crl", Plain: true, Header: cond}); w.Code != 200 || w.Body.String() != string(PKI().CRL) {
-			t.Errorf("%v: %d", cond, w.Code)
+			t.Errorf("a request with %v = %d with %d bytes, want 200 with the whole CRL", cond, w.Code, w.Body.Len())
 		}
 	}
 
 	if w := f.Do(Call{Method: "HEAD", Path: "/crl/issuing.crl", Plain: true}); w.Code != 200 || w.Body.Len() != 0 ||
 		w.Header().Get("Content-Length") == "" {
-		t.Errorf("HEAD: %d, %d bytes", w.Code, w.Body.Len())
+		t.Errorf("HEAD = %d with %d bytes, want 200 with a length and no body", w.Code, w.Body.Len())
 	}
 }
 
@@ -80,7 +84,7 @@ func TestLateCRLIsNotCached(t *testing.T) {
 	f := NewFixture(t)
 	f.CA.CRLNextUpdate = time.Now().Add(-time.Minute)
 	if w := f.Do(Call{Path: "/crl/issuing.crl", Plain: true}); w.Code != 200 || w.Header().Get("Cache-Control") != "no-cache" {
-		t.Errorf("%d %s", w.Code, w.Header().Get("Cache-Control"))
+		t.Errorf("a late CRL = %d with the Cache-Control %q, want 200 with no-cache", w.Code, w.Header().Get("Cache-Control"))
 	}
 	f.CA.Fail = errors.New("disk I/O error")
 	WantProblem(t, f.Do(Call{Path: "/crl/issuing.crl", Plain: true}), 500, "internal")
@@ -106,7 +110,7 @@ func TestRootsAreSortedPEM(t *testing.T) {
 	}
 
 	if n != 2 {
-		t.Errorf("%d roots", n)
+		t.Errorf("got %d roots, want 2", n)
 	}
 
 	f.CA.RootsDER = nil

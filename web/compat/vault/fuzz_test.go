@@ -28,7 +28,7 @@ func FuzzBody(f *testing.F) {
 		}
 		c := &call{Backend: &gateway.Backend{Timeout: time.Minute, Refused: func(audit.Refusal) {}}, body: body, untimed: t.Context()}
 		if _, err := answer(c, t.Context()); err != nil && !refusal.Is(err, refusal.Invalid) {
-			t.Errorf("%q: %v", body, err)
+			t.Errorf("the body %q gives %v, want no error or the refusal of invalid input", body, err)
 		}
 	})
 }
@@ -43,7 +43,8 @@ func FuzzSSHOrder(f *testing.F) {
 		c := sshCall{call: &call{body: body}, signer: &sshca.Signer{Type: sshca.User}}
 		o, err := c.readOrder()
 		if err != nil && !refusal.Is(err, refusal.Invalid) || err == nil && (o.Key == nil || o.Lifetime < 0) {
-			t.Errorf("%q: %+v, %v", body, o, err)
+			t.Errorf("readOrder of %q = %+v, %v; want a key and no negative lifetime, or the refusal of invalid input",
+				body, o, err)
 		}
 	})
 }

@@ -1,12 +1,14 @@
 package acme_test
 
 import (
+	"fmt"
 	"slices"
 	"strings"
 	"testing"
 
 	"chancery/acme"
 	. "chancery/test/kit/consoletest"
+	"chancery/test/kit/expect"
 )
 
 // An order that failed is found first, and its page says what was done and what to do.
@@ -14,29 +16,24 @@ func TestOrderPages(t *testing.T) {
 	f := NewFixture(t)
 	v := f.SignedIn(t)
 	list := v.Get("/console/acme/orders").Body.String()
-	if f.Office.Filter.Status != acme.Invalid || !strings.Contains(list, "/console/acme/orders/"+ACMEID) {
-		t.Errorf("%+v\n%s", f.Office.Filter, list)
-	}
-	if v.Get("/console/acme/orders?tab=all&name=A.lab&account=" + ACMEID); f.Office.Filter.Status != "" ||
-		f.Office.Filter.Name != "a.lab" || f.Office.Filter.Account != ACMEID {
-		t.Errorf("%+v", f.Office.Filter)
-	}
+	expect.Equal(t, "the list of orders: the status that it asks for", f.Office.Filter.Status, acme.Invalid)
+	expect.Contains(t, "the list of orders: page", list, "/console/acme/orders/"+ACMEID)
+
+	v.Get("/console/acme/orders?tab=all&name=A.lab&account=" + ACMEID)
+	expect.Equal(t, "the filter's status", f.Office.Filter.Status, "")
+	expect.Equal(t, "the filter's name", f.Office.Filter.Name, "a.lab")
+	expect.Equal(t, "the filter's account", f.Office.Filter.Account, ACMEID)
 
 	page := v.Get("/console/acme/orders/" + ACMEID).Body.String()
 	for _, want := range []string{
 		"nobody answers", acme.Remedies["connection"][:40], "DNS lookup for", "a.lab A @192.0.2.53:53", "192.0.2.9", "1.5ms", "192.0.2.7",
 		"/console/acme/accounts/" + ACMEID,
 	} {
-		if !strings.Contains(page, want) {
-			t.Errorf("no %q in\n%s", want, page)
-		}
+		expect.Contains(t, "the order: page", page, want)
 	}
 
 	test := v.Post("/console/acme/challenges/"+ACMEID+"/test", "form_token", HiddenFields(page)["form_token"], "order", ACMEID)
-	if body := test.Body.String(); test.Code != 200 || !strings.Contains(body, "no such name") ||
-		!strings.Contains(body, "/console/acme/orders/"+ACMEID) {
-		t.Errorf("%d\n%s", test.Code, body)
-	}
+	Has(t, test, 200, "no such name", "/console/acme/orders/"+ACMEID)
 	if body := f.As(t, "cyd").Get("/console/acme/orders/" + ACMEID).Body.String(); strings.Contains(body, `class="test"`) ||
 		!strings.Contains(body, "192.0.2.9") {
 		t.Errorf("an auditor may test, or does not see the steps\n%s", body)
@@ -44,13 +41,11 @@ func TestOrderPages(t *testing.T) {
 
 	// The problem's own URL, and what is said when nothing was kept.
 	problem := "/console/acme/problems/"
-	if body := v.Get(problem + ACMEID).Body.String(); !strings.Contains(body, "/console/acme/orders/"+ACMEID) ||
-		!strings.Contains(body, "later") {
-		t.Errorf("%s", body)
-	}
-	if w := v.Get(problem + "x"); w.Code != 404 || !strings.Contains(w.Body.String(), "badNonce") {
-		t.Errorf("%d %s", w.Code, w.Body)
-	}
+	body := v.Get(problem + ACMEID).Body.String()
+	expect.Contains(t, "the page of a problem: page", body, "/console/acme/orders/"+ACMEID)
+	expect.Contains(t, "the page of a problem: page", body, "later")
+
+	Has(t, v.Get(problem+"x"), 404, "badNonce")
 	if w := f.NewVisitor().Get(problem + ACMEID); w.Header().Get("Location") != "/console/sign-in?to=problem%3A"+ACMEID {
 		t.Errorf("sign-in does not lead back: %s", w.Header().Get("Location"))
 	}
@@ -66,35 +61,40 @@ func TestBindingPages(t *testing.T) {
 		w := v.Post(path+"/new", "form_token", token, "label", "web", "provisioner", "inner", "days", days)
 		return w.Code, w.Body.String()
 	}
-	if code, body := make("7"); code != 200 || !strings.Contains(body, "c2VjcmV0") ||
-		!strings.Contains(body, "/acme/inner/directory&#39; --eab-kid="+ACMEID) || !strings.Contains(body, " -d lab.internal") {
-		t.Errorf("%d %s", code, body)
-	}
-	if body := v.Get(path).Body.String(); strings.Contains(body, "c2VjcmV0") || !strings.Contains(body, path+"/"+ACMEID+"/revoke") {
-		t.Errorf("%s", body)
-	}
+
+	code, body := make("7")
+	expect.Equal(t, "creating a key: status", code, 200)
+	expect.Contains(t, "creating a key: page", body, "c2VjcmV0")
+	expect.Contains(t, "creating a key: page", body, "/acme/inner/directory&#39; --eab-kid="+ACMEID)
+	expect.Contains(t, "creating a key: page", body, " -d lab.internal")
+
+	list := v.Get(path).Body.String()
+	expect.Lacks(t, "the list of keys: page", list, "c2VjcmV0")
+	expect.Contains(t, "the list of keys: page", list, path+"/"+ACMEID+"/revoke")
 
 	f.Office.Refuses = &acme.Problem{Detail: "there is no such group"}
-	if code, body := make("7"); code != 422 || !strings.Contains(body, "there is no such group") {
-		t.Errorf("%d %s", code, body)
-	}
+	code, body = make("7")
+	expect.Equal(t, "creating a key that the office refuses: status", code, 422)
+	expect.Contains(t, "creating a key that the office refuses: page", body, "there is no such group")
+
 	if code, _ := make("0"); code != 422 {
-		t.Errorf("no days: %d", code)
+		t.Errorf("a key for no days: status %d, want 422", code)
 	}
 
 	for from, to := range map[string]string{
 		path + "/" + ACMEID + "/revoke": path, "/console/acme/accounts/" + ACMEID + "/deactivate": "/console/acme/accounts/" + ACMEID,
 	} {
-		if w := v.Get(from); w.Code != 200 || !strings.Contains(w.Body.String(), ACMEID) {
-			t.Errorf("%s: %d %s", from, w.Code, w.Body)
-		}
-		if w := v.Post(from, "form_token", token); w.Code != 303 || w.Header().Get("Location") != to {
-			t.Errorf("%s: %d %s", from, w.Code, w.Header().Get("Location"))
-		}
+		w := v.Get(from)
+		expect.Equal(t, fmt.Sprintf("GET %v: status", from), w.Code, 200)
+		expect.Contains(t, fmt.Sprintf("GET %v: page", from), w.Body.String(), ACMEID)
+
+		posted := v.Post(from, "form_token", token)
+		expect.Equal(t, fmt.Sprintf("POST %v: status", from), posted.Code, 303)
+		expect.Equal(t, fmt.Sprintf("POST %v: Location", from), posted.Header().Get("Location"), to)
 	}
 
 	if len(f.Office.Ended) != 2 || !strings.HasSuffix(f.Office.Ended[0], " officer:ada") {
-		t.Errorf("%q", f.Office.Ended)
+		t.Errorf("the office ended %q, want two things, for officer:ada", f.Office.Ended)
 	}
 }
 
@@ -116,7 +116,7 @@ func TestAttack_WEB_19_ACME(t *testing.T) {
 			for _, tag := range Skeleton(body) {
 				if strings.Contains(tag, "onerror") || strings.Contains(tag, "onload") || strings.Contains(tag, "onfocus") ||
 					strings.HasPrefix(tag, "img") || strings.Contains(tag, "evil") {
-					t.Errorf("%q on %s: %s", s, path, tag)
+					t.Errorf("%q on %s became the tag %s, want it to stay text", s, path, tag)
 				}
 			}
 		}
@@ -131,7 +131,7 @@ func TestTickedACME(t *testing.T) {
 		Has(t, v.Post(c[0]+c[1]+"?id="+ACMEID+"&id="+ACMEID, "form_token", f.FormTokenOf(v)), 303)
 	}
 	if want := []string{"account " + ACMEID + " officer:ada", "binding " + ACMEID + " officer:ada"}; !slices.Equal(f.Office.Ended, want) {
-		t.Errorf("%q", f.Office.Ended)
+		t.Errorf("the office ended %q, want %q", f.Office.Ended, want)
 	}
 }
 

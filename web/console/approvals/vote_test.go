@@ -47,14 +47,14 @@ func TestAttack_WEB_18_Votes(t *testing.T) {
 		"no fingerprint": {"decision", "approve", "digest", d(admin.Approve, theirs)},
 	} {
 		if code := post(theirs, pairs...); code != 409 {
-			t.Errorf("%s: %d", name, code)
+			t.Errorf("a vote with %s: status %d, want 409", name, code)
 		}
 	}
 
 	for _, word := range []string{"", "request", "Approve", "1"} {
 		if code := post(theirs, "decision", word, "digest", d(admin.Request, theirs),
 			"fingerprint", admin.Fingerprint(theirs.Proposal)); code != 400 {
-			t.Errorf("decision %q: %d", word, code)
+			t.Errorf("the decision %q: status %d, want 400", word, code)
 		}
 	}
 
@@ -74,6 +74,6 @@ func TestAttack_WEB_18_Votes(t *testing.T) {
 		t.Errorf("somebody else's request was cancelled: %d", w.Code)
 	}
 	if w := v.Post("/console/approvals/"+own.ID+"/cancel", "form_token", token); w.Code != 303 || len(f.Board.Cancelled) != 1 {
-		t.Errorf("cancelling: %d", w.Code)
+		t.Errorf("cancelling: status %d, want 303 and one cancelled request", w.Code)
 	}
 }

@@ -9,6 +9,7 @@ import (
 
 	"chancery/ops/cas"
 	. "chancery/test/kit/consoletest"
+	"chancery/test/kit/expect"
 )
 
 // The page about a compromised issuer begins a rehearsal, asks the officers for the next step, and
@@ -18,10 +19,13 @@ func TestDrillPages(t *testing.T) {
 	f := Filled(t, func(_ *Fixture, c *Backend) { c.Drills = drills })
 	v := f.SignedIn(t)
 	token := f.FormTokenOf(v)
-	if w := v.Do("POST", "/console/cas/issuing/drill/begin", Form("form_token", token, "reason", "exercise")); w.Code != 303 ||
-		len(drills.Begun) != 1 || drills.Begun[0].Reason != "exercise" || drills.Begun[0].By != "officer:ada" {
-		t.Errorf("%d %+v", w.Code, drills.Begun)
+	w := v.Do("POST", "/console/cas/issuing/drill/begin", Form("form_token", token, "reason", "exercise"))
+	expect.Equal(t, "beginning a drill: status", w.Code, 303)
+	if len(drills.Begun) != 1 {
+		t.Fatalf("beginning a drill: got %d drills, want 1: %+v", len(drills.Begun), drills.Begun)
 	}
+	expect.Equal(t, "beginning a drill: reason", drills.Begun[0].Reason, "exercise")
+	expect.Equal(t, "beginning a drill: requester", drills.Begun[0].By, "officer:ada")
 
 	page := v.Get("/console/cas/issuing/drill").Body.String()
 	for _, want := range []string{
@@ -48,12 +52,12 @@ func TestDrillPages(t *testing.T) {
 	}{{"0", "1", "", 422}, {"4", "x", "", 422}, {"4", "2", "javascript:x", 422}, {"4", "2", "https://status.example/", 303}} {
 		if w := v.Do("POST", "/console/cas/issuing/waves",
 			Form("form_token", token, "waves", c.waves, "hours", c.hours, "page", c.page)); w.Code != c.status {
-			t.Errorf("%+v: %d", c, w.Code)
+			t.Errorf("waves with %+v: status %d, want %d", c, w.Code, c.status)
 		}
 	}
 
 	if want := []string{"issuing 4 8h0m0s officer:ada"}; !slices.Equal(f.Office.Early, want) {
-		t.Errorf("%q", f.Office.Early)
+		t.Errorf("the early renewals are %q, want %q", f.Office.Early, want)
 	}
 
 	report := v.Get("/console/reports/7").Body.String()
@@ -68,12 +72,12 @@ func TestDrillPages(t *testing.T) {
 
 	if w := v.Get("/console/reports/7/report.json"); w.Code != 200 ||
 		!strings.Contains(w.Header().Get("Content-Disposition"), "report-7.json") {
-		t.Errorf("file: %d", w.Code)
+		t.Errorf("the report's file: status %d, want 200 and the name report-7.json", w.Code)
 	}
 
 	for _, none := range []string{"/console/reports/8", "/console/reports/x", "/console/cas/none/drill"} {
 		if w := v.Get(none); w.Code != 404 {
-			t.Errorf("%s: %d", none, w.Code)
+			t.Errorf("GET %s: status %d, want 404", none, w.Code)
 		}
 	}
 }

@@ -52,7 +52,8 @@ func TestBulkRevocation(t *testing.T) {
 	done := Has(t, post(h["shown"], "keyCompromise"), 200, "This is a CA certificate")
 	if got := f.CA.Revocations(); !strings.Contains(done, fmt.Sprintf(`data-revoked="%d"`, len(got))) || len(got) < 10 ||
 		got[0].Reason != ca.KeyCompromise || got[0].Requester != "officer:ada" || got[0].Client != "192.0.2.7" {
-		t.Errorf("revoked %d: %+v\n%s", len(got), got, done)
+		t.Errorf("revoked %d, want at least 10 for keyCompromise by ada from 192.0.2.7, and that number on the page: %+v\n%s",
+			len(got), got, done)
 	}
 	Has(t, v.Get(path+"?q=ldap"), 200, "no certificates that you can revoke")
 	Has(t, v.Get(path+"?q=state:blue"), 200, "not a state")
@@ -90,7 +91,7 @@ func TestBulkRevocationOfMany(t *testing.T) {
 	page := Has(t, v.Post(path, "form_token", h["form_token"], "q", "ldap", "shown", h["shown"], "reason", "keyCompromise", "why",
 		"stolen laptop"), 200, `id="ask"`, "revoke-certificates", h["shown"], "keyCompromise", "stolen laptop", "ldap.corp.example")
 	if len(f.CA.Revocations()) != 0 || strings.Contains(page, "does not match the request") {
-		t.Errorf("revoked %d\n%s", len(f.CA.Revocations()), page)
+		t.Errorf("revoked %d, want none, and a request that matches:\n%s", len(f.CA.Revocations()), page)
 	}
 
 	one := f.CA.Certs[len(f.CA.Certs)-1] // alone
@@ -110,7 +111,8 @@ func TestCertificatesCSV(t *testing.T) {
 	rows, err := csv.NewReader(w.Body).ReadAll()
 	if err != nil || len(rows) != len(f.CA.Certs)+1 || w.Header().Get("Content-Disposition") != `attachment; filename="certificates.csv"` ||
 		!strings.HasPrefix(w.Header().Get("Content-Type"), "text/csv") {
-		t.Errorf("%d rows, %v, %v", len(rows), err, w.Header())
+		t.Errorf("the export has %d rows, %v, with %v; want a heading and every certificate in certificates.csv",
+			len(rows), err, w.Header())
 	}
 	if !slices.ContainsFunc(rows, func(r []string) bool { return r[4] == "'=HYPERLINK(1)" }) {
 		t.Error("ATTACK WORKED: a formula")
@@ -162,7 +164,7 @@ func TestRegistrationOfficerAsks(t *testing.T) {
 		`id="ask"`)
 	Has(t, ask(h["action"]), 200, `id="asked"`)
 	if len(f.Board.Proposals) != 1 {
-		t.Errorf("%d proposals", len(f.Board.Proposals))
+		t.Errorf("got %d requests, want 1", len(f.Board.Proposals))
 	}
 }
 

@@ -14,6 +14,7 @@ import (
 	"chancery/ca/catalog"
 	"chancery/ca/revocation"
 	. "chancery/test/kit/consoletest"
+	"chancery/test/kit/expect"
 	"chancery/web/console/kit"
 )
 
@@ -40,10 +41,13 @@ func TestListsSortAndCount(t *testing.T) {
 			status)
 	}
 	Has(t, dan.Post("/console/certificates/"+other.Serial+"/note", "form_token", form["form_token"]), 403)
-	if notes := Written[catalog.PutNote](f); len(notes) != 1 || notes[0].Lineage != catalog.Lineage(own) ||
-		notes[0].By != "officer:dan" {
-		t.Errorf("%+v", notes)
+	notes := Written[catalog.PutNote](f)
+	if len(notes) != 1 {
+		t.Fatalf("setting the owner: got %d notes, want 1: %+v", len(notes), notes)
 	}
+	expect.Equal(t, "setting the owner: Lineage", notes[0].Lineage, catalog.Lineage(own))
+	expect.Equal(t, "setting the owner: By", notes[0].By, "officer:dan")
+
 	Has(t, v.Get("/console/certificates?q=api"), 200, ">Owner</th>", "<td>Pay</td>")
 }
 
@@ -83,7 +87,7 @@ func TestSavedViews(t *testing.T) {
 		return v.Post("/console/certificates/views", append([]string{"form_token", token}, pairs...)...).Code
 	}
 	if code := keep("name", "night shift", "q", "san:vpn state:good"); code != 303 {
-		t.Fatal(code)
+		t.Fatalf("saving a view: status %d, want 303", code)
 	}
 
 	page := Has(t, v.Get("/console/certificates?"+Form("q", "san:vpn state:good")), 200, "night shift",
@@ -95,7 +99,7 @@ func TestSavedViews(t *testing.T) {
 	_, issuer := SigningCA()
 	key := string(pem.EncodeToMemory(&pem.Block{Type: "PUBLIC KEY", Bytes: issuer.RawSubjectPublicKeyInfo}))
 	if code := keep("name", "stolen", "q", key); code != 303 {
-		t.Errorf("a pasted key: %d", code)
+		t.Errorf("saving a view of a pasted key: status %d, want 303", code)
 	}
 
 	// PostgreSQL accepts neither of the last
@@ -104,7 +108,7 @@ func TestSavedViews(t *testing.T) {
 		{"name", "x", "q", key + "\xff"},
 	} {
 		if code := keep(bad...); code != 422 {
-			t.Errorf("%q: %d", bad, code)
+			t.Errorf("saving the view %q: status %d, want 422", bad, code)
 		}
 	}
 
@@ -141,7 +145,7 @@ func TestSearch(t *testing.T) {
 		body := v.Get(path).Body.String()
 		for _, m := range row.FindAllStringSubmatch(body, -1) {
 			if seen[m[1]] {
-				t.Errorf("%s twice", m[1])
+				t.Errorf("the certificate %s is listed twice", m[1])
 			}
 			seen[m[1]] = true
 		}
@@ -156,7 +160,7 @@ func TestSearch(t *testing.T) {
 		t.Errorf("%d of %d certificates are reached", len(seen), len(f.CA.Certs))
 	}
 	if w := v.Get("/console/certificates?before=x"); w.Code != 400 {
-		t.Errorf("before=x: %d", w.Code)
+		t.Errorf("before=x: status %d, want 400", w.Code)
 	}
 	if w := v.Get("/console/certificates?q=vpn", Header("HX-Request", "true"),
 		Header("HX-Request-Type", "partial")); strings.Contains(w.Body.String(), "<html") || !strings.Contains(w.Body.String(), "<table") {
@@ -182,10 +186,10 @@ func TestRevocationOfSameKey(t *testing.T) {
 	h := HiddenFields(page)
 	if w := v.Post(path+"/revoke", "form_token", h["form_token"], "serial", h["serial"], "digest", h["digest"],
 		"reason", "keyCompromise", "same_key", "yes"); w.Code != 303 {
-		t.Fatalf("%d %s", w.Code, w.Body)
+		t.Fatalf("revoking with the same key: status %d, want 303: %s", w.Code, w.Body)
 	}
 	if got := f.CA.Revocations(); len(got) != 2 || got[0].Serial != twin.Serial || got[1].Serial != c.Serial {
-		t.Errorf("asked for %+v", got)
+		t.Errorf("the revocations are %+v, want the twin and then the certificate", got)
 	}
 	if !strings.Contains(page, "Revoke 2 certificates") {
 		t.Error("the button counts one")
@@ -230,13 +234,13 @@ func TestRevocation(t *testing.T) {
 	h := HiddenFields(page)
 	if w := v.Post(path+"/revoke", "form_token", h["form_token"], "serial", h["serial"], "digest", h["digest"],
 		"reason", ""); w.Code != 422 || !strings.Contains(w.Body.String(), `role="alert"`) {
-		t.Errorf("without a reason: %d", w.Code)
+		t.Errorf("without a reason: status %d, want 422 with an alert", w.Code)
 	}
 
 	for _, reason := range []string{"cACompromise", "certificateHold", "removeFromCRL", "Superseded"} {
 		if w := v.Post(path+"/revoke", "form_token", h["form_token"], "serial", h["serial"], "digest", h["digest"],
 			"reason", reason); w.Code != 422 {
-			t.Errorf("reason %s: %d", reason, w.Code)
+			t.Errorf("the reason %s: status %d, want 422", reason, w.Code)
 		}
 	}
 
@@ -246,12 +250,13 @@ func TestRevocation(t *testing.T) {
 
 	w := v.Post(path+"/revoke", "form_token", h["form_token"], "serial", h["serial"], "digest", h["digest"], "reason", "keyCompromise")
 	if w.Code != 303 || w.Header().Get("Location") != path+"?done=revoke" {
-		t.Fatalf("%d %s %s", w.Code, w.Header().Get("Location"), w.Body)
+		t.Fatalf("revoking = %d to %q, want 303 to the certificate with done=revoke: %s",
+			w.Code, w.Header().Get("Location"), w.Body)
 	}
 
 	want := revocation.Request{Issuer: "issuing", Serial: c.Serial, Reason: ca.KeyCompromise, Requester: "officer:ada", Client: "192.0.2.7"}
 	if got := f.CA.Revocations(); len(got) != 1 || !reflect.DeepEqual(got[0], want) {
-		t.Errorf("asked for %+v", got)
+		t.Errorf("the revocations are %+v, want %+v", got, want)
 	}
 
 	after := v.Get(path + "?done=revoke").Body.String()
@@ -263,7 +268,7 @@ func TestRevocation(t *testing.T) {
 	}
 	if w := v.Post(path+"/revoke", "form_token", h["form_token"], "serial", h["serial"], "digest", h["digest"],
 		"reason", "superseded"); w.Code != 303 || w.Header().Get("Location") != path {
-		t.Errorf("a second time: %d %s", w.Code, w.Header().Get("Location"))
+		t.Errorf("revoking a second time = %d to %q, want 303 to the certificate", w.Code, w.Header().Get("Location"))
 	}
 
 	// A lie in the URL is not trusted.
@@ -306,18 +311,18 @@ func TestHold(t *testing.T) {
 		w := v.Post(path+"/"+what,
 			append([]string{"form_token", h["form_token"], "serial", h["serial"], "digest", h["digest"]}, more...)...)
 		if w.Code != 303 || w.Header().Get("Location") != path+"?done="+what {
-			t.Fatalf("%s: %d %s", what, w.Code, w.Body)
+			t.Fatalf("%s = %d to %q, want 303 to the certificate: %s", what, w.Code, w.Header().Get("Location"), w.Body)
 		}
 		if body := v.Get(path + "?done=" + what).Body.String(); !strings.Contains(body, `role="status"`) ||
 			!strings.Contains(body, shows) || strings.Contains(body, `id="`+what+`"`) {
-			t.Errorf("after %s:\n%s", what, body)
+			t.Errorf("after %s the page must confirm it, show %q, and not offer it again:\n%s", what, shows, body)
 		}
 	}
 
 	change("hold", "On hold since")
 	if got := f.CA.Revocations(); len(got) != 1 || got[0].Reason != ca.CertificateHold || got[0].Requester != "officer:ada" ||
 		got[0].Client != "192.0.2.7" {
-		t.Errorf("asked for %+v", got)
+		t.Errorf("the revocations are %+v, want one hold by ada from 192.0.2.7", got)
 	}
 	if w := v.Get(path + "/hold"); w.Code != 303 {
 		t.Errorf("a held certificate can be held: %d", w.Code)
@@ -327,11 +332,11 @@ func TestHold(t *testing.T) {
 	if want := (revocation.ReleaseRequest{
 		Issuer: "issuing", Serial: c.Serial, Requester: "officer:ada", Client: "192.0.2.7",
 	}); len(f.CA.Released) != 1 || f.CA.Released[0] != want {
-		t.Errorf("asked for %+v", f.CA.Released)
+		t.Errorf("the releases are %+v, want %+v", f.CA.Released, want)
 	}
 	if w := v.Post(path+"/release", "form_token", f.FormTokenOf(v), "serial", c.Serial, "digest", Digest(c)); w.Code != 303 ||
 		w.Header().Get("Location") != path {
-		t.Errorf("released twice: %d", w.Code)
+		t.Errorf("releasing a second time: status %d, want 303 to the certificate", w.Code)
 	}
 
 	change("hold", `id="revoke"`)

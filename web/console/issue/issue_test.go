@@ -59,7 +59,7 @@ func TestPastedRequestIsNotAKeyOfTheBrowser(t *testing.T) {
 	f := newFixture(t)
 	f.post(newPath, "profile", "mtls", "csr", requestPEM).leadsTo(afterIssuePath)
 	if len(f.keys) != 0 {
-		t.Errorf("noted %v", f.keys)
+		t.Errorf("noted the keys %v, want none", f.keys)
 	}
 }
 

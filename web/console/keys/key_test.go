@@ -19,7 +19,7 @@ func TestOneKeyHasOnePage(t *testing.T) {
 		"keys/issuing/rotate": "issuing/versions", "keys/orders.v2/retire": "orders",
 	} {
 		if got := v.Get("/console/" + from).Header().Get("Location"); got != "/console/keys/"+to {
-			t.Errorf("%s leads to %q", from, got)
+			t.Errorf("%s leads to %q, want the key %s", from, got, to)
 		}
 	}
 
@@ -29,7 +29,7 @@ func TestOneKeyHasOnePage(t *testing.T) {
 	Has(t, v.Get("/console/keys/contracts/public.pem"), 200, "BEGIN PUBLIC KEY")
 	Has(t, v.Get("/console/keys/orders/public.pem"), 404)
 	if page := Has(t, v.Get("/console/keys?q=ORD"), 200, `data-key="orders"`); strings.Count(page, "data-key=") != 1 {
-		t.Error(page)
+		t.Errorf("the search for ORD must list one key:\n%s", page)
 	}
 }
 

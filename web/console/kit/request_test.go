@@ -69,7 +69,7 @@ func outlastsReadTimeout(t *testing.T, http2 bool, timeout time.Duration) bool {
 		return false
 	}
 	if err := await.Receive(t, "the end of the handler", ended); err.Error() != context.Canceled.Error() {
-		t.Errorf("HTTP/2 %v: %v", http2, err)
+		t.Errorf("with HTTP/2 %v the handler ended with %v, want it cancelled", http2, err)
 	}
 
 	return true

@@ -5,6 +5,8 @@ import (
 	"slices"
 	"testing"
 	"time"
+
+	"chancery/test/kit/expect"
 )
 
 func englishView(t *testing.T, now time.Time) *View {
@@ -51,16 +53,18 @@ func TestRequestersInWords(t *testing.T) {
 func TestChartAxes(t *testing.T) {
 	c := NewChart("", []Bar{{Label: "Mon", Value: 1}, {Label: "Tue"}, {Label: "Wed", Value: 3000, Alert: 1000}})
 	if want := []chartTick{{"100.00%", "0"}, {"50.00%", "2k"}, {"0.00%", "4k"}}; !slices.Equal(c.Values, want) {
-		t.Errorf("values %v", c.Values)
+		t.Errorf("the values are %v, want %v", c.Values, want)
 	}
 	if len(c.Times) != 3 || c.Times[1] != (chartTick{"50.00%", "Tue"}) {
-		t.Errorf("times %v", c.Times)
+		t.Errorf("the times are %v, want three, with Tue in the middle", c.Times)
 	}
 
 	low, high := c.Columns[0], c.Columns[1]
-	if low.Height != "2.00%" || high.Height != "75.00%" || high.AlertHeight != "25.00%" || high.Text != "Wed: 3,000" {
-		t.Errorf("columns %v", c.Columns)
-	}
+	expect.Equal(t, "the chart: height of the low column", low.Height, "2.00%")
+	expect.Equal(t, "the chart: height of the high column", high.Height, "75.00%")
+	expect.Equal(t, "the chart: height of its alerts", high.AlertHeight, "25.00%")
+	expect.Equal(t, "the chart: its text", high.Text, "Wed: 3,000")
+
 	if empty := NewChart("", nil); len(empty.Values) != 3 {
 		t.Errorf("an empty chart: %v", empty)
 	}

@@ -8,6 +8,7 @@ import (
 
 	"chancery/audit"
 	. "chancery/test/kit/consoletest"
+	"chancery/test/kit/expect"
 )
 
 // The drawing matches the signed root, and the bundle has all that another program needs.
@@ -25,12 +26,16 @@ func TestInclusion(t *testing.T) {
 		Proof   string
 	}
 	if err := json.Unmarshal(w.Body.Bytes(), &b); err != nil || string(b.Genesis) != string(f.Ledger.Raw[0]) {
-		t.Fatalf("%v %s", err, w.Body)
+		t.Fatalf("decoding the bundle: %v; want one with entry 0 as its genesis: %s", err, w.Body)
 	}
 
-	if p, err := audit.ParseProof([]byte(b.Proof)); err != nil || p.Index != 3 || string(p.Raw) != string(f.Ledger.Raw[3]) {
-		t.Errorf("%+v %v", p, err)
+	p, err := audit.ParseProof([]byte(b.Proof))
+	if err != nil {
+		t.Fatalf("ParseProof: %v", err)
 	}
+	expect.Equal(t, "ParseProof: Index", p.Index, 3)
+	expect.Equal(t, "ParseProof: the entry", string(p.Raw), string(f.Ledger.Raw[3]))
+
 	if w := v.Get("/console/ledger/" + itoa(f.Ledger.Head().Size-1) + "/proof.json"); w.Code != 503 {
 		t.Errorf("a proof before its checkpoint: %d", w.Code)
 	}

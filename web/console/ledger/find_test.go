@@ -10,6 +10,7 @@ import (
 	"chancery/admin/sessions"
 	"chancery/audit"
 	. "chancery/test/kit/consoletest"
+	"chancery/test/kit/expect"
 )
 
 // The search in the ledger finds by each of its fields, and pages reach everything once.
@@ -32,7 +33,7 @@ func TestExplorer(t *testing.T) {
 
 	for _, query := range []string{Form("op", "luck"), Form("key", "none"), Form("certificate", "x"), Form("from", "today")} {
 		if w := v.Get("/console/ledger/find?" + query); w.Code != 200 || !strings.Contains(w.Body.String(), `role="alert"`) {
-			t.Errorf("%s: %d", query, w.Code)
+			t.Errorf("the search %s: status %d, want 200 with an alert", query, w.Code)
 		}
 	}
 
@@ -43,7 +44,7 @@ func TestExplorer(t *testing.T) {
 		for _, part := range strings.Split(body, `<th scope="row"><a href="`)[1:] {
 			at, _, _ := strings.Cut(part, `"`)
 			if seen[at] {
-				t.Errorf("%s twice", at)
+				t.Errorf("entry %s is listed twice", at)
 			}
 			seen[at] = true
 		}
@@ -72,9 +73,10 @@ func TestSearchGoesOnCalmly(t *testing.T) {
 	v := f.As(t, "ada")
 	Has(t, v.Get("/console/ledger/find?before=90&actor=nobody"), 200, "before=80") // a page is there at once
 	part := v.Get("/console/ledger/find?before=90&actor=nobody", Header("HX-Request", "true"), Header("HX-Request-Type", "partial"))
-	if body := part.Body.String(); part.Code != 200 || strings.Contains(body, "hx-get") || !strings.Contains(body, "searched: 90<") {
-		t.Errorf("%d %s", part.Code, body)
-	}
+	body := part.Body.String()
+	expect.Equal(t, "the next part of a search: status", part.Code, 200)
+	expect.Lacks(t, "the next part of a search: page", body, "hx-get")
+	expect.Contains(t, "the next part of a search: page", body, "searched: 90<")
 }
 
 // A search that continues on its own does not keep an absent person signed in.
@@ -96,7 +98,5 @@ func TestSearchCountsAllMatches(t *testing.T) {
 	page := Has(t, v.Get("/console/ledger/find?outcome=done"), 200, "Searching…")
 	next := html.UnescapeString(regexp.MustCompile(`id="count" hx-get="([^"]+)"`).FindStringSubmatch(page)[1])
 	part := v.Get(next, Header("HX-Request", "true"), Header("HX-Request-Type", "partial")).Body.String()
-	if !strings.Contains(part, "Matches in the whole ledger: 119<") {
-		t.Error(part)
-	}
+	expect.Contains(t, "the count: page", part, "Matches in the whole ledger: 119<")
 }

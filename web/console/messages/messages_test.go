@@ -160,7 +160,7 @@ func FuzzJapanese(f *testing.F) {
 	f.Fuzz(func(t *testing.T, message string) {
 		got := Japanese(message)
 		if utf8.ValidString(message) && !utf8.ValidString(got) || got != message && len(got) == utf8.RuneCountInString(got) {
-			t.Errorf("%q became %q", message, got)
+			t.Errorf("%q became %q, want it unchanged, or Japanese in valid UTF-8", message, got)
 		}
 	})
 }

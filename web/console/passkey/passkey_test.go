@@ -13,6 +13,7 @@ import (
 	"github.com/go-webauthn/webauthn/protocol/webauthncbor"
 
 	"chancery/admin"
+	"chancery/test/kit/expect"
 	"chancery/web/console/passkey"
 )
 
@@ -65,11 +66,16 @@ func TestCreated(t *testing.T) {
 	good := made{typ: "webauthn.create", origin: "https://ca.example", rp: "ca.example", challenge: challenge, flags: 0x45, curve: 1}
 	response, _ := attest(good)
 	k, err := rp.VerifyCreation(user, challenge, response)
-	if err != nil || k.Check() != nil || string(k.ID) != "credential-of-16" {
-		t.Fatalf("%+v %v", k, err)
+	if err != nil {
+		t.Fatalf("VerifyCreation: %v", err)
 	}
+	if err := k.Check(); err != nil {
+		t.Errorf("Check of the new passkey: %v", err)
+	}
+	expect.Equal(t, "its ID", string(k.ID), "credential-of-16")
+
 	if got, err := passkey.Challenge(response); err != nil || string(got) != string(challenge) {
-		t.Errorf("challenge %x %v", got, err)
+		t.Errorf("Challenge = %x, %v; want %x", got, err, challenge)
 	}
 
 	for name, edit := range map[string]func(*made){
@@ -84,12 +90,14 @@ func TestCreated(t *testing.T) {
 		"another curve":     func(m *made) { m.curve = 2 },
 		"framed by others":  func(m *made) { m.cross = true },
 	} {
-		m := good
-		edit(&m)
-		response, _ := attest(m)
-		if k, err := rp.VerifyCreation(user, challenge, response); err == nil {
-			t.Errorf("%s: %+v", name, k)
-		}
+		t.Run(name, func(t *testing.T) {
+			m := good
+			edit(&m)
+			response, _ := attest(m)
+			if k, err := rp.VerifyCreation(user, challenge, response); err == nil {
+				t.Errorf("VerifyCreation = %+v, want an error", k)
+			}
+		})
 	}
 }
 
@@ -108,12 +116,24 @@ func TestCreationOptions(t *testing.T) {
 		Challenge              string
 		RP                     struct{ ID string }
 	}
-	if err := json.Unmarshal(b, &o); err != nil || o.Attestation != "none" && o.Attestation != "" ||
-		o.AuthenticatorSelection.ResidentKey != "required" || o.AuthenticatorSelection.UserVerification != "required" ||
-		len(o.ExcludeCredentials) != 1 || o.ExcludeCredentials[0].ID != b64.EncodeToString([]byte("have")) ||
-		o.Challenge != b64.EncodeToString([]byte("0123456789abcdef")) || o.RP.ID != "ca.example" {
-		t.Errorf("%s %v", b, err)
+
+	if err := json.Unmarshal(b, &o); err != nil {
+		t.Fatalf("the options of creation: %v", err)
 	}
+	if o.Attestation != "none" && o.Attestation != "" {
+		t.Errorf("the options of creation: Attestation is %q, want none", o.Attestation)
+	}
+	expect.Equal(t, "the options of creation: AuthenticatorSelection.ResidentKey", o.AuthenticatorSelection.ResidentKey, "required")
+	expect.Equal(t, "the options of creation: AuthenticatorSelection.UserVerification",
+		o.AuthenticatorSelection.UserVerification, "required")
+	if len(o.ExcludeCredentials) != 1 {
+		t.Fatalf("the options of creation: got %d excluded credentials, want 1: %+v",
+			len(o.ExcludeCredentials), o.ExcludeCredentials)
+	}
+	expect.Equal(t, "the options of creation: the excluded credential", o.ExcludeCredentials[0].ID,
+		b64.EncodeToString([]byte("have")))
+	expect.Equal(t, "the options of creation: Challenge", o.Challenge, b64.EncodeToString([]byte("0123456789abcdef")))
+	expect.Equal(t, "the options of creation: RP.ID", o.RP.ID, "ca.example")
 }
 
 // Whatever a browser sends is parsed or refused, and nobody is signed in by it.

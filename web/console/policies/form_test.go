@@ -12,6 +12,7 @@ import (
 	"chancery/feature"
 	"chancery/kms"
 	"chancery/ops/requests"
+	"chancery/test/kit/expect"
 )
 
 var allKinds = requests.PolicyKinds(features.All())
@@ -41,7 +42,7 @@ func FuzzUntouchedFormChangesNothing(f *testing.F) {
 	f.Fuzz(func(t *testing.T, document string) {
 		after := applyForm(profile, document, untouched(profile, document))
 		if !reflect.DeepEqual(parseObject(after), parseObject(document)) {
-			t.Errorf("%s\nbecame\n%s", document, after)
+			t.Errorf("an untouched form must change nothing, but\n%s\nbecame\n%s", document, after)
 		}
 	})
 }
@@ -64,16 +65,13 @@ func TestFormsMatchTheirPolicies(t *testing.T) {
 
 		document := applyForm(kind, "{}", fields)
 		if err := kind.Read("server", []byte(document)); err != nil {
-			t.Errorf("%s: %v\n%s", kind.Name, err, document)
+			t.Errorf("the form of %s gives a policy that cannot be read: %v\n%s", kind.Name, err, document)
 		}
 		if cleared := applyForm(kind, document, nil); cleared != "{}" {
 			t.Errorf("%s: an empty form leaves %s", kind.Name, cleared)
 		}
 
-		if err := kind.Read("server", []byte(`{"isuer": 1}`)); err == nil ||
-			!strings.Contains(err.Error(), "isuer is not known") {
-			t.Errorf("%s: a misspelt member: %v", kind.Name, err)
-		}
+		expect.Error(t, kind.Name+" with a misspelt member", kind.Read("server", []byte(`{"isuer": 1}`)), "isuer is not known")
 	}
 }
 

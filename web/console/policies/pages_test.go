@@ -34,14 +34,14 @@ func TestPolicyPages(t *testing.T) {
 		return Has(t, w, 200)
 	}
 	if got := preview(shorter, "a.lab b.lab"); !strings.Contains(got, "2026-12-25") || !strings.Contains(got, "dNSName: b.lab") {
-		t.Errorf("preview: %s", got)
+		t.Errorf("the preview must end on 2026-12-25 and have b.lab: %s", got)
 	}
 
 	for document, want := range map[string]string{
 		"{": "no proper JSON", `{"keys":["P-256"],"validity":"1d","key_usage":["digitalSignature"],"x":1}`: "x is not known; there are",
 	} {
 		if got := preview(document, "a.lab"); !strings.Contains(got, want) || !strings.Contains(got, `id="refused"`) {
-			t.Errorf("preview of %s: %s", document, got)
+			t.Errorf("the preview of %s must be refused with %q: %s", document, want, got)
 		}
 	}
 
@@ -65,7 +65,8 @@ func TestPolicyPages(t *testing.T) {
 
 	w := write("draft", shorter)
 	if w.Code != 303 || w.Header().Get("Location") != path+"?version=1" || f.Policies.Docs[1].Author != "officer:ada" {
-		t.Fatalf("draft: %d %s %+v", w.Code, w.Header().Get("Location"), f.Policies.Docs)
+		t.Fatalf("saving a draft = %d to %q, want 303 to version 1, by ada: %+v",
+			w.Code, w.Header().Get("Location"), f.Policies.Docs)
 	}
 	Has(t, v.Get(path+"?version=1"), 200, `<span class="gone">`, `<span class="new">`, `30d`, `id="activate"`)
 	Has(t, v.Get("/console/profiles"), 200, "version 1 in draft", "Web servers and other TLS services")
@@ -83,12 +84,12 @@ func TestPolicyPages(t *testing.T) {
 		"/console/policies/colour/x/edit",
 	} {
 		if w := v.Get(missing); w.Code != 404 {
-			t.Errorf("%s: %d", missing, w.Code)
+			t.Errorf("GET %s: status %d, want 404", missing, w.Code)
 		}
 	}
 
 	if w := v.Get("/console/policies/new?kind=profile&name=web"); w.Header().Get("Location") != "/console/policies/profile/web/edit" {
-		t.Errorf("a new one: %d", w.Code)
+		t.Errorf("a new policy: status %d, want a redirect to its form", w.Code)
 	}
 
 	// Someone who reads policies writes none.

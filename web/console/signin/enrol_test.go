@@ -1,12 +1,14 @@
 package signin_test
 
 import (
+	"fmt"
 	"net/http"
 	"strings"
 	"testing"
 
 	"chancery/admin"
 	. "chancery/test/kit/consoletest"
+	"chancery/test/kit/expect"
 	"chancery/web/console/signin"
 )
 
@@ -45,9 +47,11 @@ func TestEnrolmentPage(t *testing.T) {
 		"a challenge of another link": Passkeys()["ada"].Answer(f.Challenge("enrol ffffffffffffffff")),
 		"of a sign-in":                Passkeys()["ada"].Answer(f.Challenge("sign-in")),
 	} {
-		if w := v.Post("/console/enrol/passkey", "secret", LinkOfEve,
-			"label", "x", "assertion", answer); w.Code != http.StatusUnprocessableEntity || len(f.Enrolments.Items[0].Passkeys) != 0 {
-			t.Errorf("%s: %d", name, w.Code)
+		w := v.Post("/console/enrol/passkey", "secret", LinkOfEve,
+			"label", "x", "assertion", answer)
+		expect.Equal(t, fmt.Sprintf("enrolling with %v: status", name), w.Code, http.StatusUnprocessableEntity)
+		if len(f.Enrolments.Items[0].Passkeys) != 0 {
+			t.Errorf("enrolling with %v: got the passkeys %+v, want none", name, f.Enrolments.Items[0].Passkeys)
 		}
 	}
 
@@ -55,26 +59,27 @@ func TestEnrolmentPage(t *testing.T) {
 	f.Enrolments.Items[0].Passkeys = []admin.Passkey{Passkeys()["eve"].Passkey}
 	if w := v.Post("/console/enrol/finish", "secret", LinkOfEve, "passkeys", "1"); w.Code != http.StatusUnprocessableEntity ||
 		!strings.Contains(w.Body.String(), "only one passkey") {
-		t.Errorf("one passkey: %d", w.Code)
+		t.Errorf("finishing with one passkey: status %d, want 422 and a warning", w.Code)
 	}
 	if w := v.Post("/console/enrol/finish", "secret", LinkOfEve, "passkeys", "1", "alone", "yes"); w.Code != 200 ||
 		!strings.Contains(w.Body.String(), "Your passkey is approved") {
-		t.Errorf("finishing: %d", w.Code)
+		t.Errorf("finishing: status %d, want 200 and the passkey approved", w.Code)
 	}
 
 	// A link that was used and one that never was get one answer.
 	used := v.Post("/console/enrol", "secret", LinkOfEve)
 	for range signin.AttemptLimit - 1 {
 		w := v.Post("/console/enrol", "secret", strings.Repeat("0", 64))
-		if w.Code != http.StatusNotFound || used.Code != w.Code ||
-			requestID.ReplaceAllString(w.Body.String(), "") != requestID.ReplaceAllString(used.Body.String(), "") {
-			t.Errorf("%d", w.Code)
+		expect.Equal(t, "a link that never was: status", w.Code, http.StatusNotFound)
+		expect.Equal(t, "a link that never was: status of the used link", used.Code, w.Code)
+		if requestID.ReplaceAllString(w.Body.String(), "") != requestID.ReplaceAllString(used.Body.String(), "") {
+			t.Errorf("a link that never was: its page differs from that of the used link:\n%s\n%s", w.Body, used.Body)
 		}
 	}
 
 	for _, path := range []string{"/console/enrol", "/console/enrol/options", "/console/enrol/passkey", "/console/enrol/finish"} {
 		if w := v.Post(path, "secret", LinkOfEve); w.Code != http.StatusTooManyRequests {
-			t.Errorf("%s after %d guesses: %d", path, signin.AttemptLimit, w.Code)
+			t.Errorf("%s after %d guesses: status %d, want 429", path, signin.AttemptLimit, w.Code)
 		}
 	}
 
@@ -105,8 +110,7 @@ func TestAttack_WEB_18_Enrolment(t *testing.T) {
 		}
 	}
 
-	if w := v.Post("/console/enrol/finish", "secret", LinkOfEve, "passkeys", "2"); w.Code != 200 ||
-		f.Enrolments.Items[0].State != admin.EnrolmentDone {
-		t.Errorf("%d", w.Code)
-	}
+	w := v.Post("/console/enrol/finish", "secret", LinkOfEve, "passkeys", "2")
+	expect.Equal(t, "finishing with both passkeys seen: status", w.Code, 200)
+	expect.Equal(t, "finishing with both passkeys seen: state of the link", f.Enrolments.Items[0].State, admin.EnrolmentDone)
 }

@@ -8,6 +8,7 @@ import (
 
 	"chancery/admin"
 	. "chancery/test/kit/consoletest"
+	"chancery/test/kit/expect"
 	"chancery/web/console/signin"
 )
 
@@ -65,8 +66,10 @@ func TestAttack_WEB_09(t *testing.T) {
 			first = body
 		}
 
-		if w.Code != 401 || body != first || len(v.Cookies) != 0 {
-			t.Errorf("%s: %d", name, w.Code)
+		expect.Equal(t, fmt.Sprintf("signing in with %v: status", name), w.Code, 401)
+		expect.Equal(t, fmt.Sprintf("signing in with %v: page", name), body, first)
+		if len(v.Cookies) != 0 {
+			t.Errorf("signing in with %v: got the cookies %+v, want none", name, v.Cookies)
 		}
 	}
 
@@ -89,7 +92,7 @@ func TestAttack_WEB_09(t *testing.T) {
 	w := f.NewVisitor().Get("/console/sign-in/options")
 	if strings.Contains(w.Body.String(), "allowCredentials") || w.Header().Get("Content-Type") != "application/json" ||
 		w.Header().Get("Cache-Control") != "no-store" {
-		t.Errorf("options: %s %v", w.Body, w.Header())
+		t.Errorf("the options are %s with %v, want JSON that is not stored and names no credentials", w.Body, w.Header())
 	}
 
 	// Another officer's passkey does not step up.
@@ -115,13 +118,13 @@ func TestSignInIsLimited(t *testing.T) {
 	v := f.NewVisitor()
 	for range signin.AttemptLimit {
 		if w := v.SignIn(t, unknown); w.Code != 401 {
-			t.Errorf("%d", w.Code)
+			t.Errorf("signing in with an unknown passkey: status %d, want 401", w.Code)
 		}
 	}
 
 	for _, a := range []*Authenticator{ada, unknown} {
 		if w := v.SignIn(t, a); w.Code != 429 || w.Header().Get("Retry-After") == "" {
-			t.Errorf("after %d failures: %d", signin.AttemptLimit, w.Code)
+			t.Errorf("after %d failures: status %d, want 429 with Retry-After", signin.AttemptLimit, w.Code)
 		}
 	}
 
@@ -139,7 +142,7 @@ func TestSignInIsLimited(t *testing.T) {
 	v.Addr = "192.0.2.8:1"
 	for range 12 { // success does not count
 		if w := v.SignIn(t, ada); w.Code != 303 {
-			t.Fatalf("another address: %d", w.Code)
+			t.Fatalf("signing in from another address: status %d, want 303", w.Code)
 		}
 	}
 

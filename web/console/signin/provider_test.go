@@ -16,7 +16,7 @@ func TestAttack_WEB_09_CallbackFromElsewhere(t *testing.T) {
 	v := f.NewVisitor()
 	for range 3 * signin.AttemptLimit {
 		if w := v.Get("/console/oidc/callback?state=x&code=y"); w.Code != http.StatusUnauthorized {
-			t.Fatalf("%d", w.Code)
+			t.Fatalf("a callback without a beginning: status %d, want 401", w.Code)
 		}
 	}
 
@@ -48,7 +48,7 @@ func TestAttack_WEB_03_Provider(t *testing.T) {
 		v.Get("/console/oidc/start")
 		delete(v.Cookies, kit.CookieName) // SameSite=Strict
 		if w := v.Get("/console/oidc/callback?state=state&code=good"); w.Code != http.StatusOK {
-			t.Fatalf("%d %s", w.Code, w.Body)
+			t.Fatalf("the callback: status %d, want 200: %s", w.Code, w.Body)
 		}
 		if id := v.Cookies[kit.CookieName]; id == "" || id == old {
 			t.Fatal("no new session")

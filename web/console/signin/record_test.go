@@ -16,10 +16,10 @@ func TestSessionsAreRecorded(t *testing.T) {
 	ada, unknown := Passkeys()["ada"], NewAuthenticator("ada")
 	v := f.NewVisitor()
 	if w := v.SignIn(t, unknown); w.Code != http.StatusUnauthorized || len(f.Recorded) != 0 {
-		t.Fatalf("%d, recorded %v", w.Code, f.Recorded)
+		t.Fatalf("an unknown passkey: status %d and the entries %v, want 401 and none", w.Code, f.Recorded)
 	}
 	if len(f.Refused) != 1 || f.Refused[0] != (audit.Refusal{Kind: "console:sign-in", Detail: "passkey refused", Client: "192.0.2.7"}) {
-		t.Errorf("counted %+v", f.Refused)
+		t.Errorf("counted %+v, want one refused passkey from 192.0.2.7", f.Refused)
 	}
 	f.LedgerErr = fmt.Errorf("%w: down", audit.ErrUnavailable)
 	if w := v.SignIn(t, ada); w.Code != http.StatusServiceUnavailable || w.Header().Get("Set-Cookie") != "" {
@@ -27,16 +27,16 @@ func TestSessionsAreRecorded(t *testing.T) {
 	}
 	f.LedgerErr = nil
 	if w := v.SignIn(t, ada); w.Code != http.StatusSeeOther {
-		t.Fatalf("%d", w.Code)
+		t.Fatalf("signing in: status %d, want 303", w.Code)
 	}
 	form := HiddenFields(v.Get("/console/").Body.String())
 	if w := v.Post("/console/sign-out", "form_token", form["form_token"]); w.Code != http.StatusSeeOther {
-		t.Fatalf("%d", w.Code)
+		t.Fatalf("signing out: status %d, want 303", w.Code)
 	}
 	if len(f.Recorded) != 2 || f.Recorded[0].ID != f.Recorded[1].ID || f.Recorded[0].ID == (audit.OpID{}) || f.Recorded[0].Out ||
 		!f.Recorded[1].Out ||
 		f.Recorded[0].Client != "192.0.2.7" || f.Recorded[0].Requester != "officer:ada" || f.Recorded[1].Requester != "officer:ada" {
-		t.Errorf("recorded %+v", f.Recorded)
+		t.Errorf("recorded %+v, want a sign-in of ada from 192.0.2.7 and then her sign-out, under one ID", f.Recorded)
 	}
 
 	v.SignIn(t, ada)

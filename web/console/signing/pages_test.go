@@ -112,7 +112,7 @@ func TestAttack_WEB_02_Upload(t *testing.T) {
 			[][3]string{{"form_token", "", token}, {"signature", "s", strings.Repeat("a", 4<<20+1)}, file}, nil},
 	} {
 		if w := v.Upload("/console/verify", c.parts, c.edits...); w.Code != c.status {
-			t.Errorf("%s: %d", name, w.Code)
+			t.Errorf("%s: status %d, want %d", name, w.Code, c.status)
 		}
 	}
 }

@@ -80,7 +80,7 @@ func TestRevocationNeedsAConfirmationWithAReason(t *testing.T) {
 
 	want := []string{"SSH certificate " + fakeprograms.SSHSerial.String() + ": left", "SSH key " + fingerprint + ": stolen"}
 	if !slices.Equal(said, want) {
-		t.Errorf("revoked: %q", said)
+		t.Errorf("revoked %q, want %q", said, want)
 	}
 }
 

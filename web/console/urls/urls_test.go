@@ -4,14 +4,14 @@ import (
 	"net/http/httptest"
 	"testing"
 
+	"chancery/test/kit/expect"
 	"chancery/web/console/urls"
 )
 
 // A value cannot add a parameter to a URL or lead out of its segment.
 func TestURLBuilder(t *testing.T) {
-	if got := urls.Certificates.Search(`x&role=admin#"'<>`, 7); got != `/console/certificates?before=7&q=x%26role%3Dadmin%23%22%27%3C%3E` {
-		t.Error(got)
-	}
+	got := urls.Certificates.Search(`x&role=admin#"'<>`, 7)
+	expect.Equal(t, "the URL of a search", got, `/console/certificates?before=7&q=x%26role%3Dadmin%23%22%27%3C%3E`)
 
 	for in, want := range map[string]string{
 		"": "/console/", "hsm": "/console/hsm", "certificate:4f2a": "/console/certificates/4f2a",
@@ -22,7 +22,7 @@ func TestURLBuilder(t *testing.T) {
 		"cas:x": "/console/", "backups:x": "/console/", "javascript:alert(1)": "/console/",
 	} {
 		if got := string(urls.ParseReturn(in).Path()); got != want {
-			t.Errorf("%q leads to %s", in, got)
+			t.Errorf("%q leads to %s, want %s", in, got, want)
 		}
 	}
 }

@@ -4,6 +4,7 @@ import (
 	"strings"
 	"testing"
 
+	"chancery/test/kit/expect"
 	. "chancery/test/kit/webtest"
 )
 
@@ -13,19 +14,17 @@ func TestACMEOffice(t *testing.T) {
 	office := f.Parts.Office.(*FakeOffice)
 	next, _ := Decode(t, f.Do(Call{Path: "/api/v1/acme/orders?limit=2&status=invalid"}))["next"].(string)
 	if !strings.Contains(next, "status=invalid") || !strings.Contains(next, "limit=2") {
-		t.Fatalf("next page: %q", next)
+		t.Fatalf("the next page is %q, want it to keep the status and the limit", next)
 	}
 	if last := office.SampleOrder(); f.Do(Call{Path: strings.TrimPrefix(next, PublicURL)}).Code != 200 || office.After.ID != last.ID ||
 		!office.After.Created.Equal(last.Created) {
 		t.Errorf("the next page begins at %+v", office.After)
 	}
 
-	if w := f.Do(Call{Method: "POST", Path: "/api/v1/acme/eab", Body: `{"lifetime": 60}`}); !strings.Contains(w.Body.String(),
-		`"hmac_key":"c2VjcmV0"`) {
-		t.Errorf("%s", w.Body)
-	}
-	if w := f.Do(Call{Path: "/api/v1/acme/eab"}); strings.Contains(w.Body.String(), "hmac_key") ||
-		!strings.Contains(w.Body.String(), PublicURL+"/acme/inner/directory") {
-		t.Errorf("%s", w.Body)
-	}
+	created := f.Do(Call{Method: "POST", Path: "/api/v1/acme/eab", Body: `{"lifetime": 60}`})
+	expect.Contains(t, "the new key: body", created.Body.String(), `"hmac_key":"c2VjcmV0"`)
+
+	listed := f.Do(Call{Path: "/api/v1/acme/eab"})
+	expect.Lacks(t, "the list of keys: body", listed.Body.String(), "hmac_key")
+	expect.Contains(t, "the list of keys: body", listed.Body.String(), PublicURL+"/acme/inner/directory")
 }

@@ -2,10 +2,11 @@ package approvals_test
 
 import (
 	"encoding/base64"
-	"strings"
+	"fmt"
 	"testing"
 
 	"chancery/admin"
+	"chancery/test/kit/expect"
 	. "chancery/test/kit/webtest"
 )
 
@@ -18,19 +19,25 @@ func TestApprovalRoutes(t *testing.T) {
 		Body: `{"name": "k1", "purpose": "code", "algorithm": "P-256", "officer": "ada", "proposal": "AQI=", "signature": "Aw=="}`,
 	})
 	m := Decode(t, w)
-	if w.Code != 202 || w.Header().Get("Location") != PublicURL+"/api/v1/approvals/"+ApprovalID || m["id"] != ApprovalID ||
-		!strings.Contains(m["approve"].(string), "chancery approve sign "+ApprovalID) {
-		t.Errorf("%d %v %s", w.Code, w.Header(), w.Body)
+	if w.Code != 202 {
+		t.Fatalf("requesting a key: status %d, want 202: %s", w.Code, w.Body)
 	}
-	if a := b.Asked; a.Action != admin.GenerateKey || string(a.Parameters) != `{"name":"k1","purpose":"code","algorithm":"P-256"}` ||
-		a.Officer != "ada" || string(a.Proposal) != "\x01\x02" || string(a.Signature) != "\x03" {
-		t.Errorf("asked %+v", a)
-	}
+	expect.Equal(t, "Location", w.Header().Get("Location"), PublicURL+"/api/v1/approvals/"+ApprovalID)
+	expect.Equal[any](t, "id", m["id"], ApprovalID)
+	expect.Contains(t, "approve", m["approve"].(string), "chancery approve sign "+ApprovalID)
+
+	a := b.Asked
+	expect.Equal(t, "what the board was asked: Action", a.Action, admin.GenerateKey)
+	expect.Equal(t, "what the board was asked: Parameters", string(a.Parameters),
+		`{"name":"k1","purpose":"code","algorithm":"P-256"}`)
+	expect.Equal(t, "what the board was asked: Officer", a.Officer, "ada")
+	expect.Equal(t, "what the board was asked: Proposal", string(a.Proposal), "\x01\x02")
+	expect.Equal(t, "what the board was asked: Signature", string(a.Signature), "\x03")
 
 	w = f.Do(Call{Path: "/api/v1/approvals/" + ApprovalID})
 	m = Decode(t, w)
 	if raw, err := base64.StdEncoding.DecodeString(m["proposal"].(string)); err != nil || string(raw) != string(FakeProposal().Proposal) {
-		t.Errorf("proposal: %v", err)
+		t.Errorf("decoding the member proposal = %x, %v; want the bytes that the board made", raw, err)
 	}
 
 	f.Do(Call{
@@ -38,7 +45,7 @@ func TestApprovalRoutes(t *testing.T) {
 		Body: `{"officer": "ada", "decision": "approve", "signature": "MAA="}`,
 	})
 	if string(b.Voted) != "\x30\x00" {
-		t.Errorf("signature %x", b.Voted)
+		t.Errorf("the board got the signature %x, want 3000", b.Voted)
 	}
 
 	for _, c := range []struct {
@@ -57,8 +64,9 @@ func TestApprovalRoutes(t *testing.T) {
 		p := Decode(t, f.Do(Call{Method: "POST", Path: c.path, Body: c.body}))
 		field, _ := p["field"].(string)
 		parameter, _ := p["parameter"].(string)
-		if field != c.field || parameter != c.parameter || !strings.Contains(p["detail"].(string), c.says) {
-			t.Errorf("%s %s: %v", c.path, c.body, p)
-		}
+		what := fmt.Sprintf("POST %v with %v", c.path, c.body)
+		expect.Equal(t, what+": field", field, c.field)
+		expect.Equal(t, what+": parameter", parameter, c.parameter)
+		expect.Contains(t, what+": detail", p["detail"].(string), c.says)
 	}
 }

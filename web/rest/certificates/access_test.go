@@ -33,7 +33,7 @@ func TestListOfFewAmongMany(t *testing.T) {
 			Next         string
 		}
 		if err := json.Unmarshal(w.Body.Bytes(), &p); err != nil || w.Code != 200 {
-			t.Fatalf("%d %s", w.Code, w.Body)
+			t.Fatalf("GET %s = %d, %v; want 200 with a page: %s", path, w.Code, err, w.Body)
 		}
 
 		for _, c := range p.Certificates {
@@ -54,7 +54,7 @@ func TestListOfFewAmongMany(t *testing.T) {
 	}
 
 	if len(got) != mine {
-		t.Errorf("%d certificates of %d", len(got), mine)
+		t.Errorf("got %d certificates, want %d", len(got), mine)
 	}
 }
 
@@ -68,11 +68,11 @@ func TestIssuerOfProfileNeedsRole(t *testing.T) {
 	} {
 		if status, problem := f.As("role:registration-officer,issuer=issuing",
 			Call{Method: "POST", Path: path, Body: body}); status != 403 || problem != "forbidden" {
-			t.Errorf("%s: %d %s", path, status, problem)
+			t.Errorf("%s with the role for another issuer = %d %s, want 403 forbidden", path, status, problem)
 		}
 		if status, problem := f.As("role:registration-officer,issuer=code-ca",
 			Call{Method: "POST", Path: path, Body: body}); status == 403 {
-			t.Errorf("%s: %d %s", path, status, problem)
+			t.Errorf("%s with the role for the profile's issuer = %d %s, want it allowed", path, status, problem)
 		}
 	}
 }

@@ -12,6 +12,7 @@ import (
 
 	"chancery/ca"
 	"chancery/internal/refusal"
+	"chancery/test/kit/expect"
 	. "chancery/test/kit/webtest"
 )
 
@@ -20,8 +21,9 @@ func TestIssueWithApproval(t *testing.T) {
 	f := NewFixture(t)
 	f.CA.PrepareErr = &refusal.Error{Code: refusal.NeedsApproval, Field: "profile", Detail: "officers decide about each certificate"}
 	w := f.Do(Call{Method: "POST", Path: "/api/v1/certificates", Body: f.IssueBody()})
-	if w.Code != 202 || w.Header().Get("Location") == "" {
-		t.Errorf("%d %s", w.Code, w.Body)
+	expect.Equal(t, "a certificate that needs approval: status", w.Code, 202)
+	if w.Header().Get("Location") == "" {
+		t.Error("a certificate that needs approval: Location is empty, want it set")
 	}
 }
 
@@ -47,7 +49,7 @@ func TestIssueOutlivesItsClient(t *testing.T) {
 	req.ContentLength = -1
 	f.HTTPS().ServeHTTP(httptest.NewRecorder(), req)
 	if f.CA.Asked.Requester != "api:admin-token" {
-		t.Errorf("asked: %+v", f.CA.Asked)
+		t.Errorf("the CA was asked %+v, want it asked by api:admin-token", f.CA.Asked)
 	}
 }
 
@@ -68,12 +70,12 @@ func TestListPages(t *testing.T) {
 			t.Errorf("Link %q, next %q", link, next)
 		}
 		if q := f.CA.Query; len(q.Terms) != 1 || q.Terms[0].ASCII != "example.org" || q.Limit != 1 {
-			t.Errorf("query %+v", f.CA.Query)
+			t.Errorf("the query is %+v, want the one term example.org and the limit 1", f.CA.Query)
 		}
 	}
 
 	if got := fmt.Sprint(serials); got != "[4f2a 4f2b 51]" {
-		t.Errorf("serials %s", got)
+		t.Errorf("the pages have the serials %s, want [4f2a 4f2b 51]", got)
 	}
 }
 
@@ -82,11 +84,15 @@ func TestIssueAnswer(t *testing.T) {
 	w := f.Do(Call{Method: "POST", Path: CertsPath, Body: f.IssueBody()})
 	m := Decode(t, w)
 	rec := m["receipt"].(map[string]any)
-	if w.Code != 201 || w.Header().Get("Location") != PublicURL+CertsPath+"/4f2a" || m["serial"] != "4f2a" ||
-		m["certificate"] != PEMOf("CERTIFICATE", PKI().Leaf) ||
-		m["chain"] != PEMOf("CERTIFICATE", PKI().Issuing) || rec["leaf"] != "dGhlIGxlYWY=" || rec["index"] != 30.0 || m["revoked"] != nil {
-		t.Errorf("%d %v %s", w.Code, w.Header(), w.Body)
-	}
+	expect.Equal(t, "status", w.Code, 201)
+	expect.Equal(t, "Location", w.Header().Get("Location"), PublicURL+CertsPath+"/4f2a")
+	expect.Equal[any](t, "serial", m["serial"], "4f2a")
+	expect.Equal[any](t, "certificate", m["certificate"], PEMOf("CERTIFICATE", PKI().Leaf))
+	expect.Equal[any](t, "chain", m["chain"], PEMOf("CERTIFICATE", PKI().Issuing))
+	expect.Equal[any](t, "entry of the receipt", rec["leaf"], "dGhlIGxlYWY=")
+	expect.Equal[any](t, "index of the receipt", rec["index"], 30.0)
+	expect.Equal[any](t, "revoked", m["revoked"], nil)
+
 	if shown := Decode(t, f.Do(Call{Path: CertsPath + "/4f2a"})); shown["receipt"].(map[string]any)["leaf"] != nil {
 		t.Error("a leaf is shown that the CA did not give")
 	}
@@ -97,7 +103,7 @@ func TestRevokeTwiceKeepsTheFirst(t *testing.T) {
 	first := Decode(t, f.Do(Call{Method: "POST", Path: CertsPath + "/4f2a/revoke", Body: `{"reason": "superseded"}`}))
 	second := Decode(t, f.Do(Call{Method: "POST", Path: CertsPath + "/4f2a/revoke", Body: `{"reason": "unspecified"}`}))
 	if fmt.Sprint(first["revoked"]) != fmt.Sprint(second["revoked"]) || first["revoked"].(map[string]any)["reason"] != "superseded" {
-		t.Errorf("%v, then %v", first["revoked"], second["revoked"])
+		t.Errorf("revoked is %v and then %v, want it to stay superseded", first["revoked"], second["revoked"])
 	}
 	if r := f.CA.Revoked[0]; r.Issuer != "issuing" || r.Serial != "4f2a" || r.Reason != ca.Superseded || r.Requester != "api:admin-token" {
 		t.Errorf("asked for %+v", r)
@@ -111,8 +117,9 @@ func TestCSRForms(t *testing.T) {
 		w := f.Do(Call{Method: "POST", Path: CertsPath, Body: body})
 		if w.Code != 201 {
 			p := WantProblem(t, w, 400, "bad-csr")
-			if p.Field != "/csr" || len(p.Detail) > 400 {
-				t.Errorf("%+v", p)
+			expect.Equal(t, "the problem: Field", p.Field, "/csr")
+			if len(p.Detail) > 400 {
+				t.Errorf("the problem: its detail has %d bytes, want at most 400", len(p.Detail))
 			}
 		}
 		return w.Code
@@ -127,7 +134,7 @@ func TestCSRForms(t *testing.T) {
 		"headers": strings.Replace(f.CSR, "REQUEST-----\n", "REQUEST-----\nComment: new\n\n", 1),
 	} {
 		if send(csr) != 201 {
-			t.Errorf("%s: refused", name)
+			t.Errorf("a CSR as %s is refused, want it accepted", name)
 		}
 	}
 
@@ -138,7 +145,7 @@ func TestCSRForms(t *testing.T) {
 		"not DER":   PEMOf("CERTIFICATE REQUEST", []byte("x")), "evil type": PEMOf("<script>", []byte("x")),
 	} {
 		if send(csr) == 201 {
-			t.Errorf("%s: accepted", name)
+			t.Errorf("a CSR as %s is accepted, want it refused", name)
 		}
 	}
 

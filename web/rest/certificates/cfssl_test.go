@@ -4,12 +4,14 @@ import (
 	"encoding/json"
 	"math/big"
 	"slices"
+	"strings"
 	"testing"
 
 	"github.com/cloudflare/cfssl/config"
 	"github.com/cloudflare/cfssl/info"
 	"github.com/cloudflare/cfssl/signer"
 
+	"chancery/test/kit/expect"
 	. "chancery/test/kit/webtest"
 )
 
@@ -30,7 +32,7 @@ func TestCfsslRequests(t *testing.T) {
 		"nothing more": {}, "metadata": {Metadata: map[string]any{"team": "a"}}, "no extensions": {Extensions: []signer.Extension{}},
 	} {
 		if code, text := ask(r); code != 200 {
-			t.Errorf("%s: %d %s", name, code, text)
+			t.Errorf("a request with %s: status %d, want 200: %s", name, code, text)
 		}
 	}
 
@@ -40,8 +42,8 @@ func TestCfsslRequests(t *testing.T) {
 	} {
 		code, text := ask(r)
 		var p struct{ Type, Detail string }
-		if err := json.Unmarshal([]byte(text), &p); err != nil || code != 400 || !slices.Contains([]string{name}, p.Detail[:len(name)]) {
-			t.Errorf("%s: %d %s", name, code, text)
+		if err := json.Unmarshal([]byte(text), &p); err != nil || code != 400 || !strings.HasPrefix(p.Detail, name) {
+			t.Errorf("a request with %s = %d %s, want 400 with a detail that begins with that member", name, code, text)
 		}
 	}
 }
@@ -54,11 +56,22 @@ func TestCfsslInfo(t *testing.T) {
 		Success bool
 		Result  info.Resp
 	}
-	if err := json.Unmarshal(w.Body.Bytes(), &answer); err != nil || !answer.Success || answer.Result.Certificate == "" {
-		t.Fatalf("%v %s", err, w.Body)
+
+	if err := json.Unmarshal(w.Body.Bytes(), &answer); err != nil {
+		t.Fatalf("cfssl's info: %v", err)
 	}
-	if !slices.Contains(answer.Result.Usage, "client auth") || !slices.Contains(answer.Result.Usage, "digital signature") ||
-		answer.Result.ExpiryString == "" {
-		t.Errorf("%+v", answer.Result)
+	expect.Equal(t, "cfssl's info: Success", answer.Success, true)
+	if answer.Result.Certificate == "" {
+		t.Error("cfssl's info: certificate is empty, want it set")
+	}
+
+	if !slices.Contains(answer.Result.Usage, "client auth") {
+		t.Errorf("cfssl's info: usages is %v, want it to contain \"client auth\"", answer.Result.Usage)
+	}
+	if !slices.Contains(answer.Result.Usage, "digital signature") {
+		t.Errorf("cfssl's info: usages is %v, want it to contain \"digital signature\"", answer.Result.Usage)
+	}
+	if answer.Result.ExpiryString == "" {
+		t.Error("cfssl's info: expiry is empty, want it set")
 	}
 }

@@ -43,7 +43,7 @@ func TestRenewEarly(t *testing.T) {
 		office.Early = nil
 		if status, problem := f.As(c.token, Call{Method: "POST", Path: "/api/v1/renewals", Body: c.body}); status != c.status ||
 			!slices.Equal(office.Early, c.want) {
-			t.Errorf("%s %s: %d %s, told %v", c.token, c.body, status, problem, office.Early)
+			t.Errorf("%s %s = %d %s, and told %v; want %d and %v", c.token, c.body, status, problem, office.Early, c.status, c.want)
 		}
 	}
 }

@@ -90,7 +90,7 @@ func TestRenewNamedOnes(t *testing.T) {
 		Body: `{"serials": ["4f2a"], "query": " ", "start": "2026-01-02T03:04:05Z", "end": "2099-01-02T03:04:05Z"}`,
 	})
 	if w.Code != 200 || strings.Join(o.told, " ") != "4f2a" {
-		t.Errorf("%d: told %q", w.Code, o.told)
+		t.Errorf("status %d, and told %q; want 200 and 4f2a", w.Code, o.told)
 	}
 }
 
@@ -117,7 +117,7 @@ func TestRevocationThatStops(t *testing.T) {
 	if w := f.Do(Call{
 		Method: "POST", Path: "/api/v1/revocations", Body: `{"query": "serial:4f2a", "reason": "keyCompromise"}`,
 	}); w.Code != 503 {
-		t.Errorf("%d %s", w.Code, w.Body)
+		t.Errorf("a revocation that stops: status %d, want 503: %s", w.Code, w.Body)
 	}
 }
 
@@ -138,7 +138,7 @@ func TestStoppedRevocationNamesSameKey(t *testing.T) {
 			w := f.Do(Call{Method: "POST", Path: path, Body: body, Header: map[string]string{"Authorization": "Bearer " + who}})
 			text := w.Body.String()
 			if w.Code != 503 || !strings.Contains(text, `"same_key":[{"serial":"7777"`) || strings.Contains(text, `"8888"`) != all {
-				t.Errorf("%s by %s: %d %s", path, who, w.Code, text)
+				t.Errorf("%s by %s = %d %s; want 503 with the serial 7777, and 8888 too: %t", path, who, w.Code, text, all)
 			}
 		}
 	}
@@ -153,7 +153,7 @@ func TestSameKeyForOfficers(t *testing.T) {
 		body := `{"query": "-san:nowhere", "reason": "keyCompromise", "same_key": ` + same + `}`
 		w := f.Do(Call{Method: "POST", Path: "/api/v1/revocations", Body: body})
 		if w.Code != status || !strings.Contains(w.Body.String(), text) {
-			t.Fatalf("%d %s", w.Code, w.Body)
+			t.Fatalf("with same_key %s: got %d %s, want %d with %q", same, w.Code, w.Body, status, text)
 		}
 	}
 

@@ -16,6 +16,7 @@ import (
 
 	"chancery/ca"
 	"chancery/ca/revocation"
+	"chancery/test/kit/expect"
 	"chancery/test/kit/tier"
 	. "chancery/test/kit/webtest"
 )
@@ -35,7 +36,7 @@ func TestAttack_CSVFormulas(t *testing.T) {
 	w := f.Do(Call{Path: "/api/v1/certificates.csv"})
 	rows, err := csv.NewReader(w.Body).ReadAll()
 	if err != nil || len(rows) != len(odd)+1 || !strings.HasPrefix(w.Header().Get("Content-Type"), "text/csv") {
-		t.Fatalf("%d rows, %v", len(rows), err)
+		t.Fatalf("got %d rows, %v; want %d as text/csv", len(rows), err, len(odd)+1)
 	}
 
 	for _, row := range rows {
@@ -56,9 +57,8 @@ func TestExportBreaksOff(t *testing.T) {
 		f.CA.Newest = append(f.CA.Newest, &ca.Certificate{Serial: "4f2a", Done: uint64(5000 - i)})
 	}
 
-	if n := strings.Count(f.Do(Call{Path: "/api/v1/certificates.jsonl"}).Body.String(), "\n"); n != 1200 {
-		t.Errorf("%d lines", n)
-	}
+	n := strings.Count(f.Do(Call{Path: "/api/v1/certificates.jsonl"}).Body.String(), "\n")
+	expect.Equal(t, "certificates.jsonl: lines", n, 1200)
 	defer func() {
 		if err, _ := recover().(error); !errors.Is(err, http.ErrAbortHandler) {
 			t.Errorf("the answer ends as if it were whole: %v", err)
@@ -79,7 +79,7 @@ func TestPKCS7(t *testing.T) {
 	}
 	out, err := exec.Command("openssl", "pkcs7", "-inform", "DER", "-in", file, "-print_certs").CombinedOutput()
 	if err != nil || strings.Count(string(out), "BEGIN CERTIFICATE") != 2 {
-		t.Errorf("%v\n%s", err, out)
+		t.Errorf("openssl pkcs7 = %v, want it to find two certificates:\n%s", err, out)
 	}
 }
 
@@ -90,8 +90,13 @@ func TestExpiryByWeek(t *testing.T) {
 	m := Decode(t, f.Do(Call{Path: "/api/v1/certificates/expiry"}))
 	rows := m["expiry"].([]any)
 	row := rows[0].(map[string]any)
-	if len(rows) != 1 || row["certificates"] != 5.0 || row["renewed"] != 3.0 || row["from"] != before && row["from"] != today() {
-		t.Errorf("%v", m)
+	if len(rows) != 1 {
+		t.Errorf("the expiry by week: got %d rows, want 1: %+v", len(rows), rows)
+	}
+	expect.Equal(t, "the expiry by week: certificates", row["certificates"], 5.0)
+	expect.Equal(t, "the expiry by week: renewed", row["renewed"], 3.0)
+	if row["from"] != before && row["from"] != today() {
+		t.Errorf("the expiry by week: it begins on %v, want today", row["from"])
 	}
 }
 

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"chancery/kms/cpix"
+	"chancery/test/kit/expect"
 	. "chancery/test/kit/webtest"
 )
 
@@ -23,9 +24,10 @@ func basic(password string) map[string]string {
 func TestATokenIsAPasswordOnThisRouteOnly(t *testing.T) {
 	f := NewFixture(t)
 	w := f.Do(Call{Method: "POST", Path: path, Body: minimal, Header: basic(Token)})
-	if w.Code != 200 || w.Header().Get("Cache-Control") != "no-store" || w.Header().Get("Content-Type") != "application/xml" {
-		t.Errorf("%d %v %s", w.Code, w.Header(), w.Body)
-	}
+	expect.Equal(t, "a request with a password: status", w.Code, 200)
+	expect.Equal(t, "a request with a password: Cache-Control", w.Header().Get("Cache-Control"), "no-store")
+	expect.Equal(t, "a request with a password: Content-Type", w.Header().Get("Content-Type"), "application/xml")
+
 	WantProblem(t, f.Do(Call{Method: "POST", Path: path, Body: minimal, Header: basic("expired")}), 401, "unauthorized")
 	WantProblem(t, f.Do(Call{Path: "/api/v1/whoami", Header: basic(Token)}), 401, "unauthorized")
 
@@ -37,15 +39,14 @@ func TestATokenIsAPasswordOnThisRouteOnly(t *testing.T) {
 
 func TestAnErrorOfSPEKEIsItsTextAlone(t *testing.T) {
 	w := NewFixture(t).Do(Call{Method: "POST", Path: path, Body: minimal, Header: map[string]string{"X-Speke-Version": "2.0"}})
-	if w.Code != 422 || w.Body.String() != "Missing CPIX@version" {
-		t.Errorf("%d %s", w.Code, w.Body)
-	}
+	expect.Equal(t, "a request without a version: status", w.Code, 422)
+	expect.Equal(t, "a request without a version: body", w.Body.String(), "Missing CPIX@version")
 
 	for name, want := range map[string]string{
 		"X-Speke-Version": "2.0", "X-Speke-User-Agent": "Chancery", "X-Chancery-Cause": "it must be 2.3",
 	} {
 		if got := w.Header().Get(name); got != want {
-			t.Errorf("%s is %q", name, got)
+			t.Errorf("the header %s is %q, want %q", name, got, want)
 		}
 	}
 }

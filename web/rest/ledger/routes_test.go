@@ -2,10 +2,12 @@ package ledger_test
 
 import (
 	"context"
+	"fmt"
 	"strings"
 	"testing"
 
 	"chancery/audit"
+	"chancery/test/kit/expect"
 	. "chancery/test/kit/webtest"
 )
 
@@ -17,15 +19,19 @@ func TestTiles(t *testing.T) {
 		"0/000": strings.Repeat("\x00", 32*256), "0/x001/234.p/1": strings.Repeat("\x00", 32),
 	} {
 		w := f.Do(Call{Path: "/ledger/tile/" + path})
-		if h := w.Header(); w.Code != 200 || w.Body.String() != want || h.Get("Cache-Control") != "private, max-age=31536000, immutable" ||
-			h.Get("Content-Type") != "application/octet-stream" {
-			t.Errorf("%s: %d %q, %v", path, w.Code, w.Body, h)
-		}
+		h := w.Header()
+		what := fmt.Sprintf("the tile %v", path)
+		expect.Equal(t, what+": status", w.Code, 200)
+		expect.Equal(t, what+": body", w.Body.String(), want)
+		expect.Equal(t, what+": Cache-Control", h.Get("Cache-Control"),
+			"private, max-age=31536000, immutable")
+		expect.Equal(t, what+": Content-Type", h.Get("Content-Type"), "application/octet-stream")
+
 		if w := f.Do(Call{Path: "/ledger/tile/" + path, NoToken: true}); w.Code != 401 {
 			t.Errorf("%s without the token: %d", path, w.Code)
 		}
 		if w := f.Do(Call{Method: "HEAD", Path: "/ledger/tile/" + path}); w.Code != 200 || w.Body.Len() != 0 {
-			t.Errorf("HEAD %s: %d, %d bytes", path, w.Code, w.Body.Len())
+			t.Errorf("HEAD %s = %d with %d bytes, want 200 without a body", path, w.Code, w.Body.Len())
 		}
 	}
 
@@ -35,7 +41,7 @@ func TestTiles(t *testing.T) {
 		"entries/x001/x001/x001/x001/x001/x001/000", "data/000", "1/000", "0/x001/235", "../checkpoint", "0/000/",
 	} {
 		if w := f.Do(Call{Path: "/ledger/tile/" + path}); w.Code != 404 {
-			t.Errorf("%q: %d", path, w.Code)
+			t.Errorf("the tile %q: status %d, want 404", path, w.Code)
 		}
 	}
 }

@@ -2,6 +2,7 @@ package serviceaccounts_test
 
 import (
 	"context"
+	"fmt"
 	"net/url"
 	"strings"
 	"testing"
@@ -10,6 +11,7 @@ import (
 	"chancery/admin/workload"
 	"chancery/signing"
 	"chancery/test/fake/idp"
+	"chancery/test/kit/expect"
 	"chancery/test/kit/logintest"
 	. "chancery/test/kit/webtest"
 )
@@ -53,13 +55,15 @@ func TestWorkloadSigns(t *testing.T) {
 		c.Method, c.Path, c.NoToken = "POST", path, true
 		got := Decode(t, f.Do(c))
 		pass, _ := got["access_token"].(string)
-		if pass == "" || got["token_type"] != "Bearer" || got["expires_in"] != 600.0 {
-			t.Fatalf("%s: %v", name, got)
+		if pass == "" {
+			t.Fatalf("the exchange by %v: access_token is empty, want it set", name)
 		}
+		expect.Equal(t, fmt.Sprintf("the exchange by %v: token_type", name), got["token_type"], "Bearer")
+		expect.Equal(t, fmt.Sprintf("the exchange by %v: expires_in", name), got["expires_in"], 600.0)
 
 		auth := map[string]string{"Authorization": "Bearer " + pass}
 		if a := f.Do(Call{Method: "POST", Path: "/api/v1/sign/cms", Body: ValidBodies["/api/v1/sign/cms"], Header: auth}); a.Code != 201 {
-			t.Errorf("%s: signing: %d %s", name, a.Code, a.Body)
+			t.Errorf("signing with the token by %s = %d %s, want 201", name, a.Code, a.Body)
 		}
 		if !strings.HasSuffix(order.Requester, "/repo:example/app") || order.Claims["repository"] != "example/app" {
 			t.Errorf("%s: the signer hears %+v", name, order)

@@ -8,6 +8,7 @@ import (
 	"sync"
 	"testing"
 
+	"chancery/test/kit/expect"
 	. "chancery/test/kit/webtest"
 )
 
@@ -15,10 +16,10 @@ func TestSignFile(t *testing.T) {
 	f := NewFixture(t)
 	w := f.Do(Call{Method: "POST", Path: "/api/v1/sign/file", Body: "text", Header: Octets})
 	h := w.Header()
-	if w.Code != 201 || w.Body.String() != "signed text" || h.Get("Content-Disposition") != `attachment; filename="signed.p7s"` ||
-		!strings.Contains(h.Get("Chancery-Receipt"), `"index":7`) {
-		t.Errorf("%d %s %v", w.Code, w.Body, h)
-	}
+	expect.Equal(t, "the signed file: status", w.Code, 201)
+	expect.Equal(t, "the signed file: body", w.Body.String(), "signed text")
+	expect.Equal(t, "the signed file: Content-Disposition", h.Get("Content-Disposition"), `attachment; filename="signed.p7s"`)
+	expect.Contains(t, "the signed file: Chancery-Receipt", h.Get("Chancery-Receipt"), `"index":7`)
 
 	// What fails before the first byte is a problem; what fails later cuts the connection.
 	WantProblem(t, f.Do(Call{Method: "POST", Path: "/api/v1/sign/file", Body: "never", Header: Octets}), 500, "internal")

@@ -67,7 +67,7 @@ func FuzzVerifyForm(f *testing.F) {
 		w := httptest.NewRecorder()
 		fix.HTTPS().ServeHTTP(w, r)
 		if w.Code >= 500 {
-			t.Errorf("%d %s", w.Code, w.Body)
+			t.Errorf("status %d, want one below 500: %s", w.Code, w.Body)
 		}
 	})
 }
